@@ -4,7 +4,7 @@
  * either: a task starts running at once, unless its first environment variable is BROKEN=1, in
  * which case it fails. SIGUSR1 stops the heartbeats of one node.
  *
- * *       invented_cluster SOCKET NODES ZONES
+ *	invented_cluster SOCKET NODES ZONES
  */
 #include "base/assert.h"
 #include "base/clock.h"

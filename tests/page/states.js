@@ -5,26 +5,29 @@ const {
 	main, newPage, screenshotAndAudit, stackOfIdenticalServices, startSimulatedCluster, step, waitUntil,
 } = require('./lib.js');
 
-const service = (image, replicas, networks, deploy) =>
+const replicatedService = (image, replicas, networks, deploy) =>
 	({ image, networks, deploy: { replicas, resources: { reservations: { cpus: '0.9', memory: '1G' } }, ...deploy } });
 const globalService = image => ({ image, network_mode: 'host', deploy: { mode: 'global' } });
 
 const shop = {
 	networks: { edge: {}, inside: {}, data: {} },
 	services: {
-		front: service('nginx:1.27.4', 6, ['edge']),
-		web: service('shop/web:4.12.0', 80, ['edge', 'inside'], { update_config: { parallelism: 3, order: 'start-first' } }),
-		api: service('shop/api:2.31.1', 64, ['inside', 'data']),
-		cart: service('redis:7.4', 3, ['inside'], { placement: { constraints: ['node.role==manager'] } }),
-		search: service('shop/search:1.9.2', 25, ['inside', 'data'],
+		front: replicatedService('nginx:1.27.4', 6, ['edge']),
+		web: replicatedService('shop/web:4.12.0', 80, ['edge', 'inside'],
+			{ update_config: { parallelism: 3, order: 'start-first' } }),
+		api: replicatedService('shop/api:2.31.1', 64, ['inside', 'data']),
+		cart: replicatedService('redis:7.4', 3, ['inside'],
+			{ placement: { constraints: ['node.role==manager'] } }),
+		search: replicatedService('shop/search:1.9.2', 25, ['inside', 'data'],
 			{ placement: { constraints: ['node.labels.disk==ssd'] }, resources: { reservations: { memory: '16G' } } }),
-		'orders-db': service('postgres:17.2', 1, ['data']),
+		'orders-db': replicatedService('postgres:17.2', 1, ['data']),
 	},
 };
 const media = {
 	services: {
-		resize: service('media/resize:0.7.4', 96, ['default'], { update_config: { parallelism: 51, delay: '1h' } }),
-		store: service('media/store:3.1.0', 24, ['default']),
+		resize: replicatedService('media/resize:0.7.4', 96, ['default'],
+			{ update_config: { parallelism: 51, delay: '1h' } }),
+		store: replicatedService('media/store:3.1.0', 24, ['default']),
 	},
 };
 const ops = { services: { logs: globalService('ops/vector:0.43'), metrics: globalService('ops/exporter:1.8.2') } };
@@ -32,7 +35,7 @@ const ops = { services: { logs: globalService('ops/vector:0.43'), metrics: globa
 const focusedLabel = page =>
 	page.evaluate(() => document.activeElement.ariaLabel ?? document.activeElement.textContent);
 
-async function press(page, ...keys) {
+async function pressKeys(page, ...keys) {
 	for (const key of keys)
 		await page.keyboard.press(key);
 }
@@ -61,7 +64,7 @@ async function testFortyNodes() {
 		assert.equal(status().status, 0);
 		await screenshotAndAudit(page, 'healthy');
 	});
-	await step('three problems are reported in the same words as in swarmctl status', async () => {
+	await step('the page and swarmctl status describe three problems in the same words', async () => {
 		manager.kill('SIGUSR1');
 		await page.waitForVisible('.alert-box', 'fra-b-07 is down');
 		Object.assign(shop.services.web, { image: 'shop/web:4.13.0', environment: ['BROKEN=1'] });
@@ -78,42 +81,42 @@ async function testFortyNodes() {
 		assert.match(await page.textContent('#announcer'), /shop_web cannot update/);
 		await screenshotAndAudit(page, 'problems');
 	});
-	await step('pressing n steps through the problems and shows the cause of each', async () => {
+	await step('the "n" key steps through the problems and shows the cause of each', async () => {
 		for (const [name, text] of [['update', 'exited with code 1'], ['node', /now on fra-/],
 			['pending', '16 GiB requested']]) {
-			await press(page, 'n');
+			await pressKeys(page, 'n');
 			await page.waitForVisible('.pane', text);
 			await screenshotAndAudit(page, `why-${name}`);
 		}
 		await page.waitForVisible('.pane', /31 nodes.*node.labels.disk==ssd/);
 	});
 	await step('the board has one tab stop, which moves with the arrow keys and survives a redraw', async () => {
-		await press(page, 'Escape', 'ArrowDown', 'ArrowDown', 'ArrowDown', 'ArrowRight', 'ArrowRight');
+		await pressKeys(page, 'Escape', 'ArrowDown', 'ArrowDown', 'ArrowDown', 'ArrowRight', 'ArrowRight');
 		assert.equal(await focusedLabel(page), 'fra-a-01: 1 running');
 		ctl('node', 'update', '--availability', 'pause', 'fra-c-13');
 		await page.waitForVisible('.node.inactive');
 		assert.equal(await focusedLabel(page), 'fra-a-01: 1 running');
 		assert.equal(await page.countOf('#board [tabindex="0"]'), 1);
-		await press(page, 'Enter');
+		await pressKeys(page, 'Enter');
 		await page.waitForVisible('#details h2', 'ops_logs');
 	});
 	await step('searching for a task opens its service, whose version history shows who changed what', async () => {
-		await press(page, '/');
+		await pressKeys(page, '/');
 		await page.keyboard.type('shop_web.12\n');
 		await page.waitForVisible('#details h2', 'shop_web');
-		await press(page, 'v');
+		await pressKeys(page, 'v');
 		await page.waitForVisible('.generations tr', /by root.*web: image shop\/web:4.12.0 → shop\/web:4.13.0/);
 		await screenshotAndAudit(page, 'versions');
 	});
 	await step('dropping a stack file on the page shows the deployment plan', async () => {
 		Object.assign(shop.services.web, { image: 'shop/web:4.13.1', environment: ['PAYMENT_URL=http://pay:9000'] });
 		shop.services.api.deploy.replicas = 72;
-		shop.services.pay = service('shop/pay:1.0.0', 4, ['inside']);
+		shop.services.pay = replicatedService('shop/pay:1.0.0', 4, ['inside']);
 		await page.dropFiles({ 'stack.yml': JSON.stringify({ name: 'shop', ...shop }) });
 		await page.waitForVisible('dialog h2', 'This file changes 3 services in shop');
 		await page.waitForVisible('.plan-item', /tasks replaced, 3 at a time/);
 		await screenshotAndAudit(page, 'plan');
-		await press(page, 'Escape');
+		await pressKeys(page, 'Escape');
 	});
 	await step('the chosen theme overrides the system setting and survives a reload', async () => {
 		await page.click('#theme');
@@ -158,7 +161,7 @@ async function testTenThousandNodes() {
 		await page.clickService('team7');
 		await page.waitForVisible('.service[data-name=team7_s10]');
 		await screenshotAndAudit(page, 'expanded');
-		await press(page, 'Escape', 'Escape', 'Escape');
+		await pressKeys(page, 'Escape', 'Escape', 'Escape');
 		await waitUntil(async () => await page.countOf('.breadcrumbs') === 0);
 	});
 	await step('a search reveals a node in a collapsed group', async () => {

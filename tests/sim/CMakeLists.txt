@@ -8,8 +8,8 @@ set(cluster_sources cluster_sim.c cluster_manager.c cluster_agent.c cluster_view
 add_executable(cluster_sim ${cluster_sources} sim_seeds.c sim_time.c sim_net.c sim_disk.c sim_member.c sim_work.c
 	sim_host.c sim_loop.c)
 target_link_libraries(cluster_sim PRIVATE sw_flags sw_consensus sw_leader sw_dispatch sw_control sw_agent_task)
-# The manager libraries pull in base/loop.c for code that never runs here, so its symbols are defined twice.
-# The linker keeps the first definition, which is the one in sim_loop.c.
+# Both sim_loop.c and base/loop.c, which the manager libraries pull in, define the event loop's functions.
+# The linker keeps the first definitions, which are those in sim_loop.c.
 target_link_options(cluster_sim PRIVATE -Wl,--allow-multiple-definition)
 add_executable(agent_sim agent_sim.c sim_seeds.c sim_host.c sim_loop.c sim_time.c)
 target_link_libraries(agent_sim PRIVATE sw_flags sw_agent_task)
@@ -26,7 +26,7 @@ add_test(NAME sim.cluster COMMAND cluster_sim --seeds ${cluster_seeds} --from 1)
 add_test(NAME sim.cluster.fresh COMMAND cluster_sim --seeds 1 --from fresh)
 add_test(NAME sim.agent COMMAND agent_sim --seeds ${cluster_seeds} --from 1)
 add_test(NAME sim.agent.fresh COMMAND agent_sim --seeds 10 --from fresh)
-# With this seed, the agent is killed while it stops a task whose successor is being created.
+# With this seed, the agent is killed while it is stopping one task and creating that task's replacement.
 add_test(NAME sim.agent.stopping COMMAND agent_sim --seeds 1 --from 4213)
 set_tests_properties(sim.cluster sim.cluster.fresh sim.agent sim.agent.fresh sim.agent.stopping
 	PROPERTIES TIMEOUT 1800 LABELS sim)

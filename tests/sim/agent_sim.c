@@ -7,8 +7,9 @@
  *
  * Invariants: a task's state never moves backwards, a task that has ended does not run again, a
  * task that was told to stop is not started, and a task does not start while another in its slot is
- * being stopped. After a period without faults, each slot must have one running task, with nothing
- * else left on the host. Nothing at all may remain once the node has left its cluster.
+ * being stopped. After the calm phase, a period without faults, each slot must have one running
+ * task, with nothing else left on the host. Nothing at all may remain once the node has left its
+ * cluster.
  */
 #include "base/digest.h"
 #include "base/id.h"
@@ -25,7 +26,7 @@
 #define GOOD_IMAGE "good" /* an image whose program keeps running */
 
 enum {
-	SLOTS = 12,
+	N_SLOTS = 12,
 	MEAN_STEP_MS = 30,
 	FAULT_PHASE_MS = 300000,
 	CALM_PHASE_MS = 900000,
@@ -33,31 +34,31 @@ enum {
 	LEAVE_TIMEOUT_MS = 10000
 };
 
-struct desired_task { /* the managers' record of a task */
+struct managed_task { /* the managers' record of a task */
 	uint64_t id;
 	uint32_t slot;
 	const char *image;
-	Pb__TaskState desired, sent; /* `sent` is the desired state last sent to the node, or 0 */
-	Pb__TaskState state;         /* the highest state ever reported */
-	Pb__TaskState reported;      /* the last state reported since the agent started */
-	bool down;                   /* the container awaits an in-place restart */
+	Pb__TaskState desired, last_sent_desired; /* the latter is 0 until the task is sent */
+	Pb__TaskState highest_state;              /* the highest state ever reported */
+	Pb__TaskState last_state; /* the last state reported since the agent started */
+	bool awaits_restart;      /* the agent is going to restart the container */
 };
 
-/* The simulated node, and the managers' side of it. */
+/* The simulated node, and what the managers know about it. */
 struct world {
 	struct sim sim;
 	struct host host;
-	struct omap tasks;           /* (id, 0) -> struct desired_task */
-	struct omap former_tasks;    /* takes over `tasks` when the node leaves */
-	uint64_t current_ids[SLOTS]; /* each slot's task, or 0 if it has none yet */
-	uint64_t next_step_ms;       /* when the managers act next */
-	uint64_t restart_at_ms;      /* when the agent restarts after a kill */
-	bool attached;               /* the agent has a session */
+	struct omap tasks;                  /* (id, 0) -> struct managed_task */
+	struct omap former_tasks;           /* the contents of `tasks` after the node has left */
+	uint64_t current_task_ids[N_SLOTS]; /* each slot's task, or 0 if it has none yet */
+	uint64_t next_step_ms;              /* when the managers act next */
+	uint64_t restart_at_ms;             /* when the agent restarts after a kill */
+	bool attached;                      /* the agent has a session */
 	uint64_t n_tasks_created, n_kills;
 	char failure[300];
 };
 
-static void fail(void *arg, const char *message, uint64_t task_id)
+static void record_failure(void *arg, const char *message, uint64_t task_id)
 {
 	struct world *w = arg;
 
@@ -71,41 +72,42 @@ static void fail(void *arg, const char *message, uint64_t task_id)
 static void agent_on_status(void *arg, const Pb__TaskStatus *s)
 {
 	struct world *w = arg;
-	struct desired_task *t = omap_get(&w->tasks, omap_id(s->task_id));
+	struct managed_task *t = omap_get(&w->tasks, omap_id(s->task_id));
 
 	if (t == NULL)
 		return;
-	if (s->state < t->reported)
-		fail(w, "a task's state moved backwards", t->id);
-	if (!task_state_of(t->state)->live && task_state_of(s->state)->live)
-		fail(w, "a task that has ended is running again", t->id);
-	t->reported = s->state;
-	t->state = s->state > t->state ? s->state : t->state;
-	t->down = s->down;
+	if (s->state < t->last_state)
+		record_failure(w, "a task's state moved backwards", t->id);
+	if (!task_state_of(t->highest_state)->live && task_state_of(s->state)->live)
+		record_failure(w, "a task that has ended is running again", t->id);
+	t->last_state = s->state;
+	t->highest_state = s->state > t->highest_state ? s->state : t->highest_state;
+	t->awaits_restart = s->down;
 }
 
-static bool was_told_to_stop(const struct desired_task *t)
+static bool was_told_to_stop(const struct managed_task *t)
 {
-	return t->sent > PB__TASK_STATE__TASK_RUNNING;
+	return t->last_sent_desired > PB__TASK_STATE__TASK_RUNNING;
 }
 
 static void host_on_start(void *arg, uint64_t task_id)
 {
 	struct world *w = arg;
-	const struct desired_task *t = omap_get(&w->tasks, omap_id(task_id));
+	const struct managed_task *t = omap_get(&w->tasks, omap_id(task_id));
 	struct omap_iter it = omap_begin(&w->tasks);
 
-	if (t == NULL || !task_state_of(t->state)->live)
-		fail(w, "a task was started after it had ended", task_id);
-	else if (t->sent < PB__TASK_STATE__TASK_RUNNING)
-		fail(w, "a task was started before it was told to run", task_id);
+	if (t == NULL || !task_state_of(t->highest_state)->live)
+		record_failure(w, "a task was started after it had ended", task_id);
+	else if (t->last_sent_desired < PB__TASK_STATE__TASK_RUNNING)
+		record_failure(w, "a task was started before it was told to run", task_id);
 	else if (was_told_to_stop(t))
-		fail(w, "a task was started after it was told to stop", task_id);
-	for (const struct desired_task *other; t != NULL && (other = omap_next(&it)) != NULL;)
+		record_failure(w, "a task was started after it was told to stop", task_id);
+	for (const struct managed_task *other; t != NULL && (other = omap_next(&it)) != NULL;)
 		if (other != t && other->slot == t->slot && was_told_to_stop(other) &&
 		    host_runs_task(&w->host, other->id))
-			fail(w, "a task was started while another in its slot was stopping",
-			     task_id);
+			record_failure(w,
+				       "a task was started while another in its slot was stopping",
+				       task_id);
 }
 
 /* ---- the agent ---- */
@@ -114,8 +116,8 @@ static void start_agent(struct world *w)
 {
 	struct omap_iter it = omap_begin(&w->tasks);
 
-	for (struct desired_task *t; (t = omap_next(&it)) != NULL;)
-		t->reported = PB__TASK_STATE__TASK_NEW;
+	for (struct managed_task *t; (t = omap_next(&it)) != NULL;)
+		t->last_state = PB__TASK_STATE__TASK_NEW;
 	host_start_agent(&w->host);
 }
 
@@ -141,14 +143,14 @@ static const char *random_image(struct world *w)
 	return images[sw_rand_below(&w->sim.rand, w->host.calm ? 2 : SW_COUNT(images))];
 }
 
-static bool has_ended(const struct desired_task *t)
+static bool has_ended(const struct managed_task *t)
 {
-	return t == NULL || !task_state_of(t->state)->live;
+	return t == NULL || !task_state_of(t->highest_state)->live;
 }
 
-static void replace_task(struct world *w, uint32_t slot, struct desired_task *old)
+static void replace_task(struct world *w, uint32_t slot, struct managed_task *old)
 {
-	struct desired_task *t = sw_new(struct desired_task);
+	struct managed_task *t = sw_new(struct managed_task);
 
 	if (old != NULL)
 		old->desired = PB__TASK_STATE__TASK_SHUTDOWN;
@@ -157,15 +159,15 @@ static void replace_task(struct world *w, uint32_t slot, struct desired_task *ol
 	t->image = random_image(w);
 	t->desired =
 		sim_chance(&w->sim, 50) ? PB__TASK_STATE__TASK_READY : PB__TASK_STATE__TASK_RUNNING;
-	t->state = PB__TASK_STATE__TASK_ASSIGNED;
+	t->highest_state = PB__TASK_STATE__TASK_ASSIGNED;
 	omap_set(&w->tasks, omap_id(t->id), t);
-	w->current_ids[slot] = t->id;
+	w->current_task_ids[slot] = t->id;
 	w->n_tasks_created++;
 }
 
 static void reconcile_slot(struct world *w, uint32_t slot)
 {
-	struct desired_task *t = omap_get(&w->tasks, omap_id(w->current_ids[slot]));
+	struct managed_task *t = omap_get(&w->tasks, omap_id(w->current_task_ids[slot]));
 	bool wont_keep_running = w->host.calm && t != NULL && !sw_streq(t->image, GOOD_IMAGE) &&
 				 !sw_streq(t->image, IMAGE_WITH_HEALTH_CHECK);
 
@@ -175,7 +177,7 @@ static void reconcile_slot(struct world *w, uint32_t slot)
 		t->desired = PB__TASK_STATE__TASK_RUNNING;
 }
 
-static void add_task(Pb__Assignments *m, const struct desired_task *t)
+static void add_assignment(Pb__Assignments *m, const struct managed_task *t)
 {
 	Pb__TaskAssignment *a = sw_new(Pb__TaskAssignment);
 	Pb__Revision *r = sw_new(Pb__Revision);
@@ -188,7 +190,7 @@ static void add_task(Pb__Assignments *m, const struct desired_task *t)
 	a->task->slot = t->slot + 1;
 	a->task->revision_id = sw_hash_str(t->image);
 	a->task->desired = t->desired;
-	a->task->state = t->state;
+	a->task->state = t->highest_state;
 	msg_add(&m->tasks, &m->n_tasks, a);
 	pb__revision__init(r);
 	r->id = a->task->revision_id;
@@ -200,37 +202,37 @@ static void add_task(Pb__Assignments *m, const struct desired_task *t)
 	msg_add(&m->revisions, &m->n_revisions, r);
 }
 
-static bool is_removed(const struct world *w, const struct desired_task *t)
+static bool should_remove(const struct world *w, const struct managed_task *t)
 {
-	return has_ended(t) && w->current_ids[t->slot] != t->id;
+	return has_ended(t) && w->current_task_ids[t->slot] != t->id;
 }
 
 /* Sends what has changed. The first message of a session, the snapshot, carries everything. */
-static void send_assignments(struct world *w, bool snapshot)
+static void send_assignments(struct world *w, bool is_snapshot)
 {
 	Pb__Assignments *m = sw_new(Pb__Assignments);
 	struct omap_iter it = omap_begin(&w->tasks);
 	struct omap removed = {0};
 
 	pb__assignments__init(m);
-	m->snapshot = snapshot;
+	m->snapshot = is_snapshot;
 	m->removed_tasks = sw_new_n(uint64_t, omap_count(&w->tasks));
-	for (struct desired_task *t; (t = omap_next(&it)) != NULL;) {
-		if (is_removed(w, t)) {
+	for (struct managed_task *t; (t = omap_next(&it)) != NULL;) {
+		if (should_remove(w, t)) {
 			m->removed_tasks[m->n_removed_tasks++] = t->id;
 			omap_set(&removed, it.key, t);
-		} else if (snapshot || t->sent != t->desired) {
-			add_task(m, t);
-			t->sent = t->desired;
+		} else if (is_snapshot || t->last_sent_desired != t->desired) {
+			add_assignment(m, t);
+			t->last_sent_desired = t->desired;
 		}
 	}
-	if (snapshot)
+	if (is_snapshot)
 		m->n_removed_tasks = 0; /* a snapshot lists no removals */
 	it = omap_begin(&removed);
-	for (struct desired_task *t; (t = omap_next(&it)) != NULL;)
+	for (struct managed_task *t; (t = omap_next(&it)) != NULL;)
 		free(omap_remove(&w->tasks, omap_id(t->id)));
 	omap_fini(&removed);
-	if (snapshot || m->n_tasks + m->n_removed_tasks > 0)
+	if (is_snapshot || m->n_tasks + m->n_removed_tasks > 0)
 		tasks_apply_assignments(w->host.tasks, m);
 	msg_free(&m->base);
 }
@@ -238,7 +240,7 @@ static void send_assignments(struct world *w, bool snapshot)
 static void step_managers(struct world *w)
 {
 	w->next_step_ms = w->sim.now_ms + 1 + sw_rand_below(&w->sim.rand, 2 * MEAN_STEP_MS);
-	for (uint32_t i = 0; i < SLOTS; i++)
+	for (uint32_t i = 0; i < N_SLOTS; i++)
 		reconcile_slot(w, i);
 	if (w->host.tasks == NULL)
 		return;
@@ -255,9 +257,10 @@ static void step_managers(struct world *w)
 
 /* ---- the run ---- */
 
-static void run_for(struct world *w, uint64_t ms)
+static void run_for(struct world *w, uint64_t duration_ms)
 {
-	for (uint64_t end = w->sim.now_ms + ms; w->sim.now_ms < end && w->failure[0] == 0;) {
+	for (uint64_t end = w->sim.now_ms + duration_ms;
+	     w->sim.now_ms < end && w->failure[0] == 0;) {
 		bool agent_is_dead = w->host.tasks == NULL;
 		uint64_t next_event_ms = agent_is_dead && w->restart_at_ms < w->next_step_ms
 						 ? w->restart_at_ms
@@ -278,31 +281,31 @@ static void run_for(struct world *w, uint64_t ms)
 	}
 }
 
-/* Everything on the host must belong to a task. */
-static void check_no_leftovers(struct world *w, const struct omap *m, const char *message)
+/* Each entry of `by_task_id`, one of the host's maps, must belong to a known task. */
+static void check_no_leftovers(struct world *w, const struct omap *by_task_id, const char *message)
 {
-	struct omap_iter it = omap_begin(m);
+	struct omap_iter it = omap_begin(by_task_id);
 
 	while (omap_next(&it) != NULL)
 		if (omap_get(&w->tasks, it.key) == NULL)
-			fail(w, message, it.key.a);
+			record_failure(w, message, it.key.a);
 }
 
 static void check_final_state(struct world *w)
 {
 	struct omap_iter it = omap_begin(&w->tasks);
 
-	for (const struct desired_task *t; (t = omap_next(&it)) != NULL;) {
-		if (w->current_ids[t->slot] != t->id)
-			fail(w, "a replaced task has not ended", t->id);
-		if (t->state != PB__TASK_STATE__TASK_RUNNING || t->down)
-			fail(w, "a task is not reported as running at the end", t->id);
+	for (const struct managed_task *t; (t = omap_next(&it)) != NULL;) {
+		if (w->current_task_ids[t->slot] != t->id)
+			record_failure(w, "a replaced task has not ended", t->id);
+		if (t->highest_state != PB__TASK_STATE__TASK_RUNNING || t->awaits_restart)
+			record_failure(w, "a task is not reported as running at the end", t->id);
 		if (!host_runs_task(&w->host, t->id))
-			fail(w, "a task has no running container at the end", t->id);
+			record_failure(w, "a task has no running container at the end", t->id);
 	}
 	check_no_leftovers(w, &w->host.containers, "a container is left over");
-	check_no_leftovers(w, &w->host.sandboxes, "a sandbox is left over");
-	check_no_leftovers(w, &w->host.records, "a record is left over");
+	check_no_leftovers(w, &w->host.sandboxes, "a network sandbox is left over");
+	check_no_leftovers(w, &w->host.records, "a task record is left over");
 }
 
 static void tasks_on_all_removed(void *arg)
@@ -320,10 +323,10 @@ static void leave_cluster(struct world *w)
 	while (sim_step(&w->sim, w->sim.now_ms + LEAVE_TIMEOUT_MS) && !all_removed)
 		;
 	if (!all_removed)
-		fail(w, "the agent did not remove its tasks when the node left", 0);
+		record_failure(w, "the agent did not remove its tasks when the node left", 0);
 	check_no_leftovers(w, &w->host.containers, "a container remains after the node left");
-	check_no_leftovers(w, &w->host.sandboxes, "a sandbox remains after the node left");
-	check_no_leftovers(w, &w->host.records, "a record remains after the node left");
+	check_no_leftovers(w, &w->host.sandboxes, "a network sandbox remains after the node left");
+	check_no_leftovers(w, &w->host.records, "a task record remains after the node left");
 }
 
 static void free_tasks(struct omap *tasks)
@@ -337,8 +340,9 @@ static void free_tasks(struct omap *tasks)
 
 static bool run_seed(void *arg, uint64_t seed)
 {
-	static const struct host_ops ops = {
-		.on_status = agent_on_status, .on_start = host_on_start, .on_violation = fail};
+	static const struct host_ops ops = {.on_status = agent_on_status,
+					    .on_start = host_on_start,
+					    .on_violation = record_failure};
 	struct world *w = sw_new(struct world);
 	bool passed;
 
@@ -349,8 +353,8 @@ static bool run_seed(void *arg, uint64_t seed)
 	run_for(w, FAULT_PHASE_MS);
 	w->host.calm = true;
 	/*
-	 * Restart the agent, because only a restart makes it retry the removal of a container that
-	 * has no task record.
+	 * Restart the agent. If it failed to remove a container that has no task record, it tries
+	 * again only after a restart.
 	 */
 	if (w->host.tasks != NULL)
 		kill_agent(w);

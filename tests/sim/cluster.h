@@ -4,15 +4,15 @@
  *	cluster_sim.c       the main program: creates a cluster and injects faults
  *	cluster_manager.c   managers with the real Raft core, store, leader logic and assignments
  *	cluster_agent.c     agents with the real task code on simulated hosts, and their sessions
- *	cluster_views.c     the network state in the nodes' kernels
+ *	cluster_views.c     each node's view of the networks, as applied in its kernel
  *	cluster_client.c    operators' requests
  *	cluster_files.c     versions of secrets and configs
- *	cluster_stacks.c    a stack and its generations
+ *	cluster_stacks.c    a stack and its generations (deployed versions)
  *	cluster_data.c      a service that keeps data in local volumes
  *	cluster_kinds.c     services that are global, need devices, or have a dependency
  *	cluster_nodes.c     nodes that leave permanently, and nodes that join
- *	cluster_releases.c  upgrades, and the cluster's level
- *	cluster_calm.c      healing, then the calm phase, in which nothing fails at random
+ *	cluster_releases.c  upgrades, and the cluster's level (the version of its data format)
+ *	cluster_calm.c      recovery from the faults, then a calm phase without random faults
  *	cluster_check.c     invariants, and checks of the final state
  *	cluster_overview.c  the dashboard's counts, compared with a recount
  *	cluster_indexes.c   the managers' indexes, compared with their store
@@ -31,23 +31,23 @@
 #include "tests/sim/sim_member.h"
 #include "tests/sim/sim_work.h"
 
-#define NETWORK        "net"
-#define SECOND_NETWORK "second"
-#define DEVICE         "gpu"
+#define NETWORK_NAME        "net"
+#define SECOND_NETWORK_NAME "second"
+#define DEVICE_KIND         "gpu"
 
 enum {
 	NETWORK_ID = 77,
 	SECOND_NETWORK_ID,
-	MANAGERS = 3,
-	AGENTS = 8,
+	N_MANAGERS = 3,
+	N_AGENTS = 8,
 	FAULT_PHASE_MS = 30000,
 	HEAL_PHASE_MS = 60000,
-	MAX_INDEX = 60000, /* states are compared only below this log index */
+	MAX_COMPARED_INDEX = 60000, /* the managers' states are compared below this log index */
 	MAX_SERVICES = 12,
-	FILES = 4,                    /* a "file" is a secret or a config */
-	REPORT_MS = 300,              /* the interval between an agent's reports */
+	N_FILES = 4,                  /* a "file" is a secret or a config */
+	REPORT_INTERVAL_MS = 300,     /* between an agent's reports */
 	MAX_AGENT_DOWNTIME_MS = 8000, /* between a kill and the restart */
-	NODE_MEMORY = 600,            /* all possible tasks fit on seven of the nodes */
+	NODE_MEMORY = 600,            /* enough for all tasks even if one node is missing */
 	MAX_TASK_MEMORY = 25,         /* the largest reservation of a task */
 };
 
@@ -68,7 +68,7 @@ struct manager {
 	struct assign *assign;
 	struct overview *overview;
 	struct sw_list proposals;
-	uint64_t next_pass_ms; /* the deadline for the next pass */
+	uint64_t next_pass_ms; /* when the leader's loop must run next */
 	uint64_t epoch;        /* identifies its latest period as leader; 0 if it has never led */
 	bool leading, was_leading; /* `was_leading` is the value of `leading` at the last tick */
 	uint32_t level;            /* the level that its release supports */
@@ -80,17 +80,18 @@ struct agent {
 	struct world *world;
 	struct host host;
 	uint64_t node_id; /* IDs start at 1 */
-	/* the new ID in a join request whose outcome is not yet known, or 0 */
+	/* the ID that it will get if its pending join request succeeds, or 0 */
 	uint64_t next_node_id;
 	uint32_t level;    /* the level that its release supports */
 	int manager_index; /* the manager it is attached to, or -1 */
-	uint64_t epoch;    /* epoch of the leader that has received every task's status, or 0 */
+	/* the epoch of the leader to which it has sent every task's status, or 0 */
+	uint64_t synced_epoch;
 	uint64_t next_attach_ms, next_report_ms;
 	uint64_t restart_at_ms; /* when it restarts after a kill */
 	/* (task ID, network ID) -> struct endpoint_state: which tasks get connections */
 	struct omap endpoints;
-	struct sw_list pending_views; /* changes not yet applied by the kernel */
-	uint64_t seen_version;        /* its latest assignments' version; 0 after a restart */
+	struct sw_list pending_views; /* network changes that the kernel has not yet applied */
+	uint64_t seen_version;        /* version of its latest assignments; 0 after a restart */
 	uint64_t highest_version;     /* like `seen_version`, but kept when the agent restarts */
 	uint64_t last_not_ready_ms;   /* when a manager last considered this node not ready */
 	bool down;                    /* the host is down */
@@ -102,31 +103,31 @@ struct agent {
 struct expected_service { /* what operators expect of a service after their acknowledged writes */
 	uint64_t id;
 	char name[32];
-	uint64_t replicas;      /* as of the last acknowledged write */
-	bool acked, removing;   /* whether its creation and its removal were acknowledged */
-	bool uncertain;         /* the outcome of a write is unknown */
+	uint64_t replicas; /* as of the last acknowledged write */
+	bool creation_acked, removal_acked;
+	bool outcome_unknown;   /* a write may or may not have been applied */
 	bool had_failing_image; /* it had a failing image when the calm phase began */
 	uint64_t min_running;   /* the fewest running tasks allowed in the calm phase */
 	uint64_t tasks_digest;  /* identifies its live tasks before a calm-phase step */
 	bool task_failed; /* the calm phase has made one of its tasks crash or turn unhealthy */
 };
 
-struct expected_file { /* a named secret or config, across its versions */
+struct expected_file { /* what operators expect of a secret or config */
 	Pb__Kind kind;
 	char name[16];
-	uint64_t id;    /* the last acknowledged version */
-	bool uncertain; /* the outcome of a later write is unknown */
+	uint64_t acked_version_id; /* the last acknowledged version */
+	bool outcome_unknown;      /* a later write may or may not have been applied */
 };
 
 /** The whole simulated cluster, and what the checks remember about it. */
 struct world {
 	struct sim sim;
 	struct sim_net net;
-	struct manager managers[MANAGERS];
-	struct agent agents[AGENTS];
+	struct manager managers[N_MANAGERS];
+	struct agent agents[N_AGENTS];
 	struct expected_service services[MAX_SERVICES];
 	size_t n_services;
-	struct expected_file files[FILES];
+	struct expected_file files[N_FILES];
 	/* the number of file versions written so far; version n contains the number n */
 	uint64_t last_file_version;
 	/* (ID of a secret or config, 0) -> its content, cast to a pointer */
@@ -140,15 +141,15 @@ struct world {
 		dependent_service_id;  /* created by cluster_kinds.c */
 	uint32_t started_device_slots; /* bitmask: the device service's slots that have started */
 	uint64_t last_node_id;         /* the highest ID that a node ever had */
-	uint64_t n_logins;             /* how many times the registry credentials have changed */
+	uint64_t n_credential_changes; /* counts changes to the registry's credentials */
 	uint64_t n_extra_networks;     /* unused networks that operators have created */
 	/* (task ID, 0) -> 1 + the time when it was first asked to stop, cast to a pointer */
 	struct omap stopping_since;
 	/* (task ID, 0) -> 1 + the time when it last started running, cast to a pointer */
 	struct omap running_since;
-	uint64_t digests[MAX_INDEX]; /* the first state digest seen at each index */
-	uint64_t max_applied;        /* the highest index that a manager has applied */
-	uint64_t n_stops_checked, n_arrivals_checked; /* an arrival is a task becoming reachable */
+	uint64_t state_digests[MAX_COMPARED_INDEX]; /* the first one seen at each log index */
+	uint64_t max_applied_index;                 /* the highest that any manager has applied */
+	uint64_t n_stop_checks, n_reachability_checks; /* for the run's summary */
 	uint64_t last_epoch;
 	bool may_downgrade; /* hosts may be downgraded, so the level must not rise */
 	bool healing;       /* faults and random requests have ended */
@@ -161,8 +162,8 @@ struct world {
  * debugging; they are printed after the message.
  */
 void world_fail(struct world *w, const char *message, uint64_t a, uint64_t b);
-/** Runs the simulation for `ms`, injecting faults if `faults` is set. */
-void world_run(struct world *w, uint64_t ms, bool faults);
+/** Runs the simulation for `ms` milliseconds. */
+void world_run(struct world *w, uint64_t ms, bool inject_faults);
 /**
  * Stops injecting faults, waits, and checks that every acknowledged change is in effect. Then runs
  * the calm phase (cluster_calm.c).
@@ -189,8 +190,8 @@ void agent_init(struct agent *a, struct world *w, uint64_t node_id);
 /** Call this after sim_fini. */
 void agent_fini(struct agent *a);
 void agent_tick(struct agent *a);
-/** Kills the agent, and restarts it after `ms`. Its host and containers keep running. */
-void agent_kill(struct agent *a, uint64_t ms);
+/** Kills the agent, and restarts it after `downtime_ms`. Its host and containers keep running. */
+void agent_kill(struct agent *a, uint64_t downtime_ms);
 /** Crashes the host, which also ends its containers. */
 void agent_crash_host(struct agent *a);
 
@@ -198,31 +199,35 @@ void agent_crash_host(struct agent *a);
 /** Callbacks for struct host_ops; `arg` is the agent. */
 void views_receive(void *arg, const Pb__NetworkView *v);
 void views_forget(void *arg, uint64_t network_id);
-/** Applies the changes that are due, and acknowledges them. Returns false if there were none. */
+/**
+ * Applies the network changes that are due, and acknowledges them. Returns false if there were
+ * none.
+ */
 bool views_apply_due(struct agent *a);
-/** Drops the pending changes. If `also_applied` is set, drops the applied ones too. */
+/** Drops the pending network changes. If `also_applied` is set, drops the applied ones too. */
 void views_drop(struct agent *a, bool also_applied);
 /**
- * If `ready` is true, returns whether the host sends new connections to the task; otherwise,
- * whether it refuses them. This covers connections from the host's own containers and those through
- * the ingress.
+ * Returns true if the host has an endpoint for the task and the endpoint's readiness equals
+ * `ready`. A host sends new connections only to ready endpoints. Connections from the host's own
+ * containers and from the ingress both count.
  */
-bool views_has_route(const struct agent *a, const struct store *s, const Pb__Task *t, bool ready);
+bool views_task_readiness_is(const struct agent *a, const struct store *s, const Pb__Task *t,
+			     bool ready);
 
 /* cluster_client.c */
 void client_tick(struct world *w);
 /** Returns the context in which the manager handles an operator's request. */
-struct control control_of(struct manager *m);
+struct control request_context_of(struct manager *m);
 /** Completion callback for manager_propose: `arg` is a struct expected_service. */
-void client_on_done(void *arg, int rc);
-/** Like manager_propose, but refuses a write that the API would queue behind others. */
+void client_on_write_done(void *arg, int rc);
+/** Like manager_propose, but refuses a write that the real API would queue behind other writes. */
 bool client_propose(struct manager *m, const struct store_tx *tx, void (*done)(void *arg, int rc),
 		    void *arg);
 /** Updates the service to this image. */
 void begin_update(struct manager *m, struct store_tx *tx, uint64_t service_id, const char *image);
 /**
- * Returns an update config that continues after failures. No simulated operator would resume a
- * paused update.
+ * Returns an update config that continues after failures, because the simulated operators never
+ * resume a paused update.
  */
 Pb__UpdateConfig *client_update_config(void);
 /** Suspends or resumes the scheduled job. */
@@ -242,16 +247,17 @@ void files_add_refs(struct world *w, Pb__ContainerSpec *c);
  * Checks that a container gets the file versions that its revision names. A callback for struct
  * host_ops; `arg` is the agent.
  */
-void files_check_create(void *arg, uint64_t task_id, const struct rt_spec *spec);
+void files_check_new_container(void *arg, uint64_t task_id, const struct rt_spec *spec);
 void files_check_change(struct manager *m, const struct store_change *c);
 /** Whether the service uses the file, according to this manager's state. */
-bool files_is_used(const struct manager *m, const struct expected_file *f, uint64_t service_id);
-void files_check_end(struct manager *m);
+bool files_is_used_by_service(const struct manager *m, const struct expected_file *f,
+			      uint64_t service_id);
+void files_check_final_state(struct manager *m);
 
 /* cluster_data.c */
 uint64_t data_create_service(struct store_tx *tx, struct control *c);
-void data_check_placement(struct manager *m, const Pb__Task *old, const Pb__Task *next);
-void data_check_end(struct manager *m);
+void data_check_placement(struct manager *m, const Pb__Task *before, const Pb__Task *after);
+void data_check_final_state(struct manager *m);
 
 /* cluster_kinds.c */
 /** Changes the registry's credentials. */
@@ -259,16 +265,16 @@ void kinds_change_credentials(struct world *w, struct manager *leader);
 void kinds_note_credentials(struct agent *a, const Pb__Assignments *m);
 /** A callback for struct host_ops; `arg` is the agent. */
 void kinds_check_pull(void *arg, const char *image, const char *auth);
-void kinds_create(struct world *w, struct store_tx *tx, struct control *c);
+void kinds_create_services(struct world *w, struct store_tx *tx, struct control *c);
 /** Attaches the task to a network. `id` may be 0 if the name will be resolved later. */
 void kinds_use_network(Pb__TaskSpec *t, const char *name, uint64_t id);
-void kinds_check_task_change(struct manager *m, const Pb__Task *old, const Pb__Task *next);
+void kinds_check_task_change(struct manager *m, const Pb__Task *before, const Pb__Task *after);
 void kinds_check_devices(struct manager *m, const Pb__Node *n);
-void kinds_check_end(struct manager *m);
+void kinds_check_final_state(struct manager *m);
 
 /* cluster_nodes.c */
 void nodes_add(struct store_tx *tx, uint64_t id);
-/** Returns NULL if no host currently has this ID. */
+/** Returns the agent that currently has this node ID, or NULL. */
 struct agent *agent_of(struct world *w, uint64_t node_id);
 void nodes_replace(struct world *w, struct manager *leader);
 /** After the faults, completes each join that was committed but never answered. */
@@ -276,8 +282,8 @@ void nodes_finish_joins(struct world *w, const struct store *s);
 
 /* cluster_releases.c */
 void releases_init(struct world *w);
-void releases_tick(struct world *w, bool faults);
-/** Reports the agent's supported level to the leader. */
+void releases_tick(struct world *w, bool inject_faults);
+/** Tells the leader which level the agent supports. */
 void releases_report_level(const struct agent *a, struct manager *leader);
 /** After the faults, upgrades all hosts so that the level rises. */
 void releases_upgrade_all(struct world *w);
@@ -287,13 +293,13 @@ void releases_upgrade_all(struct world *w);
 void stacks_tick(struct world *w, struct manager *leader);
 void stacks_check_change(struct manager *m, const struct store_change *c);
 void stacks_check_store(struct manager *m);
-void stacks_check_end(struct manager *m);
-/** Whether a revision, or a stored generation of the stack, uses the secret. */
+void stacks_check_final_state(struct manager *m);
+/** Whether the secret is used by a revision or by a stored generation of the stack. */
 bool stacks_use_secret(const struct store *store, uint64_t id);
 
 /* cluster_check.c, cluster_indexes.c and cluster_overview.c */
 /** The `on_change` callback of a store watcher; `arg` is the manager. */
-void check_change(void *arg, const struct store_change *c, uint64_t index);
+void check_store_change(void *arg, const struct store_change *c, uint64_t index);
 void check_store(struct manager *m);
 /** A follower's indexes must match its store. */
 void check_indexes(struct manager *m);
@@ -301,19 +307,19 @@ void check_indexes(struct manager *m);
 void check_overview(struct manager *m);
 extern const Pb__OverviewRequest sim_overview_request;
 /**
- * Returns the state of the running manager that has applied the most entries, or NULL if no manager
+ * Returns the store of the running manager that has applied the most entries, or NULL if no manager
  * is running.
  */
 const struct store *newest_store(const struct world *w);
 /** Checks that a snapshot (a session's first message) lists every task that the node should run. */
-void check_snapshot(const struct agent *a, const Pb__Assignments *m);
-/** The agent must record each task that it accepts. */
-void check_accepted(const struct agent *a, const Pb__Assignments *m);
+void check_assignment_snapshot(const struct agent *a, const Pb__Assignments *m);
+/** Checks that the agent has accepted every task in the message. */
+void check_tasks_accepted(const struct agent *a, const Pb__Assignments *m);
 /** Callbacks for struct host_ops; `arg` is the agent. */
-void check_start(void *arg, uint64_t task_id);
-void check_stop(void *arg, uint64_t task_id);
+void check_task_start(void *arg, uint64_t task_id);
+void check_task_stop(void *arg, uint64_t task_id);
 void report_violation(void *arg, const char *message, uint64_t task_id);
-void check_end(struct world *w);
+void check_final_state(struct world *w);
 bool is_updating(const Pb__Service *s);
 bool has_failing_image(const struct store *store, const Pb__Service *s);
 /** Counts the healthy containers of a service. */

@@ -1,7 +1,8 @@
 /*
- * Agents that run the real task code (agent/task) on simulated hosts. Sessions are simulated too,
- * in place of agent/cluster/session.c and manager/dispatch/dispatch.c: each status reaches the
- * leader at once, and all statuses are sent again when the session or the leader changes.
+ * Agents that run the real task code (agent/task) on simulated hosts. This file also simulates
+ * their sessions, replacing agent/cluster/session.c and manager/dispatch/dispatch.c. Each task
+ * status reaches the leader at once, and all statuses are sent again when the session or the leader
+ * changes. Each period of leadership has a unique number, its epoch.
  */
 #include "proto/msg.h"
 #include "tests/sim/cluster.h"
@@ -30,10 +31,10 @@ static void agent_on_status(void *arg, const Pb__TaskStatus *s)
 	struct agent *a = arg;
 	struct manager *leader = reachable_leader(a);
 
-	if (leader != NULL && a->epoch == leader->epoch)
+	if (leader != NULL && a->synced_epoch == leader->epoch)
 		leader_record_status(leader->leader, a->node_id, s);
 	else
-		a->epoch = 0;
+		a->synced_epoch = 0;
 }
 
 static void send_report(struct agent *a)
@@ -50,9 +51,9 @@ static void send_report(struct agent *a)
 			leader->leader, a->node_id,
 			assign_acked_index(a->world->managers[a->manager_index].assign,
 					   a->node_id));
-	if (a->epoch == leader->epoch)
+	if (a->synced_epoch == leader->epoch)
 		return;
-	a->epoch = leader->epoch;
+	a->synced_epoch = leader->epoch;
 	releases_report_level(a, leader);
 	tasks_report_all(a->host.tasks);
 }
@@ -60,16 +61,16 @@ static void send_report(struct agent *a)
 static void apply_assignments(struct agent *a, const Pb__Assignments *assignments)
 {
 	if (assignments->snapshot)
-		check_snapshot(a, assignments);
+		check_assignment_snapshot(a, assignments);
 	if (assignments->version < a->highest_version)
-		world_fail(a->world, "a node received older assignments than before", a->node_id,
+		world_fail(a->world, "a node received assignments older than its last", a->node_id,
 			   a->highest_version - assignments->version);
 	a->highest_version = assignments->version;
 	kinds_note_credentials(a, assignments);
 	if (assignments->version > a->seen_version)
 		a->seen_version = assignments->version;
 	tasks_apply_assignments(a->host.tasks, assignments);
-	check_accepted(a, assignments);
+	check_tasks_accepted(a, assignments);
 }
 
 static void detach(struct agent *a)
@@ -77,14 +78,14 @@ static void detach(struct agent *a)
 	if (is_attached(a))
 		assign_detach(a->world->managers[a->manager_index].assign, a->node_id);
 	a->manager_index = -1;
-	a->epoch = 0;
+	a->synced_epoch = 0;
 	views_drop(a, false);
 	a->next_attach_ms = a->world->sim.now_ms + 50 + sw_rand_below(&a->world->sim.rand, 500);
 }
 
 static void attach(struct agent *a)
 {
-	int manager_index = (int)sw_rand_below(&a->world->sim.rand, MANAGERS);
+	int manager_index = (int)sw_rand_below(&a->world->sim.rand, N_MANAGERS);
 
 	a->next_attach_ms = a->world->sim.now_ms + 100;
 	if (a->world->managers[manager_index].raft.core == NULL || a->cut_off)
@@ -131,17 +132,17 @@ void agent_tick(struct agent *a)
 		msg_free(&assignments->base);
 	}
 	if (views_apply_due(a) || now >= a->next_report_ms) {
-		a->next_report_ms = now + REPORT_MS;
+		a->next_report_ms = now + REPORT_INTERVAL_MS;
 		send_report(a);
 	}
 }
 
-void agent_kill(struct agent *a, uint64_t ms)
+void agent_kill(struct agent *a, uint64_t downtime_ms)
 {
 	detach(a);
 	host_kill_agent(&a->host);
 	a->seen_version = a->credentials_version = 0;
-	a->restart_at_ms = a->world->sim.now_ms + ms;
+	a->restart_at_ms = a->world->sim.now_ms + downtime_ms;
 }
 
 void agent_crash_host(struct agent *a)
@@ -157,9 +158,9 @@ void agent_init(struct agent *a, struct world *w, uint64_t node_id)
 	static const struct host_ops ops = {
 		.on_status = agent_on_status,
 		.on_pull = kinds_check_pull,
-		.on_create = files_check_create,
-		.on_start = check_start,
-		.on_stop = check_stop,
+		.on_create = files_check_new_container,
+		.on_start = check_task_start,
+		.on_stop = check_task_stop,
 		.on_view = views_receive,
 		.on_forget_network = views_forget,
 		.on_violation = report_violation,

@@ -1,7 +1,7 @@
 /*
- * Heals the cluster after the faults, then runs the calm phase. No host fails in that phase, so
- * updates and drains must stay within each service's budget: the number of its tasks that may be
- * down at once.
+ * Heals the cluster after the faults, then runs the calm phase. Hosts do not fail in the calm
+ * phase, so updates and drains must stay within each service's budget: the number of its tasks that
+ * may be down at once.
  */
 #include "manager/leader/drain.h"
 #include "proto/task_state.h"
@@ -19,9 +19,10 @@ static uint64_t required_running_tasks(const Pb__Service *s)
 	return s->spec->replicas > budget ? s->spec->replicas - budget : 0;
 }
 
-static void run_and_check_budgets(struct world *w, uint64_t ms)
+static void run_and_check_budgets(struct world *w, uint64_t duration_ms)
 {
-	for (uint64_t end = w->sim.now_ms + ms; w->sim.now_ms < end && w->failure[0] == 0;) {
+	for (uint64_t end = w->sim.now_ms + duration_ms;
+	     w->sim.now_ms < end && w->failure[0] == 0;) {
 		struct manager *leader = find_leader(w);
 		uint64_t running[MAX_SERVICES];
 
@@ -39,11 +40,11 @@ static void run_and_check_budgets(struct world *w, uint64_t ms)
 	}
 }
 
-/* Updates every service to `image`. If `image` is NULL, each gets a random good image. */
+/* Updates every service to `image`. If `image` is NULL, each service gets a random good image. */
 static void update_all_services(struct world *w, const char *image)
 {
 	struct manager *leader = find_leader(w);
-	static struct expected_service ignored_result;
+	static struct expected_service unused_expectation;
 	struct store_tx *tx;
 
 	if (leader == NULL || w->failure[0] != 0)
@@ -58,7 +59,7 @@ static void update_all_services(struct world *w, const char *image)
 		w->services[i].min_running =
 			required_running_tasks(store_tx_get(tx, PB__KIND__KIND_SERVICE, s->id));
 	}
-	client_propose(leader, tx, client_on_done, &ignored_result);
+	client_propose(leader, tx, client_on_write_done, &unused_expectation);
 	store_tx_free(tx);
 }
 
@@ -103,7 +104,7 @@ static bool is_restarted_in_place(const Pb__Service *s)
 
 /* Makes one of the service's tasks crash or become unhealthy. Returns false if it can't. */
 static bool fail_one_task(struct world *w, const struct store *store, uint64_t service_id,
-			  bool unhealthy)
+			  bool make_unhealthy)
 {
 	struct store_iter it = {0};
 
@@ -112,19 +113,19 @@ static bool fail_one_task(struct world *w, const struct store *store, uint64_t s
 
 		if (a == NULL || !task_is_live(t) || !host_task_is_healthy(&a->host, t->id))
 			continue;
-		if (!unhealthy)
+		if (!make_unhealthy)
 			host_crash_task(&a->host, t->id);
-		return !unhealthy || host_make_task_unhealthy(&a->host, t->id);
+		return !make_unhealthy || host_make_task_unhealthy(&a->host, t->id);
 	}
 	return false;
 }
 
 /*
- * Makes one container of each service fail. The agent restarts it, or managers replace the task,
- * depending on the service's restart policy; all other tasks keep running. check_start verifies
- * that a restarting task gets no connections.
+ * Makes one container of each service fail. Depending on the service's restart policy, either the
+ * agent restarts the container or the managers replace the task. All other tasks must keep running.
+ * check_task_start verifies that a restarting task gets no connections.
  */
-static void fail_one_task_per_service(struct world *w, bool unhealthy, uint64_t ms)
+static void fail_one_task_per_service(struct world *w, bool make_unhealthy, uint64_t duration_ms)
 {
 	struct manager *leader = find_leader(w);
 
@@ -135,9 +136,9 @@ static void fail_one_task_per_service(struct world *w, bool unhealthy, uint64_t 
 			continue;
 		w->services[i].min_running = s->spec->replicas > 0 ? s->spec->replicas - 1 : 0;
 		w->services[i].tasks_digest = live_tasks_digest(leader->store, s->id);
-		w->services[i].task_failed = fail_one_task(w, leader->store, s->id, unhealthy);
+		w->services[i].task_failed = fail_one_task(w, leader->store, s->id, make_unhealthy);
 	}
-	run_and_check_budgets(w, ms);
+	run_and_check_budgets(w, duration_ms);
 	leader = find_leader(w);
 	for (size_t i = 0; leader != NULL && w->failure[0] == 0 && i < w->n_services; i++) {
 		const Pb__Service *s = store_service(leader->store, w->services[i].id);
@@ -165,7 +166,7 @@ static void restart_agents(struct world *w)
 		w->services[i].min_running = s != NULL ? s->spec->replicas : 0;
 		w->services[i].tasks_digest = live_tasks_digest(leader->store, w->services[i].id);
 	}
-	for (int i = 0; i < AGENTS; i++)
+	for (int i = 0; i < N_AGENTS; i++)
 		agent_kill(&w->agents[i], sw_rand_below(&w->sim.rand, MAX_AGENT_DOWNTIME_MS));
 	run_and_check_budgets(w, MAX_AGENT_DOWNTIME_MS + 5000);
 	leader = find_leader(w);
@@ -179,12 +180,12 @@ static void restart_agents(struct world *w)
 /* ---- other steps ---- */
 
 /*
- * Writes new content for a file. Only the services that use it may replace their tasks, and they
- * must stay within their budgets.
+ * Writes new content for a secret or config. Only the services that use it may replace their tasks,
+ * and they must stay within their budgets.
  */
 static void rewrite_file(struct world *w)
 {
-	struct expected_file *f = &w->files[sw_rand_below(&w->sim.rand, FILES)];
+	struct expected_file *f = &w->files[sw_rand_below(&w->sim.rand, N_FILES)];
 	struct manager *leader = find_leader(w);
 
 	for (size_t i = 0; leader != NULL && i < w->n_services; i++) {
@@ -204,10 +205,10 @@ static void rewrite_file(struct world *w)
 
 		if (s == NULL || s->removing || s->spec->replicas == 0)
 			continue;
-		if (files_is_used(leader, f, s->id) ==
+		if (files_is_used_by_service(leader, f, s->id) ==
 		    (live_tasks_digest(leader->store, s->id) == w->services[i].tasks_digest))
 			world_fail(w, "new content did not update exactly the services that use it",
-				   s->id, f->id);
+				   s->id, f->acked_version_id);
 	}
 }
 
@@ -215,12 +216,12 @@ static void rewrite_file(struct world *w)
 static void scale_down_with_stuck_networks(struct world *w)
 {
 	struct manager *leader = find_leader(w);
-	static struct expected_service ignored_result;
+	static struct expected_service unused_expectation;
 	struct store_tx *tx;
 
 	if (leader == NULL || w->failure[0] != 0)
 		return;
-	for (int i = 2; i < AGENTS; i++)
+	for (int i = 2; i < N_AGENTS; i++)
 		w->agents[i].network_stuck = true;
 	tx = store_tx_new(leader->store, sw_wall_ms());
 	for (size_t i = 0; i < w->n_services; i++) {
@@ -231,19 +232,19 @@ static void scale_down_with_stuck_networks(struct world *w)
 		w->services[i].replicas = s->spec->replicas - 1;
 		((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id))->spec->replicas--;
 	}
-	client_propose(leader, tx, client_on_done, &ignored_result);
+	client_propose(leader, tx, client_on_write_done, &unused_expectation);
 	store_tx_free(tx);
 	world_run(w, DRAIN_TIMEOUT_MS + 5000, false);
 	if (w->failure[0] == 0)
-		check_end(w);
-	for (int i = 0; i < AGENTS; i++)
+		check_final_state(w);
+	for (int i = 0; i < N_AGENTS; i++)
 		w->agents[i].network_stuck = false;
 }
 
 static void drain_two_nodes(struct world *w)
 {
 	struct manager *leader = find_leader(w);
-	static struct expected_service ignored_result;
+	static struct expected_service unused_expectation;
 	struct store_tx *tx;
 
 	if (leader == NULL || w->failure[0] != 0)
@@ -256,7 +257,7 @@ static void drain_two_nodes(struct world *w)
 		if (store_service(leader->store, w->services[i].id) != NULL)
 			w->services[i].min_running = required_running_tasks(
 				store_service(leader->store, w->services[i].id));
-	client_propose(leader, tx, client_on_done, &ignored_result);
+	client_propose(leader, tx, client_on_write_done, &unused_expectation);
 	store_tx_free(tx);
 	/*
 	 * Allow plenty of time: bin packing may have put all of a service's tasks on one node, and
@@ -270,6 +271,7 @@ static void drain_two_nodes(struct world *w)
 		while (leader != NULL && omap_next(&it) != NULL) {
 			const Pb__Task *t = store_task(leader->store, it.key.a);
 
+			/* Tasks of jobs (`run` is not 0) may stay on a drained node. */
 			if (host_runs_task(&w->agents[i].host, it.key.a) &&
 			    (t == NULL || t->run == 0))
 				world_fail(w, "a drained node still runs a task", it.key.a,
@@ -279,8 +281,8 @@ static void drain_two_nodes(struct world *w)
 }
 
 /*
- * Returns how many runs the scheduled job has missed. Returns 0 if its schedule forbids overlapping
- * runs, because such a job may miss runs even while there is a leader.
+ * Returns how many runs the scheduled job (job_ids[1]) has missed. Returns 0 if its schedule
+ * forbids overlapping runs, because such a job may miss runs even while there is a leader.
  */
 static uint64_t count_missed_runs(struct world *w)
 {
@@ -297,8 +299,8 @@ static void run_calm_phase(struct world *w)
 {
 	struct manager *leader = find_leader(w);
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-	static struct expected_service ignored_result;
-	uint64_t missed = count_missed_runs(w);
+	static struct expected_service unused_expectation;
+	uint64_t missed_before = count_missed_runs(w);
 
 	w->calm = true;
 	for (size_t i = 0; i < w->n_services; i++) {
@@ -306,39 +308,39 @@ static void run_calm_phase(struct world *w)
 
 		w->services[i].had_failing_image = s != NULL && has_failing_image(leader->store, s);
 	}
-	for (int i = 0; i < AGENTS; i++)
+	for (int i = 0; i < N_AGENTS; i++)
 		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, w->agents[i].node_id))
 			->spec->availability = PB__AVAILABILITY__ACTIVE;
-	client_propose(leader, tx, client_on_done, &ignored_result);
+	client_propose(leader, tx, client_on_write_done, &unused_expectation);
 	store_tx_free(tx);
 	update_all_services(w, NULL);
 	run_and_check_budgets(w, 60000);
 	for (size_t i = 0; i < w->n_services; i++)
 		w->services[i].had_failing_image = false; /* every service has a good version now */
 	if (w->failure[0] == 0)
-		check_end(w);
+		check_final_state(w);
 	restart_agents(w);
 	fail_one_task_per_service(w, false, 10000);
 	fail_one_task_per_service(w, true, 25000);
 	rewrite_file(w);
 	if (w->failure[0] == 0)
-		check_end(w);
+		check_final_state(w);
 	scale_down_with_stuck_networks(w);
 	update_all_services(w, IMAGE_UNHEALTHY);
 	run_and_check_budgets(w, 60000);
 	if (w->failure[0] == 0)
 		check_rolled_back(w);
 	drain_two_nodes(w);
-	if (count_missed_runs(w) != missed)
-		world_fail(w, "the scheduled job missed a run although there was a leader", missed,
-			   count_missed_runs(w));
+	if (count_missed_runs(w) != missed_before)
+		world_fail(w, "the scheduled job missed a run although there was a leader",
+			   missed_before, count_missed_runs(w));
 	if (w->failure[0] == 0)
-		check_end(w);
+		check_final_state(w);
 }
 
 /*
- * Resumes the scheduled job. The write is retried, because it is refused while a conflicting write
- * is in progress.
+ * Resumes the scheduled job (job_ids[1]). The write is retried, because it is refused while a
+ * conflicting write is in progress.
  */
 static void resume_schedule(struct world *w)
 {
@@ -360,11 +362,11 @@ void world_heal(struct world *w)
 	struct manager *leader;
 
 	w->healing = true;
-	for (int i = 0; i < AGENTS; i++)
+	for (int i = 0; i < N_AGENTS; i++)
 		w->agents[i].host.calm = true;
 	memset(w->net.blocked, 0, sizeof w->net.blocked);
 	w->net.loss_percent = w->net.dup_percent = 0;
-	for (int i = 0; i < MANAGERS; i++) {
+	for (int i = 0; i < N_MANAGERS; i++) {
 		sim_disk_set_faults(w->managers[i].raft.disk, 0, 0);
 		if (w->managers[i].raft.core == NULL)
 			manager_boot(&w->managers[i]);
@@ -377,7 +379,7 @@ void world_heal(struct world *w)
 	leader = find_leader(w);
 	if (leader != NULL)
 		nodes_finish_joins(w, leader->store);
-	for (int i = 0; i < AGENTS; i++)
+	for (int i = 0; i < N_AGENTS; i++)
 		w->agents[i].down = w->agents[i].cut_off = w->agents[i].network_stuck = false;
 	world_run(w, 5000, false);
 	releases_upgrade_all(w);
@@ -385,17 +387,17 @@ void world_heal(struct world *w)
 	leader = find_leader(w);
 	if (leader != NULL && store_node(leader->store, w->agents[0].node_id) != NULL) {
 		struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-		static struct expected_service ignored_result;
+		static struct expected_service unused_expectation;
 
 		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, w->agents[0].node_id))
 			->spec->availability = PB__AVAILABILITY__ACTIVE;
-		client_propose(leader, tx, client_on_done, &ignored_result);
+		client_propose(leader, tx, client_on_write_done, &unused_expectation);
 		store_tx_free(tx);
 	}
 	resume_schedule(w);
 	world_run(w, HEAL_PHASE_MS, false);
 	if (w->failure[0] == 0)
-		check_end(w);
+		check_final_state(w);
 	if (w->failure[0] == 0)
 		run_calm_phase(w);
 }

@@ -2,12 +2,12 @@
  * The invariants of the simulated cluster.
  *
  * - As entries are applied: the rules of manager/leader/rules.h hold; addresses, VNIs and ports are
- *   unique; a slot has at most one live task, except during an update or a move; a task is marked
- *   reachable only if every node sends it connections.
+ *   unique; a slot has at most one live task, except while the task is being updated or moved to
+ *   another node; a task is marked reachable only if every node sends it connections.
  * - When an agent acts: no task that should run is stopped or dropped, and no task is stopped while
  *   a node still sends it new connections.
- * - After the faults: no acknowledged write is lost, and exactly the desired tasks run and get
- *   connections.
+ * - After the faults: no acknowledged write is lost, and the desired tasks, and no others, are
+ *   running and receiving connections.
  */
 #include "manager/leader/drain.h"
 #include "manager/leader/rules.h"
@@ -17,7 +17,7 @@
 
 #include <string.h>
 
-/* In the calm phase, all nodes apply the managers' state within this time. */
+/* Once the faults have ended, all nodes apply the managers' state within this time. */
 enum { PROPAGATION_MS = 1000 };
 
 static bool is_ready(const Pb__Node *n)
@@ -25,7 +25,10 @@ static bool is_ready(const Pb__Node *n)
 	return n != NULL && n->state == PB__NODE_STATE__NODE_READY;
 }
 
-/* Records when the task was first asked to stop. Deleting the task (`t` is NULL) counts too. */
+/*
+ * Records when the task was first asked to stop, or was deleted (`t` is NULL). Times are stored
+ * plus 1, so that 0 means "never".
+ */
 static void note_stopping(struct world *w, uint64_t task_id, const Pb__Task *t)
 {
 	if ((t == NULL || t->desired > PB__TASK_STATE__TASK_RUNNING) &&
@@ -38,7 +41,7 @@ const struct store *newest_store(const struct world *w)
 {
 	const struct store *newest = NULL;
 
-	for (int i = 0; i < MANAGERS; i++)
+	for (int i = 0; i < N_MANAGERS; i++)
 		if (w->managers[i].raft.core != NULL &&
 		    (newest == NULL || store_index(w->managers[i].store) > store_index(newest)))
 			newest = w->managers[i].store;
@@ -54,7 +57,7 @@ void report_violation(void *arg, const char *message, uint64_t task_id)
 	world_fail(a->world, message, task_id, a->node_id);
 }
 
-static bool lists_task(const Pb__Assignments *m, uint64_t task_id)
+static bool assignments_include_task(const Pb__Assignments *m, uint64_t task_id)
 {
 	for (size_t i = 0; i < m->n_tasks; i++)
 		if (m->tasks[i]->task->id == task_id)
@@ -66,24 +69,26 @@ static bool lists_task(const Pb__Assignments *m, uint64_t task_id)
  * A manager that lags behind does not know about the newest tasks. Even so, its snapshot of the
  * assignments must not make a node drop them.
  */
-void check_snapshot(const struct agent *a, const Pb__Assignments *m)
+void check_assignment_snapshot(const struct agent *a, const Pb__Assignments *m)
 {
 	struct omap_iter it = omap_begin(&a->host.records);
 
 	for (const Pb__TaskRecord *r; (r = omap_next(&it)) != NULL;) {
 		const Pb__Task *t = store_task(newest_store(a->world), it.key.a);
 
-		if (t != NULL && task_is_live(t) && r->status == NULL && !lists_task(m, t->id))
+		if (t != NULL && task_is_live(t) && r->status == NULL &&
+		    !assignments_include_task(m, t->id))
 			world_fail(a->world, "a task that should run was dropped", t->id,
 				   a->node_id);
 	}
 }
 
 /*
- * Checks that the agent has accepted each task. It would reject a task whose revision it lacks, and
- * managers send each revision only once (manager/dispatch/assign.c).
+ * Checks that the agent has accepted each task. An agent rejects a task if it lacks the task's
+ * revision, which could happen because managers send each revision only once
+ * (manager/dispatch/assign.c).
  */
-void check_accepted(const struct agent *a, const Pb__Assignments *m)
+void check_tasks_accepted(const struct agent *a, const Pb__Assignments *m)
 {
 	for (size_t i = 0; i < m->n_tasks; i++) {
 		const Pb__Task *t = m->tasks[i]->task;
@@ -97,10 +102,10 @@ void check_accepted(const struct agent *a, const Pb__Assignments *m)
 }
 
 /*
- * In the calm phase, no node may still send connections to a task that is being started or
- * restarted.
+ * In the calm phase (cluster_calm.c), no node may still send connections to a task that is being
+ * started or restarted.
  */
-void check_start(void *arg, uint64_t task_id)
+void check_task_start(void *arg, uint64_t task_id)
 {
 	const struct agent *a = arg;
 	struct world *w = a->world;
@@ -109,17 +114,18 @@ void check_start(void *arg, uint64_t task_id)
 
 	if (t != NULL && task_is_dead(t))
 		world_fail(w, "a task was started after it had ended", task_id, a->node_id);
-	for (int i = 0; w->calm && t != NULL && i < AGENTS; i++)
-		if (!w->agents[i].network_stuck && views_has_route(&w->agents[i], s, t, true))
+	for (int i = 0; w->calm && t != NULL && i < N_AGENTS; i++)
+		if (!w->agents[i].network_stuck &&
+		    views_task_readiness_is(&w->agents[i], s, t, true))
 			world_fail(w, "a node sends connections to a task that is starting",
 				   task_id, w->agents[i].node_id);
 }
 
 /*
- * A healthy program may be stopped only at the managers' request, and only once all ready nodes
- * have stopped sending it new connections or DRAIN_TIMEOUT_MS has passed.
+ * A healthy task may be stopped only at the managers' request, and only once all ready nodes have
+ * stopped sending it new connections or DRAIN_TIMEOUT_MS has passed.
  */
-void check_stop(void *arg, uint64_t task_id)
+void check_task_stop(void *arg, uint64_t task_id)
 {
 	const struct agent *a = arg;
 	struct world *w = a->world;
@@ -134,13 +140,13 @@ void check_stop(void *arg, uint64_t task_id)
 	    w->sim.now_ms + 1 >= stopping_since + DRAIN_TIMEOUT_MS ||
 	    a->last_not_ready_ms + 1 >= stopping_since || !is_ready(store_node(s, a->node_id)))
 		return;
-	for (int i = 0; i < AGENTS; i++)
+	for (int i = 0; i < N_AGENTS; i++)
 		if (w->agents[i].last_not_ready_ms + 1 < stopping_since &&
 		    is_ready(store_node(s, w->agents[i].node_id)) &&
-		    views_has_route(&w->agents[i], s, t, true))
-			world_fail(w, "a task was stopped while it still got connections", t->id,
+		    views_task_readiness_is(&w->agents[i], s, t, true))
+			world_fail(w, "a task was stopped while still receiving connections", t->id,
 				   w->agents[i].node_id);
-	w->n_stops_checked++;
+	w->n_stop_checks++;
 }
 
 /* ---- managers' decisions ---- */
@@ -156,30 +162,30 @@ static void note_running(struct world *w, const Pb__Task *t)
 /*
  * A task counts as reachable once every ready node sends it connections, or after DRAIN_TIMEOUT_MS.
  */
-static void check_became_reachable(const struct manager *m, const Pb__Task *old,
-				   const Pb__Task *next)
+static void check_became_reachable(const struct manager *m, const Pb__Task *before,
+				   const Pb__Task *after)
 {
 	struct world *w = m->world;
 	uint64_t running_since =
-		(uint64_t)(uintptr_t)omap_get(&w->running_since, omap_id(next->id));
+		(uint64_t)(uintptr_t)omap_get(&w->running_since, omap_id(after->id));
 
-	if (next->n_networks == 0 || !next->reachable || (old != NULL && old->reachable) ||
-	    next->desired > PB__TASK_STATE__TASK_RUNNING ||
+	if (after->n_networks == 0 || !after->reachable || (before != NULL && before->reachable) ||
+	    after->desired > PB__TASK_STATE__TASK_RUNNING ||
 	    w->sim.now_ms + 1 >= running_since + DRAIN_TIMEOUT_MS)
 		return;
-	for (int i = 0; i < AGENTS; i++) {
+	for (int i = 0; i < N_AGENTS; i++) {
 		const struct agent *a = &w->agents[i];
 
 		if (a->last_not_ready_ms + 1 < running_since &&
 		    is_ready(store_node(m->store, a->node_id)) &&
-		    views_has_route(a, m->store, next, false))
+		    views_task_readiness_is(a, m->store, after, false))
 			world_fail(w, "a task is marked reachable before every node routes to it",
-				   next->id, a->node_id);
+				   after->id, a->node_id);
 	}
-	w->n_arrivals_checked++;
+	w->n_reachability_checks++;
 }
 
-void check_change(void *arg, const struct store_change *c, uint64_t index)
+void check_store_change(void *arg, const struct store_change *c, uint64_t index)
 {
 	struct manager *m = arg;
 	const char *broken_rule = rules_check_change(c);
@@ -192,7 +198,8 @@ void check_change(void *arg, const struct store_change *c, uint64_t index)
 		data_check_placement(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 		kinds_check_task_change(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 	}
-	if (c->kind == PB__KIND__KIND_TASK && c->new != NULL &&index > m->world->max_applied) {
+	if (c->kind == PB__KIND__KIND_TASK &&
+	    c->new != NULL &&index > m->world->max_applied_index) {
 		note_running(m->world, (const Pb__Task *)c->new);
 		check_became_reachable(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 	}
@@ -311,7 +318,7 @@ void check_store(struct manager *m)
 static void for_each_running(struct world *w, const struct store *store,
 			     void (*visit)(void *arg, const Pb__Task *t), void *arg)
 {
-	for (int i = 0; i < AGENTS; i++) {
+	for (int i = 0; i < N_AGENTS; i++) {
 		struct omap_iter it = omap_begin(&w->agents[i].host.containers);
 
 		while (omap_next(&it) != NULL) {
@@ -385,26 +392,26 @@ static void check_tasks_reachable(struct world *w, const struct store *s)
 		if (running_since == 0 || !task_is_live(t) ||
 		    w->sim.now_ms < running_since + PROPAGATION_MS)
 			continue;
-		for (int i = 0; i < AGENTS; i++)
+		for (int i = 0; i < N_AGENTS; i++)
 			if (!w->agents[i].network_stuck &&
-			    views_has_route(&w->agents[i], s, t, false))
+			    views_task_readiness_is(&w->agents[i], s, t, false))
 				world_fail(w, "a node refuses connections to a running task", t->id,
 					   w->agents[i].node_id);
 	}
 }
 
 /*
- * Whether the service's update is allowed to be unfinished at the end of the run. If a service is
- * rolled back to a version that also crashes, the rollback has to wait for in-place restarts, whose
- * delays keep growing.
+ * A service may be rolled back to a version that also crashes. The rollback then has to wait while
+ * agents restart the containers with ever longer delays, so it may still be unfinished at the end
+ * of the run.
  */
-static bool waits_for_restarts(const struct store *store, const Pb__Service *s)
+static bool rollback_waits_for_restarts(const struct store *store, const Pb__Service *s)
 {
 	return has_failing_image(store, s) && s->spec->task->restart == NULL &&
 	       strcmp(s->spec->task->container->image, IMAGE_UNSTARTABLE) != 0;
 }
 
-void check_end(struct world *w)
+void check_final_state(struct world *w)
 {
 	struct manager *leader = find_leader(w);
 
@@ -414,13 +421,13 @@ void check_end(struct world *w)
 	}
 	check_store(leader);
 	check_tasks_reachable(w, leader->store);
-	for (int i = 0; i < MANAGERS; i++)
+	for (int i = 0; i < N_MANAGERS; i++)
 		if (w->managers[i].raft.core != NULL && !w->managers[i].leading)
 			check_indexes(&w->managers[i]);
-	files_check_end(leader);
-	stacks_check_end(leader);
-	data_check_end(leader);
-	kinds_check_end(leader);
+	files_check_final_state(leader);
+	stacks_check_final_state(leader);
+	data_check_final_state(leader);
+	kinds_check_final_state(leader);
 	for (size_t i = 0; i < SW_COUNT(w->job_ids); i++) {
 		const Pb__Service *svc = store_service(leader->store, w->job_ids[i]);
 		const char *violation =
@@ -432,29 +439,32 @@ void check_end(struct world *w)
 			world_fail(w, "a job has disappeared", w->job_ids[i], i);
 	}
 	for (size_t i = 0; i < w->n_services; i++) {
-		const struct expected_service *s = &w->services[i];
-		const Pb__Service *svc = store_service(leader->store, s->id);
+		const struct expected_service *expected = &w->services[i];
+		const Pb__Service *svc = store_service(leader->store, expected->id);
 
-		if (s->acked && !s->uncertain && !s->removing && svc == NULL)
-			world_fail(w, "an acknowledged service has disappeared", s->id, i);
-		if (s->removing && svc != NULL)
-			world_fail(w, "a removed service is still there", s->id, i);
+		if (expected->creation_acked && !expected->outcome_unknown &&
+		    !expected->removal_acked && svc == NULL)
+			world_fail(w, "an acknowledged service has disappeared", expected->id, i);
+		if (expected->removal_acked && svc != NULL)
+			world_fail(w, "a removed service is still there", expected->id, i);
 		if (svc == NULL)
 			continue;
-		if (s->acked && !s->uncertain && svc->spec->replicas != s->replicas)
-			world_fail(w, "an acknowledged replica count was lost", s->replicas,
+		if (expected->creation_acked && !expected->outcome_unknown &&
+		    svc->spec->replicas != expected->replicas)
+			world_fail(w, "an acknowledged replica count was lost", expected->replicas,
 				   svc->spec->replicas);
 		if (svc->n_vips != svc->spec->task->n_networks)
-			world_fail(w, "a service lacks a virtual IP", s->id, svc->n_vips);
+			world_fail(w, "a service lacks a virtual IP", expected->id, svc->n_vips);
 		/*
 		 * A service can keep a failing image: if the service has no tasks, nothing fails,
 		 * so the update is never rolled back.
 		 */
 		if (!svc->removing && !has_failing_image(leader->store, svc) &&
-		    count_running(w, leader->store, s->id) != svc->spec->replicas)
+		    count_running(w, leader->store, expected->id) != svc->spec->replicas)
 			world_fail(w, "the number of running tasks differs from the spec",
-				   count_running(w, leader->store, s->id), svc->spec->replicas);
-		if (is_updating(svc) && !waits_for_restarts(leader->store, svc))
-			world_fail(w, "an update did not finish", s->id, i);
+				   count_running(w, leader->store, expected->id),
+				   svc->spec->replicas);
+		if (is_updating(svc) && !rollback_waits_for_restarts(leader->store, svc))
+			world_fail(w, "an update did not finish", expected->id, i);
 	}
 }

@@ -1,4 +1,4 @@
-/* Sends random requests as operators would, and records the results to expect. */
+/* Sends random requests as operators would, and records what their effects should be. */
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -8,21 +8,21 @@
 #include <stdio.h>
 #include <string.h>
 
-void client_on_done(void *arg, int rc)
+void client_on_write_done(void *arg, int rc)
 {
 	struct expected_service *s = arg;
 
 	if (rc == 0)
-		s->acked = true;
+		s->creation_acked = true;
 	else if (rc == SW_EUNKNOWN)
-		s->uncertain = true;
+		s->outcome_unknown = true;
 }
 
 struct write { /* an operator's write in progress */
 	struct manager *manager;
 	void (*done)(void *arg, int rc);
 	void *arg;
-	bool exclusive;
+	bool is_exclusive;
 };
 
 static void write_on_done(void *arg, int rc)
@@ -30,7 +30,7 @@ static void write_on_done(void *arg, int rc)
 	struct write *write = arg;
 
 	write->manager->n_writes--;
-	if (write->exclusive)
+	if (write->is_exclusive)
 		write->manager->has_exclusive_write = false;
 	write->done(write->arg, rc);
 	free(write);
@@ -40,27 +40,28 @@ static void write_on_done(void *arg, int rc)
 bool client_propose(struct manager *m, const struct store_tx *tx, void (*done)(void *arg, int rc),
 		    void *arg)
 {
-	bool exclusive = ctl_is_exclusive(tx);
+	bool is_exclusive = ctl_is_exclusive(tx);
 	struct write *write;
 
 	if (store_tx_is_empty(tx)) {
 		done(arg, 0);
 		return true;
 	}
-	if (m->has_exclusive_write || (exclusive && m->n_writes > 0))
+	if (m->has_exclusive_write || (is_exclusive && m->n_writes > 0))
 		return false;
 	write = sw_new(struct write);
-	*write = (struct write){.manager = m, .done = done, .arg = arg, .exclusive = exclusive};
+	*write = (struct write){
+		.manager = m, .done = done, .arg = arg, .is_exclusive = is_exclusive};
 	if (!manager_propose(m, tx, write_on_done, write)) {
 		free(write);
 		return false;
 	}
 	m->n_writes++;
-	m->has_exclusive_write = exclusive;
+	m->has_exclusive_write = is_exclusive;
 	return true;
 }
 
-struct control control_of(struct manager *m)
+struct control request_context_of(struct manager *m)
 {
 	return (struct control){.env = {.store = m->store,
 					.leader = m->leader,
@@ -78,8 +79,8 @@ Pb__UpdateConfig *client_update_config(void)
 }
 
 /*
- * Returns a restart policy with a time window. Only managers can enforce a window, so agents don't
- * restart such tasks in place (agent/task/restart.c).
+ * Returns a restart policy with a time window. Only managers can enforce a window, so they replace
+ * such tasks, and agents don't restart them (agent/task/restart.c).
  */
 static Pb__RestartPolicy *new_windowed_restart_policy(void)
 {
@@ -104,9 +105,9 @@ static Pb__ServiceSpec *new_spec(struct world *w, const struct expected_service 
 	pb__task_spec__init(spec->task);
 	spec->task->container = sw_new(Pb__ContainerSpec);
 	pb__container_spec__init(spec->task->container);
-	kinds_use_network(spec->task, NETWORK, 0);
+	kinds_use_network(spec->task, NETWORK_NAME, 0);
 	if (sim_chance(&w->sim, 30))
-		kinds_use_network(spec->task, SECOND_NETWORK, 0);
+		kinds_use_network(spec->task, SECOND_NETWORK_NAME, 0);
 	if (sim_chance(&w->sim, 80)) {
 		spec->task->reservations = sw_new(Pb__Resources);
 		pb__resources__init(spec->task->reservations);
@@ -126,7 +127,7 @@ static Pb__ServiceSpec *new_spec(struct world *w, const struct expected_service 
  */
 static void put_service(struct manager *m, struct store_tx *tx, Pb__ServiceSpec *takes_spec)
 {
-	struct control c = control_of(m);
+	struct control c = request_context_of(m);
 	struct sw_error err;
 	int change;
 
@@ -168,7 +169,7 @@ static void create_service(struct world *w, struct manager *leader)
 	if (w->failure[0] == 0 &&
 	    ctl_find_by_name(tx, PB__KIND__KIND_SERVICE, s->name, &s->id) != 0)
 		world_fail(w, "a service was not created", w->n_services, 0);
-	if (!client_propose(leader, tx, client_on_done, s))
+	if (!client_propose(leader, tx, client_on_write_done, s))
 		w->n_services--;
 	store_tx_free(tx);
 }
@@ -176,18 +177,18 @@ static void create_service(struct world *w, struct manager *leader)
 struct change { /* a pending write that updates, scales or removes a service */
 	struct expected_service *service;
 	uint64_t replicas;
-	bool remove;
+	bool is_removal;
 };
 
 static void change_on_done(void *arg, int rc)
 {
 	struct change *c = arg;
 
-	if (rc == 0 && !c->remove)
+	if (rc == 0 && !c->is_removal)
 		c->service->replicas = c->replicas;
-	if (rc == 0 && c->remove)
-		c->service->removing = true;
-	c->service->uncertain |= rc == SW_EUNKNOWN;
+	if (rc == 0 && c->is_removal)
+		c->service->removal_acked = true;
+	c->service->outcome_unknown |= rc == SW_EUNKNOWN;
 	free(c);
 }
 
@@ -249,7 +250,7 @@ static void change_service(struct world *w, struct manager *leader)
 	switch (sw_rand_below(&w->sim.rand, 5)) {
 	case 0:
 		((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id))->removing = true;
-		c->remove = true;
+		c->is_removal = true;
 		break;
 	case 1:
 	case 2:
@@ -266,8 +267,8 @@ static void change_service(struct world *w, struct manager *leader)
 
 static void randomize_availability(struct world *w, struct manager *leader)
 {
-	uint64_t node_id = w->agents[sw_rand_below(&w->sim.rand, AGENTS)].node_id;
-	static struct expected_service ignored_result;
+	uint64_t node_id = w->agents[sw_rand_below(&w->sim.rand, N_AGENTS)].node_id;
+	static struct expected_service unused_expectation;
 	struct store_tx *tx;
 	Pb__Node *n;
 
@@ -277,7 +278,7 @@ static void randomize_availability(struct world *w, struct manager *leader)
 	n = store_tx_edit(tx, PB__KIND__KIND_NODE, node_id);
 	n->spec->availability =
 		sim_chance(&w->sim, 60) ? PB__AVAILABILITY__ACTIVE : PB__AVAILABILITY__DRAIN;
-	client_propose(leader, tx, client_on_done, &ignored_result);
+	client_propose(leader, tx, client_on_write_done, &unused_expectation);
 	store_tx_free(tx);
 }
 
@@ -286,7 +287,7 @@ static void create_network(struct world *w, struct manager *leader)
 {
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
 	Pb__Network *n = sw_new(Pb__Network);
-	static struct expected_service ignored_result;
+	static struct expected_service unused_expectation;
 
 	pb__network__init(n);
 	n->id = sw_id_new(&w->sim.rand);
@@ -294,14 +295,14 @@ static void create_network(struct world *w, struct manager *leader)
 	pb__network_spec__init(n->spec);
 	n->spec->name = sw_asprintf("more%llu", (unsigned long long)++w->n_extra_networks);
 	store_tx_create(tx, PB__KIND__KIND_NETWORK, n);
-	client_propose(leader, tx, client_on_done, &ignored_result);
+	client_propose(leader, tx, client_on_write_done, &unused_expectation);
 	store_tx_free(tx);
 }
 
 void client_suspend_schedule(struct world *w, struct manager *leader, bool suspend)
 {
-	const Pb__Service *s = store_service(leader->store, w->job_ids[1]);
-	static struct expected_service ignored_result;
+	const Pb__Service *s = store_service(leader->store, w->job_ids[1]); /* the scheduled job */
+	static struct expected_service unused_expectation;
 	Pb__ServiceSpec *spec;
 	struct store_tx *tx;
 
@@ -311,7 +312,7 @@ void client_suspend_schedule(struct world *w, struct manager *leader, bool suspe
 	spec = msg_clone_of(Pb__ServiceSpec, s->spec);
 	spec->schedule->suspend = suspend;
 	put_service(leader, tx, spec);
-	client_propose(leader, tx, client_on_done, &ignored_result);
+	client_propose(leader, tx, client_on_write_done, &unused_expectation);
 	store_tx_free(tx);
 }
 
@@ -338,7 +339,7 @@ void client_tick(struct world *w)
 	else if (sim_chance(&w->sim, 20))
 		client_suspend_schedule(w, leader, sim_chance(&w->sim, 50));
 	else if (sim_chance(&w->sim, 60))
-		files_rewrite(leader, &w->files[sw_rand_below(&w->sim.rand, FILES)]);
+		files_rewrite(leader, &w->files[sw_rand_below(&w->sim.rand, N_FILES)]);
 	else
 		randomize_availability(w, leader);
 }

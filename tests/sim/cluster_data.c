@@ -1,6 +1,6 @@
 /*
- * A service whose slots keep data in local volumes. As long as the store records which node has a
- * slot's data, the slot's tasks must not be placed on any other node.
+ * A service in which each slot (replica) keeps its data in a local volume. As long as the store
+ * records which node has a slot's data, the slot's tasks must not be placed on any other node.
  */
 #include "base/mem.h"
 #include "proto/msg.h"
@@ -14,7 +14,7 @@ enum { REPLICAS = 4 };
 uint64_t data_create_service(struct store_tx *tx, struct control *c)
 {
 	Pb__ServiceSpec *spec = sw_new(Pb__ServiceSpec);
-	Pb__Mount *per_slot = sw_new(Pb__Mount), *shared = sw_new(Pb__Mount);
+	Pb__Mount *per_slot_mount = sw_new(Pb__Mount), *shared_mount = sw_new(Pb__Mount);
 
 	pb__service_spec__init(spec);
 	msg_set_str(&spec->name, "data");
@@ -23,16 +23,16 @@ uint64_t data_create_service(struct store_tx *tx, struct control *c)
 	pb__task_spec__init(spec->task);
 	spec->task->container = sw_new(Pb__ContainerSpec);
 	pb__container_spec__init(spec->task->container);
-	pb__mount__init(per_slot);
-	per_slot->type = PB__MOUNT_TYPE__MOUNT_VOLUME;
-	msg_set_str(&per_slot->target, "/own");
-	msg_set_str(&per_slot->source, "own-{{.Task.Slot}}");
-	pb__mount__init(shared);
-	shared->type = PB__MOUNT_TYPE__MOUNT_VOLUME;
-	msg_set_str(&shared->target, "/shared");
-	msg_set_str(&shared->source, "shared");
-	msg_add(&spec->task->container->mounts, &spec->task->container->n_mounts, per_slot);
-	msg_add(&spec->task->container->mounts, &spec->task->container->n_mounts, shared);
+	pb__mount__init(per_slot_mount);
+	per_slot_mount->type = PB__MOUNT_TYPE__MOUNT_VOLUME;
+	msg_set_str(&per_slot_mount->target, "/own");
+	msg_set_str(&per_slot_mount->source, "own-{{.Task.Slot}}");
+	pb__mount__init(shared_mount);
+	shared_mount->type = PB__MOUNT_TYPE__MOUNT_VOLUME;
+	msg_set_str(&shared_mount->target, "/shared");
+	msg_set_str(&shared_mount->source, "shared");
+	msg_add(&spec->task->container->mounts, &spec->task->container->n_mounts, per_slot_mount);
+	msg_add(&spec->task->container->mounts, &spec->task->container->n_mounts, shared_mount);
 	return ctl_create_service(c, tx, spec, 0);
 }
 
@@ -55,31 +55,34 @@ static uint64_t data_node_of(const struct store *s, const Pb__Task *t)
 	return newest != NULL && store_node(s, newest->node_id) != NULL ? newest->node_id : 0;
 }
 
-void data_check_placement(struct manager *m, const Pb__Task *old, const Pb__Task *next)
+void data_check_placement(struct manager *m, const Pb__Task *before, const Pb__Task *after)
 {
 	uint64_t data_node_id;
 
-	if (next->service_id != m->world->data_service_id || next->node_id == 0 ||
-	    (old != NULL && old->node_id == next->node_id))
+	if (after->service_id != m->world->data_service_id || after->node_id == 0 ||
+	    (before != NULL && before->node_id == after->node_id))
 		return;
-	data_node_id = data_node_of(m->store, next);
-	if (data_node_id != 0 && data_node_id != next->node_id)
+	data_node_id = data_node_of(m->store, after);
+	if (data_node_id != 0 && data_node_id != after->node_id)
 		world_fail(m->world, "a task was placed on a node that lacks its data",
-			   data_node_id, next->node_id);
+			   data_node_id, after->node_id);
 }
 
-/* Each slot must be running, or be waiting because the node with its data accepts no tasks. */
-void data_check_end(struct manager *m)
+/*
+ * Each slot's task must be running, unless the node that holds its data accepts no tasks. In that
+ * case, the task's message mentions "its data".
+ */
+void data_check_final_state(struct manager *m)
 {
 	struct store_iter it = {0};
-	uint64_t n = 0;
+	uint64_t n_ok_slots = 0;
 
 	for (const Pb__Task *t;
 	     (t = store_next_service_task(m->store, m->world->data_service_id, &it)) != NULL;)
-		n += task_is_live(t) && (t->state == PB__TASK_STATE__TASK_RUNNING ||
-					 strstr(t->message, "its data") != NULL);
-	if (n < REPLICAS)
+		n_ok_slots += task_is_live(t) && (t->state == PB__TASK_STATE__TASK_RUNNING ||
+						  strstr(t->message, "its data") != NULL);
+	if (n_ok_slots < REPLICAS)
 		world_fail(m->world,
-			   "a slot is neither running nor waiting for the node with its data", n,
-			   REPLICAS);
+			   "a slot is neither running nor waiting for the node with its data",
+			   n_ok_slots, REPLICAS);
 }

@@ -1,11 +1,14 @@
 /*
- * Secrets and configs. Both are called "files" here. The content of each version of a file is a
- * unique number, so that a container with the wrong version can be detected. Changes go through the
- * code of the operator's API (manager/control/files.c).
+ * Secrets and configs. Both are called "files" here. Each version of a file contains a unique
+ * number, so that a container with the wrong version can be detected. Changes go through the code
+ * of the operator's API (manager/control/files.c).
  *
- * The invariants: a version's content never changes; no version that a revision uses is removed;
- * new content creates a revision for exactly the services that use the file; no container starts
- * with a version other than its revision's. At the end, no unused version may be left.
+ * The invariants:
+ * - The content of a version never changes.
+ * - A version is not removed while a service's revision uses it.
+ * - New content creates a revision for each service that uses the file, and for no other.
+ * - A container gets the versions that its revision names.
+ * - No unused version is left at the end.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -42,7 +45,7 @@ static Pb__SecretSpec *new_file_spec(struct world *w, const struct expected_file
 static enum ctl_file_change put_file(struct manager *m, struct store_tx *tx,
 				     struct expected_file *f, uint64_t *ret_id)
 {
-	struct control c = control_of(m);
+	struct control c = request_context_of(m);
 	Pb__SecretSpec *spec = new_file_spec(m->world, f);
 	enum ctl_file_change change = ctl_put_file(&c, tx, f->kind, &spec->base, 0, ret_id);
 
@@ -52,12 +55,12 @@ static enum ctl_file_change put_file(struct manager *m, struct store_tx *tx,
 
 void files_create(struct manager *m, struct store_tx *tx)
 {
-	for (int i = 0; i < FILES; i++) {
+	for (int i = 0; i < N_FILES; i++) {
 		struct expected_file *f = &m->world->files[i];
 
 		f->kind = i % 2 == 0 ? PB__KIND__KIND_SECRET : PB__KIND__KIND_CONFIG;
 		snprintf(f->name, sizeof f->name, "file%d", i);
-		(void)put_file(m, tx, f, &f->id);
+		(void)put_file(m, tx, f, &f->acked_version_id);
 	}
 }
 
@@ -72,7 +75,7 @@ static void add_ref(Pb__FileRef ***refs, size_t *n, const char *name)
 
 void files_add_refs(struct world *w, Pb__ContainerSpec *c)
 {
-	for (int i = 0; i < FILES; i++) {
+	for (int i = 0; i < N_FILES; i++) {
 		if (!sim_chance(&w->sim, 40))
 			continue;
 		if (w->files[i].kind == PB__KIND__KIND_SECRET)
@@ -105,13 +108,14 @@ static void check_updated_services(struct manager *m, const struct store_tx *tx,
 	     (head = store_next(m->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
 		const Pb__Service *old = (const Pb__Service *)head,
 				  *new = store_tx_get(tx, PB__KIND__KIND_SERVICE, head->id);
-		bool uses = file_version_in(old->spec->task, f) != 0 && !old->removing;
+		bool uses_file = file_version_in(old->spec->task, f) != 0 && !old->removing;
 
-		if (uses != (new->revision_id != old->revision_id))
-			world_fail(m->world,
-				   uses ? "a service was not updated although its file changed"
-					: "a service was updated for a file that it does not use",
-				   head->id, version_id);
+		if (uses_file != (new->revision_id != old->revision_id))
+			world_fail(
+				m->world,
+				uses_file ? "a service was not updated although its file changed"
+					  : "a service was updated for a file that it does not use",
+				head->id, version_id);
 	}
 }
 
@@ -141,11 +145,11 @@ static void rewrite_on_done(void *arg, int rc)
 	struct rewrite *r = arg;
 
 	if (rc == 0) {
-		r->file->id = r->version_id;
-		r->file->uncertain = false;
+		r->file->acked_version_id = r->version_id;
+		r->file->outcome_unknown = false;
 		check_services_use_version(r->manager, r->file, r->version_id);
 	}
-	r->file->uncertain |= rc == SW_EUNKNOWN;
+	r->file->outcome_unknown |= rc == SW_EUNKNOWN;
 	free(r);
 }
 
@@ -153,7 +157,7 @@ void files_rewrite(struct manager *m, struct expected_file *f)
 {
 	struct store_tx *tx = store_tx_new(m->store, sw_wall_ms());
 	struct rewrite *r = sw_new(struct rewrite);
-	struct control c = control_of(m);
+	struct control c = request_context_of(m);
 
 	*r = (struct rewrite){.manager = m, .file = f};
 	if (put_file(m, tx, f, &r->version_id) != CTL_FILE_REPLACED)
@@ -220,7 +224,8 @@ void files_check_change(struct manager *m, const struct store_change *c)
 		check_refs(m, (const Pb__Revision *)c->new);
 }
 
-bool files_is_used(const struct manager *m, const struct expected_file *f, uint64_t service_id)
+bool files_is_used_by_service(const struct manager *m, const struct expected_file *f,
+			      uint64_t service_id)
 {
 	const Pb__Service *s = store_service(m->store, service_id);
 
@@ -247,7 +252,7 @@ static void check_no_unused_versions(struct manager *m, Pb__Kind kind)
 		/* The current version counts as used. Only older ones have a '~' in their name. */
 		bool used = strchr(store_name_of(kind, head), '~') == NULL;
 
-		for (int i = 0; i < FILES; i++)
+		for (int i = 0; i < N_FILES; i++)
 			used |= m->world->files[i].kind == kind &&
 				is_used_by_revision(m->store, &m->world->files[i], head->id);
 		if (!used && !stacks_use_secret(m->store, head->id))
@@ -255,18 +260,18 @@ static void check_no_unused_versions(struct manager *m, Pb__Kind kind)
 	}
 }
 
-void files_check_end(struct manager *m)
+void files_check_final_state(struct manager *m)
 {
 	check_all_refs(m);
 	check_no_unused_versions(m, PB__KIND__KIND_SECRET);
 	check_no_unused_versions(m, PB__KIND__KIND_CONFIG);
-	for (int i = 0; i < FILES; i++) {
+	for (int i = 0; i < N_FILES; i++) {
 		const struct expected_file *f = &m->world->files[i];
 		const struct store_head *head = store_find_by_name(m->store, f->kind, f->name);
 
-		if (head == NULL || (!f->uncertain && head->id != f->id))
-			world_fail(m->world, "an acknowledged version of a file was lost", f->id,
-				   (uint64_t)i);
+		if (head == NULL || (!f->outcome_unknown && head->id != f->acked_version_id))
+			world_fail(m->world, "an acknowledged version of a file was lost",
+				   f->acked_version_id, (uint64_t)i);
 	}
 }
 
@@ -294,7 +299,7 @@ static void check_file(const struct agent *a, uint64_t task_id, const struct rt_
 			   ref->object_id);
 }
 
-void files_check_create(void *arg, uint64_t task_id, const struct rt_spec *spec)
+void files_check_new_container(void *arg, uint64_t task_id, const struct rt_spec *spec)
 {
 	const struct agent *a = arg;
 	const struct store *s = newest_store(a->world);

@@ -1,6 +1,7 @@
 /*
  * The managers' indexes of reservations and addresses must always equal indexes rebuilt from the
- * store. Only followers are checked, because a leader's indexes may be one pass ahead of its store.
+ * store. Only followers are checked, because a leader's indexes may include decisions that have not
+ * reached its store yet.
  */
 #include "manager/alloc/internal.h"
 #include "manager/sched/internal.h"
@@ -21,7 +22,7 @@ static bool same_keys(const struct omap *a, const struct omap *b)
 	return true;
 }
 
-/* Use this for maps whose values are not real pointers, but counts or owner IDs. */
+/* Compares maps whose values are integers (counts or owner IDs) cast to pointers. */
 static bool same_keys_and_values(const struct omap *a, const struct omap *b)
 {
 	struct omap_iter it_a = omap_begin(a), it_b = omap_begin(b);
@@ -38,11 +39,11 @@ static bool same_pools(const struct alloc *a, const struct alloc *b)
 
 	for (const struct pool *p; (p = omap_next(&it)) != NULL;) {
 		const struct pool *other = pool_get(b, p->network_id);
-		size_t bytes = (p->size + 63) / 64 * sizeof *p->used;
+		size_t bitmap_size = (p->size + 63) / 64 * sizeof *p->used;
 
 		if (other == NULL || other->subnet != p->subnet || other->size != p->size ||
-		    memcmp(p->used, other->used, bytes) != 0 ||
-		    memcmp(p->claimed, other->claimed, bytes) != 0)
+		    memcmp(p->used, other->used, bitmap_size) != 0 ||
+		    memcmp(p->claimed, other->claimed, bitmap_size) != 0)
 			return false;
 	}
 	return omap_count(&a->pools) == omap_count(&b->pools);
@@ -95,7 +96,7 @@ static const char *find_sched_difference(const struct sched *a, const struct sch
 	if (!same_keys_and_values(&a->service_tasks, &b->service_tasks))
 		return "task counts per service";
 	if (!same_keys_and_values(&a->family_tasks, &b->family_tasks))
-		return "task counts per family";
+		return "task counts per family of revisions";
 	return same_keys(&a->pending, &b->pending) ? NULL : "pending tasks";
 }
 

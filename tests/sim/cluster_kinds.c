@@ -1,14 +1,16 @@
 /*
  * One service of each special kind:
  *
- *	"global"     is global, and is on the second network
+ *	"global"     runs on every node, and is on the second network
  *	"device"     needs one device per task (each node has one); its image is in a
  *	             registry that requires credentials
  *	"dependent"  depends on "device", spreads over zones, and is on both networks
  *
- * The invariants: no device is assigned twice; no task of "dependent" exists before all tasks of
- * "device" have been started; at the end each service runs wherever it can, and every node that
- * pulls from the registry has the newest credentials.
+ * The invariants:
+ * - No device is assigned twice.
+ * - No task of "dependent" is created until all tasks of "device" have been started.
+ * - At the end, each service runs wherever it can, and every node that pulls from the registry has
+ *   the newest credentials.
  */
 #include "base/mem.h"
 #include "proto/generic.h"
@@ -19,7 +21,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define REGISTRY "reg:5000"
+#define REGISTRY_HOST "reg:5000"
 
 enum { DEVICE_REPLICAS = 5, DEPENDENT_REPLICAS = 3, REGISTRY_ID = 79 };
 
@@ -48,7 +50,7 @@ void kinds_use_network(Pb__TaskSpec *t, const char *name, uint64_t id)
 	msg_add(&t->networks, &t->n_networks, u);
 }
 
-void kinds_create(struct world *w, struct store_tx *tx, struct control *c)
+void kinds_create_services(struct world *w, struct store_tx *tx, struct control *c)
 {
 	Pb__ServiceSpec *global = new_spec("global", 0),
 			*device = new_spec("device", DEVICE_REPLICAS);
@@ -57,14 +59,14 @@ void kinds_create(struct world *w, struct store_tx *tx, struct control *c)
 	Pb__Dependency *dependency = sw_new(Pb__Dependency);
 
 	global->mode = PB__SERVICE_MODE__GLOBAL;
-	kinds_use_network(global->task, SECOND_NETWORK, SECOND_NETWORK_ID);
+	kinds_use_network(global->task, SECOND_NETWORK_NAME, SECOND_NETWORK_ID);
 	w->global_service_id = ctl_create_service(c, tx, global, 0);
 
-	msg_set_str(&device->task->container->image, REGISTRY "/device");
+	msg_set_str(&device->task->container->image, REGISTRY_HOST "/device");
 	device->task->reservations = sw_new(Pb__Resources);
 	pb__resources__init(device->task->reservations);
 	pb__generic_resource__init(one_device);
-	msg_set_str(&one_device->kind, DEVICE);
+	msg_set_str(&one_device->kind, DEVICE_KIND);
 	one_device->amount = 1;
 	msg_add(&device->task->reservations->generic, &device->task->reservations->n_generic,
 		one_device);
@@ -77,15 +79,15 @@ void kinds_create(struct world *w, struct store_tx *tx, struct control *c)
 	pb__dependency__init(dependency);
 	msg_set_str(&dependency->service, "device");
 	msg_add(&dependent->depends_on, &dependent->n_depends_on, dependency);
-	kinds_use_network(dependent->task, NETWORK, NETWORK_ID);
-	kinds_use_network(dependent->task, SECOND_NETWORK, SECOND_NETWORK_ID);
+	kinds_use_network(dependent->task, NETWORK_NAME, NETWORK_ID);
+	kinds_use_network(dependent->task, SECOND_NETWORK_NAME, SECOND_NETWORK_ID);
 	w->dependent_service_id = ctl_create_service(c, tx, dependent, 0);
 }
 
 void kinds_change_credentials(struct world *w, struct manager *leader)
 {
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-	static struct expected_service ignored_result;
+	static struct expected_service unused_expectation;
 	Pb__Registry *r;
 	char auth[24];
 
@@ -97,12 +99,12 @@ void kinds_change_credentials(struct world *w, struct manager *leader)
 		r->id = REGISTRY_ID;
 		r->spec = sw_new(Pb__RegistrySpec);
 		pb__registry_spec__init(r->spec);
-		msg_set_str(&r->spec->name, REGISTRY);
+		msg_set_str(&r->spec->name, REGISTRY_HOST);
 		store_tx_create(tx, PB__KIND__KIND_REGISTRY, r);
 	}
-	snprintf(auth, sizeof auth, "%llu", (unsigned long long)++w->n_logins);
+	snprintf(auth, sizeof auth, "%llu", (unsigned long long)++w->n_credential_changes);
 	msg_set_str(&r->spec->auth, auth);
-	client_propose(leader, tx, client_on_done, &ignored_result);
+	client_propose(leader, tx, client_on_write_done, &unused_expectation);
 	store_tx_free(tx);
 }
 
@@ -118,7 +120,7 @@ void kinds_check_pull(void *arg, const char *image, const char *auth)
 {
 	const struct agent *a = arg;
 
-	if (strncmp(image, REGISTRY, strlen(REGISTRY)) == 0 &&
+	if (strncmp(image, REGISTRY_HOST, strlen(REGISTRY_HOST)) == 0 &&
 	    (auth != NULL ? strtoull(auth, NULL, 10) : 0) != a->credentials_version)
 		world_fail(a->world, "a pull did not use the node's latest credentials", a->node_id,
 			   a->credentials_version);
@@ -142,24 +144,25 @@ static void check_credentials(struct manager *m)
 	}
 }
 
-void kinds_check_task_change(struct manager *m, const Pb__Task *old, const Pb__Task *next)
+void kinds_check_task_change(struct manager *m, const Pb__Task *before, const Pb__Task *after)
 {
 	struct world *w = m->world;
-	const Pb__Service *s = store_service(m->store, next->service_id);
+	const Pb__Service *s = store_service(m->store, after->service_id);
 
-	if (next->service_id == w->device_service_id &&
-	    next->state >= PB__TASK_STATE__TASK_STARTING &&
-	    next->state <= PB__TASK_STATE__TASK_COMPLETE)
-		w->started_device_slots |= 1U << next->slot;
-	if (next->service_id != w->dependent_service_id || old != NULL)
+	if (after->service_id == w->device_service_id &&
+	    after->state >= PB__TASK_STATE__TASK_STARTING &&
+	    after->state <= PB__TASK_STATE__TASK_COMPLETE)
+		w->started_device_slots |= 1U << after->slot;
+	if (after->service_id != w->dependent_service_id || before != NULL)
 		return;
+	/* `opened` means that the service's dependencies have been met. */
 	if (s == NULL || !s->opened)
-		world_fail(w, "a task was created while its service was still waiting", next->id,
-			   0);
+		world_fail(w, "a task was created while its service awaited a dependency",
+			   after->id, 0);
 	for (unsigned slot = 1; slot <= DEVICE_REPLICAS; slot++)
 		if ((w->started_device_slots >> slot & 1) == 0)
 			world_fail(w, "a task was created before its dependency had started",
-				   next->id, slot);
+				   after->id, slot);
 }
 
 void kinds_check_devices(struct manager *m, const Pb__Node *n)
@@ -185,34 +188,34 @@ static uint64_t count_running_on(struct manager *m, uint64_t service_id, uint64_
 	return n;
 }
 
-void kinds_check_end(struct manager *m)
+void kinds_check_final_state(struct manager *m)
 {
 	struct store_iter it = {0};
 	struct world *w = m->world;
 	const Pb__Service *dependent = store_service(m->store, w->dependent_service_id);
-	uint64_t eligible_nodes = 0;
+	uint64_t n_eligible_nodes = 0;
 
 	for (const struct store_head *head;
 	     (head = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		const Pb__Node *n = (const Pb__Node *)head;
-		bool eligible = n->state == PB__NODE_STATE__NODE_READY &&
-				n->spec->availability == PB__AVAILABILITY__ACTIVE;
+		bool is_eligible = n->state == PB__NODE_STATE__NODE_READY &&
+				   n->spec->availability == PB__AVAILABILITY__ACTIVE;
 
-		eligible_nodes += eligible;
-		if (count_running_on(m, w->global_service_id, n->id) != eligible)
+		n_eligible_nodes += is_eligible;
+		if (count_running_on(m, w->global_service_id, n->id) != is_eligible)
 			world_fail(w, "a node runs the wrong number of global tasks", n->id,
-				   eligible);
+				   is_eligible);
 	}
 	/* This is only a lower bound: a drained node may keep a task that fits nowhere else. */
 	if (count_running_on(m, w->device_service_id, 0) <
-	    (eligible_nodes < DEVICE_REPLICAS ? eligible_nodes : DEVICE_REPLICAS))
+	    (n_eligible_nodes < DEVICE_REPLICAS ? n_eligible_nodes : DEVICE_REPLICAS))
 		world_fail(w, "a device is free while a task waits for one",
-			   count_running_on(m, w->device_service_id, 0), eligible_nodes);
+			   count_running_on(m, w->device_service_id, 0), n_eligible_nodes);
 	check_credentials(m);
-	if (dependent == NULL || (eligible_nodes >= DEVICE_REPLICAS && !dependent->opened) ||
+	if (dependent == NULL || (n_eligible_nodes >= DEVICE_REPLICAS && !dependent->opened) ||
 	    (dependent->opened &&
 	     count_running_on(m, w->dependent_service_id, 0) != DEPENDENT_REPLICAS))
-		world_fail(w, "a service waits for a dependency that is met",
+		world_fail(w, "a service is still waiting although its dependency is met",
 			   w->dependent_service_id,
 			   count_running_on(m, w->dependent_service_id, 0));
 }

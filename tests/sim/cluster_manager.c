@@ -43,12 +43,12 @@ static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
 	if (rc == SW_EUNSUPP)
 		world_fail(w, "a log entry needs a later release", index, (uint64_t)m->net_index);
 	answer_proposals(m, index, e->term, rc);
-	if (index >= MAX_INDEX)
+	if (index >= MAX_COMPARED_INDEX)
 		return;
 	digest = store_digest(m->store) | 1; /* 0 is reserved for "none seen yet" */
-	if (w->digests[index] == 0)
-		w->digests[index] = digest;
-	else if (w->digests[index] != digest)
+	if (w->state_digests[index] == 0)
+		w->state_digests[index] = digest;
+	else if (w->state_digests[index] != digest)
 		world_fail(w, "managers have different states at the same index", index,
 			   (uint64_t)m->net_index);
 	if (!m->leading && index % 64 == 0)
@@ -57,10 +57,10 @@ static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
 	 * A miscount in the overview persists, so it is enough to check it now and then, on one
 	 * manager at a time.
 	 */
-	if (index % (32 * MANAGERS) == 32u * m->net_index)
+	if (index % (32 * N_MANAGERS) == 32u * m->net_index)
 		check_overview(m);
-	if (index > w->max_applied) {
-		w->max_applied = index;
+	if (index > w->max_applied_index) {
+		w->max_applied_index = index;
 		if (index % 16 == 0)
 			check_store(m);
 	}
@@ -74,7 +74,8 @@ static int restore_snapshot(void *arg, uint64_t index, const uint8_t *p, size_t 
 
 	if (rc != 0)
 		world_fail(m->world, "a snapshot could not be restored", index, n);
-	else if (index < MAX_INDEX && m->world->digests[index] != (store_digest(m->store) | 1))
+	else if (index < MAX_COMPARED_INDEX &&
+		 m->world->state_digests[index] != (store_digest(m->store) | 1))
 		world_fail(m->world, "a snapshot differs from the state at its index", index,
 			   (uint64_t)m->net_index);
 	return rc;
@@ -104,7 +105,7 @@ void manager_init(struct manager *m, struct world *w, int net_index)
 	m->world = w;
 	m->net_index = net_index;
 	sw_list_init(&m->proposals);
-	sim_member_init(&m->raft, &w->net, net_index, MANAGERS, &ops, m);
+	sim_member_init(&m->raft, &w->net, net_index, N_MANAGERS, &ops, m);
 }
 
 void manager_boot(struct manager *m)
@@ -117,7 +118,7 @@ void manager_boot(struct manager *m)
 
 	m->store = store_new();
 	store_set_supported_level(m->store, m->level);
-	m->watcher = (struct store_watcher){.on_change = check_change, .arg = m};
+	m->watcher = (struct store_watcher){.on_change = check_store_change, .arg = m};
 	store_watch(m->store, &m->watcher);
 	m->leader = leader_new(m->store, sw_rand_u64(&m->world->sim.rand));
 	m->assign = assign_new(m->store);
@@ -224,7 +225,7 @@ void manager_deliver(void *arg, int from, int to, const uint8_t *p, size_t n)
 
 struct manager *find_leader(struct world *w)
 {
-	for (int i = 0; i < MANAGERS; i++)
+	for (int i = 0; i < N_MANAGERS; i++)
 		if (w->managers[i].raft.core != NULL && w->managers[i].was_leading)
 			return &w->managers[i];
 	return NULL;

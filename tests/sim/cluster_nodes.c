@@ -10,7 +10,7 @@ void nodes_add(struct store_tx *tx, uint64_t id)
 
 	pb__node__init(n);
 	n->id = id;
-	n->raft_id = id <= MANAGERS ? id : 0;
+	n->raft_id = id <= N_MANAGERS ? id : 0;
 	n->spec = sw_new(Pb__NodeSpec);
 	pb__node_spec__init(n->spec);
 	msg_kv_set(&n->spec->labels, &n->spec->n_labels, "zone", id % 2 == 0 ? "a" : "b");
@@ -20,7 +20,7 @@ void nodes_add(struct store_tx *tx, uint64_t id)
 	pb__resources__init(n->description->resources);
 	n->description->resources->memory = NODE_MEMORY;
 	pb__generic_resource__init(device);
-	msg_set_str(&device->kind, DEVICE);
+	msg_set_str(&device->kind, DEVICE_KIND);
 	device->amount = 1;
 	msg_add(&n->description->resources->generic, &n->description->resources->n_generic, device);
 	store_tx_create(tx, PB__KIND__KIND_NODE, n);
@@ -28,7 +28,7 @@ void nodes_add(struct store_tx *tx, uint64_t id)
 
 struct agent *agent_of(struct world *w, uint64_t node_id)
 {
-	for (int i = 0; i < AGENTS; i++)
+	for (int i = 0; i < N_AGENTS; i++)
 		if (w->agents[i].node_id == node_id)
 			return &w->agents[i];
 	return NULL;
@@ -56,7 +56,7 @@ static void replacement_on_done(void *arg, int rc)
 /* Replaces a host that is down, as an operator would: removes its node and joins a new one. */
 void nodes_replace(struct world *w, struct manager *leader)
 {
-	struct agent *a = &w->agents[sw_rand_below(&w->sim.rand, AGENTS)];
+	struct agent *a = &w->agents[sw_rand_below(&w->sim.rand, N_AGENTS)];
 	const Pb__Node *n = store_node(leader->store, a->node_id);
 	struct store_tx *tx;
 
@@ -76,7 +76,7 @@ void nodes_replace(struct world *w, struct manager *leader)
 /* Reinstalls each host whose join request was committed but never answered. */
 void nodes_finish_joins(struct world *w, const struct store *s)
 {
-	for (int i = 0; i < AGENTS; i++) {
+	for (int i = 0; i < N_AGENTS; i++) {
 		struct agent *a = &w->agents[i];
 
 		if (a->next_node_id != 0 && store_node(s, a->next_node_id) != NULL)

@@ -11,7 +11,7 @@ const Pb__OverviewRequest sim_overview_request = {
 	PROTOBUF_C_MESSAGE_INIT(&pb__overview_request__descriptor),
 	.group_by = (char *)"",
 	.find = (char *)"",
-	.max_columns = AGENTS, /* low enough to merge columns while a node is replaced */
+	.max_columns = N_AGENTS, /* low enough to merge columns while a node is replaced */
 	.max_rows = 8,
 };
 

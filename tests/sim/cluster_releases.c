@@ -13,14 +13,14 @@ enum { OLD_LEVEL = LEVEL(0, 1), NEW_LEVEL = LEVEL(0, 2), RECORD_LEVELS_INTERVAL_
 void releases_init(struct world *w)
 {
 	w->may_downgrade = sim_chance(&w->sim, 50);
-	for (int i = 0; i < MANAGERS; i++)
+	for (int i = 0; i < N_MANAGERS; i++)
 		w->managers[i].level = OLD_LEVEL;
 	/*
 	 * Faults keep hosts down for so long that the level would hardly ever rise if every agent
 	 * had to be upgraded first. So in runs without downgrades, only one agent starts at the old
 	 * level.
 	 */
-	for (int i = 0; i < AGENTS; i++)
+	for (int i = 0; i < N_AGENTS; i++)
 		w->agents[i].level = w->may_downgrade || i == 0 ? OLD_LEVEL : NEW_LEVEL;
 }
 
@@ -47,9 +47,9 @@ static void install_agent_release(struct agent *a, uint32_t level)
 /* Records each manager's level, as a manager does when it starts (manager/membership.c). */
 static void record_manager_levels(struct world *w, struct manager *leader)
 {
-	static struct expected_service ignored_result;
+	static struct expected_service unused_expectation;
 
-	for (int i = 0; i < MANAGERS; i++) {
+	for (int i = 0; i < N_MANAGERS; i++) {
 		const Pb__Node *n = store_node(leader->store, (uint64_t)i + 1);
 		struct store_tx *tx;
 
@@ -59,7 +59,7 @@ static void record_manager_levels(struct world *w, struct manager *leader)
 		tx = store_tx_new(leader->store, sw_wall_ms());
 		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, n->id))->manager_level =
 			w->managers[i].level;
-		manager_propose(leader, tx, client_on_done, &ignored_result);
+		manager_propose(leader, tx, client_on_write_done, &unused_expectation);
 		store_tx_free(tx);
 	}
 }
@@ -83,8 +83,8 @@ static void raise_level(struct manager *leader)
 	const Pb__Cluster *cluster = store_cluster(leader->store);
 	Pb__ClusterUpdateRequest request = PB__CLUSTER_UPDATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
-	struct control c = control_of(leader);
-	static struct expected_service ignored_result;
+	struct control c = request_context_of(leader);
+	static struct expected_service unused_expectation;
 	struct store_tx *tx;
 
 	if (cluster == NULL || cluster->next_level == 0)
@@ -97,12 +97,12 @@ static void raise_level(struct manager *leader)
 		world_fail(leader->world, "the level could not be raised", cluster->level,
 			   cluster->next_level);
 	else
-		client_propose(leader, tx, client_on_done, &ignored_result);
+		client_propose(leader, tx, client_on_write_done, &unused_expectation);
 	msg_free(&request.cluster->base);
 	store_tx_free(tx);
 }
 
-void releases_tick(struct world *w, bool faults)
+void releases_tick(struct world *w, bool inject_faults)
 {
 	struct sw_rand *rng = &w->sim.rand;
 	struct manager *leader = find_leader(w);
@@ -110,21 +110,21 @@ void releases_tick(struct world *w, bool faults)
 
 	if (leader != NULL && w->sim.now_ms % RECORD_LEVELS_INTERVAL_MS == 0)
 		record_manager_levels(w, leader);
-	if (!faults)
+	if (!inject_faults)
 		return;
 	if (sw_rand_below(rng, 1500) == 0)
-		install_manager_release(&w->managers[sw_rand_below(rng, MANAGERS)], level);
+		install_manager_release(&w->managers[sw_rand_below(rng, N_MANAGERS)], level);
 	if (sw_rand_below(rng, 500) == 0)
-		install_agent_release(&w->agents[sw_rand_below(rng, AGENTS)], level);
+		install_agent_release(&w->agents[sw_rand_below(rng, N_AGENTS)], level);
 	if (leader != NULL && !w->may_downgrade && sw_rand_below(rng, 100) == 0)
 		raise_level(leader);
 }
 
 void releases_upgrade_all(struct world *w)
 {
-	for (int i = 0; i < MANAGERS; i++)
+	for (int i = 0; i < N_MANAGERS; i++)
 		install_manager_release(&w->managers[i], NEW_LEVEL);
-	for (int i = 0; i < AGENTS; i++)
+	for (int i = 0; i < N_AGENTS; i++)
 		install_agent_release(&w->agents[i], NEW_LEVEL);
 	for (int i = 0; i < 20 && w->failure[0] == 0; i++) {
 		struct manager *leader;

@@ -28,8 +28,8 @@ void world_fail(struct world *w, const char *message, uint64_t a, uint64_t b)
 
 static void inject_fault(struct world *w)
 {
-	struct manager *m = &w->managers[sw_rand_below(&w->sim.rand, MANAGERS)];
-	struct agent *a = &w->agents[sw_rand_below(&w->sim.rand, AGENTS)];
+	struct manager *m = &w->managers[sw_rand_below(&w->sim.rand, N_MANAGERS)];
+	struct agent *a = &w->agents[sw_rand_below(&w->sim.rand, N_AGENTS)];
 
 	switch (sw_rand_below(&w->sim.rand, 12)) {
 	case 0:
@@ -42,7 +42,7 @@ static void inject_fault(struct world *w)
 			manager_boot(m);
 		break;
 	case 3: /* cuts a manager off, in one or both directions */
-		for (int i = 0; i < MANAGERS; i++) {
+		for (int i = 0; i < N_MANAGERS; i++) {
 			w->net.blocked[m->net_index][i] = true;
 			w->net.blocked[i][m->net_index] = sim_chance(&w->sim, 80);
 		}
@@ -75,20 +75,20 @@ static void inject_fault(struct world *w)
 	}
 }
 
-void world_run(struct world *w, uint64_t ms, bool faults)
+void world_run(struct world *w, uint64_t ms, bool inject_faults)
 {
 	for (uint64_t end = w->sim.now_ms + ms; w->sim.now_ms < end && w->failure[0] == 0;) {
 		uint64_t until = w->sim.now_ms + 1;
 
 		while (sim_step(&w->sim, until) && w->failure[0] == 0)
 			;
-		for (int i = 0; i < MANAGERS; i++)
+		for (int i = 0; i < N_MANAGERS; i++)
 			manager_tick(&w->managers[i]);
-		for (int i = 0; i < AGENTS && w->sim.now_ms % 5 == 0; i++)
+		for (int i = 0; i < N_AGENTS && w->sim.now_ms % 5 == 0; i++)
 			agent_tick(&w->agents[i]);
 		client_tick(w);
-		releases_tick(w, faults);
-		if (faults && sw_rand_below(&w->sim.rand, 300) == 0)
+		releases_tick(w, inject_faults);
+		if (inject_faults && sw_rand_below(&w->sim.rand, 300) == 0)
 			inject_fault(w);
 	}
 }
@@ -132,17 +132,17 @@ static void bootstrap_cluster(struct world *w)
 						       : PB__PLACEMENT_STRATEGY__PLACEMENT_SPREAD;
 		msg_add_str(&c->address_pools, &c->n_address_pools, "10.0.0.0/8");
 		store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
-		add_network(tx, NETWORK_ID, NETWORK);
-		add_network(tx, SECOND_NETWORK_ID, SECOND_NETWORK);
-		for (uint64_t id = 1; id <= AGENTS; id++)
+		add_network(tx, NETWORK_ID, NETWORK_NAME);
+		add_network(tx, SECOND_NETWORK_ID, SECOND_NETWORK_NAME);
+		for (uint64_t id = 1; id <= N_AGENTS; id++)
 			nodes_add(tx, id);
-		w->last_node_id = AGENTS;
+		w->last_node_id = N_AGENTS;
 		files_create(leader, tx);
 		w->job_ids[0] = sim_job_create(tx, &w->sim.rand, "job", false);
 		w->job_ids[1] = sim_job_create(tx, &w->sim.rand, "cron", true);
-		control = control_of(leader);
+		control = request_context_of(leader);
 		w->data_service_id = data_create_service(tx, &control);
-		kinds_create(w, tx, &control);
+		kinds_create_services(w, tx, &control);
 		if (manager_propose(leader, tx, bootstrap_on_done, &created))
 			world_run(w, 500, false);
 		store_tx_free(tx);
@@ -162,16 +162,16 @@ static bool run_seed(void *arg, uint64_t seed)
 		.sim = &w->sim, .loss_percent = 5, .dup_percent = 5, .max_delay_ms = 20};
 	w->net.deliver = manager_deliver;
 	w->net.arg = w;
-	for (int i = 0; i < MANAGERS; i++)
+	for (int i = 0; i < N_MANAGERS; i++)
 		manager_init(&w->managers[i], w, i);
-	for (int i = 0; i < AGENTS; i++)
+	for (int i = 0; i < N_AGENTS; i++)
 		agent_init(&w->agents[i], w, (uint64_t)i + 1);
 	releases_init(w);
 	world_run(w, 50, false);
-	for (int i = 0; i < MANAGERS; i++)
+	for (int i = 0; i < N_MANAGERS; i++)
 		manager_boot(&w->managers[i]);
 	bootstrap_cluster(w);
-	for (int i = 0; i < MANAGERS; i++)
+	for (int i = 0; i < N_MANAGERS; i++)
 		sim_disk_set_faults(w->managers[i].raft.disk, 1, 1); /* in percent */
 	if (w->failure[0] == 0)
 		world_run(w, FAULT_PHASE_MS, true);
@@ -181,10 +181,10 @@ static bool run_seed(void *arg, uint64_t seed)
 	printf("seed %llu: %s, %llu entries, %zu services; checked %llu task stops, "
 	       "%llu reachable tasks, %llu deploys\n",
 	       (unsigned long long)seed, passed ? "passed" : w->failure,
-	       (unsigned long long)w->max_applied, w->n_services,
-	       (unsigned long long)w->n_stops_checked, (unsigned long long)w->n_arrivals_checked,
+	       (unsigned long long)w->max_applied_index, w->n_services,
+	       (unsigned long long)w->n_stop_checks, (unsigned long long)w->n_reachability_checks,
 	       (unsigned long long)w->n_deploys_checked);
-	for (int i = 0; i < MANAGERS; i++)
+	for (int i = 0; i < N_MANAGERS; i++)
 		if (w->managers[i].raft.core != NULL)
 			manager_crash(&w->managers[i]);
 	omap_fini(&w->stopping_since);
@@ -192,9 +192,9 @@ static bool run_seed(void *arg, uint64_t seed)
 	omap_fini(&w->file_contents);
 	omap_fini(&w->generation_digests);
 	sim_fini(&w->sim);
-	for (int i = 0; i < AGENTS; i++)
+	for (int i = 0; i < N_AGENTS; i++)
 		agent_fini(&w->agents[i]);
-	for (int i = 0; i < MANAGERS; i++)
+	for (int i = 0; i < N_MANAGERS; i++)
 		sim_member_fini(&w->managers[i].raft);
 	free(w);
 	return passed;

@@ -272,7 +272,7 @@ static void deploy(struct world *w, struct manager *leader)
 	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
 	Pb__StackApplyReply *reply = new_reply();
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-	struct control c = control_of(leader);
+	struct control c = request_context_of(leader);
 	const Pb__Stack *old = find_stack(leader->store);
 	bool identical = old != NULL && current_digest(leader->store, old->id) ==
 						spec_digest(image_version, content);
@@ -298,7 +298,7 @@ static void roll_back(struct world *w, struct manager *leader, const Pb__Stack *
 	Pb__StackRollbackRequest request = PB__STACK_ROLLBACK_REQUEST__INIT;
 	Pb__StackApplyReply *reply = new_reply();
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-	struct control c = control_of(leader);
+	struct control c = request_context_of(leader);
 	struct store_iter it = {0};
 	const Pb__StackGeneration *target = NULL;
 	struct sw_error err;
@@ -331,7 +331,7 @@ static void remove_stack(struct manager *leader)
 	Pb__Ref request = PB__REF__INIT;
 	Pb__StackRemoveReply *reply = sw_new(Pb__StackRemoveReply);
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-	struct control c = control_of(leader);
+	struct control c = request_context_of(leader);
 	struct sw_error err;
 
 	pb__stack_remove_reply__init(reply);
@@ -356,7 +356,7 @@ void stacks_tick(struct world *w, struct manager *leader)
 
 /* ---- the final state ---- */
 
-void stacks_check_end(struct manager *m)
+void stacks_check_final_state(struct manager *m)
 {
 	const Pb__Stack *s = find_stack(m->store);
 	struct store_iter it = {0};

@@ -142,7 +142,8 @@ static bool has_endpoint(const struct agent *a, uint64_t task_id, bool ready)
 	return false;
 }
 
-bool views_has_route(const struct agent *a, const struct store *s, const Pb__Task *t, bool ready)
+bool views_task_readiness_is(const struct agent *a, const struct store *s, const Pb__Task *t,
+			     bool ready)
 {
 	const struct endpoint_state *e =
 		omap_get(&a->endpoints, omap_pair(t->id, PB__NETWORK_ID__NETWORK_INGRESS));
