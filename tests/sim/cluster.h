@@ -162,8 +162,8 @@ struct world {
  * debugging; they are printed after the message.
  */
 void world_fail(struct world *w, const char *message, uint64_t a, uint64_t b);
-/** Runs the simulation for `ms` milliseconds. */
-void world_run(struct world *w, uint64_t ms, bool inject_faults);
+/** Runs the simulation for `duration_ms`. */
+void world_run(struct world *w, uint64_t duration_ms, bool inject_faults);
 /**
  * Stops injecting faults, waits, and checks that every acknowledged change is in effect. Then runs
  * the calm phase (cluster_calm.c).

@@ -365,7 +365,7 @@ void world_heal(struct world *w)
 	for (int i = 0; i < N_AGENTS; i++)
 		w->agents[i].host.calm = true;
 	memset(w->net.blocked, 0, sizeof w->net.blocked);
-	w->net.loss_percent = w->net.dup_percent = 0;
+	w->net.loss_percent = w->net.duplicate_percent = 0;
 	for (int i = 0; i < N_MANAGERS; i++) {
 		sim_disk_set_faults(w->managers[i].raft.disk, 0, 0);
 		if (w->managers[i].raft.core == NULL)

@@ -431,7 +431,8 @@ void check_final_state(struct world *w)
 	for (size_t i = 0; i < SW_COUNT(w->job_ids); i++) {
 		const Pb__Service *svc = store_service(leader->store, w->job_ids[i]);
 		const char *violation =
-			svc != NULL ? sim_job_check_end(leader->store, svc, sw_wall_ms()) : NULL;
+			svc != NULL ? sim_job_check_final_state(leader->store, svc, sw_wall_ms())
+				    : NULL;
 
 		if (violation != NULL)
 			world_fail(w, violation, w->job_ids[i], i);

@@ -1,4 +1,7 @@
-/* Managers that run the real consensus core, store, leader logic and assignments. */
+/*
+ * Simulated managers. They run the real code for Raft, the store, the leader's loop and task
+ * assignment. A "pass" is one iteration of the leader's loop.
+ */
 #include "base/mem.h"
 #include "tests/sim/cluster.h"
 
@@ -15,7 +18,7 @@ static uint8_t *take_snapshot(void *arg, size_t *ret_n)
 	return p;
 }
 
-static void answer_proposals(struct manager *m, uint64_t index, uint64_t term, int rc)
+static void answer_proposal_at(struct manager *m, uint64_t index, uint64_t term, int rc)
 {
 	sw_list_each_safe (l, &m->proposals) {
 		struct pending_proposal *p = sw_list_entry(l, struct pending_proposal, link);
@@ -41,8 +44,9 @@ static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
 	if (rc == SW_ECORRUPT)
 		world_fail(w, "a log entry cannot be decoded", index, 0);
 	if (rc == SW_EUNSUPP)
-		world_fail(w, "a log entry needs a later release", index, (uint64_t)m->net_index);
-	answer_proposals(m, index, e->term, rc);
+		world_fail(w, "a log entry requires a newer release", index,
+			   (uint64_t)m->net_index);
+	answer_proposal_at(m, index, e->term, rc);
 	if (index >= MAX_COMPARED_INDEX)
 		return;
 	digest = store_digest(m->store) | 1; /* 0 is reserved for "none seen yet" */
@@ -54,8 +58,8 @@ static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
 	if (!m->leading && index % 64 == 0)
 		check_indexes(m);
 	/*
-	 * A miscount in the overview persists, so it is enough to check it now and then, on one
-	 * manager at a time.
+	 * An error in the overview (the dashboard's counts) does not go away, so it is enough to
+	 * check now and then, on one manager at a time.
 	 */
 	if (index % (32 * N_MANAGERS) == 32u * m->net_index)
 		check_overview(m);
@@ -203,7 +207,7 @@ void manager_tick(struct manager *m)
 {
 	uint64_t now = m->world->sim.now_ms;
 
-	if (m->raft.core == NULL)
+	if (m->raft.core == NULL) /* the manager is down */
 		return;
 	sim_member_tick(&m->raft);
 	if (m->leading && !m->was_leading) {

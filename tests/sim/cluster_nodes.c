@@ -53,7 +53,10 @@ static void replacement_on_done(void *arg, int rc)
 		a->next_node_id = 0;
 }
 
-/* Replaces a host that is down, as an operator would: removes its node and joins a new one. */
+/*
+ * Replaces a host that is down, as an operator would: removes its node, and adds the host again as
+ * a new node.
+ */
 void nodes_replace(struct world *w, struct manager *leader)
 {
 	struct agent *a = &w->agents[sw_rand_below(&w->sim.rand, N_AGENTS)];

@@ -1,6 +1,7 @@
 /*
- * A manager's incrementally updated overview must equal a rebuilt one and match a scan of the
- * store.
+ * Checks the overview, which is the summary that the dashboard shows. A manager updates it
+ * incrementally. The result must equal an overview built from scratch, and must agree with a scan
+ * of the store.
  */
 #include "tests/sim/cluster.h"
 
@@ -15,40 +16,44 @@ const Pb__OverviewRequest sim_overview_request = {
 	.max_rows = 8,
 };
 
-/* Whether the reply shows as many running tasks as the store has. */
+/*
+ * Whether the reply shows as many running tasks as the store has. The reply counts each running
+ * task as either `running` or `updated`.
+ */
 static bool running_count_is_correct(const Pb__OverviewReply *reply, const struct store *s)
 {
 	struct store_iter it = {0};
-	int64_t surplus = 0;
+	int64_t difference = 0;
 
 	for (size_t i = 0; i < reply->n_rows; i++)
 		for (size_t k = 0; k < reply->rows[i]->n_cells; k++)
-			surplus += reply->rows[i]->cells[k]->running +
-				   reply->rows[i]->cells[k]->updated;
+			difference += reply->rows[i]->cells[k]->running +
+				      reply->rows[i]->cells[k]->updated;
 	for (const Pb__Task *t;
 	     (t = (const Pb__Task *)store_next(s, PB__KIND__KIND_TASK, &it)) != NULL;)
-		surplus -= task_is_live(t) && t->state == PB__TASK_STATE__TASK_RUNNING &&
-			   !t->down && store_node(s, t->node_id) != NULL &&
-			   (t->health == PB__TASK_HEALTH__HEALTH_NONE ||
-			    t->health == PB__TASK_HEALTH__HEALTH_HEALTHY);
-	return surplus == 0;
+		difference -= task_is_live(t) && t->state == PB__TASK_STATE__TASK_RUNNING &&
+			      !t->down && store_node(s, t->node_id) != NULL &&
+			      (t->health == PB__TASK_HEALTH__HEALTH_NONE ||
+			       t->health == PB__TASK_HEALTH__HEALTH_HEALTHY);
+	return difference == 0;
 }
 
 /*
- * The reply must report a node problem if, and only if, a node is down and has not been drained.
+ * The reply's list of problems (`needs`) must include a node if, and only if, a node is down and
+ * has not been drained.
  */
-static bool lost_nodes_are_reported_correctly(const Pb__OverviewReply *reply, const struct store *s)
+static bool down_nodes_are_reported_correctly(const Pb__OverviewReply *reply, const struct store *s)
 {
 	struct store_iter it = {0};
-	bool lost = false, reported = false;
+	bool any_down = false, any_reported = false;
 
 	for (const Pb__Node *n;
 	     (n = (const Pb__Node *)store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
-		lost |= n->state >= PB__NODE_STATE__NODE_DOWN &&
-			n->spec->availability != PB__AVAILABILITY__DRAIN;
+		any_down |= n->state >= PB__NODE_STATE__NODE_DOWN &&
+			    n->spec->availability != PB__AVAILABILITY__DRAIN;
 	for (size_t i = 0; i < reply->n_needs; i++)
-		reported |= reply->needs[i]->kind == PB__NEED_KIND__NEED_NODE;
-	return lost == reported;
+		any_reported |= reply->needs[i]->kind == PB__NEED_KIND__NEED_NODE;
+	return any_down == any_reported;
 }
 
 void check_overview(struct manager *m)
@@ -57,7 +62,7 @@ void check_overview(struct manager *m)
 	struct overview *recount = overview_new(m->store, &sim_overview_request);
 	sw_automsg Pb__OverviewReply *expected = overview_build_reply(recount, &context, SIZE_MAX);
 	/*
-	 * Count only a few tasks per call, so that Raft entries get applied while the initial
+	 * Count at most 100 tasks per call, so that Raft entries get applied while the initial
 	 * count is still in progress.
 	 */
 	sw_automsg Pb__OverviewReply *incremental =
@@ -69,8 +74,8 @@ void check_overview(struct manager *m)
 		violation = "the overview differs from a recount";
 	else if (!running_count_is_correct(expected, m->store))
 		violation = "the overview miscounts the running tasks";
-	else if (!lost_nodes_are_reported_correctly(expected, m->store))
-		violation = "the overview is wrong about lost nodes";
+	else if (!down_nodes_are_reported_correctly(expected, m->store))
+		violation = "the overview is wrong about nodes that are down";
 	if (violation != NULL)
 		world_fail(m->world, violation, (uint64_t)m->net_index, store_index(m->store));
 }

@@ -1,7 +1,9 @@
 /*
- * Agents and managers are upgraded at random moments. In some runs they are also downgraded; in all
- * other runs, operators raise the cluster's level as soon as they can. cluster_manager.c checks
- * that no manager encounters an entry or a snapshot that its release does not understand.
+ * Agents and managers are upgraded at random moments. Each release supports a "level", which is a
+ * version of the stored data's format. In some runs, agents and managers are also downgraded. In
+ * the other runs, operators raise the cluster's level as soon as all nodes support the new one.
+ * cluster_manager.c checks that no manager encounters an entry or a snapshot that its release does
+ * not understand.
  */
 #include "base/mem.h"
 #include "proto/level.h"
@@ -16,9 +18,9 @@ void releases_init(struct world *w)
 	for (int i = 0; i < N_MANAGERS; i++)
 		w->managers[i].level = OLD_LEVEL;
 	/*
-	 * Faults keep hosts down for so long that the level would hardly ever rise if every agent
-	 * had to be upgraded first. So in runs without downgrades, only one agent starts at the old
-	 * level.
+	 * In runs without downgrades, only one agent starts at the old level. If every agent needed
+	 * an upgrade, the level would hardly ever rise, because faults keep some hosts down for a
+	 * long time.
 	 */
 	for (int i = 0; i < N_AGENTS; i++)
 		w->agents[i].level = w->may_downgrade || i == 0 ? OLD_LEVEL : NEW_LEVEL;

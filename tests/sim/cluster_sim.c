@@ -1,8 +1,8 @@
 /*
- * Simulates whole clusters in virtual time; a seed determines the run. Managers run the real
- * consensus core, store, leader logic and assignments, with a hostile network and disks that lose
- * unsynced data. Agents run their real task code on hosts where everything fails now and then.
- * cluster.h lists the files.
+ * Simulates whole clusters in virtual time; a seed determines the run. Managers run the real code
+ * for Raft, the store, the leader's loop and task assignment. Their network is unreliable, and
+ * their disks lose unsynced data. Agents run their real task code on hosts where everything fails
+ * now and then. cluster.h lists the simulator's source files.
  *
  *	cluster_sim [--seeds N --from S]
  *
@@ -75,12 +75,13 @@ static void inject_fault(struct world *w)
 	}
 }
 
-void world_run(struct world *w, uint64_t ms, bool inject_faults)
+void world_run(struct world *w, uint64_t duration_ms, bool inject_faults)
 {
-	for (uint64_t end = w->sim.now_ms + ms; w->sim.now_ms < end && w->failure[0] == 0;) {
-		uint64_t until = w->sim.now_ms + 1;
+	for (uint64_t end = w->sim.now_ms + duration_ms;
+	     w->sim.now_ms < end && w->failure[0] == 0;) {
+		uint64_t until_ms = w->sim.now_ms + 1;
 
-		while (sim_step(&w->sim, until) && w->failure[0] == 0)
+		while (sim_step(&w->sim, until_ms) && w->failure[0] == 0)
 			;
 		for (int i = 0; i < N_MANAGERS; i++)
 			manager_tick(&w->managers[i]);
@@ -159,7 +160,7 @@ static bool run_seed(void *arg, uint64_t seed)
 	(void)arg;
 	sim_init(&w->sim, seed);
 	w->net = (struct sim_net){
-		.sim = &w->sim, .loss_percent = 5, .dup_percent = 5, .max_delay_ms = 20};
+		.sim = &w->sim, .loss_percent = 5, .duplicate_percent = 5, .max_delay_ms = 20};
 	w->net.deliver = manager_deliver;
 	w->net.arg = w;
 	for (int i = 0; i < N_MANAGERS; i++)
@@ -172,7 +173,7 @@ static bool run_seed(void *arg, uint64_t seed)
 		manager_boot(&w->managers[i]);
 	bootstrap_cluster(w);
 	for (int i = 0; i < N_MANAGERS; i++)
-		sim_disk_set_faults(w->managers[i].raft.disk, 1, 1); /* in percent */
+		sim_disk_set_faults(w->managers[i].raft.disk, 1, 1); /* 1% of each fault */
 	if (w->failure[0] == 0)
 		world_run(w, FAULT_PHASE_MS, true);
 	if (w->failure[0] == 0)

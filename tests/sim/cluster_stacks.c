@@ -1,13 +1,16 @@
 /*
  * A stack is deployed, rolled back, removed and recreated while hosts fail. It has two services, a
- * secret, and a published port, which moves between the services depending on the image version. A
- * deploy is described by two numbers: the image's version and the secret's content. Both have few
+ * secret and a published port. The image version determines which service publishes the port. A
+ * deploy is described by two numbers: the image's version and the secret's value. Both have few
  * possible values, so identical deploys occur as well.
  *
- * The invariants: a generation never changes; its secret versions are kept for as long as the
- * generation itself; at most ten generations are kept; the services match a deploy or rollback as
- * soon as it is acknowledged; an identical deploy changes nothing. At the end, the stack matches
- * its newest generation, and all of its tasks are running.
+ * Each deployed version of the stack is stored as a "generation". The invariants:
+ * - A generation never changes.
+ * - The secrets that a generation uses are kept as long as the generation is.
+ * - At most ten generations are kept.
+ * - The services match a deploy or rollback as soon as it is acknowledged.
+ * - An identical deploy changes nothing.
+ * - At the end, the stack matches its newest generation, and all of its tasks are running.
  */
 #include "base/mem.h"
 #include "proto/control.pb-c.h"
@@ -18,21 +21,21 @@
 #include <stdio.h>
 #include <string.h>
 
-#define STACK  "stack"
-#define SECRET "stack_key"
+#define STACK_NAME  "stack"
+#define SECRET_NAME "stack_key"
 
-enum { SERVICES = 2, VERSIONS = 4, REPLICAS = 2, KEPT_GENERATIONS = 10, PORT = 8080 };
+enum { N_SERVICES = 2, N_VERSIONS = 4, REPLICAS = 2, KEPT_GENERATIONS = 10, PORT = 8080 };
 
-struct deploy { /* a deploy or rollback in progress */
+struct pending_deploy { /* a deploy or rollback in progress */
 	struct manager *manager;
 	uint64_t stack_id, generation;
 	uint64_t digest; /* from spec_digest() */
 };
 
 /* Combines the two numbers that describe a deploy into one, which is never 0. */
-static uint64_t spec_digest(uint64_t image_version, uint64_t content)
+static uint64_t spec_digest(uint64_t image_version, uint64_t secret_value)
 {
-	return image_version << 32 | content;
+	return image_version << 32 | secret_value;
 }
 
 /* ---- current state ---- */
@@ -42,7 +45,7 @@ static uint64_t parse_number(const char *text)
 	return strtoull(text + strcspn(text, "0123456789"), NULL, 10);
 }
 
-static uint64_t secret_content(const Pb__Secret *s)
+static uint64_t secret_value_of(const Pb__Secret *s)
 {
 	char text[24] = "";
 
@@ -53,14 +56,14 @@ static uint64_t secret_content(const Pb__Secret *s)
 
 static const Pb__Stack *find_stack(const struct store *store)
 {
-	return (const Pb__Stack *)store_find_by_name(store, PB__KIND__KIND_STACK, STACK);
+	return (const Pb__Stack *)store_find_by_name(store, PB__KIND__KIND_STACK, STACK_NAME);
 }
 
-/* A digest of the versions that the stack's services use; 0 if the services disagree. */
+/* Returns the spec_digest that all of the stack's services share, or 0 if they differ. */
 static uint64_t current_digest(const struct store *store, uint64_t stack_id)
 {
 	struct store_iter it = {0};
-	uint64_t common = 0;
+	uint64_t common_digest = 0;
 	size_t n = 0;
 
 	for (const Pb__Service *s; (s = store_next_stack_service(store, stack_id, &it)) != NULL;
@@ -70,14 +73,14 @@ static uint64_t current_digest(const struct store *store, uint64_t stack_id)
 		uint64_t digest = c == NULL || c->n_secrets != 1
 					  ? 0
 					  : spec_digest(parse_number(c->image),
-							secret_content(store_secret(
+							secret_value_of(store_secret(
 								store, c->secrets[0]->object_id)));
 
-		if (n > 0 && digest != common)
+		if (n > 0 && digest != common_digest)
 			return 0;
-		common = digest;
+		common_digest = digest;
 	}
-	return n == SERVICES ? common : 0;
+	return n == N_SERVICES ? common_digest : 0;
 }
 
 static struct omap_key generation_key(const Pb__StackGeneration *g)
@@ -110,15 +113,15 @@ static size_t check_generations(struct manager *m, uint64_t stack_id)
 
 static void check_generation_unchanged(struct manager *m, const Pb__StackGeneration *g)
 {
-	uint64_t content = g->n_secret_ids == 1
-				   ? secret_content(store_secret(m->store, g->secret_ids[0]))
-				   : 0,
+	uint64_t secret_value = g->n_secret_ids == 1
+					? secret_value_of(store_secret(m->store, g->secret_ids[0]))
+					: 0,
 		 image_version = parse_number(g->spec->services[0]->task->container->image);
 	uintptr_t previous = (uintptr_t)omap_get(&m->world->generation_digests, generation_key(g)),
-		  current = (uintptr_t)spec_digest(image_version, content);
+		  current = (uintptr_t)spec_digest(image_version, secret_value);
 
 	/* A snapshot restores rows in any order, so the secret may not exist yet. */
-	if (content == 0)
+	if (secret_value == 0)
 		return;
 	if (previous != 0 && previous != current)
 		world_fail(m->world, "a stored generation was modified", g->generation, current);
@@ -188,7 +191,7 @@ static Pb__ServiceSpec *new_service(int i, uint64_t image_version)
 	char text[32];
 
 	pb__service_spec__init(s);
-	snprintf(text, sizeof text, STACK "_%d", i);
+	snprintf(text, sizeof text, STACK_NAME "_%d", i);
 	msg_set_str(&s->name, text);
 	s->replicas = REPLICAS;
 	s->update = client_update_config();
@@ -199,27 +202,27 @@ static Pb__ServiceSpec *new_service(int i, uint64_t image_version)
 	snprintf(text, sizeof text, "image:%llu", (unsigned long long)image_version);
 	msg_set_str(&c->image, text);
 	pb__file_ref__init(r);
-	msg_set_str(&r->name, SECRET);
+	msg_set_str(&r->name, SECRET_NAME);
 	msg_set_str(&r->target, "key");
 	msg_add(&c->secrets, &c->n_secrets, r);
-	if (image_version % SERVICES == (uint64_t)i)
+	if (image_version % N_SERVICES == (uint64_t)i)
 		publish_port(s);
 	return s;
 }
 
-static Pb__StackSpec *new_stack(uint64_t image_version, uint64_t content)
+static Pb__StackSpec *new_stack(uint64_t image_version, uint64_t secret_value)
 {
 	Pb__StackSpec *s = sw_new(Pb__StackSpec);
 	Pb__SecretSpec *secret = sw_new(Pb__SecretSpec);
 	char text[24];
 
 	pb__stack_spec__init(s);
-	msg_set_str(&s->name, STACK);
-	for (int i = 0; i < SERVICES; i++)
+	msg_set_str(&s->name, STACK_NAME);
+	for (int i = 0; i < N_SERVICES; i++)
 		msg_add(&s->services, &s->n_services, new_service(i, image_version));
 	pb__secret_spec__init(secret);
-	msg_set_str(&secret->name, SECRET);
-	snprintf(text, sizeof text, "%llu", (unsigned long long)content);
+	msg_set_str(&secret->name, SECRET_NAME);
+	snprintf(text, sizeof text, "%llu", (unsigned long long)secret_value);
 	secret->data.data = (uint8_t *)sw_strdup(text);
 	secret->data.len = strlen(text);
 	msg_add(&s->secrets, &s->n_secrets, secret);
@@ -228,7 +231,7 @@ static Pb__StackSpec *new_stack(uint64_t image_version, uint64_t content)
 
 static void deploy_on_done(void *arg, int rc)
 {
-	struct deploy *d = arg;
+	struct pending_deploy *d = arg;
 	struct world *w = d->manager->world;
 	const Pb__Stack *s = rc == 0 ? find_stack(d->manager->store) : NULL;
 
@@ -247,12 +250,12 @@ static void deploy_on_done(void *arg, int rc)
 static void propose_deploy(struct manager *leader, struct store_tx *tx,
 			   const Pb__StackApplyReply *r, uint64_t digest)
 {
-	struct deploy *d = sw_new(struct deploy);
+	struct pending_deploy *d = sw_new(struct pending_deploy);
 
-	*d = (struct deploy){.manager = leader,
-			     .stack_id = r->stack_id,
-			     .generation = r->generation,
-			     .digest = digest};
+	*d = (struct pending_deploy){.manager = leader,
+				     .stack_id = r->stack_id,
+				     .generation = r->generation,
+				     .digest = digest};
 	if (!client_propose(leader, tx, deploy_on_done, d))
 		free(d);
 }
@@ -265,28 +268,28 @@ static Pb__StackApplyReply *new_reply(void)
 	return r;
 }
 
-static void deploy(struct world *w, struct manager *leader)
+static void deploy_random_spec(struct world *w, struct manager *leader)
 {
-	uint64_t image_version = 1 + sw_rand_below(&w->sim.rand, VERSIONS),
-		 content = 1 + sw_rand_below(&w->sim.rand, VERSIONS);
+	uint64_t image_version = 1 + sw_rand_below(&w->sim.rand, N_VERSIONS),
+		 secret_value = 1 + sw_rand_below(&w->sim.rand, N_VERSIONS);
 	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
 	Pb__StackApplyReply *reply = new_reply();
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
 	struct control c = request_context_of(leader);
 	const Pb__Stack *old = find_stack(leader->store);
-	bool identical = old != NULL && current_digest(leader->store, old->id) ==
-						spec_digest(image_version, content);
+	bool is_identical = old != NULL && current_digest(leader->store, old->id) ==
+						   spec_digest(image_version, secret_value);
 	struct sw_error err;
 	int rc;
 
-	request.spec = new_stack(image_version, content);
+	request.spec = new_stack(image_version, secret_value);
 	rc = ctl_build_stack_apply(&c, tx, &request.base, &reply->base, &err);
-	if (rc == 0 && reply->changed && identical)
-		world_fail(w, "an identical deploy changed something", image_version, content);
+	if (rc == 0 && reply->changed && is_identical)
+		world_fail(w, "an identical deploy changed something", image_version, secret_value);
 	if (rc == 0)
-		propose_deploy(leader, tx, reply, spec_digest(image_version, content));
+		propose_deploy(leader, tx, reply, spec_digest(image_version, secret_value));
 	else if (rc != SW_EUNAVAIL) /* SW_EUNAVAIL: the stack is still being removed */
-		world_fail(w, err.msg, image_version, content);
+		world_fail(w, err.msg, image_version, secret_value);
 	msg_free(&request.spec->base);
 	msg_free(&reply->base);
 	store_tx_free(tx);
@@ -308,7 +311,7 @@ static void roll_back(struct world *w, struct manager *leader, const Pb__Stack *
 	     (g = store_next_generation(leader->store, s->id, &it)) != NULL;)
 		if (target == NULL || sim_chance(&w->sim, 30))
 			target = g;
-	request.ref = (char *)STACK;
+	request.ref = (char *)STACK_NAME;
 	request.generation = target->generation;
 	rc = ctl_build_stack_rollback(&c, tx, &request.base, &reply->base, &err);
 	if (rc == 0)
@@ -335,7 +338,7 @@ static void remove_stack(struct manager *leader)
 	struct sw_error err;
 
 	pb__stack_remove_reply__init(reply);
-	request.ref = (char *)STACK;
+	request.ref = (char *)STACK_NAME;
 	if (ctl_build_stack_remove(&c, tx, &request.base, &reply->base, &err) == 0)
 		client_propose(leader, tx, removal_on_done, NULL);
 	msg_free(&reply->base);
@@ -347,7 +350,7 @@ void stacks_tick(struct world *w, struct manager *leader)
 	const Pb__Stack *s = find_stack(leader->store);
 
 	if (s == NULL || sim_chance(&w->sim, 60))
-		deploy(w, leader);
+		deploy_random_spec(w, leader);
 	else if (sim_chance(&w->sim, 85))
 		roll_back(w, leader, s);
 	else

@@ -1,7 +1,7 @@
 /*
- * Models each node's network state: whether it forwards or refuses new connections to each task.
- * Hosts apply changes after a delay, and then acknowledge them. A host whose network is stuck does
- * neither until it recovers.
+ * Models each node's view of the networks: for each task, whether the node sends it new
+ * connections. A node applies each change after a delay, and then acknowledges it. While a node's
+ * network is stuck, its changes stay pending.
  */
 #include "base/mem.h"
 #include "tests/sim/cluster.h"
@@ -14,7 +14,7 @@ struct pending_view { /* a change that the kernel has yet to apply */
 	struct sw_list link;
 	uint64_t due_ms, network_id, version;
 	struct omap endpoints; /* (task ID, network ID) -> struct endpoint_state: the changes */
-	bool snapshot;
+	bool is_snapshot;
 };
 
 static void free_values(struct omap *m)
@@ -43,16 +43,16 @@ static void drop_view(struct pending_view *p)
 
 static void drop_network_endpoints(struct agent *a, uint64_t network_id)
 {
-	struct omap keep = {0};
+	struct omap kept = {0};
 	struct omap_iter it = omap_begin(&a->endpoints);
 
 	for (struct endpoint_state *e; (e = omap_next(&it)) != NULL;)
 		if (it.key.b == network_id)
 			free(e);
 		else
-			omap_set(&keep, it.key, e);
+			omap_set(&kept, it.key, e);
 	omap_fini(&a->endpoints);
-	a->endpoints = keep;
+	a->endpoints = kept;
 }
 
 void views_receive(void *arg, const Pb__NetworkView *v)
@@ -63,7 +63,7 @@ void views_receive(void *arg, const Pb__NetworkView *v)
 	p->due_ms = a->world->sim.now_ms + sw_rand_below(&a->world->sim.rand, 200);
 	p->network_id = v->network_id;
 	p->version = v->version;
-	p->snapshot = v->snapshot;
+	p->is_snapshot = v->snapshot;
 	for (size_t i = 0; i < v->n_endpoints; i++)
 		put_endpoint(&p->endpoints, omap_pair(v->endpoints[i]->task_id, v->network_id),
 			     v->endpoints[i]->ready && !v->endpoints[i]->draining);
@@ -95,7 +95,7 @@ bool views_apply_due(struct agent *a)
 
 		if (p->due_ms > a->world->sim.now_ms || a->network_stuck)
 			break;
-		if (p->snapshot)
+		if (p->is_snapshot)
 			drop_network_endpoints(a, p->network_id);
 		for (struct endpoint_state *e; (e = omap_next(&it)) != NULL;)
 			put_endpoint(&a->endpoints, it.key, e->ready);

@@ -1,14 +1,15 @@
 /*
- * Simulates a group of consensus cores in virtual time, with a hostile network and disk. A seed
- * determines the run.
+ * Simulates a Raft group in virtual time, with an unreliable network and disks. Each node runs the
+ * real consensus core, and is a member of the group unless it is joining or has been removed. A
+ * seed determines the run.
  *
  *     raft_sim [--seeds N --from S] [--mode MODE] [--off MASK]
  *
  * Modes: `hostile`, the default; `inorder`, where links neither lose nor reorder packets; `members`
- * and `members-inorder`, where members also join and leave. Each new member gets a fresh host
- * number, so a removed member never returns under its old ID.
+ * and `members-inorder`, where members also join and leave. Each new member gets a fresh
+ * `net_index`, so a removed member never returns under its old ID.
  *
- * MASK is a bitmask of the guards to disable (see cons_core_disable_guards).
+ * MASK is a bitmask of the core's safeguards to disable (see cons_core_disable_guards).
  */
 #include "base/list.h"
 #include "base/mem.h"
@@ -24,7 +25,7 @@ enum {
 	FAULT_PHASE_MS = 40000,
 	HEAL_PHASE_MS = 24000,
 	JOIN_TIMEOUT_MS = 24000,
-	MAX_INDEX = 20000,
+	MAX_COMPARED_INDEX = 20000,
 	MAX_TERM = 4000,
 	MAX_MEMBERS = 5
 };
@@ -35,11 +36,12 @@ struct node {
 	struct cluster *cluster;
 	int net_index;
 	struct sim_member raft;
-	uint64_t digest, applied; /* the replicated state is just a digest of the applied entries */
+	/* the replicated state is just a digest of the applied entries */
+	uint64_t digest, applied_index;
 	enum membership membership;
 	struct {
-		int subject; /* the index of the member that this leader is adding or removing */
-		bool removal;
+		int target_index; /* the member that this leader is adding or removing */
+		bool is_removal;
 	} change;
 };
 
@@ -47,16 +49,16 @@ struct cluster {
 	struct sim sim;
 	struct sim_net net;
 	struct node nodes[SIM_MAX_HOSTS];
-	int n;                /* nodes created so far, including removed ones */
-	bool dynamic_members; /* members join and leave */
+	int n_nodes;              /* nodes created so far, including removed ones */
+	bool has_dynamic_members; /* members join and leave */
 	uint32_t disabled_guards;
 	char failure[600];
-	uint64_t digests[MAX_INDEX]; /* the first state digest seen at each index */
-	uint64_t leaders[MAX_TERM];  /* the Raft ID of each term's leader, or 0 */
-	uint64_t max_applied;
+	uint64_t state_digests[MAX_COMPARED_INDEX]; /* the first state digest seen at each index */
+	uint64_t leader_ids[MAX_TERM];              /* the Raft ID of each term's leader, or 0 */
+	uint64_t max_applied_index;
 };
 
-static void fail(struct cluster *cluster, const char *message, uint64_t a, uint64_t b)
+static void record_failure(struct cluster *cluster, const char *message, uint64_t a, uint64_t b)
 {
 	if (cluster->failure[0] == 0)
 		snprintf(cluster->failure, sizeof cluster->failure, "%s (%llu, %llu) at %llu ms",
@@ -77,21 +79,22 @@ static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
 	struct node *node = arg;
 	struct cluster *cluster = node->cluster;
 
-	if (index != node->applied + 1)
-		fail(cluster, "an entry was applied out of order", index, node->applied);
-	node->applied = index;
+	if (index != node->applied_index + 1)
+		record_failure(cluster, "an entry was applied out of order", index,
+			       node->applied_index);
+	node->applied_index = index;
 	node->digest = (node->digest * 31 + e->term) * 31 + e->type;
 	for (size_t i = 0; i < e->n; i++)
 		node->digest = (node->digest ^ e->data[i]) * 0x100000001b3u;
-	if (index >= MAX_INDEX)
+	if (index >= MAX_COMPARED_INDEX)
 		return;
-	if (cluster->digests[index] == 0)
-		cluster->digests[index] = node->digest;
-	else if (cluster->digests[index] != node->digest)
-		fail(cluster, "members applied different entries at the same index", index,
-		     (uint64_t)node->net_index);
-	if (index > cluster->max_applied)
-		cluster->max_applied = index;
+	if (cluster->state_digests[index] == 0)
+		cluster->state_digests[index] = node->digest;
+	else if (cluster->state_digests[index] != node->digest)
+		record_failure(cluster, "members applied different entries at the same index",
+			       index, (uint64_t)node->net_index);
+	if (index > cluster->max_applied_index)
+		cluster->max_applied_index = index;
 }
 
 static int restore_snapshot(void *arg, uint64_t index, const uint8_t *p, size_t n,
@@ -101,12 +104,12 @@ static int restore_snapshot(void *arg, uint64_t index, const uint8_t *p, size_t 
 
 	(void)err;
 	if (n != sizeof node->digest)
-		fail(node->cluster, "a snapshot has the wrong size", n, index);
+		record_failure(node->cluster, "a snapshot has the wrong size", n, index);
 	memcpy(&node->digest, p, sizeof node->digest);
-	node->applied = index;
-	if (index < MAX_INDEX && node->cluster->digests[index] != node->digest)
-		fail(node->cluster, "a snapshot differs from the state at its index", index,
-		     (uint64_t)node->net_index);
+	node->applied_index = index;
+	if (index < MAX_COMPARED_INDEX && node->cluster->state_digests[index] != node->digest)
+		record_failure(node->cluster, "a snapshot differs from the state at its index",
+			       index, (uint64_t)node->net_index);
 	return 0;
 }
 
@@ -124,23 +127,23 @@ static void node_on_fatal(void *arg, const struct sw_error *reason)
 	/* A member may learn of its removal before its leader does. */
 	if (reason->code != SW_EREVOKED ||
 	    (node->membership != REMOVED && node->membership != LEAVING))
-		fail(node->cluster, reason->msg, (uint64_t)node->net_index, 0);
+		record_failure(node->cluster, reason->msg, (uint64_t)node->net_index, 0);
 }
 
 static void node_on_change_done(void *arg, int status, uint64_t index)
 {
 	const struct node *node = arg;
-	struct node *subject = &node->cluster->nodes[node->change.subject];
+	struct node *target = &node->cluster->nodes[node->change.target_index];
 
 	(void)index;
-	if (node->change.removal && subject->membership == LEAVING &&
+	if (node->change.is_removal && target->membership == LEAVING &&
 	    (status == 0 || status == SW_ENOTFOUND))
-		subject->membership = REMOVED;
-	else if (!node->change.removal && subject->membership == JOINING && status == 0)
-		subject->membership = MEMBER;
+		target->membership = REMOVED;
+	else if (!node->change.is_removal && target->membership == JOINING && status == 0)
+		target->membership = MEMBER;
 }
 
-static void check_leader(void *arg)
+static void check_one_leader_per_term(void *arg)
 {
 	struct node *node = arg;
 	uint64_t term;
@@ -150,15 +153,17 @@ static void check_leader(void *arg)
 	term = cons_core_term(node->raft.core);
 	if (term >= MAX_TERM)
 		return;
-	if (node->cluster->leaders[term] != 0 &&
-	    node->cluster->leaders[term] != (uint64_t)node->net_index + 1)
-		fail(node->cluster, "a term has two leaders", term, (uint64_t)node->net_index);
-	node->cluster->leaders[term] = (uint64_t)node->net_index + 1;
+	if (node->cluster->leader_ids[term] != 0 &&
+	    node->cluster->leader_ids[term] != (uint64_t)node->net_index + 1)
+		record_failure(node->cluster, "a term has two leaders", term,
+			       (uint64_t)node->net_index);
+	node->cluster->leader_ids[term] = (uint64_t)node->net_index + 1;
 }
 
-static const struct sim_member_ops member_ops = {
-	take_snapshot, apply_entry,  restore_snapshot,   node_on_leader_changed,
-	node_on_fatal, check_leader, node_on_change_done};
+static const struct sim_member_ops member_ops = {take_snapshot,      apply_entry,
+						 restore_snapshot,   node_on_leader_changed,
+						 node_on_fatal,      check_one_leader_per_term,
+						 node_on_change_done};
 
 static void boot_node(struct node *node)
 {
@@ -167,17 +172,17 @@ static void boot_node(struct node *node)
 		.install_timeout_ms = 600000,
 		.snapshot_entries = 60,
 		.snapshot_keep_entries = 20,
-		/* Entries have 8 bytes, so this limit is reached before snapshot_entries. */
+		/* Each entry is 8 bytes long, so this limit is reached before snapshot_entries. */
 		.snapshot_bytes = 300,
 		.snapshot_keep_bytes = 80,
 		.chunk_bytes = 5};
 
-	node->digest = node->applied = 0;
+	node->digest = node->applied_index = 0;
 	if (sim_member_boot(&node->raft, options))
 		cons_core_disable_guards(node->raft.core, node->cluster->disabled_guards);
 	else
-		fail(node->cluster, "the consensus core refused to start",
-		     (uint64_t)node->net_index, 0);
+		record_failure(node->cluster, "the consensus core refused to start",
+			       (uint64_t)node->net_index, 0);
 }
 
 static void deliver(void *arg, int from, int to, const uint8_t *p, size_t n)
@@ -187,7 +192,7 @@ static void deliver(void *arg, int from, int to, const uint8_t *p, size_t n)
 
 static void propose(struct cluster *cluster)
 {
-	for (int i = 0; i < cluster->n; i++) {
+	for (int i = 0; i < cluster->n_nodes; i++) {
 		struct node *node = &cluster->nodes[i];
 		uint64_t value = sw_rand_u64(&cluster->sim.rand), first_index, term;
 		struct cons_entry *e;
@@ -204,10 +209,10 @@ static void propose(struct cluster *cluster)
 
 static void add_node(struct cluster *cluster, int n_initial_voters)
 {
-	struct node *node = &cluster->nodes[cluster->n];
+	struct node *node = &cluster->nodes[cluster->n_nodes];
 
 	node->cluster = cluster;
-	node->net_index = cluster->n++;
+	node->net_index = cluster->n_nodes++;
 	sim_member_init(&node->raft, &cluster->net, node->net_index, n_initial_voters, &member_ops,
 			node);
 }
@@ -215,24 +220,24 @@ static void add_node(struct cluster *cluster, int n_initial_voters)
 static void boot_new_node(struct cluster *cluster)
 {
 	add_node(cluster, 0);
-	cluster->nodes[cluster->n - 1].membership = JOINING;
-	boot_node(&cluster->nodes[cluster->n - 1]);
+	cluster->nodes[cluster->n_nodes - 1].membership = JOINING;
+	boot_node(&cluster->nodes[cluster->n_nodes - 1]);
 }
 
 /*
- * Picks a member to add or remove; request_changes later asks the leader to make the change. The
- * last host number is reserved for check_member_can_join.
+ * Picks a member to add or remove; request_member_change later asks the leader to make the change.
+ * The last entry of `nodes` is reserved for check_member_can_join.
  */
 static void plan_member_change(struct cluster *cluster)
 {
 	struct node *node =
-		&cluster->nodes[sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n)];
+		&cluster->nodes[sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n_nodes)];
 	int n_members = 0;
 
-	for (int i = 0; i < cluster->n; i++)
+	for (int i = 0; i < cluster->n_nodes; i++)
 		n_members += cluster->nodes[i].membership == MEMBER ||
 			     cluster->nodes[i].membership == JOINING;
-	if (n_members < MAX_MEMBERS && cluster->n < SIM_MAX_HOSTS - 1 &&
+	if (n_members < MAX_MEMBERS && cluster->n_nodes < SIM_MAX_HOSTS - 1 &&
 	    sim_chance(&cluster->sim, 50))
 		boot_new_node(cluster);
 	else if (n_members > 1 && node->membership == MEMBER)
@@ -240,28 +245,28 @@ static void plan_member_change(struct cluster *cluster)
 }
 
 /* Asks the leader to carry out a planned change. The caller retries until the change succeeds. */
-static void request_changes(struct cluster *cluster)
+static void request_member_change(struct cluster *cluster)
 {
-	struct node *subject =
-		&cluster->nodes[sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n)];
+	struct node *target =
+		&cluster->nodes[sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n_nodes)];
 	char address[16];
 
-	snprintf(address, sizeof address, "m%d", subject->net_index);
-	for (int i = 0;
-	     i < cluster->n && (subject->membership == JOINING || subject->membership == LEAVING);
+	snprintf(address, sizeof address, "m%d", target->net_index);
+	for (int i = 0; i < cluster->n_nodes &&
+			(target->membership == JOINING || target->membership == LEAVING);
 	     i++) {
 		struct node *node = &cluster->nodes[i];
-		bool removal = subject->membership == LEAVING;
-		uint64_t id = (uint64_t)subject->net_index + 1;
+		bool is_removal = target->membership == LEAVING;
+		uint64_t id = (uint64_t)target->net_index + 1;
 
 		if (node->raft.core == NULL || !cons_core_is_elected(node->raft.core))
 			continue;
-		if ((removal ? cons_core_remove_member(node->raft.core, cluster->sim.now_ms, id)
-			     : cons_core_add_member(node->raft.core, cluster->sim.now_ms, id,
-						    address)) != 0)
+		if ((is_removal ? cons_core_remove_member(node->raft.core, cluster->sim.now_ms, id)
+				: cons_core_add_member(node->raft.core, cluster->sim.now_ms, id,
+						       address)) != 0)
 			continue;
-		node->change.subject = subject->net_index;
-		node->change.removal = removal;
+		node->change.target_index = target->net_index;
+		node->change.is_removal = is_removal;
 	}
 }
 
@@ -273,7 +278,7 @@ static void request_changes(struct cluster *cluster)
  */
 static void break_connections(struct cluster *cluster, int net_index)
 {
-	for (int i = 0; i < cluster->n; i++)
+	for (int i = 0; i < cluster->n_nodes; i++)
 		if (i != net_index && cluster->nodes[i].raft.core != NULL &&
 		    sim_chance(&cluster->sim, 80))
 			cons_core_peer_lost(cluster->nodes[i].raft.core, cluster->sim.now_ms,
@@ -283,8 +288,8 @@ static void break_connections(struct cluster *cluster, int net_index)
 static void inject_fault(struct cluster *cluster)
 {
 	struct node *node =
-		&cluster->nodes[sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n)];
-	int isolated = (int)sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n);
+		&cluster->nodes[sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n_nodes)];
+	int isolated_index = (int)sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n_nodes);
 
 	switch (sw_rand_below(&cluster->sim.rand, 7)) {
 	case 0:
@@ -298,9 +303,9 @@ static void inject_fault(struct cluster *cluster)
 			boot_node(node);
 		break;
 	case 3: /* cuts a member off, in one or both directions */
-		for (int i = 0; i < cluster->n; i++) {
-			cluster->net.blocked[isolated][i] = true;
-			cluster->net.blocked[i][isolated] = sim_chance(&cluster->sim, 80);
+		for (int i = 0; i < cluster->n_nodes; i++) {
+			cluster->net.blocked[isolated_index][i] = true;
+			cluster->net.blocked[i][isolated_index] = sim_chance(&cluster->sim, 80);
 		}
 		break;
 	case 4:
@@ -317,29 +322,29 @@ static void inject_fault(struct cluster *cluster)
 
 static void tick_all(struct cluster *cluster)
 {
-	for (int i = 0; i < cluster->n; i++)
+	for (int i = 0; i < cluster->n_nodes; i++)
 		if (cluster->nodes[i].raft.core != NULL)
 			sim_member_tick(&cluster->nodes[i].raft);
 }
 
-static void run_for(struct cluster *cluster, uint64_t ms, bool faults)
+static void run_for(struct cluster *cluster, uint64_t duration_ms, bool inject_faults)
 {
-	for (uint64_t end = cluster->sim.now_ms + ms;
+	for (uint64_t end = cluster->sim.now_ms + duration_ms;
 	     cluster->sim.now_ms < end && cluster->failure[0] == 0;) {
-		uint64_t until = cluster->sim.now_ms + 1;
+		uint64_t until_ms = cluster->sim.now_ms + 1;
 
-		while (sim_step(&cluster->sim, until) && cluster->failure[0] == 0)
+		while (sim_step(&cluster->sim, until_ms) && cluster->failure[0] == 0)
 			;
 		tick_all(cluster);
 		if (sim_chance(&cluster->sim, 2))
 			propose(cluster);
-		if (faults && sw_rand_below(&cluster->sim.rand, 400) == 0)
+		if (inject_faults && sw_rand_below(&cluster->sim.rand, 400) == 0)
 			inject_fault(cluster);
-		if (cluster->dynamic_members && faults &&
+		if (cluster->has_dynamic_members && inject_faults &&
 		    sw_rand_below(&cluster->sim.rand, 600) == 0)
 			plan_member_change(cluster);
-		if (cluster->dynamic_members && sim_chance(&cluster->sim, 5))
-			request_changes(cluster);
+		if (cluster->has_dynamic_members && sim_chance(&cluster->sim, 5))
+			request_member_change(cluster);
 	}
 }
 
@@ -348,19 +353,19 @@ static void heal(struct cluster *cluster)
 	uint64_t applied_before;
 
 	memset(cluster->net.blocked, 0, sizeof cluster->net.blocked);
-	cluster->net.loss_percent = cluster->net.dup_percent = 0;
-	for (int i = 0; i < cluster->n; i++) {
+	cluster->net.loss_percent = cluster->net.duplicate_percent = 0;
+	for (int i = 0; i < cluster->n_nodes; i++) {
 		sim_disk_set_faults(cluster->nodes[i].raft.disk, 0, 0);
 		if (cluster->nodes[i].raft.core == NULL)
 			boot_node(&cluster->nodes[i]);
 	}
-	applied_before = cluster->max_applied;
+	applied_before = cluster->max_applied_index;
 	run_for(cluster, HEAL_PHASE_MS, false);
-	for (int i = 0; i < cluster->n && cluster->failure[0] == 0; i++)
+	for (int i = 0; i < cluster->n_nodes && cluster->failure[0] == 0; i++)
 		if (cluster->nodes[i].membership == MEMBER &&
-		    cluster->nodes[i].applied <= applied_before)
-			fail(cluster, "a member did not catch up after healing", (uint64_t)i,
-			     applied_before);
+		    cluster->nodes[i].applied_index <= applied_before)
+			record_failure(cluster, "a member did not catch up after healing",
+				       (uint64_t)i, applied_before);
 }
 
 /* Whatever membership changes have happened, a new member must still be able to join. */
@@ -368,11 +373,11 @@ static void check_member_can_join(struct cluster *cluster)
 {
 	boot_new_node(cluster);
 	run_for(cluster, JOIN_TIMEOUT_MS, false);
-	for (int i = 0; i < cluster->n; i++)
+	for (int i = 0; i < cluster->n_nodes; i++)
 		if (cluster->nodes[i].membership == JOINING ||
 		    cluster->nodes[i].membership == LEAVING)
-			fail(cluster, "a membership change did not complete", (uint64_t)i,
-			     cluster->nodes[i].membership);
+			record_failure(cluster, "a membership change did not complete", (uint64_t)i,
+				       cluster->nodes[i].membership);
 }
 
 struct options {
@@ -391,32 +396,35 @@ static bool run_seed(void *arg, uint64_t seed)
 	sim_init(&cluster->sim, seed);
 	n_members = group_sizes[sw_rand_below(&cluster->sim.rand, 4)];
 	cluster->disabled_guards = options->disabled_guards;
-	cluster->dynamic_members = strncmp(options->mode, "members", 7) == 0;
-	cluster->net = (struct sim_net){
-		.sim = &cluster->sim, .loss_percent = 8, .dup_percent = 8, .max_delay_ms = 30};
+	cluster->has_dynamic_members = strncmp(options->mode, "members", 7) == 0;
+	cluster->net = (struct sim_net){.sim = &cluster->sim,
+					.loss_percent = 8,
+					.duplicate_percent = 8,
+					.max_delay_ms = 30};
 	cluster->net.in_order = strstr(options->mode, "inorder") != NULL;
 	cluster->net.deliver = deliver;
 	cluster->net.arg = cluster;
 	for (int i = 0; i < n_members; i++)
 		add_node(cluster, n_members);
-	run_for(cluster, 50, false); /* the first entries reach the disks */
-	for (int i = 0; i < cluster->n; i++) {
-		sim_disk_set_faults(cluster->nodes[i].raft.disk, 1, 1); /* in percent */
+	run_for(cluster, 50, false); /* lets the first entries reach the disks */
+	for (int i = 0; i < cluster->n_nodes; i++) {
+		sim_disk_set_faults(cluster->nodes[i].raft.disk, 1, 1); /* 1% of each fault */
 		boot_node(&cluster->nodes[i]);
 	}
 	run_for(cluster, FAULT_PHASE_MS, true);
 	if (cluster->failure[0] == 0)
 		heal(cluster);
-	if (cluster->failure[0] == 0 && cluster->dynamic_members)
+	if (cluster->failure[0] == 0 && cluster->has_dynamic_members)
 		check_member_can_join(cluster);
 	passed = cluster->failure[0] == 0;
 	printf("seed %llu %s: %s, %llu entries\n", (unsigned long long)seed, options->mode,
-	       passed ? "passed" : cluster->failure, (unsigned long long)cluster->max_applied);
-	for (int i = 0; i < cluster->n; i++)
+	       passed ? "passed" : cluster->failure,
+	       (unsigned long long)cluster->max_applied_index);
+	for (int i = 0; i < cluster->n_nodes; i++)
 		if (cluster->nodes[i].raft.core != NULL)
 			sim_member_crash(&cluster->nodes[i].raft);
 	sim_fini(&cluster->sim);
-	for (int i = 0; i < cluster->n; i++)
+	for (int i = 0; i < cluster->n_nodes; i++)
 		sim_member_fini(&cluster->nodes[i].raft);
 	free(cluster);
 	return passed;

@@ -9,25 +9,25 @@
 struct op { /* a queued write of log entries or of a snapshot */
 	struct sw_list link;
 	uint64_t seq;
-	uint64_t from; /* the first log index to write or, for a snapshot, to keep */
+	uint64_t first_index; /* the first log entry to write (for a snapshot: to keep) */
 	struct cons_entry **entries;
-	size_t n;
+	size_t n_entries;
 	struct cons_snapshot_meta meta; /* snapshot metadata; meta.index is 0 for a log write */
-	uint8_t *data;
-	size_t size;
+	uint8_t *snapshot_data;
+	size_t snapshot_size;
 };
 
 struct sim_disk {
 	struct sim *sim;
 	void (*done)(void *arg, uint64_t seq);
 	void *arg;
-	unsigned hang_percent, refuse_percent;
+	unsigned hang_percent, term_failure_percent;
 	uint64_t n_crashes; /* used to ignore completions from before the last crash */
 	uint64_t term, vote;
 	struct mlog log;
 	struct cons_snapshot_meta snapshot_meta;
-	uint8_t *data; /* the snapshot's content */
-	size_t size;
+	uint8_t *snapshot_data;
+	size_t snapshot_size;
 	struct sw_list queue;
 	bool busy;
 };
@@ -39,10 +39,10 @@ struct completion {
 
 static void op_free(struct op *op)
 {
-	for (size_t i = 0; i < op->n; i++)
+	for (size_t i = 0; i < op->n_entries; i++)
 		cons_entry_unref(op->entries[i]);
 	free(op->entries);
-	free(op->data);
+	free(op->snapshot_data);
 	cons_snapshot_meta_fini(&op->meta);
 	free(op);
 }
@@ -50,28 +50,28 @@ static void op_free(struct op *op)
 static void op_apply(struct sim_disk *d, struct op *op)
 {
 	if (op->meta.index == 0) {
-		mlog_truncate_from(&d->log, op->from);
-		for (size_t i = 0; i < op->n; i++)
+		mlog_truncate_from(&d->log, op->first_index);
+		for (size_t i = 0; i < op->n_entries; i++)
 			mlog_append(&d->log, cons_entry_ref(op->entries[i]));
 		return;
 	}
 	cons_snapshot_meta_copy(&d->snapshot_meta, &op->meta);
-	free(d->data);
-	d->data = take_ptr(&op->data);
-	d->size = op->size;
-	if (op->from > 0)
-		mlog_compact_below(&d->log, op->from);
+	free(d->snapshot_data);
+	d->snapshot_data = take_ptr(&op->snapshot_data);
+	d->snapshot_size = op->snapshot_size;
+	if (op->first_index > 0)
+		mlog_compact_below(&d->log, op->first_index);
 	else
 		mlog_reset(&d->log, d->snapshot_meta.index, d->snapshot_meta.term);
 }
 
 static void start_next_op(struct sim_disk *d);
 
-static void op_on_complete(void *arg, bool fire)
+static void op_on_complete(void *arg, bool is_due)
 {
 	struct completion *c = arg;
 	struct sim_disk *d = c->disk;
-	bool is_current = fire && c->n_crashes == d->n_crashes;
+	bool is_current = is_due && c->n_crashes == d->n_crashes;
 
 	free(c);
 	if (!is_current)
@@ -91,16 +91,16 @@ static void op_on_complete(void *arg, bool fire)
 static void start_next_op(struct sim_disk *d)
 {
 	struct completion *c;
-	uint64_t ms = sw_rand_range(&d->sim->rand, 1, 8);
+	uint64_t delay_ms = sw_rand_range(&d->sim->rand, 1, 8);
 
 	if (d->busy || sw_list_empty(&d->queue))
 		return;
 	if (sim_chance(d->sim, d->hang_percent))
-		ms = sw_rand_range(&d->sim->rand, 10, 8000);
+		delay_ms = sw_rand_range(&d->sim->rand, 10, 8000);
 	d->busy = true;
 	c = sw_new(struct completion);
 	*c = (struct completion){d, d->n_crashes};
-	sim_after(d->sim, ms, op_on_complete, c);
+	sim_schedule(d->sim, delay_ms, op_on_complete, c);
 }
 
 struct sim_disk *sim_disk_new(struct sim *s, void (*done)(void *arg, uint64_t seq), void *arg)
@@ -115,10 +115,10 @@ struct sim_disk *sim_disk_new(struct sim *s, void (*done)(void *arg, uint64_t se
 	return d;
 }
 
-void sim_disk_set_faults(struct sim_disk *d, unsigned hang_percent, unsigned refuse_percent)
+void sim_disk_set_faults(struct sim_disk *d, unsigned hang_percent, unsigned term_failure_percent)
 {
 	d->hang_percent = hang_percent;
-	d->refuse_percent = refuse_percent;
+	d->term_failure_percent = term_failure_percent;
 }
 
 void sim_disk_crash(struct sim_disk *d)
@@ -143,7 +143,7 @@ void sim_disk_free(struct sim_disk *d)
 	sim_disk_crash(d);
 	mlog_fini(&d->log);
 	cons_snapshot_meta_fini(&d->snapshot_meta);
-	free(d->data);
+	free(d->snapshot_data);
 	free(d);
 }
 
@@ -157,29 +157,29 @@ void sim_disk_load(const struct sim_disk *d, struct cons_disk_state *ret,
 	ret->entries = sw_new_n(struct cons_entry *, d->log.n + 1);
 	for (size_t i = 0; i < d->log.n; i++)
 		ret->entries[i] = cons_entry_ref(mlog_get(&d->log, d->log.first_index + i));
-	*ret_snapshot = d->data;
-	*ret_size = d->size;
+	*ret_snapshot = d->snapshot_data;
+	*ret_size = d->snapshot_size;
 }
 
 bool sim_disk_set_term(struct sim_disk *d, uint64_t term, uint64_t vote)
 {
-	if (sim_chance(d->sim, d->refuse_percent))
+	if (sim_chance(d->sim, d->term_failure_percent))
 		return false;
 	d->term = term;
 	d->vote = vote;
 	return true;
 }
 
-void sim_disk_write(struct sim_disk *d, uint64_t seq, uint64_t from,
+void sim_disk_write(struct sim_disk *d, uint64_t seq, uint64_t first_index,
 		    struct cons_entry *const *entries, size_t n)
 {
 	struct op *op = sw_new(struct op);
 
 	op->seq = seq;
-	op->from = from;
-	op->n = n;
+	op->first_index = first_index;
+	op->n_entries = n;
 	op->entries = sw_new_n(struct cons_entry *, n + 1);
-	for (size_t i = 0; i < n; i++) /* copies, because a real disk keeps no reference */
+	for (size_t i = 0; i < n; i++) /* copy the entries, as a real disk would */
 		op->entries[i] = cons_entry_new(entries[i]->term, entries[i]->type,
 						entries[i]->data, entries[i]->n);
 	sw_list_append(&d->queue, &op->link);
@@ -192,9 +192,9 @@ void sim_disk_write_snapshot(struct sim_disk *d, uint64_t seq, const struct cons
 	struct op *op = sw_new(struct op);
 
 	op->seq = seq;
-	op->from = keep_from;
-	op->data = sw_memdup(p, n);
-	op->size = n;
+	op->first_index = keep_from;
+	op->snapshot_data = sw_memdup(p, n);
+	op->snapshot_size = n;
 	cons_snapshot_meta_copy(&op->meta, m);
 	sw_list_append(&d->queue, &op->link);
 	start_next_op(d);

@@ -1,6 +1,6 @@
 /**
- * A simulated disk for a consensus core: a queue whose operations complete later and may hang.
- * After a crash, a random prefix of the queued operations survives.
+ * A simulated disk for a consensus core. Writes are queued and complete in order, after a delay
+ * that is sometimes very long.
  */
 #pragma once
 
@@ -12,11 +12,11 @@ struct sim_disk;
 struct sim_disk *sim_disk_new(struct sim *s, void (*done)(void *arg, uint64_t seq), void *arg);
 void sim_disk_free(struct sim_disk *d);
 /**
- * Sets the probabilities of two faults: an operation hangs for up to 8 s (`hang_percent`), or
- * writing the term and vote fails (`refuse_percent`).
+ * Sets the probabilities of two faults: a write hangs for up to 8 s (`hang_percent`), or writing
+ * the term and vote fails (`term_failure_percent`).
  */
-void sim_disk_set_faults(struct sim_disk *d, unsigned hang_percent, unsigned refuse_percent);
-/** Simulates a power cut: the first few queued operations may survive, and the rest are lost. */
+void sim_disk_set_faults(struct sim_disk *d, unsigned hang_percent, unsigned term_failure_percent);
+/** Simulates a power cut. The queued writes survive up to a random point, and the rest are lost. */
 void sim_disk_crash(struct sim_disk *d);
 /**
  * Reads the stored state, as a member does when it boots. *ret_snapshot still belongs to the disk.
@@ -26,8 +26,10 @@ void sim_disk_load(const struct sim_disk *d, struct cons_disk_state *ret,
 
 /** Stores the term and vote at once, bypassing the queue. Returns false if the write fails. */
 bool sim_disk_set_term(struct sim_disk *d, uint64_t term, uint64_t vote);
-/** Queues a write that replaces the log from index `from` on. `seq` is later passed to `done`. */
-void sim_disk_write(struct sim_disk *d, uint64_t seq, uint64_t from,
+/**
+ * Queues a write that replaces the log starting at `first_index`. `seq` is later passed to `done`.
+ */
+void sim_disk_write(struct sim_disk *d, uint64_t seq, uint64_t first_index,
 		    struct cons_entry *const *entries, size_t n);
 /**
  * Writes a snapshot, and deletes the log entries below `keep_from`. If `keep_from` is 0, the

@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* The upper limits of random durations. */
+/* The upper limits of random durations. A container's process is called its "program". */
 enum {
 	MAX_STOP_MS = 1000,
 	MAX_PULL_MS = 2000,
@@ -32,7 +32,7 @@ struct agent_run {
 	struct agent_run *previous;
 };
 
-static struct agent_run *all_runs; /* a list, so that the leak sanitizer does not report them */
+static struct agent_run *all_runs; /* keeps them reachable for the leak sanitizer */
 
 struct rt_container {
 	struct rt_container *next;
@@ -41,8 +41,8 @@ struct rt_container {
 	char id[SW_ID_SIZE], image[16];
 	enum rt_state state;
 	struct rt_exit exit;
-	struct op *op;       /* the operation in progress, or NULL */
-	uint64_t run_number; /* incremented when the program ends, which cancels pending exits */
+	struct op *op;               /* the operation in progress, or NULL */
+	uint64_t program_generation; /* incrementing this cancels any pending exit */
 	/* when the program starts accepting connections and passing its health check */
 	uint64_t healthy_at_ms;
 	bool check_failed; /* the last health check failed */
@@ -82,7 +82,8 @@ void img_image_free(struct img_image *image)
 }
 
 /*
- * The result of pulling an image or creating a sandbox. It is dropped if the agent dies first.
+ * The result of pulling an image or creating a task's network sandbox. It is dropped if the agent
+ * dies first.
  */
 struct pending_result {
 	struct host *host;
@@ -93,22 +94,22 @@ struct pending_result {
 	void *ctx;
 };
 
-static void schedule_result(struct pending_result result, uint64_t ms,
-			    void (*fn)(void *arg, bool fire))
+static void schedule_result(struct pending_result result, uint64_t delay_ms,
+			    void (*fn)(void *arg, bool is_due))
 {
 	struct pending_result *p = sw_new(struct pending_result);
 
 	*p = result;
 	p->process = p->host->agent_process;
-	sim_after(p->host->sim, ms, fn, p);
+	sim_schedule(p->host->sim, delay_ms, fn, p);
 }
 
-static void pull_on_due(void *arg, bool fire)
+static void pull_on_due(void *arg, bool is_due)
 {
 	sw_autofree struct pending_result *p = arg;
 	struct sw_error err;
 
-	if (!fire || p->process->dead)
+	if (!is_due || p->process->dead)
 		return;
 	if (should_fail(p->host, 10)) {
 		(void)sw_fail(&err, SW_EUNAVAIL, "the registry is unreachable");
@@ -136,12 +137,12 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 
 /* ---- networks ---- */
 
-static void sandbox_on_due(void *arg, bool fire)
+static void sandbox_on_due(void *arg, bool is_due)
 {
 	sw_autofree struct pending_result *p = arg;
 	struct sw_error err;
 
-	if (!fire || p->process->dead)
+	if (!is_due || p->process->dead)
 		return;
 	if (should_fail(p->host, 3)) {
 		(void)sw_fail(&err, SW_ETIMEOUT, "timed out waiting for a network's view");
@@ -230,7 +231,7 @@ static void end_program(struct rt_container *c, int code)
 {
 	c->state = RT_EXITED;
 	c->exit = (struct rt_exit){.code = code};
-	c->run_number++;
+	c->program_generation++;
 	if (c->host->tasks != NULL)
 		tasks_on_exit(c->host->tasks, c, &c->exit);
 }
@@ -253,24 +254,25 @@ bool host_make_task_unhealthy(struct host *h, uint64_t task_id)
 
 struct pending_exit {
 	struct rt_container *container;
-	uint64_t run_number;
+	uint64_t program_generation;
 	int code;
 };
 
-static void exit_on_due(void *arg, bool fire)
+static void exit_on_due(void *arg, bool is_due)
 {
 	sw_autofree struct pending_exit *e = arg;
 
-	if (fire && e->container->run_number == e->run_number && e->container->state == RT_RUNNING)
+	if (is_due && e->container->program_generation == e->program_generation &&
+	    e->container->state == RT_RUNNING)
 		end_program(e->container, e->code);
 }
 
-static void schedule_exit(struct rt_container *c, uint64_t ms, int code)
+static void schedule_exit(struct rt_container *c, uint64_t delay_ms, int code)
 {
 	struct pending_exit *e = sw_new(struct pending_exit);
 
-	*e = (struct pending_exit){c, c->run_number, code};
-	sim_after(c->host->sim, ms, exit_on_due, e);
+	*e = (struct pending_exit){c, c->program_generation, code};
+	sim_schedule(c->host->sim, delay_ms, exit_on_due, e);
 }
 
 static void start_program(struct rt_container *c)
@@ -326,7 +328,7 @@ static void finish_start(struct rt_container *c)
 static void finish_removal(struct rt_container *c)
 {
 	struct sw_error err;
-	bool reset = c->op->kind == RESET;
+	bool is_reset = c->op->kind == RESET;
 
 	if (should_fail(c->host, 20)) {
 		(void)sw_fail(&err, SW_EIO, "a process did not exit");
@@ -335,7 +337,7 @@ static void finish_removal(struct rt_container *c)
 		return;
 	}
 	forget_container(c); /* before the callback, which may reuse the container's ID */
-	if (reset) {
+	if (is_reset) {
 		sw_autofree struct op *op = take_ptr(&c->op);
 
 		op->done(NULL, NULL, op->ctx);
@@ -344,13 +346,13 @@ static void finish_removal(struct rt_container *c)
 	}
 }
 
-static void op_on_due(void *arg, bool fire)
+static void op_on_due(void *arg, bool is_due)
 {
 	struct op *op = arg;
 	struct rt_container *c = op->container;
 	struct sw_error err;
 
-	if (!fire || c->op != op) { /* the agent has died meanwhile */
+	if (!is_due || c->op != op) { /* the agent has died in the meantime */
 		free(op);
 		return;
 	}
@@ -376,7 +378,7 @@ static int begin_op(struct rt_container *c, int kind, enum rt_state state, rt_do
 	op->ctx = ctx;
 	c->op = op;
 	c->state = state;
-	sim_after(c->host->sim, random_delay(c->host, MAX_OP_MS), op_on_due, op);
+	sim_schedule(c->host->sim, random_delay(c->host, MAX_OP_MS), op_on_due, op);
 	return 0;
 }
 
@@ -421,7 +423,7 @@ int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *
 {
 	if (c->state == RT_CREATING || c->state == RT_STARTING || c->state == RT_REMOVING)
 		return fail_wrong_state(c, err);
-	c->run_number++;
+	c->program_generation++;
 	return begin_op(c, REMOVE, RT_REMOVING, done, ctx);
 }
 
@@ -515,11 +517,11 @@ const struct rt_health *rt_health(const struct rt_container *c)
 {
 	static char *argv[] = {(char *)"check", NULL};
 	/* The numbers are the interval, timeout, start period, start interval and retries. */
-	static const struct rt_health lenient = {argv, 3000, 1000, MAX_WARM_UP_MS, 300, 3},
-				      quick = {argv, 500, 200, 500, 200, 2};
+	static const struct rt_health lenient_check = {argv, 3000, 1000, MAX_WARM_UP_MS, 300, 3},
+				      quick_check = {argv, 500, 200, 500, 200, 2};
 
-	return sw_streq(c->image, IMAGE_WITH_HEALTH_CHECK) ? &lenient
-	       : sw_streq(c->image, IMAGE_UNHEALTHY)       ? &quick
+	return sw_streq(c->image, IMAGE_WITH_HEALTH_CHECK) ? &lenient_check
+	       : sw_streq(c->image, IMAGE_UNHEALTHY)       ? &quick_check
 							   : NULL;
 }
 
@@ -530,12 +532,12 @@ struct rt_exec {
 	void *ctx;
 };
 
-static void exec_on_due(void *arg, bool fire)
+static void exec_on_due(void *arg, bool is_due)
 {
 	sw_autofree struct rt_exec *e = arg;
 	struct rt_exec_result r = {0};
 
-	if (!fire || e->process->dead || e->done == NULL)
+	if (!is_due || e->process->dead || e->done == NULL)
 		return;
 	r.code = should_fail(e->container->host, 20) ||
 		 e->container->host->sim->now_ms < e->container->healthy_at_ms;
@@ -550,7 +552,7 @@ int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_e
 
 	(void)argv, (void)err;
 	*e = (struct rt_exec){c, c->host->agent_process, done, ctx};
-	sim_after(c->host->sim, random_delay(c->host, timeout_ms), exec_on_due, e);
+	sim_schedule(c->host->sim, random_delay(c->host, timeout_ms), exec_on_due, e);
 	*ret = e;
 	return 0;
 }
@@ -612,18 +614,18 @@ static void agent_on_pulled(void *arg)
 }
 
 /* Removes sandboxes that the new agent has not adopted, and reports containers that have exited. */
-static void clean_up_after_start(struct host *h)
+static void reconcile_after_agent_start(struct host *h)
 {
-	struct omap stale = {0};
+	struct omap stale_sandboxes = {0};
 	struct omap_iter it = omap_begin(&h->sandboxes);
 
 	for (const void *owner; (owner = omap_next(&it)) != NULL;)
 		if (owner != h->agent_process)
-			omap_set(&stale, it.key, h);
-	it = omap_begin(&stale);
+			omap_set(&stale_sandboxes, it.key, h);
+	it = omap_begin(&stale_sandboxes);
 	while (omap_next(&it) != NULL)
 		drop_sandbox(h, it.key.a);
-	omap_fini(&stale);
+	omap_fini(&stale_sandboxes);
 	for (struct rt_container *c = h->all_containers; c != NULL; c = c->next)
 		if (omap_get(&h->containers, omap_id(c->task_id)) == c && c->state == RT_EXITED)
 			tasks_on_exit(h->tasks, c, &c->exit);
@@ -655,7 +657,7 @@ void host_start_agent(struct host *h)
 	if (tasks_load(run->tasks, &err) != 0)
 		h->ops->on_violation(h->arg, "the task records could not be loaded", 0);
 	h->tasks = run->tasks; /* exits are reported from now on */
-	clean_up_after_start(h);
+	reconcile_after_agent_start(h);
 }
 
 /* The agent was killed during an operation, which may or may not have taken effect. */
@@ -701,7 +703,7 @@ void host_init(struct host *h, struct sim *sim, const struct host_ops *ops, void
 	snprintf(h->records_dir, sizeof h->records_dir, "%p", (void *)h);
 }
 
-static void end_programs(struct host *h)
+static void end_all_programs(struct host *h)
 {
 	struct omap_iter it = omap_begin(&h->containers);
 
@@ -709,31 +711,31 @@ static void end_programs(struct host *h)
 		if (c->state != RT_EXITED)
 			c->exit = (struct rt_exit){.code = EXIT_SIGKILL, .status_lost = true};
 		c->state = RT_EXITED;
-		c->run_number++;
+		c->program_generation++;
 	}
 	omap_fini(&h->sandboxes);
 }
 
 void host_reboot(struct host *h)
 {
-	struct omap lost = {0};
+	struct omap lost_records = {0};
 	struct omap_iter it = omap_begin(&h->records);
 
-	end_programs(h);
+	end_all_programs(h);
 	while (omap_next(&it) != NULL)
 		if (sim_chance(h->sim, 10))
-			omap_set(&lost, it.key, h);
-	it = omap_begin(&lost);
+			omap_set(&lost_records, it.key, h);
+	it = omap_begin(&lost_records);
 	while (omap_next(&it) != NULL)
 		msg_free(omap_remove(&h->records, it.key));
-	omap_fini(&lost);
+	omap_fini(&lost_records);
 }
 
 void host_wipe(struct host *h)
 {
 	struct omap_iter it = omap_begin(&h->records);
 
-	end_programs(h);
+	end_all_programs(h);
 	for (ProtobufCMessage *m; (m = omap_next(&it)) != NULL;)
 		msg_free(m);
 	omap_fini(&h->records);

@@ -1,10 +1,11 @@
 /**
  * A simulated host with images, networks, containers and task records, on which the agent's real
- * task code (agent/task) runs. Link sim_host.c instead of runtime/, overlay/ and
+ * task code (agent/task) runs. At link time, sim_host.c replaces runtime/, overlay/ and
  * agent/task/records.c.
  *
  * Containers, networks and records outlive the agent. Until `calm` is set, everything fails now and
- * then, and programs crash. If the agent does something forbidden, `on_violation` is called.
+ * then, and programs (the containers' processes) crash. If the agent does something forbidden,
+ * `on_violation` is called.
  */
 #pragma once
 
@@ -31,6 +32,7 @@ struct host_ops {
 	void (*on_start)(void *arg, uint64_t task_id);
 	/** Called when the agent stops a healthy program. */
 	void (*on_stop)(void *arg, uint64_t task_id);
+	/** Called when the agent applies new state for a network. */
 	void (*on_view)(void *arg, const Pb__NetworkView *v);
 	void (*on_forget_network)(void *arg, uint64_t network_id);
 	void (*on_violation)(void *arg, const char *message, uint64_t task_id);
@@ -43,9 +45,9 @@ struct host {
 	bool calm;                         /* nothing fails at random any more */
 	struct sim_process *agent_process; /* NULL while no agent runs */
 	struct tasks *tasks;               /* the running agent's tasks */
-	struct net *net;        /* points back to the host, which poses as a struct net */
-	char *address;          /* the node's IP address */
-	char records_dir[32];   /* not a path, but a pointer to the host, as text */
+	struct net *net;                   /* this host, cast to a struct net */
+	char *address;                     /* the node's IP address */
+	char records_dir[32];   /* not a real path: this host's pointer, printed as text */
 	struct omap images;     /* the set of pulled images, keyed by (name hash, 0) */
 	struct omap containers; /* (task ID, 0) -> struct rt_container */
 	struct omap sandboxes;  /* (task ID, 0) -> the agent process that created or adopted it */

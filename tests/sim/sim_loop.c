@@ -45,41 +45,41 @@ unsigned uv_available_parallelism(void)
 
 /* ---- the loop ---- */
 
-struct one_shot { /* the pending callback of a timer, a deferred call or a job */
+struct loop_event { /* the pending callback of a timer, a deferred call or a job */
 	struct sim_process *process;
 	void (*fn)(void *owner);
 	void *owner; /* NULL if cancelled */
-	struct one_shot *next;
+	struct loop_event *next;
 };
 
 /*
- * The events of killed programs are never freed. They are kept in this list so that the leak
+ * The events of killed processes are never freed. They are kept in this list so that the leak
  * sanitizer does not report them.
  */
-static struct one_shot *orphaned_events;
+static struct loop_event *orphaned_events;
 
-static void one_shot_on_fire(void *arg, bool fire)
+static void loop_event_on_fire(void *arg, bool is_due)
 {
-	struct one_shot *shot = arg;
+	struct loop_event *event = arg;
 
-	if (shot->owner != NULL && (!fire || shot->process->dead)) {
-		shot->next = orphaned_events;
-		orphaned_events = shot;
+	if (event->owner != NULL && (!is_due || event->process->dead)) {
+		event->next = orphaned_events;
+		orphaned_events = event;
 		return;
 	}
-	if (shot->owner != NULL)
-		shot->fn(shot->owner);
-	free(shot);
+	if (event->owner != NULL)
+		event->fn(event->owner);
+	free(event);
 }
 
-static struct one_shot *schedule_once(uv_loop_t *loop, uint64_t ms, void (*fn)(void *owner),
-				      void *owner)
+static struct loop_event *schedule_once(uv_loop_t *loop, uint64_t delay_ms, void (*fn)(void *owner),
+					void *owner)
 {
-	struct one_shot *shot = sw_new(struct one_shot);
+	struct loop_event *event = sw_new(struct loop_event);
 
-	*shot = (struct one_shot){.process = sim_process_of(loop), .fn = fn, .owner = owner};
-	sim_after(shot->process->sim, ms, one_shot_on_fire, shot);
-	return shot;
+	*event = (struct loop_event){.process = sim_process_of(loop), .fn = fn, .owner = owner};
+	sim_schedule(event->process->sim, delay_ms, loop_event_on_fire, event);
+	return event;
 }
 
 void sim_process_init(struct sim_process *p, struct sim *sim)
@@ -96,7 +96,7 @@ void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_closer *closer
 		   void (*cb)(struct sw_timer *))
 {
 	t->uv.loop = loop;
-	t->uv.data = NULL; /* a struct one_shot while the timer is set */
+	t->uv.data = NULL; /* a struct loop_event while the timer is set */
 	t->closer = closer;
 	t->cb = cb;
 }
@@ -112,14 +112,14 @@ static void timer_on_fire(void *owner)
 void sw_timer_stop(struct sw_timer *t)
 {
 	if (t->uv.data != NULL)
-		((struct one_shot *)t->uv.data)->owner = NULL;
+		((struct loop_event *)t->uv.data)->owner = NULL;
 	t->uv.data = NULL;
 }
 
-void sw_timer_set(struct sw_timer *t, uint64_t in_ms)
+void sw_timer_set(struct sw_timer *t, uint64_t delay_ms)
 {
 	sw_timer_stop(t);
-	t->uv.data = schedule_once(t->uv.loop, in_ms > 0 ? in_ms : 1, timer_on_fire, t);
+	t->uv.data = schedule_once(t->uv.loop, delay_ms > 0 ? delay_ms : 1, timer_on_fire, t);
 }
 
 void sw_later_init(struct sw_later *l, uv_loop_t *loop, struct sw_closer *closer,

@@ -37,7 +37,7 @@ static void io_take_snapshot(void *arg, const struct cons_snapshot_meta *meta)
 	(void)meta;
 	free(m->snapshot);
 	m->snapshot = m->ops->take_snapshot(m->arg, &m->snapshot_size);
-	m->snapshotting = true;
+	m->is_writing_snapshot = true;
 }
 
 static void io_ignore_index(void *arg, uint64_t index)
@@ -109,11 +109,11 @@ static int io_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, str
 	return m->ops->restore(m->arg, index, p, n, err);
 }
 
-static void io_on_leader_changed(void *arg, bool leading, uint64_t leader)
+static void io_on_leader_changed(void *arg, bool leading, uint64_t leader_id)
 {
 	struct sim_member *m = arg;
 
-	m->ops->on_leader_changed(m->arg, leading, leader);
+	m->ops->on_leader_changed(m->arg, leading, leader_id);
 }
 
 static void io_on_members_changed(void *arg)
@@ -154,8 +154,9 @@ static void disk_on_written(void *arg, uint64_t seq)
 }
 
 /*
- * Encodes a configuration of voters as libraft does: a version byte and a 64-bit count, then each
- * member's 64-bit ID, its address ("m0", "m1", ...) and its role, padded to a multiple of 8 bytes.
+ * Encodes a configuration of voters as libraft does. It starts with a version byte and a 64-bit
+ * count. Each member then has a 64-bit ID, an address ("m0", "m1", ...) and a role. The result is
+ * padded to a multiple of 8 bytes.
  */
 static size_t encode_configuration(int n_members, uint8_t out[128])
 {
@@ -173,17 +174,18 @@ static size_t encode_configuration(int n_members, uint8_t out[128])
 	return (offset + 7) / 8 * 8;
 }
 
-void sim_member_init(struct sim_member *m, struct sim_net *net, int net_index, int members,
+void sim_member_init(struct sim_member *m, struct sim_net *net, int net_index, int n_voters,
 		     const struct sim_member_ops *ops, void *arg)
 {
-	uint8_t conf[128];
+	uint8_t configuration[128];
 	struct cons_entry *entry;
 
 	*m = (struct sim_member){.net = net, .net_index = net_index, .ops = ops, .arg = arg};
 	m->disk = sim_disk_new(net->sim, disk_on_written, m);
-	if (members == 0)
+	if (n_voters == 0)
 		return;
-	entry = cons_entry_new(1, CONS_CONF_CHANGE, conf, encode_configuration(members, conf));
+	entry = cons_entry_new(1, CONS_CONF_CHANGE, configuration,
+			       encode_configuration(n_voters, configuration));
 	sim_disk_write(m->disk, 0, 1, &entry, 1);
 	cons_entry_unref(entry);
 	sim_disk_set_term(m->disk, 1, 0);
@@ -221,7 +223,7 @@ bool sim_member_boot(struct sim_member *m, struct cons_core_options options)
 
 	options.raft_id = (uint64_t)m->net_index + 1;
 	options.address = "m";
-	m->snapshotting = false;
+	m->is_writing_snapshot = false;
 	sim_disk_load(m->disk, &state, &p, &n);
 	if (state.snapshot.index > 0)
 		m->ops->restore(m->arg, state.snapshot.index, p, n, NULL);
@@ -239,11 +241,11 @@ void sim_member_tick(struct sim_member *m)
 {
 	uint64_t now = m->net->sim->now_ms;
 
-	if (m->snapshotting && sim_chance(m->net->sim, 10)) {
-		m->snapshotting = false;
+	if (m->is_writing_snapshot && sim_chance(m->net->sim, 10)) {
+		m->is_writing_snapshot = false;
 		/*
-		 * One snapshot in ten fails. Reporting a size of 0 makes the core take snapshots
-		 * often.
+		 * One snapshot in ten fails. The snapshot's size is reported as 0, so that the core
+		 * does not wait long before taking the next one.
 		 */
 		cons_core_snapshot_taken(m->core, now, sim_chance(m->net->sim, 90), 0);
 	}

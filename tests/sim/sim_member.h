@@ -14,7 +14,7 @@ struct sim_member_ops {
 	uint8_t *(*take_snapshot)(void *arg, size_t *ret_n);
 	void (*apply)(void *arg, uint64_t index, const struct cons_entry *e);
 	int (*restore)(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err);
-	void (*on_leader_changed)(void *arg, bool leading, uint64_t leader);
+	void (*on_leader_changed)(void *arg, bool leading, uint64_t leader_id);
 	void (*on_fatal)(void *arg, const struct sw_error *reason);
 	/** Called after every input to the core; may be NULL. */
 	void (*after_step)(void *arg);
@@ -27,7 +27,7 @@ struct sim_member {
 	int net_index;          /* the Raft ID is net_index + 1 */
 	struct cons_core *core; /* NULL while the member is down */
 	struct sim_disk *disk;
-	bool snapshotting; /* a snapshot is being written */
+	bool is_writing_snapshot;
 	uint8_t *snapshot;
 	size_t snapshot_size;
 	const struct sim_member_ops *ops;
@@ -36,9 +36,9 @@ struct sim_member {
 
 /**
  * Creates a member without starting it. Its disk holds one log entry: the initial configuration,
- * with `members` voters. If `members` is 0, the disk is empty and the member waits to join.
+ * with `n_voters` voters. If `n_voters` is 0, the disk is empty and the member waits to join.
  */
-void sim_member_init(struct sim_member *m, struct sim_net *net, int net_index, int members,
+void sim_member_init(struct sim_member *m, struct sim_net *net, int net_index, int n_voters,
 		     const struct sim_member_ops *ops, void *arg);
 void sim_member_fini(struct sim_member *m);
 /**

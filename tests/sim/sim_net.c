@@ -11,11 +11,11 @@ struct packet {
 	uint8_t data[];
 };
 
-static void deliver_packet(void *arg, bool fire)
+static void deliver_packet(void *arg, bool is_due)
 {
 	struct packet *packet = arg;
 
-	if (fire && !packet->net->blocked[packet->from][packet->to])
+	if (is_due && !packet->net->blocked[packet->from][packet->to])
 		packet->net->deliver(packet->net->arg, packet->from, packet->to, packet->data,
 				     packet->len);
 	free(packet);
@@ -31,7 +31,7 @@ static void schedule_packet(struct sim_net *net, int from, int to, const uint8_t
 	if (net->in_order && due_ms < net->last_due_ms[from][to])
 		due_ms = net->last_due_ms[from][to];
 	net->last_due_ms[from][to] = due_ms;
-	sim_after(net->sim, due_ms - net->sim->now_ms, deliver_packet, packet);
+	sim_schedule(net->sim, due_ms - net->sim->now_ms, deliver_packet, packet);
 }
 
 bool sim_net_send(struct sim_net *net, int from, int to, const uint8_t *p, size_t len)
@@ -41,7 +41,7 @@ bool sim_net_send(struct sim_net *net, int from, int to, const uint8_t *p, size_
 	if (!net->in_order && sim_chance(net->sim, net->loss_percent))
 		return true;
 	schedule_packet(net, from, to, p, len);
-	if (!net->in_order && sim_chance(net->sim, net->dup_percent))
+	if (!net->in_order && sim_chance(net->sim, net->duplicate_percent))
 		schedule_packet(net, from, to, p, len);
 	return true;
 }

@@ -1,5 +1,5 @@
 /**
- * A hostile network between numbered hosts, with loss, duplication, delay, reordering and
+ * An unreliable network between numbered hosts, with loss, duplication, delay, reordering and
  * partitions.
  */
 #pragma once
@@ -10,12 +10,12 @@ enum { SIM_MAX_HOSTS = 24 };
 
 struct sim_net {
 	struct sim *sim;
-	unsigned loss_percent, dup_percent; /* chances of loss and duplication */
+	unsigned loss_percent, duplicate_percent;
 	uint64_t max_delay_ms;
 	bool in_order; /* like TCP: nothing is lost, duplicated or reordered while a link is up */
 	bool blocked[SIM_MAX_HOSTS][SIM_MAX_HOSTS]; /* indexed by sender, then receiver */
-	uint64_t last_due_ms[SIM_MAX_HOSTS]
-			    [SIM_MAX_HOSTS]; /* when each link's last packet arrives */
+	/* when the last packet on each link arrives */
+	uint64_t last_due_ms[SIM_MAX_HOSTS][SIM_MAX_HOSTS];
 	void (*deliver)(void *arg, int from, int to, const uint8_t *p, size_t n);
 	void *arg;
 };

@@ -30,22 +30,22 @@ static bool run_forked(bool (*run)(void *arg, uint64_t seed), void *arg, uint64_
 
 int sim_run_seeds(int argc, char **argv, bool (*run)(void *arg, uint64_t seed), void *arg)
 {
-	uint64_t first_seed = 1, count = 1, failures = 0;
+	uint64_t first_seed = 1, n_seeds = 1, n_failed = 0;
 
 	for (int i = 1; i + 1 < argc; i += 2) {
 		uint64_t value = strtoull(argv[i + 1], NULL, 0);
 
 		if (sw_streq(argv[i], "--seed"))
-			first_seed = value, count = 1;
+			first_seed = value, n_seeds = 1;
 		else if (sw_streq(argv[i], "--seeds"))
-			count = value;
+			n_seeds = value;
 		else if (sw_streq(argv[i], "--from"))
 			first_seed = sw_streq(argv[i + 1], "fresh") ? sw_rand_seed() >> 16 : value;
 	}
-	sw_log_init("sim", count > 1 ? SW_LOG_ERROR : SW_LOG_INFO);
-	for (uint64_t seed = first_seed; seed < first_seed + count; seed++)
-		failures += count > 1 ? !run_forked(run, arg, seed) : !run(arg, seed);
-	printf("%llu of %llu seeds failed\n", (unsigned long long)failures,
-	       (unsigned long long)count);
-	return failures > 0;
+	sw_log_init("sim", n_seeds > 1 ? SW_LOG_ERROR : SW_LOG_INFO);
+	for (uint64_t seed = first_seed; seed < first_seed + n_seeds; seed++)
+		n_failed += n_seeds > 1 ? !run_forked(run, arg, seed) : !run(arg, seed);
+	printf("%llu of %llu seeds failed\n", (unsigned long long)n_failed,
+	       (unsigned long long)n_seeds);
+	return n_failed > 0;
 }

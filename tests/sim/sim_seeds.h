@@ -1,6 +1,6 @@
 /**
- * The main function that the simulators share: runs one simulation for each seed that the command
- * line names.
+ * The main function of all simulators. It runs one simulation for each seed given on the command
+ * line.
  */
 #pragma once
 
@@ -8,13 +8,13 @@
 #include <stdint.h>
 
 /**
- * Runs the seeds that the following options select ("fresh" picks a random first seed):
+ * Runs the seeds selected by these options ("fresh" picks a random first seed):
  *
  *	[--seed S] [--seeds N --from S|fresh]
  *
- * Other options are ignored. With several seeds, each runs in a child process, so that leaked
- * memory is reclaimed and a crash affects only one seed. A single seed runs in this process, which
- * makes debugging easier. `run` must print a one-line result and return whether the seed passed.
- * This function returns the simulator's exit status.
+ * Other options are ignored. If there are several seeds, each one runs in a child process, so that
+ * leaked memory is reclaimed and a crash affects only one seed. A single seed runs in this process,
+ * which makes debugging easier. `run` must print a one-line result and return whether the seed
+ * passed. This function returns the simulator's exit status.
  */
 int sim_run_seeds(int argc, char **argv, bool (*run)(void *arg, uint64_t seed), void *arg);

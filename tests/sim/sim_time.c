@@ -4,7 +4,7 @@
 
 struct sim_event {
 	uint64_t due_ms, sequence;
-	void (*fn)(void *arg, bool fire);
+	void (*fn)(void *arg, bool is_due);
 	void *arg;
 };
 
@@ -27,17 +27,18 @@ static void swap(struct sim_event *a, struct sim_event *b)
 	*b = t;
 }
 
-void sim_after(struct sim *s, uint64_t ms, void (*fn)(void *arg, bool fire), void *arg)
+void sim_schedule(struct sim *s, uint64_t delay_ms, void (*fn)(void *arg, bool is_due), void *arg)
 {
 	size_t i = s->n_events;
 
-	sw_grow(s->heap, s->cap, s->n_events + 1);
-	s->heap[s->n_events++] = (struct sim_event){s->now_ms + ms, s->next_sequence++, fn, arg};
+	sw_grow(s->heap, s->heap_capacity, s->n_events + 1);
+	s->heap[s->n_events++] =
+		(struct sim_event){s->now_ms + delay_ms, s->next_sequence++, fn, arg};
 	for (; i > 0 && is_earlier(&s->heap[i], &s->heap[(i - 1) / 2]); i = (i - 1) / 2)
 		swap(&s->heap[i], &s->heap[(i - 1) / 2]);
 }
 
-static struct sim_event pop(struct sim *s)
+static struct sim_event pop_earliest(struct sim *s)
 {
 	struct sim_event top = s->heap[0];
 	size_t i = 0;
@@ -57,15 +58,15 @@ static struct sim_event pop(struct sim *s)
 	}
 }
 
-bool sim_step(struct sim *s, uint64_t until)
+bool sim_step(struct sim *s, uint64_t until_ms)
 {
 	struct sim_event e;
 
-	if (s->n_events == 0 || s->heap[0].due_ms > until) {
-		s->now_ms = until;
+	if (s->n_events == 0 || s->heap[0].due_ms > until_ms) {
+		s->now_ms = until_ms;
 		return false;
 	}
-	e = pop(s);
+	e = pop_earliest(s);
 	s->now_ms = e.due_ms;
 	e.fn(e.arg, true);
 	return true;
@@ -74,7 +75,7 @@ bool sim_step(struct sim *s, uint64_t until)
 void sim_fini(struct sim *s)
 {
 	while (s->n_events > 0) {
-		struct sim_event e = pop(s);
+		struct sim_event e = pop_earliest(s);
 
 		e.fn(e.arg, false);
 	}

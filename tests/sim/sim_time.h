@@ -1,4 +1,7 @@
-/** Virtual time and seeded randomness. Events that are due together fire in order of creation. */
+/**
+ * Virtual time and seeded randomness. Events that are due at the same time fire in the order in
+ * which they were scheduled.
+ */
 #pragma once
 
 #include "base/rand.h"
@@ -13,21 +16,21 @@ struct sim {
 	uint64_t now_ms;
 	struct sw_rand rand;
 	struct sim_event *heap;
-	size_t n_events, cap;
+	size_t n_events, heap_capacity;
 	uint64_t next_sequence;
 };
 
 void sim_init(struct sim *s, uint64_t seed);
 void sim_fini(struct sim *s); /* calls fn(arg, false) for events that have not fired */
 /**
- * Schedules a call of fn(arg, true) in `ms` milliseconds. If the simulation ends first, `fn` is
- * called with `fire` set to false, and must only clean up.
+ * Schedules a call of fn(arg, true) after `delay_ms`. If the simulation ends first, `fn` is called
+ * with `is_due` set to false, and must only clean up.
  */
-void sim_after(struct sim *s, uint64_t ms, void (*fn)(void *arg, bool fire), void *arg);
+void sim_schedule(struct sim *s, uint64_t delay_ms, void (*fn)(void *arg, bool is_due), void *arg);
 /**
- * Fires the next event that is due by `until`, and advances to its time. If there is none, advances
- * to `until` and returns false.
+ * Fires the next event that is due by `until_ms`, and advances the clock to the event's time. If
+ * there is no such event, advances the clock to `until_ms` and returns false.
  */
-bool sim_step(struct sim *s, uint64_t until);
-/** Returns true with a probability of `percent` in 100. */
+bool sim_step(struct sim *s, uint64_t until_ms);
+/** Returns true `percent` times out of 100, on average. */
 bool sim_chance(struct sim *s, unsigned percent);

@@ -6,10 +6,11 @@
 #include "proto/task_state.h"
 #include "tests/sim/sim_host.h"
 
-/* Generous limits: a job that exceeds them is not being cleaned up. */
+/* These limits are generous. If a job exceeds them, its old runs or tasks are not being removed. */
 enum { MAX_KEPT_RUNS = 110, MAX_KEPT_TASKS = 60 };
 
-uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *rand, const char *name, bool cron)
+uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *rand, const char *name,
+			bool is_scheduled)
 {
 	Pb__Service *s = sw_new(Pb__Service);
 	Pb__Revision *r = sw_new(Pb__Revision);
@@ -21,9 +22,9 @@ uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *rand, const char *n
 	pb__service_spec__init(s->spec);
 	msg_set_str(&s->spec->name, name);
 	s->spec->mode = PB__SERVICE_MODE__REPLICATED_JOB;
-	s->spec->replicas = cron ? 1 : SIM_JOB_TOTAL;
-	s->spec->max_concurrent = cron ? 1 : SIM_JOB_CONCURRENT;
-	if (cron) {
+	s->spec->replicas = is_scheduled ? 1 : SIM_JOB_TOTAL_TASKS;
+	s->spec->max_concurrent = is_scheduled ? 1 : SIM_JOB_MAX_CONCURRENT;
+	if (is_scheduled) {
 		s->spec->schedule = sw_new(Pb__Schedule);
 		pb__schedule__init(s->spec->schedule);
 		msg_set_str(&s->spec->schedule->cron, "*/3 * * * * *");
@@ -45,26 +46,27 @@ uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *rand, const char *n
 }
 
 /*
- * A tick is a time at which a scheduled job is due. Each change must advance the schedule by
- * exactly the number of ticks that were run or missed.
+ * A tick is a time at which a scheduled job is due. At each tick, the job either starts a run
+ * (counted in `runs`) or misses it (counted in `missed`). Each change must advance the schedule by
+ * exactly the number of ticks that it counts.
  */
 static const char *check_ticks(const Pb__JobStatus *before, const Pb__JobStatus *after,
-			       bool suspended, int64_t now)
+			       bool suspended, int64_t now_ms)
 {
-	uint64_t ticks = after->runs + after->missed - before->runs - before->missed;
+	uint64_t n_ticks = after->runs + after->missed - before->runs - before->missed;
 
 	if (suspended && (after->runs != before->runs || after->missed != before->missed))
-		return "a job ran or missed a tick while suspended";
-	if (before->next_ms == 0 && ticks != 0)
-		return "a job ran or missed a tick before any was due";
-	if (before->next_ms == 0 && after->next_ms != 0 && after->next_ms <= now)
+		return "a tick was counted while the job was suspended";
+	if (before->next_ms == 0 && n_ticks != 0)
+		return "a tick was counted before any was due";
+	if (before->next_ms == 0 && after->next_ms != 0 && after->next_ms <= now_ms)
 		return "a resumed job's next tick is in the past";
 	if (before->next_ms == 0 || (suspended && after->next_ms == 0))
 		return NULL; /* the schedule has just started or been suspended */
 	if (after->next_ms < before->next_ms || after->runs < before->runs ||
 	    after->missed < before->missed)
 		return "a schedule moved backwards";
-	if ((uint64_t)(after->next_ms - before->next_ms) != ticks * SIM_JOB_PERIOD_MS)
+	if ((uint64_t)(after->next_ms - before->next_ms) != n_ticks * SIM_JOB_PERIOD_MS)
 		return "a tick was lost or repeated";
 	return NULL;
 }
@@ -78,7 +80,7 @@ static const char *check_runs(const Pb__Service *old, const Pb__Service *new)
 	const Pb__JobStatus *before = old->job, *after = new->job;
 	const Pb__JobRun *last_run =
 		after->n_history > 0 ? after->history[after->n_history - 1] : NULL;
-	size_t active = 0;
+	size_t n_active = 0;
 
 	if (after->runs != before->runs &&
 	    (last_run == NULL || last_run->run != after->runs ||
@@ -86,8 +88,8 @@ static const char *check_runs(const Pb__Service *old, const Pb__Service *new)
 	      (last_run->tick_ms < before->next_ms || last_run->tick_ms >= after->next_ms))))
 		return "a tick's run is missing from the history";
 	for (size_t i = 0; i < after->n_history; i++)
-		active += after->history[i]->state == PB__JOB_STATE__JOB_ACTIVE;
-	if (new->spec->schedule->overlap != PB__OVERLAP__OVERLAP_ALLOW && active > 1)
+		n_active += after->history[i]->state == PB__JOB_STATE__JOB_ACTIVE;
+	if (new->spec->schedule->overlap != PB__OVERLAP__OVERLAP_ALLOW && n_active > 1)
 		return "two runs overlap although the schedule forbids it";
 	return NULL;
 }
@@ -139,7 +141,7 @@ const char *sim_job_check_tasks(const struct store *s, const Pb__Service *svc)
 	return violation;
 }
 
-const char *sim_job_check_end(const struct store *s, const Pb__Service *svc, int64_t now)
+const char *sim_job_check_final_state(const struct store *s, const Pb__Service *svc, int64_t now_ms)
 {
 	const Pb__JobRun *last_run = svc->job != NULL && svc->job->n_history > 0
 					     ? svc->job->history[svc->job->n_history - 1]
@@ -154,9 +156,9 @@ const char *sim_job_check_end(const struct store *s, const Pb__Service *svc, int
 		return "a job never ran";
 	if (svc->spec->schedule == NULL &&
 	    (last_run->state != PB__JOB_STATE__JOB_SUCCEEDED ||
-	     last_run->completed != SIM_JOB_TOTAL || last_run->run != 1))
+	     last_run->completed != SIM_JOB_TOTAL_TASKS || last_run->run != 1))
 		return "a job did not complete";
-	if (svc->spec->schedule != NULL && svc->job->next_ms + SIM_JOB_MAX_DELAY_MS < now)
+	if (svc->spec->schedule != NULL && svc->job->next_ms + SIM_JOB_MAX_DELAY_MS < now_ms)
 		return "a tick is late";
 	while (store_next_service_task(s, svc->id, &it) != NULL)
 		n_tasks++;

@@ -8,23 +8,25 @@
 #include "manager/store/tx.h"
 
 enum {
-	SIM_JOB_TOTAL = 20,
-	SIM_JOB_CONCURRENT = 5,
+	SIM_JOB_TOTAL_TASKS = 20,
+	SIM_JOB_MAX_CONCURRENT = 5,
 	SIM_JOB_PERIOD_MS = 3000,
 	SIM_JOB_MAX_DELAY_MS = 1000 /* how late a tick may be */
 };
 
 /**
- * Creates a job and returns its ID. If `cron` is set, the job runs one task every
- * SIM_JOB_PERIOD_MS; otherwise it runs until SIM_JOB_TOTAL tasks have completed.
+ * Creates a job and returns its ID. If `is_scheduled` is set, the job runs one task every
+ * SIM_JOB_PERIOD_MS; otherwise it runs until SIM_JOB_TOTAL_TASKS tasks have completed.
  */
-uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *rand, const char *name, bool cron);
+uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *rand, const char *name,
+			bool is_scheduled);
 /**
  * Checks a change to a job for lost or repeated ticks, and for runs with too many tasks. Returns
  * the violation, or NULL.
  */
 const char *sim_job_check_change(const Pb__Service *old, const Pb__Service *new);
 /** Checks the final state, after a period without faults. Returns the violation, or NULL. */
-const char *sim_job_check_end(const struct store *s, const Pb__Service *svc, int64_t now);
+const char *sim_job_check_final_state(const struct store *s, const Pb__Service *svc,
+				      int64_t now_ms);
 /** Checks that no run has more concurrent tasks than allowed. Returns the violation, or NULL. */
 const char *sim_job_check_tasks(const struct store *s, const Pb__Service *svc);

@@ -125,7 +125,7 @@ static int begin_op(struct rt_container *c, const char *op, void *ctx, struct sw
 		return sw_fail(err, SW_EINVAL, "refused");
 	c->op = op;
 	c->ctx = ctx;
-	sim_after(&sim, OP_MS, op_on_due, c);
+	sim_schedule(&sim, OP_MS, op_on_due, c);
 	return 0;
 }
 
@@ -320,7 +320,7 @@ int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_e
 	c->probe_ctx = ctx;
 	*ret = (struct rt_exec *)c;
 	if (!sw_streq(host.held_op, "probe"))
-		sim_after(&sim, OP_MS, probe_on_due, c);
+		sim_schedule(&sim, OP_MS, probe_on_due, c);
 	return 0;
 }
 
