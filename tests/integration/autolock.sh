@@ -4,69 +4,70 @@ set -uo pipefail
 LAB=${LAB:-autolock}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-disks=/var/lib/swarm-lab/$LAB
-is_encrypted() { [ "$(head -c 7 "$disks/$1" | tr -d '\0')" = SWLOCK1 ]; }
-keys_encrypted() { # NODE
+state_dirs=/var/lib/swarm-lab/$LAB # one folder per node
+is_encrypted() { [ "$(head -c 7 "$state_dirs/$1" | tr -d '\0')" = SWLOCK1 ]; }
+has_encrypted_keys() { # NODE
 	is_encrypted "$1/identity/disk-key" && is_encrypted "$1/identity/key.pem" && is_encrypted "$1/manager/raft/key"
 }
 unlock() { ctl "$1" unlock <<<"$2"; } # NODE KEY
-state_is() { within 120 says "^State: $2" ctl "$1" info; }
-has_secret() { within 120 is password ctl "$1" secret ls --format '{{.Name}}'; }
+reaches_state() { within 120 says "^State: $2" ctl "$1" info; } # NODE STATE
+lists_secret() { within 120 is password ctl "$1" secret ls --format '{{.Name}}'; } # NODE
 
 start 2 1
 check "a secret is created" ctl n1 secret create password - <<<hunter2
 check "there is no unlock key at first" says "no unlock key" not ctl n1 unlock-key
 check "turning autolock on prints the unlock key" says 'SWMKEY-1-[A-Za-z0-9+/]{43}$' ctl n1 update --autolock
 key=$(ctl n1 unlock-key -q)
-check "the manager encrypts its keys" within 120 keys_encrypted n1
+check "the manager encrypts its keys" within 120 has_encrypted_keys n1
 check "the CA is rotated" ctl n1 ca rotate
-check "the manager's disk holds no key in plaintext" is "" grep -rlF -e "PRIVATE KEY" -e SWMKEY -e hunter2 "$disks/n1"
+check "the manager's disk holds no key in plaintext" \
+	is "" grep -rlF -e "PRIVATE KEY" -e SWMKEY -e hunter2 "$state_dirs/n1"
 check "cluster inspect does not show the unlock key" not says SWMKEY ctl n1 cluster inspect
 
 echo "== restarts"
 "$lab" kill n1 all
 "$lab" start n1
-check "without a reboot, the restarted daemons need no unlock key" has_secret n1
+check "without a reboot, the restarted daemons need no unlock key" lists_secret n1
 "$lab" reboot n1 n2
-check "a reboot locks the manager" state_is n1 locked
-check "commands explain how to unlock it" says 'swarmctl unlock' not ctl n1 node ls
-check "init does not overwrite its state" says 'swarmctl unlock' not ctl n1 init
-check "/healthz reports that it is locked" within 60 says locked on n1 curl -s http://127.0.0.1:9323/healthz
+check "a reboot locks the manager" reaches_state n1 locked
+check "commands explain how to unlock the manager" says 'swarmctl unlock' not ctl n1 node ls
+check "init does not overwrite the locked manager's state" says 'swarmctl unlock' not ctl n1 init
+check "/healthz reports that the manager is locked" within 60 says locked on n1 curl -s http://127.0.0.1:9323/healthz
 check "a wrong key is refused" says "invalid key" not unlock n1 "${key}x"
 check "the right key is accepted" unlock n1 "$key"
-check "the cluster's state is intact" has_secret n1
-check "the worker needed no key" state_is n2 attached
+check "the cluster's state is intact" lists_secret n1
+check "the worker reconnects without an unlock key" reaches_state n2 attached
 
 echo "== a new key"
-cp "$disks/n1/identity/disk-key" "$work/before"
+cp "$state_dirs/n1/identity/disk-key" "$work/before"
 new_key=$(ctl n1 unlock-key --rotate -q)
-check "the new key reaches the disk" within 120 not cmp "$disks/n1/identity/disk-key" "$work/before"
+check "the new key reaches the disk" within 120 not cmp "$state_dirs/n1/identity/disk-key" "$work/before"
 "$lab" reboot n1
-check "the manager is locked" state_is n1 locked
+check "the manager is locked" reaches_state n1 locked
 check "the old key is refused" says "invalid key" not unlock n1 "$key"
 check "the new key is accepted" unlock n1 "$new_key"
 
 echo "== promotion and demotion"
 check "n2 is promoted" within 120 ctl n1 node promote n2
-check "n2 encrypts its keys" within 120 keys_encrypted n2
-check "it is a Raft member" within 120 says '^(reachable|leader)' manager_state n2
+check "n2 encrypts its keys" within 120 has_encrypted_keys n2
+check "n2 is a Raft member" within 120 says '^(reachable|leader)' manager_state n2
 check "n2 is demoted" within 120 ctl n1 node demote n2
-check "n2 discards its disk key" within 120 test ! -e "$disks/n2/identity/disk-key"
+check "n2 discards its disk key" within 120 test ! -e "$state_dirs/n2/identity/disk-key"
 
 echo "== turning autolock off"
 check "autolock is turned off" within 120 ctl n1 update --autolock=false
-check "the change is saved to disk" within 120 not is_encrypted n1/identity/disk-key
+check "the key on disk is no longer encrypted" within 120 not is_encrypted n1/identity/disk-key
 "$lab" reboot n1 n2
-check "the manager starts without a key" has_secret n1
-check "the former manager starts without a key" state_is n2 attached
+check "the manager starts without an unlock key" lists_secret n1
+check "the former manager starts without an unlock key" reaches_state n2 attached
 
 echo "== the key is lost"
 check "autolock is on again" ctl n1 update --autolock
-check "the change is saved to disk" within 120 keys_encrypted n1
+check "the keys on disk are encrypted again" within 120 has_encrypted_keys n1
 "$lab" reboot n1
-check "the manager is locked" state_is n1 locked
-check "it does not leave the cluster without --force" says "force" not ctl n1 leave
-check "it leaves when forced" ctl n1 leave --force
-check "it can create a new cluster" says SWMKEY-1- ctl n1 init --autolock
-check "the new keys are encrypted" within 120 keys_encrypted n1
+check "the manager is locked" reaches_state n1 locked
+check "the manager does not leave the cluster without --force" says "force" not ctl n1 leave
+check "the manager leaves when forced" ctl n1 leave --force
+check "the node can create a new cluster" says SWMKEY-1- ctl n1 init --autolock
+check "the new keys are encrypted" within 120 has_encrypted_keys n1
 finish

@@ -1,8 +1,9 @@
-"""A misbehaving registry. The repository's name selects the fault; a table in faults.sh explains most of the names.
+"""A misbehaving registry. The name of the requested repository selects the fault. faults.sh describes most of them.
 
 Usage: bad_registry.py ADDRESS PORT
 
-The names "requests", "sent", "reset" and "size" are not repositories: tests use them to query the registry's counters.
+Four names are special: "requests", "sent", "reset" and "size". Tests use them to read or reset the registry's counters
+and to look up a layer's size.
 """
 
 import collections
@@ -42,8 +43,8 @@ def make_tar(*entries):
 
 def make_manifest(layer, diff_id=None, media_type="application/vnd.oci.image.layer.v1.tar+gzip", **overrides):
     """Returns the manifest of an image with one layer. `overrides` replaces fields of the layer's descriptor."""
-    packed = layer if isinstance(layer, bytes) and layer[:2] == b"\x1f\x8b" else gzip.compress(layer)
-    diff_id = diff_id or "sha256:" + hashlib.sha256(gzip.decompress(packed)).hexdigest()
+    compressed = layer if isinstance(layer, bytes) and layer[:2] == b"\x1f\x8b" else gzip.compress(layer)
+    diff_id = diff_id or "sha256:" + hashlib.sha256(gzip.decompress(compressed)).hexdigest()
     config = json.dumps(
         {
             "architecture": "amd64",
@@ -60,14 +61,14 @@ def make_manifest(layer, diff_id=None, media_type="application/vnd.oci.image.lay
             "digest": add_blob(config),
             "size": len(config),
         },
-        "layers": [{"mediaType": media_type, "digest": add_blob(packed), "size": len(packed)}],
+        "layers": [{"mediaType": media_type, "digest": add_blob(compressed), "size": len(compressed)}],
     }
     m["layers"][0].update(overrides)
     return json.dumps(m).encode()
 
 
 PLAIN_LAYER = make_tar(("x", tarfile.REGTYPE, b"hello"))
-# Links and paths that point outside the layer. Their files must either end up inside the layer or be refused.
+# These layers have paths or links that point outside them. A node must either refuse them or keep their files inside.
 DOT_DOT_LAYER = make_tar(("../../../../../../../../tmp/swarm-escaped", tarfile.REGTYPE, b"out"))
 SYMLINK_LAYER = make_tar(("out", tarfile.SYMTYPE, "/tmp"), ("out/swarm-escaped", tarfile.REGTYPE, b"out"))
 HARD_LINK_LAYER = make_tar(("passwd", tarfile.LNKTYPE, "../../../../../../../etc/passwd"))
@@ -117,20 +118,20 @@ STALL_OFFSET = 4 << 20  # half of such a layer
 BYTES_SENT = collections.Counter()  # blob bytes sent, per repository
 
 
-def layer_of(name):
+def first_layer_digest(name):
     return json.loads(MANIFESTS[name])["layers"][0]["digest"]
 
 
 # repository -> (layer, number of requests that succeed before one is refused, Retry-After value)
 RATE_LIMITS = {
-    "second429": (layer_of("second429"), 1, "50"),
-    "parallel429": (layer_of("parallel429"), 1, "50"),
-    "layer429": (layer_of("layer429"), 0, "7"),
+    "second429": (first_layer_digest("second429"), 1, "50"),
+    "parallel429": (first_layer_digest("parallel429"), 1, "50"),
+    "layer429": (first_layer_digest("layer429"), 0, "7"),
 }
 LAYER_REQUESTS = collections.Counter()  # requests for those layers, per repository
 REQUEST_COUNTS = collections.Counter()  # all requests, per repository
 BAD_CONFIG_DIGEST = json.loads(MANIFESTS["badconfig"])["config"]["digest"]
-CORRUPT_DIGEST, FLAKY_DIGEST, SHORT_DIGEST = map(layer_of, ("corrupt", "flaky", "short"))
+CORRUPT_DIGEST, FLAKY_DIGEST, SHORT_DIGEST = map(first_layer_digest, ("corrupt", "flaky", "short"))
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -149,7 +150,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.command != "HEAD":
             self.wfile.write(body)
 
-    def fail(self, status, code, message, **headers):
+    def respond_with_error(self, status, code, message, **headers):
         body = json.dumps({"errors": [{"code": code, "message": message}]}).encode()
         self.respond(status, body, **headers)
 
@@ -157,15 +158,15 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.path == "/v2/":
             return self.respond(200, b"{}")
         if self.path.startswith("/token"):
-            return self.fail(500, "UNKNOWN", "no tokens today")
-        _, _, repo, section, digest = self.path.split("/", 4)
+            return self.respond_with_error(500, "UNKNOWN", "no tokens today")
+        _, _, repo, section, digest = self.path.split("/", 4)  # for the special names, `section` is a repository
         REQUEST_COUNTS[repo] += 1
         if repo == "locked":
-            return self.fail(401, "UNAUTHORIZED", "log in first", WWW_Authenticate='Basic realm="x"')
+            return self.respond_with_error(401, "UNAUTHORIZED", "log in first", WWW_Authenticate='Basic realm="x"')
         if repo == "tokens":
             host, port = self.server.server_address[:2]
             bearer = f'Bearer realm="http://{host}:{port}/token",service="x"'
-            return self.fail(401, "UNAUTHORIZED", "a token is required", WWW_Authenticate=bearer)
+            return self.respond_with_error(401, "UNAUTHORIZED", "a token is required", WWW_Authenticate=bearer)
         if repo == "noanswer":  # hangs up without a response
             self.close_connection = True
             return None
@@ -180,30 +181,31 @@ class Handler(http.server.BaseHTTPRequestHandler):
             size = json.loads(MANIFESTS[section])["layers"][0]["size"]
             return self.respond(200, str(size).encode(), "text/plain")
         if repo == "manifest429" and section == "manifests" and REQUEST_COUNTS[repo] <= 2:
-            return self.fail(429, "TOOMANYREQUESTS", "slow down", Retry_After="1")
+            return self.respond_with_error(429, "TOOMANYREQUESTS", "slow down", Retry_After="1")
         if repo == "later":
-            return self.fail(429, "TOOMANYREQUESTS", "pull rate limit reached", Retry_After="300")
+            return self.respond_with_error(429, "TOOMANYREQUESTS", "pull rate limit reached", Retry_After="300")
         if repo == "denied":
-            return self.fail(403, "DENIED", "requested access is denied: your plan ended")
+            return self.respond_with_error(403, "DENIED", "requested access is denied: your plan ended")
         if repo == "limited":
-            return self.fail(429, "TOOMANYREQUESTS", "pull rate limit reached", Retry_After="1")
+            return self.respond_with_error(429, "TOOMANYREQUESTS", "pull rate limit reached", Retry_After="1")
         if repo == "broken":
-            return self.fail(500, "UNKNOWN", "the disk of this registry is on fire")
+            return self.respond_with_error(500, "UNKNOWN", "the disk of this registry is on fire")
         if repo == "silent":
             time.sleep(3600)
         if repo not in MANIFESTS:
-            return self.fail(404, "NAME_UNKNOWN", "repository name not known to registry")
+            return self.respond_with_error(404, "NAME_UNKNOWN", "repository name not known to registry")
         if section == "manifests":
             return self.respond(200, MANIFESTS[repo], "application/vnd.oci.image.manifest.v1+json")
         data = BLOBS.get(digest)
         if data is None:
-            return self.fail(404, "BLOB_UNKNOWN", "blob unknown to registry")
+            return self.respond_with_error(404, "BLOB_UNKNOWN", "blob unknown to registry")
         if digest == BAD_CONFIG_DIGEST:
             data = data.replace(b"amd64", b"amd65")
         if repo in RATE_LIMITS and digest == RATE_LIMITS[repo][0]:
             LAYER_REQUESTS[repo] += 1
             if LAYER_REQUESTS[repo] == RATE_LIMITS[repo][1] + 1:
-                return self.fail(429, "TOOMANYREQUESTS", "slow down", Retry_After=RATE_LIMITS[repo][2])
+                return self.respond_with_error(429, "TOOMANYREQUESTS", "slow down",
+                                               Retry_After=RATE_LIMITS[repo][2])
         if digest == CORRUPT_DIGEST:
             data = data[:-9] + b"\0" + data[-8:]
         if digest == SHORT_DIGEST:
@@ -224,8 +226,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return None
         if digest == FLAKY_DIGEST:
             start = int(self.headers["Range"].removeprefix("bytes=").removesuffix("-"))
-            span = f"bytes {start}-{len(data) - 1}/{len(data)}"
-            return self.respond(206, data[start:], "application/octet-stream", Content_Range=span)
+            content_range = f"bytes {start}-{len(data) - 1}/{len(data)}"
+            return self.respond(206, data[start:], "application/octet-stream", Content_Range=content_range)
         if repo in STALLING_REPOS and len(data) > STALL_OFFSET:
             return self.send_with_stall(repo, data)
         if repo == "slow":
@@ -234,10 +236,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def send_with_stall(self, repo, data):
         start, byte_range = 0, self.headers.get("Range")
-        whole = byte_range is None
+        wants_whole_blob = byte_range is None
         if byte_range and repo != "norange":
             start = int(byte_range.removeprefix("bytes=").removesuffix("-"))
-        end = STALL_OFFSET if whole and BYTES_SENT[repo] < STALL_OFFSET else len(data)
+        end = STALL_OFFSET if wants_whole_blob and BYTES_SENT[repo] < STALL_OFFSET else len(data)
         self.send_response(206 if start else 200)
         self.send_header("Content-Length", str(len(data) - start))
         if start:

@@ -6,7 +6,7 @@ LAB=${LAB:-tbuild}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$top/deploy/lib/images.sh"
 
-refused() { # TITLE PATTERN COMMAND...: checks that the command fails with output that matches the pattern
+expect_refused() { # TITLE PATTERN COMMAND...: checks that the command fails with output that matches the pattern
 	local title=$1 pattern=$2
 	shift 2
 	if "$@" >"$work/out" 2>&1; then bad "$title: it was accepted"; return; fi
@@ -25,9 +25,10 @@ build_inline() { printf '%b' "$1" | build n1 "${@:2}" -; } # DOCKERFILE ARGS...:
 output_has() { grep -qE "$1" "$work/out"; } # PATTERN: searches the output of the last check
 image_index() { ctl "$1" image save "$2" | tar -xOf - index.json; } # NODE IMAGE
 has_no_build_leftovers() { # NODE: succeeds if builds left no processes, mounts, bundles or secrets
-	local run=/run/swarm-lab/$LAB/$1/run/build
-	[ -z "$(ls "$run/bundles" "$run/mounts" "$run/secrets" "$run/oci" 2>/dev/null | grep -v ':$' | grep .)" ] &&
-		! "$lab" exec "$1" grep -q "$run/mounts" /proc/mounts && ! pgrep -f "sleep 4711" >/dev/null
+	local build_dir=/run/swarm-lab/$LAB/$1/run/build
+	[ -z "$(ls "$build_dir/bundles" "$build_dir/mounts" "$build_dir/secrets" "$build_dir/oci" \
+		2>/dev/null | grep -v ':$' | grep .)" ] &&
+		! "$lab" exec "$1" grep -q "$build_dir/mounts" /proc/mounts && ! pgrep -f "sleep 4711" >/dev/null
 }
 
 mkdir -p "$work/ctx/src/deep" "$work/root"
@@ -78,9 +79,10 @@ app_args=(--secret "id=key,src=$work/secret" -t app:1 "$work/ctx")
 
 echo "== a build"
 check "a multi-stage build succeeds" build n1 "${app_args[@]}"
-cp "$work/out" "$work/first"
-check "an unused stage is not built" sh -c "! grep -q unused '$work/first'"
-check "both used stages are built" sh -c "grep -q 'front 3/3' '$work/first' && grep -q 'back 3/5' '$work/first'"
+cp "$work/out" "$work/first-build.log"
+check "an unused stage is not built" sh -c "! grep -q unused '$work/first-build.log'"
+check "both of the stages that are needed are built" \
+	sh -c "grep -q 'front 3/3' '$work/first-build.log' && grep -q 'back 3/5' '$work/first-build.log'"
 start_ns=$(date +%s%N)
 check "the second build uses the cache" build n1 "${app_args[@]}"
 elapsed_ms=$((($(date +%s%N) - start_ns) / 1000000))
@@ -100,12 +102,13 @@ check "the build succeeds after one file has changed" build n1 "${app_args[@]}"
 if grep -q 'base 1/2' "$work/out" && grep -A1 'back 3/5' "$work/out" | grep -q CACHED && ! grep -A1 'front 2/3' "$work/out" | grep -q CACHED; then ok "only the affected steps are rebuilt"; else bad "the wrong steps were rebuilt"; fi
 echo 'services: {app: {image: "app:1", deploy: {placement: {constraints: [node.hostname == n1]}}}}' >"$work/s.yml"
 check "the built image is deployed" ctl n1 stack deploy --timeout "$(scaled 20)s" -c "$work/s.yml" st
-check "it prints the expected output" within 5 sh -c "'$lab' ctl n1 service logs st_app | grep -q 'started with x'"
+check "the service prints the expected output" \
+	within 5 sh -c "'$lab' ctl n1 service logs st_app | grep -q 'started with x'"
 
-count_sandboxes() { ls "$run/n1/run/net/netns" | grep -c '^s-'; }
-before=$(count_sandboxes)
+count_sandboxes() { ls "$run/n1/run/net/netns" | grep -c '^s-'; } # a sandbox is a container's network namespace
+sandboxes_before=$(count_sandboxes)
 check "two stages use the network at once" build_inline 'FROM app:1 AS a\nRUN sleep 0.3\nFROM app:1 AS b\nRUN sleep 0.4\nFROM scratch\nCOPY --from=a /entry /a\nCOPY --from=b /entry /b\n'
-check "the stages leave no sandbox behind" within 10 is "$before" count_sandboxes
+check "the stages leave no sandbox behind" within 10 is "$sandboxes_before" count_sandboxes
 
 echo "== a stack file with a build section"
 mkdir -p "$work/stack/web"
@@ -124,10 +127,10 @@ services:
   here: { image: app:1, build: web }
   gone: { image: nowhere:1, build: web }
 YML
-plan() { ctl n1 stack plan -c "$work/stack/plan.yml" plan; }
+show_plan() { ctl n1 stack plan -c "$work/stack/plan.yml" plan; }
 check "without --build, the plan suggests building a missing image" \
-	says 'service plan_gone: to build its image, use .stack deploy --build' plan
-check "it makes no such suggestion for an existing image" not says 'warning.*(app:1|plan_here)' plan
+	says 'service plan_gone: to build its image, use .stack deploy --build' show_plan
+check "the plan makes no such suggestion for an existing image" not says 'warning.*(app:1|plan_here)' show_plan
 
 echo "== remote builds"
 check "a build with --on succeeds" ctl n1 image build -q --on n2 -t there:1 "$work/stack/web"
@@ -137,12 +140,12 @@ remote_ctl() { nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work" PATH=/usr
 remote_ctl context import "$work/ann.ctx" >/dev/null 2>&1
 remote_ctl context use ann >/dev/null 2>&1
 check "an operator can build from outside the cluster" remote_ctl image build -q -t far:1 "$work/stack/web"
-refused "a build on an unknown node is refused" 'nosuch' remote_ctl image build -q --on nosuch "$work/stack/web"
+expect_refused "a build on an unknown node is refused" 'nosuch' remote_ctl image build -q --on nosuch "$work/stack/web"
 
 echo "== secrets"
 ctl n1 image save app:1 >"$work/app.tar"
 mkdir "$work/app" && tar -C "$work/app" -xf "$work/app.tar"
-if grep -rqa secret-value-4711 "$work/app" /var/lib/swarm-lab/"$LAB"/n1 /run/swarm-lab/"$LAB"/n1/agent.log "$work/first"; then bad "the secret is in a layer, the cache or a log"; else ok "the secret has not leaked"; fi
+if grep -rqa secret-value-4711 "$work/app" /var/lib/swarm-lab/"$LAB"/n1 /run/swarm-lab/"$LAB"/n1/agent.log "$work/first-build.log"; then bad "the secret is in a layer, the cache or a log"; else ok "the secret has not leaked"; fi
 
 echo "== outputs"
 check "the result is written to a folder" sh -c "'$lab' ctl n1 image build -q --secret id=key,src=$work/secret -o $work/local '$work/ctx' && [ -x '$work/local/entry' ]"
@@ -152,17 +155,18 @@ check "--iidfile writes the image ID" sh -c "'$lab' ctl n1 image build -q --secr
 check "history lists the steps" sh -c "'$lab' ctl n1 image history app:1 | grep -q 'COPY --from=front'"
 
 echo "== Dockerfiles that are refused"
-refused "an unknown instruction" 'did you mean ENTRYPOINT' build_inline 'FROM scratch\nFNTRYPOINT x\n'
-refused "a missing FROM" 'no build stage' build_inline 'RUN x\n'
-refused "an unknown stage" 'target stage "x"' build_inline 'FROM scratch\n' --target x
-refused "a missing file" 'Dockerfile:2: "nosuch": not found' build_inline 'FROM scratch\nCOPY nosuch /\n'
-refused "an invalid --chmod mode" 'chmod' build_inline 'FROM scratch\nCOPY --chmod=9 <<E /x\nE\n'
-refused "an unknown mount type" 'unsupported mount type' build_inline 'FROM app:1\nRUN --mount=type=bogus true\n'
-refused "a secret that was not given" 'secret nokey' build_inline 'FROM app:1\nRUN --mount=type=secret,id=nokey,required=true true\n'
-refused "a failing command (its exit status is reported)" \
+expect_refused "an unknown instruction" 'did you mean ENTRYPOINT' build_inline 'FROM scratch\nFNTRYPOINT x\n'
+expect_refused "a missing FROM" 'no build stage' build_inline 'RUN x\n'
+expect_refused "an unknown stage" 'target stage "x"' build_inline 'FROM scratch\n' --target x
+expect_refused "a missing file" 'Dockerfile:2: "nosuch": not found' build_inline 'FROM scratch\nCOPY nosuch /\n'
+expect_refused "an invalid --chmod mode" 'chmod' build_inline 'FROM scratch\nCOPY --chmod=9 <<E /x\nE\n'
+expect_refused "an unknown mount type" 'unsupported mount type' build_inline 'FROM app:1\nRUN --mount=type=bogus true\n'
+expect_refused "a secret that was not given" \
+	'secret nokey' build_inline 'FROM app:1\nRUN --mount=type=secret,id=nokey,required=true true\n'
+expect_refused "a failing command (its exit status is reported)" \
 	'exit code: 3' build_inline 'FROM app:1\nUSER root\nRUN exit 3\n'
-refused "a required variable that is unset" 'X: is needed' build_inline 'FROM scratch\nENV A="${X:?is needed}"\n'
-refused "an unknown base image" 'FROM|pull' build_inline 'FROM 127.0.0.1:1/no/such:1\n'
+expect_refused "a required variable that is unset" 'X: is needed' build_inline 'FROM scratch\nENV A="${X:?is needed}"\n'
+expect_refused "an unknown base image" 'FROM|pull' build_inline 'FROM 127.0.0.1:1/no/such:1\n'
 check "a build with a warning succeeds" build_inline 'FROM scratch\nENV a b\nCOPY <<E /x\nE\n'
 if output_has 'Dockerfile:2: LegacyKeyValueFormat'; then
 	ok "the warning names its rule and line"
@@ -183,9 +187,9 @@ else
 	bad "a link's target has changed"
 fi
 printf 'FROM scratch\nCOPY link /x\n' >"$work/escape/Dockerfile"
-refused "a source that escapes the context is refused" 'not found' build n1 "$work/escape"
+expect_refused "a source that escapes the context is refused" 'not found' build n1 "$work/escape"
 printf 'FROM scratch\nCOPY d/up/hostname /x\n' >"$work/escape/Dockerfile"
-refused "a folder that escapes the context is refused" 'not found' build n1 "$work/escape"
+expect_refused "a folder that escapes the context is refused" 'not found' build n1 "$work/escape"
 printf 'FROM app:1\nUSER root\nRUN ln -s / /esc\nCOPY a /esc/a\nRUN test -f /a\n' >"$work/escape/Dockerfile"
 echo a >"$work/escape/a"
 check "a link in the image is resolved within the image" build n1 "$work/escape"
@@ -195,18 +199,20 @@ echo "== modification times"
 touch -d @1500000000 "$work/escape/a"
 printf 'FROM app:1\nUSER root\nCOPY a /a\nRUN touch /b\n%s\n' \
 	'RUN [ $(stat -c %Y /a) = 1500000000 ] && [ $(stat -c %Y /b) -gt 1500000000 ]' >"$work/escape/Dockerfile"
-check "files keep their times" env -u SOURCE_DATE_EPOCH "$lab" ctl n1 image build -q "$work/escape"
-refused "SOURCE_DATE_EPOCH clamps the times" 'exit code' build n1 "$work/escape"
+check "files keep their modification times" env -u SOURCE_DATE_EPOCH "$lab" ctl n1 image build -q "$work/escape"
+expect_refused "SOURCE_DATE_EPOCH clamps the times" 'exit code' build n1 "$work/escape"
 
 echo "== networks and limits"
-check "a build has egress and DNS" build_inline 'FROM app:1\nUSER root\nRUN ip addr | grep -q eth && grep -q 127.0.0.11 /etc/resolv.conf\n'
+check "a RUN step has a network interface and a DNS server" \
+	build_inline 'FROM app:1\nUSER root\nRUN ip addr | grep -q eth && grep -q 127.0.0.11 /etc/resolv.conf\n'
 check "a step with --network=none has no connectivity" \
 	build_inline 'FROM app:1\nUSER root\nRUN --network=none [ "$(ls /sys/class/net | wc -l)" = 1 ]\n'
-refused "a step can't use the host's network unless the build allows it" \
+expect_refused "a step can't use the host's network unless the build allows it" \
 	'image build --network host' build_inline 'FROM app:1\nUSER root\nRUN --network=host true\n'
-check "a step gets the host's network if the build has --network host" build_inline \
+check "a step gets the host's network if the build uses --network host" build_inline \
 	'FROM app:1\nUSER root\nRUN --network=host [ "$(ls /sys/class/net | wc -l)" -gt 1 ]\n' --network host
-refused "the memory limit is enforced" 'exit code' build_inline 'FROM app:1\nUSER root\nRUN dd if=/dev/zero of=/dev/null bs=200M count=1\n' --memory 50m
+expect_refused "the memory limit is enforced" \
+	'exit code' build_inline 'FROM app:1\nUSER root\nRUN dd if=/dev/zero of=/dev/null bs=200M count=1\n' --memory 50m
 check "a RUN step leaves none of the runtime's own files in the image" \
 	sh -c "printf 'FROM app:1\nUSER root\nRUN true\n' | '$lab' ctl n1 image build -q -o '$work/clean' - &&
 	[ ! -e '$work/clean/etc/hosts' ] && [ ! -e '$work/clean/.swarm' ]"
@@ -217,19 +223,20 @@ timeout -s INT 1 "$lab" ctl n1 image build -f "$work/slow" "$work/escape" >/dev/
 check "no process is left running" within 5 has_no_build_leftovers n1
 
 echo "== kill -9"
-digest=$(image_index n1 app:1)
+original_index=$(image_index n1 app:1)
 for i in $(seq "${KILLS:-8}"); do
 	build n1 --no-cache "${app_args[@]}" >/dev/null 2>&1 &
-	client=$!
+	build_pid=$!
 	sleep "0.$((RANDOM % 5))$((RANDOM % 10))" # kill the agent at a random moment
 	"$lab" kill n1 agent >/dev/null
-	wait $client 2>/dev/null
+	wait $build_pid 2>/dev/null
 	"$lab" start n1 >/dev/null || bad "the agent does not start after kill $i"
 	has_no_build_leftovers n1 ||
 		{ bad "build leftovers remain after kill $i"; ls -R /run/swarm-lab/"$LAB"/n1/run/build | head -20; }
 done
 check "the next build works" build n1 "${app_args[@]}"
-[ "$(image_index n1 app:1)" = "$digest" ] && ok "its digests are correct" || bad "the digests have changed"
+[ "$(image_index n1 app:1)" = "$original_index" ] && ok "the next build has the original digests" ||
+	bad "the digests have changed"
 [ -z "$(ls /var/lib/swarm-lab/"$LAB"/n1/images/tmp)" ] && ok "no partial results are on the disk" ||
 	bad "partial results remain: $(ls /var/lib/swarm-lab/"$LAB"/n1/images/tmp | head -3)"
 

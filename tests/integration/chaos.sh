@@ -1,23 +1,23 @@
 #!/bin/bash
-# chaos.sh [SECONDS [SEED]]: clients ask each service for its own name while services are scaled, updated, removed and
-# recreated. Meanwhile agents, managers and nodes are killed, and links are cut. No answer may ever come from another
-# service, and after recovery no request may fail.
+# chaos.sh [SECONDS [SEED]]: clients send requests to services, each of which answers with its name, while services are
+# scaled, updated, removed and recreated. Meanwhile, agents, managers and nodes are killed, and links are cut. No answer
+# may ever come from another service, and after recovery no request may fail.
 set -uo pipefail
 LAB=${LAB:-chaos}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 seconds=${1:-60} RANDOM=${2:-$$} seed=${2:-$$}
-node_count=4 names=(ant bee cat dog eel)
+node_count=4 service_names=(ant bee cat dog eel)
 
-# The function `deploy` builds the stack file from these arrays.
-declare -A replicas version removed
-for s in "${names[@]}"; do replicas[$s]=2 version[$s]=1 removed[$s]=; done
+# The `deploy` function generates the stack file from these arrays, which are indexed by service name.
+declare -A replicas version is_removed
+for s in "${service_names[@]}"; do replicas[$s]=2 version[$s]=1 is_removed[$s]=; done
 deploy() { # NODE TIMEOUT-SECONDS DEPLOY-OPTION
 	local s i=0
 	{
 		echo "services:"
-		for s in "${names[@]}"; do
+		for s in "${service_names[@]}"; do
 			i=$((i + 1))
-			[ -z "${removed[$s]}" ] || continue
+			[ -z "${is_removed[$s]}" ] || continue
 			cat <<YML
   $s:
     image: busybox
@@ -33,19 +33,19 @@ YML
 	} >"$work/c.yml"
 	timeout "${2:-15}" "$lab" ctl "$1" stack deploy -q $3 --prune -c "$work/c.yml" c
 }
-service_ports() { local s i=0; for s in "${names[@]}"; do i=$((i + 1)); echo "$s=$((8100 + i))"; done; }
+service_ports() { local s i=0; for s in "${service_names[@]}"; do i=$((i + 1)); echo "$s=$((8100 + i))"; done; }
 
-clients=()
-start_clients() { # FILE: the clients write to FILE.N until `stop_clients`
+client_pids=()
+start_clients() { # FILE: starts three clients, which write to FILE.1, FILE.2 and FILE.3
 	local i
 	for i in 1 2 3; do
 		# shellcheck disable=SC2046
 		python3 "$here/chaos_client.py" "$run" "/run/netns/swl-$LAB" $node_count $(service_ports) >"$1.$i" 2>&1 &
-		clients+=($!)
+		client_pids+=($!)
 	done
-	background_pids+=("${clients[@]}")
+	background_pids+=("${client_pids[@]}")
 }
-stop_clients() { kill "${clients[@]}"; wait "${clients[@]}" 2>/dev/null; clients=(); }
+stop_clients() { kill "${client_pids[@]}"; wait "${client_pids[@]}" 2>/dev/null; client_pids=(); }
 
 # At most one node is down or cut off at a time, so that the managers keep their quorum.
 fault='' heal_at=0 # the current fault ("kill NODE" or "cut NODE"), and the value of $SECONDS at which it ends
@@ -57,8 +57,8 @@ inject_fault() { # kill|cut NODE
 	esac
 	fault="$1 $2" heal_at=$((SECONDS + 1 + RANDOM % 10))
 }
-# Ends the current fault. Another action may have started a killed node's agent in the meantime, so the agent is killed
-# again before the node is restarted.
+# Ends the current fault. If a node was killed, another action may have restarted its agent since then. The agent is
+# therefore killed again before the node is started.
 heal() {
 	case $fault in
 	kill*) "$lab" kill "${fault#kill }" agent && "$lab" start "${fault#kill }" ;;
@@ -67,13 +67,13 @@ heal() {
 	fault=
 }
 random_action() {
-	local s=${names[RANDOM % ${#names[@]}]} n=n$((1 + RANDOM % nodes)) via
-	via=n$((1 + RANDOM % nodes))
+	local s=${service_names[RANDOM % ${#service_names[@]}]} n=n$((1 + RANDOM % node_count)) deploy_node
+	deploy_node=n$((1 + RANDOM % node_count))
 	case $((RANDOM % 10)) in
-	0 | 1) replicas[$s]=$((1 + RANDOM % 5)) && deploy "$via" 15 -d ;;
-	2 | 3) version[$s]=$((${version[$s]} + 1)) && deploy "$via" 15 -d ;;
-	4) removed[$s]=1 && deploy "$via" 15 -d ;;
-	5) for s in "${names[@]}"; do removed[$s]=; done && deploy "$via" 15 -d ;;
+	0 | 1) replicas[$s]=$((1 + RANDOM % 5)) && deploy "$deploy_node" 15 -d ;;
+	2 | 3) version[$s]=$((${version[$s]} + 1)) && deploy "$deploy_node" 15 -d ;;
+	4) is_removed[$s]=1 && deploy "$deploy_node" 15 -d ;;
+	5) for s in "${service_names[@]}"; do is_removed[$s]=; done && deploy "$deploy_node" 15 -d ;;
 	6) "$lab" kill "$n" agent && "$lab" start "$n" ;;
 	7) "$lab" kill "$n" manager ;;
 	8) inject_fault kill "$n" ;;
@@ -85,25 +85,25 @@ start $node_count 3
 check "the stack is deployed" deploy n1 "$(scaled 60)" ""
 echo "== $seconds seconds of chaos, seed $seed"
 start_clients "$work/chaos"
-end=$((SECONDS + seconds)) actions=0
+end=$((SECONDS + seconds)) n_actions=0
 while [ $SECONDS -lt $end ]; do
 	random_action >>"$work/actions" 2>&1
-	actions=$((actions + 1))
+	n_actions=$((n_actions + 1))
 	[ -z "$fault" ] || [ $SECONDS -lt $heal_at ] || heal >>"$work/actions" 2>&1
 	sleep "0.$((RANDOM % 10))" # the next action runs at a random moment
 done
 stop_clients
 heal >>"$work/actions" 2>&1
-ok "$actions actions ran, $(cat "$work"/chaos.* |
+ok "$n_actions actions ran, $(cat "$work"/chaos.* |
 	awk '/ requests$/ { n += $1 } / error / { e++ } END { print n " requests, " e + 0 " without an answer" }')"
 check "no answer came from another service" is "" grep -h ' wrong ' "$work"/chaos.1 "$work"/chaos.2 "$work"/chaos.3
 
 echo "== after recovery"
-for s in "${names[@]}"; do removed[$s]='' replicas[$s]=3; done
+for s in "${service_names[@]}"; do is_removed[$s]='' replicas[$s]=3; done
 all_nodes_ready() { is $node_count sh -c "'$lab' ctl n1 node ls --format '{{.Status}}' | grep -c Ready"; }
 check "all nodes are back" within 30 all_nodes_ready
 check "the stack converges" deploy n1 "$(scaled 60)" ""
-for s in "${names[@]}"; do check "$s runs" within 10 runs n1 "c_$s" 3; done
+for s in "${service_names[@]}"; do check "$s runs" within 10 runs n1 "c_$s" 3; done
 start_clients "$work/calm"
 sleep 10 # no request may fail during this time
 stop_clients

@@ -1,6 +1,7 @@
 """The client of chaos.sh. Until it is stopped, it sends requests to random services, which answer with their own names.
-It connects to published ports from outside, and to service names from inside containers. It prints "wrong ..." when
-another service answers, "error ..." when a request fails, and the number of requests at the end.
+A request goes either from outside the cluster to a published port, or from inside a container to a service's name.
+The client prints "wrong ..." when another service answers, and "error ..." when a request fails. When it is stopped,
+it prints the number of requests.
 
 Usage: chaos_client.py LAB-FOLDER SWITCH-NAMESPACE NODE-COUNT SERVICE=PORT...
 """
@@ -39,10 +40,10 @@ def container_pids():
     for path in glob.glob(run_dir + "/n*/run/cgroup"):
         with open(path) as f:
             prefix = f.read().strip()
-        for procs in glob.glob(f"/sys/fs/cgroup/pids/{prefix}/*/cgroup.procs") + glob.glob(
+        for procs_file in glob.glob(f"/sys/fs/cgroup/pids/{prefix}/*/cgroup.procs") + glob.glob(
                 f"/sys/fs/cgroup/{prefix}/*/cgroup.procs"):
             try:
-                with open(procs) as f:
+                with open(procs_file) as f:
                     pids += filter(is_container_init, f.read().split())
             except OSError:
                 pass
@@ -99,32 +100,32 @@ def check_random_service():
         if pids:
             pid = enter_random_container(pids)
             target = resolve(service)
-            got = fetch(target, 80)
+            answered_by = fetch(target, 80)
             target = f"{target}, from process {pid}"
         else:
             enter_netns(switch_netns)
             target = f"192.168.77.{random.randint(1, node_count)}:{port}"
-            got = fetch(target.split(":")[0], int(port))
+            answered_by = fetch(target.split(":")[0], int(port))
     except OSError as e:
         return f"error {service} at {target}: {e}"
-    return None if got == service else f"wrong {service} at {target}: {got}"
+    return None if answered_by == service else f"wrong {service} at {target}: {answered_by}"
 
 
 def main():
-    count, running = 0, True
+    n_requests, keep_running = 0, True
 
     def stop(*_):
-        nonlocal running
-        running = False
+        nonlocal keep_running
+        keep_running = False
 
     signal.signal(signal.SIGTERM, stop)
-    while running:
+    while keep_running:
         problem = check_random_service()
-        count += 1
+        n_requests += 1
         if problem:
             print(f"{time.time():.3f} {problem}", flush=True)
         time.sleep(0.005)
-    print(f"{count} requests", flush=True)
+    print(f"{n_requests} requests", flush=True)
 
 
 main()

@@ -38,11 +38,11 @@ check "logging continues" within 10 is 20 sh -c "'$lab' ctl n1 service logs shop
 echo "== a worker is cut off"
 cut_at=$SECONDS
 "$lab" cut n4
-check "it is down" within 10 node_is n4 down
+check "the worker is down" within 10 node_is n4 down
 check "its tasks run elsewhere" within 15 sh -c "! '$lab' ctl n1 service ps shop_web --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -v '^n4 ' | grep -vqi running && [ \$('$lab' ctl n1 service ps shop_web --filter desired-state=running --format '{{.Node}}' | grep -vc '^n4\$') = 20 ]"
 echo "     after $((SECONDS - cut_at)) s"
 "$lab" heal
-check "it is ready again" within 15 node_is n4 ready
+check "the worker is ready again" within 15 node_is n4 ready
 check "no duplicate containers remain" within 15 is 20 count_containers
 check "all tasks run" within 10 runs n1 shop_web 20
 
@@ -75,10 +75,12 @@ WRITER
 chmod +x "$work/writer"
 touch "$work/keep-writing" "$work/acked"
 "$work/writer" &
-writer=$!
+writer_pid=$!
 end=$((SECONDS + ${CHAOS_SECONDS:-20}))
-kills=0
-enough_kills_and_writes() { [ $kills -ge $((${CHAOS_SECONDS:-20} / 4)) ] && [ "$(wc -l <"$work/acked")" -ge $kills ]; }
+n_kills=0
+enough_kills_and_writes() {
+	[ $n_kills -ge $((${CHAOS_SECONDS:-20} / 4)) ] && [ "$(wc -l <"$work/acked")" -ge $n_kills ]
+}
 needs_more_time() { ! enough_kills_and_writes && [ $SECONDS -lt $((end + $(scaled 10))) ]; }
 while [ $SECONDS -lt $end ] || needs_more_time; do
 	victim=
@@ -87,15 +89,15 @@ while [ $SECONDS -lt $end ] || needs_more_time; do
 			awk '$2 == "Leader" { print $1 }')
 		[ -n "$victim" ] && break
 	done
-	[ -n "$victim" ] && "$lab" kill "$victim" manager && kills=$((kills + 1))
+	[ -n "$victim" ] && "$lab" kill "$victim" manager && n_kills=$((n_kills + 1))
 	sleep 1 # at most one kill a second
 done
 rm "$work/keep-writing"
-wait $writer
-slowest=$(sort -k2 -n "$work/acked" | tail -n 1 | cut -d' ' -f2)
-echo "     $kills leaders killed, $(wc -l <"$work/acked") writes acknowledged, slowest $slowest ms"
+wait $writer_pid
+slowest_ms=$(sort -k2 -n "$work/acked" | tail -n 1 | cut -d' ' -f2)
+echo "     $n_kills leaders killed, $(wc -l <"$work/acked") writes acknowledged, slowest $slowest_ms ms"
 check "leaders were killed and writes continued" enough_kills_and_writes
-check "every failover is quick" test "$slowest" -le "$(scaled 5000)"
+check "every failover is quick" test "$slowest_ms" -le "$(scaled 5000)"
 within 15 ctl n1 node ls >/dev/null
 ctl n1 secret ls --format '{{.Name}}' | sort >"$work/stored"
 check "no acknowledged write is lost" is "" sh -c "cut -d' ' -f1 '$work/acked' | sort | comm -23 - '$work/stored'"
@@ -114,50 +116,51 @@ check "acknowledged writes have survived" within 10 is "" \
 
 echo "== promote, demote, remove, rejoin"
 check "a worker becomes a manager" ctl n1 node promote n4
-check "it is a Raft member" within 20 says '^(reachable|leader)' manager_state n4
-check "it accepts API calls" within 10 ctl n4 node ls
-check "it becomes a worker again" ctl n1 node demote n4
-check "it is no longer a Raft member" within 20 is "" manager_state n4
+check "the new manager is a Raft member" within 20 says '^(reachable|leader)' manager_state n4
+check "the new manager accepts API calls" within 10 ctl n4 node ls
+check "the new manager becomes a worker again" ctl n1 node demote n4
+check "the worker is no longer a Raft member" within 20 is "" manager_state n4
 old_leader=$(leader)
-other=$([ "$old_leader" = n1 ] && echo n2 || echo n1)
-check "the leader can be demoted" ctl $other node demote "$old_leader"
-check "another manager becomes the leader" within 10 says "^n[^${old_leader#n}]\$" leader $other
-check "the former leader is promoted again" ctl $other node promote "$old_leader"
+other_manager=$([ "$old_leader" = n1 ] && echo n2 || echo n1)
+check "the leader can be demoted" ctl $other_manager node demote "$old_leader"
+check "another manager becomes the leader" within 10 says "^n[^${old_leader#n}]\$" leader $other_manager
+check "the former leader is promoted again" ctl $other_manager node promote "$old_leader"
 check "there are three managers again" within 20 is 3 \
-	sh -c "'$lab' ctl $other node ls --format '{{.ManagerStatus}}' | grep -cwiE 'leader|reachable'"
+	sh -c "'$lab' ctl $other_manager node ls --format '{{.ManagerStatus}}' | grep -cwiE 'leader|reachable'"
 check "n1 accepts API calls" within 10 ctl n1 node ls
 check "removing a node that is up is refused" within 10 says "down|leave|force" ctl n1 node rm n5
 check "a node leaves" ctl n5 leave
-check "it is removed" within 15 ctl n1 node rm n5
-check "it runs nothing" within 10 is 0 count_containers n5
+check "the node is removed" within 15 ctl n1 node rm n5
+check "the node runs nothing" within 10 is 0 count_containers n5
 check "a mistyped token is refused with an explanation" says token ctl n5 join --token SWMTKN-1-x 192.168.77.1:2377
 old_token=$(ctl n1 join-token -q worker)
 check "a token is rotated" ctl n1 join-token --rotate -q worker
 check "the old token is refused with an explanation" says "token" \
 	ctl n5 join --token "$old_token" 192.168.77.1:2377
 check "the node joins again" ctl n5 join --token "$(ctl n1 join-token -q worker)" --advertise-addr 192.168.77.5 192.168.77.1:2377
-check "it is ready" within 15 node_is n5 ready
+check "the node is ready" within 15 node_is n5 ready
 check "a node is removed by force" ctl n1 node rm --force n4
 check "its containers are gone" within 15 is 0 count_containers n4
 check "all tasks run elsewhere" within 15 runs n1 shop_web 20
 
 echo "== a manager is stopped before it has joined"
-cat >"$work/mute_server.py" <<'E' # accepts a connection, and never answers
+cat >"$work/silent_server.py" <<'E' # accepts a connection, and never answers
 import socket, sys, time
 s = socket.create_server(("127.0.0.1", 2399))
 c = s.accept()
 open(sys.argv[1], "w").close()
 time.sleep(120)
 E
-python3 "$work/mute_server.py" "$work/connected" &
+python3 "$work/silent_server.py" "$work/connected" &
 background_pids+=($!)
-# Starts a manager, stops it while it waits for mute_server.py to answer its join request, and prints its exit status.
+# Starts a manager that sends its join request to silent_server.py. Stops the manager while it is waiting for an answer,
+# and prints its exit status.
 stop_joining_manager() {
 	local pid
-	mkdir -p "$work/lone"
-	"$(cat "$run/bin")/swarm-managerd" --state-dir "$work/lone" --socket "$work/lone.sock" \
+	mkdir -p "$work/joiner"
+	"$(cat "$run/bin")/swarm-managerd" --state-dir "$work/joiner" --socket "$work/joiner.sock" \
 		--identity-dir "/var/lib/swarm-lab/$LAB/n1/identity" --listen 127.0.0.1:2398 --join 127.0.0.1:2399 \
-		>"$work/lone.log" 2>&1 &
+		>"$work/joiner.log" 2>&1 &
 	pid=$!
 	within 60 test -e "$work/connected"
 	kill "$pid"

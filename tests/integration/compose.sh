@@ -1,6 +1,6 @@
 #!/bin/bash
-# A typical `docker compose` project: .env, container names, bind mounts of missing folders, two YAML documents, a
-# one-off service, several image tags, an include and a profile.
+# Deploys a typical `docker compose` project. It has a .env file, container names, bind mounts of folders that don't
+# exist yet, two YAML documents in one file, a service that runs once, several image tags, an include and a profile.
 set -uo pipefail
 LAB=${LAB:-tcompose}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -41,15 +41,16 @@ echo 'TAG=latest # the newest' >.env
 printf 'QUOTED="two words"\nexport MORE=$QUOTED\n' >app.env
 deploy() { ctl n1 stack deploy --build app; }
 migrate_log() { cat data/runs; }
-check "deploy finds the file without -c" sh -c "'$lab' ctl n1 stack deploy --build app >output 2>&1 || { cat output; false; }"
+check "stack deploy finds compose.yaml without -c" \
+	sh -c "'$lab' ctl n1 stack deploy --build app >output 2>&1 || { cat output; false; }"
 check "an unset variable is reported" grep 'compose.yaml:.*"NOBODY_SET_THIS" variable is not set' output
-check "a warning says that a bind mount's source differs from node to node" \
+check "a warning says that a bind mount's source is a different folder on each node" \
 	grep 'compose.yaml:7:15: services.db.volumes\[0\]: this is a different folder on each node' output
 check "the web service runs" within 10 runs n1 app_web 1
 for name in app-migrate:latest app/once:1 app/once:2; do
 	check "the image exists as $name" says "^$name\$" ctl n1 image ls --format '{{.Repository}}:{{.Tag}}'
 done
-check "the migrate job, which web waits for, ran once" is one migrate_log
+check "the migrate job, on which the web service depends, has run once" is one migrate_log
 check "the same file is deployed again" deploy
 check "the job does not run again" is one migrate_log
 printf 'FROM busybox\nCMD echo %s >>/data/runs\n' two >Once
@@ -63,9 +64,10 @@ check "stack config prints an equivalent stack" says '^No changes' sh -c \
 	"'$lab' ctl n1 stack config | '$lab' ctl n1 stack deploy --build -c - app"
 check "a service with an inactive profile is not created" says 'no such' ctl n1 service ps app_debug
 check "a deploy with the profile succeeds" ctl n1 stack deploy --build --profile debug app
-check "the service is created" within 10 runs n1 app_debug 1
+check "the profile's service is created" within 10 runs n1 app_debug 1
 check "a deploy without the profile succeeds" deploy
-check "a deploy with --prune removes the service" says 'Removing .*app_debug' ctl n1 stack deploy --build --prune app
+check "a deploy with --prune removes the profile's service" \
+	says 'Removing .*app_debug' ctl n1 stack deploy --build --prune app
 for name in db the-database sql; do
 	check "$name can be looked up" says "Address.*10\\." ctl n1 exec app_web nslookup $name 127.0.0.11
 done

@@ -2,55 +2,59 @@
 # A registry that requires a password: login, --with-registry-auth, and the credentials that nodes receive and keep.
 set -uo pipefail
 LAB=${LAB:-creds}
-reg=192.168.77.250:5002
-export SWARM_AGENT_OPTIONS="--insecure-registry $reg"
+registry=192.168.77.250:5002
+export SWARM_AGENT_OPTIONS="--insecure-registry $registry"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 export DOCKER_CONFIG=$work/docker
 password=correct-horse
 
-at_registry() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; } # COMMAND...: runs it on the registry's host
-task_error() { ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}'; }
-login() { printf '%s\n' "$2" | ctl n1 login -u "$1" --password-stdin "${@:3}" $reg; } # USER PASSWORD [OPTION...]
-auth_of() { printf 'gordon:%s' "$1" | base64 -w 0; } # PASSWORD: prints the "auth" value for config.json
+on_registry_host() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; } # COMMAND...
+task_errors() { ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}'; }
+login() { printf '%s\n' "$2" | ctl n1 login -u "$1" --password-stdin "${@:3}" $registry; } # USER PASSWORD [OPTION...]
+encoded_auth() { printf 'gordon:%s' "$1" | base64 -w 0; } # PASSWORD: prints the "auth" value for config.json
 
 cat >"$work/stack.yml" <<YML
 services:
   web:
-    image: $reg/private/web
+    image: $registry/private/web
     command: sleep 100000
     deploy: { mode: global }
 YML
 
 start 2 1
-start_private_registry $reg gordon $password
-check "the registry asks for a password" within 10 says "401" at_registry curl -s -o /dev/null -w '%{http_code}' "http://$reg/v2/"
-check "an image is pushed to the registry" at_registry skopeo copy -q --dest-tls-verify=false --dest-creds "gordon:$password" \
-	"oci:$top/build/lab-images:busybox" "docker://$reg/private/web:latest"
+start_private_registry $registry gordon $password
+check "the registry asks for a password" \
+	within 10 says "401" on_registry_host curl -s -o /dev/null -w '%{http_code}' "http://$registry/v2/"
+check "an image is pushed to the registry" \
+	on_registry_host skopeo copy -q --dest-tls-verify=false --dest-creds "gordon:$password" \
+	"oci:$top/build/lab-images:busybox" "docker://$registry/private/web:latest"
 
 echo "== without credentials"
 ctl n1 stack deploy -d -c "$work/stack.yml" s >/dev/null 2>&1
-check "tasks report the registry's error" within 15 says "401|unauthorized|authentication required" task_error s_web
-check "--password-stdin requires a user name" says "username" bash -c "echo x | $lab ctl n1 login --password-stdin $reg"
+check "tasks report the registry's error" within 15 says "401|unauthorized|authentication required" task_errors s_web
+check "--password-stdin requires a user name" \
+	says "username" bash -c "echo x | $lab ctl n1 login --password-stdin $registry"
 check "a wrong password is refused" says "401|unauthorized" login gordon wrong
-check "the wrong password is not saved" not grep -s $reg "$DOCKER_CONFIG/config.json"
-jq -n --arg host $reg '{auths: {($host): {auth: ("gordon:outdated" | @base64)}}}' | install -D /dev/stdin "$DOCKER_CONFIG/config.json"
+check "the wrong password is not saved" not grep -s $registry "$DOCKER_CONFIG/config.json"
+jq -n --arg host $registry '{auths: {($host): {auth: ("gordon:outdated" | @base64)}}}' | install -D /dev/stdin "$DOCKER_CONFIG/config.json"
 check "a deploy gives outdated credentials to the nodes" ctl n1 stack deploy -d --with-registry-auth -c "$work/stack.yml" s
-check "the cluster lists them" is "$reg" ctl n1 registry ls --format '{{.Name}}'
-check "the registry rejects them" within 15 says "401|unauthorized|authentication required" task_error s_web
+check "the cluster lists the registry" is "$registry" ctl n1 registry ls --format '{{.Name}}'
+check "the registry rejects the outdated credentials" \
+	within 15 says "401|unauthorized|authentication required" task_errors s_web
 check "nothing runs" runs n1 s_web 0
 
 echo "== with credentials"
 check "login succeeds" login gordon $password
 check "config.json is readable only by its owner" is 600 stat -c %a "$DOCKER_CONFIG/config.json"
 check "the stack is deployed" ctl n1 stack deploy -d --with-registry-auth -c "$work/stack.yml" s
-check "it runs on every node" within 60 runs n1 s_web 2
-check "the cluster lists one registry" is "$reg" ctl n1 registry ls --format '{{.Name}}'
-check "the password is never shown" not says "$(auth_of $password)" ctl n1 registry inspect $reg
+check "the stack runs on every node" within 60 runs n1 s_web 2
+check "the cluster lists one registry" is "$registry" ctl n1 registry ls --format '{{.Name}}'
+check "the password is never shown" not says "$(encoded_auth $password)" ctl n1 registry inspect $registry
 check "no disk holds the password in plaintext" \
-	not grep -rqsF -e "$(auth_of $password)" -e $password "/var/lib/swarm-lab/$LAB" "$run"
+	not grep -rqsF -e "$(encoded_auth $password)" -e $password "/var/lib/swarm-lab/$LAB" "$run"
 "$lab" kill n2 agent
 "$lab" start n2
-ctl n2 image rm -f $reg/private/web >/dev/null 2>&1
+ctl n2 image rm -f $registry/private/web >/dev/null 2>&1
 check "a restarted agent receives the credentials again" ctl n1 service update --force -q s_web
 check "the agent pulls the image" within 30 runs n1 s_web 2
 
@@ -63,15 +67,16 @@ echo "\$1 \$server" >>$work/helper-calls
 echo '{"ServerURL": "'\$server'", "Username": "gordon", "Secret": "$password"}'
 SH
 chmod +x "$work/bin/docker-credential-lab"
-echo '{"credHelpers": {"'$reg'": "lab"}}' >"$DOCKER_CONFIG/config.json"
-check "the credentials are removed from the cluster" ctl n1 registry rm $reg
+echo '{"credHelpers": {"'$registry'": "lab"}}' >"$DOCKER_CONFIG/config.json"
+check "the credentials are removed from the cluster" ctl n1 registry rm $registry
 check "no registry is listed" is "" ctl n1 registry ls --format '{{.Name}}'
 check "a credential helper is called" env PATH="$work/bin:$PATH" timeout "$(scaled 60)" "$lab" ctl n1 stack deploy --with-registry-auth -c "$work/stack.yml" s
-check "the helper is called with Docker's protocol" is "get $reg" head -n 1 "$work/helper-calls"
-check "its credentials are sent to the nodes" is "$reg" ctl n1 registry ls --format '{{.Name}}'
+check "the call follows Docker's credential helper protocol" is "get $registry" head -n 1 "$work/helper-calls"
+check "the helper's credentials are sent to the nodes" is "$registry" ctl n1 registry ls --format '{{.Name}}'
 check "login --cluster works with a helper configured" login gordon $password --cluster
-check "logout succeeds" ctl n1 logout --cluster $reg
-check "the cluster has dropped the credentials" is "" ctl n1 registry ls --format '{{.Name}}'
-check "the user's config.json has dropped them too" not grep -q "$(auth_of $password)" "$DOCKER_CONFIG/config.json"
+check "logout succeeds" ctl n1 logout --cluster $registry
+check "the credentials are gone from the cluster" is "" ctl n1 registry ls --format '{{.Name}}'
+check "the credentials are gone from the user's config.json too" \
+	not grep -q "$(encoded_auth $password)" "$DOCKER_CONFIG/config.json"
 ctl n1 stack rm s >/dev/null
 finish

@@ -11,18 +11,18 @@ from urllib.parse import urlsplit
 
 link = urlsplit(sys.argv[1])
 key = link.fragment.removeprefix("k=")
-UPGRADE = {"Origin": f"http://{link.netloc}", "Connection": "Upgrade", "Upgrade": "websocket",
-           "Sec-WebSocket-Key": "dGhlIHNhbXBsZSBub25jZQ==", "Sec-WebSocket-Version": "13"}
+UPGRADE_HEADERS = {"Origin": f"http://{link.netloc}", "Connection": "Upgrade", "Upgrade": "websocket",
+                   "Sec-WebSocket-Key": "dGhlIHNhbXBsZSBub25jZQ==", "Sec-WebSocket-Version": "13"}
 
 
 class Request:
     """An HTTP request, with the status and headers of its response. After an upgrade, it carries WebSocket frames."""
 
-    def __init__(self, line, headers):
+    def __init__(self, request_line, headers):
         self.socket = socket.create_connection((link.hostname, link.port), timeout=120)
         self.input = self.socket.makefile("rb")
         head = "".join(f"{name}: {value}\r\n" for name, value in ({"Host": link.netloc} | headers).items() if value)
-        self.socket.sendall(f"{line} HTTP/1.1\r\n{head}\r\n".encode())
+        self.socket.sendall(f"{request_line} HTTP/1.1\r\n{head}\r\n".encode())
         self.status = int(self.input.readline().split()[1])
         self.headers = dict(text.decode().strip().split(": ", 1) for text in iter(self.input.readline, b"\r\n"))
 
@@ -35,34 +35,35 @@ class Request:
 
     def receive(self):
         """Returns the text of the next frame, or the status code if it is a close frame."""
-        kind, length = self.input.read(2)
+        first_byte, length = self.input.read(2)
         if length >= 126:
             length = int.from_bytes(self.input.read(2 if length == 126 else 8), "big")
         payload = self.input.read(length)
-        return int.from_bytes(payload[:2], "big") if kind == 0x88 else payload.decode()
+        return int.from_bytes(payload[:2], "big") if first_byte == 0x88 else payload.decode()
 
 
 def open_session():
-    ws = Request("GET /socket", UPGRADE).send({"key": key})
+    ws = Request("GET /socket", UPGRADE_HEADERS).send({"key": key})
     assert "hello" in ws.receive()
     return ws
 
 
 def check_bad_requests():
-    index = Request("GET /", {})
-    assert "default-src 'none'" in index.headers["Content-Security-Policy"]
-    for status, line, headers in [
-        (304, "GET /", {"If-None-Match": index.headers["ETag"]}),
+    index_page = Request("GET /", {})
+    assert "default-src 'none'" in index_page.headers["Content-Security-Policy"]
+    for status, request_line, headers in [
+        (304, "GET /", {"If-None-Match": index_page.headers["ETag"]}),
         (404, "GET /../../etc/passwd", {}),
         (405, "POST /", {}),
         (421, "GET /", {"Host": f"evil.example:{link.port}"}),
-        (421, "GET /socket", UPGRADE | {"Host": f"evil.example:{link.port}", "Origin": f"http://evil.example:{link.port}"}),
+        (421, "GET /socket", UPGRADE_HEADERS | {"Host": f"evil.example:{link.port}",
+                                                "Origin": f"http://evil.example:{link.port}"}),
         (403, "GET /main.js", {"Origin": "http://evil.example"}),
-        (403, "GET /socket", UPGRADE | {"Origin": "http://127.0.0.1:1"}),
-        (403, "GET /socket", UPGRADE | {"Origin": None}),
-        (400, "GET /socket", UPGRADE | {"Sec-WebSocket-Key": None}),
+        (403, "GET /socket", UPGRADE_HEADERS | {"Origin": "http://127.0.0.1:1"}),
+        (403, "GET /socket", UPGRADE_HEADERS | {"Origin": None}),
+        (400, "GET /socket", UPGRADE_HEADERS | {"Sec-WebSocket-Key": None}),
     ]:
-        assert Request(line, headers).status == status, (line, headers)
+        assert Request(request_line, headers).status == status, (request_line, headers)
     call = {"id": 1, "call": "Overview", "message": {}}
     # Close codes: 4001 is "wrong key", 1009 is "message too big", and 1008 is "policy violation".
     for code, first_frame in [
@@ -71,7 +72,7 @@ def check_bad_requests():
         (4001, call),
         (1009, {"key": "0" * 1000}),
     ]:
-        ws = Request("GET /socket", UPGRADE).send(first_frame)
+        ws = Request("GET /socket", UPGRADE_HEADERS).send(first_frame)
         assert ws.receive() == code and ws.input.read() == b"", first_frame
     assert open_session().send([]).receive() == 1008
     assert "once: expected true or false" in open_session().send(call | {"message": {"once": 1}}).receive()

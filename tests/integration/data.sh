@@ -6,7 +6,7 @@ LAB=${LAB:-tdata}
 
 start 3 1
 task_node() { ctl n1 service ps "$1" --filter desired-state=running --format '{{.Node}}' | head -n 1; }
-# The tasks append a row to /data/rows each time they start, so the number of rows shows whether the data has survived.
+# The tasks append a row to /data/rows each time they start. The number of rows shows whether the data has survived.
 count_rows() { ctl n1 exec "$1" cat /data/rows 2>/dev/null | wc -l; }
 cat >"$work/s.yml" <<'Y'
 services:
@@ -48,30 +48,30 @@ wait_reason="its data .volume s_db. is on $data_node, which has been down since 
 wait_reason+=" To start with an empty volume elsewhere: swarmctl volume forget s_db"
 check "service ps shows what the task is waiting for" within 10 says "$wait_reason" ctl n1 service ps --no-trunc s_db
 check "swarmctl explain gives the same reason" says "$wait_reason" ctl n1 explain s_db
-check "a service whose volume is only a cache moves to another node" within 15 runs n1 s_scratch 1
+check "a service whose volume is marked as a cache moves to another node" within 15 runs n1 s_scratch 1
 "$lab" start "$data_node"
 check "the database runs again when its node returns" within 30 runs n1 s_db 1
-check "it runs on its original node" is "$data_node" task_node s_db
+check "the database runs on its original node" is "$data_node" task_node s_db
 check "the database has its old row and a new one" within 5 is 2 count_rows s_db
 
 echo "== removing a stack keeps its data"
 check "the stack is removed" ctl n1 stack rm s
 check "the stack is deployed again" ctl n1 stack deploy -c "$work/s.yml" s
-check "it runs where the data is" is "$data_node" task_node s_db
+check "the database runs where its data is" is "$data_node" task_node s_db
 check "the database has three rows" within 5 is 3 count_rows s_db
 check "volume inspect shows the node" says "\"Node\": \"$data_node\"" ctl n1 volume inspect s_db
-check "volume inspect shows the last task that used it" \
+check "volume inspect shows the last task that used the volume" \
 	says '"LastUsedBy": "s_(db|reader).1"' ctl n1 volume inspect s_db
 
 echo "== the node is drained"
-check "draining prints the tasks that will have to wait" \
+check "the drain command lists the tasks that will have to wait" \
 	says "s_(db|reader).1 has its data .volume s_db. on this node, and will wait" \
 	ctl n1 node update --availability drain "$data_node"
 check "the node runs no containers" within 30 is 0 count_containers "$data_node"
 check "the task waits and reports why" within 30 says "is not accepting tasks .availability drain" \
 	ctl n1 service ps --no-trunc s_db
 ctl n1 node update --availability active "$data_node" >/dev/null 2>&1
-check "it runs again when the node is active" within 30 runs n1 s_db 1
+check "the task runs again once the node is active" within 30 runs n1 s_db 1
 check "the database has four rows" within 5 is 4 count_rows s_db
 
 echo "== abandoning the data"
@@ -85,10 +85,10 @@ check "its volume starts empty" within 5 is 1 count_rows s_db
 
 echo "== one volume per slot"
 check "a service starts with one volume per slot" ctl n1 service create --name q --replicas 3 --mount 'type=volume,source=q-{{.Task.Slot}},target=/data' busybox sh -c 'date >>/data/rows; sleep 1000000'
-before=$(ctl n1 service ps q --filter desired-state=running --format '{{.Name}} {{.Node}}' | sort)
+placement_before=$(ctl n1 service ps q --filter desired-state=running --format '{{.Name}} {{.Node}}' | sort)
 ctl n1 service scale q=0 >/dev/null
 check "the service is scaled down and up again" ctl n1 service scale q=3
-check "each slot is on the same node as before" is "$before" \
+check "each slot is on the same node as before" is "$placement_before" \
 	sh -c "'$lab' ctl n1 service ps q --filter desired-state=running --format '{{.Name}} {{.Node}}' | sort"
 check "a slot has kept its data" within 5 is 2 count_rows q.2
 

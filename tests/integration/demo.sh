@@ -1,5 +1,5 @@
 #!/bin/bash
-# Follows the README: runs the demo (a small web shop) twice, then the commands that a new user would try next.
+# Follows the README. Runs the demo (a small web shop) twice, then tries what a new user would do next.
 set -uo pipefail
 LAB=demo
 SWARM_MONITOR= # use the default monitoring period, which gives the shop's servers time to start listening
@@ -13,9 +13,9 @@ check "there are three nodes" is 3 sh -c "'$lab' ctl n1 node ls -q | wc -l"
 task_states() {
 	"$lab" ctl n1 stack ps shop --no-trunc --format '{{.ID}} {{.CurrentState}}' | awk '{ print $1, $2 }' | sort
 }
-before=$(task_states)
+states_before=$(task_states)
 check "the demo runs a second time" sh -c "'$top/deploy/demo' >'$work/second'"
-check "the second run changes nothing" is "$before" task_states
+check "the second run changes nothing" is "$states_before" task_states
 check "the visit count continues from the first run" grep -qE 'visit ([4-9]|1[0-9]), served by' "$work/second"
 
 cd "$top" || exit 1
@@ -26,13 +26,13 @@ echo "== the lab's processes are killed, but its files remain"
 # The file n1/holder contains the pid of the process that keeps n1's namespaces alive. Overwrite it with the pid of
 # an unrelated process, as if that pid had been reused. The lab must not kill that process.
 sleep 1000 &
-bystander=$!
-background_pids+=("$bystander")
+unrelated_pid=$!
+background_pids+=("$unrelated_pid")
 lab_pids() { for name in reg n1 n2 n3; do ip netns pids "swl-$LAB-$name"; done; }
 kill_lab() { lab_pids | xargs -r kill -9; is "" lab_pids; }
 check "the processes are killed" within 10 kill_lab
-echo "$bystander" >"$run/n1/holder"
-check "the lab is not up" says 'not up' "$lab" status
+echo "$unrelated_pid" >"$run/n1/holder"
+check "the lab reports that it is not up" says 'not up' "$lab" status
 check "the demo starts afresh" says 'visit 1, served by' "$top/deploy/demo"
-check "the unrelated process is still alive" not process_has_exited "$bystander"
+check "the unrelated process is still alive" not process_has_exited "$unrelated_pid"
 finish

@@ -1,24 +1,24 @@
 #!/bin/bash
-# Pulls, loads, builds and pushes images on a node whose image disk is too small (n2, with 96 MiB). Checks the error
-# messages and the garbage collection.
+# Pulls, loads, builds and pushes images on n2, which has only 96 MiB of disk space for them. Checks the error messages
+# and the garbage collection.
 set -uo pipefail
 LAB=${LAB:-tdisk}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$top/deploy/lib/images.sh"
 
 registry=192.168.77.250:5000
-images=/var/lib/swarm-lab/$LAB/n2/images
-mkdir -p "$images"
-mount -t tmpfs -o size=96m,mode=711 images "$images"
+image_dir=/var/lib/swarm-lab/$LAB/n2/images
+mkdir -p "$image_dir"
+mount -t tmpfs -o size=96m,mode=711 images "$image_dir"
 
 build() { ctl "$1" image build --progress plain "${@:2}"; }
 build_inline() { printf '%b' "$2" | build "$1" "${@:3}" -; } # NODE DOCKERFILE ARGS...: builds without a context
 fails_for_lack_of_space() { says 'no space left|disk.*full|not enough disk' not "$@"; }
 not() { if "$@"; then echo "unexpected success"; return 1; fi; }
-no_partial_files() { [ -z "$(ls "$images/tmp" "$run/n2/run/build/bundles" "$run/n2/run/build/mounts" | grep -v ':$' | grep .)" ]; }
+has_no_partial_files() { [ -z "$(ls "$image_dir/tmp" "$run/n2/run/build/bundles" "$run/n2/run/build/mounts" | grep -v ':$' | grep .)" ]; }
 has_image() { ctl n2 image ls --format '{{.Repository}}:{{.Tag}}' | sed 's|^docker.io/library/||' | grep -x "$1"; }
 lacks_image() { ! has_image "$1"; }
-build_noise_image() { # NAME MIB: builds an image on n1 with that much random data
+build_random_image() { # NAME MIB: builds an image on n1 with that much random data
 	mkdir -p "$work/$1"
 	head -c "$(($2 << 20))" /dev/urandom >"$work/$1/noise"
 	printf 'FROM small\nCOPY noise /noise\n' >"$work/$1/Dockerfile"
@@ -32,7 +32,7 @@ printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/bin\nCMD ["sleep", "100000"]\n
 
 start 2 1
 check "a small image is built" build n1 -q -t small "$work/small"
-build_noise_image big 110
+build_random_image big 110
 ctl n1 image tag big:1 "$registry/disk/big:1" && ctl n1 image push "$registry/disk/big:1" >/dev/null
 check "the image is copied within the registry, so that no node knows its new name" \
 	nsenter --net="/run/netns/swl-$LAB-reg" skopeo copy -q --src-tls-verify=false \
@@ -46,13 +46,14 @@ check "a pull from a registry fails" fails_for_lack_of_space ctl n2 image pull "
 ctl n1 image save big:1 >"$work/big.tar"
 check "a load fails" fails_for_lack_of_space sh -c "'$lab' ctl n2 image load <'$work/big.tar'"
 check "a build with a large context fails" fails_for_lack_of_space build n2 "$work/big"
-check "the error is reported before the upload" says 'not enough disk space on the builder: .* 110 MiB, .* are free.*dockerignore' build n2 "$work/big"
+check "the lack of space is reported before the context is uploaded" \
+	says 'not enough disk space on the builder: .* 110 MiB, .* are free.*dockerignore' build n2 "$work/big"
 check "a RUN step fails" \
 	fails_for_lack_of_space build_inline n2 'FROM small\nRUN dd if=/dev/zero of=/zeros bs=1M count=200\n'
-check "no partial result is kept" within 10 no_partial_files
+check "no partial result is kept" within 10 has_no_partial_files
 check "an image that fits is built" build_inline n2 'FROM small\nRUN echo fits > /fits\n' -t fits
 check "an image is built, to be pushed later" build_inline n2 'FROM small\nRUN head -c 12000000 /dev/urandom > /noise\n' -t "$registry/disk/noise:1"
-head -c 200000000 /dev/zero >"$images/filler" 2>/dev/null
+head -c 200000000 /dev/zero >"$image_dir/filler" 2>/dev/null
 check "disk full: a build fails" fails_for_lack_of_space build_inline n2 'FROM small\nRUN echo more > /more\n'
 check "disk full: a push fails" fails_for_lack_of_space ctl n2 image push "$registry/disk/noise:1"
 check "disk full: a pull fails" fails_for_lack_of_space ctl n2 image pull "$registry/other/big:1"
@@ -62,35 +63,35 @@ check "the service keeps running" runs n1 steady 1
 "$lab" kill n2 agent
 check "disk full: the agent can restart" "$lab" start n2
 check "the agent adopts the running task" within 10 runs n1 steady 1
-rm "$images/filler"
+rm "$image_dir/filler"
 check "a push works once there is space" ctl n2 image push "$registry/disk/noise:1"
 ctl n2 image rm "$registry/disk/noise:1" >/dev/null
 check "a build works again" within 10 build_inline n2 'FROM small\nRUN echo more > /more\n'
-check "no partial result is kept" within 10 no_partial_files
+check "no partial result is kept" within 10 has_no_partial_files
 
 echo "== build cache folders"
-find_cached_file() { ls -d "$images"/cache/*/x; } # prints the path of the file x in a cache folder
-not_cached() { ! find_cached_file; }
-prune_says() { says "$1" ctl n2 image prune --build-cache; }
+find_cached_file() { ls -d "$image_dir"/cache/*/x; } # prints the path of the file x in a cache folder
+cached_file_is_gone() { ! find_cached_file; }
+prune_prints() { says "$1" ctl n2 image prune --build-cache; }
 build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x; until [ -e /c/go ]; do sleep 0.1; done\n' >"$work/slow.log" 2>&1 &
 build_pid=$!
 check "a running build uses a cache folder" within 20 find_cached_file
-check "a prune does not remove the folder" prune_says 'and 0 cache folders'
+check "a prune does not remove the folder" prune_prints 'and 0 cache folders'
 check "the folder still exists" find_cached_file
 touch "$(dirname "$(find_cached_file)")/go" # lets the build finish
 check "the build completes" wait $build_pid
-check "now a prune removes the folder" prune_says 'and 1 cache folder$'
-check "it is gone" not_cached
+check "now a prune removes the folder" prune_prints 'and 1 cache folder$'
+check "the folder is gone" cached_file_is_gone
 check "a build with a private cache succeeds" build_inline n2 'FROM small\nRUN --mount=type=cache,sharing=private,target=/c echo mine > /c/x\n'
-check "the build leaves no partial copy" within 10 no_partial_files
+check "the build leaves no partial copy" within 10 has_no_partial_files
 check "the cache is kept for the next build" build_inline n2 'FROM small\nRUN --mount=type=cache,sharing=private,target=/c grep mine /c/x\n'
 
-echo "== disk usage above the watermark starts garbage collection"
+echo "== garbage collection starts when disk usage exceeds a threshold (the watermark)"
 ctl n2 image prune -a --build-cache >/dev/null
-rm -rf "$images"/pool/*
-for i in one two three four; do build_noise_image $i 19; done
+rm -rf "$image_dir"/pool/*
+for i in one two three four; do build_random_image $i 19; done
 ctl n1 service create -q -d --name kept --constraint node.hostname==n1 one:1 >/dev/null
-check "a service is updated from one:1 to two:1, so that its revisions refer to both" \
+check "a service is updated from one:1 to two:1, so that both images count as referenced" \
 	ctl n1 service update -d --image two:1 kept
 check "a build creates a cache folder" build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x\n'
 check "the cache folder is kept" find_cached_file
@@ -100,7 +101,7 @@ for i in one two three; do check "there is room for image $i:1" ctl n2 image pul
 for i in one two three; do check "image $i:1 is present" has_image $i:1; done
 check "another pull uses more space" ctl n2 image pull four:1
 check "the oldest unreferenced image is removed" within 20 lacks_image three:1
-check "the cache folder is removed too" within 5 not_cached
+check "the cache folder is removed too" within 5 cached_file_is_gone
 for i in one two four small own; do
 	check "image '$i' is kept" has_image "$(echo $i:1 | sed s/small:1/small:latest/)"
 done

@@ -23,39 +23,42 @@ dd if=/dev/urandom of="$work/root/noise" bs=1M count=24 2>/dev/null
 tar -C "$work/root" -cf "$work/ctx/rootfs.tar" .
 printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/bin\nCOPY <<E /etc/made\nhere\nE\nCMD ["sleep","100000"]\n' >"$work/ctx/Dockerfile"
 
-start 3 3 # all are managers, because a tag applies cluster-wide only if it is set on a manager
+start 3 3 # three managers, because only a manager can set a tag for the whole cluster
 
 echo "== from a node to the others, without a registry"
 check "an image is built on one node" ctl n2 image build -q -t shop/app:1 "$work/ctx"
 image_id=$(image_id_on n2 shop/app)
-check "another node pulls it" within 5 ctl n3 image pull shop/app:1
+check "another node pulls the image" within 5 ctl n3 image pull shop/app:1
 check "an unknown image name is reported" says 'no node has the image.*registry' ctl n3 image pull shop/nothing:1
 check "both nodes have the same image ID" test "$(image_id_on n3 shop/app)" = "$image_id"
 printf 'services:\n  app:\n    image: shop/app:1\n    deploy: {mode: global}\n' >"$work/s.yml"
-check "a service using it runs on all nodes" ctl n1 stack deploy --timeout "$(scaled 30)s" -c "$work/s.yml" st
+check "a service that uses the image runs on all nodes" \
+	ctl n1 stack deploy --timeout "$(scaled 30)s" -c "$work/s.yml" st
 ctl n1 stack rm st >/dev/null 2>&1
 within 10 sh -c "'$lab' ctl n1 stack ls -q | grep -q . && exit 1 || exit 0"
 check "an image loaded on one node can be pulled on another" sh -c "'$lab' ctl n2 image tag shop/app:1 loaded:1 && '$lab' ctl n2 image save loaded:1 | '$lab' ctl n1 image load && '$lab' ctl n3 image pull loaded:1"
 
 echo "== interrupted layer transfers"
-# n2 sends 3 MB a second; the transfer of a 25 MB layer is interrupted after 8 MB. Bytes are counted on n3's interface.
+# n2 sends a 25 MB layer to n3 at 3 MB per second, and the transfer is interrupted after 8 MB. The bytes are counted on
+# n3's network interface.
 layer_size=$(stat -c %s "$work/ctx/rootfs.tar")
 bytes_received() { on n3 awk '/eth0:/ { print $2 }' /proc/net/dev; }
 # An incomplete download is kept in the folder "part".
-part_size() { stat -c %s "$(image_dir n3)"/part/* 2>/dev/null | sort -n | tail -n 1; }
-part_exceeds() { [ "$(part_size)" -gt "$1" ]; }
-start_slow_pull() { # TITLE: starts a pull on n3, waits until 8 MB have arrived, and sets $client to the pull's pid
+partial_download_size() { stat -c %s "$(image_dir n3)"/part/* 2>/dev/null | sort -n | tail -n 1; }
+partial_download_exceeds() { [ "$(partial_download_size)" -gt "$1" ]; }
+# start_slow_pull TITLE: starts a pull on n3, waits until 8 MB have arrived, and sets $pull_pid to the pull's pid.
+start_slow_pull() {
 	remove_image n3 shop/app:1
 	within 10 lacks_image n3 shop/app
 	bytes_before=$(bytes_received)
 	ctl n3 image pull shop/app:1 >"$work/client" 2>&1 &
-	client=$!
-	check "$1: the transfer has started" within 20 part_exceeds 8000000
+	pull_pid=$!
+	check "$1: the transfer has started" within 20 partial_download_exceeds 8000000
 }
 layer_was_sent_once() { # succeeds if n3 has received only slightly more than the layer's size since start_slow_pull
-	local got=$(($(bytes_received) - bytes_before))
-	echo "received $got bytes for a layer of $layer_size"
-	[ $got -gt "$layer_size" ] && [ $got -lt $((layer_size + layer_size / 10 + 1000000)) ]
+	local received=$(($(bytes_received) - bytes_before))
+	echo "received $received bytes for a layer of $layer_size"
+	[ $received -gt "$layer_size" ] && [ $received -lt $((layer_size + layer_size / 10 + 1000000)) ]
 }
 n3_disconnected_from_n2() { is "" on n3 ss -tnH state established dst 192.168.77.2 dport = :2378; }
 layer_is_intact() { cmp "$work/root/noise" "$(image_dir n3)"/l/*/noise; }
@@ -64,25 +67,25 @@ on n2 tc qdisc add dev eth0 root tbf rate 24mbit burst 64kb latency 50ms
 
 start_slow_pull "the receiver is killed"
 "$lab" kill n3 agent
-wait $client
+wait $pull_pid
 "$lab" start n3 >/dev/null || bad "n3 does not start"
 check "the next pull resumes" within 20 ctl n3 image pull shop/app:1
-check "no byte was sent twice" layer_was_sent_once
+check "the layer was sent only once" layer_was_sent_once
 check "the received image is correct" layer_is_intact
 
 start_slow_pull "the sender is killed"
 "$lab" kill n2 agent
 "$lab" start n2 >/dev/null || bad "n2 does not start"
-check "the same pull resumes" wait $client
-check "no byte was sent twice" layer_was_sent_once
+check "the same pull resumes" wait $pull_pid
+check "the layer was sent only once" layer_was_sent_once
 check "the received image is correct" layer_is_intact
 
 start_slow_pull "the connection is lost"
 "$lab" cut n2 n3
 check "the receiver closes the connection" within 30 n3_disconnected_from_n2
 "$lab" heal
-check "the same pull resumes" wait $client
-check "no byte was sent twice" layer_was_sent_once
+check "the same pull resumes" wait $pull_pid
+check "the layer was sent only once" layer_was_sent_once
 check "the received image is correct" layer_is_intact
 on n2 tc qdisc del dev eth0 root
 check "n1 pulls the image again" ctl n1 image pull shop/app:1
@@ -91,7 +94,7 @@ echo "== a node that serves corrupt data"
 remove_image n3 shop/app:1; remove_image n3 loaded:1
 check "the image is removed from n3" within 10 lacks_image n3 shop/app
 for f in "$(image_dir n2)"/l/*/noise; do printf 'x' | dd of="$f" conv=notrunc bs=1 seek=4711 2>/dev/null; done
-check "another node is asked instead" within 10 ctl n3 image pull shop/app:1
+check "the image is pulled from another node instead" within 10 ctl n3 image pull shop/app:1
 check "the received image is correct" test "$(image_id_on n3 shop/app)" = "$image_id"
 check "the content is correct" sh -c "cmp $work/root/noise $(image_dir n3)/l/*/noise"
 remove_image n1 shop/app:1; remove_image n1 loaded:1; remove_image n3 shop/app:1
@@ -119,10 +122,10 @@ echo "== kill -9 during pulls"
 for i in $(seq "${KILLS:-6}"); do
 	remove_image n3 "$registry/team/app:1"
 	ctl n3 image pull "$registry/team/app:1" >/dev/null 2>&1 &
-	client=$!
+	pull_pid=$!
 	sleep "0.$((RANDOM % 3))$((RANDOM % 10))" # kill the agent at a random moment
 	"$lab" kill n3 agent >/dev/null
-	wait $client 2>/dev/null
+	wait $pull_pid 2>/dev/null
 	"$lab" start n3 >/dev/null || { echo "FAIL n3 does not start after kill $i"; failed=1; }
 done
 check "the next pull works" within 20 ctl n3 image pull "$registry/team/app:1"

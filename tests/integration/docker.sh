@@ -4,14 +4,14 @@
 set -uo pipefail
 LAB=${LAB:-docker}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-# The arguments are sections of packages.list; Docker is in "peer". Exit status 77 marks the test as skipped.
+# The arguments are sections of packages.list; the "peer" section has Docker. Exit status 77 marks the test as skipped.
 "$top/deploy/install-deps" build run lab peer || { echo "skipped: Docker can't be installed"; exit 77; }
 registry=192.168.77.250:5000
 outside_ip=192.168.77.254
 
-outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
-ask() { outside python3 "$here/echo.py" ask tcp "$@"; } # HOST PORT: sends a request from outside the cluster
-serve() { # NODE NETNS NAME PORT: starts an echo.py server in that network namespace
+run_outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
+ask_from_outside() { run_outside python3 "$here/echo.py" ask tcp "$@"; } # HOST PORT
+start_echo_server() { # NODE NETNS NAME PORT: starts an echo.py server in that network namespace
 	on "$1" nsenter --net="$2" python3 "$here/echo.py" serve "$3" "$4" >/dev/null 2>&1 &
 	background_pids+=($!)
 }
@@ -51,14 +51,16 @@ create_docker_service() { # NAME NETWORK PORT: starts a task on each node, and r
 	run_docker n1 network create -d overlay "$2" &&
 		run_docker n1 service create -d --name "$1" --mode global --network "$2" --endpoint-mode dnsrr \
 			--publish "mode=host,published=$3,target=9000" "$registry/library/busybox" sleep 100000 &&
-		within 60 docker_runs "$1" 2 && for n in n1 n2; do serve $n "$(docker_netns $n "$1")" "$1" 9000; done
+		within 60 docker_runs "$1" 2 &&
+		for n in n1 n2; do start_echo_server $n "$(docker_netns $n "$1")" "$1" 9000; done
 }
-# docker_works SERVICE NETWORK PORT: checks the published port on each node, egress, and the route to the other node's task
+# docker_works SERVICE NETWORK PORT: checks three things on each node. The published port answers, the task can reach a
+# server outside the cluster, and the task can reach its counterpart on the other node.
 docker_works() {
 	local n other
 	for n in n1 n2; do
 		other=$([ $n = n1 ] && echo n2 || echo n1)
-		says "^$1 " ask "192.168.77.${n#n}" "$3" &&
+		says "^$1 " ask_from_outside "192.168.77.${n#n}" "$3" &&
 			says '^outside ' on $n nsenter --net="$(docker_netns $n "$1")" \
 				python3 "$here/echo.py" ask tcp $outside_ip 7000 &&
 			says "^$1 " on $n nsenter --net="$(docker_netns $n "$1")" \
@@ -68,15 +70,15 @@ docker_works() {
 # Checks the same three things as docker_works, for our stack.
 our_stack_works() {
 	local n address
-	address=$(on n2 nsenter --net="$(netns n2 t_there)" ip -o -4 addr show dev eth0 | awk '{ sub("/.*", "", $4); print $4 }')
-	for n in n1 n2; do says "^there $outside_ip " ask "192.168.77.${n#n}" 9000 || return 1; done
-	says '^outside ' on n1 nsenter --net="$(netns n1 t_here)" python3 "$here/echo.py" ask tcp $outside_ip 7000 &&
-		says '^there ' on n1 nsenter --net="$(netns n1 t_here)" python3 "$here/echo.py" ask tcp "$address" 9000
+	address=$(on n2 nsenter --net="$(netns n2 t_server)" ip -o -4 addr show dev eth0 | awk '{ sub("/.*", "", $4); print $4 }')
+	for n in n1 n2; do says "^server $outside_ip " ask_from_outside "192.168.77.${n#n}" 9000 || return 1; done
+	says '^outside ' on n1 nsenter --net="$(netns n1 t_client)" python3 "$here/echo.py" ask tcp $outside_ip 7000 &&
+		says '^server ' on n1 nsenter --net="$(netns n1 t_client)" python3 "$here/echo.py" ask tcp "$address" 9000
 }
 
 start 2 2 --empty # two nodes that have not formed a cluster yet
-# A server outside both clusters, for the egress checks. It is not started through outside(), which would set $! to the
-# pid of a subshell instead of the server's.
+# A server outside both clusters, for the egress checks. It is not started through run_outside, because $! would then be
+# the pid of a subshell.
 nsenter --net="/run/netns/swl-$LAB" python3 "$here/echo.py" serve outside 7000 >/dev/null 2>&1 &
 background_pids+=($!)
 
@@ -93,18 +95,19 @@ check "our manager listens on port 2387, because Docker's uses 2377" \
 check "a second node joins our cluster" ctl n2 join --advertise-addr 192.168.77.2 --token "$(ctl n1 join-token -q manager)" 192.168.77.1:2387
 cat >"$work/stack.yml" <<'YML'
 services:
-  there: { image: busybox, command: sleep 100000, ports: [ "9000:9000" ], deploy: { placement: { constraints: [node.hostname == n2] } } }
-  here: { image: busybox, command: sleep 100000, deploy: { placement: { constraints: [node.hostname == n1] } } }
+  server: { image: busybox, command: sleep 100000, ports: [ "9000:9000" ], deploy: { placement: { constraints: [node.hostname == n2] } } }
+  client: { image: busybox, command: sleep 100000, deploy: { placement: { constraints: [node.hostname == n1] } } }
 YML
 check "a stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" t
-serve n2 "$(netns n2 t_there)" there 9000
+start_echo_server n2 "$(netns n2 t_server)" server 9000
 check "our stack works" within 10 our_stack_works
 check "Docker's service still works" within 10 docker_works first one 8000
 check "Docker creates a second network and service" create_docker_service second two 8001
 check "the new network works" within 20 docker_works second two 8001
-check "a Docker task reaches our port on its own host" says '^there 192.168.77.1 ' \
+check "a Docker task reaches our published port on the same host" says '^server 192.168.77.1 ' \
 	on n1 nsenter --net="$(docker_netns n1 first)" python3 "$here/echo.py" ask tcp 192.168.77.1 9000
-check "our agents report no conflict between an interface and their egress subnet" not grep -h 'egress-subnet' "$run/n1/agent.log" "$run/n2/agent.log"
+check "no agent reports that its egress subnet conflicts with an interface" \
+	not grep -h 'egress-subnet' "$run/n1/agent.log" "$run/n2/agent.log"
 
 echo "== a service moves from Docker to our cluster"
 cat >"$work/move.yml" <<'YML'
@@ -134,12 +137,12 @@ print(sent, "requests,", failed, "failed")
 PY
 check "our service is deployed with 0 replicas on the port that Docker publishes" ctl n1 stack deploy -c "$work/move.yml" m
 check "Docker still answers" within 5 docker_works first one 8000
-outside python3 "$work/clients.py" "$work/moved" >"$work/clients" 2>&1 &
-clients=$!
+run_outside python3 "$work/clients.py" "$work/moved" >"$work/clients" 2>&1 &
+clients_pid=$!
 check "our service is scaled to two tasks" ctl n1 service scale m_web=2
 check "Docker no longer answers" within 5 not docker_works first one 8000
 touch "$work/moved"
-wait $clients
+wait $clients_pid
 check "every request was answered: $(cat "$work/clients")" grep -q ' 0 failed' "$work/clients"
 check "the stack is removed" ctl n1 stack rm m
 check "Docker answers again" within 10 docker_works first one 8000

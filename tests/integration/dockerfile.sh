@@ -9,7 +9,7 @@ LAB=${LAB:-tdfile}
 # build_produces TITLE EXPECTATION... -- ARGS...: builds the Dockerfile from stdin, and checks the resulting files.
 # An expectation is either "path=content" (the file has this content) or "path!" (the file does not exist).
 build_produces() {
-	local title=$1 expectations=() e got
+	local title=$1 expectations=() e actual
 	shift
 	while [ $# -gt 0 ] && [ "$1" != -- ]; do expectations+=("$1") && shift; done
 	shift
@@ -19,15 +19,16 @@ build_produces() {
 		return
 	fi
 	for e in "${expectations[@]}"; do
-		got=$(cat "$work/o/${e%%=*}" 2>&1)
+		actual=$(cat "$work/o/${e%%=*}" 2>&1)
 		case $e in
 		*!) [ -e "$work/o/${e%!}" ] && { bad "$title: ${e%!} should not exist"; return; } ;;
-		*) [ "$got" = "${e#*=}" ] || { bad "$title: ${e%%=*} contains '$got', expected '${e#*=}'"; return; } ;;
+		*) [ "$actual" = "${e#*=}" ] ||
+			{ bad "$title: ${e%%=*} contains '$actual', expected '${e#*=}'"; return; } ;;
 		esac
 	done
 	ok "$title"
 }
-refused() { # TITLE PATTERN ARGS...: expects the Dockerfile on stdin to be refused
+expect_refused() { # TITLE PATTERN ARGS...: expects the Dockerfile on stdin to be refused
 	local title=$1 pattern=$2
 	shift 2
 	if ctl n1 image build --progress plain -f - "$@" >"$work/out" 2>&1; then
@@ -55,7 +56,7 @@ printf '**/*.log\n!src/keep.log\nnode_modules\n' >"$ctx/.dockerignore"
 echo from-other >"$work/other/f"
 echo fetched >"$work/web/file.txt"
 tar -C "$work/web" -czf "$work/web/file.tgz" file.txt
-sum=$(sha256sum <"$work/web/file.txt" | cut -d' ' -f1)
+checksum=$(sha256sum <"$work/web/file.txt" | cut -d' ' -f1)
 printf secret >"$work/key"
 
 start 2 1
@@ -96,7 +97,7 @@ build_produces "secret: the file has the requested mode and owner" "out=secret 4
 FROM base
 RUN --mount=type=secret,id=key,mode=0400,uid=7 echo $(cat /run/secrets/key) $(stat -c '%a %u' /run/secrets/key) > /out
 D
-build_produces "secret: it can be passed as a variable" out=6 -- --secret "id=key,src=$work/key" "$ctx" <<'D'
+build_produces "secret: the value can be passed as a variable" out=6 -- --secret "id=key,src=$work/key" "$ctx" <<'D'
 FROM base
 RUN --mount=type=secret,id=key,env=KEY printf %s "$KEY" | wc -c > /out
 D
@@ -106,11 +107,11 @@ build_produces "secret: NUL bytes and asterisks are accepted" out=done -- --secr
 FROM base
 RUN --mount=type=secret,id=zeros,env=ZEROS --mount=type=secret,id=stars cat /run/secrets/stars; echo done > /out
 D
-build_produces "cache: one build writes to it" out=1 -- "$ctx" <<'D'
+build_produces "cache: a build writes to a cache" out=1 -- "$ctx" <<'D'
 FROM base
 RUN --mount=type=cache,target=/c,id=kept echo first >> /c/log; wc -l < /c/log > /out
 D
-build_produces "cache: the next build sees its content" out=2 c/log! -- "$ctx" <<'D'
+build_produces "cache: the next build sees what was written" out=2 c/log! -- "$ctx" <<'D'
 FROM base
 RUN --mount=type=cache,target=/c,id=kept echo second >> /c/log; wc -l < /c/log > /out
 D
@@ -118,16 +119,16 @@ build_produces "cache: one ID can be mounted at two paths" out=x -- "$ctx" <<'D'
 FROM base
 RUN --mount=type=cache,id=twice,sharing=locked,target=/c --mount=type=cache,id=twice,target=/d touch /c/x && ls /d > /out
 D
-# Prints the path of the file that hold_cache's build creates in its cache. Fails if there is none.
+# Prints the path of the marker file "in", which exists in a cache while a build holds it. Fails if there is none.
 find_marker_file() { ls /var/lib/swarm-lab/"$LAB"/n1/images/cache/*/in; }
 # hold_cache SHARING: starts a build that holds a cache in this sharing mode until a file named "go" appears there. The
-# build fails if that takes more than 300 s. Sets $holder to the client's pid.
+# build fails if that takes more than 300 s. Sets $holder_pid to the build command's pid.
 hold_cache() {
 	ctl n1 image build --no-cache --progress plain -f - "$work/other" >"$work/hold.log" 2>&1 <<D &
 FROM base
 RUN --mount=type=cache,id=of-$1,sharing=$1,target=/c touch /c/in; i=0; until [ -e /c/go ] || [ \$i = 3000 ]; do sleep 0.1; i=\$((i + 1)); done; rm /c/in /c/go
 D
-	holder=$!
+	holder_pid=$!
 	check "a step holds a $1 cache" within 20 find_marker_file
 }
 hold_cache shared
@@ -135,36 +136,36 @@ build_produces "cache: two builds use a shared cache at once" out=in -- "$ctx" <
 FROM base
 RUN --mount=type=cache,id=of-shared,target=/c ls /c > /out; touch /c/go
 D
-check "the first build succeeds" wait $holder
+check "the build that held the cache succeeds" wait $holder_pid
 hold_cache private
 build_produces "cache: a second build gets its own private cache" out= -- "$ctx" <<'D'
 FROM base
 RUN --mount=type=cache,id=of-private,sharing=private,target=/c ls /c > /out; touch /c/other
 D
 touch "$(dirname "$(find_marker_file)")/go"
-check "the first build succeeds" wait $holder
+check "the build that held the cache succeeds" wait $holder_pid
 hold_cache locked
 ctl n1 image build --progress plain -f - "$ctx" >"$work/second.log" 2>&1 <<'D' &
 FROM base
 RUN --mount=type=cache,id=of-locked,sharing=locked,target=/c [ -z "$(ls /c)" ]
 D
-second=$!
+second_pid=$!
 check "cache: a second build waits for a locked cache, and says so" \
 	within 60 grep -q 'waiting for the cache of-locked' "$work/second.log"
 touch "$(dirname "$(find_marker_file)")/go"
-check "the first build succeeds" wait $holder
-check "then the second build succeeds" wait $second
+check "the build that held the cache succeeds" wait $holder_pid
+check "then the second build succeeds" wait $second_pid
 hold_cache locked
 "$lab" ctl n1 image build --progress plain -f - "$ctx" >"$work/waiter.log" 2>&1 <<'D' &
 FROM base
 RUN --mount=type=cache,id=of-locked,sharing=locked,target=/c echo never
 D
-waiter=$!
+waiter_pid=$!
 check "another build waits for the cache" within 60 grep -q 'waiting for the cache of-locked' "$work/waiter.log"
-kill -TERM $(ps -o pid= --ppid $waiter)
+kill -TERM $(ps -o pid= --ppid $waiter_pid)
 check "a waiting build can be cancelled" within 30 grep -q cancelled "$work/waiter.log"
 touch "$(dirname "$(find_marker_file)")/go"
-check "the first build succeeds" wait $holder
+check "the build that held the cache succeeds" wait $holder_pid
 build_produces "several mounts work together for a non-root user" "out=one 6 9" -- --secret "id=key,src=$work/key" "$ctx" <<'D'
 FROM base
 RUN mkdir -m 777 /o
@@ -173,7 +174,7 @@ RUN --mount=type=bind,source=src/1.txt,target=/b --mount=type=secret,id=key,targ
 USER 0
 RUN mv /o/out /out && rmdir /o
 D
-refused "an ssh mount is refused" 'ssh' "$ctx" <<'D'
+expect_refused "an ssh mount is refused" 'ssh' "$ctx" <<'D'
 FROM base
 RUN --mount=type=ssh true
 D
@@ -186,17 +187,17 @@ ADD $url/file.txt /b/
 D
 build_produces "a correct checksum is accepted" a=fetched -- "$ctx" <<D
 FROM base
-ADD --checksum=sha256:$sum $url/file.txt /a
+ADD --checksum=sha256:$checksum $url/file.txt /a
 D
-refused "a wrong checksum is refused" 'sha256:[0-9a-f]+' "$ctx" <<D
+expect_refused "a wrong checksum is refused" 'sha256:[0-9a-f]+' "$ctx" <<D
 FROM base
 ADD --checksum=sha256:$(printf '0%.0s' $(seq 64)) $url/file.txt /a
 D
-refused "a URL that returns 404 is an error" '404' "$ctx" <<D
+expect_refused "a URL that returns 404 is an error" '404' "$ctx" <<D
 FROM base
 ADD $url/nosuch /a
 D
-refused "an unreachable server is an error" 'refused|connect' "$ctx" <<D
+expect_refused "an unreachable server is an error" 'refused|connect' "$ctx" <<D
 FROM base
 ADD http://192.168.77.250:9/x /a
 D
@@ -284,7 +285,7 @@ WORKDIR /a
 WORKDIR b
 RUN echo "-ec $(pwd)" > /out
 D
-refused "SHELL with -e stops at the first failure" 'exit code: 1' "$ctx" <<'D'
+expect_refused "SHELL with -e stops at the first failure" 'exit code: 1' "$ctx" <<'D'
 FROM base
 SHELL ["/bin/sh", "-ec"]
 RUN false; true
@@ -334,7 +335,7 @@ D
 echo "== large and unusual contexts"
 mkdir -p "$run/many/a" # on tmpfs, so that only the builder uses the disk
 (cd "$run/many/a" && seq -f '%06g' 70000 | xargs touch)
-# The builder stores identical files as hard links to a single file, but a file can't have this many links.
+# The builder stores identical files as hard links to one file. 70,000 is more links than a single file can have.
 build_produces "70,000 identical files are copied" out=70000 -- "$run/many" <<'D'
 FROM base
 COPY a /a
@@ -346,13 +347,13 @@ python3 -c 'import os, sys
 for i in range(200000):
 	with open(f"{sys.argv[1]}/{i}", "w") as f: f.write(str(i))' "$run/many"
 # Counts how often the agent has lost its session with the manager.
-count_detaches() { grep -c '"detached"' "$run/n1/agent.log"; }
-before=$(count_detaches)
+count_lost_sessions() { grep -c '"detached"' "$run/n1/agent.log"; }
+lost_sessions_before=$(count_lost_sessions)
 build_produces "200,000 different files are accepted" out=accepted -- "$run/many" <<'D'
 FROM base
 RUN echo accepted > /out
 D
-check "the node stayed up throughout" is "$before" count_detaches
+check "the node stayed up throughout" is "$lost_sessions_before" count_lost_sessions
 rm -r "$run/many"
 mkdir -p "$work/odd"
 mkfifo "$work/odd/fifo"
@@ -382,7 +383,7 @@ FROM base
 COPY --from=big /out /out
 D
 truncate -s 100G "$work/odd/sparse"
-refused "a 100 GiB file is refused before it is read" \
+expect_refused "a 100 GiB file is refused before it is read" \
 	'more than 64 GiB .* sparse \(102400 MiB\).*dockerignore' "$work/odd" <<'D'
 FROM base
 COPY sparse /s
@@ -395,13 +396,13 @@ os.chdir(sys.argv[1])
 for _ in range(int(sys.argv[3])): os.mkdir(sys.argv[2]); os.chdir(sys.argv[2])' "$@"
 }
 make_nested "$work/long" "$(printf 'x%.0s' {1..200})" 25
-refused "paths longer than the kernel allows are refused" \
+expect_refused "paths longer than the kernel allows are refused" \
 	'the path is [0-9]+ bytes long, but the limit is 4095.*dockerignore' "$work/long" <<'D'
 FROM base
 COPY . /x
 D
 make_nested "$work/deep" d 600
-refused "folders nested 600 deep are refused" 'nested too deeply' "$work/deep" <<'D'
+expect_refused "folders nested 600 deep are refused" 'nested too deeply' "$work/deep" <<'D'
 FROM base
 COPY . /x
 D

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Another program changes our nftables rules, links and sysctls. Our rules on the host must be repaired quickly, because
-# every firewall reload removes them. Everything else is repaired within half a minute.
+# Another program changes the agent's nftables rules, network links and sysctls. The agent must restore its rules on the
+# host quickly, because every firewall reload removes them. It must repair everything else within half a minute.
 set -uo pipefail
 LAB=${LAB:-drift}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -23,9 +23,9 @@ networks:
 YML
 # Runs a command in the sandbox (network namespace) of the client's task.
 in_sandbox() { on n1 nsenter --net="$(netns n1 t_client)" "$@"; }
-# repeatedly COMMAND...: requires several successes in a row, so that each backend gets a request.
-repeatedly() { for _ in 1 2 3 4; do "$@" || return 1; done; }
-fetch_port() { nsenter --net="/run/netns/swl-$LAB" curl -sf -o /dev/null -m 1 http://192.168.77.1:8080/; }
+# succeeds_repeatedly COMMAND...: runs the command several times, so that each backend gets a request.
+succeeds_repeatedly() { for _ in 1 2 3 4; do "$@" || return 1; done; }
+fetch_published_port() { nsenter --net="/run/netns/swl-$LAB" curl -sf -o /dev/null -m 1 http://192.168.77.1:8080/; }
 vip=
 fetch_vip() { in_sandbox curl -sf -o /dev/null -m 1 "http://$vip/"; }
 # list_rules WRAPPER...: prints the rules of the network namespace that WRAPPER (such as `in_gate`) enters.
@@ -35,16 +35,17 @@ in_gate() { on n1 nsenter --net="$run/n1/run/net/netns/gate" "$@"; }
 
 ctl n1 stack deploy -q -c "$work/stack.yml" t >/dev/null || bad "the stack could not be deployed"
 vip=$(in_sandbox busybox nslookup web 127.0.0.11 | awk '/^Address/ && $NF ~ /^10\./ { print $NF; exit }')
-check "the port answers" within 10 repeatedly fetch_port
-check "the virtual address answers" within 10 repeatedly fetch_vip
-before=$(list_rules on n1 && list_rules in_gate && list_rules in_sandbox)
+check "the published port answers" within 10 succeeds_repeatedly fetch_published_port
+check "the virtual IP answers" within 10 succeeds_repeatedly fetch_vip
+rules_before=$(list_rules on n1 && list_rules in_gate && list_rules in_sandbox)
 
 echo "== the host's rules"
 has_our_rules() { on n1 nft list tables | grep -qv theirs; }
 firewall_reload='flush ruleset; add table inet theirs'
-on n1 nft "$firewall_reload" # the repair takes under a second, too fast for us to check that the port was closed
+# The repair takes less than a second, so we can't check that the port closes first.
+on n1 nft "$firewall_reload"
 check "the host's rules are soon restored" within 5 has_our_rules
-check "the port answers" within 5 repeatedly fetch_port
+check "the published port answers" within 5 succeeds_repeatedly fetch_published_port
 
 echo "== other rules, links and settings"
 in_gate nft flush ruleset
@@ -52,14 +53,15 @@ in_sandbox nft "$firewall_reload"
 on n1 sysctl -qw net.ipv4.ip_forward=0
 in_gate sysctl -qw net.ipv4.ip_forward=0
 on n1 ip link del "$(on n1 ip -br link | awk '$1 ~ /up@/ { sub(/@.*/, "", $1); print $1; exit }')"
-check "within half a minute the port answers again" within 40 repeatedly fetch_port
-check "the virtual address answers again" within 40 repeatedly fetch_vip
-for where in gate sandbox; do
-	check "the change in the $where was noticed" says "$where were changed by another program" cat "$run/n1/agent.log"
+check "within half a minute the published port answers again" within 40 succeeds_repeatedly fetch_published_port
+check "the virtual IP answers again" within 40 succeeds_repeatedly fetch_vip
+for namespace in gate sandbox; do
+	check "the change in the $namespace was noticed" \
+		says "$namespace were changed by another program" cat "$run/n1/agent.log"
 done
 check "the repair keeps the other program's table on the host" on n1 nft delete table inet theirs
 check "the repair keeps the other program's table in a sandbox" in_sandbox nft delete table inet theirs
-check "the original rules are restored" is "$before" \
+check "the original rules are restored" is "$rules_before" \
 	sh -c "$(declare -f list_rules on in_gate in_sandbox netns ctl); lab='$lab' run='$run'
 		list_rules on n1 && list_rules in_gate && list_rules in_sandbox"
 finish

@@ -1,40 +1,40 @@
-"""Reports the client's address as the server sees it, for tests of address translation.
+"""A server and a client for testing address translation. The server reports the client's address as it sees it.
 
 echo.py serve NAME PORT
     answers TCP and UDP over IPv4 and IPv6 with "NAME CLIENT_ADDRESS CLIENT_PORT BYTES_RECEIVED"
 echo.py ask tcp|udp HOST PORT [SOURCE_PORT [BYTES]]
     sends one request, and prints the answer or the name of the error
 echo.py hold tcp|udp HOST PORT
-    sends a request for each line on stdin, all over the same socket
+    keeps one socket open, and sends a request on it for each line on stdin
 """
 import selectors
 import socket
 import sys
 
 
-def unmapped(address):
+def unmap_ipv4(address):
     """Converts an IPv4-mapped IPv6 address to plain IPv4."""
     return address[7:] if address.startswith("::ffff:") else address
 
 
 def serve(name, port):
-    sel = selectors.DefaultSelector()
+    selector = selectors.DefaultSelector()
     tcp = socket.create_server(("::", port), family=socket.AF_INET6, dualstack_ipv6=True) \
         if socket.has_dualstack_ipv6() and has_ipv6() else socket.create_server(("0.0.0.0", port))
     udp = socket.socket(tcp.family, socket.SOCK_DGRAM)
     if tcp.family == socket.AF_INET6:
         udp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
     udp.bind(("::" if tcp.family == socket.AF_INET6 else "0.0.0.0", port))
-    sel.register(tcp, selectors.EVENT_READ, "accept")
-    sel.register(udp, selectors.EVENT_READ, "udp")
+    selector.register(tcp, selectors.EVENT_READ, "accept")
+    selector.register(udp, selectors.EVENT_READ, "udp")
     while True:
-        for key, _ in sel.select():
+        for key, _ in selector.select():
             if key.data == "accept":
                 c, _ = tcp.accept()
-                sel.register(c, selectors.EVENT_READ, "tcp")
+                selector.register(c, selectors.EVENT_READ, "tcp")
             elif key.data == "udp":
                 data, peer = udp.recvfrom(65535)
-                answer = f"{name} {unmapped(peer[0])} {peer[1]} {len(data)}".encode()
+                answer = f"{name} {unmap_ipv4(peer[0])} {peer[1]} {len(data)}".encode()
                 # A large request gets an answer that is padded to the same size.
                 udp.sendto(answer.ljust(len(data)) if len(data) > 100 else answer, peer)
             else:
@@ -44,11 +44,11 @@ def serve(name, port):
                 except OSError:
                     data = b""
                 if not data:
-                    sel.unregister(c)
+                    selector.unregister(c)
                     c.close()
                     continue
                 peer = c.getpeername()
-                c.sendall(f"{name} {unmapped(peer[0])} {peer[1]} {len(data)}\n".encode())
+                c.sendall(f"{name} {unmap_ipv4(peer[0])} {peer[1]} {len(data)}\n".encode())
 
 
 def has_ipv6():
@@ -71,7 +71,7 @@ def connect(protocol, host, port, source_port=0):
     return s
 
 
-def ask(s, size=1):
+def send_request(s, size=1):
     s.sendall(b"x" * size)
     return s.recv(65535).decode().strip()
 
@@ -83,12 +83,12 @@ try:
     elif mode == "ask":
         source_port = int(sys.argv[5]) if len(sys.argv) > 5 else 0
         size = int(sys.argv[6]) if len(sys.argv) > 6 else 1
-        print(ask(connect(sys.argv[2], sys.argv[3], int(sys.argv[4]), source_port), size))
+        print(send_request(connect(sys.argv[2], sys.argv[3], int(sys.argv[4]), source_port), size))
     else:
         s = connect(sys.argv[2], sys.argv[3], int(sys.argv[4]))
         for _ in sys.stdin:
             try:
-                print(ask(s), flush=True)
+                print(send_request(s), flush=True)
             except OSError as e:
                 print(type(e).__name__, flush=True)
 except OSError as e:
