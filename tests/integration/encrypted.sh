@@ -5,11 +5,11 @@ LAB=${LAB:-encrypt}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 [ -e /dev/net/tun ] || { echo "skipped: no /dev/net/tun"; exit 77; }
 
-task_address() { # NODE SERVICE: prints the task's first address
+task_address() { # NODE SERVICE: prints the address of the task's eth0
 	on "$1" nsenter --net="$(netns "$1" "$2")" ip -o -4 addr show dev eth0 | awk '{ sub("/.*", "", $4); print $4 }'
 }
-# get SERVICE ADDRESS [PATH]: fetches a page from inside the service's task on n1
-get() { on n1 nsenter --net="$(netns n1 "$1")" curl -s -m 5 "http://$2/${3:-}"; }
+# fetch_from_task SERVICE ADDRESS [PATH]: fetches a page from inside the service's task on n1
+fetch_from_task() { on n1 nsenter --net="$(netns n1 "$1")" curl -s -m 5 "http://$2/${3:-}"; }
 # send_datagram BYTES: sends a datagram from the client to the server. Fails if it would have to be fragmented.
 send_datagram() {
 	on n1 nsenter --net="$(netns n1 e_secretclient)" python3 -c "
@@ -18,20 +18,20 @@ s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 s.setsockopt(socket.IPPROTO_IP, 10, 2)  # IP_MTU_DISCOVER, IP_PMTUDISC_DO
 s.sendto(b'x' * $1, ('$secret_ip', 9))"
 }
-export -f ctl on netns task_address get send_datagram within
+export -f ctl on netns task_address fetch_from_task send_datagram within
 export lab run LAB work
 
-for kind in secret open; do
+for network in secret open; do
 	cat <<YML
-  ${kind}web:
+  ${network}web:
     image: busybox
-    command: sh -c 'mkdir /www; echo payload-of-$kind-network > /www/index.html; head -c 200000 /dev/zero | tr "\\\\0" z > /www/big; exec httpd -f -p 80 -h /www'
-    networks: [$kind]
+    command: sh -c 'mkdir /www; echo payload-of-$network-network > /www/index.html; head -c 200000 /dev/zero | tr "\\\\0" z > /www/big; exec httpd -f -p 80 -h /www'
+    networks: [$network]
     deploy: { placement: { constraints: [node.hostname == n2] } }
-  ${kind}client:
+  ${network}client:
     image: busybox
     command: sleep 100000
-    networks: [$kind]
+    networks: [$network]
     deploy: { mode: global }
 YML
 done >"$work/services"
@@ -53,12 +53,13 @@ within 5 test -s "$work/pcap"
 export secret_ip
 secret_ip=$(task_address n2 e_secretweb) open_ip=$(task_address n2 e_openweb)
 check "the encrypted network carries traffic" \
-	within 5 bash -c "get e_secretclient $secret_ip | grep -q payload-of-secret-network"
+	within 5 bash -c "fetch_from_task e_secretclient $secret_ip | grep -q payload-of-secret-network"
 check "the unencrypted network carries traffic" \
-	within 5 bash -c "get e_openclient $open_ip | grep -q payload-of-open-network"
+	within 5 bash -c "fetch_from_task e_openclient $open_ip | grep -q payload-of-open-network"
 check "the encrypted network carries data larger than one packet" \
-	bash -c "[ \"\$(get e_secretclient $secret_ip big | wc -c)\" = 200000 ]"
-check "the service's virtual address works" bash -c "get e_secretclient \$(ctl n1 service inspect e_secretweb | grep -m1 -oE '10\.[0-9]+\.[0-9]+\.[0-9]+') | grep -q payload-of-secret"
+	bash -c "[ \"\$(fetch_from_task e_secretclient $secret_ip big | wc -c)\" = 200000 ]"
+check "the service's virtual IP works" \
+	bash -c "fetch_from_task e_secretclient \$(ctl n1 service inspect e_secretweb | grep -m1 -oE '10\.[0-9]+\.[0-9]+\.[0-9]+') | grep -q payload-of-secret"
 within 3 grep -q payload-of-open "$work/pcap"
 check "the capture shows the unencrypted network's payload" grep -q payload-of-open-network "$work/pcap"
 check "the capture does not show the encrypted network's payload" bash -c "! grep -qE 'payload-of-secret|zzzzzzzzzzzzzzzzzzzz' $work/pcap"
@@ -67,24 +68,25 @@ echo "== packet sizes"
 mtu=$(on n1 nsenter --net="$(netns n1 e_secretclient)" ip -o link show eth0 | sed 's/.*mtu \([0-9]*\).*/\1/')
 check "the MTU leaves room for the VXLAN and WireGuard headers (got $mtu)" test "$mtu" = 1370
 check "a full-size packet is sent unfragmented" send_datagram 1342
-check "a larger packet causes an error instead of being silently dropped" bash -c "! send_datagram 1343"
+check "a packet one byte larger causes an error instead of being silently dropped" bash -c "! send_datagram 1343"
 
-echo "== no failure exposes plaintext"
+echo "== failures never expose plaintext"
 wg_link=$(on n1 ip -o link | sed -n 's/^[0-9]*: \([a-z0-9]*wg\):.*/\1/p')
 check "there is a WireGuard interface" test -n "$wg_link"
 "$lab" kill n1 agent
 on n1 ip link del "$wg_link"
-get e_secretclient "$secret_ip" >"$work/none" 2>&1
-check "nothing arrives once that interface is deleted" test ! -s "$work/none"
+fetch_from_task e_secretclient "$secret_ip" >"$work/none" 2>&1
+check "nothing arrives once the WireGuard interface is deleted" test ! -s "$work/none"
 check "nothing was sent in plaintext" bash -c "sleep 0.5; ! grep -q payload-of-secret $work/pcap && ! nsenter --net=/run/netns/swl-$LAB tcpdump -r $work/pcap -n udp port 4790 2>/dev/null | grep -q ."
 "$lab" start n1
 check "the agent recreates the interface" \
-	within 15 bash -c "get e_secretclient $secret_ip | grep -q payload-of-secret-network"
+	within 15 bash -c "fetch_from_task e_secretclient $secret_ip | grep -q payload-of-secret-network"
 "$lab" kill n2 agent
-check "traffic flows while an agent is dead" bash -c "get e_secretclient $secret_ip | grep -q payload-of-secret-network"
+check "traffic flows while an agent is dead" \
+	bash -c "fetch_from_task e_secretclient $secret_ip | grep -q payload-of-secret-network"
 "$lab" start n2
 check "traffic flows when the agent is back" \
-	within 10 bash -c "get e_secretclient $secret_ip | grep -q payload-of-secret-network"
+	within 10 bash -c "fetch_from_task e_secretclient $secret_ip | grep -q payload-of-secret-network"
 check "the WireGuard key is neither in a log nor on disk" \
 	bash -c "k=\$(cat /run/swarm-lab/$LAB/n1/run/net/wire.key); [ \${#k} = 44 ] &&
 	! grep -rqF \"\$k\" /run/swarm-lab/$LAB/n1/*.log /var/lib/swarm-lab/$LAB/n1"
@@ -100,6 +102,6 @@ table inet host {
 	}
 }
 NFT
-check "traffic flows" within 10 says payload-of-secret-network get e_secretclient "$secret_ip"
+check "traffic flows" within 10 says payload-of-secret-network fetch_from_task e_secretclient "$secret_ip"
 
 finish

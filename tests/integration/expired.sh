@@ -8,12 +8,12 @@ ldd "${SWARM_BIN:-$top/build/release/bin}/swarm-agentd" 2>/dev/null | grep -qE '
 	{ echo "skipped: libfaketime can't be preloaded into a build with sanitizers"; exit 77; }
 
 future_env="LD_PRELOAD=$(echo /usr/lib/*/faketime/libfaketimeMT.so.1) FAKETIME=+100d FAKETIME_DONT_FAKE_MONOTONIC=1"
-days_left() { # NODE: prints how many days its certificate has left on day 100
+days_left() { # NODE: prints how many days the node's certificate will have left 100 days from now
 	local end
 	end=$(date -d "$(openssl x509 -noout -enddate -in "/var/lib/swarm-lab/$LAB/$1/identity/cert.pem" | cut -d= -f2)" +%s)
 	echo $(((end - $(date +%s)) / 86400 - 100))
 }
-are_renewed() { for n; do [ "$(days_left "$n")" -ge 88 ] || return 1; done; }
+certificates_are_renewed() { for n; do [ "$(days_left "$n")" -ge 88 ] || return 1; done; }
 # ready_nodes_are "NODE...": succeeds if exactly these nodes are ready
 ready_nodes_are() {
 	is "${1// /$'\n'}" \
@@ -46,19 +46,21 @@ within 20 node_is n6 down
 check "a powered-off worker is removed" ctl n1 node rm --force n6
 check "a stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" t
 check "node inspect shows when a certificate expires" says '"CertExpiresAt": "20' ctl n1 node inspect n5
-check "node ls shows the days left" says '^(89|90)$' ctl n1 node ls --filter name=n5 --format '{{.CertDays}}'
+check "node ls shows how many days a certificate has left" \
+	says '^(89|90)$' ctl n1 node ls --filter name=n5 --format '{{.CertDays}}'
 
 echo "== 100 days later"
 SWARM_AGENT_ENV=$future_env "$lab" reboot n1 n2 n3 n4 n5 n6
-check "all nodes are ready" within 30 ready_nodes_are "n1 n2 n3 n4 n5"
-check "their certificates have been renewed" within 10 are_renewed n1 n2 n3 n4 n5
+check "all nodes except the removed worker are ready" within 30 ready_nodes_are "n1 n2 n3 n4 n5"
+check "their certificates have been renewed" within 10 certificates_are_renewed n1 n2 n3 n4 n5
 check "the stack runs" within 30 runs n1 t_web 5
 check "the task with a volume runs on the node that has its data" within 20 is n5 nodes_of t_data
 check "the published port answers" within 10 fetch http://192.168.77.4:8080/
 check "the removed worker leaves the cluster by itself" within 20 says 'Swarm: inactive' ctl n6 info
 check "writes succeed" ctl n1 service scale t_web=7
-check "a node can join" ctl n6 join --token "$(ctl n1 join-token -q worker)" 192.168.77.1:2377
-check "the new node is ready" within 15 node_is n6 ready
+check "the removed worker can join again with a token" \
+	ctl n6 join --token "$(ctl n1 join-token -q worker)" 192.168.77.1:2377
+check "the worker is ready" within 15 node_is n6 ready
 
 echo "== another reboot"
 SWARM_AGENT_ENV=$future_env "$lab" reboot n2 n4

@@ -1,16 +1,16 @@
 #!/bin/bash
-# Failures are reported where the user looks for them, and don't block other work.
+# Failures are reported by the commands that a user would try first, and they don't block other work.
 set -uo pipefail
 LAB=${LAB:-ifault}
 export SWARM_AGENT_OPTIONS="--insecure-registry 192.168.77.250:5001"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 start 2 1 # two nodes, of which one (n1) is a manager
-reg=192.168.77.250:5001
+registry=192.168.77.250:5001
 
 nsenter --net="/run/netns/swl-$LAB-reg" python3 "$top/tests/integration/bad_registry.py" 192.168.77.250 5001 &
 registry_pid=$!
 trap 'kill $registry_pid 2>/dev/null; clean_up' EXIT
-registry_get() { nsenter --net="/run/netns/swl-$LAB-reg" curl -sf "http://$reg/v2/$1"; }
+registry_get() { nsenter --net="/run/netns/swl-$LAB-reg" curl -sf "http://$registry/v2/$1"; }
 within 60 registry_get "" || exit 1
 
 ctl n1 service create -q --name steady --replicas 2 busybox sleep 100000 >/dev/null
@@ -46,7 +46,7 @@ check_pull_error() {
 #   deep        the manifest is nested too deeply
 #   empty       the manifest is {}
 #   nolayers    the manifest has no list of layers
-#   huge        the manifest is 20 MiB long
+#   huge        the manifest is 20 MiB in size
 #   corrupt     the layer does not match its digest
 #   badconfig   the config does not match its digest
 #   wrongdiff   the uncompressed layer does not match its digest
@@ -58,60 +58,64 @@ check_pull_error() {
 #   dotdot      the layer tries to escape its folder with ".."
 #   link        the layer tries to escape with a symlink
 #   hard        the layer tries to escape with a hard link
-ctl n1 image pull -q $reg/stall:1 >/dev/null 2>"$work/stall" & # checked at the end
+ctl n1 image pull -q $registry/stall:1 >/dev/null 2>"$work/stall" & # checked at the end
 stall_pid=$!
-ctl n1 service create -d --name silent $reg/silent:1 >/dev/null # checked at the end
+ctl n1 service create -d --name silent $registry/silent:1 >/dev/null # checked at the end
 
 echo "== registries"
-check_pull_error unknown $reg/nothere:1 "NAME_UNKNOWN|not known to registry"
-check_pull_error denied $reg/denied:1 "your plan ended"
-check_pull_error locked $reg/locked:1 "401.*log in first"
-check_pull_error tokens $reg/tokens:1 "token server.*500"
-check_pull_error limited $reg/limited:1 "429|rate limit"
-check_pull_error later $reg/later:1 "again in (300|29[0-9]) s, at 20[0-9-]+T[0-9:]+Z.*rate limit"
-check_pull_error broken $reg/broken:1 "on fire" 30
-check_pull_error garbage $reg/garbage:1 "manifest"
-check_pull_error deep $reg/deep:1 "manifest"
-check_pull_error empty $reg/empty:1 "manifest|config"
-check_pull_error nolayers $reg/nolayers:1 "manifest|layers"
-check_pull_error huge $reg/huge:1 "large|more than|bytes"
-check_pull_error corrupt $reg/corrupt:1 "digest|compressed data" 20
-check_pull_error short $reg/short:1 "bytes|cut|end|closed|transfer" 60
-check_pull_error wrongsize $reg/wrongsize:1 "size|bytes" 20
-check_pull_error toolong $reg/toolong:1 "has [0-9]+ bytes, expected 100000" 20
-check_pull_error badconfig $reg/badconfig:1 "config .* does not match its digest"
-check_pull_error wrongdiff $reg/wrongdiff:1 "diff"
-check_pull_error dotdot $reg/dotdot:1 "\\.\\."
-check_pull_error hard $reg/hard:1 "hard link to .*outside the archive"
+check_pull_error unknown $registry/nothere:1 "NAME_UNKNOWN|not known to registry"
+check_pull_error denied $registry/denied:1 "your plan ended"
+check_pull_error locked $registry/locked:1 "401.*log in first"
+check_pull_error tokens $registry/tokens:1 "token server.*500"
+check_pull_error limited $registry/limited:1 "429|rate limit"
+check_pull_error later $registry/later:1 "again in (300|29[0-9]) s, at 20[0-9-]+T[0-9:]+Z.*rate limit"
+check_pull_error broken $registry/broken:1 "on fire" 30
+check_pull_error garbage $registry/garbage:1 "manifest"
+check_pull_error deep $registry/deep:1 "manifest"
+check_pull_error empty $registry/empty:1 "manifest|config"
+check_pull_error nolayers $registry/nolayers:1 "manifest|layers"
+check_pull_error huge $registry/huge:1 "large|more than|bytes"
+check_pull_error corrupt $registry/corrupt:1 "digest|compressed data" 20
+check_pull_error short $registry/short:1 "bytes|cut|end|closed|transfer" 60
+check_pull_error wrongsize $registry/wrongsize:1 "size|bytes" 20
+check_pull_error toolong $registry/toolong:1 "has [0-9]+ bytes, expected 100000" 20
+check_pull_error badconfig $registry/badconfig:1 "config .* does not match its digest"
+check_pull_error wrongdiff $registry/wrongdiff:1 "diff"
+check_pull_error dotdot $registry/dotdot:1 "\\.\\."
+check_pull_error hard $registry/hard:1 "hard link to .*outside the archive"
 check_pull_error down 192.168.77.250:5009/x:1 "refused|connect" 30
 check "a manifest that does not match its digest is refused" \
-	says "manifest .* does not match its digest" not ctl n1 image pull "$reg/good@sha256:$(printf '%064d' 1)"
+	says "manifest .* does not match its digest" not ctl n1 image pull "$registry/good@sha256:$(printf '%064d' 1)"
 check "nothing was written outside the layer" test ! -e /tmp/swarm-escaped
-ctl n1 image pull $reg/link:1 >/dev/null 2>&1
+ctl n1 image pull $registry/link:1 >/dev/null 2>&1
 check "a symlink can't escape the layer" test ! -e /tmp/swarm-escaped
-check "a pull waits for a slow registry" sh -c "'$lab' ctl n1 image pull $reg/slow:1 || '$lab' ctl n1 image pull $reg/slow:1"
+check "a pull waits for a slow registry" \
+	sh -c "'$lab' ctl n1 image pull $registry/slow:1 || '$lab' ctl n1 image pull $registry/slow:1"
 
-check "a pull waits out a temporary rate limit" ctl n1 image pull $reg/manifest429:1
-check "a pull says when to retry" says "again in 300 s, at 20[0-9-]+T[0-9:]+Z.*rate limit" not ctl n1 image pull $reg/later:1
-check "a rate-limited layer is retried" ctl n1 image pull $reg/layer429:1
-check "one node pulls an image" ctl n1 image pull $reg/second429:1
+check "a pull waits out a temporary rate limit" ctl n1 image pull $registry/manifest429:1
+check "a pull that hits a long rate limit says when to retry" \
+	says "again in 300 s, at 20[0-9-]+T[0-9:]+Z.*rate limit" not ctl n1 image pull $registry/later:1
+check "a rate-limited layer is retried" ctl n1 image pull $registry/layer429:1
+check "one node pulls an image" ctl n1 image pull $registry/second429:1
 check "when rate-limited, a second node gets the layer from the first node" \
-	timeout "$(scaled 20)" "$lab" ctl n2 image pull $reg/second429:1
-ctl n2 image pull $reg/parallel429:1 >"$work/parallel429" 2>&1 &
+	timeout "$(scaled 20)" "$lab" ctl n2 image pull $registry/second429:1
+ctl n2 image pull $registry/parallel429:1 >"$work/parallel429" 2>&1 &
 parallel_pid=$!
 check "when both nodes pull at once and one is rate-limited, n1's pull succeeds" \
-	timeout "$(scaled 30)" "$lab" ctl n1 image pull $reg/parallel429:1
+	timeout "$(scaled 30)" "$lab" ctl n1 image pull $registry/parallel429:1
 check "n2's pull finishes without waiting for the registry" timeout "$(scaled 30)" tail --pid=$parallel_pid -f /dev/null
 check "n2's pull succeeds" wait $parallel_pid
-check "an interrupted download resumes" ctl n1 image pull $reg/flaky:1
+check "an interrupted download resumes" ctl n1 image pull $registry/flaky:1
 check "a pull fails if the registry hangs up and no node has the image" \
-	says "no node has the image" ctl n2 image pull $reg/noanswer:1
+	says "no node has the image" ctl n2 image pull $registry/noanswer:1
 check "the request is not retried endlessly" is 1 registry_get requests/noanswer/x
-ctl n1 image tag busybox $reg/denied/mine:1
-check "a rejected push is reported" says "403 DENIED.*your plan ended" not ctl n1 image push $reg/denied/mine:1
-for i in locked:401.*log.in.first tokens:token.server.*500 broken:500.*on.fire later:retry.in.300; do # IMAGE:PATTERN
-	ctl n1 image tag busybox "$reg/${i%%:*}/mine:1"
-	check "${i%%:*}: a push reports the error" says "${i#*:}" not ctl n1 image push "$reg/${i%%:*}/mine:1"
+ctl n1 image tag busybox $registry/denied/mine:1
+check "a rejected push is reported" says "403 DENIED.*your plan ended" not ctl n1 image push $registry/denied/mine:1
+# Each case is IMAGE:PATTERN.
+for push_case in locked:401.*log.in.first tokens:token.server.*500 broken:500.*on.fire later:retry.in.300; do
+	ctl n1 image tag busybox "$registry/${push_case%%:*}/mine:1"
+	check "${push_case%%:*}: a push reports the error" \
+		says "${push_case#*:}" not ctl n1 image push "$registry/${push_case%%:*}/mine:1"
 done
 
 echo "== containers"
@@ -167,10 +171,11 @@ check "swarmctl explain names the missing runtime" within 10 says "late-runtime"
 ln -s "$(command -v crun)" "$work/late-runtime"
 check "the runtime is found once it is installed" within 20 runs n1 late 1
 
-# The next three checks are for the two pulls that were started at the beginning of the test.
+# These checks are for the pulls of "stall" and "silent", which were started at the beginning of the test.
 check "a stalled blob is requested again" wait $stall_pid
 check "the download resumes where it stopped" is "$(registry_get size/stall/x)" registry_get sent/stall/x
-check "a pull from a silent registry times out" within 60 says "too slow|time" ctl n1 service ps --no-trunc silent
+check "a pull times out if the registry never answers" \
+	within 60 says "too slow|time" ctl n1 service ps --no-trunc silent
 
 echo "== other work continues"
 check "the unrelated service still runs" within 10 runs n1 steady 2

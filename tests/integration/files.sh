@@ -21,7 +21,7 @@ file_attributes() {
 	nsenter -t "${p%/root}" -m -- busybox stat -c '%u %g %a' "$2" | tr '\n' ' '
 	nsenter -t "${p%/root}" -m -- busybox stat -f -c %T "$2"
 }
-env_of() { # SERVICE NAME [SLOT]: prints the value of the task's environment variable NAME
+task_env_value() { # SERVICE NAME [SLOT]: prints the value of the task's environment variable NAME
 	local p
 	p=$(task_root "$1" "${3:-1}")
 	tr '\0' '\n' <"${p%/root}/environ" | sed -n "s/^$2=//p"
@@ -83,25 +83,26 @@ check "the first task's hostname is expanded" is s_web-1 read_task_file s_web /e
 check "the second task's hostname is expanded" is s_web-2 read_task_file s_web /etc/hostname 2
 check "the hostname is in the hosts file" says "s_web-1" read_task_file s_web /etc/hosts
 check "the node's name, OS and architecture are expanded" \
-	is "$first_task_node linux $(uname -m)" env_of s_web WHERE
-check "the task's name is expanded" is "s_web.1.$first_task_id" env_of s_web WHO
-check "a label is expanded" is front env_of s_web TIER
-check "text that is not a placeholder is unchanged" is '{ not one }' env_of s_web PLAIN
+	is "$first_task_node linux $(uname -m)" task_env_value s_web WHERE
+check "the task's name is expanded" is "s_web.1.$first_task_id" task_env_value s_web WHO
+check "a label is expanded" is front task_env_value s_web TIER
+check "text that is not a placeholder is unchanged" is '{ not one }' task_env_value s_web PLAIN
 check "each slot has its own volume" says "data-1" \
 	sh -c "ls /var/lib/swarm-lab/$LAB/$first_task_node/volumes 2>/dev/null;
 	find /var/lib/swarm-lab/$LAB/$first_task_node -maxdepth 3 -name 'data-*'"
-check "the mount path depends on the slot" test -d "$(task_root s_web 2)/data/2"
+check "the slot number is expanded in the mount path" test -d "$(task_root s_web 2)/data/2"
 check "a config template is expanded" is $'name=s_web slot=1\nfirst { not one }' read_task_file s_web /etc/app.conf
 check "the second task has its own config" \
 	is $'name=s_web slot=2\nlater { not one }' read_task_file s_web /etc/app.conf 2
-check "a secret can include another" is "db://u:hunter2unique@$first_task_node" read_task_file s_web /run/url
+check "a secret's template can include another secret" \
+	is "db://u:hunter2unique@$first_task_node" read_task_file s_web /run/url
 
 echo "== files"
 check "a secret has the default path, owner and mode" is "0 0 444 tmpfs" file_attributes s_web /run/secrets/pw
 check "owner and mode are as set in the stack file" is "33 34 440 tmpfs" file_attributes s_web /etc/app.conf
 check "an absolute target is used as given" is "0 0 400 tmpfs" file_attributes s_web /run/url
 check "the secret is read-only" not write_task_file s_web /run/secrets/pw
-check "its content is correct" is hunter2unique read_task_file s_web /run/secrets/pw
+check "the secret's content is correct" is hunter2unique read_task_file s_web /run/secrets/pw
 check "the secret is not on the worker's disk" is "" grep -rla hunter2unique "/var/lib/swarm-lab/$LAB/n2"
 web_tasks=$(task_ids s_web) other_tasks=$(task_ids s_other)
 printf 'hunter3' >"$work/pw"
@@ -124,13 +125,14 @@ check "a config with a syntax error is refused" \
 check "nothing was changed" is "$web_tasks" task_ids s_web
 check "a service is created with -e HOSTNAME, which is unset on the client" \
 	env -u HOSTNAME "$lab" ctl n1 service create -q --name bare -e HOSTNAME -e B=1 busybox sleep 100000
-check "the task gets no HOSTNAME from the node or the image either" is "" env_of bare HOSTNAME
-check "other variables are set" is 1 env_of bare B
+check "the task has no HOSTNAME, not even from the node or the image" is "" task_env_value bare HOSTNAME
+check "other variables are set" is 1 task_env_value bare B
 printf '{{.Service.Labels.none}}' | ctl n1 config create --template-driver golang late - >/dev/null
-check "a faulty template is accepted if validation can't detect the fault" \
+check "a template is accepted if its error only shows when it is expanded" \
 	ctl n1 service create -d --name late --restart-condition none --config source=late,target=/late \
 	busybox sleep 100000
-check "the task is rejected on the node, with the reason" within 10 says '^rejected .*config late: template:1:18: can.t evaluate field none' \
+check "the node rejects the task and gives the reason" \
+	within 10 says '^rejected .*config late: template:1:18: can.t evaluate field none' \
 	ctl n1 service ps late --no-trunc --format '{{.CurrentState}} {{.Error}}'
 
 echo "== configs that don't fit in one message"

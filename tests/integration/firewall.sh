@@ -1,14 +1,15 @@
 #!/bin/bash
 # Hosts with default-drop firewalls, set up by ufw, dockerd or an administrator. Published ports and egress must
-# still work, other programs' rules and containers must be untouched, and none of our rules may be left behind.
+# still work. Other programs' rules and containers must be untouched. The agent's own rules ("our" rules) must be gone
+# once the node has left the cluster.
 set -uo pipefail
 LAB=${LAB:-firewall}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-client=192.168.77.254 # the address of a host outside the cluster
+client_ip=192.168.77.254 # the address of a host outside the cluster
 
-outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
-ask() { outside python3 "$here/echo.py" ask "$@"; } # tcp|udp HOST PORT
-serve() { # NODE SERVICE NAME PORT: starts echo.py in the network of the service's task
+run_outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
+ask_from_outside() { run_outside python3 "$here/echo.py" ask "$@"; } # tcp|udp HOST PORT
+start_echo_server() { # NODE SERVICE NAME PORT: starts echo.py in the network of the service's task
 	on "$1" nsenter --net="$(netns "$1" "$2")" python3 "$here/echo.py" serve "$3" "$4" >/dev/null 2>&1 &
 	background_pids+=($!)
 }
@@ -53,7 +54,7 @@ start_docker_container() { # NODE
 	nsenter --net="/run/netns/swl-$LAB-docker" python3 "$here/echo.py" serve docker 7000 >/dev/null 2>&1 &
 	background_pids+=($!)
 }
-in_docker() { nsenter --net="/run/netns/swl-$LAB-docker" "$@"; }
+in_docker_container() { nsenter --net="/run/netns/swl-$LAB-docker" "$@"; }
 
 # Unpacks Debian's ufw and firewalld without installing them.
 unpack_firewalls() {
@@ -71,9 +72,9 @@ mount_overlay() { # NODE
 		mount -t tmpfs upper '$work/upper' && mkdir '$work/upper/etc' '$work/upper/usr' '$work/upper/w1' '$work/upper/w2' &&
 		mount -t overlay -o 'lowerdir=$work/root/etc:/etc,upperdir=$work/upper/etc,workdir=$work/upper/w1' etc /etc &&
 		mount -t overlay -o 'lowerdir=$work/root/usr:/usr,upperdir=$work/upper/usr,workdir=$work/upper/w2' usr /usr &&
-		mount -t tmpfs run /run && mkdir /run/dbus && echo \$\$ >'$work/over' && exec sleep infinity" &
+		mount -t tmpfs run /run && mkdir /run/dbus && echo \$\$ >'$work/overlay.pid' && exec sleep infinity" &
 	background_pids+=($!)
-	within 10 test -s "$work/over" && overlay_pid=$(cat "$work/over")
+	within 10 test -s "$work/overlay.pid" && overlay_pid=$(cat "$work/overlay.pid")
 }
 in_overlay() { nsenter --target "$overlay_pid" --mount --net --uts -- "$@"; }
 # documented_commands PREFIX: prints the commands in firewall.md that begin with PREFIX, adapted to the lab's subnet
@@ -81,7 +82,7 @@ in_overlay() { nsenter --target "$overlay_pid" --mount --net --uts -- "$@"; }
 documented_commands() {
 	grep -E "^    $1" "$top/docs/operate/firewall.md" | sed 's|192.0.2.0/24|192.168.77.0/24|; s/8080/9000/; s/^ *//'
 }
-run_documented() { # PREFIX
+run_documented_commands() { # PREFIX
 	local line n=0
 	while read -r line; do
 		n=$((n + 1))
@@ -107,19 +108,19 @@ services:
   all: { image: busybox, command: sleep 100000, ports: [ { target: 9000, published: 9100, mode: host } ], deploy: { mode: global } }
 YML
 check "a stack with published ports is deployed" ctl n1 stack deploy -c "$work/stack.yml" t
-serve n2 t_web web 9000
-for n in n1 n2 n3; do serve $n t_all $n 9000; done
-# A server for the egress checks. It is not started through outside(), which would set $! to the pid of a subshell.
+start_echo_server n2 t_web web 9000
+for n in n1 n2 n3; do start_echo_server $n t_all $n 9000; done
+# A server for the egress checks. It is not started through run_outside, which would set $! to a subshell's pid.
 nsenter --net="/run/netns/swl-$LAB" python3 "$here/echo.py" serve outside 7000 >/dev/null 2>&1 &
 background_pids+=($!)
 
 egress_works() { # NODE
-	says '^outside ' on "$1" nsenter --net="$(netns "$1" t_all)" python3 "$here/echo.py" ask tcp $client 7000
+	says '^outside ' on "$1" nsenter --net="$(netns "$1" t_all)" python3 "$here/echo.py" ask tcp $client_ip 7000
 }
 traffic_passes() { # NODE: tries the ingress-mode port over TCP and UDP, the host-mode port, and egress
-	says "^web $client " ask tcp "192.168.77.${1#n}" 9000 &&
-		says "^web $client " ask udp "192.168.77.${1#n}" 9000 &&
-		says "^$1 $client " ask tcp "192.168.77.${1#n}" 9100 && egress_works "$1"
+	says "^web $client_ip " ask_from_outside tcp "192.168.77.${1#n}" 9000 &&
+		says "^web $client_ip " ask_from_outside udp "192.168.77.${1#n}" 9000 &&
+		says "^$1 $client_ip " ask_from_outside tcp "192.168.77.${1#n}" 9100 && egress_works "$1"
 }
 echo "== published ports and egress"
 for n in n1 n2 n3; do check "$n lets the traffic pass" within 5 traffic_passes $n; done
@@ -143,30 +144,33 @@ last_forward_rule() { on "$1" iptables-nft -S FORWARD | tail -n 1; }
 check "our rule is the last in the FORWARD chain" within 5 says 'swarm' last_forward_rule n1
 check "iptables can display our rule" \
 	says '^-A FORWARD -m comment --comment "swarm: .*" -j swarm-[a-z0-9]*$' last_forward_rule n1
-check "an administrator blocks egress" on n1 iptables-nft -A FORWARD -d $client/32 -p tcp --dport 7000 -j REJECT
+check "an administrator blocks egress" on n1 iptables-nft -A FORWARD -d $client_ip/32 -p tcp --dport 7000 -j REJECT
 check "egress is blocked" within 5 not egress_works n1
-check "the administrator allows egress again" on n1 iptables-nft -D FORWARD -d $client/32 -p tcp --dport 7000 -j REJECT
+check "the administrator allows egress again" \
+	on n1 iptables-nft -D FORWARD -d $client_ip/32 -p tcp --dport 7000 -j REJECT
 check "egress works again" within 5 egress_works n1
 ask_docker_container() { on n1 nsenter --net="$(netns n1 t_all)" python3 "$here/echo.py" ask tcp 172.17.0.2 7000; }
 check "the host reaches Docker's container" says ^docker on n1 python3 "$here/echo.py" ask tcp 172.17.0.2 7000
 check "our containers can't reach that container's unpublished port" not ask_docker_container
-check "Docker's container reaches our port on its own host" says '^web 192.168.77.1 ' in_docker python3 "$here/echo.py" ask tcp 192.168.77.1 9000
-check "Docker's container reaches our port on another host" says '^web 192.168.77.1 ' in_docker python3 "$here/echo.py" ask tcp 192.168.77.3 9000
+check "Docker's container reaches our published port on the same host" \
+	says '^web 192.168.77.1 ' in_docker_container python3 "$here/echo.py" ask tcp 192.168.77.1 9000
+check "Docker's container reaches our published port on another host" \
+	says '^web 192.168.77.1 ' in_docker_container python3 "$here/echo.py" ask tcp 192.168.77.3 9000
 
 echo "== ufw and firewalld"
 on n2 nft delete table inet filter
-uplink=$(on n2 ip -o link | sed -n 's/^[0-9]*: \([a-z0-9]*up\)@.*/\1/p')
-port_is_reachable() { says "^web $client " ask tcp 192.168.77.2 9000; }
-n2_is_reachable() { node_is n2 ready && says "^web $client " ask tcp 192.168.77.1 9000; }
+our_interface=$(on n2 ip -o link | sed -n 's/^[0-9]*: \([a-z0-9]*up\)@.*/\1/p')
+port_is_reachable() { says "^web $client_ip " ask_from_outside tcp 192.168.77.2 9000; }
+n2_is_reachable() { node_is n2 ready && says "^web $client_ip " ask_from_outside tcp 192.168.77.1 9000; }
 if unpack_firewalls && mount_overlay n2; then
-	check "the documented ufw rules are applied" run_documented 'ufw allow'
+	check "the documented ufw rules are applied" run_documented_commands 'ufw allow'
 	check "ufw is enabled" in_overlay ufw --force enable
-	check "it denies routed traffic" says 'deny \(routed\)' in_overlay ufw status verbose
+	check "ufw denies routed traffic" says 'deny \(routed\)' in_overlay ufw status verbose
 	check "n2 lets our traffic pass" within 5 traffic_passes n2
 	check "the other nodes reach n2" within 5 n2_is_reachable
 	check "ufw is reloaded" in_overlay ufw reload
-	check "all traffic passes" within 5 traffic_passes n2
-	check "a port is closed as documented" run_documented 'ufw route deny'
+	check "traffic still passes" within 5 traffic_passes n2
+	check "a port is closed as documented" run_documented_commands 'ufw route deny'
 	check "the port no longer answers" within 5 not port_is_reachable
 	check "ufw is disabled" in_overlay ufw disable
 	check "our rule is gone too" within 5 not says 'swarm-' on n2 iptables-nft -S
@@ -193,18 +197,18 @@ if unpack_firewalls && mount_overlay n2; then
 	in_overlay /usr/sbin/firewalld --nofork >"$work/firewalld" 2>&1 &
 	background_pids+=($!)
 	check "firewalld starts" within 20 in_overlay firewall-cmd --state
-	check "the documented firewalld rules are applied" run_documented 'firewall-cmd'
+	check "the documented firewalld rules are applied" run_documented_commands 'firewall-cmd'
 	check "n2 lets our traffic pass" within 5 traffic_passes n2
 	check "the other nodes reach n2" within 5 n2_is_reachable
 	check "our rule is in firewalld's table" within 5 says 'swarm-' on n2 nft list table inet firewalld
 	check "our interface is added to the trusted zone" \
-		in_overlay firewall-cmd --zone=trusted --add-interface="$uplink"
+		in_overlay firewall-cmd --zone=trusted --add-interface="$our_interface"
 	check "our rule is no longer needed" within 5 not says 'swarm-' on n2 nft list table inet firewalld
-	check "all traffic passes" within 5 traffic_passes n2
+	check "traffic still passes" within 5 traffic_passes n2
 	check "firewalld stops" in_overlay sh -c 'kill $(cat /run/firewalld.pid)'
 	check "firewalld's rules are gone" within 10 not on n2 nft list table inet firewalld
 else
-	echo "     (skipped: their packages can't be fetched: $(tail -n 1 "$work/apt"))"
+	echo "     (skipped: the ufw and firewalld packages can't be fetched: $(tail -n 1 "$work/apt"))"
 fi
 on n3 nft -f - <<NFT
 table inet host {

@@ -1,12 +1,12 @@
 #!/bin/bash
 # A service is reachable as soon as its deploy has converged: by name from an existing task, and through its published
 # port on every node.
-# Usage: first_request.sh [DEPLOYS]. AT_MOST_MS limits the latency of a request; set it to 100 on an idle machine.
+# Usage: first_request.sh [DEPLOYS]. AT_MOST_MS is the highest latency allowed; set it to 100 on an idle machine.
 set -uo pipefail
 LAB=${LAB:-first}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-deploys=${1:-25}
-AT_MOST_MS=${AT_MOST_MS:-900} # scaled up on a busy machine; ask.py detects lost packets separately
+n_deploys=${1:-25}
+AT_MOST_MS=${AT_MOST_MS:-900} # raised on a busy machine; the client (ask.py) reports lost packets regardless
 
 cat >"$work/caller.yml" <<'YML'
 services:
@@ -29,9 +29,9 @@ networks:
   shop: { name: shop, external: true }
 YML
 
-# Starts the clients ahead of time, so that no process has to start between a deploy and its first request. Clients 1
-# to 3 run in a task on n1 to n3; client p connects to the published port from outside. Requests are written to
-# descriptors 11 to 14, and results are read from 21 to 24.
+# Starts the clients ahead of time, so that no process has to start between a deploy and its first request. Clients 1,
+# 2 and 3 run in tasks on n1, n2 and n3. A fourth client, "p", connects to the published port from outside the cluster.
+# Requests are written to file descriptors 11 to 14, and results are read from 21 to 24.
 start_clients() {
 	local n ns
 	mkfifo "$work"/{in,out}{1,2,3,p}
@@ -52,16 +52,16 @@ record_result() { # DESCRIPTION MILLISECONDS-OR-ERROR
 		echo "deploy $i: $1: $2" >>"$work/failures"
 	fi
 }
-deploy_and_ask() {
+deploy_and_send_requests() {
 	local n reply
 	ctl n1 stack deploy -q -c "$work/stack.yml" s || return 1
 	echo web 80 | tee /dev/fd/11 /dev/fd/12 /dev/fd/13 >/dev/null
 	for n in 1 2 3; do
 		echo "192.168.77.$n 8080" >&14
 		read -r reply <&24
-		record_result "by port on n$n" "$reply"
+		record_result "request to the published port of n$n" "$reply"
 		read -r reply <&$((20 + n))
-		record_result "by name on n$n" "$reply"
+		record_result "request by service name from n$n" "$reply"
 	done
 	ctl n1 stack rm s
 }
@@ -71,13 +71,13 @@ ctl n1 stack deploy -q -c "$work/caller.yml" caller
 start_clients
 : >"$work/latencies"
 : >"$work/failures"
-for ((i = 1; i <= deploys; i++)); do
-	deploy_and_ask >"$work/out" 2>&1 || { bad "deploy $i"; cat "$work/out"; break; }
+for ((i = 1; i <= n_deploys; i++)); do
+	deploy_and_send_requests >"$work/out" 2>&1 || { bad "deploy $i"; cat "$work/out"; break; }
 done
 exec 11>&- 12>&- 13>&- 14>&- # the clients exit
 sort -n "$work/latencies" | awk '{ v[NR] = $1; slow += $1 > 100 } END {
 	if (NR) printf "%d answered: median %d ms, longest %d ms, %d slower than 100 ms\n",
 		NR, v[int((NR + 1) / 2)], v[NR], slow
 }'
-check "$deploys deploys: each first request is answered within $AT_MOST_MS ms" is "" cat "$work/failures"
+check "$n_deploys deploys: each first request is answered within $AT_MOST_MS ms" is "" cat "$work/failures"
 finish

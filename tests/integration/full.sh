@@ -1,43 +1,43 @@
 #!/bin/bash
-# Containers fill the managers' disks. If one of three disks is full, only task placement is affected. If all are
-# full, removals still work, and the errors name the node whose disk is full and the task that filled it.
+# Containers fill the managers' disks. If one of three disks is full, the cluster works as usual on the other nodes.
+# If all are full, removals still work, and the errors name the node whose disk is full and the task that filled it.
 # Set MANAGERS=1 to test a single node.
 set -uo pipefail
 LAB=${LAB:-ifull}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-managers=${MANAGERS:-3}
+n_managers=${MANAGERS:-3}
 
 state_dir() { echo "/var/lib/swarm-lab/$LAB/$1"; }
-for i in $(seq "$managers"); do
+for i in $(seq "$n_managers"); do
 	mkdir -p "$(state_dir "n$i")"
 	mount -t tmpfs -o size=250m,mode=711 state "$(state_dir "n$i")"
 done
 free_kib() { df --output=avail -k "$(state_dir "$1")" | tail -n 1; }
 is_full() { local n; for n; do [ "$(free_kib "$n")" -lt 4 ] || return 1; done; }
 has_room() { local n; for n; do [ "$(free_kib "$n")" -gt 90000 ] || return 1; done; }
-fill() { # NAME ARGS...: creates a service whose tasks keep filling the disk
+start_disk_filler() { # NAME ARGS...: creates a service whose tasks keep filling the disk
 	ctl n1 service create -q -d --name "$1" --stop-grace-period 100ms "${@:2}" busybox \
 		sh -c 'cat /dev/zero >/big; while :; do cat /dev/zero >>/big; sleep 0.01; done' >/dev/null
 }
 
-start "$managers" "$managers"
-all_nodes=$(seq -f 'n%g' "$managers")
+start "$n_managers" "$n_managers"
+all_nodes=$(seq -f 'n%g' "$n_managers")
 ctl n1 service create -q -d --name steady busybox sleep 100000 >/dev/null
 check "an unrelated service runs" within 10 runs n1 steady 1
 
 echo "== one disk is full"
-fill greedy --constraint node.hostname==n1
+start_disk_filler greedy --constraint node.hostname==n1
 check "a task fills the disk of n1" within 20 is_full n1
 check "the node reports its full disk" within 3 \
 	says "disk of node n1 is full: task greedy[.]1 takes up" ctl n1 node inspect n1
-if [ "$managers" -gt 1 ]; then
+if [ "$n_managers" -gt 1 ]; then
 	check "the cluster still accepts writes" timeout "$(scaled 5)" "$lab" ctl n1 service create -q -d --name more busybox sleep 100000
 	check "new tasks run" within 10 runs n1 more 1
 	ctl n1 service rm more >/dev/null
 fi
 
 echo "== all disks are full"
-[ "$managers" = 1 ] || fill everywhere --mode global
+[ "$n_managers" = 1 ] || start_disk_filler everywhere --mode global
 # shellcheck disable=SC2086
 check "tasks fill all disks" within 30 is_full $all_nodes
 create_is_refused() {
@@ -45,12 +45,12 @@ create_is_refused() {
 		timeout "$(scaled 3)" "$lab" ctl n1 service create -q -d --name more busybox sleep 100000
 }
 check "a new service is refused, and the error names the disk and the task" within 5 create_is_refused
-[ "$managers" = 1 ] || check "the service that fills the disks can be removed" timeout "$(scaled 5)" "$lab" ctl n1 service rm everywhere
+[ "$n_managers" = 1 ] || check "the service that fills the disks can be removed" timeout "$(scaled 5)" "$lab" ctl n1 service rm everywhere
 check "the service that filled n1's disk is removed without delay" timeout "$(scaled 5)" "$lab" ctl n1 service rm greedy
 # shellcheck disable=SC2086
 check "space is freed afterwards" within 15 has_room $all_nodes
 check "a new service is accepted" within 5 ctl n1 service create -q -d --name again busybox sleep 100000
-check "it runs" within 10 runs n1 again 1
+check "the new service runs" within 10 runs n1 again 1
 check "the unrelated service still runs" runs n1 steady 1
 
 finish

@@ -4,9 +4,9 @@ set -uo pipefail
 LAB=${LAB:-ihealth}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-# These two functions print the state and error of each task of a service; `all_states` includes tasks that have ended.
-states() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.CurrentState}} {{.Error}}'; }
-all_states() { ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}'; }
+# These two functions print the state and error of each task of a service; `all_task_states` includes tasks that have ended.
+task_states() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.CurrentState}} {{.Error}}'; }
+all_task_states() { ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}'; }
 task_ids() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | sort; }
 # node_and_pid SERVICE: prints "NODE PID" for the container of the service's first task
 node_and_pid() {
@@ -14,12 +14,12 @@ node_and_pid() {
 	read -r id node < <(ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}} {{.Node}}')
 	containers "$node" | awk -v id="$id" -v n="$node" '$1 == id { print n, $2 }'
 }
-root_of() { local p; p=$(node_and_pid "$1"); echo "/proc/${p#* }/root"; }
-# touch_in SERVICE FILE: creates the file in the service's container. Fails while the container is being created,
+container_root() { local p; p=$(node_and_pid "$1"); echo "/proc/${p#* }/root"; }
+# touch_in_container SERVICE FILE: creates the file in the service's container. Fails while the container is being created,
 # because at that stage its process still has the host's root folder.
-touch_in() {
+touch_in_container() {
 	local root
-	root=$(root_of "$1")
+	root=$(container_root "$1")
 	[ ! "$root" -ef / ] && touch "$root$2"
 }
 has_container() { [ -n "$(node_and_pid "$1")" ]; }
@@ -74,16 +74,16 @@ networks:
 YML
 check "the stack is deployed" ctl n1 stack deploy -d -c "$work/stack.yml" h
 check "the client runs" within 20 runs n1 h_client 1
-check "db starts" within 10 says '^starting .*\(starting\).*no file' states h_db
+check "db starts" within 10 says '^starting .*\(starting\).*no file' task_states h_db
 check "swarmctl explain shows why db is not running yet" \
 	says "waiting for its first successful health check" ctl n1 explain h_db
 check "app waits for db" says "waiting for service h_db to be healthy" ctl n1 explain h_app
-check "DNS does not return db" is 0 count_addresses db h_client
-within 10 touch_in h_db /ok
-check "db runs once its check succeeds" within 10 says '^running .*\(healthy\)' states h_db
-check "the failure message is cleared" not says 'no file' states h_db
+check "DNS does not return db's address" is 0 count_addresses db h_client
+within 10 touch_in_container h_db /ok
+check "db runs once its health check succeeds" within 10 says '^running .*\(healthy\)' task_states h_db
+check "the failure message is cleared" not says 'no file' task_states h_db
 check "app runs" within 10 runs n1 h_app 1
-check "DNS now returns db" within 5 is 1 count_addresses db h_client
+check "DNS now returns db's address" within 5 is 1 count_addresses db h_client
 check "inspect shows the task as healthy" \
 	says '"health": *"healthy"' sh -c "'$lab' ctl n1 task inspect $(task_ids h_db)"
 
@@ -94,51 +94,54 @@ node=${db_node_and_pid% *}
 "$lab" start "$node"
 check "the node is back" within 20 node_is "$node" ready
 check "the container is the same" is "$db_node_and_pid" node_and_pid h_db
-check "the task did not go back to the state 'starting'" not says starting all_states h_db
-check "it is healthy" within 10 says '^running .*\(healthy\)' states h_db
+check "the task did not go back to the state 'starting'" not says starting all_task_states h_db
+check "the task is healthy" within 10 says '^running .*\(healthy\)' task_states h_db
 
 echo "== a task becomes unhealthy"
-task=$(task_ids h_db)
+task_id=$(task_ids h_db)
 rm "/proc/${db_node_and_pid#* }/root/ok"
-check "the failures are reported" within 20 says 'no file' states h_db
-check "the task is restarted in place" within 20 says '"restarts": *1' sh -c "'$lab' ctl n1 task inspect $task"
-check "it is shown as restarting, with the health check's output" \
-	within 10 says '^restarting .*"health check failed: no file' states h_db
-check "it has a container again" within 5 has_container h_db
-check "DNS does not return it" within 5 is 0 count_addresses db h_client
-within 10 touch_in h_db /ok
-check "it recovers" within 10 says '^running .*\(healthy\)' states h_db
-check "it is still the same task" is "$task" task_ids h_db
+check "the failures are reported" within 20 says 'no file' task_states h_db
+check "the task is restarted in place" within 20 says '"restarts": *1' sh -c "'$lab' ctl n1 task inspect $task_id"
+check "the task is shown as restarting, with the health check's output" \
+	within 10 says '^restarting .*"health check failed: no file' task_states h_db
+check "the task has a container again" within 5 has_container h_db
+check "DNS does not return the task's address" within 5 is 0 count_addresses db h_client
+within 10 touch_in_container h_db /ok
+check "the task recovers" within 10 says '^running .*\(healthy\)' task_states h_db
+check "the task still has the same ID" is "$task_id" task_ids h_db
 check "no new task was created" is 1 sh -c "'$lab' ctl n1 service ps h_db --format x | wc -l"
 
-echo "== checks that hang or keep failing"
-check "service create fails if the health check fails and restarts are off" \
+echo "== health checks that hang or keep failing"
+check "service create reports an error if the health check fails and restarts are disabled" \
 	is 1 exit_status_of ctl n1 service create --name bad --restart-condition none --stop-grace-period 1s \
 	--health-cmd 'echo the word; false' --health-interval 200ms --health-retries 2 busybox sleep 100000
 check "the failure is reported" says 'unhealthy: the word' cat "$work/output"
-check "the task has failed with that reason" within 15 says '^failed .*unhealthy: the word' all_states bad
+check "the task has failed with that reason" within 15 says '^failed .*unhealthy: the word' all_task_states bad
 check "its container is gone" within 5 not has_container bad
-check "a service is created with a check that hangs" ctl n1 service create -d --name hangs --restart-condition none --stop-grace-period 1s \
+check "a service is created with a health check that hangs" \
+	ctl n1 service create -d --name hangs --restart-condition none --stop-grace-period 1s \
 	--health-cmd 'sleep 12345 & sleep 12346' --health-interval 200ms --health-timeout 1s --health-retries 1 busybox sleep 100000
-check "the timeout is reported as the reason" within 15 says 'unhealthy: no result within 1.0 s' all_states hangs
-check "a service is created with a check that will hang later" ctl n1 service create -d --name slow --stop-grace-period 1s \
+check "the timeout is reported as the reason" within 15 says 'unhealthy: no result within 1.0 s' all_task_states hangs
+check "a service is created with a health check that will hang later" \
+	ctl n1 service create -d --name slow --stop-grace-period 1s \
 	--health-cmd 'test -e /hang && sleep 12347; true' --health-interval 1s --health-start-interval 200ms --health-timeout 1s --health-retries 99 busybox sleep 100000
 check "the task is healthy at first" within 10 runs n1 slow 1
-touch_in slow /hang
-check "then its health check hangs" within 10 says 'no result within 1.0 s' states slow
-rm "$(root_of slow)/hang"
-check "a check that hangs is killed along with its children" within 5 is 0 count_processes 12347
+touch_in_container slow /hang
+check "then its health check hangs" within 10 says 'no result within 1.0 s' task_states slow
+rm "$(container_root slow)/hang"
+check "a health check that hangs is killed along with its children" within 5 is 0 count_processes 12347
 
-check "a service is created with a check that hangs for a long time" ctl n1 service create -d --name long --stop-grace-period 1s --constraint node.hostname==n2 \
+check "a service is created with a health check that hangs for a long time" \
+	ctl n1 service create -d --name long --stop-grace-period 1s --constraint node.hostname==n2 \
 	--health-cmd 'sleep 12348' --health-interval 1h --health-start-interval 1s --health-timeout 1h busybox sleep 100000
 check "the health check hangs" within 10 hanging_check_pid
 old_pid=$(hanging_check_pid)
 "$lab" kill n2 agent
 "$lab" start n2
-check "a restarted agent kills the leftover check" within 5 test ! -e "/proc/$old_pid"
-check "the agent starts its own check" within 10 hanging_check_pid
+check "a restarted agent kills the leftover health check" within 5 test ! -e "/proc/$old_pid"
+check "the agent starts its own health check" within 10 hanging_check_pid
 ctl n1 service rm bad hangs slow long >/dev/null
-check "the check ends with its container" within 10 not hanging_check_pid
+check "the health check ends when its container is removed" within 10 not hanging_check_pid
 check "an event reports the unhealthy task" says 'unhealthy.*no file' ctl n1 events --since 10m --until now
 
 echo "== the image's health check"
@@ -150,9 +153,9 @@ CMD ["sleep", "100000"]
 D
 check "the image is built" ctl n1 image build -t checked "$work/img"
 check "the service is created" ctl n1 service create -d --name checked --stop-grace-period 1s checked
-check "the image's health check is used" within 20 says '^starting .*\(starting\)' states checked
+check "the image's health check is used" within 20 says '^starting .*\(starting\)' task_states checked
 check "the health check is turned off" ctl n1 service update -d --no-healthcheck checked
-check "the task runs without a health check" within 20 says '^running [^(]*$' states checked
+check "the task runs without a health check" within 20 says '^running [^(]*$' task_states checked
 ctl n1 service rm checked >/dev/null
 
 echo "== a version that is never healthy"
@@ -172,7 +175,7 @@ YML
 }
 write_web_stack /bin/sh start-first
 check "the stack is deployed" ctl n1 stack deploy -c "$work/web.yml" w
-before=$(task_ids w_web)
+tasks_before=$(task_ids w_web)
 for order in start-first stop-first; do
 	rm -f "$work/stop"
 	(until [ -e "$work/stop" ]; do count_running n1 w_web; sleep 0.1; done) >"$work/counts" &

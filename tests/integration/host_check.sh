@@ -4,7 +4,7 @@ set -uo pipefail
 LAB=${LAB:-hostchk}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-hold_port() { # NODE tcp|udp PORT: starts a program that holds the port
+occupy_port() { # NODE tcp|udp PORT: starts a program that binds to the port
 	on "$1" python3 -c "
 import socket, sys, time
 s = socket.socket(socket.AF_INET, socket.SOCK_STREAM if '$2' == 'tcp' else socket.SOCK_DGRAM)
@@ -15,8 +15,8 @@ time.sleep(1000)" >"$work/held$3" &
 	background_pids+=($!)
 	within 60 test -s "$work/held$3"
 }
-# host_check_says ITEM RESULT PATTERN: succeeds if n2's host check, run with $options, prints a matching line
-host_check_says() { says "^$1 +$2 +.*$3" ctl n2 host check "${options[@]}"; }
+# host_check_says ITEM RESULT PATTERN: succeeds if n2's host check, run with $check_options, prints a matching line
+host_check_says() { says "^$1 +$2 +.*$3" ctl n2 host check "${check_options[@]}"; }
 fails_with() { # PATTERN COMMAND...: expects the command to fail with matching output
 	local pattern=$1 out
 	shift
@@ -25,23 +25,23 @@ fails_with() { # PATTERN COMMAND...: expects the command to fail with matching o
 }
 
 start 3 3 --empty
-options=()
+check_options=()
 check "a clean host passes the check" ctl n2 host check
-check "each item is listed" is "address clock disk encryption firewall kernel managers pools ports " \
+check "every item that is checked is listed" is "address clock disk encryption firewall kernel managers pools ports " \
 	bash -c "'$lab' ctl n2 host check --format '{{.Item}}' | sort -u | tr '\n' ' '"
 check "the check leaves nothing behind" not ls "/var/lib/swarm-lab/$LAB/n2/check"
 check "the first manager creates the cluster" ctl n1 init --advertise-addr 192.168.77.1
 token=$(ctl n1 join-token -q manager)
 
 echo "== ports"
-check "a program holds port 2377" hold_port n2 tcp 2377
+check "a program occupies port 2377" occupy_port n2 tcp 2377
 check "the check warns that the fallback port will be used" \
 	host_check_says ports warning '2377/tcp is in use by python3.*2387'
-options=(--listen-addr 0.0.0.0:2377)
+check_options=(--listen-addr 0.0.0.0:2377)
 check "a port in use is an error if it was requested explicitly" \
-	fails_with '2377/tcp is in use by python3' ctl n2 host check "${options[@]}"
-options=()
-check "a program holds port 4789" hold_port n2 udp 4789
+	fails_with '2377/tcp is in use by python3' ctl n2 host check "${check_options[@]}"
+check_options=()
+check "a program occupies port 4789" occupy_port n2 udp 4789
 check "the port conflict is an error" fails_with '4789/udp is in use by python3' ctl n2 host check
 check "the conflict makes join fail too" \
 	fails_with 'ERROR: ports: 4789/udp.*' ctl n2 join --token "$token" 192.168.77.1:2377
@@ -59,11 +59,11 @@ check "a route that drops large packets causes a warning" \
 	says 'managers +warning +192.168.77.1:2377 answers, but' ctl n2 host check 192.168.77.1
 on n2 nft delete table ip narrow
 on n2 ip addr add 192.168.78.2/24 dev eth0 valid_lft 3600 preferred_lft 3600
-options=(--advertise-addr 192.168.78.2)
+check_options=(--advertise-addr 192.168.78.2)
 check "a DHCP address causes a warning" host_check_says address warning '--advertise-addr eth0'
 on n2 ip addr del 192.168.78.2/24 dev eth0
 check "a missing interface is an error" fails_with 'eth7 is neither' ctl n2 host check --advertise-addr eth7
-options=()
+check_options=()
 on n2 sh -c "echo nameserver 10.200.0.1 >'$work/resolv' && mount --bind '$work/resolv' /etc/resolv.conf"
 check "a name server within the address pool causes a warning" \
 	host_check_says pools warning 'name server 10.200.0.1 is within the address pool 10.0.0.0/8'
@@ -86,6 +86,7 @@ check "a clock two hours behind is an error" \
 	fails_with 'clock +error +.* 7[12][0-9][0-9] s behind that of the manager' ctl n3 host check 192.168.77.1
 check "--skip-check rejects an unknown item" fails_with 'no such check' \
 	ctl n2 join --skip-check time --token "$token" 192.168.77.1:2377
-check "the node can still be forced to join" ctl n2 join --skip-check ports --token "$token" 192.168.77.1:2377
-check "its manager listens on the fallback port" within 20 on n1 bash -c '</dev/tcp/192.168.77.2/2387'
+check "--skip-check lets the node join despite the port conflict" \
+	ctl n2 join --skip-check ports --token "$token" 192.168.77.1:2377
+check "the new manager listens on the fallback port" within 20 on n1 bash -c '</dev/tcp/192.168.77.2/2387'
 finish

@@ -1,16 +1,16 @@
-"""Sends hostile traffic, with a stolen key or with none. HTTP/2 frames and protobuf messages are encoded by hand,
+"""Sends hostile traffic, with or without a stolen key. HTTP/2 frames and protobuf messages are encoded by hand,
 because our own client would refuse to send such traffic. hostile.sh checks the effects.
 
     hostile.py idle ADDRESS COUNT              opens silent connections, and reopens those that are closed
-    hostile.py unfinished ADDRESS COUNT        begins COUNT certificate requests, and never completes them
-    hostile.py early KEY ADDRESS PATH HEX      sends a call in the last packet of the handshake, posing as a
+    hostile.py unfinished ADDRESS COUNT        starts COUNT certificate requests, and never completes them
+    hostile.py early DIR ADDRESS PATH HEX      sends a call in the last packet of the handshake, posing as a
                                                manager that forwards an operator's call
-    hostile.py node KEY ADDRESS PAYLOAD [ARG]  opens a session as the key's owner, and sends one of PAYLOADS
-    hostile.py images KEY ADDRESS...           reports a million image names
+    hostile.py node DIR ADDRESS PAYLOAD [ARG]  opens a session as that node, and sends one of PAYLOADS
+    hostile.py images DIR ADDRESS...           reports a million image names
     hostile.py impostor ADDRESS ROOT CERT      poses as a manager: answers a joining node with the real root
                                                certificate ROOT, followed by its own certificate CERT
 
-KEY is a node's identity folder. The modes "idle", "unfinished", "node" and "impostor" run until they are killed.
+DIR holds a node's key and certificate. The modes "idle", "unfinished", "node" and "impostor" run until killed.
 """
 import os
 import select
@@ -33,7 +33,7 @@ def varint(n):
     return out + bytes([n])
 
 
-def field(number, value):
+def encode_field(number, value):
     """Encodes a protobuf field: bytes or str with a length prefix, int as a varint, and Id as a fixed64."""
     if isinstance(value, int):
         return varint(number << 3) + varint(value)
@@ -50,7 +50,7 @@ class Id:
         self.number = int(digits, 36)
 
 
-def frame(kind, flags=0, stream=0, body=b""):
+def encode_frame(kind, flags=0, stream=0, body=b""):
     return struct.pack(">I", len(body))[1:] + bytes([kind, flags]) + struct.pack(">I", stream) + body
 
 
@@ -59,9 +59,9 @@ def encode_headers(headers):
     return b"".join(b"\x00" + varint(len(k)) + k + varint(len(v)) + v for k, v in headers)
 
 
-def request(stream, path, extra_headers=()):
+def encode_call_headers(stream, path, extra_headers=()):
     """Returns the HEADERS frame that begins a gRPC call."""
-    return frame(HEADERS, END_HEADERS, stream, encode_headers([
+    return encode_frame(HEADERS, END_HEADERS, stream, encode_headers([
         (b":method", b"POST"), (b":scheme", b"https"), (b":path", path), (b":authority", b"x"),
         (b"te", b"trailers"), (b"content-type", b"application/grpc"), *extra_headers]))
 
@@ -79,17 +79,17 @@ def parse_address(address):
 class Connection:
     """TLS over a socket. The data in `first_data` is sent with the last packet of the handshake."""
 
-    def __init__(self, address, key=None, first_data=b""):
+    def __init__(self, address, identity_dir=None, first_data=b""):
         ctx = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         ctx.check_hostname = False
         ctx.verify_mode = ssl.CERT_NONE
         ctx.set_alpn_protocols(["h2"])
-        if key is not None:
-            ctx.load_cert_chain(key + "/cert.pem", key + "/key.pem")
+        if identity_dir is not None:
+            ctx.load_cert_chain(identity_dir + "/cert.pem", identity_dir + "/key.pem")
         self.socket = socket.create_connection(parse_address(address), 5)
         self.incoming, self.outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self.tls = ctx.wrap_bio(self.incoming, self.outgoing)
-        self.window, self.stream_window, self.buffer, self.answered = 65535, 65535, b"", False
+        self.connection_window, self.stream_window, self.buffer, self.call_ended = 65535, 65535, b"", False
         while True:
             try:
                 self.tls.do_handshake()
@@ -97,8 +97,8 @@ class Connection:
             except ssl.SSLWantReadError:
                 self.flush()
                 self.incoming.write(self.socket.recv(65536))
-        self.write_tls(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS) +
-                       frame(WINDOW_UPDATE, body=struct.pack(">I", 1 << 30)) + first_data)
+        self.write_tls(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + encode_frame(SETTINGS) +
+                       encode_frame(WINDOW_UPDATE, body=struct.pack(">I", 1 << 30)) + first_data)
 
     def flush(self):
         if self.outgoing.pending:
@@ -134,29 +134,29 @@ class Connection:
             for i in range(0, len(body), 6):
                 if int.from_bytes(body[i:i + 2], "big") == 4:  # SETTINGS_INITIAL_WINDOW_SIZE
                     self.stream_window += int.from_bytes(body[i + 2:i + 6], "big") - 65535
-            self.write_tls(frame(SETTINGS, ACK))
+            self.write_tls(encode_frame(SETTINGS, ACK))
         elif kind == WINDOW_UPDATE and stream == 0:
-            self.window += int.from_bytes(body, "big")
+            self.connection_window += int.from_bytes(body, "big")
         elif kind == WINDOW_UPDATE:
             self.stream_window += int.from_bytes(body, "big")
         elif kind == HEADERS and flags & END_STREAM:
-            self.answered = True
+            self.call_ended = True
         elif kind == DATA and body:  # without window updates, the peer would stall
-            self.write_tls(frame(WINDOW_UPDATE, 0, stream, struct.pack(">I", len(body))))
+            self.write_tls(encode_frame(WINDOW_UPDATE, 0, stream, struct.pack(">I", len(body))))
 
-    def send(self, stream, data, last=False):
+    def send(self, stream, data, is_last=False):
         """Sends as much as the peer accepts. Returns False when it accepts no more."""
         deadline = time.monotonic() + 10
-        while data and not self.answered:
-            n = min(len(data), self.window, self.stream_window, 16384)
+        while data and not self.call_ended:
+            n = min(len(data), self.connection_window, self.stream_window, 16384)
             if n > 0:
-                self.write_tls(frame(DATA, END_STREAM if last and n == len(data) else 0, stream, data[:n]))
-                self.window -= n
+                self.write_tls(encode_frame(DATA, END_STREAM if is_last and n == len(data) else 0, stream, data[:n]))
+                self.connection_window -= n
                 self.stream_window -= n
                 data = data[n:]
             elif time.monotonic() > deadline or not self.receive(1):
                 return False
-        return not self.answered
+        return not self.call_ended
 
 
 def keep_open(connect, count):
@@ -179,62 +179,64 @@ def keep_open(connect, count):
             poll.register(fd, select.POLLIN | select.POLLHUP)
         for fd, _ in poll.poll(100):
             try:
-                gone = sockets[fd].recv(65536) == b""
+                is_closed = sockets[fd].recv(65536) == b""
             except OSError:
-                gone = True
-            if gone:
+                is_closed = True
+            if is_closed:
                 sockets.pop(fd).close()
 
 
-def idle(address, count):
+def open_idle_connections(address, count):
     keep_open(lambda: socket.create_connection(parse_address(address), 5), int(count))
 
 
-def unfinished(address, count):
+def begin_unfinished_calls(address, count):
     def connect():
-        return Connection(address, None, b"".join(request(i, ISSUE_PATH) for i in range(1, 32, 2))).socket
+        return Connection(address, None, b"".join(encode_call_headers(i, ISSUE_PATH) for i in range(1, 32, 2))).socket
 
     keep_open(connect, int(count) // 16)  # each connection carries 16 requests
 
 
-def early(key, address, path, body):
+def send_early_call(identity_dir, address, path, body):
     forwarded = [(b"swarm-forwarded", b"1"), (b"swarm-role", b"operator"), (b"swarm-caller", b"joe")]
-    call = request(1, path.encode(), forwarded) + frame(DATA, END_STREAM, 1, grpc_message(bytes.fromhex(body)))
-    c = Connection(address, key, call)
+    call = encode_call_headers(1, path.encode(), forwarded) + \
+        encode_frame(DATA, END_STREAM, 1, grpc_message(bytes.fromhex(body)))
+    c = Connection(address, identity_dir, call)
     deadline = time.monotonic() + 1
-    while time.monotonic() < deadline and not c.answered and c.receive(0.1):
+    while time.monotonic() < deadline and not c.call_ended and c.receive(0.1):
         pass
 
 
-def hello(**description):
+def encode_hello(**description):
     """Encodes an AgentMessage (proto/dispatch.proto) with a hello and a heartbeat."""
     field_numbers = {"hostname": 1, "version": 5, "address": 8, "peer_port": 16}
-    d = b"".join(field(field_numbers[k], v) for k, v in description.items())
-    return field(1, field(1, d) + field(2, 1)) + field(4, 1)
+    d = b"".join(encode_field(field_numbers[k], v) for k, v in description.items())
+    return encode_field(1, encode_field(1, d) + encode_field(2, 1)) + encode_field(4, 1)
 
 
-def task_status(task_id, state, text=""):
+def encode_task_status(task_id, state, text=""):
     """Encodes an AgentMessage with one task's status."""
-    return field(2, field(1, Id(task_id)) + field(2, state) + field(3, text))
+    return encode_field(2, encode_field(1, Id(task_id)) + encode_field(2, state) + encode_field(3, text))
 
 
 TASK_FAILED = 704
 # Each payload is a list of AgentMessages.
 PAYLOADS = {
     "nothing": lambda: [],
-    "huge-status": lambda: [task_status("1", TASK_FAILED, "x" * (16 << 20))],
-    "many-statuses": lambda: [b"".join(task_status(str(i * 1000 + k), TASK_FAILED, "x" * 1000) for k in range(1000))
+    "huge-status": lambda: [encode_task_status("1", TASK_FAILED, "x" * (16 << 20))],
+    "many-statuses": lambda: [b"".join(encode_task_status(str(i * 1000 + k), TASK_FAILED, "x" * 1000)
+                                       for k in range(1000))
                               for i in range(1, 40)],
     "empty-statuses": lambda: [b"\x12\x00" * (8 << 20)],
-    "huge-hostname": lambda: [hello(hostname="x" * 1040000)],
-    "address": lambda address: [hello(hostname="stolen", address=address)],
-    "tasks": lambda *tasks: [b"".join(task_status(t, TASK_FAILED, "gone") for t in tasks)] * 50,
+    "huge-hostname": lambda: [encode_hello(hostname="x" * 1040000)],
+    "address": lambda address: [encode_hello(hostname="stolen", address=address)],
+    "tasks": lambda *tasks: [b"".join(encode_task_status(t, TASK_FAILED, "gone") for t in tasks)] * 50,
 }
 
 
-def node(key, address, payload, *args):
-    c = Connection(address, key, request(1, b"/swarm.v1.Dispatch/Session"))
-    c.send(1, grpc_message(hello(hostname="stolen")))
+def pose_as_node(identity_dir, address, payload, *args):
+    c = Connection(address, identity_dir, encode_call_headers(1, b"/swarm.v1.Dispatch/Session"))
+    c.send(1, grpc_message(encode_hello(hostname="stolen")))
     print("attached", flush=True)
     for m in PAYLOADS[payload](*args):
         if not c.send(1, grpc_message(m)):
@@ -242,20 +244,20 @@ def node(key, address, payload, *args):
     if payload == "huge-hostname":
         time.sleep(3600)
     while c.receive(0.5):
-        c.send(1, grpc_message(field(4, 1)))  # a heartbeat
+        c.send(1, grpc_message(encode_field(4, 1)))  # a heartbeat
 
 
-def images(key, *addresses):
+def report_many_images(identity_dir, *addresses):
     report = b"".join(
-        field(3, field(1, "sha256:%016x%s" % (i + 1, "a" * 48)) +
-              b"".join(field(3, "x%d:%d" % (i, k)) for k in range(200))) for i in range(5000))
+        encode_field(3, encode_field(1, "sha256:%016x%s" % (i + 1, "a" * 48)) +
+                     b"".join(encode_field(3, "x%d:%d" % (i, k)) for k in range(200))) for i in range(5000))
     for address in addresses:
-        c = Connection(address, key, request(1, b"/swarm.v1.Images/Report"))
-        if c.send(1, grpc_message(report), last=True):
+        c = Connection(address, identity_dir, encode_call_headers(1, b"/swarm.v1.Images/Report"))
+        if c.send(1, grpc_message(report), is_last=True):
             c.receive(1)
 
 
-def impostor(address, root, cert):
+def pose_as_manager(address, root, cert):
     """Answers Ca.Root on the first connection of a joining node, and prints any join token that the node sends."""
     ctx = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     ctx.load_cert_chain(cert)
@@ -268,7 +270,7 @@ def impostor(address, root, cert):
         try:
             c = ctx.wrap_socket(server.accept()[0], server_side=True)
             c.settimeout(1)
-            c.sendall(frame(SETTINGS))
+            c.sendall(encode_frame(SETTINGS))
             received = b""
             while part := c.recv(65536):
                 received += part
@@ -276,15 +278,15 @@ def impostor(address, root, cert):
                     print("received the token:", received[received.index(b"SWMTKN"):][:85].decode(), flush=True)
                 elif len(received) > 150:  # enough for a whole request
                     head = encode_headers([(b":status", b"200"), (b"content-type", b"application/grpc")])
-                    c.sendall(frame(HEADERS, END_HEADERS, 1, head) +
-                              frame(DATA, 0, 1, grpc_message(field(1, roots))) +
-                              frame(HEADERS, END_HEADERS | END_STREAM, 1,
-                                    encode_headers([(b"grpc-status", b"0")])))
+                    c.sendall(encode_frame(HEADERS, END_HEADERS, 1, head) +
+                              encode_frame(DATA, 0, 1, grpc_message(encode_field(1, roots))) +
+                              encode_frame(HEADERS, END_HEADERS | END_STREAM, 1,
+                                           encode_headers([(b"grpc-status", b"0")])))
                     received = b""
         except (OSError, ssl.SSLError):
             continue
 
 
 if __name__ == "__main__":
-    {"idle": idle, "unfinished": unfinished, "early": early, "node": node, "images": images,
-     "impostor": impostor}[sys.argv[1]](*sys.argv[2:])
+    {"idle": open_idle_connections, "unfinished": begin_unfinished_calls, "early": send_early_call,
+     "node": pose_as_node, "images": report_many_images, "impostor": pose_as_manager}[sys.argv[1]](*sys.argv[2:])

@@ -7,8 +7,8 @@ LAB=${LAB:-ihostile}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 node_ip() { echo "192.168.77.$1"; }
-outside=(nsenter --net="/run/netns/swl-$LAB")
-hostile=(python3 "$here/hostile.py")
+from_outside=(nsenter --net="/run/netns/swl-$LAB")
+hostile_py=(python3 "$here/hostile.py")
 # Starts an attack that lasts until `stop_attack`, and waits for its first output. Don't pass a shell function:
 # it would run in a subshell, and `stop_attack` would kill only the subshell.
 start_attack() { # PROGRAM ARGUMENTS...
@@ -27,25 +27,25 @@ count_elections() { cat "$run"/n[123]/agent.log | grep -c '"event":"leading"'; }
 # Succeeds if there has been no election since `record_baseline`.
 # A busy machine may cause an occasional election by itself, whereas an effective attack causes one every time.
 # So after an election, this function repeats the attacks, and fails only if a second election follows.
-same_leader() {
-	is "$elections" count_elections && return
+leader_is_unchanged() {
+	is "$elections_before" count_elections && return
 	echo "there was an election; the longest scheduling delay on this machine was $(cat "$work/max-delay") ms"
 	[ -n "$repeat_attacks" ] || return
-	elections=$(count_elections)
+	elections_before=$(count_elections)
 	$repeat_attacks
-	is "$elections" count_elections
+	is "$elections_before" count_elections
 }
 record_baseline() { # saves the number of elections and the agents' pids, for `check_undisturbed` to compare
-	elections=$(count_elections)
-	agent_pids=$(cat "$run"/n[123]/agent.pid)
+	elections_before=$(count_elections)
+	agent_pids_before=$(cat "$run"/n[123]/agent.pid)
 }
 count_node_down_events() { ctl n1 events --since 10m --until now --filter type=node --format '{{json .}}' | grep -E '"n[123]"' | grep -ci down; }
 check_undisturbed() { # ATTACKER [FUNCTION]: FUNCTION repeats the attacks
 	repeat_attacks=${2:-}
-	check "$1: the leader is unchanged" same_leader
+	check "$1: the leader is unchanged" leader_is_unchanged
 	check "no other node went down" is 0 count_node_down_events
 	check "no agent has died" \
-		is "$agent_pids" sh -c "cat $run/n[123]/agent.pid | xargs -n 1 sh -c 'kill -0 \$0 && echo \$0'"
+		is "$agent_pids_before" sh -c "cat $run/n[123]/agent.pid | xargs -n 1 sh -c 'kill -0 \$0 && echo \$0'"
 }
 # manager_answers NODE-NUMBER: succeeds if that manager answers a call from n5. Because n5 is only a worker, the
 # expected answer is PERMISSION_DENIED.
@@ -63,7 +63,7 @@ managers_keep_answering() {
 }
 
 echo 0 >"$work/max-delay"
-python3 "$here/late.py" "$work/max-delay" &
+python3 "$here/late.py" "$work/max-delay" & # records the longest scheduling delay
 background_pids+=($!)
 start 5 4
 printf '\0\0\0\0\0' >"$work/empty" # a message without fields
@@ -75,20 +75,20 @@ record_baseline
 
 echo "== attacks from a stranger and from a container"
 stranger_attacks() {
-	for launcher in "${outside[*]}" "$lab exec n2 nsenter --net=$(netns n2 box)"; do
+	for launcher in "${from_outside[*]}" "$lab exec n2 nsenter --net=$(netns n2 box)"; do
 		# shellcheck disable=SC2086
-		start_attack $launcher "${hostile[@]}" idle "$(node_ip 1):2377" 2000
+		start_attack $launcher "${hostile_py[@]}" idle "$(node_ip 1):2377" 2000
 		check "idle connections do not lock anyone out" managers_keep_answering
 		stop_attack
 		# shellcheck disable=SC2086
-		start_attack $launcher "${hostile[@]}" idle "$(node_ip 3):2378" 1200
+		start_attack $launcher "${hostile_py[@]}" idle "$(node_ip 3):2378" 1200
 		check "an agent flooded with idle connections survives a change of published ports" \
 			within 15 ctl n1 service update -q --publish-add 8080:80 web
 		within 15 ctl n1 service update -d --publish-rm 80 web # the service may still be changing
 		stop_attack
 		# shellcheck disable=SC2086
-		start_attack $launcher "${hostile[@]}" unfinished "$(node_ip 2):2377" 1024
-		check "unfinished calls do not block others" managers_keep_answering
+		start_attack $launcher "${hostile_py[@]}" unfinished "$(node_ip 2):2377" 1024
+		check "unfinished calls do not block other calls" managers_keep_answering
 		stop_attack
 	done
 }
@@ -100,14 +100,14 @@ config_request() { # NAME: prints a ConfigCreate request, in hex
 	printf '0a%02x0a%02x%s1a0178' $((${#1} + 5)) ${#1} "$(printf '%s' "$1" | od -An -tx1 | tr -d ' \n')"
 }
 create_config_as() { # NODE MANAGER-NUMBER NAME: calls that manager with the node's key, on behalf of an operator
-	"${outside[@]}" "${hostile[@]}" early "$work/$1" "$(node_ip "$2"):2377" \
+	"${from_outside[@]}" "${hostile_py[@]}" early "$work/$1" "$(node_ip "$2"):2377" \
 		/swarm.v1.Control/ConfigCreate "$(config_request "$3")"
 }
 config_exists() { says "^$1\$" ctl n1 config ls --format '{{.Name}}'; }
 for i in 1 2 3; do create_config_as n1 $i good; done
 check "a manager can call on behalf of an operator" within 5 config_exists good
 check "n4 is demoted" ctl n1 node demote n4
-check "it is no longer a Raft member" within 20 is "" manager_state n4
+check "n4 is no longer a Raft member" within 20 is "" manager_state n4
 for i in 1 2 3; do create_config_as n4 $i "demoted$i"; done
 "$lab" kill n4 all
 check "n4 is removed" ctl n1 node rm --force n4
@@ -118,31 +118,31 @@ check_undisturbed "a former manager"
 
 echo "== a key stolen from a worker"
 "$lab" kill n5 agent
-tasks=$(ctl n1 service ps web --no-trunc -q --filter desired-state=running)
-as_n5=("$lab" exec n5 "${hostile[@]}" node "$work/n5" "$(node_ip 2):2377")
-start_attack "${as_n5[@]}" nothing
-check "the attacker opens a session as that node" \
+task_ids=$(ctl n1 service ps web --no-trunc -q --filter desired-state=running)
+pose_as_n5=("$lab" exec n5 "${hostile_py[@]}" node "$work/n5" "$(node_ip 2):2377")
+start_attack "${pose_as_n5[@]}" nothing
+check "the attacker opens a session as n5" \
 	within 10 says '^stolen Ready' ctl n1 node ls --format '{{.Hostname}} {{.Status}}'
 stop_attack
 worker_sends_too_much() {
 	for payload in huge-status many-statuses empty-statuses huge-hostname; do
-		start_attack "${as_n5[@]}" $payload
+		start_attack "${pose_as_n5[@]}" $payload
 		check "managers still answer when the attacker sends too much: $payload" managers_keep_answering
 		stop_attack
 	done
 }
 worker_sends_too_much
 # shellcheck disable=SC2086
-start_attack "${as_n5[@]}" tasks $tasks
+start_attack "${pose_as_n5[@]}" tasks $task_ids
 check "writes succeed while the attacker reports on other nodes' tasks" ctl n1 service update -q --label-add a=b web
-check "those tasks are unchanged" is "$tasks" ctl n1 service ps web --no-trunc -q --filter desired-state=running
+check "those tasks are unchanged" is "$task_ids" ctl n1 service ps web --no-trunc -q --filter desired-state=running
 stop_attack
-start_attack "${as_n5[@]}" address "$(node_ip 1)"
+start_attack "${pose_as_n5[@]}" address "$(node_ip 1)"
 check "the attacker's claim to another node's address is refused" within 10 says "$(node_ip 1) belongs to node" ctl n1 node inspect "$(ctl n1 node ls --format '{{.ID}} {{.Hostname}}' | awk '$2 == "stolen" { print $1 }')"
 check "the other node stays up" node_is n1 ready
 stop_attack
 worker_reports_images() {
-	on n5 "${hostile[@]}" images "$work/n5" "$(node_ip 1):2377" "$(node_ip 2):2377" "$(node_ip 3):2377"
+	on n5 "${hostile_py[@]}" images "$work/n5" "$(node_ip 1):2377" "$(node_ip 2):2377" "$(node_ip 3):2377"
 	check "managers still answer after the attacker reports a million image names" managers_keep_answering
 }
 worker_reports_images
@@ -157,7 +157,7 @@ openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -su
 cat "$work/key" >>"$work/own.pem"
 "$lab" start n4
 check "n4 has left the cluster" within 15 says 'not in a cluster|agent|inactive' ctl n4 info
-start_attack "$lab" exec n5 "${hostile[@]}" impostor "$(node_ip 5):7777" "$work/n1/ca.pem" "$work/own.pem"
+start_attack "$lab" exec n5 "${hostile_py[@]}" impostor "$(node_ip 5):7777" "$work/n1/ca.pem" "$work/own.pem"
 check "joining through an impostor is refused" says 'not in the cluster|added' ctl n4 join --skip-check managers --token "$(ctl n1 join-token -q manager)" --advertise-addr "$(node_ip 4)" "$(node_ip 5):7777"
 check "the impostor never sees the token" not grep SWMTKN "$work/attack"
 stop_attack

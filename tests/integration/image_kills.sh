@@ -8,11 +8,11 @@ LAB=${LAB:-tkill}
 
 registry=192.168.77.250:5000
 export SOURCE_DATE_EPOCH=0 # makes builds reproducible, so that their digests can be compared
-kills=${KILLS:-20}
+n_kills=${KILLS:-20}
 seed=${SEED:-$((RANDOM * 32768 + RANDOM))}
 RANDOM=$seed
 echo "SEED=$seed"
-store=/var/lib/swarm-lab/$LAB/n2/images
+image_store=/var/lib/swarm-lab/$LAB/n2/images
 n2_run=$run/n2/run
 
 mkdir -p "$work/ctx/src" "$work/root"
@@ -61,13 +61,13 @@ build_leftovers() {
 	on n2 awk -v d="$n2_run/build/" \
 		'index($2, d) == 1 && ($2 != d "secrets" || n++) { print "mounted: " $2 }' /proc/mounts
 	containers n2
-	ls "$store/tmp"
+	ls "$image_store/tmp"
 	true
 }
-# Compares the image store's folders with its database. Lists folders without a row, rows without a folder, and
-# unreferenced layers.
+# Compares the image store's folders with its database. Lists layers that are only on disk, only in the database, or
+# not referenced.
 store_leftovers() {
-	python3 - "$store" <<'PY'
+	python3 - "$image_store" <<'PY'
 import os, sqlite3, sys
 store = sys.argv[1]
 db = sqlite3.connect(f"file:{store}/images.db?mode=ro", uri=True)
@@ -96,13 +96,13 @@ echo "a build takes $build_ms ms, and a pull takes $pull_ms ms"
 
 ctl n1 image save "$registry/kill/app:1" >"$work/app.tar"
 operations=(build pull load pull-registry build push)
-for ((i = 0; i < kills; i++)); do
-	kind=${operations[i % ${#operations[@]}]}
+for ((i = 0; i < n_kills; i++)); do
+	operation=${operations[i % ${#operations[@]}]}
 	remove_image "$registry/kill/app:1" >/dev/null 2>&1
-	[ $kind != pull-registry ] || "$lab" cut n1 n2 # leaves the registry as the only source
-	case $kind in
+	[ $operation != pull-registry ] || "$lab" cut n1 n2 # leaves the registry as the only source
+	case $operation in
 	build)
-		[ $((i % 6)) = 0 ] || build n2 >/dev/null 2>&1 # every other build starts with a populated cache
+		[ $((i % 6)) = 0 ] || build n2 >/dev/null 2>&1 # half of the builds start with a populated cache
 		delay_ms=$((RANDOM % (build_ms + 1)))
 		build n2 $([ $((i % 6)) = 0 ] || echo --no-cache) >"$work/client" 2>&1 &
 		;;
@@ -126,8 +126,8 @@ for ((i = 0; i < kills; i++)); do
 	"$lab" kill n2 agent
 	wait $client_pid
 	"$lab" heal
-	"$lab" start n2 >/dev/null 2>&1 || bad "n2 does not start after kill $((i + 1)), during a $kind after $delay_ms ms"
-	check "kill $((i + 1)), during a $kind after $delay_ms ms: nothing is left behind" \
+	"$lab" start n2 >/dev/null 2>&1 || bad "n2 does not start after kill $((i + 1)), $delay_ms ms into '$operation'"
+	check "kill $((i + 1)), $delay_ms ms into '$operation': nothing is left behind" \
 		within 10 is "" build_leftovers
 done
 
@@ -136,14 +136,15 @@ check "interrupted work can be pruned" ctl n2 image prune -a
 check "the image store's folders match its database" within 5 is "" store_leftovers
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
 check "a pull works" within 20 pull "$registry/kill/app:1"
-check "the digests are correct" is "$expected_index" image_index n2
+check "the image has the expected digests" is "$expected_index" image_index n2
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
 check "a build works" build n2 --no-cache
-check "the digests are correct" is "$expected_index" image_index n2
-check "no secret is on the disk" not grep -rqa secret-4711 "$store" "$run/n2/agent.log"
+check "the image has the expected digests" is "$expected_index" image_index n2
+check "no secret is on the disk" not grep -rqa secret-4711 "$image_store" "$run/n2/agent.log"
 check "the image store's folders still match its database" is "" store_leftovers
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
-rm -rf "$store/pool" # files from build contexts, which are kept for the next build
-check "the store is empty when everything is removed" within 5 is "" sh -c "ls '$store/l' '$store/s' '$store/tmp' '$store/part' 2>/dev/null | grep -v ':\$' | grep ."
+rm -rf "$image_store/pool" # the pool keeps files from build contexts for the next build
+check "the store is empty when everything is removed" \
+	within 5 is "" sh -c "ls '$image_store/l' '$image_store/s' '$image_store/tmp' '$image_store/part' 2>/dev/null | grep -v ':\$' | grep ."
 
 finish

@@ -1,39 +1,39 @@
 #!/bin/bash
-# Ports published on every node, as seen by the client and by the task. The client runs on the lab's switch, outside
-# the three nodes.
+# Tests ports that are published on every node, from the point of view of both the client and the task. The client is
+# outside the cluster of three nodes. The tasks run echo.py, which answers with its name and the client's address.
 set -uo pipefail
 LAB=${LAB:-ingress}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-client=192.168.77.254 client6=fd77::254 # node nN has 192.168.77.N and fd77::N
+client_ip=192.168.77.254 client_ip6=fd77::254 # node nN has 192.168.77.N and fd77::N
 
-outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
-ask() { outside python3 "$here/echo.py" ask "$@"; } # tcp|udp HOST PORT [SOURCE-PORT [BYTES]]
-# answers NODE SERVICE NAME PORT: succeeds if the node can reach the server that `serve` started
-answers() {
+run_outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
+ask_from_outside() { run_outside python3 "$here/echo.py" ask "$@"; } # tcp|udp HOST PORT [SOURCE-PORT [BYTES]]
+# echo_server_answers NODE SERVICE NAME PORT: succeeds if the node can reach the task's echo server
+echo_server_answers() {
 	local ns address
 	ns=$(netns "$1" "$2")
 	address=$(on "$1" nsenter --net="$ns" ip -o -4 addr show dev eth1 2>/dev/null | awk '{ sub("/.*", "", $4); print $4 }')
 	on "$1" python3 "$here/echo.py" ask tcp "${address:-0.0.0.0}" "$4" | grep -q "^$3 "
 }
-# serve_with_retries NODE SERVICE NAME PORT: like serve, but retries until the server answers, because `service ps`
-# may still show the old task right after a crash.
-serve_with_retries() {
+# start_echo_server_with_retries NODE SERVICE NAME PORT: like start_echo_server, but retries until the server answers,
+# because `service ps` may still show the old task right after a crash.
+start_echo_server_with_retries() {
 	local try
 	for try in 1 2 3 4 5 6 7 8 9 10; do
-		serve "$@"
-		within 2 answers "$@" && return 0
+		start_echo_server "$@"
+		within 2 echo_server_answers "$@" && return 0
 		kill "${background_pids[-1]}" 2>/dev/null
 	done
 	return 1
 }
-# serve NODE SERVICE NAME PORT: starts echo.py in the network of the service's task; its answers begin with NAME
-serve() {
+# start_echo_server NODE SERVICE NAME PORT: starts echo.py in the task's network; its answers begin with NAME
+start_echo_server() {
 	local ns
 	ns=$(netns "$1" "$2")
 	on "$1" nsenter --net="$ns" python3 "$here/echo.py" serve "$3" "$4" >/dev/null 2>&1 &
 	background_pids+=($!)
 }
-export -f ctl outside ask on netns within
+export -f ctl run_outside ask_from_outside on netns within
 export lab here LAB work run
 
 cat >"$work/stack.yml" <<'YML'
@@ -65,7 +65,7 @@ services:
     networks: [net]
     ports: [ "[fd77::1]:5434:9000" ]
     deploy: { placement: { constraints: [node.hostname == n2] } }
-  at:
+  iface:
     image: busybox
     command: sleep 100000
     networks: [net]
@@ -101,41 +101,41 @@ start 3 3
 add_ipv6_addresses() {
 	local n
 	for n in 1 2 3; do on n$n ip -6 address add fd77::$n/64 dev eth0 nodad || return 1; done
-	outside ip -6 address add $client6/64 \
-		dev "$(outside ip -o -4 addr show | awk -v a="$client" 'index($4, a "/") { print $2 }')" nodad
+	run_outside ip -6 address add $client_ip6/64 \
+		dev "$(run_outside ip -o -4 addr show | awk -v a="$client_ip" 'index($4, a "/") { print $2 }')" nodad
 }
 check "the nodes and the client get IPv6 addresses" add_ipv6_addresses
 check "stack deploy converges" ctl n1 stack deploy -c "$work/stack.yml" t
-serve n2 t_remote remote 9000
-for n in n1 n2 n3; do serve $n t_all $n 9000; done
-serve n2 t_bound bound 9000
-serve n2 t_bound6 bound6 9000
-serve n2 t_at at 9000
-serve n3 t_host host 9000
-serve n3 t_auto auto 9000
+start_echo_server n2 t_remote remote 9000
+for n in n1 n2 n3; do start_echo_server $n t_all $n 9000; done
+start_echo_server n2 t_bound bound 9000
+start_echo_server n2 t_bound6 bound6 9000
+start_echo_server n2 t_iface iface 9000
+start_echo_server n3 t_host host 9000
+start_echo_server n3 t_auto auto 9000
 
 echo "== the task sees the client's address"
 for n in 1 2 3; do
 	check "TCP via n$n reaches a task on n2" \
-		within 5 bash -c "ask tcp 192.168.77.$n 9000 | grep -q '^remote $client '"
-	check "UDP via n$n reaches a task on n2 whose port differs from the published one" \
-		within 5 bash -c "ask udp 192.168.77.$n 9001 | grep -q '^remote $client '"
+		within 5 bash -c "ask_from_outside tcp 192.168.77.$n 9000 | grep -q '^remote $client_ip '"
+	check "UDP via n$n reaches a task on n2 through a remapped port" \
+		within 5 bash -c "ask_from_outside udp 192.168.77.$n 9001 | grep -q '^remote $client_ip '"
 done
 for n in 1 2 3; do
 	check "TCP over IPv6 via n$n reaches a task on n2" \
-		within 5 bash -c "ask tcp fd77::$n 9000 | grep -q '^remote $client6 '"
-	check "UDP over IPv6 via n$n reaches a task on n2 whose port differs from the published one" \
-		within 5 bash -c "ask udp fd77::$n 9001 | grep -q '^remote $client6 '"
+		within 5 bash -c "ask_from_outside tcp fd77::$n 9000 | grep -q '^remote $client_ip6 '"
+	check "UDP over IPv6 via n$n reaches a task on n2 through a remapped port" \
+		within 5 bash -c "ask_from_outside udp fd77::$n 9001 | grep -q '^remote $client_ip6 '"
 done
 check "the client's port is preserved over IPv6" bash -c \
-	"ask tcp fd77::1 9000 40003 | grep -q '^remote $client6 40003 ' &&
-	ask udp fd77::1 9001 40004 | grep -q '^remote $client6 40004 '"
+	"ask_from_outside tcp fd77::1 9000 40003 | grep -q '^remote $client_ip6 40003 ' &&
+	ask_from_outside udp fd77::1 9001 40004 | grep -q '^remote $client_ip6 40004 '"
 check "the client's port is preserved" bash -c \
-	"ask tcp 192.168.77.1 9000 40001 | grep -q '^remote $client 40001 ' &&
-	ask udp 192.168.77.1 9001 40002 | grep -q '^remote $client 40002 '"
+	"ask_from_outside tcp 192.168.77.1 9000 40001 | grep -q '^remote $client_ip 40001 ' &&
+	ask_from_outside udp 192.168.77.1 9001 40002 | grep -q '^remote $client_ip 40002 '"
 # tally_answers PROTOCOL [HOST]: sends six requests, and prints the number of answers per node, as in "2n1 2n2 2n3 "
 tally_answers() {
-	for i in 1 2 3 4 5 6; do ask "$1" "${2:-192.168.77.1}" 9100 | cut -d' ' -f1; done |
+	for i in 1 2 3 4 5 6; do ask_from_outside "$1" "${2:-192.168.77.1}" 9100 | cut -d' ' -f1; done |
 		sort | uniq -c | awk '{ print $1 $2 }' | tr '\n' ' '
 }
 export -f tally_answers
@@ -147,8 +147,8 @@ check "UDP over IPv6: every task of a service answers in turn" \
 	within 5 bash -c "[ \"\$(tally_answers udp fd77::1)\" = '2n1 2n2 2n3 ' ]"
 
 echo "== simultaneous connections from one client port to three nodes"
-hold() { outside python3 "$here/echo.py" hold "$@"; }
-cat >"$work/three.py" <<'PY'
+hold_connection() { run_outside python3 "$here/echo.py" hold "$@"; }
+cat >"$work/three_connections.py" <<'PY'
 import socket, sys
 node_prefix, client, wildcard = sys.argv[1:]
 held = []
@@ -168,9 +168,9 @@ for _ in range(3):
 print("three")
 PY
 check "all three connections work and keep the client's address" \
-	outside python3 "$work/three.py" 192.168.77. $client 0.0.0.0
+	run_outside python3 "$work/three_connections.py" 192.168.77. $client_ip 0.0.0.0
 check "IPv6: all three connections work and keep the client's address" \
-	outside python3 "$work/three.py" fd77:: $client6 ::
+	run_outside python3 "$work/three_connections.py" fd77:: $client_ip6 ::
 
 echo "== from nodes and containers"
 for a in 127.0.0.1 192.168.77.1 192.168.77.2; do
@@ -197,53 +197,64 @@ check "a container connects to another node's port over IPv6" bash -c \
 
 echo "== restricted and unpublished ports"
 check "127.0.0.1:5432 answers on the node" bash -c "on n1 python3 $here/echo.py ask tcp 127.0.0.1 5432 | grep -q ^bound"
-check "127.0.0.1:5432 is unreachable from outside" bash -c "! ask tcp 192.168.77.1 5432"
+check "127.0.0.1:5432 is unreachable from outside" bash -c "! ask_from_outside tcp 192.168.77.1 5432"
 check "a port bound to one node's address answers from outside" \
-	bash -c "ask tcp 192.168.77.1 5433 | grep -q '^bound $client '"
-check "the port is closed on another node" bash -c "! ask tcp 192.168.77.2 5433"
+	bash -c "ask_from_outside tcp 192.168.77.1 5433 | grep -q '^bound $client_ip '"
+check "the port is closed on another node" bash -c "! ask_from_outside tcp 192.168.77.2 5433"
 check "a port bound to one node's IPv6 address answers from outside" \
-	bash -c "ask tcp fd77::1 5434 | grep -q '^bound6 $client6 '"
+	bash -c "ask_from_outside tcp fd77::1 5434 | grep -q '^bound6 $client_ip6 '"
 check "the port is closed on another node, and over IPv4" \
-	bash -c "ask tcp fd77::2 5434 | grep -q Refused && ask tcp 192.168.77.1 5434 | grep -q Refused"
+	bash -c "ask_from_outside tcp fd77::2 5434 | grep -q Refused &&
+	ask_from_outside tcp 192.168.77.1 5434 | grep -q Refused"
 check "a port bound to an interface answers over IPv4 and IPv6" \
-	bash -c "ask tcp 192.168.77.1 9700 | grep -q '^at $client ' && ask tcp fd77::3 9700 | grep -q '^at $client6 '"
-check "a port bound to an interface is closed on all others, even if its own interface is missing" bash -c \
-	"ask tcp 192.168.77.1 9701 | grep -q Refused &&
+	bash -c "ask_from_outside tcp 192.168.77.1 9700 | grep -q '^iface $client_ip ' &&
+	ask_from_outside tcp fd77::3 9700 | grep -q '^iface $client_ip6 '"
+check "a port bound to one interface, even a missing one, is closed on all other interfaces" bash -c \
+	"ask_from_outside tcp 192.168.77.1 9701 | grep -q Refused &&
 	on n1 python3 $here/echo.py ask tcp 127.0.0.1 9700 | grep -q Refused"
 check "a port can be bound to both an interface and an address" \
-	bash -c "ask tcp 192.168.77.3 9702 | grep -q '^at $client ' && ask tcp 192.168.77.1 9702 | grep -q Refused"
+	bash -c "ask_from_outside tcp 192.168.77.3 9702 | grep -q '^iface $client_ip ' &&
+	ask_from_outside tcp 192.168.77.1 9702 | grep -q Refused"
 check "a host-mode port can be bound to an interface" \
-	bash -c "ask tcp 192.168.77.2 9703 | grep -q '^at $client ' && ask tcp 192.168.77.1 9703 | grep -q Refused"
+	bash -c "ask_from_outside tcp 192.168.77.2 9703 | grep -q '^iface $client_ip ' &&
+	ask_from_outside tcp 192.168.77.1 9703 | grep -q Refused"
 check "an invalid interface name is refused" bash -c "ctl n1 service create --name odd --publish target=80,published=9710,interface='a b' busybox 2>&1 | grep -q 'not an interface name'"
-outside ip route add 198.18.0.0/15 via 192.168.77.1
-outside ip route add 172.18.0.0/16 via 192.168.77.1
+run_outside ip route add 198.18.0.0/15 via 192.168.77.1
+run_outside ip route add 172.18.0.0/16 via 192.168.77.1
 internal6=fd6e:86b3:4c05:: # the internal IPv6 prefix; see overlay/addr.h
-outside ip -6 route add $internal6/48 via fd77::1
+run_outside ip -6 route add $internal6/48 via fd77::1
 check "internal IPv6 addresses of nodes and containers are not reachable from outside" bash -c \
-	"! ask tcp ${internal6}198.18.0.1 9000 && ! ask tcp ${internal6}198.18.0.1 5434 &&
-	! ask tcp ${internal6}172.18.0.2 9000"
-check "the node's internal address is not reachable from outside" bash -c "! ask tcp 198.18.0.1 9000 && ! ask tcp 198.18.0.1 5432"
-check "a container is not reachable from outside" bash -c "! ask tcp 172.18.0.2 9000"
-check "a port that is not published is refused" bash -c "ask tcp 192.168.77.1 9999 | grep -q Refused"
+	"! ask_from_outside tcp ${internal6}198.18.0.1 9000 && ! ask_from_outside tcp ${internal6}198.18.0.1 5434 &&
+	! ask_from_outside tcp ${internal6}172.18.0.2 9000"
+check "the node's internal address is not reachable from outside" \
+	bash -c "! ask_from_outside tcp 198.18.0.1 9000 && ! ask_from_outside tcp 198.18.0.1 5432"
+check "a container is not reachable from outside" bash -c "! ask_from_outside tcp 172.18.0.2 9000"
+check "a port that is not published is refused" bash -c "ask_from_outside tcp 192.168.77.1 9999 | grep -q Refused"
 
 echo "== host mode and automatically assigned ports"
-check "a host-mode port answers on the task's node" bash -c "ask tcp 192.168.77.3 9300 | grep -q '^host $client '"
-check "a host-mode port answers over IPv6" bash -c "ask tcp fd77::3 9300 | grep -q '^host $client6 '"
-check "a host-mode port is closed on other nodes" bash -c "ask tcp 192.168.77.1 9300 | grep -q Refused"
-check "a host-mode port can be restricted to 127.0.0.1" bash -c "on n3 python3 $here/echo.py ask tcp 127.0.0.1 9301 | grep -q ^host && ! ask tcp 192.168.77.3 9301"
+check "a host-mode port answers on the task's node" \
+	bash -c "ask_from_outside tcp 192.168.77.3 9300 | grep -q '^host $client_ip '"
+check "a host-mode port answers over IPv6" bash -c "ask_from_outside tcp fd77::3 9300 | grep -q '^host $client_ip6 '"
+check "a host-mode port is closed on other nodes" bash -c "ask_from_outside tcp 192.168.77.1 9300 | grep -q Refused"
+check "a host-mode port can be restricted to 127.0.0.1" \
+	bash -c "on n3 python3 $here/echo.py ask tcp 127.0.0.1 9301 | grep -q ^host &&
+	! ask_from_outside tcp 192.168.77.3 9301"
 assigned_port=$(ctl n1 service ls --format '{{.Name}} {{.Ports}}' | sed -n 's/^t_auto .*:\([0-9]*\)->.*/\1/p')
 check "the assigned port is 30000 or higher" test "${assigned_port:-0}" -ge 30000
-check "it answers on another node" bash -c "ask tcp 192.168.77.1 ${assigned_port:-1} | grep -q '^auto $client '"
+check "the assigned port answers on another node" \
+	bash -c "ask_from_outside tcp 192.168.77.1 ${assigned_port:-1} | grep -q '^auto $client_ip '"
 
 echo "== a service without tasks"
-check "TCP is refused at once" bash -c "ask tcp 192.168.77.1 9500 | grep -q Refused"
-check "UDP is refused at once" bash -c "ask udp 192.168.77.1 9500 | grep -q Refused"
-check "both are refused at once over IPv6" \
-	bash -c "ask tcp fd77::1 9500 | grep -q Refused && ask udp fd77::1 9500 | grep -q Refused"
+check "TCP is refused at once" bash -c "ask_from_outside tcp 192.168.77.1 9500 | grep -q Refused"
+check "UDP is refused at once" bash -c "ask_from_outside udp 192.168.77.1 9500 | grep -q Refused"
+check "TCP and UDP are refused at once over IPv6" \
+	bash -c "ask_from_outside tcp fd77::1 9500 | grep -q Refused &&
+	ask_from_outside udp fd77::1 9500 | grep -q Refused"
 check "the routing mesh refuses connections if the task is not listening" bash -c \
 	"ctl n1 service create -q --name closed -p 9600:9777 --constraint node.hostname==n2 busybox sleep 100000 &&
-	within 10 bash -c \"ask tcp 192.168.77.1 9600 | grep -q Refused\" && ask udp 192.168.77.1 9600 >/dev/null;
-	ask tcp 192.168.77.1 9600 | grep -q Refused && ask tcp fd77::1 9600 | grep -q Refused"
+	within 10 bash -c \"ask_from_outside tcp 192.168.77.1 9600 | grep -q Refused\" &&
+	ask_from_outside udp 192.168.77.1 9600 >/dev/null;
+	ask_from_outside tcp 192.168.77.1 9600 | grep -q Refused && ask_from_outside tcp fd77::1 9600 | grep -q Refused"
 
 echo "== swarmctl net check probes the published ports"
 net_check() { ctl n1 net check "$@"; }
@@ -255,7 +266,7 @@ fails_with() { # PATTERN COMMAND...: succeeds if the command exits with 1 and it
 	[ $status = 1 ] && grep -qE -- "$pattern" <<<"$out" ||
 		{ echo "expected status 1 and /$pattern/, got $status: $out"; return 1; }
 }
-working_services="t_remote t_all t_bound t_bound6 t_at t_host t_auto t_empty"
+working_services="t_remote t_all t_bound t_bound6 t_iface t_host t_auto t_empty"
 # shellcheck disable=SC2086
 check "all probes pass" net_check $working_services
 check "a TCP port is probed" says '^t_remote +9000/tcp +\* +\* +ok on 3 nodes, slowest [0-9.]+ ms$' net_check t_remote
@@ -267,7 +278,7 @@ check "a port bound to 127.0.0.1 is probed on every node" \
 check "a port bound to an IPv6 address is probed" \
 	says '^t_bound6 +\[fd77::1\]:5434/tcp .* ok on 1 node,' net_check t_bound6
 check "a port bound to an interface is not probed" \
-	says '^t_at +9700/tcp +- +- +not probed: it is published on one interface only' net_check t_at
+	says '^t_iface +9700/tcp +- +- +not probed: it is published on one interface only' net_check t_iface
 check "a port without a task is not probed" \
 	says '^t_empty +9500/tcp +- +- +no running task, and none is desired' net_check t_empty
 check "--all lists every probe: from each node to itself and to the next node" bash -c \
@@ -293,7 +304,7 @@ check "an unknown service is reported" fails_with 'nothing' net_check nothing
 
 echo "== datagrams from a client that keeps sending from one port"
 for a in 192.168.77.3 fd77::3; do
-	for p in 9800 9801; do ask udp $a $p 42000; done
+	for p in 9800 9801; do ask_from_outside udp $a $p 42000; done
 done >/dev/null 2>&1
 late_options="--detach --constraint node.hostname==n3 --stop-grace-period 1s"
 # shellcheck disable=SC2086
@@ -305,16 +316,16 @@ check "two services publish ports that the client is already sending to" bash -c
 within 10 runs n1 late1 1 && within 10 runs n1 late2 1
 check_udp_reply() { # TITLE SERVER-NAME PORT
 	check "$1" within 5 bash -c \
-		"ask udp 192.168.77.3 $3 42000 | grep -q '^$2 $client 42000 ' &&
-		ask udp fd77::3 $3 42000 | grep -q '^$2 $client6 42000 '"
+		"ask_from_outside udp 192.168.77.3 $3 42000 | grep -q '^$2 $client_ip 42000 ' &&
+		ask_from_outside udp fd77::3 $3 42000 | grep -q '^$2 $client_ip6 42000 '"
 }
-serve n3 late1 first 9000
-serve n3 late2 first 9000
+start_echo_server n3 late1 first 9000
+start_echo_server n3 late2 first 9000
 check_udp_reply "the task replies in host mode" first 9800
 check_udp_reply "the task replies in ingress mode" first 9801
 for s in late1 late2; do ctl n1 service update -q --env-add A=1 $s >/dev/null; done
-serve n3 late1 second 9000
-serve n3 late2 second 9000
+start_echo_server n3 late1 second 9000
+start_echo_server n3 late2 second 9000
 check_udp_reply "the replacement task replies in host mode" second 9800
 check_udp_reply "the replacement task replies in ingress mode" second 9801
 
@@ -324,11 +335,13 @@ check "a second service on the same port is refused, and the error names the por
 
 echo "== packet sizes"
 for bytes in 1400 8000; do
-	check "a datagram of $bytes bytes passes both ways" within 4 bash -c "ask udp 192.168.77.1 9001 0 $bytes | grep -q ' $bytes'"
-	check "a datagram of $bytes bytes passes both ways over IPv6" within 8 bash -c "ask udp fd77::1 9001 0 $bytes | grep -q ' $bytes'"
+	check "a datagram of $bytes bytes passes both ways" \
+		within 4 bash -c "ask_from_outside udp 192.168.77.1 9001 0 $bytes | grep -q ' $bytes'"
+	check "a datagram of $bytes bytes passes both ways over IPv6" \
+		within 8 bash -c "ask_from_outside udp fd77::1 9001 0 $bytes | grep -q ' $bytes'"
 done
 
-cat >"$work/edge.py" <<'PY'
+cat >"$work/path_mtu.py" <<'PY'
 import socket, sys, time
 is_ipv6 = ":" in sys.argv[1]
 s = socket.socket(socket.AF_INET6 if is_ipv6 else socket.AF_INET, socket.SOCK_DGRAM)
@@ -344,66 +357,67 @@ except OSError as e:
 PY
 for a in 192.168.77.1 fd77::1; do
 	check "a client that sends to $a learns the smaller path MTU" \
-		bash -c "outside python3 $work/edge.py $a | grep -q 'OSError 90'" # EMSGSIZE
+		bash -c "run_outside python3 $work/path_mtu.py $a | grep -q 'OSError 90'" # EMSGSIZE
 done
 
 echo "== agents and nodes die"
 for n in n1 n2 n3; do "$lab" kill $n agent; "$lab" start $n; done
 for n in 1 2 3; do
-	check "n$n answers while its agent restarts" bash -c \
-		"ask tcp 192.168.77.$n 9000 | grep -q '^remote $client ' &&
-		ask tcp fd77::$n 9000 | grep -q '^remote $client6 '"
+	check "n$n answers right after its agent has restarted" bash -c \
+		"ask_from_outside tcp 192.168.77.$n 9000 | grep -q '^remote $client_ip ' &&
+		ask_from_outside tcp fd77::$n 9000 | grep -q '^remote $client_ip6 '"
 done
-# The coprocess HELD keeps one connection open. For each line of input, it sends a request and prints the answer.
-coproc HELD { hold tcp 192.168.77.1 9000; }
-echo >&"${HELD[1]}"
-read -r -t "$(scaled 5)" line <&"${HELD[0]}"
+# The coprocess LONG_LIVED keeps one connection open. For each line of input, it sends a request and prints the answer.
+coproc LONG_LIVED { hold_connection tcp 192.168.77.1 9000; }
+echo >&"${LONG_LIVED[1]}"
+read -r -t "$(scaled 5)" line <&"${LONG_LIVED[0]}"
 check "a long-lived connection is opened" test "${line%% *}" = remote
 for n in n1 n2 n3; do "$lab" kill $n agent; "$lab" start $n; done
-# Publish a new port as a marker: once an agent has a rule for it, it has also rewritten the rules for the old ports.
+# Publish a new port as a marker. An agent that has a rule for the new port has also rewritten the old ports' rules.
 ctl n1 service create -q -d --name marker --constraint node.hostname==n1 --stop-signal KILL -p 9377:9000 busybox sleep 100000 >/dev/null
 for n in n1 n2 n3; do
 	check "the restarted agent on $n has written its rules" within 30 says '\b9377\b' on $n nft list ruleset
 done
 ctl n1 service rm marker >/dev/null
-echo >&"${HELD[1]}"
-read -r -t "$(scaled 5)" line <&"${HELD[0]}"
+echo >&"${LONG_LIVED[1]}"
+read -r -t "$(scaled 5)" line <&"${LONG_LIVED[0]}"
 check "the connection survives the restart of all agents" test "${line%% *}" = remote
 "$lab" cut n2
-check "only the task's node is down" within 10 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -i down | tr '\n' ' ' | grep -qix 'n2 down '"
+check "n2, which runs the task, is the only node that is down" \
+	within 10 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -i down | tr '\n' ' ' | grep -qix 'n2 down '"
 check "net check reports the dead node" fails_with '^- +- +n2 +- +node n2 is down' net_check
 # This is retried, because a probe may be sent to n2 until n2's tasks have been removed from the rules.
 check "net check probes the other nodes" \
 	within 5 fails_with '^t_all +9100/tcp +\* +\* +ok on 2 nodes' net_check t_all
-echo >&"${HELD[1]}"
-read -r -t "$(scaled 5)" line <&"${HELD[0]}"
+echo >&"${LONG_LIVED[1]}"
+read -r -t "$(scaled 5)" line <&"${LONG_LIVED[0]}"
 check "a connection to a dead node is reset (got: $line)" test "$line" = ConnectionResetError
 "$lab" heal
 check "n2 is back" within 15 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -qi 'n2 ready'"
 check "everything converges again" within 20 bash -c "[ \"\$(ctl n1 service ps t_remote --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -c 'n2 Running')\" = 1 ]"
-serve_with_retries n2 t_remote remote 9000
+start_echo_server_with_retries n2 t_remote remote 9000
 check "the port answers again via every node" within 5 bash -c \
-	"for n in 1 2 3; do ask tcp 192.168.77.\$n 9000 | grep -q '^remote $client ' &&
-	ask tcp fd77::\$n 9000 | grep -q '^remote $client6 ' || exit 1; done"
+	"for n in 1 2 3; do ask_from_outside tcp 192.168.77.\$n 9000 | grep -q '^remote $client_ip ' &&
+	ask_from_outside tcp fd77::\$n 9000 | grep -q '^remote $client_ip6 ' || exit 1; done"
 
 echo "== everything is killed"
 for n in n1 n2 n3; do "$lab" kill $n all; done
 for n in n1 n2 n3; do "$lab" start $n; done
 check "the tasks are back" within 40 bash -c "[ \"\$(ctl n1 service ps t_remote --filter desired-state=running --format '{{.CurrentState}}' | grep -c ^Running)\" = 1 ]"
-serve_with_retries n2 t_remote remote 9000
+start_echo_server_with_retries n2 t_remote remote 9000
 check "the port answers via every node" within 10 bash -c \
-	"for n in 1 2 3; do ask tcp 192.168.77.\$n 9000 | grep -q '^remote $client ' &&
-	ask tcp fd77::\$n 9000 | grep -q '^remote $client6 ' || exit 1; done"
+	"for n in 1 2 3; do ask_from_outside tcp 192.168.77.\$n 9000 | grep -q '^remote $client_ip ' &&
+	ask_from_outside tcp fd77::\$n 9000 | grep -q '^remote $client_ip6 ' || exit 1; done"
 
 echo "== an agent hangs"
-pid=$(cat "$run/n2/agent.pid")
-kill -STOP "$pid"
-began=$SECONDS
+agent_pid=$(cat "$run/n2/agent.pid")
+kill -STOP "$agent_pid"
+start_s=$SECONDS
 check "net check names the node whose agent hangs" \
 	fails_with '^- +- +n2 +- +node n2 (did not answer|is down)' net_check t_all
-check "net check waits only a few seconds for it (got: $((SECONDS - began)))" \
-	test $((SECONDS - began)) -le "$(scaled 15)"
+check "net check waits only a few seconds for that node (it took $((SECONDS - start_s)) s)" \
+	test $((SECONDS - start_s)) -le "$(scaled 15)"
 check "the other nodes still run their probes" fails_with '^t_all +9100/tcp +n1 +n1 ' net_check --all t_all
-kill -CONT "$pid"
+kill -CONT "$agent_pid"
 
 finish

@@ -7,10 +7,13 @@ LAB=${LAB:-tinter}
 . "$top/deploy/lib/images.sh"
 
 registry=192.168.77.250:5000
-# By default podman raises these limits, which needs an extra capability.
-limits="--ulimit nofile=1000:1000 --ulimit nproc=1000:1000"
-outside() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; } # runs in the registry's namespace, outside the nodes
-run_podman() { outside podman --root "$work/pod/root" --runroot "$work/pod/run" --storage-driver vfs --cgroup-manager cgroupfs "$@"; }
+# Without these options, podman would raise the limits, which needs an extra capability.
+podman_ulimits="--ulimit nofile=1000:1000 --ulimit nproc=1000:1000"
+on_registry_host() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; }
+run_podman() {
+	on_registry_host podman --root "$work/pod/root" --runroot "$work/pod/run" \
+		--storage-driver vfs --cgroup-manager cgroupfs "$@"
+}
 run_docker() { DOCKER_CONFIG=$work/dock/config docker -H "unix://$work/dock/sock" "$@"; }
 stop_docker() {
 	local p
@@ -23,7 +26,8 @@ trap 'stop_docker; clean_up' EXIT
 
 start_docker() {
 	mkdir -p "$work/dock"
-	outside setsid dockerd --data-root "$work/dock/data" --exec-root "$work/dock/exec" --pidfile "$work/dock/pid" \
+	on_registry_host setsid dockerd --data-root "$work/dock/data" --exec-root "$work/dock/exec" \
+		--pidfile "$work/dock/pid" \
 		-H "unix://$work/dock/sock" --iptables=false --ip6tables=false --bridge=none --insecure-registry "$registry" \
 		>"$work/dock/log" 2>&1 </dev/null &
 	within 30 run_docker version
@@ -33,17 +37,17 @@ list_tree() {
 	(cd "$1" && find . -mindepth 1 -printf '%y %m %U:%G %P -> %l\n' | sed 's/ -> $//' | sort &&
 		find . -type f -exec sha256sum {} + | sort)
 }
-same_tree() { diff <(list_tree "$1") <(list_tree "$2"); }
+trees_are_equal() { diff <(list_tree "$1") <(list_tree "$2"); }
 run_count=0
-runs_on_node() { # NODE IMAGE: runs the image once, and expects the line that all of this test's images print
+image_runs_on_node() { # NODE IMAGE: runs the image once, and expects the line that all of this test's images print
 	run_count=$((run_count + 1))
 	ctl "$1" service create -q -d --name "r$run_count" --restart-condition none \
 		--constraint "node.hostname==$1" "$2" >/dev/null &&
 		within 20 says "started as 7:8 in /work with x y, v=one two" ctl "$1" service logs "r$run_count"
 }
-pulls_and_runs() { # DESCRIPTION IMAGE
+check_pull_and_run() { # DESCRIPTION IMAGE
 	check "$1: pulled" ctl n2 image pull "$2"
-	check "$1: runs on our node" runs_on_node n2 "$2"
+	check "$1: runs on our node" image_runs_on_node n2 "$2"
 }
 
 "$top/deploy/install-deps" build run lab peer || { echo "skipped: the other tools can't be installed"; exit 77; }
@@ -83,19 +87,21 @@ check "Docker's daemon starts" start_docker
 
 echo "== images from our builder"
 check "the image is built" ctl n1 image build -q -t "$registry/team/ours:1" "$work/ctx"
-check "it runs on our node" runs_on_node n1 "$registry/team/ours:1"
-check "its files are exported" ctl n1 image build -q -o "$work/local" "$work/ctx"
+check "the image runs on our node" image_runs_on_node n1 "$registry/team/ours:1"
+check "the image's files are exported" ctl n1 image build -q -o "$work/local" "$work/ctx"
 check "the image is pushed" ctl n1 image push "$registry/team/ours:1"
-check "skopeo inspects it" outside skopeo inspect --tls-verify=false "docker://$registry/team/ours:1"
-outside skopeo inspect --config --tls-verify=false "docker://$registry/team/ours:1" >"$work/config.json"
+check "skopeo inspects the image" on_registry_host skopeo inspect --tls-verify=false "docker://$registry/team/ours:1"
+on_registry_host skopeo inspect --config --tls-verify=false "docker://$registry/team/ours:1" >"$work/config.json"
 check "skopeo reads the configuration" is '{"User":"7:8","ExposedPorts":{"53/udp":{},"80/tcp":{}},"Entrypoint":["/start"],"Cmd":["x","y"],"Volumes":{"/data":{}},"WorkingDir":"/work","Labels":{"of":"interop"},"StopSignal":"SIGINT"}' \
 	jq -c '.config | { User, ExposedPorts, Entrypoint, Cmd, Volumes, WorkingDir, Labels, StopSignal }' "$work/config.json"
-check "skopeo copies it" outside skopeo copy -q --src-tls-verify=false "docker://$registry/team/ours:1" "oci:$work/layout:1"
-check "umoci unpacks it" umoci unpack --image "$work/layout:1" "$work/bundle"
-check "umoci gets the same files" same_tree "$work/bundle/rootfs" "$work/local"
-check "podman runs it" says "$expected_output" run_podman run --rm --tls-verify=false --network=none --cgroups=disabled $limits "$registry/team/ours:1"
-check "Docker pulls it" run_docker pull -q "$registry/team/ours:1"
-check "Docker runs it" says "$expected_output" run_docker run --rm --network=none "$registry/team/ours:1"
+check "skopeo copies the image" \
+	on_registry_host skopeo copy -q --src-tls-verify=false "docker://$registry/team/ours:1" "oci:$work/layout:1"
+check "umoci unpacks the image" umoci unpack --image "$work/layout:1" "$work/bundle"
+check "umoci gets the same files" trees_are_equal "$work/bundle/rootfs" "$work/local"
+check "podman runs the image" \
+	says "$expected_output" run_podman run --rm --tls-verify=false --network=none --cgroups=disabled $podman_ulimits "$registry/team/ours:1"
+check "Docker pulls the image" run_docker pull -q "$registry/team/ours:1"
+check "Docker runs the image" says "$expected_output" run_docker run --rm --network=none "$registry/team/ours:1"
 ctl n1 image save "$registry/team/ours:1" >"$work/ours.tar"
 check "podman loads the saved archive" run_podman load -i "$work/ours.tar"
 run_docker image rm "$registry/team/ours:1" >/dev/null
@@ -103,21 +109,23 @@ check "Docker loads the saved archive" run_docker load -i "$work/ours.tar"
 check "Docker runs the loaded image" \
 	says "$expected_output" run_docker run --rm --network=none "$registry/team/ours:1"
 check "an OCI archive is written" ctl n1 image build -q -o "type=oci,dest=$work/oci.tar" "$work/ctx"
-check "podman runs the archive" sh -c "true && $(declare -f outside run_podman); LAB=$LAB work=$work; id=\$(run_podman pull -q oci-archive:$work/oci.tar) && run_podman run --rm --network=none --cgroups=disabled $limits \$id | grep -q '$expected_output'"
+check "podman runs the archive" \
+	sh -c "true && $(declare -f on_registry_host run_podman); LAB=$LAB work=$work; id=\$(run_podman pull -q oci-archive:$work/oci.tar) && run_podman run --rm --network=none --cgroups=disabled $podman_ulimits \$id | grep -q '$expected_output'"
 
 echo "== images from skopeo and umoci"
 cp -a "$work/layout" "$work/umoci"
 check "umoci changes the image's configuration" umoci config --image "$work/umoci:1" --tag 2 --config.label by=umoci
 for format in "oci gzip" "oci zstd" "v2s2 gzip"; do
 	set -- $format
-	check "skopeo pushes the image in $1 format with $2" \
-		outside skopeo copy -q --format "$1" --dest-compress-format "$2" --dest-tls-verify=false \
+	check "skopeo pushes the image in $1 format with $2 compression" \
+		on_registry_host skopeo copy -q --format "$1" --dest-compress-format "$2" --dest-tls-verify=false \
 		"oci:$work/umoci:2" "docker://$registry/skopeo/$1-$2:1"
-	pulls_and_runs "skopeo's $1 image with $2" "$registry/skopeo/$1-$2:1"
+	check_pull_and_run "skopeo's $1 image with $2" "$registry/skopeo/$1-$2:1"
 done
-check "skopeo writes a Docker archive" outside skopeo copy -q "oci:$work/umoci:2" "docker-archive:$work/skopeo.tar:from/skopeo:1"
+check "skopeo writes a Docker archive" \
+	on_registry_host skopeo copy -q "oci:$work/umoci:2" "docker-archive:$work/skopeo.tar:from/skopeo:1"
 check "the archive is loaded" sh -c "'$lab' ctl n2 image load <'$work/skopeo.tar'"
-check "the image runs on our node" runs_on_node n2 from/skopeo:1
+check "the image runs on our node" image_runs_on_node n2 from/skopeo:1
 
 echo "== images from podman"
 check "podman builds the image" run_podman build -q --isolation chroot --cap-add MKNOD --network host -t "$registry/podman/app:1" "$work/ctx"
@@ -125,32 +133,32 @@ for format in oci v2s2; do
 	check "podman pushes the image in $format format" \
 		run_podman push -q --tls-verify=false --format $format \
 		"$registry/podman/app:1" "$registry/podman/$format:1"
-	pulls_and_runs "podman's $format image" "$registry/podman/$format:1"
+	check_pull_and_run "podman's $format image" "$registry/podman/$format:1"
 done
 check "podman pushes an image index" \
-	sh -c "$(declare -f outside run_podman); LAB=$LAB work=$work;
+	sh -c "$(declare -f on_registry_host run_podman); LAB=$LAB work=$work;
 	run_podman manifest create many >/dev/null &&
 	run_podman manifest add many containers-storage:$registry/podman/app:1 &&
 	run_podman manifest push -q --all --tls-verify=false many docker://$registry/podman/many:1"
-pulls_and_runs "podman's index" "$registry/podman/many:1"
+check_pull_and_run "podman's index" "$registry/podman/many:1"
 for format in docker-archive oci-archive; do
 	check "podman saves the image in $format format" \
 		run_podman save -q --format $format -o "$work/podman-$format.tar" "$registry/podman/app:1"
 	ctl n2 image rm "$registry/podman/app:1" >/dev/null 2>&1
 	check "the archive is loaded" sh -c "'$lab' ctl n2 image load <'$work/podman-$format.tar'"
-	check "the image runs on our node" runs_on_node n2 "$registry/podman/app:1"
+	check "the image runs on our node" image_runs_on_node n2 "$registry/podman/app:1"
 done
 
 echo "== images from Docker"
 check "Docker builds the image" env DOCKER_BUILDKIT=0 DOCKER_CONFIG="$work/dock/config" docker -H "unix://$work/dock/sock" build -q --network none -t "$registry/docker/app:1" "$work/ctx"
 check "Docker pushes the image" run_docker push -q "$registry/docker/app:1"
-pulls_and_runs "Docker's image" "$registry/docker/app:1"
+check_pull_and_run "Docker's image" "$registry/docker/app:1"
 check "the files of Docker's image are exported" sh -c "printf 'FROM $registry/docker/app:1\n' | '$lab' ctl n2 image build -q -o '$work/docker-files' -"
-check "they match the files of our own build" same_tree "$work/docker-files" "$work/local"
+check "those files match the files of our own build" trees_are_equal "$work/docker-files" "$work/local"
 run_docker tag "$registry/docker/app:1" saved/docker:1
 check "Docker saves the image" run_docker save -o "$work/docker.tar" saved/docker:1
 check "the archive is loaded" sh -c "'$lab' ctl n1 image load <'$work/docker.tar'"
-check "the image runs on our node" runs_on_node n1 saved/docker:1
+check "the image runs on our node" image_runs_on_node n1 saved/docker:1
 
 stop_docker
 finish
