@@ -1,6 +1,6 @@
 #!/bin/bash
-# Tests the stack file keys that Docker silently ignores: each must either take effect or be reported with its file,
-# line and column. Also tests concurrent requests for one port, and one-off tasks.
+# Docker silently ignores some keys in stack files. Here, each of them must either take effect or cause an error that
+# gives its file, line and column. Also tests concurrent requests for one port, and one-off tasks.
 set -uo pipefail
 LAB=${LAB:-ikeys}
 export SWARM_AGENT_OPTIONS="--allow unconfined"
@@ -11,10 +11,10 @@ deploy() { # NAME [STACK]: deploys the stack file on standard input
 	ctl n1 stack deploy -c "$work/$1.yml" "${2:-$1}"
 }
 in_task() { ctl n1 exec "k_$1.1" sh -c "$2"; } # SERVICE SHELL-COMMAND
-task_says() { says "$3" in_task "$1" "$2"; } # SERVICE SHELL-COMMAND PATTERN
-outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...: runs the command outside the cluster
-# refused PATTERN: expects the stack file on stdin to be refused with this position and message
-refused() {
+task_output_matches() { says "$3" in_task "$1" "$2"; } # SERVICE SHELL-COMMAND PATTERN
+run_outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...: runs the command outside the cluster
+# is_refused PATTERN: succeeds if the stack file on stdin is refused. PATTERN matches "LINE:COLUMN: MESSAGE".
+is_refused() {
 	local pattern=$1
 	cat >"$work/r.yml"
 	says "r\.yml:$pattern" ctl n1 stack deploy -c "$work/r.yml" r && not says . ctl n1 stack ls --format '{{.Name}}' --filter name=r
@@ -63,47 +63,51 @@ services:
     platform: linux/riscv64
     deploy: { replicas: 0 }
 YML
-check "domainname is applied" task_says box 'cat /proc/sys/kernel/domainname' '^example\.test$'
-check "the domain name is in the hosts file" task_says box 'cat /etc/hosts' '[.0-9]+.box\.example\.test box$'
+check "domainname is applied" task_output_matches box 'cat /proc/sys/kernel/domainname' '^example\.test$'
+check "the domain name is in the hosts file" task_output_matches box 'cat /etc/hosts' '[.0-9]+.box\.example\.test box$'
 check "host-gateway resolves to the node's address" \
-	task_says box 'cat /etc/hosts' '^192\.168\.77\.1.host\.docker\.internal$'
+	task_output_matches box 'cat /etc/hosts' '^192\.168\.77\.1.host\.docker\.internal$'
 check "host-gateway answers" in_task box 'ping -c 1 -W 2 host.docker.internal'
-check "extra_hosts accepts NAME=ADDRESS" task_says box 'cat /etc/hosts' '^192\.0\.2\.1.there$'
-check "dns_opt is applied" task_says box 'cat /etc/resolv.conf' '^options .*timeout:3 use-vc'
-check "systempaths=unconfined is applied" task_says box 'grep -c " /proc/[^ ]* " /proc/mounts' '^0$'
-check "other containers keep their masked paths" task_says web 'grep -c " /proc/[^ ]* " /proc/mounts' '^[1-9]'
+check "extra_hosts accepts NAME=ADDRESS" task_output_matches box 'cat /etc/hosts' '^192\.0\.2\.1.there$'
+check "dns_opt is applied" task_output_matches box 'cat /etc/resolv.conf' '^options .*timeout:3 use-vc'
+check "systempaths=unconfined is applied" task_output_matches box 'grep -c " /proc/[^ ]* " /proc/mounts' '^0$'
+check "other containers keep their masked paths" task_output_matches web 'grep -c " /proc/[^ ]* " /proc/mounts' '^[1-9]'
 check "create_host_path creates the folder" test -d "$work/made/here"
 check "rslave: the node mounts a tmpfs" on n1 mount -t tmpfs -o size=77k tmpfs "$work/shared/later"
-check "the running task sees the new mount" task_says box 'df -k /slave/later' '^tmpfs +80 '
+check "the running task sees the new mount" task_output_matches box 'df -k /slave/later' '^tmpfs +80 '
 check "rshared: the task mounts a tmpfs" in_task box 'mount -t tmpfs -o size=77k tmpfs /both/ours'
 check "the node sees the task's mount" says '^tmpfs +80 ' on n1 df -k "$work/both/ours"
 check "with the default propagation, a task does not see the new mount" \
-	not task_says web 'df -k /private/later' '^tmpfs +80 '
-check "a tmpfs has the requested size and mode" task_says box 'grep " /t " /proc/mounts' 'size=2048k,mode=750'
+	not task_output_matches web 'df -k /private/later' '^tmpfs +80 '
+check "a tmpfs has the requested size and mode" task_output_matches box 'grep " /t " /proc/mounts' 'size=2048k,mode=750'
 for p in 0 1 2; do
-	check "port 800$p of a range answers" within 10 says "port 8$p" outside curl -s -m 3 http://192.168.77.2:800$p/
+	check "port 800$p, which is part of a range, answers" \
+		within 10 says "port 8$p" run_outside curl -s -m 3 http://192.168.77.2:800$p/
 done
 for p in 0 1; do
 	check "host-mode port 801$p of a dnsrr service answers" \
-		within 10 says "host 8$p" outside curl -s -m 3 http://192.168.77.2:801$p/
+		within 10 says "host 8$p" run_outside curl -s -m 3 http://192.168.77.2:801$p/
 done
-check "the port is closed on the other node" not outside curl -s -m 3 http://192.168.77.1:8010/
+check "the port is closed on the other node" not run_outside curl -s -m 3 http://192.168.77.1:8010/
 ctl n1 service scale -d k_arm=1 >/dev/null
 check "swarmctl explain says that no node matches the platform" \
 	within 10 says 'unsupported platform' ctl n1 explain k_arm
 ctl n1 service scale -d k_arm=0 >/dev/null
 
 echo "== errors are reported with their position"
-check "two services with the same port are refused" refused '[23]:3: services\.[ab]: service r_[ab]: port 8090 is already published by service r_[ab]' <<'YML'
+check "two services with the same port are refused" \
+	is_refused '[23]:3: services\.[ab]: service r_[ab]: port 8090 is already published by service r_[ab]' <<'YML'
 services:
   a: { image: busybox, ports: ["8090:80"] }
   b: { image: busybox, ports: ["8090:80"] }
 YML
-check "a port that another stack uses is refused" refused '2:3: services\.a: service r_a: port 8001 is already published by service k_web' <<'YML'
+check "a port that another stack uses is refused" \
+	is_refused '2:3: services\.a: service r_a: port 8001 is already published by service k_web' <<'YML'
 services:
   a: { image: busybox, ports: ["8001:80"] }
 YML
-check "overlapping subnets in one file are refused" refused '[56]:3: networks\.[ab]: network r_[ab]: subnet .* overlaps that of network r_[ab]' <<'YML'
+check "overlapping subnets in one file are refused" \
+	is_refused '[56]:3: networks\.[ab]: network r_[ab]: subnet .* overlaps that of network r_[ab]' <<'YML'
 services:
   s: { image: busybox, networks: [a, b] }
 
@@ -111,13 +115,14 @@ networks:
   a: { ipam: { config: [ { subnet: 10.70.0.0/24 } ] } }
   b: { ipam: { config: [ { subnet: 10.70.0.128/25 } ] } }
 YML
-check "a gateway in another subnet is refused" refused '4:3: networks\.a: network r_a: gateway 10\.9\.0\.1 is not a host address in subnet' <<'YML'
+check "a gateway in another subnet is refused" \
+	is_refused '4:3: networks\.a: network r_a: gateway 10\.9\.0\.1 is not a host address in subnet' <<'YML'
 services:
   s: { image: busybox, networks: [a] }
 networks:
   a: { ipam: { config: [ { subnet: 10.70.0.0/24, gateway: 10.9.0.1 } ] } }
 YML
-check "two services with the same address are refused" refused \
+check "two services with the same address are refused" is_refused \
 	'[23]:3: services\.[ab]: service r_[ab]: address 10\.70\.0\.9 is already requested by service r_[ab]' <<'YML'
 services:
   a: { image: busybox, networks: { n: { ipv4_address: 10.70.0.9 } } }
@@ -125,41 +130,43 @@ services:
 networks:
   n: { ipam: { config: [ { subnet: 10.70.0.0/24 } ] } }
 YML
-check "an unknown driver is refused" refused '4:16: networks\.n\.driver: "macvlan" is not supported' <<'YML'
+check "an unknown driver is refused" is_refused '4:16: networks\.n\.driver: "macvlan" is not supported' <<'YML'
 services:
   s: { image: busybox, networks: [n] }
 networks:
   n: { driver: macvlan }
 YML
-check "an unknown constraint key is refused" refused '2:3: services\.s: service r_s: constraint key "node\.colour" is unknown' <<'YML'
+check "an unknown constraint key is refused" \
+	is_refused '2:3: services\.s: service r_s: constraint key "node\.colour" is unknown' <<'YML'
 services:
   s: { image: busybox, deploy: { placement: { constraints: [node.colour == red] } } }
 YML
-check "an invalid placeholder is refused" refused \
+check "an invalid placeholder is refused" is_refused \
 	'2:3: services\.s: service r_s: environment variable X: template:1:10: can.t evaluate field Nome' <<'YML'
 services:
   s: { image: busybox, environment: { X: "{{.Task.Nome}}" } }
 YML
-check "an invalid config template is refused" refused '4:3: configs\.c: config r_c: template:1:7: expected a value' <<'YML'
+check "an invalid config template is refused" \
+	is_refused '4:3: configs\.c: config r_c: template:1:7: expected a value' <<'YML'
 services:
   s: { image: busybox, configs: [c] }
 configs:
   c: { content: "a {{if}}", template_driver: golang }
 YML
 head -c 512000 /dev/zero | tr '\0' x >"$work/big"
-check "a secret that is too large is refused" refused '4:[0-9]+: secrets\.big.*51[12][09]' <<'YML'
+check "a secret that is too large is refused" is_refused '4:[0-9]+: secrets\.big.*51[12][09]' <<'YML'
 services:
   s: { image: busybox, secrets: [big] }
 secrets:
   big: { file: ./big }
 YML
 check "an invalid host_ip is refused" \
-	refused '2:3: services\.a: service r_a: port 80: host_ip 10\.0\.0 is not an IP address' <<'YML'
+	is_refused '2:3: services\.a: service r_a: port 80: host_ip 10\.0\.0 is not an IP address' <<'YML'
 services:
   a: { image: busybox, ports: [ { target: 80, published: 80, host_ip: 10.0.0 } ] }
 YML
 check "an invalid x-interface is refused" \
-	refused '2:3: services\.a: service r_a: port 80: "eth 0" is not an interface name' <<'YML'
+	is_refused '2:3: services\.a: service r_a: port 80: "eth 0" is not an interface name' <<'YML'
 services:
   a: { image: busybox, ports: [ { target: 80, published: 80, x-interface: "eth 0" } ] }
 YML
@@ -170,9 +177,9 @@ for i in $(seq 8); do
 	ctl n1 service create -d -q --name "race$i" -p 8099:80 busybox sleep 100000 >"$work/race$i" 2>&1 &
 	race_pids[i]=$!
 done
-winners=0
-for i in $(seq 8); do wait "${race_pids[i]}" && winners=$((winners + 1)); done
-check "exactly one of eight services gets the port (got $winners)" test $winners = 1
+n_winners=0
+for i in $(seq 8); do wait "${race_pids[i]}" && n_winners=$((n_winners + 1)); done
+check "exactly one of eight services gets the port (got $n_winners)" test $n_winners = 1
 check "the other seven get an error that names the port's owner" is 7 sh -c "grep -l 'port 8099 is already published by service race' $work/race? | wc -l"
 ctl n1 stack rm k >/dev/null
 
@@ -189,17 +196,17 @@ networks:
 YML
 check "the stack is deployed" ctl n1 stack deploy -c "$work/att.yml" a
 check "a one-off task joins an attachable network" is hello-from-web ctl n1 run --rm --network a_open busybox wget -q -O - http://a_web/
-check "it can't join a network that is for services only" \
+check "a one-off task can't join a network that is for services only" \
 	says 'network a_closed is for services only: set "attachable: true"' \
 	ctl n1 run --network a_closed busybox true
 status=0
 ctl n1 run -e WORD=seven busybox sh -c '[ "$WORD" = seven ] && exit 7' >/dev/null 2>&1 || status=$?
 check "swarmctl run passes on the task's exit status" is 7 echo $status
 check "a named task starts in the background" ctl n1 run -d --name tool --network a_open busybox sleep 100000
-check "it runs" within 10 runs n1 tool 1
-check "other tasks can resolve its name" within 5 ctl n1 exec a_web nslookup tool
-check "exec works in it" is here ctl n1 exec tool echo here
-check "service rm removes it" ctl n1 service rm tool
+check "the named task runs" within 10 runs n1 tool 1
+check "other tasks can resolve the task's name" within 5 ctl n1 exec a_web nslookup tool
+check "exec works in the task" is here ctl n1 exec tool echo here
+check "service rm removes the task" ctl n1 service rm tool
 check "the other one-off tasks are gone" within 10 not says "run_" ctl n1 service ls
 ctl n1 stack rm a >/dev/null
 finish

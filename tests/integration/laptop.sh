@@ -23,46 +23,48 @@ services:
 configs:
   c: { content: "a config" }
 YML
-# Runs swarmctl as on a laptop: outside the nodes, and with /run and /var/lib hidden, so that it finds no local socket.
-laptop() {
+# Runs swarmctl as if on a laptop, outside the nodes. /run and /var/lib are hidden, so it finds no local socket.
+laptop_ctl() {
 	nsenter --net="/run/netns/swl-$LAB" unshare --mount sh -c 'mount -t tmpfs none /run && mount -t tmpfs none /var/lib && shift && exec "$@"' \
 		x x env -i HOME="$work/home" PATH=/usr/bin:/bin "$work/bin/swarmctl" "$@"
 }
-check "without a context, swarmctl explains what is missing" says "context|operator|agent" laptop node ls
+check "without a context, swarmctl explains what is missing" says "context|operator|agent" laptop_ctl node ls
 check "a context file is issued" ctl n1 operator issue ann -o "$work/ann.ctx"
-check "it is readable only by its owner" is 600 stat -c %a "$work/ann.ctx"
-check "the context is imported" laptop context import "$work/ann.ctx"
-check "the context is selected" laptop context use ann
-check "node ls lists the nodes" says n2 laptop node ls
-check "recovering the cluster requires root on a manager" says "only root on a manager" laptop cluster recover --force
-check "a stack is deployed" laptop stack deploy -c "$work/stack.yml" far
-check "stack ls lists the stack" says far laptop stack ls
-check "stack services counts the running tasks" says "3/3" laptop stack services far
-check "stack ps lists the tasks" says "far_web.3" laptop stack ps far
-check "service ps lists the tasks" is 3 sh -c "true; $(declare -f laptop); LAB=$LAB work=$work; laptop service ps -q far_web | wc -l"
-check "service logs shows the output" within 10 says "hello from web" laptop service logs far_web
-check "the service is scaled up" laptop service scale far_web=4
-check "inspect shows the service" says "far_web" laptop service inspect far_web
-check "swarmctl explain counts the running tasks" says "4 of 4 tasks running" laptop explain far_web
+check "the file is readable only by its owner" is 600 stat -c %a "$work/ann.ctx"
+check "the context is imported" laptop_ctl context import "$work/ann.ctx"
+check "the context is selected" laptop_ctl context use ann
+check "node ls lists the nodes" says n2 laptop_ctl node ls
+check "recovering the cluster requires root on a manager" \
+	says "only root on a manager" laptop_ctl cluster recover --force
+check "a stack is deployed" laptop_ctl stack deploy -c "$work/stack.yml" far
+check "stack ls lists the stack" says far laptop_ctl stack ls
+check "stack services counts the running tasks" says "3/3" laptop_ctl stack services far
+check "stack ps lists the tasks" says "far_web.3" laptop_ctl stack ps far
+check "service ps lists the tasks" \
+	is 3 sh -c "true; $(declare -f laptop_ctl); LAB=$LAB work=$work; laptop_ctl service ps -q far_web | wc -l"
+check "service logs shows the output" within 10 says "hello from web" laptop_ctl service logs far_web
+check "the service is scaled up" laptop_ctl service scale far_web=4
+check "inspect shows the service" says "far_web" laptop_ctl service inspect far_web
+check "swarmctl explain counts the running tasks" says "4 of 4 tasks running" laptop_ctl explain far_web
 echo s3cret >"$work/s"
-check "secret create succeeds" laptop secret create s "$work/s"
-check "the secret's value is not shown" not says s3cret laptop secret inspect s
-check "secret rm succeeds" laptop secret rm s
-check "swarmctl events shows the service" says far_web laptop events --since 10m --until now
-check "the stack is removed" laptop stack rm far
+check "secret create succeeds" laptop_ctl secret create s "$work/s"
+check "the secret's value is not shown" not says s3cret laptop_ctl secret inspect s
+check "secret rm succeeds" laptop_ctl secret rm s
+check "swarmctl events shows the service" says far_web laptop_ctl events --since 10m --until now
+check "the stack is removed" laptop_ctl stack rm far
 check "nothing runs" is 0 count_containers
 
 echo "== the laptop is stolen"
-laptop events >"$work/events" 2>&1 &
+laptop_ctl events >"$work/events" 2>&1 &
 stream_pid=$!
 background_pids+=("$stream_pid")
 check "operators are listed" says ann ctl n1 operator ls
 check "the operator is removed" ctl n1 operator rm ann
-stream_ended() { ! kill -0 "$stream_pid"; }
-check "the laptop's event stream is closed" within 5 stream_ended
-check "the laptop's context is refused" says "revoked" laptop node ls
+stream_has_ended() { ! kill -0 "$stream_pid"; }
+check "the laptop's event stream is closed" within 5 stream_has_ended
+check "the laptop's context is refused" says "revoked" laptop_ctl node ls
 check "a new context with the same name is issued" ctl n1 operator issue ann -o "$work/ann2.ctx"
-check "the old context is still refused" says "revoked" laptop node ls
-check "the new context is imported" laptop context import --name new "$work/ann2.ctx"
-check "the new context works" says n2 laptop --context new node ls
+check "the old context is still refused" says "revoked" laptop_ctl node ls
+check "the new context is imported" laptop_ctl context import --name new "$work/ann2.ctx"
+check "the new context works" says n2 laptop_ctl --context new node ls
 finish

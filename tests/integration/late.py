@@ -1,12 +1,12 @@
-"""late.py FILE: measures this machine's scheduling delays, and keeps the longest so far in FILE, in ms."""
+"""late.py FILE: measures this machine's scheduling delays. FILE always holds the longest one so far, in ms."""
 import sys
 import time
 
 longest_ms = 0
 while True:
-    due = time.monotonic() + 0.02
+    wake_time = time.monotonic() + 0.02
     time.sleep(0.02)
-    delay_ms = int((time.monotonic() - due) * 1000)
+    delay_ms = int((time.monotonic() - wake_time) * 1000)
     if delay_ms > longest_ms:
         longest_ms = delay_ms
         with open(sys.argv[1], "w") as f:

@@ -1,8 +1,8 @@
 # Helpers for the integration tests, which run on a lab: a cluster of nodes n1, n2, ... on this host (see deploy/lab).
 # A test sets LAB to its lab's name, sources this file, calls `start`, runs its checks, and ends with `finish`. The lab
 # is taken down no matter how the test exits.
-#
-# A check is a title and a command, usually built from the wrappers below:
+# A check has a title and a command. The command is usually built from the wrappers below, such as `within` and `is`.
+# This check passes if count_containers prints 20 within 10 seconds:
 #	check "20 containers run" within 10 is 20 count_containers
 #
 # Node nN has the address 192.168.77.N. The network namespace swl-$LAB holds the lab's switch, and serves as a client
@@ -30,7 +30,7 @@ clean_up() {
 		echo "--- log of $n"
 		tail -n 8 "$run/$n/agent.log"
 	done
-	for n in $(pgrep -P $$); do # only our children: the pid of an exited process may now belong to another test
+	for n in $(pgrep -P $$); do # kill only our children, because another test may have reused an old pid
 		[[ " ${background_pids[*]} " != *" $n "* ]] || kill "$n" 2>/dev/null
 	done
 	"$lab" down >/dev/null 2>&1
@@ -42,7 +42,7 @@ start() { # NODES MANAGERS [OPTION...]: starts the lab with that many nodes, of 
 	echo "== starting the lab (nodes: $1, managers: $2)"
 	"$lab" up --nodes "$1" --managers "$2" "${@:3}" || { echo "FAIL the lab did not start"; failed=1; exit 1; }
 }
-# Lists anything that a stopped lab has left behind. The list should be empty.
+# Lists anything that remains after the lab has been taken down. The list should be empty.
 leftovers() { # CGROUP-PREFIX...
 	local p
 	ip netns list 2>/dev/null | grep -E "^swl-$LAB( |\$|-)"
@@ -58,7 +58,8 @@ leftovers() { # CGROUP-PREFIX...
 }
 finish() {
 	local prefixes
-	check "no event loop waited for a disk or a server" is "" grep -hs 'blocking call on the event loop' "$run"/n*/agent.log
+	check "no event loop was blocked by disk or network I/O" \
+		is "" grep -hs 'blocking call on the event loop' "$run"/n*/agent.log
 	check "no data race was detected" is "" grep -hs 'WARNING: ThreadSanitizer' "$run"/n*/agent.log # in ThreadSanitizer builds
 	[ $failed = 0 ] || exit 1 # the trap shows logs and takes the lab down
 	prefixes=$(cat "$run"/n*/run/cgroup 2>/dev/null | tr '\n' ' ')
@@ -80,10 +81,10 @@ check() { # TITLE COMMAND...: passes if the command succeeds; its output is left
 readonly -f ok bad check # a test that accidentally redefined one of these might always pass
 export -f scaled
 within() { # SECONDS COMMAND...: retries the command until it succeeds, for up to SECONDS (longer on a busy machine)
-	local began=$SECONDS limit=$1 tries=0
+	local start_s=$SECONDS limit_s=$1 tries=0
 	shift
 	until "$@" >/dev/null 2>&1; do
-		[ $((SECONDS - began)) -le "$(scaled "$limit")" ] || { "$@"; return; } # one last run, to show its output
+		[ $((SECONDS - start_s)) -le "$(scaled "$limit_s")" ] || { "$@"; return; } # one last run, to show its output
 		sleep $((++tries < 10 ? 100 : 300))e-3 # poll less often during a long wait, to save CPU time
 	done
 }
@@ -127,7 +128,7 @@ node_state() { ctl "${2:-n1}" node ls --format '{{.Hostname}} {{.Status}}' | awk
 node_is() { is "$2" node_state "$1" "${3:-n1}"; } # NODE STATE
 # manager_state NODE: prints "leader", "reachable" or "unreachable" for a manager, and nothing for a worker.
 manager_state() { ctl n1 node ls --format '{{.Hostname}} {{.ManagerStatus}}' | awk -v n="$1" '$1 == n { print tolower($2) }'; }
-# nodes_of SERVICE: lists the nodes that have a current task of the service.
+# nodes_of SERVICE: lists the nodes on which the service has a task that should be running.
 nodes_of() { ctl n1 service ps "$1" --filter desired-state=running --format '{{.Node}}' | sort -u; }
 
 # ---- querying the hosts ----

@@ -10,16 +10,16 @@ import sys
 import threading
 import time
 
-rate, seconds, host, port = float(sys.argv[1]), float(sys.argv[2]), sys.argv[3], int(sys.argv[4])
-flag_file = sys.argv[5] if len(sys.argv) > 5 else None
+rate_per_s, seconds, host, port = float(sys.argv[1]), float(sys.argv[2]), sys.argv[3], int(sys.argv[4])
+keep_running_file = sys.argv[5] if len(sys.argv) > 5 else None
 family = socket.AF_INET6 if ":" in host else socket.AF_INET
-THREADS = 16
+N_THREADS = 16
 failures, request_count, bodies = collections.Counter(), 0, collections.Counter()
 lock = threading.Lock()
-phase = threading.local()  # the step that each thread's request has reached, for error messages
+phase = threading.local()  # per thread: the current phase of its request, for error messages
 
 
-def request():
+def send_request():
     with socket.socket(family, socket.SOCK_STREAM) as s:
         s.settimeout(5 * max(1, os.getloadavg()[0] / os.cpu_count()))
         phase.name = "connect"
@@ -37,15 +37,15 @@ def request():
 
 def send_requests(thread_index):
     global request_count
-    start = time.monotonic() + thread_index / rate
+    start = time.monotonic() + thread_index / rate_per_s
     i = 0
     while True:
-        due = start + i * THREADS / rate
-        if due > start + seconds or (flag_file and not os.path.exists(flag_file)):
+        due_time = start + i * N_THREADS / rate_per_s
+        if due_time > start + seconds or (keep_running_file and not os.path.exists(keep_running_file)):
             return
-        time.sleep(max(0, due - time.monotonic()))
+        time.sleep(max(0, due_time - time.monotonic()))
         try:
-            body, error_text = request(), None
+            body, error_text = send_request(), None
         except (OSError, ValueError) as e:
             error_text = f"{phase.name}: {type(e).__name__}: {e}"
         with lock:
@@ -57,7 +57,7 @@ def send_requests(thread_index):
         i += 1
 
 
-threads = [threading.Thread(target=send_requests, args=(thread_index,)) for thread_index in range(THREADS)]
+threads = [threading.Thread(target=send_requests, args=(thread_index,)) for thread_index in range(N_THREADS)]
 for t in threads:
     t.start()
 for t in threads:

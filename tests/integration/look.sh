@@ -43,15 +43,15 @@ services:
 YML
 check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" s
 
-# exits STATUS COMMAND...: succeeds if the command exits with that status
-exits() {
-	local expected=$1 got
+# exits_with STATUS COMMAND...: succeeds if the command exits with that status
+exits_with() {
+	local expected=$1 status
 	shift
 	"$@"
-	got=$?
-	[ $got = "$expected" ] || { echo "expected status $expected, got $got"; return 1; }
+	status=$?
+	[ $status = "$expected" ] || { echo "expected status $expected, got $status"; return 1; }
 }
-in_terminal() { # SCRIPT NODE ARGS...: runs swarmctl in its own terminal, where typist.py follows SCRIPT
+in_terminal() { # SCRIPT NODE ARGS...: runs swarmctl in its own terminal, where typist.py types SCRIPT
 	local script=$1
 	shift
 	timeout "$(scaled 60)" python3 "$here/typist.py" "$script" "$lab" ctl "$@"
@@ -74,18 +74,18 @@ check "exec accepts a task ID" is "red" ctl n1 exec "$(ctl n1 service ps s_web -
 for n in n1 n2 n3 n4; do
 	check "exec reaches a global service's task on $n" says "^$(ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' | awk -v n=$n '$1 == n { print $2 }' | cut -c1-6)" ctl n2 exec s_all.$n hostname
 done
-check "the command's exit status is passed on" exits 7 ctl n1 exec s_web.1 sh -c 'exit 7'
-check "a command killed by signal N gives status 128 + N" exits 143 ctl n1 exec s_web.1 sh -c 'kill -TERM $$'
+check "the command's exit status is passed on" exits_with 7 ctl n1 exec s_web.1 sh -c 'exit 7'
+check "a command killed by signal N gives status 128 + N" exits_with 143 ctl n1 exec s_web.1 sh -c 'kill -TERM $$'
 check "stdout is separate from stderr" is "out" sh -c "LAB=$LAB $lab ctl n1 exec s_web.1 sh -c 'echo out; echo err >&2' 2>/dev/null"
 check "stderr is separate from stdout" is "err" sh -c "LAB=$LAB $lab ctl n1 exec s_web.1 sh -c 'echo out; echo err >&2' 2>&1 >/dev/null"
 check "-e, -u and -w are applied" is "blue 65534 /tmp" ctl n3 exec -e COLOR=blue -u 65534 -w /tmp s_web.1 sh -c 'echo $COLOR $(id -u) $(pwd)'
 head -c 3000000 /dev/urandom >"$work/data"
 check "3 MB pass through stdin and stdout intact" is "$(sha256sum <"$work/data")" sh -c "LAB=$LAB $lab ctl n2 exec -i s_web.2 cat <$work/data | sha256sum"
-stdin_blocks_afterwards() { ctl n2 exec -i s_web.2 true && python3 -c 'import os; print(os.get_blocking(0))'; }
-check "exec leaves standard input in blocking mode" is True eval 'echo | stdin_blocks_afterwards'
+print_stdin_blocking_after_exec() { ctl n2 exec -i s_web.2 true && python3 -c 'import os; print(os.get_blocking(0))'; }
+check "exec leaves standard input in blocking mode" is True eval 'echo | print_stdin_blocking_after_exec'
 check "input from a file reaches EOF" is "3000000" sh -c "LAB=$LAB $lab ctl n2 exec -i s_web.2 wc -c <$work/data"
 check "input is ignored without -i" is "" sh -c "echo no | LAB=$LAB $lab ctl n2 exec s_web.2 cat"
-check "a missing command gives status 127" exits 127 ctl n1 exec s_web.1 nosuch
+check "a missing command gives status 127" exits_with 127 ctl n1 exec s_web.1 nosuch
 check "the error names the command" says 'nosuch.* not found' ctl n1 exec s_web.1 nosuch
 check "an unknown task is reported" says 'no such task: nosuch' ctl n1 exec nosuch true
 check "an unknown slot is reported" says 'has no task s_web.9' ctl n1 exec s_web.9 true
@@ -98,7 +98,7 @@ check "a remote operator can use exec" is red remote_ctl --context joe exec s_we
 check "a worker's local socket refuses exec" says "not a manager|context" ctl n4 exec s_web.1 true
 
 echo "== exec with a terminal"
-check "job control and resizing work in a shell" exits 5 in_terminal 'expect #
+check "job control and resizing work in a shell" exits_with 5 in_terminal 'expect #
 	type tty; stty size\n
 	expect /dev/pts/
 	expect 24 80
@@ -110,12 +110,12 @@ check "job control and resizing work in a shell" exits 5 in_terminal 'expect #
 	type stty size\n
 	expect 40 100
 	type exit 5\n' n2 exec -it s_web.1 sh
-check "the shell exits on EOF" exits 0 in_terminal 'expect #
+check "the shell exits on EOF" exits_with 0 in_terminal 'expect #
 	type \x04' n1 exec -it s_web.1 sh
 check "-t provides a terminal even without -i" says "/dev/pts/" ctl n1 exec -t s_web.1 tty
 
 echo "== how exec ends"
-check "exec -d returns at once" exits 0 ctl n1 exec -d s_web.1 sleep 7262
+check "exec -d returns at once" exits_with 0 ctl n1 exec -d s_web.1 sleep 7262
 check "the detached command keeps running" within 5 is 1 count_processes "sleep 7262 $"
 ctl n1 exec s_web.1 sleep 7261 &
 check "a command runs" within 30 is 1 count_processes "sleep 7261 $"
@@ -145,14 +145,14 @@ check "modes are preserved" is "751" stat -c %a "$work/local/tree/deep"
 check "a folder is copied under a new name" ctl n1 cp s_web.1:/tmp/tree "$work/local/new"
 check "the copy matches the original" diff -r --no-dereference "$work/tree" "$work/local/new"
 check "a trailing /. copies only a folder's content" ctl n1 cp s_web.1:/tmp/tree/deep/. "$work/local"
-check "the content is in the folder" diff -r --no-dereference "$work/tree/deep/er" "$work/local/er"
+check "the content has arrived in the destination folder" diff -r --no-dereference "$work/tree/deep/er" "$work/local/er"
 check "a file is copied under another name" ctl n1 cp "$work/data" s_web.1:/tmp/other
 check "the copy matches the original" is "$(sha256sum <"$work/data")" sh -c "LAB=$LAB $lab ctl n1 cp s_web.1:/tmp/other - | tar -xO | sha256sum"
 check "cp reads from standard input" sh -c "tar -C $work -c tree | LAB=$LAB $lab ctl n1 cp - s_web.1:/var"
 check "the file has arrived" is one ctl n1 exec s_web.1 cat /var/tree/one
 check "a missing source is reported" says "/nosuch: No such file" ctl n1 cp s_web.1:/nosuch "$work/local"
 check "nothing was created" not ls "$work/local/nosuch"
-check "a missing folder is reported" says "/nosuch: No such file" ctl n1 cp "$work/data" s_web.1:/nosuch/x
+check "a missing destination folder is reported" says "/nosuch: No such file" ctl n1 cp "$work/data" s_web.1:/nosuch/x
 check "a folder can't overwrite a file" says "is a file" ctl n1 cp "$work/tree" s_web.1:/tmp/other
 check "a copy between two local paths is refused" says "must be TASK:PATH" ctl n1 cp /tmp/a /tmp/b
 # A symbolic link in the container is resolved within the container, never on the host.
@@ -181,8 +181,8 @@ ctl n2 port-forward s_serve 18080:80 127.0.0.1:18081:81 18082:9 >"$work/forward"
 check "port-forward listens" within 10 grep -q "127.0.0.1:18082 -> port 9" "$work/forward"
 fetch() { on n2 python3 -c 'import sys, urllib.request; sys.stdout.buffer.write(urllib.request.urlopen(sys.argv[1], timeout=20).read())' "$1"; }
 check "3 MB pass through intact" is "$(sha256sum <"$work/data")" sh -c "$(declare -f fetch on); lab=$lab LAB=$LAB; fetch http://127.0.0.1:18080/data | sha256sum"
-# send PORT BYTES: sends that many bytes, half-closes the connection, and prints the reply
-send() {
+# send_bytes PORT BYTES: sends that many bytes, half-closes the connection, and prints the reply
+send_bytes() {
 	on n2 python3 -c 'import socket, sys
 s = socket.create_connection(("127.0.0.1", int(sys.argv[1])), 20)
 r = b""
@@ -192,7 +192,7 @@ try:
 except OSError: pass # closed by the other end
 print(r.decode().strip())' "$1" "$2"
 }
-check "the reply arrives after a half-close" is 2000000 send 18081 2000000
+check "the reply arrives after a half-close" is 2000000 send_bytes 18081 2000000
 # These connections go to httpd, whose listen backlog is 9, rather than to nc, whose backlog is only 2. The kernel may
 # reset connections that overflow the backlog.
 ctl n1 exec s_serve sh -c 'for i in $(seq 8); do seq ${i}000 >/tmp/$i; done'
@@ -202,21 +202,21 @@ fetch_eight() {
 	wait
 }
 check "eight concurrent connections each get their own data" is "$(seq 8)" eval 'fetch_eight | sort'
-check "a connection to an unused port is closed" is "" send 18082 1
+check "a connection is closed if nothing listens on the task's port" is "" send_bytes 18082 1
 check "the failure is reported" within 10 grep -q "failed to connect to 127.0.0.1:9 in task .*refused" "$work/forward"
 kill $(find_pids ".*swarmctl --run-dir $run/n2/run port-forward")
 check "port-forward exits on SIGTERM" within 10 is 0 count_processes ".*swarmctl --run-dir $run/n2/run port-forward"
 check "invalid arguments are refused" says "expected ..ADDRESS" ctl n2 port-forward s_serve 80:x
 
 echo "== top"
-top() { ctl n3 top --format '{{.Name}} {{.Node}} {{.CPUPerc}} {{.MemUsage}} {{.NetIO}} {{.PIDs}}' "$@"; }
-check "a task that is limited to a quarter of a CPU shows about 25%" \
-	within 10 says "^s_spin.1 n4 ([12][0-9]|3[0-5])\.[0-9]+% (3[0-9]|4[0-5])" top s_spin
-check "its memory limit is shown" says "/ (105MB|100M)" top s_spin
+run_top() { ctl n3 top --format '{{.Name}} {{.Node}} {{.CPUPerc}} {{.MemUsage}} {{.NetIO}} {{.PIDs}}' "$@"; }
+check "top shows about 25% for a task that is limited to a quarter of a CPU" \
+	within 10 says "^s_spin.1 n4 ([12][0-9]|3[0-5])\.[0-9]+% (3[0-9]|4[0-5])" run_top s_spin
+check "the task's memory limit is shown" says "/ (105MB|100M)" run_top s_spin
 check "a task downloads 3 MB" ctl n1 exec s_talk.1 wget -q -O /dev/null http://serve/data
-check "the traffic is shown" says "^s_serve.1 n4 .* / 3(\.[0-9]+)?MB [0-9]+$" top s_serve
-check "top can select a stack's tasks" says "s_all n1" top s
-check "top can select a node's tasks" not says " n[123] " top n4
+check "the traffic is shown" says "^s_serve.1 n4 .* / 3(\.[0-9]+)?MB [0-9]+$" run_top s_serve
+check "top can select a stack's tasks" says "s_all n1" run_top s
+check "top can select a node's tasks" not says " n[123] " run_top n4
 check "the table has the expected columns" says "^NAME +NODE +CPU % +MEM / LIMIT +MEM % +NET IN / OUT +PIDS" ctl n1 top
 check "the busiest task comes first" within 10 is "s_spin.1" sh -c "LAB=$LAB $lab ctl n1 top --format '{{.Name}}' | head -n 1"
 
@@ -239,15 +239,15 @@ check "-f shows tasks that start later, from their first line" within 20 grep -q
 echo "== a node is lost"
 "$lab" cut n4
 SECONDS=0
-check "swarmctl logs does not wait for the lost node" exits 0 ctl n1 logs s_much
-check "it returns promptly" [ $SECONDS -lt 25 ]
+check "swarmctl logs does not wait for the lost node" exits_with 0 ctl n1 logs s_much
+check "the command returns promptly" [ $SECONDS -lt 25 ]
 check "n4 is down" within 20 node_is n4 down
 check "exec reports that the node is down" says "on node n4, which is down" \
 	ctl n2 exec "$(ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' |
 	awk '$1 == "n4" { print $2; exit }')" true
 check "top also reports that the node is down" says "^node n4 is down" ctl n2 top
 check "swarmctl logs names the missing node" says "node n4 is down: the logs of 1 task are missing" ctl n1 logs s_much
-check "logs -f reports it too" within 10 grep -q "node n4 .*: the logs of .* missing" "$work/follow"
+check "logs -f reports the missing node too" within 10 grep -q "node n4 .*: the logs of .* missing" "$work/follow"
 lines_before=$(wc -l <"$work/follow")
 has_more_lines() { [ "$(wc -l <"$work/follow")" -gt $((lines_before + 10)) ]; }
 check "logs -f continues with the other nodes" within 10 has_more_lines
@@ -258,8 +258,8 @@ check "logs -f shows the node's new tasks" within 30 grep -q "s_much.*@n4.*line 
 kill $(find_pids ".*swarmctl --run-dir $run/n2/run stack logs -f")
 
 echo "== who may call an agent"
-state=/var/lib/swarm-lab/$LAB
-for n in n3 n4; do mkdir "$work/$n" && cp "$state/$n"/identity/*.pem "$work/$n/"; done
+state_dirs=/var/lib/swarm-lab/$LAB
+for n in n3 n4; do mkdir "$work/$n" && cp "$state_dirs/$n"/identity/*.pem "$work/$n/"; done
 printf '\0\0\0\0\0' >"$work/empty" # a message without fields
 printf '\0\0\0\0\06\012\04none' >"$work/none" # a request for the image "none"
 # call_method NODE METHOD MESSAGE [HEADER...]: calls n1's agent from n2 with NODE's certificate, and prints the gRPC
@@ -291,19 +291,19 @@ check "a worker may not run commands on behalf of an operator" \
 check "a manager may not run commands on its own behalf" is 7 call_method n3 Control/Exec empty
 check "a manager may forward an operator's command" is 3 call_method n3 Control/Exec empty "${operator_headers[@]}"
 check "a manager is demoted" ctl n1 node demote n3
-check "its old certificate can't forward calls" \
+check "the demoted manager's old certificate can't forward calls" \
 	within 10 is 7 call_method n3 Control/Exec empty "${operator_headers[@]}"
-check "its old certificate can't request logs" is 7 call_method n3 Peer/Logs empty
-check "it is still accepted as a node" is 5 call_method n3 Peer/Image none
-check "exec still reaches its tasks" \
+check "the demoted manager's old certificate can't request logs" is 7 call_method n3 Peer/Logs empty
+check "the demoted manager is still accepted as a node" is 5 call_method n3 Peer/Image none
+check "exec still reaches tasks on that node" \
 	says "^$(ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' |
 	awk '$1 == "n3" { print $2 }' | cut -c1-6)" ctl n2 exec s_all.n3 hostname
 "$lab" kill n4 all
 check "a node is removed" ctl n1 node rm --force n4
-check "its certificate is refused" within 10 says ^refused call_method n4 Peer/Image none
+check "the removed node's certificate is refused" within 10 says ^refused call_method n4 Peer/Image none
 "$lab" kill n1 agent
 "$lab" start n1
-check "it is still refused after the agent restarts" within 15 says ^refused call_method n4 Peer/Image none
+check "the certificate is still refused after the agent restarts" within 15 says ^refused call_method n4 Peer/Image none
 check "other nodes' calls are answered again" within 15 is 5 call_method n3 Peer/Image none
 check "exec works again" within 15 says . ctl n2 exec s_all.n1 hostname
 finish

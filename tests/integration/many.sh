@@ -1,6 +1,7 @@
 #!/bin/bash
-# Many replicas on one node: the agent survives, the first containers run without waiting for the rest, and the cost
-# per container stays constant. Usage: many.sh [REPLICAS]. For timings, see tests/bench/thousand.sh.
+# Starts many replicas on one node. The agent must not crash, the first containers must run without waiting for the
+# rest, and the cost per container must stay constant.
+# Usage: many.sh [REPLICAS]. For timings, see tests/bench/thousand.sh.
 set -uo pipefail
 LAB=${LAB:-many}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -9,6 +10,7 @@ FDS_PER_CONTAINER=3 # the agent holds one descriptor each for the container, its
 SPARE_FDS=60        # descriptors for images, databases and connections
 
 count_descriptors() { find "/proc/$agent_pid/fd" -type l 2>/dev/null | wc -l; }
+# Each task has a sandbox, which is its network namespace.
 count_sandboxes() { ls -d "$run"/n1/run/net/netns/s-* 2>/dev/null | wc -l; }
 # Prints the largest number of network namespaces in the mount table of any shim.
 max_namespaces_per_shim() {
@@ -29,12 +31,12 @@ ctl n1 service create -q -d --name many --replicas "$replicas" busybox \
 check "the first tasks run" within 20 any_running
 check "at most two thirds of the tasks have started by then" \
 	at_most "$(count_sandboxes)" $((replicas * 2 / 3))
-check "all $replicas run" within 120 is "$replicas" count_running_replicas
+check "all $replicas replicas run" within 120 is "$replicas" count_running_replicas
 check "the agent has not restarted" is "$agent_pid" pgrep -F "$run/n1/agent.pid" -f swarm-agentd
 check "the agent uses few descriptors per container" \
 	descriptors_at_most $((fds_before + FDS_PER_CONTAINER * replicas + SPARE_FDS))
 check "a shim mounts only its own network namespace" is 1 max_namespaces_per_shim
 check "the service is removed" ctl n1 service rm many
 check "the tasks' sandboxes are gone" within 60 is 0 count_sandboxes
-check "the agent has closed their descriptors" within 20 descriptors_at_most $((fds_before + SPARE_FDS))
+check "the agent has closed the tasks' descriptors" within 20 descriptors_at_most $((fds_before + SPARE_FDS))
 finish

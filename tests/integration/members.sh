@@ -1,13 +1,13 @@
 #!/bin/bash
-# A manager's Raft ID can differ from the one that the Raft group has on record, for example after it loses its state.
+# A manager can end up with a Raft ID that the Raft group does not expect, for example if the manager loses its state.
 # The cluster must recover from each such case by itself.
 # ROUNDS (default: 4) sets how many times the leader is demoted and promoted again.
 set -uo pipefail
 LAB=${LAB:-imembers}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-state=/var/lib/swarm-lab/$LAB
-raft_id() { cat "$state/$1/manager/raft-id"; }
+state_dirs=/var/lib/swarm-lab/$LAB
+raft_id() { cat "$state_dirs/$1/manager/raft-id"; }
 count_members() { ctl "$1" node ls --format '{{.ManagerStatus}}' | grep -cE '^(Leader|Reachable)'; }
 all_are_serving() { # NODE...: succeeds if each node reports as many live managers as there are arguments
 	local n
@@ -15,11 +15,11 @@ all_are_serving() { # NODE...: succeeds if each node reports as many live manage
 }
 count_joins() { grep -c '"joined the Raft group"' "$run/$1/agent.log"; }
 has_joined_since() { [ "$(count_joins "$1")" -gt "$2" ]; } # NODE COUNT
-# rejoins NODE COMMAND...: succeeds if the command makes the node rejoin the Raft group as a voter.
-rejoins() {
-	local before
-	before=$(count_joins "$1")
-	"${@:2}" && within 60 has_joined_since "$1" "$before"
+# rejoins_after NODE COMMAND...: succeeds if the command makes the node rejoin the Raft group as a voter.
+rejoins_after() {
+	local joins_before
+	joins_before=$(count_joins "$1")
+	"${@:2}" && within 60 has_joined_since "$1" "$joins_before"
 }
 demote_and_promote() { ctl "$2" node demote "$1" && within 60 ctl "$2" node promote "$1"; } # NODE VIA-NODE
 find_leader() { leader_node=$(leader "$1") && [ -n "$leader_node" ]; }
@@ -29,28 +29,29 @@ check "three managers are serving" within 30 all_are_serving n1 n2 n3
 
 echo "== a manager loses its state"
 "$lab" kill n3 all
-rm -r "$state/n3/manager"
-check "it joins as a new member" rejoins n3 "$lab" start n3
+rm -r "$state_dirs/n3/manager"
+check "n3 joins as a new member" rejoins_after n3 "$lab" start n3
 check "all managers are serving" within 30 all_are_serving n1 n2 n3
 
 echo "== a manager still has the state from before its demotion"
 "$lab" kill n3 all
-cp -a "$state/n3/manager" "$work/old-state"
-check "it restarts" rejoins n3 "$lab" start n3
-check "it is demoted and promoted" rejoins n3 demote_and_promote n3 n1
+cp -a "$state_dirs/n3/manager" "$work/old-state"
+check "n3 restarts" rejoins_after n3 "$lab" start n3
+check "n3 is demoted and promoted" rejoins_after n3 demote_and_promote n3 n1
 "$lab" kill n3 all
-rm -r "$state/n3/manager"
-cp -a "$work/old-state" "$state/n3/manager"
-check "it joins again" rejoins n3 "$lab" start n3
-check "it discards its old ID" within 60 not is "$(cat "$work/old-state/raft-id")" raft_id n3
+rm -r "$state_dirs/n3/manager"
+cp -a "$work/old-state" "$state_dirs/n3/manager"
+check "n3 joins again with its outdated state" rejoins_after n3 "$lab" start n3
+check "n3 discards its old Raft ID" within 60 not is "$(cat "$work/old-state/raft-id")" raft_id n3
 check "all managers are serving" within 60 all_are_serving n1 n2 n3
-check "the old log is deleted" within 60 not test -e "$state/n3/manager/raft.removed"
+check "the old Raft log is deleted" within 60 not test -e "$state_dirs/n3/manager/raft.removed"
 
 echo "== the leader is demoted and immediately promoted again"
 for round in $(seq "${ROUNDS:-4}"); do
 	within 30 find_leader n1
-	if [ "$leader_node" = n1 ]; then other=n2; else other=n1; fi
-	check "round $round: $leader_node rejoins" rejoins "$leader_node" demote_and_promote "$leader_node" $other
+	if [ "$leader_node" = n1 ]; then other_node=n2; else other_node=n1; fi
+	check "round $round: $leader_node rejoins" \
+		rejoins_after "$leader_node" demote_and_promote "$leader_node" $other_node
 	check "all managers are serving" within 60 all_are_serving n1 n2 n3
 	[ $failed = 0 ] || break
 done
@@ -59,11 +60,11 @@ echo "== two of five managers die, including the leader"
 "$lab" down
 start 5 5
 within 30 find_leader n1
-if [ "$leader_node" = n5 ]; then dead=(n5 n4); else dead=(n5 "$leader_node"); fi
-read -ra alive < <(printf 'n%s\n' 1 2 3 4 5 | grep -vx -e "${dead[0]}" -e "${dead[1]}" | xargs)
-for n in "${dead[@]}"; do "$lab" kill "$n" all; done
-for n in "${dead[@]}"; do check "$n is demoted" within 60 ctl "${alive[0]}" node demote "$n"; done
-check "both have left the Raft group" within 60 not says unreachable ctl "${alive[0]}" node ls
-"$lab" kill "${alive[2]}" all
-check "the group survives another failure" within 60 ctl "${alive[0]}" config create after /etc/hostname
+if [ "$leader_node" = n5 ]; then dead_nodes=(n5 n4); else dead_nodes=(n5 "$leader_node"); fi
+read -ra live_nodes < <(printf 'n%s\n' 1 2 3 4 5 | grep -vx -e "${dead_nodes[0]}" -e "${dead_nodes[1]}" | xargs)
+for n in "${dead_nodes[@]}"; do "$lab" kill "$n" all; done
+for n in "${dead_nodes[@]}"; do check "$n is demoted" within 60 ctl "${live_nodes[0]}" node demote "$n"; done
+check "both have left the Raft group" within 60 not says unreachable ctl "${live_nodes[0]}" node ls
+"$lab" kill "${live_nodes[2]}" all
+check "the group survives another failure" within 60 ctl "${live_nodes[0]}" config create after /etc/hostname
 finish

@@ -5,7 +5,7 @@ set -uo pipefail
 LAB=${LAB:-mishap}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-answers() { # NODE: succeeds if the published port answers on that node
+port_answers_on() { # NODE: succeeds if the published port answers on that node
 	nsenter --net="/run/netns/swl-$LAB" curl -s -m 3 "http://192.168.77.${1#n}:8080/" | grep -q nginx
 }
 count_updated() { # prints how many running tasks of the web service are new, that is, not listed in $work/old
@@ -14,7 +14,7 @@ count_updated() { # prints how many running tasks of the web service are new, th
 	done | sort | comm -23 - "$work/old" | wc -l
 }
 update_state() { ctl n1 service inspect m_web | jq -r '.[0].UpdateStatus.State // empty'; }
-at_least() { [ "$("${@:2}")" -ge "$1" ]; } # NUMBER COMMAND...
+prints_at_least() { [ "$("${@:2}")" -ge "$1" ]; } # NUMBER COMMAND...
 
 cat >"$work/m.yml" <<'YML'
 services:
@@ -29,21 +29,21 @@ YML
 
 start 3 3
 check "the stack is deployed" ctl n1 stack deploy -c "$work/m.yml" m
-check "it answers" within 10 answers n1
+check "the stack's service answers" within 10 port_answers_on n1
 
 echo "== a node dies in the middle of an update"
 ctl n1 service ps m_web --no-trunc -q --filter desired-state=running | sort >"$work/old"
 check "the update begins" ctl n1 service update -d -q --env-add N=2 m_web
-check "one task is updated" within 20 at_least 1 count_updated
+check "one task is updated" within 20 prints_at_least 1 count_updated
 "$lab" kill n3 all
-check "the service keeps answering" within 10 answers n1
+check "the service keeps answering" within 10 port_answers_on n1
 check "the node is marked as down" within 15 node_is n3 down
 check "the update completes" within 60 says "completed" update_state
 check "six tasks run" within 20 runs n1 m_web 6
 check "all six are updated" within 10 is 6 count_updated
 check "no task is on the dead node" not says n3 nodes_of m_web
-check "the service answers on n1" within 5 answers n1
-check "it answers on n2" within 5 answers n2
+check "the service answers on n1" within 5 port_answers_on n1
+check "the service answers on n2" within 5 port_answers_on n2
 "$lab" start n3
 check "the node comes back" within 20 node_is n3 ready
 
@@ -53,19 +53,20 @@ echo "== a leader dies in the middle of a deploy"
 	for i in $(seq 20); do echo "  s$i: { image: busybox, command: sleep 100000 }"; done
 } >"$work/big.yml"
 leader_node=$(leader)
-other=$([ "$leader_node" = n1 ] && echo n2 || echo n1)
-ctl "$other" stack deploy -c "$work/big.yml" big >"$work/deploy" 2>&1 &
+other_node=$([ "$leader_node" = n1 ] && echo n2 || echo n1)
+ctl "$other_node" stack deploy -c "$work/big.yml" big >"$work/deploy" 2>&1 &
 deploy_pid=$!
-within 5 says '^big$' ctl "$other" stack ls --format '{{.Name}}' >/dev/null
+within 5 says '^big$' ctl "$other_node" stack ls --format '{{.Name}}' >/dev/null
 "$lab" kill "$leader_node" manager
 wait $deploy_pid
 rc=$?
 check "the deploy command succeeds anyway ($(tail -n 1 "$work/deploy"))" test $rc = 0
-check "the whole stack exists" is 20 sh -c "'$lab' ctl $other stack services big -q | wc -l"
-check "a repeated deploy converges" ctl "$other" stack deploy -c "$work/big.yml" big
-check "no service is duplicated" is 20 sh -c "'$lab' ctl $other stack services big -q | wc -l"
-check "there is a leader" within 20 sh -c "[ -n \"\$('$lab' ctl $other node ls --format '{{.ManagerStatus}}' | grep Leader)\" ]"
-check "the stack is removed" ctl "$other" stack rm big
+check "the whole stack exists" is 20 sh -c "'$lab' ctl $other_node stack services big -q | wc -l"
+check "a repeated deploy converges" ctl "$other_node" stack deploy -c "$work/big.yml" big
+check "no service is duplicated" is 20 sh -c "'$lab' ctl $other_node stack services big -q | wc -l"
+check "there is a leader" \
+	within 20 sh -c "[ -n \"\$('$lab' ctl $other_node node ls --format '{{.ManagerStatus}}' | grep Leader)\" ]"
+check "the stack is removed" ctl "$other_node" stack rm big
 
 echo "== a service's only node is cut off"
 check "a service is pinned to one node" ctl n1 service create -q --name only --constraint node.hostname==n3 --replicas 2 busybox sleep 100000
@@ -73,14 +74,14 @@ check "a service is pinned to one node" ctl n1 service create -q --name only --c
 check "the node is down" within 15 node_is n3 down
 check "swarmctl explain shows what the service is waiting for" \
 	within 10 says 'node.hostname==n3|not available' ctl n1 explain only
-check "other services still answer" answers n1
+check "other services still answer" port_answers_on n1
 "$lab" heal
 check "the service recovers when its node returns" within 30 runs n1 only 2
 check "no task is duplicated" \
 	within 20 is 2 sh -c "'$lab' ctl n1 service ps only -q --filter desired-state=running | wc -l"
 ctl n1 service rm only >/dev/null
 
-echo "== no task is rescheduled when managers stall, as they do on a paused machine"
+echo "== managers stall, as on a paused machine, but no task is rescheduled"
 # pause_managers SECONDS NODE...: suspends the nodes' managers for that long
 pause_managers() {
 	local n seconds=$1 pids=()
@@ -93,7 +94,7 @@ pause_managers() {
 has_leader() { [ -n "$(leader)" ]; }
 count_node_down_events() { ctl n1 events --since 1h --until 0s | grep -c 'node down'; }
 tasks_of_web() { ctl n1 service ps m_web -q --no-trunc --filter desired-state=running | sort; }
-before=$(tasks_of_web) down_events_before=$(count_node_down_events)
+tasks_before=$(tasks_of_web) down_events_before=$(count_node_down_events)
 leader_node=$(leader)
 follower=$([ "$leader_node" = n2 ] && echo n3 || echo n2)
 pause_managers 6 "$follower"
@@ -104,33 +105,34 @@ pause_managers 10 n1 n2 n3
 check "there is a leader after all three stall" within 10 has_leader
 check "a manager logs that it stalled" says "event loop stalled" cat "$run/n1/agent.log"
 check "no node was marked as down" is "$down_events_before" count_node_down_events
-check "the tasks are the same" is "$before" tasks_of_web
-check "the tasks answer" answers n1
+check "no task was replaced" is "$tasks_before" tasks_of_web
+check "the service answers" port_answers_on n1
 
 echo "== invalid files do not affect running services"
-refused() { # TITLE PATTERN [STACK]: deploys the file on stdin as STACK (default: the running stack)
+expect_refused() { # TITLE PATTERN [STACK]: deploys the file on stdin as STACK (default: the running stack)
 	cat >"$work/bad.yml"
 	check "$1" says "$2" ctl n1 stack deploy -c "$work/bad.yml" "${3:-m}"
 }
-before=$(ctl n1 service ps m_web -q --no-trunc --filter desired-state=running | sort)
-refused "a second service on the same port is refused" "8080" other <<'YML'
+tasks_before=$(ctl n1 service ps m_web -q --no-trunc --filter desired-state=running | sort)
+expect_refused "a second service on the same port is refused" "8080" other <<'YML'
 services: { second: { image: nginx, ports: ["8080:80"] } }
 YML
-refused "an undefined network is refused" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
+expect_refused "an undefined network is refused" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
 services: { web: { image: nginx, networks: [nowhere] } }
 YML
-refused "an undefined volume is refused" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
+expect_refused "an undefined volume is refused" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
 services: { web: { image: nginx, volumes: ["nowhere:/x"] } }
 YML
-refused "an undefined secret is refused" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
+expect_refused "an undefined secret is refused" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
 services: { web: { image: nginx, secrets: [nowhere] } }
 YML
-refused "an undefined config is refused" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
+expect_refused "an undefined config is refused" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
 services: { web: { image: nginx, configs: [nowhere] } }
 YML
 check "the other stack was not created" not says other ctl n1 stack ls
-check "the tasks are the same" is "$before" sh -c "'$lab' ctl n1 service ps m_web -q --no-trunc --filter desired-state=running | sort"
-check "the tasks answer" answers n2
+check "no task was replaced" \
+	is "$tasks_before" sh -c "'$lab' ctl n1 service ps m_web -q --no-trunc --filter desired-state=running | sort"
+check "the service answers" port_answers_on n2
 ctl n1 stack rm m >/dev/null
 
 echo "== reusing names and ports during removal"
@@ -141,8 +143,8 @@ create_slow_to_stop() { # NAME SECONDS OPTION...: the task exits only when it is
 check "a network is created" ctl n1 network create -d overlay way
 check "a service that is slow to stop is created" create_slow_to_stop slow 1000 --publish 8085:80 --network way
 check "another service that is slow to stop is created" create_slow_to_stop slower 1000
-check "the first one runs" within 10 runs n1 slow 1
-check "the second one runs too" within 10 runs n1 slower 1
+check "the first service runs" within 10 runs n1 slow 1
+check "the second service runs too" within 10 runs n1 slower 1
 slow_pid=$(containers | awk -v id="$(ctl n1 service ps slow -q --no-trunc)" '$1 == id { print $2 }')
 ctl n1 service rm slower >/dev/null 2>&1 &
 background_pids+=($!)
@@ -153,7 +155,7 @@ waiting_create_pid=$!
 ctl n1 service rm slow >/dev/null 2>&1 &
 background_pids+=($!)
 within 5 says "being removed" ctl n1 explain slow >/dev/null
-check "a new service can take the port of a removed one immediately" \
+check "a new service can take the port of a removed service immediately" \
 	ctl n1 service create -d --name next --publish 8085:80 nginx
 check "the new service answers on that port" within 4 fetch_port n2 8085
 check "the old service is still being removed" says "being removed" ctl n1 explain slow

@@ -7,20 +7,20 @@ LAB=${LAB:-monitor}
 
 rules=$top/deploy/prometheus/swarm.rules.yml
 receiver_url=http://192.168.77.254:8000
-alive="n1 n2 n3"
-get() { on "$1" curl -s -m 30 "${@:3}" "http://127.0.0.1:9323$2"; } # NODE PATH [OPTION...]
-scrape() { for n in $alive; do get "$n" /metrics; done; }
-has_line() { scrape | grep -xF -- "$1"; }
-reports() { within 120 has_line "$1"; } # LINE: waits until the metrics of a live node contain this line
-# events_at PATH: prints the events that webhook.py has received at /PATH
-events_at() { jq -r '.events[] | "\(.kind).\(.action) \(.name)"' "$work/$1" | sort -u; }
+live_nodes="n1 n2 n3"
+http_get() { on "$1" curl -s -m 30 "${@:3}" "http://127.0.0.1:9323$2"; } # NODE PATH [OPTION...]
+scrape() { for n in $live_nodes; do http_get "$n" /metrics; done; }
+metrics_have_line() { scrape | grep -xF -- "$1"; }
+metrics_show() { within 120 metrics_have_line "$1"; } # LINE: waits until the metrics of a live node contain this line
+# events_posted_to PATH: prints the events that webhook.py has received at /PATH
+events_posted_to() { jq -r '.events[] | "\(.kind).\(.action) \(.name)"' "$work/$1" | sort -u; }
 # make_secret NODE NAME: creates the secret unless it exists. This must be safe to retry, because on a busy host an
 # election can leave the outcome of a write unknown.
 make_secret() { ctl "$1" secret inspect "$2" || ctl "$1" secret create "$2" "$0"; }
-# Checks the leader's metrics with promtool. It rejects gauges whose names end in _total, but we took those names from
-# Docker, so the suffix is stripped first.
-lint() {
-	get "$(leader)" /metrics >"$work/metrics"
+# Checks the leader's metrics with promtool. Some of our gauges have names that end in _total, because we took the names
+# from Docker. promtool would reject them, so the suffix is stripped first.
+lint_metrics() {
+	http_get "$(leader)" /metrics >"$work/metrics"
 	grep -q '^swarm_manager_leader 1' "$work/metrics" &&
 		sed -E 's/(swarm_manager_[a-z]+)_total/\1/' "$work/metrics" | promtool check metrics
 }
@@ -34,18 +34,18 @@ echo "== metrics"
 check "a service is created with more replicas than can be placed" \
 	ctl n1 service create -d --name web --replicas 4 --replicas-max-per-node 1 busybox sleep 100000
 check "a failing service is created" ctl n1 service create -d --name bad --restart-condition none busybox false
-check "replicas are counted" reports 'swarm_service_replicas{service="web",kind="running"} 3'
-check "blocked tasks are counted" reports 'swarm_tasks_blocked{reason="max_replicas"} 1'
-check "failed tasks are counted" reports 'swarm_manager_tasks_total{state="failed"} 1'
-check "no network is pending" reports 'swarm_networks_pending 0'
-check "there is no backup" reports 'swarm_backup_timestamp_seconds 0'
+check "replicas are counted" metrics_show 'swarm_service_replicas{service="web",kind="running"} 3'
+check "blocked tasks are counted" metrics_show 'swarm_tasks_blocked{reason="max_replicas"} 1'
+check "failed tasks are counted" metrics_show 'swarm_manager_tasks_total{state="failed"} 1'
+check "no network is pending" metrics_show 'swarm_networks_pending 0'
+check "there is no backup" metrics_show 'swarm_backup_timestamp_seconds 0'
 echo "a long enough passphrase" >"$work/passphrase"
 check "a backup is made" within 120 ctl n2 cluster backup --passphrase-file "$work/passphrase" "$work/backup"
 check "the backup is reported" within 120 says '^swarm_backup_timestamp_seconds [1-9]' scrape
-check "Prometheus accepts the metrics" within 120 lint
+check "Prometheus accepts the metrics" within 120 lint_metrics
 check "all metrics named in the alert rules and the docs exist" \
 	is "" unknown_metrics "$rules" "$top/docs/operate/monitoring.md"
-check "a node is healthy" within 120 is ok get n2 /healthz -f
+check "a node is healthy" within 120 is ok http_get n2 /healthz -f
 check "other hosts can't read the metrics" not on n1 curl -s -m 30 http://192.168.77.2:9323/metrics
 
 echo "== webhooks"
@@ -55,30 +55,30 @@ touch "$work/all"
 check "a webhook URL that is not HTTP is refused" \
 	within 60 says "expected an http" ctl n1 update --webhook-add file:///etc/passwd
 check "a webhook for all events is added" within 120 ctl n1 update --webhook-add $receiver_url/all
-check "a webhook for secrets is added while its URL returns errors" \
+check "a webhook for secrets is added, although its receiver returns errors for now" \
 	within 120 ctl n1 update --webhook-add $receiver_url/late --webhook-only secret.create
 check "a secret is created" within 120 make_secret n1 first
-check "its event is delivered" within 120 says "secret.create first" events_at all
-check "earlier events are not delivered" not says service.create events_at all
-check "each webhook's delivery position is stored" \
+check "the secret's event is delivered" within 120 says "secret.create first" events_posted_to all
+check "earlier events are not delivered" not says service.create events_posted_to all
+check "the cluster records the last event delivered to each webhook" \
 	within 120 eval "ctl n1 cluster inspect | jq -e '.[0].Webhooks | .[0].Delivered > .[1].Delivered'"
-check "the failing webhook is reported" reports 'swarm_webhooks_failing 1'
+check "the failing webhook is reported" metrics_show 'swarm_webhooks_failing 1'
 
 echo "== the leader is lost"
 find_leader() { old_leader=$(leader) && [ -n "$old_leader" ]; }
 check "there is a leader" within 120 find_leader
 "$lab" kill "$old_leader" all
 touch "$work/late" # webhook.py now accepts posts to /late
-alive=${alive/$old_leader/}
-read -r survivor second_victim <<<"$alive"
-check "the new leader posts the node.down event" within 180 says "node.down $old_leader" events_at all
-check "the new leader posts the pending events" within 120 is "secret.create first" events_at late
-check "the metrics show the unreachable manager" reports 'swarm_raft_members{state="unreachable"} 1'
+live_nodes=${live_nodes/$old_leader/}
+read -r survivor second_victim <<<"$live_nodes"
+check "the new leader posts the node.down event" within 180 says "node.down $old_leader" events_posted_to all
+check "the new leader posts the pending events" within 120 is "secret.create first" events_posted_to late
+check "the metrics show the unreachable manager" metrics_show 'swarm_raft_members{state="unreachable"} 1'
 
 echo "== the majority is lost"
 "$lab" kill "$second_victim" all
-alive=$survivor
-check "the last manager reports that it has no leader" reports 'swarm_raft_has_leader 0'
-check "the last manager is unhealthy" within 120 says "does not know of a leader" get "$survivor" /healthz
-check "/healthz answers with status 503" is 503 get "$survivor" /healthz -o /dev/null -w '%{http_code}'
+live_nodes=$survivor
+check "the surviving manager reports that it has no leader" metrics_show 'swarm_raft_has_leader 0'
+check "the surviving manager is unhealthy" within 120 says "does not know of a leader" http_get "$survivor" /healthz
+check "/healthz answers with status 503" is 503 http_get "$survivor" /healthz -o /dev/null -w '%{http_code}'
 finish

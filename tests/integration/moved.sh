@@ -1,7 +1,7 @@
 #!/bin/bash
-# Hosts change their addresses, as with DHCP. First each manager moves (gets a new address) in turn, while writes
-# continue. Then two swap addresses, one moves without a reboot, and finally all move at once. They find each other
-# again through a host name in agent.conf, or with `swarmctl rejoin`.
+# Hosts change their addresses ("move"), as happens with DHCP. First the managers move one at a time, while writes
+# continue. Then two managers swap addresses, and a host moves without a reboot. Finally all nodes move at once, and
+# find each other again through a host name in agent.conf or with `swarmctl rejoin`.
 set -uo pipefail
 LAB=${LAB:-moved}
 export SWARM_ADVERTISE=eth0 # passed to init and join, not to the agents
@@ -22,13 +22,13 @@ move_without_reboot() { # NODE LAST-OCTET: only the agent restarts, and its old 
 	echo "$2" >"$run/$1/last-octet"
 	"$lab" start "$1"
 }
-writes=0
+n_writes=0
 write_succeeds() { # NODE: makes one write, which may have to wait for an election
-	writes=$((writes + 1))
-	echo $writes >"$work/config"
-	ctl "$1" config create "c$writes" "$work/config"
+	n_writes=$((n_writes + 1))
+	echo $n_writes >"$work/config"
+	ctl "$1" config create "c$n_writes" "$work/config"
 }
-all_ready() { is 4 sh -c "'$lab' ctl n1 node ls --format '{{.Status}}' | grep -c Ready"; }
+all_nodes_are_ready() { is 4 sh -c "'$lab' ctl n1 node ls --format '{{.Status}}' | grep -c Ready"; }
 
 start 4 3
 check "a service is created" ctl n1 service create -q --name web --replicas 4 --publish 8080:80 busybox \
@@ -42,7 +42,7 @@ for i in 1 2 3; do
 	check "a write succeeds" write_succeeds n$i
 done
 check "the worker moves too" "$lab" move n4=14
-check "all nodes are ready" within 15 all_ready
+check "all nodes are ready" within 15 all_nodes_are_ready
 
 echo "== two managers swap their addresses"
 "$lab" move n1=12 n2=11
@@ -56,7 +56,7 @@ move_without_reboot n3 33
 check "both the agent and the manager use the new address" within 20 is_listed_at n3 33
 check "all managers are reachable" within 15 is 3 count_managers n1
 check "a write succeeds" write_succeeds n3
-check "all nodes are ready" within 15 all_ready
+check "all nodes are ready" within 15 all_nodes_are_ready
 
 echo "== the leader changes while a manager still has a session from a worker's old address"
 for octet in 34 35 36 37; do # the worker chooses its manager at random
@@ -74,13 +74,13 @@ echo "192.168.77.42 swarm.example.org" >>"$run/hosts" # n2's next address
 SWARM_AGENT_OPTIONS="--manager swarm.example.org" "$lab" move n1=41 n2=42 n3=43 n4=44
 for i in 1 2 3; do check "n$i has moved" within 30 is_listed_at n$i 4$i n$i; done
 check "a write succeeds" write_succeeds n1
-check "all nodes are ready" within 20 all_ready
+check "all nodes are ready" within 20 all_nodes_are_ready
 
 echo "== all nodes move at once and rejoin manually"
 "$lab" move n1=51 n2=52 n3=53 n4=54
 for i in 1 3 4; do check "n$i is told n2's new address" ctl n$i rejoin 192.168.77.52; done
 for i in 1 2 3; do check "n$i has moved" within 30 is_listed_at n$i 5$i n$i; done
 check "a write succeeds" write_succeeds n3
-check "all nodes are ready" within 20 all_ready
+check "all nodes are ready" within 20 all_nodes_are_ready
 check "the service runs" within 30 runs n1 web 4
 finish

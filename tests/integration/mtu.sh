@@ -19,11 +19,11 @@ restart_agents() {
 	local n
 	for n in n1 n2 n3; do "$lab" kill $n agent; "$lab" start $n; done
 }
-mtu_in() { # NODE INTERFACE: prints the MTU of that interface in the node's task
+task_mtu() { # NODE INTERFACE: prints the MTU of that interface in the node's task
 	on "$1" nsenter --net="$(netns "$1" t_all)" ip -o link show dev "$2" | sed -n 's/.* mtu \([0-9]*\) .*/\1/p'
 }
-address_in() { on "$1" nsenter --net="$(netns "$1" t_all)" ip -o -4 addr show dev "$2" | awk '{ sub("/.*", "", $4); print $4 }'; }
-ask_from() { # NODE tcp|udp HOST BYTES: sends that many bytes from the node's task to the echo server on HOST
+task_address() { on "$1" nsenter --net="$(netns "$1" t_all)" ip -o -4 addr show dev "$2" | awk '{ sub("/.*", "", $4); print $4 }'; }
+ask_from_task() { # NODE tcp|udp HOST BYTES: sends that many bytes from the node's task to the echo server on HOST
 	on "$1" nsenter --net="$(netns "$1" t_all)" python3 "$here/echo.py" ask "$2" "$3" 9000 0 "$4"
 }
 bulk_transfer() { # NODE HOST: sends 64 KiB each way
@@ -38,7 +38,7 @@ while data := s.recv(65536):
     got += len(data)
 sys.exit(got != 65536)' "$2"
 }
-cat >"$work/mirror.py" <<'PY'
+cat >"$work/bulk_echo.py" <<'PY'
 import socket
 s = socket.create_server(("0.0.0.0", 9001))
 while True:
@@ -55,12 +55,12 @@ services:
   all:
     image: busybox
     command: sleep 100000
-    networks: [net, sealed]
+    networks: [net, secure]
     ports: [ { target: 9000, published: 9000 }, { target: 9000, published: 9000, protocol: udp } ]
     deploy: { mode: global }
 networks:
   net:
-  sealed: { driver_opts: { encrypted: "" } }
+  secure: { driver_opts: { encrypted: "" } }
 YML
 
 start 3 1
@@ -70,37 +70,38 @@ check "the nodes are ready" \
 	within 20 bash -c "[ \"\$($lab ctl n1 node ls --format '{{.Status}}' | grep -ci ready)\" = 3 ]"
 check "stack deploy converges" ctl n1 stack deploy -c "$work/stack.yml" t
 for n in n1 n2 n3; do
-	for server in "$here/echo.py serve $n 9000" "$work/mirror.py"; do
+	for server in "$here/echo.py serve $n 9000" "$work/bulk_echo.py"; do
 		# shellcheck disable=SC2086
 		on $n nsenter --net="$(netns $n t_all)" python3 $server >/dev/null 2>&1 &
 		background_pids+=($!)
 	done
 done
-check_mtu() { # SMALLEST-MTU: the VXLAN header takes up 50 bytes, and WireGuard's another 80
+check_mtu() { # SMALLEST-MTU: VXLAN adds 50 bytes to each packet, and WireGuard adds another 80
 	local n
 	for n in n1 n2 n3; do
-		check "$n: the overlay uses the smallest MTU" within 5 is $(($1 - 50)) mtu_in $n eth0
-		check "$n: the encrypted network uses the smallest MTU" within 5 is $(($1 - 80 - 50)) mtu_in $n eth1
-		check "$n: egress uses the smallest MTU" within 5 is $(($1 - 50)) mtu_in $n eth2
+		check "$n: the overlay uses the smallest MTU" within 5 is $(($1 - 50)) task_mtu $n eth0
+		check "$n: the encrypted network uses the smallest MTU" within 5 is $(($1 - 80 - 50)) task_mtu $n eth1
+		check "$n: egress uses the smallest MTU" within 5 is $(($1 - 50)) task_mtu $n eth2
 	done
 }
 check_mtu $smallest_mtu
 for from in n1 n2 n3; do
 	for to in n1 n2 n3; do
 		[ $from = $to ] && continue
-		for net in eth0 eth1; do
-			address=$(address_in $to $net)
-			check "$from to $to over $net: 64 KiB of TCP data passes both ways" \
+		for interface in eth0 eth1; do
+			address=$(task_address $to $interface)
+			check "$from to $to over $interface: 64 KiB of TCP data passes both ways" \
 				within 5 bulk_transfer $from "$address"
-			check "$from to $to over $net: a datagram of 8,000 bytes passes both ways" \
-				within 8 says "^$to .* 8000" ask_from $from udp "$address" 8000
+			check "$from to $to over $interface: a datagram of 8,000 bytes passes both ways" \
+				within 8 says "^$to .* 8000" ask_from_task $from udp "$address" 8000
 		done
 	done
 done
 check_published_port() {
 	local n
 	for n in 1 2 3; do
-		check "a published port via n$n: a datagram of 8,000 bytes passes" within 12 says " 8000" nsenter --net="/run/netns/swl-$LAB" python3 "$here/echo.py" ask udp 192.168.77.$n 9000 0 8000
+		check "a datagram of 8,000 bytes passes through the published port on n$n" \
+			within 12 says " 8000" nsenter --net="/run/netns/swl-$LAB" python3 "$here/echo.py" ask udp 192.168.77.$n 9000 0 8000
 	done
 }
 check_published_port
@@ -109,13 +110,14 @@ echo "== the MTU shrinks, then grows, while tasks run"
 link_mtu[n2]=1350
 check "n2's MTU drops to 1,350" apply_mtu n2
 check_mtu 1350
-check "n1 to n2: 64 KiB of TCP data passes both ways" within 5 bulk_transfer n1 "$(address_in n2 eth0)"
-check "n3 to n2, encrypted: 64 KiB of TCP data passes both ways" within 5 bulk_transfer n3 "$(address_in n2 eth1)"
-check "n3 to n2: a datagram of 8,000 bytes passes" within 8 says "^n2 .* 8000" ask_from n3 udp "$(address_in n2 eth0)" 8000
+check "n1 to n2: 64 KiB of TCP data passes both ways" within 5 bulk_transfer n1 "$(task_address n2 eth0)"
+check "n3 to n2, encrypted: 64 KiB of TCP data passes both ways" within 5 bulk_transfer n3 "$(task_address n2 eth1)"
+check "n3 to n2: a datagram of 8,000 bytes passes" \
+	within 8 says "^n2 .* 8000" ask_from_task n3 udp "$(task_address n2 eth0)" 8000
 check_published_port
 link_mtu[n2]=1500
 check "n2's MTU is 1,500 again" apply_mtu n2
 check_mtu $smallest_mtu
-check "n1 to n2: 64 KiB of TCP data passes both ways" within 5 bulk_transfer n1 "$(address_in n2 eth0)"
+check "n1 to n2: 64 KiB of TCP data passes both ways" within 5 bulk_transfer n1 "$(task_address n2 eth0)"
 check_published_port
 finish

@@ -1,7 +1,7 @@
 #!/bin/bash
-# Builds and deploys the application in storefront/, which is modeled on the AtSea shop. One stage builds a front end
-# with npm, another compiles a server, and the last copies both into a small image. The base images are made from
-# Debian packages. The lab's registry is stopped, so that nothing can be pulled from it.
+# Builds and deploys the application in storefront/, which is modeled on Docker's AtSea sample app. One stage builds a
+# front end with npm, another compiles a server, and the last copies both into a small image. The base images are made
+# from Debian packages. The lab's registry is stopped, so that nothing can be pulled from it.
 set -uo pipefail
 LAB=${LAB:-tatsea}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -17,10 +17,10 @@ image_index() { ctl "$1" image save "$2" | tar -xOf - index.json; }
 uncached_steps() { # prints the uncached steps in $work/output, except FROM
 	awk '$2 == "FROM" { from[$1] = 1 } $2 == "DONE" && !($1 in from)' "$work/output"
 }
-runs_on_nodes() { # N: succeeds if the service's tasks run on exactly N nodes
+node_count_is() { # N: succeeds if the service's tasks run on exactly N nodes
 	[ "$(nodes_of shop_app | wc -l)" = "$1" ]
 }
-tasks_have_printed() { # N: succeeds if at least N tasks printed text from both the server and the front end
+tasks_have_printed() { # N: succeeds if at least N tasks have printed text from both the server and the front end
 	[ "$(ctl n1 service logs shop_app 2>/dev/null | grep -c 'profile postgres serves welcome to the storefront, 42$')" -ge "$1" ]
 }
 build_bases() { # NODE
@@ -47,7 +47,7 @@ kill -9 "$(cat "$run/registry.pid")"
 
 echo "== building on n1"
 check "the base images are built" build_bases n1
-check "three stages are built" build n1 -t atsea:1 "$app"
+check "the application's three stages are built" build n1 -t atsea:1 "$app"
 [ $failed = 0 ] || exit 1
 check "the build is repeated" build n1 -t atsea:1 "$app"
 cp "$work/out" "$work/output"
@@ -66,7 +66,7 @@ check "every step comes from the cache" is "" uncached_steps
 
 echo "== five replicas"
 check "the tasks run" ctl n1 stack deploy --timeout "$(scaled 60)s" -c "$work/stack.yml" shop
-check "they run on all nodes" runs_on_nodes 3
+check "the tasks are spread over all nodes" node_count_is 3
 check "each task prints text from both the server and the front end" within 10 tasks_have_printed 5
 
 echo "== building on n2 with an empty cache"
@@ -75,11 +75,11 @@ check "n2's images and build cache are pruned" within 20 sh -c "'$lab' ctl n2 im
 check "the base images are built" build_bases n2
 check "the application is built" build n2 -t atsea:1 "$app"
 if grep -q CACHED "$work/out"; then bad "the cache was not empty: $(grep -B1 CACHED "$work/out" | head -n 2)"; else ok "every step was rebuilt"; fi
-for i in node cc small atsea:1; do
-	if [ -n "$(image_index n1 $i)" ] && [ "$(image_index n1 $i)" = "$(image_index n2 $i)" ]; then
-		ok "$i has the same digest as on n1"
+for image in node cc small atsea:1; do
+	if [ -n "$(image_index n1 $image)" ] && [ "$(image_index n1 $image)" = "$(image_index n2 $image)" ]; then
+		ok "$image has the same digest as on n1"
 	else
-		bad "$i has a different digest than on n1"
+		bad "$image has a different digest than on n1"
 	fi
 done
 

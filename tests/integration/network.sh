@@ -39,8 +39,8 @@ networks:
     internal: true
 YML
 
-# in_task NODE SERVICE COMMAND...: runs the command in the namespaces of the service's container. It uses `timeout`
-# because busybox's wget crashes with -T.
+# in_task NODE SERVICE COMMAND...: runs the command in the namespaces of the service's container. The time limit
+# comes from `timeout`, because busybox's wget crashes if it is given one with -T.
 in_task() {
 	local node=$1 id pid
 	id=$(ctl n1 service ps "$2" --filter desired-state=running --no-trunc -q | head -n 1)
@@ -55,7 +55,7 @@ tcpdump_pid=$!
 check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" shop
 ctl n1 secret create word - <<<"verysecretword" >/dev/null
 check "a service's short name resolves" within 10 in_task n3 shop_client nslookup server 127.0.0.11
-check "its full name resolves" within 5 in_task n3 shop_client nslookup shop_server 127.0.0.11
+check "the service's full name resolves" within 5 in_task n3 shop_client nslookup shop_server 127.0.0.11
 check "an alias resolves" within 5 in_task n3 shop_client nslookup shop 127.0.0.11
 check "tasks.server resolves to both tasks" within 5 is 2 \
 	sh -c "$(declare -f in_task ctl containers); lab=$lab run=$run
@@ -69,16 +69,18 @@ check "looking up an unknown name fails at once" \
 check "a request crosses the overlay to another node" within 10 says "[0-9a-z]{12}" in_task n3 shop_client wget -q -O- http://server/
 check "a container that is on two networks reaches the service" \
 	within 10 says "[0-9a-z]{12}" in_task n1 shop_both wget -q -O- http://server/
-address=$(in_task n3 shop_client nslookup tasks.server 127.0.0.11 | awk '/^Address/ && $NF ~ /^10\./ { print $NF; exit }')
-check "the name does not resolve on another network" \
+server_ip=$(in_task n3 shop_client nslookup tasks.server 127.0.0.11 | awk '/^Address/ && $NF ~ /^10\./ { print $NF; exit }')
+check "the service's name does not resolve on another network" \
 	says "NXDOMAIN|can't resolve|can't find" in_task n3 shop_stranger nslookup server 127.0.0.11
-check "the address is unreachable from another network" not in_task n3 shop_stranger wget -q -O- "http://$address/"
-check "the host can't reach the address" not "$lab" exec n2 curl -sf --max-time 2 "http://$address/"
+check "the task's address is unreachable from another network" \
+	not in_task n3 shop_stranger wget -q -O- "http://$server_ip/"
+check "the host can't reach the task's address" not "$lab" exec n2 curl -sf --max-time 2 "http://$server_ip/"
 check "an internal network has no egress" not in_task n3 shop_stranger ping -c 1 -W 1 192.168.77.254
 check "an ordinary network has egress" in_task n3 shop_client ping -c 1 -W 2 192.168.77.254
-check "a ping of 60,000 bytes gets through" in_task n3 shop_client ping -c 1 -W 2 -s 60000 "$address"
+check "a ping of 60,000 bytes gets through" in_task n3 shop_client ping -c 1 -W 2 -s 60000 "$server_ip"
 
-check "a reverse lookup gives the task and network name" says "shop_server\.[12]\.[0-9a-z]+\.shop_net" ctl n1 exec shop_client nslookup "$address" 127.0.0.11
+check "a reverse lookup gives the names of the task and its network" \
+	says "shop_server\.[12]\.[0-9a-z]+\.shop_net" ctl n1 exec shop_client nslookup "$server_ip" 127.0.0.11
 
 echo "== the host's resolver changes while the agent runs"
 cat >"$work/dns.py" <<'PY'
@@ -103,11 +105,11 @@ check "the new name server is used" within 10 says 192.0.2.77 in_task n3 shop_cl
 on n3 umount /etc/resolv.conf
 
 echo "== the agent restarts"
-ns=$(find "$run"/n3/run/net -name 'n-*' -o -name 'net-*' 2>/dev/null | head -n 1)
+network_ns=$(find "$run"/n3/run/net -name 'n-*' -o -name 'net-*' 2>/dev/null | head -n 1)
 check "the agent is killed and restarted" sh -c "'$lab' kill n3 agent; '$lab' start n3"
 check "names resolve" within 10 in_task n3 shop_client nslookup server 127.0.0.11
 check "traffic passes" within 10 in_task n3 shop_client wget -q -O- http://server/
-echo "     ${ns:+namespace of the network: ${ns##*/}}"
+echo "     ${network_ns:+namespace of the network: ${network_ns##*/}}"
 
 kill $tcpdump_pid
 wait $tcpdump_pid 2>/dev/null

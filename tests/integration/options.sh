@@ -1,15 +1,15 @@
 #!/bin/bash
-# Container options in a stack file, checked from inside the container. Some need privileges that the node must allow.
-# n1 allows them all, and n2 allows none.
+# Checks a stack file's container options from inside the containers. Some options are privileged, and work only on a
+# node that allows them. n1 allows them all, and n2 allows none.
 set -uo pipefail
 LAB=${LAB:-opts}
 export SWARM_AGENT_OPTIONS="--allow privileged --allow devices=/dev/fuse --allow pid-host --allow ipc-host --allow unconfined"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 in_task() { ctl n1 exec "s_$1.1" sh -c "$2"; } # SERVICE SHELL-COMMAND
-task_says() { says "$3" in_task "$1" "$2"; } # SERVICE SHELL-COMMAND PATTERN
-caps() { in_task "$1" 'grep CapEff /proc/self/status' | awk '{ print $2 }'; }
-cap_bit_is() { [ $((0x$(caps "$1") >> $2 & 1)) = "$3" ]; } # SERVICE CAPABILITY-NUMBER 0|1
+task_output_matches() { says "$3" in_task "$1" "$2"; } # SERVICE SHELL-COMMAND PATTERN
+effective_caps() { in_task "$1" 'grep CapEff /proc/self/status' | awk '{ print $2 }'; }
+cap_bit_is() { [ $((0x$(effective_caps "$1") >> $2 & 1)) = "$3" ]; } # SERVICE CAPABILITY-NUMBER 0|1
 
 cat >"$work/stack.yml" <<'YML'
 services:
@@ -70,25 +70,27 @@ check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" s
 echo "== options that need no permission"
 check "cap_add is applied" cap_bit_is plain 12 1
 check "cap_drop is applied" cap_bit_is plain 27 0
-check "shm_size is applied" task_says plain 'df -k /dev/shm' ' 32768 '
+check "shm_size is applied" task_output_matches plain 'df -k /dev/shm' ' 32768 '
 check "sysctls are applied" \
-	task_says plain 'cat /proc/sys/net/ipv4/tcp_syncookies /proc/sys/net/core/somaxconn | tr "\n" ,' '^0,777,'
-check "a ulimit can have separate soft and hard values" task_says plain 'grep "open files" /proc/1/limits' '1111 +2222'
-check "a ulimit with a single value sets both limits" task_says plain 'grep processes /proc/1/limits' '333 +333'
-check "oom_score_adj is applied" task_says plain 'cat /proc/1/oom_score_adj' '^321$'
-check "group_add accepts numbers and names" task_says plain 'grep Groups /proc/1/status' '1.*4321'
-check "init: the command is not PID 1" not task_says plain 'tr "\0" " " </proc/1/cmdline' '^sleep'
-check "no-new-privileges is applied" task_says plain 'grep NoNewPrivs /proc/1/status' '1$'
+	task_output_matches plain 'cat /proc/sys/net/ipv4/tcp_syncookies /proc/sys/net/core/somaxconn | tr "\n" ,' '^0,777,'
+check "a ulimit can have separate soft and hard values" \
+	task_output_matches plain 'grep "open files" /proc/1/limits' '1111 +2222'
+check "a ulimit with a single value sets both limits" \
+	task_output_matches plain 'grep processes /proc/1/limits' '333 +333'
+check "oom_score_adj is applied" task_output_matches plain 'cat /proc/1/oom_score_adj' '^321$'
+check "group_add accepts numbers and names" task_output_matches plain 'grep Groups /proc/1/status' '1.*4321'
+check "init: the command is not PID 1" not task_output_matches plain 'tr "\0" " " </proc/1/cmdline' '^sleep'
+check "no-new-privileges is applied" task_output_matches plain 'grep NoNewPrivs /proc/1/status' '1$'
 check "read_only prevents writes" not in_task plain 'touch /x'
 check "the read-only container's tmpfs is writable" in_task plain 'touch /scratch/x'
-check "extra_hosts is applied" task_says plain 'cat /etc/hosts' '192\.0\.2\.1.*there'
-check "dns_search is applied" task_says plain 'cat /etc/resolv.conf' 'search.*example\.test'
-check "hostname is applied" task_says plain hostname '^box$'
+check "extra_hosts is applied" task_output_matches plain 'cat /etc/hosts' '192\.0\.2\.1.*there'
+check "dns_search is applied" task_output_matches plain 'cat /etc/resolv.conf' 'search.*example\.test'
+check "hostname is applied" task_output_matches plain hostname '^box$'
 
-check "tty provides a terminal" task_says term 'readlink /proc/1/fd/1' '/dev/(pts/0|console)'
+check "tty provides a terminal" task_output_matches term 'readlink /proc/1/fd/1' '/dev/(pts/0|console)'
 check "the terminal's output is logged" within 5 says 'it is a terminal' ctl n1 service logs s_term
 check "a shell with open stdin waits for input" \
-	task_says open 'tr "\0" " " </proc/1/cmdline; ls -l /proc/1/fd/0' 'pipe:'
+	task_output_matches open 'tr "\0" " " </proc/1/cmdline; ls -l /proc/1/fd/0' 'pipe:'
 
 echo "== privileges that a node must allow"
 for s in privileged fuse unconfined host; do
@@ -96,12 +98,12 @@ for s in privileged fuse unconfined host; do
 done
 check "a privileged container has CAP_SYS_ADMIN" cap_bit_is privileged 21 1
 check "a device appears at its target path" in_task fuse 'test -c /dev/f'
-check "seccomp=unconfined removes the filter" task_says unconfined 'grep Seccomp: /proc/1/status' '0$'
-check "other containers have a seccomp filter" task_says plain 'grep Seccomp: /proc/1/status' '2$'
-check "pid: host shows the host's processes" task_says host 'ls -d /proc/[0-9]* | wc -l' '[0-9]{2}'
+check "seccomp=unconfined removes the filter" task_output_matches unconfined 'grep Seccomp: /proc/1/status' '0$'
+check "other containers have a seccomp filter" task_output_matches plain 'grep Seccomp: /proc/1/status' '2$'
+check "pid: host shows the host's processes" task_output_matches host 'ls -d /proc/[0-9]* | wc -l' '[0-9]{2}'
 check "n1 is drained" ctl n1 node update --availability drain n1
 check "the unprivileged task moves" within 30 is n2 nodes_of s_plain
-check "the privileged task has nowhere to go, so it stays until the drain's deadline" is n1 nodes_of s_privileged
+check "the privileged task has nowhere to go, so it stays until the drain times out" is n1 nodes_of s_privileged
 check "swarmctl explain names the missing permission" says 'allow = privileged' ctl n1 explain s_privileged
 check "swarmctl explain names the missing device permission" says 'allow = devices' ctl n1 explain s_fuse
 ctl n1 stack rm s >/dev/null

@@ -13,12 +13,12 @@ in_chroot() {
 echo "== build"
 mkdir "$work/source"
 (cd "$top" && git ls-files -z | tar --null -T - -cf -) | tar -C "$work/source" -xf -
-build() { (cd "$work/source" && dpkg-buildpackage -b -us -uc "-j$(nproc)"); }
-check "the packages build" build
+build_packages() { (cd "$work/source" && dpkg-buildpackage -b -us -uc "-j$(nproc)"); }
+check "the packages are built" build_packages
 check "lintian finds no problems" \
 	is "" sh -c "lintian --allow-root '$work'/*.changes 2>&1 | grep -v 'running with root'"
 
-echo "== a plain Debian 12"
+echo "== installation on a minimal Debian 12"
 check "the base system is installed" mmdebstrap --quiet --variant=minbase --include=ca-certificates,crun bookworm "$root"
 printf '#!/bin/sh\nexit 101\n' >"$root/usr/sbin/policy-rc.d" # keeps the packages from starting services
 chmod 755 "$root/usr/sbin/policy-rc.d"
@@ -28,7 +28,7 @@ install_packages() {
 	in_chroot sh -c 'apt-get update -qq &&
 		apt-get install -y --no-install-recommends /root/swarmctl_*.deb /root/swarm-node_*.deb'
 }
-check "the packages install" install_packages
+check "the packages are installed" install_packages
 check "swarmctl runs" says "^swarmctl [0-9]" in_chroot swarmctl version
 for p in agentd managerd dockerd tar shim; do
 	check "swarm-$p finds its libraries" not says "not found" in_chroot ldd "/usr/libexec/swarm-node/swarm-$p"

@@ -5,7 +5,7 @@ set -uo pipefail
 LAB=${LAB:-pages}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-examples() { # prints the indented lines in docs/operate; each is a command or an agent.conf setting
+list_examples() { # prints the indented lines in docs/operate; each is a command or an agent.conf setting
 	local page
 	for page in "$top"/docs/operate/*.md; do
 		[[ $page == */firewall.md ]] || sed -nE '/^```/,/^```/d; s/ +# .*//; s/^ {4,}//p' "$page"
@@ -13,11 +13,12 @@ examples() { # prints the indented lines in docs/operate; each is a command or a
 }
 untested_commands() { # prints the commands that appear neither in this file nor in tests/machines/run
 	local line
-	examples | grep -v '^[a-z-]* = ' | while read -r line; do
+	list_examples | grep -v '^[a-z-]* = ' | while read -r line; do
 		grep -qF "'$line'" "$here/pages.sh" "$top/tests/machines/run" || echo "$line"
 	done
 }
-# run_example NODE LINE [ANSWER]: runs a documented command in a terminal, and replies ANSWER to every prompt.
+# run_example NODE LINE [ANSWER]: runs a documented command in a terminal, with its placeholders filled in. Types
+# ANSWER at every prompt.
 run_example() {
 	local line=${2/TOKEN/${token:-}}
 	line=${line/MANAGER/192.168.77.1} line=${line/ADDRESS/192.168.77.1} line=${line/NODE NODE/n2 n3}
@@ -32,7 +33,7 @@ count_managers() { ctl n1 node ls --format '{{.ManagerStatus}}' | grep -cwiE 'le
 check "every documented command is tested" is "" untested_commands
 SWARM_ADVERTISE=eth0 start 3 1 --empty
 cd "$work" || exit 1
-examples | grep '^[a-z-]* = ' >agent.conf
+list_examples | grep '^[a-z-]* = ' >agent.conf
 check "the agent accepts the documented agent.conf lines" "$(cat "$run/bin")/swarm-agentd" --check --config agent.conf
 echo "peer-port = none" >agent.conf
 check "the agent rejects an invalid line" not "$(cat "$run/bin")/swarm-agentd" --check --config agent.conf

@@ -1,6 +1,7 @@
 #!/bin/bash
-# Nodes reboot, one at a time and all at once, and keep nothing but their disks. After each reboot, every published
-# port answers on every node, virtual addresses and names work everywhere, and volumes have kept their data.
+# Nodes reboot, one at a time and all at once. Only the contents of their disks survive. After each reboot, every
+# published port must answer on every node, virtual IPs and names must work everywhere, and volumes must have kept
+# their data.
 # Set ROUNDS=100 for a long run, or set SEED to repeat a run.
 set -uo pipefail
 LAB=${LAB:-reboots}
@@ -38,20 +39,20 @@ in_task_netns() { # NODE COMMAND...: runs the command in the network of the node
 	shift
 	on "$node" nsenter --net="${ns:-/none}" "$@"
 }
-answers() { # NODE: succeeds if its ports answer, and names and virtual addresses work in its container
+node_answers() { # NODE: succeeds if the node's ports answer, and DNS and virtual IPs work in its container
 	local i=${1#n}
 	fetch "http://192.168.77.$i:8080/" && fetch "http://192.168.77.$i:8081/" &&
 		in_task_netns "$1" curl -sf -m 2 "http://$(in_task_netns "$1" busybox nslookup web 127.0.0.11 |
 			awk '/^Address/ { a = $NF } END { print a }')/" &&
 		[ "$(in_task_netns "$1" busybox nslookup tasks.web 127.0.0.11 | grep -c '^Address.* 10\.')" = 4 ]
 }
-all_answer() { answers n1 && answers n2 && answers n3; }
+all_nodes_answer() { node_answers n1 && node_answers n2 && node_answers n3; }
 # count_starts NODE: prints how many times the node's global task has started, as recorded in its volume.
 count_starts() { fetch -m "$(scaled 2)" "http://192.168.77.${1#n}:8081/" | wc -l; }
 
 start 3 3
 check "stack deploy converges" ctl n1 stack deploy -c "$work/stack.yml" t
-check "everything answers" within 10 all_answer
+check "all nodes answer" within 10 all_nodes_answer
 
 echo "== a host is stopped and started"
 starts_before=$(count_starts n2)
@@ -62,7 +63,7 @@ check "the manager has stopped" not test -e "$run/n2/run/manager.pid"
 check "the manager's state is kept" test -s "/var/lib/swarm-lab/$LAB/n2/manager/raft-id"
 "$lab" kill n2 agent
 "$lab" start n2
-check "the node returns" within 60 all_answer
+check "the node returns" within 60 all_nodes_answer
 check "its volume has kept its data" within 30 eval '[ "$(count_starts n2)" -gt "$starts_before" ]'
 
 echo "== restarted containers rejoin their networks"
@@ -82,34 +83,34 @@ pid=$(task_pid)
 "$lab" start n1
 kill -9 "$pid"
 check "a container that crashes after an agent restart is restarted" within 15 has_new_process "$pid"
-check "the node answers" within 15 answers n1
+check "the node answers" within 15 node_answers n1
 pid=$(task_pid)
 "$lab" kill n1 agent
 kill -9 "$pid"
 within 5 not kill -0 "$pid"
 "$lab" reboot n1
 check "a container that exited before a reboot is restarted" within 30 has_new_process "$pid"
-check "everything answers" within 30 all_answer
+check "all nodes answer" within 30 all_nodes_answer
 
 echo "== two managers reboot while the one that created the cluster is down"
 "$lab" kill n1 all
 "$lab" reboot n2 n3
-check "they elect a leader" within 20 says 'n[23]' leader n2
+check "the two managers elect a leader" within 20 says 'n[23]' leader n2
 "$lab" reboot n1
-check "everything answers" within 30 all_answer
+check "all nodes answer" within 30 all_nodes_answer
 
 echo "== $rounds rounds, SEED=$SEED"
 slowest_seconds=0
 for round in $(seq "$rounds"); do
 	victims=n$((RANDOM % 3 + 1))
 	[ $((round % 5)) = 0 ] && victims="n1 n2 n3"
-	before=$(count_starts "${victims%% *}")
+	starts_before=$(count_starts "${victims%% *}")
 	# shellcheck disable=SC2086
 	"$lab" reboot $victims || { bad "round $round: $victims failed to reboot"; break; }
-	began=$SECONDS
-	check "round $round: everything answers after a reboot of $victims" within 60 all_answer
-	[ $((SECONDS - began)) -gt $slowest_seconds ] && slowest_seconds=$((SECONDS - began))
-	check "round $round: the volume has kept its data" test "$(count_starts "${victims%% *}")" -gt "$before"
+	start_s=$SECONDS
+	check "round $round: all nodes answer after a reboot of $victims" within 60 all_nodes_answer
+	[ $((SECONDS - start_s)) -gt $slowest_seconds ] && slowest_seconds=$((SECONDS - start_s))
+	check "round $round: the volume has kept its data" test "$(count_starts "${victims%% *}")" -gt "$starts_before"
 	[ $failed = 0 ] || break
 done
 echo "slowest: $slowest_seconds s"

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Two of three managers are gone for good. One command on the third recovers the cluster. ROUNDS (default: 1) sets
-# the number of repetitions.
+# Two of three managers are gone for good. A single command on the third manager recovers the cluster.
+# ROUNDS (default: 1) sets the number of repetitions.
 set -uo pipefail
 LAB=${LAB:-trecover}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -13,7 +13,7 @@ services:
     ports: ["8080:80"]
     deploy: { replicas: 5, placement: { max_replicas_per_node: 1 } }
 YML
-answers() { # NODE...: succeeds if each node answers on its published port
+port_answers_on() { # NODE...: succeeds if each node answers on its published port
 	local n
 	for n; do on "$n" curl -fsS -m 3 "http://192.168.77.${n#n}:8080/" | grep -q here || return; done
 }
@@ -28,21 +28,22 @@ check "a cluster with a majority has nothing to recover" says "majority" not ctl
 
 for round in $(seq "${ROUNDS:-1}"); do
 	echo "== round $round: two managers are gone"
-	check "the port answers everywhere" within 15 answers n1 n2 n3 n4 n5
+	check "the port answers everywhere" within 15 port_answers_on n1 n2 n3 n4 n5
 	surviving_containers >"$work/before"
 	for n in n2 n3; do "$lab" kill $n all; done
-	check "the last manager names the missing managers" within 20 says "n[23], n[23]" ctl n1 cluster recover --look
+	check "the surviving manager names the missing managers" \
+		within 20 says "n[23], n[23]" ctl n1 cluster recover --look
 	check "an ordinary command fails promptly, names the missing managers, and says what to do" \
 		says 'no majority: n[23] and n[23] are not answering.*cluster recover' \
 		timeout "$(scaled 3)" "$lab" ctl n1 node ls
 	check "cluster recover does nothing unless it is confirmed" \
 		says "nothing was changed" not ctl n1 cluster recover </dev/null
 	check "with --force, the manager recovers the cluster on its own" ctl n1 cluster recover --force
-	check "it is the only manager" is 1 count_managers
+	check "n1 is the only manager" is 1 count_managers
 	check "the join token is unchanged" is "$token" ctl n1 join-token -q worker
 	check "the secrets are kept" says key ctl n1 secret ls
 	check "all containers on the surviving nodes kept running" is "$(cat "$work/before")" surviving_containers
-	check "the port answers on the surviving nodes" within 15 answers n1 n4 n5
+	check "the port answers on the surviving nodes" within 15 port_answers_on n1 n4 n5
 	check "an event records the recovery" says "recover" ctl n1 events --since 10m --until 0s
 
 	echo "== round $round: the old majority comes back"

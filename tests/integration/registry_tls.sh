@@ -4,8 +4,8 @@
 set -uo pipefail
 LAB=${LAB:-ttls}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-host=192.168.77.250
-reg=$host:5003 cert_dir=$work/certs.d/$host:5003
+registry_ip=192.168.77.250
+registry=$registry_ip:5003 cert_dir=$work/certs.d/$registry_ip:5003
 export SWARM_AGENT_OPTIONS="--registry-certs $work/certs.d"
 
 mkdir -p "$work/pki" "$work/blobs" "$work/ctx"
@@ -13,16 +13,16 @@ make_ca() { # NAME
 	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj "/CN=$1" \
 		-keyout "$work/pki/$1.key" -out "$work/pki/$1.crt" 2>/dev/null
 }
-# issue NAME CA EXTENSION: creates a key and a certificate signed by that CA
-issue() {
+# issue_cert NAME CA EXTENSION: creates a key and a certificate signed by that CA
+issue_cert() {
 	openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "/CN=$1" -keyout "$work/pki/$1.key" -out "$work/pki/$1.csr" 2>/dev/null
 	openssl x509 -req -in "$work/pki/$1.csr" -CA "$work/pki/$2.crt" -CAkey "$work/pki/$2.key" -CAcreateserial -days 2 \
 		-extfile <(echo "$3") -out "$work/pki/$1.crt" 2>/dev/null
 }
 make_ca servers && make_ca clients && make_ca others || { bad "the CAs could not be created"; exit 1; }
-issue registry servers "subjectAltName=IP:$host"
-issue agent clients "extendedKeyUsage=clientAuth"
-issue stranger others "extendedKeyUsage=clientAuth"
+issue_cert registry servers "subjectAltName=IP:$registry_ip"
+issue_cert agent clients "extendedKeyUsage=clientAuth"
+issue_cert stranger others "extendedKeyUsage=clientAuth"
 
 start 1 1
 cat >"$work/registry.yml" <<YML
@@ -30,20 +30,21 @@ version: 0.1
 log: { level: warn }
 storage: { filesystem: { rootdirectory: $work/blobs } }
 http:
-  addr: "$reg"
+  addr: "$registry"
   tls: { certificate: $work/pki/registry.crt, key: $work/pki/registry.key, clientcas: [$work/pki/clients.crt] }
 YML
-at_registry() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; }
+on_registry_host() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; }
 nsenter --net="/run/netns/swl-$LAB-reg" docker-registry serve "$work/registry.yml" >"$work/registry.log" 2>&1 &
 background_pids+=($!)
-registry_is_up() { at_registry curl -sf --cacert "$work/pki/servers.crt" --cert "$work/pki/agent.crt" --key "$work/pki/agent.key" "https://$reg/v2/"; }
+registry_is_up() { on_registry_host curl -sf --cacert "$work/pki/servers.crt" --cert "$work/pki/agent.crt" --key "$work/pki/agent.key" "https://$registry/v2/"; }
 check "the registry answers a client with a certificate" within 10 registry_is_up
 printf 'FROM scratch\nADD Dockerfile /\nCMD ["x"]\n' >"$work/ctx/Dockerfile"
-check "an image is built" ctl n1 image build -q -t $reg/team/app:1 "$work/ctx"
-push() { ctl n1 image push $reg/team/app:1; }
-pull() { ctl n1 image pull $reg/team/app:1; }
+check "an image is built" ctl n1 image build -q -t $registry/team/app:1 "$work/ctx"
+push() { ctl n1 image push $registry/team/app:1; }
+pull() { ctl n1 image pull $registry/team/app:1; }
 
-check "the error for an unknown CA says where to install it" says "certificate.*certs\.d/$reg/ca\.crt" not push
+check "the error for an unknown CA says where to install the CA's certificate" \
+	says "certificate.*certs\.d/$registry/ca\.crt" not push
 mkdir -p "$cert_dir"
 cp "$work/pki/others.crt" "$cert_dir/ca.crt"
 check "the push fails with the wrong CA" says "certificate" not push
@@ -64,18 +65,19 @@ cp "$work/pki/stranger.crt" "$cert_dir/a.cert"
 cp "$work/pki/stranger.key" "$cert_dir/a.key"
 check "the agent picks the certificate issued by a CA that the registry accepts" push
 rm "$cert_dir"/client.*
-check "the push fails if no certificate is from that CA" says "certificate" not push
+check "the push fails if the agent has no certificate from that CA" says "certificate" not push
 mv "$cert_dir/a.cert" "$cert_dir/client.cert"
 mv "$cert_dir/a.key" "$cert_dir/client.key"
 cp "$work/pki/agent.crt" "$cert_dir/z.cert"
 cp "$work/pki/agent.key" "$cert_dir/z.key"
-ctl n1 image rm $reg/team/app:1 >/dev/null
+ctl n1 image rm $registry/team/app:1 >/dev/null
 ctl n1 image prune -a --build-cache >/dev/null
 check "the pull succeeds" pull
-check "skopeo accepts the same folder" at_registry skopeo inspect --cert-dir "$cert_dir" "docker://$reg/team/app:1"
+check "skopeo accepts the same folder" \
+	on_registry_host skopeo inspect --cert-dir "$cert_dir" "docker://$registry/team/app:1"
 rm "$cert_dir/second.crt"
 check "removing a CA takes effect immediately" says "certificate" not push
-mv "$work/certs.d/$reg" "$work/certs.d/$host:5004"
+mv "$work/certs.d/$registry" "$work/certs.d/$registry_ip:5004"
 check "certificates for another port are not used" says "certificate" not push
 
 finish

@@ -13,15 +13,16 @@ import time
 
 s = socket.create_connection((sys.argv[1], int(sys.argv[2])), 5)
 print("open", flush=True)
-began = time.monotonic()
+start_time = time.monotonic()
 s.settimeout(60)
 try:
     outcome = "answered" if s.recv(1) else "closed"
 except OSError as e:
     outcome = type(e).__name__
-print(outcome, int(time.monotonic() - began), flush=True)
+print(outcome, int(time.monotonic() - start_time), flush=True)
 PY
-hold_connection() { # ROUTE HOST PORT COMMAND...: connects in the background; COMMAND enters the client's namespace
+# Opens a connection in the background, and keeps it open.
+hold_connection() { # DESCRIPTION HOST PORT COMMAND...: COMMAND enters the client's namespace
 	"${@:4}" python3 "$work/wait.py" "$2" "$3" >"$work/$1" 2>&1 &
 	background_pids+=($!)
 	check "a connection is opened $1" within 10 says open cat "$work/$1"
@@ -32,12 +33,12 @@ ctl n1 network create -d overlay net >/dev/null
 check "a server starts" ctl n1 service create -q --name web --network net --publish 7000:7000 \
 	--constraint node.hostname==n3 busybox httpd -f -p 7000
 check "a client starts on the same network" ctl n1 service create -q --name client --network net --constraint node.hostname==n2 busybox sleep 1000
-ns=$(netns n2 client)
-vip=$(on n2 nsenter --net="$ns" busybox nslookup -type=a web 127.0.0.11 2>/dev/null | awk '/^Address:/ { a = $2 } END { print a }')
-hold_connection "over the overlay" "$vip" 7000 on n2 nsenter --net="$ns"
-hold_connection "through another node's port" 192.168.77.2 7000 nsenter --net="/run/netns/swl-$LAB"
+client_ns=$(netns n2 client)
+vip=$(on n2 nsenter --net="$client_ns" busybox nslookup -type=a web 127.0.0.11 2>/dev/null | awk '/^Address:/ { a = $2 } END { print a }')
+hold_connection "over the overlay" "$vip" 7000 on n2 nsenter --net="$client_ns"
+hold_connection "through a published port on another node" 192.168.77.2 7000 nsenter --net="/run/netns/swl-$LAB"
 "$lab" kill n3 all
-for route in "over the overlay" "through another node's port"; do
+for route in "over the overlay" "through a published port on another node"; do
 	check "the connection $route is reset when the server's node is down" \
 		within 15 says ConnectionResetError cat "$work/$route"
 done
