@@ -7,7 +7,6 @@ Usage: chaos_client.py LAB-FOLDER SWITCH-NAMESPACE NODE-COUNT SERVICE=PORT...
 """
 import ctypes
 import glob
-import os
 import random
 import signal
 import socket

@@ -12,7 +12,6 @@ because our own client would refuse to send such traffic. hostile.sh checks the 
 
 DIR holds a node's key and certificate. The modes "idle", "unfinished", "node" and "impostor" run until killed.
 """
-import os
 import select
 import socket
 import ssl
