@@ -467,7 +467,7 @@ static void create_cluster_modules(struct agent *a)
 	const struct session_env session_env = {
 		.loop = a->loop,
 		.rand = &a->rand,
-		.id = &a->identity,
+		.identity = &a->identity,
 		.identity_dir = a->identity_dir,
 		.tls = &a->tls,
 		.verify_manager = verify_manager,
@@ -483,7 +483,7 @@ static void create_cluster_modules(struct agent *a)
 	const struct managerd_env managerd_env = {
 		.loop = a->loop,
 		.rand = &a->rand,
-		.id = &a->identity,
+		.identity = &a->identity,
 		.program = a->options.managerd,
 		.identity_dir = a->identity_dir,
 		.manager_dir = a->manager_dir,
@@ -510,7 +510,7 @@ static void create_cluster_modules(struct agent *a)
 	const struct renew_env renew_env = {
 		.loop = a->loop,
 		.rand = &a->rand,
-		.id = &a->identity,
+		.identity = &a->identity,
 		.identity_dir = a->identity_dir,
 		.manager_gid = a->manager_gid,
 		.tls = &a->tls,
@@ -709,7 +709,7 @@ static void create_server(struct agent *a)
 {
 	const struct server_env env = {
 		.loop = a->loop,
-		.id = &a->identity,
+		.identity = &a->identity,
 		.identity_dir = a->identity_dir,
 		.port = a->options.peer_port,
 		.tls = &a->tls,
@@ -738,7 +738,7 @@ static void create_metrics(struct agent *a)
 		.address = a->options.metrics_addr,
 		.state_dir = a->options.state_dir,
 		.run_dir = a->options.run_dir,
-		.id = &a->identity,
+		.identity = &a->identity,
 		.session = a->session,
 		.net = &a->net,
 		.stall_detector = a->options.stall_detector,
@@ -759,7 +759,7 @@ static int open_local_socket(struct agent *a, struct sw_error *err)
 	a->join_env = (struct join_env){
 		.loop = a->loop,
 		.rand = &a->rand,
-		.id = &a->identity,
+		.identity = &a->identity,
 		.identity_dir = a->identity_dir,
 		.manager_dir = a->manager_dir,
 		.run_dir = a->options.run_dir,
@@ -773,7 +773,7 @@ static int open_local_socket(struct agent *a, struct sw_error *err)
 	};
 	a->host_check_env = (struct host_check_env){
 		.loop = a->loop,
-		.id = &a->identity,
+		.identity = &a->identity,
 		.net = &a->net,
 		.advertise = a->options.advertise,
 		.listen = a->options.listen,
@@ -782,7 +782,7 @@ static int open_local_socket(struct agent *a, struct sw_error *err)
 	};
 	a->local_env = (struct local_env){
 		.loop = a->loop,
-		.id = &a->identity,
+		.identity = &a->identity,
 		.session = a->session,
 		.tasks = a->tasks,
 		.volumes = a->volumes,

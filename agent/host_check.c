@@ -148,7 +148,7 @@ void host_check_start(const struct host_check_env *env, struct rpc_stream *s,
 	check->env = env;
 	check->stream = s;
 	check->request = msg_clone_of(Pb__HostCheckRequest, r);
-	check->facts.is_member = identity_in_cluster(env->id);
+	check->facts.is_member = identity_in_cluster(env->identity);
 	rpc_stream_set_ops(s, &ops, check);
 	sw_job_start_dedicated(&check->job, env->loop, NULL, read_facts_in_thread,
 			       host_check_on_facts_read);

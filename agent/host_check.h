@@ -14,7 +14,7 @@
 /** Everything referenced here must outlive any check in progress. */
 struct host_check_env {
 	uv_loop_t *loop;
-	const struct identity *id;
+	const struct identity *identity;
 	struct net *const *net;         /* *net is NULL while this node is in no cluster */
 	const char *advertise, *listen; /* addresses from agent.conf; may be NULL */
 	const char *state_dir;

@@ -136,13 +136,13 @@ static struct enrollment *enrollment_new(const struct join_env *env, struct rpc_
 static int check_not_in_cluster(const struct join_env *env, struct sw_error *err)
 {
 	const char *reason =
-		env->id->leaving && !env->id->stopped
+		env->identity->leaving && !env->identity->stopped
 			? "this node is still leaving its cluster: try again in a moment"
 			: "this node is already in a cluster: leave it first (swarmctl leave)";
 
-	if (env->id->locked)
+	if (env->identity->locked)
 		return sw_fail(err, SW_EPRECOND, CLUSTER_LOCKED_TEXT);
-	return env->id->cert == NULL ? 0 : sw_fail(err, SW_EPRECOND, "%s", reason);
+	return env->identity->cert == NULL ? 0 : sw_fail(err, SW_EPRECOND, "%s", reason);
 }
 
 /* The default port may be taken by Docker's own manager; if so, the fallback port is used. */
@@ -189,32 +189,32 @@ static int check_port_free(const struct enrollment *enrollment, struct sw_error 
 
 /*
  * Writes the identity and the list of known managers to disk, then starts the node. Takes ownership
- * of `takes_cert`.
+ * of `owned_cert`.
  */
-static int install_identity(struct enrollment *enrollment, char *takes_cert, char *const *managers,
+static int install_identity(struct enrollment *enrollment, char *owned_cert, char *const *managers,
 			    size_t n_managers, struct sw_error *err)
 {
 	const struct join_env *env = enrollment->env;
-	int rc = identity_write(env->identity_dir, env->manager_gid, takes_cert, enrollment->key,
+	int rc = identity_write(env->identity_dir, env->manager_gid, owned_cert, enrollment->key,
 				enrollment->ca, err);
 
 	if (rc != 0) {
-		free(takes_cert);
+		free(owned_cert);
 		return rc;
 	}
-	rc = identity_set_credentials(env->id, takes_cert, take_ptr(&enrollment->key),
+	rc = identity_set_credentials(env->identity, owned_cert, take_ptr(&enrollment->key),
 				      take_ptr(&enrollment->ca), err);
 
 	if (rc != 0)
 		return rc;
-	free(env->id->advertise);
-	free(env->id->address);
-	free(env->id->listen);
-	env->id->advertise = sw_strdup(enrollment->advertise);
-	env->id->address = sw_strdup(enrollment->host);
-	env->id->listen = sw_strdup(enrollment->listen);
-	(void)identity_set_managers(env->id, managers, n_managers);
-	rc = identity_save_addresses(env->id, env->identity_dir, err);
+	free(env->identity->advertise);
+	free(env->identity->address);
+	free(env->identity->listen);
+	env->identity->advertise = sw_strdup(enrollment->advertise);
+	env->identity->address = sw_strdup(enrollment->host);
+	env->identity->listen = sw_strdup(enrollment->listen);
+	(void)identity_set_managers(env->identity, managers, n_managers);
+	rc = identity_save_addresses(env->identity, env->identity_dir, err);
 	return rc != 0 ? rc : env->start_node(env->arg, err);
 }
 
@@ -377,7 +377,7 @@ static void request_token(struct enrollment *enrollment)
 {
 	sw_autofree char *address =
 		sw_asprintf("unix:%s/manager/manager.sock", enrollment->env->run_dir);
-	const struct rpc_channel_options o = {.address = address, .connect_ms = 1000};
+	const struct rpc_channel_options o = {.address = address, .connect_timeout_ms = 1000};
 	Pb__JoinTokenRequest request = PB__JOIN_TOKEN_REQUEST__INIT;
 
 	enrollment->channel = rpc_channel_new(enrollment->env->loop, &o);

@@ -15,7 +15,7 @@
 struct join_env {
 	uv_loop_t *loop;
 	struct sw_rand *rand;
-	struct identity *id; /* filled in by `init` or `join` */
+	struct identity *identity; /* filled in by `init` or `join` */
 	const char *identity_dir, *manager_dir, *run_dir;
 	const char *advertise, *listen; /* defaults for the request's addresses; may be NULL */
 	const char *manager_user;

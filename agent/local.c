@@ -54,7 +54,7 @@ static void local_on_rejoin(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	struct sw_error err;
 	int rc;
 
-	if (!identity_in_cluster(env->id)) {
+	if (!identity_in_cluster(env->identity)) {
 		fail_call(s, SW_EPRECOND, "this node is not in a cluster: use swarmctl join");
 		return;
 	}
@@ -74,7 +74,7 @@ static void local_on_unlock(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	Pb__UnlockReply reply = PB__UNLOCK_REPLY__INIT;
 	struct sw_error err;
 
-	if (!env->id->locked || env->id->leaving) {
+	if (!env->identity->locked || env->identity->leaving) {
 		fail_call(s, SW_EPRECOND, "swarm is not locked");
 		return;
 	}
@@ -86,7 +86,7 @@ static void local_on_unlock(struct rpc_stream *s, const ProtobufCMessage *m, voi
 		sw_err("agent can't start", SW_ERR(&err));
 		_exit(1);
 	}
-	if (env->id->locked)
+	if (env->identity->locked)
 		fail_call(s, SW_EINVAL,
 			  "invalid key: if this manager was down when the key was rotated, use "
 			  "the old key");
@@ -125,26 +125,27 @@ static void local_on_leave(struct rpc_stream *s, const ProtobufCMessage *m, void
 	const struct local_env *env = arg;
 	struct leave_call *call;
 
-	if (env->id->locked && !((const Pb__LeaveRequest *)m)->force) {
+	if (env->identity->locked && !((const Pb__LeaveRequest *)m)->force) {
 		fail_call(s, SW_EPRECOND,
 			  "Swarm is encrypted and locked. Unlock it first, or use --force to erase "
 			  "this node's state");
 		return;
 	}
-	if (env->id->stopped) {
+	if (env->identity->stopped) {
 		fail_call(s, SW_EPRECOND, "this node is stopped: restart its agent first");
 		return;
 	}
-	if (env->id->leaving || (env->id->cert == NULL && !env->id->locked)) {
+	if (env->identity->leaving || (env->identity->cert == NULL && !env->identity->locked)) {
 		fail_call(s, SW_EPRECOND, "this node is not in a cluster");
 		return;
 	}
-	if (env->id->role == PB__NODE_ROLE__MANAGER && !((const Pb__LeaveRequest *)m)->force) {
+	if (env->identity->role == PB__NODE_ROLE__MANAGER &&
+	    !((const Pb__LeaveRequest *)m)->force) {
 		fail_call(s, SW_EPRECOND,
 			  "this node is a manager: demote it first (swarmctl node demote "
 			  "%s), or use --force, which leaves the cluster with an unreachable "
 			  "manager",
-			  sw_id(env->id->node_id).s);
+			  sw_id(env->identity->node_id).s);
 		return;
 	}
 	call = sw_new(struct leave_call);
@@ -159,20 +160,20 @@ static void local_on_host_stop(struct rpc_stream *s, const ProtobufCMessage *m, 
 	struct leave_call *call;
 
 	(void)m;
-	if (env->id->locked) {
+	if (env->identity->locked) {
 		fail_call(s, SW_EPRECOND, "Swarm is encrypted and locked. Unlock it first");
 		return;
 	}
-	if (!identity_in_cluster(env->id) && !env->id->stopped) {
+	if (!identity_in_cluster(env->identity) && !env->identity->stopped) {
 		fail_call(s, SW_EPRECOND,
-			  env->id->leaving ? "this node is already stopping"
-					   : "this node is not in a cluster");
+			  env->identity->leaving ? "this node is already stopping"
+						 : "this node is not in a cluster");
 		return;
 	}
 	call = sw_new(struct leave_call);
 	call->stream = s;
 	rpc_stream_set_ops(s, &leave_ops, call);
-	if (env->id->stopped)
+	if (env->identity->stopped)
 		reply_to_leave_call(call);
 	else
 		env->stop(env->arg, reply_to_leave_call, call);
@@ -187,20 +188,20 @@ static void local_on_info(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 	if (((const Pb__InfoRequest *)m)->describe) {
 		r.description = description = env->describe(env->arg);
-		r.managers = env->id->managers;
-		r.n_managers = sw_strv_len(env->id->managers);
+		r.managers = env->identity->managers;
+		r.n_managers = sw_strv_len(env->identity->managers);
 		r.containers = (uint32_t)tasks_count(env->tasks);
 	}
-	r.in_cluster = identity_in_cluster(env->id);
-	r.node_id = env->id->node_id;
-	r.role = env->id->role;
+	r.in_cluster = identity_in_cluster(env->identity);
+	r.node_id = env->identity->node_id;
+	r.role = env->identity->role;
 	r.manager = (char *)(manager != NULL ? manager : "");
 	r.version = (char *)SW_VERSION;
 	r.state = (char *)(!r.in_cluster ? "inactive" : manager != NULL ? "attached" : "detached");
-	r.locked = env->id->locked;
+	r.locked = env->identity->locked;
 	if (r.locked)
 		r.state = (char *)"locked";
-	if (env->id->stopped)
+	if (env->identity->stopped)
 		r.state = (char *)"stopped";
 	r.running = (uint32_t)tasks_count_running(env->tasks);
 	rpc_stream_reply(s, &r.base);

@@ -9,7 +9,7 @@
 /** Everything referenced here must outlive the RPC server on that socket. */
 struct local_env {
 	uv_loop_t *loop;
-	const struct identity *id;
+	const struct identity *identity;
 	const struct session *session;
 	const struct tasks *tasks;
 	struct vol_store *volumes;

@@ -41,7 +41,7 @@ struct scrape {
 
 static bool is_manager(const struct metrics_env *env)
 {
-	return identity_in_cluster(env->id) && env->id->role == PB__NODE_ROLE__MANAGER;
+	return identity_in_cluster(env->identity) && env->identity->role == PB__NODE_ROLE__MANAGER;
 }
 
 static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out)
@@ -56,14 +56,14 @@ static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out
 	sw_metric_gauge(out, "swarm_node_manager", "Whether this node is a manager.",
 			is_manager(env));
 	sw_metric_gauge(out, "swarm_node_locked",
-			"Whether this node is waiting for its unlock key.", env->id->locked);
+			"Whether this node is waiting for its unlock key.", env->identity->locked);
 	sw_metric_gauge(out, "swarm_agent_attached",
 			"Whether this node has a session with a manager.",
 			session_manager_address(env->session) != NULL);
-	if (identity_in_cluster(env->id))
+	if (identity_in_cluster(env->identity))
 		sw_metric_gauge(out, "swarm_certificate_expiry_timestamp_seconds",
 				"Time at which this node's certificate expires.",
-				(double)env->id->not_after_ms / 1000);
+				(double)env->identity->not_after_ms / 1000);
 	if (statvfs(env->state_dir, &fs) == 0 && fs.f_blocks > 0)
 		sw_metric_gauge(out, "swarm_disk_free_ratio",
 				"Fraction of free space on the disk that holds this node's state.",
@@ -79,16 +79,16 @@ static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out
 static void write_health_problems(const struct metrics_env *env,
 				  const Pb__MetricsReply *manager_reply, struct sw_buf *out)
 {
-	if (env->id->locked)
+	if (env->identity->locked)
 		sw_buf_adds(out, "this node is locked\n");
-	else if (!identity_in_cluster(env->id))
+	else if (!identity_in_cluster(env->identity))
 		sw_buf_adds(out, "this node is not in a cluster\n");
 	else if (!session_was_attached_within(env->session, NO_SESSION_GRACE_MS))
 		sw_buf_adds(out, "this node can't reach a manager\n");
 	if (manager_reply == NULL && is_manager(env))
 		sw_buf_adds(out, "the manager on this node does not answer\n");
-	if (manager_reply != NULL && !sw_is_empty(manager_reply->trouble))
-		sw_buf_addf(out, "%s\n", manager_reply->trouble);
+	if (manager_reply != NULL && !sw_is_empty(manager_reply->unhealthy_reason))
+		sw_buf_addf(out, "%s\n", manager_reply->unhealthy_reason);
 }
 
 static bool is_health_request(const struct http_request *r)

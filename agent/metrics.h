@@ -15,7 +15,7 @@ struct metrics_env {
 	uv_loop_t *loop;
 	const char *address; /* address or interface, with an optional port, or "off" */
 	const char *state_dir, *run_dir;
-	const struct identity *id;
+	const struct identity *identity;
 	const struct session *session;
 	struct net *const *net; /* *net is NULL while this node is in no cluster */
 	const struct sw_stall_detector *stall_detector;

@@ -7,10 +7,10 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/control.pb-c.h"
-#include "proto/look.pb-c.h"
 #include "proto/msg.h"
 #include "proto/peer.pb-c.h"
 #include "proto/probe.pb-c.h"
+#include "proto/task_access.pb-c.h"
 
 /*
  * Limits incoming connections (from managers, and from nodes that fetch layers), so that enough
@@ -132,7 +132,7 @@ static void server_on_roster_saved(struct sw_job *j);
 static void save_roster(struct server *s)
 {
 	if (s->roster_being_saved != NULL || s->next_roster == NULL ||
-	    !identity_in_cluster(s->env.id))
+	    !identity_in_cluster(s->env.identity))
 		return;
 	s->roster_being_saved = take_ptr(&s->next_roster);
 	s->roster_being_saved_size = s->next_roster_size;
@@ -177,7 +177,7 @@ void server_start(struct server *s)
 		.max_connections = MAX_CONNECTIONS,
 		.require_certificate = true,
 	};
-	sw_autofree char *address = sw_asprintf("%s:%u", s->env.id->address, s->env.port);
+	sw_autofree char *address = sw_asprintf("%s:%u", s->env.identity->address, s->env.port);
 	struct sw_error err;
 
 	s->has_left = false;

@@ -17,7 +17,7 @@ struct server;
 /** Everything referenced here must outlive the server. */
 struct server_env {
 	uv_loop_t *loop;
-	const struct identity *id;
+	const struct identity *identity;
 	const char *identity_dir;
 	unsigned port; /* 0 disables the server */
 	struct rpc_tls *const *tls;

@@ -28,9 +28,9 @@ struct omap_chunk_ref {
 
 static int compare_keys(struct omap_key x, struct omap_key y)
 {
-	if (x.a != y.a)
-		return x.a < y.a ? -1 : 1;
-	return x.b < y.b ? -1 : x.b > y.b;
+	if (x.first != y.first)
+		return x.first < y.first ? -1 : 1;
+	return x.second < y.second ? -1 : x.second > y.second;
 }
 
 void omap_fini(struct omap *m)
@@ -224,9 +224,9 @@ void *omap_next(struct omap_iter *it)
 	return NULL;
 }
 
-void *omap_next_in(struct omap_iter *it, uint64_t a)
+void *omap_next_with_first(struct omap_iter *it, uint64_t first)
 {
 	void *v = omap_next(it);
 
-	return v != NULL && it->key.a == a ? v : NULL;
+	return v != NULL && it->key.first == first ? v : NULL;
 }

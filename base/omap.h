@@ -13,9 +13,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/** Keys are ordered by `a`, and then by `b`. */
+/** Keys are ordered by `first`, and then by `second`. */
 struct omap_key {
-	uint64_t a, b;
+	uint64_t first, second;
 };
 
 /** The key for an object that is looked up by its ID alone. */
@@ -24,9 +24,9 @@ static inline struct omap_key omap_id(uint64_t id)
 	return (struct omap_key){id, 0};
 }
 
-static inline struct omap_key omap_pair(uint64_t a, uint64_t b)
+static inline struct omap_key omap_pair(uint64_t first, uint64_t second)
 {
-	return (struct omap_key){a, b};
+	return (struct omap_key){first, second};
 }
 
 struct omap_chunk_ref;
@@ -72,7 +72,7 @@ void omap_resume(struct omap_iter *it);
 /** Returns the next value, or NULL at the end. */
 void *omap_next(struct omap_iter *it);
 /**
- * Iterates over the entries whose keys begin with `a`. Works like omap_next, but returns NULL if
- * the next entry's key.a is not `a`.
+ * Iterates over the entries whose keys begin with `first`. Works like omap_next, but returns NULL
+ * if the next entry's key.first is not `first`.
  */
-void *omap_next_in(struct omap_iter *it, uint64_t a);
+void *omap_next_with_first(struct omap_iter *it, uint64_t first);

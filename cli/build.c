@@ -425,7 +425,7 @@ int build_run_with_observer(struct client *client, struct build_request *b,
 	return rc;
 }
 
-static void progress_on_step(const Pb__BuildStep *s, void *arg)
+static void progress_on_step(const Pb__BuildStepEvent *s, void *arg)
 {
 	build_progress_on_event(arg, s);
 }

@@ -51,7 +51,7 @@ int build_run(struct cli *cli, struct build_request *b, Pb__ImageSummary **ret,
 /** Callbacks that follow the progress of a build. */
 struct build_observer {
 	/** Called for each event in a build step, such as its start or a line of output. */
-	void (*on_step)(const Pb__BuildStep *s, void *arg);
+	void (*on_step)(const Pb__BuildStepEvent *s, void *arg);
 	/** Called frequently. Returning false cancels the build. */
 	bool (*on_tick)(void *arg);
 	void *arg;

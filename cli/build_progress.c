@@ -14,11 +14,11 @@ enum { TAIL_LINES = 4, REDRAW_INTERVAL_MS = 100, WIDTH_MIN = 20 };
 enum step_state { RUNNING, CACHED, DONE, FAILED };
 
 /*
- * One step of the build, such as a RUN instruction. A Pb__BuildStep message is an event in one of
- * these steps.
+ * One step of the build, such as a RUN instruction. A Pb__BuildStepEvent message is an event in one
+ * of these steps.
  */
 struct step {
-	unsigned number; /* matches the `vertex` field of the step's events */
+	unsigned number; /* matches the `step_number` field of the step's events */
 	enum step_state state;
 	char *name;
 	char *tail[TAIL_LINES]; /* the last lines of its output, oldest first */
@@ -45,13 +45,13 @@ struct build_progress *build_progress_new(bool live, bool quiet)
 	return p;
 }
 
-static struct step *find_or_add_step(struct build_progress *p, const Pb__BuildStep *event)
+static struct step *find_or_add_step(struct build_progress *p, const Pb__BuildStepEvent *event)
 {
 	for (size_t k = p->n; k-- > 0;)
-		if (p->steps[k].number == event->vertex)
+		if (p->steps[k].number == event->step_number)
 			return &p->steps[k];
 	sw_grow(p->steps, p->cap, p->n + 1);
-	p->steps[p->n] = (struct step){.number = event->vertex,
+	p->steps[p->n] = (struct step){.number = event->step_number,
 				       .name = sw_strdup(event->name),
 				       .started_ms = sw_mono_ms()};
 	return &p->steps[p->n++];
@@ -59,26 +59,27 @@ static struct step *find_or_add_step(struct build_progress *p, const Pb__BuildSt
 
 /* ---- plain lines ---- */
 
-char *build_progress_format_event(const Pb__BuildStep *event)
+char *build_progress_format_event(const Pb__BuildStepEvent *event)
 {
 	switch (event->kind) {
 	case PB__BUILD_STEP_KIND__BUILD_STEP_WARNING:
 		return sw_strdup(event->text);
 	case PB__BUILD_STEP_KIND__BUILD_STEP_START:
-		return sw_asprintf("#%u %s\n", event->vertex, event->name);
+		return sw_asprintf("#%u %s\n", event->step_number, event->name);
 	case PB__BUILD_STEP_KIND__BUILD_STEP_CACHED:
-		return sw_asprintf("#%u %s\n#%u CACHED\n", event->vertex, event->name,
-				   event->vertex);
+		return sw_asprintf("#%u %s\n#%u CACHED\n", event->step_number, event->name,
+				   event->step_number);
 	case PB__BUILD_STEP_KIND__BUILD_STEP_LINE:
-		return sw_asprintf("#%u %s\n", event->vertex, event->text);
+		return sw_asprintf("#%u %s\n", event->step_number, event->text);
 	case PB__BUILD_STEP_KIND__BUILD_STEP_DONE:
-		return sw_asprintf("#%u DONE %.1fs\n", event->vertex, (double)event->ms / 1000);
+		return sw_asprintf("#%u DONE %.1fs\n", event->step_number,
+				   (double)event->ms / 1000);
 	default:
-		return sw_asprintf("#%u ERROR: %s\n", event->vertex, event->text);
+		return sw_asprintf("#%u ERROR: %s\n", event->step_number, event->text);
 	}
 }
 
-static void print_plain(const struct build_progress *p, const Pb__BuildStep *event)
+static void print_plain(const struct build_progress *p, const Pb__BuildStepEvent *event)
 {
 	sw_autofree char *text = build_progress_format_event(event);
 
@@ -166,7 +167,7 @@ static void append_to_tail(struct step *step, const char *line)
 	step->tail[TAIL_LINES - 1] = sw_strdup(line);
 }
 
-void build_progress_on_event(struct build_progress *p, const Pb__BuildStep *event)
+void build_progress_on_event(struct build_progress *p, const Pb__BuildStepEvent *event)
 {
 	struct step *step;
 

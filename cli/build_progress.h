@@ -13,7 +13,7 @@ struct build_progress;
  */
 struct build_progress *build_progress_new(bool live, bool quiet);
 /** Reports an event from one step of the build, such as its start or a line of output. */
-void build_progress_on_event(struct build_progress *p, const Pb__BuildStep *event);
+void build_progress_on_event(struct build_progress *p, const Pb__BuildStepEvent *event);
 /**
  * Redraws a live display, at most every 100 ms. Call it regularly: build_progress_on_event does not
  * redraw.
@@ -24,4 +24,4 @@ void build_progress_end(struct build_progress *p);
 /**
  * Formats an event as plain lines, for output that is not a terminal. The caller frees the result.
  */
-char *build_progress_format_event(const Pb__BuildStep *event);
+char *build_progress_format_event(const Pb__BuildStepEvent *event);

@@ -110,7 +110,7 @@ static int probe_socket(const char *path)
 static struct rpc_channel *open_channel(struct client *c, const char *address)
 {
 	const struct rpc_channel_options o = {
-		.address = address, .tls = c->tls, .connect_ms = CONNECT_TIMEOUT_MS};
+		.address = address, .tls = c->tls, .connect_timeout_ms = CONNECT_TIMEOUT_MS};
 
 	return rpc_channel_new(&c->loop, &o);
 }
@@ -448,7 +448,7 @@ struct rpc_channel *client_new_channel(struct client *c, size_t attempt, char **
 		.address =
 			c->is_remote ? addresses[attempt % sw_strv_len(addresses)] : local_address,
 		.tls = c->tls,
-		.connect_ms = CONNECT_TIMEOUT_MS,
+		.connect_timeout_ms = CONNECT_TIMEOUT_MS,
 		.fail_fast = true,
 	};
 

@@ -24,15 +24,15 @@ static void backup_on_part(const ProtobufCMessage *m, void *arg)
 	Pb__ManagerBootstrap *bootstrap;
 
 	/* The first part carries the head: a packed ManagerBootstrap message. */
-	if (p->head.len > 0) {
-		bootstrap =
-			msg_unpack(&pb__manager_bootstrap__descriptor, p->head.data, p->head.len);
+	if (p->metadata.len > 0) {
+		bootstrap = msg_unpack(&pb__manager_bootstrap__descriptor, p->metadata.data,
+				       p->metadata.len);
 		if (bootstrap != NULL) {
 			d->label.cluster_id = bootstrap->cluster_id;
 			d->label.saved_ms = bootstrap->saved_ms;
 			msg_free(&bootstrap->base);
 		}
-		backup_put_bootstrap(&d->content, p->head.data, p->head.len);
+		backup_put_bootstrap(&d->content, p->metadata.data, p->metadata.len);
 	}
 	sw_buf_add(&d->content, p->data.data, p->data.len);
 }

@@ -207,8 +207,8 @@ static int copy_files(struct cp *c, const char *task_ref, char *remote_path, str
 	c->remote_path = remote_path;
 	start.at = &location;
 	start.path = remote_path;
-	start.put = c->is_upload;
-	start.follow = cli_flag(c->cli, "follow-link");
+	start.upload = c->is_upload;
+	start.follow_link = cli_flag(c->cli, "follow-link");
 	request.part_case = PB__COPY_REQUEST__PART_START;
 	request.start = &start;
 	c->stream = rpc_call(channel, &cli_methods[METHOD_Copy], 0, &ops, c);

@@ -102,12 +102,12 @@ static void collect_and_sort_probes(struct report *r, const Pb__NetCheckReply *r
 			const Pb__NetCheckProbe *p = from->probes[k];
 			const Pb__ProbeResult *result = p->result != NULL ? p->result : &not_tried;
 
-			if (p->port >= reply->n_ports || p->to >= reply->n_nodes)
+			if (p->port_index >= reply->n_ports || p->node_index >= reply->n_nodes)
 				continue; /* an index is out of range */
 			sw_grow(r->probes, cap, r->n_probes + 1);
-			r->probes[r->n_probes++] =
-				(struct probe){reply->ports[p->port], from, reply->nodes[p->to],
-					       result, outcome_of(result)};
+			r->probes[r->n_probes++] = (struct probe){reply->ports[p->port_index], from,
+								  reply->nodes[p->node_index],
+								  result, outcome_of(result)};
 		}
 	}
 	if (r->n_probes > 0)
@@ -138,7 +138,7 @@ static void add_row(struct report *r, const Pb__NetCheckPort *p, const char *fro
 
 static void add_probe_row(struct report *r, const struct probe *p)
 {
-	sw_autofree char *ok_text = sw_asprintf("ok %.2f ms", (double)p->result->us / 1000);
+	sw_autofree char *ok_text = sw_asprintf("ok %.2f ms", (double)p->result->latency_us / 1000);
 	const char *text = p->outcome->text != NULL ? p->outcome->text
 			   : p->outcome->passed     ? ok_text
 						    : p->result->error;
@@ -174,8 +174,9 @@ static struct tally count_outcomes(const struct probe *probes, size_t n)
 		t.n_inconclusive +=
 			probes[i].result->outcome == PB__PROBE_OUTCOME__PROBE_NO_REFUSAL;
 		t.n_nodes_reached += probes[i].to != previous_target;
-		t.slowest_us =
-			probes[i].result->us > t.slowest_us ? probes[i].result->us : t.slowest_us;
+		t.slowest_us = probes[i].result->latency_us > t.slowest_us
+				       ? probes[i].result->latency_us
+				       : t.slowest_us;
 		previous_target = probes[i].to;
 	}
 	return t;
@@ -190,10 +191,10 @@ static void add_port_rows(struct report *r, const Pb__NetCheckPort *port,
 
 	r->n_tried_probes += t.n_passed + t.n_failed;
 	r->n_failed_probes += t.n_failed;
-	/* `unprobed` is the reason for skipping the port; `fault` makes that a failure. */
-	if (*port->unprobed != 0) {
-		r->n_unprobed_ports += port->fault;
-		add_row(r, port, "-", "-", port->unprobed);
+	/* A skipped port counts as a failure only if `skip_is_failure` is set. */
+	if (*port->skip_reason != 0) {
+		r->n_unprobed_ports += port->skip_is_failure;
+		add_row(r, port, "-", "-", port->skip_reason);
 		return;
 	}
 	for (size_t i = 0; i < n; i++)
@@ -218,8 +219,8 @@ static void add_node_rows(struct report *r, const Pb__NetCheckNode *n)
 {
 	sw_autofree char *text = sw_asprintf("node %s %s", n->name, n->error);
 
-	if (*n->firewall != 0)
-		add_row(r, NULL, "-", n->name, n->firewall);
+	if (*n->firewall_warning != 0)
+		add_row(r, NULL, "-", n->name, n->firewall_warning);
 	if (*n->error == 0)
 		return;
 	r->n_unresponsive_nodes++;

@@ -69,7 +69,7 @@ int cmd_cluster_recover(struct cli *cli, struct sw_error *err)
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	request.look = true; /* a dry run: only look at what the recovery would do */
+	request.dry_run = true; /* a dry run: only look at what the recovery would do */
 	if (rc == 0)
 		rc = client_call(c, METHOD_Recover, &request.base, &preview, err);
 	if (rc != 0)
@@ -79,12 +79,12 @@ int cmd_cluster_recover(struct cli *cli, struct sw_error *err)
 		printf("Last log entry: %" PRIu64 " (term %" PRIu64 ")\nNot answering: %s\n\n"
 		       "Run the recovery on the manager with the highest term. If the terms "
 		       "are equal, choose the one with the highest entry number.\n",
-		       preview->entry, preview->term, lost_managers);
+		       preview->last_index, preview->term, lost_managers);
 		return 0;
 	}
 	if (!cli_flag(cli, "force") && !ask_for_confirmation(lost_managers))
 		return sw_fail(err, SW_ECANCELED, "nothing was changed");
-	request.look = false;
+	request.dry_run = false;
 	rc = client_call(c, METHOD_Recover, &request.base, &final_reply, err);
 	if (rc == 0)
 		rc = wait_until_leader(c, err);

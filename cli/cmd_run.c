@@ -36,7 +36,7 @@ static bool task_reached_awaited_state(const struct run *r)
 {
 	if (r->task == NULL)
 		return false;
-	return task_is_dead(r->task) ||
+	return task_has_ended(r->task) ||
 	       (!r->wait_for_exit && r->task->state >= PB__TASK_STATE__TASK_RUNNING);
 }
 

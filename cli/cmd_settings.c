@@ -277,8 +277,8 @@ static json_t *describe_cluster(const Pb__ClusterReply *r, bool include_unset)
 	json_t *object = describe_object(&r->cluster->base, include_unset),
 	       *older_nodes = json_array();
 
-	for (size_t i = 0; i < r->n_older; i++)
-		json_array_append_new(older_nodes, json_string(r->older[i]));
+	for (size_t i = 0; i < r->n_outdated_nodes; i++)
+		json_array_append_new(older_nodes, json_string(r->outdated_nodes[i]));
 	json_object_set_new(object, "OlderNodes", older_nodes);
 	return object;
 }

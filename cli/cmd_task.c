@@ -92,7 +92,7 @@ static const char *health_text(const Pb__Task *t)
 {
 	static const char *const names[] = {"", "starting", "healthy", "unhealthy"};
 
-	return task_is_dead(t) ? "" : names[(unsigned)t->health % SW_COUNT(names)];
+	return task_has_ended(t) ? "" : names[(unsigned)t->health % SW_COUNT(names)];
 }
 
 /* Returns text such as "Running 3 minutes ago (healthy)". */

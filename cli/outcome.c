@@ -138,7 +138,7 @@ static bool is_stuck(const struct outcome_input *o, const Pb__Service *s)
 		if (t->service_id != s->id)
 			continue;
 		n_failed += t->revision_id == s->revision_id && task_state_of(t->state)->failed;
-		n_pending += task_is_live(t) && t->state != PB__TASK_STATE__TASK_RUNNING;
+		n_pending += task_counts_as_replica(t) && t->state != PB__TASK_STATE__TASK_RUNNING;
 	}
 	return n_failed > 0 && n_pending == 0 &&
 	       outcome_count_tasks(o, s).running + n_failed >= s->spec->replicas &&

@@ -220,7 +220,7 @@ static uint64_t count_live_tasks(const Pb__Service *s, const struct objects *tas
 	for (size_t i = 0; i < tasks->n; i++) {
 		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
 
-		n += t->service_id == s->id && task_is_live(t);
+		n += t->service_id == s->id && task_counts_as_replica(t);
 	}
 	return n;
 }
@@ -268,7 +268,8 @@ bool cmd_count_completed_tasks(const Pb__Service *s, const struct objects *tasks
 		if (run == NULL || t->service_id != s->id || t->run != run->run)
 			continue;
 		completed += t->state == PB__TASK_STATE__TASK_COMPLETE;
-		n_tasks_in_run += t->state == PB__TASK_STATE__TASK_COMPLETE || task_is_live(t);
+		n_tasks_in_run +=
+			t->state == PB__TASK_STATE__TASK_COMPLETE || task_counts_as_replica(t);
 	}
 	*ret_completed = completed;
 	*ret_total =

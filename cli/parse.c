@@ -78,10 +78,10 @@ static bool is_true_or_false(const char *s)
 	return sw_streq(s, "true") || sw_streq(s, "false");
 }
 
-/* `takes_` marks a parameter that the function takes ownership of and frees. */
-static int fail_unknown_option(const struct command *c, char *takes_option, struct sw_error *err)
+/* `owned_` marks a parameter that the function takes ownership of and frees. */
+static int fail_unknown_option(const struct command *c, char *owned_option, struct sw_error *err)
 {
-	sw_autofree char *option = takes_option;
+	sw_autofree char *option = owned_option;
 	const char *advice = synonyms_option_advice(c != NULL ? c->name : "", option);
 
 	return advice != NULL ? sw_fail(err, SW_EINVAL, "%s is not supported: %s", option, advice)

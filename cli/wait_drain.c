@@ -38,7 +38,7 @@ static size_t count_remaining_tasks(const struct drain_wait *d)
 	size_t n = 0;
 
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;)
-		n += !task_is_dead(t) && t->state >= PB__TASK_STATE__TASK_ASSIGNED;
+		n += !task_has_ended(t) && t->state >= PB__TASK_STATE__TASK_ASSIGNED;
 	return n;
 }
 
@@ -123,7 +123,7 @@ static void print_remaining_tasks(const struct drain_wait *d)
 	struct omap_iter it = omap_begin(&d->tasks);
 
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;)
-		if (!task_is_dead(t))
+		if (!task_has_ended(t))
 			fprintf(stderr, "task %s: %s, desired state %s\n", sw_id(t->id).s,
 				task_state_of(t->state)->name, task_state_of(t->desired)->name);
 }

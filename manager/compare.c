@@ -22,7 +22,7 @@ static void divergence_on_recorded(void *arg, int rc, const struct sw_error *err
 
 static void report_divergence(struct manager *m, uint64_t node_id, uint64_t index)
 {
-	const struct store_head *n = store_get(m->store, PB__KIND__KIND_NODE, node_id);
+	const struct store_object *n = store_get(m->store, PB__KIND__KIND_NODE, node_id);
 	struct store_tx *tx = store_tx_new(m->store, sw_wall_ms());
 	char reason[160];
 

@@ -16,7 +16,7 @@
 #include "manager/dispatch/dispatch.h"
 #include "manager/leader/turns.h"
 #include "manager/manager.h"
-#include "manager/monitor/census.h"
+#include "manager/monitor/cluster_metrics.h"
 #include "manager/monitor/webhooks.h"
 #include "proto/local.pb-c.h"
 #include "proto/pki/pki.h"
@@ -64,8 +64,8 @@ struct manager {
 	struct ca *ca;
 	struct rpc_server *server;
 	struct webhooks *webhooks;
-	struct census census;                 /* leader only: task counters for the metrics */
-	struct sw_histogram proposal_latency; /* covers only our own proposals */
+	struct cluster_metrics cluster_metrics; /* leader only: task counters for the metrics */
+	struct sw_histogram proposal_latency;   /* covers only our own proposals */
 
 	struct store_watcher watcher;
 	struct sw_later pass;           /* runs the leader's next pass */

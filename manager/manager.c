@@ -338,7 +338,7 @@ static void fsm_on_leader_changed(void *arg, bool leading, uint64_t leader_id)
 			leader_allow_reconnect_time(m->leader);
 	} else if (!leading && m->leading) {
 		leader_end(m->leader);
-		census_fini(&m->census);
+		cluster_metrics_fini(&m->cluster_metrics);
 	}
 	if (leader_id != 0)
 		m->leaderless_since_ms = 0;
@@ -412,7 +412,7 @@ static void manager_on_store_change(void *arg, const struct store_change *c, uin
 	(void)index;
 	schedule_pass_if_needed(m);
 	if (m->leading)
-		census_count_change(&m->census, c);
+		cluster_metrics_count_change(&m->cluster_metrics, c);
 	if (c->kind == PB__KIND__KIND_NODE && c->new != NULL &&
 	    ((const Pb__Node *)c->new)->raft_id != 0 && !m->closer.closing)
 		membership_reconcile(m);
@@ -669,7 +669,7 @@ static void manager_on_all_closed(struct sw_closer *c)
 	forget_diverged_managers(m);
 	ca_free(m->ca);
 	webhooks_free(m->webhooks);
-	census_fini(&m->census);
+	cluster_metrics_fini(&m->cluster_metrics);
 	leader_free(m->leader);
 	zones_close(m);
 	store_free(m->store);

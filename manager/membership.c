@@ -282,7 +282,7 @@ void membership_join(struct manager *m)
 	const struct rpc_channel_options options = {
 		.address = m->options.join[m->join_address_index++ % n],
 		.tls = m->tls,
-		.connect_ms = 1000,
+		.connect_timeout_ms = 1000,
 		.fail_fast = true};
 	req.address = (char *)m->options.advertise;
 	req.raft_id = m->raft_id;
@@ -382,9 +382,9 @@ void membership_reconcile(struct manager *m)
 	if (!m->leading || m->removing_member || m->membership_closed)
 		return;
 	id_to_remove = find_orphan(m);
-	for (const struct store_head *head;
-	     (head = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *n = (const Pb__Node *)head;
+	for (const struct store_object *object;
+	     (object = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *n = (const Pb__Node *)object;
 
 		if (n->raft_id == 0 || n->spec->role == PB__NODE_ROLE__MANAGER)
 			continue;
@@ -424,10 +424,10 @@ uint64_t membership_node_id(const struct manager *m, uint64_t raft_id)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (((const Pb__Node *)head)->raft_id == raft_id)
-			return head->id;
+	for (const struct store_object *object;
+	     (object = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (((const Pb__Node *)object)->raft_id == raft_id)
+			return object->id;
 	return 0;
 }
 

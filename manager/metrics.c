@@ -50,7 +50,7 @@ static void write_cluster_metrics(const struct manager *m, struct sw_buf *out)
 			"Managers whose state differs from the leader's.", n_diverged);
 	sw_metric_gauge(out, "swarm_webhooks_failing", "Webhooks whose last delivery failed.",
 			webhooks_count_failing(m->webhooks));
-	census_write_metrics(&m->census, m->store, out);
+	cluster_metrics_write(&m->cluster_metrics, m->store, out);
 }
 
 static void metrics_on_call(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
@@ -62,9 +62,9 @@ static void metrics_on_call(struct rpc_stream *s, const ProtobufCMessage *msg, v
 	const char *leader_address;
 
 	if (cons_has_disk_error(m->cons))
-		reply.trouble = (char *)"the manager can't write its Raft log";
+		reply.unhealthy_reason = (char *)"the manager can't write its Raft log";
 	else if (cons_leader(m->cons, &leader_address) == 0)
-		reply.trouble = (char *)"the manager does not know of a leader";
+		reply.unhealthy_reason = (char *)"the manager does not know of a leader";
 	if (!((const Pb__MetricsRequest *)msg)->health_only) {
 		write_own_metrics(m, &text);
 		if (m->leading)

@@ -93,15 +93,15 @@ static void recovery_on_new_group(void *arg, uint64_t index)
 	struct store_iter it = {0};
 	size_t n;
 
-	for (const struct store_head *head;
-	     (head = store_next(r->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *node = (const Pb__Node *)head;
+	for (const struct store_object *object;
+	     (object = store_next(r->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *node = (const Pb__Node *)object;
 		Pb__Node *edited;
 
-		if (head->id == r->manager->node_id ||
+		if (object->id == r->manager->node_id ||
 		    (node->raft_id == 0 && node->spec->role != PB__NODE_ROLE__MANAGER))
 			continue;
-		edited = store_tx_edit(tx, PB__KIND__KIND_NODE, head->id);
+		edited = store_tx_edit(tx, PB__KIND__KIND_NODE, object->id);
 		edited->spec->role = PB__NODE_ROLE__WORKER;
 		edited->spec_version = edited->version + 1;
 		edited->raft_id = 0;
@@ -111,7 +111,7 @@ static void recovery_on_new_group(void *arg, uint64_t index)
 		 * obtained a manager's certificate since this state was recorded.
 		 */
 		edited->manager_cert_ms = store_tx_now(tx);
-		if (r->lost_ids != NULL && strstr(r->lost_ids, sw_id(head->id).s) == NULL)
+		if (r->lost_ids != NULL && strstr(r->lost_ids, sw_id(object->id).s) == NULL)
 			continue;
 		/* A lost node is marked as down, so that its tasks are replaced at once. */
 		edited->state = PB__NODE_STATE__NODE_DOWN;

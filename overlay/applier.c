@@ -249,10 +249,10 @@ int appliers_start(uv_loop_t *loop,
 	return startup.result;
 }
 
-void applier_submit(struct applier *a, struct sync_order *takes_order)
+void applier_submit(struct applier *a, struct sync_order *owned_order)
 {
-	order_release_barrier(takes_order);
-	SW_ASSERT(write(a->loop_fd, &takes_order, sizeof takes_order) == sizeof takes_order);
+	order_release_barrier(owned_order);
+	SW_ASSERT(write(a->loop_fd, &owned_order, sizeof owned_order) == sizeof owned_order);
 }
 
 static void applier_on_close(uv_handle_t *h)

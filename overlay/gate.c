@@ -322,7 +322,7 @@ static enum readiness best_local_readiness(const struct gate *g, const struct vi
 	struct omap_iter it = omap_seek(&v->endpoints_by_service, omap_id(service_id));
 	enum readiness best = NO_TASK;
 
-	for (const Pb__Endpoint *e; (e = omap_next_in(&it, service_id)) != NULL;)
+	for (const Pb__Endpoint *e; (e = omap_next_with_first(&it, service_id)) != NULL;)
 		if (e->node_id == self_id && readiness_of(g, e) < best &&
 		    g->get_local_address(g->arg, e->task_id) != 0)
 			best = readiness_of(g, e);
@@ -346,7 +346,8 @@ static struct gate_service *build_service(const struct gate *g, const struct vie
 	s->id = service_view->service_id;
 	s->ports = ingress_ports(service_view, &s->n_ports);
 	best = best_local_readiness(g, v, service_view->service_id, self_id);
-	for (const Pb__Endpoint *e; (e = omap_next_in(&it, service_view->service_id)) != NULL;) {
+	for (const Pb__Endpoint *e;
+	     (e = omap_next_with_first(&it, service_view->service_id)) != NULL;) {
 		uint32_t local_address =
 			e->node_id == self_id ? g->get_local_address(g->arg, e->task_id) : 0;
 		uint32_t mark = e->node_id == self_id ? (local_address != 0 ? GATE_LOCAL : 0)
@@ -464,7 +465,8 @@ void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t rot
 		omap_set(&service_ids, it.key, g);
 	it = omap_begin(&service_ids);
 	while (omap_next(&it) != NULL) {
-		enum change_level change = gate_refresh_service(g, v, it.key.a, self_id, rotation);
+		enum change_level change =
+			gate_refresh_service(g, v, it.key.first, self_id, rotation);
 
 		max_change = change > max_change ? change : max_change;
 	}

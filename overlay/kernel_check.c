@@ -67,7 +67,7 @@ static void try_rules(struct nft_ctx *nft, char ***missing_features)
 		"table netdev t { chain c { type filter hook egress device "
 		"\"lo\" priority 0; }\n}\n";
 	const struct plan_host host = {.gateway = 0xac120001, /* 172.18.0.1 */
-				       .prefix = 16,
+				       .prefix_len = 16,
 				       .underlay_address = 0xc0000201, /* 192.0.2.1 */
 				       .gate_interface = "up",
 				       .wireguard_interface = "wg",

@@ -85,7 +85,7 @@ static size_t collect_backends(const struct view *v, uint64_t service_id, struct
 	struct backend *backends = NULL;
 	size_t n = 0, cap = 0;
 
-	for (const Pb__Endpoint *e; (e = omap_next_in(&it, service_id)) != NULL;) {
+	for (const Pb__Endpoint *e; (e = omap_next_with_first(&it, service_id)) != NULL;) {
 		if (e->address == 0 || view_node_is_down(v, e->node_id))
 			continue;
 		sw_grow(backends, cap, n + 1);
@@ -186,13 +186,13 @@ void lb_refresh(struct lb *lb, struct view *v, uint64_t rotation)
 	bool changed = false;
 
 	while (!v->all_changed && omap_next(&it) != NULL)
-		lb_refresh_service(lb, v, it.key.a, rotation);
+		lb_refresh_service(lb, v, it.key.first, rotation);
 	if (v->all_changed) {
 		while (omap_next(&known_it) != NULL)
-			lb_refresh_service(lb, v, known_it.key.a, rotation);
+			lb_refresh_service(lb, v, known_it.key.first, rotation);
 		it = omap_begin(&v->services);
 		while (omap_next(&it) != NULL)
-			lb_refresh_service(lb, v, it.key.a, rotation);
+			lb_refresh_service(lb, v, it.key.first, rotation);
 	}
 	omap_fini(&v->changed_services);
 	v->all_changed = false;

@@ -232,12 +232,12 @@ static void append_drop_rules(const struct plan_host *host, enum addr_family f, 
 static void append_forward_and_snat_chains(const struct plan_host *host, enum addr_family f,
 					   struct sw_buf *out)
 {
-	uint32_t subnet = host->gateway & (UINT32_MAX << (32 - host->prefix));
+	uint32_t subnet = host->gateway & (UINT32_MAX << (32 - host->prefix_len));
 	struct addr_text host_address = addr_text(f, host->underlay_address);
 	char subnet_text[INET6_ADDRSTRLEN + 4];
 
 	snprintf(subnet_text, sizeof subnet_text, "%s/%u", addr_text(f, subnet).s,
-		 host->prefix + (f == ADDR_IPV6 ? (unsigned)ADDR_IPV6_PREFIX_BITS : 0));
+		 host->prefix_len + (f == ADDR_IPV6 ? (unsigned)ADDR_IPV6_PREFIX_BITS : 0));
 	sw_buf_addf(out,
 		    "chain forward { type filter hook forward priority filter;\n"
 		    "oifname \"%s\" ct state new ct status & dnat == 0 drop\n}\n"
@@ -259,7 +259,7 @@ static void append_forward_and_snat_chains(const struct plan_host *host, enum ad
 void nat_append_base_tables(const char *name_prefix, const struct plan_host *host,
 			    struct sw_buf *out)
 {
-	for (enum addr_family f = ADDR_IPV4; f <= (host->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
+	for (enum addr_family f = ADDR_IPV4; f <= (host->has_ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
 		nat_append_table_removal(name_prefix, f, out);
 		sw_buf_addf(out, "table %s %s_net {\n", families[f].name, name_prefix);
 		append_sets(f, out);
@@ -278,7 +278,7 @@ void nat_append_ports(const char *name_prefix, const struct plan_host *host,
 		      const struct gate_port *ingress_ports, size_t n_ingress_ports,
 		      struct sw_buf *out)
 {
-	for (enum addr_family f = ADDR_IPV4; f <= (host->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
+	for (enum addr_family f = ADDR_IPV4; f <= (host->has_ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
 		for (size_t i = 0; i < SW_COUNT(binding_kinds); i++)
 			sw_buf_addf(out, "flush set %s %s_net %s\n", families[f].name, name_prefix,
 				    binding_kinds[i].set_name);
@@ -303,7 +303,8 @@ void nat_append_foreign_subnets(const char *name_prefix, const struct plan_state
 		if (*separator == '{')
 			sw_buf_addf(out, "add element ip %s_net others ", name_prefix);
 		sw_buf_addf(out, "%s%s/%u", separator,
-			    addr_text(ADDR_IPV4, a->address & cidr_mask(a->prefix)).s, a->prefix);
+			    addr_text(ADDR_IPV4, a->address & cidr_mask(a->prefix_len)).s,
+			    a->prefix_len);
 		separator = ", ";
 	}
 	if (*separator != '{')

@@ -62,7 +62,7 @@ bool nat_flow_is_stale(const struct nat_mappings *m, const struct udp_flow *f)
 	if (is_in_subnet(receiver, plan_identity_address(0), PLAN_IDENTITY_PREFIX_LEN))
 		return receiver != plan_identity_address(m->host->node_number) ||
 		       !is_ingress_port(m, f->port);
-	return is_in_subnet(receiver, m->host->gateway, m->host->prefix) &&
+	return is_in_subnet(receiver, m->host->gateway, m->host->prefix_len) &&
 	       !is_host_port(m, f->port, receiver);
 }
 

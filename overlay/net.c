@@ -109,12 +109,12 @@ bool network_awaits_removal(const struct net *n, const struct network *network)
 		 net_is_removing(n, 0, REMOVAL_VNI)));
 }
 
-void net_queue_namespace_removal(struct net *n, char *takes_path, uint64_t id,
+void net_queue_namespace_removal(struct net *n, char *owned_path, uint64_t id,
 				 uint32_t offset_or_vni, bool is_sandbox)
 {
 	sw_grow(n->queued_removals, n->cap_queued_removals, n->n_queued_removals + 1);
 	n->queued_removals[n->n_queued_removals] =
-		(struct sync_removal){.path = takes_path,
+		(struct sync_removal){.path = owned_path,
 				      .id = id,
 				      .offset_or_vni = offset_or_vni,
 				      .is_sandbox = is_sandbox};
@@ -132,14 +132,14 @@ static struct sync_order *get_cleanup_order(struct net *n)
 	return n->cleanup_order;
 }
 
-static void order_add_removals(struct sync_order *order, struct sync_removal *takes_removals,
+static void order_add_removals(struct sync_order *order, struct sync_removal *owned_removals,
 			       size_t count)
 {
 	for (size_t i = 0; i < count; i++) {
 		sw_grow(order->removals, order->cap_removals, order->n_removals + 1);
-		order->removals[order->n_removals++] = takes_removals[i];
+		order->removals[order->n_removals++] = owned_removals[i];
 	}
-	free(takes_removals);
+	free(owned_removals);
 }
 
 /**

@@ -95,7 +95,7 @@ int parse_egress_subnet(const char *text, struct plan_host *h, struct sw_error *
 			       "egress subnet \"%s\" is not an IPv4 range like 172.18.0.0/16 "
 			       "(/8 to /29)",
 			       text);
-	h->prefix = (uint8_t)prefix_len;
+	h->prefix_len = (uint8_t)prefix_len;
 	h->gateway = (ntohl(in.s_addr) & (UINT32_MAX << (32 - prefix_len))) + 1;
 	return 0;
 }

@@ -228,7 +228,7 @@ struct network *network_get(const struct net *n, uint64_t id);
 /** Returns the network with this ID, creating it if necessary. */
 struct network *network_get_or_add(struct net *n, uint64_t id);
 /** Queues a namespace for removal. The parameters are the members of struct sync_removal. */
-void net_queue_namespace_removal(struct net *n, char *takes_path, uint64_t id,
+void net_queue_namespace_removal(struct net *n, char *owned_path, uint64_t id,
 				 uint32_t offset_or_vni, bool is_sandbox);
 bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind);
 /**

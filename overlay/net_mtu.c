@@ -14,7 +14,7 @@ void net_set_smallest_mtu(struct net *n, uint32_t mtu)
 	 * may arrive through another node, and the replies must then fit into VXLAN packets.
 	 */
 	n->host.mtu = view_overlay_mtu(mtu);
-	n->host.ipv6 = is_ipv6_usable(n->host.mtu);
+	n->host.has_ipv6 = is_ipv6_usable(n->host.mtu);
 }
 
 void net_update_cluster_mtu(struct net *n, const struct view *ingress)

@@ -87,7 +87,8 @@ static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox 
 static int allocate_offset(struct net *n, uint32_t *ret, struct sw_error *err)
 {
 	/* The end of the subnet is reserved for the link between the host and the gate. */
-	uint32_t max_offset = n->host.prefix >= 17 ? (1u << (32 - n->host.prefix)) - 6 : OFFSET_MAX;
+	uint32_t max_offset =
+		n->host.prefix_len >= 17 ? (1u << (32 - n->host.prefix_len)) - 6 : OFFSET_MAX;
 	uint32_t main_bridge_max =
 		max_offset < PLAN_BRANCH_SIZE ? max_offset : PLAN_BRANCH_SIZE - 1;
 	uint32_t offset = n->last_offset;
@@ -105,7 +106,7 @@ static int allocate_offset(struct net *n, uint32_t *ret, struct sw_error *err)
 		return 0;
 	}
 	return sw_fail(err, SW_EFULL, "no address left in this node's egress subnet (/%u)",
-		       n->host.prefix);
+		       n->host.prefix_len);
 }
 
 static bool ports_conflict(const struct net_port *a, const struct net_port *b)
@@ -221,7 +222,7 @@ void gate_callbacks_run(struct net *n)
 
 	n->callbacks_after_current_order = (struct omap){0};
 	while (omap_next(&it) != NULL) {
-		const struct sandbox *sandbox = sandbox_get(n, it.key.a);
+		const struct sandbox *sandbox = sandbox_get(n, it.key.first);
 
 		if (sandbox != NULL && sandbox->on_gate_updated != NULL &&
 		    !omap_has(&n->callbacks_after_next_order, it.key))
@@ -320,7 +321,8 @@ void order_add_sandbox(const struct net *n, const struct sandbox *sandbox, struc
 		interface = &item->plan.interfaces[item->plan.n_interfaces++];
 		interface->network_id = v->network_id;
 		interface->address = sandbox->networks[i].address;
-		interface->prefix = (uint8_t)(v->network->prefix <= 32 ? v->network->prefix : 32);
+		interface->prefix_len =
+			(uint8_t)(v->network->prefix <= 32 ? v->network->prefix : 32);
 		interface->mtu = net_network_mtu(n, v);
 		snprintf(interface->outer_name, sizeof interface->outer_name, "v%s",
 			 sw_id(sandbox->task_id).s);
@@ -330,12 +332,12 @@ void order_add_sandbox(const struct net *n, const struct sandbox *sandbox, struc
 		return;
 	interface = &item->plan.interfaces[item->plan.n_interfaces++];
 	interface->address = n->host.gateway - 1 + sandbox->offset;
-	interface->prefix = n->host.prefix;
+	interface->prefix_len = n->host.prefix_len;
 	interface->mtu = n->host.mtu;
 	plan_egress_veth_name(interface->outer_name, n->name_prefix, sandbox->offset);
 	plan_egress_bridge_name(interface->bridge_name, sandbox->offset);
 	item->plan.gateway = n->host.gateway;
-	item->plan.ipv6 = n->host.ipv6;
+	item->plan.has_ipv6 = n->host.has_ipv6;
 }
 
 void order_add_ports(const struct net *n, const struct sandbox *sandbox, struct sync_order *order)

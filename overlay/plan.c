@@ -102,7 +102,7 @@ bool plan_is_foreign_bridge(const struct plan_state *s, int index)
 		const struct plan_addr *a = &s->addrs[i];
 
 		if (a->index == index && a->family == ADDR_IPV4 &&
-		    cidr_overlaps(a->address, a->prefix, s->gateways[ADDR_IPV4], 32))
+		    cidr_overlaps(a->address, a->prefix_len, s->gateways[ADDR_IPV4], 32))
 			return false;
 	}
 	return is_bridge;
@@ -126,7 +126,7 @@ static bool has_addr(const struct plan_state *s, enum addr_family f, int index, 
 {
 	for (size_t i = 0; i < s->n_addrs; i++)
 		if (s->addrs[i].family == f && s->addrs[i].index == index &&
-		    s->addrs[i].address == address && s->addrs[i].prefix == prefix_len)
+		    s->addrs[i].address == address && s->addrs[i].prefix_len == prefix_len)
 			return true;
 	return false;
 }
@@ -143,7 +143,7 @@ void plan_ensure_addr(struct plan *p, enum plan_side side, const struct plan_sta
 		s->family = f;
 		s->index = index;
 		s->address = address;
-		s->prefix = prefix_len;
+		s->prefix_len = prefix_len;
 	}
 }
 
@@ -387,8 +387,8 @@ void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
 		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER, name)->mtu = desired->mtu;
 	/* Only the egress interface gets an IPv6 address. */
 	plan_ensure_addr(p, PLAN_INNER, inner_link != NULL ? actual : &empty_state, index,
-			 desired->address, desired->prefix,
-			 sandbox->ipv6 && desired->network_id == 0);
+			 desired->address, desired->prefix_len,
+			 sandbox->has_ipv6 && desired->network_id == 0);
 }
 
 static int egress_ifindex(const struct plan_sandbox *sandbox)
@@ -412,7 +412,7 @@ void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct plan_sta
 	if (lo == NULL || !lo->up)
 		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER, "lo");
 	for (enum addr_family f = ADDR_IPV4;
-	     sandbox->gateway != 0 && f <= (sandbox->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
+	     sandbox->gateway != 0 && f <= (sandbox->has_ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
 		if (actual->gateways[f] == sandbox->gateway && !links_changed)
 			continue;
 		s = plan_add_step(p, PLAN_PUT_GATEWAY, PLAN_INNER, NULL);

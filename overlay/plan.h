@@ -66,8 +66,8 @@ struct plan_addr {
 	int index;
 	enum addr_family family;
 	uint32_t address;
-	uint8_t prefix; /* prefix length, in bits */
-	bool leased;    /* has a limited lifetime, as with DHCP */
+	uint8_t prefix_len; /* in bits */
+	bool leased;        /* has a limited lifetime, as with DHCP */
 };
 
 /** A neighbour (ARP) entry. */
@@ -124,7 +124,7 @@ struct plan_net {
 struct plan_interface {
 	uint64_t network_id; /* 0 = the egress bridge in the gate */
 	uint32_t address, mtu;
-	uint8_t prefix;                  /* prefix length, in bits */
+	uint8_t prefix_len;              /* in bits */
 	char outer_name[PLAN_NAME_SIZE]; /* the veth end that is attached to the bridge */
 	char bridge_name[PLAN_NAME_SIZE];
 };
@@ -134,18 +134,18 @@ struct plan_sandbox {
 	struct plan_interface *interfaces; /* eth0, eth1, … */
 	size_t n_interfaces;
 	uint32_t gateway; /* 0 = no egress */
-	bool ipv6;        /* egress supports IPv6 as well */
+	bool has_ipv6;    /* egress supports IPv6 as well */
 };
 
 /** The gate, and the host's end of the link into it. */
 struct plan_host {
-	uint32_t gateway; /* address of gw0, the sandboxes' gateway; the same on every node */
-	uint8_t prefix;   /* prefix length, in bits */
-	uint32_t mtu;     /* of the gate's bridges and VXLAN device */
+	uint32_t gateway;   /* address of gw0, the sandboxes' gateway; the same on every node */
+	uint8_t prefix_len; /* in bits */
+	uint32_t mtu;       /* of the gate's bridges and VXLAN device */
 	uint32_t underlay_address, underlay_mtu;  /* of the host interface that carries VXLAN */
 	char gate_interface[PLAN_NAME_SIZE];      /* name of the host's end of the link */
 	char wireguard_interface[PLAN_NAME_SIZE]; /* name of the WireGuard interface */
-	bool ipv6;                                /* this host has IPv6 */
+	bool has_ipv6;                            /* this host has IPv6 */
 	/* the port that all nodes' agents listen on, which is blocked for containers; 0 = none */
 	uint16_t agent_port;
 	/* the UDP port for VXLAN inside WireGuard; unencrypted packets to it are dropped */
@@ -198,9 +198,9 @@ enum plan_op {
 	PLAN_SET_LINK,      /* sets mtu, master and isolated, and brings the link up */
 	PLAN_PUT_ADDR,
 	PLAN_PUT_GATEWAY,
-	PLAN_PUT_ROUTE,      /* uses address, prefix, gateway, index and table */
+	PLAN_PUT_ROUTE,      /* uses address, prefix_len, gateway, index and table */
 	PLAN_PUT_MARK_RULE,  /* packets with an fwmark are routed by `table` */
-	PLAN_PUT_BLOCK_RULE, /* packets that arrive on the interface can't reach address/prefix */
+	PLAN_PUT_BLOCK_RULE, /* packets arriving on the interface can't reach address/prefix_len */
 	PLAN_PUT_FDB,
 	PLAN_DEL_FDB,
 	PLAN_FORGET_MAC, /* removes a MAC address that the bridge learned on this port */
@@ -227,7 +227,7 @@ struct plan_step {
 	int index, inner_index, master;
 	uint32_t mtu, address, node_address, vni, gateway, table;
 	uint16_t port;
-	uint8_t prefix, mac[6];
+	uint8_t prefix_len, mac[6];
 	bool isolated;
 	bool keep_existing; /* keep an existing route, because it may belong to another program */
 };

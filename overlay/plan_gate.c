@@ -48,7 +48,7 @@ uint32_t plan_mesh_address(uint32_t node_number)
 
 static uint32_t last_subnet_address(const struct plan_host *h)
 {
-	return h->gateway | ~(UINT32_MAX << (32 - h->prefix));
+	return h->gateway | ~(UINT32_MAX << (32 - h->prefix_len));
 }
 
 uint32_t plan_host_end_address(const struct plan_host *h)
@@ -80,7 +80,7 @@ static void diff_gate_bridge(const struct plan_host *h, const struct plan_state 
 		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, "gw0")->mtu = h->mtu;
 	}
 	plan_ensure_addr(p, PLAN_OUTER, link != NULL ? actual : &empty_state, PLAN_BRIDGE_INDEX,
-			 h->gateway, h->prefix, h->ipv6);
+			 h->gateway, h->prefix_len, h->has_ipv6);
 }
 
 /** Returns true if the existing device is kept, along with its forwarding entries. */
@@ -209,12 +209,12 @@ static void diff_branches(const struct plan_host *h, const struct plan_state *ac
  */
 static void add_isolation(const struct plan_host *h, struct plan *p)
 {
-	for (enum addr_family f = ADDR_IPV4; f <= (h->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
+	for (enum addr_family f = ADDR_IPV4; f <= (h->has_ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
 		struct plan_step *s = plan_add_step(p, PLAN_PUT_BLOCK_RULE, PLAN_OUTER, "gw0");
 
 		s->family = f;
-		s->address = h->gateway & (UINT32_MAX << (32 - h->prefix));
-		s->prefix = h->prefix;
+		s->address = h->gateway & (UINT32_MAX << (32 - h->prefix_len));
+		s->prefix_len = h->prefix_len;
 	}
 }
 
@@ -237,9 +237,9 @@ void plan_gate_diff(const struct plan_host *h, const struct plan_state *actual, 
 	 * own.
 	 */
 	plan_ensure_addr(p, PLAN_OUTER, vxlan_kept ? actual : &empty_state, PLAN_MESH_INDEX,
-			 plan_mesh_address(h->node_number), 32, h->ipv6);
+			 plan_mesh_address(h->node_number), 32, h->has_ipv6);
 	add_mesh_route(ADDR_IPV4, p);
-	if (h->ipv6)
+	if (h->has_ipv6)
 		add_mesh_route(ADDR_IPV6, p);
 	plan_fdb_diff(h->peers, h->n_peers, "vx", actual, vxlan_kept, p);
 }
@@ -248,12 +248,12 @@ void plan_gate_diff(const struct plan_host *h, const struct plan_state *actual, 
 static void add_route(const struct plan_host *h, struct plan *p, enum plan_side side,
 		      uint32_t address, uint8_t prefix_len, uint32_t gateway)
 {
-	for (enum addr_family f = ADDR_IPV4; f <= (h->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
+	for (enum addr_family f = ADDR_IPV4; f <= (h->has_ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
 		struct plan_step *s = plan_add_step(p, PLAN_PUT_ROUTE, side, NULL);
 
 		s->family = f;
 		s->address = address;
-		s->prefix = prefix_len;
+		s->prefix_len = prefix_len;
 		s->gateway = gateway;
 		s->keep_existing = side == PLAN_OUTER; /* never replace a route on the host */
 	}
@@ -265,7 +265,7 @@ const char *plan_conflicting_interface(const struct plan_host *h, const struct p
 		const struct plan_addr *a = &host->addrs[i];
 
 		if (a->family != ADDR_IPV4 ||
-		    !cidr_overlaps(a->address, a->prefix, h->gateway, h->prefix))
+		    !cidr_overlaps(a->address, a->prefix_len, h->gateway, h->prefix_len))
 			continue;
 		for (size_t k = 0; k < host->n_links; k++)
 			if (host->links[k].index == a->index &&
@@ -285,7 +285,7 @@ void plan_host_link_diff(const struct plan_host *h, const struct plan_state *hos
 {
 	const struct plan_link *host_end = plan_find_link(host, h->gate_interface),
 			       *gate_end = plan_find_link(gate, "up0");
-	uint32_t subnet = h->gateway & (UINT32_MAX << (32 - h->prefix));
+	uint32_t subnet = h->gateway & (UINT32_MAX << (32 - h->prefix_len));
 	struct plan_step *s;
 
 	if (host_end == NULL || gate_end == NULL || gate_end->index != PLAN_UPLINK_INDEX) {
@@ -307,11 +307,11 @@ void plan_host_link_diff(const struct plan_host *h, const struct plan_state *hos
 	if (!gate_end->up || gate_end->mtu != h->underlay_mtu)
 		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER, "up0")->mtu = h->underlay_mtu;
 	plan_ensure_addr(p, PLAN_OUTER, host, host_end->index, plan_host_end_address(h), 30,
-			 h->ipv6);
+			 h->has_ipv6);
 	plan_ensure_addr(p, PLAN_INNER, gate, PLAN_UPLINK_INDEX, plan_gate_end_address(h), 30,
-			 h->ipv6);
+			 h->has_ipv6);
 	add_route(h, p, PLAN_INNER, 0, 0, plan_host_end_address(h));
-	add_route(h, p, PLAN_OUTER, subnet, h->prefix, plan_gate_end_address(h));
+	add_route(h, p, PLAN_OUTER, subnet, h->prefix_len, plan_gate_end_address(h));
 	if (h->node_number != 0)
 		add_route(h, p, PLAN_OUTER, plan_identity_address(h->node_number), 32,
 			  plan_gate_end_address(h));

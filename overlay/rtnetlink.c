@@ -234,7 +234,7 @@ static unsigned char step_address_family(const struct plan_step *s)
 
 static uint8_t step_prefix_length(const struct plan_step *s)
 {
-	return (uint8_t)(s->prefix + (s->family == ADDR_IPV6 ? ADDR_IPV6_PREFIX_BITS : 0));
+	return (uint8_t)(s->prefix_len + (s->family == ADDR_IPV6 ? ADDR_IPV6_PREFIX_BITS : 0));
 }
 
 static void put_address(struct nl_msg *m, int attribute, const struct plan_step *s,
@@ -256,7 +256,7 @@ static struct nl_msg *address_message(const struct plan_step *s)
 			      .ifa_prefixlen = step_prefix_length(s),
 			      .ifa_flags = s->family == ADDR_IPV6 ? IFA_F_NODAD : 0,
 			      .ifa_index = (unsigned)s->index};
-	uint32_t host_bits = s->prefix >= 32 ? 0 : UINT32_MAX >> s->prefix;
+	uint32_t host_bits = s->prefix_len >= 32 ? 0 : UINT32_MAX >> s->prefix_len;
 
 	nlmsg_append(m, &h, sizeof h, NLMSG_ALIGNTO);
 	put_address(m, IFA_LOCAL, s, s->address);
@@ -275,7 +275,7 @@ static struct nl_msg *route_message(const struct plan_step *s)
 	struct nl_msg *m = new_message(
 		RTM_NEWROUTE, NLM_F_CREATE | (s->keep_existing ? NLM_F_EXCL : NLM_F_REPLACE));
 	struct rtmsg h = {.rtm_family = step_address_family(s),
-			  .rtm_dst_len = s->prefix != 0 ? step_prefix_length(s) : 0,
+			  .rtm_dst_len = s->prefix_len != 0 ? step_prefix_length(s) : 0,
 			  .rtm_table = RT_TABLE_MAIN,
 			  .rtm_protocol = RTPROT_STATIC,
 			  .rtm_scope = RT_SCOPE_UNIVERSE,
@@ -285,7 +285,7 @@ static struct nl_msg *route_message(const struct plan_step *s)
 	if (s->table != 0)
 		h.rtm_table = (uint8_t)s->table;
 	nlmsg_append(m, &h, sizeof h, NLMSG_ALIGNTO);
-	if (s->prefix != 0)
+	if (s->prefix_len != 0)
 		put_address(m, RTA_DST, s, s->address);
 	put_address(m, RTA_GATEWAY, s, s->gateway);
 	if (s->index != 0)
@@ -586,7 +586,7 @@ static void read_interface_address(struct plan_state *state, struct nlmsghdr *h)
 		.index = (int)m->ifa_index,
 		.family = f,
 		.address = address,
-		.prefix =
+		.prefix_len =
 			(uint8_t)(m->ifa_prefixlen - (f == ADDR_IPV6 ? ADDR_IPV6_PREFIX_BITS : 0)),
 		.leased = (m->ifa_flags & IFA_F_PERMANENT) == 0,
 	};

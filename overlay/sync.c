@@ -370,10 +370,10 @@ static int apply_sandbox(struct sync_context *ctx, const struct sync_order *orde
 
 	for (size_t i = 0; sandbox->is_new && i < order->n_ports && rc == 0; i++)
 		if (order->ports[i].task_id == sandbox->plan.task_id)
-			rc = nat_probe_port(&order->ports[i], order->host.ipv6, err);
+			rc = nat_probe_port(&order->ports[i], order->host.has_ipv6, err);
 	if (rc == 0)
 		rc = netns_open(ctx, &netns, sandbox->path,
-				sandbox->plan.ipv6 ? NETNS_CREATE_IPV6 : NETNS_CREATE, err);
+				sandbox->plan.has_ipv6 ? NETNS_CREATE_IPV6 : NETNS_CREATE, err);
 	if (rc == 0 && !netns.is_new)
 		rc = netns_read_state(&netns, err);
 	if (rc == 0)

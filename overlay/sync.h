@@ -140,7 +140,7 @@ int appliers_start(uv_loop_t *loop,
 		   void *arg, struct applier *ret[APPLIER_COUNT],
 		   struct sw_error *err) SW_MUST_CHECK;
 /** Takes ownership of the order. Call this only after `on_done` has run for the previous order. */
-void applier_submit(struct applier *a, struct sync_order *takes_order);
+void applier_submit(struct applier *a, struct sync_order *owned_order);
 /**
  * Call this after the last `on_done`. `cb` is called on a later loop iteration, once the applier
  * has been freed.

@@ -111,7 +111,7 @@ static void write_host_settings(const struct plan_host *h)
 {
 	set_interface_sysctl("ipv4", h->gate_interface, "route_localnet", "1");
 	ns_set_sysctl("/proc/sys/net/ipv4/ip_forward", "1");
-	if (!h->ipv6)
+	if (!h->has_ipv6)
 		return;
 	set_interface_sysctl("ipv6", h->gate_interface, "disable_ipv6", "0");
 	set_interface_sysctl("ipv6", h->gate_interface, "accept_ra", "0");
@@ -144,7 +144,8 @@ static int check_subnet_conflict(const struct plan_host *h, const struct plan_st
 		       "interface %s has an address in the containers' subnet %s/%u; set "
 		       "egress-subnet in agent.conf to a different subnet",
 		       conflicting_interface,
-		       addr_text(ADDR_IPV4, h->gateway & cidr_mask(h->prefix)).s, h->prefix);
+		       addr_text(ADDR_IPV4, h->gateway & cidr_mask(h->prefix_len)).s,
+		       h->prefix_len);
 }
 
 /**
@@ -183,7 +184,7 @@ int apply_gate(struct sync_context *ctx, struct sync_order *order, struct sw_err
 
 	if (ctx->gate.fd < 0)
 		rc = netns_open(ctx, &ctx->gate, path,
-				order->host.ipv6 ? NETNS_CREATE_IPV6 : NETNS_CREATE, err);
+				order->host.has_ipv6 ? NETNS_CREATE_IPV6 : NETNS_CREATE, err);
 	if (rc == 0)
 		rc = netns_read_state(&ctx->gate, err);
 	if (rc == 0)

@@ -35,7 +35,7 @@ static bool tables_unchanged(struct sync_context *ctx, const struct sync_order *
 	sw_autofree char *current_listing = NULL;
 
 	return ctx->nat_listing != NULL &&
-	       nat_list_rules(ctx->nft, order->name_prefix, order->host.ipv6, &current_listing,
+	       nat_list_rules(ctx->nft, order->name_prefix, order->host.has_ipv6, &current_listing,
 			      NULL) == 0 &&
 	       sw_streq(current_listing, ctx->nat_listing);
 }
@@ -92,14 +92,14 @@ static int load_nat(struct sync_context *ctx, const struct sync_order *order,
 	    (!order->verify_host || tables_unchanged(ctx, order)))
 		return 0;
 	reload_all = reload_all || !tables_unchanged(ctx, order);
-	if (reload_all && !order->host.ipv6)
+	if (reload_all && !order->host.has_ipv6)
 		remove_table(ctx, order, ADDR_IPV6, NULL); /* IPv6 may have been enabled earlier */
 	commands = sw_asprintf("%s%s", reload_all ? sw_buf_str(base_commands) : "",
 			       sw_buf_str(port_commands));
 	clear_nat_cache(ctx);
 	rc = nftables_run(ctx->nft, commands, NULL, err);
 	if (rc == 0)
-		rc = nat_list_rules(ctx->nft, order->name_prefix, order->host.ipv6,
+		rc = nat_list_rules(ctx->nft, order->name_prefix, order->host.has_ipv6,
 				    &ctx->nat_listing, err);
 	if (rc == 0)
 		rc = end_stale_udp_flows(ctx, order, err);

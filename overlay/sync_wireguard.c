@@ -36,7 +36,7 @@ static int set_address_and_mtu(struct sync_context *ctx, const struct plan_host 
 	s = plan_add_step(&p, PLAN_PUT_ADDR, PLAN_OUTER, h->wireguard_interface);
 	s->index = link->index;
 	s->address = wireguard_address(wireguard->node_number);
-	s->prefix = 16; /* all WireGuard addresses are in one /16 */
+	s->prefix_len = 16; /* all WireGuard addresses are in one /16 */
 	plan_add_step(&p, PLAN_SET_LINK, PLAN_OUTER, h->wireguard_interface)->mtu = wireguard->mtu;
 	rc = execute_plan(ctx, &ctx->host, NULL, &p, err);
 	plan_fini(&p);

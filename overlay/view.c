@@ -419,7 +419,7 @@ size_t view_find_endpoints(const struct view *v, const char *name,
 	const Pb__Endpoint *e;
 	size_t n = 0;
 
-	while ((e = omap_next_in(&it, hash)) != NULL) {
+	while ((e = omap_next_with_first(&it, hash)) != NULL) {
 		const Pb__ServiceView *s = view_get_service(v, e->service_id);
 
 		/*
@@ -451,7 +451,7 @@ size_t view_find_services(const struct view *v, const char *name,
 	const Pb__ServiceView *s;
 	size_t n = 0;
 
-	while ((s = omap_next_in(&it, hash)) != NULL) {
+	while ((s = omap_next_with_first(&it, hash)) != NULL) {
 		if (!has_service_name(s, name))
 			continue;
 		visit(arg, s);
@@ -469,7 +469,7 @@ const Pb__ServiceView *view_service_at(const struct view *v, uint32_t address)
 {
 	struct omap_iter it = omap_seek(&v->services_by_vip, omap_id(address));
 
-	return address != 0 ? omap_next_in(&it, address) : NULL;
+	return address != 0 ? omap_next_with_first(&it, address) : NULL;
 }
 
 bool view_endpoint_is_accepting(const Pb__Endpoint *e)
@@ -481,5 +481,5 @@ const Pb__Endpoint *view_endpoint_at(const struct view *v, uint32_t address)
 {
 	struct omap_iter it = omap_seek(&v->endpoints_by_address, omap_id(address));
 
-	return omap_next_in(&it, address);
+	return omap_next_with_first(&it, address);
 }

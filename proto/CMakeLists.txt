@@ -1,5 +1,5 @@
 # The .proto files are compiled into the build folder. Include the results as, for example, "proto/types.pb-c.h".
-set(protos types overview store control dispatch ca raft local peer health look probe)
+set(protos types overview store control dispatch ca raft local peer health task_access probe)
 set(generated_sources)
 pkg_get_variable(PROTOBUFC_INCLUDE libprotobuf-c includedir)
 foreach(p ${protos})
@@ -8,7 +8,7 @@ foreach(p ${protos})
 		COMMAND ${PROTOC_C} --proto_path=${CMAKE_CURRENT_SOURCE_DIR}
 			--proto_path=${PROTOBUFC_INCLUDE} --c_out=${CMAKE_CURRENT_BINARY_DIR} ${p}.proto
 		DEPENDS ${p}.proto types.proto store.proto control.proto dispatch.proto
-			look.proto probe.proto peer.proto)
+			task_access.proto probe.proto peer.proto)
 	list(APPEND generated_sources ${CMAKE_CURRENT_BINARY_DIR}/${p}.pb-c.c)
 endforeach()
 add_library(sw_schema STATIC ${generated_sources})

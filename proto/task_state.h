@@ -19,13 +19,13 @@ struct task_state {
 const struct task_state *task_state_of(Pb__TaskState s);
 
 /** Whether the task counts as a replica of its service: it is meant to run and has not ended. */
-static inline bool task_is_live(const Pb__Task *t)
+static inline bool task_counts_as_replica(const Pb__Task *t)
 {
 	return t->desired <= PB__TASK_STATE__TASK_RUNNING && task_state_of(t->state)->live;
 }
 
 /** Whether the task's container no longer exists, or never did. */
-static inline bool task_is_dead(const Pb__Task *t)
+static inline bool task_has_ended(const Pb__Task *t)
 {
 	return !task_state_of(t->state)->live;
 }

@@ -12,8 +12,8 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/process.h"
-#include "proto/look.pb-c.h"
-#include "runtime/container/inside.h"
+#include "proto/task_access.pb-c.h"
+#include "runtime/container/access.h"
 #include "runtime/tar/tar.h"
 
 #include <errno.h>
@@ -122,14 +122,14 @@ static void watch_child(struct copy *c)
 }
 
 /*
- * Returns the swarm-tar subcommand for the request. `put` means a copy into the container, and
- * `follow` means that a symbolic link at the end of the path is followed.
+ * Returns the swarm-tar subcommand for the request. `upload` means a copy into the container, and
+ * `follow_link` means that a symbolic link at the end of the path is followed.
  */
 static const char *tar_subcommand(const Pb__CopyStart *start)
 {
-	if (start->put)
+	if (start->upload)
 		return start->extract ? "extract" : "in";
-	return start->stat ? "stat" : start->follow ? "follow" : "out";
+	return start->stat ? "stat" : start->follow_link ? "follow" : "out";
 }
 
 /* Starts the child. `start->at` identifies the task. */
@@ -141,7 +141,7 @@ static int copy_start(struct copy *c, const Pb__CopyStart *start, struct sw_erro
 	struct rt_container *container =
 		tasks_created_or_running_container(c->call.env->tasks, start->at->task_id, err);
 	const bool needs_pipe[STDIO_N_CHANNELS] = {
-		[STDIO_IN] = start->put, [STDIO_OUT] = !start->put, [STDIO_ERR] = true};
+		[STDIO_IN] = start->upload, [STDIO_OUT] = !start->upload, [STDIO_ERR] = true};
 	struct stdio_pipes pipes;
 	int rc;
 	sw_autoclose int root_fd = -1;

@@ -12,9 +12,9 @@
 
 #include "base/id.h"
 #include "base/mem.h"
-#include "proto/look.pb-c.h"
 #include "proto/msg.h"
-#include "runtime/container/inside.h"
+#include "proto/task_access.pb-c.h"
+#include "runtime/container/access.h"
 #include "runtime/container/process.h"
 
 #include <stdio.h>

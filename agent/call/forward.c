@@ -12,8 +12,8 @@
 #include "base/mem.h"
 #include "base/relay.h"
 #include "overlay/ns.h"
-#include "proto/look.pb-c.h"
-#include "runtime/container/inside.h"
+#include "proto/task_access.pb-c.h"
+#include "runtime/container/access.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -106,10 +106,10 @@ static struct entry *entry_new(const Pb__Container *c, enum task_event event)
 	return entry;
 }
 
-static void add_to_history(struct journal *j, struct entry *takes_entry)
+static void add_to_history(struct journal *j, struct entry *owned_entry)
 {
-	sw_list_append(&j->history, &takes_entry->link);
-	j->history_bytes += takes_entry->packed.len;
+	sw_list_append(&j->history, &owned_entry->link);
+	j->history_bytes += owned_entry->packed.len;
 	while (j->history_bytes > HISTORY_MAX_BYTES) {
 		struct entry *oldest = sw_list_entry(sw_list_pop(&j->history), struct entry, link);
 

@@ -135,7 +135,7 @@ static void record_result(struct port_probe *probe, struct attempt *a, uint64_t 
 	socklen_t size = sizeof(int);
 	int errnum = 0;
 
-	result->us = (uint32_t)(now_us - a->started_us); /* the latency, in microseconds */
+	result->latency_us = (uint32_t)(now_us - a->started_us); /* the latency, in microseconds */
 	if (getsockopt(a->fd, SOL_SOCKET, SO_ERROR, &errnum, &size) != 0)
 		errnum = errno;
 	if (errnum != 0)
@@ -170,8 +170,10 @@ static void begin_attempt(struct port_probe *probe, size_t target_index)
 		set_failure(result, size == 0 ? "invalid address or port" : "unsupported protocol");
 		return;
 	}
-	/* If `own` is set, the target is probed only if its address belongs to this host. */
-	if (t->own && !is_host_address(&addr)) {
+	/*
+	 * If `only_if_local` is set, the target is probed only if its address belongs to this host.
+	 */
+	if (t->only_if_local && !is_host_address(&addr)) {
 		result->outcome = PB__PROBE_OUTCOME__PROBE_ELSEWHERE;
 		return;
 	}

@@ -37,17 +37,17 @@ static void file_on_closed(struct relay *r)
 	sw_closer_drop(&f->owner->call->closer);
 }
 
-void stdio_open(struct stdio *io, enum stdio_channel channel, int takes_fd)
+void stdio_open(struct stdio *io, enum stdio_channel channel, int owned_fd)
 {
 	static const struct relay_ops ops = {file_on_data, file_on_eof, file_on_drained,
 					     file_on_closed};
 	struct stdio_file *f = &io->files[channel];
 	struct sw_error err;
 
-	(void)fcntl(takes_fd, F_SETFL, O_NONBLOCK);
-	if (relay_open(&f->relay, io->call->env->loop, takes_fd, channel != STDIO_IN, &ops, &err) !=
+	(void)fcntl(owned_fd, F_SETFL, O_NONBLOCK);
+	if (relay_open(&f->relay, io->call->env->loop, owned_fd, channel != STDIO_IN, &ops, &err) !=
 	    0) {
-		close(takes_fd);
+		close(owned_fd);
 		return;
 	}
 	f->owner = io;

@@ -58,7 +58,7 @@ int stdio_make_pipes(struct stdio_pipes *p, const bool needs_pipe[STDIO_N_CHANNE
  */
 void stdio_adopt_pipes(struct stdio *io, struct stdio_pipes *p, bool program_started);
 /** Starts relaying a descriptor. A terminal uses STDIO_OUT for both input and output. */
-void stdio_open(struct stdio *io, enum stdio_channel channel, int takes_fd);
+void stdio_open(struct stdio *io, enum stdio_channel channel, int owned_fd);
 /**
  * Writes to the program. Pauses the caller's stream if the program can't accept all the data now.
  */

@@ -6,8 +6,8 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
-#include "proto/look.pb-c.h"
 #include "proto/msg.h"
+#include "proto/task_access.pb-c.h"
 #include "runtime/container/usage.h"
 
 #include <inttypes.h>

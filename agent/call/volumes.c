@@ -7,8 +7,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/strmap.h"
-#include "proto/look.pb-c.h"
 #include "proto/msg.h"
+#include "proto/task_access.pb-c.h"
 
 enum { MAX_REMOVALS_PER_CALL = 1000 };
 

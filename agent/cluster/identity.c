@@ -173,16 +173,16 @@ int identity_write(const char *dir, gid_t group, const char *cert, const char *k
 	return rc != 0 ? rc : activate_next_cert(dir, err);
 }
 
-int identity_set_credentials(struct identity *id, char *takes_cert, char *takes_key, char *takes_ca,
+int identity_set_credentials(struct identity *id, char *owned_cert, char *owned_key, char *owned_ca,
 			     struct sw_error *err)
 {
 	free(id->cert);
 	free(id->ca);
 	if (id->key != NULL)
 		pki_free_secret(id->key);
-	id->cert = takes_cert;
-	id->key = takes_key;
-	id->ca = takes_ca;
+	id->cert = owned_cert;
+	id->key = owned_key;
+	id->ca = owned_ca;
 	return read_cert_fields(id, err);
 }
 

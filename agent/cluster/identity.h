@@ -55,7 +55,7 @@ int identity_write(const char *dir, gid_t group, const char *cert, const char *k
  * Replaces the certificate, key and root certificates, in memory only. Takes ownership of the three
  * strings.
  */
-int identity_set_credentials(struct identity *id, char *takes_cert, char *takes_key, char *takes_ca,
+int identity_set_credentials(struct identity *id, char *owned_cert, char *owned_key, char *owned_ca,
 			     struct sw_error *err) SW_MUST_CHECK;
 int identity_write_managers(const char *dir, char *const *managers,
 			    struct sw_error *err) SW_MUST_CHECK;

@@ -197,10 +197,10 @@ static char **build_arguments(const struct managerd *m)
 {
 	const struct managerd_env *env = &m->env;
 	sw_autofree char *socket_path = sw_asprintf("%s/manager/manager.sock", env->run_dir);
-	sw_autofree char *advertise = managerd_address(env->id);
+	sw_autofree char *advertise = managerd_address(env->identity);
 	const char *const arguments[] = {env->program,     "--state-dir",     env->manager_dir,
 					 "--identity-dir", env->identity_dir, "--socket",
-					 socket_path,      "--listen",        env->id->listen,
+					 socket_path,      "--listen",        env->identity->listen,
 					 "--advertise",    advertise};
 	char **argv = NULL;
 
@@ -365,8 +365,8 @@ static void ensure_running(struct managerd *m)
 		sw_timer_set(&m->timer, sw_backoff_next(&m->backoff, m->env.rand));
 		return;
 	}
-	argv = add_join_options(add_join_options(build_arguments(m), m->env.id->managers),
-				m->env.id->fallbacks);
+	argv = add_join_options(add_join_options(build_arguments(m), m->env.identity->managers),
+				m->env.identity->fallbacks);
 	argv = sw_strv_add(sw_strv_add(argv, "--disk-key"), disk_key_path);
 	pid = spawn_managerd(m, argv);
 	sw_strv_free(argv);

@@ -18,7 +18,7 @@ struct managerd;
 struct managerd_env {
 	uv_loop_t *loop;
 	struct sw_rand *rand;
-	const struct identity *id;
+	const struct identity *identity;
 	const char *program; /* path of swarm-managerd */
 	const char *identity_dir, *manager_dir, *run_dir;
 	const char *user; /* the user that the manager runs as */

@@ -63,7 +63,7 @@ static void renew_on_manager_stopped(void *arg)
  */
 static void apply_role(const struct renew_env *env)
 {
-	if (env->id->role == PB__NODE_ROLE__MANAGER) {
+	if (env->identity->role == PB__NODE_ROLE__MANAGER) {
 		if (managerd_should_run(env->managerd))
 			managerd_reload(env->managerd);
 		else
@@ -119,20 +119,21 @@ static void renewal_on_written(struct sw_job *j)
 	const struct renew_env *env = &owner->env;
 	bool roots_only = renewal->roots_only;
 
-	if (!identity_in_cluster(env->id)) { /* the node has since left: remove the new files */
+	if (!identity_in_cluster(
+		    env->identity)) { /* the node has since left: remove the new files */
 		SW_ALLOW_BLOCKING();
-		if (env->id->cert == NULL)
-			(void)!identity_remove(env->id, env->identity_dir, &renewal->err);
+		if (env->identity->cert == NULL)
+			(void)!identity_remove(env->identity, env->identity_dir, &renewal->err);
 		renewal_free(renewal);
 		return;
 	}
 	if (renewal->err.code == 0)
-		(void)!identity_set_credentials(env->id, take_ptr(&renewal->cert),
+		(void)!identity_set_credentials(env->identity, take_ptr(&renewal->cert),
 						take_ptr(&renewal->key), take_ptr(&renewal->ca),
 						&renewal->err);
 	if (renewal->err.code == 0)
-		(void)!rpc_tls_renew(*env->tls, env->id->cert, env->id->key, env->id->ca,
-				     &renewal->err);
+		(void)!rpc_tls_renew(*env->tls, env->identity->cert, env->identity->key,
+				     env->identity->ca, &renewal->err);
 	if (renewal->err.code != 0) {
 		renewal_fail(renewal, "failed to install the certificate", &renewal->err);
 		return;
@@ -143,7 +144,7 @@ static void renewal_on_written(struct sw_job *j)
 	if (roots_only)
 		sw_info("root certificates changed");
 	else
-		sw_info("certificate renewed", SW_INT("not_after_ms", env->id->not_after_ms));
+		sw_info("certificate renewed", SW_INT("not_after_ms", env->identity->not_after_ms));
 	apply_role(env);
 	env->on_roots_changed(env->arg);
 	schedule_renewal(owner);
@@ -161,7 +162,7 @@ static void install_credentials(struct renewal *renewal)
  */
 static char *copy_current_roots(const struct renewer *r)
 {
-	return sw_strdup(r->roots != NULL ? r->roots : r->env.id->ca);
+	return sw_strdup(r->roots != NULL ? r->roots : r->env.identity->ca);
 }
 
 static void renewal_on_certificate(const ProtobufCMessage *reply, const struct sw_error *status,
@@ -171,7 +172,7 @@ static void renewal_on_certificate(const ProtobufCMessage *reply, const struct s
 	struct renewal *renewal = arg;
 	const struct renew_env *env = &renewal->owner->env;
 
-	if (!identity_in_cluster(env->id)) {
+	if (!identity_in_cluster(env->identity)) {
 		renewal_free(renewal);
 	} else if (status->code == SW_EREVOKED) {
 		renewal_free(renewal);
@@ -193,9 +194,11 @@ static void renewal_on_certificate(const ProtobufCMessage *reply, const struct s
 static struct rpc_channel *open_anonymous_channel(struct renewal *renewal)
 {
 	const struct renew_env *env = &renewal->owner->env;
-	const char *manager = manager_choice_next(&renewal->owner->manager_choice,
-						  env->id->managers, env->id->fallbacks, env->rand);
-	struct rpc_tls *tls = manager != NULL ? rpc_tls_new(NULL, NULL, env->id->ca, NULL) : NULL;
+	const char *manager =
+		manager_choice_next(&renewal->owner->manager_choice, env->identity->managers,
+				    env->identity->fallbacks, env->rand);
+	struct rpc_tls *tls =
+		manager != NULL ? rpc_tls_new(NULL, NULL, env->identity->ca, NULL) : NULL;
 
 	if (tls == NULL)
 		return NULL;
@@ -203,7 +206,7 @@ static struct rpc_channel *open_anonymous_channel(struct renewal *renewal)
 	const struct rpc_channel_options o = {
 		.address = renewal->manager,
 		.tls = tls,
-		.connect_ms = CONNECT_TIMEOUT_MS,
+		.connect_timeout_ms = CONNECT_TIMEOUT_MS,
 		.fail_fast = true,
 		.admit = env->verify_manager,
 		.arg = env->arg,
@@ -215,7 +218,7 @@ static struct rpc_channel *open_anonymous_channel(struct renewal *renewal)
 
 static bool is_signed_by_old_root(const struct renewer *r)
 {
-	return r->roots != NULL && !pki_is_signed_by(r->env.id->cert, r->roots);
+	return r->roots != NULL && !pki_is_signed_by(r->env.identity->cert, r->roots);
 }
 
 /*
@@ -224,7 +227,7 @@ static bool is_signed_by_old_root(const struct renewer *r)
  */
 static bool cert_is_unusable(const struct renewer *r)
 {
-	return r->cert_rejected || !identity_is_valid_at(r->env.id, sw_wall_ms());
+	return r->cert_rejected || !identity_is_valid_at(r->env.identity, sw_wall_ms());
 }
 
 /*
@@ -236,11 +239,12 @@ static bool cert_is_unusable(const struct renewer *r)
 static int build_request(struct renewal *renewal, Pb__IssueRequest *request, char **ret_csr,
 			 struct sw_error *err)
 {
-	const struct identity *id = renewal->owner->env.id;
+	const struct identity *id = renewal->owner->env.identity;
 	int rc;
 
 	if (cert_is_unusable(renewal->owner))
-		request->expired = (ProtobufCBinaryData){strlen(id->cert), (uint8_t *)id->cert};
+		request->old_certificate =
+			(ProtobufCBinaryData){strlen(id->cert), (uint8_t *)id->cert};
 	if (cert_is_unusable(renewal->owner) || is_signed_by_old_root(renewal->owner)) {
 		renewal->key = sw_strdup(id->key);
 		rc = pki_csr_for_key(renewal->key, ret_csr, err);
@@ -289,8 +293,8 @@ static void install_roots(struct renewer *r)
 		return;
 	r->renewal = renewal = sw_new(struct renewal);
 	renewal->owner = r;
-	renewal->key = sw_strdup(r->env.id->key);
-	renewal->cert = sw_strdup(r->env.id->cert);
+	renewal->key = sw_strdup(r->env.identity->key);
+	renewal->cert = sw_strdup(r->env.identity->cert);
 	renewal->ca = copy_current_roots(r);
 	renewal->roots_only = true;
 	install_credentials(renewal);
@@ -307,12 +311,12 @@ static void arm_renewal_timer(struct renewer *r)
 
 static bool has_wrong_role(const struct renewer *r)
 {
-	return (r->env.id->role == PB__NODE_ROLE__MANAGER) != r->should_be_manager;
+	return (r->env.identity->role == PB__NODE_ROLE__MANAGER) != r->should_be_manager;
 }
 
 static bool stored_roots_are_outdated(const struct renewer *r)
 {
-	return r->roots != NULL && !sw_streq(r->roots, r->env.id->ca);
+	return r->roots != NULL && !sw_streq(r->roots, r->env.identity->ca);
 }
 
 /*
@@ -321,7 +325,7 @@ static bool stored_roots_are_outdated(const struct renewer *r)
  */
 static void schedule_renewal(struct renewer *r)
 {
-	r->renew_at_ms = identity_renewal_time_ms(r->env.id, sw_rand_u64(r->env.rand));
+	r->renew_at_ms = identity_renewal_time_ms(r->env.identity, sw_rand_u64(r->env.rand));
 	if (has_wrong_role(r) || stored_roots_are_outdated(r) || is_signed_by_old_root(r)) {
 		retry_later(r);
 		return;
@@ -338,7 +342,7 @@ static void renew_on_timer(struct sw_timer *t)
 {
 	struct renewer *r = container_of(t, struct renewer, timer);
 
-	if (!identity_in_cluster(r->env.id))
+	if (!identity_in_cluster(r->env.identity))
 		return;
 	if (sw_wall_ms() >= r->renew_at_ms || has_wrong_role(r) || cert_is_unusable(r) ||
 	    is_signed_by_old_root(r))
@@ -381,14 +385,14 @@ struct renewer *renew_new(const struct renew_env *env)
 
 void renew_start(struct renewer *r)
 {
-	r->should_be_manager = r->env.id->role == PB__NODE_ROLE__MANAGER;
+	r->should_be_manager = r->env.identity->role == PB__NODE_ROLE__MANAGER;
 	schedule_renewal(r);
 }
 
 void renew_set_role(struct renewer *r, Pb__NodeRole role)
 {
 	r->should_be_manager = role == PB__NODE_ROLE__MANAGER;
-	if (role == r->env.id->role)
+	if (role == r->env.identity->role)
 		return;
 	sw_info("role changed", SW_STR("role", r->should_be_manager ? "manager" : "worker"));
 	request_renewal(r);

@@ -19,7 +19,7 @@ struct renewer;
 struct renew_env {
 	uv_loop_t *loop;
 	struct sw_rand *rand;
-	struct identity *id; /* updated with the new certificate */
+	struct identity *identity; /* updated with the new certificate */
 	const char *identity_dir;
 	gid_t manager_gid;          /* group that may read the key */
 	struct rpc_tls *const *tls; /* switched to the new certificate after each renewal */

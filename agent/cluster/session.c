@@ -96,7 +96,7 @@ static void add_queued_acks(struct session *s, Pb__AgentMessage *m)
 		Pb__NetworkAck *a = sw_new(Pb__NetworkAck);
 
 		pb__network_ack__init(a);
-		a->network_id = it.key.a; /* the ID is the first part of the map's key */
+		a->network_id = it.key.first; /* the ID is the first part of the map's key */
 		a->version = ack->version;
 		msg_set_str(&a->error, ack->error);
 		msg_add(&m->acks, &m->n_acks, a);
@@ -202,11 +202,12 @@ static void session_on_managers_saved(struct sw_job *j);
 /* Starts saving the latest list of managers, unless a write is already in progress. */
 static void save_managers(struct session *s)
 {
-	if (s->managers_being_saved != NULL || !s->needs_save || !identity_in_cluster(s->env.id))
+	if (s->managers_being_saved != NULL || !s->needs_save ||
+	    !identity_in_cluster(s->env.identity))
 		return;
 	s->needs_save = false;
 	s->save_err = (struct sw_error){0};
-	for (char **m = s->env.id->managers; m != NULL && *m != NULL; m++)
+	for (char **m = s->env.identity->managers; m != NULL && *m != NULL; m++)
 		s->managers_being_saved = sw_strv_add(s->managers_being_saved, *m);
 	sw_job_start(&s->save_job, s->env.loop, NULL, write_managers_in_thread,
 		     session_on_managers_saved);
@@ -224,7 +225,8 @@ static void session_on_managers_saved(struct sw_job *j)
 
 static void update_managers(struct session *s, const Pb__ManagerMessage *m)
 {
-	if (m->n_managers == 0 || !identity_set_managers(s->env.id, m->managers, m->n_managers))
+	if (m->n_managers == 0 ||
+	    !identity_set_managers(s->env.identity, m->managers, m->n_managers))
 		return;
 	s->needs_save = true;
 	save_managers(s);
@@ -357,7 +359,7 @@ static bool send_hello(struct session *s)
 	bool ok;
 
 	hello.description = s->env.describe(s->env.arg);
-	hello.seen = s->seen_version;
+	hello.last_version = s->seen_version;
 	m.hello = &hello;
 	m.heartbeat = true;
 	ok = rpc_stream_send(s->stream, &m.base);
@@ -372,10 +374,10 @@ static void connect_to_manager(struct session *s)
 
 	if (!s->running || s->stream != NULL)
 		return;
-	manager = manager_choice_next(&s->manager_choice, s->env.id->managers, s->env.id->fallbacks,
-				      s->env.rand);
+	manager = manager_choice_next(&s->manager_choice, s->env.identity->managers,
+				      s->env.identity->fallbacks, s->env.rand);
 	if (manager == NULL || *s->env.tls == NULL ||
-	    !identity_is_valid_at(s->env.id, sw_wall_ms())) {
+	    !identity_is_valid_at(s->env.identity, sw_wall_ms())) {
 		retry_later(s);
 		return;
 	}
@@ -385,7 +387,7 @@ static void connect_to_manager(struct session *s)
 		.address = s->manager,
 		.tls = *s->env.tls,
 		.max_message = 16 << 20,
-		.connect_ms = 2000,
+		.connect_timeout_ms = 2000,
 		/*
 		 * If a manager's host dies, this node must attach to another manager quickly, or it
 		 * will be marked as down.

@@ -22,7 +22,8 @@ struct session;
 struct session_env {
 	uv_loop_t *loop;
 	struct sw_rand *rand;
-	struct identity *id; /* the session updates the list of managers, in memory and on disk */
+	struct identity
+		*identity; /* the session updates the list of managers, in memory and on disk */
 	const char *identity_dir;
 	struct rpc_tls *const *tls; /* *tls is NULL until this node first joins */
 	/** Checks that a manager can be trusted, before assignments are accepted from it. */

@@ -448,7 +448,7 @@ static void handle_loop_requests(struct build_call *call)
 static bool send_event(struct build_call *call, const struct queued_event *event)
 {
 	Pb__BuildEvent m = PB__BUILD_EVENT__INIT;
-	Pb__BuildStep step = PB__BUILD_STEP__INIT, *steps[] = {&step};
+	Pb__BuildStepEvent step = PB__BUILD_STEP_EVENT__INIT, *steps[] = {&step};
 
 	if (call->stream == NULL)
 		return true;
@@ -456,7 +456,7 @@ static bool send_event(struct build_call *call, const struct queued_event *event
 		m.output = (ProtobufCBinaryData){event->chunk_size, event->chunk};
 	} else {
 		step.kind = (Pb__BuildStepKind)event->kind;
-		step.vertex = event->step_number; /* a step is a vertex in the build graph */
+		step.step_number = event->step_number; /* a step is a vertex in the build graph */
 		step.ms = event->duration_ms;
 		if (event->name != NULL)
 			step.name = event->name;

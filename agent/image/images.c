@@ -77,12 +77,12 @@ static const char *ref_of(const struct answer *a)
 	return ((const Pb__ImageRef *)a->request)->ref;
 }
 
-static void set_json_reply(struct answer *a, char *takes_json)
+static void set_json_reply(struct answer *a, char *owned_json)
 {
 	Pb__ImageInspectReply *r = sw_new(Pb__ImageInspectReply);
 
 	pb__image_inspect_reply__init(r);
-	r->json = takes_json;
+	r->json = owned_json;
 	a->reply = &r->base;
 }
 

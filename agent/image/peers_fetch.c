@@ -282,7 +282,7 @@ static struct rpc_channel *channel_to(struct peers *p, const char *address)
 	struct rpc_channel *c = sw_strmap_get(&p->channels, address);
 	const struct rpc_channel_options options = {.address = address,
 						    .tls = *p->env.tls,
-						    .connect_ms = 3000,
+						    .connect_timeout_ms = 3000,
 						    .keepalive_ms = 5000,
 						    .fail_fast = true,
 						    .allow_any_node = true};

@@ -104,7 +104,7 @@ static void fill_report(struct peers *p, Pb__ImageReport *r)
 		change = sw_new(Pb__ImageChange);
 		pb__image_change__init(change);
 		msg_set_str(&change->image_id, p->reported_images.entries[i].key);
-		change->gone = true;
+		change->removed = true;
 		msg_add(&r->images, &r->n_images, change);
 	}
 }

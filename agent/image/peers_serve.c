@@ -27,7 +27,7 @@ static void read_image_metadata(struct answer *a)
 	a->reply = &r->base;
 }
 
-/* Asks a manager whether a node may fetch an image. The answer is in the reply's `may` field. */
+/* Asks a manager whether a node may fetch an image. */
 static const struct rpc_method authorize_method = {.path = "/swarm.v1.Images/May",
 						   .in = &pb__image_access__descriptor,
 						   .out = &pb__image_access_reply__descriptor,
@@ -45,7 +45,7 @@ static void peers_serve_on_authorize_reply(const ProtobufCMessage *reply,
 	struct pending_request *pending = arg;
 	struct sw_error err;
 
-	if (reply != NULL && ((const Pb__ImageAccessReply *)reply)->may) {
+	if (reply != NULL && ((const Pb__ImageAccessReply *)reply)->allowed) {
 		answer_in_thread_pool(pending->peers->env.loop, pending->peers, pending->stream,
 				      pending->request, read_image_metadata);
 	} else {

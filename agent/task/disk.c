@@ -93,16 +93,16 @@ static uint64_t tree_size(const struct disk *d, int fd, int depth)
  * Records the folder as the largest consumer if it is the largest so far. Takes ownership of the
  * description.
  */
-static void measure_candidate(struct disk *d, const char *path, char *takes_description)
+static void measure_candidate(struct disk *d, const char *path, char *owned_description)
 {
 	uint64_t bytes = tree_size(d, open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC), 0);
 
 	if (bytes > d->largest_consumer_bytes) {
 		d->largest_consumer_bytes = bytes;
 		free(d->largest_consumer);
-		d->largest_consumer = take_ptr(&takes_description);
+		d->largest_consumer = take_ptr(&owned_description);
 	}
-	free(takes_description);
+	free(owned_description);
 }
 
 static void search_in_thread(struct sw_job *j)

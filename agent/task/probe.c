@@ -17,7 +17,8 @@ enum { CONCURRENT_PROBES_MAX = 32, OUTPUT_MAX_BYTES = 400 };
 
 struct probes {
 	struct sw_rand *rand;
-	struct omap schedule; /* struct task, keyed by due time (key.a) and task ID (key.b) */
+	struct omap
+		schedule; /* struct task, keyed by due time (key.first) and task ID (key.second) */
 	struct sw_timer timer;
 	unsigned n_running;
 };
@@ -30,7 +31,7 @@ static void arm_probe_timer(struct probes *p)
 	if (p->n_running >= CONCURRENT_PROBES_MAX || omap_next(&it) == NULL)
 		sw_timer_stop(&p->timer);
 	else
-		sw_timer_set(&p->timer, it.key.a > now_ms ? it.key.a - now_ms : 0);
+		sw_timer_set(&p->timer, it.key.first > now_ms ? it.key.first - now_ms : 0);
 }
 
 static void schedule_probe(struct probes *p, struct task *t)
@@ -121,7 +122,7 @@ static void probe_on_due(struct sw_timer *timer)
 		struct omap_iter it = omap_begin(&p->schedule);
 		struct task *t = omap_next(&it);
 
-		if (t == NULL || it.key.a > now_ms)
+		if (t == NULL || it.key.first > now_ms)
 			break;
 		omap_remove(&p->schedule, it.key);
 		run_probe(p, t);

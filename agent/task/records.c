@@ -62,7 +62,7 @@ static Pb__TaskRecord *load_record(const char *path, uint64_t task_id)
 	return NULL;
 }
 
-int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *takes_record), void *arg,
+int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *owned_record), void *arg,
 		 unsigned *ret_n_damaged, struct sw_error *err)
 {
 	DIR *d = opendir(dir);

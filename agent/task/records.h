@@ -22,5 +22,5 @@ void records_remove(const char *dir, uint64_t task_id);
  * Calls `cb` for each valid record; `cb` must free the record. Removes damaged records, and counts
  * them in *ret_n_damaged.
  */
-int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *takes_record), void *arg,
+int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *owned_record), void *arg,
 		 unsigned *ret_n_damaged, struct sw_error *err) SW_MUST_CHECK;

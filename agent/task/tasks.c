@@ -1,7 +1,7 @@
 /*
  * Compares the managers' assignments with the tasks that exist here; see tasks.h. Some omaps in
  * this file are used as sets: they store the pointer `tasks` as a dummy value, because values must
- * not be NULL. In a map that is keyed by ID, `key.a` is the ID.
+ * not be NULL. In a map that is keyed by ID, `key.first` is the ID.
  */
 #include "agent/task/records.h"
 #include "agent/task/task.h"
@@ -179,7 +179,7 @@ void tasks_save_record(struct tasks *tasks, struct task *t)
 	record.assignment = t->assignment;
 	record.revision = t->revision;
 	record.egress = t->has_egress;
-	record.wanted = t->desired_running;
+	record.should_run = t->desired_running;
 	record.restarts = t->status.restarts;
 	record.healthy = t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY;
 	record.started_ms = t->started_wall_ms;
@@ -224,21 +224,21 @@ void tasks_delete_task(struct tasks *tasks, struct task *t)
 	}
 }
 
-static void take_over_record(void *arg, Pb__TaskRecord *takes_record)
+static void take_over_record(void *arg, Pb__TaskRecord *owned_record)
 {
 	struct tasks *tasks = arg;
-	struct task *t = task_new(tasks, &tasks->env, takes_record->assignment->task->id);
+	struct task *t = task_new(tasks, &tasks->env, owned_record->assignment->task->id);
 	struct net_sandbox sandbox;
 
-	t->assignment = takes_record->assignment;
-	t->revision = takes_record->revision;
-	t->has_egress = takes_record->egress;
-	t->desired_running = takes_record->wanted;
-	t->started_wall_ms = takes_record->started_ms;
-	takes_record->assignment = NULL;
-	takes_record->revision = NULL;
-	task_take_over(t, rt_find(tasks->env.rt, sw_id(t->id).s), takes_record);
-	msg_free(&takes_record->base);
+	t->assignment = owned_record->assignment;
+	t->revision = owned_record->revision;
+	t->has_egress = owned_record->egress;
+	t->desired_running = owned_record->should_run;
+	t->started_wall_ms = owned_record->started_ms;
+	owned_record->assignment = NULL;
+	owned_record->revision = NULL;
+	task_take_over(t, rt_find(tasks->env.rt, sw_id(t->id).s), owned_record);
+	msg_free(&owned_record->base);
 	omap_set(&tasks->tasks, omap_id(t->id), t);
 	if (t->step >= STEP_CREATED && t->step <= STEP_STOPPING && *tasks->env.net != NULL &&
 	    task_fill_sandbox(t, &sandbox)) {
@@ -354,7 +354,7 @@ static void drop_unused_networks(struct tasks *tasks)
 			omap_set(&unused, it.key, tasks);
 	it = omap_begin(&unused);
 	while (omap_next(&it) != NULL)
-		forget_network(tasks, it.key.a);
+		forget_network(tasks, it.key.first);
 	omap_fini(&used);
 	omap_fini(&unused);
 }
@@ -368,7 +368,7 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 
 	if (t == NULL) {
 		/* A task needs no action if it had already ended when it arrived. */
-		if (task_is_dead(task))
+		if (task_has_ended(task))
 			return;
 		if (revision == NULL || revision->task == NULL ||
 		    revision->task->container == NULL) {

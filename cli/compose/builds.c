@@ -57,7 +57,7 @@ static char **read_tags(struct load *l, const struct yaml_node *build,
 		struct sw_error err = {0};
 
 		if (spec_normalize_image(list->items[i]->text, &normalized, &err) != 0)
-			diag_at(l->diag, DIAG_ERROR, list->items[i], &item_path, "%s", err.msg);
+			diag_report(l->diag, DIAG_ERROR, list->items[i], &item_path, "%s", err.msg);
 		else
 			tags = sw_strv_add(tags, list->items[i]->text);
 	}
@@ -86,11 +86,12 @@ static void warn_ignored_keys(struct load *l, const struct yaml_node *build,
 		struct compose_path key_path = {path, key->text, 0};
 
 		if (!is_known_build_key(key->text))
-			diag_at(l->diag, DIAG_WARNING, key, &key_path,
-				"has no effect: the builder does not support this key");
+			diag_report(l->diag, DIAG_WARNING, key, &key_path,
+				    "has no effect: the builder does not support this key");
 		else if (sw_streq(key->text, "cache_from") || sw_streq(key->text, "cache_to") ||
 			 sw_streq(key->text, "platforms"))
-			diag_at(l->diag, DIAG_WARNING, key, &key_path,
+			diag_report(
+				l->diag, DIAG_WARNING, key, &key_path,
 				"has no effect: "
 				"a node builds for its own architecture and uses its own cache");
 	}

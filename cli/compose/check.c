@@ -21,11 +21,11 @@ static struct yaml_node *report_wrong_type(struct check *c, const struct yaml_no
 					   const struct compose_path *path, const char *expected)
 {
 	if (n->kind == YAML_SCALAR && !yaml_is_null(n))
-		diag_at(c->diag, DIAG_ERROR, n, path, "must be %s, not \"%.60s\"", expected,
-			n->text);
+		diag_report(c->diag, DIAG_ERROR, n, path, "must be %s, not \"%.60s\"", expected,
+			    n->text);
 	else
-		diag_at(c->diag, DIAG_ERROR, n, path, "must be %s, not %s", expected,
-			yaml_kind_name(n));
+		diag_report(c->diag, DIAG_ERROR, n, path, "must be %s, not %s", expected,
+			    yaml_kind_name(n));
 	return NULL;
 }
 
@@ -117,7 +117,8 @@ static struct yaml_node *check_command(struct check *c, struct yaml_node *n,
 		return report_wrong_type(c, n, path, schema_type_text(ST_COMMAND));
 	words = unit_split_words(n->text);
 	if (words == NULL) {
-		diag_at(c->diag, DIAG_ERROR, n, path, "unterminated quote in \"%.80s\"", n->text);
+		diag_report(c->diag, DIAG_ERROR, n, path, "unterminated quote in \"%.80s\"",
+			    n->text);
 		return NULL;
 	}
 	list = yaml_new(c->pool, YAML_SEQ, n);
@@ -173,7 +174,8 @@ bool check_list_length(struct check *c, const struct yaml_node *list,
 		       const struct compose_path *path)
 {
 	if (list->n > YAML_MAP_MAX)
-		diag_at(c->diag, DIAG_ERROR, list, path, "has more than %d items", YAML_MAP_MAX);
+		diag_report(c->diag, DIAG_ERROR, list, path, "has more than %d items",
+			    YAML_MAP_MAX);
 	return list->n <= YAML_MAP_MAX;
 }
 
@@ -234,8 +236,8 @@ static struct yaml_node *check_named_objects(struct check *c, const struct schem
 		struct compose_path child_path = {path, pair->key->text, 0};
 
 		if (!is_valid_name(pair->key->text)) {
-			diag_at(c->diag, DIAG_ERROR, pair->key, &child_path,
-				"a name may only contain letters, digits, '.', '_' and '-'");
+			diag_report(c->diag, DIAG_ERROR, pair->key, &child_path,
+				    "a name may only contain letters, digits, '.', '_' and '-'");
 			continue;
 		}
 		if (yaml_is_null(pair->value) && !requires_definition) {
@@ -332,21 +334,21 @@ static bool check_key(struct check *c, const struct schema_level *level, const s
 
 	if (k == NULL) {
 		suggestion = schema_suggest_key(level, pair->key->text);
-		diag_at(c->diag, DIAG_ERROR, pair->key, path, "unknown key%s%s%s",
-			suggestion ? "; did you mean \"" : "", suggestion ? suggestion : "",
-			suggestion ? "\"?" : "");
+		diag_report(c->diag, DIAG_ERROR, pair->key, path, "unknown key%s%s%s",
+			    suggestion ? "; did you mean \"" : "", suggestion ? suggestion : "",
+			    suggestion ? "\"?" : "");
 		return false;
 	}
 	if (k->support == SCHEMA_REFUSED) {
-		diag_at(c->diag, DIAG_ERROR, pair->key, path, "is not supported: %s", k->note);
+		diag_report(c->diag, DIAG_ERROR, pair->key, path, "is not supported: %s", k->note);
 		return false;
 	}
 	if (!from_short_form && k->since_minor != SCHEMA_COMPOSE_SPEC &&
 	    k->since_minor > c->minor_version) {
-		diag_at(c->diag, DIAG_ERROR, pair->key, path,
-			"is not available in version 3.%u; "
-			"set the version to \"3.%u\" or later, or omit the version",
-			c->minor_version, k->since_minor);
+		diag_report(c->diag, DIAG_ERROR, pair->key, path,
+			    "is not available in version 3.%u; "
+			    "set the version to \"3.%u\" or later, or omit the version",
+			    c->minor_version, k->since_minor);
 		return false;
 	}
 	return true;
@@ -370,7 +372,7 @@ static bool check_entry(struct check *c, const struct schema_level *level, struc
 	pair->value = n;
 	if (k->support == SCHEMA_IGNORED &&
 	    (c->uses_stack_deploy_rules || !k->only_under_stack_deploy_rules))
-		diag_at(c->diag, DIAG_WARNING, pair->key, path, "has no effect: %s", k->note);
+		diag_report(c->diag, DIAG_WARNING, pair->key, path, "has no effect: %s", k->note);
 	return true;
 }
 
@@ -390,8 +392,8 @@ static void check_mapping(struct check *c, const struct schema_level *level, str
 	map->n = kept;
 	for (size_t i = 0; i < level->n_keys && !map->had_errors; i++)
 		if (level->keys[i].required && yaml_get(map, level->keys[i].name) == NULL)
-			diag_at(c->diag, DIAG_ERROR, map, path, "%s is required",
-				level->keys[i].name);
+			diag_report(c->diag, DIAG_ERROR, map, path, "%s is required",
+				    level->keys[i].name);
 }
 
 void check_file(struct check *c, struct yaml_node *root)

@@ -89,7 +89,7 @@ void convert_report_error(struct convert *c, const struct yaml_node *node,
 	va_start(ap, fmt);
 	vsnprintf(message, sizeof message, fmt, ap);
 	va_end(ap);
-	diag_at(c->load->diag, DIAG_ERROR, node, key ? &key_path : path, "%s", message);
+	diag_report(c->load->diag, DIAG_ERROR, node, key ? &key_path : path, "%s", message);
 }
 
 uint64_t convert_uint(struct convert *c, const struct yaml_node *map, const char *key,

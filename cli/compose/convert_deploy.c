@@ -169,9 +169,9 @@ static Pb__UpdateConfig *convert_update_config(struct convert *c, const struct y
 	    out->failure_action == PB__FAILURE_ACTION__FAILURE_ROLLBACK) {
 		struct compose_path action_path = {&key_path, "failure_action", 0};
 
-		diag_at(c->load->diag, DIAG_WARNING, yaml_get(config, "failure_action"),
-			&action_path,
-			"is treated as pause, because a rollback can't be rolled back");
+		diag_report(c->load->diag, DIAG_WARNING, yaml_get(config, "failure_action"),
+			    &action_path,
+			    "is treated as pause, because a rollback can't be rolled back");
 		out->failure_action = PB__FAILURE_ACTION__FAILURE_PAUSE;
 	}
 	return out;

@@ -27,9 +27,9 @@ static void convert_ipam(struct convert *c, Pb__NetworkSpec *out, const struct y
 	const char *driver = yaml_get_text(ipam, "driver");
 
 	if (driver && !sw_streq(driver, "default") && !sw_streq(driver, "overlay"))
-		diag_at(c->load->diag, DIAG_WARNING, yaml_get(ipam, "driver"), &ipam_path,
-			"\"%.60s\" has no effect: only the default IPAM driver is supported",
-			driver);
+		diag_report(c->load->diag, DIAG_WARNING, yaml_get(ipam, "driver"), &ipam_path,
+			    "\"%.60s\" has no effect: only the default IPAM driver is supported",
+			    driver);
 	for (size_t i = 0; list && i < list->n; i++) {
 		const char *subnet = yaml_get_text(list->items[i], "subnet");
 		const char *gateway = yaml_get_text(list->items[i], "gateway");
@@ -38,8 +38,8 @@ static void convert_ipam(struct convert *c, Pb__NetworkSpec *out, const struct y
 		Pb__IpamConfig *ipam_config;
 
 		if ((subnet && strchr(subnet, ':')) || out->n_ipam > 0) {
-			diag_at(c->load->diag, DIAG_WARNING, list->items[i], &item_path,
-				"has no effect: a network has a single IPv4 subnet");
+			diag_report(c->load->diag, DIAG_WARNING, list->items[i], &item_path,
+				    "has no effect: a network has a single IPv4 subnet");
 			continue;
 		}
 		ipam_config = CONVERT_NEW(Pb__IpamConfig, PB__IPAM_CONFIG__INIT);

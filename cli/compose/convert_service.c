@@ -183,11 +183,12 @@ static void convert_depends_on(struct convert *c, Pb__ServiceSpec *out, const ch
 			const char *required = yaml_get_text(map->pairs[i].value, "required");
 
 			if (required == NULL || !sw_streq(required, "false"))
-				diag_at(c->load->diag,
-					c->load->uses_stack_deploy_rules ? DIAG_WARNING
-									 : DIAG_ERROR,
-					map->pairs[i].key, &item_path,
-					"depends on undefined service \"%.60s\"", dependency_key);
+				diag_report(c->load->diag,
+					    c->load->uses_stack_deploy_rules ? DIAG_WARNING
+									     : DIAG_ERROR,
+					    map->pairs[i].key, &item_path,
+					    "depends on undefined service \"%.60s\"",
+					    dependency_key);
 			continue;
 		}
 		if (sw_streq(dependency_key, service_key))

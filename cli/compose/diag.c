@@ -126,8 +126,8 @@ static void add_diagnostic(struct diag *d, enum diag_severity severity, uint16_t
 	d->n_messages++;
 }
 
-void diag_at(struct diag *d, enum diag_severity severity, const struct yaml_node *n,
-	     const struct compose_path *path, const char *fmt, ...)
+void diag_report(struct diag *d, enum diag_severity severity, const struct yaml_node *n,
+		 const struct compose_path *path, const char *fmt, ...)
 {
 	va_list ap;
 
@@ -136,8 +136,8 @@ void diag_at(struct diag *d, enum diag_severity severity, const struct yaml_node
 	va_end(ap);
 }
 
-void diag_at_position(struct diag *d, enum diag_severity severity, uint16_t file, uint32_t line,
-		      uint32_t col, const struct compose_path *path, const char *fmt, ...)
+void diag_report_at(struct diag *d, enum diag_severity severity, uint16_t file, uint32_t line,
+		    uint32_t col, const struct compose_path *path, const char *fmt, ...)
 {
 	va_list ap;
 

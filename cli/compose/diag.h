@@ -42,12 +42,12 @@ uint16_t diag_add_source(struct diag *d, const char *name, const char *text, siz
 const char *diag_source_name(const struct diag *d, uint16_t file);
 
 /** Adds a message that points at the node `n`; `path` may be NULL. */
-void diag_at(struct diag *d, enum diag_severity severity, const struct yaml_node *n,
-	     const struct compose_path *path, const char *fmt, ...)
+void diag_report(struct diag *d, enum diag_severity severity, const struct yaml_node *n,
+		 const struct compose_path *path, const char *fmt, ...)
 	__attribute__((format(printf, 5, 6)));
 /** Adds a message at a 1-based position. If `line` is 0, the message applies to the whole file. */
-void diag_at_position(struct diag *d, enum diag_severity severity, uint16_t file, uint32_t line,
-		      uint32_t col, const struct compose_path *path, const char *fmt, ...)
+void diag_report_at(struct diag *d, enum diag_severity severity, uint16_t file, uint32_t line,
+		    uint32_t col, const struct compose_path *path, const char *fmt, ...)
 	__attribute__((format(printf, 7, 8)));
 /** Attaches a note, such as "first defined here", to the latest message. The note points at `n`. */
 void diag_add_note(struct diag *d, const struct yaml_node *n, const char *text);

@@ -46,11 +46,11 @@ static bool read_version(struct load *l, const struct yaml_node *root, unsigned 
 		return true;
 	if (version->kind != YAML_SCALAR ||
 	    !parse_version(version->text, &major_digit, ret_minor)) {
-		diag_at(l->diag, DIAG_ERROR, version, &path,
-			"unsupported Compose file version: %.40s; "
-			"expected \"2\" to \"3.%d\", or no version",
-			version->kind == YAML_SCALAR ? version->text : yaml_kind_name(version),
-			SCHEMA_LATEST_MINOR);
+		diag_report(l->diag, DIAG_ERROR, version, &path,
+			    "unsupported Compose file version: %.40s; "
+			    "expected \"2\" to \"3.%d\", or no version",
+			    version->kind == YAML_SCALAR ? version->text : yaml_kind_name(version),
+			    SCHEMA_LATEST_MINOR);
 		return false;
 	}
 	if (!l->uses_stack_deploy_rules || major_digit == '2')
@@ -75,23 +75,24 @@ static void move_external_name(struct load *l, struct yaml_node *object, const c
 		if (sw_streq(external->pairs[i].key->text, "name"))
 			name = external->pairs[i].value;
 		else
-			diag_at(l->diag, DIAG_ERROR, external->pairs[i].key, &path,
-				"the only key allowed under \"external\" is \"name\"");
+			diag_report(l->diag, DIAG_ERROR, external->pairs[i].key, &path,
+				    "the only key allowed under \"external\" is \"name\"");
 	external->n = 0;
 	if (name && yaml_get(object, "name")) {
-		diag_at(l->diag, DIAG_ERROR, name, &path,
-			"external.name and name conflict; only use name");
+		diag_report(l->diag, DIAG_ERROR, name, &path,
+			    "external.name and name conflict; only use name");
 	} else if (name) {
-		diag_at(l->diag, DIAG_WARNING, name, &path,
-			"external.name is deprecated in favor of name");
+		diag_report(l->diag, DIAG_WARNING, name, &path,
+			    "external.name is deprecated in favor of name");
 		name->quoted = true;
 		yaml_set(l->pool, object, "name", name);
 	}
 	for (size_t i = 0; i < SW_COUNT(conflicting_keys); i++)
 		if (sw_streq(kind, "volumes") && sw_streq(external->text, "true") &&
 		    yaml_get(object, conflicting_keys[i]))
-			diag_at(l->diag, DIAG_ERROR, yaml_get(object, conflicting_keys[i]), &path,
-				"an external volume can't specify %s", conflicting_keys[i]);
+			diag_report(l->diag, DIAG_ERROR, yaml_get(object, conflicting_keys[i]),
+				    &path, "an external volume can't specify %s",
+				    conflicting_keys[i]);
 }
 
 static void move_external_names(struct load *l, struct yaml_node *root)
@@ -154,10 +155,10 @@ static void report_unreadable(struct load *l, const struct scope *scope, const c
 			      const struct yaml_node *referrer, const char *reason)
 {
 	if (referrer)
-		diag_at(l->diag, DIAG_ERROR, referrer, NULL, "%s", reason);
+		diag_report(l->diag, DIAG_ERROR, referrer, NULL, "%s", reason);
 	else
-		diag_at_position(l->diag, DIAG_ERROR, load_add_source(l, scope, path, "", 0), 0, 0,
-				 NULL, "%s", reason);
+		diag_report_at(l->diag, DIAG_ERROR, load_add_source(l, scope, path, "", 0), 0, 0,
+			       NULL, "%s", reason);
 }
 
 bool document_read(struct load *l, const struct scope *scope, const char *path,
@@ -172,8 +173,8 @@ bool document_read(struct load *l, const struct scope *scope, const char *path,
 	bool parsed_ok;
 
 	if (referrer && l->n_source_files >= LOAD_FILES_MAX) {
-		diag_at(l->diag, DIAG_ERROR, referrer, NULL,
-			"more than %d files are included or extended", LOAD_FILES_MAX);
+		diag_report(l->diag, DIAG_ERROR, referrer, NULL,
+			    "more than %d files are included or extended", LOAD_FILES_MAX);
 		return false;
 	}
 	if (load_read_file(l, path, YAML_BYTES_MAX, &text, &len, &err)) {
@@ -184,8 +185,9 @@ bool document_read(struct load *l, const struct scope *scope, const char *path,
 	reader = yaml_open(l->pool, l->diag, file, text, len);
 	while ((parsed_ok = yaml_next_document(reader, &root)) && root != NULL) {
 		if (root->kind != YAML_MAP) {
-			diag_at(l->diag, DIAG_ERROR, root, NULL,
-				"top-level object must be a mapping, not %s", yaml_kind_name(root));
+			diag_report(l->diag, DIAG_ERROR, root, NULL,
+				    "top-level object must be a mapping, not %s",
+				    yaml_kind_name(root));
 			parsed_ok = false;
 			break;
 		}
@@ -200,6 +202,6 @@ bool document_read(struct load *l, const struct scope *scope, const char *path,
 	}
 	yaml_close(reader);
 	if (parsed_ok && docs->n == n_docs_before)
-		diag_at_position(l->diag, DIAG_ERROR, file, 0, 0, NULL, "the file is empty");
+		diag_report_at(l->diag, DIAG_ERROR, file, 0, 0, NULL, "the file is empty");
 	return parsed_ok && docs->n > n_docs_before;
 }

@@ -74,9 +74,9 @@ static void check_value_rules(struct convert *c, const struct yaml_node *service
 		struct compose_path key_path = {path, value_rules[i].key, 0};
 
 		if (value && !IS_ONE_OF(value_rules[i].supported, value))
-			diag_at(c->load->diag, value_rules[i].severity,
-				yaml_get(service, value_rules[i].key), &key_path, "\"%.60s\": %s",
-				value, value_rules[i].note);
+			diag_report(c->load->diag, value_rules[i].severity,
+				    yaml_get(service, value_rules[i].key), &key_path,
+				    "\"%.60s\": %s", value, value_rules[i].note);
 	}
 }
 
@@ -90,12 +90,12 @@ static void check_security_options(struct convert *c, const struct yaml_node *se
 		struct compose_path item_path = {&key_path, NULL, i};
 
 		if (!IS_ONE_OF(security_options, list->items[i]->text))
-			diag_at(c->load->diag, DIAG_ERROR, list->items[i], &item_path,
-				"expected no-new-privileges, seccomp=unconfined, "
-				"apparmor=unconfined, label=disable or systempaths=unconfined. "
-				"Custom profiles are not supported: containers use Docker's "
-				"default seccomp profile, and Docker's AppArmor profile "
-				"if it is loaded on the node");
+			diag_report(c->load->diag, DIAG_ERROR, list->items[i], &item_path,
+				    "expected no-new-privileges, seccomp=unconfined, "
+				    "apparmor=unconfined, label=disable or systempaths=unconfined. "
+				    "Custom profiles are not supported: containers use Docker's "
+				    "default seccomp profile, and Docker's AppArmor profile "
+				    "if it is loaded on the node");
 	}
 }
 
@@ -113,8 +113,8 @@ static void warn_unsupported_options(struct convert *c, const struct yaml_node *
 		struct compose_path item_path = {&key_path, name->text, 0};
 
 		if (!is_one_of(supported, n_supported, name->text))
-			diag_at(c->load->diag, DIAG_WARNING, name, &item_path, "has no effect: %s",
-				note);
+			diag_report(c->load->diag, DIAG_WARNING, name, &item_path,
+				    "has no effect: %s", note);
 	}
 }
 
@@ -136,10 +136,10 @@ static void check_logging(struct convert *c, const struct yaml_node *service,
 	struct compose_path key_path = {path, "logging", 0}, driver_path = {&key_path, "driver", 0};
 
 	if (driver && !spec_supports_log_driver(driver))
-		diag_at(c->load->diag, DIAG_WARNING, yaml_get(log, "driver"), &driver_path,
-			"\"%.60s\" has no effect: "
-			"logs stay on the node; read them with \"swarmctl service logs\"",
-			driver);
+		diag_report(c->load->diag, DIAG_WARNING, yaml_get(log, "driver"), &driver_path,
+			    "\"%.60s\" has no effect: "
+			    "logs stay on the node; read them with \"swarmctl service logs\"",
+			    driver);
 	else
 		warn_unsupported_options(c, log, "options", log_options, SW_COUNT(log_options),
 					 "only max-size and max-file are supported", &key_path);

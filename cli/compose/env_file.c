@@ -111,10 +111,10 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 			     ? parse_raw(r, text, &error_pos, &err)
 			     : dotenv_parse(text, &env, &r->file_variables, &error_pos, &err);
 	if (rc && error_pos.line)
-		diag_at(r->load->diag, DIAG_ERROR, item, path, "%s:%u:%u: %s", file, error_pos.line,
-			error_pos.col, err.msg);
+		diag_report(r->load->diag, DIAG_ERROR, item, path, "%s:%u:%u: %s", file,
+			    error_pos.line, error_pos.col, err.msg);
 	else if (rc)
-		diag_at(r->load->diag, DIAG_ERROR, item, path, "%s", err.msg);
+		diag_report(r->load->diag, DIAG_ERROR, item, path, "%s", err.msg);
 }
 
 /*

@@ -43,14 +43,14 @@ static struct yaml_node *copy_scalar(struct expansion *e, const struct yaml_node
 	/* interpolate() appends to env->unset_names. Warn only about the names that it adds. */
 	n_warned = e->env->unset_names ? sw_strv_len(*e->env->unset_names) : 0;
 	if (interpolate(n->text, e->env, &text, &err)) {
-		diag_at(e->diag, DIAG_ERROR, n, path, "%s", err.msg);
+		diag_report(e->diag, DIAG_ERROR, n, path, "%s", err.msg);
 		return copy;
 	}
 	for (char **unset = e->env->unset_names ? *e->env->unset_names : NULL;
 	     unset && unset[n_warned]; n_warned++)
-		diag_at(e->diag, DIAG_WARNING, n, path,
-			"the \"%.60s\" variable is not set: defaulting to a blank string",
-			unset[n_warned]);
+		diag_report(e->diag, DIAG_WARNING, n, path,
+			    "the \"%.60s\" variable is not set: defaulting to a blank string",
+			    unset[n_warned]);
 	copy->len = strlen(text);
 	copy->text = yaml_pool_strndup(e->pool, text, copy->len);
 	copy->quoted = true;
@@ -111,8 +111,8 @@ static void apply_merge_key(struct expansion *e, struct merge_state *m,
 			    const struct yaml_node *source)
 {
 	if (++e->depth > YAML_DEPTH_MAX || ++*e->n_values > YAML_VALUES_MAX) {
-		diag_at(e->diag, DIAG_ERROR, source, m->path,
-			"merge keys (<<) are too numerous or nested too deeply");
+		diag_report(e->diag, DIAG_ERROR, source, m->path,
+			    "merge keys (<<) are too numerous or nested too deeply");
 		e->too_large = true;
 	} else if (source->kind == YAML_MAP) {
 		add_missing_pairs(e, m, source);
@@ -120,8 +120,9 @@ static void apply_merge_key(struct expansion *e, struct merge_state *m,
 		for (size_t i = 0; i < source->n && !e->too_large; i++)
 			apply_merge_key(e, m, source->items[i]);
 	} else {
-		diag_at(e->diag, DIAG_ERROR, source, m->path,
-			"<< takes a mapping or a list of mappings, not %s", yaml_kind_name(source));
+		diag_report(e->diag, DIAG_ERROR, source, m->path,
+			    "<< takes a mapping or a list of mappings, not %s",
+			    yaml_kind_name(source));
 	}
 	e->depth--;
 }
@@ -145,11 +146,11 @@ static struct yaml_node *copy_node(struct expansion *e, const struct yaml_node *
 
 	if (e->depth >= YAML_DEPTH_MAX || *e->n_values > YAML_VALUES_MAX) {
 		if (!e->too_large)
-			diag_at(e->diag, DIAG_ERROR, n, NULL,
-				"the stack is too large after resolving aliases, "
-				"included files and extended services: "
-				"more than %d values or %d levels of nesting",
-				YAML_VALUES_MAX, YAML_DEPTH_MAX);
+			diag_report(e->diag, DIAG_ERROR, n, NULL,
+				    "the stack is too large after resolving aliases, "
+				    "included files and extended services: "
+				    "more than %d values or %d levels of nesting",
+				    YAML_VALUES_MAX, YAML_DEPTH_MAX);
 		e->too_large = true;
 		return yaml_new(e->pool, YAML_SCALAR, n);
 	}

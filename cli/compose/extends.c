@@ -121,13 +121,13 @@ static bool report_if_chain_invalid(struct load *l, const struct extends_chain *
 {
 	for (const struct extends_chain *parent = chain->parent; parent; parent = parent->parent)
 		if (parent->file == chain->file && sw_streq(parent->name, chain->name)) {
-			diag_at(l->diag, DIAG_ERROR, origin, NULL,
-				"circular extends: service %.60s extends itself", chain->name);
+			diag_report(l->diag, DIAG_ERROR, origin, NULL,
+				    "circular extends: service %.60s extends itself", chain->name);
 			return true;
 		}
 	if (chain->length > LOAD_EXTENDS_MAX)
-		diag_at(l->diag, DIAG_ERROR, origin, NULL,
-			"the chain of extended services is longer than %d", LOAD_EXTENDS_MAX);
+		diag_report(l->diag, DIAG_ERROR, origin, NULL,
+			    "the chain of extended services is longer than %d", LOAD_EXTENDS_MAX);
 	return chain->length > LOAD_EXTENDS_MAX;
 }
 
@@ -177,7 +177,8 @@ static struct yaml_node *resolve_extends(struct load *l, struct base_file *base_
 	service = find_definition(l, base_file, name);
 	if (service == NULL) {
 		if (!base_file->docs->had_errors)
-			diag_at(l->diag, DIAG_ERROR, origin, NULL,
+			diag_report(
+				l->diag, DIAG_ERROR, origin, NULL,
 				"extends service \"%.60s\", which is not in %s", name,
 				base_file->path
 					? diag_source_name(l->diag, base_file->docs->items[0]->file)

@@ -40,13 +40,14 @@ static bool check_include_chain(struct load *l, const struct yaml_node *origin, 
 
 	for (; include_chain; include_chain = include_chain->parent, depth++)
 		if (sw_streq(include_chain->path, path)) {
-			diag_at(l->diag, DIAG_ERROR, origin, NULL,
-				"circular include: \"%.200s\" includes this file", origin->text);
+			diag_report(l->diag, DIAG_ERROR, origin, NULL,
+				    "circular include: \"%.200s\" includes this file",
+				    origin->text);
 			return false;
 		}
 	if (depth > LOAD_INCLUDE_MAX)
-		diag_at(l->diag, DIAG_ERROR, origin, NULL,
-			"includes are nested more than %d levels deep", LOAD_INCLUDE_MAX);
+		diag_report(l->diag, DIAG_ERROR, origin, NULL,
+			    "includes are nested more than %d levels deep", LOAD_INCLUDE_MAX);
 	return depth <= LOAD_INCLUDE_MAX;
 }
 
@@ -66,7 +67,8 @@ static struct yaml_node *load_included_project(struct load *l,
 		paths = sw_strv_add(paths, path ? path : "");
 	}
 	if (paths == NULL && !include_entry->had_errors)
-		diag_at(l->diag, DIAG_ERROR, include_entry, NULL, "an include entry needs a path");
+		diag_report(l->diag, DIAG_ERROR, include_entry, NULL,
+			    "an include entry needs a path");
 	if (valid && paths)
 		root = load_files(l, create_project_scope(l, include_entry, paths[0]), paths, list,
 				  include_chain);

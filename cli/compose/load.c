@@ -53,10 +53,10 @@ bool load_add_to_value_count(struct load *l, size_t n_values, const struct yaml_
 
 	l->n_values += n_values;
 	if (was_within_limit && l->n_values > YAML_VALUES_MAX)
-		diag_at(l->diag, DIAG_ERROR, origin, NULL,
-			"the stack becomes too large here: "
-			"more than %d values, counting all referenced files",
-			YAML_VALUES_MAX);
+		diag_report(l->diag, DIAG_ERROR, origin, NULL,
+			    "the stack becomes too large here: "
+			    "more than %d values, counting all referenced files",
+			    YAML_VALUES_MAX);
 	return l->n_values <= YAML_VALUES_MAX;
 }
 
@@ -64,9 +64,9 @@ char *load_resolve_file_path(struct load *l, const struct yaml_node *file)
 {
 	if (strstr(file->text, "://") == NULL && sw_skip_prefix(file->text, "git@") == NULL)
 		return scope_resolve_path(scope_of(l, file), file->text);
-	diag_at(l->diag, DIAG_ERROR, file, NULL,
-		"remote stack files are not supported; "
-		"copy the file to this machine and use its path");
+	diag_report(l->diag, DIAG_ERROR, file, NULL,
+		    "remote stack files are not supported; "
+		    "copy the file to this machine and use its path");
 	return NULL;
 }
 
@@ -97,8 +97,8 @@ static void check_same_version(struct load *l, const struct yaml_node *a, const 
 	struct compose_path path = {NULL, "version", 0};
 
 	if (l->uses_stack_deploy_rules && version_a && version_b && !sw_streq(version_a, version_b))
-		diag_at(l->diag, DIAG_ERROR, yaml_get(b, "version"), &path,
-			"the files have different versions (%s and %s)", version_a, version_b);
+		diag_report(l->diag, DIAG_ERROR, yaml_get(b, "version"), &path,
+			    "the files have different versions (%s and %s)", version_a, version_b);
 }
 
 /*
@@ -196,10 +196,10 @@ static struct yaml_node *load_project(struct load *l)
 	if (paths == NULL)
 		paths = find_default_stack_files(cwd_scope);
 	if (paths == NULL) {
-		diag_at_position(l->diag, DIAG_ERROR,
-				 load_add_source(l, cwd_scope, "compose.yaml", "", 0), 0, 0, NULL,
-				 "not found in this folder or any parent folder; "
-				 "specify a stack file with -c");
+		diag_report_at(l->diag, DIAG_ERROR,
+			       load_add_source(l, cwd_scope, "compose.yaml", "", 0), 0, 0, NULL,
+			       "not found in this folder or any parent folder; "
+			       "specify a stack file with -c");
 		return NULL;
 	}
 	dir = options->working_dir ? sw_strdup(".") : project_folder(paths);
@@ -224,9 +224,9 @@ static void produce_result(struct load *l, const struct yaml_node *root, struct 
 		load_collect_positions(l, l->stack_name, root, ret);
 		ret->relative_binds = l->relative_binds;
 	} else if (!l->options->skip_spec) {
-		diag_at(l->diag, DIAG_ERROR, root, NULL,
-			"the stack has no name; "
-			"pass one as an argument, or set \"name\" in the file");
+		diag_report(l->diag, DIAG_ERROR, root, NULL,
+			    "the stack has no name; "
+			    "pass one as an argument, or set \"name\" in the file");
 	}
 	if (diag_error_count(l->diag) > 0)
 		return;

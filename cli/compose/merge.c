@@ -321,11 +321,11 @@ static bool exceeds_work_limit(struct load *l, const struct yaml_node *base,
 	/* Copying one item of `base` counts as 100 comparisons. */
 	l->n_comparisons += base->n * (override->n + 100);
 	if (!already_exceeded && l->n_comparisons > LOAD_COMPARISONS_MAX)
-		diag_at(l->diag, DIAG_ERROR, override, NULL,
-			"the files are too large to be merged: "
-			"this list or mapping has size %zu, "
-			"and the one that it overrides has size %zu",
-			override->n, base->n);
+		diag_report(l->diag, DIAG_ERROR, override, NULL,
+			    "the files are too large to be merged: "
+			    "this list or mapping has size %zu, "
+			    "and the one that it overrides has size %zu",
+			    override->n, base->n);
 	return l->n_comparisons > LOAD_COMPARISONS_MAX;
 }
 

@@ -55,7 +55,7 @@ static bool expect_list(struct check *c, const struct yaml_node *n, const struct
 {
 	if (n->kind == YAML_SEQ)
 		return true;
-	diag_at(c->diag, DIAG_ERROR, n, path, "must be a list, not %s", yaml_kind_name(n));
+	diag_report(c->diag, DIAG_ERROR, n, path, "must be a list, not %s", yaml_kind_name(n));
 	return false;
 }
 
@@ -87,7 +87,7 @@ static void append_ports(struct check *c, struct yaml_node *list, const char *te
 	size_t n = 0;
 
 	if (spec_parse_ports(text, &ports, &n, &err))
-		diag_at(c->diag, DIAG_ERROR, item, path, "%s", err.msg);
+		diag_report(c->diag, DIAG_ERROR, item, path, "%s", err.msg);
 	for (size_t i = 0; i < n; i++) {
 		struct yaml_node *port;
 
@@ -175,7 +175,8 @@ static void check_bind_source(struct check *c, struct yaml_node *map,
 
 	if (type == NULL || !sw_streq(type, "bind") || (source && *source))
 		return;
-	diag_at(c->diag, DIAG_ERROR, map, path, "a bind mount needs a source (a path on the node)");
+	diag_report(c->diag, DIAG_ERROR, map, path,
+		    "a bind mount needs a source (a path on the node)");
 	map->had_errors = true;
 }
 
@@ -195,7 +196,7 @@ struct yaml_node *normalize_volumes(struct check *c, struct yaml_node *n,
 			check_bind_source(c, n->items[i], &item_path);
 			yaml_append_item(c->pool, list, n->items[i]);
 		} else if (spec_parse_volume(n->items[i]->text, &m, &err)) {
-			diag_at(c->diag, DIAG_ERROR, n->items[i], &item_path, "%s", err.msg);
+			diag_report(c->diag, DIAG_ERROR, n->items[i], &item_path, "%s", err.msg);
 		} else {
 			yaml_append_item(c->pool, list, mount_to_long_form(c, m, n->items[i]));
 			msg_free(&m->base);
@@ -262,11 +263,11 @@ struct yaml_node *normalize_name_list(struct check *c, struct yaml_node *n,
 		struct yaml_node *item = n->items[i];
 
 		if (!is_non_null_scalar(item))
-			diag_at(c->diag, DIAG_ERROR, item, &item_path, "must be a name, not %s",
-				yaml_kind_name(item));
+			diag_report(c->diag, DIAG_ERROR, item, &item_path, "must be a name, not %s",
+				    yaml_kind_name(item));
 		else if (yaml_get_pair(map, item->text))
-			diag_at(c->diag, DIAG_ERROR, item, &item_path, "duplicate item \"%.60s\"",
-				item->text);
+			diag_report(c->diag, DIAG_ERROR, item, &item_path,
+				    "duplicate item \"%.60s\"", item->text);
 		else
 			yaml_append_pair(c->pool, map, item, yaml_new(c->pool, YAML_SCALAR, item));
 	}
@@ -327,8 +328,8 @@ struct yaml_node *normalize_health_test(struct check *c, struct yaml_node *n,
 
 		if (n->items[i]->kind == YAML_SCALAR)
 			continue;
-		diag_at(c->diag, DIAG_ERROR, n->items[i], &item_path,
-			"must be a single value, not %s", yaml_kind_name(n->items[i]));
+		diag_report(c->diag, DIAG_ERROR, n->items[i], &item_path,
+			    "must be a single value, not %s", yaml_kind_name(n->items[i]));
 		return NULL;
 	}
 	return n;
@@ -373,8 +374,8 @@ static struct yaml_node *hosts_from_map(struct check *c, const struct yaml_node 
 			append_host(c, list, pair->key->text, pair->key->len, pair->value->text,
 				    pair->value);
 		else
-			diag_at(c->diag, DIAG_ERROR, pair->value, &item_path,
-				"must be an address, not %s", yaml_kind_name(pair->value));
+			diag_report(c->diag, DIAG_ERROR, pair->value, &item_path,
+				    "must be an address, not %s", yaml_kind_name(pair->value));
 	}
 	if (list->n > 1)
 		qsort(list->items, list->n, sizeof *list->items, compare_by_text);
@@ -407,7 +408,8 @@ struct yaml_node *normalize_extra_hosts(struct check *c, struct yaml_node *n,
 		if (sep)
 			append_host(c, list, item->text, (size_t)(sep - item->text), sep + 1, item);
 		else
-			diag_at(c->diag, DIAG_WARNING, item, &item_path,
+			diag_report(
+				c->diag, DIAG_WARNING, item, &item_path,
 				"has no effect: \"%.60s\" has no address; expected NAME:ADDRESS",
 				item->text);
 	}

@@ -61,11 +61,11 @@ static void check_dependencies(struct load *l, const struct yaml_pair *service,
 			depends_on->pairs[n_kept++] = depends_on->pairs[i];
 		if (dependency == NULL || (required && sw_streq(required, "false")))
 			continue;
-		diag_at(l->diag, DIAG_ERROR, depends_on->pairs[i].key, &dependency_path,
-			"%.60s belongs to profile %.60s, which is not active: "
-			"add --profile %.60s, or set required: false",
-			name, yaml_get(dependency, "profiles")->items[0]->text,
-			yaml_get(dependency, "profiles")->items[0]->text);
+		diag_report(l->diag, DIAG_ERROR, depends_on->pairs[i].key, &dependency_path,
+			    "%.60s belongs to profile %.60s, which is not active: "
+			    "add --profile %.60s, or set required: false",
+			    name, yaml_get(dependency, "profiles")->items[0]->text,
+			    yaml_get(dependency, "profiles")->items[0]->text);
 	}
 	if (depends_on)
 		depends_on->n = n_kept;

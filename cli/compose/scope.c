@@ -73,14 +73,14 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
 	if (rc == 0)
 		rc = dotenv_parse(text, &s->env, &s->vars, &error_pos, &err);
 	if (rc && referrer && error_pos.line)
-		diag_at(s->load->diag, DIAG_ERROR, referrer, NULL, "%s:%u:%u: %s", path,
-			error_pos.line, error_pos.col, err.msg);
+		diag_report(s->load->diag, DIAG_ERROR, referrer, NULL, "%s:%u:%u: %s", path,
+			    error_pos.line, error_pos.col, err.msg);
 	else if (rc && referrer)
-		diag_at(s->load->diag, DIAG_ERROR, referrer, NULL, "%s", err.msg);
+		diag_report(s->load->diag, DIAG_ERROR, referrer, NULL, "%s", err.msg);
 	else if (rc) /* pass "" as the file's text, so that a password is never quoted */
-		diag_at_position(s->load->diag, DIAG_ERROR,
-				 load_add_source(s->load, s, absolute, "", 0), error_pos.line,
-				 error_pos.col, NULL, "%s", err.msg);
+		diag_report_at(s->load->diag, DIAG_ERROR,
+			       load_add_source(s->load, s, absolute, "", 0), error_pos.line,
+			       error_pos.col, NULL, "%s", err.msg);
 }
 
 void scope_read_dotenv(struct scope *s, const struct yaml_node *referrer)

@@ -211,8 +211,8 @@ struct yaml_reader {
 
 static void fail_at(struct yaml_reader *r, const yaml_mark_t *mark, const char *message)
 {
-	diag_at_position(r->diag, DIAG_ERROR, r->file_number, (uint32_t)mark->line + 1,
-			 (uint32_t)mark->column + 1, NULL, "%s", message);
+	diag_report_at(r->diag, DIAG_ERROR, r->file_number, (uint32_t)mark->line + 1,
+		       (uint32_t)mark->column + 1, NULL, "%s", message);
 	r->failed = true;
 }
 
@@ -330,7 +330,8 @@ static void check_duplicates(struct yaml_reader *r, const struct yaml_node *map)
 
 		if (!sw_streq(first->text, second->text))
 			continue;
-		diag_at(r->diag, DIAG_ERROR, second, NULL, "duplicate key \"%.80s\"", second->text);
+		diag_report(r->diag, DIAG_ERROR, second, NULL, "duplicate key \"%.80s\"",
+			    second->text);
 		diag_add_note(r->diag, first, "first defined here");
 	}
 }
@@ -427,14 +428,14 @@ static void report_parser_error(struct yaml_reader *r)
 	const yaml_mark_t *m = &p->problem_mark;
 
 	if (p->error == YAML_READER_ERROR)
-		diag_at_position(r->diag, DIAG_ERROR, r->file_number, 0, 0, NULL,
-				 "invalid UTF-8 text at byte %zu: %s", p->problem_offset,
-				 p->problem ? p->problem : "bad character");
+		diag_report_at(r->diag, DIAG_ERROR, r->file_number, 0, 0, NULL,
+			       "invalid UTF-8 text at byte %zu: %s", p->problem_offset,
+			       p->problem ? p->problem : "bad character");
 	else
-		diag_at_position(r->diag, DIAG_ERROR, r->file_number, (uint32_t)m->line + 1,
-				 (uint32_t)m->column + 1, NULL, "invalid YAML: %s%s%s",
-				 p->problem ? p->problem : "syntax error", p->context ? " " : "",
-				 p->context ? p->context : "");
+		diag_report_at(r->diag, DIAG_ERROR, r->file_number, (uint32_t)m->line + 1,
+			       (uint32_t)m->column + 1, NULL, "invalid YAML: %s%s%s",
+			       p->problem ? p->problem : "syntax error", p->context ? " " : "",
+			       p->context ? p->context : "");
 	r->failed = true;
 }
 
@@ -450,8 +451,8 @@ struct yaml_reader *yaml_open(struct yaml_pool *p, struct diag *d, uint16_t file
 		abort(); /* out of memory */
 	yaml_parser_set_input_string(&r->parser, (const unsigned char *)text, n);
 	if (n > YAML_BYTES_MAX) {
-		diag_at_position(d, DIAG_ERROR, file_number, 0, 0, NULL,
-				 "the file is larger than 4 MB");
+		diag_report_at(d, DIAG_ERROR, file_number, 0, 0, NULL,
+			       "the file is larger than 4 MB");
 		r->failed = true;
 	}
 	return r;
@@ -491,9 +492,9 @@ void yaml_warn_extra_document(struct yaml_reader *r)
 	if (r->failed || !yaml_parser_parse(&r->parser, &e))
 		return;
 	if (e.type == YAML_DOCUMENT_START_EVENT)
-		diag_at_position(r->diag, DIAG_WARNING, r->file_number,
-				 (uint32_t)e.start_mark.line + 1, 1, NULL,
-				 "a second document begins here; only the first is read");
+		diag_report_at(r->diag, DIAG_WARNING, r->file_number,
+			       (uint32_t)e.start_mark.line + 1, 1, NULL,
+			       "a second document begins here; only the first is read");
 	yaml_event_delete(&e);
 }
 

@@ -77,23 +77,23 @@ static void session_write(void *arg, const void *p, size_t n)
 		session_set_paused(s, true);
 }
 
-/* Sends {"id": id, field: value} to the page. The prefix takes_ marks an argument that is freed. */
-static void session_send(struct session *s, json_int_t id, const char *field, json_t *takes_value)
+/* Sends {"id": id, field: value} to the page. The prefix owned_ marks an argument that is freed. */
+static void session_send(struct session *s, json_int_t id, const char *field, json_t *owned_value)
 {
-	sw_autojson json_t *frame = json_pack("{sI so}", "id", id, field, takes_value);
+	sw_autojson json_t *frame = json_pack("{sI so}", "id", id, field, owned_value);
 	sw_autofree char *text = json_dumps(frame, JSON_COMPACT);
 
 	websocket_send(s->socket, text);
 }
 
 /* Sends and frees the final message, if any, and ends the call. */
-static void session_end_call(struct session *s, json_int_t id, json_t *takes_message,
+static void session_end_call(struct session *s, json_int_t id, json_t *owned_message,
 			     const struct sw_error *status)
 {
-	if (takes_message != NULL)
-		session_send(s, id, "message", takes_message);
+	if (owned_message != NULL)
+		session_send(s, id, "message", owned_message);
 	session_send(s, id, "end",
-		     takes_message != NULL || status->code == 0
+		     owned_message != NULL || status->code == 0
 			     ? json_object()
 			     : json_pack("{ss so}", "code", sw_code_name(status->code), "message",
 					 msg_json_string(status->msg)));

@@ -119,7 +119,7 @@ void archive_put(struct request *r)
 
 	if (folder_stat == NULL)
 		return;
-	c.start.put = c.start.extract = true;
+	c.start.upload = c.start.extract = true;
 	stream_open(r, &callbacks, c.method, &c.first_message);
 	http_stream_body(r->http);
 }

@@ -64,7 +64,7 @@ static int unpack_context(const struct builder *b, const char *dir, struct sw_er
 	return 0;
 }
 
-static void builder_on_step(const Pb__BuildStep *step, void *arg)
+static void builder_on_step(const Pb__BuildStepEvent *step, void *arg)
 {
 	const struct builder *b = arg;
 	sw_autofree char *text = build_progress_format_event(step);
@@ -133,11 +133,11 @@ static void builder_on_job_done(struct sw_job *job)
 	sw_close_p(&container_of(job, struct builder, job)->fd);
 }
 
-static void send_build_line(struct request *r, char *takes_text)
+static void send_build_line(struct request *r, char *owned_text)
 {
 	reply_begin(r, REPLY_PROGRESS);
-	reply_line(r, json_pack("{so}", "stream", map_string(takes_text)));
-	free(takes_text);
+	reply_line(r, json_pack("{so}", "stream", map_string(owned_text)));
+	free(owned_text);
 }
 
 static bool relay_on_data(struct relay *relay, const void *p, size_t n)

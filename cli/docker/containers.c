@@ -67,7 +67,7 @@ static const Pb__Task *find_task(struct request *r, const char *ref)
 
 static Pb__ContainerState state_from_task(const Pb__Task *t)
 {
-	if (task_is_dead(t))
+	if (task_has_ended(t))
 		return PB__CONTAINER_STATE__CONTAINER_EXITED;
 	if (t->down) /* waiting to be restarted */
 		return PB__CONTAINER_STATE__CONTAINER_RESTARTING;
@@ -100,7 +100,7 @@ static void find_remote_container(struct request *r, struct found_container *ret
 	ret->remote.status = &ret->status;
 	ret->remote.state = state_from_task(t);
 	ret->remote.started_ms = t->running_ms;
-	ret->remote.finished_ms = task_is_dead(t) ? t->state_ms : 0;
+	ret->remote.finished_ms = task_has_ended(t) ? t->state_ms : 0;
 	ret->info = &ret->remote;
 }
 

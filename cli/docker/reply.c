@@ -19,9 +19,9 @@ enum { STALL_TIMEOUT_MS = 60000 };
 
 /* ---- non-streamed responses ---- */
 
-static char *encode_json(json_t *takes_json, bool redact, const char *prefix, const char *suffix)
+static char *encode_json(json_t *owned_json, bool redact, const char *prefix, const char *suffix)
 {
-	sw_autojson json_t *j = takes_json;
+	sw_autojson json_t *j = owned_json;
 	sw_autofree char *text = NULL;
 
 	if (redact)
@@ -38,9 +38,9 @@ void dockerd_reply_error(struct http_request *http, int status, const char *mess
 	http_reply(http, status, JSON_CONTENT_TYPE, text, strlen(text));
 }
 
-void reply_json(struct request *r, int status, json_t *takes_json)
+void reply_json(struct request *r, int status, json_t *owned_json)
 {
-	sw_autofree char *text = encode_json(takes_json, r->read_only, "", "\n");
+	sw_autofree char *text = encode_json(owned_json, r->read_only, "", "\n");
 
 	if (!request_ok(r))
 		return;
@@ -107,9 +107,9 @@ void reply_bytes(struct request *r, const void *p, size_t n)
 }
 
 /* Each line is sent as one HTTP chunk, because docker-py parses each chunk on its own. */
-void reply_line(struct request *r, json_t *takes_json)
+void reply_line(struct request *r, json_t *owned_json)
 {
-	sw_autofree char *text = encode_json(takes_json, r->read_only, "",
+	sw_autofree char *text = encode_json(owned_json, r->read_only, "",
 					     r->reply_format == REPLY_PROGRESS ? "\r\n" : "\n");
 
 	reply_bytes(r, text, strlen(text));

@@ -177,7 +177,7 @@ void ask_free_all(struct request *r);
 
 /* ---- reply.c ---- */
 
-void reply_json(struct request *r, int status, json_t *takes_json);
+void reply_json(struct request *r, int status, json_t *owned_json);
 void reply_empty(struct request *r, int status);
 /**
  * Streams a JSON list as fast as the client reads it, applying the route's filters. `make_item`
@@ -196,7 +196,7 @@ void reply_begin(struct request *r, enum reply_format format);
  */
 void reply_hijack(struct request *r, bool tty);
 void reply_bytes(struct request *r, const void *p, size_t n);
-void reply_line(struct request *r, json_t *takes_json);
+void reply_line(struct request *r, json_t *owned_json);
 /** Writes a container's output. The output is framed unless the container has a terminal. */
 void reply_output(struct request *r, bool is_stderr, const void *p, size_t n);
 /** Ends the response, whether or not it has started. `status` may be NULL. */

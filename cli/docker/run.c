@@ -42,7 +42,7 @@ static const Pb__Task *await_created(struct request *r, uint64_t service_id)
 	if (!request_ok(r))
 		return NULL;
 	if (t != NULL &&
-	    (task_is_dead(t) || (t->state == PB__TASK_STATE__TASK_PENDING && *t->message != 0))) {
+	    (task_has_ended(t) || (t->state == PB__TASK_STATE__TASK_PENDING && *t->message != 0))) {
 		if (ask_by_ref(r, METHOD_ServiceRemove, sw_id(service_id).s) != NULL)
 			report_create_error(r, t->message);
 	} else if (t == NULL || t->state < PB__TASK_STATE__TASK_READY) {

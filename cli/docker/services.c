@@ -220,7 +220,7 @@ static json_t *make_task_item(struct request *r, size_t i, const void *arg)
 	 * While a service is being removed, hide its finished tasks: `docker stack rm
 	 * --detach=false` hangs if it sees a finished task that later disappears.
 	 */
-	if (s == NULL || s->spec->task->standalone != NULL || (s->removing && task_is_dead(t)) ||
+	if (s == NULL || s->spec->task->standalone != NULL || (s->removing && task_has_ended(t)) ||
 	    cmd_find_by_id(&r->view.revisions, t->revision_id) == NULL)
 		return NULL;
 	name = t->slot != 0 ? sw_asprintf("%s.%u.%s", s->spec->name, t->slot, sw_id(t->id).s)

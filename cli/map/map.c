@@ -96,17 +96,17 @@ int map_check_type(const json_t *j, const char *path, json_type type, struct sw_
 	return rc != 0 ? sw_wrap(err, "%s", path) : 0;
 }
 
-void map_set(json_t *j, const char *path, json_t *takes_value)
+void map_set(json_t *j, const char *path, json_t *owned_value)
 {
 	size_t n = strcspn(path, ".");
 
 	if (path[n] == 0) {
-		json_object_set_new_nocheck(j, path, takes_value);
+		json_object_set_new_nocheck(j, path, owned_value);
 		return;
 	}
 	if (!json_is_object(json_object_getn(j, path, n)))
 		json_object_setn_new_nocheck(j, path, n, json_object());
-	map_set(json_object_getn(j, path, n), path + n + 1, takes_value);
+	map_set(json_object_getn(j, path, n), path + n + 1, owned_value);
 }
 
 void map_set_text(json_t *j, const char *path, const char *text)

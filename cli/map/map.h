@@ -75,7 +75,7 @@ bool map_is_set(const json_t *j, const char *path);
 int map_check_type(const json_t *j, const char *path, json_type type,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** Sets the value, creating any missing parent objects. */
-void map_set(json_t *j, const char *path, json_t *takes_value);
+void map_set(json_t *j, const char *path, json_t *owned_value);
 void map_set_text(json_t *j, const char *path, const char *text);
 /**
  * Marks a value as absent: writes null if view->include_unset is set, and otherwise does nothing.

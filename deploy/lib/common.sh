@@ -26,21 +26,22 @@ build_programs() {
 	echo "$top/build/release/bin"
 }
 
-# scaled TIME: prints a time limit, adjusted for the system load. Time limits are chosen for an idle machine. If the
-# load average exceeds the number of processors, the limit is multiplied by the load per processor.
-# The result is also multiplied by SWARM_SLOWDOWN, which is for machines that are slow even when their load is low.
-scaled() {
+# scaled_time_limit TIME: prints a time limit, adjusted for the system load. Time limits are chosen for an idle machine.
+# If the load average exceeds the number of processors, the limit is multiplied by the load per processor. The result is
+# also multiplied by SWARM_SLOWDOWN, which is for machines that are slow even when their load is low.
+scaled_time_limit() {
 	local load cores=${cores:-$(nproc)}
 	IFS=. read -r load _ </proc/loadavg
 	echo $(($1 * (load > cores ? load : cores) * ${SWARM_SLOWDOWN:-1} / cores))
 }
 
-# wait_for SECONDS WHAT COMMAND...: retries the command until it succeeds. Gives up after `scaled SECONDS` seconds.
+# wait_for SECONDS WHAT COMMAND...: retries the command until it succeeds. Gives up after `scaled_time_limit SECONDS`
+# seconds.
 wait_for() {
 	local start_time=$SECONDS limit=$1 what=$2
 	shift 2
 	until "$@" >/dev/null 2>&1; do
-		[ $((SECONDS - start_time)) -le "$limit" ] || [ $((SECONDS - start_time)) -le "$(scaled "$limit")" ] ||
+		[ $((SECONDS - start_time)) -le "$limit" ] || [ $((SECONDS - start_time)) -le "$(scaled_time_limit "$limit")" ] ||
 			{ echo "timed out waiting for $what" >&2; return 1; }
 		sleep 0.05
 	done

@@ -11,7 +11,7 @@
 
 /* ---- resources in use ---- */
 
-static void alloc_clear(struct alloc *a)
+static void allocator_clear(struct allocator *a)
 {
 	struct omap_iter it = omap_begin(&a->pools);
 
@@ -31,20 +31,20 @@ static void alloc_clear(struct alloc *a)
 	omap_fini(&a->routes);
 }
 
-struct alloc *alloc_new(struct store *s)
+struct allocator *allocator_new(struct store *s)
 {
-	struct alloc *a = sw_new(struct alloc);
+	struct allocator *a = sw_new(struct allocator);
 
 	a->store = s;
-	alloc_reset(a);
+	allocator_reset(a);
 	return a;
 }
 
-void alloc_free(struct alloc *a)
+void allocator_free(struct allocator *a)
 {
 	if (a == NULL)
 		return;
-	alloc_clear(a);
+	allocator_clear(a);
 	free(a);
 }
 
@@ -53,7 +53,7 @@ static bool needs_allocation(const Pb__Task *t)
 	return t->state == PB__TASK_STATE__TASK_NEW && t->desired <= PB__TASK_STATE__TASK_RUNNING;
 }
 
-static void set_addresses_used(struct alloc *a, const Pb__Task *t, bool used)
+static void set_addresses_used(struct allocator *a, const Pb__Task *t, bool used)
 {
 	for (size_t i = 0; i < t->n_networks; i++) {
 		struct pool *p = pool_ensure(a, t->networks[i]->network_id);
@@ -63,10 +63,10 @@ static void set_addresses_used(struct alloc *a, const Pb__Task *t, bool used)
 	}
 }
 
-static void alloc_task_changed(struct alloc *a, const Pb__Task *old, const Pb__Task *new)
+static void allocator_task_changed(struct allocator *a, const Pb__Task *old, const Pb__Task *new)
 {
-	bool had_addresses = old != NULL && !task_is_dead(old) && old->n_networks > 0;
-	bool has_addresses = new != NULL && !task_is_dead(new) && new->n_networks > 0;
+	bool had_addresses = old != NULL && !task_has_ended(old) && old->n_networks > 0;
+	bool has_addresses = new != NULL && !task_has_ended(new) && new->n_networks > 0;
 
 	if (had_addresses && !has_addresses) {
 		set_addresses_used(a, old, false);
@@ -89,7 +89,8 @@ static bool has_explicit_subnet(const Pb__NetworkSpec *spec)
 	return spec->n_ipam > 0 && spec->ipam[0]->subnet[0] != 0;
 }
 
-static void alloc_network_changed(struct alloc *a, const Pb__Network *old, const Pb__Network *new)
+static void allocator_network_changed(struct allocator *a, const Pb__Network *old,
+				      const Pb__Network *new)
 {
 	if (old != NULL && old->vni != 0)
 		omap_remove(&a->vnis, omap_id(old->vni));
@@ -107,11 +108,11 @@ static void alloc_network_changed(struct alloc *a, const Pb__Network *old, const
 		pool_ensure(a, new->id);
 		/*
 		 * Services may have claimed addresses before the network had a subnet. Those
-		 * services have not changed, so alloc_service_changed will not run for them, and
-		 * their claims must be reserved here.
+		 * services have not changed, so allocator_service_changed will not run for them,
+		 * and their claims must be reserved here.
 		 */
 		if (old != NULL && old->prefix == 0 && has_explicit_subnet(new->spec))
-			alloc_reserve_claims(a, NULL, new->id);
+			allocator_reserve_claims(a, NULL, new->id);
 		a->should_retry_tasks = true;
 	} else if (network_uses_subnet(new->spec)) {
 		omap_set(&a->waiting_networks, omap_id(new->id), a);
@@ -123,7 +124,7 @@ static void alloc_network_changed(struct alloc *a, const Pb__Network *old, const
  * possible, because the remaining nodes may still be tracking a removed node's connections, and
  * must not attribute them to a new node.
  */
-static void alloc_node_changed(struct alloc *a, const Pb__Node *old, const Pb__Node *new)
+static void allocator_node_changed(struct allocator *a, const Pb__Node *old, const Pb__Node *new)
 {
 	if (old != NULL && old->number != 0)
 		omap_remove(&a->node_numbers, omap_id(old->number));
@@ -141,55 +142,57 @@ static void alloc_node_changed(struct alloc *a, const Pb__Node *old, const Pb__N
 		a->next_node_number = new->number + 1;
 }
 
-void alloc_on_change(struct alloc *a, const struct store_change *c)
+void allocator_on_change(struct allocator *a, const struct store_change *c)
 {
 	switch (c->kind) {
 	case PB__KIND__KIND_TASK:
-		alloc_task_changed(a, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
+		allocator_task_changed(a, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 		return;
 	case PB__KIND__KIND_NETWORK:
-		alloc_network_changed(a, (const Pb__Network *)c->old, (const Pb__Network *)c->new);
+		allocator_network_changed(a, (const Pb__Network *)c->old,
+					  (const Pb__Network *)c->new);
 		return;
 	case PB__KIND__KIND_SERVICE:
-		alloc_service_changed(a, (const Pb__Service *)c->old, (const Pb__Service *)c->new);
+		allocator_service_changed(a, (const Pb__Service *)c->old,
+					  (const Pb__Service *)c->new);
 		return;
 	case PB__KIND__KIND_NODE:
-		alloc_node_changed(a, (const Pb__Node *)c->old, (const Pb__Node *)c->new);
+		allocator_node_changed(a, (const Pb__Node *)c->old, (const Pb__Node *)c->new);
 		return;
 	default:
 		return;
 	}
 }
 
-void alloc_reset(struct alloc *a)
+void allocator_reset(struct allocator *a)
 {
 	static const Pb__Kind order[] = {PB__KIND__KIND_NETWORK, PB__KIND__KIND_SERVICE,
 					 PB__KIND__KIND_TASK, PB__KIND__KIND_NODE};
 
-	alloc_clear(a);
+	allocator_clear(a);
 	a->next_node_number = 1;
 	for (size_t i = 0; i < SW_COUNT(order); i++) {
 		struct store_iter it = {0};
 
-		for (const struct store_head *object;
+		for (const struct store_object *object;
 		     (object = store_next(a->store, order[i], &it)) != NULL;) {
 			struct store_change c = {.kind = order[i], .id = object->id, .new = object};
 
-			alloc_on_change(a, &c);
+			allocator_on_change(a, &c);
 		}
 	}
 	a->next_vni = VNI_FIRST;
-	alloc_retry(a);
+	allocator_retry(a);
 }
 
-void alloc_retry(struct alloc *a)
+void allocator_retry(struct allocator *a)
 {
 	a->should_retry_tasks = true;
 }
 
 /* ---- allocation ---- */
 
-static uint32_t allocate_vni(struct alloc *a)
+static uint32_t allocate_vni(struct allocator *a)
 {
 	for (uint32_t k = 0; k <= VNI_LAST - VNI_FIRST; k++) {
 		uint32_t vni = a->next_vni;
@@ -201,7 +204,7 @@ static uint32_t allocate_vni(struct alloc *a)
 	return 0;
 }
 
-static void allocate_network(struct alloc *a, struct store_tx *tx, uint64_t id)
+static void allocate_network(struct allocator *a, struct store_tx *tx, uint64_t id)
 {
 	const Pb__Network *old = store_tx_get(tx, PB__KIND__KIND_NETWORK, id);
 	const Pb__IpamConfig *ipam;
@@ -229,10 +232,10 @@ static void allocate_network(struct alloc *a, struct store_tx *tx, uint64_t id)
 		n->vni = allocate_vni(a);
 	pool_add(a, id, subnet, prefix, n->gateway);
 	if (has_explicit_subnet(n->spec))
-		alloc_reserve_claims(a, tx, id);
+		allocator_reserve_claims(a, tx, id);
 }
 
-static void allocate_node_number(struct alloc *a, struct store_tx *tx, uint64_t id)
+static void allocate_node_number(struct allocator *a, struct store_tx *tx, uint64_t id)
 {
 	const Pb__Node *old = store_tx_get(tx, PB__KIND__KIND_NODE, id);
 
@@ -257,12 +260,12 @@ static void allocate_node_number(struct alloc *a, struct store_tx *tx, uint64_t 
  * Allocates the address that the service claims for the task's slot (its replica number), or any
  * free address if there is no claim. On failure, returns 0 and sets `err`.
  */
-static uint32_t allocate_task_address(struct alloc *a, const Pb__Network *n,
+static uint32_t allocate_task_address(struct allocator *a, const Pb__Network *n,
 				      const Pb__NetworkUse *use, const Pb__Task *t,
 				      struct sw_error *err)
 {
 	struct pool *p = pool_get(a, n->id);
-	uint32_t address = alloc_claimed_address(use, t->slot);
+	uint32_t address = allocator_claimed_address(use, t->slot);
 
 	if (p == NULL) {
 		(void)sw_fail(err, SW_EFULL,
@@ -277,7 +280,7 @@ static uint32_t allocate_task_address(struct alloc *a, const Pb__Network *n,
 		(void)sw_fail(err, SW_EEXIST,
 			      "address %s of network %s, which this slot needs, is still in use by "
 			      "another task",
-			      alloc_format_ip(address).s, n->spec->name);
+			      allocator_format_ip(address).s, n->spec->name);
 		return 0;
 	}
 	address = pool_allocate_any(p);
@@ -293,12 +296,12 @@ static bool has_vip_if_needed(const Pb__Service *s, uint64_t network_id)
 		if (s->vips[i]->network_id == network_id)
 			return true;
 	/* Tasks of an earlier revision may be on a network that the service has left. */
-	return s == NULL || !alloc_needs_vip(s, network_id);
+	return s == NULL || !allocator_needs_vip(s, network_id);
 }
 
 /* Gives the task an address in each of its networks. On failure, call release_addresses. */
-static int allocate_addresses(struct alloc *a, const struct store_tx *tx, const Pb__TaskSpec *spec,
-			      Pb__Task *t, struct sw_error *err)
+static int allocate_addresses(struct allocator *a, const struct store_tx *tx,
+			      const Pb__TaskSpec *spec, Pb__Task *t, struct sw_error *err)
 {
 	const Pb__Service *service = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id);
 
@@ -330,7 +333,7 @@ static int allocate_addresses(struct alloc *a, const struct store_tx *tx, const 
 	return 0;
 }
 
-static void release_addresses(struct alloc *a, Pb__Task *t)
+static void release_addresses(struct allocator *a, Pb__Task *t)
 {
 	set_addresses_used(a, t, false);
 	for (size_t i = 0; i < t->n_networks; i++)
@@ -338,7 +341,7 @@ static void release_addresses(struct alloc *a, Pb__Task *t)
 	t->n_networks = 0;
 }
 
-static void allocate_task(struct alloc *a, struct store_tx *tx, uint64_t id)
+static void allocate_task(struct allocator *a, struct store_tx *tx, uint64_t id)
 {
 	const Pb__Task *old = store_tx_get(tx, PB__KIND__KIND_TASK, id);
 	const Pb__Revision *revision;
@@ -372,7 +375,7 @@ static uint64_t *collect_candidates(const struct store_tx *tx, Pb__Kind kind,
 	uint64_t *ids = NULL, id;
 	size_t n = 0, cap = 0;
 	struct store_iter it = {0};
-	const struct store_head *object;
+	const struct store_object *object;
 	struct omap_iter waiting_it;
 
 	while (store_tx_next_edit(tx, kind, &it, &id, &object)) {
@@ -383,18 +386,18 @@ static uint64_t *collect_candidates(const struct store_tx *tx, Pb__Kind kind,
 		waiting_it = omap_begin(waiting);
 		while (omap_next(&waiting_it) != NULL) {
 			sw_grow(ids, cap, n + 1);
-			ids[n++] = waiting_it.key.a;
+			ids[n++] = waiting_it.key.first;
 		}
 	}
 	*ret_n = n;
 	return ids;
 }
 
-bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max_rows)
+bool allocator_run(struct allocator *a, struct store_tx *tx, uint64_t max_rows)
 {
 	static const struct {
 		Pb__Kind kind;
-		void (*allocate)(struct alloc *a, struct store_tx *tx, uint64_t id);
+		void (*allocate)(struct allocator *a, struct store_tx *tx, uint64_t id);
 	} steps[] = {
 		{PB__KIND__KIND_NODE, allocate_node_number},
 		{PB__KIND__KIND_NETWORK, allocate_network},

@@ -2,30 +2,30 @@
  * The allocator assigns subnets and VXLAN IDs (VNIs) to networks, addresses to tasks, published
  * ports and virtual IPs to services, and numbers to nodes.
  *
- * It does no I/O. The set of resources in use is derived from the stored objects (alloc_reset), so
- * nothing can leak: an address is free when no live task has it, and a subnet is free when no
+ * It does no I/O. The set of resources in use is derived from the stored objects (allocator_reset),
+ * so nothing can leak: an address is free when no live task has it, and a subnet is free when no
  * network has it.
  */
 #pragma once
 
 #include "manager/store/tx.h"
 
-struct alloc;
+struct allocator;
 
-struct alloc *alloc_new(struct store *s);
-void alloc_free(struct alloc *a);
+struct allocator *allocator_new(struct store *s);
+void allocator_free(struct allocator *a);
 
 /**
  * Updates the set of resources in use. Call this for every committed change, on every manager.
  */
-void alloc_on_change(struct alloc *a, const struct store_change *c);
+void allocator_on_change(struct allocator *a, const struct store_change *c);
 /** Rebuilds the set of resources in use from the store. Call this after a failed commit. */
-void alloc_reset(struct alloc *a);
+void allocator_reset(struct allocator *a);
 /**
- * Makes the next alloc_run retry every pending allocation. A new leader needs this, because it does
- * not know what its predecessor tried.
+ * Makes the next allocator_run retry every pending allocation. A new leader needs this, because it
+ * does not know what its predecessor tried.
  */
-void alloc_retry(struct alloc *a);
+void allocator_retry(struct allocator *a);
 
 /**
  * Allocates resources to the objects in the store and in `tx`: nodes get a number, networks get a
@@ -34,30 +34,31 @@ void alloc_retry(struct alloc *a);
  * true if some tasks were left for the next call because `tx` already has more than 2 * `max_rows`
  * rows.
  */
-bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max_rows);
+bool allocator_run(struct allocator *a, struct store_tx *tx, uint64_t max_rows);
 
 /**
  * Checks that a network with this spec can be created: its subnet must be valid, and must not
  * overlap any node's routes or any other network (including those that `tx` creates).
  */
-int alloc_check_network(const struct alloc *a, const struct store_tx *tx,
-			const Pb__NetworkSpec *spec, struct sw_error *err) SW_MUST_CHECK;
+int allocator_check_network(const struct allocator *a, const struct store_tx *tx,
+			    const Pb__NetworkSpec *spec, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Checks for conflicts among services that are created or changed together. No two of them may
  * request the same address. Two may publish the same port only if both use host mode.
  */
-int alloc_check_conflicts(Pb__ServiceSpec *const *specs, size_t n,
-			  struct sw_error *err) SW_MUST_CHECK;
+int allocator_check_conflicts(Pb__ServiceSpec *const *specs, size_t n,
+			      struct sw_error *err) SW_MUST_CHECK;
 /**
  * Checks that the fixed addresses that a service requests (its claims) are available for its tasks.
  * `service_id` is 0 for a new service. The network names in `spec` must already be resolved to IDs.
  */
-int alloc_check_fixed_addresses(const struct alloc *a, const struct store_tx *tx,
-				uint64_t service_id, const Pb__ServiceSpec *spec,
-				struct sw_error *err) SW_MUST_CHECK;
+int allocator_check_fixed_addresses(const struct allocator *a, const struct store_tx *tx,
+				    uint64_t service_id, const Pb__ServiceSpec *spec,
+				    struct sw_error *err) SW_MUST_CHECK;
 /**
  * Checks that these published ports will be free once `tx` is applied. Ports that belong to
  * `service_id` (0 for a new service) count as free.
  */
-int alloc_check_ports(const struct alloc *a, const struct store_tx *tx, uint64_t service_id,
-		      Pb__PortConfig *const *ports, size_t n, struct sw_error *err) SW_MUST_CHECK;
+int allocator_check_ports(const struct allocator *a, const struct store_tx *tx, uint64_t service_id,
+			  Pb__PortConfig *const *ports, size_t n,
+			  struct sw_error *err) SW_MUST_CHECK;

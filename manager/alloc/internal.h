@@ -31,7 +31,7 @@ struct pool {
 	uint32_t next_offset;
 };
 
-struct alloc {
+struct allocator {
 	struct store *store;
 	struct omap pools;            /* (network ID, 0) -> struct pool */
 	struct omap vnis;             /* (vni, 0): the VNIs in use */
@@ -42,21 +42,21 @@ struct alloc {
 	struct omap node_numbers;     /* (node number, 0): the numbers in use */
 	struct omap waiting_nodes;    /* (node ID, 0): nodes without a number */
 	struct omap routes;           /* (address << 8 | prefix, node ID): the hosts' routes */
-	/* a resource has become available, so the next alloc_run retries waiting tasks */
+	/* a resource has become available, so the next allocator_run retries waiting tasks */
 	bool should_retry_tasks;
 	uint32_t next_vni, next_node_number;
 };
 
-struct pool *pool_get(const struct alloc *a, uint64_t network_id);
+struct pool *pool_get(const struct allocator *a, uint64_t network_id);
 /**
  * Like pool_get, but creates a missing pool if the network has a subnet. A single transaction can
- * both give a network its subnet and give tasks addresses in that subnet, and alloc_on_change may
- * see the tasks first.
+ * both give a network its subnet and give tasks addresses in that subnet, and allocator_on_change
+ * may see the tasks first.
  */
-struct pool *pool_ensure(struct alloc *a, uint64_t network_id);
-struct pool *pool_add(struct alloc *a, uint64_t network_id, uint32_t subnet, unsigned prefix,
+struct pool *pool_ensure(struct allocator *a, uint64_t network_id);
+struct pool *pool_add(struct allocator *a, uint64_t network_id, uint32_t subnet, unsigned prefix,
 		      uint32_t gateway);
-void pool_remove(struct alloc *a, uint64_t network_id);
+void pool_remove(struct allocator *a, uint64_t network_id);
 /** Allocates a free address. Returns 0 if there is none. */
 uint32_t pool_allocate_any(struct pool *p);
 /** Allocates this specific address. Returns false if it is already in use or not in the pool. */
@@ -66,39 +66,39 @@ void pool_set_used(struct pool *p, uint32_t address, bool used);
 void pool_set_claimed(struct pool *p, uint32_t address, bool claimed);
 
 /** An IPv4 address in dotted notation. */
-struct alloc_ip_text {
+struct allocator_ip_text {
 	char s[16];
 };
-struct alloc_ip_text alloc_format_ip(uint32_t address);
+struct allocator_ip_text allocator_format_ip(uint32_t address);
 
 /* service.c */
-void alloc_service_changed(struct alloc *a, const Pb__Service *old, const Pb__Service *new);
+void allocator_service_changed(struct allocator *a, const Pb__Service *old, const Pb__Service *new);
 /** Brings the service's ports and virtual IPs in line with its spec. */
-void allocate_service(struct alloc *a, struct store_tx *tx, uint64_t id);
+void allocate_service(struct allocator *a, struct store_tx *tx, uint64_t id);
 /**
  * Reserves the addresses that services claim in this network, whose pool has just been created.
  * Includes the services in `tx`, unless `tx` is NULL.
  */
-void alloc_reserve_claims(struct alloc *a, const struct store_tx *tx, uint64_t network_id);
+void allocator_reserve_claims(struct allocator *a, const struct store_tx *tx, uint64_t network_id);
 /** Whether the service should have a virtual IP in the network. */
-bool alloc_needs_vip(const Pb__Service *s, uint64_t network_id);
+bool allocator_needs_vip(const Pb__Service *s, uint64_t network_id);
 /** The address claimed for a slot, or 0 if any address will do. */
-uint32_t alloc_claimed_address(const Pb__NetworkUse *use, uint32_t slot);
+uint32_t allocator_claimed_address(const Pb__NetworkUse *use, uint32_t slot);
 
 /** Chooses a free subnet from the cluster's address pools. Returns SW_EFULL if there is none. */
-int subnet_choose(const struct alloc *a, const struct store_tx *tx, uint32_t *ret_subnet,
+int subnet_choose(const struct allocator *a, const struct store_tx *tx, uint32_t *ret_subnet,
 		  unsigned *ret_prefix, struct sw_error *err);
 /**
  * Returns a node that has a route overlapping the subnet, or NULL if there is none. The route is
  * stored in *ret_route and *ret_prefix.
  */
-const Pb__Node *subnet_find_overlapping_route(const struct alloc *a, uint32_t subnet,
+const Pb__Node *subnet_find_overlapping_route(const struct allocator *a, uint32_t subnet,
 					      unsigned prefix, uint32_t *ret_route,
 					      unsigned *ret_prefix);
 /** Adds the node's routes to a->routes or, if `present` is false, removes them. `n` may be NULL. */
-void subnet_track_routes(struct alloc *a, const Pb__Node *n, bool present);
+void subnet_track_routes(struct allocator *a, const Pb__Node *n, bool present);
 /** Returns a network that overlaps the subnet, or NULL. */
-const Pb__Network *subnet_find_overlapping_network(const struct alloc *a, uint32_t subnet,
+const Pb__Network *subnet_find_overlapping_network(const struct allocator *a, uint32_t subnet,
 						   unsigned prefix);
 /** Whether the network's driver is one that uses a subnet. */
 bool network_uses_subnet(const Pb__NetworkSpec *spec);

@@ -37,7 +37,7 @@ static const Pb__TaskNetwork *find_vip(const Pb__Service *s, uint64_t network_id
 	return NULL;
 }
 
-bool alloc_needs_vip(const Pb__Service *s, uint64_t network_id)
+bool allocator_needs_vip(const Pb__Service *s, uint64_t network_id)
 {
 	const Pb__TaskSpec *t = s->spec->task;
 
@@ -90,19 +90,19 @@ static bool vips_need_update(const struct store *store, const struct store_tx *t
 			tx != NULL ? store_tx_get(tx, PB__KIND__KIND_NETWORK, network_id)
 				   : store_network(store, network_id);
 
-		if (alloc_needs_vip(s, network_id) && find_vip(s, network_id) == NULL &&
+		if (allocator_needs_vip(s, network_id) && find_vip(s, network_id) == NULL &&
 		    n != NULL && network_uses_subnet(n->spec))
 			return true;
 	}
 	for (size_t i = 0; i < s->n_vips; i++)
-		if (!alloc_needs_vip(s, s->vips[i]->network_id))
+		if (!allocator_needs_vip(s, s->vips[i]->network_id))
 			return true;
 	return false;
 }
 
 /* ---- resources in use ---- */
 
-uint32_t alloc_claimed_address(const Pb__NetworkUse *use, uint32_t slot)
+uint32_t allocator_claimed_address(const Pb__NetworkUse *use, uint32_t slot)
 {
 	struct in_addr in;
 
@@ -118,26 +118,27 @@ static uint64_t n_claims(const Pb__ServiceSpec *s)
 }
 
 /* Reserves or releases the service's claims in one network, or in all if `network_id` is 0. */
-static void mark_claims(struct alloc *a, const Pb__Service *s, uint64_t network_id, bool in_use)
+static void mark_claims(struct allocator *a, const Pb__Service *s, uint64_t network_id, bool in_use)
 {
 	const Pb__TaskSpec *t = s->spec->task;
 
 	for (size_t i = 0; t != NULL && i < t->n_networks; i++) {
 		struct pool *p = pool_ensure(a, t->networks[i]->network_id);
 
-		if (p == NULL || alloc_claimed_address(t->networks[i], 1) == 0 ||
+		if (p == NULL || allocator_claimed_address(t->networks[i], 1) == 0 ||
 		    (network_id != 0 && p->network_id != network_id))
 			continue;
 		for (uint32_t slot = 1; slot <= n_claims(s->spec); slot++)
-			pool_set_claimed(p, alloc_claimed_address(t->networks[i], slot), in_use);
+			pool_set_claimed(p, allocator_claimed_address(t->networks[i], slot),
+					 in_use);
 		a->should_retry_tasks |= !in_use;
 	}
 }
 
-void alloc_reserve_claims(struct alloc *a, const struct store_tx *tx, uint64_t network_id)
+void allocator_reserve_claims(struct allocator *a, const struct store_tx *tx, uint64_t network_id)
 {
 	struct store_iter it = {0};
-	const struct store_head *object;
+	const struct store_object *object;
 	uint64_t service_id;
 
 	while ((object = store_next(a->store, PB__KIND__KIND_SERVICE, &it)) != NULL)
@@ -149,7 +150,7 @@ void alloc_reserve_claims(struct alloc *a, const struct store_tx *tx, uint64_t n
 			mark_claims(a, (const Pb__Service *)object, network_id, true);
 }
 
-static void mark_vips(struct alloc *a, const Pb__Service *s, bool in_use)
+static void mark_vips(struct allocator *a, const Pb__Service *s, bool in_use)
 {
 	for (size_t i = 0; i < s->n_vips; i++) {
 		struct pool *p = pool_ensure(a, s->vips[i]->network_id);
@@ -159,8 +160,8 @@ static void mark_vips(struct alloc *a, const Pb__Service *s, bool in_use)
 	}
 }
 
-static void mark_ports(struct alloc *a, uint64_t service_id, Pb__PortConfig *const *ports, size_t n,
-		       bool in_use)
+static void mark_ports(struct allocator *a, uint64_t service_id, Pb__PortConfig *const *ports,
+		       size_t n, bool in_use)
 {
 	for (size_t i = 0; i < n; i++) {
 		struct omap_key key = omap_id(port_key(ports[i]->protocol, ports[i]->published));
@@ -191,14 +192,14 @@ static bool still_requests_port(const Pb__Service *s, const Pb__PortConfig *assi
 	return false;
 }
 
-static void mark_service(struct alloc *a, const Pb__Service *s, bool in_use)
+static void mark_service(struct allocator *a, const Pb__Service *s, bool in_use)
 {
 	if (s == NULL)
 		return;
 	/*
-	 * Marks the service's assigned ports, and the requested ones that the next alloc_run will
-	 * assign. A port that the service no longer requests is not marked as in use, because the
-	 * same transaction may have given it to another service.
+	 * Marks the service's assigned ports, and the requested ones that the next allocator_run
+	 * will assign. A port that the service no longer requests is not marked as in use, because
+	 * the same transaction may have given it to another service.
 	 */
 	for (size_t i = 0; i < s->n_ports; i++)
 		if (!in_use || still_requests_port(s, s->ports[i]))
@@ -209,7 +210,7 @@ static void mark_service(struct alloc *a, const Pb__Service *s, bool in_use)
 	mark_claims(a, s, 0, in_use);
 }
 
-void alloc_service_changed(struct alloc *a, const Pb__Service *old, const Pb__Service *new)
+void allocator_service_changed(struct allocator *a, const Pb__Service *old, const Pb__Service *new)
 {
 	mark_service(a, old, false);
 	mark_service(a, new, true);
@@ -223,7 +224,8 @@ void alloc_service_changed(struct alloc *a, const Pb__Service *old, const Pb__Se
 
 /* ---- allocation ---- */
 
-static uint32_t allocate_dynamic_port(struct alloc *a, Pb__Protocol protocol, uint64_t service_id)
+static uint32_t allocate_dynamic_port(struct allocator *a, Pb__Protocol protocol,
+				      uint64_t service_id)
 {
 	for (uint32_t port = PORT_FIRST; port <= PORT_LAST; port++) {
 		if (omap_has(&a->port_owners, omap_id(port_key(protocol, port))))
@@ -261,7 +263,7 @@ static uint32_t find_previous_port(const Pb__Service *s, const Pb__PortConfig *r
 	return 0;
 }
 
-static void allocate_ports(struct alloc *a, Pb__Service *s)
+static void allocate_ports(struct allocator *a, Pb__Service *s)
 {
 	Pb__PortConfig **ports = NULL;
 	size_t n = 0;
@@ -284,14 +286,14 @@ static void allocate_ports(struct alloc *a, Pb__Service *s)
 }
 
 /* Releases the virtual IPs that the service no longer needs. */
-static void release_unused_vips(struct alloc *a, Pb__Service *s)
+static void release_unused_vips(struct allocator *a, Pb__Service *s)
 {
 	size_t kept = 0;
 
 	for (size_t i = 0; i < s->n_vips; i++) {
 		struct pool *p = pool_get(a, s->vips[i]->network_id);
 
-		if (alloc_needs_vip(s, s->vips[i]->network_id)) {
+		if (allocator_needs_vip(s, s->vips[i]->network_id)) {
 			s->vips[kept++] = s->vips[i];
 			continue;
 		}
@@ -302,7 +304,7 @@ static void release_unused_vips(struct alloc *a, Pb__Service *s)
 	s->n_vips = kept;
 }
 
-static void allocate_vips(struct alloc *a, Pb__Service *s)
+static void allocate_vips(struct allocator *a, Pb__Service *s)
 {
 	const Pb__TaskSpec *t = s->spec->task;
 
@@ -313,7 +315,8 @@ static void allocate_vips(struct alloc *a, Pb__Service *s)
 		Pb__TaskNetwork *vip;
 		uint32_t address;
 
-		if (!alloc_needs_vip(s, network_id) || find_vip(s, network_id) != NULL || p == NULL)
+		if (!allocator_needs_vip(s, network_id) || find_vip(s, network_id) != NULL ||
+		    p == NULL)
 			continue;
 		address = pool_allocate_any(p);
 		if (address == 0)
@@ -327,10 +330,10 @@ static void allocate_vips(struct alloc *a, Pb__Service *s)
 }
 
 /*
- * Whether a virtual IP can be assigned or released now. Without this check, every alloc_run would
- * rewrite a service that can't get a virtual IP.
+ * Whether a virtual IP can be assigned or released now. Without this check, every allocator_run
+ * would rewrite a service that can't get a virtual IP.
  */
-static bool can_update_vips(struct alloc *a, const Pb__Service *s)
+static bool can_update_vips(struct allocator *a, const Pb__Service *s)
 {
 	const Pb__TaskSpec *t = s->spec->task;
 
@@ -339,7 +342,8 @@ static bool can_update_vips(struct alloc *a, const Pb__Service *s)
 		struct pool *p = pool_get(a, network_id);
 		uint32_t address;
 
-		if (!alloc_needs_vip(s, network_id) || find_vip(s, network_id) != NULL || p == NULL)
+		if (!allocator_needs_vip(s, network_id) || find_vip(s, network_id) != NULL ||
+		    p == NULL)
 			continue;
 		address = pool_allocate_any(p);
 		if (address == 0)
@@ -348,12 +352,12 @@ static bool can_update_vips(struct alloc *a, const Pb__Service *s)
 		return true;
 	}
 	for (size_t i = 0; i < s->n_vips; i++)
-		if (!alloc_needs_vip(s, s->vips[i]->network_id))
+		if (!allocator_needs_vip(s, s->vips[i]->network_id))
 			return true;
 	return false;
 }
 
-void allocate_service(struct alloc *a, struct store_tx *tx, uint64_t id)
+void allocate_service(struct allocator *a, struct store_tx *tx, uint64_t id)
 {
 	const Pb__Service *old = store_tx_get(tx, PB__KIND__KIND_SERVICE, id);
 	bool should_update_ports = old != NULL && ports_need_update(old);
@@ -376,7 +380,7 @@ void allocate_service(struct alloc *a, struct store_tx *tx, uint64_t id)
  * Whether the service's removal is already committed, in which case its ports will soon be free. A
  * removal in the current transaction does not count.
  */
-static bool is_being_removed(const struct alloc *a, const Pb__Service *s)
+static bool is_being_removed(const struct allocator *a, const Pb__Service *s)
 {
 	const Pb__Service *committed = store_service(a->store, s->id);
 
@@ -387,12 +391,12 @@ static bool is_being_removed(const struct alloc *a, const Pb__Service *s)
  * Refuses an ingress port that another service publishes in host mode. Otherwise the other service
  * would answer on the nodes where it runs, and this service on the remaining nodes.
  */
-static int check_host_mode_ports(const struct alloc *a, const struct store_tx *tx,
+static int check_host_mode_ports(const struct allocator *a, const struct store_tx *tx,
 				 uint64_t service_id, const Pb__PortConfig *p, struct sw_error *err)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(a->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
 		const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, object->id);
 
@@ -424,8 +428,8 @@ static bool publishes_port(const Pb__Service *s, const Pb__PortConfig *p)
 	return false;
 }
 
-int alloc_check_ports(const struct alloc *a, const struct store_tx *tx, uint64_t service_id,
-		      Pb__PortConfig *const *ports, size_t n, struct sw_error *err)
+int allocator_check_ports(const struct allocator *a, const struct store_tx *tx, uint64_t service_id,
+			  Pb__PortConfig *const *ports, size_t n, struct sw_error *err)
 {
 	for (size_t i = 0; i < n; i++) {
 		uint64_t owner_id = (uint64_t)(uintptr_t)omap_get(
@@ -481,11 +485,11 @@ static const Pb__ServiceSpec *find_address_conflict(struct omap *claims, const P
 	for (size_t i = 0; s->task != NULL && i < s->task->n_networks; i++) {
 		const Pb__NetworkUse *use = s->task->networks[i];
 
-		for (uint32_t slot = 1; alloc_claimed_address(use, 1) != 0 && slot <= n_claims(s);
-		     slot++) {
+		for (uint32_t slot = 1;
+		     allocator_claimed_address(use, 1) != 0 && slot <= n_claims(s); slot++) {
 			const Pb__ServiceSpec *other;
 
-			*ret_address = alloc_claimed_address(use, slot);
+			*ret_address = allocator_claimed_address(use, slot);
 			other = omap_set(claims, omap_pair(sw_hash_str(use->name), *ret_address),
 					 (void *)s);
 			if (other != NULL && other != s)
@@ -495,7 +499,7 @@ static const Pb__ServiceSpec *find_address_conflict(struct omap *claims, const P
 	return NULL;
 }
 
-int alloc_check_conflicts(Pb__ServiceSpec *const *specs, size_t n, struct sw_error *err)
+int allocator_check_conflicts(Pb__ServiceSpec *const *specs, size_t n, struct sw_error *err)
 {
 	sw_auto(omap) struct omap ingress_ports = {0}, host_mode_ports = {0}, claims = {0};
 	int rc = 0;
@@ -513,7 +517,7 @@ int alloc_check_conflicts(Pb__ServiceSpec *const *specs, size_t n, struct sw_err
 			 NULL)
 			rc = sw_fail(err, SW_EINVAL,
 				     "service %s: address %s is already requested by service %s",
-				     specs[i]->name, alloc_format_ip(port_or_address).s,
+				     specs[i]->name, allocator_format_ip(port_or_address).s,
 				     other->name);
 	}
 	return rc;
@@ -523,18 +527,18 @@ int alloc_check_conflicts(Pb__ServiceSpec *const *specs, size_t n, struct sw_err
  * Finds another service that claims any of `n` consecutive addresses in this network, beginning
  * with `first`.
  */
-static const Pb__Service *find_claimant(const struct alloc *a, uint64_t service_id,
+static const Pb__Service *find_claimant(const struct allocator *a, uint64_t service_id,
 					uint64_t network_id, uint32_t first, uint64_t n)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(a->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
 		const Pb__Service *s = (const Pb__Service *)object;
 		const Pb__TaskSpec *t = s->spec->task;
 
 		for (size_t i = 0; s->id != service_id && t != NULL && i < t->n_networks; i++) {
-			uint32_t other_first = alloc_claimed_address(t->networks[i], 1);
+			uint32_t other_first = allocator_claimed_address(t->networks[i], 1);
 
 			if (t->networks[i]->network_id == network_id && other_first != 0 &&
 			    other_first < first + n && first < other_first + n_claims(s->spec))
@@ -544,12 +548,12 @@ static const Pb__Service *find_claimant(const struct alloc *a, uint64_t service_
 	return NULL;
 }
 
-static int check_claim(const struct alloc *a, const struct store_tx *tx, uint64_t service_id,
+static int check_claim(const struct allocator *a, const struct store_tx *tx, uint64_t service_id,
 		       const Pb__ServiceSpec *spec, const Pb__NetworkUse *use, struct sw_error *err)
 {
 	const Pb__Network *n = store_tx_get(tx, PB__KIND__KIND_NETWORK, use->network_id);
 	const Pb__IpamConfig *ipam = n != NULL && n->spec->n_ipam > 0 ? n->spec->ipam[0] : NULL;
-	uint32_t first = alloc_claimed_address(use, 1), subnet, gateway;
+	uint32_t first = allocator_claimed_address(use, 1), subnet, gateway;
 	struct in_addr parsed_gateway;
 	uint64_t count = n_claims(spec) > 0 ? n_claims(spec) : 1;
 	const Pb__Service *other;
@@ -599,9 +603,9 @@ static int check_claim(const struct alloc *a, const struct store_tx *tx, uint64_
 	return 0;
 }
 
-int alloc_check_fixed_addresses(const struct alloc *a, const struct store_tx *tx,
-				uint64_t service_id, const Pb__ServiceSpec *spec,
-				struct sw_error *err)
+int allocator_check_fixed_addresses(const struct allocator *a, const struct store_tx *tx,
+				    uint64_t service_id, const Pb__ServiceSpec *spec,
+				    struct sw_error *err)
 {
 	const Pb__TaskSpec *t = spec->task;
 	int rc = 0;

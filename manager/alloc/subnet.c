@@ -29,12 +29,12 @@ static bool get_subnet(const Pb__Network *n, uint32_t *ret_subnet, unsigned *ret
 	return true;
 }
 
-const Pb__Network *subnet_find_overlapping_network(const struct alloc *a, uint32_t subnet,
+const Pb__Network *subnet_find_overlapping_network(const struct allocator *a, uint32_t subnet,
 						   unsigned prefix)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(a->store, PB__KIND__KIND_NETWORK, &it)) != NULL;) {
 		const Pb__Network *n = (const Pb__Network *)object;
 		uint32_t other_subnet;
@@ -51,7 +51,7 @@ static bool overlaps_subnet_assigned_in_tx(const struct store_tx *tx, uint32_t s
 					   unsigned prefix)
 {
 	struct store_iter it = {0};
-	const struct store_head *object;
+	const struct store_object *object;
 	uint64_t id;
 
 	while (store_tx_next_edit(tx, PB__KIND__KIND_NETWORK, &it, &id, &object)) {
@@ -66,7 +66,7 @@ static bool overlaps_subnet_assigned_in_tx(const struct store_tx *tx, uint32_t s
 
 /* ---- the nodes' routes ---- */
 
-void subnet_track_routes(struct alloc *a, const Pb__Node *n, bool present)
+void subnet_track_routes(struct allocator *a, const Pb__Node *n, bool present)
 {
 	uint32_t address;
 	unsigned prefix;
@@ -84,23 +84,23 @@ void subnet_track_routes(struct alloc *a, const Pb__Node *n, bool present)
 	}
 }
 
-const Pb__Node *subnet_find_overlapping_route(const struct alloc *a, uint32_t subnet,
+const Pb__Node *subnet_find_overlapping_route(const struct allocator *a, uint32_t subnet,
 					      unsigned prefix, uint32_t *ret_route,
 					      unsigned *ret_prefix)
 {
 	struct omap_iter it = omap_begin(&a->routes);
 
 	while (omap_next(&it) != NULL) {
-		uint32_t route = (uint32_t)(it.key.a >> 8);
-		unsigned route_prefix = (unsigned)(it.key.a & 0xff);
+		uint32_t route = (uint32_t)(it.key.first >> 8);
+		unsigned route_prefix = (unsigned)(it.key.first & 0xff);
 
 		if (cidr_overlaps(subnet, prefix, route, route_prefix)) {
 			*ret_route = route;
 			*ret_prefix = route_prefix;
-			return store_node(a->store, it.key.b);
+			return store_node(a->store, it.key.second);
 		}
 		/* Many nodes may share this route, so skip ahead to the next distinct route. */
-		it = omap_seek(&a->routes, omap_id(it.key.a + 1));
+		it = omap_seek(&a->routes, omap_id(it.key.first + 1));
 	}
 	return NULL;
 }
@@ -109,7 +109,7 @@ const Pb__Node *subnet_find_overlapping_route(const struct alloc *a, uint32_t su
  * Walks the cluster's address pools and skips subnets that are in use. This is fast enough for a
  * few thousand networks.
  */
-int subnet_choose(const struct alloc *a, const struct store_tx *tx, uint32_t *ret_subnet,
+int subnet_choose(const struct allocator *a, const struct store_tx *tx, uint32_t *ret_subnet,
 		  unsigned *ret_prefix, struct sw_error *err)
 {
 	const Pb__Cluster *c = store_cluster(a->store);
@@ -145,7 +145,7 @@ static const char *find_overlapping_new_network(const struct store_tx *tx,
 						unsigned prefix)
 {
 	struct store_iter it = {0};
-	const struct store_head *object;
+	const struct store_object *object;
 	uint64_t id;
 
 	while (store_tx_next_edit(tx, PB__KIND__KIND_NETWORK, &it, &id, &object)) {
@@ -163,7 +163,7 @@ static const char *find_overlapping_new_network(const struct store_tx *tx,
 	return NULL;
 }
 
-static int check_subnet(const struct alloc *a, const struct store_tx *tx, const char *name,
+static int check_subnet(const struct allocator *a, const struct store_tx *tx, const char *name,
 			const char *cidr, struct sw_error *err)
 {
 	const Pb__Network *other;
@@ -192,7 +192,7 @@ static int check_subnet(const struct alloc *a, const struct store_tx *tx, const 
 		return sw_fail(err, SW_EPRECOND,
 			       "network %s: subnet %s overlaps the route to %s/%u on node %s: "
 			       "choose another subnet",
-			       name, cidr, alloc_format_ip(route).s, route_prefix,
+			       name, cidr, allocator_format_ip(route).s, route_prefix,
 			       node->description->hostname);
 	return 0;
 }
@@ -219,8 +219,8 @@ static int check_gateway(const char *name, const Pb__IpamConfig *ipam, struct sw
 	return 0;
 }
 
-int alloc_check_network(const struct alloc *a, const struct store_tx *tx,
-			const Pb__NetworkSpec *spec, struct sw_error *err)
+int allocator_check_network(const struct allocator *a, const struct store_tx *tx,
+			    const Pb__NetworkSpec *spec, struct sw_error *err)
 {
 	const Pb__IpamConfig *ipam = spec->n_ipam > 0 ? spec->ipam[0] : NULL;
 	int rc = 0;
@@ -240,7 +240,7 @@ int alloc_check_network(const struct alloc *a, const struct store_tx *tx,
 
 /* ---- the pool of addresses within one network ---- */
 
-struct pool *pool_get(const struct alloc *a, uint64_t network_id)
+struct pool *pool_get(const struct allocator *a, uint64_t network_id)
 {
 	return omap_get(&a->pools, omap_id(network_id));
 }
@@ -263,7 +263,7 @@ void pool_set_used(struct pool *p, uint32_t address, bool used)
 	p->next_offset = i + 1;
 }
 
-struct pool *pool_add(struct alloc *a, uint64_t network_id, uint32_t subnet, unsigned prefix,
+struct pool *pool_add(struct allocator *a, uint64_t network_id, uint32_t subnet, unsigned prefix,
 		      uint32_t gateway)
 {
 	struct pool *p = sw_new(struct pool);
@@ -281,7 +281,7 @@ struct pool *pool_add(struct alloc *a, uint64_t network_id, uint32_t subnet, uns
 	return p;
 }
 
-struct pool *pool_ensure(struct alloc *a, uint64_t network_id)
+struct pool *pool_ensure(struct allocator *a, uint64_t network_id)
 {
 	struct pool *p = pool_get(a, network_id);
 	const Pb__Network *n = p == NULL ? store_network(a->store, network_id) : NULL;
@@ -291,7 +291,7 @@ struct pool *pool_ensure(struct alloc *a, uint64_t network_id)
 		       : p;
 }
 
-void pool_remove(struct alloc *a, uint64_t network_id)
+void pool_remove(struct allocator *a, uint64_t network_id)
 {
 	struct pool *p = omap_remove(&a->pools, omap_id(network_id));
 
@@ -342,9 +342,9 @@ uint32_t pool_allocate_any(struct pool *p)
 	return 0;
 }
 
-struct alloc_ip_text alloc_format_ip(uint32_t address)
+struct allocator_ip_text allocator_format_ip(uint32_t address)
 {
-	struct alloc_ip_text text;
+	struct allocator_ip_text text;
 
 	snprintf(text.s, sizeof text.s, "%u.%u.%u.%u", address >> 24, address >> 16 & 255,
 		 address >> 8 & 255, address & 255);

@@ -126,7 +126,7 @@ static const Pb__JoinToken *find_token(const struct store *store, const char *se
 	struct store_iter it = {0};
 	const Pb__JoinToken *found = NULL;
 
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(store, PB__KIND__KIND_JOIN_TOKEN, &it)) != NULL;)
 		if (pki_secret_equal(((const Pb__JoinToken *)object)->secret, secret))
 			found = (const Pb__JoinToken *)object;
@@ -185,7 +185,8 @@ static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req,
 {
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
 	sw_autofree char *ca_cert = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
-	sw_autofree char *cert = sw_strndup((char *)req->expired.data, req->expired.len);
+	sw_autofree char *cert =
+		sw_strndup((char *)req->old_certificate.data, req->old_certificate.len);
 	sw_autofree char *csr = sw_strndup((char *)req->csr.data, req->csr.len);
 	struct pki_subject subject;
 	const Pb__Node *n;
@@ -246,7 +247,7 @@ static int identify_node(struct ca *c, struct store_tx *tx, const struct rpc_pee
 		store_tx_create(tx, PB__KIND__KIND_NODE, new_node);
 		return 0;
 	}
-	if (req->expired.len != 0 && (rc = check_expired_cert(c, req, &node_id, err)) != 0)
+	if (req->old_certificate.len != 0 && (rc = check_expired_cert(c, req, &node_id, err)) != 0)
 		return rc;
 	n = node_id != 0 ? store_node(c->env.store, node_id) : NULL;
 	if (n == NULL)
@@ -340,12 +341,13 @@ static int issuance_prepare_reply(struct issuance *issuance, struct store_tx *tx
 
 	if (store_cluster(c->env.store) == NULL)
 		return sw_fail(err, SW_EPRECOND, "the cluster is not initialized yet");
-	if (req->csr.len == 0 || req->csr.len > MAX_PEM_BYTES || req->expired.len > MAX_PEM_BYTES)
+	if (req->csr.len == 0 || req->csr.len > MAX_PEM_BYTES ||
+	    req->old_certificate.len > MAX_PEM_BYTES)
 		return sw_fail(
 			err, SW_EINVAL,
 			"the signing request (%zu bytes) is empty or too large, or the expired "
 			"certificate (%zu bytes) is too large: the limit for each is %d bytes",
-			req->csr.len, req->expired.len, MAX_PEM_BYTES);
+			req->csr.len, req->old_certificate.len, MAX_PEM_BYTES);
 	rc = identify_node(c, tx, rpc_stream_peer(issuance->stream), req, &issuance->reply.node_id,
 			   &issuance->reply.role, err);
 	if (rc == 0)

@@ -83,7 +83,7 @@ void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *f
 	fanout->n_pending = 1; /* delays the reply until all requests have been sent */
 	sw_closer_hold(&c->closer);
 	rpc_stream_set_ops(s, &ops, fanout);
-	for (const struct store_head *node;
+	for (const struct store_object *node;
 	     (node = store_next(c->env.store, PB__KIND__KIND_NODE, &it)) != NULL;)
 		if (fanout->n_node_ids == 0 || omap_has(&selected_ids, omap_id(node->id)))
 			ask_node(fanout, index++, (const Pb__Node *)node);

@@ -27,8 +27,8 @@ static void backup_send_parts(struct backup *b)
 			break;
 		if (!rpc_stream_send(b->stream, &b->part.base))
 			return;
-		explicit_bzero(b->part.head.data, b->part.head.len);
-		b->part.data.len = b->part.head.len = 0;
+		explicit_bzero(b->part.metadata.data, b->part.metadata.len);
+		b->part.data.len = b->part.metadata.len = 0;
 	}
 	rpc_stream_finish(b->stream, NULL);
 }
@@ -37,9 +37,9 @@ static void backup_free(struct backup *b)
 {
 	if (b->snapshot != NULL)
 		store_snapshot_end(b->snapshot);
-	if (b->part.head.data != NULL)
-		explicit_bzero(b->part.head.data, b->part.head.len);
-	free(b->part.head.data);
+	if (b->part.metadata.data != NULL)
+		explicit_bzero(b->part.metadata.data, b->part.metadata.len);
+	free(b->part.metadata.data);
 	explicit_bzero(b->data, sizeof b->data);
 	free(b);
 }
@@ -109,7 +109,7 @@ static void backup_on_barrier(void *arg, int rc)
 		return;
 	}
 	b->snapshot = store_snapshot_begin(c->env.store);
-	pack_header(c, store_cluster(c->env.store), &b->part.head);
+	pack_header(c, store_cluster(c->env.store), &b->part.metadata);
 	backup_send_parts(b);
 }
 

@@ -18,8 +18,8 @@ static void rebalance_service(struct control *c, struct store_tx *tx, const Pb__
 
 	for (size_t i = 0; i < n; i++) {
 		const Pb__Task *t = store_task(c->env.store, task_ids[i]);
-		const struct store_head *node =
-			(const struct store_head *)store_node(c->env.store, t->node_id);
+		const struct store_object *node =
+			(const struct store_object *)store_node(c->env.store, t->node_id);
 		sw_autofree char *line =
 			sw_asprintf("%s.%u (%s) from %s", s->spec->name, t->slot, sw_id(t->id).s,
 				    node != NULL ? store_name_of(PB__KIND__KIND_NODE, node) : "?");
@@ -37,12 +37,12 @@ int ctl_build_rebalance(struct control *c, struct store_tx *tx, const ProtobufCM
 	const Pb__RebalanceRequest *req = (const Pb__RebalanceRequest *)m;
 	Pb__RebalanceReply *rebalance_reply = (Pb__RebalanceReply *)reply;
 	struct store_iter it = {0};
-	const struct store_head *service;
+	const struct store_object *service;
 	int rc;
 
 	if (req->service[0] != 0) {
-		rc = store_find_ref(c->env.store, PB__KIND__KIND_SERVICE, req->service, &service,
-				    err);
+		rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_SERVICE, req->service,
+					      &service, err);
 		if (rc == 0)
 			rebalance_service(c, tx, (const Pb__Service *)service, req->dry_run,
 					  rebalance_reply);

@@ -21,12 +21,12 @@ static char *copy_as_string(const ProtobufCBinaryData *b)
 }
 
 /* Erases the contents of `b` and replaces them with the text, taking ownership of it. */
-static void wipe_and_replace(ProtobufCBinaryData *b, char *takes_text)
+static void wipe_and_replace(ProtobufCBinaryData *b, char *owned_text)
 {
 	if (b->data != NULL)
 		explicit_bzero(b->data, b->len);
 	free(b->data);
-	*b = (ProtobufCBinaryData){strlen(takes_text), (uint8_t *)takes_text};
+	*b = (ProtobufCBinaryData){strlen(owned_text), (uint8_t *)owned_text};
 }
 
 /* Prepends a bridge certificate to the existing bridges, and keeps the newest MAX_BRIDGES. */
@@ -51,7 +51,7 @@ static char *add_bridge(const char *bridge, const ProtobufCBinaryData *old_bridg
 static const Pb__Node *next_unrotated_node(const struct store *s, const Pb__Cluster *c,
 					   struct store_iter *it)
 {
-	for (const struct store_head *node;
+	for (const struct store_object *node;
 	     (node = store_next(s, PB__KIND__KIND_NODE, it)) != NULL;)
 		if (((const Pb__Node *)node)->ca_number != c->ca_number &&
 		    ((const Pb__Node *)node)->state == PB__NODE_STATE__NODE_READY)
@@ -71,7 +71,7 @@ static int check_rotation_complete(const struct store *s, const Pb__Cluster *c,
 		err, SW_EPRECOND,
 		"the last rotation is not complete: node %s does not have its new "
 		"certificate yet. If the certificate can't be renewed, stop that node's agent",
-		store_name_of(PB__KIND__KIND_NODE, (const struct store_head *)unrotated));
+		store_name_of(PB__KIND__KIND_NODE, (const struct store_object *)unrotated));
 }
 
 /* Builds the transaction that replaces the CA. */

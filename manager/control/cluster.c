@@ -104,7 +104,7 @@ static int check_read_only_fields(const Pb__Cluster *old, const Pb__Cluster *req
 				  bool *ret_unchanged, struct sw_error *err)
 {
 	Pb__Cluster *copy = (Pb__Cluster *)ctl_redacted_copy(PB__KIND__KIND_CLUSTER,
-							     (const struct store_head *)old);
+							     (const struct store_object *)old);
 	bool only_settings_differ;
 
 	*ret_unchanged = msg_equal(&copy->base, &requested->base);

@@ -25,7 +25,7 @@ static const char *disk_full_reason(const struct store *s)
 	const char *reason = NULL;
 	size_t n_managers = 0, n_full = 0;
 
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		const Pb__Node *n = (const Pb__Node *)object;
 

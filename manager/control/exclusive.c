@@ -14,8 +14,8 @@
 
 #include "base/str.h"
 
-static bool is_removed_or_replaced(Pb__Kind kind, const struct store_head *old,
-				   const struct store_head *edited)
+static bool is_removed_or_replaced(Pb__Kind kind, const struct store_object *old,
+				   const struct store_object *edited)
 {
 	if (old == NULL)
 		return false;
@@ -58,7 +58,7 @@ static bool claims_resources(const struct store_tx *tx)
 {
 	const struct store *s = store_tx_store(tx);
 	struct store_iter it = {0};
-	const struct store_head *edited;
+	const struct store_object *edited;
 	uint64_t id;
 
 	while (store_tx_next_edit(tx, PB__KIND__KIND_SERVICE, &it, &id, &edited))
@@ -88,7 +88,7 @@ bool ctl_is_exclusive(const struct store_tx *tx)
 
 	for (size_t k = 0; k < SW_COUNT(referenced_kinds); k++) {
 		struct store_iter it = {0};
-		const struct store_head *edited;
+		const struct store_object *edited;
 		uint64_t id;
 
 		while (store_tx_next_edit(tx, referenced_kinds[k], &it, &id, &edited))

@@ -33,7 +33,7 @@ static void add_line(Pb__ExplainReply *reply, const char *fmt, ...)
 
 static const char *node_name(const Pb__Node *n)
 {
-	return n != NULL ? store_name_of(PB__KIND__KIND_NODE, (const struct store_head *)n) : "";
+	return n != NULL ? store_name_of(PB__KIND__KIND_NODE, (const struct store_object *)n) : "";
 }
 
 /* ---- the nodes that can't run a task ---- */
@@ -115,7 +115,7 @@ static const char *wait_reason(const struct store *store, const Pb__Task *t)
 	const Pb__Node *n = store_node(store, t->node_id);
 
 	/* A task is live if it is meant to run and has not ended. */
-	if (!task_is_live(t))
+	if (!task_counts_as_replica(t))
 		return "";
 	if (t->state == PB__TASK_STATE__TASK_NEW)
 		return "addresses on its networks";
@@ -145,7 +145,7 @@ static const char *service_name(const struct store *store, const Pb__Task *t)
 
 static bool is_running(const Pb__Task *t)
 {
-	return task_is_live(t) && t->state == PB__TASK_STATE__TASK_RUNNING && !t->down;
+	return task_counts_as_replica(t) && t->state == PB__TASK_STATE__TASK_RUNNING && !t->down;
 }
 
 static Pb__ExplainTask *describe_task(const struct store *store, const Pb__Task *t)
@@ -190,7 +190,7 @@ static void add_task(struct control *c, Pb__ExplainReply *reply, const Pb__Task 
 	}
 	explanation = describe_task(c->env.store, t);
 	msg_add(&reply->tasks, &reply->n_tasks, explanation);
-	if (t->state == PB__TASK_STATE__TASK_PENDING && task_is_live(t))
+	if (t->state == PB__TASK_STATE__TASK_PENDING && task_counts_as_replica(t))
 		sched_explain(leader_get_scheduler(c->env.leader), t, add_rejected_node,
 			      explanation);
 }
@@ -245,7 +245,7 @@ static struct omap_key slot_key(const Pb__Task *t)
  */
 static bool needs_explaining(const Pb__Service *s, const Pb__Task *t, const Pb__Task *running_task)
 {
-	if (task_is_live(t))
+	if (task_counts_as_replica(t))
 		return !is_running(t) || t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY;
 	return task_state_of(t->state)->failed &&
 	       (running_task == NULL ||
@@ -259,7 +259,7 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 	size_t n_running = 0, n_live = 0;
 
 	for (const Pb__Task *t; (t = store_next_service_task(c->env.store, s->id, &it)) != NULL;) {
-		n_live += task_is_live(t);
+		n_live += task_counts_as_replica(t);
 		if (is_running(t)) {
 			if (n_running++ < TASKS_MAX)
 				msg_add(&reply->running, &reply->n_running,
@@ -294,16 +294,16 @@ static void find_replacements(const struct store *store, Pb__ExplainReply *reply
 	for (size_t i = 0; i < reply->n_tasks; i++) {
 		const Pb__Task *t = store_task(store, reply->tasks[i]->at->task_id);
 
-		if (t->slot != 0 && !task_is_live(t))
+		if (t->slot != 0 && !task_counts_as_replica(t))
 			omap_set(&replaced_by_slot, omap_pair(t->service_id, t->slot),
 				 reply->tasks[i]);
 	}
 	for (struct omap_iter it = omap_begin(&replaced_by_slot); omap_next(&it) != NULL;) {
 		struct store_iter task_it = {0};
 
-		if (it.key.a == service_id)
+		if (it.key.first == service_id)
 			continue;
-		service_id = it.key.a;
+		service_id = it.key.first;
 		for (const Pb__Task *t;
 		     (t = store_next_service_task(store, service_id, &task_it)) != NULL;) {
 			Pb__ExplainTask *replaced =
@@ -328,10 +328,10 @@ static void explain_node(const struct store *store, Pb__ExplainReply *reply, con
 		add_line(reply, "  %s", n->description->trouble);
 	/* A task that is still stopping is neither live nor dead, so it is included. */
 	for (const Pb__Task *t; (t = store_next_node_task(store, n->id, &it)) != NULL;)
-		if (!task_is_dead(t) && reply->n_tasks < TASKS_MAX)
+		if (!task_has_ended(t) && reply->n_tasks < TASKS_MAX)
 			msg_add(&reply->tasks, &reply->n_tasks, describe_task(store, t));
 		else
-			reply->omitted += !task_is_dead(t);
+			reply->omitted += !task_has_ended(t);
 	find_replacements(store, reply);
 }
 
@@ -340,14 +340,17 @@ void ctl_on_explain(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	struct control *c = arg;
 	const char *ref = ((const Pb__Ref *)m)->ref;
 	sw_automsg Pb__ExplainReply *reply = msg_new(&pb__explain_reply__descriptor);
-	const struct store_head *object;
+	const struct store_object *object;
 	struct sw_error err;
 
-	if (store_find_ref(c->env.store, PB__KIND__KIND_SERVICE, ref, &object, NULL) == 0) {
+	if (store_find_by_id_or_name(c->env.store, PB__KIND__KIND_SERVICE, ref, &object, NULL) ==
+	    0) {
 		explain_service(c, reply, (const Pb__Service *)object);
-	} else if (store_find_ref(c->env.store, PB__KIND__KIND_TASK, ref, &object, NULL) == 0) {
+	} else if (store_find_by_id_or_name(c->env.store, PB__KIND__KIND_TASK, ref, &object,
+					    NULL) == 0) {
 		add_task(c, reply, (const Pb__Task *)object);
-	} else if (store_find_ref(c->env.store, PB__KIND__KIND_NODE, ref, &object, NULL) == 0) {
+	} else if (store_find_by_id_or_name(c->env.store, PB__KIND__KIND_NODE, ref, &object,
+					    NULL) == 0) {
 		explain_node(c->env.store, reply, (const Pb__Node *)object);
 	} else {
 		sw_fail(&err, SW_ENOTFOUND, "no such task, service or node: %s", ref);

@@ -140,7 +140,7 @@ static int build_create(struct control *c, struct store_tx *tx, Pb__Kind kind,
 static int build_update(struct control *c, struct store_tx *tx, Pb__Kind kind, const char *ref,
 			const ProtobufCMessage *spec, ProtobufCMessage *reply, struct sw_error *err)
 {
-	const struct store_head *object;
+	const struct store_object *object;
 	const Pb__Secret *old;
 	Pb__SecretSpec *new_spec;
 	uint64_t id;
@@ -148,7 +148,7 @@ static int build_update(struct control *c, struct store_tx *tx, Pb__Kind kind, c
 
 	if (spec == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no spec");
-	if ((rc = store_find_ref(c->env.store, kind, ref, &object, err)) != 0)
+	if ((rc = store_find_by_id_or_name(c->env.store, kind, ref, &object, err)) != 0)
 		return rc;
 	old = (const Pb__Secret *)object;
 	if (strchr(old->spec->name, '~') != NULL)

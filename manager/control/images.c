@@ -135,7 +135,7 @@ static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64
 	/* Two IDs that share their first 64 bits are no coincidence, so the new one is forged. */
 	if (old != NULL && !sw_streq(old->image_id, change->image_id))
 		return;
-	if (change->gone) { /* the node has removed the image */
+	if (change->removed) { /* the node has removed the image */
 		if (old != NULL)
 			remove_node_from_image(tx, old, node_id);
 		return;
@@ -231,7 +231,7 @@ static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *
 
 	for (size_t i = 0; i < r->n_images; i++)
 		omap_set(&reported, omap_id(image_row_id(r->images[i]->image_id)), tx);
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(store_tx_store(tx), PB__KIND__KIND_IMAGE, &it)) != NULL;) {
 		if (!is_on_node((const Pb__Image *)object, r->node_id))
 			continue;
@@ -257,7 +257,7 @@ static void apply_names(struct store_tx *tx, const Pb__ImageReport *r)
 		const Pb__Image *image = store_tx_get(tx, PB__KIND__KIND_IMAGE, id);
 
 		for (size_t j = 0; image != NULL && sw_streq(image->image_id, change->image_id) &&
-				   !change->gone && j < change->n_names;
+				   !change->removed && j < change->n_names;
 		     j++)
 			image_names_add(names, change->names[j], id);
 	}
@@ -305,6 +305,7 @@ const struct rpc_method control_image_methods[] = {
 	 FIND_BYTES_MAX},
 	{"/swarm.v1.Images/Keep", &pb__image_keep__descriptor, &pb__image_keep_reply__descriptor,
 	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_LEADER_RETRY, images_on_keep_query},
+	/* "May this node fetch the image?" Other releases call the method by this name. */
 	{"/swarm.v1.Images/May", &pb__image_access__descriptor, &pb__image_access_reply__descriptor,
 	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_LEADER_RETRY, images_on_access_check},
 	{"/swarm.v1.Control/NodeBuild", &pb__build_request__descriptor,
@@ -339,7 +340,7 @@ const Pb__Image *ctl_find_image(const struct store *s, const char *name)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(s, PB__KIND__KIND_IMAGE, &it)) != NULL;)
 		if (matches_name((const Pb__Image *)object, name))
 			return (const Pb__Image *)object;
@@ -422,8 +423,8 @@ static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage 
 	const Pb__ImageAccess *request = (const Pb__ImageAccess *)m;
 	Pb__ImageAccessReply r = PB__IMAGE_ACCESS_REPLY__INIT;
 
-	r.may = ctl_may_fetch_image(((struct control *)arg)->env.store, request->node_id,
-				    request->image_id);
+	r.allowed = ctl_may_fetch_image(((struct control *)arg)->env.store, request->node_id,
+					request->image_id);
 	rpc_stream_reply(s, &r.base);
 }
 
@@ -458,7 +459,7 @@ static void images_on_keep_query(struct rpc_stream *s, const ProtobufCMessage *m
 	struct store_iter it = {0};
 
 	(void)m;
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(c->env.store, PB__KIND__KIND_REVISION, &it)) != NULL;) {
 		const Pb__Revision *revision = (const Pb__Revision *)object;
 
@@ -467,7 +468,7 @@ static void images_on_keep_query(struct rpc_stream *s, const ProtobufCMessage *m
 			sw_strmap_set(&needed, revision->task->container->image, c);
 	}
 	it = (struct store_iter){0};
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(c->env.store, PB__KIND__KIND_IMAGE, &it)) != NULL;)
 		if (is_kept_elsewhere(c->env.store, (const Pb__Image *)object, caller_id))
 			sw_strmap_set(&spare, ((const Pb__Image *)object)->image_id, c);
@@ -506,13 +507,13 @@ static size_t count_node_tasks(const struct store *s, uint64_t node_id)
 static const Pb__Node *choose_build_node(struct control *c, const char *ref, struct sw_error *err)
 {
 	const struct store *s = c->env.store;
-	const struct store_head *object;
+	const struct store_object *object;
 	const Pb__Node *best = NULL;
 	struct store_iter it = {0};
 	size_t fewest_tasks = SIZE_MAX;
 
 	if (*ref != 0) {
-		if (store_find_ref(s, PB__KIND__KIND_NODE, ref, &object, err) != 0)
+		if (store_find_by_id_or_name(s, PB__KIND__KIND_NODE, ref, &object, err) != 0)
 			return NULL;
 		best = (const Pb__Node *)object;
 		if (!can_build(best)) {
@@ -543,7 +544,7 @@ struct rpc_channel *ctl_get_or_open_channel(struct control *c, const Pb__Node *n
 	struct rpc_channel *ch = sw_strmap_get(&c->agent_channels, key);
 	const struct rpc_channel_options options = {.address = address,
 						    .tls = c->env.tls,
-						    .connect_ms = 3000,
+						    .connect_timeout_ms = 3000,
 						    .keepalive_ms = 10000,
 						    .fail_fast = true,
 						    .node_id = n->id};

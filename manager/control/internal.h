@@ -128,8 +128,8 @@ struct ctl_fanout {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	size_t n_pending;
 };
-/** Sends the requests. As with every `takes_` parameter, the function takes ownership. */
-void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *takes_fanout);
+/** Sends the requests. As with every `owned_` parameter, the function takes ownership. */
+void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *owned_fanout);
 
 /* net_check.c */
 void ctl_on_net_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -170,13 +170,13 @@ void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
  * Returns a copy of the object with secret data and keys removed, because operators are not allowed
  * to read them back.
  */
-struct store_head *ctl_redacted_copy(Pb__Kind kind, const struct store_head *object);
+struct store_object *ctl_redacted_copy(Pb__Kind kind, const struct store_object *object);
 /**
  * Like ctl_redacted_copy, but if the stream's caller is a viewer (a read-only operator), also hides
  * the URLs of webhooks, which often contain a token.
  */
-struct store_head *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind kind,
-				       const struct store_head *object);
+struct store_object *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind kind,
+					 const struct store_object *object);
 
 /* explain.c */
 void ctl_on_explain(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -290,7 +290,7 @@ enum { CTL_SERVICE_UNCHANGED, CTL_SERVICE_CREATED, CTL_SERVICE_UPDATED };
  * Creates or updates the service that the spec names. The spec must already be resolved
  * (ctl_resolve_names). Sets *ret_change to a CTL_SERVICE_ value.
  */
-void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *takes_spec,
+void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *owned_spec,
 		     uint64_t stack_id, int *ret_change);
 /** Adds a warning if the service's new constraints exclude the node that stores its data. */
 void ctl_warn_of_stranded_data(const struct control *c, const struct store_tx *tx,
@@ -316,7 +316,7 @@ int ctl_copy_checked_spec(struct control *c, struct store_tx *tx, uint64_t servi
 			  const Pb__ServiceSpec *spec, Pb__ServiceSpec **ret,
 			  struct sw_error *err) SW_MUST_CHECK;
 /** Returns the service's ID. */
-uint64_t ctl_create_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *takes_spec,
+uint64_t ctl_create_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *owned_spec,
 			    uint64_t stack_id);
 bool ctl_same_ports(Pb__PortConfig *const *a, size_t n_a, Pb__PortConfig *const *b, size_t n_b);
 

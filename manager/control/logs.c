@@ -168,7 +168,7 @@ static void forget_removed_tasks(struct source *src)
 	struct omap_iter it = omap_begin(&src->positions);
 
 	while (omap_next(&it) != NULL) {
-		uint64_t task_id = it.key.a;
+		uint64_t task_id = it.key.first;
 
 		if (store_task(src->log_reader->control->env.store, task_id) != NULL)
 			continue;
@@ -392,17 +392,18 @@ static void abandon_source(struct source *src)
 static int resolve_target(struct log_reader *r, struct sw_error *err)
 {
 	const struct store *store = r->control->env.store;
-	const struct store_head *object;
+	const struct store_object *object;
 
 	if (r->request->is_stack) {
-		if (store_find_ref(store, PB__KIND__KIND_STACK, r->request->ref, &object, err) != 0)
+		if (store_find_by_id_or_name(store, PB__KIND__KIND_STACK, r->request->ref, &object,
+					     err) != 0)
 			return err->code;
 		r->stack_id = object->id;
-	} else if (store_find_ref(store, PB__KIND__KIND_SERVICE, r->request->ref, &object, NULL) ==
-		   0) {
+	} else if (store_find_by_id_or_name(store, PB__KIND__KIND_SERVICE, r->request->ref, &object,
+					    NULL) == 0) {
 		r->service_id = object->id;
-	} else if (store_find_ref(store, PB__KIND__KIND_TASK, r->request->ref, &object, NULL) ==
-		   0) {
+	} else if (store_find_by_id_or_name(store, PB__KIND__KIND_TASK, r->request->ref, &object,
+					    NULL) == 0) {
 		r->task_id = object->id;
 	} else {
 		return sw_fail(err, SW_ENOTFOUND, "no such task or service: %s", r->request->ref);

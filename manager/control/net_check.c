@@ -41,7 +41,8 @@ static void record_probe_reply(struct ctl_fanout *fanout, size_t index, const Pr
 	if (r == NULL)
 		msg_set_str(&node->error, error);
 	else
-		msg_set_str(&node->firewall, r->firewall); /* a firewall warning, or empty */
+		msg_set_str(&node->firewall_warning,
+			    r->firewall_warning); /* a firewall warning, or empty */
 	for (size_t i = 0; r != NULL && i < r->n_results && i < node->n_probes; i++)
 		node->probes[i]->result = msg_clone_of(Pb__ProbeResult, r->results[i]);
 }

@@ -163,8 +163,8 @@ static void plan_add_probe(struct plan *p, size_t from_index, size_t to_index)
 	Pb__NetCheckProbe *probe = sw_new(Pb__NetCheckProbe);
 
 	pb__net_check_probe__init(probe);
-	probe->port = (uint32_t)p->reply->n_ports - 1;
-	probe->to = (uint32_t)to_index;
+	probe->port_index = (uint32_t)p->reply->n_ports - 1;
+	probe->node_index = (uint32_t)to_index;
 	msg_add(&p->reply->nodes[from_index]->probes, &p->reply->nodes[from_index]->n_probes,
 		probe);
 }
@@ -203,8 +203,8 @@ static void plan_add_port(struct plan *p, const struct candidate *c)
 		msg_set_str(&port->address, c->port->host_ip);
 	msg_add(&p->reply->ports, &p->reply->n_ports, port);
 	if (reason != NULL) {
-		msg_set_str(&port->unprobed, reason->text);
-		port->fault = reason->is_fault;
+		msg_set_str(&port->skip_reason, reason->text);
+		port->skip_is_failure = reason->is_fault;
 		return;
 	}
 	p->ports_left--;
@@ -257,7 +257,7 @@ static void plan_add_all_services(struct plan *p)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(p->store, PB__KIND__KIND_SERVICE, &it)) != NULL;)
 		plan_add_service(p, (const Pb__Service *)object);
 }
@@ -294,7 +294,7 @@ int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetC
 	p.has_task = sw_new_n(bool, n + 1);
 	p.ports_left = n * PROBE_TARGETS_MAX <= CTL_PROBES_MAX ? PROBE_TARGETS_MAX / 2
 							       : CTL_PROBES_MAX / n / 2;
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(p.store, PB__KIND__KIND_NODE, &it)) != NULL;)
 		plan_add_node(&p, (const Pb__Node *)object);
 	link_nodes(&p);
@@ -320,18 +320,19 @@ Pb__ProbeRequest *ctl_new_probe_request(const struct store *s, const Pb__NetChec
 
 	pb__probe_request__init(r);
 	for (size_t i = 0; i < prober->n_probes; i++) {
-		const Pb__NetCheckPort *port = plan->ports[prober->probes[i]->port];
-		const Pb__Node *target_node = store_node(s, plan->nodes[prober->probes[i]->to]->id);
+		const Pb__NetCheckPort *port = plan->ports[prober->probes[i]->port_index];
+		const Pb__Node *target_node =
+			store_node(s, plan->nodes[prober->probes[i]->node_index]->id);
 		Pb__ProbeTarget *t = sw_new(Pb__ProbeTarget);
 
 		pb__probe_target__init(t);
 		/*
-		 * With `own` set, the agent probes the address only if it belongs to the agent's
-		 * host.
+		 * With `only_if_local` set, the agent probes the address only if it belongs to the
+		 * agent's host.
 		 */
-		t->own = *port->address != 0;
+		t->only_if_local = *port->address != 0;
 		msg_set_str(&t->address,
-			    t->own ? port->address : target_node->description->address);
+			    t->only_if_local ? port->address : target_node->description->address);
 		t->port = port->port;
 		t->protocol = port->protocol;
 		msg_add(&r->targets, &r->n_targets, t);

@@ -18,7 +18,7 @@ static size_t count_managers(const struct store *s)
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		const Pb__Node *node = (const Pb__Node *)object;
 
@@ -31,10 +31,10 @@ int ctl_build_node_update(struct control *c, struct store_tx *tx, const Protobuf
 			  ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__NodeUpdateRequest *r = (const Pb__NodeUpdateRequest *)m;
-	const struct store_head *object;
+	const struct store_object *object;
 	const Pb__Node *old;
 	Pb__Node *node;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_NODE, r->ref, &object, err);
+	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_NODE, r->ref, &object, err);
 
 	if (rc != 0)
 		return rc;
@@ -98,7 +98,7 @@ static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb
 	struct store_iter it = {0};
 	int rc = 0;
 
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(c->env.store, PB__KIND__KIND_VOLUME_COPY, &it)) != NULL;) {
 		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)object;
 		bool used = false;
@@ -116,7 +116,7 @@ static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb
 		rc = sw_fail(err, SW_EPRECOND,
 			     "node %s has volumes that are in use: %s. If you remove it with "
 			     "--force, the services will start elsewhere with empty volumes",
-			     store_name_of(PB__KIND__KIND_NODE, (const struct store_head *)n),
+			     store_name_of(PB__KIND__KIND_NODE, (const struct store_object *)n),
 			     sw_buf_str(&in_use));
 	return rc;
 }
@@ -125,9 +125,9 @@ int ctl_build_node_remove(struct control *c, struct store_tx *tx, const Protobuf
 			  ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__NodeRemoveRequest *r = (const Pb__NodeRemoveRequest *)m;
-	const struct store_head *object;
+	const struct store_object *object;
 	const Pb__Node *node;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_NODE, r->ref, &object, err);
+	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_NODE, r->ref, &object, err);
 
 	if (rc != 0)
 		return rc;
@@ -155,7 +155,7 @@ static const Pb__JoinToken *find_join_token(const struct store *s, Pb__NodeRole 
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(s, PB__KIND__KIND_JOIN_TOKEN, &it)) != NULL;)
 		if (((const Pb__JoinToken *)object)->role == role)
 			return (const Pb__JoinToken *)object;
@@ -270,9 +270,9 @@ int ctl_build_operator_issue(struct control *c, struct store_tx *tx, const Proto
 int ctl_build_operator_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			      ProtobufCMessage *reply, struct sw_error *err)
 {
-	const struct store_head *object;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_OPERATOR, ((const Pb__Ref *)m)->ref,
-				&object, err);
+	const struct store_object *object;
+	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_OPERATOR,
+					  ((const Pb__Ref *)m)->ref, &object, err);
 
 	if (rc != 0)
 		return rc;

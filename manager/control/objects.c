@@ -34,7 +34,7 @@ static const Pb__Service *find_service_that_uses(const struct store *s, uint64_t
 	struct store_iter it = {0};
 	const Pb__Service *service, *being_removed = NULL;
 
-	for (const struct store_head *row;
+	for (const struct store_object *row;
 	     (row = store_next(s, PB__KIND__KIND_REVISION, &it)) != NULL;) {
 		const Pb__Revision *r = (const Pb__Revision *)row;
 		const Pb__TaskSpec *t = r->task;
@@ -61,9 +61,9 @@ static const Pb__Service *find_service_that_uses(const struct store *s, uint64_t
 int ctl_remove_unused(struct control *c, struct store_tx *tx, Pb__Kind kind, const char *ref,
 		      ProtobufCMessage *reply, struct sw_error *err)
 {
-	const struct store_head *object;
+	const struct store_object *object;
 	const Pb__Service *service;
-	int rc = store_find_ref(c->env.store, kind, ref, &object, err);
+	int rc = store_find_by_id_or_name(c->env.store, kind, ref, &object, err);
 
 	if (rc != 0)
 		return rc;
@@ -102,7 +102,8 @@ int ctl_build_network_create(struct control *c, struct store_tx *tx, const Proto
 		return sw_fail(err, SW_EINVAL, "the request has no spec");
 	if ((rc = ctl_check_network_name(spec->name, err)) != 0 ||
 	    (rc = ctl_check_name_available(tx, PB__KIND__KIND_NETWORK, spec->name, err)) != 0 ||
-	    (rc = alloc_check_network(leader_get_allocator(c->env.leader), tx, spec, err)) != 0 ||
+	    (rc = allocator_check_network(leader_get_allocator(c->env.leader), tx, spec, err)) !=
+		    0 ||
 	    (rc = ctl_find_or_create_stack(c, tx, spec->labels, spec->n_labels, &stack_id, err)) !=
 		    0)
 		return rc;
@@ -164,7 +165,7 @@ int ctl_check_volume_unmounted(const struct control *c, const char *volume, stru
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(c->env.store, PB__KIND__KIND_REVISION, &it)) != NULL;) {
 		const Pb__Service *s =
 			store_service(c->env.store, ((const Pb__Revision *)object)->service_id);
@@ -220,8 +221,8 @@ int ctl_build_volume_remove(struct control *c, struct store_tx *tx, const Protob
 			    ProtobufCMessage *reply, struct sw_error *err)
 {
 	const char *ref = ((const Pb__Ref *)m)->ref;
-	const struct store_head *object = NULL;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_VOLUME, ref, &object, err);
+	const struct store_object *object = NULL;
+	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_VOLUME, ref, &object, err);
 	const char *name = rc == 0 ? store_name_of(PB__KIND__KIND_VOLUME, object) : ref;
 
 	if (rc == 0 || rc == SW_ENOTFOUND) {

@@ -117,12 +117,12 @@ static size_t reader_list_managers(const struct reader *r, Pb__ManagerStatus out
 }
 
 /* Sends what has changed since the last summary, and takes ownership of the new summary. */
-static void reader_send(struct reader *r, Pb__OverviewReply *takes_summary)
+static void reader_send(struct reader *r, Pb__OverviewReply *owned_summary)
 {
-	sw_automsg Pb__OverviewReply *changes = msg_clone(&takes_summary->base),
+	sw_automsg Pb__OverviewReply *changes = msg_clone(&owned_summary->base),
 				     *previous = r->last_summary;
 
-	r->last_summary = takes_summary;
+	r->last_summary = owned_summary;
 	if (previous != NULL)
 		overview_drop_unchanged(changes, previous);
 	changes->read_only = rpc_stream_peer(r->stream)->role == RPC_ROLE_VIEWER;

@@ -65,14 +65,15 @@ static uint64_t count_affected_tasks(const struct store_tx *tx, const Pb__Servic
 
 	for (const Pb__Task *t;
 	     (t = store_next_service_task(store_tx_store(tx), edited->id, &it)) != NULL;)
-		n += task_is_live(t) && (edited->removing || would_be_replaced(tx, edited, t));
+		n += task_counts_as_replica(t) &&
+		     (edited->removing || would_be_replaced(tx, edited, t));
 	return n;
 }
 
 static void plan_services(const struct store_tx *tx, Pb__StackApplyReply *reply)
 {
 	struct store_iter it = {0};
-	const struct store_head *object;
+	const struct store_object *object;
 	uint64_t id;
 
 	while (store_tx_next_edit(tx, PB__KIND__KIND_SERVICE, &it, &id, &object)) {
@@ -106,13 +107,13 @@ static void plan_secrets_or_configs(const struct store_tx *tx, Pb__Kind kind,
 				    Pb__StackApplyReply *reply)
 {
 	struct store_iter it = {0};
-	const struct store_head *object;
+	const struct store_object *object;
 	uint64_t id;
 
 	while (store_tx_next_edit(tx, kind, &it, &id, &object)) {
-		const struct store_head *old = store_get(store_tx_store(tx), kind, id);
+		const struct store_object *old = store_get(store_tx_store(tx), kind, id);
 		const char *name = object != NULL ? store_name_of(kind, object) : "";
-		const struct store_head *existing =
+		const struct store_object *existing =
 			store_find_by_name(store_tx_store(tx), kind, name);
 		uint64_t successor_id;
 
@@ -130,7 +131,7 @@ static void plan_secrets_or_configs(const struct store_tx *tx, Pb__Kind kind,
 static void plan_objects(const struct store_tx *tx, Pb__Kind kind, Pb__StackApplyReply *reply)
 {
 	struct store_iter it = {0};
-	const struct store_head *object;
+	const struct store_object *object;
 	uint64_t id;
 
 	while (store_tx_next_edit(tx, kind, &it, &id, &object)) {

@@ -30,9 +30,9 @@ static void wipe_bytes(ProtobufCBinaryData *bytes)
 	*bytes = (ProtobufCBinaryData){0};
 }
 
-struct store_head *ctl_redacted_copy(Pb__Kind kind, const struct store_head *object)
+struct store_object *ctl_redacted_copy(Pb__Kind kind, const struct store_object *object)
 {
-	struct store_head *copy = msg_clone(&object->base);
+	struct store_object *copy = msg_clone(&object->base);
 
 	switch (kind) {
 	case PB__KIND__KIND_SECRET:
@@ -54,10 +54,10 @@ struct store_head *ctl_redacted_copy(Pb__Kind kind, const struct store_head *obj
 	return copy;
 }
 
-struct store_head *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind kind,
-				       const struct store_head *object)
+struct store_object *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind kind,
+					 const struct store_object *object)
 {
-	struct store_head *copy = ctl_redacted_copy(kind, object);
+	struct store_object *copy = ctl_redacted_copy(kind, object);
 	Pb__Cluster *cluster = (Pb__Cluster *)copy;
 
 	if (kind == PB__KIND__KIND_CLUSTER && rpc_stream_peer(s)->role == RPC_ROLE_VIEWER)
@@ -77,7 +77,7 @@ static void add_outdated_nodes(const struct store *store, Pb__ClusterReply *r)
 	struct store_iter it = {0};
 	uint32_t highest_level = upgrade_highest_level(store);
 
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(store, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		const Pb__Node *n = (const Pb__Node *)object;
 		sw_autofree char *text = NULL;
@@ -88,7 +88,7 @@ static void add_outdated_nodes(const struct store *store, Pb__ClusterReply *r)
 				   level_of_node(n) < n->description->level
 					   ? "; its manager has not restarted yet"
 					   : "");
-		msg_add_str(&r->older, &r->n_older, text);
+		msg_add_str(&r->outdated_nodes, &r->n_outdated_nodes, text);
 	}
 }
 
@@ -98,7 +98,7 @@ void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	Pb__ClusterReply r = PB__CLUSTER_REPLY__INIT;
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
 	Pb__ManagerStatus statuses[16], *managers[16];
-	struct store_head *copy;
+	struct store_object *copy;
 	struct sw_error err;
 
 	(void)m;
@@ -107,7 +107,7 @@ void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 		fail_call(s, &err);
 		return;
 	}
-	copy = ctl_copy_for_caller(s, PB__KIND__KIND_CLUSTER, (const struct store_head *)cluster);
+	copy = ctl_copy_for_caller(s, PB__KIND__KIND_CLUSTER, (const struct store_object *)cluster);
 	r.cluster = (Pb__Cluster *)copy;
 	r.self_id = c->env.self_node_id;
 	r.n_managers = c->env.list_managers(c->env.arg, statuses, SW_COUNT(statuses));
@@ -119,9 +119,9 @@ void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	}
 	add_outdated_nodes(c->env.store, &r);
 	rpc_stream_reply(s, &r.base);
-	for (size_t i = 0; i < r.n_older; i++)
-		free(r.older[i]);
-	free(r.older);
+	for (size_t i = 0; i < r.n_outdated_nodes; i++)
+		free(r.outdated_nodes[i]);
+	free(r.outdated_nodes);
 	msg_free(&copy->base);
 }
 
@@ -138,7 +138,7 @@ struct list_call {
 };
 
 /* Whether the IDs stored in the object itself match the request's filters. */
-static bool matches_own_fields(const Pb__ListRequest *r, const struct store_head *object)
+static bool matches_own_fields(const Pb__ListRequest *r, const struct store_object *object)
 {
 	uint64_t stack_id = 0, service_id = 0, node_id = 0;
 
@@ -182,7 +182,7 @@ static bool matches_own_fields(const Pb__ListRequest *r, const struct store_head
  * service's stack ID is used.
  */
 static bool matches_filters(const struct store *store, const Pb__ListRequest *r,
-			    const struct store_head *object)
+			    const struct store_object *object)
 {
 	const Pb__Service *service;
 
@@ -195,15 +195,16 @@ static bool matches_filters(const struct store *store, const Pb__ListRequest *r,
 	       matches_own_fields(&without_stack, object);
 }
 
-static const struct store_head *next_object(struct list_call *l, struct store_iter *it)
+static const struct store_object *next_object(struct list_call *l, struct store_iter *it)
 {
 	const struct store *store = l->control->env.store;
 	const Pb__ListRequest *r = l->request;
 
 	if (r->kind == PB__KIND__KIND_TASK && r->service_id != 0)
-		return (const struct store_head *)store_next_service_task(store, r->service_id, it);
+		return (const struct store_object *)store_next_service_task(store, r->service_id,
+									    it);
 	if (r->kind == PB__KIND__KIND_TASK && r->node_id != 0)
-		return (const struct store_head *)store_next_node_task(store, r->node_id, it);
+		return (const struct store_object *)store_next_node_task(store, r->node_id, it);
 	return store_next(store, r->kind, it);
 }
 
@@ -212,7 +213,7 @@ static void fill_page(struct list_call *l, Pb__ListReply *page)
 	struct store_iter it = {0};
 	size_t bytes = 0;
 
-	for (const struct store_head *object; bytes < PAGE_BYTES;) {
+	for (const struct store_object *object; bytes < PAGE_BYTES;) {
 		object = next_object(l, &it);
 		if (object == NULL) {
 			l->done = true;
@@ -221,7 +222,8 @@ static void fill_page(struct list_call *l, Pb__ListReply *page)
 		if (object->id <= l->last_id ||
 		    !matches_filters(l->control->env.store, l->request, object))
 			continue;
-		struct store_head *copy = ctl_copy_for_caller(l->stream, l->request->kind, object);
+		struct store_object *copy =
+			ctl_copy_for_caller(l->stream, l->request->kind, object);
 		ProtobufCBinaryData packed = {0};
 
 		packed.len = msg_pack(&copy->base, &packed.data);
@@ -282,13 +284,13 @@ static const struct rpc_stream_ops list_ops = {.on_writable = list_on_writable,
 /* Replies with a list that contains only the object named by r->ref. */
 static void reply_with_object(struct control *c, struct rpc_stream *s, const Pb__ListRequest *r)
 {
-	const struct store_head *object;
+	const struct store_object *object;
 	struct sw_error err = {0};
 	Pb__ListReply page = PB__LIST_REPLY__INIT;
 	ProtobufCBinaryData packed = {0};
-	struct store_head *copy;
+	struct store_object *copy;
 
-	if (store_find_ref(c->env.store, r->kind, r->ref, &object, &err) != 0) {
+	if (store_find_by_id_or_name(c->env.store, r->kind, r->ref, &object, &err) != 0) {
 		fail_call(s, &err);
 		return;
 	}

@@ -68,7 +68,7 @@ void ctl_on_recover(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	r.lost = lost;
 	r.n_lost = find_lost_managers(c, managers, lost);
 	/* The reply also gives the term and index of the last entry in this manager's log. */
-	c->env.get_last_entry(c->env.arg, &r.term, &r.entry);
+	c->env.get_last_entry(c->env.arg, &r.term, &r.last_index);
 	/* A stolen operator certificate must not be enough to split the cluster. */
 	if (rpc_stream_peer(s)->role != RPC_ROLE_LOCAL)
 		rc = sw_fail(&err, SW_EDENIED,
@@ -78,7 +78,7 @@ void ctl_on_recover(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		rc = sw_fail(&err, SW_EPRECOND,
 			     "a majority of the managers are reachable, so there is nothing to "
 			     "recover (see swarmctl node ls)");
-	else if (!((const Pb__RecoverRequest *)m)->look) /* `look` asks for a dry run */
+	else if (!((const Pb__RecoverRequest *)m)->dry_run)
 		rc = c->env.recover(c->env.arg, &err);
 	if (rc != 0)
 		rpc_stream_finish(s, &err);

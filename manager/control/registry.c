@@ -70,9 +70,9 @@ int ctl_build_registry_set(struct control *c, struct store_tx *tx, const Protobu
 int ctl_build_registry_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			      ProtobufCMessage *reply, struct sw_error *err)
 {
-	const struct store_head *object;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_REGISTRY, ((const Pb__Ref *)m)->ref,
-				&object, err);
+	const struct store_object *object;
+	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_REGISTRY,
+					  ((const Pb__Ref *)m)->ref, &object, err);
 
 	if (rc != 0)
 		return rc;

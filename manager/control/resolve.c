@@ -70,12 +70,13 @@ static bool was_pushed(const Pb__Image *image, const char *full_name)
 static const char *credentials_for(struct control *c, const Pb__ImageToResolve *image)
 {
 	sw_autofree char *host = image_registry_host(image->name);
-	const struct store_head *object;
+	const struct store_object *object;
 	struct sw_error ignored;
 
 	if (*image->auth != 0)
 		return image->auth;
-	if (store_find_ref(c->env.store, PB__KIND__KIND_REGISTRY, host, &object, &ignored) != 0)
+	if (store_find_by_id_or_name(c->env.store, PB__KIND__KIND_REGISTRY, host, &object,
+				     &ignored) != 0)
 		return "";
 	return ((const Pb__Registry *)object)->spec->auth;
 }

@@ -12,7 +12,7 @@
 
 int ctl_find_by_name(const struct store_tx *tx, Pb__Kind kind, const char *name, uint64_t *ret_id)
 {
-	const struct store_head *edited, *committed;
+	const struct store_object *edited, *committed;
 	struct store_iter it = {0};
 	uint64_t id;
 
@@ -279,26 +279,26 @@ static const Pb__Revision *find_revision_to_reuse(const struct store_tx *tx, con
 
 /* Gives the service a new spec, taking ownership of it, and starts a rollout if one is needed. */
 static void begin_update(struct control *c, struct store_tx *tx, Pb__Service *s,
-			 Pb__ServiceSpec *takes_spec)
+			 Pb__ServiceSpec *owned_spec)
 {
 	const Pb__Revision *current = store_tx_get(tx, PB__KIND__KIND_REVISION, s->revision_id);
-	enum rollout rollout = required_rollout(current, takes_spec);
-	const Pb__Revision *reused = find_revision_to_reuse(tx, s, takes_spec);
+	enum rollout rollout = required_rollout(current, owned_spec);
+	const Pb__Revision *reused = find_revision_to_reuse(tx, s, owned_spec);
 
-	if (s->job != NULL && !same_schedule(s->spec, takes_spec))
+	if (s->job != NULL && !same_schedule(s->spec, owned_spec))
 		s->job->next_ms = 0; /* to be recomputed from the new schedule */
 	s->spec_version = s->version + 1;
-	save_rollback_target(s, takes_spec);
-	s->spec = takes_spec;
+	save_rollback_target(s, owned_spec);
+	s->spec = owned_spec;
 	if (rollout == ROLLOUT_NONE) {
 		resume_or_clear_update(s, store_tx_now(tx));
 		return;
 	}
 	s->revision_id = reused != NULL
 				 ? reused->id
-				 : new_revision(c, tx, s->id, takes_spec,
+				 : new_revision(c, tx, s->id, owned_spec,
 						rollout == ROLLOUT_PLACEMENT ? current : NULL);
-	if (is_job(takes_spec))
+	if (is_job(owned_spec))
 		return; /* the job's next run uses the new revision */
 	if (s->update == NULL) {
 		s->update = sw_new(Pb__UpdateStatus);
@@ -310,39 +310,39 @@ static void begin_update(struct control *c, struct store_tx *tx, Pb__Service *s,
 	msg_set_str(&s->update->message, "update in progress");
 }
 
-uint64_t ctl_create_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *takes_spec,
+uint64_t ctl_create_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *owned_spec,
 			    uint64_t stack_id)
 {
 	Pb__Service *s = sw_new(Pb__Service);
 
 	pb__service__init(s);
 	s->id = ctl_new_id(c);
-	s->spec = takes_spec;
+	s->spec = owned_spec;
 	s->stack_id = stack_id;
-	s->revision_id = new_revision(c, tx, s->id, takes_spec, NULL);
+	s->revision_id = new_revision(c, tx, s->id, owned_spec, NULL);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, s);
 	return s->id;
 }
 
-void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *takes_spec,
+void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *owned_spec,
 		     uint64_t stack_id, int *ret_change)
 {
 	uint64_t id;
 	const Pb__Service *old;
 
-	if (ctl_find_by_name(tx, PB__KIND__KIND_SERVICE, takes_spec->name, &id) != 0) {
-		ctl_create_service(c, tx, takes_spec, stack_id);
+	if (ctl_find_by_name(tx, PB__KIND__KIND_SERVICE, owned_spec->name, &id) != 0) {
+		ctl_create_service(c, tx, owned_spec, stack_id);
 		*ret_change = CTL_SERVICE_CREATED;
 		return;
 	}
 	old = store_tx_get(tx, PB__KIND__KIND_SERVICE, id);
-	ctl_keep_order_and_spelling(old->spec, takes_spec);
-	if (msg_equal(&old->spec->base, &takes_spec->base)) {
-		msg_free(&takes_spec->base);
+	ctl_keep_order_and_spelling(old->spec, owned_spec);
+	if (msg_equal(&old->spec->base, &owned_spec->base)) {
+		msg_free(&owned_spec->base);
 		*ret_change = CTL_SERVICE_UNCHANGED;
 		return;
 	}
-	begin_update(c, tx, store_tx_edit(tx, PB__KIND__KIND_SERVICE, id), takes_spec);
+	begin_update(c, tx, store_tx_edit(tx, PB__KIND__KIND_SERVICE, id), owned_spec);
 	*ret_change = CTL_SERVICE_UPDATED;
 }
 
@@ -373,7 +373,7 @@ void ctl_update_dependent_services(struct control *c, struct store_tx *tx, Pb__K
 	const char *name = store_name_of(kind, store_tx_get(tx, kind, id));
 	struct store_iter it = {0};
 
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(c->env.store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
 		const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, object->id);
 		Pb__ServiceSpec *new_spec;
@@ -405,8 +405,8 @@ int ctl_check_mode_unchanged(const Pb__Service *old, const Pb__ServiceSpec *new_
 int ctl_find_service(struct control *c, const char *ref, const Pb__Service **ret,
 		     struct sw_error *err)
 {
-	const struct store_head *object;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_SERVICE, ref, &object, err);
+	const struct store_object *object;
+	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_SERVICE, ref, &object, err);
 
 	if (rc != 0)
 		return rc;
@@ -455,8 +455,8 @@ int ctl_copy_checked_spec(struct control *c, struct store_tx *tx, uint64_t servi
 	if (rc == 0 && service_id == 0)
 		rc = refuse_retired_networks(tx, copy, err);
 	if (rc == 0)
-		rc = alloc_check_fixed_addresses(leader_get_allocator(c->env.leader), tx,
-						 service_id, copy, err);
+		rc = allocator_check_fixed_addresses(leader_get_allocator(c->env.leader), tx,
+						     service_id, copy, err);
 	if (rc != 0)
 		msg_free(&copy->base);
 	else
@@ -509,8 +509,8 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 			       "rollback, repeat the service update",
 			       old->spec->name);
 	if ((rc = ctl_check_ports_free(c, tx, old->id, old->prev_spec, err)) != 0 ||
-	    (rc = alloc_check_fixed_addresses(leader_get_allocator(c->env.leader), tx, old->id,
-					      old->prev_spec, err)) != 0)
+	    (rc = allocator_check_fixed_addresses(leader_get_allocator(c->env.leader), tx, old->id,
+						  old->prev_spec, err)) != 0)
 		return rc;
 	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, old->id);
 	Pb__ServiceSpec *previous = take_ptr(&s->prev_spec);
@@ -589,8 +589,8 @@ int ctl_build_service_scale(struct control *c, struct store_tx *tx, const Protob
 	spec->replicas = r->replicas;
 	rc = ctl_check_service(c, spec, err);
 	if (rc == 0)
-		rc = alloc_check_fixed_addresses(leader_get_allocator(c->env.leader), tx, old->id,
-						 spec, err);
+		rc = allocator_check_fixed_addresses(leader_get_allocator(c->env.leader), tx,
+						     old->id, spec, err);
 	if (rc != 0) {
 		msg_free(&spec->base);
 		return rc;
@@ -602,9 +602,9 @@ int ctl_build_service_scale(struct control *c, struct store_tx *tx, const Protob
 int ctl_build_service_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			     ProtobufCMessage *reply, struct sw_error *err)
 {
-	const struct store_head *object;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_SERVICE, ((const Pb__Ref *)m)->ref,
-				&object, err);
+	const struct store_object *object;
+	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_SERVICE,
+					  ((const Pb__Ref *)m)->ref, &object, err);
 
 	if (rc != 0)
 		return rc;

@@ -72,8 +72,8 @@ static int apply_network(struct deployment *d, const Pb__NetworkSpec *spec, stru
 		return rc;
 	}
 	if ((rc = ctl_check_network_name(spec->name, err)) != 0 ||
-	    (rc = alloc_check_network(leader_get_allocator(d->control->env.leader), d->tx, spec,
-				      err)) != 0)
+	    (rc = allocator_check_network(leader_get_allocator(d->control->env.leader), d->tx, spec,
+					  err)) != 0)
 		return rc;
 	n = sw_new(Pb__Network);
 	pb__network__init(n);
@@ -90,7 +90,7 @@ static int apply_secret_or_config(struct deployment *d, Pb__Kind kind, const Pro
 				  struct sw_error *err)
 {
 	const char *name = ((const Pb__SecretSpec *)spec)->name;
-	const struct store_head *old;
+	const struct store_object *old;
 	enum ctl_file_change change;
 	struct replacement r = {.kind = kind};
 	uint64_t id;
@@ -155,8 +155,8 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, stru
 	copy = msg_clone_of(Pb__ServiceSpec, spec);
 	rc = ctl_resolve_names(d->tx, copy, err);
 	if (rc == 0)
-		rc = alloc_check_fixed_addresses(leader_get_allocator(d->control->env.leader),
-						 d->tx, old != NULL ? old->id : 0, copy, err);
+		rc = allocator_check_fixed_addresses(leader_get_allocator(d->control->env.leader),
+						     d->tx, old != NULL ? old->id : 0, copy, err);
 	if (rc != 0) {
 		msg_free(&copy->base);
 		return rc;
@@ -307,7 +307,7 @@ static void prune_objects(struct deployment *d, Pb__Kind kind)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(d->control->env.store, kind, &it)) != NULL;) {
 		const char *name = store_name_of(kind, object);
 		bool is_network = kind == PB__KIND__KIND_NETWORK;
@@ -353,7 +353,7 @@ static int apply_objects(struct deployment *d, struct sw_error *err)
 	if (rc == 0)
 		rc = check_dependencies(s, err);
 	if (rc == 0)
-		rc = alloc_check_conflicts(s->services, s->n_services, err);
+		rc = allocator_check_conflicts(s->services, s->n_services, err);
 	for (size_t i = 0; rc == 0 && i < s->n_networks; i++)
 		rc = apply_network(d, s->networks[i], err);
 	for (size_t i = 0; rc == 0 && i < s->n_secrets; i++)
@@ -489,9 +489,9 @@ int ctl_build_stack_rollback(struct control *c, struct store_tx *tx, const Proto
 			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__StackRollbackRequest *r = (const Pb__StackRollbackRequest *)m;
-	const struct store_head *stack;
+	const struct store_object *stack;
 	Pb__StackSpec *spec;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_STACK, r->ref, &stack, err);
+	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_STACK, r->ref, &stack, err);
 
 	if (rc == 0)
 		rc = ctl_load_generation(c, (const Pb__Stack *)stack, r->generation, &spec, err);
@@ -510,9 +510,9 @@ int ctl_build_stack_remove(struct control *c, struct store_tx *tx, const Protobu
 {
 	Pb__StackRemoveReply *remove_reply = (Pb__StackRemoveReply *)reply;
 	struct store_iter it = {0};
-	const struct store_head *stack;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_STACK, ((const Pb__Ref *)m)->ref,
-				&stack, err);
+	const struct store_object *stack;
+	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_STACK,
+					  ((const Pb__Ref *)m)->ref, &stack, err);
 
 	if (rc != 0)
 		return rc;

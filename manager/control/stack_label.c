@@ -50,9 +50,9 @@ static bool has_remaining_objects(const struct store_tx *tx, Pb__Kind kind, uint
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *committed;
+	for (const struct store_object *committed;
 	     (committed = store_next(store_tx_store(tx), kind, &it)) != NULL;) {
-		const struct store_head *object = store_tx_get(tx, kind, committed->id);
+		const struct store_object *object = store_tx_get(tx, kind, committed->id);
 
 		if (object != NULL && store_stack_id_of(kind, object) == stack_id &&
 		    !store_is_retired(kind, object))

@@ -9,7 +9,7 @@
 #include "manager/control/internal.h"
 
 #include "base/id.h"
-#include "proto/look.pb-c.h"
+#include "proto/task_access.pb-c.h"
 
 static void relay_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 

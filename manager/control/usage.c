@@ -6,8 +6,8 @@
  */
 #include "manager/control/internal.h"
 
-#include "proto/look.pb-c.h"
 #include "proto/msg.h"
+#include "proto/task_access.pb-c.h"
 
 enum { QUERY_TIMEOUT_MS = 2000, REMOVE_TIMEOUT_MS = 20000 };
 

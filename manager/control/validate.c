@@ -248,8 +248,8 @@ static int check_placeholders(const Pb__ServiceSpec *s, struct sw_error *err)
 int ctl_check_ports_free(const struct control *c, const struct store_tx *tx, uint64_t service_id,
 			 const Pb__ServiceSpec *s, struct sw_error *err)
 {
-	if (alloc_check_ports(leader_get_allocator(c->env.leader), tx, service_id, s->ports,
-			      s->n_ports, err) != 0)
+	if (allocator_check_ports(leader_get_allocator(c->env.leader), tx, service_id, s->ports,
+				  s->n_ports, err) != 0)
 		return sw_wrap(err, "service %s", s->name);
 	return 0;
 }

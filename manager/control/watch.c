@@ -54,7 +54,7 @@ static bool is_kind_watched(const Pb__WatchRequest *r, Pb__Kind kind)
 	return r->n_kinds == 0;
 }
 
-static uint64_t service_id_of(Pb__Kind kind, const struct store_head *object)
+static uint64_t service_id_of(Pb__Kind kind, const struct store_object *object)
 {
 	switch (kind) {
 	case PB__KIND__KIND_TASK:
@@ -68,7 +68,7 @@ static uint64_t service_id_of(Pb__Kind kind, const struct store_head *object)
 	}
 }
 
-static bool is_watched(const struct watch *w, Pb__Kind kind, const struct store_head *object)
+static bool is_watched(const struct watch *w, Pb__Kind kind, const struct store_object *object)
 {
 	const Pb__WatchRequest *r = w->request;
 	uint64_t service_id = service_id_of(kind, object);
@@ -95,7 +95,7 @@ static bool is_watched(const struct watch *w, Pb__Kind kind, const struct store_
 }
 
 static bool send_event(struct watch *w, Pb__Kind kind, Pb__WatchEvent__Action action,
-		       const struct store_head *object, uint64_t index)
+		       const struct store_object *object, uint64_t index)
 {
 	Pb__WatchEvent e = PB__WATCH_EVENT__INIT;
 	bool ok;
@@ -106,7 +106,7 @@ static bool send_event(struct watch *w, Pb__Kind kind, Pb__WatchEvent__Action ac
 	if (action == PB__WATCH_EVENT__ACTION__SYNC)
 		e.time_ms = w->control->env.proposer.wall_ms(w->control->env.proposer.arg);
 	if (object != NULL) {
-		struct store_head *copy = ctl_copy_for_caller(w->stream, kind, object);
+		struct store_object *copy = ctl_copy_for_caller(w->stream, kind, object);
 
 		e.id = object->id;
 		e.object.len = msg_pack(&copy->base, &e.object.data);
@@ -119,7 +119,7 @@ static bool send_event(struct watch *w, Pb__Kind kind, Pb__WatchEvent__Action ac
 
 void ctl_watch_on_change(struct control *c, const struct store_change *change, uint64_t index)
 {
-	const struct store_head *object = change->new != NULL ? change->new : change->old;
+	const struct store_object *object = change->new != NULL ? change->new : change->old;
 
 	sw_list_each_safe (l, &c->watch_streams) {
 		struct watch *w = sw_list_entry(l, struct watch, link);
@@ -150,7 +150,7 @@ static void send_snapshot_page(struct watch *w)
 	for (int n = 0; n < PAGE_MAX_OBJECTS && w->cursor_kind < STORE_KIND_COUNT &&
 			rpc_stream_queued(w->stream) < PAGE_MAX_BYTES;
 	     n++) {
-		const struct store_head *object =
+		const struct store_object *object =
 			is_kind_watched(w->request, w->cursor_kind)
 				? store_next_after(store, w->cursor_kind, w->cursor_id)
 				: NULL;

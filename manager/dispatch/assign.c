@@ -36,7 +36,7 @@ static void session_free(struct session *s)
 	struct omap_iter it = omap_begin(&s->networks);
 
 	for (struct network_use *use; (use = omap_next(&it)) != NULL;) {
-		omap_remove(&s->owner->network_users, omap_pair(it.key.a, s->node_id));
+		omap_remove(&s->owner->network_users, omap_pair(it.key.first, s->node_id));
 		network_use_free(use);
 	}
 	omap_fini(&s->networks);
@@ -56,7 +56,7 @@ static bool is_assigned(const Pb__Task *t)
 
 bool task_uses_networks(const Pb__Task *t)
 {
-	return is_assigned(t) && !task_is_dead(t);
+	return is_assigned(t) && !task_has_ended(t);
 }
 
 void session_ref_network(struct session *s, uint64_t network_id)
@@ -224,8 +224,8 @@ static void assign_on_registry_changed(struct assign *a, uint64_t registry_id,
 		bool affected = updated == NULL;
 
 		while (!affected && omap_next(&it) != NULL)
-			affected =
-				pulls_from(store_revision(a->store, it.key.a), updated->spec->name);
+			affected = pulls_from(store_revision(a->store, it.key.first),
+					      updated->spec->name);
 		if (affected) {
 			omap_set(&s->dirty_registries, omap_id(registry_id), s);
 			session_wake(s);
@@ -328,7 +328,7 @@ static void mark_registries_dirty(struct session *s, const Pb__Revision *r)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(s->owner->store, PB__KIND__KIND_REGISTRY, &it)) != NULL;)
 		if (pulls_from(r, ((const Pb__Registry *)object)->spec->name))
 			omap_set(&s->dirty_registries, omap_id(object->id), s);
@@ -339,13 +339,13 @@ static void flush_registries(struct session *s, Pb__Assignments *m)
 	struct omap_iter it = omap_begin(&s->dirty_registries);
 
 	while (omap_next(&it) != NULL) {
-		const Pb__Registry *r = store_registry(s->owner->store, it.key.a);
+		const Pb__Registry *r = store_registry(s->owner->store, it.key.first);
 		Pb__Registry *copy =
 			r != NULL ? msg_clone_of(Pb__Registry, r) : sw_new(Pb__Registry);
 
 		if (r == NULL) { /* a removal is sent as a registry that has only an ID */
 			pb__registry__init(copy);
-			copy->id = it.key.a;
+			copy->id = it.key.first;
 		}
 		msg_add(&m->registries, &m->n_registries, copy);
 	}
@@ -406,7 +406,7 @@ static void add_task(struct session *s, Pb__Assignments *m, const Pb__Task *t)
 	msg_add(&m->tasks, &m->n_tasks, assignment);
 	if (omap_has(&s->sent_tasks, omap_id(t->id)))
 		return;
-	if (task_is_dead(t)) {
+	if (task_has_ended(t)) {
 		omap_set(&s->sent_tasks, omap_id(t->id), s);
 		return;
 	}
@@ -440,11 +440,11 @@ static void flush_tasks(struct session *s, Pb__Assignments *m)
 		if (omap_next(&it) == NULL)
 			return;
 		omap_remove(&s->dirty_tasks, it.key);
-		t = store_task(s->owner->store, it.key.a);
+		t = store_task(s->owner->store, it.key.first);
 		if (t != NULL && t->node_id == s->node_id && is_assigned(t))
 			add_task(s, m, t);
 		else
-			add_removed_task(s, m, it.key.a);
+			add_removed_task(s, m, it.key.first);
 	}
 }
 
@@ -457,14 +457,14 @@ static void flush_networks(struct session *s, Pb__Assignments *m)
 	     n_endpoints < MESSAGE_MAX_ENDPOINTS && (use = omap_next(&it)) != NULL;) {
 		if (!network_use_is_dirty(use))
 			continue;
-		Pb__NetworkView *v = build_network_view(s, it.key.a, use);
+		Pb__NetworkView *v = build_network_view(s, it.key.first, use);
 
 		n_endpoints += v->n_endpoints;
 		msg_add(&m->networks, &m->n_networks, v);
 	}
 	it = omap_begin(&s->networks_to_remove);
 	while (omap_next(&it) != NULL)
-		append_id(&m->removed_networks, &m->n_removed_networks, it.key.a);
+		append_id(&m->removed_networks, &m->n_removed_networks, it.key.first);
 	omap_fini(&s->networks_to_remove);
 }
 

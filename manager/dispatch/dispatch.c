@@ -127,14 +127,14 @@ static bool send_roster(const struct session *s)
 	int64_t now_ms = sw_wall_ms();
 	sw_autofree char *roots = NULL;
 
-	for (const struct store_head *head;
-	     (head = store_next(st, PB__KIND__KIND_NODE, &nodes)) != NULL;)
-		if (access_role((const Pb__Node *)head) == PB__NODE_ROLE__MANAGER)
-			managers[roster.n_managers++] = head->id;
-	for (const struct store_head *head;
-	     (head = store_next(st, PB__KIND__KIND_REVOCATION, &revocations)) != NULL;)
-		if (((const Pb__Revocation *)head)->expires_ms > now_ms)
-			revoked[roster.n_revoked++] = ((const Pb__Revocation *)head)->subject;
+	for (const struct store_object *object;
+	     (object = store_next(st, PB__KIND__KIND_NODE, &nodes)) != NULL;)
+		if (access_role((const Pb__Node *)object) == PB__NODE_ROLE__MANAGER)
+			managers[roster.n_managers++] = object->id;
+	for (const struct store_object *object;
+	     (object = store_next(st, PB__KIND__KIND_REVOCATION, &revocations)) != NULL;)
+		if (((const Pb__Revocation *)object)->expires_ms > now_ms)
+			revoked[roster.n_revoked++] = ((const Pb__Revocation *)object)->subject;
 	if (cluster != NULL) {
 		roots = sw_asprintf(
 			"%.*s%.*s", (int)cluster->ca_cert.len, (const char *)cluster->ca_cert.data,
@@ -502,7 +502,7 @@ static void handle_hello(struct session *s, const Pb__AgentHello *h)
 		return;
 	s->has_hello = s->must_send_role = s->must_send_roster = true;
 	assign_attach(s->dispatch->assign, s->node_id,
-		      h->seen != 0 ? h->seen : ASSIGN_SEEN_UNKNOWN);
+		      h->last_version != 0 ? h->last_version : ASSIGN_SEEN_UNKNOWN);
 	sw_info("agent attached", SW_ID("node", s->node_id));
 }
 

@@ -47,7 +47,7 @@ static void mark_dirty(struct assign *a, uint64_t network_id, enum item_kind kin
 {
 	struct omap_iter it = omap_seek(&a->network_users, omap_pair(network_id, 0));
 
-	for (struct session *s; (s = omap_next_in(&it, network_id)) != NULL;) {
+	for (struct session *s; (s = omap_next_with_first(&it, network_id)) != NULL;) {
 		struct network_use *use = omap_get(&s->networks, omap_id(network_id));
 		struct omap *const sets[] = {&use->dirty_endpoints, &use->dirty_services,
 					     &use->dirty_peers};
@@ -63,7 +63,7 @@ void views_on_network_changed(struct assign *a, uint64_t id)
 {
 	struct omap_iter it = omap_seek(&a->network_users, omap_pair(id, 0));
 
-	for (struct session *s; (s = omap_next_in(&it, id)) != NULL;) {
+	for (struct session *s; (s = omap_next_with_first(&it, id)) != NULL;) {
 		struct network_use *use = omap_get(&s->networks, omap_id(id));
 
 		network_use_mark_clean(use);
@@ -250,18 +250,18 @@ static void mark_peer_dirty(struct assign *a, uint64_t node_id)
 
 	mark_dirty(a, INGRESS, PEER, node_id);
 	while (omap_next(&counts) != NULL)
-		if (counts.key.b == node_id)
-			mark_dirty(a, counts.key.a, PEER, node_id);
+		if (counts.key.second == node_id)
+			mark_dirty(a, counts.key.first, PEER, node_id);
 }
 
 static const Pb__Node *next_node_with_address(const struct store *s, const char *address,
 					      struct store_iter *it)
 {
-	const struct store_head *head;
+	const struct store_object *object;
 
-	while (*address != 0 && (head = store_next(s, PB__KIND__KIND_NODE, it)) != NULL)
-		if (sw_streq(address_of((const Pb__Node *)head), address))
-			return (const Pb__Node *)head;
+	while (*address != 0 && (object = store_next(s, PB__KIND__KIND_NODE, it)) != NULL)
+		if (sw_streq(address_of((const Pb__Node *)object), address))
+			return (const Pb__Node *)object;
 	return NULL;
 }
 
@@ -324,15 +324,15 @@ void views_fini(struct assign *a)
 void views_rebuild_indexes(struct assign *a)
 {
 	struct store_iter it = {0};
-	const struct store_head *head;
+	const struct store_object *object;
 
 	views_fini(a);
-	while ((head = store_next(a->store, PB__KIND__KIND_SERVICE, &it)) != NULL)
-		views_on_service_changed(a, NULL, (const Pb__Service *)head);
+	while ((object = store_next(a->store, PB__KIND__KIND_SERVICE, &it)) != NULL)
+		views_on_service_changed(a, NULL, (const Pb__Service *)object);
 	it = (struct store_iter){0};
-	while ((head = store_next(a->store, PB__KIND__KIND_TASK, &it)) != NULL)
-		if (task_uses_networks((const Pb__Task *)head))
-			for_each_network(a, (const Pb__Task *)head, index_member);
+	while ((object = store_next(a->store, PB__KIND__KIND_TASK, &it)) != NULL)
+		if (task_uses_networks((const Pb__Task *)object))
+			for_each_network(a, (const Pb__Task *)object, index_member);
 }
 
 /* ---- messages ---- */
@@ -481,18 +481,19 @@ static void add_full_view(const struct assign *a, Pb__NetworkView *view)
 	uint64_t id = view->network_id;
 	struct omap_iter it = omap_seek(&a->members, omap_pair(id, 0));
 	struct store_iter nodes = {0};
-	const struct store_head *head;
+	const struct store_object *object;
 
-	while (omap_next_in(&it, id) != NULL)
-		view_add_member(a, view, it.key.b);
+	while (omap_next_with_first(&it, id) != NULL)
+		view_add_member(a, view, it.key.second);
 	it = omap_seek(&a->services, omap_pair(id, 0));
-	while (omap_next_in(&it, id) != NULL)
-		view_add_service(a, view, it.key.b);
+	while (omap_next_with_first(&it, id) != NULL)
+		view_add_service(a, view, it.key.second);
 	it = omap_seek(&a->member_counts, omap_pair(id, 0));
-	while (id != INGRESS && omap_next_in(&it, id) != NULL)
-		view_add_peer(a, view, it.key.b);
-	while (id == INGRESS && (head = store_next(a->store, PB__KIND__KIND_NODE, &nodes)) != NULL)
-		view_add_peer(a, view, head->id);
+	while (id != INGRESS && omap_next_with_first(&it, id) != NULL)
+		view_add_peer(a, view, it.key.second);
+	while (id == INGRESS &&
+	       (object = store_next(a->store, PB__KIND__KIND_NODE, &nodes)) != NULL)
+		view_add_peer(a, view, object->id);
 }
 
 static void add_changes(const struct assign *a, Pb__NetworkView *view,
@@ -501,13 +502,13 @@ static void add_changes(const struct assign *a, Pb__NetworkView *view,
 	struct omap_iter it = omap_begin(&use->dirty_endpoints);
 
 	while (omap_next(&it) != NULL)
-		view_add_member(a, view, it.key.a);
+		view_add_member(a, view, it.key.first);
 	it = omap_begin(&use->dirty_services);
 	while (omap_next(&it) != NULL)
-		view_add_service(a, view, it.key.a);
+		view_add_service(a, view, it.key.first);
 	it = omap_begin(&use->dirty_peers);
 	while (omap_next(&it) != NULL)
-		view_add_peer(a, view, it.key.a);
+		view_add_peer(a, view, it.key.first);
 }
 
 static Pb__Network *ingress_network(void)

@@ -44,24 +44,24 @@ static void find_conflicts(struct addresses *a)
 {
 	struct omap ready_nodes = {0}; /* (hash of address, node) -> Pb__Node */
 	struct store_iter it = {0};
-	const struct store_head *head;
+	const struct store_object *object;
 
 	omap_fini(&a->conflicts);
 	a->conflicts = (struct omap){0};
-	while ((head = store_next(a->store, PB__KIND__KIND_NODE, &it)) != NULL) {
-		const Pb__Node *n = (const Pb__Node *)head;
+	while ((object = store_next(a->store, PB__KIND__KIND_NODE, &it)) != NULL) {
+		const Pb__Node *n = (const Pb__Node *)object;
 
 		if (n->state == PB__NODE_STATE__NODE_READY && *address_of(n) != 0)
 			omap_set(&ready_nodes, omap_pair(sw_hash_str(address_of(n)), n->id),
 				 (void *)n);
 	}
 	it = (struct store_iter){0};
-	while ((head = store_next(a->store, PB__KIND__KIND_NODE, &it)) != NULL) {
-		const Pb__Node *n = (const Pb__Node *)head, *other;
+	while ((object = store_next(a->store, PB__KIND__KIND_NODE, &it)) != NULL) {
+		const Pb__Node *n = (const Pb__Node *)object, *other;
 		uint64_t hash = sw_hash_str(address_of(n));
 		struct omap_iter same_hash = omap_seek(&ready_nodes, omap_id(hash));
 
-		while ((other = omap_next_in(&same_hash, hash)) != NULL)
+		while ((other = omap_next_with_first(&same_hash, hash)) != NULL)
 			if (other != n && sw_streq(address_of(other), address_of(n)) &&
 			    has_older_claim(other, n))
 				omap_set(&a->conflicts, omap_id(n->id),

@@ -107,10 +107,10 @@ void alive_start_tracking(struct alive *a, uint64_t mono_ms)
 	alive_stop_tracking(a);
 	alive_set_time(a, mono_ms);
 	a->reconnect_deadline_ms = 0;
-	for (const struct store_head *head;
-	     (head = store_next(a->store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (is_ready(a, head->id))
-			reset_contact(a, head->id);
+	for (const struct store_object *object;
+	     (object = store_next(a->store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (is_ready(a, object->id))
+			reset_contact(a, object->id);
 }
 
 void alive_allow_reconnect_time(struct alive *a)
@@ -210,8 +210,9 @@ size_t alive_late_nodes(const struct alive *a, uint64_t *ret, size_t max)
 	size_t n = 0;
 
 	for (const struct contact *c; n < max && (c = omap_next(&it)) != NULL;)
-		if (a->listening_ms >= c->last_heard_ms + grace_ms(a) / 2 && is_ready(a, it.key.a))
-			ret[n++] = it.key.a;
+		if (a->listening_ms >= c->last_heard_ms + grace_ms(a) / 2 &&
+		    is_ready(a, it.key.first))
+			ret[n++] = it.key.first;
 	return n;
 }
 
@@ -226,7 +227,7 @@ uint64_t alive_ms_until_due(const struct alive *a, uint64_t mono_ms)
 		uint64_t deadline = heartbeat_deadline(a, c);
 		uint64_t remaining_ms = deadline > now_ms ? deadline - now_ms : 0;
 
-		if (is_ready(a, it.key.a) && remaining_ms < soonest_ms)
+		if (is_ready(a, it.key.first) && remaining_ms < soonest_ms)
 			soonest_ms = remaining_ms;
 	}
 	return soonest_ms;

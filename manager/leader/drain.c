@@ -59,7 +59,7 @@ void drain_free(struct drain *d)
 /* Must match task_uses_networks in manager/dispatch/assign.c, which sends networks to agents. */
 static bool uses_networks(const Pb__Task *t)
 {
-	return t->node_id != 0 && t->state >= PB__TASK_STATE__TASK_ASSIGNED && !task_is_dead(t);
+	return t->node_id != 0 && t->state >= PB__TASK_STATE__TASK_ASSIGNED && !task_has_ended(t);
 }
 
 static void update_task_counts(struct drain *d, const Pb__Task *t, bool add)
@@ -78,7 +78,7 @@ static void update_task_counts(struct drain *d, const Pb__Task *t, bool add)
 
 static enum wait_kind wait_kind_of(const Pb__Task *t)
 {
-	if (t == NULL || task_is_dead(t))
+	if (t == NULL || task_has_ended(t))
 		return WAIT_NONE;
 	if (t->desired > PB__TASK_STATE__TASK_RUNNING)
 		return t->released ? WAIT_NONE : WAIT_RELEASE;
@@ -124,9 +124,9 @@ void drain_reset(struct drain *d)
 	free_map_and_values(&d->waits);
 	free_map_and_values(&d->progress);
 	omap_fini(&d->task_counts);
-	for (const struct store_head *head;
-	     (head = store_next(d->store, PB__KIND__KIND_TASK, &it)) != NULL;)
-		drain_on_task_changed(d, NULL, (const Pb__Task *)head, head->version);
+	for (const struct store_object *object;
+	     (object = store_next(d->store, PB__KIND__KIND_TASK, &it)) != NULL;)
+		drain_on_task_changed(d, NULL, (const Pb__Task *)object, object->version);
 }
 
 void drain_begin(struct drain *d)
@@ -172,10 +172,10 @@ static uint64_t lowest_applied_index(const struct drain *d, const struct store_t
 	struct store_iter it = {0};
 	uint64_t lowest = UINT64_MAX;
 
-	for (const struct store_head *head;
-	     (head = store_next(d->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, head->id);
-		const struct node_progress *p = omap_get(&d->progress, omap_id(head->id));
+	for (const struct store_object *object;
+	     (object = store_next(d->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, object->id);
+		const struct node_progress *p = omap_get(&d->progress, omap_id(object->id));
 		uint64_t index = p != NULL ? p->index : 0;
 
 		if (n != NULL && n->state == PB__NODE_STATE__NODE_READY && index < lowest)
@@ -192,8 +192,8 @@ static bool peers_have_applied(const struct drain *d, const struct store_tx *tx,
 		uint64_t network_id = t->networks[i]->network_id;
 		struct omap_iter it = omap_seek(&d->task_counts, omap_id(network_id));
 
-		while (omap_next_in(&it, network_id) != NULL)
-			if (!has_applied(d, tx, it.key.b, index))
+		while (omap_next_with_first(&it, network_id) != NULL)
+			if (!has_applied(d, tx, it.key.second, index))
 				return false;
 	}
 	return true;
@@ -252,11 +252,11 @@ static void end_wait(struct store_tx *tx, const Pb__Task *t)
 static void end_skippable_waits(struct store_tx *tx)
 {
 	struct store_iter it = {0};
-	const struct store_head *head;
+	const struct store_object *object;
 	uint64_t id;
 
-	while (store_tx_next_edit(tx, PB__KIND__KIND_TASK, &it, &id, &head)) {
-		const Pb__Task *t = (const Pb__Task *)head;
+	while (store_tx_next_edit(tx, PB__KIND__KIND_TASK, &it, &id, &object)) {
+		const Pb__Task *t = (const Pb__Task *)object;
 
 		/*
 		 * The task is in the transaction already, so editing it again does not disturb the
@@ -275,7 +275,7 @@ void drain_run(struct drain *d, struct store_tx *tx, uint64_t mono_ms, size_t ma
 	end_skippable_waits(tx);
 	for (struct task_wait *w;
 	     (w = omap_next(&it)) != NULL && store_tx_row_count(tx) < max_rows;) {
-		const Pb__Task *t = store_tx_get(tx, PB__KIND__KIND_TASK, it.key.a);
+		const Pb__Task *t = store_tx_get(tx, PB__KIND__KIND_TASK, it.key.first);
 
 		if (w->since_ms == 0)
 			w->since_ms = mono_ms > 0 ? mono_ms : 1;

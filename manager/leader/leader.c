@@ -43,7 +43,7 @@ struct leader {
 	struct store *store;
 	struct store_watcher watcher;
 	struct orch *orch;
-	struct alloc *alloc;
+	struct allocator *alloc;
 	struct sched *sched;
 	struct drain *drain;
 	struct alive *alive;
@@ -74,7 +74,7 @@ static void leader_on_change(void *arg, const struct store_change *c, uint64_t i
 
 	drain_on_change(l->drain, c, index);
 	sched_on_change(l->sched, c);
-	alloc_on_change(l->alloc, c);
+	allocator_on_change(l->alloc, c);
 	if (c->kind == PB__KIND__KIND_NODE)
 		addresses_invalidate(l->addresses);
 	if (!l->leading)
@@ -88,7 +88,7 @@ static void leader_on_change(void *arg, const struct store_change *c, uint64_t i
 static void rebuild_indexes(struct leader *l)
 {
 	sched_reset(l->sched);
-	alloc_reset(l->alloc);
+	allocator_reset(l->alloc);
 }
 
 /* Discards the state derived from a pass that was refused or whose outcome is unknown. */
@@ -134,7 +134,7 @@ struct leader *leader_new(struct store *s, uint64_t seed)
 
 	l->store = s;
 	sw_rand_init(&l->rand, seed);
-	l->alloc = alloc_new(s);
+	l->alloc = allocator_new(s);
 	l->sched = sched_new(s);
 	placement = placement_callbacks(l);
 	l->orch = orch_new(s, &placement);
@@ -170,7 +170,7 @@ void leader_free(struct leader *l)
 	store_unwatch(l->store, &l->watcher);
 	forget_reports_and_heartbeats(l);
 	orch_free(l->orch);
-	alloc_free(l->alloc);
+	allocator_free(l->alloc);
 	sched_free(l->sched);
 	drain_free(l->drain);
 	alive_free(l->alive);
@@ -192,7 +192,7 @@ void leader_begin(struct leader *l, uint64_t mono_ms)
 	alive_start_tracking(l->alive, mono_ms);
 	drain_begin(l->drain);
 	sched_retry_waiting(l->sched);
-	alloc_retry(l->alloc);
+	allocator_retry(l->alloc);
 	rescan_all(l);
 }
 
@@ -347,11 +347,11 @@ static bool update_liveness_of_all_nodes(struct leader *l, struct store_tx *tx)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(l->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+	for (const struct store_object *object;
+	     (object = store_next(l->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		if (store_tx_row_count(tx) >= l->max_rows)
 			return true;
-		update_liveness(l, tx, (const Pb__Node *)head);
+		update_liveness(l, tx, (const Pb__Node *)object);
 	}
 	return false;
 }
@@ -389,7 +389,7 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 	rotation_finish_if_ready(l->store, tx);
 	more_work |= orch_run(l->orch, tx, &l->rand, l->max_rows);
 	drain_run(l->drain, tx, mono_ms, l->max_rows);
-	more_work |= alloc_run(l->alloc, tx, l->max_rows);
+	more_work |= allocator_run(l->alloc, tx, l->max_rows);
 	more_work |= sched_run(l->sched, tx, l->max_rows);
 	l->needs_pass = more_work || l->has_urgent_reports;
 	if (store_tx_is_empty(tx)) {
@@ -482,7 +482,7 @@ uint64_t leader_ms_until_due(const struct leader *l, int64_t wall_ms, uint64_t m
 	return soonest_ms;
 }
 
-const struct alloc *leader_get_allocator(const struct leader *l)
+const struct allocator *leader_get_allocator(const struct leader *l)
 {
 	return l->alloc;
 }

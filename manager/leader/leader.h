@@ -96,7 +96,7 @@ bool leader_is_batching(const struct leader *l);
  */
 uint64_t leader_ms_until_due(const struct leader *l, int64_t wall_ms, uint64_t mono_ms);
 
-const struct alloc *leader_get_allocator(const struct leader *l);
+const struct allocator *leader_get_allocator(const struct leader *l);
 /**
  * Fills `ret` with the IDs of the tasks that should move to spread the service evenly, and returns
  * their number.

@@ -99,7 +99,7 @@ static void apply_status(struct store_tx *tx, const struct report *report)
 	Pb__Task *t;
 
 	if (old == NULL || old->node_id != report->node_id || s->state < old->state ||
-	    old->state < PB__TASK_STATE__TASK_ASSIGNED || task_is_dead(old))
+	    old->state < PB__TASK_STATE__TASK_ASSIGNED || task_has_ended(old))
 		return;
 	if (s->state == old->state && sw_streq(s->message, old->message) &&
 	    s->restarts == old->restarts && s->down == old->down && s->health == old->health)

@@ -6,9 +6,9 @@ static bool any_ready_node_uses_old_ca(const struct store *s, const Pb__Cluster 
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *n = (const Pb__Node *)head;
+	for (const struct store_object *object;
+	     (object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *n = (const Pb__Node *)object;
 
 		if (n->state == PB__NODE_STATE__NODE_READY && n->ca_number != c->ca_number)
 			return true;

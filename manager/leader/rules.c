@@ -3,10 +3,11 @@
 #include "base/mem.h"
 
 /* Returns the rule that the change breaks, or NULL. Neither argument is NULL. */
-typedef const char *rule_check_fn(const struct store_head *old, const struct store_head *updated);
+typedef const char *rule_check_fn(const struct store_object *old,
+				  const struct store_object *updated);
 
-static const char *check_task(const struct store_head *old_head,
-			      const struct store_head *updated_head)
+static const char *check_task(const struct store_object *old_head,
+			      const struct store_object *updated_head)
 {
 	const Pb__Task *old = (const Pb__Task *)old_head, *updated = (const Pb__Task *)updated_head;
 
@@ -21,8 +22,8 @@ static const char *check_task(const struct store_head *old_head,
 	return NULL;
 }
 
-static const char *check_service(const struct store_head *old_head,
-				 const struct store_head *updated_head)
+static const char *check_service(const struct store_object *old_head,
+				 const struct store_object *updated_head)
 {
 	const Pb__Service *old = (const Pb__Service *)old_head;
 	const Pb__Service *updated = (const Pb__Service *)updated_head;
@@ -37,8 +38,8 @@ static const char *check_service(const struct store_head *old_head,
 	return NULL;
 }
 
-static const char *check_node(const struct store_head *old_head,
-			      const struct store_head *updated_head)
+static const char *check_node(const struct store_object *old_head,
+			      const struct store_object *updated_head)
 {
 	const Pb__Node *old = (const Pb__Node *)old_head, *updated = (const Pb__Node *)updated_head;
 
@@ -46,8 +47,8 @@ static const char *check_node(const struct store_head *old_head,
 								  : NULL;
 }
 
-static const char *check_network(const struct store_head *old_head,
-				 const struct store_head *updated_head)
+static const char *check_network(const struct store_object *old_head,
+				 const struct store_object *updated_head)
 {
 	const Pb__Network *old = (const Pb__Network *)old_head;
 	const Pb__Network *updated = (const Pb__Network *)updated_head;

@@ -12,12 +12,12 @@ static const Pb__Node *next_node_with_level(const struct store_tx *tx, struct st
 	const Pb__Node *n;
 
 	do {
-		const struct store_head *head =
+		const struct store_object *object =
 			store_next(store_tx_store(tx), PB__KIND__KIND_NODE, it);
 
-		if (head == NULL)
+		if (object == NULL)
 			return NULL;
-		n = store_tx_get(tx, PB__KIND__KIND_NODE, head->id);
+		n = store_tx_get(tx, PB__KIND__KIND_NODE, object->id);
 	} while (n == NULL || level_of_node(n) == 0);
 	return n;
 }
@@ -64,9 +64,9 @@ uint32_t upgrade_highest_level(const struct store *s)
 	struct store_iter it = {0};
 	uint32_t highest = 0;
 
-	for (const struct store_head *head;
-	     (head = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (level_of_node((const Pb__Node *)head) > highest)
-			highest = level_of_node((const Pb__Node *)head);
+	for (const struct store_object *object;
+	     (object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (level_of_node((const Pb__Node *)object) > highest)
+			highest = level_of_node((const Pb__Node *)object);
 	return highest;
 }

@@ -68,11 +68,12 @@ char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_
 	 * Events are sorted by version (their Raft index) rather than by ID, because IDs depend on
 	 * the clocks of different leaders.
 	 */
-	for (const struct store_head *head;
-	     (head = store_next(s, PB__KIND__KIND_EVENT, &store_it)) != NULL;)
-		if (head->version > hook->delivered &&
-		    matches_filter(hook, (const Pb__Event *)head))
-			omap_set(&undelivered, omap_pair(head->version, head->id), (void *)head);
+	for (const struct store_object *object;
+	     (object = store_next(s, PB__KIND__KIND_EVENT, &store_it)) != NULL;)
+		if (object->version > hook->delivered &&
+		    matches_filter(hook, (const Pb__Event *)object))
+			omap_set(&undelivered, omap_pair(object->version, object->id),
+				 (void *)object);
 	if (omap_count(&undelivered) == 0)
 		return NULL;
 	it = omap_begin(&undelivered);

@@ -38,19 +38,19 @@ static void measure_loads(struct load_table *table, const struct store *s,
 	struct store_iter it = {0};
 
 	table->loads = sw_new_n(struct load, store_count(s, PB__KIND__KIND_NODE) + 1);
-	for (const struct store_head *head;
-	     (head = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (p->is_eligible(r->task, (const Pb__Node *)head))
+	for (const struct store_object *object;
+	     (object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (p->is_eligible(r->task, (const Pb__Node *)object))
 			table->loads[table->n_loads++] = (struct load){
-				.node_id = head->id,
+				.node_id = object->id,
 				.has_room =
-					p->can_move_to(p->arg, svc->id, r->id, head->id, now_ms),
+					p->can_move_to(p->arg, svc->id, r->id, object->id, now_ms),
 			};
 	it = (struct store_iter){0};
 	for (const Pb__Task *t; (t = store_next_service_task(s, svc->id, &it)) != NULL;) {
 		struct load *l = find_load(table, t->node_id);
 
-		if (l != NULL && task_is_live(t) && !t->moving)
+		if (l != NULL && task_counts_as_replica(t) && !t->moving)
 			l->n_tasks++;
 	}
 }
@@ -95,7 +95,7 @@ static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc
 	struct store_iter it = {0};
 
 	for (const Pb__Task *t; (t = store_next_service_task(s, svc->id, &it)) != NULL;) {
-		if (t->node_id != node_id || !task_is_live(t) || t->moving ||
+		if (t->node_id != node_id || !task_counts_as_replica(t) || t->moving ||
 		    t->state != PB__TASK_STATE__TASK_RUNNING || is_chosen(chosen, n_chosen, t->id))
 			continue;
 		if (t->running_ms > latest_start_ms) {
@@ -156,14 +156,14 @@ void balance_reconcile(struct view *v)
 	 * task is moving or starting.
 	 */
 	for (size_t i = 0; i < v->n_tasks; i++)
-		if (task_is_live(v->tasks[i]) &&
+		if (task_counts_as_replica(v->tasks[i]) &&
 		    (v->tasks[i]->moving || v->tasks[i]->state < PB__TASK_STATE__TASK_RUNNING))
 			return;
 	if (orch_plan_moves(v->orch->store, &v->orch->placement, v->service, v->now_ms, MIN_RUN_MS,
 			    &task_id, 1, &due_ms) == 1) {
 		const Pb__Task *t = store_tx_get(v->tx, PB__KIND__KIND_TASK, task_id);
 
-		if (t != NULL && task_is_live(t))
+		if (t != NULL && task_counts_as_replica(t))
 			view_edit_task(v, t)->moving = true;
 	}
 	view_wake_at(v, due_ms);

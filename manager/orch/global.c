@@ -59,10 +59,10 @@ void global_reconcile(struct view *v)
 
 	if (v->revision == NULL)
 		return;
-	for (const struct store_head *head;
-	     (head = store_next(v->orch->store, PB__KIND__KIND_NODE, &it)) != NULL &&
+	for (const struct store_object *object;
+	     (object = store_next(v->orch->store, PB__KIND__KIND_NODE, &it)) != NULL &&
 	     !view_is_tx_full(v);)
-		reconcile_node(v, (const Pb__Node *)head, slot_of_node(v, head->id));
+		reconcile_node(v, (const Pb__Node *)object, slot_of_node(v, object->id));
 	/* Removes the tasks on nodes that no longer exist. */
 	for (size_t i = 0; i < v->n_slots && !view_is_tx_full(v); i++)
 		if (store_tx_get(v->tx, PB__KIND__KIND_NODE, v->slots[i].key) == NULL)

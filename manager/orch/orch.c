@@ -53,9 +53,9 @@ static void mark_all_stacks_dirty(struct orch *o)
 	struct store_iter it = {0};
 
 	mark_stack_dirty(o, 0); /* the objects that belong to no stack */
-	for (const struct store_head *head;
-	     (head = store_next(o->store, PB__KIND__KIND_STACK, &it)) != NULL;)
-		mark_stack_dirty(o, head->id);
+	for (const struct store_object *object;
+	     (object = store_next(o->store, PB__KIND__KIND_STACK, &it)) != NULL;)
+		mark_stack_dirty(o, object->id);
 }
 
 /* True for global services, and for services that rebalance onto new nodes. */
@@ -68,10 +68,10 @@ static void mark_services_depending_on_nodes(struct orch *o)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(o->store, PB__KIND__KIND_SERVICE, &it)) != NULL;)
-		if (depends_on_nodes((const Pb__Service *)head))
-			mark_service_dirty(o, head->id);
+	for (const struct store_object *object;
+	     (object = store_next(o->store, PB__KIND__KIND_SERVICE, &it)) != NULL;)
+		if (depends_on_nodes((const Pb__Service *)object))
+			mark_service_dirty(o, object->id);
 }
 
 /*
@@ -189,7 +189,7 @@ static void standalone_reconcile(struct view *v)
 				 /* wait_for_old */ false);
 		return;
 	}
-	bool exited = task_is_dead(t) && t->state != PB__TASK_STATE__TASK_REJECTED;
+	bool exited = task_has_ended(t) && t->state != PB__TASK_STATE__TASK_REJECTED;
 	bool node_removed =
 		t->node_id != 0 && store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id) == NULL;
 
@@ -234,12 +234,12 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 static void continue_sweep(struct orch *o)
 {
 	while (o->sweeping && omap_count(&o->dirty_services) < MAX_SERVICES_PER_PASS) {
-		const struct store_head *head =
+		const struct store_object *object =
 			store_next_after(o->store, PB__KIND__KIND_SERVICE, o->sweep_cursor);
 
-		o->sweeping = head != NULL;
-		if (head != NULL)
-			mark_service_dirty(o, o->sweep_cursor = head->id);
+		o->sweeping = object != NULL;
+		if (object != NULL)
+			mark_service_dirty(o, o->sweep_cursor = object->id);
 	}
 }
 
@@ -251,9 +251,9 @@ bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t m
 	for (;;) {
 		struct omap_iter it = omap_begin(&o->timers);
 
-		if (omap_next(&it) == NULL || (int64_t)it.key.a > now_ms)
+		if (omap_next(&it) == NULL || (int64_t)it.key.first > now_ms)
 			break;
-		mark_service_dirty(o, it.key.b);
+		mark_service_dirty(o, it.key.second);
 		omap_remove(&o->timers, it.key);
 	}
 	while (omap_count(&o->dirty_stacks) > 0) {
@@ -262,7 +262,7 @@ bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t m
 
 		omap_next(&it);
 		omap_remove(&o->dirty_stacks, it.key);
-		stack_reconcile(&v, it.key.a);
+		stack_reconcile(&v, it.key.first);
 	}
 	continue_sweep(o);
 	for (unsigned n = 0; n < MAX_SERVICES_PER_PASS && store_tx_row_count(tx) < max_rows; n++) {
@@ -271,7 +271,7 @@ bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t m
 		if (omap_next(&it) == NULL)
 			break;
 		omap_remove(&o->dirty_services, it.key);
-		reconcile_service(o, tx, r, it.key.a);
+		reconcile_service(o, tx, r, it.key.first);
 	}
 	return o->sweeping || omap_count(&o->dirty_services) > 0;
 }
@@ -280,5 +280,5 @@ int64_t orch_next_due_ms(const struct orch *o)
 {
 	struct omap_iter it = omap_begin(&o->timers);
 
-	return omap_next(&it) != NULL ? (int64_t)it.key.a : INT64_MAX;
+	return omap_next(&it) != NULL ? (int64_t)it.key.first : INT64_MAX;
 }

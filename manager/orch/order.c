@@ -21,7 +21,8 @@ static bool task_meets_condition(const Pb__Task *t, Pb__Condition c)
 	case PB__CONDITION__SERVICE_COMPLETED:
 		return t->state == PB__TASK_STATE__TASK_COMPLETE;
 	case PB__CONDITION__SERVICE_HEALTHY:
-		return task_is_live(t) && t->state == PB__TASK_STATE__TASK_RUNNING && !t->down;
+		return task_counts_as_replica(t) && t->state == PB__TASK_STATE__TASK_RUNNING &&
+		       !t->down;
 	default:
 		return t->state >= PB__TASK_STATE__TASK_STARTING &&
 		       t->state <= PB__TASK_STATE__TASK_COMPLETE;
@@ -38,7 +39,7 @@ static void count_satisfied_slots(const struct view *v, const Pb__Service *s, Pb
 	*ret_live = 0;
 	for (const Pb__Task *t;
 	     (t = store_next_service_task(v->orch->store, s->id, &it)) != NULL;) {
-		*ret_live += task_is_live(t);
+		*ret_live += task_counts_as_replica(t);
 		if (task_meets_condition(t, c))
 			omap_set(&slots, omap_pair(t->slot, t->slot == 0 ? t->node_id : 0),
 				 v->orch);
@@ -75,10 +76,10 @@ static char *describe_unmet_condition(const struct view *v, const Pb__Dependency
 {
 	static const char *const phrases[] = {"to be started", "to be healthy",
 					      "to complete successfully"};
-	const struct store_head *head =
+	const struct store_object *object =
 		store_find_by_name(v->orch->store, PB__KIND__KIND_SERVICE, d->service);
 	const Pb__Service *s =
-		head != NULL ? store_tx_get(v->tx, PB__KIND__KIND_SERVICE, head->id) : NULL;
+		object != NULL ? store_tx_get(v->tx, PB__KIND__KIND_SERVICE, object->id) : NULL;
 
 	if (s != NULL && is_condition_met(v, s, d->condition))
 		return NULL;
@@ -140,8 +141,8 @@ void order_mark_dependents(struct orch *o, const Pb__Service *s,
 
 	if (omap_count(&o->dependents) == 0)
 		return;
-	hash = dependents_key(s->spec->name, 0).a;
+	hash = dependents_key(s->spec->name, 0).first;
 	it = omap_seek(&o->dependents, omap_id(hash));
-	while (omap_next_in(&it, hash) != NULL)
-		mark(o, it.key.b);
+	while (omap_next_with_first(&it, hash) != NULL)
+		mark(o, it.key.second);
 }

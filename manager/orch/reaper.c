@@ -37,7 +37,7 @@ static bool can_remove(const struct view *v, const Pb__Task *t)
 {
 	const Pb__Node *n;
 
-	if (task_is_dead(t) || t->node_id == 0 || t->state < PB__TASK_STATE__TASK_ASSIGNED)
+	if (task_has_ended(t) || t->node_id == 0 || t->state < PB__TASK_STATE__TASK_ASSIGNED)
 		return true;
 	n = store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id);
 	return n == NULL || n->state == PB__NODE_STATE__NODE_DOWN;
@@ -54,7 +54,7 @@ static void remove_task(struct view *v, size_t i)
  */
 static bool counts_as_history(const Pb__Task *t)
 {
-	return t->desired == PB__TASK_STATE__TASK_SHUTDOWN && task_is_dead(t) &&
+	return t->desired == PB__TASK_STATE__TASK_SHUTDOWN && task_has_ended(t) &&
 	       (t->run == 0 || t->state != PB__TASK_STATE__TASK_COMPLETE);
 }
 
@@ -77,7 +77,7 @@ static void trim_slot(struct view *v, const struct slot *s, int64_t n_to_keep)
 			   i + 1 < s->n_tasks) {
 			remove_task(v, (size_t)(&s->tasks[i] - v->tasks));
 			n_history--;
-		} else if (t->desired > PB__TASK_STATE__TASK_RUNNING && !task_is_dead(t) &&
+		} else if (t->desired > PB__TASK_STATE__TASK_RUNNING && !task_has_ended(t) &&
 			   t->state < PB__TASK_STATE__TASK_ASSIGNED) {
 			/*
 			 * The task was stopped before it was placed, so there is no node that could

@@ -69,7 +69,7 @@ static uint32_t failure_streak(const struct slot *s, const Pb__Task *dead)
 	for (size_t i = s->n_tasks; i-- > 0;) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (t->revision_id != dead->revision_id || !task_is_dead(t))
+		if (t->revision_id != dead->revision_id || !task_has_ended(t))
 			continue;
 		is_only_dead_task = is_only_dead_task && t == dead;
 		if (lifetime_ms(t) >= STABLE_LIFETIME_MS)
@@ -92,7 +92,7 @@ bool restart_is_needed(const struct view *v, const struct slot *s, const Pb__Tas
 					     ? v->revision->task->restart
 					     : NULL;
 	/* The restart of a lost task is neither counted nor delayed. */
-	bool lost = !task_is_dead(dead) || dead->state == PB__TASK_STATE__TASK_ORPHANED ||
+	bool lost = !task_has_ended(dead) || dead->state == PB__TASK_STATE__TASK_ORPHANED ||
 		    dead->state == PB__TASK_STATE__TASK_SHUTDOWN;
 	bool ran_long_enough = lifetime_ms(dead) >= STABLE_LIFETIME_MS;
 

@@ -74,7 +74,7 @@ static const Pb__Task *find_live(const struct view *v, const struct slot *s)
 static void stop_other_tasks(struct view *v, const struct slot *s, const Pb__Task *completed)
 {
 	for (size_t i = 0; i < s->n_tasks; i++)
-		if (s->tasks[i] != completed && task_is_live(s->tasks[i]))
+		if (s->tasks[i] != completed && task_counts_as_replica(s->tasks[i]))
 			view_stop_task(v, s->tasks[i], PB__TASK_STATE__TASK_SHUTDOWN);
 }
 
@@ -178,18 +178,18 @@ static void add_node_slots(struct view *v, const struct run_view *r, struct tall
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(v->orch->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+	for (const struct store_object *object;
+	     (object = store_next(v->orch->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		bool has_slot = false;
 
 		for (size_t i = 0; i < r->n_slots; i++)
-			has_slot |= r->slots[i].key == head->id;
+			has_slot |= r->slots[i].key == object->id;
 		if (has_slot ||
-		    !v->orch->placement.is_eligible(v->revision->task, (const Pb__Node *)head))
+		    !v->orch->placement.is_eligible(v->revision->task, (const Pb__Node *)object))
 			continue;
 		if (!may_create_task(v, tally))
 			return;
-		view_create_task(v, head->id, /* not_before_ms */ 0, /* attempt */ 0,
+		view_create_task(v, object->id, /* not_before_ms */ 0, /* attempt */ 0,
 				 /* wait_for_old */ false);
 		tally->live++;
 	}

@@ -62,7 +62,7 @@ static bool is_stopping(struct view *v, const Pb__Task *t)
 {
 	int64_t timeout_ms = stop_grace_ms(v, t) + STOP_MARGIN_MS;
 
-	if (t->desired <= PB__TASK_STATE__TASK_RUNNING || task_is_dead(t) || t->node_id == 0 ||
+	if (t->desired <= PB__TASK_STATE__TASK_RUNNING || task_has_ended(t) || t->node_id == 0 ||
 	    view_is_node_lost(v, t))
 		return false;
 	if (t->updated_ms + timeout_ms <= v->now_ms)
@@ -88,7 +88,7 @@ void slot_retire_dead_tasks(struct view *v, const struct slot *s)
 		if (t->desired <= PB__TASK_STATE__TASK_RUNNING && !view_task_is_live(v, t))
 			view_stop_task(v, t, PB__TASK_STATE__TASK_SHUTDOWN);
 		t = s->tasks[i];
-		if (t->node_id != 0 && !task_is_dead(t) &&
+		if (t->node_id != 0 && !task_has_ended(t) &&
 		    store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id) == NULL) {
 			Pb__Task *edited = view_edit_task(v, t);
 

@@ -52,10 +52,10 @@ static bool is_used_by_revision(const struct view *v, uint64_t object_id)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(v->orch->store, PB__KIND__KIND_REVISION, &it)) != NULL;)
-		if (store_tx_get(v->tx, PB__KIND__KIND_REVISION, head->id) != NULL &&
-		    revision_uses((const Pb__Revision *)head, object_id))
+	for (const struct store_object *object;
+	     (object = store_next(v->orch->store, PB__KIND__KIND_REVISION, &it)) != NULL;)
+		if (store_tx_get(v->tx, PB__KIND__KIND_REVISION, object->id) != NULL &&
+		    revision_uses((const Pb__Revision *)object, object_id))
 			return true;
 	return false;
 }
@@ -74,16 +74,16 @@ static bool remove_unused_objects(struct view *v, uint64_t stack_id, bool removi
 	for (size_t k = 0; k < SW_COUNT(kinds); k++) {
 		struct store_iter it = {0};
 
-		for (const struct store_head *head;
-		     (head = store_next(v->orch->store, kinds[k], &it)) != NULL;) {
-			if (store_stack_id_of(kinds[k], head) != stack_id ||
-			    (!removing && !store_is_retired(kinds[k], head)))
+		for (const struct store_object *object;
+		     (object = store_next(v->orch->store, kinds[k], &it)) != NULL;) {
+			if (store_stack_id_of(kinds[k], object) != stack_id ||
+			    (!removing && !store_is_retired(kinds[k], object)))
 				continue;
-			if (is_used_by_revision(v, head->id) ||
-			    (!removing && is_used_by_generation(v, stack_id, head->id)))
+			if (is_used_by_revision(v, object->id) ||
+			    (!removing && is_used_by_generation(v, stack_id, object->id)))
 				any_left = true;
 			else
-				store_tx_remove(v->tx, kinds[k], head->id);
+				store_tx_remove(v->tx, kinds[k], object->id);
 		}
 	}
 	return !any_left;

@@ -271,7 +271,7 @@ static void wake_for_drains(struct view *v)
 	for (size_t i = 0; i < v->n_tasks; i++) {
 		const Pb__Node *n;
 
-		if (v->tasks[i]->node_id == 0 || !task_is_live(v->tasks[i]))
+		if (v->tasks[i]->node_id == 0 || !task_counts_as_replica(v->tasks[i]))
 			continue;
 		n = store_tx_get(v->tx, PB__KIND__KIND_NODE, v->tasks[i]->node_id);
 		if (n != NULL)

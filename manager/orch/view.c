@@ -181,8 +181,8 @@ bool view_task_is_live(const struct view *v, const Pb__Task *t)
 {
 	const Pb__Node *n;
 
-	if (!task_is_live(t) || t->node_id == 0)
-		return task_is_live(t);
+	if (!task_counts_as_replica(t) || t->node_id == 0)
+		return task_counts_as_replica(t);
 	n = node_of(v, t);
 	if (is_node_lost(v, n))
 		return false;

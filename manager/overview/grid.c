@@ -112,11 +112,12 @@ static void count_revision_tasks(struct reply_builder *b, const struct service_v
 		revision->task != NULL ? revision->task->reservations : NULL;
 	struct omap_iter it = omap_seek(&b->overview->tally.cells, omap_id(revision->id));
 
-	for (const struct tally_cell *cell; (cell = omap_next_in(&it, revision->id)) != NULL;) {
+	for (const struct tally_cell *cell;
+	     (cell = omap_next_with_first(&it, revision->id)) != NULL;) {
 		/* The key of a single node's column is the node's ID. For others, `n` is NULL. */
-		const Pb__Node *n = store_node(b->overview->store, it.key.b);
+		const Pb__Node *n = store_node(b->overview->store, it.key.second);
 		bool down = n != NULL && node_is_down(n);
-		int index = cell_index(b->reply, it.key.b);
+		int index = cell_index(b->reply, it.key.second);
 
 		if (index == AXIS_HIDDEN)
 			continue;

@@ -53,7 +53,7 @@ static const char *task_is_or_tasks_are(uint64_t n)
  * later.
  */
 static Pb__Need *need_new(struct reply_builder *b, Pb__NeedKind kind, int64_t since_ms,
-			  char *takes_title)
+			  char *owned_title)
 {
 	Pb__OverviewReply *r = b->reply;
 	Pb__Need *need = msg_new(&pb__need__descriptor);
@@ -61,7 +61,7 @@ static Pb__Need *need_new(struct reply_builder *b, Pb__NeedKind kind, int64_t si
 
 	need->kind = kind;
 	need->since_ms = since_ms;
-	need->title = takes_title;
+	need->title = owned_title;
 	if (r->n_needs > NEEDS_MAX)
 		msg_free(&r->needs[--r->n_needs]->base);
 	for (position = r->n_needs++; position > 0 && r->needs[position - 1]->kind > kind;
@@ -171,7 +171,7 @@ static void near_miss_on_result(void *arg, const struct sched_node_result *resul
 		return;
 	m->fit_score = fit_score;
 	snprintf(m->text, sizeof m->text, "The closest fit is %s, which is short of %s.",
-		 store_name_of(PB__KIND__KIND_NODE, (const struct store_head *)result->node),
+		 store_name_of(PB__KIND__KIND_NODE, (const struct store_object *)result->node),
 		 result->detail);
 }
 
@@ -396,9 +396,9 @@ static char *summarize_nodes(const struct store *s)
 	size_t total = store_count(s, PB__KIND__KIND_NODE), ready = 0;
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
-		ready += ((const Pb__Node *)head)->state == PB__NODE_STATE__NODE_READY;
+	for (const struct store_object *object;
+	     (object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
+		ready += ((const Pb__Node *)object)->state == PB__NODE_STATE__NODE_READY;
 	return sw_asprintf("%s of %s %s up.", format_number(ready).s, format_number(total).s,
 			   total == 1 ? "node is" : "nodes are");
 }

@@ -98,23 +98,23 @@ static char *hostname_stem(const char *name)
 /* Groups the nodes by zone if most of them have one, and by hostname stem otherwise. */
 static void sort_nodes(struct overview *o)
 {
-	const struct store_head *head;
+	const struct store_object *object;
 	size_t n_with_zone = 0;
 	bool by_zone;
 
 	for (struct store_iter it = {0};
-	     (head = store_next(o->store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		n_with_zone += !sw_is_empty(zone_of(o, (const Pb__Node *)head));
+	     (object = store_next(o->store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		n_with_zone += !sw_is_empty(zone_of(o, (const Pb__Node *)object));
 	by_zone = 2 * n_with_zone > store_count(o->store, PB__KIND__KIND_NODE);
 	axis_clear(&o->nodes);
 	for (struct store_iter it = {0};
-	     (head = store_next(o->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const char *name = store_name_of(PB__KIND__KIND_NODE, head);
+	     (object = store_next(o->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const char *name = store_name_of(PB__KIND__KIND_NODE, object);
 		sw_autofree char *stem = hostname_stem(name);
-		struct sw_id_text id = sw_id(head->id);
+		struct sw_id_text id = sw_id(object->id);
 
-		axis_add(&o->nodes, head->id,
-			 by_zone ? zone_of(o, (const Pb__Node *)head) ?: "" : stem,
+		axis_add(&o->nodes, object->id,
+			 by_zone ? zone_of(o, (const Pb__Node *)object) ?: "" : stem,
 			 name[0] != 0 ? name : id.s);
 	}
 	axis_sort(&o->nodes);
@@ -127,9 +127,9 @@ static void sort_services(struct overview *o)
 	struct store_iter it = {0};
 
 	axis_clear(&o->services);
-	for (const struct store_head *head;
-	     (head = store_next(o->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
-		const Pb__Service *s = (const Pb__Service *)head;
+	for (const struct store_object *object;
+	     (object = store_next(o->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
+		const Pb__Service *s = (const Pb__Service *)object;
 		const Pb__Stack *stack = store_stack(o->store, s->stack_id);
 
 		axis_add(&o->services, s->id, stack != NULL ? stack->name : "", s->spec->name);

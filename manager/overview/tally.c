@@ -6,9 +6,9 @@
 
 enum tally_class tally_class_of(const Pb__Task *task)
 {
-	if (task_is_dead(task))
+	if (task_has_ended(task))
 		return TALLY_ENDED;
-	if (!task_is_live(task))
+	if (!task_counts_as_replica(task))
 		return TALLY_STOPPING;
 	if (task->down || task->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY)
 		return TALLY_DEGRADED;
@@ -100,9 +100,9 @@ void tally_drop_removed_nodes(struct tally *t)
 {
 	/* Start at 1 to skip node 0, which stands for the unplaced tasks. */
 	for (struct omap_iter it = omap_seek(&t->columns, omap_id(1)); omap_next(&it) != NULL;) {
-		if (store_node(t->store, it.key.a) != NULL)
+		if (store_node(t->store, it.key.first) != NULL)
 			continue;
-		tally_count_node(t, it.key.a, -1);
+		tally_count_node(t, it.key.first, -1);
 		free(omap_remove(&t->columns, it.key));
 		it = omap_seek(&t->columns, it.key);
 	}
@@ -118,8 +118,8 @@ bool tally_is_superseded(const struct tally *t, const Pb__Task *task)
 	uint64_t slot = slot_hash(task);
 
 	for (struct omap_iter it = omap_seek(&t->slots, omap_id(slot));
-	     omap_next_in(&it, slot) != NULL;) {
-		const Pb__Task *other = store_task(t->store, it.key.b);
+	     omap_next_with_first(&it, slot) != NULL;) {
+		const Pb__Task *other = store_task(t->store, it.key.second);
 
 		if (other->created_ms > task->created_ms &&
 		    other->state >= PB__TASK_STATE__TASK_RUNNING)

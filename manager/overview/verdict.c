@@ -71,7 +71,8 @@ static void verdict_add_revision(struct service_verdict *v, const struct tally *
 {
 	struct omap_iter it = omap_seek(&t->cells, omap_id(revision_id));
 
-	for (const struct tally_cell *cell; (cell = omap_next_in(&it, revision_id)) != NULL;) {
+	for (const struct tally_cell *cell;
+	     (cell = omap_next_with_first(&it, revision_id)) != NULL;) {
 		verdict_add_counts_to_cell(v, revision_id, cell, &v->total);
 		for (int class = 0; class < TALLY_STOPPING; class ++)
 			v->desired += cell->tasks[class];
@@ -80,11 +81,11 @@ static void verdict_add_revision(struct service_verdict *v, const struct tally *
 	if (v->service->one_off || v->service->removing)
 		return;
 	for (it = omap_seek(&t->troubled_tasks, omap_id(revision_id));
-	     omap_next_in(&it, revision_id) != NULL;)
-		verdict_add_troubled_task(v, t, store_task(t->store, it.key.b), now_ms);
+	     omap_next_with_first(&it, revision_id) != NULL;)
+		verdict_add_troubled_task(v, t, store_task(t->store, it.key.second), now_ms);
 	it = omap_seek(&t->waiting, omap_id(revision_id));
-	if (omap_next_in(&it, revision_id) != NULL)
-		v->waiting_task = store_task(t->store, it.key.b);
+	if (omap_next_with_first(&it, revision_id) != NULL)
+		v->waiting_task = store_task(t->store, it.key.second);
 }
 
 void verdict_init(struct service_verdict *v, const struct tally *t, const Pb__Service *s,

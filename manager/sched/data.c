@@ -186,7 +186,7 @@ static void consider_copy(struct search *search, const Pb__VolumeCopy *c, const 
 static void consider_copies(struct search *search, const char *volume)
 {
 	struct store_iter it = {0}, tx_it = {0};
-	const struct store_head *head;
+	const struct store_object *object;
 	uint64_t id;
 
 	for (const Pb__VolumeCopy *c;
@@ -197,8 +197,8 @@ static void consider_copies(struct search *search, const char *volume)
 				      : c,
 			      volume);
 	while (search->tx != NULL &&
-	       store_tx_next_edit(search->tx, PB__KIND__KIND_VOLUME_COPY, &tx_it, &id, &head))
-		consider_copy(search, (const Pb__VolumeCopy *)head, volume);
+	       store_tx_next_edit(search->tx, PB__KIND__KIND_VOLUME_COPY, &tx_it, &id, &object))
+		consider_copy(search, (const Pb__VolumeCopy *)object, volume);
 }
 
 static const Pb__Service *service_of(const struct search *search, uint64_t id)
@@ -248,7 +248,8 @@ static void consider_task(struct search *search, const Pb__Task *other, const ch
 	char **names;
 
 	if (s == NULL || r == NULL || (other->service_id == search->task->service_id && !shared) ||
-	    other->node_id == 0 || s->stack_id != search->service->stack_id || !task_is_live(other))
+	    other->node_id == 0 || s->stack_id != search->service->stack_id ||
+	    !task_counts_as_replica(other))
 		return;
 	names = local_data_volumes(s, r->task, other);
 	if (sw_strv_has(names, volume))

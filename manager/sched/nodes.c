@@ -257,7 +257,7 @@ static void forget_failures(struct sched *s, uint64_t revision_id)
 {
 	struct omap_iter it = omap_seek(&s->failures, omap_id(revision_id));
 
-	for (struct failures *f; (f = omap_next_in(&it, revision_id)) != NULL;) {
+	for (struct failures *f; (f = omap_next_with_first(&it, revision_id)) != NULL;) {
 		omap_remove(&s->failures, it.key);
 		free(f);
 		it = omap_seek(&s->failures, omap_id(revision_id));
@@ -294,13 +294,13 @@ void sched_reset(struct sched *s)
 	struct store_iter it = {0};
 
 	sched_clear(s);
-	for (const struct store_head *head;
-	     (head = store_next(s->store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		add_node(s, (const Pb__Node *)head);
+	for (const struct store_object *object;
+	     (object = store_next(s->store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		add_node(s, (const Pb__Node *)object);
 	it = (struct store_iter){0};
-	for (const struct store_head *head;
-	     (head = store_next(s->store, PB__KIND__KIND_TASK, &it)) != NULL;)
-		sched_on_task_changed(s, NULL, (const Pb__Task *)head);
+	for (const struct store_object *object;
+	     (object = store_next(s->store, PB__KIND__KIND_TASK, &it)) != NULL;)
+		sched_on_task_changed(s, NULL, (const Pb__Task *)object);
 	sched_retry_waiting(s);
 }
 

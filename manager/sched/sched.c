@@ -417,12 +417,12 @@ static struct waiting_task *collect_waiting_tasks(struct sched *s, struct store_
 	struct waiting_task *waiting = NULL;
 	size_t n = 0, cap = 0;
 	struct store_iter it = {0};
-	const struct store_head *head;
+	const struct store_object *object;
 	struct omap_iter pending_it = omap_begin(&s->pending);
 	uint64_t id;
 
-	while (store_tx_next_edit(tx, PB__KIND__KIND_TASK, &it, &id, &head)) {
-		const Pb__Task *t = (const Pb__Task *)head;
+	while (store_tx_next_edit(tx, PB__KIND__KIND_TASK, &it, &id, &object)) {
+		const Pb__Task *t = (const Pb__Task *)object;
 
 		if (!needs_node(t))
 			continue;

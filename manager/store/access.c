@@ -14,9 +14,9 @@ bool access_is_revoked(const struct store *s, const char *name)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(s, PB__KIND__KIND_REVOCATION, &it)) != NULL;)
-		if (sw_streq(((const Pb__Revocation *)head)->subject, name))
+	for (const struct store_object *object;
+	     (object = store_next(s, PB__KIND__KIND_REVOCATION, &it)) != NULL;)
+		if (sw_streq(((const Pb__Revocation *)object)->subject, name))
 			return true;
 	return false;
 }

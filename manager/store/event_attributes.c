@@ -60,9 +60,11 @@ static void add_service_attributes(Pb__Event *e, const Pb__Service *before,
 			   after->spec->task->standalone->name);
 }
 
-void event_add_attributes(Pb__Event *e, const struct store_head *old, const struct store_head *new)
+void event_add_attributes(Pb__Event *e, const struct store_object *old,
+			  const struct store_object *new)
 {
-	const struct store_head *before = old != NULL ? old : new, *after = new != NULL ? new : old;
+	const struct store_object *before = old != NULL ? old : new,
+				  *after = new != NULL ? new : old;
 
 	if (before != NULL && before->base.descriptor == &pb__node__descriptor)
 		add_node_attributes(e, (const Pb__Node *)before, (const Pb__Node *)after);

@@ -10,4 +10,5 @@
  * Adds the attributes to `e`. `old` is NULL if the object was created, and `new` is NULL if it was
  * removed. Both are NULL if the event has no object.
  */
-void event_add_attributes(Pb__Event *e, const struct store_head *old, const struct store_head *new);
+void event_add_attributes(Pb__Event *e, const struct store_object *old,
+			  const struct store_object *new);

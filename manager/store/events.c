@@ -18,7 +18,7 @@ enum {
 
 /* The event for one change, before it is added to the transaction. */
 struct draft {
-	const struct store_head *old, *new;
+	const struct store_object *old, *new;
 	const char *action;    /* NULL if there is nothing to report */
 	const char *message;   /* may point into the objects */
 	char message_buf[160]; /* used as the message if `message` is NULL */
@@ -26,7 +26,7 @@ struct draft {
 
 /* ---- events for a changed object ---- */
 
-static void draft_node_event(const struct store_head *old, const struct store_head *new,
+static void draft_node_event(const struct store_object *old, const struct store_object *new,
 			     struct draft *draft)
 {
 	static const char *const states[] = {"unknown", "ready", "down", "disconnected"};
@@ -46,7 +46,7 @@ static void draft_node_event(const struct store_head *old, const struct store_he
 	}
 }
 
-static void draft_stack_event(const struct store_head *old, const struct store_head *new,
+static void draft_stack_event(const struct store_object *old, const struct store_object *new,
 			      struct draft *draft)
 {
 	const Pb__Stack *before = (const Pb__Stack *)old, *after = (const Pb__Stack *)new;
@@ -58,7 +58,7 @@ static void draft_stack_event(const struct store_head *old, const struct store_h
 		 after->generation);
 }
 
-static void draft_service_event(const struct store_head *old, const struct store_head *new,
+static void draft_service_event(const struct store_object *old, const struct store_object *new,
 				struct draft *draft)
 {
 	const Pb__Service *before = (const Pb__Service *)old, *after = (const Pb__Service *)new;
@@ -84,7 +84,7 @@ static void draft_service_event(const struct store_head *old, const struct store
 	}
 }
 
-static void draft_task_event(const struct store_head *old, const struct store_head *new,
+static void draft_task_event(const struct store_object *old, const struct store_object *new,
 			     struct draft *draft)
 {
 	const Pb__Task *before = (const Pb__Task *)old, *after = (const Pb__Task *)new;
@@ -97,7 +97,7 @@ static void draft_task_event(const struct store_head *old, const struct store_he
 	draft->message = after->message;
 }
 
-static void draft_cluster_event(const struct store_head *old, const struct store_head *new,
+static void draft_cluster_event(const struct store_object *old, const struct store_object *new,
 				struct draft *draft)
 {
 	const Pb__Cluster *before = (const Pb__Cluster *)old, *after = (const Pb__Cluster *)new;
@@ -116,7 +116,7 @@ static void draft_cluster_event(const struct store_head *old, const struct store
 static const struct {
 	Pb__Kind kind;
 	bool reports_lifecycle; /* creation and removal cause events */
-	void (*draft_update_event)(const struct store_head *old, const struct store_head *new,
+	void (*draft_update_event)(const struct store_object *old, const struct store_object *new,
 				   struct draft *draft);
 } tracked_kinds[] = {
 	{PB__KIND__KIND_NODE, true, draft_node_event},
@@ -180,19 +180,19 @@ static void add_draft(struct store_tx *tx, struct sw_rand *rand, const char *kin
 }
 
 static char *event_subject_name(const struct store_tx *tx, Pb__Kind kind,
-				const struct store_head *head)
+				const struct store_object *object)
 {
-	const Pb__Task *t = (const Pb__Task *)head;
+	const Pb__Task *t = (const Pb__Task *)object;
 	const Pb__Service *s;
 
 	if (kind != PB__KIND__KIND_TASK)
-		return sw_strdup(store_name_of(kind, head));
+		return sw_strdup(store_name_of(kind, object));
 	s = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id);
 	return sw_asprintf("%s.%u", s != NULL ? s->spec->name : "?", t->slot);
 }
 
-static void draft_event(size_t kind_index, const struct store_head *old,
-			const struct store_head *new, struct draft *draft)
+static void draft_event(size_t kind_index, const struct store_object *old,
+			const struct store_object *new, struct draft *draft)
 {
 	if (old == NULL && tracked_kinds[kind_index].reports_lifecycle)
 		draft->action = "create";
@@ -236,25 +236,25 @@ void events_record_changes(struct store_tx *tx, struct sw_rand *rand)
 
 void events_set_actor(struct store_tx *tx, const char *actor)
 {
-	const struct store_head *head;
+	const struct store_object *object;
 	uint64_t id;
 
 	for (struct store_iter it = {0};
-	     store_tx_next_edit(tx, PB__KIND__KIND_EVENT, &it, &id, &head);)
-		if (head != NULL)
-			msg_set_str(&((Pb__Event *)head)->actor, actor);
+	     store_tx_next_edit(tx, PB__KIND__KIND_EVENT, &it, &id, &object);)
+		if (object != NULL)
+			msg_set_str(&((Pb__Event *)object)->actor, actor);
 	for (struct store_iter it = {0};
-	     store_tx_next_edit(tx, PB__KIND__KIND_SERVICE, &it, &id, &head);)
-		if (head != NULL && ((Pb__Service *)head)->removing)
-			msg_set_str(&((Pb__Service *)head)->removed_by, actor);
+	     store_tx_next_edit(tx, PB__KIND__KIND_SERVICE, &it, &id, &object);)
+		if (object != NULL && ((Pb__Service *)object)->removing)
+			msg_set_str(&((Pb__Service *)object)->removed_by, actor);
 	for (struct store_iter it = {0};
-	     store_tx_next_edit(tx, PB__KIND__KIND_STACK, &it, &id, &head);)
-		if (head != NULL && ((Pb__Stack *)head)->removing)
-			msg_set_str(&((Pb__Stack *)head)->removed_by, actor);
+	     store_tx_next_edit(tx, PB__KIND__KIND_STACK, &it, &id, &object);)
+		if (object != NULL && ((Pb__Stack *)object)->removing)
+			msg_set_str(&((Pb__Stack *)object)->removed_by, actor);
 	for (struct store_iter it = {0};
-	     store_tx_next_edit(tx, PB__KIND__KIND_STACK_GENERATION, &it, &id, &head);)
-		if (head != NULL && store_stack_generation(store_tx_store(tx), id) == NULL)
-			msg_set_str(&((Pb__StackGeneration *)head)->actor, actor);
+	     store_tx_next_edit(tx, PB__KIND__KIND_STACK_GENERATION, &it, &id, &object);)
+		if (object != NULL && store_stack_generation(store_tx_store(tx), id) == NULL)
+			msg_set_str(&((Pb__StackGeneration *)object)->actor, actor);
 }
 
 void events_trim(struct store_tx *tx)
@@ -262,14 +262,14 @@ void events_trim(struct store_tx *tx)
 	const struct store *store = store_tx_store(tx);
 	size_t n = store_count(store, PB__KIND__KIND_EVENT);
 	struct store_iter it = {0};
-	const struct store_head *head;
+	const struct store_object *object;
 
 	if (n <= EVENTS_KEPT + TRIM_SLACK)
 		return;
 	for (size_t i = 0; i < 2 * TRIM_SLACK && n - i > EVENTS_KEPT &&
-			   (head = store_next(store, PB__KIND__KIND_EVENT, &it)) != NULL;
+			   (object = store_next(store, PB__KIND__KIND_EVENT, &it)) != NULL;
 	     i++)
-		store_tx_remove(tx, PB__KIND__KIND_EVENT, head->id);
+		store_tx_remove(tx, PB__KIND__KIND_EVENT, object->id);
 }
 
 int events_check_name(const char *name, struct sw_error *err)

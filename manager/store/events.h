@@ -15,7 +15,7 @@ struct event {
 	uint64_t object_id; /* the object's ID, or 0 if there is no object */
 	const char *name, *message;
 	/** The object before and after the change, for the attributes; either may be NULL. */
-	const struct store_head *old, *new;
+	const struct store_object *old, *new;
 };
 /** Adds one event. Call this for events that events_record_changes cannot derive from a change. */
 void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *event);

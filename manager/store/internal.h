@@ -3,7 +3,7 @@
 
 #include "manager/store/store.h"
 
-/* The objects of one kind. All maps hold struct store_obj; the comments show their keys. */
+/* The objects of one kind. All maps hold struct store_item; the comments show their keys. */
 struct table {
 	struct omap by_id;     /* (id, 0) */
 	struct omap by_name;   /* (hash of name, id) */
@@ -23,10 +23,10 @@ struct store {
 	uint32_t supported_level; /* the newest usable state version (proto/level.h) */
 };
 
-struct store_obj *store_obj_new(Pb__Kind kind, struct store_head *takes_head);
-void store_obj_unref(struct store_obj *o);
+struct store_item *store_item_new(Pb__Kind kind, struct store_object *owned_object);
+void store_item_unref(struct store_item *o);
 /** Inserts or replaces an object, without notifying the watchers. */
-void store_put(struct store *s, struct store_obj *takes_obj);
+void store_put(struct store *s, struct store_item *owned_obj);
 /** Empties the store and sets its index, without notifying the watchers. */
 void store_reset(struct store *s, uint64_t index);
 void store_notify_reset(struct store *s);

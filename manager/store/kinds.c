@@ -6,46 +6,46 @@
 
 #include <string.h>
 
-/* The generated structs must begin with the members of struct store_head. */
-#define X(KIND, name, type)                                                                      \
-	_Static_assert(                                                                          \
-		offsetof(type, id) == offsetof(struct store_head, id) &&                         \
-			offsetof(type, version) == offsetof(struct store_head, version) &&       \
-			offsetof(type, created_ms) == offsetof(struct store_head, created_ms) && \
-			offsetof(type, updated_ms) == offsetof(struct store_head, updated_ms),   \
+/* The generated structs must begin with the members of struct store_object. */
+#define X(KIND, name, type)                                                                        \
+	_Static_assert(                                                                            \
+		offsetof(type, id) == offsetof(struct store_object, id) &&                         \
+			offsetof(type, version) == offsetof(struct store_object, version) &&       \
+			offsetof(type, created_ms) == offsetof(struct store_object, created_ms) && \
+			offsetof(type, updated_ms) == offsetof(struct store_object, updated_ms),   \
 		#type " does not start with an object header");
 STORE_KINDS(X)
 #undef X
 
-static const char *node_name(const struct store_head *head)
+static const char *node_name(const struct store_object *object)
 {
-	const Pb__Node *n = (const Pb__Node *)head;
+	const Pb__Node *n = (const Pb__Node *)object;
 
 	return n->description != NULL ? n->description->hostname : "";
 }
 
-static const char *stack_name(const struct store_head *head)
+static const char *stack_name(const struct store_object *object)
 {
-	return ((const Pb__Stack *)head)->name;
+	return ((const Pb__Stack *)object)->name;
 }
 
-static const char *operator_name(const struct store_head *head)
+static const char *operator_name(const struct store_object *object)
 {
-	return ((const Pb__Operator *)head)->name;
+	return ((const Pb__Operator *)object)->name;
 }
 
-static const char *cluster_name(const struct store_head *head)
+static const char *cluster_name(const struct store_object *object)
 {
-	return ((const Pb__Cluster *)head)->name;
+	return ((const Pb__Cluster *)object)->name;
 }
 
 /* Defines a function, such as service_name, that returns the name in an object's spec. */
-#define DEFINE_NAME_GETTER(kind, type)                                 \
-	static const char *kind##_name(const struct store_head *head)  \
-	{                                                              \
-		const type *object = (const type *)head;               \
-                                                                       \
-		return object->spec != NULL ? object->spec->name : ""; \
+#define DEFINE_NAME_GETTER(kind, type)                                    \
+	static const char *kind##_name(const struct store_object *stored) \
+	{                                                                 \
+		const type *object = (const type *)stored;                \
+                                                                          \
+		return object->spec != NULL ? object->spec->name : "";    \
 	}
 DEFINE_NAME_GETTER(service, Pb__Service)
 DEFINE_NAME_GETTER(network, Pb__Network)
@@ -54,34 +54,34 @@ DEFINE_NAME_GETTER(config, Pb__Config)
 DEFINE_NAME_GETTER(volume, Pb__Volume)
 DEFINE_NAME_GETTER(registry, Pb__Registry)
 
-static uint64_t task_service_id(const struct store_head *head)
+static uint64_t task_service_id(const struct store_object *stored)
 {
-	return ((const Pb__Task *)head)->service_id;
+	return ((const Pb__Task *)stored)->service_id;
 }
 
-static uint64_t task_node_id(const struct store_head *head)
+static uint64_t task_node_id(const struct store_object *object)
 {
-	return ((const Pb__Task *)head)->node_id;
+	return ((const Pb__Task *)object)->node_id;
 }
 
-static uint64_t revision_service_id(const struct store_head *head)
+static uint64_t revision_service_id(const struct store_object *object)
 {
-	return ((const Pb__Revision *)head)->service_id;
+	return ((const Pb__Revision *)object)->service_id;
 }
 
-static uint64_t generation_stack_id(const struct store_head *head)
+static uint64_t generation_stack_id(const struct store_object *object)
 {
-	return ((const Pb__StackGeneration *)head)->stack_id;
+	return ((const Pb__StackGeneration *)object)->stack_id;
 }
 
-static uint64_t service_stack_id(const struct store_head *head)
+static uint64_t service_stack_id(const struct store_object *object)
 {
-	return ((const Pb__Service *)head)->stack_id;
+	return ((const Pb__Service *)object)->stack_id;
 }
 
-static uint64_t volume_copy_name_hash(const struct store_head *head)
+static uint64_t volume_copy_name_hash(const struct store_object *object)
 {
-	return sw_hash_str(((const Pb__VolumeCopy *)head)->name);
+	return sw_hash_str(((const Pb__VolumeCopy *)object)->name);
 }
 
 /*
@@ -130,32 +130,32 @@ const struct store_kind store_kinds[STORE_KIND_COUNT] = {
 STORE_KINDS(X)
 #undef X
 
-const char *store_name_of(Pb__Kind kind, const struct store_head *head)
+const char *store_name_of(Pb__Kind kind, const struct store_object *object)
 {
 	/*
 	 * Host names are shown as the names of nodes, but they are not indexed, because two nodes
 	 * may share one.
 	 */
 	if (kind == PB__KIND__KIND_NODE)
-		return node_name(head);
-	return store_kinds[kind].name_of != NULL ? store_kinds[kind].name_of(head) : "";
+		return node_name(object);
+	return store_kinds[kind].name_of != NULL ? store_kinds[kind].name_of(object) : "";
 }
 
-uint64_t store_stack_id_of(Pb__Kind kind, const struct store_head *head)
+uint64_t store_stack_id_of(Pb__Kind kind, const struct store_object *object)
 {
 	switch (kind) {
 	case PB__KIND__KIND_NETWORK:
-		return ((const Pb__Network *)head)->stack_id;
+		return ((const Pb__Network *)object)->stack_id;
 	case PB__KIND__KIND_SECRET:
-		return ((const Pb__Secret *)head)->stack_id;
+		return ((const Pb__Secret *)object)->stack_id;
 	default:
-		return ((const Pb__Config *)head)->stack_id;
+		return ((const Pb__Config *)object)->stack_id;
 	}
 }
 
 /* A secret or config that has been replaced is renamed to NAME~ID (control/files.c). */
-bool store_is_retired(Pb__Kind kind, const struct store_head *head)
+bool store_is_retired(Pb__Kind kind, const struct store_object *object)
 {
-	return kind == PB__KIND__KIND_NETWORK ? ((const Pb__Network *)head)->retired
-					      : strchr(store_name_of(kind, head), '~') != NULL;
+	return kind == PB__KIND__KIND_NETWORK ? ((const Pb__Network *)object)->retired
+					      : strchr(store_name_of(kind, object), '~') != NULL;
 }

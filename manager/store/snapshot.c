@@ -1,7 +1,7 @@
 /*
  * Serializes and restores the whole state (docs/formats/snapshot.md). A snapshot is a sequence of
  * frames, each a 4-byte little-endian length and a packed message: first Pb__SnapshotHeader, then
- * one Pb__Row per object. A row's `expect` field holds the object's version.
+ * one Pb__Row per object. A row's `expected_version` field holds the object's version.
  */
 #include "manager/store/internal.h"
 
@@ -14,7 +14,7 @@
 #include <string.h>
 
 struct store_snapshot {
-	struct store_obj **objects; /* the snapshot holds a reference to each */
+	struct store_item **objects; /* the snapshot holds a reference to each */
 	size_t n_objects, n_packed;
 	Pb__SnapshotHeader header;
 	uint8_t *frame_buf; /* the frame that is being copied to the caller's buffer */
@@ -29,11 +29,11 @@ struct store_snapshot *store_snapshot_begin(struct store *s)
 
 	for (int kind = 0; kind < STORE_KIND_COUNT; kind++)
 		total += omap_count(&s->tables[kind].by_id);
-	snap->objects = sw_new_n(struct store_obj *, total);
+	snap->objects = sw_new_n(struct store_item *, total);
 	for (int kind = 0; kind < STORE_KIND_COUNT; kind++) {
 		struct omap_iter it = omap_begin(&s->tables[kind].by_id);
 
-		for (struct store_obj *o; (o = omap_next(&it)) != NULL;) {
+		for (struct store_item *o; (o = omap_next(&it)) != NULL;) {
 			o->refs++;
 			snap->objects[snap->n_objects++] = o;
 		}
@@ -62,7 +62,7 @@ static void pack_frame(struct store_snapshot *snap, const ProtobufCMessage *m)
 static bool pack_next_frame(struct store_snapshot *snap)
 {
 	Pb__Row row = PB__ROW__INIT;
-	const struct store_obj *o;
+	const struct store_item *o;
 
 	if (!snap->header_packed) {
 		snap->header_packed = true;
@@ -73,9 +73,9 @@ static bool pack_next_frame(struct store_snapshot *snap)
 		return false;
 	o = snap->objects[snap->n_packed++];
 	row.kind = o->kind;
-	row.id = o->head->id;
-	row.expect = o->head->version;
-	row.object.len = msg_pack(&o->head->base, &row.object.data);
+	row.id = o->object->id;
+	row.expected_version = o->object->version;
+	row.object.len = msg_pack(&o->object->base, &row.object.data);
 	pack_frame(snap, &row.base);
 	free(row.object.data);
 	return true;
@@ -104,7 +104,7 @@ size_t store_snapshot_read(struct store_snapshot *snap, uint8_t *buf, size_t cap
 void store_snapshot_end(struct store_snapshot *snap)
 {
 	for (size_t i = 0; i < snap->n_objects; i++)
-		store_obj_unref(snap->objects[i]);
+		store_item_unref(snap->objects[i]);
 	free(snap->objects);
 	free(snap->frame_buf);
 	free(snap);
@@ -129,17 +129,17 @@ static bool read_frame(const uint8_t **p, const uint8_t *end, const uint8_t **re
 static int restore_row(struct store *s, const uint8_t *p, size_t n)
 {
 	Pb__Row *r = msg_unpack(&pb__row__descriptor, p, n);
-	struct store_head *head = NULL;
+	struct store_object *object = NULL;
 
 	if (r != NULL && r->kind > 0 && r->kind < STORE_KIND_COUNT)
-		head = msg_unpack(store_kinds[r->kind].descriptor, r->object.data, r->object.len);
-	if (head != NULL) {
-		head->id = r->id;
-		head->version = r->expect;
-		store_put(s, store_obj_new(r->kind, head));
+		object = msg_unpack(store_kinds[r->kind].descriptor, r->object.data, r->object.len);
+	if (object != NULL) {
+		object->id = r->id;
+		object->version = r->expected_version;
+		store_put(s, store_item_new(r->kind, object));
 	}
 	msg_free(r != NULL ? &r->base : NULL);
-	return head != NULL ? 0 : SW_ECORRUPT;
+	return object != NULL ? 0 : SW_ECORRUPT;
 }
 
 int store_restore(struct store *s, const void *p, size_t n, struct sw_error *err)

@@ -31,19 +31,19 @@ void store_set_supported_level(struct store *s, uint32_t level)
 	s->supported_level = level;
 }
 
-struct store_obj *store_obj_new(Pb__Kind kind, struct store_head *takes_head)
+struct store_item *store_item_new(Pb__Kind kind, struct store_object *owned_object)
 {
-	struct store_obj *o = sw_new(struct store_obj);
+	struct store_item *o = sw_new(struct store_item);
 
-	*o = (struct store_obj){.refs = 1, .kind = kind, .head = takes_head};
+	*o = (struct store_item){.refs = 1, .kind = kind, .object = owned_object};
 	return o;
 }
 
-void store_obj_unref(struct store_obj *o)
+void store_item_unref(struct store_item *o)
 {
 	if (o == NULL || --o->refs > 0)
 		return;
-	msg_free(&o->head->base);
+	msg_free(&o->object->base);
 	free(o);
 }
 
@@ -53,8 +53,8 @@ static void clear_tables(struct store *s)
 		struct table *t = &s->tables[k];
 		struct omap_iter it = omap_begin(&t->by_id);
 
-		for (struct store_obj *o; (o = omap_next(&it)) != NULL;)
-			store_obj_unref(o);
+		for (struct store_item *o; (o = omap_next(&it)) != NULL;)
+			store_item_unref(o);
 		omap_fini(&t->by_id);
 		omap_fini(&t->by_name);
 		omap_fini(&t->by_key[0]);
@@ -96,23 +96,23 @@ void store_unwatch(struct store *s, struct store_watcher *w)
  * does not depend on the order of the objects. The digest indirectly covers the objects' contents
  * too, since a version identifies the Raft entry that wrote the object.
  */
-static uint64_t object_digest(const struct store_obj *o)
+static uint64_t object_digest(const struct store_item *o)
 {
-	uint64_t fields[3] = {o->kind, o->head->id, o->head->version};
+	uint64_t fields[3] = {o->kind, o->object->id, o->object->version};
 
 	return sw_hash(fields, sizeof fields);
 }
 
-static struct omap_key name_key(const struct store_obj *o)
+static struct omap_key name_key(const struct store_item *o)
 {
-	return omap_pair(sw_hash_str(store_kinds[o->kind].name_of(o->head)), o->head->id);
+	return omap_pair(sw_hash_str(store_kinds[o->kind].name_of(o->object)), o->object->id);
 }
 
 /*
  * Adds the object to the digest and to every index except by_id. If `add` is false, removes it
  * instead.
  */
-static void update_indexes(struct store *s, struct store_obj *o, bool add)
+static void update_indexes(struct store *s, struct store_item *o, bool add)
 {
 	const struct store_kind *k = &store_kinds[o->kind];
 	struct table *t = &s->tables[o->kind];
@@ -124,7 +124,7 @@ static void update_indexes(struct store *s, struct store_obj *o, bool add)
 			omap_remove(&t->by_name, name_key(o));
 	}
 	for (int i = 0; i < 2 && k->index[i].key != NULL; i++) {
-		struct omap_key key = {k->index[i].key(o->head), o->head->id};
+		struct omap_key key = {k->index[i].key(o->object), o->object->id};
 
 		if (add)
 			omap_set(&t->by_key[i], key, o);
@@ -134,29 +134,29 @@ static void update_indexes(struct store *s, struct store_obj *o, bool add)
 	s->digest += add ? object_digest(o) : -object_digest(o);
 }
 
-void store_put(struct store *s, struct store_obj *takes_obj)
+void store_put(struct store *s, struct store_item *owned_obj)
 {
-	struct table *t = &s->tables[takes_obj->kind];
-	struct store_obj *old = omap_set(&t->by_id, omap_id(takes_obj->head->id), takes_obj);
+	struct table *t = &s->tables[owned_obj->kind];
+	struct store_item *old = omap_set(&t->by_id, omap_id(owned_obj->object->id), owned_obj);
 
 	if (old != NULL) {
 		update_indexes(s, old, false);
-		store_obj_unref(old);
+		store_item_unref(old);
 	}
-	update_indexes(s, takes_obj, true);
+	update_indexes(s, owned_obj, true);
 }
 
 static void remove_obj(struct store *s, Pb__Kind kind, uint64_t id)
 {
-	struct store_obj *old = omap_remove(&s->tables[kind].by_id, omap_id(id));
+	struct store_item *old = omap_remove(&s->tables[kind].by_id, omap_id(id));
 
 	if (old != NULL) {
 		update_indexes(s, old, false);
-		store_obj_unref(old);
+		store_item_unref(old);
 	}
 }
 
-static struct store_obj *get_obj(const struct store *s, Pb__Kind kind, uint64_t id)
+static struct store_item *get_obj(const struct store *s, Pb__Kind kind, uint64_t id)
 {
 	return omap_get(&s->tables[kind].by_id, omap_id(id));
 }
@@ -165,16 +165,16 @@ static struct store_obj *get_obj(const struct store *s, Pb__Kind kind, uint64_t 
 
 /* A decoded command: the old and the new object for each of its rows. */
 struct plan {
-	struct store_obj **new; /* NULL if the object is removed */
-	struct store_obj **old; /* NULL for a new object; the plan holds a reference to each */
+	struct store_item **new; /* NULL if the object is removed */
+	struct store_item **old; /* NULL for a new object; the plan holds a reference to each */
 	size_t n;
 };
 
 static void plan_fini(struct plan *p)
 {
 	for (size_t i = 0; i < p->n; i++) {
-		store_obj_unref(p->new[i]);
-		store_obj_unref(p->old[i]);
+		store_item_unref(p->new[i]);
+		store_item_unref(p->old[i]);
 	}
 	free(p->new);
 	free(p->old);
@@ -202,9 +202,9 @@ static int check_entry_level(const struct store *s, uint32_t level, uint64_t ind
 }
 
 static int decode_row(const struct store *s, const Pb__Row *r, uint64_t index,
-		      struct store_obj **ret, struct sw_error *err)
+		      struct store_item **ret, struct sw_error *err)
 {
-	struct store_head *head;
+	struct store_object *object;
 
 	/*
 	 * check_entry_level normally rejects entries with unknown kinds. This check matters only if
@@ -220,15 +220,15 @@ static int decode_row(const struct store *s, const Pb__Row *r, uint64_t index,
 			       r->kind);
 	if (r->object.len == 0)
 		return 0;
-	head = msg_unpack(store_kinds[r->kind].descriptor, r->object.data, r->object.len);
-	if (head == NULL)
+	object = msg_unpack(store_kinds[r->kind].descriptor, r->object.data, r->object.len);
+	if (object == NULL)
 		return sw_fail(err, SW_ECORRUPT, "the row for %s %s can't be decoded",
 			       store_kinds[r->kind].name, sw_id(r->id).s);
-	head->id = r->id;
-	head->version = index;
-	*ret = store_obj_new(r->kind, head);
+	object->id = r->id;
+	object->version = index;
+	*ret = store_item_new(r->kind, object);
 	return r->kind == PB__KIND__KIND_CLUSTER
-		       ? check_entry_level(s, ((const Pb__Cluster *)head)->level, index, err)
+		       ? check_entry_level(s, ((const Pb__Cluster *)object)->level, index, err)
 		       : 0;
 }
 
@@ -239,17 +239,17 @@ static bool command_releases_name(const Pb__Command *c, const struct plan *p, Pb
 	for (size_t i = 0; i < c->n_rows; i++)
 		if (c->rows[i]->kind == kind && c->rows[i]->id == id)
 			return p->new[i] == NULL ||
-			       strcmp(store_kinds[kind].name_of(p->new[i]->head), name) != 0;
+			       strcmp(store_kinds[kind].name_of(p->new[i]->object), name) != 0;
 	return false;
 }
 
 static int check_name_is_free(const struct store *s, const Pb__Command *c, const struct plan *p,
-			      const struct store_obj *o, struct sw_error *err)
+			      const struct store_item *o, struct sw_error *err)
 {
-	const char *name = store_kinds[o->kind].name_of(o->head);
-	const struct store_head *other = store_find_by_name(s, o->kind, name);
+	const char *name = store_kinds[o->kind].name_of(o->object);
+	const struct store_object *other = store_find_by_name(s, o->kind, name);
 
-	if (other == NULL || other->id == o->head->id ||
+	if (other == NULL || other->id == o->object->id ||
 	    command_releases_name(c, p, o->kind, other->id, name))
 		return 0;
 	return sw_fail(err, SW_EEXIST, "%s %s already exists", store_kinds[o->kind].name, name);
@@ -259,15 +259,15 @@ static int check_row(const struct store *s, const Pb__Command *c, const struct p
 		     struct sw_error *err)
 {
 	const Pb__Row *r = c->rows[i];
-	const struct store_obj *old = p->old[i], *new = p->new[i];
+	const struct store_item *old = p->old[i], *new = p->new[i];
 	const char *kind = store_kinds[r->kind].name;
 
-	if (old == NULL && r->expect != 0)
+	if (old == NULL && r->expected_version != 0)
 		return sw_fail(err, SW_ECONFLICT, "%s %s was removed", kind, sw_id(r->id).s);
-	if (old != NULL && old->head->version != r->expect)
+	if (old != NULL && old->object->version != r->expected_version)
 		return sw_fail(err, SW_ECONFLICT,
 			       "%s %s has changed: expected version %" PRIu64 ", found %" PRIu64,
-			       kind, sw_id(r->id).s, r->expect, old->head->version);
+			       kind, sw_id(r->id).s, r->expected_version, old->object->version);
 	if (new != NULL && store_kinds[r->kind].name_of != NULL)
 		return check_name_is_free(s, c, p, new, err);
 	return 0;
@@ -276,8 +276,8 @@ static int check_row(const struct store *s, const Pb__Command *c, const struct p
 static int make_plan(const struct store *s, uint64_t index, const Pb__Command *c, struct plan *p,
 		     struct sw_error *err)
 {
-	p->new = sw_new_n(struct store_obj *, c->n_rows);
-	p->old = sw_new_n(struct store_obj *, c->n_rows);
+	p->new = sw_new_n(struct store_item *, c->n_rows);
+	p->old = sw_new_n(struct store_item *, c->n_rows);
 	p->n = c->n_rows;
 	for (size_t i = 0; i < c->n_rows; i++) {
 		const Pb__Row *r = c->rows[i];
@@ -305,8 +305,8 @@ static void notify_watchers(struct store *s, const struct plan *p, const Pb__Com
 		struct store_change change = {
 			.kind = c->rows[i]->kind,
 			.id = c->rows[i]->id,
-			.old = p->old[i] != NULL ? p->old[i]->head : NULL,
-			.new = p->new[i] != NULL ? p->new[i]->head : NULL,
+			.old = p->old[i] != NULL ? p->old[i]->object : NULL,
+			.new = p->new[i] != NULL ? p->new[i]->object : NULL,
 		};
 
 		for (struct store_watcher *w = s->watchers; w != NULL; w = w->next)
@@ -387,50 +387,51 @@ size_t store_count(const struct store *s, Pb__Kind kind)
 	return omap_count(&s->tables[kind].by_id);
 }
 
-const struct store_head *store_get(const struct store *s, Pb__Kind kind, uint64_t id)
+const struct store_object *store_get(const struct store *s, Pb__Kind kind, uint64_t id)
 {
-	const struct store_obj *o = get_obj(s, kind, id);
+	const struct store_item *o = get_obj(s, kind, id);
 
-	return o != NULL ? o->head : NULL;
+	return o != NULL ? o->object : NULL;
 }
 
-const struct store_head *store_find_by_name(const struct store *s, Pb__Kind kind, const char *name)
+const struct store_object *store_find_by_name(const struct store *s, Pb__Kind kind,
+					      const char *name)
 {
 	uint64_t hash = sw_hash_str(name);
 	struct omap_iter it = omap_seek(&s->tables[kind].by_name, omap_id(hash));
 
-	for (const struct store_obj *o; (o = omap_next_in(&it, hash)) != NULL;)
-		if (sw_streq(store_kinds[kind].name_of(o->head), name))
-			return o->head;
+	for (const struct store_item *o; (o = omap_next_with_first(&it, hash)) != NULL;)
+		if (sw_streq(store_kinds[kind].name_of(o->object), name))
+			return o->object;
 	return NULL;
 }
 
-static int find_node_by_name(const struct store *s, const char *ref, const struct store_head **ret,
-			     struct sw_error *err)
+static int find_node_by_name(const struct store *s, const char *ref,
+			     const struct store_object **ret, struct sw_error *err)
 {
-	const struct store_head *found = NULL;
+	const struct store_object *found = NULL;
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		if (!sw_streq(store_name_of(PB__KIND__KIND_NODE, head), ref))
+	for (const struct store_object *object;
+	     (object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		if (!sw_streq(store_name_of(PB__KIND__KIND_NODE, object), ref))
 			continue;
 		if (found != NULL)
 			return sw_fail(err, SW_EINVAL,
 				       "node %s is ambiguous: %s and %s have this name; use an ID",
-				       ref, sw_id(found->id).s, sw_id(head->id).s);
-		found = head;
+				       ref, sw_id(found->id).s, sw_id(object->id).s);
+		found = object;
 	}
 	*ret = found;
 	return 0;
 }
 
-int store_find_ref(const struct store *s, Pb__Kind kind, const char *ref,
-		   const struct store_head **ret, struct sw_error *err)
+int store_find_by_id_or_name(const struct store *s, Pb__Kind kind, const char *ref,
+			     const struct store_object **ret, struct sw_error *err)
 {
 	const char *kind_name = store_kinds[kind].name;
-	const struct store_head *found = NULL;
-	const struct store_obj *first, *second;
+	const struct store_object *found = NULL;
+	const struct store_item *first, *second;
 	struct omap_iter it;
 	uint64_t min_id, max_id;
 	int rc;
@@ -451,45 +452,46 @@ int store_find_ref(const struct store *s, Pb__Kind kind, const char *ref,
 	it = omap_seek(&s->tables[kind].by_id, omap_id(min_id));
 	first = omap_next(&it);
 	second = omap_next(&it);
-	if (first == NULL || first->head->id > max_id)
+	if (first == NULL || first->object->id > max_id)
 		return sw_fail(err, SW_ENOTFOUND, "no such %s: %s", kind_name, ref);
-	if (second != NULL && second->head->id <= max_id)
+	if (second != NULL && second->object->id <= max_id)
 		return sw_fail(err, SW_EINVAL, "%s %s is ambiguous: %s and %s have this prefix",
-			       kind_name, ref, sw_id(first->head->id).s, sw_id(second->head->id).s);
-	found = first->head;
+			       kind_name, ref, sw_id(first->object->id).s,
+			       sw_id(second->object->id).s);
+	found = first->object;
 out:
 	*ret = found;
 	return 0;
 }
 
-const struct store_head *store_next(const struct store *s, Pb__Kind kind, struct store_iter *it)
+const struct store_object *store_next(const struct store *s, Pb__Kind kind, struct store_iter *it)
 {
-	const struct store_obj *o;
+	const struct store_item *o;
 
 	if (it->n_calls++ == 0)
 		it->it = omap_begin(&s->tables[kind].by_id);
 	o = omap_next(&it->it);
-	return o != NULL ? o->head : NULL;
+	return o != NULL ? o->object : NULL;
 }
 
-const struct store_head *store_next_after(const struct store *s, Pb__Kind kind, uint64_t id)
+const struct store_object *store_next_after(const struct store *s, Pb__Kind kind, uint64_t id)
 {
 	struct omap_iter it = omap_seek(&s->tables[kind].by_id, omap_pair(id, UINT64_MAX));
-	const struct store_obj *o = omap_next(&it);
+	const struct store_item *o = omap_next(&it);
 
-	return o != NULL ? o->head : NULL;
+	return o != NULL ? o->object : NULL;
 }
 
 /* Iterates over the objects that have `key` in secondary index number `index` (see kinds.c). */
-static const struct store_head *next_by_key(const struct store *s, Pb__Kind kind, int index,
-					    uint64_t key, struct store_iter *it)
+static const struct store_object *next_by_key(const struct store *s, Pb__Kind kind, int index,
+					      uint64_t key, struct store_iter *it)
 {
-	const struct store_obj *o;
+	const struct store_item *o;
 
 	if (it->n_calls++ == 0)
 		it->it = omap_seek(&s->tables[kind].by_key[index], omap_id(key));
-	o = omap_next_in(&it->it, key);
-	return o != NULL ? o->head : NULL;
+	o = omap_next_with_first(&it->it, key);
+	return o != NULL ? o->object : NULL;
 }
 
 const Pb__VolumeCopy *store_next_volume_copy(const struct store *s, const char *name,

@@ -46,17 +46,17 @@
  * The first fields of every object (checked against each type at compile time). `version` is the
  * index of the Raft entry that last wrote the object.
  */
-struct store_head {
+struct store_object {
 	ProtobufCMessage base;
 	uint64_t id, version;
 	int64_t created_ms, updated_ms;
 };
 
 /** A reference-counted object, as stored in the indexes. */
-struct store_obj {
+struct store_item {
 	unsigned refs;
 	Pb__Kind kind;
-	struct store_head *head;
+	struct store_object *object;
 };
 
 struct store;
@@ -68,7 +68,7 @@ struct store;
 struct store_change {
 	Pb__Kind kind;
 	uint64_t id;
-	const struct store_head *old, *new;
+	const struct store_object *old, *new;
 };
 
 /** A watcher is notified of each row of a command, in order, after the whole command is applied. */
@@ -132,17 +132,18 @@ uint64_t store_digest(const struct store *s);
  */
 bool store_digest_differs(const struct store *s, uint64_t index, uint64_t digest);
 size_t store_count(const struct store *s, Pb__Kind kind);
-const struct store_head *store_get(const struct store *s, Pb__Kind kind, uint64_t id);
+const struct store_object *store_get(const struct store *s, Pb__Kind kind, uint64_t id);
 /**
  * Finds an object by its exact name. Returns NULL if there is none, or if the kind has no names.
  */
-const struct store_head *store_find_by_name(const struct store *s, Pb__Kind kind, const char *name);
+const struct store_object *store_find_by_name(const struct store *s, Pb__Kind kind,
+					      const char *name);
 /**
  * Finds an object by ID, name or unique ID prefix, in that order. Returns SW_ENOTFOUND if nothing
  * matches, or SW_EINVAL if the reference is ambiguous.
  */
-int store_find_ref(const struct store *s, Pb__Kind kind, const char *ref,
-		   const struct store_head **ret, struct sw_error *err) SW_MUST_CHECK;
+int store_find_by_id_or_name(const struct store *s, Pb__Kind kind, const char *ref,
+			     const struct store_object **ret, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * The cursor of the store_next functions, which return NULL at the end. Zero it before the first
@@ -153,12 +154,12 @@ struct store_iter {
 	int n_calls;
 };
 /** Iterates over the objects of one kind. */
-const struct store_head *store_next(const struct store *s, Pb__Kind kind, struct store_iter *it);
+const struct store_object *store_next(const struct store *s, Pb__Kind kind, struct store_iter *it);
 /**
  * Returns the object with the lowest ID above `id`. Use this instead of store_next if commands may
  * be applied during the iteration.
  */
-const struct store_head *store_next_after(const struct store *s, Pb__Kind kind, uint64_t id);
+const struct store_object *store_next_after(const struct store *s, Pb__Kind kind, uint64_t id);
 /** Iterates over the copies of the local volume `name`, one for each node that has it. */
 const Pb__VolumeCopy *store_next_volume_copy(const struct store *s, const char *name,
 					     struct store_iter *it);
@@ -200,15 +201,15 @@ struct store_kind {
 	const char *name; /* such as "service" */
 	const ProtobufCMessageDescriptor *descriptor;
 	/** NULL for kinds without names. */
-	const char *(*name_of)(const struct store_head *head);
+	const char *(*name_of)(const struct store_object *object);
 	/** Secondary indexes. Each is ordered by the result of `key`, then by ID. */
 	struct {
-		uint64_t (*key)(const struct store_head *head);
+		uint64_t (*key)(const struct store_object *object);
 	} index[2];
 };
 extern const struct store_kind store_kinds[STORE_KIND_COUNT];
-const char *store_name_of(Pb__Kind kind, const struct store_head *head); /* "" if it has none */
+const char *store_name_of(Pb__Kind kind, const struct store_object *object); /* "" if it has none */
 /** Returns the ID of the stack that a network, secret or config belongs to. */
-uint64_t store_stack_id_of(Pb__Kind kind, const struct store_head *head);
+uint64_t store_stack_id_of(Pb__Kind kind, const struct store_object *object);
 /** Whether a network, secret or config is retired: kept only as long as something uses it. */
-bool store_is_retired(Pb__Kind kind, const struct store_head *head);
+bool store_is_retired(Pb__Kind kind, const struct store_object *object);

@@ -8,8 +8,8 @@
 #include <string.h>
 
 struct edit {
-	uint64_t expected_version; /* the version that was read, or 0 for a new object */
-	struct store_head *head;   /* NULL if the object is removed */
+	uint64_t expected_version;   /* the version that was read, or 0 for a new object */
+	struct store_object *object; /* NULL if the object is removed */
 };
 
 struct store_tx {
@@ -29,8 +29,8 @@ struct store_tx *store_tx_new(const struct store *s, int64_t now_ms)
 
 static void edit_free(struct edit *e)
 {
-	if (e->head != NULL)
-		msg_free(&e->head->base);
+	if (e->object != NULL)
+		msg_free(&e->object->base);
 	free(e);
 }
 
@@ -52,15 +52,15 @@ static struct omap_key edit_key(Pb__Kind kind, uint64_t id)
 	return omap_pair(kind, id);
 }
 
-void *store_tx_create(struct store_tx *tx, Pb__Kind kind, void *takes_head)
+void *store_tx_create(struct store_tx *tx, Pb__Kind kind, void *owned_object)
 {
-	struct store_head *h = takes_head;
+	struct store_object *h = owned_object;
 	struct edit *e = sw_new(struct edit);
 
 	SW_ASSERT(h->id != 0 && h->base.descriptor == store_kinds[kind].descriptor);
 	h->version = 0;
 	h->created_ms = h->updated_ms = tx->now_ms;
-	e->head = h;
+	e->object = h;
 	SW_ASSERT(omap_set(&tx->edits, edit_key(kind, h->id), e) == NULL);
 	return h;
 }
@@ -68,32 +68,32 @@ void *store_tx_create(struct store_tx *tx, Pb__Kind kind, void *takes_head)
 void *store_tx_edit(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 {
 	struct edit *e = omap_get(&tx->edits, edit_key(kind, id));
-	const struct store_head *old;
+	const struct store_object *old;
 
 	if (e != NULL) {
-		SW_ASSERT(e->head != NULL);
-		return e->head;
+		SW_ASSERT(e->object != NULL);
+		return e->object;
 	}
 	old = store_get(tx->store, kind, id);
 	SW_ASSERT(old != NULL);
 	e = sw_new(struct edit);
 	e->expected_version = old->version;
 	/* Keep unknown fields: a newer release wrote them, and may need them again. */
-	e->head = msg_clone_with_unknown(&old->base);
-	e->head->updated_ms = tx->now_ms;
+	e->object = msg_clone_with_unknown(&old->base);
+	e->object->updated_ms = tx->now_ms;
 	omap_set(&tx->edits, edit_key(kind, id), e);
-	return e->head;
+	return e->object;
 }
 
 void store_tx_remove(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 {
 	struct edit *e = omap_get(&tx->edits, edit_key(kind, id));
-	const struct store_head *old = store_get(tx->store, kind, id);
+	const struct store_object *old = store_get(tx->store, kind, id);
 
 	if (e != NULL) {
-		if (e->head != NULL)
-			msg_free(&e->head->base);
-		e->head = NULL;
+		if (e->object != NULL)
+			msg_free(&e->object->base);
+		e->object = NULL;
 		if (old == NULL) {
 			omap_remove(&tx->edits, edit_key(kind, id));
 			free(e);
@@ -111,7 +111,7 @@ const void *store_tx_get(const struct store_tx *tx, Pb__Kind kind, uint64_t id)
 {
 	const struct edit *e = omap_get(&tx->edits, edit_key(kind, id));
 
-	return e != NULL ? e->head : store_get(tx->store, kind, id);
+	return e != NULL ? e->object : store_get(tx->store, kind, id);
 }
 
 bool store_tx_has_row(const struct store_tx *tx, Pb__Kind kind, uint64_t id)
@@ -143,22 +143,22 @@ static const struct edit *next_edit(const struct store_tx *tx, Pb__Kind kind, st
 {
 	if (it->n_calls++ == 0)
 		it->it = omap_seek(&tx->edits, edit_key(kind, 0));
-	else if (it->it.key.a == kind)
+	else if (it->it.key.first == kind)
 		omap_resume(&it->it); /* the caller may have added edits since the last call */
 	else
 		return NULL;
-	return omap_next_in(&it->it, kind);
+	return omap_next_with_first(&it->it, kind);
 }
 
 bool store_tx_next_edit(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
-			uint64_t *ret_id, const struct store_head **ret)
+			uint64_t *ret_id, const struct store_object **ret)
 {
 	const struct edit *e = next_edit(tx, kind, it);
 
 	if (e == NULL)
 		return false;
-	*ret_id = it->it.key.b;
-	*ret = e->head;
+	*ret_id = it->it.key.second;
+	*ret = e->object;
 	return true;
 }
 
@@ -169,7 +169,7 @@ bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store
 
 	if (e == NULL)
 		return false;
-	*ret = (struct store_change){.kind = kind, .id = it->it.key.b, .new = e->head};
+	*ret = (struct store_change){.kind = kind, .id = it->it.key.second, .new = e->object};
 	if (e->expected_version != 0)
 		ret->old = store_get(tx->store, kind, ret->id);
 	return true;
@@ -185,8 +185,8 @@ int store_tx_check_level(const struct store_tx *tx, struct sw_error *err)
 		return 0;
 	for (const struct edit *e; (e = omap_next(&it)) != NULL;) {
 		const struct level_change *newer =
-			e->head != NULL
-				? level_find_unsupported(level_changes, level, &e->head->base)
+			e->object != NULL
+				? level_find_unsupported(level_changes, level, &e->object->base)
 				: NULL;
 
 		if (newer != NULL)
@@ -214,11 +214,11 @@ size_t store_tx_pack(const struct store_tx *tx, uint8_t **ret)
 	c.n_rows = n_rows;
 	for (const struct edit *e; (e = omap_next(&it)) != NULL; i++) {
 		pb__row__init(&rows[i]);
-		rows[i].kind = (Pb__Kind)it.key.a;
-		rows[i].id = it.key.b;
-		rows[i].expect = e->expected_version;
-		if (e->head != NULL)
-			rows[i].object.len = msg_pack(&e->head->base, &rows[i].object.data);
+		rows[i].kind = (Pb__Kind)it.key.first;
+		rows[i].id = it.key.second;
+		rows[i].expected_version = e->expected_version;
+		if (e->object != NULL)
+			rows[i].object.len = msg_pack(&e->object->base, &rows[i].object.data);
 		c.rows[i] = &rows[i];
 	}
 	len = msg_pack(&c.base, ret);

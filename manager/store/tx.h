@@ -22,7 +22,7 @@ void store_tx_free(struct store_tx *tx);
  * Adds a new object. Its ID must be set. Takes ownership of the object and returns it; the caller
  * may edit it until the transaction is packed.
  */
-void *store_tx_create(struct store_tx *tx, Pb__Kind kind, void *takes_head);
+void *store_tx_create(struct store_tx *tx, Pb__Kind kind, void *owned_object);
 /** Returns an editable copy of the object, which must exist. Later calls return the same copy. */
 void *store_tx_edit(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 /** Does nothing if the object has already been removed. */
@@ -42,7 +42,7 @@ const struct store *store_tx_store(const struct store_tx *tx);
  * `it` before the first call.
  */
 bool store_tx_next_edit(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
-			uint64_t *ret_id, const struct store_head **ret);
+			uint64_t *ret_id, const struct store_object **ret);
 /**
  * Like store_tx_next_edit, but also returns the object as it is in the store (NULL if it is new).
  */

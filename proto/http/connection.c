@@ -299,12 +299,12 @@ static void connection_on_step(struct sw_later *l)
 		connection_update_poll_and_timeout(c);
 }
 
-void http_connection_open(struct http_server *s, int takes_fd, bool over_limit)
+void http_connection_open(struct http_server *s, int owned_fd, bool over_limit)
 {
 	struct http_connection *c = sw_new(struct http_connection);
 
 	c->server = s;
-	c->fd = takes_fd;
+	c->fd = owned_fd;
 	c->over_limit = over_limit;
 	c->is_tcp = setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)) == 0;
 	c->in.max = IN_MAX_BYTES;

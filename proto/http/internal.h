@@ -77,7 +77,7 @@ struct http_request {
 void http_server_on_connection_closed(struct http_server *s);
 
 /** Starts serving an accepted socket, and takes ownership of its descriptor. */
-void http_connection_open(struct http_server *s, int takes_fd, bool over_limit);
+void http_connection_open(struct http_server *s, int owned_fd, bool over_limit);
 /** Queues bytes for sending. Returns false if the queue is now full. */
 bool http_connection_send(struct http_connection *c, const void *p, size_t n);
 void http_connection_abort(struct http_connection *c);

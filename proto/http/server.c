@@ -72,10 +72,10 @@ struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_op
 	return s;
 }
 
-void http_server_listen(struct http_server *s, int takes_fd)
+void http_server_listen(struct http_server *s, int owned_fd)
 {
 	SW_ASSERT(s->fd < 0);
-	s->fd = takes_fd;
+	s->fd = owned_fd;
 	SW_ASSERT(uv_poll_init(s->loop, &s->poll, s->fd) == 0);
 	sw_closer_hold(&s->closer);
 	uv_poll_start(&s->poll, UV_READABLE, server_on_poll);

@@ -55,7 +55,7 @@ struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_op
  * Accepts connections on a listening socket: an inherited one, or one from base/listen.h. Call this
  * once per server.
  */
-void http_server_listen(struct http_server *s, int takes_fd);
+void http_server_listen(struct http_server *s, int owned_fd);
 /** Ends all requests and connections, then calls `cb` (may be NULL) and frees `s`. */
 void http_server_close(struct http_server *s, void (*cb)(void *), void *arg);
 

@@ -271,7 +271,7 @@ static void connect_now(struct rpc_channel *c)
 			   : uv_tcp_init(c->hub.loop, &conn->uv.tcp);
 	SW_ASSERT(rc == 0);
 	conn->uv.handle.data = conn;
-	sw_timer_set(&conn->timer, c->options.connect_ms);
+	sw_timer_set(&conn->timer, c->options.connect_timeout_ms);
 	if (conn->is_unix)
 		uv_pipe_connect(&conn->connect_req, &conn->uv.pipe, path, conn_on_connect);
 	else
@@ -377,8 +377,8 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 	c->options.tls = rpc_tls_ref(o->tls);
 	if (c->options.max_message == 0)
 		c->options.max_message = RPC_MAX_MESSAGE_BYTES;
-	if (c->options.connect_ms == 0)
-		c->options.connect_ms = CONNECT_TIMEOUT_MS;
+	if (c->options.connect_timeout_ms == 0)
+		c->options.connect_timeout_ms = CONNECT_TIMEOUT_MS;
 	if (c->options.keepalive_ms == 0)
 		c->options.keepalive_ms = KEEPALIVE_MS;
 	c->backoff = (struct sw_backoff){.first_ms = BACKOFF_FIRST_MS, .max_ms = BACKOFF_MAX_MS};

@@ -231,10 +231,10 @@ void rpc_server_close(struct rpc_server *s, uint64_t grace_ms, void (*cb)(void *
 /* ---- Client side ---- */
 
 struct rpc_channel_options {
-	const char *address; /* "host:port", or "unix:/path" */
-	struct rpc_tls *tls; /* the channel takes a reference; NULL for unix sockets */
-	size_t max_message;  /* in bytes; defaults to 4 MiB */
-	uint64_t connect_ms; /* timeout for connecting; defaults to 5 s */
+	const char *address;         /* "host:port", or "unix:/path" */
+	struct rpc_tls *tls;         /* the channel takes a reference; NULL for unix sockets */
+	size_t max_message;          /* in bytes; defaults to 4 MiB */
+	uint64_t connect_timeout_ms; /* timeout for connecting; defaults to 5 s */
 	/*
 	 * The idle time after which a PING is sent; defaults to 20 s. The peer then has 1.5 times
 	 * this interval to answer, but at most 10 s.

@@ -52,10 +52,10 @@ int run_mounts_add_to_key(struct run *r) SW_MUST_CHECK;
 int run_mounts_prepare(struct run *r, const struct bld_root *root,
 		       bool has_resolv_conf) SW_MUST_CHECK;
 /**
- * Adds a bind mount. `takes_source` is the path to mount at `target`; this function takes ownership
+ * Adds a bind mount. `owned_source` is the path to mount at `target`; this function takes ownership
  * of the string.
  */
-void run_mounts_add_bind(struct run *r, const struct bld_root *root, char *takes_source,
+void run_mounts_add_bind(struct run *r, const struct bld_root *root, char *owned_source,
 			 const char *target, bool read_only);
 /**
  * Undoes run_mounts_prepare: removes the mount points in r->stubs, and releases r->caches and

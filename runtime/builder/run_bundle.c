@@ -57,7 +57,7 @@ static void fill_task_spec(struct run *r, Pb__TaskSpec *task, Pb__ContainerSpec 
 	container->command_set = true;
 	container->entrypoint = r->argv;
 	container->n_entrypoint = sw_strv_len(r->argv);
-	container->workdir = (char *)bld_state_workdir(r->step->image);
+	container->workdir = (char *)bld_image_workdir(r->step->image);
 	for (size_t k = 0; k < r->n_mounts; k++) {
 		const struct run_mount *m = &r->mounts[k];
 
@@ -106,7 +106,7 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 			       .host_caps = rt_host_caps(),
 			       .host_file_limit = rt_host_file_limit(),
 			       .apparmor = rt_apparmor_profile()};
-	int rc = rt_user_resolve(bld_state_config_string(s->image, "User"), NULL, passwd, group,
+	int rc = rt_user_resolve(bld_image_config_string(s->image, "User"), NULL, passwd, group,
 				 &user, s->err);
 
 	fill_task_spec(r, &task, &container, &limits, mounts, mount_ptrs);

@@ -190,7 +190,7 @@ static int normalize_mount(struct step *s, struct run_mount *m)
 		return fail_invalid_mount(s, "the target", "is missing");
 	if (m->target == NULL)
 		return 0;
-	path = bld_path_join(bld_state_workdir(s->image), m->target);
+	path = bld_path_join(bld_image_workdir(s->image), m->target);
 	if (sw_streq(path, "/"))
 		return fail_invalid_mount(s, "the target", "can't be the root");
 	replace_string(&m->target, path);
@@ -327,7 +327,7 @@ static void record_standard_stubs(struct run *r, const struct bld_root *root, bo
 	record_stubs(r, root, "/etc/hosts", false);
 	if (has_resolv_conf)
 		record_stubs(r, root, "/etc/resolv.conf", false);
-	record_stubs(r, root, bld_state_workdir(r->step->image), true);
+	record_stubs(r, root, bld_image_workdir(r->step->image), true);
 }
 
 /*
@@ -336,7 +336,7 @@ static void record_standard_stubs(struct run *r, const struct bld_root *root, bo
  */
 static void remove_stubs(struct run *r, const struct bld_root *root)
 {
-	const char *workdir = bld_state_workdir(r->step->image);
+	const char *workdir = bld_image_workdir(r->step->image);
 
 	for (size_t k = r->n_stubs; k-- > 0;) {
 		const char *path = r->stubs[k].path, *slash = strrchr(path, '/');
@@ -358,16 +358,16 @@ static void remove_stubs(struct run *r, const struct bld_root *root)
 
 /* ---- making the mounts ---- */
 
-void run_mounts_add_bind(struct run *r, const struct bld_root *root, char *takes_source,
+void run_mounts_add_bind(struct run *r, const struct bld_root *root, char *owned_source,
 			 const char *target, bool read_only)
 {
 	struct stat st;
-	bool is_folder = stat(takes_source, &st) == 0 && S_ISDIR(st.st_mode);
+	bool is_folder = stat(owned_source, &st) == 0 && S_ISDIR(st.st_mode);
 
 	record_stubs(r, root, target, is_folder);
 	sw_grow(r->binds, r->cap_binds, r->n_binds + 1);
 	r->binds[r->n_binds++] =
-		(struct rt_mount){takes_source, sw_strdup(target), read_only, NULL};
+		(struct rt_mount){owned_source, sw_strdup(target), read_only, NULL};
 }
 
 /*

@@ -33,7 +33,7 @@ const struct bld_named_context *build_find_named_context(const struct build *b, 
 	return NULL;
 }
 
-static int format_manifest(struct build *b, const struct bld_state *image, const char *config,
+static int format_manifest(struct build *b, const struct bld_image *image, const char *config,
 			   char **ret, struct sw_error *err)
 {
 	char hex[SW_SHA256_HEX_SIZE];
@@ -63,12 +63,12 @@ static int format_manifest(struct build *b, const struct bld_state *image, const
 
 static int store_image(struct build *b, struct stage *stage, char **ret_id, struct sw_error *err)
 {
-	struct bld_state *image = &stage->image;
+	struct bld_image *image = &stage->image;
 	sw_autofree char *config = NULL, *manifest = NULL;
 	int rc;
 
 	for (char *const *label = b->options->labels; label != NULL && *label != NULL; label++) {
-		json_t *labels = json_object_get(bld_state_config(image), "Labels");
+		json_t *labels = json_object_get(bld_image_config(image), "Labels");
 		sw_autofree char *key = sw_strndup(*label, strcspn(*label, "="));
 		const char *eq = strchr(*label, '=');
 
@@ -77,13 +77,13 @@ static int store_image(struct build *b, struct stage *stage, char **ret_id, stru
 			return rc;
 		if (labels == NULL) {
 			labels = json_object();
-			json_object_set_new(bld_state_config(image), "Labels", labels);
+			json_object_set_new(bld_image_config(image), "Labels", labels);
 		}
 		json_object_set_new(labels, key, json_string(eq != NULL ? eq + 1 : ""));
 	}
 	if (b->created_time[0] != 0)
 		json_object_set_new(image->doc, "created", json_string(b->created_time));
-	config = bld_state_to_json(image);
+	config = bld_image_to_json(image);
 	if (config == NULL)
 		return sw_fail(err, SW_EINVAL,
 			       "the image's configuration contains text that is not UTF-8");
@@ -165,7 +165,7 @@ static void build_fini(struct build *b)
 	struct sw_error ignored;
 
 	for (size_t k = 0; b->stages != NULL && k < b->program.n_stages; k++)
-		bld_state_fini(&b->stages[k].image);
+		bld_image_fini(&b->stages[k].image);
 	for (char **diff_id = b->held_layers; diff_id != NULL && *diff_id != NULL; diff_id++)
 		img_store_release_layer(b->host->store, *diff_id);
 	for (char **image_id = b->pinned_images; image_id != NULL && *image_id != NULL; image_id++)

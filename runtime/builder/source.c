@@ -27,7 +27,7 @@ int source_find(struct step *s, const char *name, struct source *ret)
 	const struct bld_named_context *named_context =
 		*name != 0 ? build_find_named_context(b, name) : NULL;
 	struct step image_step = {.build = b, .stage = s->stage, .err = s->err};
-	struct bld_state image = {0};
+	struct bld_image image = {0};
 	int stage_index, rc;
 
 	*ret = (struct source){0};
@@ -48,7 +48,7 @@ int source_find(struct step *s, const char *name, struct source *ret)
 	rc = stage_load_image(&image_step, named_context != NULL ? named_context->image : name,
 			      &image);
 	ret->layers = take_ptr(&image.layers);
-	bld_state_fini(&image);
+	bld_image_fini(&image);
 	return rc;
 }
 

@@ -133,7 +133,7 @@ static void start_thread(struct build *b, size_t index)
 	pthread_mutex_unlock(&b->lock);
 }
 
-int stage_load_image(struct step *s, const char *name, struct bld_state *ret)
+int stage_load_image(struct step *s, const char *name, struct bld_image *ret)
 {
 	struct build *b = s->build;
 	struct img_image *image = NULL;
@@ -154,7 +154,7 @@ int stage_load_image(struct step *s, const char *name, struct bld_state *ret)
 					     &manifest, &manifest_len, s->err);
 	}
 	if (rc == 0)
-		rc = bld_state_init(ret, config, config_len, NULL, s->err);
+		rc = bld_image_init(ret, config, config_len, NULL, s->err);
 	build_emit_event(b, rc == 0 ? BLD_EV_DONE : BLD_EV_FAILED, s->number, NULL,
 			 rc == 0 ? NULL : s->err->msg, sw_mono_ms() - start_ms);
 	img_image_free(image);
@@ -174,7 +174,7 @@ static bool is_host_platform(const char *platform)
 }
 
 /* The base of a stage is another stage, "scratch", or an image. */
-static int load_base(struct stage *stage, struct bld_state *ret, struct sw_error *err)
+static int load_base(struct stage *stage, struct bld_image *ret, struct sw_error *err)
 {
 	struct build *b = stage->build;
 	const struct bld_stage *parsed = &b->program.stages[stage->index];
@@ -208,11 +208,11 @@ static int load_base(struct stage *stage, struct bld_state *ret, struct sw_error
 	if (base_index >= 0 && b->program.stages[base_index].name != NULL) {
 		rc = stage_wait(b, (size_t)base_index, err);
 		if (rc == 0)
-			bld_state_clone(ret, &b->stages[base_index].image);
+			bld_image_clone(ret, &b->stages[base_index].image);
 		return rc;
 	}
 	if (sw_streq(base, "scratch"))
-		return bld_state_init(ret, NULL, 0, img_platform_host().arch, err);
+		return bld_image_init(ret, NULL, 0, img_platform_host().arch, err);
 	return stage_load_image(&s, base, ret);
 }
 
@@ -240,7 +240,7 @@ static int run_arg_instr(struct step *s)
 		if (value != NULL)
 			bld_env_set(&s->image->args, name, value);
 	}
-	bld_state_add_history(s->image, s->instr->node->original, step_created_at(s), NULL);
+	bld_image_add_history(s->image, s->instr->node->original, step_created_at(s), NULL);
 	return 0;
 }
 
@@ -261,7 +261,7 @@ static int run_step(struct step *s)
 	case BLD_WORKDIR:
 		return step_workdir(s);
 	default:
-		if (!bld_state_try_apply(s->image, s->instr, s->escape, step_created_at(s), &rc,
+		if (!bld_image_try_apply(s->image, s->instr, s->escape, step_created_at(s), &rc,
 					 s->err))
 			rc = sw_fail(s->err, SW_EINTERNAL, "this instruction is not supported");
 		return rc;
@@ -298,7 +298,7 @@ static void record_failure(struct build *b, const struct bld_node *node, const s
 	pthread_mutex_unlock(&b->lock);
 }
 
-static int run_instr_as_step(struct stage *stage, struct bld_state *image,
+static int run_instr_as_step(struct stage *stage, struct bld_image *image,
 			     const struct bld_instr *instr, char escape, size_t number,
 			     size_t total, struct sw_error *err)
 {
@@ -324,9 +324,9 @@ static int run_instr_as_step(struct stage *stage, struct bld_state *image,
 }
 
 /* The ONBUILD instructions of the base image run before the stage's own instructions. */
-static int run_onbuild_triggers(struct stage *stage, struct bld_state *image, struct sw_error *err)
+static int run_onbuild_triggers(struct stage *stage, struct bld_image *image, struct sw_error *err)
 {
-	char **triggers = bld_state_take_triggers(image);
+	char **triggers = bld_image_take_triggers(image);
 	int rc = 0;
 
 	for (char **trigger = triggers; rc == 0 && trigger != NULL && *trigger != NULL; trigger++) {
@@ -354,7 +354,7 @@ static int run_onbuild_triggers(struct stage *stage, struct bld_state *image, st
 	return rc;
 }
 
-static int run_stage(struct stage *stage, struct bld_state *image)
+static int run_stage(struct stage *stage, struct bld_image *image)
 {
 	struct build *b = stage->build;
 	const struct bld_stage *parsed = &b->program.stages[stage->index];
@@ -377,7 +377,7 @@ static int run_stage(struct stage *stage, struct bld_state *image)
 static void *stage_thread(void *ctx)
 {
 	struct stage *stage = ctx;
-	struct bld_state image = {0};
+	struct bld_image image = {0};
 	int rc = run_stage(stage, &image);
 
 	pthread_mutex_lock(&stage->build->lock);
@@ -385,7 +385,7 @@ static void *stage_thread(void *ctx)
 	if (rc == 0)
 		stage->image = image;
 	else
-		bld_state_fini(&image);
+		bld_image_fini(&image);
 	pthread_cond_broadcast(&stage->build->step_or_stage_ended);
 	pthread_mutex_unlock(&stage->build->lock);
 	return NULL;

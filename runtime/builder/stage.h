@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "runtime/builder/state.h"
+#include "runtime/builder/image.h"
 
 #include <pthread.h>
 
@@ -19,7 +19,7 @@ struct stage {
 	pthread_t thread;
 	bool has_thread; /* there is a thread to join */
 	enum stage_state state;
-	struct bld_state image; /* the image that the stage built; valid in STAGE_DONE */
+	struct bld_image image; /* the image that the stage built; valid in STAGE_DONE */
 };
 
 /**
@@ -41,4 +41,4 @@ int stage_wait(struct build *b, size_t index, struct sw_error *err) SW_MUST_CHEC
  * Finds or pulls an image and initializes *ret from it. The progress display shows the operation as
  * a step titled "FROM name". The image is pinned until the build ends.
  */
-int stage_load_image(struct step *s, const char *name, struct bld_state *ret) SW_MUST_CHECK;
+int stage_load_image(struct step *s, const char *name, struct bld_image *ret) SW_MUST_CHECK;

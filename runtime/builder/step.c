@@ -74,7 +74,7 @@ void step_key_add_list(struct step *s, const char *name, char *const *list)
 int step_expand_word(struct step *s, const char *text, char **ret)
 {
 	struct bld_shell shell = {
-		.escape = s->escape, .get_var = bld_state_get_var, .ctx = s->image};
+		.escape = s->escape, .get_var = bld_image_get_var, .ctx = s->image};
 
 	return bld_shell_expand(&shell, text, ret, s->err);
 }
@@ -211,7 +211,7 @@ int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 		if (diff_id != NULL) /* a layer from the cache is already held */
 			record_held_layer(s->build, diff_id);
 		set_created_time(s, diff_id);
-		bld_state_add_history(s->image, created_by, step_created_at(s), diff_id);
+		bld_image_add_history(s->image, created_by, step_created_at(s), diff_id);
 		return 0;
 	}
 	acquire_step_slot(s->build);
@@ -228,6 +228,6 @@ int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 	}
 	build_emit_event(s->build, BLD_EV_DONE, s->number, NULL, NULL, sw_mono_ms() - start_ms);
 	set_created_time(s, diff_id);
-	bld_state_add_history(s->image, created_by, step_created_at(s), diff_id);
+	bld_image_add_history(s->image, created_by, step_created_at(s), diff_id);
 	return 0;
 }

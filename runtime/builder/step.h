@@ -6,9 +6,9 @@
 #pragma once
 
 #include "base/buf.h"
+#include "runtime/builder/image.h"
 #include "runtime/builder/root.h"
 #include "runtime/builder/solve.h"
-#include "runtime/builder/state.h"
 
 struct build;
 struct stage;
@@ -18,7 +18,7 @@ enum { STEP_KEY_INPUT_MAX_BYTES = 64 << 20 };
 struct step {
 	struct build *build;
 	struct stage *stage;
-	struct bld_state *image; /* the stage's image so far, which the step updates */
+	struct bld_image *image; /* the stage's image so far, which the step updates */
 	const struct bld_instr *instr;
 	char escape;             /* the Dockerfile's escape character */
 	unsigned number;         /* the step's number in events */

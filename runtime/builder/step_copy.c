@@ -77,7 +77,7 @@ static int add_heredoc(struct step *s, struct copy_instr *c, const struct bld_he
 {
 	struct bld_shell shell = {.escape = s->escape,
 				  .disable_quoting = true,
-				  .get_var = bld_state_get_var,
+				  .get_var = bld_image_get_var,
 				  .ctx = s->image};
 	sw_autofree char *text = NULL;
 	int rc = 0;
@@ -126,7 +126,7 @@ static int parse_dest(struct step *s, struct copy_instr *c, const char *arg)
 		return rc;
 	is_folder = *word == 0 || sw_ends_with(word, "/") || sw_streq(word, ".") ||
 		    sw_ends_with(word, "/.");
-	path = bld_path_join(bld_state_workdir(s->image), word);
+	path = bld_path_join(bld_image_workdir(s->image), word);
 	c->dest = is_folder && !sw_streq(path, "/") ? sw_asprintf("%s/", path) : sw_strdup(path);
 	if (sw_strv_len(c->patterns) + sw_strv_len(c->heredocs) / 2 + sw_strv_len(c->urls) > 1 &&
 	    !sw_ends_with(c->dest, "/"))
@@ -480,7 +480,7 @@ int step_copy(struct step *s)
 /* Creates the folder whose path is `arg`. */
 static int create_workdir(struct step *s, struct bld_root *root, void *arg)
 {
-	const char *user = bld_state_config_string(s->image, "User");
+	const char *user = bld_image_config_string(s->image, "User");
 	uid_t uid = 0;
 	gid_t gid = 0;
 	int fd = -1, rc = 0;
@@ -508,12 +508,12 @@ int step_workdir(struct step *s)
 	rc = sw_utf8_check(word, "WORKDIR: the value", s->err);
 	if (rc < 0)
 		return rc;
-	path = bld_path_join(bld_state_workdir(s->image), word);
+	path = bld_path_join(bld_image_workdir(s->image), word);
 	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->epoch);
 	step_key_add(s, "kind", "WORKDIR");
 	step_key_add(s, "path", path);
-	step_key_add(s, "user", bld_state_config_string(s->image, "User"));
+	step_key_add(s, "user", bld_image_config_string(s->image, "User"));
 	step_key_add(s, "epoch", epoch);
-	json_object_set_new(bld_state_config(s->image), "WorkingDir", json_string(path));
+	json_object_set_new(bld_image_config(s->image), "WorkingDir", json_string(path));
 	return step_add_layer(s, false, s->instr->node->original, create_workdir, path);
 }

@@ -44,7 +44,7 @@ static void prepare_command(struct run *r)
 			r->argv = sw_strv_add(r->argv, *arg);
 		return;
 	}
-	r->argv = bld_state_shell(s->image);
+	r->argv = bld_image_shell(s->image);
 	is_heredoc_only = node->n_heredocs == 1 && sw_skip_prefix(node->args[0], "<<") != NULL &&
 			  strpbrk(node->args[0], " \t;|&>") == NULL;
 	if (is_heredoc_only && sw_skip_prefix(node->heredocs[0].text, "#!") != NULL) {
@@ -124,8 +124,8 @@ static int fill_cache_key(struct run *r)
 	step_key_add_list(s, "argv", r->argv);
 	step_key_add_list(s, "environment", r->env);
 	step_key_add(s, "script", r->script != NULL ? r->script : "");
-	step_key_add(s, "folder", bld_state_workdir(s->image));
-	step_key_add(s, "user", bld_state_config_string(s->image, "User"));
+	step_key_add(s, "folder", bld_image_workdir(s->image));
+	step_key_add(s, "user", bld_image_config_string(s->image, "User"));
 	step_key_add(s, "network", r->network);
 	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->epoch);
 	step_key_add(s, "epoch", epoch);
@@ -332,7 +332,7 @@ int step_run(struct step *s)
 		return sw_fail(s->err, SW_EINVAL, "RUN needs a command");
 	}
 	prepare_command(&r);
-	r.env = bld_state_env(s->image);
+	r.env = bld_image_env(s->image);
 	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->epoch);
 	rc = select_network_and_check_security(&r);
 	if (rc == 0)

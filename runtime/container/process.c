@@ -17,9 +17,9 @@
 #include "base/process.h"
 #include "base/str.h"
 #include "base/utf8.h"
+#include "runtime/container/access.h"
 #include "runtime/container/container_internal.h"
 #include "runtime/container/driver.h"
-#include "runtime/container/inside.h"
 #include "runtime/container/user.h"
 
 #include <dirent.h>

@@ -36,12 +36,12 @@ struct binds {
 	size_t n, cap;
 };
 
-static void add_bind(struct binds *b, char *takes_source, const char *target, bool read_only,
+static void add_bind(struct binds *b, char *owned_source, const char *target, bool read_only,
 		     const char *propagation)
 {
 	sw_grow(b->items, b->cap, b->n + 1);
 	b->items[b->n++] =
-		(struct rt_mount){takes_source, sw_strdup(target), read_only, propagation};
+		(struct rt_mount){owned_source, sw_strdup(target), read_only, propagation};
 }
 
 static void free_binds(struct binds *b)

@@ -158,11 +158,11 @@ static json_t *build_environment(const struct draft *d)
 	return array;
 }
 
-/* Appends the elements of the array `takes_items` to `array`, and frees `takes_items`. */
-static void extend_array(json_t *array, json_t *takes_items)
+/* Appends the elements of the array `owned_items` to `array`, and frees `owned_items`. */
+static void extend_array(json_t *array, json_t *owned_items)
 {
-	json_array_extend(array, takes_items);
-	json_decref(takes_items);
+	json_array_extend(array, owned_items);
+	json_decref(owned_items);
 }
 
 /*

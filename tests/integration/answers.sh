@@ -95,9 +95,9 @@ check "the host's port 80 is free" not on n1 curl -s --max-time 2 "http://192.16
 echo "== logs of a task that never stops writing"
 check "the service is created" ctl n1 service create --name chatty busybox yes
 check "logs --tail 3 prints three lines and exits" \
-	is 3 sh -c "timeout $(scaled 10) '$lab' ctl n1 service logs --tail 3 chatty | wc -l"
+	is 3 sh -c "timeout $(scaled_time_limit 10) '$lab' ctl n1 service logs --tail 3 chatty | wc -l"
 check "logs without --tail prints the existing lines and exits" \
-	timeout "$(scaled 60)" sh -c "'$lab' ctl n1 service logs chatty >/dev/null"
+	timeout "$(scaled_time_limit 60)" sh -c "'$lab' ctl n1 service logs chatty >/dev/null"
 
 echo "== the last manager"
 check "n2 is demoted" ctl n1 node demote n2

@@ -101,7 +101,7 @@ echo 'int main2;' >"$work/ctx/src/main.c"
 check "the build succeeds after one file has changed" build n1 "${app_args[@]}"
 if grep -q 'base 1/2' "$work/out" && grep -A1 'back 3/5' "$work/out" | grep -q CACHED && ! grep -A1 'front 2/3' "$work/out" | grep -q CACHED; then ok "only the affected steps are rebuilt"; else bad "the wrong steps were rebuilt"; fi
 echo 'services: {app: {image: "app:1", deploy: {placement: {constraints: [node.hostname == n1]}}}}' >"$work/s.yml"
-check "the built image is deployed" ctl n1 stack deploy --timeout "$(scaled 20)s" -c "$work/s.yml" st
+check "the built image is deployed" ctl n1 stack deploy --timeout "$(scaled_time_limit 20)s" -c "$work/s.yml" st
 check "the service prints the expected output" \
 	within 5 sh -c "'$lab' ctl n1 service logs st_app | grep -q 'started with x'"
 
@@ -114,11 +114,11 @@ echo "== a stack file with a build section"
 mkdir -p "$work/stack/web"
 printf 'FROM app:1\nUSER root\nARG V\nENV V=$V\nENTRYPOINT []\nCMD ["sh","-c","trap exit TERM; echo v=$V; sleep 1000 & wait"]\n' >"$work/stack/web/Dockerfile"
 printf 'services:\n  web:\n    build: {context: web, args: {V: "1"}}\n    deploy: {replicas: 4}\n' >"$work/stack/stack.yml"
-check "the stack is built and deployed on both nodes" ctl n1 stack deploy --build --timeout "$(scaled 30)s" -c "$work/stack/stack.yml" bs
+check "the stack is built and deployed on both nodes" ctl n1 stack deploy --build --timeout "$(scaled_time_limit 30)s" -c "$work/stack/stack.yml" bs
 check "the built image runs" within 5 sh -c "'$lab' ctl n1 service logs bs_web | grep -q v=1"
-check "a second deploy changes nothing" says 'No changes' ctl n1 stack deploy --build --timeout "$(scaled 30)s" -c "$work/stack/stack.yml" bs
+check "a second deploy changes nothing" says 'No changes' ctl n1 stack deploy --build --timeout "$(scaled_time_limit 30)s" -c "$work/stack/stack.yml" bs
 sed -i 's/"1"/"2"/' "$work/stack/stack.yml"
-check "a change is rolled out" ctl n1 stack deploy --build --timeout "$(scaled 60)s" -c "$work/stack/stack.yml" bs
+check "a change is rolled out" ctl n1 stack deploy --build --timeout "$(scaled_time_limit 60)s" -c "$work/stack/stack.yml" bs
 check "the new version runs" within 5 sh -c "'$lab' ctl n1 service logs bs_web | grep -q v=2"
 ctl n1 stack rm bs >/dev/null 2>&1
 

@@ -82,7 +82,7 @@ random_action() {
 }
 
 start $node_count 3
-check "the stack is deployed" deploy n1 "$(scaled 60)" ""
+check "the stack is deployed" deploy n1 "$(scaled_time_limit 60)" ""
 echo "== $seconds seconds of chaos, seed $seed"
 start_clients "$work/chaos"
 end=$((SECONDS + seconds)) n_actions=0
@@ -102,7 +102,7 @@ echo "== after recovery"
 for s in "${service_names[@]}"; do is_removed[$s]='' replicas[$s]=3; done
 all_nodes_ready() { is $node_count sh -c "'$lab' ctl n1 node ls --format '{{.Status}}' | grep -c Ready"; }
 check "all nodes are back" within 30 all_nodes_ready
-check "the stack converges" deploy n1 "$(scaled 60)" ""
+check "the stack converges" deploy n1 "$(scaled_time_limit 60)" ""
 for s in "${service_names[@]}"; do check "$s runs" within 10 runs n1 "c_$s" 3; done
 start_clients "$work/calm"
 sleep 10 # no request may fail during this time

@@ -81,7 +81,7 @@ n_kills=0
 enough_kills_and_writes() {
 	[ $n_kills -ge $((${CHAOS_SECONDS:-20} / 4)) ] && [ "$(wc -l <"$work/acked")" -ge $n_kills ]
 }
-needs_more_time() { ! enough_kills_and_writes && [ $SECONDS -lt $((end + $(scaled 10))) ]; }
+needs_more_time() { ! enough_kills_and_writes && [ $SECONDS -lt $((end + $(scaled_time_limit 10))) ]; }
 while [ $SECONDS -lt $end ] || needs_more_time; do
 	victim=
 	for n in n1 n2 n3; do
@@ -97,7 +97,7 @@ wait $writer_pid
 slowest_ms=$(sort -k2 -n "$work/acked" | tail -n 1 | cut -d' ' -f2)
 echo "     $n_kills leaders killed, $(wc -l <"$work/acked") writes acknowledged, slowest $slowest_ms ms"
 check "leaders were killed and writes continued" enough_kills_and_writes
-check "every failover is quick" test "$slowest_ms" -le "$(scaled 5000)"
+check "every failover is quick" test "$slowest_ms" -le "$(scaled_time_limit 5000)"
 within 15 ctl n1 node ls >/dev/null
 ctl n1 secret ls --format '{{.Name}}' | sort >"$work/stored"
 check "no acknowledged write is lost" is "" sh -c "cut -d' ' -f1 '$work/acked' | sort | comm -23 - '$work/stored'"

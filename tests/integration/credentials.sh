@@ -70,7 +70,7 @@ chmod +x "$work/bin/docker-credential-lab"
 echo '{"credHelpers": {"'$registry'": "lab"}}' >"$DOCKER_CONFIG/config.json"
 check "the credentials are removed from the cluster" ctl n1 registry rm $registry
 check "no registry is listed" is "" ctl n1 registry ls --format '{{.Name}}'
-check "a credential helper is called" env PATH="$work/bin:$PATH" timeout "$(scaled 60)" "$lab" ctl n1 stack deploy --with-registry-auth -c "$work/stack.yml" s
+check "a credential helper is called" env PATH="$work/bin:$PATH" timeout "$(scaled_time_limit 60)" "$lab" ctl n1 stack deploy --with-registry-auth -c "$work/stack.yml" s
 check "the call follows Docker's credential helper protocol" is "get $registry" head -n 1 "$work/helper-calls"
 check "the helper's credentials are sent to the nodes" is "$registry" ctl n1 registry ls --format '{{.Name}}'
 check "login --cluster works with a helper configured" login gordon $password --cluster

@@ -33,7 +33,7 @@ check "an unknown image name is reported" says 'no node has the image.*registry'
 check "both nodes have the same image ID" test "$(image_id_on n3 shop/app)" = "$image_id"
 printf 'services:\n  app:\n    image: shop/app:1\n    deploy: {mode: global}\n' >"$work/s.yml"
 check "a service that uses the image runs on all nodes" \
-	ctl n1 stack deploy --timeout "$(scaled 30)s" -c "$work/s.yml" st
+	ctl n1 stack deploy --timeout "$(scaled_time_limit 30)s" -c "$work/s.yml" st
 ctl n1 stack rm st >/dev/null 2>&1
 within 10 sh -c "'$lab' ctl n1 stack ls -q | grep -q . && exit 1 || exit 0"
 check "an image loaded on one node can be pulled on another" sh -c "'$lab' ctl n2 image tag shop/app:1 loaded:1 && '$lab' ctl n2 image save loaded:1 | '$lab' ctl n1 image load && '$lab' ctl n3 image pull loaded:1"

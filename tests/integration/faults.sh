@@ -98,12 +98,12 @@ check "a pull that hits a long rate limit says when to retry" \
 check "a rate-limited layer is retried" ctl n1 image pull $registry/layer429:1
 check "one node pulls an image" ctl n1 image pull $registry/second429:1
 check "when rate-limited, a second node gets the layer from the first node" \
-	timeout "$(scaled 20)" "$lab" ctl n2 image pull $registry/second429:1
+	timeout "$(scaled_time_limit 20)" "$lab" ctl n2 image pull $registry/second429:1
 ctl n2 image pull $registry/parallel429:1 >"$work/parallel429" 2>&1 &
 parallel_pid=$!
 check "when both nodes pull at once and one is rate-limited, n1's pull succeeds" \
-	timeout "$(scaled 30)" "$lab" ctl n1 image pull $registry/parallel429:1
-check "n2's pull finishes without waiting for the registry" timeout "$(scaled 30)" tail --pid=$parallel_pid -f /dev/null
+	timeout "$(scaled_time_limit 30)" "$lab" ctl n1 image pull $registry/parallel429:1
+check "n2's pull finishes without waiting for the registry" timeout "$(scaled_time_limit 30)" tail --pid=$parallel_pid -f /dev/null
 check "n2's pull succeeds" wait $parallel_pid
 check "an interrupted download resumes" ctl n1 image pull $registry/flaky:1
 check "a pull fails if the registry hangs up and no node has the image" \

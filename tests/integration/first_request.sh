@@ -46,7 +46,7 @@ start_clients() {
 	exec 21<"$work/out1" 22<"$work/out2" 23<"$work/out3" 24<"$work/outp"
 }
 record_result() { # DESCRIPTION MILLISECONDS-OR-ERROR
-	if [[ $2 =~ ^[0-9]+$ ]] && [ "$2" -le "$(scaled "$AT_MOST_MS")" ]; then
+	if [[ $2 =~ ^[0-9]+$ ]] && [ "$2" -le "$(scaled_time_limit "$AT_MOST_MS")" ]; then
 		echo "$2" >>"$work/latencies"
 	else
 		echo "deploy $i: $1: $2" >>"$work/failures"

@@ -370,7 +370,7 @@ done
 # The coprocess LONG_LIVED keeps one connection open. For each line of input, it sends a request and prints the answer.
 coproc LONG_LIVED { hold_connection tcp 192.168.77.1 9000; }
 echo >&"${LONG_LIVED[1]}"
-read -r -t "$(scaled 5)" line <&"${LONG_LIVED[0]}"
+read -r -t "$(scaled_time_limit 5)" line <&"${LONG_LIVED[0]}"
 check "a long-lived connection is opened" test "${line%% *}" = remote
 for n in n1 n2 n3; do "$lab" kill $n agent; "$lab" start $n; done
 # Publish a new port as a marker. An agent that has a rule for the new port has also rewritten the old ports' rules.
@@ -380,7 +380,7 @@ for n in n1 n2 n3; do
 done
 ctl n1 service rm marker >/dev/null
 echo >&"${LONG_LIVED[1]}"
-read -r -t "$(scaled 5)" line <&"${LONG_LIVED[0]}"
+read -r -t "$(scaled_time_limit 5)" line <&"${LONG_LIVED[0]}"
 check "the connection survives the restart of all agents" test "${line%% *}" = remote
 "$lab" cut n2
 check "n2, which runs the task, is the only node that is down" \
@@ -390,7 +390,7 @@ check "net check reports the dead node" fails_with '^- +- +n2 +- +node n2 is dow
 check "net check probes the other nodes" \
 	within 5 fails_with '^t_all +9100/tcp +\* +\* +ok on 2 nodes' net_check t_all
 echo >&"${LONG_LIVED[1]}"
-read -r -t "$(scaled 5)" line <&"${LONG_LIVED[0]}"
+read -r -t "$(scaled_time_limit 5)" line <&"${LONG_LIVED[0]}"
 check "a connection to a dead node is reset (got: $line)" test "$line" = ConnectionResetError
 "$lab" heal
 check "n2 is back" within 15 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -qi 'n2 ready'"
@@ -416,7 +416,7 @@ start_s=$SECONDS
 check "net check names the node whose agent hangs" \
 	fails_with '^- +- +n2 +- +node n2 (did not answer|is down)' net_check t_all
 check "net check waits only a few seconds for that node (it took $((SECONDS - start_s)) s)" \
-	test $((SECONDS - start_s)) -le "$(scaled 15)"
+	test $((SECONDS - start_s)) -le "$(scaled_time_limit 15)"
 check "the other nodes still run their probes" fails_with '^t_all +9100/tcp +n1 +n1 ' net_check --all t_all
 kill -CONT "$agent_pid"
 

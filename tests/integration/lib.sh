@@ -79,12 +79,12 @@ check() { # TITLE COMMAND...: passes if the command succeeds; its output is left
 	if "$@" >"$work/out" 2>&1; then ok "$title"; else bad "$title"; sed 's/^/     /' "$work/out" | tail -n 8; fi
 }
 readonly -f ok bad check # a test that accidentally redefined one of these might always pass
-export -f scaled
+export -f scaled_time_limit
 within() { # SECONDS COMMAND...: retries the command until it succeeds, for up to SECONDS (longer on a busy machine)
 	local start_s=$SECONDS limit_s=$1 tries=0
 	shift
 	until "$@" >/dev/null 2>&1; do
-		[ $((SECONDS - start_s)) -le "$(scaled "$limit_s")" ] || { "$@"; return; } # one last run, to show its output
+		[ $((SECONDS - start_s)) -le "$(scaled_time_limit "$limit_s")" ] || { "$@"; return; } # one last run, to show its output
 		sleep $((++tries < 10 ? 100 : 300))e-3 # poll less often during a long wait, to save CPU time
 	done
 }

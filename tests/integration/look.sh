@@ -54,7 +54,7 @@ exits_with() {
 in_terminal() { # SCRIPT NODE ARGS...: runs swarmctl in its own terminal, where typist.py types SCRIPT
 	local script=$1
 	shift
-	timeout "$(scaled 60)" python3 "$here/typist.py" "$script" "$lab" ctl "$@"
+	timeout "$(scaled_time_limit 60)" python3 "$here/typist.py" "$script" "$lab" ctl "$@"
 }
 find_pids() { # PATTERN: lists the processes on this host whose command line matches
 	local p

@@ -65,7 +65,7 @@ cp "$work/out" "$work/output"
 check "every step comes from the cache" is "" uncached_steps
 
 echo "== five replicas"
-check "the tasks run" ctl n1 stack deploy --timeout "$(scaled 60)s" -c "$work/stack.yml" shop
+check "the tasks run" ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" -c "$work/stack.yml" shop
 check "the tasks are spread over all nodes" node_count_is 3
 check "each task prints text from both the server and the front end" within 10 tasks_have_printed 5
 

@@ -48,7 +48,7 @@ node_answers() { # NODE: succeeds if the node's ports answer, and DNS and virtua
 }
 all_nodes_answer() { node_answers n1 && node_answers n2 && node_answers n3; }
 # count_starts NODE: prints how many times the node's global task has started, as recorded in its volume.
-count_starts() { fetch -m "$(scaled 2)" "http://192.168.77.${1#n}:8081/" | wc -l; }
+count_starts() { fetch -m "$(scaled_time_limit 2)" "http://192.168.77.${1#n}:8081/" | wc -l; }
 
 start 3 3
 check "stack deploy converges" ctl n1 stack deploy -c "$work/stack.yml" t

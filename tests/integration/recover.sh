@@ -35,7 +35,7 @@ for round in $(seq "${ROUNDS:-1}"); do
 		within 20 says "n[23], n[23]" ctl n1 cluster recover --look
 	check "an ordinary command fails promptly, names the missing managers, and says what to do" \
 		says 'no majority: n[23] and n[23] are not answering.*cluster recover' \
-		timeout "$(scaled 3)" "$lab" ctl n1 node ls
+		timeout "$(scaled_time_limit 3)" "$lab" ctl n1 node ls
 	check "cluster recover does nothing unless it is confirmed" \
 		says "nothing was changed" not ctl n1 cluster recover </dev/null
 	check "with --force, the manager recovers the cluster on its own" ctl n1 cluster recover --force

@@ -46,7 +46,7 @@ task_ns=$(netns n2 asker)
 in_task_netns() { on n2 nsenter --net="$task_ns" "$@"; }
 # Succeeds if a datagram has arrived at a closed port, which the kernel counts as NoPorts.
 query_was_unanswered() { in_task_netns awk '$1 == "Udp:" && $3 + 0 > 0 { seen = 1 } END { exit !seen }' /proc/net/snmp; }
-printf 'nameserver 127.0.0.11\noptions timeout:%s attempts:5\n' "$(scaled 2)" >"$work/resolv.conf"
+printf 'nameserver 127.0.0.11\noptions timeout:%s attempts:5\n' "$(scaled_time_limit 2)" >"$work/resolv.conf"
 "$lab" kill n2 agent
 in_task_netns unshare -m sh -c "mount --bind '$work/resolv.conf' /etc/resolv.conf && getent ahostsv4 asker." >"$work/lookup" 2>&1 &
 lookup_pid=$!

@@ -20,7 +20,7 @@ running_versions() {
 	for slot in 1 2 3; do ctl n1 exec "$1.$slot" cat /version; done | tr -d '\r' | sort -u | tr '\n' ' '
 }
 task_ids() { ctl n1 service ps "$1" -q | sort | tr '\n' ' '; }
-deploy() { ctl n1 stack deploy --timeout "$(scaled 60)s" -c "$work/s.yml" "$@" st; }
+deploy() { ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" -c "$work/s.yml" "$@" st; }
 mkdir "$work/ctx"
 cat >"$work/s.yml" <<Y
 services:
@@ -44,7 +44,7 @@ check "no task is restarted" is "$before" task_ids st_app
 
 echo "== the tag moves in the registry"
 check "version two is pushed" push_version two
-check "a forced update succeeds" ctl n1 service update --force --timeout "$(scaled 60)s" st_app
+check "a forced update succeeds" ctl n1 service update --force --timeout "$(scaled_time_limit 60)s" st_app
 check "every node still runs version one" is "one " running_versions st_app
 check "the stack is deployed with --resolve-image=never" deploy --resolve-image never
 check "the tasks still run version one" is "one " running_versions st_app
@@ -54,7 +54,7 @@ check "stack plan shows the new digest" says "image: .*@sha256:.* -> .*@sha256" 
 check "the stack is deployed" deploy
 check "every node runs version two" is "two " running_versions st_app
 check "version three is pushed" push_version three
-check "service update --image succeeds" ctl n1 service update --image "$image:latest" --timeout "$(scaled 60)s" st_app
+check "service update --image succeeds" ctl n1 service update --image "$image:latest" --timeout "$(scaled_time_limit 60)s" st_app
 check "every task runs version three" is "three " running_versions st_app
 check "--resolve-image rejects other values" says "expected always, changed or never" deploy --resolve-image sometimes
 
@@ -90,7 +90,7 @@ check "the service that uses the registry is unaffected too" is "three " running
 echo "== an imported image, which has no manifest"
 tar -c -C /bin busybox >"$work/root.tar"
 check "it is imported" ctl n1 image import "$work/root.tar" imported:1
-check "it runs on another node" ctl n1 service create --timeout "$(scaled 60)s" --name imported --constraint node.hostname==n3 \
+check "it runs on another node" ctl n1 service create --timeout "$(scaled_time_limit 60)s" --name imported --constraint node.hostname==n3 \
 	imported:1 /busybox sleep 100000
 
 echo "== a registry that is down"

@@ -163,7 +163,7 @@ PY
 check "a task is created" ctl n1 service create -q --name listener --constraint node.hostname==n1 --network v_net \
 	busybox sh -c 'trap "exit 0" TERM; sleep 100000 & wait'
 task_pid=$(containers n1 | grep -F "$(ctl n1 service ps listener -q --no-trunc | head -n 1)" | awk '{ print $2 }')
-coproc QUEUE { in_task_netns n1 listener python3 "$work/queue.py" "$task_pid" "$(scaled 500)"; }
+coproc QUEUE { in_task_netns n1 listener python3 "$work/queue.py" "$task_pid" "$(scaled_time_limit 500)"; }
 # Duplicate the coprocess's descriptors, because bash closes the originals when the coprocess ends.
 exec {queue_in}>&"${QUEUE[1]}" {queue_out}<&"${QUEUE[0]}"
 next_report() { read -r -t 60 line <&"$queue_out" && echo "$line"; }
@@ -195,8 +195,8 @@ mkfifo "$work/in" "$work/out2"
 run_sender <"$work/in" >"$work/out2" &
 background_pids+=($!)
 exec 8>"$work/in" 9<"$work/out2"
-query_first_sender() { echo >&"$first_in" && read -r -t "$(scaled 5)" line <&"$first_out" && echo "${line%% *}"; }
-query_second_sender() { echo >&8 && read -r -t "$(scaled 5)" line <&9 && echo "${line%% *}"; }
+query_first_sender() { echo >&"$first_in" && read -r -t "$(scaled_time_limit 5)" line <&"$first_out" && echo "${line%% *}"; }
+query_second_sender() { echo >&8 && read -r -t "$(scaled_time_limit 5)" line <&9 && echo "${line%% *}"; }
 for i in 1 2 3 4 5 6; do
 	first_node=$(query_first_sender) second_node=$(query_second_sender)
 	[ "$first_node" = "$second_node" ] || break

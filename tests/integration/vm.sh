@@ -42,7 +42,7 @@ make_initrd() {
 # Prints the console's output except for the heartbeat lines of vm/guest.sh. Kills the machine if it goes silent.
 watch_console() {
 	local line status
-	while IFS= read -r -t "$(scaled 45)" line; status=$?; [ $status = 0 ]; do
+	while IFS= read -r -t "$(scaled_time_limit 45)" line; status=$?; [ $status = 0 ]; do
 		line=${line%$'\r'}
 		[ "$line" = heartbeat ] || echo "$line"
 	done

@@ -69,11 +69,11 @@ i=0
 while read -r file expected; do
 	i=$((i + 1))
 	if [ "$expected" = up ]; then
-		check "$file comes up" ctl n1 stack deploy --timeout "$(scaled 60)s" -c "$cases/$file.yml" w$i </dev/null
+		check "$file comes up" ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" -c "$cases/$file.yml" w$i </dev/null
 		check "the stack is removed" ctl n1 stack rm w$i </dev/null
 	else
 		check "$file is refused" \
-			says "$expected" ctl n1 stack deploy --timeout "$(scaled 60)s" \
+			says "$expected" ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" \
 			-c "$cases/$file.yml" w$i </dev/null
 		check "nothing is created" says 'nothing found' ctl n1 stack services -q w$i </dev/null
 	fi

@@ -346,14 +346,14 @@ static void handle_backup(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 	(void)arg;
 	canned_record(&fake->canned, "Backup", m);
-	part.head.len = msg_pack(header, &part.head.data);
+	part.metadata.len = msg_pack(header, &part.metadata.data);
 	(void)!rpc_stream_send(s, &part.base);
 	send_backup_row(s, PB__KIND__KIND_NODE); /* stands in for the snapshot's header */
 	send_backup_row(s, PB__KIND__KIND_NODE);
 	send_backup_row(s, PB__KIND__KIND_NODE);
 	send_backup_row(s, PB__KIND__KIND_SECRET);
 	rpc_stream_finish(s, NULL);
-	free(part.head.data);
+	free(part.metadata.data);
 	msg_free(header);
 }
 

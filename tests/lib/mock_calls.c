@@ -51,10 +51,10 @@ static void stream_on_ended(void *arg)
 	free(s);
 }
 
-static void stream_end(struct rpc_stream *s, ProtobufCMessage *takes_reply)
+static void end_stream(struct rpc_stream *s, ProtobufCMessage *owned_reply)
 {
 	s->ended = true;
-	s->reply = takes_reply;
+	s->reply = owned_reply;
 	sw_list_remove(&s->link);
 	mock_loop_defer(stream_on_ended, s);
 }
@@ -79,7 +79,7 @@ static void reply_to_list(struct rpc_stream *s, const Pb__ListRequest *request)
 		packed->len = msg_pack(objects[i], &packed->data);
 		reply->n_objects++;
 	}
-	stream_end(s, &reply->base);
+	end_stream(s, &reply->base);
 }
 
 /* ---- proto/rpc ---- */
@@ -114,7 +114,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 		return false;
 	*s->label_suffix = 0;
 	if (json_is_string(preset))
-		stream_end(s, msg_text_read(s->method->out, json_string_value(preset)));
+		end_stream(s, msg_text_read(s->method->out, json_string_value(preset)));
 	else if (preset == NULL && sw_streq(s->method_name, "List"))
 		reply_to_list(s, (const Pb__ListRequest *)m);
 	else
@@ -145,7 +145,7 @@ void rpc_stream_cancel(struct rpc_stream *s)
 		return;
 	mock_print("> %s is canceled", s->method_name);
 	sw_fail(&s->status, SW_ECANCELED, "canceled");
-	stream_end(s, NULL);
+	end_stream(s, NULL);
 }
 
 void rpc_stream_pause(struct rpc_stream *s, bool paused)
@@ -249,7 +249,7 @@ void mock_calls_reply(char *args)
 {
 	struct rpc_stream *s = find_stream(&args);
 
-	stream_end(s, msg_text_read(s->method->out, args));
+	end_stream(s, msg_text_read(s->method->out, args));
 }
 
 void mock_calls_end(char *args)
@@ -257,7 +257,7 @@ void mock_calls_end(char *args)
 	struct rpc_stream *s = find_stream(&args);
 
 	s->status = mock_parse_error(args);
-	stream_end(s, NULL);
+	end_stream(s, NULL);
 }
 
 void mock_calls_set_queued_bytes(char *args)

@@ -35,7 +35,7 @@ struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_op
 	return NULL;
 }
 
-void http_server_listen(struct http_server *s, int takes_fd)
+void http_server_listen(struct http_server *s, int owned_fd)
 {
 }
 

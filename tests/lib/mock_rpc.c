@@ -81,7 +81,7 @@ static void stream_on_ended(void *arg)
 	free(s);
 }
 
-static void stream_end(struct rpc_stream *s, struct sw_error status)
+static void end_stream(struct rpc_stream *s, struct sw_error status)
 {
 	if (s->ended)
 		return;
@@ -98,7 +98,7 @@ static void cancel_streams(const struct rpc_channel *c)
 		struct rpc_stream *s = sw_list_entry(l, struct rpc_stream, link);
 
 		if (s->channel == c)
-			stream_end(s, canceled_status);
+			end_stream(s, canceled_status);
 	}
 }
 
@@ -137,7 +137,7 @@ void rpc_stream_half_close(struct rpc_stream *s)
 void rpc_stream_cancel(struct rpc_stream *s)
 {
 	mock_print("%s is canceled", s->label);
-	stream_end(s, canceled_status);
+	end_stream(s, canceled_status);
 }
 
 void rpc_stream_pause(struct rpc_stream *s, bool paused)
@@ -166,7 +166,7 @@ void rpc_forward(struct rpc_stream *s, struct rpc_channel *to, const ProtobufCMe
 {
 	mock_print("%s is forwarded to %s", s->label, to->address);
 	rpc_stream_set_ops(s, NULL, NULL);
-	stream_end(s, canceled_status);
+	end_stream(s, canceled_status);
 }
 
 void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err)
@@ -175,13 +175,13 @@ void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err)
 		mock_print("%s ! %s %s", s->label, sw_code_name(err->code), err->msg);
 	else
 		mock_print("%s ends", s->label);
-	stream_end(s, (struct sw_error){0});
+	end_stream(s, (struct sw_error){0});
 }
 
 void rpc_stream_reply(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	mock_print_message(s->label, m);
-	stream_end(s, (struct sw_error){0});
+	end_stream(s, (struct sw_error){0});
 }
 
 /* ---- the server ---- */
@@ -385,7 +385,7 @@ void mock_rpc_send(char *args)
 		s->ops.on_message(s, m, s->arg);
 		return;
 	}
-	stream_end(s, (struct sw_error){0});
+	end_stream(s, (struct sw_error){0});
 	s->on_reply(m, &s->status, s->arg);
 	s->on_reply = NULL;
 }
@@ -401,7 +401,7 @@ void mock_rpc_end(char *args)
 {
 	struct rpc_stream *s = find_stream(transcript_word(&args));
 
-	stream_end(s, mock_parse_error(args));
+	end_stream(s, mock_parse_error(args));
 }
 
 /*

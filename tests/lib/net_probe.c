@@ -57,10 +57,10 @@ static void enter_namespace(const char *name)
 	globfree(&found);
 }
 
-static void add_line(char *takes_line)
+static void add_line(char *owned_line)
 {
-	probe.lines = sw_strv_add(probe.lines, takes_line);
-	free(takes_line);
+	probe.lines = sw_strv_add(probe.lines, owned_line);
+	free(owned_line);
 }
 
 static int compare_strings(const void *a, const void *b)
@@ -119,7 +119,7 @@ static char *link_text(const struct plan_state *s, const struct plan_link *l)
 
 		if (a->index == l->index)
 			sw_buf_addf(&b, " %s/%u%s", addr_text(a->family, a->address).s,
-				    a->prefix +
+				    a->prefix_len +
 					    (a->family == ADDR_IPV6 ? ADDR_IPV6_PREFIX_BITS : 0),
 				    a->leased ? " leased" : "");
 	}

@@ -50,12 +50,12 @@ function swarmctl(...globalOptions) {
 	};
 }
 
-/** Starts a manager with simulated nodes (invented_cluster.c). Returns its process and the swarmctl functions. */
+/** Starts a manager with simulated nodes (fake_cluster.c). Returns its process and the swarmctl functions. */
 async function startSimulatedCluster(nodeCount, zoneCount) {
 	const folder = fs.mkdtempSync(`${work}/`);
 
 	return {
-		manager: await startProgram('invented_cluster', `${folder}/manager.sock`, nodeCount, zoneCount),
+		manager: await startProgram('fake_cluster', `${folder}/manager.sock`, nodeCount, zoneCount),
 		...swarmctl('--run-dir', folder),
 	};
 }

@@ -1,4 +1,4 @@
-// Tests every state of the dashboard on simulated clusters (invented_cluster.c). Sending SIGUSR1 to the manager makes
+// Tests every state of the dashboard on simulated clusters (fake_cluster.c). Sending SIGUSR1 to the manager makes
 // one node go down, and tasks with BROKEN=1 fail. On the page, the "board" is the grid of services and nodes.
 const assert = require('node:assert/strict');
 const {

@@ -288,7 +288,7 @@ static void check_no_leftovers(struct world *w, const struct omap *by_task_id, c
 
 	while (omap_next(&it) != NULL)
 		if (omap_get(&w->tasks, it.key) == NULL)
-			record_failure(w, message, it.key.a);
+			record_failure(w, message, it.key.first);
 }
 
 static void check_final_state(struct world *w)

@@ -90,7 +90,7 @@ static uint64_t live_tasks_digest(const struct store *store, uint64_t service_id
 	uint64_t sum = 0;
 
 	for (const Pb__Task *t; (t = store_next_service_task(store, service_id, &it)) != NULL;)
-		if (task_is_live(t))
+		if (task_counts_as_replica(t))
 			sum += t->id;
 	return sum;
 }
@@ -111,7 +111,8 @@ static bool fail_one_task(struct world *w, const struct store *store, uint64_t s
 	for (const Pb__Task *t; (t = store_next_service_task(store, service_id, &it)) != NULL;) {
 		struct agent *a = agent_of(w, t->node_id);
 
-		if (a == NULL || !task_is_live(t) || !host_task_is_healthy(&a->host, t->id))
+		if (a == NULL || !task_counts_as_replica(t) ||
+		    !host_task_is_healthy(&a->host, t->id))
 			continue;
 		if (!make_unhealthy)
 			host_crash_task(&a->host, t->id);
@@ -269,12 +270,12 @@ static void drain_two_nodes(struct world *w)
 		struct omap_iter it = omap_begin(&w->agents[i].host.containers);
 
 		while (leader != NULL && omap_next(&it) != NULL) {
-			const Pb__Task *t = store_task(leader->store, it.key.a);
+			const Pb__Task *t = store_task(leader->store, it.key.first);
 
 			/* Tasks of jobs (`run` is not 0) may stay on a drained node. */
-			if (host_runs_task(&w->agents[i].host, it.key.a) &&
+			if (host_runs_task(&w->agents[i].host, it.key.first) &&
 			    (t == NULL || t->run == 0))
-				world_fail(w, "a drained node still runs a task", it.key.a,
+				world_fail(w, "a drained node still runs a task", it.key.first,
 					   w->agents[i].node_id);
 		}
 	}

@@ -74,9 +74,9 @@ void check_assignment_snapshot(const struct agent *a, const Pb__Assignments *m)
 	struct omap_iter it = omap_begin(&a->host.records);
 
 	for (const Pb__TaskRecord *r; (r = omap_next(&it)) != NULL;) {
-		const Pb__Task *t = store_task(newest_store(a->world), it.key.a);
+		const Pb__Task *t = store_task(newest_store(a->world), it.key.first);
 
-		if (t != NULL && task_is_live(t) && r->status == NULL &&
+		if (t != NULL && task_counts_as_replica(t) && r->status == NULL &&
 		    !assignments_include_task(m, t->id))
 			world_fail(a->world, "a task that should run was dropped", t->id,
 				   a->node_id);
@@ -95,7 +95,8 @@ void check_tasks_accepted(const struct agent *a, const Pb__Assignments *m)
 		Pb__Container container;
 		struct sw_error err;
 
-		if (!task_is_dead(t) && tasks_describe(a->host.tasks, t->id, &container, &err) != 0)
+		if (!task_has_ended(t) &&
+		    tasks_describe(a->host.tasks, t->id, &container, &err) != 0)
 			world_fail(a->world, "an agent did not accept an assigned task", t->id,
 				   a->node_id);
 	}
@@ -112,7 +113,7 @@ void check_task_start(void *arg, uint64_t task_id)
 	const struct store *s = newest_store(w);
 	const Pb__Task *t = s != NULL ? store_task(s, task_id) : NULL;
 
-	if (t != NULL && task_is_dead(t))
+	if (t != NULL && task_has_ended(t))
 		world_fail(w, "a task was started after it had ended", task_id, a->node_id);
 	for (int i = 0; w->calm && t != NULL && i < N_AGENTS; i++)
 		if (!w->agents[i].network_stuck &&
@@ -256,26 +257,26 @@ void check_store(struct manager *m)
 	struct omap ports = {0}, addresses = {0}, slots = {0}, vnis = {0}, node_numbers = {0};
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(m->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
-		const Pb__Task *t = (const Pb__Task *)head;
+	for (const struct store_object *object;
+	     (object = store_next(m->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
+		const Pb__Task *t = (const Pb__Task *)object;
 
-		for (size_t i = 0; i < t->n_networks && !task_is_dead(t); i++)
+		for (size_t i = 0; i < t->n_networks && !task_has_ended(t); i++)
 			if (omap_set(&addresses,
 				     omap_pair(t->networks[i]->network_id, t->networks[i]->address),
 				     m) != NULL)
 				world_fail(m->world, "a task's address is not unique", t->id,
 					   t->networks[i]->address);
-		if (task_is_live(t) && !t->moving &&
+		if (task_counts_as_replica(t) && !t->moving &&
 		    !is_updating(store_service(m->store, t->service_id)) && t->run == 0 &&
 		    omap_set(&slots, omap_pair(t->service_id, t->slot != 0 ? t->slot : t->node_id),
 			     m) != NULL)
 			world_fail(m->world, "a slot has two live tasks", t->service_id, t->slot);
 	}
 	it = (struct store_iter){0};
-	for (const struct store_head *head;
-	     (head = store_next(m->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
-		const Pb__Service *s = (const Pb__Service *)head;
+	for (const struct store_object *object;
+	     (object = store_next(m->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
+		const Pb__Service *s = (const Pb__Service *)object;
 		const char *violation = s->job != NULL ? sim_job_check_tasks(m->store, s) : NULL;
 
 		if (violation != NULL)
@@ -289,9 +290,9 @@ void check_store(struct manager *m)
 					   s->vips[i]->address);
 	}
 	it = (struct store_iter){0};
-	for (const struct store_head *head;
-	     (head = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *n = (const Pb__Node *)head;
+	for (const struct store_object *object;
+	     (object = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *n = (const Pb__Node *)object;
 
 		if (n->number != 0 && omap_set(&node_numbers, omap_id(n->number), m) != NULL)
 			world_fail(m->world, "a node number is not unique", n->id, n->number);
@@ -299,9 +300,9 @@ void check_store(struct manager *m)
 		kinds_check_devices(m, n);
 	}
 	it = (struct store_iter){0};
-	for (const struct store_head *head;
-	     (head = store_next(m->store, PB__KIND__KIND_NETWORK, &it)) != NULL;) {
-		const Pb__Network *n = (const Pb__Network *)head;
+	for (const struct store_object *object;
+	     (object = store_next(m->store, PB__KIND__KIND_NETWORK, &it)) != NULL;) {
+		const Pb__Network *n = (const Pb__Network *)object;
 
 		if (n->vni != 0 && omap_set(&vnis, omap_id(n->vni), m) != NULL)
 			world_fail(m->world, "a VNI is not unique", n->id, n->vni);
@@ -322,11 +323,11 @@ static void for_each_running(struct world *w, const struct store *store,
 		struct omap_iter it = omap_begin(&w->agents[i].host.containers);
 
 		while (omap_next(&it) != NULL) {
-			const Pb__Task *t = store_task(store, it.key.a);
+			const Pb__Task *t = store_task(store, it.key.first);
 
-			if (t == NULL && host_runs_task(&w->agents[i].host, it.key.a))
-				world_fail(w, "a running container belongs to no task", it.key.a,
-					   w->agents[i].node_id);
+			if (t == NULL && host_runs_task(&w->agents[i].host, it.key.first))
+				world_fail(w, "a running container belongs to no task",
+					   it.key.first, w->agents[i].node_id);
 			if (t != NULL && host_task_is_healthy(&w->agents[i].host, t->id))
 				visit(arg, t);
 		}
@@ -383,13 +384,13 @@ static void check_tasks_reachable(struct world *w, const struct store *s)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(s, PB__KIND__KIND_TASK, &it)) != NULL;) {
-		const Pb__Task *t = (const Pb__Task *)head;
+	for (const struct store_object *object;
+	     (object = store_next(s, PB__KIND__KIND_TASK, &it)) != NULL;) {
+		const Pb__Task *t = (const Pb__Task *)object;
 		uint64_t running_since =
 			(uint64_t)(uintptr_t)omap_get(&w->running_since, omap_id(t->id));
 
-		if (running_since == 0 || !task_is_live(t) ||
+		if (running_since == 0 || !task_counts_as_replica(t) ||
 		    w->sim.now_ms < running_since + PROPAGATION_MS)
 			continue;
 		for (int i = 0; i < N_AGENTS; i++)

@@ -125,18 +125,18 @@ static Pb__ServiceSpec *new_spec(struct world *w, const struct expected_service 
  * Stores the service as the API would: replaces names with IDs, and creates a revision if the spec
  * needs one.
  */
-static void put_service(struct manager *m, struct store_tx *tx, Pb__ServiceSpec *takes_spec)
+static void put_service(struct manager *m, struct store_tx *tx, Pb__ServiceSpec *owned_spec)
 {
 	struct control c = request_context_of(m);
 	struct sw_error err;
 	int change;
 
-	if (ctl_resolve_names(tx, takes_spec, &err) != 0) {
+	if (ctl_resolve_names(tx, owned_spec, &err) != 0) {
 		world_fail(m->world, err.msg, 0, 0);
-		msg_free(&takes_spec->base);
+		msg_free(&owned_spec->base);
 		return;
 	}
-	ctl_put_service(&c, tx, takes_spec, 0, &change);
+	ctl_put_service(&c, tx, owned_spec, 0, &change);
 }
 
 /* Creates a network for the service in the same write, as deploying a stack does. */

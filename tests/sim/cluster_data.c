@@ -79,8 +79,9 @@ void data_check_final_state(struct manager *m)
 
 	for (const Pb__Task *t;
 	     (t = store_next_service_task(m->store, m->world->data_service_id, &it)) != NULL;)
-		n_ok_slots += task_is_live(t) && (t->state == PB__TASK_STATE__TASK_RUNNING ||
-						  strstr(t->message, "its data") != NULL);
+		n_ok_slots +=
+			task_counts_as_replica(t) && (t->state == PB__TASK_STATE__TASK_RUNNING ||
+						      strstr(t->message, "its data") != NULL);
 	if (n_ok_slots < REPLICAS)
 		world_fail(m->world,
 			   "a slot is neither running nor waiting for the node with its data",

@@ -104,10 +104,10 @@ static void check_updated_services(struct manager *m, const struct store_tx *tx,
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(m->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
-		const Pb__Service *old = (const Pb__Service *)head,
-				  *new = store_tx_get(tx, PB__KIND__KIND_SERVICE, head->id);
+	for (const struct store_object *object;
+	     (object = store_next(m->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
+		const Pb__Service *old = (const Pb__Service *)object,
+				  *new = store_tx_get(tx, PB__KIND__KIND_SERVICE, object->id);
 		bool uses_file = file_version_in(old->spec->task, f) != 0 && !old->removing;
 
 		if (uses_file != (new->revision_id != old->revision_id))
@@ -115,7 +115,7 @@ static void check_updated_services(struct manager *m, const struct store_tx *tx,
 				m->world,
 				uses_file ? "a service was not updated although its file changed"
 					  : "a service was updated for a file that it does not use",
-				head->id, version_id);
+				object->id, version_id);
 	}
 }
 
@@ -128,9 +128,9 @@ static void check_services_use_version(struct manager *m, const struct expected_
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(m->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
-		const Pb__Service *s = (const Pb__Service *)head;
+	for (const struct store_object *object;
+	     (object = store_next(m->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
+		const Pb__Service *s = (const Pb__Service *)object;
 		const Pb__Revision *r = store_revision(m->store, s->revision_id);
 		uint64_t used_version = r != NULL ? file_version_in(r->task, f) : 0;
 
@@ -207,9 +207,9 @@ static void check_all_refs(struct manager *m)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(m->store, PB__KIND__KIND_REVISION, &it)) != NULL;)
-		check_refs(m, (const Pb__Revision *)head);
+	for (const struct store_object *object;
+	     (object = store_next(m->store, PB__KIND__KIND_REVISION, &it)) != NULL;)
+		check_refs(m, (const Pb__Revision *)object);
 }
 
 void files_check_change(struct manager *m, const struct store_change *c)
@@ -237,9 +237,9 @@ static bool is_used_by_revision(const struct store *store, const struct expected
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(store, PB__KIND__KIND_REVISION, &it)) != NULL;)
-		if (file_version_in(((const Pb__Revision *)head)->task, f) == version_id)
+	for (const struct store_object *object;
+	     (object = store_next(store, PB__KIND__KIND_REVISION, &it)) != NULL;)
+		if (file_version_in(((const Pb__Revision *)object)->task, f) == version_id)
 			return true;
 	return false;
 }
@@ -248,15 +248,16 @@ static void check_no_unused_versions(struct manager *m, Pb__Kind kind)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head; (head = store_next(m->store, kind, &it)) != NULL;) {
+	for (const struct store_object *object;
+	     (object = store_next(m->store, kind, &it)) != NULL;) {
 		/* The current version counts as used. Only older ones have a '~' in their name. */
-		bool used = strchr(store_name_of(kind, head), '~') == NULL;
+		bool used = strchr(store_name_of(kind, object), '~') == NULL;
 
 		for (int i = 0; i < N_FILES; i++)
 			used |= m->world->files[i].kind == kind &&
-				is_used_by_revision(m->store, &m->world->files[i], head->id);
-		if (!used && !stacks_use_secret(m->store, head->id))
-			world_fail(m->world, "an unused old version was kept", head->id, kind);
+				is_used_by_revision(m->store, &m->world->files[i], object->id);
+		if (!used && !stacks_use_secret(m->store, object->id))
+			world_fail(m->world, "an unused old version was kept", object->id, kind);
 	}
 }
 
@@ -267,9 +268,9 @@ void files_check_final_state(struct manager *m)
 	check_no_unused_versions(m, PB__KIND__KIND_CONFIG);
 	for (int i = 0; i < N_FILES; i++) {
 		const struct expected_file *f = &m->world->files[i];
-		const struct store_head *head = store_find_by_name(m->store, f->kind, f->name);
+		const struct store_object *object = store_find_by_name(m->store, f->kind, f->name);
 
-		if (head == NULL || (!f->outcome_unknown && head->id != f->acked_version_id))
+		if (object == NULL || (!f->outcome_unknown && object->id != f->acked_version_id))
 			world_fail(m->world, "an acknowledged version of a file was lost",
 				   f->acked_version_id, (uint64_t)i);
 	}

@@ -16,8 +16,8 @@ static bool same_keys(const struct omap *a, const struct omap *b)
 	if (omap_count(a) != omap_count(b))
 		return false;
 	while (omap_next(&it_a) != NULL)
-		if (omap_next(&it_b) == NULL || it_a.key.a != it_b.key.a ||
-		    it_a.key.b != it_b.key.b)
+		if (omap_next(&it_b) == NULL || it_a.key.first != it_b.key.first ||
+		    it_a.key.second != it_b.key.second)
 			return false;
 	return true;
 }
@@ -28,12 +28,13 @@ static bool same_keys_and_values(const struct omap *a, const struct omap *b)
 	struct omap_iter it_a = omap_begin(a), it_b = omap_begin(b);
 
 	for (void *v; (v = omap_next(&it_a)) != NULL;)
-		if (omap_next(&it_b) != v || it_a.key.a != it_b.key.a || it_a.key.b != it_b.key.b)
+		if (omap_next(&it_b) != v || it_a.key.first != it_b.key.first ||
+		    it_a.key.second != it_b.key.second)
 			return false;
 	return omap_count(a) == omap_count(b);
 }
 
-static bool same_pools(const struct alloc *a, const struct alloc *b)
+static bool same_pools(const struct allocator *a, const struct allocator *b)
 {
 	struct omap_iter it = omap_begin(&a->pools);
 
@@ -66,7 +67,7 @@ static bool same_nodes(const struct sched *a, const struct sched *b)
 	return omap_count(&a->nodes) == omap_count(&b->nodes);
 }
 
-static const char *find_alloc_difference(const struct alloc *a, const struct alloc *b)
+static const char *find_alloc_difference(const struct allocator *a, const struct allocator *b)
 {
 	const struct {
 		const char *name;
@@ -102,7 +103,7 @@ static const char *find_sched_difference(const struct sched *a, const struct sch
 
 void check_indexes(struct manager *m)
 {
-	struct alloc *alloc = alloc_new(m->store);
+	struct allocator *alloc = allocator_new(m->store);
 	struct sched *sched = sched_new(m->store);
 	const char *difference = find_alloc_difference(leader_get_allocator(m->leader), alloc);
 
@@ -115,6 +116,6 @@ void check_indexes(struct manager *m)
 			 difference);
 		world_fail(m->world, text, (uint64_t)m->net_index, store_index(m->store));
 	}
-	alloc_free(alloc);
+	allocator_free(alloc);
 	sched_free(sched);
 }

@@ -137,8 +137,8 @@ static void check_credentials(struct manager *m)
 	     (t = store_next_service_task(m->store, m->world->device_service_id, &it)) != NULL;) {
 		const struct agent *a = agent_of(m->world, t->node_id);
 
-		if (t->state == PB__TASK_STATE__TASK_RUNNING && task_is_live(t) && a != NULL &&
-		    a->credentials_version != strtoull(r->spec->auth, NULL, 10))
+		if (t->state == PB__TASK_STATE__TASK_RUNNING && task_counts_as_replica(t) &&
+		    a != NULL && a->credentials_version != strtoull(r->spec->auth, NULL, 10))
 			world_fail(m->world, "a node lacks the registry's newest credentials",
 				   a->node_id, a->credentials_version);
 	}
@@ -183,7 +183,7 @@ static uint64_t count_running_on(struct manager *m, uint64_t service_id, uint64_
 	uint64_t n = 0;
 
 	for (const Pb__Task *t; (t = store_next_service_task(m->store, service_id, &it)) != NULL;)
-		n += task_is_live(t) && t->state == PB__TASK_STATE__TASK_RUNNING &&
+		n += task_counts_as_replica(t) && t->state == PB__TASK_STATE__TASK_RUNNING &&
 		     (node_id == 0 || t->node_id == node_id);
 	return n;
 }
@@ -195,9 +195,9 @@ void kinds_check_final_state(struct manager *m)
 	const Pb__Service *dependent = store_service(m->store, w->dependent_service_id);
 	uint64_t n_eligible_nodes = 0;
 
-	for (const struct store_head *head;
-	     (head = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *n = (const Pb__Node *)head;
+	for (const struct store_object *object;
+	     (object = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *n = (const Pb__Node *)object;
 		bool is_eligible = n->state == PB__NODE_STATE__NODE_READY &&
 				   n->spec->availability == PB__AVAILABILITY__ACTIVE;
 

@@ -31,8 +31,9 @@ static bool running_count_is_correct(const Pb__OverviewReply *reply, const struc
 				      reply->rows[i]->cells[k]->updated;
 	for (const Pb__Task *t;
 	     (t = (const Pb__Task *)store_next(s, PB__KIND__KIND_TASK, &it)) != NULL;)
-		difference -= task_is_live(t) && t->state == PB__TASK_STATE__TASK_RUNNING &&
-			      !t->down && store_node(s, t->node_id) != NULL &&
+		difference -= task_counts_as_replica(t) &&
+			      t->state == PB__TASK_STATE__TASK_RUNNING && !t->down &&
+			      store_node(s, t->node_id) != NULL &&
 			      (t->health == PB__TASK_HEALTH__HEALTH_NONE ||
 			       t->health == PB__TASK_HEALTH__HEALTH_HEALTHY);
 	return difference == 0;

@@ -154,9 +154,9 @@ bool stacks_use_secret(const struct store *store, uint64_t id)
 	const Pb__Stack *s = find_stack(store);
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(store, PB__KIND__KIND_REVISION, &it)) != NULL;) {
-		const Pb__ContainerSpec *c = ((const Pb__Revision *)head)->task->container;
+	for (const struct store_object *object;
+	     (object = store_next(store, PB__KIND__KIND_REVISION, &it)) != NULL;) {
+		const Pb__ContainerSpec *c = ((const Pb__Revision *)object)->task->container;
 
 		for (size_t i = 0; i < c->n_secrets; i++)
 			if (c->secrets[i]->object_id == id)

@@ -47,7 +47,7 @@ static void drop_network_endpoints(struct agent *a, uint64_t network_id)
 	struct omap_iter it = omap_begin(&a->endpoints);
 
 	for (struct endpoint_state *e; (e = omap_next(&it)) != NULL;)
-		if (it.key.b == network_id)
+		if (it.key.second == network_id)
 			free(e);
 		else
 			omap_set(&kept, it.key, e);
@@ -122,7 +122,7 @@ static bool runs_potential_client(const struct agent *a, const struct store *s, 
 	struct omap_iter it = omap_begin(&a->host.containers);
 
 	while (t->n_networks > 0 && omap_next(&it) != NULL) {
-		const Pb__Task *client = store_task(s, it.key.a);
+		const Pb__Task *client = store_task(s, it.key.first);
 
 		if (client != NULL && client->n_networks > 0 &&
 		    host_runs_task(&a->host, client->id) &&
@@ -136,7 +136,7 @@ static bool has_endpoint(const struct agent *a, uint64_t task_id, bool ready)
 {
 	struct omap_iter it = omap_seek(&a->endpoints, omap_id(task_id));
 
-	for (const struct endpoint_state *e; (e = omap_next_in(&it, task_id)) != NULL;)
+	for (const struct endpoint_state *e; (e = omap_next_with_first(&it, task_id)) != NULL;)
 		if (e->ready == ready)
 			return true;
 	return false;

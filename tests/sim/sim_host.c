@@ -587,7 +587,7 @@ void records_remove(const char *dir, uint64_t task_id)
 	msg_free(omap_remove(&host_from_dir(dir)->records, omap_id(task_id)));
 }
 
-int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *takes_record), void *arg,
+int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *owned_record), void *arg,
 		 unsigned *ret_n_damaged, struct sw_error *err)
 {
 	struct omap_iter it = omap_begin(&host_from_dir(dir)->records);
@@ -624,7 +624,7 @@ static void reconcile_after_agent_start(struct host *h)
 			omap_set(&stale_sandboxes, it.key, h);
 	it = omap_begin(&stale_sandboxes);
 	while (omap_next(&it) != NULL)
-		drop_sandbox(h, it.key.a);
+		drop_sandbox(h, it.key.first);
 	omap_fini(&stale_sandboxes);
 	for (struct rt_container *c = h->all_containers; c != NULL; c = c->next)
 		if (omap_get(&h->containers, omap_id(c->task_id)) == c && c->state == RT_EXITED)

@@ -132,9 +132,9 @@ const char *sim_job_check_tasks(const struct store *s, const Pb__Service *svc)
 		const struct omap_key run = {t->run, 0};
 		uintptr_t n = (uintptr_t)omap_get(&live_per_run, run);
 
-		if (task_is_live(t))
+		if (task_counts_as_replica(t))
 			omap_set(&live_per_run, run, (void *)(n + 1));
-		if (task_is_live(t) && n + 1 > svc->spec->max_concurrent)
+		if (task_counts_as_replica(t) && n + 1 > svc->spec->max_concurrent)
 			violation = "a job exceeds its concurrency limit";
 	}
 	omap_fini(&live_per_run);

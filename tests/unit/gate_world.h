@@ -7,7 +7,7 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "overlay/gate.h"
-#include "tests/unit/seen_view.h"
+#include "tests/unit/view_fixture.h"
 
 enum {
 	TEXT_MAX = 1 << 20,
@@ -22,7 +22,7 @@ enum {
 };
 
 struct gate_world {
-	struct seen_view ingress; /* this node's view of the ingress network */
+	struct view_fixture ingress; /* this node's view of the ingress network */
 	struct gate *gate;
 	uint64_t applied_generation;
 };
@@ -33,7 +33,7 @@ static inline uint32_t address_of_task(void *arg, uint64_t task_id)
 	return GATEWAY + (uint32_t)task_id;
 }
 
-static inline void put_node(struct seen_view *s, uint32_t number, uint32_t address)
+static inline void put_node(struct view_fixture *s, uint32_t number, uint32_t address)
 {
 	Pb__NodePeer p = PB__NODE_PEER__INIT;
 
@@ -47,7 +47,7 @@ static inline void put_node(struct seen_view *s, uint32_t number, uint32_t addre
  * Adds a task on this node. `address` is its address in the overlay network. The gate reaches the
  * task at a different address, which address_of_task returns.
  */
-static inline void put_task(struct seen_view *s, uint64_t service_id, uint64_t task_id,
+static inline void put_task(struct view_fixture *s, uint64_t service_id, uint64_t task_id,
 			    uint32_t address, bool draining)
 {
 	Pb__Endpoint e = PB__ENDPOINT__INIT;
@@ -65,7 +65,7 @@ static inline void put_task(struct seen_view *s, uint64_t service_id, uint64_t t
 }
 
 /** Adds a service. Pass 0 for `vip` or `published` if the service has none. */
-static inline void put_service(struct seen_view *s, uint64_t service_id, uint32_t vip,
+static inline void put_service(struct view_fixture *s, uint64_t service_id, uint32_t vip,
 			       uint32_t published)
 {
 	Pb__ServiceView view = PB__SERVICE_VIEW__INIT, *views = &view;
@@ -85,7 +85,7 @@ static inline void put_service(struct seen_view *s, uint64_t service_id, uint32_
 /**
  * Gives the published port to the service `owner_id`, updating both WEB and OTHER in one message.
  */
-static inline void put_port_owner_for_protocol(struct seen_view *s, Pb__Protocol protocol,
+static inline void put_port_owner_for_protocol(struct view_fixture *s, Pb__Protocol protocol,
 					       uint64_t owner_id)
 {
 	Pb__ServiceView view[2] = {PB__SERVICE_VIEW__INIT, PB__SERVICE_VIEW__INIT};
@@ -105,7 +105,7 @@ static inline void put_port_owner_for_protocol(struct seen_view *s, Pb__Protocol
 	feed_services(s, both, 2);
 }
 
-static inline void put_tcp_port_owner(struct seen_view *s, uint64_t owner_id)
+static inline void put_tcp_port_owner(struct view_fixture *s, uint64_t owner_id)
 {
 	put_port_owner_for_protocol(s, PB__PROTOCOL__TCP, owner_id);
 }

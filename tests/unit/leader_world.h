@@ -139,13 +139,13 @@ static inline void agents_tick(struct world *w)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
-		const Pb__Task *t = (const Pb__Task *)head;
+	for (const struct store_object *object;
+	     (object = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
+		const Pb__Task *t = (const Pb__Task *)object;
 		Pb__TaskStatus s = PB__TASK_STATUS__INIT;
 
 		if (t->node_id == 0 || w->node_is_silent[t->node_id] ||
-		    t->state < PB__TASK_STATE__TASK_ASSIGNED || task_is_dead(t))
+		    t->state < PB__TASK_STATE__TASK_ASSIGNED || task_has_ended(t))
 			continue;
 		s.task_id = t->id;
 		s.state = next_state(w, t);
@@ -162,11 +162,11 @@ static inline void assert_addresses_unique(struct world *w)
 	struct store_iter it = {0};
 	struct omap addresses = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
-		const Pb__Task *t = (const Pb__Task *)head;
+	for (const struct store_object *object;
+	     (object = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
+		const Pb__Task *t = (const Pb__Task *)object;
 
-		for (size_t i = 0; i < t->n_networks && !task_is_dead(t); i++)
+		for (size_t i = 0; i < t->n_networks && !task_has_ended(t); i++)
 			assert_null(omap_set(
 				&addresses,
 				omap_pair(t->networks[i]->network_id, t->networks[i]->address), w));

@@ -116,13 +116,14 @@ static size_t count_steps(const struct plan *plan, enum plan_op op, enum addr_fa
 static struct plan_sandbox make_sandbox(struct plan_interface interfaces[2], bool ipv6)
 {
 	interfaces[0] = (struct plan_interface){
-		.network_id = 9, .address = 0x0a000003, .mtu = 1450, .prefix = 20};
-	interfaces[1] = (struct plan_interface){.address = TASK_ADDRESS, .mtu = 1450, .prefix = 16};
+		.network_id = 9, .address = 0x0a000003, .mtu = 1450, .prefix_len = 20};
+	interfaces[1] =
+		(struct plan_interface){.address = TASK_ADDRESS, .mtu = 1450, .prefix_len = 16};
 	return (struct plan_sandbox){.task_id = 1,
 				     .interfaces = interfaces,
 				     .n_interfaces = 2,
 				     .gateway = 0xac120001,
-				     .ipv6 = ipv6};
+				     .has_ipv6 = ipv6};
 }
 
 static void a_sandbox_has_ipv6_only_for_egress(void **state)
@@ -187,7 +188,7 @@ static void a_gate_without_ipv6_gets_no_ipv6_addresses(void **state)
 {
 	static const struct plan_state empty;
 	struct plan_host host = {.gateway = 0xac120001,
-				 .prefix = 16,
+				 .prefix_len = 16,
 				 .mtu = 1450,
 				 .node_number = 3,
 				 .vni = 4096,
@@ -200,7 +201,7 @@ static void a_gate_without_ipv6_gets_no_ipv6_addresses(void **state)
 	plan_host_link_diff(&host, &empty, &empty, &plan);
 	assert_int_equal(count_ipv6_steps(&plan), 0);
 	plan_fini(&plan);
-	host.ipv6 = true;
+	host.has_ipv6 = true;
 	plan_gate_diff(&host, &empty, &plan);
 	/*
 	 * Two steps add addresses to the gate's bridge and VXLAN device. Three more add a next hop,

@@ -41,7 +41,7 @@ static uint32_t model_allocate(struct model *m)
 
 static void compare_with_model(unsigned prefix)
 {
-	struct alloc alloc = {0};
+	struct allocator alloc = {0};
 	struct pool *pool = pool_add(&alloc, NETWORK_ID, SUBNET, prefix, SUBNET + 1);
 	struct model m = {.size = 1U << (32 - prefix)};
 	unsigned seed = prefix;

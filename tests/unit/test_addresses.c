@@ -253,7 +253,7 @@ static void a_waiting_task_gets_the_next_free_address(void **state)
 }
 
 /* Creates task `id` of service 100, runs the allocator once, and returns the task. */
-static const Pb__Task *allocate_new_task(struct world *w, struct alloc *a, struct store_tx *tx,
+static const Pb__Task *allocate_new_task(struct world *w, struct allocator *a, struct store_tx *tx,
 					 uint64_t id)
 {
 	Pb__Task *t = msg_new(&pb__task__descriptor);
@@ -263,7 +263,7 @@ static const Pb__Task *allocate_new_task(struct world *w, struct alloc *a, struc
 	t->revision_id = store_service(w->store, 100)->revision_id;
 	t->desired = PB__TASK_STATE__TASK_RUNNING;
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
-	assert_false(alloc_run(a, tx, 100));
+	assert_false(allocator_run(a, tx, 100));
 	return store_tx_get(tx, PB__KIND__KIND_TASK, id);
 }
 
@@ -272,12 +272,12 @@ static void a_task_without_an_address_says_why_it_waits(void **state)
 	struct world *w = world_new();
 	const Pb__Task *waiting;
 	struct store_tx *tx;
-	struct alloc *a;
+	struct allocator *a;
 
 	(void)state;
 	add_network(w, 1, "10.9.0.0/30");
 	add_service(w, 100, 0, 1, 0, "", NULL);
-	a = alloc_new(w->store);
+	a = allocator_new(w->store);
 	tx = store_tx_new(w->store, wall_ms(w));
 	assert_int_equal(allocate_new_task(w, a, tx, 1)->n_networks, 1);
 	waiting = allocate_new_task(w, a, tx, 2);
@@ -286,15 +286,15 @@ static void a_task_without_an_address_says_why_it_waits(void **state)
 	tx = store_tx_new(w->store, wall_ms(w));
 	store_tx_remove(tx, PB__KIND__KIND_TASK, 1);
 	assert_int_equal(commit(w, tx), 0);
-	alloc_reset(a);
+	allocator_reset(a);
 	tx = store_tx_new(w->store, wall_ms(w) + 7);
-	assert_false(alloc_run(a, tx, 100));
+	assert_false(allocator_run(a, tx, 100));
 	waiting = store_tx_get(tx, PB__KIND__KIND_TASK, 2);
 	assert_int_equal(waiting->state, PB__TASK_STATE__TASK_PENDING);
 	assert_int_equal(waiting->state_ms, wall_ms(w) + 7);
 	assert_string_equal(waiting->message, "");
 	store_tx_free(tx);
-	alloc_free(a);
+	allocator_free(a);
 	world_free(w);
 }
 
@@ -302,7 +302,7 @@ static void a_requested_address_is_reserved_as_soon_as_its_network_has_a_subnet(
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
-	struct alloc *a;
+	struct allocator *a;
 	Pb__Service *s;
 
 	(void)state;
@@ -310,14 +310,14 @@ static void a_requested_address_is_reserved_as_soon_as_its_network_has_a_subnet(
 	add_service(w, 100, 0, 1, 0, "", NULL);
 	add_service(w, 101, 1, 1, 0, "", NULL);
 	add_service(w, 102, 1, 1, 0, "", NULL);
-	a = alloc_new(w->store);
+	a = allocator_new(w->store);
 	tx = store_tx_new(w->store, wall_ms(w));
 	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 101);
 	msg_set_str(&s->spec->task->networks[0]->ipv4_address, "10.9.0.2");
 	store_tx_remove(tx, PB__KIND__KIND_SERVICE, 102);
 	assert_int_equal(allocate_new_task(w, a, tx, 1)->networks[0]->address, 0x0a090003);
 	store_tx_free(tx);
-	alloc_free(a);
+	allocator_free(a);
 	world_free(w);
 }
 
@@ -325,7 +325,7 @@ static void a_follower_reserves_requested_addresses_when_a_network_gets_its_subn
 {
 	struct store_change change = {.kind = PB__KIND__KIND_NETWORK, .id = 1};
 	struct world *w = world_new();
-	struct alloc *leader, *follower;
+	struct allocator *leader, *follower;
 	struct store_tx *tx;
 	Pb__Network *old;
 
@@ -334,20 +334,20 @@ static void a_follower_reserves_requested_addresses_when_a_network_gets_its_subn
 	add_service(w, 100, 0, 1, 0, "", NULL);
 	add_service(w, 101, 1, 1, 0, "10.9.0.2", NULL);
 	old = msg_clone_of(Pb__Network, store_network(w->store, 1));
-	leader = alloc_new(w->store);
-	follower = alloc_new(w->store);
+	leader = allocator_new(w->store);
+	follower = allocator_new(w->store);
 	tx = store_tx_new(w->store, wall_ms(w));
-	assert_false(alloc_run(leader, tx, 100));
+	assert_false(allocator_run(leader, tx, 100));
 	assert_int_equal(commit(w, tx), 0);
-	change.old = (const struct store_head *)old;
-	change.new = (const struct store_head *)store_network(w->store, 1);
-	alloc_on_change(follower, &change);
+	change.old = (const struct store_object *)old;
+	change.new = (const struct store_object *)store_network(w->store, 1);
+	allocator_on_change(follower, &change);
 	tx = store_tx_new(w->store, wall_ms(w));
 	assert_int_equal(allocate_new_task(w, follower, tx, 1)->networks[0]->address, 0x0a090003);
 	store_tx_free(tx);
 	msg_free(&old->base);
-	alloc_free(leader);
-	alloc_free(follower);
+	allocator_free(leader);
+	allocator_free(follower);
 	world_free(w);
 }
 
@@ -461,7 +461,7 @@ static void an_automatic_port_is_freed_when_its_target_port_changes(void **state
 	struct world *w = world_new();
 	Pb__PortConfig port = PB__PORT_CONFIG__INIT, *ports[] = {&port};
 	struct store_tx *tx;
-	struct alloc *a;
+	struct allocator *a;
 	Pb__Service *s;
 
 	(void)state;
@@ -469,21 +469,21 @@ static void an_automatic_port_is_freed_when_its_target_port_changes(void **state
 	add_service(w, 100, 0, 1, 0, "", NULL);
 	request_port(w, 100, 80);
 	port.published = store_service(w->store, 100)->ports[0]->published;
-	a = alloc_new(w->store);
+	a = allocator_new(w->store);
 	tx = store_tx_new(w->store, wall_ms(w));
-	assert_int_equal(alloc_check_ports(a, tx, 101, ports, 1, NULL), SW_EPRECOND);
+	assert_int_equal(allocator_check_ports(a, tx, 101, ports, 1, NULL), SW_EPRECOND);
 	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 100);
 	s->spec->ports[0]->target = 81;
-	assert_int_equal(alloc_check_ports(a, tx, 101, ports, 1, NULL), 0);
+	assert_int_equal(allocator_check_ports(a, tx, 101, ports, 1, NULL), 0);
 	/* Services can share a port in host mode, as long as they run on different nodes. */
 	s->spec->ports[0]->published = port.published;
 	s->spec->ports[0]->mode = port.mode = PB__PUBLISH_MODE__PUBLISH_HOST;
-	assert_int_equal(alloc_check_ports(a, tx, 101, ports, 1, NULL), 0);
+	assert_int_equal(allocator_check_ports(a, tx, 101, ports, 1, NULL), 0);
 	store_tx_remove(tx, PB__KIND__KIND_SERVICE, 100);
 	port.mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
-	assert_int_equal(alloc_check_ports(a, tx, 101, ports, 1, NULL), 0);
+	assert_int_equal(allocator_check_ports(a, tx, 101, ports, 1, NULL), 0);
 	store_tx_free(tx);
-	alloc_free(a);
+	allocator_free(a);
 	world_free(w);
 }
 
@@ -501,25 +501,25 @@ static void a_service_reserves_at_least_1_and_at_most_4096_addresses(void **stat
 	};
 	struct world *w = world_new();
 	struct store_tx *tx;
-	struct alloc *a;
+	struct allocator *a;
 	Pb__Service *s;
 
 	(void)state;
 	add_network(w, 1, "10.9.0.0/16");
 	add_service(w, 100, 0, 1, 0, "", NULL);
-	a = alloc_new(w->store);
+	a = allocator_new(w->store);
 	tx = store_tx_new(w->store, wall_ms(w));
 	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 100);
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		s->spec->replicas = cases[i].replicas;
 		msg_set_str(&s->spec->task->networks[0]->ipv4_address, cases[i].address);
-		assert_int_equal(alloc_check_fixed_addresses(a, tx, 100, s->spec, NULL),
+		assert_int_equal(allocator_check_fixed_addresses(a, tx, 100, s->spec, NULL),
 				 cases[i].rc);
 	}
 	s->spec->task->networks[0]->network_id = 2; /* does not exist */
-	assert_int_equal(alloc_check_fixed_addresses(a, tx, 100, s->spec, NULL), SW_EINVAL);
+	assert_int_equal(allocator_check_fixed_addresses(a, tx, 100, s->spec, NULL), SW_EINVAL);
 	store_tx_free(tx);
-	alloc_free(a);
+	allocator_free(a);
 	world_free(w);
 }
 
@@ -603,7 +603,7 @@ static void the_allocator_continues_after_a_partial_pass(void **state)
 	struct world *w = world_new();
 	uint64_t service_id = new_service(w, PB__SERVICE_MODE__REPLICATED, 0, 0);
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
-	struct alloc *a;
+	struct allocator *a;
 
 	(void)state;
 	for (uint64_t id = 1; id <= 20; id++) {
@@ -616,14 +616,14 @@ static void the_allocator_continues_after_a_partial_pass(void **state)
 		store_tx_create(tx, PB__KIND__KIND_TASK, t);
 	}
 	assert_int_equal(commit(w, tx), 0);
-	a = alloc_new(w->store);
-	alloc_retry(a);
+	a = allocator_new(w->store);
+	allocator_retry(a);
 	tx = store_tx_new(w->store, wall_ms(w));
-	assert_true(alloc_run(a, tx, 2));
-	assert_false(alloc_run(a, tx, 100));
+	assert_true(allocator_run(a, tx, 2));
+	assert_false(allocator_run(a, tx, 100));
 	assert_int_equal(commit(w, tx), 0);
 	assert_int_equal(count_tasks(w, 0, NULL, PB__TASK_STATE__TASK_PENDING), 20);
-	alloc_free(a);
+	allocator_free(a);
 	world_free(w);
 }
 

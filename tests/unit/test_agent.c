@@ -442,7 +442,7 @@ static void do_check_wiring(char *args)
 
 static void do_print_state(char *args)
 {
-	const struct identity *id = local_env->id;
+	const struct identity *id = local_env->identity;
 	struct identity saved = {0};
 
 	script_print("in_cluster=%d locked=%d stopped=%d listen=%s", identity_in_cluster(id),
@@ -465,7 +465,7 @@ static void start_after_join(void)
 {
 	struct sw_error err;
 
-	SW_ASSERT(identity_load("state/identity", session.id, &err) == 0);
+	SW_ASSERT(identity_load("state/identity", session.identity, &err) == 0);
 	if (local_env->join->start_node(*agent, &err) != 0)
 		script_print("%s", err.msg);
 }

@@ -17,7 +17,7 @@ static int group_setup(void **state)
 {
 	static struct identity identity = {.address = "127.94.17.5"};
 	static struct rpc_tls *tls;
-	struct server_env env = {.id = &identity, .identity_dir = "/dev/null", .tls = &tls};
+	struct server_env env = {.identity = &identity, .identity_dir = "/dev/null", .tls = &tls};
 	int fd;
 
 	(void)state;
@@ -89,8 +89,8 @@ static void a_node_outside_a_cluster_saves_no_roster(void **state)
 
 	(void)state;
 	uv_loop_init(&loop);
-	lone_server = server_new(
-		&(struct server_env){.loop = &loop, .id = &identity, .identity_dir = mkdtemp(dir)});
+	lone_server = server_new(&(struct server_env){
+		.loop = &loop, .identity = &identity, .identity_dir = mkdtemp(dir)});
 	roster.index = 1;
 	assert_true(server_set_roster(lone_server, &roster));
 	uv_run(&loop, UV_RUN_DEFAULT);
@@ -105,7 +105,7 @@ static void revocations_survive_a_restart_and_are_dropped_on_leaving_the_cluster
 	char dir[] = "/tmp/test_agent_server.XXXXXX", *revoked_name = "gone";
 	struct identity identity = {.cert = "", .node_id = 1};
 	const struct server_env env = {
-		.loop = &loop, .id = &identity, .identity_dir = mkdtemp(dir)};
+		.loop = &loop, .identity = &identity, .identity_dir = mkdtemp(dir)};
 	const struct rpc_peer peer = {.name = revoked_name, .issued_ms = 1};
 	Pb__Roster roster = PB__ROSTER__INIT;
 	struct sw_error err;

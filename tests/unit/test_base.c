@@ -117,7 +117,7 @@ static void omap_iteration_resumes_after_any_change(void **state)
 	sw_rand_init(&r, 1);
 	for (int step = 0; step < 50000; step++) {
 		uint64_t k = sw_rand_below(&r, N_KEYS);
-		struct omap_iter expected = omap_seek(&m, omap_id(it.key.a + 1));
+		struct omap_iter expected = omap_seek(&m, omap_id(it.key.first + 1));
 
 		if (value != NULL) {
 			omap_resume(&it);
@@ -146,9 +146,9 @@ static void omap_iterates_over_key_pairs_with_the_same_first_element(void **stat
 	omap_set(&m, omap_pair(2, 1), &values[1]);
 	omap_set(&m, omap_pair(2, 9), &values[2]);
 	it = omap_seek(&m, omap_id(2));
-	assert_ptr_equal(omap_next_in(&it, 2), &values[1]);
-	assert_ptr_equal(omap_next_in(&it, 2), &values[2]);
-	assert_null(omap_next_in(&it, 2));
+	assert_ptr_equal(omap_next_with_first(&it, 2), &values[1]);
+	assert_ptr_equal(omap_next_with_first(&it, 2), &values[2]);
+	assert_null(omap_next_with_first(&it, 2));
 	omap_fini(&m);
 }
 

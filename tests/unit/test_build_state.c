@@ -2,7 +2,7 @@
 /* Tests the configuration of an image while it is being built. */
 #include "base/mem.h"
 #include "base/str.h"
-#include "runtime/builder/state.h"
+#include "runtime/builder/image.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,53 +16,53 @@
  */
 static void the_history_marks_steps_without_a_layer(void **state)
 {
-	struct bld_state s;
+	struct bld_image s;
 	struct sw_error err;
 	size_t n_layers = 0, i;
 	json_t *step;
 
 	(void)state;
-	assert_int_equal(bld_state_init(&s, NULL, 0, "amd64", &err), 0);
-	bld_state_add_history(&s, "COPY a /", "2026-01-02T00:00:00Z", "sha256:1");
-	bld_state_add_history(&s, "ENV A=1", "2026-01-02T00:00:00Z", NULL);
-	bld_state_add_history(&s, "COPY b /", "2026-01-02T00:00:00Z", "sha256:2");
+	assert_int_equal(bld_image_init(&s, NULL, 0, "amd64", &err), 0);
+	bld_image_add_history(&s, "COPY a /", "2026-01-02T00:00:00Z", "sha256:1");
+	bld_image_add_history(&s, "ENV A=1", "2026-01-02T00:00:00Z", NULL);
+	bld_image_add_history(&s, "COPY b /", "2026-01-02T00:00:00Z", "sha256:2");
 	json_array_foreach (json_object_get(s.doc, "history"), i, step)
 		n_layers += !json_is_true(json_object_get(step, "empty_layer"));
 	assert_int_equal(i, 3);
 	assert_int_equal(n_layers, 2);
 	assert_int_equal(sw_strv_len(s.layers), 2);
-	bld_state_fini(&s);
+	bld_image_fini(&s);
 }
 
 static void environment_variables_override_build_arguments(void **state)
 {
 	static const char config[] = "{\"config\":{\"Env\":[\"A=image\"]}}";
-	struct bld_state s;
+	struct bld_image s;
 	struct sw_error err;
 	char **env;
 
 	(void)state;
-	assert_int_equal(bld_state_init(&s, config, sizeof config - 1, "amd64", &err), 0);
+	assert_int_equal(bld_image_init(&s, config, sizeof config - 1, "amd64", &err), 0);
 	bld_env_set(&s.args, "A", "argument");
 	bld_env_set(&s.args, "B", "argument");
-	assert_string_equal(bld_state_get_var(&s, "A"), "image");
-	assert_string_equal(bld_state_get_var(&s, "B"), "argument");
-	assert_null(bld_state_get_var(&s, "C"));
-	env = bld_state_env(&s);
+	assert_string_equal(bld_image_get_var(&s, "A"), "image");
+	assert_string_equal(bld_image_get_var(&s, "B"), "argument");
+	assert_null(bld_image_get_var(&s, "C"));
+	env = bld_image_env(&s);
 	assert_string_equal(bld_env_get(env, "A"), "image");
 	assert_string_equal(bld_env_get(env, "B"), "argument");
 	assert_non_null(bld_env_get(env, "PATH"));
 	sw_strv_free(env);
-	bld_state_fini(&s);
+	bld_image_fini(&s);
 }
 
 static void a_configuration_must_be_a_json_object(void **state)
 {
-	struct bld_state s;
+	struct bld_image s;
 
 	(void)state;
-	assert_int_equal(bld_state_init(&s, "[]", 2, NULL, NULL), SW_ECORRUPT);
-	assert_int_equal(bld_state_init(&s, "{", 1, NULL, NULL), SW_ECORRUPT);
+	assert_int_equal(bld_image_init(&s, "[]", 2, NULL, NULL), SW_ECORRUPT);
+	assert_int_equal(bld_image_init(&s, "{", 1, NULL, NULL), SW_ECORRUPT);
 }
 
 static void entries_that_are_not_strings_are_skipped(void **state)
@@ -71,48 +71,48 @@ static void entries_that_are_not_strings_are_skipped(void **state)
 		"{\"config\":{\"Env\":[1,\"PATH=/bin\"],\"Shell\":[1,\"bash\"],"
 		"\"OnBuild\":[1,\"USER u\"]}}";
 	sw_autostrv char **env = NULL, **shell = NULL, **triggers = NULL;
-	struct bld_state s;
+	struct bld_image s;
 
 	(void)state;
-	assert_int_equal(bld_state_init(&s, config, sizeof config - 1, NULL, NULL), 0);
-	assert_string_equal(bld_state_get_var(&s, "PATH"), "/bin");
-	assert_string_equal(bld_state_workdir(&s), "/");
+	assert_int_equal(bld_image_init(&s, config, sizeof config - 1, NULL, NULL), 0);
+	assert_string_equal(bld_image_get_var(&s, "PATH"), "/bin");
+	assert_string_equal(bld_image_workdir(&s), "/");
 	bld_env_set(&s.args, "PATH", "/argument");
-	env = bld_state_env(&s);
+	env = bld_image_env(&s);
 	assert_int_equal(sw_strv_len(env), 1);
 	assert_string_equal(env[0], "PATH=/bin");
-	shell = bld_state_shell(&s);
+	shell = bld_image_shell(&s);
 	assert_string_equal(shell[0], "bash");
-	triggers = bld_state_take_triggers(&s);
+	triggers = bld_image_take_triggers(&s);
 	assert_string_equal(triggers[0], "USER u");
-	assert_null(bld_state_take_triggers(&s));
-	bld_state_fini(&s);
+	assert_null(bld_image_take_triggers(&s));
+	bld_image_fini(&s);
 }
 
 static void at_most_100_unset_variables_are_remembered(void **state)
 {
-	struct bld_state s;
+	struct bld_image s;
 
 	(void)state;
-	assert_int_equal(bld_state_init(&s, NULL, 0, "amd64", NULL), 0);
+	assert_int_equal(bld_image_init(&s, NULL, 0, "amd64", NULL), 0);
 	for (int i = 0; i < 101; i++)
-		assert_null(bld_state_get_var(&s, "UNSET"));
+		assert_null(bld_image_get_var(&s, "UNSET"));
 	assert_int_equal(sw_strv_len(s.unset_vars), 100);
-	bld_state_fini(&s);
+	bld_image_fini(&s);
 }
 
 static void the_history_keeps_a_step_that_is_not_utf8(void **state)
 {
-	struct bld_state s;
+	struct bld_image s;
 	json_t *step;
 
 	(void)state;
-	assert_int_equal(bld_state_init(&s, NULL, 0, "amd64", NULL), 0);
-	bld_state_add_history(&s, "COPY caf\xe9 /", "2026-01-02T00:00:00Z", "sha256:1");
+	assert_int_equal(bld_image_init(&s, NULL, 0, "amd64", NULL), 0);
+	bld_image_add_history(&s, "COPY caf\xe9 /", "2026-01-02T00:00:00Z", "sha256:1");
 	step = json_array_get(json_object_get(s.doc, "history"), 0);
 	assert_non_null(step);
 	assert_string_equal(json_string_value(json_object_get(step, "created_by")), "COPY caf? /");
-	bld_state_fini(&s);
+	bld_image_fini(&s);
 }
 
 int main(void)

@@ -26,9 +26,9 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/builder/caches.h"
+#include "runtime/builder/image.h"
 #include "runtime/builder/root.h"
 #include "runtime/builder/solve.h"
-#include "runtime/builder/state.h"
 #include "runtime/image/pack.h"
 #include "tests/lib/sandbox.h"
 

@@ -209,12 +209,13 @@ static void numbers_in_names_are_sorted_by_value(void **state)
 }
 
 /*
- * Reports an event of a build step. `text` is a BuildStep message, in which `vertex` is the number
- * of the step.
+ * Reports an event of a build step. `text` is a BuildStepEvent message, in which `step_number` is
+ * the number of the step.
  */
 static void report_step_event(struct build_progress *p, const char *text)
 {
-	sw_automsg Pb__BuildStep *step = msg_text_read(&pb__build_step__descriptor, text);
+	sw_automsg Pb__BuildStepEvent *step =
+		msg_text_read(&pb__build_step_event__descriptor, text);
 
 	build_progress_on_event(p, step);
 }
@@ -244,9 +245,9 @@ static void live_progress_keeps_the_last_output_of_a_failed_step(void **state)
 	struct build_progress *p = build_progress_new(true, false);
 
 	(void)state;
-	report_step_event(p, "vertex: 1 name: FROM kind: BUILD_STEP_CACHED");
-	report_step_event(p, "vertex: 2 name: COPY");
-	report_step_event(p, "vertex: 2 kind: BUILD_STEP_LINE text: copying");
+	report_step_event(p, "step_number: 1 name: FROM kind: BUILD_STEP_CACHED");
+	report_step_event(p, "step_number: 2 name: COPY");
+	report_step_event(p, "step_number: 2 kind: BUILD_STEP_LINE text: copying");
 	report_step_event(p, "kind: BUILD_STEP_WARNING text: careful");
 	fake_now_ms += 500;
 	assert_string_equal(capture_drawing(build_progress_tick, p),
@@ -255,11 +256,11 @@ static void live_progress_keeps_the_last_output_of_a_failed_step(void **state)
 			    "\033[2K => COPY 0.5s\n"
 			    "\033[2K => => # copying \n\033[J");
 	assert_string_equal(capture_drawing(build_progress_tick, p), "");
-	report_step_event(p, "vertex: 3 name: RUN");
-	report_step_event(p, "vertex: 2 kind: BUILD_STEP_DONE ms: 700");
-	report_step_event(p, "vertex: 3 kind: BUILD_STEP_LINE text: first");
-	report_step_event(p, "vertex: 3 kind: BUILD_STEP_LINE text: second");
-	report_step_event(p, "vertex: 3 kind: BUILD_STEP_FAILED ms: 900");
+	report_step_event(p, "step_number: 3 name: RUN");
+	report_step_event(p, "step_number: 2 kind: BUILD_STEP_DONE ms: 700");
+	report_step_event(p, "step_number: 3 kind: BUILD_STEP_LINE text: first");
+	report_step_event(p, "step_number: 3 kind: BUILD_STEP_LINE text: second");
+	report_step_event(p, "step_number: 3 kind: BUILD_STEP_FAILED ms: 900");
 	assert_string_equal(capture_drawing(build_progress_end, p),
 			    "\033[4A\033[2K[+] Building 0.5s (3/3) \n"
 			    "\033[2K => CACHED FROM 0.0s\n"
@@ -289,7 +290,8 @@ static void live_progress_fits_the_terminal(void **state)
 		char text[4096] = "";
 
 		for (int step = 1; step <= 14; step++) {
-			sw_autofree char *line = sw_asprintf("vertex: %d name: \"%d\"", step, step);
+			sw_autofree char *line =
+				sw_asprintf("step_number: %d name: \"%d\"", step, step);
 
 			report_step_event(p, line);
 		}

@@ -229,7 +229,7 @@ static void expect_new_channel(size_t attempt, const char *address, const char *
 	assert_string_equal(name, expected_name);
 	assert_string_equal(peer.options.address, address);
 	assert_int_equal(peer.options.tls == NULL, sw_skip_prefix(address, "unix:") != NULL);
-	assert_int_equal(peer.options.connect_ms, 4000);
+	assert_int_equal(peer.options.connect_timeout_ms, 4000);
 	assert_true(peer.options.fail_fast);
 }
 
@@ -259,7 +259,7 @@ static void the_managers_of_a_context_are_tried_in_turn(void **state)
 	peer.code = SW_EUNAVAIL;
 	assert_int_equal(run_streaming_call(METHOD_List, (struct client_stream_ops){0}, NULL),
 			 SW_EUNAVAIL);
-	assert_int_equal(peer.options.connect_ms, 4000);
+	assert_int_equal(peer.options.connect_timeout_ms, 4000);
 	assert_int_equal(peer.deadline_ms, 6000);
 	free(text);
 	context.key = "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n";

@@ -299,11 +299,11 @@ static void an_error_is_traced_to_the_object_with_the_longest_matching_name(void
 }
 
 /* Checks that the diagnostics are rendered as `expected`, and frees them. */
-static void expect_report(struct diag *takes_diag, const char *expected)
+static void expect_report(struct diag *owned_diag, const char *expected)
 {
-	sw_autofree char *report = diag_render(takes_diag);
+	sw_autofree char *report = diag_render(owned_diag);
 
-	diag_free(takes_diag);
+	diag_free(owned_diag);
 	assert_string_equal(report, expected);
 }
 
@@ -313,11 +313,11 @@ static void messages_are_sorted_by_position_and_then_in_the_order_reported(void 
 	uint16_t a = diag_add_source(d, "a", "", 0), b = diag_add_source(d, "b", "", 0);
 
 	(void)state;
-	diag_at_position(d, DIAG_ERROR, b, 1, 1, NULL, "fifth");
-	diag_at_position(d, DIAG_ERROR, a, 3, 1, NULL, "fourth");
-	diag_at_position(d, DIAG_ERROR, a, 2, 5, NULL, "second");
-	diag_at_position(d, DIAG_ERROR, a, 2, 5, NULL, "third");
-	diag_at_position(d, DIAG_ERROR, a, 2, 4, NULL, "first");
+	diag_report_at(d, DIAG_ERROR, b, 1, 1, NULL, "fifth");
+	diag_report_at(d, DIAG_ERROR, a, 3, 1, NULL, "fourth");
+	diag_report_at(d, DIAG_ERROR, a, 2, 5, NULL, "second");
+	diag_report_at(d, DIAG_ERROR, a, 2, 5, NULL, "third");
+	diag_report_at(d, DIAG_ERROR, a, 2, 4, NULL, "first");
 	diag_add_note(d, &(struct yaml_node){.file = b, .line = 7, .col = 8}, "see here");
 	expect_report(d, "a:2:4: first\nb:7:8: note: see here\na:2:5: second\na:2:5: third\n"
 			 "a:3:1: fourth\nb:1:1: fifth\n");
@@ -335,9 +335,9 @@ static void source_excerpts_omit_control_characters_and_long_lines(void **state)
 	uint16_t file = diag_add_source(d, "a", text, strlen(text));
 
 	(void)state;
-	diag_at_position(d, DIAG_ERROR, file, 0, 0, NULL, "whole file");
+	diag_report_at(d, DIAG_ERROR, file, 0, 0, NULL, "whole file");
 	for (uint32_t line = 1; line <= 5; line++)
-		diag_at_position(d, DIAG_ERROR, file, line, 1, NULL, "bad");
+		diag_report_at(d, DIAG_ERROR, file, line, 1, NULL, "bad");
 	expect_report(d, expected);
 }
 
@@ -351,9 +351,9 @@ static void at_most_100_errors_and_200_warnings_are_shown(void **state)
 		uint16_t file = diag_add_source(d, "a", "", 0);
 
 		for (int i = 0; i < 100 + n_over_limit; i++)
-			diag_at_position(d, DIAG_ERROR, file, 0, 0, NULL, "bad");
+			diag_report_at(d, DIAG_ERROR, file, 0, 0, NULL, "bad");
 		for (int i = 0; i < 200 + 2 * n_over_limit; i++)
-			diag_at_position(d, DIAG_WARNING, file, 0, 0, NULL, "odd");
+			diag_report_at(d, DIAG_WARNING, file, 0, 0, NULL, "odd");
 		for (int i = 0; i < 300; i++)
 			sw_buf_adds(&expected, i < 100 ? "a: bad\n" : "a: warning: odd\n");
 		if (n_over_limit) {
@@ -373,12 +373,12 @@ static char *repeat(const char *s, size_t n)
 	return sw_buf_take(&b);
 }
 
-/* Loading the text must fail with an error that contains `expected`. Frees `takes_text`. */
-static void expect_error(char *takes_text, const char *expected)
+/* Loading the text must fail with an error that contains `expected`. Frees `owned_text`. */
+static void expect_error(char *owned_text, const char *expected)
 {
-	sw_autofree char *diagnostics = load_expecting_errors(takes_text);
+	sw_autofree char *diagnostics = load_expecting_errors(owned_text);
 
-	free(takes_text);
+	free(owned_text);
 	if (strstr(diagnostics, expected) == NULL)
 		fail_msg("expected \"%s\", got %.300s", expected, diagnostics);
 }

@@ -98,7 +98,7 @@ static void a_rollback_skips_generations_that_failed(void **state)
 	deploy_ok(w, new_stack("web:2", "k"));
 	deploy_ok(w, new_stack("web:3", "k"));
 	tx = store_tx_new(w->store, w->now_ms);
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(w->store, PB__KIND__KIND_STACK_GENERATION, &it)) != NULL;)
 		if (((const Pb__StackGeneration *)object)->generation == 2)
 			((Pb__StackGeneration *)store_tx_edit(tx, PB__KIND__KIND_STACK_GENERATION,
@@ -129,7 +129,7 @@ static void old_generations_are_removed(void **state)
 	assert_in_range(store_count(w->store, PB__KIND__KIND_SECRET), 10, 12);
 	/* No generation contains a secret's content. */
 	struct store_iter it = {0};
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(w->store, PB__KIND__KIND_STACK_GENERATION, &it)) != NULL;)
 		assert_int_equal(((const Pb__StackGeneration *)object)->spec->secrets[0]->data.len,
 				 0);

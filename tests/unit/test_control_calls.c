@@ -33,12 +33,12 @@
 #include "base/str.h"
 #include "manager/control/internal.h"
 #include "proto/local.pb-c.h"
-#include "proto/look.pb-c.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/msg_diff.h"
 #include "proto/peer.pb-c.h"
 #include "proto/pki/pki.h"
+#include "proto/task_access.pb-c.h"
 #include "tests/lib/canned.h"
 #include "tests/lib/msg_text.h"
 #include "tests/lib/transcript.h"
@@ -122,13 +122,13 @@ static void record_changes(const struct store_tx *tx)
 	for (int kind = 1; kind < STORE_KIND_COUNT; kind++) {
 		const ProtobufCEnumValue *kind_value =
 			protobuf_c_enum_descriptor_get_value(&pb__kind__descriptor, kind);
-		const struct store_head *updated;
+		const struct store_object *updated;
 		struct store_iter it = {0};
 		uint64_t id;
 
 		while (kind != PB__KIND__KIND_EVENT &&
 		       store_tx_next_edit(tx, kind, &it, &id, &updated)) {
-			const struct store_head *old = store_get(fixture.store, kind, id);
+			const struct store_object *old = store_get(fixture.store, kind, id);
 			const char *kind_name = kind_value->name + strlen("KIND_");
 			sw_autofree char *label = sw_asprintf("%s %s", kind_name, sw_id(id).s);
 
@@ -162,9 +162,10 @@ static void edit_object(const char *text)
 								     transcript_word(&rest))
 				->value;
 	struct store_tx *tx = store_tx_new(fixture.store, NOW_MS);
-	const struct store_head *object;
+	const struct store_object *object;
 
-	assert_int_equal(store_find_ref(fixture.store, kind, transcript_word(&rest), &object, NULL),
+	assert_int_equal(store_find_by_id_or_name(fixture.store, kind, transcript_word(&rest),
+						  &object, NULL),
 			 0);
 	msg_text_edit(store_tx_edit(tx, kind, object->id), rest);
 	assert_int_equal(apply_tx(tx, NULL), 0);
@@ -231,7 +232,7 @@ static size_t fake_list_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
 	size_t n = 0, n_reachable = 0;
 
 	(void)arg;
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     n < cap && (object = store_next(fixture.store, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		const Pb__Node *node = (const Pb__Node *)object;
 
@@ -300,7 +301,7 @@ static void run_until_idle(void)
 	struct store_iter it = {0};
 	struct store_tx *tx;
 
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(fixture.store, PB__KIND__KIND_NODE, &it)) != NULL;)
 		if (((const Pb__Node *)object)->state == PB__NODE_STATE__NODE_READY)
 			leader_record_heartbeat(leader, object->id, NOW_MS);
@@ -427,8 +428,8 @@ static void call_on_message(struct rpc_stream *s, const ProtobufCMessage *m, voi
 		print_objects(((const Pb__ListReply *)m)->objects,
 			      ((const Pb__ListReply *)m)->n_objects, request->kind);
 	} else if (m->descriptor == &pb__backup_part__descriptor) {
-		bootstrap = msg_unpack(&pb__manager_bootstrap__descriptor, part->head.data,
-				       part->head.len);
+		bootstrap = msg_unpack(&pb__manager_bootstrap__descriptor, part->metadata.data,
+				       part->metadata.len);
 		bootstrap->saved_ms = 0;
 		msg_text_put(&bootstrap->base, &fixture.replies);
 		sw_buf_adds(&fixture.replies, part->data.len > 0 ? " and the state\n" : "\n");

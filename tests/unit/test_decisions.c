@@ -125,18 +125,18 @@ static struct store_tx *begin_tx(void)
 	return store_tx_new(fixture.store, (int64_t)fixture.now_ms);
 }
 
-static void commit(struct store_tx *takes_tx)
+static void commit(struct store_tx *owned_tx)
 {
 	sw_autofree uint8_t *p = NULL;
-	size_t n = store_tx_pack(takes_tx, &p);
+	size_t n = store_tx_pack(owned_tx, &p);
 
 	assert_int_equal(store_apply(fixture.store, store_index(fixture.store) + 1, p, n, NULL), 0);
-	store_tx_free(takes_tx);
+	store_tx_free(owned_tx);
 }
 
 static void *edit_or_create(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 {
-	struct store_head *object;
+	struct store_object *object;
 
 	if (store_tx_get(tx, kind, id) != NULL)
 		return store_tx_edit(tx, kind, id);
@@ -159,9 +159,9 @@ static struct store *copy_store_to(struct store *target)
 }
 
 /* Returns a copy of the object without its ID, version and timestamps. The caller frees it. */
-static void *clone_without_metadata(const struct store_head *object)
+static void *clone_without_metadata(const struct store_object *object)
 {
-	struct store_head *copy = msg_clone(&object->base);
+	struct store_object *copy = msg_clone(&object->base);
 
 	msg_text_edit(copy, "-id -version -created_ms -updated_ms");
 	if (object->base.descriptor == &pb__task__descriptor)
@@ -169,8 +169,8 @@ static void *clone_without_metadata(const struct store_head *object)
 	return copy;
 }
 
-static void format_change(Pb__Kind kind, const struct store_head *old,
-			  const struct store_head *updated, struct sw_buf *out)
+static void format_change(Pb__Kind kind, const struct store_object *old,
+			  const struct store_object *updated, struct sw_buf *out)
 {
 	sw_automsg ProtobufCMessage *before = old != NULL ? clone_without_metadata(old)
 							  : msg_new(updated->base.descriptor),
@@ -196,48 +196,48 @@ static void format_change(Pb__Kind kind, const struct store_head *old,
 	sw_buf_addc(out, '\n');
 }
 
-static void show_changes(struct store *takes_before, bool with_time)
+static void show_changes(struct store *owned_before, bool with_time)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 	sw_autofree char *time_label = sw_asprintf("at %llu:", (unsigned long long)fixture.now_ms);
 
 	for (int kind = 1; kind < STORE_KIND_COUNT; kind++) {
-		const struct store_head *object;
+		const struct store_object *object;
 
 		if (kind == PB__KIND__KIND_EVENT && !fixture.show_events)
 			continue;
 		for (struct store_iter it = {0};
-		     (object = store_next(takes_before, kind, &it)) != NULL;)
+		     (object = store_next(owned_before, kind, &it)) != NULL;)
 			if (store_get(fixture.store, kind, object->id) == NULL)
 				sw_buf_addf(&b, "- %s %s\n",
 					    enum_short_name(&pb__kind__descriptor, kind),
 					    sw_id(object->id).s);
 		for (struct store_iter it = {0};
 		     (object = store_next(fixture.store, kind, &it)) != NULL;)
-			format_change(kind, store_get(takes_before, kind, object->id), object, &b);
+			format_change(kind, store_get(owned_before, kind, object->id), object, &b);
 	}
 	if (b.len > 0 && with_time)
 		show(time_label);
 	show(sw_buf_str(&b));
-	store_free(takes_before);
+	store_free(owned_before);
 }
 
 /* Commits an operator's write. After the "events" command, it also shows the resulting events. */
-static void commit_operator_write(struct store_tx *takes_tx)
+static void commit_operator_write(struct store_tx *owned_tx)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
-	const struct store_head *object;
+	const struct store_object *object;
 	uint64_t id;
 
 	if (fixture.show_events) {
-		events_record_changes(takes_tx, &fixture.rand);
-		events_set_actor(takes_tx, "ann");
+		events_record_changes(owned_tx, &fixture.rand);
+		events_set_actor(owned_tx, "ann");
 	}
 	for (struct store_iter it = {0};
-	     store_tx_next_edit(takes_tx, PB__KIND__KIND_EVENT, &it, &id, &object);)
+	     store_tx_next_edit(owned_tx, PB__KIND__KIND_EVENT, &it, &id, &object);)
 		format_change(PB__KIND__KIND_EVENT, NULL, object, &b);
 	show(sw_buf_str(&b));
-	commit(takes_tx);
+	commit(owned_tx);
 }
 
 static void do_put(char *args)
@@ -327,7 +327,7 @@ static void do_create_task(char *args)
 /* Records a heartbeat from each node that is not silent, then runs the leader until it is idle. */
 static void run_until_idle(void)
 {
-	const struct store_head *node;
+	const struct store_object *node;
 
 	for (struct store_iter it = {0};
 	     (node = store_next(fixture.store, PB__KIND__KIND_NODE, &it)) != NULL;)
@@ -488,10 +488,10 @@ static const struct sw_zone *find_zone(void *arg, const char *name)
 
 /* ---- queries ---- */
 
-static void show_and_free(char *takes_text)
+static void show_and_free(char *owned_text)
 {
-	show(takes_text);
-	free(takes_text);
+	show(owned_text);
+	free(owned_text);
 }
 
 static void do_count(char *args)
@@ -504,11 +504,12 @@ static void do_count(char *args)
 static void do_find(char *args)
 {
 	Pb__Kind kind = parse_enum(&pb__kind__descriptor, "KIND_", transcript_word(&args));
-	const struct store_head *object;
+	const struct store_object *object;
 	struct sw_error err;
 
-	show(store_find_ref(fixture.store, kind, args, &object, &err) == 0 ? sw_id(object->id).s
-									   : err.msg);
+	show(store_find_by_id_or_name(fixture.store, kind, args, &object, &err) == 0
+		     ? sw_id(object->id).s
+		     : err.msg);
 }
 
 static void show_node_verdict(void *arg, const struct sched_node_result *result)
@@ -533,7 +534,7 @@ static void do_explain(char *args)
 static void do_match(char *args)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
-	const struct store_head *node;
+	const struct store_object *node;
 	struct constraint c = {0};
 
 	if (constraint_parse(args, &c, NULL) != 0) {
@@ -553,13 +554,13 @@ static void do_check_service(char *args)
 {
 	const char *name = transcript_word(&args);
 	sw_automsg Pb__ServiceSpec *s = msg_text_read(&pb__service_spec__descriptor, args);
-	const struct alloc *a = leader_get_allocator(fixture.leader);
+	const struct allocator *a = leader_get_allocator(fixture.leader);
 	struct store_tx *tx = begin_tx();
 	struct sw_error err;
 
 	msg_set_str(&s->name, name);
-	if (alloc_check_ports(a, tx, msg_text_id(name), s->ports, s->n_ports, &err) != 0 ||
-	    alloc_check_fixed_addresses(a, tx, msg_text_id(name), s, &err) != 0)
+	if (allocator_check_ports(a, tx, msg_text_id(name), s->ports, s->n_ports, &err) != 0 ||
+	    allocator_check_fixed_addresses(a, tx, msg_text_id(name), s, &err) != 0)
 		show_and_free(
 			sw_asprintf("%s%s", err.code == SW_EUNAVAIL ? "for now: " : "", err.msg));
 	store_tx_free(tx);
@@ -571,7 +572,7 @@ static void do_check_network(char *args)
 	struct store_tx *tx = begin_tx();
 	struct sw_error err;
 
-	if (alloc_check_network(leader_get_allocator(fixture.leader), tx, s, &err) != 0)
+	if (allocator_check_network(leader_get_allocator(fixture.leader), tx, s, &err) != 0)
 		show(err.msg);
 	store_tx_free(tx);
 }
@@ -584,7 +585,7 @@ static void do_check_conflicts(char *args)
 
 	while (*args != 0 && n < SW_COUNT(specs))
 		specs[n++] = store_service(fixture.store, parse_id(&args))->spec;
-	if (alloc_check_conflicts(specs, n, &err) != 0)
+	if (allocator_check_conflicts(specs, n, &err) != 0)
 		show(err.msg);
 }
 

@@ -511,7 +511,7 @@ static void put_object(struct fixture *f, Pb__Kind kind, uint64_t id, const char
 	struct store_tx *tx = store_tx_new(f->store, 1);
 
 	if (store_get(f->store, kind, id) == NULL) {
-		struct store_head *object = msg_new(store_kinds[kind].descriptor);
+		struct store_object *object = msg_new(store_kinds[kind].descriptor);
 
 		object->id = id;
 		store_tx_create(tx, kind, object);
@@ -628,7 +628,7 @@ static void a_session_ends_when_it_is_replaced_or_cannot_be_served(void **state)
 	 * The new session replaces the old one. It can't be served, because the agent has seen a
 	 * newer state than the manager has.
 	 */
-	open_new_session(f, "hello { seen: 1000 }");
+	open_new_session(f, "hello { last_version: 1000 }");
 	expect_end(f, SW_ECANCELED);
 	f->session_ended = false;
 	mono_shift_ms += 3000;

@@ -7,7 +7,7 @@
  * The dispatcher sends each agent a snapshot (everything that is assigned to its node), followed by
  * changes. It also sends a roster, which lists the managers and the revoked certificates. In the
  * other direction, it collects heartbeats, task statuses and node descriptions into reports to the
- * leader. In an agent's hello message, `seen` is the latest store index that the agent has
+ * leader. In an agent's hello message, `last_version` is the latest store index that the agent has
  * received.
  */
 #include "base/loop.h"
@@ -156,7 +156,7 @@ static void put_object(Pb__Kind kind, uint64_t id, const char *text)
 	size_t n;
 
 	if (store_get(fixture.store, kind, id) == NULL) {
-		struct store_head *object = msg_new(store_kinds[kind].descriptor);
+		struct store_object *object = msg_new(store_kinds[kind].descriptor);
 
 		object->id = id;
 		store_tx_create(tx, kind, object);
@@ -274,7 +274,7 @@ static void an_agent_that_is_ahead_is_served_when_the_manager_has_caught_up(void
 {
 	(void)state;
 	open_session(agent3);
-	send_as_agent(agent3, "hello { seen: 5 }");
+	send_as_agent(agent3, "hello { last_version: 5 }");
 	fire_timer_after(2000);
 	assert_false(has_received(agent3, "snapshot"));
 	put_object(PB__KIND__KIND_EVENT, 1, "");
@@ -341,7 +341,7 @@ static void changes_are_sent_in_batches_but_a_snapshot_is_one_message(void **sta
 	sw_buf_reset(&agent1->received);
 	open_session(agent1);
 	agent1->status = STILL_OPEN; /* reset, because the old session ended on this stream */
-	send_as_agent(agent1, "hello { seen: 1 }");
+	send_as_agent(agent1, "hello { last_version: 1 }");
 	assert_true(has_received(agent1, "last"));
 	assert_null(strstr(strstr(agent1->received.data, "tasks {"), "assignments {"));
 }
@@ -761,7 +761,7 @@ static void sessions_end_only_after_ten_seconds_without_a_leader(void **state)
 	answer_report(SW_EUNAVAIL);
 	assert_int_equal(agent1->status, STILL_OPEN);
 	open_session(agent3);
-	send_as_agent(agent3, "hello { seen: 1 }");
+	send_as_agent(agent3, "hello { last_version: 1 }");
 	fire_timer_after(1);
 	assert_int_equal(agent1->status, SW_EUNAVAIL);
 	assert_int_equal(agent2->status, SW_EUNAVAIL);
@@ -772,7 +772,7 @@ static void a_manager_that_is_behind_has_three_seconds_to_catch_up(void **state)
 {
 	(void)state;
 	open_session(agent3);
-	send_as_agent(agent3, "hello { seen: 99 }");
+	send_as_agent(agent3, "hello { last_version: 99 }");
 	fire_timer_after(2999);
 	assert_int_equal(agent3->status, STILL_OPEN);
 	fire_timer_after(1);
@@ -783,7 +783,7 @@ static void a_new_session_ends_after_ten_seconds_without_a_leader(void **state)
 {
 	(void)state;
 	open_session(agent3);
-	send_as_agent(agent3, "hello { seen: 1 }");
+	send_as_agent(agent3, "hello { last_version: 1 }");
 	answer_report(SW_EUNAVAIL);
 	fire_timer_after(10000);
 	assert_int_equal(agent3->status, SW_EUNAVAIL);

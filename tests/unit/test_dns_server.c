@@ -10,7 +10,7 @@
 #include "overlay/dns_msg.h"
 #include "overlay/dns_server.h"
 #include "tests/unit/frozen_time.h"
-#include "tests/unit/seen_view.h"
+#include "tests/unit/view_fixture.h"
 
 #include <arpa/inet.h>
 #include <poll.h>
@@ -75,7 +75,7 @@ static void the_server_outlives_its_sandboxes_at_shutdown(void **state)
 /* ---- names whose addresses are not reachable yet ---- */
 
 /* A view and its version. The feed_* helpers update it as messages from a manager would. */
-static struct seen_view network_view;
+static struct view_fixture network_view;
 
 static size_t stub_get_one_view(void *arg, uint64_t task_id, const struct view **ret, size_t max)
 {

@@ -114,18 +114,18 @@ static void print_value(const char *path, json_t *json)
 }
 
 /* Prints the value at each of the space-separated paths, and releases the JSON. */
-static void print_paths(json_t *takes_json, char *paths)
+static void print_paths(json_t *owned_json, char *paths)
 {
 	do {
 		const char *path = transcript_word(&paths);
 		sw_autofree char *keys = sw_strdup(path);
-		json_t *json = takes_json;
+		json_t *json = owned_json;
 
 		for (char *rest = keys; !sw_is_empty(rest);)
 			json = json_object_get(json, strsep(&rest, "."));
 		print_value(path, json);
 	} while (*paths != 0);
-	json_decref(takes_json);
+	json_decref(owned_json);
 }
 
 /* Returns the context for a conversion: the related objects, and the output options. */

@@ -74,7 +74,7 @@ static void add_secret(struct store_tx *tx, uint64_t id)
 static const Pb__Event *last_event(const struct fixture *f)
 {
 	struct store_iter it = {0};
-	const struct store_head *object, *last = NULL;
+	const struct store_object *object, *last = NULL;
 
 	while ((object = store_next(f->store, PB__KIND__KIND_EVENT, &it)) != NULL)
 		last = object;
@@ -166,7 +166,7 @@ static void events_beyond_the_limit_are_summarized(void **state)
 	struct fixture *f = *state;
 	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
 	struct store_iter it = {0};
-	const struct store_head *object;
+	const struct store_object *object;
 	bool has_summary = false;
 
 	for (uint64_t id = 1; id <= EVENTS_PER_TX_MAX + 25; id++)

@@ -135,7 +135,7 @@ static void add_direct_flow(uint8_t protocol, const char *from, const char *to, 
 
 static void publishing_a_port_ends_udp_flows_to_the_host(void **state)
 {
-	const struct plan_host host = {.gateway = 0xac120001, .prefix = 16};
+	const struct plan_host host = {.gateway = 0xac120001, .prefix_len = 16};
 	const struct gate_port ports[] = {{.protocol = PB__PROTOCOL__UDP, .published = 1},
 					  {.protocol = PB__PROTOCOL__UDP, .published = 10}};
 	const struct nat_mappings mappings = {

@@ -50,7 +50,7 @@ static void an_ipv6_target_is_written_in_brackets(void **state)
 }
 
 /* Adds a task of WEB on node SELF + 1. */
-static void put_remote_task(struct seen_view *s, uint64_t id)
+static void put_remote_task(struct view_fixture *s, uint64_t id)
 {
 	Pb__Endpoint e = PB__ENDPOINT__INIT;
 

@@ -187,12 +187,12 @@ static bool read_and_check_eof(int fd)
 	return n == 0;
 }
 
-/* Returns everything that the server sends until it closes the connection. Closes `takes_fd`. */
-static const char *read_response(int takes_fd)
+/* Returns everything that the server sends until it closes the connection. Closes `owned_fd`. */
+static const char *read_response(int owned_fd)
 {
 	sw_buf_reset(&fixture.received);
-	RUN_UNTIL(read_and_check_eof(takes_fd));
-	close(takes_fd);
+	RUN_UNTIL(read_and_check_eof(owned_fd));
+	close(owned_fd);
 	return sw_buf_str(&fixture.received);
 }
 

@@ -143,16 +143,16 @@ static void do_open_store_again(char *args)
 	succeeded(img_store_open("store", &second, &error));
 }
 
-static void print_image(struct img_image *takes_image)
+static void print_image(struct img_image *owned_image)
 {
-	const struct img_image *image = takes_image;
+	const struct img_image *image = owned_image;
 
 	sandbox_print("%s, manifest %s, %llu bytes%s", image->id,
 		      null_if_empty(image->digest) ?: "none", (unsigned long long)image->size,
 		      image->local ? ", local" : "");
 	for (size_t k = 0; k < sw_strv_len(image->names); k++)
 		sandbox_print("  %s", image->names[k]);
-	img_image_free(takes_image);
+	img_image_free(owned_image);
 }
 
 static void do_list(char *args)

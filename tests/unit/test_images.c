@@ -88,7 +88,7 @@ static Pb__ImageChange *make_change(uint64_t number, char letter, const char *na
  * Sends a report from the node, containing one change. A `full` report replaces the node's list of
  * images; any other report only updates it.
  */
-static int send_report(struct world *w, uint64_t node_id, bool full, Pb__ImageChange *takes_change)
+static int send_report(struct world *w, uint64_t node_id, bool full, Pb__ImageChange *owned_change)
 {
 	Pb__ImageReport r = PB__IMAGE_REPORT__INIT;
 	Pb__ImageReportReply reply = PB__IMAGE_REPORT_REPLY__INIT;
@@ -96,10 +96,10 @@ static int send_report(struct world *w, uint64_t node_id, bool full, Pb__ImageCh
 
 	r.node_id = node_id;
 	r.full = full;
-	r.images = &takes_change;
+	r.images = &owned_change;
 	r.n_images = 1;
 	rc = handle_request(w, ctl_build_image_report, &r, &reply);
-	msg_free(&takes_change->base);
+	msg_free(&owned_change->base);
 	return rc;
 }
 
@@ -157,7 +157,7 @@ static void a_report_that_adds_nothing_is_not_written(void **state)
 	assert_int_equal(send_report(w, MANAGER, false, make_change(1, 'a', NULL, "")), 0);
 	assert_int_equal(send_report(w, WORKER, false, make_change(1, 'a', NULL, "")), 0);
 	index_before = w->index;
-	change->local = removal->gone = true;
+	change->local = removal->removed = true;
 	change->size = 9;
 	assert_int_equal(send_report(w, WORKER, false, change), 0);
 	assert_int_equal(send_report(w, WORKER, false, removal), 0);
@@ -236,7 +236,7 @@ static void a_name_can_move_from_an_image_that_the_same_report_removes(void **st
 	assert_int_equal(send_report(w, MANAGER, true, make_change(2, 'a', "app:1", "")), 0);
 	assert_null(store_image(w->store, 1));
 	assert_int_equal(resolve_name(w, "app:1"), 2);
-	removal->gone = true;
+	removal->removed = true;
 	assert_int_equal(send_report(w, MANAGER, false, removal), 0);
 	assert_int_equal(resolve_name(w, "app:1"), 0);
 }

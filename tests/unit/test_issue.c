@@ -163,10 +163,10 @@ static const Pb__JoinToken *find_join_token(Pb__NodeRole role)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(authority.store, PB__KIND__KIND_JOIN_TOKEN, &it)) != NULL;)
-		if (((const Pb__JoinToken *)head)->role == role)
-			return (const Pb__JoinToken *)head;
+	for (const struct store_object *object;
+	     (object = store_next(authority.store, PB__KIND__KIND_JOIN_TOKEN, &it)) != NULL;)
+		if (((const Pb__JoinToken *)object)->role == role)
+			return (const Pb__JoinToken *)object;
 	return NULL;
 }
 
@@ -264,7 +264,7 @@ static int request_renewal(struct world *w, const char *cert, const char *key)
 
 	assert_int_equal(pki_csr_for_key(key, &csr, NULL), 0);
 	request.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
-	request.expired = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
+	request.old_certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
 	return call_issue(w, NULL, &request);
 }
 

@@ -44,7 +44,7 @@ static size_t count_live_tasks(struct world *w)
 	size_t n = 0;
 
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
-		n += task_is_live(t);
+		n += task_counts_as_replica(t);
 	return n;
 }
 

@@ -171,7 +171,7 @@ static int fixture_setup(void **state)
 	n->token = pki_token_format(w->ca, secret, &err);
 	n->env = (struct join_env){.loop = &w->loop,
 				   .rand = &n->rand,
-				   .id = &n->identity,
+				   .identity = &n->identity,
 				   .identity_dir = n->identity_dir,
 				   .manager_dir = n->manager_dir,
 				   .run_dir = n->run_dir,

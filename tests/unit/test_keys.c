@@ -355,9 +355,9 @@ static void pack_rows(struct store *s, struct sw_buf *out)
 	for (size_t i = 0; i < SW_COUNT(kinds); i++) {
 		struct store_iter it = {0};
 
-		for (const struct store_head *head;
-		     (head = store_next(s, kinds[i], &it)) != NULL;) {
-			ProtobufCMessage *m = msg_clone(&head->base);
+		for (const struct store_object *object;
+		     (object = store_next(s, kinds[i], &it)) != NULL;) {
+			ProtobufCMessage *m = msg_clone(&object->base);
 
 			if (kinds[i] == PB__KIND__KIND_SERVICE) {
 				Pb__Service *svc = (Pb__Service *)m;

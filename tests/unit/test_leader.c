@@ -196,11 +196,11 @@ static size_t fail_pass(struct world *w, int rc)
 {
 	struct store_tx *tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	struct store_iter it = {0};
-	const struct store_head *head;
+	const struct store_object *object;
 	size_t n = 0;
 
 	assert_non_null(tx);
-	for (uint64_t id; store_tx_next_edit(tx, PB__KIND__KIND_TASK, &it, &id, &head);)
+	for (uint64_t id; store_tx_next_edit(tx, PB__KIND__KIND_TASK, &it, &id, &object);)
 		n++;
 	store_tx_free(tx);
 	leader_finish_pass(w->leader, rc);
@@ -445,7 +445,7 @@ static void tasks_of_a_dead_node_are_replaced_and_then_stopped_if_it_returns(voi
 	/* The old tasks have been stopped. */
 	struct store_iter it = {0};
 	for (const Pb__Task *t; (t = store_next_node_task(w->store, 2, &it)) != NULL;)
-		assert_true(task_is_dead(t));
+		assert_true(task_has_ended(t));
 	world_free(w);
 }
 

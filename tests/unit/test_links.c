@@ -140,18 +140,21 @@ static void addresses_routes_and_rules_are_written(void **state)
 		{.op = PLAN_PUT_ADDR,
 		 .index = PLAN_BRIDGE_INDEX,
 		 .address = 0x0a000001,
-		 .prefix = 24},
+		 .prefix_len = 24},
 		{.op = PLAN_PUT_GATEWAY, .index = PLAN_BRIDGE_INDEX, .gateway = 0x0a000009},
 		{.op = PLAN_PUT_GATEWAY, .index = PLAN_BRIDGE_INDEX, .gateway = 0x0a070009},
-		{.op = PLAN_PUT_ROUTE, .address = 0x0a010000, .prefix = 16, .gateway = 0x0a000002},
 		{.op = PLAN_PUT_ROUTE,
 		 .address = 0x0a010000,
-		 .prefix = 16,
+		 .prefix_len = 16,
+		 .gateway = 0x0a000002},
+		{.op = PLAN_PUT_ROUTE,
+		 .address = 0x0a010000,
+		 .prefix_len = 16,
 		 .gateway = 0x0a000003,
 		 .keep_existing = true},
 		{.op = PLAN_PUT_ROUTE, .gateway = 0x0a000004, .table = 77},
 		{.op = PLAN_PUT_MARK_RULE, .table = 77},
-		{.op = PLAN_PUT_BLOCK_RULE, .name = "br0", .address = 0x0a020000, .prefix = 16},
+		{.op = PLAN_PUT_BLOCK_RULE, .name = "br0", .address = 0x0a020000, .prefix_len = 16},
 	};
 	struct rtnetlink *rtnl = enter_new_namespace();
 	struct sw_error err;
@@ -178,7 +181,7 @@ static void addresses_of_both_families_are_read(void **state)
 		 .family = ADDR_IPV6,
 		 .index = PLAN_BRIDGE_INDEX,
 		 .address = 0x0a000001,
-		 .prefix = 24},
+		 .prefix_len = 24},
 		{.op = PLAN_PUT_GATEWAY,
 		 .family = ADDR_IPV6,
 		 .index = PLAN_BRIDGE_INDEX,
@@ -202,7 +205,7 @@ static void addresses_of_both_families_are_read(void **state)
 	assert_int_equal(actual.n_addrs, 2);
 	for (const struct plan_addr *a = actual.addrs; a < actual.addrs + actual.n_addrs; a++) {
 		assert_int_equal(a->address, a->family == ADDR_IPV6 ? 0x0a000001 : 0x0a050001);
-		assert_int_equal(a->prefix, a->family == ADDR_IPV6 ? 24 : 16);
+		assert_int_equal(a->prefix_len, a->family == ADDR_IPV6 ? 24 : 16);
 		assert_int_equal(a->leased, a->family == ADDR_IPV4);
 	}
 	assert_int_equal(actual.gateways[ADDR_IPV4], 0);

@@ -164,7 +164,7 @@ static const struct script_method methods[] = {
 int main(void)
 {
 	static struct local_env env = {.loop = &script_loop,
-				       .id = &identity,
+				       .identity = &identity,
 				       .host_check = &check_env,
 				       .unlock = unlock,
 				       .leave = leave,

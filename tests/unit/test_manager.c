@@ -165,9 +165,9 @@ static bool has_event(const struct store *s, const char *action)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(s, PB__KIND__KIND_EVENT, &it)) != NULL;)
-		if (sw_streq(((const Pb__Event *)head)->action, action))
+	for (const struct store_object *object;
+	     (object = store_next(s, PB__KIND__KIND_EVENT, &it)) != NULL;)
+		if (sw_streq(((const Pb__Event *)object)->action, action))
 			return true;
 	return false;
 }

@@ -107,10 +107,10 @@ static void print_fields(const char *label, const ProtobufCMessage *m)
 	mock_print("%s %s", label, field);
 }
 
-static void print_object(const char *label, const struct store_head *object)
+static void print_object(const char *label, const struct store_object *object)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
-	sw_automsg struct store_head *copy = msg_clone(&object->base);
+	sw_automsg struct store_object *copy = msg_clone(&object->base);
 
 	copy->version = copy->created_ms = copy->updated_ms = 0;
 	msg_text_put(&copy->base, &text);
@@ -135,9 +135,9 @@ static void print_backup_part(const char *label, const Pb__BackupPart *part)
 {
 	sw_automsg ProtobufCMessage *bootstrap = NULL;
 
-	if (part->head.len > 0) {
-		bootstrap = msg_unpack(&pb__manager_bootstrap__descriptor, part->head.data,
-				       part->head.len);
+	if (part->metadata.len > 0) {
+		bootstrap = msg_unpack(&pb__manager_bootstrap__descriptor, part->metadata.data,
+				       part->metadata.len);
 		print_fields(label, bootstrap);
 	}
 	mock_print("%s about %zu0 kB of state", label, part->data.len / 10000);
@@ -179,7 +179,7 @@ static void store_on_change(void *arg, const struct store_change *c, uint64_t in
 	} else if (c->new == NULL) {
 		mock_print("- %s %s", kind, sw_id(c->id).s);
 	} else {
-		sw_automsg struct store_head *changed = msg_clone(&c->new->base);
+		sw_automsg struct store_object *changed = msg_clone(&c->new->base);
 
 		changed->version = c->old->version;
 		changed->updated_ms = c->old->updated_ms;
@@ -313,12 +313,12 @@ static struct store_tx *begin_tx(void)
 	return store_tx_new(fixture.manager->store, sw_wall_ms());
 }
 
-static void apply_tx(struct store_tx *takes_tx)
+static void apply_tx(struct store_tx *owned_tx)
 {
 	sw_autofree uint8_t *entry = NULL;
-	size_t n = store_tx_pack(takes_tx, &entry);
+	size_t n = store_tx_pack(owned_tx, &entry);
 
-	store_tx_free(takes_tx);
+	store_tx_free(owned_tx);
 	fixture.editing = true;
 	mock_raft_apply(entry, n);
 	fixture.editing = false;
@@ -327,7 +327,7 @@ static void apply_tx(struct store_tx *takes_tx)
 static void do_add(char *args)
 {
 	Pb__Kind kind = parse_kind(&args);
-	struct store_head *object = msg_text_read(store_kinds[kind].descriptor, "");
+	struct store_object *object = msg_text_read(store_kinds[kind].descriptor, "");
 	uint64_t id = object->id = msg_text_id(transcript_word(&args));
 	struct store_tx *tx = begin_tx();
 
@@ -361,7 +361,7 @@ static void do_show(char *args)
 	Pb__Kind kind = parse_kind(&args);
 	struct store_iter it = {0};
 
-	for (const struct store_head *object;
+	for (const struct store_object *object;
 	     (object = store_next(fixture.manager->store, kind, &it)) != NULL;)
 		print_object(object->base.descriptor->short_name, object);
 }

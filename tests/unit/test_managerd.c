@@ -127,7 +127,7 @@ static struct managerd *make_managerd(struct fixture *f, uv_loop_t *loop)
 {
 	const struct managerd_env env = {.loop = loop,
 					 .rand = &f->rand,
-					 .id = &f->identity,
+					 .identity = &f->identity,
 					 .program = f->program,
 					 .identity_dir = f->top_dir,
 					 .manager_dir = f->state_dir,

@@ -2,13 +2,13 @@
 // with: lib/msg_text.c
 /*
  * Tests the metrics that describe a cluster's state, and the events that are sent to webhooks. A
- * struct census holds the counters behind the metrics. A webhook's `only` field lists the events
- * that it receives.
+ * struct cluster_metrics holds the counters behind the metrics. A webhook's `only` field lists the
+ * events that it receives.
  */
 #include "base/json.h"
 #include "base/metrics.h"
 #include "base/str.h"
-#include "manager/monitor/census.h"
+#include "manager/monitor/cluster_metrics.h"
 #include "manager/monitor/payload.h"
 #include "manager/store/events.h"
 #include "proto/msg.h"
@@ -51,7 +51,7 @@ static void commit(struct store_tx *tx)
 /* Stores an object. IDs are assigned in order from 1, and every task belongs to service 1. */
 static void add_object(Pb__Kind kind, const char *fields)
 {
-	struct store_head *object = msg_text_read(store_kinds[kind].descriptor, fields);
+	struct store_object *object = msg_text_read(store_kinds[kind].descriptor, fields);
 	struct store_tx *tx = store_tx_new(store, 1);
 
 	object->id = store_index(store) + 1;
@@ -86,7 +86,7 @@ static void labels_are_escaped_and_buckets_are_cumulative(void **state)
 
 static void metrics_reflect_the_cluster_state(void **state)
 {
-	sw_auto(census) struct census census = {0};
+	sw_auto(cluster_metrics) struct cluster_metrics cluster_metrics = {0};
 	struct store_change change = {.kind = PB__KIND__KIND_TASK};
 
 	(void)state;
@@ -103,10 +103,10 @@ static void metrics_reflect_the_cluster_state(void **state)
 	add_object(PB__KIND__KIND_NODE, "spec { role: MANAGER } state: NODE_DOWN");
 	change.old = store_get(store, PB__KIND__KIND_TASK, 2);
 	change.new = store_get(store, PB__KIND__KIND_TASK, 3);
-	census_count_change(&census, &change);
+	cluster_metrics_count_change(&cluster_metrics, &change);
 	change.old = change.new;
-	census_count_change(&census, &change);
-	census_write_metrics(&census, store, &output);
+	cluster_metrics_count_change(&cluster_metrics, &change);
+	cluster_metrics_write(&cluster_metrics, store, &output);
 	expect_line("swarm_manager_nodes{state=\"down\"} 1");
 	expect_line("swarm_manager_tasks_total{state=\"running\"} 3");
 	expect_line("swarm_service_replicas{service=\"web\",kind=\"wanted\"} 3");
@@ -122,10 +122,11 @@ static void failure_counts_are_kept_until_their_service_is_removed(void **state)
 {
 	static const char expected[] =
 		"swarm_task_failures_total{service=\"web\",reason=\"restarted\"} 3";
-	sw_auto(census) struct census census = {0};
+	sw_auto(cluster_metrics) struct cluster_metrics cluster_metrics = {0};
 	Pb__Task before = {.service_id = 1, .restarts = 2},
 		 after = {.service_id = 1, .restarts = 5};
-	const struct store_head *fewer_restarts = (void *)&before, *more_restarts = (void *)&after;
+	const struct store_object *fewer_restarts = (void *)&before,
+				  *more_restarts = (void *)&after;
 	const struct store_change changes[] = {
 		{.kind = PB__KIND__KIND_TASK, .id = 1, .old = fewer_restarts, .new = more_restarts},
 		/* The remaining changes do not affect the count. */
@@ -140,16 +141,17 @@ static void failure_counts_are_kept_until_their_service_is_removed(void **state)
 	(void)state;
 	add_object(PB__KIND__KIND_SERVICE, "spec { name: \"web\" }");
 	for (size_t i = 0; i < SW_COUNT(changes); i++) {
-		census_count_change(&census, &changes[i]);
+		cluster_metrics_count_change(&cluster_metrics, &changes[i]);
 		sw_buf_reset(&output);
-		census_write_metrics(&census, store, &output);
+		cluster_metrics_write(&cluster_metrics, store, &output);
 		expect_line(expected);
 	}
-	census_count_change(&census, &(struct store_change){
-					     .kind = PB__KIND__KIND_SERVICE,
-					     .id = 1,
-					     .old = store_get(store, PB__KIND__KIND_SERVICE, 1)});
-	census_write_metrics(&census, store, &output);
+	cluster_metrics_count_change(
+		&cluster_metrics,
+		&(struct store_change){.kind = PB__KIND__KIND_SERVICE,
+				       .id = 1,
+				       .old = store_get(store, PB__KIND__KIND_SERVICE, 1)});
+	cluster_metrics_write(&cluster_metrics, store, &output);
 	expect_line("swarm_task_failures_total{service=\"web\",reason=\"restarted\"} 0");
 }
 

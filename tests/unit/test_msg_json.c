@@ -55,9 +55,9 @@ static void *make_filled_message(const ProtobufCMessageDescriptor *d, int byte)
 	return m;
 }
 
-static void expect_round_trip(ProtobufCMessage *takes_msg)
+static void expect_round_trip(ProtobufCMessage *owned_msg)
 {
-	sw_automsg ProtobufCMessage *m = takes_msg;
+	sw_automsg ProtobufCMessage *m = owned_msg;
 	sw_automsg ProtobufCMessage *copy = msg_clone(m);
 	sw_autojson json_t *j = msg_to_json(copy);
 	struct sw_error err = {0};

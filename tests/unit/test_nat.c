@@ -23,7 +23,7 @@
 enum { TEXT_MAX = 1 << 16, TASK_ADDRESS = 0xac120005 /* 172.18.0.5 */ };
 
 static const struct plan_host host = {.gateway = 0xac120001, /* 172.18.0.1 */
-				      .prefix = 16,
+				      .prefix_len = 16,
 				      .mtu = 1450,
 				      .underlay_address = 0xc0a84d01, /* 192.168.77.1 */
 				      .node_number = 3, /* determines the gate's address */
@@ -56,7 +56,7 @@ static void write_rules(bool ipv6, const char *address, const char *interface, s
 				.binding = make_binding(address, interface),
 				.address = TASK_ADDRESS};
 
-	h.ipv6 = ipv6;
+	h.has_ipv6 = ipv6;
 	*out = (struct sw_buf)SW_BUF_INIT(TEXT_MAX);
 	nat_append_base_tables("x", &h, out);
 	nat_append_ports("x", &h, &port, 1, &ingress_port, 1, out);
@@ -166,7 +166,7 @@ static void containers_cannot_reach_the_agent_the_tunnels_or_loopback(void **sta
 	assert_false(buf_contains(&b, "tcp dport"));
 	sw_buf_reset(&b);
 	h.agent_port = 2378;
-	h.ipv6 = true;
+	h.has_ipv6 = true;
 	nat_append_base_tables("x", &h, &b);
 	assert_true(buf_contains(&b, "table ip x_net\ndelete table ip x_net\ntable ip x_net {\n"));
 	assert_true(buf_contains(
@@ -210,10 +210,10 @@ static void connections_from_docker_containers_use_the_host_address(void **state
 				    {.name = "br-1", .kind = PLAN_BRIDGE, .index = 4},
 				    {.name = "eth0", .kind = PLAN_OTHER_KIND, .index = 5}};
 	struct plan_addr addrs[] = {
-		{.index = 3, .address = 0xac110001, .prefix = 16},
-		{.index = 4, .address = 0xac130001, .prefix = 16},
-		{.index = 5, .address = 0xc0a84d01, .prefix = 24},
-		{.index = 3, .family = ADDR_IPV6, .address = 0xac140001, .prefix = 16}};
+		{.index = 3, .address = 0xac110001, .prefix_len = 16},
+		{.index = 4, .address = 0xac130001, .prefix_len = 16},
+		{.index = 5, .address = 0xc0a84d01, .prefix_len = 24},
+		{.index = 3, .family = ADDR_IPV6, .address = 0xac140001, .prefix_len = 16}};
 	struct plan_state s = {.links = links, .n_links = 3, .addrs = addrs, .n_addrs = 4};
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 

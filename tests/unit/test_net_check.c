@@ -1,8 +1,8 @@
 // links: control
 /*
  * Tests how a manager plans a network check: which nodes probe each published port. If a port is
- * skipped, its `unprobed` field gives the reason, and `fault` says whether that counts as a
- * failure.
+ * skipped, its `skip_reason` field gives the reason, and `skip_is_failure` says whether that counts
+ * as a failure.
  */
 #include "base/buf.h"
 #include "proto/probe.h"
@@ -57,7 +57,7 @@ static Pb__PortConfig *make_port(uint32_t published, Pb__PublishMode mode, const
  * Adds a service with this port. Each node whose bit (1u << ID) is set in `node_mask` gets one of
  * the service's tasks, in the given state.
  */
-static void add_service(struct world *w, uint64_t id, Pb__PortConfig *takes_port,
+static void add_service(struct world *w, uint64_t id, Pb__PortConfig *owned_port,
 			unsigned node_mask, Pb__TaskState state)
 {
 	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
@@ -67,7 +67,7 @@ static void add_service(struct world *w, uint64_t id, Pb__PortConfig *takes_port
 	pb__service__init(s);
 	s->id = id;
 	s->spec = new_service(name, "busybox");
-	msg_add(&s->ports, &s->n_ports, takes_port);
+	msg_add(&s->ports, &s->n_ports, owned_port);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, s);
 	for (unsigned node_id = 1; node_id <= N_NODES; node_id++) {
 		Pb__Task *t;
@@ -110,19 +110,19 @@ static Pb__NetCheckReply *make_plan(struct world *w, const char *service)
 }
 
 /* Checks the list of probes, in which "n1>n2" means that n1 probes n2. Frees the world. */
-static void expect_probes(struct world *takes_world, const char *expected)
+static void expect_probes(struct world *owned_world, const char *expected)
 {
-	Pb__NetCheckReply *r = make_plan(takes_world, NULL);
+	Pb__NetCheckReply *r = make_plan(owned_world, NULL);
 	struct sw_buf b = SW_BUF_INIT(1 << 16);
 
 	for (size_t i = 0; i < r->n_nodes; i++)
 		for (size_t k = 0; k < r->nodes[i]->n_probes; k++)
 			sw_buf_addf(&b, "%s%s>%s", b.len > 0 ? " " : "", r->nodes[i]->name,
-				    r->nodes[r->nodes[i]->probes[k]->to]->name);
+				    r->nodes[r->nodes[i]->probes[k]->node_index]->name);
 	assert_string_equal(sw_buf_str(&b), expected);
 	sw_buf_fini(&b);
 	msg_free(&r->base);
-	world_free(takes_world);
+	world_free(owned_world);
 }
 
 static void each_node_probes_itself_and_the_next_node(void **state)
@@ -230,7 +230,10 @@ static void a_port_bound_to_all_ipv4_addresses_is_probed_from_other_nodes(void *
 	expect_probes(w, "n1>n1 n1>n2 n2>n2 n2>n1");
 }
 
-/* A target that is marked `own` is probed only if its address belongs to the probing node. */
+/*
+ * A target that is marked `only_if_local` is probed only if its address belongs to the probing
+ * node.
+ */
 static void probes_carry_the_address_and_port_of_their_target(void **state)
 {
 	struct world *w = world_with_nodes(2, 0);
@@ -248,10 +251,10 @@ static void probes_carry_the_address_and_port_of_their_target(void **state)
 	assert_string_equal(request->targets[0]->address, "10.0.0.1");
 	assert_string_equal(request->targets[1]->address, "10.0.0.2");
 	assert_int_equal(request->targets[1]->port, 8080);
-	assert_false(request->targets[1]->own);
+	assert_false(request->targets[1]->only_if_local);
 	assert_string_equal(request->targets[2]->address, "127.0.0.1");
 	assert_int_equal(request->targets[2]->port, 5432);
-	assert_true(request->targets[2]->own);
+	assert_true(request->targets[2]->only_if_local);
 	msg_free(&request->base);
 	msg_free(&r->base);
 	world_free(w);
@@ -302,9 +305,9 @@ static void a_reason_is_given_for_each_port_that_is_not_probed(void **state)
 		store_tx_free(tx);
 		r = make_plan(w, NULL);
 		assert_int_equal(r->n_ports, 1);
-		if (strstr(r->ports[0]->unprobed, rows[i].reason) == NULL ||
-		    (r->ports[0]->fault != 0) != rows[i].is_fault)
-			fail_msg("row %zu: %s", i, r->ports[0]->unprobed);
+		if (strstr(r->ports[0]->skip_reason, rows[i].reason) == NULL ||
+		    (r->ports[0]->skip_is_failure != 0) != rows[i].is_fault)
+			fail_msg("row %zu: %s", i, r->ports[0]->skip_reason);
 		assert_int_equal(r->nodes[0]->n_probes, 0);
 		assert_string_equal(r->ports[0]->address, "");
 		msg_free(&r->base);
@@ -359,9 +362,9 @@ static void ports_beyond_the_probe_limit_are_skipped(void **state)
 	assert_int_equal(r->n_ports, N_PORTS);
 	for (size_t i = 0; i < r->n_nodes; i++)
 		assert_int_equal(r->nodes[i]->n_probes, PROBE_TARGETS_MAX);
-	assert_string_equal(r->ports[N_PORTS - 2]->unprobed, "");
-	assert_non_null(strstr(r->ports[N_PORTS - 1]->unprobed, "too many ports for one check"));
-	assert_true(r->ports[N_PORTS - 1]->fault);
+	assert_string_equal(r->ports[N_PORTS - 2]->skip_reason, "");
+	assert_non_null(strstr(r->ports[N_PORTS - 1]->skip_reason, "too many ports for one check"));
+	assert_true(r->ports[N_PORTS - 1]->skip_is_failure);
 	msg_free(&r->base);
 	world_free(w);
 }
@@ -424,7 +427,7 @@ static void results_of_a_large_cluster_fit_in_a_message(void **state)
 
 			pb__probe_result__init(result);
 			result->outcome = PB__PROBE_OUTCOME__PROBE_FAILED;
-			result->us = 1000000; /* the probe's duration, in microseconds */
+			result->latency_us = 1000000; /* the probe's duration, in microseconds */
 			msg_set_str(&result->error, "Network is unreachable");
 			r->nodes[i]->probes[k]->result = result;
 		}

@@ -42,12 +42,12 @@ int appliers_start(uv_loop_t *loop,
 	return 0;
 }
 
-void applier_submit(struct applier *applier, struct sync_order *takes_order)
+void applier_submit(struct applier *applier, struct sync_order *owned_order)
 {
 	(void)applier;
-	fixture.order = takes_order;
+	fixture.order = owned_order;
 	fixture.n_orders++;
-	fixture.n_full_checks += takes_order->verify_host && takes_order->n_networks == 1;
+	fixture.n_full_checks += owned_order->verify_host && owned_order->n_networks == 1;
 }
 
 void applier_stop(struct applier *applier, void (*cb)(void *arg))

@@ -82,8 +82,8 @@ static void print_host(const struct sync_order *order)
 	const struct plan_host *h = &order->host;
 
 	PRINT("host%s: %s/%u mtu %u of %u%s, number %u vni %u ports %u and %u",
-	      order->verify_host ? " (verify)" : "", IP(h->gateway), h->prefix, h->mtu,
-	      h->underlay_mtu, h->ipv6 ? " ipv6" : "", h->node_number, h->vni, h->vxlan_port,
+	      order->verify_host ? " (verify)" : "", IP(h->gateway), h->prefix_len, h->mtu,
+	      h->underlay_mtu, h->has_ipv6 ? " ipv6" : "", h->node_number, h->vni, h->vxlan_port,
 	      h->encrypted_vxlan_port);
 	print_peers(h->peers, h->n_peers);
 }
@@ -104,11 +104,11 @@ static void print_sandbox(const struct sync_sandbox *sandbox)
 	PRINT("%s %s", sandbox->is_new ? "create" : "check", sw_id(sandbox->plan.task_id).s);
 	for (const struct plan_interface *interface = sandbox->plan.interfaces;
 	     interface < sandbox->plan.interfaces + sandbox->plan.n_interfaces; interface++)
-		PRINT(", %s/%u mtu %u as %s on %s", IP(interface->address), interface->prefix,
+		PRINT(", %s/%u mtu %u as %s on %s", IP(interface->address), interface->prefix_len,
 		      interface->mtu, interface->outer_name, interface->bridge_name);
 	if (sandbox->plan.gateway != 0)
 		PRINT(", via %s", IP(sandbox->plan.gateway));
-	PRINT("%s\n", sandbox->plan.ipv6 ? " with ipv6" : "");
+	PRINT("%s\n", sandbox->plan.has_ipv6 ? " with ipv6" : "");
 }
 
 static void print_port(Pb__Protocol protocol, unsigned port, const struct addr_bind *binding,
@@ -217,11 +217,11 @@ int appliers_start(uv_loop_t *loop,
 	return 0;
 }
 
-void applier_submit(struct applier *a, struct sync_order *takes_order)
+void applier_submit(struct applier *a, struct sync_order *owned_order)
 {
 	assert_null(a->order);
-	a->order = takes_order;
-	print_order(takes_order);
+	a->order = owned_order;
+	print_order(owned_order);
 }
 
 void applier_stop(struct applier *a, void (*cb)(void *arg))
@@ -423,16 +423,16 @@ static uint32_t parse_address(const char *text)
 	return ntohl(inet_addr(text));
 }
 
-static void send_view(const char *network, char *takes_text)
+static void send_view(const char *network, char *owned_text)
 {
-	sw_automsg Pb__NetworkView *view = msg_text_read(&pb__network_view__descriptor, takes_text);
+	sw_automsg Pb__NetworkView *view = msg_text_read(&pb__network_view__descriptor, owned_text);
 
 	view->network_id = sw_streq(network, "ingress") ? PB__NETWORK_ID__NETWORK_INGRESS
 							: msg_text_id(network);
 	if (view->version == 0)
 		view->version = ++fixture.view_version;
 	net_apply_view(fixture.net, view);
-	free(takes_text);
+	free(owned_text);
 }
 
 /* NETWORK FIELDS: sends an arbitrary NetworkView. The next five commands are shorthands for it. */

@@ -13,7 +13,7 @@
 #include "base/str.h"
 #include "overlay/net_internal.h"
 #include "proto/msg.h"
-#include "tests/unit/seen_view.h"
+#include "tests/unit/view_fixture.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -29,12 +29,12 @@ enum { NETWORK_ID = 77, VNI = 4100, LOCAL_ADDR = 0x0a000001, REMOTE_ADDR = 0x0a0
 struct fixture {
 	struct net net;
 	struct network network;
-	struct seen_view view_feed; /* holds the view, which the feed_* functions update */
+	struct view_fixture view_feed; /* holds the view, which the feed_* functions update */
 	struct sync_order *order;
 };
 
 /* Adds a ready task of service 1 to the view. Task N has the address 10.9.0.N. */
-static void feed_task(struct seen_view *s, uint64_t id, uint32_t node_address)
+static void feed_task(struct view_fixture *s, uint64_t id, uint32_t node_address)
 {
 	Pb__Endpoint e = PB__ENDPOINT__INIT;
 
@@ -138,7 +138,7 @@ static void egress_addresses_are_reused_as_late_as_possible(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct net net = {.run_dir = "/run/x",
-				  .host.prefix = rows[i].prefix,
+				  .host.prefix_len = rows[i].prefix,
 				  .last_offset = rows[i].last_allocated,
 				  .gate = gate_new(gate_get_local_address, NULL),
 				  .closing = true};
@@ -272,7 +272,7 @@ static void many_sandboxes_are_created_in_several_batches(void **state)
 	omap_fini(&net.sandboxes);
 }
 
-static void feed_node(struct seen_view *s, uint64_t id, uint32_t address)
+static void feed_node(struct view_fixture *s, uint64_t id, uint32_t address)
 {
 	Pb__NodePeer p = PB__NODE_PEER__INIT;
 
@@ -396,7 +396,7 @@ static void a_new_underlay_mtu_is_reported(void **state)
 	assert_int_equal(net.underlay_mtu, 9000);
 }
 
-static void feed_service(struct seen_view *s)
+static void feed_service(struct view_fixture *s)
 {
 	Pb__PortConfig port = PB__PORT_CONFIG__INIT, *ports = &port;
 	Pb__ServiceView service = PB__SERVICE_VIEW__INIT, *services = &service;

@@ -483,7 +483,7 @@ static int setup(void **state)
 {
 	const struct session_env session_env = {.loop = &fixture.loop,
 						.rand = &fixture.rand,
-						.id = &fixture.identity,
+						.identity = &fixture.identity,
 						.tls = &fixture.tls};
 	struct img_puller_options puller_options = {0};
 	struct peers_env peers_env = {.loop = &fixture.loop, .tls = &fixture.tls};
@@ -528,7 +528,7 @@ static int setup(void **state)
 	gc_env.store = peers_env.store = fixture.images_env.store;
 	gc_env.state_dir = fixture.top_dir;
 	fixture.local_env = (struct local_env){.loop = &fixture.loop,
-					       .id = &fixture.identity,
+					       .identity = &fixture.identity,
 					       .session = fixture.session,
 					       .join = &join_env,
 					       .rejoin = fake_rejoin,
@@ -537,7 +537,7 @@ static int setup(void **state)
 					       .stop = fake_stop,
 					       .leave = fake_leave};
 	fixture.identity.managers = sw_strv_split("m:1 m:2", ' ');
-	join_env = (struct join_env){.loop = &fixture.loop, .id = &fixture.identity};
+	join_env = (struct join_env){.loop = &fixture.loop, .identity = &fixture.identity};
 	assert_int_equal(vol_open(volumes_dir, &fixture.local_env.volumes, &err), 0);
 	volume_dir = sw_asprintf("%s/data/_data", volumes_dir);
 	assert_int_equal(sw_mkdir_p(volume_dir, 0755, &err), 0);

@@ -185,7 +185,7 @@ static void do_start_metrics(char *args)
 					  .address = sw_strdup(args),
 					  .state_dir = "state",
 					  .run_dir = "run",
-					  .id = &identity,
+					  .identity = &identity,
 					  .session = session,
 					  .net = &net,
 					  .stall_detector = &detector});
@@ -247,7 +247,7 @@ void host_facts_fini(struct host_facts *f)
 static void server_on_host_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct host_check_env env = {.loop = &script_loop,
-						  .id = &identity,
+						  .identity = &identity,
 						  .net = &net,
 						  .advertise = "eth0",
 						  .listen = ":99",
@@ -390,7 +390,7 @@ int main(void)
 	identity.fallbacks = sw_strv_add(NULL, "fallback");
 	session = session_new(&(struct session_env){.loop = &script_loop,
 						    .rand = &rand,
-						    .id = &identity,
+						    .identity = &identity,
 						    .tls = &tls,
 						    .verify_manager = trust_any_manager,
 						    .describe = describe_node,

@@ -55,7 +55,7 @@ static size_t list_running_tasks(struct world *w, uint64_t *ids, size_t max)
 
 	for (const Pb__Task *t;
 	     (t = store_next_service_task(w->store, web_id(w), &it)) != NULL && n < max;)
-		if (task_is_live(t) && t->state == PB__TASK_STATE__TASK_RUNNING)
+		if (task_counts_as_replica(t) && t->state == PB__TASK_STATE__TASK_RUNNING)
 			ids[n++] = t->id;
 	return n;
 }
@@ -165,7 +165,7 @@ static void end_task(struct scenario_run *r, const json_t *exit_spec)
 	     (t = store_next_service_task(r->world->store, web_id(r->world), &it)) != NULL;) {
 		Pb__TaskStatus s = PB__TASK_STATUS__INIT;
 
-		if (!task_is_live(t) || t->state != PB__TASK_STATE__TASK_RUNNING ||
+		if (!task_counts_as_replica(t) || t->state != PB__TASK_STATE__TASK_RUNNING ||
 		    (slot != 0 && t->slot != slot))
 			continue;
 		s.task_id = t->id;
@@ -284,7 +284,8 @@ static bool old_tasks_are_running(const struct scenario_run *r)
 	for (size_t i = 0; i < r->n_old_tasks; i++) {
 		const Pb__Task *t = store_task(r->world->store, r->old_task_ids[i]);
 
-		if (t == NULL || !task_is_live(t) || t->state != PB__TASK_STATE__TASK_RUNNING)
+		if (t == NULL || !task_counts_as_replica(t) ||
+		    t->state != PB__TASK_STATE__TASK_RUNNING)
 			return false;
 	}
 	return true;

@@ -14,7 +14,7 @@
 #include "overlay/lb.h"
 #include "overlay/view.h"
 #include "proto/msg.h"
-#include "tests/unit/seen_view.h"
+#include "tests/unit/view_fixture.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -28,7 +28,7 @@
 enum { NETWORK_ID = 77, WEB_ID = 5, DB_ID = 6, VIP = 0x0a000005 };
 
 struct fixture {
-	struct seen_view view_feed; /* holds the view, which the feed_* functions update */
+	struct view_fixture view_feed; /* holds the view, which the feed_* functions update */
 	struct lb *lb;
 	struct sw_rand rand;
 };

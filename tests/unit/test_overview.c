@@ -33,12 +33,12 @@ static struct {
 	int64_t now_ms;
 } fixture;
 
-static void commit(struct store_tx *takes_tx)
+static void commit(struct store_tx *owned_tx)
 {
 	sw_autofree uint8_t *packed = NULL;
-	size_t n = store_tx_pack(takes_tx, &packed);
+	size_t n = store_tx_pack(owned_tx, &packed);
 
-	store_tx_free(takes_tx);
+	store_tx_free(owned_tx);
 	assert_int_equal(
 		store_apply(fixture.store, store_index(fixture.store) + 1, packed, n, NULL), 0);
 }
@@ -52,16 +52,16 @@ static void remove_object(Pb__Kind kind, uint64_t id)
 }
 
 /* Creates an object from protobuf text, replacing any earlier one. */
-static void put_object(Pb__Kind kind, uint64_t id, char *takes_text)
+static void put_object(Pb__Kind kind, uint64_t id, char *owned_text)
 {
-	struct store_head *object = msg_text_read(store_kinds[kind].descriptor, takes_text);
+	struct store_object *object = msg_text_read(store_kinds[kind].descriptor, owned_text);
 	struct store_tx *tx;
 
 	remove_object(kind, object->id = id);
 	tx = store_tx_new(fixture.store, fixture.now_ms);
 	store_tx_create(tx, kind, object);
 	commit(tx);
-	free(takes_text);
+	free(owned_text);
 }
 
 static void put_node(unsigned id, const char *state, const char *spec)

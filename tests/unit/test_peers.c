@@ -73,7 +73,7 @@ static void manager_on_authorize(struct rpc_stream *s, const ProtobufCMessage *m
 	Pb__ImageAccessReply r = PB__IMAGE_ACCESS_REPLY__INIT;
 
 	(void)m, (void)arg;
-	r.may = fixture.authorized;
+	r.allowed = fixture.authorized;
 	rpc_stream_reply(s, &r.base);
 }
 
@@ -396,7 +396,7 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	peers_report_images(peers, report_on_done, &n_reports);
 	run_until(w, &n_reports, 1);
 	free(take_ptr(&expected));
-	expected = sw_asprintf("images { image_id: \"%s\" gone: true }\n", fixture.image_id);
+	expected = sw_asprintf("images { image_id: \"%s\" removed: true }\n", fixture.image_id);
 	assert_non_null(strstr(sw_buf_str(&fixture.report_log), expected));
 	sw_buf_fini(&fixture.report_log);
 	free(take_ptr(&fixture.image_id));

@@ -81,13 +81,13 @@ static struct plan_link links[] = {
 	{.name = "xup", .kind = PLAN_VETH, .index = 8},
 };
 static struct plan_addr addrs[] = {
-	{.index = 2, .address = 0xc0a84d01, .prefix = 24}, /* 192.168.77.1 */
-	{.index = 3, .address = 0xac120001, .prefix = 16}, /* 172.18.0.1 */
-	{.index = 7, .address = 0xc0a80101, .prefix = 24}, /* 192.168.1.1 */
-	{.index = 8, .address = 0xac13fffd, .prefix = 30}, /* 172.19.255.253 */
+	{.index = 2, .address = 0xc0a84d01, .prefix_len = 24}, /* 192.168.77.1 */
+	{.index = 3, .address = 0xac120001, .prefix_len = 16}, /* 172.18.0.1 */
+	{.index = 7, .address = 0xc0a80101, .prefix_len = 24}, /* 192.168.1.1 */
+	{.index = 8, .address = 0xac13fffd, .prefix_len = 30}, /* 172.19.255.253 */
 	/* IPv6 addresses are ignored when looking for conflicts and for the IPv4 gateway. */
-	{.index = 2, .family = ADDR_IPV6, .address = 0xac130001, .prefix = 16},
-	{.index = 3, .family = ADDR_IPV6, .address = 0xc0a80101, .prefix = 24},
+	{.index = 2, .family = ADDR_IPV6, .address = 0xac130001, .prefix_len = 16},
+	{.index = 3, .family = ADDR_IPV6, .address = 0xc0a80101, .prefix_len = 24},
 };
 static const struct plan_state docker_host = {.links = links,
 					      .n_links = SW_COUNT(links),
@@ -170,7 +170,7 @@ static void a_link_that_differs_is_repaired_or_replaced(void **state)
 		{{.name = "gu1", .kind = PLAN_VETH, .isolated = true}, PLAN_SET_LINK},
 	};
 	const struct plan_host host = {
-		.gateway = 0xac130001, .prefix = 16, .gate_interface = "xup", .node_number = 3};
+		.gateway = 0xac130001, .prefix_len = 16, .gate_interface = "xup", .node_number = 3};
 	const struct plan_net net = {.has_vxlan = true};
 
 	(void)state;
@@ -205,7 +205,7 @@ static void an_address_on_another_link_does_not_count(void **state)
 static void the_uplink_is_replaced_if_its_host_end_is_missing(void **state)
 {
 	const struct plan_host host = {
-		.gateway = 0xac130001, .prefix = 16, .gate_interface = "yup"};
+		.gateway = 0xac130001, .prefix_len = 16, .gate_interface = "yup"};
 	struct plan_link uplink = {.name = "up0", .kind = PLAN_VETH, .index = PLAN_UPLINK_INDEX};
 	const struct plan_state gate = {.links = &uplink, .n_links = 1};
 	struct plan p = {0};
@@ -223,8 +223,8 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 		bool has_outer;
 	} rows[] = {{PLAN_ETH_INDEX, false}, {9, true}};
 	struct plan_interface interface = {
-		.network_id = 77, .address = ADDR_A, .prefix = 24, .outer_name = "va"};
-	struct plan_addr address = {.index = PLAN_ETH_INDEX, .address = ADDR_A, .prefix = 24};
+		.network_id = 77, .address = ADDR_A, .prefix_len = 24, .outer_name = "va"};
+	struct plan_addr address = {.index = PLAN_ETH_INDEX, .address = ADDR_A, .prefix_len = 24};
 	const struct plan_sandbox sandbox = {.interfaces = &interface, .n_interfaces = 1};
 
 	(void)state;
@@ -251,9 +251,9 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 static void foreign_routes_are_left_alone(void **state)
 {
 	struct plan_host with_conflict = {
-		.gateway = 0xac120001, .prefix = 16, .gate_interface = "xup"};
+		.gateway = 0xac120001, .prefix_len = 16, .gate_interface = "xup"};
 	struct plan_host without_conflict = {
-		.gateway = 0xac130001, .prefix = 16, .gate_interface = "xup"};
+		.gateway = 0xac130001, .prefix_len = 16, .gate_interface = "xup"};
 	struct plan_link uplink = {.name = "up0", .kind = PLAN_VETH, .index = PLAN_UPLINK_INDEX};
 	const struct plan_state gate = {.links = &uplink, .n_links = 1};
 	struct plan p = {0};

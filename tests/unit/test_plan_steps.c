@@ -193,8 +193,8 @@ static void apply_step(const struct plan_step *step, struct plan_state *outside,
 		break;
 	case PLAN_PUT_ADDR:
 		sw_grow(s->addrs, s->cap_addrs, s->n_addrs + 1);
-		s->addrs[s->n_addrs++] =
-			(struct plan_addr){step->index, step->family, step->address, step->prefix};
+		s->addrs[s->n_addrs++] = (struct plan_addr){step->index, step->family,
+							    step->address, step->prefix_len};
 		break;
 	case PLAN_PUT_GATEWAY:
 		s->gateways[step->family] = step->gateway;
@@ -237,9 +237,10 @@ static void append_step(struct sw_buf *b, const struct plan_step *step)
 	if (*step->inner_name != 0)
 		sw_buf_addf(b, " with %s as %d", step->inner_name, step->inner_index);
 	append_address(b, step, "", step->address);
-	if (step->prefix != 0)
+	if (step->prefix_len != 0)
 		sw_buf_addf(b, "/%u",
-			    step->prefix + (step->family == ADDR_IPV6 ? ADDR_IPV6_PREFIX_BITS : 0));
+			    step->prefix_len +
+				    (step->family == ADDR_IPV6 ? ADDR_IPV6_PREFIX_BITS : 0));
 	append_address(b, step, "via ", step->gateway);
 	append_address(b, step, "at ", step->node_address);
 	append_number(b, "index", (uint64_t)step->index);
@@ -331,7 +332,7 @@ static void set_field(const char *text)
 	} fields[] = {
 		{"mtu", &fixture.desired_host.mtu, NULL, NULL},
 		{"underlay_mtu", &fixture.desired_host.underlay_mtu, NULL, NULL},
-		{"ipv6", NULL, &fixture.desired_host.ipv6, NULL},
+		{"ipv6", NULL, &fixture.desired_host.has_ipv6, NULL},
 		{"node_number", &fixture.desired_host.node_number, NULL, NULL},
 		{"vni", &fixture.desired_host.vni, NULL, NULL},
 		{"port", NULL, NULL, &fixture.desired_host.vxlan_port},
@@ -341,7 +342,7 @@ static void set_field(const char *text)
 		{"net.vni", &fixture.desired_net.vni, NULL, NULL},
 		{"net.vxlan", NULL, &fixture.desired_net.has_vxlan, NULL},
 		{"net.local", &fixture.desired_net.local_address, NULL, NULL},
-		{"sandbox.ipv6", NULL, &fixture.desired_sandbox.ipv6, NULL},
+		{"sandbox.ipv6", NULL, &fixture.desired_sandbox.has_ipv6, NULL},
 		{"sandbox.mtu", &fixture.interfaces[0].mtu, NULL, NULL},
 		{"sandbox.gateway", &fixture.desired_sandbox.gateway, NULL, NULL},
 		{"sandbox.address", &fixture.interfaces[0].address, NULL, NULL},
@@ -409,7 +410,7 @@ static void begin_file(const char *file)
 	(void)file;
 	fixture.last_ifindex = 100;
 	fixture.desired_host = (struct plan_host){.gateway = 0xac120001,
-						  .prefix = 16,
+						  .prefix_len = 16,
 						  .mtu = 1450,
 						  .underlay_address = 0x0a000001,
 						  .underlay_mtu = 1500,
@@ -424,7 +425,7 @@ static void begin_file(const char *file)
 						.peers = fixture.peer_tasks};
 	fixture.interfaces[0] = (struct plan_interface){.address = 0xac120007,
 							.mtu = 1450,
-							.prefix = 16,
+							.prefix_len = 16,
 							.outer_name = "swe7",
 							.bridge_name = "gw0"};
 	fixture.desired_sandbox = (struct plan_sandbox){.task_id = 7,

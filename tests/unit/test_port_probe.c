@@ -93,7 +93,7 @@ static void each_kind_of_response_has_a_distinct_outcome(void **state)
 	add_probe(b, "127.0.0.1", open_tcp_port, PB__PROTOCOL__SCTP);
 	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
 	assert_int_equal(b->results[0]->outcome, PB__PROBE_OUTCOME__PROBE_OK);
-	assert_in_range(b->results[0]->us, 1, 1000000);
+	assert_in_range(b->results[0]->latency_us, 1, 1000000);
 	assert_int_equal(b->results[1]->outcome, PB__PROBE_OUTCOME__PROBE_REFUSED);
 	assert_int_equal(b->results[2]->outcome, PB__PROBE_OUTCOME__PROBE_NO_REFUSAL);
 	assert_int_equal(recv(udp_fd, &byte, 1, MSG_DONTWAIT), 0); /* the empty datagram */
@@ -259,7 +259,7 @@ static void an_ipv6_port_can_be_probed(void **state)
 	batch_free(b);
 }
 
-/* A target with `own` set is probed only if its address belongs to this host. */
+/* A target with `only_if_local` set is probed only if its address belongs to this host. */
 static void addresses_of_other_hosts_are_not_probed(void **state)
 {
 	static const struct {
@@ -279,7 +279,7 @@ static void addresses_of_other_hosts_are_not_probed(void **state)
 	assert_int_equal(listen(fd, 4), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		add_probe(b, rows[i].address, port, PB__PROTOCOL__TCP);
-		b->targets[i].own = true;
+		b->targets[i].only_if_local = true;
 	}
 	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
@@ -325,7 +325,7 @@ static void the_address_of_any_interface_counts_as_local(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(addresses); i++) {
 		add_probe(b, addresses[i], 1, PB__PROTOCOL__TCP);
-		b->targets[i].own = true;
+		b->targets[i].only_if_local = true;
 	}
 	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
 	for (size_t i = 0; i < b->n_probes; i++)

@@ -169,7 +169,7 @@ static void a_node_is_waited_for_from_the_assignment_of_its_task_until_the_task_
 		changed_task = *store_task(w->store, 12);
 		changed_task.state = rows[i].after;
 		change.old = store_get(w->store, PB__KIND__KIND_TASK, 12);
-		change.new = (const struct store_head *)&changed_task;
+		change.new = (const struct store_object *)&changed_task;
 		drain_on_change(d, &change, w->index + 1);
 		drain_record_applied(d, 1, w->index);
 		assert_int_equal(wait_ends_at(w, d, 11, 1), !rows[i].must_wait);

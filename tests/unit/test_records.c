@@ -20,13 +20,13 @@
 
 static unsigned n_loaded;
 
-static void records_on_load(void *arg, Pb__TaskRecord *takes_record)
+static void records_on_load(void *arg, Pb__TaskRecord *owned_record)
 {
 	(void)arg;
-	assert_int_equal(takes_record->assignment->task->id, 5);
-	assert_string_equal(takes_record->revision->task->container->image, "app:1");
+	assert_int_equal(owned_record->assignment->task->id, 5);
+	assert_string_equal(owned_record->revision->task->container->image, "app:1");
 	n_loaded++;
-	msg_free(&takes_record->base);
+	msg_free(&owned_record->base);
 }
 
 static void a_record_that_could_not_be_written_is_written_later(void **state)

@@ -217,12 +217,12 @@ static void nothing_is_read_once_a_callback_has_closed_the_relay(void **state)
 }
 
 /* Closes the relay and reopens it on another file descriptor. */
-static void reopen(struct fixture *f, int takes_fd, bool reads_input)
+static void reopen(struct fixture *f, int owned_fd, bool reads_input)
 {
 	relay_close(&f->relay);
 	run_until(f, &f->closed);
 	f->closed = false;
-	assert_int_equal(relay_open(&f->relay, &f->loop, takes_fd, reads_input, &ops, NULL), 0);
+	assert_int_equal(relay_open(&f->relay, &f->loop, owned_fd, reads_input, &ops, NULL), 0);
 }
 
 static void ending_the_output_closes_a_pipe(void **state)

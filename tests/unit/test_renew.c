@@ -105,7 +105,7 @@ static void start_manager_node(struct world *w, const char *identity_dir)
 	sw_rand_init(&node.rand, 1);
 	node.renewer = renew_new(&(struct renew_env){.loop = &w->loop,
 						     .rand = &node.rand,
-						     .id = &node.identity,
+						     .identity = &node.identity,
 						     .identity_dir = identity_dir,
 						     .manager_gid = getgid(),
 						     .tls = &node.tls,

@@ -103,7 +103,7 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 	assert_non_null(o->admit);
 	assert_non_null(o->tls);
 	assert_true(o->fail_fast);
-	assert_int_equal(o->connect_ms, 2000);
+	assert_int_equal(o->connect_timeout_ms, 2000);
 	snprintf(fixture.dialled_address, sizeof fixture.dialled_address, "%s", o->address);
 	return (struct rpc_channel *)&fixture.identity;
 }
@@ -262,7 +262,7 @@ static void grant_request(enum request_kind expected)
 			 *cert = issue_certificate(csr);
 
 	assert_int_equal(fixture.call_is_anonymous, expected == WITH_OLD_CERTIFICATE);
-	assert_int_equal(request->expired.len > 0, expected == WITH_OLD_CERTIFICATE);
+	assert_int_equal(request->old_certificate.len > 0, expected == WITH_OLD_CERTIFICATE);
 	assert_int_equal(pki_check_csr(csr, fixture.identity.cert, NULL) != 0, expected == NEW_KEY);
 	r.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
 	answer_call(&r.base, 0);
@@ -296,7 +296,7 @@ static int setup(void **state)
 			 0);
 	fixture.identity.managers = sw_strv_add(NULL, "m:1");
 	fixture.renewer = renew_new(&(struct renew_env){.rand = &fixture.rand,
-							.id = &fixture.identity,
+							.identity = &fixture.identity,
 							.identity_dir = fixture.identity_dir,
 							.manager_gid = getgid(),
 							.tls = &tls,

@@ -38,7 +38,7 @@ static void expect_task_after_pass(struct world *w, struct reports *reports, con
 	assert_int_equal(task_after->running_ms, t->running_ms);
 	assert_int_equal(task_after->state_ms,
 			 task_after->state == t->state ? t->state_ms : wall_ms(w));
-	assert_false(task_after->down && task_is_dead(task_after));
+	assert_false(task_after->down && task_has_ended(task_after));
 	store_tx_free(tx);
 }
 

@@ -54,17 +54,18 @@ static void commit(void)
 }
 
 /* Creates the object or, if it exists, changes the fields given in the text. */
-static void put_object(Pb__Kind kind, uint64_t id, char *takes_text)
+static void put_object(Pb__Kind kind, uint64_t id, char *owned_text)
 {
 	if (store_tx_get(fixture.tx, kind, id) != NULL) {
-		msg_text_edit(store_tx_edit(fixture.tx, kind, id), takes_text);
+		msg_text_edit(store_tx_edit(fixture.tx, kind, id), owned_text);
 	} else {
-		struct store_head *object = msg_text_read(store_kinds[kind].descriptor, takes_text);
+		struct store_object *object =
+			msg_text_read(store_kinds[kind].descriptor, owned_text);
 
 		object->id = id;
 		store_tx_create(fixture.tx, kind, object);
 	}
-	free(takes_text);
+	free(owned_text);
 }
 
 /*
@@ -104,7 +105,7 @@ static const char *schedule_at_most(uint64_t max_tasks)
 	sched_run(fixture.sched, fixture.tx, max_tasks);
 	commit();
 	sw_buf_reset(&fixture.text);
-	for (const struct store_head *t;
+	for (const struct store_object *t;
 	     (t = store_next(fixture.store, PB__KIND__KIND_TASK, &it)) != NULL;)
 		sw_buf_addf(&fixture.text, "%u", (unsigned)((const Pb__Task *)t)->node_id);
 	return sw_buf_str(&fixture.text);

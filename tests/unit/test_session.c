@@ -57,7 +57,7 @@ static void session_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 
 	if (m->hello != NULL) {
 		manager->n_hellos++;
-		manager->seen_version = m->hello->seen;
+		manager->seen_version = m->hello->last_version;
 		answer.node_id = NODE_ID;
 		assert_true(rpc_stream_send(s, &answer.base));
 	}
@@ -202,7 +202,7 @@ static struct node *node_new(struct world *w, const char *ou)
 
 	const struct session_env env = {.loop = &w->loop,
 					.rand = &node->rand,
-					.id = &node->identity,
+					.identity = &node->identity,
 					.identity_dir = node->dir,
 					.tls = &node->tls,
 					.describe = describe_node,
@@ -429,7 +429,7 @@ static void a_certificate_for_a_new_role_is_requested_until_it_is_issued(void **
 						  .rand = &node->rand};
 	const struct renew_env env = {.loop = managerd_env.loop,
 				      .rand = &node->rand,
-				      .id = &node->identity,
+				      .identity = &node->identity,
 				      .identity_dir = node->dir,
 				      .tls = &node->tls,
 				      .session = node->session,

@@ -41,7 +41,7 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 {
 	(void)loop;
 	assert_int_equal(o->max_message, 16 << 20);
-	assert_int_equal(o->connect_ms, 2000);
+	assert_int_equal(o->connect_timeout_ms, 2000);
 	assert_int_equal(o->keepalive_ms, 1000);
 	assert_true(o->fail_fast);
 	f->n_connection_attempts++;
@@ -162,7 +162,7 @@ static int setup(void **state)
 	f->tls = (struct rpc_tls *)f;
 	f->session = session_new(&(struct session_env){.loop = &f->loop,
 						       .rand = &f->rand,
-						       .id = &f->identity,
+						       .identity = &f->identity,
 						       .tls = &f->tls,
 						       .describe = describe_node,
 						       .on_attached = node_on_attached,

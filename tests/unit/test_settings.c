@@ -7,8 +7,8 @@
 
 static Pb__Cluster *read_settings(const struct world *w)
 {
-	return (Pb__Cluster *)ctl_redacted_copy(PB__KIND__KIND_CLUSTER,
-						(const struct store_head *)store_cluster(w->store));
+	return (Pb__Cluster *)ctl_redacted_copy(
+		PB__KIND__KIND_CLUSTER, (const struct store_object *)store_cluster(w->store));
 }
 
 static int write_settings(struct world *w, Pb__Cluster *c)

@@ -389,13 +389,13 @@ static void attach_client(int ret_fds[2])
 	close(write_ends[1]);
 }
 
-static void expect_received(int takes_fd, const char *expected)
+static void expect_received(int owned_fd, const char *expected)
 {
 	char text[16] = "";
 
-	assert_int_equal(read(takes_fd, text, sizeof text - 1), strlen(expected));
+	assert_int_equal(read(owned_fd, text, sizeof text - 1), strlen(expected));
 	assert_string_equal(text, expected);
-	close(takes_fd);
+	close(owned_fd);
 }
 
 static void disconnected_clients_do_not_count_towards_the_attach_limit(void **state)

@@ -154,7 +154,7 @@ static void restart_attempts_are_counted_even_without_task_history(void **state)
 	assert_int_equal(commit(w, tx), 0);
 	run_for_ms(w, 60000);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
-		assert_true(task_is_dead(t) && t->attempt <= 3);
+		assert_true(task_has_ended(t) && t->attempt <= 3);
 	world_free(w);
 }
 

@@ -7,8 +7,8 @@
 #include "base/fs.h"
 #include "base/mem.h"
 #include "runtime/builder/root.h"
+#include "runtime/container/access.h"
 #include "runtime/container/container_internal.h"
-#include "runtime/container/inside.h"
 #include "runtime/container/rootfs.h"
 
 #include <fcntl.h>

@@ -129,23 +129,27 @@ static void references_resolve_by_id_then_name_then_prefix(void **state)
 {
 	struct store *s = store_with_service(0x1234567890abcdefULL, "web");
 	struct sw_id_text id_text = sw_id(0x1234567890abcdefULL);
-	const struct store_head *object;
+	const struct store_object *object;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, id_text.s, &object, &err), 0);
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "web", &object, &err), 0);
+	assert_int_equal(
+		store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, id_text.s, &object, &err), 0);
+	assert_int_equal(store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, "web", &object, &err),
+			 0);
 	id_text.s[4] = 0;
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, id_text.s, &object, &err), 0);
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "zz", &object, &err),
+	assert_int_equal(
+		store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, id_text.s, &object, &err), 0);
+	assert_int_equal(store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, "zz", &object, &err),
 			 SW_ENOTFOUND);
 	assert_string_equal(err.msg, "no such service: zz");
 
 	struct store_tx *tx = store_tx_new(s, 1);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, new_service(0x1234567890abcdeeULL, "b"));
 	assert_int_equal(commit(s, tx), 0);
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, id_text.s, &object, &err),
-			 SW_EINVAL);
+	assert_int_equal(
+		store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, id_text.s, &object, &err),
+		SW_EINVAL);
 	store_free(s);
 }
 
@@ -154,22 +158,26 @@ static void a_prefix_search_includes_the_highest_id_and_prefers_ids_to_names(voi
 	enum { HIGHEST_ID = 2 * 36 - 1 }; /* 000000000001z, the highest ID with the prefix below */
 	struct store *s = store_with_service(HIGHEST_ID, "web");
 	struct store_tx *tx = store_tx_new(s, 1);
-	const struct store_head *object;
+	const struct store_object *object;
 
 	(void)state;
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "000000000001", &object, NULL),
-			 0);
+	assert_int_equal(
+		store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, "000000000001", &object, NULL),
+		0);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE,
 			new_service(HIGHEST_ID - 1, sw_id(HIGHEST_ID).s));
 	store_tx_create(tx, PB__KIND__KIND_TASK, new_task(HIGHEST_ID, HIGHEST_ID, 0));
 	assert_int_equal(commit(s, tx), 0);
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "000000000001", &object, NULL),
-			 SW_EINVAL);
 	assert_int_equal(
-		store_find_ref(s, PB__KIND__KIND_SERVICE, sw_id(HIGHEST_ID).s, &object, NULL), 0);
+		store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, "000000000001", &object, NULL),
+		SW_EINVAL);
+	assert_int_equal(store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, sw_id(HIGHEST_ID).s,
+						  &object, NULL),
+			 0);
 	assert_int_equal(object->id, HIGHEST_ID);
 	/* Tasks have no names. */
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_TASK, "000000000001", &object, NULL), 0);
+	assert_int_equal(
+		store_find_by_id_or_name(s, PB__KIND__KIND_TASK, "000000000001", &object, NULL), 0);
 	store_free(s);
 }
 
@@ -270,7 +278,7 @@ static void a_snapshot_contains_every_kind_of_object(void **state)
 	last_index = 0;
 	for (int k = 1; k < STORE_KIND_COUNT; k++) {
 		const ProtobufCMessageDescriptor *d = store_kinds[k].descriptor;
-		struct store_head *object = sw_alloc(d->sizeof_message);
+		struct store_object *object = sw_alloc(d->sizeof_message);
 
 		d->message_init(&object->base);
 		object->id = 1;

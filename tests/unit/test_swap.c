@@ -237,7 +237,7 @@ static void expect_no_failures(struct fixture *f, struct in6_addr address, uint1
 /* ---- virtual addresses ---- */
 
 struct vip_fixture {
-	struct seen_view network;
+	struct view_fixture network;
 	struct lb *lb;
 	uint64_t applied_generation;
 };
@@ -462,7 +462,7 @@ static void no_connection_is_refused_while_the_gate_changes(void **state)
 static void change_host_ports(struct fixture *f, void *keep_base_rules, unsigned round)
 {
 	static const struct plan_host host = {.gateway = GATEWAY,
-					      .prefix = 16,
+					      .prefix_len = 16,
 					      .mtu = 1450,
 					      .underlay_address = NODE_ADDRESS,
 					      .node_number = SELF,

@@ -11,9 +11,9 @@
 #include "agent/call/port_probe.h"
 #include "base/clock.h"
 #include "base/process.h"
-#include "proto/look.pb-c.h"
+#include "proto/task_access.pb-c.h"
+#include "runtime/container/access.h"
 #include "runtime/container/attach.h"
-#include "runtime/container/inside.h"
 #include "runtime/container/process.h"
 #include "tests/lib/script.h"
 
@@ -241,7 +241,7 @@ void port_probe_run(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *res
 {
 	script_print("probe for %d ms", (int)(deadline_ms - sw_mono_ms()));
 	for (size_t i = 0; i < n; i++)
-		results[i]->us = targets[i]->port;
+		results[i]->latency_us = targets[i]->port;
 	if (n == 0)
 		poll(&(struct pollfd){cancel_fd, POLLIN, 0}, 1, -1);
 }

@@ -5,8 +5,8 @@
  */
 #include "agent/call/call.h"
 #include "base/process.h"
-#include "proto/look.pb-c.h"
-#include "runtime/container/inside.h"
+#include "proto/task_access.pb-c.h"
+#include "runtime/container/access.h"
 #include "tests/unit/rpc_world.h"
 
 #include <fcntl.h>

@@ -5,9 +5,9 @@
  * processes are simulated.
  */
 #include "agent/call/call.h"
-#include "proto/look.pb-c.h"
 #include "proto/msg.h"
-#include "runtime/container/inside.h"
+#include "proto/task_access.pb-c.h"
+#include "runtime/container/access.h"
 #include "runtime/container/process.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/rpc_world.h"

@@ -1,8 +1,8 @@
 // links: agent_call
 /* Forwarding connections to a task's ports. */
 #include "agent/call/call.h"
-#include "proto/look.pb-c.h"
-#include "runtime/container/inside.h"
+#include "proto/task_access.pb-c.h"
+#include "runtime/container/access.h"
 #include "tests/unit/rpc_world.h"
 
 #include <arpa/inet.h>

@@ -3,7 +3,7 @@
 // made.
 import { call, getObject } from './cluster.js';
 import { h } from './dom.js';
-import { changeLine, planItem, proposeChange } from './sheet.js';
+import { changeLine, planItem, proposeChange } from './dialog.js';
 import { formatCount, shellQuote } from './text.js';
 
 const describeParallelism = parallelism => parallelism ? `${parallelism} at a time` : 'all at once';

@@ -1,5 +1,5 @@
 // What the page knows about the cluster, and the connection that keeps this data up to date.
-import { Connection } from './wire.js';
+import { Connection } from './connection.js';
 
 const SILENCE_TIMEOUT_MS = 10e3; // a manager sends an overview of the cluster every second
 const FIRST_OVERVIEW_TIMEOUT_MS = 30e3;

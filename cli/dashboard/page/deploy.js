@@ -3,7 +3,7 @@
 import { planStack } from './actions.js';
 import { call, cluster } from './cluster.js';
 import { byId, h } from './dom.js';
-import { proposeChange, showDialog } from './sheet.js';
+import { proposeChange, showDialog } from './dialog.js';
 import { formatBytes, formatCount, shellQuote, sum } from './text.js';
 
 const UPLOAD_BYTES_MAX = 4 << 20;

@@ -2,11 +2,11 @@
 import { matchesSearch, openHeading } from './board.js';
 import { call, cluster, connect, getObject, mayWrite, select, setExpandedGroups, setSearch } from './cluster.js';
 import { chooseFiles } from './deploy.js';
-import { showTab } from './desk.js';
+import { showTab } from './details.js';
 import { byId, commandBox, h } from './dom.js';
 import { focusBoard } from './grid.js';
-import { openNextAlert } from './lamps.js';
-import { showDialog } from './sheet.js';
+import { openNextAlert } from './alerts.js';
+import { showDialog } from './dialog.js';
 
 const searchBox = byId('search'), htmlElement = document.documentElement;
 

@@ -3,7 +3,7 @@
 import { rollBackService, rollBackStack } from './actions.js';
 import { call, cluster, getObject, serviceRow, stream, subscribe } from './cluster.js';
 import { button, dataChanged, errorElement, fill, h } from './dom.js';
-import { changeLine } from './sheet.js';
+import { changeLine } from './dialog.js';
 import { formatCount, formatDuration, stripPrefix } from './text.js';
 
 const CHANGES_MAX = 8;

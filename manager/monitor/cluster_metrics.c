@@ -1,4 +1,4 @@
-#include "manager/monitor/census.h"
+#include "manager/monitor/cluster_metrics.h"
 
 #include "base/metrics.h"
 #include "manager/sched/sched.h"
@@ -6,17 +6,17 @@
 
 enum failure_reason { FAILED, REJECTED, RESTARTED, N_FAILURE_REASONS };
 
-void census_fini(struct census *c)
+void cluster_metrics_fini(struct cluster_metrics *c)
 {
 	struct omap_iter it = omap_begin(&c->failures);
 
 	for (void *counts; (counts = omap_next(&it)) != NULL;)
 		free(counts);
 	omap_fini(&c->failures);
-	*c = (struct census){0};
+	*c = (struct cluster_metrics){0};
 }
 
-static void count_failure(struct census *c, const Pb__Task *t, enum failure_reason reason,
+static void count_failure(struct cluster_metrics *c, const Pb__Task *t, enum failure_reason reason,
 			  uint64_t n)
 {
 	uint64_t *counts = omap_get(&c->failures, omap_id(t->service_id));
@@ -28,7 +28,7 @@ static void count_failure(struct census *c, const Pb__Task *t, enum failure_reas
 	counts[reason] += n;
 }
 
-void census_count_change(struct census *c, const struct store_change *change)
+void cluster_metrics_count_change(struct cluster_metrics *c, const struct store_change *change)
 {
 	const Pb__Task *old = (const Pb__Task *)change->old, *t = (const Pb__Task *)change->new;
 
@@ -51,9 +51,9 @@ static void write_nodes(const struct store *s, struct sw_buf *out)
 	unsigned counts[SW_COUNT(states)] = {0};
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
-		counts[((const Pb__Node *)head)->state % SW_COUNT(states)]++;
+	for (const struct store_object *object;
+	     (object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
+		counts[((const Pb__Node *)object)->state % SW_COUNT(states)]++;
 	for (size_t i = 0; i < SW_COUNT(states); i++)
 		sw_metric_add(m, counts[i], "state", states[i], NULL);
 }
@@ -65,12 +65,12 @@ static void write_tasks(const struct store *s, struct sw_buf *out)
 	struct store_iter it = {0};
 	struct sw_metric m;
 
-	for (const struct store_head *head;
-	     (head = store_next(s, PB__KIND__KIND_TASK, &it)) != NULL;) {
-		const Pb__Task *t = (const Pb__Task *)head;
+	for (const struct store_object *object;
+	     (object = store_next(s, PB__KIND__KIND_TASK, &it)) != NULL;) {
+		const Pb__Task *t = (const Pb__Task *)object;
 
 		counts[task_state_of(t->state)->state]++;
-		if (task_is_live(t) && t->state <= PB__TASK_STATE__TASK_PENDING &&
+		if (task_counts_as_replica(t) && t->state <= PB__TASK_STATE__TASK_PENDING &&
 		    t->message[0] != 0)
 			blocked[sched_reason_of(t)]++;
 	}
@@ -148,7 +148,8 @@ static void write_paused_updates(const struct store *s, struct sw_buf *out)
  * Zeros are written too, because Prometheus does not count the first sample of a series as an
  * increase.
  */
-static void write_failures(const struct census *c, const struct store *s, struct sw_buf *out)
+static void write_failures(const struct cluster_metrics *c, const struct store *s,
+			   struct sw_buf *out)
 {
 	static const char *const reasons[N_FAILURE_REASONS] = {"failed", "rejected", "restarted"};
 	struct sw_metric m = sw_metric_begin(out, "swarm_task_failures_total", "counter",
@@ -164,7 +165,8 @@ static void write_failures(const struct census *c, const struct store *s, struct
 	}
 }
 
-void census_write_metrics(const struct census *c, const struct store *s, struct sw_buf *out)
+void cluster_metrics_write(const struct cluster_metrics *c, const struct store *s,
+			   struct sw_buf *out)
 {
 	static const struct {
 		const char *name;

@@ -5,13 +5,14 @@
 #include "manager/store/store.h"
 
 /** Counters that can't be derived from the current state. A zeroed struct is empty. */
-struct census {
+struct cluster_metrics {
 	struct omap failures; /* (service, 0) -> counts by reason */
 };
 
-/** Frees the counters and leaves the census empty. */
-void census_fini(struct census *c);
+/** Frees the counters and leaves `c` empty. */
+void cluster_metrics_fini(struct cluster_metrics *c);
 /** Updates the counters if the change shows that a task has failed or restarted. */
-void census_count_change(struct census *c, const struct store_change *change);
+void cluster_metrics_count_change(struct cluster_metrics *c, const struct store_change *change);
 /** Writes the metrics to `out`. Takes time in proportion to the number of tasks. */
-void census_write_metrics(const struct census *c, const struct store *s, struct sw_buf *out);
+void cluster_metrics_write(const struct cluster_metrics *c, const struct store *s,
+			   struct sw_buf *out);

@@ -4,7 +4,7 @@
  * could block the event loop. The inputs are lines of /proc/PID/mountinfo. RT_PATH_MAYBE_REMOTE
  * means that the path is local, but a symbolic link could lead to a network file system.
  */
-#include "runtime/container/inside.h"
+#include "runtime/container/access.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

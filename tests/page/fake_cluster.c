@@ -4,7 +4,7 @@
  * either: a task starts running at once, unless its first environment variable is BROKEN=1, in
  * which case it fails. SIGUSR1 stops the heartbeats of one node.
  *
- *	invented_cluster SOCKET NODES ZONES
+ *	fake_cluster SOCKET NODES ZONES
  */
 #include "base/assert.h"
 #include "base/clock.h"
@@ -101,7 +101,7 @@ static void report_task_status(const Pb__Task *t)
 
 	status.task_id = t->id;
 	status.time_ms = sw_wall_ms();
-	status.state = task_is_live(t) ? t->desired : PB__TASK_STATE__TASK_SHUTDOWN;
+	status.state = task_counts_as_replica(t) ? t->desired : PB__TASK_STATE__TASK_SHUTDOWN;
 	if (status.state == PB__TASK_STATE__TASK_RUNNING && c->n_env > 0 &&
 	    sw_streq(c->env[0], "BROKEN=1")) {
 		status.state = PB__TASK_STATE__TASK_FAILED;
@@ -121,7 +121,7 @@ static void cluster_on_tick(struct sw_timer *timer)
 			leader_record_applied(cluster.leader, id, store_index(cluster.store));
 		}
 	for (struct omap_iter it = omap_begin(&cluster.changed_tasks); omap_next(&it) != NULL;) {
-		const Pb__Task *t = store_task(cluster.store, it.key.a);
+		const Pb__Task *t = store_task(cluster.store, it.key.first);
 
 		if (t != NULL && task_holds_resources(t) && t->node_id != cluster.silent_node_id)
 			report_task_status(t);
@@ -215,7 +215,7 @@ int main(int argc, char **argv)
 
 	if (argc != 4 || !sw_parse_u64(argv[2], 1000000, &cluster.n_nodes) ||
 	    !sw_parse_u64(argv[3], 30, &n_zones) || n_zones == 0) {
-		fputs("Usage: invented_cluster SOCKET NODES ZONES\n", stderr);
+		fputs("Usage: fake_cluster SOCKET NODES ZONES\n", stderr);
 		return 2;
 	}
 	signal(SIGPIPE, SIG_IGN);

@@ -8,7 +8,7 @@
 
 #include <jansson.h>
 
-struct bld_state {
+struct bld_image {
 	json_t *doc;       /* the image's OCI configuration document */
 	char **layers;     /* diff IDs, lowest first; NULL-terminated, or NULL if empty */
 	char **args;       /* the ARGs in scope, as NAME=value */
@@ -19,21 +19,21 @@ struct bld_state {
  * Initializes `s` from an image's configuration or, if `config` is NULL, as an empty image for
  * `arch`.
  */
-int bld_state_init(struct bld_state *s, const char *config, size_t config_len, const char *arch,
+int bld_image_init(struct bld_image *s, const char *config, size_t config_len, const char *arch,
 		   struct sw_error *err) SW_MUST_CHECK;
-void bld_state_clone(struct bld_state *to, const struct bld_state *from);
-void bld_state_fini(struct bld_state *s);
+void bld_image_clone(struct bld_image *to, const struct bld_image *from);
+void bld_image_fini(struct bld_image *s);
 
 /** Returns the document's "config" object. */
-json_t *bld_state_config(const struct bld_state *s);
+json_t *bld_image_config(const struct bld_image *s);
 /** Returns a string field of "config", or "" if it is missing. */
-const char *bld_state_config_string(const struct bld_state *s, const char *key);
+const char *bld_image_config_string(const struct bld_image *s, const char *key);
 /**
  * Looks up a variable in the image's environment, then in the ARGs. If the variable is unset, adds
- * its name to `unset_vars` and returns NULL. `state` is a struct bld_state; it is untyped so that
+ * its name to `unset_vars` and returns NULL. `image` is a struct bld_image; it is untyped so that
  * this function can serve as the callback for variable expansion.
  */
-const char *bld_state_get_var(void *state, const char *name);
+const char *bld_image_get_var(void *image, const char *name);
 /** Accessors for a NULL-terminated list of NAME=value strings. */
 void bld_env_set(char ***list, const char *name, const char *value);
 const char *bld_env_get(char *const *list, const char *name);
@@ -41,26 +41,26 @@ const char *bld_env_get(char *const *list, const char *name);
  * Returns the environment for a RUN instruction: the image's variables plus the build arguments.
  * The caller frees the result.
  */
-char **bld_state_env(const struct bld_state *s);
+char **bld_image_env(const struct bld_image *s);
 /** Returns the shell set by SHELL, or the default shell; the caller frees the result. */
-char **bld_state_shell(const struct bld_state *s);
+char **bld_image_shell(const struct bld_image *s);
 /** Returns the working folder, or "/" if none is set. */
-const char *bld_state_workdir(const struct bld_state *s);
+const char *bld_image_workdir(const struct bld_image *s);
 
 /**
  * Adds an instruction to the image's history, and its layer to the image. `diff_id` is NULL if the
  * instruction did not change any files.
  */
-void bld_state_add_history(struct bld_state *s, const char *created_by, const char *created_at,
+void bld_image_add_history(struct bld_image *s, const char *created_by, const char *created_at,
 			   const char *diff_id);
 /**
  * If the instruction changes only the configuration, executes it, stores 0 or an error code in
  * *ret_rc, and returns true. Otherwise, returns false. `created_at` is the time for the history
  * entry.
  */
-bool bld_state_try_apply(struct bld_state *s, const struct bld_instr *instr, char escape,
+bool bld_image_try_apply(struct bld_image *s, const struct bld_instr *instr, char escape,
 			 const char *created_at, int *ret_rc, struct sw_error *err);
 /** Removes and returns the image's ONBUILD triggers; the caller frees the result. */
-char **bld_state_take_triggers(struct bld_state *s);
+char **bld_image_take_triggers(struct bld_image *s);
 /** Serializes the document deterministically; the caller frees the result. */
-char *bld_state_to_json(const struct bld_state *s);
+char *bld_image_to_json(const struct bld_image *s);

@@ -13,12 +13,12 @@
 
 #include <cmocka.h>
 
-struct seen_view {
+struct view_fixture {
 	uint64_t network_id, version;
 	struct view *view;
 };
 
-static inline void feed_view(struct seen_view *s, Pb__NetworkView *update)
+static inline void feed_view(struct view_fixture *s, Pb__NetworkView *update)
 {
 	update->network_id = s->network_id;
 	update->version = ++s->version;
@@ -26,7 +26,7 @@ static inline void feed_view(struct seen_view *s, Pb__NetworkView *update)
 }
 
 /** Creates the view, and feeds it a network without endpoints. */
-static inline void feed_network(struct seen_view *s, uint64_t network_id)
+static inline void feed_network(struct view_fixture *s, uint64_t network_id)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 	Pb__Network n = PB__NETWORK__INIT;
@@ -34,13 +34,13 @@ static inline void feed_network(struct seen_view *s, uint64_t network_id)
 
 	spec.name = (char *)"net";
 	n.spec = &spec;
-	*s = (struct seen_view){.network_id = network_id, .view = view_new(network_id)};
+	*s = (struct view_fixture){.network_id = network_id, .view = view_new(network_id)};
 	update.network = &n;
 	update.snapshot = true;
 	feed_view(s, &update);
 }
 
-static inline void feed_endpoint(struct seen_view *s, Pb__Endpoint *e)
+static inline void feed_endpoint(struct view_fixture *s, Pb__Endpoint *e)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 
@@ -49,7 +49,7 @@ static inline void feed_endpoint(struct seen_view *s, Pb__Endpoint *e)
 	feed_view(s, &update);
 }
 
-static inline void feed_task_removal(struct seen_view *s, uint64_t task_id)
+static inline void feed_task_removal(struct view_fixture *s, uint64_t task_id)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 
@@ -58,7 +58,7 @@ static inline void feed_task_removal(struct seen_view *s, uint64_t task_id)
 	feed_view(s, &update);
 }
 
-static inline void feed_services(struct seen_view *s, Pb__ServiceView **services, size_t n)
+static inline void feed_services(struct view_fixture *s, Pb__ServiceView **services, size_t n)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 
@@ -67,7 +67,7 @@ static inline void feed_services(struct seen_view *s, Pb__ServiceView **services
 	feed_view(s, &update);
 }
 
-static inline void feed_service_removal(struct seen_view *s, uint64_t service_id)
+static inline void feed_service_removal(struct view_fixture *s, uint64_t service_id)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 
@@ -76,7 +76,7 @@ static inline void feed_service_removal(struct seen_view *s, uint64_t service_id
 	feed_view(s, &update);
 }
 
-static inline void feed_peer(struct seen_view *s, Pb__NodePeer *p)
+static inline void feed_peer(struct view_fixture *s, Pb__NodePeer *p)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 
@@ -85,7 +85,7 @@ static inline void feed_peer(struct seen_view *s, Pb__NodePeer *p)
 	feed_view(s, &update);
 }
 
-static inline void feed_node_removal(struct seen_view *s, uint64_t node_id)
+static inline void feed_node_removal(struct view_fixture *s, uint64_t node_id)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 

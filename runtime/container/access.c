@@ -1,5 +1,5 @@
 /* Accesses a running container's network namespace and file system through /proc/PID. */
-#include "runtime/container/inside.h"
+#include "runtime/container/access.h"
 
 #include "base/fs.h"
 #include "base/mem.h"

@@ -3,7 +3,7 @@
  * its layers, and the variables in scope. Also executes the instructions that change only the
  * configuration, such as ENV and CMD.
  */
-#include "runtime/builder/state.h"
+#include "runtime/builder/image.h"
 
 #include "base/buf.h"
 #include "base/mem.h"
@@ -20,13 +20,13 @@
 
 enum { UNSET_VARS_MAX = 100 }; /* how many unset variables are remembered for warnings */
 
-int bld_state_init(struct bld_state *s, const char *config, size_t config_len, const char *arch,
+int bld_image_init(struct bld_image *s, const char *config, size_t config_len, const char *arch,
 		   struct sw_error *err)
 {
 	json_t *doc, *diff_ids, *diff_id;
 	size_t k;
 
-	*s = (struct bld_state){0};
+	*s = (struct bld_image){0};
 	if (config == NULL) {
 		s->doc = json_pack("{s:s, s:s, s:{s:[s]}, s:{s:s, s:[]}, s:[]}", "os", "linux",
 				   "architecture", arch, "config", "Env", "PATH=" DEFAULT_PATH,
@@ -62,36 +62,36 @@ static char **clone_list(char *const *list)
 }
 
 /* A stage inherits its base stage's image, but not that stage's ARGs. */
-void bld_state_clone(struct bld_state *to, const struct bld_state *from)
+void bld_image_clone(struct bld_image *to, const struct bld_image *from)
 {
-	*to = (struct bld_state){.doc = json_deep_copy(from->doc),
+	*to = (struct bld_image){.doc = json_deep_copy(from->doc),
 				 .layers = clone_list(from->layers)};
 }
 
-void bld_state_fini(struct bld_state *s)
+void bld_image_fini(struct bld_image *s)
 {
 	json_decref(s->doc);
 	sw_strv_free(s->layers);
 	sw_strv_free(s->args);
 	sw_strv_free(s->unset_vars);
-	*s = (struct bld_state){0};
+	*s = (struct bld_image){0};
 }
 
-json_t *bld_state_config(const struct bld_state *s)
+json_t *bld_image_config(const struct bld_image *s)
 {
 	return json_object_get(s->doc, "config");
 }
 
-const char *bld_state_config_string(const struct bld_state *s, const char *key)
+const char *bld_image_config_string(const struct bld_image *s, const char *key)
 {
-	const char *value = json_string_value(json_object_get(bld_state_config(s), key));
+	const char *value = json_string_value(json_object_get(bld_image_config(s), key));
 
 	return value != NULL ? value : "";
 }
 
-const char *bld_state_workdir(const struct bld_state *s)
+const char *bld_image_workdir(const struct bld_image *s)
 {
-	const char *workdir = bld_state_config_string(s, "WorkingDir");
+	const char *workdir = bld_image_config_string(s, "WorkingDir");
 
 	return *workdir != 0 ? workdir : "/";
 }
@@ -123,12 +123,12 @@ void bld_env_set(char ***list, const char *name, const char *value)
 	*list = sw_strv_add(*list, text);
 }
 
-static const char *image_env_get(const struct bld_state *s, const char *name)
+static const char *image_env_get(const struct bld_image *s, const char *name)
 {
 	json_t *entry;
 	size_t k, n = strlen(name);
 
-	json_array_foreach (json_object_get(bld_state_config(s), "Env"), k, entry) {
+	json_array_foreach (json_object_get(bld_image_config(s), "Env"), k, entry) {
 		const char *text = json_string_value(entry);
 
 		if (text != NULL && strncmp(text, name, n) == 0 && text[n] == '=')
@@ -137,9 +137,9 @@ static const char *image_env_get(const struct bld_state *s, const char *name)
 	return NULL;
 }
 
-const char *bld_state_get_var(void *state, const char *name)
+const char *bld_image_get_var(void *image, const char *name)
 {
-	struct bld_state *s = state;
+	struct bld_image *s = image;
 	const char *value = image_env_get(s, name);
 
 	if (value == NULL)
@@ -149,13 +149,13 @@ const char *bld_state_get_var(void *state, const char *name)
 	return value;
 }
 
-char **bld_state_env(const struct bld_state *s)
+char **bld_image_env(const struct bld_image *s)
 {
 	char **env = NULL;
 	json_t *entry;
 	size_t k;
 
-	json_array_foreach (json_object_get(bld_state_config(s), "Env"), k, entry)
+	json_array_foreach (json_object_get(bld_image_config(s), "Env"), k, entry)
 		if (json_is_string(entry))
 			env = sw_strv_add(env, json_string_value(entry));
 	for (char **arg = s->args; arg != NULL && *arg != NULL; arg++) {
@@ -169,9 +169,9 @@ char **bld_state_env(const struct bld_state *s)
 	return env;
 }
 
-char **bld_state_shell(const struct bld_state *s)
+char **bld_image_shell(const struct bld_image *s)
 {
-	json_t *array = json_object_get(bld_state_config(s), "Shell"), *word;
+	json_t *array = json_object_get(bld_image_config(s), "Shell"), *word;
 	char **shell = NULL;
 	size_t k;
 
@@ -183,7 +183,7 @@ char **bld_state_shell(const struct bld_state *s)
 
 /* ---- instructions ---- */
 
-void bld_state_add_history(struct bld_state *s, const char *created_by, const char *created_at,
+void bld_image_add_history(struct bld_image *s, const char *created_by, const char *created_at,
 			   const char *diff_id)
 {
 	json_t *entry = json_pack("{s:s, s:o}", "created", created_at, "created_by",
@@ -201,7 +201,7 @@ void bld_state_add_history(struct bld_state *s, const char *created_by, const ch
 
 /* The context for the apply_* functions, each of which executes one kind of instruction. */
 struct apply_ctx {
-	struct bld_state *state;
+	struct bld_image *image;
 	const struct bld_instr *instr;
 	struct bld_shell shell; /* expands variables */
 	struct sw_error *err;
@@ -231,7 +231,7 @@ static int expand_word(struct apply_ctx *a, const char *text, char **ret)
 
 static json_t *ensure_config_object(struct apply_ctx *a, const char *key)
 {
-	json_t *config = bld_state_config(a->state), *object = json_object_get(config, key);
+	json_t *config = bld_image_config(a->image), *object = json_object_get(config, key);
 
 	if (!json_is_object(object)) {
 		object = json_object();
@@ -242,7 +242,7 @@ static json_t *ensure_config_object(struct apply_ctx *a, const char *key)
 
 static int set_env(struct apply_ctx *a, const char *name, const char *value)
 {
-	json_t *config = bld_state_config(a->state), *env = json_object_get(config, "Env"), *entry;
+	json_t *config = bld_image_config(a->image), *env = json_object_get(config, "Env"), *entry;
 	sw_autofree char *text = sw_asprintf("%s=%s", name, value);
 	size_t k, n = strlen(name);
 
@@ -306,7 +306,7 @@ static json_t *command_json(const struct apply_ctx *a, size_t first)
 	json_t *command = json_array();
 
 	if (!a->instr->node->is_json) {
-		char **shell = bld_state_shell(a->state);
+		char **shell = bld_image_shell(a->image);
 
 		if (sw_strv_len(args) <= first) {
 			sw_strv_free(shell);
@@ -327,17 +327,17 @@ static json_t *command_json(const struct apply_ctx *a, size_t first)
  */
 static int apply_cmd_or_entrypoint(struct apply_ctx *a)
 {
-	json_t *config = bld_state_config(a->state);
+	json_t *config = bld_image_config(a->image);
 
 	if (check_args_utf8(a) < 0)
 		return a->err->code;
 	if (a->instr->kind == BLD_CMD) {
 		json_object_set_new(config, "Cmd", command_json(a, 0));
-		json_object_set_new(a->state->doc, "swarm.cmd", json_true());
+		json_object_set_new(a->image->doc, "swarm.cmd", json_true());
 		return 0;
 	}
 	json_object_set_new(config, "Entrypoint", command_json(a, 0));
-	if (json_object_get(a->state->doc, "swarm.cmd") == NULL)
+	if (json_object_get(a->image->doc, "swarm.cmd") == NULL)
 		json_object_del(config, "Cmd");
 	return 0;
 }
@@ -357,7 +357,7 @@ static int apply_healthcheck(struct apply_ctx *a)
 	if (check_args_utf8(a) < 0)
 		return a->err->code;
 	if (strcasecmp(a->instr->node->args[0], "NONE") == 0) {
-		json_object_set_new(bld_state_config(a->state), "Healthcheck",
+		json_object_set_new(bld_image_config(a->image), "Healthcheck",
 				    json_pack("{s:[s]}", "Test", "NONE"));
 		return 0;
 	}
@@ -371,7 +371,7 @@ static int apply_healthcheck(struct apply_ctx *a)
 					    json_integer((json_int_t)durations[k].ns));
 	if (h->retries != 0)
 		json_object_set_new(check, "Retries", json_integer(h->retries));
-	json_object_set_new(bld_state_config(a->state), "Healthcheck", check);
+	json_object_set_new(bld_image_config(a->image), "Healthcheck", check);
 	return 0;
 }
 
@@ -438,14 +438,14 @@ static int apply_volumes(struct apply_ctx *a)
 /* Handles MAINTAINER, USER and STOPSIGNAL. */
 static int apply_single_value(struct apply_ctx *a)
 {
-	json_t *config = bld_state_config(a->state);
+	json_t *config = bld_image_config(a->image);
 	sw_autofree char *value = NULL;
 	int rc = 0;
 
 	if (a->instr->kind == BLD_MAINTAINER) {
 		if (check_args_utf8(a) < 0)
 			return a->err->code;
-		json_object_set_new(a->state->doc, "author", json_string(a->instr->node->args[0]));
+		json_object_set_new(a->image->doc, "author", json_string(a->instr->node->args[0]));
 		return 0;
 	}
 	rc = expand_word(a, a->instr->node->args[0], &value);
@@ -467,13 +467,13 @@ static int apply_shell(struct apply_ctx *a)
 	shell = json_array();
 	for (char **s = a->instr->node->args; *s != NULL; s++)
 		json_array_append_new(shell, json_string(*s));
-	json_object_set_new(bld_state_config(a->state), "Shell", shell);
+	json_object_set_new(bld_image_config(a->image), "Shell", shell);
 	return 0;
 }
 
 static int apply_onbuild(struct apply_ctx *a)
 {
-	json_t *config = bld_state_config(a->state), *list = json_object_get(config, "OnBuild");
+	json_t *config = bld_image_config(a->image), *list = json_object_get(config, "OnBuild");
 	sw_autofree char *text = bld_instr_trigger_text(a->instr);
 
 	if (check_utf8(a, text, "the text") < 0)
@@ -501,25 +501,25 @@ static int (*const apply_functions[BLD_KIND_COUNT])(struct apply_ctx *) = {
 	[BLD_ONBUILD] = apply_onbuild,
 };
 
-bool bld_state_try_apply(struct bld_state *s, const struct bld_instr *instr, char escape,
+bool bld_image_try_apply(struct bld_image *s, const struct bld_instr *instr, char escape,
 			 const char *created_at, int *ret_rc, struct sw_error *err)
 {
-	struct apply_ctx a = {.state = s,
+	struct apply_ctx a = {.image = s,
 			      .instr = instr,
-			      .shell = {.escape = escape, .get_var = bld_state_get_var, .ctx = s},
+			      .shell = {.escape = escape, .get_var = bld_image_get_var, .ctx = s},
 			      .err = err};
 
 	if (apply_functions[instr->kind] == NULL)
 		return false;
 	*ret_rc = apply_functions[instr->kind](&a);
 	if (*ret_rc == 0)
-		bld_state_add_history(s, instr->node->original, created_at, NULL);
+		bld_image_add_history(s, instr->node->original, created_at, NULL);
 	return true;
 }
 
-char **bld_state_take_triggers(struct bld_state *s)
+char **bld_image_take_triggers(struct bld_image *s)
 {
-	json_t *config = bld_state_config(s), *trigger;
+	json_t *config = bld_image_config(s), *trigger;
 	char **triggers = NULL;
 	size_t k;
 
@@ -532,7 +532,7 @@ char **bld_state_take_triggers(struct bld_state *s)
 	return triggers;
 }
 
-char *bld_state_to_json(const struct bld_state *s)
+char *bld_image_to_json(const struct bld_image *s)
 {
 	json_t *doc = json_deep_copy(s->doc);
 	char *text;
