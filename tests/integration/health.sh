@@ -175,7 +175,6 @@ YML
 }
 write_web_stack /bin/sh start-first
 check "the stack is deployed" ctl n1 stack deploy -c "$work/web.yml" w
-tasks_before=$(task_ids w_web)
 for order in start-first stop-first; do
 	rm -f "$work/stop"
 	(until [ -e "$work/stop" ]; do count_running n1 w_web; sleep 0.1; done) >"$work/counts" &
