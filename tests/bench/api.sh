@@ -27,7 +27,7 @@ measure_service_ls() { # LABEL
 		"$(median_ms docker_cli service ls)"
 }
 
-start 2 1 --empty
+start_lab 2 1 --empty
 ctl n1 init --skip-check clock >/dev/null
 docker_cli info >/dev/null
 print_row "swarm-dockerd when idle: its share of memory (PSS)" "$(swarm_dockerd_memory Pss)" "<= 4 MiB"

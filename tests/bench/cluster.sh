@@ -66,7 +66,7 @@ run_bare_runtime() { # COUNT
 	rm -rf "$bundle"
 }
 
-start 3 3
+start_lab 3 3
 echo
 pids=("$(cat "$run/n1/agent.pid")" "$(cat "$run/n1/run/manager.pid")")
 print_row "memory when idle: agent" "$(rss "${pids[0]}")"

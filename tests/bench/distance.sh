@@ -12,7 +12,7 @@ latency_sum_and_count() { # NODE
 }
 connect_time() { on n1 curl -s -o /dev/null -w '%{time_connect}\n' http://192.168.77.2:2377; }
 
-start 3 3
+start_lab 3 3
 for n in n1 n2 n3; do check "$n gets a slow link" "$lab" slow $n 60; done
 check "the managers have a leader" within 60 ctl n1 config create first "$0"
 print_row "round trip" \

@@ -52,7 +52,7 @@ tar -C "$work/cc-root" -cf "$work/three-layers/1.tar" usr/lib/gcc
 tar -C "$work/cc-root" -cf "$work/three-layers/2.tar" --exclude=./usr/lib/gcc usr/lib/x86_64-linux-gnu
 tar -C "$work/cc-root" -cf "$work/three-layers/3.tar" usr/include
 printf 'FROM scratch\nADD 1.tar /\nADD 2.tar /\nADD 3.tar /\nCMD ["x"]\n' >"$work/three-layers/Dockerfile"
-start 6 1
+start_lab 6 1
 echo
 
 build n1 -t "$registry/bench/three:1" "$work/three-layers" >/dev/null

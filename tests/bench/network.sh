@@ -33,7 +33,7 @@ connection_rate() { # NETNS-COMMAND... URL: prints the rate of sequential connec
 		awk '/Requests\/sec/ { printf "%.0f/s, %.1f us each", $2, 1e6 / $2 }'
 }
 
-start 2 1
+start_lab 2 1
 cat >"$work/s.yml" <<'YML'
 services:
   server:

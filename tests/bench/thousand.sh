@@ -21,7 +21,7 @@ wait_until_running() {
 	now_ms
 }
 
-start 1 1
+start_lab 1 1
 echo
 ctl n1 image pull -q busybox >/dev/null 2>&1
 agent_pid=$(cat "$run/n1/agent.pid") manager_pid=$(cat "$run/n1/run/manager.pid")

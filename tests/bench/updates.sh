@@ -83,7 +83,7 @@ stop_clients() {
 	cat "$work/stalled"
 }
 
-start 3 3
+start_lab 3 3
 nsenter --net="/run/netns/swl-$LAB" sysctl -qw net.ipv4.ip_local_port_range="${CLIENT_PORTS:-1024 65535}" net.ipv4.tcp_tw_reuse=1
 echo
 for scenario in "3 stop-first" "1 start-first"; do

@@ -4,7 +4,7 @@
 set -uo pipefail
 LAB=${LAB:-address}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-start 2 1
+start_lab 2 1
 
 deploy() { # NAME: deploys the stack file on standard input
 	cat >"$work/$1.yml"

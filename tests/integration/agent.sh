@@ -19,7 +19,7 @@ failed_tasks() { # SERVICE
 	ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}' | grep -iE '^(rejected|failed)'
 }
 
-start 2 1
+start_lab 2 1
 
 echo "== the agent gets SIGTERM while it creates tasks (SEED=$SEED)"
 for round in 1 2 3; do

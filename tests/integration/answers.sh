@@ -12,7 +12,7 @@ fails_with() { # PATTERN COMMAND...: expects the command to fail with matching o
 	grep -qE -- "$pattern" <<<"$out" || { echo "expected /$pattern/, got: $out"; return 1; }
 }
 
-start 3 2 # n2 is a follower, n3 a worker
+start_lab 3 2 # n2 is a follower, n3 a worker
 
 echo "== a service counts as converged only if its tasks stay up"
 crash_script='echo reached the database; sleep 1; echo lost it; exit 3'

@@ -17,7 +17,7 @@ cli_has_detach() { docker_cli stack deploy --help | grep -q -e --detach; }
 
 registry=192.168.77.250:5001
 export SWARM_AGENT_OPTIONS="--insecure-registry $registry"
-start 5 3 --empty
+start_lab 5 3 --empty
 echo "== a host without a cluster"
 check "swarm-dockerd does not start until a client connects" not dockerd_pid n1
 check "info reports an inactive node" \

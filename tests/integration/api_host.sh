@@ -22,7 +22,7 @@ type until stty size | grep -q "^31 101"; do sleep 0.1; done; echo $((6 * 7))\n
 expect_resize 42\r
 type exit 3\n'
 
-start 4 3
+start_lab 4 3
 echo "== tasks"
 check "a network is created" docker_cli network create -d overlay net
 check "a task starts on each node" ctl n1 service create -q --name web --mode global --network net --init \

@@ -87,7 +87,7 @@ export lab LAB
 
 echo "== images"
 check "PostgreSQL's packages are unpacked" unpack_postgresql
-start 3 1
+start_lab 3 1
 make_all_contexts >"$work/out" 2>&1 || { cat "$work/out"; bad "the build contexts could not be created"; exit 1; }
 image_org=dockersamples
 check "the proxy's image is built" build_image $image_org/atseasampleshopapp_reverse_proxy proxy

@@ -13,7 +13,7 @@ unlock() { ctl "$1" unlock <<<"$2"; } # NODE KEY
 reaches_state() { within 120 says "^State: $2" ctl "$1" info; } # NODE STATE
 lists_secret() { within 120 is password ctl "$1" secret ls --format '{{.Name}}'; } # NODE
 
-start 2 1
+start_lab 2 1
 check "a secret is created" ctl n1 secret create password - <<<hunter2
 check "there is no unlock key at first" says "no unlock key" not ctl n1 unlock-key
 check "turning autolock on prints the unlock key" says 'SWMKEY-1-[A-Za-z0-9+/]{43}$' ctl n1 update --autolock

@@ -74,7 +74,7 @@ DOCKERFILE
 
 echo "== starting the cluster"
 export SOURCE_DATE_EPOCH=0 # makes builds reproducible, so that their digests can be compared
-start 2 2
+start_lab 2 2
 app_args=(--secret "id=key,src=$work/secret" -t app:1 "$work/ctx")
 
 echo "== a build"

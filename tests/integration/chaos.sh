@@ -81,7 +81,7 @@ random_action() {
 	esac
 }
 
-start $node_count 3
+start_lab $node_count 3
 check "the stack is deployed" deploy n1 "$(scaled_time_limit 60)" ""
 echo "== $seconds seconds of chaos, seed $seed"
 start_clients "$work/chaos"

@@ -18,7 +18,7 @@ networks:
   net:
 YML
 
-start 5 3
+start_lab 5 3
 check "there are five nodes" is 5 sh -c "'$lab' ctl n1 node ls -q | wc -l"
 check "stack deploy converges" ctl n2 stack deploy -c "$work/stack.yml" shop
 check "20 replicas run" within 10 runs n1 shop_web 20

@@ -5,7 +5,7 @@ set -uo pipefail
 LAB=${LAB:-tcompose}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-start 2 1
+start_lab 2 1
 mkdir "$work/app"
 cd "$work/app" || exit 1
 mkdir infra

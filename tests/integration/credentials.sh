@@ -21,7 +21,7 @@ services:
     deploy: { mode: global }
 YML
 
-start 2 1
+start_lab 2 1
 start_private_registry $registry gordon $password
 check "the registry asks for a password" \
 	within 10 says "401" on_registry_host curl -s -o /dev/null -w '%{http_code}' "http://$registry/v2/"

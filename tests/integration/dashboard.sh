@@ -4,7 +4,7 @@ set -uo pipefail
 LAB=${LAB:-idash}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-start 3 3
+start_lab 3 3
 # swarmctl on an operator's laptop, outside the cluster. The dashboard must not expand $SECRET in stack files.
 laptop_ctl=(nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work" SECRET=laptop-secret "$(cat "$run/bin")/swarmctl")
 with_context() { "${laptop_ctl[@]}" --context "$@"; }

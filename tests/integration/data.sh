@@ -4,7 +4,7 @@ set -uo pipefail
 LAB=${LAB:-tdata}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-start 3 1
+start_lab 3 1
 task_node() { ctl n1 service ps "$1" --filter desired-state=running --format '{{.Node}}' | head -n 1; }
 # The tasks append a row to /data/rows each time they start. The number of rows shows whether the data has survived.
 count_rows() { ctl n1 exec "$1" cat /data/rows 2>/dev/null | wc -l; }

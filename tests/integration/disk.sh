@@ -30,7 +30,7 @@ make_base_root "$work/root"
 tar -C "$work/root" -cf "$work/small/rootfs.tar" .
 printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/bin\nCMD ["sleep", "100000"]\n' >"$work/small/Dockerfile"
 
-start 2 1
+start_lab 2 1
 check "a small image is built" build n1 -q -t small "$work/small"
 build_random_image big 110
 ctl n1 image tag big:1 "$registry/disk/big:1" && ctl n1 image push "$registry/disk/big:1" >/dev/null

@@ -23,7 +23,7 @@ dd if=/dev/urandom of="$work/root/noise" bs=1M count=24 2>/dev/null
 tar -C "$work/root" -cf "$work/ctx/rootfs.tar" .
 printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/bin\nCOPY <<E /etc/made\nhere\nE\nCMD ["sleep","100000"]\n' >"$work/ctx/Dockerfile"
 
-start 3 3 # three managers, because only a manager can set a tag for the whole cluster
+start_lab 3 3 # three managers, because only a manager can set a tag for the whole cluster
 
 echo "== from a node to the others, without a registry"
 check "an image is built on one node" ctl n2 image build -q -t shop/app:1 "$work/ctx"

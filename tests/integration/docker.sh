@@ -76,7 +76,7 @@ our_stack_works() {
 		says '^server ' on n1 nsenter --net="$(netns n1 t_client)" python3 "$here/echo.py" ask tcp "$address" 9000
 }
 
-start 2 2 --empty # two nodes that have not formed a cluster yet
+start_lab 2 2 --empty # two nodes that have not formed a cluster yet
 # A server outside both clusters, for the egress checks. It is not started through run_outside, because $! would then be
 # the pid of a subshell.
 nsenter --net="/run/netns/swl-$LAB" python3 "$here/echo.py" serve outside 7000 >/dev/null 2>&1 &

@@ -59,7 +59,7 @@ tar -C "$work/web" -czf "$work/web/file.tgz" file.txt
 checksum=$(sha256sum <"$work/web/file.txt" | cut -d' ' -f1)
 printf secret >"$work/key"
 
-start 2 1
+start_lab 2 1
 check "a base image is built" ctl n1 image build -q -t base "$work/base"
 nsenter --net="/run/netns/swl-$LAB-reg" busybox httpd -f -p 192.168.77.250:8000 -h "$work/web" &
 background_pids+=($!)

@@ -4,7 +4,7 @@
 set -uo pipefail
 LAB=${LAB:-drift}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-start 2 1
+start_lab 2 1
 
 cat >"$work/stack.yml" <<'YML'
 services:

@@ -43,7 +43,7 @@ done >"$work/services"
 } >"$work/stack.yml"
 
 echo "== deploying the stack"
-start 3 3
+start_lab 3 3
 check "stack deploy converges" ctl n1 stack deploy -c "$work/stack.yml" e
 
 echo "== traffic on the wire"

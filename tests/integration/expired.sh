@@ -22,7 +22,7 @@ ready_nodes_are() {
 }
 fetch() { nsenter --net="/run/netns/swl-$LAB" curl -sf -m 2 "$@"; }
 
-start 6 3
+start_lab 6 3
 cat >"$work/stack.yml" <<'YML'
 services:
   web:

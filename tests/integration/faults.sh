@@ -4,7 +4,7 @@ set -uo pipefail
 LAB=${LAB:-ifault}
 export SWARM_AGENT_OPTIONS="--insecure-registry 192.168.77.250:5001"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-start 2 1 # two nodes, of which one (n1) is a manager
+start_lab 2 1 # two nodes, of which one (n1) is a manager
 registry=192.168.77.250:5001
 
 nsenter --net="/run/netns/swl-$LAB-reg" python3 "$top/tests/integration/bad_registry.py" 192.168.77.250 5001 &

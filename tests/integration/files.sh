@@ -33,7 +33,7 @@ write_task_file() { # SERVICE FILE
 	nsenter -t "${p%/root}" -m -- busybox sh -c "echo x >$2"
 }
 
-start 2 1
+start_lab 2 1
 
 echo "== placeholders"
 cat >"$work/stack.yml" <<'YML'

@@ -92,7 +92,7 @@ run_documented_commands() { # PREFIX
 	[ $n -gt 0 ]
 }
 
-start 3 3
+start_lab 3 3
 start_docker_container n1
 add_docker_rules iptables-nft n1
 on n1 ip6tables-nft -P FORWARD DROP

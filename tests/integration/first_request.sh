@@ -66,7 +66,7 @@ deploy_and_send_requests() {
 	ctl n1 stack rm s
 }
 
-start 3 3
+start_lab 3 3
 ctl n1 stack deploy -q -c "$work/caller.yml" caller
 start_clients
 : >"$work/latencies"

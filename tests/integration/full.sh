@@ -20,7 +20,7 @@ start_disk_filler() { # NAME ARGS...: creates a service whose tasks keep filling
 		sh -c 'cat /dev/zero >/big; while :; do cat /dev/zero >>/big; sleep 0.01; done' >/dev/null
 }
 
-start "$n_managers" "$n_managers"
+start_lab "$n_managers" "$n_managers"
 all_nodes=$(seq -f 'n%g' "$n_managers")
 ctl n1 service create -q -d --name steady busybox sleep 100000 >/dev/null
 check "an unrelated service runs" within 10 runs n1 steady 1

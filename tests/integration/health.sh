@@ -47,7 +47,7 @@ hanging_check_pid() { # prints the pid of the health check of service "long", if
 	return 1
 }
 
-start 2 1
+start_lab 2 1
 
 echo "== a task does not count as running until its first successful health check"
 cat >"$work/stack.yml" <<'YML'

@@ -24,7 +24,7 @@ fails_with() { # PATTERN COMMAND...: expects the command to fail with matching o
 	grep -qE -- "$pattern" <<<"$out" || { echo "expected /$pattern/, got: $out"; return 1; }
 }
 
-start 3 3 --empty
+start_lab 3 3 --empty
 check_options=()
 check "a clean host passes the check" ctl n2 host check
 check "every item that is checked is listed" is "address clock disk encryption firewall kernel managers pools ports " \

@@ -65,7 +65,7 @@ managers_keep_answering() {
 echo 0 >"$work/max-delay"
 python3 "$here/late.py" "$work/max-delay" & # records the longest scheduling delay
 background_pids+=($!)
-start 5 4
+start_lab 5 4
 printf '\0\0\0\0\0' >"$work/empty" # a message without fields
 for i in 1 4 5; do mkdir "$work/n$i" && cp "/var/lib/swarm-lab/$LAB/n$i/identity/"*.pem "$work/n$i/"; done
 check "a service is created" ctl n1 service create -q --name web --replicas 3 --update-parallelism 0 --update-monitor 100ms --constraint node.hostname!=n5 --constraint node.hostname!=n4 \

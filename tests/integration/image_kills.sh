@@ -87,7 +87,7 @@ for (n,) in db.execute("SELECT n FROM layers WHERE n NOT IN (SELECT layer FROM i
 PY
 }
 
-start 2 1
+start_lab 2 1
 build_ms=$(elapsed_ms build n1) || { bad "the first build failed"; exit 1; }
 expected_index=$(image_index n1)
 ctl n1 image push "$registry/kill/app:1" >/dev/null || bad "the first push failed"

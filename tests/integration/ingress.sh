@@ -97,7 +97,7 @@ networks:
 YML
 
 echo "== deploying the stack"
-start 3 3
+start_lab 3 3
 add_ipv6_addresses() {
 	local n
 	for n in 1 2 3; do on n$n ip -6 address add fd77::$n/64 dev eth0 nodad || return 1; done

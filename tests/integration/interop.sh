@@ -82,7 +82,7 @@ CMD ["x", "y"]
 DOCKERFILE
 expected_output="^started as 7:8 in /work with x y, v=one two\$"
 
-start 2 2
+start_lab 2 2
 check "Docker's daemon starts" start_docker
 
 echo "== images from our builder"

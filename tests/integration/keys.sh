@@ -19,7 +19,7 @@ is_refused() {
 	cat >"$work/r.yml"
 	says "r\.yml:$pattern" ctl n1 stack deploy -c "$work/r.yml" r && not says . ctl n1 stack ls --format '{{.Name}}' --filter name=r
 }
-start 2 1
+start_lab 2 1
 mkdir -p "$work/shared/later" "$work/both/ours"
 for f in shared both; do
 	on n1 mount --bind "$work/$f" "$work/$f"

@@ -8,7 +8,7 @@ LAB=${LAB:-ilaptop}
 mkdir -m 700 "$work/programs"
 cp "$(build_programs)"/swarm* "$work/programs/"
 export SWARM_BIN=$work/programs
-start 2 1
+start_lab 2 1
 
 mkdir "$work/home" "$work/bin"
 cp "$(cat "$run/bin")/swarmctl" "$work/bin/"

@@ -1,5 +1,5 @@
 # Helpers for the integration tests, which run on a lab: a cluster of nodes n1, n2, ... on this host (see deploy/lab).
-# A test sets LAB to its lab's name, sources this file, calls `start`, runs its checks, and ends with `finish`. The lab
+# A test sets LAB to its lab's name, sources this file, calls `start_lab`, runs its checks, and ends with `finish`. The lab
 # is taken down no matter how the test exits.
 # A check has a title and a command. The command is usually built from the wrappers below, such as `within` and `is`.
 # This check passes if count_containers prints 20 within 10 seconds:
@@ -38,7 +38,7 @@ clean_up() {
 }
 trap clean_up EXIT
 
-start() { # NODES MANAGERS [OPTION...]: starts the lab with that many nodes, of which MANAGERS are managers
+start_lab() { # NODES MANAGERS [OPTION...]: starts the lab with that many nodes, of which MANAGERS are managers
 	echo "== starting the lab (nodes: $1, managers: $2)"
 	"$lab" up --nodes "$1" --managers "$2" "${@:3}" || { echo "FAIL the lab did not start"; failed=1; exit 1; }
 }

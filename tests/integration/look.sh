@@ -3,7 +3,7 @@
 set -uo pipefail
 LAB=${LAB:-ilook}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-start 4 3 # n4 is a worker
+start_lab 4 3 # n4 is a worker
 
 cat >"$work/stack.yml" <<'YML'
 services:

@@ -23,7 +23,7 @@ descriptors_at_most() { at_most "$(count_descriptors)" "$1"; }
 count_running_replicas() { ctl n1 service ls --format '{{.Replicas}}' | cut -d/ -f1; }
 any_running() { [ "$(count_running_replicas)" -ge 1 ]; }
 
-start 1 1
+start_lab 1 1
 agent_pid=$(cat "$run/n1/agent.pid")
 fds_before=$(count_descriptors)
 ctl n1 service create -q -d --name many --replicas "$replicas" busybox \

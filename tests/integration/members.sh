@@ -24,7 +24,7 @@ rejoins_after() {
 demote_and_promote() { ctl "$2" node demote "$1" && within 60 ctl "$2" node promote "$1"; } # NODE VIA-NODE
 find_leader() { leader_node=$(leader "$1") && [ -n "$leader_node" ]; }
 
-start 3 3
+start_lab 3 3
 check "three managers are serving" within 30 all_are_serving n1 n2 n3
 
 echo "== a manager loses its state"
@@ -58,7 +58,7 @@ done
 
 echo "== two of five managers die, including the leader"
 "$lab" down
-start 5 5
+start_lab 5 5
 within 30 find_leader n1
 if [ "$leader_node" = n5 ]; then dead_nodes=(n5 n4); else dead_nodes=(n5 "$leader_node"); fi
 read -ra live_nodes < <(printf 'n%s\n' 1 2 3 4 5 | grep -vx -e "${dead_nodes[0]}" -e "${dead_nodes[1]}" | xargs)

@@ -27,7 +27,7 @@ services:
       update_config: { parallelism: 1, delay: 1s, monitor: 200ms, failure_action: pause }
 YML
 
-start 3 3
+start_lab 3 3
 check "the stack is deployed" ctl n1 stack deploy -c "$work/m.yml" m
 check "the stack's service answers" within 10 port_answers_on n1
 

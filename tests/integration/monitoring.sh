@@ -29,7 +29,7 @@ unknown_metrics() { grep -ohE 'swarm_[a-z_]+' "$@" | while read -r m; do grep -q
 
 check "each alert fires when its condition is met, and no earlier" promtool test rules "$here/alerts.yml"
 
-start 3 3
+start_lab 3 3
 echo "== metrics"
 check "a service is created with more replicas than can be placed" \
 	ctl n1 service create -d --name web --replicas 4 --replicas-max-per-node 1 busybox sleep 100000

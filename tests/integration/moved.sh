@@ -30,7 +30,7 @@ write_succeeds() { # NODE: makes one write, which may have to wait for an electi
 }
 all_nodes_are_ready() { is 4 sh -c "'$lab' ctl n1 node ls --format '{{.Status}}' | grep -c Ready"; }
 
-start 4 3
+start_lab 4 3
 check "a service is created" ctl n1 service create -q --name web --replicas 4 --publish 8080:80 busybox \
 	sh -c 'hostname >/tmp/index.html; exec httpd -f -p 80 -h /tmp'
 

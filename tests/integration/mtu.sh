@@ -63,7 +63,7 @@ networks:
   secure: { driver_opts: { encrypted: "" } }
 YML
 
-start 3 1
+start_lab 3 1
 check "the nodes get MTUs of 9,000, 1,500 and 1,400" apply_mtu n1 n2 n3
 restart_agents
 check "the nodes are ready" \

@@ -42,7 +42,7 @@ services:
 YML
 
 export SOURCE_DATE_EPOCH=0 # makes builds reproducible, so that their digests can be compared
-start 3 1
+start_lab 3 1
 kill -9 "$(cat "$run/registry.pid")"
 
 echo "== building on n1"

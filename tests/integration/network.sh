@@ -4,7 +4,7 @@
 set -uo pipefail
 LAB=${LAB:-inet}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-start 3 1
+start_lab 3 1
 
 cat >"$work/stack.yml" <<'YML'
 services:

@@ -59,7 +59,7 @@ services:
     ipc: host
 YML
 
-start 2 1
+start_lab 2 1
 SWARM_AGENT_OPTIONS=""
 "$lab" kill n2 agent
 "$lab" start n2 >/dev/null

@@ -31,7 +31,7 @@ check_example() { check "$2" within 120 run_example "$@"; }
 count_managers() { ctl n1 node ls --format '{{.ManagerStatus}}' | grep -cwiE 'leader|reachable'; }
 
 check "every documented command is tested" is "" untested_commands
-SWARM_ADVERTISE=eth0 start 3 1 --empty
+SWARM_ADVERTISE=eth0 start_lab 3 1 --empty
 cd "$work" || exit 1
 list_examples | grep '^[a-z-]* = ' >agent.conf
 check "the agent accepts the documented agent.conf lines" "$(cat "$run/bin")/swarm-agentd" --check --config agent.conf

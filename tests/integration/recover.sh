@@ -20,7 +20,7 @@ port_answers_on() { # NODE...: succeeds if each node answers on its published po
 count_managers() { ctl n1 node ls --format '{{.ManagerStatus}}' | grep -ciwE 'leader|reachable'; }
 surviving_containers() { for n in n1 n4 n5; do containers $n; done; }
 
-start 5 3
+start_lab 5 3
 check "a service runs on each node" ctl n1 stack deploy -c "$work/stack.yml" shop
 check "a secret is created" ctl n1 secret create key "$work/stack.yml"
 token=$(ctl n1 join-token -q worker)

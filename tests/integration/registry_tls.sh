@@ -24,7 +24,7 @@ issue_cert registry servers "subjectAltName=IP:$registry_ip"
 issue_cert agent clients "extendedKeyUsage=clientAuth"
 issue_cert stranger others "extendedKeyUsage=clientAuth"
 
-start 1 1
+start_lab 1 1
 cat >"$work/registry.yml" <<YML
 version: 0.1
 log: { level: warn }

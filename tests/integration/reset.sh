@@ -28,7 +28,7 @@ hold_connection() { # DESCRIPTION HOST PORT COMMAND...: COMMAND enters the clien
 	check "a connection is opened $1" within 10 says open cat "$work/$1"
 }
 
-start 3 1
+start_lab 3 1
 ctl n1 network create -d overlay net >/dev/null
 check "a server starts" ctl n1 service create -q --name web --network net --publish 7000:7000 \
 	--constraint node.hostname==n3 busybox httpd -f -p 7000

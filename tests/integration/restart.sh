@@ -4,7 +4,7 @@ set -uo pipefail
 LAB=${LAB:-trestart}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-start 3 1
+start_lab 3 1
 list_tasks() { ctl n1 service ps web --filter desired-state=running --format '{{.ID}} {{.Node}}' | sort; }
 check "three tasks start, one per node" ctl n1 service create --name web --replicas 3 --replicas-max-per-node 1 busybox sleep 1000000
 check "a task that can run on either worker starts" ctl n1 service create --name any --constraint node.hostname!=n1 busybox sleep 1000000

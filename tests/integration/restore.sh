@@ -20,7 +20,7 @@ echo "wrong horse" >"$work/wrong"
 # run_backup NODE FILE [PASSPHRASE-FILE [OPTION...]]
 run_backup() { ctl "$1" cluster backup --passphrase-file "${3:-$work/pass}" "${@:4}" "$2"; }
 
-start 4 2
+start_lab 4 2
 check "a stack runs on the workers" ctl n1 stack deploy -c "$work/stack.yml" shop
 check "a secret is created" ctl n1 secret create key "$work/pass"
 token=$(ctl n1 join-token -q worker)

@@ -8,7 +8,7 @@ LAB=${LAB:-tres}
 registry=192.168.77.250:5001
 export SWARM_AGENT_OPTIONS="--insecure-registry $registry"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-start 1 1
+start_lab 1 1
 store=/var/lib/swarm-lab/$LAB/n1/images
 
 nsenter --net="/run/netns/swl-$LAB-reg" python3 "$here/bad_registry.py" 192.168.77.250 5001 &

@@ -22,7 +22,7 @@ cert_is_accepted() {
 laptop_ctl() { XDG_CONFIG_HOME="$work/laptop" outside_cluster "$(cat "$run/bin")/swarmctl" "$@"; }
 count_elections() { cat "$run"/n*/agent.log | grep -c '"event":"leading"'; }
 
-start 4 3
+start_lab 4 3
 printf '\0\0\0\0\0' >"$work/empty" # an empty gRPC message
 check "a service is created" ctl n1 service create -q --name web --replicas 4 --publish 8080:80 --update-monitor 100ms busybox \
 	sh -c 'echo hello >/tmp/index.html; exec httpd -f -p 80 -h /tmp'

@@ -26,7 +26,7 @@ uses_nodes() { [ "$(nodes_of "$1" | wc -l)" = "$2" ] || { nodes_of "$1"; return 
 count_tasks() { ctl n1 service ps "$1" -q | wc -l; }
 force_update() { ctl n1 service update --force "$1" >/dev/null; }
 inspect_network() { ctl n1 network inspect "$1" --format '{{json .}}'; }
-start 3 1
+start_lab 3 1
 
 echo "== resources reserved for the host"
 check "the node reports its memory minus the reservation" is $(($(host_memory) - (300 << 20))) memory_of n2

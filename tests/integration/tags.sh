@@ -32,7 +32,7 @@ services:
     deploy: {replicas: 3, placement: {max_replicas_per_node: 1}, update_config: {parallelism: 3, monitor: 0s}}
 Y
 
-start 3 1
+start_lab 3 1
 check "version one is pushed" push_version one
 check "an image is built in the cluster" sh -c "printf 'FROM busybox\nRUN echo a >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work/ctx/Dockerfile'; '$lab' ctl n1 image build -q -t built/app:1 '$work/ctx'"
 check "the stack is deployed" deploy

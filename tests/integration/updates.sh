@@ -40,7 +40,7 @@ exit_status_of() { # COMMAND...: prints its exit status
 	echo $?
 }
 
-start 3 3
+start_lab 3 3
 
 echo "== stack deploy and stack plan"
 write_stack busybox one hello

@@ -40,7 +40,7 @@ max_managers_down() {
 }
 now() { date -u +%FT%T.%3NZ; }
 
-start 4 3
+start_lab 4 3
 old_release=$(cat "$run/bin") new_release=$(cat "$run/bin")/next # folders with each release's programs
 [ -x "$new_release/swarm-agentd" ] || # the lab does not build the new release
 	(cd "$top" && cmake --build --preset release --target next-swarm-managerd next-swarm-agentd next-swarmctl) >"$work/build" ||

@@ -45,7 +45,7 @@ vip_reaches_all_tasks() {
 }
 client_exists() { [ -n "$(netns n3 t_client)" ]; }
 
-start 3 1
+start_lab 3 1
 check "stack deploy converges" ctl n1 stack deploy -c "$work/stack.yml" t
 check "n3 resolves the tasks that the managers list" within 5 dns_is_current
 for cut_seconds in ${CUTS:-2 5 20}; do

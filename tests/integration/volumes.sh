@@ -24,7 +24,7 @@ task_is_rejected() { # SERVICE PATTERN: succeeds if a task was rejected with a m
 	says "^rejected .*$2" ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}'
 }
 
-start 2 1
+start_lab 2 1
 mkdir -p "$work/srv/sub"
 echo from-host >"$work/srv/file"
 echo deep >"$work/srv/sub/file"

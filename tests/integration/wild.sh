@@ -58,7 +58,7 @@ SH
 	ctl n1 image build -q $(image_names | sed 's/^/-t /') "$work/standin"
 }
 
-start 2 1
+start_lab 2 1
 check "the stand-in image is built and tagged with every name" build_stand_in
 for n in proxy traefik-public swarmstack_net; do check "network $n is created" ctl n1 network create -d overlay --attachable $n; done
 # Some of the stacks have placement constraints that need these labels.

@@ -70,7 +70,7 @@ both_match_patterns() { # LINE "PATTERN[ => DOCKER_PATTERN]"
 }
 
 export SWARM_AGENT_OPTIONS="--insecure-registry $registry"
-start 5 3 --empty
+start_lab 5 3 --empty
 start_private_registry $registry gordon horse # user and password
 cd "$work" || exit 1
 echo hello >page

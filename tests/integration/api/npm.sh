@@ -10,7 +10,7 @@ npm_prefix=$top/build/npm
 	{ echo "skipped: npm can't install the packages"; exit 77; }
 export NODE_PATH=$npm_prefix/node_modules TESTCONTAINERS_RYUK_DISABLED=true TESTCONTAINERS_HOST_OVERRIDE=192.168.77.1
 
-start 4 3
+start_lab 4 3
 for package in dockerode testcontainers; do
 	check "$package works" outside_cluster timeout 300 node "$here/api/npm.js" $package
 done

@@ -11,7 +11,7 @@ LAB=${LAB:-apit}
 "$top/deploy/install-deps" tools || { echo "skipped: sen can't be installed"; exit 77; }
 traefik=$(command -v traefik) || { echo "skipped: traefik is not on the PATH"; exit 77; }
 
-start 4 3
+start_lab 4 3
 echo "== Traefik $(traefik version | awk 'NR == 1 { print $2 }'), as a service with the read-only socket"
 cat >"$work/stack.yml" <<YML
 version: "3.9"

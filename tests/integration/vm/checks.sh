@@ -18,7 +18,7 @@ write_file() { echo "$4" >"$(task_root "$1" "$2")$3"; } # NODE SERVICE FILE WORD
 read_file() { cat "$(task_root "$1" "$2")$3"; } # NODE SERVICE FILE
 
 modprobe -a tun nfsd || exit 1
-start 2 1
+start_lab 2 1
 # The virtual machine can stall for several seconds.
 check "the heartbeat period is lengthened" ctl n1 update --dispatcher-heartbeat 10s
 # Connect this machine to the nodes' network bridge, so that they can reach the NFS server that it starts below.
