@@ -365,7 +365,7 @@ static bool parse_word(const char **s, struct sw_buf *b)
 	return quote == 0;
 }
 
-char **unit_split_words(const char *s)
+char **split_shell_words(const char *s)
 {
 	char **words = sw_alloc(sizeof *words);
 

@@ -40,6 +40,6 @@ bool unit_normalize_number(const char *s, char out[64]);
  * backslash escapes the next character (except inside single quotes), and a '#' at the start of a
  * word begins a comment that runs to the end of the line.
  */
-char **unit_split_words(const char *s);
+char **split_shell_words(const char *s);
 /** Returns the edit distance between two words, for "did you mean" suggestions. */
 unsigned unit_edit_distance(const char *a, const char *b);

@@ -106,7 +106,7 @@ static int run_over_ssh(const struct cli *cli, const char *host, const struct sw
 			struct sw_error *err)
 {
 	const char *ssh = cli_get(cli, "ssh");
-	sw_autostrv char **argv = unit_split_words(
+	sw_autostrv char **argv = split_shell_words(
 		ssh != NULL ? ssh : "ssh -o ConnectTimeout=30 -o ServerAliveInterval=30");
 	sw_autoclose int script_fd = memfd_create("script", MFD_CLOEXEC);
 	const int stdio_fds[] = {script_fd, STDOUT_FILENO, STDERR_FILENO};

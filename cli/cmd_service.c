@@ -1,4 +1,4 @@
-/* The `service` subcommands create, ls, ps, logs, scale, update and rollback. */
+/* The subcommands of `service`: create, ls, ps, logs, scale, update and rollback. */
 #include "cli/cmd.h"
 
 #include "base/clock.h"
@@ -71,7 +71,7 @@ static json_t *service_row(const struct cli *cli, const Pb__Service *s, const st
 	row = json_pack("{ssssssssssss}", "ID", cmd_format_id(cli, s->id, id), "Name",
 			s->spec->name, "Mode", mode_name(s), "Replicas", replicas, "Image", image,
 			"Ports", ports);
-	/* These last two fields are there for --filter to match against. */
+	/* These two fields are never printed. They let --filter match the labels and the full ID. */
 	json_object_set_new(row, "LabelMap",
 			    cmd_labels_to_json(s->spec->labels, s->spec->n_labels));
 	json_object_set_new(row, "FilterOnly", json_pack("{ss}", "ID", sw_id(s->id).s));
@@ -256,7 +256,7 @@ int cmd_service_scale(struct cli *cli, struct sw_error *err)
 static int apply_args_option(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	const char *text = cli_get(cli, "args");
-	char **words = text != NULL ? unit_split_words(text) : NULL;
+	char **words = text != NULL ? split_shell_words(text) : NULL;
 
 	if (text != NULL && words == NULL)
 		return sw_fail(err, SW_EINVAL, "--args: unclosed quote in \"%s\"", text);

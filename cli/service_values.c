@@ -140,7 +140,7 @@ SET_NESTED(restart_window, task->restart, Pb__RestartPolicy, restart_policy, win
 SET(entrypoint)
 {
 	Pb__ContainerSpec *c = s->task->container;
-	char **words = unit_split_words(value);
+	char **words = split_shell_words(value);
 
 	if (words == NULL)
 		return flag_fail_bad_value("a command line with balanced quotes", value, err);

@@ -19,7 +19,7 @@
 #include <net/if.h>
 
 struct network {
-	struct lb *lb;
+	struct lb *lb;     /* load-balancing rules */
 	struct view *view; /* empty for a leftover network, until its view arrives */
 	bool dirty;        /* must be included in the next order */
 	bool is_leftover;  /* left by an earlier run, and not known to be needed yet */

@@ -115,7 +115,7 @@ static struct yaml_node *check_command(struct check *c, struct yaml_node *n,
 		return check_text_list(c, n, path);
 	if (n->kind != YAML_SCALAR || yaml_is_null(n))
 		return report_wrong_type(c, n, path, schema_type_text(ST_COMMAND));
-	words = unit_split_words(n->text);
+	words = split_shell_words(n->text);
 	if (words == NULL) {
 		diag_report(c->diag, DIAG_ERROR, n, path, "unterminated quote in \"%.80s\"",
 			    n->text);

@@ -197,6 +197,7 @@ static int read_name(const char *name, Pb__ServiceSpec *s, struct sw_error *err)
 	size_t n =
 		strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-");
 
+	/* The error message is Docker's, word for word. */
 	if (!isalnum((unsigned char)*name) || name[n] != 0 || n > CONTAINER_NAME_MAX)
 		return sw_fail(err, SW_EINVAL,
 			       "Invalid container name (%.80s), "

@@ -7,7 +7,9 @@
  *
  * Paths come from another machine, so they are checked: they must be normalized, relative and free
  * of "..". All contexts of this process together hold at most BLD_CONTEXT_ENTRIES_MAX entries and
- * BLD_CONTEXT_PATH_QUOTA bytes of paths. Only bld_context_ensure_tree takes the context's lock.
+ * BLD_CONTEXT_PATH_QUOTA bytes of paths.
+ *
+ * Several threads may call bld_context_ensure_tree at once. The other functions do no locking.
  */
 #pragma once
 

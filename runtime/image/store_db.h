@@ -35,9 +35,7 @@ int img_db_load_image(struct img_db *db, const char *store_dir, const char *id,
 		      struct img_image **ret, struct sw_error *err);
 int img_db_set_name(struct img_db *db, const char *full_name, const char *id, struct sw_error *err);
 int img_db_drop_name(struct img_db *db, const char *full_name, struct sw_error *err);
-/**
- * Counts the image's names, excluding `full_name` and any names with a digest.
- */
+/** Counts the image's tags (its names that have no digest), excluding `full_name`. */
 int img_db_count_other_tags(struct img_db *db, const char *id, const char *full_name, size_t *ret,
 			    struct sw_error *err);
 int img_db_drop_image(struct img_db *db, const char *id, struct sw_error *err);
@@ -58,6 +56,7 @@ int img_db_add_image(struct img_db *db, const char *id, const char *digest, cons
 		     size_t config_len, const void *manifest, size_t manifest_len,
 		     char *const *diff_ids, char *const *names, int64_t last_synced_layer,
 		     struct sw_error *err);
+/** Returns the image's two JSON documents: its config and its manifest. */
 int img_db_get_documents(struct img_db *db, const char *id, char **ret_config,
 			 size_t *ret_config_len, char **ret_manifest, size_t *ret_manifest_len,
 			 struct sw_error *err);
@@ -65,6 +64,7 @@ int img_db_find_step(struct img_db *db, const char *key, char **ret_diff_id, str
 int img_db_add_step(struct img_db *db, const char *key, const char *diff_id, struct sw_error *err);
 int img_db_prune_steps(struct img_db *db, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
 		       struct sw_error *err);
+/** Records that the image was built or loaded on a node, rather than pulled from a registry. */
 int img_db_mark_local(struct img_db *db, const char *id, struct sw_error *err);
 int img_db_find_by_digest(struct img_db *db, const char *digest, char **ret_id,
 			  struct sw_error *err);

@@ -45,7 +45,7 @@ static void try_other_parsers(const char *s, struct sw_error *err)
 {
 	struct interpolate_env env = {fake_getenv, NULL};
 	struct img_ref ref;
-	char *out, **words = unit_split_words(s), number_text[64], duration_text[40];
+	char *out, **words = split_shell_words(s), number_text[64], duration_text[40];
 	int64_t value, reparsed;
 
 	sw_strv_free(words);

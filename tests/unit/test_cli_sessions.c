@@ -37,7 +37,7 @@ static pid_t child_pid;
  */
 static void start_command(const char *line, const char *answers)
 {
-	sw_autostrv char **words = unit_split_words(line);
+	sw_autostrv char **words = split_shell_words(line);
 
 	snprintf(manager->canned.lines, CANNED_TEXT_MAX,
 		 "object TASK id: 1task10000000 node_id: n\n%s", answers);

@@ -377,7 +377,7 @@ static void run_command_line(struct transcript *t, const char *line, bool show_r
 		sw_asprintf("%s%s", sw_buf_str(&script.answers), sw_buf_str(&script.objects));
 	sw_autofree char *command_line = sw_asprintf("swarmctl %s", line);
 	const char *input = script.input != NULL ? script.input : "";
-	char **words = unit_split_words(command_line);
+	char **words = split_shell_words(command_line);
 	struct result r;
 
 	current_command = command_line;

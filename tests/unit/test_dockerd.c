@@ -144,7 +144,7 @@ static void put_response(struct transcript *t, char *response, const char *field
 	sw_autofree char *body = replace_first(split_at(response, "\n\n"), exec_id, "$ID");
 	sw_autofree char *status = sw_strndup(response + strlen("HTTP/1.1 "), 3);
 	sw_autojson json_t *json = json_loads(body, 0, NULL);
-	sw_autostrv char **fields = unit_split_words(field_list);
+	sw_autostrv char **fields = split_shell_words(field_list);
 
 	transcript_put(t, "= ", status);
 	put_lines(t, "", response, shown_headers, true);

@@ -242,7 +242,7 @@ static void durations_are_parsed(void **state)
 
 static void a_command_line_is_split_into_words(void **state)
 {
-	char **words = unit_split_words("/bin/sh -c \"a ; \\ b\" 'c\\d' e\\ f # g\nh");
+	char **words = split_shell_words("/bin/sh -c \"a ; \\ b\" 'c\\d' e\\ f # g\nh");
 	static const char *const expected[] = {"/bin/sh", "-c", "a ;  b", "c\\d", "e f", "h"};
 
 	(void)state;
@@ -251,9 +251,9 @@ static void a_command_line_is_split_into_words(void **state)
 	for (size_t i = 0; i < SW_COUNT(expected); i++)
 		assert_string_equal(words[i], expected[i]);
 	sw_strv_free(words);
-	assert_null(unit_split_words("a 'b"));
+	assert_null(split_shell_words("a 'b"));
 	/* Words are separated only by the white space characters that Docker recognizes. */
-	words = unit_split_words("\v\n\a \f");
+	words = split_shell_words("\v\n\a \f");
 	assert_int_equal(sw_strv_len(words), 3);
 	assert_string_equal(words[0], "\v");
 	sw_strv_free(words);

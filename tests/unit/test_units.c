@@ -182,14 +182,14 @@ static void commands_are_split_into_shell_words(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(100);
-		char **words = unit_split_words(cases[i][0]);
+		char **words = split_shell_words(cases[i][0]);
 
 		for (char **word = words; *word != NULL; word++)
 			sw_buf_addf(&b, "[%s]", *word);
 		assert_string_equal(sw_buf_str(&b), cases[i][1]);
 		sw_strv_free(words);
 	}
-	assert_null(unit_split_words("a 'b"));
+	assert_null(split_shell_words("a 'b"));
 }
 
 static void each_typo_adds_one_to_the_edit_distance(void **state)
