@@ -176,8 +176,7 @@ static int fake_get_layer(void *ctx, const char *peer, const char *diff_id, int6
 {
 	struct node *node = &fixture.nodes[*peer - 'a'];
 	int64_t size = (int64_t)fixture.layer.len;
-	bool fails = node->n_calls >= node->n_good_calls &&
-		     node->n_calls < node->n_good_calls + node->n_failing_calls;
+	bool fails;
 	int rc;
 
 	(void)ctx;
@@ -186,6 +185,8 @@ static int fake_get_layer(void *ctx, const char *peer, const char *diff_id, int6
 			(void)poll(NULL, 0, 1);
 		return sw_fail(err, SW_ECANCELED, "cancelled");
 	}
+	fails = node->n_calls >= node->n_good_calls &&
+		node->n_calls < node->n_good_calls + node->n_failing_calls;
 	rc = send_range(node, from,
 			fails && from + node->fail_after_bytes < size
 				? from + node->fail_after_bytes
