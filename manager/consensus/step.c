@@ -244,6 +244,20 @@ static void handle_leadership_change(struct cons_core *c)
 	}
 }
 
+/*
+ * Followers learn of a commit only from the leader's next message, and their agents are waiting for
+ * it. If no further entry is on its way, the leader therefore sends its next heartbeat early. The
+ * short delay lets a new entry carry the news instead.
+ */
+static void announce_commit(struct cons_core *c)
+{
+	enum { DELAY_MS = 3 };
+
+	if (raft_state(&c->raft) == RAFT_LEADER && c->commit_index == raft_last_index(&c->raft) &&
+	    c->next_heartbeat_ms > c->now + DELAY_MS)
+		c->next_heartbeat_ms = c->now + DELAY_MS;
+}
+
 static void apply_update(struct cons_core *c)
 {
 	struct raft_update u = c->held_update;
@@ -259,8 +273,10 @@ static void apply_update(struct cons_core *c)
 	if ((u.flags & (RAFT_UPDATE_MESSAGES)) != 0)
 		for (unsigned i = 0; i < u.messages.n; i++)
 			send_message(c, &u.messages.batch[i]);
-	if (raft_commit_index(&c->raft) > c->commit_index)
+	if (raft_commit_index(&c->raft) > c->commit_index) {
 		c->commit_index = raft_commit_index(&c->raft);
+		announce_commit(c);
+	}
 	c->n_submitted = 0;
 	c->current_append = NULL;
 	handle_leadership_change(c);

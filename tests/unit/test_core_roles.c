@@ -276,6 +276,7 @@ static void heartbeat_and_election_timers_use_the_configured_intervals(void **st
 	advance_clock(1);
 	assert_int_equal(w.n_sent, 2);
 	become_leader(2);
+	advance_clock(ms_until_tick()); /* the early heartbeat after the first commit */
 	assert_int_equal(ms_until_tick(), 70);
 	clear_sent();
 	cons_core_tick(w.core, w.now_ms += 69);
@@ -1134,11 +1135,31 @@ static void uncommitted_members_are_listed_only_while_there_is_no_leader(void **
 	assert_string_equal(get_member(4).address, "m4");
 }
 
+static void followers_learn_of_a_commit_without_waiting_for_the_heartbeat_interval(void **state)
+{
+	uint64_t index;
+
+	(void)state;
+	start_as_leader("VVV");
+	advance_clock(10);
+	assert_int_equal(try_propose(), 0);
+	index = cons_core_last_index(w.core);
+	complete_disk_writes();
+	receive_ack(2, index);
+	receive_ack(3, index);
+	clear_sent();
+	advance_clock(3);
+	assert_int_equal(last_frame_sent(2, CONS_FRAME_APPEND).append.commit_index, index);
+	assert_int_equal(last_frame_sent(3, CONS_FRAME_APPEND).append.commit_index, index);
+	assert_int_equal(ms_until_tick(), 100);
+}
+
 static void a_blocked_removal_is_retried_and_times_out_after_ten_seconds(void **state)
 {
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	become_leader(2);
+	advance_clock(ms_until_tick()); /* the early heartbeat after the first commit */
 	assert_int_equal(cons_core_remove_member(w.core, ++w.now_ms, 2), 0);
 	assert_int_equal(ms_until_tick(), 0);
 	cons_core_tick(w.core, w.now_ms);
@@ -1533,6 +1554,9 @@ int main(void)
 					  teardown),
 		cmocka_unit_test_teardown(
 			uncommitted_members_are_listed_only_while_there_is_no_leader, teardown),
+		cmocka_unit_test_teardown(
+			followers_learn_of_a_commit_without_waiting_for_the_heartbeat_interval,
+			teardown),
 		cmocka_unit_test_teardown(
 			a_blocked_removal_is_retried_and_times_out_after_ten_seconds, teardown),
 		cmocka_unit_test_teardown(
