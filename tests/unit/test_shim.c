@@ -119,9 +119,10 @@ static int fake_runtime_main(int argc, char **argv)
 	const char *bundle = option_value(argc, argv, "--bundle"), *refusal;
 	const char *console_socket = option_value(argc, argv, "--console-socket");
 	sw_autofree char *path = sw_asprintf("%s/script", bundle), *script = NULL;
+	sw_autofree char *start_fifo = sw_asprintf("%s/start", bundle);
 	struct sw_error err;
 	char pid[16];
-	pid_t runtime_pid = getpid(), child;
+	pid_t child;
 
 	if (sw_read_file(path, MAX_TEXT_SIZE, &script, NULL, &err) != 0)
 		return 9;
@@ -133,12 +134,8 @@ static int fake_runtime_main(int argc, char **argv)
 		open_terminal(console_socket);
 	child = fork();
 	if (child == 0) {
-		/*
-		 * Wait until the shim has reaped the runtime; the shim reads the container's PID
-		 * only after that.
-		 */
-		while (kill(runtime_pid, 0) == 0)
-			usleep(1000);
+		/* As with a real runtime, the container does nothing until it is started. */
+		close(open(start_fifo, O_RDONLY));
 		run_script(script);
 	}
 	snprintf(pid, sizeof pid, "%d", (int)child);
@@ -184,13 +181,15 @@ static int teardown(void **state)
 }
 
 /*
- * Starts the shim with `option` as an extra argument. Returns the shim's PID once it has answered.
+ * Starts the shim with `option` as an extra argument, and waits for its answer. Then starts the
+ * container, if it was created. Returns the shim's PID.
  */
 static pid_t start_shim(const char *script, const char *option)
 {
 	sw_autofree char *shim_path = sw_sibling_path("swarm-shim"),
 			 *self_path = realpath("/proc/self/exe", NULL);
 	sw_autofree char *script_path = sw_asprintf("%s/script", fixture.dir),
+			 *start_fifo = sw_asprintf("%s/start", fixture.dir),
 			 *dir_arg = sw_asprintf("dir=%s", fixture.dir),
 			 *bundle_arg = sw_asprintf("bundle=%s", fixture.dir),
 			 *runtime_arg = sw_asprintf("runtime=%s", self_path),
@@ -205,6 +204,7 @@ static pid_t start_shim(const char *script, const char *option)
 	pid_t pid;
 
 	assert_int_equal(sw_write_file_nosync(script_path, script, strlen(script), 0600, &err), 0);
+	assert_int_equal(mkfifo(start_fifo, 0600), 0);
 	assert_int_equal(pipe2(fds, O_CLOEXEC), 0);
 	assert_int_equal(sw_spawn(argv, (const int[]){-1, -1, -1, fds[1], null_fd}, 5, &pid, &err),
 			 0);
@@ -214,6 +214,8 @@ static pid_t start_shim(const char *script, const char *option)
 	close(fds[0]);
 	close(null_fd);
 	fixture.answer = sw_strdup(answer);
+	if (sw_skip_prefix(answer, "ok ") != NULL)
+		close(open(start_fifo, O_WRONLY));
 	return pid;
 }
 
