@@ -34,6 +34,16 @@ static bool update_state_is_either(const Pb__Service *s, Pb__UpdateState a, Pb__
 	return s->update != NULL && (s->update->state == a || s->update->state == b);
 }
 
+bool service_uses_network(const Pb__Service *s, uint64_t network_id)
+{
+	const Pb__TaskSpec *t = s->spec->task;
+
+	for (size_t i = 0; t != NULL && i < t->n_networks; i++)
+		if (t->networks[i]->network_id == network_id)
+			return true;
+	return false;
+}
+
 bool service_is_updating(const Pb__Service *s)
 {
 	return update_state_is_either(s, PB__UPDATE_STATE__UPDATE_RUNNING,

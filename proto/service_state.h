@@ -10,6 +10,7 @@
 
 bool service_is_global(const Pb__Service *s);
 bool service_is_job(const Pb__Service *s);
+bool service_uses_network(const Pb__Service *s, uint64_t network_id);
 /** Whether an update or a rollback is in progress. */
 bool service_is_updating(const Pb__Service *s);
 /** Whether an update or a rollback has failed and is waiting for an operator. */

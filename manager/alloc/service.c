@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
+#include "proto/service_state.h"
 
 #include <arpa/inet.h>
 
@@ -39,14 +40,8 @@ static const Pb__TaskNetwork *find_vip(const Pb__Service *s, uint64_t network_id
 
 bool allocator_needs_vip(const Pb__Service *s, uint64_t network_id)
 {
-	const Pb__TaskSpec *t = s->spec->task;
-
-	if (s->spec->endpoint_mode != PB__ENDPOINT_MODE__ENDPOINT_VIP || t == NULL)
-		return false;
-	for (size_t i = 0; i < t->n_networks; i++)
-		if (t->networks[i]->network_id == network_id)
-			return true;
-	return false;
+	return s->spec->endpoint_mode == PB__ENDPOINT_MODE__ENDPOINT_VIP &&
+	       service_uses_network(s, network_id);
 }
 
 /*

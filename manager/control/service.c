@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
+#include "proto/service_state.h"
 
 int ctl_find_by_name(const struct store_tx *tx, Pb__Kind kind, const char *name, uint64_t *ret_id)
 {
@@ -416,15 +417,20 @@ int ctl_find_service(struct control *c, const char *ref, const Pb__Service **ret
 	return 0;
 }
 
-/* A new service can't use a retired network (one that is awaiting removal). */
-static int refuse_retired_networks(const struct store_tx *tx, const Pb__ServiceSpec *spec,
-				   struct sw_error *err)
+/*
+ * A service can't join a retired network (one that is awaiting removal), but it can stay on one.
+ * `service_id` is 0 for a new service.
+ */
+static int refuse_retired_networks(const struct store_tx *tx, uint64_t service_id,
+				   const Pb__ServiceSpec *spec, struct sw_error *err)
 {
+	const Pb__Service *old = store_tx_get(tx, PB__KIND__KIND_SERVICE, service_id);
+
 	for (size_t i = 0; i < spec->task->n_networks; i++) {
 		const Pb__Network *n = store_tx_get(tx, PB__KIND__KIND_NETWORK,
 						    spec->task->networks[i]->network_id);
 
-		if (n->retired)
+		if (n->retired && (old == NULL || !service_uses_network(old, n->id)))
 			return sw_fail(err, SW_ENOTFOUND, "service %s: no such network: %s",
 				       spec->name, n->spec->name);
 	}
@@ -452,8 +458,8 @@ int ctl_copy_checked_spec(struct control *c, struct store_tx *tx, uint64_t servi
 		return rc;
 	copy = msg_clone_of(Pb__ServiceSpec, spec);
 	rc = ctl_resolve_names(tx, copy, err);
-	if (rc == 0 && service_id == 0)
-		rc = refuse_retired_networks(tx, copy, err);
+	if (rc == 0)
+		rc = refuse_retired_networks(tx, service_id, copy, err);
 	if (rc == 0)
 		rc = allocator_check_fixed_addresses(leader_get_allocator(c->env.leader), tx,
 						     service_id, copy, err);
