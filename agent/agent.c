@@ -426,7 +426,7 @@ static void agent_on_roster(void *arg, const Pb__Roster *roster, const Pb__Autol
 
 	if (!server_set_roster(a->server, roster))
 		return;
-	renew_set_roots(a->renewer, &roster->roots);
+	renew_set_roots(a->renewer, &roster->root_certs);
 	if (autolock != NULL)
 		autolock_apply_setting(a->autolock, autolock);
 }

@@ -327,7 +327,8 @@ static int restore_cluster(struct enrollment *enrollment, const Pb__InitRequest 
 			   struct sw_error *err)
 {
 	Pb__ManagerBootstrap *bootstrap =
-		msg_unpack(&pb__manager_bootstrap__descriptor, r->restore.data, r->restore.len);
+		msg_unpack(&pb__manager_bootstrap__descriptor, r->backup_metadata.data,
+			   r->backup_metadata.len);
 	char *ca_key;
 	int rc;
 
@@ -402,7 +403,8 @@ void join_init_cluster(const struct join_env *env, struct rpc_stream *s, const P
 			     &err) != 0 ||
 	    resolve_addresses(enrollment, r->advertise, r->listen, &err) != 0 ||
 	    check_port_free(enrollment, &err) != 0 ||
-	    (r->restore.len > 0 ? restore_cluster : create_cluster)(enrollment, r, &err) != 0) {
+	    (r->backup_metadata.len > 0 ? restore_cluster : create_cluster)(enrollment, r, &err) !=
+		    0) {
 		enrollment_finish(enrollment, NULL, &err);
 		return;
 	}

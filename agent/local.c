@@ -186,7 +186,7 @@ static void local_on_info(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	const char *manager = session_manager_address(env->session);
 	sw_automsg Pb__NodeDescription *description = NULL;
 
-	if (((const Pb__InfoRequest *)m)->describe) {
+	if (((const Pb__InfoRequest *)m)->detailed) {
 		r.description = description = env->describe(env->arg);
 		r.managers = env->identity->managers;
 		r.n_managers = sw_strv_len(env->identity->managers);
@@ -203,7 +203,7 @@ static void local_on_info(struct rpc_stream *s, const ProtobufCMessage *m, void 
 		r.state = (char *)"locked";
 	if (env->identity->stopped)
 		r.state = (char *)"stopped";
-	r.running = (uint32_t)tasks_count_running(env->tasks);
+	r.running_tasks = (uint32_t)tasks_count_running(env->tasks);
 	rpc_stream_reply(s, &r.base);
 }
 

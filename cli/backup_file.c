@@ -15,10 +15,10 @@
 #include <string.h>
 
 /*
- * A backup file consists of a magic string, an unencrypted header called the label, and the content
+ * A backup file consists of a magic string, an unencrypted header, and the content
  * in encrypted chunks.
  */
-enum { FORMAT_VERSION = 1, CHUNK_SIZE = 1 << 20, MAX_LABEL_SIZE = 4096, SALT_SIZE = 32 };
+enum { FORMAT_VERSION = 1, CHUNK_SIZE = 1 << 20, MAX_HEADER_SIZE = 4096, SALT_SIZE = 32 };
 #define MAX_FILE_SIZE ((size_t)1 << 30)
 
 static const char magic[8] = "swarmbak";
@@ -73,29 +73,29 @@ static void encrypt_chunks(struct sw_buf *file, struct passphrase_key *key,
 	} while (offset < content->len);
 }
 
-int backup_write(const char *path, const char *passphrase, const Pb__BackupLabel *label,
+int backup_write(const char *path, const char *passphrase, const Pb__BackupHeader *header,
 		 const struct sw_buf *content, struct sw_error *err)
 {
-	/* The limit leaves room for the label, and for each chunk's length and tag. */
-	struct sw_buf file = SW_BUF_INIT(content->len + content->len / 1000 + 2 * MAX_LABEL_SIZE);
+	/* The limit leaves room for the header, and for each chunk's length and tag. */
+	struct sw_buf file = SW_BUF_INIT(content->len + content->len / 1000 + 2 * MAX_HEADER_SIZE);
 	uint8_t salt[SALT_SIZE];
-	Pb__BackupLabel stored_label = *label;
-	sw_autofree uint8_t *packed_label = NULL;
+	Pb__BackupHeader stored_header = *header;
+	sw_autofree uint8_t *packed_header = NULL;
 	struct passphrase_key *key = NULL;
-	size_t label_size;
+	size_t header_size;
 	int rc;
 
 	sw_rand_secret(salt, sizeof salt);
-	stored_label.format = FORMAT_VERSION;
-	stored_label.salt = (ProtobufCBinaryData){sizeof salt, salt};
-	label_size = msg_pack(&stored_label.base, &packed_label);
-	/* The whole label serves as the salt, so changing the label makes decryption fail. */
-	rc = passphrase_key_new(passphrase, packed_label, label_size, &key, err);
+	stored_header.format = FORMAT_VERSION;
+	stored_header.salt = (ProtobufCBinaryData){sizeof salt, salt};
+	header_size = msg_pack(&stored_header.base, &packed_header);
+	/* The whole header serves as the salt, so changing the header makes decryption fail. */
+	rc = passphrase_key_new(passphrase, packed_header, header_size, &key, err);
 	if (rc != 0)
 		return rc;
 	sw_buf_add(&file, magic, sizeof magic);
-	put_length(&file, label_size);
-	sw_buf_add(&file, packed_label, label_size);
+	put_length(&file, header_size);
+	sw_buf_add(&file, packed_header, header_size);
 	encrypt_chunks(&file, key, content);
 	rc = sw_write_file(path, file.data, file.len, 0600, err);
 	passphrase_key_free(key);
@@ -145,9 +145,9 @@ int backup_read(const char *path, const char *passphrase, struct backup *ret, st
 {
 	sw_autofree char *file = NULL;
 	struct passphrase_key *key = NULL;
-	const uint8_t *p, *end, *label;
+	const uint8_t *p, *end, *header;
 	struct backup b = {0};
-	size_t file_size = 0, label_size;
+	size_t file_size = 0, header_size;
 	int rc = sw_read_file(path, MAX_FILE_SIZE, &file, &file_size, err);
 
 	if (rc != 0)
@@ -156,18 +156,18 @@ int backup_read(const char *path, const char *passphrase, struct backup *ret, st
 		return sw_fail(err, SW_EINVAL, "%s is not a backup of a cluster", path);
 	p = (const uint8_t *)file + sizeof magic;
 	end = (const uint8_t *)file + file_size;
-	label = read_block(&p, end, &label_size);
-	if (label == NULL || label_size > MAX_LABEL_SIZE ||
-	    (b.label = msg_unpack(&pb__backup_label__descriptor, label, label_size)) == NULL)
+	header = read_block(&p, end, &header_size);
+	if (header == NULL || header_size > MAX_HEADER_SIZE ||
+	    (b.header = msg_unpack(&pb__backup_header__descriptor, header, header_size)) == NULL)
 		return sw_fail(err, SW_ECORRUPT, "%s has a damaged header", path);
 	b.content = sw_alloc(file_size);
-	if (b.label->format != FORMAT_VERSION)
+	if (b.header->format != FORMAT_VERSION)
 		rc = sw_fail(err, SW_EUNSUPP,
 			     "%s has format version %u, but this program supports only version %d: "
 			     "use release %s",
-			     path, b.label->format, FORMAT_VERSION, b.label->version);
+			     path, b.header->format, FORMAT_VERSION, b.header->version);
 	if (rc == 0)
-		rc = passphrase_key_new(passphrase, label, label_size, &key, err);
+		rc = passphrase_key_new(passphrase, header, header_size, &key, err);
 	if (rc == 0)
 		rc = decrypt_chunks(&b, key, p, end, path, err);
 	if (rc == 0)
@@ -185,7 +185,7 @@ void backup_fini(struct backup *b)
 	if (b->content != NULL)
 		explicit_bzero(b->content, b->content_size);
 	free(b->content);
-	msg_free(b->label != NULL ? &b->label->base : NULL);
+	msg_free(b->header != NULL ? &b->header->base : NULL);
 	*b = (struct backup){0};
 }
 
@@ -212,8 +212,8 @@ char *backup_describe(const struct backup *b)
 			counts[i] += row != NULL && row->kind == counted_kinds[i].kind;
 		msg_free(row != NULL ? &row->base : NULL);
 	}
-	sw_buf_addf(&text, "Cluster %s, saved %s by release %s:", sw_id(b->label->cluster_id).s,
-		    human_ago(b->label->saved_ms, sw_wall_ms(), ago), b->label->version);
+	sw_buf_addf(&text, "Cluster %s, saved %s by release %s:", sw_id(b->header->cluster_id).s,
+		    human_ago(b->header->saved_ms, sw_wall_ms(), ago), b->header->version);
 	for (size_t i = 0; i < SW_COUNT(counted_kinds); i++)
 		sw_buf_addf(&text, "%s %zu %s%s", i == 0 ? "" : ",", counts[i],
 			    counted_kinds[i].name, counts[i] == 1 ? "" : "s");

@@ -9,7 +9,7 @@
 #include "proto/store.pb-c.h"
 
 struct backup {
-	Pb__BackupLabel *label;        /* the file's header: authenticated, but not encrypted */
+	Pb__BackupHeader *header;      /* authenticated, but not encrypted */
 	ProtobufCBinaryData bootstrap; /* a packed ManagerBootstrap message */
 	ProtobufCBinaryData state;     /* a snapshot of the store */
 	char *content;                 /* `bootstrap` and `state` point into this buffer */
@@ -20,7 +20,7 @@ struct backup {
  * Encrypts `content` and writes the file atomically. `content` begins with a ManagerBootstrap
  * message (see backup_put_bootstrap), which is followed by the state.
  */
-int backup_write(const char *path, const char *passphrase, const Pb__BackupLabel *label,
+int backup_write(const char *path, const char *passphrase, const Pb__BackupHeader *header,
 		 const struct sw_buf *content, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Reads and decrypts a backup. Returns SW_EAUTH for a wrong passphrase. Free *ret with backup_fini.

@@ -116,7 +116,7 @@ static int read_dockerfile(struct build_request *b, const char *path, struct sw_
 		free(text);
 		return sw_fail(err, SW_EINVAL, "%s: file with no instructions", path);
 	}
-	b->start->text = (ProtobufCBinaryData){n, (uint8_t *)text};
+	b->start->dockerfile_text = (ProtobufCBinaryData){n, (uint8_t *)text};
 	return 0;
 }
 
@@ -130,7 +130,7 @@ int build_read_inputs(struct build_request *b, const char *context, const char *
 
 	if (sw_streq(context, "-") && dockerfile == NULL) {
 		/* The Dockerfile comes from standard input, and the context is empty. */
-		msg_set_str(&b->start->file, "Dockerfile");
+		msg_set_str(&b->start->dockerfile_path, "Dockerfile");
 		add_context(b, "");
 		return read_dockerfile(b, "-", err);
 	}
@@ -138,7 +138,7 @@ int build_read_inputs(struct build_request *b, const char *context, const char *
 		return sw_fail(err, SW_EUNSUPP,
 			       "context %s is not a local folder: clone the repository first",
 			       context);
-	msg_set_str(&b->start->file, dockerfile != NULL ? dockerfile : "Dockerfile");
+	msg_set_str(&b->start->dockerfile_path, dockerfile != NULL ? dockerfile : "Dockerfile");
 	rc = read_dockerfile(b, path, err);
 	if (rc == 0)
 		rc = build_ignore_read(context, path, &ignore, err);
@@ -222,8 +222,8 @@ static int next_file_chunk(struct exchange *ex, ProtobufCMessage **ret, struct s
 	ex->file.index = missing->entry_index;
 	ex->file.data = (ProtobufCBinaryData){(size_t)n, ex->data};
 	ex->bytes_sent += (uint64_t)n;
-	ex->file.end = n == 0 || ex->bytes_sent == files->items[missing->entry_index].size;
-	if (ex->file.end) {
+	ex->file.last_chunk = n == 0 || ex->bytes_sent == files->items[missing->entry_index].size;
+	if (ex->file.last_chunk) {
 		close(take_fd(&ex->fd));
 		ex->next_missing++;
 	}
@@ -257,16 +257,17 @@ static int next_message(ProtobufCMessage **ret, void *arg, struct sw_error *err)
 
 /* ---- receiving ---- */
 
-static void queue_missing_files(struct exchange *ex, const Pb__BuildNeed *need)
+static void queue_missing_files(struct exchange *ex, const Pb__MissingFiles *missing)
 {
-	for (size_t k = 0; k < need->n_index; k++) {
-		if (need->context >= ex->build->start->n_contexts ||
-		    need->index[k] >= ex->build->files[need->context].n)
+	for (size_t k = 0; k < missing->n_indexes; k++) {
+		if (missing->context >= ex->build->start->n_contexts ||
+		    missing->indexes[k] >= ex->build->files[missing->context].n)
 			continue;
 		sw_grow(ex->missing, ex->cap_missing, ex->n_missing + 1);
-		ex->missing[ex->n_missing++] = (struct missing_file){need->context, need->index[k]};
+		ex->missing[ex->n_missing++] =
+			(struct missing_file){missing->context, missing->indexes[k]};
 	}
-	if (need->last)
+	if (missing->last)
 		ex->phase = SEND_FILES;
 }
 
@@ -275,8 +276,8 @@ static void build_on_event(const ProtobufCMessage *m, void *arg)
 	const Pb__BuildEvent *e = (const Pb__BuildEvent *)m;
 	struct exchange *ex = arg;
 
-	if (e->need != NULL)
-		queue_missing_files(ex, e->need);
+	if (e->missing_files != NULL)
+		queue_missing_files(ex, e->missing_files);
 	for (size_t k = 0; k < e->n_steps; k++)
 		ex->observer->on_step(e->steps[k], ex->observer->arg);
 	if (e->output.len > 0 && ex->build->output_fd >= 0) {
@@ -375,7 +376,7 @@ static int read_source_date_epoch(Pb__BuildStart *s, struct sw_error *err)
 		value = from_arg != NULL ? from_arg : value;
 	}
 	s->keep_times = sw_is_empty(value);
-	if (!s->keep_times && !sw_parse_i64(value, 0, INT64_MAX / 1000, &s->epoch))
+	if (!s->keep_times && !sw_parse_i64(value, 0, INT64_MAX / 1000, &s->source_date_epoch))
 		return sw_fail(err, SW_EINVAL, "SOURCE_DATE_EPOCH=%s: expected seconds since 1970",
 			       value);
 	return 0;

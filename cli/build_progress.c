@@ -73,7 +73,7 @@ char *build_progress_format_event(const Pb__BuildStepEvent *event)
 		return sw_asprintf("#%u %s\n", event->step_number, event->text);
 	case PB__BUILD_STEP_KIND__BUILD_STEP_DONE:
 		return sw_asprintf("#%u DONE %.1fs\n", event->step_number,
-				   (double)event->ms / 1000);
+				   (double)event->duration_ms / 1000);
 	default:
 		return sw_asprintf("#%u ERROR: %s\n", event->step_number, event->text);
 	}
@@ -189,11 +189,11 @@ void build_progress_on_event(struct build_progress *p, const Pb__BuildStepEvent 
 		break;
 	case PB__BUILD_STEP_KIND__BUILD_STEP_DONE:
 		step->state = DONE;
-		step->duration_ms = event->ms;
+		step->duration_ms = event->duration_ms;
 		break;
 	case PB__BUILD_STEP_KIND__BUILD_STEP_FAILED:
 		step->state = FAILED;
-		step->duration_ms = event->ms;
+		step->duration_ms = event->duration_ms;
 		break;
 	default:
 		break;

@@ -36,10 +36,10 @@ static int read_dockerfile_and_context(struct build_request *request,
 		struct bld_ignore *ignore;
 		int rc;
 
-		request->start->text =
+		request->start->dockerfile_text =
 			(ProtobufCBinaryData){strlen(section->dockerfile_inline),
 					      (uint8_t *)sw_strdup(section->dockerfile_inline)};
-		msg_set_str(&request->start->file, "dockerfile_inline");
+		msg_set_str(&request->start->dockerfile_path, "dockerfile_inline");
 		path = sw_asprintf("%s/Dockerfile", section->context);
 		rc = build_ignore_read(section->context, path, &ignore, err);
 		if (rc == 0)

@@ -318,17 +318,18 @@ static void client_on_quorum_reply(const ProtobufCMessage *reply, const struct s
 	struct sw_buf names = {.max = 4096};
 
 	(void)status;
-	if (r == NULL || r->n_lost == 0 || c->finished || c->quorum_warned)
+	if (r == NULL || r->n_lost_managers == 0 || c->finished || c->quorum_warned)
 		return;
 	c->quorum_warned = true;
-	for (size_t i = 0; i < r->n_lost; i++) {
+	for (size_t i = 0; i < r->n_lost_managers; i++) {
 		if (i > 0)
-			sw_buf_adds(&names, i + 1 < r->n_lost ? ", " : " and ");
-		sw_buf_adds(&names, r->lost[i]);
+			sw_buf_adds(&names, i + 1 < r->n_lost_managers ? ", " : " and ");
+		sw_buf_adds(&names, r->lost_managers[i]);
 	}
 	cli_warn("the managers have no majority: %s %s not answering. "
 		 "To continue without %s, run: swarmctl cluster recover",
-		 sw_buf_str(&names), r->n_lost == 1 ? "is" : "are", r->n_lost == 1 ? "it" : "them");
+		 sw_buf_str(&names), r->n_lost_managers == 1 ? "is" : "are",
+		 r->n_lost_managers == 1 ? "it" : "them");
 	sw_buf_fini(&names);
 }
 

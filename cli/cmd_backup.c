@@ -14,7 +14,7 @@
 /* A backup that is being received from a manager. */
 struct download {
 	struct sw_buf content; /* the data that will be encrypted */
-	Pb__BackupLabel label; /* the file's unencrypted header */
+	Pb__BackupHeader header;
 };
 
 static void backup_on_part(const ProtobufCMessage *m, void *arg)
@@ -28,8 +28,8 @@ static void backup_on_part(const ProtobufCMessage *m, void *arg)
 		bootstrap = msg_unpack(&pb__manager_bootstrap__descriptor, p->metadata.data,
 				       p->metadata.len);
 		if (bootstrap != NULL) {
-			d->label.cluster_id = bootstrap->cluster_id;
-			d->label.saved_ms = bootstrap->saved_ms;
+			d->header.cluster_id = bootstrap->cluster_id;
+			d->header.saved_ms = bootstrap->saved_ms;
 			msg_free(&bootstrap->base);
 		}
 		backup_put_bootstrap(&d->content, p->metadata.data, p->metadata.len);
@@ -46,15 +46,15 @@ static int save_backup(struct cli *cli, const char *path, const char *passphrase
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	pb__backup_label__init(&d.label);
-	d.label.version = (char *)SW_VERSION;
+	pb__backup_header__init(&d.header);
+	d.header.version = (char *)SW_VERSION;
 	if (rc == 0)
 		rc = client_stream(c, METHOD_Backup, &request.base, &ops, &d, err);
-	if (rc == 0 && (d.content.overflow || d.label.cluster_id == 0))
+	if (rc == 0 && (d.content.overflow || d.header.cluster_id == 0))
 		rc = sw_fail(err, SW_ETOOBIG,
 			     "the cluster state that the manager sent is invalid or too large");
 	if (rc == 0)
-		rc = backup_write(path, passphrase, &d.label, &d.content, err);
+		rc = backup_write(path, passphrase, &d.header, &d.content, err);
 	if (d.content.data != NULL)
 		explicit_bzero(d.content.data, d.content.len);
 	sw_buf_fini(&d.content);

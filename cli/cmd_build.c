@@ -330,7 +330,7 @@ int cmd_image_build(struct cli *cli, struct sw_error *err)
 		rc = build_read_inputs(&b, cli->args[0], cli_get(cli, "file"), err);
 	if (rc == 0)
 		rc = read_named_contexts(cli, &b, err);
-	msg_set_str(&b.start->output, output.type);
+	msg_set_str(&b.start->output_format, output.type);
 	if (rc == 0)
 		rc = build_run(cli, &b, &image, err);
 	rc = close_output(&output, &b, rc, err);
@@ -458,10 +458,10 @@ int cmd_image_prune(struct cli *cli, struct sw_error *err)
 	int rc = cli_client(cli, &c, err);
 
 	request.all = cli_flag(cli, "all");
-	request.build = cli_flag(cli, "build-cache");
+	request.build_cache = cli_flag(cli, "build-cache");
 	if (rc == 0)
 		rc = client_call(c, METHOD_ImagePrune, &request.base, &r, err);
-	if (rc == 0 && request.build)
+	if (rc == 0 && request.build_cache)
 		printf("Removed %u build step%s and %u cache folder%s\n", r->steps,
 		       r->steps == 1 ? "" : "s", r->caches, r->caches == 1 ? "" : "s");
 	if (rc == 0)

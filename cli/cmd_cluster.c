@@ -78,7 +78,7 @@ static int prepare_restore(struct cli *cli, Pb__InitRequest *request, struct sw_
 				       "--%s can't be combined with --from-backup: "
 				       "the backup contains that setting",
 				       conflicting_options[i]);
-	return restore_prepare(cli, cli_get(cli, "from-backup"), &request->restore, err);
+	return restore_prepare(cli, cli_get(cli, "from-backup"), &request->backup_metadata, err);
 }
 
 static void init_request_fini(Pb__InitRequest *request)
@@ -86,9 +86,9 @@ static void init_request_fini(Pb__InitRequest *request)
 	for (size_t i = 0; i < request->n_address_pools; i++)
 		free(request->address_pools[i]);
 	free(request->address_pools);
-	if (request->restore.data != NULL)
-		explicit_bzero(request->restore.data, request->restore.len);
-	free(request->restore.data);
+	if (request->backup_metadata.data != NULL)
+		explicit_bzero(request->backup_metadata.data, request->backup_metadata.len);
+	free(request->backup_metadata.data);
 }
 
 static void print_welcome(const Pb__InitReply *r)
@@ -120,7 +120,7 @@ int cmd_init(struct cli *cli, struct sw_error *err)
 							 : read_network_options(cli, &request, err);
 	if (rc == 0)
 		rc = cmd_call(cli, METHOD_ClusterInit, &request.base, &r, err);
-	if (request.restore.data != NULL)
+	if (request.backup_metadata.data != NULL)
 		restore_remove_state_file(cli);
 	init_request_fini(&request);
 	if (rc != 0)
@@ -266,7 +266,7 @@ int cmd_info(struct cli *cli, struct sw_error *err)
 		printf(" NodeID: %s\n Is Manager: %s\n Attached to: %s\n", sw_id(r->node_id).s,
 		       r->role == PB__NODE_ROLE__MANAGER ? "true" : "false",
 		       r->manager[0] != 0 ? r->manager : "no manager");
-	printf("State: %s\nContainers running: %u\nVersion: %s\n", r->state, r->running,
+	printf("State: %s\nContainers running: %u\nVersion: %s\n", r->state, r->running_tasks,
 	       r->version);
 	msg_free(&r->base);
 	return 0;

@@ -205,7 +205,7 @@ static int copy_files(struct cp *c, const char *task_ref, char *remote_path, str
 	if (rc != 0)
 		return rc;
 	c->remote_path = remote_path;
-	start.at = &location;
+	start.location = &location;
 	start.path = remote_path;
 	start.upload = c->is_upload;
 	start.follow_link = cli_flag(c->cli, "follow-link");

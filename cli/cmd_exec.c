@@ -90,7 +90,7 @@ static void exec_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, v
 	if (!m->ended)
 		return;
 	e->exited = true;
-	e->exit_code = m->code;
+	e->exit_code = m->exit_code;
 	snprintf(e->error_text, sizeof e->error_text, "%s", m->reason);
 }
 
@@ -125,7 +125,7 @@ static bool send_start(struct exec *e, Pb__TaskLocation *location)
 
 	request.part_case = PB__EXEC_REQUEST__PART_START;
 	request.start = &start;
-	start.at = location;
+	start.location = location;
 	start.command = cli->args + 1;
 	start.n_command = cli->n_args - 1;
 	for (const char *variable; (variable = cli_get_nth(cli, "env", start.n_env)) != NULL;)

@@ -95,7 +95,7 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *msg,
 
 	if (m->data.len > 0 && !relay_write(&c->relay, m->data.data, m->data.len))
 		rpc_stream_pause(s, true);
-	if (m->end)
+	if (m->eof)
 		relay_end_output(&c->relay);
 }
 
@@ -136,7 +136,7 @@ static void open_conn(struct forwarder *f, unsigned task_port, int fd)
 		return;
 	}
 	sw_list_append(&f->conns, &c->link);
-	start.at = &f->location;
+	start.location = &f->location;
 	start.port = task_port;
 	request.part_case = PB__FORWARD_REQUEST__PART_START;
 	request.start = &start;

@@ -69,7 +69,7 @@ static int fail_if_checks_failed(const Pb__HostCheckReply *r, struct sw_error *e
 int cmd_host_check(struct cli *cli, struct sw_error *err)
 {
 	static const char *const verdict_names[] = {
-		[PB__HOST_VERDICT__HOST_FINE] = "ok",
+		[PB__HOST_VERDICT__HOST_OK] = "ok",
 		[PB__HOST_VERDICT__HOST_WARNING] = "warning",
 		[PB__HOST_VERDICT__HOST_REFUSED] = "error",
 	};
@@ -136,7 +136,7 @@ int host_preflight_check(struct cli *cli, char **managers, size_t n_managers, st
 	for (size_t i = 0; rc == 0 && i < r->n_findings; i++) {
 		const Pb__HostFinding *f = r->findings[i];
 
-		if (f->verdict == PB__HOST_VERDICT__HOST_FINE || is_check_skipped(cli, f->item))
+		if (f->verdict == PB__HOST_VERDICT__HOST_OK || is_check_skipped(cli, f->item))
 			continue;
 		fprintf(stderr, "%s: %s: %s\n",
 			f->verdict == PB__HOST_VERDICT__HOST_REFUSED ? "ERROR" : "WARNING", f->item,

@@ -274,7 +274,7 @@ static int get_host_info(struct cli *cli, Pb__InfoReply **ret, struct sw_error *
 {
 	Pb__InfoRequest request = PB__INFO_REQUEST__INIT;
 
-	request.describe = true; /* ask for the host's details too */
+	request.detailed = true; /* ask for the host's details too */
 	return cmd_call(cli, METHOD_Info, &request.base, ret, err);
 }
 

@@ -18,11 +18,11 @@ static const struct outcome_info {
 } outcomes[] = {
 	[PB__PROBE_OUTCOME__PROBE_NOT_TRIED] = {"not tried: timed out", false, true},
 	[PB__PROBE_OUTCOME__PROBE_OK] = {NULL, true, false},
-	[PB__PROBE_OUTCOME__PROBE_NO_REFUSAL] = {"not refused", true, false},
+	[PB__PROBE_OUTCOME__PROBE_NO_REPLY] = {"not refused", true, false},
 	[PB__PROBE_OUTCOME__PROBE_REFUSED] = {"refused", false, true},
-	[PB__PROBE_OUTCOME__PROBE_SILENT] = {"no answer in 1 s", false, true},
+	[PB__PROBE_OUTCOME__PROBE_TIMED_OUT] = {"no answer in 1 s", false, true},
 	[PB__PROBE_OUTCOME__PROBE_FAILED] = {NULL, false, true},
-	[PB__PROBE_OUTCOME__PROBE_ELSEWHERE] = {"this node has no such address", false, false},
+	[PB__PROBE_OUTCOME__PROBE_NOT_LOCAL] = {"this node has no such address", false, false},
 };
 
 /* One node's attempt to reach a published port on a target node. */
@@ -171,8 +171,7 @@ static struct tally count_outcomes(const struct probe *probes, size_t n)
 		t.n_inapplicable += !probes[i].outcome->passed && !probes[i].outcome->failed;
 		if (!probes[i].outcome->passed)
 			continue;
-		t.n_inconclusive +=
-			probes[i].result->outcome == PB__PROBE_OUTCOME__PROBE_NO_REFUSAL;
+		t.n_inconclusive += probes[i].result->outcome == PB__PROBE_OUTCOME__PROBE_NO_REPLY;
 		t.n_nodes_reached += probes[i].to != previous_target;
 		t.slowest_us = probes[i].result->latency_us > t.slowest_us
 				       ? probes[i].result->latency_us

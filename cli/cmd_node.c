@@ -200,17 +200,18 @@ static int apply_spec_options(struct cli *cli, Pb__NodeSpec *spec, const char *r
 			       availability);
 	if (availability != NULL) {
 		spec->availability = (Pb__Availability)availability_index;
-		spec->drain_ms = 0;
+		spec->drain_timeout_ms = 0;
 	}
 	if (cli_flag(cli, "force"))
-		spec->drain_ms = 1; /* the shortest possible, because 0 means "use the default" */
+		spec->drain_timeout_ms =
+			1; /* the shortest possible, because 0 means "use the default" */
 	else if (drain_deadline != NULL &&
 		 (!unit_parse_duration(drain_deadline, &drain_ns) || drain_ns <= 0))
 		return sw_fail(err, SW_EINVAL,
 			       "--drain-deadline: expected a duration such as 5m, not \"%s\"",
 			       drain_deadline);
 	else if (drain_deadline != NULL)
-		spec->drain_ms = unit_ns_to_ms(drain_ns);
+		spec->drain_timeout_ms = unit_ns_to_ms(drain_ns);
 	return apply_label_options(cli, spec, err);
 }
 

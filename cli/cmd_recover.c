@@ -15,8 +15,9 @@ static char *format_lost_managers(const Pb__RecoverReply *r)
 {
 	char *names = sw_strdup("");
 
-	for (size_t i = 0; i < r->n_lost; i++) {
-		char *extended_names = sw_asprintf("%s%s%s", names, i == 0 ? "" : ", ", r->lost[i]);
+	for (size_t i = 0; i < r->n_lost_managers; i++) {
+		char *extended_names =
+			sw_asprintf("%s%s%s", names, i == 0 ? "" : ", ", r->lost_managers[i]);
 
 		free(names);
 		names = extended_names;

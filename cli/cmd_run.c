@@ -118,8 +118,8 @@ static int follow_output(struct run *r, struct sw_error *err)
 	request.ref = id.s;
 	request.follow = true;
 	request.until_end = true;
-	request.tail = -1;            /* all lines */
-	request.seen = r->task_index; /* a lagging manager must first catch up to this index */
+	request.tail = -1;                 /* all lines */
+	request.min_index = r->task_index; /* a lagging manager must first catch up to this index */
 	return client_stream(r->client, METHOD_ServiceLogs, &request.base, &ops, r, err);
 }
 

@@ -135,7 +135,7 @@ static int remove_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 
 /*
  * Appends a webhook. If the cluster already has one with this URL, the old one is removed. Its
- * event filter is lost, but its position in the event log (`delivered`) is kept.
+ * event filter is lost, but its position in the event log is kept.
  */
 static int add_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 {
@@ -145,7 +145,7 @@ static int add_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 	pb__webhook__init(w);
 	msg_set_str(&w->url, url);
 	msg_add(&c->webhooks, &c->n_webhooks, w);
-	w->delivered = c->webhooks[old_index]->delivered;
+	w->delivered_index = c->webhooks[old_index]->delivered_index;
 	return c->webhooks[old_index] != w ? remove_webhook(c, url, err) : 0;
 }
 
@@ -157,7 +157,7 @@ static int set_webhook_filter(Pb__Cluster *c, const char *value, struct sw_error
 
 	(void)err;
 	for (char **e = events; *e != NULL; e++)
-		msg_add_str(&w->only, &w->n_only, *e);
+		msg_add_str(&w->events, &w->n_events, *e);
 	return 0;
 }
 

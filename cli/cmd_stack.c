@@ -97,16 +97,16 @@ static void print_plan(const Pb__StackApplyReply *r)
 	for (size_t i = 0; i < r->n_plan; i++) {
 		const Pb__PlanItem *p = r->plan[i];
 
-		printf("%s %s", p->action, p->what);
-		/* `restarts` counts the tasks that this change would replace or stop. */
-		if (p->restarts > 0)
+		printf("%s %s", p->action, p->object);
+		if (p->replaced_tasks > 0)
 			printf(" (%s %llu task%s)",
 			       sw_streq(p->action, "remove") ? "stops" : "replaces",
-			       (unsigned long long)p->restarts, p->restarts == 1 ? "" : "s");
+			       (unsigned long long)p->replaced_tasks,
+			       p->replaced_tasks == 1 ? "" : "s");
 		putchar('\n');
 		for (size_t k = 0; k < p->n_changes; k++)
 			printf("    %s\n", p->changes[k]);
-		n_affected_tasks += p->restarts;
+		n_affected_tasks += p->replaced_tasks;
 	}
 	if (r->n_plan == 0)
 		printf("No changes: the stack matches the file (generation %llu)\n",

@@ -1,7 +1,4 @@
-/*
- * `status`: prints the same summary and alerts as the web dashboard. The protocol calls an alert a
- * "need", because it is something that needs the operator's attention.
- */
+/* `status`: prints the same summary and alerts as the web dashboard. */
 #include "base/id.h"
 #include "base/mem.h"
 #include "cli/board.h"
@@ -37,7 +34,7 @@ static void status_on_log_line(const ProtobufCMessage *m, void *arg)
 	}
 }
 
-static void print_alert(struct client *c, const Pb__Need *alert, int64_t now_ms)
+static void print_alert(struct client *c, const Pb__Problem *alert, int64_t now_ms)
 {
 	static const struct client_stream_ops ops = {.on_message = status_on_log_line,
 						     .timeout_ms = LOGS_TIMEOUT_MS};
@@ -74,11 +71,11 @@ int cmd_status(struct cli *cli, struct sw_error *err)
 		return rc;
 	print_line("", r->headline);
 	print_line("", r->summary);
-	for (size_t i = 0; i < r->n_needs; i++)
-		print_alert(c, r->needs[i], r->time_ms);
-	if (r->total_needs > r->n_needs)
-		printf("\n… and %zu more\n", r->total_needs - r->n_needs);
-	if (r->total_needs > 0)
+	for (size_t i = 0; i < r->n_problems; i++)
+		print_alert(c, r->problems[i], r->time_ms);
+	if (r->total_problems > r->n_problems)
+		printf("\n… and %zu more\n", r->total_problems - r->n_problems);
+	if (r->total_problems > 0)
 		cli->exit_status = EXIT_FAILED;
 	return 0;
 }

@@ -72,7 +72,7 @@ static char *image_text(const struct cli *cli, const Pb__Revision *revision)
 static char *error_text(const struct cli *cli, const Pb__Task *t)
 {
 	bool should_show =
-		t->message[0] != 0 && (t->down || t->health != PB__TASK_HEALTH__HEALTH_NONE ||
+		t->message[0] != 0 && (t->restarting || t->health != PB__TASK_HEALTH__HEALTH_NONE ||
 				       ((t->state != PB__TASK_STATE__TASK_RUNNING ||
 					 t->desired > PB__TASK_STATE__TASK_RUNNING) &&
 					t->state != PB__TASK_STATE__TASK_SHUTDOWN));
@@ -99,7 +99,7 @@ static const char *health_text(const Pb__Task *t)
 static char *state_text(const Pb__Task *t)
 {
 	sw_autofree char *state =
-		capitalize(t->down ? "restarting" : task_state_of(t->state)->name);
+		capitalize(t->restarting ? "restarting" : task_state_of(t->state)->name);
 	const char *health = health_text(t);
 	int64_t since_ms = t->state_ms != 0 ? t->state_ms : t->created_ms;
 	char ago_text[48];

@@ -96,7 +96,7 @@ static double sort_key(const struct row *r, const char *sort_by)
 	if (sw_streq(sort_by, "memory"))
 		return (double)r->task->memory;
 	if (sw_streq(sort_by, "net"))
-		return (double)(r->task->received + r->task->sent);
+		return (double)(r->task->bytes_received + r->task->bytes_sent);
 	return r->cpu_percent;
 }
 
@@ -126,8 +126,8 @@ static json_t *row_to_json(const struct cli *cli, const struct row *r)
 		"%.2f%%", limit != 0 ? 100.0 * (double)r->task->memory / (double)limit : 0.0);
 	sw_autofree char *net =
 		r->task->own_network
-			? sw_asprintf("%s / %s", human_size(r->task->received, received),
-				      human_size(r->task->sent, sent))
+			? sw_asprintf("%s / %s", human_size(r->task->bytes_received, received),
+				      human_size(r->task->bytes_sent, sent))
 			: sw_strdup("host network");
 
 	return json_pack("{sssssssssssssssi}", "ID", cmd_format_id(cli, r->task->task_id, id),

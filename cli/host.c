@@ -23,7 +23,7 @@ int host_list_containers(struct cli *cli, const char *ref, Pb__ContainersReply *
 	while (all->more) {
 		sw_automsg Pb__ContainersReply *page = NULL;
 
-		req.after = all->containers[all->n_containers - 1]->assignment->task->id;
+		req.after_id = all->containers[all->n_containers - 1]->assignment->task->id;
 		if ((rc = cmd_call(cli, METHOD_Containers, &req.base, &page, err)) != 0)
 			return rc;
 		for (size_t i = 0; i < page->n_containers; i++)

@@ -9,7 +9,7 @@ enum {
 
 /*
  * Counts the tasks of the job's last run. For a job, tally.running is the number of completed
- * tasks, including those that have since been deleted, which are counted in run->trimmed.
+ * tasks, including those that have since been deleted, which are counted in run->deleted_tasks.
  */
 static struct outcome_tally count_job_tasks(const struct outcome_input *o, const Pb__Service *s)
 {
@@ -19,9 +19,10 @@ static struct outcome_tally count_job_tasks(const struct outcome_input *o, const
 
 	if (run == NULL)
 		return tally;
-	tally.running = run->state == PB__JOB_STATE__JOB_ACTIVE ? run->trimmed : run->completed;
+	tally.running =
+		run->state == PB__JOB_STATE__JOB_ACTIVE ? run->deleted_tasks : run->completed;
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;) {
-		if (t->service_id != s->id || t->run != run->run)
+		if (t->service_id != s->id || t->job_run != run->number)
 			continue;
 		if (t->message[0] != 0 &&
 		    (tally.problem_task == NULL || t->state_ms > tally.problem_task->state_ms))
@@ -47,7 +48,7 @@ static int64_t monitor_period_ms(const struct outcome_input *o, const Pb__Servic
 
 static bool is_up(const Pb__Task *t)
 {
-	return t->state == PB__TASK_STATE__TASK_RUNNING && !t->down;
+	return t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting;
 }
 
 /*
@@ -87,7 +88,8 @@ struct outcome_tally outcome_count_tasks(const struct outcome_input *o, const Pb
 			continue;
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING && t->state_ms < o->watch_start_ms)
 			continue; /* it was stopped before we began watching */
-		if (t->message[0] != 0 && (t->down || t->state != PB__TASK_STATE__TASK_RUNNING) &&
+		if (t->message[0] != 0 &&
+		    (t->restarting || t->state != PB__TASK_STATE__TASK_RUNNING) &&
 		    (tally.problem_task == NULL || t->state_ms > tally.problem_task->state_ms))
 			tally.problem_task = t;
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING ||

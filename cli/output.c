@@ -236,7 +236,7 @@ void cmd_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t
 		if (t->service_id != s->id || t->desired > PB__TASK_STATE__TASK_RUNNING)
 			continue;
 		desired++;
-		running += t->state == PB__TASK_STATE__TASK_RUNNING && !t->down;
+		running += t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting;
 	}
 	*ret_running = running;
 	switch (s->spec->mode) {
@@ -257,7 +257,7 @@ bool cmd_count_completed_tasks(const Pb__Service *s, const struct objects *tasks
 	const Pb__JobRun *run = s->job != NULL && s->job->n_history > 0
 					? s->job->history[s->job->n_history - 1]
 					: NULL;
-	uint64_t completed = run != NULL ? run->trimmed : 0, n_tasks_in_run = 0;
+	uint64_t completed = run != NULL ? run->deleted_tasks : 0, n_tasks_in_run = 0;
 
 	if (s->spec->mode != PB__SERVICE_MODE__REPLICATED_JOB &&
 	    s->spec->mode != PB__SERVICE_MODE__GLOBAL_JOB)
@@ -265,7 +265,7 @@ bool cmd_count_completed_tasks(const Pb__Service *s, const struct objects *tasks
 	for (size_t i = 0; i < tasks->n; i++) {
 		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
 
-		if (run == NULL || t->service_id != s->id || t->run != run->run)
+		if (run == NULL || t->service_id != s->id || t->job_run != run->number)
 			continue;
 		completed += t->state == PB__TASK_STATE__TASK_COMPLETE;
 		n_tasks_in_run +=

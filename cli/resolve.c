@@ -53,7 +53,7 @@ static void warn_about_lookup_error(const char *image, const char *deployed_imag
 {
 	if (*resolved->error == 0)
 		return;
-	if (!resolved->unverified && *resolved->pinned != 0)
+	if (!resolved->unverified && *resolved->pinned_name != 0)
 		cli_warn("image %s: %s", image, resolved->error);
 	else if (deployed_image != NULL)
 		cli_warn("image %s: %s; the service keeps its current version", image,
@@ -111,11 +111,11 @@ static bool digest_matches(const Pb__ResolvedImage *resolved, const char *pinned
 static void pin_image(char **image, const Pb__ResolvedImage *resolved, const char *deployed_image)
 {
 	warn_about_lookup_error(*image, deployed_image, resolved);
-	if (deployed_image != NULL && (*resolved->pinned == 0 || resolved->unverified ||
+	if (deployed_image != NULL && (*resolved->pinned_name == 0 || resolved->unverified ||
 				       digest_matches(resolved, deployed_image)))
 		msg_set_str(image, deployed_image);
-	else if (*resolved->pinned != 0)
-		msg_set_str(image, resolved->pinned);
+	else if (*resolved->pinned_name != 0)
+		msg_set_str(image, resolved->pinned_name);
 }
 
 /*

@@ -419,13 +419,13 @@ RM(mount)
 
 static bool network_matches(const ProtobufCMessage *m, const char *value)
 {
-	const Pb__NetworkUse *network = (const Pb__NetworkUse *)m;
+	const Pb__NetworkAttachment *network = (const Pb__NetworkAttachment *)m;
 
 	return sw_streq(network->name, value) ||
 	       (network->network_id != 0 && sw_streq(sw_id(network->network_id).s, value));
 }
 
-static Pb__NetworkUse *find_network(const Pb__TaskSpec *t, const char *value)
+static Pb__NetworkAttachment *find_network(const Pb__TaskSpec *t, const char *value)
 {
 	for (size_t i = 0; i < t->n_networks; i++)
 		if (network_matches(&t->networks[i]->base, value))
@@ -435,7 +435,7 @@ static Pb__NetworkUse *find_network(const Pb__TaskSpec *t, const char *value)
 
 ADD(network)
 {
-	Pb__NetworkUse *network;
+	Pb__NetworkAttachment *network;
 	int rc = spec_parse_network(value, &network, err);
 
 	if (rc == 0 && network->n_driver_opts > 0)

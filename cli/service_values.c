@@ -233,9 +233,9 @@ static Pb__UpdateConfig *ensure_update_config(Pb__UpdateConfig **c)
 	}                                                                                          \
 	SET(config##_progress_deadline)                                                            \
 	{                                                                                          \
-		ensure_update_config(&s->config)->_progress_case =                                 \
-			PB__UPDATE_CONFIG___PROGRESS_PROGRESS_MS;                                  \
-		return parse_duration_ms(value, &s->config->progress_ms, err);                     \
+		ensure_update_config(&s->config)->_progress_timeout_case =                         \
+			PB__UPDATE_CONFIG___PROGRESS_TIMEOUT_PROGRESS_TIMEOUT_MS;                  \
+		return parse_duration_ms(value, &s->config->progress_timeout_ms, err);             \
 	}                                                                                          \
 	SET(config##_max_failure_ratio)                                                            \
 	{                                                                                          \

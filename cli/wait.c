@@ -189,13 +189,13 @@ static void print_reasons(const struct wait *w)
 		struct outcome_tally tally = outcome_count_tasks(&w->outcome, s);
 		struct omap_iter tasks = omap_begin(&w->outcome.tasks);
 
-		if (s->blocked[0] != 0)
-			fprintf(stderr, "%s: %s\n", s->spec->name, s->blocked);
+		if (s->blocked_reason[0] != 0)
+			fprintf(stderr, "%s: %s\n", s->spec->name, s->blocked_reason);
 		if (s->update != NULL && outcome_has_failed(&w->outcome, s))
 			fprintf(stderr, "%s: %s\n", s->spec->name, s->update->message);
 		for (const Pb__Task *t; (t = omap_next(&tasks)) != NULL;)
 			if (t->service_id == s->id && t->desired <= PB__TASK_STATE__TASK_RUNNING &&
-			    (t->down || t->state != PB__TASK_STATE__TASK_RUNNING) &&
+			    (t->restarting || t->state != PB__TASK_STATE__TASK_RUNNING) &&
 			    t != tally.problem_task)
 				fprintf(stderr, "%s.%u: %s: %s\n", s->spec->name, t->slot,
 					task_state_of(t->state)->name,

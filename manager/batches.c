@@ -18,7 +18,7 @@ static void apply_reports(struct manager *m, const Pb__StatusBatch *batch)
 		const Pb__NodeReport *r = batch->nodes[i];
 
 		leader_record_heartbeat(m->leader, r->node_id, now_ms);
-		leader_record_applied(m->leader, r->node_id, r->applied);
+		leader_record_applied(m->leader, r->node_id, r->applied_index);
 		if (r->description != NULL)
 			leader_record_description(m->leader, r->node_id, r->description);
 		for (size_t k = 0; k < r->n_statuses; k++)

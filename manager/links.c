@@ -60,7 +60,7 @@ static bool open_stream(struct link *l)
 
 	hello.raft_id = l->manager->raft_id;
 	hello.address = (char *)l->manager->options.advertise;
-	hello.to = l->raft_id;
+	hello.receiver_id = l->raft_id;
 	l->stream = s;
 	return rpc_stream_send(s, &hello.base);
 }
@@ -315,7 +315,7 @@ static void inbound_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 	if (in->manager->closer.closing)
 		return;
 	if (in->raft_id == 0) { /* the first frame identifies the sender */
-		if ((frame->to != 0 && frame->to != in->manager->raft_id) ||
+		if ((frame->receiver_id != 0 && frame->receiver_id != in->manager->raft_id) ||
 		    frame->raft_id == in->manager->raft_id ||
 		    !links_record_address(in->manager, in->node_id, frame->raft_id,
 					  frame->address)) {

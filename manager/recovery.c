@@ -110,7 +110,7 @@ static void recovery_on_new_group(void *arg, uint64_t index)
 		 * This timestamp makes ca_admit treat the node as a worker, even if the node has
 		 * obtained a manager's certificate since this state was recorded.
 		 */
-		edited->manager_cert_ms = store_tx_now(tx);
+		edited->manager_cert_signed_ms = store_tx_now(tx);
 		if (r->lost_ids != NULL && strstr(r->lost_ids, sw_id(object->id).s) == NULL)
 			continue;
 		/* A lost node is marked as down, so that its tasks are replaced at once. */

@@ -29,7 +29,7 @@ static void restarts_on_turn_request(struct rpc_stream *s, const ProtobufCMessag
 	reason_to_wait = turns_request(&m->turns, &req, sw_mono_ms());
 	reply.granted = reason_to_wait == NULL;
 	if (reason_to_wait != NULL)
-		reply.why = (char *)reason_to_wait;
+		reply.reason = (char *)reason_to_wait;
 	else
 		sw_info("manager may restart", SW_ID("node", req.node_id));
 	rpc_stream_reply(s, &reply.base);

@@ -322,7 +322,7 @@ void order_add_sandbox(const struct net *n, const struct sandbox *sandbox, struc
 		interface->network_id = v->network_id;
 		interface->address = sandbox->networks[i].address;
 		interface->prefix_len =
-			(uint8_t)(v->network->prefix <= 32 ? v->network->prefix : 32);
+			(uint8_t)(v->network->prefix_len <= 32 ? v->network->prefix_len : 32);
 		interface->mtu = net_network_mtu(n, v);
 		snprintf(interface->outer_name, sizeof interface->outer_name, "v%s",
 			 sw_id(sandbox->task_id).s);

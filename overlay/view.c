@@ -313,8 +313,8 @@ bool view_merge(struct view *v, const Pb__NetworkView *update)
 	}
 	if (update->vxlan_port != 0 && update->vxlan_port <= UINT16_MAX)
 		v->vxlan_port = update->vxlan_port;
-	for (size_t i = 0; i < update->n_removed; i++)
-		view_remove_endpoint(v, update->removed[i]);
+	for (size_t i = 0; i < update->n_removed_endpoints; i++)
+		view_remove_endpoint(v, update->removed_endpoints[i]);
 	for (size_t i = 0; i < update->n_endpoints; i++)
 		put_endpoint(v, update->endpoints[i]);
 	for (size_t i = 0; i < update->n_removed_services; i++)

@@ -70,8 +70,8 @@ const char *service_state_label(const Pb__Service *s, const struct service_progr
 		return s->spec->schedule->suspend ? "suspended" : "scheduled";
 	if (p->converged)
 		return service_is_job(s) ? "completed" : "converged";
-	if (s->blocked[0] != 0) /* a message that says why no tasks are being created */
-		return s->blocked;
+	if (s->blocked_reason[0] != 0) /* a message that says why no tasks are being created */
+		return s->blocked_reason;
 	if (service_is_updating(s))
 		return s->update->state == PB__UPDATE_STATE__ROLLBACK_RUNNING ? "rolling back"
 									      : "updating";

@@ -87,22 +87,22 @@ static void attach_on_task_event(struct journal_watch *w, const Pb__Container *c
 		attach_finish(a, &err);
 }
 
-/* Handles the caller's start message, whose `at` field identifies the task. */
+/* Handles the caller's start message. */
 static int attach_start(struct attach *a, const Pb__ExecStart *start, struct sw_error *err)
 {
 	Pb__ExecReply ready = PB__EXEC_REPLY__INIT;
 	Pb__Container container;
 
-	if (a->watch.task_id != 0 || start->at == NULL)
+	if (a->watch.task_id != 0 || start->location == NULL)
 		return sw_fail(err, SW_EINVAL, "expected a single start message that names a task");
-	if (tasks_describe(a->call.env->tasks, start->at->task_id, &container, err) != 0)
+	if (tasks_describe(a->call.env->tasks, start->location->task_id, &container, err) != 0)
 		return err->code;
 	if (container.revision->task->standalone == NULL)
 		return sw_fail(err, SW_EUNSUPP,
 			       "attaching to a task of a service is not supported: use docker logs "
 			       "--follow or docker exec");
 	a->caller_sends_input = start->input;
-	a->watch = (struct journal_watch){.task_id = start->at->task_id,
+	a->watch = (struct journal_watch){.task_id = start->location->task_id,
 					  .on_event = attach_on_task_event};
 	(void)!rpc_stream_send(a->call.stream, &ready.base);
 	if (container.state == PB__CONTAINER_STATE__CONTAINER_RUNNING)

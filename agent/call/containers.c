@@ -79,7 +79,7 @@ void containers_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	struct sw_error err;
 
 	if (*request->ref == 0) {
-		add_page(tasks, request->after, reply);
+		add_page(tasks, request->after_id, reply);
 	} else if (add_matching_container(tasks, request->ref, reply, &err) != 0) {
 		rpc_stream_finish(s, &err);
 		return;

@@ -132,14 +132,13 @@ static const char *tar_subcommand(const Pb__CopyStart *start)
 	return start->stat ? "stat" : start->follow_link ? "follow" : "out";
 }
 
-/* Starts the child. `start->at` identifies the task. */
 static int copy_start(struct copy *c, const Pb__CopyStart *start, struct sw_error *err)
 {
 	const char *subcommand = tar_subcommand(start);
 	sw_autofree char *program = sw_sibling_path(TAR_PROGRAM);
 	char *argv[] = {program, (char *)subcommand, start->path, NULL};
-	struct rt_container *container =
-		tasks_created_or_running_container(c->call.env->tasks, start->at->task_id, err);
+	struct rt_container *container = tasks_created_or_running_container(
+		c->call.env->tasks, start->location->task_id, err);
 	const bool needs_pipe[STDIO_N_CHANNELS] = {
 		[STDIO_IN] = start->upload, [STDIO_OUT] = !start->upload, [STDIO_ERR] = true};
 	struct stdio_pipes pipes;
@@ -178,7 +177,7 @@ static void copy_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, v
 		return;
 	}
 	if (m->part_case != PB__COPY_REQUEST__PART_START || c->got_first_message ||
-	    m->start->at == NULL || *m->start->path == 0)
+	    m->start->location == NULL || *m->start->path == 0)
 		rc = sw_fail(&err, SW_EINVAL,
 			     "expected a single start message that names a task and a path");
 	if (rc == 0)

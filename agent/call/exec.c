@@ -164,7 +164,7 @@ static void process_on_end(const struct rt_process_result *result, void *ctx)
 
 	e->process = NULL;
 	e->ended = true;
-	e->exit_reply.code = result->code;
+	e->exit_reply.exit_code = result->code;
 	/*
 	 * If the command failed to start, report why. This is unnecessary if the command is
 	 * connected to pipes, because the reason has then been written to its standard error.
@@ -217,12 +217,12 @@ static int start_process(struct exec *e, const Pb__ExecStart *start, struct sw_e
 
 /* ---- messages from the caller ---- */
 
-/* Validates the start message, whose `at` field identifies the task. */
+/* Validates the start message. */
 static int check_exec_start(const struct exec *e, const Pb__ExecStart *start, struct sw_error *err)
 {
 	if (e->task_id != 0)
 		return sw_fail(err, SW_EINVAL, "the command was already started");
-	if (start->at == NULL || start->at->task_id == 0 || start->n_command == 0 ||
+	if (start->location == NULL || start->location->task_id == 0 || start->n_command == 0 ||
 	    *start->command[0] == 0)
 		return sw_fail(err, SW_EINVAL, "a task and a command are required");
 	if (start->detach && (start->tty || start->input))
@@ -241,7 +241,7 @@ static void handle_start(struct exec *e, const Pb__ExecStart *start)
 	int rc = check_exec_start(e, start, &err);
 
 	if (rc == 0) {
-		e->task_id = start->at->task_id;
+		e->task_id = start->location->task_id;
 		e->tty = start->tty;
 		e->detach = start->detach;
 		if (start->size != NULL)

@@ -114,7 +114,7 @@ static void send_eof(struct forward *f)
 {
 	Pb__ForwardReply m = PB__FORWARD_REPLY__INIT;
 
-	m.end = true;
+	m.eof = true;
 	if (f->call.stream != NULL && !f->eof_sent)
 		f->eof_sent = rpc_stream_send(f->call.stream, &m.base);
 	forward_maybe_finish(f);
@@ -172,18 +172,18 @@ static void forward_on_connect_done(struct sw_job *job)
 
 /* ---- the caller's stream ---- */
 
-/* Handles the caller's start message, whose `at` field identifies the task. */
+/* Handles the caller's start message. */
 static int forward_start(struct forward *f, const Pb__ForwardStart *start, struct sw_error *err)
 {
 	struct rt_container *c;
 	int rc;
 
-	if (f->task_id != 0 || start->at == NULL || start->at->task_id == 0 || start->port == 0 ||
-	    start->port > 65535)
+	if (f->task_id != 0 || start->location == NULL || start->location->task_id == 0 ||
+	    start->port == 0 || start->port > 65535)
 		return sw_fail(err, SW_EINVAL,
 			       "expected a single start message that names a task and a port "
 			       "from 1 to 65535");
-	f->task_id = start->at->task_id;
+	f->task_id = start->location->task_id;
 	f->port = start->port;
 	c = tasks_running_container(f->call.env->tasks, f->task_id, err);
 	if (c == NULL)

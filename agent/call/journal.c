@@ -157,7 +157,7 @@ void container_events_on_call(struct rpc_stream *s, const ProtobufCMessage *m, v
 	if (r == NULL)
 		return;
 	sw_list_append(&j->readers, &r->link);
-	if (((const Pb__ContainerEventsRequest *)m)->past)
+	if (((const Pb__ContainerEventsRequest *)m)->include_past)
 		sw_list_each (l, &j->history)
 			if (!reader_send(r, sw_list_entry(l, struct entry, link)))
 				return;

@@ -24,9 +24,9 @@ static const struct transport {
 	uint64_t timeout_ms;
 	Pb__ProbeOutcome timeout_outcome; /* the outcome if there is no answer */
 } transports[] = {
-	[PB__PROTOCOL__TCP] = {SOCK_STREAM, PROBE_TCP_TIMEOUT_MS, PB__PROBE_OUTCOME__PROBE_SILENT},
-	[PB__PROTOCOL__UDP] = {SOCK_DGRAM, PROBE_UDP_TIMEOUT_MS,
-			       PB__PROBE_OUTCOME__PROBE_NO_REFUSAL},
+	[PB__PROTOCOL__TCP] = {SOCK_STREAM, PROBE_TCP_TIMEOUT_MS,
+			       PB__PROBE_OUTCOME__PROBE_TIMED_OUT},
+	[PB__PROTOCOL__UDP] = {SOCK_DGRAM, PROBE_UDP_TIMEOUT_MS, PB__PROBE_OUTCOME__PROBE_NO_REPLY},
 };
 
 struct attempt {
@@ -124,7 +124,7 @@ static void set_result_from_errno(Pb__ProbeResult *r, int errnum)
 	if (errnum == ECONNREFUSED)
 		r->outcome = PB__PROBE_OUTCOME__PROBE_REFUSED;
 	else if (errnum == ETIMEDOUT)
-		r->outcome = PB__PROBE_OUTCOME__PROBE_SILENT;
+		r->outcome = PB__PROBE_OUTCOME__PROBE_TIMED_OUT;
 	else
 		set_failure(r, text != NULL ? text : "unknown error");
 }
@@ -174,7 +174,7 @@ static void begin_attempt(struct port_probe *probe, size_t target_index)
 	 * If `only_if_local` is set, the target is probed only if its address belongs to this host.
 	 */
 	if (t->only_if_local && !is_host_address(&addr)) {
-		result->outcome = PB__PROBE_OUTCOME__PROBE_ELSEWHERE;
+		result->outcome = PB__PROBE_OUTCOME__PROBE_NOT_LOCAL;
 		return;
 	}
 	fd = socket(addr.any.sa_family, transports[t->protocol].type | SOCK_CLOEXEC | SOCK_NONBLOCK,

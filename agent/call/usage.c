@@ -109,8 +109,8 @@ static void measure_in_thread(struct sw_job *job)
 		t->cpu_ns = counters.cpu_ns;
 		t->memory = counters.memory_bytes;
 		t->memory_limit = counters.memory_limit;
-		t->received = counters.received_bytes;
-		t->sent = counters.sent_bytes;
+		t->bytes_received = counters.received_bytes;
+		t->bytes_sent = counters.sent_bytes;
 		t->processes = counters.n_processes;
 		t->own_network = counters.has_own_netns;
 	}

@@ -153,9 +153,9 @@ Pb__NodeDescription *describe_node(const struct describe_input *input)
 	description->peer_port = input->peer_port;
 	for (size_t i = 0;
 	     input->allowed_privileges != NULL && input->allowed_privileges[i] != NULL; i++)
-		msg_add_str(&description->allow, &description->n_allow,
+		msg_add_str(&description->privileges, &description->n_privileges,
 			    input->allowed_privileges[i]);
 	description->disk_full = input->disk_full;
-	msg_set_str(&description->trouble, input->problem != NULL ? input->problem : "");
+	msg_set_str(&description->problem, input->problem != NULL ? input->problem : "");
 	return description;
 }

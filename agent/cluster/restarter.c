@@ -56,7 +56,7 @@ static void restarter_on_reply(const ProtobufCMessage *reply, const struct sw_er
 	if (turn_reply->granted)
 		managerd_restart(r->managerd);
 	else
-		postpone_restart(r, turn_reply->why);
+		postpone_restart(r, turn_reply->reason);
 }
 
 static void restarter_on_timer(struct sw_timer *timer)

@@ -72,7 +72,7 @@ static void add_finding(Pb__HostCheckReply *reply, const struct checklist_item *
 
 #define REFUSE(...) add_finding(reply, item, PB__HOST_VERDICT__HOST_REFUSED, __VA_ARGS__)
 #define WARN(...)   add_finding(reply, item, PB__HOST_VERDICT__HOST_WARNING, __VA_ARGS__)
-#define NOTE(...)   add_finding(reply, item, PB__HOST_VERDICT__HOST_FINE, __VA_ARGS__)
+#define NOTE(...)   add_finding(reply, item, PB__HOST_VERDICT__HOST_OK, __VA_ARGS__)
 
 /* ---- the checklist ---- */
 
@@ -275,6 +275,6 @@ void host_evaluate_facts(const struct host_facts *facts, Pb__HostCheckReply *ret
 
 		item->evaluate(facts, item, ret);
 		if (ret->n_findings == n_before)
-			add_finding(ret, item, PB__HOST_VERDICT__HOST_FINE, "%s", "");
+			add_finding(ret, item, PB__HOST_VERDICT__HOST_OK, "%s", "");
 	}
 }

@@ -219,12 +219,12 @@ static int export_image(struct build_call *call, struct sw_error *err)
 {
 	char *ids[] = {call->image_id, NULL};
 
-	if (*call->start->output == 0)
+	if (*call->start->output_format == 0)
 		return 0;
-	if (sw_streq(call->start->output, "tar"))
+	if (sw_streq(call->start->output_format, "tar"))
 		return img_save_rootfs(call->env->store, call->image_id, enqueue_archive_data, call,
 				       err);
-	return img_save(call->env->store, ids, sw_streq(call->start->output, "oci"),
+	return img_save(call->env->store, ids, sw_streq(call->start->output_format, "oci"),
 			enqueue_archive_data, call, err);
 }
 
@@ -251,7 +251,8 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 				      .n_secrets = start->n_secrets,
 				      .network = start->network,
 				      .platform = start->platform,
-				      .epoch = start->keep_times ? IMG_KEEP_TIMES : start->epoch,
+				      .epoch = start->keep_times ? IMG_KEEP_TIMES
+								 : start->source_date_epoch,
 				      .memory = start->memory,
 				      .nano_cpus = start->nano_cpus};
 	int rc;
@@ -418,9 +419,9 @@ static const char *find_registry_auth(const Pb__BuildStart *start, const char *i
 {
 	sw_autofree char *host = image_registry_host(image);
 
-	for (size_t i = 0; i < start->n_logins; i++)
-		if (sw_streq(start->logins[i]->name, host))
-			return start->logins[i]->auth;
+	for (size_t i = 0; i < start->n_credentials; i++)
+		if (sw_streq(start->credentials[i]->name, host))
+			return start->credentials[i]->auth;
 	return NULL;
 }
 
@@ -457,7 +458,7 @@ static bool send_event(struct build_call *call, const struct queued_event *event
 	} else {
 		step.kind = (Pb__BuildStepKind)event->kind;
 		step.step_number = event->step_number; /* a step is a vertex in the build graph */
-		step.ms = event->duration_ms;
+		step.duration_ms = event->duration_ms;
 		if (event->name != NULL)
 			step.name = event->name;
 		if (event->text != NULL)
@@ -552,11 +553,12 @@ static int load_dockerfile(struct build_call *call, struct sw_error *err)
 	const Pb__BuildStart *start = call->start;
 	int rc;
 
-	call->dockerfile_name = sw_strdup(*start->file != 0 ? start->file : "Dockerfile");
-	if (start->text.len > 0) {
-		call->dockerfile = sw_alloc(start->text.len + 1);
-		memcpy(call->dockerfile, start->text.data, start->text.len);
-		call->dockerfile_size = start->text.len;
+	call->dockerfile_name =
+		sw_strdup(*start->dockerfile_path != 0 ? start->dockerfile_path : "Dockerfile");
+	if (start->dockerfile_text.len > 0) {
+		call->dockerfile = sw_alloc(start->dockerfile_text.len + 1);
+		memcpy(call->dockerfile, start->dockerfile_text.data, start->dockerfile_text.len);
+		call->dockerfile_size = start->dockerfile_text.len;
 		return 0;
 	}
 	rc = bld_context_read_file(call->contexts[0], call->dockerfile_name, DOCKERFILE_MAX_BYTES,
@@ -603,11 +605,11 @@ static int handle_start(struct build_call *call, const Pb__BuildStart *start, st
 		return sw_fail(err, SW_EINVAL,
 			       "a build must have 1 to %d contexts, the first of which is a folder",
 			       CONTEXTS_MAX);
-	if (start->epoch < 0)
+	if (start->source_date_epoch < 0)
 		return sw_fail(err, SW_EINVAL, "SOURCE_DATE_EPOCH is before 1970");
-	if (!sw_streq(start->output, "") && !sw_streq(start->output, "oci") &&
-	    !sw_streq(start->output, "docker") && !sw_streq(start->output, "tar"))
-		return sw_fail(err, SW_EINVAL, "unknown output type %.40s", start->output);
+	if (!sw_streq(start->output_format, "") && !sw_streq(start->output_format, "oci") &&
+	    !sw_streq(start->output_format, "docker") && !sw_streq(start->output_format, "tar"))
+		return sw_fail(err, SW_EINVAL, "unknown output type %.40s", start->output_format);
 	msg_free(&call->start->base);
 	call->start = (Pb__BuildStart *)msg_clone(&start->base);
 	call->n_contexts = start->n_contexts;

@@ -71,7 +71,7 @@ struct image_gc {
 
 /* Asks a manager which images this node must keep. */
 static const struct rpc_method keep_list_method = {"/swarm.v1.Images/Keep",
-						   &pb__image_keep__descriptor,
+						   &pb__image_keep_request__descriptor,
 						   &pb__image_keep_reply__descriptor,
 						   RPC_UNARY,
 						   0,
@@ -199,9 +199,9 @@ static void image_gc_on_keep_list(const ProtobufCMessage *reply, const struct sw
 	gc->has_keep_list = status->code == 0 && r != NULL;
 	sw_strmap_fini(&gc->kept_elsewhere, NULL);
 	gc->kept_elsewhere = (struct sw_strmap){0};
-	/* The reply's `spare` images are those of which another node keeps a copy. */
-	for (size_t i = 0; gc->has_keep_list && i < r->n_spare; i++)
-		sw_strmap_set(&gc->kept_elsewhere, r->spare[i], gc);
+	/* An image is deletable if another node keeps a copy. */
+	for (size_t i = 0; gc->has_keep_list && i < r->n_deletable; i++)
+		sw_strmap_set(&gc->kept_elsewhere, r->deletable[i], gc);
 	for (size_t i = 0; gc->has_keep_list && i < r->n_images; i++) {
 		struct img_ref ref = {0};
 		struct sw_error ignored;
@@ -221,7 +221,7 @@ static void image_gc_on_keep_list(const ProtobufCMessage *reply, const struct sw
 void image_gc_run_now(struct image_gc *gc)
 {
 	struct rpc_channel *manager = session_channel(gc->env.session);
-	Pb__ImageKeep request = PB__IMAGE_KEEP__INIT;
+	Pb__ImageKeepRequest request = PB__IMAGE_KEEP_REQUEST__INIT;
 	struct sw_error err;
 
 	if (gc->busy)

@@ -46,7 +46,7 @@ struct peer_request {
 };
 
 static const struct rpc_method find_method = {"/swarm.v1.Images/Find",
-					      &pb__image_find__descriptor,
+					      &pb__image_find_request__descriptor,
 					      &pb__image_find_reply__descriptor,
 					      RPC_UNARY,
 					      0,
@@ -337,7 +337,7 @@ static void begin_request(struct peers *p, struct peer_request *req)
 		return;
 	}
 	if (req->kind == FETCH_LOCATION) {
-		Pb__ImageFind message = PB__IMAGE_FIND__INIT;
+		Pb__ImageFindRequest message = PB__IMAGE_FIND_REQUEST__INIT;
 
 		message.name = (char *)req->name;
 		rpc_unary(manager, &find_method, &message.base, FIND_TIMEOUT_MS,

@@ -29,7 +29,7 @@ static void read_image_metadata(struct answer *a)
 
 /* Asks a manager whether a node may fetch an image. */
 static const struct rpc_method authorize_method = {.path = "/swarm.v1.Images/May",
-						   .in = &pb__image_access__descriptor,
+						   .in = &pb__image_access_request__descriptor,
 						   .out = &pb__image_access_reply__descriptor,
 						   .kind = RPC_UNARY};
 
@@ -69,7 +69,7 @@ void peers_on_image_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 {
 	struct peers *p = arg;
 	struct rpc_channel *manager = session_channel(p->env.session);
-	Pb__ImageAccess query = PB__IMAGE_ACCESS__INIT;
+	Pb__ImageAccessRequest query = PB__IMAGE_ACCESS_REQUEST__INIT;
 	struct sw_error err;
 	struct pending_request *pending;
 

@@ -151,13 +151,13 @@ static bool send_file_request(struct receiver *r, uint32_t context, uint32_t *in
 			      bool is_last)
 {
 	Pb__BuildEvent m = PB__BUILD_EVENT__INIT;
-	Pb__BuildNeed need = PB__BUILD_NEED__INIT;
+	Pb__MissingFiles missing = PB__MISSING_FILES__INIT;
 
-	need.context = context;
-	need.index = indexes;
-	need.n_index = n;
-	need.last = is_last;
-	m.need = &need;
+	missing.context = context;
+	missing.indexes = indexes;
+	missing.n_indexes = n;
+	missing.last = is_last;
+	m.missing_files = &missing;
 	return rpc_stream_send(r->stream, &m.base);
 }
 
@@ -314,8 +314,10 @@ int receiver_add_file_piece(struct receiver *r, const Pb__BuildFile *f, struct s
 	if (r->phase != RECEIVING_FILES || r->n_missing == 0 || f->context >= r->n_contexts)
 		return sw_fail(err, SW_EINVAL, "received a file that was not requested");
 	p = sw_alloc(sizeof *p + f->data.len);
-	*p = (struct piece){
-		.context = f->context, .index = f->index, .is_last = f->end, .len = f->data.len};
+	*p = (struct piece){.context = f->context,
+			    .index = f->index,
+			    .is_last = f->last_chunk,
+			    .len = f->data.len};
 	if (p->len > 0)
 		memcpy(p->data, f->data.data, p->len);
 	*r->queue_tail = p;

@@ -119,7 +119,7 @@ char **task_labels(const struct task *t)
 static bool is_first_of_kind(const Pb__Task *task, size_t i)
 {
 	for (size_t k = 0; k < i; k++)
-		if (sw_streq(task->claims[k]->kind, task->claims[i]->kind))
+		if (sw_streq(task->generic_resources[k]->kind, task->generic_resources[i]->kind))
 			return false;
 	return true;
 }
@@ -129,20 +129,20 @@ char **task_resource_env(const struct task *t)
 	const Pb__Task *task = t->assignment->task;
 	char **variables = NULL;
 
-	for (size_t i = 0; i < task->n_claims; i++) {
+	for (size_t i = 0; i < task->n_generic_resources; i++) {
 		struct sw_buf b = SW_BUF_INIT(MAX_TEXT_BYTES);
 		const char *sep = "";
 
 		if (!is_first_of_kind(task, i))
 			continue;
 		sw_buf_adds(&b, "DOCKER_RESOURCE_");
-		for (const char *p = task->claims[i]->kind; *p != 0; p++)
+		for (const char *p = task->generic_resources[i]->kind; *p != 0; p++)
 			sw_buf_addc(&b, *p == '-' ? '_' : (char)toupper((unsigned char)*p));
 		sw_buf_addc(&b, '=');
-		for (size_t k = i; k < task->n_claims; k++) {
-			const Pb__GenericResource *claim = task->claims[k];
+		for (size_t k = i; k < task->n_generic_resources; k++) {
+			const Pb__GenericResource *claim = task->generic_resources[k];
 
-			if (!sw_streq(claim->kind, task->claims[i]->kind))
+			if (!sw_streq(claim->kind, task->generic_resources[i]->kind))
 				continue;
 			if (claim->value[0] != 0)
 				sw_buf_addf(&b, "%s%s", sep, claim->value);

@@ -1,10 +1,10 @@
 /*
  * Restarts exited containers in place, if their restart policy allows it. "In place" means that the
  * container keeps its files, log, addresses and task. The managers see no new task, only changes to
- * the `restarts` count and the `down` flag in the task's status. Unless the policy sets a fixed
- * delay, the delay starts at a second and doubles up to five minutes, with jitter; it is reset once
- * the container has run for a minute. If a task is restarted too many times in a row, this node
- * gives up, and the managers replace the task.
+ * the `restarts` count and the `restarting` flag in the task's status. Unless the policy sets a
+ * fixed delay, the delay starts at a second and doubles up to five minutes, with jitter; it is
+ * reset once the container has run for a minute. If a task is restarted too many times in a row,
+ * this node gives up, and the managers replace the task.
  *
  * A job is never restarted in place, because each attempt is a new task. Neither is a task whose
  * policy limits the attempts per time window, because the managers count those attempts. A
@@ -72,7 +72,7 @@ bool restart_try_schedule(struct task *t, const struct rt_exit *e, uint64_t *ret
 		return true;
 	}
 	/* A nonzero `run` means that the task belongs to a job. */
-	if (t->assignment->task->run != 0 || (e->status_lost && !task_is_standalone(t)) ||
+	if (t->assignment->task->job_run != 0 || (e->status_lost && !task_is_standalone(t)) ||
 	    !policy_allows_restart(p, e) || (p->max_attempts > 0 && p->window_ms > 0) ||
 	    (p->max_attempts > 0 &&
 	     t->assignment->task->attempt + t->status.restarts >= p->max_attempts))

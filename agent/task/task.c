@@ -84,7 +84,7 @@ static bool set_accepting(struct task *t, bool accepting)
 
 /*
  * Updates the status and sends it to the managers. The state never moves backwards, so a task that
- * is being restarted stays RUNNING, and has the `down` flag set instead.
+ * is being restarted stays RUNNING, and has the `restarting` flag set instead.
  */
 static void report_state(struct task *t, Pb__TaskState state, const char *message)
 {
@@ -97,7 +97,7 @@ static void report_state(struct task *t, Pb__TaskState state, const char *messag
 	if (t->container != NULL)
 		t->status.pid = (uint32_t)rt_pid(t->container);
 	if (state != PB__TASK_STATE__TASK_RUNNING || t->stop_requested ||
-	    !set_accepting(t, !t->status.down))
+	    !set_accepting(t, !t->status.restarting))
 		send_status(t);
 	tasks_save_if_needed(t->tasks, t);
 }
@@ -444,7 +444,7 @@ static const char health_wait_message[] = "waiting for its health check";
 
 /*
  * Until a probe succeeds, a service's task keeps its reported state: STARTING on the first start,
- * or RUNNING with `down` set after its container was restarted.
+ * or RUNNING with `restarting` set after its container was restarted.
  */
 static void begin_health_checks(struct task *t)
 {
@@ -457,7 +457,7 @@ static void begin_health_checks(struct task *t)
 	 * As in Docker, the health of a standalone container (one created by `docker run`) is only
 	 * informational: healthy or not, the container counts as running and its name resolves.
 	 */
-	t->status.down &= !task_is_standalone(t);
+	t->status.restarting &= !task_is_standalone(t);
 	report_state(t, task_is_standalone(t) ? PB__TASK_STATE__TASK_RUNNING : t->status.state,
 		     health_wait_message);
 }
@@ -467,7 +467,7 @@ static void mark_healthy(struct task *t)
 	bool became_healthy = t->status.health != PB__TASK_HEALTH__HEALTH_HEALTHY;
 
 	t->status.health = PB__TASK_HEALTH__HEALTH_HEALTHY;
-	t->status.down = false;
+	t->status.restarting = false;
 	if (became_healthy) {
 		task_emit_event(t, TASK_EVENT_HEALTHY);
 		t->up_since_ms = sw_mono_ms();
@@ -485,7 +485,7 @@ static void stop_unhealthy(struct task *t, const char *probe_output)
 	probes_end(tasks_probes(t->tasks), t);
 	t->health_error = sw_asprintf("unhealthy: %s", probe_output);
 	t->status.health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
-	t->status.down = true;
+	t->status.restarting = true;
 	sw_warn("task unhealthy", SW_ID("task", t->id), SW_STR("text", probe_output));
 	tasks_save_record(t->tasks, t);
 	report_state(t, t->status.state, t->health_error);
@@ -555,7 +555,7 @@ static void task_on_started(struct rt_container *c, const struct sw_error *err, 
 		begin_health_checks(t);
 	} else {
 		t->step = STEP_RUNNING;
-		t->status.down = false;
+		t->status.restarting = false;
 		t->up_since_ms = sw_mono_ms();
 		report_state(t, PB__TASK_STATE__TASK_RUNNING, "");
 	}
@@ -594,7 +594,7 @@ static bool try_restart_in_place(struct task *t, const struct rt_exit *e, const 
 		sw_asprintf("restarting in %.1f s (restart count %u)%s%s", (double)delay_ms / 1000,
 			    t->status.restarts, reason[0] != 0 ? ": " : "", reason);
 	t->step = STEP_AWAITING_RESTART;
-	t->status.down = true;
+	t->status.restarting = true;
 	/*
 	 * A task that was healthy must pass its health check again after the restart; an unhealthy
 	 * one stays unhealthy until the restart. If the task has a health check, its reported state
@@ -623,7 +623,7 @@ static bool keep_exited_standalone(struct task *t)
 	t->step = STEP_AWAITING_RESTART;
 	t->restart_at_ms = UINT64_MAX;
 	t->desired_running = false;
-	t->status.down = true;
+	t->status.restarting = true;
 	tasks_save_record(t->tasks, t);
 	report_state(t, PB__TASK_STATE__TASK_RUNNING, "exited");
 	return true;
@@ -699,7 +699,7 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 	    (try_restart_in_place(t, &effective_exit, reason) || keep_exited_standalone(t)))
 		return;
 	t->step = STEP_ENDED;
-	t->status.down = false;
+	t->status.restarting = false;
 	tasks_release_slot(t->tasks, t);
 	leave_networks(t);
 	if (stop_requested)
@@ -795,7 +795,7 @@ static void advance_shutdown(struct task *t)
 	case STEP_AWAITING_RESTART:
 	case STEP_ENDED:
 		t->step = STEP_ENDED;
-		t->status.down = false;
+		t->status.restarting = false;
 		leave_networks(t);
 		if (t->removed)
 			begin_cleanup(t);
@@ -880,7 +880,7 @@ static void take_over_running(struct task *t, struct rt_container *c, const Pb__
 	if (record->health_error[0] != 0) {
 		t->health_error = sw_strdup(record->health_error);
 		t->status.health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
-		t->status.down = true;
+		t->status.restarting = true;
 		msg_set_str(&t->status.message, t->health_error);
 		rt_stop(c, 0, -1); /* default signal and grace period */
 	} else if (rt_state_of(c) == RT_RUNNING) {

@@ -68,7 +68,7 @@ static void convert_mode(struct convert *c, Pb__ServiceSpec *out, const struct y
 	}
 }
 
-/* Sets how many successful runs (keep_good) and failed runs (keep_bad) keep their tasks. */
+/* Sets how many successful runs and failed runs keep their tasks. */
 static void convert_history(struct convert *c, Pb__Schedule *out, const struct yaml_node *schedule,
 			    const struct compose_path *path)
 {
@@ -76,13 +76,13 @@ static void convert_history(struct convert *c, Pb__Schedule *out, const struct y
 	struct compose_path key_path = {path, "history", 0};
 
 	if (yaml_get_text(history, "success")) {
-		out->_keep_good_case = PB__SCHEDULE___KEEP_GOOD_KEEP_GOOD;
-		out->keep_good =
+		out->_keep_successful_case = PB__SCHEDULE___KEEP_SUCCESSFUL_KEEP_SUCCESSFUL;
+		out->keep_successful =
 			(uint32_t)convert_uint(c, history, "success", 0, KEPT_RUNS_MAX, &key_path);
 	}
 	if (yaml_get_text(history, "failure")) {
-		out->_keep_bad_case = PB__SCHEDULE___KEEP_BAD_KEEP_BAD;
-		out->keep_bad =
+		out->_keep_failed_case = PB__SCHEDULE___KEEP_FAILED_KEEP_FAILED;
+		out->keep_failed =
 			(uint32_t)convert_uint(c, history, "failure", 0, KEPT_RUNS_MAX, &key_path);
 	}
 }
@@ -158,8 +158,9 @@ static Pb__UpdateConfig *convert_update_config(struct convert *c, const struct y
 	for (size_t i = 0; i < SW_COUNT(deadline_keys); i++) {
 		if (yaml_get_text(config, deadline_keys[i]) == NULL)
 			continue;
-		out->_progress_case = PB__UPDATE_CONFIG___PROGRESS_PROGRESS_MS;
-		out->progress_ms = convert_duration_ms(config, deadline_keys[i]);
+		out->_progress_timeout_case =
+			PB__UPDATE_CONFIG___PROGRESS_TIMEOUT_PROGRESS_TIMEOUT_MS;
+		out->progress_timeout_ms = convert_duration_ms(config, deadline_keys[i]);
 	}
 	if (ratio && unit_parse_float(ratio, &out->max_failure_ratio) &&
 	    (out->max_failure_ratio < 0 || out->max_failure_ratio > 1))

@@ -20,8 +20,8 @@ struct name_table {
  * there.
  */
 static void claim_name(struct name_table *names, const struct yaml_pair *service,
-		       Pb__NetworkUse *attachment, const char *name, const struct yaml_node *origin,
-		       const struct compose_path *path)
+		       Pb__NetworkAttachment *attachment, const char *name,
+		       const struct yaml_node *origin, const struct compose_path *path)
 {
 	sw_autofree char *key = sw_asprintf("%s %s", attachment->name, name);
 	const struct yaml_pair *owner = sw_strmap_get(&names->owners, key);
@@ -39,7 +39,7 @@ static void claim_name(struct name_table *names, const struct yaml_pair *service
 		msg_add_str(&attachment->aliases, &attachment->n_aliases, name);
 }
 
-static Pb__NetworkUse *find_attachment(const Pb__ServiceSpec *s, const char *network_name)
+static Pb__NetworkAttachment *find_attachment(const Pb__ServiceSpec *s, const char *network_name)
 {
 	for (size_t i = 0; i < s->task->n_networks; i++)
 		if (sw_streq(s->task->networks[i]->name, network_name))

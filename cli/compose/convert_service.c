@@ -89,7 +89,7 @@ static void attach_network(struct convert *c, Pb__ServiceSpec *out, const char *
 	const char *ipv4 = yaml_get_text(settings, "ipv4_address"),
 		   *ipv6 = yaml_get_text(settings, "ipv6_address");
 	sw_autofree char *name = convert_full_name(c, network, network_key);
-	Pb__NetworkUse *attachment;
+	Pb__NetworkAttachment *attachment;
 
 	if (network == NULL && !sw_streq(network_key, "default")) {
 		if (networks == NULL || !networks->had_errors)
@@ -104,7 +104,7 @@ static void attach_network(struct convert *c, Pb__ServiceSpec *out, const char *
 		return;
 	}
 	sw_strmap_set(&c->used_networks, network_key, (void *)c /* dummy */);
-	attachment = CONVERT_NEW(Pb__NetworkUse, PB__NETWORK_USE__INIT);
+	attachment = CONVERT_NEW(Pb__NetworkAttachment, PB__NETWORK_ATTACHMENT__INIT);
 	msg_set_str(&attachment->name, name);
 	convert_strings(settings, "aliases", &attachment->aliases, &attachment->n_aliases);
 	msg_add_str(&attachment->aliases, &attachment->n_aliases, service_key);
@@ -117,7 +117,7 @@ static void attach_network(struct convert *c, Pb__ServiceSpec *out, const char *
 
 static int compare_by_name(const void *pa, const void *pb)
 {
-	Pb__NetworkUse *const *a = pa, *const *b = pb;
+	Pb__NetworkAttachment *const *a = pa, *const *b = pb;
 
 	return strcmp((*a)->name, (*b)->name);
 }

@@ -36,7 +36,8 @@ const char *spec_mount_error(const Pb__Mount *m);
 /** Parses --secret and --config: "name" or source=…,target=…,uid=…,gid=…,mode=0444. */
 int spec_parse_file_ref(const char *s, Pb__FileRef **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Parses --network: "name" or name=…,alias=…,driver-opt=k=v,ip=…,ip6=… */
-int spec_parse_network(const char *s, Pb__NetworkUse **ret, struct sw_error *err) SW_MUST_CHECK;
+int spec_parse_network(const char *s, Pb__NetworkAttachment **ret,
+		       struct sw_error *err) SW_MUST_CHECK;
 /** Parses --ulimit: name=soft[:hard], where -1 means unlimited. */
 int spec_parse_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Parses --device: "source[:target[:permissions]]". */

@@ -67,7 +67,7 @@ int spec_parse_file_ref(const char *s, Pb__FileRef **ret, struct sw_error *err)
 
 static int parse_network_field(void *arg, const char *key, const char *value, struct sw_error *err)
 {
-	Pb__NetworkUse *network = arg;
+	Pb__NetworkAttachment *network = arg;
 
 	if (value == NULL)
 		return sw_fail(err, SW_EINVAL, "option '%s' needs a value", key);
@@ -94,12 +94,12 @@ static int parse_network_field(void *arg, const char *key, const char *value, st
 	return 0;
 }
 
-int spec_parse_network(const char *s, Pb__NetworkUse **ret, struct sw_error *err)
+int spec_parse_network(const char *s, Pb__NetworkAttachment **ret, struct sw_error *err)
 {
-	Pb__NetworkUse empty = PB__NETWORK_USE__INIT, *network;
+	Pb__NetworkAttachment empty = PB__NETWORK_ATTACHMENT__INIT, *network;
 	int rc = 0;
 
-	network = (Pb__NetworkUse *)msg_clone(&empty.base);
+	network = (Pb__NetworkAttachment *)msg_clone(&empty.base);
 	if (strchr(s, '=') == NULL)
 		msg_set_str(&network->name, s);
 	else

@@ -57,7 +57,7 @@ static json_t *prepare_and_stat(struct request *r, struct copy *c)
 	c->first_message.part_case = PB__COPY_REQUEST__PART_START;
 	c->first_message.start = &c->start;
 	pb__copy_start__init(&c->start);
-	c->start.at = &c->container.location;
+	c->start.location = &c->container.location;
 	c->start.path = request_param(r, "path");
 	c->start.stat = true;
 	if ((reply = ask(r, c->method, &c->first_message)) == NULL)

@@ -229,7 +229,7 @@ const Pb__InfoReply *ask_host_info(struct request *r, bool with_description)
 {
 	Pb__InfoRequest message = PB__INFO_REQUEST__INIT;
 
-	message.describe = with_description;
+	message.detailed = with_description;
 	return ask(r, METHOD_Info, &message);
 }
 

@@ -106,7 +106,7 @@ static int build_from_folder(struct builder *b, const char *dir, struct sw_error
 	if (build_read_inputs(&b->build, dir, dockerfile_path, err) != 0 ||
 	    client_new(&(struct client_options){.run_dir = b->dockerd->run_dir}, &client, err) != 0)
 		return err->code;
-	msg_set_str(&b->build.start->file, b->dockerfile);
+	msg_set_str(&b->build.start->dockerfile_path, b->dockerfile);
 	rc = build_run_with_observer(client, &b->build, &observer, &b->image, err);
 	client_free(client);
 	return rc;
@@ -278,7 +278,7 @@ static void read_registry_logins(const struct request *r, Pb__BuildStart *start)
 		login = msg_new(&pb__registry_spec__descriptor);
 		login->name = image_host_from_registry_url(address);
 		login->auth = take_ptr(&auth);
-		msg_add(&start->logins, &start->n_logins, login);
+		msg_add(&start->credentials, &start->n_credentials, login);
 	}
 }
 

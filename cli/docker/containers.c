@@ -20,7 +20,7 @@ static const Pb__ContainersReply *ask_containers(struct request *r, const char *
 	const Pb__ContainersReply *page;
 
 	message.ref = (char *)ref;
-	message.after = after_task_id;
+	message.after_id = after_task_id;
 	if ((page = ask(r, METHOD_Containers, &message)) != NULL)
 		r->view.networks =
 			(struct objects){(ProtobufCMessage **)page->networks, page->n_networks};
@@ -69,7 +69,7 @@ static Pb__ContainerState state_from_task(const Pb__Task *t)
 {
 	if (task_has_ended(t))
 		return PB__CONTAINER_STATE__CONTAINER_EXITED;
-	if (t->down) /* waiting to be restarted */
+	if (t->restarting) /* waiting to be restarted */
 		return PB__CONTAINER_STATE__CONTAINER_RESTARTING;
 	return t->state >= PB__TASK_STATE__TASK_STARTING ? PB__CONTAINER_STATE__CONTAINER_RUNNING
 							 : PB__CONTAINER_STATE__CONTAINER_CREATED;

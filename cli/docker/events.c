@@ -196,12 +196,12 @@ void events_follow(struct request *r)
 	state.follow_cluster = ask_is_manager(r) && !only_containers;
 	if (!request_ok(r))
 		return;
-	message.past = *request_param(r, "since") != 0 || state.until_ms != 0;
+	message.include_past = *request_param(r, "since") != 0 || state.until_ms != 0;
 	/*
 	 * With `until` but no `since`, all past events are needed. message.past is then 1, so the
 	 * watch starts 1 ms after the epoch.
 	 */
-	state.resume_from_ms = state.since_ms ?: message.past;
+	state.resume_from_ms = state.since_ms ?: message.include_past;
 	state.unsynced_streams = 1U << AGENT_STREAM | (unsigned)state.follow_cluster
 							      << MANAGER_STREAM;
 	r->state = sw_memdup(&state, sizeof state);

@@ -134,7 +134,7 @@ void exec_create(struct request *r)
 		return;
 	}
 	evict_old_execs(r->dockerd);
-	start->at = msg_clone(&found.location.base);
+	start->location = msg_clone(&found.location.base);
 	e = sw_new(struct exec);
 	e->start = take_ptr(&start);
 	e->bytes = sizeof *e + msg_heap_size(&e->start->base);
@@ -160,7 +160,7 @@ void exec_inspect(struct request *r)
 	for (size_t i = 1; i < e->start->n_command; i++)
 		json_array_append_new(args, json_string(e->start->command[i]));
 	json = json_pack("{sssssbsbsbsbsi}", "ID", e->id, "ContainerID",
-			 container_id(e->start->at->task_id).s, "Running",
+			 container_id(e->start->location->task_id).s, "Running",
 			 e->running_request != NULL, "OpenStdin", e->start->input, "OpenStdout",
 			 e->attach_stdout, "OpenStderr", e->attach_stderr, "Pid", 0);
 	map_set(json, "ExitCode",
@@ -199,7 +199,7 @@ static void exec_on_message(struct request *r, const ProtobufCMessage *message)
 	send_output(r, m, e->attach_stdout, e->attach_stderr);
 	if (!m->ended)
 		return;
-	e->exit_code = m->code;
+	e->exit_code = m->exit_code;
 	if (*m->reason != 0 && e->start->detach) {
 		sw_fail(&r->err, SW_EINVAL, "%s", m->reason);
 		reply_end(r, &r->err);
@@ -284,7 +284,7 @@ void exec_attach(struct request *r)
 	bool replay_logs = request_flag(r, "logs") &&
 			   found.info->state != PB__CONTAINER_STATE__CONTAINER_CREATED;
 
-	start.at = &found.location;
+	start.location = &found.location;
 	start.input = request_flag(r, "stdin");
 	if (!request_flag(r, "stream") || (replay_logs && !start.input)) {
 		reply_hijack(r, spec->tty);

@@ -202,7 +202,7 @@ void images_prune_cache(struct request *r)
 	int64_t cutoff_ms = prune_cutoff_ms(r);
 	const Pb__ImagePruneReply *reply;
 
-	req.build = true; /* prune the build cache */
+	req.build_cache = true; /* prune the build cache */
 	req.keep_bytes = (uint64_t)request_number(r, "keep-storage", 0);
 	req.before_ms = cutoff_ms != INT64_MAX ? cutoff_ms : 0;
 	if ((reply = ask_with_timeout(r, METHOD_ImagePrune, &req, 0 /* no timeout */)) != NULL)

@@ -103,7 +103,7 @@ static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_ve
 	Pb__LogsRequest req = PB__LOGS_REQUEST__INIT;
 
 	req.ref = ref.s;
-	req.seen = seen_version;
+	req.min_index = seen_version;
 	req.follow = follow;
 	req.until_end = until_task_ends;
 	req.tail = options->tail;

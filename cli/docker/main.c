@@ -77,7 +77,7 @@ static void fetch_containers(struct program *p, uint64_t after_task_id)
 {
 	Pb__ContainersRequest req = PB__CONTAINERS_REQUEST__INIT;
 
-	req.after = after_task_id;
+	req.after_id = after_task_id;
 	rpc_unary(p->dockerd.agent, &cli_methods[METHOD_Containers], &req.base, AGENT_TIMEOUT_MS,
 		  program_on_containers_page, p);
 }

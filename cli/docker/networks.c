@@ -20,7 +20,7 @@ static json_t *networks_by_name(struct request *r)
 
 	if (host == NULL)
 		return NULL;
-	req.after = UINT64_MAX; /* skips all containers; only the networks are needed */
+	req.after_id = UINT64_MAX; /* skips all containers; only the networks are needed */
 	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER)
 		list = ask_list(r, PB__KIND__KIND_NETWORK, 0);
 	else if ((page = ask(r, METHOD_Containers, &req)) != NULL)

@@ -42,7 +42,7 @@ void nodes_update(struct request *r)
 		return;
 	/* A drain timeout applies to one drain only, so clear it when the availability changes. */
 	if (req->spec->availability != n->spec->availability)
-		req->spec->drain_ms = 0;
+		req->spec->drain_timeout_ms = 0;
 	msg_set_str(&req->ref, r->name_in_path);
 	req->version = request_object_version(r);
 	ask(r, METHOD_NodeUpdate, req);

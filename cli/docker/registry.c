@@ -71,7 +71,7 @@ void registry_resolve(struct request *r)
 	req.n_images = 1;
 	if ((reply = ask(r, METHOD_ImageResolve, &req)) == NULL)
 		return;
-	at_sign = reply->n_images == 1 ? strchr(reply->images[0]->pinned, '@') : NULL;
+	at_sign = reply->n_images == 1 ? strchr(reply->images[0]->pinned_name, '@') : NULL;
 	if (at_sign == NULL)
 		sw_fail(&r->err, SW_ENOTFOUND, "%s: %s", r->name_in_path,
 			reply->n_images == 1 ? reply->images[0]->error

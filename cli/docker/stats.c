@@ -65,8 +65,8 @@ static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usag
 	map_set(j, "blkio_stats.io_service_bytes_recursive", json_array());
 	if (usage->own_network)
 		map_set(j, "networks.eth0",
-			json_pack("{sIsI}", "rx_bytes", (json_int_t)usage->received, "tx_bytes",
-				  (json_int_t)usage->sent));
+			json_pack("{sIsI}", "rx_bytes", (json_int_t)usage->bytes_received,
+				  "tx_bytes", (json_int_t)usage->bytes_sent));
 	*previous = now;
 	return j;
 }

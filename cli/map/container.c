@@ -181,7 +181,7 @@ static json_t *empty_endpoint_json(const char *network_id)
 			 "", "IPPrefixLen", 0, "Gateway", "", "MacAddress", "");
 }
 
-static json_t *endpoint_json(const Pb__NetworkUse *attachment, const Pb__Task *t,
+static json_t *endpoint_json(const Pb__NetworkAttachment *attachment, const Pb__Task *t,
 			     const struct docker_view *view)
 {
 	const Pb__Network *n = cmd_find_by_id(&view->networks, attachment->network_id);
@@ -191,7 +191,7 @@ static json_t *endpoint_json(const Pb__NetworkUse *attachment, const Pb__Task *t
 		if (t->networks[i]->network_id != n->id)
 			continue;
 		map_set(j, "IPAddress", map_address(t->networks[i]->address, 0));
-		map_set(j, "IPPrefixLen", json_integer(n->prefix));
+		map_set(j, "IPPrefixLen", json_integer(n->prefix_len));
 		map_set(j, "Gateway", map_address(n->gateway, 0));
 	}
 	for (size_t i = 0; i < attachment->n_aliases; i++)
@@ -227,7 +227,7 @@ static json_t *state_json(const Pb__Container *c, const struct docker_view *view
 	     restarting = c->state == PB__CONTAINER_STATE__CONTAINER_RESTARTING;
 	json_t *j = json_pack("{sssbsbsbsbsb}", "Status", words_lookup(state_names, c->state),
 			      "Running", running || restarting, "Paused", false, "Restarting",
-			      restarting, "OOMKilled", c->oom, "Dead", false);
+			      restarting, "OOMKilled", c->oom_killed, "Dead", false);
 
 	map_set(j, "Pid", json_integer(c->pid));
 	map_set(j, "ExitCode", json_integer(running ? 0 : c->status->exit_code));

@@ -73,7 +73,7 @@ int docker_read_cluster(const json_t *j, Pb__Cluster *cluster, struct sw_error *
 /** Returns the node's state as a value of Docker's LocalNodeState, such as "active". */
 const char *docker_node_state(const Pb__InfoReply *host);
 /**
- * Builds the response to GET /version. `host` must come from an InfoRequest with `describe` set.
+ * Builds the response to GET /version. `host` must come from an InfoRequest with `detailed` set.
  */
 json_t *docker_version_json(const Pb__InfoReply *host);
 /** Builds the response to GET /info. `n_nodes` is 0 if the view has no cluster. */
@@ -92,8 +92,8 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 				 const struct docker_view *view);
 
 /**
- * Adds the container to `network` (from docker_network_json) if the container is running and attached to
- * that network.
+ * Adds the container to `network` (from docker_network_json) if the container is running and
+ * attached to that network.
  */
 void docker_network_add_container(json_t *network, const Pb__Container *c,
 				  const struct docker_view *view);

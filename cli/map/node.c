@@ -298,9 +298,10 @@ json_t *docker_info_json(const Pb__InfoReply *host, size_t n_images, size_t n_no
 	map_set_text(j, "Name", desc->hostname);
 	map_set(j, "Labels", labels);
 	map_set(j, "Containers", json_integer(host->containers));
-	map_set(j, "ContainersRunning", json_integer(host->running));
+	map_set(j, "ContainersRunning", json_integer(host->running_tasks));
 	map_set(j, "ContainersPaused", json_integer(0));
-	map_set(j, "ContainersStopped", json_integer((json_int_t)host->containers - host->running));
+	map_set(j, "ContainersStopped",
+		json_integer((json_int_t)host->containers - host->running_tasks));
 	map_set(j, "Images", json_integer((json_int_t)n_images));
 	map_set(j, "NCPU",
 		json_integer((json_int_t)((desc->resources->nano_cpus + 999999999) / 1000000000)));
@@ -316,7 +317,7 @@ json_t *docker_info_json(const Pb__InfoReply *host, size_t n_images, size_t n_no
 	map_set(j, "RegistryConfig",
 		json_pack("{s{}s[]s[]}", "IndexConfigs", "InsecureRegistryCIDRs", "Mirrors"));
 	map_set(j, "Warnings",
-		*desc->trouble != 0 ? json_pack("[s+]", "WARNING: ", desc->trouble) : json_array());
+		*desc->problem != 0 ? json_pack("[s+]", "WARNING: ", desc->problem) : json_array());
 	map_set(j, "Swarm", swarm_info(host, n_nodes, view));
 	return j;
 }

@@ -71,9 +71,9 @@ static void write_network(json_t *j, const void *message, const struct docker_vi
 	map_set(j, "EnableIPv4", json_true());
 	map_set_text(j, "IPAM.Driver", "default");
 	map_set(j, "IPAM.Options", json_object());
-	if (n->prefix != 0)
+	if (n->prefix_len != 0)
 		map_set(j, "IPAM.Config",
-			json_pack("[{soso}]", "Subnet", map_address(n->subnet, n->prefix),
+			json_pack("[{soso}]", "Subnet", map_address(n->subnet, n->prefix_len),
 				  "Gateway", map_address(n->gateway, 0)));
 	map_set(j, "Containers", json_object());
 	if (view->include_unset) /* --format templates may use .ID, the field's name in Go */
@@ -85,7 +85,7 @@ static const struct map_row network_rows[] = {
 	{"Created", "created_ms", MAP_ALWAYS_WRITE},
 	{NULL, "spec"},
 	{NULL, "subnet"},
-	{NULL, "prefix"},
+	{NULL, "prefix_len"},
 	{NULL, "gateway"},
 	{0},
 };

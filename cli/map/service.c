@@ -193,7 +193,7 @@ static const Pb__Network *network_if_allocated(const Pb__TaskNetwork *attachment
 {
 	const Pb__Network *n = cmd_find_by_id(&view->networks, attachment->network_id);
 
-	return n != NULL && n->prefix != 0 && attachment->address != 0 ? n : NULL;
+	return n != NULL && n->prefix_len != 0 && attachment->address != 0 ? n : NULL;
 }
 
 static void write_job_status(json_t *j, const Pb__Service *s)
@@ -225,7 +225,7 @@ static void write_service(json_t *j, const void *message, const struct docker_vi
 		if (n != NULL)
 			json_array_append_new(
 				vips, json_pack("{ssso}", "NetworkID", sw_id(n->id).s, "Addr",
-						map_address(s->vips[i]->address, n->prefix)));
+						map_address(s->vips[i]->address, n->prefix_len)));
 	}
 	map_set(j, "Endpoint.Spec", json_incref(map_get(j, "Spec.EndpointSpec")));
 	map_set(j, "Endpoint.VirtualIPs", vips);
@@ -270,12 +270,12 @@ static void write_status(json_t *j, const Pb__Task *t, const struct docker_view 
 	 * Proxies send requests to any task that is "running", so a task whose container is down
 	 * and awaiting a restart is reported as "starting".
 	 */
-	const char *state = t->down ? "starting" : task_state_of(t->state)->name;
+	const char *state = t->restarting ? "starting" : task_state_of(t->state)->name;
 	/*
 	 * Only real problems go in Status.Err, because Docker's CLI shows it instead of the
 	 * progress bar.
 	 */
-	bool has_error = task_state_of(t->state)->failed || t->down ||
+	bool has_error = task_state_of(t->state)->failed || t->restarting ||
 			 t->state == PB__TASK_STATE__TASK_PENDING;
 
 	map_set(j, "Status.Timestamp", map_time(t->state_ms != 0 ? t->state_ms : t->created_ms));
@@ -325,7 +325,7 @@ static json_t *attachments_json(const Pb__Task *t, const struct docker_view *vie
 					  "Spec", "Name", n->spec->name, "Labels",
 					  cmd_labels_to_json(n->spec->labels, n->spec->n_labels),
 					  "Addresses",
-					  map_address(t->networks[i]->address, n->prefix)));
+					  map_address(t->networks[i]->address, n->prefix_len)));
 	}
 	return list;
 }
@@ -340,7 +340,7 @@ static void write_task(json_t *j, const void *message, const struct docker_view 
 		revision != NULL && revision->task != NULL
 			? map_write(&map_task_spec, revision->task, view)
 			: json_pack("{s{}}", "ContainerSpec"));
-	if (t->run != 0 && t->slot != 0) /* a job's task; Docker numbers its slots from 0 */
+	if (t->job_run != 0 && t->slot != 0) /* a job's task; Docker numbers its slots from 0 */
 		map_set(j, "Slot", json_integer(t->slot - 1));
 	write_status(j, t, view);
 	map_set(j, "Status.PortStatus.Ports", host_ports(t, revision, view));
@@ -353,8 +353,8 @@ static const struct map_row task_rows[] = {
 	{"ServiceID", "service_id"},
 	{"Slot", "slot"},
 	{"NodeID", "node_id"},
-	{"GenericResources", "claims", .map = &map_generic_resource},
-	{"JobIteration.Index", "run"},
+	{"GenericResources", "generic_resources", .map = &map_generic_resource},
+	{"JobIteration.Index", "job_run"},
 	{NULL, "desired"},
 	{NULL, "state"},
 	{NULL, "state_ms"},

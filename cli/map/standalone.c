@@ -340,11 +340,11 @@ static int add_network(Pb__ServiceSpec *s, const char *name, const json_t *setti
 		       struct sw_error *err)
 {
 	static char *const default_networks[] = {"", "default", "bridge", NULL};
-	Pb__NetworkUse *attachment;
+	Pb__NetworkAttachment *attachment;
 
 	if (sw_strv_has(default_networks, name))
 		return 0;
-	attachment = msg_new(&pb__network_use__descriptor);
+	attachment = msg_new(&pb__network_attachment__descriptor);
 	msg_set_str(&attachment->name, name);
 	msg_add(&s->task->networks, &s->task->n_networks, attachment);
 	/* The container's name must resolve even if the service's name differs (see read_name). */

@@ -313,7 +313,7 @@ static const struct map log_driver_map = {log_driver_rows};
  */
 static int read_network_attachment(const json_t *j, void *message, struct sw_error *err)
 {
-	msg_set_str(&((Pb__NetworkUse *)message)->name, map_get_text(j, "Target"));
+	msg_set_str(&((Pb__NetworkAttachment *)message)->name, map_get_text(j, "Target"));
 	return map_check_type(j, "Target", JSON_STRING, err);
 }
 

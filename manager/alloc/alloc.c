@@ -103,7 +103,7 @@ static void allocator_network_changed(struct allocator *a, const Pb__Network *ol
 		return;
 	if (new->vni != 0)
 		omap_set(&a->vnis, omap_id(new->vni), a);
-	if (new->prefix != 0) {
+	if (new->prefix_len != 0) {
 		omap_remove(&a->waiting_networks, omap_id(new->id));
 		pool_ensure(a, new->id);
 		/*
@@ -111,7 +111,7 @@ static void allocator_network_changed(struct allocator *a, const Pb__Network *ol
 		 * services have not changed, so allocator_service_changed will not run for them,
 		 * and their claims must be reserved here.
 		 */
-		if (old != NULL && old->prefix == 0 && has_explicit_subnet(new->spec))
+		if (old != NULL && old->prefix_len == 0 && has_explicit_subnet(new->spec))
 			allocator_reserve_claims(a, NULL, new->id);
 		a->should_retry_tasks = true;
 	} else if (network_uses_subnet(new->spec)) {
@@ -213,7 +213,7 @@ static void allocate_network(struct allocator *a, struct store_tx *tx, uint64_t 
 	uint32_t subnet;
 	unsigned prefix;
 
-	if (old == NULL || old->prefix != 0 || !network_uses_subnet(old->spec))
+	if (old == NULL || old->prefix_len != 0 || !network_uses_subnet(old->spec))
 		return;
 	ipam = old->spec->n_ipam > 0 ? old->spec->ipam[0] : NULL;
 	if (ipam != NULL && ipam->subnet[0] != 0) {
@@ -224,7 +224,7 @@ static void allocate_network(struct allocator *a, struct store_tx *tx, uint64_t 
 	}
 	n = store_tx_edit(tx, PB__KIND__KIND_NETWORK, id);
 	n->subnet = subnet;
-	n->prefix = prefix;
+	n->prefix_len = prefix;
 	n->gateway = subnet + 1;
 	if (ipam != NULL && inet_pton(AF_INET, ipam->gateway, &gateway) == 1)
 		n->gateway = ntohl(gateway.s_addr);
@@ -261,7 +261,7 @@ static void allocate_node_number(struct allocator *a, struct store_tx *tx, uint6
  * free address if there is no claim. On failure, returns 0 and sets `err`.
  */
 static uint32_t allocate_task_address(struct allocator *a, const Pb__Network *n,
-				      const Pb__NetworkUse *use, const Pb__Task *t,
+				      const Pb__NetworkAttachment *use, const Pb__Task *t,
 				      struct sw_error *err)
 {
 	struct pool *p = pool_get(a, n->id);

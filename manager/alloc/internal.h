@@ -83,7 +83,7 @@ void allocator_reserve_claims(struct allocator *a, const struct store_tx *tx, ui
 /** Whether the service should have a virtual IP in the network. */
 bool allocator_needs_vip(const Pb__Service *s, uint64_t network_id);
 /** The address claimed for a slot, or 0 if any address will do. */
-uint32_t allocator_claimed_address(const Pb__NetworkUse *use, uint32_t slot);
+uint32_t allocator_claimed_address(const Pb__NetworkAttachment *use, uint32_t slot);
 
 /** Chooses a free subnet from the cluster's address pools. Returns SW_EFULL if there is none. */
 int subnet_choose(const struct allocator *a, const struct store_tx *tx, uint32_t *ret_subnet,

@@ -97,7 +97,7 @@ static bool vips_need_update(const struct store *store, const struct store_tx *t
 
 /* ---- resources in use ---- */
 
-uint32_t allocator_claimed_address(const Pb__NetworkUse *use, uint32_t slot)
+uint32_t allocator_claimed_address(const Pb__NetworkAttachment *use, uint32_t slot)
 {
 	struct in_addr in;
 
@@ -478,7 +478,7 @@ static const Pb__ServiceSpec *find_address_conflict(struct omap *claims, const P
 						    uint32_t *ret_address)
 {
 	for (size_t i = 0; s->task != NULL && i < s->task->n_networks; i++) {
-		const Pb__NetworkUse *use = s->task->networks[i];
+		const Pb__NetworkAttachment *use = s->task->networks[i];
 
 		for (uint32_t slot = 1;
 		     allocator_claimed_address(use, 1) != 0 && slot <= n_claims(s); slot++) {
@@ -544,7 +544,8 @@ static const Pb__Service *find_claimant(const struct allocator *a, uint64_t serv
 }
 
 static int check_claim(const struct allocator *a, const struct store_tx *tx, uint64_t service_id,
-		       const Pb__ServiceSpec *spec, const Pb__NetworkUse *use, struct sw_error *err)
+		       const Pb__ServiceSpec *spec, const Pb__NetworkAttachment *use,
+		       struct sw_error *err)
 {
 	const Pb__Network *n = store_tx_get(tx, PB__KIND__KIND_NETWORK, use->network_id);
 	const Pb__IpamConfig *ipam = n != NULL && n->spec->n_ipam > 0 ? n->spec->ipam[0] : NULL;

@@ -21,11 +21,11 @@ bool network_uses_subnet(const Pb__NetworkSpec *spec)
  */
 static bool get_subnet(const Pb__Network *n, uint32_t *ret_subnet, unsigned *ret_prefix)
 {
-	if (n->prefix == 0)
+	if (n->prefix_len == 0)
 		return n->spec->n_ipam > 0 && !sw_is_empty(n->spec->ipam[0]->subnet) &&
 		       cidr_parse(n->spec->ipam[0]->subnet, ret_subnet, ret_prefix, NULL) == 0;
 	*ret_subnet = n->subnet;
-	*ret_prefix = n->prefix;
+	*ret_prefix = n->prefix_len;
 	return true;
 }
 
@@ -57,8 +57,8 @@ static bool overlaps_subnet_assigned_in_tx(const struct store_tx *tx, uint32_t s
 	while (store_tx_next_edit(tx, PB__KIND__KIND_NETWORK, &it, &id, &object)) {
 		const Pb__Network *n = (const Pb__Network *)object;
 
-		if (n != NULL && n->prefix != 0 &&
-		    cidr_overlaps(subnet, prefix, n->subnet, n->prefix))
+		if (n != NULL && n->prefix_len != 0 &&
+		    cidr_overlaps(subnet, prefix, n->subnet, n->prefix_len))
 			return true;
 	}
 	return false;
@@ -286,8 +286,8 @@ struct pool *pool_ensure(struct allocator *a, uint64_t network_id)
 	struct pool *p = pool_get(a, network_id);
 	const Pb__Network *n = p == NULL ? store_network(a->store, network_id) : NULL;
 
-	return n != NULL && n->prefix != 0
-		       ? pool_add(a, network_id, n->subnet, n->prefix, n->gateway)
+	return n != NULL && n->prefix_len != 0
+		       ? pool_add(a, network_id, n->subnet, n->prefix_len, n->gateway)
 		       : p;
 }
 

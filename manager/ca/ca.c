@@ -67,7 +67,7 @@ static void admit_manager(const struct store *store, struct rpc_peer *peer)
 
 	if (n != NULL && access_role(n) == PB__NODE_ROLE__MANAGER)
 		return;
-	if (n == NULL || peer->issued_ms > n->manager_cert_ms)
+	if (n == NULL || peer->issued_ms > n->manager_cert_signed_ms)
 		peer->unconfirmed = true;
 	else
 		peer->role = RPC_ROLE_WORKER;
@@ -168,8 +168,9 @@ static int check_token(struct ca *c, const char *token, Pb__NodeRole *ret_role,
  */
 static bool has_latest_cert_key(const Pb__Node *n, const struct pki_subject *subject)
 {
-	return n != NULL && n->cert_key.len == sizeof subject->key_digest &&
-	       memcmp(n->cert_key.data, subject->key_digest, sizeof subject->key_digest) == 0;
+	return n != NULL && n->cert_key_digest.len == sizeof subject->key_digest &&
+	       memcmp(n->cert_key_digest.data, subject->key_digest, sizeof subject->key_digest) ==
+		       0;
 }
 
 /*
@@ -209,7 +210,7 @@ static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req,
 	if (n == NULL)
 		return sw_fail(err, SW_EREVOKED, "node %s was removed from the cluster",
 			       subject.cn);
-	if (!key_matches && subject.issued_ms < n->cert_ms)
+	if (!key_matches && subject.issued_ms < n->cert_signed_ms)
 		return sw_fail(err, SW_EAUTH,
 			       "the expired certificate of node %s is not its latest one: remove "
 			       "the node and have it rejoin the cluster",
@@ -262,7 +263,7 @@ static int identify_node(struct ca *c, struct store_tx *tx, const struct rpc_pee
 }
 
 /*
- * Sets *ret_cert to the new certificate, followed by `ca_bridges`: the cross-signed roots with
+ * Sets *ret_cert to the new certificate, followed by `cross_certs`: the cross-signed roots with
  * which a peer that still trusts an earlier root CA can verify it.
  */
 static int sign_certificate(struct ca *c, const Pb__IssueRequest *req, uint64_t node_id,
@@ -279,8 +280,8 @@ static int sign_certificate(struct ca *c, const Pb__IssueRequest *req, uint64_t 
 
 	pki_free_secret(ca_key);
 	if (rc == 0)
-		*ret_cert = sw_asprintf("%s%.*s", cert, (int)cluster->ca_bridges.len,
-					(const char *)cluster->ca_bridges.data);
+		*ret_cert = sw_asprintf("%s%.*s", cert, (int)cluster->cross_certs.len,
+					(const char *)cluster->cross_certs.data);
 	return rc;
 }
 
@@ -315,19 +316,19 @@ static void issuance_on_end(struct rpc_stream *s, const struct sw_error *status,
 static const struct rpc_stream_ops issuance_ops = {.on_end = issuance_on_end};
 
 /*
- * The node's manager_cert_ms field lets admit_manager tell a newly promoted manager from a demoted
- * one, even when this manager's state is stale.
+ * The node's manager_cert_signed_ms field lets admit_manager tell a newly promoted manager from a
+ * demoted one, even when this manager's state is stale.
  */
 void ca_record_cert(Pb__Node *n, const struct pki_subject *cert, uint32_t ca_number)
 {
-	n->cert_ms = cert->issued_ms;
+	n->cert_signed_ms = cert->issued_ms;
 	if (sw_streq(cert->ou, PKI_OU_MANAGER))
-		n->manager_cert_ms = cert->issued_ms;
+		n->manager_cert_signed_ms = cert->issued_ms;
 	n->cert_expires_ms = cert->not_after_ms;
 	n->ca_number = ca_number;
-	free(n->cert_key.data);
-	n->cert_key = (ProtobufCBinaryData){sizeof cert->key_digest,
-					    sw_memdup(cert->key_digest, sizeof cert->key_digest)};
+	free(n->cert_key_digest.data);
+	n->cert_key_digest = (ProtobufCBinaryData){
+		sizeof cert->key_digest, sw_memdup(cert->key_digest, sizeof cert->key_digest)};
 }
 
 /* Signs the certificate, records it in `tx`, and fills in the reply. */

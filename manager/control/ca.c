@@ -9,11 +9,11 @@
 #include <string.h>
 
 /*
- * A bridge is a copy of the new CA's certificate, cross-signed by the former CA. It lets nodes that
- * trust only the former CA accept the new one. A node that was offline for more than MAX_BRIDGES
- * rotations has to join again.
+ * A cross-certificate is a copy of the new CA's certificate, cross-signed by the former CA. It lets
+ * nodes that trust only the former CA accept the new one. A node that was offline for more than
+ * MAX_CROSS_CERTS rotations has to join again.
  */
-enum { MAX_BRIDGES = 3 };
+enum { MAX_CROSS_CERTS = 3 };
 
 static char *copy_as_string(const ProtobufCBinaryData *b)
 {
@@ -29,19 +29,19 @@ static void wipe_and_replace(ProtobufCBinaryData *b, char *owned_text)
 	*b = (ProtobufCBinaryData){strlen(owned_text), (uint8_t *)owned_text};
 }
 
-/* Prepends a bridge certificate to the existing bridges, and keeps the newest MAX_BRIDGES. */
-static char *add_bridge(const char *bridge, const ProtobufCBinaryData *old_bridges)
+/* Prepends a cross-certificate to the existing ones, and keeps the newest MAX_CROSS_CERTS. */
+static char *add_cross_cert(const char *cross_cert, const ProtobufCBinaryData *old_cross_certs)
 {
 	static const char pem_end[] = "-----END CERTIFICATE-----\n";
-	char *bridges = sw_asprintf("%s%.*s", bridge, (int)old_bridges->len,
-				    (const char *)old_bridges->data);
-	char *cursor = bridges;
+	char *cross_certs = sw_asprintf("%s%.*s", cross_cert, (int)old_cross_certs->len,
+					(const char *)old_cross_certs->data);
+	char *cursor = cross_certs;
 
-	for (int i = 0; i < MAX_BRIDGES && (cursor = strstr(cursor, pem_end)) != NULL; i++)
+	for (int i = 0; i < MAX_CROSS_CERTS && (cursor = strstr(cursor, pem_end)) != NULL; i++)
 		cursor += strlen(pem_end);
 	if (cursor != NULL)
 		*cursor = 0;
-	return bridges;
+	return cross_certs;
 }
 
 /*
@@ -80,7 +80,7 @@ int ctl_build_ca_rotate(struct control *c, struct store_tx *tx, const ProtobufCM
 {
 	const Pb__Cluster *old = store_cluster(c->env.store);
 	sw_autofree char *former_cert = NULL;
-	sw_autofree char *bridge = NULL;
+	sw_autofree char *cross_cert = NULL;
 	char *former_key, *cert = NULL, *key = NULL;
 	Pb__Cluster *edited;
 	int rc;
@@ -93,7 +93,7 @@ int ctl_build_ca_rotate(struct control *c, struct store_tx *tx, const ProtobufCM
 		return rc;
 	former_cert = copy_as_string(&old->ca_cert);
 	former_key = copy_as_string(&old->ca_key);
-	rc = pki_cross_sign(cert, former_cert, former_key, &bridge, err);
+	rc = pki_cross_sign(cert, former_cert, former_key, &cross_cert, err);
 	pki_free_secret(former_key);
 	if (rc != 0) {
 		free(cert);
@@ -104,7 +104,7 @@ int ctl_build_ca_rotate(struct control *c, struct store_tx *tx, const ProtobufCM
 	wipe_and_replace(&edited->ca_cert, cert);
 	wipe_and_replace(&edited->ca_key, key);
 	wipe_and_replace(&edited->former_ca, take_ptr(&former_cert));
-	wipe_and_replace(&edited->ca_bridges, add_bridge(bridge, &old->ca_bridges));
+	wipe_and_replace(&edited->cross_certs, add_cross_cert(cross_cert, &old->cross_certs));
 	edited->ca_number++;
 	((Pb__IdReply *)reply)->id = old->id;
 	return 0;

@@ -32,13 +32,13 @@ static int check_webhook(const Pb__Cluster *c, size_t index, struct sw_error *er
 			       w->url);
 	if (cluster_find_webhook(c, w->url) != index)
 		return sw_fail(err, SW_EINVAL, "webhook \"%.200s\" is listed twice", w->url);
-	/* `only` lists the events to post. An empty list means all events. */
-	if (w->n_only > MAX_WEBHOOK_EVENTS)
+	/* An empty list means all events. */
+	if (w->n_events > MAX_WEBHOOK_EVENTS)
 		return sw_fail(err, SW_EINVAL,
-			       "too many events for one webhook (%zu): the limit is %d", w->n_only,
-			       MAX_WEBHOOK_EVENTS);
-	for (size_t i = 0; rc == 0 && i < w->n_only; i++)
-		rc = events_check_name(w->only[i], err);
+			       "too many events for one webhook (%zu): the limit is %d",
+			       w->n_events, MAX_WEBHOOK_EVENTS);
+	for (size_t i = 0; rc == 0 && i < w->n_events; i++)
+		rc = events_check_name(w->events[i], err);
 	return rc;
 }
 
@@ -91,9 +91,10 @@ static void copy_settings(Pb__Cluster *to, const Pb__Cluster *from)
 }
 
 /* Returns the longest lifetime of any node certificate issued so far. */
-uint64_t ctl_longest_cert_ms(const Pb__Cluster *c)
+uint64_t ctl_longest_cert_lifetime_ms(const Pb__Cluster *c)
 {
-	return c->longest_cert_ms > c->node_cert_ms ? c->longest_cert_ms : c->node_cert_ms;
+	return c->longest_cert_lifetime_ms > c->node_cert_ms ? c->longest_cert_lifetime_ms
+							     : c->node_cert_ms;
 }
 
 /*
@@ -161,14 +162,14 @@ int ctl_build_cluster_update(struct control *c, struct store_tx *tx, const Proto
 		return 0;
 	edited = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, old->id);
 	edited->spec_version = old->version + 1;
-	edited->longest_cert_ms = ctl_longest_cert_ms(old);
+	edited->longest_cert_lifetime_ms = ctl_longest_cert_lifetime_ms(old);
 	copy_settings(edited, requested);
 	if (edited->autolock != old->autolock)
 		replace_or_clear_unlock_key(edited);
 	/* A new webhook gets no past events: all events up to now count as delivered. */
 	for (size_t i = 0; i < edited->n_webhooks; i++)
-		if (edited->webhooks[i]->delivered == 0)
-			edited->webhooks[i]->delivered = store_index(c->env.store);
+		if (edited->webhooks[i]->delivered_index == 0)
+			edited->webhooks[i]->delivered_index = store_index(c->env.store);
 	return 0;
 }
 

@@ -34,7 +34,7 @@ static const char *disk_full_reason(const struct store *s)
 		n_managers++;
 		if (n->description != NULL && n->description->disk_full) {
 			n_full++;
-			reason = n->description->trouble;
+			reason = n->description->problem;
 		}
 	}
 	return 2 * n_full >= n_managers ? reason : NULL;

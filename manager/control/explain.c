@@ -66,7 +66,8 @@ static Pb__ExplainRefusal *find_or_add_refusal(Pb__ExplainTask *task,
 			return task->refusals[i];
 	refusal = msg_new(&pb__explain_refusal__descriptor);
 	refusal->reason = sw_strdup(result->reason);
-	refusal->wanted = result->requested != NULL ? msg_clone(&result->requested->base) : NULL;
+	refusal->reservation =
+		result->requested != NULL ? msg_clone(&result->requested->base) : NULL;
 	refusal->nodes = sw_new_n(Pb__ExplainNode *, NODES_PER_REASON + 1);
 	msg_add(&task->refusals, &task->n_refusals, refusal);
 	return refusal;
@@ -88,7 +89,7 @@ static void add_rejected_node(void *arg, const struct sched_node_result *result)
 	n->free_memory = result->free_memory;
 	refusal->count++;
 	for (position = refusal->n_nodes++;
-	     position > 0 && ranks_before(refusal->wanted, n, refusal->nodes[position - 1]);
+	     position > 0 && ranks_before(refusal->reservation, n, refusal->nodes[position - 1]);
 	     position--)
 		refusal->nodes[position] = refusal->nodes[position - 1];
 	refusal->nodes[position] = n;
@@ -131,7 +132,7 @@ static const char *wait_reason(const struct store *store, const Pb__Task *t)
 		return "its first successful health check";
 	if (t->state < PB__TASK_STATE__TASK_RUNNING)
 		return "its node's agent";
-	if (t->down) /* its container has exited and will be restarted in place */
+	if (t->restarting) /* its container has exited and will be restarted in place */
 		return "its container to restart";
 	return "";
 }
@@ -145,16 +146,17 @@ static const char *service_name(const struct store *store, const Pb__Task *t)
 
 static bool is_running(const Pb__Task *t)
 {
-	return task_counts_as_replica(t) && t->state == PB__TASK_STATE__TASK_RUNNING && !t->down;
+	return task_counts_as_replica(t) && t->state == PB__TASK_STATE__TASK_RUNNING &&
+	       !t->restarting;
 }
 
 static Pb__ExplainTask *describe_task(const struct store *store, const Pb__Task *t)
 {
 	Pb__ExplainTask *explanation = msg_new(&pb__explain_task__descriptor);
 
-	explanation->at = msg_new(&pb__task_location__descriptor);
-	explanation->at->task_id = t->id;
-	explanation->at->node_id = t->node_id;
+	explanation->location = msg_new(&pb__task_location__descriptor);
+	explanation->location->task_id = t->id;
+	explanation->location->node_id = t->node_id;
 	explanation->node = sw_strdup(node_name(store_node(store, t->node_id)));
 	explanation->name =
 		t->slot != 0 ? sw_asprintf("%s.%u", service_name(store, t), t->slot)
@@ -162,14 +164,14 @@ static Pb__ExplainTask *describe_task(const struct store *store, const Pb__Task 
 	explanation->state = t->state;
 	explanation->message = sw_strdup(t->message);
 	explanation->waits_for = sw_strdup(wait_reason(store, t));
-	explanation->failing = t->down || t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY ||
+	explanation->failing = t->restarting || t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY ||
 			       task_state_of(t->state)->failed;
 	return explanation;
 }
 
 /*
  * Adds the task to the reply. If a task with the same explanation is already listed, the new task
- * is only counted, in that entry's `alike` field.
+ * is only counted, in that entry's `similar_tasks` field.
  */
 static void add_task(struct control *c, Pb__ExplainReply *reply, const Pb__Task *t)
 {
@@ -180,7 +182,7 @@ static void add_task(struct control *c, Pb__ExplainReply *reply, const Pb__Task 
 		explanation = reply->tasks[i];
 		if (explanation->state == t->state && sw_streq(explanation->message, t->message) &&
 		    sw_streq(explanation->waits_for, reason)) {
-			explanation->alike++;
+			explanation->similar_tasks++;
 			return;
 		}
 	}
@@ -198,7 +200,7 @@ static void add_task(struct control *c, Pb__ExplainReply *reply, const Pb__Task 
 static void add_task_lines(const struct store *store, Pb__ExplainReply *reply,
 			   const Pb__ExplainTask *explanation)
 {
-	const Pb__Task *t = store_task(store, explanation->at->task_id);
+	const Pb__Task *t = store_task(store, explanation->location->task_id);
 
 	add_line(reply, "task %s of service %s, slot %u: %s, desired state %s", sw_id(t->id).s,
 		 service_name(store, t), t->slot, task_state_of(t->state)->name,
@@ -211,9 +213,9 @@ static void add_task_lines(const struct store *store, Pb__ExplainReply *reply,
 		add_line(reply, "  replaced on node %s", explanation->moved_to);
 	for (size_t i = 0; i < explanation->n_refusals; i++)
 		add_refusal_lines(reply, explanation->refusals[i]);
-	if (explanation->alike > 0)
-		add_line(reply, "  the same goes for %u more task%s", explanation->alike,
-			 explanation->alike == 1 ? "" : "s");
+	if (explanation->similar_tasks > 0)
+		add_line(reply, "  the same goes for %u more task%s", explanation->similar_tasks,
+			 explanation->similar_tasks == 1 ? "" : "s");
 }
 
 /* ---- services and nodes ---- */
@@ -270,8 +272,8 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 	add_line(reply, "service %s: %zu of %llu tasks running%s", s->spec->name, n_running,
 		 (unsigned long long)(service_is_global(s) ? n_live : s->spec->replicas),
 		 s->removing ? ", being removed" : "");
-	if (s->blocked[0] != 0)
-		add_line(reply, "  %s", s->blocked);
+	if (s->blocked_reason[0] != 0)
+		add_line(reply, "  %s", s->blocked_reason);
 	if (s->update != NULL && s->update->message[0] != 0)
 		add_line(reply, "  %s", s->update->message);
 	explain_job(reply, s);
@@ -292,7 +294,7 @@ static void find_replacements(const struct store *store, Pb__ExplainReply *reply
 	uint64_t service_id = 0;
 
 	for (size_t i = 0; i < reply->n_tasks; i++) {
-		const Pb__Task *t = store_task(store, reply->tasks[i]->at->task_id);
+		const Pb__Task *t = store_task(store, reply->tasks[i]->location->task_id);
 
 		if (t->slot != 0 && !task_counts_as_replica(t))
 			omap_set(&replaced_by_slot, omap_pair(t->service_id, t->slot),
@@ -324,8 +326,8 @@ static void explain_node(const struct store *store, Pb__ExplainReply *reply, con
 		 n->state == PB__NODE_STATE__NODE_READY ? "ready" : "down");
 	if (n->message[0] != 0)
 		add_line(reply, "  %s", n->message);
-	if (n->description != NULL && n->description->trouble[0] != 0)
-		add_line(reply, "  %s", n->description->trouble);
+	if (n->description != NULL && n->description->problem[0] != 0)
+		add_line(reply, "  %s", n->description->problem);
 	/* A task that is still stopping is neither live nor dead, so it is included. */
 	for (const Pb__Task *t; (t = store_next_node_task(store, n->id, &it)) != NULL;)
 		if (!task_has_ended(t) && reply->n_tasks < TASKS_MAX)

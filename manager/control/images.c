@@ -300,14 +300,16 @@ const struct rpc_method control_image_methods[] = {
 	{"/swarm.v1.Images/Report", &pb__image_report__descriptor,
 	 &pb__image_report_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
 	 RPC_LEADER_RETRY, images_on_report, REPORT_BYTES_MAX},
-	{"/swarm.v1.Images/Find", &pb__image_find__descriptor, &pb__image_find_reply__descriptor,
-	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_LEADER_RETRY, images_on_find,
-	 FIND_BYTES_MAX},
-	{"/swarm.v1.Images/Keep", &pb__image_keep__descriptor, &pb__image_keep_reply__descriptor,
-	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_LEADER_RETRY, images_on_keep_query},
+	{"/swarm.v1.Images/Find", &pb__image_find_request__descriptor,
+	 &pb__image_find_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
+	 RPC_LEADER_RETRY, images_on_find, FIND_BYTES_MAX},
+	{"/swarm.v1.Images/Keep", &pb__image_keep_request__descriptor,
+	 &pb__image_keep_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
+	 RPC_LEADER_RETRY, images_on_keep_query},
 	/* "May this node fetch the image?" Other releases call the method by this name. */
-	{"/swarm.v1.Images/May", &pb__image_access__descriptor, &pb__image_access_reply__descriptor,
-	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_LEADER_RETRY, images_on_access_check},
+	{"/swarm.v1.Images/May", &pb__image_access_request__descriptor,
+	 &pb__image_access_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
+	 RPC_LEADER_RETRY, images_on_access_check},
 	{"/swarm.v1.Control/NodeBuild", &pb__build_request__descriptor,
 	 &pb__build_event__descriptor, RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL,
 	 RPC_ANY_MANAGER, images_on_build},
@@ -369,7 +371,8 @@ static void images_on_find(struct rpc_stream *s, const ProtobufCMessage *m, void
 {
 	struct control *c = arg;
 	uint64_t caller_id = rpc_stream_peer(s)->node_id;
-	const Pb__Image *image = ctl_find_image(c->env.store, ((const Pb__ImageFind *)m)->name);
+	const Pb__Image *image =
+		ctl_find_image(c->env.store, ((const Pb__ImageFindRequest *)m)->name);
 	Pb__ImageFindReply *r = sw_new(Pb__ImageFindReply);
 
 	pb__image_find_reply__init(r);
@@ -420,7 +423,7 @@ bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *im
  */
 static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const Pb__ImageAccess *request = (const Pb__ImageAccess *)m;
+	const Pb__ImageAccessRequest *request = (const Pb__ImageAccessRequest *)m;
 	Pb__ImageAccessReply r = PB__IMAGE_ACCESS_REPLY__INIT;
 
 	r.allowed = ctl_may_fetch_image(((struct control *)arg)->env.store, request->node_id,
@@ -446,16 +449,16 @@ static bool is_kept_elsewhere(const struct store *s, const Pb__Image *image, uin
 
 /*
  * Serves the method Images.Keep, which returns two lists: the images that services need, and the
- * spare images, which the caller may delete because another node keeps them. An image is needed if
- * any revision (version) of a service uses it, whether that is the current revision or one that a
- * rollback could return to.
+ * deletable images, which the caller may delete because another node keeps them. An image is needed
+ * if any revision (version) of a service uses it, whether that is the current revision or one that
+ * a rollback could return to.
  */
 static void images_on_keep_query(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct control *c = arg;
 	uint64_t caller_id = rpc_stream_peer(s)->node_id;
 	Pb__ImageKeepReply r = PB__IMAGE_KEEP_REPLY__INIT;
-	struct sw_strmap needed = {0}, spare = {0};
+	struct sw_strmap needed = {0}, deletable = {0};
 	struct store_iter it = {0};
 
 	(void)m;
@@ -471,18 +474,18 @@ static void images_on_keep_query(struct rpc_stream *s, const ProtobufCMessage *m
 	for (const struct store_object *object;
 	     (object = store_next(c->env.store, PB__KIND__KIND_IMAGE, &it)) != NULL;)
 		if (is_kept_elsewhere(c->env.store, (const Pb__Image *)object, caller_id))
-			sw_strmap_set(&spare, ((const Pb__Image *)object)->image_id, c);
+			sw_strmap_set(&deletable, ((const Pb__Image *)object)->image_id, c);
 	r.images = sw_new_n(char *, needed.n + 1);
 	for (; r.n_images < needed.n; r.n_images++)
 		r.images[r.n_images] = needed.entries[r.n_images].key;
-	r.spare = sw_new_n(char *, spare.n + 1);
-	for (; r.n_spare < spare.n; r.n_spare++)
-		r.spare[r.n_spare] = spare.entries[r.n_spare].key;
+	r.deletable = sw_new_n(char *, deletable.n + 1);
+	for (; r.n_deletable < deletable.n; r.n_deletable++)
+		r.deletable[r.n_deletable] = deletable.entries[r.n_deletable].key;
 	rpc_stream_reply(s, &r.base);
 	free(r.images);
-	free(r.spare);
+	free(r.deletable);
 	sw_strmap_fini(&needed, NULL);
-	sw_strmap_fini(&spare, NULL);
+	sw_strmap_fini(&deletable, NULL);
 }
 
 /* ---- channels to agents, and forwarding builds to a node ---- */

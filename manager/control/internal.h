@@ -149,7 +149,7 @@ Pb__ProbeRequest *ctl_new_probe_request(const struct store *s, const Pb__NetChec
 
 /* cluster.c */
 /** The longest lifetime of any certificate issued so far. */
-uint64_t ctl_longest_cert_ms(const Pb__Cluster *c);
+uint64_t ctl_longest_cert_lifetime_ms(const Pb__Cluster *c);
 
 /* usage.c */
 void ctl_on_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

@@ -418,7 +418,7 @@ static int resolve_target(struct log_reader *r, struct sw_error *err)
  */
 static bool must_wait_for_state(const struct log_reader *r)
 {
-	return store_index(r->control->env.store) < r->request->seen &&
+	return store_index(r->control->env.store) < r->request->min_index &&
 	       sw_wall_ms() - r->started_ms < CATCH_UP_TIMEOUT_MS;
 }
 

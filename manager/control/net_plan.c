@@ -227,8 +227,7 @@ static void scan_tasks(struct plan *p, struct candidate *c)
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING)
 			continue;
 		any_desired = true;
-		/* A task is `down` while its container waits to be restarted. */
-		if (index == p->reply->n_nodes || !is_up(p->nodes[index]) || t->down ||
+		if (index == p->reply->n_nodes || !is_up(p->nodes[index]) || t->restarting ||
 		    t->state != PB__TASK_STATE__TASK_RUNNING)
 			continue;
 		p->has_task[index] = true;

@@ -66,7 +66,7 @@ int ctl_build_node_update(struct control *c, struct store_tx *tx, const Protobuf
 		return 0;
 	node = store_tx_edit(tx, PB__KIND__KIND_NODE, old->id);
 	if (old->spec->availability != r->spec->availability)
-		node->availability_ms = store_tx_now(tx);
+		node->availability_changed_ms = store_tx_now(tx);
 	msg_free(&node->spec->base);
 	node->spec = msg_clone_of(Pb__NodeSpec, r->spec);
 	node->spec_version = old->version + 1;
@@ -82,7 +82,8 @@ static void revoke_certificate(struct control *c, struct store_tx *tx, uint64_t 
 	revocation->id = ctl_new_id(c);
 	msg_set_str(&revocation->subject, sw_id(node_id).s);
 	revocation->expires_ms =
-		store_tx_now(tx) + (int64_t)(cluster != NULL ? ctl_longest_cert_ms(cluster) : 0);
+		store_tx_now(tx) +
+		(int64_t)(cluster != NULL ? ctl_longest_cert_lifetime_ms(cluster) : 0);
 	store_tx_create(tx, PB__KIND__KIND_REVOCATION, revocation);
 }
 

@@ -109,9 +109,9 @@ static size_t reader_list_managers(const struct reader *r, Pb__ManagerStatus out
 		is_follower |= out[i].leader && out[i].node_id != env->self_node_id;
 	for (size_t i = 0; is_follower && i < n; i++) {
 		out[i].reachable = true;
-		for (size_t k = 0; r->leader_reply != NULL && k < r->leader_reply->n_unreachable;
-		     k++)
-			out[i].reachable &= r->leader_reply->unreachable[k] != out[i].raft_id;
+		for (size_t k = 0;
+		     r->leader_reply != NULL && k < r->leader_reply->n_unreachable_ids; k++)
+			out[i].reachable &= r->leader_reply->unreachable_ids[k] != out[i].raft_id;
 	}
 	return n;
 }

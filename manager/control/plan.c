@@ -20,7 +20,7 @@ static Pb__PlanItem *add_item(Pb__StackApplyReply *r, Pb__Kind kind, const char 
 	sw_autofree char *subject = sw_asprintf("%s %s", store_kinds[kind].name, name);
 
 	pb__plan_item__init(item);
-	msg_set_str(&item->what, subject);
+	msg_set_str(&item->object, subject);
 	msg_set_str(&item->action, action);
 	msg_add(&r->plan, &r->n_plan, item);
 	return item;
@@ -89,8 +89,8 @@ static void plan_services(const struct store_tx *tx, Pb__StackApplyReply *reply)
 		}
 		item = add_item(reply, PB__KIND__KIND_SERVICE, edited->spec->name,
 				edited->removing ? "remove" : "update");
-		item->restarts = count_affected_tasks(tx, edited);
-		if (item->restarts > 0 && !edited->removing)
+		item->replaced_tasks = count_affected_tasks(tx, edited);
+		if (item->replaced_tasks > 0 && !edited->removing)
 			item->parallelism = edited->spec->update != NULL
 						    ? edited->spec->update->parallelism
 						    : 1;

@@ -47,12 +47,12 @@ void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	const struct control *c = arg;
 
 	(void)m;
-	r.unreachable = unreachable;
+	r.unreachable_ids = unreachable;
 	for (size_t i = 0, n = c->env.list_managers(c->env.arg, managers, MANAGERS_MAX); i < n; i++)
 		if (!managers[i].reachable && rpc_stream_peer(s)->role == RPC_ROLE_MANAGER)
-			unreachable[r.n_unreachable++] = managers[i].raft_id;
-	r.lost = lost;
-	r.n_lost = find_lost_managers(arg, managers, lost);
+			unreachable[r.n_unreachable_ids++] = managers[i].raft_id;
+	r.lost_managers = lost;
+	r.n_lost_managers = find_lost_managers(arg, managers, lost);
 	rpc_stream_reply(s, &r.base);
 }
 
@@ -65,8 +65,8 @@ void ctl_on_recover(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	struct sw_error err;
 	int rc = 0;
 
-	r.lost = lost;
-	r.n_lost = find_lost_managers(c, managers, lost);
+	r.lost_managers = lost;
+	r.n_lost_managers = find_lost_managers(c, managers, lost);
 	/* The reply also gives the term and index of the last entry in this manager's log. */
 	c->env.get_last_entry(c->env.arg, &r.term, &r.last_index);
 	/* A stolen operator certificate must not be enough to split the cluster. */
@@ -74,7 +74,7 @@ void ctl_on_recover(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		rc = sw_fail(&err, SW_EDENIED,
 			     "only root on a manager's own host can recover the cluster: run this "
 			     "command there, without a context");
-	else if (r.n_lost == 0)
+	else if (r.n_lost_managers == 0)
 		rc = sw_fail(&err, SW_EPRECOND,
 			     "a majority of the managers are reachable, so there is nothing to "
 			     "recover (see swarmctl node ls)");

@@ -131,7 +131,7 @@ static void set_result(struct resolve_call *r, size_t index, const char *digest,
 		return;
 	}
 	pinned_name = image_pin(name, digest);
-	msg_set_str(&result->pinned, pinned_name);
+	msg_set_str(&result->pinned_name, pinned_name);
 	repo_digest = sw_asprintf("%.*s@%s", (int)(strrchr(full_name, ':') - full_name), full_name,
 				  digest);
 	pinned_image = ctl_find_image(r->control->env.store, repo_digest);

@@ -73,7 +73,7 @@ static int extract_network_mode(const char *service_name, Pb__TaskSpec *t, struc
 }
 
 /* Sets use->network_id. If use->name is a network's ID, it is replaced with that network's name. */
-static int resolve_network(const struct store_tx *tx, Pb__NetworkUse *use)
+static int resolve_network(const struct store_tx *tx, Pb__NetworkAttachment *use)
 {
 	const Pb__Network *n = NULL;
 	uint64_t id;

@@ -420,10 +420,10 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackSp
 }
 
 /*
- * A plan is the result of a dry run. This function returns a hash of the state on which a plan is
- * based: the stack's generation and its services' specs. The hash is never 0.
+ * A plan is the result of a dry run. This function returns a digest of the state on which a plan is
+ * based: the stack's generation and its services' specs. The digest is never 0.
  */
-static uint64_t plan_basis_hash(const struct store *store, const char *name)
+static uint64_t stack_digest(const struct store *store, const char *name)
 {
 	const Pb__Stack *stack =
 		(const Pb__Stack *)store_find_by_name(store, PB__KIND__KIND_STACK, name);
@@ -445,23 +445,22 @@ static uint64_t plan_basis_hash(const struct store *store, const char *name)
 
 /*
  * A dry run builds the complete transaction, and then discards it. If the caller has reviewed a
- * plan, `basis_hash` is the hash that came with the plan (plan_basis_hash). Otherwise, `basis_hash`
- * is 0.
+ * plan, `expected_digest` is the digest that came with the plan. Otherwise it is 0.
  */
 static int apply_or_plan(struct control *c, struct store_tx *tx, const Pb__StackSpec *spec,
-			 bool prune, bool dry_run, uint64_t basis_hash, Pb__StackApplyReply *reply,
-			 struct sw_error *err)
+			 bool prune, bool dry_run, uint64_t expected_digest,
+			 Pb__StackApplyReply *reply, struct sw_error *err)
 {
 	struct store_tx *draft_tx;
 	int rc;
 
-	if (basis_hash != 0 && basis_hash != plan_basis_hash(c->env.store, spec->name))
+	if (expected_digest != 0 && expected_digest != stack_digest(c->env.store, spec->name))
 		return sw_fail(err, SW_ECONFLICT,
 			       "stack %s has changed since the plan was made: review a new plan",
 			       spec->name);
 	if (!dry_run)
 		return apply_stack(c, tx, spec, prune, reply, err);
-	reply->basis = plan_basis_hash(c->env.store, spec->name);
+	reply->stack_digest = stack_digest(c->env.store, spec->name);
 	draft_tx = store_tx_new(c->env.store, store_tx_now(tx));
 	rc = apply_stack(c, draft_tx, spec, prune, reply, err);
 	if (rc == 0)
@@ -477,7 +476,7 @@ int ctl_build_stack_apply(struct control *c, struct store_tx *tx, const Protobuf
 
 	if (r->spec == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no stack spec");
-	return apply_or_plan(c, tx, r->spec, r->prune, r->dry_run, r->basis,
+	return apply_or_plan(c, tx, r->spec, r->prune, r->dry_run, r->expected_digest,
 			     (Pb__StackApplyReply *)reply, err);
 }
 
@@ -497,7 +496,7 @@ int ctl_build_stack_rollback(struct control *c, struct store_tx *tx, const Proto
 		rc = ctl_load_generation(c, (const Pb__Stack *)stack, r->generation, &spec, err);
 	if (rc != 0)
 		return rc;
-	rc = apply_or_plan(c, tx, spec, /* prune */ true, r->dry_run, r->basis,
+	rc = apply_or_plan(c, tx, spec, /* prune */ true, r->dry_run, r->expected_digest,
 			   (Pb__StackApplyReply *)reply, err);
 	for (size_t i = 0; i < spec->n_secrets; i++)
 		explicit_bzero(spec->secrets[i]->data.data, spec->secrets[i]->data.len);

@@ -40,12 +40,15 @@ static const Pb__TaskLocation *task_location_of(const ProtobufCMessage *m)
 	const Pb__ForwardRequest *forward = (const Pb__ForwardRequest *)m;
 
 	if (m->descriptor == &pb__exec_request__descriptor)
-		return exec->part_case == PB__EXEC_REQUEST__PART_START ? exec->start->at : NULL;
+		return exec->part_case == PB__EXEC_REQUEST__PART_START ? exec->start->location
+								       : NULL;
 	if (m->descriptor == &pb__forward_request__descriptor)
-		return forward->part_case == PB__FORWARD_REQUEST__PART_START ? forward->start->at
-									     : NULL;
+		return forward->part_case == PB__FORWARD_REQUEST__PART_START
+			       ? forward->start->location
+			       : NULL;
 	if (m->descriptor == &pb__copy_request__descriptor)
-		return copy->part_case == PB__COPY_REQUEST__PART_START ? copy->start->at : NULL;
+		return copy->part_case == PB__COPY_REQUEST__PART_START ? copy->start->location
+								       : NULL;
 	return NULL;
 }
 

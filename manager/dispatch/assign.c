@@ -151,7 +151,7 @@ uint64_t assign_next_node(const struct assign *a, uint64_t after)
  */
 static bool is_stop_deferred(const Pb__Task *t)
 {
-	return t->desired > PB__TASK_STATE__TASK_RUNNING && !t->released &&
+	return t->desired > PB__TASK_STATE__TASK_RUNNING && !t->may_stop &&
 	       t->state == PB__TASK_STATE__TASK_RUNNING;
 }
 

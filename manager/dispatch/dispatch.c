@@ -139,7 +139,7 @@ static bool send_roster(const struct session *s)
 		roots = sw_asprintf(
 			"%.*s%.*s", (int)cluster->ca_cert.len, (const char *)cluster->ca_cert.data,
 			(int)cluster->former_ca.len, (const char *)cluster->former_ca.data);
-		roster.roots = (ProtobufCBinaryData){strlen(roots), (uint8_t *)roots};
+		roster.root_certs = (ProtobufCBinaryData){strlen(roots), (uint8_t *)roots};
 	}
 	if (cluster != NULL && node != NULL) {
 		autolock.enabled = cluster->autolock;
@@ -270,7 +270,7 @@ static Pb__NodeReport *build_node_report(struct session *s, struct budget *budge
 
 	pb__node_report__init(r);
 	r->node_id = s->node_id;
-	r->applied = assign_acked_index(s->dispatch->assign, s->node_id);
+	r->applied_index = assign_acked_index(s->dispatch->assign, s->node_id);
 	/*
 	 * The description may have been lost in a change of leader, or overwritten by the node's
 	 * old session on another manager.

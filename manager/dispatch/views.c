@@ -140,7 +140,7 @@ static bool same_endpoint(const Pb__Task *a, const Pb__Task *b)
 	       a->node_id == b->node_id && a->desired == b->desired &&
 	       (a->state == PB__TASK_STATE__TASK_RUNNING) ==
 		       (b->state == PB__TASK_STATE__TASK_RUNNING) &&
-	       a->down == b->down;
+	       a->restarting == b->restarting;
 }
 
 void views_on_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task *updated)
@@ -348,7 +348,8 @@ static uint32_t parse_ipv4(const char *s)
 	return inet_pton(AF_INET, s, &in) == 1 ? ntohl(in.s_addr) : 0;
 }
 
-static const Pb__NetworkUse *find_network_attachment(const Pb__TaskSpec *t, uint64_t network_id)
+static const Pb__NetworkAttachment *find_network_attachment(const Pb__TaskSpec *t,
+							    uint64_t network_id)
 {
 	for (size_t i = 0; t != NULL && i < t->n_networks; i++)
 		if (t->networks[i]->network_id == network_id)
@@ -393,7 +394,7 @@ static void add_endpoint(const struct store *st, Pb__NetworkView *view, const Pb
 {
 	const Pb__Service *svc = store_service(st, t->service_id);
 	const Pb__Revision *r = store_revision(st, t->revision_id);
-	const Pb__NetworkUse *attachment =
+	const Pb__NetworkAttachment *attachment =
 		find_network_attachment(r != NULL ? r->task : NULL, view->network_id);
 	Pb__Endpoint *e = sw_new(Pb__Endpoint);
 
@@ -407,7 +408,7 @@ static void add_endpoint(const struct store *st, Pb__NetworkView *view, const Pb
 	e->node_address = parse_ipv4(address_of(store_node(st, t->node_id)));
 	e->slot = t->slot;
 	e->draining = t->desired > PB__TASK_STATE__TASK_RUNNING;
-	e->ready = t->state == PB__TASK_STATE__TASK_RUNNING && !t->down && !e->draining;
+	e->ready = t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting && !e->draining;
 	msg_set_str(&e->service, svc != NULL ? svc->spec->name : "");
 	for (size_t i = 0; attachment != NULL && i < attachment->n_aliases; i++)
 		msg_add_str(&e->aliases, &e->n_aliases, attachment->aliases[i]);
@@ -423,13 +424,13 @@ static void view_add_member(const struct assign *a, Pb__NetworkView *view, uint6
 	if (t != NULL && omap_has(&a->members, omap_pair(view->network_id, task_id)))
 		add_endpoint(a->store, view, t);
 	else
-		append_id(&view->removed, &view->n_removed, task_id);
+		append_id(&view->removed_endpoints, &view->n_removed_endpoints, task_id);
 }
 
 static void view_add_service(const struct assign *a, Pb__NetworkView *view, uint64_t service_id)
 {
 	const Pb__Service *s = store_service(a->store, service_id);
-	const Pb__NetworkUse *attachment;
+	const Pb__NetworkAttachment *attachment;
 	Pb__ServiceView *service_view;
 
 	if (s == NULL || !omap_has(&a->services, omap_pair(view->network_id, service_id))) {

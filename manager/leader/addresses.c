@@ -36,7 +36,9 @@ static const char *address_of(const Pb__Node *n)
 
 static bool has_older_claim(const Pb__Node *a, const Pb__Node *b)
 {
-	return a->address_ms != b->address_ms ? a->address_ms < b->address_ms : a->id < b->id;
+	return a->address_changed_ms != b->address_changed_ms
+		       ? a->address_changed_ms < b->address_changed_ms
+		       : a->id < b->id;
 }
 
 /* Recomputes `conflicts` for all nodes. */

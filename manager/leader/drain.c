@@ -81,8 +81,8 @@ static enum wait_kind wait_kind_of(const Pb__Task *t)
 	if (t == NULL || task_has_ended(t))
 		return WAIT_NONE;
 	if (t->desired > PB__TASK_STATE__TASK_RUNNING)
-		return t->released ? WAIT_NONE : WAIT_RELEASE;
-	return t->state == PB__TASK_STATE__TASK_RUNNING && !t->down && !t->reachable
+		return t->may_stop ? WAIT_NONE : WAIT_RELEASE;
+	return t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting && !t->reachable
 		       ? WAIT_REACHABLE
 		       : WAIT_NONE;
 }
@@ -242,7 +242,7 @@ static void end_wait(struct store_tx *tx, const Pb__Task *t)
 	if (kind == WAIT_REACHABLE)
 		edited->reachable = true;
 	else
-		edited->released = true;
+		edited->may_stop = true;
 }
 
 /*

@@ -4,8 +4,8 @@
  *
  * In the views, a task's endpoint is ready as of the log entry that marks the task as running, and
  * is draining as of the entry that asks the task to stop. Each node reports the index up to which
- * its kernel has applied its views (NodeReport.applied). The wait ends once all ready nodes that
- * use one of the task's networks have reached the task's log entry. If the task publishes an
+ * its kernel has applied its views (NodeReport.applied_index). The wait ends once all ready nodes
+ * that use one of the task's networks have reached the task's log entry. If the task publishes an
  * ingress port, every ready node must reach it. A starting task is then marked as reachable. A
  * stopping task is marked as released, and only then is its agent told to stop it. Nodes that are
  * down don't count, and nothing waits longer than DRAIN_TIMEOUT_MS.

@@ -102,7 +102,8 @@ static void apply_status(struct store_tx *tx, const struct report *report)
 	    old->state < PB__TASK_STATE__TASK_ASSIGNED || task_has_ended(old))
 		return;
 	if (s->state == old->state && sw_streq(s->message, old->message) &&
-	    s->restarts == old->restarts && s->down == old->down && s->health == old->health)
+	    s->restarts == old->restarts && s->restarting == old->restarting &&
+	    s->health == old->health)
 		return;
 	t = store_tx_edit(tx, PB__KIND__KIND_TASK, s->task_id);
 	if (t->state < PB__TASK_STATE__TASK_STARTING && task_state_of(s->state)->started)
@@ -113,7 +114,7 @@ static void apply_status(struct store_tx *tx, const struct report *report)
 	if (s->state == PB__TASK_STATE__TASK_RUNNING && t->running_ms == 0)
 		t->running_ms = store_tx_now(tx);
 	t->restarts = s->restarts;
-	t->down = s->down && s->state == PB__TASK_STATE__TASK_RUNNING;
+	t->restarting = s->restarting && s->state == PB__TASK_STATE__TASK_RUNNING;
 	t->health = s->health;
 	t->exit_code = s->exit_code;
 	t->pid = s->pid;
@@ -131,7 +132,7 @@ static void apply_description(struct store_tx *tx, const struct report *report)
 	n = store_tx_edit(tx, PB__KIND__KIND_NODE, old->id);
 	if (n->description == NULL ||
 	    !sw_streq(n->description->address, report->description->address))
-		n->address_ms = store_tx_now(tx);
+		n->address_changed_ms = store_tx_now(tx);
 	msg_free(n->description != NULL ? &n->description->base : NULL);
 	n->description = msg_clone_of(Pb__NodeDescription, report->description);
 }

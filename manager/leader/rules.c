@@ -53,7 +53,8 @@ static const char *check_network(const struct store_object *old_head,
 	const Pb__Network *old = (const Pb__Network *)old_head;
 	const Pb__Network *updated = (const Pb__Network *)updated_head;
 
-	if (old->prefix != 0 && (updated->subnet != old->subnet || updated->prefix != old->prefix))
+	if (old->prefix_len != 0 &&
+	    (updated->subnet != old->subnet || updated->prefix_len != old->prefix_len))
 		return "a network must keep its subnet";
 	return old->vni != 0 && updated->vni != old->vni ? "a network must keep its VNI" : NULL;
 }

@@ -119,7 +119,7 @@ static void write_replicas(const struct store *s, struct sw_buf *out)
 			if (t->desired > PB__TASK_STATE__TASK_RUNNING)
 				continue;
 			desired++;
-			running += t->state == PB__TASK_STATE__TASK_RUNNING && !t->down;
+			running += t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting;
 		}
 		sw_metric_add(m, (double)(global ? desired : svc->spec->replicas), "service",
 			      svc->spec->name, "kind", "wanted", NULL);

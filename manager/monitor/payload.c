@@ -10,13 +10,13 @@ enum { LAST_LINE_BYTES = 32 }; /* room for "and 123 more" */
 /* Each entry of hook->only is KIND or KIND.ACTION. An empty list matches all events. */
 static bool matches_filter(const Pb__Webhook *hook, const Pb__Event *e)
 {
-	for (size_t i = 0; i < hook->n_only; i++) {
-		const char *rest = sw_skip_prefix(hook->only[i], e->kind);
+	for (size_t i = 0; i < hook->n_events; i++) {
+		const char *rest = sw_skip_prefix(hook->events[i], e->kind);
 
 		if (rest != NULL && (*rest == 0 || (*rest == '.' && sw_streq(rest + 1, e->action))))
 			return true;
 	}
-	return hook->n_only == 0;
+	return hook->n_events == 0;
 }
 
 /*
@@ -70,7 +70,7 @@ char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_
 	 */
 	for (const struct store_object *object;
 	     (object = store_next(s, PB__KIND__KIND_EVENT, &store_it)) != NULL;)
-		if (object->version > hook->delivered &&
+		if (object->version > hook->delivered_index &&
 		    matches_filter(hook, (const Pb__Event *)object))
 			omap_set(&undelivered, omap_pair(object->version, object->id),
 				 (void *)object);

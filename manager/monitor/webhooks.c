@@ -87,13 +87,13 @@ static void record_delivery(struct sender *s)
 	size_t position;
 
 	if (!may_deliver(w) || (position = cluster_find_webhook(c, s->url)) == c->n_webhooks ||
-	    c->webhooks[position]->delivered >= s->last_event_index) {
+	    c->webhooks[position]->delivered_index >= s->last_event_index) {
 		sender_reschedule(s, BATCH_DELAY_MS);
 		return;
 	}
 	tx = store_tx_new(w->store, w->proposer.wall_ms(w->proposer.arg));
 	edited = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, c->id);
-	edited->webhooks[position]->delivered = s->last_event_index;
+	edited->webhooks[position]->delivered_index = s->last_event_index;
 	w->proposer.propose(w->proposer.arg, tx, sender_on_recorded, s);
 	store_tx_free(tx);
 }

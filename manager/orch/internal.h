@@ -124,7 +124,7 @@ void global_reconcile(struct view *v);
 /* order.c: the start order of services (depends_on) */
 /**
  * Returns true once the service's dependencies have been met, so that it may have tasks. Until
- * then, the reason for waiting is recorded in the service's `blocked` field.
+ * then, the reason for waiting is recorded in the service's `blocked_reason` field.
  */
 bool order_check_dependencies(struct view *v);
 /** Calls `mark` for each service that is waiting for this one. */

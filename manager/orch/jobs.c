@@ -38,7 +38,7 @@ Pb__JobRun *job_edit_run(struct view *v, uint64_t run_number)
 	Pb__JobStatus *job = edit_job(v);
 
 	for (size_t i = 0; i < job->n_history; i++)
-		if (job->history[i]->run == run_number)
+		if (job->history[i]->number == run_number)
 			return job->history[i];
 	return NULL;
 }
@@ -58,8 +58,8 @@ static void begin_run(struct view *v, int64_t tick_ms)
 	Pb__JobRun *r = sw_new(Pb__JobRun);
 
 	pb__job_run__init(r);
-	r->run = ++job->runs;
-	r->tick_ms = tick_ms;
+	r->number = ++job->runs;
+	r->scheduled_ms = tick_ms;
 	r->started_ms = v->now_ms;
 	r->revision_id = v->service->revision_id;
 	r->total = service_is_global(v->service) ? 0 : v->service->spec->replicas;
@@ -92,7 +92,7 @@ static void ensure_run_for_revision(struct view *v)
 
 	if (last != NULL && last->revision_id == v->service->revision_id) {
 		if (last->state == PB__JOB_STATE__JOB_ACTIVE && last->total != total)
-			job_edit_run(v, last->run)->total = total;
+			job_edit_run(v, last->number)->total = total;
 		return;
 	}
 	mark_active_runs_replaced(v);
@@ -226,12 +226,13 @@ static uint32_t history_limit(const Pb__Service *s, bool succeeded)
 	const Pb__Schedule *schedule = s->spec->schedule;
 
 	if (succeeded)
-		return schedule != NULL && schedule->_keep_good_case !=
-						   PB__SCHEDULE___KEEP_GOOD__NOT_SET
-			       ? schedule->keep_good
+		return schedule != NULL && schedule->_keep_successful_case !=
+						   PB__SCHEDULE___KEEP_SUCCESSFUL__NOT_SET
+			       ? schedule->keep_successful
 			       : DEFAULT_SUCCEEDED_RUNS_KEPT;
-	return schedule != NULL && schedule->_keep_bad_case != PB__SCHEDULE___KEEP_BAD__NOT_SET
-		       ? schedule->keep_bad
+	return schedule != NULL &&
+			       schedule->_keep_failed_case != PB__SCHEDULE___KEEP_FAILED__NOT_SET
+		       ? schedule->keep_failed
 		       : DEFAULT_FAILED_RUNS_KEPT;
 }
 
@@ -249,7 +250,7 @@ static void trim_history(struct view *v)
 		if (succeeded ? ++n_succeeded <= history_limit(v->service, succeeded)
 			      : ++n_failed <= history_limit(v->service, succeeded))
 			continue;
-		run_stop(v, r->run, PB__TASK_STATE__TASK_REMOVE);
+		run_stop(v, r->number, PB__TASK_STATE__TASK_REMOVE);
 		Pb__JobStatus *edited = edit_job(v);
 		msg_free(&edited->history[i]->base);
 		memmove(&edited->history[i], &edited->history[i + 1],
@@ -275,7 +276,7 @@ static void expire_one_off(struct view *v)
 static bool is_in_history(const Pb__JobStatus *job, uint64_t run_number)
 {
 	for (size_t i = 0; job != NULL && i < job->n_history; i++)
-		if (job->history[i]->run == run_number)
+		if (job->history[i]->number == run_number)
 			return true;
 	return false;
 }
@@ -294,11 +295,11 @@ void job_reconcile(struct view *v)
 		if (r->state == PB__JOB_STATE__JOB_ACTIVE)
 			run_reconcile(v, r);
 		else
-			run_stop(v, r->run, PB__TASK_STATE__TASK_SHUTDOWN);
+			run_stop(v, r->number, PB__TASK_STATE__TASK_SHUTDOWN);
 	}
 	trim_history(v);
 	for (size_t i = 0; i < v->n_tasks && !view_is_tx_full(v); i++)
-		if (!is_in_history(v->service->job, v->tasks[i]->run))
+		if (!is_in_history(v->service->job, v->tasks[i]->job_run))
 			view_stop_task(v, v->tasks[i], PB__TASK_STATE__TASK_REMOVE);
 	expire_one_off(v);
 }

@@ -212,7 +212,7 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 	} else if (order_check_dependencies(&v) && service_is_job(s)) {
 		job_reconcile(&v);
 		reaper_reconcile(&v);
-	} else if (v.service->blocked[0] == 0) {
+	} else if (v.service->blocked_reason[0] == 0) {
 		if (service_is_global(s))
 			global_reconcile(&v);
 		else

@@ -22,7 +22,7 @@ static bool task_meets_condition(const Pb__Task *t, Pb__Condition c)
 		return t->state == PB__TASK_STATE__TASK_COMPLETE;
 	case PB__CONDITION__SERVICE_HEALTHY:
 		return task_counts_as_replica(t) && t->state == PB__TASK_STATE__TASK_RUNNING &&
-		       !t->down;
+		       !t->restarting;
 	default:
 		return t->state >= PB__TASK_STATE__TASK_STARTING &&
 		       t->state <= PB__TASK_STATE__TASK_COMPLETE;
@@ -91,8 +91,8 @@ static char *describe_unmet_condition(const struct view *v, const Pb__Dependency
 
 static void set_blocked_reason(struct view *v, const char *reason)
 {
-	if (!sw_streq(v->service->blocked, reason))
-		msg_set_str(&view_edit_service(v)->blocked, reason);
+	if (!sw_streq(v->service->blocked_reason, reason))
+		msg_set_str(&view_edit_service(v)->blocked_reason, reason);
 }
 
 /* While `watching` is set, the service is reconciled whenever one of its dependencies changes. */
@@ -113,8 +113,7 @@ bool order_check_dependencies(struct view *v)
 {
 	const Pb__ServiceSpec *s = v->service->spec;
 
-	/* The service's `opened` flag is set once its dependencies have been met. */
-	if (v->service->opened || v->n_tasks > 0 || s->n_depends_on == 0) {
+	if (v->service->dependencies_met || v->n_tasks > 0 || s->n_depends_on == 0) {
 		set_blocked_reason(v, "");
 		return true;
 	}
@@ -129,7 +128,7 @@ bool order_check_dependencies(struct view *v)
 	}
 	set_watching_dependencies(v, false);
 	set_blocked_reason(v, "");
-	view_edit_service(v)->opened = true;
+	view_edit_service(v)->dependencies_met = true;
 	return true;
 }
 

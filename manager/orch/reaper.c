@@ -55,7 +55,7 @@ static void remove_task(struct view *v, size_t i)
 static bool counts_as_history(const Pb__Task *t)
 {
 	return t->desired == PB__TASK_STATE__TASK_SHUTDOWN && task_has_ended(t) &&
-	       (t->run == 0 || t->state != PB__TASK_STATE__TASK_COMPLETE);
+	       (t->job_run == 0 || t->state != PB__TASK_STATE__TASK_COMPLETE);
 }
 
 /*

@@ -3,7 +3,7 @@
  * needs. A slot is done when one of its tasks has completed. A failed task is replaced as long as
  * the restart policy allows; after that, the slot is abandoned. At most max_concurrent slots are
  * active at a time. Only the newest few completed tasks are kept; the others are only counted, in
- * the run's `trimmed` field.
+ * the run's `deleted_tasks` field.
  */
 #include "manager/orch/internal.h"
 
@@ -34,7 +34,7 @@ static void run_view_init(const struct view *v, uint64_t run_number, struct run_
 		const Pb__Task *t = v->tasks[i];
 		uint64_t key = service_is_global(v->service) ? t->node_id : t->slot;
 
-		if (t->run != run_number || t->desired == PB__TASK_STATE__TASK_REMOVE)
+		if (t->job_run != run_number || t->desired == PB__TASK_STATE__TASK_REMOVE)
 			continue;
 		r->tasks[r->n_tasks] = t;
 		if (r->n_slots == 0 || r->slots[r->n_slots - 1].key != key)
@@ -139,7 +139,7 @@ static void add_slots(struct view *v, const struct run_view *r, const Pb__JobRun
 		      struct tally *tally)
 {
 	uint64_t max_concurrent = v->service->spec->max_concurrent;
-	uint64_t n_started = run->trimmed + tally->examined;
+	uint64_t n_started = run->deleted_tasks + tally->examined;
 	uint64_t number = n_started;
 
 	/* Scaling down may have left gaps. */
@@ -223,7 +223,7 @@ static void trim_completed(struct view *v, const struct run_view *r, uint64_t ru
 		for (size_t k = 0; k < r->n_tasks; k++)
 			if (r->tasks[k]->slot == completed[i]->slot)
 				view_stop_task(v, r->tasks[k], PB__TASK_STATE__TASK_REMOVE);
-	job_edit_run(v, run_number)->trimmed += n - MAX_COMPLETED_KEPT;
+	job_edit_run(v, run_number)->deleted_tasks += n - MAX_COMPLETED_KEPT;
 }
 
 static bool is_node_lost(const struct view *v, uint64_t node_id)
@@ -251,32 +251,32 @@ static void reconcile_global(struct view *v, const Pb__JobRun *run, const struct
 	}
 	add_node_slots(v, r, &tally);
 	if (tally.live == 0 && tally.examined > 0)
-		end_run(v, run->run, &tally,
+		end_run(v, run->number, &tally,
 			tally.abandoned > 0 ? PB__JOB_STATE__JOB_FAILED
 					    : PB__JOB_STATE__JOB_SUCCEEDED);
 }
 
 static void reconcile_replicated(struct view *v, const Pb__JobRun *run, const struct run_view *r)
 {
-	struct tally tally = {.done = run->trimmed};
+	struct tally tally = {.done = run->deleted_tasks};
 
 	for (size_t i = 0; i < r->n_slots; i++)
 		reconcile_run_slot(v, &tally, &r->slots[i]);
 	remove_surplus_slots(v, r, run, &tally);
 	add_slots(v, r, run, &tally);
-	trim_completed(v, r, run->run);
+	trim_completed(v, r, run->number);
 	if (tally.done >= run->total && tally.live == 0)
-		end_run(v, run->run, &tally, PB__JOB_STATE__JOB_SUCCEEDED);
+		end_run(v, run->number, &tally, PB__JOB_STATE__JOB_SUCCEEDED);
 	else if (tally.live == 0)
-		end_run(v, run->run, &tally, PB__JOB_STATE__JOB_FAILED);
+		end_run(v, run->number, &tally, PB__JOB_STATE__JOB_FAILED);
 }
 
 void run_reconcile(struct view *v, const Pb__JobRun *run)
 {
 	struct run_view r;
 
-	run_view_init(v, run->run, &r);
-	v->run = run->run;
+	run_view_init(v, run->number, &r);
+	v->run = run->number;
 	if (service_is_global(v->service))
 		reconcile_global(v, run, &r);
 	else
@@ -294,8 +294,8 @@ void run_stop(struct view *v, uint64_t run_number, Pb__TaskState desired)
 	for (size_t i = 0; i < v->n_tasks && !view_is_tx_full(v); i++) {
 		const Pb__Task *t = v->tasks[i];
 
-		if (t->run != run_number || (t->state == PB__TASK_STATE__TASK_COMPLETE &&
-					     desired < PB__TASK_STATE__TASK_REMOVE))
+		if (t->job_run != run_number || (t->state == PB__TASK_STATE__TASK_COMPLETE &&
+						 desired < PB__TASK_STATE__TASK_REMOVE))
 			continue;
 		view_stop_task(v, t, desired);
 	}

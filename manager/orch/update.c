@@ -70,8 +70,9 @@ static int64_t monitor_period_ms(const Pb__UpdateConfig *c)
 
 static int64_t progress_timeout_ms(const Pb__UpdateConfig *c)
 {
-	int64_t ms = c->_progress_case == PB__UPDATE_CONFIG___PROGRESS_PROGRESS_MS
-			     ? (int64_t)c->progress_ms
+	int64_t ms = c->_progress_timeout_case ==
+				     PB__UPDATE_CONFIG___PROGRESS_TIMEOUT_PROGRESS_TIMEOUT_MS
+			     ? (int64_t)c->progress_timeout_ms
 			     : DEFAULT_PROGRESS_TIMEOUT_MS;
 
 	return ms > 0 ? ms : INT64_MAX / 2; /* 0 means never; halved so that sums can't overflow */
@@ -138,7 +139,7 @@ static bool is_node_ineligible(const struct view *v, const struct slot *s)
 
 static bool is_up(const Pb__Task *t)
 {
-	return t->state == PB__TASK_STATE__TASK_RUNNING && !t->down;
+	return t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting;
 }
 
 static int64_t running_since_ms(const Pb__Task *t)
@@ -168,10 +169,10 @@ static void tally_slot(struct view *v, struct tally *tally, const struct slot *s
 	bool updating = service_is_updating(v->service);
 	const Pb__Task *failed = updating ? find_failed_task(v, s) : NULL;
 
-	/* If home_id is set, the task is waiting for that node, which holds its data. */
+	/* If home_node_id is set, the task is waiting for that node, which holds its data. */
 	if (is_node_ineligible(v, s) ||
 	    (failed == NULL && current == NULL && old == NULL && slot_has_stopped_for_good(v, s)) ||
-	    (current != NULL && current->home_id != 0))
+	    (current != NULL && current->home_node_id != 0))
 		return;
 	tally->total++;
 	if (failed != NULL || (updating && !is_running && is_stuck(v, s))) {
@@ -216,7 +217,7 @@ static bool should_stop_old(const struct view *v, const struct slot *s, const Pb
 {
 	bool starts_first = slot_starts_first(v, s);
 
-	if (is_up(current) || current->home_id == old->node_id)
+	if (is_up(current) || current->home_node_id == old->node_id)
 		return true; /* the new task is up, or needs the data on the old one's node */
 	if (is_unschedulable(current))
 		return !is_on_drained_node(v, old) &&

@@ -123,12 +123,13 @@ uint64_t revision_family_id(const Pb__Revision *r)
 
 int64_t node_drain_deadline(const Pb__Node *n)
 {
-	int64_t since_ms = n->availability_ms != 0 ? n->availability_ms : n->updated_ms;
+	int64_t since_ms =
+		n->availability_changed_ms != 0 ? n->availability_changed_ms : n->updated_ms;
 
 	if (n->spec == NULL || n->spec->availability != PB__AVAILABILITY__DRAIN)
 		return INT64_MAX;
-	return since_ms +
-	       (n->spec->drain_ms != 0 ? (int64_t)n->spec->drain_ms : DEFAULT_DRAIN_TIMEOUT_MS);
+	return since_ms + (n->spec->drain_timeout_ms != 0 ? (int64_t)n->spec->drain_timeout_ms
+							  : DEFAULT_DRAIN_TIMEOUT_MS);
 }
 
 static const Pb__Node *node_of(const struct view *v, const Pb__Task *t)
@@ -214,7 +215,7 @@ Pb__Task *view_create_task(struct view *v, uint64_t key, int64_t not_before_ms, 
 	t->id = sw_id_new(v->rand);
 	t->service_id = v->service->id;
 	t->revision_id = v->service->revision_id;
-	t->run = v->run;
+	t->job_run = v->run;
 	if (service_is_global(v->service))
 		t->node_id = key;
 	else

@@ -26,13 +26,13 @@ static void column_add_node(Pb__OverviewColumn *c, const Pb__Node *n,
 	c->manager |= n->raft_id != 0;
 	for (size_t i = 0; i < context->n_managers; i++)
 		c->leader |= context->managers[i].leader && context->managers[i].node_id == n->id;
-	c->down += node_is_down(n);
+	c->down_nodes += node_is_down(n);
 	if (node_is_down(n) || capacity == NULL)
 		return;
 	c->nano_cpus += capacity->nano_cpus;
 	c->memory += capacity->memory;
-	if (c->n_sample < SAMPLE_NODES_MAX)
-		c->sample[c->n_sample++] = n->id;
+	if (c->n_sample_nodes < SAMPLE_NODES_MAX)
+		c->sample_nodes[c->n_sample_nodes++] = n->id;
 }
 
 static void add_columns(struct reply_builder *b)
@@ -45,7 +45,7 @@ static void add_columns(struct reply_builder *b)
 		Pb__OverviewColumn *c = msg_new(&pb__overview_column__descriptor);
 
 		c->heading = axis_heading(nodes, i);
-		c->sample = sw_new_n(uint64_t, SAMPLE_NODES_MAX);
+		c->sample_nodes = sw_new_n(uint64_t, SAMPLE_NODES_MAX);
 		r->column_keys[r->n_column_keys++] = c->heading->key;
 		msg_add(&r->columns, &r->n_columns, c);
 	}
@@ -189,8 +189,8 @@ static void row_add_verdict(struct reply_builder *b, Pb__OverviewRow *row,
 	row->total->starting += v->total.starting;
 	row->total->failing += v->total.failing;
 	row->total->waiting += v->total.waiting;
-	row->wanted += v->desired;
-	row->trouble |= verdict_has_problem(v);
+	row->desired += v->desired;
+	row->has_problem |= verdict_has_problem(v);
 	if (stack != NULL && row->heading->group[0] != 0)
 		row->generation = stack->generation;
 	if (row->heading->fold == NULL)

@@ -1,6 +1,6 @@
 /*
  * The overview's internals, shared by overview.c (the layout), grid.c (rows, columns and cells),
- * verdict.c (the state of each service) and needs.c (the problems and the summary).
+ * verdict.c (the state of each service) and problems.c (the problems and the summary).
  */
 #pragma once
 
@@ -61,7 +61,7 @@ static inline bool node_is_down(const Pb__Node *n)
 /** Whether the node is up, but reports that it cannot run containers. */
 static inline bool node_has_problem(const Pb__Node *n)
 {
-	return !node_is_down(n) && n->description != NULL && n->description->trouble[0] != 0;
+	return !node_is_down(n) && n->description != NULL && n->description->problem[0] != 0;
 }
 
 /* verdict.c */
@@ -73,7 +73,7 @@ bool verdict_has_problem(const struct service_verdict *v);
 void verdict_add_counts_to_cell(const struct service_verdict *v, uint64_t revision_id,
 				const struct tally_cell *from, Pb__OverviewCell *to);
 
-/* grid.c and needs.c */
+/* grid.c and problems.c */
 void reply_add_grid(struct reply_builder *b);
 /** Adds the problems that need attention, and the summary. */
-void reply_add_needs(struct reply_builder *b);
+void reply_add_problems(struct reply_builder *b);

@@ -141,7 +141,7 @@ static void sort_services(struct overview *o)
 static enum axis_priority priority_of(const struct overview *o, const struct axis_item *item,
 				      bool has_problem, bool busy)
 {
-	if (o->request->find[0] != 0 && strcasestr(item->name, o->request->find) != NULL)
+	if (o->request->search[0] != 0 && strcasestr(item->name, o->request->search) != NULL)
 		return AXIS_SEARCH_MATCH;
 	return has_problem ? AXIS_PROBLEM : busy ? AXIS_BUSY : AXIS_HEALTHY;
 }
@@ -227,7 +227,7 @@ Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overvie
 		if (store_cluster(o->store) != NULL)
 			msg_set_str(&b.reply->cluster, store_cluster(o->store)->name);
 		reply_add_grid(&b);
-		reply_add_needs(&b);
+		reply_add_problems(&b);
 	}
 	for (size_t i = 0; i < o->services.n_items; i++)
 		verdict_fini(&b.verdicts[i]);

@@ -10,7 +10,7 @@ enum tally_class tally_class_of(const Pb__Task *task)
 		return TALLY_ENDED;
 	if (!task_counts_as_replica(task))
 		return TALLY_STOPPING;
-	if (task->down || task->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY)
+	if (task->restarting || task->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY)
 		return TALLY_DEGRADED;
 	if (task->state == PB__TASK_STATE__TASK_RUNNING &&
 	    task->health != PB__TASK_HEALTH__HEALTH_STARTING)

@@ -32,7 +32,7 @@ static bool failure_matters(const struct tally *t, const Pb__Service *s, const P
 	if (task->revision_id != s->revision_id || task->desired == PB__TASK_STATE__TASK_REMOVE)
 		return false;
 	if (service_is_job(s) && (!service_last_run_has_state(s, PB__JOB_STATE__JOB_ACTIVE) ||
-				  task->run != service_last_run(s)->run))
+				  task->job_run != service_last_run(s)->number))
 		return false;
 	if (service_is_global(s) &&
 	    (n == NULL || node_is_down(n) || n->spec->availability != PB__AVAILABILITY__ACTIVE))

@@ -17,9 +17,9 @@ struct held_resources {
 
 static void add_held(struct held_resources *held, const Pb__Task *t)
 {
-	for (size_t i = 0; i < t->n_claims; i++) {
+	for (size_t i = 0; i < t->n_generic_resources; i++) {
 		sw_grow(held->items, held->cap, held->n + 1);
-		held->items[held->n++] = t->claims[i];
+		held->items[held->n++] = t->generic_resources[i];
 	}
 }
 
@@ -41,6 +41,7 @@ void sched_claim_generic_resources(const struct sched *s, struct node_info *n,
 	for (size_t i = 0; i < n_placed; i++)
 		if (placed[i]->node_id == n->id)
 			add_held(&held, placed[i]);
-	generic_claim(d->resources, requested, held.items, held.n, &t->claims, &t->n_claims);
+	generic_claim(d->resources, requested, held.items, held.n, &t->generic_resources,
+		      &t->n_generic_resources);
 	free(held.items);
 }

@@ -23,8 +23,8 @@ void explain_availability(const struct group *g, const struct node_info *n, stru
 	(void)g;
 	if (node->state != PB__NODE_STATE__NODE_READY)
 		sw_buf_addf(b, "it is %s", states[node->state % SW_COUNT(states)]);
-	else if (node->description != NULL && node->description->trouble[0] != 0)
-		sw_buf_adds(b, node->description->trouble);
+	else if (node->description != NULL && node->description->problem[0] != 0)
+		sw_buf_adds(b, node->description->problem);
 	else if (node->spec != NULL)
 		sw_buf_addf(b, "it is %s", availabilities[node->spec->availability % 3]);
 }
@@ -85,7 +85,8 @@ void explain_constraints(const struct group *g, const struct node_info *n, struc
 void explain_privileges(const struct group *g, const struct node_info *n, struct sw_buf *b)
 {
 	const Pb__NodeDescription *d = n->node->description;
-	const char *grant = grant_find_missing(g->revision->task->container, d->allow, d->n_allow);
+	const char *grant =
+		grant_find_missing(g->revision->task->container, d->privileges, d->n_privileges);
 
 	sw_buf_addf(b, "missing \"allow = %s\"", grant);
 }

@@ -48,7 +48,7 @@ void group_fini(struct group *g)
 static bool node_accepts_tasks(const Pb__Node *n)
 {
 	return n->state == PB__NODE_STATE__NODE_READY &&
-	       (n->description == NULL || n->description->trouble[0] == 0) &&
+	       (n->description == NULL || n->description->problem[0] == 0) &&
 	       (n->spec == NULL || n->spec->availability == PB__AVAILABILITY__ACTIVE);
 }
 
@@ -177,7 +177,8 @@ static bool privileges_ok(const struct sched *s, const struct group *g, const st
 
 	(void)s;
 	return d == NULL || g->revision == NULL || g->revision->task == NULL ||
-	       grant_find_missing(g->revision->task->container, d->allow, d->n_allow) == NULL;
+	       grant_find_missing(g->revision->task->container, d->privileges, d->n_privileges) ==
+		       NULL;
 }
 
 const struct filter sched_filters[] = {
@@ -207,7 +208,7 @@ _Static_assert(REASON_OTHER + 1 == SCHED_N_REASONS,
  */
 size_t sched_reason_of(const Pb__Task *t)
 {
-	if (t->home_id != 0)
+	if (t->home_node_id != 0)
 		return REASON_VOLUME;
 	for (size_t i = 0; i < sched_n_filters; i++) {
 		const char *text = sched_filters[i].reason;

@@ -254,20 +254,22 @@ static void place_on_node(struct pass *p, const struct group *g, uint64_t task_i
 	Pb__Task *t = store_tx_edit(p->tx, PB__KIND__KIND_TASK, task_id);
 
 	t->node_id = node_id;
-	t->home_id = 0;
+	t->home_node_id = 0;
 	sched_account_placed_task(p->sched, t, g->revision, 1);
 	assign_task(p, g, t);
 }
 
 /*
  * Leaves the task pending because a filter has refused its home node (the one with its data).
- * `home_id` is that node's ID if the node is not accepting any tasks, and 0 if it was refused for
- * another reason.
+ * `home_node_id` is that node's ID if the node is not accepting any tasks, and 0 if it was refused
+ * for another reason.
  */
-static void wait_for_home(struct pass *p, const Pb__Task *t, uint64_t home_id, const char *reason)
+static void wait_for_home(struct pass *p, const Pb__Task *t, uint64_t home_node_id,
+			  const char *reason)
 {
-	if (t->home_id != home_id)
-		((Pb__Task *)store_tx_edit(p->tx, PB__KIND__KIND_TASK, t->id))->home_id = home_id;
+	if (t->home_node_id != home_node_id)
+		((Pb__Task *)store_tx_edit(p->tx, PB__KIND__KIND_TASK, t->id))->home_node_id =
+			home_node_id;
 	set_pending_reason(p, t->id, reason);
 }
 
@@ -362,7 +364,7 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 		if (root->n_available > 0) {
 			Pb__Task *edited = store_tx_edit(p->tx, PB__KIND__KIND_TASK, ids[i]);
 
-			edited->home_id = 0;
+			edited->home_node_id = 0;
 			tree_place_task(p, &g, root, edited);
 			assign_task(p, &g, edited);
 			continue;

@@ -73,7 +73,7 @@ static void announce_network(void)
 
 	network.vni = 4097;
 	network.subnet = SUBNET;
-	network.prefix = 16;
+	network.prefix_len = 16;
 	s.service_id = SERVICE_ID;
 	s.name = "web";
 	s.vip = SUBNET + 2;

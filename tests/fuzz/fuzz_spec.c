@@ -90,7 +90,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 		TRY_PARSER(Pb__FileRef, spec_parse_file_ref);
 		break;
 	case 4:
-		TRY_PARSER(Pb__NetworkUse, spec_parse_network);
+		TRY_PARSER(Pb__NetworkAttachment, spec_parse_network);
 		break;
 	case 5:
 		TRY_PARSER(Pb__Ulimit, spec_parse_ulimit);

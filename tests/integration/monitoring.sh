@@ -61,7 +61,7 @@ check "a secret is created" within 120 make_secret n1 first
 check "the secret's event is delivered" within 120 says "secret.create first" events_posted_to all
 check "earlier events are not delivered" not says service.create events_posted_to all
 check "the cluster records the last event delivered to each webhook" \
-	within 120 eval "ctl n1 cluster inspect | jq -e '.[0].Webhooks | .[0].Delivered > .[1].Delivered'"
+	within 120 eval "ctl n1 cluster inspect | jq -e '.[0].Webhooks | .[0].DeliveredIndex > .[1].DeliveredIndex'"
 check "the failing webhook is reported" metrics_show 'swarm_webhooks_failing 1'
 
 echo "== the leader is lost"

@@ -64,7 +64,7 @@ SWARM_AGENT_OPTIONS=""
 "$lab" kill n2 agent
 "$lab" start n2 >/dev/null
 check "n2 is back, and allows no privileges" \
-	within 10 is "[]" sh -c "'$lab' ctl n1 node inspect n2 | jq -c '.[0].Description.Allow // []'"
+	within 10 is "[]" sh -c "'$lab' ctl n1 node inspect n2 | jq -c '.[0].Description.Privileges // []'"
 check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" s
 
 echo "== options that need no permission"

@@ -257,30 +257,31 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 /* ---- other methods ---- */
 
 /*
- * Asks the client to upload files from its build context. "answer BuildNeed" lines say which files;
- * the default is just the first file.
+ * Asks the client to upload files from its build context. "answer MissingFiles" lines say which
+ * files; the default is just the first file.
  */
 static void request_build_files(struct rpc_stream *s, const Pb__BuildRequest *request)
 {
 	Pb__BuildEvent event = PB__BUILD_EVENT__INIT;
-	Pb__BuildNeed need = PB__BUILD_NEED__INIT;
+	Pb__MissingFiles missing = PB__MISSING_FILES__INIT;
 	uint32_t first_index = 0;
 	const char *cursor = fake->canned.lines;
 
 	if (request->part_case != PB__BUILD_REQUEST__PART_ENTRIES || !request->entries->last)
 		return;
-	for (char *text; (text = canned_next(&cursor, "answer", "BuildNeed")) != NULL; free(text)) {
-		event.need = msg_text_read(&pb__build_need__descriptor, text);
+	for (char *text; (text = canned_next(&cursor, "answer", "MissingFiles")) != NULL;
+	     free(text)) {
+		event.missing_files = msg_text_read(&pb__missing_files__descriptor, text);
 		(void)!rpc_stream_send(s, &event.base);
-		need.last = event.need->last;
-		msg_free(&event.need->base);
+		missing.last = event.missing_files->last;
+		msg_free(&event.missing_files->base);
 	}
-	if (need.last)
+	if (missing.last)
 		return;
-	event.need = &need;
-	need.last = true;
-	need.index = &first_index;
-	need.n_index = request->entries->n_entries > 0;
+	event.missing_files = &missing;
+	missing.last = true;
+	missing.indexes = &first_index;
+	missing.n_indexes = request->entries->n_entries > 0;
 	(void)!rpc_stream_send(s, &event.base);
 }
 
@@ -312,7 +313,8 @@ static void handle_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m
 	(void)arg;
 	canned_record(&fake->canned, "ImageResolve", m);
 	for (size_t i = 0; answer == NULL && i < request->n_images; i++)
-		sw_buf_addf(&b, "images { pinned: \"%s@sha256:1f\" } ", request->images[i]->name);
+		sw_buf_addf(&b, "images { pinned_name: \"%s@sha256:1f\" } ",
+			    request->images[i]->name);
 	reply = msg_text_read(&pb__image_resolve_reply__descriptor,
 			      answer != NULL ? answer : sw_buf_str(&b));
 	rpc_stream_reply(s, reply);

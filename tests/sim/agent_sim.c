@@ -82,7 +82,7 @@ static void agent_on_status(void *arg, const Pb__TaskStatus *s)
 		record_failure(w, "a task that has ended is running again", t->id);
 	t->last_state = s->state;
 	t->highest_state = s->state > t->highest_state ? s->state : t->highest_state;
-	t->awaits_restart = s->down;
+	t->awaits_restart = s->restarting;
 }
 
 static bool was_told_to_stop(const struct managed_task *t)

@@ -274,7 +274,7 @@ static void drain_two_nodes(struct world *w)
 
 			/* Tasks of jobs (`run` is not 0) may stay on a drained node. */
 			if (host_runs_task(&w->agents[i].host, it.key.first) &&
-			    (t == NULL || t->run == 0))
+			    (t == NULL || t->job_run == 0))
 				world_fail(w, "a drained node still runs a task", it.key.first,
 					   w->agents[i].node_id);
 		}

@@ -154,7 +154,7 @@ void check_task_stop(void *arg, uint64_t task_id)
 
 static void note_running(struct world *w, const Pb__Task *t)
 {
-	if (t->state != PB__TASK_STATE__TASK_RUNNING || t->down)
+	if (t->state != PB__TASK_STATE__TASK_RUNNING || t->restarting)
 		omap_remove(&w->running_since, omap_id(t->id));
 	else if (!omap_has(&w->running_since, omap_id(t->id)))
 		omap_set(&w->running_since, omap_id(t->id), (void *)(uintptr_t)(w->sim.now_ms + 1));
@@ -268,7 +268,7 @@ void check_store(struct manager *m)
 				world_fail(m->world, "a task's address is not unique", t->id,
 					   t->networks[i]->address);
 		if (task_counts_as_replica(t) && !t->moving &&
-		    !is_updating(store_service(m->store, t->service_id)) && t->run == 0 &&
+		    !is_updating(store_service(m->store, t->service_id)) && t->job_run == 0 &&
 		    omap_set(&slots, omap_pair(t->service_id, t->slot != 0 ? t->slot : t->node_id),
 			     m) != NULL)
 			world_fail(m->world, "a slot has two live tasks", t->service_id, t->slot);

@@ -42,9 +42,9 @@ static Pb__ServiceSpec *new_spec(const char *name, uint64_t replicas)
 
 void kinds_use_network(Pb__TaskSpec *t, const char *name, uint64_t id)
 {
-	Pb__NetworkUse *u = sw_new(Pb__NetworkUse);
+	Pb__NetworkAttachment *u = sw_new(Pb__NetworkAttachment);
 
-	pb__network_use__init(u);
+	pb__network_attachment__init(u);
 	msg_set_str(&u->name, name);
 	u->network_id = id;
 	msg_add(&t->networks, &t->n_networks, u);
@@ -155,8 +155,7 @@ void kinds_check_task_change(struct manager *m, const Pb__Task *before, const Pb
 		w->started_device_slots |= 1U << after->slot;
 	if (after->service_id != w->dependent_service_id || before != NULL)
 		return;
-	/* `opened` means that the service's dependencies have been met. */
-	if (s == NULL || !s->opened)
+	if (s == NULL || !s->dependencies_met)
 		world_fail(w, "a task was created while its service awaited a dependency",
 			   after->id, 0);
 	for (unsigned slot = 1; slot <= DEVICE_REPLICAS; slot++)
@@ -212,8 +211,9 @@ void kinds_check_final_state(struct manager *m)
 		world_fail(w, "a device is free while a task waits for one",
 			   count_running_on(m, w->device_service_id, 0), n_eligible_nodes);
 	check_credentials(m);
-	if (dependent == NULL || (n_eligible_nodes >= DEVICE_REPLICAS && !dependent->opened) ||
-	    (dependent->opened &&
+	if (dependent == NULL ||
+	    (n_eligible_nodes >= DEVICE_REPLICAS && !dependent->dependencies_met) ||
+	    (dependent->dependencies_met &&
 	     count_running_on(m, w->dependent_service_id, 0) != DEPENDENT_REPLICAS))
 		world_fail(w, "a service is still waiting although its dependency is met",
 			   w->dependent_service_id,

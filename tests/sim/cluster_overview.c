@@ -11,7 +11,7 @@
 const Pb__OverviewRequest sim_overview_request = {
 	PROTOBUF_C_MESSAGE_INIT(&pb__overview_request__descriptor),
 	.group_by = (char *)"",
-	.find = (char *)"",
+	.search = (char *)"",
 	.max_columns = N_AGENTS, /* low enough to merge columns while a node is replaced */
 	.max_rows = 8,
 };
@@ -32,7 +32,7 @@ static bool running_count_is_correct(const Pb__OverviewReply *reply, const struc
 	for (const Pb__Task *t;
 	     (t = (const Pb__Task *)store_next(s, PB__KIND__KIND_TASK, &it)) != NULL;)
 		difference -= task_counts_as_replica(t) &&
-			      t->state == PB__TASK_STATE__TASK_RUNNING && !t->down &&
+			      t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting &&
 			      store_node(s, t->node_id) != NULL &&
 			      (t->health == PB__TASK_HEALTH__HEALTH_NONE ||
 			       t->health == PB__TASK_HEALTH__HEALTH_HEALTHY);
@@ -40,7 +40,7 @@ static bool running_count_is_correct(const Pb__OverviewReply *reply, const struc
 }
 
 /*
- * The reply's list of problems (`needs`) must include a node if, and only if, a node is down and
+ * The reply's list of problems must include a node if, and only if, a node is down and
  * has not been drained.
  */
 static bool down_nodes_are_reported_correctly(const Pb__OverviewReply *reply, const struct store *s)
@@ -52,8 +52,8 @@ static bool down_nodes_are_reported_correctly(const Pb__OverviewReply *reply, co
 	     (n = (const Pb__Node *)store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
 		any_down |= n->state >= PB__NODE_STATE__NODE_DOWN &&
 			    n->spec->availability != PB__AVAILABILITY__DRAIN;
-	for (size_t i = 0; i < reply->n_needs; i++)
-		any_reported |= reply->needs[i]->kind == PB__NEED_KIND__NEED_NODE;
+	for (size_t i = 0; i < reply->n_problems; i++)
+		any_reported |= reply->problems[i]->kind == PB__PROBLEM_KIND__PROBLEM_NODE;
 	return any_down == any_reported;
 }
 

@@ -67,8 +67,9 @@ void views_receive(void *arg, const Pb__NetworkView *v)
 	for (size_t i = 0; i < v->n_endpoints; i++)
 		put_endpoint(&p->endpoints, omap_pair(v->endpoints[i]->task_id, v->network_id),
 			     v->endpoints[i]->ready && !v->endpoints[i]->draining);
-	for (size_t i = 0; i < v->n_removed; i++)
-		put_endpoint(&p->endpoints, omap_pair(v->removed[i], v->network_id), false);
+	for (size_t i = 0; i < v->n_removed_endpoints; i++)
+		put_endpoint(&p->endpoints, omap_pair(v->removed_endpoints[i], v->network_id),
+			     false);
 	sw_list_append(&a->pending_views, &p->link);
 }
 

@@ -83,9 +83,9 @@ static const char *check_runs(const Pb__Service *old, const Pb__Service *new)
 	size_t n_active = 0;
 
 	if (after->runs != before->runs &&
-	    (last_run == NULL || last_run->run != after->runs ||
-	     (last_run->tick_ms != 0 &&
-	      (last_run->tick_ms < before->next_ms || last_run->tick_ms >= after->next_ms))))
+	    (last_run == NULL || last_run->number != after->runs ||
+	     (last_run->scheduled_ms != 0 && (last_run->scheduled_ms < before->next_ms ||
+					      last_run->scheduled_ms >= after->next_ms))))
 		return "a tick's run is missing from the history";
 	for (size_t i = 0; i < after->n_history; i++)
 		n_active += after->history[i]->state == PB__JOB_STATE__JOB_ACTIVE;
@@ -99,10 +99,11 @@ static const char *check_history(const Pb__JobStatus *j)
 	for (size_t i = 0; i < j->n_history; i++) {
 		const Pb__JobRun *r = j->history[i];
 
-		if (i > 0 && (r->run <= j->history[i - 1]->run ||
-			      (r->tick_ms != 0 && r->tick_ms <= j->history[i - 1]->tick_ms)))
+		if (i > 0 &&
+		    (r->number <= j->history[i - 1]->number ||
+		     (r->scheduled_ms != 0 && r->scheduled_ms <= j->history[i - 1]->scheduled_ms)))
 			return "a job's history is out of order";
-		if (r->trimmed > r->total || r->completed > r->total)
+		if (r->deleted_tasks > r->total || r->completed > r->total)
 			return "a run completed more tasks than its total";
 	}
 	return j->n_history > MAX_KEPT_RUNS ? "old runs are not removed" : NULL;
@@ -129,7 +130,7 @@ const char *sim_job_check_tasks(const struct store *s, const Pb__Service *svc)
 	const char *violation = NULL;
 
 	for (const Pb__Task *t; (t = store_next_service_task(s, svc->id, &it)) != NULL;) {
-		const struct omap_key run = {t->run, 0};
+		const struct omap_key run = {t->job_run, 0};
 		uintptr_t n = (uintptr_t)omap_get(&live_per_run, run);
 
 		if (task_counts_as_replica(t))
@@ -156,7 +157,7 @@ const char *sim_job_check_final_state(const struct store *s, const Pb__Service *
 		return "a job never ran";
 	if (svc->spec->schedule == NULL &&
 	    (last_run->state != PB__JOB_STATE__JOB_SUCCEEDED ||
-	     last_run->completed != SIM_JOB_TOTAL_TASKS || last_run->run != 1))
+	     last_run->completed != SIM_JOB_TOTAL_TASKS || last_run->number != 1))
 		return "a job did not complete";
 	if (svc->spec->schedule != NULL && svc->job->next_ms + SIM_JOB_MAX_DELAY_MS < now_ms)
 		return "a tick is late";

@@ -223,9 +223,9 @@ static inline void publish_port(Pb__ServiceSpec *s, uint32_t published, Pb__Publ
 /* Attaches the service to the network. If `address` is empty, the cluster chooses one. */
 static inline void join_network(Pb__ServiceSpec *s, const char *network, const char *address)
 {
-	Pb__NetworkUse *u = sw_new(Pb__NetworkUse);
+	Pb__NetworkAttachment *u = sw_new(Pb__NetworkAttachment);
 
-	pb__network_use__init(u);
+	pb__network_attachment__init(u);
 	msg_set_str(&u->name, network);
 	msg_set_str(&u->ipv4_address, address);
 	msg_add(&s->task->networks, &s->task->n_networks, u);

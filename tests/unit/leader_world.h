@@ -149,7 +149,7 @@ static inline void agents_tick(struct world *w)
 			continue;
 		s.task_id = t->id;
 		s.state = next_state(w, t);
-		s.down = w->tasks_are_down && s.state == PB__TASK_STATE__TASK_RUNNING;
+		s.restarting = w->tasks_are_down && s.state == PB__TASK_STATE__TASK_RUNNING;
 		leader_record_status(w->leader, t->node_id, &s);
 	}
 	for (uint64_t id = 1; id <= N_NODES; id++)
@@ -229,9 +229,9 @@ static inline uint64_t new_service(struct world *w, Pb__ServiceMode mode, uint64
 	s->spec->replicas = replicas;
 	r = new_revision(w, s->id, "v1");
 	if (network_id != 0) {
-		Pb__NetworkUse *u = sw_new(Pb__NetworkUse);
+		Pb__NetworkAttachment *u = sw_new(Pb__NetworkAttachment);
 
-		pb__network_use__init(u);
+		pb__network_attachment__init(u);
 		u->network_id = network_id;
 		msg_add(&r->task->networks, &r->task->n_networks, u);
 	}

@@ -31,9 +31,9 @@ static void add_network(struct world *w, uint64_t id, const char *subnet)
 
 static void use_network(Pb__TaskSpec *t, uint64_t network_id, const char *address)
 {
-	Pb__NetworkUse *u = sw_new(Pb__NetworkUse);
+	Pb__NetworkAttachment *u = sw_new(Pb__NetworkAttachment);
 
-	pb__network_use__init(u);
+	pb__network_attachment__init(u);
 	u->network_id = network_id;
 	msg_set_str(&u->ipv4_address, address);
 	msg_add(&t->networks, &t->n_networks, u);
@@ -435,9 +435,9 @@ static void an_automatic_subnet_avoids_node_routes(void **state)
 	for (uint64_t id = 1; id <= 300; id++) {
 		const Pb__Network *n = store_network(w->store, id);
 
-		assert_true(n->prefix != 0);
-		assert_false(cidr_overlaps(n->subnet, n->prefix, 0x0a000000, 16));
-		assert_false(cidr_overlaps(n->subnet, n->prefix, 0x0a020000, 16));
+		assert_true(n->prefix_len != 0);
+		assert_false(cidr_overlaps(n->subnet, n->prefix_len, 0x0a000000, 16));
+		assert_false(cidr_overlaps(n->subnet, n->prefix_len, 0x0a020000, 16));
 	}
 	world_free(w);
 }
@@ -593,7 +593,7 @@ static void an_automatic_subnet_does_not_overlap_a_larger_one(void **state)
 	run_for_ms(w, 20);
 	add_network(w, 2, "");
 	run_for_ms(w, 20);
-	assert_int_not_equal(store_network(w->store, 2)->prefix, 0);
+	assert_int_not_equal(store_network(w->store, 2)->prefix_len, 0);
 	assert_false(cidr_overlaps(store_network(w->store, 2)->subnet, 24, 0x0a000000, 16));
 	world_free(w);
 }

@@ -201,7 +201,7 @@ static void a_network_that_is_still_used_is_not_removed(void **state)
 
 	pb__network__init(n);
 	n->id = NETWORK;
-	n->prefix = 24;
+	n->prefix_len = 24;
 	n->spec = sw_new(Pb__NetworkSpec);
 	pb__network_spec__init(n->spec);
 	store_tx_create(tx, PB__KIND__KIND_NETWORK, n);
@@ -251,7 +251,7 @@ static void an_agent_is_not_sent_its_own_reports(void **state)
 	/* The agent is not told to stop the task until no node sends it new connections. */
 	expect_auth_sent(f, PULLING_NODE, "-");
 	tx = store_tx_new(f->store, 1);
-	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK_ID))->released = true;
+	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK_ID))->may_stop = true;
 	commit(f, tx);
 	m = assign_next_message(f->assign, PULLING_NODE);
 	assert_int_equal(m->n_tasks, 1);

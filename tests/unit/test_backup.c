@@ -1,7 +1,7 @@
 // links: cli
 /*
  * Tests backup files. A file that is damaged, truncated or not a backup is refused, and so is a
- * wrong passphrase. A backup starts with an unencrypted label. Its content follows in encrypted
+ * wrong passphrase. A backup starts with an unencrypted header. Its content follows in encrypted
  * chunks: first the head (a length-prefixed record), then the cluster's state.
  */
 #include "base/fs.h"
@@ -24,18 +24,18 @@ static char path[64];
 
 static int setup(void **state)
 {
-	Pb__BackupLabel label = PB__BACKUP_LABEL__INIT;
+	Pb__BackupHeader header = PB__BACKUP_HEADER__INIT;
 	struct sw_buf content = SW_BUF_INIT(STATE_SIZE + 100);
 	int rc;
 
 	(void)state;
 	snprintf(path, sizeof path, "/tmp/sw-backup-%d", (int)getpid());
-	label.cluster_id = 42;
-	label.version = "1.0";
+	header.cluster_id = 42;
+	header.version = "1.0";
 	backup_put_bootstrap(&content, "head", 4);
 	for (size_t i = 0; i < STATE_SIZE; i++)
 		sw_buf_addc(&content, (char)(i / 1000));
-	rc = backup_write(path, "right", &label, &content, NULL);
+	rc = backup_write(path, "right", &header, &content, NULL);
 	sw_buf_fini(&content);
 	return rc;
 }
@@ -52,7 +52,7 @@ static void a_backup_can_be_read_back(void **state)
 
 	(void)state;
 	assert_int_equal(backup_read(path, "right", &backup, NULL), 0);
-	assert_int_equal(backup.label->cluster_id, 42);
+	assert_int_equal(backup.header->cluster_id, 42);
 	assert_int_equal(backup.bootstrap.len, 4);
 	assert_memory_equal(backup.bootstrap.data, "head", 4);
 	assert_int_equal(backup.state.len, STATE_SIZE);
@@ -96,7 +96,7 @@ static void damage_is_detected(void **state)
 	assert_int_equal(sw_read_file(path, STATE_SIZE * 2, &intact, &n, NULL), 0);
 	write_damaged(intact, n, 0);
 	expect_refused("right", SW_EINVAL, "not a backup");
-	write_damaged(intact, n, 20); /* in the label, from which the key is derived */
+	write_damaged(intact, n, 20); /* in the header, from which the key is derived */
 	expect_refused("right", SW_EAUTH, "damaged");
 	write_damaged(intact, n, n / 2);
 	expect_refused("right", SW_ECORRUPT, "after 1 MiB");
@@ -138,7 +138,7 @@ static void chunks_cannot_be_swapped(void **state)
 static void the_description_counts_the_objects_of_each_kind(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf snapshot = SW_BUF_INIT(10000);
-	Pb__BackupLabel label = PB__BACKUP_LABEL__INIT;
+	Pb__BackupHeader header = PB__BACKUP_HEADER__INIT;
 	sw_autofree char *text = NULL;
 
 	(void)state;
@@ -158,7 +158,7 @@ static void the_description_counts_the_objects_of_each_kind(void **state)
 			backup_put_bootstrap(&snapshot, packed,
 					     protobuf_c_message_pack(&row.base, packed));
 	}
-	text = backup_describe(&(struct backup){.label = &label,
+	text = backup_describe(&(struct backup){.header = &header,
 						.state = {snapshot.len, (uint8_t *)snapshot.data}});
 	assert_string_equal(strrchr(text, ':'),
 			    ": 2 nodes, 3 stacks, 4 services, 8 secrets, 9 configs, 10 volumes");
@@ -167,13 +167,13 @@ static void the_description_counts_the_objects_of_each_kind(void **state)
 static void content_without_a_complete_head_is_refused(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf content = SW_BUF_INIT(100);
-	Pb__BackupLabel label = PB__BACKUP_LABEL__INIT;
+	Pb__BackupHeader header = PB__BACKUP_HEADER__INIT;
 
 	(void)state;
 	snprintf(path, sizeof path, "/tmp/sw-backup-%d", (int)getpid());
 	backup_put_bootstrap(&content, "head", 4);
 	content.len--;
-	assert_int_equal(backup_write(path, "right", &label, &content, NULL), 0);
+	assert_int_equal(backup_write(path, "right", &header, &content, NULL), 0);
 	expect_refused("right", SW_ECORRUPT, "content is incomplete");
 }
 

@@ -74,7 +74,7 @@ static void add_node(struct fixture *f, Pb__NodeRole role)
 	n->spec = sw_new(Pb__NodeSpec);
 	pb__node_spec__init(n->spec);
 	n->spec->role = role;
-	n->manager_cert_ms = role == PB__NODE_ROLE__MANAGER ? SIGNED_AT_MS : 0;
+	n->manager_cert_signed_ms = role == PB__NODE_ROLE__MANAGER ? SIGNED_AT_MS : 0;
 	store_tx_create(tx, PB__KIND__KIND_NODE, n);
 	commit(f, tx);
 }

@@ -85,7 +85,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	const Pb__ForwardRequest *request = (const void *)m;
 
 	if (request->part_case == PB__FORWARD_REQUEST__PART_START) {
-		assert_int_equal(request->start->at->task_id, TASK_ID);
+		assert_int_equal(request->start->location->task_id, TASK_ID);
 		s->task_port = request->start->port;
 		return true;
 	}
@@ -226,7 +226,7 @@ static bool task_closes_its_output(void)
 {
 	Pb__ForwardReply reply = PB__FORWARD_REPLY__INIT;
 
-	reply.end = true;
+	reply.eof = true;
 	agent_call.ops->on_message(&agent_call, &reply.base, agent_call.arg);
 	return true;
 }

@@ -132,7 +132,7 @@ static void login_asks_for_a_missing_user_name(void **state)
 static void exec_forwards_every_keystroke_and_the_size_of_the_terminal(void **state)
 {
 	(void)state;
-	start_command("swarmctl exec -it 1task1 sh", "answer Exec ended: true code: 3\n");
+	start_command("swarmctl exec -it 1task1 sh", "answer Exec ended: true exit_code: 3\n");
 	await_request("Exec start");
 	while (echo_is_on())
 		usleep(1000);
@@ -322,7 +322,7 @@ static void a_large_build_context_is_sent_in_parts(void **state)
 				 "last: true }\n"
 				 "ImageBuild file { data: <262144 bytes> }\n"
 				 "ImageBuild file { data: <262144 bytes> }\n"
-				 "ImageBuild file { data: <90112 bytes> end: true }\n"));
+				 "ImageBuild file { data: <90112 bytes> last_chunk: true }\n"));
 }
 
 static int setup(void **state)

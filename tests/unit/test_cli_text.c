@@ -166,7 +166,7 @@ static void a_job_counts_only_its_own_completed_tasks(void **state)
 {
 	sw_automsg Pb__Service *job = msg_text_read(
 		&pb__service__descriptor,
-		"spec { mode: REPLICATED_JOB replicas: 3 } job { history { run: 1 } }");
+		"spec { mode: REPLICATED_JOB replicas: 3 } job { history { number: 1 } }");
 	Pb__Task own_task = PB__TASK__INIT, other_task;
 	ProtobufCMessage *items[] = {&own_task.base, &other_task.base};
 	const struct objects tasks = {items, 2};
@@ -174,7 +174,7 @@ static void a_job_counts_only_its_own_completed_tasks(void **state)
 
 	(void)state;
 	own_task.service_id = job->id = 5;
-	own_task.run = 1;
+	own_task.job_run = 1;
 	own_task.state = PB__TASK_STATE__TASK_COMPLETE;
 	other_task = own_task;
 	other_task.service_id = 6;
@@ -257,10 +257,10 @@ static void live_progress_keeps_the_last_output_of_a_failed_step(void **state)
 			    "\033[2K => => # copying \n\033[J");
 	assert_string_equal(capture_drawing(build_progress_tick, p), "");
 	report_step_event(p, "step_number: 3 name: RUN");
-	report_step_event(p, "step_number: 2 kind: BUILD_STEP_DONE ms: 700");
+	report_step_event(p, "step_number: 2 kind: BUILD_STEP_DONE duration_ms: 700");
 	report_step_event(p, "step_number: 3 kind: BUILD_STEP_LINE text: first");
 	report_step_event(p, "step_number: 3 kind: BUILD_STEP_LINE text: second");
-	report_step_event(p, "step_number: 3 kind: BUILD_STEP_FAILED ms: 900");
+	report_step_event(p, "step_number: 3 kind: BUILD_STEP_FAILED duration_ms: 900");
 	assert_string_equal(capture_drawing(build_progress_end, p),
 			    "\033[4A\033[2K[+] Building 0.5s (3/3) \n"
 			    "\033[2K => CACHED FROM 0.0s\n"

@@ -277,12 +277,13 @@ static void a_slow_call_warns_once_if_the_managers_have_no_majority(void **state
 		unsigned duration_ms, n_quorum_calls;
 		const char *quorum_reply, *warning;
 	} rows[] = {
-		{METHOD_List, 1990, 0, "lost: a", NULL},
-		{METHOD_Info, 2010, 0, "lost: a", NULL},
+		{METHOD_List, 1990, 0, "lost_managers: a", NULL},
+		{METHOD_Info, 2010, 0, "lost_managers: a", NULL},
 		{METHOD_List, 2010, 2, NULL, NULL},
 		{METHOD_List, 2010, 2, "", NULL},
-		{METHOD_List, 2010, 1, "lost: a", "a is not answering. To continue without it"},
-		{METHOD_List, 2010, 1, "lost: a lost: b lost: c",
+		{METHOD_List, 2010, 1, "lost_managers: a",
+		 "a is not answering. To continue without it"},
+		{METHOD_List, 2010, 1, "lost_managers: a lost_managers: b lost_managers: c",
 		 "a, b and c are not answering. To continue without them"},
 	};
 
@@ -474,9 +475,10 @@ static void a_build_sends_files_only_once_the_list_of_needed_files_is_complete(v
 		bool fails;
 		unsigned n_sent, n_half_closes;
 	} rows[] = {
-		{": >app/a", "need { index: 0 last: true } image { }", false, 3, 1},
-		{"rm app/a && mkdir app/a", "need { index: 0 last: true }", true, 2, 0},
-		{"true", "need { index: 0 } image { }", false, 2, 0}, /* the list is not complete */
+		{": >app/a", "missing_files { indexes: 0 last: true } image { }", false, 3, 1},
+		{"rm app/a && mkdir app/a", "missing_files { indexes: 0 last: true }", true, 2, 0},
+		{"true", "missing_files { indexes: 0 } image { }", false, 2,
+		 0}, /* the list is not complete */
 	};
 	uint8_t digest[32];
 
@@ -513,7 +515,7 @@ static void check_resolver(const struct dashboard_config *config)
 	sw_auto(sw_buf) struct sw_buf warnings = SW_BUF_INIT(1000);
 
 	peer = (struct rpc_stream){.resolve_reply =
-					   "images { pinned: \"a@sha256:1\" error: slow }"};
+					   "images { pinned_name: \"a@sha256:1\" error: slow }"};
 	assert_int_equal(config->resolve_images(config->arg, &(struct compose_result){.spec = spec},
 						&warnings, &error),
 			 0);

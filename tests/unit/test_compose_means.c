@@ -299,7 +299,8 @@ static void a_dependency_that_must_run_to_completion_becomes_a_job(void **state)
 static void assert_aliases(const struct compose_result *r, const char *service_name,
 			   size_t network_index, const char *expected)
 {
-	const Pb__NetworkUse *use = fixture_service(r, service_name)->task->networks[network_index];
+	const Pb__NetworkAttachment *use =
+		fixture_service(r, service_name)->task->networks[network_index];
 
 	assert_list_equal(use->aliases, use->n_aliases, expected);
 }

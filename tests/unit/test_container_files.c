@@ -169,8 +169,8 @@ static void claimed_generic_resources_become_one_variable_per_kind(void **state)
 		claims[i].amount = rows[i].amount;
 		claim_pointers[i] = &claims[i];
 	}
-	fixture.pb_task.claims = claim_pointers;
-	fixture.pb_task.n_claims = SW_COUNT(rows);
+	fixture.pb_task.generic_resources = claim_pointers;
+	fixture.pb_task.n_generic_resources = SW_COUNT(rows);
 	env = task_resource_env(&fixture.task);
 	assert_int_equal(sw_strv_len(env), 2);
 	assert_string_equal(env[0], "DOCKER_RESOURCE_GPU=u1,u2");

@@ -139,7 +139,7 @@ static void old_generations_are_removed(void **state)
 static const Pb__PlanItem *find_plan_item(const Pb__StackApplyReply *reply, const char *subject)
 {
 	for (size_t i = 0; i < reply->n_plan; i++)
-		if (strcmp(reply->plan[i]->what, subject) == 0)
+		if (strcmp(reply->plan[i]->object, subject) == 0)
 			return reply->plan[i];
 	return NULL;
 }
@@ -177,7 +177,7 @@ static void a_dry_run_shows_a_plan_and_changes_nothing(void **state)
 	assert_true(has_change(find_plan_item(reply, "service shop_web"), "replicas: 1 -> 3"));
 	assert_true(has_change(find_plan_item(reply, "service shop_web"),
 			       "task.container.secrets: same entries, new content"));
-	assert_int_equal(find_plan_item(reply, "service shop_web")->restarts, 1);
+	assert_int_equal(find_plan_item(reply, "service shop_web")->replaced_tasks, 1);
 	assert_string_equal(find_plan_item(reply, "secret shop_key")->action, "replace");
 	assert_null(find_plan_item(reply, "service shop_db"));
 	/* A plan never shows a secret's content. */

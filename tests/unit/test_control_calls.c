@@ -699,8 +699,8 @@ static void *fetch_reply(const char *caller, const char *method, const void *req
 static void replies_list_a_limited_number_of_tasks_and_peers(void **state)
 {
 	sw_automsg Pb__Ref *explain_request = msg_text_read(&pb__ref__descriptor, "ref: web");
-	sw_automsg Pb__ImageFind *find_request =
-		msg_text_read(&pb__image_find__descriptor, "name: app");
+	sw_automsg Pb__ImageFindRequest *find_request =
+		msg_text_read(&pb__image_find_request__descriptor, "name: app");
 	sw_auto(sw_buf) struct sw_buf image_text = SW_BUF_INIT(4096);
 	sw_automsg Pb__ExplainReply *explain_reply = NULL;
 	sw_automsg Pb__ImageFindReply *find_reply = NULL;

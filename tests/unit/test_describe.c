@@ -56,7 +56,7 @@ static void a_description_covers_the_agent_options_and_the_host(void **state)
 	assert_string_equal(description->address, "10.0.0.7");
 	assert_string_equal(description->runtime, "crun 1.2");
 	assert_string_equal(description->version, SW_VERSION);
-	assert_string_equal(description->trouble, "");
+	assert_string_equal(description->problem, "");
 	assert_string_equal(description->platform->os, "linux");
 	assert_string_equal(description->platform->arch, "amd64");
 	assert_string_equal(host_kernel_arch(), "x86_64");
@@ -70,7 +70,7 @@ static void a_description_covers_the_agent_options_and_the_host(void **state)
 	assert_string_equal(description->engine_labels[1]->value, "");
 	assert_string_equal(description->engine_labels[0]->key, "zone");
 	assert_string_equal(description->engine_labels[0]->value, "a=b");
-	assert_int_equal(description->n_allow, 1);
+	assert_int_equal(description->n_privileges, 1);
 	assert_int_equal(description->peer_port, 2378);
 	assert_string_equal(description->wireguard_key, "");
 	for (size_t i = 0; i < description->n_routes; i++) {
@@ -115,7 +115,7 @@ static void problems_are_reported_and_resources_never_go_negative(void **state)
 	assert_string_equal(description->hostname, hostname);
 	assert_int_equal(description->resources->nano_cpus, 0);
 	assert_int_equal(description->resources->memory, 0);
-	assert_string_equal(description->trouble, "the disk is full");
+	assert_string_equal(description->problem, "the disk is full");
 	assert_true(description->disk_full);
 	msg_free(&description->base);
 }

@@ -22,7 +22,7 @@ static struct world *new_cluster(unsigned n_full)
 		n->description = sw_new(Pb__NodeDescription);
 		pb__node_description__init(n->description);
 		n->description->disk_full = i < n_full;
-		msg_set_str(&n->description->trouble, i < n_full ? "the disk is full" : "");
+		msg_set_str(&n->description->problem, i < n_full ? "the disk is full" : "");
 		store_tx_create(tx, PB__KIND__KIND_NODE, n);
 	}
 	commit(w, tx);

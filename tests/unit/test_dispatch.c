@@ -545,11 +545,11 @@ static void an_agent_learns_of_roles_keys_and_revocations(void **state)
 	put_object(f, PB__KIND__KIND_CLUSTER, CLUSTER_ID, "heartbeat_ms: 7000");
 	await_text(f, &f->sent_text, "heartbeat_ms: 7000");
 	put_object(f, PB__KIND__KIND_CLUSTER, CLUSTER_ID, "ca_cert: one former_ca: old");
-	await_text(f, &f->sent_text, "roots: \"oneold\"");
+	await_text(f, &f->sent_text, "root_certs: \"oneold\"");
 	put_object(f, PB__KIND__KIND_CLUSTER, CLUSTER_ID, "ca_cert: two");
-	await_text(f, &f->sent_text, "roots: \"twoold\"");
+	await_text(f, &f->sent_text, "root_certs: \"twoold\"");
 	put_object(f, PB__KIND__KIND_CLUSTER, CLUSTER_ID, "-former_ca");
-	await_text(f, &f->sent_text, "roots: \"two\"");
+	await_text(f, &f->sent_text, "root_certs: \"two\"");
 	put_object(f, PB__KIND__KIND_REVOCATION, 1, "subject: expired expires_ms: 1");
 	put_object(f, PB__KIND__KIND_REVOCATION, 2, "subject: gone expires_ms: 9000000000000");
 	await_text(f, &f->sent_text, "revoked: \"gone\"");

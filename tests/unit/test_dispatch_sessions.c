@@ -498,7 +498,8 @@ static void a_node_is_a_network_peer_only_while_it_has_a_task_on_the_network(voi
 	expect_sent(PB__KIND__KIND_TASK, 2, task, " peers {");
 	expect_sent(PB__KIND__KIND_TASK, 3, task, "endpoints {");
 	assert_false(has_received(agent1, "peers"));
-	expect_sent(PB__KIND__KIND_TASK, 2, "state: TASK_FAILED", "removed: 0000000000002");
+	expect_sent(PB__KIND__KIND_TASK, 2, "state: TASK_FAILED",
+		    "removed_endpoints: 0000000000002");
 	assert_false(has_received(agent1, "peers"));
 	expect_sent(PB__KIND__KIND_NODE, 2, "description { address: 10.0.0.3 }", "endpoints {");
 	assert_false(has_received(agent1, "removed"));
@@ -526,10 +527,10 @@ static void only_services_that_publish_ports_cause_ingress_updates(void **state)
 		    "hostname: \"own\"");
 	assert_false(has_received(agent1, "peers"));
 	expect_sent(PB__KIND__KIND_SERVICE, 1, NULL, "removed_services");
-	expect_sent(PB__KIND__KIND_TASK, 1, "down: true", "endpoints {");
+	expect_sent(PB__KIND__KIND_TASK, 1, "restarting: true", "endpoints {");
 	assert_false(has_received(agent1, "hostname"));
 	put_object(PB__KIND__KIND_REVISION, 1, NULL);
-	expect_sent(PB__KIND__KIND_TASK, 1, NULL, "removed: 0000000000001");
+	expect_sent(PB__KIND__KIND_TASK, 1, NULL, "removed_endpoints: 0000000000001");
 }
 
 /* ---- reports ---- */
@@ -597,7 +598,7 @@ static void a_description_is_resent_after_a_failure(void **state)
 static void a_stale_session_resends_only_task_states_newer_than_the_stored_ones(void **state)
 {
 	(void)state;
-	put_object(PB__KIND__KIND_TASK, 1, "node_id: 1 state: TASK_RUNNING down: true");
+	put_object(PB__KIND__KIND_TASK, 1, "node_id: 1 state: TASK_RUNNING restarting: true");
 	put_object(PB__KIND__KIND_TASK, 2, "node_id: 1 state: TASK_RUNNING");
 	send_as_agent(agent1, "statuses { task_id: 1 state: TASK_RUNNING } "
 			      "statuses { task_id: 2 state: TASK_FAILED }");
@@ -721,7 +722,7 @@ static void acks_are_ignored_until_the_node_has_been_sent_its_snapshot(void **st
 	open_session(agent3);
 	send_as_agent(agent3, "acks { network_id: a version: 3 }");
 	send_as_agent(agent3, "hello { } acks { network_id: a version: 3 }");
-	assert_int_equal(fixture.report->nodes[0]->applied, 0);
+	assert_int_equal(fixture.report->nodes[0]->applied_index, 0);
 }
 
 /*
@@ -738,12 +739,12 @@ static void the_applied_index_of_a_node_is_its_oldest_network_version(void **sta
 	run_loop_once();
 	send_as_agent(agent1,
 		      "acks { network_id: a version: 3 } acks { network_id: b version: 4 }");
-	assert_int_equal(fixture.report->nodes[0]->applied, 3);
+	assert_int_equal(fixture.report->nodes[0]->applied_index, 3);
 	answer_report(0);
 	put_object(PB__KIND__KIND_EVENT, 1, "");
 	send_as_agent(agent1,
 		      "acks { network_id: a version: 5 } acks { network_id: b version: 5 }");
-	assert_int_equal(fixture.report->nodes[0]->applied, 6);
+	assert_int_equal(fixture.report->nodes[0]->applied_index, 6);
 }
 
 /* ---- the end of a session ---- */

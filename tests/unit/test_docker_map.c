@@ -147,8 +147,8 @@ static void an_update_keeps_fields_that_docker_lacks(void **state)
 		 "[{'TargetPort':1},{'TargetPort':2}]"},
 		{MINIMAL_TASK "labels { key: 'b' } labels { key: 'a' }", "Labels",
 		 "{'a':'','b':''}"},
-		{MINIMAL_TASK "update { parallelism: 3 progress_ms: 9 }", "UpdateConfig", "null",
-		 MINIMAL_TASK "update { parallelism: 1 progress_ms: 9 }"},
+		{MINIMAL_TASK "update { parallelism: 3 progress_timeout_ms: 9 }", "UpdateConfig",
+		 "null", MINIMAL_TASK "update { parallelism: 1 progress_timeout_ms: 9 }"},
 		{MINIMAL_TASK "update { parallelism: 3 }", "UpdateConfig", "null", MINIMAL_TASK},
 		/*
 		 * Clients written in Go omit zero values, and Docker's CLI adds empty objects.
@@ -209,8 +209,8 @@ static void tasks_are_converted_to_the_json_that_docker_clients_expect(void **st
 {
 	/* Each row has a task, a path in its JSON, and the expected value. */
 	static const char *const cases[][3] = {
-		{"slot: 1 run: 1", "Slot", "0"},
-		{"state: TASK_RUNNING down: true", "Status.State", "'starting'"},
+		{"slot: 1 job_run: 1", "Slot", "0"},
+		{"state: TASK_RUNNING restarting: true", "Status.State", "'starting'"},
 		{"state: TASK_PREPARING message: 'pulling'", "Status.Err", "null"},
 		{"state: TASK_PENDING message: 'no node'", "Status.Err", "'no node'"},
 		{"networks { network_id: 1net100000000 }", "NetworksAttachments", "[]"},

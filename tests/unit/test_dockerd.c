@@ -480,7 +480,7 @@ static void an_idle_server_exits_if_no_container_mounts_its_socket(void **state)
 	start_dockerd("1ms");
 	assert_int_equal(await_exit_or_calls(3), 0);
 	assert_string_equal(fake_manager->canned.requests,
-			    "Containers\nContainers after: 000000000000t\n");
+			    "Containers\nContainers after_id: 000000000000t\n");
 	start_dockerd("0s");
 	assert_int_equal(await_exit_or_calls(1), 2);
 }

@@ -116,7 +116,7 @@ static void every_change_of_the_raft_id_is_synced(void **state)
 
 static void files_written_by_the_cli_are_private_and_synced(void **state)
 {
-	const Pb__BackupLabel label = PB__BACKUP_LABEL__INIT;
+	const Pb__BackupHeader header = PB__BACKUP_HEADER__INIT;
 	sw_auto(sw_buf) struct sw_buf content = SW_BUF_INIT(100);
 
 	(void)state;
@@ -127,7 +127,7 @@ static void files_written_by_the_cli_are_private_and_synced(void **state)
 	expect_synced(registry_auth_save("r.example", "YTpi", &err),
 		      "config.json.tmp 600, docker 700");
 	backup_put_bootstrap(&content, "head", 4); /* every backup begins with a header */
-	expect_synced(backup_write("d/backup", "a passphrase", &label, &content, &err),
+	expect_synced(backup_write("d/backup", "a passphrase", &header, &content, &err),
 		      "backup.tmp 600, d 755");
 }
 

@@ -182,7 +182,7 @@ static void a_missing_runtime_is_reported(void **state)
 {
 	struct fixture *f = *state;
 
-	msg_set_str(&f->node->description->trouble, "OCI runtime x is missing");
+	msg_set_str(&f->node->description->problem, "OCI runtime x is missing");
 	expect_explanation(f, "not available for new tasks (OCI runtime x is missing)");
 }
 
@@ -212,7 +212,8 @@ static void a_node_that_allows_a_privilege_is_suitable(void **state)
 	struct fixture *f = *state;
 
 	f->task_spec->container->privileged = true;
-	msg_add_str(&f->node->description->allow, &f->node->description->n_allow, "privileged");
+	msg_add_str(&f->node->description->privileges, &f->node->description->n_privileges,
+		    "privileged");
 	expect_explanation(f, "fits");
 }
 
@@ -269,7 +270,7 @@ static void a_node_that_cannot_encrypt_is_reported(void **state)
 {
 	struct fixture *f = *state;
 	Pb__Network *n = sw_new(Pb__Network);
-	Pb__NetworkUse *use = sw_new(Pb__NetworkUse);
+	Pb__NetworkAttachment *use = sw_new(Pb__NetworkAttachment);
 
 	pb__network__init(n);
 	n->id = NETWORK;
@@ -278,7 +279,7 @@ static void a_node_that_cannot_encrypt_is_reported(void **state)
 	msg_set_str(&n->spec->driver, "overlay");
 	msg_kv_set(&n->spec->driver_opts, &n->spec->n_driver_opts, "encrypted", "");
 	store_tx_create(f->tx, PB__KIND__KIND_NETWORK, n);
-	pb__network_use__init(use);
+	pb__network_attachment__init(use);
 	use->network_id = NETWORK;
 	msg_add(&f->task_spec->networks, &f->task_spec->n_networks, use);
 	msg_set_str(&f->node->description->wireguard_key, "");

@@ -412,7 +412,7 @@ static Pb__NodeDescription *fetch_description(void)
 	static const struct rpc_method info = {
 		"/swarm.v1.Local/Info", &pb__info_request__descriptor, &pb__info_reply__descriptor};
 	sw_autofree char *address = sw_asprintf("unix:%s/run/agent.sock", dir);
-	sw_automsg ProtobufCMessage *request = msg_text_read(info.in, "describe: true");
+	sw_automsg ProtobufCMessage *request = msg_text_read(info.in, "detailed: true");
 	ProtobufCMessage *d = NULL;
 	struct rpc_channel *c;
 	uv_loop_t loop;
@@ -454,9 +454,9 @@ static void an_agent_applies_its_options_and_notifies_systemd_when_ready(void **
 	d = fetch_description();
 	assert_string_equal(d->hostname, "n7");
 	assert_string_equal(d->engine_labels[0]->key, "a");
-	assert_string_equal(d->allow[0], "pid-host");
+	assert_string_equal(d->privileges[0], "pid-host");
 	assert_string_equal(d->resources->generic[0]->kind, "gpu");
-	assert_non_null(strstr(d->trouble, "/none"));
+	assert_non_null(strstr(d->problem, "/none"));
 	assert_int_equal(d->peer_port, 99);
 	assert_int_equal(d->resources->nano_cpus, host_total_nano_cpus() - 500000000);
 	assert_int_equal(d->resources->memory, host_total_memory_bytes() - (1 << 20));

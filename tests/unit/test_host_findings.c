@@ -15,7 +15,7 @@
 #include <cmocka.h>
 
 enum {
-	FINE = PB__HOST_VERDICT__HOST_FINE,
+	OK = PB__HOST_VERDICT__HOST_OK,
 	WARNING = PB__HOST_VERDICT__HOST_WARNING,
 	REFUSED = PB__HOST_VERDICT__HOST_REFUSED
 };
@@ -30,7 +30,7 @@ static struct host_facts good_host(void)
 
 /**
  * Evaluates the facts. The finding for `item` must have the given verdict and contain `substring`,
- * and all other findings must be FINE. If `substring` is empty, the finding's text must be empty
+ * and all other findings must be OK. If `substring` is empty, the finding's text must be empty
  * too.
  */
 static void expect_finding(const struct host_facts *f, const char *item, int verdict,
@@ -45,7 +45,7 @@ static void expect_finding(const struct host_facts *f, const char *item, int ver
 		const Pb__HostFinding *finding = reply->findings[i];
 
 		if (!sw_streq(finding->item, item)) {
-			assert_int_equal(finding->verdict, FINE);
+			assert_int_equal(finding->verdict, OK);
 			continue;
 		}
 		if ((int)finding->verdict != verdict || strstr(finding->text, substring) == NULL ||
@@ -64,7 +64,7 @@ static void a_good_host_has_no_problems(void **state)
 
 	(void)state;
 	f.has_listen_addr = true;
-	expect_finding(&f, "kernel", FINE, "");
+	expect_finding(&f, "kernel", OK, "");
 }
 
 static void missing_kernel_features_and_tools_are_reported(void **state)
@@ -112,9 +112,9 @@ static void chains_that_drop_packets_are_listed(void **state)
 	struct host_facts f = good_host();
 
 	(void)state;
-	expect_finding(&f, "firewall", FINE, "");
+	expect_finding(&f, "firewall", OK, "");
 	f.dropping_chains = LIST("ip filter FORWARD", "inet filter forward");
-	expect_finding(&f, "firewall", FINE, "added to ip filter FORWARD, inet filter forward");
+	expect_finding(&f, "firewall", OK, "added to ip filter FORWARD, inet filter forward");
 	f.firewall_error = (char *)"table inet firewalld: not permitted";
 	expect_finding(&f, "firewall", WARNING, "not permitted");
 }
@@ -132,7 +132,7 @@ static void clock_differences_are_judged_by_their_size(void **state)
 	(void)state;
 	f.managers = &manager;
 	f.n_managers = 1;
-	expect_finding(&f, "clock", FINE, "");
+	expect_finding(&f, "clock", OK, "");
 	manager.clock_ahead_ms = 5000;
 	expect_finding(&f, "clock", WARNING, "5 s behind");
 	manager.clock_ahead_ms = 3600999;
@@ -195,7 +195,7 @@ static void a_pool_that_contains_a_name_server_is_reported(void **state)
 	expect_finding(&f, "pools", WARNING, "10.1.0.2 is within the address pool 10.0.0.0/8");
 	f.routes = &route;
 	f.n_routes = 1;
-	expect_finding(&f, "pools", FINE, "");
+	expect_finding(&f, "pools", OK, "");
 	f.resolvers = LIST("10.2.0.2", "fd00::1"); /* outside the route */
 	expect_finding(&f, "pools", WARNING, "--default-addr-pool 172.24.0.0/13");
 	f.pools = LIST("invalid", "10.0.0.0/8", "172.24.0.0/13");
@@ -206,10 +206,10 @@ static void a_pool_that_contains_a_name_server_is_reported(void **state)
 		       "--default-addr-pool 10.0.0.0/8");
 	f.resolvers = LIST("fd00::1");
 	f.pools = LIST("0.0.0.0/1", "128.0.0.0/1");
-	expect_finding(&f, "pools", FINE, "");
+	expect_finding(&f, "pools", OK, "");
 	f.resolvers = LIST("172.24.0.2");
 	f.pools = NULL;
-	expect_finding(&f, "pools", FINE, "");
+	expect_finding(&f, "pools", OK, "");
 }
 
 static void a_full_or_unsuitable_disk_is_reported(void **state)
@@ -218,7 +218,7 @@ static void a_full_or_unsuitable_disk_is_reported(void **state)
 
 	(void)state;
 	f.free_bytes = 5ULL << 30;
-	expect_finding(&f, "disk", FINE, "");
+	expect_finding(&f, "disk", OK, "");
 	f.free_bytes--;
 	expect_finding(&f, "disk", WARNING, "at least 5 GiB");
 	f.free_bytes = 1 << 30;

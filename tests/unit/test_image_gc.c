@@ -31,14 +31,15 @@ static void manager_on_keep_request(struct rpc_stream *s, const ProtobufCMessage
 	(void)m, (void)arg;
 	r.images = manager.images;
 	r.n_images = manager.n_images;
-	r.spare = manager.spare_ids;
-	r.n_spare = manager.n_spare;
+	r.deletable = manager.spare_ids;
+	r.n_deletable = manager.n_spare;
 	rpc_stream_reply(s, &r.base);
 }
 
 static const struct rpc_method manager_methods[] = {
-	{"/swarm.v1.Images/Keep", &pb__image_keep__descriptor, &pb__image_keep_reply__descriptor,
-	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, manager_on_keep_request},
+	{"/swarm.v1.Images/Keep", &pb__image_keep_request__descriptor,
+	 &pb__image_keep_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER,
+	 manager_on_keep_request},
 	{0},
 };
 

@@ -298,7 +298,7 @@ static void the_most_recently_issued_certificate_can_be_renewed(void **state)
 	struct pki_subject s;
 
 	assert_int_equal(pki_subject_of(expired.cert, &s, NULL), 0);
-	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, NODE_ID))->cert_ms = s.issued_ms;
+	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, NODE_ID))->cert_signed_ms = s.issued_ms;
 	apply_tx(tx);
 	store_tx_free(tx);
 	assert_int_equal(request_renewal(w, expired.cert, expired.key), 0);
@@ -343,7 +343,7 @@ static void expired_certificates_that_a_thief_might_hold_are_refused(void **stat
 
 	/* The node has since received a newer certificate. */
 	tx = store_tx_new(authority.store, 1);
-	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, NODE_ID))->cert_ms =
+	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, NODE_ID))->cert_signed_ms =
 		sw_wall_ms() + DAY_MS;
 	apply_tx(tx);
 	store_tx_free(tx);

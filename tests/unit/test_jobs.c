@@ -167,7 +167,7 @@ static void a_changed_job_starts_a_new_run(void **state)
 
 	(void)state;
 	run_for_ms(w, 1000);
-	assert_int_equal(last_run(w)->run, 1);
+	assert_int_equal(last_run(w)->number, 1);
 	Pb__Service *s = edit_service(w, &tx);
 	Pb__Revision *r = new_revision(w, s->id, "v2");
 	s->revision_id = r->id;
@@ -175,7 +175,7 @@ static void a_changed_job_starts_a_new_run(void **state)
 	assert_int_equal(commit(w, tx), 0);
 	w->short_lived_image = "v2";
 	run_for_ms(w, 1000);
-	assert_int_equal(last_run(w)->run, 2);
+	assert_int_equal(last_run(w)->number, 2);
 	assert_int_equal(last_run(w)->state, PB__JOB_STATE__JOB_SUCCEEDED);
 	world_free(w);
 }
@@ -208,8 +208,8 @@ static void scheduled_runs_are_started_and_old_ones_are_removed(void **state)
 	assert_true(web_service(w)->job->n_history <= 5);
 	assert_true(store_count(w->store, PB__KIND__KIND_TASK) <= 5);
 	for (size_t i = 1; i < web_service(w)->job->n_history; i++)
-		assert_true(web_service(w)->job->history[i]->tick_ms ==
-			    web_service(w)->job->history[i - 1]->tick_ms + 2000);
+		assert_true(web_service(w)->job->history[i]->scheduled_ms ==
+			    web_service(w)->job->history[i - 1]->scheduled_ms + 2000);
 	world_free(w);
 }
 
@@ -369,18 +369,18 @@ static void a_dependency_blocks_only_the_first_start_and_the_reason_is_shown(voi
 	(void)state;
 	run_for_ms(w, 200);
 	assert_int_equal(count_service_tasks(w, app_id), 0);
-	assert_non_null(strstr(store_service(w->store, app_id)->blocked,
+	assert_non_null(strstr(store_service(w->store, app_id)->blocked_reason,
 			       "waiting for service web, which does not exist"));
 	w->hanging_image = "v1"; /* the tasks of "web" never finish preparing */
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 2, NO_NETWORK);
 	run_for_ms(w, 500);
 	assert_int_equal(count_service_tasks(w, app_id), 0);
-	assert_string_equal(store_service(w->store, app_id)->blocked,
+	assert_string_equal(store_service(w->store, app_id)->blocked_reason,
 			    "waiting for service web to be healthy");
 	w->hanging_image = NULL;
 	run_for_ms(w, 500);
 	assert_int_equal(count_service_tasks(w, app_id), 2);
-	assert_string_equal(store_service(w->store, app_id)->blocked, "");
+	assert_string_equal(store_service(w->store, app_id)->blocked_reason, "");
 	/* Once started, the service keeps running even if its dependency stops. */
 	scale(w, 0);
 	run_for_ms(w, 500);
@@ -397,7 +397,7 @@ static void a_dependency_on_completion_waits_for_the_job(void **state)
 	w->short_life_ms = 2000;
 	run_for_ms(w, 3000); /* one of the two tasks has completed */
 	assert_int_equal(count_service_tasks(w, app_id), 0);
-	assert_string_equal(store_service(w->store, app_id)->blocked,
+	assert_string_equal(store_service(w->store, app_id)->blocked_reason,
 			    "waiting for service web to complete successfully");
 	run_for_ms(w, 2000);
 	assert_int_equal(count_service_tasks(w, app_id), 2);

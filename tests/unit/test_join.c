@@ -435,14 +435,14 @@ static void a_restored_cluster_keeps_its_ca_and_state(void **state)
 	header.ca_cert = (ProtobufCBinaryData){strlen(n->world->ca), (uint8_t *)n->world->ca};
 	header.ca_key =
 		(ProtobufCBinaryData){strlen(n->world->ca_key), (uint8_t *)n->world->ca_key};
-	request.restore.len = msg_pack(&header.base, &bytes);
-	request.restore.data = bytes;
+	request.backup_metadata.len = msg_pack(&header.base, &bytes);
+	request.backup_metadata.data = bytes;
 	/* A backup without a Raft term is invalid. */
 	assert_int_equal(call_init(n, &request), SW_EINVAL);
 	free(take_ptr(&bytes));
 	header.term = 7;
-	request.restore.len = msg_pack(&header.base, &bytes);
-	request.restore.data = bytes;
+	request.backup_metadata.len = msg_pack(&header.base, &bytes);
+	request.backup_metadata.data = bytes;
 	assert_int_equal(call_init(n, &request), 0);
 	assert_string_equal(n->identity.ca, n->world->ca);
 	assert_int_equal(n->identity.cluster_id, 0x123);
@@ -462,18 +462,18 @@ static void an_incomplete_backup_is_not_restored(void **state)
 	sw_autofree uint8_t *without_ca = NULL, *without_state = NULL;
 	struct node *n = *state;
 
-	request.restore = (ProtobufCBinaryData){1, (uint8_t *)"\377"};
+	request.backup_metadata = (ProtobufCBinaryData){1, (uint8_t *)"\377"};
 	assert_int_equal(call_init(n, &request), SW_EINVAL);
 	header.term = 7;
-	request.restore.len = msg_pack(&header.base, &without_ca);
-	request.restore.data = without_ca;
+	request.backup_metadata.len = msg_pack(&header.base, &without_ca);
+	request.backup_metadata.data = without_ca;
 	assert_int_equal(call_init(n, &request), SW_EINVAL);
 	assert_string_equal(n->world->client_status.msg, "the backup's header is invalid");
 	header.ca_cert = (ProtobufCBinaryData){strlen(n->world->ca), (uint8_t *)n->world->ca};
 	header.ca_key =
 		(ProtobufCBinaryData){strlen(n->world->ca_key), (uint8_t *)n->world->ca_key};
-	request.restore.len = msg_pack(&header.base, &without_state);
-	request.restore.data = without_state;
+	request.backup_metadata.len = msg_pack(&header.base, &without_state);
+	request.backup_metadata.data = without_state;
 	assert_int_not_equal(call_init(n, &request), 0);
 	assert_non_null(strstr(n->world->client_status.msg, "/run/restore"));
 	assert_int_equal(n->n_node_starts, 0);

@@ -764,9 +764,9 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 				continue;
 			s.task_id = t->id;
 			s.state = PB__TASK_STATE__TASK_RUNNING;
-			s.down = restarts[i] % 2 == 0;
+			s.restarting = restarts[i] % 2 == 0;
 			s.restarts = ++restarts[i];
-			next_report_ms[i] = (int64_t)w->now_ms + (s.down ? 30000 : 20);
+			next_report_ms[i] = (int64_t)w->now_ms + (s.restarting ? 30000 : 20);
 			leader_record_status(w->leader, t->node_id, &s);
 		}
 		while (leader_has_work(w->leader) ||
@@ -838,9 +838,9 @@ static void a_task_is_released_even_if_a_node_never_confirms_its_removal(void **
 	w->tasks_never_stop = true;
 	scale(w, 0);
 	run_for_ms(w, 9000);
-	assert_false(first_task(w)->released);
+	assert_false(first_task(w)->may_stop);
 	run_for_ms(w, 2000);
-	assert_true(first_task(w)->released);
+	assert_true(first_task(w)->may_stop);
 	world_free(w);
 }
 

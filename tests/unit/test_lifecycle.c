@@ -672,8 +672,8 @@ static void do_list(char *args)
 			    "\n%s (%s) pid=%u/%u has_time=%d started=%d "
 			    "finished=%d oom=%d streak=%u: %s",
 			    c.revision->task->container->image, c.image_id, c.pid, c.status->pid,
-			    c.status->time_ms != 0, c.started_ms != 0, c.finished_ms != 0, c.oom,
-			    c.failing_streak, err.msg);
+			    c.status->time_ms != 0, c.started_ms != 0, c.finished_ms != 0,
+			    c.oom_killed, c.failing_streak, err.msg);
 	}
 	for (const Pb__Network *n = NULL;
 	     (n = tasks_next_network(agent->tasks, n != NULL ? n->id : 0)) != NULL;)

@@ -244,7 +244,7 @@ static void a_recovery_demotes_the_other_managers_and_marks_lost_ones_as_down(vo
 		assert_int_equal(node->spec->role == PB__NODE_ROLE__MANAGER, i == 0);
 		assert_int_equal(node->raft_id != 0, i == 0);
 		assert_int_equal(*node->manager_address != 0, i == 0);
-		assert_true(i == 0 || (node->manager_cert_ms != 0 &&
+		assert_true(i == 0 || (node->manager_cert_signed_ms != 0 &&
 				       (node->state == PB__NODE_STATE__NODE_DOWN) == (i == 1)));
 	}
 }

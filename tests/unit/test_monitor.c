@@ -2,8 +2,8 @@
 // with: lib/msg_text.c
 /*
  * Tests the metrics that describe a cluster's state, and the events that are sent to webhooks. A
- * struct cluster_metrics holds the counters behind the metrics. A webhook's `only` field lists the
- * events that it receives.
+ * struct cluster_metrics holds the counters behind the metrics. A webhook's `events` field lists
+ * the events that it receives.
  */
 #include "base/json.h"
 #include "base/metrics.h"
@@ -94,7 +94,8 @@ static void metrics_reflect_the_cluster_state(void **state)
 		   "spec { name: \"web\" replicas: 3 } update { state: UPDATE_PAUSED }");
 	add_object(PB__KIND__KIND_TASK, "desired: TASK_RUNNING state: TASK_RUNNING");
 	add_object(PB__KIND__KIND_TASK, "desired: TASK_SHUTDOWN state: TASK_FAILED restarts: 2");
-	add_object(PB__KIND__KIND_TASK, "desired: TASK_RUNNING state: TASK_RUNNING down: true");
+	add_object(PB__KIND__KIND_TASK,
+		   "desired: TASK_RUNNING state: TASK_RUNNING restarting: true");
 	add_object(PB__KIND__KIND_TASK, "desired: TASK_SHUTDOWN state: TASK_RUNNING");
 	add_object(PB__KIND__KIND_TASK,
 		   "desired: TASK_RUNNING state: TASK_PENDING message: \"no suitable node "
@@ -177,7 +178,7 @@ static size_t deliver(Pb__Webhook *webhook)
 	if (body == NULL)
 		return 0;
 	j = json_loads(body, 0, NULL);
-	webhook->delivered = index;
+	webhook->delivered_index = index;
 	sw_buf_reset(&output);
 	sw_buf_adds(&output, json_string_value(json_object_get(j, "content")));
 	return json_array_size(json_object_get(j, "events"));
@@ -186,7 +187,7 @@ static size_t deliver(Pb__Webhook *webhook)
 static void selected_events_are_sent_once_even_if_the_clock_goes_back(void **state)
 {
 	sw_automsg Pb__Webhook *webhook =
-		msg_text_read(&pb__webhook__descriptor, "only: \"node.down\" only: \"task\"");
+		msg_text_read(&pb__webhook__descriptor, "events: \"node.down\" events: \"task\"");
 
 	(void)state;
 	add_events(9, 1, (struct event){"node", "down", 1, "n1", ""});
@@ -202,7 +203,7 @@ static void selected_events_are_sent_once_even_if_the_clock_goes_back(void **sta
 static void a_filter_matches_whole_words_only(void **state)
 {
 	sw_automsg Pb__Webhook *webhook =
-		msg_text_read(&pb__webhook__descriptor, "only: \"node_down\" only: \"nodes\"");
+		msg_text_read(&pb__webhook__descriptor, "events: \"node_down\" events: \"nodes\"");
 
 	(void)state;
 	add_events(1, 1, (struct event){"node", "down", 1, "n1", ""});

@@ -127,10 +127,10 @@ static void a_merge_keeps_fields_that_the_client_cannot_see(void **state)
 	 */
 	static const char *const cases[][4] = {
 		{"replicas: 1 max_concurrent: 2", "replicas: 1", "", "max_concurrent: 2"},
-		{"", "", "schedule { keep_bad: 0 }", "schedule { keep_bad: 0 }"},
+		{"", "", "schedule { keep_failed: 0 }", "schedule { keep_failed: 0 }"},
 		{"", "", "schedule { }", "schedule { }"},
-		{"schedule { keep_bad: 1 }", "schedule { keep_bad: 1 }", "", ""},
-		{"schedule { keep_bad: 1 suspend: true }", "schedule { keep_bad: 1 }", "",
+		{"schedule { keep_failed: 1 }", "schedule { keep_failed: 1 }", "", ""},
+		{"schedule { keep_failed: 1 suspend: true }", "schedule { keep_failed: 1 }", "",
 		 "schedule { suspend: true }"},
 		{"ports { target: 1 } ports { target: 2 }",
 		 "ports { target: 1 } ports { target: 2 }",

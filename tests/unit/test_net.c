@@ -214,7 +214,7 @@ static void apply_network_view(struct fixture *f)
 
 	network.vni = 4097;
 	network.subnet = SUBNET;
-	network.prefix = 24;
+	network.prefix_len = 24;
 	view.network_id = NETWORK_ID;
 	view.version = 1;
 	view.snapshot = true;
@@ -344,7 +344,7 @@ static void an_encrypted_network_is_not_created_without_wireguard(void **state)
 	network.spec = &spec;
 	network.vni = 4097;
 	network.subnet = SUBNET;
-	network.prefix = 24;
+	network.prefix_len = 24;
 	view.network_id = NETWORK_ID;
 	view.version = 1;
 	view.snapshot = true;

@@ -448,9 +448,10 @@ static void do_send_network(char *args)
 {
 	const char *name = transcript_word(&args), *vni = transcript_word(&args);
 
-	send_view(name, sw_asprintf("snapshot: true network { vni: %s prefix: 24 spec { name: %s "
-				    "driver: %s %s } }",
-				    vni, name, sw_streq(name, "ingress") ? name : "overlay", args));
+	send_view(name,
+		  sw_asprintf("snapshot: true network { vni: %s prefix_len: 24 spec { name: %s "
+			      "driver: %s %s } }",
+			      vni, name, sw_streq(name, "ingress") ? name : "overlay", args));
 }
 
 /* NETWORK NUMBER [FIELDS]: adds or changes a peer node. */

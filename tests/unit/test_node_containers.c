@@ -200,7 +200,7 @@ static void a_name_takes_precedence_over_an_id_prefix(void **state)
 	/* Each row has a request and its result: the one-digit IDs of the tasks, or an error. */
 	static const char *const rows[][2] = {
 		{"", "12"},
-		{"after: 0000000000001", "2"},
+		{"after_id: 0000000000001", "2"},
 		{"ref: \"/web.4.0000000000001\"", "1"},
 		{"ref: 0000000000000001", "1"},
 		{"ref: 00", "2"},
@@ -290,7 +290,7 @@ static void readers_get_new_events_and_can_ask_for_recent_ones(void **state)
 	journal_add(env.journal, STANDALONE_TASK, TASK_EVENT_DIE);
 	run_until(w, &w->client_messages, 3);
 	assert_string_equal(sw_buf_str(&trace), "sync;00 start -;00 die 0;");
-	call_method(w, EVENTS, "past: true");
+	call_method(w, EVENTS, "include_past: true");
 	while (!sw_ends_with(sw_buf_str(&trace), "sync;"))
 		uv_run(&w->loop, UV_RUN_ONCE);
 	assert_true(sw_ends_with(sw_buf_str(&trace), "00 die 0;sync;"));

@@ -99,7 +99,7 @@ static char *mask_varying_values(const char *s)
 		} else if (rest != s && strspn(rest, "0123456789abcdef") == 12) {
 			sw_buf_adds(&b, "#…"); /* depends on the compression library */
 			s = rest + 12;
-		} else if ((rest = sw_skip_prefix(s, " ms: ")) != NULL) {
+		} else if ((rest = sw_skip_prefix(s, " duration_ms: ")) != NULL) {
 			/* The whole field is dropped, because it is absent when it is 0. */
 			s = rest + strspn(rest, "0123456789");
 		} else if ((rest = sw_skip_prefix(s, fixture.registry_address)) != NULL) {
@@ -241,22 +241,22 @@ static void send_context_listing(struct rpc_stream *s)
 	assert_true(rpc_stream_send(s, &request.base));
 }
 
-static void send_needed_files(struct rpc_stream *s, const Pb__BuildNeed *need)
+static void send_needed_files(struct rpc_stream *s, const Pb__MissingFiles *missing)
 {
-	for (size_t i = 0; i < need->n_index; i++) {
+	for (size_t i = 0; i < missing->n_indexes; i++) {
 		Pb__BuildRequest request = PB__BUILD_REQUEST__INIT;
 		Pb__BuildFile file = PB__BUILD_FILE__INIT;
 
-		file.context = need->context;
-		file.index = need->index[i];
+		file.context = missing->context;
+		file.index = missing->indexes[i];
 		file.data = (ProtobufCBinaryData){strlen(file_content), (uint8_t *)file_content};
-		file.end = true;
+		file.last_chunk = true;
 		request.part_case = PB__BUILD_REQUEST__PART_FILE;
 		request.file = &file;
 		assert_true(rpc_stream_send(s, &request.base));
-		sw_buf_addf(&fixture.result, "the builder asks for file %u\n", need->index[i]);
+		sw_buf_addf(&fixture.result, "the builder asks for file %u\n", missing->indexes[i]);
 	}
-	if (need->last)
+	if (missing->last)
 		rpc_stream_half_close(s);
 }
 
@@ -277,8 +277,8 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 			sw_buf_reset(&fixture.archive);
 		*has_archive = true;
 		(void)!append_to_archive(NULL, data->data, data->len, NULL);
-	} else if (m->descriptor == &pb__build_event__descriptor && event->need != NULL) {
-		send_needed_files(s, event->need);
+	} else if (m->descriptor == &pb__build_event__descriptor && event->missing_files != NULL) {
+		send_needed_files(s, event->missing_files);
 	} else {
 		msg_text_put(m, &fixture.result);
 		sw_buf_addc(&fixture.result, '\n');

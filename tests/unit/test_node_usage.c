@@ -196,10 +196,11 @@ static void usage_lists_each_running_task(void **state)
 
 	(void)state;
 	assert_non_null(strstr(text, "node_id: 0000000000007 node: \"host1\" time_ns: "));
-	assert_non_null(strstr(text, " tasks { task_id: 0000000000001 service_id: 0000000000009 "
-				     "name: \"web.1\" cpu_ns: 101 memory: 102 memory_limit: 103 "
-				     "received: 104 sent: 105 processes: 106 own_network: true } "
-				     "tasks { task_id: 0000000000003"));
+	assert_non_null(strstr(
+		text, " tasks { task_id: 0000000000001 service_id: 0000000000009 "
+		      "name: \"web.1\" cpu_ns: 101 memory: 102 memory_limit: 103 "
+		      "bytes_received: 104 bytes_sent: 105 processes: 106 own_network: true } "
+		      "tasks { task_id: 0000000000003"));
 	assert_non_null(strstr(text, "cpu_ns: 301"));
 	assert_null(strstr(text, "web.2"));
 	assert_null(strstr(text, "web.4"));

@@ -102,11 +102,11 @@ static void the_start_of_a_drain_is_recorded(void **state)
 	(void)state;
 	add_node(w, WORKER, 0);
 	assert_int_equal(update_node(w, WORKER, PB__NODE_ROLE__WORKER, PB__AVAILABILITY__DRAIN), 0);
-	drain_start_ms = store_node(w->store, WORKER)->availability_ms;
+	drain_start_ms = store_node(w->store, WORKER)->availability_changed_ms;
 	assert_int_equal(drain_start_ms, w->now_ms);
 	assert_int_equal(update_node(w, WORKER, PB__NODE_ROLE__MANAGER, PB__AVAILABILITY__DRAIN),
 			 0);
-	assert_int_equal(store_node(w->store, WORKER)->availability_ms, drain_start_ms);
+	assert_int_equal(store_node(w->store, WORKER)->availability_changed_ms, drain_start_ms);
 	world_free(w);
 }
 

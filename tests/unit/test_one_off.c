@@ -43,7 +43,7 @@ static void a_one_off_task_inherits_no_aliases_or_ports_from_its_service(void **
 	Pb__NetworkSpec network_spec = PB__NETWORK_SPEC__INIT;
 	Pb__ServiceCreateRequest create_request = PB__SERVICE_CREATE_REQUEST__INIT;
 	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
-	Pb__NetworkUse *use = sw_new(Pb__NetworkUse);
+	Pb__NetworkAttachment *use = sw_new(Pb__NetworkAttachment);
 	Pb__PortConfig *port = sw_new(Pb__PortConfig);
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	const Pb__Service *s;
@@ -53,7 +53,7 @@ static void a_one_off_task_inherits_no_aliases_or_ports_from_its_service(void **
 	network_spec.name = (char *)"net";
 	assert_int_equal(handle_request(w, ctl_build_network_create, &network_request, &reply), 0);
 	create_request.spec = new_service("web", "web:1");
-	pb__network_use__init(use);
+	pb__network_attachment__init(use);
 	msg_set_str(&use->name, "net");
 	msg_add_str(&use->aliases, &use->n_aliases, "api");
 	msg_add(&create_request.spec->task->networks, &create_request.spec->task->n_networks, use);
@@ -81,7 +81,7 @@ static void a_task_with_its_own_spec_joins_only_attachable_networks(void **state
 	Pb__ServiceSpec spec = PB__SERVICE_SPEC__INIT;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
-	Pb__NetworkUse use = PB__NETWORK_USE__INIT, *uses[] = {&use};
+	Pb__NetworkAttachment use = PB__NETWORK_ATTACHMENT__INIT, *uses[] = {&use};
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	const Pb__Service *s;
 

@@ -193,10 +193,10 @@ static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 	assert_true(outcome_has_failed(&f.input, &f.service));
 	assert_ptr_equal(outcome_find_crashing_task(&f.input, &f.service), &f.tasks[1]);
 	f.input.monitor_ms = 0; /* monitoring is turned off */
-	f.tasks[1].down = true;
+	f.tasks[1].restarting = true;
 	assert_null(outcome_find_crashing_task(&f.input, &f.service));
 	f.input.monitor_ms = -1;
-	f.tasks[1].down = false;
+	f.tasks[1].restarting = false;
 	f.input.now_ms += 5000; /* the task finally stays up */
 	assert_false(outcome_has_failed(&f.input, &f.service));
 	assert_true(outcome_has_converged(&f.input, &f.service));
@@ -205,8 +205,9 @@ static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 
 #define NO_RESTARTS "spec { task { restart { condition: RESTART_NONE } } } "
 #define FAILED_TASK "state: TASK_FAILED desired: TASK_SHUTDOWN "
-#define JOB(state)                                                                                \
-	"spec { mode: REPLICATED_JOB } job { history { run: 2 revision_id: r state: " state " } " \
+#define JOB(state)                                                                             \
+	"spec { mode: REPLICATED_JOB } job { history { number: 2 revision_id: r state: " state \
+	" } "                                                                                  \
 	"} "
 
 /*
@@ -223,7 +224,7 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		const char *service_edit, *task_edits[2];
 	} rows[] = {
 		{CONVERGED, 2, ""},
-		{WAITING, 1, "", {"down: true"}},
+		{WAITING, 1, "", {"restarting: true"}},
 		{WAITING, 2, "", {"-reachable"}},
 		{WAITING, 1, "", {"service_id: other"}},
 		{WAITING, 1, "", {"desired: TASK_SHUTDOWN state_ms: 1000000"}},
@@ -249,18 +250,24 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		 0,
 		 NO_RESTARTS "spec { replicas: 1 }",
 		 {FAILED_TASK, "state: TASK_READY"}},
-		{HAS_FAILED, 1, "", {"restarts: 9 down: true"}},
-		{WAITING, 1, "", {"restarts: 9 down: true revision_id: old"}},
+		{HAS_FAILED, 1, "", {"restarts: 9 restarting: true"}},
+		{WAITING, 1, "", {"restarts: 9 restarting: true revision_id: old"}},
 		{WAITING, 1, "", {"restarts: 9 " FAILED_TASK}},
 		{WAITING,
 		 1,
 		 JOB("JOB_ACTIVE"),
-		 {"run: 1 state: TASK_COMPLETE", "run: 2 state: TASK_COMPLETE"}},
-		{CONVERGED, 2, JOB("JOB_SUCCEEDED completed: 2"), {"run: 2 state: TASK_COMPLETE"}},
-		{WAITING, 0, JOB("JOB_ACTIVE"), {"run: 2 state: TASK_COMPLETE service_id: other"}},
+		 {"job_run: 1 state: TASK_COMPLETE", "job_run: 2 state: TASK_COMPLETE"}},
+		{CONVERGED,
+		 2,
+		 JOB("JOB_SUCCEEDED completed: 2"),
+		 {"job_run: 2 state: TASK_COMPLETE"}},
+		{WAITING,
+		 0,
+		 JOB("JOB_ACTIVE"),
+		 {"job_run: 2 state: TASK_COMPLETE service_id: other"}},
 		{HAS_FAILED, 0, JOB("JOB_FAILED")},
-		{WAITING, 3, JOB("JOB_ACTIVE trimmed: 3 completed: 9")},
-		{WAITING, 0, JOB("JOB_ACTIVE"), {"run: 2 restarts: 9 down: true"}},
+		{WAITING, 3, JOB("JOB_ACTIVE deleted_tasks: 3 completed: 9")},
+		{WAITING, 0, JOB("JOB_ACTIVE"), {"job_run: 2 restarts: 9 restarting: true"}},
 		{WAITING, 0, JOB("JOB_ACTIVE") NO_RESTARTS, {FAILED_TASK, FAILED_TASK}},
 		{WAITING,
 		 0,
@@ -268,7 +275,7 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		 {FAILED_TASK, FAILED_TASK}},
 		{WAITING, 1, NO_RESTARTS "update { state: UPDATE_RUNNING }", {FAILED_TASK}},
 		{WAITING, 2, NO_RESTARTS, {"-reachable"}},
-		{WAITING, 1, "", {"restarts: 9 down: true service_id: other"}},
+		{WAITING, 1, "", {"restarts: 9 restarting: true service_id: other"}},
 		{WAITING, 1, "spec { replicas: 1 }", {"running_ms: 1000000", FAILED_TASK}},
 		{WAITING, 1, "spec { replicas: 1 }", {"running_ms: 1000000", "service_id: other"}},
 		{CONVERGED, 0, JOB("JOB_FAILED") "spec { schedule { } }"},

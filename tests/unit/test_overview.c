@@ -4,8 +4,7 @@
  * Tests the overview, a grid with a row for each service and a column for each node: what its cells
  * count, when each problem appears and disappears, and how the nodes of a large cluster are folded
  * into groups. A fold is a single row or column that stands for several services or nodes; a
- * request can expand a fold by giving its range. In an OverviewReply, `needs` lists the problems
- * that need attention.
+ * request can expand a fold by giving its range.
  *
  * The fixture has three managers, n1 to n3, and the service "web" with two running tasks.
  */
@@ -109,9 +108,9 @@ static const Pb__OverviewReply *build_reply(void)
 static const char *problems_text(void)
 {
 	build_reply();
-	for (size_t i = 0; i < fixture.reply->n_needs; i++)
+	for (size_t i = 0; i < fixture.reply->n_problems; i++)
 		sw_buf_addf(&fixture.text, "%s%s", i > 0 ? "; " : "",
-			    fixture.reply->needs[i]->title);
+			    fixture.reply->problems[i]->title);
 	return sw_buf_str(&fixture.text);
 }
 
@@ -152,7 +151,7 @@ static void reopen_overview(const Pb__OverviewRange *nodes, const char *search)
 
 	request.max_columns = 8;
 	request.nodes = (Pb__OverviewRange *)nodes;
-	request.find = (char *)search;
+	request.search = (char *)search;
 	if (fixture.overview != NULL)
 		overview_free(fixture.overview);
 	fixture.overview = overview_new(fixture.store, &request);
@@ -202,7 +201,7 @@ static void a_failure_is_shown_until_its_slot_recovers(void **state)
 	put_task(3, 2, 3, NEW_REV, FAILED "attempt: 3");
 	assert_string_equal(cells_text(), "1:r 3:f");
 	assert_string_equal(problems_text(), "web keeps failing");
-	assert_int_equal(fixture.reply->needs[0]->task_id, 3);
+	assert_int_equal(fixture.reply->problems[0]->task_id, 3);
 	put_task(4, 2, 1, NEW_REV, RUNNING "restarts: 4");
 	assert_string_equal(cells_text(), "1:rr");
 	assert_int_equal(fixture.reply->columns[0]->reserved_memory, 10);
@@ -219,7 +218,7 @@ static void a_paused_update_shows_both_versions(void **state)
 	put_web("", "update { state: UPDATE_PAUSED } prev_spec { }");
 	assert_string_equal(cells_text(), "1:u 2:r 3:f");
 	assert_string_equal(problems_text(), "web cannot update");
-	assert_true(fixture.reply->needs[0]->can_roll_back);
+	assert_true(fixture.reply->problems[0]->can_roll_back);
 }
 
 static void only_a_pending_task_with_a_message_counts_as_waiting(void **state)
@@ -236,7 +235,7 @@ static void a_crash_loop_is_shown_for_an_old_revision_but_not_for_a_starting_tas
 	(void)state;
 	put_task(2, 2, 2, NEW_REV, "desired: TASK_RUNNING state: TASK_PREPARING attempt: 3");
 	assert_string_equal(cells_text(), "1:r 2:s");
-	put_task(2, 2, 2, OLD_REV, RUNNING "down: true restarts: 3");
+	put_task(2, 2, 2, OLD_REV, RUNNING "restarting: true restarts: 3");
 	assert_string_equal(cells_text(), "1:r 2:f");
 }
 
@@ -245,7 +244,7 @@ static void a_service_being_removed_counts_only_running_tasks_as_desired(void **
 	(void)state;
 	put_task(2, 2, 2, NEW_REV, "desired: TASK_RUNNING state: TASK_PREPARING");
 	put_web("", "removing: true");
-	assert_int_equal(build_reply()->rows[0]->wanted, 1);
+	assert_int_equal(build_reply()->rows[0]->desired, 1);
 }
 
 static void a_global_task_on_a_removed_node_is_not_a_failure(void **state)
@@ -309,7 +308,7 @@ static void the_headline_counts_tasks_or_problems(void **state)
 	for (unsigned n = 1; n <= 25; n++) {
 		put_object(PB__KIND__KIND_SERVICE, WEB_ID + n,
 			   sw_asprintf("spec { name: \"s%u\" } job { missed_ms: 1 }", n));
-		assert_int_equal(build_reply()->n_needs, n < 24 ? n : 24);
+		assert_int_equal(build_reply()->n_problems, n < 24 ? n : 24);
 		if (n == 9)
 			assert_string_equal(fixture.reply->headline, "Nine things need attention.");
 		if (n == 10)
@@ -317,7 +316,7 @@ static void the_headline_counts_tasks_or_problems(void **state)
 	}
 	/* When the list overflows, the problems at its start are kept. */
 	put_object(PB__KIND__KIND_SERVICE, 99, sw_strdup("spec { name: z } job { missed_ms: 1 }"));
-	assert_string_equal(build_reply()->needs[23]->title, "s24 missed a run");
+	assert_string_equal(build_reply()->problems[23]->title, "s24 missed a run");
 }
 
 static void problems_about_past_events_expire_after_an_hour(void **state)
@@ -376,7 +375,7 @@ static void healthy_nodes_are_folded(void **state)
 		put_task(id, id, id, NEW_REV, RUNNING);
 	}
 	assert_string_equal(columns_text(), "a, b");
-	put_task(7, 7, 7, NEW_REV, RUNNING "down: true");
+	put_task(7, 7, 7, NEW_REV, RUNNING "restarting: true");
 	assert_string_equal(columns_text(), "a, n7, b");
 	assert_int_equal(fixture.reply->rows[0]->cells[0]->running, 199);
 	put_task(7, 7, 7, NEW_REV, RUNNING);
@@ -539,9 +538,9 @@ static void the_overview_stays_bounded_in_a_mass_failure(void **state)
 		put_object(PB__KIND__KIND_SERVICE, id,
 			   sw_asprintf("spec { name: \"s%u\" } job { missed_ms: 1 }", id));
 	}
-	assert_string_equal(build_reply()->needs[0]->title, "1,000 nodes are down");
+	assert_string_equal(build_reply()->problems[0]->title, "1,000 nodes are down");
 	assert_string_equal(fixture.reply->headline, "1,001 things need attention.");
-	assert_int_equal(fixture.reply->n_needs, 24);
+	assert_int_equal(fixture.reply->n_problems, 24);
 	assert_int_equal(fixture.reply->n_columns, 8);
 	assert_in_range(fixture.reply->n_rows, 2, 60);
 }
@@ -590,10 +589,10 @@ static void only_changes_are_sent(void **state)
 /* Returns the details of the only problem, followed by the command that it suggests. */
 static const char *details_text(void)
 {
-	const Pb__Need *problem;
+	const Pb__Problem *problem;
 
-	assert_int_equal(build_reply()->n_needs, 1);
-	problem = fixture.reply->needs[0];
+	assert_int_equal(build_reply()->n_problems, 1);
+	problem = fixture.reply->problems[0];
 	for (size_t i = 0; i < problem->n_details; i++)
 		sw_buf_addf(&fixture.text, "%s ", problem->details[i]);
 	sw_buf_adds(&fixture.text, problem->command);
@@ -628,7 +627,7 @@ static void no_lost_tasks_are_reported_for_a_node_that_cannot_run_tasks(void **s
 
 	(void)state;
 	put_object(PB__KIND__KIND_NODE, 2,
-		   sw_strdup("state: NODE_READY spec { } description { trouble: \"disk full\" }"));
+		   sw_strdup("state: NODE_READY spec { } description { problem: \"disk full\" }"));
 	assert_string_equal(details_text(), expected);
 }
 
@@ -637,11 +636,11 @@ static void a_missing_leader_is_a_problem_even_if_all_managers_answer(void **sta
 	(void)state;
 	fixture.managers[0].leader = false;
 	assert_string_equal(problems_text(), "No leader: nothing can be changed now");
-	assert_int_equal(fixture.reply->needs[0]->n_details, 1);
+	assert_int_equal(fixture.reply->problems[0]->n_details, 1);
 	fixture.managers[0].leader = true;
 	fixture.managers[1].reachable = fixture.managers[2].reachable = false;
 	assert_string_equal(problems_text(), "2 of 3 managers are unreachable");
-	assert_string_equal(fixture.reply->needs[0]->details[0], "No answer from n2, n3.");
+	assert_string_equal(fixture.reply->problems[0]->details[0], "No answer from n2, n3.");
 }
 
 static void a_single_restart_is_reported_in_the_singular(void **state)
@@ -687,7 +686,7 @@ static void a_problem_states_its_cause_and_suggests_a_command(void **state)
 static void only_failures_of_tasks_that_are_still_needed_are_shown(void **state)
 {
 	static const char job_mode[] = "mode: REPLICATED_JOB",
-			  active_run[] = "job { history { run: 2 revision_id: 2 } }";
+			  active_run[] = "job { history { number: 2 revision_id: 2 } }";
 	static const struct {
 		const char *spec, *service, *node, *task;
 		bool is_shown;
@@ -696,11 +695,11 @@ static void only_failures_of_tasks_that_are_still_needed_are_shown(void **state)
 		{"", "", "", FAILED "revision_id: 1", false},
 		{"", "", "", FAILED "desired: TASK_REMOVE", false},
 		{"", "", "", FAILED "state: TASK_REJECTED", true},
-		{"", "", "", RUNNING "down: true", true},
-		{job_mode, active_run, "", FAILED "run: 2", true},
-		{job_mode, active_run, "", FAILED "run: 1", false},
-		{job_mode, "job { history { run: 2 revision_id: 2 state: JOB_SUCCEEDED } }", "",
-		 FAILED "run: 2", false},
+		{"", "", "", RUNNING "restarting: true", true},
+		{job_mode, active_run, "", FAILED "job_run: 2", true},
+		{job_mode, active_run, "", FAILED "job_run: 1", false},
+		{job_mode, "job { history { number: 2 revision_id: 2 state: JOB_SUCCEEDED } }", "",
+		 FAILED "job_run: 2", false},
 		{"mode: GLOBAL", "", "", FAILED "-slot", true},
 		{"mode: GLOBAL", "", "availability: PAUSE", FAILED "-slot", false},
 		{"", "", "availability: PAUSE", FAILED, true},

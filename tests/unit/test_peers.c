@@ -59,7 +59,7 @@ static void manager_on_find(struct rpc_stream *s, const ProtobufCMessage *m, voi
 
 	(void)arg;
 	peer.address = fixture.world->address;
-	if (sw_streq(((const Pb__ImageFind *)m)->name, "docker.io/library/app:1")) {
+	if (sw_streq(((const Pb__ImageFindRequest *)m)->name, "docker.io/library/app:1")) {
 		r.image_id = fixture.image_id != NULL ? fixture.image_id : (char *)"sha256:1";
 		r.local = true;
 		r.peers = peers;
@@ -114,10 +114,12 @@ static void fake_peer_on_layer(struct rpc_stream *s, const ProtobufCMessage *m, 
 }
 
 static const struct rpc_method manager_methods[] = {
-	{"/swarm.v1.Images/Find", &pb__image_find__descriptor, &pb__image_find_reply__descriptor,
-	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, manager_on_find},
-	{"/swarm.v1.Images/May", &pb__image_access__descriptor, &pb__image_access_reply__descriptor,
-	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, manager_on_authorize},
+	{"/swarm.v1.Images/Find", &pb__image_find_request__descriptor,
+	 &pb__image_find_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER,
+	 manager_on_find},
+	{"/swarm.v1.Images/May", &pb__image_access_request__descriptor,
+	 &pb__image_access_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER,
+	 manager_on_authorize},
 	{"/swarm.v1.Images/Report", &pb__image_report__descriptor,
 	 &pb__image_report_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER,
 	 manager_on_report},

@@ -95,7 +95,7 @@ static void each_kind_of_response_has_a_distinct_outcome(void **state)
 	assert_int_equal(b->results[0]->outcome, PB__PROBE_OUTCOME__PROBE_OK);
 	assert_in_range(b->results[0]->latency_us, 1, 1000000);
 	assert_int_equal(b->results[1]->outcome, PB__PROBE_OUTCOME__PROBE_REFUSED);
-	assert_int_equal(b->results[2]->outcome, PB__PROBE_OUTCOME__PROBE_NO_REFUSAL);
+	assert_int_equal(b->results[2]->outcome, PB__PROBE_OUTCOME__PROBE_NO_REPLY);
 	assert_int_equal(recv(udp_fd, &byte, 1, MSG_DONTWAIT), 0); /* the empty datagram */
 	assert_int_equal(b->results[3]->outcome, PB__PROBE_OUTCOME__PROBE_REFUSED);
 	close(not_listening_fd);
@@ -147,7 +147,7 @@ static void a_silent_port_times_out(void **state)
 	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
 	elapsed_ms = sw_mono_ms() - start_ms;
 	for (size_t i = 0; i < b->n_probes; i++)
-		assert_int_equal(b->results[i]->outcome, PB__PROBE_OUTCOME__PROBE_SILENT);
+		assert_int_equal(b->results[i]->outcome, PB__PROBE_OUTCOME__PROBE_TIMED_OUT);
 	assert_in_range(elapsed_ms, PROBE_TCP_TIMEOUT_MS,
 			2 * PROBE_TCP_TIMEOUT_MS - 1); /* the probes ran in parallel */
 	black_hole_close(&hole);
@@ -167,7 +167,7 @@ static void probes_that_would_miss_the_deadline_are_skipped(void **state)
 		       sw_mono_ms() + PROBE_TCP_TIMEOUT_MS * 3 / 2, -1);
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		assert_int_equal(b->results[i]->outcome,
-				 i < PROBE_CONCURRENT_MAX ? PB__PROBE_OUTCOME__PROBE_SILENT
+				 i < PROBE_CONCURRENT_MAX ? PB__PROBE_OUTCOME__PROBE_TIMED_OUT
 							  : PB__PROBE_OUTCOME__PROBE_NOT_TRIED);
 	black_hole_close(&hole);
 	batch_free(b);
@@ -268,8 +268,8 @@ static void addresses_of_other_hosts_are_not_probed(void **state)
 	} rows[] = {
 		{"127.0.0.1", PB__PROBE_OUTCOME__PROBE_OK},
 		{"127.1.2.3", PB__PROBE_OUTCOME__PROBE_REFUSED},
-		{"192.0.2.1", PB__PROBE_OUTCOME__PROBE_ELSEWHERE},
-		{"2001:db8::1", PB__PROBE_OUTCOME__PROBE_ELSEWHERE},
+		{"192.0.2.1", PB__PROBE_OUTCOME__PROBE_NOT_LOCAL},
+		{"2001:db8::1", PB__PROBE_OUTCOME__PROBE_NOT_LOCAL},
 	};
 	struct batch *b = batch_new();
 	unsigned port;
@@ -329,7 +329,7 @@ static void the_address_of_any_interface_counts_as_local(void **state)
 	}
 	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
 	for (size_t i = 0; i < b->n_probes; i++)
-		assert_int_equal(b->results[i]->outcome == PB__PROBE_OUTCOME__PROBE_ELSEWHERE,
+		assert_int_equal(b->results[i]->outcome == PB__PROBE_OUTCOME__PROBE_NOT_LOCAL,
 				 i >= 4);
 	batch_free(b);
 }

@@ -136,7 +136,7 @@ static bool wait_ends_at(struct world *w, struct drain *d, uint64_t task_id, uin
 
 	drain_run(d, tx, mono_ms, MAX_EDITS);
 	t = store_tx_get(tx, PB__KIND__KIND_TASK, task_id);
-	ended = t->reachable || t->released;
+	ended = t->reachable || t->may_stop;
 	store_tx_free(tx);
 	return ended;
 }
@@ -247,7 +247,7 @@ static void the_applied_index_of_a_node_is_kept_until_the_node_is_removed(void *
 		PB__TASK_STATE__TASK_SHUTDOWN;
 	drain_run(d, tx, 1, MAX_EDITS);
 	assert_true(((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 11))->reachable);
-	assert_true(((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 12))->released);
+	assert_true(((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 12))->may_stop);
 	store_tx_free(tx);
 	drain_free(d);
 	world_free(w);

@@ -42,18 +42,18 @@ struct fixture {
 
 bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 {
-	const Pb__BuildNeed *need = ((const Pb__BuildEvent *)m)->need;
+	const Pb__MissingFiles *missing = ((const Pb__BuildEvent *)m)->missing_files;
 
 	(void)s;
 	if (stream.sends_to_reject > 0) {
 		stream.sends_to_reject--;
 		return false;
 	}
-	if (need->last && stream.reject_last_request)
+	if (missing->last && stream.reject_last_request)
 		return false;
-	for (size_t i = 0; i < need->n_index; i++)
-		stream.requested[stream.n_requested++] = need->index[i];
-	stream.requests_complete = need->last;
+	for (size_t i = 0; i < missing->n_indexes; i++)
+		stream.requested[stream.n_requested++] = missing->indexes[i];
+	stream.requests_complete = missing->last;
 	return true;
 }
 
@@ -132,7 +132,7 @@ static void send_file(struct fixture *f, uint32_t i)
 
 	file.index = i;
 	file.data = (ProtobufCBinaryData){strlen(file_names[i]), (uint8_t *)file_names[i]};
-	file.end = true;
+	file.last_chunk = true;
 	assert_int_equal(receiver_add_file_piece(f->receiver, &file, &f->err), 0);
 }
 
@@ -163,7 +163,7 @@ static void send_piece(struct fixture *f, uint32_t context_index, ProtobufCBinar
 
 	file.context = context_index;
 	file.data = data;
-	file.end = end;
+	file.last_chunk = end;
 	assert_int_equal(receiver_add_file_piece(f->receiver, &file, &f->err), 0);
 }
 

@@ -110,7 +110,7 @@ static void webhooks_need_distinct_http_urls_and_do_not_receive_past_events(void
 		"webhooks { url: \"file:///a\" }",
 		"webhooks { url: \"https://\" }",
 		"webhooks { url: \"http://a b\" }",
-		"webhooks { url: \"http://a\" only: nonsense }",
+		"webhooks { url: \"http://a\" events: nonsense }",
 		"webhooks { url: \"http://a\" } webhooks { url: \"http://a\" }",
 	};
 	struct world *w = world_new();
@@ -122,7 +122,7 @@ static void webhooks_need_distinct_http_urls_and_do_not_receive_past_events(void
 		update_cluster(w, "webhooks { url: \"http://a\" } webhooks { url: \"https://a\" }"),
 		0);
 	/* All events from before the update count as already delivered. */
-	assert_int_equal(store_cluster(w->store)->webhooks[1]->delivered, w->index - 1);
+	assert_int_equal(store_cluster(w->store)->webhooks[1]->delivered_index, w->index - 1);
 	world_free(w);
 }
 
@@ -139,7 +139,7 @@ static void the_url_and_filter_list_of_a_webhook_are_limited_in_length(void **st
 
 		sw_buf_adds(&filters, "webhooks { url: \"http://a\"");
 		for (int i = 0; i < 64 + over_limit; i++)
-			sw_buf_adds(&filters, " only: node");
+			sw_buf_adds(&filters, " events: node");
 		sw_buf_adds(&filters, " }");
 		assert_int_equal(update_cluster(w, long_url), over_limit ? SW_EINVAL : 0);
 		assert_int_equal(update_cluster(w, sw_buf_str(&filters)),

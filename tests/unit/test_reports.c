@@ -38,7 +38,7 @@ static void expect_task_after_pass(struct world *w, struct reports *reports, con
 	assert_int_equal(task_after->running_ms, t->running_ms);
 	assert_int_equal(task_after->state_ms,
 			 task_after->state == t->state ? t->state_ms : wall_ms(w));
-	assert_false(task_after->down && task_has_ended(task_after));
+	assert_false(task_after->restarting && task_has_ended(task_after));
 	store_tx_free(tx);
 }
 
@@ -59,9 +59,9 @@ static void each_status_change_is_stored(void **state)
 		{"state: TASK_RUNNING message: \"slow\"", "message: \"slow\""},
 		{"state: TASK_RUNNING restarts: 1", "restarts: 1"},
 		{"state: TASK_RUNNING restarts: 1 pid: 7", "pid: 7"},
-		{"state: TASK_RUNNING down: true", "down: true"},
+		{"state: TASK_RUNNING restarting: true", "restarting: true"},
 		{"state: TASK_RUNNING health: HEALTH_HEALTHY", "HEALTH_HEALTHY"},
-		{"state: TASK_FAILED down: true exit_code: 3", "exit_code: 3"},
+		{"state: TASK_FAILED restarting: true exit_code: 3", "exit_code: 3"},
 	};
 	struct world *w = world_new();
 	const Pb__Task *t = start_task(w);
@@ -116,7 +116,10 @@ static void a_report_from_the_wrong_node_is_ignored(void **state)
 	world_free(w);
 }
 
-/* If two nodes claim the same address, the timestamp in `address_ms` decides which one keeps it. */
+/*
+ * If two nodes claim the same address, the timestamp in `address_changed_ms` decides which one
+ * keeps it.
+ */
 static void the_address_timestamp_changes_only_with_the_address(void **state)
 {
 	static const char *const descriptions[] = {"address: a", "address: a mtu: 1400",
@@ -127,13 +130,13 @@ static void the_address_timestamp_changes_only_with_the_address(void **state)
 	for (size_t i = 0; i < SW_COUNT(descriptions); i++) {
 		sw_automsg Pb__NodeDescription *d =
 			msg_text_read(&pb__node_description__descriptor, descriptions[i]);
-		int64_t before_ms = store_node(w->store, 1)->address_ms;
+		int64_t before_ms = store_node(w->store, 1)->address_changed_ms;
 
 		leader_record_description(w->leader, 1,
 					  &(Pb__NodeDescription)PB__NODE_DESCRIPTION__INIT);
 		leader_record_description(w->leader, 1, d); /* replaces the empty description */
 		run_for_ms(w, 20);
-		assert_int_equal(store_node(w->store, 1)->address_ms == before_ms, i == 1);
+		assert_int_equal(store_node(w->store, 1)->address_changed_ms == before_ms, i == 1);
 	}
 	world_free(w);
 }

@@ -71,7 +71,7 @@ int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *req
 
 		pb__resolved_image__init(resolved);
 		resolved->unverified = lookup.unverified;
-		msg_set_str(&resolved->pinned, lookup.pinned);
+		msg_set_str(&resolved->pinned_name, lookup.pinned);
 		msg_set_str(&resolved->error, lookup.error != NULL ? lookup.error : "");
 		for (size_t k = 0; k < 2 && lookup.digests[k] != NULL; k++)
 			msg_add_str(&resolved->digests, &resolved->n_digests, lookup.digests[k]);

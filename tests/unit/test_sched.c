@@ -697,9 +697,10 @@ static void tasks_that_are_placed_together_get_different_named_resources(void **
 	run_scheduler(&f);
 	first = store_task(f.store, first_id);
 	second = store_task(f.store, second_id);
-	assert_int_equal(first->n_claims, 1);
-	assert_int_equal(second->n_claims, 1);
-	assert_string_not_equal(first->claims[0]->value, second->claims[0]->value);
+	assert_int_equal(first->n_generic_resources, 1);
+	assert_int_equal(second->n_generic_resources, 1);
+	assert_string_not_equal(first->generic_resources[0]->value,
+				second->generic_resources[0]->value);
 	fixture_fini(&f);
 	json_decref(test_case);
 }

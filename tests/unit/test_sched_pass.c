@@ -472,7 +472,7 @@ static void a_task_whose_data_is_unavailable_is_not_updated_in_every_pass(void *
 			    "does not have the task's data (volume photos);not available "
 			    "for new tasks (it is down);");
 	assert_string_equal(schedule(), "0");
-	assert_int_equal(store_task(fixture.store, 1)->home_id, 2);
+	assert_int_equal(store_task(fixture.store, 1)->home_node_id, 2);
 	assert_non_null(
 		strstr(store_task(fixture.store, 1)->message, "is on a node, which has been down"));
 	sched_retry_waiting(fixture.sched);

@@ -141,8 +141,8 @@ static void each_setting_can_be_changed(void **state)
 		read_back->spec_version = c->spec_version;
 		read_back->version = c->version;
 		read_back->updated_ms = c->updated_ms;
-		assert_int_equal(read_back->longest_cert_ms, 90ULL * 24 * 3600 * 1000);
-		read_back->longest_cert_ms = c->longest_cert_ms;
+		assert_int_equal(read_back->longest_cert_lifetime_ms, 90ULL * 24 * 3600 * 1000);
+		read_back->longest_cert_lifetime_ms = c->longest_cert_lifetime_ms;
 		assert_true(msg_equal(&read_back->base, &c->base));
 		msg_free(&read_back->base);
 		msg_free(&c->base);
@@ -298,15 +298,15 @@ static void unrelated_changes_preserve_the_unlock_key_and_the_progress_of_webhoo
 	sw_automsg Pb__Cluster *original = msg_clone(&store_cluster(w->store)->base);
 
 	assert_string_not_equal(original->unlock_key, "");
-	assert_int_not_equal(original->webhooks[0]->delivered, 0);
+	assert_int_not_equal(original->webhooks[0]->delivered_index, 0);
 	/*
 	 * `level` is the version of the stored state; `level_held` stops it rising automatically.
 	 */
 	assert_int_equal(edit_settings(w, "level_held: true"), 0);
 	assert_true(store_cluster(w->store)->level_held);
 	assert_string_equal(store_cluster(w->store)->unlock_key, original->unlock_key);
-	assert_int_equal(store_cluster(w->store)->webhooks[0]->delivered,
-			 original->webhooks[0]->delivered);
+	assert_int_equal(store_cluster(w->store)->webhooks[0]->delivered_index,
+			 original->webhooks[0]->delivered_index);
 	assert_int_equal(edit_settings(w, "level: 77"), SW_EPRECOND);
 	assert_int_not_equal(edit_settings(w, "address_pools: \"10.0.0.1/8\""), 0);
 	assert_int_equal(edit_settings(w, "-autolock"), 0);
@@ -330,14 +330,14 @@ static void a_rotation_creates_a_new_ca_that_is_cross_signed_by_the_old_one(void
 		(ProtobufCBinaryData){strlen(old_key), (uint8_t *)sw_strdup(old_key)};
 	commit(w, tx);
 	store_tx_free(tx);
-	/* `ca_bridges` holds each new CA certificate, cross-signed by its predecessor. */
+	/* `cross_certs` holds each new CA certificate, cross-signed by its predecessor. */
 	for (int i = 0; i < 2; i++) {
 		assert_int_equal(handle_request(w, ctl_build_ca_rotate, NULL, &reply), 0);
 		const Pb__Cluster *c = store_cluster(w->store);
 		sw_autofree char *ca_cert = sw_strndup((char *)c->ca_cert.data, c->ca_cert.len),
 				 *key = sw_strndup((char *)c->ca_key.data, c->ca_key.len),
-				 *cross_certs =
-					 sw_strndup((char *)c->ca_bridges.data, c->ca_bridges.len);
+				 *cross_certs = sw_strndup((char *)c->cross_certs.data,
+							   c->cross_certs.len);
 
 		assert_string_not_equal(key, old_key);
 		assert_int_equal(pki_check_cert_ignoring_time(ca_cert, key, ca_cert, NULL), 0);

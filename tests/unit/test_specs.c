@@ -511,7 +511,7 @@ static bool check_file_ref(const json_t *test_case)
 static bool check_network(const json_t *test_case)
 {
 	const json_t *expected = json_array_get(json_object_get(test_case, "attach"), 0);
-	Pb__NetworkUse *network_use = NULL;
+	Pb__NetworkAttachment *network_use = NULL;
 	struct sw_error err;
 	bool parsed = spec_parse_network(string_field(test_case, "input"), &network_use, &err) == 0,
 	     matches = parsed == expects_ok(test_case);

@@ -99,13 +99,13 @@ static void node_numbers_and_subnets_never_change(void **state)
 	assert_null(find_broken_rule(PB__KIND__KIND_NODE, &node, &renumbered_node));
 	node.number = 1;
 	assert_non_null(find_broken_rule(PB__KIND__KIND_NODE, &node, &renumbered_node));
-	changed_net.prefix = 24;
+	changed_net.prefix_len = 24;
 	changed_net.subnet = 0x0a000000;
 	changed_net.vni = 4097;
 	assert_null(find_broken_rule(PB__KIND__KIND_NETWORK, &net, &changed_net));
 	net = changed_net;
 	assert_null(find_broken_rule(PB__KIND__KIND_NETWORK, &net, &changed_net));
-	changed_net.prefix = 25;
+	changed_net.prefix_len = 25;
 	assert_non_null(find_broken_rule(PB__KIND__KIND_NETWORK, &net, &changed_net));
 	changed_net = net;
 	changed_net.subnet = 0x0a000100;

@@ -305,7 +305,7 @@ static void node_on_status(void *arg, const Pb__TaskStatus *s)
 		append_word(fixture->reported_states, sizeof fixture->reported_states, name);
 	fixture->state = s->state;
 	fixture->restarts = s->restarts;
-	fixture->down = s->down;
+	fixture->down = s->restarting;
 	snprintf(fixture->message, sizeof fixture->message, "%s", s->message);
 }
 

@@ -100,7 +100,7 @@ static void run_copy(struct world *w, bool slow_reader)
 	listen_on(w, w->server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS));
-	start.at = &location;
+	start.location = &location;
 	start.path = (char *)"etc";
 	request.part_case = PB__COPY_REQUEST__PART_START;
 	request.start = &start;

@@ -75,7 +75,7 @@ static void client_on_exec_reply(struct rpc_stream *s, const ProtobufCMessage *m
 	output_bytes[0] += r->out.len;
 	output_bytes[1] += r->err.len;
 	if (r->ended)
-		((struct world *)arg)->bytes_received = (size_t)r->code;
+		((struct world *)arg)->bytes_received = (size_t)r->exit_code;
 }
 
 static const struct rpc_method served_methods[] = {
@@ -103,7 +103,7 @@ static struct rpc_stream *start_exec(struct world *w, struct call_env *env, bool
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS));
 	location.task_id = 5;
-	start.at = &location;
+	start.location = &location;
 	start.command = command;
 	start.n_command = 1;
 	start.detach = detach;
@@ -155,7 +155,7 @@ static void invalid_commands_are_not_started(void **state)
 	run_until(w, &w->client_calls_ended, 1);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *text =
-			sw_asprintf("start { at { task_id: 0000000000005 } %s }", rows[i]);
+			sw_asprintf("start { location { task_id: 0000000000005 } %s }", rows[i]);
 		sw_automsg ProtobufCMessage *request = msg_text_read(served_methods[0].in, text);
 
 		assert_true(rpc_stream_send(rpc_call(w->channel, &served_methods[0], 0, &ops, w),

@@ -78,7 +78,7 @@ static void client_on_data(struct rpc_stream *s, const ProtobufCMessage *m, void
 
 	(void)s;
 	w->bytes_received += r->data.len;
-	w->client_messages += r->end; /* counts only the reply that ends the task's output */
+	w->client_messages += r->eof; /* counts only the reply that ends the task's output */
 }
 
 static const struct rpc_method served_methods[] = {
@@ -119,7 +119,7 @@ static void forward_one_connection(struct world *w, bool fill_queue)
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS));
 	location.task_id = 5;
-	start.at = &location;
+	start.location = &location;
 	start.port = ntohs(address.sin_port);
 	request.part_case = PB__FORWARD_REQUEST__PART_START;
 	request.start = &start;

@@ -49,8 +49,8 @@ static void set_progress_deadline(struct world *w, uint64_t ms)
 	struct store_tx *tx;
 	Pb__UpdateConfig *c = edit_service(w, &tx)->spec->update;
 
-	c->_progress_case = PB__UPDATE_CONFIG___PROGRESS_PROGRESS_MS;
-	c->progress_ms = ms;
+	c->_progress_timeout_case = PB__UPDATE_CONFIG___PROGRESS_TIMEOUT_PROGRESS_TIMEOUT_MS;
+	c->progress_timeout_ms = ms;
 	assert_int_equal(commit(w, tx), 0);
 }
 
@@ -286,8 +286,8 @@ static void a_drain_without_spare_capacity_waits_for_its_deadline(void **state)
 		Pb__Node *n = store_tx_edit(tx, PB__KIND__KIND_NODE, id);
 
 		n->spec->availability = id == 1 ? PB__AVAILABILITY__DRAIN : PB__AVAILABILITY__PAUSE;
-		n->spec->drain_ms = 5000;
-		n->availability_ms = wall_ms(w);
+		n->spec->drain_timeout_ms = 5000;
+		n->availability_changed_ms = wall_ms(w);
 	}
 	assert_int_equal(commit(w, tx), 0);
 	run_for_ms(w, 4000);

@@ -53,8 +53,8 @@ static inline void feed_task_removal(struct view_fixture *s, uint64_t task_id)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 
-	update.removed = &task_id;
-	update.n_removed = 1;
+	update.removed_endpoints = &task_id;
+	update.n_removed_endpoints = 1;
 	feed_view(s, &update);
 }
 

@@ -8,14 +8,14 @@ import { formatCount, shellQuote } from './text.js';
 
 const describeParallelism = parallelism => parallelism ? `${parallelism} at a time` : 'all at once';
 
-function describeEffect({ action, restarts: taskCount, parallelism }) {
+function describeEffect({ action, replaced_tasks: taskCount, parallelism }) {
 	if (action === 'remove')
 		return taskCount > 0 && `${formatCount(taskCount, 'task')} stopped`;
 	return taskCount > 0 && `${formatCount(taskCount, 'task')} replaced, ${describeParallelism(parallelism)}`;
 }
 
 function stackPlanItem(item, spec) {
-	const name = item.what.replace(/^service /, '');
+	const name = item.object.replace(/^service /, '');
 	const newService = item.action === 'create' && spec?.services.find(s => s.name === name);
 	const actionLabel = {
 		create: h('ins', 'new'),
@@ -34,10 +34,11 @@ function stackPlanItem(item, spec) {
 
 /**
  * Makes a dry run of a StackApply or StackRollback call, and returns the result in the form that proposeChange()
- * expects. `basis` is a digest of the stack: the real call fails if the stack no longer matches it.
+ * expects. The real call fails if the stack has changed since the dry run.
  */
 export async function planStack(method, request, signal) {
-	const { plan, warnings, basis, changed } = await call(method, { ...request, dry_run: true }, signal);
+	const { plan, warnings, stack_digest: digest, changed } =
+		await call(method, { ...request, dry_run: true }, signal);
 
 	return {
 		plan,
@@ -46,7 +47,7 @@ export async function planStack(method, request, signal) {
 			plan.map(item => stackPlanItem(item, request.spec)),
 			warnings.map(warning => planItem(h('span.bad', 'Warning'), warning)),
 		],
-		apply: changed && (dialogSignal => call(method, { ...request, basis }, dialogSignal)),
+		apply: changed && (dialogSignal => call(method, { ...request, expected_digest: digest }, dialogSignal)),
 	};
 }
 

@@ -1,5 +1,5 @@
 // Everything above the board: the headline, the alerts, the browser tab's title, and the outage banner. The overview's
-// `needs` field lists the problems that require an operator's attention. Each problem is shown in an alert box.
+// `problems` field lists what needs an operator's attention. Each problem is shown in an alert box.
 import { rollBackService } from './actions.js';
 import { cluster, mayWrite, select, subscribe } from './cluster.js';
 import { button, byId, commandBox, dataChanged, fill, h, setClasses, setText } from './dom.js';
@@ -25,7 +25,7 @@ function selectSubject(problem, tab = 'why') {
 }
 
 export function openNextAlert() {
-	const problems = cluster.overview?.needs.filter(objectIdOf) ?? [];
+	const problems = cluster.overview?.problems.filter(objectIdOf) ?? [];
 	const next = problems[
 		(problems.findIndex(problem => objectIdOf(problem) === cluster.selection?.id) + 1) % problems.length];
 
@@ -51,10 +51,10 @@ function newAlertBox() {
 
 function updateAlertBox(box, problem) {
 	const age = formatDuration(cluster.overview.time_ms - problem.since_ms),
-		isNotice = problem.kind === 'NEED_NOTICE';
+		isNotice = problem.kind === 'PROBLEM_NOTICE';
 
 	box.problem = problem;
-	setClasses(box.element, { outlined: isNotice || problem.kind === 'NEED_PLACEMENT' });
+	setClasses(box.element, { outlined: isNotice || problem.kind === 'PROBLEM_PLACEMENT' });
 	setText(box.title, problem.title);
 	setText(box.age, !problem.since_ms ? '' : isNotice ? `${age} ago` : `for ${age}`);
 	if (problem.task_id && dataChanged(box.logLine, [problem.task_id, problem.details[0]]))
@@ -66,7 +66,7 @@ function updateAlertBox(box, problem) {
 }
 
 function drawAlerts() {
-	const { needs: problems, total_needs: problemCount } = cluster.overview,
+	const { problems, total_problems: problemCount } = cluster.overview,
 		previous = alertBoxes, moreButton = byId('more-alerts');
 
 	alertBoxes = new Map();
@@ -84,7 +84,7 @@ function drawAlerts() {
 }
 
 function drawBrowserTab() {
-	const { total_needs: problemCount = 0, cluster: clusterName } = cluster.overview ?? {};
+	const { total_problems: problemCount = 0, cluster: clusterName } = cluster.overview ?? {};
 	const name = clusterName && clusterName !== 'default' ? clusterName : 'swarm';
 	const state = cluster.outage ? 'disconnected' : problemCount > 0 ? 'alert' : 'healthy',
 		[colour, shape] = ICONS[state];

@@ -21,7 +21,7 @@ const RESOURCES = [
 const board = byId('board');
 let layout, width = innerWidth, columnHeaders = [], rowViews = [], meterRows = [];
 
-const isDown = column => column.down === column.heading.count;
+const isDown = column => column.down_nodes === column.heading.count;
 const gridColumnStyle = position => ({ 'grid-column': position.gridColumn });
 
 /** Selects a service or a node, or expands a collapsed group. */
@@ -36,10 +36,10 @@ export function openHeading(axis, heading) {
 
 // ---- columns ----
 
-const describeColumn = ({ heading, down, leader, manager, availability }) => [
+const describeColumn = ({ heading, down_nodes: downNodes, leader, manager, availability }) => [
 	heading.name,
 	heading.fold ? formatCount(heading.count, 'node') : leader ? 'leader' : manager && 'manager',
-	down > 0 && (heading.fold ? `${formatNumber(down)} down` : 'down'),
+	downNodes > 0 && (heading.fold ? `${formatNumber(downNodes)} down` : 'down'),
 	{ DRAIN: 'drained', PAUSE: 'paused' }[availability],
 ].filter(Boolean).join(', ');
 
@@ -47,7 +47,7 @@ function columnHeader(column, i) {
 	const position = layout.positions[i];
 
 	return gridCell('columnheader', `/${column.heading.key}`, {
-		classes: { node: true, down: column.down, inactive: column.availability !== 'ACTIVE',
+		classes: { node: true, down: column.down_nodes, inactive: column.availability !== 'ACTIVE',
 			vertical: position.vertical },
 		style: gridColumnStyle(position),
 		'aria-label': describeColumn(column),
@@ -139,7 +139,7 @@ function stateText(row) {
 	if (row.updating) {
 		const [from, to] = versionNames(row), change = to === 'new' ? row.state : `${from} → ${to}`;
 
-		return `${change}, ${formatNumber(updated)} of ${formatNumber(row.wanted)}`;
+		return `${change}, ${formatNumber(updated)} of ${formatNumber(row.desired)}`;
 	}
 	if (row.state === 'scheduled' && row.next_run_ms)
 		return `next run in ${formatDuration(row.next_run_ms - cluster.overview.time_ms)}`;
@@ -172,9 +172,9 @@ function updateRow(view, row) {
 	if (view.row === row)
 		return;
 	view.row = row;
-	setText(view.taskCount, row.job ? 'job' : `${formatNumber(running)}/${formatNumber(row.wanted)}`);
+	setText(view.taskCount, row.job ? 'job' : `${formatNumber(running)}/${formatNumber(row.desired)}`);
 	setClasses(view.element,
-		{ 'has-problem': row.trouble, updating: row.updating, incomplete: running < row.wanted });
+		{ 'has-problem': row.has_problem, updating: row.updating, incomplete: running < row.desired });
 	updateCells(view.cells, row);
 }
 
@@ -215,7 +215,7 @@ function updateMeterRow({ resource, total, cells }) {
 	cluster.overview.columns.forEach((column, i) => {
 		const used = usedOf(column), reserved = resource.reservedFraction(column);
 		const sampleNote = column.heading.fold && used >= 0
-			? ` (usage is sampled on ${formatCount(column.sample.length, 'node')})` : '';
+			? ` (usage is sampled on ${formatCount(column.sample_nodes.length, 'node')})` : '';
 		const label = `${column.heading.name}: ${describeUsage(used, reserved) || 'unknown'}${sampleNote}`;
 
 		if (!dataChanged(cells[i], label))

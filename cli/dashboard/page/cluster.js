@@ -94,7 +94,7 @@ function handleOverview(reply) {
  * The old overview stays on the page until the new one arrives.
  */
 function followOverview() {
-	const request = { find: cluster.search };
+	const request = { search: cluster.search };
 	let leaderSeenAtMs = Date.now();
 
 	for (const { axis, heading } of cluster.expandedGroups)

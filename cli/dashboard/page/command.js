@@ -10,7 +10,7 @@ const OUTPUT_LENGTH_MAX = 100e3;
 const toArgv = line => /^[\w./:@,+ -]+$/.test(line) ? line.trim().split(/ +/) : ['sh', '-c', line];
 
 export async function commandPane(pane, { id }, signal) {
-	// The Explain call lists the service's running tasks. Each task's `at` field identifies it and its node.
+	// The Explain call lists the service's running tasks.
 	const tasks = (await call('Explain', { ref: id }, signal)).running.sort(compareByName);
 
 	if (tasks.length === 0)
@@ -47,7 +47,8 @@ export async function commandPane(pane, { id }, signal) {
 	}
 
 	function run(event) {
-		const request = { start: { at: tasks[taskSelect.selectedIndex].at, command: toArgv(input.value) } };
+		const { location } = tasks[taskSelect.selectedIndex];
+		const request = { start: { location, command: toArgv(input.value) } };
 		const decoders = { out: new TextDecoder(), err: new TextDecoder() };
 
 		event.preventDefault();
@@ -60,7 +61,7 @@ export async function commandPane(pane, { id }, signal) {
 			for (const [name, decoder] of Object.entries(decoders))
 				appendOutput(decoder.decode(base64ToBytes(reply[name]), { stream: true }));
 			if (reply.ended)
-				finish(reply.reason || (reply.code ? `exit status ${reply.code}` : ''));
+				finish(reply.reason || (reply.exit_code ? `exit status ${reply.exit_code}` : ''));
 		}, execController.signal).catch(error => finish(error.message));
 	}
 

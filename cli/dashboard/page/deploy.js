@@ -38,7 +38,7 @@ function pickStackFiles(names) {
 }
 
 function planTitle(plan, stack) {
-	const serviceCount = plan.filter(item => item.what.startsWith('service ')).length;
+	const serviceCount = plan.filter(item => item.object.startsWith('service ')).length;
 
 	if (plan.length === 0)
 		return `This file makes no changes to ${stack}`;

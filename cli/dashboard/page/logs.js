@@ -46,12 +46,12 @@ export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
 	// The Explain call needs a leader but reading logs does not, so carry on if it fails.
 	const { tasks, running } = await call('Explain', { ref: id }, signal).catch(() => ({ tasks: [], running: [] }));
 	const failingTasks = tasks.filter(t => t.failing),
-		failingIds = new Set([failedTaskId, ...failingTasks.map(t => t.at.task_id)]);
-	const taskOption = t => h('option', { value: t.at.task_id }, `${t.name} on ${t.node}`,
+		failingIds = new Set([failedTaskId, ...failingTasks.map(t => t.location.task_id)]);
+	const taskOption = t => h('option', { value: t.location.task_id }, `${t.name} on ${t.node}`,
 		t.failing && ' (failed)');
 	const sourceSelect = h('select', { 'aria-label': 'Tasks', onchange: openStream },
 		failedTaskId && h('option', { value: failedTaskId }, 'The task that failed'),
-		Math.max(running.length, serviceRow(id)?.wanted ?? 0) < TASKS_MAX &&
+		Math.max(running.length, serviceRow(id)?.desired ?? 0) < TASKS_MAX &&
 			h('option', { value: name }, 'All tasks'),
 		failingTasks.map(taskOption), running.toSorted(compareByName).map(taskOption));
 	const filterInput = h('input', { type: 'search', placeholder: 'Filter lines…', 'aria-label': 'Filter lines',

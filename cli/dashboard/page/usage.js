@@ -1,5 +1,5 @@
 // Polls the nodes' CPU, memory and disk usage. A column of the board stands for one node or for a collapsed group of
-// nodes. Only the few nodes listed in each column's `sample` field are polled.
+// nodes. Only the few nodes listed in each column's `sample_nodes` field are polled.
 import { call, cluster, emit, subscribe } from './cluster.js';
 import { sum } from './text.js';
 
@@ -9,7 +9,7 @@ let usageByNodeId = new Map(), inFlight = false, nextPollAtMs = 0;
 
 /** Returns the fraction of 'cpu', 'memory' or 'disk' that is in use on a board column's nodes, or NaN if unknown. */
 export function usedFraction(column, resource) {
-	const fractions = column.sample.map(id => usageByNodeId.get(id)?.[resource]).filter(Number.isFinite);
+	const fractions = column.sample_nodes.map(id => usageByNodeId.get(id)?.[resource]).filter(Number.isFinite);
 
 	return Math.min(Math.max(sum(fractions, fraction => fraction) / fractions.length, 0), 1);
 }
@@ -26,7 +26,7 @@ function usageEntry({ node_id, host: reading, memory: totalMemory }) {
 }
 
 subscribe('overview', async () => {
-	const nodeIds = cluster.overview.columns.flatMap(column => column.sample);
+	const nodeIds = cluster.overview.columns.flatMap(column => column.sample_nodes);
 
 	if (inFlight || Date.now() < nextPollAtMs || document.hidden || nodeIds.length === 0)
 		return;

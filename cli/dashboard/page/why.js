@@ -54,7 +54,7 @@ function tasksByVersion(row) {
 }
 
 /** Charts a task's memory or CPU request (whichever is scarcer) against the free amount on the emptiest nodes. */
-function shortageChart({ wanted: requested, nodes, count: nodeCount }) {
+function shortageChart({ reservation: requested, nodes, count: nodeCount }) {
 	const freeFractionOf = (node, resource) =>
 		requested[resource] ? node[`free_${resource}`] / requested[resource] : Infinity;
 	const [resource, format] = freeFractionOf(nodes[0], 'memory') <= freeFractionOf(nodes[0], 'nano_cpus')
@@ -79,31 +79,31 @@ function refusalDetails(refusal) {
 		.map(([detail, nodesWithDetail]) =>
 			nodesWithDetail.map(node => node.name).join(', ') + (detail && `: ${detail}`));
 
-	return refusal.wanted && shortageChart(refusal) ||
+	return refusal.reservation && shortageChart(refusal) ||
 		factList([[formatCount(nodeCount, 'node'),
 			`${reason} (${nodeCount > nodes.length ? 'such as ' : ''}${details.join('; ')})`]]);
 }
 
-/** `task.at` identifies the task, and `task.alike` counts the other tasks that have the same explanation. */
 function taskExplanation(task, showLastLogLine, signal) {
 	const hasLogs = task.failing && task.state !== 'TASK_REJECTED', output = h('p');
 	const state = task.refusals.length > 0 ? 'no suitable node' : task.failing ? 'failed' : formatEnum(task.state);
 
 	if (hasLogs && showLastLogLine)
-		lastLogLine(task.at.task_id, signal).then(line => fill(output, line));
+		lastLogLine(task.location.task_id, signal).then(line => fill(output, line));
 	return h('div.reason',
 		h('h3', task.name, task.node && ` on ${task.node}`,
-			task.alike > 0 && ` and ${formatNumber(task.alike)} more`, `: ${state} `,
+			task.similar_tasks > 0 && ` and ${formatNumber(task.similar_tasks)} more`, `: ${state} `,
 			hasLogs && button('Logs', () =>
-				select({ ...cluster.selection, tab: 'logs', task: task.at.task_id }))),
+				select({ ...cluster.selection, tab: 'logs', task: task.location.task_id }))),
 		output,
-		task.refusals.length > 0 ? task.refusals.toSorted((a, b) => !a.wanted - !b.wanted).map(refusalDetails)
+		task.refusals.length > 0
+			? task.refusals.toSorted((a, b) => !a.reservation - !b.reservation).map(refusalDetails)
 			: [h('p.muted', task.message),
 				task.waits_for && h('p.muted', `Waiting for ${task.waits_for}.`)]);
 }
 
-const serviceFacts = ({ spec, ports, blocked, update, job }) => [
-	['Blocked', blocked],
+const serviceFacts = ({ spec, ports, blocked_reason: blockedReason, update, job }) => [
+	['Blocked', blockedReason],
 	['Update', update?.message],
 	['Schedule', spec.schedule?.cron],
 	['Last missed run', job?.message],
@@ -137,7 +137,7 @@ export async function whyPane(pane, { id, name }, signal) {
 // ---- a node ----
 
 const nodeFacts = ({ spec, role, description: host = {}, message }) => [
-	['Problem', message || host.trouble],
+	['Problem', message || host.problem],
 	['Role', `${formatEnum(role)}, availability ${formatEnum(spec.availability)}`],
 	['Address', host.address],
 	['Size', host.resources && `${formatCpus(host.resources.nano_cpus)}, ${formatBytes(host.resources.memory)}`],

@@ -1,7 +1,7 @@
 /*
- * Lists the problems that need an operator's attention (each is called a "need"), and writes the
- * summary above the grid. Each cause is listed once, however many tasks it affects. A service's
- * verdict summarizes its tasks and its problems.
+ * Lists the problems that need an operator's attention, and writes the summary above the grid. Each
+ * cause is listed once, however many tasks it affects. A service's verdict summarizes its tasks and
+ * its problems.
  */
 #include "base/buf.h"
 #include "base/id.h"
@@ -16,8 +16,8 @@
 #include <stdio.h>
 
 enum {
-	NEEDS_MAX = 24,
-	NAMES_MAX = 5,              /* node names listed in one need */
+	PROBLEMS_MAX = 24,
+	NAMES_MAX = 5,              /* node names listed in one problem */
 	PLACEMENT_GRACE_MS = 10000, /* how long a task may wait for a node before it is reported */
 	NEAR_MISS_TTL_MS = 10000,   /* how long the result of describe_near_miss is cached */
 	NOTICE_TTL_MS = 60 * 60 * 1000, /* how long a past event, such as a rollback, is listed */
@@ -48,32 +48,32 @@ static const char *task_is_or_tasks_are(uint64_t n)
 }
 
 /*
- * Inserts a new need after all needs that are at least as urgent. The list has one spare entry
- * beyond NEEDS_MAX, so that the caller can always fill in the new need, even if it is dropped
- * later.
+ * Inserts a new problem after all problems that are at least as urgent. The list has one spare
+ * entry beyond PROBLEMS_MAX, so that the caller can always fill in the new problem, even if it is
+ * dropped later.
  */
-static Pb__Need *need_new(struct reply_builder *b, Pb__NeedKind kind, int64_t since_ms,
-			  char *owned_title)
+static Pb__Problem *problem_new(struct reply_builder *b, Pb__ProblemKind kind, int64_t since_ms,
+				char *owned_title)
 {
 	Pb__OverviewReply *r = b->reply;
-	Pb__Need *need = msg_new(&pb__need__descriptor);
+	Pb__Problem *problem = msg_new(&pb__problem__descriptor);
 	size_t position;
 
-	need->kind = kind;
-	need->since_ms = since_ms;
-	need->title = owned_title;
-	if (r->n_needs > NEEDS_MAX)
-		msg_free(&r->needs[--r->n_needs]->base);
-	for (position = r->n_needs++; position > 0 && r->needs[position - 1]->kind > kind;
+	problem->kind = kind;
+	problem->since_ms = since_ms;
+	problem->title = owned_title;
+	if (r->n_problems > PROBLEMS_MAX)
+		msg_free(&r->problems[--r->n_problems]->base);
+	for (position = r->n_problems++; position > 0 && r->problems[position - 1]->kind > kind;
 	     position--)
-		r->needs[position] = r->needs[position - 1];
-	r->needs[position] = need;
-	r->total_needs++;
-	return need;
+		r->problems[position] = r->problems[position - 1];
+	r->problems[position] = problem;
+	r->total_problems++;
+	return problem;
 }
 
-__attribute__((format(printf, 2, 3))) static void need_add_detail(Pb__Need *need,
-								  const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void problem_add_detail(Pb__Problem *problem,
+								     const char *format, ...)
 {
 	char text[2 * TEXT_BYTES_MAX];
 	va_list ap;
@@ -82,38 +82,40 @@ __attribute__((format(printf, 2, 3))) static void need_add_detail(Pb__Need *need
 	vsnprintf(text, sizeof text, format, ap);
 	va_end(ap);
 	if (text[0] != 0)
-		msg_add(&need->details, &need->n_details, sw_shorten(text, TEXT_BYTES_MAX));
+		msg_add(&problem->details, &problem->n_details, sw_shorten(text, TEXT_BYTES_MAX));
 }
 
 /* Adds a status message as a detail, with a capital letter and a full stop. */
-static void need_add_sentence(Pb__Need *need, const char *message)
+static void problem_add_sentence(Pb__Problem *problem, const char *message)
 {
 	if (message[0] != 0)
-		need_add_detail(need, "%c%s%s", toupper((unsigned char)message[0]), message + 1,
-				sw_ends_with(message, ".") ? "" : ".");
+		problem_add_detail(problem, "%c%s%s", toupper((unsigned char)message[0]),
+				   message + 1, sw_ends_with(message, ".") ? "" : ".");
 }
 
 /* ---- services ---- */
 
 /*
- * Adds a need with the title "NAME PROBLEM" and the command "swarmctl SUBCOMMAND NAME", where NAME
- * is the service's name.
+ * Adds a problem with the title "NAME PHRASE" and the command "swarmctl SUBCOMMAND NAME", where
+ * NAME is the service's name.
  */
-static Pb__Need *service_need_new(struct reply_builder *b, const Pb__Service *s, Pb__NeedKind kind,
-				  int64_t since_ms, const char *problem, const char *subcommand)
+static Pb__Problem *service_problem_new(struct reply_builder *b, const Pb__Service *s,
+					Pb__ProblemKind kind, int64_t since_ms, const char *phrase,
+					const char *subcommand)
 {
-	Pb__Need *need = need_new(b, kind, since_ms, sw_asprintf("%s %s", s->spec->name, problem));
+	Pb__Problem *problem =
+		problem_new(b, kind, since_ms, sw_asprintf("%s %s", s->spec->name, phrase));
 
-	need->service_id = s->id;
-	need->name = sw_strdup(s->spec->name);
-	need->command = sw_asprintf("swarmctl %s %s", subcommand, s->spec->name);
-	return need;
+	problem->service_id = s->id;
+	problem->name = sw_strdup(s->spec->name);
+	problem->command = sw_asprintf("swarmctl %s %s", subcommand, s->spec->name);
+	return problem;
 }
 
-static void need_add_running_count(Pb__Need *need, const struct service_verdict *v)
+static void problem_add_running_count(Pb__Problem *problem, const struct service_verdict *v)
 {
-	need_add_detail(need, "%s of %s %s running.", format_number(v->running).s,
-			format_number(v->desired).s, task_is_or_tasks_are(v->desired));
+	problem_add_detail(problem, "%s of %s %s running.", format_number(v->running).s,
+			   format_number(v->desired).s, task_is_or_tasks_are(v->desired));
 }
 
 /* Returns the task's ID, or 0 if `t` is NULL or was rejected and therefore has no logs. */
@@ -122,40 +124,45 @@ static uint64_t task_id_for_logs(const Pb__Task *t)
 	return t != NULL && t->state != PB__TASK_STATE__TASK_REJECTED ? t->id : 0;
 }
 
-static void add_need_for_paused_update(struct reply_builder *b, const struct service_verdict *v)
+static void add_problem_for_paused_update(struct reply_builder *b, const struct service_verdict *v)
 {
 	const Pb__Service *s = v->service;
 	bool is_update = s->update->state == PB__UPDATE_STATE__UPDATE_PAUSED,
 	     can_roll_back = is_update && s->prev_spec != NULL;
-	Pb__Need *need = service_need_new(
-		b, s, v->running == 0 ? PB__NEED_KIND__NEED_OUTAGE : PB__NEED_KIND__NEED_UPDATE,
-		s->updated_ms, is_update ? "cannot update" : "cannot roll back",
-		can_roll_back ? "service rollback" : "explain");
+	Pb__Problem *problem =
+		service_problem_new(b, s,
+				    v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
+						    : PB__PROBLEM_KIND__PROBLEM_UPDATE,
+				    s->updated_ms, is_update ? "cannot update" : "cannot roll back",
+				    can_roll_back ? "service rollback" : "explain");
 
-	need->can_roll_back = can_roll_back;
-	need->task_id = task_id_for_logs(v->n_failing > 0 ? v->failing[0] : v->persistent_failure);
-	need_add_sentence(need, sw_skip_prefix(s->update->message, "update paused: ")
-					?: s->update->message);
-	need_add_running_count(need, v);
+	problem->can_roll_back = can_roll_back;
+	problem->task_id =
+		task_id_for_logs(v->n_failing > 0 ? v->failing[0] : v->persistent_failure);
+	problem_add_sentence(problem, sw_skip_prefix(s->update->message, "update paused: ")
+					      ?: s->update->message);
+	problem_add_running_count(problem, v);
 }
 
-static void add_need_for_failing_tasks(struct reply_builder *b, const struct service_verdict *v)
+static void add_problem_for_failing_tasks(struct reply_builder *b, const struct service_verdict *v)
 {
 	const Pb__Task *t = v->persistent_failure;
 	uint32_t restarts = t->restarts + t->attempt;
-	Pb__Need *need = service_need_new(
+	Pb__Problem *problem = service_problem_new(
 		b, v->service,
-		v->running == 0 ? PB__NEED_KIND__NEED_OUTAGE : PB__NEED_KIND__NEED_FAILING,
+		v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
+				: PB__PROBLEM_KIND__PROBLEM_FAILING,
 		restarts > 0 ? 0 : t->updated_ms, restarts > 0 ? "keeps failing" : "has failed",
 		task_id_for_logs(t) != 0 ? "service logs" : "explain");
 
-	need->task_id = task_id_for_logs(t);
+	problem->task_id = task_id_for_logs(t);
 	if (restarts > 0)
-		need_add_detail(need, "%u restart%s so far%s%s", restarts, restarts == 1 ? "" : "s",
-				t->message[0] != 0 ? ": " : ".", t->message);
+		problem_add_detail(problem, "%u restart%s so far%s%s", restarts,
+				   restarts == 1 ? "" : "s", t->message[0] != 0 ? ": " : ".",
+				   t->message);
 	else
-		need_add_sentence(need, t->message);
-	need_add_running_count(need, v);
+		problem_add_sentence(problem, t->message);
+	problem_add_running_count(problem, v);
 }
 
 /* Called by sched_explain for each node. Remembers the node that fits the task best. */
@@ -199,46 +206,47 @@ static const char *describe_near_miss(struct reply_builder *b, const Pb__Task *t
 	return free_entry->text;
 }
 
-static void add_need_for_waiting_tasks(struct reply_builder *b, const struct service_verdict *v)
+static void add_problem_for_waiting_tasks(struct reply_builder *b, const struct service_verdict *v)
 {
 	const char *near_miss = describe_near_miss(b, v->waiting_task);
-	sw_autofree char *problem =
+	sw_autofree char *phrase =
 		sw_asprintf("has no suitable node for %s task%s", format_number(v->total.waiting).s,
 			    v->total.waiting == 1 ? "" : "s");
-	Pb__Need *need = service_need_new(b, v->service,
-					  v->running == 0 ? PB__NEED_KIND__NEED_OUTAGE
-							  : PB__NEED_KIND__NEED_PLACEMENT,
-					  v->waiting_task->created_ms, problem, "explain");
+	Pb__Problem *problem =
+		service_problem_new(b, v->service,
+				    v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
+						    : PB__PROBLEM_KIND__PROBLEM_PLACEMENT,
+				    v->waiting_task->created_ms, phrase, "explain");
 
 	if (near_miss[0] != 0)
-		need_add_detail(need, "%s", near_miss);
+		problem_add_detail(problem, "%s", near_miss);
 	else
-		need_add_sentence(need, v->waiting_task->message);
-	need_add_running_count(need, v);
+		problem_add_sentence(problem, v->waiting_task->message);
+	problem_add_running_count(problem, v);
 }
 
 static void add_notice(struct reply_builder *b, const Pb__Service *s, int64_t occurred_ms,
-		       const char *problem, const char *detail)
+		       const char *phrase, const char *detail)
 {
 	if (occurred_ms != 0 && b->context->now_ms - occurred_ms < NOTICE_TTL_MS)
-		need_add_sentence(service_need_new(b, s, PB__NEED_KIND__NEED_NOTICE, occurred_ms,
-						   problem, "service ps"),
-				  detail);
+		problem_add_sentence(service_problem_new(b, s, PB__PROBLEM_KIND__PROBLEM_NOTICE,
+							 occurred_ms, phrase, "service ps"),
+				     detail);
 }
 
-static void add_service_needs(struct reply_builder *b, const struct service_verdict *v)
+static void add_service_problems(struct reply_builder *b, const struct service_verdict *v)
 {
 	const Pb__Service *s = v->service;
 
 	if (s->removing || s->one_off)
 		return;
 	if (service_update_is_paused(s))
-		add_need_for_paused_update(b, v);
+		add_problem_for_paused_update(b, v);
 	else if (v->persistent_failure != NULL)
-		add_need_for_failing_tasks(b, v);
+		add_problem_for_failing_tasks(b, v);
 	else if (v->waiting_task != NULL &&
 		 b->context->now_ms - v->waiting_task->created_ms >= PLACEMENT_GRACE_MS)
-		add_need_for_waiting_tasks(b, v);
+		add_problem_for_waiting_tasks(b, v);
 	else if (s->update != NULL && s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED &&
 		 s->update->automatic)
 		add_notice(b, s, s->update->completed_ms, "was rolled back", s->update->message);
@@ -257,7 +265,8 @@ static bool node_is_unexpectedly_down(const Pb__Node *n)
 }
 
 /* Tasks of global services are not counted, because they are never replaced. */
-static void need_add_lost_tasks(Pb__Need *need, const struct tally *tally, uint64_t node_id)
+static void problem_add_lost_tasks(Pb__Problem *problem, const struct tally *tally,
+				   uint64_t node_id)
 {
 	struct store_iter it = {0};
 	uint64_t lost = 0, replaced = 0;
@@ -269,13 +278,13 @@ static void need_add_lost_tasks(Pb__Need *need, const struct tally *tally, uint6
 			replaced += tally_is_superseded(tally, t);
 		}
 	if (lost > 0)
-		need_add_detail(need, "Tasks replaced on other nodes: %s of %s.",
-				format_number(replaced).s, format_number(lost).s);
+		problem_add_detail(problem, "Tasks replaced on other nodes: %s of %s.",
+				   format_number(replaced).s, format_number(lost).s);
 }
 
-/* Adds a single need for all nodes that satisfy `is_affected`, if there are any. */
-static void add_node_need(struct reply_builder *b, bool (*is_affected)(const Pb__Node *),
-			  const char *singular_problem, const char *plural_problem)
+/* Adds a single problem for all nodes that satisfy `is_affected`, if there are any. */
+static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const Pb__Node *),
+			     const char *singular_phrase, const char *plural_phrase)
 {
 	const struct overview *o = b->overview;
 	sw_auto(sw_buf) struct sw_buf names = SW_BUF_INIT(TEXT_BYTES_MAX);
@@ -294,25 +303,25 @@ static void add_node_need(struct reply_builder *b, bool (*is_affected)(const Pb_
 	if (first == NULL)
 		return;
 	const Pb__Node *n = store_node(o->store, first->id);
-	Pb__Need *need = need_new(
-		b, PB__NEED_KIND__NEED_NODE, node_is_down(n) ? n->state_ms : 0,
-		count == 1 ? sw_asprintf("%s %s", first->name, singular_problem)
-			   : sw_asprintf("%s nodes %s", format_number(count).s, plural_problem));
+	Pb__Problem *problem = problem_new(
+		b, PB__PROBLEM_KIND__PROBLEM_NODE, node_is_down(n) ? n->state_ms : 0,
+		count == 1 ? sw_asprintf("%s %s", first->name, singular_phrase)
+			   : sw_asprintf("%s nodes %s", format_number(count).s, plural_phrase));
 
-	need->node_id = n->id;
-	need->name = sw_strdup(first->name);
+	problem->node_id = n->id;
+	problem->name = sw_strdup(first->name);
 	/*
 	 * The command uses the ID, because a node chooses its own hostname, which may not be safe
 	 * to paste into a shell.
 	 */
-	need->command = count == 1 ? sw_asprintf("swarmctl explain %s", sw_id(n->id).s)
-				   : sw_strdup("swarmctl node ls");
+	problem->command = count == 1 ? sw_asprintf("swarmctl explain %s", sw_id(n->id).s)
+				      : sw_strdup("swarmctl node ls");
 	if (count > 1)
-		need_add_detail(need, "%s%s", sw_buf_str(&names),
-				count > NAMES_MAX ? " and others" : "");
-	need_add_sentence(need, node_is_down(n) ? n->message : n->description->trouble);
+		problem_add_detail(problem, "%s%s", sw_buf_str(&names),
+				   count > NAMES_MAX ? " and others" : "");
+	problem_add_sentence(problem, node_is_down(n) ? n->message : n->description->problem);
 	if (count == 1 && node_is_down(n))
-		need_add_lost_tasks(need, &o->tally, n->id);
+		problem_add_lost_tasks(problem, &o->tally, n->id);
 }
 
 /* ---- managers ---- */
@@ -324,12 +333,12 @@ static const char *manager_name(const struct reply_builder *b, const Pb__Manager
 	return n != NULL && n->description != NULL ? n->description->hostname : m->address;
 }
 
-static void add_quorum_need(struct reply_builder *b)
+static void add_quorum_problem(struct reply_builder *b)
 {
 	sw_auto(sw_buf) struct sw_buf names = SW_BUF_INIT(TEXT_BYTES_MAX);
 	size_t total = b->context->n_managers, unreachable = 0;
 	const char *leader = NULL;
-	Pb__Need *need;
+	Pb__Problem *problem;
 
 	for (const Pb__ManagerStatus *m = b->context->managers; m < b->context->managers + total;
 	     m++)
@@ -343,21 +352,21 @@ static void add_quorum_need(struct reply_builder *b)
 				       leader != NULL ? "led by " : "no leader", leader ?: "");
 	if (leader != NULL && unreachable == 0)
 		return;
-	need = need_new(b, PB__NEED_KIND__NEED_QUORUM, 0,
-			leader == NULL
-				? sw_strdup("No leader: nothing can be changed now")
-				: sw_asprintf("%zu of %zu managers %s unreachable", unreachable,
-					      total, unreachable == 1 ? "is" : "are"));
+	problem = problem_new(b, PB__PROBLEM_KIND__PROBLEM_QUORUM, 0,
+			      leader == NULL ? sw_strdup("No leader: nothing can be changed now")
+					     : sw_asprintf("%zu of %zu managers %s unreachable",
+							   unreachable, total,
+							   unreachable == 1 ? "is" : "are"));
 	if (unreachable > 0)
-		need_add_detail(need, "No answer from %s.", sw_buf_str(&names));
+		problem_add_detail(problem, "No answer from %s.", sw_buf_str(&names));
 	if (leader == NULL)
-		need_add_detail(need,
-				"Tasks keep running. Start the missing managers; if they are lost "
-				"for good, see swarmctl cluster recover --help.");
+		problem_add_detail(
+			problem, "Tasks keep running. Start the missing managers; if they are lost "
+				 "for good, see swarmctl cluster recover --help.");
 	else if (2 * (total - unreachable - 1) <= total) /* no majority after another failure */
-		need_add_detail(need, "If one more fails, the cluster will lose quorum.");
+		problem_add_detail(problem, "If one more fails, the cluster will lose quorum.");
 	if (leader != NULL)
-		need->command = sw_strdup("swarmctl node ls");
+		problem->command = sw_strdup("swarmctl node ls");
 }
 
 /* ---- the summary ---- */
@@ -403,19 +412,19 @@ static char *summarize_nodes(const struct store *s)
 			   total == 1 ? "node is" : "nodes are");
 }
 
-void reply_add_needs(struct reply_builder *b)
+void reply_add_problems(struct reply_builder *b)
 {
 	sw_autofree char *tasks = summarize_tasks(b), *nodes = summarize_nodes(b->overview->store);
 	Pb__OverviewReply *r = b->reply;
 
-	r->needs = sw_new_n(Pb__Need *, NEEDS_MAX + 1);
-	add_quorum_need(b);
-	add_node_need(b, node_is_unexpectedly_down, "is down", "are down");
-	add_node_need(b, node_has_problem, "cannot run tasks", "cannot run tasks");
+	r->problems = sw_new_n(Pb__Problem *, PROBLEMS_MAX + 1);
+	add_quorum_problem(b);
+	add_node_problem(b, node_is_unexpectedly_down, "is down", "are down");
+	add_node_problem(b, node_has_problem, "cannot run tasks", "cannot run tasks");
 	for (size_t i = 0; i < b->overview->services.n_items; i++)
-		add_service_needs(b, &b->verdicts[i]);
-	if (r->n_needs > NEEDS_MAX)
-		msg_free(&r->needs[--r->n_needs]->base);
-	r->summary = r->total_needs > 0 ? sw_asprintf("%s %s", tasks, nodes) : take_ptr(&nodes);
-	r->headline = r->total_needs > 0 ? format_headline(r->total_needs) : take_ptr(&tasks);
+		add_service_problems(b, &b->verdicts[i]);
+	if (r->n_problems > PROBLEMS_MAX)
+		msg_free(&r->problems[--r->n_problems]->base);
+	r->summary = r->total_problems > 0 ? sw_asprintf("%s %s", tasks, nodes) : take_ptr(&nodes);
+	r->headline = r->total_problems > 0 ? format_headline(r->total_problems) : take_ptr(&tasks);
 }
