@@ -10,7 +10,7 @@
 #include "base/stall_detector.h"
 #include "base/str.h"
 #include "base/units.h"
-#include "proto/generic.h"
+#include "proto/generic_resources.h"
 #include "proto/grant.h"
 #include "proto/msg.h"
 
@@ -48,7 +48,7 @@ static int check_generic_resources(char *const *list, struct sw_error *err)
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && list != NULL && list[i] != NULL; i++)
-		rc = generic_parse_and_add(&r, list[i], err);
+		rc = generic_resources_parse_and_add(&r, list[i], err);
 	while (r.n_generic > 0)
 		msg_free(&r.generic[--r.n_generic]->base);
 	free(r.generic);

@@ -193,7 +193,7 @@ void server_start(struct server *s)
 
 /*
  * The port stays open. Managers take a refused connection to mean that the agent is merely
- * restarting (manager/leader/alive.h). If the port were closed, they would keep placing tasks on
+ * restarting (manager/leader/liveness.h). If the port were closed, they would keep placing tasks on
  * this node for another minute.
  */
 void server_forget_cluster(struct server *s)

@@ -5,7 +5,8 @@
 
 /*
  * Reports carry the nodes' heartbeats, and only one batch is in flight at a time, so this timeout
- * must be well below the time after which a silent node is marked as down (manager/leader/alive.h).
+ * must be well below the time after which a silent node is marked as down
+ * (manager/leader/liveness.h).
  */
 enum { BATCH_TIMEOUT_MS = 1500 };
 

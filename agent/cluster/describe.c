@@ -5,7 +5,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "overlay/wireguard.h"
-#include "proto/generic.h"
+#include "proto/generic_resources.h"
 #include "proto/level.h"
 #include "proto/msg.h"
 
@@ -138,7 +138,8 @@ Pb__NodeDescription *describe_node(const struct describe_input *input)
 		add_label(description, labels[i]);
 	/* main.c has already validated these resources. */
 	for (size_t i = 0; generic_resources != NULL && generic_resources[i] != NULL; i++)
-		(void)!generic_parse_and_add(description->resources, generic_resources[i], NULL);
+		(void)!generic_resources_parse_and_add(description->resources, generic_resources[i],
+						       NULL);
 	msg_set_str(&description->version, level_release);
 	description->level = level_highest;
 	msg_set_str(&description->runtime, input->runtime);

@@ -9,8 +9,8 @@
 #include "base/id.h"
 #include "cli/docker/find.h"
 #include "cli/output.h"
+#include "proto/enum_names.h"
 #include "proto/task_state.h"
-#include "proto/words.h"
 
 bool service_is_visible(const Pb__Service *s)
 {
@@ -98,7 +98,8 @@ static json_t *make_service_item(struct request *r, size_t i, const void *arg)
 	json_t *j;
 
 	if (!service_is_visible(s) || !passes_common_filters(r, s, s->id, s->spec->name) ||
-	    !filters_allow(r->filters, "mode", FILTER_EQUAL, words_lookup(modes, s->spec->mode)))
+	    !filters_allow(r->filters, "mode", FILTER_EQUAL,
+			   docker_enum_name(modes, s->spec->mode)))
 		return NULL;
 	j = docker_service_json(s, &r->view);
 	if (request_flag(r, "status"))

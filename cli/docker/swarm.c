@@ -7,7 +7,7 @@
 #include "base/id.h"
 #include "cli/docker/request.h"
 #include "proto/cluster.h"
-#include "proto/words.h"
+#include "proto/enum_names.h"
 
 enum { MEMBERSHIP_TIMEOUT_MS = 120000 };
 
@@ -160,7 +160,7 @@ static const struct map_row init_request_rows[] = {
 	{"DefaultAddrPool", "address_pools"},
 	{"SubnetSize", "subnet_size"},
 	{"DataPathPort", "vxlan_port"},
-	{"Availability", "availability", .enum_names = words_availability},
+	{"Availability", "availability", .enum_names = docker_availability_names},
 	{"DataPathAddr", .refusal_hint = "overlay networks use the advertised address"},
 	{"ForceNewCluster", .refusal_hint = "use swarmctl cluster recover"},
 	{0},

@@ -6,9 +6,9 @@
 #include "cli/human.h"
 #include "cli/map/map.h"
 #include "cli/output.h"
+#include "proto/enum_names.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
-#include "proto/words.h"
 
 static const char *const state_names[] = {"created", "running",  "restarting",
 					  "exited",  "removing", NULL};
@@ -101,7 +101,7 @@ static void write_host_config(json_t *host_config, const Pb__TaskSpec *spec)
 		     : spec->n_networks > 0   ? spec->networks[0]->name
 					      : "bridge");
 	map_set_text(host_config, "RestartPolicy.Name",
-		     restart != NULL ? words_lookup(policies, restart->condition) : "no");
+		     restart != NULL ? docker_enum_name(policies, restart->condition) : "no");
 	map_set(host_config, "RestartPolicy.MaximumRetryCount",
 		json_integer(restart != NULL ? (json_int_t)restart->max_attempts : 0));
 	map_set(host_config, "AutoRemove",
@@ -124,7 +124,7 @@ static json_t *mounts_json(const Pb__ContainerSpec *c)
 
 		json_array_append_new(
 			list,
-			json_pack("{ssss*ssssss*sssbss}", "Type", words_lookup(types, m->type),
+			json_pack("{ssss*ssssss*sssbss}", "Type", docker_enum_name(types, m->type),
 				  "Name", is_volume ? m->source : NULL, "Source",
 				  is_volume ? "" : m->source, "Destination", m->target, "Driver",
 				  is_volume ? "local" : NULL, "Mode", m->read_only ? "ro" : "rw",
@@ -159,8 +159,8 @@ static void write_ports(json_t *j, const Pb__Container *c)
 	}
 	for (size_t i = 0; i < c->revision->n_ports; i++) {
 		const Pb__PortConfig *p = c->revision->ports[i];
-		sw_autofree char *key = sw_asprintf("%u/%s", p->target,
-						    words_lookup(map_protocol_names, p->protocol));
+		sw_autofree char *key = sw_asprintf(
+			"%u/%s", p->target, docker_enum_name(map_protocol_names, p->protocol));
 
 		if (p->mode != PB__PUBLISH_MODE__PUBLISH_HOST)
 			continue;
@@ -225,7 +225,7 @@ static json_t *state_json(const Pb__Container *c, const struct docker_view *view
 {
 	bool running = c->state == PB__CONTAINER_STATE__CONTAINER_RUNNING,
 	     restarting = c->state == PB__CONTAINER_STATE__CONTAINER_RESTARTING;
-	json_t *j = json_pack("{sssbsbsbsbsb}", "Status", words_lookup(state_names, c->state),
+	json_t *j = json_pack("{sssbsbsbsbsb}", "Status", docker_enum_name(state_names, c->state),
 			      "Running", running || restarting, "Paused", false, "Restarting",
 			      restarting, "OOMKilled", c->oom_killed, "Dead", false);
 
@@ -237,8 +237,8 @@ static json_t *state_json(const Pb__Container *c, const struct docker_view *view
 	if (c->status->health != PB__TASK_HEALTH__HEALTH_NONE)
 		map_set(j, "Health",
 			json_pack("{sssIs[]}", "Status",
-				  words_lookup(health_names, c->status->health), "FailingStreak",
-				  (json_int_t)c->failing_streak, "Log"));
+				  docker_enum_name(health_names, c->status->health),
+				  "FailingStreak", (json_int_t)c->failing_streak, "Log"));
 	else
 		map_set_absent(j, "Health", view);
 	return j;
@@ -284,7 +284,7 @@ static json_t *status_text(const Pb__Container *c, int64_t now_ms)
 		return json_sprintf(
 			"Up %s%s",
 			human_duration((now_ms - (c->started_ms ?: now_ms)) / 1000, duration),
-			words_lookup(health_suffixes, c->status->health));
+			docker_enum_name(health_suffixes, c->status->health));
 	case PB__CONTAINER_STATE__CONTAINER_REMOVING:
 		return json_string("Removal In Progress");
 	default:
@@ -360,7 +360,7 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 	map_set(j, "Created", json_integer(c->assignment->task->created_ms / 1000));
 	map_set(j, "Ports", port_summaries_json(map_get(inspected, "NetworkSettings.Ports")));
 	map_set(j, "Status", status_text(c, now_ms));
-	map_set_text(j, "Health.Status", words_lookup(health_names, c->status->health));
+	map_set_text(j, "Health.Status", docker_enum_name(health_names, c->status->health));
 	return j;
 }
 

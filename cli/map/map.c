@@ -8,9 +8,9 @@
 #include "base/units.h"
 #include "cli/describe.h"
 #include "cli/output.h"
+#include "proto/enum_names.h"
 #include "proto/msg.h"
 #include "proto/msg_merge.h"
-#include "proto/words.h"
 
 #include <strings.h>
 
@@ -200,7 +200,7 @@ static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescri
 	case PROTOBUF_C_TYPE_BYTES:
 		return write_bytes(p);
 	case PROTOBUF_C_TYPE_ENUM:
-		return json_string(words_lookup(row->enum_names, FIELD_AT(unsigned, p, 0)));
+		return json_string(docker_enum_name(row->enum_names, FIELD_AT(unsigned, p, 0)));
 	case PROTOBUF_C_TYPE_BOOL:
 		return json_boolean(FIELD_AT(protobuf_c_boolean, p, 0));
 	case PROTOBUF_C_TYPE_DOUBLE:

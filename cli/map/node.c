@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/map/map.h"
-#include "proto/words.h"
+#include "proto/enum_names.h"
 
 /* Docker uses Go's architecture names in /version, and the kernel's elsewhere. */
 static const char *kernel_arch(const char *arch)
@@ -33,8 +33,8 @@ static json_t *tls_info(const ProtobufCBinaryData *ca_cert)
 
 static const struct map_row node_spec_rows[] = {
 	{"Labels", "labels", MAP_ALWAYS_WRITE},
-	{"Role", "role", .enum_names = words_role},
-	{"Availability", "availability", .enum_names = words_availability},
+	{"Role", "role", .enum_names = docker_role_names},
+	{"Availability", "availability", .enum_names = docker_availability_names},
 	{0},
 };
 static const struct map node_spec_map = {node_spec_rows};
@@ -103,7 +103,7 @@ static const struct map_row node_rows[] = {
 	MAP_COMMON_ROWS,
 	{"Spec", "spec", .map = &node_spec_map},
 	{"Description", "description", .map = &description_map},
-	{"Status.State", "state", .enum_names = words_node_state},
+	{"Status.State", "state", .enum_names = docker_node_state_names},
 	{"Status.Message", "message"},
 	{NULL, "manager_address"},
 	{NULL, "spec_version"},

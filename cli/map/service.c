@@ -11,9 +11,9 @@
 #include "cli/map/map.h"
 #include "cli/output.h"
 #include "proto/container.h"
+#include "proto/enum_names.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
-#include "proto/words.h"
 
 /* ---- the spec ---- */
 
@@ -237,7 +237,7 @@ static void write_service(json_t *j, const void *message, const struct docker_vi
 }
 
 static const struct map_row update_status_rows[] = {
-	{"State", "state", .enum_names = words_update_state},
+	{"State", "state", .enum_names = docker_update_state_names},
 	{"StartedAt", "started_ms"},
 	{"CompletedAt", "completed_ms"},
 	{"Message", "message"},

@@ -86,7 +86,7 @@ uint64_t core_queue_disk_op(struct cons_core *c, enum op_kind kind, uint64_t las
 static void fill_start_entries(struct cons_core *c, struct raft_entry *entries)
 {
 	for (size_t i = 0; i < c->log.n; i++) {
-		struct cons_entry *e = mlog_get(&c->log, c->log.first_index + i);
+		struct cons_entry *e = memlog_get(&c->log, c->log.first_index + i);
 
 		entries[i].term = e->term;
 		entries[i].type = e->type;
@@ -106,7 +106,7 @@ static bool is_sole_voter_in_log(struct cons_core *c)
 	bool is_sole_voter;
 
 	for (uint64_t i = c->log.first_index; i < c->log.first_index + c->log.n; i++) {
-		struct cons_entry *e = mlog_get(&c->log, i);
+		struct cons_entry *e = memlog_get(&c->log, i);
 
 		if (e->type == CONS_CONF_CHANGE && i > c->snapshot.conf_index) {
 			p = e->data;
@@ -150,7 +150,7 @@ static void start_raft(struct cons_core *c)
 	c->barrier_index = 0;
 	c->delayed_write_from = c->delayed_send_from = 0;
 	c->reported_conf_index = c->snapshot.index;
-	c->durable_index = mlog_last_index(&c->log);
+	c->durable_index = memlog_last_index(&c->log);
 	if (c->snapshot.index > 0) {
 		meta.index = c->snapshot.index;
 		meta.term = c->snapshot.term;
@@ -183,7 +183,7 @@ void core_restart_raft(struct cons_core *c)
 	c->restarting = true;
 	transfer_stop_all(c);
 	if (c->delayed_write_from != 0)
-		mlog_truncate_from(&c->log, c->delayed_write_from);
+		memlog_truncate_from(&c->log, c->delayed_write_from);
 	c->delayed_write_from = c->delayed_send_from = 0;
 	members_abort_change(c);
 	if (!c->installing_snapshot) {
@@ -214,7 +214,7 @@ static void report_applied_confs(struct cons_core *c)
 
 	while (c->reported_conf_index < last_index && !c->failed && !c->stalled &&
 	       !c->installing_snapshot) {
-		const struct cons_entry *e = mlog_get(&c->log, ++c->reported_conf_index);
+		const struct cons_entry *e = memlog_get(&c->log, ++c->reported_conf_index);
 		struct raft_event ev = {.type = RAFT_CONFIGURATION};
 
 		if (e == NULL || e->type != CONS_CONF_CHANGE)
@@ -275,7 +275,7 @@ static void apply_committed(struct cons_core *c)
 		report_applied_confs(c);
 		if (c->applied_index >= c->commit_index || c->stalled || c->installing_snapshot)
 			break;
-		e = mlog_get(&c->log, c->applied_index + 1);
+		e = memlog_get(&c->log, c->applied_index + 1);
 		if (e == NULL)
 			break;
 		cons_entry_ref(e);
@@ -300,11 +300,11 @@ static void maybe_snapshot(struct cons_core *c)
 {
 	if (c->taking_snapshot || c->committing_snapshot || c->installing_snapshot ||
 	    c->restarting || c->applied_conf.conf == NULL || !is_snapshot_due(c) ||
-	    mlog_term(&c->log, c->applied_index) == 0)
+	    memlog_term(&c->log, c->applied_index) == 0)
 		return;
 	cons_snapshot_meta_copy(&c->new_snapshot, &c->applied_conf);
 	c->new_snapshot.index = c->applied_index;
-	c->new_snapshot.term = mlog_term(&c->log, c->applied_index);
+	c->new_snapshot.term = memlog_term(&c->log, c->applied_index);
 	c->new_snapshot_log_bytes = c->bytes_since_snapshot;
 	c->taking_snapshot = true;
 	c->io.snapshot_take(c->io.arg, &c->new_snapshot);
@@ -388,7 +388,7 @@ static void finish_snapshot_commit(struct cons_core *c)
 	cons_snapshot_meta_fini(&c->snapshot);
 	c->snapshot = c->new_snapshot;
 	c->new_snapshot = (struct cons_snapshot_meta){0};
-	mlog_compact_below(&c->log, c->snapshot.index - c->n_entries_to_keep + 1);
+	memlog_compact_below(&c->log, c->snapshot.index - c->n_entries_to_keep + 1);
 	c->log.snapshot_index = c->snapshot.index;
 	c->log.snapshot_term = c->snapshot.term;
 	c->io.snapshot_delete_older(c->io.arg, c->snapshot.index);
@@ -487,9 +487,9 @@ void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t
 		c->io.snapshot_discard(c->io.arg, c->new_snapshot.index);
 		cons_snapshot_meta_fini(&c->new_snapshot);
 	} else {
-		c->n_entries_to_keep = mlog_count_within_limits(&c->log, c->new_snapshot.index,
-								c->options.snapshot_keep_entries,
-								c->options.snapshot_keep_bytes);
+		c->n_entries_to_keep = memlog_count_within_limits(&c->log, c->new_snapshot.index,
+								  c->options.snapshot_keep_entries,
+								  c->options.snapshot_keep_bytes);
 		c->bytes_since_snapshot -= c->new_snapshot_log_bytes;
 		c->last_snapshot_size = size;
 		c->committing_snapshot = true;
@@ -712,7 +712,7 @@ static int submit_entries(struct cons_core *c, struct cons_entry **entries, size
 {
 	struct raft_event ev = {.type = RAFT_SUBMIT};
 	uint64_t term = raft_current_term(&c->raft);
-	uint64_t first_index = mlog_last_index(&c->log) + 1;
+	uint64_t first_index = memlog_last_index(&c->log) + 1;
 	struct raft_entry *raft_entries;
 	int rc;
 
@@ -823,11 +823,11 @@ int cons_core_new(const struct cons_core_options *o, const struct cons_io *io,
 	if (c->snapshot.index > 0)
 		cons_snapshot_meta_copy(&c->applied_conf, &c->snapshot);
 	c->applied_index = c->commit_index = c->snapshot.index;
-	mlog_reset(&c->log, c->snapshot.index, c->snapshot.term);
+	memlog_reset(&c->log, c->snapshot.index, c->snapshot.term);
 	if (disk->n_entries > 0)
 		c->log.first_index = disk->first_index;
 	for (size_t i = 0; i < disk->n_entries; i++)
-		mlog_append(&c->log, cons_entry_ref(disk->entries[i]));
+		memlog_append(&c->log, cons_entry_ref(disk->entries[i]));
 	cons_disk_state_fini(disk);
 	/*
 	 * libraft is not started until the first tick. By then, the caller is ready for the cons_io
@@ -853,7 +853,7 @@ void cons_core_free(struct cons_core *c)
 	cons_snapshot_meta_fini(&c->snapshot);
 	cons_snapshot_meta_fini(&c->applied_conf);
 	cons_snapshot_meta_fini(&c->new_snapshot);
-	mlog_fini(&c->log);
+	memlog_fini(&c->log);
 	sw_buf_fini(&c->frame_buf);
 	free(c->ops);
 	free(c);

@@ -9,7 +9,7 @@
 #include "base/rand.h"
 #include "manager/consensus/codec.h"
 #include "manager/consensus/core.h"
-#include "manager/consensus/mlog.h"
+#include "manager/consensus/memlog.h"
 
 #include <raft.h>
 
@@ -73,7 +73,7 @@ struct cons_core {
 	uint64_t now;
 	struct sw_rand rand;
 
-	struct mlog log;
+	struct memlog log;
 	uint64_t term, vote;   /* as on disk */
 	uint64_t commit_index; /* the highest commit index so far; libraft's may decrease */
 	uint64_t applied_index;

@@ -42,7 +42,7 @@ bool guard_trim_append(struct cons_core *c, struct cons_frame *f)
 	if (c->installing_snapshot || f->append.prev_index >= commit_index ||
 	    !guard_enabled(c, CONS_S2))
 		return true;
-	if (mlog_term(&c->log, commit_index) == 0)
+	if (memlog_term(&c->log, commit_index) == 0)
 		return false;
 	n_skipped = commit_index - f->append.prev_index;
 	if (n_skipped > f->append.n)
@@ -52,7 +52,7 @@ bool guard_trim_append(struct cons_core *c, struct cons_frame *f)
 		memmove(f->append.entries, f->append.entries + n_skipped,
 			f->append.n * sizeof *f->append.entries);
 	f->append.prev_index = commit_index;
-	f->append.prev_term = mlog_term(&c->log, commit_index);
+	f->append.prev_term = memlog_term(&c->log, commit_index);
 	return true;
 }
 
@@ -143,11 +143,11 @@ static void guard_add_conflict_hint(const struct cons_core *c, struct raft_appen
 
 	if (r->rejected == 0 || r->last_log_index != r->rejected - 1 || !guard_enabled(c, CONS_S16))
 		return;
-	term = mlog_term(&c->log, index);
+	term = memlog_term(&c->log, index);
 	if (term == 0)
 		return;
 	while (index > c->log.first_index && index > c->commit_index + 1 &&
-	       mlog_term(&c->log, index - 1) == term)
+	       memlog_term(&c->log, index - 1) == term)
 		index--;
 	if (index - 1 < r->last_log_index && index - 1 >= c->commit_index)
 		r->last_log_index = index - 1;

@@ -275,17 +275,17 @@ uint64_t cons_core_commit_index(const struct cons_core *c)
 
 uint64_t cons_core_last_index(const struct cons_core *c)
 {
-	return mlog_last_index(&c->log);
+	return memlog_last_index(&c->log);
 }
 
 uint64_t cons_core_last_term(const struct cons_core *c)
 {
-	return mlog_term(&c->log, mlog_last_index(&c->log));
+	return memlog_term(&c->log, memlog_last_index(&c->log));
 }
 
 const struct cons_entry *cons_core_entry(const struct cons_core *c, uint64_t index)
 {
-	return mlog_get(&c->log, index);
+	return memlog_get(&c->log, index);
 }
 
 uint64_t cons_core_snapshot_index(const struct cons_core *c)

@@ -38,7 +38,8 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 
 		f.append.n = 0;
 		while (prev_index + f.append.n < last_index && bytes < CONS_TARGET_FRAME_BYTES) {
-			const struct cons_entry *e = mlog_get(&c->log, prev_index + f.append.n + 1);
+			const struct cons_entry *e =
+				memlog_get(&c->log, prev_index + f.append.n + 1);
 
 			if (e == NULL || (f.append.n > 0 && bytes + e->n > CONS_TARGET_FRAME_BYTES))
 				break;
@@ -162,12 +163,12 @@ static void delay_if_voter_count_changes(struct cons_core *c, uint64_t index,
 
 void step_queue_write(struct cons_core *c, uint64_t from_index)
 {
-	uint64_t last_index = mlog_last_index(&c->log);
+	uint64_t last_index = memlog_last_index(&c->log);
 	size_t n = (size_t)(last_index + 1 - from_index);
 	struct cons_entry **entries = sw_new_n(struct cons_entry *, n > 0 ? n : 1);
 
 	for (size_t i = 0; i < n; i++)
-		entries[i] = mlog_get(&c->log, from_index + i);
+		entries[i] = memlog_get(&c->log, from_index + i);
 	guard_truncate_writes(c, from_index);
 	c->io.write(c->io.arg, core_queue_disk_op(c, OP_WRITE, last_index), from_index, entries, n);
 	free(entries);
@@ -175,12 +176,12 @@ void step_queue_write(struct cons_core *c, uint64_t from_index)
 
 static void append_held_entries(struct cons_core *c, uint64_t from_index)
 {
-	mlog_truncate_from(&c->log, from_index);
-	SW_ASSERT(from_index == mlog_last_index(&c->log) + 1);
+	memlog_truncate_from(&c->log, from_index);
+	SW_ASSERT(from_index == memlog_last_index(&c->log) + 1);
 	if (c->delayed_send_from != 0 && from_index <= c->delayed_send_from && c->n_submitted == 0)
 		c->delayed_send_from = 0;
 	for (size_t i = 0; i < c->n_held_entries; i++) {
-		mlog_append(&c->log, c->held_entries[i]);
+		memlog_append(&c->log, c->held_entries[i]);
 		delay_if_voter_count_changes(c, from_index + i, c->held_entries[i]);
 		if (c->held_entries[i]->type == CONS_BARRIER && c->n_submitted == 0 &&
 		    c->current_append == NULL && raft_state(&c->raft) == RAFT_LEADER)
@@ -212,7 +213,7 @@ static void install_snapshot(struct cons_core *c)
 	c->delayed_write_from = c->delayed_send_from = 0;
 	for (size_t i = 0; i < c->n_ops; i++)
 		c->ops[i].superseded = c->ops[i].kind == OP_WRITE;
-	mlog_reset(&c->log, incoming->meta.index, incoming->meta.term);
+	memlog_reset(&c->log, incoming->meta.index, incoming->meta.term);
 	c->io.snapshot_install(c->io.arg, core_queue_disk_op(c, OP_INSTALL, incoming->meta.index),
 			       &incoming->meta, incoming->data, incoming->len);
 }

@@ -82,7 +82,7 @@ static void tick_removal_check(struct cons_core *c)
 	c->next_removal_check_ms = c->now + c->options.election_timeout_ms;
 	f.vote.candidate_id = c->options.raft_id;
 	f.vote.last_index = raft_last_index(&c->raft);
-	f.vote.last_term = mlog_term(&c->log, f.vote.last_index);
+	f.vote.last_term = memlog_term(&c->log, f.vote.last_index);
 	f.vote.pre_vote = true;
 	for (unsigned i = 0; i < c->raft.configuration.n; i++)
 		core_send(c, c->raft.configuration.servers[i].id,

@@ -28,7 +28,7 @@ static size_t size_limit(Pb__Kind kind)
 	return kind == PB__KIND__KIND_SECRET ? 512000 : 1024000;
 }
 
-int ctl_check_file(Pb__Kind kind, const ProtobufCMessage *spec, struct sw_error *err)
+int ctl_check_secret_or_config(Pb__Kind kind, const ProtobufCMessage *spec, struct sw_error *err)
 {
 	const Pb__SecretSpec *s = (const Pb__SecretSpec *)spec;
 	const char *kind_name = store_kinds[kind].name;
@@ -67,7 +67,7 @@ static uint64_t create_file_object(struct control *c, struct store_tx *tx, Pb__K
 	return s->id;
 }
 
-void ctl_retire_file(struct store_tx *tx, Pb__Kind kind, uint64_t id)
+void ctl_retire_secret_or_config(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 {
 	Pb__Secret *s = store_tx_edit(tx, kind, id);
 	sw_autofree char *name = sw_asprintf("%s~%s", s->spec->name, sw_id(id).s);
@@ -92,8 +92,9 @@ static void update_labels(struct store_tx *tx, Pb__Kind kind, uint64_t id,
 }
 
 /* Creates the object that the spec names, or updates or replaces it if it already exists. */
-enum ctl_file_change ctl_put_file(struct control *c, struct store_tx *tx, Pb__Kind kind,
-				  const ProtobufCMessage *spec, uint64_t stack_id, uint64_t *ret_id)
+enum ctl_file_change ctl_put_secret_or_config(struct control *c, struct store_tx *tx, Pb__Kind kind,
+					      const ProtobufCMessage *spec, uint64_t stack_id,
+					      uint64_t *ret_id)
 {
 	const Pb__SecretSpec *s = (const Pb__SecretSpec *)spec;
 	const Pb__Secret *old;
@@ -112,7 +113,7 @@ enum ctl_file_change ctl_put_file(struct control *c, struct store_tx *tx, Pb__Ki
 		return CTL_FILE_RELABELED;
 	}
 	stack_id = old->stack_id;
-	ctl_retire_file(tx, kind, id);
+	ctl_retire_secret_or_config(tx, kind, id);
 	*ret_id = create_file_object(c, tx, kind, spec, stack_id);
 	return CTL_FILE_REPLACED;
 }
@@ -128,7 +129,7 @@ static int build_create(struct control *c, struct store_tx *tx, Pb__Kind kind,
 
 	if (spec == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no spec");
-	if ((rc = ctl_check_file(kind, spec, err)) != 0 ||
+	if ((rc = ctl_check_secret_or_config(kind, spec, err)) != 0 ||
 	    (rc = ctl_check_name_available(tx, kind, s->name, err)) != 0 ||
 	    (rc = ctl_find_or_create_stack(c, tx, s->labels, s->n_labels, &stack_id, err)) != 0)
 		return rc;
@@ -160,9 +161,9 @@ static int build_update(struct control *c, struct store_tx *tx, Pb__Kind kind, c
 		new_spec->data.data = sw_memdup(old->spec->data.data, old->spec->data.len);
 		new_spec->data.len = old->spec->data.len;
 	}
-	rc = ctl_check_file(kind, &new_spec->base, err);
+	rc = ctl_check_secret_or_config(kind, &new_spec->base, err);
 	if (rc == 0) {
-		if (ctl_put_file(c, tx, kind, &new_spec->base, old->stack_id, &id) ==
+		if (ctl_put_secret_or_config(c, tx, kind, &new_spec->base, old->stack_id, &id) ==
 		    CTL_FILE_REPLACED)
 			ctl_update_dependent_services(c, tx, kind, id);
 		((Pb__IdReply *)reply)->id = id;
@@ -172,8 +173,8 @@ static int build_update(struct control *c, struct store_tx *tx, Pb__Kind kind, c
 	return rc;
 }
 
-int ctl_build_secret_create(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			    ProtobufCMessage *reply, struct sw_error *err)
+int ctl_build_secret_create_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			       ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__SecretCreateRequest *r = (const Pb__SecretCreateRequest *)m;
 
@@ -181,8 +182,8 @@ int ctl_build_secret_create(struct control *c, struct store_tx *tx, const Protob
 			    reply, err);
 }
 
-int ctl_build_config_create(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			    ProtobufCMessage *reply, struct sw_error *err)
+int ctl_build_config_create_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			       ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__ConfigCreateRequest *r = (const Pb__ConfigCreateRequest *)m;
 
@@ -190,8 +191,8 @@ int ctl_build_config_create(struct control *c, struct store_tx *tx, const Protob
 			    reply, err);
 }
 
-int ctl_build_secret_update(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			    ProtobufCMessage *reply, struct sw_error *err)
+int ctl_build_secret_update_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			       ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__SecretUpdateRequest *r = (const Pb__SecretUpdateRequest *)m;
 
@@ -199,8 +200,8 @@ int ctl_build_secret_update(struct control *c, struct store_tx *tx, const Protob
 			    r->spec != NULL ? &r->spec->base : NULL, reply, err);
 }
 
-int ctl_build_config_update(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			    ProtobufCMessage *reply, struct sw_error *err)
+int ctl_build_config_update_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			       ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__ConfigUpdateRequest *r = (const Pb__ConfigUpdateRequest *)m;
 
@@ -208,15 +209,15 @@ int ctl_build_config_update(struct control *c, struct store_tx *tx, const Protob
 			    r->spec != NULL ? &r->spec->base : NULL, reply, err);
 }
 
-int ctl_build_secret_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			    ProtobufCMessage *reply, struct sw_error *err)
+int ctl_build_secret_remove_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			       ProtobufCMessage *reply, struct sw_error *err)
 {
 	return ctl_remove_unused(c, tx, PB__KIND__KIND_SECRET, ((const Pb__Ref *)m)->ref, reply,
 				 err);
 }
 
-int ctl_build_config_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			    ProtobufCMessage *reply, struct sw_error *err)
+int ctl_build_config_remove_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			       ProtobufCMessage *reply, struct sw_error *err)
 {
 	return ctl_remove_unused(c, tx, PB__KIND__KIND_CONFIG, ((const Pb__Ref *)m)->ref, reply,
 				 err);

@@ -220,19 +220,20 @@ enum ctl_file_change {
 	CTL_FILE_RELABELED, /* only the labels changed, so no service is affected */
 	CTL_FILE_REPLACED,  /* a new object under the old name */
 };
-int ctl_check_file(Pb__Kind kind, const ProtobufCMessage *spec, struct sw_error *err) SW_MUST_CHECK;
+int ctl_check_secret_or_config(Pb__Kind kind, const ProtobufCMessage *spec,
+			       struct sw_error *err) SW_MUST_CHECK;
 /**
  * Creates, updates or replaces the object that the spec names. Sets *ret_id to the ID of the
  * resulting object.
  */
-enum ctl_file_change ctl_put_file(struct control *c, struct store_tx *tx, Pb__Kind kind,
-				  const ProtobufCMessage *spec, uint64_t stack_id,
-				  uint64_t *ret_id);
+enum ctl_file_change ctl_put_secret_or_config(struct control *c, struct store_tx *tx, Pb__Kind kind,
+					      const ProtobufCMessage *spec, uint64_t stack_id,
+					      uint64_t *ret_id);
 /**
  * Retires the object: it will be removed once nothing uses it, but its name can be reused
  * immediately.
  */
-void ctl_retire_file(struct store_tx *tx, Pb__Kind kind, uint64_t id);
+void ctl_retire_secret_or_config(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 
 /* stack_label.c: an object that is created individually belongs to the stack named in its label. */
 /**
@@ -322,40 +323,40 @@ bool ctl_same_ports(Pb__PortConfig *const *a, size_t n_a, Pb__PortConfig *const 
 
 /**
  * There is one of these functions for each method that writes (methods.c), named after the method:
- * ctl_build_image_name serves ImageName, and so on. Each builds a transaction from a request.
+ * ctl_build_image_name_tx serves ImageName, and so on. Each builds a transaction from a request.
  */
-typedef int ctl_build_fn(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			 ProtobufCMessage *reply, struct sw_error *err);
-ctl_build_fn ctl_build_stack_apply;
-ctl_build_fn ctl_build_stack_rollback;
-ctl_build_fn ctl_build_stack_remove;
-ctl_build_fn ctl_build_service_create;
-ctl_build_fn ctl_build_service_update;
-ctl_build_fn ctl_build_service_scale;
-ctl_build_fn ctl_build_service_remove;
-ctl_build_fn ctl_build_service_run;
-ctl_build_fn ctl_build_cluster_update;
-ctl_build_fn ctl_build_ca_rotate;
-ctl_build_fn ctl_build_unlock_key_get;
-ctl_build_fn ctl_build_backup_done;
-ctl_build_fn ctl_build_node_update;
-ctl_build_fn ctl_build_node_remove;
-ctl_build_fn ctl_build_rebalance;
-ctl_build_fn ctl_build_network_create;
-ctl_build_fn ctl_build_network_remove;
-ctl_build_fn ctl_build_image_name;
-ctl_build_fn ctl_build_image_report;
-ctl_build_fn ctl_build_registry_set;
-ctl_build_fn ctl_build_registry_remove;
-ctl_build_fn ctl_build_secret_create;
-ctl_build_fn ctl_build_secret_update;
-ctl_build_fn ctl_build_secret_remove;
-ctl_build_fn ctl_build_config_create;
-ctl_build_fn ctl_build_config_update;
-ctl_build_fn ctl_build_config_remove;
-ctl_build_fn ctl_build_volume_create;
-ctl_build_fn ctl_build_volume_remove;
-ctl_build_fn ctl_build_volume_forget;
-ctl_build_fn ctl_build_join_token_get;
-ctl_build_fn ctl_build_operator_issue;
-ctl_build_fn ctl_build_operator_remove;
+typedef int ctl_build_tx_fn(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			    ProtobufCMessage *reply, struct sw_error *err);
+ctl_build_tx_fn ctl_build_stack_apply_tx;
+ctl_build_tx_fn ctl_build_stack_rollback_tx;
+ctl_build_tx_fn ctl_build_stack_remove_tx;
+ctl_build_tx_fn ctl_build_service_create_tx;
+ctl_build_tx_fn ctl_build_service_update_tx;
+ctl_build_tx_fn ctl_build_service_scale_tx;
+ctl_build_tx_fn ctl_build_service_remove_tx;
+ctl_build_tx_fn ctl_build_service_run_tx;
+ctl_build_tx_fn ctl_build_cluster_update_tx;
+ctl_build_tx_fn ctl_build_ca_rotate_tx;
+ctl_build_tx_fn ctl_build_unlock_key_get_tx;
+ctl_build_tx_fn ctl_build_backup_done_tx;
+ctl_build_tx_fn ctl_build_node_update_tx;
+ctl_build_tx_fn ctl_build_node_remove_tx;
+ctl_build_tx_fn ctl_build_rebalance_tx;
+ctl_build_tx_fn ctl_build_network_create_tx;
+ctl_build_tx_fn ctl_build_network_remove_tx;
+ctl_build_tx_fn ctl_build_image_name_tx;
+ctl_build_tx_fn ctl_build_image_report_tx;
+ctl_build_tx_fn ctl_build_registry_set_tx;
+ctl_build_tx_fn ctl_build_registry_remove_tx;
+ctl_build_tx_fn ctl_build_secret_create_tx;
+ctl_build_tx_fn ctl_build_secret_update_tx;
+ctl_build_tx_fn ctl_build_secret_remove_tx;
+ctl_build_tx_fn ctl_build_config_create_tx;
+ctl_build_tx_fn ctl_build_config_update_tx;
+ctl_build_tx_fn ctl_build_config_remove_tx;
+ctl_build_tx_fn ctl_build_volume_create_tx;
+ctl_build_tx_fn ctl_build_volume_remove_tx;
+ctl_build_tx_fn ctl_build_volume_forget_tx;
+ctl_build_tx_fn ctl_build_join_token_get_tx;
+ctl_build_tx_fn ctl_build_operator_issue_tx;
+ctl_build_tx_fn ctl_build_operator_remove_tx;

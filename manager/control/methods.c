@@ -75,7 +75,7 @@ const struct rpc_method control_methods[] = {
 	static void on_##snake(struct rpc_stream *s, const ProtobufCMessage *m, void *arg) \
 	{                                                                                  \
 		static const struct ctl_write w = {&control_methods[WRITE_##snake],        \
-						   ctl_build_##snake};                     \
+						   ctl_build_##snake##_tx};                \
                                                                                            \
 		ctl_start_write(arg, s, m, &w);                                            \
 	}

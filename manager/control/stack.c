@@ -94,7 +94,7 @@ static int apply_secret_or_config(struct deployment *d, Pb__Kind kind, const Pro
 	enum ctl_file_change change;
 	struct replacement r = {.kind = kind};
 	uint64_t id;
-	int rc = ctl_check_file(kind, spec, err);
+	int rc = ctl_check_secret_or_config(kind, spec, err);
 
 	if (rc == 0 && ctl_find_by_name(d->tx, kind, name, &id) == 0) {
 		old = store_tx_get(d->tx, kind, id);
@@ -102,7 +102,7 @@ static int apply_secret_or_config(struct deployment *d, Pb__Kind kind, const Pro
 	}
 	if (rc != 0)
 		return rc;
-	change = ctl_put_file(d->control, d->tx, kind, spec, d->stack_id, &r.id);
+	change = ctl_put_secret_or_config(d->control, d->tx, kind, spec, d->stack_id, &r.id);
 	if (change == CTL_FILE_REPLACED) {
 		sw_grow(d->replacements, d->cap_replacements, d->n_replacements + 1);
 		d->replacements[d->n_replacements++] = r;
@@ -324,7 +324,7 @@ static void prune_objects(struct deployment *d, Pb__Kind kind)
 		if (is_network)
 			((Pb__Network *)store_tx_edit(d->tx, kind, object->id))->retired = true;
 		else
-			ctl_retire_file(d->tx, kind, object->id);
+			ctl_retire_secret_or_config(d->tx, kind, object->id);
 	}
 }
 
@@ -469,8 +469,8 @@ static int apply_or_plan(struct control *c, struct store_tx *tx, const Pb__Stack
 	return rc;
 }
 
-int ctl_build_stack_apply(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			  ProtobufCMessage *reply, struct sw_error *err)
+int ctl_build_stack_apply_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__StackApplyRequest *r = (const Pb__StackApplyRequest *)m;
 
@@ -484,8 +484,8 @@ int ctl_build_stack_apply(struct control *c, struct store_tx *tx, const Protobuf
  * A rollback deploys the spec of an earlier generation as a new generation. It removes the objects
  * that were added in the meantime.
  */
-int ctl_build_stack_rollback(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			     ProtobufCMessage *reply, struct sw_error *err)
+int ctl_build_stack_rollback_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+				ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__StackRollbackRequest *r = (const Pb__StackRollbackRequest *)m;
 	const struct store_object *stack;
@@ -504,8 +504,8 @@ int ctl_build_stack_rollback(struct control *c, struct store_tx *tx, const Proto
 	return rc;
 }
 
-int ctl_build_stack_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			   ProtobufCMessage *reply, struct sw_error *err)
+int ctl_build_stack_remove_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			      ProtobufCMessage *reply, struct sw_error *err)
 {
 	Pb__StackRemoveReply *remove_reply = (Pb__StackRemoveReply *)reply;
 	struct store_iter it = {0};

@@ -2,7 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/generic.h"
+#include "proto/generic_resources.h"
 #include "proto/msg.h"
 
 Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,

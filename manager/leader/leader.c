@@ -6,11 +6,11 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/leader/addresses.h"
-#include "manager/leader/alive.h"
 #include "manager/leader/drain.h"
+#include "manager/leader/invariants.h"
+#include "manager/leader/liveness.h"
 #include "manager/leader/reports.h"
 #include "manager/leader/rotation.h"
-#include "manager/leader/rules.h"
 #include "manager/leader/upgrade.h"
 #include "manager/orch/orch.h"
 #include "manager/store/events.h"
@@ -46,7 +46,7 @@ struct leader {
 	struct allocator *alloc;
 	struct sched *sched;
 	struct drain *drain;
-	struct alive *alive;
+	struct liveness *liveness;
 	struct addresses *addresses;
 	struct sw_rand rand;
 	struct reports *reports;
@@ -65,7 +65,7 @@ struct leader {
 static void set_clock(struct leader *l, uint64_t mono_ms)
 {
 	l->mono_ms = mono_ms;
-	alive_set_time(l->alive, mono_ms);
+	liveness_set_time(l->liveness, mono_ms);
 }
 
 static void leader_on_change(void *arg, const struct store_change *c, uint64_t index)
@@ -80,7 +80,7 @@ static void leader_on_change(void *arg, const struct store_change *c, uint64_t i
 	if (!l->leading)
 		return;
 	if (c->kind == PB__KIND__KIND_NODE && c->new == NULL)
-		alive_forget_node(l->alive, c->id);
+		liveness_forget_node(l->liveness, c->id);
 	orch_on_change(l->orch, c);
 	l->needs_pass = true;
 }
@@ -139,7 +139,7 @@ struct leader *leader_new(struct store *s, uint64_t seed)
 	placement = placement_callbacks(l);
 	l->orch = orch_new(s, &placement);
 	l->drain = drain_new(s);
-	l->alive = alive_new(s);
+	l->liveness = liveness_new(s);
 	l->addresses = addresses_new(s);
 	l->reports = reports_new();
 	l->max_rows = MAX_ROWS;
@@ -160,7 +160,7 @@ void leader_set_time_zone_source(struct leader *l,
 static void forget_reports_and_heartbeats(struct leader *l)
 {
 	reports_clear(l->reports);
-	alive_stop_tracking(l->alive);
+	liveness_stop_tracking(l->liveness);
 }
 
 void leader_free(struct leader *l)
@@ -173,7 +173,7 @@ void leader_free(struct leader *l)
 	allocator_free(l->alloc);
 	sched_free(l->sched);
 	drain_free(l->drain);
-	alive_free(l->alive);
+	liveness_free(l->liveness);
 	addresses_free(l->addresses);
 	reports_free(l->reports);
 	free(l);
@@ -189,7 +189,7 @@ void leader_begin(struct leader *l, uint64_t mono_ms)
 	l->batch_due_ms = UINT64_MAX;
 	l->retry_at_ms = 0;
 	sw_backoff_reset(&l->backoff);
-	alive_start_tracking(l->alive, mono_ms);
+	liveness_start_tracking(l->liveness, mono_ms);
 	drain_begin(l->drain);
 	sched_retry_waiting(l->sched);
 	allocator_retry(l->alloc);
@@ -198,7 +198,7 @@ void leader_begin(struct leader *l, uint64_t mono_ms)
 
 void leader_allow_reconnect_time(struct leader *l)
 {
-	alive_allow_reconnect_time(l->alive);
+	liveness_allow_reconnect_time(l->liveness);
 }
 
 void leader_end(struct leader *l)
@@ -259,7 +259,7 @@ void leader_record_heartbeat(struct leader *l, uint64_t node_id, uint64_t mono_m
 	if (!l->leading)
 		return;
 	set_clock(l, mono_ms);
-	alive_record_heartbeat(l->alive, node_id);
+	liveness_record_heartbeat(l->liveness, node_id);
 	n = store_node(l->store, node_id);
 	if (n != NULL && n->state != PB__NODE_STATE__NODE_READY)
 		l->needs_pass = true;
@@ -267,7 +267,7 @@ void leader_record_heartbeat(struct leader *l, uint64_t node_id, uint64_t mono_m
 
 size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max)
 {
-	return l->leading ? alive_late_nodes(l->alive, ret, max) : 0;
+	return l->leading ? liveness_late_nodes(l->liveness, ret, max) : 0;
 }
 
 void leader_record_connection_refused(struct leader *l, uint64_t node_id, uint64_t mono_ms)
@@ -275,7 +275,7 @@ void leader_record_connection_refused(struct leader *l, uint64_t node_id, uint64
 	if (!l->leading)
 		return;
 	set_clock(l, mono_ms);
-	alive_record_refusal(l->alive, node_id);
+	liveness_record_refusal(l->liveness, node_id);
 }
 
 void leader_record_description(struct leader *l, uint64_t node_id, const Pb__NodeDescription *d)
@@ -329,7 +329,7 @@ static void update_ready_node_message(struct store_tx *tx, const Pb__Node *n, bo
 
 static void update_liveness(struct leader *l, struct store_tx *tx, const Pb__Node *n)
 {
-	bool alive = alive_is_node_alive(l->alive, n->id);
+	bool alive = liveness_is_node_alive(l->liveness, n->id);
 	uint64_t owner_id = alive ? addresses_conflicting_owner(l->addresses, n->id) : 0;
 
 	if (owner_id != 0)
@@ -339,7 +339,7 @@ static void update_liveness(struct leader *l, struct store_tx *tx, const Pb__Nod
 	else if (!alive && n->state == PB__NODE_STATE__NODE_READY)
 		set_node_state(tx, n->id, PB__NODE_STATE__NODE_DOWN, "no heartbeat from its agent");
 	else if (alive)
-		update_ready_node_message(tx, n, alive_is_host_refusing(l->alive, n->id));
+		update_ready_node_message(tx, n, liveness_is_host_refusing(l->liveness, n->id));
 }
 
 /* Returns true if some changes had to be left for the next pass. */
@@ -368,7 +368,7 @@ static bool must_wait(const struct leader *l, uint64_t mono_ms)
 static bool breaks_rule(struct leader *l, const struct store_tx *tx)
 {
 	l->violation = (struct leader_violation){0};
-	l->violation.rule = rules_check_tx(tx, &l->violation.id);
+	l->violation.rule = invariants_check_tx(tx, &l->violation.id);
 	return l->violation.rule != NULL;
 }
 
@@ -459,7 +459,7 @@ bool leader_is_batching(const struct leader *l)
 uint64_t leader_ms_until_due(const struct leader *l, int64_t wall_ms, uint64_t mono_ms)
 {
 	uint64_t drain_remaining_ms = drain_ms_until_due(l->drain, mono_ms);
-	uint64_t soonest_ms = alive_ms_until_due(l->alive, mono_ms);
+	uint64_t soonest_ms = liveness_ms_until_due(l->liveness, mono_ms);
 	int64_t due_wall_ms = orch_next_due_ms(l->orch), upgrade_wall_ms = upgrade_due_ms(l->store);
 
 	if (!l->leading || l->pass_in_flight)

@@ -68,7 +68,7 @@ void leader_record_description(struct leader *l, uint64_t node_id, const Pb__Nod
  */
 struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t mono_ms);
 /**
- * A rule (manager/leader/rules.h) that a pass would have broken. Such a pass is dropped, and
+ * A rule (manager/leader/invariants.h) that a pass would have broken. Such a pass is dropped, and
  * computed again after a pause.
  */
 struct leader_violation {

@@ -121,15 +121,15 @@ void stack_reconcile(struct view *v, uint64_t stack_id);
 void replicated_reconcile(struct view *v);
 void global_reconcile(struct view *v);
 
-/* order.c: the start order of services (depends_on) */
+/* dependencies.c: the start order of services (depends_on) */
 /**
  * Returns true once the service's dependencies have been met, so that it may have tasks. Until
  * then, the reason for waiting is recorded in the service's `blocked_reason` field.
  */
-bool order_check_dependencies(struct view *v);
+bool dependencies_check(struct view *v);
 /** Calls `mark` for each service that is waiting for this one. */
-void order_mark_dependents(struct orch *o, const Pb__Service *s,
-			   void (*mark)(struct orch *o, uint64_t service_id));
+void dependencies_mark_dependents(struct orch *o, const Pb__Service *s,
+				  void (*mark)(struct orch *o, uint64_t service_id));
 
 /* jobs.c */
 void job_reconcile(struct view *v);

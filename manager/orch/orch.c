@@ -109,15 +109,16 @@ static void mark_services_affected_by_task(struct orch *o, const Pb__Task *t)
 
 	mark_service_dirty(o, t->service_id);
 	if (s != NULL)
-		order_mark_dependents(o, s, mark_service_dirty);
+		dependencies_mark_dependents(o, s, mark_service_dirty);
 }
 
 void orch_on_change(struct orch *o, const struct store_change *c)
 {
 	switch (c->kind) {
 	case PB__KIND__KIND_SERVICE:
-		order_mark_dependents(o, (const Pb__Service *)(c->new != NULL ? c->new : c->old),
-				      mark_service_dirty);
+		dependencies_mark_dependents(
+			o, (const Pb__Service *)(c->new != NULL ? c->new : c->old),
+			mark_service_dirty);
 		if (c->new != NULL)
 			mark_service_dirty(o, c->id);
 		else
@@ -209,7 +210,7 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 		remove_service(&v);
 	} else if (s->spec->task != NULL && s->spec->task->standalone != NULL) {
 		standalone_reconcile(&v);
-	} else if (order_check_dependencies(&v) && service_is_job(s)) {
+	} else if (dependencies_check(&v) && service_is_job(s)) {
 		job_reconcile(&v);
 		reaper_reconcile(&v);
 	} else if (v.service->blocked_reason[0] == 0) {

@@ -4,10 +4,10 @@
  * They do no I/O and are level-triggered: their actions depend only on the service, its tasks and
  * their nodes. Events merely select the services to check. replicated.c and global.c decide which
  * slots (replicas) a service has, and slot.c reconciles each slot. restart.c decides whether and
- * when a dead task is replaced. update.c rolls out new revisions and moves tasks off nodes. order.c
- * makes a service wait for its dependencies. jobs.c starts the runs of a job, and run.c creates
- * their tasks. balance.c evens out the nodes' loads. reaper.c removes old tasks and revisions, and
- * stacks.c removes the unused objects of stacks.
+ * when a dead task is replaced. update.c rolls out new revisions and moves tasks off nodes.
+ * dependencies.c makes a service wait for its dependencies. jobs.c starts the runs of a job, and
+ * run.c creates their tasks. balance.c evens out the nodes' loads. reaper.c removes old tasks and
+ * revisions, and stacks.c removes the unused objects of stacks.
  */
 #pragma once
 

@@ -7,7 +7,7 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/generic.h"
+#include "proto/generic_resources.h"
 #include "proto/grant.h"
 #include "proto/msg.h"
 
@@ -82,8 +82,9 @@ static bool resources_ok(const struct sched *s, const struct group *g, const str
 							      omap_id(sw_hash_str(kind)));
 
 		if (used + requested->generic[i]->amount >
-		    (capacity != NULL ? generic_count(capacity->generic, capacity->n_generic, kind)
-				      : 0))
+		    (capacity != NULL
+			     ? generic_resources_count(capacity->generic, capacity->n_generic, kind)
+			     : 0))
 			return false;
 	}
 	return true;

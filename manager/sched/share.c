@@ -5,7 +5,7 @@
 #include "manager/sched/internal.h"
 
 #include "base/str.h"
-#include "proto/generic.h"
+#include "proto/generic_resources.h"
 
 static uint64_t share_of(uint64_t used, uint64_t total)
 {
@@ -35,8 +35,9 @@ uint64_t sched_dominant_share(const struct node_info *n)
 		uint64_t used = (uint64_t)(uintptr_t)omap_get(&n->reserved_generic,
 							      omap_id(sw_hash_str(kind)));
 
-		share = max_u64(share, share_of(used, generic_count(capacity->generic,
-								    capacity->n_generic, kind)));
+		share = max_u64(share,
+				share_of(used, generic_resources_count(capacity->generic,
+								       capacity->n_generic, kind)));
 	}
 	return share;
 }

@@ -2,8 +2,8 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/enum_names.h"
 #include "proto/msg.h"
-#include "proto/words.h"
 
 #include <inttypes.h>
 
@@ -26,15 +26,15 @@ static void add_change(Pb__Event *e, const char *key, const char *old, const cha
 static void add_enum_change(Pb__Event *e, const char *key, const char *const *value_names,
 			    size_t old, size_t new)
 {
-	add_change(e, key, words_lookup(value_names, old), words_lookup(value_names, new));
+	add_change(e, key, docker_enum_name(value_names, old), docker_enum_name(value_names, new));
 }
 
 static void add_node_attributes(Pb__Event *e, const Pb__Node *before, const Pb__Node *after)
 {
-	add_enum_change(e, "state", words_node_state, before->state, after->state);
-	add_enum_change(e, "availability", words_availability, before->spec->availability,
+	add_enum_change(e, "state", docker_node_state_names, before->state, after->state);
+	add_enum_change(e, "availability", docker_availability_names, before->spec->availability,
 			after->spec->availability);
-	add_enum_change(e, "role", words_role, before->spec->role, after->spec->role);
+	add_enum_change(e, "role", docker_role_names, before->spec->role, after->spec->role);
 }
 
 static const char *image_of(const Pb__Service *s)
@@ -52,7 +52,7 @@ static void add_service_attributes(Pb__Event *e, const Pb__Service *before,
 
 	add_change(e, "replicas", old_replicas, new_replicas);
 	add_change(e, "image", image_of(before), image_of(after));
-	add_enum_change(e, "updatestate", words_update_state,
+	add_enum_change(e, "updatestate", docker_update_state_names,
 			before->update != NULL ? before->update->state : 0,
 			after->update != NULL ? after->update->state : 0);
 	if (after->spec->task != NULL && after->spec->task->standalone != NULL)

@@ -1,16 +1,16 @@
 /*
  * The invariants of the simulated cluster.
  *
- * - As entries are applied: the rules of manager/leader/rules.h hold; addresses, VNIs and ports are
- *   unique; a slot has at most one live task, except while the task is being updated or moved to
- *   another node; a task is marked reachable only if every node sends it connections.
+ * - As entries are applied: everything in manager/leader/invariants.h holds; addresses, VNIs and
+ *   ports are unique; a slot has at most one live task, except while the task is being updated or
+ *   moved to another node; a task is marked reachable only if every node sends it connections.
  * - When an agent acts: no task that should run is stopped or dropped, and no task is stopped while
  *   a node still sends it new connections.
  * - After the faults: no acknowledged write is lost, and the desired tasks, and no others, are
  *   running and receiving connections.
  */
 #include "manager/leader/drain.h"
-#include "manager/leader/rules.h"
+#include "manager/leader/invariants.h"
 #include "proto/local.pb-c.h"
 #include "proto/task_state.h"
 #include "tests/sim/cluster.h"
@@ -189,7 +189,7 @@ static void check_became_reachable(const struct manager *m, const Pb__Task *befo
 void check_store_change(void *arg, const struct store_change *c, uint64_t index)
 {
 	struct manager *m = arg;
-	const char *broken_rule = rules_check_change(c);
+	const char *broken_rule = invariants_check_change(c);
 
 	if (broken_rule != NULL)
 		world_fail(m->world, broken_rule, c->id, index);

@@ -47,7 +47,8 @@ static enum ctl_file_change put_file(struct manager *m, struct store_tx *tx,
 {
 	struct control c = request_context_of(m);
 	Pb__SecretSpec *spec = new_file_spec(m->world, f);
-	enum ctl_file_change change = ctl_put_file(&c, tx, f->kind, &spec->base, 0, ret_id);
+	enum ctl_file_change change =
+		ctl_put_secret_or_config(&c, tx, f->kind, &spec->base, 0, ret_id);
 
 	msg_free(&spec->base);
 	return change;

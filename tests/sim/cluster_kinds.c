@@ -13,7 +13,7 @@
  *   the newest credentials.
  */
 #include "base/mem.h"
-#include "proto/generic.h"
+#include "proto/generic_resources.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 #include "tests/sim/cluster.h"

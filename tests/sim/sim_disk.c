@@ -2,7 +2,7 @@
 
 #include "base/list.h"
 #include "base/mem.h"
-#include "manager/consensus/mlog.h"
+#include "manager/consensus/memlog.h"
 
 #include <string.h>
 
@@ -24,7 +24,7 @@ struct sim_disk {
 	unsigned hang_percent, term_failure_percent;
 	uint64_t n_crashes; /* used to ignore completions from before the last crash */
 	uint64_t term, vote;
-	struct mlog log;
+	struct memlog log;
 	struct cons_snapshot_meta snapshot_meta;
 	uint8_t *snapshot_data;
 	size_t snapshot_size;
@@ -50,9 +50,9 @@ static void op_free(struct op *op)
 static void op_apply(struct sim_disk *d, struct op *op)
 {
 	if (op->meta.index == 0) {
-		mlog_truncate_from(&d->log, op->first_index);
+		memlog_truncate_from(&d->log, op->first_index);
 		for (size_t i = 0; i < op->n_entries; i++)
-			mlog_append(&d->log, cons_entry_ref(op->entries[i]));
+			memlog_append(&d->log, cons_entry_ref(op->entries[i]));
 		return;
 	}
 	cons_snapshot_meta_copy(&d->snapshot_meta, &op->meta);
@@ -60,9 +60,9 @@ static void op_apply(struct sim_disk *d, struct op *op)
 	d->snapshot_data = take_ptr(&op->snapshot_data);
 	d->snapshot_size = op->snapshot_size;
 	if (op->first_index > 0)
-		mlog_compact_below(&d->log, op->first_index);
+		memlog_compact_below(&d->log, op->first_index);
 	else
-		mlog_reset(&d->log, d->snapshot_meta.index, d->snapshot_meta.term);
+		memlog_reset(&d->log, d->snapshot_meta.index, d->snapshot_meta.term);
 }
 
 static void start_next_op(struct sim_disk *d);
@@ -141,7 +141,7 @@ void sim_disk_crash(struct sim_disk *d)
 void sim_disk_free(struct sim_disk *d)
 {
 	sim_disk_crash(d);
-	mlog_fini(&d->log);
+	memlog_fini(&d->log);
 	cons_snapshot_meta_fini(&d->snapshot_meta);
 	free(d->snapshot_data);
 	free(d);
@@ -156,7 +156,7 @@ void sim_disk_load(const struct sim_disk *d, struct cons_disk_state *ret,
 	ret->first_index = d->log.first_index;
 	ret->entries = sw_new_n(struct cons_entry *, d->log.n + 1);
 	for (size_t i = 0; i < d->log.n; i++)
-		ret->entries[i] = cons_entry_ref(mlog_get(&d->log, d->log.first_index + i));
+		ret->entries[i] = cons_entry_ref(memlog_get(&d->log, d->log.first_index + i));
 	*ret_snapshot = d->snapshot_data;
 	*ret_size = d->snapshot_size;
 }

@@ -165,7 +165,7 @@ static inline int try_deploy(struct world *w, Pb__StackSpec *spec, bool prune, b
 	request.spec = spec;
 	request.prune = prune;
 	request.dry_run = dry_run;
-	return handle_request(w, ctl_build_stack_apply, &request, reply);
+	return handle_request(w, ctl_build_stack_apply_tx, &request, reply);
 }
 
 static inline Pb__StackApplyReply *new_stack_apply_reply(void)
@@ -244,5 +244,5 @@ static inline int create_secret(struct world *w, const char *name, size_t size,
 	s.data = (ProtobufCBinaryData){size, data};
 	s.template_driver = (char *)template_driver;
 	request.spec = &s;
-	return handle_request(w, ctl_build_secret_create, &request, &reply);
+	return handle_request(w, ctl_build_secret_create_tx, &request, &reply);
 }

@@ -98,7 +98,7 @@ static int send_report(struct world *w, uint64_t node_id, bool full, Pb__ImageCh
 	r.full = full;
 	r.images = &owned_change;
 	r.n_images = 1;
-	rc = handle_request(w, ctl_build_image_report, &r, &reply);
+	rc = handle_request(w, ctl_build_image_report_tx, &r, &reply);
 	msg_free(&owned_change->base);
 	return rc;
 }
@@ -198,7 +198,7 @@ static void long_digests_long_names_and_too_many_names_are_refused(void **state)
 		request.digest = digest;
 		request.names = change->names;
 		request.n_names = change->n_names;
-		assert_int_equal(handle_request(w, ctl_build_image_name, &request, &reply),
+		assert_int_equal(handle_request(w, ctl_build_image_name_tx, &request, &reply),
 				 rows[i].name_request_rc);
 		assert_int_equal(reply.id, rows[i].name_request_rc == 0 ? 1 : 0);
 		msg_free(&change->base);
@@ -216,7 +216,7 @@ static void each_node_may_report_a_limited_number_of_images(void **state)
 	r->node_id = WORKER;
 	for (uint64_t i = 1; i <= MAX_IMAGES; i++)
 		msg_add(&r->images, &r->n_images, make_change(i, 'a', NULL, ""));
-	assert_int_equal(handle_request(w, ctl_build_image_report, r, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_build_image_report_tx, r, &reply), 0);
 	assert_int_equal(send_report(w, WORKER, false, make_change(MAX_IMAGES + 1, 'a', NULL, "")),
 			 0);
 	assert_int_equal(send_report(w, WORKER, false, make_change(MAX_IMAGES + 2, 'a', NULL, "")),
@@ -339,10 +339,10 @@ static void many_names_are_resolved_in_a_single_scan(void **state)
 		msg_add(&r->images, &r->n_images, change);
 	}
 	start_ms = cpu_ms();
-	assert_int_equal(handle_request(w, ctl_build_image_report, r, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_build_image_report_tx, r, &reply), 0);
 	assert_int_equal(resolve_name(w, "app77:7"), 77);
 	r->full = true;
-	assert_int_equal(handle_request(w, ctl_build_image_report, r, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_build_image_report_tx, r, &reply), 0);
 	assert_true(cpu_ms() - start_ms < 20000);
 	msg_free(&r->base);
 }

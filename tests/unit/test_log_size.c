@@ -74,7 +74,7 @@ static bool is_leader(const struct cons_core *c)
 
 static bool is_caught_up(const struct cons_core *c)
 {
-	return c->applied_index == mlog_last_index(&c->log);
+	return c->applied_index == memlog_last_index(&c->log);
 }
 
 /* Proposes an entry of 1 MiB, and waits until it has been applied. */

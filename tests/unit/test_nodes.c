@@ -35,7 +35,7 @@ static int update_node(struct world *w, uint64_t id, Pb__NodeRole role,
 	spec.availability = availability;
 	r.ref = ref.s;
 	r.spec = &spec;
-	return handle_request(w, ctl_build_node_update, &r, &reply);
+	return handle_request(w, ctl_build_node_update_tx, &r, &reply);
 }
 
 static int demote(struct world *w, uint64_t id)
@@ -51,7 +51,7 @@ static int remove_node(struct world *w, uint64_t id, bool force)
 
 	r.ref = ref.s;
 	r.force = force;
-	return handle_request(w, ctl_build_node_remove, &r, &reply);
+	return handle_request(w, ctl_build_node_remove_tx, &r, &reply);
 }
 
 static void the_last_manager_cannot_be_demoted(void **state)

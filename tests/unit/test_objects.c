@@ -8,14 +8,14 @@
 #include "base/str.h"
 #include "proto/cluster.h"
 #include "proto/container.h"
+#include "proto/enum_names.h"
 #include "proto/expand.h"
-#include "proto/generic.h"
+#include "proto/generic_resources.h"
 #include "proto/grant.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
-#include "proto/words.h"
 #include "tests/lib/msg_text.h"
 
 #include <setjmp.h>
@@ -113,7 +113,7 @@ static void update_states_have_the_names_that_docker_uses(void **state)
 
 	(void)state;
 	for (size_t i = 1; i <= PB__UPDATE_STATE__ROLLBACK_COMPLETED + 1; i++)
-		sw_buf_addf(&b, "%s ", words_lookup(words_update_state, i));
+		sw_buf_addf(&b, "%s ", docker_enum_name(docker_update_state_names, i));
 	assert_string_equal(b.data, "updating paused completed rollback_started rollback_paused "
 				    "rollback_completed unknown ");
 }
@@ -331,12 +331,13 @@ static void generic_resources_of_different_kinds_are_independent(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(valid_texts); i++)
-		assert_int_equal(generic_parse_and_add(available, valid_texts[i], NULL), 0);
+		assert_int_equal(generic_resources_parse_and_add(available, valid_texts[i], NULL),
+				 0);
 	for (size_t i = 0; i < SW_COUNT(invalid_texts); i++)
-		assert_int_equal(generic_parse_and_add(available, invalid_texts[i], NULL),
+		assert_int_equal(generic_resources_parse_and_add(available, invalid_texts[i], NULL),
 				 SW_EINVAL);
-	generic_claim(available, requested, available->generic, 2, &claimed->generic,
-		      &claimed->n_generic);
+	generic_resources_claim(available, requested, available->generic, 2, &claimed->generic,
+				&claimed->n_generic);
 	expect_message(
 		claimed,
 		"generic { kind: \"ssd\" amount: 2 } generic { kind: \"x.y_z:-\" value: \"a\" }");

@@ -5,7 +5,7 @@
  */
 #include "base/str.h"
 #include "manager/dispatch/sanitize.h"
-#include "proto/generic.h"
+#include "proto/generic_resources.h"
 #include "tests/unit/assignment_world.h"
 
 #include <string.h>

@@ -4,14 +4,14 @@
  * breaks one during a pass (one round of its loop).
  */
 #include "base/str.h"
-#include "manager/leader/rules.h"
+#include "manager/leader/invariants.h"
 #include "tests/unit/leader_world.h"
 
 static const char *find_broken_rule(Pb__Kind kind, void *before, void *after)
 {
 	struct store_change c = {.kind = kind, .old = before, .new = after};
 
-	return rules_check_change(&c);
+	return invariants_check_change(&c);
 }
 
 static void the_state_of_a_task_only_advances(void **state)

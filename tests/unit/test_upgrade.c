@@ -5,7 +5,7 @@
  */
 #include "manager/leader/upgrade.h"
 
-#include "manager/leader/alive.h"
+#include "manager/leader/liveness.h"
 #include "proto/level.h"
 #include "tests/unit/leader_world.h"
 
@@ -95,9 +95,9 @@ static void the_leader_wakes_up_when_the_level_is_due_to_rise(void **state)
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		report_supported_level(w, id, NEW_LEVEL);
 	due_ms = upgrade_due_ms(w->store);
-	/* The leader never sleeps for longer than ALIVE_MAX_GAP_MS. */
+	/* The leader never sleeps for longer than LIVENESS_MAX_GAP_MS. */
 	assert_int_equal(leader_ms_until_due(w->leader, due_ms - 60000, w->now_ms),
-			 ALIVE_MAX_GAP_MS);
+			 LIVENESS_MAX_GAP_MS);
 	assert_int_equal(leader_ms_until_due(w->leader, due_ms - 7, w->now_ms), 7);
 	assert_int_equal(leader_ms_until_due(w->leader, due_ms + 1, w->now_ms), 0);
 	assert_null(leader_compute_pass(w->leader, due_ms - 1, w->now_ms));

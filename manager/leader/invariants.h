@@ -11,9 +11,9 @@
 #include "manager/store/tx.h"
 
 /** Returns the text of the rule that the change breaks, or NULL. */
-const char *rules_check_change(const struct store_change *c);
+const char *invariants_check_change(const struct store_change *c);
 /**
- * Like rules_check_change, for all edits of a transaction. Sets *ret_id to the ID of the offending
- * object.
+ * Like invariants_check_change, for all edits of a transaction. Sets *ret_id to the ID of the
+ * offending object.
  */
-const char *rules_check_tx(const struct store_tx *tx, uint64_t *ret_id);
+const char *invariants_check_tx(const struct store_tx *tx, uint64_t *ret_id);

@@ -1,6 +1,6 @@
 // links: leader
 /* Tests failure detection: when the leader considers a silent node dead. */
-#include "manager/leader/alive.h"
+#include "manager/leader/liveness.h"
 
 #include "base/mem.h"
 #include "manager/store/tx.h"
@@ -19,7 +19,7 @@ enum { LAST_NODE = 3, GRACE_MS = 4000 };
 
 struct fixture {
 	struct store *store;
-	struct alive *alive;
+	struct liveness *liveness;
 	uint64_t now_ms;
 };
 
@@ -42,14 +42,14 @@ static struct fixture fixture_new(void)
 	assert_int_equal(store_apply(f.store, 1, bytes, n, NULL), 0);
 	free(bytes);
 	store_tx_free(tx);
-	f.alive = alive_new(f.store);
-	alive_start_tracking(f.alive, f.now_ms);
+	f.liveness = liveness_new(f.store);
+	liveness_start_tracking(f.liveness, f.now_ms);
 	return f;
 }
 
 static void fixture_free(struct fixture *f)
 {
-	alive_free(f->alive);
+	liveness_free(f->liveness);
 	store_free(f->store);
 }
 
@@ -58,9 +58,9 @@ static void advance(struct fixture *f, uint64_t ms, uint64_t last_live_node)
 {
 	for (uint64_t end_ms = f->now_ms + ms; f->now_ms < end_ms;) {
 		f->now_ms += 100;
-		alive_set_time(f->alive, f->now_ms);
+		liveness_set_time(f->liveness, f->now_ms);
 		for (uint64_t id = 1; id <= last_live_node; id++)
-			alive_record_heartbeat(f->alive, id);
+			liveness_record_heartbeat(f->liveness, id);
 	}
 }
 
@@ -71,15 +71,15 @@ static void a_node_is_dead_after_the_grace_period(void **state)
 	(void)state;
 	advance(&f, 1000, LAST_NODE);
 	advance(&f, GRACE_MS - 100, LAST_NODE - 1);
-	assert_true(alive_is_node_alive(f.alive, LAST_NODE));
-	assert_int_equal(alive_ms_until_due(f.alive, f.now_ms), 100);
+	assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
+	assert_int_equal(liveness_ms_until_due(f.liveness, f.now_ms), 100);
 	advance(&f, 100, LAST_NODE - 1);
-	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
-	assert_true(alive_is_node_alive(f.alive, 1));
+	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
+	assert_true(liveness_is_node_alive(f.liveness, 1));
 	advance(&f, 100, LAST_NODE - 1);
-	assert_int_equal(alive_ms_until_due(f.alive, f.now_ms), 0);
+	assert_int_equal(liveness_ms_until_due(f.liveness, f.now_ms), 0);
 	advance(&f, 100, LAST_NODE);
-	assert_true(alive_is_node_alive(f.alive, LAST_NODE));
+	assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
 	fixture_free(&f);
 }
 
@@ -93,16 +93,16 @@ static void a_host_that_refuses_connections_is_alive_for_a_limited_time(void **s
 	(void)state;
 	advance(&f, 1000, LAST_NODE);
 	advance(&f, GRACE_MS / 2 - 100, LAST_NODE - 1);
-	assert_int_equal(alive_late_nodes(f.alive, late_node_ids, LAST_NODE), 0);
+	assert_int_equal(liveness_late_nodes(f.liveness, late_node_ids, LAST_NODE), 0);
 	advance(&f, 100, LAST_NODE - 1);
-	assert_int_equal(alive_late_nodes(f.alive, late_node_ids, LAST_NODE), 1);
+	assert_int_equal(liveness_late_nodes(f.liveness, late_node_ids, LAST_NODE), 1);
 	assert_int_equal(late_node_ids[0], LAST_NODE);
-	for (uint64_t ms = GRACE_MS / 2; ms < ALIVE_RESTART_MS; ms += 500) {
-		assert_true(alive_is_node_alive(f.alive, LAST_NODE));
-		alive_record_refusal(f.alive, LAST_NODE);
+	for (uint64_t ms = GRACE_MS / 2; ms < LIVENESS_RESTART_MS; ms += 500) {
+		assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
+		liveness_record_refusal(f.liveness, LAST_NODE);
 		advance(&f, 500, LAST_NODE - 1);
 	}
-	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
+	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
 	fixture_free(&f);
 }
 
@@ -113,15 +113,15 @@ static void a_host_that_goes_silent_after_refusing_connections_is_dead(void **st
 	(void)state;
 	advance(&f, 1000, LAST_NODE);
 	advance(&f, 3000, LAST_NODE - 1);
-	alive_record_refusal(f.alive, LAST_NODE);
+	liveness_record_refusal(f.liveness, LAST_NODE);
 	advance(&f, GRACE_MS - 100, LAST_NODE - 1);
-	assert_true(alive_is_node_alive(f.alive, LAST_NODE));
+	assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
 	advance(&f, 100, LAST_NODE - 1);
-	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
+	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
 	/* An earlier refusal does not extend the next grace period. */
 	advance(&f, 100, LAST_NODE);
 	advance(&f, GRACE_MS, LAST_NODE - 1);
-	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
+	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
 	fixture_free(&f);
 }
 
@@ -158,16 +158,16 @@ static void a_shorter_heartbeat_interval_restarts_the_grace_period(void **state)
 	advance(&f, 15000, 0);
 	set_heartbeat_interval(&f, 3, 1000);
 	advance(&f, GRACE_MS, 1);
-	assert_true(alive_is_node_alive(f.alive, LAST_NODE));
+	assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
 	advance(&f, 100, 1);
-	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
-	assert_true(alive_is_node_alive(f.alive, 1));
+	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
+	assert_true(liveness_is_node_alive(f.liveness, 1));
 	/* A longer interval does not restart the grace period. */
 	set_heartbeat_interval(&f, 4, 1500);
 	advance(&f, 100, 1);
-	assert_true(alive_is_node_alive(f.alive, LAST_NODE));
+	assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
 	advance(&f, 2 * 1000, 1);
-	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
+	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
 	fixture_free(&f);
 }
 
@@ -178,11 +178,11 @@ static void a_stall_of_the_leader_does_not_count_against_nodes(void **state)
 	(void)state;
 	advance(&f, 1000, LAST_NODE);
 	f.now_ms += 3600 * 1000;
-	assert_true(alive_ms_until_due(f.alive, f.now_ms) > 0);
-	alive_set_time(f.alive, f.now_ms);
-	assert_true(alive_is_node_alive(f.alive, 1));
-	advance(&f, GRACE_MS - ALIVE_MAX_GAP_MS, 0);
-	assert_false(alive_is_node_alive(f.alive, 1));
+	assert_true(liveness_ms_until_due(f.liveness, f.now_ms) > 0);
+	liveness_set_time(f.liveness, f.now_ms);
+	assert_true(liveness_is_node_alive(f.liveness, 1));
+	advance(&f, GRACE_MS - LIVENESS_MAX_GAP_MS, 0);
+	assert_false(liveness_is_node_alive(f.liveness, 1));
 	fixture_free(&f);
 }
 
@@ -193,23 +193,23 @@ static void a_new_leader_waits_longer_while_nodes_are_still_reconnecting(void **
 
 	(void)state;
 	advance(&f, GRACE_MS - 100, 0);
-	alive_record_heartbeat(f.alive, 1);
+	liveness_record_heartbeat(f.liveness, 1);
 	advance(&f, GRACE_MS / 2 - 100, 1);
-	assert_true(alive_is_node_alive(f.alive, LAST_NODE));
+	assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
 	advance(&f, 100, 1);
-	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
+	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
 
-	alive_start_tracking(f.alive, f.now_ms);
-	for (uint64_t ms = 0; ms < ALIVE_NEW_LEADER_WAIT_MS - 1000; ms += 1000) {
+	liveness_start_tracking(f.liveness, f.now_ms);
+	for (uint64_t ms = 0; ms < LIVENESS_NEW_LEADER_WAIT_MS - 1000; ms += 1000) {
 		advance(&f, 1000, 1);
-		alive_record_heartbeat(f.alive, newcomer_id++);
-		assert_true(alive_is_node_alive(f.alive, LAST_NODE));
+		liveness_record_heartbeat(f.liveness, newcomer_id++);
+		assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
 	}
 	for (int i = 0; i < 2; i++) {
-		alive_record_heartbeat(f.alive, newcomer_id++);
+		liveness_record_heartbeat(f.liveness, newcomer_id++);
 		advance(&f, 1000, 1);
 	}
-	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
+	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
 	fixture_free(&f);
 }
 
@@ -218,13 +218,13 @@ static void a_connected_node_gets_no_extra_time_while_others_reconnect(void **st
 	struct fixture f = fixture_new();
 
 	(void)state;
-	alive_record_heartbeat(f.alive, 1);
+	liveness_record_heartbeat(f.liveness, 1);
 	advance(&f, GRACE_MS - 100, 0);
-	alive_record_heartbeat(f.alive, 2);
-	assert_int_equal(alive_ms_until_due(f.alive, f.now_ms - 1),
+	liveness_record_heartbeat(f.liveness, 2);
+	assert_int_equal(liveness_ms_until_due(f.liveness, f.now_ms - 1),
 			 100); /* a past time counts as now */
 	advance(&f, 100, 0);
-	assert_false(alive_is_node_alive(f.alive, 1));
+	assert_false(liveness_is_node_alive(f.liveness, 1));
 	fixture_free(&f);
 }
 
@@ -233,10 +233,10 @@ static void extra_time_for_reconnecting_does_not_carry_over_to_the_next_term(voi
 	struct fixture f = fixture_new();
 
 	(void)state;
-	alive_allow_reconnect_time(f.alive);
-	alive_start_tracking(f.alive, f.now_ms);
+	liveness_allow_reconnect_time(f.liveness);
+	liveness_start_tracking(f.liveness, f.now_ms);
 	advance(&f, GRACE_MS, 0);
-	assert_false(alive_is_node_alive(f.alive, 1));
+	assert_false(liveness_is_node_alive(f.liveness, 1));
 	fixture_free(&f);
 }
 
@@ -246,14 +246,14 @@ static void nodes_have_more_time_after_a_long_election(void **state)
 	struct fixture f = fixture_new();
 
 	(void)state;
-	alive_allow_reconnect_time(f.alive);
+	liveness_allow_reconnect_time(f.liveness);
 	advance(&f, GRACE_MS + 3000, 1);
-	assert_true(alive_is_node_alive(f.alive, LAST_NODE));
-	advance(&f, ALIVE_RECONNECT_MS - GRACE_MS - 3000, 1);
-	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
-	alive_start_tracking(f.alive, f.now_ms); /* an ordinary change of leader */
+	assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
+	advance(&f, LIVENESS_RECONNECT_MS - GRACE_MS - 3000, 1);
+	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
+	liveness_start_tracking(f.liveness, f.now_ms); /* an ordinary change of leader */
 	advance(&f, GRACE_MS + 3000, 1);
-	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
+	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
 	fixture_free(&f);
 }
 
@@ -262,18 +262,18 @@ static void unknown_and_removed_nodes_are_not_alive(void **state)
 	struct fixture f = fixture_new();
 
 	(void)state;
-	assert_false(alive_is_node_alive(f.alive, 77));
-	alive_record_refusal(f.alive, 77);
-	assert_false(alive_is_host_refusing(f.alive, 77));
-	alive_record_heartbeat(f.alive, 77);
-	assert_int_equal(alive_ms_until_due(f.alive, f.now_ms), ALIVE_MAX_GAP_MS);
-	alive_start_tracking(f.alive, f.now_ms);
-	assert_false(alive_is_node_alive(f.alive, 77));
-	alive_forget_node(f.alive, 1);
-	assert_false(alive_is_node_alive(f.alive, 1));
-	alive_stop_tracking(f.alive);
-	assert_false(alive_is_node_alive(f.alive, 2));
-	assert_true(alive_ms_until_due(f.alive, f.now_ms) == UINT64_MAX);
+	assert_false(liveness_is_node_alive(f.liveness, 77));
+	liveness_record_refusal(f.liveness, 77);
+	assert_false(liveness_is_host_refusing(f.liveness, 77));
+	liveness_record_heartbeat(f.liveness, 77);
+	assert_int_equal(liveness_ms_until_due(f.liveness, f.now_ms), LIVENESS_MAX_GAP_MS);
+	liveness_start_tracking(f.liveness, f.now_ms);
+	assert_false(liveness_is_node_alive(f.liveness, 77));
+	liveness_forget_node(f.liveness, 1);
+	assert_false(liveness_is_node_alive(f.liveness, 1));
+	liveness_stop_tracking(f.liveness);
+	assert_false(liveness_is_node_alive(f.liveness, 2));
+	assert_true(liveness_ms_until_due(f.liveness, f.now_ms) == UINT64_MAX);
 	fixture_free(&f);
 }
 

@@ -109,7 +109,7 @@ static void set_watching_dependencies(struct view *v, bool watching)
 	}
 }
 
-bool order_check_dependencies(struct view *v)
+bool dependencies_check(struct view *v)
 {
 	const Pb__ServiceSpec *s = v->service->spec;
 
@@ -132,8 +132,8 @@ bool order_check_dependencies(struct view *v)
 	return true;
 }
 
-void order_mark_dependents(struct orch *o, const Pb__Service *s,
-			   void (*mark)(struct orch *o, uint64_t service_id))
+void dependencies_mark_dependents(struct orch *o, const Pb__Service *s,
+				  void (*mark)(struct orch *o, uint64_t service_id))
 {
 	uint64_t hash;
 	struct omap_iter it;

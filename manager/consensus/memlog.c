@@ -1,5 +1,5 @@
-/* The in-memory Raft log (mlog), and helpers for the entry and snapshot types of core.h. */
-#include "manager/consensus/mlog.h"
+/* The in-memory Raft log (memlog), and helpers for the entry and snapshot types of core.h. */
+#include "manager/consensus/memlog.h"
 
 #include "base/assert.h"
 #include "base/mem.h"
@@ -57,72 +57,72 @@ void cons_disk_state_fini(struct cons_disk_state *s)
 }
 
 /* The position in the ring buffer of the i-th oldest entry. */
-static size_t mlog_slot(const struct mlog *l, size_t i)
+static size_t memlog_slot(const struct memlog *l, size_t i)
 {
 	return (l->head + i) & (l->cap - 1);
 }
 
-void mlog_fini(struct mlog *l)
+void memlog_fini(struct memlog *l)
 {
-	mlog_truncate_from(l, l->first_index);
+	memlog_truncate_from(l, l->first_index);
 	free(l->entries);
-	*l = (struct mlog){0};
+	*l = (struct memlog){0};
 }
 
-struct cons_entry *mlog_get(const struct mlog *l, uint64_t index)
+struct cons_entry *memlog_get(const struct memlog *l, uint64_t index)
 {
 	if (index < l->first_index || index - l->first_index >= l->n)
 		return NULL;
-	return l->entries[mlog_slot(l, index - l->first_index)];
+	return l->entries[memlog_slot(l, index - l->first_index)];
 }
 
-uint64_t mlog_term(const struct mlog *l, uint64_t index)
+uint64_t memlog_term(const struct memlog *l, uint64_t index)
 {
-	struct cons_entry *e = mlog_get(l, index);
+	struct cons_entry *e = memlog_get(l, index);
 
 	if (e != NULL)
 		return e->term;
 	return index != 0 && index == l->snapshot_index ? l->snapshot_term : 0;
 }
 
-static void mlog_grow(struct mlog *l)
+static void memlog_grow(struct memlog *l)
 {
 	size_t cap = l->cap > 0 ? l->cap * 2 : 64;
 	struct cons_entry **entries = sw_new_n(struct cons_entry *, cap);
 
 	for (size_t i = 0; i < l->n; i++)
-		entries[i] = l->entries[mlog_slot(l, i)];
+		entries[i] = l->entries[memlog_slot(l, i)];
 	free(l->entries);
 	l->entries = entries;
 	l->cap = cap;
 	l->head = 0;
 }
 
-void mlog_append(struct mlog *l, struct cons_entry *e)
+void memlog_append(struct memlog *l, struct cons_entry *e)
 {
 	if (l->n == l->cap)
-		mlog_grow(l);
-	l->entries[mlog_slot(l, l->n++)] = e;
+		memlog_grow(l);
+	l->entries[memlog_slot(l, l->n++)] = e;
 	l->bytes += e->n;
 }
 
-static void release_entry(struct mlog *l, size_t i)
+static void release_entry(struct memlog *l, size_t i)
 {
-	struct cons_entry *e = l->entries[mlog_slot(l, i)];
+	struct cons_entry *e = l->entries[memlog_slot(l, i)];
 
 	l->bytes -= e->n;
 	cons_entry_unref(e);
 }
 
 /* Counts entries backwards from `index` until a limit is reached. The result is at least 1. */
-uint64_t mlog_count_within_limits(const struct mlog *l, uint64_t index, uint64_t max_entries,
-				  size_t max_bytes)
+uint64_t memlog_count_within_limits(const struct memlog *l, uint64_t index, uint64_t max_entries,
+				    size_t max_bytes)
 {
-	const struct cons_entry *e = mlog_get(l, index);
+	const struct cons_entry *e = memlog_get(l, index);
 	size_t bytes = e != NULL ? e->n : 0;
 	uint64_t count = 1;
 
-	while (count < max_entries && count < index && (e = mlog_get(l, index - count)) != NULL &&
+	while (count < max_entries && count < index && (e = memlog_get(l, index - count)) != NULL &&
 	       bytes + e->n <= max_bytes) {
 		bytes += e->n;
 		count++;
@@ -130,27 +130,27 @@ uint64_t mlog_count_within_limits(const struct mlog *l, uint64_t index, uint64_t
 	return count;
 }
 
-void mlog_truncate_from(struct mlog *l, uint64_t index)
+void memlog_truncate_from(struct memlog *l, uint64_t index)
 {
-	while (l->n > 0 && mlog_last_index(l) >= index) {
+	while (l->n > 0 && memlog_last_index(l) >= index) {
 		release_entry(l, l->n - 1);
 		l->n--;
 	}
 }
 
-void mlog_compact_below(struct mlog *l, uint64_t index)
+void memlog_compact_below(struct memlog *l, uint64_t index)
 {
 	while (l->n > 0 && l->first_index < index) {
 		release_entry(l, 0);
-		l->head = mlog_slot(l, 1);
+		l->head = memlog_slot(l, 1);
 		l->n--;
 		l->first_index++;
 	}
 }
 
-void mlog_reset(struct mlog *l, uint64_t index, uint64_t term)
+void memlog_reset(struct memlog *l, uint64_t index, uint64_t term)
 {
-	mlog_truncate_from(l, l->first_index);
+	memlog_truncate_from(l, l->first_index);
 	l->first_index = index + 1;
 	l->snapshot_index = index;
 	l->snapshot_term = term;

@@ -4,11 +4,12 @@
 #include <stddef.h>
 
 /* Each array is indexed by the enum value and is NULL-terminated. */
-extern const char *const words_node_state[],
-	*const words_availability[], *const words_role[], *const words_update_state[];
+extern const char *const docker_node_state_names[],
+	*const docker_availability_names[], *const docker_role_names[],
+						    *const docker_update_state_names[];
 
 /**
  * Returns names[value], or "unknown" if the value is out of range (it may come from a newer
  * release).
  */
-const char *words_lookup(const char *const *names, size_t value);
+const char *docker_enum_name(const char *const *names, size_t value);

@@ -1,4 +1,4 @@
-#include "proto/generic.h"
+#include "proto/generic_resources.h"
 
 #include "base/mem.h"
 #include "base/str.h"
@@ -29,7 +29,7 @@ static bool is_valid_name(const char *s)
  * A value that begins with a sign or a digit is a number; any other value is a name. A kind has
  * either one count or a list of names, never both.
  */
-int generic_parse_and_add(Pb__Resources *r, const char *text, struct sw_error *err)
+int generic_resources_parse_and_add(Pb__Resources *r, const char *text, struct sw_error *err)
 {
 	size_t kind_len = strcspn(text, "=");
 	const char *value = text[kind_len] == '=' ? text + kind_len + 1 : "";
@@ -60,7 +60,7 @@ int generic_parse_and_add(Pb__Resources *r, const char *text, struct sw_error *e
 	return 0;
 }
 
-uint64_t generic_count(Pb__GenericResource *const *resources, size_t n, const char *kind)
+uint64_t generic_resources_count(Pb__GenericResource *const *resources, size_t n, const char *kind)
 {
 	uint64_t total = 0;
 
@@ -80,9 +80,9 @@ static bool has_named_resource(Pb__GenericResource *const *resources, size_t n,
 	return false;
 }
 
-void generic_claim(const Pb__Resources *available, const Pb__Resources *requested,
-		   Pb__GenericResource *const *taken, size_t n_taken, Pb__GenericResource ***ret,
-		   size_t *ret_n)
+void generic_resources_claim(const Pb__Resources *available, const Pb__Resources *requested,
+			     Pb__GenericResource *const *taken, size_t n_taken,
+			     Pb__GenericResource ***ret, size_t *ret_n)
 {
 	for (size_t i = 0; available != NULL && requested != NULL && i < requested->n_generic;
 	     i++) {

@@ -1,12 +1,12 @@
 /**
- * `mlog` is the in-memory Raft log. It holds every entry from `first_index` onward, including those
- * that are not on disk yet. It also records the index and term of the latest snapshot.
+ * `memlog` is the in-memory Raft log. It holds every entry from `first_index` onward, including
+ * those that are not on disk yet. It also records the index and term of the latest snapshot.
  */
 #pragma once
 
 #include "manager/consensus/core.h"
 
-struct mlog {
+struct memlog {
 	struct cons_entry **entries; /* a ring buffer */
 	size_t cap, head, n;         /* `head` is the slot of the oldest entry */
 	size_t bytes;                /* total size of the entries */
@@ -14,26 +14,26 @@ struct mlog {
 	uint64_t snapshot_index, snapshot_term;
 };
 
-void mlog_fini(struct mlog *l);
-static inline uint64_t mlog_last_index(const struct mlog *l)
+void memlog_fini(struct memlog *l);
+static inline uint64_t memlog_last_index(const struct memlog *l)
 {
 	return l->first_index + l->n - 1;
 }
 /** Returns NULL if the entry is not in the log. */
-struct cons_entry *mlog_get(const struct mlog *l, uint64_t index);
+struct cons_entry *memlog_get(const struct memlog *l, uint64_t index);
 /** Returns 0 if the term is not known. */
-uint64_t mlog_term(const struct mlog *l, uint64_t index);
+uint64_t memlog_term(const struct memlog *l, uint64_t index);
 /**
  * Returns how many entries, counting back from `index`, fit within `max_entries` and `max_bytes`.
  * The result is at least 1.
  */
-uint64_t mlog_count_within_limits(const struct mlog *l, uint64_t index, uint64_t max_entries,
-				  size_t max_bytes);
+uint64_t memlog_count_within_limits(const struct memlog *l, uint64_t index, uint64_t max_entries,
+				    size_t max_bytes);
 /** Takes over the caller's reference. */
-void mlog_append(struct mlog *l, struct cons_entry *e);
+void memlog_append(struct memlog *l, struct cons_entry *e);
 /** Deletes entries >= index. */
-void mlog_truncate_from(struct mlog *l, uint64_t index);
+void memlog_truncate_from(struct memlog *l, uint64_t index);
 /** Deletes entries < index. */
-void mlog_compact_below(struct mlog *l, uint64_t index);
+void memlog_compact_below(struct memlog *l, uint64_t index);
 /** Empties the log, so that it continues from a snapshot with this index and term. */
-void mlog_reset(struct mlog *l, uint64_t index, uint64_t term);
+void memlog_reset(struct memlog *l, uint64_t index, uint64_t term);

@@ -11,16 +11,17 @@
 enum { GENERIC_RESOURCES_MAX = 1000 }; /* per node */
 
 /** Parses a node's "KIND=N" or "KIND=NAME" option, and adds the resource to `r`. */
-int generic_parse_and_add(Pb__Resources *r, const char *text, struct sw_error *err) SW_MUST_CHECK;
+int generic_resources_parse_and_add(Pb__Resources *r, const char *text,
+				    struct sw_error *err) SW_MUST_CHECK;
 
 /** Counts the resources of one kind in a list. */
-uint64_t generic_count(Pb__GenericResource *const *resources, size_t n, const char *kind);
+uint64_t generic_resources_count(Pb__GenericResource *const *resources, size_t n, const char *kind);
 
 /**
  * Picks the `requested` resources from the node's `available` ones, and appends them to *ret. Named
  * resources are picked in order, and those in `taken` are skipped. If there are not enough, fewer
- * than requested are appended, so check with generic_count first.
+ * than requested are appended, so check with generic_resources_count first.
  */
-void generic_claim(const Pb__Resources *available, const Pb__Resources *requested,
-		   Pb__GenericResource *const *taken, size_t n_taken, Pb__GenericResource ***ret,
-		   size_t *ret_n);
+void generic_resources_claim(const Pb__Resources *available, const Pb__Resources *requested,
+			     Pb__GenericResource *const *taken, size_t n_taken,
+			     Pb__GenericResource ***ret, size_t *ret_n);

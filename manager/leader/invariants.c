@@ -1,4 +1,4 @@
-#include "manager/leader/rules.h"
+#include "manager/leader/invariants.h"
 
 #include "base/mem.h"
 
@@ -66,21 +66,21 @@ static rule_check_fn *const checks[STORE_KIND_COUNT] = {
 	[PB__KIND__KIND_NETWORK] = check_network,
 };
 
-const char *rules_check_change(const struct store_change *c)
+const char *invariants_check_change(const struct store_change *c)
 {
 	return checks[c->kind] != NULL && c->old != NULL && c->new != NULL
 		       ? checks[c->kind](c->old, c->new)
 		       : NULL;
 }
 
-const char *rules_check_tx(const struct store_tx *tx, uint64_t *ret_id)
+const char *invariants_check_tx(const struct store_tx *tx, uint64_t *ret_id)
 {
 	for (int kind = 0; kind < STORE_KIND_COUNT; kind++) {
 		struct store_change c;
 		struct store_iter it = {0};
 
 		while (checks[kind] != NULL && store_tx_next_change(tx, (Pb__Kind)kind, &it, &c)) {
-			const char *rule = rules_check_change(&c);
+			const char *rule = invariants_check_change(&c);
 
 			if (rule != NULL) {
 				*ret_id = c.id;

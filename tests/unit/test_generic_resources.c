@@ -7,7 +7,7 @@
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/generic.h"
+#include "proto/generic_resources.h"
 #include "proto/msg.h"
 
 #include <setjmp.h>
@@ -45,7 +45,7 @@ static int parse_resources(const char *list, Pb__Resources *r)
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < sw_strv_len(parts); i++)
-		rc = generic_parse_and_add(r, parts[i], NULL);
+		rc = generic_resources_parse_and_add(r, parts[i], NULL);
 	sw_strv_free(parts);
 	return rc;
 }
@@ -78,10 +78,10 @@ static void generic_node_resources_are_parsed(void **state)
 					r) == 0,
 			expect_ok);
 		json_object_foreach (json_object_get(test_case, "discrete"), kind, value)
-			assert_int_equal(generic_count(r->generic, r->n_generic, kind),
+			assert_int_equal(generic_resources_count(r->generic, r->n_generic, kind),
 					 json_integer_value(value));
 		json_object_foreach (json_object_get(test_case, "named"), kind, value) {
-			assert_int_equal(generic_count(r->generic, r->n_generic, kind),
+			assert_int_equal(generic_resources_count(r->generic, r->n_generic, kind),
 					 json_array_size(value));
 			json_array_foreach (value, k, name)
 				assert_true(has_resource(r, kind, json_string_value(name)));
@@ -104,13 +104,13 @@ static Pb__Resources *resources_from_json(const json_t *object)
 			sw_autofree char *text =
 				sw_asprintf("%s=%s", kind, json_string_value(name));
 
-			assert_int_equal(generic_parse_and_add(r, text, NULL), 0);
+			assert_int_equal(generic_resources_parse_and_add(r, text, NULL), 0);
 		}
 		if (json_is_integer(value)) {
 			sw_autofree char *text =
 				sw_asprintf("%s=%lld", kind, (long long)json_integer_value(value));
 
-			assert_int_equal(generic_parse_and_add(r, text, NULL), 0);
+			assert_int_equal(generic_resources_parse_and_add(r, text, NULL), 0);
 		}
 	}
 	return r;
@@ -125,13 +125,14 @@ static void run_claim_case(const json_t *test_case)
 	const char *op = json_string_value(json_object_get(test_case, "op"));
 
 	if (sw_streq(op, "has")) {
-		bool has_enough = generic_count(node_resources->generic, node_resources->n_generic,
+		bool has_enough =
+			generic_resources_count(node_resources->generic, node_resources->n_generic,
 						"apple") >= request->generic[0]->amount;
 
 		assert_int_equal(has_enough, json_is_true(json_object_get(test_case, "ok")));
 	} else if (sw_streq(op, "claim")) {
-		generic_claim(node_resources, request, NULL, 0, &claimed->generic,
-			      &claimed->n_generic);
+		generic_resources_claim(node_resources, request, NULL, 0, &claimed->generic,
+					&claimed->n_generic);
 		assert_int_equal(claimed->n_generic, expected->n_generic);
 		for (size_t i = 0; i < claimed->n_generic; i++)
 			assert_string_equal(claimed->generic[i]->value,
@@ -161,7 +162,8 @@ static void a_named_resource_is_claimed_only_once(void **state)
 	first.amount = second.amount = 1;
 	request.generic = requested;
 	request.n_generic = 2;
-	generic_claim(node_resources, &request, NULL, 0, &claimed->generic, &claimed->n_generic);
+	generic_resources_claim(node_resources, &request, NULL, 0, &claimed->generic,
+				&claimed->n_generic);
 	assert_true(has_resource(claimed, "gpu", "a") && has_resource(claimed, "gpu", "b"));
 	msg_free(&node_resources->base);
 	msg_free(&claimed->base);
@@ -186,17 +188,21 @@ static void amounts_and_the_number_of_resources_are_limited(void **state)
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(generic_parse_and_add(node_resources, "fpga=2x", NULL), SW_EINVAL);
-	assert_int_equal(generic_parse_and_add(node_resources, "fpga=9223372036854775808", NULL),
+	assert_int_equal(generic_resources_parse_and_add(node_resources, "fpga=2x", NULL),
 			 SW_EINVAL);
-	assert_int_equal(generic_parse_and_add(node_resources, "fpga=9223372036854775807", NULL),
-			 0);
+	assert_int_equal(
+		generic_resources_parse_and_add(node_resources, "fpga=9223372036854775808", NULL),
+		SW_EINVAL);
+	assert_int_equal(
+		generic_resources_parse_and_add(node_resources, "fpga=9223372036854775807", NULL),
+		0);
 	for (int i = 1; i < 1000; i++) {
 		sw_autofree char *text = sw_asprintf("gpu=id%d", i);
 
-		assert_int_equal(generic_parse_and_add(node_resources, text, NULL), 0);
+		assert_int_equal(generic_resources_parse_and_add(node_resources, text, NULL), 0);
 	}
-	assert_int_equal(generic_parse_and_add(node_resources, "gpu=extra", &err), SW_EINVAL);
+	assert_int_equal(generic_resources_parse_and_add(node_resources, "gpu=extra", &err),
+			 SW_EINVAL);
 	assert_string_equal(err.msg, "a node can have at most 1000 generic resources");
 }
 
@@ -208,26 +214,30 @@ static void named_resources_are_reused_when_free(void **state)
 
 	(void)state;
 	assert_int_equal(parse_resources("gpu=one,gpu=two,gpu=three", node_resources), 0);
-	assert_int_equal(generic_parse_and_add(request, "gpu=2", NULL), 0);
-	generic_claim(NULL, request, NULL, 0, &first_claim->generic, &first_claim->n_generic);
-	generic_claim(node_resources, NULL, NULL, 0, &first_claim->generic,
-		      &first_claim->n_generic);
+	assert_int_equal(generic_resources_parse_and_add(request, "gpu=2", NULL), 0);
+	generic_resources_claim(NULL, request, NULL, 0, &first_claim->generic,
+				&first_claim->n_generic);
+	generic_resources_claim(node_resources, NULL, NULL, 0, &first_claim->generic,
+				&first_claim->n_generic);
 	assert_int_equal(first_claim->n_generic, 0);
-	generic_claim(node_resources, request, NULL, 0, &first_claim->generic,
-		      &first_claim->n_generic);
+	generic_resources_claim(node_resources, request, NULL, 0, &first_claim->generic,
+				&first_claim->n_generic);
 	assert_string_equal(first_claim->generic[0]->value, "one");
 	assert_string_equal(first_claim->generic[1]->value, "two");
-	generic_claim(node_resources, request, first_claim->generic, first_claim->n_generic,
-		      &second_claim->generic, &second_claim->n_generic);
+	generic_resources_claim(node_resources, request, first_claim->generic,
+				first_claim->n_generic, &second_claim->generic,
+				&second_claim->n_generic);
 	assert_int_equal(second_claim->n_generic, 1);
 	assert_string_equal(second_claim->generic[0]->value, "three");
-	generic_claim(node_resources, request, second_claim->generic, second_claim->n_generic,
-		      &third_claim->generic, &third_claim->n_generic);
+	generic_resources_claim(node_resources, request, second_claim->generic,
+				second_claim->n_generic, &third_claim->generic,
+				&third_claim->n_generic);
 	assert_string_equal(third_claim->generic[1]->value, "two");
-	assert_int_equal(generic_parse_and_add(node_resources, "gpu=one", NULL), SW_EINVAL);
-	assert_int_equal(generic_parse_and_add(node_resources, "gpu=4", NULL), SW_EINVAL);
-	assert_int_equal(generic_parse_and_add(node_resources, "=4", NULL), SW_EINVAL);
-	assert_int_equal(generic_parse_and_add(node_resources, "gpu", NULL), SW_EINVAL);
+	assert_int_equal(generic_resources_parse_and_add(node_resources, "gpu=one", NULL),
+			 SW_EINVAL);
+	assert_int_equal(generic_resources_parse_and_add(node_resources, "gpu=4", NULL), SW_EINVAL);
+	assert_int_equal(generic_resources_parse_and_add(node_resources, "=4", NULL), SW_EINVAL);
+	assert_int_equal(generic_resources_parse_and_add(node_resources, "gpu", NULL), SW_EINVAL);
 	msg_free(&node_resources->base);
 	msg_free(&request->base);
 	msg_free(&first_claim->base);

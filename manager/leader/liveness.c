@@ -1,0 +1,235 @@
+#include "manager/leader/liveness.h"
+
+#include "base/mem.h"
+#include "base/omap.h"
+#include "proto/cluster.h"
+
+/*
+ * What the leader has heard from one node. "Listening time" is a clock that stops while the leader
+ * is paused and can't receive heartbeats.
+ */
+struct contact {
+	/* when the node was last heard from, in listening time */
+	uint64_t last_heard_ms;
+	/* when its host last refused a connection, in listening time; a heartbeat resets it to 0 */
+	uint64_t refused_at_ms;
+	/*
+	 * Whether this leader has heard from the node. If not, last_heard_ms is the time at which
+	 * this manager became the leader.
+	 */
+	bool was_heard;
+};
+
+struct liveness {
+	const struct store *store;
+	struct omap contacts;  /* (node, 0) -> struct contact */
+	uint64_t mono_ms;      /* the time given to the last liveness_set_time */
+	uint64_t heartbeat_ms; /* the heartbeat interval at that time */
+	/* until this listening time, nodes count as alive even if they have not been heard from */
+	uint64_t reconnect_deadline_ms;
+	uint64_t listening_ms; /* the listening time as of `mono_ms` */
+	/* when the latest node to reconnect reached this leader, in listening time */
+	uint64_t last_reconnect_ms;
+};
+
+struct liveness *liveness_new(const struct store *s)
+{
+	struct liveness *l = sw_new(struct liveness);
+
+	l->store = s;
+	return l;
+}
+
+void liveness_free(struct liveness *l)
+{
+	if (l == NULL)
+		return;
+	liveness_stop_tracking(l);
+	free(l);
+}
+
+/* ---- heartbeats ---- */
+
+static uint64_t listening_time_at(const struct liveness *l, uint64_t mono_ms)
+{
+	uint64_t gap_ms = mono_ms > l->mono_ms ? mono_ms - l->mono_ms : 0;
+
+	return l->listening_ms + (gap_ms < LIVENESS_MAX_GAP_MS ? gap_ms : LIVENESS_MAX_GAP_MS);
+}
+
+/*
+ * Restarts every node's grace period when the heartbeat interval is shortened, so that nodes still
+ * using the old interval don't count as late.
+ */
+static void restart_grace_periods(struct liveness *l)
+{
+	struct omap_iter it = omap_begin(&l->contacts);
+
+	for (struct contact *c; (c = omap_next(&it)) != NULL;)
+		c->last_heard_ms = l->listening_ms;
+}
+
+void liveness_set_time(struct liveness *l, uint64_t mono_ms)
+{
+	uint64_t interval_ms = cluster_heartbeat_ms(store_cluster(l->store));
+
+	l->listening_ms = listening_time_at(l, mono_ms);
+	l->mono_ms = mono_ms;
+	if (interval_ms < l->heartbeat_ms)
+		restart_grace_periods(l);
+	l->heartbeat_ms = interval_ms;
+}
+
+static struct contact *reset_contact(struct liveness *l, uint64_t node_id)
+{
+	struct contact *c = omap_get(&l->contacts, omap_id(node_id));
+
+	if (c == NULL) {
+		c = sw_new(struct contact);
+		omap_set(&l->contacts, omap_id(node_id), c);
+	}
+	c->last_heard_ms = l->listening_ms;
+	c->refused_at_ms = 0;
+	return c;
+}
+
+static bool is_ready(const struct liveness *l, uint64_t node_id)
+{
+	const Pb__Node *n = store_node(l->store, node_id);
+
+	return n != NULL && n->state == PB__NODE_STATE__NODE_READY;
+}
+
+void liveness_start_tracking(struct liveness *l, uint64_t mono_ms)
+{
+	struct store_iter it = {0};
+
+	liveness_stop_tracking(l);
+	liveness_set_time(l, mono_ms);
+	l->reconnect_deadline_ms = 0;
+	for (const struct store_object *object;
+	     (object = store_next(l->store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (is_ready(l, object->id))
+			reset_contact(l, object->id);
+}
+
+void liveness_allow_reconnect_time(struct liveness *l)
+{
+	l->reconnect_deadline_ms = l->listening_ms + LIVENESS_RECONNECT_MS;
+}
+
+void liveness_stop_tracking(struct liveness *l)
+{
+	struct omap_iter it = omap_begin(&l->contacts);
+
+	for (void *contact; (contact = omap_next(&it)) != NULL;)
+		free(contact);
+	omap_fini(&l->contacts);
+}
+
+void liveness_record_heartbeat(struct liveness *l, uint64_t node_id)
+{
+	struct contact *c = reset_contact(l, node_id);
+
+	if (!c->was_heard)
+		l->last_reconnect_ms = l->listening_ms;
+	c->was_heard = true;
+}
+
+void liveness_record_refusal(struct liveness *l, uint64_t node_id)
+{
+	struct contact *c = omap_get(&l->contacts, omap_id(node_id));
+
+	if (c != NULL)
+		c->refused_at_ms = l->listening_ms;
+}
+
+bool liveness_is_host_refusing(const struct liveness *l, uint64_t node_id)
+{
+	const struct contact *c = omap_get(&l->contacts, omap_id(node_id));
+
+	return c != NULL && c->refused_at_ms != 0;
+}
+
+void liveness_forget_node(struct liveness *l, uint64_t node_id)
+{
+	free(omap_remove(&l->contacts, omap_id(node_id)));
+}
+
+/* ---- deadlines ---- */
+
+static uint64_t grace_ms(const struct liveness *l)
+{
+	return LIVENESS_GRACE_HEARTBEATS * l->heartbeat_ms;
+}
+
+/*
+ * Returns the listening time until which a host that refuses connections is assumed to be up, or 0
+ * if the host has not refused a connection.
+ */
+static uint64_t refusal_deadline(const struct liveness *l, const struct contact *c)
+{
+	uint64_t restart_deadline = c->last_heard_ms + LIVENESS_RESTART_MS;
+	uint64_t grace_end = c->refused_at_ms + grace_ms(l);
+
+	return c->refused_at_ms == 0          ? 0
+	       : grace_end < restart_deadline ? grace_end
+					      : restart_deadline;
+}
+
+/*
+ * The deadline of the node's next heartbeat, in listening time. A node that this leader has not
+ * heard from yet gets up to LIVENESS_NEW_LEADER_WAIT_MS as long as other nodes are still
+ * reconnecting.
+ */
+static uint64_t heartbeat_deadline(const struct liveness *l, const struct contact *c)
+{
+	uint64_t grace = grace_ms(l), deadline = c->last_heard_ms + grace;
+	uint64_t straggler_deadline = l->last_reconnect_ms + grace / 2;
+
+	if (refusal_deadline(l, c) > deadline)
+		return refusal_deadline(l, c);
+	if (!c->was_heard && l->reconnect_deadline_ms > deadline)
+		deadline = l->reconnect_deadline_ms;
+	if (c->was_heard || straggler_deadline <= deadline)
+		return deadline;
+	return straggler_deadline < c->last_heard_ms + LIVENESS_NEW_LEADER_WAIT_MS
+		       ? straggler_deadline
+		       : c->last_heard_ms + LIVENESS_NEW_LEADER_WAIT_MS;
+}
+
+bool liveness_is_node_alive(const struct liveness *l, uint64_t node_id)
+{
+	const struct contact *c = omap_get(&l->contacts, omap_id(node_id));
+
+	return c != NULL && l->listening_ms < heartbeat_deadline(l, c);
+}
+
+size_t liveness_late_nodes(const struct liveness *l, uint64_t *ret, size_t max)
+{
+	struct omap_iter it = omap_begin(&l->contacts);
+	size_t n = 0;
+
+	for (const struct contact *c; n < max && (c = omap_next(&it)) != NULL;)
+		if (l->listening_ms >= c->last_heard_ms + grace_ms(l) / 2 &&
+		    is_ready(l, it.key.first))
+			ret[n++] = it.key.first;
+	return n;
+}
+
+uint64_t liveness_ms_until_due(const struct liveness *l, uint64_t mono_ms)
+{
+	struct omap_iter it = omap_begin(&l->contacts);
+	uint64_t now_ms = listening_time_at(l, mono_ms), soonest_ms = LIVENESS_MAX_GAP_MS;
+
+	if (omap_count(&l->contacts) == 0)
+		return UINT64_MAX;
+	for (const struct contact *c; (c = omap_next(&it)) != NULL;) {
+		uint64_t deadline = heartbeat_deadline(l, c);
+		uint64_t remaining_ms = deadline > now_ms ? deadline - now_ms : 0;
+
+		if (is_ready(l, it.key.first) && remaining_ms < soonest_ms)
+			soonest_ms = remaining_ms;
+	}
+	return soonest_ms;
+}

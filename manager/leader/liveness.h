@@ -1,0 +1,67 @@
+/**
+ * Tracks which nodes are alive. A node is alive if it has been heard from within the grace period.
+ *
+ * The grace period is measured in "listening time", a clock that stops while the leader's process
+ * or host is paused and can't receive heartbeats. After a change of leader, nodes can reconnect
+ * only as fast as the managers accept them, so the missing nodes get more time as long as other
+ * nodes are still reconnecting.
+ *
+ * If a host refuses connections to its agent's port, the host is up and its containers are still
+ * running; only the agent is gone, because it is being upgraded or was killed. The agent gets
+ * LIVENESS_RESTART_MS to restart, as long as the host keeps refusing connections.
+ *
+ * This module does no I/O.
+ */
+#pragma once
+
+#include "manager/store/store.h"
+
+struct liveness;
+
+enum {
+	LIVENESS_GRACE_HEARTBEATS = 4, /* heartbeats that a node may miss */
+	LIVENESS_MAX_GAP_MS =
+		500, /* a longer gap between liveness_set_time calls counts as a pause */
+	/* how long a new leader waits for nodes while others are still reconnecting */
+	LIVENESS_NEW_LEADER_WAIT_MS = 60000,
+	LIVENESS_RESTART_MS = 60000, /* enough for a package upgrade or a slow start */
+	/* how long agents may need to reconnect: they back off, and may try dead managers first */
+	LIVENESS_RECONNECT_MS = 30000,
+};
+
+struct liveness *liveness_new(const struct store *s);
+void liveness_free(struct liveness *l);
+
+/**
+ * Call this when this manager becomes the leader. Every ready node counts as alive, even though it
+ * has not been heard from yet.
+ */
+void liveness_start_tracking(struct liveness *l, uint64_t mono_ms);
+/**
+ * Gives agents LIVENESS_RECONNECT_MS to reconnect. Call this after liveness_start_tracking if there
+ * has been no leader for some time.
+ */
+void liveness_allow_reconnect_time(struct liveness *l);
+/** Forgets all nodes. */
+void liveness_stop_tracking(struct liveness *l);
+/** Sets the current time; call at least every LIVENESS_MAX_GAP_MS. */
+void liveness_set_time(struct liveness *l, uint64_t mono_ms);
+void liveness_record_heartbeat(struct liveness *l, uint64_t node_id);
+/**
+ * Fills `ret` with the IDs of the ready nodes that have been silent for half the grace period, and
+ * returns their number.
+ */
+size_t liveness_late_nodes(const struct liveness *l, uint64_t *ret, size_t max);
+/** Records that the node's host refused a connection to its agent. */
+void liveness_record_refusal(struct liveness *l, uint64_t node_id);
+/** Whether a refusal has been recorded since the node's last heartbeat. */
+bool liveness_is_host_refusing(const struct liveness *l, uint64_t node_id);
+void liveness_forget_node(struct liveness *l, uint64_t node_id);
+
+/** Whether the node was alive at the last liveness_set_time. */
+bool liveness_is_node_alive(const struct liveness *l, uint64_t node_id);
+/**
+ * Returns the time from `mono_ms` until the next call to liveness_set_time is due, which is no
+ * later than the end of any ready node's grace period. Returns UINT64_MAX if there are no nodes.
+ */
+uint64_t liveness_ms_until_due(const struct liveness *l, uint64_t mono_ms);
