@@ -198,7 +198,7 @@ static void maybe_submit_order(struct net *n)
 	if (n->order_running || n->closing || !n->dirty)
 		return;
 	/*
-	 * Until the caller has declared what to keep (net_sandbox_keep, net_remove_leftovers), an
+	 * Until the caller has declared what to keep (net_sandbox_adopt, net_remove_leftovers), an
 	 * order would remove the ports that the agent published before it restarted.
 	 */
 	if (!n->leftovers_removed && n->n_queued_removals == 0 && omap_count(&n->networks) == 0 &&

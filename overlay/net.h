@@ -48,8 +48,8 @@ struct net_options {
 };
 
 /**
- * Adopts the namespaces that an earlier run left behind. Next, pass the sandboxes that are still
- * needed to net_sandbox_keep, and call net_remove_leftovers to remove the others.
+ * Finds the namespaces that an earlier run left behind. Next, pass the sandboxes that are still
+ * needed to net_sandbox_adopt, and call net_remove_leftovers to remove the others.
  */
 int net_open(uv_loop_t *loop, const struct net_options *options, struct net **ret,
 	     struct sw_error *err) SW_MUST_CHECK;
@@ -99,7 +99,7 @@ struct net_port {
 };
 
 /** The desired state of a sandbox. */
-struct net_sandbox {
+struct net_sandbox_spec {
 	uint64_t task_id;
 	const Pb__TaskNetwork *const *networks; /* the task's addresses; may be empty */
 	size_t n_networks;
@@ -117,7 +117,7 @@ struct net_sandbox {
  * once, on a later loop iteration, with the path of the namespace (valid during the call) or the
  * reason for a failure. Creation waits up to 30 s for the views of the sandbox's networks.
  */
-void net_sandbox_create(struct net *n, const struct net_sandbox *spec,
+void net_sandbox_create(struct net *n, const struct net_sandbox_spec *spec,
 			void (*on_created)(void *arg, const char *netns,
 					   const struct sw_error *err),
 			void *arg);
@@ -138,9 +138,9 @@ void net_sandbox_remove(struct net *n, uint64_t task_id);
  * must be the spec that the sandbox was created with. Returns the path of its namespace, valid
  * until the next call into this module, or NULL if no such sandbox exists.
  */
-const char *net_sandbox_keep(struct net *n, const struct net_sandbox *spec);
+const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *spec);
 /**
  * Removes whatever else the earlier run left behind. Call it once every sandbox that is still
- * needed has been passed to net_sandbox_keep.
+ * needed has been passed to net_sandbox_adopt.
  */
 void net_remove_leftovers(struct net *n);

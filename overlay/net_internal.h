@@ -30,7 +30,7 @@ struct network {
 };
 
 enum sandbox_state {
-	SANDBOX_LEFTOVER, /* left by an earlier run, and not passed to net_sandbox_keep yet */
+	SANDBOX_LEFTOVER, /* left by an earlier run, and not passed to net_sandbox_adopt yet */
 	SANDBOX_WAITING,  /* requested, but not part of an order yet */
 	SANDBOX_CREATING, /* part of the order in progress */
 	SANDBOX_READY

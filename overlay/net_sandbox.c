@@ -64,7 +64,7 @@ static void fail_creation(struct net *n, struct sandbox *sandbox, const struct s
 	sw_later_schedule(&n->deferred_work);
 }
 
-static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox *spec)
+static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox_spec *spec)
 {
 	sandbox->task_id = spec->task_id;
 	sandbox->has_egress = spec->has_egress;
@@ -119,7 +119,8 @@ static bool ports_conflict(const struct net_port *a, const struct net_port *b)
  * Checks for conflicts with the ports of other sandboxes. Those ports are published with NAT rules,
  * not sockets, so trying to bind a port would not reveal a conflict.
  */
-static int check_port_conflicts(struct net *n, const struct net_sandbox *spec, struct sw_error *err)
+static int check_port_conflicts(struct net *n, const struct net_sandbox_spec *spec,
+				struct sw_error *err)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 	struct sandbox *sandbox;
@@ -140,7 +141,7 @@ static int check_port_conflicts(struct net *n, const struct net_sandbox *spec, s
 	return 0;
 }
 
-void net_sandbox_create(struct net *n, const struct net_sandbox *spec,
+void net_sandbox_create(struct net *n, const struct net_sandbox_spec *spec,
 			void (*on_created)(void *arg, const char *netns,
 					   const struct sw_error *err),
 			void *arg)
@@ -249,7 +250,7 @@ void net_sandbox_remove(struct net *n, uint64_t task_id)
 	net_schedule_order(n);
 }
 
-const char *net_sandbox_keep(struct net *n, const struct net_sandbox *spec)
+const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *spec)
 {
 	struct sandbox *sandbox = sandbox_get(n, spec->task_id);
 

@@ -127,7 +127,7 @@ static void read_port_owners(const struct host_query *query, struct host_facts *
 	unsigned vxlan_port =
 		query->request->vxlan_port != 0 ? query->request->vxlan_port : VXLAN_PORT;
 
-	facts->has_listen_addr = listen != NULL;
+	facts->user_chose_manager_port = listen != NULL;
 	read_port_owner(&facts->ports[HOST_PORT_MANAGER],
 			host_address_port(listen != NULL ? listen : "", MANAGER_PORT), false,
 			"the kernel");

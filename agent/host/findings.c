@@ -103,7 +103,7 @@ static void check_listen_ports(const struct host_facts *facts, const struct chec
 	const struct host_port_status *ports = facts->ports;
 	const char *program;
 
-	if ((program = ports[HOST_PORT_MANAGER].used_by) != NULL && facts->has_listen_addr)
+	if ((program = ports[HOST_PORT_MANAGER].used_by) != NULL && facts->user_chose_manager_port)
 		REFUSE("%u/tcp is in use by %s; choose another port with --listen-addr "
 		       "0.0.0.0:PORT",
 		       ports[HOST_PORT_MANAGER].number, program);

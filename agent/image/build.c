@@ -392,7 +392,7 @@ static void build_on_sandbox_created(void *arg, const char *netns, const struct 
 /* Completes `r` once the sandbox exists. All steps of a build share one sandbox. */
 static void ensure_sandbox(struct build_call *call, struct loop_request *r)
 {
-	struct net_sandbox sandbox = {.has_egress = true};
+	struct net_sandbox_spec sandbox = {.has_egress = true};
 
 	if (call->netns != NULL) {
 		complete_request(r);

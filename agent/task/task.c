@@ -295,7 +295,7 @@ static void task_on_networks_joined(void *arg, const char *netns, const struct s
 	task_advance(t);
 }
 
-bool task_fill_sandbox(struct task *t, struct net_sandbox *ret)
+bool task_fill_sandbox(struct task *t, struct net_sandbox_spec *ret)
 {
 	const Pb__Revision *revision = t->revision;
 	struct net_port *ports = sw_new_n(struct net_port, revision->n_ports);
@@ -304,7 +304,7 @@ bool task_fill_sandbox(struct task *t, struct net_sandbox *ret)
 		free(ports);
 		return false;
 	}
-	*ret = (struct net_sandbox){
+	*ret = (struct net_sandbox_spec){
 		.task_id = t->id,
 		.networks = (const Pb__TaskNetwork *const *)t->assignment->task->networks,
 		.n_networks = t->assignment->task->n_networks,
@@ -333,7 +333,7 @@ bool task_fill_sandbox(struct task *t, struct net_sandbox *ret)
 
 static void begin_joining_networks(struct task *t)
 {
-	struct net_sandbox sandbox;
+	struct net_sandbox_spec sandbox;
 
 	/*
 	 * A task that has run before keeps its recorded egress setting, because after a reboot the

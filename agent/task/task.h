@@ -102,7 +102,7 @@ void task_report_health(struct task *t, const char *probe_output);
  * Fills in the description of the task's sandbox (its own network namespace). Returns false if the
  * task uses the host's network or has no network. The caller frees ret->ports.
  */
-bool task_fill_sandbox(struct task *t, struct net_sandbox *ret);
+bool task_fill_sandbox(struct task *t, struct net_sandbox_spec *ret);
 /** Whether the task has its own network namespace, on the cluster's networks. */
 static inline bool task_has_sandbox(const struct task *t)
 {

@@ -228,7 +228,7 @@ static void take_over_record(void *arg, Pb__TaskRecord *owned_record)
 {
 	struct tasks *tasks = arg;
 	struct task *t = task_new(tasks, &tasks->env, owned_record->assignment->task->id);
-	struct net_sandbox sandbox;
+	struct net_sandbox_spec sandbox;
 
 	t->assignment = owned_record->assignment;
 	t->revision = owned_record->revision;
@@ -242,7 +242,7 @@ static void take_over_record(void *arg, Pb__TaskRecord *owned_record)
 	omap_set(&tasks->tasks, omap_id(t->id), t);
 	if (t->step >= STEP_CREATED && t->step <= STEP_STOPPING && *tasks->env.net != NULL &&
 	    task_fill_sandbox(t, &sandbox)) {
-		const char *netns = net_sandbox_keep(*tasks->env.net, &sandbox);
+		const char *netns = net_sandbox_adopt(*tasks->env.net, &sandbox);
 
 		t->holds_sandbox = netns != NULL;
 		t->netns = netns != NULL ? sw_strdup(netns) : NULL;

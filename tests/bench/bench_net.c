@@ -55,10 +55,10 @@ static void request_sandbox(void)
 {
 	Pb__TaskNetwork network = PB__TASK_NETWORK__INIT;
 	const Pb__TaskNetwork *networks[] = {&network};
-	const struct net_sandbox s = {.task_id = ++n_requested,
-				      .has_egress = true,
-				      .networks = networks,
-				      .n_networks = sandboxes_share_network};
+	const struct net_sandbox_spec s = {.task_id = ++n_requested,
+					   .has_egress = true,
+					   .networks = networks,
+					   .n_networks = sandboxes_share_network};
 
 	network.network_id = NETWORK_ID;
 	network.address = SUBNET + 10 + n_requested;

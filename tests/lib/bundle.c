@@ -118,7 +118,7 @@ static void put_record(const struct rt_spec *spec, struct sw_buf *out)
 
 static void put_sandbox(struct task *t, struct sw_buf *out)
 {
-	struct net_sandbox s;
+	struct net_sandbox_spec s;
 
 	if (!task_fill_sandbox(t, &s))
 		return;

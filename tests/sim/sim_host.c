@@ -153,7 +153,7 @@ static void sandbox_on_due(void *arg, bool is_due)
 	p->sandbox_done(p->ctx, "/ns", NULL);
 }
 
-void net_sandbox_create(struct net *n, const struct net_sandbox *s,
+void net_sandbox_create(struct net *n, const struct net_sandbox_spec *s,
 			void (*done)(void *arg, const char *netns, const struct sw_error *err),
 			void *arg)
 {
@@ -185,7 +185,7 @@ void net_sandbox_remove(struct net *n, uint64_t task_id)
 	drop_sandbox((struct host *)n, task_id);
 }
 
-const char *net_sandbox_keep(struct net *n, const struct net_sandbox *s)
+const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *s)
 {
 	struct host *h = (struct host *)n;
 

@@ -128,7 +128,8 @@ static inline void gate_world_fini(struct gate_world *g)
  * Appends to `text` the commands that bring the gate to the desired state, and marks that state as
  * applied. `rotation` is the starting offset for round-robin balancing.
  */
-static inline void gate_append_changes(struct gate_world *g, uint64_t rotation, struct sw_buf *text)
+static inline void gate_world_apply_and_append(struct gate_world *g, uint64_t rotation,
+					       struct sw_buf *text)
 {
 	gate_refresh(g->gate, g->ingress.view, SELF, rotation);
 	gate_append_commands(g->gate, g->applied_generation, text);
@@ -137,24 +138,24 @@ static inline void gate_append_changes(struct gate_world *g, uint64_t rotation, 
 }
 
 /** Sets up and applies a state in which WEB owns the published port and has two local tasks. */
-static inline void gate_setup_with_web(struct gate_world *g, struct sw_buf *text)
+static inline void gate_world_setup_with_web(struct gate_world *g, struct sw_buf *text)
 {
 	*text = (struct sw_buf)SW_BUF_INIT(TEXT_MAX);
 	gate_world_init(g);
 	put_tcp_port_owner(&g->ingress, WEB);
 	put_task(&g->ingress, WEB, 1, 0, false);
 	put_task(&g->ingress, WEB, 2, 0, false);
-	gate_append_changes(g, 0, text);
+	gate_world_apply_and_append(g, 0, text);
 }
 
-/** Like gate_append_changes, but replaces the contents of `text`. */
-static inline void gate_apply_changes(struct gate_world *g, struct sw_buf *text)
+/** Like gate_world_apply_and_append, but replaces the contents of `text`. */
+static inline void gate_world_apply(struct gate_world *g, struct sw_buf *text)
 {
 	sw_buf_reset(text);
-	gate_append_changes(g, 0, text);
+	gate_world_apply_and_append(g, 0, text);
 }
 
-static inline void gate_teardown(struct gate_world *g, struct sw_buf *text)
+static inline void gate_world_teardown(struct gate_world *g, struct sw_buf *text)
 {
 	sw_buf_fini(text);
 	gate_world_fini(g);

@@ -162,7 +162,7 @@ bool img_pull_progress(const struct img_puller *p, const void *ctx, unsigned *re
 	return ctx == pull_ctx && script_injected_error("progress", &(struct sw_error){0}) == 0;
 }
 
-void net_sandbox_create(struct net *n, const struct net_sandbox *s,
+void net_sandbox_create(struct net *n, const struct net_sandbox_spec *s,
 			void (*done)(void *arg, const char *netns, const struct sw_error *err),
 			void *arg)
 {

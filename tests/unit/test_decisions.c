@@ -269,7 +269,7 @@ static void write_service(char *args, bool is_update)
 	if (s->spec == NULL) {
 		msg_text_edit(s, "spec { replicas: 1 task { container { } } }");
 		msg_set_str(&s->spec->name, name);
-		/* IDs are written in base 36, so this appends "1" to the service's name. */
+		/* IDs are written in base 36, so the first revision of "web" gets the ID "web1". */
 		s->revision_id = s->id * 36 + 1;
 	} else if (is_update) {
 		msg_text_edit(s, "-prev_spec -update update { state: UPDATE_RUNNING }");
@@ -838,7 +838,7 @@ static const struct transcript_command commands[] = {
 	{"attach", do_attach},             /* NODE: its agent opens a session */
 	{"send", do_send},                 /* [quietly]: shows the messages to attached agents */
 	{"repeat", do_repeat}, /* N COMMAND: runs it N times, with % replaced by 1 to N */
-	/* refuses each pass as too large, until the leader changes only one object per pass */
+	/* refuses passes as too large until each pass is limited to one object */
 	{"limit-rows", do_limit_rows},
 	{"pass", do_pass},            /* shows a single pass */
 	{"count", do_count},          /* KIND: shows how many such objects exist */

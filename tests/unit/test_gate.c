@@ -5,11 +5,11 @@
  * not touch rules that have not changed.
  *
  * The fixture is in gate_world.h. A test changes g.ingress, which is this node's view of the
- * ingress network, and then inspects the commands that gate_apply_changes produces. WEB and OTHER
- * are service IDs. Each node has a number, which the rules use to mark connections; SELF is both
- * this node's ID and its number. gate_setup_with_web starts with WEB publishing TCP port 8080, with
- * two local tasks. The last arguments of put_task are the task's ID, its address, and whether it is
- * draining.
+ * ingress network, and then inspects the commands that gate_world_apply produces. WEB and OTHER are
+ * service IDs. Each node has a number, which the rules use to mark connections; SELF is both this
+ * node's ID and its number. gate_world_setup_with_web starts with WEB publishing TCP port 8080,
+ * with two local tasks. The last arguments of put_task are the task's ID, its address, and whether
+ * it is draining.
  */
 #include "tests/unit/gate_world.h"
 
@@ -27,14 +27,14 @@ static void each_map_lookup_is_followed_by_a_fallback_rule(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	assert_true(contains(&text, "c_tcp_8080 ct mark set numgen inc mod 2 map { "));
 	assert_true(contains(&text, "c_tcp_8080 ct mark 0 ct mark set 0x40000000\n"));
 	assert_true(contains(&text,
 			     "dnat ip to numgen inc mod 2 map { 0 : 172.18.0.2, 1 : 172.18.0.3 }"));
 	assert_true(
 		contains(&text, "meta nfproto ipv4 meta l4proto tcp dnat ip to 172.18.0.3:80\n"));
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 /* Without brackets, nft reads the port as the last group of the address. */
@@ -44,9 +44,9 @@ static void an_ipv6_target_is_written_in_brackets(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	assert_true(contains(&text, "dnat ip6 to [fd6e:86b3:4c05::ac12:3]:80\n"));
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 /* Adds a task of WEB on node SELF + 1. */
@@ -84,11 +84,11 @@ static void a_node_that_is_down_gets_no_connections(void **state)
 	for (int round = 0; round < 3; round++) {
 		peer.down = round == 1;
 		feed_peer(&g.ingress, &peer);
-		gate_apply_changes(&g, &text);
+		gate_world_apply(&g, &text);
 		assert_true(contains(&text, "c_tcp_8080 ct mark"));
 		assert_int_equal(contains(&text, " : 0x8,"), !peer.down);
 	}
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 /*
@@ -110,9 +110,9 @@ static void nodes_start_their_round_robin_at_different_tasks(void **state)
 		put_task(&g.ingress, WEB, 1, 0, false);
 		put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
 		put_remote_task(&g.ingress, 2);
-		gate_append_changes(&g, i, &text);
+		gate_world_apply_and_append(&g, i, &text);
 		assert_true(contains(&text, expected_maps[i]));
-		gate_teardown(&g, &text);
+		gate_world_teardown(&g, &text);
 	}
 }
 
@@ -182,9 +182,9 @@ static void the_rules_are_as_expected(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	assert_int_equal(strncmp(text.data, tables, strlen(tables)), 0);
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 static void changed_tasks_do_not_touch_shared_maps(void **state)
@@ -193,13 +193,13 @@ static void changed_tasks_do_not_touch_shared_maps(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	put_task(&g.ingress, WEB, 2, 0, true);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_true(contains(&text, "flush chain inet gate c_tcp_8080\n"));
 	assert_false(contains(&text, "element"));
 	assert_false(contains(&text, "delete"));
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 /*
@@ -213,7 +213,7 @@ static void the_local_state_of_a_task_overrides_the_view(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	put_task(&g.ingress, WEB, 1, 0, true);
 	put_task(&g.ingress, WEB, 2, 0, true);
 	starting_task.task_id = 3;
@@ -221,22 +221,22 @@ static void the_local_state_of_a_task_overrides_the_view(void **state)
 	starting_task.node_id = SELF;
 	feed_endpoint(&g.ingress, &starting_task);
 	gate_set_accepting(g.gate, 1, false);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_true(contains(&text, "dnat ip to 172.18.0.3:80"));
 	assert_false(contains(&text, "172.18.0.2"));
 
 	gate_set_accepting(g.gate, 2, false);
 	feed_endpoint(&g.ingress, &starting_task);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_true(contains(&text, "dnat ip to 172.18.0.4:80"));
 
 	starting_task.task_id = 4;
 	feed_endpoint(&g.ingress, &starting_task);
 	gate_set_accepting(g.gate, 4, true);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_true(contains(&text, "dnat ip to 172.18.0.5:80"));
 	assert_false(contains(&text, "172.18.0.4"));
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 static void removing_a_port_removes_its_chains(void **state)
@@ -245,21 +245,21 @@ static void removing_a_port_removes_its_chains(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	put_service(&g.ingress, WEB + 2, 0, PUBLISHED_PORT + 1);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_true(contains(&text, "add element inet gate svc { tcp . 8081 : jump c_tcp_8081 }"));
 	assert_false(contains(&text, "8080"));
 	feed_service_removal(&g.ingress, WEB + 2);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_true(contains(&text, "delete element inet gate svc { tcp . 8081 }"));
 	assert_true(contains(&text, "delete chain inet gate l_tcp_8081"));
 	assert_false(contains(&text, "8080"));
 	/* Deleting the chains again would make the next change fail. */
 	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_false(contains(&text, "delete"));
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 static void a_port_that_moves_to_another_service_keeps_its_chains(void **state)
@@ -268,12 +268,12 @@ static void a_port_that_moves_to_another_service_keeps_its_chains(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	put_tcp_port_owner(&g.ingress, OTHER);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_true(contains(&text, "flush chain inet gate c_tcp_8080\n"));
 	assert_false(contains(&text, "delete"));
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 static void nodes_are_added_and_removed_as_map_elements(void **state)
@@ -282,16 +282,16 @@ static void nodes_are_added_and_removed_as_map_elements(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_true(contains(&text, "add element netdev gate nodes { 0x8 : "));
 	assert_false(contains(&text, "delete"));
 	feed_node_removal(&g.ingress, SELF + 1);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_true(contains(&text, "delete element netdev gate nodes { 0x8 : "));
 	assert_false(contains(&text, "table"));
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 static void a_new_node_number_rebuilds_the_gate(void **state)
@@ -300,12 +300,12 @@ static void a_new_node_number_rebuilds_the_gate(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	put_node(&g.ingress, SELF + 50, NODE_ADDRESS);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_true(contains(&text, "delete table inet gate\n"));
 	assert_true(contains(&text, "identity { 198.18.0.57 }"));
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 /**
@@ -323,17 +323,17 @@ static void an_old_node_with_our_address_is_ignored(void **state)
 		struct sw_buf text;
 		size_t n_peers;
 
-		gate_setup_with_web(&g, &text);
+		gate_world_setup_with_web(&g, &text);
 		old_node.node_id = ids[i];
 		old_node.number = SELF + 50;
 		old_node.address = NODE_ADDRESS;
 		old_node.down = true;
 		feed_peer(&g.ingress, &old_node);
-		gate_apply_changes(&g, &text);
+		gate_world_apply(&g, &text);
 		assert_int_equal(gate_node_number(g.gate), SELF);
 		gate_peers(g.gate, &n_peers);
 		assert_int_equal(n_peers, 0);
-		gate_teardown(&g, &text);
+		gate_world_teardown(&g, &text);
 	}
 }
 
@@ -350,20 +350,20 @@ static void existing_rules_are_taken_over_only_if_their_structure_matches(void *
 	size_t n;
 
 	(void)state;
-	gate_setup_with_web(&g, &fresh_rules);
+	gate_world_setup_with_web(&g, &fresh_rules);
 	gate_append_takeover_commands(g.gate, &takeover);
 	assert_int_equal(strncmp(takeover.data, "flush chain inet gate as_", 25), 0);
 	n = strcspn(takeover.data + 6, "\n"); /* 6 skips "flush " */
 	add_hash_chain = sw_asprintf("add %.*s\n", (int)n, takeover.data + 6);
 	assert_true(contains(&fresh_rules, add_hash_chain));
 	assert_false(contains(&takeover, "delete"));
-	gate_setup_with_web(&other, &text);
+	gate_world_setup_with_web(&other, &text);
 	put_node(&other.ingress, SELF + 50, NODE_ADDRESS);
-	gate_apply_changes(&other, &text);
+	gate_world_apply(&other, &text);
 	assert_false(contains(&text, add_hash_chain));
 	sw_buf_fini(&takeover);
-	gate_teardown(&other, &text);
-	gate_teardown(&g, &fresh_rules);
+	gate_world_teardown(&other, &text);
+	gate_world_teardown(&g, &fresh_rules);
 }
 
 /**
@@ -378,9 +378,9 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	put_task(&g.ingress, WEB, 1, 0, true);
 	gate_refresh(g.gate, g.ingress.view, SELF, 0);
 	gate_collect_stale_flows(g.gate, g.applied_generation, &flows, &n, &cap);
@@ -394,7 +394,7 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 	gate_collect_stale_flows(g.gate, 0, &flows, &n, &cap);
 	assert_int_equal(n, 0);
 	free(flows);
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 /*
@@ -426,7 +426,7 @@ static void tcp_connections_last_until_their_task_is_gone(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	put_task(&g.ingress, WEB, 1, 0, true);
 	put_task(&g.ingress, WEB, 2, 0, true);
 	expect_stale_flows(&g, "");
@@ -436,7 +436,7 @@ static void tcp_connections_last_until_their_task_is_gone(void **state)
 	expect_stale_flows(&g, "");
 	feed_service_removal(&g.ingress, WEB);
 	expect_stale_flows(&g, "2/0/0/all 1/0/0/all ");
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 static void udp_connections_end_when_their_task_drains(void **state)
@@ -445,14 +445,14 @@ static void udp_connections_end_when_their_task_drains(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	expect_stale_flows(&g, "");
 	put_task(&g.ingress, WEB, 1, 0, true);
 	expect_stale_flows(&g, "1/0/0/udp ");
 	put_task(&g.ingress, WEB, 2, 0, true);
 	expect_stale_flows(&g, "0/40000000/8080/udp ");
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 static void connections_to_and_from_a_lost_node_are_ended_once(void **state)
@@ -462,7 +462,7 @@ static void connections_to_and_from_a_lost_node_are_ended_once(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	peer.node_id = peer.number = SELF + 1;
 	peer.address = NODE_ADDRESS + 1;
 	put_node(&g.ingress, SELF + 2, NODE_ADDRESS + 2);
@@ -474,7 +474,7 @@ static void connections_to_and_from_a_lost_node_are_ended_once(void **state)
 	}
 	feed_node_removal(&g.ingress, SELF + 2);
 	expect_stale_flows(&g, "0/9/0/all 0/80000009/0/all ");
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 static void a_removal_is_remembered_until_it_has_been_applied(void **state)
@@ -484,7 +484,7 @@ static void a_removal_is_remembered_until_it_has_been_applied(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	feed_service_removal(&g.ingress, WEB);
 	gate_refresh(g.gate, g.ingress.view, SELF, 0);
 	gate_trim_history(g.gate, g.applied_generation);
@@ -495,7 +495,7 @@ static void a_removal_is_remembered_until_it_has_been_applied(void **state)
 	sw_buf_reset(&takeover);
 	gate_append_takeover_commands(g.gate, &takeover);
 	assert_false(contains(&takeover, "8080"));
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 static void each_protocol_of_a_port_is_removed_separately(void **state)
@@ -504,15 +504,15 @@ static void each_protocol_of_a_port_is_removed_separately(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	gate_refresh(g.gate, g.ingress.view, SELF, 0);
 	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__SCTP, WEB);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_true(contains(&text, "delete chain inet gate l_tcp_8080"));
 	assert_true(contains(&text, "delete chain inet gate l_udp_8080"));
 	assert_false(contains(&text, "delete chain inet gate l_sctp_8080"));
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 /* The layout is the set of ports and nodes. The layout generation records when it last changed. */
@@ -523,24 +523,24 @@ static void only_ports_and_nodes_affect_the_layout_generation(void **state)
 	uint64_t generation_before;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	generation_before = gate_generation(g.gate);
 	assert_int_equal(gate_layout_generation(g.gate), generation_before);
 	put_task(&g.ingress, WEB, 1, 0, false);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_int_equal(gate_generation(g.gate), generation_before);
 	put_task(&g.ingress, WEB, 3, 0, false);
 	put_service(&g.ingress, OTHER, 0, 0); /* unchanged */
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_int_equal(gate_generation(g.gate), generation_before + 1);
 	assert_int_equal(gate_layout_generation(g.gate), generation_before);
 	assert_false(contains(&text, "nodes"));
 	feed_node_removal(&g.ingress, SELF + 1);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_int_equal(gate_layout_generation(g.gate), generation_before + 2);
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 static void a_task_gets_connections_only_once_its_node_is_known(void **state)
@@ -549,24 +549,24 @@ static void a_task_gets_connections_only_once_its_node_is_known(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	put_remote_task(&g.ingress, 3);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_string_equal(sw_buf_str(&text), "");
 	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_true(contains(&text, "mod 3 map { 0 : 0x8, "));
 	assert_false(contains(&text, "172.18.0.4"));
 	/* Draining tasks serve connections that other nodes still send here. */
 	put_task(&g.ingress, WEB, 1, 0, true);
 	put_task(&g.ingress, WEB, 2, 0, true);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_true(contains(&text, "map { 0 : 172.18.0.2, 1 : 172.18.0.3 }"));
 	put_task(&g.ingress, WEB, 1, 0, false);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_true(contains(&text, "dnat ip to 172.18.0.2:80"));
 	assert_false(contains(&text, "172.18.0.3"));
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 static uint32_t descending_address(void *arg, uint64_t task_id)
@@ -589,7 +589,7 @@ static void task_addresses_need_not_be_in_ascending_order(void **state)
 		put_task(&g.ingress, WEB, id, 0, false);
 		expect_stale_flows(&g, "");
 	}
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 static void a_snapshot_replaces_all_services(void **state)
@@ -599,14 +599,14 @@ static void a_snapshot_replaces_all_services(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	snapshot.snapshot = true;
 	feed_view(&g.ingress, &snapshot);
 	put_node(&g.ingress, SELF, NODE_ADDRESS);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_true(contains(&text, "delete chain inet gate l_tcp_8080"));
 	assert_false(g.ingress.view->all_changed);
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 static void a_node_without_a_number_has_no_rules_or_ports(void **state)
@@ -616,14 +616,14 @@ static void a_node_without_a_number_has_no_rules_or_ports(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	put_node(&g.ingress, 0, NODE_ADDRESS);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	gate_append_takeover_commands(g.gate, &text);
 	assert_string_equal(sw_buf_str(&text), "");
 	assert_int_equal(gate_ports(g.gate, true, &ports), 0);
 	free(ports);
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 static void ports_are_sorted_by_number_and_protocol(void **state)
@@ -633,18 +633,18 @@ static void ports_are_sorted_by_number_and_protocol(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	put_service(&g.ingress, OTHER, 0, PUBLISHED_PORT);
 	put_service(&g.ingress, OTHER + 1, 0, PUBLISHED_PORT - 1);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_int_equal(gate_ports(g.gate, true, &ports), 3);
 	assert_int_equal(ports[0].published, PUBLISHED_PORT - 1);
 	assert_int_equal(ports[1].protocol, PB__PROTOCOL__TCP);
 	assert_int_equal(ports[2].protocol, PB__PROTOCOL__UDP);
 	assert_false(gate_service_is_open(g.gate, OTHER + 2));
 	free(ports);
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 /** Even if every update fails, the gate's list of stale connections does not keep growing. */
@@ -656,7 +656,7 @@ static void stale_connections_are_recorded_once(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	for (unsigned i = 0; i < 1000; i++) {
 		uint64_t generation_before = gate_generation(g.gate);
 
@@ -677,7 +677,7 @@ static void stale_connections_are_recorded_once(void **state)
 	sw_buf_reset(&text);
 	gate_append_commands(g.gate, g.applied_generation, &text);
 	assert_true(text.len < 4096);
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 static size_t count_ports(const struct gate *g, bool include_closed)
@@ -702,21 +702,21 @@ static void a_port_is_claimed_only_while_a_task_can_serve_it(void **state)
 	(void)state;
 	gate_world_init(&g);
 	put_tcp_port_owner(&g.ingress, WEB);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 0);
 	assert_int_equal(count_ports(g.gate, true), 1);
 	layout_generation = gate_layout_generation(g.gate);
 	put_task(&g.ingress, WEB, 1, 0, false);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 1);
 	assert_true(gate_service_is_open(g.gate, WEB));
 	/* Claiming the port changes the layout, which the agent saves for its next run. */
 	assert_true(gate_layout_generation(g.gate) > layout_generation);
 	put_task(&g.ingress, WEB, 1, 0, true);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 0);
 	assert_false(gate_service_is_open(g.gate, WEB));
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 int main(void)

@@ -25,12 +25,12 @@ static void load_old_rules(struct rules_world *w)
 
 	rules_enter_namespace(w);
 	run_shell("ip link add vx up type bridge");
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	rules_load(w, &text);
 	put_service(&g.ingress, WEB + 2, 0, PUBLISHED_PORT + 1);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	rules_load(w, &text);
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 }
 
 static void a_takeover_drops_a_port_that_was_removed_meanwhile(void **state)
@@ -42,19 +42,19 @@ static void a_takeover_drops_a_port_that_was_removed_meanwhile(void **state)
 
 	(void)state;
 	load_old_rules(&w);
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	gate_append_takeover_commands(g.gate, &takeover);
 	rules_load(&w, &takeover);
 	after_takeover = rules_dump(&w);
 	assert_non_null(strstr(after_takeover, "tcp . 8080 : jump c_tcp_8080"));
 	assert_null(strstr(after_takeover, "tcp . 8081"));
 	put_service(&g.ingress, WEB + 2, 0, PUBLISHED_PORT + 1);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	rules_load(&w, &text);
 	after_republish = rules_dump(&w);
 	assert_non_null(strstr(after_republish, "tcp . 8081 : jump c_tcp_8081"));
 	sw_buf_fini(&takeover);
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 	rules_leave_namespace(&w);
 }
 
@@ -69,16 +69,16 @@ static void a_failed_takeover_leaves_the_rules_unchanged(void **state)
 	(void)state;
 	load_old_rules(&w);
 	before = rules_dump(&w);
-	gate_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &text);
 	put_node(&g.ingress, SELF + 50, NODE_ADDRESS);
-	gate_apply_changes(&g, &text);
+	gate_world_apply(&g, &text);
 	gate_append_takeover_commands(g.gate, &takeover);
 	assert_int_not_equal(nftables_run(w.nft, sw_buf_str(&takeover), NULL, &err), 0);
 	after = rules_dump(&w);
 	assert_string_equal(before, after);
 	rules_load(&w, &text); /* creates the rules from scratch */
 	sw_buf_fini(&takeover);
-	gate_teardown(&g, &text);
+	gate_world_teardown(&g, &text);
 	rules_leave_namespace(&w);
 }
 
@@ -222,7 +222,7 @@ static void load_next_generation(struct fixture *f, struct rules_world *w)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
-	gate_append_changes(&f->g, 0, &text);
+	gate_world_apply_and_append(&f->g, 0, &text);
 	rules_load(w, &text);
 	f->loaded_number = gate_node_number(f->g.gate);
 	sw_buf_fini(&text);

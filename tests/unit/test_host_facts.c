@@ -123,7 +123,7 @@ static void ports_in_use_by_other_programs_are_found(void **state)
 	f = read_facts("", false);
 	for (size_t i = 0; i < HOST_PORT_COUNT; i++)
 		assert_string_equal(f->ports[i].used_by, "test_host_facts");
-	assert_true(f->has_listen_addr);
+	assert_true(f->user_chose_manager_port);
 	assert_int_equal(f->ports[HOST_PORT_NODE].number, 2001);
 	f = read_facts("listen: \":4789\" vxlan_port: 2000", false);
 	assert_null(f->ports[HOST_PORT_MANAGER].used_by);
@@ -223,7 +223,7 @@ static void a_host_can_be_checked_without_any_address_options(void **state)
 	host_facts_read(
 		&(struct host_query){.request = &request, .state_dir = dir, .peer_port = 2001},
 		&facts);
-	assert_false(facts.has_listen_addr);
+	assert_false(facts.user_chose_manager_port);
 	assert_int_equal(facts.ports[HOST_PORT_MANAGER].number, 2377);
 	assert_non_null(strstr(facts.address_error, "several addresses"));
 	host_facts_fini(&facts);

@@ -63,7 +63,7 @@ static void a_good_host_has_no_problems(void **state)
 	struct host_facts f = good_host();
 
 	(void)state;
-	f.has_listen_addr = true;
+	f.user_chose_manager_port = true;
 	expect_finding(&f, "kernel", OK, "");
 }
 
@@ -94,7 +94,7 @@ static void ports_in_use_are_reported(void **state)
 	f.ports[HOST_PORT_MANAGER] = (struct host_port_status){2377, (char *)"dockerd"};
 	expect_finding(&f, "ports", WARNING,
 		       "2377/tcp is in use by dockerd; this host's manager will listen on 2387");
-	f.has_listen_addr = true;
+	f.user_chose_manager_port = true;
 	expect_finding(&f, "ports", REFUSED, "--listen-addr");
 	f = good_host();
 	f.ports[HOST_PORT_NODE] = (struct host_port_status){2378, (char *)"nginx"};

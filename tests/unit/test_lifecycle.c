@@ -156,7 +156,7 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 	return rc;
 }
 
-static void print_sandbox(const struct net_sandbox *s)
+static void print_sandbox(const struct net_sandbox_spec *s)
 {
 	sw_buf_adds(&line_results, s->has_egress ? "" : "(internal)");
 	if (s->n_networks > 1)
@@ -169,7 +169,7 @@ static void print_sandbox(const struct net_sandbox *s)
 			    s->ports[i].published, s->ports[i].target, s->ports[i].protocol);
 }
 
-void net_sandbox_create(struct net *n, const struct net_sandbox *s,
+void net_sandbox_create(struct net *n, const struct net_sandbox_spec *s,
 			void (*done)(void *arg, const char *netns, const struct sw_error *err),
 			void *arg)
 {
@@ -181,7 +181,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 	print_sandbox(s);
 }
 
-const char *net_sandbox_keep(struct net *n, const struct net_sandbox *s)
+const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *s)
 {
 	(void)n;
 	print_result(&host.containers[s->task_id], "keep");

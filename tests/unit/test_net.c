@@ -132,10 +132,10 @@ static void make_task(struct fixture *f, uint64_t network_id)
 {
 	Pb__TaskNetwork network = PB__TASK_NETWORK__INIT;
 	const Pb__TaskNetwork *networks[] = {&network};
-	const struct net_sandbox sandbox = {.task_id = FIRST_TASK_ID + f->n_tasks,
-					    .has_egress = true,
-					    .networks = networks,
-					    .n_networks = network_id != 0};
+	const struct net_sandbox_spec sandbox = {.task_id = FIRST_TASK_ID + f->n_tasks,
+						 .has_egress = true,
+						 .networks = networks,
+						 .n_networks = network_id != 0};
 
 	size_t n_before = f->n_tasks;
 

@@ -539,11 +539,11 @@ static void declare_sandbox(char *args, bool keep)
 						  networks + 3};
 	struct net_port ports[MAX_ITEMS];
 	char *dns[MAX_ITEMS];
-	struct net_sandbox s = {.task_id = msg_text_id(id),
-				.networks = list,
-				.has_egress = true,
-				.ports = ports,
-				.dns_servers = dns};
+	struct net_sandbox_spec s = {.task_id = msg_text_id(id),
+				     .networks = list,
+				     .has_egress = true,
+				     .ports = ports,
+				     .dns_servers = dns};
 
 	for (char *value; *(value = transcript_word(&args)) != 0;) {
 		const char *key = strsep(&value, "=");
@@ -564,7 +564,7 @@ static void declare_sandbox(char *args, bool keep)
 		net_sandbox_create(fixture.net, &s, sandbox_on_created, sw_strdup(id));
 		return;
 	}
-	path = net_sandbox_keep(fixture.net, &s);
+	path = net_sandbox_adopt(fixture.net, &s);
 	PRINT("%s: %s\n", id, path != NULL ? path : "not kept");
 }
 

@@ -133,7 +133,7 @@ static void egress_addresses_are_reused_as_late_as_possible(void **state)
 		{16, 7, PLAN_BRANCH_SIZE - 1, PLAN_BRANCH_SIZE},
 		{22, 7, 1017, 1018},
 	};
-	const struct net_sandbox spec = {.task_id = 1, .has_egress = true};
+	const struct net_sandbox_spec spec = {.task_id = 1, .has_egress = true};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
@@ -608,7 +608,7 @@ static void open_ports_are_saved_for_the_next_agent(void **state)
 
 static void the_gate_is_open_for_a_local_task_only_while_its_sandbox_is_ready(void **state)
 {
-	const struct net_sandbox spec = {.task_id = 3, .has_egress = true};
+	const struct net_sandbox_spec spec = {.task_id = 3, .has_egress = true};
 	struct sync_sandbox result = {.plan.task_id = 3, .resolver_fd = -1};
 	struct sandbox *sandbox = sw_new(struct sandbox);
 	struct fixture f;
@@ -627,7 +627,7 @@ static void the_gate_is_open_for_a_local_task_only_while_its_sandbox_is_ready(vo
 	gate_update(&f.net);
 	assert_true(f.network.dirty && f.net.dirty);
 	assert_false(gate_service_is_open(f.net.gate, 1));
-	assert_string_equal(net_sandbox_keep(&f.net, &spec), "/ns");
+	assert_string_equal(net_sandbox_adopt(&f.net, &spec), "/ns");
 	assert_true(gate_service_is_open(f.net.gate, 1));
 
 	sandbox->state = SANDBOX_WAITING;

@@ -81,7 +81,7 @@ static void all_overdue_sandboxes_fail_on_the_same_tick(void **state)
 	net_remove_leftovers(net);
 	network.network_id = 77;
 	for (uint64_t i = 1; i <= N_SANDBOXES; i++) {
-		const struct net_sandbox sandbox = {
+		const struct net_sandbox_spec sandbox = {
 			.task_id = i, .networks = networks, .n_networks = 1};
 
 		net_sandbox_create(net, &sandbox, sandbox_on_created, NULL);

@@ -350,7 +350,7 @@ static void apply_gate(struct fixture *f, struct gate_world *g, unsigned round)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
-	gate_append_changes(g, round, &text);
+	gate_world_apply_and_append(g, round, &text);
 	rules_load(&f->rules, &text);
 	sw_buf_fini(&text);
 }

@@ -107,7 +107,7 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 
 /* ---- networks ---- */
 
-void net_sandbox_create(struct net *n, const struct net_sandbox *s,
+void net_sandbox_create(struct net *n, const struct net_sandbox_spec *s,
 			void (*done)(void *arg, const char *netns, const struct sw_error *err),
 			void *arg)
 {
@@ -130,7 +130,7 @@ void net_sandbox_remove(struct net *n, uint64_t task_id)
 	record_call("leave");
 }
 
-const char *net_sandbox_keep(struct net *n, const struct net_sandbox *s)
+const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *s)
 {
 	(void)n, (void)s;
 	return NULL;

@@ -11,8 +11,8 @@ mount -t cgroup2 cgroup2 /sys/fs/cgroup
 for dir in /dev/shm /run; do mount -t tmpfs tmpfs $dir; done
 mkdir -p /run/netns /run/dpkg
 # The nodes keep their data in /var/lib, which needs a tmpfs for two reasons. The root file system is an overlay, and
-# the containers' overlays can't be stacked on it. Also, tests on the host change the host's /var/lib, which would
-# leave stale entries here. Only dpkg's database is kept from the host.
+# the containers' overlays can't be stacked on it. Also, that overlay is built on the host's files. Other tests change
+# the host's /var/lib, so this machine would see stale directory entries. Only dpkg's database is kept from the host.
 mount --bind /var/lib/dpkg /run/dpkg
 mount -t tmpfs tmpfs /var/lib
 mkdir -p /var/lib/dpkg /var/lib/swarm-lab
