@@ -28,7 +28,7 @@ struct link {
 	struct manager *manager;
 	uint64_t raft_id;
 	char address[MAX_ADDRESS];
-	/* the index at which our Raft log ended when the member announced its address, or 0 */
+	/* our Raft log's last index at the time the member announced its address, or 0 */
 	uint64_t index_at_announcement;
 	char configured_address[MAX_ADDRESS]; /* from the latest Raft configuration */
 	struct rpc_channel *channel;          /* for Raft frames and agents' reports */
@@ -119,8 +119,9 @@ int certificate_load(struct manager *m, struct sw_error *err) SW_MUST_CHECK;
 /** Encrypts the Raft log's key file, if the agent has turned autolock on. */
 void certificate_encrypt_raft_key(struct manager *m);
 /**
- * Reloads the certificate if it has expired (extending its validity if necessary), and calls
- * certificate_encrypt_raft_key. Then schedules itself to run again in a minute.
+ * Reloads the certificate if it has expired. If the one on disk has expired too, tries to extend
+ * its validity. Also calls certificate_encrypt_raft_key, and schedules itself to run again in a
+ * minute.
  */
 void certificate_maintain(struct manager *m);
 

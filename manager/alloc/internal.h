@@ -26,7 +26,7 @@ struct pool {
 	uint64_t network_id;
 	uint32_t subnet, size; /* size counts every address in the subnet */
 	uint64_t *used;        /* bitmap of the addresses in use */
-	uint64_t *claimed;     /* bitmap of the addresses that services claim */
+	uint64_t *claimed;     /* bitmap of the addresses claimed by services */
 	/* where the next search starts, so that freed addresses are not reused immediately */
 	uint32_t next_offset;
 };
@@ -76,7 +76,7 @@ void allocator_service_changed(struct allocator *a, const Pb__Service *old, cons
 /** Brings the service's ports and virtual IPs in line with its spec. */
 void allocate_service(struct allocator *a, struct store_tx *tx, uint64_t id);
 /**
- * Reserves the addresses that services claim in this network, whose pool has just been created.
+ * Reserves the addresses claimed by services in this network, whose pool has just been created.
  * Includes the services in `tx`, unless `tx` is NULL.
  */
 void allocator_reserve_claims(struct allocator *a, const struct store_tx *tx, uint64_t network_id);

@@ -32,8 +32,8 @@ struct cons_member {
 
 /**
  * The replicated state machine. All of its functions except `snapshot_next` are called on the
- * loop's thread. The only cons_* functions that call them directly are those that open, create or
- * recover a member.
+ * loop's thread. They are never called from inside a cons_* function, except for the functions that
+ * open, create or recover a member.
  */
 struct cons_fsm {
 	/** Applies the committed entry `index`. Must not fail. */

@@ -115,7 +115,10 @@ struct cons_core {
 	 * disk. This is the index of the first delayed entry, or 0.
 	 */
 	uint64_t delayed_write_from;
-	/* The write waits until this new voter has the entry. At the deadline, libraft restarts. */
+	/*
+	 * The write waits until this new voter has the entry. If the deadline passes first, we
+	 * restart libraft.
+	 */
 	uint64_t awaited_voter_id, delayed_write_deadline_ms;
 	/* S12: entries from this index on are not sent until they are on our own disk. */
 	uint64_t delayed_send_from;

@@ -62,12 +62,12 @@ void ctl_logs_close(struct control *c);
 /* exclusive.c */
 /**
  * Whether the write must not overlap with others: it removes something that a service may refer to,
- * or claims something that only one service can have.
+ * or claims something that can have only one owner, such as a port or a subnet.
  */
 bool ctl_is_exclusive(const struct store_tx *tx);
 
 /* disk_space.c */
-/** Refuses writes that enlarge the state while the managers' disks are full. */
+/** If at least half of the managers have a full disk, refuses writes that enlarge the state. */
 int ctl_check_disk_space(const struct store *s, const struct rpc_method *m,
 			 struct sw_error *err) SW_MUST_CHECK;
 
@@ -196,7 +196,7 @@ int ctl_check_service(const struct control *c, const Pb__ServiceSpec *spec,
 		      struct sw_error *err) SW_MUST_CHECK;
 /**
  * Checks that no other service publishes the spec's ports. `service_id` is the service's ID, or 0
- * for a new service. Ports and addresses that `tx` removes from other services count as free.
+ * for a new service. Ports that `tx` removes from other services count as free.
  */
 int ctl_check_ports_free(const struct control *c, const struct store_tx *tx, uint64_t service_id,
 			 const Pb__ServiceSpec *s, struct sw_error *err) SW_MUST_CHECK;
@@ -235,7 +235,7 @@ enum ctl_file_change ctl_put_secret_or_config(struct control *c, struct store_tx
  */
 void ctl_retire_secret_or_config(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 
-/* stack_label.c: an object that is created individually belongs to the stack named in its label. */
+/* stack_label.c: an object created outside a deployment joins the stack named in its label. */
 /**
  * Finds the stack named in a new object's labels, creating it if necessary, and stores its ID in
  * *ret_id. The ID is 0 if the labels name no stack.

@@ -32,8 +32,9 @@ void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint6
 /**
  * assign_attach starts a session for a node's agent, beginning with a snapshot. `seen_index` is the
  * Raft index of the newest state that the agent has received (Assignments.version). The agent is
- * sent nothing until this manager's store has reached that index: an older state would make the
- * agent stop tasks that were created later, and send connections to tasks that have been released.
+ * sent nothing until this manager's store has reached that index. Given an older state, the agent
+ * would stop the tasks created since then, and would send connections to tasks that have been
+ * released.
  *
  * An agent that does not know this index (because the agent has just started) passes
  * ASSIGN_SEEN_UNKNOWN. Such an agent is sent nothing until assign_set_leader_index has supplied the
@@ -42,7 +43,8 @@ void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint6
 #define ASSIGN_SEEN_UNKNOWN UINT64_MAX
 void assign_attach(struct assign *a, uint64_t node_id, uint64_t seen_index);
 /**
- * Supplies the Raft index of the leader's store. It must have been read after the session began.
+ * Supplies the Raft index of the leader's store. The index must have been read after the session
+ * began.
  */
 void assign_set_leader_index(struct assign *a, uint64_t node_id, uint64_t leader_index);
 /** Whether the session is waiting for the store to catch up, or for assign_set_leader_index. */

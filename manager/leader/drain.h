@@ -1,14 +1,14 @@
 /**
- * Makes a task wait until the nodes have applied their network views (the endpoints that they were
- * sent). Each task waits twice: before it counts as reachable, and before it may be stopped.
+ * Makes a task wait until the nodes have applied their network views, which list each network's
+ * endpoints. Each task waits twice: before it counts as reachable, and before it may be stopped.
  *
  * In the views, a task's endpoint is ready as of the log entry that marks the task as running, and
  * is draining as of the entry that asks the task to stop. Each node reports the index up to which
  * its kernel has applied its views (NodeReport.applied_index). The wait ends once all ready nodes
  * that use one of the task's networks have reached the task's log entry. If the task publishes an
- * ingress port, every ready node must reach it. A starting task is then marked as reachable. A
- * stopping task is marked as released, and only then is its agent told to stop it. Nodes that are
- * down don't count, and nothing waits longer than DRAIN_TIMEOUT_MS.
+ * ingress port, every ready node must reach that entry. A starting task is then marked as
+ * reachable. A stopping task is marked as released, and only then is its agent told to stop it.
+ * Nodes that are down don't count, and nothing waits longer than DRAIN_TIMEOUT_MS.
  *
  * The waits are derived from the store, so a new leader takes them over; only their timeouts start
  * again. This module does no I/O.

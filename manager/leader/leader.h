@@ -98,8 +98,8 @@ uint64_t leader_ms_until_due(const struct leader *l, int64_t wall_ms, uint64_t m
 
 const struct allocator *leader_get_allocator(const struct leader *l);
 /**
- * Fills `ret` with the IDs of the tasks that should move to spread the service evenly, and returns
- * their number.
+ * Fills `ret` with the IDs of the tasks that should be moved so that the service is spread evenly,
+ * and returns their number.
  */
 size_t leader_plan_moves(const struct leader *l, const Pb__Service *s, int64_t wall_ms,
 			 uint64_t *ret, size_t max);

@@ -1,6 +1,6 @@
 /**
- * Raises the cluster's level after an upgrade. The level corresponds to a release, and determines
- * what the managers may store (proto/level.h).
+ * Raises the cluster's level after an upgrade. The level is the version of the cluster's data
+ * format, and determines what the managers may store (proto/level.h).
  *
  * Once all nodes support a higher level, the leader waits for a day before switching to it. During
  * that day, any node can still be downgraded to its previous release. An operator can shorten or

@@ -13,7 +13,7 @@
 struct webhooks;
 
 /**
- * Keeps `closer` from finishing until webhooks_close has been called and the last request has
+ * `closer` does not finish closing until webhooks_close has been called and the last request has
  * ended.
  */
 struct webhooks *webhooks_new(uv_loop_t *loop, struct sw_closer *closer, struct store *store,

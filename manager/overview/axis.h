@@ -1,8 +1,8 @@
 /**
  * Arranges the items of one axis of the dashboard's grid (the nodes or the services) in a bounded
  * number of lines (columns or rows). If there are too many items, the healthy ones are combined
- * into shared lines, called folds, and the others get lines of their own as long as there is room.
- * This module does no I/O.
+ * into shared lines, called folds. The remaining items get lines of their own as long as there is
+ * room. This module does no I/O.
  */
 #pragma once
 

@@ -111,7 +111,10 @@ uint64_t sched_family_task_count(const struct sched *s, const Pb__Revision *r, u
  */
 bool sched_node_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t node_id,
 			  int64_t now_ms);
-/** Returns the reserved share of the node's most heavily reserved resource, out of FULL_SHARE. */
+/**
+ * Computes the reserved share of each of the node's resources, out of FULL_SHARE, and returns the
+ * largest.
+ */
 uint64_t sched_dominant_share(const struct node_info *n);
 /** Reserves a task's resources on its node (`sign` is 1), or releases them (-1). */
 void sched_account_task(struct sched *s, struct node_info *n, const Pb__Task *t,
@@ -144,8 +147,8 @@ void sched_claim_generic_resources(const struct sched *s, struct node_info *n,
 				   const Pb__Revision *r, Pb__Task *const *placed, size_t n_placed,
 				   Pb__Task *t);
 /**
- * Chooses and reserves a free port on the node for each of the revision's host-mode ports that has
- * no published port number.
+ * For each of the revision's host-mode ports without a published port number, chooses and reserves
+ * a free port on the node.
  */
 void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t);
 /**

@@ -20,7 +20,7 @@ struct store {
 	struct {
 		uint64_t index, digest;
 	} recent[N_RECENT_DIGESTS];
-	uint32_t supported_level; /* the newest usable state version (proto/level.h) */
+	uint32_t supported_level; /* the newest data format that we support (proto/level.h) */
 };
 
 struct store_item *store_item_new(Pb__Kind kind, struct store_object *owned_object);
@@ -33,7 +33,7 @@ void store_notify_reset(struct store *s);
 /** Remembers the digest at the current index. */
 void store_record_digest(struct store *s);
 /**
- * Returns SW_EUNSUPP if data in state version `level` needs a later release than this one.
+ * Returns SW_EUNSUPP if this release is too old for `level`, a version of the data format.
  * `subject` names the data in the error message.
  */
 int store_check_level(const struct store *s, uint32_t level, const char *subject,

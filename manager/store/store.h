@@ -84,7 +84,7 @@ struct store_watcher {
 struct store *store_new(void);
 void store_free(struct store *s);
 /**
- * Sets the highest level (version of the stored state; see proto/level.h) that the store supports;
+ * Sets the highest level (version of the data format; see proto/level.h) that the store supports;
  * the default is level_highest. This lets tests simulate managers of different releases.
  */
 void store_set_supported_level(struct store *s, uint32_t level);

@@ -50,8 +50,8 @@ bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store
 			  struct store_change *ret);
 
 /**
- * Returns SW_EPRECOND if the transaction contains anything that is newer than the cluster's level,
- * which is the state version that all nodes support (proto/level.h).
+ * Returns SW_EPRECOND if the transaction contains anything that needs a higher level (version of
+ * the data format; see proto/level.h) than the cluster's.
  */
 int store_tx_check_level(const struct store_tx *tx, struct sw_error *err) SW_MUST_CHECK;
 /**
