@@ -5,10 +5,10 @@
  * nftables commands that lead from an earlier generation to the current one. It does no I/O.
  *
  * The gate that receives a connection chooses a node, favoring those with more tasks, and marks the
- * connection; the chosen node's gate then picks one of its own tasks and translates the address.
- * The client's address does not change: replies are routed back by a mark, which the chosen node's
- * gate derives from the MAC address that the connection came from. For details and pitfalls, see
- * docs/protocols/ingress.md.
+ * connection; the chosen node's gate then picks one of its own tasks and translates the destination
+ * address. The client's address does not change: replies are routed back by a mark, which the
+ * chosen node's gate derives from the MAC address that the connection came from. For details and
+ * pitfalls, see docs/protocols/ingress.md.
  */
 #pragma once
 
@@ -62,9 +62,9 @@ uint64_t gate_layout_generation(const struct gate *g);
 void gate_append_commands(const struct gate *g, uint64_t since, struct sw_buf *out);
 /**
  * Like gate_append_commands, but for a gate left by an earlier run of the agent. The commands
- * replace the contents of that gate's maps. If its tables differ in structure from ours, the first
- * command fails and aborts the transaction; the gate must then be rebuilt from generation 0. If
- * ports were removed while the agent was down, their chains stay behind but are unreachable.
+ * replace the contents of that gate's maps. If the existing tables differ in structure from ours,
+ * the first command fails and aborts the transaction; the gate must then be rebuilt from generation
+ * 0. If ports were removed while the agent was down, their chains stay behind but are unreachable.
  */
 void gate_append_takeover_commands(const struct gate *g, struct sw_buf *out);
 /**

@@ -122,11 +122,11 @@ void net_sandbox_create(struct net *n, const struct net_sandbox_spec *spec,
 					   const struct sw_error *err),
 			void *arg);
 /**
- * Call this when a task starts or stops accepting connections. The network's view will report the
- * same change, but other nodes may start forwarding connections to a new task before that view
- * reaches this node. Returns true if the rules for published ports have yet to be updated. In that
- * case `on_applied` (which may be NULL) is called after the update, provided that the sandbox still
- * exists. A later call replaces the callback.
+ * Call this when a task starts or stops accepting connections. This module can't wait for the
+ * network's view to report the change, because other nodes may start forwarding connections to a
+ * new task before that view reaches this node. Returns true if the rules for published ports have
+ * yet to be updated. In that case `on_applied` (which may be NULL) is called after the update,
+ * provided that the sandbox still exists. A later call replaces the callback.
  */
 bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
 			       void (*on_applied)(void *arg), void *arg);

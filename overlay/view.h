@@ -79,8 +79,8 @@ uint32_t view_mtu(const struct view *v, uint32_t underlay_mtu);
 
 /**
  * Calls `visit` for each endpoint with this name (ignoring case), and returns how many there are.
- * If a service has a virtual address, its name and aliases match no endpoints, because they resolve
- * to that address. The service's endpoints are still found under names such as "tasks.NAME" and
+ * If a service has a virtual address, its name and aliases resolve to that address, and so match no
+ * endpoints. The service's endpoints are still found under names such as "tasks.NAME" and
  * "NAME.SLOT".
  */
 size_t view_find_endpoints(const struct view *v, const char *name,
