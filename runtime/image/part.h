@@ -18,9 +18,9 @@ struct img_part;
 /**
  * Opens or creates the part for a blob. Returns NULL if the blob is small, the disk is nearly full,
  * or another pull is using the part. The other functions treat a NULL part as empty, and save
- * nothing. `store_dir` is the image store's folder. `size` is the blob's size in bytes. Pass -1 for
- * an uncompressed blob, whose size is not known; the part is then limited to a fraction of the free
- * disk space.
+ * nothing. `store_dir` is the image store's folder. `size` is the blob's size in bytes. Pass -1 if
+ * the size is not known, as with a layer from another node; the part is then limited to a fraction
+ * of the free disk space.
  */
 struct img_part *img_part_open(const char *store_dir, const char *digest, int64_t size);
 /** Closes the part, and deletes its file unless `keep` is set. */

@@ -72,8 +72,8 @@ typedef void (*img_pull_done)(struct img_pull *pull, const char *image_id,
  * Pulls an image: resolves its name, then downloads, verifies and unpacks three layers at a time.
  *
  * An image that was built in the cluster or is named by digest is first requested from other nodes;
- * any other image is first requested from its registry. If one source fails, the other is tried,
- * layer by layer; an interrupted layer is resumed, even from another node. Requests for the same
+ * any other image is first requested from its registry. If one source fails to supply a layer, the
+ * other is tried; an interrupted layer is resumed, even from another node. Requests for the same
  * reference share a download. `auth` is "user:password" in base64, or NULL. `done` is called once,
  * in a later iteration of the event loop.
  */

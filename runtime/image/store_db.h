@@ -45,7 +45,8 @@ int img_db_list_unused_layers(struct img_db *db, char ***ret_dir_names, char ***
 bool img_db_has_layer(struct img_db *db, const char *diff_id);
 /**
  * Moves the unpacked layer from `tmp_dir` to `store_dir`/l/NAME, where NAME is the layer's number
- * in base 36. Also moves its split file (see split.h) to `store_dir`/s/NAME, and commits its row.
+ * in base 36. Also moves the layer's split file (see split.h) to `store_dir`/s/NAME, and commits
+ * the layer's row.
  */
 int img_db_add_layer(struct img_db *db, const char *store_dir, const char *diff_id,
 		     const char *tmp_dir, uint64_t size, struct sw_error *err);

@@ -3,8 +3,8 @@
  * the target folder by chroot, so no path in the archive can lead outside that folder.
  *
  * The caller passes in compressed bytes as they arrive. The caller's thread hashes and decompresses
- * them, while swarm-tar, a child process, writes the files. The two are connected by a socket, with
- * no other buffering.
+ * them, while swarm-tar, a child process, writes the files. The thread and the child are connected
+ * by a socket, with no other buffering.
  */
 #pragma once
 
