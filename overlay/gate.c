@@ -398,7 +398,7 @@ enum change_level { UNCHANGED, TASKS_CHANGED, LAYOUT_CHANGED };
 
 static enum change_level gate_refresh_service(struct gate *g, const struct view *v,
 					      uint64_t service_id, uint64_t self_id,
-					      uint64_t rotation)
+					      uint64_t round_robin_offset)
 {
 	struct gate_service *old = omap_get(&g->services, omap_id(service_id)), *new;
 	const Pb__ServiceView *service_view = view_get_service(v, service_id);
@@ -431,7 +431,8 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 	new->last_change_generation = g->generation + 1;
 	new->ports_generation =
 		change == LAYOUT_CHANGED ? new->last_change_generation : old->ports_generation;
-	new->rotation = (size_t)(rotation % (new->n_marks > 0 ? new->n_marks : 1));
+	new->round_robin_offset =
+		(size_t)(round_robin_offset % (new->n_marks > 0 ? new->n_marks : 1));
 	omap_set(&g->services, omap_id(service_id), new);
 	if (old != NULL) {
 		record_stale_service_flows(g, old, new);
@@ -450,7 +451,7 @@ static bool has_new_stale_flows(const struct gate *g)
 	return false;
 }
 
-void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t rotation)
+void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t round_robin_offset)
 {
 	bool peers_changed = refresh_peers(g, v, self_id),
 	     refresh_all = peers_changed || v->all_changed;
@@ -466,7 +467,7 @@ void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t rot
 	it = omap_begin(&service_ids);
 	while (omap_next(&it) != NULL) {
 		enum change_level change =
-			gate_refresh_service(g, v, it.key.first, self_id, rotation);
+			gate_refresh_service(g, v, it.key.first, self_id, round_robin_offset);
 
 		max_change = change > max_change ? change : max_change;
 	}

@@ -41,10 +41,10 @@ void gate_forget_task(struct gate *g, uint64_t task_id);
 
 /**
  * Updates `g` with what has changed in `v`, the view of the ingress network, and clears the view's
- * record of changes. `self_id` is this node's ID. `rotation` is a random starting offset for
- * round-robin balancing.
+ * record of changes. `self_id` is this node's ID. `round_robin_offset` is a random starting offset
+ * for round-robin balancing.
  */
-void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t rotation);
+void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t round_robin_offset);
 /** Returns this node's number, or 0 if it has none yet. */
 uint32_t gate_node_number(const struct gate *g);
 /** Returns the sorted list of other nodes' gates, which is valid until the next refresh. */

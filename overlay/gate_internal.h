@@ -25,7 +25,7 @@ struct gate_service {
 	uint32_t *backends;        /* addresses of the local tasks that get connections; sorted */
 	uint32_t *local_addresses; /* addresses of all local tasks, ready or not; sorted */
 	size_t n_marks, n_backends, n_local_addresses;
-	size_t rotation; /* the offset at which round robin begins */
+	size_t round_robin_offset;
 };
 
 /* Connections that must be ended once the rules of `generation` have been applied. */

@@ -43,8 +43,8 @@ static void append_node_choice(const struct gate_service *s, const struct gate_p
 	}
 	sw_buf_addf(out, "%s set numgen inc mod %zu map { ", prefix, s->n_marks);
 	for (size_t i = 0; i < s->n_marks; i++)
-		sw_buf_addf(out, "%s%zu : 0x%x", i > 0 ? ", " : "", (i + s->rotation) % s->n_marks,
-			    s->marks[i]);
+		sw_buf_addf(out, "%s%zu : 0x%x", i > 0 ? ", " : "",
+			    (i + s->round_robin_offset) % s->n_marks, s->marks[i]);
 	sw_buf_addf(out, " }\n%s 0 ct mark set 0x%x\n", prefix, s->marks[s->n_marks - 1]);
 }
 

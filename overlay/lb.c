@@ -18,8 +18,8 @@ struct service {
 	uint32_t vip;             /* virtual IP address */
 	struct backend *backends; /* sorted by address */
 	size_t n_backends;
-	size_t rotation; /* the offset at which the round-robin begins */
-	bool removed;    /* the entry is kept until all sandboxes have applied the removal */
+	size_t round_robin_offset;
+	bool removed; /* the entry is kept until all sandboxes have applied the removal */
 };
 
 struct stale_flow {          /* connections to a backend that was removed or began to drain */
@@ -142,7 +142,8 @@ static bool diff_backends(struct lb *lb, const struct service *s, const struct b
 	return differs;
 }
 
-static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id, uint64_t rotation)
+static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
+			       uint64_t round_robin_offset)
 {
 	struct service *s = omap_get(&lb->services, omap_id(id));
 	const Pb__ServiceView *service_view = view_get_service(v, id);
@@ -175,24 +176,24 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 	s->backends = backends;
 	s->n_backends = n;
 	s->removed = false;
-	s->rotation = (size_t)(rotation % (n > 0 ? n : 1));
+	s->round_robin_offset = (size_t)(round_robin_offset % (n > 0 ? n : 1));
 	s->last_change_generation = lb->generation + 1;
 }
 
-void lb_refresh(struct lb *lb, struct view *v, uint64_t rotation)
+void lb_refresh(struct lb *lb, struct view *v, uint64_t round_robin_offset)
 {
 	struct omap_iter it = omap_begin(&v->changed_services),
 			 known_it = omap_begin(&lb->services);
 	bool changed = false;
 
 	while (!v->all_changed && omap_next(&it) != NULL)
-		lb_refresh_service(lb, v, it.key.first, rotation);
+		lb_refresh_service(lb, v, it.key.first, round_robin_offset);
 	if (v->all_changed) {
 		while (omap_next(&known_it) != NULL)
-			lb_refresh_service(lb, v, known_it.key.first, rotation);
+			lb_refresh_service(lb, v, known_it.key.first, round_robin_offset);
 		it = omap_begin(&v->services);
 		while (omap_next(&it) != NULL)
-			lb_refresh_service(lb, v, it.key.first, rotation);
+			lb_refresh_service(lb, v, it.key.first, round_robin_offset);
 	}
 	omap_fini(&v->changed_services);
 	v->all_changed = false;
@@ -257,7 +258,7 @@ static void append_backends(const struct lb *lb, const struct service *s, struct
 			continue;
 		if (n_accepting > 1)
 			sw_buf_addf(out, "%s%zu : ", n_written > 0 ? ", " : "",
-				    (n_written + s->rotation) % n_accepting);
+				    (n_written + s->round_robin_offset) % n_accepting);
 		last_backend = s->backends[i].address;
 		sw_buf_adds(out, ip_text(last_backend).s);
 		n_written++;

@@ -22,10 +22,10 @@ void lb_free(struct lb *lb);
 
 /**
  * Updates the services that have changed in `v` since the last call, and clears the view's record
- * of changes. `rotation` is a random starting offset for round-robin balancing, so that not all
- * nodes send their first connection to the same backend.
+ * of changes. `round_robin_offset` is a random starting offset for round-robin balancing, so that
+ * not all nodes send their first connection to the same backend.
  */
-void lb_refresh(struct lb *lb, struct view *v, uint64_t rotation);
+void lb_refresh(struct lb *lb, struct view *v, uint64_t round_robin_offset);
 /**
  * Returns a counter that starts at 0 and increases with each change. Callers use it to record which
  * version of the rules is loaded in a sandbox.

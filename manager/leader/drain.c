@@ -129,7 +129,7 @@ void drain_reset(struct drain *d)
 		drain_on_task_changed(d, NULL, (const Pb__Task *)object, object->version);
 }
 
-void drain_begin(struct drain *d)
+void drain_on_elected(struct drain *d)
 {
 	struct omap_iter it = omap_begin(&d->waits);
 

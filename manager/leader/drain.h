@@ -32,7 +32,7 @@ void drain_reset(struct drain *d);
  * Forgets what the nodes have applied, and restarts all timeouts. Call this when this manager
  * becomes the leader.
  */
-void drain_begin(struct drain *d);
+void drain_on_elected(struct drain *d);
 
 /**
  * Records that the node has applied all its views up to `index`. Returns true if a task may be

@@ -190,7 +190,7 @@ void leader_begin(struct leader *l, uint64_t mono_ms)
 	l->retry_at_ms = 0;
 	sw_backoff_reset(&l->backoff);
 	liveness_start_tracking(l->liveness, mono_ms);
-	drain_begin(l->drain);
+	drain_on_elected(l->drain);
 	sched_retry_waiting(l->sched);
 	allocator_retry(l->alloc);
 	rescan_all(l);

@@ -2,7 +2,7 @@
 
 #include <stddef.h>
 
-void turns_begin(struct turns *t, uint64_t mono_ms)
+void turns_on_elected(struct turns *t, uint64_t mono_ms)
 {
 	*t = (struct turns){.reserved_until_ms = mono_ms + TURN_FIRST_DELAY_MS};
 }

@@ -34,7 +34,7 @@ struct turn_request {
 };
 
 /** Call this when this manager becomes the leader. */
-void turns_begin(struct turns *t, uint64_t mono_ms);
+void turns_on_elected(struct turns *t, uint64_t mono_ms);
 /** Returns NULL if the node's manager may restart now, or else the reason why it must wait. */
 const char *turns_request(struct turns *t, const struct turn_request *r, uint64_t mono_ms);
 /** Ends the node's turn. Call this when its manager has started. */

@@ -474,7 +474,7 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	rt->runtime_root = sw_asprintf("%s/runtime", options->run_dir);
 	rt->files_dir = sw_asprintf("%s/files", options->run_dir);
 	if (accepts_compiled_seccomp(rt->runtime))
-		rt->seccomp_filters = rt_filter_cache_new();
+		rt->seccomp_filters = rt_seccomp_cache_new();
 	rt->shim = sw_strdup(options->shim);
 	rt->cgroup_parent = sw_strdup(options->cgroup_parent);
 	rt->log_max_size = options->log_max_size != 0 ? options->log_max_size : 10 << 20;

@@ -31,7 +31,7 @@ struct rt {
 	void (*on_exit)(struct rt_container *, const struct rt_exit *, void *);
 	struct img_store *images;
 	struct vol_store *volumes;
-	struct rt_filter_cache
+	struct rt_seccomp_cache
 		*seccomp_filters; /* compiled profiles; NULL unless the runtime is crun */
 	/*
 	 * A sealed (unmodifiable) in-memory copy of the OCI runtime, or NULL if the installed

@@ -24,20 +24,20 @@
  */
 enum { CACHED_PROFILES_MAX = 32, PROGRAM_MAX_BYTES = 1 << 20, ARCH_NAME_MAX = 32 };
 
-struct rt_filter_cache {
+struct rt_seccomp_cache {
 	uv_mutex_t lock;
 	struct sw_strmap programs; /* profile as JSON text -> compiled program in base64 */
 };
 
-struct rt_filter_cache *rt_filter_cache_new(void)
+struct rt_seccomp_cache *rt_seccomp_cache_new(void)
 {
-	struct rt_filter_cache *f = sw_new(struct rt_filter_cache);
+	struct rt_seccomp_cache *f = sw_new(struct rt_seccomp_cache);
 
 	SW_ASSERT(uv_mutex_init(&f->lock) == 0);
 	return f;
 }
 
-void rt_filter_cache_free(struct rt_filter_cache *f)
+void rt_seccomp_cache_free(struct rt_seccomp_cache *f)
 {
 	if (f == NULL)
 		return;
@@ -192,7 +192,7 @@ static char *compile_profile(const json_t *profile)
 	return program;
 }
 
-char *rt_filter_cache_get(struct rt_filter_cache *f, const json_t *profile)
+char *rt_seccomp_cache_get(struct rt_seccomp_cache *f, const json_t *profile)
 {
 	sw_autofree char *key = json_dumps(profile, JSON_COMPACT | JSON_SORT_KEYS);
 	char *program;

@@ -8,10 +8,10 @@
 
 #include <jansson.h>
 
-struct rt_filter_cache; /* a cache of compiled profiles */
+struct rt_seccomp_cache; /* a cache of compiled profiles */
 
-struct rt_filter_cache *rt_filter_cache_new(void);
-void rt_filter_cache_free(struct rt_filter_cache *f);
+struct rt_seccomp_cache *rt_seccomp_cache_new(void);
+void rt_seccomp_cache_free(struct rt_seccomp_cache *f);
 
 /** The annotation in which crun expects the compiled profile. */
 #define RT_FILTER_ANNOTATION "run.oci.seccomp_bpf_data"
@@ -21,4 +21,4 @@ void rt_filter_cache_free(struct rt_filter_cache *f);
  * caller frees the result. Compiled profiles are cached in `f`. Returns NULL for an unsupported
  * profile, which the runtime then compiles itself. Thread-safe.
  */
-char *rt_filter_cache_get(struct rt_filter_cache *f, const json_t *profile);
+char *rt_seccomp_cache_get(struct rt_seccomp_cache *f, const json_t *profile);

@@ -13,7 +13,7 @@ struct rt_prepare_args {
 	const char *shim, *cgroup_parent; /* `shim` is the path of the swarm-shim helper program */
 	struct img_store *images;
 	struct vol_store *volumes;
-	struct rt_filter_cache *seccomp_filters; /* compiled seccomp profiles, or NULL */
+	struct rt_seccomp_cache *seccomp_filters; /* compiled seccomp profiles, or NULL */
 	const struct img_image *image;
 };
 

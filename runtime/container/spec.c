@@ -653,9 +653,10 @@ static int check_spec(const struct draft *d, struct sw_error *err)
 static void add_seccomp_annotation(const struct draft *d, json_t *config)
 {
 	const json_t *seccomp = json_object_get(json_object_get(config, "linux"), "seccomp");
-	sw_autofree char *program = seccomp != NULL && d->plan->seccomp_filters != NULL
-					    ? rt_filter_cache_get(d->plan->seccomp_filters, seccomp)
-					    : NULL;
+	sw_autofree char *program =
+		seccomp != NULL && d->plan->seccomp_filters != NULL
+			? rt_seccomp_cache_get(d->plan->seccomp_filters, seccomp)
+			: NULL;
 
 	if (program != NULL)
 		json_object_set_new(config, "annotations",

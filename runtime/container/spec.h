@@ -44,7 +44,7 @@ struct rt_plan {
 	/*
 	 * Compiled seccomp profiles. If this is NULL, the OCI runtime compiles the profile itself.
 	 */
-	struct rt_filter_cache *seccomp_filters;
+	struct rt_seccomp_cache *seccomp_filters;
 };
 
 /** Generates config.json and stores its text in *ret, which the caller frees. */

@@ -126,12 +126,12 @@ static inline void gate_world_fini(struct gate_world *g)
 
 /**
  * Appends to `text` the commands that bring the gate to the desired state, and marks that state as
- * applied. `rotation` is the starting offset for round-robin balancing.
+ * applied. `round_robin_offset` is the starting offset for round-robin balancing.
  */
-static inline void gate_world_apply_and_append(struct gate_world *g, uint64_t rotation,
+static inline void gate_world_apply_and_append(struct gate_world *g, uint64_t round_robin_offset,
 					       struct sw_buf *text)
 {
-	gate_refresh(g->gate, g->ingress.view, SELF, rotation);
+	gate_refresh(g->gate, g->ingress.view, SELF, round_robin_offset);
 	gate_append_commands(g->gate, g->applied_generation, text);
 	g->applied_generation = gate_generation(g->gate);
 	gate_trim_history(g->gate, g->applied_generation);

@@ -76,10 +76,10 @@ static int try_syscalls(const char *bpf_base64, bool may_chroot)
 	return 0;
 }
 
-static void expect_enforced(struct rt_filter_cache *cache, const char *cap)
+static void expect_enforced(struct rt_seccomp_cache *cache, const char *cap)
 {
 	json_t *profile = profile_with_cap(cap);
-	sw_autofree char *bpf_base64 = rt_filter_cache_get(cache, profile);
+	sw_autofree char *bpf_base64 = rt_seccomp_cache_get(cache, profile);
 	int status = -1;
 	pid_t pid;
 
@@ -95,13 +95,13 @@ static void expect_enforced(struct rt_filter_cache *cache, const char *cap)
 
 static void a_seccomp_profile_is_enforced(void **state)
 {
-	struct rt_filter_cache *cache = rt_filter_cache_new();
+	struct rt_seccomp_cache *cache = rt_seccomp_cache_new();
 
 	(void)state;
 	expect_enforced(cache, NULL);
 	expect_enforced(cache, "CAP_SYS_CHROOT");
 	expect_enforced(cache, NULL); /* from the cache */
-	rt_filter_cache_free(cache);
+	rt_seccomp_cache_free(cache);
 }
 
 /* Returns a profile that allows everything except getppid calls that meet the conditions. */
@@ -141,14 +141,14 @@ static void a_rule_compares_the_specified_argument(void **state)
 	} rows[] = {{"SCMP_CMP_NE", 5},       {"SCMP_CMP_LT", 4}, {"SCMP_CMP_LE", 6},
 		    {"SCMP_CMP_EQ", 2},       {"SCMP_CMP_GE", 3}, {"SCMP_CMP_GT", 1},
 		    {"SCMP_CMP_MASKED_EQ", 5}};
-	struct rt_filter_cache *cache = rt_filter_cache_new();
+	struct rt_seccomp_cache *cache = rt_seccomp_cache_new();
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		json_t *profile = profile_with_conditions(json_pack("[{s:s, s:i, s:i, s:i}]", "op",
 								    rows[i].op, "index", 2, "value",
 								    5, "valueTwo", 4));
-		sw_autofree char *bpf_base64 = rt_filter_cache_get(cache, profile);
+		sw_autofree char *bpf_base64 = rt_seccomp_cache_get(cache, profile);
 		int status = -1;
 		pid_t pid;
 
@@ -160,7 +160,7 @@ static void a_rule_compares_the_specified_argument(void **state)
 		assert_int_equal(waitpid(pid, &status, 0), pid);
 		assert_int_equal(status, W_EXITCODE(rows[i].refused_mask, 0));
 	}
-	rt_filter_cache_free(cache);
+	rt_seccomp_cache_free(cache);
 }
 
 /*
@@ -169,7 +169,7 @@ static void a_rule_compares_the_specified_argument(void **state)
  */
 static void unsupported_profiles_are_left_to_the_runtime(void **state)
 {
-	struct rt_filter_cache *cache = rt_filter_cache_new();
+	struct rt_seccomp_cache *cache = rt_seccomp_cache_new();
 	json_t *unsupported[] = {
 		json_pack("{s:s}", "defaultAction", "SCMP_ACT_TRACE"),
 		json_pack("{s:s, s:[s]}", "defaultAction", "SCMP_ACT_ERRNO", "architectures",
@@ -188,10 +188,10 @@ static void unsupported_profiles_are_left_to_the_runtime(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(unsupported); i++) {
-		assert_null(rt_filter_cache_get(cache, unsupported[i]));
+		assert_null(rt_seccomp_cache_get(cache, unsupported[i]));
 		json_decref(unsupported[i]);
 	}
-	rt_filter_cache_free(cache);
+	rt_seccomp_cache_free(cache);
 }
 
 static bool profile_mentions(const char *cap, const char *word)

@@ -26,7 +26,7 @@ static void managers_restart_one_after_the_other_and_the_leader_last(void **stat
 	uint64_t now_ms = 1000;
 
 	(void)state;
-	turns_begin(&t, now_ms);
+	turns_on_elected(&t, now_ms);
 	now_ms += TURN_FIRST_DELAY_MS;
 	assert_non_null(turns_request(&t, &node2, now_ms - 1));
 	assert_non_null(turns_request(&t, &leader, now_ms));
@@ -84,7 +84,7 @@ static void a_single_manager_need_not_wait(void **state)
 	struct turns t = {0};
 
 	(void)state;
-	turns_begin(&t, 1000);
+	turns_on_elected(&t, 1000);
 	assert_null(turns_request(&t, &r, 1000));
 }
 

@@ -308,7 +308,7 @@ static void all_socket_families_but_alg_and_vsock_are_allowed(void **state)
 static void only_a_confined_container_gets_a_compiled_seccomp_filter(void **state)
 {
 	sw_autofree char *compiled_filter = NULL;
-	struct rt_filter_cache *filter_cache = rt_filter_cache_new();
+	struct rt_seccomp_cache *filter_cache = rt_seccomp_cache_new();
 	struct fixture f;
 	json_t *config;
 
@@ -316,7 +316,7 @@ static void only_a_confined_container_gets_a_compiled_seccomp_filter(void **stat
 	fixture_init(&f);
 	f.plan.seccomp_filters = filter_cache;
 	config = make_config(&f);
-	compiled_filter = rt_filter_cache_get(filter_cache, json_at(config, "linux.seccomp"));
+	compiled_filter = rt_seccomp_cache_get(filter_cache, json_at(config, "linux.seccomp"));
 	assert_string_equal(json_string_value(json_object_get(json_at(config, "annotations"),
 							      RT_FILTER_ANNOTATION))
 				    ?: "",
@@ -326,7 +326,7 @@ static void only_a_confined_container_gets_a_compiled_seccomp_filter(void **stat
 	config = make_config(&f);
 	assert_null(json_at(config, "annotations"));
 	json_decref(config);
-	rt_filter_cache_free(filter_cache);
+	rt_seccomp_cache_free(filter_cache);
 }
 
 static void each_security_option_affects_only_its_own_restriction(void **state)

@@ -239,7 +239,7 @@ static void the_applied_index_of_a_node_is_kept_until_the_node_is_removed(void *
 	assert_true(drain_record_applied(d, 2, 7));
 
 	/* A removed node is not waited for, even if its task is still listed. */
-	drain_begin(d);
+	drain_on_elected(d);
 	drain_record_applied(d, 1, w->index);
 	tx = store_tx_new(w->store, wall_ms(w));
 	store_tx_remove(tx, PB__KIND__KIND_NODE, 2);
