@@ -43,7 +43,7 @@ struct task {
 	struct rt_container *container;
 	/* The path of its network namespace, or "" for the host's, or "none" for no network. */
 	char *netns;
-	bool holds_sandbox;    /* its own network namespace was requested, and must be removed */
+	bool holds_sandbox;    /* it has requested a network namespace, which cleanup removes */
 	bool has_egress;       /* it may reach addresses outside its networks */
 	bool removed;          /* it is no longer assigned to this node, and must be cleaned up */
 	bool stop_requested;   /* it is being stopped because task_should_stop is true */
