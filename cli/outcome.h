@@ -1,7 +1,7 @@
 /**
  * Decides whether a new or changed service has converged, has failed, or is still in progress. A
- * new task counts as ready once it has stayed up for its service's monitor period
- * (--update-monitor). This module does no I/O; wait.c supplies the data.
+ * new task counts as ready once it is reachable, and either is healthy or has stayed up for its
+ * service's monitor period (--update-monitor). This module does no I/O; wait.c supplies the data.
  */
 #pragma once
 

@@ -20,7 +20,7 @@ struct dockerd {
 	struct rpc_channel *agent, *manager;
 	struct sw_list execs;         /* oldest first */
 	size_t exec_bytes;            /* memory used by `execs` */
-	size_t read_only_cache_bytes; /* memory used by the RPC replies cached for read-only clients */
+	size_t read_only_cache_bytes; /* memory used by RPC replies cached for read-only clients */
 	unsigned n_builds;            /* number of builds in progress */
 };
 

@@ -28,8 +28,8 @@ struct filter {
 
 /**
  * Parses the `filters` parameter, which is either {"key": {"value": true}}, as the Go client sends
- * it, or {"key": ["value"]}. *ret always has the second form. `text` may be NULL. `known_filters` lists the
- * accepted keys, and ends with a zeroed row.
+ * it, or {"key": ["value"]}. *ret always has the second form. `text` may be NULL. `known_filters`
+ * lists the accepted keys, and ends with a zeroed row.
  */
 int filters_parse(const char *text, const struct filter *known_filters, json_t **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
