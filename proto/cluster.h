@@ -27,7 +27,7 @@ int cluster_check(const Pb__Cluster *c, struct sw_error *err) SW_MUST_CHECK;
 /** The index of the webhook with this URL, or n_webhooks if there is none. */
 size_t cluster_find_webhook(const Pb__Cluster *c, const char *url);
 /**
- * Whether `a` and `b` are equal apart from their webhooks, which change with each webhook delivery.
- * Returns false if either argument is NULL.
+ * Whether `a` and `b` are equal apart from their webhooks, whose `delivered_index` changes with
+ * each delivery. Returns false if either argument is NULL.
  */
 bool cluster_equal_ignoring_webhooks(const Pb__Cluster *a, const Pb__Cluster *b);

@@ -24,7 +24,7 @@ static inline bool task_counts_as_replica(const Pb__Task *t)
 	return t->desired <= PB__TASK_STATE__TASK_RUNNING && task_state_of(t->state)->live;
 }
 
-/** Whether the task's container no longer exists, or never did. */
+/** Whether the task is in a final state, so that it will never run again. */
 static inline bool task_has_ended(const Pb__Task *t)
 {
 	return !task_state_of(t->state)->live;

@@ -304,7 +304,8 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
  * `ca_pem` and belongs to the same cluster. Without `ca_pem`, the client accepts any server and
  * gives it RPC_ROLE_NONE, so the server's answers must be checked by other means (a joining node
  * compares the root certificate that it receives with the digest in its join token). For a client
- * without a certificate, `cert_pem` and `key_pem` are NULL.
+ * without a certificate, `cert_pem` and `key_pem` are NULL. To connect to a node that is not a
+ * manager, set `allow_any_node` or `node_id` in the channel's options.
  *
  * Only TLS 1.3 is supported, with the ALPN protocol "h2".
  */
