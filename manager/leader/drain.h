@@ -7,8 +7,8 @@
  * its kernel has applied its views (NodeReport.applied_index). The wait ends once all ready nodes
  * that use one of the task's networks have reached the task's log entry. If the task publishes an
  * ingress port, every ready node must reach that entry. A starting task is then marked as
- * reachable. A stopping task is marked as released, and only then is its agent told to stop it.
- * Nodes that are down don't count, and nothing waits longer than DRAIN_TIMEOUT_MS.
+ * reachable. A stopping task is released (Task.may_stop), and only then is its agent told to stop
+ * it. Nodes that are down don't count, and nothing waits longer than DRAIN_TIMEOUT_MS.
  *
  * The waits are derived from the store, so a new leader takes them over; only their timeouts start
  * again. This module does no I/O.
