@@ -342,7 +342,7 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	struct img_puller_options options = {0};
 	struct img_image *image = NULL;
 	struct img_puller *puller;
-	struct peers *peers;
+	struct peers *peers, *target_peers;
 	unsigned n_reports = 0;
 	struct sw_error err;
 
@@ -372,7 +372,8 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 			       fixture.image_id);
 	assert_non_null(strstr(sw_buf_str(&fixture.report_log), expected));
 
-	options.peer_ops = peers_puller_ops(peers_new(&target_env));
+	target_peers = peers_new(&target_env);
+	options.peer_ops = peers_puller_ops(target_peers);
 	puller = img_puller_new(&w->loop, target_env.store, &options);
 	assert_int_equal(img_pull(puller, "app:1", NULL, pull_on_done, w, &err), 0);
 	run_until(w, &w->client_calls_ended, 1);
@@ -382,6 +383,12 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	assert_string_equal(text, "one");
 	img_puller_close(puller, puller_on_closed, w);
 	run_until(w, &w->client_calls_ended, 2);
+
+	/*
+	 * The target reports its new image now, so that the reports below all come from the source.
+	 */
+	peers_report_images(target_peers, report_on_done, &n_reports);
+	run_until(w, &n_reports, 2);
 
 	/* If the store can't be read, nothing is sent: an empty report would be wrong. */
 	sw_buf_reset(&fixture.report_log);
