@@ -1,4 +1,5 @@
 // links: control
+// wraps: store_next
 /*
  * Tests how the managers keep track of images: which reports they accept, and the limits that
  * apply.
@@ -7,12 +8,10 @@
 #include "proto/peer.pb-c.h"
 #include "tests/unit/control_world.h"
 
-#include <time.h>
-
 enum { MANAGER = 11, WORKER, OTHER_MANAGER }; /* node IDs */
 enum {
 	MAX_IMAGES = 5000, /* the managers' limit per report and per node */
-	NAMES_PER_IMAGE = 200,
+	NAMES_PER_IMAGE = 10,
 };
 
 static void add_node(struct world *w, uint64_t id, bool is_manager)
@@ -31,13 +30,17 @@ static void add_node(struct world *w, uint64_t id, bool is_manager)
 	store_tx_free(tx);
 }
 
-/* Returns this process's CPU time, which does not depend on the machine's load. */
-static long cpu_ms(void)
-{
-	struct timespec t;
+static size_t n_images_visited; /* by all scans of the store */
 
-	clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &t);
-	return t.tv_sec * 1000 + t.tv_nsec / 1000000;
+__typeof__(store_next) __real_store_next, __wrap_store_next;
+
+const struct store_object *__wrap_store_next(const struct store *s, Pb__Kind kind,
+					     struct store_iter *it)
+{
+	const struct store_object *object = __real_store_next(s, kind, it);
+
+	n_images_visited += object != NULL && kind == PB__KIND__KIND_IMAGE;
+	return object;
 }
 
 static int setup(void **state)
@@ -323,7 +326,6 @@ static void many_names_are_resolved_in_a_single_scan(void **state)
 	struct world *w = *state;
 	Pb__ImageReport *r = sw_new(Pb__ImageReport);
 	Pb__ImageReportReply reply = PB__IMAGE_REPORT_REPLY__INIT;
-	long start_ms;
 
 	pb__image_report__init(r);
 	r->node_id = MANAGER;
@@ -338,12 +340,13 @@ static void many_names_are_resolved_in_a_single_scan(void **state)
 		}
 		msg_add(&r->images, &r->n_images, change);
 	}
-	start_ms = cpu_ms();
 	assert_int_equal(handle_request(w, ctl_build_image_report_tx, r, &reply), 0);
 	assert_int_equal(resolve_name(w, "app77:7"), 77);
 	r->full = true;
+	n_images_visited = 0;
 	assert_int_equal(handle_request(w, ctl_build_image_report_tx, r, &reply), 0);
-	assert_true(cpu_ms() - start_ms < 20000);
+	/* One scan finds the node's images, and another finds the images that have the names. */
+	assert_in_range(n_images_visited, MAX_IMAGES, 2 * MAX_IMAGES);
 	msg_free(&r->base);
 }
 
