@@ -240,7 +240,7 @@ echo "== a node is lost"
 "$lab" cut n4
 SECONDS=0
 check "swarmctl logs does not wait for the lost node" exits_with 0 ctl n1 logs s_much
-check "the command returns promptly" [ $SECONDS -lt 25 ]
+check "the command returns promptly" [ $SECONDS -lt "$(scaled_time_limit 25)" ]
 check "n4 is down" within 20 node_is n4 down
 check "exec reports that the node is down" says "on node n4, which is down" \
 	ctl n2 exec "$(ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' |

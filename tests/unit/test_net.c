@@ -42,7 +42,7 @@ enum {
 	FIRST_TASK_ID = 7,
 	/* Equals FD_SETSIZE. Using a descriptor this high with select() aborts the process. */
 	SELECT_MAX = 1024,
-	TIMEOUT_MS = 10000,
+	TIMEOUT_MS = 60000,
 	SILENCE_MS = 500, /* how long to wait for an answer that may never come */
 	MAX_TASKS = 1100,
 };

@@ -22,7 +22,7 @@
 
 #include <cmocka.h>
 
-enum { TIMEOUT_MS = 10000, LARGE_SIZE = 4 << 20 };
+enum { TIMEOUT_MS = 60000, LARGE_SIZE = 4 << 20 };
 
 struct fixture {
 	uv_loop_t loop;

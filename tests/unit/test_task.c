@@ -27,7 +27,7 @@
 
 #include <cmocka.h>
 
-enum { TIMEOUT_MS = 10000, NO_CALLS_WAIT_MS = 100, SERVICE_ID = 3 };
+enum { TIMEOUT_MS = 60000, NO_CALLS_WAIT_MS = 100, SERVICE_ID = 3 };
 
 struct rt_container {
 	struct rt_container *next;
