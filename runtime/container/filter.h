@@ -1,6 +1,6 @@
 /**
  * Compiles seccomp profiles into filters (BPF programs) in advance. By default, crun (the OCI
- * runtime) compiles the profile anew for every container, which accounts for a third of the
+ * runtime) compiles the profile again for every container, which accounts for a third of the
  * container's creation time. To avoid that, we pass crun a compiled profile in an annotation. Other
  * runtimes ignore the annotation, so the uncompiled profile also stays in config.json.
  */
