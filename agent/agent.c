@@ -1,7 +1,7 @@
 /* Creates the agent's modules, and connects them to each other through their callbacks. */
 #include "agent/agent.h"
 
-#include "agent/call/journal.h"
+#include "agent/call/event_history.h"
 #include "agent/cluster/address.h"
 #include "agent/cluster/autolock.h"
 #include "agent/cluster/describe.h"
@@ -72,7 +72,7 @@ struct agent {
 	struct local_env local_env;
 	struct server *server;
 	struct metrics *metrics;
-	struct journal *journal;             /* recent container events */
+	struct event_history *event_history; /* recent container events */
 	struct docker_socket *docker_socket; /* NULL if the Docker API is disabled */
 };
 
@@ -651,7 +651,7 @@ static void agent_on_image_pulled(void *arg)
 
 static void agent_on_task_event(void *arg, uint64_t task_id, enum task_event event)
 {
-	journal_add(((struct agent *)arg)->journal, task_id, event);
+	event_history_add(((struct agent *)arg)->event_history, task_id, event);
 }
 
 static void agent_on_docker_mount(void *arg, Pb__Mount *m)
@@ -689,7 +689,7 @@ static void create_task_modules(struct agent *a)
 		.arg = a,
 	};
 	a->tasks = tasks_new(&tasks_env);
-	a->journal = journal_new(a->tasks);
+	a->event_history = event_history_new(a->tasks);
 
 	const struct disk_env disk_env = {
 		.loop = a->loop,
@@ -720,7 +720,7 @@ static void create_server(struct agent *a)
 
 	a->call_env = (struct call_env){
 		.loop = a->loop,
-		.journal = a->journal,
+		.event_history = a->event_history,
 		.tasks = a->tasks,
 		.volumes = a->volumes,
 		.net = &a->net,

@@ -391,7 +391,7 @@ char **split_shell_words(const char *s)
 	}
 }
 
-unsigned unit_edit_distance(const char *a, const char *b)
+unsigned edit_distance(const char *a, const char *b)
 {
 	enum { LENGTH_MAX = 40, NOT_SIMILAR = 100 };
 	size_t n = strlen(a), m = strlen(b);

@@ -42,4 +42,4 @@ bool unit_normalize_number(const char *s, char out[64]);
  */
 char **split_shell_words(const char *s);
 /** Returns the edit distance between two words, for "did you mean" suggestions. */
-unsigned unit_edit_distance(const char *a, const char *b);
+unsigned edit_distance(const char *a, const char *b);

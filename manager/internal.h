@@ -14,7 +14,7 @@
 #include "manager/consensus/cons.h"
 #include "manager/control/control.h"
 #include "manager/dispatch/dispatch.h"
-#include "manager/leader/turns.h"
+#include "manager/leader/restart_turns.h"
 #include "manager/manager.h"
 #include "manager/monitor/cluster_metrics.h"
 #include "manager/monitor/webhooks.h"
@@ -90,7 +90,8 @@ struct manager {
 	struct sw_backoff join_backoff;
 	bool joining, removing_member, membership_closed;
 
-	struct turns turns;     /* leader only: which manager may restart next after an upgrade */
+	struct restart_turns
+		turns;          /* leader only: which manager may restart next after an upgrade */
 	struct omap diverged;   /* (node ID, 0): managers already reported as diverged */
 	struct sw_list probes;  /* probes of hosts that miss heartbeats */
 	struct sw_strmap zones; /* name -> struct sw_zone */

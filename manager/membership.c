@@ -198,7 +198,8 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	j->raft_id = req->raft_id;
 	j->level = req->level;
 	snprintf(j->address, sizeof j->address, "%s", req->address);
-	turns_finish(&m->turns, node_id); /* the caller is up, so another manager may restart */
+	restart_turns_finish(&m->turns,
+			     node_id); /* the caller is up, so another manager may restart */
 	/* A member whose Raft ID is not in its node's row must join like a new one. */
 	member.voter &= n->raft_id == req->raft_id;
 	if (member.voter && sw_streq(member.address, req->address) &&

@@ -1,6 +1,6 @@
 /*
- * After an upgrade, managers take turns to restart (manager/leader/turns.h). This file tells an
- * agent whether its manager's turn has come.
+ * After an upgrade, managers take turns to restart (manager/leader/restart_turns.h). This file
+ * tells an agent whether its manager's turn has come.
  */
 #include "manager/internal.h"
 
@@ -26,7 +26,7 @@ static void restarts_on_turn_request(struct rpc_stream *s, const ProtobufCMessag
 		req.n_others += is_other_manager;
 		req.n_caught_up += is_other_manager && members[i].reachable && members[i].caught_up;
 	}
-	reason_to_wait = turns_request(&m->turns, &req, sw_mono_ms());
+	reason_to_wait = restart_turns_request(&m->turns, &req, sw_mono_ms());
 	reply.granted = reason_to_wait == NULL;
 	if (reason_to_wait != NULL)
 		reply.reason = (char *)reason_to_wait;

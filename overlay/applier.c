@@ -35,7 +35,7 @@ struct applier {
 };
 
 /** A message from the thread: a socket for a container's DNS resolver, or the finished order. */
-struct answer {
+struct thread_message {
 	struct sync_order *order;
 	struct sync_sandbox *sandbox; /* the socket's container; NULL if the order is finished */
 };
@@ -78,7 +78,7 @@ const char *__tsan_default_suppressions(void)
 
 /* ---- in the thread ---- */
 
-static void send_answer(const struct applier *applier, struct answer answer, int fd)
+static void send_answer(const struct applier *applier, struct thread_message answer, int fd)
 {
 	struct iovec iov = {&answer, sizeof answer};
 	union fd_message fd_message = {.head = {.cmsg_len = CMSG_LEN(sizeof fd),
@@ -103,9 +103,9 @@ static void send_answers(const struct applier *a, struct sync_order *order)
 
 		order->sandboxes[i].resolver_fd = -1;
 		if (fd >= 0)
-			send_answer(a, (struct answer){order, &order->sandboxes[i]}, fd);
+			send_answer(a, (struct thread_message){order, &order->sandboxes[i]}, fd);
 	}
-	send_answer(a, (struct answer){order, NULL}, -1);
+	send_answer(a, (struct thread_message){order, NULL}, -1);
 }
 
 /** Returns NULL when there are no more orders. */
@@ -183,7 +183,7 @@ static void start_threads(void *arg)
 /* ---- on the loop ---- */
 
 /** Returns the descriptor that was attached to the answer, or -1. */
-static int receive_answer(const struct applier *a, struct answer *ret)
+static int receive_answer(const struct applier *a, struct thread_message *ret)
 {
 	struct iovec iov = {ret, sizeof *ret};
 	union fd_message fd_message;
@@ -204,7 +204,7 @@ static int receive_answer(const struct applier *a, struct answer *ret)
 static void applier_on_answer(uv_poll_t *poll, int status, int events)
 {
 	struct applier *applier = container_of(poll, struct applier, poll);
-	struct answer answer;
+	struct thread_message answer;
 	int fd;
 
 	(void)events;

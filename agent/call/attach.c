@@ -5,13 +5,13 @@
  */
 #include "runtime/container/attach.h"
 #include "agent/call/call.h"
-#include "agent/call/journal.h"
+#include "agent/call/event_history.h"
 #include "agent/call/stdio.h"
 #include "base/mem.h"
 
 struct attach {
 	struct call call;
-	struct journal_watch watch;
+	struct event_history_watch watch;
 	struct stdio io;
 	bool caller_sends_input;
 	bool input_ended;
@@ -75,7 +75,7 @@ static int connect_to_container(struct attach *a, const Pb__Container *c, struct
 	return rc;
 }
 
-static void attach_on_task_event(struct journal_watch *w, const Pb__Container *c,
+static void attach_on_task_event(struct event_history_watch *w, const Pb__Container *c,
 				 enum task_event event)
 {
 	struct attach *a = container_of(w, struct attach, watch);
@@ -102,13 +102,13 @@ static int attach_start(struct attach *a, const Pb__ExecStart *start, struct sw_
 			       "attaching to a task of a service is not supported: use docker logs "
 			       "--follow or docker exec");
 	a->caller_sends_input = start->input;
-	a->watch = (struct journal_watch){.task_id = start->location->task_id,
-					  .on_event = attach_on_task_event};
+	a->watch = (struct event_history_watch){.task_id = start->location->task_id,
+						.on_event = attach_on_task_event};
 	(void)!rpc_stream_send(a->call.stream, &ready.base);
 	if (container.state == PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		return connect_to_container(a, &container, err);
 	rpc_stream_pause(a->call.stream, true);
-	journal_add_watch(a->call.env->journal, &a->watch);
+	event_history_add_watch(a->call.env->event_history, &a->watch);
 	return 0;
 }
 

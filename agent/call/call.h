@@ -16,7 +16,7 @@
 struct call_env {
 	uv_loop_t *loop;
 	struct tasks *tasks;
-	struct journal *journal;
+	struct event_history *event_history;
 	struct vol_store *volumes;
 	struct net *const *net; /* *net is NULL while this node is in no cluster */
 	const char *state_dir, *hostname;

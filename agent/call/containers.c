@@ -3,7 +3,7 @@
  * waits for the result.
  */
 #include "agent/call/call.h"
-#include "agent/call/journal.h"
+#include "agent/call/event_history.h"
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -97,7 +97,7 @@ enum { ACTION_COMPLETE = 1 }; /* returned by action_begin if there is nothing to
 
 struct action {
 	struct call call;
-	struct journal_watch watch;
+	struct event_history_watch watch;
 	enum task_event awaited_event; /* the event that completes the action */
 };
 
@@ -123,7 +123,7 @@ static void action_fail(struct action *a, const struct sw_error *err)
 	action_close(a);
 }
 
-static void action_on_task_event(struct journal_watch *w, const Pb__Container *c,
+static void action_on_task_event(struct event_history_watch *w, const Pb__Container *c,
 				 enum task_event event)
 {
 	struct action *a = container_of(w, struct action, watch);
@@ -227,10 +227,10 @@ void containers_on_action(struct rpc_stream *s, const ProtobufCMessage *m, void 
 		return;
 	}
 	(void)!rpc_stream_send(s, &accepted_reply.base);
-	a->watch = (struct journal_watch){.task_id = request->task_id,
-					  .on_event = action_on_task_event};
+	a->watch = (struct event_history_watch){.task_id = request->task_id,
+						.on_event = action_on_task_event};
 	if (rc == ACTION_COMPLETE)
 		action_succeed(a, &c);
 	else
-		journal_add_watch(a->call.env->journal, &a->watch);
+		event_history_add_watch(a->call.env->event_history, &a->watch);
 }

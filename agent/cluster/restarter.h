@@ -1,8 +1,8 @@
 /**
  * Restarts this node's manager after an upgrade, once the leader gives permission. The leader makes
- * managers take turns, so that the cluster keeps its quorum (manager/leader/turns.h). If there is
- * no leader for a minute, the manager restarts without permission, because the new release may fix
- * whatever is preventing an election.
+ * managers take turns, so that the cluster keeps its quorum (manager/leader/restart_turns.h). If
+ * there is no leader for a minute, the manager restarts without permission, because the new release
+ * may fix whatever is preventing an election.
  *
  * A single instance lasts for the life of the program.
  */

@@ -311,7 +311,7 @@ const char *schema_suggest_key(const struct schema_level *level, const char *nam
 	const char *nearest = NULL;
 
 	for (size_t i = 0; i < level->n_keys; i++) {
-		unsigned distance = unit_edit_distance(name, level->keys[i].name);
+		unsigned distance = edit_distance(name, level->keys[i].name);
 
 		if (distance < best_distance && level->keys[i].support != SCHEMA_REFUSED) {
 			best_distance = distance;

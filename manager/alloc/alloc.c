@@ -13,14 +13,14 @@
 
 static void allocator_clear(struct allocator *a)
 {
-	struct omap_iter it = omap_begin(&a->pools);
+	struct omap_iter it = omap_begin(&a->address_maps);
 
-	for (struct pool *p; (p = omap_next(&it)) != NULL;) {
-		free(p->used);
-		free(p->claimed);
-		free(p);
+	for (struct address_map *map; (map = omap_next(&it)) != NULL;) {
+		free(map->used);
+		free(map->claimed);
+		free(map);
 	}
-	omap_fini(&a->pools);
+	omap_fini(&a->address_maps);
 	omap_fini(&a->vnis);
 	omap_fini(&a->port_owners);
 	omap_fini(&a->waiting_tasks);
@@ -56,10 +56,10 @@ static bool needs_allocation(const Pb__Task *t)
 static void set_addresses_used(struct allocator *a, const Pb__Task *t, bool used)
 {
 	for (size_t i = 0; i < t->n_networks; i++) {
-		struct pool *p = pool_ensure(a, t->networks[i]->network_id);
+		struct address_map *map = address_map_ensure(a, t->networks[i]->network_id);
 
-		if (p != NULL)
-			pool_set_used(p, t->networks[i]->address, used);
+		if (map != NULL)
+			address_map_set_used(map, t->networks[i]->address, used);
 	}
 }
 
@@ -95,7 +95,7 @@ static void allocator_network_changed(struct allocator *a, const Pb__Network *ol
 	if (old != NULL && old->vni != 0)
 		omap_remove(&a->vnis, omap_id(old->vni));
 	if (old != NULL && new == NULL) {
-		pool_remove(a, old->id);
+		address_map_remove(a, old->id);
 		omap_remove(&a->waiting_networks, omap_id(old->id));
 		a->should_retry_tasks = true;
 	}
@@ -105,7 +105,7 @@ static void allocator_network_changed(struct allocator *a, const Pb__Network *ol
 		omap_set(&a->vnis, omap_id(new->vni), a);
 	if (new->prefix_len != 0) {
 		omap_remove(&a->waiting_networks, omap_id(new->id));
-		pool_ensure(a, new->id);
+		address_map_ensure(a, new->id);
 		/*
 		 * Services may have claimed addresses before the network had a subnet. Those
 		 * services have not changed, so allocator_service_changed will not run for them,
@@ -230,7 +230,7 @@ static void allocate_network(struct allocator *a, struct store_tx *tx, uint64_t 
 		n->gateway = ntohl(gateway.s_addr);
 	if (sw_is_empty(n->spec->driver) || sw_streq(n->spec->driver, "overlay"))
 		n->vni = allocate_vni(a);
-	pool_add(a, id, subnet, prefix, n->gateway);
+	address_map_add(a, id, subnet, prefix, n->gateway);
 	if (has_explicit_subnet(n->spec))
 		allocator_reserve_claims(a, tx, id);
 }
@@ -261,13 +261,13 @@ static void allocate_node_number(struct allocator *a, struct store_tx *tx, uint6
  * free address if there is no claim. On failure, returns 0 and sets `err`.
  */
 static uint32_t allocate_task_address(struct allocator *a, const Pb__Network *n,
-				      const Pb__NetworkAttachment *use, const Pb__Task *t,
+				      const Pb__NetworkAttachment *attachment, const Pb__Task *t,
 				      struct sw_error *err)
 {
-	struct pool *p = pool_get(a, n->id);
-	uint32_t address = allocator_claimed_address(use, t->slot);
+	struct address_map *map = address_map_get(a, n->id);
+	uint32_t address = allocator_claimed_address(attachment, t->slot);
 
-	if (p == NULL) {
+	if (map == NULL) {
 		(void)sw_fail(err, SW_EFULL,
 			      "network %s has no subnet: the cluster's address pools are "
 			      "exhausted",
@@ -275,7 +275,7 @@ static uint32_t allocate_task_address(struct allocator *a, const Pb__Network *n,
 		return 0;
 	}
 	if (address != 0) {
-		if (pool_allocate_specific(p, address))
+		if (address_map_allocate_specific(map, address))
 			return address;
 		(void)sw_fail(err, SW_EEXIST,
 			      "address %s of network %s, which this slot needs, is still in use by "
@@ -283,10 +283,10 @@ static uint32_t allocate_task_address(struct allocator *a, const Pb__Network *n,
 			      allocator_format_ip(address).s, n->spec->name);
 		return 0;
 	}
-	address = pool_allocate_any(p);
+	address = address_map_allocate_any(map);
 	if (address == 0)
 		(void)sw_fail(err, SW_EFULL, "network %s has no free address (capacity: %u)",
-			      n->spec->name, p->size - 3 /* network, gateway and broadcast */);
+			      n->spec->name, map->size - 3 /* network, gateway and broadcast */);
 	return address;
 }
 

@@ -19,10 +19,10 @@ enum {
 };
 
 /**
- * The addresses of one network. (The cluster's address pools, from which subnets are taken, are a
- * different thing.) A service can claim a fixed address for each of its slots (replicas).
+ * Records which addresses of one network are taken. A service can claim a fixed address for each of
+ * its slots (replicas).
  */
-struct pool {
+struct address_map {
 	uint64_t network_id;
 	uint32_t subnet, size; /* size counts every address in the subnet */
 	uint64_t *used;        /* bitmap of the addresses in use */
@@ -33,7 +33,7 @@ struct pool {
 
 struct allocator {
 	struct store *store;
-	struct omap pools;            /* (network ID, 0) -> struct pool */
+	struct omap address_maps;     /* (network ID, 0) -> struct address_map */
 	struct omap vnis;             /* (vni, 0): the VNIs in use */
 	struct omap port_owners;      /* (protocol << 16 | port, 0) -> service ID as a pointer */
 	struct omap waiting_tasks;    /* (task ID, 0): NEW tasks that need addresses */
@@ -47,23 +47,23 @@ struct allocator {
 	uint32_t next_vni, next_node_number;
 };
 
-struct pool *pool_get(const struct allocator *a, uint64_t network_id);
+struct address_map *address_map_get(const struct allocator *a, uint64_t network_id);
 /**
- * Like pool_get, but creates a missing pool if the network has a subnet. A single transaction can
- * both give a network its subnet and give tasks addresses in that subnet, and allocator_on_change
- * may see the tasks first.
+ * Like address_map_get, but creates a missing map if the network has a subnet. A single transaction
+ * can both give a network its subnet and give tasks addresses in that subnet, and
+ * allocator_on_change may see the tasks first.
  */
-struct pool *pool_ensure(struct allocator *a, uint64_t network_id);
-struct pool *pool_add(struct allocator *a, uint64_t network_id, uint32_t subnet, unsigned prefix,
-		      uint32_t gateway);
-void pool_remove(struct allocator *a, uint64_t network_id);
+struct address_map *address_map_ensure(struct allocator *a, uint64_t network_id);
+struct address_map *address_map_add(struct allocator *a, uint64_t network_id, uint32_t subnet,
+				    unsigned prefix, uint32_t gateway);
+void address_map_remove(struct allocator *a, uint64_t network_id);
 /** Allocates a free address. Returns 0 if there is none. */
-uint32_t pool_allocate_any(struct pool *p);
-/** Allocates this specific address. Returns false if it is already in use or not in the pool. */
-bool pool_allocate_specific(struct pool *p, uint32_t address);
-void pool_set_used(struct pool *p, uint32_t address, bool used);
-/** Marks the address as claimed or unclaimed. pool_allocate_any skips claimed addresses. */
-void pool_set_claimed(struct pool *p, uint32_t address, bool claimed);
+uint32_t address_map_allocate_any(struct address_map *map);
+/** Allocates this specific address. Returns false if it is already in use or not in the subnet. */
+bool address_map_allocate_specific(struct address_map *map, uint32_t address);
+void address_map_set_used(struct address_map *map, uint32_t address, bool used);
+/** Marks the address as claimed or unclaimed. address_map_allocate_any skips claimed addresses. */
+void address_map_set_claimed(struct address_map *map, uint32_t address, bool claimed);
 
 /** An IPv4 address in dotted notation. */
 struct allocator_ip_text {
@@ -76,14 +76,14 @@ void allocator_service_changed(struct allocator *a, const Pb__Service *old, cons
 /** Brings the service's ports and virtual IPs in line with its spec. */
 void allocate_service(struct allocator *a, struct store_tx *tx, uint64_t id);
 /**
- * Reserves the addresses claimed by services in this network, whose pool has just been created.
- * Includes the services in `tx`, unless `tx` is NULL.
+ * Reserves the addresses claimed by services in this network, whose address map has just been
+ * created. Includes the services in `tx`, unless `tx` is NULL.
  */
 void allocator_reserve_claims(struct allocator *a, const struct store_tx *tx, uint64_t network_id);
 /** Whether the service should have a virtual IP in the network. */
 bool allocator_needs_vip(const Pb__Service *s, uint64_t network_id);
 /** The address claimed for a slot, or 0 if any address will do. */
-uint32_t allocator_claimed_address(const Pb__NetworkAttachment *use, uint32_t slot);
+uint32_t allocator_claimed_address(const Pb__NetworkAttachment *attachment, uint32_t slot);
 
 /** Chooses a free subnet from the cluster's address pools. Returns SW_EFULL if there is none. */
 int subnet_choose(const struct allocator *a, const struct store_tx *tx, uint32_t *ret_subnet,

@@ -97,11 +97,12 @@ static bool vips_need_update(const struct store *store, const struct store_tx *t
 
 /* ---- resources in use ---- */
 
-uint32_t allocator_claimed_address(const Pb__NetworkAttachment *use, uint32_t slot)
+uint32_t allocator_claimed_address(const Pb__NetworkAttachment *attachment, uint32_t slot)
 {
 	struct in_addr in;
 
-	if (sw_is_empty(use->ipv4_address) || inet_pton(AF_INET, use->ipv4_address, &in) != 1)
+	if (sw_is_empty(attachment->ipv4_address) ||
+	    inet_pton(AF_INET, attachment->ipv4_address, &in) != 1)
 		return 0;
 	return ntohl(in.s_addr) + (slot > 0 ? slot - 1 : 0);
 }
@@ -118,14 +119,14 @@ static void mark_claims(struct allocator *a, const Pb__Service *s, uint64_t netw
 	const Pb__TaskSpec *t = s->spec->task;
 
 	for (size_t i = 0; t != NULL && i < t->n_networks; i++) {
-		struct pool *p = pool_ensure(a, t->networks[i]->network_id);
+		struct address_map *map = address_map_ensure(a, t->networks[i]->network_id);
 
-		if (p == NULL || allocator_claimed_address(t->networks[i], 1) == 0 ||
-		    (network_id != 0 && p->network_id != network_id))
+		if (map == NULL || allocator_claimed_address(t->networks[i], 1) == 0 ||
+		    (network_id != 0 && map->network_id != network_id))
 			continue;
 		for (uint32_t slot = 1; slot <= n_claims(s->spec); slot++)
-			pool_set_claimed(p, allocator_claimed_address(t->networks[i], slot),
-					 in_use);
+			address_map_set_claimed(
+				map, allocator_claimed_address(t->networks[i], slot), in_use);
 		a->should_retry_tasks |= !in_use;
 	}
 }
@@ -148,10 +149,10 @@ void allocator_reserve_claims(struct allocator *a, const struct store_tx *tx, ui
 static void mark_vips(struct allocator *a, const Pb__Service *s, bool in_use)
 {
 	for (size_t i = 0; i < s->n_vips; i++) {
-		struct pool *p = pool_ensure(a, s->vips[i]->network_id);
+		struct address_map *map = address_map_ensure(a, s->vips[i]->network_id);
 
-		if (p != NULL)
-			pool_set_used(p, s->vips[i]->address, in_use);
+		if (map != NULL)
+			address_map_set_used(map, s->vips[i]->address, in_use);
 	}
 }
 
@@ -286,14 +287,14 @@ static void release_unused_vips(struct allocator *a, Pb__Service *s)
 	size_t kept = 0;
 
 	for (size_t i = 0; i < s->n_vips; i++) {
-		struct pool *p = pool_get(a, s->vips[i]->network_id);
+		struct address_map *map = address_map_get(a, s->vips[i]->network_id);
 
 		if (allocator_needs_vip(s, s->vips[i]->network_id)) {
 			s->vips[kept++] = s->vips[i];
 			continue;
 		}
-		if (p != NULL)
-			pool_set_used(p, s->vips[i]->address, false);
+		if (map != NULL)
+			address_map_set_used(map, s->vips[i]->address, false);
 		msg_free(&s->vips[i]->base);
 	}
 	s->n_vips = kept;
@@ -306,14 +307,14 @@ static void allocate_vips(struct allocator *a, Pb__Service *s)
 	release_unused_vips(a, s);
 	for (size_t i = 0; t != NULL && i < t->n_networks; i++) {
 		uint64_t network_id = t->networks[i]->network_id;
-		struct pool *p = pool_get(a, network_id);
+		struct address_map *map = address_map_get(a, network_id);
 		Pb__TaskNetwork *vip;
 		uint32_t address;
 
 		if (!allocator_needs_vip(s, network_id) || find_vip(s, network_id) != NULL ||
-		    p == NULL)
+		    map == NULL)
 			continue;
-		address = pool_allocate_any(p);
+		address = address_map_allocate_any(map);
 		if (address == 0)
 			continue; /* the service's tasks will report the failure */
 		vip = sw_new(Pb__TaskNetwork);
@@ -334,16 +335,16 @@ static bool can_update_vips(struct allocator *a, const Pb__Service *s)
 
 	for (size_t i = 0; t != NULL && i < t->n_networks; i++) {
 		uint64_t network_id = t->networks[i]->network_id;
-		struct pool *p = pool_get(a, network_id);
+		struct address_map *map = address_map_get(a, network_id);
 		uint32_t address;
 
 		if (!allocator_needs_vip(s, network_id) || find_vip(s, network_id) != NULL ||
-		    p == NULL)
+		    map == NULL)
 			continue;
-		address = pool_allocate_any(p);
+		address = address_map_allocate_any(map);
 		if (address == 0)
 			continue;
-		pool_set_used(p, address, false);
+		address_map_set_used(map, address, false);
 		return true;
 	}
 	for (size_t i = 0; i < s->n_vips; i++)
@@ -478,14 +479,15 @@ static const Pb__ServiceSpec *find_address_conflict(struct omap *claims, const P
 						    uint32_t *ret_address)
 {
 	for (size_t i = 0; s->task != NULL && i < s->task->n_networks; i++) {
-		const Pb__NetworkAttachment *use = s->task->networks[i];
+		const Pb__NetworkAttachment *attachment = s->task->networks[i];
 
 		for (uint32_t slot = 1;
-		     allocator_claimed_address(use, 1) != 0 && slot <= n_claims(s); slot++) {
+		     allocator_claimed_address(attachment, 1) != 0 && slot <= n_claims(s); slot++) {
 			const Pb__ServiceSpec *other;
 
-			*ret_address = allocator_claimed_address(use, slot);
-			other = omap_set(claims, omap_pair(sw_hash_str(use->name), *ret_address),
+			*ret_address = allocator_claimed_address(attachment, slot);
+			other = omap_set(claims,
+					 omap_pair(sw_hash_str(attachment->name), *ret_address),
 					 (void *)s);
 			if (other != NULL && other != s)
 				return other;
@@ -544,12 +546,12 @@ static const Pb__Service *find_claimant(const struct allocator *a, uint64_t serv
 }
 
 static int check_claim(const struct allocator *a, const struct store_tx *tx, uint64_t service_id,
-		       const Pb__ServiceSpec *spec, const Pb__NetworkAttachment *use,
+		       const Pb__ServiceSpec *spec, const Pb__NetworkAttachment *attachment,
 		       struct sw_error *err)
 {
-	const Pb__Network *n = store_tx_get(tx, PB__KIND__KIND_NETWORK, use->network_id);
+	const Pb__Network *n = store_tx_get(tx, PB__KIND__KIND_NETWORK, attachment->network_id);
 	const Pb__IpamConfig *ipam = n != NULL && n->spec->n_ipam > 0 ? n->spec->ipam[0] : NULL;
-	uint32_t first = allocator_claimed_address(use, 1), subnet, gateway;
+	uint32_t first = allocator_claimed_address(attachment, 1), subnet, gateway;
 	struct in_addr parsed_gateway;
 	uint64_t count = n_claims(spec) > 0 ? n_claims(spec) : 1;
 	const Pb__Service *other;
@@ -558,7 +560,7 @@ static int check_claim(const struct allocator *a, const struct store_tx *tx, uin
 	if (first == 0)
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: ipv4_address %s on network %s is not an IPv4 address",
-			       spec->name, use->ipv4_address, use->name);
+			       spec->name, attachment->ipv4_address, attachment->name);
 	if (spec->mode != PB__SERVICE_MODE__REPLICATED)
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: ipv4_address requires a replicated service (slot 1 "
@@ -574,13 +576,13 @@ static int check_claim(const struct allocator *a, const struct store_tx *tx, uin
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: ipv4_address requires network %s to have an explicit "
 			       "subnet (set one in the network's ipam section)",
-			       spec->name, use->name);
+			       spec->name, attachment->name);
 	if (first <= subnet || first - subnet + count >= 1ULL << (32 - prefix))
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: the address range starting at %s (for %u task%s) is "
 			       "not within subnet %s of network %s",
-			       spec->name, use->ipv4_address, (unsigned)count,
-			       count == 1 ? "" : "s", ipam->subnet, use->name);
+			       spec->name, attachment->ipv4_address, (unsigned)count,
+			       count == 1 ? "" : "s", ipam->subnet, attachment->name);
 	gateway = inet_pton(AF_INET, ipam->gateway, &parsed_gateway) == 1
 			  ? ntohl(parsed_gateway.s_addr)
 			  : subnet + 1;
@@ -588,13 +590,14 @@ static int check_claim(const struct allocator *a, const struct store_tx *tx, uin
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: the address range starting at %s includes the gateway "
 			       "of network %s",
-			       spec->name, use->ipv4_address, use->name);
-	other = find_claimant(a, service_id, use->network_id, first, count);
+			       spec->name, attachment->ipv4_address, attachment->name);
+	other = find_claimant(a, service_id, attachment->network_id, first, count);
 	if (other != NULL)
 		return sw_fail(err, other->removing ? SW_EUNAVAIL : SW_EPRECOND,
 			       "service %s: the address range starting at %s on network %s "
 			       "overlaps that of service %s%s",
-			       spec->name, use->ipv4_address, use->name, other->spec->name,
+			       spec->name, attachment->ipv4_address, attachment->name,
+			       other->spec->name,
 			       other->removing ? ", which is being removed" : "");
 	return 0;
 }

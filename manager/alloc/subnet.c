@@ -238,105 +238,105 @@ int allocator_check_network(const struct allocator *a, const struct store_tx *tx
 	return rc == 0 && ipam != NULL ? check_gateway(spec->name, ipam, err) : rc;
 }
 
-/* ---- the pool of addresses within one network ---- */
+/* ---- the addresses within one network ---- */
 
-struct pool *pool_get(const struct allocator *a, uint64_t network_id)
+struct address_map *address_map_get(const struct allocator *a, uint64_t network_id)
 {
-	return omap_get(&a->pools, omap_id(network_id));
+	return omap_get(&a->address_maps, omap_id(network_id));
 }
 
-void pool_set_used(struct pool *p, uint32_t address, bool used)
+void address_map_set_used(struct address_map *map, uint32_t address, bool used)
 {
-	uint32_t i = address - p->subnet;
+	uint32_t i = address - map->subnet;
 
-	if (i >= p->size)
+	if (i >= map->size)
 		return;
 	if (!used) {
-		p->used[i / 64] &= ~(1ULL << (i % 64));
+		map->used[i / 64] &= ~(1ULL << (i % 64));
 		return;
 	}
-	p->used[i / 64] |= 1ULL << (i % 64);
+	map->used[i / 64] |= 1ULL << (i % 64);
 	/*
 	 * The search position advances here, so that it is also up to date on Raft followers, which
 	 * may become the leader.
 	 */
-	p->next_offset = i + 1;
+	map->next_offset = i + 1;
 }
 
-struct pool *pool_add(struct allocator *a, uint64_t network_id, uint32_t subnet, unsigned prefix,
-		      uint32_t gateway)
+struct address_map *address_map_add(struct allocator *a, uint64_t network_id, uint32_t subnet,
+				    unsigned prefix, uint32_t gateway)
 {
-	struct pool *p = sw_new(struct pool);
+	struct address_map *map = sw_new(struct address_map);
 
-	p->network_id = network_id;
-	p->subnet = subnet;
-	p->size = 1U << (32 - prefix);
-	p->used = sw_new_n(uint64_t, (p->size + 63) / 64);
-	p->claimed = sw_new_n(uint64_t, (p->size + 63) / 64);
-	p->next_offset = 2;
-	pool_set_used(p, subnet, true);
-	pool_set_used(p, subnet + p->size - 1, true);
-	pool_set_used(p, gateway, true);
-	omap_set(&a->pools, omap_id(network_id), p);
-	return p;
+	map->network_id = network_id;
+	map->subnet = subnet;
+	map->size = 1U << (32 - prefix);
+	map->used = sw_new_n(uint64_t, (map->size + 63) / 64);
+	map->claimed = sw_new_n(uint64_t, (map->size + 63) / 64);
+	map->next_offset = 2;
+	address_map_set_used(map, subnet, true);
+	address_map_set_used(map, subnet + map->size - 1, true);
+	address_map_set_used(map, gateway, true);
+	omap_set(&a->address_maps, omap_id(network_id), map);
+	return map;
 }
 
-struct pool *pool_ensure(struct allocator *a, uint64_t network_id)
+struct address_map *address_map_ensure(struct allocator *a, uint64_t network_id)
 {
-	struct pool *p = pool_get(a, network_id);
-	const Pb__Network *n = p == NULL ? store_network(a->store, network_id) : NULL;
+	struct address_map *map = address_map_get(a, network_id);
+	const Pb__Network *n = map == NULL ? store_network(a->store, network_id) : NULL;
 
 	return n != NULL && n->prefix_len != 0
-		       ? pool_add(a, network_id, n->subnet, n->prefix_len, n->gateway)
-		       : p;
+		       ? address_map_add(a, network_id, n->subnet, n->prefix_len, n->gateway)
+		       : map;
 }
 
-void pool_remove(struct allocator *a, uint64_t network_id)
+void address_map_remove(struct allocator *a, uint64_t network_id)
 {
-	struct pool *p = omap_remove(&a->pools, omap_id(network_id));
+	struct address_map *map = omap_remove(&a->address_maps, omap_id(network_id));
 
-	if (p == NULL)
+	if (map == NULL)
 		return;
-	free(p->used);
-	free(p->claimed);
-	free(p);
+	free(map->used);
+	free(map->claimed);
+	free(map);
 }
 
-bool pool_allocate_specific(struct pool *p, uint32_t address)
+bool address_map_allocate_specific(struct address_map *map, uint32_t address)
 {
-	uint32_t i = address - p->subnet;
+	uint32_t i = address - map->subnet;
 
-	if (i >= p->size || (p->used[i / 64] >> (i % 64) & 1) != 0)
+	if (i >= map->size || (map->used[i / 64] >> (i % 64) & 1) != 0)
 		return false;
-	pool_set_used(p, address, true);
+	address_map_set_used(map, address, true);
 	return true;
 }
 
-void pool_set_claimed(struct pool *p, uint32_t address, bool claimed)
+void address_map_set_claimed(struct address_map *map, uint32_t address, bool claimed)
 {
-	uint32_t i = address - p->subnet;
+	uint32_t i = address - map->subnet;
 
-	if (i >= p->size)
+	if (i >= map->size)
 		return;
 	if (claimed)
-		p->claimed[i / 64] |= 1ULL << (i % 64);
+		map->claimed[i / 64] |= 1ULL << (i % 64);
 	else
-		p->claimed[i / 64] &= ~(1ULL << (i % 64));
+		map->claimed[i / 64] &= ~(1ULL << (i % 64));
 }
 
-uint32_t pool_allocate_any(struct pool *p)
+uint32_t address_map_allocate_any(struct address_map *map)
 {
-	for (uint32_t k = 0; k < p->size; k++) {
-		uint32_t i = (p->next_offset + k) % p->size;
-		uint64_t taken = p->used[i / 64] | p->claimed[i / 64];
+	for (uint32_t k = 0; k < map->size; k++) {
+		uint32_t i = (map->next_offset + k) % map->size;
+		uint64_t taken = map->used[i / 64] | map->claimed[i / 64];
 
 		if (taken == UINT64_MAX) {
 			k += 63 - i % 64; /* skips the rest of this word */
 			continue;
 		}
 		if ((taken >> (i % 64) & 1) == 0) {
-			pool_set_used(p, p->subnet + i, true);
-			return p->subnet + i;
+			address_map_set_used(map, map->subnet + i, true);
+			return map->subnet + i;
 		}
 	}
 	return 0;

@@ -73,19 +73,20 @@ static int extract_network_mode(const char *service_name, Pb__TaskSpec *t, struc
 }
 
 /* Sets use->network_id. If use->name is a network's ID, it is replaced with that network's name. */
-static int resolve_network(const struct store_tx *tx, Pb__NetworkAttachment *use)
+static int resolve_network(const struct store_tx *tx, Pb__NetworkAttachment *attachment)
 {
 	const Pb__Network *n = NULL;
 	uint64_t id;
 
-	if (ctl_find_by_name(tx, PB__KIND__KIND_NETWORK, use->name, &use->network_id) == 0)
+	if (ctl_find_by_name(tx, PB__KIND__KIND_NETWORK, attachment->name,
+			     &attachment->network_id) == 0)
 		return 0;
-	if (sw_id_parse(use->name, &id))
+	if (sw_id_parse(attachment->name, &id))
 		n = store_tx_get(tx, PB__KIND__KIND_NETWORK, id);
 	if (n == NULL)
 		return SW_ENOTFOUND;
-	use->network_id = id;
-	msg_set_str(&use->name, n->spec->name);
+	attachment->network_id = id;
+	msg_set_str(&attachment->name, n->spec->name);
 	return 0;
 }
 

@@ -10,7 +10,8 @@
  * to the nodes that use its network.
  *
  * If a running task must stop, its agent is notified only after the leader has released the task.
- * The leader does that once no node sends new connections to the task (manager/leader/drain.h).
+ * The leader does that once no node sends new connections to the task
+ * (manager/leader/propagation.h).
  */
 #pragma once
 

@@ -6,9 +6,9 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/leader/addresses.h"
-#include "manager/leader/drain.h"
 #include "manager/leader/invariants.h"
 #include "manager/leader/liveness.h"
+#include "manager/leader/propagation.h"
 #include "manager/leader/reports.h"
 #include "manager/leader/rotation.h"
 #include "manager/leader/upgrade.h"
@@ -45,7 +45,7 @@ struct leader {
 	struct orch *orch;
 	struct allocator *alloc;
 	struct sched *sched;
-	struct drain *drain;
+	struct propagation *propagation;
 	struct liveness *liveness;
 	struct addresses *addresses;
 	struct sw_rand rand;
@@ -72,7 +72,7 @@ static void leader_on_change(void *arg, const struct store_change *c, uint64_t i
 {
 	struct leader *l = arg;
 
-	drain_on_change(l->drain, c, index);
+	propagation_on_change(l->propagation, c, index);
 	sched_on_change(l->sched, c);
 	allocator_on_change(l->alloc, c);
 	if (c->kind == PB__KIND__KIND_NODE)
@@ -110,7 +110,7 @@ static void leader_on_reset(void *arg)
 	struct leader *l = arg;
 
 	rebuild_indexes(l);
-	drain_reset(l->drain);
+	propagation_reset(l->propagation);
 	addresses_invalidate(l->addresses);
 	if (l->leading)
 		rescan_all(l);
@@ -138,7 +138,7 @@ struct leader *leader_new(struct store *s, uint64_t seed)
 	l->sched = sched_new(s);
 	placement = placement_callbacks(l);
 	l->orch = orch_new(s, &placement);
-	l->drain = drain_new(s);
+	l->propagation = propagation_new(s);
 	l->liveness = liveness_new(s);
 	l->addresses = addresses_new(s);
 	l->reports = reports_new();
@@ -172,7 +172,7 @@ void leader_free(struct leader *l)
 	orch_free(l->orch);
 	allocator_free(l->alloc);
 	sched_free(l->sched);
-	drain_free(l->drain);
+	propagation_free(l->propagation);
 	liveness_free(l->liveness);
 	addresses_free(l->addresses);
 	reports_free(l->reports);
@@ -190,7 +190,7 @@ void leader_begin(struct leader *l, uint64_t mono_ms)
 	l->retry_at_ms = 0;
 	sw_backoff_reset(&l->backoff);
 	liveness_start_tracking(l->liveness, mono_ms);
-	drain_on_elected(l->drain);
+	propagation_on_elected(l->propagation);
 	sched_retry_waiting(l->sched);
 	allocator_retry(l->alloc);
 	rescan_all(l);
@@ -288,7 +288,7 @@ void leader_record_description(struct leader *l, uint64_t node_id, const Pb__Nod
 
 void leader_record_applied(struct leader *l, uint64_t node_id, uint64_t index)
 {
-	if (l->leading && drain_record_applied(l->drain, node_id, index))
+	if (l->leading && propagation_record_applied(l->propagation, node_id, index))
 		l->needs_pass = true;
 }
 
@@ -388,7 +388,7 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 	more_work = update_liveness_of_all_nodes(l, tx);
 	rotation_finish_if_ready(l->store, tx);
 	more_work |= orch_run(l->orch, tx, &l->rand, l->max_rows);
-	drain_run(l->drain, tx, mono_ms, l->max_rows);
+	propagation_run(l->propagation, tx, mono_ms, l->max_rows);
 	more_work |= allocator_run(l->alloc, tx, l->max_rows);
 	more_work |= sched_run(l->sched, tx, l->max_rows);
 	l->needs_pass = more_work || l->has_urgent_reports;
@@ -458,7 +458,7 @@ bool leader_is_batching(const struct leader *l)
 
 uint64_t leader_ms_until_due(const struct leader *l, int64_t wall_ms, uint64_t mono_ms)
 {
-	uint64_t drain_remaining_ms = drain_ms_until_due(l->drain, mono_ms);
+	uint64_t propagation_remaining_ms = propagation_ms_until_due(l->propagation, mono_ms);
 	uint64_t soonest_ms = liveness_ms_until_due(l->liveness, mono_ms);
 	int64_t due_wall_ms = orch_next_due_ms(l->orch), upgrade_wall_ms = upgrade_due_ms(l->store);
 
@@ -466,7 +466,7 @@ uint64_t leader_ms_until_due(const struct leader *l, int64_t wall_ms, uint64_t m
 		return UINT64_MAX;
 	if (mono_ms < l->retry_at_ms)
 		return l->retry_at_ms - mono_ms;
-	soonest_ms = drain_remaining_ms < soonest_ms ? drain_remaining_ms : soonest_ms;
+	soonest_ms = propagation_remaining_ms < soonest_ms ? propagation_remaining_ms : soonest_ms;
 	due_wall_ms = upgrade_wall_ms < due_wall_ms ? upgrade_wall_ms : due_wall_ms;
 	if (due_wall_ms != INT64_MAX) {
 		uint64_t remaining_ms =

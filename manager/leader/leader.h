@@ -56,7 +56,7 @@ size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max);
 void leader_record_connection_refused(struct leader *l, uint64_t node_id, uint64_t mono_ms);
 /**
  * Records that the node has applied all network configuration up to this Raft index (see
- * manager/leader/drain.h).
+ * manager/leader/propagation.h).
  */
 void leader_record_applied(struct leader *l, uint64_t node_id, uint64_t index);
 void leader_record_description(struct leader *l, uint64_t node_id, const Pb__NodeDescription *d);

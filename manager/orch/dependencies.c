@@ -30,8 +30,8 @@ static bool task_meets_condition(const Pb__Task *t, Pb__Condition c)
 }
 
 /* Counts the service's live tasks, and its slots (replicas) that have met the condition. */
-static void count_satisfied_slots(const struct view *v, const Pb__Service *s, Pb__Condition c,
-				  uint64_t *ret_satisfied, uint64_t *ret_live)
+static void count_satisfied_slots(const struct service_view *v, const Pb__Service *s,
+				  Pb__Condition c, uint64_t *ret_satisfied, uint64_t *ret_live)
 {
 	struct store_iter it = {0};
 	sw_auto(omap) struct omap slots = {0};
@@ -48,7 +48,7 @@ static void count_satisfied_slots(const struct view *v, const Pb__Service *s, Pb
 }
 
 /* If the dependency is a job, one successful run meets any condition. */
-static bool job_meets_condition(const struct view *v, const Pb__Service *s, Pb__Condition c)
+static bool job_meets_condition(const struct service_view *v, const Pb__Service *s, Pb__Condition c)
 {
 	uint64_t satisfied, live;
 
@@ -59,7 +59,7 @@ static bool job_meets_condition(const struct view *v, const Pb__Service *s, Pb__
 	return c != PB__CONDITION__SERVICE_COMPLETED && satisfied > 0;
 }
 
-static bool is_condition_met(const struct view *v, const Pb__Service *s, Pb__Condition c)
+static bool is_condition_met(const struct service_view *v, const Pb__Service *s, Pb__Condition c)
 {
 	uint64_t satisfied, live;
 
@@ -72,7 +72,7 @@ static bool is_condition_met(const struct view *v, const Pb__Service *s, Pb__Con
 }
 
 /* Returns NULL if the condition is met, or else a description of what is still missing. */
-static char *describe_unmet_condition(const struct view *v, const Pb__Dependency *d)
+static char *describe_unmet_condition(const struct service_view *v, const Pb__Dependency *d)
 {
 	static const char *const phrases[] = {"to be started", "to be healthy",
 					      "to complete successfully"};
@@ -89,14 +89,14 @@ static char *describe_unmet_condition(const struct view *v, const Pb__Dependency
 			   phrases[(unsigned)d->condition % SW_COUNT(phrases)]);
 }
 
-static void set_blocked_reason(struct view *v, const char *reason)
+static void set_blocked_reason(struct service_view *v, const char *reason)
 {
 	if (!sw_streq(v->service->blocked_reason, reason))
 		msg_set_str(&view_edit_service(v)->blocked_reason, reason);
 }
 
 /* While `watching` is set, the service is reconciled whenever one of its dependencies changes. */
-static void set_watching_dependencies(struct view *v, bool watching)
+static void set_watching_dependencies(struct service_view *v, bool watching)
 {
 	for (size_t i = 0; i < v->service->spec->n_depends_on; i++) {
 		struct omap_key key =
@@ -109,7 +109,7 @@ static void set_watching_dependencies(struct view *v, bool watching)
 	}
 }
 
-bool dependencies_check(struct view *v)
+bool dependencies_check(struct service_view *v)
 {
 	const Pb__ServiceSpec *s = v->service->spec;
 

@@ -1,12 +1,12 @@
 /*
  * Reconciles a global service, which has a slot (a task and its predecessors) on each node that it
- * may run on. A struct view holds the service and its slots.
+ * may run on. A struct service_view holds the service and its slots.
  */
 #include "manager/orch/internal.h"
 
 #include "base/mem.h"
 
-static const struct slot *slot_of_node(const struct view *v, uint64_t node_id)
+static const struct slot *slot_of_node(const struct service_view *v, uint64_t node_id)
 {
 	size_t lo = 0, hi = v->n_slots;
 
@@ -34,15 +34,15 @@ static bool is_being_removed(const struct slot *s)
  * node is down, its tasks are considered lost and are not replaced elsewhere. A paused node keeps
  * its tasks. `s` is NULL if the node has no slot yet.
  */
-static void reconcile_node(struct view *v, const Pb__Node *n, const struct slot *s)
+static void reconcile_node(struct service_view *v, const Pb__Node *n, const struct slot *s)
 {
 	bool eligible = v->orch->placement.is_eligible(v->revision->task, n);
 	bool may_stay = n->state == PB__NODE_STATE__NODE_READY &&
 			v->orch->placement.may_stay(v->revision->task, n);
 
 	if (s != NULL && !is_being_removed(s)) {
-		if (may_stay && (eligible || slot_live_task(v, s, SLOT_CURRENT) != NULL ||
-				 slot_live_task(v, s, SLOT_OUTDATED) != NULL))
+		if (may_stay && (eligible || slot_live_task(v, s, WANT_CURRENT) != NULL ||
+				 slot_live_task(v, s, WANT_OUTDATED) != NULL))
 			slot_reconcile(v, s);
 		else
 			for (size_t i = 0; i < s->n_tasks; i++)
@@ -53,7 +53,7 @@ static void reconcile_node(struct view *v, const Pb__Node *n, const struct slot 
 				 /* wait_for_old */ false);
 }
 
-void global_reconcile(struct view *v)
+void global_reconcile(struct service_view *v)
 {
 	struct store_iter it = {0};
 

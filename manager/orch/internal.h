@@ -34,7 +34,7 @@ struct slot {
 };
 
 /** One service and its tasks during a pass, including the transaction's edits. */
-struct view {
+struct service_view {
 	struct orch *orch;
 	struct store_tx *tx;
 	struct sw_rand *rand;
@@ -50,7 +50,7 @@ struct view {
 	size_t n_slots;
 };
 
-static inline void view_wake_at(struct view *v, int64_t time_ms)
+static inline void view_wake_at(struct service_view *v, int64_t time_ms)
 {
 	if (time_ms < v->due_ms)
 		v->due_ms = time_ms;
@@ -60,7 +60,7 @@ static inline void view_wake_at(struct view *v, int64_t time_ms)
  * Whether the transaction has reached the row limit of this pass. If so, also schedules the service
  * for the next pass, which does the remaining work.
  */
-static inline bool view_is_tx_full(struct view *v)
+static inline bool view_is_tx_full(struct service_view *v)
 {
 	if (store_tx_row_count(v->tx) < v->orch->max_rows)
 		return false;
@@ -68,39 +68,39 @@ static inline bool view_is_tx_full(struct view *v)
 	return true;
 }
 
-/* view.c */
-void view_init(struct view *v, struct orch *o, struct store_tx *tx, struct sw_rand *r,
+/* service_view.c */
+void view_init(struct service_view *v, struct orch *o, struct store_tx *tx, struct sw_rand *r,
 	       const Pb__Service *s);
-void view_fini(struct view *v);
+void view_fini(struct service_view *v);
 /** Returns an editable copy of the task. The view uses that copy from then on. */
-Pb__Task *view_edit_task(struct view *v, const Pb__Task *t);
+Pb__Task *view_edit_task(struct service_view *v, const Pb__Task *t);
 /** Returns an editable copy of the service. The view uses that copy from then on. */
-Pb__Service *view_edit_service(struct view *v);
+Pb__Service *view_edit_service(struct service_view *v);
 /**
  * Whether the task's node is no longer available, because it has been removed, is down, or is past
  * its drain deadline.
  */
-bool view_is_node_lost(const struct view *v, const Pb__Task *t);
+bool view_is_node_lost(const struct service_view *v, const Pb__Task *t);
 /**
  * Whether the task must leave its node, either because it is marked as moving or because the node
  * is drained or excluded by the constraints.
  */
-bool view_task_must_move(const struct view *v, const Pb__Task *t);
+bool view_task_must_move(const struct service_view *v, const Pb__Task *t);
 /** Whether the task's node is drained or excluded by the constraints. */
-bool view_is_node_excluded(const struct view *v, const Pb__Task *t);
+bool view_is_node_excluded(const struct service_view *v, const Pb__Task *t);
 /** Whether the task is meant to be running, has not ended, and is on an available node. */
-bool view_task_is_live(const struct view *v, const Pb__Task *t);
+bool view_task_is_live(const struct service_view *v, const Pb__Task *t);
 /** Whether the task has the service's current revision, or another of the same family. */
-bool view_task_in_current_family(const struct view *v, const Pb__Task *t);
+bool view_task_in_current_family(const struct service_view *v, const Pb__Task *t);
 /** Like view_task_in_current_family, but the task must also be allowed to stay on its node. */
-bool view_task_is_current(const struct view *v, const Pb__Task *t);
+bool view_task_is_current(const struct service_view *v, const Pb__Task *t);
 /**
  * Creates a task in the slot `key`. The task does not start before the wall-clock time
  * `not_before_ms`, which may be 0. `attempt` counts the slot's consecutive restarts. With
  * `wait_for_old`, the task is only prepared, and starts when slot_promote is called.
  */
-Pb__Task *view_create_task(struct view *v, uint64_t key, int64_t not_before_ms, uint32_t attempt,
-			   bool wait_for_old);
+Pb__Task *view_create_task(struct service_view *v, uint64_t key, int64_t not_before_ms,
+			   uint32_t attempt, bool wait_for_old);
 /**
  * Returns the ID of the first revision in `r`'s family.
  */
@@ -111,76 +111,77 @@ uint64_t revision_family_id(const Pb__Revision *r);
  */
 int64_t node_drain_deadline(const Pb__Node *n);
 /** Raises the task's desired state to `desired`; never lowers it. */
-void view_stop_task(struct view *v, const Pb__Task *t, Pb__TaskState desired);
+void view_stop_task(struct service_view *v, const Pb__Task *t, Pb__TaskState desired);
 
 /* stacks.c */
 /** Removes the stack's unused objects. Uses only the view's `orch` and `tx` members. */
-void stack_reconcile(struct view *v, uint64_t stack_id);
+void stack_reconcile(struct service_view *v, uint64_t stack_id);
 
 /* replicated.c, global.c */
-void replicated_reconcile(struct view *v);
-void global_reconcile(struct view *v);
+void replicated_reconcile(struct service_view *v);
+void global_reconcile(struct service_view *v);
 
 /* dependencies.c: the start order of services (depends_on) */
 /**
  * Returns true once the service's dependencies have been met, so that it may have tasks. Until
  * then, the reason for waiting is recorded in the service's `blocked_reason` field.
  */
-bool dependencies_check(struct view *v);
+bool dependencies_check(struct service_view *v);
 /** Calls `mark` for each service that is waiting for this one. */
 void dependencies_mark_dependents(struct orch *o, const Pb__Service *s,
 				  void (*mark)(struct orch *o, uint64_t service_id));
 
 /* jobs.c */
-void job_reconcile(struct view *v);
+void job_reconcile(struct service_view *v);
 /** Returns an editable record of one run of the job. The run must be in the job's history. */
-Pb__JobRun *job_edit_run(struct view *v, uint64_t run_number);
+Pb__JobRun *job_edit_run(struct service_view *v, uint64_t run_number);
 
 /* run.c */
 /** Creates and stops the tasks of an active run, and ends the run when it is finished. */
-void run_reconcile(struct view *v, const Pb__JobRun *run);
+void run_reconcile(struct service_view *v, const Pb__JobRun *run);
 /** Stops the live tasks of a run that has ended. */
-void run_stop(struct view *v, uint64_t run_number, Pb__TaskState desired);
+void run_stop(struct service_view *v, uint64_t run_number, Pb__TaskState desired);
 
 /* slot.c */
 /**
  * Sets the desired state to SHUTDOWN for the slot's tasks that are dead or on a lost node. Marks
  * the tasks of removed nodes as ORPHANED.
  */
-void slot_retire_dead_tasks(struct view *v, const struct slot *s);
+void slot_retire_dead_tasks(struct service_view *v, const struct slot *s);
 /** Raises the task's desired state from READY to RUNNING once its restart delay is over. */
-void slot_promote(struct view *v, const Pb__Task *t);
+void slot_promote(struct service_view *v, const Pb__Task *t);
 /**
  * Replaces the slot's dead task, promotes a prepared one, and stops duplicates. Call it only for
  * slots that the service should keep.
  */
-void slot_reconcile(struct view *v, const struct slot *s);
+void slot_reconcile(struct service_view *v, const struct slot *s);
 /** Whether the slot has no live task, and the restart policy allows no new one. */
-bool slot_has_stopped_for_good(const struct view *v, const struct slot *s);
+bool slot_has_stopped_for_good(const struct service_view *v, const struct slot *s);
 /**
  * Whether a task of the current revision has died in this slot. The restart policy then decides on
  * its successor, so an update must not create one.
  */
-bool slot_is_restarting(const struct view *v, const struct slot *s);
+bool slot_is_restarting(const struct service_view *v, const struct slot *s);
 /**
  * Whether the slot is updated start-first (the old task keeps running until the new one runs),
  * either because of the spec's update order or because the task is only being moved to rebalance
  * the service.
  */
-bool slot_starts_first(const struct view *v, const struct slot *s);
-enum { SLOT_OUTDATED = false, SLOT_CURRENT = true }; /* values of `want_current` below */
+bool slot_starts_first(const struct service_view *v, const struct slot *s);
+enum { WANT_OUTDATED = false, WANT_CURRENT = true }; /* values of `want_current` below */
 /**
  * Returns the slot's live task with the most advanced state, or NULL. Considers only current tasks
  * (view_task_is_current) if `want_current` is set, and only outdated ones otherwise.
  */
-const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool want_current);
+const Pb__Task *slot_live_task(const struct service_view *v, const struct slot *s,
+			       bool want_current);
 
 /* restart.c */
 /**
  * Whether the task `dead` gets a successor. If so, sets the successor's earliest start time and
  * attempt number. `dead` must be the newest task of its revision in the slot.
  */
-bool restart_is_needed(const struct view *v, const struct slot *s, const Pb__Task *dead,
+bool restart_is_needed(const struct service_view *v, const struct slot *s, const Pb__Task *dead,
 		       int64_t *ret_not_before_ms, uint32_t *ret_attempt);
 
 /* update.c */
@@ -189,18 +190,18 @@ bool restart_is_needed(const struct view *v, const struct slot *s, const Pb__Tas
  * NULL.
  */
 const Pb__UpdateConfig *update_config(const Pb__Service *s);
-bool update_starts_first(const struct view *v);
-void update_reconcile(struct view *v);
+bool update_starts_first(const struct service_view *v);
+void update_reconcile(struct service_view *v);
 
 /* balance.c */
 /**
  * Marks one task as moving, if the service rebalances automatically and none of its tasks is
  * already moving or starting.
  */
-void balance_reconcile(struct view *v);
+void balance_reconcile(struct service_view *v);
 
 /* reaper.c */
 /** Removes the service's old tasks and unused revisions. */
-void reaper_reconcile(struct view *v);
+void reaper_reconcile(struct service_view *v);
 /** Stops and removes all tasks of the service; returns true when nothing is left. */
-bool reaper_remove_all_tasks(struct view *v);
+bool reaper_remove_all_tasks(struct service_view *v);

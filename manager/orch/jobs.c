@@ -22,7 +22,7 @@ enum { MAX_MISSED_TICKS = 10000 }; /* counting stops here after a long outage */
 /* One-off services (`swarmctl run`) are kept this long after their run. */
 static const int64_t one_off_retention_ms = 3600 * 1000;
 
-static Pb__JobStatus *edit_job(struct view *v)
+static Pb__JobStatus *edit_job(struct service_view *v)
 {
 	Pb__Service *s = view_edit_service(v);
 
@@ -33,7 +33,7 @@ static Pb__JobStatus *edit_job(struct view *v)
 	return s->job;
 }
 
-Pb__JobRun *job_edit_run(struct view *v, uint64_t run_number)
+Pb__JobRun *job_edit_run(struct service_view *v, uint64_t run_number)
 {
 	Pb__JobStatus *job = edit_job(v);
 
@@ -52,7 +52,7 @@ static size_t count_active_runs(const Pb__JobStatus *job)
 	return n;
 }
 
-static void begin_run(struct view *v, int64_t tick_ms)
+static void begin_run(struct service_view *v, int64_t tick_ms)
 {
 	Pb__JobStatus *job = edit_job(v);
 	Pb__JobRun *r = sw_new(Pb__JobRun);
@@ -66,7 +66,7 @@ static void begin_run(struct view *v, int64_t tick_ms)
 	msg_add(&job->history, &job->n_history, r);
 }
 
-static void mark_active_runs_replaced(struct view *v)
+static void mark_active_runs_replaced(struct service_view *v)
 {
 	Pb__JobStatus *job;
 
@@ -83,7 +83,7 @@ static void mark_active_runs_replaced(struct view *v)
 
 /* ---- jobs without a schedule ---- */
 
-static void ensure_run_for_revision(struct view *v)
+static void ensure_run_for_revision(struct service_view *v)
 {
 	const Pb__JobStatus *job = v->service->job;
 	const Pb__JobRun *last =
@@ -101,7 +101,7 @@ static void ensure_run_for_revision(struct view *v)
 
 /* ---- scheduled jobs ---- */
 
-static void record_missed(struct view *v, uint64_t n, const char *reason)
+static void record_missed(struct service_view *v, uint64_t n, const char *reason)
 {
 	Pb__JobStatus *job = edit_job(v);
 
@@ -110,7 +110,7 @@ static void record_missed(struct view *v, uint64_t n, const char *reason)
 	msg_set_str(&job->message, reason);
 }
 
-static void set_job_message(struct view *v, const char *text)
+static void set_job_message(struct service_view *v, const char *text)
 {
 	if (v->service->job == NULL || !sw_streq(v->service->job->message, text))
 		msg_set_str(&edit_job(v)->message, text);
@@ -128,8 +128,8 @@ static int64_t next_tick_ms(const struct sw_cron *cron, const struct sw_zone *zo
  * Returns the most recent tick that is due. Only that one gets a run; earlier ones are counted as
  * missed.
  */
-static int64_t last_due_tick(struct view *v, const struct sw_cron *cron, const struct sw_zone *zone,
-			     int64_t tick_ms, int64_t *ret_next_ms)
+static int64_t last_due_tick(struct service_view *v, const struct sw_cron *cron,
+			     const struct sw_zone *zone, int64_t tick_ms, int64_t *ret_next_ms)
 {
 	uint64_t missed = 0;
 	int64_t next_ms = next_tick_ms(cron, zone, tick_ms);
@@ -148,7 +148,7 @@ static int64_t last_due_tick(struct view *v, const struct sw_cron *cron, const s
 }
 
 /* Returns the reason for skipping the tick, or NULL if it gets a run. */
-static char *skip_reason(struct view *v, int64_t tick_ms)
+static char *skip_reason(struct service_view *v, int64_t tick_ms)
 {
 	const Pb__Schedule *s = v->service->spec->schedule;
 	size_t n_active = count_active_runs(v->service->job);
@@ -163,7 +163,8 @@ static char *skip_reason(struct view *v, int64_t tick_ms)
 	return NULL;
 }
 
-static void handle_tick(struct view *v, const struct sw_cron *cron, const struct sw_zone *zone)
+static void handle_tick(struct service_view *v, const struct sw_cron *cron,
+			const struct sw_zone *zone)
 {
 	int64_t next_ms, tick_ms = last_due_tick(v, cron, zone, v->service->job->next_ms, &next_ms);
 	sw_autofree char *reason = skip_reason(v, tick_ms);
@@ -179,7 +180,7 @@ static void handle_tick(struct view *v, const struct sw_cron *cron, const struct
 }
 
 /* Returns NULL both for UTC and for an unknown zone; *ret_known tells them apart. */
-static const struct sw_zone *schedule_zone(struct view *v, bool *ret_known)
+static const struct sw_zone *schedule_zone(struct service_view *v, bool *ret_known)
 {
 	const char *name = v->service->spec->schedule->timezone;
 	const struct sw_zone *zone = NULL;
@@ -192,7 +193,7 @@ static const struct sw_zone *schedule_zone(struct view *v, bool *ret_known)
 	return zone;
 }
 
-static void follow_schedule(struct view *v)
+static void follow_schedule(struct service_view *v)
 {
 	const Pb__Schedule *s = v->service->spec->schedule;
 	const Pb__JobStatus *job = v->service->job;
@@ -236,7 +237,7 @@ static uint32_t history_limit(const Pb__Service *s, bool succeeded)
 		       : DEFAULT_FAILED_RUNS_KEPT;
 }
 
-static void trim_history(struct view *v)
+static void trim_history(struct service_view *v)
 {
 	const Pb__JobStatus *job = v->service->job;
 	uint32_t n_succeeded = 0, n_failed = 0;
@@ -259,7 +260,7 @@ static void trim_history(struct view *v)
 }
 
 /* Removes a one-off service some time after its run, in case its creator did not remove it. */
-static void expire_one_off(struct view *v)
+static void expire_one_off(struct service_view *v)
 {
 	const Pb__JobStatus *job = v->service->job;
 	const Pb__JobRun *r =
@@ -281,7 +282,7 @@ static bool is_in_history(const Pb__JobStatus *job, uint64_t run_number)
 	return false;
 }
 
-void job_reconcile(struct view *v)
+void job_reconcile(struct service_view *v)
 {
 	if (v->revision == NULL)
 		return;

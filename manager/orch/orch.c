@@ -159,7 +159,7 @@ void orch_on_change(struct orch *o, const struct store_change *c)
 	}
 }
 
-static void remove_service(struct view *v)
+static void remove_service(struct service_view *v)
 {
 	bool had_tasks = v->n_tasks > 0;
 	struct store_iter it = {0};
@@ -181,7 +181,7 @@ static void remove_service(struct view *v)
  * or drained, because its files are on that node. If the task was rejected, the client that created
  * the container reads the reason and removes the container.
  */
-static void standalone_reconcile(struct view *v)
+static void standalone_reconcile(struct service_view *v)
 {
 	const Pb__Task *t = v->n_tasks > 0 ? v->tasks[0] : NULL;
 
@@ -201,7 +201,7 @@ static void standalone_reconcile(struct view *v)
 static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t id)
 {
 	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, id);
-	struct view v;
+	struct service_view v;
 
 	if (s == NULL)
 		return;
@@ -259,7 +259,7 @@ bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t m
 	}
 	while (omap_count(&o->dirty_stacks) > 0) {
 		struct omap_iter it = omap_begin(&o->dirty_stacks);
-		struct view v = {.orch = o, .tx = tx};
+		struct service_view v = {.orch = o, .tx = tx};
 
 		omap_next(&it);
 		omap_remove(&o->dirty_stacks, it.key);

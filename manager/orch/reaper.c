@@ -9,7 +9,7 @@
 #include "proto/task_state.h"
 
 /* The number of dead tasks to keep in each slot (replica); negative if there is no limit. */
-static int64_t history_limit(const struct view *v)
+static int64_t history_limit(const struct service_view *v)
 {
 	const Pb__Cluster *c = store_cluster(v->orch->store);
 	const Pb__RestartPolicy *p = v->revision != NULL && v->revision->task != NULL
@@ -33,7 +33,7 @@ static int64_t history_limit(const struct view *v)
  * Whether the task has ended, was never assigned, or is on a node that is down or no longer exists.
  * A node that reconnects learns from its assignments that the task has been removed.
  */
-static bool can_remove(const struct view *v, const Pb__Task *t)
+static bool can_remove(const struct service_view *v, const Pb__Task *t)
 {
 	const Pb__Node *n;
 
@@ -43,7 +43,7 @@ static bool can_remove(const struct view *v, const Pb__Task *t)
 	return n == NULL || n->state == PB__NODE_STATE__NODE_DOWN;
 }
 
-static void remove_task(struct view *v, size_t i)
+static void remove_task(struct service_view *v, size_t i)
 {
 	store_tx_remove(v->tx, PB__KIND__KIND_TASK, v->tasks[i]->id);
 }
@@ -62,7 +62,7 @@ static bool counts_as_history(const Pb__Task *t)
  * Trims the slot's history to `n_to_keep` tasks. The newest task is never trimmed, because an empty
  * slot would be refilled regardless of the restart policy.
  */
-static void trim_slot(struct view *v, const struct slot *s, int64_t n_to_keep)
+static void trim_slot(struct service_view *v, const struct slot *s, int64_t n_to_keep)
 {
 	int64_t n_history = 0;
 
@@ -91,7 +91,7 @@ static void trim_slot(struct view *v, const struct slot *s, int64_t n_to_keep)
 	}
 }
 
-static bool is_revision_used(const struct view *v, uint64_t revision_id)
+static bool is_revision_used(const struct service_view *v, uint64_t revision_id)
 {
 	if (revision_id == v->service->revision_id || revision_id == v->service->prev_revision_id)
 		return true;
@@ -101,7 +101,7 @@ static bool is_revision_used(const struct view *v, uint64_t revision_id)
 	return false;
 }
 
-void reaper_reconcile(struct view *v)
+void reaper_reconcile(struct service_view *v)
 {
 	int64_t n_to_keep = history_limit(v);
 	struct store_iter it = {0};
@@ -120,7 +120,7 @@ void reaper_reconcile(struct view *v)
 }
 
 /* Returns true if no task is left. */
-bool reaper_remove_all_tasks(struct view *v)
+bool reaper_remove_all_tasks(struct service_view *v)
 {
 	bool any_left = false;
 

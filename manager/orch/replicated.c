@@ -61,20 +61,20 @@ static void rank_by_node(struct candidate *candidates, size_t n)
 	}
 }
 
-static void remove_slots(struct view *v, size_t n_excess)
+static void remove_slots(struct service_view *v, size_t n_excess)
 {
 	struct candidate *candidates = sw_new_n(struct candidate, v->n_slots);
 	size_t n = 0;
 
 	for (size_t i = 0; i < v->n_slots; i++) {
 		const struct slot *s = &v->slots[i];
-		const Pb__Task *live = slot_live_task(v, s, SLOT_CURRENT);
+		const Pb__Task *live = slot_live_task(v, s, WANT_CURRENT);
 
 		if (is_being_removed(s))
 			continue;
 		candidates[n++] = (struct candidate){
 			.slot = s,
-			.live_task = live != NULL ? live : slot_live_task(v, s, SLOT_OUTDATED),
+			.live_task = live != NULL ? live : slot_live_task(v, s, WANT_OUTDATED),
 		};
 	}
 	rank_by_node(candidates, n);
@@ -91,7 +91,7 @@ static void remove_slots(struct view *v, size_t n_excess)
  * If an old task is still stopping in such a slot, the agent waits for that task to end, and then
  * gives its volumes and its name to the new task. Relies on v->slots being sorted by number.
  */
-static void add_slots(struct view *v, uint64_t n_missing)
+static void add_slots(struct service_view *v, uint64_t n_missing)
 {
 	uint64_t number = 1;
 	size_t i = 0;
@@ -109,7 +109,7 @@ static void add_slots(struct view *v, uint64_t n_missing)
 	}
 }
 
-void replicated_reconcile(struct view *v)
+void replicated_reconcile(struct service_view *v)
 {
 	uint64_t actual = 0, desired = v->service->spec->replicas;
 

@@ -28,7 +28,7 @@ static bool condition_allows_restart(const Pb__RestartPolicy *p, const Pb__Task 
 }
 
 /* How many times the slot was already restarted within the policy's window. */
-static uint64_t attempts_so_far(const struct view *v, const struct slot *s,
+static uint64_t attempts_so_far(const struct service_view *v, const struct slot *s,
 				const Pb__RestartPolicy *p, const Pb__Task *dead)
 {
 	uint64_t n = 0;
@@ -85,7 +85,7 @@ static uint32_t failure_streak(const struct slot *s, const Pb__Task *dead)
 	return n > 0 ? n - 1 : 0;
 }
 
-bool restart_is_needed(const struct view *v, const struct slot *s, const Pb__Task *dead,
+bool restart_is_needed(const struct service_view *v, const struct slot *s, const Pb__Task *dead,
 		       int64_t *ret_not_before_ms, uint32_t *ret_attempt)
 {
 	const Pb__RestartPolicy *p = v->revision != NULL && v->revision->task != NULL

@@ -26,7 +26,7 @@ struct run_view {
 	size_t n_tasks, n_slots;
 };
 
-static void run_view_init(const struct view *v, uint64_t run_number, struct run_view *r)
+static void run_view_init(const struct service_view *v, uint64_t run_number, struct run_view *r)
 {
 	*r = (struct run_view){.tasks = sw_new_n(const Pb__Task *, v->n_tasks + 1),
 			       .slots = sw_new_n(struct slot, v->n_tasks + 1)};
@@ -59,7 +59,7 @@ static const Pb__Task *find_completed(const struct slot *s)
 	return NULL;
 }
 
-static const Pb__Task *find_live(const struct view *v, const struct slot *s)
+static const Pb__Task *find_live(const struct service_view *v, const struct slot *s)
 {
 	for (size_t i = s->n_tasks; i-- > 0;)
 		if (view_task_is_live(v, s->tasks[i]))
@@ -71,7 +71,8 @@ static const Pb__Task *find_live(const struct view *v, const struct slot *s)
  * A task whose node was cut off may have completed after all, in which case its successor is no
  * longer needed.
  */
-static void stop_other_tasks(struct view *v, const struct slot *s, const Pb__Task *completed)
+static void stop_other_tasks(struct service_view *v, const struct slot *s,
+			     const Pb__Task *completed)
 {
 	for (size_t i = 0; i < s->n_tasks; i++)
 		if (s->tasks[i] != completed && task_counts_as_replica(s->tasks[i]))
@@ -82,7 +83,7 @@ static void stop_other_tasks(struct view *v, const struct slot *s, const Pb__Tas
  * A completed task of a job is never restarted: for jobs, the restart condition "any" means
  * "on-failure".
  */
-static void reconcile_run_slot(struct view *v, struct tally *tally, const struct slot *s)
+static void reconcile_run_slot(struct service_view *v, struct tally *tally, const struct slot *s)
 {
 	const Pb__Task *live, *completed = find_completed(s);
 	int64_t not_before_ms;
@@ -115,7 +116,7 @@ static void reconcile_run_slot(struct view *v, struct tally *tally, const struct
 	}
 }
 
-static void end_run(struct view *v, uint64_t run_number, const struct tally *tally,
+static void end_run(struct service_view *v, uint64_t run_number, const struct tally *tally,
 		    Pb__JobState state)
 {
 	Pb__JobRun *r = job_edit_run(v, run_number);
@@ -129,13 +130,13 @@ static void end_run(struct view *v, uint64_t run_number, const struct tally *tal
  * A run without live tasks would be mistaken for a finished one, so one task is created even if the
  * transaction is full.
  */
-static bool may_create_task(struct view *v, const struct tally *tally)
+static bool may_create_task(struct service_view *v, const struct tally *tally)
 {
 	return tally->live == 0 || !view_is_tx_full(v);
 }
 
 /* New slots get higher numbers than all earlier ones. */
-static void add_slots(struct view *v, const struct run_view *r, const Pb__JobRun *run,
+static void add_slots(struct service_view *v, const struct run_view *r, const Pb__JobRun *run,
 		      struct tally *tally)
 {
 	uint64_t max_concurrent = v->service->spec->max_concurrent;
@@ -157,8 +158,8 @@ static void add_slots(struct view *v, const struct run_view *r, const Pb__JobRun
 }
 
 /* If the run's total was lowered, removes the surplus slots that have not started yet. */
-static void remove_surplus_slots(struct view *v, const struct run_view *r, const Pb__JobRun *run,
-				 const struct tally *tally)
+static void remove_surplus_slots(struct service_view *v, const struct run_view *r,
+				 const Pb__JobRun *run, const struct tally *tally)
 {
 	uint64_t remaining = run->total > tally->done ? run->total - tally->done : 0;
 	uint64_t excess = tally->live > remaining ? tally->live - remaining : 0;
@@ -174,7 +175,7 @@ static void remove_surplus_slots(struct view *v, const struct run_view *r, const
 }
 
 /* Nodes that join during the run get a task too; those that leave are not waited for. */
-static void add_node_slots(struct view *v, const struct run_view *r, struct tally *tally)
+static void add_node_slots(struct service_view *v, const struct run_view *r, struct tally *tally)
 {
 	struct store_iter it = {0};
 
@@ -208,7 +209,7 @@ static int compare_by_end_time(const void *pa, const void *pb)
  * Keeps the MAX_COMPLETED_KEPT slots that completed last, and removes the other completed slots
  * with all their tasks, including failed ones.
  */
-static void trim_completed(struct view *v, const struct run_view *r, uint64_t run_number)
+static void trim_completed(struct service_view *v, const struct run_view *r, uint64_t run_number)
 {
 	sw_autofree const Pb__Task **completed = sw_new_n(const Pb__Task *, r->n_slots + 1);
 	size_t n = 0;
@@ -226,14 +227,15 @@ static void trim_completed(struct view *v, const struct run_view *r, uint64_t ru
 	job_edit_run(v, run_number)->deleted_tasks += n - MAX_COMPLETED_KEPT;
 }
 
-static bool is_node_lost(const struct view *v, uint64_t node_id)
+static bool is_node_lost(const struct service_view *v, uint64_t node_id)
 {
 	const Pb__Node *n = store_tx_get(v->tx, PB__KIND__KIND_NODE, node_id);
 
 	return n == NULL || n->state == PB__NODE_STATE__NODE_DOWN;
 }
 
-static void reconcile_global(struct view *v, const Pb__JobRun *run, const struct run_view *r)
+static void reconcile_global(struct service_view *v, const Pb__JobRun *run,
+			     const struct run_view *r)
 {
 	struct tally tally = {0};
 
@@ -256,7 +258,8 @@ static void reconcile_global(struct view *v, const Pb__JobRun *run, const struct
 					    : PB__JOB_STATE__JOB_SUCCEEDED);
 }
 
-static void reconcile_replicated(struct view *v, const Pb__JobRun *run, const struct run_view *r)
+static void reconcile_replicated(struct service_view *v, const Pb__JobRun *run,
+				 const struct run_view *r)
 {
 	struct tally tally = {.done = run->deleted_tasks};
 
@@ -271,7 +274,7 @@ static void reconcile_replicated(struct view *v, const Pb__JobRun *run, const st
 		end_run(v, run->number, &tally, PB__JOB_STATE__JOB_FAILED);
 }
 
-void run_reconcile(struct view *v, const Pb__JobRun *run)
+void run_reconcile(struct service_view *v, const Pb__JobRun *run)
 {
 	struct run_view r;
 
@@ -289,7 +292,7 @@ void run_reconcile(struct view *v, const Pb__JobRun *run)
  * Completed tasks are left alone unless `desired` is REMOVE, so that their containers and logs stay
  * available.
  */
-void run_stop(struct view *v, uint64_t run_number, Pb__TaskState desired)
+void run_stop(struct service_view *v, uint64_t run_number, Pb__TaskState desired)
 {
 	for (size_t i = 0; i < v->n_tasks && !view_is_tx_full(v); i++) {
 		const Pb__Task *t = v->tasks[i];

@@ -14,7 +14,8 @@
 
 enum { STOP_MARGIN_MS = 60 * 1000, DEFAULT_STOP_GRACE_MS = 10 * 1000 };
 
-const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool want_current)
+const Pb__Task *slot_live_task(const struct service_view *v, const struct slot *s,
+			       bool want_current)
 {
 	const Pb__Task *best = NULL;
 
@@ -32,7 +33,7 @@ const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool 
  * Returns the newest task of the current revision that has died or lost its node, or NULL. Also
  * returns NULL if that task was shut down on request.
  */
-static const Pb__Task *last_dead_task(const struct view *v, const struct slot *s)
+static const Pb__Task *last_dead_task(const struct service_view *v, const struct slot *s)
 {
 	for (size_t i = s->n_tasks; i-- > 0;) {
 		const Pb__Task *t = s->tasks[i];
@@ -43,7 +44,7 @@ static const Pb__Task *last_dead_task(const struct view *v, const struct slot *s
 	return NULL;
 }
 
-static int64_t stop_grace_ms(const struct view *v, const Pb__Task *t)
+static int64_t stop_grace_ms(const struct service_view *v, const Pb__Task *t)
 {
 	const Pb__Revision *r = store_tx_get(v->tx, PB__KIND__KIND_REVISION, t->revision_id);
 	const Pb__ContainerSpec *c = r != NULL && r->task != NULL ? r->task->container : NULL;
@@ -58,7 +59,7 @@ static int64_t stop_grace_ms(const struct view *v, const Pb__Task *t)
  * Returns false once the task has overrun its grace period by STOP_MARGIN_MS, so that it can't
  * block its successor forever.
  */
-static bool is_stopping(struct view *v, const Pb__Task *t)
+static bool is_stopping(struct service_view *v, const Pb__Task *t)
 {
 	int64_t timeout_ms = stop_grace_ms(v, t) + STOP_MARGIN_MS;
 
@@ -71,7 +72,7 @@ static bool is_stopping(struct view *v, const Pb__Task *t)
 	return true;
 }
 
-static bool has_stopping_task(struct view *v, const struct slot *s)
+static bool has_stopping_task(struct service_view *v, const struct slot *s)
 {
 	bool any = false;
 
@@ -80,7 +81,7 @@ static bool has_stopping_task(struct view *v, const struct slot *s)
 	return any;
 }
 
-void slot_retire_dead_tasks(struct view *v, const struct slot *s)
+void slot_retire_dead_tasks(struct service_view *v, const struct slot *s)
 {
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
@@ -99,7 +100,7 @@ void slot_retire_dead_tasks(struct view *v, const struct slot *s)
 }
 
 /* Lets a prepared task start once its restart delay is over. */
-void slot_promote(struct view *v, const Pb__Task *t)
+void slot_promote(struct service_view *v, const Pb__Task *t)
 {
 	if (t->desired != PB__TASK_STATE__TASK_READY)
 		return;
@@ -109,9 +110,9 @@ void slot_promote(struct view *v, const Pb__Task *t)
 		view_edit_task(v, t)->desired = PB__TASK_STATE__TASK_RUNNING;
 }
 
-bool slot_starts_first(const struct view *v, const struct slot *s)
+bool slot_starts_first(const struct service_view *v, const struct slot *s)
 {
-	const Pb__Task *old = slot_live_task(v, s, SLOT_OUTDATED);
+	const Pb__Task *old = slot_live_task(v, s, WANT_OUTDATED);
 
 	return update_starts_first(v) ||
 	       (old != NULL && old->moving && view_task_in_current_family(v, old) &&
@@ -119,13 +120,13 @@ bool slot_starts_first(const struct view *v, const struct slot *s)
 }
 
 /* If the update order is stop-first, the new task waits for the old one to end. */
-static void promote_in_order(struct view *v, const struct slot *s, const Pb__Task *t)
+static void promote_in_order(struct service_view *v, const struct slot *s, const Pb__Task *t)
 {
 	/* The timer also wakes update.c, which waits for not_before_ms to stop the old task. */
 	if (t->not_before_ms > v->now_ms)
 		view_wake_at(v, t->not_before_ms);
 	if (t->desired == PB__TASK_STATE__TASK_READY && !slot_starts_first(v, s) &&
-	    (slot_live_task(v, s, SLOT_OUTDATED) != NULL || has_stopping_task(v, s)))
+	    (slot_live_task(v, s, WANT_OUTDATED) != NULL || has_stopping_task(v, s)))
 		return;
 	slot_promote(v, t);
 }
@@ -135,7 +136,7 @@ static void promote_in_order(struct view *v, const struct slot *s, const Pb__Tas
  * has progressed furthest is kept. A slot can have two outdated tasks if an update begins before
  * the previous one has finished.
  */
-static void stop_duplicates(struct view *v, const struct slot *s, bool want_current)
+static void stop_duplicates(struct service_view *v, const struct slot *s, bool want_current)
 {
 	const Pb__Task *keep = slot_live_task(v, s, want_current);
 
@@ -148,38 +149,38 @@ static void stop_duplicates(struct view *v, const struct slot *s, bool want_curr
 	}
 }
 
-bool slot_has_stopped_for_good(const struct view *v, const struct slot *s)
+bool slot_has_stopped_for_good(const struct service_view *v, const struct slot *s)
 {
 	const Pb__Task *last_dead = last_dead_task(v, s);
 	int64_t not_before_ms;
 	uint32_t attempt;
 
-	return last_dead != NULL && slot_live_task(v, s, SLOT_CURRENT) == NULL &&
-	       slot_live_task(v, s, SLOT_OUTDATED) == NULL &&
+	return last_dead != NULL && slot_live_task(v, s, WANT_CURRENT) == NULL &&
+	       slot_live_task(v, s, WANT_OUTDATED) == NULL &&
 	       !restart_is_needed(v, s, last_dead, &not_before_ms, &attempt);
 }
 
-bool slot_is_restarting(const struct view *v, const struct slot *s)
+bool slot_is_restarting(const struct service_view *v, const struct slot *s)
 {
 	const Pb__Task *last_dead = last_dead_task(v, s),
-		       *old = slot_live_task(v, s, SLOT_OUTDATED);
+		       *old = slot_live_task(v, s, WANT_OUTDATED);
 
 	return last_dead != NULL && (old == NULL || last_dead->created_ms > old->created_ms);
 }
 
-void slot_reconcile(struct view *v, const struct slot *s)
+void slot_reconcile(struct service_view *v, const struct slot *s)
 {
 	const Pb__Task *current, *old, *last_dead;
 	int64_t not_before_ms = 0;
 	uint32_t attempt = 0;
 
 	slot_retire_dead_tasks(v, s);
-	current = slot_live_task(v, s, SLOT_CURRENT);
-	stop_duplicates(v, s, SLOT_OUTDATED);
-	old = slot_live_task(v, s, SLOT_OUTDATED);
+	current = slot_live_task(v, s, WANT_CURRENT);
+	stop_duplicates(v, s, WANT_OUTDATED);
+	old = slot_live_task(v, s, WANT_OUTDATED);
 	if (current != NULL) {
 		promote_in_order(v, s, current);
-		stop_duplicates(v, s, SLOT_CURRENT);
+		stop_duplicates(v, s, WANT_CURRENT);
 		return;
 	}
 	last_dead = last_dead_task(v, s);

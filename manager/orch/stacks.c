@@ -35,7 +35,8 @@ static bool has_id(const uint64_t *ids, size_t n, uint64_t id)
 	return false;
 }
 
-static bool is_used_by_generation(const struct view *v, uint64_t stack_id, uint64_t object_id)
+static bool is_used_by_generation(const struct service_view *v, uint64_t stack_id,
+				  uint64_t object_id)
 {
 	struct store_iter it = {0};
 
@@ -48,7 +49,7 @@ static bool is_used_by_generation(const struct view *v, uint64_t stack_id, uint6
 	return false;
 }
 
-static bool is_used_by_revision(const struct view *v, uint64_t object_id)
+static bool is_used_by_revision(const struct service_view *v, uint64_t object_id)
 {
 	struct store_iter it = {0};
 
@@ -65,7 +66,7 @@ static bool is_used_by_revision(const struct view *v, uint64_t object_id)
  * the retired ones (old versions, or no longer declared). Returns false if an object had to stay
  * because it is in use.
  */
-static bool remove_unused_objects(struct view *v, uint64_t stack_id, bool removing)
+static bool remove_unused_objects(struct service_view *v, uint64_t stack_id, bool removing)
 {
 	static const Pb__Kind kinds[] = {PB__KIND__KIND_NETWORK, PB__KIND__KIND_SECRET,
 					 PB__KIND__KIND_CONFIG};
@@ -89,7 +90,7 @@ static bool remove_unused_objects(struct view *v, uint64_t stack_id, bool removi
 	return !any_left;
 }
 
-static void remove_generations(struct view *v, uint64_t stack_id)
+static void remove_generations(struct service_view *v, uint64_t stack_id)
 {
 	struct store_iter it = {0};
 
@@ -99,7 +100,7 @@ static void remove_generations(struct view *v, uint64_t stack_id)
 }
 
 /* Stack 0 stands for objects that belong to no stack. */
-void stack_reconcile(struct view *v, uint64_t stack_id)
+void stack_reconcile(struct service_view *v, uint64_t stack_id)
 {
 	const Pb__Stack *s =
 		stack_id != 0 ? store_tx_get(v->tx, PB__KIND__KIND_STACK, stack_id) : NULL;

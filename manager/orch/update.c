@@ -52,7 +52,7 @@ const Pb__UpdateConfig *update_config(const Pb__Service *s)
 	return c != NULL ? c : &one_at_a_time;
 }
 
-bool update_starts_first(const struct view *v)
+bool update_starts_first(const struct service_view *v)
 {
 	return update_config(v->service)->order == PB__UPDATE_ORDER__START_FIRST;
 }
@@ -82,7 +82,7 @@ static int64_t progress_timeout_ms(const Pb__UpdateConfig *c)
  * Finds a current task that the update created, and that has either had its container restarted or
  * failed within the monitor period. Returns NULL if there is none.
  */
-static const Pb__Task *find_failed_task(const struct view *v, const struct slot *s)
+static const Pb__Task *find_failed_task(const struct service_view *v, const struct slot *s)
 {
 	int64_t monitor_ms = monitor_period_ms(update_config(v->service));
 
@@ -105,7 +105,7 @@ static const Pb__Task *find_failed_task(const struct view *v, const struct slot 
  * Whether the progress deadline has passed since the update created the slot's first current task.
  * Called only for slots in which no current task is running.
  */
-static bool is_stuck(struct view *v, const struct slot *s)
+static bool is_stuck(struct service_view *v, const struct slot *s)
 {
 	int64_t timeout_ms = progress_timeout_ms(update_config(v->service));
 
@@ -127,7 +127,7 @@ static bool is_stuck(struct view *v, const struct slot *s)
  * Whether this is a global service's slot on a node that is down or otherwise ineligible. Such a
  * slot takes no part in an update.
  */
-static bool is_node_ineligible(const struct view *v, const struct slot *s)
+static bool is_node_ineligible(const struct service_view *v, const struct slot *s)
 {
 	const Pb__Node *n;
 
@@ -147,7 +147,7 @@ static int64_t running_since_ms(const Pb__Task *t)
 	return t->running_ms != 0 ? t->running_ms : t->state_ms;
 }
 
-static void tally_running(struct view *v, struct tally *tally, const Pb__Task *current)
+static void tally_running(struct service_view *v, struct tally *tally, const Pb__Task *current)
 {
 	int64_t delay_end_ms =
 		running_since_ms(current) + (int64_t)update_config(v->service)->delay_ms;
@@ -161,10 +161,10 @@ static void tally_running(struct view *v, struct tally *tally, const Pb__Task *c
 	}
 }
 
-static void tally_slot(struct view *v, struct tally *tally, const struct slot *s)
+static void tally_slot(struct service_view *v, struct tally *tally, const struct slot *s)
 {
-	const Pb__Task *current = slot_live_task(v, s, SLOT_CURRENT),
-		       *old = slot_live_task(v, s, SLOT_OUTDATED);
+	const Pb__Task *current = slot_live_task(v, s, WANT_CURRENT),
+		       *old = slot_live_task(v, s, WANT_OUTDATED);
 	bool is_running = current != NULL && is_up(current);
 	bool updating = service_is_updating(v->service);
 	const Pb__Task *failed = updating ? find_failed_task(v, s) : NULL;
@@ -187,7 +187,7 @@ static void tally_slot(struct view *v, struct tally *tally, const struct slot *s
 	}
 }
 
-static void tally_slots(struct view *v, struct tally *tally)
+static void tally_slots(struct service_view *v, struct tally *tally)
 {
 	for (size_t i = 0; i < v->n_slots; i++)
 		tally_slot(v, tally, &v->slots[i]);
@@ -199,7 +199,7 @@ static bool is_unschedulable(const Pb__Task *t)
 	return t->state <= PB__TASK_STATE__TASK_PENDING && t->message[0] != 0;
 }
 
-static bool is_on_drained_node(const struct view *v, const Pb__Task *t)
+static bool is_on_drained_node(const struct service_view *v, const Pb__Task *t)
 {
 	const Pb__Node *n = store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id);
 
@@ -212,7 +212,7 @@ static bool is_on_drained_node(const struct view *v, const Pb__Task *t)
  * drained. On any other node, it stops if the order is stop-first (it may be in the way) or the
  * constraints exclude the node.
  */
-static bool should_stop_old(const struct view *v, const struct slot *s, const Pb__Task *old,
+static bool should_stop_old(const struct service_view *v, const struct slot *s, const Pb__Task *old,
 			    const Pb__Task *current)
 {
 	bool starts_first = slot_starts_first(v, s);
@@ -226,11 +226,11 @@ static bool should_stop_old(const struct view *v, const struct slot *s, const Pb
 	       current->state >= PB__TASK_STATE__TASK_READY;
 }
 
-static void stop_replaced_tasks(struct view *v)
+static void stop_replaced_tasks(struct service_view *v)
 {
 	for (size_t i = 0; i < v->n_slots && !view_is_tx_full(v); i++) {
-		const Pb__Task *current = slot_live_task(v, &v->slots[i], SLOT_CURRENT);
-		const Pb__Task *old = slot_live_task(v, &v->slots[i], SLOT_OUTDATED);
+		const Pb__Task *current = slot_live_task(v, &v->slots[i], WANT_CURRENT);
+		const Pb__Task *old = slot_live_task(v, &v->slots[i], WANT_OUTDATED);
 
 		if (current != NULL && old != NULL &&
 		    should_stop_old(v, &v->slots[i], old, current))
@@ -239,15 +239,15 @@ static void stop_replaced_tasks(struct view *v)
 }
 
 /* While no update is in progress, only slots with a task that must move are replaced. */
-static void start_replacements(struct view *v, size_t max_slots)
+static void start_replacements(struct service_view *v, size_t max_slots)
 {
 	bool updating = service_is_updating(v->service);
 
 	for (size_t i = 0; i < v->n_slots && max_slots > 0 && !view_is_tx_full(v); i++) {
 		const struct slot *s = &v->slots[i];
-		const Pb__Task *old = slot_live_task(v, s, SLOT_OUTDATED);
+		const Pb__Task *old = slot_live_task(v, s, WANT_OUTDATED);
 
-		if (old == NULL || slot_live_task(v, s, SLOT_CURRENT) != NULL ||
+		if (old == NULL || slot_live_task(v, s, WANT_CURRENT) != NULL ||
 		    is_node_ineligible(v, s) || slot_is_restarting(v, s) ||
 		    (!updating && !view_task_must_move(v, old)))
 			continue;
@@ -267,7 +267,7 @@ static void start_replacements(struct view *v, size_t max_slots)
  * Schedules a check at the deadline of each node that is being drained. Until then, the node's
  * tasks wait for their turn to move; afterwards they count as lost (view_is_node_lost).
  */
-static void wake_for_drains(struct view *v)
+static void wake_for_drains(struct service_view *v)
 {
 	for (size_t i = 0; i < v->n_tasks; i++) {
 		const Pb__Node *n;
@@ -280,7 +280,7 @@ static void wake_for_drains(struct view *v)
 	}
 }
 
-static Pb__UpdateStatus *edit_update_status(struct view *v)
+static Pb__UpdateStatus *edit_update_status(struct service_view *v)
 {
 	return ((Pb__Service *)store_tx_edit(v->tx, PB__KIND__KIND_SERVICE, v->service->id))
 		->update;
@@ -290,7 +290,7 @@ static Pb__UpdateStatus *edit_update_status(struct view *v)
  * Marks the stack's newest generation (deployed version) as failed, so that no rollback returns to
  * it by accident.
  */
-static void mark_generation_failed(struct view *v)
+static void mark_generation_failed(struct service_view *v)
 {
 	const Pb__StackGeneration *newest = NULL;
 	struct store_iter it = {0};
@@ -306,7 +306,7 @@ static void mark_generation_failed(struct view *v)
 }
 
 /* A rollback can't itself be rolled back, because that would restore the version that failed. */
-static void roll_back(struct view *v, const char *reason)
+static void roll_back(struct service_view *v, const char *reason)
 {
 	Pb__Service *s = store_tx_edit(v->tx, PB__KIND__KIND_SERVICE, v->service->id);
 	sw_autofree char *text = sw_asprintf("rolling back: %s", reason);
@@ -334,7 +334,7 @@ static const char *describe_failure(const Pb__Task *t)
 							: task_state_of(t->state)->name;
 }
 
-static void fail_update(struct view *v, const struct tally *tally)
+static void fail_update(struct service_view *v, const struct tally *tally)
 {
 	bool rollback = is_rolling_back(v->service);
 	sw_autofree char *reason = sw_asprintf("%zu of %zu new tasks failed: %.300s", tally->failed,
@@ -356,17 +356,17 @@ static void fail_update(struct view *v, const struct tally *tally)
  * If old tasks remain when an update ends, marks them as moving, so that they are still replaced
  * once a new task runs.
  */
-static void mark_leftovers_moving(struct view *v)
+static void mark_leftovers_moving(struct service_view *v)
 {
 	for (size_t i = 0; i < v->n_slots && !view_is_tx_full(v); i++) {
-		const Pb__Task *old = slot_live_task(v, &v->slots[i], SLOT_OUTDATED);
+		const Pb__Task *old = slot_live_task(v, &v->slots[i], WANT_OUTDATED);
 
 		if (old != NULL && !old->moving)
 			view_edit_task(v, old)->moving = true;
 	}
 }
 
-static void complete_update(struct view *v, const struct tally *tally)
+static void complete_update(struct service_view *v, const struct tally *tally)
 {
 	bool rollback = is_rolling_back(v->service);
 	Pb__UpdateStatus *u = edit_update_status(v);
@@ -384,7 +384,7 @@ static void complete_update(struct view *v, const struct tally *tally)
 	msg_set_str(&u->message, text);
 }
 
-void update_reconcile(struct view *v)
+void update_reconcile(struct service_view *v)
 {
 	const Pb__UpdateConfig *c = update_config(v->service);
 	struct tally tally = {0};

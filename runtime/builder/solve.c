@@ -194,7 +194,7 @@ static void emit_warnings(struct build *b)
 			bld_format_diagnostic(b->options->file_name, b->options->text,
 					      b->options->text_len, w->pos, text);
 
-		build_emit_event(b, BLD_EV_WARNING, 0, NULL, diagnostic, 0);
+		build_emit_event(b, BLD_EV_DIAGNOSTIC, 0, NULL, diagnostic, 0);
 	}
 }
 
@@ -210,7 +210,7 @@ static void emit_error(struct build *b, struct sw_error *err)
 		return;
 	diagnostic = bld_format_diagnostic(b->options->file_name, b->options->text,
 					   b->options->text_len, b->err_pos, err->msg);
-	build_emit_event(b, BLD_EV_WARNING, 0, NULL, diagnostic, 0);
+	build_emit_event(b, BLD_EV_DIAGNOSTIC, 0, NULL, diagnostic, 0);
 	sw_wrap(err, "%s:%d", b->options->file_name, b->err_pos.line);
 }
 

@@ -20,12 +20,12 @@ struct bld_secret {
 };
 
 enum bld_event_kind {
-	BLD_EV_START,   /* a step has started */
-	BLD_EV_LINE,    /* a line of a step's output */
-	BLD_EV_CACHED,  /* a step's result was found in the cache */
-	BLD_EV_DONE,    /* a step has succeeded */
-	BLD_EV_FAILED,  /* a step has failed */
-	BLD_EV_WARNING, /* a warning or error about the Dockerfile; belongs to no step */
+	BLD_EV_START,      /* a step has started */
+	BLD_EV_LINE,       /* a line of a step's output */
+	BLD_EV_CACHED,     /* a step's result was found in the cache */
+	BLD_EV_DONE,       /* a step has succeeded */
+	BLD_EV_FAILED,     /* a step has failed */
+	BLD_EV_DIAGNOSTIC, /* a warning or error about the Dockerfile; belongs to no step */
 };
 
 struct bld_event {

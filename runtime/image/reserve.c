@@ -15,14 +15,14 @@ static char *reserve_path(const char *store_dir)
 	return sw_asprintf("%s/reserve", store_dir);
 }
 
-void img_reserve_release(const char *store_dir)
+void img_release_reserved_space(const char *store_dir)
 {
 	sw_autofree char *path = reserve_path(store_dir);
 
 	(void)!unlink(path);
 }
 
-void img_reserve_acquire(const char *store_dir)
+void img_reserve_space(const char *store_dir)
 {
 	sw_autofree char *path = reserve_path(store_dir);
 	sw_autoclose int fd = -1;

@@ -5,6 +5,6 @@
 #pragma once
 
 /** Releases the space. Call this before opening the database or removing images. */
-void img_reserve_release(const char *store_dir);
+void img_release_reserved_space(const char *store_dir);
 /** Reserves the space again, unless the disk is nearly full. */
-void img_reserve_acquire(const char *store_dir);
+void img_reserve_space(const char *store_dir);

@@ -145,7 +145,7 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 		rc = sw_remove_tree(tmp_dir, err);
 	if (rc == 0)
 		rc = sw_mkdir_p(tmp_dir, 0700, err);
-	img_reserve_release(dir);
+	img_release_reserved_space(dir);
 	if (rc == 0)
 		rc = img_db_open(db_path, &s->db, err);
 	if (rc == 0)
@@ -156,7 +156,7 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 		rc = remove_orphaned_splits(dir, err);
 	if (rc == 0)
 		rc = img_store_prune_unfinished(s, sw_wall_ms() - IMG_UNFINISHED_KEEP_MS, err);
-	img_reserve_acquire(dir);
+	img_reserve_space(dir);
 	if (rc < 0) {
 		img_store_close(s);
 		return sw_wrap(err, "image store %s", dir);
@@ -397,7 +397,7 @@ static int empty_trash(struct img_store *s, char **trash, struct sw_error *err)
 	}
 	sw_strv_free(trash);
 	lock_store(s);
-	img_reserve_acquire(s->dir);
+	img_reserve_space(s->dir);
 	unlock_store(s);
 	return rc;
 }
@@ -431,7 +431,7 @@ int img_store_remove(struct img_store *s, const char *name, struct sw_error *err
 	int rc, trash_rc;
 
 	lock_store(s);
-	img_reserve_release(s->dir);
+	img_release_reserved_space(s->dir);
 	rc = find_image_id(s, name, &id, &full_name, err);
 	if (rc == 0 && full_name != NULL)
 		rc = img_db_count_other_tags(s->db, id, full_name, &n_other_tags, err);
@@ -465,7 +465,7 @@ int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_
 	int rc, trash_rc;
 
 	lock_store(s);
-	img_reserve_release(s->dir);
+	img_release_reserved_space(s->dir);
 	freed_bytes = img_db_layer_bytes(s->db);
 	rc = list_locked(s, &images, &n, err);
 	for (size_t i = 0; rc == 0 && i < n; i++) {
@@ -753,7 +753,7 @@ int img_store_prune_steps(struct img_store *s, int64_t before_ms, uint64_t keep_
 	int rc, trash_rc;
 
 	lock_store(s);
-	img_reserve_release(s->dir);
+	img_release_reserved_space(s->dir);
 	rc = collect_unused_layers(s, &already_unused, err);
 	if (rc == 0)
 		rc = img_db_prune_steps(s->db, before_ms, keep_bytes, ret_n, err);

@@ -3,7 +3,7 @@
  * phase, so updates and drains must stay within each service's budget: the number of its tasks that
  * may be down at once.
  */
-#include "manager/leader/drain.h"
+#include "manager/leader/propagation.h"
 #include "proto/task_state.h"
 #include "tests/sim/cluster.h"
 
@@ -235,7 +235,7 @@ static void scale_down_with_stuck_networks(struct world *w)
 	}
 	client_propose(leader, tx, client_on_write_done, &unused_expectation);
 	store_tx_free(tx);
-	world_run(w, DRAIN_TIMEOUT_MS + 5000, false);
+	world_run(w, PROPAGATION_TIMEOUT_MS + 5000, false);
 	if (w->failure[0] == 0)
 		check_final_state(w);
 	for (int i = 0; i < N_AGENTS; i++)

@@ -9,8 +9,8 @@
  * - After the faults: no acknowledged write is lost, and the desired tasks, and no others, are
  *   running and receiving connections.
  */
-#include "manager/leader/drain.h"
 #include "manager/leader/invariants.h"
+#include "manager/leader/propagation.h"
 #include "proto/local.pb-c.h"
 #include "proto/task_state.h"
 #include "tests/sim/cluster.h"
@@ -124,7 +124,7 @@ void check_task_start(void *arg, uint64_t task_id)
 
 /*
  * A healthy task may be stopped only at the managers' request, and only once all ready nodes have
- * stopped sending it new connections or DRAIN_TIMEOUT_MS has passed.
+ * stopped sending it new connections or PROPAGATION_TIMEOUT_MS has passed.
  */
 void check_task_stop(void *arg, uint64_t task_id)
 {
@@ -138,7 +138,7 @@ void check_task_stop(void *arg, uint64_t task_id)
 	if (stopping_since == 0)
 		world_fail(w, "a task that should run was stopped", task_id, a->node_id);
 	if (t == NULL || t->state != PB__TASK_STATE__TASK_RUNNING ||
-	    w->sim.now_ms + 1 >= stopping_since + DRAIN_TIMEOUT_MS ||
+	    w->sim.now_ms + 1 >= stopping_since + PROPAGATION_TIMEOUT_MS ||
 	    a->last_not_ready_ms + 1 >= stopping_since || !is_ready(store_node(s, a->node_id)))
 		return;
 	for (int i = 0; i < N_AGENTS; i++)
@@ -161,7 +161,8 @@ static void note_running(struct world *w, const Pb__Task *t)
 }
 
 /*
- * A task counts as reachable once every ready node sends it connections, or after DRAIN_TIMEOUT_MS.
+ * A task counts as reachable once every ready node sends it connections, or after
+ * PROPAGATION_TIMEOUT_MS.
  */
 static void check_became_reachable(const struct manager *m, const Pb__Task *before,
 				   const Pb__Task *after)
@@ -172,7 +173,7 @@ static void check_became_reachable(const struct manager *m, const Pb__Task *befo
 
 	if (after->n_networks == 0 || !after->reachable || (before != NULL && before->reachable) ||
 	    after->desired > PB__TASK_STATE__TASK_RUNNING ||
-	    w->sim.now_ms + 1 >= running_since + DRAIN_TIMEOUT_MS)
+	    w->sim.now_ms + 1 >= running_since + PROPAGATION_TIMEOUT_MS)
 		return;
 	for (int i = 0; i < N_AGENTS; i++) {
 		const struct agent *a = &w->agents[i];

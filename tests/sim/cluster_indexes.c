@@ -34,12 +34,12 @@ static bool same_keys_and_values(const struct omap *a, const struct omap *b)
 	return omap_count(a) == omap_count(b);
 }
 
-static bool same_pools(const struct allocator *a, const struct allocator *b)
+static bool same_address_maps(const struct allocator *a, const struct allocator *b)
 {
-	struct omap_iter it = omap_begin(&a->pools);
+	struct omap_iter it = omap_begin(&a->address_maps);
 
-	for (const struct pool *p; (p = omap_next(&it)) != NULL;) {
-		const struct pool *other = pool_get(b, p->network_id);
+	for (const struct address_map *p; (p = omap_next(&it)) != NULL;) {
+		const struct address_map *other = address_map_get(b, p->network_id);
 		size_t bitmap_size = (p->size + 63) / 64 * sizeof *p->used;
 
 		if (other == NULL || other->subnet != p->subnet || other->size != p->size ||
@@ -47,7 +47,7 @@ static bool same_pools(const struct allocator *a, const struct allocator *b)
 		    memcmp(p->claimed, other->claimed, bitmap_size) != 0)
 			return false;
 	}
-	return omap_count(&a->pools) == omap_count(&b->pools);
+	return omap_count(&a->address_maps) == omap_count(&b->address_maps);
 }
 
 static bool same_nodes(const struct sched *a, const struct sched *b)
@@ -87,7 +87,7 @@ static const char *find_alloc_difference(const struct allocator *a, const struct
 			return sets[i].name;
 	if (!same_keys_and_values(&a->port_owners, &b->port_owners))
 		return "port owners";
-	return same_pools(a, b) ? NULL : "addresses";
+	return same_address_maps(a, b) ? NULL : "addresses";
 }
 
 static const char *find_sched_difference(const struct sched *a, const struct sched *b)

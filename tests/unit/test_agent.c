@@ -6,7 +6,7 @@
  * calls. The transcripts are in data/agent; see lib/script.h for their format.
  */
 #include "agent/agent.h"
-#include "agent/call/journal.h"
+#include "agent/call/event_history.h"
 #include "agent/cluster/autolock.h"
 #include "agent/cluster/describe.h"
 #include "agent/cluster/egress.h"
@@ -39,7 +39,8 @@ static struct rt_options runtime;
 static const struct local_env *local_env;
 static void (*on_runtime_changed)(void *arg);
 /* Placeholders for objects. Only their addresses are used. */
-static max_align_t image_store, volume_store, container_runtime, journal, restarter, stall_detector;
+static max_align_t image_store, volume_store, container_runtime, event_history, restarter,
+	stall_detector;
 const struct rpc_method local_methods[1], local_image_methods[1], local_task_methods[1];
 
 static const char *or_none(const char *s)
@@ -92,7 +93,7 @@ FAKE_RECORDING(autolock_forget, struct autolock *a)
 FAKE_RECORDING(build_remove_leftovers, const char *run_dir, const char *program)
 FAKE_RECORDING(docker_socket_prepare_mount, struct docker_socket *d, Pb__Mount *m)
 FAKE_RECORDING(image_gc_run_now, struct image_gc *gc)
-FAKE_RECORDING(journal_add, struct journal *j, uint64_t task, enum task_event what)
+FAKE_RECORDING(event_history_add, struct event_history *j, uint64_t task, enum task_event what)
 FAKE_RECORDING(managerd_mark_outdated, const struct managerd *m)
 FAKE_RECORDING(managerd_reload, struct managerd *m)
 FAKE_RECORDING(managerd_restart, struct managerd *m)
@@ -187,10 +188,10 @@ int vol_open(const char *dir, struct vol_store **ret, struct sw_error *err)
 	return script_injected_error("volumes", err);
 }
 
-struct journal *journal_new(const struct tasks *t)
+struct event_history *event_history_new(const struct tasks *t)
 {
 	SW_ASSERT(t == (void *)&tasks);
-	return (void *)&journal;
+	return (void *)&event_history;
 }
 
 struct restarter *restarter_new(uv_loop_t *loop, const struct session *s, struct managerd *m)
@@ -428,7 +429,7 @@ static void do_check_wiring(char *args)
 		{&managerd, {renew.managerd}, 1},
 		{&image_gc, {images->gc}, 1},
 		{&container_runtime, {tasks.rt}, 1},
-		{&journal, {calls->journal}, 1},
+		{&event_history, {calls->event_history}, 1},
 		{&stall_detector, {metrics.stall_detector}, 1},
 	};
 

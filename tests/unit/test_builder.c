@@ -206,7 +206,7 @@ static void build_on_event(void *ctx, const struct bld_event *e)
 		sandbox_print("| (%zu bytes)", strlen(text));
 	else if (e->kind == BLD_EV_LINE)
 		sandbox_print("| %s", text);
-	else if (e->kind == BLD_EV_WARNING && !has_option("fails"))
+	else if (e->kind == BLD_EV_DIAGNOSTIC && !has_option("fails"))
 		sandbox_print("%.*s", (int)strcspn(text, "\n"), text);
 	run_triggered_actions(text);
 	pthread_mutex_unlock(&fixture.lock);

@@ -299,10 +299,10 @@ static void a_dependency_that_must_run_to_completion_becomes_a_job(void **state)
 static void assert_aliases(const struct compose_result *r, const char *service_name,
 			   size_t network_index, const char *expected)
 {
-	const Pb__NetworkAttachment *use =
+	const Pb__NetworkAttachment *attachment =
 		fixture_service(r, service_name)->task->networks[network_index];
 
-	assert_list_equal(use->aliases, use->n_aliases, expected);
+	assert_list_equal(attachment->aliases, attachment->n_aliases, expected);
 }
 
 static void container_names_and_links_become_aliases(void **state)

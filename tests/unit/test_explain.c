@@ -270,7 +270,7 @@ static void a_node_that_cannot_encrypt_is_reported(void **state)
 {
 	struct fixture *f = *state;
 	Pb__Network *n = sw_new(Pb__Network);
-	Pb__NetworkAttachment *use = sw_new(Pb__NetworkAttachment);
+	Pb__NetworkAttachment *attachment = sw_new(Pb__NetworkAttachment);
 
 	pb__network__init(n);
 	n->id = NETWORK;
@@ -279,9 +279,9 @@ static void a_node_that_cannot_encrypt_is_reported(void **state)
 	msg_set_str(&n->spec->driver, "overlay");
 	msg_kv_set(&n->spec->driver_opts, &n->spec->n_driver_opts, "encrypted", "");
 	store_tx_create(f->tx, PB__KIND__KIND_NETWORK, n);
-	pb__network_attachment__init(use);
-	use->network_id = NETWORK;
-	msg_add(&f->task_spec->networks, &f->task_spec->n_networks, use);
+	pb__network_attachment__init(attachment);
+	attachment->network_id = NETWORK;
+	msg_add(&f->task_spec->networks, &f->task_spec->n_networks, attachment);
 	msg_set_str(&f->node->description->wireguard_key, "");
 	expect_explanation(f, "cannot encrypt the task's network: install wireguard-go");
 }

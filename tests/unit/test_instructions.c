@@ -250,7 +250,7 @@ static void build_on_event(void *ctx, const struct bld_event *event)
 	(void)ctx;
 	if (event->kind == BLD_EV_LINE)
 		sw_buf_addf(&fixture.result, "| %s\n", event->text);
-	else if (event->kind == BLD_EV_WARNING)
+	else if (event->kind == BLD_EV_DIAGNOSTIC)
 		sw_buf_addf(&fixture.result, "warning: %.*s\n", (int)strcspn(event->text, "\n"),
 			    event->text);
 	else if (event->kind == BLD_EV_CACHED)

@@ -5,7 +5,7 @@
  * simulated.
  */
 #include "agent/call/call.h"
-#include "agent/call/journal.h"
+#include "agent/call/event_history.h"
 #include "proto/msg.h"
 #include "proto/probe.h"
 #include "runtime/container/attach.h"
@@ -180,7 +180,8 @@ static int fixture_setup(void **state)
 		"state: CONTAINER_EXITED status { } assignment { task { id: 0000000000002 } } "
 		"revision { task { standalone { name: 00 } container { } } }");
 	env.loop = &w->loop;
-	env.journal = env.journal ?: journal_new(NULL); /* it lives as long as the program */
+	env.event_history =
+		env.event_history ?: event_history_new(NULL); /* it lives as long as the program */
 	w->server = rpc_server_new(&w->loop, &(struct rpc_server_options){.tables = tables});
 	listen_on(w, w->server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
@@ -252,12 +253,13 @@ static void the_reply_waits_until_the_action_has_taken_effect(void **state)
 		status->exit_code = 0;
 		call_method(*state, ACT, request);
 		/* An event for the other task must be ignored. */
-		journal_add(env.journal,
-			    rows[i].task_id == STANDALONE_TASK ? SERVICE_TASK : STANDALONE_TASK,
-			    TASK_EVENT_DESTROY);
+		event_history_add(env.event_history,
+				  rows[i].task_id == STANDALONE_TASK ? SERVICE_TASK
+								     : STANDALONE_TASK,
+				  TASK_EVENT_DESTROY);
 		for (size_t k = 0; k < SW_COUNT(events); k++) {
 			status->exit_code++;
-			journal_add(env.journal, rows[i].task_id, events[k]);
+			event_history_add(env.event_history, rows[i].task_id, events[k]);
 		}
 		assert_string_equal(wait_for_outcome(*state), rows[i].expected);
 	}
@@ -267,11 +269,11 @@ static void a_start_request_fails_if_its_container_fails(void **state)
 {
 	call_method(*state, ACT, "task_id: 0000000000002 verb: VERB_START");
 	msg_set_str(&containers[1]->status->message, "no such image");
-	journal_add(env.journal, STANDALONE_TASK, TASK_EVENT_FAIL);
+	event_history_add(env.event_history, STANDALONE_TASK, TASK_EVENT_FAIL);
 	assert_string_equal(wait_for_outcome(*state), "SW_EPRECOND");
 	assert_string_equal(((struct world *)*state)->client_status.msg, "no such image");
 	call_method(*state, ACT, "task_id: 0000000000002 verb: VERB_START");
-	journal_add(env.journal, STANDALONE_TASK, TASK_EVENT_DESTROY);
+	event_history_add(env.event_history, STANDALONE_TASK, TASK_EVENT_DESTROY);
 	assert_string_equal(wait_for_outcome(*state), "SW_EPRECOND");
 	assert_string_equal(((struct world *)*state)->client_status.msg,
 			    "the container was removed");
@@ -282,12 +284,13 @@ static void readers_get_new_events_and_can_ask_for_recent_ones(void **state)
 	struct world *w = *state;
 
 	for (int i = 0; i < 1000; i++)
-		journal_add(env.journal, SERVICE_TASK, TASK_EVENT_START);
+		event_history_add(env.event_history, SERVICE_TASK, TASK_EVENT_START);
 	call_method(w, EVENTS, "");
-	journal_add(env.journal, STANDALONE_TASK, TASK_EVENT_STARTING);
-	journal_add(env.journal, N_TASKS + 1, TASK_EVENT_START); /* an unknown task has no events */
-	journal_add(env.journal, STANDALONE_TASK, TASK_EVENT_START);
-	journal_add(env.journal, STANDALONE_TASK, TASK_EVENT_DIE);
+	event_history_add(env.event_history, STANDALONE_TASK, TASK_EVENT_STARTING);
+	event_history_add(env.event_history, N_TASKS + 1,
+			  TASK_EVENT_START); /* an unknown task has no events */
+	event_history_add(env.event_history, STANDALONE_TASK, TASK_EVENT_START);
+	event_history_add(env.event_history, STANDALONE_TASK, TASK_EVENT_DIE);
 	run_until(w, &w->client_messages, 3);
 	assert_string_equal(sw_buf_str(&trace), "sync;00 start -;00 die 0;");
 	call_method(w, EVENTS, "include_past: true");
@@ -347,7 +350,7 @@ static void events_have_the_same_names_as_in_docker(void **state)
 
 	call_method(w, EVENTS, "");
 	for (enum task_event e = TASK_EVENT_CREATE; e <= TASK_EVENT_DESTROY; e++)
-		journal_add(env.journal, STANDALONE_TASK, e);
+		event_history_add(env.event_history, STANDALONE_TASK, e);
 	run_until(w, &w->client_messages, 10);
 	assert_string_equal(sw_buf_str(&trace),
 			    "sync;00 create -;00 start -;00 health_status: healthy -;"

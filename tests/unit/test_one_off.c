@@ -43,7 +43,7 @@ static void a_one_off_task_inherits_no_aliases_or_ports_from_its_service(void **
 	Pb__NetworkSpec network_spec = PB__NETWORK_SPEC__INIT;
 	Pb__ServiceCreateRequest create_request = PB__SERVICE_CREATE_REQUEST__INIT;
 	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
-	Pb__NetworkAttachment *use = sw_new(Pb__NetworkAttachment);
+	Pb__NetworkAttachment *attachment = sw_new(Pb__NetworkAttachment);
 	Pb__PortConfig *port = sw_new(Pb__PortConfig);
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	const Pb__Service *s;
@@ -54,10 +54,11 @@ static void a_one_off_task_inherits_no_aliases_or_ports_from_its_service(void **
 	assert_int_equal(handle_request(w, ctl_build_network_create_tx, &network_request, &reply),
 			 0);
 	create_request.spec = new_service("web", "web:1");
-	pb__network_attachment__init(use);
-	msg_set_str(&use->name, "net");
-	msg_add_str(&use->aliases, &use->n_aliases, "api");
-	msg_add(&create_request.spec->task->networks, &create_request.spec->task->n_networks, use);
+	pb__network_attachment__init(attachment);
+	msg_set_str(&attachment->name, "net");
+	msg_add_str(&attachment->aliases, &attachment->n_aliases, "api");
+	msg_add(&create_request.spec->task->networks, &create_request.spec->task->n_networks,
+		attachment);
 	pb__port_config__init(port);
 	port->target = port->published = 80;
 	msg_add(&create_request.spec->ports, &create_request.spec->n_ports, port);

@@ -3,12 +3,12 @@
  * A new task counts as reachable once every node that may connect to it has updated its network
  * rules. A node confirms this by reporting the log index that it has applied. A stopping task waits
  * for the same confirmations, and may be stopped only after that; it is then marked as released.
- * Both waits are managed by `struct drain` (see manager/leader/drain.h).
+ * Both waits are managed by `struct propagation` (see manager/leader/propagation.h).
  */
-#include "manager/leader/drain.h"
+#include "manager/leader/propagation.h"
 #include "tests/unit/leader_world.h"
 
-/* MAX_EDITS limits how many tasks one call of drain_run may change. */
+/* MAX_EDITS limits how many tasks one call of propagation_run may change. */
 enum { NETWORK_ID = 77, MAX_EDITS = 100 };
 
 static void add_network(struct world *w)
@@ -76,9 +76,9 @@ static void the_wait_for_a_node_that_never_confirms_times_out(void **state)
 	(void)state;
 	add_network(w);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NETWORK_ID);
-	run_for_ms(w, DRAIN_TIMEOUT_MS / 2);
+	run_for_ms(w, PROPAGATION_TIMEOUT_MS / 2);
 	assert_int_equal(count_reachable(w), 0);
-	run_for_ms(w, DRAIN_TIMEOUT_MS);
+	run_for_ms(w, PROPAGATION_TIMEOUT_MS);
 	assert_int_equal(count_reachable(w), 1);
 	world_free(w);
 }
@@ -104,7 +104,7 @@ static void only_nodes_that_are_up_and_use_the_network_are_waited_for(void **sta
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
-	struct drain *d = drain_new(w->store);
+	struct propagation *prop = propagation_new(w->store);
 
 	(void)state;
 	add_running_task(tx, 11, 1);
@@ -115,26 +115,27 @@ static void only_nodes_that_are_up_and_use_the_network_are_waited_for(void **sta
 		if (node_is_down)
 			((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 2))->state =
 				PB__NODE_STATE__NODE_DOWN;
-		drain_reset(d);
-		drain_record_applied(d, 1, w->index);
-		drain_run(d, tx, 1, MAX_EDITS);
+		propagation_reset(prop);
+		propagation_record_applied(prop, 1, w->index);
+		propagation_run(prop, tx, 1, MAX_EDITS);
 		assert_int_equal(
 			((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 11))->reachable,
 			node_is_down);
 		store_tx_free(tx);
 	}
-	drain_free(d);
+	propagation_free(prop);
 	world_free(w);
 }
 
-/* Calls drain_run at the time `mono_ms`, and returns whether that ended the task's wait. */
-static bool wait_ends_at(struct world *w, struct drain *d, uint64_t task_id, uint64_t mono_ms)
+/* Calls propagation_run at the time `mono_ms`, and returns whether that ended the task's wait. */
+static bool wait_ends_at(struct world *w, struct propagation *prop, uint64_t task_id,
+			 uint64_t mono_ms)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	const Pb__Task *t;
 	bool ended;
 
-	drain_run(d, tx, mono_ms, MAX_EDITS);
+	propagation_run(prop, tx, mono_ms, MAX_EDITS);
 	t = store_tx_get(tx, PB__KIND__KIND_TASK, task_id);
 	ended = t->reachable || t->may_stop;
 	store_tx_free(tx);
@@ -157,7 +158,7 @@ static void a_node_is_waited_for_from_the_assignment_of_its_task_until_the_task_
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct world *w = world_new();
 		struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
-		struct drain *d = drain_new(w->store);
+		struct propagation *prop = propagation_new(w->store);
 		struct store_change change = {.kind = PB__KIND__KIND_TASK, .id = 12};
 		Pb__Task changed_task;
 
@@ -165,15 +166,15 @@ static void a_node_is_waited_for_from_the_assignment_of_its_task_until_the_task_
 		add_running_task(tx, 12, 2);
 		((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, 12))->state = rows[i].before;
 		assert_int_equal(commit(w, tx), 0);
-		drain_reset(d);
+		propagation_reset(prop);
 		changed_task = *store_task(w->store, 12);
 		changed_task.state = rows[i].after;
 		change.old = store_get(w->store, PB__KIND__KIND_TASK, 12);
 		change.new = (const struct store_object *)&changed_task;
-		drain_on_change(d, &change, w->index + 1);
-		drain_record_applied(d, 1, w->index);
-		assert_int_equal(wait_ends_at(w, d, 11, 1), !rows[i].must_wait);
-		drain_free(d);
+		propagation_on_change(prop, &change, w->index + 1);
+		propagation_record_applied(prop, 1, w->index);
+		assert_int_equal(wait_ends_at(w, prop, 11, 1), !rows[i].must_wait);
+		propagation_free(prop);
 		world_free(w);
 	}
 }
@@ -182,22 +183,23 @@ static void a_wait_lasts_ten_seconds_from_its_first_check(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
-	struct drain *d = drain_new(w->store);
+	struct propagation *prop = propagation_new(w->store);
 
 	(void)state;
 	add_running_task(tx, 11, 1);
 	add_running_task(tx, 12, 2);
 	assert_int_equal(commit(w, tx), 0);
-	assert_int_equal(drain_ms_until_due(d, 0), UINT64_MAX);
-	drain_reset(d);
-	assert_int_equal(drain_ms_until_due(d, 500), 0);
-	assert_false(wait_ends_at(w, d, 11, 500));
-	assert_int_equal(drain_ms_until_due(d, 600), 9900);
-	assert_false(wait_ends_at(w, d, 11, 10499));
-	assert_true(wait_ends_at(w, d, 11, 10500));
-	assert_int_equal(drain_ms_until_due(d, 10501), 0);
+	assert_int_equal(propagation_ms_until_due(prop, 0), UINT64_MAX);
+	propagation_reset(prop);
+	assert_int_equal(propagation_ms_until_due(prop, 500), 0);
+	assert_false(wait_ends_at(w, prop, 11, 500));
+	assert_int_equal(propagation_ms_until_due(prop, 600), 9900);
+	assert_false(wait_ends_at(w, prop, 11, 10499));
+	assert_true(wait_ends_at(w, prop, 11, 10500));
+	assert_int_equal(propagation_ms_until_due(prop, 10501), 0);
 	tx = store_tx_new(w->store, wall_ms(w));
-	drain_run(d, tx, 10500, 1); /* both waits are over, but only one task may be edited */
+	propagation_run(prop, tx, 10500,
+			1); /* both waits are over, but only one task may be edited */
 	assert_int_equal(store_tx_row_count(tx), 1);
 	store_tx_free(tx);
 
@@ -205,14 +207,15 @@ static void a_wait_lasts_ten_seconds_from_its_first_check(void **state)
 	tx = store_tx_new(w->store, wall_ms(w));
 	add_running_task(tx, 13, 1);
 	assert_int_equal(commit(w, tx), 0);
-	drain_on_change(d,
-			&(struct store_change){.kind = PB__KIND__KIND_TASK,
-					       .id = 13,
-					       .new = store_get(w->store, PB__KIND__KIND_TASK, 13)},
-			w->index);
-	assert_false(wait_ends_at(w, d, 13, 3000));
-	assert_int_equal(drain_ms_until_due(d, 3000), 7500);
-	drain_free(d);
+	propagation_on_change(
+		prop,
+		&(struct store_change){.kind = PB__KIND__KIND_TASK,
+				       .id = 13,
+				       .new = store_get(w->store, PB__KIND__KIND_TASK, 13)},
+		w->index);
+	assert_false(wait_ends_at(w, prop, 13, 3000));
+	assert_int_equal(propagation_ms_until_due(prop, 3000), 7500);
+	propagation_free(prop);
 	world_free(w);
 }
 
@@ -220,36 +223,39 @@ static void the_applied_index_of_a_node_is_kept_until_the_node_is_removed(void *
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
-	struct drain *d = drain_new(w->store);
+	struct propagation *prop = propagation_new(w->store);
 	struct store_change change = {.kind = PB__KIND__KIND_NODE, .id = 2};
 
 	(void)state;
 	add_running_task(tx, 11, 1);
 	add_running_task(tx, 12, 2);
 	assert_int_equal(commit(w, tx), 0);
-	drain_reset(d);
-	/* drain_record_applied returns true only if the index differs from the recorded one. */
-	assert_true(drain_record_applied(d, 2, 7));
+	propagation_reset(prop);
+	/*
+	 * propagation_record_applied returns true only if the index differs from the recorded one.
+	 */
+	assert_true(propagation_record_applied(prop, 2, 7));
 	change.old = change.new = store_get(w->store, PB__KIND__KIND_NODE, 2);
-	drain_on_change(d, &change, w->index);
-	drain_on_change(d, &(struct store_change){.kind = PB__KIND__KIND_EVENT, .id = 2}, w->index);
-	assert_false(drain_record_applied(d, 2, 7));
+	propagation_on_change(prop, &change, w->index);
+	propagation_on_change(prop, &(struct store_change){.kind = PB__KIND__KIND_EVENT, .id = 2},
+			      w->index);
+	assert_false(propagation_record_applied(prop, 2, 7));
 	change.new = NULL;
-	drain_on_change(d, &change, w->index);
-	assert_true(drain_record_applied(d, 2, 7));
+	propagation_on_change(prop, &change, w->index);
+	assert_true(propagation_record_applied(prop, 2, 7));
 
 	/* A removed node is not waited for, even if its task is still listed. */
-	drain_on_elected(d);
-	drain_record_applied(d, 1, w->index);
+	propagation_on_elected(prop);
+	propagation_record_applied(prop, 1, w->index);
 	tx = store_tx_new(w->store, wall_ms(w));
 	store_tx_remove(tx, PB__KIND__KIND_NODE, 2);
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, 12))->desired =
 		PB__TASK_STATE__TASK_SHUTDOWN;
-	drain_run(d, tx, 1, MAX_EDITS);
+	propagation_run(prop, tx, 1, MAX_EDITS);
 	assert_true(((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 11))->reachable);
 	assert_true(((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 12))->may_stop);
 	store_tx_free(tx);
-	drain_free(d);
+	propagation_free(prop);
 	world_free(w);
 }
 
@@ -257,7 +263,7 @@ static void only_a_stopping_task_skips_the_wait_when_its_node_is_down(void **sta
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
-	struct drain *d = drain_new(w->store);
+	struct propagation *prop = propagation_new(w->store);
 
 	(void)state;
 	add_running_task(tx, 11, 1);
@@ -267,10 +273,10 @@ static void only_a_stopping_task_skips_the_wait_when_its_node_is_down(void **sta
 		PB__TASK_STATE__TASK_SHUTDOWN;
 	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 2))->state = PB__NODE_STATE__NODE_DOWN;
 	assert_int_equal(commit(w, tx), 0);
-	drain_reset(d);
-	assert_false(wait_ends_at(w, d, 12, 1));
-	assert_true(wait_ends_at(w, d, 13, 1));
-	drain_free(d);
+	propagation_reset(prop);
+	assert_false(wait_ends_at(w, prop, 12, 1));
+	assert_true(wait_ends_at(w, prop, 13, 1));
+	propagation_free(prop);
 	world_free(w);
 }
 

@@ -7,7 +7,7 @@
  * program swarm-tar, which packs or unpacks the files.
  */
 #include "agent/call/call.h"
-#include "agent/call/journal.h"
+#include "agent/call/event_history.h"
 #include "agent/call/port_probe.h"
 #include "base/clock.h"
 #include "base/process.h"
@@ -261,8 +261,8 @@ static void do_event(char *args)
 
 	for (size_t i = 0; i < SW_COUNT(event_names); i++)
 		if (sw_streq(args, event_names[i]))
-			journal_add(env.journal, container->assignment->task->id,
-				    (enum task_event)i);
+			event_history_add(env.event_history, container->assignment->task->id,
+					  (enum task_event)i);
 }
 
 static void do_write_stdout(char *args)
@@ -357,7 +357,7 @@ static void do_count_leaks(char *args)
 
 static const struct transcript_command commands[] = {
 	{"container", do_edit_container}, /* FIELDS: edits the only container (task "a") */
-	{"event", do_event},              /* NAME: adds the event to the agent's event journal */
+	{"event", do_event},              /* NAME: adds the event to the agent's event history */
 	{"out", do_write_stdout},         /* TEXT: the process writes TEXT to stdout */
 	{"err", do_write_stderr},         /* TEXT: the process writes TEXT to stderr */
 	{"read", do_read},                /* the process reads its input */
@@ -389,7 +389,7 @@ int main(void)
 
 	script_init();
 	env = (struct call_env){.loop = &script_loop,
-				.journal = journal_new(NULL),
+				.event_history = event_history_new(NULL),
 				.net = &net,
 				.hostname = "n1",
 				.node_id = &node_id};

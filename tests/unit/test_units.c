@@ -203,11 +203,11 @@ static void each_typo_adds_one_to_the_edit_distance(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
-		assert_int_equal(unit_edit_distance(rows[i].text, "image"), rows[i].value);
+		assert_int_equal(edit_distance(rows[i].text, "image"), rows[i].value);
 	/* Words of more than 40 characters are not compared; their distance is always 100. */
-	assert_int_equal(unit_edit_distance("a", too_long), 100);
-	assert_int_equal(unit_edit_distance(too_long, "a"), 100);
-	assert_int_equal(unit_edit_distance(too_long + 1, too_long + 1), 0);
+	assert_int_equal(edit_distance("a", too_long), 100);
+	assert_int_equal(edit_distance(too_long, "a"), 100);
+	assert_int_equal(edit_distance(too_long + 1, too_long + 1), 0);
 }
 
 int main(void)

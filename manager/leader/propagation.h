@@ -8,7 +8,7 @@
  * that use one of the task's networks have reached the task's log entry. If the task publishes an
  * ingress port, every ready node must reach that entry. A starting task is then marked as
  * reachable. A stopping task is released (Task.may_stop), and only then is its agent told to stop
- * it. Nodes that are down don't count, and nothing waits longer than DRAIN_TIMEOUT_MS.
+ * it. Nodes that are down don't count, and nothing waits longer than PROPAGATION_TIMEOUT_MS.
  *
  * The waits are derived from the store, so a new leader takes them over; only their timeouts start
  * again. This module does no I/O.
@@ -17,33 +17,33 @@
 
 #include "manager/store/tx.h"
 
-struct drain;
+struct propagation;
 
-enum { DRAIN_TIMEOUT_MS = 10000 };
+enum { PROPAGATION_TIMEOUT_MS = 10000 };
 
-struct drain *drain_new(const struct store *s);
-void drain_free(struct drain *d);
+struct propagation *propagation_new(const struct store *s);
+void propagation_free(struct propagation *d);
 
 /** Call this for every committed change, on every manager. */
-void drain_on_change(struct drain *d, const struct store_change *c, uint64_t index);
+void propagation_on_change(struct propagation *d, const struct store_change *c, uint64_t index);
 /** Rebuilds the waits from the store. */
-void drain_reset(struct drain *d);
+void propagation_reset(struct propagation *d);
 /**
  * Forgets what the nodes have applied, and restarts all timeouts. Call this when this manager
  * becomes the leader.
  */
-void drain_on_elected(struct drain *d);
+void propagation_on_elected(struct propagation *d);
 
 /**
  * Records that the node has applied all its views up to `index`. Returns true if a task may be
  * waiting for that.
  */
-bool drain_record_applied(struct drain *d, uint64_t node_id, uint64_t index);
+bool propagation_record_applied(struct propagation *d, uint64_t node_id, uint64_t index);
 
 /**
  * Marks the tasks whose wait is over as reachable or released, including tasks that `tx` has
  * already modified. Stops when `tx` contains `max_rows` rows (changed objects).
  */
-void drain_run(struct drain *d, struct store_tx *tx, uint64_t mono_ms, size_t max_rows);
+void propagation_run(struct propagation *d, struct store_tx *tx, uint64_t mono_ms, size_t max_rows);
 /** Returns the milliseconds until the next wait times out, or UINT64_MAX if nothing is waiting. */
-uint64_t drain_ms_until_due(const struct drain *d, uint64_t mono_ms);
+uint64_t propagation_ms_until_due(const struct propagation *d, uint64_t mono_ms);

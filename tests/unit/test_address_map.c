@@ -1,6 +1,6 @@
 // links: alloc
 /*
- * Applies random operations to a network's address pool and to a plain array, and compares the
+ * Applies random operations to a network's address map and to a plain array, and compares the
  * results.
  */
 #include "manager/alloc/internal.h"
@@ -13,11 +13,11 @@
 
 #include <cmocka.h>
 
-enum { NETWORK_ID = 1, SUBNET = 0x0a000100, MAX_POOL_SIZE = 256, N_STEPS = 20000 };
+enum { NETWORK_ID = 1, SUBNET = 0x0a000100, MAX_SUBNET_SIZE = 256, N_STEPS = 20000 };
 
 struct model {
 	/* A claimed address is allocated only when it is requested specifically. */
-	bool used[MAX_POOL_SIZE], claimed[MAX_POOL_SIZE];
+	bool used[MAX_SUBNET_SIZE], claimed[MAX_SUBNET_SIZE];
 	uint32_t size, next; /* `next` is where the search for a free address starts */
 };
 
@@ -42,7 +42,7 @@ static uint32_t model_allocate(struct model *m)
 static void compare_with_model(unsigned prefix)
 {
 	struct allocator alloc = {0};
-	struct pool *pool = pool_add(&alloc, NETWORK_ID, SUBNET, prefix, SUBNET + 1);
+	struct address_map *map = address_map_add(&alloc, NETWORK_ID, SUBNET, prefix, SUBNET + 1);
 	struct model m = {.size = 1U << (32 - prefix)};
 	unsigned seed = prefix;
 
@@ -55,25 +55,25 @@ static void compare_with_model(unsigned prefix)
 
 		switch (rand_r(&seed) % 6) {
 		case 0:
-			assert_int_equal(pool_allocate_any(pool), model_allocate(&m));
+			assert_int_equal(address_map_allocate_any(map), model_allocate(&m));
 			break;
 		case 1:
-			assert_int_equal(pool_allocate_specific(pool, SUBNET + i),
+			assert_int_equal(address_map_allocate_specific(map, SUBNET + i),
 					 !m.used[i] && model_mark_used(&m, i));
 			break;
 		case 2:
 			m.claimed[i] = rand_r(&seed) % 2;
-			pool_set_claimed(pool, SUBNET + i, m.claimed[i]);
+			address_map_set_claimed(map, SUBNET + i, m.claimed[i]);
 			break;
 		default:
 			m.used[i] = false;
-			pool_set_used(pool, SUBNET + i, false);
+			address_map_set_used(map, SUBNET + i, false);
 		}
 	}
-	assert_false(pool_allocate_specific(pool, SUBNET - 1));
-	assert_false(pool_allocate_specific(pool, SUBNET + m.size));
-	pool_remove(&alloc, NETWORK_ID);
-	omap_fini(&alloc.pools);
+	assert_false(address_map_allocate_specific(map, SUBNET - 1));
+	assert_false(address_map_allocate_specific(map, SUBNET + m.size));
+	address_map_remove(&alloc, NETWORK_ID);
+	omap_fini(&alloc.address_maps);
 }
 
 static void round_robin_allocation_skips_used_and_claimed_addresses(void **state)

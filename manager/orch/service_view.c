@@ -1,6 +1,7 @@
 /*
- * Builds a struct view: one service with its tasks, grouped by slot (replica). Also classifies,
- * creates and stops those tasks. A family is a group of revisions that differ only in placement.
+ * Builds a struct service_view: one service with its tasks, grouped by slot (replica). Also
+ * classifies, creates and stops those tasks. A family is a group of revisions that differ only in
+ * placement.
  */
 #include "manager/orch/internal.h"
 
@@ -37,7 +38,7 @@ static int compare_tasks(const void *pa, const void *pb)
 	return a->task->id < b->task->id ? -1 : a->task->id > b->task->id;
 }
 
-static void load_tasks(struct view *v)
+static void load_tasks(struct service_view *v)
 {
 	bool has_edits = !store_tx_is_empty(v->tx);
 	sw_autofree struct sort_entry *sorted = NULL;
@@ -67,28 +68,28 @@ static void load_tasks(struct view *v)
 	}
 }
 
-void view_init(struct view *v, struct orch *o, struct store_tx *tx, struct sw_rand *r,
+void view_init(struct service_view *v, struct orch *o, struct store_tx *tx, struct sw_rand *r,
 	       const Pb__Service *s)
 {
-	*v = (struct view){.orch = o,
-			   .tx = tx,
-			   .rand = r,
-			   .service = s,
-			   .now_ms = store_tx_now(tx),
-			   .due_ms = INT64_MAX};
+	*v = (struct service_view){.orch = o,
+				   .tx = tx,
+				   .rand = r,
+				   .service = s,
+				   .now_ms = store_tx_now(tx),
+				   .due_ms = INT64_MAX};
 	v->revision = store_tx_get(tx, PB__KIND__KIND_REVISION, s->revision_id);
 	v->family_id = v->revision != NULL ? revision_family_id(v->revision) : s->revision_id;
 	load_tasks(v);
 }
 
-void view_fini(struct view *v)
+void view_fini(struct service_view *v)
 {
 	free(v->tasks);
 	free(v->slots);
 }
 
 /* The copy replaces the task in the view, so that later decisions see the edit. */
-Pb__Task *view_edit_task(struct view *v, const Pb__Task *t)
+Pb__Task *view_edit_task(struct service_view *v, const Pb__Task *t)
 {
 	Pb__Task *edited = store_tx_edit(v->tx, PB__KIND__KIND_TASK, t->id);
 	uint64_t key = slot_key(v->service, t);
@@ -108,7 +109,7 @@ Pb__Task *view_edit_task(struct view *v, const Pb__Task *t)
 	return edited;
 }
 
-Pb__Service *view_edit_service(struct view *v)
+Pb__Service *view_edit_service(struct service_view *v)
 {
 	Pb__Service *s = store_tx_edit(v->tx, PB__KIND__KIND_SERVICE, v->service->id);
 
@@ -132,18 +133,18 @@ int64_t node_drain_deadline(const Pb__Node *n)
 							  : DEFAULT_DRAIN_TIMEOUT_MS);
 }
 
-static const Pb__Node *node_of(const struct view *v, const Pb__Task *t)
+static const Pb__Node *node_of(const struct service_view *v, const Pb__Task *t)
 {
 	return t->node_id != 0 ? store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id) : NULL;
 }
 
-static bool is_node_lost(const struct view *v, const Pb__Node *n)
+static bool is_node_lost(const struct service_view *v, const Pb__Node *n)
 {
 	return n == NULL || n->state == PB__NODE_STATE__NODE_DOWN ||
 	       node_drain_deadline(n) <= v->now_ms;
 }
 
-bool view_is_node_lost(const struct view *v, const Pb__Task *t)
+bool view_is_node_lost(const struct service_view *v, const Pb__Task *t)
 {
 	return t->node_id != 0 && is_node_lost(v, node_of(v, t));
 }
@@ -152,7 +153,7 @@ bool view_is_node_lost(const struct view *v, const Pb__Task *t)
  * Tasks are not replaced when only the placement changes, so all tasks of the current family are
  * checked against the current revision's constraints.
  */
-static bool is_excluded_from(const struct view *v, const Pb__Task *t, const Pb__Node *n)
+static bool is_excluded_from(const struct service_view *v, const Pb__Task *t, const Pb__Node *n)
 {
 	const Pb__Revision *r =
 		view_task_in_current_family(v, t)
@@ -162,14 +163,14 @@ static bool is_excluded_from(const struct view *v, const Pb__Task *t, const Pb__
 	return r != NULL && r->task != NULL && !v->orch->placement.may_stay(r->task, n);
 }
 
-bool view_is_node_excluded(const struct view *v, const Pb__Task *t)
+bool view_is_node_excluded(const struct service_view *v, const Pb__Task *t)
 {
 	const Pb__Node *n = node_of(v, t);
 
 	return n != NULL && is_excluded_from(v, t, n);
 }
 
-bool view_task_must_move(const struct view *v, const Pb__Task *t)
+bool view_task_must_move(const struct service_view *v, const Pb__Task *t)
 {
 	return t->node_id != 0 && (t->moving || view_is_node_excluded(v, t));
 }
@@ -178,7 +179,7 @@ bool view_task_must_move(const struct view *v, const Pb__Task *t)
  * A task that must move counts as live only if it is running, because one that has not started yet
  * can be replaced at no cost.
  */
-bool view_task_is_live(const struct view *v, const Pb__Task *t)
+bool view_task_is_live(const struct service_view *v, const Pb__Task *t)
 {
 	const Pb__Node *n;
 
@@ -191,7 +192,7 @@ bool view_task_is_live(const struct view *v, const Pb__Task *t)
 	       !(t->moving || is_excluded_from(v, t, n));
 }
 
-bool view_task_in_current_family(const struct view *v, const Pb__Task *t)
+bool view_task_in_current_family(const struct service_view *v, const Pb__Task *t)
 {
 	const Pb__Revision *r;
 
@@ -201,13 +202,13 @@ bool view_task_in_current_family(const struct view *v, const Pb__Task *t)
 	return r != NULL && revision_family_id(r) == v->family_id;
 }
 
-bool view_task_is_current(const struct view *v, const Pb__Task *t)
+bool view_task_is_current(const struct service_view *v, const Pb__Task *t)
 {
 	return view_task_in_current_family(v, t) && !view_task_must_move(v, t);
 }
 
-Pb__Task *view_create_task(struct view *v, uint64_t key, int64_t not_before_ms, uint32_t attempt,
-			   bool wait_for_old)
+Pb__Task *view_create_task(struct service_view *v, uint64_t key, int64_t not_before_ms,
+			   uint32_t attempt, bool wait_for_old)
 {
 	Pb__Task *t = sw_new(Pb__Task);
 
@@ -230,7 +231,7 @@ Pb__Task *view_create_task(struct view *v, uint64_t key, int64_t not_before_ms, 
 	return store_tx_create(v->tx, PB__KIND__KIND_TASK, t);
 }
 
-void view_stop_task(struct view *v, const Pb__Task *t, Pb__TaskState desired)
+void view_stop_task(struct service_view *v, const Pb__Task *t, Pb__TaskState desired)
 {
 	if (t->desired < desired)
 		view_edit_task(v, t)->desired = desired;

@@ -19,7 +19,7 @@ enum {
 };
 
 /** The leader's record of whose turn it is to restart. Times are monotonic. */
-struct turns {
+struct restart_turns {
 	uint64_t node_id;           /* the node whose turn it is, or 0 */
 	uint64_t reserved_until_ms; /* no other node gets a turn before this time */
 	/* when a follower last asked for a turn or, if none has, when the leader first asked */
@@ -34,8 +34,9 @@ struct turn_request {
 };
 
 /** Call this when this manager becomes the leader. */
-void turns_on_elected(struct turns *t, uint64_t mono_ms);
+void restart_turns_on_elected(struct restart_turns *t, uint64_t mono_ms);
 /** Returns NULL if the node's manager may restart now, or else the reason why it must wait. */
-const char *turns_request(struct turns *t, const struct turn_request *r, uint64_t mono_ms);
+const char *restart_turns_request(struct restart_turns *t, const struct turn_request *r,
+				  uint64_t mono_ms);
 /** Ends the node's turn. Call this when its manager has started. */
-void turns_finish(struct turns *t, uint64_t node_id);
+void restart_turns_finish(struct restart_turns *t, uint64_t node_id);

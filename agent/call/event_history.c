@@ -1,4 +1,4 @@
-#include "agent/call/journal.h"
+#include "agent/call/event_history.h"
 
 #include "agent/call/call.h"
 #include "base/clock.h"
@@ -8,12 +8,12 @@
 
 enum { HISTORY_MAX_BYTES = 64 * 1024 }; /* about 150 events */
 
-struct journal {
+struct event_history {
 	const struct tasks *tasks;
-	struct sw_list history; /* struct entry, oldest first */
+	struct sw_list entries; /* struct entry, oldest first */
 	/* A watch follows one task; a reader is an RPC call that follows all tasks. */
 	struct sw_list watches, readers;
-	size_t history_bytes;
+	size_t n_bytes;
 };
 
 struct entry {
@@ -43,20 +43,20 @@ static const char *const action_names[] = {
 	[TASK_EVENT_DESTROY] = "destroy",
 };
 
-struct journal *journal_new(const struct tasks *tasks)
+struct event_history *event_history_new(const struct tasks *tasks)
 {
-	struct journal *j = sw_new(struct journal);
+	struct event_history *history = sw_new(struct event_history);
 
-	j->tasks = tasks;
-	sw_list_init(&j->history);
-	sw_list_init(&j->watches);
-	sw_list_init(&j->readers);
-	return j;
+	history->tasks = tasks;
+	sw_list_init(&history->entries);
+	sw_list_init(&history->watches);
+	sw_list_init(&history->readers);
+	return history;
 }
 
-void journal_add_watch(struct journal *j, struct journal_watch *w)
+void event_history_add_watch(struct event_history *history, struct event_history_watch *w)
 {
-	sw_list_append(&j->watches, &w->link);
+	sw_list_append(&history->watches, &w->link);
 }
 
 static void reader_close(struct reader *r)
@@ -106,28 +106,29 @@ static struct entry *entry_new(const Pb__Container *c, enum task_event event)
 	return entry;
 }
 
-static void add_to_history(struct journal *j, struct entry *owned_entry)
+static void add_to_history(struct event_history *history, struct entry *owned_entry)
 {
-	sw_list_append(&j->history, &owned_entry->link);
-	j->history_bytes += owned_entry->packed.len;
-	while (j->history_bytes > HISTORY_MAX_BYTES) {
-		struct entry *oldest = sw_list_entry(sw_list_pop(&j->history), struct entry, link);
+	sw_list_append(&history->entries, &owned_entry->link);
+	history->n_bytes += owned_entry->packed.len;
+	while (history->n_bytes > HISTORY_MAX_BYTES) {
+		struct entry *oldest =
+			sw_list_entry(sw_list_pop(&history->entries), struct entry, link);
 
-		j->history_bytes -= oldest->packed.len;
+		history->n_bytes -= oldest->packed.len;
 		free(oldest->packed.data);
 		free(oldest);
 	}
 }
 
-void journal_add(struct journal *j, uint64_t task_id, enum task_event event)
+void event_history_add(struct event_history *history, uint64_t task_id, enum task_event event)
 {
 	struct entry *entry;
 	Pb__Container c;
 
-	if (tasks_describe(j->tasks, task_id, &c, NULL) != 0)
+	if (tasks_describe(history->tasks, task_id, &c, NULL) != 0)
 		return;
-	sw_list_each_safe (l, &j->watches) {
-		struct journal_watch *w = sw_list_entry(l, struct journal_watch, link);
+	sw_list_each_safe (l, &history->watches) {
+		struct event_history_watch *w = sw_list_entry(l, struct event_history_watch, link);
 
 		if (w->task_id == task_id)
 			w->on_event(w, &c, event);
@@ -135,9 +136,9 @@ void journal_add(struct journal *j, uint64_t task_id, enum task_event event)
 	if (action_names[event] == NULL)
 		return;
 	entry = entry_new(&c, event);
-	sw_list_each_safe (l, &j->readers)
+	sw_list_each_safe (l, &history->readers)
 		reader_send(sw_list_entry(l, struct reader, link), entry);
-	add_to_history(j, entry);
+	add_to_history(history, entry);
 }
 
 static void reader_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -151,14 +152,14 @@ void container_events_on_call(struct rpc_stream *s, const ProtobufCMessage *m, v
 {
 	static const struct rpc_stream_ops ops = {.on_end = reader_on_stream_end};
 	static struct call_kind kind = {.plural_name = "event readers", .max_open = 512};
-	struct journal *j = ((const struct call_env *)arg)->journal;
+	struct event_history *history = ((const struct call_env *)arg)->event_history;
 	struct reader *r = call_new(arg, s, &ops, &kind, sizeof *r);
 
 	if (r == NULL)
 		return;
-	sw_list_append(&j->readers, &r->link);
+	sw_list_append(&history->readers, &r->link);
 	if (((const Pb__ContainerEventsRequest *)m)->include_past)
-		sw_list_each (l, &j->history)
+		sw_list_each (l, &history->entries)
 			if (!reader_send(r, sw_list_entry(l, struct entry, link)))
 				return;
 	reader_send(r, NULL);

@@ -7,18 +7,19 @@
 #include "agent/task/tasks.h"
 #include "base/list.h"
 
-/** The journal lasts for the life of the program. */
-struct journal *journal_new(const struct tasks *tasks);
+/** The history lasts for the life of the program. */
+struct event_history *event_history_new(const struct tasks *tasks);
 /** Records an event, and passes it to the waiting calls. */
-void journal_add(struct journal *j, uint64_t task_id, enum task_event event);
+void event_history_add(struct event_history *history, uint64_t task_id, enum task_event event);
 
 /**
  * A watch receives the events of one task. Embed it in your own struct. To cancel the watch, call
  * sw_list_remove(&link), which is safe even inside the watch's callback.
  */
-struct journal_watch {
+struct event_history_watch {
 	struct sw_list link;
 	uint64_t task_id;
-	void (*on_event)(struct journal_watch *w, const Pb__Container *c, enum task_event event);
+	void (*on_event)(struct event_history_watch *w, const Pb__Container *c,
+			 enum task_event event);
 };
-void journal_add_watch(struct journal *j, struct journal_watch *w);
+void event_history_add_watch(struct event_history *history, struct event_history_watch *w);

@@ -1,4 +1,4 @@
-#include "manager/leader/drain.h"
+#include "manager/leader/propagation.h"
 
 #include "base/mem.h"
 #include "base/omap.h"
@@ -20,7 +20,7 @@ struct node_progress {
 	uint64_t index; /* the node has applied its views up to this log entry */
 };
 
-struct drain {
+struct propagation {
 	const struct store *store;
 	struct omap waits;       /* (task, 0) -> struct task_wait */
 	struct omap progress;    /* (node, 0) -> struct node_progress */
@@ -36,22 +36,22 @@ static void free_map_and_values(struct omap *m)
 	omap_fini(m);
 }
 
-struct drain *drain_new(const struct store *s)
+struct propagation *propagation_new(const struct store *s)
 {
-	struct drain *d = sw_new(struct drain);
+	struct propagation *prop = sw_new(struct propagation);
 
-	d->store = s;
-	return d;
+	prop->store = s;
+	return prop;
 }
 
-void drain_free(struct drain *d)
+void propagation_free(struct propagation *prop)
 {
-	if (d == NULL)
+	if (prop == NULL)
 		return;
-	free_map_and_values(&d->waits);
-	free_map_and_values(&d->progress);
-	omap_fini(&d->task_counts);
-	free(d);
+	free_map_and_values(&prop->waits);
+	free_map_and_values(&prop->progress);
+	omap_fini(&prop->task_counts);
+	free(prop);
 }
 
 /* ---- current state ---- */
@@ -62,17 +62,17 @@ static bool uses_networks(const Pb__Task *t)
 	return t->node_id != 0 && t->state >= PB__TASK_STATE__TASK_ASSIGNED && !task_has_ended(t);
 }
 
-static void update_task_counts(struct drain *d, const Pb__Task *t, bool add)
+static void update_task_counts(struct propagation *prop, const Pb__Task *t, bool add)
 {
 	for (size_t i = 0; i < t->n_networks; i++) {
 		struct omap_key key = {t->networks[i]->network_id, t->node_id};
-		uintptr_t n = (uintptr_t)omap_get(&d->task_counts, key);
+		uintptr_t n = (uintptr_t)omap_get(&prop->task_counts, key);
 
 		n = add ? n + 1 : n - 1;
 		if (n > 0)
-			omap_set(&d->task_counts, key, (void *)n);
+			omap_set(&prop->task_counts, key, (void *)n);
 		else
-			omap_remove(&d->task_counts, key);
+			omap_remove(&prop->task_counts, key);
 	}
 }
 
@@ -87,95 +87,96 @@ static enum wait_kind wait_kind_of(const Pb__Task *t)
 		       : WAIT_NONE;
 }
 
-static void drain_on_task_changed(struct drain *d, const Pb__Task *old, const Pb__Task *new,
-				  uint64_t index)
+static void propagation_on_task_changed(struct propagation *prop, const Pb__Task *old,
+					const Pb__Task *new, uint64_t index)
 {
 	struct omap_key key = omap_id(new != NULL ? new->id : old->id);
-	struct task_wait *w = omap_get(&d->waits, key);
+	struct task_wait *w = omap_get(&prop->waits, key);
 	enum wait_kind kind = wait_kind_of(new);
 
 	if (old != NULL && uses_networks(old))
-		update_task_counts(d, old, /* add */ false);
+		update_task_counts(prop, old, /* add */ false);
 	if (new != NULL && uses_networks(new))
-		update_task_counts(d, new, /* add */ true);
+		update_task_counts(prop, new, /* add */ true);
 	if (kind == (w != NULL ? w->kind : WAIT_NONE))
 		return;
-	free(omap_remove(&d->waits, key));
+	free(omap_remove(&prop->waits, key));
 	if (kind == WAIT_NONE)
 		return;
 	w = sw_new(struct task_wait);
 	w->kind = kind;
 	w->index = index;
-	omap_set(&d->waits, key, w);
+	omap_set(&prop->waits, key, w);
 }
 
-void drain_on_change(struct drain *d, const struct store_change *c, uint64_t index)
+void propagation_on_change(struct propagation *prop, const struct store_change *c, uint64_t index)
 {
 	if (c->kind == PB__KIND__KIND_TASK)
-		drain_on_task_changed(d, (const Pb__Task *)c->old, (const Pb__Task *)c->new, index);
+		propagation_on_task_changed(prop, (const Pb__Task *)c->old,
+					    (const Pb__Task *)c->new, index);
 	else if (c->kind == PB__KIND__KIND_NODE && c->new == NULL)
-		free(omap_remove(&d->progress, omap_id(c->id)));
+		free(omap_remove(&prop->progress, omap_id(c->id)));
 }
 
-void drain_reset(struct drain *d)
+void propagation_reset(struct propagation *prop)
 {
 	struct store_iter it = {0};
 
-	free_map_and_values(&d->waits);
-	free_map_and_values(&d->progress);
-	omap_fini(&d->task_counts);
+	free_map_and_values(&prop->waits);
+	free_map_and_values(&prop->progress);
+	omap_fini(&prop->task_counts);
 	for (const struct store_object *object;
-	     (object = store_next(d->store, PB__KIND__KIND_TASK, &it)) != NULL;)
-		drain_on_task_changed(d, NULL, (const Pb__Task *)object, object->version);
+	     (object = store_next(prop->store, PB__KIND__KIND_TASK, &it)) != NULL;)
+		propagation_on_task_changed(prop, NULL, (const Pb__Task *)object, object->version);
 }
 
-void drain_on_elected(struct drain *d)
+void propagation_on_elected(struct propagation *prop)
 {
-	struct omap_iter it = omap_begin(&d->waits);
+	struct omap_iter it = omap_begin(&prop->waits);
 
 	for (struct task_wait *w; (w = omap_next(&it)) != NULL;)
 		w->since_ms = 0;
-	free_map_and_values(&d->progress);
+	free_map_and_values(&prop->progress);
 }
 
-bool drain_record_applied(struct drain *d, uint64_t node_id, uint64_t index)
+bool propagation_record_applied(struct propagation *prop, uint64_t node_id, uint64_t index)
 {
-	struct node_progress *p = omap_get(&d->progress, omap_id(node_id));
+	struct node_progress *p = omap_get(&prop->progress, omap_id(node_id));
 
 	if (p == NULL) {
 		p = sw_new(struct node_progress);
-		omap_set(&d->progress, omap_id(node_id), p);
+		omap_set(&prop->progress, omap_id(node_id), p);
 	}
 	/* The index may also decrease, because a restarted agent starts with nothing applied. */
 	if (p->index == index)
 		return false;
 	p->index = index;
-	return omap_count(&d->waits) > 0;
+	return omap_count(&prop->waits) > 0;
 }
 
 /* ---- deciding ---- */
 
 /* A node that is removed or not ready counts as having applied everything. */
-static bool has_applied(const struct drain *d, const struct store_tx *tx, uint64_t node_id,
+static bool has_applied(const struct propagation *prop, const struct store_tx *tx, uint64_t node_id,
 			uint64_t index)
 {
 	const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, node_id);
-	const struct node_progress *p = omap_get(&d->progress, omap_id(node_id));
+	const struct node_progress *p = omap_get(&prop->progress, omap_id(node_id));
 
 	return n == NULL || n->state != PB__NODE_STATE__NODE_READY ||
 	       (p != NULL && p->index >= index);
 }
 
 /** The index up to which every ready node has applied its views. */
-static uint64_t lowest_applied_index(const struct drain *d, const struct store_tx *tx)
+static uint64_t lowest_applied_index(const struct propagation *prop, const struct store_tx *tx)
 {
 	struct store_iter it = {0};
 	uint64_t lowest = UINT64_MAX;
 
 	for (const struct store_object *object;
-	     (object = store_next(d->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+	     (object = store_next(prop->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, object->id);
-		const struct node_progress *p = omap_get(&d->progress, omap_id(object->id));
+		const struct node_progress *p = omap_get(&prop->progress, omap_id(object->id));
 		uint64_t index = p != NULL ? p->index : 0;
 
 		if (n != NULL && n->state == PB__NODE_STATE__NODE_READY && index < lowest)
@@ -185,15 +186,15 @@ static uint64_t lowest_applied_index(const struct drain *d, const struct store_t
 }
 
 /* Whether every node that uses one of the task's networks has reached `index`. */
-static bool peers_have_applied(const struct drain *d, const struct store_tx *tx, const Pb__Task *t,
-			       uint64_t index)
+static bool peers_have_applied(const struct propagation *prop, const struct store_tx *tx,
+			       const Pb__Task *t, uint64_t index)
 {
 	for (size_t i = 0; i < t->n_networks; i++) {
 		uint64_t network_id = t->networks[i]->network_id;
-		struct omap_iter it = omap_seek(&d->task_counts, omap_id(network_id));
+		struct omap_iter it = omap_seek(&prop->task_counts, omap_id(network_id));
 
 		while (omap_next_with_first(&it, network_id) != NULL)
-			if (!has_applied(d, tx, it.key.second, index))
+			if (!has_applied(prop, tx, it.key.second, index))
 				return false;
 	}
 	return true;
@@ -226,12 +227,13 @@ static bool can_skip_wait(const struct store_tx *tx, const Pb__Task *t)
 }
 
 /* `lowest_applied` is the result of lowest_applied_index. */
-static bool is_wait_over(const struct drain *d, const struct store_tx *tx, const Pb__Task *t,
-			 const struct task_wait *w, uint64_t lowest_applied, uint64_t mono_ms)
+static bool is_wait_over(const struct propagation *prop, const struct store_tx *tx,
+			 const Pb__Task *t, const struct task_wait *w, uint64_t lowest_applied,
+			 uint64_t mono_ms)
 {
 	return w->index <= lowest_applied || can_skip_wait(tx, t) ||
-	       mono_ms >= w->since_ms + DRAIN_TIMEOUT_MS ||
-	       (!publishes_ingress_port(tx, t) && peers_have_applied(d, tx, t, w->index));
+	       mono_ms >= w->since_ms + PROPAGATION_TIMEOUT_MS ||
+	       (!publishes_ingress_port(tx, t) && peers_have_applied(prop, tx, t, w->index));
 }
 
 static void end_wait(struct store_tx *tx, const Pb__Task *t)
@@ -267,10 +269,11 @@ static void end_skippable_waits(struct store_tx *tx)
 	}
 }
 
-void drain_run(struct drain *d, struct store_tx *tx, uint64_t mono_ms, size_t max_rows)
+void propagation_run(struct propagation *prop, struct store_tx *tx, uint64_t mono_ms,
+		     size_t max_rows)
 {
-	struct omap_iter it = omap_begin(&d->waits);
-	uint64_t lowest_applied = omap_count(&d->waits) > 0 ? lowest_applied_index(d, tx) : 0;
+	struct omap_iter it = omap_begin(&prop->waits);
+	uint64_t lowest_applied = omap_count(&prop->waits) > 0 ? lowest_applied_index(prop, tx) : 0;
 
 	end_skippable_waits(tx);
 	for (struct task_wait *w;
@@ -280,18 +283,18 @@ void drain_run(struct drain *d, struct store_tx *tx, uint64_t mono_ms, size_t ma
 		if (w->since_ms == 0)
 			w->since_ms = mono_ms > 0 ? mono_ms : 1;
 		if (wait_kind_of(t) == w->kind &&
-		    is_wait_over(d, tx, t, w, lowest_applied, mono_ms))
+		    is_wait_over(prop, tx, t, w, lowest_applied, mono_ms))
 			end_wait(tx, t);
 	}
 }
 
-uint64_t drain_ms_until_due(const struct drain *d, uint64_t mono_ms)
+uint64_t propagation_ms_until_due(const struct propagation *prop, uint64_t mono_ms)
 {
-	struct omap_iter it = omap_begin(&d->waits);
+	struct omap_iter it = omap_begin(&prop->waits);
 	uint64_t soonest_ms = UINT64_MAX;
 
 	for (const struct task_wait *w; (w = omap_next(&it)) != NULL;) {
-		uint64_t deadline = w->since_ms + DRAIN_TIMEOUT_MS;
+		uint64_t deadline = w->since_ms + PROPAGATION_TIMEOUT_MS;
 		uint64_t remaining_ms =
 			w->since_ms == 0 || deadline <= mono_ms ? 0 : deadline - mono_ms;
 

@@ -1,0 +1,102 @@
+// links: leader
+/*
+ * Tests the order in which managers take turns to restart after an upgrade. restart_turns_request
+ * returns NULL if the manager may restart now, and otherwise the reason why it must wait.
+ */
+#include "manager/leader/restart_turns.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+/* There are three managers, all of them up to date. Node 1 is the leader. */
+static struct turn_request request_from(uint64_t node_id)
+{
+	return (struct turn_request){
+		.node_id = node_id, .is_leader = node_id == 1, .n_others = 2, .n_caught_up = 2};
+}
+
+static void managers_restart_one_after_the_other_and_the_leader_last(void **state)
+{
+	struct turn_request leader = request_from(1), node2 = request_from(2),
+			    node3 = request_from(3);
+	struct restart_turns t = {0};
+	uint64_t now_ms = 1000;
+
+	(void)state;
+	restart_turns_on_elected(&t, now_ms);
+	now_ms += TURN_FIRST_DELAY_MS;
+	assert_non_null(restart_turns_request(&t, &node2, now_ms - 1));
+	assert_non_null(restart_turns_request(&t, &leader, now_ms));
+	assert_null(restart_turns_request(&t, &node2, now_ms));
+	assert_null(restart_turns_request(&t, &node2, now_ms)); /* a retry after a lost reply */
+	assert_non_null(restart_turns_request(&t, &node3, now_ms));
+	restart_turns_finish(&t, 3); /* ignored: it is not node 3's turn */
+	assert_non_null(restart_turns_request(&t, &node3, now_ms));
+	restart_turns_finish(&t, 2);
+	assert_non_null(restart_turns_request(&t, &leader, now_ms));
+	assert_null(restart_turns_request(&t, &node3, now_ms));
+	restart_turns_finish(&t, 3);
+	assert_non_null(restart_turns_request(&t, &leader, now_ms));
+	assert_null(restart_turns_request(&t, &leader, now_ms + TURN_LEADER_WAIT_MS));
+}
+
+static void a_manager_that_fails_to_start_halts_the_upgrade(void **state)
+{
+	struct turn_request node2 = request_from(2), node3 = request_from(3);
+	struct restart_turns t = {0};
+
+	(void)state;
+	assert_null(restart_turns_request(&t, &node2, 1000));
+	node3.n_caught_up = 1;
+	assert_non_null(restart_turns_request(&t, &node3, 1000 + 10 * TURN_MAX_MS));
+	node3.n_caught_up = 2;
+	assert_null(restart_turns_request(&t, &node3, 1000 + 10 * TURN_MAX_MS));
+}
+
+static void a_leader_that_asks_first_gives_the_others_time_to_ask(void **state)
+{
+	struct turn_request leader = request_from(1);
+	struct restart_turns t = {0};
+
+	(void)state;
+	assert_string_equal(restart_turns_request(&t, &leader, 50000), "the leader restarts last");
+	assert_non_null(restart_turns_request(&t, &leader, 52999));
+	assert_null(restart_turns_request(&t, &leader, 53000));
+}
+
+static void a_lost_manager_does_not_delay_the_others_if_they_have_a_quorum(void **state)
+{
+	struct turn_request r = {.node_id = 2, .n_others = 4, .n_caught_up = 3};
+	struct restart_turns t = {0};
+
+	(void)state;
+	assert_null(restart_turns_request(&t, &r, 1000));
+	r.n_caught_up = 2;
+	assert_non_null(restart_turns_request(&t, &r, 1000));
+}
+
+static void a_single_manager_need_not_wait(void **state)
+{
+	struct turn_request r = {.node_id = 1, .is_leader = true};
+	struct restart_turns t = {0};
+
+	(void)state;
+	restart_turns_on_elected(&t, 1000);
+	assert_null(restart_turns_request(&t, &r, 1000));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(managers_restart_one_after_the_other_and_the_leader_last),
+		cmocka_unit_test(a_manager_that_fails_to_start_halts_the_upgrade),
+		cmocka_unit_test(a_leader_that_asks_first_gives_the_others_time_to_ask),
+		cmocka_unit_test(a_lost_manager_does_not_delay_the_others_if_they_have_a_quorum),
+		cmocka_unit_test(a_single_manager_need_not_wait),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
