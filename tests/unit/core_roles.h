@@ -1,0 +1,84 @@
+/**
+ * Helpers for tests that run a consensus core as a leader or a follower, and exchange Raft messages
+ * (frames) with it.
+ *
+ * The fixture, `w`, is in core_world.h. It records the core's callbacks. For example,
+ * w.change_status is the result of the last membership change, or -1 while there is no result.
+ *
+ * ENTRIES lists log entries: {term, NULL} is an ordinary entry, and {term, roles} is a
+ * configuration. `roles` has one character per member, starting with ID 1: "V" for a voter, "s" for
+ * a standby (a member without a vote), and "-" for an unused ID. A barrier is the empty entry that
+ * a leader writes at the start of its term. The most common calls are:
+ *
+ *     start_core(own ID, term, entries on disk)
+ *     receive_append(sender, term, previous index, previous term, commit index, entries)
+ *     receive_ack(sender, sender's last index)
+ *     receive_rejection(sender, rejected index, sender's last index)
+ *     become_leader(peer that votes for the core)
+ *     advance_with_acks(follower that keeps answering, milliseconds)
+ */
+#pragma once
+
+#include "tests/unit/core_world.h"
+
+/* Starts the core as member 1 in a group of three voters. Member 2 is the leader of term 5. */
+static inline void start_as_follower(void)
+{
+	start_core(1, 5, ENTRIES({1, "VVV"}));
+	receive_append(2, 5, 1, 1, 1, NULL, 0);
+	clear_sent();
+}
+
+/* Starts member 1 as the leader of term 6, with its barrier committed at index 2. */
+static inline void start_as_leader(const char *roles)
+{
+	start_core(1, 5, ENTRIES({1, roles}));
+	become_leader(2);
+	receive_ack(3, cons_core_last_index(w.core));
+	clear_sent();
+}
+
+static inline struct cons_frame last_frame_sent(uint64_t to, enum cons_frame_type type)
+{
+	struct cons_frame f = {0};
+
+	assert_true(find_sent_frame(to, type, &f));
+	return f;
+}
+
+static inline int try_propose(void)
+{
+	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, "c", 1);
+	uint64_t first_index, term;
+	int rc = cons_core_propose(w.core, w.now_ms, &e, 1, &first_index, &term);
+
+	cons_entry_unref(e);
+	return rc;
+}
+
+static inline void expect_not_leader(int expected_proposal_status)
+{
+	assert_false(cons_core_is_elected(w.core) || cons_core_is_leader(w.core));
+	assert_int_equal(try_propose(), expected_proposal_status);
+	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 2), SW_ENOTLEADER);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, "m4"), SW_ENOTLEADER);
+}
+
+static inline uint64_t ms_until_tick(void)
+{
+	return cons_core_next_tick(w.core) - w.now_ms;
+}
+
+/*
+ * Requests the core's vote, and returns whether it is granted. The frame carries a bogus candidate
+ * ID (99), which the core must ignore in favor of the sender's real ID.
+ */
+static inline bool grants_vote(uint64_t candidate, uint64_t term, uint64_t last_index,
+			       uint64_t last_term)
+{
+	struct cons_frame f = {CONS_FRAME_VOTE, term, .vote = {99, last_index, last_term}};
+
+	clear_sent();
+	receive_frame(candidate, f);
+	return find_sent_frame(candidate, CONS_FRAME_VOTE_RESULT, &f) && f.vote_result.granted;
+}

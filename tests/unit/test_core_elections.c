@@ -1,0 +1,387 @@
+// links: consensus
+/*
+ * Tests elections in a single consensus core, which is the Raft logic of one member without disk or
+ * network I/O. The tests play the other members. core_roles.h explains the fixture and its
+ * notation.
+ */
+#include "tests/unit/core_roles.h"
+
+static void a_vote_requires_an_up_to_date_log_and_is_recorded_for_the_sender(void **state)
+{
+	(void)state;
+	start_core(1, 5, ENTRIES({1, "VVV"}, {4, NULL}));
+	assert_false(grants_vote(2, 6, 1, 4));
+	assert_false(grants_vote(2, 6, 9, 3));
+	assert_int_equal(w.term, 6);
+	assert_true(grants_vote(3, 6, 2, 4));
+	assert_int_equal(w.vote, 3);
+}
+
+static void a_restarted_member_does_not_vote_twice_in_a_term(void **state)
+{
+	(void)state;
+	next_vote = 2;
+	start_core(1, 5, ENTRIES({1, "VVV"}));
+	assert_false(grants_vote(3, 5, 1, 1));
+	assert_true(grants_vote(2, 5, 1, 1));
+}
+
+static void nothing_is_sent_until_the_vote_is_on_disk(void **state)
+{
+	(void)state;
+	start_core(1, 5, ENTRIES({1, "VVV"}));
+	w.term_write_fails = true;
+	assert_false(grants_vote(2, 6, 1, 1));
+	receive_append(2, 6, 1, 1, 1, NULL, 0);
+	advance_clock(250);
+	assert_int_equal(w.n_sent, 0);
+	w.term_write_fails = false;
+	advance_clock(100);
+	assert_true(last_frame_sent(2, CONS_FRAME_VOTE_RESULT).vote_result.granted);
+	assert_int_equal(w.vote, 2);
+}
+
+static void a_leader_that_cannot_write_a_new_term_suspends_all_work(void **state)
+{
+	(void)state;
+	start_as_leader("VVV");
+	w.slow_disk = true;
+	propose();
+	w.term_write_fails = true;
+	receive_append(2, 7, 3, 6, 3, NULL, 0);
+	clear_sent();
+	expect_not_leader(SW_EUNAVAIL);
+	assert_int_equal(cons_core_term(w.core), 7);
+	complete_disk_writes();
+	cons_core_peer_lost(w.core, w.now_ms, 2);
+	assert_int_equal(ms_until_tick(), 100);
+	advance_clock(1000);
+	assert_int_equal(w.n_sent, 0);
+	assert_int_equal(cons_core_applied_index(w.core), 2);
+	w.term_write_fails = false;
+	cons_core_tick(w.core, w.now_ms);
+	assert_int_equal(w.term, 7);
+	assert_int_equal(w.leader_id, 2);
+	assert_int_equal(last_frame_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 3);
+	receive_append(2, 7, 3, 6, 3, NULL, 0);
+	assert_int_equal(cons_core_applied_index(w.core), 3);
+}
+
+static void entries_are_not_written_until_the_new_term_is_on_disk(void **state)
+{
+	(void)state;
+	start_as_follower();
+	w.term_write_fails = true;
+	receive_append(3, 6, 1, 1, 1, ENTRIES({6, NULL}, {6, "VVVs"}));
+	cons_core_tick(w.core, w.now_ms);
+	assert_int_equal(w.n_written, 0);
+	w.term_write_fails = false;
+	cons_core_tick(w.core, w.now_ms);
+	complete_disk_writes();
+	assert_int_equal(last_frame_sent(3, CONS_FRAME_APPEND_RESULT).append_result.last_index, 2);
+}
+
+static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
+{
+	(void)state;
+	start_core(1, 5, ENTRIES({1, "VV"}));
+	receive_append(2, 5, 1, 1, 1, ENTRIES({5, "V"}));
+	w.term_write_fails = true;
+	advance_clock(2000);
+	cons_core_tick(w.core, w.now_ms);
+	expect_not_leader(SW_ENOTLEADER);
+	assert_int_equal(cons_core_leader_id(w.core, NULL), 0);
+	assert_int_equal(cons_core_term(w.core), 5);
+	assert_int_equal(ms_until_tick(), 100);
+	assert_false(grants_vote(2, 9, 9, 9));
+	assert_int_equal(w.n_sent, 0);
+	w.term_write_fails = false;
+	cons_core_tick(w.core, w.now_ms);
+	complete_disk_writes();
+	assert_true(w.leading);
+	assert_int_equal(w.term, 6);
+}
+
+/*
+ * A member that becomes the sole voter restarts libraft in order to begin a new term. This is
+ * workaround S5 (see manager/consensus/guards.c).
+ */
+static void a_sole_voter_restarts_libraft_only_after_its_writes_are_durable(void **state)
+{
+	(void)state;
+	start_core(1, 5, ENTRIES({1, "VV"}));
+	w.slow_disk = true;
+	receive_append(2, 5, 1, 1, 1, ENTRIES({5, "V"}));
+	receive_frame(2, (struct cons_frame){CONS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {2, 5}});
+	assert_int_equal(w.leader_id, 2);
+	advance_clock(2000);
+	clear_sent();
+	receive_append(2, 5, 2, 5, 2, ENTRIES({5, NULL}));
+	cons_core_tick(w.core, w.now_ms);
+	expect_not_leader(SW_ENOTLEADER);
+	assert_int_equal(ms_until_tick(), 100);
+	assert_int_equal(w.leader_id, 0);
+	assert_int_equal(w.term, 5);
+	assert_int_equal(cons_core_last_index(w.core), 2);
+	complete_disk_writes();
+	assert_int_equal(w.n_sent, 0);
+	assert_true(w.leading);
+	assert_int_equal(w.term, 6);
+}
+
+static void a_partitioned_member_does_not_raise_its_term(void **state)
+{
+	struct cons_frame f;
+
+	(void)state;
+	start_core(1, 5, ENTRIES({1, "VVV"}, {4, NULL}));
+	advance_clock(399);
+	assert_int_equal(w.n_sent, 0);
+	advance_clock(3000);
+	f = last_frame_sent(3, CONS_FRAME_VOTE);
+	assert_true(f.vote.pre_vote);
+	assert_int_equal(f.vote.candidate_id, 1);
+	assert_int_equal(f.vote.last_index, 2);
+	assert_int_equal(f.vote.last_term, 4);
+	assert_int_equal(w.term, 5);
+}
+
+static void a_follower_with_a_live_leader_votes_only_during_a_handover(void **state)
+{
+	(void)state;
+	start_as_follower();
+	assert_false(grants_vote(3, 6, 1, 1));
+	receive_frame(3, (struct cons_frame){CONS_FRAME_VOTE, 6,
+					     .vote = {3, 1, 1, .disrupt_leader = true}});
+	assert_true(last_frame_sent(3, CONS_FRAME_VOTE_RESULT).vote_result.granted);
+}
+
+static void the_chosen_successor_campaigns_at_once(void **state)
+{
+	(void)state;
+	start_as_follower();
+	receive_frame(2, (struct cons_frame){CONS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
+	assert_true(last_frame_sent(3, CONS_FRAME_VOTE).vote.disrupt_leader);
+}
+
+static void a_handover_goes_to_the_named_voter_and_blocks_new_entries(void **state)
+{
+	struct cons_frame f;
+
+	(void)state;
+	start_as_leader("VVV");
+	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 9), SW_EPRECOND);
+	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 3), 0);
+	f = last_frame_sent(3, CONS_FRAME_TIMEOUT_NOW);
+	assert_int_equal(f.term, 6);
+	assert_int_equal(f.timeout_now.last_index, 2);
+	assert_int_equal(f.timeout_now.last_term, 6);
+	assert_int_equal(try_propose(), SW_ENOTLEADER);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, "m4"), 0);
+	advance_clock(50);
+	assert_int_equal(cons_core_last_index(w.core), 2);
+	receive_append(3, 7, 2, 6, 2, NULL, 0);
+	assert_int_equal(w.change_status, SW_ENOTLEADER);
+	expect_not_leader(SW_ENOTLEADER);
+	assert_int_equal(w.fatal_error.code, 0);
+}
+
+static void heartbeat_and_election_timers_use_the_configured_intervals(void **state)
+{
+	(void)state;
+	next_options = (struct cons_core_options){.heartbeat_ms = 70, .election_timeout_ms = 3000};
+	start_as_follower();
+	assert_in_range(ms_until_tick(), 3000, 6000);
+	w.now_ms += ms_until_tick() - 1;
+	cons_core_tick(w.core, w.now_ms);
+	assert_int_equal(w.n_sent, 0);
+	advance_clock(1);
+	assert_int_equal(w.n_sent, 2);
+	become_leader(2);
+	advance_clock(ms_until_tick()); /* the early heartbeat after the first commit */
+	assert_int_equal(ms_until_tick(), 70);
+	clear_sent();
+	cons_core_tick(w.core, w.now_ms += 69);
+	assert_int_equal(w.n_sent, 0);
+	advance_clock(1);
+	assert_true(find_sent_frame(2, CONS_FRAME_APPEND, NULL));
+	assert_int_equal(ms_until_tick(), 70);
+}
+
+static void members_have_different_election_timeouts(void **state)
+{
+	uint64_t first_timeout_ms;
+
+	(void)state;
+	start_core(1, 5, ENTRIES({1, "VVV"}));
+	first_timeout_ms = ms_until_tick();
+	teardown(NULL);
+	start_core(2, 5, ENTRIES({1, "VVV"}));
+	assert_int_not_equal(ms_until_tick(), first_timeout_ms);
+}
+
+static void a_standby_never_campaigns(void **state)
+{
+	const char *address = NULL;
+
+	(void)state;
+	start_core(2, 5, ENTRIES({1, "Vs"}));
+	receive_append(1, 5, 1, 1, 1, NULL, 0);
+	assert_int_equal(cons_core_leader_id(w.core, &address), 1);
+	assert_string_equal(address, "m1");
+	clear_sent();
+	cons_core_peer_lost(w.core, w.now_ms, 1);
+	advance_clock(100);
+	cons_core_tick(w.core, w.now_ms += 5000);
+	assert_int_equal(cons_core_next_tick(w.core), UINT64_MAX);
+	assert_int_equal(w.n_sent, 0);
+	assert_int_equal(w.term, 5);
+	assert_int_equal(cons_core_leader_id(w.core, &address), 0);
+	assert_string_equal(address, "");
+}
+
+static void a_standby_is_skipped_in_the_failover_order(void **state)
+{
+	(void)state;
+	start_core(3, 5, ENTRIES({1, "sVVV"}));
+	receive_append(2, 5, 1, 1, 1, NULL, 0);
+	cons_core_peer_lost(w.core, w.now_ms += 50, 2);
+	assert_int_equal(ms_until_tick(), 5);
+}
+
+static void a_stall_of_twenty_milliseconds_postpones_the_election(void **state)
+{
+	(void)state;
+	for (uint64_t late_ms = 19; late_ms <= 20; late_ms++) {
+		if (late_ms > 19)
+			teardown(NULL);
+		start_as_follower();
+		cons_core_tick(w.core, w.now_ms += ms_until_tick() + late_ms);
+		cons_core_tick(w.core, w.now_ms);
+		assert_int_equal(w.n_sent, late_ms == 20 ? 0 : 2);
+	}
+	assert_int_equal(ms_until_tick(), 100);
+}
+
+/*
+ * When the leader is lost, the first of the remaining voters campaigns after 5 ms, and the others
+ * follow at intervals of 30 ms. Each voter makes four attempts, and each attempt sends one frame to
+ * every peer.
+ */
+static void followers_take_turns_to_replace_a_lost_leader(void **state)
+{
+	(void)state;
+	start_core(3, 5, ENTRIES({1, "VVV"}));
+	receive_append(2, 5, 1, 1, 1, NULL, 0);
+	cons_core_peer_lost(w.core, w.now_ms, 1);
+	assert_int_equal(w.leader_id, 2);
+	cons_core_peer_lost(w.core, w.now_ms, 2);
+	assert_int_equal(w.leader_id, 0);
+	clear_sent();
+	advance_clock(34);
+	assert_int_equal(w.n_sent, 0);
+	advance_clock(1);
+	assert_int_equal(w.n_sent, 2);
+	advance_clock(350);
+	assert_int_equal(w.n_sent, 4 * 2);
+	/* If the leader is lost again, there are another four attempts. */
+	receive_append(2, 5, 1, 1, 1, NULL, 0);
+	cons_core_peer_lost(w.core, w.now_ms, 2);
+	clear_sent();
+	advance_clock(34);
+	cons_core_tick(w.core, w.now_ms);
+	assert_int_equal(w.n_sent, 0);
+	advance_clock(351);
+	assert_int_equal(w.n_sent, 4 * 2);
+}
+
+static void a_leader_that_reconnects_is_not_replaced(void **state)
+{
+	(void)state;
+	start_as_follower();
+	cons_core_peer_lost(w.core, w.now_ms, 2);
+	receive_append(2, 5, 1, 1, 1, NULL, 0);
+	advance_clock(300);
+	assert_false(find_sent_frame(0, CONS_FRAME_VOTE, NULL));
+}
+
+static void a_stalled_follower_postpones_the_election_once(void **state)
+{
+	(void)state;
+	start_as_follower();
+	w.now_ms += 5000;
+	advance_clock(99);
+	assert_int_equal(w.n_sent, 0);
+	advance_clock(2);
+	assert_true(find_sent_frame(0, CONS_FRAME_VOTE, NULL));
+}
+
+static void a_leader_steps_down_if_peers_are_silent_but_not_if_it_stalls(void **state)
+{
+	(void)state;
+	start_as_leader("VVV");
+	advance_clock(150);
+	w.now_ms += 5000;
+	advance_clock(1);
+	assert_true(w.leading);
+	advance_clock(1000);
+	assert_false(w.leading);
+}
+
+static void leadership_is_announced_once_and_only_after_the_barrier(void **state)
+{
+	unsigned n_callbacks_before;
+
+	(void)state;
+	start_as_follower();
+	receive_frame(2, (struct cons_frame){CONS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
+	receive_frame(2,
+		      (struct cons_frame){CONS_FRAME_VOTE_RESULT, 6, .vote_result.granted = true});
+	assert_true(cons_core_is_elected(w.core));
+	assert_false(w.leading);
+	n_callbacks_before = w.n_role_callbacks;
+	advance_with_acks(2, 200);
+	assert_true(w.leading);
+	assert_int_equal(w.n_role_callbacks, n_callbacks_before + 1);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(
+			a_vote_requires_an_up_to_date_log_and_is_recorded_for_the_sender, teardown),
+		cmocka_unit_test_teardown(a_restarted_member_does_not_vote_twice_in_a_term,
+					  teardown),
+		cmocka_unit_test_teardown(nothing_is_sent_until_the_vote_is_on_disk, teardown),
+		cmocka_unit_test_teardown(a_leader_that_cannot_write_a_new_term_suspends_all_work,
+					  teardown),
+		cmocka_unit_test_teardown(entries_are_not_written_until_the_new_term_is_on_disk,
+					  teardown),
+		cmocka_unit_test_teardown(a_sole_voter_waits_for_its_new_term_to_be_written,
+					  teardown),
+		cmocka_unit_test_teardown(
+			a_sole_voter_restarts_libraft_only_after_its_writes_are_durable, teardown),
+		cmocka_unit_test_teardown(a_partitioned_member_does_not_raise_its_term, teardown),
+		cmocka_unit_test_teardown(
+			a_follower_with_a_live_leader_votes_only_during_a_handover, teardown),
+		cmocka_unit_test_teardown(the_chosen_successor_campaigns_at_once, teardown),
+		cmocka_unit_test_teardown(a_handover_goes_to_the_named_voter_and_blocks_new_entries,
+					  teardown),
+		cmocka_unit_test_teardown(
+			heartbeat_and_election_timers_use_the_configured_intervals, teardown),
+		cmocka_unit_test_teardown(members_have_different_election_timeouts, teardown),
+		cmocka_unit_test_teardown(a_standby_never_campaigns, teardown),
+		cmocka_unit_test_teardown(a_standby_is_skipped_in_the_failover_order, teardown),
+		cmocka_unit_test_teardown(a_stall_of_twenty_milliseconds_postpones_the_election,
+					  teardown),
+		cmocka_unit_test_teardown(followers_take_turns_to_replace_a_lost_leader, teardown),
+		cmocka_unit_test_teardown(a_leader_that_reconnects_is_not_replaced, teardown),
+		cmocka_unit_test_teardown(a_stalled_follower_postpones_the_election_once, teardown),
+		cmocka_unit_test_teardown(
+			a_leader_steps_down_if_peers_are_silent_but_not_if_it_stalls, teardown),
+		cmocka_unit_test_teardown(leadership_is_announced_once_and_only_after_the_barrier,
+					  teardown),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,226 @@
+// links: consensus
+/*
+ * Tests log replication in a single consensus core, which is the Raft logic of one member without
+ * disk or network I/O. The tests play the other members. core_roles.h explains the fixture and its
+ * notation.
+ */
+#include "tests/unit/core_roles.h"
+
+/* Proposes three entries so large that a frame can hold only two of them. */
+static void propose_large_entries(void)
+{
+	sw_autofree void *data = sw_alloc(400000);
+	struct cons_entry *entries[3];
+	uint64_t first_index, term;
+
+	for (size_t i = 0; i < 3; i++)
+		entries[i] = cons_entry_new(0, CONS_COMMAND, data, 400000);
+	assert_int_equal(cons_core_propose(w.core, w.now_ms, entries, 3, &first_index, &term), 0);
+	for (size_t i = 0; i < 3; i++)
+		cons_entry_unref(entries[i]);
+}
+
+static void large_batches_are_split_into_frames(void **state)
+{
+	struct cons_frame f;
+
+	(void)state;
+	start_as_leader("VVV");
+	propose_large_entries();
+	assert_int_equal(w.n_sent, 2 * 2);
+	f = last_frame_sent(2, CONS_FRAME_APPEND);
+	assert_int_equal(f.append.prev_index, 4);
+	assert_int_equal(f.append.prev_term, 6);
+	assert_int_equal(f.append.n, 1);
+	assert_int_equal(f.append.commit_index, 2);
+}
+
+static void each_frame_of_a_batch_has_the_correct_previous_term(void **state)
+{
+	struct cons_frame f;
+
+	(void)state;
+	start_core(1, 5, ENTRIES({1, "VVV"}));
+	become_leader(2);
+	propose_large_entries();
+	clear_sent();
+	receive_ack(3, 1);
+	f = last_frame_sent(3, CONS_FRAME_APPEND);
+	assert_int_equal(f.append.prev_index, 4);
+	assert_int_equal(f.append.prev_term, 6);
+}
+
+static void a_leader_that_is_elected_again_writes_a_new_barrier(void **state)
+{
+	(void)state;
+	start_as_leader("VVV");
+	receive_append(2, 7, 2, 6, 2, NULL, 0);
+	become_leader(2);
+	assert_int_equal(cons_core_last_index(w.core), 3);
+	assert_int_equal(cons_core_last_term(w.core), 8);
+}
+
+static void a_late_rejection_of_entries_already_acknowledged_changes_nothing(void **state)
+{
+	(void)state;
+	start_as_leader("VVV");
+	propose();
+	receive_rejection(3, 2, 9);
+	receive_rejection(3, 3, 1);
+	receive_rejection(9, 3, 1);
+	assert_int_equal(cons_core_commit_index(w.core), 2);
+	clear_sent();
+	propose();
+	assert_int_equal(last_frame_sent(3, CONS_FRAME_APPEND).append.prev_index, 3);
+}
+
+static void a_maximum_size_entry_is_sent_and_the_log_does_not_copy_it(void **state)
+{
+	sw_autofree void *data = sw_alloc(CONS_MAX_ENTRY_BYTES);
+	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, data, CONS_MAX_ENTRY_BYTES);
+	uint64_t first_index, term;
+
+	(void)state;
+	start_as_leader("VVV");
+	assert_int_equal(cons_core_propose(w.core, w.now_ms, &e, 1, &first_index, &term), 0);
+	assert_ptr_equal(cons_core_entry(w.core, first_index), e);
+	cons_entry_unref(e);
+	assert_true(entry_was_sent(first_index));
+}
+
+static void only_durable_entries_are_acknowledged(void **state)
+{
+	(void)state;
+	start_as_follower();
+	w.slow_disk = true;
+	for (uint64_t prev_index = 1; prev_index <= 3; prev_index++)
+		receive_append(2, 5, prev_index, prev_index > 1 ? 5 : 1, 1, ENTRIES({5, NULL}));
+	clear_sent();
+	cons_core_writes_durable(w.core, w.now_ms, w.queued_seq - 1);
+	assert_int_equal(w.n_sent, 1);
+	assert_int_equal(last_frame_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 3);
+	complete_disk_writes();
+	assert_int_equal(last_frame_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 4);
+	/*
+	 * A replacement entry gets its own acknowledgement, even though an entry at its index was
+	 * already written.
+	 */
+	receive_append(3, 6, 3, 5, 1, ENTRIES({6, NULL}));
+	clear_sent();
+	complete_disk_writes();
+	assert_int_equal(last_frame_sent(3, CONS_FRAME_APPEND_RESULT).append_result.last_index, 4);
+	receive_append(3, 6, 4, 6, 1, ENTRIES({6, NULL}));
+	receive_append(2, 7, 4, 6, 1, ENTRIES({7, NULL}));
+	clear_sent();
+	cons_core_writes_durable(w.core, w.now_ms, w.queued_seq - 1);
+	assert_int_equal(w.n_sent, 0);
+}
+
+static void the_entries_in_a_frame_are_written_together(void **state)
+{
+	(void)state;
+	start_as_follower();
+	receive_append(2, 5, 1, 1, 1, ENTRIES({5, NULL}, {5, NULL}, {5, NULL}));
+	assert_int_equal(w.n_written, 3);
+	assert_int_equal(w.queued_seq, 1);
+}
+
+static void committed_entries_that_are_sent_again_are_skipped(void **state)
+{
+	(void)state;
+	start_core(1, 5, ENTRIES({1, "VVV"}, {2, NULL}, {3, NULL}));
+	receive_append(2, 5, 3, 3, 3, NULL, 0);
+	receive_append(2, 5, 1, 1, 3, ENTRIES({2, NULL}));
+	assert_int_equal(last_frame_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 3);
+	receive_append(2, 5, 1, 1, 3, ENTRIES({2, NULL}, {3, NULL}, {5, NULL}));
+	assert_int_equal(cons_core_last_index(w.core), 4);
+	assert_int_equal(cons_core_last_term(w.core), 5);
+	assert_int_equal(w.n_membership_callbacks, 1);
+}
+
+static void a_conflict_with_a_committed_entry_stops_the_member(void **state)
+{
+	(void)state;
+	start_as_follower();
+	receive_append(2, 5, 1, 2, 1, NULL, 0);
+	assert_int_equal(w.fatal_error.code, SW_ECORRUPT);
+	assert_non_null(strstr(w.fatal_error.msg, "differs from the cluster's"));
+}
+
+static void a_member_that_has_stopped_does_nothing(void **state)
+{
+	(void)state;
+	start_as_leader("VVV");
+	w.slow_disk = true;
+	propose();
+	receive_ack(2, 3);
+	cons_core_membership_revoked(w.core, w.now_ms);
+	clear_sent();
+	expect_not_leader(SW_ENOTLEADER);
+	complete_disk_writes();
+	receive_append(2, 7, 3, 6, 3, NULL, 0);
+	cons_core_tick(w.core, w.now_ms += 100);
+	assert_int_equal(cons_core_next_tick(w.core), UINT64_MAX);
+	assert_int_equal(w.n_sent, 0);
+	assert_int_equal(cons_core_commit_index(w.core), 2);
+}
+
+static void the_rest_of_a_batch_is_not_sent_after_a_send_fails(void **state)
+{
+	(void)state;
+	start_as_leader("VVV");
+	w.send_fails = true;
+	propose_large_entries();
+	assert_int_equal(w.n_sent, 2);
+}
+
+static void frames_from_impossible_senders_are_ignored(void **state)
+{
+	uint8_t conf[MAX_RAFT_CONF_SIZE];
+	uint32_t conf_len = (uint32_t)encode_raft_conf("VVV", conf);
+
+	(void)state;
+	start_as_leader("VVV");
+	receive_append(0, 9, 2, 6, 2, ENTRIES({9, NULL}));
+	receive_append(1, 9, 2, 6, 2, ENTRIES({9, NULL}));
+	receive_append(2, 6, 2, 6, 2, ENTRIES({6, NULL}));
+	receive_frame(2, (struct cons_frame){CONS_FRAME_SNAPSHOT, 6,
+					     .snapshot = {.index = 50,
+							  .last_term = 4,
+							  .conf_index = 7,
+							  .total_bytes = 4,
+							  .conf = conf,
+							  .p = conf,
+							  .conf_len = conf_len,
+							  .n = 2}});
+	assert_int_equal(w.n_sent, 0);
+	assert_true(w.leading);
+	assert_int_equal(cons_core_last_index(w.core), 2);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(large_batches_are_split_into_frames, teardown),
+		cmocka_unit_test_teardown(each_frame_of_a_batch_has_the_correct_previous_term,
+					  teardown),
+		cmocka_unit_test_teardown(a_leader_that_is_elected_again_writes_a_new_barrier,
+					  teardown),
+		cmocka_unit_test_teardown(
+			a_late_rejection_of_entries_already_acknowledged_changes_nothing, teardown),
+		cmocka_unit_test_teardown(a_maximum_size_entry_is_sent_and_the_log_does_not_copy_it,
+					  teardown),
+		cmocka_unit_test_teardown(only_durable_entries_are_acknowledged, teardown),
+		cmocka_unit_test_teardown(the_entries_in_a_frame_are_written_together, teardown),
+		cmocka_unit_test_teardown(committed_entries_that_are_sent_again_are_skipped,
+					  teardown),
+		cmocka_unit_test_teardown(a_conflict_with_a_committed_entry_stops_the_member,
+					  teardown),
+		cmocka_unit_test_teardown(a_member_that_has_stopped_does_nothing, teardown),
+		cmocka_unit_test_teardown(the_rest_of_a_batch_is_not_sent_after_a_send_fails,
+					  teardown),
+		cmocka_unit_test_teardown(frames_from_impossible_senders_are_ignored, teardown),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

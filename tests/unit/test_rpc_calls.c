@@ -1,0 +1,506 @@
+// links: rpc
+/*
+ * Tests malformed requests and replies, the ways in which an RPC call can end, and health checks.
+ * The clock moves only when a test calls advance_clock().
+ */
+#include "tests/unit/rpc_connections.h"
+
+/* ---- Replies ---- */
+
+static void a_paused_reader_gets_its_messages_before_the_call_ends(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct rpc_stream *s = start_held_call(w);
+
+	rpc_stream_pause(s, true);
+	reply_with_text(w->held_stream, "last words");
+	UNTIL(w->client_calls_ended > 0 || s->got_trailers);
+	advance_clock(w, 0);
+	assert_int_equal(w->client_messages + w->half_closes + w->client_calls_ended, 0);
+	rpc_stream_pause(s, false);
+	expect_end(w, 1, 0, "");
+	assert_int_equal(w->bytes_received, 10);
+}
+
+static void a_unary_call_needs_exactly_one_valid_reply(void **state)
+{
+	static const struct {
+		int count;
+		const char *bytes, *error;
+	} cases[] = {{0, "", "without a reply"},
+		     {2, "", "a second one"},
+		     {1, "\xff", "can't be decoded"}};
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+
+	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
+		start_unary_call(w, &methods[SLOW], "", 0);
+		UNTIL(w->calls_handled > i);
+		for (int k = 0; k < cases[i].count; k++)
+			assert_true(rpc_stream_send_packed(w->held_stream, cases[i].bytes,
+							   strlen(cases[i].bytes)));
+		rpc_stream_finish(w->held_stream, NULL);
+		expect_end(w, i + 1, SW_EINTERNAL, cases[i].error);
+	}
+}
+
+static void non_grpc_http_replies_are_errors(void **state)
+{
+	static const struct {
+		const char *status;
+		int code;
+	} cases[] = {{"200", SW_EINTERNAL}, {"400", SW_EINTERNAL}, {"401", SW_EAUTH},
+		     {"403", SW_EDENIED},   {"404", SW_EUNSUPP},   {"429", SW_EUNAVAIL},
+		     {"503", SW_EUNAVAIL},  {"500", SW_EUNKNOWN}};
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+
+	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
+		nghttp2_nv status = {(uint8_t *)":status", (uint8_t *)cases[i].status, 7, 3, 0};
+
+		start_held_call(w);
+		nghttp2_submit_response(w->held_stream->conn->h2, w->held_stream->id, &status, 1,
+					NULL);
+		conn_schedule_flush(w->held_stream->conn);
+		expect_end(w, i + 1, cases[i].code, "the server");
+	}
+}
+
+/* Fills `nv` from a NULL-terminated list of names and values. Returns the number of headers. */
+static size_t make_headers(nghttp2_nv *nv, const char *const *names_and_values)
+{
+	size_t n = 0;
+
+	for (; *names_and_values != NULL; names_and_values += 2)
+		nv[n++] =
+			(nghttp2_nv){(uint8_t *)names_and_values[0], (uint8_t *)names_and_values[1],
+				     strlen(names_and_values[0]), strlen(names_and_values[1]), 0};
+	return n;
+}
+
+static void the_status_from_a_third_party_grpc_server_is_understood(void **state)
+{
+	static const struct {
+		const char *headers[7];
+		int code;
+		const char *text;
+	} cases[] = {
+		{{":status", "200", "grpc-status", "5"}, SW_ENOTFOUND, "the server gave no reason"},
+		{{":status", "503", "grpc-status", "5", "grpc-message", "a%20b"},
+		 SW_ENOTFOUND,
+		 "a b"},
+		{{":status", "200", "grpc-status", "5", "swarm-code", "E"}, SW_ENOTFOUND, ""},
+		{{":status", "200", "grpc-status", "5", "grpc-stat", "0"}, SW_ENOTFOUND, ""},
+		{{":status", "200", "grpc-status", ""}, SW_EINTERNAL, "without a status"},
+		{{":status", "200", "grpc-status", "ok"}, SW_EINTERNAL, "without a status"},
+		{{":status", "200", "grpc-status", "00000000"}, SW_EINTERNAL, "without a status"},
+		{{":status", "502"}, SW_EUNAVAIL, "HTTP status 502"},
+		{{":status", "504"}, SW_EUNAVAIL, "HTTP status 504"},
+	};
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	nghttp2_nv nv[3];
+
+	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
+		start_held_call(w);
+		nghttp2_submit_response(w->held_stream->conn->h2, w->held_stream->id, nv,
+					make_headers(nv, cases[i].headers), NULL);
+		conn_schedule_flush(w->held_stream->conn);
+		expect_end(w, i + 1, cases[i].code, cases[i].text);
+	}
+}
+
+/* ---- Requests and headers ---- */
+
+/* Sends a request without a body. `extra_headers` alternates between names and values. */
+static void send_headers(struct world *w, struct conn *c, const char *method,
+			 const char *const *extra_headers)
+{
+	struct rpc_stream *s = stream_new(c->hub, RPC_MAX_MESSAGE_BYTES);
+	nghttp2_nv nv[10];
+	size_t n = make_headers(nv, (const char *[]){":method", method, ":scheme", "https",
+						     ":authority", "swarm", ":path",
+						     methods[BIDI].path, NULL});
+
+	s->method = &methods[BIDI];
+	s->phase = PHASE_OPEN;
+	rpc_stream_set_ops(s, &client_ops, w);
+	stream_attach(s, c);
+	s->id = nghttp2_submit_request(c->h2, NULL, nv, n + make_headers(nv + n, extra_headers),
+				       NULL, s);
+	conn_schedule_flush(c);
+}
+
+#define GRPC_CONTENT_TYPE "content-type", "application/grpc"
+
+static void only_grpc_post_requests_are_served(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct conn *c = start_held_call(w)->conn;
+
+	send_headers(w, c, "GET", (const char *[]){GRPC_CONTENT_TYPE, NULL});
+	expect_end(w, 1, SW_EINVAL, "not a gRPC request");
+	send_headers(w, c, "POST", (const char *[]){NULL});
+	expect_end(w, 2, SW_EINVAL, "not a gRPC request");
+	send_headers(w, c, "POST", (const char *[]){"content-type", "text/plain", NULL});
+	expect_end(w, 3, SW_EINVAL, "not a gRPC request");
+	send_headers(w, c, "POST",
+		     (const char *[]){"content-type", "application/grpc+proto", NULL});
+	expect_end(w, 4, 0, "");
+}
+
+static void a_manager_needs_all_three_headers_to_call_on_behalf_of_someone_else(void **state)
+{
+	static const struct {
+		const char *headers[9];
+		enum rpc_role role;
+	} cases[] = {
+		{{GRPC_CONTENT_TYPE, "swarm-forwarded", "1", "swarm-role", "local", "swarm-caller",
+		  "x"},
+		 RPC_ROLE_LOCAL},
+		{{GRPC_CONTENT_TYPE, "swarm-role", "local", "swarm-caller", "x"}, RPC_ROLE_MANAGER},
+		{{GRPC_CONTENT_TYPE, "swarm-forwarded", "1", "swarm-caller", "x"},
+		 RPC_ROLE_MANAGER},
+		{{GRPC_CONTENT_TYPE, "swarm-forwarded", "1", "swarm-role", "local"},
+		 RPC_ROLE_MANAGER},
+	};
+	struct world *w = setup_connected(state, PKI_OU_MANAGER);
+	struct conn *c = start_held_call(w)->conn;
+
+	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
+		send_headers(w, c, "POST", cases[i].headers);
+		expect_end(w, i + 1, 0, "");
+		assert_int_equal(w->caller_role, cases[i].role);
+	}
+	send_headers(w, c, "POST",
+		     (const char *[]){GRPC_CONTENT_TYPE, "swarm-forwarded", "1", "swarm-role",
+				      "king", "swarm-caller", "x", NULL});
+	expect_end(w, 5, SW_EAUTH, "the caller has the role none");
+}
+
+static void metadata_excludes_transport_headers(void **state)
+{
+	static const char *const names[] = {
+		"te",     "user-agent", "grpc-encoding", "grpc-accept-encoding", "accept-encoding",
+		":scheme"};
+	static const char filler[RPC_MAX_HEADER_BYTES];
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+
+	start_held_call(w);
+	for (size_t i = 0; i < SW_COUNT(names); i++) {
+		assert_true(
+			stream_receive_header(w->held_stream, names[i], strlen(names[i]), "x", 1));
+		assert_null(rpc_stream_metadata(w->held_stream, names[i]));
+	}
+	/*
+	 * This header brings the total to exactly the limit. Its name and HTTP/2's overhead take 33
+	 * bytes.
+	 */
+	assert_true(
+		stream_receive_header(w->held_stream, "t", 1, filler,
+				      RPC_MAX_HEADER_BYTES - w->held_stream->headers_size - 33));
+	assert_non_null(rpc_stream_metadata(w->held_stream, "t"));
+	assert_false(stream_receive_header(w->held_stream, "u", 1, "", 0));
+}
+
+static void extreme_header_values_are_converted_correctly(void **state)
+{
+	static const struct {
+		uint64_t ms;
+		const char *text;
+	} timeouts[] = {{99999999, "99999999m"}, {100000000, "100000S"}, {UINT64_MAX, "99999999S"}};
+	sw_autofree char *truncated = grpc_message_decode("a%41", 3),
+			 *with_nul = grpc_message_decode("a%00\0b", 6);
+	char text[16];
+	uint64_t ms;
+
+	(void)state;
+	assert_string_equal(truncated, "a%4");
+	assert_string_equal(with_nul, "a%00b");
+	assert_int_equal(error_code_by_name(sw_code_name(SW_ENOTFOUND), 3), 0);
+	for (size_t i = 0; i < SW_COUNT(timeouts); i++) {
+		timeout_format(timeouts[i].ms, text);
+		assert_string_equal(text, timeouts[i].text);
+	}
+	assert_false(timeout_parse("000000001S", 10, &ms));
+	assert_true(timeout_parse("6000000H", 8, &ms));
+	assert_int_equal(ms, 100 * DAY_MS);
+}
+
+/* ---- How calls end ---- */
+
+static void nothing_is_sent_after_a_call_has_finished(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct rpc_stream *s = start_held_call(w);
+
+	assert_true(send_reply(w->held_stream, 7));
+	rpc_stream_finish(w->held_stream, &(struct sw_error){.msg = "not an error"});
+	assert_true(send_reply(w->held_stream, 1) && rpc_stream_send_packed(w->held_stream, "", 0));
+	stream_force_send(w->held_stream, "", 0);
+	stream_finish_with_error(w->held_stream, &(struct sw_error){.code = SW_EIO});
+	reply_with_text(w->held_stream, "again");
+	UNTIL(w->client_calls_ended == 1 && w->server_calls_ended == 1);
+	assert_int_equal(w->client_status.code, 0);
+	assert_int_equal(w->client_messages, 1);
+	assert_int_equal(w->bytes_received, 7);
+	assert_int_equal(w->half_closes, 1);
+
+	/* If a call is ended twice, the first reason is reported. */
+	s = start_held_call(w);
+	rpc_stream_cancel(s);
+	stream_abort(s, &(struct sw_error){.code = SW_EIO}, NGHTTP2_CANCEL);
+	expect_end(w, 2, SW_ECANCELED, "cancelled");
+	assert_int_equal(w->half_closes, 1);
+	UNTIL(w->server_calls_ended == 2);
+	assert_string_equal(w->server_status.msg, "the caller has cancelled the call");
+}
+
+static void a_handler_learns_how_its_call_ended(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+
+	start_held_call(w);
+	rpc_stream_pause(w->held_stream, true);
+	reply_with_text(w->held_stream, "done");
+	UNTIL(w->server_calls_ended == 1 && w->client_calls_ended == 1);
+	start_held_call(w);
+	assert_true(send_reply(w->held_stream, 1));
+	stream_finish_with_error(w->held_stream, &(struct sw_error){.code = SW_EIO});
+	expect_end(w, 2, SW_EIO, "");
+	assert_int_equal(w->client_messages, 1); /* The queued message was dropped. */
+	start_held_call(w);
+	reply_with_text(w->held_stream, "done");
+	conn_fail(w->held_stream->conn, &(struct sw_error){.code = SW_EIO});
+	UNTIL(w->server_calls_ended == 3);
+	assert_int_equal(w->server_status.code, 0);
+}
+
+static void a_reply_to_an_abandoned_call_is_ignored(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+
+	stream_abort(start_held_call(w), &(struct sw_error){.code = SW_EIO}, NGHTTP2_NO_ERROR);
+	expect_end(w, 1, SW_EIO, "");
+	reply_with_text(w->held_stream, "late");
+	expect_call(w, UNARY, 0, "");
+	assert_int_equal(w->client_messages, 0);
+}
+
+static void a_status_without_messages_is_a_complete_grpc_response(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct rpc_stream *s = start_held_call(w);
+
+	rpc_stream_pause(s, true);
+	rpc_stream_finish(w->held_stream, &(struct sw_error){0});
+	UNTIL(s->got_trailers);
+	assert_non_null(s->content_type);
+	assert_string_equal(s->content_type, "application/grpc");
+	assert_null(s->grpc_message);
+	rpc_stream_pause(s, false);
+	expect_end(w, 1, 0, "");
+}
+
+static void callbacks_are_optional_and_a_half_close_is_reported_once(void **state)
+{
+	static const struct rpc_stream_ops ops = {.on_half_close = client_on_half_close};
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 0, NULL, NULL);
+	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
+
+	rpc_unary(w->channel, &methods[UNARY], &request.base, 0, NULL, NULL);
+	rpc_stream_notify_when_empty(s);
+	rpc_stream_half_close(s);
+	UNTIL(w->server_calls_ended == 1 && w->calls_handled == 2);
+	s = rpc_call(w->channel, &methods[COUNT_REQUESTS], 0, &client_ops, w);
+	expect_call(w, UNARY, 0, "");
+	w->held_stream =
+		sw_list_entry(newest_conn(w->server)->streams.next, struct rpc_stream, link);
+	rpc_stream_set_ops(w->held_stream, &ops, w);
+	rpc_stream_half_close(s);
+	UNTIL(w->half_closes == 1);
+	rpc_stream_notify_when_empty(w->held_stream);
+	advance_clock(w, 0);
+	assert_int_equal(w->half_closes, 1);
+
+	/* Without on_end, the stream outlives its call until the handler finishes it. */
+	rpc_stream_cancel(s);
+	UNTIL(newest_conn(w->server)->n_streams == 0);
+	advance_clock(w, 0);
+	assert_int_equal(w->server->hub.n_streams, 1);
+	rpc_stream_finish(w->held_stream, NULL);
+	UNTIL(w->server->hub.n_streams == 0);
+}
+
+static void a_client_streaming_call_gets_only_one_reply(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct rpc_method upload_method = methods[SLOW];
+
+	upload_method.kind = RPC_CLIENT_STREAM;
+	start_call(w, &upload_method);
+	UNTIL(w->held_stream != NULL);
+	assert_true(send_reply(w->held_stream, 1));
+	reply_with_text(w->held_stream, "again");
+	expect_end(w, 1, SW_EINTERNAL, "a second one");
+}
+
+static void every_error_code_arrives_unchanged(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+
+	for (int code = SW_EREVOKED; code < 0; code++) { /* SW_EREVOKED is the lowest code */
+		start_held_call(w);
+		rpc_stream_finish(w->held_stream, &(struct sw_error){.code = code, .msg = "100%"});
+		expect_end(w, w->client_calls_ended + 1, code, "");
+		assert_string_equal(w->client_status.msg, "100%");
+	}
+}
+
+/* ---- Health checks ---- */
+
+static void health_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
+{
+	*(int *)arg = m != NULL ? (int)((const Pb__HealthCheckResponse *)m)->status : status->code;
+}
+
+/* Runs a health check. Returns the serving status, or a negative error code. */
+static int check_health(struct world *w, const char *service)
+{
+	Pb__HealthCheckRequest request = PB__HEALTH_CHECK_REQUEST__INIT;
+	int result = 0;
+
+	request.service = (char *)service;
+	rpc_unary(w->channel, &health_methods[HEALTH_CHECK], &request.base, 0, health_on_reply,
+		  &result);
+	while (result == 0)
+		uv_run(&w->loop, UV_RUN_ONCE);
+	return result;
+}
+
+static void a_health_check_reports_the_state_of_a_known_service(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_VIEWER);
+
+	assert_int_equal(check_health(w, "test.T"),
+			 PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVING);
+	assert_int_equal(check_health(w, "test"), SW_ENOTFOUND);
+	assert_int_equal(check_health(w, "test.U"), SW_ENOTFOUND);
+	rpc_server_set_serving(w->server, false);
+	assert_int_equal(check_health(w, ""),
+			 PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__NOT_SERVING);
+}
+
+static void health_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+{
+	(void)s;
+	health_on_reply(m, NULL, arg);
+}
+
+static void health_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+{
+	(void)s;
+	health_on_reply(NULL, status, arg);
+}
+
+static void a_health_watch_reports_changes_from_either_initial_state(void **state)
+{
+	static const struct rpc_stream_ops ops = {.on_message = health_on_message,
+						  .on_end = health_on_end};
+	struct world *w = setup_connected(state, PKI_OU_VIEWER);
+	Pb__HealthCheckRequest request = PB__HEALTH_CHECK_REQUEST__INIT;
+
+	for (int initially_serving = 0; initially_serving < 2; initially_serving++) {
+		static int status;
+		struct rpc_stream *s;
+
+		status = 0;
+		rpc_server_set_serving(w->server, initially_serving);
+		s = rpc_call(w->channel, &health_methods[HEALTH_WATCH], 0, &ops, &status);
+		assert_true(rpc_stream_send(s, &request.base));
+		rpc_stream_half_close(s);
+		for (int i = initially_serving; i < initially_serving + 3; i++) {
+			rpc_server_set_serving(w->server, i % 2);
+			UNTIL(status != 0);
+			assert_int_equal(status, check_health(w, ""));
+			status = 0;
+		}
+		rpc_stream_cancel(s);
+		UNTIL(status == SW_ECANCELED);
+	}
+}
+
+/*
+ * Starts a watch that stores each serving status in `*status`. When the watch ends, its error code
+ * is stored there.
+ */
+static struct rpc_stream *watch_health(struct world *w, const char *service, int *status)
+{
+	static const struct rpc_stream_ops ops = {.on_message = health_on_message,
+						  .on_end = health_on_end};
+	Pb__HealthCheckRequest request = PB__HEALTH_CHECK_REQUEST__INIT;
+	struct rpc_stream *s = rpc_call(w->channel, &health_methods[HEALTH_WATCH], 0, &ops, status);
+
+	*status = 0;
+	request.service = (char *)service;
+	assert_true(rpc_stream_send(s, &request.base));
+	rpc_stream_half_close(s);
+	UNTIL(*status != 0);
+	return s;
+}
+
+static void a_health_watch_reports_only_changes_and_only_for_a_known_service(void **state)
+{
+	static int known_status, unknown_status;
+	struct world *w = setup_connected(state, PKI_OU_VIEWER);
+	struct rpc_stream *s = watch_health(w, "test.T", &known_status);
+
+	watch_health(w, "test.U", &unknown_status);
+	rpc_server_set_serving(w->server, true);
+	rpc_server_set_serving(w->server, false);
+	/* Two round trips give all pending messages time to arrive. */
+	check_health(w, "");
+	check_health(w, "");
+	assert_int_equal(s->n_received, 2);
+	assert_int_equal(unknown_status,
+			 PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN);
+
+	/* A watcher that has fallen too far behind is cancelled. */
+	for (int i = 0; i < RPC_QUEUE_BYTES / RPC_FRAME_PREFIX_BYTES; i++)
+		rpc_server_set_serving(w->server, i % 2);
+	UNTIL(known_status == SW_ECANCELED);
+	rpc_server_set_serving(w->server, true);
+	s = watch_health(w, "", &known_status);
+	rpc_server_close(take_ptr(&w->server), DAY_MS, NULL, NULL);
+	rpc_stream_pause(s, true);
+	UNTIL(s->got_trailers);
+	/* The watcher receives a final message when the server stops serving. */
+	assert_int_equal(s->in.len, RPC_FRAME_PREFIX_BYTES + 2);
+	rpc_stream_cancel(s);
+	advance_clock(w, DAY_MS);
+}
+
+int main(void)
+{
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup_frozen, teardown_frozen)
+	const struct CMUnitTest tests[] = {
+		TEST(a_paused_reader_gets_its_messages_before_the_call_ends),
+		TEST(a_unary_call_needs_exactly_one_valid_reply),
+		TEST(non_grpc_http_replies_are_errors),
+		TEST(the_status_from_a_third_party_grpc_server_is_understood),
+		TEST(only_grpc_post_requests_are_served),
+		TEST(a_manager_needs_all_three_headers_to_call_on_behalf_of_someone_else),
+		TEST(metadata_excludes_transport_headers),
+		TEST(extreme_header_values_are_converted_correctly),
+		TEST(nothing_is_sent_after_a_call_has_finished),
+		TEST(a_handler_learns_how_its_call_ended),
+		TEST(a_reply_to_an_abandoned_call_is_ignored),
+		TEST(a_status_without_messages_is_a_complete_grpc_response),
+		TEST(callbacks_are_optional_and_a_half_close_is_reported_once),
+		TEST(a_client_streaming_call_gets_only_one_reply),
+		TEST(every_error_code_arrives_unchanged),
+		TEST(a_health_check_reports_the_state_of_a_known_service),
+		TEST(a_health_watch_reports_changes_from_either_initial_state),
+		TEST(a_health_watch_reports_only_changes_and_only_for_a_known_service),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
