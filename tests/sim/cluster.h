@@ -152,7 +152,7 @@ struct world {
 	uint64_t n_stop_checks, n_reachability_checks; /* for the run's summary */
 	uint64_t last_epoch;
 	bool may_downgrade; /* hosts may be downgraded, so the level must not rise */
-	bool healing;       /* faults and random requests have ended */
+	bool faults_ended;  /* faults and random requests have ended */
 	bool calm;          /* everything has recovered, and nothing fails any more */
 	char failure[600];  /* empty until a check fails */
 };
@@ -182,7 +182,7 @@ void manager_tick(struct manager *m);
 bool manager_propose(struct manager *m, const struct store_tx *tx, void (*done)(void *arg, int rc),
 		     void *arg);
 /** The `deliver` callback of struct sim_net; `arg` is the world. */
-void manager_deliver(void *arg, int from, int to, const uint8_t *p, size_t n);
+void deliver_to_manager(void *arg, int from, int to, const uint8_t *p, size_t n);
 struct manager *find_leader(struct world *w);
 
 /* cluster_agent.c */
@@ -198,14 +198,14 @@ void agent_crash_host(struct agent *a);
 /* cluster_views.c */
 /** Callbacks for struct host_ops; `arg` is the agent. */
 void views_receive(void *arg, const Pb__NetworkView *v);
-void views_forget(void *arg, uint64_t network_id);
+void views_forget_network(void *arg, uint64_t network_id);
 /**
  * Applies the network changes that are due, and acknowledges them. Returns false if there were
  * none.
  */
 bool views_apply_due(struct agent *a);
-/** Drops the pending network changes. If `also_applied` is set, drops the applied ones too. */
-void views_drop(struct agent *a, bool also_applied);
+/** Drops the pending network changes. If `including_applied` is set, drops the applied ones too. */
+void views_drop(struct agent *a, bool including_applied);
 /**
  * Returns true if the host has an endpoint for the task and the endpoint's readiness equals
  * `ready`. A host sends new connections only to ready endpoints. Connections from the host's own
@@ -229,10 +229,10 @@ void begin_update(struct manager *m, struct store_tx *tx, uint64_t service_id, c
  * Returns an update config that continues after failures, because the simulated operators never
  * resume a paused update.
  */
-Pb__UpdateConfig *client_update_config(void);
+Pb__UpdateConfig *client_new_update_config(void);
 /** Suspends or resumes the scheduled job. */
 void client_suspend_schedule(struct world *w, struct manager *leader, bool suspend);
-/** Picks an image at random. Once healing has begun, it never picks a failing one. */
+/** Picks an image at random. Once the faults have ended, it never picks a failing one. */
 const char *random_image(struct world *w);
 /** Whether the image always fails, so that an update to it must roll back. */
 bool is_failing_image(const char *image);
@@ -250,8 +250,8 @@ void files_add_refs(struct world *w, Pb__ContainerSpec *c);
 void files_check_new_container(void *arg, uint64_t task_id, const struct rt_spec *spec);
 void files_check_change(struct manager *m, const struct store_change *c);
 /** Whether the service uses the file, according to this manager's state. */
-bool files_is_used_by_service(const struct manager *m, const struct expected_file *f,
-			      uint64_t service_id);
+bool is_file_used_by_service(const struct manager *m, const struct expected_file *f,
+			     uint64_t service_id);
 void files_check_final_state(struct manager *m);
 
 /* cluster_data.c */
@@ -262,21 +262,21 @@ void data_check_final_state(struct manager *m);
 /* cluster_kinds.c */
 /** Changes the registry's credentials. */
 void kinds_change_credentials(struct world *w, struct manager *leader);
-void kinds_note_credentials(struct agent *a, const Pb__Assignments *m);
+void kinds_note_credentials(struct agent *a, const Pb__Assignments *assignments);
 /** A callback for struct host_ops; `arg` is the agent. */
 void kinds_check_pull(void *arg, const char *image, const char *auth);
 void kinds_create_services(struct world *w, struct store_tx *tx, struct control *c);
 /** Attaches the task to a network. `id` may be 0 if the name will be resolved later. */
-void kinds_use_network(Pb__TaskSpec *t, const char *name, uint64_t id);
+void attach_to_network(Pb__TaskSpec *t, const char *name, uint64_t id);
 void kinds_check_task_change(struct manager *m, const Pb__Task *before, const Pb__Task *after);
 void kinds_check_devices(struct manager *m, const Pb__Node *n);
 void kinds_check_final_state(struct manager *m);
 
 /* cluster_nodes.c */
-void nodes_add(struct store_tx *tx, uint64_t id);
+void nodes_add_one(struct store_tx *tx, uint64_t id);
 /** Returns the agent that currently has this node ID, or NULL. */
 struct agent *agent_of(struct world *w, uint64_t node_id);
-void nodes_replace(struct world *w, struct manager *leader);
+void nodes_replace_one(struct world *w, struct manager *leader);
 /** After the faults, completes each join that was committed but never answered. */
 void nodes_finish_joins(struct world *w, const struct store *s);
 
@@ -295,7 +295,7 @@ void stacks_check_change(struct manager *m, const struct store_change *c);
 void stacks_check_store(struct manager *m);
 void stacks_check_final_state(struct manager *m);
 /** Whether the secret is used by a revision or by a stored generation of the stack. */
-bool stacks_use_secret(const struct store *store, uint64_t id);
+bool is_secret_in_use(const struct store *store, uint64_t secret_id);
 
 /* cluster_check.c, cluster_indexes.c and cluster_overview.c */
 /** The `on_change` callback of a store watcher; `arg` is the manager. */
@@ -312,18 +312,18 @@ extern const Pb__OverviewRequest sim_overview_request;
  */
 const struct store *newest_store(const struct world *w);
 /** Checks that a snapshot (a session's first message) lists every task that the node should run. */
-void check_assignment_snapshot(const struct agent *a, const Pb__Assignments *m);
+void check_assignment_snapshot(const struct agent *a, const Pb__Assignments *assignments);
 /** Checks that the agent has accepted every task in the message. */
-void check_tasks_accepted(const struct agent *a, const Pb__Assignments *m);
+void check_tasks_accepted(const struct agent *a, const Pb__Assignments *assignments);
 /** Callbacks for struct host_ops; `arg` is the agent. */
-void check_task_start(void *arg, uint64_t task_id);
-void check_task_stop(void *arg, uint64_t task_id);
+void check_task_may_start(void *arg, uint64_t task_id);
+void check_task_may_stop(void *arg, uint64_t task_id);
 void report_violation(void *arg, const char *message, uint64_t task_id);
 void check_final_state(struct world *w);
 bool is_updating(const Pb__Service *s);
 bool has_failing_image(const struct store *store, const Pb__Service *s);
 /** Counts the healthy containers of a service. */
-uint64_t count_running(struct world *w, const struct store *store, uint64_t service_id);
-/** Like count_running, for each entry of `w->services`, in one scan of all containers. */
-void count_running_by_service(struct world *w, const struct store *store,
-			      uint64_t counts[MAX_SERVICES]);
+uint64_t count_healthy_tasks(struct world *w, const struct store *store, uint64_t service_id);
+/** Like count_healthy_tasks, for each entry of `w->services`, in one scan of all containers. */
+void count_healthy_tasks_by_service(struct world *w, const struct store *store,
+				    uint64_t counts[MAX_SERVICES]);

@@ -159,10 +159,10 @@ void agent_init(struct agent *a, struct world *w, uint64_t node_id)
 		.on_status = agent_on_status,
 		.on_pull = kinds_check_pull,
 		.on_create = files_check_new_container,
-		.on_start = check_task_start,
-		.on_stop = check_task_stop,
+		.on_start = check_task_may_start,
+		.on_stop = check_task_may_stop,
 		.on_view = views_receive,
-		.on_forget_network = views_forget,
+		.on_forget_network = views_forget_network,
 		.on_violation = report_violation,
 	};
 

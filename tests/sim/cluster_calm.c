@@ -28,7 +28,7 @@ static void run_and_check_budgets(struct world *w, uint64_t duration_ms)
 
 		world_run(w, 25, false);
 		if (leader != NULL)
-			count_running_by_service(w, leader->store, running);
+			count_healthy_tasks_by_service(w, leader->store, running);
 		for (size_t i = 0; leader != NULL && i < w->n_services; i++) {
 			const Pb__Service *s = store_service(leader->store, w->services[i].id);
 
@@ -77,9 +77,9 @@ static void check_rolled_back(struct world *w)
 		    s->update->state != PB__UPDATE_STATE__ROLLBACK_COMPLETED)
 			world_fail(w, "an unhealthy version was not rolled back", s->id,
 				   s->update->state);
-		if (count_running(w, leader->store, s->id) != s->spec->replicas)
+		if (count_healthy_tasks(w, leader->store, s->id) != s->spec->replicas)
 			world_fail(w, "the number of running tasks is wrong after a rollback",
-				   count_running(w, leader->store, s->id), s->spec->replicas);
+				   count_healthy_tasks(w, leader->store, s->id), s->spec->replicas);
 	}
 }
 
@@ -124,7 +124,7 @@ static bool fail_one_task(struct world *w, const struct store *store, uint64_t s
 /*
  * Makes one container of each service fail. Depending on the service's restart policy, either the
  * agent restarts the container or the managers replace the task. All other tasks must keep running.
- * check_task_start verifies that a restarting task gets no connections.
+ * check_task_may_start verifies that a restarting task gets no connections.
  */
 static void fail_one_task_per_service(struct world *w, bool make_unhealthy, uint64_t duration_ms)
 {
@@ -150,9 +150,9 @@ static void fail_one_task_per_service(struct world *w, bool make_unhealthy, uint
 		    (w->services[i].task_failed && !is_restarted_in_place(s)))
 			world_fail(w, "task replacement does not follow the restart policy", s->id,
 				   w->services[i].task_failed);
-		if (count_running(w, leader->store, s->id) != s->spec->replicas)
+		if (count_healthy_tasks(w, leader->store, s->id) != s->spec->replicas)
 			world_fail(w, "a failed task was not restarted", s->id,
-				   count_running(w, leader->store, s->id));
+				   count_healthy_tasks(w, leader->store, s->id));
 	}
 }
 
@@ -206,7 +206,7 @@ static void rewrite_file(struct world *w)
 
 		if (s == NULL || s->removing || s->spec->replicas == 0)
 			continue;
-		if (files_is_used_by_service(leader, f, s->id) ==
+		if (is_file_used_by_service(leader, f, s->id) ==
 		    (live_tasks_digest(leader->store, s->id) == w->services[i].tasks_digest))
 			world_fail(w, "new content did not update exactly the services that use it",
 				   s->id, f->acked_version_id);
@@ -362,7 +362,7 @@ void world_heal(struct world *w)
 {
 	struct manager *leader;
 
-	w->healing = true;
+	w->faults_ended = true;
 	for (int i = 0; i < N_AGENTS; i++)
 		w->agents[i].host.calm = true;
 	memset(w->net.blocked, 0, sizeof w->net.blocked);

@@ -4,10 +4,13 @@
  * - As entries are applied: everything in manager/leader/invariants.h holds; addresses, VNIs and
  *   ports are unique; a slot has at most one live task, except while the task is being updated or
  *   moved to another node; a task is marked reachable only if every node sends it connections.
- * - When an agent acts: no task that should run is stopped or dropped, and no task is stopped while
- *   a node still sends it new connections.
- * - After the faults: no acknowledged write is lost, and the desired tasks, and no others, are
- *   running and receiving connections.
+ * - When an agent acts: it never stops or drops a task that should be running, and it never stops a
+ *   task while a node still sends the task new connections.
+ * - After the faults: no acknowledged write is lost, and exactly the desired tasks are running and
+ *   receiving connections.
+ *
+ * A node sends connections to a task if the task is ready in that node's view of the network.
+ * views_task_readiness_is() compares this readiness with its last argument.
  */
 #include "manager/leader/invariants.h"
 #include "manager/leader/propagation.h"
@@ -26,8 +29,8 @@ static bool is_ready(const Pb__Node *n)
 }
 
 /*
- * Records when the task was first asked to stop, or was deleted (`t` is NULL). Times are stored
- * plus 1, so that 0 means "never".
+ * Records when the task was first asked to stop, or was deleted (`t` is NULL). The stored value is
+ * the time plus 1, so that 0 can mean "never".
  */
 static void note_stopping(struct world *w, uint64_t task_id, const Pb__Task *t)
 {
@@ -57,10 +60,10 @@ void report_violation(void *arg, const char *message, uint64_t task_id)
 	world_fail(a->world, message, task_id, a->node_id);
 }
 
-static bool assignments_include_task(const Pb__Assignments *m, uint64_t task_id)
+static bool assignments_include_task(const Pb__Assignments *assignments, uint64_t task_id)
 {
-	for (size_t i = 0; i < m->n_tasks; i++)
-		if (m->tasks[i]->task->id == task_id)
+	for (size_t i = 0; i < assignments->n_tasks; i++)
+		if (assignments->tasks[i]->task->id == task_id)
 			return true;
 	return false;
 }
@@ -69,7 +72,7 @@ static bool assignments_include_task(const Pb__Assignments *m, uint64_t task_id)
  * A manager that lags behind does not know about the newest tasks. Even so, its snapshot of the
  * assignments must not make a node drop them.
  */
-void check_assignment_snapshot(const struct agent *a, const Pb__Assignments *m)
+void check_assignment_snapshot(const struct agent *a, const Pb__Assignments *assignments)
 {
 	struct omap_iter it = omap_begin(&a->host.records);
 
@@ -77,21 +80,21 @@ void check_assignment_snapshot(const struct agent *a, const Pb__Assignments *m)
 		const Pb__Task *t = store_task(newest_store(a->world), it.key.first);
 
 		if (t != NULL && task_counts_as_replica(t) && r->status == NULL &&
-		    !assignments_include_task(m, t->id))
-			world_fail(a->world, "a task that should run was dropped", t->id,
+		    !assignments_include_task(assignments, t->id))
+			world_fail(a->world, "a task that should be running was dropped", t->id,
 				   a->node_id);
 	}
 }
 
 /*
  * Checks that the agent has accepted each task. An agent rejects a task if it lacks the task's
- * revision, which could happen because managers send each revision only once
+ * revision. That is a risk because managers send each revision only once
  * (manager/dispatch/assign.c).
  */
-void check_tasks_accepted(const struct agent *a, const Pb__Assignments *m)
+void check_tasks_accepted(const struct agent *a, const Pb__Assignments *assignments)
 {
-	for (size_t i = 0; i < m->n_tasks; i++) {
-		const Pb__Task *t = m->tasks[i]->task;
+	for (size_t i = 0; i < assignments->n_tasks; i++) {
+		const Pb__Task *t = assignments->tasks[i]->task;
 		Pb__Container container;
 		struct sw_error err;
 
@@ -103,10 +106,10 @@ void check_tasks_accepted(const struct agent *a, const Pb__Assignments *m)
 }
 
 /*
- * In the calm phase (cluster_calm.c), no node may still send connections to a task that is being
- * started or restarted.
+ * A task that has ended must not be started. In the calm phase, when nothing fails at random any
+ * more, nodes must not send connections to a task that is being started or restarted.
  */
-void check_task_start(void *arg, uint64_t task_id)
+void check_task_may_start(void *arg, uint64_t task_id)
 {
 	const struct agent *a = arg;
 	struct world *w = a->world;
@@ -126,7 +129,7 @@ void check_task_start(void *arg, uint64_t task_id)
  * A healthy task may be stopped only at the managers' request, and only once all ready nodes have
  * stopped sending it new connections or PROPAGATION_TIMEOUT_MS has passed.
  */
-void check_task_stop(void *arg, uint64_t task_id)
+void check_task_may_stop(void *arg, uint64_t task_id)
 {
 	const struct agent *a = arg;
 	struct world *w = a->world;
@@ -136,7 +139,7 @@ void check_task_stop(void *arg, uint64_t task_id)
 		(uint64_t)(uintptr_t)omap_get(&w->stopping_since, omap_id(task_id));
 
 	if (stopping_since == 0)
-		world_fail(w, "a task that should run was stopped", task_id, a->node_id);
+		world_fail(w, "a task that should be running was stopped", task_id, a->node_id);
 	if (t == NULL || t->state != PB__TASK_STATE__TASK_RUNNING ||
 	    w->sim.now_ms + 1 >= stopping_since + PROPAGATION_TIMEOUT_MS ||
 	    a->last_not_ready_ms + 1 >= stopping_since || !is_ready(store_node(s, a->node_id)))
@@ -241,16 +244,16 @@ static void check_capacity(struct manager *m, const Pb__Node *n)
 {
 	const Pb__Resources *capacity = n->description != NULL ? n->description->resources : NULL;
 	struct store_iter it = {0};
-	uint64_t used = 0;
+	uint64_t reserved = 0;
 
 	for (const Pb__Task *t; (t = store_next_node_task(m->store, n->id, &it)) != NULL;) {
 		const Pb__Revision *r = store_revision(m->store, t->revision_id);
 
 		if (task_holds_resources(t) && r != NULL && r->task->reservations != NULL)
-			used += r->task->reservations->memory;
+			reserved += r->task->reservations->memory;
 	}
-	if (used > (capacity != NULL ? capacity->memory : 0))
-		world_fail(m->world, "reservations exceed a node's memory", n->id, used);
+	if (reserved > (capacity != NULL ? capacity->memory : 0))
+		world_fail(m->world, "reservations exceed a node's memory", n->id, reserved);
 }
 
 void check_store(struct manager *m)
@@ -317,8 +320,8 @@ void check_store(struct manager *m)
 }
 
 /* Calls `visit` with the task of each healthy container. */
-static void for_each_running(struct world *w, const struct store *store,
-			     void (*visit)(void *arg, const Pb__Task *t), void *arg)
+static void for_each_healthy_task(struct world *w, const struct store *store,
+				  void (*visit)(void *arg, const Pb__Task *t), void *arg)
 {
 	for (int i = 0; i < N_AGENTS; i++) {
 		struct omap_iter it = omap_begin(&w->agents[i].host.containers);
@@ -337,8 +340,8 @@ static void for_each_running(struct world *w, const struct store *store,
 
 struct tally {
 	const struct world *world;
-	uint64_t service_id, count; /* for count_running */
-	uint64_t *by_service;       /* for count_running_by_service */
+	uint64_t service_id, count; /* for count_healthy_tasks */
+	uint64_t *by_service;       /* for count_healthy_tasks_by_service */
 };
 
 static void count_if_in_service(void *arg, const Pb__Task *t)
@@ -348,11 +351,11 @@ static void count_if_in_service(void *arg, const Pb__Task *t)
 	tally->count += t->service_id == tally->service_id;
 }
 
-uint64_t count_running(struct world *w, const struct store *store, uint64_t service_id)
+uint64_t count_healthy_tasks(struct world *w, const struct store *store, uint64_t service_id)
 {
 	struct tally tally = {.service_id = service_id};
 
-	for_each_running(w, store, count_if_in_service, &tally);
+	for_each_healthy_task(w, store, count_if_in_service, &tally);
 	return tally.count;
 }
 
@@ -364,13 +367,13 @@ static void add_to_service_tally(void *arg, const Pb__Task *t)
 		tally->by_service[i] += tally->world->services[i].id == t->service_id;
 }
 
-void count_running_by_service(struct world *w, const struct store *store,
-			      uint64_t counts[MAX_SERVICES])
+void count_healthy_tasks_by_service(struct world *w, const struct store *store,
+				    uint64_t counts[MAX_SERVICES])
 {
 	struct tally tally = {.world = w, .by_service = counts};
 
 	memset(counts, 0, MAX_SERVICES * sizeof *counts);
-	for_each_running(w, store, add_to_service_tally, &tally);
+	for_each_healthy_task(w, store, add_to_service_tally, &tally);
 }
 
 bool has_failing_image(const struct store *store, const Pb__Service *s)
@@ -418,7 +421,7 @@ void check_final_state(struct world *w)
 	struct manager *leader = find_leader(w);
 
 	if (leader == NULL) {
-		world_fail(w, "there is no leader after healing", 0, 0);
+		world_fail(w, "there is no leader after the faults have ended", 0, 0);
 		return;
 	}
 	check_store(leader);
@@ -463,9 +466,9 @@ void check_final_state(struct world *w)
 		 * so the update is never rolled back.
 		 */
 		if (!svc->removing && !has_failing_image(leader->store, svc) &&
-		    count_running(w, leader->store, expected->id) != svc->spec->replicas)
+		    count_healthy_tasks(w, leader->store, expected->id) != svc->spec->replicas)
 			world_fail(w, "the number of running tasks differs from the spec",
-				   count_running(w, leader->store, expected->id),
+				   count_healthy_tasks(w, leader->store, expected->id),
 				   svc->spec->replicas);
 		if (is_updating(svc) && !rollback_waits_for_restarts(leader->store, svc))
 			world_fail(w, "an update did not finish", expected->id, i);

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
+/* Records the outcome of creating a service. Other writes pass a dummy expected_service. */
 void client_on_write_done(void *arg, int rc)
 {
 	struct expected_service *s = arg;
@@ -36,7 +37,10 @@ static void write_on_done(void *arg, int rc)
 	free(write);
 }
 
-/* Like manager/control/writes.c, except that a blocked write is refused instead of queued. */
+/*
+ * Proposes an operator's write. An exclusive write must not overlap with any other write. Where the
+ * real API (manager/control/writes.c) would make a write wait, this function refuses it.
+ */
 bool client_propose(struct manager *m, const struct store_tx *tx, void (*done)(void *arg, int rc),
 		    void *arg)
 {
@@ -68,7 +72,7 @@ struct control request_context_of(struct manager *m)
 					.proposer = {.rand = &m->world->sim.rand}}};
 }
 
-Pb__UpdateConfig *client_update_config(void)
+Pb__UpdateConfig *client_new_update_config(void)
 {
 	Pb__UpdateConfig *u = sw_new(Pb__UpdateConfig);
 
@@ -79,8 +83,8 @@ Pb__UpdateConfig *client_update_config(void)
 }
 
 /*
- * Returns a restart policy with a time window. Only managers can enforce a window, so they replace
- * such tasks, and agents don't restart them (agent/task/restart.c).
+ * Returns a restart policy with a time window. Only managers can enforce a window, so a task with
+ * this policy is replaced by the managers, not restarted by its agent (agent/task/restart.c).
  */
 static Pb__RestartPolicy *new_windowed_restart_policy(void)
 {
@@ -105,9 +109,9 @@ static Pb__ServiceSpec *new_spec(struct world *w, const struct expected_service 
 	pb__task_spec__init(spec->task);
 	spec->task->container = sw_new(Pb__ContainerSpec);
 	pb__container_spec__init(spec->task->container);
-	kinds_use_network(spec->task, NETWORK_NAME, 0);
+	attach_to_network(spec->task, NETWORK_NAME, 0);
 	if (sim_chance(&w->sim, 30))
-		kinds_use_network(spec->task, SECOND_NETWORK_NAME, 0);
+		attach_to_network(spec->task, SECOND_NETWORK_NAME, 0);
 	if (sim_chance(&w->sim, 80)) {
 		spec->task->reservations = sw_new(Pb__Resources);
 		pb__resources__init(spec->task->reservations);
@@ -116,8 +120,8 @@ static Pb__ServiceSpec *new_spec(struct world *w, const struct expected_service 
 	if (sim_chance(&w->sim, 40))
 		spec->task->restart = new_windowed_restart_policy();
 	files_add_refs(w, spec->task->container);
-	spec->update = client_update_config();
-	spec->rollback = client_update_config();
+	spec->update = client_new_update_config();
+	spec->rollback = client_new_update_config();
 	return spec;
 }
 
@@ -202,7 +206,7 @@ const char *random_image(struct world *w)
 {
 	static const char *const failing[] = {IMAGE_UNSTARTABLE, IMAGE_UNHEALTHY, IMAGE_CRASHING};
 
-	if (!w->healing && sim_chance(&w->sim, 30))
+	if (!w->faults_ended && sim_chance(&w->sim, 30))
 		return failing[sw_rand_below(&w->sim.rand, SW_COUNT(failing))];
 	return sim_chance(&w->sim, 30) ? IMAGE_WITH_HEALTH_CHECK : "";
 }
@@ -320,12 +324,12 @@ void client_tick(struct world *w)
 {
 	struct manager *leader = find_leader(w);
 
-	if (leader == NULL || store_cluster(leader->store) == NULL || w->healing)
+	if (leader == NULL || store_cluster(leader->store) == NULL || w->faults_ended)
 		return;
 	if (sw_rand_below(&w->sim.rand, 200) == 0)
 		stacks_tick(w, leader);
 	if (sw_rand_below(&w->sim.rand, 300) == 0)
-		nodes_replace(w, leader);
+		nodes_replace_one(w, leader);
 	if (sw_rand_below(&w->sim.rand, 2000) == 0)
 		create_network(w, leader);
 	if (sw_rand_below(&w->sim.rand, 1000) == 0)

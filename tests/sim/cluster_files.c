@@ -1,13 +1,13 @@
 /*
  * Secrets and configs. Both are called "files" here. Each version of a file contains a unique
- * number, so that a container with the wrong version can be detected. Changes go through the code
- * of the operator's API (manager/control/files.c).
+ * number, so that a container with the wrong version can be detected. Changes go through the real
+ * API code (manager/control/files.c).
  *
  * The invariants:
  * - The content of a version never changes.
  * - A version is not removed while a service's revision uses it.
  * - New content creates a revision for each service that uses the file, and for no other.
- * - A container gets the versions that its revision names.
+ * - A container gets the versions that are listed in its revision.
  * - No unused version is left at the end.
  */
 #include "base/mem.h"
@@ -225,8 +225,8 @@ void files_check_change(struct manager *m, const struct store_change *c)
 		check_refs(m, (const Pb__Revision *)c->new);
 }
 
-bool files_is_used_by_service(const struct manager *m, const struct expected_file *f,
-			      uint64_t service_id)
+bool is_file_used_by_service(const struct manager *m, const struct expected_file *f,
+			     uint64_t service_id)
 {
 	const Pb__Service *s = store_service(m->store, service_id);
 
@@ -257,7 +257,7 @@ static void check_no_unused_versions(struct manager *m, Pb__Kind kind)
 		for (int i = 0; i < N_FILES; i++)
 			used |= m->world->files[i].kind == kind &&
 				is_used_by_revision(m->store, &m->world->files[i], object->id);
-		if (!used && !stacks_use_secret(m->store, object->id))
+		if (!used && !is_secret_in_use(m->store, object->id))
 			world_fail(m->world, "an unused old version was kept", object->id, kind);
 	}
 }
@@ -293,7 +293,7 @@ static void check_file(const struct agent *a, uint64_t task_id, const struct rt_
 	const struct rt_file *file = find_file(spec, ref->target[0] != 0 ? ref->target : ref->name);
 
 	if (file == NULL)
-		world_fail(a->world, "a container lacks a file that its revision names", task_id,
+		world_fail(a->world, "a container lacks a file listed in its revision", task_id,
 			   ref->object_id);
 	else if (parse_number(file->data, file->size) !=
 		 (uintptr_t)omap_get(&a->world->file_contents, omap_id(ref->object_id)))

@@ -38,13 +38,13 @@ static bool same_address_maps(const struct allocator *a, const struct allocator 
 {
 	struct omap_iter it = omap_begin(&a->address_maps);
 
-	for (const struct address_map *p; (p = omap_next(&it)) != NULL;) {
-		const struct address_map *other = address_map_get(b, p->network_id);
-		size_t bitmap_size = (p->size + 63) / 64 * sizeof *p->used;
+	for (const struct address_map *map; (map = omap_next(&it)) != NULL;) {
+		const struct address_map *other = address_map_get(b, map->network_id);
+		size_t bitmap_size = (map->size + 63) / 64 * sizeof *map->used;
 
-		if (other == NULL || other->subnet != p->subnet || other->size != p->size ||
-		    memcmp(p->used, other->used, bitmap_size) != 0 ||
-		    memcmp(p->claimed, other->claimed, bitmap_size) != 0)
+		if (other == NULL || other->subnet != map->subnet || other->size != map->size ||
+		    memcmp(map->used, other->used, bitmap_size) != 0 ||
+		    memcmp(map->claimed, other->claimed, bitmap_size) != 0)
 			return false;
 	}
 	return omap_count(&a->address_maps) == omap_count(&b->address_maps);
@@ -96,6 +96,7 @@ static const char *find_sched_difference(const struct sched *a, const struct sch
 		return "node reservations";
 	if (!same_keys_and_values(&a->service_tasks, &b->service_tasks))
 		return "task counts per service";
+	/* A family is a set of revisions of one service that differ only in placement. */
 	if (!same_keys_and_values(&a->family_tasks, &b->family_tasks))
 		return "task counts per family of revisions";
 	return same_keys(&a->pending, &b->pending) ? NULL : "pending tasks";

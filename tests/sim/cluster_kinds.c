@@ -1,7 +1,7 @@
 /*
  * One service of each special kind:
  *
- *	"global"     runs on every node, and is on the second network
+ *	"global"     runs on every node, and is on the second of the cluster's two networks
  *	"device"     needs one device per task (each node has one); its image is in a
  *	             registry that requires credentials
  *	"dependent"  depends on "device", spreads over zones, and is on both networks
@@ -36,18 +36,18 @@ static Pb__ServiceSpec *new_spec(const char *name, uint64_t replicas)
 	pb__task_spec__init(s->task);
 	s->task->container = sw_new(Pb__ContainerSpec);
 	pb__container_spec__init(s->task->container);
-	s->update = client_update_config();
+	s->update = client_new_update_config();
 	return s;
 }
 
-void kinds_use_network(Pb__TaskSpec *t, const char *name, uint64_t id)
+void attach_to_network(Pb__TaskSpec *t, const char *name, uint64_t id)
 {
-	Pb__NetworkAttachment *u = sw_new(Pb__NetworkAttachment);
+	Pb__NetworkAttachment *attachment = sw_new(Pb__NetworkAttachment);
 
-	pb__network_attachment__init(u);
-	msg_set_str(&u->name, name);
-	u->network_id = id;
-	msg_add(&t->networks, &t->n_networks, u);
+	pb__network_attachment__init(attachment);
+	msg_set_str(&attachment->name, name);
+	attachment->network_id = id;
+	msg_add(&t->networks, &t->n_networks, attachment);
 }
 
 void kinds_create_services(struct world *w, struct store_tx *tx, struct control *c)
@@ -59,7 +59,7 @@ void kinds_create_services(struct world *w, struct store_tx *tx, struct control 
 	Pb__Dependency *dependency = sw_new(Pb__Dependency);
 
 	global->mode = PB__SERVICE_MODE__GLOBAL;
-	kinds_use_network(global->task, SECOND_NETWORK_NAME, SECOND_NETWORK_ID);
+	attach_to_network(global->task, SECOND_NETWORK_NAME, SECOND_NETWORK_ID);
 	w->global_service_id = ctl_create_service(c, tx, global, 0);
 
 	msg_set_str(&device->task->container->image, REGISTRY_HOST "/device");
@@ -79,8 +79,8 @@ void kinds_create_services(struct world *w, struct store_tx *tx, struct control 
 	pb__dependency__init(dependency);
 	msg_set_str(&dependency->service, "device");
 	msg_add(&dependent->depends_on, &dependent->n_depends_on, dependency);
-	kinds_use_network(dependent->task, NETWORK_NAME, NETWORK_ID);
-	kinds_use_network(dependent->task, SECOND_NETWORK_NAME, SECOND_NETWORK_ID);
+	attach_to_network(dependent->task, NETWORK_NAME, NETWORK_ID);
+	attach_to_network(dependent->task, SECOND_NETWORK_NAME, SECOND_NETWORK_ID);
 	w->dependent_service_id = ctl_create_service(c, tx, dependent, 0);
 }
 
@@ -108,12 +108,13 @@ void kinds_change_credentials(struct world *w, struct manager *leader)
 	store_tx_free(tx);
 }
 
-void kinds_note_credentials(struct agent *a, const Pb__Assignments *m)
+void kinds_note_credentials(struct agent *a, const Pb__Assignments *assignments)
 {
-	for (size_t i = 0; i < m->n_registries; i++)
-		a->credentials_version = m->registries[i]->spec != NULL
-						 ? strtoull(m->registries[i]->spec->auth, NULL, 10)
-						 : 0;
+	for (size_t i = 0; i < assignments->n_registries; i++)
+		a->credentials_version =
+			assignments->registries[i]->spec != NULL
+				? strtoull(assignments->registries[i]->spec->auth, NULL, 10)
+				: 0;
 }
 
 void kinds_check_pull(void *arg, const char *image, const char *auth)
@@ -167,12 +168,13 @@ void kinds_check_task_change(struct manager *m, const Pb__Task *before, const Pb
 void kinds_check_devices(struct manager *m, const Pb__Node *n)
 {
 	struct store_iter it = {0};
-	uint64_t used = 0;
+	uint64_t n_devices_used = 0;
 
 	for (const Pb__Task *t; (t = store_next_node_task(m->store, n->id, &it)) != NULL;)
-		used += t->service_id == m->world->device_service_id && task_holds_resources(t);
-	if (used > 1)
-		world_fail(m->world, "a device is assigned twice", n->id, used);
+		n_devices_used +=
+			t->service_id == m->world->device_service_id && task_holds_resources(t);
+	if (n_devices_used > 1)
+		world_fail(m->world, "a device is assigned twice", n->id, n_devices_used);
 }
 
 /* Counts the service's running tasks on one node, or on all nodes if `node_id` is 0. */

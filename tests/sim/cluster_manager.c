@@ -8,10 +8,10 @@
 static uint8_t *take_snapshot(void *arg, size_t *ret_n)
 {
 	struct store_snapshot *s = store_snapshot_begin(((struct manager *)arg)->store);
-	size_t cap = 1 << 22, n = 0, chunk_size;
-	uint8_t *p = sw_alloc(cap);
+	size_t capacity = 1 << 22, n = 0, chunk_size;
+	uint8_t *p = sw_alloc(capacity);
 
-	while ((chunk_size = store_snapshot_read(s, p + n, cap - n)) > 0)
+	while ((chunk_size = store_snapshot_read(s, p + n, capacity - n)) > 0)
 		n += chunk_size;
 	store_snapshot_end(s);
 	*ret_n = n;
@@ -85,13 +85,13 @@ static int restore_snapshot(void *arg, uint64_t index, const uint8_t *p, size_t 
 	return rc;
 }
 
-static void member_on_leader_changed(void *arg, bool leading, uint64_t leader_id)
+static void manager_on_leader_changed(void *arg, bool leading, uint64_t leader_id)
 {
 	(void)leader_id;
 	((struct manager *)arg)->leading = leading;
 }
 
-static void member_on_fatal(void *arg, const struct sw_error *reason)
+static void manager_on_fatal(void *arg, const struct sw_error *reason)
 {
 	world_fail(((struct manager *)arg)->world, reason->msg, 0, 0);
 }
@@ -102,8 +102,8 @@ void manager_init(struct manager *m, struct world *w, int net_index)
 		.take_snapshot = take_snapshot,
 		.apply = apply_entry,
 		.restore = restore_snapshot,
-		.on_leader_changed = member_on_leader_changed,
-		.on_fatal = member_on_fatal,
+		.on_leader_changed = manager_on_leader_changed,
+		.on_fatal = manager_on_fatal,
 	};
 
 	m->world = w;
@@ -121,6 +121,7 @@ void manager_boot(struct manager *m)
 						  .chunk_bytes = 4096};
 
 	m->store = store_new();
+	/* The level is the newest version of the data format that this manager supports. */
 	store_set_supported_level(m->store, m->level);
 	m->watcher = (struct store_watcher){.on_change = check_store_change, .arg = m};
 	store_watch(m->store, &m->watcher);
@@ -212,7 +213,7 @@ void manager_tick(struct manager *m)
 	sim_member_tick(&m->raft);
 	if (m->leading && !m->was_leading) {
 		leader_begin(m->leader, now);
-		m->epoch = ++m->world->last_epoch;
+		m->epoch = ++m->world->last_epoch; /* identifies this period as leader */
 	} else if (!m->leading && m->was_leading) {
 		end_leadership(m);
 	}
@@ -222,7 +223,7 @@ void manager_tick(struct manager *m)
 		run_pass(m);
 }
 
-void manager_deliver(void *arg, int from, int to, const uint8_t *p, size_t n)
+void deliver_to_manager(void *arg, int from, int to, const uint8_t *p, size_t n)
 {
 	sim_member_receive(&((struct world *)arg)->managers[to].raft, from, p, n);
 }

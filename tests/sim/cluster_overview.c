@@ -12,7 +12,8 @@ const Pb__OverviewRequest sim_overview_request = {
 	PROTOBUF_C_MESSAGE_INIT(&pb__overview_request__descriptor),
 	.group_by = (char *)"",
 	.search = (char *)"",
-	.max_columns = N_AGENTS, /* low enough to merge columns while a node is replaced */
+	/* One column per node. If there are ever more nodes than this, columns get merged. */
+	.max_columns = N_AGENTS,
 	.max_rows = 8,
 };
 
@@ -40,8 +41,8 @@ static bool running_count_is_correct(const Pb__OverviewReply *reply, const struc
 }
 
 /*
- * The reply's list of problems must include a node if, and only if, a node is down and
- * has not been drained.
+ * The reply must list a node problem if and only if at least one node is down and has not been
+ * drained.
  */
 static bool down_nodes_are_reported_correctly(const Pb__OverviewReply *reply, const struct store *s)
 {

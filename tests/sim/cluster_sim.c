@@ -18,6 +18,7 @@
 #include <stdio.h>
 #include <string.h>
 
+/* Keeps only the first failure. `a` and `b` are any two numbers that help with debugging. */
 void world_fail(struct world *w, const char *message, uint64_t a, uint64_t b)
 {
 	if (w->failure[0] == 0)
@@ -26,6 +27,7 @@ void world_fail(struct world *w, const char *message, uint64_t a, uint64_t b)
 			 (unsigned long long)w->sim.now_ms);
 }
 
+/* Causes or repairs one random fault. */
 static void inject_fault(struct world *w)
 {
 	struct manager *m = &w->managers[sw_rand_below(&w->sim.rand, N_MANAGERS)];
@@ -57,10 +59,10 @@ static void inject_fault(struct world *w)
 	case 6: /* boots the host, unless it is being replaced */
 		a->down = a->next_node_id != 0;
 		break;
-	case 7:
+	case 7: /* cuts an agent off from all managers */
 		a->cut_off = true;
 		break;
-	case 8:
+	case 8: /* stops a node from applying network changes */
 		a->network_stuck = true;
 		break;
 	case 9:
@@ -136,7 +138,7 @@ static void bootstrap_cluster(struct world *w)
 		add_network(tx, NETWORK_ID, NETWORK_NAME);
 		add_network(tx, SECOND_NETWORK_ID, SECOND_NETWORK_NAME);
 		for (uint64_t id = 1; id <= N_AGENTS; id++)
-			nodes_add(tx, id);
+			nodes_add_one(tx, id);
 		w->last_node_id = N_AGENTS;
 		files_create(leader, tx);
 		w->job_ids[0] = sim_job_create(tx, &w->sim.rand, "job", false);
@@ -161,7 +163,7 @@ static bool run_seed(void *arg, uint64_t seed)
 	sim_init(&w->sim, seed);
 	w->net = (struct sim_net){
 		.sim = &w->sim, .loss_percent = 5, .duplicate_percent = 5, .max_delay_ms = 20};
-	w->net.deliver = manager_deliver;
+	w->net.deliver = deliver_to_manager;
 	w->net.arg = w;
 	for (int i = 0; i < N_MANAGERS; i++)
 		manager_init(&w->managers[i], w, i);
@@ -172,8 +174,9 @@ static bool run_seed(void *arg, uint64_t seed)
 	for (int i = 0; i < N_MANAGERS; i++)
 		manager_boot(&w->managers[i]);
 	bootstrap_cluster(w);
+	/* Each kind of disk fault has a probability of 1%. */
 	for (int i = 0; i < N_MANAGERS; i++)
-		sim_disk_set_faults(w->managers[i].raft.disk, 1, 1); /* 1% of each fault */
+		sim_disk_set_faults(w->managers[i].raft.disk, 1, 1);
 	if (w->failure[0] == 0)
 		world_run(w, FAULT_PHASE_MS, true);
 	if (w->failure[0] == 0)

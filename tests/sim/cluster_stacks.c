@@ -1,12 +1,12 @@
 /*
  * A stack is deployed, rolled back, removed and recreated while hosts fail. It has two services, a
- * secret and a published port. The image version determines which service publishes the port. A
- * deploy is described by two numbers: the image's version and the secret's value. Both have few
- * possible values, so identical deploys occur as well.
+ * secret and a published port. A deploy is described by two numbers: the image version and the
+ * secret's value. Each is between 1 and N_VALUES, so some deploys are identical. The image version
+ * also determines which service publishes the port.
  *
- * Each deployed version of the stack is stored as a "generation". The invariants:
+ * Each deployed spec of the stack is stored as a "generation". The invariants:
  * - A generation never changes.
- * - The secrets that a generation uses are kept as long as the generation is.
+ * - A secret is kept for as long as a stored generation uses it.
  * - At most ten generations are kept.
  * - The services match a deploy or rollback as soon as it is acknowledged.
  * - An identical deploy changes nothing.
@@ -24,23 +24,23 @@
 #define STACK_NAME  "stack"
 #define SECRET_NAME "stack_key"
 
-enum { N_SERVICES = 2, N_VERSIONS = 4, REPLICAS = 2, KEPT_GENERATIONS = 10, PORT = 8080 };
+enum { N_SERVICES = 2, N_VALUES = 4, REPLICAS = 2, KEPT_GENERATIONS = 10, PORT = 8080 };
 
 struct pending_deploy { /* a deploy or rollback in progress */
 	struct manager *manager;
 	uint64_t stack_id, generation;
-	uint64_t digest; /* from spec_digest() */
+	uint64_t digest; /* from deploy_digest() */
 };
 
 /* Combines the two numbers that describe a deploy into one, which is never 0. */
-static uint64_t spec_digest(uint64_t image_version, uint64_t secret_value)
+static uint64_t deploy_digest(uint64_t image_version, uint64_t secret_value)
 {
 	return image_version << 32 | secret_value;
 }
 
 /* ---- current state ---- */
 
-static uint64_t parse_number(const char *text)
+static uint64_t parse_image_version(const char *text)
 {
 	return strtoull(text + strcspn(text, "0123456789"), NULL, 10);
 }
@@ -59,7 +59,7 @@ static const Pb__Stack *find_stack(const struct store *store)
 	return (const Pb__Stack *)store_find_by_name(store, PB__KIND__KIND_STACK, STACK_NAME);
 }
 
-/* Returns the spec_digest that all of the stack's services share, or 0 if they differ. */
+/* Returns the deploy_digest() that all of the stack's services share, or 0 if they differ. */
 static uint64_t current_digest(const struct store *store, uint64_t stack_id)
 {
 	struct store_iter it = {0};
@@ -70,11 +70,12 @@ static uint64_t current_digest(const struct store *store, uint64_t stack_id)
 	     n++) {
 		const Pb__Revision *r = store_revision(store, s->revision_id);
 		const Pb__ContainerSpec *c = r != NULL ? r->task->container : NULL;
-		uint64_t digest = c == NULL || c->n_secrets != 1
-					  ? 0
-					  : spec_digest(parse_number(c->image),
-							secret_value_of(store_secret(
-								store, c->secrets[0]->object_id)));
+		uint64_t digest =
+			c == NULL || c->n_secrets != 1
+				? 0
+				: deploy_digest(parse_image_version(c->image),
+						secret_value_of(store_secret(
+							store, c->secrets[0]->object_id)));
 
 		if (n > 0 && digest != common_digest)
 			return 0;
@@ -116,9 +117,9 @@ static void check_generation_unchanged(struct manager *m, const Pb__StackGenerat
 	uint64_t secret_value = g->n_secret_ids == 1
 					? secret_value_of(store_secret(m->store, g->secret_ids[0]))
 					: 0,
-		 image_version = parse_number(g->spec->services[0]->task->container->image);
+		 image_version = parse_image_version(g->spec->services[0]->task->container->image);
 	uintptr_t previous = (uintptr_t)omap_get(&m->world->generation_digests, generation_key(g)),
-		  current = (uintptr_t)spec_digest(image_version, secret_value);
+		  current = (uintptr_t)deploy_digest(image_version, secret_value);
 
 	/* A snapshot restores rows in any order, so the secret may not exist yet. */
 	if (secret_value == 0)
@@ -149,7 +150,7 @@ void stacks_check_store(struct manager *m)
 		world_fail(m->world, "more than ten generations are kept", s->id, n);
 }
 
-bool stacks_use_secret(const struct store *store, uint64_t id)
+bool is_secret_in_use(const struct store *store, uint64_t secret_id)
 {
 	const Pb__Stack *s = find_stack(store);
 	struct store_iter it = {0};
@@ -159,14 +160,14 @@ bool stacks_use_secret(const struct store *store, uint64_t id)
 		const Pb__ContainerSpec *c = ((const Pb__Revision *)object)->task->container;
 
 		for (size_t i = 0; i < c->n_secrets; i++)
-			if (c->secrets[i]->object_id == id)
+			if (c->secrets[i]->object_id == secret_id)
 				return true;
 	}
 	it = (struct store_iter){0};
 	for (const Pb__StackGeneration *g;
 	     s != NULL && (g = store_next_generation(store, s->id, &it)) != NULL;)
 		for (size_t i = 0; i < g->n_secret_ids; i++)
-			if (g->secret_ids[i] == id)
+			if (g->secret_ids[i] == secret_id)
 				return true;
 	return false;
 }
@@ -194,7 +195,7 @@ static Pb__ServiceSpec *new_service(int i, uint64_t image_version)
 	snprintf(text, sizeof text, STACK_NAME "_%d", i);
 	msg_set_str(&s->name, text);
 	s->replicas = REPLICAS;
-	s->update = client_update_config();
+	s->update = client_new_update_config();
 	s->task = sw_new(Pb__TaskSpec);
 	pb__task_spec__init(s->task);
 	s->task->container = c;
@@ -270,15 +271,15 @@ static Pb__StackApplyReply *new_reply(void)
 
 static void deploy_random_spec(struct world *w, struct manager *leader)
 {
-	uint64_t image_version = 1 + sw_rand_below(&w->sim.rand, N_VERSIONS),
-		 secret_value = 1 + sw_rand_below(&w->sim.rand, N_VERSIONS);
+	uint64_t image_version = 1 + sw_rand_below(&w->sim.rand, N_VALUES),
+		 secret_value = 1 + sw_rand_below(&w->sim.rand, N_VALUES);
 	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
 	Pb__StackApplyReply *reply = new_reply();
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
 	struct control c = request_context_of(leader);
 	const Pb__Stack *old = find_stack(leader->store);
 	bool is_identical = old != NULL && current_digest(leader->store, old->id) ==
-						   spec_digest(image_version, secret_value);
+						   deploy_digest(image_version, secret_value);
 	struct sw_error err;
 	int rc;
 
@@ -287,7 +288,7 @@ static void deploy_random_spec(struct world *w, struct manager *leader)
 	if (rc == 0 && reply->changed && is_identical)
 		world_fail(w, "an identical deploy changed something", image_version, secret_value);
 	if (rc == 0)
-		propose_deploy(leader, tx, reply, spec_digest(image_version, secret_value));
+		propose_deploy(leader, tx, reply, deploy_digest(image_version, secret_value));
 	else if (rc != SW_EUNAVAIL) /* SW_EUNAVAIL: the stack is still being removed */
 		world_fail(w, err.msg, image_version, secret_value);
 	msg_free(&request.spec->base);
@@ -379,7 +380,7 @@ void stacks_check_final_state(struct manager *m)
 	stacks_check_store(m);
 	for (const Pb__Service *svc;
 	     (svc = store_next_stack_service(m->store, s->id, &it)) != NULL;)
-		if (count_running(m->world, m->store, svc->id) != REPLICAS)
+		if (count_healthy_tasks(m->world, m->store, svc->id) != REPLICAS)
 			world_fail(m->world, "a stack's service runs the wrong number of tasks",
-				   svc->id, count_running(m->world, m->store, svc->id));
+				   svc->id, count_healthy_tasks(m->world, m->store, svc->id));
 }

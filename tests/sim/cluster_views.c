@@ -7,13 +7,14 @@
 #include "tests/sim/cluster.h"
 
 struct endpoint_state { /* a task on one of its networks */
-	bool ready;
+	bool ready;     /* the node sends the task new connections */
 };
 
-struct pending_view { /* a change that the kernel has yet to apply */
+struct pending_view { /* a change to the view that the node has yet to apply */
 	struct sw_list link;
 	uint64_t due_ms, network_id, version;
-	struct omap endpoints; /* (task ID, network ID) -> struct endpoint_state: the changes */
+	/* the changed endpoints: (task ID, network ID) -> struct endpoint_state */
+	struct omap endpoints;
 	bool is_snapshot;
 };
 
@@ -34,7 +35,7 @@ static void put_endpoint(struct omap *m, struct omap_key k, bool ready)
 	free(omap_set(m, k, e));
 }
 
-static void drop_view(struct pending_view *p)
+static void drop_pending_view(struct pending_view *p)
 {
 	sw_list_remove(&p->link);
 	free_values(&p->endpoints);
@@ -73,7 +74,7 @@ void views_receive(void *arg, const Pb__NetworkView *v)
 	sw_list_append(&a->pending_views, &p->link);
 }
 
-void views_forget(void *arg, uint64_t network_id)
+void views_forget_network(void *arg, uint64_t network_id)
 {
 	struct agent *a = arg;
 
@@ -81,7 +82,7 @@ void views_forget(void *arg, uint64_t network_id)
 		struct pending_view *p = sw_list_entry(l, struct pending_view, link);
 
 		if (p->network_id == network_id)
-			drop_view(p);
+			drop_pending_view(p);
 	}
 	drop_network_endpoints(a, network_id);
 }
@@ -103,17 +104,17 @@ bool views_apply_due(struct agent *a)
 		if (a->manager_index >= 0)
 			assign_ack_view(a->world->managers[a->manager_index].assign, a->node_id,
 					p->network_id, p->version);
-		drop_view(p);
+		drop_pending_view(p);
 		applied_any = true;
 	}
 	return applied_any;
 }
 
-void views_drop(struct agent *a, bool also_applied)
+void views_drop(struct agent *a, bool including_applied)
 {
 	sw_list_each_safe (l, &a->pending_views)
-		drop_view(sw_list_entry(l, struct pending_view, link));
-	if (also_applied)
+		drop_pending_view(sw_list_entry(l, struct pending_view, link));
+	if (including_applied)
 		free_values(&a->endpoints);
 }
 
@@ -133,7 +134,7 @@ static bool runs_potential_client(const struct agent *a, const struct store *s, 
 	return false;
 }
 
-static bool has_endpoint(const struct agent *a, uint64_t task_id, bool ready)
+static bool has_endpoint_with_readiness(const struct agent *a, uint64_t task_id, bool ready)
 {
 	struct omap_iter it = omap_seek(&a->endpoints, omap_id(task_id));
 
@@ -143,12 +144,18 @@ static bool has_endpoint(const struct agent *a, uint64_t task_id, bool ready)
 	return false;
 }
 
+/*
+ * Whether the node has an endpoint for the task, and that endpoint's readiness equals `ready`. An
+ * endpoint counts only if it is on the ingress network or a local container may connect to the
+ * task.
+ */
 bool views_task_readiness_is(const struct agent *a, const struct store *s, const Pb__Task *t,
 			     bool ready)
 {
 	const struct endpoint_state *e =
 		omap_get(&a->endpoints, omap_pair(t->id, PB__NETWORK_ID__NETWORK_INGRESS));
 
-	return !a->down && ((e != NULL && e->ready == ready) ||
-			    (has_endpoint(a, t->id, ready) && runs_potential_client(a, s, t)));
+	return !a->down &&
+	       ((e != NULL && e->ready == ready) ||
+		(has_endpoint_with_readiness(a, t->id, ready) && runs_potential_client(a, s, t)));
 }

@@ -1,7 +1,7 @@
 /*
- * Simulates a Raft group in virtual time, with an unreliable network and disks. Each node runs the
- * real consensus core, and is a member of the group unless it is joining or has been removed. A
- * seed determines the run.
+ * Simulates a Raft group in virtual time, with an unreliable network and unreliable disks. Each
+ * node runs the real consensus core, and is a member of the group unless it is joining or has been
+ * removed. A seed determines the run.
  *
  *     raft_sim [--seeds N --from S] [--mode MODE] [--off MASK]
  *
@@ -9,7 +9,7 @@
  * and `members-inorder`, where members also join and leave. Each new member gets a fresh
  * `net_index`, so a removed member never returns under its old ID.
  *
- * MASK is a bitmask of the core's safeguards to disable (see cons_core_disable_guards).
+ * MASK is a bitmask of the core's guards (safety checks) to disable (see cons_core_disable_guards).
  */
 #include "base/list.h"
 #include "base/mem.h"
@@ -40,7 +40,7 @@ struct node {
 	uint64_t digest, applied_index;
 	enum membership membership;
 	struct {
-		int target_index; /* the member that this leader is adding or removing */
+		int target_net_index; /* the member that this leader is adding or removing */
 		bool is_removal;
 	} change;
 };
@@ -113,11 +113,11 @@ static int restore_snapshot(void *arg, uint64_t index, const uint8_t *p, size_t 
 	return 0;
 }
 
-static void node_on_leader_changed(void *arg, bool leading, uint64_t leader)
+static void node_on_leader_changed(void *arg, bool leading, uint64_t leader_id)
 {
 	(void)arg;
 	(void)leading;
-	(void)leader;
+	(void)leader_id;
 }
 
 static void node_on_fatal(void *arg, const struct sw_error *reason)
@@ -133,7 +133,7 @@ static void node_on_fatal(void *arg, const struct sw_error *reason)
 static void node_on_change_done(void *arg, int status, uint64_t index)
 {
 	const struct node *node = arg;
-	struct node *target = &node->cluster->nodes[node->change.target_index];
+	struct node *target = &node->cluster->nodes[node->change.target_net_index];
 
 	(void)index;
 	if (node->change.is_removal && target->membership == LEAVING &&
@@ -172,7 +172,7 @@ static void boot_node(struct node *node)
 		.install_timeout_ms = 600000,
 		.snapshot_entries = 60,
 		.snapshot_keep_entries = 20,
-		/* Each entry is 8 bytes long, so this limit is reached before snapshot_entries. */
+		/* Entries are 8 bytes long, so snapshot_bytes is reached before snapshot_entries. */
 		.snapshot_bytes = 300,
 		.snapshot_keep_bytes = 80,
 		.chunk_bytes = 5};
@@ -185,12 +185,12 @@ static void boot_node(struct node *node)
 			       (uint64_t)node->net_index, 0);
 }
 
-static void deliver(void *arg, int from, int to, const uint8_t *p, size_t n)
+static void deliver_to_node(void *arg, int from, int to, const uint8_t *p, size_t n)
 {
 	sim_member_receive(&((struct cluster *)arg)->nodes[to].raft, from, p, n);
 }
 
-static void propose(struct cluster *cluster)
+static void propose_random_entry(struct cluster *cluster)
 {
 	for (int i = 0; i < cluster->n_nodes; i++) {
 		struct node *node = &cluster->nodes[i];
@@ -244,7 +244,7 @@ static void plan_member_change(struct cluster *cluster)
 		node->membership = LEAVING;
 }
 
-/* Asks the leader to carry out a planned change. The caller retries until the change succeeds. */
+/* Picks a random node. If it is joining or leaving, asks the leader to carry out that change. */
 static void request_member_change(struct cluster *cluster)
 {
 	struct node *target =
@@ -265,7 +265,7 @@ static void request_member_change(struct cluster *cluster)
 				: cons_core_add_member(node->raft.core, cluster->sim.now_ms, id,
 						       address)) != 0)
 			continue;
-		node->change.target_index = target->net_index;
+		node->change.target_net_index = target->net_index;
 		node->change.is_removal = is_removal;
 	}
 }
@@ -285,11 +285,12 @@ static void break_connections(struct cluster *cluster, int net_index)
 					    (uint64_t)net_index + 1);
 }
 
+/* Causes or repairs one random fault. */
 static void inject_fault(struct cluster *cluster)
 {
 	struct node *node =
 		&cluster->nodes[sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n_nodes)];
-	int isolated_index = (int)sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n_nodes);
+	int isolated_net_index = (int)sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n_nodes);
 
 	switch (sw_rand_below(&cluster->sim.rand, 7)) {
 	case 0:
@@ -304,8 +305,8 @@ static void inject_fault(struct cluster *cluster)
 		break;
 	case 3: /* cuts a member off, in one or both directions */
 		for (int i = 0; i < cluster->n_nodes; i++) {
-			cluster->net.blocked[isolated_index][i] = true;
-			cluster->net.blocked[i][isolated_index] = sim_chance(&cluster->sim, 80);
+			cluster->net.blocked[isolated_net_index][i] = true;
+			cluster->net.blocked[i][isolated_net_index] = sim_chance(&cluster->sim, 80);
 		}
 		break;
 	case 4:
@@ -337,7 +338,7 @@ static void run_for(struct cluster *cluster, uint64_t duration_ms, bool inject_f
 			;
 		tick_all(cluster);
 		if (sim_chance(&cluster->sim, 2))
-			propose(cluster);
+			propose_random_entry(cluster);
 		if (inject_faults && sw_rand_below(&cluster->sim.rand, 400) == 0)
 			inject_fault(cluster);
 		if (cluster->has_dynamic_members && inject_faults &&
@@ -348,6 +349,7 @@ static void run_for(struct cluster *cluster, uint64_t duration_ms, bool inject_f
 	}
 }
 
+/* Ends all faults, then checks that every member catches up. */
 static void heal(struct cluster *cluster)
 {
 	uint64_t applied_before;
@@ -402,13 +404,14 @@ static bool run_seed(void *arg, uint64_t seed)
 					.duplicate_percent = 8,
 					.max_delay_ms = 30};
 	cluster->net.in_order = strstr(options->mode, "inorder") != NULL;
-	cluster->net.deliver = deliver;
+	cluster->net.deliver = deliver_to_node;
 	cluster->net.arg = cluster;
 	for (int i = 0; i < n_members; i++)
 		add_node(cluster, n_members);
 	run_for(cluster, 50, false); /* lets the first entries reach the disks */
 	for (int i = 0; i < cluster->n_nodes; i++) {
-		sim_disk_set_faults(cluster->nodes[i].raft.disk, 1, 1); /* 1% of each fault */
+		/* Each kind of disk fault has a probability of 1%. */
+		sim_disk_set_faults(cluster->nodes[i].raft.disk, 1, 1);
 		boot_node(&cluster->nodes[i]);
 	}
 	run_for(cluster, FAULT_PHASE_MS, true);

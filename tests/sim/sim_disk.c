@@ -8,7 +8,7 @@
 
 struct op { /* a queued write of log entries or of a snapshot */
 	struct sw_list link;
-	uint64_t seq;
+	uint64_t seq;         /* the sequence number that is passed to `done` */
 	uint64_t first_index; /* the first log entry to write (for a snapshot: to keep) */
 	struct cons_entry **entries;
 	size_t n_entries;
@@ -32,9 +32,9 @@ struct sim_disk {
 	bool busy;
 };
 
-struct completion {
+struct completion { /* the timer event that ends the current write */
 	struct sim_disk *disk;
-	uint64_t n_crashes;
+	uint64_t n_crashes; /* the disk's count when the write began */
 };
 
 static void op_free(struct op *op)
@@ -67,6 +67,7 @@ static void op_apply(struct sim_disk *d, struct op *op)
 
 static void start_next_op(struct sim_disk *d);
 
+/* `is_due` is false if the simulation ended before the write could complete. */
 static void op_on_complete(void *arg, bool is_due)
 {
 	struct completion *c = arg;
@@ -124,15 +125,15 @@ void sim_disk_set_faults(struct sim_disk *d, unsigned hang_percent, unsigned ter
 void sim_disk_crash(struct sim_disk *d)
 {
 	struct sw_list *l;
-	bool survives = true;
+	bool op_survives = true;
 
 	d->n_crashes++;
 	d->busy = false;
 	while ((l = sw_list_pop(&d->queue)) != NULL) {
 		struct op *op = sw_list_entry(l, struct op, link);
 
-		survives = survives && sim_chance(d->sim, 50);
-		if (survives)
+		op_survives = op_survives && sim_chance(d->sim, 50);
+		if (op_survives)
 			op_apply(d, op);
 		op_free(op);
 	}

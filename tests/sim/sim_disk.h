@@ -9,6 +9,7 @@
 
 struct sim_disk;
 
+/** `done` is called each time a queued write completes, with the sequence number of that write. */
 struct sim_disk *sim_disk_new(struct sim *s, void (*done)(void *arg, uint64_t seq), void *arg);
 void sim_disk_free(struct sim_disk *d);
 /**
@@ -24,10 +25,11 @@ void sim_disk_crash(struct sim_disk *d);
 void sim_disk_load(const struct sim_disk *d, struct cons_disk_state *ret,
 		   const uint8_t **ret_snapshot, size_t *ret_size);
 
-/** Stores the term and vote at once, bypassing the queue. Returns false if the write fails. */
+/** Stores the term and vote immediately, bypassing the queue. Returns false if the write fails. */
 bool sim_disk_set_term(struct sim_disk *d, uint64_t term, uint64_t vote);
 /**
- * Queues a write that replaces the log starting at `first_index`. `seq` is later passed to `done`.
+ * Queues a write that replaces all log entries from `first_index` onwards. The sequence number
+ * `seq` is later passed to `done`.
  */
 void sim_disk_write(struct sim_disk *d, uint64_t seq, uint64_t first_index,
 		    struct cons_entry *const *entries, size_t n);

@@ -1,3 +1,9 @@
+/*
+ * Simulated versions of the image, network, container and record functions that the agent calls.
+ *
+ * A container's process is called its "program". Each *_on_due function runs after a simulated
+ * delay. If the simulation ends first, it is called with `is_due` set to false, only to clean up.
+ */
 #include "tests/sim/sim_host.h"
 
 #include "agent/task/records.h"
@@ -12,19 +18,19 @@
 #include <stdio.h>
 #include <string.h>
 
-/* The upper limits of random durations. A container's process is called its "program". */
+/* The upper limits of random durations. */
 enum {
 	MAX_STOP_MS = 1000,
 	MAX_PULL_MS = 2000,
-	MAX_SANDBOX_MS = 200,
+	MAX_SANDBOX_CREATE_MS = 200,
 	MAX_OP_MS = 100,
 	MAX_LIFETIME_MS = 20000
 };
 enum { EXIT_SIGKILL = 137, EXIT_SIGTERM = 143 };
 
 /*
- * One run of the agent, from start to kill. A killed agent frees nothing, so every run is kept
- * until the simulator exits.
+ * One run of the agent, from its start until it is killed. A killed agent frees nothing, so every
+ * run is kept until the simulator exits.
  */
 struct agent_run {
 	struct sim_process process;
@@ -32,7 +38,7 @@ struct agent_run {
 	struct agent_run *previous;
 };
 
-static struct agent_run *all_runs; /* keeps them reachable for the leak sanitizer */
+static struct agent_run *all_runs; /* keeps the leak sanitizer from reporting runs */
 
 struct rt_container {
 	struct rt_container *next;
@@ -45,10 +51,11 @@ struct rt_container {
 	uint64_t program_generation; /* incrementing this cancels any pending exit */
 	/* when the program starts accepting connections and passing its health check */
 	uint64_t healthy_at_ms;
-	bool check_failed; /* the last health check failed */
+	bool last_health_check_failed;
 };
 
 struct op { /* an asynchronous operation on a container */
+	/* RESET removes an exited container so that it can be created again with the same ID. */
 	enum { CREATE, START, REMOVE, RESET } kind;
 	struct rt_container *container;
 	rt_done done;
@@ -145,7 +152,7 @@ static void sandbox_on_due(void *arg, bool is_due)
 	if (!is_due || p->process->dead)
 		return;
 	if (should_fail(p->host, 3)) {
-		(void)sw_fail(&err, SW_ETIMEOUT, "timed out waiting for a network's view");
+		(void)sw_fail(&err, SW_ETIMEOUT, "timed out waiting for a network's state");
 		p->sandbox_done(p->ctx, NULL, &err);
 		return;
 	}
@@ -162,7 +169,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox_spec *s,
 	schedule_result(
 		(struct pending_result){
 			.host = h, .id = s->task_id, .sandbox_done = done, .ctx = arg},
-		random_delay(h, MAX_SANDBOX_MS), sandbox_on_due);
+		random_delay(h, MAX_SANDBOX_CREATE_MS), sandbox_on_due);
 }
 
 static void drop_sandbox(struct host *h, uint64_t task_id)
@@ -173,10 +180,10 @@ static void drop_sandbox(struct host *h, uint64_t task_id)
 	omap_remove(&h->sandboxes, omap_id(task_id));
 }
 
-bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool serving,
-			       void (*applied)(void *arg), void *arg)
+bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
+			       void (*on_applied)(void *arg), void *arg)
 {
-	(void)n, (void)task_id, (void)serving, (void)applied, (void)arg;
+	(void)n, (void)task_id, (void)accepting, (void)on_applied, (void)arg;
 	return false;
 }
 
@@ -280,7 +287,7 @@ static void start_program(struct rt_container *c)
 	struct host *h = c->host;
 
 	c->state = RT_RUNNING;
-	c->check_failed = false;
+	c->last_health_check_failed = false;
 	c->healthy_at_ms = sw_streq(c->image, IMAGE_UNHEALTHY) ? UINT64_MAX
 			   : sw_streq(c->image, IMAGE_WITH_HEALTH_CHECK)
 				   ? h->sim->now_ms + random_delay(h, MAX_WARM_UP_MS)
@@ -440,7 +447,7 @@ void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 	(void)signal, (void)grace_ms;
 	if (c->state != RT_RUNNING)
 		return;
-	if (h->ops->on_stop != NULL && !c->check_failed)
+	if (h->ops->on_stop != NULL && !c->last_health_check_failed)
 		h->ops->on_stop(h->arg, c->task_id);
 	c->healthy_at_ms = UINT64_MAX; /* it accepts no more connections */
 	schedule_exit(c, random_delay(c->host, MAX_STOP_MS), EXIT_SIGTERM);
@@ -489,6 +496,7 @@ const char *rt_activity(const struct rt_container *c)
 	return NULL;
 }
 
+/* Pretends that one container in eight is mounting volumes while it is being created. */
 bool rt_is_mounting(const struct rt_container *c)
 {
 	return c->state == RT_CREATING && c->task_id % 8 == 0;
@@ -541,7 +549,7 @@ static void exec_on_due(void *arg, bool is_due)
 		return;
 	r.code = should_fail(e->container->host, 20) ||
 		 e->container->host->sim->now_ms < e->container->healthy_at_ms;
-	e->container->check_failed = r.code != 0;
+	e->container->last_health_check_failed = r.code != 0;
 	e->done(&r, e->ctx);
 }
 
@@ -562,7 +570,7 @@ void rt_exec_cancel(struct rt_exec *e)
 	e->done = NULL;
 }
 
-/* ---- records ---- */
+/* ---- task records ---- */
 
 /* `dir` is not a real path, but a pointer to the host, printed as text (see host_init). */
 static struct host *host_from_dir(const char *dir)

@@ -3,9 +3,9 @@
  * task code (agent/task) runs. At link time, sim_host.c replaces runtime/, overlay/ and
  * agent/task/records.c.
  *
- * Containers, networks and records outlive the agent. Until `calm` is set, everything fails now and
- * then, and programs (the containers' processes) crash. If the agent does something forbidden,
- * `on_violation` is called.
+ * Containers, networks and records outlive the agent. Until the host's `calm` flag is set,
+ * operations fail and programs (the containers' processes) crash at random. If the agent does
+ * something forbidden, the `on_violation` callback is called.
  */
 #pragma once
 
@@ -32,7 +32,7 @@ struct host_ops {
 	void (*on_start)(void *arg, uint64_t task_id);
 	/** Called when the agent stops a healthy program. */
 	void (*on_stop)(void *arg, uint64_t task_id);
-	/** Called when the agent applies new state for a network. */
+	/** Called when the agent applies a view, which describes the state of one network. */
 	void (*on_view)(void *arg, const Pb__NetworkView *v);
 	void (*on_forget_network)(void *arg, uint64_t network_id);
 	void (*on_violation)(void *arg, const char *message, uint64_t task_id);
@@ -50,23 +50,23 @@ struct host {
 	char records_dir[32];   /* not a real path: this host's pointer, printed as text */
 	struct omap images;     /* the set of pulled images, keyed by (name hash, 0) */
 	struct omap containers; /* (task ID, 0) -> struct rt_container */
-	struct omap sandboxes;  /* (task ID, 0) -> the agent process that created or adopted it */
+	struct omap sandboxes;  /* (task ID, 0) -> the agent process that owns the sandbox */
 	struct omap records;    /* (task ID, 0) -> Pb__TaskRecord */
 	struct rt_container *all_containers; /* a list that includes removed containers */
 };
 
 /** Initializes the host, and switches this process's clocks to simulated time. */
 void host_init(struct host *h, struct sim *sim, const struct host_ops *ops, void *arg);
-/** Call this after sim_fini. */
+/** Frees the host's contents. Call this after sim_fini. */
 void host_fini(struct host *h);
 
 /** Starts the agent, which takes over the host's containers. */
 void host_start_agent(struct host *h);
-/** Does nothing if no agent runs. */
+/** Kills the agent, if one is running. */
 void host_kill_agent(struct host *h);
 /**
- * Reboots the host, but does not start the agent. Its disk is kept, but some task records are lost,
- * as unsynced writes would be.
+ * Reboots the host without starting the agent. The disk keeps its contents, except that some task
+ * records are lost, as unsynced writes would be.
  */
 void host_reboot(struct host *h);
 /** Erases everything on the host, as a reinstallation does. No agent may be running. */

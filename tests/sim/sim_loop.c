@@ -6,7 +6,10 @@
 
 #include <stdio.h>
 
-enum { WALL_OFFSET_MS = 1000000, MAX_JOB_MS = 20 };
+enum {
+	WALL_OFFSET_MS = 1000000, /* the wall-clock time at which the simulation starts */
+	MAX_JOB_MS = 20           /* the longest time that a thread-pool job (sw_job) takes */
+};
 
 /* ---- clocks and processor count ---- */
 
@@ -45,7 +48,8 @@ unsigned uv_available_parallelism(void)
 
 /* ---- the loop ---- */
 
-struct loop_event { /* the pending callback of a timer, a deferred call or a job */
+/* The pending callback of a timer, a deferred call (sw_later) or a job. */
+struct loop_event {
 	struct sim_process *process;
 	void (*fn)(void *owner);
 	void *owner; /* NULL if cancelled */
@@ -58,6 +62,7 @@ struct loop_event { /* the pending callback of a timer, a deferred call or a job
  */
 static struct loop_event *orphaned_events;
 
+/* `is_due` is false if the simulation ended before the event could fire. */
 static void loop_event_on_fire(void *arg, bool is_due)
 {
 	struct loop_event *event = arg;

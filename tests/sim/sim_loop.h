@@ -3,7 +3,7 @@
  * implementations.
  *
  * A struct sim_process is one run of a program. Once it is marked dead, its events no longer fire,
- * as if it had been killed. Its memory must last as long as the simulation.
+ * as if it had been killed. The struct must stay allocated until the simulation ends.
  */
 #pragma once
 
