@@ -498,7 +498,7 @@ static void create_cluster_modules(struct agent *a)
 		.manager_dir = a->manager_dir,
 		.run_dir = a->options.run_dir,
 		.manager_gid = a->manager_gid,
-		.on_disk_key_ready = reload_manager,
+		.on_key_available = reload_manager,
 		.arg = a,
 	};
 

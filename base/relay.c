@@ -65,7 +65,7 @@ static void write_output(struct relay *r)
 	}
 	sw_buf_reset(&r->write_queue);
 	r->write_offset = 0;
-	if (r->output_ended)
+	if (r->writing_ended)
 		shut_down_output(r);
 	if (!r->closing && r->ops->on_drained != NULL)
 		r->ops->on_drained(r);
@@ -122,7 +122,7 @@ bool relay_is_open(const struct relay *r)
 	return r->fd >= 0 && !r->closing;
 }
 
-bool relay_input_has_ended(const struct relay *r)
+bool relay_reading_has_ended(const struct relay *r)
 {
 	return r->fd < 0 || r->closing || r->at_eof || !r->reads_input;
 }
@@ -144,7 +144,7 @@ bool relay_write(struct relay *r, const void *p, size_t n)
 {
 	size_t offset = 0;
 
-	if (!relay_is_open(r) || r->output_ended)
+	if (!relay_is_open(r) || r->writing_ended)
 		return true;
 	while (pending_bytes(r) == 0 && offset < n) {
 		ssize_t written = write(r->fd, (const char *)p + offset, n - offset);
@@ -163,11 +163,11 @@ bool relay_write(struct relay *r, const void *p, size_t n)
 	return false;
 }
 
-void relay_end_output(struct relay *r)
+void relay_end_writing(struct relay *r)
 {
-	if (!relay_is_open(r) || r->output_ended)
+	if (!relay_is_open(r) || r->writing_ended)
 		return;
-	r->output_ended = true;
+	r->writing_ended = true;
 	if (pending_bytes(r) == 0)
 		shut_down_output(r);
 }

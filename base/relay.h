@@ -39,8 +39,8 @@ struct relay {
 	bool at_eof;
 	bool paused; /* on_data has refused `chunk`, so reading waits for relay_resume */
 	bool closing;
-	bool output_ended; /* relay_end_output was called */
-	size_t chunk_len;  /* bytes of `chunk` that on_data has not accepted yet */
+	bool writing_ended; /* relay_end_writing was called */
+	size_t chunk_len;   /* bytes of `chunk` that on_data has not accepted yet */
 	struct sw_buf write_queue;
 	size_t write_offset;          /* bytes of `write_queue` already written */
 	char chunk[RELAY_CHUNK_SIZE]; /* the read buffer */
@@ -55,7 +55,7 @@ int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool reads_input,
 	       const struct relay_ops *ops, struct sw_error *err) SW_MUST_CHECK;
 bool relay_is_open(const struct relay *r);
 /** Whether nothing more will be read: the file has reached EOF, is closed, or is write-only. */
-bool relay_input_has_ended(const struct relay *r);
+bool relay_reading_has_ended(const struct relay *r);
 /** Whether the write queue is empty. */
 bool relay_is_drained(const struct relay *r);
 /** Resumes reading after on_data returned false. */
@@ -69,7 +69,7 @@ bool relay_write(struct relay *r, const void *p, size_t n);
  * Shuts down the writing side once everything queued has been written. A file that is not a socket
  * is closed entirely.
  */
-void relay_end_output(struct relay *r);
+void relay_end_writing(struct relay *r);
 /**
  * Closes the file and later calls on_closed. Queued data is lost. Does nothing if the file is
  * already closed.

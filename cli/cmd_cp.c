@@ -125,7 +125,7 @@ static void cp_on_end(struct rpc_stream *s, const struct sw_error *status, void 
 	c->stream = NULL;
 	c->status = *status;
 	if (c->relay_is_open && !c->is_upload)
-		relay_end_output(&c->relay);
+		relay_end_writing(&c->relay);
 }
 
 /* ---- running the transfer ---- */

@@ -96,7 +96,7 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *msg,
 	if (m->data.len > 0 && !relay_write(&c->relay, m->data.data, m->data.len))
 		rpc_stream_pause(s, true);
 	if (m->eof)
-		relay_end_output(&c->relay);
+		relay_end_writing(&c->relay);
 }
 
 static void stream_on_writable(struct rpc_stream *s, void *arg)

@@ -6,10 +6,10 @@
 #include <stdio.h>
 
 #ifdef SW_NEXT /* simulates the next release, for tests/integration/upgrade.sh */
-const char level_release[] = "0.2.0";
+const char program_version[] = "0.2.0";
 const uint32_t level_highest = LEVEL(0, 2), level_lowest = LEVEL(0, 1);
 #else
-const char level_release[] = SW_VERSION;
+const char program_version[] = SW_VERSION;
 const uint32_t level_highest = LEVEL(0, 1), level_lowest = LEVEL(0, 1);
 #endif
 

@@ -18,7 +18,7 @@
 enum { LEVEL_FIRST = LEVEL(0, 1) }; /* assumed for clusters and nodes that report no level */
 
 /** This program's release number, and the range of cluster levels that it supports. */
-extern const char level_release[];
+extern const char program_version[];
 extern const uint32_t level_highest, level_lowest;
 
 /** A field or message that may only be stored at level `min_level` or higher. */

@@ -35,8 +35,8 @@ void forward_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 void copy_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* Called by programs on this host. */
-void containers_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-void containers_on_action(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+void container_list_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+void container_action_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void attach_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void container_events_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 

@@ -69,7 +69,7 @@ static void add_page(const struct tasks *tasks, uint64_t after_id, Pb__Container
 	}
 }
 
-void containers_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+void container_list_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ContainersRequest *request = (const Pb__ContainersRequest *)m;
 	const struct tasks *tasks = ((const struct call_env *)arg)->tasks;
@@ -206,7 +206,7 @@ static void action_on_stream_end(struct rpc_stream *s, const struct sw_error *st
 	action_close(arg);
 }
 
-void containers_on_action(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+void container_action_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_end = action_on_stream_end};
 	static struct call_kind kind = {.plural_name = "container requests", .max_open = 1024};

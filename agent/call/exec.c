@@ -28,7 +28,7 @@ enum {
 	 * How long to wait for more output after the command has ended. The wait is limited because
 	 * a background process may hold the output open forever.
 	 */
-	PROPAGATION_TIMEOUT_MS = 200,
+	DRAIN_TIMEOUT_MS = 200,
 };
 
 struct exec {
@@ -84,7 +84,7 @@ static bool io_on_data(struct stdio *io, enum stdio_channel channel, const void 
 	else
 		m.out = data;
 	if (e->ended)
-		sw_timer_set(&e->drain_timer, PROPAGATION_TIMEOUT_MS);
+		sw_timer_set(&e->drain_timer, DRAIN_TIMEOUT_MS);
 	return rpc_stream_send(e->call.stream, &m.base);
 }
 
@@ -111,7 +111,7 @@ static void exec_on_drain_timeout(struct sw_timer *t)
 			continue;
 		/* A slow caller must still get the remaining output. */
 		if (has_unsent_output(&file->relay)) {
-			sw_timer_set(t, PROPAGATION_TIMEOUT_MS);
+			sw_timer_set(t, DRAIN_TIMEOUT_MS);
 			return;
 		}
 		relay_close(&file->relay);
@@ -175,7 +175,7 @@ static void process_on_end(const struct rt_process_result *result, void *ctx)
 		snprintf(e->reason, sizeof e->reason, "task %s ended on node %s",
 			 sw_id(e->task_id).s, e->call.env->hostname);
 	e->exit_reply.reason = e->reason;
-	sw_timer_set(&e->drain_timer, PROPAGATION_TIMEOUT_MS);
+	sw_timer_set(&e->drain_timer, DRAIN_TIMEOUT_MS);
 	maybe_send_exit(e);
 	exec_maybe_close(e);
 }

@@ -225,7 +225,7 @@ static void forward_on_half_close(struct rpc_stream *s, void *arg)
 		return;
 	}
 	if (f->connected)
-		relay_end_output(&f->relay);
+		relay_end_writing(&f->relay);
 	forward_maybe_finish(f);
 }
 
@@ -237,7 +237,7 @@ static void forward_on_writable(struct rpc_stream *s, void *arg)
 	if (!f->connected)
 		return;
 	relay_resume(&f->relay);
-	if (relay_input_has_ended(&f->relay))
+	if (relay_reading_has_ended(&f->relay))
 		send_eof(f);
 }
 

@@ -93,7 +93,7 @@ void stdio_write(struct stdio *io, enum stdio_channel channel, const void *p, si
 void stdio_end_input(struct stdio *io)
 {
 	if (io->files[STDIO_IN].is_open)
-		relay_end_output(&io->files[STDIO_IN].relay);
+		relay_end_writing(&io->files[STDIO_IN].relay);
 }
 
 void stdio_resume(struct stdio *io)
@@ -106,7 +106,7 @@ void stdio_resume(struct stdio *io)
 bool stdio_output_has_ended(const struct stdio *io)
 {
 	for (int i = STDIO_OUT; i < STDIO_N_CHANNELS; i++)
-		if (io->files[i].is_open && !relay_input_has_ended(&io->files[i].relay))
+		if (io->files[i].is_open && !relay_reading_has_ended(&io->files[i].relay))
 			return false;
 	return true;
 }

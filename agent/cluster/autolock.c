@@ -135,7 +135,7 @@ static int enable_autolock(struct autolock *a, const char *unlock_key, struct sw
 	    (rc = keyfile_encrypt(a->node_key_path, KEY_MODE, err)) != 0 ||
 	    (rc = set_manager_group(a, a->node_key_path, err)) != 0)
 		return rc;
-	a->env.on_disk_key_ready(a->env.arg);
+	a->env.on_key_available(a->env.arg);
 	return 0;
 }
 

@@ -24,7 +24,7 @@ struct autolock_env {
 	 * Called when the disk key is available. The manager must then encrypt its Raft log key
 	 * with the disk key.
 	 */
-	void (*on_disk_key_ready)(void *arg);
+	void (*on_key_available)(void *arg);
 	void *arg;
 };
 

@@ -140,7 +140,7 @@ Pb__NodeDescription *describe_node(const struct describe_input *input)
 	for (size_t i = 0; generic_resources != NULL && generic_resources[i] != NULL; i++)
 		(void)!generic_resources_parse_and_add(description->resources, generic_resources[i],
 						       NULL);
-	msg_set_str(&description->version, level_release);
+	msg_set_str(&description->version, program_version);
 	description->level = level_highest;
 	msg_set_str(&description->runtime, input->runtime);
 	msg_set_str(&description->cgroup, cgroup_version());

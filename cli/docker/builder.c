@@ -220,7 +220,7 @@ static void builder_on_client_data(struct request *r, const void *p, size_t n)
 
 static void builder_on_client_data_end(struct request *r)
 {
-	relay_end_output(&((struct builder *)r->state)->relay);
+	relay_end_writing(&((struct builder *)r->state)->relay);
 }
 
 static void builder_on_writable(struct request *r)

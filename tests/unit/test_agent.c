@@ -514,7 +514,7 @@ static void do_invoke_callbacks(char *args)
 	TRACE_CALL(session.on_role(session.arg, PB__NODE_ROLE__MANAGER));
 	TRACE_CALL(session.on_cert_rejected(session.arg));
 	TRACE_CALL(renew.on_roots_changed(renew.arg));
-	TRACE_CALL(autolock.on_disk_key_ready(autolock.arg));
+	TRACE_CALL(autolock.on_key_available(autolock.arg));
 	TRACE_CALL(tasks.on_status(tasks.arg, NULL));
 	TRACE_CALL(tasks.on_pulled(tasks.arg));
 	TRACE_CALL(tasks.on_event(tasks.arg, 1, TASK_EVENT_DIE));

@@ -34,7 +34,7 @@ static gid_t manager_gid(void)
 	return geteuid() == 0 ? 60002 : getgid();
 }
 
-static void autolock_on_disk_key_ready(void *arg)
+static void autolock_on_key_available(void *arg)
 {
 	(void)arg;
 	n_disk_key_callbacks++;
@@ -232,7 +232,7 @@ static int setup(void **state)
 					 .manager_dir = "manager",
 					 .run_dir = "run",
 					 .manager_gid = manager_gid(),
-					 .on_disk_key_ready = autolock_on_disk_key_ready};
+					 .on_key_available = autolock_on_key_available};
 
 	(void)state;
 	if (mkdtemp(dir) == NULL || chdir(dir) != 0 || mkdir("identity", 0700) != 0 ||

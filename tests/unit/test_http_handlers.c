@@ -106,7 +106,7 @@ bool relay_write(struct relay *r, const void *p, size_t n)
 	return false;
 }
 
-void relay_end_output(struct relay *r)
+void relay_end_writing(struct relay *r)
 {
 	mock_print("the build's input ends");
 }
@@ -133,7 +133,7 @@ bool relay_is_open(const struct relay *r)
 	abort();
 }
 
-bool relay_input_has_ended(const struct relay *r)
+bool relay_reading_has_ended(const struct relay *r)
 {
 	abort();
 }

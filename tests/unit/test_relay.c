@@ -134,7 +134,7 @@ static void data_is_queued_until_the_socket_is_writable(void **state)
 	memcpy(payload + LARGE_SIZE - 4, "end", 3);
 	assert_false(relay_write(&f->relay, payload, LARGE_SIZE));
 	assert_false(relay_is_drained(&f->relay));
-	relay_end_output(&f->relay);
+	relay_end_writing(&f->relay);
 	while (n != 0 && !f->timed_out) { /* read up to EOF, which must come after all the data */
 		n = read(f->peer_fd, received + total, LARGE_SIZE + 1 - total);
 		total += n > 0 ? (size_t)n : 0;
@@ -156,13 +156,13 @@ static void nothing_is_read_while_data_is_held(void **state)
 	assert_false(uv_is_active((uv_handle_t *)&f->relay.poll));
 	shutdown(f->peer_fd, SHUT_WR);
 	errno = ENOTSOCK; /* a stale errno must not make the relay treat its socket as a pipe */
-	relay_end_output(&f->relay);
-	assert_false(relay_input_has_ended(&f->relay));
+	relay_end_writing(&f->relay);
+	assert_false(relay_reading_has_ended(&f->relay));
 	f->accepts_data = true;
 	relay_resume(&f->relay);
 	run_until(f, &f->got_eof);
 	assert_string_equal(sw_buf_str(&f->received), "abc");
-	assert_true(relay_input_has_ended(&f->relay));
+	assert_true(relay_reading_has_ended(&f->relay));
 }
 
 static void later_writes_do_not_overtake_queued_ones(void **state)
@@ -232,8 +232,8 @@ static void ending_the_output_closes_a_pipe(void **state)
 
 	assert_int_equal(pipe2(ends, O_NONBLOCK), 0);
 	reopen(f, ends[1], false);
-	assert_true(relay_input_has_ended(&f->relay));
-	relay_end_output(&f->relay);
+	assert_true(relay_reading_has_ended(&f->relay));
+	relay_end_writing(&f->relay);
 	run_until(f, &f->closed);
 	assert_int_equal(read(ends[0], &(char){0}, 1), 0);
 	close(ends[0]);
@@ -249,7 +249,7 @@ static void a_pipe_is_drained_and_closed_without_further_callbacks(void **state)
 	assert_int_equal(pipe2(ends, O_NONBLOCK), 0);
 	reopen(f, ends[1], false);
 	assert_false(relay_write(&f->relay, zeros, LARGE_SIZE));
-	relay_end_output(&f->relay);
+	relay_end_writing(&f->relay);
 	assert_true(relay_write(&f->relay, "late", 4));
 	while ((n = read(ends[0], zeros, LARGE_SIZE)) > 0) {
 		total += n;
@@ -291,7 +291,7 @@ static void a_relay_that_failed_to_open_does_nothing(void **state)
 
 	assert_int_equal(relay_open(r, &f->loop, fd, true, &ops, NULL), SW_EUNSUPP);
 	assert_false(relay_is_open(r));
-	assert_true(relay_input_has_ended(r));
+	assert_true(relay_reading_has_ended(r));
 	assert_true(relay_write(r, "x", 1));
 	relay_close(r);
 }
@@ -306,7 +306,7 @@ static void a_closed_relay_neither_offers_nor_writes_data(void **state)
 	relay_close(&f->relay);
 	relay_resume(&f->relay);
 	assert_true(relay_write(&f->relay, "x", 1));
-	relay_end_output(&f->relay);
+	relay_end_writing(&f->relay);
 	assert_int_equal(f->received.len, 0);
 	assert_int_equal(read(f->peer_fd, &(char){0}, 1), -1);
 }
