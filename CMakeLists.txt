@@ -20,8 +20,8 @@ include(cmake/library.cmake)
 include(cmake/embed.cmake)
 include(cmake/packages.cmake)
 
-# The folder for helper programs that users never run directly. Do not move this folder: the path of
-# swarm-shim, one of these programs, is stored in the configuration of every existing container.
+# The folder in which programs are installed by default (swarmctl overrides it). Do not move this folder: it holds
+# swarm-shim, whose path is stored in the configuration of every existing container.
 set(SW_INSTALL_DIR libexec/swarm-node)
 
 add_subdirectory(base)

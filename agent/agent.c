@@ -76,13 +76,14 @@ struct agent {
 	struct docker_socket *docker_socket; /* NULL if the Docker API is disabled */
 };
 
-/* ---- the agent's names, and the manager's user ---- */
+/* ---- names, paths and the manager's user account ---- */
 
 /*
- * Interface names have at most 15 characters, and several agents may share a host, so our
- * interfaces get a prefix of five characters, derived from the state folder.
+ * Sets the agent's hostname, cgroup, folders and interface prefix. Several agents may share a host,
+ * so each derives its own prefix from the path of its state folder. The prefix has only five
+ * characters, because an interface name is limited to 15.
  */
-static void derive_names(struct agent *a)
+static void init_names_and_paths(struct agent *a)
 {
 	uint64_t hash = sw_hash_str(a->options.state_dir);
 	const char *configured = a->options.hostname;
@@ -155,10 +156,11 @@ static uint32_t parse_ipv4(const char *s)
 static int open_net(struct agent *a, struct sw_error *err)
 {
 	sw_autofree char *run_dir = sw_asprintf("%s/net", a->options.run_dir);
-	sw_autofree char *gateway_interface = net_gate_interface_name(a->interface_prefix);
+	/* The gate is the network namespace that routes outbound traffic and published ports. */
+	sw_autofree char *gate_interface = net_gate_interface_name(a->interface_prefix);
 	char chosen_subnet[EGRESS_CIDR_SIZE] = "";
 	int rc = a->options.egress_subnet == NULL
-			 ? egress_choose_and_save_subnet(a->identity_dir, gateway_interface,
+			 ? egress_choose_and_save_subnet(a->identity_dir, gate_interface,
 							 chosen_subnet, err)
 			 : 0;
 	const struct net_options options = {
@@ -301,7 +303,7 @@ static int rejoin(void *arg, char *const *managers, struct sw_error *err)
 	return identity_write_managers(a->identity_dir, a->identity.managers, err);
 }
 
-/* The state of tear_down_node while it is in progress. */
+/* The state passed between the asynchronous steps of tear_down_node. */
 struct teardown {
 	struct agent *agent;
 	bool permanent; /* also delete the identity and the manager's state */
@@ -400,8 +402,8 @@ static Pb__NodeDescription *build_node_description(void *arg)
 		.labels = a->options.labels,
 		.allowed_privileges = a->options.allowed_privileges,
 		.generic_resources = a->options.generic_resources,
-		.reserve_nano_cpus = a->options.reserve_nano_cpus,
-		.reserve_memory = a->options.reserve_memory,
+		.reserved_nano_cpus = a->options.reserved_nano_cpus,
+		.reserved_memory = a->options.reserved_memory,
 		.peer_port = a->options.peer_port,
 		.net = a->net,
 	};
@@ -409,6 +411,7 @@ static Pb__NodeDescription *build_node_description(void *arg)
 	return describe_node(&input);
 }
 
+/* Called each time a session with a manager is established. */
 static void agent_on_session_attached(void *arg)
 {
 	tasks_report_all(((struct agent *)arg)->tasks);
@@ -563,7 +566,7 @@ static void create_image_modules(struct agent *a)
 		.loop = a->loop,
 		.store = a->images,
 		.state_dir = a->options.state_dir,
-		.watermark_percent = a->options.disk_watermark,
+		.watermark_percent = a->options.disk_watermark_percent,
 		.session = a->session,
 	};
 	const struct peers_env peers_env = {
@@ -603,7 +606,7 @@ static void agent_on_container_exit(struct rt_container *c, const struct rt_exit
 		tasks_on_exit(a->tasks, c, e);
 }
 
-static int open_runtime(struct agent *a, struct sw_error *err)
+static int open_stores_and_runtime(struct agent *a, struct sw_error *err)
 {
 	sw_autofree char *images_dir = sw_asprintf("%s/images", a->options.state_dir);
 	sw_autofree char *volumes_dir = sw_asprintf("%s/volumes", a->options.state_dir);
@@ -654,7 +657,7 @@ static void agent_on_task_event(void *arg, uint64_t task_id, enum task_event eve
 	event_history_add(((struct agent *)arg)->event_history, task_id, event);
 }
 
-static void agent_on_docker_mount(void *arg, Pb__Mount *m)
+static void agent_on_docker_socket_mount(void *arg, Pb__Mount *m)
 {
 	docker_socket_prepare_mount(((struct agent *)arg)->docker_socket, m);
 }
@@ -685,7 +688,8 @@ static void create_task_modules(struct agent *a)
 		.on_status = agent_on_task_status,
 		.on_pulled = agent_on_image_pulled,
 		.on_event = agent_on_task_event,
-		.on_docker_mount = a->options.serve_docker_api ? agent_on_docker_mount : NULL,
+		.on_docker_mount =
+			a->options.serve_docker_api ? agent_on_docker_socket_mount : NULL,
 		.arg = a,
 	};
 	a->tasks = tasks_new(&tasks_env);
@@ -809,14 +813,14 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 	a->loop = loop;
 	a->options = *o;
 	sw_rand_init(&a->rand, sw_rand_seed());
-	derive_names(a);
+	init_names_and_paths(a);
 	if ((rc = find_manager_user(a, err)) != 0 ||
 	    (rc = sw_mkdir_p(o->state_dir, 0711, err)) != 0 ||
 	    (rc = sw_mkdir_p(o->run_dir, 0755, err)) != 0 || (rc = record_cgroup(a, err)) != 0 ||
 	    (rc = records_create_dir(a->records_dir, err)) != 0)
 		return rc; /* the process exits, so nothing needs to be cleaned up */
 	create_cluster_modules(a);
-	rc = open_runtime(a, err);
+	rc = open_stores_and_runtime(a, err);
 	if (rc == 0 && o->serve_docker_api)
 		rc = docker_socket_open(loop, &a->options, &a->docker_socket, err);
 	if (rc != 0)

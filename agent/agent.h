@@ -1,6 +1,6 @@
 /**
- * The agent runs a node's tasks, its local API and its session with a manager, all on one event
- * loop.
+ * The agent runs a node's tasks, serves the local API and maintains a session with a manager, all
+ * on one event loop.
  */
 #pragma once
 
@@ -23,8 +23,8 @@ struct agent_options {
 	const char *managerd;             /* path of swarm-managerd */
 	const char *manager_user;         /* user that the manager runs as */
 	const char *hostname;             /* overrides the host's name; may be NULL */
-	const char *egress_subnet;        /* for outbound traffic; chosen automatically if NULL */
-	bool serve_docker_api;            /* on docker.sock and docker-ro.sock */
+	const char *egress_subnet;        /* subnet for outbound traffic; NULL means automatic */
+	bool serve_docker_api;            /* served on docker.sock and docker-ro.sock */
 	const char *docker_group;         /* group that may use that API, or NULL for root only */
 	char *const *mirrors;             /* such as "docker.io=http://10.0.0.1:5000" */
 	char *const *insecure_registries; /* registries that may be used without verified HTTPS */
@@ -33,13 +33,13 @@ struct agent_options {
 	 * Unused images are removed when disk usage exceeds this percentage. 0 disables the
 	 * removal.
 	 */
-	unsigned disk_watermark;
+	unsigned disk_watermark_percent;
 	unsigned peer_port;              /* port for calls from other nodes, or 0 to disable */
 	char *const *labels;             /* engine labels, "key=value" */
 	char *const *allowed_privileges; /* privileges that containers may request */
 	char *const *generic_resources;  /* generic resources, "kind=number" or "kind=name" */
-	uint64_t reserve_nano_cpus;      /* CPU reserved for the host, unavailable to tasks */
-	uint64_t reserve_memory;         /* bytes of memory reserved for the host */
+	uint64_t reserved_nano_cpus;     /* CPU reserved for the host, unavailable to tasks */
+	uint64_t reserved_memory;        /* bytes of memory reserved for the host */
 	const char *metrics_addr;        /* where /metrics is served, or "off" */
 	const struct sw_stall_detector *stall_detector; /* detects stalls of the event loop */
 };

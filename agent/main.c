@@ -96,8 +96,8 @@ static int parse_reservations(const char *cpus, const char *memory, struct agent
 			       "reserve-memory %s: expected a size, such as 512M, that is less "
 			       "than the host's total",
 			       memory);
-	options->reserve_nano_cpus = (uint64_t)nano_cpus;
-	options->reserve_memory = (uint64_t)bytes;
+	options->reserved_nano_cpus = (uint64_t)nano_cpus;
+	options->reserved_memory = (uint64_t)bytes;
 	return 0;
 }
 
@@ -234,7 +234,7 @@ int main(int argc, char **argv)
 		return 2;
 	}
 	options = (struct agent_options){
-		.disk_watermark = (unsigned)watermark_percent,
+		.disk_watermark_percent = (unsigned)watermark_percent,
 		.peer_port = (unsigned)peer_port_number,
 		.state_dir = state_dir,
 		.run_dir = run_dir,

@@ -1,7 +1,8 @@
 /*
  * Local.ContainerAttach: connects the caller to the main process of a standalone container (one
  * created by `docker run`) until that process exits. If the container is not running, the call
- * waits for the container to start, so that no output is missed.
+ * waits for the container to start, so that no output is missed. The call uses the same messages as
+ * an exec call.
  */
 #include "runtime/container/attach.h"
 #include "agent/call/call.h"
@@ -90,7 +91,7 @@ static void attach_on_task_event(struct event_history_watch *w, const Pb__Contai
 /* Handles the caller's start message. */
 static int attach_start(struct attach *a, const Pb__ExecStart *start, struct sw_error *err)
 {
-	Pb__ExecReply ready = PB__EXEC_REPLY__INIT;
+	Pb__ExecReply confirmation = PB__EXEC_REPLY__INIT;
 	Pb__Container container;
 
 	if (a->watch.task_id != 0 || start->location == NULL)
@@ -104,7 +105,7 @@ static int attach_start(struct attach *a, const Pb__ExecStart *start, struct sw_
 	a->caller_sends_input = start->input;
 	a->watch = (struct event_history_watch){.task_id = start->location->task_id,
 						.on_event = attach_on_task_event};
-	(void)!rpc_stream_send(a->call.stream, &ready.base);
+	(void)!rpc_stream_send(a->call.stream, &confirmation.base);
 	if (container.state == PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		return connect_to_container(a, &container, err);
 	rpc_stream_pause(a->call.stream, true);

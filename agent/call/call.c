@@ -1,3 +1,4 @@
+/* The lifecycle that long-running RPC calls share: creating, answering and freeing a call. */
 #include "agent/call/call.h"
 
 #include "base/mem.h"

@@ -49,14 +49,14 @@ struct call_kind {
 };
 
 /**
- * The state that all long-running calls have in common. Each handler defines its own struct, called
- * the owner below, with a struct call as its first member. The owner is freed once the stream has
- * ended and all of the owner's handles are closed.
+ * The state that all long-running calls have in common. Each handler defines a larger struct (the
+ * "owner") whose first member is a `struct call`. The owner is freed once the stream has ended and
+ * all of the owner's libuv handles are closed.
  */
 struct call {
 	const struct call_env *env;
 	struct call_kind *kind;
-	struct rpc_stream *stream; /* NULL once the caller has disconnected or been answered */
+	struct rpc_stream *stream; /* NULL once the stream has ended */
 	struct sw_closer closer;   /* counts the owner's open handles and jobs */
 };
 

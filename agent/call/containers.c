@@ -74,7 +74,7 @@ void container_list_on_call(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	const Pb__ContainersRequest *request = (const Pb__ContainersRequest *)m;
 	const struct tasks *tasks = ((const struct call_env *)arg)->tasks;
 	sw_automsg Pb__ContainersReply *reply = msg_new(&pb__containers_reply__descriptor);
-	/* The reply lists the networks too, starting after ingress, which has the lowest ID. */
+	/* The reply also lists every network except the ingress network, whose ID is the lowest. */
 	uint64_t network_id = PB__NETWORK_ID__NETWORK_INGRESS;
 	struct sw_error err;
 

@@ -122,8 +122,12 @@ static void watch_child(struct copy *c)
 }
 
 /*
- * Returns the swarm-tar subcommand for the request. `upload` means a copy into the container, and
- * `follow_link` means that a symbolic link at the end of the path is followed.
+ * Returns the swarm-tar subcommand for the request:
+ *	in       copies files into the container
+ *	extract  unpacks an archive into a folder in the container
+ *	out      copies files out of the container
+ *	follow   is like "out", but follows the path if it is a symbolic link
+ *	stat     describes the path without copying anything
  */
 static const char *tar_subcommand(const Pb__CopyStart *start)
 {

@@ -1,3 +1,4 @@
+/* Keeps a history of recent container events, and delivers new events as they happen. */
 #include "agent/call/event_history.h"
 
 #include "agent/call/call.h"
@@ -31,7 +32,7 @@ struct reader {
  * Docker's names for the events. An event that is not listed here goes only to the watches, not to
  * the readers or the history.
  */
-static const char *const action_names[] = {
+static const char *const docker_event_names[] = {
 	[TASK_EVENT_CREATE] = "create",
 	[TASK_EVENT_START] = "start",
 	[TASK_EVENT_HEALTHY] = "health_status: healthy",
@@ -97,7 +98,7 @@ static struct entry *entry_new(const Pb__Container *c, enum task_event event)
 	e->object_id = c->assignment->task->id;
 	e->name = container_name(c);
 	msg_set_str(&e->kind, "container");
-	msg_set_str(&e->action, action_names[event]);
+	msg_set_str(&e->action, docker_event_names[event]);
 	container_add_labels(c, &e->attributes, &e->n_attributes);
 	msg_kv_set(&e->attributes, &e->n_attributes, "image", container_image(c));
 	if (event == TASK_EVENT_DIE)
@@ -133,7 +134,7 @@ void event_history_add(struct event_history *history, uint64_t task_id, enum tas
 		if (w->task_id == task_id)
 			w->on_event(w, &c, event);
 	}
-	if (action_names[event] == NULL)
+	if (docker_event_names[event] == NULL)
 		return;
 	entry = entry_new(&c, event);
 	sw_list_each_safe (l, &history->readers)

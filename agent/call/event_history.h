@@ -7,7 +7,7 @@
 #include "agent/task/tasks.h"
 #include "base/list.h"
 
-/** The history lasts for the life of the program. */
+/** Creates the history, which is never freed. */
 struct event_history *event_history_new(const struct tasks *tasks);
 /** Records an event, and passes it to the waiting calls. */
 void event_history_add(struct event_history *history, uint64_t task_id, enum task_event event);

@@ -166,8 +166,8 @@ static void process_on_end(const struct rt_process_result *result, void *ctx)
 	e->ended = true;
 	e->exit_reply.exit_code = result->code;
 	/*
-	 * If the command failed to start, report why. This is unnecessary if the command is
-	 * connected to pipes, because the reason has then been written to its standard error.
+	 * If the command failed to start, report why. A command that is connected to pipes needs no
+	 * such report, because the reason has already been written to its standard error.
 	 */
 	if (!result->started && (e->tty || e->detach))
 		snprintf(e->reason, sizeof e->reason, "%s", result->reason);
@@ -254,6 +254,7 @@ static void handle_start(struct exec *e, const Pb__ExecStart *start)
 		exec_finish(e, &err);
 }
 
+/* A terminal has a single descriptor for input and output, which is stored under STDIO_OUT. */
 static void write_input(struct exec *e, const void *p, size_t n)
 {
 	stdio_write(&e->io, e->tty ? STDIO_OUT : STDIO_IN, p, n);

@@ -156,7 +156,8 @@ static void forward_on_connect_done(struct sw_job *job)
 	f->connecting = false;
 	sw_close_p(&f->netns_fd);
 	if (f->fd >= 0 && f->call.stream != NULL &&
-	    relay_open(&f->relay, f->call.env->loop, f->fd, true, &ops, &f->err) == 0) {
+	    relay_open(&f->relay, f->call.env->loop, f->fd, /* reads_input */ true, &ops,
+		       &f->err) == 0) {
 		f->connected = true;
 		f->fd = -1;
 		sw_closer_hold(&f->call.closer);

@@ -1,7 +1,7 @@
 /*
  * Peer.Logs: sends the logs of this node's tasks to the manager that collects them. The logs are
- * read no faster than the stream accepts them. If the request sets `follow`, a timer checks for new
- * lines and new tasks every POLL_INTERVAL_MS.
+ * read no faster than the stream accepts them. If the request sets `follow`, a timer fires every
+ * POLL_INTERVAL_MS to read new lines and to scan the node's containers for new tasks.
  */
 #include "agent/call/call.h"
 
@@ -30,7 +30,7 @@ struct subscription {
 	Pb__TaskLogsRequest *request;
 	struct omap task_logs; /* struct task_log, by task ID */
 	struct sw_timer poll_timer;
-	uint64_t n_scans;         /* how many times the node's tasks have been listed */
+	uint64_t n_scans;         /* how many times the containers have been scanned */
 	uint64_t current_task_id; /* the task whose log is being read */
 	Pb__LogLine *unsent_line; /* a line that has been read but not yet sent */
 };
@@ -142,11 +142,11 @@ static bool flush_unsent_line(struct subscription *sub)
 static int read_next_line(struct subscription *sub, struct task_log *log)
 {
 	/*
-	 * With `until_end`, a log is followed only until its task ends. First check whether the
-	 * task has ended, then read. In the opposite order, the container could write more and exit
-	 * between the two steps, and its last lines would be lost.
+	 * If the request sets `until_end`, a log is followed only until its task ends. Check
+	 * whether the task has ended before reading. If we read first, the container could write
+	 * more and exit between the two steps, and its last lines would be lost.
 	 */
-	bool finished =
+	bool stop_at_eof =
 		!sub->request->follow ||
 		(sub->request->until_end && tasks_task_has_ended(sub->env->tasks, log->task_id));
 	struct log_record record;
@@ -159,7 +159,7 @@ static int read_next_line(struct subscription *sub, struct task_log *log)
 		   tasks_task_has_ended(sub->env->tasks, log->task_id)) {
 		/* The container was removed. Close its log, so that the disk space is freed. */
 		task_log_free(omap_remove(&sub->task_logs, omap_id(log->task_id)));
-	} else if (result < 0 || (result == LOG_END && finished)) {
+	} else if (result < 0 || (result == LOG_END && stop_at_eof)) {
 		log_reader_close(log->reader);
 		log->reader = NULL;
 	}
@@ -255,7 +255,7 @@ void logs_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 	if (n_subscriptions >= SUBSCRIPTIONS_MAX) {
 		sw_fail(&err, SW_EFULL,
-			"this node is already serving %u log readers: try again later",
+			"this node is already serving %u log subscriptions: try again later",
 			n_subscriptions);
 		rpc_stream_finish(s, &err);
 		return;

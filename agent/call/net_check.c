@@ -106,7 +106,7 @@ void net_check_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 	check->cancel_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	check->request = msg_clone_of(Pb__ProbeRequest, request);
 	check->reply = new_reply(request->n_targets);
-	/* The reply's `firewall_warning` field holds the firewall's error message, if any. */
+	/* If this host's firewall has reported an error, pass it on to the caller as a warning. */
 	if (*env->net != NULL)
 		msg_set_str(&check->reply->firewall_warning, net_firewall_error(*env->net));
 	sw_job_start_dedicated(&check->job, env->loop, &check->call.closer, probe_ports_in_thread,

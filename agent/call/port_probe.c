@@ -1,7 +1,7 @@
 /*
- * Each attempt to reach a port uses one non-blocking socket, and lasts until poll reports a result
- * or the attempt times out. At most PROBE_CONCURRENT_MAX attempts run at once; when one ends, the
- * next target is tried.
+ * Tests whether TCP and UDP ports can be reached. Each attempt to reach a port uses one
+ * non-blocking socket, and lasts until poll reports a result or the attempt times out. At most
+ * PROBE_CONCURRENT_MAX attempts run at once; when one ends, the next target is tried.
  */
 #include "agent/call/port_probe.h"
 
@@ -135,7 +135,7 @@ static void record_result(struct port_probe *probe, struct attempt *a, uint64_t 
 	socklen_t size = sizeof(int);
 	int errnum = 0;
 
-	result->latency_us = (uint32_t)(now_us - a->started_us); /* the latency, in microseconds */
+	result->latency_us = (uint32_t)(now_us - a->started_us);
 	if (getsockopt(a->fd, SOL_SOCKET, SO_ERROR, &errnum, &size) != 0)
 		errnum = errno;
 	if (errnum != 0)
@@ -224,7 +224,7 @@ static int poll_timeout_ms(const struct port_probe *probe)
 	return earliest_us > now_us ? (int)((earliest_us - now_us + 999) / 1000) : 0;
 }
 
-/* Returns false if the caller has cancelled. */
+/* Returns false if probing was cancelled or poll failed. */
 static bool poll_attempts(struct port_probe *probe, int cancel_fd)
 {
 	struct pollfd fds[PROBE_CONCURRENT_MAX + 1];

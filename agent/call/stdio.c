@@ -1,3 +1,7 @@
+/*
+ * Connects a program's standard input, output and error to an RPC stream. Each of these files has a
+ * relay, which does the non-blocking reads and writes.
+ */
 #include "agent/call/stdio.h"
 
 #include "base/mem.h"

@@ -1,9 +1,9 @@
 /**
  * Relays a program's standard input, output and error between its pipes and the caller's stream.
  *
- * A struct stdio is embedded in the struct that holds a call's state. At most one chunk of data is
- * buffered: if the stream is full, we stop reading the program's output, and if the program stops
- * reading its input, we pause the stream. The call is not freed until every pipe has been closed.
+ * Embed a `struct stdio` in the state of your RPC call. At most one chunk of data is buffered: if
+ * the stream is full, we stop reading the program's output, and if the program stops reading its
+ * input, we pause the stream. The call is not freed until every pipe has been closed.
  */
 #pragma once
 
@@ -16,8 +16,8 @@ struct stdio;
 
 struct stdio_ops {
 	/**
-	 * Receives the program's output. Return false to have the same bytes offered again after
-	 * stdio_resume.
+	 * Receives the program's output. If this callback returns false, it receives the same bytes
+	 * again after stdio_resume.
 	 */
 	bool (*on_data)(struct stdio *io, enum stdio_channel channel, const void *p, size_t n);
 	/**

@@ -18,7 +18,7 @@
 struct usage_call {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct sw_job job;
-	/* The folder whose disk is measured. NULL if the request is for tasks, not for the host. */
+	/* Disk usage is measured on this folder's file system. NULL if the request is for tasks. */
 	const char *state_dir;
 	Pb__NodeUsage *reply;
 	pid_t *pids; /* the pid of each task in reply->tasks */

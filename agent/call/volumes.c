@@ -19,16 +19,17 @@ struct volumes_call {
 	Pb__VolumesRequest *request;
 	Pb__NodeUsage *reply;
 	struct sw_strmap task_names;        /* container ID -> task name */
-	struct sw_strmap wanted_containers; /* IDs of containers that should keep running */
+	struct sw_strmap active_containers; /* IDs of containers not being shut down */
 };
 
-static void record_container(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
+static void index_container(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
 {
 	struct volumes_call *call = arg;
 
 	free(sw_strmap_set(&call->task_names, rt_id(c), task_display_name(a)));
+	/* A desired state later than RUNNING means that the task is being shut down. */
 	if (a->task->desired <= PB__TASK_STATE__TASK_RUNNING)
-		sw_strmap_set(&call->wanted_containers, rt_id(c), call);
+		sw_strmap_set(&call->active_containers, rt_id(c), call);
 }
 
 static void add_volume_to_reply(struct volumes_call *call, const char *name, const char *error,
@@ -53,7 +54,7 @@ static void add_volume_to_reply(struct volumes_call *call, const char *name, con
 
 		v->users[v->n_users++] =
 			sw_strdup(task_name != NULL ? task_name : container_ids[i]);
-		v->releasing &= sw_strmap_get(&call->wanted_containers, container_ids[i]) == NULL;
+		v->releasing &= sw_strmap_get(&call->active_containers, container_ids[i]) == NULL;
 	}
 	msg_add(&call->reply->volumes, &call->reply->n_volumes, v);
 	sw_strv_free(container_ids);
@@ -97,7 +98,7 @@ static void volumes_on_listed(struct sw_job *job)
 	msg_free(&call->reply->base);
 	msg_free(&call->request->base);
 	sw_strmap_fini(&call->task_names, free);
-	sw_strmap_fini(&call->wanted_containers, NULL);
+	sw_strmap_fini(&call->active_containers, NULL);
 	free(call);
 }
 
@@ -121,7 +122,7 @@ void volumes_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	pb__node_usage__init(call->reply);
 	call->reply->node_id = *env->node_id;
 	call->reply->node = sw_strdup(env->hostname);
-	tasks_each_container(env->tasks, record_container, call);
+	tasks_each_container(env->tasks, index_container, call);
 	rpc_stream_set_ops(s, &ops, call);
 	sw_job_start_dedicated(&call->job, env->loop, NULL, remove_and_list_in_thread,
 			       volumes_on_listed);

@@ -77,7 +77,7 @@ static bool find_default_route_address(char ret[64])
 	sw_autoclose int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	socklen_t n = sizeof from;
 
-	inet_pton(AF_INET, "192.0.2.1", &to.sin_addr); /* reserved for documentation */
+	inet_pton(AF_INET, "192.0.2.1", &to.sin_addr); /* an example address from RFC 5737 */
 	return fd >= 0 && connect(fd, (struct sockaddr *)&to, sizeof to) == 0 &&
 	       getsockname(fd, (struct sockaddr *)&from, &n) == 0 &&
 	       inet_ntop(AF_INET, &from.sin_addr, ret, 64) != NULL;
@@ -107,7 +107,7 @@ int host_address_resolve(const char *advertise, const char *previous, char ret_i
 		snprintf(ret_ip, 64, "%s", previous);
 		return 0;
 	}
-	if (host_address_parse(advertise, 1, ret_ip, &unused_port, err) == 0 ||
+	if (host_address_parse(advertise, /* default_port */ 1, ret_ip, &unused_port, err) == 0 ||
 	    (sw_is_empty(advertise) && find_default_route_address(ret_ip)))
 		return 0;
 	return err->code;

@@ -1,6 +1,6 @@
 /*
- * Three keys are involved. The cluster's unlock key encrypts this node's disk key, and the disk key
- * encrypts the node's private key.
+ * Autolock keeps a manager's private key encrypted on disk. Three keys are involved: the cluster's
+ * unlock key encrypts this node's disk key, and the disk key encrypts the node's private key.
  */
 #include "agent/cluster/autolock.h"
 
@@ -24,7 +24,7 @@ struct autolock {
 	struct autolock_env env;
 	char *stored_disk_key_path;    /* persistent, and encrypted while autolock is on */
 	char *decrypted_disk_key_path; /* on a tmpfs */
-	char *node_key_path;
+	char *private_key_path;
 	Pb__Autolock *setting; /* NULL until a manager has sent it */
 	struct sw_timer retry_timer;
 };
@@ -73,11 +73,11 @@ int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error 
 		rc = write_decrypted_disk_key(a, disk_key, err);
 	pki_free_secret(disk_key);
 	/*
-	 * The agent may have been killed after it rewrote the node's key, but before it set the
+	 * The agent may have been killed after it rewrote the private key, but before it set the
 	 * file's group.
 	 */
-	if (rc == 0 && sw_path_exists(a->node_key_path))
-		rc = set_manager_group(a, a->node_key_path, err);
+	if (rc == 0 && sw_path_exists(a->private_key_path))
+		rc = set_manager_group(a, a->private_key_path, err);
 	return rc;
 }
 
@@ -123,8 +123,8 @@ static int store_disk_key(const struct autolock *a, const char *unlock_key, stru
 }
 
 /*
- * Encrypts the node's keys. Every step is idempotent, so if the agent is killed midway, it
- * completes the work after restarting.
+ * Encrypts the disk key and the private key. Every step is idempotent, so if the agent is killed
+ * midway, it completes the work after restarting.
  */
 static int enable_autolock(struct autolock *a, const char *unlock_key, struct sw_error *err)
 {
@@ -132,8 +132,8 @@ static int enable_autolock(struct autolock *a, const char *unlock_key, struct sw
 
 	if ((rc = store_disk_key(a, unlock_key, err)) != 0 ||
 	    (rc = autolock_unlock(a, unlock_key, err)) != 0 ||
-	    (rc = keyfile_encrypt(a->node_key_path, KEY_MODE, err)) != 0 ||
-	    (rc = set_manager_group(a, a->node_key_path, err)) != 0)
+	    (rc = keyfile_encrypt(a->private_key_path, KEY_MODE, err)) != 0 ||
+	    (rc = set_manager_group(a, a->private_key_path, err)) != 0)
 		return rc;
 	a->env.on_key_available(a->env.arg);
 	return 0;
@@ -151,8 +151,8 @@ static int discard_disk_key(struct autolock *a, struct sw_error *err)
 		sw_timer_set(&a->retry_timer, RETRY_MS);
 		return 0;
 	}
-	if ((rc = keyfile_disable_encryption(a->node_key_path, KEY_MODE, err)) != 0 ||
-	    (rc = set_manager_group(a, a->node_key_path, err)) != 0)
+	if ((rc = keyfile_disable_encryption(a->private_key_path, KEY_MODE, err)) != 0 ||
+	    (rc = set_manager_group(a, a->private_key_path, err)) != 0)
 		return rc;
 	return sw_remove_tree(a->stored_disk_key_path, err);
 }
@@ -211,7 +211,7 @@ struct autolock *autolock_new(const struct autolock_env *env)
 	a->env = *env;
 	a->stored_disk_key_path = sw_asprintf("%s/disk-key", env->identity_dir);
 	a->decrypted_disk_key_path = sw_asprintf("%s/disk-key", env->run_dir);
-	a->node_key_path = sw_asprintf("%s/key.pem", env->identity_dir);
+	a->private_key_path = sw_asprintf("%s/key.pem", env->identity_dir);
 	sw_timer_init(&a->retry_timer, env->loop, NULL, autolock_on_retry);
 	keyfile_init(a->decrypted_disk_key_path);
 	return a;

@@ -1,10 +1,10 @@
 /**
  * Autolock: the private keys on a manager's disk can't be read without the cluster's unlock key.
  *
- * The keys are encrypted with this node's disk key (proto/pki/keyfile.h), and the disk key is
- * encrypted with the unlock key. The unlock key can therefore be changed with a single atomic
+ * The private keys are encrypted with a per-node "disk key" (proto/pki/keyfile.h), and the disk key
+ * is encrypted with the unlock key. The unlock key can therefore be changed with a single atomic
  * write. The decrypted disk key is kept in `run_dir`, a tmpfs. As a result, the node stays unlocked
- * when the agent or the manager restarts, but a restart of the host locks it.
+ * when the agent or the manager restarts, but is locked again when the host reboots.
  */
 #pragma once
 
@@ -21,14 +21,14 @@ struct autolock_env {
 	const char *identity_dir, *manager_dir, *run_dir;
 	gid_t manager_gid; /* group that may read the private keys */
 	/**
-	 * Called when the disk key is available. The manager must then encrypt its Raft log key
-	 * with the disk key.
+	 * Called when the disk key is available. The manager must then use the disk key to encrypt
+	 * the key that protects its Raft log.
 	 */
 	void (*on_key_available)(void *arg);
 	void *arg;
 };
 
-/** A single instance lasts for the life of the program. */
+/** Creates the only instance, which is never freed. */
 struct autolock *autolock_new(const struct autolock_env *env);
 /**
  * Makes the private keys readable. `unlock_key` may be NULL. Returns SW_EAUTH if the node stays

@@ -1,3 +1,4 @@
+/* Builds the description of this node that the agent sends to the managers. */
 #include "agent/cluster/describe.h"
 
 #include "agent/cluster/egress.h"
@@ -62,8 +63,8 @@ static void add_routes(Pb__NodeDescription *d)
 		bool is_duplicate = false;
 
 		/*
-		 * Skip /32 routes, and routes in 198.18.0.0/15, a range that the overlay code uses
-		 * for its own links (overlay/plan_gate.c).
+		 * Skip /32 routes. Also skip routes in 198.18.0.0/15, the range that the overlay
+		 * networks use internally (overlay/plan_gate.c).
 		 */
 		if ((routes[i].address & 0xfffe0000) == 0xc6120000 || routes[i].prefix_len == 32)
 			continue;
@@ -131,9 +132,9 @@ Pb__NodeDescription *describe_node(const struct describe_input *input)
 	description->resources = sw_new(Pb__Resources);
 	pb__resources__init(description->resources);
 	description->resources->nano_cpus =
-		subtract_reserved(host_total_nano_cpus(), input->reserve_nano_cpus);
+		subtract_reserved(host_total_nano_cpus(), input->reserved_nano_cpus);
 	description->resources->memory =
-		subtract_reserved(host_total_memory_bytes(), input->reserve_memory);
+		subtract_reserved(host_total_memory_bytes(), input->reserved_memory);
 	for (size_t i = 0; labels != NULL && labels[i] != NULL; i++)
 		add_label(description, labels[i]);
 	/* main.c has already validated these resources. */
@@ -141,7 +142,7 @@ Pb__NodeDescription *describe_node(const struct describe_input *input)
 		(void)!generic_resources_parse_and_add(description->resources, generic_resources[i],
 						       NULL);
 	msg_set_str(&description->version, program_version);
-	description->level = level_highest;
+	description->level = level_highest; /* the newest data format version that we support */
 	msg_set_str(&description->runtime, input->runtime);
 	msg_set_str(&description->cgroup, cgroup_version());
 	msg_set_str(&description->address, input->address);

@@ -17,8 +17,8 @@ struct describe_input {
 	char *const *labels;  /* engine labels, "key=value" */
 	char *const *allowed_privileges; /* privileges that containers may request */
 	char *const *generic_resources;  /* generic resources, already validated */
-	uint64_t reserve_nano_cpus;      /* CPU reserved for the host */
-	uint64_t reserve_memory;         /* bytes of memory reserved for the host */
+	uint64_t reserved_nano_cpus;     /* CPU reserved for the host */
+	uint64_t reserved_memory;        /* bytes of memory reserved for the host */
 	unsigned peer_port;              /* port for calls from other nodes */
 	const struct net *net;           /* NULL until the node joins a cluster */
 };

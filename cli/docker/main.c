@@ -16,8 +16,8 @@
 
 enum { N_SOCKETS = 2, FIRST_SOCKET_FD = 3, AGENT_TIMEOUT_MS = 30000, TRIM_DELAY_MS = 1000 };
 /*
- * The agent serves at most 256 log readers. The read-only socket accepts fewer connections than
- * that, so that its clients can't lock out all other readers.
+ * The agent serves at most 256 log subscriptions. The read-only socket accepts fewer connections
+ * than that, so that its clients can't use up all the subscriptions.
  */
 enum { CONNECTIONS_MAX = 256, READ_ONLY_CONNECTIONS_MAX = 128 };
 

@@ -150,7 +150,7 @@ Pb__NodeDescription *describe_node(const struct describe_input *input)
 		     input->hostname, input->address, input->peer_port, input->runtime,
 		     input->problem, input->disk_full, input->net != NULL, *input->labels,
 		     *input->allowed_privileges, *input->generic_resources,
-		     (int)input->reserve_nano_cpus, (int)input->reserve_memory);
+		     (int)input->reserved_nano_cpus, (int)input->reserved_memory);
 	return NULL;
 }
 
@@ -347,10 +347,10 @@ static void do_start(char *args)
 					.labels = option_lists[1],
 					.allowed_privileges = option_lists[2],
 					.generic_resources = option_lists[3],
-					.disk_watermark = 85,
+					.disk_watermark_percent = 85,
 					.peer_port = 2378,
-					.reserve_nano_cpus = 5,
-					.reserve_memory = 6,
+					.reserved_nano_cpus = 5,
+					.reserved_memory = 6,
 					.stall_detector = (void *)&stall_detector,
 					.metrics_addr = "eth1"};
 	struct agent *started;

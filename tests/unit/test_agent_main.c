@@ -76,8 +76,8 @@ int agent_new(uv_loop_t *loop, const struct agent_options *options, struct agent
 	print_setting_list("allow", options->allowed_privileges);
 	print_setting_list("generic", options->generic_resources);
 	dprintf(1, "docker_socket=%d watermark=%u peer_port=%u nano_cpus=%ju memory=%ju\n",
-		options->serve_docker_api, options->disk_watermark, options->peer_port,
-		(uintmax_t)options->reserve_nano_cpus, (uintmax_t)options->reserve_memory);
+		options->serve_docker_api, options->disk_watermark_percent, options->peer_port,
+		(uintmax_t)options->reserved_nano_cpus, (uintmax_t)options->reserved_memory);
 	agent.options = *options;
 	*ret = &agent;
 	uv_timer_init(loop, &agent.timer);

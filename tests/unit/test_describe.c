@@ -46,8 +46,8 @@ static void a_description_covers_the_agent_options_and_the_host(void **state)
 					     .labels = labels,
 					     .allowed_privileges = allowed_privileges,
 					     .generic_resources = generic_resources,
-					     .reserve_nano_cpus = 1000,
-					     .reserve_memory = 1 << 20,
+					     .reserved_nano_cpus = 1000,
+					     .reserved_memory = 1 << 20,
 					     .peer_port = 2378};
 	Pb__NodeDescription *description = describe_node(&input);
 
@@ -105,8 +105,8 @@ static void problems_are_reported_and_resources_never_go_negative(void **state)
 					     .runtime = "",
 					     .problem = "the disk is full",
 					     .disk_full = true,
-					     .reserve_nano_cpus = UINT64_MAX,
-					     .reserve_memory = UINT64_MAX};
+					     .reserved_nano_cpus = UINT64_MAX,
+					     .reserved_memory = UINT64_MAX};
 	Pb__NodeDescription *description = describe_node(&input);
 	char hostname[256] = "";
 
