@@ -1,3 +1,4 @@
+/* Stores a manager's Raft ID in its state folder, and cleans up after a retired ID. */
 #include "manager/raft_id.h"
 
 #include "base/blocks.h"
@@ -20,7 +21,7 @@
  * moves the retired ID's log out of the way. It is safe to repeat after a crash, because the file
  * with the retired ID is deleted last.
  */
-static int set_retired_log_aside(const char *state_dir, struct sw_error *err)
+static int move_retired_log_aside(const char *state_dir, struct sw_error *err)
 {
 	sw_autofree char *retired_id_path = sw_asprintf(ID_PATH_FMT RETIRED_SUFFIX, state_dir);
 	sw_autofree char *retired_log_path = sw_asprintf(LOG_PATH_FMT RETIRED_SUFFIX, state_dir);
@@ -49,7 +50,7 @@ int raft_id_load(const char *state_dir, uint64_t *ret, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf(ID_PATH_FMT, state_dir);
 	sw_autofree char *text = NULL;
-	int rc = set_retired_log_aside(state_dir, err);
+	int rc = move_retired_log_aside(state_dir, err);
 
 	if (rc != 0)
 		return rc;

@@ -1,8 +1,8 @@
 /*
  * A manager's Raft ID, which is stored beside its Raft log. A manager that is removed from the Raft
- * group retires its ID, and starts again with a new ID and an empty log. The agent normally deletes
- * the manager's state folder on demotion, which has the same effect. The manager can't rely on
- * that, because the node may be promoted again before the folder is deleted.
+ * group retires its ID, and starts again with a new ID and an empty log. When a node is demoted,
+ * its agent normally deletes the manager's state folder, and the ID with it. Retiring the ID is
+ * still necessary, because the node may be promoted again before the folder is deleted.
  */
 #pragma once
 

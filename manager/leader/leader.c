@@ -120,7 +120,7 @@ static struct orch_placement placement_callbacks(const struct leader *l)
 {
 	return (struct orch_placement){
 		.may_stay = sched_node_is_still_suitable,
-		.is_eligible = sched_node_is_eligible,
+		.is_node_eligible = sched_node_is_eligible,
 		.can_move_to = sched_can_move_to_node,
 		.uses_binpack = sched_uses_binpack,
 		.arg = l->sched,

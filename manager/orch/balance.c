@@ -40,7 +40,7 @@ static void measure_loads(struct load_table *table, const struct store *s,
 	table->loads = sw_new_n(struct load, store_count(s, PB__KIND__KIND_NODE) + 1);
 	for (const struct store_object *object;
 	     (object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (p->is_eligible(r->task, (const Pb__Node *)object))
+		if (p->is_node_eligible(r->task, (const Pb__Node *)object))
 			table->loads[table->n_loads++] = (struct load){
 				.node_id = object->id,
 				.has_room =

@@ -36,7 +36,7 @@ static bool is_being_removed(const struct slot *s)
  */
 static void reconcile_node(struct service_view *v, const Pb__Node *n, const struct slot *s)
 {
-	bool eligible = v->orch->placement.is_eligible(v->revision->task, n);
+	bool eligible = v->orch->placement.is_node_eligible(v->revision->task, n);
 	bool may_stay = n->state == PB__NODE_STATE__NODE_READY &&
 			v->orch->placement.may_stay(v->revision->task, n);
 

@@ -1,7 +1,7 @@
 /*
  * Shared by the files of orch/. A pass is one round of the leader's decisions, which produces one
- * transaction. A slot is one replica of a service, filled by successive tasks. A family is a group
- * of revisions that differ only in placement.
+ * transaction. A slot is one replica of a service, filled by successive tasks. A revision is one
+ * version of a service's task spec. A family is a group of revisions that differ only in placement.
  */
 #pragma once
 
@@ -12,6 +12,7 @@
 #include <stdbool.h>
 #include <string.h>
 
+/* Each map is used as a set of pairs. The map's comment says what the pairs contain. */
 struct orch {
 	struct store *store;
 	struct orch_placement placement;
@@ -41,10 +42,10 @@ struct service_view {
 	const Pb__Service *service;
 	const Pb__Revision *revision; /* the service's current revision */
 	uint64_t family_id;           /* the current revision's family */
-	uint64_t run;                 /* for a job, the number of the run that new tasks join */
+	uint64_t run_number;          /* for a job, the run that new tasks belong to */
 	int64_t now_ms;               /* the transaction's wall-clock time, in ms */
 	int64_t due_ms;               /* when to check again; INT64_MAX if no check is scheduled */
-	const Pb__Task **tasks;       /* all its tasks, sorted by slot, age and ID */
+	const Pb__Task **tasks;       /* the service's tasks, sorted by slot, age and ID */
 	size_t n_tasks;
 	struct slot *slots;
 	size_t n_slots;
@@ -69,7 +70,7 @@ static inline bool view_is_tx_full(struct service_view *v)
 }
 
 /* service_view.c */
-void view_init(struct service_view *v, struct orch *o, struct store_tx *tx, struct sw_rand *r,
+void view_init(struct service_view *v, struct orch *o, struct store_tx *tx, struct sw_rand *rng,
 	       const Pb__Service *s);
 void view_fini(struct service_view *v);
 /** Returns an editable copy of the task. The view uses that copy from then on. */
@@ -82,11 +83,11 @@ Pb__Service *view_edit_service(struct service_view *v);
  */
 bool view_is_node_lost(const struct service_view *v, const Pb__Task *t);
 /**
- * Whether the task must leave its node, either because it is marked as moving or because the node
- * is drained or excluded by the constraints.
+ * Whether the task must leave its node: the task is marked as moving, or the node is drained or
+ * excluded by the placement constraints.
  */
 bool view_task_must_move(const struct service_view *v, const Pb__Task *t);
-/** Whether the task's node is drained or excluded by the constraints. */
+/** Whether the task's node is drained, or is excluded by the placement constraints. */
 bool view_is_node_excluded(const struct service_view *v, const Pb__Task *t);
 /** Whether the task is meant to be running, has not ended, and is on an available node. */
 bool view_task_is_live(const struct service_view *v, const Pb__Task *t);
@@ -97,20 +98,22 @@ bool view_task_is_current(const struct service_view *v, const Pb__Task *t);
 /**
  * Creates a task in the slot `key`. The task does not start before the wall-clock time
  * `not_before_ms`, which may be 0. `attempt` counts the slot's consecutive restarts. With
- * `wait_for_old`, the task is only prepared, and starts when slot_promote is called.
+ * `wait_for_old`, the task waits for its predecessor: it is prepared, but does not start until
+ * slot_promote is called.
  */
 Pb__Task *view_create_task(struct service_view *v, uint64_t key, int64_t not_before_ms,
 			   uint32_t attempt, bool wait_for_old);
-/**
- * Returns the ID of the first revision in `r`'s family.
- */
+/** Returns the ID of the revision's family, which is the ID of the family's first revision. */
 uint64_t revision_family_id(const Pb__Revision *r);
 /**
  * Returns the wall-clock deadline of the node's drain in ms, or INT64_MAX if the node is not being
  * drained.
  */
-int64_t node_drain_deadline(const Pb__Node *n);
-/** Raises the task's desired state to `desired`; never lowers it. */
+int64_t node_drain_deadline_ms(const Pb__Node *n);
+/**
+ * Stops the task by setting its desired state to `desired`. States are ordered, and a task whose
+ * desired state is already later than `desired` is left unchanged.
+ */
 void view_stop_task(struct service_view *v, const Pb__Task *t, Pb__TaskState desired);
 
 /* stacks.c */
@@ -148,7 +151,10 @@ void run_stop(struct service_view *v, uint64_t run_number, Pb__TaskState desired
  * the tasks of removed nodes as ORPHANED.
  */
 void slot_retire_dead_tasks(struct service_view *v, const struct slot *s);
-/** Raises the task's desired state from READY to RUNNING once its restart delay is over. */
+/**
+ * Lets a prepared task start once its restart delay is over, by changing its desired state from
+ * READY to RUNNING.
+ */
 void slot_promote(struct service_view *v, const Pb__Task *t);
 /**
  * Replaces the slot's dead task, promotes a prepared one, and stops duplicates. Call it only for
@@ -163,11 +169,11 @@ bool slot_has_stopped_for_good(const struct service_view *v, const struct slot *
  */
 bool slot_is_restarting(const struct service_view *v, const struct slot *s);
 /**
- * Whether the slot is updated start-first (the old task keeps running until the new one runs),
- * either because of the spec's update order or because the task is only being moved to rebalance
- * the service.
+ * Whether the slot's old task keeps running until the new one is running. This is the case if the
+ * spec's update order is start-first, or if the old task is merely being moved to rebalance the
+ * service.
  */
-bool slot_starts_first(const struct service_view *v, const struct slot *s);
+bool slot_uses_start_first(const struct service_view *v, const struct slot *s);
 enum { WANT_OUTDATED = false, WANT_CURRENT = true }; /* values of `want_current` below */
 /**
  * Returns the slot's live task with the most advanced state, or NULL. Considers only current tasks
@@ -190,7 +196,7 @@ bool restart_is_needed(const struct service_view *v, const struct slot *s, const
  * NULL.
  */
 const Pb__UpdateConfig *update_config(const Pb__Service *s);
-bool update_starts_first(const struct service_view *v);
+bool update_uses_start_first(const struct service_view *v);
 void update_reconcile(struct service_view *v);
 
 /* balance.c */

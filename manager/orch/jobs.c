@@ -1,9 +1,9 @@
 /*
- * Starts the runs of a job and keeps their history. Without a schedule, each revision of the
- * service has one run, which begins at once. With a schedule, each tick (a time that matches the
- * schedule) gets a run. The next tick is stored with the service. The transaction that begins a run
- * also advances that tick, so a change of leader can't lose or repeat a run. Ticks that get no run
- * are counted as missed, and the reason is stored too.
+ * Starts the runs of a job and keeps their history. Without a schedule, each revision (version) of
+ * the service has one run, which begins at once. With a schedule, each tick (a time that matches
+ * the schedule) gets a run. The time of the next tick is stored with the service, and is updated in
+ * the same transaction that begins a run, so a change of leader can't lose or repeat a run. Ticks
+ * that get no run are counted as missed, and the reason is stored too.
  */
 #include "manager/orch/internal.h"
 
@@ -19,7 +19,7 @@ enum { DEFAULT_SUCCEEDED_RUNS_KEPT = 3, DEFAULT_FAILED_RUNS_KEPT = 1 };
 enum { MAX_ACTIVE_RUNS = 100 };    /* applies if the schedule lets runs overlap */
 enum { MAX_MISSED_TICKS = 10000 }; /* counting stops here after a long outage */
 
-/* One-off services (`swarmctl run`) are kept this long after their run. */
+/* How long a one-off service (created by `swarmctl run`) is kept after its run has ended. */
 static const int64_t one_off_retention_ms = 3600 * 1000;
 
 static Pb__JobStatus *edit_job(struct service_view *v)
@@ -101,7 +101,7 @@ static void ensure_run_for_revision(struct service_view *v)
 
 /* ---- scheduled jobs ---- */
 
-static void record_missed(struct service_view *v, uint64_t n, const char *reason)
+static void record_missed_ticks(struct service_view *v, uint64_t n, const char *reason)
 {
 	Pb__JobStatus *job = edit_job(v);
 
@@ -125,11 +125,12 @@ static int64_t next_tick_ms(const struct sw_cron *cron, const struct sw_zone *zo
 }
 
 /*
- * Returns the most recent tick that is due. Only that one gets a run; earlier ones are counted as
- * missed.
+ * Starts at the tick `tick_ms`, and returns the most recent tick that is due. The earlier ticks get
+ * no run, and are recorded as missed. Sets *ret_next_ms to the first tick in the future.
  */
-static int64_t last_due_tick(struct service_view *v, const struct sw_cron *cron,
-			     const struct sw_zone *zone, int64_t tick_ms, int64_t *ret_next_ms)
+static int64_t skip_to_last_due_tick(struct service_view *v, const struct sw_cron *cron,
+				     const struct sw_zone *zone, int64_t tick_ms,
+				     int64_t *ret_next_ms)
 {
 	uint64_t missed = 0;
 	int64_t next_ms = next_tick_ms(cron, zone, tick_ms);
@@ -140,9 +141,10 @@ static int64_t last_due_tick(struct service_view *v, const struct sw_cron *cron,
 		next_ms = next_tick_ms(cron, zone, tick_ms);
 	}
 	if (missed > 0)
-		record_missed(v, missed,
-			      "some runs were due while the cluster had no leader, and later runs "
-			      "superseded them");
+		record_missed_ticks(
+			v, missed,
+			"some runs were due while the cluster had no leader, and later runs "
+			"superseded them");
 	*ret_next_ms = next_ms > v->now_ms ? next_ms : next_tick_ms(cron, zone, v->now_ms);
 	return tick_ms;
 }
@@ -166,11 +168,12 @@ static char *skip_reason(struct service_view *v, int64_t tick_ms)
 static void handle_tick(struct service_view *v, const struct sw_cron *cron,
 			const struct sw_zone *zone)
 {
-	int64_t next_ms, tick_ms = last_due_tick(v, cron, zone, v->service->job->next_ms, &next_ms);
+	int64_t next_ms,
+		tick_ms = skip_to_last_due_tick(v, cron, zone, v->service->job->next_ms, &next_ms);
 	sw_autofree char *reason = skip_reason(v, tick_ms);
 
 	if (reason != NULL) {
-		record_missed(v, 1, reason);
+		record_missed_ticks(v, 1, reason);
 	} else {
 		if (v->service->spec->schedule->overlap == PB__OVERLAP__OVERLAP_REPLACE)
 			mark_active_runs_replaced(v);

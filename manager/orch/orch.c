@@ -1,4 +1,4 @@
-/* Tracks which services and stacks need reconciling, and calls the orchestrators for each. */
+/* Tracks which services and stacks need reconciling, and reconciles them in batches. */
 #include "manager/orch/internal.h"
 
 #include "base/mem.h"
@@ -75,8 +75,8 @@ static void mark_services_depending_on_nodes(struct orch *o)
 }
 
 /*
- * Starts a check of all services. The work is spread over several calls of orch_run
- * (continue_sweep).
+ * Starts a sweep, which is a check of all services. The work is spread over several calls of
+ * orch_run; see continue_sweep.
  */
 static void start_sweep(struct orch *o)
 {
@@ -122,7 +122,7 @@ void orch_on_change(struct orch *o, const struct store_change *c)
 		if (c->new != NULL)
 			mark_service_dirty(o, c->id);
 		else
-			mark_all_stacks_dirty(o); /* another stack's network may be unused now */
+			mark_all_stacks_dirty(o); /* any stack's network may now be unused */
 		return;
 	case PB__KIND__KIND_REVISION:
 		if (c->new == NULL)
@@ -132,8 +132,8 @@ void orch_on_change(struct orch *o, const struct store_change *c)
 	case PB__KIND__KIND_CONFIG:
 	case PB__KIND__KIND_SECRET:
 		/*
-		 * The object may already be unused and retired (superseded, or no longer declared),
-		 * in which case no later event would trigger its removal.
+		 * The object may have been superseded, or dropped from its stack file. If it is
+		 * already unused, no later event will trigger its removal.
 		 */
 		if (c->new != NULL)
 			mark_stack_dirty(o, store_stack_id_of(c->kind, c->new));
@@ -198,14 +198,14 @@ static void standalone_reconcile(struct service_view *v)
 		view_edit_service(v)->removing = true;
 }
 
-static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t id)
+static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t id)
 {
 	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, id);
 	struct service_view v;
 
 	if (s == NULL)
 		return;
-	view_init(&v, o, tx, r, s);
+	view_init(&v, o, tx, rng, s);
 	if (s->removing) {
 		remove_service(&v);
 	} else if (s->spec->task != NULL && s->spec->task->standalone != NULL) {
@@ -229,8 +229,8 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 
 /*
  * Marks the next batch of services in the sweep as dirty, up to the limit for one call of orch_run.
- * All are marked before the first is reconciled, so that no service is checked twice in a
- * transaction.
+ * The whole batch is marked before any service is reconciled, so that no service is checked twice
+ * in a transaction.
  */
 static void continue_sweep(struct orch *o)
 {
@@ -244,7 +244,7 @@ static void continue_sweep(struct orch *o)
 	}
 }
 
-bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t max_rows)
+bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t max_rows)
 {
 	int64_t now_ms = store_tx_now(tx);
 
@@ -272,7 +272,7 @@ bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t m
 		if (omap_next(&it) == NULL)
 			break;
 		omap_remove(&o->dirty_services, it.key);
-		reconcile_service(o, tx, r, it.key.first);
+		reconcile_service(o, tx, rng, it.key.first);
 	}
 	return o->sweeping || omap_count(&o->dirty_services) > 0;
 }

@@ -4,10 +4,10 @@
  * They do no I/O and are level-triggered: their actions depend only on the service, its tasks and
  * their nodes. Events merely select the services to check. replicated.c and global.c decide which
  * slots (replicas) a service has, and slot.c reconciles each slot. restart.c decides whether and
- * when a dead task is replaced. update.c rolls out new revisions and moves tasks off nodes.
- * dependencies.c makes a service wait for its dependencies. jobs.c starts the runs of a job, and
- * run.c creates their tasks. balance.c evens out the nodes' loads. reaper.c removes old tasks and
- * revisions, and stacks.c removes the unused objects of stacks.
+ * when a dead task is replaced. update.c rolls out new revisions (versions of the task spec) and
+ * moves tasks off nodes. dependencies.c makes a service wait for its dependencies. jobs.c starts
+ * the runs of a job, and run.c creates their tasks. balance.c evens out the nodes' loads. reaper.c
+ * removes old tasks and revisions, and stacks.c removes the unused objects of stacks.
  */
 #pragma once
 
@@ -22,7 +22,7 @@ struct orch_placement {
 	/** Whether a task of this spec may stay on the node. */
 	bool (*may_stay)(const Pb__TaskSpec *spec, const Pb__Node *n);
 	/** Whether a global service with this spec should have a task on the node. */
-	bool (*is_eligible)(const Pb__TaskSpec *spec, const Pb__Node *n);
+	bool (*is_node_eligible)(const Pb__TaskSpec *spec, const Pb__Node *n);
 	/** Whether a task of the revision could move to the node. */
 	bool (*can_move_to)(void *arg, uint64_t service_id, uint64_t revision_id, uint64_t node_id,
 			    int64_t now_ms);
@@ -32,11 +32,11 @@ struct orch_placement {
 };
 
 /**
- * Selects the running tasks that should move so that a replicated service is spread evenly, and
- * writes up to `max` IDs to `ret`. Tasks that have run for less than `min_run_ms` are not moved;
- * *ret_due_ms is lowered to the time when the first of them becomes old enough. Returns the number
- * of IDs. Selects nothing if the service is bin-packed, is spread by placement preferences, or has
- * local data.
+ * Plans how to spread a replicated service evenly over the nodes. Selects up to `max` running tasks
+ * to move, and writes their IDs to `ret`. Tasks that have run for less than `min_run_ms` are not
+ * moved; *ret_due_ms is lowered to the time when the first of them becomes old enough. Returns the
+ * number of tasks selected. Selects nothing if the service is bin-packed, has placement
+ * preferences, or stores data on its nodes.
  */
 size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 		       const Pb__Service *svc, int64_t now_ms, int64_t min_run_ms, uint64_t *ret,
@@ -58,10 +58,10 @@ void orch_on_change(struct orch *o, const struct store_change *c);
 void orch_reset(struct orch *o);
 
 /**
- * Reconciles the services that have changed or are due at the transaction's time. Uses `r` to
+ * Reconciles the services that have changed or are due at the transaction's time. Uses `rng` to
  * generate IDs. Stops after changing about `max_rows` rows (stored objects), or after checking a
  * limited number of services. Returns true if there is more to do now.
  */
-bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t max_rows);
+bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t max_rows);
 /** The wall-clock time of the next scheduled action, in ms, or INT64_MAX if there is none. */
 int64_t orch_next_due_ms(const struct orch *o);

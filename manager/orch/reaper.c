@@ -1,6 +1,6 @@
 /*
- * Removes unused revisions, tasks that exceed the history limit, and tasks that are marked for
- * removal and have ended.
+ * Removes a service's unused revisions (versions of its task spec) and its old tasks. A task is
+ * removed when it exceeds the history limit, or when it is marked for removal and has ended.
  */
 #include "manager/orch/internal.h"
 
@@ -9,7 +9,7 @@
 #include "proto/task_state.h"
 
 /* The number of dead tasks to keep in each slot (replica); negative if there is no limit. */
-static int64_t history_limit(const struct service_view *v)
+static int64_t count_dead_tasks_to_keep(const struct service_view *v)
 {
 	const Pb__Cluster *c = store_cluster(v->orch->store);
 	const Pb__RestartPolicy *p = v->revision != NULL && v->revision->task != NULL
@@ -22,8 +22,8 @@ static int64_t history_limit(const struct service_view *v)
 	    n_to_keep < (int64_t)p->max_attempts + 1)
 		n_to_keep = (int64_t)p->max_attempts + 1;
 	/*
-	 * As in Docker, the limit includes the live task. During an update, at least one dead task
-	 * is kept, because update.c counts the failures.
+	 * As in Docker, the cluster's limit includes the live task, so subtract one. During an
+	 * update, at least one dead task is kept, because update.c counts the failures.
 	 */
 	n_to_keep = n_to_keep > 0 ? n_to_keep - 1 : n_to_keep;
 	return n_to_keep == 0 && service_is_updating(v->service) ? 1 : n_to_keep;
@@ -49,8 +49,8 @@ static void remove_task(struct service_view *v, size_t i)
 }
 
 /*
- * In a job, a completed task does not count as history: if it were trimmed, its slot would run
- * again. run.c removes such a task together with the rest of its slot.
+ * In a job, a completed task does not count as history: if it were trimmed, the slot's work would
+ * be done again. run.c removes such a task together with the rest of its slot.
  */
 static bool counts_as_history(const Pb__Task *t)
 {
@@ -103,7 +103,7 @@ static bool is_revision_used(const struct service_view *v, uint64_t revision_id)
 
 void reaper_reconcile(struct service_view *v)
 {
-	int64_t n_to_keep = history_limit(v);
+	int64_t n_to_keep = count_dead_tasks_to_keep(v);
 	struct store_iter it = {0};
 
 	/*

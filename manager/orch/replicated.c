@@ -9,7 +9,7 @@
 
 #include <stdlib.h>
 
-/* Whether every task in the slot is being stopped for good. */
+/* Whether every task in the slot is marked for removal. */
 static bool is_being_removed(const struct slot *s)
 {
 	for (size_t i = 0; i < s->n_tasks; i++)
@@ -21,7 +21,7 @@ static bool is_being_removed(const struct slot *s)
 struct candidate { /* a slot that may be removed when the service is scaled down */
 	const struct slot *slot;
 	const Pb__Task *live_task; /* may be NULL */
-	/* that task's rank among the service's tasks on its node; see rank_by_node */
+	/* the rank of live_task among the service's tasks on the same node; see rank_by_node */
 	uint64_t rank_on_node;
 };
 
@@ -111,15 +111,15 @@ static void add_slots(struct service_view *v, uint64_t n_missing)
 
 void replicated_reconcile(struct service_view *v)
 {
-	uint64_t actual = 0, desired = v->service->spec->replicas;
+	uint64_t n_actual = 0, n_desired = v->service->spec->replicas;
 
 	for (size_t i = 0; i < v->n_slots; i++)
-		actual += !is_being_removed(&v->slots[i]);
-	if (actual > desired)
-		remove_slots(v, (size_t)(actual - desired));
+		n_actual += !is_being_removed(&v->slots[i]);
+	if (n_actual > n_desired)
+		remove_slots(v, (size_t)(n_actual - n_desired));
 	for (size_t i = 0; i < v->n_slots && !view_is_tx_full(v); i++)
 		if (!is_being_removed(&v->slots[i]))
 			slot_reconcile(v, &v->slots[i]);
-	if (actual < desired)
-		add_slots(v, desired - actual);
+	if (n_actual < n_desired)
+		add_slots(v, n_desired - n_actual);
 }

@@ -12,7 +12,7 @@
 
 enum { FIRST_DELAY_MS = 1000, MAX_DELAY_MS = 5 * 60 * 1000, STABLE_LIFETIME_MS = 60 * 1000 };
 
-/* A task is `lost` if it did not end by itself, for example because its node went down. */
+/* `lost` means that the task did not end by itself, for example because its node went down. */
 static bool condition_allows_restart(const Pb__RestartPolicy *p, const Pb__Task *t, bool lost)
 {
 	Pb__RestartCondition c = p != NULL ? p->condition : PB__RESTART_CONDITION__RESTART_ANY;
@@ -58,8 +58,9 @@ static int64_t lifetime_ms(const Pb__Task *t)
 }
 
 /*
- * The number of consecutive tasks in this slot that died within STABLE_LIFETIME_MS, not counting
- * the first.
+ * Counts the consecutive tasks, from the newest backwards, that died within STABLE_LIFETIME_MS.
+ * Returns one less than that count (but at least 0), so that the first failure gets the shortest
+ * delay.
  */
 static uint32_t failure_streak(const struct slot *s, const Pb__Task *dead)
 {
@@ -77,8 +78,8 @@ static uint32_t failure_streak(const struct slot *s, const Pb__Task *dead)
 		n++;
 	}
 	/*
-	 * Older tasks may have been removed from the history, so `attempt` may show more failures
-	 * than were counted here.
+	 * Older tasks may have been removed from the history, so the dead task's attempt number may
+	 * be higher than the number of failures counted above.
 	 */
 	if ((n > 1 || (n == 1 && is_only_dead_task)) && dead->attempt > n)
 		n = dead->attempt + 1;
@@ -101,7 +102,10 @@ bool restart_is_needed(const struct service_view *v, const struct slot *s, const
 	if (!lost && p != NULL && p->max_attempts > 0 &&
 	    attempts_so_far(v, s, p, dead) >= p->max_attempts)
 		return false;
-	/* A task that ran long enough resets the count, unless the policy limits the attempts. */
+	/*
+	 * If the task ran long enough, the attempt number starts again at 1, unless the policy
+	 * limits the number of attempts.
+	 */
 	*ret_attempt = lost                                                     ? dead->attempt
 		       : ran_long_enough && (p == NULL || p->max_attempts == 0) ? 1
 										: dead->attempt + 1;

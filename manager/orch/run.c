@@ -1,9 +1,9 @@
 /*
- * Creates and stops the tasks of one run of a job. A run has a slot for each completion that it
- * needs. A slot is done when one of its tasks has completed. A failed task is replaced as long as
- * the restart policy allows; after that, the slot is abandoned. At most max_concurrent slots are
- * active at a time. Only the newest few completed tasks are kept; the others are only counted, in
- * the run's `deleted_tasks` field.
+ * Creates and stops the tasks of one run of a job. A run has one slot for each task that must
+ * complete. A slot holds that task and its retries, and counts as completed when one of them
+ * completes. A failed task is replaced as long as the restart policy allows; after that, the slot
+ * is abandoned. At most max_concurrent slots have a live task at any time. Only the newest few
+ * completed tasks are kept; the others are only counted, in the run's `deleted_tasks` field.
  */
 #include "manager/orch/internal.h"
 
@@ -15,8 +15,8 @@
 enum { MAX_COMPLETED_KEPT = 10 };
 
 struct tally { /* numbers of slots in a run */
-	uint64_t done, live, abandoned;
-	uint64_t examined; /* slots in any state */
+	uint64_t completed, live, abandoned;
+	uint64_t examined; /* existing slots that were checked, whatever their state */
 };
 
 /* The tasks of one run, grouped by slot. The slots point into `tasks`. */
@@ -26,29 +26,29 @@ struct run_view {
 	size_t n_tasks, n_slots;
 };
 
-static void run_view_init(const struct service_view *v, uint64_t run_number, struct run_view *r)
+static void run_view_init(const struct service_view *v, uint64_t run_number, struct run_view *rv)
 {
-	*r = (struct run_view){.tasks = sw_new_n(const Pb__Task *, v->n_tasks + 1),
-			       .slots = sw_new_n(struct slot, v->n_tasks + 1)};
+	*rv = (struct run_view){.tasks = sw_new_n(const Pb__Task *, v->n_tasks + 1),
+				.slots = sw_new_n(struct slot, v->n_tasks + 1)};
 	for (size_t i = 0; i < v->n_tasks; i++) {
 		const Pb__Task *t = v->tasks[i];
 		uint64_t key = service_is_global(v->service) ? t->node_id : t->slot;
 
 		if (t->job_run != run_number || t->desired == PB__TASK_STATE__TASK_REMOVE)
 			continue;
-		r->tasks[r->n_tasks] = t;
-		if (r->n_slots == 0 || r->slots[r->n_slots - 1].key != key)
-			r->slots[r->n_slots++] =
-				(struct slot){.key = key, .tasks = &r->tasks[r->n_tasks]};
-		r->slots[r->n_slots - 1].n_tasks++;
-		r->n_tasks++;
+		rv->tasks[rv->n_tasks] = t;
+		if (rv->n_slots == 0 || rv->slots[rv->n_slots - 1].key != key)
+			rv->slots[rv->n_slots++] =
+				(struct slot){.key = key, .tasks = &rv->tasks[rv->n_tasks]};
+		rv->slots[rv->n_slots - 1].n_tasks++;
+		rv->n_tasks++;
 	}
 }
 
-static void run_view_fini(struct run_view *r)
+static void run_view_fini(struct run_view *rv)
 {
-	free(r->tasks);
-	free(r->slots);
+	free(rv->tasks);
+	free(rv->slots);
 }
 
 static const Pb__Task *find_completed(const struct slot *s)
@@ -68,8 +68,8 @@ static const Pb__Task *find_live(const struct service_view *v, const struct slot
 }
 
 /*
- * A task whose node was cut off may have completed after all, in which case its successor is no
- * longer needed.
+ * Stops all tasks in the slot except `completed`. A task may be replaced because its node is
+ * unreachable, and later turn out to have completed. Its successor is then no longer needed.
  */
 static void stop_other_tasks(struct service_view *v, const struct slot *s,
 			     const Pb__Task *completed)
@@ -91,7 +91,7 @@ static void reconcile_run_slot(struct service_view *v, struct tally *tally, cons
 
 	tally->examined++;
 	if (completed != NULL) {
-		tally->done++;
+		tally->completed++;
 		if (completed->desired < PB__TASK_STATE__TASK_COMPLETE)
 			view_stop_task(v, completed, PB__TASK_STATE__TASK_COMPLETE);
 		stop_other_tasks(v, s, completed);
@@ -104,7 +104,10 @@ static void reconcile_run_slot(struct service_view *v, struct tally *tally, cons
 		slot_promote(v, live);
 	} else if (restart_is_needed(v, s, s->tasks[s->n_tasks - 1], &not_before_ms, &attempt)) {
 		tally->live++;
-		/* As in slot_reconcile, a rejected task gets no successor until the delay ends. */
+		/*
+		 * After a rejection, a successor would fail at once, so it is not created until the
+		 * restart delay is over.
+		 */
 		if (s->tasks[s->n_tasks - 1]->state == PB__TASK_STATE__TASK_REJECTED &&
 		    not_before_ms > v->now_ms)
 			view_wake_at(v, not_before_ms);
@@ -119,11 +122,11 @@ static void reconcile_run_slot(struct service_view *v, struct tally *tally, cons
 static void end_run(struct service_view *v, uint64_t run_number, const struct tally *tally,
 		    Pb__JobState state)
 {
-	Pb__JobRun *r = job_edit_run(v, run_number);
+	Pb__JobRun *run = job_edit_run(v, run_number);
 
-	r->state = state;
-	r->completed = tally->done;
-	r->ended_ms = v->now_ms;
+	run->state = state;
+	run->completed = tally->completed;
+	run->ended_ms = v->now_ms;
 }
 
 /*
@@ -136,16 +139,16 @@ static bool may_create_task(struct service_view *v, const struct tally *tally)
 }
 
 /* New slots get higher numbers than all earlier ones. */
-static void add_slots(struct service_view *v, const struct run_view *r, const Pb__JobRun *run,
+static void add_slots(struct service_view *v, const struct run_view *rv, const Pb__JobRun *run,
 		      struct tally *tally)
 {
 	uint64_t max_concurrent = v->service->spec->max_concurrent;
 	uint64_t n_started = run->deleted_tasks + tally->examined;
 	uint64_t number = n_started;
 
-	/* Scaling down may have left gaps. */
-	if (r->n_slots > 0 && r->slots[r->n_slots - 1].key > number)
-		number = r->slots[r->n_slots - 1].key;
+	/* Scaling down may have left gaps in the slot numbers. */
+	if (rv->n_slots > 0 && rv->slots[rv->n_slots - 1].key > number)
+		number = rv->slots[rv->n_slots - 1].key;
 	if (max_concurrent == 0 || max_concurrent > run->total)
 		max_concurrent = run->total;
 	while (n_started < run->total && tally->live < max_concurrent &&
@@ -158,14 +161,14 @@ static void add_slots(struct service_view *v, const struct run_view *r, const Pb
 }
 
 /* If the run's total was lowered, removes the surplus slots that have not started yet. */
-static void remove_surplus_slots(struct service_view *v, const struct run_view *r,
+static void remove_surplus_slots(struct service_view *v, const struct run_view *rv,
 				 const Pb__JobRun *run, const struct tally *tally)
 {
-	uint64_t remaining = run->total > tally->done ? run->total - tally->done : 0;
+	uint64_t remaining = run->total > tally->completed ? run->total - tally->completed : 0;
 	uint64_t excess = tally->live > remaining ? tally->live - remaining : 0;
 
-	for (size_t i = r->n_slots; i-- > 0 && excess > 0;) {
-		const Pb__Task *live = find_live(v, &r->slots[i]);
+	for (size_t i = rv->n_slots; i-- > 0 && excess > 0;) {
+		const Pb__Task *live = find_live(v, &rv->slots[i]);
 
 		if (live == NULL || live->state >= PB__TASK_STATE__TASK_STARTING)
 			continue;
@@ -174,8 +177,11 @@ static void remove_surplus_slots(struct service_view *v, const struct run_view *
 	}
 }
 
-/* Nodes that join during the run get a task too; those that leave are not waited for. */
-static void add_node_slots(struct service_view *v, const struct run_view *r, struct tally *tally)
+/*
+ * Creates a task of a global job on each eligible node that has none, including nodes that join
+ * during the run. The run does not wait for nodes that leave.
+ */
+static void add_node_slots(struct service_view *v, const struct run_view *rv, struct tally *tally)
 {
 	struct store_iter it = {0};
 
@@ -183,10 +189,10 @@ static void add_node_slots(struct service_view *v, const struct run_view *r, str
 	     (object = store_next(v->orch->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		bool has_slot = false;
 
-		for (size_t i = 0; i < r->n_slots; i++)
-			has_slot |= r->slots[i].key == object->id;
-		if (has_slot ||
-		    !v->orch->placement.is_eligible(v->revision->task, (const Pb__Node *)object))
+		for (size_t i = 0; i < rv->n_slots; i++)
+			has_slot |= rv->slots[i].key == object->id;
+		if (has_slot || !v->orch->placement.is_node_eligible(v->revision->task,
+								     (const Pb__Node *)object))
 			continue;
 		if (!may_create_task(v, tally))
 			return;
@@ -209,21 +215,21 @@ static int compare_by_end_time(const void *pa, const void *pb)
  * Keeps the MAX_COMPLETED_KEPT slots that completed last, and removes the other completed slots
  * with all their tasks, including failed ones.
  */
-static void trim_completed(struct service_view *v, const struct run_view *r, uint64_t run_number)
+static void trim_completed(struct service_view *v, const struct run_view *rv, uint64_t run_number)
 {
-	sw_autofree const Pb__Task **completed = sw_new_n(const Pb__Task *, r->n_slots + 1);
+	sw_autofree const Pb__Task **completed = sw_new_n(const Pb__Task *, rv->n_slots + 1);
 	size_t n = 0;
 
-	for (size_t i = 0; i < r->n_slots; i++)
-		if (find_completed(&r->slots[i]) != NULL)
-			completed[n++] = find_completed(&r->slots[i]);
+	for (size_t i = 0; i < rv->n_slots; i++)
+		if (find_completed(&rv->slots[i]) != NULL)
+			completed[n++] = find_completed(&rv->slots[i]);
 	if (n <= MAX_COMPLETED_KEPT)
 		return;
 	qsort(completed, n, sizeof *completed, compare_by_end_time);
 	for (size_t i = 0; i < n - MAX_COMPLETED_KEPT; i++)
-		for (size_t k = 0; k < r->n_tasks; k++)
-			if (r->tasks[k]->slot == completed[i]->slot)
-				view_stop_task(v, r->tasks[k], PB__TASK_STATE__TASK_REMOVE);
+		for (size_t k = 0; k < rv->n_tasks; k++)
+			if (rv->tasks[k]->slot == completed[i]->slot)
+				view_stop_task(v, rv->tasks[k], PB__TASK_STATE__TASK_REMOVE);
 	job_edit_run(v, run_number)->deleted_tasks += n - MAX_COMPLETED_KEPT;
 }
 
@@ -235,12 +241,12 @@ static bool is_node_lost(const struct service_view *v, uint64_t node_id)
 }
 
 static void reconcile_global(struct service_view *v, const Pb__JobRun *run,
-			     const struct run_view *r)
+			     const struct run_view *rv)
 {
 	struct tally tally = {0};
 
-	for (size_t i = 0; i < r->n_slots; i++) {
-		const struct slot *s = &r->slots[i];
+	for (size_t i = 0; i < rv->n_slots; i++) {
+		const struct slot *s = &rv->slots[i];
 		bool completed = find_completed(s) != NULL;
 
 		if (!completed && is_node_lost(v, s->key))
@@ -251,7 +257,7 @@ static void reconcile_global(struct service_view *v, const Pb__JobRun *run,
 		else
 			reconcile_run_slot(v, &tally, s);
 	}
-	add_node_slots(v, r, &tally);
+	add_node_slots(v, rv, &tally);
 	if (tally.live == 0 && tally.examined > 0)
 		end_run(v, run->number, &tally,
 			tally.abandoned > 0 ? PB__JOB_STATE__JOB_FAILED
@@ -259,16 +265,16 @@ static void reconcile_global(struct service_view *v, const Pb__JobRun *run,
 }
 
 static void reconcile_replicated(struct service_view *v, const Pb__JobRun *run,
-				 const struct run_view *r)
+				 const struct run_view *rv)
 {
-	struct tally tally = {.done = run->deleted_tasks};
+	struct tally tally = {.completed = run->deleted_tasks};
 
-	for (size_t i = 0; i < r->n_slots; i++)
-		reconcile_run_slot(v, &tally, &r->slots[i]);
-	remove_surplus_slots(v, r, run, &tally);
-	add_slots(v, r, run, &tally);
-	trim_completed(v, r, run->number);
-	if (tally.done >= run->total && tally.live == 0)
+	for (size_t i = 0; i < rv->n_slots; i++)
+		reconcile_run_slot(v, &tally, &rv->slots[i]);
+	remove_surplus_slots(v, rv, run, &tally);
+	add_slots(v, rv, run, &tally);
+	trim_completed(v, rv, run->number);
+	if (tally.completed >= run->total && tally.live == 0)
 		end_run(v, run->number, &tally, PB__JOB_STATE__JOB_SUCCEEDED);
 	else if (tally.live == 0)
 		end_run(v, run->number, &tally, PB__JOB_STATE__JOB_FAILED);
@@ -276,16 +282,16 @@ static void reconcile_replicated(struct service_view *v, const Pb__JobRun *run,
 
 void run_reconcile(struct service_view *v, const Pb__JobRun *run)
 {
-	struct run_view r;
+	struct run_view rv;
 
-	run_view_init(v, run->number, &r);
-	v->run = run->number;
+	run_view_init(v, run->number, &rv);
+	v->run_number = run->number;
 	if (service_is_global(v->service))
-		reconcile_global(v, run, &r);
+		reconcile_global(v, run, &rv);
 	else
-		reconcile_replicated(v, run, &r);
-	v->run = 0;
-	run_view_fini(&r);
+		reconcile_replicated(v, run, &rv);
+	v->run_number = 0;
+	run_view_fini(&rv);
 }
 
 /*

@@ -1,7 +1,7 @@
 /*
  * Builds a struct service_view: one service with its tasks, grouped by slot (replica). Also
- * classifies, creates and stops those tasks. A family is a group of revisions that differ only in
- * placement.
+ * classifies, creates and stops those tasks. Each task has a revision, which is a version of the
+ * service's task spec. Revisions that differ only in placement form a family.
  */
 #include "manager/orch/internal.h"
 
@@ -68,12 +68,12 @@ static void load_tasks(struct service_view *v)
 	}
 }
 
-void view_init(struct service_view *v, struct orch *o, struct store_tx *tx, struct sw_rand *r,
+void view_init(struct service_view *v, struct orch *o, struct store_tx *tx, struct sw_rand *rng,
 	       const Pb__Service *s)
 {
 	*v = (struct service_view){.orch = o,
 				   .tx = tx,
-				   .rand = r,
+				   .rand = rng,
 				   .service = s,
 				   .now_ms = store_tx_now(tx),
 				   .due_ms = INT64_MAX};
@@ -122,7 +122,7 @@ uint64_t revision_family_id(const Pb__Revision *r)
 	return r->family_id != 0 ? r->family_id : r->id;
 }
 
-int64_t node_drain_deadline(const Pb__Node *n)
+int64_t node_drain_deadline_ms(const Pb__Node *n)
 {
 	int64_t since_ms =
 		n->availability_changed_ms != 0 ? n->availability_changed_ms : n->updated_ms;
@@ -133,7 +133,7 @@ int64_t node_drain_deadline(const Pb__Node *n)
 							  : DEFAULT_DRAIN_TIMEOUT_MS);
 }
 
-static const Pb__Node *node_of(const struct service_view *v, const Pb__Task *t)
+static const Pb__Node *node_of_task(const struct service_view *v, const Pb__Task *t)
 {
 	return t->node_id != 0 ? store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id) : NULL;
 }
@@ -141,19 +141,20 @@ static const Pb__Node *node_of(const struct service_view *v, const Pb__Task *t)
 static bool is_node_lost(const struct service_view *v, const Pb__Node *n)
 {
 	return n == NULL || n->state == PB__NODE_STATE__NODE_DOWN ||
-	       node_drain_deadline(n) <= v->now_ms;
+	       node_drain_deadline_ms(n) <= v->now_ms;
 }
 
 bool view_is_node_lost(const struct service_view *v, const Pb__Task *t)
 {
-	return t->node_id != 0 && is_node_lost(v, node_of(v, t));
+	return t->node_id != 0 && is_node_lost(v, node_of_task(v, t));
 }
 
 /*
  * Tasks are not replaced when only the placement changes, so all tasks of the current family are
  * checked against the current revision's constraints.
  */
-static bool is_excluded_from(const struct service_view *v, const Pb__Task *t, const Pb__Node *n)
+static bool is_task_excluded_from_node(const struct service_view *v, const Pb__Task *t,
+				       const Pb__Node *n)
 {
 	const Pb__Revision *r =
 		view_task_in_current_family(v, t)
@@ -165,9 +166,9 @@ static bool is_excluded_from(const struct service_view *v, const Pb__Task *t, co
 
 bool view_is_node_excluded(const struct service_view *v, const Pb__Task *t)
 {
-	const Pb__Node *n = node_of(v, t);
+	const Pb__Node *n = node_of_task(v, t);
 
-	return n != NULL && is_excluded_from(v, t, n);
+	return n != NULL && is_task_excluded_from_node(v, t, n);
 }
 
 bool view_task_must_move(const struct service_view *v, const Pb__Task *t)
@@ -185,11 +186,11 @@ bool view_task_is_live(const struct service_view *v, const Pb__Task *t)
 
 	if (!task_counts_as_replica(t) || t->node_id == 0)
 		return task_counts_as_replica(t);
-	n = node_of(v, t);
+	n = node_of_task(v, t);
 	if (is_node_lost(v, n))
 		return false;
 	return t->state == PB__TASK_STATE__TASK_RUNNING ||
-	       !(t->moving || is_excluded_from(v, t, n));
+	       !(t->moving || is_task_excluded_from_node(v, t, n));
 }
 
 bool view_task_in_current_family(const struct service_view *v, const Pb__Task *t)
@@ -216,7 +217,7 @@ Pb__Task *view_create_task(struct service_view *v, uint64_t key, int64_t not_bef
 	t->id = sw_id_new(v->rand);
 	t->service_id = v->service->id;
 	t->revision_id = v->service->revision_id;
-	t->job_run = v->run;
+	t->job_run = v->run_number;
 	if (service_is_global(v->service))
 		t->node_id = key;
 	else

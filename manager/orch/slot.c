@@ -1,12 +1,13 @@
 /*
- * Reconciles one slot, which is one replica of a service. It may contain these tasks, oldest first:
+ * Reconciles one slot, which is one replica of a service. A slot may contain these tasks, oldest
+ * first:
  *
  *	dead …  [stopping]  [old revision]  [current revision]
  *
- * A slot should have one live task of the current revision, on a node where it may stay; update.c
- * decides when to replace a task that has an old revision or must move. Such a task is called
- * outdated. Revisions that differ only in placement form a family, and are treated as one revision
- * here.
+ * A slot should have one live task that is current: the task has the service's current revision
+ * (version of the task spec), and may stay on its node. A task that has an old revision or must
+ * move is outdated, and update.c decides when to replace it. Revisions that differ only in
+ * placement form a family, and are treated as one revision here.
  */
 #include "manager/orch/internal.h"
 
@@ -110,22 +111,24 @@ void slot_promote(struct service_view *v, const Pb__Task *t)
 		view_edit_task(v, t)->desired = PB__TASK_STATE__TASK_RUNNING;
 }
 
-bool slot_starts_first(const struct service_view *v, const struct slot *s)
+bool slot_uses_start_first(const struct service_view *v, const struct slot *s)
 {
-	const Pb__Task *old = slot_live_task(v, s, WANT_OUTDATED);
+	const Pb__Task *outdated = slot_live_task(v, s, WANT_OUTDATED);
 
-	return update_starts_first(v) ||
-	       (old != NULL && old->moving && view_task_in_current_family(v, old) &&
-		!view_is_node_excluded(v, old));
+	return update_uses_start_first(v) ||
+	       (outdated != NULL && outdated->moving && view_task_in_current_family(v, outdated) &&
+		!view_is_node_excluded(v, outdated));
 }
 
-/* If the update order is stop-first, the new task waits for the old one to end. */
+/* If the update order is stop-first, the new task waits for the outdated one to end. */
 static void promote_in_order(struct service_view *v, const struct slot *s, const Pb__Task *t)
 {
-	/* The timer also wakes update.c, which waits for not_before_ms to stop the old task. */
+	/*
+	 * update.c also needs this timer: it does not stop the outdated task until not_before_ms.
+	 */
 	if (t->not_before_ms > v->now_ms)
 		view_wake_at(v, t->not_before_ms);
-	if (t->desired == PB__TASK_STATE__TASK_READY && !slot_starts_first(v, s) &&
+	if (t->desired == PB__TASK_STATE__TASK_READY && !slot_uses_start_first(v, s) &&
 	    (slot_live_task(v, s, WANT_OUTDATED) != NULL || has_stopping_task(v, s)))
 		return;
 	slot_promote(v, t);
@@ -163,21 +166,22 @@ bool slot_has_stopped_for_good(const struct service_view *v, const struct slot *
 bool slot_is_restarting(const struct service_view *v, const struct slot *s)
 {
 	const Pb__Task *last_dead = last_dead_task(v, s),
-		       *old = slot_live_task(v, s, WANT_OUTDATED);
+		       *outdated = slot_live_task(v, s, WANT_OUTDATED);
 
-	return last_dead != NULL && (old == NULL || last_dead->created_ms > old->created_ms);
+	return last_dead != NULL &&
+	       (outdated == NULL || last_dead->created_ms > outdated->created_ms);
 }
 
 void slot_reconcile(struct service_view *v, const struct slot *s)
 {
-	const Pb__Task *current, *old, *last_dead;
+	const Pb__Task *current, *outdated, *last_dead;
 	int64_t not_before_ms = 0;
 	uint32_t attempt = 0;
 
 	slot_retire_dead_tasks(v, s);
 	current = slot_live_task(v, s, WANT_CURRENT);
 	stop_duplicates(v, s, WANT_OUTDATED);
-	old = slot_live_task(v, s, WANT_OUTDATED);
+	outdated = slot_live_task(v, s, WANT_OUTDATED);
 	if (current != NULL) {
 		promote_in_order(v, s, current);
 		stop_duplicates(v, s, WANT_CURRENT);
@@ -186,8 +190,8 @@ void slot_reconcile(struct service_view *v, const struct slot *s)
 	last_dead = last_dead_task(v, s);
 	if (last_dead != NULL && !restart_is_needed(v, s, last_dead, &not_before_ms, &attempt))
 		return;
-	if (old != NULL && !slot_is_restarting(v, s))
-		return; /* update.c decides when this task is stopped */
+	if (outdated != NULL && !slot_is_restarting(v, s))
+		return; /* update.c decides when the outdated task is stopped */
 	/*
 	 * A task that could not be prepared would fail again at once, so its successor is not
 	 * created until the restart delay is over. Other successors are created now and prepared
@@ -199,5 +203,6 @@ void slot_reconcile(struct service_view *v, const struct slot *s)
 		return;
 	}
 	view_create_task(v, s->key, not_before_ms, attempt,
-			 (old != NULL || has_stopping_task(v, s)) && !slot_starts_first(v, s));
+			 (outdated != NULL || has_stopping_task(v, s)) &&
+				 !slot_uses_start_first(v, s));
 }

@@ -2,8 +2,9 @@
  * Removes a stack's objects once nothing uses them. When a stack is removed, its services go first,
  * then its networks, secrets and configs, and finally the stack itself. Volumes stay until they are
  * removed explicitly. A network stays as long as a service of another stack uses it. Old versions
- * of secrets and configs, and objects that the stack file no longer declares, are kept as long as a
- * service's revision or a stored generation (deployed version) of their stack refers to them.
+ * of secrets and configs, and objects that the stack file no longer declares, are kept as long as
+ * something refers to them: either a revision (a version of a service's task spec) or a stored
+ * generation (a deployed version of the stack).
  */
 #include "manager/orch/internal.h"
 
@@ -66,7 +67,7 @@ static bool is_used_by_revision(const struct service_view *v, uint64_t object_id
  * the retired ones (old versions, or no longer declared). Returns false if an object had to stay
  * because it is in use.
  */
-static bool remove_unused_objects(struct service_view *v, uint64_t stack_id, bool removing)
+static bool remove_unused_objects(struct service_view *v, uint64_t stack_id, bool removing_stack)
 {
 	static const Pb__Kind kinds[] = {PB__KIND__KIND_NETWORK, PB__KIND__KIND_SECRET,
 					 PB__KIND__KIND_CONFIG};
@@ -78,10 +79,10 @@ static bool remove_unused_objects(struct service_view *v, uint64_t stack_id, boo
 		for (const struct store_object *object;
 		     (object = store_next(v->orch->store, kinds[k], &it)) != NULL;) {
 			if (store_stack_id_of(kinds[k], object) != stack_id ||
-			    (!removing && !store_is_retired(kinds[k], object)))
+			    (!removing_stack && !store_is_retired(kinds[k], object)))
 				continue;
 			if (is_used_by_revision(v, object->id) ||
-			    (!removing && is_used_by_generation(v, stack_id, object->id)))
+			    (!removing_stack && is_used_by_generation(v, stack_id, object->id)))
 				any_left = true;
 			else
 				store_tx_remove(v->tx, kinds[k], object->id);
@@ -109,14 +110,14 @@ void stack_reconcile(struct service_view *v, uint64_t stack_id)
 	if (s == NULL && stack_id != 0)
 		return;
 	if (s == NULL || !s->removing) {
-		remove_unused_objects(v, stack_id, /* removing */ false);
+		remove_unused_objects(v, stack_id, /* removing_stack */ false);
 		return;
 	}
 	for (const Pb__Service *svc;
 	     (svc = store_next_stack_service(v->orch->store, stack_id, &it)) != NULL;)
 		if (store_tx_get(v->tx, PB__KIND__KIND_SERVICE, svc->id) != NULL)
 			return;
-	if (remove_unused_objects(v, stack_id, /* removing */ true)) {
+	if (remove_unused_objects(v, stack_id, /* removing_stack */ true)) {
 		remove_generations(v, stack_id);
 		store_tx_remove(v->tx, PB__KIND__KIND_STACK, stack_id);
 	}

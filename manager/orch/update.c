@@ -1,15 +1,17 @@
 /*
- * Rolls out a new revision, and moves tasks off nodes where they may not stay. In both cases old
- * tasks are replaced with current ones, as many at a time as the update settings allow. Progress is
- * derived from the tasks alone. Each slot (replica) is in one of these states:
+ * Rolls out a new revision (version of a service's task spec), and moves tasks off nodes where they
+ * may not stay. In both cases old tasks are replaced with current ones, as many at a time as the
+ * update settings allow. Progress is derived from the tasks alone. Each slot (replica) is in one of
+ * these states:
  *
- *	old     its live task has an old revision or must move, and has no replacement yet
+ *	old     its live task is outdated, and has no replacement yet
  *	busy    a current task is not running yet, or has run for less than the update delay
  *	new     a current task is running
  *	failed  its current task failed within the monitor period, or did not start in time
  *
- * A "current" task has the new revision and may stay on its node. Revisions that differ only in
- * placement form a family, and are treated as one revision here.
+ * A "current" task has the new revision and may stay on its node. Any other task is "outdated", or
+ * "old" for short. Revisions that differ only in placement form a family, and are treated as one
+ * revision here.
  *
  * Parallelism limits how many slots are updated at once. With start-first, the old task is
  * stopped once the new one is running. With stop-first, it is stopped once the new one is prepared
@@ -29,9 +31,9 @@
 enum { DEFAULT_MONITOR_MS = 5000, DEFAULT_PROGRESS_TIMEOUT_MS = 10 * 60 * 1000 };
 
 struct tally {
-	size_t old, busy, total, failed; /* numbers of slots, as classified above */
+	size_t old, busy, total, failed; /* numbers of slots; "new" ones count only in `total` */
 	int64_t last_start_ms;           /* start time of the newest running task */
-	const Pb__Task *failed_task;     /* NULL if the failure is that no task started in time */
+	const Pb__Task *failed_task;     /* NULL unless a task actually failed or restarted */
 };
 
 static bool is_rolling_back(const Pb__Service *s)
@@ -52,7 +54,7 @@ const Pb__UpdateConfig *update_config(const Pb__Service *s)
 	return c != NULL ? c : &one_at_a_time;
 }
 
-bool update_starts_first(const struct service_view *v)
+bool update_uses_start_first(const struct service_view *v)
 {
 	return update_config(v->service)->order == PB__UPDATE_ORDER__START_FIRST;
 }
@@ -79,8 +81,8 @@ static int64_t progress_timeout_ms(const Pb__UpdateConfig *c)
 }
 
 /*
- * Finds a current task that the update created, and that has either had its container restarted or
- * failed within the monitor period. Returns NULL if there is none.
+ * Returns a failed task among those that the update created in this slot, or NULL. A task counts if
+ * it failed within the monitor period, or if its container was restarted.
  */
 static const Pb__Task *find_failed_task(const struct service_view *v, const struct slot *s)
 {
@@ -102,7 +104,7 @@ static const Pb__Task *find_failed_task(const struct service_view *v, const stru
 }
 
 /*
- * Whether the progress deadline has passed since the update created the slot's first current task.
+ * Whether the progress timeout has elapsed since the update created the slot's first current task.
  * Called only for slots in which no current task is running.
  */
 static bool is_stuck(struct service_view *v, const struct slot *s)
@@ -134,10 +136,10 @@ static bool is_node_ineligible(const struct service_view *v, const struct slot *
 	if (!service_is_global(v->service) || v->revision == NULL)
 		return false;
 	n = store_tx_get(v->tx, PB__KIND__KIND_NODE, s->key);
-	return n == NULL || !v->orch->placement.is_eligible(v->revision->task, n);
+	return n == NULL || !v->orch->placement.is_node_eligible(v->revision->task, n);
 }
 
-static bool is_up(const Pb__Task *t)
+static bool is_task_running(const Pb__Task *t)
 {
 	return t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting;
 }
@@ -165,7 +167,7 @@ static void tally_slot(struct service_view *v, struct tally *tally, const struct
 {
 	const Pb__Task *current = slot_live_task(v, s, WANT_CURRENT),
 		       *old = slot_live_task(v, s, WANT_OUTDATED);
-	bool is_running = current != NULL && is_up(current);
+	bool is_running = current != NULL && is_task_running(current);
 	bool updating = service_is_updating(v->service);
 	const Pb__Task *failed = updating ? find_failed_task(v, s) : NULL;
 
@@ -203,26 +205,26 @@ static bool is_on_drained_node(const struct service_view *v, const Pb__Task *t)
 {
 	const Pb__Node *n = store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id);
 
-	return n != NULL && node_drain_deadline(n) != INT64_MAX;
+	return n != NULL && node_drain_deadline_ms(n) != INT64_MAX;
 }
 
 /*
- * With start-first, the old task stops when the new one runs; with stop-first, when the new one is
- * ready to run. If the new task can't be placed, the old one keeps running on a node that is being
- * drained. On any other node, it stops if the order is stop-first (it may be in the way) or the
- * constraints exclude the node.
+ * With start-first, the old task stops once the new one is running. With stop-first, it stops once
+ * the new one is prepared. If the new task can't be placed, the old one stops only if the order is
+ * stop-first (it may be in the way) or if the constraints exclude its node. However, an old task on
+ * a draining node keeps running in both of those cases.
  */
 static bool should_stop_old(const struct service_view *v, const struct slot *s, const Pb__Task *old,
 			    const Pb__Task *current)
 {
-	bool starts_first = slot_starts_first(v, s);
+	bool start_first = slot_uses_start_first(v, s);
 
-	if (is_up(current) || current->home_node_id == old->node_id)
-		return true; /* the new task is up, or needs the data on the old one's node */
+	if (is_task_running(current) || current->home_node_id == old->node_id)
+		return true; /* the new task is running, or needs the old task's local data */
 	if (is_unschedulable(current))
 		return !is_on_drained_node(v, old) &&
-		       (!starts_first || view_is_node_excluded(v, old));
-	return !starts_first && current->not_before_ms <= v->now_ms &&
+		       (!start_first || view_is_node_excluded(v, old));
+	return !start_first && current->not_before_ms <= v->now_ms &&
 	       current->state >= PB__TASK_STATE__TASK_READY;
 }
 
@@ -238,7 +240,7 @@ static void stop_replaced_tasks(struct service_view *v)
 	}
 }
 
-/* While no update is in progress, only slots with a task that must move are replaced. */
+/* While no update is in progress, only tasks that must move are replaced. */
 static void start_replacements(struct service_view *v, size_t max_slots)
 {
 	bool updating = service_is_updating(v->service);
@@ -251,7 +253,7 @@ static void start_replacements(struct service_view *v, size_t max_slots)
 		    is_node_ineligible(v, s) || slot_is_restarting(v, s) ||
 		    (!updating && !view_task_must_move(v, old)))
 			continue;
-		bool wait_for_old = !slot_starts_first(v, s) && old->node_id != 0;
+		bool wait_for_old = !slot_uses_start_first(v, s) && old->node_id != 0;
 		/* An old task that never ran is stopped at once. */
 		if (old->state < PB__TASK_STATE__TASK_RUNNING)
 			view_stop_task(v, old, PB__TASK_STATE__TASK_SHUTDOWN);
@@ -276,7 +278,7 @@ static void wake_for_drains(struct service_view *v)
 			continue;
 		n = store_tx_get(v->tx, PB__KIND__KIND_NODE, v->tasks[i]->node_id);
 		if (n != NULL)
-			view_wake_at(v, node_drain_deadline(n));
+			view_wake_at(v, node_drain_deadline_ms(n));
 	}
 }
 
@@ -287,8 +289,8 @@ static Pb__UpdateStatus *edit_update_status(struct service_view *v)
 }
 
 /*
- * Marks the stack's newest generation (deployed version) as failed, so that no rollback returns to
- * it by accident.
+ * Marks the stack's newest generation (deployed version) as failed, so that a later rollback does
+ * not restore that generation by accident.
  */
 static void mark_generation_failed(struct service_view *v)
 {
@@ -353,8 +355,8 @@ static void fail_update(struct service_view *v, const struct tally *tally)
 }
 
 /*
- * If old tasks remain when an update ends, marks them as moving, so that they are still replaced
- * once a new task runs.
+ * If old tasks remain when an update ends, marks them as moving, so that each is replaced later,
+ * once its successor is running.
  */
 static void mark_leftovers_moving(struct service_view *v)
 {

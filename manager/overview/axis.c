@@ -41,7 +41,7 @@ struct span {
 	size_t from, to; /* item indexes; `to` is exclusive */
 };
 
-static struct span span_of(const struct axis *a, const Pb__OverviewRange *range)
+static struct span span_of_range(const struct axis *a, const Pb__OverviewRange *range)
 {
 	struct span span = {SIZE_MAX, 0};
 
@@ -68,14 +68,15 @@ static void add_own_line(struct axis *a, size_t i)
 
 /*
  * Adds a fold (one line shared by the span's items), followed by a line for each item in the span
- * that is marked in `has_own_line`.
+ * that is marked in `has_own_line`. If the fold would hold only one item, that item gets its own
+ * line too.
  */
 static void add_fold(struct axis *a, struct span span, size_t fold_number, const bool *has_own_line)
 {
 	struct axis_line fold = {.key = UINT64_MAX - 1 - fold_number,
 				 .first = span.from,
 				 .last = span.to - 1,
-				 .folded = true};
+				 .is_fold = true};
 
 	for (size_t i = span.from; i < span.to; i++) {
 		a->items[i].line = (int)a->n_lines;
@@ -89,18 +90,18 @@ static void add_fold(struct axis *a, struct span span, size_t fold_number, const
 }
 
 /*
- * Returns a flag for each item: whether it gets a line of its own. At most `spare_lines` items do.
+ * Chooses at most `n_spare_lines` items to get lines of their own, and returns one flag per item.
  * The caller frees the array.
  */
-static bool *choose_own_lines(const struct axis *a, struct span span, size_t spare_lines)
+static bool *choose_own_lines(const struct axis *a, struct span span, size_t n_spare_lines)
 {
 	bool *has_own_line = sw_new_n(bool, a->n_items);
 
 	for (enum axis_priority priority = AXIS_SEARCH_MATCH; priority > AXIS_HEALTHY; priority--)
-		for (size_t i = span.from; i < span.to && spare_lines > 0; i++)
+		for (size_t i = span.from; i < span.to && n_spare_lines > 0; i++)
 			if (a->items[i].priority == priority) {
 				has_own_line[i] = true;
-				spare_lines--;
+				n_spare_lines--;
 			}
 	return has_own_line;
 }
@@ -130,7 +131,7 @@ static void add_folds(struct axis *a, struct span span, size_t max_lines)
 
 void axis_arrange(struct axis *a, const Pb__OverviewRange *range, size_t max_lines)
 {
-	struct span span = span_of(a, range);
+	struct span span = span_of_range(a, range);
 
 	a->n_lines = 0;
 	for (size_t i = 0; i < a->n_items; i++)
@@ -152,7 +153,7 @@ Pb__OverviewHeading *axis_heading(const struct axis *a, size_t line)
 	h->count = l->count;
 	if (sw_streq(first->group, last->group))
 		msg_set_str(&h->group, first->group);
-	if (!l->folded) {
+	if (!l->is_fold) {
 		msg_set_str(&h->name, first->name);
 		return h;
 	}

@@ -1,8 +1,8 @@
 /**
- * Arranges the items of one axis of the dashboard's grid (the nodes or the services) in a bounded
- * number of lines (columns or rows). If there are too many items, the healthy ones are combined
- * into shared lines, called folds. The remaining items get lines of their own as long as there is
- * room. This module does no I/O.
+ * Lays out one axis of the dashboard's grid. The items on an axis are either nodes or services, and
+ * they are arranged in a limited number of lines (columns or rows). If there are too many items,
+ * the healthy ones are combined into shared lines, called folds. Items that need attention get
+ * lines of their own as long as there is room. This module does no I/O.
  */
 #pragma once
 
@@ -13,7 +13,12 @@
 enum { AXIS_LINES_MIN = 8, AXIS_LINES_MAX = 64, AXIS_HIDDEN = -1 };
 
 /** When lines are scarce, items with a higher priority are the first to get a separate line. */
-enum axis_priority { AXIS_HEALTHY, AXIS_BUSY, AXIS_PROBLEM, AXIS_SEARCH_MATCH };
+enum axis_priority {
+	AXIS_HEALTHY,
+	AXIS_BUSY, /* a service being updated, or a node that is drained or has a failing task */
+	AXIS_PROBLEM,
+	AXIS_SEARCH_MATCH
+};
 
 struct axis_item {
 	uint64_t id;
@@ -26,8 +31,8 @@ struct axis_line {
 	/* the item's ID or, for a fold, a number that counts down from UINT64_MAX - 1 */
 	uint64_t key;
 	size_t first, last; /* indexes of its first and last items */
-	uint32_t count;     /* number of items, except those with lines of their own */
-	bool folded;
+	uint32_t count;     /* items in first..last, minus those split off into other lines */
+	bool is_fold;
 };
 
 /** A zeroed struct is empty. */

@@ -1,6 +1,7 @@
 /*
  * Builds the dashboard's grid for one OverviewReply: nodes are columns, services are rows, and each
- * cell holds task counts. A service's verdict summarizes its tasks and its problems.
+ * cell holds task counts. The rows are filled from the tally (the task counts for each column) and
+ * from each service's verdict (a summary of its tasks and problems).
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -102,8 +103,8 @@ static int cell_index(const Pb__OverviewReply *r, uint64_t column_key)
 }
 
 /*
- * Adds the revision's tasks to the row's cells, and their reservations to the columns. `row` is
- * NULL if the service is not shown.
+ * Adds the tasks of one revision (version of the task spec) to the row's cells, and adds the
+ * resources that they reserve to the columns. `row` is NULL if the service is not shown.
  */
 static void count_revision_tasks(struct reply_builder *b, const struct service_verdict *v,
 				 const Pb__Revision *revision, Pb__OverviewRow *row)
@@ -112,26 +113,29 @@ static void count_revision_tasks(struct reply_builder *b, const struct service_v
 		revision->task != NULL ? revision->task->reservations : NULL;
 	struct omap_iter it = omap_seek(&b->overview->tally.cells, omap_id(revision->id));
 
-	for (const struct tally_cell *cell;
-	     (cell = omap_next_with_first(&it, revision->id)) != NULL;) {
-		/* The key of a single node's column is the node's ID. For others, `n` is NULL. */
+	for (const struct tally_cell *counts;
+	     (counts = omap_next_with_first(&it, revision->id)) != NULL;) {
+		/*
+		 * `it.key.second` is the column's key. If the column shows a single node, the key
+		 * is that node's ID; otherwise `n` is NULL.
+		 */
 		const Pb__Node *n = store_node(b->overview->store, it.key.second);
 		bool down = n != NULL && node_is_down(n);
 		int index = cell_index(b->reply, it.key.second);
 
 		if (index == AXIS_HIDDEN)
 			continue;
-		if (reserved != NULL && cell->n_with_reservation > 0 && !down) {
+		if (reserved != NULL && counts->n_with_reservation > 0 && !down) {
 			b->reply->columns[index]->reserved_nano_cpus +=
-				cell->n_with_reservation * reserved->nano_cpus;
+				counts->n_with_reservation * reserved->nano_cpus;
 			b->reply->columns[index]->reserved_memory +=
-				cell->n_with_reservation * reserved->memory;
+				counts->n_with_reservation * reserved->memory;
 		}
 		if (row == NULL)
 			continue;
-		verdict_add_counts_to_cell(v, revision->id, cell, row->cells[index]);
+		verdict_add_counts_to_cell(v, revision->id, counts, row->cells[index]);
 		if (down && b->context->now_ms - n->state_ms < SHOW_LOST_MS)
-			row->cells[index]->lost += cell->tasks[TALLY_STOPPING];
+			row->cells[index]->lost += counts->tasks[TALLY_STOPPING];
 	}
 }
 
@@ -177,9 +181,9 @@ static void row_add_verdict(struct reply_builder *b, Pb__OverviewRow *row,
 {
 	const Pb__Stack *stack = store_stack(b->overview->store, v->service->stack_id);
 
-	for (size_t i = 0; i < v->n_failing; i++) {
-		int index = cell_index(
-			b->reply, tally_column_of(&b->overview->tally, v->failing[i]->node_id));
+	for (size_t i = 0; i < v->n_failing_tasks; i++) {
+		int index = cell_index(b->reply, tally_column_of(&b->overview->tally,
+								 v->failing_tasks[i]->node_id));
 
 		if (index != AXIS_HIDDEN)
 			row->cells[index]->failing++;

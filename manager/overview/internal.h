@@ -10,12 +10,12 @@
 
 enum { TEXT_BYTES_MAX = 400 }; /* maximum length of a message or an image name */
 
-/** The node that comes closest to having room for a task. */
+/** A near miss is the node that comes closest to having room for a waiting task. */
 struct near_miss {
 	uint64_t task_id;
 	int64_t expires_ms;        /* wall-clock time at which this cache entry expires */
-	double fit_score;          /* see sched_fit_score; -1 if there is no near miss */
-	char text[TEXT_BYTES_MAX]; /* empty unless the task is waiting for resources */
+	double fit_score;          /* ratio of free to requested resources; -1 if no near miss */
+	char text[TEXT_BYTES_MAX]; /* names the node and what it lacks; "" if no near miss */
 };
 
 struct overview {
@@ -35,10 +35,10 @@ struct overview {
 /** A service's state: its task counts, and the tasks that show what is wrong with it. */
 struct service_verdict {
 	const Pb__Service *service;
-	Pb__OverviewCell total;
-	uint64_t running, desired; /* numbers of tasks */
-	const Pb__Task **failing;  /* one for each slot (replica) that is currently failing */
-	size_t n_failing, cap_failing;
+	Pb__OverviewCell total;         /* the task counts, summed over all columns */
+	uint64_t running, desired;      /* numbers of tasks */
+	const Pb__Task **failing_tasks; /* one for each failing slot (replica) */
+	size_t n_failing_tasks, cap_failing_tasks;
 	/* a task whose slot has failed often or has been failing for a while, or NULL */
 	const Pb__Task *persistent_failure;
 	const Pb__Task *waiting_task; /* a task without a suitable node, or NULL */
@@ -69,7 +69,10 @@ void verdict_init(struct service_verdict *v, const struct tally *t, const Pb__Se
 		  int64_t now_ms);
 void verdict_fini(struct service_verdict *v);
 bool verdict_has_problem(const struct service_verdict *v);
-/** Adds the running, starting and waiting tasks of one revision to a cell. */
+/**
+ * Adds the running, starting and waiting tasks of one revision (version of the task spec) to a cell
+ * of the reply.
+ */
 void verdict_add_counts_to_cell(const struct service_verdict *v, uint64_t revision_id,
 				const struct tally_cell *from, Pb__OverviewCell *to);
 

@@ -10,7 +10,7 @@
 #include "proto/service_state.h"
 
 enum { ROWS_MAX = 60 };
-#define HIDDEN_COLUMN UINT64_MAX
+#define HIDDEN_COLUMN UINT64_MAX /* the column key for nodes that are not shown */
 
 /* Returns the value of the label by which nodes are grouped ("zone" by default), or NULL. */
 static const char *zone_of(const struct overview *o, const Pb__Node *n)
@@ -52,7 +52,7 @@ static void overview_on_reset(void *arg)
 	o->nodes_sorted = o->services_sorted = false;
 }
 
-/* Limits a requested number of rows or columns. 0 selects the maximum. */
+/* Limits a requested number of lines (rows or columns). A request for 0 selects the maximum. */
 static uint32_t clamp_line_count(uint32_t requested, uint32_t max)
 {
 	return requested == 0 || requested > max ? max
@@ -162,8 +162,9 @@ static void arrange_services(struct reply_builder *b, struct omap *failing_nodes
 		verdict_init(v, &o->tally, store_service(o->store, item->id), b->context->now_ms);
 		item->priority = priority_of(o, item, verdict_has_problem(v),
 					     service_is_updating(v->service));
-		for (size_t k = 0; k < v->n_failing; k++)
-			omap_set(failing_nodes, omap_id(v->failing[k]->node_id), failing_nodes);
+		for (size_t k = 0; k < v->n_failing_tasks; k++)
+			omap_set(failing_nodes, omap_id(v->failing_tasks[k]->node_id),
+				 failing_nodes);
 	}
 	axis_arrange(&o->services, o->request->services, o->request->max_rows);
 }
@@ -183,18 +184,18 @@ static void arrange_nodes(struct overview *o, const struct omap *failing_nodes)
 }
 
 /*
- * Tells the tally which column each node is in. Returns false if it stopped early, after recounting
- * more than `max_tasks` tasks.
+ * Tells the tally which column each node is in. The tasks of a node that changes column are
+ * recounted. Stops early and returns false once more than `max_tasks` tasks have been recounted.
  */
 static bool assign_columns(struct overview *o, size_t max_tasks)
 {
 	/* The unplaced tasks (node 0) are counted in column 0. */
-	size_t recounted = tally_assign_column(&o->tally, 0, 0), i = 0;
+	size_t n_recounted = tally_assign_column(&o->tally, 0, 0), i = 0;
 
-	for (; i < o->nodes.n_items && recounted <= max_tasks; i++) {
+	for (; i < o->nodes.n_items && n_recounted <= max_tasks; i++) {
 		const struct axis_item *item = &o->nodes.items[i];
 
-		recounted += tally_assign_column(
+		n_recounted += tally_assign_column(
 			&o->tally, item->id,
 			item->line == AXIS_HIDDEN ? HIDDEN_COLUMN : o->nodes.lines[item->line].key);
 	}

@@ -1,7 +1,7 @@
 /**
- * Builds the stream of cluster overviews for one dashboard. Each overview is an OverviewReply
- * (proto/overview.proto) with a grid of services and nodes and a list of problems. This module does
- * no I/O.
+ * A struct overview follows the state of the cluster for one dashboard, and builds a series of
+ * replies. Each reply is an OverviewReply (proto/overview.proto) with a grid of services and nodes
+ * and a list of problems. This module does no I/O.
  *
  * The initial count of the tasks is spread over several calls; after that, the counts are updated
  * incrementally. The time to build a reply depends on the number of nodes, services and failed
@@ -13,7 +13,7 @@
 
 struct overview;
 
-/** The information that goes into a reply, apart from the store. */
+/** The inputs to a reply that do not come from the store. */
 struct overview_context {
 	int64_t now_ms;
 	const Pb__ManagerStatus *managers;
@@ -22,15 +22,16 @@ struct overview_context {
 };
 
 /**
- * Copies the request. The overview watches the store until overview_free. Neither this function nor
- * overview_free may be called from a store watcher's callback.
+ * Creates an overview with its own copy of `request`. The overview watches the store until
+ * overview_free is called. Neither this function nor overview_free may be called from a store
+ * watcher's callback.
  */
 struct overview *overview_new(struct store *s, const Pb__OverviewRequest *request);
 void overview_free(struct overview *o);
 
 /**
- * Builds a complete reply, which the caller frees. Returns NULL if it stopped early, after counting
- * more than `max_tasks` tasks; call it again to continue.
+ * Builds a complete reply, which the caller frees. Stops early and returns NULL once more than
+ * `max_tasks` tasks have been counted; call the function again to continue.
  */
 Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overview_context *context,
 					size_t max_tasks);

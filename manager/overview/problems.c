@@ -1,7 +1,7 @@
 /*
  * Lists the problems that need an operator's attention, and writes the summary above the grid. Each
- * cause is listed once, however many tasks it affects. A service's verdict summarizes its tasks and
- * its problems.
+ * cause is listed once, however many tasks it affects. The problems of a service are derived from
+ * its verdict, which is a summary of the state of its tasks.
  */
 #include "base/buf.h"
 #include "base/id.h"
@@ -19,7 +19,7 @@ enum {
 	PROBLEMS_MAX = 24,
 	NAMES_MAX = 5,              /* node names listed in one problem */
 	PLACEMENT_GRACE_MS = 10000, /* how long a task may wait for a node before it is reported */
-	NEAR_MISS_TTL_MS = 10000,   /* how long the result of describe_near_miss is cached */
+	NEAR_MISS_TTL_MS = 10000,   /* how long a waiting task's closest-fitting node is cached */
 	NOTICE_TTL_MS = 60 * 60 * 1000, /* how long a past event, such as a rollback, is listed */
 };
 
@@ -48,12 +48,12 @@ static const char *task_is_or_tasks_are(uint64_t n)
 }
 
 /*
- * Inserts a new problem after all problems that are at least as urgent. The list has one spare
- * entry beyond PROBLEMS_MAX, so that the caller can always fill in the new problem, even if it is
- * dropped later.
+ * Inserts a new problem after all problems that are at least as urgent, and takes ownership of
+ * `title`. The list has one spare entry beyond PROBLEMS_MAX, so that the caller can always fill in
+ * the new problem, even if it is dropped later.
  */
-static Pb__Problem *problem_new(struct reply_builder *b, Pb__ProblemKind kind, int64_t since_ms,
-				char *owned_title)
+static Pb__Problem *insert_problem(struct reply_builder *b, Pb__ProblemKind kind, int64_t since_ms,
+				   char *title)
 {
 	Pb__OverviewReply *r = b->reply;
 	Pb__Problem *problem = msg_new(&pb__problem__descriptor);
@@ -61,7 +61,7 @@ static Pb__Problem *problem_new(struct reply_builder *b, Pb__ProblemKind kind, i
 
 	problem->kind = kind;
 	problem->since_ms = since_ms;
-	problem->title = owned_title;
+	problem->title = title;
 	if (r->n_problems > PROBLEMS_MAX)
 		msg_free(&r->problems[--r->n_problems]->base);
 	for (position = r->n_problems++; position > 0 && r->problems[position - 1]->kind > kind;
@@ -99,12 +99,12 @@ static void problem_add_sentence(Pb__Problem *problem, const char *message)
  * Adds a problem with the title "NAME PHRASE" and the command "swarmctl SUBCOMMAND NAME", where
  * NAME is the service's name.
  */
-static Pb__Problem *service_problem_new(struct reply_builder *b, const Pb__Service *s,
-					Pb__ProblemKind kind, int64_t since_ms, const char *phrase,
-					const char *subcommand)
+static Pb__Problem *insert_service_problem(struct reply_builder *b, const Pb__Service *s,
+					   Pb__ProblemKind kind, int64_t since_ms,
+					   const char *phrase, const char *subcommand)
 {
 	Pb__Problem *problem =
-		problem_new(b, kind, since_ms, sw_asprintf("%s %s", s->spec->name, phrase));
+		insert_problem(b, kind, since_ms, sw_asprintf("%s %s", s->spec->name, phrase));
 
 	problem->service_id = s->id;
 	problem->name = sw_strdup(s->spec->name);
@@ -129,16 +129,16 @@ static void add_problem_for_paused_update(struct reply_builder *b, const struct 
 	const Pb__Service *s = v->service;
 	bool is_update = s->update->state == PB__UPDATE_STATE__UPDATE_PAUSED,
 	     can_roll_back = is_update && s->prev_spec != NULL;
-	Pb__Problem *problem =
-		service_problem_new(b, s,
-				    v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
-						    : PB__PROBLEM_KIND__PROBLEM_UPDATE,
-				    s->updated_ms, is_update ? "cannot update" : "cannot roll back",
-				    can_roll_back ? "service rollback" : "explain");
+	Pb__Problem *problem = insert_service_problem(
+		b, s,
+		v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
+				: PB__PROBLEM_KIND__PROBLEM_UPDATE,
+		s->updated_ms, is_update ? "cannot update" : "cannot roll back",
+		can_roll_back ? "service rollback" : "explain");
 
 	problem->can_roll_back = can_roll_back;
-	problem->task_id =
-		task_id_for_logs(v->n_failing > 0 ? v->failing[0] : v->persistent_failure);
+	problem->task_id = task_id_for_logs(v->n_failing_tasks > 0 ? v->failing_tasks[0]
+								   : v->persistent_failure);
 	problem_add_sentence(problem, sw_skip_prefix(s->update->message, "update paused: ")
 					      ?: s->update->message);
 	problem_add_running_count(problem, v);
@@ -148,7 +148,7 @@ static void add_problem_for_failing_tasks(struct reply_builder *b, const struct 
 {
 	const Pb__Task *t = v->persistent_failure;
 	uint32_t restarts = t->restarts + t->attempt;
-	Pb__Problem *problem = service_problem_new(
+	Pb__Problem *problem = insert_service_problem(
 		b, v->service,
 		v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
 				: PB__PROBLEM_KIND__PROBLEM_FAILING,
@@ -165,8 +165,11 @@ static void add_problem_for_failing_tasks(struct reply_builder *b, const struct 
 	problem_add_running_count(problem, v);
 }
 
-/* Called by sched_explain for each node. Remembers the node that fits the task best. */
-static void near_miss_on_result(void *arg, const struct sched_node_result *result)
+/*
+ * Called by sched_explain for each node. Remembers the near miss: the node that comes closest to
+ * having room for the task.
+ */
+static void update_near_miss(void *arg, const struct sched_node_result *result)
 {
 	struct near_miss *m = arg;
 	double fit_score = result->requested != NULL
@@ -202,7 +205,7 @@ static const char *describe_near_miss(struct reply_builder *b, const Pb__Task *t
 	*free_entry = (struct near_miss){.task_id = t->id,
 					 .expires_ms = b->context->now_ms + NEAR_MISS_TTL_MS,
 					 .fit_score = -1};
-	sched_explain(b->context->sched, t, near_miss_on_result, free_entry);
+	sched_explain(b->context->sched, t, update_near_miss, free_entry);
 	return free_entry->text;
 }
 
@@ -213,10 +216,10 @@ static void add_problem_for_waiting_tasks(struct reply_builder *b, const struct 
 		sw_asprintf("has no suitable node for %s task%s", format_number(v->total.waiting).s,
 			    v->total.waiting == 1 ? "" : "s");
 	Pb__Problem *problem =
-		service_problem_new(b, v->service,
-				    v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
-						    : PB__PROBLEM_KIND__PROBLEM_PLACEMENT,
-				    v->waiting_task->created_ms, phrase, "explain");
+		insert_service_problem(b, v->service,
+				       v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
+						       : PB__PROBLEM_KIND__PROBLEM_PLACEMENT,
+				       v->waiting_task->created_ms, phrase, "explain");
 
 	if (near_miss[0] != 0)
 		problem_add_detail(problem, "%s", near_miss);
@@ -229,8 +232,8 @@ static void add_notice(struct reply_builder *b, const Pb__Service *s, int64_t oc
 		       const char *phrase, const char *detail)
 {
 	if (occurred_ms != 0 && b->context->now_ms - occurred_ms < NOTICE_TTL_MS)
-		problem_add_sentence(service_problem_new(b, s, PB__PROBLEM_KIND__PROBLEM_NOTICE,
-							 occurred_ms, phrase, "service ps"),
+		problem_add_sentence(insert_service_problem(b, s, PB__PROBLEM_KIND__PROBLEM_NOTICE,
+							    occurred_ms, phrase, "service ps"),
 				     detail);
 }
 
@@ -264,7 +267,10 @@ static bool node_is_unexpectedly_down(const Pb__Node *n)
 	return node_is_down(n) && n->spec->availability != PB__AVAILABILITY__DRAIN;
 }
 
-/* Tasks of global services are not counted, because they are never replaced. */
+/*
+ * Adds a detail that says how many of a down node's tasks have been replaced. Tasks of global
+ * services are not counted, because they are never replaced.
+ */
 static void problem_add_lost_tasks(Pb__Problem *problem, const struct tally *tally,
 				   uint64_t node_id)
 {
@@ -303,7 +309,7 @@ static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const 
 	if (first == NULL)
 		return;
 	const Pb__Node *n = store_node(o->store, first->id);
-	Pb__Problem *problem = problem_new(
+	Pb__Problem *problem = insert_problem(
 		b, PB__PROBLEM_KIND__PROBLEM_NODE, node_is_down(n) ? n->state_ms : 0,
 		count == 1 ? sw_asprintf("%s %s", first->name, singular_phrase)
 			   : sw_asprintf("%s nodes %s", format_number(count).s, plural_phrase));
@@ -352,11 +358,11 @@ static void add_quorum_problem(struct reply_builder *b)
 				       leader != NULL ? "led by " : "no leader", leader ?: "");
 	if (leader != NULL && unreachable == 0)
 		return;
-	problem = problem_new(b, PB__PROBLEM_KIND__PROBLEM_QUORUM, 0,
-			      leader == NULL ? sw_strdup("No leader: nothing can be changed now")
-					     : sw_asprintf("%zu of %zu managers %s unreachable",
-							   unreachable, total,
-							   unreachable == 1 ? "is" : "are"));
+	problem = insert_problem(b, PB__PROBLEM_KIND__PROBLEM_QUORUM, 0,
+				 leader == NULL ? sw_strdup("No leader: nothing can be changed now")
+						: sw_asprintf("%zu of %zu managers %s unreachable",
+							      unreachable, total,
+							      unreachable == 1 ? "is" : "are"));
 	if (unreachable > 0)
 		problem_add_detail(problem, "No answer from %s.", sw_buf_str(&names));
 	if (leader == NULL)
@@ -371,14 +377,15 @@ static void add_quorum_problem(struct reply_builder *b)
 
 /* ---- the summary ---- */
 
-static char *format_headline(uint32_t n)
+static char *format_headline(uint32_t n_problems)
 {
 	static const char *const words[] = {"No",   "One", "Two",   "Three", "Four",
 					    "Five", "Six", "Seven", "Eight", "Nine"};
-	struct number_text digits = format_number(n);
+	struct number_text digits = format_number(n_problems);
 
-	return sw_asprintf("%s %s attention.", n < SW_COUNT(words) ? words[n] : digits.s,
-			   n == 1 ? "thing needs" : "things need");
+	return sw_asprintf("%s %s attention.",
+			   n_problems < SW_COUNT(words) ? words[n_problems] : digits.s,
+			   n_problems == 1 ? "thing needs" : "things need");
 }
 
 static char *summarize_tasks(const struct reply_builder *b)

@@ -1,3 +1,4 @@
+/* Keeps the task counts for the dashboard's grid up to date as tasks change. */
 #include "manager/overview/tally.h"
 
 #include "base/mem.h"
@@ -20,7 +21,10 @@ enum tally_class tally_class_of(const Pb__Task *task)
 	return task->desired < PB__TASK_STATE__TASK_RUNNING ? TALLY_STANDBY : TALLY_STARTING;
 }
 
-/* Tasks of global services have slot 0, so their node identifies the slot. */
+/*
+ * Returns a hash that identifies the task's slot (replica). Tasks of global services all have slot
+ * number 0, so their node is used to tell them apart.
+ */
 static uint64_t slot_hash(const Pb__Task *task)
 {
 	const uint64_t slot[] = {task->service_id, task->slot, task->slot == 0 ? task->node_id : 0};
@@ -28,6 +32,7 @@ static uint64_t slot_hash(const Pb__Task *task)
 	return sw_hash(slot, sizeof slot);
 }
 
+/* Adds the pair (key, task_id) to the set if `sign` is 1, and removes it if `sign` is -1. */
 static void add_or_remove_task(struct omap *set, uint64_t key, uint64_t task_id, int sign)
 {
 	if (sign > 0)
@@ -55,9 +60,9 @@ static void tally_count_task(struct tally *t, const Pb__Task *task, int sign)
 	cell->n_with_reservation += sign * task_holds_resources(task);
 	if (memcmp(cell, &empty, sizeof empty) == 0)
 		free(omap_remove(&t->cells, key));
-	add_or_remove_task(&t->slots, slot_hash(task), task->id, sign);
+	add_or_remove_task(&t->tasks_by_slot, slot_hash(task), task->id, sign);
 	if (class == TALLY_WAITING)
-		add_or_remove_task(&t->waiting, task->revision_id, task->id, sign);
+		add_or_remove_task(&t->waiting_tasks, task->revision_id, task->id, sign);
 	if (class == TALLY_DEGRADED || task_state_of(task->state)->failed ||
 	    (class == TALLY_RUNNING && task_is_crash_looping(task)))
 		add_or_remove_task(&t->troubled_tasks, task->revision_id, task->id, sign);
@@ -117,7 +122,7 @@ bool tally_is_superseded(const struct tally *t, const Pb__Task *task)
 {
 	uint64_t slot = slot_hash(task);
 
-	for (struct omap_iter it = omap_seek(&t->slots, omap_id(slot));
+	for (struct omap_iter it = omap_seek(&t->tasks_by_slot, omap_id(slot));
 	     omap_next_with_first(&it, slot) != NULL;) {
 		const Pb__Task *other = store_task(t->store, it.key.second);
 
@@ -128,7 +133,7 @@ bool tally_is_superseded(const struct tally *t, const Pb__Task *task)
 	return false;
 }
 
-static void free_with_values(struct omap *m)
+static void free_map_and_values(struct omap *m)
 {
 	struct omap_iter it = omap_begin(m);
 
@@ -139,9 +144,9 @@ static void free_with_values(struct omap *m)
 
 void tally_clear(struct tally *t)
 {
-	free_with_values(&t->cells);
-	free_with_values(&t->columns);
+	free_map_and_values(&t->cells);
+	free_map_and_values(&t->columns);
 	omap_fini(&t->troubled_tasks);
-	omap_fini(&t->waiting);
-	omap_fini(&t->slots);
+	omap_fini(&t->waiting_tasks);
+	omap_fini(&t->tasks_by_slot);
 }

@@ -1,6 +1,6 @@
 /**
- * Keeps up-to-date counts of tasks, by revision and by column of the dashboard's grid. This module
- * does no I/O.
+ * Keeps up-to-date counts of tasks, by revision (version of a service's task spec) and by column of
+ * the dashboard's grid. This module does no I/O.
  *
  * Tasks are counted by class (enum tally_class). A task's class depends only on the task itself, so
  * a change to a service or a node never reclassifies tasks. The caller assigns each node to a
@@ -16,26 +16,30 @@ enum tally_class {
 	TALLY_STARTING,
 	TALLY_WAITING,  /* the scheduler has found no node */
 	TALLY_DEGRADED, /* unhealthy, or between two restarts */
-	TALLY_STANDBY,  /* waiting out its restart delay, or for its predecessor to stop */
+	TALLY_STANDBY,  /* waiting for its restart delay to end or its predecessor to stop */
 	TALLY_STOPPING, /* told to stop; includes tasks whose node is down */
 	TALLY_ENDED,
 	TALLY_N_CLASSES,
 };
 
+/** The task counts for one revision in one column. */
 struct tally_cell {
-	uint32_t tasks[TALLY_N_CLASSES];
-	uint32_t n_with_reservation; /* tasks that have resources reserved on their nodes */
+	uint32_t tasks[TALLY_N_CLASSES]; /* the number of tasks in each class */
+	uint32_t n_with_reservation;     /* tasks that have resources reserved on their nodes */
 };
 
-/** Callers may read the maps, but must not change them. */
+/**
+ * The key of each map is a pair, shown in parentheses. Callers may read the maps, but must not
+ * change them.
+ */
 struct tally {
 	const struct store *store;
 	struct omap cells; /* (revision, column) -> struct tally_cell */
 	/* (revision, task): tasks that are unhealthy, have failed or have crashed often */
 	struct omap troubled_tasks;
-	struct omap waiting; /* (revision, task): tasks in TALLY_WAITING */
-	struct omap slots;   /* (hash of service and slot, task): all counted tasks */
-	struct omap columns; /* (node, 0) -> the key of its column */
+	struct omap waiting_tasks; /* (revision, task): tasks in TALLY_WAITING */
+	struct omap tasks_by_slot; /* (hash of service and slot, task): all counted tasks */
+	struct omap columns;       /* (node, 0) -> the key of its column */
 };
 
 /** Empties the maps; `store` stays set. */
@@ -49,7 +53,7 @@ size_t tally_assign_column(struct tally *t, uint64_t node_id, uint64_t column);
 /** Stops counting the tasks of nodes that were removed. */
 void tally_drop_removed_nodes(struct tally *t);
 uint64_t tally_column_of(const struct tally *t, uint64_t node_id);
-/** Whether a newer task in the same slot has run or failed. */
+/** Whether a newer task in the same slot (replica) has run or failed. */
 bool tally_is_superseded(const struct tally *t, const Pb__Task *task);
 
 enum tally_class tally_class_of(const Pb__Task *task);

@@ -1,13 +1,16 @@
 /*
- * Computes a service's verdict, which summarizes the service's tasks and says which of their
- * failures still matter.
+ * Computes a service's verdict, which summarizes the service's tasks and says which task failures
+ * still matter.
  */
 #include "base/mem.h"
 #include "manager/overview/internal.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
 
-/* A failure that lasts this long is persistent. A task that has run this long has recovered. */
+/*
+ * How long a state must last to count as steady. After this time, a failure counts as persistent,
+ * and a running task counts as recovered.
+ */
 enum { STEADY_STATE_MS = 10000 };
 
 void verdict_add_counts_to_cell(const struct service_verdict *v, uint64_t revision_id,
@@ -24,10 +27,13 @@ void verdict_add_counts_to_cell(const struct service_verdict *v, uint64_t revisi
 	to->waiting += from->tasks[TALLY_WAITING];
 }
 
-/* A failed task no longer matters once it has been replaced, or its slot is no longer wanted. */
-static bool failure_matters(const struct tally *t, const Pb__Service *s, const Pb__Task *task)
+/*
+ * A failed task no longer matters once it has been replaced, or once its slot (replica) is no
+ * longer needed.
+ */
+static bool failure_matters(const struct tally *tally, const Pb__Service *s, const Pb__Task *task)
 {
-	const Pb__Node *n = store_node(t->store, task->node_id);
+	const Pb__Node *n = store_node(tally->store, task->node_id);
 
 	if (task->revision_id != s->revision_id || task->desired == PB__TASK_STATE__TASK_REMOVE)
 		return false;
@@ -37,20 +43,20 @@ static bool failure_matters(const struct tally *t, const Pb__Service *s, const P
 	if (service_is_global(s) &&
 	    (n == NULL || node_is_down(n) || n->spec->availability != PB__AVAILABILITY__ACTIVE))
 		return false;
-	return !tally_is_superseded(t, task);
+	return !tally_is_superseded(tally, task);
 }
 
 /*
  * Records whether a troubled task (one that is unhealthy, has failed or has crashed often) is
  * failing now, and whether the failure persists.
  */
-static void verdict_add_troubled_task(struct service_verdict *v, const struct tally *t,
+static void verdict_add_troubled_task(struct service_verdict *v, const struct tally *tally,
 				      const Pb__Task *task, int64_t now_ms)
 {
 	enum tally_class class = tally_class_of(task);
 	bool persistent;
 
-	if (class == TALLY_ENDED && !failure_matters(t, v->service, task))
+	if (class == TALLY_ENDED && !failure_matters(tally, v->service, task))
 		return;
 	if (class == TALLY_RUNNING) {
 		/* The task is in a crash loop, and has recovered only if it stays up. */
@@ -58,18 +64,18 @@ static void verdict_add_troubled_task(struct service_verdict *v, const struct ta
 	} else {
 		persistent =
 			task_is_crash_looping(task) || now_ms - task->updated_ms >= STEADY_STATE_MS;
-		sw_grow(v->failing, v->cap_failing, v->n_failing + 1);
-		v->failing[v->n_failing++] = task;
+		sw_grow(v->failing_tasks, v->cap_failing_tasks, v->n_failing_tasks + 1);
+		v->failing_tasks[v->n_failing_tasks++] = task;
 	}
 	if (persistent && (v->persistent_failure == NULL ||
 			   tally_class_of(v->persistent_failure) == TALLY_RUNNING))
 		v->persistent_failure = task;
 }
 
-static void verdict_add_revision(struct service_verdict *v, const struct tally *t,
+static void verdict_add_revision(struct service_verdict *v, const struct tally *tally,
 				 uint64_t revision_id, int64_t now_ms)
 {
-	struct omap_iter it = omap_seek(&t->cells, omap_id(revision_id));
+	struct omap_iter it = omap_seek(&tally->cells, omap_id(revision_id));
 
 	for (const struct tally_cell *cell;
 	     (cell = omap_next_with_first(&it, revision_id)) != NULL;) {
@@ -80,39 +86,40 @@ static void verdict_add_revision(struct service_verdict *v, const struct tally *
 	/* Failures of `swarmctl run` are not shown, because the user sees the result directly. */
 	if (v->service->one_off || v->service->removing)
 		return;
-	for (it = omap_seek(&t->troubled_tasks, omap_id(revision_id));
+	for (it = omap_seek(&tally->troubled_tasks, omap_id(revision_id));
 	     omap_next_with_first(&it, revision_id) != NULL;)
-		verdict_add_troubled_task(v, t, store_task(t->store, it.key.second), now_ms);
-	it = omap_seek(&t->waiting, omap_id(revision_id));
+		verdict_add_troubled_task(v, tally, store_task(tally->store, it.key.second),
+					  now_ms);
+	it = omap_seek(&tally->waiting_tasks, omap_id(revision_id));
 	if (omap_next_with_first(&it, revision_id) != NULL)
-		v->waiting_task = store_task(t->store, it.key.second);
+		v->waiting_task = store_task(tally->store, it.key.second);
 }
 
-void verdict_init(struct service_verdict *v, const struct tally *t, const Pb__Service *s,
+void verdict_init(struct service_verdict *v, const struct tally *tally, const Pb__Service *s,
 		  int64_t now_ms)
 {
 	struct store_iter it = {0};
 
 	*v = (struct service_verdict){.service = s, .total = PB__OVERVIEW_CELL__INIT};
-	for (const Pb__Revision *r; (r = store_next_revision(t->store, s->id, &it)) != NULL;)
-		verdict_add_revision(v, t, r->id, now_ms);
-	v->total.failing = (uint32_t)v->n_failing;
+	for (const Pb__Revision *r; (r = store_next_revision(tally->store, s->id, &it)) != NULL;)
+		verdict_add_revision(v, tally, r->id, now_ms);
+	v->total.failing = (uint32_t)v->n_failing_tasks;
 	v->running = v->total.running + v->total.updated;
 	if (s->one_off || s->removing)
 		v->desired = v->running;
 	else if (s->spec->mode == PB__SERVICE_MODE__REPLICATED)
 		v->desired = s->spec->replicas;
-	else if (v->desired < v->running + v->n_failing)
-		v->desired = v->running + v->n_failing;
+	else if (v->desired < v->running + v->n_failing_tasks)
+		v->desired = v->running + v->n_failing_tasks;
 }
 
 void verdict_fini(struct service_verdict *v)
 {
-	free(v->failing);
+	free(v->failing_tasks);
 }
 
 bool verdict_has_problem(const struct service_verdict *v)
 {
-	return v->n_failing > 0 || v->persistent_failure != NULL || v->waiting_task != NULL ||
+	return v->n_failing_tasks > 0 || v->persistent_failure != NULL || v->waiting_task != NULL ||
 	       service_update_is_paused(v->service);
 }
