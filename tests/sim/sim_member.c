@@ -40,14 +40,15 @@ static void io_take_snapshot(void *arg, const struct cons_snapshot_meta *meta)
 	m->is_writing_snapshot = true;
 }
 
-static void io_ignore_index(void *arg, uint64_t index)
+/* Serves as both snapshot_discard and snapshot_delete_older. There are no files to delete. */
+static void io_ignore_deletion(void *arg, uint64_t index)
 {
 	(void)arg;
 	(void)index;
 }
 
 struct snapshot_reader {
-	size_t n;
+	size_t size;
 	uint8_t data[];
 };
 
@@ -62,7 +63,7 @@ static void *io_open_snapshot(void *arg, uint64_t index, uint64_t *size)
 	sim_disk_load(m->disk, &state, &p, &n);
 	if (state.snapshot.index == index) {
 		r = sw_alloc(sizeof *r + n);
-		r->n = n;
+		r->size = n;
 		memcpy(r->data, p, n);
 		*size = n;
 	}
@@ -75,8 +76,8 @@ static size_t io_read_snapshot(void *arg, void *snapshot, uint64_t offset, uint8
 	const struct snapshot_reader *r = snapshot;
 
 	(void)arg;
-	if (cap > r->n - offset)
-		cap = r->n - offset;
+	if (cap > r->size - offset)
+		cap = r->size - offset;
 	memcpy(buf, r->data + offset, cap);
 	return cap;
 }
@@ -204,8 +205,8 @@ bool sim_member_boot(struct sim_member *m, struct cons_core_options options)
 				   io_commit_snapshot,
 				   io_install_snapshot,
 				   io_take_snapshot,
-				   io_ignore_index,
-				   io_ignore_index,
+				   io_ignore_deletion,
+				   io_ignore_deletion,
 				   io_open_snapshot,
 				   io_read_snapshot,
 				   io_close_snapshot,
@@ -244,8 +245,8 @@ void sim_member_tick(struct sim_member *m)
 	if (m->is_writing_snapshot && sim_chance(m->net->sim, 10)) {
 		m->is_writing_snapshot = false;
 		/*
-		 * One snapshot in ten fails. The snapshot's size is reported as 0, so that the core
-		 * does not wait long before taking the next one.
+		 * One snapshot in ten fails. The core waits longer after a large snapshot, so the
+		 * size is reported as 0 to keep snapshots frequent.
 		 */
 		cons_core_snapshot_taken(m->core, now, sim_chance(m->net->sim, 90), 0);
 	}
@@ -254,10 +255,10 @@ void sim_member_tick(struct sim_member *m)
 	after_step(m);
 }
 
-void sim_member_receive(struct sim_member *m, int from, const uint8_t *p, size_t n)
+void sim_member_receive(struct sim_member *m, int from_net_index, const uint8_t *p, size_t n)
 {
 	if (m->core == NULL)
 		return;
-	cons_core_receive(m->core, m->net->sim->now_ms, (uint64_t)from + 1, "m", p, n);
+	cons_core_receive(m->core, m->net->sim->now_ms, (uint64_t)from_net_index + 1, "m", p, n);
 	after_step(m);
 }

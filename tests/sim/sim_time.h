@@ -21,7 +21,8 @@ struct sim {
 };
 
 void sim_init(struct sim *s, uint64_t seed);
-void sim_fini(struct sim *s); /* calls fn(arg, false) for events that have not fired */
+/** Cancels the events that have not fired (see sim_schedule). */
+void sim_fini(struct sim *s);
 /**
  * Schedules a call of fn(arg, true) after `delay_ms`. If the simulation ends first, `fn` is called
  * with `is_due` set to false, and must only clean up.

@@ -46,9 +46,9 @@ uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *rand, const char *n
 }
 
 /*
- * A tick is a time at which a scheduled job is due. At each tick, the job either starts a run
- * (counted in `runs`) or misses it (counted in `missed`). Each change must advance the schedule by
- * exactly the number of ticks that it counts.
+ * A tick is a time at which a scheduled job is due. Each tick is counted in `runs` if it starts a
+ * run, and in `missed` otherwise. The next due time must advance by exactly one period for each
+ * tick that is counted.
  */
 static const char *check_ticks(const Pb__JobStatus *before, const Pb__JobStatus *after,
 			       bool suspended, int64_t now_ms)

@@ -1,6 +1,6 @@
 /**
- * Creates the jobs of the simulated cluster, and checks their invariants. A tick is a time at which
- * a scheduled job is due.
+ * Creates the jobs of the simulated cluster, and checks their invariants. A run is one execution of
+ * a job. A tick is a time at which a scheduled job is due.
  */
 #pragma once
 
@@ -21,8 +21,8 @@ enum {
 uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *rand, const char *name,
 			bool is_scheduled);
 /**
- * Checks a change to a job for lost or repeated ticks, and for runs with too many tasks. Returns
- * the violation, or NULL.
+ * Compares a job before and after a change. Checks that no tick was lost or repeated, and that no
+ * run completed too many tasks. Returns the violation, or NULL.
  */
 const char *sim_job_check_change(const Pb__Service *old, const Pb__Service *new);
 /** Checks the final state, after a period without faults. Returns the violation, or NULL. */

@@ -15,12 +15,8 @@
 
 #include <cmocka.h>
 
-enum {
-	SERVICE_ID = 101,
-	REVISION_ID,
-	TASK_ID,
-	REGISTRY_ID
-}; /* the IDs of these objects in the store */
+/* The IDs of the objects in the store. */
+enum { SERVICE_ID = 101, REVISION_ID, TASK_ID, REGISTRY_ID };
 
 /* Commits and frees `tx`. Increments *index, the Raft index of the last commit. */
 static inline void commit_to_store(struct store *s, uint64_t *index, struct store_tx *tx)
@@ -33,7 +29,7 @@ static inline void commit_to_store(struct store *s, uint64_t *index, struct stor
 }
 
 /* Adds the service, its revision, and a task that is assigned to the node. */
-static inline void add_task(struct store_tx *tx, uint64_t node_id)
+static inline void add_service_and_task(struct store_tx *tx, uint64_t node_id)
 {
 	Pb__Service *s = sw_new(Pb__Service);
 	Pb__Revision *r = sw_new(Pb__Revision);

@@ -16,7 +16,7 @@
 /* Skips the test. Takes ownership of `path` and frees it first, because skip() does not return. */
 static inline void skip_for_missing_path(char *path)
 {
-	printf("skipped: no %s\n", path);
+	printf("skipped: %s is missing\n", path);
 	free(path);
 	skip();
 }

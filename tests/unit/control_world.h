@@ -23,7 +23,7 @@ struct world {
 	struct control control;
 	struct store *store;
 	struct sw_rand rand;
-	uint64_t index; /* of the last committed entry */
+	uint64_t index; /* the log index of the last committed entry */
 	int64_t now_ms;
 	struct sw_error err; /* why the last request was refused */
 };
@@ -223,12 +223,12 @@ static inline void publish_port(Pb__ServiceSpec *s, uint32_t published, Pb__Publ
 /* Attaches the service to the network. If `address` is empty, the cluster chooses one. */
 static inline void join_network(Pb__ServiceSpec *s, const char *network, const char *address)
 {
-	Pb__NetworkAttachment *u = sw_new(Pb__NetworkAttachment);
+	Pb__NetworkAttachment *attachment = sw_new(Pb__NetworkAttachment);
 
-	pb__network_attachment__init(u);
-	msg_set_str(&u->name, network);
-	msg_set_str(&u->ipv4_address, address);
-	msg_add(&s->task->networks, &s->task->n_networks, u);
+	pb__network_attachment__init(attachment);
+	msg_set_str(&attachment->name, network);
+	msg_set_str(&attachment->ipv4_address, address);
+	msg_add(&s->task->networks, &s->task->n_networks, attachment);
 }
 
 static inline int create_secret(struct world *w, const char *name, size_t size,

@@ -7,8 +7,9 @@
  *
  * ENTRIES lists log entries: {term, NULL} is an ordinary entry, and {term, roles} is a
  * configuration. `roles` has one character per member, starting with ID 1: "V" for a voter, "s" for
- * a standby (a member without a vote), and "-" for an unused ID. A barrier is the empty entry that
- * a leader writes at the start of its term. The most common calls are:
+ * a standby (a member without a vote), and "-" for an unused ID.
+ *
+ * The most commonly used helpers from core_world.h, and their arguments, are:
  *
  *     start_core(own ID, term, entries on disk)
  *     receive_append(sender, term, previous index, previous term, commit index, entries)
@@ -29,7 +30,10 @@ static inline void start_as_follower(void)
 	clear_sent();
 }
 
-/* Starts member 1 as the leader of term 6, with its barrier committed at index 2. */
+/*
+ * Starts member 1 as the leader of term 6. Its barrier (the empty entry that a leader writes at the
+ * start of its term) is committed at index 2.
+ */
 static inline void start_as_leader(const char *roles)
 {
 	start_core(1, 5, ENTRIES({1, roles}));

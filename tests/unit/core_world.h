@@ -29,7 +29,7 @@ struct sent_frame {
 
 static struct core_world {
 	struct cons_core *core;
-	uint64_t now_ms, id;
+	uint64_t now_ms, id;              /* `id` is the core's Raft ID */
 	uint64_t term, vote;              /* as stored on disk */
 	uint64_t queued_seq, durable_seq; /* sequence numbers of disk operations */
 	bool slow_disk;                   /* only complete_disk_writes() finishes writes */
@@ -43,18 +43,18 @@ static struct core_world {
 	int change_status;           /* the status of the last membership change, or -1 */
 	bool term_write_fails, send_fails, restore_fails, snapshot_open_fails, snapshot_read_fails;
 	/* the arguments of the latest calls to the snapshot callbacks */
-	uint64_t snapshot_taken_index, snapshot_taken_term, discarded_index, retired_index,
-		first_kept_index;
+	uint64_t snapshot_taken_index, snapshot_taken_term, discarded_snapshot_index,
+		oldest_kept_snapshot_index, first_kept_entry_index;
 	char restored_state[16]; /* the content of the last restored snapshot */
-	unsigned n_snapshots_closed, n_role_callbacks, n_membership_callbacks;
-	bool leading; /* whether the core is the leader, as last reported to on_role */
+	unsigned n_snapshots_closed, n_leader_changed_calls, n_members_changed_calls;
+	bool leading; /* whether the core is the leader, as last reported to on_leader_changed */
 	uint64_t leader_id;
 } w;
 
 /* The initial options and state of the next core that is started. */
 static struct cons_core_options next_options;
 static uint64_t next_vote;
-static uint64_t next_snapshot_overlap; /* entries in both the snapshot and the log */
+static uint64_t next_snapshot_overlap; /* how many log entries the snapshot also covers */
 
 /* ---- the core's callbacks ---- */
 
@@ -83,7 +83,7 @@ static void fake_commit_snapshot(void *arg, uint64_t seq, const struct cons_snap
 {
 	(void)arg;
 	(void)m;
-	w.first_kept_index = keep_from;
+	w.first_kept_entry_index = keep_from;
 	w.queued_seq = seq;
 }
 
@@ -107,13 +107,13 @@ static void fake_take_snapshot(void *arg, const struct cons_snapshot_meta *m)
 static void fake_discard_snapshot(void *arg, uint64_t index)
 {
 	(void)arg;
-	w.discarded_index = index;
+	w.discarded_snapshot_index = index;
 }
 
-static void fake_retire_snapshots(void *arg, uint64_t index)
+static void fake_delete_older_snapshots(void *arg, uint64_t index)
 {
 	(void)arg;
-	w.retired_index = index;
+	w.oldest_kept_snapshot_index = index;
 }
 
 static void *fake_open_snapshot(void *arg, uint64_t index, uint64_t *ret_size)
@@ -167,18 +167,18 @@ static int fake_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, s
 	return 0;
 }
 
-static void fake_on_role(void *arg, bool leading, uint64_t leader)
+static void fake_on_leader_changed(void *arg, bool leading, uint64_t leader)
 {
 	(void)arg;
-	w.n_role_callbacks++;
+	w.n_leader_changed_calls++;
 	w.leading = leading;
 	w.leader_id = leader;
 }
 
-static void fake_on_members(void *arg)
+static void fake_on_members_changed(void *arg)
 {
 	(void)arg;
-	w.n_membership_callbacks++;
+	w.n_members_changed_calls++;
 }
 
 static void fake_on_change_done(void *arg, int status, uint64_t index)
@@ -351,12 +351,24 @@ static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t
 					    const char *snapshot_roles,
 					    const struct test_entry *entries, size_t n)
 {
-	const struct cons_io io = {fake_set_term,         fake_write,         fake_commit_snapshot,
-				   fake_install_snapshot, fake_take_snapshot, fake_discard_snapshot,
-				   fake_retire_snapshots, fake_open_snapshot, fake_read_snapshot,
-				   fake_close_snapshot,   fake_send,          fake_apply,
-				   fake_restore,          fake_on_role,       fake_on_members,
-				   fake_on_change_done,   fake_on_fatal,      NULL};
+	const struct cons_io io = {fake_set_term,
+				   fake_write,
+				   fake_commit_snapshot,
+				   fake_install_snapshot,
+				   fake_take_snapshot,
+				   fake_discard_snapshot,
+				   fake_delete_older_snapshots,
+				   fake_open_snapshot,
+				   fake_read_snapshot,
+				   fake_close_snapshot,
+				   fake_send,
+				   fake_apply,
+				   fake_restore,
+				   fake_on_leader_changed,
+				   fake_on_members_changed,
+				   fake_on_change_done,
+				   fake_on_fatal,
+				   NULL};
 	struct cons_core_options options = next_options;
 	struct cons_disk_state disk = {.term = term,
 				       .vote = next_vote,
@@ -468,7 +480,7 @@ static inline void advance_with_acks(uint64_t follower, uint64_t ms)
 	}
 }
 
-/* Advances the clock. Meanwhile, `follower` replies to appends and is otherwise silent. */
+/* Advances the clock. Meanwhile, `follower` only answers the AppendEntries frames sent to it. */
 static inline void advance_with_append_replies(uint64_t follower, uint64_t ms)
 {
 	for (uint64_t end = w.now_ms + ms; w.now_ms < end;) {

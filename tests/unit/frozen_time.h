@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-static uint64_t fake_now_ms = 1000000; /* the time of both clocks */
+static uint64_t fake_now_ms = 1000000; /* both the monotonic time and the wall-clock time */
 
 uint64_t sw_mono_ms(void)
 {

@@ -1,6 +1,6 @@
 /*
- * A fixture for testing how the nftables rules of a node's gate change from state to state. The
- * gate is the network namespace through which published ports and outbound traffic pass.
+ * A fixture for testing how the nftables rules of a node's gate follow changes to services and
+ * tasks. The gate is the network namespace that handles published ports and outbound traffic.
  */
 #pragma once
 
@@ -14,9 +14,9 @@ enum {
 	INGRESS_NETWORK_ID = 77,
 	WEB = 5, /* WEB and OTHER are service IDs */
 	OTHER = 6,
-	SELF = 7,                  /* this node's ID and its node number */
-	TARGET_PORT = 80,          /* the tasks' port */
-	PUBLISHED_PORT = 8080,     /* the published port */
+	SELF = 7,         /* both the ID and the node number of this node */
+	TARGET_PORT = 80, /* the port that the tasks listen on */
+	PUBLISHED_PORT = 8080,
 	NODE_ADDRESS = 0xc0a84d01, /* 192.168.77.1, this node's address */
 	GATEWAY = 0xac120001,      /* 172.18.0.1; the tasks' addresses follow it */
 };
@@ -27,27 +27,27 @@ struct gate_world {
 	uint64_t applied_generation;
 };
 
-static inline uint32_t address_of_task(void *arg, uint64_t task_id)
+static inline uint32_t task_address_in_gate(void *arg, uint64_t task_id)
 {
 	(void)arg;
 	return GATEWAY + (uint32_t)task_id;
 }
 
-static inline void put_node(struct view_fixture *s, uint32_t number, uint32_t address)
+static inline void put_node(struct view_fixture *fixture, uint32_t number, uint32_t address)
 {
 	Pb__NodePeer p = PB__NODE_PEER__INIT;
 
 	p.node_id = address - NODE_ADDRESS + SELF;
 	p.number = number;
 	p.address = address;
-	feed_peer(s, &p);
+	feed_peer(fixture, &p);
 }
 
 /**
  * Adds a task on this node. `address` is its address in the overlay network. The gate reaches the
- * task at a different address, which address_of_task returns.
+ * task at a different address, which task_address_in_gate returns.
  */
-static inline void put_task(struct view_fixture *s, uint64_t service_id, uint64_t task_id,
+static inline void put_task(struct view_fixture *fixture, uint64_t service_id, uint64_t task_id,
 			    uint32_t address, bool draining)
 {
 	Pb__Endpoint e = PB__ENDPOINT__INIT;
@@ -61,11 +61,11 @@ static inline void put_task(struct view_fixture *s, uint64_t service_id, uint64_
 	e.slot = (uint32_t)task_id;
 	e.ready = true;
 	e.draining = draining;
-	feed_endpoint(s, &e);
+	feed_endpoint(fixture, &e);
 }
 
 /** Adds a service. Pass 0 for `vip` or `published` if the service has none. */
-static inline void put_service(struct view_fixture *s, uint64_t service_id, uint32_t vip,
+static inline void put_service(struct view_fixture *fixture, uint64_t service_id, uint32_t vip,
 			       uint32_t published)
 {
 	Pb__ServiceView view = PB__SERVICE_VIEW__INIT, *views = &view;
@@ -79,13 +79,13 @@ static inline void put_service(struct view_fixture *s, uint64_t service_id, uint
 	view.vip = vip;
 	view.ports = &port;
 	view.n_ports = published != 0;
-	feed_services(s, &views, 1);
+	feed_services(fixture, &views, 1);
 }
 
 /**
  * Gives the published port to the service `owner_id`, updating both WEB and OTHER in one message.
  */
-static inline void put_port_owner_for_protocol(struct view_fixture *s, Pb__Protocol protocol,
+static inline void put_port_owner_for_protocol(struct view_fixture *fixture, Pb__Protocol protocol,
 					       uint64_t owner_id)
 {
 	Pb__ServiceView view[2] = {PB__SERVICE_VIEW__INIT, PB__SERVICE_VIEW__INIT};
@@ -102,18 +102,18 @@ static inline void put_port_owner_for_protocol(struct view_fixture *s, Pb__Proto
 		view[i].ports = &port;
 		view[i].n_ports = view[i].service_id == owner_id;
 	}
-	feed_services(s, both, 2);
+	feed_services(fixture, both, 2);
 }
 
-static inline void put_tcp_port_owner(struct view_fixture *s, uint64_t owner_id)
+static inline void put_tcp_port_owner(struct view_fixture *fixture, uint64_t owner_id)
 {
-	put_port_owner_for_protocol(s, PB__PROTOCOL__TCP, owner_id);
+	put_port_owner_for_protocol(fixture, PB__PROTOCOL__TCP, owner_id);
 }
 
 /** Creates this node's gate, with no rules applied yet. */
 static inline void gate_world_init(struct gate_world *g)
 {
-	*g = (struct gate_world){.gate = gate_new(address_of_task, NULL)};
+	*g = (struct gate_world){.gate = gate_new(task_address_in_gate, NULL)};
 	feed_network(&g->ingress, INGRESS_NETWORK_ID);
 	put_node(&g->ingress, SELF, NODE_ADDRESS);
 }

@@ -28,18 +28,18 @@ struct world {
 	struct store *store;
 	struct leader *leader;
 	struct sw_rand rand;
-	uint64_t index;                   /* of the last committed entry */
+	uint64_t index;                   /* the log index of the last committed entry */
 	uint64_t now_ms;                  /* monotonic time; see also wall_ms */
 	bool node_is_silent[N_NODES + 1]; /* indexed by node ID, from 1 to N_NODES */
 	const char *failing_image;        /* tasks with this image fail to start */
-	bool fails_early;                 /* tasks with `failing_image` fail during preparation */
+	bool fails_in_preparation;        /* tasks with `failing_image` fail while preparing */
 	const char *hanging_image;        /* tasks with this image remain in preparation */
-	const char *short_lived_image;    /* tasks with this image end after `short_life_ms` */
-	uint64_t short_life_ms;
-	size_t max_pass_objects; /* most objects a pass may change, or 0 for no limit */
-	bool short_lived_fails;  /* short-lived tasks end with an error */
-	bool tasks_never_stop;   /* tasks ignore requests to stop */
-	bool tasks_are_down;     /* running tasks are between restarts, or unhealthy */
+	const char *short_lived_image;    /* tasks with this image end after `short_lifetime_ms` */
+	uint64_t short_lifetime_ms;
+	size_t max_pass_objects;     /* how many objects a pass may change; 0 means no limit */
+	bool short_lived_tasks_fail; /* short-lived tasks end with an error */
+	bool tasks_never_stop;       /* tasks ignore requests to stop */
+	bool tasks_are_down;         /* running tasks are between restarts, or unhealthy */
 };
 
 static inline int64_t wall_ms(const struct world *w)
@@ -114,7 +114,7 @@ static inline Pb__TaskState next_state(const struct world *w, const Pb__Task *t)
 
 	if (t->desired > PB__TASK_STATE__TASK_RUNNING)
 		return w->tasks_never_stop ? t->state : PB__TASK_STATE__TASK_SHUTDOWN;
-	if (w->failing_image != NULL && w->fails_early &&
+	if (w->failing_image != NULL && w->fails_in_preparation &&
 	    t->state == PB__TASK_STATE__TASK_PREPARING &&
 	    strcmp(r->task->container->image, w->failing_image) == 0)
 		return PB__TASK_STATE__TASK_REJECTED;
@@ -126,9 +126,9 @@ static inline Pb__TaskState next_state(const struct world *w, const Pb__Task *t)
 		return t->state;
 	if (w->short_lived_image != NULL && t->state == PB__TASK_STATE__TASK_RUNNING &&
 	    strcmp(r->task->container->image, w->short_lived_image) == 0 &&
-	    wall_ms(w) >= t->running_ms + (int64_t)w->short_life_ms)
-		return w->short_lived_fails ? PB__TASK_STATE__TASK_FAILED
-					    : PB__TASK_STATE__TASK_COMPLETE;
+	    wall_ms(w) >= t->running_ms + (int64_t)w->short_lifetime_ms)
+		return w->short_lived_tasks_fail ? PB__TASK_STATE__TASK_FAILED
+						 : PB__TASK_STATE__TASK_COMPLETE;
 	for (size_t i = 0; i < SW_COUNT(progression); i++)
 		if (progression[i] > t->state && progression[i] <= t->desired)
 			return progression[i];
@@ -229,11 +229,11 @@ static inline uint64_t new_service(struct world *w, Pb__ServiceMode mode, uint64
 	s->spec->replicas = replicas;
 	r = new_revision(w, s->id, "v1");
 	if (network_id != 0) {
-		Pb__NetworkAttachment *u = sw_new(Pb__NetworkAttachment);
+		Pb__NetworkAttachment *attachment = sw_new(Pb__NetworkAttachment);
 
-		pb__network_attachment__init(u);
-		u->network_id = network_id;
-		msg_add(&r->task->networks, &r->task->n_networks, u);
+		pb__network_attachment__init(attachment);
+		attachment->network_id = network_id;
+		msg_add(&r->task->networks, &r->task->n_networks, attachment);
 	}
 	s->revision_id = r->id;
 	store_tx_create(tx, PB__KIND__KIND_REVISION, r);
@@ -295,7 +295,10 @@ static inline void set_resources(struct store_tx *tx, uint64_t node_id, uint64_t
 	n->description->resources->nano_cpus = nano_cpus;
 }
 
-/** Sets the reservations in the revision of "web". Call this before the service has tasks. */
+/**
+ * Sets the reservations in the revision of "web", and returns the revision's task spec. Call this
+ * before the service has tasks.
+ */
 static inline Pb__TaskSpec *set_reservations(struct world *w, struct store_tx *tx, uint64_t memory,
 					     uint64_t nano_cpus)
 {

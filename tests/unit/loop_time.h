@@ -11,14 +11,15 @@
 #include <uv.h>
 
 /** Runs the loop until the condition holds. Fails after a minute of real time. */
-#define LOOP_UNTIL(loop, condition)                                                              \
-	for (int64_t deadline_ms = real_ms() + 60000; !(condition); uv_run(loop, UV_RUN_NOWAIT)) \
-	assert_true(real_ms() < deadline_ms)
+#define LOOP_UNTIL(loop, condition)                                      \
+	for (int64_t deadline_ms = real_time_ms() + 60000; !(condition); \
+	     uv_run(loop, UV_RUN_NOWAIT))                                \
+	assert_true(real_time_ms() < deadline_ms)
 
-static _Atomic int64_t frozen_at_ms; /* 0 while the clock runs */
-static _Atomic int64_t ahead_ms;     /* how far the running clock is ahead of real time */
+static _Atomic int64_t frozen_at_ms;    /* 0 while the clock runs */
+static _Atomic int64_t clock_offset_ms; /* how far the running clock is ahead of real time */
 
-static inline int64_t real_ms(void)
+static inline int64_t real_time_ms(void)
 {
 	struct timespec t;
 
@@ -28,7 +29,7 @@ static inline int64_t real_ms(void)
 
 static inline int64_t loop_time_ms(void)
 {
-	return frozen_at_ms != 0 ? frozen_at_ms : real_ms() + ahead_ms;
+	return frozen_at_ms != 0 ? frozen_at_ms : real_time_ms() + clock_offset_ms;
 }
 
 /* Overrides the C library's function. */
@@ -49,7 +50,7 @@ static inline void loop_time_freeze(void)
 
 static inline void loop_time_resume(void)
 {
-	ahead_ms = loop_time_ms() - real_ms();
+	clock_offset_ms = loop_time_ms() - real_time_ms();
 	frozen_at_ms = 0;
 }
 

@@ -28,8 +28,8 @@ struct group {
 	char dir[64];
 	struct member members[N_MANAGERS];
 	unsigned n_writes, n_replies;
-	int rc;           /* the result of the last write to the store */
-	uint64_t node_id; /* node_id and role are the arguments for add_node_change */
+	int write_rc;     /* the result of the last write to the store */
+	uint64_t node_id; /* node_id and role are the arguments for put_node_with_role */
 	Pb__NodeRole role;
 	struct sw_error last_status; /* the status of the last reply */
 };
@@ -143,7 +143,7 @@ static inline void on_written(void *arg, int rc, const struct sw_error *err)
 	struct group *g = arg;
 
 	(void)err;
-	g->rc = rc;
+	g->write_rc = rc;
 	g->n_writes++;
 }
 
@@ -162,12 +162,12 @@ static inline void commit_changes(struct group *g,
 		manager_propose(g->members[0].manager, tx, on_written, g);
 		store_tx_free(tx);
 		run_until(g->world, &g->n_writes, before + 1);
-	} while (g->rc == SW_ECONFLICT);
-	assert_int_equal(g->rc, 0);
+	} while (g->write_rc == SW_ECONFLICT);
+	assert_int_equal(g->write_rc, 0);
 }
 
 /* Gives the node g->node_id the role g->role, creating the node if necessary. */
-static inline void add_node_change(struct group *g, struct store_tx *tx)
+static inline void put_node_with_role(struct group *g, struct store_tx *tx)
 {
 	Pb__Node *n;
 
@@ -189,7 +189,7 @@ static inline void write_node(struct group *g, uint64_t id, Pb__NodeRole role)
 {
 	g->node_id = id;
 	g->role = role;
-	commit_changes(g, add_node_change);
+	commit_changes(g, put_node_with_role);
 }
 
 static inline size_t count_voters(const struct group *g)
@@ -209,7 +209,7 @@ static inline int group_setup(void **state)
 	void *world;
 
 	*state = g;
-	setup(&world);
+	setup(&world); /* from rpc_world.h */
 	g->world = world;
 	free(g->world->ca);
 	pki_free_secret(g->world->ca_key);
@@ -264,7 +264,7 @@ static inline int group_teardown(void **state)
 
 /* ---- clients ---- */
 
-/* Connects to manager `i` with a certificate for this node and organizational unit (role). */
+/* Connects to manager `i` as node `node_id`. `ou` is the role named in the certificate. */
 static inline void connect_to(struct group *g, size_t i, uint64_t node_id, const char *ou)
 {
 	struct credentials creds = make_node_credentials(g->world, node_id, ou, DAY_MS);

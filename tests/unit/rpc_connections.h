@@ -1,6 +1,6 @@
 /**
- * Helpers for tests of RPC connections. Tests that must never connect use the invalid address "no
- * port".
+ * Helpers for tests of RPC connections. A test that needs every connection attempt to fail uses the
+ * string "no port" as the address.
  */
 #pragma once
 
@@ -18,12 +18,12 @@
 
 #include <cmocka.h>
 
-enum { HEALTH_CHECK, HEALTH_WATCH }; /* indexes into health_methods */
+enum { HEALTH_CHECK, HEALTH_WATCH }; /* indexes into the RPC library's health_methods */
 enum { MAX_FIRST_BACKOFF_MS = 125 }; /* the first reconnect delay: 100 ms plus 25% jitter */
 
 /*
- * Replaces the channel with one that has `fail_fast` set. Unless `options` says otherwise, the new
- * channel connects to the fixture's server as a worker.
+ * Replaces the channel with one whose calls fail as soon as a connection attempt fails. Unless
+ * `options` says otherwise, the new channel connects to the fixture's server as a worker.
  */
 static inline void reopen_channel(struct world *w, struct rpc_channel_options options)
 {
@@ -58,7 +58,7 @@ static inline bool is_closed(int fd)
 }
 
 /*
- * Starts a call that the server leaves unanswered, and waits until the server has received it.
+ * Starts a call that the server holds (leaves unanswered), and waits until it reaches the server.
  * Returns the client's stream; the server's stream is w->held_stream.
  */
 static inline struct rpc_stream *start_held_call(struct world *w)

@@ -59,11 +59,11 @@ struct world {
 	unsigned connects, disconnects;
 	/* For the tests of forwarding and admission. */
 	struct rpc_channel *leader_channel;
-	bool no_leader,             /* the cluster has no leader */
-		follower_is_leader, /* second_server has become the leader */
-		refuse_all;         /* admit() refuses every caller */
-	enum rpc_role demoted_role; /* the role that admit() assigns, or 0 for no change */
-	bool peers_are_unconfirmed;
+	bool no_leader,                 /* the cluster has no leader */
+		follower_became_leader, /* second_server, a follower, now leads */
+		refuse_all;             /* admit() refuses every caller */
+	enum rpc_role demoted_role;     /* the role that admit() assigns, or 0 for no change */
+	bool peers_are_unconfirmed;     /* admit() marks callers as not yet known to be managers */
 	unsigned leader_lookups;
 };
 
@@ -74,6 +74,7 @@ static inline void watchdog_on_timeout(struct sw_timer *t)
 	abort();
 }
 
+/* `ou` is the certificate's organizational unit, which gives the holder's role. */
 static inline struct credentials make_credentials(const char *ca, const char *ca_key,
 						  const char *ou, const char *organization,
 						  int64_t lifetime_ms)
@@ -201,7 +202,7 @@ static const struct rpc_stream_ops echo_ops = {
 	.on_end = handler_on_end,
 };
 
-static inline void count_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static inline void counter_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct world *w = arg;
 
@@ -209,7 +210,7 @@ static inline void count_on_message(struct rpc_stream *s, const ProtobufCMessage
 	w->server_messages++;
 }
 
-static inline void count_on_half_close(struct rpc_stream *s, void *arg)
+static inline void counter_on_half_close(struct rpc_stream *s, void *arg)
 {
 	struct world *w = arg;
 	char text[32];
@@ -219,8 +220,8 @@ static inline void count_on_half_close(struct rpc_stream *s, void *arg)
 }
 
 static const struct rpc_stream_ops count_ops = {
-	.on_message = count_on_message,
-	.on_half_close = count_on_half_close,
+	.on_message = counter_on_message,
+	.on_half_close = counter_on_half_close,
 	.on_end = handler_on_end,
 };
 
@@ -262,7 +263,7 @@ static inline void do_hold(struct rpc_stream *s, const ProtobufCMessage *m, void
 }
 
 /* Leaves the first call unanswered, and answers its retry. */
-static inline void do_answer_retry(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static inline void do_answer_only_retry(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct world *w = arg;
 
@@ -344,11 +345,11 @@ enum {
 	FLOOD_REPLIES,
 	MANAGER_UNARY,
 	MANAGER_BIDI,
-	PUBLIC, /* needs no certificate */
-	LEADER_CALL,
+	PUBLIC,      /* needs no certificate */
+	LEADER_CALL, /* in the forwarding tests, the LEADER methods are routed to the leader */
 	LEADER_SLOW,
 	LEADER_IDEMPOTENT,
-	FORWARDED,
+	FORWARDED, /* in those tests, the follower's handler forwards the FORWARDED methods */
 	FORWARDED_UNARY,
 	N_METHODS
 };
@@ -367,8 +368,8 @@ static const struct rpc_method methods[] = {
 	[PUBLIC] = TEST_METHOD("Open", RPC_UNARY, AUTHENTICATED_ROLES | RPC_ROLE_NONE, do_unary),
 	[LEADER_CALL] = TEST_METHOD("Leader", RPC_UNARY, AUTHENTICATED_ROLES, do_unary),
 	[LEADER_SLOW] = TEST_METHOD("LeaderSlow", RPC_UNARY, AUTHENTICATED_ROLES, do_hold),
-	[LEADER_IDEMPOTENT] =
-		TEST_METHOD("LeaderIdempotent", RPC_UNARY, AUTHENTICATED_ROLES, do_answer_retry),
+	[LEADER_IDEMPOTENT] = TEST_METHOD("LeaderIdempotent", RPC_UNARY, AUTHENTICATED_ROLES,
+					  do_answer_only_retry),
 	[FORWARDED] = TEST_METHOD("Forwarded", RPC_BIDI, AUTHENTICATED_ROLES, do_echo_stream),
 	[FORWARDED_UNARY] = TEST_METHOD("ForwardedUnary", RPC_UNARY, AUTHENTICATED_ROLES, do_unary),
 	[N_METHODS] = {0},

@@ -55,6 +55,7 @@ static inline void rules_leave_namespace(struct rules_world *w)
 	close(w->original_ns);
 }
 
+/* Runs the nftables commands in `text`, and empties the buffer. */
 static inline void rules_load(struct rules_world *w, struct sw_buf *text)
 {
 	struct sw_error err;

@@ -2,7 +2,7 @@
 /*
  * Tests IPv4 and IPv6 addresses, the bind addresses of published ports, and the plans (lists of
  * steps) that assign addresses in network namespaces. A sandbox is a task's namespace. A gate is
- * the namespace through which a host's published ports and outbound traffic pass.
+ * the namespace that handles a host's published ports and outbound traffic.
  */
 #include "overlay/addr.h"
 #include "overlay/plan.h"
@@ -113,6 +113,7 @@ static size_t count_steps(const struct plan *plan, enum plan_op op, enum addr_fa
 	return n;
 }
 
+/* Interface 0 is on an overlay network. Interface 1 leads to the gate, for outbound traffic. */
 static struct plan_sandbox make_sandbox(struct plan_interface interfaces[2], bool ipv6)
 {
 	interfaces[0] = (struct plan_interface){
@@ -126,7 +127,7 @@ static struct plan_sandbox make_sandbox(struct plan_interface interfaces[2], boo
 				     .has_ipv6 = ipv6};
 }
 
-static void a_sandbox_has_ipv6_only_for_egress(void **state)
+static void a_sandbox_has_ipv6_only_for_outbound_traffic(void **state)
 {
 	static const struct plan_state empty;
 	struct plan_interface interfaces[2];
@@ -219,7 +220,7 @@ int main(void)
 		cmocka_unit_test(a_bind_address_selects_its_address_families),
 		cmocka_unit_test(bind_addresses_conflict_only_if_they_overlap),
 		cmocka_unit_test(interface_names_are_validated_and_compared),
-		cmocka_unit_test(a_sandbox_has_ipv6_only_for_egress),
+		cmocka_unit_test(a_sandbox_has_ipv6_only_for_outbound_traffic),
 		cmocka_unit_test(existing_addresses_are_not_added_again),
 		cmocka_unit_test(a_gate_without_ipv6_gets_no_ipv6_addresses),
 	};

@@ -39,12 +39,13 @@ static uint32_t model_allocate(struct model *m)
 	return 0;
 }
 
-static void compare_with_model(unsigned prefix)
+static void compare_with_model(unsigned prefix_len)
 {
 	struct allocator alloc = {0};
-	struct address_map *map = address_map_add(&alloc, NETWORK_ID, SUBNET, prefix, SUBNET + 1);
-	struct model m = {.size = 1U << (32 - prefix)};
-	unsigned seed = prefix;
+	struct address_map *map =
+		address_map_add(&alloc, NETWORK_ID, SUBNET, prefix_len, SUBNET + 1);
+	struct model m = {.size = 1U << (32 - prefix_len)};
+	unsigned seed = prefix_len;
 
 	/* The network address, the broadcast address and the gateway are never allocated. */
 	model_mark_used(&m, 0);
@@ -79,8 +80,8 @@ static void compare_with_model(unsigned prefix)
 static void round_robin_allocation_skips_used_and_claimed_addresses(void **state)
 {
 	(void)state;
-	for (unsigned prefix = 24; prefix <= 30; prefix++)
-		compare_with_model(prefix);
+	for (unsigned prefix_len = 24; prefix_len <= 30; prefix_len++)
+		compare_with_model(prefix_len);
 }
 
 int main(void)

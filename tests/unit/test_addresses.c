@@ -1,8 +1,10 @@
 // links: leader
 /*
- * Tests the allocator. Addresses, VXLAN IDs (VNIs), ports and node numbers must stay unique across
- * passes of the leader's loop and changes of leader, even when a subnet is full. In these tests,
- * network IDs start at 1 and service IDs at 100.
+ * Tests the allocator. Addresses, VXLAN IDs (VNIs), ports and node numbers must stay unique, even
+ * when the leader changes or a subnet is full. A pass is one round of the leader's loop.
+ *
+ * In most tests, network IDs start at 1 and service IDs at 100. The last argument of allocator_run
+ * is not an ID: it limits the size of the transaction.
  */
 #include "base/cidr.h"
 #include "tests/unit/leader_world.h"
@@ -31,19 +33,19 @@ static void add_network(struct world *w, uint64_t id, const char *subnet)
 
 static void use_network(Pb__TaskSpec *t, uint64_t network_id, const char *address)
 {
-	Pb__NetworkAttachment *u = sw_new(Pb__NetworkAttachment);
+	Pb__NetworkAttachment *attachment = sw_new(Pb__NetworkAttachment);
 
-	pb__network_attachment__init(u);
-	u->network_id = network_id;
-	msg_set_str(&u->ipv4_address, address);
-	msg_add(&t->networks, &t->n_networks, u);
+	pb__network_attachment__init(attachment);
+	attachment->network_id = network_id;
+	msg_set_str(&attachment->ipv4_address, address);
+	msg_add(&t->networks, &t->n_networks, attachment);
 }
 
 /*
  * Adds a service without a virtual IP. `second_network_id` may be 0. `address` is the address that
  * the service requests for its first replica (slot 1), or "" for any. Further replicas get the
- * addresses that follow. To keep the service from getting tasks, set `depends_on` to a name that
- * does not exist.
+ * addresses that follow. To keep the service from getting tasks, set `depends_on` to the name of a
+ * service that does not exist.
  */
 static void add_service(struct world *w, uint64_t id, uint64_t replicas, uint64_t network_id,
 			uint64_t second_network_id, const char *address, const char *depends_on)
@@ -143,7 +145,7 @@ static void a_new_leader_assigns_no_address_twice(void **state)
 	add_network(w, 1, "10.9.0.0/24");
 	add_service(w, 100, 3, 1, 0, "", NULL);
 	enable_vip(w, 100);
-	add_service(w, 101, 2, 1, 0, "10.9.0.20", "nobody"); /* reserves .20 and .21 */
+	add_service(w, 101, 2, 1, 0, "10.9.0.20", "missing"); /* reserves .20 and .21 */
 	run_for_ms(w, 200);
 	assert_int_equal(count_running_tasks(w, 100), 3);
 	vip = store_service(w->store, 100)->vips[0]->address;
@@ -234,7 +236,7 @@ static void a_task_gets_all_its_addresses_or_none(void **state)
 	world_free(w);
 }
 
-static void a_waiting_task_gets_the_next_free_address(void **state)
+static void a_waiting_task_gets_an_address_when_one_is_freed(void **state)
 {
 	struct world *w = world_new();
 
@@ -381,7 +383,7 @@ static void a_requested_address_is_not_assigned_to_another_service(void **state)
 	(void)state;
 	add_network(w, 1, "10.9.0.0/29");
 	run_for_ms(w, 20);
-	add_service(w, 100, 2, 1, 0, "10.9.0.3", "nobody");
+	add_service(w, 100, 2, 1, 0, "10.9.0.3", "missing");
 	add_service(w, 101, 5, 1, 0, "", NULL);
 	run_for_ms(w, 200);
 	assert_int_equal(count_running_tasks(w, 100), 0);
@@ -442,8 +444,8 @@ static void an_automatic_subnet_avoids_node_routes(void **state)
 	world_free(w);
 }
 
-/* Publishes the port `target`, and lets the allocator choose the published port. */
-static void request_port(struct world *w, uint64_t service_id, uint32_t target)
+/* Publishes the container port `target` on a port that the allocator chooses. */
+static void publish_automatic_port(struct world *w, uint64_t service_id, uint32_t target)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	Pb__Service *s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, service_id);
@@ -467,7 +469,7 @@ static void an_automatic_port_is_freed_when_its_target_port_changes(void **state
 	(void)state;
 	add_network(w, 1, NULL);
 	add_service(w, 100, 0, 1, 0, "", NULL);
-	request_port(w, 100, 80);
+	publish_automatic_port(w, 100, 80);
 	port.published = store_service(w->store, 100)->ports[0]->published;
 	a = allocator_new(w->store);
 	tx = store_tx_new(w->store, wall_ms(w));
@@ -531,10 +533,10 @@ static void a_published_port_is_kept_when_another_is_added(void **state)
 	(void)state;
 	add_network(w, 1, NULL);
 	add_service(w, 100, 1, 1, 0, "", NULL);
-	request_port(w, 100, 80);
+	publish_automatic_port(w, 100, 80);
 	first_port = store_service(w->store, 100)->ports[0]->published;
 	assert_true(first_port != 0);
-	request_port(w, 100, 443);
+	publish_automatic_port(w, 100, 443);
 	assert_int_equal(store_service(w->store, 100)->n_ports, 2);
 	assert_int_equal(store_service(w->store, 100)->ports[0]->published, first_port);
 	assert_int_not_equal(store_service(w->store, 100)->ports[1]->published, first_port);
@@ -636,7 +638,7 @@ static void a_published_port_is_not_kept_when_the_protocol_changes(void **state)
 	(void)state;
 	add_network(w, 1, NULL);
 	add_service(w, 100, 1, 1, 0, "", NULL);
-	request_port(w, 100, 53);
+	publish_automatic_port(w, 100, 53);
 	for (int udp = 0; udp <= 1; udp++) {
 		tx = store_tx_new(w->store, wall_ms(w));
 		p = ((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, 100))->spec->ports[0];
@@ -669,8 +671,8 @@ static void the_highest_automatic_port_is_32767(void **state)
 	}
 	assert_int_equal(commit(w, tx), 0);
 	run_for_ms(w, 20);
-	request_port(w, 101, 80);
-	request_port(w, 101, 81);
+	publish_automatic_port(w, 101, 80);
+	publish_automatic_port(w, 101, 81);
 	assert_int_equal(store_service(w->store, 101)->ports[0]->published, 32767);
 	assert_int_equal(store_service(w->store, 101)->ports[1]->published, 0);
 	world_free(w);
@@ -685,7 +687,7 @@ int main(void)
 		cmocka_unit_test(a_new_leader_does_not_reuse_an_address_immediately),
 		cmocka_unit_test(the_number_of_a_removed_node_is_not_reused),
 		cmocka_unit_test(a_task_gets_all_its_addresses_or_none),
-		cmocka_unit_test(a_waiting_task_gets_the_next_free_address),
+		cmocka_unit_test(a_waiting_task_gets_an_address_when_one_is_freed),
 		cmocka_unit_test(a_task_without_an_address_says_why_it_waits),
 		cmocka_unit_test(
 			a_requested_address_is_reserved_as_soon_as_its_network_has_a_subnet),

@@ -33,7 +33,7 @@ static int setup(void **state)
 	f->store = store_new();
 	f->assign = assign_new(f->store);
 	tx = store_tx_new(f->store, 1);
-	add_task(tx, PULLING_NODE);
+	add_service_and_task(tx, PULLING_NODE);
 	commit(f, tx);
 	*state = f;
 	return 0;

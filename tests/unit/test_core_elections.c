@@ -339,10 +339,10 @@ static void leadership_is_announced_once_and_only_after_the_barrier(void **state
 		      (struct cons_frame){CONS_FRAME_VOTE_RESULT, 6, .vote_result.granted = true});
 	assert_true(cons_core_is_elected(w.core));
 	assert_false(w.leading);
-	n_callbacks_before = w.n_role_callbacks;
+	n_callbacks_before = w.n_leader_changed_calls;
 	advance_with_acks(2, 200);
 	assert_true(w.leading);
-	assert_int_equal(w.n_role_callbacks, n_callbacks_before + 1);
+	assert_int_equal(w.n_leader_changed_calls, n_callbacks_before + 1);
 }
 
 int main(void)

@@ -135,7 +135,7 @@ static void committed_entries_that_are_sent_again_are_skipped(void **state)
 	receive_append(2, 5, 1, 1, 3, ENTRIES({2, NULL}, {3, NULL}, {5, NULL}));
 	assert_int_equal(cons_core_last_index(w.core), 4);
 	assert_int_equal(cons_core_last_term(w.core), 5);
-	assert_int_equal(w.n_membership_callbacks, 1);
+	assert_int_equal(w.n_members_changed_calls, 1);
 }
 
 static void a_conflict_with_a_committed_entry_stops_the_member(void **state)

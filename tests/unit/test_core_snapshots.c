@@ -21,14 +21,14 @@ static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 	assert_int_equal(w.snapshot_taken_term, 6);
 	w.snapshot_taken_index = 0;
 	cons_core_snapshot_taken(w.core, w.now_ms, false, 0);
-	assert_int_equal(w.discarded_index, 4);
-	assert_int_equal(w.first_kept_index, 0);
+	assert_int_equal(w.discarded_snapshot_index, 4);
+	assert_int_equal(w.first_kept_entry_index, 0);
 	assert_int_equal(w.snapshot_taken_index, 4);
 	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
-	assert_int_equal(w.first_kept_index, 3);
-	assert_int_equal(w.retired_index, 0);
+	assert_int_equal(w.first_kept_entry_index, 3);
+	assert_int_equal(w.oldest_kept_snapshot_index, 0);
 	complete_disk_writes();
-	assert_int_equal(w.retired_index, 4);
+	assert_int_equal(w.oldest_kept_snapshot_index, 4);
 	assert_null(cons_core_entry(w.core, 2));
 	assert_non_null(cons_core_entry(w.core, 3));
 }
@@ -59,7 +59,7 @@ static void size_limits_decide_when_to_snapshot_and_how_many_entries_to_keep(voi
 		(struct cons_core_options){.snapshot_bytes = 3, .snapshot_keep_bytes = 2}, 4);
 	assert_int_equal(w.snapshot_taken_index, 13);
 	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
-	assert_int_equal(w.first_kept_index, 12);
+	assert_int_equal(w.first_kept_entry_index, 12);
 	commit_entry();
 	assert_int_equal(w.snapshot_taken_index, 13);
 	commit_entry();
@@ -71,7 +71,7 @@ static void a_snapshot_waits_until_the_log_is_as_large_as_the_last_snapshot(void
 	(void)state;
 	start_follower_with_snapshot((struct cons_core_options){.snapshot_entries = 2}, 2);
 	cons_core_snapshot_taken(w.core, w.now_ms, true, 3);
-	assert_int_equal(w.first_kept_index, 11);
+	assert_int_equal(w.first_kept_entry_index, 11);
 	commit_entry();
 	commit_entry();
 	assert_int_equal(w.snapshot_taken_index, 12);
@@ -134,8 +134,8 @@ static void chunks_are_assembled_in_order_and_only_from_one_snapshot(void **stat
 	assert_int_equal(receive_chunk(50, 0, "ab"), 2);
 	assert_int_equal(receive_chunk(50, 2, "cd"), 4);
 	assert_string_equal(w.restored_state, "abcd");
-	assert_int_equal(w.retired_index, 50);
-	assert_int_equal(w.n_membership_callbacks, 2);
+	assert_int_equal(w.oldest_kept_snapshot_index, 50);
+	assert_int_equal(w.n_members_changed_calls, 2);
 	assert_int_equal(cons_core_applied_index(w.core), 50);
 	assert_int_equal(cons_core_commit_index(w.core), 50);
 	assert_int_equal(cons_core_last_term(w.core), 4);
@@ -152,7 +152,7 @@ static void a_superseded_snapshot_is_discarded(void **state)
 	receive_chunk(50, 2, "cd");
 	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
 	complete_disk_writes();
-	assert_int_equal(w.discarded_index, 1);
+	assert_int_equal(w.discarded_snapshot_index, 1);
 	assert_int_equal(cons_core_snapshot_index(w.core), 50);
 }
 
@@ -193,7 +193,7 @@ static void nothing_is_applied_or_compacted_while_installing_a_snapshot(void **s
 	clear_sent();
 	w.snapshot_taken_index = 0;
 	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
-	assert_int_equal(w.discarded_index, 12);
+	assert_int_equal(w.discarded_snapshot_index, 12);
 	cons_core_writes_durable(w.core, w.now_ms, w.queued_seq - 1);
 	assert_int_equal(w.n_sent, 0);
 	complete_disk_writes();

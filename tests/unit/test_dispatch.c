@@ -270,7 +270,7 @@ static int setup(void **state)
 	f->store = store_new();
 	tx = store_tx_new(f->store, 1);
 	add_cluster_and_node(f, tx);
-	add_task(tx, f->node_id);
+	add_service_and_task(tx, f->node_id);
 	commit(f, tx);
 	store_credentials(f, 'a', 1);
 	start_dispatcher(f);

@@ -25,7 +25,7 @@ static struct rpc_channel *find_leader(void *arg, struct sw_error *ret_err)
 	w->leader_lookups++;
 	if (w->no_leader)
 		sw_fail(ret_err, SW_EUNAVAIL, "no leader now");
-	return w->no_leader || w->follower_is_leader ? NULL : w->leader_channel;
+	return w->no_leader || w->follower_became_leader ? NULL : w->leader_channel;
 }
 
 static void forward_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -141,7 +141,7 @@ static void a_call_waits_for_a_leader(void **state)
 	start_unary_call(w, &methods[LEADER_CALL], "hello", 60000);
 	run_until(w, &w->leader_lookups, 3);
 	w->no_leader = false;
-	w->follower_is_leader = true;
+	w->follower_became_leader = true;
 	rpc_server_leader_changed(w->second_server);
 	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, 0);
@@ -268,7 +268,7 @@ static void idempotent_calls_are_retried(void **state)
 	run_until(w, &w->calls_handled, 1);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
-	w->follower_is_leader = true;
+	w->follower_became_leader = true;
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->calls_handled, 2);
@@ -282,7 +282,7 @@ static void a_call_does_not_wait_for_a_deposed_leader(void **state)
 
 	start_unary_call(w, &methods[LEADER_IDEMPOTENT], "hello", 60000);
 	run_until(w, &w->calls_handled, 1);
-	w->follower_is_leader = true;
+	w->follower_became_leader = true;
 	rpc_server_leader_changed(w->second_server);
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, 0);
@@ -389,7 +389,7 @@ static void a_newly_elected_leader_validates_its_waiting_requests(void **state)
 		rpc_stream_half_close(s);
 		expect_call(w, UNARY, 0, "");
 		w->no_leader = false;
-		w->follower_is_leader = true;
+		w->follower_became_leader = true;
 		advance_clock(w, 50);
 		expect_end(w, 2 * n_messages + 2, SW_EINVAL,
 			   n_messages == 0 ? "but got none" : "can't be decoded");
@@ -514,7 +514,7 @@ static void a_write_is_retried_only_if_the_leader_did_not_begin_it(void **state)
 	UNTIL(sw_timer_is_set(&w->second_server->leader_poll_timer));
 	advance_clock(w, 50);
 	UNTIL(w->calls_handled == 3);
-	w->follower_is_leader = true;
+	w->follower_became_leader = true;
 	rpc_server_leader_changed(w->second_server);
 	advance_clock(w, 1);
 	expect_end(w, 1, SW_EUNKNOWN, "the leader has changed");
@@ -557,7 +557,7 @@ static void the_leader_handles_a_call_that_was_forwarded_to_it(void **state)
 	struct rpc_peer *caller = sw_new(struct rpc_peer);
 	struct rpc_stream *s;
 
-	w->follower_is_leader = true;
+	w->follower_became_leader = true;
 	*caller = (struct rpc_peer){.role = RPC_ROLE_OPERATOR, .name = "bob"};
 	s = channel_call(w->channel, &methods[LEADER_CALL], 0, caller, &client_ops, w);
 	assert_true(send_request(s, 1));

@@ -30,8 +30,8 @@ static struct world *cluster_with_job(Pb__ServiceMode mode, uint64_t completions
 	struct world *w = world_new();
 	struct store_tx *tx;
 
-	w->short_lived_image = "v1"; /* tasks with this image end after `short_life_ms` */
-	w->short_life_ms = 100;
+	w->short_lived_image = "v1"; /* tasks with this image end after `short_lifetime_ms` */
+	w->short_lifetime_ms = 100;
 	new_service(w, mode, completions, NO_NETWORK);
 	edit_service(w, &tx)->spec->max_concurrent = max_concurrent;
 	assert_int_equal(commit(w, tx), 0);
@@ -74,7 +74,7 @@ static void a_failing_job_is_retried_and_then_abandoned(void **state)
 	struct store_tx *tx;
 
 	(void)state;
-	w->short_lived_fails = true;
+	w->short_lived_tasks_fail = true;
 	Pb__Revision *r;
 	tx = store_tx_new(w->store, wall_ms(w));
 	r = store_tx_edit(tx, PB__KIND__KIND_REVISION, web_service(w)->revision_id);
@@ -102,7 +102,7 @@ static void a_late_completion_counts_and_survives_history_trimming(void **state)
 	uint64_t late_id;
 
 	(void)state;
-	w->short_life_ms = 1000000;
+	w->short_lifetime_ms = 1000000;
 	run_for_ms(w, 500);
 	for (const Pb__Task *task;
 	     (task = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
@@ -243,7 +243,7 @@ static void the_overlap_policy_is_respected(void **state)
 	struct world *w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_FORBID);
 
 	(void)state;
-	w->short_life_ms = 5000;
+	w->short_lifetime_ms = 5000;
 	run_for_ms(w, 12000);
 	assert_true(count_live_tasks(w) <= 1);
 	assert_true(web_service(w)->job->missed >= 3);
@@ -251,7 +251,7 @@ static void the_overlap_policy_is_respected(void **state)
 	world_free(w);
 
 	w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_REPLACE);
-	w->short_life_ms = 5000;
+	w->short_lifetime_ms = 5000;
 	run_for_ms(w, 12000);
 	assert_true(count_live_tasks(w) <= 1);
 	assert_int_equal(web_service(w)->job->missed, 0);
@@ -259,7 +259,7 @@ static void the_overlap_policy_is_respected(void **state)
 	world_free(w);
 
 	w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
-	w->short_life_ms = 5000;
+	w->short_lifetime_ms = 5000;
 	run_for_ms(w, 12000);
 	assert_true(count_live_tasks(w) >= 2);
 	world_free(w);
@@ -394,7 +394,7 @@ static void a_dependency_on_completion_waits_for_the_job(void **state)
 	uint64_t app_id = new_dependent_service(w, PB__CONDITION__SERVICE_COMPLETED);
 
 	(void)state;
-	w->short_life_ms = 2000;
+	w->short_lifetime_ms = 2000;
 	run_for_ms(w, 3000); /* one of the two tasks has completed */
 	assert_int_equal(count_service_tasks(w, app_id), 0);
 	assert_string_equal(store_service(w->store, app_id)->blocked_reason,
@@ -422,7 +422,7 @@ static void a_large_run_is_stopped_over_several_passes(void **state)
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 300, 0);
 
 	(void)state;
-	w->short_life_ms = 1000000;
+	w->short_lifetime_ms = 1000000;
 	run_for_ms(w, 500);
 	w->max_pass_objects = 200;
 	begin_update(w, "v2", 0, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);

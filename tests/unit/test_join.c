@@ -101,7 +101,7 @@ static void control_on_token(struct rpc_stream *s, const ProtobufCMessage *m, vo
 
 	if (n->manager_starting) {
 		n->manager_starting = false;
-		ahead_ms += n->refusal_delay_ms; /* advances the clock */
+		clock_offset_ms += n->refusal_delay_ms; /* advances the clock */
 		rpc_stream_finish(s, &(struct sw_error){.code = SW_EPRECOND});
 		return;
 	}

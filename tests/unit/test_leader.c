@@ -691,11 +691,11 @@ static void a_task_that_runs_long_enough_resets_the_back_off(void **state)
 
 	(void)state;
 	w->short_lived_image = "v1";
-	w->short_lived_fails = true;
-	w->short_life_ms = 100;
+	w->short_lived_tasks_fail = true;
+	w->short_lifetime_ms = 100;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
 	run_for_ms(w, 40000); /* the restart delay is 32 s by now */
-	w->short_life_ms = 90000;
+	w->short_lifetime_ms = 90000;
 	run_for_ms(w, 60000);
 	assert_int_equal(count_running(w, ALL_NODES), 1);
 	while (count_running(w, ALL_NODES) == 1)
@@ -794,7 +794,7 @@ static void rejected_tasks_are_retried_with_a_back_off(void **state)
 
 	(void)state;
 	w->failing_image = "v1";
-	w->fails_early = true;
+	w->fails_in_preparation = true;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, NO_NETWORK);
 	run_for_ms(w, 60000);
 	index_before = w->index;

@@ -21,7 +21,7 @@ static void statuses_are_truncated_and_accepted_only_from_the_assigned_node(void
 	uint64_t index = 0;
 
 	(void)state;
-	add_task(tx, ASSIGNED_NODE);
+	add_service_and_task(tx, ASSIGNED_NODE);
 	commit_to_store(s, &index, tx);
 	memset(text, 'x', sizeof text - 1);
 	reported_status.task_id = TASK_ID;

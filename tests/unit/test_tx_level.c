@@ -22,7 +22,7 @@ static void a_new_field_needs_the_new_level(void **state)
 
 		c->level = LEVEL(0, minor_version);
 		store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
-		add_task(tx, 1);
+		add_service_and_task(tx, 1);
 		commit_to_store(s, &index, tx);
 		tx = store_tx_new(s, 2);
 		store_tx_remove(tx, PB__KIND__KIND_TASK, TASK_ID);

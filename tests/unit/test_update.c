@@ -165,8 +165,8 @@ static void failures_up_to_the_max_failure_ratio_are_tolerated(void **state)
 
 	(void)state;
 	w->short_lived_image = "v2";
-	w->short_lived_fails = true;
-	w->short_life_ms = 100;
+	w->short_lived_tasks_fail = true;
+	w->short_lifetime_ms = 100;
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	SET_UPDATE_FIELD(w, max_failure_ratio, 0.5);
@@ -184,8 +184,8 @@ static void a_failure_after_the_monitor_period_does_not_fail_the_update(void **s
 
 	(void)state;
 	w->short_lived_image = "v2";
-	w->short_lived_fails = true;
-	w->short_life_ms = 600; /* the monitor period is 500 ms */
+	w->short_lived_tasks_fail = true;
+	w->short_lifetime_ms = 600; /* the monitor period is 500 ms */
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	SET_UPDATE_FIELD(w, delay_ms, 1000);
