@@ -203,7 +203,7 @@ static int refresh_address(struct agent *a, struct sw_error *err)
 		SW_STR("previous", a->identity.address));
 	free(a->identity.address);
 	a->identity.address = sw_strdup(host);
-	return identity_save_addresses(&a->identity, a->identity_dir, err);
+	return identity_write_addresses(&a->identity, a->identity_dir, err);
 }
 
 /*

@@ -33,7 +33,7 @@ struct docker_socket {
 
 static void start_dockerd(struct docker_socket *d);
 
-static void docker_on_connection(uv_poll_t *p, int status, int events)
+static void docker_socket_on_connection(uv_poll_t *p, int status, int events)
 {
 	(void)status;
 	(void)events;
@@ -43,10 +43,10 @@ static void docker_on_connection(uv_poll_t *p, int status, int events)
 static void watch_for_connections(struct docker_socket *d)
 {
 	for (int i = 0; i < N_SOCKETS && !d->dockerd_running; i++)
-		uv_poll_start(&d->polls[i], UV_READABLE, docker_on_connection);
+		uv_poll_start(&d->polls[i], UV_READABLE, docker_socket_on_connection);
 }
 
-static void docker_on_restart_timer(struct sw_timer *t)
+static void docker_socket_on_restart_timer(struct sw_timer *t)
 {
 	watch_for_connections(container_of(t, struct docker_socket, restart_timer));
 }
@@ -70,7 +70,7 @@ static void start_dockerd(struct docker_socket *d)
 			"--state-dir",
 			(char *)d->options->state_dir,
 			NULL};
-	const int fds[] = {-1, -1, STDERR_FILENO, d->fds[0], d->fds[1]};
+	const int child_fds[] = {-1, -1, STDERR_FILENO, d->fds[0], d->fds[1]};
 	struct sw_error err = {0};
 	pid_t pid;
 
@@ -78,12 +78,12 @@ static void start_dockerd(struct docker_socket *d)
 		return;
 	for (int i = 0; i < N_SOCKETS; i++)
 		uv_poll_stop(&d->polls[i]);
-	d->dockerd_running = sw_spawn(argv, fds, SW_COUNT(fds), &pid, &err) == 0 &&
+	d->dockerd_running = sw_spawn(argv, child_fds, SW_COUNT(child_fds), &pid, &err) == 0 &&
 			     sw_child_watch(&d->child, d->loop, NULL, pid, dockerd_on_exit);
 	if (d->dockerd_running)
 		return;
 	sw_warn("failed to start swarm-dockerd", SW_ERR(&err));
-	/* Drop the pending connection, or its client would wait forever. */
+	/* Drop any pending connection, so that its client does not wait forever. */
 	for (int i = 0; i < N_SOCKETS; i++)
 		close(accept4(d->fds[i], NULL, NULL, SOCK_CLOEXEC));
 	sw_timer_set(&d->restart_timer, RESTART_DELAY_MS);
@@ -146,7 +146,7 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct do
 	*ret = d = sw_new(struct docker_socket);
 	d->loop = loop;
 	d->options = o;
-	sw_timer_init(&d->restart_timer, loop, NULL, docker_on_restart_timer);
+	sw_timer_init(&d->restart_timer, loop, NULL, docker_socket_on_restart_timer);
 	for (int i = 0; i < N_SOCKETS; i++)
 		d->paths[i] = sw_asprintf("%s/%s", o->run_dir, socket_names[i]);
 	taken_over = take_over_sockets(d);

@@ -1,7 +1,7 @@
 /**
- * The sockets of the Docker API, docker.sock and docker-ro.sock. The agent keeps them open, but
- * does not serve the API itself. On the first connection, it starts swarm-dockerd, which serves the
- * API and exits when idle.
+ * The sockets of the Docker API, docker.sock and the read-only docker-ro.sock. The agent keeps them
+ * open, but does not serve the API itself. On the first connection, it starts swarm-dockerd, which
+ * serves the API and exits when idle.
  *
  * A container that mounts a socket is tied to that socket's inode, and would be cut off if a
  * restarted agent recreated the socket. To prevent this, swarm-dockerd keeps running while any

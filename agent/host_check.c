@@ -9,7 +9,10 @@
 #include "proto/ca.pb-c.h"
 #include "proto/msg.h"
 
-enum { CALL_TIMEOUT_MS = 3000, PADDING_BYTES = 4096 };
+enum {
+	CALL_TIMEOUT_MS = 3000,
+	PADDING_BYTES = 4096 /* enough to make a request fill a full-size packet */
+};
 
 struct host_check {
 	const struct host_check_env *env;
@@ -32,15 +35,15 @@ static void host_check_on_stream_end(struct rpc_stream *s, const struct sw_error
 
 static void host_check_finish(struct host_check *check)
 {
-	Pb__HostCheckReply *r = sw_new(Pb__HostCheckReply);
+	Pb__HostCheckReply *reply = sw_new(Pb__HostCheckReply);
 
-	pb__host_check_reply__init(r);
-	host_evaluate_facts(&check->facts, r);
+	pb__host_check_reply__init(reply);
+	host_evaluate_facts(&check->facts, reply);
 	if (check->stream != NULL) {
 		rpc_stream_set_ops(check->stream, NULL, NULL);
-		rpc_stream_reply(check->stream, &r->base);
+		rpc_stream_reply(check->stream, &reply->base);
 	}
-	msg_free(&r->base);
+	msg_free(&reply->base);
 	msg_free(&check->request->base);
 	host_facts_fini(&check->facts);
 	rpc_tls_unref(check->tls);
@@ -140,14 +143,14 @@ static void host_check_on_facts_read(struct sw_job *job)
 }
 
 void host_check_start(const struct host_check_env *env, struct rpc_stream *s,
-		      const Pb__HostCheckRequest *r)
+		      const Pb__HostCheckRequest *request)
 {
 	static const struct rpc_stream_ops ops = {.on_end = host_check_on_stream_end};
 	struct host_check *check = sw_new(struct host_check);
 
 	check->env = env;
 	check->stream = s;
-	check->request = msg_clone_of(Pb__HostCheckRequest, r);
+	check->request = msg_clone_of(Pb__HostCheckRequest, request);
 	check->facts.is_member = identity_in_cluster(env->identity);
 	rpc_stream_set_ops(s, &ops, check);
 	sw_job_start_dedicated(&check->job, env->loop, NULL, read_facts_in_thread,

@@ -1,6 +1,7 @@
 /**
- * The Local.HostCheck call checks whether this host is fit to be a node. It collects facts about
- * the host, contacts the managers named in the request, and evaluates the results.
+ * Handles the Local.HostCheck RPC, which determines whether this host is fit to be a node. The
+ * handler collects facts about the host, contacts the managers named in the request, and evaluates
+ * the results.
  */
 #pragma once
 
@@ -15,12 +16,12 @@
 struct host_check_env {
 	uv_loop_t *loop;
 	const struct identity *identity;
-	struct net *const *net;         /* *net is NULL while this node is in no cluster */
+	struct net *const *net;         /* *net is NULL while this node is not in a cluster */
 	const char *advertise, *listen; /* addresses from agent.conf; may be NULL */
 	const char *state_dir;
-	unsigned peer_port;
+	unsigned peer_port; /* the agent's port for calls from other nodes */
 };
 
 /** Handles the call, and replies on the stream when all checks have finished. */
 void host_check_start(const struct host_check_env *env, struct rpc_stream *s,
-		      const Pb__HostCheckRequest *r);
+		      const Pb__HostCheckRequest *request);

@@ -214,7 +214,7 @@ static int install_identity(struct enrollment *enrollment, char *owned_cert, cha
 	env->identity->address = sw_strdup(enrollment->host);
 	env->identity->listen = sw_strdup(enrollment->listen);
 	(void)identity_set_managers(env->identity, managers, n_managers);
-	rc = identity_save_addresses(env->identity, env->identity_dir, err);
+	rc = identity_write_addresses(env->identity, env->identity_dir, err);
 	return rc != 0 ? rc : env->start_node(env->arg, err);
 }
 

@@ -61,11 +61,11 @@ struct egress_route *egress_read_routes(size_t *ret_n)
 /**
  * Returns the first route that overlaps the subnet. `gateway_interface` carries the containers'
  * outbound traffic. If `via_gateway` is set, only routes through that interface are considered;
- * otherwise, only the other routes are.
+ * otherwise, only routes through other interfaces are considered.
  */
-static const struct egress_route *find_route(const struct egress_route *routes, size_t n,
-					     uint32_t address, unsigned prefix_len,
-					     const char *gateway_interface, bool via_gateway)
+static const struct egress_route *
+find_overlapping_route(const struct egress_route *routes, size_t n, uint32_t address,
+		       unsigned prefix_len, const char *gateway_interface, bool via_gateway)
 {
 	for (size_t i = 0; i < n; i++)
 		if (sw_streq(routes[i].interface, gateway_interface) == via_gateway &&
@@ -80,9 +80,12 @@ void egress_choose_subnet(const char *previous, const char *gateway_interface,
 	uint32_t address;
 	unsigned prefix_len;
 
+	/* Keep the previous subnet if containers already use it, or if it is still free. */
 	if (previous != NULL && cidr_parse(previous, &address, &prefix_len, NULL) == 0 &&
-	    (find_route(routes, n, address, prefix_len, gateway_interface, true) != NULL ||
-	     find_route(routes, n, address, prefix_len, gateway_interface, false) == NULL)) {
+	    (find_overlapping_route(routes, n, address, prefix_len, gateway_interface, true) !=
+		     NULL ||
+	     find_overlapping_route(routes, n, address, prefix_len, gateway_interface, false) ==
+		     NULL)) {
 		snprintf(ret, EGRESS_CIDR_SIZE, "%s", previous);
 		return;
 	}
@@ -93,8 +96,8 @@ void egress_choose_subnet(const char *previous, const char *gateway_interface,
 				 candidate_ranges[i].first_octet, second_octet, SUBNET_PREFIX_LEN);
 			address = (uint32_t)candidate_ranges[i].first_octet << 24 | second_octet
 											    << 16;
-			if (find_route(routes, n, address, SUBNET_PREFIX_LEN, gateway_interface,
-				       false) == NULL)
+			if (find_overlapping_route(routes, n, address, SUBNET_PREFIX_LEN,
+						   gateway_interface, false) == NULL)
 				return;
 		}
 	/*

@@ -22,10 +22,10 @@ struct egress_route {
 struct egress_route *egress_read_routes(size_t *ret_n);
 
 /**
- * Chooses the first free subnet, unless the `previous` one (may be NULL) can be kept. It is kept if
- * it is still free, or if containers already use it, as shown by a route through
- * `gateway_interface`. That interface carries the containers' outbound traffic. This function does
- * no I/O.
+ * Chooses the egress subnet. The `previous` subnet (may be NULL) is kept if it is still free, or if
+ * containers already use it. Otherwise, the first free subnet is chosen. `gateway_interface`
+ * carries the containers' outbound traffic, so a subnet that is routed through it is in use by
+ * containers. This function does no I/O.
  */
 void egress_choose_subnet(const char *previous, const char *gateway_interface,
 			  const struct egress_route *routes, size_t n, char ret[EGRESS_CIDR_SIZE]);

@@ -199,7 +199,7 @@ int identity_write_managers(const char *dir, char *const *managers, struct sw_er
 	return write_text_file(dir, "managers", text, 0644, 0, err);
 }
 
-int identity_save_addresses(const struct identity *id, const char *dir, struct sw_error *err)
+int identity_write_addresses(const struct identity *id, const char *dir, struct sw_error *err)
 {
 	int rc = identity_write_managers(dir, id->managers, err);
 

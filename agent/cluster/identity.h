@@ -1,8 +1,8 @@
 /**
  * This node's certificate, key and cluster addresses, stored in identity/ under the state folder.
  *
- * There is one struct identity, which the agent's modules share. Only the loop's thread may read or
- * change it.
+ * There is one struct identity, which the agent's modules share. Only the event loop's thread may
+ * read or change it.
  */
 #pragma once
 
@@ -14,7 +14,7 @@
 #include <sys/types.h>
 
 struct identity {
-	/* Certificate, private key and root certificates (PEM); NULL while in no cluster. */
+	/* Certificate, private key and root certificates (PEM); NULL if not in a cluster. */
 	char *cert, *key, *ca;
 	uint64_t node_id, cluster_id;
 	Pb__NodeRole role;                   /* the role stated in the certificate */
@@ -30,7 +30,7 @@ struct identity {
 	char *listen;    /* address:port to listen on while this node is a manager */
 	bool locked;     /* the node is waiting for its unlock key; no other field is set */
 	bool leaving;    /* the node is leaving: nothing more may be written or renewed */
-	bool stopped;    /* `swarmctl host stop` has finished; `leaving` also stays set */
+	bool stopped;    /* `swarmctl host stop` has finished; implies `leaving` */
 };
 
 void identity_fini(struct identity *id);
@@ -47,7 +47,7 @@ static inline bool identity_is_valid_at(const struct identity *id, int64_t wall_
 int identity_load(const char *dir, struct identity *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Writes the identity to disk, and makes the key readable by `group`, the group of the manager's
- * user. This function blocks, as do the others here that write files.
+ * user. All of the identity_write functions perform blocking I/O.
  */
 int identity_write(const char *dir, gid_t group, const char *cert, const char *key, const char *ca,
 		   struct sw_error *err) SW_MUST_CHECK;
@@ -60,8 +60,8 @@ int identity_set_credentials(struct identity *id, char *owned_cert, char *owned_
 int identity_write_managers(const char *dir, char *const *managers,
 			    struct sw_error *err) SW_MUST_CHECK;
 /** Writes `managers`, `advertise`, `address` and `listen` to disk. */
-int identity_save_addresses(const struct identity *id, const char *dir,
-			    struct sw_error *err) SW_MUST_CHECK;
+int identity_write_addresses(const struct identity *id, const char *dir,
+			     struct sw_error *err) SW_MUST_CHECK;
 /**
  * Adds `address` ("host[:port]") to a list of managers, and returns the list. An address without a
  * port gets the default port.

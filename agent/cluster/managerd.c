@@ -70,9 +70,9 @@ static char *outdated_marker_path(const struct managerd *m)
 }
 
 /*
- * An outdated manager is one that must be restarted because of an upgrade. This is recorded in a
- * file that stays until a new manager process starts, in case the next agent is killed before it
- * can restart the manager.
+ * An outdated manager is one that must be restarted because of an upgrade. A marker file records
+ * this. The file is deleted only when a new manager process starts, so the manager is still
+ * restarted even if the upgraded agent is killed and has to start again.
  */
 void managerd_mark_outdated(const struct managerd *m)
 {
@@ -99,8 +99,8 @@ static void wipe_in_thread(struct sw_job *j)
 static void managerd_on_wiped(struct sw_job *j);
 
 /*
- * Runs once the process is gone: wipes its state if requested, calls `on_stopped`, and restarts the
- * manager if it should run.
+ * Runs after the process has exited: deletes the manager's state if requested, calls `on_stopped`,
+ * and restarts the manager if it should run.
  */
 static void handle_exit(struct managerd *m)
 {
@@ -190,10 +190,10 @@ char *managerd_address(const struct identity *id)
 }
 
 /*
- * Builds the first part of the manager's command line. A running manager is restarted if it was
- * started with different values for these arguments.
+ * Builds the manager's command line, except for --join and --disk-key. A running manager is
+ * restarted if it was started with different values for these arguments.
  */
-static char **build_arguments(const struct managerd *m)
+static char **build_base_arguments(const struct managerd *m)
 {
 	const struct managerd_env *env = &m->env;
 	sw_autofree char *socket_path = sw_asprintf("%s/manager/manager.sock", env->run_dir);
@@ -245,7 +245,7 @@ static bool has_current_arguments(const struct managerd *m, pid_t pid)
 {
 	sw_autofree char *path = sw_asprintf("/proc/%d/cmdline", (int)pid);
 	sw_autofree char *text = NULL;
-	char **expected = build_arguments(m);
+	char **expected = build_base_arguments(m);
 	size_t n = 0, offset = 0, i = 1;
 
 	if (sw_read_file(path, 1 << 20, &text, &n, NULL) != 0)
@@ -365,8 +365,9 @@ static void ensure_running(struct managerd *m)
 		sw_timer_set(&m->timer, sw_backoff_next(&m->backoff, m->env.rand));
 		return;
 	}
-	argv = add_join_options(add_join_options(build_arguments(m), m->env.identity->managers),
-				m->env.identity->fallbacks);
+	argv = add_join_options(
+		add_join_options(build_base_arguments(m), m->env.identity->managers),
+		m->env.identity->fallbacks);
 	argv = sw_strv_add(sw_strv_add(argv, "--disk-key"), disk_key_path);
 	pid = spawn_managerd(m, argv);
 	sw_strv_free(argv);

@@ -1,9 +1,9 @@
 /**
  * Runs swarm-managerd while the node's role is manager, and restarts it when it exits.
  *
- * The manager outlives the agent, and a restarted agent takes it over. If the agent was stopped
- * gracefully, as in an upgrade, the manager is assumed to be from the previous release, and must be
- * restarted as well (restarter.h). A single struct managerd lasts for the life of the program.
+ * The manager outlives the agent, and a restarted agent takes it over. A graceful stop of the agent
+ * may be part of an upgrade, so after such a stop the manager is considered outdated and must be
+ * restarted too (restarter.h). A single struct managerd lasts for the life of the program.
  */
 #pragma once
 
@@ -37,7 +37,7 @@ void managerd_start(struct managerd *m);
  * upgrade.
  */
 void managerd_mark_outdated(const struct managerd *m);
-/** Whether the running manager is from the previous release. */
+/** Whether the running manager has been marked as outdated. */
 bool managerd_is_outdated(const struct managerd *m);
 /**
  * Stops the manager gracefully, and starts it again with an up-to-date command line. Does nothing

@@ -30,7 +30,7 @@ struct renewer {
 	struct renew_env env;
 	struct sw_timer timer;
 	struct sw_backoff backoff;
-	/* picks the manager to ask when the certificate is unusable */
+	/* Chooses which manager to contact when our certificate is expired or untrusted. */
 	struct manager_choice manager_choice;
 	int64_t renew_at_ms;
 	char *roots;             /* root certificates that the managers trust; NULL if unknown */
@@ -58,8 +58,8 @@ static void renew_on_manager_stopped(void *arg)
 
 /*
  * The role in the certificate decides whether the manager runs. If the node has become a worker,
- * its manager is stopped and the manager's state is deleted. If the node is promoted again, the
- * manager then joins Raft as a new member.
+ * its manager is stopped and the manager's state is deleted. After a later promotion, the manager
+ * therefore joins Raft as a new member.
  */
 static void apply_role(const struct renew_env *env)
 {
@@ -119,8 +119,8 @@ static void renewal_on_written(struct sw_job *j)
 	const struct renew_env *env = &owner->env;
 	bool roots_only = renewal->roots_only;
 
-	if (!identity_in_cluster(
-		    env->identity)) { /* the node has since left: remove the new files */
+	/* If the node left its cluster while the files were being written, remove them. */
+	if (!identity_in_cluster(env->identity)) {
 		SW_ALLOW_BLOCKING();
 		if (env->identity->cert == NULL)
 			(void)!identity_remove(env->identity, env->identity_dir, &renewal->err);
@@ -216,7 +216,7 @@ static struct rpc_channel *open_anonymous_channel(struct renewal *renewal)
 	return renewal->channel;
 }
 
-static bool is_signed_by_old_root(const struct renewer *r)
+static bool cert_is_signed_by_old_root(const struct renewer *r)
 {
 	return r->roots != NULL && !pki_is_signed_by(r->env.identity->cert, r->roots);
 }
@@ -232,9 +232,10 @@ static bool cert_is_unusable(const struct renewer *r)
 
 /*
  * Creates the signing request, normally with a new key. If the certificate is unusable, or the root
- * certificate is being rotated, the existing key is reused, in case the agent is killed before it
- * writes the new certificate. By the time the agent restarts, the old certificate may no longer be
- * trusted, and the managers can then recognise the node only by its key.
+ * certificate is being rotated, the existing key is reused instead. The reason is that the agent
+ * could be killed before it writes the new certificate. By the time the agent restarts, the old
+ * certificate may no longer be trusted, and the managers could then recognise the node only by its
+ * key.
  */
 static int build_request(struct renewal *renewal, Pb__IssueRequest *request, char **ret_csr,
 			 struct sw_error *err)
@@ -245,7 +246,7 @@ static int build_request(struct renewal *renewal, Pb__IssueRequest *request, cha
 	if (cert_is_unusable(renewal->owner))
 		request->old_certificate =
 			(ProtobufCBinaryData){strlen(id->cert), (uint8_t *)id->cert};
-	if (cert_is_unusable(renewal->owner) || is_signed_by_old_root(renewal->owner)) {
+	if (cert_is_unusable(renewal->owner) || cert_is_signed_by_old_root(renewal->owner)) {
 		renewal->key = sw_strdup(id->key);
 		rc = pki_csr_for_key(renewal->key, ret_csr, err);
 	} else {
@@ -309,7 +310,7 @@ static void arm_renewal_timer(struct renewer *r)
 								     : (uint64_t)delay_ms);
 }
 
-static bool has_wrong_role(const struct renewer *r)
+static bool cert_has_wrong_role(const struct renewer *r)
 {
 	return (r->env.identity->role == PB__NODE_ROLE__MANAGER) != r->should_be_manager;
 }
@@ -326,7 +327,8 @@ static bool stored_roots_are_outdated(const struct renewer *r)
 static void schedule_renewal(struct renewer *r)
 {
 	r->renew_at_ms = identity_renewal_time_ms(r->env.identity, sw_rand_u64(r->env.rand));
-	if (has_wrong_role(r) || stored_roots_are_outdated(r) || is_signed_by_old_root(r)) {
+	if (cert_has_wrong_role(r) || stored_roots_are_outdated(r) ||
+	    cert_is_signed_by_old_root(r)) {
 		retry_later(r);
 		return;
 	}
@@ -344,8 +346,8 @@ static void renew_on_timer(struct sw_timer *t)
 
 	if (!identity_in_cluster(r->env.identity))
 		return;
-	if (sw_wall_ms() >= r->renew_at_ms || has_wrong_role(r) || cert_is_unusable(r) ||
-	    is_signed_by_old_root(r))
+	if (sw_wall_ms() >= r->renew_at_ms || cert_has_wrong_role(r) || cert_is_unusable(r) ||
+	    cert_is_signed_by_old_root(r))
 		request_renewal(r);
 	else if (stored_roots_are_outdated(r))
 		install_roots(r);
@@ -363,7 +365,7 @@ void renew_set_roots(struct renewer *r, const ProtobufCBinaryData *roots)
 		return;
 	free(r->roots);
 	r->roots = sw_strndup((const char *)roots->data, roots->len);
-	if (stored_roots_are_outdated(r) || is_signed_by_old_root(r))
+	if (stored_roots_are_outdated(r) || cert_is_signed_by_old_root(r))
 		sw_timer_set(&r->timer, sw_rand_below(r->env.rand, ROOT_CHANGE_JITTER_MS));
 }
 

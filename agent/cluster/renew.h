@@ -30,8 +30,8 @@ struct renew_env {
 	/** Called when the managers have removed this node. */
 	void (*on_removed)(void *arg);
 	/**
-	 * Called when the root certificates in `tls` have changed, so that the peers of open
-	 * connections can be verified again.
+	 * Called after each update of `tls`. The root certificates may have changed, so the peers
+	 * of open connections should be verified again.
 	 */
 	void (*on_roots_changed)(void *arg);
 	void *arg;

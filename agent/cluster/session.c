@@ -18,14 +18,15 @@
 #include "proto/msg.h"
 
 /*
- * The size limit for assignments that arrive in parts. It is high because assignments include all
- * secrets and configs of the node's tasks.
+ * Assignments are the tasks that the managers give to this node. Large assignments arrive in parts,
+ * and this is the limit on their total size. The limit is high because assignments include all of
+ * the tasks' secrets and configs.
  */
 #define ASSIGNMENTS_MAX_BYTES ((size_t)1 << 30)
 
 /*
- * BACKOFF_MAX_MS is short because, after an outage of the managers, this node must reconnect before
- * the new leader marks it as down.
+ * BACKOFF_MAX_MS is short because, after a manager outage, this node must reconnect before the new
+ * leader marks it as down.
  */
 enum { BACKOFF_FIRST_MS = 100, BACKOFF_MAX_MS = 2000, STATUS_BATCH_MAX = 1000 };
 
@@ -48,13 +49,13 @@ struct session {
 	struct manager_choice manager_choice;
 	bool running;            /* between session_start and session_stop */
 	bool attached;           /* the manager has answered */
-	uint64_t detached_at_ms; /* when the last session ended, or 0 if there has been none */
+	uint64_t detached_at_ms; /* when the node last detached, or 0 if it never has */
 	uint64_t heartbeat_ms;   /* the heartbeat period, which the managers set */
 	/*
 	 * The version of the newest cluster state that managers have sent to this node. It is not
 	 * restored from disk, because the previous agent process may have seen a newer version than
-	 * it saved. Instead it starts at 0 (unknown), which makes the manager ask the leader for
-	 * the current version.
+	 * the one it saved. Instead, this field starts at 0 (unknown), which makes the manager ask
+	 * the leader for the current version.
 	 */
 	uint64_t seen_version;
 	struct sw_buf assignment_parts; /* the parts received so far */
@@ -113,14 +114,14 @@ static void dequeue_sent(struct session *s, Pb__AgentMessage *m)
 		network_ack_free(omap_remove(&s->acks, omap_id(m->acks[i]->network_id)));
 }
 
-static bool send_updates(struct session *s, bool heartbeat)
+static bool send_updates(struct session *s, bool is_heartbeat)
 {
 	Pb__AgentMessage m = PB__AGENT_MESSAGE__INIT;
 	bool ok;
 
 	add_queued_statuses(s, &m);
 	add_queued_acks(s, &m);
-	m.heartbeat = heartbeat;
+	m.heartbeat = is_heartbeat;
 	ok = rpc_stream_send(s->stream, &m.base);
 	if (ok)
 		dequeue_sent(s, &m);
@@ -393,7 +394,7 @@ static void connect_to_manager(struct session *s)
 		 * will be marked as down.
 		 */
 		.keepalive_ms = 1000,
-		.fail_fast = true, /* rather than retry this manager, try another */
+		.fail_fast = true, /* try another manager instead of retrying this one */
 		.admit = s->env.verify_manager,
 		.arg = s->env.arg,
 	};

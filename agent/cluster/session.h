@@ -1,8 +1,8 @@
 /**
- * The stream on which this node receives assignments from a manager and sends back task statuses.
- * It is kept open while the node is in a cluster: if it breaks, another manager is tried after a
- * back-off. The session is "attached" from the manager's first answer until the stream ends, and
- * "detached" otherwise.
+ * The stream on which this node receives assignments (the tasks to run) from a manager and sends
+ * back task statuses. The stream is kept open while the node is in a cluster: if it breaks, another
+ * manager is tried after a back-off. The session is "attached" from the manager's first answer
+ * until the stream ends, and "detached" otherwise.
  *
  * A single instance lasts for the life of the program. Callbacks are called from the event loop,
  * except that session_start may also call `describe` directly.
@@ -22,8 +22,8 @@ struct session;
 struct session_env {
 	uv_loop_t *loop;
 	struct sw_rand *rand;
-	struct identity
-		*identity; /* the session updates the list of managers, in memory and on disk */
+	/** The session updates the identity's list of managers, in memory and on disk. */
+	struct identity *identity;
 	const char *identity_dir;
 	struct rpc_tls *const *tls; /* *tls is NULL until this node first joins */
 	/** Checks that a manager can be trusted, before assignments are accepted from it. */
@@ -58,7 +58,7 @@ struct session *session_new(const struct session_env *env);
 void session_start(struct session *s);
 /** Ends the stream. The session does not reconnect until session_start is called again. */
 void session_stop(struct session *s);
-/** Queues a task's status for sending. It replaces any unsent status of the same task. */
+/** Queues a task's status for sending, replacing any unsent status of the same task. */
 void session_send_status(struct session *s, const Pb__TaskStatus *status);
 /**
  * Reports that the given version of a network's configuration has been applied to the kernel. If

@@ -36,6 +36,7 @@ bool trust_set_roster(struct trust *t, const Pb__Roster *roster, struct rpc_serv
 	t->managers = (struct omap){0};
 	sw_strmap_fini(&t->revoked, NULL);
 	t->revoked = (struct sw_strmap){0};
+	/* Both maps are used as sets: `t` is just an arbitrary non-NULL value. */
 	for (size_t i = 0; i < roster->n_managers; i++)
 		omap_set(&t->managers, omap_id(roster->managers[i]), t);
 	for (size_t i = 0; i < roster->n_revoked; i++)

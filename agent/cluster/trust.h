@@ -27,8 +27,9 @@ int trust_check_manager(const struct trust *t, const struct rpc_peer *manager,
 /**
  * Decides whether `peer` may connect to the agent's server. Returns SW_EAUTH if the peer was
  * removed from the cluster. A demoted node that still has a manager's certificate is treated as a
- * worker, so that it can't make calls on behalf of others. Operators are refused: their calls must
- * go through a manager, because only managers have the list of operators.
+ * worker, so that it can't forward other clients' calls as a manager can. Operators (the cluster's
+ * users) are refused: their calls must go through a manager, because only managers have the list of
+ * operators.
  */
 int trust_admit_peer(const struct trust *t, struct rpc_peer *peer,
 		     struct sw_error *err) SW_MUST_CHECK;

@@ -105,14 +105,16 @@ static char *socket_owner(uint64_t inode)
  * Records which program, if any, uses the port. `name_if_kernel` is the name to report if the
  * socket belongs to the kernel itself; pass NULL to ignore such sockets.
  */
-static void read_port_owner(struct host_port_status *p, unsigned number, bool udp,
+static void read_port_owner(struct host_port_status *p, unsigned number, bool is_udp,
 			    const char *name_if_kernel)
 {
-	uint64_t inode = find_socket_inode(udp ? "/proc/net/udp" : "/proc/net/tcp", number, !udp);
+	uint64_t inode =
+		find_socket_inode(is_udp ? "/proc/net/udp" : "/proc/net/tcp", number, !is_udp);
 
 	p->number = number;
 	if (inode == 0)
-		inode = find_socket_inode(udp ? "/proc/net/udp6" : "/proc/net/tcp6", number, !udp);
+		inode = find_socket_inode(is_udp ? "/proc/net/udp6" : "/proc/net/tcp6", number,
+					  !is_udp);
 	if (inode == 0 || is_own_socket(inode))
 		return;
 	p->used_by = socket_owner(inode);
@@ -131,7 +133,7 @@ static void read_port_owners(const struct host_query *query, struct host_facts *
 	read_port_owner(&facts->ports[HOST_PORT_MANAGER],
 			host_address_port(listen != NULL ? listen : "", MANAGER_PORT), false,
 			"the kernel");
-	read_port_owner(&facts->ports[HOST_PORT_NODE], query->peer_port, false, "the kernel");
+	read_port_owner(&facts->ports[HOST_PORT_PEER], query->peer_port, false, "the kernel");
 	/* The kernel shares this port between VXLAN devices, such as Docker's and ours. */
 	read_port_owner(&facts->ports[HOST_PORT_VXLAN], vxlan_port, true, NULL);
 	read_port_owner(&facts->ports[HOST_PORT_WIREGUARD], WIREGUARD_PORT, true,
@@ -146,7 +148,7 @@ static void read_port_owners(const struct host_query *query, struct host_facts *
  */
 static char *find_dhcp_interface(uint32_t address)
 {
-	struct plan_state state = {0};
+	struct plan_state state = {0}; /* receives the host's interfaces and addresses */
 	struct rtnetlink *rtnl;
 	char *name = NULL;
 
@@ -168,16 +170,19 @@ static void read_address(const struct host_query *query, struct host_facts *fact
 	const char *advertise = !sw_is_empty(query->request->advertise) ? query->request->advertise
 									: query->advertise;
 	struct sw_error err;
-	struct in_addr in;
+	struct in_addr ip;
 	char host[64];
 	unsigned port;
 
-	/* DHCP is a problem only if the user gave an IP address rather than an interface name. */
+	/*
+	 * An address from DHCP may change. That matters only if the user gave the IP address itself
+	 * rather than an interface name.
+	 */
 	if (host_address_parse(advertise, MANAGER_PORT, host, &port, &err) != 0)
 		facts->address_error = sw_strdup(err.msg);
 	else if (advertise != NULL && strncmp(advertise, host, strlen(host)) == 0 &&
-		 inet_pton(AF_INET, host, &in) == 1)
-		facts->dhcp_interface = find_dhcp_interface(ntohl(in.s_addr));
+		 inet_pton(AF_INET, host, &ip) == 1)
+		facts->dhcp_interface = find_dhcp_interface(ntohl(ip.s_addr));
 }
 
 static void read_resolvers(struct host_facts *facts)
@@ -231,7 +236,7 @@ static void find_missing_controllers(struct host_facts *facts)
 				sw_strv_add(facts->missing_controllers, names[i]);
 }
 
-static int mount_overlay(const char *dir, struct sw_error *err)
+static int test_overlayfs_mount(const char *dir, struct sw_error *err)
 {
 	static const char *const folders[] = {"lower", "upper", "work", "merged"};
 	sw_autofree char *options =
@@ -266,7 +271,7 @@ static void check_disk(const char *state_dir, struct host_facts *facts)
 	facts->free_bytes = statvfs(state_dir, &fs) == 0 ? (uint64_t)fs.f_bavail * fs.f_frsize : 0;
 	if (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0)
 		return;
-	if (mount_overlay(dir, &err) < 0) {
+	if (test_overlayfs_mount(dir, &err) < 0) {
 		if (sw_read_file("/proc/filesystems", MAX_FILE_BYTES, &filesystems, NULL, NULL) ==
 			    0 &&
 		    strstr(filesystems, "\toverlay\n") == NULL)
@@ -293,9 +298,9 @@ static void read_all_facts(void *arg)
 	char **missing_features;
 
 	/*
-	 * libnftables can't wait on a descriptor above 1023, and an agent may have thousands open.
-	 * So this thread switches to a private copy of the descriptor table, and closes everything
-	 * in it above stderr.
+	 * libnftables can't wait on a file descriptor above 1023, and the agent may have thousands
+	 * of open descriptors. This thread therefore switches to a private copy of the descriptor
+	 * table, and closes everything in it above stderr.
 	 */
 	if (unshare(CLONE_FILES) == 0)
 		close_range(STDERR_FILENO + 1, ~0U, 0);

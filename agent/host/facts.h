@@ -7,12 +7,13 @@ struct host_query {
 	const Pb__HostCheckRequest *request;
 	const char *advertise, *listen; /* defaults from agent.conf; may be NULL */
 	const char *state_dir;
-	unsigned peer_port;
+	unsigned peer_port; /* the agent's port for calls from other nodes */
 };
 
 /**
- * Collects all facts except `managers` and `firewall_error`. The caller must set
- * `ret->is_member` first. Kernel features are probed in throwaway namespaces. This function blocks
- * for about 100 ms, so don't call it on the loop's thread.
+ * Fills in `ret`, except for its `managers` and `firewall_error` fields. The caller must first set
+ * `ret->is_member`, which says whether this host is already in a cluster. Kernel features are
+ * probed in throwaway namespaces. This function blocks for about 100 ms, so don't call it on the
+ * event loop's thread.
  */
 void host_facts_read(const struct host_query *query, struct host_facts *ret);

@@ -16,7 +16,7 @@ enum {
 	CLOCK_SKEW_MAX_S = 3600,
 	GIB = 1 << 30,
 	MIN_FREE_DISK_GIB = 5,
-	MAX_TEXT_BYTES = 600
+	FINDING_TEXT_MAX_BYTES = 600
 };
 
 void host_facts_fini(struct host_facts *facts)
@@ -57,7 +57,7 @@ static void add_finding(Pb__HostCheckReply *reply, const struct checklist_item *
 			Pb__HostVerdict verdict, const char *fmt, ...)
 {
 	Pb__HostFinding *finding = sw_new(Pb__HostFinding);
-	char text[MAX_TEXT_BYTES];
+	char text[FINDING_TEXT_MAX_BYTES];
 	va_list ap;
 
 	va_start(ap, fmt);
@@ -70,6 +70,7 @@ static void add_finding(Pb__HostCheckReply *reply, const struct checklist_item *
 	msg_add(&reply->findings, &reply->n_findings, finding);
 }
 
+/* Each macro adds a finding. REFUSE means that this host can't be a cluster node. */
 #define REFUSE(...) add_finding(reply, item, PB__HOST_VERDICT__HOST_REFUSED, __VA_ARGS__)
 #define WARN(...)   add_finding(reply, item, PB__HOST_VERDICT__HOST_WARNING, __VA_ARGS__)
 #define NOTE(...)   add_finding(reply, item, PB__HOST_VERDICT__HOST_OK, __VA_ARGS__)
@@ -110,9 +111,9 @@ static void check_listen_ports(const struct host_facts *facts, const struct chec
 	else if (program != NULL)
 		WARN("%u/tcp is in use by %s; this host's manager will listen on 2387 instead",
 		     ports[HOST_PORT_MANAGER].number, program);
-	if ((program = ports[HOST_PORT_NODE].used_by) != NULL)
+	if ((program = ports[HOST_PORT_PEER].used_by) != NULL)
 		REFUSE("%u/tcp is in use by %s; set peer-port in agent.conf to another port",
-		       ports[HOST_PORT_NODE].number, program);
+		       ports[HOST_PORT_PEER].number, program);
 	if ((program = ports[HOST_PORT_VXLAN].used_by) != NULL)
 		REFUSE("%u/udp is in use by %s; choose another port for the whole cluster with "
 		       "init --data-path-port",
@@ -177,8 +178,8 @@ static void check_address(const struct host_facts *facts, const struct checklist
 }
 
 /**
- * One reachable manager is enough for joining, so as long as one answers, the unreachable ones
- * cause only warnings.
+ * One reachable manager is enough for joining. If any manager answers, the unreachable ones cause
+ * only warnings.
  */
 static void check_manager_access(const struct host_facts *facts, const struct checklist_item *item,
 				 Pb__HostCheckReply *reply)
@@ -206,8 +207,8 @@ static void check_manager_access(const struct host_facts *facts, const struct ch
 
 /**
  * Returns the address pool that contains `address`, or NULL. Also returns NULL if this host has a
- * route to the address: the cluster never allocates a subnet that overlaps one of the host's
- * routes, so such an address is safe.
+ * non-default route to the address: the cluster never allocates a subnet that overlaps one of the
+ * host's routes, so such an address is safe.
  */
 static const char *pool_containing(const struct host_facts *facts, uint32_t address)
 {
@@ -231,15 +232,15 @@ static void check_pools(const struct host_facts *facts, const struct checklist_i
 	for (char *const *resolver = facts->resolvers; resolver != NULL && *resolver != NULL;
 	     resolver++) {
 		const char *pool;
-		struct in_addr in;
+		struct in_addr ip;
 
-		if (inet_pton(AF_INET, *resolver, &in) == 1 &&
-		    (pool = pool_containing(facts, ntohl(in.s_addr))) != NULL)
-			WARN("the name server %s is within the address pool %s, so a network could "
-			     "make it unreachable; choose another pool, such as "
+		if (inet_pton(AF_INET, *resolver, &ip) == 1 &&
+		    (pool = pool_containing(facts, ntohl(ip.s_addr))) != NULL)
+			WARN("the name server %s is within the address pool %s, so a new network "
+			     "could make it unreachable; choose another pool, such as "
 			     "--default-addr-pool %s",
 			     *resolver, pool,
-			     (ntohl(in.s_addr) >> 24) == 10 ? "172.24.0.0/13" : "10.0.0.0/8");
+			     (ntohl(ip.s_addr) >> 24) == 10 ? "172.24.0.0/13" : "10.0.0.0/8");
 	}
 }
 

@@ -8,7 +8,7 @@
 
 enum host_port_kind {
 	HOST_PORT_MANAGER,
-	HOST_PORT_NODE, /* the agent's port for calls from other nodes */
+	HOST_PORT_PEER, /* the agent's port for calls from other nodes */
 	HOST_PORT_VXLAN,
 	HOST_PORT_WIREGUARD,
 	HOST_PORT_COUNT
@@ -55,7 +55,7 @@ struct host_facts {
 void host_facts_fini(struct host_facts *facts);
 
 /**
- * Checks each item (kernel, ports, clock and so on) and adds at least one finding for it to `ret`.
- * Does no I/O.
+ * Checks each aspect of the host (kernel, ports, clock and so on), and adds at least one finding
+ * per aspect to `ret`. A finding is a verdict with an explanation. Does no I/O.
  */
 void host_evaluate_facts(const struct host_facts *facts, Pb__HostCheckReply *ret);

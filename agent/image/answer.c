@@ -3,15 +3,16 @@
 #include "base/mem.h"
 #include "proto/msg.h"
 
-enum { SLOW_JOBS_MAX = 8 }; /* these jobs share one disk, so more would not be faster */
+/* Removals (of images, for example) share one disk, so running more at once would not be faster. */
+enum { REMOVALS_MAX = 8 };
 
-static unsigned n_slow_jobs;
+static unsigned n_removals;
 
-static void prepare_in_thread(struct sw_job *j)
+static void build_reply_in_thread(struct sw_job *j)
 {
 	struct answer *a = container_of(j, struct answer, job);
 
-	a->prepare(a);
+	a->build_reply(a);
 }
 
 static void send_reply(void *arg)
@@ -25,13 +26,13 @@ static void send_reply(void *arg)
 		else
 			rpc_stream_finish(a->stream, &a->err);
 	}
-	n_slow_jobs -= a->is_slow;
+	n_removals -= a->is_removal;
 	msg_free(a->request);
 	msg_free(a->reply);
 	free(a);
 }
 
-static void answer_on_prepared(struct sw_job *j)
+static void answer_on_reply_built(struct sw_job *j)
 {
 	struct answer *a = container_of(j, struct answer, job);
 
@@ -48,41 +49,41 @@ static void answer_on_stream_end(struct rpc_stream *s, const struct sw_error *st
 	((struct answer *)arg)->stream = NULL;
 }
 
-static struct answer *answer_new(void *arg, struct rpc_stream *s, const ProtobufCMessage *m,
-				 void (*prepare)(struct answer *))
+static struct answer *answer_new(void *arg, struct rpc_stream *s, const ProtobufCMessage *request,
+				 void (*build_reply)(struct answer *))
 {
 	static const struct rpc_stream_ops ops = {.on_end = answer_on_stream_end};
 	struct answer *a = sw_new(struct answer);
 
 	a->arg = arg;
 	a->stream = s;
-	a->request = msg_clone(m);
-	a->prepare = prepare;
+	a->request = msg_clone(request);
+	a->build_reply = build_reply;
 	rpc_stream_set_ops(s, &ops, a);
 	return a;
 }
 
 void answer_in_thread_pool(uv_loop_t *loop, void *arg, struct rpc_stream *s,
-			   const ProtobufCMessage *m, void (*prepare)(struct answer *))
+			   const ProtobufCMessage *request, void (*build_reply)(struct answer *))
 {
-	sw_job_start(&answer_new(arg, s, m, prepare)->job, loop, NULL, prepare_in_thread,
-		     answer_on_prepared);
+	sw_job_start(&answer_new(arg, s, request, build_reply)->job, loop, NULL,
+		     build_reply_in_thread, answer_on_reply_built);
 }
 
 void answer_in_own_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
-			  const ProtobufCMessage *m, void (*prepare)(struct answer *))
+			  const ProtobufCMessage *request, void (*build_reply)(struct answer *))
 {
 	struct answer *a;
 	struct sw_error err;
 
-	if (n_slow_jobs >= SLOW_JOBS_MAX) {
+	if (n_removals >= REMOVALS_MAX) {
 		sw_fail(&err, SW_EFULL, "%u removals are in progress on this node: try again later",
-			n_slow_jobs);
+			n_removals);
 		rpc_stream_finish(s, &err);
 		return;
 	}
-	a = answer_new(arg, s, m, prepare);
-	a->is_slow = true;
-	n_slow_jobs++;
-	sw_job_start_dedicated(&a->job, loop, NULL, prepare_in_thread, answer_on_prepared);
+	a = answer_new(arg, s, request, build_reply);
+	a->is_removal = true;
+	n_removals++;
+	sw_job_start_dedicated(&a->job, loop, NULL, build_reply_in_thread, answer_on_reply_built);
 }

@@ -2,9 +2,9 @@
  * Handles the ImageBuild call: receives the build contexts (receive.c), runs the builder
  * (runtime/builder) on threads, and reports progress.
  *
- * The build's threads never touch the loop: they queue their events and their requests (for an
- * image or a network) under a lock, and wake the loop with an async handle. A thread that makes a
- * request waits on a condition variable for the answer.
+ * The build's threads never touch the event loop: they queue their events and their requests (for
+ * an image or a network) under a lock, and wake the loop with an async handle. A thread that makes
+ * a request waits on a condition variable for the answer.
  */
 #include "agent/image/images.h"
 #include "agent/image/receive.h"
@@ -35,13 +35,13 @@ enum {
 	BUILDS_MAX = 16,
 };
 
-struct queued_event { /* a copy of a struct bld_event, or a chunk of the exported archive */
+struct queued_event { /* a progress event from the builder, or a chunk of the exported archive */
 	struct sw_list link;
 	enum bld_event_kind kind;
 	unsigned step_number;
 	uint64_t duration_ms;
 	char *name, *text;
-	void *chunk; /* NULL if this is a bld_event */
+	void *chunk; /* NULL for a progress event */
 	size_t chunk_size;
 };
 
@@ -57,21 +57,22 @@ struct loop_request {
 
 struct build_call {
 	const struct images_env *env;
-	struct rpc_stream *stream; /* NULL once the caller has disconnected */
-	Pb__BuildStart *start;     /* the caller's first message, with the build's options */
-	struct receiver *receiver; /* set while the contexts are being received */
+	struct rpc_stream *stream;     /* NULL once the caller has disconnected */
+	Pb__BuildStart *start_message; /* the caller's first message, with the build options */
+	struct receiver *receiver;     /* set while the contexts are being received */
 	struct bld_context *contexts[CONTEXTS_MAX];
 	size_t n_contexts;
 	bool building;
 	char *dockerfile_name, *dockerfile;
 	size_t dockerfile_size;
-	uint64_t started_ms;
+	uint64_t started_at_ms;
 
 	uv_async_t wakeup;
 	pthread_t thread;
-	atomic_bool cancel;
+	atomic_bool cancelled;
 	pthread_mutex_t lock;
-	pthread_cond_t state_changed; /* `events` has room, a request is done, or `cancel` is set */
+	/* Signalled when `events` has room, a request is done, or the build is cancelled. */
+	pthread_cond_t state_changed;
 	struct sw_list events;
 	size_t n_events;
 	struct loop_request *requests;
@@ -93,7 +94,7 @@ static unsigned n_builds;
 static void enqueue_event(struct build_call *call, struct queued_event *event)
 {
 	pthread_mutex_lock(&call->lock);
-	while (call->n_events >= EVENTS_MAX && !atomic_load(&call->cancel))
+	while (call->n_events >= EVENTS_MAX && !atomic_load(&call->cancelled))
 		pthread_cond_wait(&call->state_changed, &call->lock);
 	sw_list_append(&call->events, &event->link);
 	call->n_events++;
@@ -121,7 +122,7 @@ static int enqueue_archive_data(void *ctx, const void *p, size_t n, struct sw_er
 		struct queued_event *event = sw_new(struct queued_event);
 		size_t length = n < ARCHIVE_CHUNK_BYTES ? n : ARCHIVE_CHUNK_BYTES;
 
-		if (atomic_load(&call->cancel)) {
+		if (atomic_load(&call->cancelled)) {
 			free(event);
 			return sw_fail(err, SW_ECANCELED, "cancelled");
 		}
@@ -172,6 +173,7 @@ static int provide_network(void *ctx, const char **ret_netns, const char **ret_r
 
 	if (rc == 0) {
 		*ret_netns = call->netns;
+		/* 127.0.0.11 is the embedded DNS server, as in Docker. */
 		*ret_resolv_conf = "nameserver 127.0.0.11\noptions ndots:0\n";
 	}
 	return rc;
@@ -219,19 +221,19 @@ static int export_image(struct build_call *call, struct sw_error *err)
 {
 	char *ids[] = {call->image_id, NULL};
 
-	if (*call->start->output_format == 0)
+	if (*call->start_message->output_format == 0)
 		return 0;
-	if (sw_streq(call->start->output_format, "tar"))
+	if (sw_streq(call->start_message->output_format, "tar"))
 		return img_save_rootfs(call->env->store, call->image_id, enqueue_archive_data, call,
 				       err);
-	return img_save(call->env->store, ids, sw_streq(call->start->output_format, "oci"),
+	return img_save(call->env->store, ids, sw_streq(call->start_message->output_format, "oci"),
 			enqueue_archive_data, call, err);
 }
 
 static int run_build(struct build_call *call, const struct bld_host *host, char **tags,
 		     struct sw_error *err)
 {
-	const Pb__BuildStart *start = call->start;
+	const Pb__BuildStart *start = call->start_message;
 	struct bld_named_context named_contexts[CONTEXTS_MAX];
 	sw_autofree struct bld_secret *secrets = sw_new_n(struct bld_secret, start->n_secrets + 1);
 	char **args = copy_to_strv(start->args, start->n_args),
@@ -288,10 +290,10 @@ static void *build_thread(void *ctx)
 				      .get_network = provide_network,
 				      .on_event = build_on_event,
 				      .ctx = call,
-				      .cancel = &call->cancel};
+				      .cancel = &call->cancelled};
 	struct sw_error err = {0};
 	char **tags = NULL;
-	int rc = expand_tags(call->start, &tags, &err);
+	int rc = expand_tags(call->start_message, &tags, &err);
 
 	if (rc == 0)
 		rc = run_build(call, &host, tags, &err);
@@ -317,10 +319,10 @@ static void *build_thread(void *ctx)
 
 static void free_call(struct build_call *call)
 {
-	for (size_t i = 0; i < call->start->n_secrets; i++)
-		explicit_bzero(call->start->secrets[i]->data.data,
-			       call->start->secrets[i]->data.len);
-	msg_free(&call->start->base);
+	for (size_t i = 0; i < call->start_message->n_secrets; i++)
+		explicit_bzero(call->start_message->secrets[i]->data.data,
+			       call->start_message->secrets[i]->data.len);
+	msg_free(&call->start_message->base);
 	for (size_t i = 0; i < call->n_contexts; i++)
 		bld_context_free(call->contexts[i]);
 	receiver_free(call->receiver);
@@ -439,8 +441,8 @@ static void handle_loop_requests(struct build_call *call)
 		if (r->kind == REQUEST_NETWORK)
 			ensure_sandbox(call, r);
 		else if (img_pull(call->env->puller, r->name,
-				  find_registry_auth(call->start, r->name), build_on_image_pulled,
-				  r, &r->err) != 0)
+				  find_registry_auth(call->start_message, r->name),
+				  build_on_image_pulled, r, &r->err) != 0)
 			complete_request(r);
 	}
 }
@@ -457,7 +459,7 @@ static bool send_event(struct build_call *call, const struct queued_event *event
 		m.output = (ProtobufCBinaryData){event->chunk_size, event->chunk};
 	} else {
 		step.kind = (Pb__BuildStepKind)event->kind;
-		step.step_number = event->step_number; /* a step is a vertex in the build graph */
+		step.step_number = event->step_number;
 		step.duration_ms = event->duration_ms;
 		if (event->name != NULL)
 			step.name = event->name;
@@ -543,14 +545,16 @@ static void build_on_wakeup(uv_async_t *h)
 	call->thread_joined = true;
 	image_gc_run_now(call->env->gc);
 	sw_info("build ended", SW_STR("image", call->image_id != NULL ? call->image_id : "none"),
-		SW_INT("ms", sw_mono_ms() - call->started_ms), SW_STR("error", call->err.msg));
+		SW_INT("ms", sw_mono_ms() - call->started_at_ms), SW_STR("error", call->err.msg));
 	peers_report_images(call->env->peers, build_on_image_reported, call);
 }
 
-/* Uses the Dockerfile text in the request, if any. Otherwise reads it from the build context. */
+/*
+ * Uses the Dockerfile text in the request, if any. Otherwise reads the file from the build context.
+ */
 static int load_dockerfile(struct build_call *call, struct sw_error *err)
 {
-	const Pb__BuildStart *start = call->start;
+	const Pb__BuildStart *start = call->start_message;
 	int rc;
 
 	call->dockerfile_name =
@@ -575,7 +579,7 @@ static void begin_build(struct build_call *call)
 		return;
 	}
 	call->building = true;
-	call->started_ms = sw_mono_ms();
+	call->started_at_ms = sw_mono_ms();
 	if (uv_async_init(call->env->loop, &call->wakeup, build_on_wakeup) != 0 ||
 	    pthread_create(&call->thread, NULL, build_thread, call) != 0) {
 		sw_err("failed to start a thread for the build");
@@ -596,7 +600,8 @@ static void build_on_contexts_received(void *arg, const struct sw_error *err)
 	begin_build(call);
 }
 
-static int handle_start(struct build_call *call, const Pb__BuildStart *start, struct sw_error *err)
+static int handle_start_message(struct build_call *call, const Pb__BuildStart *start,
+				struct sw_error *err)
 {
 	if (call->n_contexts > 0)
 		return sw_fail(err, SW_EINVAL, "the build has already been started");
@@ -610,8 +615,8 @@ static int handle_start(struct build_call *call, const Pb__BuildStart *start, st
 	if (!sw_streq(start->output_format, "") && !sw_streq(start->output_format, "oci") &&
 	    !sw_streq(start->output_format, "docker") && !sw_streq(start->output_format, "tar"))
 		return sw_fail(err, SW_EINVAL, "unknown output type %.40s", start->output_format);
-	msg_free(&call->start->base);
-	call->start = (Pb__BuildStart *)msg_clone(&start->base);
+	msg_free(&call->start_message->base);
+	call->start_message = (Pb__BuildStart *)msg_clone(&start->base);
 	call->n_contexts = start->n_contexts;
 	call->receiver = receiver_new(call->env->loop, call->env->store, call->stream,
 				      call->n_contexts, build_on_contexts_received, call);
@@ -635,7 +640,7 @@ static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	}
 	switch (request->part_case) {
 	case PB__BUILD_REQUEST__PART_START:
-		rc = handle_start(call, request->start, &err);
+		rc = handle_start_message(call, request->start, &err);
 		break;
 	case PB__BUILD_REQUEST__PART_ENTRIES:
 		rc = receiver_add_entries(call->receiver, request->entries, &err);
@@ -689,7 +694,7 @@ static void build_on_stream_end(struct rpc_stream *s, const struct sw_error *sta
 		return;
 	}
 	pthread_mutex_lock(&call->lock);
-	atomic_store(&call->cancel, true);
+	atomic_store(&call->cancelled, true);
 	pthread_cond_broadcast(&call->state_changed);
 	pthread_mutex_unlock(&call->lock);
 	uv_async_send(&call->wakeup);
@@ -702,6 +707,7 @@ static const struct rpc_stream_ops build_ops = {
 	.on_end = build_on_stream_end,
 };
 
+/* Handles a new ImageBuild call. */
 void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct build_call *call;
@@ -718,8 +724,8 @@ void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	call = sw_new(struct build_call);
 	call->env = arg;
 	call->stream = s;
-	call->start = sw_new(Pb__BuildStart);
-	pb__build_start__init(call->start);
+	call->start_message = sw_new(Pb__BuildStart);
+	pb__build_start__init(call->start_message);
 	sw_list_init(&call->events);
 	pthread_mutex_init(&call->lock, NULL);
 	pthread_cond_init(&call->state_changed, NULL);

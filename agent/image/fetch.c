@@ -24,7 +24,7 @@ struct fetch { /* the state of one pull or load call */
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct sw_job job;
 	struct sw_timer progress_timer; /* sends a pull's progress at intervals */
-	struct sw_closer closer;
+	struct sw_closer closer;        /* delays freeing this struct until the timer has closed */
 	char *import_as;  /* if set, the archive is a root file system to import under this name */
 	int archive_fd;   /* an unnamed temporary file for the archive being loaded */
 	bool receiving;   /* the archive is still arriving */

@@ -318,7 +318,7 @@ static void do_write_identity(char *args)
 	SW_ASSERT(pki_sign(ca, ca_key, csr, "0000000000007", args, "0000000000001", 60000, &cert,
 			   NULL) == 0);
 	SW_ASSERT(identity_write("state/identity", getgid(), cert, key, ca, NULL) == 0 &&
-		  identity_save_addresses(&id, "state/identity", NULL) == 0);
+		  identity_write_addresses(&id, "state/identity", NULL) == 0);
 	pki_free_secret(ca_key);
 	pki_free_secret(key);
 }

@@ -70,7 +70,7 @@ static void node_addresses_are_synced(void **state)
 	char subnet[EGRESS_CIDR_SIZE];
 
 	(void)state;
-	expect_synced(identity_save_addresses(&id, "d", &err),
+	expect_synced(identity_write_addresses(&id, "d", &err),
 		      "managers.tmp 644, d 755, advertise.tmp 644, d 755, address.tmp 644, d 755, "
 		      "listen.tmp 644, d 755");
 	expect_synced(egress_choose_and_save_subnet("d", "gate", subnet, &err),

@@ -111,7 +111,7 @@ static void ports_in_use_by_other_programs_are_found(void **state)
 
 	(void)state;
 	/* Ports that this process holds are not reported, so the sockets are handed to a child. */
-	assert_null(read_facts("", false)->ports[HOST_PORT_NODE].used_by);
+	assert_null(read_facts("", false)->ports[HOST_PORT_PEER].used_by);
 	child = fork();
 	if (child == 0) {
 		prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -124,11 +124,11 @@ static void ports_in_use_by_other_programs_are_found(void **state)
 	for (size_t i = 0; i < HOST_PORT_COUNT; i++)
 		assert_string_equal(f->ports[i].used_by, "test_host_facts");
 	assert_true(f->user_chose_manager_port);
-	assert_int_equal(f->ports[HOST_PORT_NODE].number, 2001);
+	assert_int_equal(f->ports[HOST_PORT_PEER].number, 2001);
 	f = read_facts("listen: \":4789\" vxlan_port: 2000", false);
 	assert_null(f->ports[HOST_PORT_MANAGER].used_by);
 	assert_null(f->ports[HOST_PORT_VXLAN].used_by);
-	assert_null(read_facts("", true)->ports[HOST_PORT_NODE].used_by);
+	assert_null(read_facts("", true)->ports[HOST_PORT_PEER].used_by);
 	kill(child, SIGKILL);
 	sw_child_wait(child);
 }
@@ -163,7 +163,7 @@ static void ipv6_and_kernel_sockets_are_found(void **state)
 
 	(void)state;
 	assert_string_equal(f->ports[HOST_PORT_MANAGER].used_by, "nginx");
-	assert_string_equal(f->ports[HOST_PORT_NODE].used_by, "the kernel");
+	assert_string_equal(f->ports[HOST_PORT_PEER].used_by, "the kernel");
 	assert_null(f->ports[HOST_PORT_VXLAN].used_by);
 	assert_string_equal(f->ports[HOST_PORT_WIREGUARD].used_by, "another WireGuard interface");
 	assert_int_equal(f->n_routes, 0);

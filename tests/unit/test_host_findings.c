@@ -97,7 +97,7 @@ static void ports_in_use_are_reported(void **state)
 	f.user_chose_manager_port = true;
 	expect_finding(&f, "ports", REFUSED, "--listen-addr");
 	f = good_host();
-	f.ports[HOST_PORT_NODE] = (struct host_port_status){2378, (char *)"nginx"};
+	f.ports[HOST_PORT_PEER] = (struct host_port_status){2378, (char *)"nginx"};
 	expect_finding(&f, "ports", REFUSED, "peer-port");
 	f = good_host();
 	f.ports[HOST_PORT_VXLAN] = (struct host_port_status){4789, (char *)"ovs"};
@@ -201,7 +201,7 @@ static void a_pool_that_contains_a_name_server_is_reported(void **state)
 	f.pools = LIST("invalid", "10.0.0.0/8", "172.24.0.0/13");
 	f.resolvers = LIST("172.24.0.2");
 	expect_finding(&f, "pools", WARNING,
-		       "172.24.0.0/13, so a network could make it unreachable; "
+		       "172.24.0.0/13, so a new network could make it unreachable; "
 		       "choose another pool, such as "
 		       "--default-addr-pool 10.0.0.0/8");
 	f.resolvers = LIST("fd00::1");

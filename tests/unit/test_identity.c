@@ -129,12 +129,12 @@ static void addresses_are_optional_and_may_end_in_a_newline(void **state)
 
 	(void)state;
 	write_identity(mkdtemp(dir), "0000000000abc", "0000000000001");
-	assert_int_equal(identity_save_addresses(&identity, dir, &err), 0);
+	assert_int_equal(identity_write_addresses(&identity, dir, &err), 0);
 	assert_int_equal(identity_load(dir, &identity, &err), 0);
 	assert_true(identity.advertise == NULL && identity.listen == NULL);
 	assert_string_equal(identity.address, "");
 	identity_fini(&identity);
-	assert_int_equal(identity_save_addresses(&hand_edited, dir, &err), 0);
+	assert_int_equal(identity_write_addresses(&hand_edited, dir, &err), 0);
 	assert_int_equal(identity_load(dir, &identity, &err), 0);
 	assert_string_equal(identity.advertise, "eth0");
 	assert_string_equal(identity.address, "10.0.0.1");
