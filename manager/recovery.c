@@ -3,10 +3,10 @@
  * this manager. The state comes from this manager's log (after a permanent loss of quorum) or from
  * a backup.
  *
- * After a loss of quorum, the operator's call writes a marker file to the state folder, and the
- * manager exits. On its next start it creates the group and then removes the marker. If it crashes
- * between these two steps, the recovery is repeated, which is safe because no other manager has
- * joined yet.
+ * After a loss of quorum, the operator requests a recovery. The manager writes a marker file, which
+ * lists the unreachable managers, to its state folder and exits. On its next start, the manager
+ * creates the group and then removes the marker. If it crashes between these two steps, the
+ * recovery is repeated, which is safe because no other manager has joined yet.
  */
 #include "manager/internal.h"
 
@@ -107,8 +107,9 @@ static void recovery_on_new_group(void *arg, uint64_t index)
 		edited->raft_id = 0;
 		msg_set_str(&edited->manager_address, "");
 		/*
-		 * This timestamp makes ca_admit treat the node as a worker, even if the node has
-		 * obtained a manager's certificate since this state was recorded.
+		 * Manager certificates signed before this time give the node only a worker's rights
+		 * (see ca_admit). That includes any certificate that is newer than the recovered
+		 * state.
 		 */
 		edited->manager_cert_signed_ms = store_tx_now(tx);
 		if (r->lost_ids != NULL && strstr(r->lost_ids, sw_id(object->id).s) == NULL)
@@ -134,6 +135,7 @@ static char *marker_path(const struct manager *m)
 	return sw_asprintf("%s/recover", m->options.state_dir);
 }
 
+/* Writes the marker and makes the manager exit. `arg` points to the manager. */
 int recovery_schedule(void *arg, struct sw_error *err)
 {
 	SW_ALLOW_BLOCKING(); /* this is rare, and the file is small */
@@ -167,6 +169,7 @@ static int remove_marker(const char *path, struct sw_error *err)
 	return rc;
 }
 
+/* Returns the state machine through which the consensus layer reads and updates r->store. */
 static struct cons_fsm recovery_fsm(struct recovery *r)
 {
 	return (struct cons_fsm){.apply = recovery_apply,

@@ -1,6 +1,7 @@
 /*
- * After an upgrade, managers take turns to restart (manager/leader/restart_turns.h). This file
- * tells an agent whether its manager's turn has come.
+ * After an upgrade, managers restart one at a time (manager/leader/restart_turns.h). The agent on
+ * each manager's host asks the leader whether it is that manager's turn. This file answers those
+ * requests.
  */
 #include "manager/internal.h"
 

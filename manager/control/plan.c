@@ -55,7 +55,7 @@ static bool would_be_replaced(const struct store_tx *tx, const Pb__Service *edit
 
 	if (family_id_of(tx, t->revision_id) != family_id_of(tx, edited->revision_id))
 		return true;
-	return n != NULL && !sched_node_is_still_suitable(edited->spec->task, n);
+	return n != NULL && !sched_task_may_stay(edited->spec->task, n);
 }
 
 static uint64_t count_affected_tasks(const struct store_tx *tx, const Pb__Service *edited)

@@ -119,7 +119,7 @@ static void leader_on_reset(void *arg)
 static struct orch_placement placement_callbacks(const struct leader *l)
 {
 	return (struct orch_placement){
-		.may_stay = sched_node_is_still_suitable,
+		.may_stay = sched_task_may_stay,
 		.is_node_eligible = sched_node_is_eligible,
 		.can_move_to = sched_can_move_to_node,
 		.uses_binpack = sched_uses_binpack,

@@ -7,8 +7,8 @@
 #include "proto/task_state.h"
 
 /*
- * The resources held by the node's tasks, including tasks placed in the current transaction. The
- * elements of `items` belong to those tasks.
+ * The resources held by the node's tasks, including tasks placed in the current transaction.
+ * `items` holds pointers into those tasks, not copies.
  */
 struct held_resources {
 	Pb__GenericResource **items;

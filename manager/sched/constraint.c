@@ -173,9 +173,9 @@ int constraint_check_key(const struct constraint *c, struct sw_error *err)
 	if (key_kind_of(c->key, &label) >= 0)
 		return 0;
 	return sw_fail(err, SW_EINVAL,
-		       "constraint key \"%s\" is unknown: expected one of node.id, node.hostname, "
+		       "constraint key \"%s\" is unknown: expected node.id, node.hostname, "
 		       "node.ip, node.role, node.platform.os, node.platform.arch, node.labels.NAME "
-		       "and engine.labels.NAME",
+		       "or engine.labels.NAME",
 		       c->key);
 }
 
@@ -241,36 +241,36 @@ bool constraint_matches_value(const struct constraint *c, const char *actual)
 }
 
 /* `subnet` has the form ADDRESS or ADDRESS/PREFIX. An invalid subnet matches nothing. */
-static bool ip_in_subnet(const char *subnet, const char *actual)
+static bool ip_in_subnet(const char *subnet, const char *ip)
 {
 	char subnet_addr[64];
 	const char *slash = strchr(subnet, '/');
 	size_t n = slash != NULL ? (size_t)(slash - subnet) : strlen(subnet);
 	int family = strchr(subnet, ':') != NULL ? AF_INET6 : AF_INET;
-	uint64_t bits = family == AF_INET6 ? 128 : 32;
-	uint8_t subnet_bytes[16] = {0}, actual_bytes[16] = {0};
+	uint64_t prefix_bits = family == AF_INET6 ? 128 : 32;
+	uint8_t subnet_bytes[16] = {0}, ip_bytes[16] = {0};
 
 	if (n >= sizeof subnet_addr)
 		return false;
 	memcpy(subnet_addr, subnet, n);
 	subnet_addr[n] = 0;
-	if (slash != NULL && !sw_parse_u64(slash + 1, bits, &bits))
+	if (slash != NULL && !sw_parse_u64(slash + 1, prefix_bits, &prefix_bits))
 		return false;
 	if (inet_pton(family, subnet_addr, subnet_bytes) != 1 ||
-	    inet_pton(family, actual, actual_bytes) != 1)
+	    inet_pton(family, ip, ip_bytes) != 1)
 		return false;
-	for (uint64_t i = 0; i < bits; i++)
-		if (((subnet_bytes[i / 8] ^ actual_bytes[i / 8]) >> (7 - i % 8) & 1) != 0)
+	for (uint64_t i = 0; i < prefix_bits; i++)
+		if (((subnet_bytes[i / 8] ^ ip_bytes[i / 8]) >> (7 - i % 8) & 1) != 0)
 			return false;
 	return true;
 }
 
-static bool ip_matches(const struct constraint *c, const char *actual)
+static bool ip_matches(const struct constraint *c, const char *ip)
 {
 	bool listed = false;
 
 	for (char **value = c->values; *value != NULL; value++)
-		listed |= ip_in_subnet(*value, actual);
+		listed |= ip_in_subnet(*value, ip);
 	return c->op == CONSTRAINT_EQ || c->op == CONSTRAINT_IN ? listed : !listed;
 }
 

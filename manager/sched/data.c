@@ -131,10 +131,13 @@ void sched_record_data_location(struct store_tx *tx, const Pb__Task *t)
 
 /* ---- finding a task's home node ---- */
 
-/* How strongly a task is tied to a node, weakest first: rules 4 to 1 at the top of this file. */
+/*
+ * How strongly a task is tied to a node, weakest first. The values correspond to rules 4, 3, 2 and
+ * 1 at the top of this file.
+ */
 enum affinity { AFFINITY_NONE, AFFINITY_UNUSED_COPY, AFFINITY_SHARED_COPY, AFFINITY_OWN_COPY };
 
-struct search {
+struct home_search {
 	const struct sched *sched;
 	const struct store_tx *tx;
 	const Pb__Service *service;
@@ -148,7 +151,7 @@ struct search {
 };
 
 /* Makes the node the best candidate if it has a stronger affinity; ties go to the latest use. */
-static void consider_node(struct search *search, enum affinity affinity, uint64_t node_id,
+static void consider_node(struct home_search *search, enum affinity affinity, uint64_t node_id,
 			  int64_t used_ms, const char *volume)
 {
 	if (store_node(search->sched->store, node_id) == NULL || affinity < search->affinity ||
@@ -161,7 +164,7 @@ static void consider_node(struct search *search, enum affinity affinity, uint64_
 	search->best->volume = sw_strdup(volume);
 }
 
-static bool copy_is_in_use(const struct search *search, const Pb__VolumeCopy *c)
+static bool copy_is_in_use(const struct home_search *search, const Pb__VolumeCopy *c)
 {
 	for (size_t i = 0; i < c->n_users; i++)
 		if (store_service(search->sched->store, c->users[i]->service_id) != NULL)
@@ -169,7 +172,7 @@ static bool copy_is_in_use(const struct search *search, const Pb__VolumeCopy *c)
 	return false;
 }
 
-static void consider_copy(struct search *search, const Pb__VolumeCopy *c, const char *volume)
+static void consider_copy(struct home_search *search, const Pb__VolumeCopy *c, const char *volume)
 {
 	if (c == NULL || !sw_streq(c->name, volume))
 		return;
@@ -183,7 +186,7 @@ static void consider_copy(struct search *search, const Pb__VolumeCopy *c, const 
  * Also considers copies that the transaction creates, because one transaction may record both the
  * volume's first use and the end of the task that used it.
  */
-static void consider_copies(struct search *search, const char *volume)
+static void consider_copies(struct home_search *search, const char *volume)
 {
 	struct store_iter it = {0}, tx_it = {0};
 	const struct store_object *object;
@@ -201,13 +204,13 @@ static void consider_copies(struct search *search, const char *volume)
 		consider_copy(search, (const Pb__VolumeCopy *)object, volume);
 }
 
-static const Pb__Service *service_of(const struct search *search, uint64_t id)
+static const Pb__Service *service_of(const struct home_search *search, uint64_t id)
 {
 	return search->tx != NULL ? store_tx_get(search->tx, PB__KIND__KIND_SERVICE, id)
 				  : store_service(search->sched->store, id);
 }
 
-static const Pb__Revision *revision_of(const struct search *search, uint64_t id)
+static const Pb__Revision *revision_of(const struct home_search *search, uint64_t id)
 {
 	return search->tx != NULL ? store_tx_get(search->tx, PB__KIND__KIND_REVISION, id)
 				  : store_revision(search->sched->store, id);
@@ -216,9 +219,10 @@ static const Pb__Revision *revision_of(const struct search *search, uint64_t id)
 /*
  * Whether another service of the stack uses the volume too, in which case the volume should exist
  * on only one node. (An unshared volume has a separate copy on each node that runs one of the
- * service's tasks.) Always false if the service limits its replicas per node.
+ * service's tasks.) Returns false if the service has a limit on replicas per node, since its tasks
+ * may then need several nodes.
  */
-static bool volume_is_shared(const struct search *search, const char *volume)
+static bool volume_is_shared(const struct home_search *search, const char *volume)
 {
 	const Pb__Placement *p = search->service->spec->task->placement;
 	struct store_iter it = {0};
@@ -240,7 +244,7 @@ static bool volume_is_shared(const struct search *search, const char *volume)
 }
 
 /* Considers the node of the task `other` if that task is live and uses the volume. */
-static void consider_task(struct search *search, const Pb__Task *other, const char *volume,
+static void consider_task(struct home_search *search, const Pb__Task *other, const char *volume,
 			  bool shared)
 {
 	const Pb__Service *s = service_of(search, other->service_id);
@@ -258,7 +262,7 @@ static void consider_task(struct search *search, const Pb__Task *other, const ch
 	sw_strv_free(names);
 }
 
-static void consider_stack(struct search *search, const char *volume)
+static void consider_stack(struct home_search *search, const char *volume)
 {
 	struct store_iter services = {0};
 	bool shared = volume_is_shared(search, volume);
@@ -278,17 +282,18 @@ static void consider_stack(struct search *search, const char *volume)
 	}
 }
 
+/* `g` holds the task's service and revision (the version of the service's task spec). */
 bool sched_find_home(const struct sched *s, const struct store_tx *tx, const struct group *g,
 		     const Pb__Task *t, Pb__Task *const *placed, size_t n_placed, struct home *ret)
 {
-	struct search search = {.sched = s,
-				.tx = tx,
-				.service = g->service,
-				.task = t,
-				.placed = placed,
-				.n_placed = n_placed,
-				.affinity = AFFINITY_NONE,
-				.best = ret};
+	struct home_search search = {.sched = s,
+				     .tx = tx,
+				     .service = g->service,
+				     .task = t,
+				     .placed = placed,
+				     .n_placed = n_placed,
+				     .affinity = AFFINITY_NONE,
+				     .best = ret};
 	sw_autostrv char **names = NULL;
 
 	*ret = (struct home){0};
@@ -305,7 +310,7 @@ bool sched_find_home(const struct sched *s, const struct store_tx *tx, const str
 bool sched_must_colocate(const struct sched *s, const struct store_tx *tx, const struct group *g,
 			 const Pb__Task *t)
 {
-	struct search search = {.sched = s, .tx = tx, .service = g->service, .task = t};
+	struct home_search search = {.sched = s, .tx = tx, .service = g->service, .task = t};
 	sw_autostrv char **names = NULL;
 	bool found = false;
 
@@ -365,7 +370,7 @@ static char *describe_node_problem(const struct node_info *n, int filter_index)
 		return sw_asprintf(
 			"is not accepting tasks (availability %s)",
 			n->node->spec->availability == PB__AVAILABILITY__DRAIN ? "drain" : "pause");
-	/* Omit the filter's " %s" placeholder for the number of nodes. */
+	/* The reason may end in " %s", a placeholder for the number of nodes. Omit it. */
 	return sw_asprintf("can't take the task: %.*s",
 			   (int)(strlen(reason) - strlen(strstr(reason, " %s") ?: "")), reason);
 }

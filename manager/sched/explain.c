@@ -1,6 +1,7 @@
 /*
  * Explains for each node whether a task can be placed there and, if not, which filter refuses the
- * node and why. A struct group holds the task's service, revision and constraints.
+ * node and why. Throughout this file, `g` holds the task's service, its revision (the version of
+ * the service's task spec) and its constraints.
  */
 #include "manager/sched/internal.h"
 
@@ -85,10 +86,10 @@ void explain_constraints(const struct group *g, const struct node_info *n, struc
 void explain_privileges(const struct group *g, const struct node_info *n, struct sw_buf *b)
 {
 	const Pb__NodeDescription *d = n->node->description;
-	const char *grant =
+	const char *missing_privilege =
 		grant_find_missing(g->revision->task->container, d->privileges, d->n_privileges);
 
-	sw_buf_addf(b, "missing \"allow = %s\"", grant);
+	sw_buf_addf(b, "missing \"allow = %s\"", missing_privilege);
 }
 
 void explain_platform(const struct group *g, const struct node_info *n, struct sw_buf *b)
@@ -119,7 +120,10 @@ void explain_max_replicas(const struct group *g, const struct node_info *n, stru
 	sw_buf_addf(b, "%" PRIu64, g->revision->task->placement->max_replicas_per_node);
 }
 
-/* Returns the filter's reason without the placeholder for the number of nodes. */
+/*
+ * A filter's reason may end in " %s", a placeholder for the number of nodes. This function returns
+ * the reason without it.
+ */
 static char *reason_without_placeholder(const struct filter *f)
 {
 	const char *placeholder = strstr(f->reason, " %s");
@@ -144,6 +148,7 @@ static const struct filter *find_refusing_filter(const struct sched *s, const st
 	return found;
 }
 
+/* Scores how close a node comes to having enough free CPU and memory. 1 or more is enough. */
 double sched_fit_score(const Pb__Resources *requested, uint64_t free_nano_cpus,
 		       uint64_t free_memory)
 {

@@ -14,7 +14,10 @@
 #include <stdio.h>
 #include <strings.h>
 
-/* A group holds what the waiting tasks of one revision have in common. */
+/*
+ * Initializes the group that `t` belongs to. A group holds what the waiting tasks of one revision
+ * (one version of a service's task spec) have in common.
+ */
 void group_init(struct group *g, const struct sched *s, const struct store_tx *tx,
 		const Pb__Task *t)
 {
@@ -52,7 +55,7 @@ static bool node_accepts_tasks(const Pb__Node *n)
 	       (n->spec == NULL || n->spec->availability == PB__AVAILABILITY__ACTIVE);
 }
 
-bool filter_node_is_ready(const struct sched *s, const struct group *g, const struct node_info *n)
+bool filter_availability_ok(const struct sched *s, const struct group *g, const struct node_info *n)
 {
 	(void)s;
 	(void)g;
@@ -143,6 +146,10 @@ static bool ports_ok(const struct sched *s, const struct group *g, const struct 
 	return true;
 }
 
+/*
+ * The limit applies to the revision's whole family: all revisions that differ from it only in
+ * placement or pull policy.
+ */
 static bool max_replicas_ok(const struct sched *s, const struct group *g, const struct node_info *n)
 {
 	const Pb__Placement *p = g->revision != NULL ? g->revision->task->placement : NULL;
@@ -182,8 +189,12 @@ static bool privileges_ok(const struct sched *s, const struct group *g, const st
 		       NULL;
 }
 
+/*
+ * The columns are name, accepts, reason, starts_with_count and add_detail. In a reason, %s is
+ * replaced with a phrase such as "on 2 nodes".
+ */
 const struct filter sched_filters[] = {
-	{"availability", filter_node_is_ready, "not available for new tasks", true,
+	{"availability", filter_availability_ok, "not available for new tasks", true,
 	 explain_availability},
 	{"encryption", encryption_ok, "cannot encrypt the task's network: install wireguard-go",
 	 true, NULL},
@@ -204,8 +215,9 @@ _Static_assert(REASON_OTHER + 1 == SCHED_N_REASONS,
 	       "SCHED_N_REASONS does not match the filter table");
 
 /*
- * Uses the first reason in the task's message, because filter_describe_refusals starts with the
- * filter that refused the most nodes.
+ * Returns the main reason why the task is waiting: a filter's index, REASON_VOLUME or REASON_OTHER.
+ * Only the first reason in the task's message is examined, because filter_describe_refusals starts
+ * with the filter that refused the most nodes.
  */
 size_t sched_reason_of(const Pb__Task *t)
 {
@@ -293,13 +305,14 @@ static bool spec_constraints_ok(const Pb__TaskSpec *spec, const Pb__Node *n)
 	return true;
 }
 
-bool sched_node_is_still_suitable(const Pb__TaskSpec *spec, const Pb__Node *n)
+bool sched_task_may_stay(const Pb__TaskSpec *spec, const Pb__Node *n)
 {
 	if (n->spec != NULL && n->spec->availability == PB__AVAILABILITY__DRAIN)
 		return false;
 	return spec_constraints_ok(spec, n);
 }
 
+/* Whether a global service with this spec should have a task on the node. */
 bool sched_node_is_eligible(const Pb__TaskSpec *spec, const Pb__Node *n)
 {
 	return node_accepts_tasks(n) && spec_constraints_ok(spec, n);

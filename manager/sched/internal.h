@@ -1,6 +1,7 @@
 /*
  * The scheduler's state: the nodes, and the tasks to place. Private to sched/. A pass is one call
- * to sched_run. A family is a set of revisions that differ only in placement.
+ * to sched_run. A revision is a version of a service's task spec. A family is a set of revisions
+ * that differ only in placement or pull policy.
  */
 #pragma once
 
@@ -10,7 +11,10 @@
 #include "manager/sched/sched.h"
 
 enum {
-	/* a node is faulty for a revision after this many failures within FAULTY_WINDOW_MS */
+	/*
+	 * A node counts as faulty for a revision if the revision's tasks fail there this many times
+	 * within FAULTY_WINDOW_MS.
+	 */
 	FAULTY_MIN_FAILURES = 5,
 	FAULTY_WINDOW_MS = 5 * 60 * 1000,
 	FULL_SHARE = 1000000,   /* a node's usage is measured in millionths of its capacity */
@@ -19,8 +23,8 @@ enum {
 
 struct node_info {
 	uint64_t id;
-	const Pb__Node *node; /* owned by the store; replaced after each change */
-	uint64_t n_tasks;     /* number of tasks that reserve resources */
+	const Pb__Node *node; /* owned by the store; set again whenever the node changes */
+	uint64_t n_tasks;     /* number of tasks on the node that have not ended */
 	uint64_t reserved_nano_cpus, reserved_memory; /* reserved by those tasks */
 	struct omap ports;            /* host-mode ports: (protocol << 16 | port, 0) -> count */
 	struct omap reserved_generic; /* generic resources: (hash of kind, 0) -> amount reserved */
@@ -28,13 +32,15 @@ struct node_info {
 
 struct sched {
 	struct store *store;
-	struct omap nodes;         /* id -> node_info */
-	struct omap service_tasks; /* (service, node) -> number of tasks that reserve resources */
+	struct omap nodes; /* id -> node_info */
+	/* (service, node) -> number of tasks that have not ended */
+	struct omap service_task_counts;
 	/* (family of revisions, node) -> number of tasks that should keep running */
-	struct omap family_tasks;
-	struct omap failures;  /* (revision, node) -> struct failures */
-	struct omap pending;   /* (service, task) -> committed Pb__Task waiting to be placed */
-	bool capacity_changed; /* something was freed since the last pass: retry waiting tasks */
+	struct omap family_task_counts;
+	struct omap failures; /* (revision, node) -> struct failures */
+	struct omap waiting;  /* (service, task) -> committed Pb__Task waiting to be placed */
+	/* the next pass must retry the waiting tasks, for example because resources were freed */
+	bool must_retry_waiting;
 };
 
 /* The failures of one revision's tasks on one node. */
@@ -89,7 +95,8 @@ void explain_ports(const struct group *g, const struct node_info *n, struct sw_b
 void explain_max_replicas(const struct group *g, const struct node_info *n, struct sw_buf *b);
 
 /** The first filter: whether the node is up and accepts tasks. */
-bool filter_node_is_ready(const struct sched *s, const struct group *g, const struct node_info *n);
+bool filter_availability_ok(const struct sched *s, const struct group *g,
+			    const struct node_info *n);
 /** The index of the first filter that refuses the node, or -1. */
 int filter_first_refusal(const struct sched *s, const struct group *g, const struct node_info *n);
 /** Whether the service's placement constraints exclude the node. */
@@ -152,8 +159,8 @@ void sched_claim_generic_resources(const struct sched *s, struct node_info *n,
  */
 void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t);
 /**
- * Like sched_account_task, for a task placed in this pass. Also counts the task in `family_tasks`.
- * Both changes are undone at the end of the pass, because the task is counted again when the
- * transaction is applied.
+ * Like sched_account_task, for a task placed in this pass. Also counts the task in
+ * `family_task_counts`. At the end of the pass, sched_run undoes both changes by passing a `sign`
+ * of -1, because the task is counted again when the transaction is applied.
  */
 void sched_account_placed_task(struct sched *s, const Pb__Task *t, const Pb__Revision *r, int sign);

@@ -44,9 +44,9 @@ static void sched_clear(struct sched *s)
 		free(f);
 	omap_fini(&s->nodes);
 	omap_fini(&s->failures);
-	omap_fini(&s->service_tasks);
-	omap_fini(&s->family_tasks);
-	omap_fini(&s->pending);
+	omap_fini(&s->service_task_counts);
+	omap_fini(&s->family_task_counts);
+	omap_fini(&s->waiting);
 }
 
 void sched_free(struct sched *s)
@@ -64,10 +64,14 @@ struct node_info *node_info_get(const struct sched *s, uint64_t id)
 
 uint64_t sched_service_task_count(const struct sched *s, uint64_t service_id, uint64_t node_id)
 {
-	return (uint64_t)(uintptr_t)omap_get(&s->service_tasks, omap_pair(service_id, node_id));
+	return (uint64_t)(uintptr_t)omap_get(&s->service_task_counts,
+					     omap_pair(service_id, node_id));
 }
 
-/* Revisions that differ only in placement form a family, whose tasks are interchangeable. */
+/*
+ * A revision is a version of a service's task spec. Revisions that differ only in placement or pull
+ * policy form a family, whose tasks are interchangeable.
+ */
 static struct omap_key family_key(const Pb__Revision *r, uint64_t node_id)
 {
 	return omap_pair(r->family_id != 0 ? r->family_id : r->id, node_id);
@@ -75,41 +79,41 @@ static struct omap_key family_key(const Pb__Revision *r, uint64_t node_id)
 
 uint64_t sched_family_task_count(const struct sched *s, const Pb__Revision *r, uint64_t node_id)
 {
-	return (uint64_t)(uintptr_t)omap_get(&s->family_tasks, family_key(r, node_id));
+	return (uint64_t)(uintptr_t)omap_get(&s->family_task_counts, family_key(r, node_id));
 }
 
 /* Whether the task is on a node, and is not due to be stopped or moved. */
-static bool will_stay(const Pb__Task *t)
+static bool task_will_stay(const Pb__Task *t)
 {
 	return t != NULL && task_holds_resources(t) && t->desired <= PB__TASK_STATE__TASK_RUNNING &&
 	       !t->moving;
 }
 
-static void update_family_count(struct sched *s, const Pb__Task *old, const Pb__Task *new)
+static void update_family_count(struct sched *s, const Pb__Task *before, const Pb__Task *after)
 {
-	bool was_counted = will_stay(old), is_counted = will_stay(new);
+	bool was_counted = task_will_stay(before), is_counted = task_will_stay(after);
 	const Pb__Revision *r =
-		store_revision(s->store, new != NULL ? new->revision_id : old->revision_id);
+		store_revision(s->store, after != NULL ? after->revision_id : before->revision_id);
 
-	if (r == NULL || (was_counted && is_counted && old->node_id == new->node_id))
+	if (r == NULL || (was_counted && is_counted && before->node_id == after->node_id))
 		return;
 	if (was_counted) {
-		adjust_count(&s->family_tasks, family_key(r, old->node_id), -1);
-		s->capacity_changed = true;
+		adjust_count(&s->family_task_counts, family_key(r, before->node_id), -1);
+		s->must_retry_waiting = true;
 	}
 	if (is_counted)
-		adjust_count(&s->family_tasks, family_key(r, new->node_id), 1);
+		adjust_count(&s->family_task_counts, family_key(r, after->node_id), 1);
 }
 
 bool sched_node_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t node_id,
 			  int64_t now_ms)
 {
 	const struct failures *f = omap_get(&s->failures, omap_pair(revision_id, node_id));
-	unsigned recent = 0;
+	unsigned n_recent = 0;
 
 	for (unsigned i = 0; f != NULL && i < FAULTY_MIN_FAILURES && i < f->n_recorded; i++)
-		recent += f->times_ms[i] > now_ms - FAULTY_WINDOW_MS;
-	return recent >= FAULTY_MIN_FAILURES;
+		n_recent += f->times_ms[i] > now_ms - FAULTY_WINDOW_MS;
+	return n_recent >= FAULTY_MIN_FAILURES;
 }
 
 static void record_failure(struct sched *s, const Pb__Task *t)
@@ -142,7 +146,7 @@ void sched_account_task(struct sched *s, struct node_info *n, const Pb__Task *t,
 	const Pb__Resources *requested =
 		r != NULL && r->task != NULL ? r->task->reservations : NULL;
 
-	adjust_count(&s->service_tasks, omap_pair(t->service_id, t->node_id), sign);
+	adjust_count(&s->service_task_counts, omap_pair(t->service_id, t->node_id), sign);
 	if (n == NULL)
 		return;
 	n->n_tasks += (uint64_t)sign;
@@ -181,7 +185,7 @@ void sched_account_placed_task(struct sched *s, const Pb__Task *t, const Pb__Rev
 {
 	sched_account_task(s, node_info_get(s, t->node_id), t, r, sign);
 	if (r != NULL)
-		adjust_count(&s->family_tasks, family_key(r, t->node_id), sign);
+		adjust_count(&s->family_task_counts, family_key(r, t->node_id), sign);
 }
 
 static bool is_waiting(const Pb__Task *t)
@@ -203,7 +207,7 @@ static void sched_on_task_changed(struct sched *s, const Pb__Task *before, const
 	if (held_resources && (!holds_resources || before->node_id != after->node_id)) {
 		sched_account_task(s, node_info_get(s, before->node_id), before,
 				   store_revision(s->store, before->revision_id), -1);
-		s->capacity_changed = true;
+		s->must_retry_waiting = true;
 		held_resources = false;
 	}
 	if (holds_resources && !held_resources)
@@ -214,16 +218,16 @@ static void sched_on_task_changed(struct sched *s, const Pb__Task *before, const
 		record_failure(s, after);
 
 	if (before != NULL && is_waiting(before))
-		omap_remove(&s->pending, omap_pair(before->service_id, before->id));
+		omap_remove(&s->waiting, omap_pair(before->service_id, before->id));
 	if (after != NULL && is_waiting(after)) {
-		omap_set(&s->pending, omap_pair(after->service_id, after->id), (void *)after);
-		s->capacity_changed |= before == NULL || !is_waiting(before);
+		omap_set(&s->waiting, omap_pair(after->service_id, after->id), (void *)after);
+		s->must_retry_waiting |= before == NULL || !is_waiting(before);
 	}
 }
 
 /*
- * The node's usage starts at zero: a new node has no tasks yet, and sched_reset counts the tasks
- * after it has added the nodes.
+ * The node's usage starts at zero: either the node is new and has no tasks, or the caller is
+ * sched_reset, which counts the tasks afterwards.
  */
 static void add_node(struct sched *s, const Pb__Node *node)
 {
@@ -234,12 +238,12 @@ static void add_node(struct sched *s, const Pb__Node *node)
 	omap_set(&s->nodes, omap_id(node->id), n);
 }
 
-static void sched_on_node_changed(struct sched *s, const Pb__Node *old, const Pb__Node *new)
+static void sched_on_node_changed(struct sched *s, const Pb__Node *before, const Pb__Node *after)
 {
-	struct node_info *n = node_info_get(s, old != NULL ? old->id : new->id);
+	struct node_info *n = node_info_get(s, before != NULL ? before->id : after->id);
 
-	s->capacity_changed = true;
-	if (new == NULL) {
+	s->must_retry_waiting = true;
+	if (after == NULL) {
 		if (n == NULL)
 			return;
 		omap_remove(&s->nodes, omap_id(n->id));
@@ -247,9 +251,9 @@ static void sched_on_node_changed(struct sched *s, const Pb__Node *old, const Pb
 		omap_fini(&n->reserved_generic);
 		free(n);
 	} else if (n == NULL) {
-		add_node(s, new);
+		add_node(s, after);
 	} else {
-		n->node = new;
+		n->node = after;
 	}
 }
 
@@ -282,7 +286,7 @@ void sched_on_change(struct sched *s, const struct store_change *c)
 		 * Once a node's copy of a volume is forgotten, the tasks that were waiting for that
 		 * node can run elsewhere.
 		 */
-		s->capacity_changed |= c->new == NULL;
+		s->must_retry_waiting |= c->new == NULL;
 		return;
 	default:
 		return;
@@ -306,5 +310,5 @@ void sched_reset(struct sched *s)
 
 void sched_retry_waiting(struct sched *s)
 {
-	s->capacity_changed = true;
+	s->must_retry_waiting = true;
 }

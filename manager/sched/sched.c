@@ -1,10 +1,10 @@
 /*
- * Assigns waiting tasks to nodes. They are placed one group at a time; a group's tasks have the
- * same service and revision. The nodes that pass all filters are arranged in a tree with one level
- * for each spread preference; the tree's leaves are heaps of nodes, ordered by rank. Each task gets
- * the best node of the emptiest branch. Resources are reserved as tasks are placed. They are
- * released at the end of the pass (one call to sched_run), because applying the committed
- * transaction reserves them again.
+ * Assigns waiting tasks to nodes. The tasks are placed one group at a time. A group's tasks have
+ * the same service and the same revision (version of the service's task spec). The nodes that pass
+ * all filters are arranged in a tree with one level for each spread preference; the tree's leaves
+ * are heaps of nodes, ordered by rank. Each task gets the best node of the emptiest branch.
+ * Resources are reserved as tasks are placed. These reservations are released at the end of the
+ * pass (one call to sched_run), because applying the committed transaction reserves them again.
  */
 #include "manager/sched/internal.h"
 
@@ -21,17 +21,18 @@
 
 /* A node's sort keys, most significant first. Lower is better. */
 struct rank {
-	uint64_t faulty;       /* 1 if the revision keeps failing on the node */
-	uint64_t free_share;   /* free share of the node when bin packing; otherwise 0 */
-	uint64_t family_tasks; /* tasks of the same spec, ignoring differences in placement */
-	uint64_t service_tasks, all_tasks;
-	uint64_t reserved_share; /* of the node's most heavily reserved resource */
+	uint64_t is_faulty;  /* 1 if the revision's tasks keep failing on the node */
+	uint64_t free_share; /* when bin packing, lower for a fuller node; otherwise 0 */
+	/* tasks of the revision's family: revisions that differ only in placement or pull policy */
+	uint64_t n_family_tasks;
+	uint64_t n_service_tasks, n_all_tasks;
+	uint64_t reserved_share; /* the largest reserved share among the node's resources */
 	struct node_info *info;
 };
 
 struct branch {
-	char *value;           /* the value of the spread label that the branch's nodes share */
-	uint64_t family_tasks; /* the sum over the branch's nodes */
+	char *value;             /* the value of the spread label that the branch's nodes share */
+	uint64_t n_family_tasks; /* the sum over the branch's nodes */
 	struct branch **children;
 	size_t n_children;
 	struct rank *heap; /* only leaves have a heap */
@@ -51,16 +52,16 @@ static void branch_free(struct branch *b)
 
 static bool rank_less(const struct rank *a, const struct rank *b)
 {
-	if (a->faulty != b->faulty)
-		return a->faulty < b->faulty;
+	if (a->is_faulty != b->is_faulty)
+		return a->is_faulty < b->is_faulty;
 	if (a->free_share != b->free_share)
 		return a->free_share < b->free_share;
-	if (a->family_tasks != b->family_tasks)
-		return a->family_tasks < b->family_tasks;
-	if (a->service_tasks != b->service_tasks)
-		return a->service_tasks < b->service_tasks;
-	if (a->all_tasks != b->all_tasks)
-		return a->all_tasks < b->all_tasks;
+	if (a->n_family_tasks != b->n_family_tasks)
+		return a->n_family_tasks < b->n_family_tasks;
+	if (a->n_service_tasks != b->n_service_tasks)
+		return a->n_service_tasks < b->n_service_tasks;
+	if (a->n_all_tasks != b->n_all_tasks)
+		return a->n_all_tasks < b->n_all_tasks;
 	if (a->reserved_share != b->reserved_share)
 		return a->reserved_share < b->reserved_share;
 	return a->info->id < b->info->id;
@@ -123,14 +124,14 @@ static void tree_add(struct branch *root, const struct group *g, const struct ra
 	struct branch *b = root;
 	char buf[64];
 
-	b->family_tasks += r->family_tasks;
+	b->n_family_tasks += r->n_family_tasks;
 	b->n_available++;
 	for (size_t i = 0; p != NULL && i < p->n_spread; i++) {
 		const char *value =
 			constraint_node_value(spread_key(p->spread[i]), r->info->node, buf);
 
 		b = get_or_add_child(b, value != NULL ? value : "");
-		b->family_tasks += r->family_tasks;
+		b->n_family_tasks += r->n_family_tasks;
 		b->n_available++;
 	}
 	/* A heap grows by doubling, so it is full whenever its size is a power of two. */
@@ -172,21 +173,21 @@ static struct node_info *tree_place_task(struct pass *p, const struct group *g, 
 	if (b->n_children > 0) {
 		for (size_t i = 0; i < b->n_children; i++)
 			if (b->children[i]->n_available > 0 &&
-			    (best == NULL || b->children[i]->family_tasks < best->family_tasks))
+			    (best == NULL || b->children[i]->n_family_tasks < best->n_family_tasks))
 				best = b->children[i];
 		size_t n_available_before = best->n_available;
 		n = tree_place_task(p, g, best, t);
 		b->n_available -= n_available_before - best->n_available;
-		b->family_tasks++;
+		b->n_family_tasks++;
 		return n;
 	}
 	n = b->heap[0].info;
 	t->node_id = n->id;
 	sched_account_placed_task(p->sched, t, g->revision, 1);
-	b->family_tasks++;
-	b->heap[0].family_tasks++;
-	b->heap[0].service_tasks++;
-	b->heap[0].all_tasks++;
+	b->n_family_tasks++;
+	b->heap[0].n_family_tasks++;
+	b->heap[0].n_service_tasks++;
+	b->heap[0].n_all_tasks++;
 	rank_update_shares(&b->heap[0], g->binpack);
 	if (filter_first_refusal(p->sched, g, n) >= 0) {
 		b->heap[0] = b->heap[--b->n_heap];
@@ -196,29 +197,32 @@ static struct node_info *tree_place_task(struct pass *p, const struct group *g, 
 	return n;
 }
 
-/* Builds the tree of nodes that pass all filters. Counts the others in `refusals`, by filter. */
-static struct branch *tree_build(struct pass *p, const struct group *g, unsigned *refusals)
+/*
+ * Builds the tree of nodes that pass all filters. `refusal_counts` receives the number of nodes
+ * that each filter refused.
+ */
+static struct branch *tree_build(struct pass *p, const struct group *g, unsigned *refusal_counts)
 {
 	struct branch *root = sw_new(struct branch);
 	struct omap_iter it = omap_begin(&p->sched->nodes);
 	int64_t now_ms = store_tx_now(p->tx);
 
 	for (struct node_info *n; (n = omap_next(&it)) != NULL;) {
-		int refusal = filter_first_refusal(p->sched, g, n);
+		int refusing_filter = filter_first_refusal(p->sched, g, n);
 		struct rank r = {.info = n};
 
-		if (refusal >= 0) {
-			refusals[refusal]++;
+		if (refusing_filter >= 0) {
+			refusal_counts[refusing_filter]++;
 			continue;
 		}
-		r.family_tasks = g->revision != NULL
-					 ? sched_family_task_count(p->sched, g->revision, n->id)
-					 : 0;
-		r.service_tasks = sched_service_task_count(p->sched, g->service_id, n->id);
-		r.all_tasks = n->n_tasks;
+		r.n_family_tasks = g->revision != NULL
+					   ? sched_family_task_count(p->sched, g->revision, n->id)
+					   : 0;
+		r.n_service_tasks = sched_service_task_count(p->sched, g->service_id, n->id);
+		r.n_all_tasks = n->n_tasks;
 		rank_update_shares(&r, g->binpack);
-		r.faulty = g->revision != NULL &&
-			   sched_node_is_faulty(p->sched, g->revision->id, n->id, now_ms);
+		r.is_faulty = g->revision != NULL &&
+			      sched_node_is_faulty(p->sched, g->revision->id, n->id, now_ms);
 		tree_add(root, g, &r);
 	}
 	tree_heapify(root);
@@ -238,7 +242,7 @@ static void assign_task(struct pass *p, const struct group *g, Pb__Task *t)
 	p->placed[p->n_placed++] = t;
 }
 
-static void set_pending_reason(struct pass *p, uint64_t task_id, const char *reason)
+static void set_wait_reason(struct pass *p, uint64_t task_id, const char *reason)
 {
 	const Pb__Task *t = store_tx_get(p->tx, PB__KIND__KIND_TASK, task_id);
 
@@ -260,31 +264,30 @@ static void place_on_node(struct pass *p, const struct group *g, uint64_t task_i
 }
 
 /*
- * Leaves the task pending because a filter has refused its home node (the one with its data).
- * `home_node_id` is that node's ID if the node is not accepting any tasks, and 0 if it was refused
- * for another reason.
+ * Leaves the task waiting because a filter has refused its home node (the one with its data). If
+ * that node is not accepting any tasks, pass its ID as `unavailable_node_id`. Otherwise pass 0.
  */
-static void wait_for_home(struct pass *p, const Pb__Task *t, uint64_t home_node_id,
+static void wait_for_home(struct pass *p, const Pb__Task *t, uint64_t unavailable_node_id,
 			  const char *reason)
 {
-	if (t->home_node_id != home_node_id)
+	if (t->home_node_id != unavailable_node_id)
 		((Pb__Task *)store_tx_edit(p->tx, PB__KIND__KIND_TASK, t->id))->home_node_id =
-			home_node_id;
-	set_pending_reason(p, t->id, reason);
+			unavailable_node_id;
+	set_wait_reason(p, t->id, reason);
 }
 
 /* Tasks of global services have a node from the start, so only the filters apply. */
 static void place_preassigned(struct pass *p, const struct group *g, const Pb__Task *t)
 {
 	struct node_info *n = node_info_get(p->sched, t->node_id);
-	unsigned refusals[SCHED_FILTERS_MAX] = {0};
+	unsigned refusal_counts[SCHED_FILTERS_MAX] = {0};
 	/* A node that no longer exists counts as refused by filter 0 (availability). */
-	int refusal = n == NULL ? 0 : filter_first_refusal(p->sched, g, n);
+	int refusing_filter = n == NULL ? 0 : filter_first_refusal(p->sched, g, n);
 
-	if (refusal >= 0) {
-		refusals[refusal]++;
-		sw_autofree char *reason = filter_describe_refusals(refusals);
-		set_pending_reason(p, t->id, reason);
+	if (refusing_filter >= 0) {
+		refusal_counts[refusing_filter]++;
+		sw_autofree char *reason = filter_describe_refusals(refusal_counts);
+		set_wait_reason(p, t->id, reason);
 		return;
 	}
 	place_on_node(p, g, t->id, t->node_id);
@@ -300,18 +303,19 @@ static bool place_at_home(struct pass *p, const struct group *g, const Pb__Task 
 	struct home home;
 	bool has_home = sched_find_home(p->sched, p->tx, g, t, p->placed, p->n_placed, &home);
 	struct node_info *n = has_home ? node_info_get(p->sched, home.node_id) : NULL;
-	int refusal = n != NULL ? filter_first_refusal(p->sched, g, n) : -1;
+	int refusing_filter = n != NULL ? filter_first_refusal(p->sched, g, n) : -1;
 
 	if (n != NULL && filter_constraints_exclude(p->sched, g, n)) {
 		n = NULL;
-	} else if (n != NULL && refusal < 0) {
+	} else if (n != NULL && refusing_filter < 0) {
 		place_on_node(p, g, t->id, home.node_id);
 	} else if (n != NULL) {
-		sw_autofree char *reason = sched_home_wait_reason(p->sched, &home, refusal);
+		sw_autofree char *reason = sched_home_wait_reason(p->sched, &home, refusing_filter);
 
 		wait_for_home(p, t,
-			      sched_filters[refusal].accepts == filter_node_is_ready ? home.node_id
-										     : 0,
+			      sched_filters[refusing_filter].accepts == filter_availability_ok
+				      ? home.node_id
+				      : 0,
 			      reason);
 	}
 	free(home.volume);
@@ -325,7 +329,7 @@ static bool place_at_home(struct pass *p, const struct group *g, const Pb__Task 
  */
 static size_t place_pinned_tasks(struct pass *p, const struct group *g, uint64_t *ids, size_t n)
 {
-	bool has_data = g->revision != NULL && local_data_used_by_spec(g->revision->task);
+	bool uses_local_data = g->revision != NULL && local_data_used_by_spec(g->revision->task);
 	size_t n_unpinned = 0;
 
 	for (size_t i = 0; i < n; i++) {
@@ -333,7 +337,7 @@ static size_t place_pinned_tasks(struct pass *p, const struct group *g, uint64_t
 
 		if (t->node_id != 0)
 			place_preassigned(p, g, t);
-		else if (!has_data || !place_at_home(p, g, t))
+		else if (!uses_local_data || !place_at_home(p, g, t))
 			ids[n_unpinned++] = ids[i];
 	}
 	return n_unpinned;
@@ -343,7 +347,7 @@ static size_t place_pinned_tasks(struct pass *p, const struct group *g, uint64_t
 static void place_group(struct pass *p, uint64_t *ids, size_t n)
 {
 	const Pb__Task *first = store_tx_get(p->tx, PB__KIND__KIND_TASK, ids[0]);
-	unsigned refusals[SCHED_FILTERS_MAX] = {0};
+	unsigned refusal_counts[SCHED_FILTERS_MAX] = {0};
 	struct branch *root = NULL;
 	struct group g;
 	bool colocate;
@@ -360,7 +364,7 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 			continue;
 		}
 		if (root == NULL)
-			root = tree_build(p, &g, refusals);
+			root = tree_build(p, &g, refusal_counts);
 		if (root->n_available > 0) {
 			Pb__Task *edited = store_tx_edit(p->tx, PB__KIND__KIND_TASK, ids[i]);
 
@@ -373,13 +377,13 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 		 * No node is left. Count the refusals again, to include the nodes that filled up
 		 * during this pass.
 		 */
-		unsigned final_refusals[SCHED_FILTERS_MAX] = {0};
-		struct branch *empty_tree = tree_build(p, &g, final_refusals);
-		sw_autofree char *reason = filter_describe_refusals(final_refusals);
+		unsigned final_counts[SCHED_FILTERS_MAX] = {0};
+		struct branch *empty_tree = tree_build(p, &g, final_counts);
+		sw_autofree char *reason = filter_describe_refusals(final_counts);
 
 		branch_free(empty_tree);
 		for (; i < n; i++)
-			set_pending_reason(p, ids[i], reason);
+			set_wait_reason(p, ids[i], reason);
 	}
 	if (root != NULL)
 		branch_free(root);
@@ -403,15 +407,15 @@ static int compare_waiting_tasks(const void *pa, const void *pb)
 	return a->id < b->id ? -1 : a->id > b->id;
 }
 
-static bool needs_node(const Pb__Task *t)
+static bool is_waiting(const Pb__Task *t)
 {
 	return t != NULL && t->state == PB__TASK_STATE__TASK_PENDING &&
 	       t->desired <= PB__TASK_STATE__TASK_RUNNING;
 }
 
 /*
- * Returns the tasks to place, sorted by group: those in the transaction and, if capacity has
- * changed, the committed ones too.
+ * Returns the tasks to place, sorted by group. These are the waiting tasks in the transaction and,
+ * if `must_retry_waiting` is set, the committed ones too.
  */
 static struct waiting_task *collect_waiting_tasks(struct sched *s, struct store_tx *tx,
 						  size_t *ret_n)
@@ -420,19 +424,19 @@ static struct waiting_task *collect_waiting_tasks(struct sched *s, struct store_
 	size_t n = 0, cap = 0;
 	struct store_iter it = {0};
 	const struct store_object *object;
-	struct omap_iter pending_it = omap_begin(&s->pending);
+	struct omap_iter committed_it = omap_begin(&s->waiting);
 	uint64_t id;
 
 	while (store_tx_next_edit(tx, PB__KIND__KIND_TASK, &it, &id, &object)) {
 		const Pb__Task *t = (const Pb__Task *)object;
 
-		if (!needs_node(t))
+		if (!is_waiting(t))
 			continue;
 		sw_grow(waiting, cap, n + 1);
 		waiting[n++] = (struct waiting_task){t->service_id, t->revision_id, t->id};
 	}
-	for (const Pb__Task *t; s->capacity_changed && (t = omap_next(&pending_it)) != NULL;) {
-		if (store_tx_has_row(tx, PB__KIND__KIND_TASK, t->id) || !needs_node(t))
+	for (const Pb__Task *t; s->must_retry_waiting && (t = omap_next(&committed_it)) != NULL;) {
+		if (store_tx_has_row(tx, PB__KIND__KIND_TASK, t->id) || !is_waiting(t))
 			continue;
 		sw_grow(waiting, cap, n + 1);
 		waiting[n++] = (struct waiting_task){t->service_id, t->revision_id, t->id};
@@ -460,7 +464,7 @@ bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks)
 			ids[group_size++] = waiting[next++].id;
 		place_group(&p, ids, group_size);
 	}
-	s->capacity_changed = next < n; /* tasks that were not reached must be checked again */
+	s->must_retry_waiting = next < n; /* tasks that were not reached must be checked again */
 	for (size_t i = 0; i < p.n_placed; i++)
 		sched_account_placed_task(
 			s, p.placed[i],

@@ -3,13 +3,13 @@
  *
  * The scheduler does no I/O. It follows the store's changes to track each node's usage (resources,
  * ports, tasks by service), so the cost of sched_run depends only on what has changed. Nodes are
- * ranked as in Docker. Nodes on which the revision's tasks have failed five times in five minutes
- * come last. Among the rest, the best is the node with the fewest tasks of the service, then the
- * fewest tasks overall, then the smallest share of its resources reserved. A service's spread
- * preferences take precedence over this ranking. If the cluster uses bin packing
- * (Cluster.placement), a task that reserves resources is placed on the fullest node that has room
- * for it, so that whole nodes stay free for large tasks. Tasks that reserve nothing are still
- * spread across the nodes.
+ * ranked as in Docker. A node comes last if tasks of the same revision (version of the service's
+ * task spec) have failed on it five times in five minutes. Among the rest, the best is the node
+ * with the fewest tasks of the service, then the fewest tasks overall, then the smallest share of
+ * its resources reserved. A service's spread preferences take precedence over this ranking. If the
+ * cluster uses bin packing (Cluster.placement), a task that reserves resources is placed on the
+ * fullest node that has room for it, so that whole nodes stay free for large tasks. Tasks that
+ * reserve nothing are still spread across the nodes.
  */
 #pragma once
 
@@ -21,7 +21,8 @@ struct sched *sched_new(struct store *store);
 void sched_free(struct sched *s);
 
 /**
- * Updates the nodes' usage. Call this for every committed change, on every manager.
+ * Updates the scheduler's record of each node's usage. Call this for every committed change, on
+ * every manager.
  */
 void sched_on_change(struct sched *s, const struct store_change *c);
 /**
@@ -43,14 +44,18 @@ void sched_retry_waiting(struct sched *s);
  */
 bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks);
 
-/** Whether the node still meets the spec's constraints and is not being drained. */
-bool sched_node_is_still_suitable(const Pb__TaskSpec *spec, const Pb__Node *n);
+/**
+ * Whether a task may stay on its node: the node still meets the spec's constraints and is not being
+ * drained.
+ */
+bool sched_task_may_stay(const Pb__TaskSpec *spec, const Pb__Node *n);
 /** Whether a global service should have a task on this node. */
 bool sched_node_is_eligible(const Pb__TaskSpec *spec, const Pb__Node *n);
 
 /**
  * Whether a task of the revision could move to the node: the node meets all of the task's
- * requirements, and the revision does not keep failing there. `sched` is a struct sched.
+ * requirements, and the revision's tasks do not keep failing there. `sched` points to the
+ * scheduler; it is a void pointer so that this function can be used as a callback.
  */
 bool sched_can_move_to_node(void *sched, uint64_t service_id, uint64_t revision_id,
 			    uint64_t node_id, int64_t now_ms);
@@ -81,7 +86,10 @@ struct sched_node_result {
 	uint64_t free_nano_cpus, free_memory;
 };
 
-/** Computes the ratio free/requested for CPU and for memory, and returns the lower one. */
+/**
+ * Scores how close a node comes to having room for a task. Computes the ratio of free to requested
+ * resources for CPU and for memory, and returns the lower ratio.
+ */
 double sched_fit_score(const Pb__Resources *requested, uint64_t free_nano_cpus,
 		       uint64_t free_memory);
 /**

@@ -7,12 +7,12 @@
 #include "base/str.h"
 #include "proto/generic_resources.h"
 
-static uint64_t share_of(uint64_t used, uint64_t total)
+static uint64_t share_of(uint64_t reserved, uint64_t capacity)
 {
 	/* A node's capacity may have dropped below what is already reserved. */
-	if (used >= total)
-		return used > 0 ? FULL_SHARE : 0;
-	return (uint64_t)((double)used / (double)total * FULL_SHARE);
+	if (reserved >= capacity)
+		return reserved > 0 ? FULL_SHARE : 0;
+	return (uint64_t)((double)reserved / (double)capacity * FULL_SHARE);
 }
 
 static uint64_t max_u64(uint64_t a, uint64_t b)
@@ -32,12 +32,12 @@ uint64_t sched_dominant_share(const struct node_info *n)
 			share_of(n->reserved_memory, capacity->memory));
 	for (size_t i = 0; i < capacity->n_generic; i++) {
 		const char *kind = capacity->generic[i]->kind;
-		uint64_t used = (uint64_t)(uintptr_t)omap_get(&n->reserved_generic,
-							      omap_id(sw_hash_str(kind)));
+		uint64_t reserved = (uint64_t)(uintptr_t)omap_get(&n->reserved_generic,
+								  omap_id(sw_hash_str(kind)));
 
-		share = max_u64(share,
-				share_of(used, generic_resources_count(capacity->generic,
-								       capacity->n_generic, kind)));
+		share = max_u64(share, share_of(reserved, generic_resources_count(
+								  capacity->generic,
+								  capacity->n_generic, kind)));
 	}
 	return share;
 }

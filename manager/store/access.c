@@ -10,13 +10,13 @@ Pb__NodeRole access_role(const Pb__Node *n)
 									  : PB__NODE_ROLE__WORKER;
 }
 
-bool access_is_revoked(const struct store *s, const char *name)
+bool access_is_revoked(const struct store *s, const char *cert_name)
 {
 	struct store_iter it = {0};
 
 	for (const struct store_object *object;
 	     (object = store_next(s, PB__KIND__KIND_REVOCATION, &it)) != NULL;)
-		if (sw_streq(((const Pb__Revocation *)object)->subject, name))
+		if (sw_streq(((const Pb__Revocation *)object)->subject, cert_name))
 			return true;
 	return false;
 }
@@ -26,7 +26,7 @@ static bool same_bytes(const ProtobufCBinaryData *a, const ProtobufCBinaryData *
 	return a->len == b->len && (a->len == 0 || memcmp(a->data, b->data, a->len) == 0);
 }
 
-static bool same_keys(const Pb__Cluster *a, const Pb__Cluster *b)
+static bool same_roots_and_unlock_key(const Pb__Cluster *a, const Pb__Cluster *b)
 {
 	return a != NULL && b != NULL && same_bytes(&a->ca_cert, &b->ca_cert) &&
 	       same_bytes(&a->former_ca, &b->former_ca) && sw_streq(a->unlock_key, b->unlock_key);
@@ -39,7 +39,8 @@ bool access_is_affected_by(const struct store_change *c)
 	if (c->kind == PB__KIND__KIND_REVOCATION || c->kind == PB__KIND__KIND_OPERATOR)
 		return true;
 	if (c->kind == PB__KIND__KIND_CLUSTER)
-		return !same_keys((const Pb__Cluster *)c->old, (const Pb__Cluster *)c->new);
+		return !same_roots_and_unlock_key((const Pb__Cluster *)c->old,
+						  (const Pb__Cluster *)c->new);
 	if (c->kind != PB__KIND__KIND_NODE)
 		return false;
 	return (before != NULL && access_role(before) == PB__NODE_ROLE__MANAGER) !=

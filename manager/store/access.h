@@ -11,8 +11,11 @@
  * group.
  */
 Pb__NodeRole access_role(const Pb__Node *n);
-/** Whether the node or operator was removed, which revokes its certificate. */
-bool access_is_revoked(const struct store *s, const char *name);
+/**
+ * Whether the certificate issued to `cert_name` is revoked. This happens when a node or operator is
+ * removed.
+ */
+bool access_is_revoked(const struct store *s, const char *cert_name);
 /**
  * Whether the change affects revocations, operators, the set of managers, the trusted root
  * certificates or the unlock key.

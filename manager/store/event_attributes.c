@@ -55,6 +55,7 @@ static void add_service_attributes(Pb__Event *e, const Pb__Service *before,
 	add_enum_change(e, "updatestate", docker_update_state_names,
 			before->update != NULL ? before->update->state : 0,
 			after->update != NULL ? after->update->state : 0);
+	/* A service that stands for a `docker run` container also reports the container's name. */
 	if (after->spec->task != NULL && after->spec->task->standalone != NULL)
 		msg_kv_set(&e->attributes, &e->n_attributes, "container",
 			   after->spec->task->standalone->name);
@@ -63,6 +64,7 @@ static void add_service_attributes(Pb__Event *e, const Pb__Service *before,
 void event_add_attributes(Pb__Event *e, const struct store_object *old,
 			  const struct store_object *new)
 {
+	/* If the object was created or removed, compare it with itself, so no fields differ. */
 	const struct store_object *before = old != NULL ? old : new,
 				  *after = new != NULL ? new : old;
 

@@ -7,8 +7,8 @@
 #include "manager/store/store.h"
 
 /**
- * Adds the attributes to `e`. `old` is NULL if the object was created, and `new` is NULL if it was
- * removed. Both are NULL if the event has no object.
+ * Adds attributes to `e` that describe the change from `old` to `new`. `old` is NULL if the object
+ * was created, and `new` is NULL if it was removed. Both are NULL if the event has no object.
  */
 void event_add_attributes(Pb__Event *e, const struct store_object *old,
 			  const struct store_object *new);

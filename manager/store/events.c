@@ -26,8 +26,8 @@ struct draft {
 
 /* ---- events for a changed object ---- */
 
-static void draft_node_event(const struct store_object *old, const struct store_object *new,
-			     struct draft *draft)
+static void draft_node_update(const struct store_object *old, const struct store_object *new,
+			      struct draft *draft)
 {
 	static const char *const states[] = {"unknown", "ready", "down", "disconnected"};
 	static const char *const availabilities[] = {"active", "pause", "drain"};
@@ -46,8 +46,8 @@ static void draft_node_event(const struct store_object *old, const struct store_
 	}
 }
 
-static void draft_stack_event(const struct store_object *old, const struct store_object *new,
-			      struct draft *draft)
+static void draft_stack_update(const struct store_object *old, const struct store_object *new,
+			       struct draft *draft)
 {
 	const Pb__Stack *before = (const Pb__Stack *)old, *after = (const Pb__Stack *)new;
 
@@ -58,8 +58,8 @@ static void draft_stack_event(const struct store_object *old, const struct store
 		 after->generation);
 }
 
-static void draft_service_event(const struct store_object *old, const struct store_object *new,
-				struct draft *draft)
+static void draft_service_update(const struct store_object *old, const struct store_object *new,
+				 struct draft *draft)
 {
 	const Pb__Service *before = (const Pb__Service *)old, *after = (const Pb__Service *)new;
 	Pb__UpdateState previous =
@@ -84,8 +84,8 @@ static void draft_service_event(const struct store_object *old, const struct sto
 	}
 }
 
-static void draft_task_event(const struct store_object *old, const struct store_object *new,
-			     struct draft *draft)
+static void draft_task_update(const struct store_object *old, const struct store_object *new,
+			      struct draft *draft)
 {
 	const Pb__Task *before = (const Pb__Task *)old, *after = (const Pb__Task *)new;
 
@@ -97,8 +97,9 @@ static void draft_task_event(const struct store_object *old, const struct store_
 	draft->message = after->message;
 }
 
-static void draft_cluster_event(const struct store_object *old, const struct store_object *new,
-				struct draft *draft)
+/* Reports a change in the cluster's level, which is the version of its data format. */
+static void draft_cluster_update(const struct store_object *old, const struct store_object *new,
+				 struct draft *draft)
 {
 	const Pb__Cluster *before = (const Pb__Cluster *)old, *after = (const Pb__Cluster *)new;
 
@@ -110,25 +111,25 @@ static void draft_cluster_event(const struct store_object *old, const struct sto
 }
 
 /*
- * The kinds of object that cause events. If `draft_update_event` is NULL, only creation and removal
+ * The kinds of object that cause events. If `draft_update` is NULL, only creation and removal
  * are reported.
  */
 static const struct {
 	Pb__Kind kind;
 	bool reports_lifecycle; /* creation and removal cause events */
-	void (*draft_update_event)(const struct store_object *old, const struct store_object *new,
-				   struct draft *draft);
+	void (*draft_update)(const struct store_object *old, const struct store_object *new,
+			     struct draft *draft);
 } tracked_kinds[] = {
-	{PB__KIND__KIND_NODE, true, draft_node_event},
-	{PB__KIND__KIND_STACK, true, draft_stack_event},
-	{PB__KIND__KIND_SERVICE, true, draft_service_event},
-	{PB__KIND__KIND_TASK, false, draft_task_event},
+	{PB__KIND__KIND_NODE, true, draft_node_update},
+	{PB__KIND__KIND_STACK, true, draft_stack_update},
+	{PB__KIND__KIND_SERVICE, true, draft_service_update},
+	{PB__KIND__KIND_TASK, false, draft_task_update},
 	{PB__KIND__KIND_NETWORK, true, NULL},
 	{PB__KIND__KIND_SECRET, true, NULL},
 	{PB__KIND__KIND_CONFIG, true, NULL},
 	{PB__KIND__KIND_VOLUME, true, NULL},
 	{PB__KIND__KIND_REGISTRY, true, NULL},
-	{PB__KIND__KIND_CLUSTER, false, draft_cluster_event},
+	{PB__KIND__KIND_CLUSTER, false, draft_cluster_update},
 };
 
 /* ---- adding and removing events ---- */
@@ -179,8 +180,8 @@ static void add_draft(struct store_tx *tx, struct sw_rand *rand, const char *kin
 				   .old = draft->old, .new = draft->new});
 }
 
-static char *event_subject_name(const struct store_tx *tx, Pb__Kind kind,
-				const struct store_object *object)
+static char *event_object_name(const struct store_tx *tx, Pb__Kind kind,
+			       const struct store_object *object)
 {
 	const Pb__Task *t = (const Pb__Task *)object;
 	const Pb__Service *s;
@@ -198,8 +199,8 @@ static void draft_event(size_t kind_index, const struct store_object *old,
 		draft->action = "create";
 	else if (new == NULL && tracked_kinds[kind_index].reports_lifecycle)
 		draft->action = "remove";
-	else if (old != NULL && new != NULL && tracked_kinds[kind_index].draft_update_event != NULL)
-		tracked_kinds[kind_index].draft_update_event(old, new, draft);
+	else if (old != NULL && new != NULL && tracked_kinds[kind_index].draft_update != NULL)
+		tracked_kinds[kind_index].draft_update(old, new, draft);
 }
 
 void events_record_changes(struct store_tx *tx, struct sw_rand *rand)
@@ -221,7 +222,7 @@ void events_record_changes(struct store_tx *tx, struct sw_rand *rand)
 				n_omitted++;
 				continue;
 			}
-			name = event_subject_name(tx, c.kind, c.new != NULL ? c.new : c.old);
+			name = event_object_name(tx, c.kind, c.new != NULL ? c.new : c.old);
 			add_draft(tx, rand, store_kinds[c.kind].name, c.id, name, &draft);
 		}
 	}
@@ -276,7 +277,7 @@ int events_check_name(const char *name, struct sw_error *err)
 {
 	static const struct {
 		const char *kind, *actions;
-	} known[] = {
+	} valid_names[] = {
 		{"node", "create remove update ready down disconnected unknown active pause drain "
 			 "promote demote diverged"},
 		{"stack", "create remove update"},
@@ -291,16 +292,16 @@ int events_check_name(const char *name, struct sw_error *err)
 		{"event", "more"},
 	};
 
-	for (size_t i = 0; i < SW_COUNT(known); i++) {
-		sw_autostrv char **actions = sw_strv_split(known[i].actions, ' ');
-		const char *rest = sw_skip_prefix(name, known[i].kind);
+	for (size_t i = 0; i < SW_COUNT(valid_names); i++) {
+		sw_autostrv char **actions = sw_strv_split(valid_names[i].actions, ' ');
+		const char *rest = sw_skip_prefix(name, valid_names[i].kind);
 
 		if (rest == NULL || (*rest != 0 && *rest != '.'))
 			continue;
 		if (*rest == 0 || sw_strv_has(actions, rest + 1))
 			return 0;
 		return sw_fail(err, SW_EINVAL, "unknown event \"%s\": valid %s actions are: %s",
-			       name, known[i].kind, known[i].actions);
+			       name, valid_names[i].kind, valid_names[i].actions);
 	}
 	return sw_fail(err, SW_EINVAL,
 		       "unknown event \"%s\": expected KIND or KIND.ACTION, such as node.down",

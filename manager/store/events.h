@@ -12,9 +12,12 @@ enum { EVENTS_KEPT = 2000, EVENTS_PER_TX_MAX = 100 };
 
 struct event {
 	const char *kind, *action;
-	uint64_t object_id; /* the object's ID, or 0 if there is no object */
-	const char *name, *message;
-	/** The object before and after the change, for the attributes; either may be NULL. */
+	uint64_t object_id;         /* the object's ID, or 0 if there is no object */
+	const char *name, *message; /* the object's name, and a description of what happened */
+	/**
+	 * The object before and after the change; either may be NULL. They are compared to produce
+	 * the event's attributes, such as "replicas.new".
+	 */
 	const struct store_object *old, *new;
 };
 /** Adds one event. Call this for events that events_record_changes cannot derive from a change. */
@@ -33,8 +36,9 @@ void events_record_changes(struct store_tx *tx, struct sw_rand *rand);
  */
 void events_set_actor(struct store_tx *tx, const char *actor);
 /**
- * Removes the oldest events, in batches, so that about EVENTS_KEPT remain. Only leader_compute_pass
- * calls this, because two writers would conflict if they removed the same event.
+ * Removes the oldest events, in batches, so that about EVENTS_KEPT remain. Only the leader's
+ * reconciliation pass (leader_compute_pass) may call this, because two writers would conflict if
+ * they removed the same event.
  */
 void events_trim(struct store_tx *tx);
 /**

@@ -7,7 +7,7 @@
 struct table {
 	struct omap by_id;     /* (id, 0) */
 	struct omap by_name;   /* (hash of name, id) */
-	struct omap by_key[2]; /* (store_kinds[].index[i].key, id) */
+	struct omap by_key[2]; /* secondary indexes: (key, id); store_kinds defines the keys */
 };
 
 enum { N_RECENT_DIGESTS = 256 };
@@ -24,11 +24,12 @@ struct store {
 };
 
 struct store_item *store_item_new(Pb__Kind kind, struct store_object *owned_object);
-void store_item_unref(struct store_item *o);
+void store_item_unref(struct store_item *item);
 /** Inserts or replaces an object, without notifying the watchers. */
-void store_put(struct store *s, struct store_item *owned_obj);
+void store_put(struct store *s, struct store_item *owned_item);
 /** Empties the store and sets its index, without notifying the watchers. */
 void store_reset(struct store *s, uint64_t index);
+/** Tells the watchers that the whole state has been replaced. */
 void store_notify_reset(struct store *s);
 /** Remembers the digest at the current index. */
 void store_record_digest(struct store *s);

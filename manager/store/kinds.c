@@ -41,11 +41,11 @@ static const char *cluster_name(const struct store_object *object)
 
 /* Defines a function, such as service_name, that returns the name in an object's spec. */
 #define DEFINE_NAME_GETTER(kind, type)                                    \
-	static const char *kind##_name(const struct store_object *stored) \
+	static const char *kind##_name(const struct store_object *object) \
 	{                                                                 \
-		const type *object = (const type *)stored;                \
+		const type *typed = (const type *)object;                 \
                                                                           \
-		return object->spec != NULL ? object->spec->name : "";    \
+		return typed->spec != NULL ? typed->spec->name : "";      \
 	}
 DEFINE_NAME_GETTER(service, Pb__Service)
 DEFINE_NAME_GETTER(network, Pb__Network)
@@ -54,9 +54,9 @@ DEFINE_NAME_GETTER(config, Pb__Config)
 DEFINE_NAME_GETTER(volume, Pb__Volume)
 DEFINE_NAME_GETTER(registry, Pb__Registry)
 
-static uint64_t task_service_id(const struct store_object *stored)
+static uint64_t task_service_id(const struct store_object *object)
 {
-	return ((const Pb__Task *)stored)->service_id;
+	return ((const Pb__Task *)object)->service_id;
 }
 
 static uint64_t task_node_id(const struct store_object *object)
@@ -153,7 +153,11 @@ uint64_t store_stack_id_of(Pb__Kind kind, const struct store_object *object)
 	}
 }
 
-/* A secret or config that has been replaced is renamed to NAME~ID (control/files.c). */
+/*
+ * A retired object is kept only as long as something uses it. A network has a flag for this. A
+ * secret or config is retired when it is replaced, and is then renamed to NAME~ID
+ * (control/files.c).
+ */
 bool store_is_retired(Pb__Kind kind, const struct store_object *object)
 {
 	return kind == PB__KIND__KIND_NETWORK ? ((const Pb__Network *)object)->retired

@@ -14,8 +14,8 @@
 #include <string.h>
 
 struct store_snapshot {
-	struct store_item **objects; /* the snapshot holds a reference to each */
-	size_t n_objects, n_packed;
+	struct store_item **items; /* the snapshot holds a reference to each */
+	size_t n_items, n_packed;
 	Pb__SnapshotHeader header;
 	uint8_t *frame_buf; /* the frame that is being copied to the caller's buffer */
 	size_t frame_len, frame_offset;
@@ -29,13 +29,13 @@ struct store_snapshot *store_snapshot_begin(struct store *s)
 
 	for (int kind = 0; kind < STORE_KIND_COUNT; kind++)
 		total += omap_count(&s->tables[kind].by_id);
-	snap->objects = sw_new_n(struct store_item *, total);
+	snap->items = sw_new_n(struct store_item *, total);
 	for (int kind = 0; kind < STORE_KIND_COUNT; kind++) {
 		struct omap_iter it = omap_begin(&s->tables[kind].by_id);
 
-		for (struct store_item *o; (o = omap_next(&it)) != NULL;) {
-			o->refs++;
-			snap->objects[snap->n_objects++] = o;
+		for (struct store_item *item; (item = omap_next(&it)) != NULL;) {
+			item->refs++;
+			snap->items[snap->n_items++] = item;
 		}
 	}
 	pb__snapshot_header__init(&snap->header);
@@ -62,20 +62,20 @@ static void pack_frame(struct store_snapshot *snap, const ProtobufCMessage *m)
 static bool pack_next_frame(struct store_snapshot *snap)
 {
 	Pb__Row row = PB__ROW__INIT;
-	const struct store_item *o;
+	const struct store_item *item;
 
 	if (!snap->header_packed) {
 		snap->header_packed = true;
 		pack_frame(snap, &snap->header.base);
 		return true;
 	}
-	if (snap->n_packed == snap->n_objects)
+	if (snap->n_packed == snap->n_items)
 		return false;
-	o = snap->objects[snap->n_packed++];
-	row.kind = o->kind;
-	row.id = o->object->id;
-	row.expected_version = o->object->version;
-	row.object.len = msg_pack(&o->object->base, &row.object.data);
+	item = snap->items[snap->n_packed++];
+	row.kind = item->kind;
+	row.id = item->object->id;
+	row.expected_version = item->object->version;
+	row.object.len = msg_pack(&item->object->base, &row.object.data);
 	pack_frame(snap, &row.base);
 	free(row.object.data);
 	return true;
@@ -103,9 +103,9 @@ size_t store_snapshot_read(struct store_snapshot *snap, uint8_t *buf, size_t cap
 
 void store_snapshot_end(struct store_snapshot *snap)
 {
-	for (size_t i = 0; i < snap->n_objects; i++)
-		store_item_unref(snap->objects[i]);
-	free(snap->objects);
+	for (size_t i = 0; i < snap->n_items; i++)
+		store_item_unref(snap->items[i]);
+	free(snap->items);
 	free(snap->frame_buf);
 	free(snap);
 }
@@ -146,7 +146,7 @@ int store_restore(struct store *s, const void *p, size_t n, struct sw_error *err
 {
 	const uint8_t *cursor = p, *end = cursor + n, *frame;
 	Pb__SnapshotHeader *header = NULL;
-	uint64_t rows = 0, expected_rows, expected_digest;
+	uint64_t n_rows = 0, expected_rows, expected_digest;
 	size_t len;
 	int rc;
 
@@ -167,11 +167,11 @@ int store_restore(struct store *s, const void *p, size_t n, struct sw_error *err
 	msg_free(&header->base);
 	while (cursor < end && read_frame(&cursor, end, &frame, &len) &&
 	       restore_row(s, frame, len) == 0)
-		rows++;
-	if (cursor != end || rows != expected_rows || s->digest != expected_digest) {
+		n_rows++;
+	if (cursor != end || n_rows != expected_rows || s->digest != expected_digest) {
 		store_reset(s, 0);
 		return sw_fail(err, SW_ECORRUPT, "the snapshot is damaged after row %llu of %llu",
-			       (unsigned long long)rows, (unsigned long long)expected_rows);
+			       (unsigned long long)n_rows, (unsigned long long)expected_rows);
 	}
 	store_record_digest(s);
 	store_notify_reset(s);

@@ -1,8 +1,8 @@
 /*
  * The store's tables and indexes, and the code that applies commands and notifies watchers. A
- * command has one row for each object that it changes. A table consists of ordered maps that find
- * reference-counted objects by ID, by name and by secondary keys. All iterations are in key order,
- * and therefore the same on every manager.
+ * command is the content of one Raft entry, and has one row for each object that it changes. A
+ * table consists of ordered maps that find items (objects with a reference count) by ID, by name
+ * and by secondary keys. All iterations are in key order, and therefore the same on every manager.
  */
 #include "manager/store/store.h"
 
@@ -33,18 +33,18 @@ void store_set_supported_level(struct store *s, uint32_t level)
 
 struct store_item *store_item_new(Pb__Kind kind, struct store_object *owned_object)
 {
-	struct store_item *o = sw_new(struct store_item);
+	struct store_item *item = sw_new(struct store_item);
 
-	*o = (struct store_item){.refs = 1, .kind = kind, .object = owned_object};
-	return o;
+	*item = (struct store_item){.refs = 1, .kind = kind, .object = owned_object};
+	return item;
 }
 
-void store_item_unref(struct store_item *o)
+void store_item_unref(struct store_item *item)
 {
-	if (o == NULL || --o->refs > 0)
+	if (item == NULL || --item->refs > 0)
 		return;
-	msg_free(&o->object->base);
-	free(o);
+	msg_free(&item->object->base);
+	free(item);
 }
 
 static void clear_tables(struct store *s)
@@ -53,8 +53,8 @@ static void clear_tables(struct store *s)
 		struct table *t = &s->tables[k];
 		struct omap_iter it = omap_begin(&t->by_id);
 
-		for (struct store_item *o; (o = omap_next(&it)) != NULL;)
-			store_item_unref(o);
+		for (struct store_item *item; (item = omap_next(&it)) != NULL;)
+			store_item_unref(item);
 		omap_fini(&t->by_id);
 		omap_fini(&t->by_name);
 		omap_fini(&t->by_key[0]);
@@ -96,57 +96,58 @@ void store_unwatch(struct store *s, struct store_watcher *w)
  * does not depend on the order of the objects. The digest indirectly covers the objects' contents
  * too, since a version identifies the Raft entry that wrote the object.
  */
-static uint64_t object_digest(const struct store_item *o)
+static uint64_t object_digest(const struct store_item *item)
 {
-	uint64_t fields[3] = {o->kind, o->object->id, o->object->version};
+	uint64_t fields[3] = {item->kind, item->object->id, item->object->version};
 
 	return sw_hash(fields, sizeof fields);
 }
 
-static struct omap_key name_key(const struct store_item *o)
+static struct omap_key name_key(const struct store_item *item)
 {
-	return omap_pair(sw_hash_str(store_kinds[o->kind].name_of(o->object)), o->object->id);
+	return omap_pair(sw_hash_str(store_kinds[item->kind].name_of(item->object)),
+			 item->object->id);
 }
 
 /*
  * Adds the object to the digest and to every index except by_id. If `add` is false, removes it
  * instead.
  */
-static void update_indexes(struct store *s, struct store_item *o, bool add)
+static void update_indexes(struct store *s, struct store_item *item, bool add)
 {
-	const struct store_kind *k = &store_kinds[o->kind];
-	struct table *t = &s->tables[o->kind];
+	const struct store_kind *k = &store_kinds[item->kind];
+	struct table *t = &s->tables[item->kind];
 
 	if (k->name_of != NULL) {
 		if (add)
-			omap_set(&t->by_name, name_key(o), o);
+			omap_set(&t->by_name, name_key(item), item);
 		else
-			omap_remove(&t->by_name, name_key(o));
+			omap_remove(&t->by_name, name_key(item));
 	}
 	for (int i = 0; i < 2 && k->index[i].key != NULL; i++) {
-		struct omap_key key = {k->index[i].key(o->object), o->object->id};
+		struct omap_key key = {k->index[i].key(item->object), item->object->id};
 
 		if (add)
-			omap_set(&t->by_key[i], key, o);
+			omap_set(&t->by_key[i], key, item);
 		else
 			omap_remove(&t->by_key[i], key);
 	}
-	s->digest += add ? object_digest(o) : -object_digest(o);
+	s->digest += add ? object_digest(item) : -object_digest(item);
 }
 
-void store_put(struct store *s, struct store_item *owned_obj)
+void store_put(struct store *s, struct store_item *owned_item)
 {
-	struct table *t = &s->tables[owned_obj->kind];
-	struct store_item *old = omap_set(&t->by_id, omap_id(owned_obj->object->id), owned_obj);
+	struct table *t = &s->tables[owned_item->kind];
+	struct store_item *old = omap_set(&t->by_id, omap_id(owned_item->object->id), owned_item);
 
 	if (old != NULL) {
 		update_indexes(s, old, false);
 		store_item_unref(old);
 	}
-	update_indexes(s, owned_obj, true);
+	update_indexes(s, owned_item, true);
 }
 
-static void remove_obj(struct store *s, Pb__Kind kind, uint64_t id)
+static void remove_item(struct store *s, Pb__Kind kind, uint64_t id)
 {
 	struct store_item *old = omap_remove(&s->tables[kind].by_id, omap_id(id));
 
@@ -156,7 +157,7 @@ static void remove_obj(struct store *s, Pb__Kind kind, uint64_t id)
 	}
 }
 
-static struct store_item *get_obj(const struct store *s, Pb__Kind kind, uint64_t id)
+static struct store_item *get_item(const struct store *s, Pb__Kind kind, uint64_t id)
 {
 	return omap_get(&s->tables[kind].by_id, omap_id(id));
 }
@@ -180,7 +181,7 @@ static void plan_fini(struct plan *p)
 	free(p->old);
 }
 
-/* A level is a version of the stored state (proto/level.h). */
+/* A level is a version of the data format (proto/level.h). */
 int store_check_level(const struct store *s, uint32_t level, const char *subject,
 		      struct sw_error *err)
 {
@@ -244,15 +245,15 @@ static bool command_releases_name(const Pb__Command *c, const struct plan *p, Pb
 }
 
 static int check_name_is_free(const struct store *s, const Pb__Command *c, const struct plan *p,
-			      const struct store_item *o, struct sw_error *err)
+			      const struct store_item *item, struct sw_error *err)
 {
-	const char *name = store_kinds[o->kind].name_of(o->object);
-	const struct store_object *other = store_find_by_name(s, o->kind, name);
+	const char *name = store_kinds[item->kind].name_of(item->object);
+	const struct store_object *other = store_find_by_name(s, item->kind, name);
 
-	if (other == NULL || other->id == o->object->id ||
-	    command_releases_name(c, p, o->kind, other->id, name))
+	if (other == NULL || other->id == item->object->id ||
+	    command_releases_name(c, p, item->kind, other->id, name))
 		return 0;
-	return sw_fail(err, SW_EEXIST, "%s %s already exists", store_kinds[o->kind].name, name);
+	return sw_fail(err, SW_EEXIST, "%s %s already exists", store_kinds[item->kind].name, name);
 }
 
 static int check_row(const struct store *s, const Pb__Command *c, const struct plan *p, size_t i,
@@ -285,7 +286,7 @@ static int make_plan(const struct store *s, uint64_t index, const Pb__Command *c
 
 		if (rc != 0)
 			return rc;
-		p->old[i] = get_obj(s, r->kind, r->id);
+		p->old[i] = get_item(s, r->kind, r->id);
 		if (p->old[i] != NULL)
 			p->old[i]->refs++;
 	}
@@ -331,7 +332,7 @@ int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct
 	if (rc == 0) {
 		for (size_t i = 0; i < plan.n; i++) {
 			if (plan.new[i] == NULL) {
-				remove_obj(s, c->rows[i]->kind, c->rows[i]->id);
+				remove_item(s, c->rows[i]->kind, c->rows[i]->id);
 				continue;
 			}
 			plan.new[i]->refs++;
@@ -389,9 +390,9 @@ size_t store_count(const struct store *s, Pb__Kind kind)
 
 const struct store_object *store_get(const struct store *s, Pb__Kind kind, uint64_t id)
 {
-	const struct store_item *o = get_obj(s, kind, id);
+	const struct store_item *item = get_item(s, kind, id);
 
-	return o != NULL ? o->object : NULL;
+	return item != NULL ? item->object : NULL;
 }
 
 const struct store_object *store_find_by_name(const struct store *s, Pb__Kind kind,
@@ -400,9 +401,9 @@ const struct store_object *store_find_by_name(const struct store *s, Pb__Kind ki
 	uint64_t hash = sw_hash_str(name);
 	struct omap_iter it = omap_seek(&s->tables[kind].by_name, omap_id(hash));
 
-	for (const struct store_item *o; (o = omap_next_with_first(&it, hash)) != NULL;)
-		if (sw_streq(store_kinds[kind].name_of(o->object), name))
-			return o->object;
+	for (const struct store_item *item; (item = omap_next_with_first(&it, hash)) != NULL;)
+		if (sw_streq(store_kinds[kind].name_of(item->object), name))
+			return item->object;
 	return NULL;
 }
 
@@ -466,32 +467,32 @@ out:
 
 const struct store_object *store_next(const struct store *s, Pb__Kind kind, struct store_iter *it)
 {
-	const struct store_item *o;
+	const struct store_item *item;
 
 	if (it->n_calls++ == 0)
 		it->it = omap_begin(&s->tables[kind].by_id);
-	o = omap_next(&it->it);
-	return o != NULL ? o->object : NULL;
+	item = omap_next(&it->it);
+	return item != NULL ? item->object : NULL;
 }
 
 const struct store_object *store_next_after(const struct store *s, Pb__Kind kind, uint64_t id)
 {
 	struct omap_iter it = omap_seek(&s->tables[kind].by_id, omap_pair(id, UINT64_MAX));
-	const struct store_item *o = omap_next(&it);
+	const struct store_item *item = omap_next(&it);
 
-	return o != NULL ? o->object : NULL;
+	return item != NULL ? item->object : NULL;
 }
 
-/* Iterates over the objects that have `key` in secondary index number `index` (see kinds.c). */
-static const struct store_object *next_by_key(const struct store *s, Pb__Kind kind, int index,
-					      uint64_t key, struct store_iter *it)
+/* Iterates over the objects that have `key` in the secondary index `index_number` (see kinds.c). */
+static const struct store_object *next_by_key(const struct store *s, Pb__Kind kind,
+					      int index_number, uint64_t key, struct store_iter *it)
 {
-	const struct store_item *o;
+	const struct store_item *item;
 
 	if (it->n_calls++ == 0)
-		it->it = omap_seek(&s->tables[kind].by_key[index], omap_id(key));
-	o = omap_next_with_first(&it->it, key);
-	return o != NULL ? o->object : NULL;
+		it->it = omap_seek(&s->tables[kind].by_key[index_number], omap_id(key));
+	item = omap_next_with_first(&it->it, key);
+	return item != NULL ? item->object : NULL;
 }
 
 const Pb__VolumeCopy *store_next_volume_copy(const struct store *s, const char *name,

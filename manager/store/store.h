@@ -84,8 +84,9 @@ struct store_watcher {
 struct store *store_new(void);
 void store_free(struct store *s);
 /**
- * Sets the highest level (version of the data format; see proto/level.h) that the store supports;
- * the default is level_highest. This lets tests simulate managers of different releases.
+ * Sets the highest level (version of the data format; see proto/level.h) that the store accepts.
+ * The default is the highest level that this release supports. Tests use this function to simulate
+ * managers of different releases.
  */
 void store_set_supported_level(struct store *s, uint32_t level);
 
@@ -123,7 +124,7 @@ size_t store_snapshot_read(struct store_snapshot *snap, uint8_t *buf, size_t cap
 void store_snapshot_end(struct store_snapshot *snap);
 
 /* ---- queries ---- */
-uint64_t store_index(const struct store *s); /* index of the last applied command */
+uint64_t store_index(const struct store *s); /* the Raft index of the last applied command */
 /** A hash of the state. Equal states have equal digests, regardless of their history. */
 uint64_t store_digest(const struct store *s);
 /**

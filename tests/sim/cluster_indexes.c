@@ -94,12 +94,12 @@ static const char *find_sched_difference(const struct sched *a, const struct sch
 {
 	if (!same_nodes(a, b))
 		return "node reservations";
-	if (!same_keys_and_values(&a->service_tasks, &b->service_tasks))
+	if (!same_keys_and_values(&a->service_task_counts, &b->service_task_counts))
 		return "task counts per service";
 	/* A family is a set of revisions of one service that differ only in placement. */
-	if (!same_keys_and_values(&a->family_tasks, &b->family_tasks))
+	if (!same_keys_and_values(&a->family_task_counts, &b->family_task_counts))
 		return "task counts per family of revisions";
-	return same_keys(&a->pending, &b->pending) ? NULL : "pending tasks";
+	return same_keys(&a->waiting, &b->waiting) ? NULL : "pending tasks";
 }
 
 void check_indexes(struct manager *m)
