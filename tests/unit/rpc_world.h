@@ -62,7 +62,7 @@ struct world {
 	bool no_leader,                 /* the cluster has no leader */
 		follower_became_leader, /* second_server, a follower, now leads */
 		refuse_all;             /* admit() refuses every caller */
-	enum rpc_role demoted_role;     /* the role that admit() assigns, or 0 for no change */
+	enum rpc_role role_override;    /* the role that admit() assigns, or 0 for no change */
 	bool peers_are_unconfirmed;     /* admit() marks callers as not yet known to be managers */
 	unsigned leader_lookups;
 };
@@ -388,8 +388,8 @@ static inline int admit(void *arg, struct rpc_peer *peer, struct sw_error *err)
 		return sw_fail(err, SW_EDENIED, "revoked yesterday");
 	if (w->peers_are_unconfirmed)
 		peer->unconfirmed = true;
-	if (w->demoted_role != 0)
-		peer->role = w->demoted_role;
+	if (w->role_override != 0)
+		peer->role = w->role_override;
 	return 0;
 }
 

@@ -1,10 +1,17 @@
 // links: rpc
-/* Tests connections from unauthenticated peers, refused peers, and peers whose role has changed. */
+/*
+ * Tests how RPC servers and channels treat unauthenticated peers, refused peers, and peers whose
+ * role has changed.
+ *
+ * The fixture (struct world) and the table of test methods come from rpc_world.h. The PUBLIC method
+ * needs no certificate, and the SLOW method never replies. The last argument of start_unary_call is
+ * a timeout in ms, or 0 for none.
+ */
 #include "tests/unit/rpc_world.h"
 
 #include <arpa/inet.h>
 
-enum { N_IDLE_CONNECTIONS = 300, MAX_CONNS_PER_ADDRESS = 64, MAX_CONNS_PER_CERTIFICATE = 128 };
+enum { N_IDLE_CONNS = 300, MAX_CONNS_PER_ADDRESS = 64, MAX_CONNS_PER_CERTIFICATE = 128 };
 
 /* Opens a connection that sends nothing. */
 static int open_idle_connection(const struct world *w)
@@ -22,11 +29,11 @@ static int open_idle_connection(const struct world *w)
 static void idle_connections_do_not_block_other_clients(void **state)
 {
 	struct world *w = *state;
-	int fd[N_IDLE_CONNECTIONS];
+	int fd[N_IDLE_CONNS];
 
 	start_server(w);
 	w->server->options.max_connections = MAX_CONNS_PER_ADDRESS + 10;
-	for (int i = 0; i < N_IDLE_CONNECTIONS; i++) {
+	for (int i = 0; i < N_IDLE_CONNS; i++) {
 		fd[i] = open_idle_connection(w);
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	}
@@ -34,7 +41,7 @@ static void idle_connections_do_not_block_other_clients(void **state)
 	start_channel(w, make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS));
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->client_status.code, 0);
-	for (int i = 0; i < N_IDLE_CONNECTIONS; i++)
+	for (int i = 0; i < N_IDLE_CONNS; i++)
 		close(fd[i]);
 }
 
@@ -118,7 +125,7 @@ static void a_refused_peer_cannot_make_calls(void **state)
 		struct conn *c = server_new_conn(w->server);
 
 		w->refuse_all = refuse;
-		c->has_no_socket = true; /* has no socket, and discards its output */
+		c->has_no_socket = true; /* the output is discarded */
 		conn_start(c, NULL);
 		conn_feed(c, raw_call, sizeof raw_call - 1);
 		hub_run(c->hub); /* delivers the pending events */
@@ -150,14 +157,14 @@ static void a_demoted_manager_can_still_make_worker_calls(void **state)
 	rpc_call(w->channel, &methods[MANAGER_BIDI], 0, &client_ops, w);
 	start_unary_call(w, &methods[SLOW], "x", 0);
 	run_until(w, &w->calls_handled, 2);
-	w->demoted_role = RPC_ROLE_WORKER;
+	w->role_override = RPC_ROLE_WORKER;
 	rpc_server_recheck_admission(w->server);
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_EDENIED);
 	assert_non_null(w->held_stream);
 	call_and_wait(w, &methods[MANAGER_UNARY]);
 	assert_int_equal(w->client_status.code, SW_EDENIED);
-	w->demoted_role = 0;
+	w->role_override = 0;
 	rpc_server_recheck_admission(w->server);
 	call_and_wait(w, &methods[MANAGER_UNARY]);
 	assert_int_equal(w->client_status.code, 0);
@@ -187,13 +194,13 @@ static void expect_call_on_new_channel(struct world *w, uint64_t node_id, int co
 }
 
 /* Another node of the same cluster may have taken over the intended node's address. */
-static void a_call_for_one_node_reaches_no_other_node(void **state)
+static void a_call_is_not_delivered_to_the_wrong_node(void **state)
 {
 	struct world *w = *state;
 	uint64_t id;
 
-	assert_true(
-		sw_id_parse("0000000000abc", &id)); /* the node ID in the server's certificate */
+	/* This is the node ID in the server's certificate. */
+	assert_true(sw_id_parse("0000000000abc", &id));
 	start_server(w);
 	expect_call_on_new_channel(w, id, 0);
 	expect_call_on_new_channel(w, id + 1, SW_EUNAVAIL);
@@ -208,15 +215,15 @@ static void a_channel_refuses_a_former_manager(void **state)
 	start_server(w);
 	w->server->options.admit = NULL;
 	expect_call_on_new_channel(w, 0, 0);
-	w->demoted_role = RPC_ROLE_WORKER;
+	w->role_override = RPC_ROLE_WORKER;
 	expect_call_on_new_channel(w, 0, SW_EUNAVAIL);
-	w->demoted_role = 0;
+	w->role_override = 0;
 	w->refuse_all = true;
 	expect_call_on_new_channel(w, 0, SW_EUNAVAIL);
 	assert_int_equal(w->calls_handled, 1);
 }
 
-static void a_connection_is_closed_some_time_after_its_root_ca_is_retired(void **state)
+static void a_connection_whose_root_ca_is_retired_is_closed_after_a_delay(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	sw_autofree char *ca = NULL, *ca_key = NULL;
@@ -229,12 +236,12 @@ static void a_connection_is_closed_some_time_after_its_root_ca_is_retired(void *
 	creds = make_credentials(ca, ca_key, PKI_OU_MANAGER, "cluster1", DAY_MS);
 	sw_autofree char *both_roots = sw_asprintf("%s%s", ca, w->ca);
 
-	for (int retired = 0; retired <= 1; retired++) {
+	for (int root_is_retired = 0; root_is_retired <= 1; root_is_retired++) {
 		assert_int_equal(rpc_tls_renew(c->tls, creds.cert, creds.key,
-					       retired ? ca : both_roots, NULL),
+					       root_is_retired ? ca : both_roots, NULL),
 				 0);
 		admission_recheck_now(w->server);
-		assert_int_equal(c->has_untrusted_root, retired);
+		assert_int_equal(c->has_untrusted_root, root_is_retired);
 	}
 	assert_true(sw_timer_is_set(&c->timer));
 	sw_timer_set(&c->timer, 0);
@@ -254,9 +261,9 @@ int main(void)
 		TEST(a_refused_peer_cannot_make_calls),
 		TEST(a_peer_that_is_revoked_later_is_disconnected),
 		TEST(a_demoted_manager_can_still_make_worker_calls),
-		TEST(a_call_for_one_node_reaches_no_other_node),
+		TEST(a_call_is_not_delivered_to_the_wrong_node),
 		TEST(a_channel_refuses_a_former_manager),
-		TEST(a_connection_is_closed_some_time_after_its_root_ca_is_retired),
+		TEST(a_connection_whose_root_ca_is_retired_is_closed_after_a_delay),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

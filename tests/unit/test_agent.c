@@ -2,8 +2,8 @@
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
  * Tests how agent.c connects the parts of an agent (session, tasks, network and so on), and in
- * which order it starts and stops them. The parts are replaced by stand-ins that only record their
- * calls. The transcripts are in data/agent; see lib/script.h for their format.
+ * which order it starts and stops them. The parts are replaced by fakes, most of which only record
+ * their calls. The test scripts (transcripts) are in data/agent; see lib/script.h for their format.
  */
 #include "agent/agent.h"
 #include "agent/call/event_history.h"
@@ -27,12 +27,12 @@
 #include <setjmp.h>
 #include <sys/syscall.h>
 
-#pragma GCC diagnostic ignored "-Wunused-parameter" /* most stand-ins ignore their parameters */
+#pragma GCC diagnostic ignored "-Wunused-parameter" /* most fakes ignore their parameters */
 
-/* Agents are never freed, so all are kept here. `*agent` is the newest one. */
+/* Agents are never freed, so this array keeps them all. `agent` points to the newest entry. */
 static struct agent *agents[32], **agent = agents;
 static bool is_locked, is_disk_full;
-/* The options and callbacks that the agent passed to these parts. */
+/* The options and callbacks that the agent passed to some of its parts. */
 static struct net_options net;
 static struct img_puller_options puller;
 static struct rt_options runtime;
@@ -54,7 +54,7 @@ static void print_list(const char *label, char *const *values)
 		script_print("%s %s", label, *values);
 }
 
-/* ---- stand-ins ---- */
+/* ---- fakes ---- */
 
 /* Defines a fake NAME_new function that copies its `env` argument to a global called NAME. */
 #define FAKE_PART_OF_TYPE(name, type)                         \
@@ -93,7 +93,7 @@ FAKE_RECORDING(autolock_forget, struct autolock *a)
 FAKE_RECORDING(build_remove_leftovers, const char *run_dir, const char *program)
 FAKE_RECORDING(docker_socket_prepare_mount, struct docker_socket *d, Pb__Mount *m)
 FAKE_RECORDING(image_gc_run_now, struct image_gc *gc)
-FAKE_RECORDING(event_history_add, struct event_history *j, uint64_t task, enum task_event what)
+FAKE_RECORDING(event_history_add, struct event_history *h, uint64_t task, enum task_event event)
 FAKE_RECORDING(managerd_mark_outdated, const struct managerd *m)
 FAKE_RECORDING(managerd_reload, struct managerd *m)
 FAKE_RECORDING(managerd_restart, struct managerd *m)
@@ -242,9 +242,9 @@ void net_destroy(struct net *n, void (*cb)(void *), void *arg)
 }
 
 /* `arg` is the agent that is being created, so this is where the test gets hold of it. */
-struct oci *oci_new(uv_loop_t *loop, const char *program, void (*changed)(void *arg), void *arg)
+struct oci *oci_new(uv_loop_t *loop, const char *program, void (*on_change)(void *arg), void *arg)
 {
-	on_runtime_changed = changed;
+	on_runtime_changed = on_change;
 	*++agent = arg;
 	return NULL;
 }
@@ -324,8 +324,8 @@ static void do_write_identity(char *args)
 }
 
 /*
- * Starts another agent. With "locked", the node needs its unlock key. With "configured", more
- * options are set. With "bare", no host name or managers are set.
+ * Starts a new agent. If `args` is "locked", the node needs its unlock key. If it is "configured",
+ * more options are set. If it is "bare", the host name and the managers are left unset.
  */
 static void do_start(char *args)
 {
@@ -457,7 +457,7 @@ static void do_print_state(char *args)
 	identity_fini(&saved);
 }
 
-static void agent_on_stopped(void *arg)
+static void print_done(void *arg)
 {
 	script_print("done");
 }
@@ -484,8 +484,8 @@ static void do_operator_request(char *args)
 	else if (sw_streq(verb, "join"))
 		start_after_join();
 	else
-		(sw_streq(verb, "stop") ? local_env->stop
-					: local_env->leave)(*agent, agent_on_stopped, NULL);
+		(sw_streq(verb, "stop") ? local_env->stop : local_env->leave)(*agent, print_done,
+									      NULL);
 }
 
 static void do_report_removal(char *args)
@@ -500,7 +500,7 @@ static void do_report_disk(char *args)
 	session.describe(session.arg);
 }
 
-/* Prints the callback's name, then makes the call. */
+/* Prints the name of the function in `call`, then calls that function. */
 #define TRACE_CALL(call) (script_print("%.*s:", (int)strcspn(#call, "("), #call), call)
 
 static void do_invoke_callbacks(char *args)
@@ -525,7 +525,7 @@ static void do_invoke_callbacks(char *args)
 	TRACE_CALL(net.on_applied(net.arg, 3, 4, &broken));
 }
 
-/* Delivers a roster: the list of managers and revoked certificates. */
+/* Delivers a roster, which lists the managers and the revoked certificates. */
 static void do_deliver_roster(char *args)
 {
 	sw_automsg Pb__ManagerMessage *m = msg_text_read(&pb__manager_message__descriptor, args);
@@ -561,6 +561,7 @@ static void do_terminate(char *args)
 		agent_exit(*agent);
 }
 
+/* Each comment gives the command's arguments, if any, and then what the command does. */
 static const struct transcript_command commands[] = {
 	/* PATH...: prints the permissions of each path */
 	{"modes", do_print_permissions},
@@ -568,7 +569,7 @@ static const struct transcript_command commands[] = {
 	{"terminate", do_terminate},
 	/* ROLE: writes an identity with that role to disk */
 	{"identity", do_write_identity},
-	/* [locked|configured|bare]: starts another agent */
+	/* [locked|configured|bare]: starts a new agent */
 	{"start", do_start},
 	/* prints each part's settings */
 	{"settings", do_print_settings},
@@ -576,15 +577,15 @@ static const struct transcript_command commands[] = {
 	{"wiring", do_check_wiring},
 	/* prints the identity in memory and on disk */
 	{"state", do_print_state},
-	/* unlock KEY|rejoin|join|stop|leave: makes that request as an operator */
+	/* rejoin|join|stop|leave|unlock KEY: sends the request as an operator would */
 	{"operator", do_operator_request},
-	/* session|renew: that part reports the node's removal */
+	/* session|renew: makes the named part report that the node has been removed */
 	{"removed", do_report_removal},
 	/* full|free: reports the state of the disk */
 	{"disk", do_report_disk},
 	/* invokes the callbacks that the parts were given */
 	{"reports", do_invoke_callbacks},
-	/* FIELDS: delivers a roster, which counts as outdated if its index is 0 */
+	/* MESSAGE: delivers the roster in a ManagerMessage; index 0 marks the roster as outdated */
 	{"manager", do_deliver_roster},
 	{0},
 };

@@ -36,7 +36,7 @@ static void print_systemd_notification(void)
 		print_setting("systemd", text);
 }
 
-static void timer_on_fire(uv_timer_t *t)
+static void check_process_and_raise_signal(uv_timer_t *t)
 {
 	struct rlimit file_limit;
 
@@ -45,6 +45,7 @@ static void timer_on_fire(uv_timer_t *t)
 	SW_ASSERT(getenv("NOTIFY_SOCKET") == NULL);
 	SW_ASSERT(getrlimit(RLIMIT_NOFILE, &file_limit) == 0 &&
 		  file_limit.rlim_cur == file_limit.rlim_max);
+	/* sw_mark_loop_thread returns true if this thread was already marked as running a loop. */
 	SW_ASSERT(sw_mark_loop_thread(true) && agent.options.stall_detector->due_ms != 0);
 	raise(SIGPIPE); /* must be ignored */
 	raise(sw_streq(agent.options.hostname ?: "", "interrupted") ? SIGINT : SIGTERM);
@@ -81,12 +82,12 @@ int agent_new(uv_loop_t *loop, const struct agent_options *options, struct agent
 	agent.options = *options;
 	*ret = &agent;
 	uv_timer_init(loop, &agent.timer);
-	return uv_timer_start(&agent.timer, timer_on_fire, 0, 0);
+	return uv_timer_start(&agent.timer, check_process_and_raise_signal, 0, 0);
 }
 
 void agent_exit(struct agent *a)
 {
-	_exit(a != &agent);
+	_exit(a != &agent); /* the status is 1 if the daemon passed the wrong agent */
 }
 
 int main(void)

@@ -81,7 +81,8 @@ static void workers_may_only_fetch_images_and_anonymous_clients_are_refused(void
 
 static void a_node_outside_a_cluster_saves_no_roster(void **state)
 {
-	static struct server *volatile lone_server; /* an agent never frees its server */
+	/* A server is never freed. A static pointer keeps it from being reported as a leak. */
+	static struct server *volatile lone_server;
 	static uv_loop_t loop;
 	char dir[] = "/tmp/test_agent_server.XXXXXX";
 	struct identity identity = {0};
@@ -94,12 +95,12 @@ static void a_node_outside_a_cluster_saves_no_roster(void **state)
 	roster.index = 1;
 	assert_true(server_set_roster(lone_server, &roster));
 	uv_run(&loop, UV_RUN_DEFAULT);
-	assert_int_equal(rmdir(dir), 0); /* fails unless the folder is empty */
+	assert_int_equal(rmdir(dir), 0); /* fails unless the directory is empty */
 }
 
 static void revocations_survive_a_restart_and_are_dropped_on_leaving_the_cluster(void **state)
 {
-	/* These are static because an agent never frees its server. */
+	/* A server is never freed. Static pointers keep these two from being reported as leaks. */
 	static struct server *volatile original, *volatile restarted;
 	static uv_loop_t loop;
 	char dir[] = "/tmp/test_agent_server.XXXXXX", *revoked_name = "gone";
@@ -121,7 +122,7 @@ static void revocations_survive_a_restart_and_are_dropped_on_leaving_the_cluster
 	uv_run(&loop, UV_RUN_DEFAULT);
 	restarted = server_new(&env);
 	assert_int_equal(server_verify_manager(restarted, &peer, &err), SW_EAUTH);
-	/* An older roster is refused, except as the first one after a restart. */
+	/* An older roster is refused, unless it is the first roster to arrive after a restart. */
 	roster.index = roster.n_revoked = 1;
 	assert_false(server_set_roster(original, &roster));
 	assert_true(server_set_roster(restarted, &roster));

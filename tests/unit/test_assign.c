@@ -1,8 +1,11 @@
 // links: dispatch
 /*
  * Tests the assignments that a manager sends to an agent during its session: tasks, registry
- * credentials and views. A view is what a node needs to know about a network. Assignments must
- * never contain state older than the agent's, or credentials that the agent does not need.
+ * credentials and views. A view is what a node needs to know about a network. An agent must never
+ * be sent older state than it already has, or credentials that it does not need.
+ *
+ * assign_attach starts a session. Its last argument is the Raft index of the newest state that the
+ * agent has seen.
  */
 #include "manager/dispatch/assign.h"
 #include "tests/unit/assignment_world.h"
@@ -148,8 +151,9 @@ static void unneeded_credentials_are_withdrawn(void **state)
 }
 
 /*
- * If a task has already ended when an agent first hears of it, the agent does not store the task's
- * revision. The revision must therefore be sent with the next task that uses it.
+ * A revision is a version of a service's task spec. If a task has already ended when an agent first
+ * hears of it, the agent does not store the task's revision. The revision must therefore be sent
+ * with the next task that uses it.
  */
 static void no_revision_is_sent_for_an_ended_task(void **state)
 {
@@ -228,8 +232,8 @@ static void a_network_that_is_still_used_is_not_removed(void **state)
 	msg_free(&m->base);
 }
 
-/* If reports were echoed, every task would be sent several times while it starts. */
-static void an_agent_is_not_sent_its_own_reports(void **state)
+/* If an agent's status reports were echoed back, each starting task would be sent several times. */
+static void an_agent_is_not_sent_its_own_status_reports(void **state)
 {
 	struct fixture *f = *state;
 	struct store_tx *tx;
@@ -248,7 +252,10 @@ static void an_agent_is_not_sent_its_own_reports(void **state)
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK_ID))->desired =
 		PB__TASK_STATE__TASK_SHUTDOWN;
 	commit(f, tx);
-	/* The agent is not told to stop the task until no node sends it new connections. */
+	/*
+	 * The agent is not told to stop the task until `may_stop` is set. The leader sets it once
+	 * all nodes have stopped routing new connections to the task.
+	 */
 	expect_auth_sent(f, PULLING_NODE, "-");
 	tx = store_tx_new(f->store, 1);
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK_ID))->may_stop = true;
@@ -319,8 +326,8 @@ static void publish_port(struct store_tx *tx)
 }
 
 /*
- * Returns the node ID of the only peer in OTHER_NODE's next message. The message must also remove
- * `n_removed` peers.
+ * Checks that OTHER_NODE's next message announces exactly one peer and removes `n_removed` peers.
+ * Returns the node ID of the announced peer.
  */
 static uint64_t expect_single_peer(struct fixture *f, size_t n_removed)
 {
@@ -473,8 +480,8 @@ static void a_noncanonical_address_is_not_announced(void **state)
 }
 
 /*
- * The index that a node has acknowledged determines when tasks may stop, and when they count as
- * reachable.
+ * The acked index is the Raft index up to which a node has acknowledged its views. The leader uses
+ * it to decide when a task may stop, and when a task counts as reachable.
  */
 static void the_acked_index_advances_only_when_the_agent_acknowledges(void **state)
 {
@@ -551,7 +558,7 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(a_network_that_is_still_used_is_not_removed, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(an_agent_is_not_sent_its_own_reports, setup,
+		cmocka_unit_test_setup_teardown(an_agent_is_not_sent_its_own_status_reports, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
 			a_session_is_not_woken_again_until_it_has_sent_everything, setup, teardown),

@@ -26,7 +26,7 @@
 static char dir[] = "/tmp/test-autolock-XXXXXX";
 static uv_loop_t loop;
 static struct autolock *autolock;
-static unsigned n_disk_key_callbacks;
+static unsigned n_key_available_calls;
 static struct sw_error err;
 
 static gid_t manager_gid(void)
@@ -37,7 +37,7 @@ static gid_t manager_gid(void)
 static void autolock_on_key_available(void *arg)
 {
 	(void)arg;
-	n_disk_key_callbacks++;
+	n_key_available_calls++;
 }
 
 /* Only managers receive an unlock key; on a worker, `unlock_key` is empty. */
@@ -66,6 +66,7 @@ static bool private_key_is_plaintext(void)
 	return memmem(file, n, PRIVATE_KEY, strlen(PRIVATE_KEY)) != NULL;
 }
 
+/* autolock_forget simulates the reboot: it discards the setting and the decrypted disk key. */
 static bool unlocks_after_reboot(const char *unlock_key)
 {
 	autolock_forget(autolock);
@@ -76,7 +77,7 @@ static int reset_node(void **state)
 {
 	(void)state;
 	autolock_forget(autolock);
-	n_disk_key_callbacks = 0;
+	n_key_available_calls = 0;
 	unlink("identity/disk-key");
 	return keyfile_write(PRIVATE_KEY_FILE, PRIVATE_KEY, strlen(PRIVATE_KEY), 0640, &err);
 }
@@ -88,7 +89,7 @@ static void only_the_latest_unlock_key_works(void **state)
 	assert_true(private_key_is_plaintext());
 	apply_setting(true, "first");
 	assert_false(private_key_is_plaintext());
-	assert_int_equal(n_disk_key_callbacks, 1);
+	assert_int_equal(n_key_available_calls, 1);
 	assert_int_equal(autolock_unlock(autolock, NULL, &err), 0); /* the agent restarts */
 	assert_false(unlocks_after_reboot(NULL));
 	assert_false(private_key_is_readable());
@@ -141,7 +142,7 @@ static void an_unchanged_setting_is_not_applied_again(void **state)
 	(void)state;
 	apply_setting(true, "first");
 	apply_setting(true, "first");
-	assert_int_equal(n_disk_key_callbacks, 1);
+	assert_int_equal(n_key_available_calls, 1);
 }
 
 static void a_node_whose_private_key_is_missing_can_be_unlocked(void **state)
@@ -162,7 +163,7 @@ static void a_new_setting_is_not_applied_while_the_private_key_is_unreadable(voi
 	assert_int_equal(unlink(PRIVATE_KEY_FILE) | mkdir(PRIVATE_KEY_FILE, 0700), 0);
 	apply_setting(true, "second");
 	assert_int_equal(rmdir(PRIVATE_KEY_FILE), 0);
-	assert_int_equal(n_disk_key_callbacks, 1);
+	assert_int_equal(n_key_available_calls, 1);
 	assert_true(uv_loop_alive(&loop)); /* the retry is pending */
 	autolock_forget(autolock);
 	assert_false(uv_loop_alive(&loop));
@@ -174,14 +175,14 @@ static void the_unlock_key_cannot_change_while_the_node_is_locked(void **state)
 	apply_setting(true, "first");
 	autolock_forget(autolock);
 	apply_setting(true, "second");
-	assert_int_equal(n_disk_key_callbacks, 1);
+	assert_int_equal(n_key_available_calls, 1);
 	assert_true(unlocks_after_reboot("first"));
 }
 
 static void enabling_autolock_can_be_resumed_after_an_interruption(void **state)
 {
 	(void)state;
-	/* With this folder in the way, the decrypted disk key cannot be written. */
+	/* With this directory in the way, the decrypted disk key cannot be written. */
 	assert_int_equal(mkdir("run/disk-key.new", 0700), 0);
 	apply_setting(true, "first");
 	assert_true(private_key_is_plaintext());
@@ -192,7 +193,7 @@ static void enabling_autolock_can_be_resumed_after_an_interruption(void **state)
 	assert_true(unlocks_after_reboot("first"));
 }
 
-static void a_demoted_manager_stays_encrypted_until_its_state_is_deleted(void **state)
+static void a_former_manager_keeps_its_key_encrypted_until_its_state_is_deleted(void **state)
 {
 	(void)state;
 	assert_int_equal(mkdir("manager", 0700), 0);
@@ -261,7 +262,7 @@ static void enabling_autolock_is_retried_after_a_failure(void **state)
 	(void)state;
 	assert_int_equal(mkdir("run/disk-key.new", 0700), 0);
 	apply_setting(true, "first");
-	assert_int_equal(n_disk_key_callbacks, 0);
+	assert_int_equal(n_key_available_calls, 0);
 	assert_int_equal(rmdir("run/disk-key.new"), 0);
 	uv_walk(&loop, expire_timer, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);
@@ -285,7 +286,7 @@ static void only_the_manager_can_read_the_keys(void **state)
 	assert_mode_and_group("run/disk-key", 0640, manager_gid());
 	assert_mode_and_group("identity/disk-key", 0600, getegid());
 	/*
-	 * An agent that was killed after rewriting the key file may have left the file with the
+	 * If an agent was killed just after rewriting the private key, the file may belong to the
 	 * wrong group.
 	 */
 	assert_int_equal(chown(PRIVATE_KEY_FILE, (uid_t)-1, getegid()), 0);
@@ -322,8 +323,9 @@ int main(void)
 				       reset_node),
 		cmocka_unit_test_setup(enabling_autolock_can_be_resumed_after_an_interruption,
 				       reset_node),
-		cmocka_unit_test_setup(a_demoted_manager_stays_encrypted_until_its_state_is_deleted,
-				       reset_node),
+		cmocka_unit_test_setup(
+			a_former_manager_keeps_its_key_encrypted_until_its_state_is_deleted,
+			reset_node),
 		cmocka_unit_test(a_damaged_key_file_is_detected),
 		cmocka_unit_test_setup(enabling_autolock_is_retried_after_a_failure, reset_node),
 		cmocka_unit_test_setup(only_the_manager_can_read_the_keys, reset_node),

@@ -2,7 +2,8 @@
 /*
  * Tests backup files. A file that is damaged, truncated or not a backup is refused, and so is a
  * wrong passphrase. A backup starts with an unencrypted header. Its content follows in encrypted
- * chunks: first the head (a length-prefixed record), then the cluster's state.
+ * chunks of 1 MiB: first a length-prefixed bootstrap record, then the cluster's state. These tests
+ * use an arbitrary 4-byte string as the bootstrap record.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -105,9 +106,10 @@ static void damage_is_detected(void **state)
 	write_damaged(intact, n - 1, n);
 	expect_refused("right", SW_ECORRUPT, "truncated");
 	/*
-	 * Cut off the whole final chunk: its 4-byte length, its 4 + 4 bytes of content (as many as
-	 * the head takes up), and its authentication tag. The remaining chunks are intact, but none
-	 * of them is marked as the last.
+	 * The state is a whole number of MiB, and the bootstrap record and its prefix add 4 + 4
+	 * bytes, so the final chunk holds 4 + 4 bytes. Cut off that chunk, including its 4-byte
+	 * length and its authentication tag. The remaining chunks are intact, but none of them is
+	 * marked as the last.
 	 */
 	write_damaged(intact, n - (4 + 4 + 4 + PASSPHRASE_TAG_SIZE), n);
 	expect_refused("right", SW_ECORRUPT, "truncated after 2 MiB");
@@ -164,7 +166,7 @@ static void the_description_counts_the_objects_of_each_kind(void **state)
 			    ": 2 nodes, 3 stacks, 4 services, 8 secrets, 9 configs, 10 volumes");
 }
 
-static void content_without_a_complete_head_is_refused(void **state)
+static void an_incomplete_bootstrap_record_is_refused(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf content = SW_BUF_INIT(100);
 	Pb__BackupHeader header = PB__BACKUP_HEADER__INIT;
@@ -185,7 +187,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(damage_is_detected, setup, teardown),
 		cmocka_unit_test(chunks_cannot_be_swapped),
 		cmocka_unit_test(the_description_counts_the_objects_of_each_kind),
-		cmocka_unit_test_teardown(content_without_a_complete_head_is_refused, teardown),
+		cmocka_unit_test_teardown(an_incomplete_bootstrap_record_is_refused, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

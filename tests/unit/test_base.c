@@ -35,7 +35,7 @@
 static void omap_agrees_with_a_model(void **state)
 {
 	enum { N_KEYS = 600 };
-	static char present[N_KEYS];
+	static char is_present[N_KEYS];
 	struct omap m = {0};
 	struct sw_rand r;
 	size_t count = 0;
@@ -48,41 +48,42 @@ static void omap_agrees_with_a_model(void **state)
 
 		/* Vary the share of insertions, so that the map grows and shrinks. */
 		if (sw_rand_below(&r, step % 20000 < 10000 ? 3 : 2) > 0) {
-			void *old = omap_set(&m, key, &present[k]);
+			void *old = omap_set(&m, key, &is_present[k]);
 
-			assert_ptr_equal(old, present[k] ? &present[k] : NULL);
-			count += present[k] == 0;
-			present[k] = 1;
+			assert_ptr_equal(old, is_present[k] ? &is_present[k] : NULL);
+			count += is_present[k] == 0;
+			is_present[k] = 1;
 		} else {
 			void *old = omap_remove(&m, key);
 
-			assert_ptr_equal(old, present[k] ? &present[k] : NULL);
-			count -= present[k] == 1;
-			present[k] = 0;
+			assert_ptr_equal(old, is_present[k] ? &is_present[k] : NULL);
+			count -= is_present[k] == 1;
+			is_present[k] = 0;
 		}
 		assert_int_equal(omap_count(&m), count);
 	}
 
 	struct omap_iter it = omap_begin(&m);
 	for (size_t k = 0; k < N_KEYS; k++)
-		if (present[k])
-			assert_ptr_equal(omap_next(&it), &present[k]);
+		if (is_present[k])
+			assert_ptr_equal(omap_next(&it), &is_present[k]);
 	assert_null(omap_next(&it));
 
 	for (size_t k = 0; k < N_KEYS; k += 7) {
 		size_t next = k;
 
-		while (next < N_KEYS && !present[next])
+		while (next < N_KEYS && !is_present[next])
 			next++;
 		it = omap_seek(&m, omap_pair(k / 10, k % 10));
-		assert_ptr_equal(omap_next(&it), next < N_KEYS ? &present[next] : NULL);
+		assert_ptr_equal(omap_next(&it), next < N_KEYS ? &is_present[next] : NULL);
 	}
 	omap_fini(&m);
 }
 
 /*
- * The map stores its keys in fixed-size chunks, and these keys fill many of them. Each round
- * removes a range of keys and inserts them again in reverse order.
+ * The map stores its keys in fixed-size chunks, and this test adds enough keys to fill many chunks.
+ * Each round removes a range of keys and inserts them again in reverse order. A key is a pair of
+ * integers; omap_id(k) builds the key (k, 0).
  */
 static void omap_finds_keys_in_a_range_that_was_emptied(void **state)
 {
@@ -117,12 +118,12 @@ static void omap_iteration_resumes_after_any_change(void **state)
 	sw_rand_init(&r, 1);
 	for (int step = 0; step < 50000; step++) {
 		uint64_t k = sw_rand_below(&r, N_KEYS);
-		struct omap_iter expected = omap_seek(&m, omap_id(it.key.first + 1));
+		struct omap_iter fresh_it = omap_seek(&m, omap_id(it.key.first + 1));
 
 		if (value != NULL) {
 			omap_resume(&it);
 			value = omap_next(&it);
-			assert_ptr_equal(value, omap_next(&expected));
+			assert_ptr_equal(value, omap_next(&fresh_it));
 		} else {
 			it = omap_begin(&m);
 			value = omap_next(&it);
@@ -265,7 +266,7 @@ static void base64_survives_a_round_trip(void **state)
 	assert_null(sw_unbase64("a$==", &n));
 }
 
-static void backoff_doubles_to_its_cap(void **state)
+static void backoff_grows_until_it_reaches_its_maximum(void **state)
 {
 	struct sw_backoff b = {.first_ms = 100, .max_ms = 1000};
 	struct sw_rand r;
@@ -362,7 +363,7 @@ static void a_blocking_call_is_reported_only_on_an_event_loop_thread(void **stat
 	assert_string_equal(capture_stderr(allow_and_call_blocking_function), "");
 	assert_non_null(
 		strstr(capture_stderr(call_blocking_function), "blocking call on the event loop"));
-	assert_true(sw_mark_loop_thread(false));
+	assert_true(sw_mark_loop_thread(false)); /* returns the previous value */
 }
 
 /* Logs a sample warning, and expects a single line that contains `expected`. */
@@ -448,7 +449,7 @@ static void timestamps_are_in_utc(void **state)
 
 static void random_values_cover_their_range(void **state)
 {
-	uint64_t secret[4] = {0}, seen = 0;
+	uint64_t secret[4] = {0}, seen_mask = 0;
 	struct sw_rand r;
 
 	(void)state;
@@ -456,13 +457,13 @@ static void random_values_cover_their_range(void **state)
 	assert_true(secret[0] != 0 && secret[3] != 0 && sw_rand_seed() != sw_rand_seed());
 	sw_rand_init(&r, 1);
 	for (int i = 0; i < 100; i++)
-		seen |= 1U << sw_rand_range(&r, 4, 7);
-	assert_int_equal(seen, 0xf0); /* bits 4 to 7 */
+		seen_mask |= 1U << sw_rand_range(&r, 4, 7);
+	assert_int_equal(seen_mask, 0xf0); /* bits 4 to 7 */
 }
 
 /*
- * The number of upcoming getrandom calls that will misbehave. These calls alternate between failing
- * with EINTR and returning a single byte: the counter's current value as an ASCII digit.
+ * The number of upcoming getrandom calls that will misbehave. These calls alternately fail with
+ * EINTR and return a single byte. The byte is this variable's current value, as an ASCII digit.
  */
 static int faulty_getrandom_calls;
 
@@ -531,13 +532,13 @@ static void http_requests_have_limits_and_can_be_cancelled(void **state)
 	};
 	const struct curl_lib lib = {.easy_setopt = record_option, .easy_reset = reset_options};
 	sw_auto(omap) struct omap options = {0};
-	char message[CURL_ERROR_SIZE];
+	char error_buffer[CURL_ERROR_SIZE];
 	curl_xferinfo_callback on_progress;
 	atomic_bool cancel = true;
 
 	(void)state;
-	record_option(&options, CURLOPT_PASSWORD, "of an earlier request");
-	sw_curl_prepare(&lib, &options, "http://a", message, &cancel);
+	record_option(&options, CURLOPT_PASSWORD, "left over from an earlier request");
+	sw_curl_prepare(&lib, &options, "http://a", error_buffer, &cancel);
 	assert_int_equal(omap_count(&options), 14);
 	for (size_t i = 0; i < SW_COUNT(numeric_options); i++)
 		assert_int_equal((uintptr_t)omap_get(&options, omap_id(numeric_options[i][0])),
@@ -642,7 +643,7 @@ int main(void)
 		cmocka_unit_test(buf_can_be_reused_after_it_is_emptied),
 		cmocka_unit_test(malformed_and_out_of_range_numbers_are_refused),
 		cmocka_unit_test(base64_survives_a_round_trip),
-		cmocka_unit_test(backoff_doubles_to_its_cap),
+		cmocka_unit_test(backoff_grows_until_it_reaches_its_maximum),
 		cmocka_unit_test(error_codes_map_to_grpc_codes_and_back),
 		cmocka_unit_test(system_errors_are_mapped_to_codes),
 		cmocka_unit_test(a_blocking_call_is_reported_only_on_an_event_loop_thread),

@@ -1,7 +1,7 @@
 // links: manager
 /*
- * Tests how a follower forwards a batch of its agents' reports to the leader. The leader and the
- * link (connection) to it are simulated.
+ * Tests how a manager that is a Raft follower forwards its agents' status reports to the leader in
+ * batches. The leader and the link (connection) to it are simulated.
  */
 #include "manager/internal.h"
 
@@ -13,7 +13,7 @@
 
 static struct {
 	struct link leader_link;
-	/* The callback of the last call to the leader. */
+	/* The reply callback of the most recent RPC to the leader. */
 	void (*reply_cb)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg);
 	void *reply_arg;
 	/* The arguments of the last manager_defer call. */
@@ -21,6 +21,8 @@ static struct {
 	void *deferred_arg;
 	int deferred_rc;
 } fake;
+
+/* ---- stubs for the functions that batches.c calls ---- */
 
 struct link *links_find_leader(const struct manager *m, struct sw_error *err)
 {
@@ -48,6 +50,7 @@ void manager_defer(struct manager *m, void (*cb)(void *arg, int rc), void *arg, 
 	fake.deferred_rc = rc;
 }
 
+/* The real function schedules the next pass of the leader's loop. */
 void manager_arm_pass_timer(struct manager *m)
 {
 	(void)m;
@@ -75,6 +78,8 @@ void compare_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *
 {
 	(void)m, (void)node_id, (void)b;
 }
+
+/* ---- tests ---- */
 
 /* Records the calls to batch_on_reported. */
 struct outcome {

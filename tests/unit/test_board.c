@@ -1,8 +1,8 @@
 // links: cli
 /*
- * Tests the board, which is the table that shows the progress of a deployment: how it fits the
- * terminal, what it omits, and which characters it must never print. A service that has converged
- * is called "settled".
+ * Tests the board (the table that shows the progress of a deployment): how it fits into the
+ * terminal, what it omits, and which characters it must never print. The board counts a service as
+ * "settled" once the service has converged.
  */
 #include "cli/board.h"
 
@@ -15,6 +15,7 @@
 
 #include <cmocka.h>
 
+/* The fields are: name, running tasks, desired tasks, state, reason, and the "settled" flag. */
 static const struct board_row three_rows[] = {
 	{"shop_db", 1, 1, "converged", "", true},
 	{"shop_web", 2, 6, "updating", "exit status 1", false},
@@ -94,14 +95,14 @@ static void no_line_is_wider_than_the_terminal(void **state)
 	for (unsigned width = 10; width < 300; width += 7)
 		for (unsigned height = 2; height < 50; height++) {
 			struct sw_buf b = SW_BUF_INIT(1 << 16);
-			unsigned lines = 0;
+			unsigned n_lines = 0;
 
 			board_format_table(&b, rows, 40, width, height);
 			for (const char *p = sw_buf_str(&b); *p != 0; p++)
-				lines += *p == '\n';
-			assert_true(lines <= height);
-			assert_int_equal(board_count_lines(sw_buf_str(&b), width), lines);
-			assert_true(board_count_lines(sw_buf_str(&b), width / 2) >= lines);
+				n_lines += *p == '\n';
+			assert_true(n_lines <= height);
+			assert_int_equal(board_count_lines(sw_buf_str(&b), width), n_lines);
+			assert_true(board_count_lines(sw_buf_str(&b), width / 2) >= n_lines);
 			sw_buf_fini(&b);
 		}
 }
@@ -109,16 +110,16 @@ static void no_line_is_wider_than_the_terminal(void **state)
 /* The text of an error may come from a registry or from a program in a container. */
 static void control_characters_do_not_reach_the_terminal(void **state)
 {
-	const struct board_row hostile = {"a",
-					  0,
-					  1,
-					  "failed",
-					  "\033[2J\xc2\x9b"
-					  "x\r\n\xff\xc3\xa4",
-					  false};
+	const struct board_row hostile_row = {"a",
+					      0,
+					      1,
+					      "failed",
+					      "\033[2J\xc2\x9b"
+					      "x\r\n\xff\xc3\xa4",
+					      false};
 
 	(void)state;
-	expect_board(&hostile, 1, 80, 10,
+	expect_board(&hostile_row, 1, 80, 10,
 		     "SERVICE   TASKS STATE\n"
 		     "a         0/1   failed: ?[2J?x???\xc3\xa4\n");
 }

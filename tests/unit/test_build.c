@@ -34,7 +34,7 @@ struct fixture {
 	struct sw_error err;
 };
 
-/* ---- callbacks of struct bld_host ---- */
+/* ---- callbacks that the builder invokes ---- */
 
 static int stub_get_image(void *ctx, const char *name, bool pull, struct img_image **ret,
 			  struct sw_error *err)
@@ -43,10 +43,10 @@ static int stub_get_image(void *ctx, const char *name, bool pull, struct img_ima
 	return sw_fail(err, SW_ENOTFOUND, "no image %s", name);
 }
 
-static int stub_get_network(void *ctx, const char **ret_netns, const char **ret_resolv,
+static int stub_get_network(void *ctx, const char **ret_netns, const char **ret_resolv_conf,
 			    struct sw_error *err)
 {
-	(void)ctx, (void)ret_netns, (void)ret_resolv;
+	(void)ctx, (void)ret_netns, (void)ret_resolv_conf;
 	return sw_fail(err, SW_EUNSUPP, "no network");
 }
 
@@ -93,8 +93,8 @@ static int teardown(void **state)
 /* ---- contexts and builds ---- */
 
 /*
- * Adds a file, folder or link to the build context. `text` is the content of a file or the target
- * of a link. File contents are uploaded later, by finish_context.
+ * Adds a file, directory or symlink to the build context. `text` is the content of a file or the
+ * target of a symlink. File contents are uploaded later, by finish_context.
  */
 static void add_entry(struct fixture *f, const char *path, mode_t mode, const char *text)
 {
@@ -114,15 +114,16 @@ static void add_entry(struct fixture *f, const char *path, mode_t mode, const ch
  */
 static void finish_context(struct fixture *f, const char *const *texts)
 {
-	sw_autofree uint32_t *missing = NULL;
+	sw_autofree uint32_t *missing_indexes = NULL;
 	uint64_t missing_bytes;
 	size_t n;
 
 	assert_int_equal(bld_context_seal(f->context, &f->err), 0);
-	n = bld_context_find_missing(f->context, &missing, &missing_bytes);
+	n = bld_context_find_missing(f->context, &missing_indexes, &missing_bytes);
 	for (size_t i = 0; i < n; i++)
-		assert_int_equal(bld_context_put(f->context, missing[i], texts[missing[i]],
-						 strlen(texts[missing[i]]), true, &f->err),
+		assert_int_equal(bld_context_put(f->context, missing_indexes[i],
+						 texts[missing_indexes[i]],
+						 strlen(texts[missing_indexes[i]]), true, &f->err),
 				 0);
 }
 
@@ -255,7 +256,7 @@ static void archives_are_unpacked_by_add_but_not_by_copy(void **state)
 	static const char *const commands[] = {"tar c -C /etc passwd", "tar cz -C /etc passwd"};
 	static char data[2][1 << 20];
 	struct fixture *f = *state;
-	sw_autofree uint32_t *missing = NULL;
+	sw_autofree uint32_t *missing_indexes = NULL;
 	size_t sizes[2];
 	uint64_t missing_bytes;
 	struct stat st;
@@ -274,7 +275,7 @@ static void archives_are_unpacked_by_add_but_not_by_copy(void **state)
 				 0);
 	}
 	assert_int_equal(bld_context_seal(f->context, &f->err), 0);
-	assert_int_equal(bld_context_find_missing(f->context, &missing, &missing_bytes), 2);
+	assert_int_equal(bld_context_find_missing(f->context, &missing_indexes, &missing_bytes), 2);
 	for (uint32_t i = 0; i < 2; i++)
 		assert_int_equal(bld_context_put(f->context, i, data[i], sizes[i], true, &f->err),
 				 0);

@@ -16,13 +16,19 @@
 #include <sys/statvfs.h>
 
 static struct images_env env;
-/* The callbacks of the pending pull and of the pending sandbox (a build's network namespace). */
+/*
+ * The callbacks that complete the pending image pull and the pending creation of a sandbox. A
+ * sandbox is the network namespace in which a build runs.
+ */
 static img_pull_done pull_done_cb;
 static void (*sandbox_done_cb)(void *arg, const char *netns, const struct sw_error *err);
 static void *pull_ctx, *sandbox_arg;
 static uint64_t sandbox_task_id;
 static struct net *net = (struct net *)&env; /* a dummy that is never dereferenced */
-/* Whether a report of this node's images to the managers stays pending, and its callback. */
+/*
+ * The node reports its images to the managers. While `hold_reports` is set, such a report stays
+ * pending, and its callback is saved in `report_done_cb`.
+ */
 static bool hold_reports;
 static void (*report_done_cb)(void *arg);
 static void *report_arg;
@@ -42,15 +48,15 @@ int statvfs(const char *path, struct statvfs *s)
  */
 static int run_step(const struct bld_host *host, const char *step, struct sw_error *err)
 {
-	const char *netns, *resolv;
+	const char *netns, *resolv_conf;
 	struct img_image *image;
 
 	if (sw_streq(step, "from"))
 		return host->get_image(host->ctx, "b.example/base", false, &image, err);
 	if (sw_streq(step, "run")) {
-		if (host->get_network(host->ctx, &netns, &resolv, err) != 0)
+		if (host->get_network(host->ctx, &netns, &resolv_conf, err) != 0)
 			return err->code;
-		script_print("run in %s with %.21s", netns, resolv);
+		script_print("run in %s with %.21s", netns, resolv_conf);
 	}
 	if (sw_streq(step, "print"))
 		host->on_event(host->ctx, &(struct bld_event){.step_number = 2,
@@ -60,7 +66,10 @@ static int run_step(const struct bld_host *host, const char *step, struct sw_err
 	while (sw_streq(step, "stall") && !*host->cancel)
 		usleep(200);
 	for (unsigned n = 0; sw_streq(step, "flood") && !*host->cancel; n++) {
-		/* The RPC stream is full, so on_event must block once 512 events are queued. */
+		/*
+		 * The test keeps the RPC stream full, so events pile up in a queue. on_event must
+		 * block once the queue holds 512 events.
+		 */
 		SW_ASSERT(n < 1000);
 		if (n == 512)
 			script_print("the queue is full");
@@ -195,20 +204,20 @@ void peers_report_images(struct peers *p, void (*cb)(void *arg), void *arg)
 		cb(take_ptr(&report_arg));
 }
 
-static void do_hold_reports(char *args)
+static void do_hold_or_release_reports(char *args)
 {
 	hold_reports = sw_streq(args, "hold");
 	if (!hold_reports)
 		report_done_cb(take_ptr(&report_arg));
 }
 
-/* A node has networks only while it is in a cluster. */
+/* Networking is available only while a node is in a cluster. */
 static void do_set_network(char *args)
 {
 	net = sw_streq(args, "on") ? (struct net *)&env : NULL;
 }
 
-static void do_set_disk(char *args)
+static void do_set_disk_state(char *args)
 {
 	struct rlimit limit;
 
@@ -218,7 +227,7 @@ static void do_set_disk(char *args)
 	SW_ASSERT(setrlimit(RLIMIT_FSIZE, &limit) == 0);
 }
 
-static void do_finish(char *args)
+static void do_finish_operation(char *args)
 {
 	struct sw_error err, *result = script_injected_error(args, &err) != 0 ? &err : NULL;
 
@@ -238,13 +247,20 @@ static void do_set_state_dir(char *args)
 	env.state_dir = sw_streq(args, "missing") ? "missing" : ".";
 }
 
+/* Each comment gives the command's argument, and then what the command does. */
 static const struct transcript_command commands[] = {
-	{"finish", do_finish},          /* pull|sandbox: completes that pending operation */
-	{"reports", do_hold_reports},   /* hold|release: delays or completes reports */
-	{"network", do_set_network},    /* on|off: whether the node has networks */
-	{"disk", do_set_disk},          /* full|free: whether files can grow */
-	{"sweep", do_remove_leftovers}, /* FOLDER: cleans up after interrupted builds */
-	{"state", do_set_state_dir},    /* missing|present: whether the state folder exists */
+	/* pull|sandbox: completes the pending pull or sandbox creation */
+	{"finish", do_finish_operation},
+	/* hold|release: delays reports, or completes the delayed one */
+	{"reports", do_hold_or_release_reports},
+	/* on|off: sets whether networking is available */
+	{"network", do_set_network},
+	/* full|free: sets whether the disk is full */
+	{"disk", do_set_disk_state},
+	/* DIRECTORY: cleans up after interrupted builds */
+	{"sweep", do_remove_leftovers},
+	/* missing|present: sets whether the state directory exists */
+	{"state", do_set_state_dir},
 	{0},
 };
 

@@ -20,7 +20,7 @@
 #include <cmocka.h>
 
 enum {
-	MAX_MTIME = 5000, /* later modification times are clamped to this one */
+	MTIME_MAX = 5000, /* later modification times are clamped to this value */
 	DEPTH_MAX = 500,  /* the deepest nesting of folders that can be copied */
 };
 
@@ -86,12 +86,12 @@ static int setup(void **state)
 	assert_int_equal(symlink("file", "from/d/link") ?: mkfifo("from/d/pipe", 0604), 0);
 	set_attributes("from/d/file", 1, 2, 100);
 	set_attributes("from/d/link", 3, 4, 200);
-	set_attributes("from/d/pipe", 5, 6, MAX_MTIME + 1);
+	set_attributes("from/d/pipe", 5, 6, MTIME_MAX + 1);
 	set_attributes("from/d", 7, 8, 300);
 	assert_int_equal(bld_root_open_dir("from", &src_root, NULL), 0);
 	assert_int_equal(bld_root_open_dir("to", &dest_root, NULL), 0);
 	copy_options = (struct bld_copy_options){
-		.from = &src_root, .to = &dest_root, .uid = 20, .gid = 30, .max_mtime = MAX_MTIME};
+		.from = &src_root, .to = &dest_root, .uid = 20, .gid = 30, .max_mtime = MTIME_MAX};
 	return 0;
 }
 
@@ -111,7 +111,7 @@ static void mount_destination(const char *options)
 	assert_int_equal(bld_root_open_dir("to", &dest_root, NULL), 0);
 }
 
-static void copies_keep_owner_and_mode_but_late_mtimes_are_clamped(void **state)
+static void copies_keep_their_owner_and_mode_but_mtimes_are_clamped(void **state)
 {
 	(void)state;
 	assert_int_equal(mknod("from/d/socket", S_IFSOCK | 0600, 0), 0);
@@ -121,13 +121,13 @@ static void copies_keep_owner_and_mode_but_late_mtimes_are_clamped(void **state)
 	assert_attributes("to/all/d", "40750 7:8", 300);
 	assert_attributes("to/all/d/file", "100640 1:2", 100);
 	assert_attributes("to/all/d/link", "120777 3:4", 200);
-	assert_attributes("to/all/d/pipe", "10604 5:6", MAX_MTIME);
+	assert_attributes("to/all/d/pipe", "10604 5:6", MTIME_MAX);
 	assert_false(sw_path_exists("to/all/d/socket"));
 	assert_int_equal(bld_copy_path(&copy_options, "d/pipe", "/new/.", &err), 0);
 	assert_attributes("to/new", "40755 0:0", -1);
-	assert_attributes("to/new/pipe", "10604 5:6", MAX_MTIME);
+	assert_attributes("to/new/pipe", "10604 5:6", MTIME_MAX);
 	assert_int_equal(bld_copy_bytes(&copy_options, "abc", 3, 0604, "/bytes", &err), 0);
-	assert_attributes("to/bytes", "100604 0:0", MAX_MTIME);
+	assert_attributes("to/bytes", "100604 0:0", MTIME_MAX);
 }
 
 static void a_requested_owner_applies_to_copies_and_new_folders(void **state)
@@ -141,7 +141,7 @@ static void a_requested_owner_applies_to_copies_and_new_folders(void **state)
 	assert_attributes("to/all/d/link", "120777 20:30", 200);
 	assert_int_equal(bld_copy_bytes(&copy_options, "abc", 3, 0604, "/new/bytes", &err), 0);
 	assert_attributes("to/new", "40755 20:30", -1);
-	assert_attributes("to/new/bytes", "100604 20:30", MAX_MTIME);
+	assert_attributes("to/new/bytes", "100604 20:30", MTIME_MAX);
 	copy_options.gid = 0;
 	assert_int_equal(bld_copy_path(&copy_options, "d/file", "/new/user/", &err), 0);
 	assert_attributes("to/new", "40755 20:30", -1);
@@ -171,17 +171,16 @@ static void only_capabilities_and_user_xattrs_are_copied(void **state)
 {
 	static const char capability[20] = {0, 0, 0, 2, 1}; /* format version 2, CAP_CHOWN */
 	char value[32];
-	bool has_user_attribute;
+	bool has_user_xattr;
 
 	(void)state;
 	if (setxattr("from/d/file", "security.capability", capability, sizeof capability, 0) < 0)
 		skip();
-	has_user_attribute = setxattr("from/d/file", "user.a", "b", 1, 0) == 0;
+	has_user_xattr = setxattr("from/d/file", "user.a", "b", 1, 0) == 0;
 	(void)setxattr("from/d/file", "trusted.overlay.opaque", "y", 1, 0);
 	assert_int_equal(bld_copy_path(&copy_options, "d", "/", &err), 0);
 	assert_true(getxattr("to/file", "security.capability", value, sizeof value) >= 20);
-	assert_int_equal(getxattr("to/file", "user.a", value, sizeof value) == 1,
-			 has_user_attribute);
+	assert_int_equal(getxattr("to/file", "user.a", value, sizeof value) == 1, has_user_xattr);
 	assert_int_equal(getxattr("to/file", "trusted.overlay.opaque", value, sizeof value), -1);
 }
 
@@ -203,21 +202,21 @@ static void files_replace_files_but_not_folders(void **state)
 	assert_int_equal(bld_copy_path(&copy_options, "none", "/", &err), SW_ENOTFOUND);
 }
 
-static void a_full_disk_fails_the_copy(void **state)
+static void a_copy_fails_if_the_disk_is_full(void **state)
 {
-	sw_autofree char *large = sw_asprintf("%*s", 1 << 18, "");
+	sw_autofree char *large_text = sw_asprintf("%*s", 1 << 18, "");
 
 	(void)state;
 	mount_destination("size=64k");
 	assert_int_equal(bld_copy_path(&copy_options, "d/file", "/small", &err), 0);
 	assert_dest_file_text("/small", "text");
-	write_file("from/large", large);
+	write_file("from/large", large_text);
 	assert_failed(bld_copy_path(&copy_options, "large", "/large", &err), "large: No space");
-	assert_failed(bld_copy_bytes(&copy_options, large, 1 << 18, 0644, "/large", &err),
+	assert_failed(bld_copy_bytes(&copy_options, large_text, 1 << 18, 0644, "/large", &err),
 		      "write /large: No space");
 }
 
-static void an_entry_that_cannot_be_created_fails_the_copy(void **state)
+static void a_copy_fails_if_an_entry_cannot_be_created(void **state)
 {
 	/* Each case is a source path and part of the expected error message. */
 	static const char *const cases[][2] = {{".", "create d: No space"},
@@ -283,7 +282,7 @@ static void wildcard_matches_are_sorted_and_relative(void **state)
 	}
 }
 
-static void a_digest_covers_everything_but_times(void **state)
+static void a_digest_covers_everything_except_timestamps(void **state)
 {
 	static const struct {
 		const char *command;
@@ -316,7 +315,7 @@ static void a_digest_covers_everything_but_times(void **state)
 static void symlinks_cannot_escape_a_root_and_descriptors_are_not_leaked(void **state)
 {
 	sw_autoclose int fd = -1;
-	struct bld_root missing;
+	struct bld_root missing_root;
 	int root_fd = src_root.fd;
 
 	(void)state;
@@ -324,7 +323,7 @@ static void symlinks_cannot_escape_a_root_and_descriptors_are_not_leaked(void **
 	fd = bld_root_openat(&src_root, "up/file", O_PATH);
 	assert_int_equal(fcntl(fd, F_GETFD), FD_CLOEXEC);
 	assert_int_equal(bld_root_openat(&src_root, "up/file", O_PATH | O_DIRECTORY), -1);
-	assert_failed(bld_root_open_dir("none", &missing, &err), "open none");
+	assert_failed(bld_root_open_dir("none", &missing_root, &err), "open none");
 	assert_string_equal(src_root.path, "from");
 	bld_root_close(&src_root, NULL);
 	assert_int_equal(fcntl(root_fd, F_GETFD), -1);
@@ -334,30 +333,31 @@ static void symlinks_cannot_escape_a_root_and_descriptors_are_not_leaked(void **
 static void a_closed_overlay_mount_leaves_nothing_behind(void **state)
 {
 	sw_autofree char *store_dir = sw_asprintf("%s/store", test_dir);
-	sw_autofree char *empty_lower = NULL, *upper = NULL, *work = NULL;
-	struct bld_root first, second;
+	sw_autofree char *empty_lower_dir = NULL, *upper_dir = NULL, *work_dir = NULL;
+	struct bld_root first_root, second_root;
 	struct img_store *store;
 
 	(void)state;
 	assert_int_equal(img_store_open(store_dir, &store, &err), 0);
-	assert_failed(bld_root_open_dir_writable(store, "mounts", "from", &first, &err),
+	assert_failed(bld_root_open_dir_writable(store, "mounts", "from", &first_root, &err),
 		      "create mounts/");
 	assert_int_equal(mkdir("mounts", 0700), 0);
-	assert_failed(bld_root_open_dir_writable(store, "mounts", "none", &first, &err),
+	assert_failed(bld_root_open_dir_writable(store, "mounts", "none", &first_root, &err),
 		      "mount the file");
-	assert_int_equal(bld_root_open(store, "mounts", NULL, false, &first, &err), 0);
-	assert_null(first.upper);
-	assert_null(first.mount_point);
-	empty_lower = sw_strdup(first.empty_lower);
-	bld_root_close(&first, NULL);
-	assert_false(sw_path_exists(empty_lower));
-	assert_int_equal(bld_root_open(store, "mounts", NULL, true, &first, &err), 0);
-	assert_int_equal(bld_root_open_dir_writable(store, "mounts", "from", &second, &err), 0);
-	bld_root_close(&first, NULL);
-	upper = sw_strdup(second.upper);
-	work = sw_strdup(second.work);
-	bld_root_close(&second, NULL);
-	assert_false(sw_path_exists(upper) || sw_path_exists(work));
+	assert_int_equal(bld_root_open(store, "mounts", NULL, false, &first_root, &err), 0);
+	assert_null(first_root.upper);
+	assert_null(first_root.mount_point);
+	empty_lower_dir = sw_strdup(first_root.empty_lower);
+	bld_root_close(&first_root, NULL);
+	assert_false(sw_path_exists(empty_lower_dir));
+	assert_int_equal(bld_root_open(store, "mounts", NULL, true, &first_root, &err), 0);
+	assert_int_equal(bld_root_open_dir_writable(store, "mounts", "from", &second_root, &err),
+			 0);
+	bld_root_close(&first_root, NULL);
+	upper_dir = sw_strdup(second_root.upper);
+	work_dir = sw_strdup(second_root.work);
+	bld_root_close(&second_root, NULL);
+	assert_false(sw_path_exists(upper_dir) || sw_path_exists(work_dir));
 	assert_int_equal(rmdir("mounts"), 0);
 	img_store_close(store);
 }
@@ -381,17 +381,17 @@ static void leftover_mounts_are_removed_but_their_parent_folder_is_kept(void **s
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(copies_keep_owner_and_mode_but_late_mtimes_are_clamped),
+		TEST(copies_keep_their_owner_and_mode_but_mtimes_are_clamped),
 		TEST(a_requested_owner_applies_to_copies_and_new_folders),
 		TEST(mtimes_from_the_build_context_override_those_on_disk),
 		TEST(only_capabilities_and_user_xattrs_are_copied),
 		TEST(files_replace_files_but_not_folders),
-		TEST(a_full_disk_fails_the_copy),
-		TEST(an_entry_that_cannot_be_created_fails_the_copy),
+		TEST(a_copy_fails_if_the_disk_is_full),
+		TEST(a_copy_fails_if_an_entry_cannot_be_created),
 		TEST(a_copy_can_be_cancelled),
 		TEST(the_depth_of_folders_is_limited),
 		TEST(wildcard_matches_are_sorted_and_relative),
-		TEST(a_digest_covers_everything_but_times),
+		TEST(a_digest_covers_everything_except_timestamps),
 		TEST(symlinks_cannot_escape_a_root_and_descriptors_are_not_leaked),
 		TEST(a_closed_overlay_mount_leaves_nothing_behind),
 		TEST(leftover_mounts_are_removed_but_their_parent_folder_is_kept),

@@ -16,53 +16,53 @@
  */
 static void the_history_marks_steps_without_a_layer(void **state)
 {
-	struct bld_image s;
+	struct bld_image image;
 	struct sw_error err;
 	size_t n_layers = 0, i;
 	json_t *step;
 
 	(void)state;
-	assert_int_equal(bld_image_init(&s, NULL, 0, "amd64", &err), 0);
-	bld_image_add_history(&s, "COPY a /", "2026-01-02T00:00:00Z", "sha256:1");
-	bld_image_add_history(&s, "ENV A=1", "2026-01-02T00:00:00Z", NULL);
-	bld_image_add_history(&s, "COPY b /", "2026-01-02T00:00:00Z", "sha256:2");
-	json_array_foreach (json_object_get(s.doc, "history"), i, step)
+	assert_int_equal(bld_image_init(&image, NULL, 0, "amd64", &err), 0);
+	bld_image_add_history(&image, "COPY a /", "2026-01-02T00:00:00Z", "sha256:1");
+	bld_image_add_history(&image, "ENV A=1", "2026-01-02T00:00:00Z", NULL);
+	bld_image_add_history(&image, "COPY b /", "2026-01-02T00:00:00Z", "sha256:2");
+	json_array_foreach (json_object_get(image.doc, "history"), i, step)
 		n_layers += !json_is_true(json_object_get(step, "empty_layer"));
 	assert_int_equal(i, 3);
 	assert_int_equal(n_layers, 2);
-	assert_int_equal(sw_strv_len(s.layers), 2);
-	bld_image_fini(&s);
+	assert_int_equal(sw_strv_len(image.layers), 2);
+	bld_image_fini(&image);
 }
 
 static void environment_variables_override_build_arguments(void **state)
 {
 	static const char config[] = "{\"config\":{\"Env\":[\"A=image\"]}}";
-	struct bld_image s;
+	struct bld_image image;
 	struct sw_error err;
 	char **env;
 
 	(void)state;
-	assert_int_equal(bld_image_init(&s, config, sizeof config - 1, "amd64", &err), 0);
-	bld_env_set(&s.args, "A", "argument");
-	bld_env_set(&s.args, "B", "argument");
-	assert_string_equal(bld_image_get_var(&s, "A"), "image");
-	assert_string_equal(bld_image_get_var(&s, "B"), "argument");
-	assert_null(bld_image_get_var(&s, "C"));
-	env = bld_image_env(&s);
+	assert_int_equal(bld_image_init(&image, config, sizeof config - 1, "amd64", &err), 0);
+	bld_env_set(&image.args, "A", "argument");
+	bld_env_set(&image.args, "B", "argument");
+	assert_string_equal(bld_image_get_var(&image, "A"), "image");
+	assert_string_equal(bld_image_get_var(&image, "B"), "argument");
+	assert_null(bld_image_get_var(&image, "C"));
+	env = bld_image_env(&image);
 	assert_string_equal(bld_env_get(env, "A"), "image");
 	assert_string_equal(bld_env_get(env, "B"), "argument");
 	assert_non_null(bld_env_get(env, "PATH"));
 	sw_strv_free(env);
-	bld_image_fini(&s);
+	bld_image_fini(&image);
 }
 
 static void a_configuration_must_be_a_json_object(void **state)
 {
-	struct bld_image s;
+	struct bld_image image;
 
 	(void)state;
-	assert_int_equal(bld_image_init(&s, "[]", 2, NULL, NULL), SW_ECORRUPT);
-	assert_int_equal(bld_image_init(&s, "{", 1, NULL, NULL), SW_ECORRUPT);
+	assert_int_equal(bld_image_init(&image, "[]", 2, NULL, NULL), SW_ECORRUPT);
+	assert_int_equal(bld_image_init(&image, "{", 1, NULL, NULL), SW_ECORRUPT);
 }
 
 static void entries_that_are_not_strings_are_skipped(void **state)
@@ -71,48 +71,49 @@ static void entries_that_are_not_strings_are_skipped(void **state)
 		"{\"config\":{\"Env\":[1,\"PATH=/bin\"],\"Shell\":[1,\"bash\"],"
 		"\"OnBuild\":[1,\"USER u\"]}}";
 	sw_autostrv char **env = NULL, **shell = NULL, **triggers = NULL;
-	struct bld_image s;
+	struct bld_image image;
 
 	(void)state;
-	assert_int_equal(bld_image_init(&s, config, sizeof config - 1, NULL, NULL), 0);
-	assert_string_equal(bld_image_get_var(&s, "PATH"), "/bin");
-	assert_string_equal(bld_image_workdir(&s), "/");
-	bld_env_set(&s.args, "PATH", "/argument");
-	env = bld_image_env(&s);
+	assert_int_equal(bld_image_init(&image, config, sizeof config - 1, NULL, NULL), 0);
+	assert_string_equal(bld_image_get_var(&image, "PATH"), "/bin");
+	assert_string_equal(bld_image_workdir(&image), "/");
+	bld_env_set(&image.args, "PATH", "/argument");
+	env = bld_image_env(&image);
 	assert_int_equal(sw_strv_len(env), 1);
 	assert_string_equal(env[0], "PATH=/bin");
-	shell = bld_image_shell(&s);
+	shell = bld_image_shell(&image);
 	assert_string_equal(shell[0], "bash");
-	triggers = bld_image_take_triggers(&s);
+	triggers = bld_image_take_triggers(&image);
 	assert_string_equal(triggers[0], "USER u");
-	assert_null(bld_image_take_triggers(&s));
-	bld_image_fini(&s);
+	assert_null(bld_image_take_triggers(&image));
+	bld_image_fini(&image);
 }
 
+/* The builder records the variables that are used but not set, so that it can warn about them. */
 static void at_most_100_unset_variables_are_remembered(void **state)
 {
-	struct bld_image s;
+	struct bld_image image;
 
 	(void)state;
-	assert_int_equal(bld_image_init(&s, NULL, 0, "amd64", NULL), 0);
+	assert_int_equal(bld_image_init(&image, NULL, 0, "amd64", NULL), 0);
 	for (int i = 0; i < 101; i++)
-		assert_null(bld_image_get_var(&s, "UNSET"));
-	assert_int_equal(sw_strv_len(s.unset_vars), 100);
-	bld_image_fini(&s);
+		assert_null(bld_image_get_var(&image, "UNSET"));
+	assert_int_equal(sw_strv_len(image.unset_vars), 100);
+	bld_image_fini(&image);
 }
 
-static void the_history_keeps_a_step_that_is_not_utf8(void **state)
+static void a_step_with_invalid_utf8_is_still_added_to_the_history(void **state)
 {
-	struct bld_image s;
+	struct bld_image image;
 	json_t *step;
 
 	(void)state;
-	assert_int_equal(bld_image_init(&s, NULL, 0, "amd64", NULL), 0);
-	bld_image_add_history(&s, "COPY caf\xe9 /", "2026-01-02T00:00:00Z", "sha256:1");
-	step = json_array_get(json_object_get(s.doc, "history"), 0);
+	assert_int_equal(bld_image_init(&image, NULL, 0, "amd64", NULL), 0);
+	bld_image_add_history(&image, "COPY caf\xe9 /", "2026-01-02T00:00:00Z", "sha256:1");
+	step = json_array_get(json_object_get(image.doc, "history"), 0);
 	assert_non_null(step);
 	assert_string_equal(json_string_value(json_object_get(step, "created_by")), "COPY caf? /");
-	bld_image_fini(&s);
+	bld_image_fini(&image);
 }
 
 int main(void)
@@ -123,7 +124,7 @@ int main(void)
 		cmocka_unit_test(a_configuration_must_be_a_json_object),
 		cmocka_unit_test(entries_that_are_not_strings_are_skipped),
 		cmocka_unit_test(at_most_100_unset_variables_are_remembered),
-		cmocka_unit_test(the_history_keeps_a_step_that_is_not_utf8),
+		cmocka_unit_test(a_step_with_invalid_utf8_is_still_added_to_the_history),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -484,7 +484,7 @@ static void only_a_confirmed_manager_may_call_on_behalf_of_others(void **state)
 	admission_recheck_now(w->server);
 	expect_call(w, LEADER_CALL, 0, "");
 	assert_int_equal(w->caller_role, RPC_ROLE_OPERATOR);
-	w->demoted_role = RPC_ROLE_WORKER;
+	w->role_override = RPC_ROLE_WORKER;
 	rpc_server_recheck_admission(w->server);
 	expect_end(w, 3, SW_EDENIED, "no longer a manager");
 	expect_call(w, LEADER_CALL, 0, "");
