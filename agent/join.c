@@ -145,7 +145,7 @@ static int check_not_in_cluster(const struct join_env *env, struct sw_error *err
 	return env->identity->cert == NULL ? 0 : sw_fail(err, SW_EPRECOND, "%s", reason);
 }
 
-/* The default port may be taken by Docker's own manager; if so, the fallback port is used. */
+/* Docker's own manager may already be using the default port; if so, the fallback port is used. */
 static unsigned choose_port(void)
 {
 	return host_port_is_free(MANAGER_PORT) || !host_port_is_free(FALLBACK_MANAGER_PORT)
@@ -221,8 +221,8 @@ static int install_identity(struct enrollment *enrollment, char *owned_cert, cha
 /* ---- init ---- */
 
 /* Writes a file into the manager's state folder. Only the manager may read the file. */
-static int write_for_manager(const struct join_env *env, const char *name, const void *p, size_t n,
-			     struct sw_error *err)
+static int write_manager_file(const struct join_env *env, const char *name, const void *p, size_t n,
+			      struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", env->manager_dir, name);
 	int rc = sw_write_file(path, p, n, 0600, err);
@@ -243,7 +243,7 @@ static int hand_over_backup(const struct join_env *env, struct sw_error *err)
 
 	unlink(path);
 	if (rc == 0)
-		rc = write_for_manager(env, "restore", backup, n, err);
+		rc = write_manager_file(env, "restore", backup, n, err);
 	if (backup != NULL)
 		explicit_bzero(backup, n);
 	free(backup);
@@ -251,8 +251,8 @@ static int hand_over_backup(const struct join_env *env, struct sw_error *err)
 }
 
 /*
- * Prepares the state folder of the first manager. The Raft term in `bootstrap` is nonzero only if a
- * backup is being restored.
+ * Prepares the first manager's state folder, and writes `bootstrap` (the cluster's initial
+ * settings) into it. A nonzero Raft term in `bootstrap` means that a backup is being restored.
  */
 static int write_bootstrap(const struct enrollment *enrollment,
 			   const Pb__ManagerBootstrap *bootstrap, struct sw_error *err)
@@ -268,7 +268,7 @@ static int write_bootstrap(const struct enrollment *enrollment,
 	    (bootstrap->term != 0 && (rc = hand_over_backup(env, err)) != 0))
 		return rc;
 	n = msg_pack(&bootstrap->base, &bytes);
-	rc = write_for_manager(env, "bootstrap", bytes, n, err);
+	rc = write_manager_file(env, "bootstrap", bytes, n, err);
 	explicit_bzero(bytes, n);
 	return rc;
 }
@@ -373,7 +373,7 @@ static void init_on_token(const ProtobufCMessage *reply, const struct sw_error *
 	enrollment_finish(enrollment, &r.base, NULL);
 }
 
-/* Asks the new manager for the workers' join token. An answer also shows that the manager is up. */
+/* Asks the new manager for the worker join token. An answer also shows that the manager is up. */
 static void request_token(struct enrollment *enrollment)
 {
 	sw_autofree char *address =
@@ -484,7 +484,7 @@ static void request_certificate(struct enrollment *enrollment)
 		.tls = enrollment->tls};
 	enrollment->channel = rpc_channel_new(enrollment->env->loop, &o);
 	request.token = enrollment->token;
-	request.level = level_highest;
+	request.level = level_highest; /* the newest data format that this release supports */
 	request.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
 	rpc_unary(enrollment->channel, &issue_method, &request.base, CALL_TIMEOUT_MS,
 		  join_on_certificate, enrollment);

@@ -29,6 +29,9 @@ struct join_env {
 /** Asks a manager for the cluster's root certificate. The call needs no authentication. */
 extern const struct rpc_method root_cert_method;
 
-/** The handlers for `init` and `join`. Each always ends the stream, possibly after it returns. */
+/**
+ * The handlers for `init` and `join`. The reply or error is sent on `s`, possibly after the handler
+ * has returned.
+ */
 void join_init_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__InitRequest *r);
 void join_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__JoinRequest *r);

@@ -79,8 +79,8 @@ static void local_on_unlock(struct rpc_stream *s, const ProtobufCMessage *m, voi
 		return;
 	}
 	/*
-	 * If the node fails to start, exit so that systemd restarts the agent. The key does not
-	 * have to be entered again after that restart.
+	 * A correct key also starts the node. If starting fails, exit so that systemd restarts the
+	 * agent. The key does not have to be entered again after that restart.
 	 */
 	if (env->unlock(env->arg, ((const Pb__UnlockRequest *)m)->key, &err) != 0) {
 		sw_err("agent can't start", SW_ERR(&err));
@@ -143,8 +143,8 @@ static void local_on_leave(struct rpc_stream *s, const ProtobufCMessage *m, void
 	    !((const Pb__LeaveRequest *)m)->force) {
 		fail_call(s, SW_EPRECOND,
 			  "this node is a manager: demote it first (swarmctl node demote "
-			  "%s), or use --force, which leaves the cluster with an unreachable "
-			  "manager",
+			  "%s), or use --force, after which the cluster will list this node as an "
+			  "unreachable manager",
 			  sw_id(env->identity->node_id).s);
 		return;
 	}
@@ -249,10 +249,14 @@ static void local_on_volume_remove(struct rpc_stream *s, const ProtobufCMessage 
 	answer_in_own_thread(((const struct local_env *)arg)->loop, arg, s, m, remove_volume);
 }
 
-#define METHOD(name, in_, out_, kind, fn)                                                     \
-	{                                                                                     \
-		"/swarm.v1.Local/" name, &pb__##in_##__descriptor, &pb__##out_##__descriptor, \
-			kind, RPC_ROLE_LOCAL, RPC_ANY_MANAGER, fn                             \
+/*
+ * Defines a method for local clients. Despite its name, RPC_ANY_MANAGER only means that the call is
+ * not forwarded to the leader.
+ */
+#define METHOD(name, request, reply, kind, handler)                                                \
+	{                                                                                          \
+		"/swarm.v1.Local/" name, &pb__##request##__descriptor, &pb__##reply##__descriptor, \
+			kind, RPC_ROLE_LOCAL, RPC_ANY_MANAGER, handler                             \
 	}
 
 const struct rpc_method local_methods[] = {

@@ -17,7 +17,9 @@ struct local_env {
 	const struct host_check_env *host_check;
 	/** Returns a description of this host. The caller frees the result. */
 	Pb__NodeDescription *(*describe)(void *arg);
-	/** Adds these addresses to the list of managers to try. */
+	/**
+	 * Helps the node find its cluster again, by adding these addresses to its list of managers.
+	 */
 	int (*rejoin)(void *arg, char *const *managers, struct sw_error *err);
 	/**
 	 * Unlocks and starts the node. A wrong key is not an error; it just leaves the node locked.
@@ -37,7 +39,7 @@ struct local_env {
 	void *arg;
 };
 
-/* The comment on each table names the argument that its handlers receive. */
+/* The comment beside each table gives the type that its handlers' `arg` points to. */
 extern const struct rpc_method local_methods[];       /* struct local_env */
 extern const struct rpc_method local_image_methods[]; /* struct images_env */
 extern const struct rpc_method local_task_methods[];  /* struct call_env */

@@ -2,10 +2,14 @@
 #include "agent/call/call.h"
 #include "agent/local.h"
 
-#define METHOD(name, in_, out_, kind, fn)                                                     \
-	{                                                                                     \
-		"/swarm.v1.Local/" name, &pb__##in_##__descriptor, &pb__##out_##__descriptor, \
-			kind, RPC_ROLE_LOCAL, RPC_ANY_MANAGER, fn                             \
+/*
+ * Defines a method for local clients. Despite its name, RPC_ANY_MANAGER only means that the call is
+ * not forwarded to the leader.
+ */
+#define METHOD(name, request, reply, kind, handler)                                                \
+	{                                                                                          \
+		"/swarm.v1.Local/" name, &pb__##request##__descriptor, &pb__##reply##__descriptor, \
+			kind, RPC_ROLE_LOCAL, RPC_ANY_MANAGER, handler                             \
 	}
 
 const struct rpc_method local_task_methods[] = {

@@ -58,9 +58,10 @@ static int check_generic_resources(char *const *list, struct sw_error *err)
 static int check_mirrors(char *const *list, struct sw_error *err)
 {
 	for (; list != NULL && *list != NULL; list++) {
-		const char *eq = strchr(*list, '=');
+		const char *equals_sign = strchr(*list, '=');
 
-		if (eq == NULL || eq == *list || strstr(eq, "://") == NULL)
+		if (equals_sign == NULL || equals_sign == *list ||
+		    strstr(equals_sign, "://") == NULL)
 			return sw_fail(err, SW_EINVAL,
 				       "registry-mirror %s: expected REGISTRY=URL, such as "
 				       "docker.io=http://192.0.2.20:5000",
@@ -147,7 +148,7 @@ int main(int argc, char **argv)
 	char **mirrors = NULL, **insecure_registries = NULL, **labels = NULL,
 	     **generic_resources = NULL, **allowed_privileges = NULL;
 	char **cert_dirs = NULL, **managers = NULL;
-	char *metrics_addr = NULL, *docker_socket = NULL, *docker_group = NULL;
+	char *metrics_addr = NULL, *docker_socket_on_off = NULL, *docker_group = NULL;
 	bool debug = false, check_only = false;
 	const struct sw_option option_table[] = {
 		{"state-dir", SW_OPTION_STRING, &state_dir, "/var/lib/swarm",
@@ -157,7 +158,7 @@ int main(int argc, char **argv)
 		{"advertise-addr", SW_OPTION_STRING, &advertise, NULL,
 		 "Address or interface of this host"},
 		{"manager", SW_OPTION_LIST, &managers, NULL,
-		 "Manager (name or address) to try when no known one answers (can be repeated)"},
+		 "Manager (name or address) to try if no known manager answers (can be repeated)"},
 		{"listen-addr", SW_OPTION_STRING, &listen, NULL,
 		 "Listen address of this node's manager"},
 		{"runtime", SW_OPTION_STRING, &runtime, "crun", "OCI runtime"},
@@ -194,7 +195,7 @@ int main(int argc, char **argv)
 		 "Privilege that containers may request: privileged, devices[=GLOB], pid-host, "
 		 "ipc-host, cgroupns-host, userns-host, unconfined (can be repeated)"},
 		{"check", SW_OPTION_FLAG, &check_only, NULL, "Check the options and exit"},
-		{"docker-socket", SW_OPTION_STRING, &docker_socket, "on",
+		{"docker-socket", SW_OPTION_STRING, &docker_socket_on_off, "on",
 		 "Serve the Docker API on docker.sock and docker-ro.sock: on or off"},
 		{"docker-group", SW_OPTION_STRING, &docker_group, NULL,
 		 "Group that may use the Docker sockets (equivalent to root access)"},
@@ -257,8 +258,8 @@ int main(int argc, char **argv)
 		.stall_detector = &program.stall_detector,
 		.docker_group = docker_group,
 	};
-	if (!unit_parse_bool(docker_socket, &options.serve_docker_api)) {
-		sw_err("bad options", SW_STR("docker-socket", docker_socket));
+	if (!unit_parse_bool(docker_socket_on_off, &options.serve_docker_api)) {
+		sw_err("bad options", SW_STR("docker-socket", docker_socket_on_off));
 		return 2;
 	}
 	if (parse_reservations(reserve_cpus, reserve_memory, &options, &err) != 0) {

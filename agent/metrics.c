@@ -17,7 +17,8 @@ enum {
 	MAX_REPLY_BYTES = 16 << 20
 };
 enum { CALL_TIMEOUT_MS = 5000, LISTEN_RETRY_MS = 10000 };
-enum { NO_SESSION_GRACE_MS = 30000 }; /* /healthz fails after this long without a session */
+/* /healthz fails once this node has been detached (not connected to a manager) for this long. */
+enum { DETACHED_GRACE_MS = 30000 };
 
 static const struct rpc_method metrics_method = {.path = "/swarm.v1.Dispatch/Metrics",
 						 .in = &pb__metrics_request__descriptor,
@@ -28,7 +29,10 @@ struct metrics {
 	struct http_server *server;
 	struct sw_timer listen_retry_timer;
 	bool listen_failure_logged;
-	/* Calls that the manager has not answered yet, even if their HTTP clients have left. */
+	/*
+	 * Calls that the manager has not answered yet, including those whose HTTP client has
+	 * disconnected.
+	 */
 	unsigned n_pending_calls;
 };
 
@@ -83,7 +87,7 @@ static void write_health_problems(const struct metrics_env *env,
 		sw_buf_adds(out, "this node is locked\n");
 	else if (!identity_in_cluster(env->identity))
 		sw_buf_adds(out, "this node is not in a cluster\n");
-	else if (!session_was_attached_within(env->session, NO_SESSION_GRACE_MS))
+	else if (!session_was_attached_within(env->session, DETACHED_GRACE_MS))
 		sw_buf_adds(out, "this node can't reach a manager\n");
 	if (manager_reply == NULL && is_manager(env))
 		sw_buf_adds(out, "the manager on this node does not answer\n");
@@ -113,7 +117,7 @@ static void reply_to_scrape(const struct metrics_env *env, struct http_request *
 	write_node_metrics(env, &text);
 	if (manager_reply != NULL)
 		sw_buf_adds(&text, manager_reply->text);
-	else if (is_manager(env)) /* the manager is down, so let the "no leader" alert fire */
+	else if (is_manager(env)) /* the manager is down: report no leader, to trigger an alert */
 		sw_metric_gauge(&text, "swarm_raft_has_leader",
 				"Whether this manager knows of a leader.", 0);
 	http_reply(r, 200, "text/plain; version=0.0.4; charset=utf-8", text.data, text.len);
@@ -164,12 +168,12 @@ static void metrics_on_request(struct http_request *r, void *arg)
 	}
 }
 
-static int open_listener(const char *configured, int *ret_fd, struct sw_error *err)
+static int open_listener(const char *configured_address, int *ret_fd, struct sw_error *err)
 {
 	sw_autofree char *address = NULL;
 	unsigned port;
 	char host[64];
-	int rc = host_address_parse(configured, DEFAULT_PORT, host, &port, err);
+	int rc = host_address_parse(configured_address, DEFAULT_PORT, host, &port, err);
 
 	if (rc != 0)
 		return rc;

@@ -10,19 +10,19 @@
 
 struct metrics;
 
-/** Everything referenced here must outlive the server. */
+/** Everything referenced here must outlive the struct metrics. */
 struct metrics_env {
 	uv_loop_t *loop;
 	const char *address; /* address or interface, with an optional port, or "off" */
 	const char *state_dir, *run_dir;
 	const struct identity *identity;
 	const struct session *session;
-	struct net *const *net; /* *net is NULL while this node is in no cluster */
+	struct net *const *net; /* *net is NULL while this node is not in a cluster */
 	const struct sw_stall_detector *stall_detector;
 };
 
 /**
- * A single instance lasts for the life of the program. If the port is in use, for example by
- * dockerd, the node still starts: the server logs a warning and keeps retrying.
+ * Starts the HTTP server. A single instance lasts for the life of the program. If the port is in
+ * use, for example by dockerd, the node still starts: the server logs a warning and keeps retrying.
  */
 struct metrics *metrics_new(const struct metrics_env *env);

@@ -20,7 +20,12 @@ enum { MAX_CONNECTIONS = 512 };
 /* The roster is the list of managers and revoked certificates. */
 enum { MAX_ROSTER_BYTES = 4 << 20 };
 
-/* The handlers' argument is the struct peers. */
+/*
+ * In the tables below, RPC_ANY_MANAGER only means that a call is not forwarded to the leader.
+ *
+ * The handlers in this first table share images with other nodes. Their argument is the struct
+ * peers.
+ */
 static const struct rpc_method peer_methods[] = {
 	{"/swarm.v1.Peer/Image", &pb__peer_image_request__descriptor, &pb__peer_image__descriptor,
 	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_ANY_MANAGER, peers_on_image_call},
@@ -41,7 +46,7 @@ static const struct rpc_method task_methods[] = {
 	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_ANY_MANAGER, volumes_on_call},
 	{"/swarm.v1.Peer/Probe", &pb__probe_request__descriptor, &pb__probe_reply__descriptor,
 	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_ANY_MANAGER, net_check_on_call},
-	/* Managers forward these calls on behalf of an operator. */
+	/* Managers forward these calls on behalf of an operator (a user of the cluster). */
 	{"/swarm.v1.Control/Exec", &pb__exec_request__descriptor, &pb__exec_reply__descriptor,
 	 RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_ANY_MANAGER, exec_on_call},
 	{"/swarm.v1.Control/Forward", &pb__forward_request__descriptor,
@@ -69,8 +74,8 @@ struct server {
 	struct trust *trust;
 	bool has_left;               /* the node has left its cluster */
 	struct sw_job save_job;      /* writes the roster to disk */
-	uint8_t *next_roster;        /* packed and waiting to be saved, or NULL */
-	uint8_t *roster_being_saved; /* packed, or NULL */
+	uint8_t *next_roster;        /* serialised and waiting to be saved, or NULL */
+	uint8_t *roster_being_saved; /* serialised, or NULL */
 	size_t next_roster_size, roster_being_saved_size;
 };
 
@@ -192,9 +197,9 @@ void server_start(struct server *s)
 }
 
 /*
- * The port stays open. Managers take a refused connection to mean that the agent is merely
- * restarting (manager/leader/liveness.h). If the port were closed, they would keep placing tasks on
- * this node for another minute.
+ * The port stays open, because when a connection is refused, the managers assume that the agent is
+ * merely restarting (manager/leader/liveness.h). If the port were closed, they would keep placing
+ * tasks on this node for another minute.
  */
 void server_forget_cluster(struct server *s)
 {

@@ -23,7 +23,7 @@ struct server_env {
 	struct rpc_tls *const *tls;
 	/* passed to the handlers */
 	struct peers *peers;
-	const struct call_env *calls;
+	const struct call_env *calls; /* for calls about tasks, such as logs and exec */
 	const struct images_env *images;
 };
 
@@ -41,6 +41,6 @@ bool server_set_roster(struct server *s, const Pb__Roster *roster);
  * Rechecks the peers of all open connections. Call this when the root certificates have changed.
  */
 void server_on_roots_changed(struct server *s);
-/** Returns 0 if assignments may be accepted from this manager (see trust_check_manager). */
+/** Returns 0 if task assignments may be accepted from this manager (see trust_check_manager). */
 int server_verify_manager(const struct server *s, const struct rpc_peer *manager,
 			  struct sw_error *err) SW_MUST_CHECK;

@@ -6,16 +6,16 @@
  *
  * The collector also trims the build cache, which consists of cached build steps, cache folders
  * (RUN --mount=type=cache) and stored build contexts. It removes entries that have been unused for
- * BUILD_CACHE_KEEP_MS, and then the least recently used ones until the rest fit within the size
- * limit. Trimming examines every file, so it is done at most once per INTERVAL_MS.
+ * BUILD_CACHE_KEEP_MS, and then the least recently used ones until each of the three kinds fits
+ * within its size limit. Trimming examines every file, so it is done at most once per INTERVAL_MS.
  *
- * The watermark is a configured limit on disk usage. If the images' file system exceeds it, the
- * collector frees space until usage is HEADROOM_PERCENT below the watermark. It first empties the
- * build cache, except for cache folders in use, and then removes images, oldest first. An image is
- * kept if a container uses it, or if the current or previous revision of a service refers to it. A
- * named image that was built or loaded in the cluster is removed only if another node keeps a copy.
- * Only the managers know about revisions and copies, so no image is removed unless a manager can be
- * reached.
+ * The watermark is a configured limit on disk usage. If usage of the file system that holds the
+ * images exceeds the watermark, the collector frees space until usage is HEADROOM_PERCENT below the
+ * watermark. It first empties the build cache, except for cache folders in use, and then removes
+ * images, oldest first. An image is kept if a container uses it, or if the current or previous
+ * revision of a service refers to it. A tagged image that was built or loaded in the cluster is
+ * removed only if another node keeps a copy. Only the managers know about revisions and copies, so
+ * no image is removed unless a manager can be reached.
  */
 #include "agent/image/image_gc.h"
 
@@ -50,7 +50,7 @@ struct cache_limits {
 
 static const struct cache_limits normal_limits = {BUILD_CACHE_KEEP_MS, 10ull << 30, 4ull << 30,
 						  10ull << 30};
-static const struct cache_limits remove_all_limits = {0, 0, 0, 0};
+static const struct cache_limits zero_limits = {0, 0, 0, 0}; /* keep nothing */
 
 struct image_gc {
 	struct image_gc_env env;
@@ -59,12 +59,12 @@ struct image_gc {
 	bool busy;                       /* a collection is in progress */
 	bool over_watermark;             /* as measured when the collection began */
 	bool trim_due;                   /* it is time to trim the build cache */
-	uint64_t next_trim_ms;           /* when to trim it next, on the loop's clock */
+	uint64_t next_trim_at_ms;        /* time of the next trim, on the event loop's clock */
 	struct sw_strmap needed_images;  /* by fully qualified name */
-	struct sw_strmap kept_elsewhere; /* IDs of cluster-built images that another node keeps */
+	struct sw_strmap kept_elsewhere; /* IDs of images that another node also keeps */
 	bool has_keep_list;              /* a manager has answered, so both sets are valid */
 	/* the results of a collection, written by its thread */
-	size_t images_removed, steps_removed, folders_removed;
+	size_t n_images_removed, n_steps_removed, n_folders_removed;
 	unsigned percent_before, percent_after; /* disk usage */
 	struct sw_error err;
 };
@@ -78,7 +78,7 @@ static const struct rpc_method keep_list_method = {"/swarm.v1.Images/Keep",
 						   false,
 						   NULL};
 
-/* Calculates the percentage as df does. */
+/* Returns the usage of the image store's file system, calculated as df does. */
 static unsigned disk_used_percent(const struct image_gc_env *env)
 {
 	struct statvfs fs;
@@ -99,7 +99,10 @@ static unsigned low_watermark(const struct image_gc_env *env)
 
 /* ---- the collection, which runs on a thread ---- */
 
-/* A `local` image is one that was built or loaded in the cluster, so no registry has it. */
+/*
+ * An image must be kept if a service needs it, or if this may be the only copy. `image->local`
+ * means that the image was built or loaded in the cluster, so no registry has it.
+ */
 static bool must_keep(const struct image_gc *gc, const struct img_image *image)
 {
 	for (char **name = image->names; name != NULL && *name != NULL; name++)
@@ -129,7 +132,7 @@ static void remove_unused_images(struct image_gc *gc)
 		if (!must_keep(gc, images[i]) &&
 		    disk_used_percent(&gc->env) > low_watermark(&gc->env) &&
 		    img_store_remove(gc->env.store, images[i]->id, &ignored) == 0)
-			gc->images_removed++;
+			gc->n_images_removed++;
 		img_image_free(images[i]);
 	}
 	free(images);
@@ -142,11 +145,11 @@ static void trim_build_cache(struct image_gc *gc, const struct cache_limits *lim
 	int64_t cutoff_ms = limits->age_ms != 0 ? sw_wall_ms() - limits->age_ms : INT64_MAX;
 	uint64_t freed_bytes = 0;
 
-	if (img_store_prune_steps(gc->env.store, cutoff_ms, limits->step_bytes, &gc->steps_removed,
-				  &gc->err) == 0 &&
+	if (img_store_prune_steps(gc->env.store, cutoff_ms, limits->step_bytes,
+				  &gc->n_steps_removed, &gc->err) == 0 &&
 	    bld_pool_prune(contexts_dir, limits->context_bytes, &gc->err) == 0)
 		(void)!bld_caches_prune(caches_dir, cutoff_ms, limits->folder_bytes,
-					&gc->folders_removed, &freed_bytes, &gc->err);
+					&gc->n_folders_removed, &freed_bytes, &gc->err);
 }
 
 static void collect_in_thread(struct sw_job *j)
@@ -154,14 +157,14 @@ static void collect_in_thread(struct sw_job *j)
 	struct image_gc *gc = container_of(j, struct image_gc, job);
 
 	gc->err = (struct sw_error){0};
-	gc->images_removed = gc->steps_removed = gc->folders_removed = 0;
+	gc->n_images_removed = gc->n_steps_removed = gc->n_folders_removed = 0;
 	if (img_store_prune_unfinished(gc->env.store,
 				       gc->over_watermark ? INT64_MAX
 							  : sw_wall_ms() - IMG_UNFINISHED_KEEP_MS,
 				       &gc->err) != 0)
 		return;
 	if (gc->over_watermark || gc->trim_due)
-		trim_build_cache(gc, gc->over_watermark ? &remove_all_limits : &normal_limits);
+		trim_build_cache(gc, gc->over_watermark ? &zero_limits : &normal_limits);
 	if (!gc->over_watermark)
 		return;
 	if (gc->has_keep_list && disk_used_percent(&gc->env) > low_watermark(&gc->env))
@@ -177,9 +180,9 @@ static void image_gc_on_collected(struct sw_job *j)
 	if (gc->over_watermark)
 		sw_warn("disk usage was above the watermark", SW_INT("percent", gc->percent_before),
 			SW_INT("watermark", gc->env.watermark_percent),
-			SW_INT("images removed", gc->images_removed),
-			SW_INT("build steps removed", gc->steps_removed),
-			SW_INT("cache folders removed", gc->folders_removed),
+			SW_INT("images removed", gc->n_images_removed),
+			SW_INT("build steps removed", gc->n_steps_removed),
+			SW_INT("cache folders removed", gc->n_folders_removed),
 			SW_INT("percent now", gc->percent_after), SW_STR("error", gc->err.msg));
 	else if (gc->err.code != 0)
 		sw_warn("unused images could not be removed", SW_ERR(&gc->err));
@@ -199,7 +202,7 @@ static void image_gc_on_keep_list(const ProtobufCMessage *reply, const struct sw
 	gc->has_keep_list = status->code == 0 && r != NULL;
 	sw_strmap_fini(&gc->kept_elsewhere, NULL);
 	gc->kept_elsewhere = (struct sw_strmap){0};
-	/* An image is deletable if another node keeps a copy. */
+	/* `deletable` lists the images that we may delete because another node keeps a copy. */
 	for (size_t i = 0; gc->has_keep_list && i < r->n_deletable; i++)
 		sw_strmap_set(&gc->kept_elsewhere, r->deletable[i], gc);
 	for (size_t i = 0; gc->has_keep_list && i < r->n_images; i++) {
@@ -220,7 +223,7 @@ static void image_gc_on_keep_list(const ProtobufCMessage *reply, const struct sw
 
 void image_gc_run_now(struct image_gc *gc)
 {
-	struct rpc_channel *manager = session_channel(gc->env.session);
+	struct rpc_channel *manager_channel = session_channel(gc->env.session);
 	Pb__ImageKeepRequest request = PB__IMAGE_KEEP_REQUEST__INIT;
 	struct sw_error err;
 
@@ -230,16 +233,16 @@ void image_gc_run_now(struct image_gc *gc)
 	gc->over_watermark =
 		gc->env.watermark_percent != 0 && gc->percent_before > gc->env.watermark_percent;
 	gc->busy = true;
-	gc->trim_due = uv_now(gc->env.loop) >= gc->next_trim_ms;
+	gc->trim_due = uv_now(gc->env.loop) >= gc->next_trim_at_ms;
 	if (gc->trim_due)
-		gc->next_trim_ms = uv_now(gc->env.loop) + INTERVAL_MS;
+		gc->next_trim_at_ms = uv_now(gc->env.loop) + INTERVAL_MS;
 	if (!gc->over_watermark) {
 		sw_job_start_dedicated(&gc->job, gc->env.loop, NULL, collect_in_thread,
 				       image_gc_on_collected);
 		return;
 	}
-	if (manager != NULL) {
-		rpc_unary(manager, &keep_list_method, &request.base, QUERY_TIMEOUT_MS,
+	if (manager_channel != NULL) {
+		rpc_unary(manager_channel, &keep_list_method, &request.base, QUERY_TIMEOUT_MS,
 			  image_gc_on_keep_list, gc);
 	} else {
 		sw_fail(&err, SW_EUNAVAIL, "not connected to a manager");

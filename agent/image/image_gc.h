@@ -1,7 +1,7 @@
 /**
  * Frees disk space: removes build caches and unused images when the disk gets full.
  *
- * A thread does the work. A single instance lasts for the life of the program.
+ * The work is done on a separate thread. A single instance lasts for the life of the program.
  */
 #pragma once
 

@@ -1,6 +1,7 @@
 /*
  * Handles the calls on the agent's socket that deal with stored images: list, inspect, tag, push
- * and so on.
+ * and so on. Calls with a single reply use a struct answer, which builds the reply on another
+ * thread. Streaming calls use a pump, which forwards a thread's output to the caller.
  */
 #include "agent/image/images.h"
 
@@ -153,6 +154,7 @@ static void remove_one_image(struct answer *a)
 	}
 	r = sw_new(Pb__ImageRemoveReply);
 	pb__image_remove_reply__init(r);
+	/* Unless `ref` is a prefix of the image's ID, it is a name, which has now been removed. */
 	if (sw_skip_prefix(image->id, ref) == NULL)
 		msg_add_str(&r->untagged, &r->n_untagged, ref);
 	if (img_store_get(store, image->id, &still_stored, NULL) != 0)
@@ -304,8 +306,8 @@ static void push_send_digest(struct rpc_stream *s, void *arg)
 }
 
 /*
- * Reports this node's images to the managers before the call ends. A service that is deployed right
- * after the push then gets the pushed image.
+ * Reports this node's images to the managers before the call ends, so that a service deployed right
+ * after the push uses the pushed image.
  */
 static void push_report_images(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 {

@@ -1,8 +1,8 @@
 /**
  * Handles calls about this node's images, whether from local clients or from managers.
  *
- * Each handler's `arg` points to the struct images_env. Handlers run on the loop; disk I/O and
- * builds run on threads.
+ * Each handler's `arg` points to the struct images_env. Handlers run on the event loop; disk I/O
+ * and builds run on other threads.
  */
 #pragma once
 
@@ -41,7 +41,9 @@ void images_on_prune(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 Pb__ImageSummary *images_get_summary(struct img_store *store, const char *id);
 
 /* fetch.c */
+/** Pulls an image. */
 void pull_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+/** Loads images from an archive. */
 void load_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* resolve.c */
@@ -51,6 +53,7 @@ void resolve_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 void registry_check_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* build.c */
+/** Builds an image. */
 void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /**
  * Removes the leftovers of builds that were running when the agent was killed. Call this before

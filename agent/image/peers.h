@@ -37,8 +37,8 @@ void peers_report_images(struct peers *p, void (*cb)(void *arg), void *arg);
 void peers_report_soon(struct peers *p);
 
 /**
- * Handlers for other nodes' requests for an image's metadata and for a layer. `arg` points to the
- * struct peers.
+ * These handle calls from other nodes: the first returns an image's metadata, and the second
+ * streams a layer. `arg` points to the struct peers.
  */
 void peers_on_image_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void peers_on_layer_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

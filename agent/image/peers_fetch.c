@@ -1,7 +1,7 @@
 /*
- * Asks managers which nodes have an image, and fetches it from those nodes. The threads that pull
- * images queue their requests under a lock and wait; the loop makes the calls, and hands the data
- * to the waiting thread one piece at a time.
+ * Asks managers which nodes have an image, and fetches the image from those nodes. Each pull runs
+ * on a thread, which queues its requests under a lock and waits. The event loop makes the calls,
+ * and hands the data to the waiting thread one piece at a time.
  */
 #include "agent/image/peers_internal.h"
 #include "base/clock.h"
@@ -31,14 +31,14 @@ struct peer_request {
 	struct peers *peers;
 	const char *peer; /* the other node's address */
 	const char *name; /* image reference, image ID or layer digest, depending on `kind` */
-	const atomic_bool *cancel; /* the thread sets this to NULL to abandon a layer */
+	const atomic_bool *cancel; /* set to NULL when the thread abandons the transfer */
 	/* the answer */
 	bool done;
 	struct sw_error err;
 	ProtobufCMessage *reply;
 	/* for a layer */
 	uint64_t offset;
-	struct rpc_stream *stream; /* owned by the loop; NULL once it has ended */
+	struct rpc_stream *stream; /* owned by the event loop; NULL once the call has ended */
 	struct rpc_channel *channel;
 	struct sw_list pieces;
 	size_t queued_bytes;
@@ -52,13 +52,13 @@ static const struct rpc_method find_method = {"/swarm.v1.Images/Find",
 					      0,
 					      false,
 					      NULL};
-static const struct rpc_method image_method = {"/swarm.v1.Peer/Image",
-					       &pb__peer_image_request__descriptor,
-					       &pb__peer_image__descriptor,
-					       RPC_UNARY,
-					       0,
-					       false,
-					       NULL};
+static const struct rpc_method metadata_method = {"/swarm.v1.Peer/Image",
+						  &pb__peer_image_request__descriptor,
+						  &pb__peer_image__descriptor,
+						  RPC_UNARY,
+						  0,
+						  false,
+						  NULL};
 static const struct rpc_method layer_method = {"/swarm.v1.Peer/Layer",
 					       &pb__peer_layer_request__descriptor,
 					       &pb__peer_data__descriptor,
@@ -119,6 +119,7 @@ static int find_image(void *ctx, const char *name, const atomic_bool *cancel,
 
 	*ret = (struct img_location){0};
 	if (rc == 0 && *r->image_id != 0 && r->n_peers > 0) {
+		/* Start the list at a random node, to spread the load. */
 		size_t first = (size_t)sw_rand_seed() % r->n_peers;
 
 		ret->id = sw_strdup(r->image_id);
@@ -191,6 +192,7 @@ static struct piece *next_piece(struct peer_request *req, bool cancelled)
 	return piece;
 }
 
+/* Passes the layer's data to `sink`. `diff_id` is the digest of the uncompressed layer. */
 static int fetch_layer(void *ctx, const char *peer, const char *diff_id, int64_t offset,
 		       const atomic_bool *cancel, img_sink sink, void *sink_ctx,
 		       struct sw_error *err)
@@ -202,7 +204,7 @@ static int fetch_layer(void *ctx, const char *peer, const char *diff_id, int64_t
 				   .name = diff_id,
 				   .cancel = cancel,
 				   .offset = (uint64_t)offset};
-	uint64_t last_data_ms = sw_mono_ms();
+	uint64_t last_data_at_ms = sw_mono_ms();
 	int rc = 0;
 
 	pthread_mutex_lock(&p->lock);
@@ -215,7 +217,7 @@ static int fetch_layer(void *ctx, const char *peer, const char *diff_id, int64_t
 		if (piece == NULL) {
 			if (rc == 0 && atomic_load(cancel))
 				rc = sw_fail(err, SW_ECANCELED, "cancelled");
-			else if (rc == 0 && sw_mono_ms() - last_data_ms > STALL_TIMEOUT_MS)
+			else if (rc == 0 && sw_mono_ms() - last_data_at_ms > STALL_TIMEOUT_MS)
 				rc = sw_fail(err, SW_EUNAVAIL, "the node sent nothing for %d s",
 					     STALL_TIMEOUT_MS / 1000);
 			if (rc < 0) {
@@ -229,7 +231,7 @@ static int fetch_layer(void *ctx, const char *peer, const char *diff_id, int64_t
 		if (rc == 0)
 			rc = sink(sink_ctx, piece->data, piece->len, err);
 		free(piece);
-		last_data_ms = sw_mono_ms();
+		last_data_at_ms = sw_mono_ms();
 		pthread_mutex_lock(&p->lock);
 		if (rc < 0)
 			req.cancel = NULL;
@@ -243,7 +245,7 @@ static int fetch_layer(void *ctx, const char *peer, const char *diff_id, int64_t
 	return rc;
 }
 
-static void log_corrupt_layer(void *ctx, const char *peer, const char *diff_id,
+static void log_damaged_layer(void *ctx, const char *peer, const char *diff_id,
 			      const struct sw_error *err)
 {
 	(void)ctx;
@@ -327,10 +329,10 @@ static void begin_request(struct peers *p, struct peer_request *req)
 {
 	static const struct rpc_stream_ops layer_ops = {.on_message = layer_on_message,
 							.on_end = layer_on_stream_end};
-	struct rpc_channel *manager = session_channel(p->env.session);
+	struct rpc_channel *manager_channel = session_channel(p->env.session);
 	struct sw_error err;
 
-	if (*p->env.tls == NULL || (req->kind == FETCH_LOCATION && manager == NULL)) {
+	if (*p->env.tls == NULL || (req->kind == FETCH_LOCATION && manager_channel == NULL)) {
 		sw_fail(&err, SW_EUNAVAIL,
 			"cannot fetch from other nodes without a connection to a manager");
 		finish_request(req, &err);
@@ -340,13 +342,13 @@ static void begin_request(struct peers *p, struct peer_request *req)
 		Pb__ImageFindRequest message = PB__IMAGE_FIND_REQUEST__INIT;
 
 		message.name = (char *)req->name;
-		rpc_unary(manager, &find_method, &message.base, FIND_TIMEOUT_MS,
+		rpc_unary(manager_channel, &find_method, &message.base, FIND_TIMEOUT_MS,
 			  peers_fetch_on_reply, req);
 	} else if (req->kind == FETCH_METADATA) {
 		Pb__PeerImageRequest message = PB__PEER_IMAGE_REQUEST__INIT;
 
 		message.image_id = (char *)req->name;
-		rpc_unary(channel_to(p, req->peer), &image_method, &message.base,
+		rpc_unary(channel_to(p, req->peer), &metadata_method, &message.base,
 			  PEERS_CALL_TIMEOUT_MS, peers_fetch_on_reply, req);
 	} else {
 		Pb__PeerLayerRequest message = PB__PEER_LAYER_REQUEST__INIT;
@@ -401,7 +403,7 @@ static void peers_fetch_on_wakeup(uv_async_t *h)
 void peers_fetch_init(struct peers *p)
 {
 	p->puller_ops = (struct img_peer_ops){find_image, fetch_metadata, fetch_layer,
-					      log_corrupt_layer, p};
+					      log_damaged_layer, p};
 	sw_list_init(&p->requests);
 	sw_list_init(&p->layer_requests);
 	pthread_mutex_init(&p->lock, NULL);

@@ -17,10 +17,10 @@ struct peers {
 	struct img_peer_ops puller_ops; /* the puller's callbacks for fetching from other nodes */
 	struct sw_strmap channels;      /* address -> struct rpc_channel */
 	/* fetching: peers_fetch.c */
-	uv_async_t wakeup; /* lets a pull thread wake the event loop */
+	uv_async_t wakeup; /* lets a thread that is pulling an image wake the event loop */
 	pthread_mutex_t lock;
 	pthread_cond_t request_changed; /* a request is done, or has received data */
-	struct sw_list requests;        /* queued by pull threads, until the loop takes them */
+	struct sw_list requests;        /* requests that the event loop has not started yet */
 	struct sw_list layer_requests;  /* layer transfers in progress */
 	/* reporting: peers_report.c */
 	struct sw_timer report_timer;

@@ -17,7 +17,7 @@ enum {
 	 */
 	IDLE_POLL_INTERVAL_MS = 2000,
 	REPORT_RETRY_MS = 3000,
-	CHANGES_MAX = 5000, /* per report */
+	CHANGES_PER_REPORT_MAX = 5000,
 };
 
 struct waiter { /* a caller that is waiting for the next report */
@@ -74,7 +74,7 @@ static Pb__ImageChange *new_image_change(const struct img_image *image)
 	return change;
 }
 
-static bool is_listed(const struct peers *p, const char *id)
+static bool is_in_image_list(const struct peers *p, const char *id)
 {
 	for (size_t i = 0; i < p->n_images; i++)
 		if (sw_streq(p->images[i]->id, id))
@@ -88,7 +88,7 @@ static bool is_listed(const struct peers *p, const char *id)
  */
 static void fill_report(struct peers *p, Pb__ImageReport *r)
 {
-	for (size_t i = 0; i < p->n_images && r->n_images < CHANGES_MAX; i++) {
+	for (size_t i = 0; i < p->n_images && r->n_images < CHANGES_PER_REPORT_MAX; i++) {
 		const struct img_image *image = p->images[i];
 
 		if (!r->full && (uintptr_t)sw_strmap_get(&p->reported_images, image->id) ==
@@ -96,10 +96,11 @@ static void fill_report(struct peers *p, Pb__ImageReport *r)
 			continue;
 		msg_add(&r->images, &r->n_images, new_image_change(image));
 	}
-	for (size_t i = 0; !r->full && i < p->reported_images.n && r->n_images < CHANGES_MAX; i++) {
+	for (size_t i = 0;
+	     !r->full && i < p->reported_images.n && r->n_images < CHANGES_PER_REPORT_MAX; i++) {
 		Pb__ImageChange *change;
 
-		if (is_listed(p, p->reported_images.entries[i].key))
+		if (is_in_image_list(p, p->reported_images.entries[i].key))
 			continue;
 		change = sw_new(Pb__ImageChange);
 		pb__image_change__init(change);
@@ -125,7 +126,7 @@ static void notify_waiters(struct peers *p, bool notify_all)
 
 static void peers_report_on_timer(struct sw_timer *t);
 
-static bool is_up_to_date(const struct peers *p)
+static bool managers_are_up_to_date(const struct peers *p)
 {
 	return p->full_report_sent &&
 	       p->reported_change_count == img_store_change_count(p->env.store);
@@ -140,7 +141,7 @@ void peers_report_images(struct peers *p, void (*cb)(void *arg), void *arg)
 {
 	struct waiter *w;
 
-	if (session_channel(p->env.session) == NULL || is_up_to_date(p)) {
+	if (session_channel(p->env.session) == NULL || managers_are_up_to_date(p)) {
 		cb(arg);
 		return;
 	}
@@ -187,7 +188,7 @@ static void list_images_in_thread(struct sw_job *j)
 static void peers_report_on_listed(struct sw_job *j)
 {
 	struct peers *p = container_of(j, struct peers, list_job);
-	struct rpc_channel *manager = session_channel(p->env.session);
+	struct rpc_channel *manager_channel = session_channel(p->env.session);
 	Pb__ImageReport *r = sw_new(Pb__ImageReport);
 	struct sw_error status = {0};
 
@@ -195,25 +196,25 @@ static void peers_report_on_listed(struct sw_job *j)
 	r->full = !p->full_report_sent;
 	fill_report(p, r);
 	/* If some changes may have been left out, start over with a full report. */
-	if (!r->full && r->n_images == CHANGES_MAX) {
+	if (!r->full && r->n_images == CHANGES_PER_REPORT_MAX) {
 		p->full_report_sent = false;
 		msg_free(&r->base);
 		peers_report_on_listed(j);
 		return;
 	}
-	if (r->full && p->n_images > CHANGES_MAX)
+	if (r->full && p->n_images > CHANGES_PER_REPORT_MAX)
 		sw_warn("too many images: other nodes can't fetch those beyond the limit",
-			SW_INT("images", p->n_images), SW_INT("limit", CHANGES_MAX));
+			SW_INT("images", p->n_images), SW_INT("limit", CHANGES_PER_REPORT_MAX));
 	if (p->list_error.code != 0) {
 		sw_warn("failed to list images", SW_ERR(&p->list_error));
 		peers_report_on_reply(NULL, &p->list_error, p);
-	} else if (manager == NULL) {
+	} else if (manager_channel == NULL) {
 		sw_fail(&status, SW_EUNAVAIL, "not connected to a manager");
 		peers_report_on_reply(NULL, &status, p);
 	} else if (r->n_images == 0 && !r->full) {
 		peers_report_on_reply(NULL, &status, p);
 	} else {
-		rpc_unary(manager, &report_method, &r->base, PEERS_CALL_TIMEOUT_MS,
+		rpc_unary(manager_channel, &report_method, &r->base, PEERS_CALL_TIMEOUT_MS,
 			  peers_report_on_reply, p);
 	}
 	msg_free(&r->base);
@@ -225,9 +226,10 @@ static void peers_report_on_timer(struct sw_timer *t)
 
 	if (p->reporting)
 		return;
-	if (session_channel(p->env.session) == NULL || is_up_to_date(p)) {
-		sw_timer_set(t, is_up_to_date(p) ? sw_ms_to_next_period(IDLE_POLL_INTERVAL_MS)
-						 : POLL_INTERVAL_MS);
+	if (session_channel(p->env.session) == NULL || managers_are_up_to_date(p)) {
+		sw_timer_set(t, managers_are_up_to_date(p)
+					? sw_ms_to_next_period(IDLE_POLL_INTERVAL_MS)
+					: POLL_INTERVAL_MS);
 		notify_waiters(p, true);
 		return;
 	}

@@ -7,7 +7,10 @@
 #include "base/str.h"
 #include "proto/msg.h"
 
-enum { UPLOADS_MAX = 16 /* layers sent in parallel */, AUTHORIZE_TIMEOUT_MS = 5000 };
+enum {
+	UPLOADS_MAX = 16, /* the most layers that may be sent at once */
+	AUTHORIZE_TIMEOUT_MS = 5000
+};
 
 static void read_image_metadata(struct answer *a)
 {
@@ -68,12 +71,12 @@ static void peers_serve_on_authorize_reply(const ProtobufCMessage *reply,
 void peers_on_image_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct peers *p = arg;
-	struct rpc_channel *manager = session_channel(p->env.session);
+	struct rpc_channel *manager_channel = session_channel(p->env.session);
 	Pb__ImageAccessRequest query = PB__IMAGE_ACCESS_REQUEST__INIT;
 	struct sw_error err;
 	struct pending_request *pending;
 
-	if (manager == NULL) {
+	if (manager_channel == NULL) {
 		sw_fail(&err, SW_EUNAVAIL,
 			"cannot authorize access to the image: not connected to a manager");
 		rpc_stream_finish(s, &err);
@@ -83,16 +86,16 @@ void peers_on_image_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	*pending = (struct pending_request){p, s, msg_clone(m)};
 	query.node_id = rpc_stream_peer(s)->node_id;
 	query.image_id = ((Pb__PeerImageRequest *)pending->request)->image_id;
-	rpc_unary(manager, &authorize_method, &query.base, AUTHORIZE_TIMEOUT_MS,
+	rpc_unary(manager_channel, &authorize_method, &query.base, AUTHORIZE_TIMEOUT_MS,
 		  peers_serve_on_authorize_reply, pending);
 }
 
 struct upload { /* a layer that is being sent to another node */
 	struct peers *peers;
-	char *diff_id;
+	char *diff_id;          /* the digest of the uncompressed layer */
 	uint64_t bytes_to_skip; /* the other node already has these */
-	img_sink sink;
-	void *ctx;
+	img_sink sink;          /* queues data for sending */
+	void *sink_ctx;
 	const atomic_bool *cancel;
 };
 
@@ -105,20 +108,20 @@ static int queue_missing_bytes(void *arg, const void *p, size_t n, struct sw_err
 	if (atomic_load(u->cancel))
 		return sw_fail(err, SW_ECANCELED, "cancelled");
 	u->bytes_to_skip -= skipped;
-	return skipped == n ? 0 : u->sink(u->ctx, (const char *)p + skipped, n - skipped, err);
+	return skipped == n ? 0 : u->sink(u->sink_ctx, (const char *)p + skipped, n - skipped, err);
 }
 
 /*
  * Reads the whole layer, including the part that the other node already has, because the layer's
  * digest is computed over all of it.
  */
-static int upload_read_layer(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
+static int upload_read_layer(void *arg, img_sink sink, void *sink_ctx, const atomic_bool *cancel,
 			     struct sw_error *err)
 {
 	struct upload *u = arg;
 
 	u->sink = sink;
-	u->ctx = ctx;
+	u->sink_ctx = sink_ctx;
 	u->cancel = cancel;
 	if (!img_store_has_layer(u->peers->env.store, u->diff_id))
 		return sw_fail(err, SW_ENOTFOUND, "no layer %.19s on this node", u->diff_id);
@@ -142,6 +145,7 @@ static void upload_free(void *arg)
 	free(u);
 }
 
+/* Sends a layer. The pump reads it on a separate thread and forwards the data to the stream. */
 void peers_on_layer_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct pump_ops ops = {

@@ -5,15 +5,16 @@
 #include <pthread.h>
 #include <string.h>
 
-enum { PIECES_MAX = 8, PIECE_BYTES = 256 << 10 };
+enum { QUEUED_PIECES_MAX = 8, PIECE_BYTES = 256 << 10 };
 
-/* Bytes that the thread has produced, waiting to be sent on the stream. */
+/* Bytes that the producer thread has written, and that are waiting to be sent on the stream. */
 struct piece {
 	struct sw_list link;
 	size_t len;
 	char data[];
 };
 
+/* Carries bytes from a producer thread to an RPC stream, through a bounded queue. */
 struct pump {
 	const struct pump_ops *ops;
 	void *arg;
@@ -25,7 +26,7 @@ struct pump {
 	struct sw_list pieces;
 	size_t n_pieces;
 	bool thread_finished, thread_joined;
-	atomic_bool cancel;
+	atomic_bool cancelled;
 	struct sw_error err;
 };
 
@@ -40,13 +41,13 @@ static int enqueue_pieces(void *ctx, const void *p, size_t n, struct sw_error *e
 		piece->len = length;
 		memcpy(piece->data, p, length);
 		pthread_mutex_lock(&pump->lock);
-		while (pump->n_pieces >= PIECES_MAX && !atomic_load(&pump->cancel))
+		while (pump->n_pieces >= QUEUED_PIECES_MAX && !atomic_load(&pump->cancelled))
 			pthread_cond_wait(&pump->not_full, &pump->lock);
 		sw_list_append(&pump->pieces, &piece->link);
 		pump->n_pieces++;
 		pthread_mutex_unlock(&pump->lock);
 		uv_async_send(&pump->wakeup);
-		if (atomic_load(&pump->cancel))
+		if (atomic_load(&pump->cancelled))
 			return sw_fail(err, SW_ECANCELED, "cancelled");
 		p = (const char *)p + length;
 		n -= length;
@@ -59,7 +60,7 @@ static void *pump_thread(void *ctx)
 	struct pump *pump = ctx;
 	struct sw_error err = {0};
 
-	if (pump->ops->produce(pump->arg, enqueue_pieces, pump, &pump->cancel, &err) == 0)
+	if (pump->ops->produce(pump->arg, enqueue_pieces, pump, &pump->cancelled, &err) == 0)
 		err = (struct sw_error){0}; /* `produce` may have recovered from an error */
 	pthread_mutex_lock(&pump->lock);
 	pump->err = err;
@@ -148,7 +149,7 @@ static void pump_on_stream_end(struct rpc_stream *s, const struct sw_error *stat
 	(void)s;
 	(void)status;
 	pump->stream = NULL;
-	atomic_store(&pump->cancel, true);
+	atomic_store(&pump->cancelled, true);
 	uv_async_send(&pump->wakeup); /* pump_on_wakeup drops the pieces, unblocking the thread */
 }
 

@@ -13,28 +13,31 @@
 
 struct pump_ops {
 	/**
-	 * Runs on the thread, and passes its output to `sink`, which blocks while the buffer is
-	 * full.
+	 * Runs on the producer thread, and passes its output to `sink`, which blocks while the
+	 * buffer is full.
 	 */
 	int (*produce)(void *arg, img_sink sink, void *sink_ctx, const atomic_bool *cancel,
 		       struct sw_error *err);
 	/**
-	 * Runs on the loop: sends `n` bytes of that output as one message. Returns false if the
-	 * stream is full.
+	 * Runs on the event loop, and sends `n` bytes of the producer's output as one message.
+	 * Returns false if the stream is full.
 	 */
 	bool (*send)(struct rpc_stream *s, const void *p, size_t n);
 	/**
-	 * Runs on the loop after `produce` has succeeded, just before the stream is finished. May
-	 * be NULL.
+	 * Sends a last message. Runs on the event loop after `produce` has succeeded, just before
+	 * the stream is ended. May be NULL.
 	 */
 	void (*send_final)(struct rpc_stream *s, void *arg);
 	/**
-	 * Runs on the loop after `produce` has succeeded, before `send_final`. The pump waits until
-	 * this function calls `cb`. May be NULL.
+	 * Runs on the event loop after `produce` has succeeded, and before `send_final`. The pump
+	 * waits until this function calls `cb`. May be NULL.
 	 */
 	void (*before_finish)(void *arg, void (*cb)(void *cb_arg), void *cb_arg);
-	void (*free)(void *arg);
+	void (*free)(void *arg); /* frees the `arg` that was passed to pump_start */
 };
 
-/** Starts the thread, and takes ownership of `arg`. The pump always ends the stream. */
+/**
+ * Starts the thread, and takes ownership of `arg`. The pump always ends the stream, whether or not
+ * `produce` succeeds.
+ */
 void pump_start(uv_loop_t *loop, struct rpc_stream *s, const struct pump_ops *ops, void *arg);

@@ -9,7 +9,7 @@
 #include <sys/statvfs.h>
 
 enum {
-	FILES_PER_REQUEST = 4096, /* files requested per message */
+	FILES_PER_REQUEST = 4096, /* the most files that one message asks the client for */
 	/* the stream is paused while this many bytes are waiting to be written */
 	QUEUED_BYTES_MAX = 4 << 20,
 };
@@ -22,7 +22,7 @@ struct missing_files {
 
 struct piece { /* a part of a file */
 	struct piece *next;
-	uint32_t context, index; /* identify the context, and the file's entry within it */
+	uint32_t context, index; /* which context, and which of its entries */
 	bool is_last;            /* this is the file's last piece */
 	size_t len;
 	uint8_t data[];
@@ -36,7 +36,7 @@ struct receiver {
 	void *arg;
 	struct bld_context **contexts;
 	struct missing_files *missing; /* one for each context */
-	size_t n_contexts, n_missing;
+	size_t n_contexts, n_missing_files;
 	enum { RECEIVING_ENTRIES, FINDING_MISSING, REQUESTING_FILES, RECEIVING_FILES } phase;
 	bool free_pending;                         /* receiver_free has been called */
 	bool client_finished;                      /* receiver_end_input has been called */
@@ -46,8 +46,8 @@ struct receiver {
 	struct sw_job job;
 	bool job_running;
 	atomic_bool stop_requested;
-	struct piece *being_written;
-	size_t files_written;
+	struct piece *pieces_being_written;
+	size_t n_files_written;
 	struct sw_error err;
 };
 
@@ -55,6 +55,7 @@ struct receiver *receiver_new(uv_loop_t *loop, struct img_store *store, struct r
 			      size_t n_contexts,
 			      void (*on_done)(void *arg, const struct sw_error *err), void *arg)
 {
+	/* The pool is a cache of the files that were received for earlier builds. */
 	sw_autofree char *pool_dir = sw_asprintf("%s/pool", img_store_dir(store));
 	struct receiver *r = sw_new(struct receiver);
 
@@ -89,7 +90,7 @@ static void receiver_destroy(struct receiver *r)
 		free(r->missing[i].indexes);
 	}
 	free_pieces(r->queued_pieces);
-	free_pieces(r->being_written);
+	free_pieces(r->pieces_being_written);
 	free(r->contexts);
 	free(r->missing);
 	free(r);
@@ -112,8 +113,8 @@ void receiver_take_contexts(struct receiver *r, struct bld_context **ret)
 }
 
 /*
- * Returns false if the job failed, or if receiver_free was called while the job ran. In both cases,
- * `r` must not be used afterwards.
+ * Handles the end of a job. Returns false if the job failed, or if receiver_free was called while
+ * the job ran. In either case, `r` must not be used afterwards.
  */
 static bool end_job(struct receiver *r)
 {
@@ -161,7 +162,7 @@ static bool send_file_request(struct receiver *r, uint32_t context, uint32_t *in
 	return rpc_stream_send(r->stream, &m.base);
 }
 
-/* Sends as many batches as the stream accepts; receiver_on_writable sends the rest. */
+/* Sends as many requests as the stream accepts; receiver_on_writable sends the rest. */
 static void request_missing_files(struct receiver *r)
 {
 	for (size_t i = 0; i < r->n_contexts; i++) {
@@ -179,10 +180,10 @@ static void request_missing_files(struct receiver *r)
 		}
 		free(take_ptr(&missing->indexes));
 	}
-	if (!send_file_request(r, 0, NULL, 0, true)) /* an empty batch ends the list */
+	if (!send_file_request(r, 0, NULL, 0, true)) /* an empty request ends the list */
 		return;
 	r->phase = RECEIVING_FILES;
-	if (r->n_missing == 0)
+	if (r->n_missing_files == 0)
 		r->on_done(r->arg, NULL);
 	else if (r->client_finished)
 		receiver_end_input(r);
@@ -221,10 +222,11 @@ static void find_missing_in_thread(struct sw_job *j)
 		struct missing_files *missing = &r->missing[i];
 		uint64_t bytes;
 
+		/* Sealing a context sorts its entries and rejects duplicate paths. */
 		if (bld_context_seal(r->contexts[i], &r->err) < 0)
 			return;
 		missing->n = bld_context_find_missing(r->contexts[i], &missing->indexes, &bytes);
-		r->n_missing += missing->n;
+		r->n_missing_files += missing->n;
 		total_bytes = bytes <= UINT64_MAX - total_bytes ? total_bytes + bytes : UINT64_MAX;
 	}
 	(void)!check_disk_space(r, total_bytes, &r->err);
@@ -268,14 +270,14 @@ static void write_pieces_in_thread(struct sw_job *j)
 {
 	struct receiver *r = container_of(j, struct receiver, job);
 
-	while (r->being_written != NULL && !atomic_load(&r->stop_requested)) {
-		struct piece *p = r->being_written;
+	while (r->pieces_being_written != NULL && !atomic_load(&r->stop_requested)) {
+		struct piece *p = r->pieces_being_written;
 
 		if (bld_context_put(r->contexts[p->context], p->index, p->data, p->len, p->is_last,
 				    &r->err) < 0)
 			return;
-		r->files_written += p->is_last;
-		r->being_written = p->next;
+		r->n_files_written += p->is_last;
+		r->pieces_being_written = p->next;
 		free(p);
 	}
 }
@@ -284,10 +286,10 @@ static void receiver_on_written(struct sw_job *j);
 
 static void write_queued_pieces(struct receiver *r)
 {
-	r->being_written = take_ptr(&r->queued_pieces);
+	r->pieces_being_written = take_ptr(&r->queued_pieces);
 	r->queue_tail = &r->queued_pieces;
 	r->queued_bytes = 0;
-	r->files_written = 0;
+	r->n_files_written = 0;
 	start_job(r, write_pieces_in_thread, receiver_on_written);
 }
 
@@ -297,9 +299,10 @@ static void receiver_on_written(struct sw_job *j)
 
 	if (!end_job(r))
 		return;
-	r->n_missing -= r->files_written < r->n_missing ? r->files_written : r->n_missing;
+	r->n_missing_files -=
+		r->n_files_written < r->n_missing_files ? r->n_files_written : r->n_missing_files;
 	rpc_stream_pause(r->stream, false);
-	if (r->n_missing == 0)
+	if (r->n_missing_files == 0)
 		r->on_done(r->arg, NULL);
 	else if (r->queued_pieces != NULL)
 		write_queued_pieces(r);
@@ -311,7 +314,7 @@ int receiver_add_file_piece(struct receiver *r, const Pb__BuildFile *f, struct s
 {
 	struct piece *p;
 
-	if (r->phase != RECEIVING_FILES || r->n_missing == 0 || f->context >= r->n_contexts)
+	if (r->phase != RECEIVING_FILES || r->n_missing_files == 0 || f->context >= r->n_contexts)
 		return sw_fail(err, SW_EINVAL, "received a file that was not requested");
 	p = sw_alloc(sizeof *p + f->data.len);
 	*p = (struct piece){.context = f->context,

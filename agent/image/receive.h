@@ -1,9 +1,9 @@
 /**
- * Receives the contexts (source folders) of a build. The client first sends a list of their
- * entries. This node keeps the files of earlier builds in a cache, and asks the client for only
- * those files that are missing from it. Everything that blocks, such as looking up entries or
- * writing files, runs in jobs on worker threads. The stream is paused when the jobs fall behind.
- * The phases are:
+ * Receives the contexts (source folders) of a build. The client first sends a list of the entries
+ * (files, folders and links) in each context. This node caches the files of earlier builds, so it
+ * requests only the files that are not in the cache. Everything that blocks, such as looking up
+ * entries or writing files, runs in jobs on worker threads. The stream is paused when the jobs fall
+ * behind. The phases are:
  *
  *	RECEIVING_ENTRIES → FINDING_MISSING → REQUESTING_FILES → RECEIVING_FILES
  */

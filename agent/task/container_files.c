@@ -79,6 +79,7 @@ char *task_resolv_conf(const struct task *t)
 	return sw_buf_take(&b);
 }
 
+/* Returns the values that replace template placeholders such as {{.Task.Slot}}. */
 struct expand_values task_template_values(const struct task *t)
 {
 	const Pb__Task *task = t->assignment->task;
@@ -104,17 +105,17 @@ char **task_labels(const struct task *t)
 
 	container_add_task_labels(t->assignment, &spec->labels, &spec->n_labels);
 	for (size_t i = 0; i < spec->n_labels; i++) {
-		sw_autofree char *line =
+		sw_autofree char *label =
 			sw_asprintf("%s=%s", spec->labels[i]->key, spec->labels[i]->value);
 
-		labels = sw_strv_add(labels, line);
+		labels = sw_strv_add(labels, label);
 	}
 	return labels;
 }
 
 /*
- * A claim is a generic resource, such as a GPU, that is reserved for the task. Returns whether
- * claim `i` is the task's first claim of its kind.
+ * A task's generic resources, such as GPUs, each have a kind. Returns whether resource `i` is the
+ * first one of its kind.
  */
 static bool is_first_of_kind(const Pb__Task *task, size_t i)
 {
@@ -124,6 +125,9 @@ static bool is_first_of_kind(const Pb__Task *task, size_t i)
 	return true;
 }
 
+/*
+ * Returns one environment variable per kind of resource, such as DOCKER_RESOURCE_GPU=UUID1,UUID2.
+ */
 char **task_resource_env(const struct task *t)
 {
 	const Pb__Task *task = t->assignment->task;
@@ -140,14 +144,15 @@ char **task_resource_env(const struct task *t)
 			sw_buf_addc(&b, *p == '-' ? '_' : (char)toupper((unsigned char)*p));
 		sw_buf_addc(&b, '=');
 		for (size_t k = i; k < task->n_generic_resources; k++) {
-			const Pb__GenericResource *claim = task->generic_resources[k];
+			const Pb__GenericResource *resource = task->generic_resources[k];
 
-			if (!sw_streq(claim->kind, task->generic_resources[i]->kind))
+			if (!sw_streq(resource->kind, task->generic_resources[i]->kind))
 				continue;
-			if (claim->value[0] != 0)
-				sw_buf_addf(&b, "%s%s", sep, claim->value);
+			if (resource->value[0] != 0)
+				sw_buf_addf(&b, "%s%s", sep, resource->value);
 			else
-				sw_buf_addf(&b, "%s%llu", sep, (unsigned long long)claim->amount);
+				sw_buf_addf(&b, "%s%llu", sep,
+					    (unsigned long long)resource->amount);
 			sep = ",";
 		}
 		variables = sw_strv_add(variables, sw_buf_str(&b));

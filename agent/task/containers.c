@@ -20,6 +20,7 @@ static struct task *lookup_task(const struct tasks *tasks, uint64_t task_id, str
 	return NULL;
 }
 
+/* Maps the task's `step` (its stage in the life cycle) to the state that Docker clients see. */
 static Pb__ContainerState container_state_of(const struct task *t)
 {
 	if (t->step >= STEP_STARTING && t->step <= STEP_STOPPING)
@@ -44,7 +45,7 @@ static void describe_container(struct task *t, Pb__Container *c)
 		t->started_wall_ms != 0 ? t->started_wall_ms : t->assignment->task->running_ms;
 	c->failing_streak = t->health.failing_streak;
 	/*
-	 * While the container is being created, a worker thread writes to it, so we can't read it.
+	 * `t->container` must not be read during creation, because a worker thread is modifying it.
 	 */
 	if (t->container == NULL || rt_state_of(t->container) == RT_CREATING)
 		return;
@@ -76,6 +77,7 @@ int tasks_describe(const struct tasks *tasks, uint64_t task_id, Pb__Container *r
 	return 0;
 }
 
+/* Returns the task's container if it is running or waiting to be started, or else NULL. */
 struct rt_container *tasks_created_or_running_container(const struct tasks *tasks, uint64_t task_id,
 							struct sw_error *err)
 {
@@ -93,8 +95,8 @@ struct rt_container *tasks_created_or_running_container(const struct tasks *task
 
 /*
  * Records on disk whether a standalone container should be running. Call this before starting or
- * stopping the container: if the agent is killed partway through, it can then complete the
- * operation when it restarts.
+ * stopping the container: if the agent is killed partway through, the record lets it complete the
+ * operation after a restart.
  */
 static void set_desired_running(struct task *t, bool running)
 {
