@@ -6,7 +6,10 @@
 #include <stdio.h>
 #include <string.h>
 
-/* fd6e:86b3:4c05::/48; the 40-bit global ID was chosen at random (RFC 4193, 3.2). */
+/*
+ * Our prefix for unique local addresses (ULAs) is fd6e:86b3:4c05::/48. Its 40-bit global ID was
+ * chosen at random (RFC 4193, 3.2).
+ */
 static const uint8_t ula_prefix[12] = {0xfd, 0x6e, 0x86, 0xb3, 0x4c, 0x05};
 
 struct in6_addr addr_to_ipv6(uint32_t address)
@@ -59,26 +62,26 @@ uint32_t addr_embedded_ipv4(const struct in6_addr *a)
 	return IN6_IS_ADDR_V4MAPPED(a) ? ntohl(ipv4_bits) : addr_from_ipv6(a);
 }
 
-/* ---- where a port is published ---- */
+/* ---- bindings: the address and interface on which a port is published ---- */
 
-bool addr_bind_parse(const char *text, const char *interface, struct addr_bind *ret)
+bool addr_bind_parse(const char *address_text, const char *interface, struct addr_bind *ret)
 {
 	struct in_addr ipv4;
 
-	*ret = (struct addr_bind){.any_address = sw_is_empty(text)};
+	*ret = (struct addr_bind){.any_address = sw_is_empty(address_text)};
 	if (!sw_is_empty(interface) && !sw_is_interface_name(interface))
 		return false;
 	if (!sw_is_empty(interface))
 		snprintf(ret->interface, sizeof ret->interface, "%s", interface);
 	if (ret->any_address)
 		return true;
-	if (inet_pton(AF_INET, text, &ipv4) != 1)
-		return inet_pton(AF_INET6, text, &ret->address) == 1;
+	if (inet_pton(AF_INET, address_text, &ipv4) != 1)
+		return inet_pton(AF_INET6, address_text, &ret->address) == 1;
 	ret->address = addr_to_v4_mapped(ntohl(ipv4.s_addr));
 	return true;
 }
 
-bool addr_bind_has_family(const struct addr_bind *b, enum addr_family family)
+bool addr_bind_covers_family(const struct addr_bind *b, enum addr_family family)
 {
 	return b->any_address || IN6_IS_ADDR_V4MAPPED(&b->address) == (family == ADDR_IPV4);
 }

@@ -1,12 +1,12 @@
 /**
- * Derives IPv6 addresses from IPv4 addresses, and formats both kinds as text. This module does no
- * I/O.
+ * Derives IPv6 addresses from IPv4 addresses, formats both kinds as text, and describes the
+ * addresses on which ports are published. This module does no I/O.
  *
  * Containers, the host and the gate (a node's routing namespace) reach each other at internal
- * addresses. Only the IPv4 ones are allocated; each has an IPv6 counterpart. The counterpart
- * consists of a unique local prefix (RFC 4193), with the IPv4 address in the last 32 bits. All
- * clusters can share the prefix, because these addresses never leave a host except inside VXLAN
- * packets. The prefix length of an IPv6 subnet is that of its IPv4 counterpart plus 96.
+ * addresses. Only IPv4 addresses are allocated, and each of them has an IPv6 counterpart. The
+ * counterpart consists of a unique local prefix (RFC 4193), with the IPv4 address in the last 32
+ * bits. All clusters can share the prefix, because these addresses never leave a host except inside
+ * VXLAN packets. The prefix length of an IPv6 subnet is that of its IPv4 counterpart plus 96.
  */
 #pragma once
 
@@ -35,18 +35,21 @@ uint32_t addr_embedded_ipv4(const struct in6_addr *a);
 
 /** A binding: the address and interface on which a port is published. */
 struct addr_bind {
-	bool any_address; /* on every address of both families */
+	bool any_address; /* every IPv4 and IPv6 address; `address` is then unused */
 	/*
-	 * An IPv4 address is stored as ::ffff:a.b.c.d. The unspecified address stands for all
-	 * addresses of its family.
+	 * An IPv4 address is stored as ::ffff:a.b.c.d. The unspecified address (0.0.0.0 or ::)
+	 * stands for all addresses of its family.
 	 */
 	struct in6_addr address;
 	char interface[16]; /* empty for any interface */
 };
 
-/** `text` and `interface` may be empty. Returns false if either is invalid. */
-bool addr_bind_parse(const char *text, const char *interface, struct addr_bind *ret);
-bool addr_bind_has_family(const struct addr_bind *b, enum addr_family family);
+/**
+ * Parses a binding. An empty `address_text` means any address, and an empty `interface` means any
+ * interface. Returns false if either is invalid.
+ */
+bool addr_bind_parse(const char *address_text, const char *interface, struct addr_bind *ret);
+bool addr_bind_covers_family(const struct addr_bind *b, enum addr_family family);
 /** Whether the binding is to a single address rather than to all addresses of a family. */
 bool addr_bind_is_specific(const struct addr_bind *b);
 /** The bound address as text. */

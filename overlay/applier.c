@@ -1,7 +1,7 @@
 /*
- * Appliers are the threads that change the kernel's network state. The event loop sends them
- * orders, which are batches of work (struct sync_order). The appliers share a file descriptor table
- * of their own, which the rest of the process does not use.
+ * Appliers are the threads that change the kernel's network state. The event loop sends them work
+ * orders (struct sync_order), each of which is a batch of changes. The appliers share a file
+ * descriptor table of their own, which the rest of the process does not use.
  *
  * They need a separate table because libnftables calls select(), which aborts the process if a
  * descriptor is above 1023. An agent has thousands of descriptors, whereas the appliers' table
@@ -21,7 +21,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { FIRST_FREE_FD = STDERR_FILENO + 1 };
+enum { FIRST_APPLIER_FD = STDERR_FILENO + 1 };
 
 struct applier {
 	uv_thread_t thread;
@@ -34,14 +34,18 @@ struct applier {
 	void *arg;
 };
 
-/** A message from the thread: a socket for a container's DNS resolver, or the finished order. */
-struct thread_message {
+/**
+ * A reply from an applier to the event loop. An order may open a DNS resolver socket in each
+ * container's sandbox (network namespace). The applier sends one reply for each such socket, with
+ * the descriptor attached, and then a final reply to report that the order is finished.
+ */
+struct applier_reply {
 	struct sync_order *order;
-	struct sync_sandbox *sandbox; /* the socket's container; NULL if the order is finished */
+	struct sync_sandbox *sandbox; /* the resolver socket's sandbox; NULL in the final reply */
 };
 
 /* A control message that carries one descriptor. */
-union fd_message {
+union fd_cmsg {
 	struct cmsghdr head;
 	char buffer[CMSG_SPACE(sizeof(int))];
 };
@@ -52,12 +56,12 @@ union fd_message {
  */
 static void order_release_barrier(struct sync_order *order)
 {
-	atomic_fetch_add_explicit(&order->handovers, 1, memory_order_release);
+	atomic_fetch_add_explicit(&order->n_handovers, 1, memory_order_release);
 }
 
 static struct sync_order *order_acquire_barrier(struct sync_order *order)
 {
-	(void)atomic_load_explicit(&order->handovers, memory_order_acquire);
+	(void)atomic_load_explicit(&order->n_handovers, memory_order_acquire);
 	return order;
 }
 
@@ -76,36 +80,36 @@ const char *__tsan_default_suppressions(void)
 }
 #endif
 
-/* ---- in the thread ---- */
+/* ---- on an applier thread ---- */
 
-static void send_answer(const struct applier *applier, struct thread_message answer, int fd)
+static void send_reply(const struct applier *applier, struct applier_reply reply, int fd)
 {
-	struct iovec iov = {&answer, sizeof answer};
-	union fd_message fd_message = {.head = {.cmsg_len = CMSG_LEN(sizeof fd),
-						.cmsg_level = SOL_SOCKET,
-						.cmsg_type = SCM_RIGHTS}};
+	struct iovec iov = {&reply, sizeof reply};
+	union fd_cmsg fd_cmsg = {.head = {.cmsg_len = CMSG_LEN(sizeof fd),
+					  .cmsg_level = SOL_SOCKET,
+					  .cmsg_type = SCM_RIGHTS}};
 	struct msghdr msg = {.msg_iov = &iov, .msg_iovlen = 1};
 
-	order_release_barrier(answer.order);
+	order_release_barrier(reply.order);
 	if (fd >= 0) {
-		memcpy(CMSG_DATA(&fd_message.head), &fd, sizeof fd);
-		msg.msg_control = fd_message.buffer;
-		msg.msg_controllen = sizeof fd_message.buffer;
+		memcpy(CMSG_DATA(&fd_cmsg.head), &fd, sizeof fd);
+		msg.msg_control = fd_cmsg.buffer;
+		msg.msg_controllen = sizeof fd_cmsg.buffer;
 	}
 	while (sendmsg(applier->thread_fd, &msg, MSG_NOSIGNAL) < 0)
 		SW_ASSERT(errno == EINTR);
 }
 
-static void send_answers(const struct applier *a, struct sync_order *order)
+static void send_replies(const struct applier *a, struct sync_order *order)
 {
 	for (size_t i = 0; i < order->n_sandboxes; i++) {
 		sw_autoclose int fd = order->sandboxes[i].resolver_fd;
 
 		order->sandboxes[i].resolver_fd = -1;
 		if (fd >= 0)
-			send_answer(a, (struct thread_message){order, &order->sandboxes[i]}, fd);
+			send_reply(a, (struct applier_reply){order, &order->sandboxes[i]}, fd);
 	}
-	send_answer(a, (struct thread_message){order, NULL}, -1);
+	send_reply(a, (struct applier_reply){order, NULL}, -1);
 }
 
 /** Returns NULL when there are no more orders. */
@@ -126,7 +130,7 @@ static void applier_run(void *arg)
 
 	for (struct sync_order *order; (order = next_order(a)) != NULL;) {
 		sync_run(&a->context, order);
-		send_answers(a, order);
+		send_replies(a, order);
 	}
 	sync_context_fini(&a->context);
 	close(a->thread_fd);
@@ -152,14 +156,14 @@ static int unshare_fd_table(const struct startup *s)
 		return sw_fail_sys(s->err, errno, "unshare the file descriptor table");
 	for (size_t i = 0; i < APPLIER_COUNT; i++) {
 		temporary_fds[i] = fcntl(s->appliers[i]->thread_fd, F_DUPFD_CLOEXEC,
-					 FIRST_FREE_FD + APPLIER_COUNT);
+					 FIRST_APPLIER_FD + APPLIER_COUNT);
 		if (temporary_fds[i] < 0)
 			return sw_fail_sys(s->err, errno, "pass a socket to a thread");
 	}
 	for (size_t i = 0; i < APPLIER_COUNT; i++)
 		s->appliers[i]->thread_fd =
-			dup3(temporary_fds[i], FIRST_FREE_FD + (int)i, O_CLOEXEC);
-	close_range(FIRST_FREE_FD + APPLIER_COUNT, ~0U, 0);
+			dup3(temporary_fds[i], FIRST_APPLIER_FD + (int)i, O_CLOEXEC);
+	close_range(FIRST_APPLIER_FD + APPLIER_COUNT, ~0U, 0);
 	return 0;
 }
 
@@ -180,17 +184,17 @@ static void start_threads(void *arg)
 		sync_context_fini(&s->appliers[i]->context);
 }
 
-/* ---- on the loop ---- */
+/* ---- on the event loop ---- */
 
-/** Returns the descriptor that was attached to the answer, or -1. */
-static int receive_answer(const struct applier *a, struct thread_message *ret)
+/** Returns the descriptor that was attached to the reply, or -1. */
+static int receive_reply(const struct applier *a, struct applier_reply *ret)
 {
 	struct iovec iov = {ret, sizeof *ret};
-	union fd_message fd_message;
+	union fd_cmsg fd_cmsg;
 	struct msghdr msg = {.msg_iov = &iov,
 			     .msg_iovlen = 1,
-			     .msg_control = fd_message.buffer,
-			     .msg_controllen = sizeof fd_message.buffer};
+			     .msg_control = fd_cmsg.buffer,
+			     .msg_controllen = sizeof fd_cmsg.buffer};
 	const struct cmsghdr *cmsg;
 	int fd = -1;
 
@@ -201,20 +205,20 @@ static int receive_answer(const struct applier *a, struct thread_message *ret)
 	return fd;
 }
 
-static void applier_on_answer(uv_poll_t *poll, int status, int events)
+static void applier_on_reply(uv_poll_t *poll, int status, int events)
 {
 	struct applier *applier = container_of(poll, struct applier, poll);
-	struct thread_message answer;
+	struct applier_reply reply;
 	int fd;
 
 	(void)events;
 	SW_ASSERT(status == 0);
-	fd = receive_answer(applier, &answer);
-	order_acquire_barrier(answer.order);
-	if (answer.sandbox != NULL)
-		answer.sandbox->resolver_fd = fd;
+	fd = receive_reply(applier, &reply);
+	order_acquire_barrier(reply.order);
+	if (reply.sandbox != NULL)
+		reply.sandbox->resolver_fd = fd;
 	else
-		applier->on_done(applier->arg, answer.order);
+		applier->on_done(applier->arg, reply.order);
 }
 
 int appliers_start(uv_loop_t *loop,
@@ -239,8 +243,7 @@ int appliers_start(uv_loop_t *loop,
 		close(pairs[i][1]);
 		if (startup.result == 0) {
 			SW_ASSERT(uv_poll_init(loop, &ret[i]->poll, pairs[i][0]) == 0);
-			SW_ASSERT(uv_poll_start(&ret[i]->poll, UV_READABLE, applier_on_answer) ==
-				  0);
+			SW_ASSERT(uv_poll_start(&ret[i]->poll, UV_READABLE, applier_on_reply) == 0);
 		} else {
 			close(pairs[i][0]);
 			free(take_ptr(&ret[i]));

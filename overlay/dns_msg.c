@@ -5,7 +5,11 @@
 #include <string.h>
 
 enum { LABEL_MAX = 63, WIRE_NAME_MAX = 255 };
-enum { QR = 0x80, TC = 0x02, RD = 0x01, AA = 0x04, RA = 0x80 }; /* header flags */
+/*
+ * The header's flags: response, truncated, recursion desired, authoritative answer and recursion
+ * available. RA is in byte 3 of the header, and the others are in byte 2.
+ */
+enum { QR = 0x80, TC = 0x02, RD = 0x01, AA = 0x04, RA = 0x80 };
 /* sizes in bytes */
 enum {
 	RECORD_FIELDS_SIZE = 10, /* a record's type, class, TTL and data length */
@@ -181,9 +185,9 @@ static size_t encode_name(const char *name, uint8_t out[WIRE_NAME_MAX])
 }
 
 size_t dns_write_answer(const uint8_t *query, const struct dns_query *q, const struct dns_answer *a,
-			uint8_t *out, size_t max)
+			uint8_t *out, size_t max_len)
 {
-	size_t offset = q->question_end, limit = max - (q->has_edns ? OPT_RECORD_SIZE : 0),
+	size_t offset = q->question_end, limit = max_len - (q->has_edns ? OPT_RECORD_SIZE : 0),
 	       n_records = 0, name_len;
 	uint8_t name[WIRE_NAME_MAX];
 	bool truncated = false;

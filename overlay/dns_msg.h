@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* sizes in bytes; DNS_UDP_SIZE is the limit for a UDP message without EDNS */
 enum { DNS_NAME_SIZE = 256, DNS_MESSAGE_MAX = 65535, DNS_UDP_SIZE = 512, DNS_HEADER_SIZE = 12 };
 /* record types, and the Internet class */
 enum { DNS_A = 1, DNS_PTR = 12, DNS_AAAA = 28, DNS_OPT = 41, DNS_IN = 1 };
@@ -42,7 +43,7 @@ struct dns_query {
 bool dns_read_query(const uint8_t *p, size_t n, struct dns_query *ret);
 /**
  * Whether `answer`, from an upstream server, answers the query: it must have the same ID and the
- * same question (ignoring case).
+ * same question (ignoring case). `question_end` is the offset at which the query's question ends.
  */
 bool dns_is_answer_to(const uint8_t *query, size_t query_len, size_t question_end,
 		      const uint8_t *answer, size_t n);
@@ -56,11 +57,11 @@ struct dns_answer {
 };
 
 /**
- * Writes an answer of at most `max` bytes (512 to 65535). `query` is the query as received, and `q`
- * its parsed form. Returns the length.
+ * Writes an answer of at most `max_len` bytes (512 to 65535). `query` is the query as received, and
+ * `q` is its parsed form. Returns the length.
  */
 size_t dns_write_answer(const uint8_t *query, const struct dns_query *q, const struct dns_answer *a,
-			uint8_t *out, size_t max);
+			uint8_t *out, size_t max_len);
 /**
  * Writes a header-only error response to a malformed or unsupported query.
  */

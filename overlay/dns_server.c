@@ -1,3 +1,8 @@
+/*
+ * The DNS resolver for containers. It listens on one socket in each sandbox (a container's network
+ * namespace). Names inside the cluster are looked up in views, which list the services and tasks of
+ * each network. Other queries are forwarded to upstream servers.
+ */
 #include "overlay/dns_server.h"
 
 #include "base/clock.h"
@@ -18,20 +23,20 @@ enum {
 	IN_FLIGHT_MAX = 1024, /* forwarded and deferred queries, summed over all sandboxes */
 	BUSY_THRESHOLD = 8,   /* a sandbox with at least this many queries in flight is busy */
 	NETWORKS_MAX = 64,
-	UDP_ANSWER_MAX = 4096,
-	RESOLV_CONF_MAX = 64 << 10
+	UDP_ANSWER_MAX_BYTES = 4096,
+	RESOLV_CONF_MAX_BYTES = 64 << 10
 };
 
 struct dns_server {
 	uv_loop_t *loop;
-	struct sw_closer *closer;
+	struct sw_closer *closer; /* a reference count that the owner waits on at shutdown */
 	char **upstreams;
 	dns_views_fn *get_views; /* NULL after dns_server_close */
 	void *arg;
 	struct sw_rand rand;
 	unsigned n_in_flight;
-	unsigned n_sandboxes;            /* the number of sandboxes with open handles */
-	struct sw_list deferred_queries; /* queries for names that can't be reached yet */
+	unsigned n_sandboxes;            /* sandboxes whose socket is still open */
+	struct sw_list deferred_queries; /* the queries waiting for a reachable address */
 	char recv_buffer[DNS_MESSAGE_MAX + 1];
 	bool uses_resolv_conf; /* `upstreams` was read from /etc/resolv.conf */
 	/* These two identify the version of that file, so that changes are noticed. */
@@ -49,7 +54,7 @@ struct dns_sandbox {
 	bool may_forward, closing;
 };
 
-/** A query forwarded to the upstream servers. Each has its own socket and a random source port. */
+/** A query forwarded to the upstream servers. It has its own socket, with a random source port. */
 struct forwarded_query {
 	struct sw_list link; /* in dns_sandbox.forwarded_queries */
 	struct dns_server *server;
@@ -79,7 +84,7 @@ static char **read_resolv_conf(void)
 	sw_autofree char *text = NULL;
 	char **servers = NULL, **lines;
 
-	if (sw_read_file("/etc/resolv.conf", RESOLV_CONF_MAX, &text, NULL, NULL) < 0)
+	if (sw_read_file("/etc/resolv.conf", RESOLV_CONF_MAX_BYTES, &text, NULL, NULL) < 0)
 		return NULL;
 	lines = sw_strv_split(text, '\n');
 	for (char **line = lines; *line != NULL && sw_strv_len(servers) < UPSTREAMS_MAX; line++) {
@@ -347,7 +352,7 @@ static void handle_query(struct dns_sandbox *sandbox, const uint8_t *query, size
 	struct zone_result result;
 	struct dns_answer answer = {.ttl = ZONE_TTL_SECONDS};
 	struct dns_query q;
-	uint8_t out[UDP_ANSWER_MAX];
+	uint8_t out[UDP_ANSWER_MAX_BYTES];
 	size_t n_views;
 
 	if (!dns_read_query(query, len, &q)) {
@@ -378,17 +383,18 @@ static void handle_query(struct dns_sandbox *sandbox, const uint8_t *query, size
 	answer.ptr_name = result.ptr_name[0] != 0 ? result.ptr_name : NULL;
 	send_datagram(sandbox, from, out,
 		      dns_write_answer(query, &q, &answer, out,
-				       q.udp_size < UDP_ANSWER_MAX ? q.udp_size : UDP_ANSWER_MAX));
+				       q.udp_size < UDP_ANSWER_MAX_BYTES ? q.udp_size
+									 : UDP_ANSWER_MAX_BYTES));
 }
 
 void dns_server_retry_deferred(struct dns_server *server)
 {
-	struct sw_list pending;
+	struct sw_list to_retry;
 
-	sw_list_init(&pending);
+	sw_list_init(&to_retry);
 	for (struct sw_list *l; (l = sw_list_pop(&server->deferred_queries)) != NULL;)
-		sw_list_append(&pending, l);
-	sw_list_each_safe (l, &pending) {
+		sw_list_append(&to_retry, l);
+	sw_list_each_safe (l, &to_retry) {
 		struct deferred_query *deferred = sw_list_entry(l, struct deferred_query, link);
 
 		handle_query(deferred->sandbox, deferred->query, deferred->query_len,

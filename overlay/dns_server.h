@@ -1,8 +1,8 @@
 /**
- * The resolver at 127.0.0.11:53 in every sandbox (a container's network namespace). It resolves the
- * names on the sandbox's networks, using this node's views of those networks (view.h), and forwards
- * all other queries to upstream servers, using sockets in the host's namespace. It runs entirely on
- * the event loop's thread.
+ * The resolver at 127.0.0.11:53 in every sandbox (a container's network namespace). It looks up
+ * names in the views of the sandbox's networks. (A view lists a network's services and tasks; see
+ * view.h.) All other queries are forwarded to upstream servers through sockets in the host's
+ * namespace. The resolver runs entirely on the event loop's thread.
  *
  * A query for a name inside the cluster is answered once one of the name's addresses is reachable.
  * Until then, the query is deferred, for a few seconds at most.
@@ -19,8 +19,9 @@ struct dns_sandbox;
 typedef size_t dns_views_fn(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 
 /**
- * `upstreams` is NULL-terminated, or NULL to use the servers in /etc/resolv.conf. The server holds
- * a reference to `closer` until it is freed, so that the caller can wait for it to finish closing.
+ * `upstreams` is NULL-terminated, or NULL to use the servers in /etc/resolv.conf. `closer` is a
+ * reference count that lets the caller wait until the server has finished closing: the server
+ * releases its reference when it is freed.
  */
 struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_closer *closer, char *const *upstreams,
 				  dns_views_fn *get_views, void *arg);

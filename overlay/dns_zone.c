@@ -1,3 +1,7 @@
+/*
+ * Looks up DNS names in views. A view is this node's copy of one network's services and endpoints.
+ * A service has a virtual IP address (VIP), and an endpoint is a task's address in the network.
+ */
 #include "overlay/dns_zone.h"
 
 #include "base/str.h"
@@ -5,13 +9,13 @@
 #include <stdio.h>
 #include <string.h>
 
-struct search {
+struct address_search {
 	const struct view *view;
 	struct zone_result *result;
 	bool found_unreachable_address; /* such addresses are left out of the result */
 };
 
-static void add_address(struct search *s, uint32_t address)
+static void add_address(struct address_search *s, uint32_t address)
 {
 	struct zone_result *result = s->result;
 
@@ -112,7 +116,7 @@ enum zone_verdict zone_answer(const struct view *const *views, size_t n_views,
 			      const struct dns_query *q, struct sw_rand *rand,
 			      struct zone_result *ret)
 {
-	struct search s = {.result = ret};
+	struct address_search s = {.result = ret};
 	size_t n_matches = 0;
 	uint32_t address;
 

@@ -22,7 +22,10 @@ struct zone_result {
 	char ptr_name[DNS_NAME_SIZE]; /* the name for a PTR record, or empty */
 };
 
-/** Looks up the query in the views of the sandbox's networks. `rand` shuffles the addresses. */
+/**
+ * Looks up the queried name in `views`, which list the services and tasks in each of the sandbox's
+ * networks. `rand` is used to shuffle the addresses.
+ */
 enum zone_verdict zone_answer(const struct view *const *views, size_t n_views,
 			      const struct dns_query *q, struct sw_rand *rand,
 			      struct zone_result *ret);

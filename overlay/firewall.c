@@ -1,3 +1,8 @@
+/*
+ * Computes the commands that let our traffic through other programs' firewalls. "Our chain" accepts
+ * traffic to and from the gate, the network namespace that routes our containers' traffic. Each
+ * forward chain that denies packets by default gets a jump to our chain.
+ */
 #include "overlay/firewall_internal.h"
 
 #include "base/str.h"
@@ -63,13 +68,13 @@ struct rule *firewall_add_rule(struct chain *c)
 	return &c->rules[c->n_rules++];
 }
 
-bool firewall_next_table(const struct firewall *f, size_t *position, struct firewall_table *ret)
+bool firewall_next_table(const struct firewall *f, size_t *cursor, struct firewall_table *ret)
 {
-	for (; *position < f->n_chains; ++*position) {
-		const struct chain *c = &f->chains[*position];
+	for (; *cursor < f->n_chains; ++*cursor) {
+		const struct chain *c = &f->chains[*cursor];
 		bool seen = false;
 
-		for (size_t i = 0; i < *position && !seen; i++)
+		for (size_t i = 0; i < *cursor && !seen; i++)
 			seen = f->chains[i].on_forward_hook &&
 			       sw_streq(f->chains[i].table, c->table) &&
 			       sw_streq(f->chains[i].family, c->family);
@@ -77,7 +82,7 @@ bool firewall_next_table(const struct firewall *f, size_t *position, struct fire
 			continue;
 		*ret = (struct firewall_table){.name = c->table};
 		snprintf(ret->family, sizeof ret->family, "%s", c->family);
-		++*position;
+		++*cursor;
 		return true;
 	}
 	return false;
@@ -94,7 +99,7 @@ static bool is_unconditional(const struct rule *r)
 static const struct chain *jump_target(const struct firewall *f, const struct chain *c,
 				       const struct rule *r)
 {
-	return r->verdict == JUMPS || r->verdict == GOES_TO
+	return r->verdict == VERDICT_JUMP || r->verdict == VERDICT_GOTO
 		       ? find_chain(f, c->family, c->table, r->target)
 		       : NULL;
 }
@@ -106,12 +111,13 @@ static bool denies_all(const struct firewall *f, const struct chain *c, const st
 	const struct chain *target = jump_target(f, c, r);
 
 	if (!is_unconditional(r) || target == NULL || depth == JUMP_DEPTH_MAX)
-		return is_unconditional(r) && r->verdict == DENIES;
+		return is_unconditional(r) && r->verdict == VERDICT_DENY;
 	for (size_t i = 0; i < target->n_rules; i++) {
 		if (denies_all(f, target, &target->rules[i], depth + 1))
 			return true;
-		if (is_unconditional(&target->rules[i]) && target->rules[i].verdict != CONTINUES &&
-		    target->rules[i].verdict != JUMPS)
+		if (is_unconditional(&target->rules[i]) &&
+		    target->rules[i].verdict != VERDICT_NONE &&
+		    target->rules[i].verdict != VERDICT_JUMP)
 			return false;
 	}
 	return false;
@@ -123,7 +129,7 @@ static bool can_accept_or_deny(const struct firewall *f, const struct chain *c,
 {
 	const struct chain *target = jump_target(f, c, r);
 
-	if (r->verdict == ACCEPTS || r->verdict == DENIES || depth == JUMP_DEPTH_MAX)
+	if (r->verdict == VERDICT_ACCEPT || r->verdict == VERDICT_DENY || depth == JUMP_DEPTH_MAX)
 		return true;
 	for (size_t i = 0; target != NULL && i < target->n_rules; i++)
 		if (can_accept_or_deny(f, target, &target->rules[i], depth + 1))
@@ -137,8 +143,9 @@ static bool jumps_to_our_chain(const struct rule *r, const struct firewall_confi
 }
 
 /**
- * Finds the position for the jump to our chain: after all specific rules, and before the catch-all
- * that denies (or logs) the rest. Returns false if the chain has no default deny.
+ * Finds the position for the jump to our chain: after all specific rules, and before the final
+ * rules that log or deny the remaining packets. Returns false if `c` does not deny packets by
+ * default.
  */
 static bool find_jump_position(const struct firewall *f, const struct chain *c,
 			       const struct firewall_config *config, size_t *ret)
@@ -161,15 +168,15 @@ static bool find_jump_position(const struct firewall *f, const struct chain *c,
  * Whether the rule accepts packets, or passes them to a chain that might accept them. A jump to a
  * built-in target such as LOG does not count.
  */
-static bool may_accept(const struct firewall *f, const struct chain *c, const struct rule *r)
+static bool accepts_or_jumps(const struct firewall *f, const struct chain *c, const struct rule *r)
 {
-	return r->verdict == ACCEPTS ||
+	return r->verdict == VERDICT_ACCEPT ||
 	       (r->target != NULL && find_chain(f, c->family, c->table, r->target) != NULL);
 }
 
 /**
- * Whether another program's rules accept traffic from the gate (our routing namespace). For
- * example, firewalld accepts that traffic if the gate's interface is in one of its zones.
+ * Whether another program's rules accept traffic from the gate. For example, firewalld accepts that
+ * traffic if the gate's interface is in one of its zones.
  */
 static bool is_already_permitted(const struct firewall *f, const struct chain *c,
 				 const struct firewall_config *config)
@@ -182,7 +189,7 @@ static bool is_already_permitted(const struct firewall *f, const struct chain *c
 			continue;
 		for (size_t k = 0; k < other->n_rules; k++)
 			if (sw_streq(other->rules[k].in_interface, config->gate_interface) &&
-			    may_accept(f, other, &other->rules[k]))
+			    accepts_or_jumps(f, other, &other->rules[k]))
 				return true;
 	}
 	return false;
@@ -206,11 +213,12 @@ char **firewall_list_default_deny_chains(const struct firewall *f)
 
 /* ---- our chain ---- */
 
-char *firewall_chain_name(const char *prefix)
+char *firewall_chain_name(const char *interface_prefix)
 {
-	return sw_asprintf("swarm-%s", prefix);
+	return sw_asprintf("swarm-%s", interface_prefix);
 }
 
+/* Lists other programs' container bridges, such as docker0, among the host's interfaces. */
 char **firewall_foreign_bridges(const struct plan_state *host)
 {
 	char **names = NULL;
@@ -227,16 +235,16 @@ char **firewall_foreign_bridges(const struct plan_state *host)
  * there is a "return" rule for each bridge that belongs to another program, so that our chain does
  * not accept traffic from the gate to that bridge.
  */
-static bool desired_rule(const struct firewall_config *config, size_t i, struct rule *ret)
+static bool get_desired_rule(const struct firewall_config *config, size_t i, struct rule *ret)
 {
 	size_t n_bridges =
 		config->foreign_bridges != NULL ? sw_strv_len(config->foreign_bridges) : 0;
 
-	*ret = (struct rule){.verdict = ACCEPTS};
+	*ret = (struct rule){.verdict = VERDICT_ACCEPT};
 	snprintf(i == 0 ? ret->out_interface : ret->in_interface, IF_NAMESIZE, "%s",
 		 config->gate_interface);
 	if (i > 0 && i <= n_bridges) {
-		ret->verdict = RETURNS;
+		ret->verdict = VERDICT_RETURN;
 		snprintf(ret->out_interface, IF_NAMESIZE, "%s", config->foreign_bridges[i - 1]);
 	}
 	return i <= n_bridges + 1;
@@ -247,7 +255,7 @@ static bool has_desired_rules(const struct chain *our_chain, const struct firewa
 	struct rule r;
 	size_t i;
 
-	for (i = 0; desired_rule(config, i, &r); i++)
+	for (i = 0; get_desired_rule(config, i, &r); i++)
 		if (our_chain == NULL || i == our_chain->n_rules ||
 		    our_chain->rules[i].has_other_matches ||
 		    our_chain->rules[i].verdict != r.verdict ||
@@ -347,10 +355,11 @@ static void append_nft_change(const struct change *change, struct sw_buf *out)
 	if (change->write_our_chain)
 		sw_buf_addf(out, "add chain %s %s\nflush chain %s %s\n", table, our_chain, table,
 			    our_chain);
-	for (size_t i = 0; change->write_our_chain && desired_rule(change->config, i, &r); i++) {
+	for (size_t i = 0; change->write_our_chain && get_desired_rule(change->config, i, &r);
+	     i++) {
 		sw_buf_addf(out, "add rule %s %s ", table, our_chain);
 		append_interface_matches(&r, "iifname \"%s\" ", "oifname \"%s\" ", out);
-		sw_buf_addf(out, "counter %s\n", r.verdict == ACCEPTS ? "accept" : "return");
+		sw_buf_addf(out, "counter %s\n", r.verdict == VERDICT_ACCEPT ? "accept" : "return");
 	}
 	for (size_t i = 0; change->remove_jumps && i < c->n_rules; i++)
 		if (jumps_to_our_chain(&c->rules[i], change->config))
@@ -395,10 +404,11 @@ static void append_iptables_change(const struct change *change, struct sw_buf *o
 	sw_buf_adds(out, "*filter\n");
 	if (change->write_our_chain || change->remove_our_chain)
 		sw_buf_addf(out, ":%s - [0:0]\n", our_chain);
-	for (size_t i = 0; change->write_our_chain && desired_rule(change->config, i, &r); i++) {
+	for (size_t i = 0; change->write_our_chain && get_desired_rule(change->config, i, &r);
+	     i++) {
 		sw_buf_addf(out, "-A %s ", our_chain);
 		append_interface_matches(&r, "-i %s ", "-o %s ", out);
-		sw_buf_addf(out, "-j %s\n", r.verdict == ACCEPTS ? "ACCEPT" : "RETURN");
+		sw_buf_addf(out, "-j %s\n", r.verdict == VERDICT_ACCEPT ? "ACCEPT" : "RETURN");
 	}
 	for (size_t i = c->n_rules; change->remove_jumps && i > 0; i--)
 		if (jumps_to_our_chain(&c->rules[i - 1], change->config))

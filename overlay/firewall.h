@@ -30,10 +30,10 @@ struct firewall_table {
 	char *name; /* valid until the firewall is freed */
 };
 /**
- * Iterates over the tables with a forward chain. Start with *position = 0; returns false after the
+ * Iterates over the tables with a forward chain. Start with *cursor = 0; returns false after the
  * last one.
  */
-bool firewall_next_table(const struct firewall *f, size_t *position, struct firewall_table *ret);
+bool firewall_next_table(const struct firewall *f, size_t *cursor, struct firewall_table *ret);
 
 /** The desired state of our chain: its name, and the traffic that it accepts. */
 struct firewall_config {
@@ -49,10 +49,13 @@ struct firewall_config {
 
 /**
  * Returns the name of our chain, given the prefix of the agent's interface names. The caller frees
- * it.
+ * the result.
  */
-char *firewall_chain_name(const char *prefix);
-/** Returns the bridge names for firewall_config's `foreign_bridges`. The caller frees them. */
+char *firewall_chain_name(const char *interface_prefix);
+/**
+ * Finds other programs' container bridges among the interfaces in `host`, and returns their names
+ * for use as `foreign_bridges`. The caller frees the list.
+ */
 char **firewall_foreign_bridges(const struct plan_state *host);
 
 /** Appends the nft commands, if any, that are needed to reach the desired state. */

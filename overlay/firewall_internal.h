@@ -9,12 +9,12 @@
 #include <net/if.h>
 
 enum verdict {
-	CONTINUES, /* no verdict, as in a rule that only counts or logs */
-	ACCEPTS,
-	DENIES,
-	RETURNS,
-	JUMPS,
-	GOES_TO, /* a jump that does not return */
+	VERDICT_NONE, /* no verdict, as in a rule that only counts or logs */
+	VERDICT_ACCEPT,
+	VERDICT_DENY,
+	VERDICT_RETURN,
+	VERDICT_JUMP,
+	VERDICT_GOTO, /* a jump that does not return */
 };
 
 struct rule {

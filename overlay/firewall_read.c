@@ -11,9 +11,10 @@ static const struct {
 	const char *name;
 	enum verdict verdict;
 } verdicts[] = {
-	{"accept", ACCEPTS}, {"drop", DENIES},    {"reject", DENIES},  {"return", RETURNS},
-	{"jump", JUMPS},     {"goto", GOES_TO},   {"ACCEPT", ACCEPTS}, {"DROP", DENIES},
-	{"REJECT", DENIES},  {"RETURN", RETURNS},
+	{"accept", VERDICT_ACCEPT}, {"drop", VERDICT_DENY}, {"reject", VERDICT_DENY},
+	{"return", VERDICT_RETURN}, {"jump", VERDICT_JUMP}, {"goto", VERDICT_GOTO},
+	{"ACCEPT", VERDICT_ACCEPT}, {"DROP", VERDICT_DENY}, {"REJECT", VERDICT_DENY},
+	{"RETURN", VERDICT_RETURN},
 };
 
 static bool parse_verdict(const char *name, enum verdict *ret)
@@ -74,7 +75,7 @@ static void read_statement(struct rule *r, const char *key, const json_t *value)
 	} else if (!sw_streq(key, "counter") && !sw_streq(key, "log")) {
 		r->has_other_matches = true;
 		if (sw_streq(key, "vmap"))
-			r->verdict = ACCEPTS; /* a verdict map may accept some packets */
+			r->verdict = VERDICT_ACCEPT; /* a verdict map may accept some packets */
 	}
 }
 
@@ -165,7 +166,7 @@ static void read_options(struct rule *r, char *cursor)
 			token = next_token(&cursor);
 			if (!parse_verdict(token, &r->verdict)) {
 				/* a chain, or a target such as LOG */
-				r->verdict = is_goto ? GOES_TO : JUMPS;
+				r->verdict = is_goto ? VERDICT_GOTO : VERDICT_JUMP;
 				r->target = sw_strdup(token);
 			}
 			return; /* the rest belongs to the target */

@@ -1,3 +1,7 @@
+/*
+ * Ends flows (tracked connections). Each flow has one entry in the kernel's conntrack table. The
+ * table is dumped, and then the matching entries are deleted.
+ */
 #include "overlay/flows.h"
 
 #include "base/fs.h"
@@ -13,12 +17,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct search {
-	bool (*matches)(const struct search *s, const struct nf_conntrack *ct);
-	/* for matches_any_filter */
+struct flow_search {
+	bool (*matches)(const struct flow_search *s, const struct nf_conntrack *ct);
+	/* used if `matches` is matches_any_filter */
 	const struct flow_filter *filters;
 	size_t n_filters;
-	/* for matches_udp_predicate */
+	/* used if `matches` is matches_udp_predicate */
 	bool (*should_end)(const void *arg, const struct udp_flow *f);
 	const void *arg;
 	/* copies of the matching entries */
@@ -57,7 +61,7 @@ static bool filter_matches(const struct flow_filter *f, const struct nf_conntrac
 	       (f->port == 0 || ntohs(nfct_get_attr_u16(ct, ATTR_ORIG_PORT_DST)) == f->port);
 }
 
-static bool matches_any_filter(const struct search *s, const struct nf_conntrack *ct)
+static bool matches_any_filter(const struct flow_search *s, const struct nf_conntrack *ct)
 {
 	/*
 	 * Most entries belong to closed connections. They need not be deleted, because the next SYN
@@ -71,7 +75,7 @@ static bool matches_any_filter(const struct search *s, const struct nf_conntrack
 	return false;
 }
 
-static bool matches_udp_predicate(const struct search *s, const struct nf_conntrack *ct)
+static bool matches_udp_predicate(const struct flow_search *s, const struct nf_conntrack *ct)
 {
 	struct udp_flow f;
 
@@ -85,7 +89,7 @@ static bool matches_udp_predicate(const struct search *s, const struct nf_conntr
 
 static int flows_on_entry(enum nf_conntrack_msg_type type, struct nf_conntrack *ct, void *data)
 {
-	struct search *s = data;
+	struct flow_search *s = data;
 
 	(void)type;
 	if (s->matches(s, ct)) {
@@ -117,9 +121,9 @@ static bool is_established_tcp4(const struct nf_conntrack *ct)
 }
 
 /*
- * After the dump, the client may have reused its port for a connection to another backend. So the
- * entry is looked up by its reply tuple, which contains the backend; the kernel accepts either
- * tuple as the key.
+ * After the dump, the client may have reused its port for a connection to another backend. To avoid
+ * deleting that new connection, we identify the entry by its reply tuple, which contains the
+ * backend's address. The kernel accepts either the original or the reply tuple as the key.
  */
 static int destroy_entry(struct nfct_handle *h, const struct nf_conntrack *ct)
 {
@@ -147,7 +151,7 @@ static int destroy_entry(struct nfct_handle *h, const struct nf_conntrack *ct)
  * provoke the client into sending a packet (challenge.h). That packet no longer belongs to a
  * tracked connection, so our nftables rules reject it with a reset (lb.c, gate_text.c).
  */
-static int end_found_flows(struct nfct_handle *h, const struct search *s, struct sw_error *err)
+static int end_found_flows(struct nfct_handle *h, const struct flow_search *s, struct sw_error *err)
 {
 	int challenge_fd = -1;
 
@@ -172,7 +176,7 @@ static int end_found_flows(struct nfct_handle *h, const struct search *s, struct
 	return 0;
 }
 
-static int search_and_end(struct search *s, struct sw_error *err)
+static int search_and_end(struct flow_search *s, struct sw_error *err)
 {
 	uint32_t both_families = AF_UNSPEC;
 	struct nfct_handle *h;
@@ -198,7 +202,7 @@ static int search_and_end(struct search *s, struct sw_error *err)
 
 int flows_end(const struct flow_filter *filters, size_t n, struct sw_error *err)
 {
-	struct search s = {.matches = matches_any_filter, .filters = filters, .n_filters = n};
+	struct flow_search s = {.matches = matches_any_filter, .filters = filters, .n_filters = n};
 
 	return n == 0 ? 0 : search_and_end(&s, err);
 }
@@ -206,7 +210,8 @@ int flows_end(const struct flow_filter *filters, size_t n, struct sw_error *err)
 int flows_end_udp(bool (*should_end)(const void *arg, const struct udp_flow *f), const void *arg,
 		  struct sw_error *err)
 {
-	struct search s = {.matches = matches_udp_predicate, .should_end = should_end, .arg = arg};
+	struct flow_search s = {
+		.matches = matches_udp_predicate, .should_end = should_end, .arg = arg};
 
 	return search_and_end(&s, err);
 }

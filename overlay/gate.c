@@ -1,6 +1,8 @@
 /*
- * Tracks which nodes and tasks should get the connections to published ports (see gate.h). Each
- * version of the resulting rules is called a generation, and generations are numbered
+ * Tracks which nodes and tasks should get the connections to published ports. Each node has a gate,
+ * a network namespace that routes those connections by their conntrack marks (see gate.h). The
+ * input is the view: this node's copy of the ingress network's nodes, services and endpoints
+ * (tasks). Each version of the resulting rules is called a generation, and generations are numbered
  * consecutively.
  */
 #include "overlay/gate_internal.h"
@@ -122,7 +124,10 @@ static void record_removal(struct gate *g, struct gate_removal removal)
 
 /* ---- nodes ---- */
 
-/* A node's address in the ingress network is a fixed base address plus the node's number. */
+/*
+ * A node's address in the ingress network, called its identity address, is a fixed base address
+ * plus the node's number.
+ */
 uint32_t gate_peer_number(const struct plan_peer *p)
 {
 	return p->address - plan_identity_address(0);
@@ -136,7 +141,10 @@ static int compare_peers(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/** Marks the connections to and from a dead node as stale, so that clients get a prompt reset. */
+/**
+ * Records that the connections to and from a node that is down or removed are stale, so that
+ * clients get a prompt reset.
+ */
 static void record_stale_node_flows(struct gate *g, uint32_t number)
 {
 	if (omap_set(&g->down_nodes, omap_id(number), g) != NULL)
@@ -150,7 +158,7 @@ static void record_stale_node_flows(struct gate *g, uint32_t number)
 
 /**
  * Updates the list of other nodes' gates. Returns true if the list or this node's number has
- * changed. Other nodes that have this host's address are skipped. Such a node is left over from
+ * changed. If another node has this host's address, it is skipped: that node is left over from
  * before the host was reinstalled, and no longer has a gate.
  */
 static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id)
@@ -303,7 +311,10 @@ static void record_stale_service_flows(struct gate *g, const struct gate_service
 	}
 }
 
-/* How ready a local task is, best first. Only a service's best-ranked tasks get connections. */
+/*
+ * How ready a local task is, best first. Among a service's local tasks, only the best-ranked ones
+ * get connections.
+ */
 enum readiness { ACCEPTING, DRAINING, STARTING, STOPPED, NO_TASK };
 
 static enum readiness readiness_of(const struct gate *g, const Pb__Endpoint *e)
@@ -394,6 +405,10 @@ static void record_removed_ports(struct gate *g, const struct gate_service *old,
 							     .published = old->ports[i].published});
 }
 
+/*
+ * How much has changed. The layout consists of the nodes, the published ports, and whether each
+ * service is open (has a task that accepts connections).
+ */
 enum change_level { UNCHANGED, TASKS_CHANGED, LAYOUT_CHANGED };
 
 static enum change_level gate_refresh_service(struct gate *g, const struct view *v,
@@ -429,8 +444,8 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 		return change;
 	}
 	new->last_change_generation = g->generation + 1;
-	new->ports_generation =
-		change == LAYOUT_CHANGED ? new->last_change_generation : old->ports_generation;
+	new->layout_generation =
+		change == LAYOUT_CHANGED ? new->last_change_generation : old->layout_generation;
 	new->round_robin_offset =
 		(size_t)(round_robin_offset % (new->n_marks > 0 ? new->n_marks : 1));
 	omap_set(&g->services, omap_id(service_id), new);

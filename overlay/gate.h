@@ -6,9 +6,9 @@
  *
  * The gate that receives a connection chooses a node, favoring those with more tasks, and marks the
  * connection; the chosen node's gate then picks one of its own tasks and translates the destination
- * address. The client's address does not change: replies are routed back by a mark, which the
- * chosen node's gate derives from the MAC address that the connection came from. For details and
- * pitfalls, see docs/protocols/ingress.md.
+ * address. The client's address does not change: the chosen node's gate sets a mark of its own,
+ * based on the sending gate's MAC address, and uses that mark to route replies back. For details
+ * and pitfalls, see docs/protocols/ingress.md.
  */
 #pragma once
 
@@ -16,7 +16,10 @@
 #include "overlay/lb.h"
 #include "overlay/plan.h"
 
-/* Flags in a connection's conntrack mark. Each node has a number in the ingress network. */
+/*
+ * A connection's conntrack mark consists of the flags below and, in the low bits, a node's number.
+ * That number identifies the node in the ingress network.
+ */
 #define GATE_REMOTE 0x80000000U /* came from the node whose number is in the low bits */
 #define GATE_LOCAL  0x40000000U /* goes to one of this node's tasks */
 /* With neither flag, the connection goes to the node whose number is in the low bits. */
@@ -31,9 +34,9 @@ struct gate *gate_new(uint32_t (*get_local_address)(void *arg, uint64_t task_id)
 void gate_free(struct gate *g);
 
 /**
- * Records whether a local task accepts connections, without waiting for the managers to confirm
- * this in the view (their description of the network; see view.h). The change takes effect when the
- * task's service is next refreshed.
+ * Records whether a local task accepts connections. Normally this is learned from the view (the
+ * managers' description of the network; see view.h), but the view lags behind. The change takes
+ * effect when the task's service is next refreshed.
  */
 void gate_set_accepting(struct gate *g, uint64_t task_id, bool accepting);
 /** Undoes gate_set_accepting, so that the task's state is again taken from the view alone. */

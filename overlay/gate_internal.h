@@ -1,6 +1,7 @@
 /**
- * The definition of struct gate, private to gate.c (the model) and gate_text.c (the rules). A
- * "generation" is one version of the rules; its number increases with each change.
+ * The definition of struct gate, private to gate.c (the model) and gate_text.c (the rules). The
+ * gate is the network namespace that routes connections to published ports. A "generation" is one
+ * version of the gate's rules; its number increases with each change.
  */
 #pragma once
 
@@ -17,7 +18,11 @@ struct gate_port_mapping {
 struct gate_service {
 	uint64_t id;
 	uint64_t last_change_generation;
-	uint64_t ports_generation; /* when its ports were last changed, opened or closed */
+	/*
+	 * The last generation in which the service's ports changed, or in which it gained its first
+	 * ready task or lost its last one.
+	 */
+	uint64_t layout_generation;
 	struct gate_port_mapping *ports;
 	size_t n_ports;
 	/* for each ready task, the conntrack mark that routes connections to its node; sorted */
@@ -50,10 +55,10 @@ struct gate {
 	uint64_t nodes_generation;   /* the last generation in which nodes changed */
 	uint64_t rebuild_generation; /* the last generation that required new tables */
 	uint32_t node_number;        /* this node's number in the ingress network; 0 = none yet */
-	struct plan_peer *peers;
+	struct plan_peer *peers;     /* the other nodes' gates, sorted by address */
 	size_t n_peers, cap_peers;
 	struct omap services;        /* service ID -> struct gate_service */
-	struct omap down_nodes;      /* numbers of the dead nodes whose connections were ended */
+	struct omap down_nodes;      /* numbers of the nodes that are down or removed */
 	struct omap accepting_tasks; /* IDs of local tasks that are known to accept connections */
 	struct omap stopped_tasks;   /* IDs of local tasks that no longer accept connections */
 	struct gate_stale_flow *stale_flows;
@@ -61,5 +66,6 @@ struct gate {
 	size_t n_stale_flows, cap_stale_flows, n_removals, cap_removals;
 };
 
+/* Returns the number of the node that the peer gate belongs to. */
 uint32_t gate_peer_number(const struct plan_peer *p);
 bool gate_publishes(const struct gate_service *s, Pb__Protocol protocol, uint16_t published);

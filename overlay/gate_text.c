@@ -1,13 +1,13 @@
 /*
- * Produces the nftables commands that take the gate's rules from one generation to the next. The
- * gate is the network namespace that routes connections to published ports.
+ * Produces the nftables commands that take the gate's rules from one generation (version) to the
+ * next. The gate is the network namespace that routes connections to published ports.
  *
  * Clients keep connecting during a change. A packet that is still traversing the old rules may look
  * up a map element after the new rules have taken effect. If the map was replaced along with the
  * rules, the lookup fails, even though both the old and the new map contain the element. Shared
  * maps are therefore never replaced, only changed one element at a time. A round-robin rule has an
- * inline map, which is replaced along with the rule, so it is followed by a fallback rule that
- * needs no map. See tests/unit/test_swap.c.
+ * inline map, which can only be replaced along with the rule. Each such rule is therefore followed
+ * by a fallback rule that needs no map. See tests/unit/test_swap.c.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -16,7 +16,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { TABLES_TEXT_MAX = 1 << 16 };
+enum { TABLES_TEXT_MAX_BYTES = 1 << 16 };
 
 static const char *const protocol_names[] = {"tcp", "udp", "sctp"};
 
@@ -25,7 +25,11 @@ static const char *protocol_name(Pb__Protocol p)
 	return protocol_names[(size_t)p < SW_COUNT(protocol_names) ? p : 0];
 }
 
-/* Rewrites the port's chain c_PROTO_PORT, which chooses a node by setting the connection's mark. */
+/*
+ * Rewrites the port's chain c_PROTO_PORT, which chooses a node by setting the connection's
+ * conntrack mark. s->marks has one entry for each ready task: the mark that leads to that task's
+ * node.
+ */
 static void append_node_choice(const struct gate_service *s, const struct gate_port_mapping *port,
 			       struct sw_buf *out)
 {
@@ -89,11 +93,11 @@ static void append_service(const struct gate_service *s, struct sw_buf *out)
 }
 
 /*
- * The interfaces are up0 (to the host), vx (to other gates) and gw0 (to the sandboxes). The bits
- * 0x80000000 and 0x40000000 are GATE_REMOTE and GATE_LOCAL (gate.h). The map "svc" sends each port
- * to the chain that chooses a node (append_node_choice). The map "loc" sends it to the chain that
- * chooses a local task (append_task_choice). The map "entry" translates another gate's MAC address
- * into a mark. The "identity" sets hold this node's addresses in the ingress network.
+ * The gate's interfaces are up0 (to the host), vx (to other gates) and gw0 (to the containers). The
+ * bits 0x80000000 and 0x40000000 are GATE_REMOTE and GATE_LOCAL (gate.h). The map "svc" sends each
+ * port to the chain that chooses a node (append_node_choice). The map "loc" sends it to the chain
+ * that chooses a local task (append_task_choice). The map "entry" translates another gate's MAC
+ * address into a mark. The "identity" sets hold this node's addresses in the ingress network.
  *
  * "ct state new" matches every packet of a flow that has not had a reply yet, so "ct mark 0"
  * ensures that the choice is made only once. We use jump rather than goto because the rules that
@@ -144,17 +148,20 @@ static const char static_chains[] =
 	"reject with icmpx type port-unreachable\n"
 	"}\n";
 
-/* Appends commands that add or delete (`verb`) the mappings between a node's mark and its MAC. */
-static void append_node_elements(uint32_t number, const char *verb, struct sw_buf *out)
+/*
+ * Appends commands that add or delete (`verb`) the mappings between a node's mark and its gate's
+ * MAC address. Both are derived from the node's number.
+ */
+static void append_node_elements(uint32_t node_number, const char *verb, struct sw_buf *out)
 {
 	uint8_t mac[6];
 
-	plan_mac(plan_identity_address(number), mac);
+	plan_mac(plan_identity_address(node_number), mac);
 	sw_buf_addf(out,
 		    "%s element inet gate entry { %02x:%02x:%02x:%02x:%02x:%02x : 0x%x }\n"
 		    "%s element netdev gate nodes { 0x%x : %02x:%02x:%02x:%02x:%02x:%02x }\n",
-		    verb, mac[0], mac[1], mac[2], mac[3], mac[4], mac[5], GATE_REMOTE | number,
-		    verb, number, mac[0], mac[1], mac[2], mac[3], mac[4], mac[5]);
+		    verb, mac[0], mac[1], mac[2], mac[3], mac[4], mac[5], GATE_REMOTE | node_number,
+		    verb, node_number, mac[0], mac[1], mac[2], mac[3], mac[4], mac[5]);
 }
 
 /**
@@ -249,9 +256,9 @@ static uint64_t append_tables(const struct gate *g, struct sw_buf *out)
 }
 
 /*
- * An empty chain whose name records the hash of the tables. When the agent takes over a gate from
- * an earlier run, it begins by flushing this chain, so the takeover fails if the existing tables
- * differ from ours.
+ * The command that adds or flushes an empty chain whose name contains the hash returned by
+ * append_tables. When the agent takes over a gate from an earlier run, it begins by flushing this
+ * chain, so the takeover fails if the existing tables differ from ours.
  */
 static const char hash_chain_format[] = "%s chain inet gate as_%016" PRIx64 "\n";
 
@@ -265,7 +272,7 @@ static void append_updates(const struct gate *g, uint64_t since, struct sw_buf *
 	for (size_t i = 0; i < g->n_peers && g->nodes_generation > since; i++)
 		append_node_elements(gate_peer_number(&g->peers[i]), "add", out);
 	for (const struct gate_service *s; (s = omap_next(&it)) != NULL;) {
-		for (size_t i = 0; i < s->n_ports && s->ports_generation > since; i++)
+		for (size_t i = 0; i < s->n_ports && s->layout_generation > since; i++)
 			append_port_creation(s->ports[i].protocol, s->ports[i].published, out);
 		if (s->last_change_generation > since)
 			append_service(s, out);
@@ -296,7 +303,7 @@ void gate_append_commands(const struct gate *g, uint64_t since, struct sw_buf *o
 
 void gate_append_takeover_commands(const struct gate *g, struct sw_buf *out)
 {
-	struct sw_buf tables = SW_BUF_INIT(TABLES_TEXT_MAX);
+	struct sw_buf tables = SW_BUF_INIT(TABLES_TEXT_MAX_BYTES);
 
 	if (g->node_number == 0)
 		return;

@@ -11,8 +11,9 @@
 #include <sched.h>
 #include <string.h>
 
-enum { RULES_TEXT_MAX = 1 << 16, MTU = 1450 };
+enum { RULES_TEXT_MAX_BYTES = 1 << 16, MTU = 1450 };
 
+/* Steps that create a bridge, a veth pair and a VXLAN device, to test the kernel's support. */
 static const struct plan_step test_devices[] = {
 	{.op = PLAN_ADD_BRIDGE, .name = "br0", .index = PLAN_BRIDGE_INDEX, .mtu = MTU},
 	{.op = PLAN_ADD_VETH,
@@ -75,7 +76,7 @@ static void try_rules(struct nft_ctx *nft, char ***missing_features)
 				       .vxlan_port = 2,
 				       .encrypted_vxlan_port = 3,
 				       .node_number = 1};
-	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(RULES_TEXT_MAX);
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(RULES_TEXT_MAX_BYTES);
 	struct sw_error err;
 
 	nat_append_base_tables("t", &host, &text);
@@ -95,7 +96,7 @@ void net_check_kernel(char ***ret_default_deny_chains, char ***ret_missing_featu
 	*ret_default_deny_chains = *ret_missing_features = NULL;
 	if (nft != NULL) {
 		*ret_default_deny_chains = list_default_deny_chains(nft);
-		nft_ctx_free(nft); /* its socket belongs to this namespace */
+		nft_ctx_free(nft); /* its socket would stay in the host's network namespace */
 	}
 	if (unshare(CLONE_NEWNET) < 0) {
 		(void)sw_fail_sys(&err, errno, "unshare");

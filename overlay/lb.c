@@ -1,3 +1,8 @@
+/*
+ * Load balancing in one network. The input is the view: this node's copy of the network's services
+ * and endpoints (task addresses). The output is the nftables rules for each sandbox (a container's
+ * network namespace). Each version of those rules is called a generation.
+ */
 #include "overlay/lb.h"
 
 #include "base/id.h"
@@ -15,7 +20,7 @@ struct backend { /* an endpoint of a service */
 struct service {
 	uint64_t id;
 	uint64_t last_change_generation;
-	uint32_t vip;             /* virtual IP address */
+	uint32_t vip;             /* virtual IP address (VIP) */
 	struct backend *backends; /* sorted by address */
 	size_t n_backends;
 	size_t round_robin_offset;
@@ -183,22 +188,22 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 void lb_refresh(struct lb *lb, struct view *v, uint64_t round_robin_offset)
 {
 	struct omap_iter it = omap_begin(&v->changed_services),
-			 known_it = omap_begin(&lb->services);
+			 lb_services_it = omap_begin(&lb->services);
 	bool changed = false;
 
 	while (!v->all_changed && omap_next(&it) != NULL)
 		lb_refresh_service(lb, v, it.key.first, round_robin_offset);
 	if (v->all_changed) {
-		while (omap_next(&known_it) != NULL)
-			lb_refresh_service(lb, v, known_it.key.first, round_robin_offset);
+		while (omap_next(&lb_services_it) != NULL)
+			lb_refresh_service(lb, v, lb_services_it.key.first, round_robin_offset);
 		it = omap_begin(&v->services);
 		while (omap_next(&it) != NULL)
 			lb_refresh_service(lb, v, it.key.first, round_robin_offset);
 	}
 	omap_fini(&v->changed_services);
 	v->all_changed = false;
-	known_it = omap_begin(&lb->services);
-	for (const struct service *s; (s = omap_next(&known_it)) != NULL && !changed;)
+	lb_services_it = omap_begin(&lb->services);
+	for (const struct service *s; (s = omap_next(&lb_services_it)) != NULL && !changed;)
 		changed = s->last_change_generation > lb->generation;
 	if (changed)
 		lb->generation++;
@@ -272,16 +277,16 @@ static void append_backends(const struct lb *lb, const struct service *s, struct
 
 /*
  * The kernel runs NAT chains only for tracked connections, and it tracks connections only if some
- * rule contains "ct" or performs NAT. A service with no backends has no NAT rule. If the "ct" match
- * here were missing, packets to such a service would be sent unchanged instead of being rejected,
- * and the client would wait for seconds.
+ * rule contains "ct" or performs NAT. A service with no backends has no NAT rule. Without the "ct"
+ * match in the rule below, packets to such a service would be sent unchanged instead of being
+ * rejected, and the client would wait for seconds.
  */
 static const char dispatch_rule[] = "ct state new ip daddr vmap @vips";
 
 /*
- * While the agent restarts, nothing listens on the resolver's port. A client that gets "port
- * unreachable" fails the lookup at once; one that gets no reply sends its query again. This rule
- * therefore drops the ICMP errors.
+ * While the agent restarts, nothing listens on the port of the sandbox's DNS resolver (127.0.0.11).
+ * A client that gets "port unreachable" fails the lookup at once; one that gets no reply sends its
+ * query again. This rule therefore drops the ICMP errors.
  */
 static const char silence_resolver_rule[] =
 	"ip saddr 127.0.0.11 icmp type destination-unreachable drop";
@@ -328,7 +333,7 @@ void lb_append_commands(const struct lb *lb, uint64_t since, struct sw_buf *out)
 			    network_id.s, network_id.s, network_id.s, dispatch_rule,
 			    silence_resolver_rule);
 	}
-	/* Removals come first, because a new service may reuse the virtual address. */
+	/* Removals come first, because a new service may reuse a removed service's VIP. */
 	for (const struct service *s; since != 0 && (s = omap_next(&it)) != NULL;)
 		if (s->last_change_generation > since && s->removed)
 			append_service(lb, s, out);

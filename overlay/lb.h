@@ -7,8 +7,9 @@
  * to the chain of its service. The map is used at the output hook, so connections are balanced in
  * the sandbox that opens them. This also lets a sandbox reach itself through a virtual address.
  *
- * A chain is replaced as a whole: conntrack keeps open connections on their backend, and new
- * connections see only the new chain. A service without backends refuses connections.
+ * When a service's backends change, its whole chain is replaced. Conntrack keeps open connections
+ * on their backend, and new connections see only the new chain. A service without backends refuses
+ * connections.
  */
 #pragma once
 
@@ -21,14 +22,15 @@ struct lb *lb_new(uint64_t network_id);
 void lb_free(struct lb *lb);
 
 /**
- * Updates the services that have changed in `v` since the last call, and clears the view's record
- * of changes. `round_robin_offset` is a random starting offset for round-robin balancing, so that
- * not all nodes send their first connection to the same backend.
+ * Updates `lb` from `v`, this node's view of the network's services and tasks. Only the services
+ * that have changed since the last call are updated, and the view's record of changes is then
+ * cleared. `round_robin_offset` is a random starting offset for round-robin balancing, so that not
+ * all nodes send their first connection to the same backend.
  */
 void lb_refresh(struct lb *lb, struct view *v, uint64_t round_robin_offset);
 /**
- * Returns a counter that starts at 0 and increases with each change. Callers use it to record which
- * version of the rules is loaded in a sandbox.
+ * Returns the current generation, the version number of the rules. It starts at 0 and increases
+ * with each change. Callers use it to record which rules are loaded in a sandbox.
  */
 uint64_t lb_generation(const struct lb *lb);
 /**

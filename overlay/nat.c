@@ -44,7 +44,7 @@ void nat_append_table_removal(const char *name_prefix, enum addr_family f, struc
 static void append_host_port(const struct nat_port *p, enum addr_family f, const char *rule_start,
 			     struct sw_buf *out)
 {
-	if ((size_t)p->protocol >= SW_COUNT(protocols) || !addr_bind_has_family(&p->binding, f))
+	if ((size_t)p->protocol >= SW_COUNT(protocols) || !addr_bind_covers_family(&p->binding, f))
 		return;
 	sw_buf_adds(out, rule_start);
 	if (p->binding.interface[0] != 0)
@@ -76,7 +76,7 @@ static bool has_binding_kind(const struct gate_port *port, const struct binding_
 			     enum addr_family f)
 {
 	return (size_t)port->protocol < SW_COUNT(protocols) &&
-	       addr_bind_has_family(&port->binding, f) &&
+	       addr_bind_covers_family(&port->binding, f) &&
 	       addr_bind_is_specific(&port->binding) == kind->has_address &&
 	       (port->binding.interface[0] != 0) == kind->has_interface;
 }
@@ -369,7 +369,7 @@ int nat_probe_port(const struct nat_port *p, bool with_ipv6, struct sw_error *er
 			       p->published, (int)p->protocol);
 	for (enum addr_family f = ADDR_IPV4; f <= (with_ipv6 ? ADDR_IPV6 : ADDR_IPV4) && rc == 0;
 	     f++)
-		if (addr_bind_has_family(&p->binding, f))
+		if (addr_bind_covers_family(&p->binding, f))
 			rc = probe_port(p, f, err);
 	/* If the kernel does not support SCTP, no program can be using the port. */
 	return rc < 0 && p->protocol == PB__PROTOCOL__SCTP && err->code != SW_EEXIST ? 0 : rc;

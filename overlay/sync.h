@@ -118,7 +118,7 @@ struct sync_order {
 	 */
 	bool has_legacy_iptables;
 	struct sw_error firewall_err;
-	atomic_uint handovers; /* incremented whenever a thread hands the order over */
+	atomic_uint n_handovers; /* incremented whenever a thread hands the order over */
 };
 
 struct sync_order *sync_order_new(const char *run_dir, const char *name_prefix);

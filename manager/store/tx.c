@@ -7,6 +7,7 @@
 
 #include <string.h>
 
+/* A change to one object. Each edit becomes one row of the packed command. */
 struct edit {
 	uint64_t expected_version;   /* the version that was read, or 0 for a new object */
 	struct store_object *object; /* NULL if the object is removed */
@@ -54,15 +55,15 @@ static struct omap_key edit_key(Pb__Kind kind, uint64_t id)
 
 void *store_tx_create(struct store_tx *tx, Pb__Kind kind, void *owned_object)
 {
-	struct store_object *h = owned_object;
+	struct store_object *object = owned_object;
 	struct edit *e = sw_new(struct edit);
 
-	SW_ASSERT(h->id != 0 && h->base.descriptor == store_kinds[kind].descriptor);
-	h->version = 0;
-	h->created_ms = h->updated_ms = tx->now_ms;
-	e->object = h;
-	SW_ASSERT(omap_set(&tx->edits, edit_key(kind, h->id), e) == NULL);
-	return h;
+	SW_ASSERT(object->id != 0 && object->base.descriptor == store_kinds[kind].descriptor);
+	object->version = 0;
+	object->created_ms = object->updated_ms = tx->now_ms;
+	e->object = object;
+	SW_ASSERT(omap_set(&tx->edits, edit_key(kind, object->id), e) == NULL);
+	return object;
 }
 
 void *store_tx_edit(struct store_tx *tx, Pb__Kind kind, uint64_t id)
@@ -78,7 +79,7 @@ void *store_tx_edit(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 	SW_ASSERT(old != NULL);
 	e = sw_new(struct edit);
 	e->expected_version = old->version;
-	/* Keep unknown fields: a newer release wrote them, and may need them again. */
+	/* Keep unknown fields, because the newer release that wrote them may still need them. */
 	e->object = msg_clone_with_unknown(&old->base);
 	e->object->updated_ms = tx->now_ms;
 	omap_set(&tx->edits, edit_key(kind, id), e);
@@ -175,7 +176,7 @@ bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store
 	return true;
 }
 
-/* The cluster's level is the version of the stored state that all nodes support. */
+/* The cluster's level is the version of the data format that all nodes support. */
 int store_tx_check_level(const struct store_tx *tx, struct sw_error *err)
 {
 	uint32_t level = level_of_cluster(store_cluster(tx->store));
@@ -184,19 +185,20 @@ int store_tx_check_level(const struct store_tx *tx, struct sw_error *err)
 	if (level >= level_highest)
 		return 0;
 	for (const struct edit *e; (e = omap_next(&it)) != NULL;) {
-		const struct level_change *newer =
+		const struct level_change *unsupported =
 			e->object != NULL
 				? level_find_unsupported(level_changes, level, &e->object->base)
 				: NULL;
 
-		if (newer != NULL)
+		if (unsupported != NULL)
 			return sw_fail(
 				err, SW_EPRECOND,
 				"%s%s%s needs release %s on all nodes, but the cluster is still "
 				"at level %s: see swarmctl cluster inspect",
-				newer->message->short_name, newer->field != NULL ? "." : "",
-				newer->field != NULL ? newer->field : "",
-				level_text(newer->min_level).s, level_text(level).s);
+				unsupported->message->short_name,
+				unsupported->field != NULL ? "." : "",
+				unsupported->field != NULL ? unsupported->field : "",
+				level_text(unsupported->min_level).s, level_text(level).s);
 	}
 	return 0;
 }

@@ -25,7 +25,7 @@ void store_tx_free(struct store_tx *tx);
 void *store_tx_create(struct store_tx *tx, Pb__Kind kind, void *owned_object);
 /** Returns an editable copy of the object, which must exist. Later calls return the same copy. */
 void *store_tx_edit(struct store_tx *tx, Pb__Kind kind, uint64_t id);
-/** Does nothing if the object has already been removed. */
+/** Removes the object. Does nothing if it has already been removed. */
 void store_tx_remove(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 
 /** Returns the object with the transaction's edits applied, or NULL if it doesn't exist. */
@@ -34,12 +34,13 @@ const void *store_tx_get(const struct store_tx *tx, Pb__Kind kind, uint64_t id);
 bool store_tx_has_row(const struct store_tx *tx, Pb__Kind kind, uint64_t id);
 bool store_tx_is_empty(const struct store_tx *tx);
 size_t store_tx_row_count(const struct store_tx *tx);
+/** Returns the `now_ms` that was passed to store_tx_new. */
 int64_t store_tx_now(const struct store_tx *tx);
 const struct store *store_tx_store(const struct store_tx *tx);
 
 /**
- * Iterates over the edits of one kind in ID order. *ret is NULL if the object was removed. Zero
- * `it` before the first call.
+ * Iterates in ID order over the objects of one kind that the transaction creates, edits or removes.
+ * *ret is NULL if the object was removed. Zero `it` before the first call.
  */
 bool store_tx_next_edit(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
 			uint64_t *ret_id, const struct store_object **ret);

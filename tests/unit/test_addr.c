@@ -52,8 +52,8 @@ static void a_bind_address_selects_its_address_families(void **state)
 	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
 		assert_true(addr_bind_parse(cases[i].text, "", &b));
-		assert_int_equal(addr_bind_has_family(&b, ADDR_IPV4), cases[i].ipv4);
-		assert_int_equal(addr_bind_has_family(&b, ADDR_IPV6), cases[i].ipv6);
+		assert_int_equal(addr_bind_covers_family(&b, ADDR_IPV4), cases[i].ipv4);
+		assert_int_equal(addr_bind_covers_family(&b, ADDR_IPV6), cases[i].ipv6);
 		assert_int_equal(addr_bind_is_specific(&b), cases[i].specific);
 		if (cases[i].specific)
 			assert_string_equal(addr_bind_text(&b).s, cases[i].text);

@@ -256,7 +256,7 @@ static void tables_do_not_affect_each_other(void **state)
 		assert_non_null(strstr(sw_buf_str(&text), "delete chain ip t swarm-abc\n"));
 		/* A packet that one table accepts can still be dropped by another. */
 		*firewall_add_rule(other) =
-			(struct rule){.verdict = ACCEPTS, .in_interface = "abcup"};
+			(struct rule){.verdict = VERDICT_ACCEPT, .in_interface = "abcup"};
 		firewall_ensure_chain(firewall, "ip", "t", "c")->drops_by_policy = true;
 		sw_buf_reset(&text);
 		firewall_append_nft_commands(firewall, &our_config, &text);
@@ -347,23 +347,23 @@ static void nftables_statements_are_parsed(void **state)
 {
 	static const struct expected_rule rows[] = {
 		{MATCH("iifname", "==", "a") "," MATCH("oifname", "==", "b"), "a", "b", false,
-		 CONTINUES},
+		 VERDICT_NONE},
 		{MATCH("iifname", "==", "a") "," MATCH("iifname", "==", "b"), "a", "", true,
-		 CONTINUES},
-		{MATCH("iifname", "!=", "a"), "", "", true, CONTINUES},
-		{MATCH("l4proto", "==", "tcp"), "", "", true, CONTINUES},
+		 VERDICT_NONE},
+		{MATCH("iifname", "!=", "a"), "", "", true, VERDICT_NONE},
+		{MATCH("l4proto", "==", "tcp"), "", "", true, VERDICT_NONE},
 		{MATCH("iifname", "==", "123456789012345"), "123456789012345", "", false,
-		 CONTINUES},
-		{MATCH("iifname", "==", "1234567890123456"), "", "", true, CONTINUES},
+		 VERDICT_NONE},
+		{MATCH("iifname", "==", "1234567890123456"), "", "", true, VERDICT_NONE},
 		{"{\"xt\": {\"type\": \"match\", \"name\": \"conntrack\"}}", "", "", true,
-		 CONTINUES},
-		{"{\"limit\": {}}", "", "", true, CONTINUES},
-		{"{\"vmap\": {}}", "", "", true, ACCEPTS},
-		{"{\"accept\": null}", "", "", false, ACCEPTS},
-		{"{\"reject\": null}", "", "", false, DENIES},
-		{"{\"return\": null}", "", "", false, RETURNS},
-		{"{\"jump\": {\"target\": \"c\"}}", "", "", false, JUMPS},
-		{"{\"goto\": {\"target\": \"c\"}}", "", "", false, GOES_TO},
+		 VERDICT_NONE},
+		{"{\"limit\": {}}", "", "", true, VERDICT_NONE},
+		{"{\"vmap\": {}}", "", "", true, VERDICT_ACCEPT},
+		{"{\"accept\": null}", "", "", false, VERDICT_ACCEPT},
+		{"{\"reject\": null}", "", "", false, VERDICT_DENY},
+		{"{\"return\": null}", "", "", false, VERDICT_RETURN},
+		{"{\"jump\": {\"target\": \"c\"}}", "", "", false, VERDICT_JUMP},
+		{"{\"goto\": {\"target\": \"c\"}}", "", "", false, VERDICT_GOTO},
 	};
 
 	(void)state;
@@ -383,13 +383,13 @@ static void nftables_statements_are_parsed(void **state)
 static void iptables_options_are_parsed(void **state)
 {
 	static const struct expected_rule rows[] = {
-		{"-i a -o b -j other", "a", "b", false, JUMPS},
-		{"-g other", "", "", false, GOES_TO},
-		{"-m comment --comment \"a \\\" -i b\" -j DROP", "", "", false, DENIES},
-		{"-m comment --comment \"unfinished\\", "", "", false, CONTINUES},
-		{"-m socket -j RETURN", "", "", true, RETURNS},
-		{"-f -j ACCEPT", "", "", true, ACCEPTS},
-		{"-o b", "", "b", false, CONTINUES},
+		{"-i a -o b -j other", "a", "b", false, VERDICT_JUMP},
+		{"-g other", "", "", false, VERDICT_GOTO},
+		{"-m comment --comment \"a \\\" -i b\" -j DROP", "", "", false, VERDICT_DENY},
+		{"-m comment --comment \"unfinished\\", "", "", false, VERDICT_NONE},
+		{"-m socket -j RETURN", "", "", true, VERDICT_RETURN},
+		{"-f -j ACCEPT", "", "", true, VERDICT_ACCEPT},
+		{"-o b", "", "b", false, VERDICT_NONE},
 	};
 
 	(void)state;
