@@ -67,11 +67,11 @@ static int find_reachable_manager(char *const *managers, size_t n)
  * Fails if the original cluster is still running, because the two clusters would compete for the
  * same nodes.
  */
-static int check_original_cluster_down(const ProtobufCBinaryData *backup_header,
+static int check_original_cluster_down(const ProtobufCBinaryData *packed_bootstrap,
 				       struct sw_error *err)
 {
 	sw_automsg Pb__ManagerBootstrap *bootstrap = msg_unpack(
-		&pb__manager_bootstrap__descriptor, backup_header->data, backup_header->len);
+		&pb__manager_bootstrap__descriptor, packed_bootstrap->data, packed_bootstrap->len);
 	size_t n = bootstrap == NULL                      ? 0
 		   : bootstrap->n_managers < MAX_MANAGERS ? bootstrap->n_managers
 							  : MAX_MANAGERS;
@@ -102,7 +102,7 @@ void restore_remove_state_file(const struct cli *cli)
 	unlink(path);
 }
 
-int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryData *ret_header,
+int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryData *ret_bootstrap,
 		    struct sw_error *err)
 {
 	sw_autofree char *summary = NULL;
@@ -126,7 +126,7 @@ int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryDat
 	if (rc == 0)
 		rc = sw_write_file_nosync(path, backup.state.data, backup.state.len, 0600, err);
 	if (rc == 0) {
-		*ret_header = (ProtobufCBinaryData){
+		*ret_bootstrap = (ProtobufCBinaryData){
 			backup.bootstrap.len,
 			sw_memdup(backup.bootstrap.data, backup.bootstrap.len)};
 		summary = backup_describe(&backup);

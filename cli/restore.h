@@ -9,11 +9,12 @@
 #include <protobuf-c/protobuf-c.h>
 
 /**
- * Decrypts the backup, writes the cluster state to a file for the agent, and sets *ret_header to
- * the backup's header. The caller sends the header to the agent in the init request, and then frees
- * it. Fails if a manager of the original cluster is still reachable, unless --force is given.
+ * Decrypts the backup, writes the cluster state to a file for the agent, and sets *ret_bootstrap to
+ * the backup's packed ManagerBootstrap message. The caller sends that message to the agent in the
+ * init request, and then frees it. Fails if a manager of the original cluster is still reachable,
+ * unless --force is given.
  */
-int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryData *ret_header,
+int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryData *ret_bootstrap,
 		    struct sw_error *err) SW_MUST_CHECK;
 
 /**

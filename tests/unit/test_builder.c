@@ -2,23 +2,24 @@
 // with: lib/sandbox.c lib/transcript.c
 // runs: swarm-tar
 /*
- * Tests complete builds that take options, run real commands, and see their context change. The
- * transcripts are in data/builder, and lib/sandbox.h describes their format. This file adds the
- * following commands:
+ * Tests complete builds, including their options, RUN steps with real commands, and changes to the
+ * build context. The test scripts (transcripts) are in data/builder, and lib/sandbox.h describes
+ * their format. This file adds the following commands:
  *
  *     with KEY[=VALUE]…   sets options for the next build
  *     build TEXT          builds "FROM scratch" followed by TEXT, in which "\n" is a newline
  *     refuse TEXT         like "build", but expects the build to fail
  *     file [TEXT]         builds TEXT as it is; without TEXT, builds the file named Dockerfile
- *     stack N             mounts N copies of the last image's first layer
- *     show KEY…           prints a part of the last image's configuration
+ *     stack N             mounts an overlay in which the last image's first layer appears N times
+ *     show KEY…           prints the value at this path in the last image's configuration
  *     image FIELDS        stores an image named "foreign", with these fields in its configuration
- *     use-cache ID        locks the folder of a cache mount, as another build would
+ *     use-cache ID        locks the cache mount with this ID, as another build would
  *     prune               prunes the cached steps and the unused images
- *     prune-pool BYTES    shrinks the stored files of earlier contexts to this total size
+ *     prune-pool BYTES    prunes the pool (files kept from earlier contexts) down to this size
  *     sweep               cleans up after interrupted builds
  *
- * The context is the folder "ctx". After a build, the link "top" points to the image's top layer.
+ * The build context is the folder "ctx". After a build, the symlink "top" points to the image's top
+ * layer.
  */
 #include "base/assert.h"
 #include "base/digest.h"
@@ -41,7 +42,7 @@
 #include <sys/stat.h>
 
 #define RUNTIME "/proc/self/exe"
-enum { MAX_FILE_BYTES = 16 << 20, DEFAULT_EPOCH = 1000000000 };
+enum { MAX_FILE_BYTES = 16 << 20, DEFAULT_EPOCH_S = 1000000000 };
 
 static struct {
 	char *run_dir, *cache_dir, *pool_dir;
@@ -83,8 +84,8 @@ static void apply_mount(const json_t *m)
 
 /*
  * Sets up the container's mounts, and runs the last argument of the container's command in the
- * host's shell. The shell starts in the container's root. $CONFIG holds the container's
- * configuration, and $TOP is the folder in which the transcript runs.
+ * host's shell. The shell starts in the container's root. The environment variable CONFIG holds the
+ * container's configuration, and TOP is the path of the transcript's working folder.
  */
 static void run_container(const char *bundle)
 {
@@ -145,7 +146,7 @@ static char **option_list(const char *key)
 	return has_option(key) ? sw_strv_split(option_value(key), ',') : NULL;
 }
 
-/* ---- callbacks of struct bld_host ---- */
+/* ---- callbacks that the builder invokes ---- */
 
 static int host_get_image(void *ctx, const char *name, bool pull, struct img_image **ret,
 			  struct sw_error *err)
@@ -156,12 +157,12 @@ static int host_get_image(void *ctx, const char *name, bool pull, struct img_ima
 	return img_store_get(fixture.store, name, ret, err);
 }
 
-static int host_get_network(void *ctx, const char **ret_netns, const char **ret_resolv,
+static int host_get_network(void *ctx, const char **ret_netns, const char **ret_resolv_conf,
 			    struct sw_error *err)
 {
 	(void)ctx;
 	*ret_netns = "/netns";
-	*ret_resolv = "nameserver 10.0.0.1\n";
+	*ret_resolv_conf = "nameserver 10.0.0.1\n";
 	return has_option("offline") ? sw_fail(err, SW_EUNAVAIL, "there is no network") : 0;
 }
 
@@ -177,8 +178,9 @@ static void prune_store(char *args)
 }
 
 /*
- * Runs the actions "cancel", "unlock" and "prune". An action runs if `text` starts with the value
- * of the option of the same name. `text` is a step's name or a line of the step's output.
+ * The options "cancel", "unlock" and "prune" trigger an action during a build. For example,
+ * cancel=abc cancels the build when `text` starts with "abc". `text` is the name of a step or a
+ * line of its output.
  */
 static void run_triggered_actions(const char *text)
 {
@@ -231,9 +233,9 @@ static struct bld_context *context_from_folder(char *folder)
 {
 	FTS *tree = fts_open((char *[]){folder, NULL}, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
 	struct bld_context *c = bld_context_new(fixture.pool_dir);
-	sw_autofree uint32_t *missing = NULL;
+	sw_autofree uint32_t *missing_indexes = NULL;
 	sw_autostrv char **paths = NULL;
-	uint64_t bytes;
+	uint64_t missing_bytes;
 
 	for (FTSENT *e; (e = fts_read(tree)) != NULL;) {
 		if (e->fts_level == 0 || e->fts_info == FTS_DP)
@@ -243,12 +245,13 @@ static struct bld_context *context_from_folder(char *folder)
 	}
 	fts_close(tree);
 	SW_ASSERT(bld_context_seal(c, NULL) == 0);
-	for (size_t i = bld_context_find_missing(c, &missing, &bytes); i-- > 0;) {
+	for (size_t i = bld_context_find_missing(c, &missing_indexes, &missing_bytes); i-- > 0;) {
 		sw_autofree char *data = NULL;
 		size_t n;
 
-		SW_ASSERT(sw_read_file(paths[missing[i]], MAX_FILE_BYTES, &data, &n, NULL) == 0);
-		SW_ASSERT(bld_context_put(c, missing[i], data, n, true, NULL) == 0);
+		SW_ASSERT(sw_read_file(paths[missing_indexes[i]], MAX_FILE_BYTES, &data, &n,
+				       NULL) == 0);
+		SW_ASSERT(bld_context_put(c, missing_indexes[i], data, n, true, NULL) == 0);
 	}
 	return c;
 }
@@ -292,7 +295,7 @@ static void run_build(const char *text, size_t text_len)
 		{"short", "ab", 2}, {"pin", "xyz", 3}, {"token", "hunter2\n", 8}};
 	const struct bld_named_context named_contexts[] = {
 		{"extra", context_from_folder("extra"), NULL}, {"alias", NULL, "base"}};
-	sw_autostrv char **args = option_list("args"), **labels = option_list("labels");
+	sw_autostrv char **build_args = option_list("args"), **labels = option_list("labels");
 	sw_autostrv char **tags = option_list("tags");
 	const struct bld_host host = {.store = fixture.store,
 				      .run_dir = fixture.run_dir,
@@ -310,7 +313,7 @@ static void run_build(const char *text, size_t text_len)
 		.text = text,
 		.text_len = text_len,
 		.target = option_value("target"),
-		.build_args = args,
+		.build_args = build_args,
 		.labels = labels,
 		.tags = tags,
 		.no_cache = has_option("no-cache"),
@@ -322,7 +325,7 @@ static void run_build(const char *text, size_t text_len)
 		.n_secrets = has_option("secrets") ? SW_COUNT(secrets) : 0,
 		.network = option_value("network"),
 		.platform = option_value("platform"),
-		.epoch = has_option("no-epoch") ? IMG_KEEP_TIMES : DEFAULT_EPOCH,
+		.epoch = has_option("no-epoch") ? IMG_KEEP_TIMES : DEFAULT_EPOCH_S,
 		.nano_cpus = (uint64_t)atoi(option_value("cpus")) * 1000000000};
 	sw_autofree char *id = NULL;
 	struct sw_error err = {0};
@@ -363,7 +366,7 @@ static void build_from_scratch(char *args)
 	build_dockerfile(text);
 }
 
-/* Like build_from_scratch, but hides warnings, since one of them would repeat the error. */
+/* Like build_from_scratch, but hides diagnostics, because they would repeat the error message. */
 static void build_expecting_failure(char *args)
 {
 	fixture.options = sw_strv_add(fixture.options, "fails=1");
@@ -382,7 +385,7 @@ static void show_config(char *args)
 }
 
 /* Stores an image named "foreign". `args` holds additional JSON members for its configuration. */
-static void add_image(char *args)
+static void add_foreign_image(char *args)
 {
 	sw_autofree char *id = NULL,
 			 *config = sw_asprintf(
@@ -459,7 +462,7 @@ int main(int argc, char **argv)
 		{"refuse", build_expecting_failure},
 		{"file", build_dockerfile},
 		{"show", show_config},
-		{"image", add_image},
+		{"image", add_foreign_image},
 		{"use-cache", lock_cache},
 		{"prune", prune_store},
 		{"prune-pool", prune_pool},

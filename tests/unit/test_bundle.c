@@ -1,9 +1,10 @@
 // links: agent_task
 // with: lib/bundle.c lib/msg_text.c lib/transcript.c
 /*
- * Tests how each part of a task's spec affects its OCI bundle (lib/bundle.h). Each input line of
- * the transcripts in data/bundle (lib/transcript.h) is a TaskSpec. The expected output lists the
- * bundle's settings that differ from those of an empty spec.
+ * Tests how each part of a task's spec affects the task's OCI bundle. Each input line of the test
+ * scripts (transcripts) in data/bundle is a TaskSpec. The expected output lists only the bundle
+ * settings that differ from those of an empty spec. See lib/transcript.h for the file format, and
+ * lib/bundle.h for how the bundles are built.
  */
 #include "base/mem.h"
 #include "base/str.h"

@@ -1,7 +1,7 @@
 // links: ca
 /*
- * Tests peer admission, and the initial objects of a new cluster. A manager decides a peer's access
- * and role from the cluster's state, not from the certificate alone.
+ * Tests peer admission, and the initial objects of a new cluster. A manager uses the cluster's
+ * state, and not just the peer's certificate, to decide whether to admit a peer and in which role.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -105,7 +105,7 @@ static struct rpc_peer manager_peer(int64_t signed_at_ms)
  * A demoted manager is still admitted as a manager while it is in the Raft group, so that its Raft
  * messages are accepted. Once it has left the group, its raft_id is 0.
  */
-static void a_demoted_manager_is_admitted_as_a_worker(void **state)
+static void a_demoted_manager_becomes_a_worker_once_it_leaves_the_raft_group(void **state)
 {
 	struct fixture *f = fixture_new();
 	struct rpc_peer peer = manager_peer(SIGNED_AT_MS);
@@ -127,11 +127,11 @@ static void a_demoted_manager_is_admitted_as_a_worker(void **state)
 }
 
 /*
- * A manager that was down may have missed a peer's promotion. It admits such a peer as an
- * "unconfirmed" manager: it accepts the peer's Raft messages, but not the operator calls that the
- * peer forwards.
+ * A manager that was down may have missed a peer's promotion. Such a peer is admitted as an
+ * "unconfirmed" manager: its Raft messages are accepted, but any operator calls that it forwards
+ * are refused.
  */
-static void a_certificate_that_is_newer_than_the_store_decides_the_role(void **state)
+static void the_role_comes_from_the_certificate_if_the_store_is_out_of_date(void **state)
 {
 	struct fixture *f = fixture_new();
 	struct rpc_peer peer = manager_peer(SIGNED_AT_MS);
@@ -287,8 +287,8 @@ static void a_new_cluster_has_its_first_node_and_default_settings(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_demoted_manager_is_admitted_as_a_worker),
-		cmocka_unit_test(a_certificate_that_is_newer_than_the_store_decides_the_role),
+		cmocka_unit_test(a_demoted_manager_becomes_a_worker_once_it_leaves_the_raft_group),
+		cmocka_unit_test(the_role_comes_from_the_certificate_if_the_store_is_out_of_date),
 		cmocka_unit_test(a_promoted_worker_is_a_worker_until_it_has_a_new_certificate),
 		cmocka_unit_test(an_operator_that_is_not_in_the_store_is_refused),
 		cmocka_unit_test(a_revoked_certificate_is_refused),

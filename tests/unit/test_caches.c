@@ -1,7 +1,8 @@
 // links: build
 /*
- * Tests the cache folders that RUN --mount=type=cache mounts. They are kept between builds, locked
- * while in use, and pruned by age and size.
+ * Tests the cache folders used by `RUN --mount=type=cache`. They are kept between builds, locked
+ * while in use, and pruned by age and size. To remove a cache, the builder first adds a leading dot
+ * to the folder's name, and then deletes the folder.
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -47,8 +48,8 @@ static char *make_cache(const char *id, int64_t seconds_ago)
 	static char data[64 << 10];
 	char *dir;
 	struct sw_error err;
-	int64_t used_s = sw_wall_ms() / 1000 - seconds_ago;
-	const struct timespec times[2] = {{.tv_sec = used_s}, {.tv_sec = used_s}};
+	int64_t last_used_s = sw_wall_ms() / 1000 - seconds_ago;
+	const struct timespec times[2] = {{.tv_sec = last_used_s}, {.tv_sec = last_used_s}};
 	int fd;
 
 	memset(data, 'x', sizeof data);
@@ -61,17 +62,19 @@ static char *make_cache(const char *id, int64_t seconds_ago)
 }
 
 /*
- * Removes the caches that were last used before the Unix time `cutoff_ms`, and then others until at
- * most `keep_bytes` remain. Returns the number of removed caches. `ret_bytes` may be NULL.
+ * Removes the caches that were last used before the Unix time `cutoff_ms`. Then removes more caches
+ * until at most `keep_bytes` remain. Returns the number of removed caches, and stores their total
+ * size in *ret_freed_bytes, unless that pointer is NULL.
  */
-static size_t prune(int64_t cutoff_ms, uint64_t keep_bytes, uint64_t *ret_bytes)
+static size_t prune(int64_t cutoff_ms, uint64_t keep_bytes, uint64_t *ret_freed_bytes)
 {
 	struct sw_error err = {0};
 	uint64_t ignored = 0;
 	size_t n = 0;
 
 	assert_int_equal(bld_caches_prune(cache_root, cutoff_ms, keep_bytes, &n,
-					  ret_bytes != NULL ? ret_bytes : &ignored, &err),
+					  ret_freed_bytes != NULL ? ret_freed_bytes : &ignored,
+					  &err),
 			 0);
 	return n;
 }
@@ -90,16 +93,16 @@ static size_t count_cache_folders(void)
 
 static void an_id_always_gets_the_same_folder(void **state)
 {
-	sw_autofree char *a = make_cache("a", 0), *b = make_cache("b", 0), *reopened = NULL,
+	sw_autofree char *a = make_cache("a", 0), *b = make_cache("b", 0), *reopened_dir = NULL,
 			 *file = NULL;
 	struct sw_error err;
 	int fd;
 
 	(void)state;
 	assert_string_not_equal(a, b);
-	assert_int_equal(bld_cache_open(cache_root, "a", BLD_SHARED, &reopened, &fd, &err), 0);
-	assert_string_equal(a, reopened);
-	file = sw_asprintf("%s/file", reopened);
+	assert_int_equal(bld_cache_open(cache_root, "a", BLD_SHARED, &reopened_dir, &fd, &err), 0);
+	assert_string_equal(a, reopened_dir);
+	file = sw_asprintf("%s/file", reopened_dir);
 	assert_true(sw_path_exists(file));
 	bld_cache_close(fd);
 }
@@ -151,18 +154,18 @@ static void a_cache_exactly_at_the_limits_is_kept_and_hard_links_count_once(void
 {
 	sw_autofree char *dir = make_cache("a", 0), *file = sw_asprintf("%s/file", dir),
 			 *hard_link = sw_asprintf("%s/link", dir);
-	uint64_t size, freed = 0;
+	uint64_t size, freed_bytes = 0;
 
 	(void)state;
 	assert_int_equal(link(file, hard_link), 0);
 	set_last_use(dir, 1000);
 	size = bytes_on_disk(dir) + bytes_on_disk(file);
 	assert_int_equal(prune(1000000, size, NULL), 0);
-	assert_int_equal(prune(1000000, size - 1, &freed), 1);
-	assert_int_equal(freed, size);
+	assert_int_equal(prune(1000000, size - 1, &freed_bytes), 1);
+	assert_int_equal(freed_bytes, size);
 }
 
-static void caches_are_removed_in_order_of_last_use_and_then_of_name(void **state)
+static void caches_are_removed_oldest_first_and_ties_are_broken_by_name(void **state)
 {
 	static const time_t last_used[] = {20, 40, 30, 30, 10, 50};
 	static const int removal_order[] = {4, 0, 3, 2, 1, 5};
@@ -221,17 +224,18 @@ static void a_symlink_in_place_of_a_cache_is_neither_followed_nor_pruned(void **
 }
 
 /*
- * Before a cache is removed, it is renamed with a leading dot. In this test, the new name is still
- * taken by an earlier cache with the same ID.
+ * The cache can't be renamed for removal: the name with the leading dot is still taken by an
+ * earlier cache with the same ID.
  */
 static void a_cache_is_not_pruned_while_its_predecessor_is_being_removed(void **state)
 {
 	sw_autofree char *dir = make_cache("a", 0),
-			 *half_removed = sw_asprintf("%s/.%s", cache_root, strrchr(dir, '/') + 1);
+			 *half_removed_dir =
+				 sw_asprintf("%s/.%s", cache_root, strrchr(dir, '/') + 1);
 	sw_autoclose int fd = open(dir, O_RDONLY | O_CLOEXEC);
 
 	(void)state;
-	assert_int_equal(rename(dir, half_removed), 0);
+	assert_int_equal(rename(dir, half_removed_dir), 0);
 	assert_int_equal(flock(fd, LOCK_SH), 0);
 	free(make_cache("a", 0));
 	assert_int_equal(prune(INT64_MAX, 0, NULL), 0);
@@ -247,9 +251,7 @@ static void pruning_continues_after_errors_and_reports_the_first_error(void **st
 	(void)state;
 	free(make_cache("a", 1000));
 	for (int i = 1; i <= 2; i++) {
-		/*
-		 * This folder can't be removed, because its name is too long to take a leading dot.
-		 */
+		/* This folder can't be removed: with a leading dot, its name would be too long. */
 		sw_autofree char *dir = sw_asprintf("%s/%d%0254d", cache_root, i, 0);
 
 		assert_int_equal(mkdir(dir, 0755), 0);
@@ -295,17 +297,17 @@ static int open_cache(enum bld_sharing sharing, char **dir, int *fd)
 
 static void a_locked_cache_is_used_by_one_step_at_a_time(void **state)
 {
-	sw_autofree char *dir = NULL, *other = NULL;
+	sw_autofree char *dir = NULL, *other_dir = NULL;
 	int first_fd, second_fd;
 
 	(void)state;
 	assert_int_equal(open_cache(BLD_LOCKED, &dir, &first_fd), 0);
-	assert_int_equal(open_cache(BLD_LOCKED, &other, &second_fd), 1);
-	assert_int_equal(open_cache(BLD_SHARED, &other, &second_fd), 1);
+	assert_int_equal(open_cache(BLD_LOCKED, &other_dir, &second_fd), 1);
+	assert_int_equal(open_cache(BLD_SHARED, &other_dir, &second_fd), 1);
 	assert_int_equal(prune(INT64_MAX, 0, NULL), 0);
 	bld_cache_close(first_fd);
-	assert_int_equal(open_cache(BLD_SHARED, &other, &second_fd), 0);
-	assert_string_equal(dir, other);
+	assert_int_equal(open_cache(BLD_SHARED, &other_dir, &second_fd), 0);
+	assert_string_equal(dir, other_dir);
 	assert_int_equal(open_cache(BLD_LOCKED, &dir, &first_fd), 1);
 	bld_cache_close(second_fd);
 	assert_int_equal(open_cache(BLD_LOCKED, &dir, &first_fd), 0);
@@ -315,7 +317,7 @@ static void a_locked_cache_is_used_by_one_step_at_a_time(void **state)
 static void private_caches_are_reused_but_never_by_two_steps_at_once(void **state)
 {
 	char *dirs[BLD_MAX_PRIVATE_FOLDERS] = {NULL};
-	sw_autofree char *reopened = NULL;
+	sw_autofree char *reopened_dir = NULL;
 	int fds[BLD_MAX_PRIVATE_FOLDERS], fd;
 
 	(void)state;
@@ -323,11 +325,11 @@ static void private_caches_are_reused_but_never_by_two_steps_at_once(void **stat
 		assert_int_equal(open_cache(BLD_PRIVATE, &dirs[i], &fds[i]), 0);
 		assert_true(i == 0 || !sw_streq(dirs[i], dirs[i - 1]));
 	}
-	assert_int_equal(open_cache(BLD_PRIVATE, &reopened, &fd), 1);
+	assert_int_equal(open_cache(BLD_PRIVATE, &reopened_dir, &fd), 1);
 	assert_int_equal(count_cache_folders(), BLD_MAX_PRIVATE_FOLDERS);
 	bld_cache_close(fds[1]);
-	assert_int_equal(open_cache(BLD_PRIVATE, &reopened, &fd), 0);
-	assert_string_equal(reopened, dirs[1]);
+	assert_int_equal(open_cache(BLD_PRIVATE, &reopened_dir, &fd), 0);
+	assert_string_equal(reopened_dir, dirs[1]);
 	bld_cache_close(fd);
 	for (size_t i = 0; i < BLD_MAX_PRIVATE_FOLDERS; i++) {
 		if (i != 1)
@@ -337,20 +339,20 @@ static void private_caches_are_reused_but_never_by_two_steps_at_once(void **stat
 	assert_int_equal(prune(INT64_MAX, 0, NULL), BLD_MAX_PRIVATE_FOLDERS);
 }
 
-static void leftovers_of_a_killed_agent_are_removed(void **state)
+static void pruning_finishes_an_interrupted_removal(void **state)
 {
-	sw_autofree char *dir = make_cache("a", 0), *half_removed = NULL;
+	sw_autofree char *dir = make_cache("a", 0), *half_removed_dir = NULL;
 
 	(void)state;
-	half_removed = sw_asprintf("%s/.%s", cache_root, strrchr(dir, '/') + 1);
-	assert_int_equal(rename(dir, half_removed), 0);
+	half_removed_dir = sw_asprintf("%s/.%s", cache_root, strrchr(dir, '/') + 1);
+	assert_int_equal(rename(dir, half_removed_dir), 0);
 	free(make_cache("a", 0));
 	assert_int_equal(prune(0, UINT64_MAX, NULL), 0);
-	assert_false(sw_path_exists(half_removed));
+	assert_false(sw_path_exists(half_removed_dir));
 	assert_true(sw_path_exists(dir));
 }
 
-static void missing_cache_folders_are_not_an_error(void **state)
+static void a_missing_cache_root_is_not_an_error(void **state)
 {
 	struct sw_error err = {0};
 	uint64_t bytes = 0;
@@ -372,7 +374,8 @@ int main(void)
 			a_cache_exactly_at_the_limits_is_kept_and_hard_links_count_once, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			caches_are_removed_in_order_of_last_use_and_then_of_name, setup, teardown),
+			caches_are_removed_oldest_first_and_ties_are_broken_by_name, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(opening_and_closing_both_count_as_use, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
@@ -389,9 +392,9 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(
 			private_caches_are_reused_but_never_by_two_steps_at_once, setup, teardown),
-		cmocka_unit_test_setup_teardown(leftovers_of_a_killed_agent_are_removed, setup,
+		cmocka_unit_test_setup_teardown(pruning_finishes_an_interrupted_removal, setup,
 						teardown),
-		cmocka_unit_test(missing_cache_folders_are_not_an_error),
+		cmocka_unit_test(a_missing_cache_root_is_not_an_error),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

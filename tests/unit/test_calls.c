@@ -1,7 +1,9 @@
 // links: manager
 /*
- * Tests the calls that an operator makes. The manager is real, with its Raft log and RPC server,
- * but the agent is a fake.
+ * Tests the RPCs that an operator makes to a manager. The manager is real, with its Raft log and
+ * RPC server, but the agent is a fake. The fixture (struct group, from manager_world.h) holds a
+ * group of managers; these tests use only the first one. The fixture's `world` holds the event
+ * loop, the CA and the RPC client.
  */
 #include "base/clock.h"
 #include "proto/peer.pb-c.h"
@@ -32,8 +34,8 @@ static int call_method(struct group *g, const char *path, const ProtobufCMessage
 }
 
 /*
- * A write that specifies a subnet is exclusive: it is proposed only when no other write is in
- * progress.
+ * Creating a network with a specific subnet is an exclusive write: the manager submits it to Raft
+ * only when no other write to the store is in progress.
  */
 static void writes_succeed_before_and_after_an_exclusive_write(void **state)
 {
@@ -60,7 +62,7 @@ static void writes_succeed_before_and_after_an_exclusive_write(void **state)
 
 /* How many watch events of each type were received. */
 static struct {
-	unsigned clusters, tokens, syncs;
+	unsigned n_clusters, n_tokens, n_syncs;
 } received;
 
 static void watch_on_event(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -74,15 +76,15 @@ static void watch_on_event(struct rpc_stream *s, const ProtobufCMessage *m, void
 
 		assert_true(c->ca_cert.len > 0);
 		assert_int_equal(c->ca_key.len, 0);
-		received.clusters++;
+		received.n_clusters++;
 	} else if (e->kind == PB__KIND__KIND_JOIN_TOKEN) {
 		sw_automsg Pb__JoinToken *t =
 			msg_unpack(&pb__join_token__descriptor, e->object.data, e->object.len);
 
 		assert_string_equal(t->secret, "");
-		received.tokens++;
+		received.n_tokens++;
 	}
-	received.syncs += e->action == PB__WATCH_EVENT__ACTION__SYNC;
+	received.n_syncs += e->action == PB__WATCH_EVENT__ACTION__SYNC;
 }
 
 static void a_watch_shows_no_secrets(void **state)
@@ -97,9 +99,9 @@ static void a_watch_shows_no_secrets(void **state)
 	s = rpc_call(g->world->channel, find_method("/swarm.v1.Control/Watch"), 0, &ops, NULL);
 	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
-	run_until(g->world, &received.syncs, 1);
-	assert_int_equal(received.clusters, 1);
-	assert_int_equal(received.tokens, 2);
+	run_until(g->world, &received.n_syncs, 1);
+	assert_int_equal(received.n_clusters, 1);
+	assert_int_equal(received.n_tokens, 2);
 	rpc_stream_cancel(s);
 }
 
@@ -112,7 +114,7 @@ static struct {
 	int64_t since_ms[MAX_REQUESTS], tail[MAX_REQUESTS]; /* arguments of each request */
 } fake_agent;
 
-/* Sends one log line and then fails the stream. */
+/* Sends one log line and then ends the stream with an error. */
 static void agent_on_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__TaskLogsRequest *request = (const Pb__TaskLogsRequest *)m;
@@ -193,7 +195,7 @@ static void add_service_with_task(struct group *g, struct store_tx *tx)
 }
 
 /*
- * Records a heartbeat from the agent, schedules a round of the leader's work, and runs the event
+ * Records a heartbeat from the agent, schedules one pass of the leader's work, and runs the event
  * loop once.
  */
 static void run_with_heartbeat(struct group *g)
@@ -203,7 +205,7 @@ static void run_with_heartbeat(struct group *g)
 	uv_run(&g->world->loop, UV_RUN_ONCE);
 }
 
-static void following_a_log_resumes_where_the_stream_broke(void **state)
+static void logs_in_follow_mode_resume_where_the_stream_broke(void **state)
 {
 	struct group *g = *state;
 	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
@@ -238,7 +240,7 @@ int main(void)
 						group_setup, group_teardown),
 		cmocka_unit_test_setup_teardown(a_watch_shows_no_secrets, group_setup,
 						group_teardown),
-		cmocka_unit_test_setup_teardown(following_a_log_resumes_where_the_stream_broke,
+		cmocka_unit_test_setup_teardown(logs_in_follow_mode_resume_where_the_stream_broke,
 						group_setup, group_teardown),
 	};
 

@@ -12,7 +12,10 @@
 
 #define ALL_CAPS UINT64_MAX
 
-/* Whether a container with these options has the capability. */
+/*
+ * Whether a container has `cap` if it adds the capability `add` and drops `drop` (either may be
+ * NULL). `host_caps` is the bit mask of the host's capabilities.
+ */
 static bool has_cap(const char *add, const char *drop, uint64_t host_caps, const char *cap)
 {
 	char *add_list[] = {(char *)add}, *drop_list[] = {(char *)drop};
@@ -59,7 +62,7 @@ static void a_container_gets_no_capability_that_the_host_lacks(void **state)
 			 SW_EUNSUPP);
 }
 
-static void signals_can_be_names_or_numbers(void **state)
+static void signals_can_be_given_by_name_or_number(void **state)
 {
 	(void)state;
 	assert_int_equal(rt_signal_number("SIGTERM"), SIGTERM);
@@ -111,7 +114,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(capabilities_are_added_and_dropped),
 		cmocka_unit_test(a_container_gets_no_capability_that_the_host_lacks),
-		cmocka_unit_test(signals_can_be_names_or_numbers),
+		cmocka_unit_test(signals_can_be_given_by_name_or_number),
 		cmocka_unit_test(every_entry_of_the_add_and_drop_lists_is_checked_and_applied),
 	};
 

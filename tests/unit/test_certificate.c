@@ -1,15 +1,16 @@
 // links: manager
 /*
- * Tests how a manager loads its certificate. If the certificate has expired, the manager extends it
- * by signing a copy with the root CA's key, which is in the Raft log. Raft is simulated.
+ * Tests how a manager loads its certificate. If the certificate has expired, the manager extends
+ * its validity by signing a copy with the root CA's key. That key is stored in the Raft log. Raft
+ * (the cons_* functions, short for "consensus") is simulated.
  */
 #include "base/clock.h"
 #include "tests/unit/manager_world.h"
 
 static struct {
 	struct manager manager;
-	struct member member;
-	Pb__Command entry; /* the only valid entry in the Raft log; not applied yet */
+	struct member member; /* only its identity_dir is used */
+	Pb__Command entry;    /* the only valid entry in the Raft log; not applied yet */
 } fixture;
 
 void cons_for_each_unapplied(const struct cons *c,
@@ -56,7 +57,7 @@ static int fixture_teardown(void **state)
 
 /*
  * Adds a row (a changed object) to the log entry. The object is always a cluster with the given
- * root CA, even if `kind` says otherwise.
+ * root CA. A test can pass another `kind` to check that such a row is ignored.
  */
 static void add_row(Pb__Kind kind, const char *ca_cert, const char *ca_key,
 		    int64_t cert_lifetime_ms)
@@ -73,12 +74,13 @@ static void add_row(Pb__Kind kind, const char *ca_cert, const char *ca_key,
 	msg_add(&fixture.entry.rows, &fixture.entry.n_rows, row);
 }
 
-static void a_ca_from_an_unapplied_entry_can_extend_an_expired_certificate(void **state)
+static void an_expired_certificate_is_extended_with_a_ca_from_an_unapplied_entry(void **state)
 {
 	struct world *w = *state;
 	struct manager *m = &fixture.manager;
 	struct sw_error err;
 
+	/* The lifetime is negative, so the certificate has already expired. */
 	write_identity(w, &fixture.member, FIRST_MANAGER_ID, -DAY_MS / 2);
 	add_row(PB__KIND__KIND_NODE, w->ca, w->ca_key, 9 * DAY_MS);
 	add_row(PB__KIND__KIND_CLUSTER, "", "no root", DAY_MS);
@@ -141,7 +143,7 @@ static void a_certificate_that_names_no_node_is_refused(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_ca_from_an_unapplied_entry_can_extend_an_expired_certificate),
+		TEST(an_expired_certificate_is_extended_with_a_ca_from_an_unapplied_entry),
 		TEST(a_certificate_is_not_extended_before_the_raft_log_is_open),
 		TEST(a_missing_or_damaged_identity_is_refused),
 		TEST(a_certificate_that_names_no_node_is_refused),

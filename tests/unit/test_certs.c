@@ -1,5 +1,8 @@
 // links: image pki
-/* Tests how a registry's certificates are loaded from its subfolder of a certs.d folder. */
+/*
+ * Tests how a registry's certificates are loaded. As in Docker's certs.d, each registry has a
+ * subfolder that is named after its host.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -42,7 +45,9 @@ static void write_file(const char *host, const char *name, const char *text)
 	assert_int_equal(sw_write_file_nosync(path, text, strlen(text), 0600, NULL), 0);
 }
 
-/* Loads the certificates for `host`. Three locations are searched, but only certs_dir has any. */
+/*
+ * Loads the certificates for `host`. Of the three search paths, only certs_dir holds certificates.
+ */
 static int load_certs(const char *host, struct img_certs *certs)
 {
 	img_certs_fini(certs);
@@ -105,14 +110,15 @@ static void write_cert_and_key(const char *host, int number, const char *cert, c
 
 static void oversized_and_unreadable_folders_are_refused(void **state)
 {
-	sw_autofree char *cert = NULL, *key = NULL, *ca = sw_asprintf("%*s", (1 << 20) - 1, "");
+	sw_autofree char *cert = NULL, *key = NULL,
+			 *padding = sw_asprintf("%*s", (1 << 20) - 1, "");
 	sw_autofree char *symlink_loop = sw_asprintf("%s/loop", certs_dir);
 	struct img_certs certs = {0};
 
 	(void)state;
 	/* The limits are 8 MiB of CA certificates and 64 client certificates. */
 	for (char name[] = "1.crt"; *name <= '8'; name[0]++)
-		write_file("large", name, ca);
+		write_file("large", name, padding);
 	write_file("large", "9.crt", "");
 	assert_int_equal(load_certs("large", &certs), 0);
 	write_file("large", "9.crt", "x");
@@ -196,19 +202,20 @@ static void the_first_certificate_from_an_accepted_ca_is_presented(void **state)
 	write_cert_and_key("other", 0, root, key_pem);
 	assert_int_equal(load_certs("other", &other_certs), 0);
 	key = other_certs.client_certs[0].key;
-	sw_autofree char *first = new_cert("first", key), *second = new_cert("second", key),
-			 *issuer = new_cert("issuer", key),
-			 *chain = sw_asprintf("%s%s", second, issuer);
+	sw_autofree char *first_pem = new_cert("first", key), *second_pem = new_cert("second", key),
+			 *issuer_pem = new_cert("issuer", key),
+			 *chain_pem = sw_asprintf("%s%s", second_pem, issuer_pem);
 
-	write_cert_and_key("tls", 0, first, key_pem);
-	write_cert_and_key("tls", 1, chain, key_pem);
+	write_cert_and_key("tls", 0, first_pem, key_pem);
+	write_cert_and_key("tls", 1, chain_pem, key_pem);
 	assert_int_equal(load_certs("tls", &certs), 0);
-	const struct img_client_cert *loaded = certs.client_certs;
+	const struct img_client_cert *client_certs = certs.client_certs;
 
-	assert_int_equal(sk_X509_num(loaded[1].chain), 1);
-	assert_ptr_equal(presented_cert(&certs, NULL), loaded[0].leaf);
-	assert_ptr_equal(presented_cert(&certs, loaded[1].leaf), loaded[1].leaf);
-	assert_ptr_equal(presented_cert(&certs, sk_X509_value(loaded[1].chain, 0)), loaded[1].leaf);
+	assert_int_equal(sk_X509_num(client_certs[1].chain), 1);
+	assert_ptr_equal(presented_cert(&certs, NULL), client_certs[0].leaf);
+	assert_ptr_equal(presented_cert(&certs, client_certs[1].leaf), client_certs[1].leaf);
+	assert_ptr_equal(presented_cert(&certs, sk_X509_value(client_certs[1].chain, 0)),
+			 client_certs[1].leaf);
 	assert_null(presented_cert(&certs, other_certs.client_certs[0].leaf));
 	img_certs_fini(&certs);
 	img_certs_fini(&other_certs);

@@ -72,13 +72,13 @@ static void overlap_is_symmetric(void **state)
 	assert_false(cidr_overlaps(0x0a000000, 8, 0x0b000000, 8));
 }
 
-static void address_pools_must_be_valid_large_enough_and_disjoint(void **state)
+static void an_address_pool_is_refused_if_invalid_or_too_small_or_overlapping(void **state)
 {
 	static const struct {
 		const char *pools[3];
 		unsigned subnet_size; /* the prefix length of each network's subnet */
-		const char
-			*message; /* part of the expected error, or NULL if the pools are valid */
+		/* Part of the expected error, or NULL if the pools are valid. */
+		const char *message;
 	} cases[] = {
 		{{"10.0.0.0/8"}, 20, NULL},
 		{{"10.0.0.0/20"}, 20, NULL},
@@ -132,7 +132,7 @@ int main(void)
 		cmocka_unit_test(subnets_are_parsed),
 		cmocka_unit_test(parse_errors_describe_the_expected_format),
 		cmocka_unit_test(overlap_is_symmetric),
-		cmocka_unit_test(address_pools_must_be_valid_large_enough_and_disjoint),
+		cmocka_unit_test(an_address_pool_is_refused_if_invalid_or_too_small_or_overlapping),
 		cmocka_unit_test(every_pool_is_checked_against_every_other),
 	};
 

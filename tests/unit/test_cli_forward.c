@@ -1,8 +1,8 @@
 // links: cli
 /*
- * Tests `swarmctl port-forward`. The local client uses real sockets, while the RPC layer that leads
- * to the task is a fake. Each test is a list of steps, which run on the command's event loop. A
- * step performs an action or waits for an event, and returns true when it is done.
+ * Tests `swarmctl port-forward`. The local client uses real sockets, but the RPCs to the task's
+ * agent are faked. Each test is a list of steps, which run on the command's event loop. A step
+ * performs an action or waits for an event, and returns true when it is done.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -28,8 +28,8 @@ enum { TASK_ID = 77 };
 static struct rpc_stream {
 	const struct rpc_stream_ops *ops; /* NULL when the call has ended */
 	void *arg;
-	unsigned task_port, refused_sends;
-	bool full; /* rpc_stream_send refuses data */
+	unsigned task_port, n_refused_sends;
+	bool is_full; /* rpc_stream_send refuses data */
 	bool paused, half_closed, cancelled;
 	char received[16];
 } agent_call;
@@ -43,7 +43,7 @@ static struct {
 	size_t bytes_in_transit; /* sent by the task, but not yet read by the client */
 } fixture;
 
-int cmd_find_task_and_connect(struct cli *cli, const char *word, Pb__TaskLocation *ret,
+int cmd_find_task_and_connect(struct cli *cli, const char *task_ref, Pb__TaskLocation *ret,
 			      struct rpc_channel **ret_channel, uv_loop_t **ret_loop,
 			      struct sw_error *err)
 {
@@ -56,7 +56,7 @@ struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, u
 			    const struct rpc_stream_ops *ops, void *arg)
 {
 	assert_int_equal(deadline_ms, 0);
-	agent_call = (struct rpc_stream){.ops = ops, .arg = arg, .full = true};
+	agent_call = (struct rpc_stream){.ops = ops, .arg = arg, .is_full = true};
 	return &agent_call;
 }
 
@@ -70,8 +70,8 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 }
 
 void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
-	       uint64_t ms, void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *),
-	       void *arg)
+	       uint64_t deadline_ms,
+	       void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *), void *arg)
 {
 }
 
@@ -89,10 +89,10 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 		s->task_port = request->start->port;
 		return true;
 	}
-	s->refused_sends += s->full;
-	if (!s->full)
+	s->n_refused_sends += s->is_full;
+	if (!s->is_full)
 		strncat(s->received, (const char *)request->data.data, request->data.len);
-	return !s->full;
+	return !s->is_full;
 }
 
 void rpc_stream_pause(struct rpc_stream *s, bool paused)
@@ -157,7 +157,7 @@ static bool connect_to_second_port(void)
 	return true;
 }
 
-static bool call_begins(void)
+static bool wait_for_call(void)
 {
 	return agent_call.task_port != 0;
 }
@@ -165,14 +165,14 @@ static bool call_begins(void)
 /* Increments *arg for a listener with SO_REUSEADDR, or a connection with TCP_NODELAY. */
 static void count_if_socket_option_set(uv_handle_t *h, void *arg)
 {
-	int fd, listening, is_set;
+	int fd, is_listener, is_set;
 	socklen_t n = sizeof is_set;
 
 	if (uv_fileno(h, &fd) != 0 ||
-	    getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listening, &n) != 0)
+	    getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &is_listener, &n) != 0)
 		return;
-	assert_int_equal(listening ? getsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &is_set, &n)
-				   : getsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &is_set, &n),
+	assert_int_equal(is_listener ? getsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &is_set, &n)
+				     : getsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &is_set, &n),
 			 0);
 	*(unsigned *)arg += is_set != 0;
 }
@@ -193,17 +193,17 @@ static bool client_sends_ping(void)
 	return shutdown(fixture.client_fd, SHUT_WR) == 0;
 }
 
-static bool full_stream_becomes_writable(void)
+static bool unblock_full_stream(void)
 {
-	if (agent_call.refused_sends == 0)
+	if (agent_call.n_refused_sends == 0)
 		return false;
 	assert_false(agent_call.half_closed);
-	agent_call.full = false;
+	agent_call.is_full = false;
 	agent_call.ops->on_writable(&agent_call, agent_call.arg);
 	return true;
 }
 
-static bool ping_reaches_the_task(void)
+static bool wait_for_ping_at_task(void)
 {
 	if (agent_call.half_closed)
 		assert_string_equal(agent_call.received, "ping");
@@ -231,13 +231,13 @@ static bool task_closes_its_output(void)
 	return true;
 }
 
-static bool call_succeeds(void)
+static bool end_call_successfully(void)
 {
 	end_call(0);
 	return true;
 }
 
-static bool call_fails(void)
+static bool end_call_with_error(void)
 {
 	assert_int_equal(agent_call.task_port, 65535);
 	end_call(SW_EUNAVAIL);
@@ -262,7 +262,7 @@ static bool client_reads_until_eof(void)
 	return n == 0;
 }
 
-static bool stream_resumes(void)
+static bool wait_for_stream_to_resume(void)
 {
 	return !agent_call.paused;
 }
@@ -275,18 +275,18 @@ static bool client_resets_connection(void)
 	return true;
 }
 
-static bool call_is_cancelled(void)
+static bool wait_for_cancellation(void)
 {
 	assert_false(agent_call.half_closed);
 	return agent_call.cancelled;
 }
 
-static bool user_interrupts(void)
+static bool raise_sigint(void)
 {
 	return raise(SIGINT) == 0;
 }
 
-static bool sigterm_arrives(void)
+static bool raise_sigterm(void)
 {
 	return raise(SIGTERM) == 0;
 }
@@ -321,66 +321,65 @@ static int run_steps(bool (*const *steps)(void))
 
 #define RUN(...) run_steps((bool (*const[])(void)){__VA_ARGS__, NULL})
 
-static void both_directions_wait_for_a_slow_reader(void **state)
+static void flow_control_works_in_both_directions(void **state)
 {
-	assert_int_equal(RUN(connect_to_first_port, call_begins, client_sends_ping,
-			     full_stream_becomes_writable, ping_reaches_the_task,
-			     task_sends_until_paused, task_closes_its_output,
-			     client_reads_until_eof, stream_resumes, call_succeeds,
-			     sigterm_arrives),
+	assert_int_equal(RUN(connect_to_first_port, wait_for_call, client_sends_ping,
+			     unblock_full_stream, wait_for_ping_at_task, task_sends_until_paused,
+			     task_closes_its_output, client_reads_until_eof,
+			     wait_for_stream_to_resume, end_call_successfully, raise_sigterm),
 			 0);
 }
 
-static void listeners_have_so_reuseaddr_and_connections_have_tcp_nodelay(void **state)
+static void listeners_set_reuseaddr_and_connections_set_nodelay(void **state)
 {
 	assert_int_equal(
-		RUN(connect_to_first_port, call_begins, check_socket_options, sigterm_arrives), 0);
+		RUN(connect_to_first_port, wait_for_call, check_socket_options, raise_sigterm), 0);
 }
 
 static void queued_data_is_still_delivered_after_the_call_ends(void **state)
 {
-	assert_int_equal(RUN(connect_to_first_port, call_begins, task_sends_until_paused,
-			     call_succeeds, client_reads_until_eof, sigterm_arrives),
+	assert_int_equal(RUN(connect_to_first_port, wait_for_call, task_sends_until_paused,
+			     end_call_successfully, client_reads_until_eof, raise_sigterm),
 			 0);
 }
 
 static void client_data_sent_after_the_call_ends_is_dropped(void **state)
 {
-	assert_int_equal(RUN(connect_to_first_port, call_begins, task_sends_until_paused,
-			     call_succeeds, client_sends_late_data, client_reads_until_eof,
-			     sigterm_arrives),
+	assert_int_equal(RUN(connect_to_first_port, wait_for_call, task_sends_until_paused,
+			     end_call_successfully, client_sends_late_data, client_reads_until_eof,
+			     raise_sigterm),
 			 0);
-	assert_int_equal(agent_call.refused_sends, 0);
+	assert_int_equal(agent_call.n_refused_sends, 0);
 	assert_false(agent_call.half_closed);
 }
 
 static void sigterm_ends_the_command_even_if_data_is_still_queued(void **state)
 {
-	assert_int_equal(RUN(connect_to_first_port, call_begins, task_sends_until_paused,
-			     call_succeeds, sigterm_arrives),
+	assert_int_equal(RUN(connect_to_first_port, wait_for_call, task_sends_until_paused,
+			     end_call_successfully, raise_sigterm),
 			 0);
 	assert_false(agent_call.cancelled);
 }
 
 static void a_failure_on_either_side_ends_only_that_connection(void **state)
 {
-	assert_int_equal(RUN(connect_to_first_port, call_begins, client_resets_connection,
-			     call_is_cancelled, connect_to_second_port, call_begins, call_fails,
-			     client_reads_until_eof, sigterm_arrives),
+	assert_int_equal(RUN(connect_to_first_port, wait_for_call, client_resets_connection,
+			     wait_for_cancellation, connect_to_second_port, wait_for_call,
+			     end_call_with_error, client_reads_until_eof, raise_sigterm),
 			 0);
 }
 
 static void an_interrupt_cancels_open_calls(void **state)
 {
-	assert_int_equal(RUN(connect_to_first_port, call_begins, user_interrupts), 128 + SIGINT);
+	assert_int_equal(RUN(connect_to_first_port, wait_for_call, raise_sigint), 128 + SIGINT);
 	assert_true(agent_call.cancelled);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(both_directions_wait_for_a_slow_reader),
-		cmocka_unit_test(listeners_have_so_reuseaddr_and_connections_have_tcp_nodelay),
+		cmocka_unit_test(flow_control_works_in_both_directions),
+		cmocka_unit_test(listeners_set_reuseaddr_and_connections_set_nodelay),
 		cmocka_unit_test(queued_data_is_still_delivered_after_the_call_ends),
 		cmocka_unit_test(client_data_sent_after_the_call_ends_is_dropped),
 		cmocka_unit_test(sigterm_ends_the_command_even_if_data_is_still_queued),

@@ -79,8 +79,8 @@ static int prepare_and_check(struct sw_error *err)
 	char dir[] = "/tmp/test_cli_restore.XXXXXX";
 	sw_autofree char *file = sw_asprintf("%s/restore", mkdtemp(dir));
 	struct cli cli = {.client_options.run_dir = dir};
-	ProtobufCBinaryData head = {0};
-	int rc = restore_prepare(&cli, "backup", &head, err);
+	ProtobufCBinaryData packed_bootstrap = {0};
+	int rc = restore_prepare(&cli, "backup", &packed_bootstrap, err);
 	struct stat st = {0};
 
 	assert_int_equal(stat(file, &st) == 0, rc == 0);
@@ -88,10 +88,11 @@ static int prepare_and_check(struct sw_error *err)
 	assert_int_equal(st.st_size, rc == 0 ? 5 : 0);
 	restore_remove_state_file(&cli);
 	assert_int_equal(rmdir(dir), 0);
-	free(head.data);
+	free(packed_bootstrap.data);
 	return rc;
 }
 
+/* The original cluster must be down. swarmctl probes only the first 16 managers in the backup. */
 static void a_restore_is_refused_if_any_of_the_first_16_managers_is_running(void **state)
 {
 	struct sockaddr_in listen_addr = {.sin_family = AF_INET,
@@ -124,6 +125,7 @@ static void a_restore_is_refused_if_any_of_the_first_16_managers_is_running(void
 	bootstrap.n_managers = 0;
 }
 
+/* A context is a saved connection to a remote cluster. */
 static void a_cluster_is_not_restored_through_a_remote_context(void **state)
 {
 	struct sw_error err;

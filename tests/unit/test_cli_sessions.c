@@ -32,8 +32,9 @@ static int terminal_fd;
 static pid_t child_pid;
 
 /*
- * Starts a command. `answers` tells the fake manager how to respond (see lib/fake_manager.h). The
- * fake cluster always contains one task, whose ID starts with "1task1".
+ * Starts a command. `answers` holds the fake manager's canned responses (see lib/fake_manager.h).
+ * The manager logs the requests that it receives in `canned.requests`. The fake cluster always
+ * contains one task, whose ID starts with "1task1".
  */
 static void start_command(const char *line, const char *answers)
 {
@@ -49,7 +50,7 @@ static void start_command(const char *line, const char *answers)
 		_exit(cli_main((int)sw_strv_len(words), words));
 }
 
-/* Returns the output up to and including `end`. The next call overwrites it. */
+/* Returns the output up to and including `end`. The result is valid until the next call. */
 static const char *read_until(const char *end)
 {
 	static char text[4096];
@@ -121,7 +122,7 @@ static void login_asks_for_a_missing_user_name(void **state)
 	(void)state;
 	start_command("swarmctl login -p word", "");
 	read_until("username: ");
-	/* Input that arrives before the prompt has set up the terminal is discarded. */
+	/* The prompt discards pending input while it sets up the terminal, so keep sending. */
 	do
 		send_text(terminal_fd, "ann\n");
 	while (usleep(1000) == 0 && strstr(manager->canned.requests, "RegistryCheck") == NULL);
@@ -145,7 +146,8 @@ static void exec_forwards_every_keystroke_and_the_size_of_the_terminal(void **st
 }
 
 /*
- * `exec` makes the terminal non-blocking in order to poll for input, so writes don't block either.
+ * `exec` makes the terminal non-blocking in order to poll for input. This also affects writes, so
+ * `exec` must wait and retry when the terminal is full.
  */
 static void exec_waits_for_a_slow_terminal(void **state)
 {
@@ -271,7 +273,7 @@ static void a_writable_dashboard_prints_its_link_with_a_warning(void **state)
 	wait_for_exit();
 }
 
-static void a_waiting_command_shows_progress_and_exits_on_sigterm(void **state)
+static void scaling_a_service_shows_progress_and_stops_waiting_on_sigterm(void **state)
 {
 	(void)state;
 	start_command("swarmctl service scale web=1",
@@ -282,7 +284,7 @@ static void a_waiting_command_shows_progress_and_exits_on_sigterm(void **state)
 	assert_int_equal(wait_for_exit(), 130);
 }
 
-static void operator_issue_prints_the_credentials_by_default(void **state)
+static void new_operator_credentials_are_printed_by_default(void **state)
 {
 	(void)state;
 	start_command("swarmctl operator issue ann", "");
@@ -361,8 +363,8 @@ int main(void)
 		cmocka_unit_test(the_dashboard_is_read_only_by_default),
 		cmocka_unit_test(a_build_on_a_terminal_shows_live_progress),
 		cmocka_unit_test(a_writable_dashboard_prints_its_link_with_a_warning),
-		cmocka_unit_test(a_waiting_command_shows_progress_and_exits_on_sigterm),
-		cmocka_unit_test(operator_issue_prints_the_credentials_by_default),
+		cmocka_unit_test(scaling_a_service_shows_progress_and_stops_waiting_on_sigterm),
+		cmocka_unit_test(new_operator_credentials_are_printed_by_default),
 		cmocka_unit_test(a_generated_service_name_is_based_on_the_image),
 		cmocka_unit_test(a_large_build_context_is_sent_in_parts),
 	};

@@ -35,12 +35,14 @@ static struct rpc_stream {
 	void *arg;
 	struct sw_error status;
 	uint64_t deadline_ms;
-	bool full, client_done_sending, paused, was_paused;
+	bool is_full, client_done_sending, paused, was_paused;
 	unsigned n_calls;
 	unsigned failing_call; /* the first call that fails, counting from 1; 0 for none */
-	const ProtobufCMessage *const *replies; /* each call gets those of its reply type */
+	/* Each call receives the messages in this list that match its reply type. */
+	const ProtobufCMessage *const *replies;
 	const struct rpc_method *method;
-	int upload_fd, download_fd; /* where the peer saves uploads and reads downloads */
+	/* Uploads are written to upload_fd; downloads are served from download_fd. */
+	int upload_fd, download_fd;
 } peer;
 
 int usleep(useconds_t us)
@@ -59,8 +61,8 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 }
 
 void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
-	       uint64_t ms, void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *),
-	       void *arg)
+	       uint64_t deadline_ms,
+	       void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *), void *arg)
 {
 }
 
@@ -117,8 +119,8 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 		data = &exec->data;
 	else
 		return true;
-	s->full = !s->full;
-	return !s->full && sw_write_all(s->upload_fd, data->data, data->len) == 0;
+	s->is_full = !s->is_full;
+	return !s->is_full && sw_write_all(s->upload_fd, data->data, data->len) == 0;
 }
 
 size_t rpc_stream_queued(const struct rpc_stream *s)
@@ -143,7 +145,7 @@ void rpc_stream_cancel(struct rpc_stream *s)
 	s->status.code = SW_ECANCELED;
 }
 
-int cmd_find_task_and_connect(struct cli *cli, const char *word, Pb__TaskLocation *ret,
+int cmd_find_task_and_connect(struct cli *cli, const char *task_ref, Pb__TaskLocation *ret,
 			      struct rpc_channel **ret_channel, uv_loop_t **ret_loop,
 			      struct sw_error *err)
 {
@@ -209,11 +211,11 @@ static void commands_retry_with_growing_delays_and_then_give_up(void **state)
 		{"swarmctl cluster recover --force", 0, 4, 60000, 60625, 100, 167},
 		{"swarmctl volume rm data", 0, 1, 10000, 11250, 13, 22},
 	};
-	const Pb__RecoverReply recovered = PB__RECOVER_REPLY__INIT;
-	const Pb__ClusterReply leaderless = PB__CLUSTER_REPLY__INIT;
+	const Pb__RecoverReply recover_reply = PB__RECOVER_REPLY__INIT;
+	const Pb__ClusterReply leaderless_cluster = PB__CLUSTER_REPLY__INIT;
 	sw_automsg Pb__UsageReply *volume_being_released = msg_text_read(
 		&pb__usage_reply__descriptor, "nodes { volumes { name: data releasing: true } }");
-	const ProtobufCMessage *const replies[] = {&recovered.base, &leaderless.base,
+	const ProtobufCMessage *const replies[] = {&recover_reply.base, &leaderless_cluster.base,
 						   &volume_being_released->base, NULL};
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
@@ -228,7 +230,7 @@ static void commands_retry_with_growing_delays_and_then_give_up(void **state)
 	}
 }
 
-static void top_redraws_its_table_on_a_terminal_until_a_call_fails(void **state)
+static void the_top_command_redraws_its_table_on_a_terminal_until_a_call_fails(void **state)
 {
 	const Pb__UsageReply usage = PB__USAGE_REPLY__INIT;
 	const ProtobufCMessage *const replies[] = {&usage.base, NULL};
@@ -247,7 +249,8 @@ static void top_redraws_its_table_on_a_terminal_until_a_call_fails(void **state)
 	assert_int_equal(fake_now_ms - start_ms, 1000 + 2000 + 2000);
 	for (size_t i = 0; i < sizeof text - 1; i++)
 		assert_int_equal(read(master, &text[i], 1), 1);
-	assert_string_equal(text, "\033[H\033[JN"); /* clears the screen, then starts the header */
+	/* The escape sequences clear the screen. "N" is the first letter of the table's header. */
+	assert_string_equal(text, "\033[H\033[JN");
 }
 
 static void warnings_can_be_redirected(void **state)
@@ -262,7 +265,7 @@ static void warnings_can_be_redirected(void **state)
 	assert_string_equal(text, "warning: 2 left\n");
 }
 
-static void a_command_has_one_client_and_a_default_run_directory(void **state)
+static void the_client_is_created_once_and_has_a_default_run_directory(void **state)
 {
 	struct cli cli = {0};
 	struct client *first, *second;
@@ -383,10 +386,11 @@ static void a_call_is_cancelled_when_its_output_cannot_be_written(void **state)
 
 static void a_ca_rotation_is_polled_until_the_timeout(void **state)
 {
-	const Pb__IdReply started = PB__ID_REPLY__INIT;
-	sw_automsg Pb__ClusterReply *rotating =
+	const Pb__IdReply rotate_reply = PB__ID_REPLY__INIT;
+	sw_automsg Pb__ClusterReply *rotating_cluster =
 		msg_text_read(&pb__cluster_reply__descriptor, "cluster { former_ca: old }");
-	const ProtobufCMessage *const replies[] = {&started.base, &rotating->base, NULL};
+	const ProtobufCMessage *const replies[] = {&rotate_reply.base, &rotating_cluster->base,
+						   NULL};
 	uint64_t start_ms = fake_now_ms;
 
 	peer = (struct rpc_stream){.replies = replies, .download_fd = -1};
@@ -449,7 +453,7 @@ void passphrase_free(char *p)
 }
 
 /* A mistyped passphrase would make a new backup useless. */
-static void only_the_passphrase_of_a_new_backup_is_confirmed(void **state)
+static void only_creating_a_backup_asks_for_the_passphrase_twice(void **state)
 {
 	assert_int_equal(run_command("swarmctl cluster backup file", ""), 1);
 	assert_true(asked_to_confirm);
@@ -462,9 +466,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(calls_have_deadlines_and_are_retried_only_when_that_is_safe),
 		cmocka_unit_test(commands_retry_with_growing_delays_and_then_give_up),
-		cmocka_unit_test(top_redraws_its_table_on_a_terminal_until_a_call_fails),
+		cmocka_unit_test(
+			the_top_command_redraws_its_table_on_a_terminal_until_a_call_fails),
 		cmocka_unit_test(warnings_can_be_redirected),
-		cmocka_unit_test(a_command_has_one_client_and_a_default_run_directory),
+		cmocka_unit_test(the_client_is_created_once_and_has_a_default_run_directory),
 		cmocka_unit_test(a_broken_pipe_on_standard_output_is_not_an_error),
 		cmocka_unit_test(no_input_is_lost_when_the_stream_is_full),
 		cmocka_unit_test(standard_input_stays_open_and_in_blocking_mode),
@@ -474,7 +479,7 @@ int main(void)
 		cmocka_unit_test(an_upload_follows_a_symlink_only_if_asked_to),
 		cmocka_unit_test(a_failed_upload_is_cancelled),
 		cmocka_unit_test(a_download_is_complete_when_cp_returns),
-		cmocka_unit_test(only_the_passphrase_of_a_new_backup_is_confirmed),
+		cmocka_unit_test(only_creating_a_backup_asks_for_the_passphrase_twice),
 	};
 
 	alarm(300);

@@ -25,23 +25,23 @@ static struct termios settings_of(int fd)
 	return settings;
 }
 
-static void raw_mode_keeps_control_characters_and_a_second_restore_does_nothing(void **state)
+static void raw_mode_keeps_the_erase_key_and_a_second_restore_does_nothing(void **state)
 {
 	sw_autoclose int master = -1, slave = -1;
-	struct termios before;
+	struct termios expected;
 
 	(void)state;
 	assert_int_equal(openpty(&master, &slave, NULL, NULL, NULL), 0);
-	before = settings_of(slave);
+	expected = settings_of(slave);
 	assert_int_equal(terminal_set_raw(slave, NULL), 0);
 	assert_int_equal(settings_of(slave).c_lflag & (ECHO | ICANON), 0);
-	assert_int_equal(settings_of(slave).c_cc[VERASE], before.c_cc[VERASE]);
+	assert_int_equal(settings_of(slave).c_cc[VERASE], expected.c_cc[VERASE]);
 	terminal_restore();
-	assert_int_equal(settings_of(slave).c_lflag, before.c_lflag);
-	before.c_lflag &= ~(tcflag_t)ECHO;
-	assert_int_equal(tcsetattr(slave, TCSANOW, &before), 0);
+	assert_int_equal(settings_of(slave).c_lflag, expected.c_lflag);
+	expected.c_lflag &= ~(tcflag_t)ECHO;
+	assert_int_equal(tcsetattr(slave, TCSANOW, &expected), 0);
 	terminal_restore();
-	assert_int_equal(settings_of(slave).c_lflag, before.c_lflag);
+	assert_int_equal(settings_of(slave).c_lflag, expected.c_lflag);
 }
 
 static void bad_descriptors_are_reported_but_a_broken_pipe_is_not(void **state)
@@ -70,15 +70,15 @@ static void bad_descriptors_are_reported_but_a_broken_pipe_is_not(void **state)
 static void a_pipe_is_polled_directly(void **state)
 {
 	sw_autoclose int input_fd = -1;
-	struct stat original, returned;
+	struct stat pipe_stat, input_stat;
 	int fds[2];
 
 	(void)state;
 	assert_int_equal(pipe(fds), 0);
 	assert_int_equal(terminal_open_pollable(fds[0], &input_fd, NULL), 0);
-	assert_int_equal(fstat(fds[0], &original), 0);
-	assert_int_equal(fstat(input_fd, &returned), 0);
-	assert_int_equal(returned.st_ino, original.st_ino);
+	assert_int_equal(fstat(fds[0], &pipe_stat), 0);
+	assert_int_equal(fstat(input_fd, &input_stat), 0);
+	assert_int_equal(input_stat.st_ino, pipe_stat.st_ino);
 	close(fds[0]);
 	close(fds[1]);
 }
@@ -86,8 +86,7 @@ static void a_pipe_is_polled_directly(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(
-			raw_mode_keeps_control_characters_and_a_second_restore_does_nothing),
+		cmocka_unit_test(raw_mode_keeps_the_erase_key_and_a_second_restore_does_nothing),
 		cmocka_unit_test(bad_descriptors_are_reported_but_a_broken_pipe_is_not),
 		cmocka_unit_test(a_pipe_is_polled_directly),
 	};

@@ -25,7 +25,7 @@
 
 static void durations_are_rounded_as_in_docker(void **state)
 {
-	enum { HOUR = 3600, DAY = 24 * HOUR };
+	enum { HOUR = 3600, DAY = 24 * HOUR }; /* in seconds */
 	static const struct {
 		int64_t seconds;
 		const char *text;
@@ -129,7 +129,7 @@ static void the_help_ends_with_the_exit_statuses_and_a_hint(void **state)
 					 "command.\n"));
 }
 
-static void only_tables_are_aligned_and_the_last_cell_of_a_row_widens_no_column(void **state)
+static void only_tables_are_aligned_and_a_long_final_cell_does_not_widen_its_column(void **state)
 {
 	static const char *const rows[][2] = {
 		{"{{.Name}}\t{{.Name}}", "web\tweb\n"},
@@ -198,20 +198,19 @@ static void a_generated_name_uses_at_most_40_characters_of_the_image_name(void *
 
 static void numbers_in_names_are_sorted_by_value(void **state)
 {
-	static const char *const sorted[] = {"", "n", "n002", "n9", "n9.2", "n9.10", "n10", "na"};
+	static const char *const sorted_names[] = {"",     "n",     "n002", "n9",
+						   "n9.2", "n9.10", "n10",  "na"};
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(sorted); i++)
-		for (size_t k = 0; k < SW_COUNT(sorted); k++)
-			assert_int_equal(human_natural_compare(sorted[i], sorted[k]) < 0, i < k);
+	for (size_t i = 0; i < SW_COUNT(sorted_names); i++)
+		for (size_t k = 0; k < SW_COUNT(sorted_names); k++)
+			assert_int_equal(
+				human_natural_compare(sorted_names[i], sorted_names[k]) < 0, i < k);
 	assert_int_equal(human_natural_compare("web", "web"), 0);
 	assert_int_equal(human_natural_compare("n01", "n1"), 0);
 }
 
-/*
- * Reports an event of a build step. `text` is a BuildStepEvent message, in which `step_number` is
- * the number of the step.
- */
+/* Reports an event in a build step. `text` is a BuildStepEvent message in text format. */
 static void report_step_event(struct build_progress *p, const char *text)
 {
 	sw_automsg Pb__BuildStepEvent *step =
@@ -242,7 +241,7 @@ static const char *capture_drawing(void (*draw)(struct build_progress *), struct
 
 static void live_progress_keeps_the_last_output_of_a_failed_step(void **state)
 {
-	struct build_progress *p = build_progress_new(true, false);
+	struct build_progress *p = build_progress_new(/* live */ true, /* quiet */ false);
 
 	(void)state;
 	report_step_event(p, "step_number: 1 name: FROM kind: BUILD_STEP_CACHED");
@@ -282,7 +281,7 @@ static void live_progress_fits_the_terminal(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct build_progress *p = build_progress_new(true, false);
+		struct build_progress *p = build_progress_new(/* live */ true, /* quiet */ false);
 		sw_autofree char *expected = sw_asprintf("\n\033[2K => %-*d 0.1s\n",
 							 rows[i].columns - 10, rows[i].first_step);
 		sw_autoclose int saved_stderr = dup(STDERR_FILENO), master = -1, slave = -1;
@@ -312,9 +311,9 @@ static void live_progress_fits_the_terminal(void **state)
 static void a_quiet_build_draws_nothing_on_a_terminal(void **state)
 {
 	(void)state;
-	assert_string_equal(
-		capture_drawing(build_progress_end, build_progress_new(true, /* quiet */ true)),
-		"");
+	assert_string_equal(capture_drawing(build_progress_end,
+					    build_progress_new(/* live */ true, /* quiet */ true)),
+			    "");
 }
 
 int main(void)
@@ -328,7 +327,7 @@ int main(void)
 		cmocka_unit_test(the_manual_ends_with_the_exit_statuses),
 		cmocka_unit_test(the_help_ends_with_the_exit_statuses_and_a_hint),
 		cmocka_unit_test(
-			only_tables_are_aligned_and_the_last_cell_of_a_row_widens_no_column),
+			only_tables_are_aligned_and_a_long_final_cell_does_not_widen_its_column),
 		cmocka_unit_test(a_port_with_an_unknown_protocol_is_still_shown),
 		cmocka_unit_test(a_job_counts_only_its_own_completed_tasks),
 		cmocka_unit_test(a_generated_name_uses_at_most_40_characters_of_the_image_name),

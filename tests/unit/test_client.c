@@ -39,11 +39,11 @@ static struct rpc_stream {
 	/* These are set by the test. */
 	unsigned duration_ms; /* how long each call lasts, unless it is cancelled */
 	const char *reply;    /* sent once in each call */
-	/* If this is set, the first call gets this reply instead, and fails with SW_ENOTLEADER. */
+	/* If set, replaces `reply` in the first call, which then fails with SW_ENOTLEADER. */
 	const char *first_reply;
-	unsigned reply_after_ms;
-	const char *resolve_reply; /* the reply to ImageResolve */
-	const char *quorum_reply;  /* the reply to Quorum, or NULL for a failure */
+	unsigned reply_after_ms;   /* how far into the call the reply is sent */
+	const char *resolve_reply; /* the reply to the ImageResolve method */
+	const char *quorum_reply;  /* the reply to the Quorum method, or NULL to fail */
 	int code;                  /* the status of each call */
 	bool refuses_messages;
 	/* These are recorded by the fakes. */
@@ -76,7 +76,7 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 {
 }
 
-/* The client uses rpc_unary only for Quorum, which asks which managers are not answering. */
+/* The client uses rpc_unary only for the Quorum method, which lists the unreachable managers. */
 void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
 	       uint64_t deadline_ms,
 	       void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *), void *arg)
@@ -98,8 +98,8 @@ static void peer_on_idle(uv_idle_t *h)
 
 	if (peer.method == &cli_methods[METHOD_ImageResolve])
 		text = peer.resolve_reply;
-	frozen_at_ms++;
-	fake_now_ms++;
+	frozen_at_ms++; /* libuv's clock */
+	fake_now_ms++;  /* the clocks of base/clock.h */
 	if (peer.elapsed_ms++ == peer.reply_after_ms && text != NULL) {
 		sw_automsg ProtobufCMessage *reply = msg_text_read(peer.method->out, text);
 
@@ -154,7 +154,7 @@ void rpc_stream_cancel(struct rpc_stream *s)
 	s->n_cancels++;
 }
 
-int cmd_find_task_and_connect(struct cli *cli, const char *word, Pb__TaskLocation *ret,
+int cmd_find_task_and_connect(struct cli *cli, const char *task_ref, Pb__TaskLocation *ret,
 			      struct rpc_channel **ret_channel, uv_loop_t **ret_loop,
 			      struct sw_error *err)
 {
@@ -183,6 +183,10 @@ static void reconnect(const char *run_dir, const char *context)
 
 /* ---- connecting ---- */
 
+/*
+ * With `fail_fast`, a call fails as soon as an attempt to connect fails. Info is a method of the
+ * agent, and List is a method of the manager.
+ */
 static void only_calls_to_the_agent_fail_fast(void **state)
 {
 	assert_int_equal(run_streaming_call(METHOD_Info, (struct client_stream_ops){0}, NULL), 0);
@@ -195,6 +199,7 @@ static void the_client_waits_five_seconds_for_a_manager_to_start(void **state)
 {
 	uint64_t start_ms = fake_now_ms;
 
+	/* The run directory "starting" contains the agent's socket, but no manager socket. */
 	reconnect("starting", NULL);
 	peer.reply = "in_cluster: true role: MANAGER";
 	assert_int_equal(run_streaming_call(METHOD_List, (struct client_stream_ops){0}, NULL),
@@ -322,26 +327,27 @@ static void an_upload_half_closes_once_and_pauses_on_a_full_queue(void **state)
 {
 	static const struct {
 		int n_messages, code;
-		bool refused;
+		bool peer_refuses;
 		unsigned n_sent, n_half_closes;
 	} rows[] = {{2, 0, false, 2, 1}, {9, 0, false, 4, 0}, {9, SW_EFULL, true, 1, 0}};
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		int remaining = rows[i].n_messages;
 
-		peer = (struct rpc_stream){.duration_ms = 20, .refuses_messages = rows[i].refused};
+		peer = (struct rpc_stream){.duration_ms = 20,
+					   .refuses_messages = rows[i].peer_refuses};
 		assert_int_equal(
 			run_streaming_call(METHOD_ImageLoad,
 					   (struct client_stream_ops){.next = next_upload_message},
 					   &remaining),
 			rows[i].code);
-		assert_in_range(peer.n_sent, rows[i].n_sent, rows[i].n_sent + rows[i].refused);
+		assert_in_range(peer.n_sent, rows[i].n_sent, rows[i].n_sent + rows[i].peer_refuses);
 		assert_int_equal(peer.n_half_closes, rows[i].n_half_closes);
-		assert_int_equal(peer.n_cancels > 0, rows[i].refused);
+		assert_int_equal(peer.n_cancels > 0, rows[i].peer_refuses);
 	}
 }
 
-static void stop_on_tick(void *arg)
+static void stop_twice_on_tick(void *arg)
 {
 	++*(unsigned *)arg;
 	client_stop(client);
@@ -356,7 +362,7 @@ static void count_on_message(const ProtobufCMessage *m, void *arg)
 static void a_call_stopped_by_the_client_is_cancelled_once_and_succeeds(void **state)
 {
 	const struct client_stream_ops ops = {
-		.on_message = count_on_message, .on_tick = stop_on_tick, .tick_ms = 1};
+		.on_message = count_on_message, .on_tick = stop_twice_on_tick, .tick_ms = 1};
 	unsigned n_callbacks = 0;
 
 	peer.duration_ms = 20;
@@ -405,6 +411,7 @@ static void missing_and_undecodable_replies_are_errors(void **state)
 
 /* ---- commands ---- */
 
+/* The command checks its end time (--until) on a periodic timer tick. */
 static void the_events_command_exits_at_the_first_tick_after_its_end_time(void **state)
 {
 	static const struct {
@@ -438,11 +445,15 @@ static void exec_with_a_terminal_keeps_its_stream_open_to_send_resizes(void **st
 	assert_int_equal(peer.n_half_closes, 0);
 }
 
+/*
+ * An observer is a set of callbacks that follow a build. If its on_tick callback returns false, the
+ * build is cancelled.
+ */
 static bool cancel_on_tick(void *arg)
 {
 	struct sigaction action;
 
-	/* This build's observer does not ask for signal handling, so no handler is installed. */
+	/* The observer does not set `interruptible`, so the build installs no signal handler. */
 	assert_int_equal(sigaction(SIGTERM, NULL, &action), 0);
 	assert_true(action.sa_handler == SIG_DFL || action.sa_handler == SIG_IGN);
 	return false;
@@ -477,8 +488,8 @@ static void a_build_sends_files_only_once_the_list_of_needed_files_is_complete(v
 	} rows[] = {
 		{": >app/a", "missing_files { indexes: 0 last: true } image { }", false, 3, 1},
 		{"rm app/a && mkdir app/a", "missing_files { indexes: 0 last: true }", true, 2, 0},
-		{"true", "missing_files { indexes: 0 } image { }", false, 2,
-		 0}, /* the list is not complete */
+		/* Without "last", the list of needed files is not complete. */
+		{"true", "missing_files { indexes: 0 } image { }", false, 2, 0},
 	};
 	uint8_t digest[32];
 
@@ -504,10 +515,10 @@ static void a_build_sends_files_only_once_the_list_of_needed_files_is_complete(v
 }
 
 /*
- * The dashboard resolves images over a separate connection. It collects any warnings in a buffer,
- * to show them on its web page.
+ * The dashboard resolves image names to digests over a separate connection. It collects any
+ * warnings in a buffer, to show them on its web page.
  */
-static void check_resolver(const struct dashboard_config *config)
+static void check_image_resolution(const struct dashboard_config *config)
 {
 	sw_automsg Pb__StackSpec *spec =
 		msg_text_read(&pb__stack_spec__descriptor,
@@ -532,7 +543,7 @@ struct dashboard *dashboard_start(const struct dashboard_config *config, struct 
 	assert_int_equal(config->port, 8123);
 	assert_ptr_equal(config->methods, cli_methods);
 	assert_int_equal(config->n_methods, MANAGER_METHOD_COUNT);
-	check_resolver(config);
+	check_image_resolution(config);
 	assert_ptr_equal(config->connect(config->arg, 0, &name), config->loop);
 	sw_fail(err, SW_EIO, "the port is taken");
 	return NULL;
