@@ -534,7 +534,7 @@ static int compare_ports(const void *a, const void *b)
 	return (int)x->protocol - (int)y->protocol;
 }
 
-bool gate_service_is_open(const struct gate *g, uint64_t service_id)
+bool gate_service_is_accepting(const struct gate *g, uint64_t service_id)
 {
 	const struct gate_service *s = omap_get(&g->services, omap_id(service_id));
 

@@ -91,10 +91,10 @@ struct gate_port {
 	struct addr_bind binding;
 };
 /**
- * Whether the service is open: at least one of its tasks accepts connections. While a service is
- * closed, the host's programs may use its ports.
+ * Whether at least one of the service's tasks accepts connections. Such a service is called open.
+ * While a service is closed, the host's programs may use its ports.
  */
-bool gate_service_is_open(const struct gate *g, uint64_t service_id);
+bool gate_service_is_accepting(const struct gate *g, uint64_t service_id);
 /**
  * Stores the sorted ports of all open services in *ret, which the caller frees, and returns how
  * many there are. With `include_closed`, closed services are included too; the agent uses this

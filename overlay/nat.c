@@ -41,8 +41,8 @@ void nat_append_table_removal(const char *name_prefix, enum addr_family f, struc
 		    families[f].name, name_prefix);
 }
 
-static void append_host_port(const struct nat_port *p, enum addr_family f, const char *rule_start,
-			     struct sw_buf *out)
+static void append_host_port_rule(const struct nat_port *p, enum addr_family f,
+				  const char *rule_start, struct sw_buf *out)
 {
 	if ((size_t)p->protocol >= SW_COUNT(protocols) || !addr_bind_covers_family(&p->binding, f))
 		return;
@@ -152,7 +152,7 @@ static void append_family_ports(const char *name_prefix, const struct plan_host 
 
 	append_set_elements(name_prefix, ingress_ports, n_ingress_ports, f, out);
 	for (size_t i = 0; i < n_ports; i++)
-		append_host_port(&ports[i], f, rule_start, out);
+		append_host_port_rule(&ports[i], f, rule_start, out);
 	if (host->node_number != 0)
 		append_ingress_rules(name_prefix, host, f, out);
 }
@@ -173,14 +173,14 @@ static void append_inbound_chains(enum addr_family f, struct sw_buf *out)
 }
 
 /*
- * A node's address in the ingress network (plan_identity_address) may only be reached through this
- * table's NAT rules; a client that addressed it directly would bypass the port's host_ip
- * restriction.
+ * Ingress ports are forwarded to the node's address in the ingress network (plan_identity_address).
+ * Clients must not connect to that address directly, because they would bypass a port's binding to
+ * an address or interface.
  *
- * Containers must not reach the gates' own addresses (plan_mesh_address). They must not send VXLAN
- * packets to a node, because they could impersonate other containers. Nor may they connect to
- * agents, whose only clients are managers and other agents. Containers may connect to managers,
- * however, because an operator's program may run in a container.
+ * Containers must not reach the address of any node's gate (plan_mesh_address). They must not send
+ * VXLAN packets to a node, because they could then impersonate other containers. Nor may they
+ * connect to agents, whose only clients are managers and other agents. Containers may connect to
+ * managers, however, because an operator's program may run in a container.
  */
 static void append_drop_rules(const struct plan_host *host, enum addr_family f, struct sw_buf *out)
 {
@@ -224,10 +224,10 @@ static void append_drop_rules(const struct plan_host *host, enum addr_family f, 
 
 /*
  * Only connections to a published port may enter the gate. The client's source address is normally
- * preserved. It is replaced for loopback addresses and local containers (ours or another
- * program's), because replies to them would not return through this host. Our source NAT must run
- * before Docker's. Docker would masquerade its containers behind the host's interface to the gate,
- * and that interface has the same address on every node.
+ * preserved. It is replaced if it is a loopback address or the address of a local container (ours
+ * or another program's), because replies to such an address would not return through this host. Our
+ * source NAT must run before Docker's. Otherwise, Docker would give its containers' packets the
+ * address of the host's interface to the gate, which is the same on every node.
  */
 static void append_forward_and_snat_chains(const struct plan_host *host, enum addr_family f,
 					   struct sw_buf *out)
@@ -263,6 +263,7 @@ void nat_append_base_tables(const char *name_prefix, const struct plan_host *hos
 		nat_append_table_removal(name_prefix, f, out);
 		sw_buf_addf(out, "table %s %s_net {\n", families[f].name, name_prefix);
 		append_sets(f, out);
+		/* The set "others" holds the subnets of other programs' containers. */
 		if (f == ADDR_IPV4)
 			sw_buf_adds(out,
 				    "set others { type ipv4_addr; flags interval; auto-merge; }\n");
@@ -289,16 +290,16 @@ void nat_append_ports(const char *name_prefix, const struct plan_host *host,
 	}
 }
 
-void nat_append_foreign_subnets(const char *name_prefix, const struct plan_state *host,
+void nat_append_foreign_subnets(const char *name_prefix, const struct plan_state *host_state,
 				struct sw_buf *out)
 {
 	const char *separator = "{ ";
 
 	sw_buf_addf(out, "flush set ip %s_net others\n", name_prefix);
-	for (size_t i = 0; i < host->n_addrs; i++) {
-		const struct plan_addr *a = &host->addrs[i];
+	for (size_t i = 0; i < host_state->n_addrs; i++) {
+		const struct plan_addr *a = &host_state->addrs[i];
 
-		if (a->family != ADDR_IPV4 || !plan_is_foreign_bridge(host, a->index))
+		if (a->family != ADDR_IPV4 || !plan_is_foreign_bridge(host_state, a->index))
 			continue;
 		if (*separator == '{')
 			sw_buf_addf(out, "add element ip %s_net others ", name_prefix);

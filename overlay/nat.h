@@ -1,7 +1,7 @@
 /**
- * An agent's nftables tables on the host, one per address family. They masquerade egress traffic,
- * forward published ports and drop forbidden traffic. The nat_append_* functions only append
- * nftables commands to `out`; nftables_run executes them. The tables' names begin with
+ * An agent's nftables tables on the host, one per address family. They masquerade outbound (egress)
+ * traffic, forward published ports and drop forbidden traffic. The nat_append_* functions only
+ * append nftables commands to `out`; nftables_run executes them. The tables' names begin with
  * `name_prefix`, as the agent's interface names do.
  */
 #pragma once
@@ -11,13 +11,13 @@
 #include "overlay/plan.h"
 #include "proto/types.pb-c.h"
 
-/** A port that one task publishes on this host only. */
+/** A port that one task publishes on this host only (a host port). */
 struct nat_port {
 	uint64_t task_id;
 	Pb__Protocol protocol;
 	uint16_t published, target;
 	struct addr_bind binding;
-	uint32_t address; /* the container's address in this host's subnet for outbound traffic */
+	uint32_t address; /* the container's address in this host's egress subnet */
 };
 
 /**
@@ -27,15 +27,16 @@ struct nat_port {
 void nat_append_base_tables(const char *name_prefix, const struct plan_host *host,
 			    struct sw_buf *out);
 /**
- * Replaces all published ports in one atomic change. `ports` are published on this host only, and
- * `ingress_ports` are published on every node.
+ * Replaces all published ports in one atomic change. `ports` are published on this host only.
+ * `ingress_ports` are published on every node, and are forwarded to the gate (our routing
+ * namespace).
  */
 void nat_append_ports(const char *name_prefix, const struct plan_host *host,
 		      const struct nat_port *ports, size_t n_ports,
 		      const struct gate_port *ingress_ports, size_t n_ingress_ports,
 		      struct sw_buf *out);
 /** Replaces the set of subnets that other programs' containers use on this host. */
-void nat_append_foreign_subnets(const char *name_prefix, const struct plan_state *host,
+void nat_append_foreign_subnets(const char *name_prefix, const struct plan_state *host_state,
 				struct sw_buf *out);
 /** Removes the table for address family `f`, if it exists. */
 void nat_append_table_removal(const char *name_prefix, enum addr_family f, struct sw_buf *out);
@@ -45,14 +46,14 @@ int nat_list_rules(struct nft_ctx *ctx, const char *name_prefix, bool with_ipv6,
 		   struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Tries to bind the port in the thread's namespace. If the port is already in use, the error names
- * the port and the protocol.
+ * Tries to bind the port in the calling thread's network namespace. If the port is already in use,
+ * the error names the port and the protocol.
  */
 int nat_probe_port(const struct nat_port *p, bool with_ipv6, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Runs nftables commands in the thread's namespace. Unless `ret_output` is NULL, it receives their
- * output, which the caller frees.
+ * Runs nftables commands in the calling thread's network namespace. Unless `ret_output` is NULL, it
+ * receives their output, which the caller frees.
  */
 int nftables_run(struct nft_ctx *ctx, const char *commands, char **ret_output,
 		 struct sw_error *err) SW_MUST_CHECK;

@@ -37,7 +37,7 @@ static bool is_ingress_port(const struct nat_mappings *m, uint16_t port)
 }
 
 /** Whether the local task with this address publishes the UDP port. Address 0 matches any task. */
-static bool is_host_port(const struct nat_mappings *m, uint16_t port, uint32_t address)
+static bool task_publishes_port(const struct nat_mappings *m, uint16_t port, uint32_t address)
 {
 	for (size_t i = 0; i < m->n_ports; i++)
 		if (m->ports[i].protocol == PB__PROTOCOL__UDP && m->ports[i].published == port &&
@@ -50,9 +50,12 @@ bool nat_flow_is_stale(const struct nat_mappings *m, const struct udp_flow *f)
 {
 	uint32_t receiver = addr_embedded_ipv4(&f->receiver);
 
-	/* A flow that was not translated is stale if its port is published now. */
+	/*
+	 * The client sends to `destination`, and `receiver` is that address after NAT. If they are
+	 * equal, the flow was not translated, and it is stale if its port has since been published.
+	 */
 	if (same_address(&f->destination, &f->receiver))
-		return (is_ingress_port(m, f->port) || is_host_port(m, f->port, 0)) &&
+		return (is_ingress_port(m, f->port) || task_publishes_port(m, f->port, 0)) &&
 		       is_local_address(m, &f->destination);
 	/*
 	 * A translated flow is stale if its port no longer leads to the same address. Ingress ports
@@ -63,7 +66,7 @@ bool nat_flow_is_stale(const struct nat_mappings *m, const struct udp_flow *f)
 		return receiver != plan_identity_address(m->host->node_number) ||
 		       !is_ingress_port(m, f->port);
 	return is_in_subnet(receiver, m->host->gateway, m->host->prefix_len) &&
-	       !is_host_port(m, f->port, receiver);
+	       !task_publishes_port(m, f->port, receiver);
 }
 
 static bool should_end(const void *arg, const struct udp_flow *f)

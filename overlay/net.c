@@ -1,8 +1,11 @@
 /*
  * The event loop's side of networking: stores the desired state, sends orders (batches of work) one
- * at a time to the applier thread, which changes the kernel, and reports the results. Every change
- * sets a dirty flag and schedules a deferred callback; an order includes everything that is dirty
- * at that point. Every 30 s, everything is marked dirty, so that drift is repaired.
+ * at a time to an applier (a thread that configures the kernel), and reports the results. Every
+ * change sets a dirty flag and schedules a deferred callback; an order includes everything that is
+ * dirty at that point. Every 30 s, everything is marked dirty, so that drift is repaired.
+ *
+ * A sandbox is a container's network namespace, and a view is the managers' description of a
+ * network. The gate is the namespace that routes outbound traffic (egress) and published ports.
  */
 #include "overlay/net.h"
 
@@ -81,7 +84,11 @@ static void adjust_removal_count(struct net *n, uint64_t id, enum removal_kind k
 		omap_remove(&n->removal_counts, key);
 }
 
-/** Marks the removal of a namespace as in progress (`delta` is 1), or as finished (-1). */
+/**
+ * Marks the removal of a namespace as in progress (`delta` is 1), or as finished (-1).
+ * `offset_or_vni` holds a network's VNI, or the position of a sandbox's address in the egress
+ * subnet.
+ */
 static void track_removal(struct net *n, const struct sync_removal *removal, intptr_t delta)
 {
 	adjust_removal_count(n, removal->id,
@@ -198,8 +205,9 @@ static void maybe_submit_order(struct net *n)
 	if (n->order_running || n->closing || !n->dirty)
 		return;
 	/*
-	 * Until the caller has declared what to keep (net_sandbox_adopt, net_remove_leftovers), an
-	 * order would remove the ports that the agent published before it restarted.
+	 * Wait until the caller has declared what to keep (net_sandbox_adopt,
+	 * net_remove_leftovers). Submitting an order sooner would remove the ports that the agent
+	 * published before it restarted.
 	 */
 	if (!n->leftovers_removed && n->n_queued_removals == 0 && omap_count(&n->networks) == 0 &&
 	    omap_count(&n->sandboxes) == 0)
@@ -220,7 +228,7 @@ static void maybe_submit_order(struct net *n)
 	}
 	order_add_gate(n, order);
 	order_add_wireguard(n, order);
-	gate_callbacks_bind_to_order(n);
+	attach_gate_callbacks_to_order(n);
 	n->order_running = true;
 	applier_submit(n->appliers[APPLIER_CREATE], order);
 }
@@ -239,8 +247,8 @@ static void notify_applied(const struct net *n, struct network *network, uint64_
 	network->partly_applied_version = 0;
 	network->apply_failed = err != NULL;
 	/*
-	 * The addresses are marked reachable even after an error, so that an unrelated failure does
-	 * not break name resolution.
+	 * Names resolve only to addresses that have been applied. The view is marked as applied
+	 * even after an error, so that an unrelated failure does not break name resolution.
 	 */
 	view_mark_applied(network->view, version);
 	if (!n->closing)
@@ -321,7 +329,8 @@ static void net_on_order_done(void *arg, struct sync_order *order)
 	 * updates use at most a third of the applier's time.
 	 */
 	if (order->update_all_sandboxes)
-		n->next_update_all_ms = sw_mono_ms() + 2 * (sw_mono_ms() - n->order_started_ms);
+		n->update_all_not_before_ms =
+			sw_mono_ms() + 2 * (sw_mono_ms() - n->order_started_ms);
 	net_lb_record_results(n, order);
 	record_network_results(n, order);
 	gate_record_result(n, order);
@@ -333,7 +342,7 @@ static void net_on_order_done(void *arg, struct sync_order *order)
 		continue_closing(n);
 		return;
 	}
-	gate_callbacks_run(n);
+	run_gate_callbacks(n);
 	start_cleanup(n);
 	maybe_submit_order(n);
 }
@@ -399,6 +408,7 @@ static void net_on_tick(struct sw_timer *t)
 {
 	struct net *n = container_of(t, struct net, tick_timer);
 	bool full_check_due = ++n->n_ticks % TICKS_PER_FULL_CHECK == 0;
+	/* These values change whenever the host's nftables or iptables rules change. */
 	uint32_t generation = rules_read_generation(n->nft_generation_fd),
 		 fingerprint = n->has_legacy_iptables ? rules_iptables_fingerprint() : 0;
 	bool rules_changed =
@@ -504,8 +514,8 @@ static void net_free(struct net *n)
 {
 	omap_fini(&n->used_offsets);
 	omap_fini(&n->removal_counts);
-	omap_fini(&n->callbacks_after_next_order);
-	omap_fini(&n->callbacks_after_current_order);
+	omap_fini(&n->tasks_awaiting_next_order);
+	omap_fini(&n->tasks_awaiting_current_order);
 	if (n->cleanup_order != NULL)
 		sync_order_free(n->cleanup_order);
 	for (size_t i = 0; i < n->n_queued_removals; i++)
@@ -521,6 +531,7 @@ static void net_free(struct net *n)
 	free(n);
 }
 
+/* The suffix "up" stands for "uplink". */
 char *net_gate_interface_name(const char *prefix)
 {
 	return sw_asprintf("%.5sup", prefix);

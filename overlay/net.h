@@ -22,7 +22,7 @@ struct net;
 
 struct net_options {
 	const char *run_dir; /* on tmpfs; holds the namespace mounts and saved state */
-	/* keep the namespace mounts in a private mount point; see ns_isolate_folder */
+	/* don't propagate the namespace mounts to other mount namespaces (ns_isolate_folder) */
 	bool isolate_mounts;
 	/**
 	 * Distinguishes the interface names of several agents on one host; up to 5 characters from
@@ -48,8 +48,9 @@ struct net_options {
 };
 
 /**
- * Finds the namespaces that an earlier run left behind. Next, pass the sandboxes that are still
- * needed to net_sandbox_adopt, and call net_remove_leftovers to remove the others.
+ * Starts this module and finds the namespaces that an earlier run of the agent left behind. After
+ * this call, pass the sandboxes that are still needed to net_sandbox_adopt, and call
+ * net_remove_leftovers to remove the others.
  */
 int net_open(uv_loop_t *loop, const struct net_options *options, struct net **ret,
 	     struct sw_error *err) SW_MUST_CHECK;
@@ -85,7 +86,7 @@ const char *net_firewall_error(const struct net *n);
 /** The number of networks whose last change is waiting to be applied, or has failed. */
 unsigned net_count_unapplied_networks(const struct net *n);
 
-/** Applies a snapshot or a delta from the manager. The view is copied. */
+/** Applies a view from the manager, which is either a snapshot or a delta. `v` is copied. */
 void net_apply_view(struct net *n, const Pb__NetworkView *v);
 /** Call this when no task on this node uses the network any more. */
 void net_forget_network(struct net *n, uint64_t network_id);
@@ -122,14 +123,14 @@ void net_sandbox_create(struct net *n, const struct net_sandbox_spec *spec,
 					   const struct sw_error *err),
 			void *arg);
 /**
- * Call this when a task starts or stops accepting connections. This module can't wait for the
- * network's view to report the change, because other nodes may start forwarding connections to a
- * new task before that view reaches this node. Returns true if the rules for published ports have
- * yet to be updated. In that case `on_applied` (which may be NULL) is called after the update,
- * provided that the sandbox still exists. A later call replaces the callback.
+ * Call this when a task starts or stops accepting connections. The network's view reports the
+ * change too, but other nodes may start forwarding connections to a new task before that view
+ * reaches this node. Returns true if the rules for published ports have yet to be updated. In that
+ * case `on_updated` (which may be NULL) is called after the update, provided that the sandbox still
+ * exists. A later call replaces the callback.
  */
 bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
-			       void (*on_applied)(void *arg), void *arg);
+			       void (*on_updated)(void *arg), void *arg);
 /** Removes the sandbox in the background. Does nothing if the task has no sandbox. */
 void net_sandbox_remove(struct net *n, uint64_t task_id);
 

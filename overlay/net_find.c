@@ -1,6 +1,7 @@
 /*
  * Inspects the host: the MTU of the interface that carries VXLAN (the underlay), IPv6 support, and
- * the namespaces that an earlier run of the agent left behind. Also parses the egress subnet.
+ * the namespaces that an earlier run of the agent left behind. Also parses the egress subnet, which
+ * provides the containers' addresses for outbound traffic.
  */
 #include "base/fs.h"
 #include "base/id.h"
@@ -63,8 +64,9 @@ int find_underlay_mtu(uint32_t address, char name[IF_NAMESIZE], uint32_t *ret, s
 				   : sw_fail_sys(err, errno, "read the MTU of %s", req.ifr_name);
 	}
 	/*
-	 * The loopback's MTU is 64 KB, more than a VXLAN device accepts. An MTU below IPv4's
-	 * minimum is too small for VXLAN packets.
+	 * Clamp the MTU. The underlay may be the loopback interface, whose MTU of 64 KB is more
+	 * than a VXLAN device accepts. At the other extreme, an MTU below IPv4's minimum is too
+	 * small for VXLAN packets.
 	 */
 	*ret = req.ifr_mtu > UNDERLAY_MTU_MAX   ? UNDERLAY_MTU_MAX
 	       : req.ifr_mtu < UNDERLAY_MTU_MIN ? UNDERLAY_MTU_MIN
@@ -101,7 +103,7 @@ int parse_egress_subnet(const char *text, struct plan_host *h, struct sw_error *
 }
 
 /**
- * Records a leftover namespace. Its name is "n-ID" for a network, or "s-ID-OFFSET" for a
+ * Registers a leftover namespace. Its name is "n-ID" for a network, or "s-ID-OFFSET" for a
  * container's sandbox. OFFSET is the position of the sandbox's address in the egress subnet.
  */
 static void register_namespace(struct net *n, const char *name)

@@ -1,9 +1,9 @@
 /*
- * Keeps the gate (the namespace that routes published ports) in step with the managers' description
- * (view) of the ingress network. The changes are added to an order, which is a batch of work for
- * the thread that configures the kernel. The lists of ports and nodes are saved on tmpfs. Without
- * this saved state, an agent that restarts while no manager is reachable would remove the ports'
- * rules from the kernel.
+ * Keeps the gate (the namespace that routes published ports) in sync with the ingress network's
+ * view (the managers' description of that network). The changes are added to an order, which is a
+ * batch of work for the thread that configures the kernel. The lists of ports and nodes are saved
+ * on tmpfs. Without this saved state, an agent that restarts while no manager is reachable would
+ * remove the ports' rules from the kernel.
  */
 #include "base/fs.h"
 #include "base/log.h"
@@ -20,7 +20,10 @@ static struct network *find_ingress(const struct net *n)
 	return network_get(n, PB__NETWORK_ID__NETWORK_INGRESS);
 }
 
-/* A sandbox's offset is the position of its address in the subnet; the gateway has offset 1. */
+/*
+ * A sandbox is a container's network namespace. Its offset is the position of its address in the
+ * gate's subnet; the gateway has offset 1.
+ */
 uint32_t gate_get_local_address(void *arg, uint64_t task_id)
 {
 	const struct net *n = arg;
@@ -90,7 +93,7 @@ static void gate_save(struct net *n)
 	saved.services = sw_new_n(Pb__ServiceView *, omap_count(&v->services) + 1);
 	saved.peers = sw_new_n(Pb__NodePeer *, omap_count(&v->peers) + 1);
 	for (Pb__ServiceView *s; (s = omap_next(&it)) != NULL;)
-		if (gate_service_is_open(n->gate, s->service_id))
+		if (gate_service_is_accepting(n->gate, s->service_id))
 			saved.services[saved.n_services++] = s;
 	it = omap_begin(&v->peers);
 	for (Pb__NodePeer *peer; (peer = omap_next(&it)) != NULL;)
@@ -129,6 +132,11 @@ void gate_remove_saved(const struct net *n)
 
 /* ---- orders ---- */
 
+/*
+ * The gate's generation is a counter that increases with each change to its rules. Its layout
+ * generation increases only when the ports or nodes change. `nft_generation` is the kernel's own
+ * count of nftables changes, and `version` is the version of the view.
+ */
 void order_add_gate(struct net *n, struct sync_order *order)
 {
 	const struct network *ingress = find_ingress(n);

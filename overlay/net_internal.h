@@ -44,8 +44,8 @@ struct sandbox {
 	char *path;
 	bool dirty;                /* must be included in the next order */
 	bool has_egress;           /* attached to the egress bridge in the gate */
-	Pb__TaskNetwork *networks; /* shallow copies */
-	/* for each network, the generation of the load-balancing rules in this sandbox */
+	Pb__TaskNetwork *networks; /* shallow copies of the networks in its spec */
+	/* for each network, the generation (version) of this sandbox's load-balancing rules */
 	uint64_t *lb_generations;
 	/* the kernel's count of nftables changes after our last update; 0 = unknown */
 	uint32_t nft_generation;
@@ -93,8 +93,9 @@ struct net {
 	struct gate *gate;
 	bool gate_takeover_tried;   /* we have already tried to reuse an earlier run's rules */
 	bool gate_from_saved_state; /* the ingress view came from gate_load_saved */
-	uint64_t gate_saved_layout_generation;
-	uint64_t gate_applied_generation; /* the generation of the rules in the kernel */
+	/* The gate's generation increases with each change to its rules. */
+	uint64_t gate_saved_layout_generation; /* generation of the ports and nodes last saved */
+	uint64_t gate_applied_generation;      /* generation of the rules in the kernel */
 	/* the version of the ingress view last passed to on_applied */
 	uint64_t gate_reported_version;
 	/* An nft generation is the kernel's count of the nftables changes in one namespace. */
@@ -128,14 +129,15 @@ struct net {
 	struct sw_timer tick_timer;
 	unsigned n_ticks;
 	struct sw_rand rand;
-	uint64_t order_started_ms;   /* monotonic time at which the last order began */
-	uint64_t next_update_all_ms; /* monotonic time when all sandboxes are next updated */
+	uint64_t order_started_ms; /* monotonic time at which the last order began */
+	/* until this monotonic time, creating sandboxes takes priority over updating all of them */
+	uint64_t update_all_not_before_ms;
 	bool verify_host;       /* the next order must check the gate and the host's rules, too */
 	bool dirty;             /* a new order is needed */
 	bool leftovers_removed; /* net_remove_leftovers has been called */
 	bool order_running, cleanup_running, closing, teardown_requested;
 	/* IDs of the tasks whose on_gate_updated callback is waiting for an order to finish */
-	struct omap callbacks_after_next_order, callbacks_after_current_order;
+	struct omap tasks_awaiting_next_order, tasks_awaiting_current_order;
 	bool teardown_submitted; /* the order that removes everything has been submitted */
 	bool rules_need_retry;   /* updating a sandbox or the gate failed; retry on the next tick */
 	struct applier *appliers[APPLIER_COUNT];
@@ -156,7 +158,7 @@ void sandbox_discard(struct net *n, struct sandbox *sandbox);
  * Whether the views of the sandbox's networks have arrived, and no conflicting removal is pending.
  */
 bool sandbox_can_be_applied(const struct net *n, const struct sandbox *sandbox);
-/** Gives the resolver the views of a task's networks (dns_views_fn). */
+/** The DNS resolver's callback (dns_views_fn). Stores the views of a task's networks in `ret`. */
 size_t sandbox_get_views(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 char *sandbox_path(const struct net *n, uint64_t task_id, uint32_t offset);
 /** Adds the sandbox's desired state to the order. */
@@ -164,10 +166,10 @@ void order_add_sandbox(const struct net *n, const struct sandbox *sandbox,
 		       struct sync_order *order);
 /** Adds the sandbox's host-mode ports to the order. */
 void order_add_ports(const struct net *n, const struct sandbox *sandbox, struct sync_order *order);
-/** Makes the waiting on_gate_updated callbacks run after the order now being submitted. */
-void gate_callbacks_bind_to_order(struct net *n);
+/** Attaches the pending on_gate_updated callbacks to the order that is being submitted. */
+void attach_gate_callbacks_to_order(struct net *n);
 /** Runs the on_gate_updated callbacks of the order that has just finished. */
-void gate_callbacks_run(struct net *n);
+void run_gate_callbacks(struct net *n);
 void sandbox_record_result(struct net *n, struct sync_sandbox *result);
 
 /* net_gate.c: the ingress network */
@@ -191,7 +193,7 @@ void gate_record_result(struct net *n, const struct sync_order *order);
 void wireguard_init_key(struct net *n);
 void order_add_wireguard(const struct net *n, struct sync_order *order);
 /** This node's number in the ingress network according to the view, or 0 if it is not known. */
-uint32_t wireguard_own_node_number(const struct net *n, const struct view *v);
+uint32_t net_own_node_number(const struct net *n, const struct view *v);
 
 /* net_lb.c: virtual addresses in the sandboxes */
 /**
@@ -201,14 +203,14 @@ uint32_t wireguard_own_node_number(const struct net *n, const struct view *v);
 void order_add_lb(const struct net *n, const struct sandbox *sandbox, struct sync_order *order);
 void net_lb_record_results(struct net *n, struct sync_order *order);
 /**
- * For each network, discards the load-balancing changes that all of its sandboxes have already
- * applied.
+ * For each network, forgets the load-balancing changes that have already been applied to all of its
+ * sandboxes.
  */
 void net_lb_trim_history(struct net *n);
-/** Marks the sandbox's rules as unknown, so that the next order rewrites them all. */
-void net_lb_reset(struct net *n, struct sandbox *sandbox);
+/** Call this when another program has changed the sandbox's rules. They will all be rewritten. */
+void net_lb_handle_external_change(struct net *n, struct sandbox *sandbox);
 
-/* net_find.c: inspecting the host at startup */
+/* net_find.c: inspecting the host */
 /**
  * Finds the MTU of the interface that has the address. `name` caches the interface's name. The
  * interface is looked up again if `name` is empty or no interface has that name any more.

@@ -1,9 +1,10 @@
 /*
- * Maintains the rules for services' virtual addresses. Each sandbox (a container's network
- * namespace) is brought up to date with the load-balancing state of its networks. After a failure,
- * the next attempt starts from scratch. A version of a network counts as applied only when all its
- * sandboxes on this host have been updated. The updates are added to an order, which is a batch of
- * work for the thread that configures the kernel.
+ * Maintains the load-balancing rules for the virtual addresses of services. Each sandbox (a
+ * container's network namespace) holds a copy of the rules for each network that it is attached to.
+ * Each version of those rules is called a generation. After a failure, the sandbox's generations
+ * are reset to 0, so that the next attempt starts from scratch. A version of a network counts as
+ * applied only when all its sandboxes on this host have been updated. The updates are added to an
+ * order, which is a batch of work for the thread that configures the kernel.
  */
 #include "base/log.h"
 #include "base/mem.h"
@@ -89,7 +90,7 @@ void net_lb_record_results(struct net *n, struct sync_order *order)
 	}
 }
 
-void net_lb_reset(struct net *n, struct sandbox *sandbox)
+void net_lb_handle_external_change(struct net *n, struct sandbox *sandbox)
 {
 	sw_info("rules in a sandbox were changed by another program",
 		SW_ID("task", sandbox->task_id));

@@ -10,13 +10,15 @@ void net_set_smallest_mtu(struct net *n, uint32_t mtu)
 {
 	n->smallest_mtu = mtu;
 	/*
-	 * Containers' egress interfaces get the overlay MTU too. A connection to a published port
-	 * may arrive through another node, and the replies must then fit into VXLAN packets.
+	 * A container's interface for outbound traffic gets the overlay MTU too, because it also
+	 * serves the published ports. A connection to such a port may arrive through another node,
+	 * and the replies must then fit into VXLAN packets.
 	 */
 	n->host.mtu = view_overlay_mtu(mtu);
 	n->host.has_ipv6 = is_ipv6_usable(n->host.mtu);
 }
 
+/* `ingress` is the managers' description of the ingress network, which lists every node's MTU. */
 void net_update_cluster_mtu(struct net *n, const struct view *ingress)
 {
 	uint64_t ignored_node_id;
@@ -37,9 +39,9 @@ void net_update_cluster_mtu(struct net *n, const struct view *ingress)
 }
 
 /*
- * The interface's MTU may change, or the underlay address may move to another interface, so both
- * are checked periodically. While no interface has the address, the MTU is left unchanged, since
- * the node is disconnected anyway.
+ * The underlay's MTU may change, or its address may move to another interface, so both are checked
+ * periodically. While no interface has the address, the MTU is left unchanged, since the node is
+ * disconnected anyway.
  */
 void net_check_underlay(struct net *n, bool rescan_interfaces)
 {

@@ -1,6 +1,7 @@
 /*
  * Adds networks and sandboxes (containers' network namespaces) to an order, which is a batch of
- * work for the applier, the thread that configures the kernel.
+ * work for the applier, the thread that configures the kernel. A view is the managers' description
+ * of a network.
  */
 #include "base/clock.h"
 #include "base/mem.h"
@@ -25,10 +26,10 @@ static int compare_peer_addresses(const void *a, const void *b)
 /** Returns the node's WireGuard address, or 0 if the node can't receive encrypted traffic. */
 static uint32_t node_wireguard_address(const struct view *v, uint64_t node_id)
 {
-	const Pb__NodePeer *p = omap_get(&v->peers, omap_id(node_id));
+	const Pb__NodePeer *node = omap_get(&v->peers, omap_id(node_id));
 
-	return p != NULL && p->number != 0 && wireguard_is_valid_key(p->wireguard_key)
-		       ? wireguard_address(p->number)
+	return node != NULL && node->number != 0 && wireguard_is_valid_key(node->wireguard_key)
+		       ? wireguard_address(node->number)
 		       : 0;
 }
 
@@ -50,7 +51,7 @@ static void add_network(const struct net *n, const struct view *v, struct sync_o
 					       .mtu = net_network_mtu(n, v),
 					       .port = (uint16_t)v->vxlan_port}};
 	if (item->is_encrypted) {
-		item->plan.local_address = wireguard_address(wireguard_own_node_number(n, v));
+		item->plan.local_address = wireguard_address(net_own_node_number(n, v));
 		item->plan.port = n->host.encrypted_vxlan_port;
 	}
 	item->plan.peers = sw_new_n(struct plan_peer, omap_count(&v->endpoints) + 1);
@@ -86,10 +87,10 @@ void order_add_networks(struct net *n, struct sync_order *order)
 			continue;
 		}
 		/*
-		 * A network without devices has nothing to apply, so it is reported as applied at
-		 * once. The exception is the ingress network: once this node has a number in that
-		 * network, it has rules for published ports, and gate_record_result reports when
-		 * they have been applied.
+		 * A network that needs no bridge or interfaces is reported as applied at once. The
+		 * exception is the ingress network, once this node has been assigned a node number.
+		 * That network then needs rules for published ports, and gate_record_result reports
+		 * when they have been applied.
 		 */
 		view_mark_applied(network->view, network->view->version);
 		if (network->view->network_id != PB__NETWORK_ID__NETWORK_INGRESS ||
@@ -120,9 +121,9 @@ static void add_sandboxes_in_state(struct net *n, enum sandbox_state state,
 }
 
 /*
- * When a task starts, all sandboxes of its network are updated. With hundreds of sandboxes, that
- * takes longer than creating a new sandbox. So while new sandboxes are waiting, these updates are
- * limited to a third of the applier's time.
+ * When a task starts, the load-balancing rules must be updated in every sandbox on the task's
+ * networks. With hundreds of sandboxes, that takes longer than creating a new sandbox. These
+ * updates are therefore limited to a third of the applier's time while new sandboxes are waiting.
  */
 void order_add_sandboxes(struct net *n, struct sync_order *order)
 {
@@ -131,7 +132,7 @@ void order_add_sandboxes(struct net *n, struct sync_order *order)
 	/* New sandboxes go first, because their tasks are waiting to start. */
 	add_sandboxes_in_state(n, SANDBOX_WAITING, order);
 	order->update_all_sandboxes =
-		order->n_sandboxes == 0 || n->order_started_ms >= n->next_update_all_ms;
+		order->n_sandboxes == 0 || n->order_started_ms >= n->update_all_not_before_ms;
 	add_sandboxes_in_state(n, SANDBOX_READY, order);
 	n->dirty = n->dirty || !order->update_all_sandboxes;
 	for (struct sandbox *sandbox; (sandbox = omap_next(&it)) != NULL;) {

@@ -80,9 +80,10 @@ static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox_
 }
 
 /**
- * Allocates a sandbox's offset, which determines its address and the bridge that it joins. Offsets
- * on the main bridge are assigned in rotation, to delay the reuse of addresses. The overflow
- * bridges (branches) add a hop, so they are used only when the main bridge is full.
+ * Allocates a sandbox's offset, which determines its address and the bridge that it joins. The gate
+ * has one main bridge and may have overflow bridges, which add a hop and so are used only when the
+ * main bridge is full. Offsets on the main bridge are assigned in rotation, to delay the reuse of
+ * addresses.
  */
 static int allocate_offset(struct net *n, uint32_t *ret, struct sw_error *err)
 {
@@ -90,7 +91,7 @@ static int allocate_offset(struct net *n, uint32_t *ret, struct sw_error *err)
 	uint32_t max_offset =
 		n->host.prefix_len >= 17 ? (1u << (32 - n->host.prefix_len)) - 6 : OFFSET_MAX;
 	uint32_t main_bridge_max =
-		max_offset < PLAN_BRANCH_SIZE ? max_offset : PLAN_BRANCH_SIZE - 1;
+		max_offset < PLAN_SANDBOXES_PER_BRIDGE ? max_offset : PLAN_SANDBOXES_PER_BRIDGE - 1;
 	uint32_t offset = n->last_offset;
 
 	for (uint32_t i = OFFSET_FIRST; i <= main_bridge_max + max_offset; i++) {
@@ -179,8 +180,8 @@ void net_sandbox_create(struct net *n, const struct net_sandbox_spec *spec,
 }
 
 /**
- * Stops sending connections to the sandbox's endpoints, without waiting for the managers to remove
- * the endpoints from the views.
+ * Removes the task's endpoints (its addresses) from the views without waiting for the managers to
+ * do so. The load balancers then stop sending connections to the task.
  */
 static void remove_endpoints(struct net *n, const struct sandbox *sandbox)
 {
@@ -195,7 +196,7 @@ static void remove_endpoints(struct net *n, const struct sandbox *sandbox)
 }
 
 bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
-			       void (*on_applied)(void *arg), void *arg)
+			       void (*on_updated)(void *arg), void *arg)
 {
 	struct sandbox *sandbox = sandbox_get(n, task_id);
 
@@ -204,29 +205,29 @@ bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
 	gate_set_accepting(n->gate, task_id, accepting);
 	if (!gate_update_task(n, task_id) || gate_generation(n->gate) == n->gate_applied_generation)
 		return false;
-	sandbox->on_gate_updated = on_applied;
+	sandbox->on_gate_updated = on_updated;
 	sandbox->gate_updated_arg = arg;
-	omap_set(&n->callbacks_after_next_order, omap_id(task_id), n);
+	omap_set(&n->tasks_awaiting_next_order, omap_id(task_id), n);
 	return true;
 }
 
-void gate_callbacks_bind_to_order(struct net *n)
+void attach_gate_callbacks_to_order(struct net *n)
 {
-	n->callbacks_after_current_order = n->callbacks_after_next_order;
-	n->callbacks_after_next_order = (struct omap){0};
+	n->tasks_awaiting_current_order = n->tasks_awaiting_next_order;
+	n->tasks_awaiting_next_order = (struct omap){0};
 }
 
-void gate_callbacks_run(struct net *n)
+void run_gate_callbacks(struct net *n)
 {
-	sw_auto(omap) struct omap due_tasks = n->callbacks_after_current_order;
-	struct omap_iter it = omap_begin(&due_tasks);
+	sw_auto(omap) struct omap waiting_tasks = n->tasks_awaiting_current_order;
+	struct omap_iter it = omap_begin(&waiting_tasks);
 
-	n->callbacks_after_current_order = (struct omap){0};
+	n->tasks_awaiting_current_order = (struct omap){0};
 	while (omap_next(&it) != NULL) {
 		const struct sandbox *sandbox = sandbox_get(n, it.key.first);
 
 		if (sandbox != NULL && sandbox->on_gate_updated != NULL &&
-		    !omap_has(&n->callbacks_after_next_order, it.key))
+		    !omap_has(&n->tasks_awaiting_next_order, it.key))
 			sandbox->on_gate_updated(sandbox->gate_updated_arg);
 	}
 }
@@ -258,7 +259,7 @@ const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *spec
 	    spec->has_egress != (sandbox->offset != 0))
 		return NULL;
 	sandbox_copy_spec(sandbox, spec);
-	/* The sandbox's networks stay as they are until their views arrive. */
+	/* Keep the sandbox's networks from being removed as leftovers before their views arrive. */
 	for (size_t i = 0; i < sandbox->n_networks; i++) {
 		struct network *network = network_get(n, sandbox->networks[i].network_id);
 
@@ -385,7 +386,7 @@ void sandbox_record_result(struct net *n, struct sync_sandbox *result)
 		return;
 	}
 	if (result->rules_changed_externally)
-		net_lb_reset(n, sandbox);
+		net_lb_handle_external_change(n, sandbox);
 	if (sandbox->state != SANDBOX_READY)
 		gate_update_task(n, sandbox->task_id);
 	sandbox->state = SANDBOX_READY;

@@ -35,7 +35,7 @@ static int compare_node_numbers(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-uint32_t wireguard_own_node_number(const struct net *n, const struct view *v)
+uint32_t net_own_node_number(const struct net *n, const struct view *v)
 {
 	const Pb__NodePeer *self = omap_get(&v->peers, omap_id(n->node_id));
 
@@ -43,37 +43,38 @@ uint32_t wireguard_own_node_number(const struct net *n, const struct view *v)
 }
 
 static void add_peers(const struct net *n, const struct view *v, struct wireguard_peer **peers,
-		      size_t *n_peers, size_t *cap)
+		      size_t *n_peers, size_t *cap_peers)
 {
 	struct omap_iter it = omap_begin(&v->peers);
 
-	for (const Pb__NodePeer *p; (p = omap_next(&it)) != NULL;) {
-		if (p->address == n->underlay_address || p->number == 0 ||
-		    !wireguard_is_valid_key(p->wireguard_key))
+	for (const Pb__NodePeer *node; (node = omap_next(&it)) != NULL;) {
+		if (node->address == n->underlay_address || node->number == 0 ||
+		    !wireguard_is_valid_key(node->wireguard_key))
 			continue;
-		sw_grow(*peers, *cap, *n_peers + 1);
+		sw_grow(*peers, *cap_peers, *n_peers + 1);
 		(*peers)[*n_peers] = (struct wireguard_peer){
-			.node_number = p->number,
-			.underlay_address = p->address,
-			.port = (uint16_t)(p->wireguard_port != 0 ? p->wireguard_port
-								  : WIREGUARD_PORT)};
-		memcpy((*peers)[(*n_peers)++].public_key, p->wireguard_key, WIREGUARD_KEY_LEN + 1);
+			.node_number = node->number,
+			.underlay_address = node->address,
+			.port = (uint16_t)(node->wireguard_port != 0 ? node->wireguard_port
+								     : WIREGUARD_PORT)};
+		memcpy((*peers)[(*n_peers)++].public_key, node->wireguard_key,
+		       WIREGUARD_KEY_LEN + 1);
 	}
 }
 
 void order_add_wireguard(const struct net *n, struct sync_order *order)
 {
 	struct omap_iter it = omap_begin(&n->networks);
-	struct sw_buf text = SW_BUF_INIT(CONFIG_SIZE_MAX);
+	struct sw_buf config = SW_BUF_INIT(CONFIG_SIZE_MAX);
 	struct wireguard_peer *peers = NULL;
-	size_t n_peers = 0, cap = 0, n_unique = 0;
+	size_t n_peers = 0, cap_peers = 0, n_unique = 0;
 
 	for (const struct network *network; (network = omap_next(&it)) != NULL;) {
 		if (network->view->network == NULL || !view_is_encrypted(network->view))
 			continue;
 		order->wireguard.is_needed = true;
-		order->wireguard.node_number = wireguard_own_node_number(n, network->view);
-		add_peers(n, network->view, &peers, &n_peers, &cap);
+		order->wireguard.node_number = net_own_node_number(n, network->view);
+		add_peers(n, network->view, &peers, &n_peers, &cap_peers);
 	}
 	if (!order->wireguard.is_needed)
 		return;
@@ -82,8 +83,8 @@ void order_add_wireguard(const struct net *n, struct sync_order *order)
 	for (size_t i = 0; i < n_peers; i++)
 		if (n_unique == 0 || peers[n_unique - 1].node_number != peers[i].node_number)
 			peers[n_unique++] = peers[i];
-	wireguard_append_config(&n->wireguard_key, peers, n_unique, &text);
-	order->wireguard.config = sw_buf_take(&text);
+	wireguard_append_config(&n->wireguard_key, peers, n_unique, &config);
+	order->wireguard.config = sw_buf_take(&config);
 	order->wireguard.mtu = n->smallest_mtu - WIREGUARD_OVERHEAD;
 	if (n->wireguard_error != NULL)
 		(void)sw_fail(&order->wireguard.err, SW_EUNSUPP, "%s", n->wireguard_error);

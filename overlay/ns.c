@@ -29,9 +29,9 @@ int ns_enter(int fd, struct sw_error *err)
 	return 0;
 }
 
-void ns_return(int home_fd)
+void ns_return(int original_ns_fd)
 {
-	SW_ASSERT(setns(home_fd, CLONE_NEWNET) == 0);
+	SW_ASSERT(setns(original_ns_fd, CLONE_NEWNET) == 0);
 }
 
 int ns_open(const char *path, int *ret_fd, struct sw_error *err)
@@ -63,7 +63,7 @@ void ns_set_sysctl(const char *path, const char *value)
  * Like ns_set_sysctl, for several settings below one folder. The folder is opened only once,
  * because opening it gets slower as the number of namespaces grows.
  */
-static void set_sysctls_in(const char *folder, const char *const (*settings)[2], size_t n)
+static void set_sysctls(const char *folder, const char *const (*settings)[2], size_t n)
 {
 	sw_autoclose int folder_fd = open(folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
 
@@ -92,17 +92,17 @@ static void configure_ipv6(bool enable_ipv6)
 		{"default/addr_gen_mode", "1"},
 	};
 
-	set_sysctls_in("/proc/sys/net/ipv6/conf", enable_ipv6 ? with_ipv6 : without_ipv6,
-		       enable_ipv6 ? SW_COUNT(with_ipv6) : SW_COUNT(without_ipv6));
+	set_sysctls("/proc/sys/net/ipv6/conf", enable_ipv6 ? with_ipv6 : without_ipv6,
+		    enable_ipv6 ? SW_COUNT(with_ipv6) : SW_COUNT(without_ipv6));
 }
 
 void ns_shorten_conntrack_timeouts(void)
 {
 	/*
-	 * If a task ends before the client has acknowledged its last data, its connection stays in
-	 * LAST_ACK, by default for half a minute. That is long enough for a busy client to reuse
-	 * the source port. We therefore shorten the LAST_ACK timeout as well as the timeouts for
-	 * closed connections.
+	 * If a container exits before a client has acknowledged the final packet, the connection
+	 * stays in LAST_ACK, by default for half a minute. That is long enough for a busy client to
+	 * reuse the source port. We therefore shorten the LAST_ACK timeout as well as the timeouts
+	 * for closed connections.
 	 */
 	static const char *const settings[][2] = {
 		{"nf_conntrack_tcp_timeout_time_wait", "1"},
@@ -110,10 +110,11 @@ void ns_shorten_conntrack_timeouts(void)
 		{"nf_conntrack_tcp_timeout_close", "1"},
 	};
 
-	set_sysctls_in("/proc/sys/net/netfilter", settings, SW_COUNT(settings));
+	set_sysctls("/proc/sys/net/netfilter", settings, SW_COUNT(settings));
 }
 
-int ns_create(const char *path, int home_fd, bool enable_ipv6, int *ret_fd, struct sw_error *err)
+int ns_create(const char *path, int original_ns_fd, bool enable_ipv6, int *ret_fd,
+	      struct sw_error *err)
 {
 	sw_autoclose int mount_point_fd = open(path, O_RDONLY | O_CREAT | O_CLOEXEC, 0444);
 	int rc = 0;
@@ -126,7 +127,7 @@ int ns_create(const char *path, int home_fd, bool enable_ipv6, int *ret_fd, stru
 		configure_ipv6(enable_ipv6);
 		if (mount(OWN_NAMESPACE_PATH, path, NULL, MS_BIND, NULL) < 0)
 			rc = sw_fail_sys(err, errno, "mount a network namespace at %s", path);
-		ns_return(home_fd);
+		ns_return(original_ns_fd);
 	}
 	if (rc < 0) {
 		unlink(path);

@@ -1,23 +1,23 @@
 /**
  * Network namespaces that are bind-mounted on a file, so that they exist even without a process.
  *
- * Entering a namespace affects the whole calling thread, so do it only on helper threads, never on
- * the event loop. The thread first opens its own namespace with ns_open_current, and afterwards
- * passes that descriptor, `home_fd`, to ns_return.
+ * Entering a namespace affects the whole calling thread, so only helper threads may enter one,
+ * never the event loop's thread. A thread first opens its original namespace with ns_open_current.
+ * To switch back, it passes that descriptor, `original_ns_fd`, to ns_return.
  */
 #pragma once
 
 #include "base/error.h"
 
-/** Opens the thread's own namespace. Returns -1 if that fails. */
+/** Opens the calling thread's current namespace. Returns -1 if that fails. */
 int ns_open_current(void);
 /** Opens the namespace that is mounted at `path`. Returns SW_ENOTFOUND if there is none. */
 int ns_open(const char *path, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Creates a namespace, with or without IPv6, mounts it at `path`, and opens it. The thread enters
- * the new namespace briefly, and then returns to `home_fd`.
+ * the new namespace briefly, and then switches back to its original one.
  */
-int ns_create(const char *path, int home_fd, bool enable_ipv6, int *ret_fd,
+int ns_create(const char *path, int original_ns_fd, bool enable_ipv6, int *ret_fd,
 	      struct sw_error *err) SW_MUST_CHECK;
 /** Unmounts and unlinks the namespace. It is not an error if there is none. */
 int ns_remove(const char *path, struct sw_error *err) SW_MUST_CHECK;
@@ -29,16 +29,16 @@ int ns_enter(int fd, struct sw_error *err) SW_MUST_CHECK;
  */
 void ns_set_sysctl(const char *path, const char *value);
 /**
- * Makes the kernel forget a TCP connection one second after it ends, rather than two minutes after.
- * Namespaces with load-balancing rules need this. Otherwise, a client that reuses a source port
- * would be sent to the same task as before, which may be stopping or may have exited.
+ * Makes the kernel forget a TCP connection one second after it ends, instead of the default two
+ * minutes. Namespaces with load-balancing rules need this. Otherwise, a client that reuses a source
+ * port would be sent to the same task as before, which may be stopping or may have exited.
  */
 void ns_shorten_conntrack_timeouts(void);
 /**
- * Returns to the namespace `home_fd`. Aborts on failure, because working in the wrong namespace
- * would be worse than crashing.
+ * Switches the thread back to its original namespace. Aborts on failure, because working in the
+ * wrong namespace would be worse than crashing.
  */
-void ns_return(int home_fd);
+void ns_return(int original_ns_fd);
 
 /**
  * Turns the folder that holds the namespace mounts into a private mount point. Each container's

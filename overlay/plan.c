@@ -2,6 +2,9 @@
  * Compares the desired and the actual state of networks and sandboxes (containers' namespaces), and
  * plans the steps that remove the differences. The gate (plan_gate.c) is the namespace that routes
  * published ports and outbound traffic (egress).
+ *
+ * A veth pair connects a sandbox (the inner namespace) to a bridge in the outer namespace. Steps
+ * that do not involve a sandbox use PLAN_OUTER.
  */
 #include "overlay/plan.h"
 
@@ -26,7 +29,7 @@ void plan_fini(struct plan *p)
 	*p = (struct plan){0};
 }
 
-bool plan_changes_state(const struct plan *p)
+bool plan_invalidates_state(const struct plan *p)
 {
 	for (size_t i = 0; i < p->n; i++)
 		if (p->steps[i].op != PLAN_PUT_ROUTE && p->steps[i].op != PLAN_PUT_MARK_RULE &&
@@ -35,6 +38,7 @@ bool plan_changes_state(const struct plan *p)
 	return false;
 }
 
+/* In an error message, the result is followed by the name of the interface. */
 const char *plan_op_name(enum plan_op op)
 {
 	static const char *const names[PLAN_OP_COUNT] = {
@@ -61,7 +65,7 @@ const char *plan_op_name(enum plan_op op)
 	return names[op];
 }
 
-void plan_mac(uint32_t address, uint8_t mac[6])
+void plan_mac_from_ipv4(uint32_t address, uint8_t mac[6])
 {
 	mac[0] = 0x02;
 	mac[1] = 0x42;
@@ -71,6 +75,7 @@ void plan_mac(uint32_t address, uint8_t mac[6])
 	mac[5] = (uint8_t)address;
 }
 
+/* `offset` is the position of the sandbox's address in the egress subnet. */
 void plan_egress_veth_name(char name[PLAN_NAME_SIZE], const char *name_prefix, uint32_t offset)
 {
 	snprintf(name, PLAN_NAME_SIZE, "%.5se%u", name_prefix, offset % 100000);
@@ -78,7 +83,7 @@ void plan_egress_veth_name(char name[PLAN_NAME_SIZE], const char *name_prefix, u
 
 void plan_egress_bridge_name(char name[PLAN_NAME_SIZE], uint32_t offset)
 {
-	snprintf(name, PLAN_NAME_SIZE, "gw%u", offset / PLAN_BRANCH_SIZE);
+	snprintf(name, PLAN_NAME_SIZE, "gw%u", offset / PLAN_SANDBOXES_PER_BRIDGE);
 }
 
 const struct plan_link *plan_find_link(const struct plan_state *s, const char *name)
@@ -232,10 +237,11 @@ static void forget_learned_mac(struct plan *p, const char *device, const uint8_t
 static void add_fdb_step(struct plan *p, enum plan_op op, const char *device, const uint8_t mac[6],
 			 uint32_t node_address)
 {
-	bool is_gate = strcmp(device, "vx") == 0; /* the gate's device is not on a bridge */
+	/* "vx" is the gate's VXLAN device. Unlike a network's device, it is not on a bridge. */
+	bool is_gate = strcmp(device, "vx") == 0;
 	struct plan_step *s = plan_add_step(p, op, PLAN_OUTER, device);
 
-	s->index = is_gate ? PLAN_MESH_INDEX : PLAN_NET_VXLAN_INDEX;
+	s->index = is_gate ? PLAN_GATE_VXLAN_INDEX : PLAN_NET_VXLAN_INDEX;
 	memcpy(s->mac, mac, 6);
 	s->node_address = node_address;
 	if (op == PLAN_DEL_FDB && !is_gate)
@@ -248,11 +254,11 @@ static void add_neigh_step(struct plan *p, enum plan_op op, uint32_t address)
 
 	s->index = PLAN_NET_VXLAN_INDEX;
 	s->address = address;
-	plan_mac(address, s->mac);
+	plan_mac_from_ipv4(address, s->mac);
 }
 
 /**
- * Our MAC addresses (plan_mac) sort in the same order as their IP addresses, so the peers and the
+ * Our MAC addresses (plan_mac_from_ipv4) sort in the same order as their IP addresses, so the peers and the
  * actual entries can be compared in a single scan.
  */
 static void diff_sorted_fdb(const struct plan_peer *peers, size_t n_peers, const char *device,
@@ -272,7 +278,7 @@ static void diff_sorted_fdb(const struct plan_peer *peers, size_t n_peers, const
 			continue;
 		}
 		if (i < n_peers)
-			plan_mac(peers[i].address, mac);
+			plan_mac_from_ipv4(peers[i].address, mac);
 		cmp = i >= n_peers ? 1 : j >= n_actual ? -1 : memcmp(mac, actual[j].mac, 6);
 		if (cmp < 0 || (cmp == 0 && actual[j].node_address != peers[i].node_address))
 			add_fdb_step(p, PLAN_PUT_FDB, device, mac, peers[i].node_address);
@@ -335,7 +341,7 @@ void plan_net_diff(const struct plan_net *desired, const struct plan_state *actu
 }
 
 void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
-			 const struct plan_state *actual, const struct plan_state *outer_state,
+			 const struct plan_state *inner_state, const struct plan_state *outer_state,
 			 struct plan *p)
 {
 	const struct plan_interface *desired = &sandbox->interfaces[i];
@@ -350,8 +356,8 @@ void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
 	struct plan_step *s;
 
 	snprintf(name, sizeof name, "eth%zu", i);
-	plan_mac(desired->address, mac);
-	inner_link = plan_find_link(actual, name);
+	plan_mac_from_ipv4(desired->address, mac);
+	inner_link = plan_find_link(inner_state, name);
 	if (inner_link == NULL || outer_link == NULL || inner_link->index != index ||
 	    memcmp(inner_link->mac, mac, 6) != 0) {
 		if (inner_link != NULL)
@@ -386,7 +392,7 @@ void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
 	if (inner_link == NULL || inner_link->mtu != desired->mtu || !inner_link->up)
 		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER, name)->mtu = desired->mtu;
 	/* Only the egress interface gets an IPv6 address. */
-	plan_ensure_addr(p, PLAN_INNER, inner_link != NULL ? actual : &empty_state, index,
+	plan_ensure_addr(p, PLAN_INNER, inner_link != NULL ? inner_state : &empty_state, index,
 			 desired->address, desired->prefix_len,
 			 sandbox->has_ipv6 && desired->network_id == 0);
 }

@@ -1,6 +1,6 @@
 /**
- * The kernel's desired network state, its current state, and the steps from one to the other. This
- * module never calls the kernel.
+ * Describes the kernel's desired network state and its actual state, and plans the steps from one
+ * to the other. This module never calls the kernel.
  *
  * There are four kinds of namespace:
  * - the host's;
@@ -9,8 +9,9 @@
  * - the gate, which routes outbound traffic (egress) and published ports (ingress).
  *
  * In the gate, the bridge "gw0" is the sandboxes' gateway, and "up0" leads to the host. The VXLAN
- * device "vx" leads to the mesh, the network that links the gates of all nodes. Sandboxes that do
- * not fit on gw0 are attached to overflow bridges, called branches.
+ * device "vx" leads to the mesh, the network that links the gates of all nodes. The sandboxes'
+ * addresses on gw0 come from the egress subnet. Sandboxes that do not fit on gw0 are attached to
+ * overflow bridges, called branches.
  */
 #pragma once
 
@@ -26,27 +27,28 @@ enum {
 	PLAN_BRIDGE_INDEX = 2, /* br0 and gw0 */
 	PLAN_UPLINK_INDEX = 4, /* up0 */
 	/*
-	 * VXLAN devices are created through the host's namespace. Linux before 6.13 rejects an
+	 * VXLAN devices are created from within the host's namespace. Linux before 6.13 rejects an
 	 * index that is in use on the host, even though the new device ends up in another
 	 * namespace, so we use indexes that are too high for any host device to have.
 	 */
-	PLAN_NET_VXLAN_INDEX = 1000001, /* a network's vxlan0 */
-	PLAN_MESH_INDEX = 1000000,      /* the gate's vx */
-	PLAN_ETH_INDEX = 2,             /* eth0; eth1 and the others follow */
+	PLAN_NET_VXLAN_INDEX = 1000001,  /* a network's vxlan0 */
+	PLAN_GATE_VXLAN_INDEX = 1000000, /* the gate's vx */
+	PLAN_ETH_INDEX = 2,              /* eth0; eth1 and the others follow */
 	/* Base indexes of the branches and of their links to gw0. */
 	PLAN_BRANCH_INDEX = 900000,
 	PLAN_BRANCH_LINK_INDEX = 800000,
-	/* sandboxes per bridge; a bridge has at most 1,023 ports, and gw0 needs one per branch */
-	PLAN_BRANCH_SIZE = 900,
+	/* A bridge has at most 1,023 ports, and gw0 also needs one port for each branch. */
+	PLAN_SANDBOXES_PER_BRIDGE = 900,
 	PLAN_GATE_TABLE = 100, /* the routing table that leads to other nodes' gates */
-	/* for the range that contains every plan_identity_address and plan_mesh_address */
+	/* prefix length of the subnet that contains all nodes' ingress and mesh addresses */
 	PLAN_IDENTITY_PREFIX_LEN = 15,
 };
 
-/* ---- current state ---- */
+/* ---- actual state ---- */
 
 enum plan_link_kind { PLAN_OTHER_KIND, PLAN_BRIDGE, PLAN_VXLAN, PLAN_VETH };
 
+/** A network interface, which netlink calls a link. */
 struct plan_link {
 	char name[PLAN_NAME_SIZE];
 	enum plan_link_kind kind;
@@ -180,14 +182,14 @@ uint32_t plan_identity_address(uint32_t node_number);
 uint32_t plan_mesh_address(uint32_t node_number);
 /**
  * The addresses of the two ends of the link between host and gate. They lie in the last /30 of the
- * sandboxes' subnet.
+ * egress subnet.
  */
 uint32_t plan_host_end_address(const struct plan_host *h);
 uint32_t plan_gate_end_address(const struct plan_host *h);
 
 /* ---- steps ---- */
 
-/** A PUT step adds an object that may already exist. */
+/** Unlike an ADD step, a PUT step also succeeds if the object already exists. */
 enum plan_op {
 	PLAN_DEL_LINK,
 	PLAN_MARK_LINK,        /* marks a link for PLAN_DEL_MARKED_LINKS */
@@ -214,7 +216,8 @@ enum plan_op {
 /**
  * The namespace in which a step runs. For a sandbox's interface, the sandbox is the inner namespace
  * and the bridge is in the outer one. For the link between host and gate, the gate is the inner
- * namespace. A plan that involves only the host, the gate or a network uses PLAN_OUTER.
+ * namespace. A plan that involves only one namespace (the host's, the gate or a network's) uses
+ * PLAN_OUTER.
  */
 enum plan_side { PLAN_OUTER, PLAN_INNER };
 
@@ -243,11 +246,11 @@ void plan_fini(struct plan *p);
  * rules and neighbours don't count, because the gate's plans include those steps even when nothing
  * has changed.
  */
-bool plan_changes_state(const struct plan *p);
+bool plan_invalidates_state(const struct plan *p);
 const char *plan_op_name(enum plan_op op);
 
 /** Builds a MAC address: 02:42, followed by the IPv4 address. */
-void plan_mac(uint32_t address, uint8_t mac[6]);
+void plan_mac_from_ipv4(uint32_t address, uint8_t mac[6]);
 
 /** Appends a step and returns it. `name` may be NULL. */
 struct plan_step *plan_add_step(struct plan *p, enum plan_op op, enum plan_side side,
@@ -275,7 +278,7 @@ void plan_branch_diff(const struct plan_host *desired, const char *name,
 		      const struct plan_state *gate, struct plan *p);
 /**
  * Returns the name of a host interface, other than the link to the gate, that has an address in the
- * sandboxes' subnet and so would receive replies meant for the sandboxes. Returns NULL if there is
+ * egress subnet and so would receive replies meant for the sandboxes. Returns NULL if there is
  * none.
  */
 const char *plan_conflicting_interface(const struct plan_host *desired,
@@ -286,12 +289,12 @@ void plan_host_link_diff(const struct plan_host *desired, const struct plan_stat
 /** Plans a network's bridge and VXLAN device, including the forwarding and neighbour entries. */
 void plan_net_diff(const struct plan_net *desired, const struct plan_state *actual, struct plan *p);
 /**
- * Plans interface `i` of the sandbox. `actual` is the state inside the sandbox, and `outer_state`
- * is the state of the bridge's namespace.
+ * Plans interface `i` of the sandbox. `inner_state` is the state inside the sandbox, and
+ * `outer_state` is the state of the bridge's namespace.
  */
 void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
-			 const struct plan_state *actual, const struct plan_state *outer_state,
+			 const struct plan_state *inner_state, const struct plan_state *outer_state,
 			 struct plan *p);
-/** Plans the loopback and the default route, once the interfaces exist. */
+/** Plans the loopback interface and the default route, once the interfaces exist. */
 void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct plan_state *actual,
 		       struct plan *p);

@@ -75,7 +75,7 @@ static void diff_gate_bridge(const struct plan_host *h, const struct plan_state 
 		s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_OUTER, "gw0");
 		s->index = PLAN_BRIDGE_INDEX;
 		s->mtu = h->mtu;
-		plan_mac(h->gateway, s->mac);
+		plan_mac_from_ipv4(h->gateway, s->mac);
 	} else if (link->mtu != h->mtu || !link->up) {
 		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, "gw0")->mtu = h->mtu;
 	}
@@ -91,10 +91,10 @@ static bool diff_gate_vxlan(const struct plan_host *h, const struct plan_state *
 	uint8_t mac[6];
 	struct plan_step *s;
 
-	plan_mac(plan_identity_address(h->node_number), mac);
+	plan_mac_from_ipv4(plan_identity_address(h->node_number), mac);
 	if (link != NULL && h->node_number != 0 && link->kind == PLAN_VXLAN &&
 	    link->vni == h->vni && link->port == h->vxlan_port &&
-	    link->local_address == h->underlay_address && link->index == PLAN_MESH_INDEX &&
+	    link->local_address == h->underlay_address && link->index == PLAN_GATE_VXLAN_INDEX &&
 	    memcmp(link->mac, mac, 6) == 0) {
 		if (link->mtu != h->mtu || !link->up)
 			plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, "vx")->mtu = h->mtu;
@@ -105,7 +105,7 @@ static bool diff_gate_vxlan(const struct plan_host *h, const struct plan_state *
 	if (h->node_number == 0)
 		return false;
 	s = plan_add_step(p, PLAN_ADD_VXLAN, PLAN_OUTER, "vx");
-	s->index = PLAN_MESH_INDEX;
+	s->index = PLAN_GATE_VXLAN_INDEX;
 	s->vni = h->vni;
 	s->port = h->vxlan_port;
 	s->address = h->underlay_address;
@@ -124,12 +124,12 @@ static void add_mesh_route(enum addr_family f, struct plan *p)
 	struct plan_step *s = plan_add_step(p, PLAN_PUT_NEIGH, PLAN_OUTER, "vx");
 
 	s->family = f;
-	s->index = PLAN_MESH_INDEX;
+	s->index = PLAN_GATE_VXLAN_INDEX;
 	s->address = DUMMY_NEXT_HOP;
-	plan_mac(DUMMY_NEXT_HOP, s->mac);
+	plan_mac_from_ipv4(DUMMY_NEXT_HOP, s->mac);
 	s = plan_add_step(p, PLAN_PUT_ROUTE, PLAN_OUTER, "vx");
 	s->family = f;
-	s->index = PLAN_MESH_INDEX;
+	s->index = PLAN_GATE_VXLAN_INDEX;
 	s->gateway = DUMMY_NEXT_HOP;
 	s->table = PLAN_GATE_TABLE;
 	s = plan_add_step(p, PLAN_PUT_MARK_RULE, PLAN_OUTER, NULL);
@@ -159,7 +159,7 @@ static void diff_branch_link(const struct plan_host *h, unsigned branch,
 		snprintf(s->inner_name, sizeof s->inner_name, "%s", gw0_end);
 		s->inner_index = PLAN_BRANCH_LINK_INDEX + (int)branch;
 		s->mtu = h->mtu;
-		plan_mac(~branch, s->mac);
+		plan_mac_from_ipv4(~branch, s->mac);
 	}
 	if (link != NULL && link->mtu == h->mtu && link->up && link->isolated)
 		return;
@@ -198,7 +198,7 @@ static void diff_branches(const struct plan_host *h, const struct plan_state *ac
 {
 	for (size_t i = 0; i < actual->n_links; i++)
 		if (actual->links[i].index > PLAN_BRANCH_INDEX &&
-		    actual->links[i].index < PLAN_MESH_INDEX)
+		    actual->links[i].index < PLAN_GATE_VXLAN_INDEX)
 			plan_branch_diff(h, actual->links[i].name, actual, p);
 }
 
@@ -236,7 +236,7 @@ void plan_gate_diff(const struct plan_host *h, const struct plan_state *actual, 
 	 * errors that originate here need a source address that other nodes don't mistake for their
 	 * own.
 	 */
-	plan_ensure_addr(p, PLAN_OUTER, vxlan_kept ? actual : &empty_state, PLAN_MESH_INDEX,
+	plan_ensure_addr(p, PLAN_OUTER, vxlan_kept ? actual : &empty_state, PLAN_GATE_VXLAN_INDEX,
 			 plan_mesh_address(h->node_number), 32, h->has_ipv6);
 	add_mesh_route(ADDR_IPV4, p);
 	if (h->has_ipv6)
@@ -297,7 +297,7 @@ void plan_host_link_diff(const struct plan_host *h, const struct plan_state *hos
 		snprintf(s->inner_name, sizeof s->inner_name, "up0");
 		s->inner_index = PLAN_UPLINK_INDEX;
 		s->mtu = h->underlay_mtu;
-		plan_mac(plan_gate_end_address(h), s->mac);
+		plan_mac_from_ipv4(plan_gate_end_address(h), s->mac);
 		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER, "up0")->mtu = h->underlay_mtu;
 		return;
 	}

@@ -611,7 +611,7 @@ static void read_neigh(struct plan_state *state, struct nlmsghdr *h)
 	struct nlattr *attrs[NDA_MAX + 1];
 
 	if (nlmsg_parse(h, sizeof *m, attrs, NDA_MAX, NULL) < 0 ||
-	    (m->ndm_ifindex != PLAN_NET_VXLAN_INDEX && m->ndm_ifindex != PLAN_MESH_INDEX) ||
+	    (m->ndm_ifindex != PLAN_NET_VXLAN_INDEX && m->ndm_ifindex != PLAN_GATE_VXLAN_INDEX) ||
 	    attrs[NDA_DST] == NULL || nla_len(attrs[NDA_DST]) != 4 || attrs[NDA_LLADDR] == NULL ||
 	    nla_len(attrs[NDA_LLADDR]) != 6)
 		return;

@@ -118,14 +118,15 @@ int netns_open(struct sync_context *ctx, struct netns *netns, const char *path,
 
 	netns->is_new = rc == SW_ENOTFOUND && mode != NETNS_OPEN_EXISTING;
 	if (netns->is_new)
-		rc = ns_create(path, ctx->home_fd, mode == NETNS_CREATE_IPV6, &netns->fd, &ns_err);
+		rc = ns_create(path, ctx->original_ns_fd, mode == NETNS_CREATE_IPV6, &netns->fd,
+			       &ns_err);
 	if (rc < 0)
 		return sw_fail(err, ns_err.code, "%s", ns_err.msg);
 	rc = ns_enter(netns->fd, err);
 	if (rc < 0)
 		return rc;
 	rc = rtnetlink_open(&netns->rtnl, err);
-	ns_return(ctx->home_fd);
+	ns_return(ctx->original_ns_fd);
 	return rc;
 }
 
@@ -243,7 +244,7 @@ static int open_resolver_socket(struct sync_context *ctx, int ns_fd, int *ret_fd
 	fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0)
 		saved_errno = errno;
-	ns_return(ctx->home_fd);
+	ns_return(ctx->original_ns_fd);
 	if (fd < 0)
 		return sw_fail_sys(err, saved_errno, "open the resolver's socket");
 	if (bind(fd, (struct sockaddr *)&address, sizeof address) < 0)
@@ -265,7 +266,7 @@ static int read_outer_links(const struct netns *bridge_ns, const struct plan_int
 
 /**
  * Adds a branch: an overflow bridge that is linked to the gate's main bridge. Each branch holds
- * PLAN_BRANCH_SIZE sandboxes.
+ * PLAN_SANDBOXES_PER_BRIDGE sandboxes.
  */
 static int create_branch(struct sync_context *ctx, const struct plan_host *h, const char *name,
 			 struct sw_error *err)
@@ -358,7 +359,7 @@ bool rules_unchanged(struct sync_context *ctx, struct sync_close_list *to_close,
 	if (generation == 0 || ns_enter(ns_fd, NULL) < 0)
 		return true;
 	current = current_rules_generation(to_close);
-	ns_return(ctx->home_fd);
+	ns_return(ctx->original_ns_fd);
 	return current == 0 || current == generation;
 }
 
@@ -444,7 +445,7 @@ static int apply_lb_update(struct sync_context *ctx, struct sync_order *order,
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)
 		rc = flows_end(update->flow_filters, update->n_flow_filters, err);
-	ns_return(ctx->home_fd);
+	ns_return(ctx->original_ns_fd);
 	return rc;
 }
 
@@ -583,10 +584,10 @@ void sync_run(struct sync_context *ctx, struct sync_order *order)
 int sync_context_init(struct sync_context *ctx, struct sw_error *err)
 {
 	*ctx = (struct sync_context){.host.fd = -1, .gate.fd = -1};
-	ctx->home_fd = ns_open_current();
-	if (ctx->home_fd < 0)
+	ctx->original_ns_fd = ns_open_current();
+	if (ctx->original_ns_fd < 0)
 		return sw_fail_sys(err, errno, "open this process's network namespace");
-	ctx->host.fd = fcntl(ctx->home_fd, F_DUPFD_CLOEXEC, 3);
+	ctx->host.fd = fcntl(ctx->original_ns_fd, F_DUPFD_CLOEXEC, 3);
 	return rtnetlink_open(&ctx->host.rtnl, err);
 }
 
@@ -595,5 +596,5 @@ void sync_context_fini(struct sync_context *ctx)
 	netns_fini(&ctx->host);
 	netns_fini(&ctx->gate);
 	sync_context_fini_nat(ctx);
-	sw_close_p(&ctx->home_fd);
+	sw_close_p(&ctx->original_ns_fd);
 }

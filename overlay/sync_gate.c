@@ -62,7 +62,7 @@ static int apply_gate_settings(struct sync_context *ctx, struct sw_error *err)
 	if (rc < 0)
 		return rc;
 	write_gate_settings();
-	ns_return(ctx->home_fd);
+	ns_return(ctx->original_ns_fd);
 	return 0;
 }
 
@@ -127,7 +127,7 @@ static int apply_gate_devices(struct sync_context *ctx, const struct plan_host *
 
 	plan_gate_diff(h, &ctx->gate.state, &p);
 	rc = execute_plan(ctx, &ctx->gate, NULL, &p, err);
-	if (rc == 0 && plan_changes_state(&p))
+	if (rc == 0 && plan_invalidates_state(&p))
 		rc = netns_read_state(&ctx->gate, err);
 	plan_fini(&p);
 	return rc;
@@ -165,7 +165,7 @@ static int apply_host_link(struct sync_context *ctx, const struct plan_host *h,
 		write_host_settings(h);
 		plan_host_link_diff(h, &ctx->host.state, &ctx->gate.state, &p);
 		rc = execute_plan(ctx, &ctx->host, &ctx->gate, &p, err);
-		if (rc == 0 && plan_changes_state(&p)) {
+		if (rc == 0 && plan_invalidates_state(&p)) {
 			rc = netns_read_state(&ctx->gate, err);
 			if (rc == 0)
 				rc = netns_read_state(&ctx->host, err);
@@ -220,7 +220,7 @@ int apply_gate_ports(struct sync_context *ctx, struct sync_order *order, struct 
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)
 		rc = flows_end(gate->flow_filters, gate->n_flow_filters, err);
-	ns_return(ctx->home_fd);
+	ns_return(ctx->original_ns_fd);
 	return rc;
 }
 

@@ -93,7 +93,7 @@ enum { CACHED_NAMESPACES_MAX = 32 }; /* each namespace uses two file descriptors
 
 /** What an applier thread keeps between orders. */
 struct sync_context {
-	int home_fd; /* descriptor of the host's namespace */
+	int original_ns_fd; /* descriptor of the host's namespace */
 	struct netns host;
 	struct netns gate; /* opened when first needed */
 	/* the namespaces of networks; closed after each order */

@@ -642,7 +642,7 @@ static void ports_are_sorted_by_number_and_protocol(void **state)
 	assert_int_equal(ports[0].published, PUBLISHED_PORT - 1);
 	assert_int_equal(ports[1].protocol, PB__PROTOCOL__TCP);
 	assert_int_equal(ports[2].protocol, PB__PROTOCOL__UDP);
-	assert_false(gate_service_is_open(g.gate, OTHER + 2));
+	assert_false(gate_service_is_accepting(g.gate, OTHER + 2));
 	free(ports);
 	gate_world_teardown(&g, &text);
 }
@@ -709,13 +709,13 @@ static void a_port_is_claimed_only_while_a_task_can_serve_it(void **state)
 	put_task(&g.ingress, WEB, 1, 0, false);
 	gate_world_apply(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 1);
-	assert_true(gate_service_is_open(g.gate, WEB));
+	assert_true(gate_service_is_accepting(g.gate, WEB));
 	/* Claiming the port changes the layout, which the agent saves for its next run. */
 	assert_true(gate_layout_generation(g.gate) > layout_generation);
 	put_task(&g.ingress, WEB, 1, 0, true);
 	gate_world_apply(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 0);
-	assert_false(gate_service_is_open(g.gate, WEB));
+	assert_false(gate_service_is_accepting(g.gate, WEB));
 	gate_world_teardown(&g, &text);
 }
 

@@ -126,11 +126,11 @@ static void egress_addresses_are_reused_as_late_as_possible(void **state)
 	} rows[] = {
 		{24, 249, 0, 250},
 		{24, 250, 0, 2},
-		{16, PLAN_BRANCH_SIZE - 2, 0, PLAN_BRANCH_SIZE - 1},
-		{16, PLAN_BRANCH_SIZE - 1, 0, 2},
-		{16, PLAN_BRANCH_SIZE + 5, 3, 4},
+		{16, PLAN_SANDBOXES_PER_BRIDGE - 2, 0, PLAN_SANDBOXES_PER_BRIDGE - 1},
+		{16, PLAN_SANDBOXES_PER_BRIDGE - 1, 0, 2},
+		{16, PLAN_SANDBOXES_PER_BRIDGE + 5, 3, 4},
 		/* Branches (extra bridges) are used only when the main bridge is full. */
-		{16, 7, PLAN_BRANCH_SIZE - 1, PLAN_BRANCH_SIZE},
+		{16, 7, PLAN_SANDBOXES_PER_BRIDGE - 1, PLAN_SANDBOXES_PER_BRIDGE},
 		{22, 7, 1017, 1018},
 	};
 	const struct net_sandbox_spec spec = {.task_id = 1, .has_egress = true};
@@ -206,7 +206,7 @@ static void an_order_includes_the_ports_and_rules_of_existing_sandboxes(void **s
 	(void)state;
 	fixture_init(&f);
 	f.net.name_prefix = "x";
-	f.net.next_update_all_ms = 1;
+	f.net.update_all_not_before_ms = 1;
 	omap_set(&f.net.sandboxes, omap_id(5), &sandbox);
 	order_add_sandboxes(&f.net, f.order);
 	assert_true(f.order->update_all_sandboxes); /* no new sandbox is waiting */
@@ -453,7 +453,7 @@ static void lb_rules_are_rewritten_after_a_failure_or_an_external_change(void **
 	assert_true(f.network.sandbox_update_failed);
 	assert_true(update_lb_rules(&f, &sandbox, 0));
 	assert_false(update_lb_rules(&f, &sandbox, 0));
-	net_lb_reset(&f.net, &sandbox);
+	net_lb_handle_external_change(&f.net, &sandbox);
 	assert_true(f.net.dirty);
 	assert_int_equal(sandbox.nft_generation, 0);
 	assert_true(update_lb_rules(&f, &sandbox, 0));
@@ -626,20 +626,20 @@ static void the_gate_is_open_for_a_local_task_only_while_its_sandbox_is_ready(vo
 	f.network.dirty = false;
 	gate_update(&f.net);
 	assert_true(f.network.dirty && f.net.dirty);
-	assert_false(gate_service_is_open(f.net.gate, 1));
+	assert_false(gate_service_is_accepting(f.net.gate, 1));
 	assert_string_equal(net_sandbox_adopt(&f.net, &spec), "/ns");
-	assert_true(gate_service_is_open(f.net.gate, 1));
+	assert_true(gate_service_is_accepting(f.net.gate, 1));
 
 	sandbox->state = SANDBOX_WAITING;
 	gate_update_task(&f.net, 3);
-	assert_false(gate_service_is_open(f.net.gate, 1));
+	assert_false(gate_service_is_accepting(f.net.gate, 1));
 	sandbox->state = SANDBOX_CREATING;
 	sandbox_record_result(&f.net, &result);
-	assert_true(gate_service_is_open(f.net.gate, 1));
+	assert_true(gate_service_is_accepting(f.net.gate, 1));
 
 	sandbox->state = SANDBOX_WAITING; /* leaves no namespace to remove */
 	net_sandbox_remove(&f.net, 3);
-	assert_false(gate_service_is_open(f.net.gate, 1));
+	assert_false(gate_service_is_accepting(f.net.gate, 1));
 	sandbox_record_result(&f.net, &result); /* a late result is ignored */
 	omap_fini(&f.net.sandboxes);
 	gate_free(f.net.gate);
@@ -665,21 +665,21 @@ static void only_a_later_order_confirms_that_a_task_accepts_connections(void **s
 		net_sandbox_set_accepting(&f.net, 3, true, count_call, &n_calls)); /* no sandbox */
 	omap_set(&f.net.sandboxes, omap_id(3), &sandbox);
 	assert_true(net_sandbox_set_accepting(&f.net, 3, true, count_call, &n_calls));
-	gate_callbacks_run(&f.net); /* completes an order that began before the change */
+	run_gate_callbacks(&f.net); /* completes an order that began before the change */
 	assert_int_equal(n_calls, 0);
 
-	gate_callbacks_bind_to_order(&f.net);
+	attach_gate_callbacks_to_order(&f.net);
 	assert_true(net_sandbox_set_accepting(&f.net, 3, true, count_call, &n_calls));
-	gate_callbacks_run(&f.net); /* the second change is not part of this order */
+	run_gate_callbacks(&f.net); /* the second change is not part of this order */
 	assert_int_equal(n_calls, 0);
-	gate_callbacks_bind_to_order(&f.net);
-	gate_callbacks_run(&f.net);
+	attach_gate_callbacks_to_order(&f.net);
+	run_gate_callbacks(&f.net);
 	assert_int_equal(n_calls, 1);
 
 	assert_true(net_sandbox_set_accepting(&f.net, 3, true, count_call, &n_calls));
-	gate_callbacks_bind_to_order(&f.net);
+	attach_gate_callbacks_to_order(&f.net);
 	omap_remove(&f.net.sandboxes, omap_id(3));
-	gate_callbacks_run(&f.net); /* no callback: the task may have been freed */
+	run_gate_callbacks(&f.net); /* no callback: the task may have been freed */
 	assert_int_equal(n_calls, 1);
 
 	omap_set(&f.net.sandboxes, omap_id(3), &sandbox);

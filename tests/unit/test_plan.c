@@ -34,7 +34,7 @@ static void expect_steps(const struct plan_peer *desired, size_t n_desired,
 	char text[40] = "";
 
 	for (size_t i = 0; i < n_existing; i++) {
-		plan_mac(existing[i].address, fdb[i].mac);
+		plan_mac_from_ipv4(existing[i].address, fdb[i].mac);
 		fdb[i].node_address = existing[i].node_address;
 	}
 	plan_fdb_diff(desired, n_desired, "vxlan0", &actual, true, &p);
@@ -124,8 +124,8 @@ static void the_order_of_entries_does_not_matter(void **state)
 
 	(void)state;
 	expect_steps(peers, 2, reversed, 2, "");
-	plan_mac(ADDR_B, neighs[0].mac);
-	plan_mac(ADDR_A, neighs[1].mac);
+	plan_mac_from_ipv4(ADDR_B, neighs[0].mac);
+	plan_mac_from_ipv4(ADDR_A, neighs[1].mac);
 	neighs[0].mac[0] = 6; /* a wrong MAC address */
 	plan_net_diff(&desired, &actual, &p);
 	assert_int_equal(p.n, 3); /* add two forwarding entries, and correct the neighbour entry */
@@ -156,7 +156,7 @@ static void a_link_that_differs_is_repaired_or_replaced(void **state)
 		{{.name = "gw0", .kind = PLAN_VETH, .index = PLAN_BRIDGE_INDEX}, PLAN_DEL_LINK},
 		{{.name = "vx",
 		  .kind = PLAN_VETH,
-		  .index = PLAN_MESH_INDEX,
+		  .index = PLAN_GATE_VXLAN_INDEX,
 		  .mac = {2, 0x42, 198, 18, 0, 3}},
 		 PLAN_DEL_LINK},
 		{{.name = "vx", .kind = PLAN_VXLAN, .index = 9, .mac = {2, 0x42, 198, 18, 0, 3}},
@@ -236,7 +236,7 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 		const struct plan_state outside = {.links = &outer, .n_links = rows[i].has_outer};
 		struct plan p = {0};
 
-		plan_mac(ADDR_A, inner.mac);
+		plan_mac_from_ipv4(ADDR_A, inner.mac);
 		plan_interface_diff(&sandbox, 0, &inside, &outside, &p);
 		assert_true(has_step(&p, PLAN_DEL_LINK, "eth0") &&
 			    has_step(&p, PLAN_ADD_VETH, "va"));

@@ -306,7 +306,7 @@ static void reconcile(struct transcript *t, const char *object)
 	for (size_t i = 0; i < remaining.n; i++) {
 		struct plan single_step = {&remaining.steps[i], 1, 1};
 
-		if (plan_changes_state(&single_step)) {
+		if (plan_invalidates_state(&single_step)) {
 			sw_buf_adds(&b, "then: ");
 			append_step(&b, &remaining.steps[i]);
 		}
@@ -314,7 +314,7 @@ static void reconcile(struct transcript *t, const char *object)
 	}
 	plan_fini(&remaining);
 	plan_object(object, &remaining, &outside, &inside);
-	if (plan_changes_state(&remaining))
+	if (plan_invalidates_state(&remaining))
 		sw_buf_adds(&b, "the plan does not converge\n");
 	transcript_put(t, "", sw_buf_str(&b));
 	sw_buf_fini(&b);
