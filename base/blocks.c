@@ -4,18 +4,18 @@
 
 #include <stddef.h>
 
-static _Thread_local bool runs_event_loop;
+static _Thread_local bool on_loop_thread;
 
 bool sw_mark_loop_thread(bool is_loop_thread)
 {
-	bool previous = runs_event_loop;
+	bool previous = on_loop_thread;
 
-	runs_event_loop = is_loop_thread;
+	on_loop_thread = is_loop_thread;
 	return previous;
 }
 
 void sw_warn_if_on_loop(const char *function)
 {
-	if (runs_event_loop)
+	if (on_loop_thread)
 		sw_warn("blocking call on the event loop", SW_STR("in", function));
 }

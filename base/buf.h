@@ -29,8 +29,8 @@ bool sw_buf_adds(struct sw_buf *b, const char *s);
 bool sw_buf_addc(struct sw_buf *b, char c);
 bool sw_buf_addf(struct sw_buf *b, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /**
- * Reserves n more bytes after len and returns their address, or NULL if that would exceed the
- * limit. The caller fills them in, and then increases len.
+ * Reserves `n` bytes at the end of the content and returns their address, or NULL if that would
+ * exceed the limit. The caller fills them in, and then increases `len`.
  */
 void *sw_buf_reserve(struct sw_buf *b, size_t n);
 /** Drops the first n bytes. */

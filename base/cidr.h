@@ -22,8 +22,8 @@ static inline uint32_t cidr_mask(unsigned prefix_len)
 bool cidr_overlaps(uint32_t a, unsigned a_prefix_len, uint32_t b, unsigned b_prefix_len);
 
 /**
- * A pool is an address range from which networks get their subnets. Checks that each pool has room
- * for subnets whose prefix length is `subnet_size`, and that no two pools overlap.
+ * Checks the address pools from which networks get their subnets. Each pool must have room for a
+ * subnet whose prefix length is `subnet_size`, and no two pools may overlap.
  */
 int cidr_check_pools(char *const *pools, size_t n, unsigned subnet_size,
 		     struct sw_error *err) SW_MUST_CHECK;

@@ -108,7 +108,7 @@ static const char *expand_macro(const char *s)
 }
 
 /* Splits `s` at blanks. Returns the number of words, but stores at most `max` of them. */
-static size_t split_fields(char *s, char *words[], size_t max)
+static size_t split_words(char *s, char *words[], size_t max)
 {
 	size_t n = 0;
 
@@ -141,7 +141,7 @@ int sw_cron_parse(const char *s, struct sw_cron *ret, struct sw_error *err)
 			       "cron expression has %zu characters; the maximum is %d", n,
 			       SW_CRON_TEXT_SIZE - 1);
 	snprintf(text, sizeof text, "%s", expand_macro(s));
-	n = split_fields(text, words, N_FIELDS);
+	n = split_words(text, words, N_FIELDS);
 	if (n != N_FIELDS && n != N_FIELDS - 1)
 		return sw_fail(
 			err, SW_EINVAL,
@@ -198,7 +198,10 @@ static int next_bit(uint64_t bits, int from)
 	return -1;
 }
 
-/* Returns the day's earliest matching time after `after_s`, or INT64_MAX. */
+/*
+ * Searches the day that begins at `midnight_s` (local time). Returns the first due time after
+ * `after_s`, or INT64_MAX if there is none.
+ */
 static int64_t next_in_day(const struct sw_cron *c, const struct sw_zone *z, int64_t midnight_s,
 			   int64_t after_s)
 {

@@ -26,19 +26,19 @@ struct sw_cron {
 	/* One bit mask per field: bit n is set if the value n matches. */
 	uint64_t second, minute;
 	uint32_t hour, day, month, weekday;
-	bool any_day, any_weekday; /* the field begins with '*' or '?' */
+	bool any_day, any_weekday; /* the corresponding field begins with '*' or '?' */
 	bool any_hour;             /* all 24 hours match */
 };
 
-enum { SW_CRON_TEXT_SIZE = 256 };
+enum { SW_CRON_TEXT_SIZE = 256 }; /* the maximum size of an expression, including the NUL */
 
 /**
  * Parses an expression. On failure, the message names the invalid field and says what was expected.
  */
 int sw_cron_parse(const char *s, struct sw_cron *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Returns the first time later than `after_s` (seconds since 1970) at which the expression is due
- * in the zone (UTC if `z` is NULL). Returns INT64_MAX if there is none within ten years, for
- * example if the expression names 30 February.
+ * Returns the first due time after `after_s`; both are in seconds since 1970. The expression is
+ * evaluated in the time zone `z`, or in UTC if `z` is NULL. Returns INT64_MAX if it is not due
+ * within ten years, for example if the expression names 30 February.
  */
 int64_t sw_cron_next(const struct sw_cron *c, const struct sw_zone *z, int64_t after_s);

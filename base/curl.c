@@ -79,7 +79,7 @@ static int abort_if_cancelled(void *ctx, curl_off_t dl_total, curl_off_t dl_now,
 }
 
 void sw_curl_prepare(const struct curl_lib *lib, CURL *handle, const char *url,
-		     char message[CURL_ERROR_SIZE], const atomic_bool *cancel)
+		     char error_buffer[CURL_ERROR_SIZE], const atomic_bool *cancel)
 {
 	lib->easy_reset(handle);
 	lib->easy_setopt(handle, CURLOPT_URL, url);
@@ -92,7 +92,7 @@ void sw_curl_prepare(const struct curl_lib *lib, CURL *handle, const char *url,
 	lib->easy_setopt(handle, CURLOPT_CONNECTTIMEOUT, (long)CONNECT_TIMEOUT_S);
 	lib->easy_setopt(handle, CURLOPT_LOW_SPEED_LIMIT, 1L);
 	lib->easy_setopt(handle, CURLOPT_LOW_SPEED_TIME, (long)STALL_TIMEOUT_S);
-	lib->easy_setopt(handle, CURLOPT_ERRORBUFFER, message);
+	lib->easy_setopt(handle, CURLOPT_ERRORBUFFER, error_buffer);
 	lib->easy_setopt(handle, CURLOPT_NOPROGRESS, 0L);
 	lib->easy_setopt(handle, CURLOPT_XFERINFOFUNCTION, abort_if_cancelled);
 	lib->easy_setopt(handle, CURLOPT_XFERINFODATA, cancel);

@@ -40,8 +40,8 @@ int sw_curl_open(const struct curl_lib **ret_lib, CURL **ret, struct sw_error *e
 /**
  * Resets the handle and sets the options that all requests share: HTTP and HTTPS only, a limit on
  * redirects, and timeouts. The request is aborted if *cancel becomes true; `cancel` may be NULL.
- * libcurl writes the reason for a failure to `message`. Both `message` and `cancel` must stay valid
- * until the request has ended.
+ * libcurl writes the reason for a failure to `error_buffer`. Both `error_buffer` and `cancel` must
+ * stay valid until the request has ended.
  */
 void sw_curl_prepare(const struct curl_lib *lib, CURL *handle, const char *url,
-		     char message[CURL_ERROR_SIZE], const atomic_bool *cancel);
+		     char error_buffer[CURL_ERROR_SIZE], const atomic_bool *cancel);

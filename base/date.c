@@ -9,13 +9,13 @@ static int64_t floor_div(int64_t a, int64_t b)
 
 /*
  * This is Howard Hinnant's days_from_civil algorithm. Years begin in March here, so that the leap
- * day is the last day of the year. An era is 400 years, which always have 146097 days. 719468 is
- * the number of days from 1 March of year 0 to 1 January 1970.
+ * day is the last day of the year. An era is a period of 400 years, and always has 146097 days. The
+ * constant 719468 is the number of days from 1 March of year 0 to 1 January 1970.
  */
 int64_t sw_days_from_date(int64_t year, int month, int day)
 {
-	int64_t year_from_march = month <= 2 ? year - 1 : year,
-		era = floor_div(year_from_march, 400), year_of_era = year_from_march - era * 400;
+	int64_t march_based_year = month <= 2 ? year - 1 : year,
+		era = floor_div(march_based_year, 400), year_of_era = march_based_year - era * 400;
 	int64_t day_of_year = (153 * (month > 2 ? month - 3 : month + 9) + 2) / 5 + day - 1;
 
 	return era * 146097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 +

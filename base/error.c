@@ -134,8 +134,8 @@ int sw_code_to_grpc(int code)
 int sw_code_from_grpc(int status)
 {
 	/*
-	 * Several of our codes share RESOURCE_EXHAUSTED, and several share UNAVAILABLE, so the code
-	 * for these two is chosen explicitly. Any other status maps to the first matching row of
+	 * Several of our codes share RESOURCE_EXHAUSTED, and several share UNAVAILABLE, so these
+	 * two statuses are mapped explicitly. Any other status maps to the first matching row of
 	 * the table.
 	 */
 	switch (status) {

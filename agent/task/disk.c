@@ -48,15 +48,16 @@ struct disk {
 static bool is_full(const struct disk *d)
 {
 	struct statvfs fs;
-	uint64_t free_bytes, relative_limit,
-		absolute_limit = d->full ? RECOVERED_BYTES : FULL_BYTES;
+	uint64_t free_bytes, relative_threshold,
+		absolute_threshold = d->full ? RECOVERED_BYTES : FULL_BYTES;
 
 	if (statvfs(d->env.state_dir, &fs) != 0 || fs.f_blocks == 0)
 		return false;
 	free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
-	relative_limit = (uint64_t)fs.f_blocks * fs.f_frsize /
-			 (d->full ? SMALL_DISK_DIVISOR / 2 : SMALL_DISK_DIVISOR);
-	return free_bytes < (relative_limit < absolute_limit ? relative_limit : absolute_limit);
+	relative_threshold = (uint64_t)fs.f_blocks * fs.f_frsize /
+			     (d->full ? SMALL_DISK_DIVISOR / 2 : SMALL_DISK_DIVISOR);
+	return free_bytes <
+	       (relative_threshold < absolute_threshold ? relative_threshold : absolute_threshold);
 }
 
 /* ---- the search ---- */
@@ -90,8 +91,8 @@ static uint64_t tree_size(const struct disk *d, int fd, int depth)
 }
 
 /*
- * Records the folder as the largest consumer if it is the largest so far. Takes ownership of the
- * description.
+ * Measures the folder `path`. If it is the largest so far, stores its size and description in `d`.
+ * Takes ownership of the description.
  */
 static void measure_candidate(struct disk *d, const char *path, char *owned_description)
 {

@@ -12,7 +12,8 @@ struct oci;
 
 /**
  * Searches for the runtime once, and blocks until that search is done. `on_found` is called if a
- * later search finds the runtime. `program` is not copied, so it must stay valid.
+ * later search finds the runtime. `program` is the name or path of the runtime's executable. The
+ * string is not copied, so it must stay valid.
  */
 struct oci *oci_new(uv_loop_t *loop, const char *program, void (*on_found)(void *arg), void *arg);
 /** Returns the runtime's name and version, such as "crun 1.8.1", or "" if none has been found. */

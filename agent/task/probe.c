@@ -17,8 +17,8 @@ enum { CONCURRENT_PROBES_MAX = 32, OUTPUT_MAX_BYTES = 400 };
 
 struct probes {
 	struct sw_rand *rand;
-	struct omap
-		schedule; /* struct task, keyed by due time (key.first) and task ID (key.second) */
+	/* The tasks that await a probe, ordered by due time (key.first) and ID (key.second). */
+	struct omap schedule;
 	struct sw_timer timer;
 	unsigned n_running;
 };
@@ -66,7 +66,7 @@ static void apply_result(struct task *t, const struct rt_exec_result *r)
 	bool success = r->code == 0 && !r->timed_out, was_failing = t->probe_failing;
 	bool counted = health_record_probe(&t->health, t->health_check, success, t->probe_at_ms,
 					   sw_mono_ms());
-	sw_autofree char *text = success ? sw_strdup("") : format_failure(t, r);
+	sw_autofree char *failure_text = success ? sw_strdup("") : format_failure(t, r);
 
 	/* An unhealthy standalone container is not stopped and may recover, so keep probing. */
 	if (task_is_standalone(t) && t->health.state == HEALTH_UNHEALTHY)
@@ -80,7 +80,7 @@ static void apply_result(struct task *t, const struct rt_exec_result *r)
 	t->probe_failing = !success;
 	if (t->health.state != previous_state || (success && was_failing) ||
 	    (!success && (!was_failing || (counted && t->health.failing_streak == 1))))
-		task_report_health(t, text);
+		task_report_health(t, failure_text);
 }
 
 static void probe_on_result(const struct rt_exec_result *r, void *ctx)
@@ -101,7 +101,7 @@ static void run_probe(struct probes *p, struct task *t)
 	struct rt_exec_result r = {.code = -1};
 	struct sw_error err;
 
-	t->probe_at_ms = sw_mono_ms();
+	t->probe_at_ms = sw_mono_ms(); /* replaces the due time with the actual start time */
 	if (rt_exec(t->container, t->health_check->argv, t->health_check->timeout_ms,
 		    probe_on_result, t, &t->probe, &err) == 0) {
 		p->n_running++;
@@ -142,12 +142,12 @@ struct probes *probes_new(uv_loop_t *loop, struct sw_rand *rand)
 void probes_begin(struct probes *p, struct task *t, bool was_healthy)
 {
 	uint64_t now_ms = sw_mono_ms(), age_ms;
-	int64_t running_for_ms = sw_wall_ms() - t->started_wall_ms;
+	int64_t signed_age_ms = sw_wall_ms() - t->started_wall_ms;
 
 	t->health_check = rt_health(t->container);
 	if (t->health_check == NULL)
 		return;
-	age_ms = running_for_ms > 0 ? (uint64_t)running_for_ms : 0;
+	age_ms = signed_age_ms > 0 ? (uint64_t)signed_age_ms : 0;
 	/* After the agent restarts, a random delay spreads the probes out over time. */
 	t->health = was_healthy
 			    ? health_resume(now_ms, sw_rand_below(p->rand,

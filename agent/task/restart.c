@@ -1,14 +1,15 @@
 /*
  * Restarts exited containers in place, if their restart policy allows it. "In place" means that the
- * container keeps its files, log, addresses and task. The managers see no new task, only changes to
- * the `restarts` count and the `restarting` flag in the task's status. Unless the policy sets a
- * fixed delay, the delay starts at a second and doubles up to five minutes, with jitter; it is
- * reset once the container has run for a minute. If a task is restarted too many times in a row,
- * this node gives up, and the managers replace the task.
+ * container still belongs to the same task, and keeps its files, log and addresses. The managers
+ * see no new task, only changes to the `restarts` count and the `restarting` flag in the task's
+ * status. Unless the policy sets a fixed delay, the delay starts at a second and doubles up to five
+ * minutes, with jitter; it is reset once the container has run for a minute. If a task is restarted
+ * too many times in a row, this node gives up, and the managers replace the task.
  *
- * A job is never restarted in place, because each attempt is a new task. Neither is a task whose
- * policy limits the attempts per time window, because the managers count those attempts. A
- * standalone container is never replaced, so its node never gives up.
+ * Two kinds of task are never restarted in place: a job's task, because each attempt is a new task;
+ * and a task whose policy limits the attempts per time window, because the managers count those
+ * attempts. A standalone container (one that belongs to no service) is never replaced, so its node
+ * never gives up.
  */
 #include "agent/task/task.h"
 
@@ -71,7 +72,10 @@ bool restart_try_schedule(struct task *t, const struct rt_exit *e, uint64_t *ret
 		t->restart_at_ms = now_ms;
 		return true;
 	}
-	/* A nonzero `run` means that the task belongs to a job. */
+	/*
+	 * A nonzero `job_run` means that the task belongs to a job. `status_lost` means that the
+	 * exit status is unknown.
+	 */
 	if (t->assignment->task->job_run != 0 || (e->status_lost && !task_is_standalone(t)) ||
 	    !policy_allows_restart(p, e) || (p->max_attempts > 0 && p->window_ms > 0) ||
 	    (p->max_attempts > 0 &&

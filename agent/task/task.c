@@ -4,7 +4,9 @@
  *	IDLE → PULLING → JOINING_NETWORKS → CREATING → CREATED → STARTING → RUNNING
  *	     → (STOPPING) → ENDED
  *
- * A task waits in CREATED for as long as its desired state is READY.
+ * A task waits in CREATED for as long as its desired state is READY. If its container exits and may
+ * be restarted, the task waits in AWAITING_RESTART. From JOINING_NETWORKS on, most tasks have their
+ * own network namespace, which is called a sandbox.
  *
  * If the task has a health check, it is reported to the managers as STARTING until a probe
  * succeeds, even though the container is running. An unhealthy container is stopped, and counts as
@@ -70,8 +72,9 @@ static void send_status(void *arg)
 }
 
 /*
- * Tells the network layer whether the task accepts connections. Returns true if the published ports
- * do not forward to the task yet. In that case, send_status is called as soon as they do.
+ * Tells the network layer whether the task accepts connections. Returns true if the task accepts
+ * them, but the published ports do not forward to it yet. In that case, send_status is called as
+ * soon as forwarding begins.
  */
 static bool set_accepting(struct task *t, bool accepting)
 {
@@ -102,6 +105,10 @@ static void report_state(struct task *t, Pb__TaskState state, const char *messag
 	tasks_save_if_needed(t->tasks, t);
 }
 
+/*
+ * If the task is stuck in one step, reports what it is waiting for. Returns true if the removal of
+ * its container has failed and should be retried.
+ */
 bool task_check_stall(struct task *t)
 {
 	const char *activity = turn_is_queued(&t->turn) ? "waiting for other containers to start"
@@ -116,7 +123,8 @@ bool task_check_stall(struct task *t)
 		reason = format_wait_reason(t->step, activity, t->status.message);
 	/*
 	 * Only a few tasks may create containers at once (turns.h). Mounting can hang on a file
-	 * server, so a task that is mounting gives up its turn to let others proceed.
+	 * server, so a task that is still mounting its volumes gives up its turn to let others
+	 * proceed.
 	 */
 	if (t->step == STEP_CREATING && t->container != NULL && rt_is_mounting(t->container))
 		tasks_end_turn(t->tasks, t);
@@ -247,7 +255,7 @@ static bool check_privileges(struct task *t)
 	return false;
 }
 
-static void begin_pull(struct task *t)
+static void begin_image_lookup(struct task *t)
 {
 	struct image_lookup *lookup;
 
@@ -271,7 +279,7 @@ static const char *network_mode(const struct task *t)
 }
 
 /* Whether the task may reach outside addresses. It may, unless all of its networks are internal. */
-static bool needs_egress(const struct task *t)
+static bool is_egress_allowed(const struct task *t)
 {
 	const Pb__Task *task = t->assignment->task;
 
@@ -340,7 +348,7 @@ static void begin_joining_networks(struct task *t)
 	 * managers may not have sent the networks' specs yet.
 	 */
 	if (t->status.restarts == 0 && t->started_wall_ms == 0)
-		t->has_egress = needs_egress(t);
+		t->has_egress = is_egress_allowed(t);
 	if (!task_fill_sandbox(t, &sandbox)) {
 		t->netns = sw_strdup(sw_streq(network_mode(t), "host") ? "" : "none");
 		t->step = STEP_CREATING;
@@ -380,14 +388,14 @@ static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_e
 	const struct expand_values template_values = task_template_values(t);
 	Pb__ContainerSpec *container_spec = task_spec->container;
 	struct sw_id_text id = sw_id(t->id);
-	json_t *values = expand_new_template_data(&template_values);
+	json_t *template_data = expand_new_template_data(&template_values);
 	struct rt_file *files = NULL;
 	size_t n_files = 0;
 	char short_id[13];
-	int rc = expand_container(container_spec, values, err);
+	int rc = expand_container(container_spec, template_data, err);
 
 	if (rc == 0)
-		rc = task_load_files(t, container_spec, values, &files, &n_files, err);
+		rc = task_load_files(t, container_spec, template_data, &files, &n_files, err);
 	for (size_t i = 0; t->env->on_docker_mount != NULL && i < container_spec->n_mounts; i++)
 		if (mount_is_docker_socket(container_spec->mounts[i]))
 			t->env->on_docker_mount(t->env->arg, container_spec->mounts[i]);
@@ -416,7 +424,7 @@ static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_e
 	task_files_free(files, n_files);
 	sw_strv_free(labels);
 	sw_strv_free(env);
-	json_decref(values);
+	json_decref(template_data);
 	return rc;
 }
 
@@ -477,8 +485,8 @@ static void mark_healthy(struct task *t)
 }
 
 /*
- * Marks the task as down at once, and stops it. task_on_exit is called once its container has
- * stopped.
+ * Reports the task as unhealthy immediately, and begins to stop its container. task_on_exit is
+ * called when the container has stopped.
  */
 static void stop_unhealthy(struct task *t, const char *probe_output)
 {
@@ -582,7 +590,7 @@ static void begin_start(struct task *t)
 
 /*
  * Schedules a restart in place, in which the task keeps its files, log and addresses. The task is
- * reported as down until it runs again. Returns false if the task is not to be restarted.
+ * reported as `restarting` until it runs again. Returns false if the task is not to be restarted.
  */
 static bool try_restart_in_place(struct task *t, const struct rt_exit *e, const char *reason)
 {
@@ -623,7 +631,7 @@ static bool keep_exited_standalone(struct task *t)
 	t->step = STEP_AWAITING_RESTART;
 	t->restart_at_ms = UINT64_MAX;
 	t->desired_running = false;
-	t->status.restarting = true;
+	t->status.restarting = true; /* the state stays RUNNING, but the container is down */
 	tasks_save_record(t->tasks, t);
 	report_state(t, PB__TASK_STATE__TASK_RUNNING, "exited");
 	return true;
@@ -778,7 +786,10 @@ void task_stop_when_idle(struct task *t)
 	rt_stop(t->container, 0, -1); /* default signal and grace period */
 }
 
-/* Stops a task that should no longer run, and reports SHUTDOWN. */
+/*
+ * Begins the next step for a task that should no longer run: stopping it, reporting SHUTDOWN, or
+ * cleaning it up.
+ */
 static void advance_shutdown(struct task *t)
 {
 	tasks_end_turn(t->tasks, t);
@@ -820,7 +831,7 @@ static void advance_startup(struct task *t)
 	case STEP_IDLE:
 		report_state(t, PB__TASK_STATE__TASK_PREPARING, "");
 		t->step = STEP_PULLING;
-		begin_pull(t);
+		begin_image_lookup(t);
 		return;
 	case STEP_JOINING_NETWORKS:
 		if (tasks_take_turn(t->tasks, t))
@@ -941,7 +952,7 @@ void task_take_over(struct task *t, struct rt_container *c, const Pb__TaskRecord
 	switch (rt_state_of(c)) {
 	case RT_RUNNING:
 	case RT_STARTING:
-	case RT_EXITED: /* the runtime still calls task_on_exit for this earlier exit */
+	case RT_EXITED: /* it exited while the agent was down; task_on_exit will be called */
 		take_over_running(t, c, record);
 		return;
 	case RT_CREATED:

@@ -2,8 +2,8 @@
  * A task on this node. This header is private to its folder.
  *
  * Each task is owned by a `struct tasks`, and is freed by tasks_delete_task after its cleanup.
- * Everything here runs on the loop. task_advance begins the task's next step, and may be called at
- * any time. The operations that it starts report their results through callbacks.
+ * Everything here runs on the event loop. task_advance begins the task's next step, and may be
+ * called at any time. The operations that it starts report their results through callbacks.
  */
 #pragma once
 
@@ -14,7 +14,7 @@
 #include "proto/expand.h"
 #include "proto/local.pb-c.h"
 
-/* task.c */
+/* task.c: the task's life cycle. */
 enum task_step {
 	STEP_IDLE, /* nothing has been created yet */
 	STEP_PULLING,
@@ -43,7 +43,7 @@ struct task {
 	struct rt_container *container;
 	/* The path of its network namespace, or "" for the host's, or "none" for no network. */
 	char *netns;
-	bool holds_sandbox;    /* it has requested a network namespace, which cleanup removes */
+	bool holds_sandbox;    /* it has requested a sandbox (its own network namespace) */
 	bool has_egress;       /* it may reach addresses outside its networks */
 	bool removed;          /* it is no longer assigned to this node, and must be cleaned up */
 	bool stop_requested;   /* it is being stopped because task_should_stop is true */
@@ -52,8 +52,9 @@ struct task {
 	bool busy;             /* an operation is in progress, so task_advance does nothing */
 	bool awaits_slot;      /* it is waiting for the task that it replaces to stop */
 	/*
-	 * Monotonic times. `up_since_ms` is when the task last started or, if it has a health
-	 * check, became healthy. `restart_at_ms` is when its next restart is due.
+	 * Monotonic times. `up_since_ms` is when the task last started; for a task with a health
+	 * check, it is when the task became healthy. `restart_at_ms` is when its next restart is
+	 * due.
 	 */
 	uint64_t up_since_ms, restart_at_ms;
 	struct stop_delay stop_delay;
@@ -63,7 +64,7 @@ struct task {
 	struct health health;
 	const struct rt_health *health_check; /* NULL unless the container is being probed */
 	struct rt_exec *probe;                /* the running probe, or NULL */
-	uint64_t probe_at_ms;                 /* when `probe` began, or when the next is due */
+	uint64_t probe_at_ms;                 /* start of `probe`, or due time of the next probe */
 	bool probe_failing;                   /* the last probe failed */
 	int64_t started_wall_ms;              /* wall clock: when the container was last started */
 	uint64_t record_digest; /* digest of the last saved record, or 0 if none was saved */
@@ -171,7 +172,7 @@ uint64_t restart_due_ms(const struct task *t);
 /** Whether tasks_remove_all has been called and is still in progress. */
 bool tasks_is_removing_all(const struct tasks *tasks);
 /** The first task with an ID greater than `after_id`, or NULL. */
-struct task *tasks_first_after(const struct tasks *tasks, uint64_t after_id);
+struct task *tasks_next_task(const struct tasks *tasks, uint64_t after_id);
 /**
  * The credentials for the image's registry, in the form that img_pull takes, or NULL if the
  * managers have sent none.

@@ -1,7 +1,10 @@
 /*
- * Compares the managers' assignments with the tasks that exist here; see tasks.h. Some omaps in
- * this file are used as sets: they store the pointer `tasks` as a dummy value, because values must
- * not be NULL. In a map that is keyed by ID, `key.first` is the ID.
+ * Compares the managers' assignments with the tasks that exist here; see tasks.h. A revision is one
+ * version of a service's task spec.
+ *
+ * Some of the ordered maps (omaps) in this file are used as sets. Their values must not be NULL, so
+ * they store a pointer to the `struct tasks` as a dummy value. In a map that is keyed by ID,
+ * `key.first` is the ID.
  */
 #include "agent/task/records.h"
 #include "agent/task/task.h"
@@ -25,8 +28,8 @@ struct tasks {
 	struct tasks_env env;
 	struct turns turns;
 	bool slot_released; /* a task has ended, and another may be waiting for its slot */
-	bool has_snapshot;  /* a manager has sent the complete assignments */
-	struct sw_later resume_waiters; /* resumes tasks waiting for a turn or a slot */
+	bool has_snapshot;  /* a manager has sent a snapshot: the full list of assignments */
+	struct sw_later resume_waiters; /* deferred call to tasks_on_resume_waiters */
 	struct omap tasks;              /* task ID -> struct task */
 	struct omap revisions;          /* revision ID -> Pb__Revision */
 	struct omap registries;         /* registry ID -> Pb__Registry, with its credentials */
@@ -194,8 +197,9 @@ void tasks_save_record(struct tasks *tasks, struct task *t)
 void tasks_save_if_needed(struct tasks *tasks, struct task *t)
 {
 	/*
-	 * Queued tasks are not saved: they have nothing for a restarted agent to take over, and if
-	 * a thousand arrive at once, saving them all would delay the first container.
+	 * Tasks that are still waiting to begin are not saved: they have nothing for a restarted
+	 * agent to take over, and if a thousand arrive at once, saving them all would delay the
+	 * first container.
 	 */
 	bool queued = t->step == STEP_IDLE || turn_is_queued(&t->turn);
 	/* Once a task is being removed, how it ended no longer matters. */
@@ -224,7 +228,7 @@ void tasks_delete_task(struct tasks *tasks, struct task *t)
 	}
 }
 
-static void take_over_record(void *arg, Pb__TaskRecord *owned_record)
+static void restore_task_from_record(void *arg, Pb__TaskRecord *owned_record)
 {
 	struct tasks *tasks = arg;
 	struct task *t = task_new(tasks, &tasks->env, owned_record->assignment->task->id);
@@ -264,7 +268,8 @@ static void tasks_on_stray_removed(struct rt_container *c, const struct sw_error
 int tasks_load(struct tasks *tasks, struct sw_error *err)
 {
 	unsigned n_damaged;
-	int rc = records_load(tasks->env.records_dir, take_over_record, tasks, &n_damaged, err);
+	int rc = records_load(tasks->env.records_dir, restore_task_from_record, tasks, &n_damaged,
+			      err);
 	struct rt_container *next;
 
 	if (rc != 0)
@@ -335,8 +340,8 @@ static void apply_networks(struct tasks *tasks, const Pb__Assignments *m)
 }
 
 /*
- * Drops the networks that no task uses. Called after a snapshot (the complete list of assignments),
- * because networks may have been removed while this node had no session.
+ * Drops the networks that no task uses. Called after a snapshot, because networks may have been
+ * removed while this node was disconnected from the managers.
  */
 static void drop_unused_networks(struct tasks *tasks)
 {
@@ -415,8 +420,8 @@ static void remove_unlisted_tasks(struct tasks *tasks, const Pb__Assignments *m,
 }
 
 /*
- * Runs after the whole message has been handled, because one message may start a task and also stop
- * the predecessor that it must wait for.
+ * Tasks are advanced only after the whole message has been handled. One message may both start a
+ * task and stop its predecessor, and the new task must then wait for the old one.
  */
 static void advance_changed_tasks(struct omap *changed_tasks)
 {
@@ -579,14 +584,14 @@ static void *first_after(const struct omap *map, uint64_t id)
 	return omap_next(&it);
 }
 
-const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after)
+const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after_id)
 {
-	return first_after(&tasks->network_specs, after);
+	return first_after(&tasks->network_specs, after_id);
 }
 
-struct task *tasks_first_after(const struct tasks *tasks, uint64_t after)
+struct task *tasks_next_task(const struct tasks *tasks, uint64_t after_id)
 {
-	return first_after(&tasks->tasks, after);
+	return first_after(&tasks->tasks, after_id);
 }
 
 size_t tasks_count(const struct tasks *tasks)

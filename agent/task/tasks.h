@@ -38,7 +38,7 @@ enum task_event {
 struct tasks_env {
 	uv_loop_t *loop;
 	struct sw_rand *rand;
-	struct rt *rt;
+	struct rt *rt; /* the container runtime */
 	struct img_store *images;
 	struct img_puller *puller;
 	const char *records_dir, *hostname;
@@ -47,8 +47,8 @@ struct tasks_env {
 	struct net *const *net;          /* *net is NULL while this node is not in a cluster */
 	char *const *address;            /* this host's address in the cluster */
 	/**
-	 * Called when a task's status has changed and must be sent to the managers. Any of the
-	 * functions below may call it before returning.
+	 * Called when a task's status has changed and must be sent to the managers. It may be
+	 * called from inside any tasks_* function.
 	 */
 	void (*on_status)(void *arg, const Pb__TaskStatus *status);
 	/** Called after each image pull, because the pull may have filled the disk. */
@@ -85,7 +85,10 @@ void tasks_remove_all(struct tasks *tasks, void (*cb)(void *), void *arg);
 
 size_t tasks_count(const struct tasks *tasks);
 size_t tasks_count_running(const struct tasks *tasks);
-/** Whether the task's container has ended, or there is no such task. */
+/**
+ * Whether the task has ended. Also returns true for an unknown task, and for a standalone container
+ * (one that belongs to no service) that is stopped.
+ */
 bool tasks_task_has_ended(const struct tasks *tasks, uint64_t task_id);
 /** Returns the container of a running task. If there is none, returns NULL and sets `err`. */
 struct rt_container *tasks_running_container(const struct tasks *tasks, uint64_t task_id,
@@ -98,7 +101,7 @@ void tasks_each_container(const struct tasks *tasks,
 				     void *arg),
 			  void *arg);
 
-/* ---- containers.c: individual containers, for Docker's clients ---- */
+/* ---- containers.c: operations on single containers, for the Docker API ---- */
 
 /**
  * Describes the first task with an ID greater than `after_id`; returns false if there is none. The
@@ -122,7 +125,7 @@ struct rt_container *tasks_created_or_running_container(const struct tasks *task
  * the requested state.
  */
 
-/** Only a standalone container (one created by `docker run` or `docker create`) can be started. */
+/** Starts a standalone container. Fails if the container belongs to a service. */
 int tasks_start_container(struct tasks *tasks, uint64_t task_id,
 			  struct sw_error *err) SW_MUST_CHECK;
 /**

@@ -17,6 +17,7 @@ static const char *const reasons[STEP_REMOVED + 1] = {
 	[STEP_STOPPING] = "stopping: it will be killed when its grace period ends",
 };
 
+/* `activity` describes the operation in progress on the task's container, or is NULL. */
 char *format_wait_reason(enum task_step step, const char *activity, const char *status_message)
 {
 	const char *reason = reasons[step];
