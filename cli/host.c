@@ -77,7 +77,7 @@ bool host_find_container_task(struct cli *cli, const char *ref, uint64_t *ret_ta
 	if (container_id_parse(ref, ret_task_id) ||
 	    (dot != strchr(ref, '.') && sw_id_parse(dot + 1, ret_task_id)))
 		return true;
-	if (!container_is_short_id(ref) || host_list_containers(cli, ref, &found, &ignored) != 0)
+	if (!is_short_container_id(ref) || host_list_containers(cli, ref, &found, &ignored) != 0)
 		return false;
 	*ret_task_id = found->containers[0]->assignment->task->id;
 	return true;

@@ -95,13 +95,13 @@ static const char *strip_network_suffix(const struct view *v, const char *name, 
  */
 static bool reverse_lookup(const struct view *v, uint32_t address, char *out, size_t size)
 {
-	const Pb__ServiceView *service = view_service_at(v, address);
-	const Pb__Endpoint *e = view_endpoint_at(v, address);
+	const Pb__ServiceView *service = view_service_by_vip(v, address);
+	const Pb__Endpoint *e = view_endpoint_by_address(v, address);
 	const char *network = network_name(v);
 	size_t n;
 
 	if (e != NULL)
-		view_task_name(e, out, size);
+		view_format_task_name(e, out, size);
 	else if (service != NULL)
 		snprintf(out, size, "%s", service->name);
 	else

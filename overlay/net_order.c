@@ -82,7 +82,7 @@ void order_add_networks(struct net *n, struct sync_order *order)
 		    network_awaits_removal(n, network))
 			continue;
 		network->dirty = false;
-		if (view_has_devices(network->view)) {
+		if (view_needs_devices(network->view)) {
 			add_network(n, network->view, order);
 			continue;
 		}

@@ -318,7 +318,7 @@ void order_add_sandbox(const struct net *n, const struct sandbox *sandbox, struc
 	for (size_t i = 0; i < sandbox->n_networks; i++) {
 		const struct view *v = network_get(n, sandbox->networks[i].network_id)->view;
 
-		if (!view_has_devices(v))
+		if (!view_needs_devices(v))
 			continue;
 		interface = &item->plan.interfaces[item->plan.n_interfaces++];
 		interface->network_id = v->network_id;

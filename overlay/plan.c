@@ -43,8 +43,8 @@ const char *plan_op_name(enum plan_op op)
 {
 	static const char *const names[PLAN_OP_COUNT] = {
 		[PLAN_DEL_LINK] = "remove interface",
-		[PLAN_MARK_LINK] = "mark interface for removal",
-		[PLAN_DEL_MARKED_LINKS] = "remove interfaces",
+		[PLAN_SELECT_LINK] = "select interface for removal",
+		[PLAN_DEL_SELECTED_LINKS] = "remove interfaces",
 		[PLAN_ADD_BRIDGE] = "create bridge",
 		[PLAN_ADD_VXLAN] = "create VXLAN device",
 		[PLAN_ADD_WIREGUARD] = "create WireGuard interface",
@@ -258,8 +258,8 @@ static void add_neigh_step(struct plan *p, enum plan_op op, uint32_t address)
 }
 
 /**
- * Our MAC addresses (plan_mac_from_ipv4) sort in the same order as their IP addresses, so the peers and the
- * actual entries can be compared in a single scan.
+ * Our MAC addresses (plan_mac_from_ipv4) sort in the same order as their IP addresses, so the peers
+ * and the actual entries can be compared in a single scan.
  */
 static void diff_sorted_fdb(const struct plan_peer *peers, size_t n_peers, const char *device,
 			    const struct plan_fdb *actual, size_t n_actual, struct plan *p)

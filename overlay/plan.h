@@ -39,7 +39,7 @@ enum {
 	PLAN_BRANCH_LINK_INDEX = 800000,
 	/* A bridge has at most 1,023 ports, and gw0 also needs one port for each branch. */
 	PLAN_SANDBOXES_PER_BRIDGE = 900,
-	PLAN_GATE_TABLE = 100, /* the routing table that leads to other nodes' gates */
+	PLAN_MESH_ROUTING_TABLE = 100, /* the routing table that leads to other nodes' gates */
 	/* prefix length of the subnet that contains all nodes' ingress and mesh addresses */
 	PLAN_IDENTITY_PREFIX_LEN = 15,
 };
@@ -104,7 +104,7 @@ const struct plan_link *plan_find_link(const struct plan_state *s, const char *n
  * not count if it leads to other hosts, that is, if one of the host's own interfaces is attached to
  * it or it is on the same subnet as the host's gateway.
  */
-bool plan_is_foreign_bridge(const struct plan_state *host, int index);
+bool plan_is_foreign_bridge(const struct plan_state *host_state, int index);
 
 /* ---- desired state ---- */
 
@@ -192,8 +192,8 @@ uint32_t plan_gate_end_address(const struct plan_host *h);
 /** Unlike an ADD step, a PUT step also succeeds if the object already exists. */
 enum plan_op {
 	PLAN_DEL_LINK,
-	PLAN_MARK_LINK,        /* marks a link for PLAN_DEL_MARKED_LINKS */
-	PLAN_DEL_MARKED_LINKS, /* deletes all marked links at once, which is faster */
+	PLAN_SELECT_LINK,        /* selects a link for PLAN_DEL_SELECTED_LINKS */
+	PLAN_DEL_SELECTED_LINKS, /* deletes all selected links in one fast call */
 	PLAN_ADD_BRIDGE,
 	PLAN_ADD_VXLAN,
 	PLAN_ADD_WIREGUARD, /* an in-kernel WireGuard interface */
@@ -272,20 +272,21 @@ void plan_fdb_diff(const struct plan_peer *peers, size_t n, const char *device,
  * Plans the steps within the gate (plan_gate.c). Routes and rules are always included, even if they
  * already exist.
  */
-void plan_gate_diff(const struct plan_host *desired, const struct plan_state *gate, struct plan *p);
+void plan_gate_diff(const struct plan_host *desired, const struct plan_state *gate_state,
+		    struct plan *p);
 /** Plans the branch called `name`, and its link to gw0. */
 void plan_branch_diff(const struct plan_host *desired, const char *name,
-		      const struct plan_state *gate, struct plan *p);
+		      const struct plan_state *gate_state, struct plan *p);
 /**
  * Returns the name of a host interface, other than the link to the gate, that has an address in the
  * egress subnet and so would receive replies meant for the sandboxes. Returns NULL if there is
  * none.
  */
 const char *plan_conflicting_interface(const struct plan_host *desired,
-				       const struct plan_state *host);
+				       const struct plan_state *host_state);
 /** Plans the link between the host (PLAN_OUTER) and the gate (PLAN_INNER). */
-void plan_host_link_diff(const struct plan_host *desired, const struct plan_state *host,
-			 const struct plan_state *gate, struct plan *p);
+void plan_host_link_diff(const struct plan_host *desired, const struct plan_state *host_state,
+			 const struct plan_state *gate_state, struct plan *p);
 /** Plans a network's bridge and VXLAN device, including the forwarding and neighbour entries. */
 void plan_net_diff(const struct plan_net *desired, const struct plan_state *actual, struct plan *p);
 /**

@@ -11,9 +11,12 @@
  * through it: on up0 if this host accepted them, or on vx if another node did. In both cases the
  * client's source address is preserved (docs/protocols/ingress.md).
  *
- * A packet that leaves on vx is directed by its fwmark, not by its IP address. There is a single
- * route, to a next hop that does not exist. The MAC address of the right gate is inserted as the
- * packet leaves (overlay/gate_text.c).
+ * When a packet leaves on vx, its fwmark (not its IP address) determines which gate it goes to. All
+ * such packets take the same route, whose next hop does not exist. An nftables rule then rewrites
+ * the destination MAC address to that of the chosen gate (overlay/gate_text.c).
+ *
+ * Each step runs in an outer or an inner namespace. Steps that involve only the gate use
+ * PLAN_OUTER.
  */
 #include "overlay/plan.h"
 
@@ -117,7 +120,7 @@ static bool diff_gate_vxlan(const struct plan_host *h, const struct plan_state *
 
 /**
  * Plans the route between gates. The route's next hop has a MAC address that belongs to no gate, so
- * a packet whose destination MAC address is not rewritten reaches nobody.
+ * a packet is discarded unless its destination MAC address is rewritten.
  */
 static void add_mesh_route(enum addr_family f, struct plan *p)
 {
@@ -131,10 +134,10 @@ static void add_mesh_route(enum addr_family f, struct plan *p)
 	s->family = f;
 	s->index = PLAN_GATE_VXLAN_INDEX;
 	s->gateway = DUMMY_NEXT_HOP;
-	s->table = PLAN_GATE_TABLE;
+	s->table = PLAN_MESH_ROUTING_TABLE;
 	s = plan_add_step(p, PLAN_PUT_MARK_RULE, PLAN_OUTER, NULL);
 	s->family = f;
-	s->table = PLAN_GATE_TABLE;
+	s->table = PLAN_MESH_ROUTING_TABLE;
 }
 
 /** Returns the number in the name of a branch (an overflow bridge): 7 for "gw7". */
@@ -159,6 +162,7 @@ static void diff_branch_link(const struct plan_host *h, unsigned branch,
 		snprintf(s->inner_name, sizeof s->inner_name, "%s", gw0_end);
 		s->inner_index = PLAN_BRANCH_LINK_INDEX + (int)branch;
 		s->mtu = h->mtu;
+		/* Derive a unique MAC address from the branch's number. */
 		plan_mac_from_ipv4(~branch, s->mac);
 	}
 	if (link != NULL && link->mtu == h->mtu && link->up && link->isolated)
@@ -204,8 +208,9 @@ static void diff_branches(const struct plan_host *h, const struct plan_state *ac
 
 /**
  * Keeps sandboxes from reaching each other directly through their egress interfaces. They can
- * communicate only over a shared network or through a published port. The routing rule for marked
- * packets has priority, so marked ICMP errors are not blocked.
+ * communicate only over a shared network or through a published port. The rule that routes packets
+ * with an fwmark takes priority over this rule, so ICMP errors that carry an fwmark are not
+ * blocked.
  */
 static void add_isolation(const struct plan_host *h, struct plan *p)
 {
@@ -233,8 +238,8 @@ void plan_gate_diff(const struct plan_host *h, const struct plan_state *actual, 
 		return;
 	/*
 	 * The gate gets its own mesh address, distinct from the node's identity address. ICMP
-	 * errors that originate here need a source address that other nodes don't mistake for their
-	 * own.
+	 * errors that originate here use the mesh address as their source, so that no other node
+	 * mistakes that source for one of its own addresses.
 	 */
 	plan_ensure_addr(p, PLAN_OUTER, vxlan_kept ? actual : &empty_state, PLAN_GATE_VXLAN_INDEX,
 			 plan_mesh_address(h->node_number), 32, h->has_ipv6);
@@ -259,32 +264,33 @@ static void add_route(const struct plan_host *h, struct plan *p, enum plan_side 
 	}
 }
 
-const char *plan_conflicting_interface(const struct plan_host *h, const struct plan_state *host)
+const char *plan_conflicting_interface(const struct plan_host *h,
+				       const struct plan_state *host_state)
 {
-	for (size_t i = 0; i < host->n_addrs; i++) {
-		const struct plan_addr *a = &host->addrs[i];
+	for (size_t i = 0; i < host_state->n_addrs; i++) {
+		const struct plan_addr *a = &host_state->addrs[i];
 
 		if (a->family != ADDR_IPV4 ||
 		    !cidr_overlaps(a->address, a->prefix_len, h->gateway, h->prefix_len))
 			continue;
-		for (size_t k = 0; k < host->n_links; k++)
-			if (host->links[k].index == a->index &&
-			    strcmp(host->links[k].name, h->gate_interface) != 0)
-				return host->links[k].name;
+		for (size_t k = 0; k < host_state->n_links; k++)
+			if (host_state->links[k].index == a->index &&
+			    strcmp(host_state->links[k].name, h->gate_interface) != 0)
+				return host_state->links[k].name;
 	}
 	return NULL;
 }
 
 /*
  * Here the host is the outer namespace and the gate is the inner one. The kernel chooses the
- * interface index of the host's end, so a plan that creates the link can't also assign its
- * addresses. They are planned by a second call, once the link exists.
+ * interface index of the host's end, so a plan that creates the link can't also assign addresses.
+ * The addresses are planned by a second call, once the link exists.
  */
-void plan_host_link_diff(const struct plan_host *h, const struct plan_state *host,
-			 const struct plan_state *gate, struct plan *p)
+void plan_host_link_diff(const struct plan_host *h, const struct plan_state *host_state,
+			 const struct plan_state *gate_state, struct plan *p)
 {
-	const struct plan_link *host_end = plan_find_link(host, h->gate_interface),
-			       *gate_end = plan_find_link(gate, "up0");
+	const struct plan_link *host_end = plan_find_link(host_state, h->gate_interface),
+			       *gate_end = plan_find_link(gate_state, "up0");
 	uint32_t subnet = h->gateway & (UINT32_MAX << (32 - h->prefix_len));
 	struct plan_step *s;
 
@@ -306,9 +312,9 @@ void plan_host_link_diff(const struct plan_host *h, const struct plan_state *hos
 			h->underlay_mtu;
 	if (!gate_end->up || gate_end->mtu != h->underlay_mtu)
 		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER, "up0")->mtu = h->underlay_mtu;
-	plan_ensure_addr(p, PLAN_OUTER, host, host_end->index, plan_host_end_address(h), 30,
+	plan_ensure_addr(p, PLAN_OUTER, host_state, host_end->index, plan_host_end_address(h), 30,
 			 h->has_ipv6);
-	plan_ensure_addr(p, PLAN_INNER, gate, PLAN_UPLINK_INDEX, plan_gate_end_address(h), 30,
+	plan_ensure_addr(p, PLAN_INNER, gate_state, PLAN_UPLINK_INDEX, plan_gate_end_address(h), 30,
 			 h->has_ipv6);
 	add_route(h, p, PLAN_INNER, 0, 0, plan_host_end_address(h));
 	add_route(h, p, PLAN_OUTER, subnet, h->prefix_len, plan_gate_end_address(h));

@@ -12,14 +12,14 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-enum { TIMEOUT_MS = 10000, POLL_MS = 50, STDERR_QUOTE_MAX = 200, OUTPUT_MAX = 16 << 20 };
+enum { TIMEOUT_MS = 10000, POLL_MS = 50, STDERR_BYTES_MAX = 200, OUTPUT_BYTES_MAX = 16 << 20 };
 
 /* Waits for the program, but not for its children. After the timeout, kills the program. */
 static int wait_for_exit(pid_t pid, int stderr_fd, const char *name, struct sw_error *err)
 {
 	sw_autoclose int pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
 	uint64_t deadline_ms = sw_mono_ms() + TIMEOUT_MS;
-	char reason[STDERR_QUOTE_MAX + 1] = "";
+	char reason[STDERR_BYTES_MAX + 1] = "";
 	int status;
 
 	while (!sw_child_try_wait(pid, &status)) {
@@ -33,7 +33,7 @@ static int wait_for_exit(pid_t pid, int stderr_fd, const char *name, struct sw_e
 	if (status == 0)
 		return 0;
 	return sw_fail(err, SW_EIO, "%s failed: %s", name,
-		       pread(stderr_fd, reason, STDERR_QUOTE_MAX, 0) > 0 ? reason
+		       pread(stderr_fd, reason, STDERR_BYTES_MAX, 0) > 0 ? reason
 									 : "no reason given");
 }
 
@@ -43,8 +43,9 @@ static int read_all(int fd, char **ret, struct sw_error *err)
 	off_t size = lseek(fd, 0, SEEK_END);
 	char *text;
 
-	if (size < 0 || size > OUTPUT_MAX)
-		return sw_fail(err, SW_EFULL, "a program printed more than %d bytes", OUTPUT_MAX);
+	if (size < 0 || size > OUTPUT_BYTES_MAX)
+		return sw_fail(err, SW_EFULL, "a program printed more than %d bytes",
+			       OUTPUT_BYTES_MAX);
 	text = sw_alloc((size_t)size + 1);
 	text[size] = 0;
 	if (pread(fd, text, (size_t)size, 0) == size) {

@@ -1,6 +1,6 @@
 /**
- * Runs a program to completion in the calling thread's namespaces. The call blocks, so make it only
- * on a helper thread.
+ * Runs a program to completion in the calling thread's namespaces. program_run blocks, so call it
+ * only from a helper thread.
  */
 #pragma once
 

@@ -361,9 +361,9 @@ static struct nl_msg *step_message(const struct plan_step *s,
 	switch (s->op) {
 	case PLAN_DEL_LINK:
 		return link_message(RTM_DELLINK, 0, 0, s->name, false);
-	case PLAN_MARK_LINK:
+	case PLAN_SELECT_LINK:
 		return deletion_group_message(RTM_NEWLINK, s->name);
-	case PLAN_DEL_MARKED_LINKS:
+	case PLAN_DEL_SELECTED_LINKS:
 		return deletion_group_message(RTM_DELLINK, NULL);
 	case PLAN_ADD_BRIDGE:
 		return bridge_message(s);
@@ -421,13 +421,13 @@ int rtnetlink_queue_step(struct rtnetlink *rtnl, const struct plan_step *s,
 }
 
 /**
- * An error is harmless in three cases: the object to remove is missing, the rule or route to add
+ * An error is benign in three cases: the object to remove is missing, the rule or route to add
  * already exists, or the step is for IPv6 and IPv6 is disabled.
  */
 static bool is_benign_error(enum plan_op op, enum addr_family family, int error)
 {
-	bool is_removal = op == PLAN_DEL_LINK || op == PLAN_MARK_LINK ||
-			  op == PLAN_DEL_MARKED_LINKS || op == PLAN_DEL_FDB ||
+	bool is_removal = op == PLAN_DEL_LINK || op == PLAN_SELECT_LINK ||
+			  op == PLAN_DEL_SELECTED_LINKS || op == PLAN_DEL_FDB ||
 			  op == PLAN_DEL_NEIGH || op == PLAN_FORGET_MAC;
 
 	bool may_exist =
@@ -466,7 +466,7 @@ int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err)
 	rtnl->n_queued = 0;
 	rtnl->seq += n;
 	if (size < 0)
-		return sw_fail_sys(err, errno, "send a netlink batch of size %u", n);
+		return sw_fail_sys(err, errno, "send a netlink batch of %u messages", n);
 	while (n_answered < n) {
 		size = receive_messages(rtnl, err);
 		if (size < 0)
@@ -552,8 +552,8 @@ static void read_link(struct plan_state *state, struct nlmsghdr *h)
 }
 
 /**
- * Returns the attribute's IPv4 address, or 0 if there is none. Our IPv6 addresses are derived from
- * IPv4 addresses, and are converted back.
+ * Returns the attribute's IPv4 address, or 0 if there is none. Each of our IPv6 addresses is
+ * derived from an IPv4 address; in that case, the original IPv4 address is returned.
  */
 static uint32_t parse_ip_attribute(const struct nlattr *a, enum addr_family f)
 {
@@ -592,7 +592,7 @@ static void read_interface_address(struct plan_state *state, struct nlmsghdr *h)
 	};
 }
 
-static void read_route(struct plan_state *state, struct nlmsghdr *h)
+static void read_default_route(struct plan_state *state, struct nlmsghdr *h)
 {
 	struct rtmsg *m = nlmsg_data(h);
 	struct nlattr *attrs[RTA_MAX + 1];
@@ -627,6 +627,7 @@ static void read_neigh(struct plan_state *state, struct nlmsghdr *h)
 	}
 }
 
+/** One kind of netlink dump: what to request, and how to parse each reply. */
 struct dump {
 	uint16_t type;
 	uint8_t family;
@@ -660,7 +661,7 @@ static int request_dump(struct rtnetlink *rtnl, const struct dump *d, struct sw_
 	return 0;
 }
 
-/** Returns 1 if the state changed during the dump, in which case the dump must be repeated. */
+/** Returns 1 if the kernel's data changed during the dump, which must then be repeated. */
 static int read_dump(struct rtnetlink *rtnl, const struct dump *d, struct plan_state *state,
 		     struct sw_error *err)
 {
@@ -691,12 +692,12 @@ static int read_dump(struct rtnetlink *rtnl, const struct dump *d, struct plan_s
 	return rc;
 }
 
-int rtnetlink_read(struct rtnetlink *rtnl, struct plan_state *ret, struct sw_error *err)
+int rtnetlink_read_state(struct rtnetlink *rtnl, struct plan_state *ret, struct sw_error *err)
 {
 	static const struct dump dumps[] = {
 		{RTM_GETLINK, AF_UNSPEC, read_link},
 		{RTM_GETADDR, AF_UNSPEC, read_interface_address},
-		{RTM_GETROUTE, AF_UNSPEC, read_route},
+		{RTM_GETROUTE, AF_UNSPEC, read_default_route},
 		{RTM_GETNEIGH, AF_BRIDGE, read_neigh},
 		{RTM_GETNEIGH, AF_INET, read_neigh},
 	};

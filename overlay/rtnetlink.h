@@ -2,9 +2,9 @@
  * Applies plans (lists of network changes; see plan.h) by sending their steps to the kernel as
  * batches of rtnetlink messages. Also reads the current network state.
  *
- * A socket always belongs to the namespace in which it was opened; open it there, then use it from
- * anywhere. The namespace can't be destroyed until the socket is closed. Calls block, so use a
- * helper thread.
+ * A socket always acts on the namespace in which it was opened, even if the thread later moves to
+ * another one. That namespace can't be destroyed until the socket is closed. These functions block,
+ * so call them from a helper thread.
  */
 #pragma once
 
@@ -18,15 +18,15 @@ int rtnetlink_open(struct rtnetlink **ret, struct sw_error *err) SW_MUST_CHECK;
 void rtnetlink_close(struct rtnetlink *rtnl);
 
 /**
- * Reads the namespace's interfaces, addresses, default routes and VXLAN entries. The caller frees
- * the contents of `ret`.
+ * Reads the namespace's interfaces, addresses and default routes, and its VXLAN device's forwarding
+ * and neighbour entries. The caller frees the contents of `ret`.
  */
-int rtnetlink_read(struct rtnetlink *rtnl, struct plan_state *ret,
-		   struct sw_error *err) SW_MUST_CHECK;
+int rtnetlink_read_state(struct rtnetlink *rtnl, struct plan_state *ret,
+			 struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * If an interface with this name exists, adds it to `ret`. Unlike rtnetlink_read, this does not get
- * slower as the number of interfaces grows.
+ * If an interface with this name exists, appends it to `ret->links`. Unlike rtnetlink_read_state,
+ * this does not get slower as the number of interfaces grows.
  */
 int rtnetlink_find_link(struct rtnetlink *rtnl, const char *name, struct plan_state *ret,
 			struct sw_error *err) SW_MUST_CHECK;

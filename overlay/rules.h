@@ -4,9 +4,9 @@
 #include <stdint.h>
 
 /**
- * Opens a socket for rules_read_generation in the thread's namespace. Returns -1 if that fails.
- * Closing the socket can be slow, because the kernel first completes pending rule deletions in that
- * namespace.
+ * Opens a socket in the calling thread's network namespace, for use with rules_read_generation.
+ * Returns -1 if that fails. Closing the socket can be slow, because the kernel first completes
+ * pending rule deletions in that namespace.
  */
 int rules_open_socket(void);
 /**

@@ -1,7 +1,8 @@
 /*
- * Executes orders (batches of network changes) on an applier thread. A sandbox is a container's
- * network namespace. The gate is the namespace that routes published ports and outbound traffic
- * (egress).
+ * Executes orders (batches of network changes) on an applier, a thread that configures the kernel.
+ * A sandbox is a container's network namespace. The gate is the namespace that routes published
+ * ports and outbound traffic (egress). An nftables generation is the kernel's count of the rule
+ * changes in one namespace.
  */
 #include "overlay/sync.h"
 
@@ -27,8 +28,8 @@
 #include <unistd.h>
 
 /*
- * Limits the number of sockets waiting to be closed, because libnftables needs a free descriptor
- * below 1,024 (applier.c).
+ * Closing a socket is deferred only if its descriptor is at most this number, because libnftables
+ * needs a free descriptor below 1,024.
  */
 enum { DEFERRED_FD_MAX = 511 };
 /*
@@ -107,7 +108,7 @@ void netns_fini(struct netns *netns)
 int netns_read_state(struct netns *netns, struct sw_error *err)
 {
 	plan_state_fini(&netns->state);
-	return rtnetlink_read(netns->rtnl, &netns->state, err);
+	return rtnetlink_read_state(netns->rtnl, &netns->state, err);
 }
 
 int netns_open(struct sync_context *ctx, struct netns *netns, const char *path,
@@ -118,8 +119,8 @@ int netns_open(struct sync_context *ctx, struct netns *netns, const char *path,
 
 	netns->is_new = rc == SW_ENOTFOUND && mode != NETNS_OPEN_EXISTING;
 	if (netns->is_new)
-		rc = ns_create(path, ctx->original_ns_fd, mode == NETNS_CREATE_IPV6, &netns->fd,
-			       &ns_err);
+		rc = ns_create(path, ctx->original_ns_fd, mode == NETNS_CREATE_WITH_IPV6,
+			       &netns->fd, &ns_err);
 	if (rc < 0)
 		return sw_fail(err, ns_err.code, "%s", ns_err.msg);
 	rc = ns_enter(netns->fd, err);
@@ -254,7 +255,8 @@ static int open_resolver_socket(struct sync_context *ctx, int ns_fd, int *ret_fd
 }
 
 /**
- * Reads the state of two interfaces: the bridge, and the bridge's end of the sandbox's veth pair.
+ * Reads the state of the two interfaces outside the sandbox: the bridge, and the end of the veth
+ * pair that is attached to it.
  */
 static int read_outer_links(const struct netns *bridge_ns, const struct plan_interface *interface,
 			    struct plan_state *ret, struct sw_error *err)
@@ -265,8 +267,8 @@ static int read_outer_links(const struct netns *bridge_ns, const struct plan_int
 }
 
 /**
- * Adds a branch: an overflow bridge that is linked to the gate's main bridge. Each branch holds
- * PLAN_SANDBOXES_PER_BRIDGE sandboxes.
+ * Adds a branch: an overflow bridge that is linked to the gate's main bridge. Each branch serves up
+ * to PLAN_SANDBOXES_PER_BRIDGE sandboxes.
  */
 static int create_branch(struct sync_context *ctx, const struct plan_host *h, const char *name,
 			 struct sw_error *err)
@@ -282,10 +284,10 @@ static int create_branch(struct sync_context *ctx, const struct plan_host *h, co
 }
 
 static int apply_interfaces(struct sync_context *ctx, const struct sync_order *order,
-			    const struct plan_sandbox *desired, struct netns *sandbox,
+			    const struct plan_sandbox *desired, struct netns *sandbox_ns,
 			    struct sw_error *err)
 {
-	struct plan sandbox_steps = {0};
+	struct plan sandbox_plan = {0};
 	bool changed = false;
 	int rc = 0;
 
@@ -293,35 +295,35 @@ static int apply_interfaces(struct sync_context *ctx, const struct sync_order *o
 		uint64_t network_id = desired->interfaces[i].network_id;
 		struct netns *bridge_ns =
 			get_namespace(ctx, order, network_id, NETNS_OPEN_EXISTING, err);
-		struct plan_state outer = {0};
+		struct plan_state outer_state = {0};
 		struct plan p = {0};
 
 		if (bridge_ns == NULL)
 			return SW_EIO;
-		rc = read_outer_links(bridge_ns, &desired->interfaces[i], &outer, err);
+		rc = read_outer_links(bridge_ns, &desired->interfaces[i], &outer_state, err);
 		if (rc == 0 && network_id == 0 &&
-		    plan_find_link(&outer, desired->interfaces[i].bridge_name) == NULL) {
+		    plan_find_link(&outer_state, desired->interfaces[i].bridge_name) == NULL) {
 			rc = create_branch(ctx, &order->host, desired->interfaces[i].bridge_name,
 					   err);
 			if (rc == 0)
-				rc = read_outer_links(bridge_ns, &desired->interfaces[i], &outer,
-						      err);
+				rc = read_outer_links(bridge_ns, &desired->interfaces[i],
+						      &outer_state, err);
 		}
 		if (rc == 0) {
-			plan_interface_diff(desired, i, &sandbox->state, &outer, &p);
-			rc = execute_plan(ctx, bridge_ns, sandbox, &p, err);
+			plan_interface_diff(desired, i, &sandbox_ns->state, &outer_state, &p);
+			rc = execute_plan(ctx, bridge_ns, sandbox_ns, &p, err);
 		}
 		changed = changed || p.n > 0;
 		plan_fini(&p);
-		plan_state_fini(&outer);
+		plan_state_fini(&outer_state);
 	}
-	if (rc == 0 && changed && !sandbox->is_new)
-		rc = netns_read_state(sandbox, err);
+	if (rc == 0 && changed && !sandbox_ns->is_new)
+		rc = netns_read_state(sandbox_ns, err);
 	if (rc == 0)
-		plan_sandbox_diff(desired, &sandbox->state, &sandbox_steps);
+		plan_sandbox_diff(desired, &sandbox_ns->state, &sandbox_plan);
 	if (rc == 0)
-		rc = execute_plan(ctx, NULL, sandbox, &sandbox_steps, err);
-	plan_fini(&sandbox_steps);
+		rc = execute_plan(ctx, NULL, sandbox_ns, &sandbox_plan, err);
+	plan_fini(&sandbox_plan);
 	return rc;
 }
 
@@ -339,7 +341,7 @@ static void defer_close(struct sync_close_list *to_close, int fd)
 	to_close->fds[to_close->n++] = fd;
 }
 
-uint32_t current_rules_generation(struct sync_close_list *to_close)
+uint32_t current_nft_generation(struct sync_close_list *to_close)
 {
 	int fd = rules_open_socket();
 	uint32_t generation = rules_read_generation(fd);
@@ -358,7 +360,7 @@ bool rules_unchanged(struct sync_context *ctx, struct sync_close_list *to_close,
 
 	if (generation == 0 || ns_enter(ns_fd, NULL) < 0)
 		return true;
-	current = current_rules_generation(to_close);
+	current = current_nft_generation(to_close);
 	ns_return(ctx->original_ns_fd);
 	return current == 0 || current == generation;
 }
@@ -374,7 +376,8 @@ static int apply_sandbox(struct sync_context *ctx, const struct sync_order *orde
 			rc = nat_probe_port(&order->ports[i], order->host.has_ipv6, err);
 	if (rc == 0)
 		rc = netns_open(ctx, &netns, sandbox->path,
-				sandbox->plan.has_ipv6 ? NETNS_CREATE_IPV6 : NETNS_CREATE, err);
+				sandbox->plan.has_ipv6 ? NETNS_CREATE_WITH_IPV6 : NETNS_CREATE,
+				err);
 	if (rc == 0 && !netns.is_new)
 		rc = netns_read_state(&netns, err);
 	if (rc == 0)
@@ -403,9 +406,9 @@ static bool is_nft_socket(int fd)
 
 /*
  * A libnftables context opens a socket in the current namespace but does not expose it. Closing the
- * socket takes 10 ms, so we keep a duplicate of its descriptor, to be closed later. The socket
- * normally gets the lowest free descriptor; if another thread took that number first, we can't find
- * the socket, and nft_ctx_free closes it at once.
+ * socket takes 10 ms, so we postpone the close by holding on to a duplicate of its descriptor. The
+ * socket normally gets the lowest free descriptor; if another thread took that number first, we
+ * can't find the socket, and nft_ctx_free closes it at once.
  */
 int run_nft(struct sync_close_list *to_close, const char *commands, struct sw_error *err)
 {
@@ -441,7 +444,7 @@ static int apply_lb_update(struct sync_context *ctx, struct sync_order *order,
 	if (rc < 0)
 		return rc;
 	rc = run_nft(&order->to_close, update->commands, err);
-	update->nft_generation = current_rules_generation(&order->to_close);
+	update->nft_generation = current_nft_generation(&order->to_close);
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)
 		rc = flows_end(update->flow_filters, update->n_flow_filters, err);
@@ -466,10 +469,10 @@ static int remove_namespace(struct sync_context *ctx, const struct sync_removal 
 	    netns_read_state(&netns, NULL) == 0) {
 		for (size_t i = 0; i < netns.state.n_links; i++)
 			if (netns.state.links[i].kind != PLAN_OTHER_KIND)
-				plan_add_step(&plan, PLAN_MARK_LINK, PLAN_OUTER,
+				plan_add_step(&plan, PLAN_SELECT_LINK, PLAN_OUTER,
 					      netns.state.links[i].name);
 		if (plan.n > 0)
-			plan_add_step(&plan, PLAN_DEL_MARKED_LINKS, PLAN_OUTER, NULL);
+			plan_add_step(&plan, PLAN_DEL_SELECTED_LINKS, PLAN_OUTER, NULL);
 		if (execute_plan(ctx, &netns, NULL, &plan, err) < 0)
 			err = NULL; /* keep the first error; the mount is removed anyway */
 		plan_fini(&plan);
@@ -479,8 +482,9 @@ static int remove_namespace(struct sync_context *ctx, const struct sync_removal 
 }
 
 /**
- * Removes the sandboxes' egress interfaces, all at once. Each of a sandbox's other interfaces is
- * removed along with the sandbox or with the network that it connects to.
+ * Removes the sandboxes' egress interfaces, all at once. Their other interfaces are removed along
+ * with the sandbox or the network. For a sandbox, `offset_or_vni` is the position of its address in
+ * the egress subnet, or 0 if it has no egress interface.
  */
 static void remove_egress_links(struct sync_context *ctx, const struct sync_order *order)
 {
@@ -492,17 +496,18 @@ static void remove_egress_links(struct sync_context *ctx, const struct sync_orde
 	for (size_t i = 0; i < order->n_removals; i++) {
 		if (!order->removals[i].is_sandbox || order->removals[i].offset_or_vni == 0)
 			continue;
-		plan_egress_veth_name(plan_add_step(&plan, PLAN_MARK_LINK, PLAN_OUTER, NULL)->name,
-				      order->name_prefix, order->removals[i].offset_or_vni);
+		plan_egress_veth_name(
+			plan_add_step(&plan, PLAN_SELECT_LINK, PLAN_OUTER, NULL)->name,
+			order->name_prefix, order->removals[i].offset_or_vni);
 		if (plan.n % REMOVAL_BATCH_SIZE == 0)
-			plan_add_step(&plan, PLAN_DEL_MARKED_LINKS, PLAN_OUTER, NULL);
+			plan_add_step(&plan, PLAN_DEL_SELECTED_LINKS, PLAN_OUTER, NULL);
 	}
 	if (plan.n > 0)
-		plan_add_step(&plan, PLAN_DEL_MARKED_LINKS, PLAN_OUTER, NULL);
+		plan_add_step(&plan, PLAN_DEL_SELECTED_LINKS, PLAN_OUTER, NULL);
 	if (plan.n > 0 && netns_open(ctx, &gate, path, NETNS_OPEN_EXISTING, NULL) == 0 &&
 	    execute_plan(ctx, &gate, NULL, &plan, &err) < 0)
 		sw_warn("failed to remove the egress interfaces in one batch",
-			SW_ERR(&err)); /* remove_namespace removes them one by one */
+			SW_ERR(&err)); /* remove_namespace will remove them instead */
 	netns_fini(&gate);
 	plan_fini(&plan);
 }
@@ -515,10 +520,11 @@ static void tear_down(struct sync_context *ctx, struct sync_order *order, struct
 		err->code = 0;
 }
 
-static void remove_namespaces(struct sync_context *ctx, struct sync_order *order, bool is_sandbox)
+/** Removes either the namespaces of sandboxes or those of networks. */
+static void remove_namespaces(struct sync_context *ctx, struct sync_order *order, bool of_sandboxes)
 {
 	for (size_t i = 0; i < order->n_removals; i++)
-		if (order->removals[i].is_sandbox == is_sandbox &&
+		if (order->removals[i].is_sandbox == of_sandboxes &&
 		    remove_namespace(ctx, &order->removals[i], &order->err) < 0)
 			continue; /* the removal is retried when the agent restarts */
 }
@@ -526,9 +532,9 @@ static void remove_namespaces(struct sync_context *ctx, struct sync_order *order
 /* Removes networks first, because a new network may be waiting to reuse a VNI. */
 static void clean_up(struct sync_context *ctx, struct sync_order *order)
 {
-	remove_namespaces(ctx, order, /* is_sandbox */ false);
+	remove_namespaces(ctx, order, /* of_sandboxes */ false);
 	remove_egress_links(ctx, order);
-	remove_namespaces(ctx, order, /* is_sandbox */ true);
+	remove_namespaces(ctx, order, /* of_sandboxes */ true);
 	for (size_t i = 0; i < order->to_close.n; i++)
 		close(order->to_close.fds[i]);
 	order->to_close.n = 0;
@@ -576,7 +582,7 @@ void sync_run(struct sync_context *ctx, struct sync_order *order)
 		sw_wrap(&order->gate.err, "update the gate's rules for published ports");
 	if (apply_nat(ctx, order, &order->err) < 0)
 		sw_wrap(&order->err, "update the host's NAT rules");
-	else if (order->verify_host) /* any failure is reported by net_firewall_error */
+	else if (order->verify_host) /* net_firewall_error reports a firewall failure */
 		(void)!apply_firewall(ctx, order, /* remove_all */ false, &order->firewall_err);
 	close_namespaces(ctx);
 }

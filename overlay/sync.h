@@ -22,22 +22,22 @@
 #include <stdatomic.h>
 #include <uv.h>
 
-/** A network's namespace to create or update. */
+/** A network whose namespace is to be created or updated. */
 struct sync_network {
-	struct plan_net plan;
-	uint64_t version; /* of the managers' description of the network */
+	struct plan_net plan; /* the desired state */
+	uint64_t version;     /* of the managers' description of the network */
 	bool is_encrypted;
 	struct sw_error err; /* the result; its code is 0 on success */
 };
 
 /** A sandbox to create or repair. */
 struct sync_sandbox {
-	struct plan_sandbox plan;
-	char *path;              /* path of its mount; owned */
-	bool is_new;             /* the sandbox is new, so check that its host ports are free */
-	bool needs_resolver;     /* open the socket of its resolver */
-	int resolver_fd;         /* result: the resolver's socket, or -1 */
-	uint32_t nft_generation; /* as of our last update; 0 = unknown */
+	struct plan_sandbox plan; /* the desired state */
+	char *path;               /* path of its mount; owned */
+	bool is_new;              /* the sandbox is new, so check that its host ports are free */
+	bool needs_resolver;      /* open a socket for its DNS resolver */
+	int resolver_fd;          /* result: the resolver's socket, or -1 */
+	uint32_t nft_generation;  /* as of our last update; 0 = unknown */
 	bool rules_changed_externally; /* result: another program changed the rules */
 	struct sw_error err;
 };
@@ -47,9 +47,9 @@ struct sync_lb_update { /* an update of a sandbox's load-balancing rules */
 	char *path, *commands; /* the sandbox's mount point, and nftables commands; owned */
 	struct flow_filter *flow_filters; /* owned: connections to end after the update */
 	size_t n_flow_filters, cap_flow_filters;
-	/* for each of the sandbox's networks, the generation of its new rules (lb.h); owned */
+	/* for each of the sandbox's networks, the version number of its new rules (lb.h); owned */
 	uint64_t *lb_generations;
-	uint32_t nft_generation; /* result: the count after this update */
+	uint32_t nft_generation; /* result: its value after this update */
 	struct sw_error err;
 };
 
@@ -66,7 +66,7 @@ struct sync_gate {      /* an update of the gate's rules for published ports */
 	char *takeover_commands; /* owned; may be NULL */
 	struct flow_filter *flow_filters;
 	size_t n_flow_filters, cap_flow_filters;
-	/* the generation of the new rules (gate.h), and the version of the ingress network */
+	/* version numbers of the new rules (gate.h) and of the ingress network, respectively */
 	uint64_t generation, version;
 	uint32_t nft_generation;       /* as of our last update; the applier refreshes it */
 	bool rules_changed_externally; /* result: another program changed the rules */
@@ -77,7 +77,10 @@ struct sync_gate {      /* an update of the gate's rules for published ports */
 struct sync_removal {
 	char *path;  /* owned */
 	uint64_t id; /* ID of the task or the network */
-	/* the sandbox's offset in the egress subnet, or the network's VNI; 0 = none or unknown */
+	/*
+	 * For a sandbox, the position of its address in the egress subnet. For a network, its VXLAN
+	 * network identifier (VNI). 0 = none or unknown.
+	 */
 	uint32_t offset_or_vni;
 	bool is_sandbox; /* true for a sandbox, false for a network */
 };
@@ -107,18 +110,19 @@ struct sync_order {
 	struct nat_port *ports; /* ports of all sandboxes, even those not in this order */
 	size_t n_networks, cap_networks, n_sandboxes, cap_sandboxes, n_lb_updates, cap_lb_updates,
 		n_removals, cap_removals, n_ports, cap_ports;
-	bool update_all_sandboxes; /* updates the rules of every sandbox, not only the new ones */
-	bool verify_host;          /* checks the gate and the host's rules */
-	bool is_cleanup;           /* includes only removals and sockets to close */
-	bool is_teardown;    /* removes the gate and the tables as well, after the sandboxes */
-	struct sw_error err; /* result of the changes on the host */
+	bool update_all_sandboxes; /* update the rules of every sandbox, not only the new ones */
+	bool verify_host;          /* check the gate and the host's rules */
+	bool is_cleanup;           /* the order only removes namespaces and closes sockets */
+	bool is_teardown;          /* the order also removes the gate and the host's rules */
+	struct sw_error err;       /* result of the changes on the host */
 	/*
 	 * Results of checking the host's rules: whether the host has iptables-legacy rules, and why
 	 * a firewall may block our traffic.
 	 */
 	bool has_legacy_iptables;
 	struct sw_error firewall_err;
-	atomic_uint n_handovers; /* incremented whenever a thread hands the order over */
+	/* incremented as a memory barrier whenever the order passes to another thread */
+	atomic_uint n_handovers;
 };
 
 struct sync_order *sync_order_new(const char *run_dir, const char *name_prefix);

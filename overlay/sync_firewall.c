@@ -1,5 +1,6 @@
 /*
- * Lets our traffic through the firewall chains of other programs. The kernel has two separate
+ * Lets our containers' traffic through the firewall chains of other programs. That traffic enters
+ * and leaves the host's namespace on one interface, `gate_interface`. The kernel has two separate
  * firewalls, nftables and the older iptables-legacy, and a host may use both. This code runs on the
  * applier, the thread that configures the kernel.
  */
@@ -17,8 +18,8 @@ enum { COMMANDS_SIZE_MAX = 1 << 20, TABLE_NAMES_SIZE_MAX = 1 << 12 };
 
 /* ---- nftables ---- */
 
-static int read_nft(struct nft_ctx *nft, const char *command, struct firewall *f,
-		    struct sw_error *err)
+static int read_nft_listing(struct nft_ctx *nft, const char *command, struct firewall *f,
+			    struct sw_error *err)
 {
 	unsigned flags = nft_ctx_output_get_flags(nft);
 	sw_autofree char *json = NULL;
@@ -30,18 +31,19 @@ static int read_nft(struct nft_ctx *nft, const char *command, struct firewall *f
 	return rc == 0 ? firewall_read_nft(f, json, err) : rc;
 }
 
+/* "list chains" omits the rules, so each table that it mentions is then listed in full. */
 char **list_default_deny_chains(struct nft_ctx *nft)
 {
 	struct firewall *chains_only = firewall_new(), *with_rules = firewall_new();
 	struct firewall_table table;
-	size_t position = 0;
-	int rc = read_nft(nft, "list chains\n", chains_only, NULL);
+	size_t cursor = 0;
+	int rc = read_nft_listing(nft, "list chains\n", chains_only, NULL);
 
-	while (rc == 0 && firewall_next_table(chains_only, &position, &table)) {
+	while (rc == 0 && firewall_next_table(chains_only, &cursor, &table)) {
 		sw_autofree char *command =
 			sw_asprintf("list table %s %s\n", table.family, table.name);
 
-		rc = read_nft(nft, command, with_rules, NULL);
+		rc = read_nft_listing(nft, command, with_rules, NULL);
 	}
 	char **names = firewall_list_default_deny_chains(with_rules);
 	firewall_free(chains_only);
@@ -53,8 +55,8 @@ char **list_default_deny_chains(struct nft_ctx *nft)
  * A table with the nftables flag "owner" can only be changed by the program that created it. Newer
  * releases of firewalld set this flag.
  */
-static int explain_table_error(const struct firewall_table *table,
-			       const struct firewall_config *config, struct sw_error *err)
+static int fail_with_advice(const struct firewall_table *table,
+			    const struct firewall_config *config, struct sw_error *err)
 {
 	struct sw_error reason = *err;
 
@@ -78,28 +80,28 @@ static int allow_traffic_in_table(struct sync_context *ctx, const struct firewal
 	sw_autofree char *command = sw_asprintf("list table %s %s\n", table->family, table->name);
 	sw_auto(sw_buf) struct sw_buf commands = SW_BUF_INIT(COMMANDS_SIZE_MAX);
 	struct firewall *f = firewall_new();
-	int rc = read_nft(ctx->nft, command, f, err);
+	int rc = read_nft_listing(ctx->nft, command, f, err);
 
 	if (rc == 0)
 		firewall_append_nft_commands(f, config, &commands);
 	if (commands.len > 0 && (rc = nftables_run(ctx->nft, sw_buf_str(&commands), NULL, err)) < 0)
-		rc = explain_table_error(table, config, err);
+		rc = fail_with_advice(table, config, err);
 	firewall_free(f);
 	return rc;
 }
 
 /** Adds our rules to the tables of other programs. If one table fails, the rest are still tried. */
-static int allow_traffic_in_nftables(struct sync_context *ctx, const char *own_table,
+static int allow_traffic_in_nftables(struct sync_context *ctx, const char *own_table_name,
 				     const struct firewall_config *config, struct sw_error *err)
 {
 	struct firewall *f = firewall_new();
 	struct firewall_table table;
-	size_t position = 0;
-	int rc = read_nft(ctx->nft, "list chains\n", f, err);
-	bool have_chains = rc == 0;
+	size_t cursor = 0;
+	int rc = read_nft_listing(ctx->nft, "list chains\n", f, err);
+	bool chains_listed = rc == 0;
 
-	while (have_chains && firewall_next_table(f, &position, &table))
-		if (!sw_streq(table.name, own_table)) {
+	while (chains_listed && firewall_next_table(f, &cursor, &table))
+		if (!sw_streq(table.name, own_table_name)) {
 			struct sw_error reason;
 			int table_rc = allow_traffic_in_table(ctx, &table, config, &reason);
 
@@ -121,14 +123,15 @@ static const struct ip_family {
 };
 
 /**
- * Reads the table names from /proc, because listing the filter table with iptables would create it.
+ * Reads the table names from /proc. Asking iptables to list the filter table would create that
+ * table if it did not exist.
  */
-static bool has_filter_table(const struct ip_family *f)
+static bool has_filter_table(const struct ip_family *family)
 {
 	sw_autofree char *names = NULL;
 	sw_autostrv char **lines = NULL;
 
-	if (sw_read_file(f->tables_path, TABLE_NAMES_SIZE_MAX, &names, NULL, NULL) < 0)
+	if (sw_read_file(family->tables_path, TABLE_NAMES_SIZE_MAX, &names, NULL, NULL) < 0)
 		return false;
 	lines = sw_strv_split(names, '\n');
 	return sw_strv_has(lines, "filter");
@@ -157,13 +160,13 @@ int apply_firewall(struct sync_context *ctx, struct sync_order *order, bool remo
 		   struct sw_error *err)
 {
 	sw_autofree char *chain_name = firewall_chain_name(order->name_prefix);
-	sw_autofree char *own_table = sw_asprintf("%s_net", order->name_prefix);
+	sw_autofree char *own_table_name = sw_asprintf("%s_net", order->name_prefix);
 	sw_autostrv char **foreign_bridges = firewall_foreign_bridges(&ctx->host.state);
 	const struct firewall_config config = {.gate_interface = order->host.gate_interface,
 					       .chain_name = chain_name,
 					       .foreign_bridges = foreign_bridges,
 					       .remove_all = remove_all};
-	int rc = allow_traffic_in_nftables(ctx, own_table, &config, err);
+	int rc = allow_traffic_in_nftables(ctx, own_table_name, &config, err);
 
 	for (size_t i = 0; i < SW_COUNT(families); i++)
 		if (has_filter_table(&families[i])) {

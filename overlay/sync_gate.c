@@ -20,7 +20,7 @@
 /**
  * Writes the gate's sysctls. A new namespace may start with reverse-path filtering enabled, and
  * with bridged packets passed to iptables. We turn both features off, because they would drop
- * packets that come from other gates or travel between two containers.
+ * packets from other gates and packets between two containers.
  */
 static void write_gate_settings(void)
 {
@@ -133,10 +133,10 @@ static int apply_gate_devices(struct sync_context *ctx, const struct plan_host *
 	return rc;
 }
 
-static int check_subnet_conflict(const struct plan_host *h, const struct plan_state *host,
+static int check_subnet_conflict(const struct plan_host *h, const struct plan_state *host_state,
 				 struct sw_error *err)
 {
-	const char *conflicting_interface = plan_conflicting_interface(h, host);
+	const char *conflicting_interface = plan_conflicting_interface(h, host_state);
 
 	if (conflicting_interface == NULL)
 		return 0;
@@ -149,8 +149,8 @@ static int check_subnet_conflict(const struct plan_host *h, const struct plan_st
 }
 
 /**
- * Sets up the link between the host and the gate. A new link takes two rounds, because the host's
- * end has no index until it has been created.
+ * Sets up the link between the host and the gate. A new link is set up in two rounds, because the
+ * host's end has no interface index until it has been created.
  */
 static int apply_host_link(struct sync_context *ctx, const struct plan_host *h,
 			   struct sw_error *err)
@@ -184,7 +184,7 @@ int apply_gate(struct sync_context *ctx, struct sync_order *order, struct sw_err
 
 	if (ctx->gate.fd < 0)
 		rc = netns_open(ctx, &ctx->gate, path,
-				order->host.has_ipv6 ? NETNS_CREATE_IPV6 : NETNS_CREATE, err);
+				order->host.has_ipv6 ? NETNS_CREATE_WITH_IPV6 : NETNS_CREATE, err);
 	if (rc == 0)
 		rc = netns_read_state(&ctx->gate, err);
 	if (rc == 0)
@@ -204,7 +204,7 @@ int apply_gate(struct sync_context *ctx, struct sync_order *order, struct sw_err
 
 int apply_gate_ports(struct sync_context *ctx, struct sync_order *order, struct sw_error *err)
 {
-	struct sync_gate *gate = &order->gate;
+	struct sync_gate *update = &order->gate;
 	int rc;
 
 	if (ctx->gate.fd < 0)
@@ -213,13 +213,14 @@ int apply_gate_ports(struct sync_context *ctx, struct sync_order *order, struct 
 	if (rc < 0)
 		return rc;
 	/* First try to reuse the rules that the agent's previous run left behind. */
-	if (gate->takeover_commands == NULL ||
-	    run_nft(&order->to_close, gate->takeover_commands, NULL) < 0)
-		rc = run_nft(&order->to_close, gate->commands, err);
-	gate->nft_generation = current_rules_generation(&order->to_close);
+	if (update->takeover_commands == NULL ||
+	    run_nft(&order->to_close, update->takeover_commands, NULL) < 0)
+		rc = run_nft(&order->to_close, update->commands, err);
+	/* Record the kernel's count of rule changes, to detect changes by other programs later. */
+	update->nft_generation = current_nft_generation(&order->to_close);
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)
-		rc = flows_end(gate->flow_filters, gate->n_flow_filters, err);
+		rc = flows_end(update->flow_filters, update->n_flow_filters, err);
 	ns_return(ctx->original_ns_fd);
 	return rc;
 }
@@ -232,8 +233,8 @@ int tear_down_gate(struct sync_context *ctx, const struct sync_order *order, str
 	int rc;
 
 	/*
-	 * The VXLAN device is removed first, which frees its VNI even if a process keeps the
-	 * namespace alive.
+	 * The VXLAN device is removed first, which frees its VXLAN network identifier even if a
+	 * process keeps the namespace alive.
 	 */
 	snprintf(step.name, sizeof step.name, "vx");
 	if (ctx->gate.fd < 0 && netns_open(ctx, &ctx->gate, path, NETNS_OPEN_EXISTING, NULL) < 0)

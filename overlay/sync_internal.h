@@ -19,7 +19,7 @@ struct netns {               /* an open network namespace */
 struct sync_context;
 
 /* sync_gate.c, sync_nat.c, sync_firewall.c and sync_wireguard.c */
-/** Creates or repairs the gate and its links. */
+/** Creates or repairs the gate, including its interfaces and its link to the host. */
 int apply_gate(struct sync_context *ctx, struct sync_order *order,
 	       struct sw_error *err) SW_MUST_CHECK;
 /** Loads the rules for published ports. Call it after the sandboxes have been created. */
@@ -38,7 +38,7 @@ void sync_context_fini_nat(struct sync_context *ctx);
 int apply_firewall(struct sync_context *ctx, struct sync_order *order, bool remove_all,
 		   struct sw_error *err) SW_MUST_CHECK;
 struct nft_ctx;
-/** Lists the forward chains in this thread's namespace that drop packets by default. */
+/** Lists the nftables chains in this thread's namespace that drop forwarded packets by default. */
 char **list_default_deny_chains(struct nft_ctx *nft);
 /** Creates the WireGuard interface if necessary, and configures it. */
 int apply_wireguard(struct sync_context *ctx, const struct plan_host *h,
@@ -60,7 +60,7 @@ void netns_fini(struct netns *netns);
  */
 int netns_read_state(struct netns *netns, struct sw_error *err) SW_MUST_CHECK;
 /** Whether to create a missing namespace, and whether to enable IPv6 in it. */
-enum netns_mode { NETNS_OPEN_EXISTING, NETNS_CREATE, NETNS_CREATE_IPV6 };
+enum netns_mode { NETNS_OPEN_EXISTING, NETNS_CREATE, NETNS_CREATE_WITH_IPV6 };
 int netns_open(struct sync_context *ctx, struct netns *netns, const char *path,
 	       enum netns_mode mode, struct sw_error *err) SW_MUST_CHECK;
 /**
@@ -81,7 +81,7 @@ bool rules_unchanged(struct sync_context *ctx, struct sync_close_list *to_close,
  * to `to_close`. If `to_close` is NULL, the socket is closed at once, which is slow if rules were
  * recently deleted in the namespace.
  */
-uint32_t current_rules_generation(struct sync_close_list *to_close);
+uint32_t current_nft_generation(struct sync_close_list *to_close);
 /**
  * Runs nftables commands in the thread's current namespace, and adds the socket that was used to
  * `to_close`.
@@ -93,7 +93,7 @@ enum { CACHED_NAMESPACES_MAX = 32 }; /* each namespace uses two file descriptors
 
 /** What an applier thread keeps between orders. */
 struct sync_context {
-	int original_ns_fd; /* descriptor of the host's namespace */
+	int original_ns_fd; /* the namespace that the thread returns to, which is the host's */
 	struct netns host;
 	struct netns gate; /* opened when first needed */
 	/* the namespaces of networks; closed after each order */
@@ -106,7 +106,7 @@ struct sync_context {
 	 * nftables printed afterwards; NULL = not known.
 	 */
 	char *nat_base_commands, *nat_port_commands, *nat_listing;
-	bool publishes_no_udp; /* the loaded rules publish no UDP port; false if not known */
+	bool known_udp_free; /* the loaded rules are known to publish no UDP ports */
 };
 
 int sync_context_init(struct sync_context *ctx, struct sw_error *err) SW_MUST_CHECK;

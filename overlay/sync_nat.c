@@ -73,12 +73,16 @@ static int end_stale_udp_flows(struct sync_context *ctx, const struct sync_order
 					.n_ports = order->n_ports,
 					.n_ingress_ports = order->n_ingress_ports};
 	bool has_udp = publishes_udp(order);
-	int rc = has_udp || !ctx->publishes_no_udp ? nat_end_stale_flows(&mappings, err) : 0;
+	int rc = has_udp || !ctx->known_udp_free ? nat_end_stale_flows(&mappings, err) : 0;
 
-	ctx->publishes_no_udp = rc == 0 && !has_udp;
+	ctx->known_udp_free = rc == 0 && !has_udp;
 	return rc;
 }
 
+/**
+ * `base_commands` recreate the tables, and `port_commands` fill them. The tables are recreated only
+ * if `base_commands` have changed or another program has modified the tables.
+ */
 static int load_nat(struct sync_context *ctx, const struct sync_order *order,
 		    const struct sw_buf *base_commands, const struct sw_buf *port_commands,
 		    struct sw_error *err)
@@ -117,6 +121,7 @@ int apply_nat(struct sync_context *ctx, struct sync_order *order, struct sw_erro
 	int rc = ensure_nft(ctx, err);
 	size_t n_kept = 0;
 
+	/* Don't publish the ports of a container whose namespace (sandbox) could not be created. */
 	for (size_t i = 0; i < order->n_ports; i++)
 		if (!sandbox_creation_failed(order, order->ports[i].task_id))
 			order->ports[n_kept++] = order->ports[i];

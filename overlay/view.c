@@ -47,7 +47,7 @@ static void format_slot(const Pb__Endpoint *e, char out[SW_ID_SIZE])
 		snprintf(out, SW_ID_SIZE, "%s", sw_id(e->node_id).s);
 }
 
-void view_task_name(const Pb__Endpoint *e, char *out, size_t size)
+void view_format_task_name(const Pb__Endpoint *e, char *out, size_t size)
 {
 	char slot[SW_ID_SIZE];
 
@@ -91,10 +91,13 @@ static bool visit_names(const Pb__Endpoint *e, bool with_service_names,
 		if (!visit(arg, name))
 			return false;
 	}
-	view_task_name(e, name, sizeof name);
+	view_format_task_name(e, name, sizeof name);
 	if (!visit(arg, name))
 		return false;
-	/* The host name must resolve too, because the container may advertise it to its peers. */
+	/*
+	 * The host name must resolve too, because the container may advertise it to other
+	 * containers. By default, it is the first 12 characters of the task's ID.
+	 */
 	if (e->hostname[0] == 0) {
 		snprintf(name, sizeof name, "%.12s", sw_id(e->task_id).s);
 		return visit(arg, name);
@@ -146,15 +149,17 @@ bool view_remove_endpoint(struct view *v, uint64_t task_id)
 	return true;
 }
 
-/* ---- addresses that are not in the kernel yet ---- */
+/* ---- addresses that have not been applied to the kernel yet ---- */
 
 static bool is_known_address(const struct view *v, uint32_t address)
 {
-	return view_endpoint_at(v, address) != NULL || view_service_at(v, address) != NULL;
+	return view_endpoint_by_address(v, address) != NULL ||
+	       view_service_by_vip(v, address) != NULL;
 }
 
 /**
- * Marks a new address as unreachable until `version` is applied. Call it before adding the address.
+ * Marks a new address as pending (not yet reachable) until `version` has been applied. Call this
+ * before adding the address to the view.
  */
 static void mark_address_pending(struct view *v, uint32_t address, uint64_t version)
 {
@@ -348,7 +353,7 @@ bool view_is_overlay(const struct view *v)
 	return sw_is_empty(driver) || sw_streq(driver, "overlay");
 }
 
-bool view_has_devices(const struct view *v)
+bool view_needs_devices(const struct view *v)
 {
 	if (v->network == NULL)
 		return false;
@@ -360,8 +365,8 @@ bool view_is_encrypted(const struct view *v)
 	const Pb__NetworkSpec *spec = v->network != NULL ? v->network->spec : NULL;
 
 	/*
-	 * As in Docker, the option enables encryption regardless of its value, so that a mistake
-	 * never leaves traffic unencrypted.
+	 * As in Docker, the option enables encryption regardless of its value, so that a mistyped
+	 * value never leaves traffic unencrypted.
 	 */
 	return spec != NULL && view_is_overlay(v) &&
 	       msg_kv_get(spec->driver_opts, spec->n_driver_opts, "encrypted") != NULL;
@@ -423,8 +428,9 @@ size_t view_find_endpoints(const struct view *v, const char *name,
 		const Pb__ServiceView *s = view_get_service(v, e->service_id);
 
 		/*
-		 * Skip the endpoint if none of its names equals `name`. That happens after a hash
-		 * collision, or if `name` belongs to a service that has a virtual address.
+		 * visit_names returns true if all of the endpoint's names differ from `name`. That
+		 * happens after a hash collision, or if `name` belongs to a service that has a
+		 * virtual address.
 		 */
 		if (visit_names(e, s == NULL || s->vip == 0, name_differs, (void *)name))
 			continue;
@@ -465,7 +471,7 @@ const Pb__ServiceView *view_get_service(const struct view *v, uint64_t service_i
 	return omap_get(&v->services, omap_id(service_id));
 }
 
-const Pb__ServiceView *view_service_at(const struct view *v, uint32_t address)
+const Pb__ServiceView *view_service_by_vip(const struct view *v, uint32_t address)
 {
 	struct omap_iter it = omap_seek(&v->services_by_vip, omap_id(address));
 
@@ -477,7 +483,7 @@ bool view_endpoint_is_accepting(const Pb__Endpoint *e)
 	return e->ready && !e->draining;
 }
 
-const Pb__Endpoint *view_endpoint_at(const struct view *v, uint32_t address)
+const Pb__Endpoint *view_endpoint_by_address(const struct view *v, uint32_t address)
 {
 	struct omap_iter it = omap_seek(&v->endpoints_by_address, omap_id(address));
 

@@ -23,7 +23,7 @@ struct view {
 	struct omap services_by_name;     /* (name hash, service ID) → Pb__ServiceView */
 	struct omap services_by_vip;      /* (virtual address, service ID) → Pb__ServiceView */
 	struct omap peers;                /* node ID → Pb__NodePeer, owned */
-	/* address → the version that added it, for addresses that are not in the kernel yet */
+	/* address → the version that added it, until that version is applied to the kernel */
 	struct omap pending_addresses;
 	/*
 	 * IDs of the services whose settings or endpoints have changed. The code that updates the
@@ -45,7 +45,7 @@ bool view_merge(struct view *v, const Pb__NetworkView *update);
 /** Records that this version has been applied to the kernel. */
 void view_mark_applied(struct view *v, uint64_t version);
 /**
- * Whether the address is usable: the version of the view that added it has been applied to the
+ * An address is reachable once the version that added it to the view has been applied to the
  * kernel.
  */
 bool view_address_is_reachable(const struct view *v, uint32_t address);
@@ -54,7 +54,7 @@ bool view_address_is_reachable(const struct view *v, uint32_t address);
  * Whether the network needs its own bridge and interfaces: true for the drivers "overlay" and
  * "bridge", false for "host" and "none".
  */
-bool view_has_devices(const struct view *v);
+bool view_needs_devices(const struct view *v);
 bool view_is_overlay(const struct view *v);
 /** Whether the network's traffic between nodes is encrypted. */
 bool view_is_encrypted(const struct view *v);
@@ -79,7 +79,7 @@ uint32_t view_mtu(const struct view *v, uint32_t underlay_mtu);
 
 /**
  * Calls `visit` for each endpoint with this name (ignoring case), and returns how many there are.
- * If a service has a virtual address, its name and aliases resolve to that address, and so match no
+ * If a service has a virtual address, its name and aliases resolve to that address instead of to
  * endpoints. The service's endpoints are still found under names such as "tasks.NAME" and
  * "NAME.SLOT".
  */
@@ -90,11 +90,11 @@ size_t view_find_services(const struct view *v, const char *name,
 			  void (*visit)(void *arg, const Pb__ServiceView *s), void *arg);
 const Pb__ServiceView *view_get_service(const struct view *v, uint64_t service_id);
 /** The service that has this virtual address, or NULL. */
-const Pb__ServiceView *view_service_at(const struct view *v, uint32_t address);
+const Pb__ServiceView *view_service_by_vip(const struct view *v, uint32_t address);
 /** Whether the managers consider the node down. */
 bool view_node_is_down(const struct view *v, uint64_t node_id);
 /** Whether the endpoint accepts new connections. */
 bool view_endpoint_is_accepting(const Pb__Endpoint *e);
-const Pb__Endpoint *view_endpoint_at(const struct view *v, uint32_t address);
+const Pb__Endpoint *view_endpoint_by_address(const struct view *v, uint32_t address);
 /** Writes "service.slot.task", as used in a PTR record. */
-void view_task_name(const Pb__Endpoint *e, char *out, size_t size);
+void view_format_task_name(const Pb__Endpoint *e, char *out, size_t size);

@@ -114,7 +114,7 @@ void wireguard_append_config(const struct wireguard_key *key, const struct wireg
 	}
 }
 
-/* ---- programs ---- */
+/* ---- external programs and kernel support ---- */
 
 int wireguard_start_process(const char *interface, struct sw_error *err)
 {

@@ -2,7 +2,7 @@
  * Encryption between nodes: one WireGuard interface on the host, which carries the VXLAN traffic of
  * encrypted networks. Uses the kernel's WireGuard if available, and otherwise a wireguard-go
  * process, which outlives the agent. The private key is generated on this host and never leaves it.
- * It is stored only in the interface and on tmpfs.
+ * It is kept only in memory: in the interface's configuration and in a file on tmpfs.
  */
 #pragma once
 
@@ -23,7 +23,7 @@ struct wireguard_key {
 struct wireguard_peer {
 	char public_key[WIREGUARD_KEY_LEN + 1];
 	uint32_t node_number;      /* a small number that identifies the node */
-	uint32_t underlay_address; /* the host's IPv4 address */
+	uint32_t underlay_address; /* the node's real IPv4 address, outside the tunnel */
 	uint16_t port;
 };
 

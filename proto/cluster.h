@@ -6,11 +6,11 @@
 
 enum {
 	CLUSTER_DEFAULT_HEARTBEAT_MS = 1000, /* agents send two heartbeats in this time */
-	CLUSTER_DEFAULT_TASK_HISTORY = 5,    /* tasks kept per replica, including the live one */
+	CLUSTER_DEFAULT_TASK_HISTORY = 5,    /* tasks kept per replica, including the current one */
 	CLUSTER_DEFAULT_SUBNET_SIZE = 20,    /* prefix length of a network's subnet */
 	CLUSTER_DEFAULT_CERT_EXPIRY_HOURS = 90 * 24,
 	CLUSTER_WEBHOOKS_MAX = 8,
-	CLUSTER_BACKUP_STATE_BYTES_MAX = 1 << 30,
+	CLUSTER_BACKUP_STATE_BYTES_MAX = 1 << 30, /* size of the cluster state in a backup */
 };
 
 /** The error message that a node returns while the swarm is locked (autolock). */
@@ -27,7 +27,8 @@ int cluster_check(const Pb__Cluster *c, struct sw_error *err) SW_MUST_CHECK;
 /** The index of the webhook with this URL, or n_webhooks if there is none. */
 size_t cluster_find_webhook(const Pb__Cluster *c, const char *url);
 /**
- * Whether `a` and `b` are equal apart from their webhooks, whose `delivered_index` changes with
- * each delivery. Returns false if either argument is NULL.
+ * Whether `a` and `b` are equal apart from their webhooks, versions and update times. Those fields
+ * change whenever a webhook records that it has delivered an event. Returns false if either
+ * argument is NULL.
  */
 bool cluster_equal_ignoring_webhooks(const Pb__Cluster *a, const Pb__Cluster *b);

@@ -18,6 +18,7 @@ struct container_id container_id(uint64_t task_id)
 	struct container_id id;
 
 	sw_sha256_of(&big_endian_id, sizeof big_endian_id, digest);
+	/* The container ID is the task ID, padded with bytes from the task ID's hash. */
 	memcpy(digest, &big_endian_id, sizeof big_endian_id);
 	sw_hex(digest, sizeof digest, id.s);
 	return id;
@@ -38,7 +39,7 @@ bool container_id_parse(const char *id, uint64_t *ret_task_id)
 	return container_id_has_prefix(*ret_task_id, id);
 }
 
-bool container_is_short_id(const char *text)
+bool is_short_container_id(const char *text)
 {
 	size_t n = strspn(text, "0123456789abcdef");
 

@@ -1,4 +1,4 @@
-/** The ID, name and labels under which Docker's clients see a task's container. Does no I/O. */
+/** Derives the ID, name and labels that Docker clients see for a task's container. Does no I/O. */
 #pragma once
 
 #include "proto/local.pb-c.h"
@@ -21,7 +21,7 @@ bool container_id_has_prefix(uint64_t task_id, const char *prefix);
 bool container_id_parse(const char *id, uint64_t *ret_task_id);
 
 /** Whether the text could be a short container ID, as `docker ps` prints it. */
-bool container_is_short_id(const char *text);
+bool is_short_container_id(const char *text);
 
 /** Whether `docker ps` shows the container without --all. */
 static inline bool container_is_up(const Pb__Container *c)
@@ -45,5 +45,5 @@ void container_add_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***labe
 /** Adds all the container's labels to `labels`. */
 void container_add_labels(const Pb__Container *c, Pb__KeyValue ***labels, size_t *n);
 
-/** Whether this is a bind mount of a Docker API socket, regardless of the socket's folder. */
+/** Whether this is a bind mount of a Docker API socket. Only the source's file name is checked. */
 bool mount_is_docker_socket(const Pb__Mount *m);

@@ -154,7 +154,7 @@ static char *find_dhcp_interface(uint32_t address)
 
 	if (rtnetlink_open(&rtnl, NULL) < 0)
 		return NULL;
-	if (rtnetlink_read(rtnl, &state, NULL) == 0)
+	if (rtnetlink_read_state(rtnl, &state, NULL) == 0)
 		for (size_t i = 0; i < state.n_addrs; i++)
 			for (size_t k = 0; k < state.n_links && name == NULL; k++)
 				if (state.addrs[i].address == address && state.addrs[i].leased &&

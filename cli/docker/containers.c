@@ -55,7 +55,7 @@ static const Pb__Task *find_task(struct request *r, const char *ref)
 	if (container_id_parse(ref, &task_id) || (dot != NULL && sw_id_parse(dot + 1, &task_id)))
 		return ask_is_manager(r) ? ask_object(r, PB__KIND__KIND_TASK, sw_id(task_id).s)
 					 : NULL;
-	if (!container_is_short_id(ref) || !ask_is_manager(r))
+	if (!is_short_container_id(ref) || !ask_is_manager(r))
 		return NULL;
 	struct objects tasks = ask_list(r, PB__KIND__KIND_TASK, 0 /* any service */);
 

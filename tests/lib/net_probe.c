@@ -134,7 +134,7 @@ void probe_list_links(char *args)
 	enter_namespace(transcript_word(&args));
 	assert_int_equal(rtnetlink_open(&rtnl, NULL), 0);
 	ns_return(probe.home_ns);
-	assert_int_equal(rtnetlink_read(rtnl, &s, NULL), 0);
+	assert_int_equal(rtnetlink_read_state(rtnl, &s, NULL), 0);
 	/* Some kernels put unused tunnel devices into every namespace. */
 	for (size_t i = 0; i < s.n_links; i++)
 		if (s.links[i].kind != PLAN_OTHER_KIND || sw_ends_with(s.links[i].name, "wg"))

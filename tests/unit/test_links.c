@@ -171,8 +171,8 @@ static void addresses_routes_and_rules_are_written(void **state)
 }
 
 /*
- * rtnetlink_read ignores fd77::1, because it returns only those IPv6 addresses that are derived
- * from an IPv4 address (see overlay/addr.h).
+ * rtnetlink_read_state ignores fd77::1, because it returns only those IPv6 addresses that are
+ * derived from an IPv4 address (see overlay/addr.h).
  */
 static void addresses_of_both_families_are_read(void **state)
 {
@@ -201,7 +201,7 @@ static void addresses_of_both_families_are_read(void **state)
 			 0);
 	assert_int_equal(apply_steps(rtnl, steps, SW_COUNT(steps), &err), 0);
 	expect_ip_output("-6 address show br0", "*::a00:1/120 scope global nodad*");
-	assert_int_equal(rtnetlink_read(rtnl, &actual, &err), 0);
+	assert_int_equal(rtnetlink_read_state(rtnl, &actual, &err), 0);
 	assert_int_equal(actual.n_addrs, 2);
 	for (const struct plan_addr *a = actual.addrs; a < actual.addrs + actual.n_addrs; a++) {
 		assert_int_equal(a->address, a->family == ADDR_IPV6 ? 0x0a000001 : 0x0a050001);
@@ -229,7 +229,7 @@ static void only_permanent_neighbours_are_read(void **state)
 		       "ip neigh add 10.0.0.2 lladdr 02:00:00:00:00:02 dev vxlan0 nud stale && "
 		       "ip neigh add 10.0.0.3 lladdr 02:00:00:00:00:03 dev vxlan0 nud permanent"),
 		0);
-	assert_int_equal(rtnetlink_read(rtnl, &actual, &err), 0);
+	assert_int_equal(rtnetlink_read_state(rtnl, &actual, &err), 0);
 	assert_int_equal(actual.n_neighs, 1);
 	assert_true(actual.neighs[0].address == 0x0a000003 && actual.neighs[0].mac[5] == 3);
 	assert_int_equal(plan_find_link(&actual, "vxlan0")->local_address, 0);
@@ -333,7 +333,7 @@ static void interfaces_created_with_the_ip_command_are_read_correctly(void **sta
 		       "ip address add 10.0.0.1/24 dev br0 && ip route add default via 10.0.0.9"),
 		0);
 	assert_int_equal(rtnetlink_open(&rtnl, &err), 0);
-	assert_int_equal(rtnetlink_read(rtnl, &actual, &err), 0);
+	assert_int_equal(rtnetlink_read_state(rtnl, &actual, &err), 0);
 	bridge = plan_find_link(&actual, "br0");
 	veth = plan_find_link(&actual, "veth9");
 	tunnel = plan_find_link(&actual, "tunnel");

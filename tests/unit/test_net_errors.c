@@ -114,9 +114,10 @@ static void netlink_failures_are_retried_or_reported(void **state)
 	assert_int_equal(rtnetlink_open(&rtnl, &err), 0);
 	faults.last_seq = UINT32_MAX;
 	faults.n_interruptions = 5; /* a dump is attempted five times */
-	expect_error(rtnetlink_read(rtnl, &actual, &err), &err, "the network state kept changing");
+	expect_error(rtnetlink_read_state(rtnl, &actual, &err), &err,
+		     "the network state kept changing");
 	faults.n_interruptions = 4;
-	assert_int_equal(rtnetlink_read(rtnl, &actual, &err), 0);
+	assert_int_equal(rtnetlink_read_state(rtnl, &actual, &err), 0);
 	assert_int_equal(faults.n_interruptions, 0);
 	faults.recv_errno = ENOBUFS;
 	expect_error(rtnetlink_find_link(rtnl, "lo", &actual, &err), &err, "read from netlink");
@@ -125,7 +126,8 @@ static void netlink_failures_are_retried_or_reported(void **state)
 	faults.recv_errno = 0;
 	faults.reply_errno = EPERM;
 	expect_error(rtnetlink_find_link(rtnl, "lo", &actual, &err), &err, "look up interface lo");
-	expect_error(rtnetlink_read(rtnl, &actual, &err), &err, "read a netlink dump of type");
+	expect_error(rtnetlink_read_state(rtnl, &actual, &err), &err,
+		     "read a netlink dump of type");
 	faults.reply_errno = 0;
 	plan_state_fini(&actual);
 	rtnetlink_close(rtnl);

@@ -167,11 +167,11 @@ static void a_container_id_begins_with_its_task_id(void **state)
 	assert_false(container_id_parse("0000000000000102ffff", &task_id));
 	assert_false(container_id_parse("000000000000010", &task_id) ||
 		     container_id_has_prefix(7, ""));
-	assert_true(container_is_short_id("0123456789ab") &&
-		    container_is_short_id("0123456789abcde"));
-	assert_false(container_is_short_id("0123456789a") ||
-		     container_is_short_id("0123456789abcdef"));
-	assert_false(container_is_short_id("0123456789ab-db"));
+	assert_true(is_short_container_id("0123456789ab") &&
+		    is_short_container_id("0123456789abcde"));
+	assert_false(is_short_container_id("0123456789a") ||
+		     is_short_container_id("0123456789abcdef"));
+	assert_false(is_short_container_id("0123456789ab-db"));
 }
 
 static void containers_are_sorted_newest_first_and_then_by_id(void **state)
