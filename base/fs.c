@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 
+/* openat2 fails with EAGAIN if a mount or rename interrupts the lookup, so it is retried. */
 enum { OPEN_ATTEMPTS_MAX = 100 };
 
 int sw_openat2(int dir_fd, const char *path, const struct open_how *how)
@@ -62,7 +63,7 @@ int sw_read_file(const char *path, size_t max, char **ret, size_t *ret_n, struct
 	return read_to_end(fd, path, max, ret, ret_n, err);
 }
 
-int sw_open_regular(int root_fd, const char *path, enum sw_follow_links follow)
+int sw_open_regular_file(int root_fd, const char *path, enum sw_follow_links follow)
 {
 	const struct open_how how = {
 		.flags = O_PATH | O_CLOEXEC | (follow == SW_FOLLOW_EXCEPT_LAST ? O_NOFOLLOW : 0),
@@ -83,9 +84,9 @@ int sw_open_regular(int root_fd, const char *path, enum sw_follow_links follow)
 	return open(fd_path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 }
 
-char *sw_read_regular(int root_fd, const char *path, enum sw_follow_links follow, size_t max)
+char *sw_read_regular_file(int root_fd, const char *path, enum sw_follow_links follow, size_t max)
 {
-	sw_autoclose int fd = sw_open_regular(root_fd, path, follow);
+	sw_autoclose int fd = sw_open_regular_file(root_fd, path, follow);
 	char *text = NULL;
 
 	if (fd >= 0 && read_to_end(fd, path, max, &text, NULL, NULL) < 0)
@@ -213,7 +214,10 @@ static int move_to_top(struct removal *r, int dir_fd, const char *name)
 	}
 }
 
-/* Refuses to cross a mount point, even for a bind mount of the same file system. */
+/*
+ * Returns a descriptor, or -errno. Refuses to cross a mount point, even for a bind mount of the
+ * same file system.
+ */
 static int open_folder(int dir_fd, const char *name)
 {
 	const struct open_how how = {.flags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC,

@@ -45,7 +45,8 @@ int sw_lock_file(const char *path, int *ret_fd, struct sw_error *err) SW_MUST_CH
 
 bool sw_path_exists(const char *path);
 
-int sw_write_all(int fd, const void *p, size_t n); /* returns 0 or -errno */
+/** Writes all `n` bytes, continuing after partial writes. Returns 0 or -errno. */
+int sw_write_all(int fd, const void *p, size_t n);
 
 struct open_how;
 /**
@@ -55,7 +56,8 @@ struct open_how;
 int sw_openat2(int dir_fd, const char *path, const struct open_how *how);
 
 /**
- * Which symbolic links to follow in a path: all of them, all except the last component, or none.
+ * Which symbolic links in a path are followed. With SW_FOLLOW_EXCEPT_LAST, a link is followed
+ * unless it is the path's last component.
  */
 enum sw_follow_links { SW_FOLLOW_ALL, SW_FOLLOW_EXCEPT_LAST, SW_FOLLOW_NONE };
 
@@ -65,9 +67,10 @@ enum sw_follow_links { SW_FOLLOW_ALL, SW_FOLLOW_EXCEPT_LAST, SW_FOLLOW_NONE };
  * device can affect the host. Returns a descriptor, or -1 with errno set (to ENXIO if the file is
  * not a regular file).
  */
-int sw_open_regular(int root_fd, const char *path, enum sw_follow_links follow);
+int sw_open_regular_file(int root_fd, const char *path, enum sw_follow_links follow);
 /**
- * Opens a file with sw_open_regular and returns its contents, which the caller frees. On failure,
- * returns NULL and sets errno. If the read fails or the file is larger than `max`, errno is EIO.
+ * Opens a file with sw_open_regular_file and returns its contents, which the caller frees. On
+ * failure, returns NULL and sets errno. If the read fails or the file is larger than `max`, errno
+ * is EIO.
  */
-char *sw_read_regular(int root_fd, const char *path, enum sw_follow_links follow, size_t max);
+char *sw_read_regular_file(int root_fd, const char *path, enum sw_follow_links follow, size_t max);

@@ -3,15 +3,16 @@
 
 #include <jansson.h>
 
-static inline void sw_json_decref_p(json_t **j)
+static inline void sw_json_cleanup(json_t **j)
 {
 	json_decref(*j);
 }
-#define sw_autojson __attribute__((cleanup(sw_json_decref_p)))
+#define sw_autojson __attribute__((cleanup(sw_json_cleanup)))
 
 /**
- * Returns an array of strings. The strings are not checked for valid UTF-8, because that check
- * would silently drop an invalid string. Instead, json_dumps fails on it later.
+ * Returns a JSON array of the strings. They are not checked for valid UTF-8 here, because a string
+ * that failed the check would be silently left out. Instead, an invalid string makes json_dumps
+ * fail later.
  */
 static inline json_t *sw_json_strings(const char *const *strings, size_t n)
 {

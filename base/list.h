@@ -28,12 +28,13 @@ static inline bool sw_list_is_linked(const struct sw_list *l)
 	return l->next != NULL && l->next != l;
 }
 
-static inline void sw_list_insert_after(struct sw_list *after, struct sw_list *l)
+/** Inserts `l` after `anchor`, which is a link or the head. */
+static inline void sw_list_insert_after(struct sw_list *anchor, struct sw_list *l)
 {
-	l->next = after->next;
-	l->prev = after;
-	after->next->prev = l;
-	after->next = l;
+	l->next = anchor->next;
+	l->prev = anchor;
+	anchor->next->prev = l;
+	anchor->next = l;
 }
 
 static inline void sw_list_append(struct sw_list *head, struct sw_list *l)

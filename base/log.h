@@ -5,7 +5,7 @@
  *	sw_info("task started", SW_ID("task", t->id), SW_INT("pid", pid));
  *
  * The output is plain text on a terminal and JSON lines otherwise. A function should either log an
- * error or return it, but never both. Modules that do no I/O (see docs/style.md) do not log either.
+ * error or return it, but never both. Modules that do no I/O (see docs/style.md) must not log.
  * Secrets must never be logged.
  */
 #pragma once
@@ -17,8 +17,8 @@ enum sw_log_level { SW_LOG_DEBUG, SW_LOG_INFO, SW_LOG_WARN, SW_LOG_ERROR };
 struct sw_kv { /* a key=value pair */
 	const char *key;
 	enum { SW_KV_END, SW_KV_STR, SW_KV_INT, SW_KV_ID } kind;
-	const char *s; /* the value of SW_KV_STR */
-	int64_t i;     /* the value of SW_KV_INT or SW_KV_ID */
+	const char *s; /* the value, if `kind` is SW_KV_STR */
+	int64_t i;     /* the value, if `kind` is SW_KV_INT or SW_KV_ID */
 };
 
 #define SW_STR(k, v) ((struct sw_kv){.key = (k), .kind = SW_KV_STR, .s = (v)})

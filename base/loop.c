@@ -6,6 +6,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+/* ---- sw_closer: counts an object's open handles, and reports when it can be freed ---- */
+
 void sw_closer_hold(struct sw_closer *c)
 {
 	if (c != NULL)
@@ -29,6 +31,8 @@ void sw_closer_close(struct sw_closer *c, void (*cb)(struct sw_closer *))
 	if (c->n_open == 0)
 		cb(c);
 }
+
+/* ---- sw_timer: a one-shot timer ---- */
 
 static void timer_on_fire(uv_timer_t *uv)
 {
@@ -77,6 +81,8 @@ void sw_timer_close(struct sw_timer *t)
 {
 	uv_close((uv_handle_t *)&t->uv, timer_on_close);
 }
+
+/* ---- sw_later: a callback deferred to the end of the loop iteration ---- */
 
 static void later_on_check(uv_check_t *check)
 {
@@ -137,6 +143,8 @@ void sw_later_close(struct sw_later *l)
 	uv_close((uv_handle_t *)&l->idle, later_on_idle_closed);
 }
 
+/* ---- sw_job: work that runs on another thread ---- */
+
 static void run_pooled_job(uv_work_t *uv)
 {
 	struct sw_job *j = container_of(uv, struct sw_job, uv);
@@ -149,7 +157,7 @@ static void job_on_done(uv_work_t *uv, int status)
 	struct sw_job *j = container_of(uv, struct sw_job, uv);
 	struct sw_closer *closer = j->closer;
 
-	(void)status; /* it only reports cancellation, and we never call uv_cancel */
+	(void)status; /* always 0, because we never call uv_cancel */
 	j->done(j);
 	sw_closer_drop(closer);
 }
@@ -199,6 +207,8 @@ void sw_job_start_dedicated(struct sw_job *j, uv_loop_t *loop, struct sw_closer 
 	SW_ASSERT(uv_async_init(loop, &j->thread_ended, job_on_thread_ended) == 0);
 	SW_ASSERT(uv_thread_create(&j->thread, run_dedicated_job, j) == 0);
 }
+
+/* ---- errors ---- */
 
 int sw_fail_uv(struct sw_error *err, int status, const char *fmt, ...)
 {

@@ -36,7 +36,7 @@ struct sw_timer {
 	struct sw_closer *closer;
 };
 
-/** `closer`, if not NULL, counts the timer as an open handle until it has been closed. */
+/** `closer`, if not NULL, counts the timer as an open handle until the timer has been closed. */
 void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_closer *closer,
 		   void (*cb)(struct sw_timer *));
 void sw_timer_set(struct sw_timer *t, uint64_t delay_ms);

@@ -38,7 +38,7 @@ char *sw_strdup(const char *s)
 
 char *sw_strndup(const char *s, size_t n)
 {
-	size_t len = n > 0 ? strnlen(s, n) : 0; /* `s` is NULL for an empty protobuf field */
+	size_t len = n > 0 ? strnlen(s, n) : 0; /* `s` may be NULL if `n` is 0 */
 	char *p = sw_alloc(len + 1);
 
 	if (len > 0)

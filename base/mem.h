@@ -3,8 +3,8 @@
  *
  * sw_alloc and related functions are for small, bounded sizes. They abort when memory runs out.
  * Carrying on would be unsafe: if an allocation failed while a manager was applying a Raft log
- * entry, that manager's state would diverge from that of the others. sw_try_alloc takes a limit:
- * use it for sizes that come from untrusted input.
+ * entry, that manager's state would diverge from that of the others. For sizes that come from
+ * untrusted input, use sw_try_alloc, which takes a limit and does not abort.
  */
 #pragma once
 
@@ -22,7 +22,7 @@ char *sw_asprintf(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 /** Returns zeroed memory, or NULL if n > max or memory has run out. */
 void *sw_try_alloc(size_t max, size_t n);
 
-/** Allocates a zeroed object, as in sw_new(struct x). */
+/** These allocate a zeroed object, or an array of `n` of them. Example: sw_new(struct x). */
 #define sw_new(type)      ((type *)sw_alloc(sizeof(type)))
 #define sw_new_n(type, n) ((type *)sw_alloc(sizeof(type) * (size_t)(n)))
 
@@ -58,8 +58,8 @@ static inline void sw_close_p(int *fd)
 }
 
 /**
- * These release a local variable at the end of its scope. To prevent that, move the value out with
- * take_ptr or take_fd.
+ * These free or close a local variable at the end of its scope. To keep the value, move it out of
+ * the variable with take_ptr or take_fd.
  */
 #define sw_autofree  __attribute__((cleanup(sw_free_p)))
 #define sw_autoclose __attribute__((cleanup(sw_close_p)))
@@ -87,4 +87,5 @@ static inline int take_fd(int *fd)
 }
 
 #define container_of(ptr, type, member) ((type *)((char *)(ptr)-offsetof(type, member)))
-#define SW_COUNT(a)                     (sizeof(a) / sizeof *(a))
+/** The number of elements in the array `a`. */
+#define SW_COUNT(a) (sizeof(a) / sizeof *(a))

@@ -88,7 +88,7 @@ static void insert_chunk(struct omap *m, size_t chunk_index, struct omap_key low
 
 /*
  * Splits a full chunk. If the new key goes at the end of the map, the old chunk is left almost
- * full, so that keys inserted in ascending order (as when a snapshot is loaded) waste no space.
+ * full, so that keys inserted in ascending order (as when sorted data is loaded) waste no space.
  */
 static void split_chunk(struct omap *m, size_t chunk_index, bool appending)
 {
@@ -182,8 +182,8 @@ struct omap_iter omap_seek(const struct omap *m, struct omap_key k)
 	struct omap_iter it = {.map = m};
 
 	if (m->n_chunks > 0) {
-		it.chunk = find_chunk(m, k);
-		it.slot = find_slot(m->chunk_refs[it.chunk].chunk, k);
+		it.chunk_index = find_chunk(m, k);
+		it.slot = find_slot(m->chunk_refs[it.chunk_index].chunk, k);
 	}
 	return it;
 }
@@ -191,8 +191,9 @@ struct omap_iter omap_seek(const struct omap *m, struct omap_key k)
 /* Whether the iterator still points just past the entry that it last returned. */
 static bool is_still_positioned(const struct omap_iter *it)
 {
-	const struct chunk *chunk =
-		it->chunk < it->map->n_chunks ? it->map->chunk_refs[it->chunk].chunk : NULL;
+	const struct chunk *chunk = it->chunk_index < it->map->n_chunks
+					    ? it->map->chunk_refs[it->chunk_index].chunk
+					    : NULL;
 
 	return chunk != NULL && it->slot > 0 && it->slot <= chunk->n &&
 	       compare_keys(chunk->entries[it->slot - 1].key, it->key) == 0;
@@ -211,14 +212,14 @@ void omap_resume(struct omap_iter *it)
 
 void *omap_next(struct omap_iter *it)
 {
-	while (it->chunk < it->map->n_chunks) {
-		const struct chunk *chunk = it->map->chunk_refs[it->chunk].chunk;
+	while (it->chunk_index < it->map->n_chunks) {
+		const struct chunk *chunk = it->map->chunk_refs[it->chunk_index].chunk;
 
 		if (it->slot < chunk->n) {
 			it->key = chunk->entries[it->slot].key;
 			return chunk->entries[it->slot++].value;
 		}
-		it->chunk++;
+		it->chunk_index++;
 		it->slot = 0;
 	}
 	return NULL;

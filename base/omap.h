@@ -57,8 +57,8 @@ static inline size_t omap_count(const struct omap *m)
 
 struct omap_iter {
 	const struct omap *map;
-	size_t chunk, slot;  /* the next entry: its chunk, and its position in that chunk */
-	struct omap_key key; /* key of the entry most recently returned by omap_next */
+	size_t chunk_index, slot; /* the next entry: its chunk, and its position in that chunk */
+	struct omap_key key;      /* key of the entry that omap_next last returned */
 };
 
 /** Returns an iterator positioned before the first entry with key >= k. */
@@ -72,7 +72,7 @@ void omap_resume(struct omap_iter *it);
 /** Returns the next value, or NULL at the end. */
 void *omap_next(struct omap_iter *it);
 /**
- * Iterates over the entries whose keys begin with `first`. Works like omap_next, but returns NULL
- * if the next entry's key.first is not `first`.
+ * Iterates over the entries whose key.first equals `first`. Works like omap_next, but returns NULL
+ * if the next entry has a different key.first.
  */
 void *omap_next_with_first(struct omap_iter *it, uint64_t first);

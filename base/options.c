@@ -37,15 +37,15 @@ static bool set_option(const struct sw_option *option, const char *value, bool k
 {
 	switch (option->kind) {
 	case SW_OPTION_FLAG:
-		return unit_parse_bool(value, option->value);
+		return unit_parse_bool(value, option->variable);
 	case SW_OPTION_LIST:
-		*(char ***)option->value = sw_strv_add(*(char ***)option->value, value);
+		*(char ***)option->variable = sw_strv_add(*(char ***)option->variable, value);
 		return true;
 	default:
-		if (keep_existing && *(char **)option->value != NULL)
+		if (keep_existing && *(char **)option->variable != NULL)
 			return true;
-		free(*(char **)option->value);
-		*(char **)option->value = sw_strdup(value);
+		free(*(char **)option->variable);
+		*(char **)option->variable = sw_strdup(value);
 		return true;
 	}
 }
@@ -140,7 +140,7 @@ int sw_options_parse(const char *program, const struct sw_option *table, int arg
 			config_path = value;
 		else if (set_option(option, value != NULL ? value : "true", false))
 			omap_set(&set_on_command_line, omap_id((uint64_t)(option - table)),
-				 option->value);
+				 option->variable);
 		else
 			return sw_fail(err, SW_EINVAL, "%s: expected true or false", argv[i]);
 	}
@@ -151,7 +151,7 @@ int sw_options_parse(const char *program, const struct sw_option *table, int arg
 			return rc;
 	}
 	for (const struct sw_option *option = table; option->name != NULL; option++)
-		if (option->kind == SW_OPTION_STRING && *(char **)option->value == NULL)
-			*(char **)option->value = sw_strdup(option->default_text);
+		if (option->kind == SW_OPTION_STRING && *(char **)option->variable == NULL)
+			*(char **)option->variable = sw_strdup(option->default_text);
 	return 0;
 }

@@ -16,7 +16,7 @@
 extern char **environ;
 
 enum { N_STDIO = 3 };         /* standard input, output and error */
-enum { FIRST_SPARE_FD = 10 }; /* higher than any descriptor passed to a child */
+enum { FIRST_SPARE_FD = 10 }; /* higher than any descriptor number that a child receives */
 
 /* ---- starting ---- */
 
@@ -78,7 +78,8 @@ int sw_spawn_in_new_group(char *const *argv, const int *fds, size_t n, pid_t *re
 	return spawn_with_fds(argv, fds, n, POSIX_SPAWN_SETPGROUP, ret, err);
 }
 
-int sw_spawn_attached(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_error *err)
+int sw_spawn_in_our_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
+			  struct sw_error *err)
 {
 	return spawn_with_fds(argv, fds, n, 0, ret, err);
 }
@@ -116,8 +117,8 @@ bool sw_child_try_wait(pid_t pid, int *ret_status)
 }
 
 /*
- * The process is not reaped until just before on_end is called. Until then, its pid can't be
- * reused, so it is still safe to send signals to that pid.
+ * The process is not reaped until just before the on_end callback runs. Until then, its pid can't
+ * be reused, so it is still safe to send signals to that pid.
  */
 static void child_on_close(uv_handle_t *h)
 {

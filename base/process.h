@@ -15,9 +15,10 @@ enum { SW_SPAWN_MAX_FDS = 5 }; /* the maximum number of descriptors that sw_spaw
 
 /**
  * Starts the program argv[0] (looked up in PATH) in a new session, so that kill(-PID) also reaches
- * its children. fds[i] becomes descriptor i of the program. If fds[i] is -1, or a standard stream
- * is not given, that descriptor is opened on /dev/null. No other file is inherited, even if a
- * library opened it without CLOEXEC. Does not wait for the program.
+ * its children. fds[i] becomes descriptor i of the program. If fds[i] is -1, the program gets
+ * /dev/null instead. It also gets /dev/null for any of descriptors 0 to 2 that `fds` does not
+ * cover. No other file is inherited, even if a library opened it without CLOEXEC. Does not wait for
+ * the program.
  */
 int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret,
 	     struct sw_error *err) SW_MUST_CHECK;
@@ -34,11 +35,11 @@ int sw_spawn_in_new_group(char *const *argv, const int *fds, size_t n, pid_t *re
  * Like sw_spawn, but the program stays in our process group: it may use the terminal, and Ctrl-C
  * reaches it too.
  */
-int sw_spawn_attached(char *const *argv, const int *fds, size_t n, pid_t *ret,
-		      struct sw_error *err) SW_MUST_CHECK;
+int sw_spawn_in_our_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
+			  struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Waits until a child has ended. Returns its exit status, or 128 + the signal number if it was
+ * Waits until a child has exited. Returns its exit status, or 128 + the signal number if it was
  * killed.
  */
 int sw_child_wait(pid_t pid);
@@ -55,10 +56,10 @@ struct sw_child {
 };
 
 /**
- * Calls on_end when the process exits. The status is the same as from sw_child_wait, or -1 if the
- * process is not our child (for example, if an earlier run of this program started it). Once on_end
- * is called, `c` may be freed, or reused for another process. Returns false if there is no such
- * process. `closer`, if not NULL, counts `c` as an open handle until on_end has returned.
+ * Calls on_end when the process exits. `status` is the value that sw_child_wait would return, or -1
+ * if the process is not our child (for example, if an earlier run of this program started it). Once
+ * on_end is called, `c` may be freed, or reused for another process. Returns false if there is no
+ * such process. `closer`, if not NULL, counts `c` as an open handle until on_end has returned.
  */
 bool sw_child_watch(struct sw_child *c, uv_loop_t *loop, struct sw_closer *closer, pid_t pid,
 		    void (*on_end)(struct sw_child *c, int status)) SW_MUST_CHECK;

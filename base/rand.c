@@ -26,6 +26,7 @@ void sw_rand_init(struct sw_rand *r, uint64_t seed)
 		r->s[i] = splitmix(&seed);
 }
 
+/* This is the xoshiro256** algorithm. */
 uint64_t sw_rand_u64(struct sw_rand *r)
 {
 	uint64_t *s = r->s;
@@ -43,7 +44,7 @@ uint64_t sw_rand_u64(struct sw_rand *r)
 
 uint64_t sw_rand_below(struct sw_rand *r, uint64_t n)
 {
-	uint64_t limit = UINT64_MAX - UINT64_MAX % n; /* values from here up would bias x % n */
+	uint64_t limit = UINT64_MAX - UINT64_MAX % n; /* any x >= limit would bias x % n */
 	uint64_t x;
 
 	do

@@ -21,13 +21,13 @@ struct relay_ops {
 	 */
 	bool (*on_data)(struct relay *r, const void *p, size_t n);
 	/**
-	 * There is nothing more to read. Called once. `sys_errno` is the read error, or 0 at the
-	 * end of the file.
+	 * Called once, when there is nothing more to read. `sys_errno` is the read error, or 0 at
+	 * the end of the file.
 	 */
 	void (*on_eof)(struct relay *r, int sys_errno);
-	/** Everything that was queued has been written. */
+	/** Called when all queued data has been written. */
 	void (*on_drained)(struct relay *r);
-	/** The final callback: the file has been closed. */
+	/** Called when the file has been closed. No callback follows this one. */
 	void (*on_closed)(struct relay *r);
 };
 

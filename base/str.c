@@ -118,6 +118,7 @@ void *sw_unbase64(const char *s, size_t *ret_n)
 	return out;
 }
 
+/* This is 64-bit FNV-1a, followed by a step that mixes the bits. */
 uint64_t sw_hash(const void *p, size_t n)
 {
 	const uint8_t *bytes = p;
@@ -133,6 +134,8 @@ uint64_t sw_hash_str(const char *s)
 {
 	return sw_hash(s, strlen(s));
 }
+
+/* A strv (string vector) is a NULL-terminated array that owns its strings. */
 
 size_t sw_strv_len(char *const *v)
 {

@@ -34,7 +34,7 @@ static inline bool sw_ends_with(const char *s, const char *suffix)
  */
 char *sw_shorten(const char *s, size_t max);
 
-/** Parses the whole string as a decimal number in [lo, hi]. */
+/** These parse the whole string as a decimal number, in [lo, hi] and [0, hi] respectively. */
 bool sw_parse_i64(const char *s, int64_t lo, int64_t hi, int64_t *ret);
 bool sw_parse_u64(const char *s, uint64_t hi, uint64_t *ret);
 
@@ -49,8 +49,8 @@ char *sw_base64(const void *p, size_t n);
 void *sw_unbase64(const char *s, size_t *ret_n);
 
 /**
- * Hashes with FNV-1a, followed by a mixing step. It is suitable for hash tables, but is not safe
- * against deliberate collisions.
+ * Computes an FNV-1a hash, and then mixes its bits. The result is suitable for hash tables, but is
+ * not safe against deliberate collisions.
  */
 uint64_t sw_hash(const void *p, size_t n);
 uint64_t sw_hash_str(const char *s);

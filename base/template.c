@@ -15,10 +15,10 @@
 #include <string.h>
 
 /*
- * Work is counted in steps. Each action ({{...}}), each list element, and every STEP_BYTES bytes of
- * text count as one step.
+ * Work is counted in steps. An action ({{...}}) costs one step, and so does a list element. Text
+ * costs one step for every BYTES_PER_STEP bytes.
  */
-enum { MAX_STEPS = 1 << 20, STEP_BYTES = 64, MAX_VARIABLES = 32 };
+enum { MAX_STEPS = 1 << 20, BYTES_PER_STEP = 64, MAX_VARIABLES = 32 };
 
 struct variable {
 	const char *name; /* points to the leading $ in the template's text */
@@ -35,11 +35,11 @@ struct assignees {
 /* The state of one evaluation. */
 struct eval {
 	const char *begin, *p; /* the template's text, and the current position in it */
-	const struct template_options *options; /* NULL in template_render */
+	const struct template_options *options; /* NULL when rendering for display */
 	struct sw_buf *out;
 	struct sw_error *err;
 	unsigned depth;
-	size_t steps;
+	size_t n_steps;
 	bool skipping;                            /* inside a branch that is not taken */
 	const json_t *root;                       /* the template's data */
 	struct variable variables[MAX_VARIABLES]; /* those in scope, innermost last */
@@ -68,7 +68,10 @@ static int fail_at(struct eval *e, const char *fmt, ...)
 		       message, e->p);
 }
 
-/* Whether the template is only being validated. In that mode, null stands for an unknown value. */
+/*
+ * Whether the template is only being checked for errors. In that mode, null stands for an unknown
+ * value.
+ */
 static bool is_check_only(const struct eval *e)
 {
 	return e->options != NULL && e->options->check_only;
@@ -292,7 +295,7 @@ static int eval_parentheses(struct eval *e, const json_t *dot, json_t **ret)
 	if (*e->p != ')')
 		return fail_at(e, "unclosed left paren");
 	e->p++;
-	/* When only checking, the result is not the real value, so accept any field. */
+	/* In check-only mode, `v` is not the real value, so any field is accepted. */
 	return eval_field_path(e, is_check_only(e) && *e->p == '.' ? json_null() : v, ret);
 }
 
@@ -322,7 +325,7 @@ static int eval_operand(struct eval *e, const json_t *dot, json_t **ret)
 	return fail_at(e, "expected a value");
 }
 
-/* Whether `name` is one of the extra functions that the caller supplies in template_options. */
+/* Whether `name` is a lookup function: one that the caller supplies in template_options. */
 static bool is_lookup_function(const struct eval *e, const char *name)
 {
 	const char *const *lookup = e->options != NULL ? e->options->lookup_names : NULL;
@@ -351,7 +354,7 @@ static int call_lookup(struct eval *e, const char *name, json_t *const *args, si
 /* The number of steps that it takes to process `v`. */
 static size_t value_cost(const json_t *v)
 {
-	return json_string_length(v) / STEP_BYTES + json_array_size(v);
+	return json_string_length(v) / BYTES_PER_STEP + json_array_size(v);
 }
 
 static int apply_function(struct eval *e, const char *name, json_t *const *args, size_t n,
@@ -368,12 +371,12 @@ static int apply_function(struct eval *e, const char *name, json_t *const *args,
 	for (size_t i = 0; i < n; i++) {
 		if (json_string_length(args[i]) > TEMPLATE_MAX_STRING_BYTES)
 			return fail_at(e, "an argument of %s is too long", name);
-		e->steps += value_cost(args[i]);
+		e->n_steps += value_cost(args[i]);
 	}
-	if (e->steps > MAX_STEPS)
+	if (e->n_steps > MAX_STEPS)
 		return fail_at(e, "too complex to evaluate");
 	if ((*ret = f->call(args, n)) != NULL) {
-		e->steps += value_cost(*ret);
+		e->n_steps += value_cost(*ret);
 		return 0;
 	}
 	if (!e->skipping && !is_check_only(e))
@@ -423,7 +426,7 @@ static int eval_pipeline(struct eval *e, const json_t *dot, json_t **ret)
 	json_t *v = NULL;
 	int rc;
 
-	if (++e->depth > TEMPLATE_MAX_DEPTH || ++e->steps > MAX_STEPS)
+	if (++e->depth > TEMPLATE_MAX_DEPTH || ++e->n_steps > MAX_STEPS)
 		return fail_at(e, "nested too deeply, or too complex");
 	for (;;) {
 		json_t *next = NULL;
@@ -501,14 +504,14 @@ static int eval_branch(struct eval *e, const json_t *dot, bool is_taken, const c
  * Evaluates the condition of an `if` or `else if`. If an earlier branch was taken, the condition is
  * only parsed.
  */
-static int eval_condition(struct eval *e, const json_t *dot, bool earlier_taken, bool *ret)
+static int eval_condition(struct eval *e, const json_t *dot, bool earlier_branch_taken, bool *ret)
 {
 	const struct assignees assignees = read_assignees(e);
 	bool was_skipping = e->skipping;
 	json_t *v;
 	int rc;
 
-	e->skipping = was_skipping || earlier_taken;
+	e->skipping = was_skipping || earlier_branch_taken;
 	rc = eval_assignment(e, dot, &assignees, &v);
 	e->skipping = was_skipping;
 	if (rc != 0)
@@ -649,15 +652,15 @@ static int eval_output(struct eval *e, const json_t *dot)
 
 static const char *read_keyword(struct eval *e)
 {
-	static const char *const words[] = {"if", "with", "range", "else", "end"};
+	static const char *const keywords[] = {"if", "with", "range", "else", "end"};
 
-	for (size_t i = 0; i < SW_COUNT(words); i++) {
-		const char *rest = sw_skip_prefix(e->p, words[i]);
+	for (size_t i = 0; i < SW_COUNT(keywords); i++) {
+		const char *rest = sw_skip_prefix(e->p, keywords[i]);
 
 		if (rest == NULL || isalnum((unsigned char)*rest))
 			continue;
 		e->p = rest;
-		return words[i];
+		return keywords[i];
 	}
 	return NULL;
 }
@@ -732,10 +735,10 @@ static int eval_block(struct eval *e, const json_t *dot, const char **ret_keywor
 		const char *action = strstr(e->p, "{{");
 		size_t text_len = action != NULL ? (size_t)(action - e->p) : strlen(e->p);
 
-		e->steps += 1 + text_len / STEP_BYTES;
+		e->n_steps += 1 + text_len / BYTES_PER_STEP;
 		if (e->out->overflow)
 			return fail_at(e, "the result is too long");
-		if (e->steps > MAX_STEPS)
+		if (e->n_steps > MAX_STEPS)
 			return fail_at(e, "too complex to evaluate");
 		if (!e->skipping) {
 			size_t trimmed_len = text_len;

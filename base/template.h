@@ -13,8 +13,8 @@
 #include <jansson.h>
 
 /**
- * Renders a template for display. A null prints as "<no value>", and an unknown field is an
- * error.
+ * Renders a template for display. A null prints as "<no value>", and a missing field is an error. A
+ * missing key in a map (such as labels) counts as null.
  */
 int template_render(const char *text, const json_t *data, struct sw_buf *out,
 		    struct sw_error *err) SW_MUST_CHECK;
@@ -22,12 +22,15 @@ int template_render(const char *text, const json_t *data, struct sw_buf *out,
 /** Options for template_expand. */
 struct template_options {
 	/**
-	 * If set, the template is only validated, which can be done before its values are known.
-	 * Every branch is checked, whether or not it would be taken. A null in the data stands for
-	 * an unknown value, which is assumed to have every field. `lookup` is not called.
+	 * If set, the template is only checked for errors, which can be done before its values are
+	 * known. Every branch is checked, whether or not it would be taken. A null in the data
+	 * stands for an unknown value, which is assumed to have every field. `lookup` is not
+	 * called.
 	 */
 	bool check_only;
-	/** The names of additional functions that map a string to a string; NULL-terminated. */
+	/**
+	 * A NULL-terminated list of extra function names. Each function maps a string to a string.
+	 */
 	const char *const *lookup_names;
 	/**
 	 * Called when the template uses one of the functions in `lookup_names`. It must apply
@@ -39,8 +42,8 @@ struct template_options {
 };
 
 /**
- * Expands a template in a container's configuration. A missing field is an error. Error messages
- * never quote the template, because it may contain secrets.
+ * Expands a template in a container's configuration. A missing field or map key is an error. Error
+ * messages never quote the template, because it may contain secrets.
  */
 int template_expand(const char *text, const struct template_options *options, const json_t *data,
 		    struct sw_buf *out, struct sw_error *err) SW_MUST_CHECK;

@@ -145,12 +145,13 @@ static json_t *fn_print(json_t *const *args, size_t n)
 
 /*
  * Appends `v` in the format given by the conversion at `p`, such as "%-5s". Returns the text after
- * the conversion. Every verb other than %d, %f and %q is treated as %s. `v` is NULL if the argument
- * is missing.
+ * the conversion. The conversion's final letter is called its verb; every verb other than d, f and
+ * q is treated as s. `v` is NULL if the argument is missing.
  */
 static const char *format_conversion(const char *p, const json_t *v, struct sw_buf *b)
 {
 	char c_format[16] = "%";
+	/* `len` counts the bytes parsed so far: at first, only the % and any flags. */
 	size_t len = 1 + strspn(p + 1, "-+ 0"), width_digits = strspn(p + len, "0123456789");
 	size_t precision_len = p[len + width_digits] == '.'
 				       ? 1 + strspn(p + len + width_digits + 1, "0123456789")
@@ -165,14 +166,14 @@ static const char *format_conversion(const char *p, const json_t *v, struct sw_b
 	len = verb_index;
 	memcpy(c_format, p, len);
 	if (v == NULL) {
-		sw_buf_addf(b, "%%!%c(MISSING)", p[len]);
-	} else if (p[len] == 'd' && json_is_integer(v)) {
+		sw_buf_addf(b, "%%!%c(MISSING)", p[verb_index]);
+	} else if (p[verb_index] == 'd' && json_is_integer(v)) {
 		snprintf(c_format + len, sizeof c_format - len, "lld");
 		formatted = sw_asprintf(c_format, (long long)json_integer_value(v));
-	} else if (p[len] == 'f' && json_is_number(v)) {
+	} else if (p[verb_index] == 'f' && json_is_number(v)) {
 		snprintf(c_format + len, sizeof c_format - len, "f");
 		formatted = sw_asprintf(c_format, json_number_value(v));
-	} else if (p[len] == 'q') {
+	} else if (p[verb_index] == 'q') {
 		formatted = dump_json(v);
 	} else {
 		snprintf(c_format + len, sizeof c_format - len, "s");
@@ -180,7 +181,7 @@ static const char *format_conversion(const char *p, const json_t *v, struct sw_b
 		formatted = sw_asprintf(c_format, text);
 	}
 	sw_buf_adds(b, formatted != NULL ? formatted : "");
-	return p + len + 1;
+	return p + verb_index + 1;
 }
 
 static json_t *fn_printf(json_t *const *args, size_t n)

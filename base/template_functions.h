@@ -5,6 +5,7 @@
 
 #include <jansson.h>
 
+/* The maximum nesting depth, and the maximum number of arguments to a function. */
 enum { TEMPLATE_MAX_DEPTH = 16, TEMPLATE_MAX_ARGS = 8 };
 enum { TEMPLATE_MAX_STRING_BYTES = 1 << 20 }; /* the maximum length of a string value */
 

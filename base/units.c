@@ -136,10 +136,10 @@ uint64_t unit_ns_to_ms(int64_t ns)
 }
 
 /*
- * Parses the unit of a size, ignoring case. The unit may be empty, "b", or a larger one such as
- * "k", "kb" or "kib". Sets *ret to the exponent: 0 for bytes, 1 for k, and so on.
+ * Parses the unit of a size, ignoring case. The unit may be empty, "b", or a multiple of bytes such
+ * as "k", "kb" or "kib". Sets *ret to the exponent: 0 for bytes, 1 for k, and so on.
  */
-static bool parse_size_suffix(const char *s, unsigned *ret)
+static bool parse_size_unit(const char *s, unsigned *ret)
 {
 	static const char prefixes[] = "kmgtp";
 	const char *prefix;
@@ -165,7 +165,7 @@ bool unit_parse_bytes(const char *s, unsigned base, int64_t *ret)
 		return false;
 	if (*s == ' ')
 		s++;
-	if (!parse_size_suffix(s, &exponent))
+	if (!parse_size_unit(s, &exponent))
 		return false;
 	for (unsigned i = 0; i < exponent; i++)
 		value *= base;
@@ -175,7 +175,10 @@ bool unit_parse_bytes(const char *s, unsigned base, int64_t *ret)
 	return true;
 }
 
-/* Uses integer arithmetic, because a double would introduce rounding errors. */
+/*
+ * Parses a number of CPUs into billionths of a CPU. Uses integer arithmetic, because a double would
+ * introduce rounding errors.
+ */
 bool unit_parse_nano_cpus(const char *s, int64_t *ret)
 {
 	int64_t v = 0;
@@ -391,11 +394,13 @@ char **split_shell_words(const char *s)
 	}
 }
 
+/* An edit inserts, deletes or replaces a character, or swaps two adjacent characters. */
 unsigned edit_distance(const char *a, const char *b)
 {
 	enum { LENGTH_MAX = 40, NOT_SIMILAR = 100 };
 	size_t n = strlen(a), m = strlen(b);
-	unsigned d[LENGTH_MAX + 1][LENGTH_MAX + 1]; /* d[i][j] compares a[0..i) with b[0..j) */
+	/* d[i][j] is the distance between the first i bytes of `a` and the first j bytes of `b`. */
+	unsigned d[LENGTH_MAX + 1][LENGTH_MAX + 1];
 
 	if (n > LENGTH_MAX || m > LENGTH_MAX)
 		return NOT_SIMILAR;

@@ -28,6 +28,7 @@ bool unit_parse_nano_cpus(const char *s, int64_t *ret);
 bool unit_parse_bool(const char *s, bool *ret);
 /** Parses an integer in YAML's notation: 12, -3, 0x1f, 0o17, 017, 0b11, 1_000. */
 bool unit_parse_int(const char *s, int64_t *ret);
+/** Parses a number such as 1.5 or 2e-3, or any integer that unit_parse_int accepts. */
 bool unit_parse_float(const char *s, double *ret);
 /**
  * Writes the number `s` to `out` as Docker prints it: 1.50 as "1.5", 0x10 as "16", and 1e3 as

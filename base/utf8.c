@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "base/str.h"
 
+/* Jansson does the check: it refuses to create a JSON string from invalid UTF-8. */
 static bool is_utf8(const char *text, size_t n)
 {
 	sw_autojson json_t *j = json_stringn(text, n);

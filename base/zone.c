@@ -1,3 +1,7 @@
+/*
+ * Parses time zone files in the TZif format (RFC 8536). A file lists the zone's clock changes and
+ * its "types". A type is a kind of local time, such as EST or EDT, with its offset from UTC.
+ */
 #include "base/zone.h"
 
 #include "base/date.h"
@@ -54,8 +58,7 @@ static int64_t read_be64(const uint8_t *p)
 
 /*
  * The number of records of each kind that follow a header. RFC 8536 calls these fields isutcnt,
- * isstdcnt, leapcnt, timecnt, typecnt and charcnt. A "type" is a kind of local time, such as EST or
- * EDT, with its offset from UTC.
+ * isstdcnt, leapcnt, timecnt, typecnt and charcnt.
  */
 struct record_counts {
 	size_t n_ut_flags, n_std_flags, n_leap_seconds, n_transitions, n_types, n_name_chars;
@@ -83,17 +86,17 @@ static size_t body_size(const struct record_counts *c, size_t time_size)
 
 static bool read_body(struct sw_zone *z, const uint8_t *p, const struct record_counts *c)
 {
-	const uint8_t *type_index = p + c->n_transitions * 8,
-		      *types = type_index + c->n_transitions;
+	const uint8_t *type_indexes = p + c->n_transitions * 8,
+		      *types = type_indexes + c->n_transitions;
 
 	z->initial_offset = (int32_t)read_be32(types);
 	z->transitions = sw_new_n(struct transition, c->n_transitions + 1);
 	for (size_t i = 0; i < c->n_transitions; i++) {
-		if (type_index[i] >= c->n_types)
+		if (type_indexes[i] >= c->n_types)
 			return false;
 		z->transitions[i] = (struct transition){
 			read_be64(p + i * 8),
-			(int32_t)read_be32(types + (size_t)type_index[i] * TYPE_RECORD_SIZE)};
+			(int32_t)read_be32(types + (size_t)type_indexes[i] * TYPE_RECORD_SIZE)};
 		if (i > 0 && z->transitions[i].time <= z->transitions[i - 1].time)
 			return false;
 	}
@@ -242,7 +245,10 @@ void sw_zone_free(struct sw_zone *z)
 
 /* ---- offsets ---- */
 
-/* Returns the local time at which the rule takes effect in `year`, expressed as if it were UTC. */
+/*
+ * Returns the local time at which the rule takes effect in `year`. The result counts seconds since
+ * 1970 on the local clock.
+ */
 static int64_t rule_local_time(const struct dst_rule *r, int64_t year)
 {
 	int64_t month_start = sw_days_from_date(year, r->month, 1);
@@ -291,9 +297,9 @@ int32_t sw_zone_offset(const struct sw_zone *z, int64_t utc_s)
 }
 
 /*
- * Tries two offsets: those in force a day earlier and a day later, on either side of any nearby
- * clock change. One of them gives the right answer, unless `local_s` is a time that the change
- * skips.
+ * Tries the offset in force a day earlier, and then the offset in force a day later. They differ
+ * only if the clocks change in between. One of them gives the right answer, unless the change skips
+ * the time `local_s`.
  */
 int64_t sw_zone_to_utc(const struct sw_zone *z, int64_t local_s)
 {

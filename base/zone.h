@@ -2,8 +2,8 @@
  * Time zones, parsed from TZif files (RFC 8536). Does no I/O; the caller reads the file.
  *
  * The file lists the zone's clock changes. For times after the last one, the offset comes from the
- * POSIX TZ string in the file's footer, such as "EST5EDT,M3.2.0,M11.1.0". Its dates must have the
- * form Mmonth.week.weekday, which is the only form that tzdata uses.
+ * POSIX TZ string in the file's footer, such as "EST5EDT,M3.2.0,M11.1.0". The dates in that string
+ * must have the form Mmonth.week.weekday, which is the only form that tzdata uses.
  */
 #pragma once
 
@@ -26,9 +26,9 @@ void sw_zone_free(struct sw_zone *z);
  */
 int32_t sw_zone_offset(const struct sw_zone *z, int64_t utc_s);
 /**
- * Converts a local date and time (given as if it were UTC) to UTC. If a clock change skips that
- * time, the result is the moment of the change. If the time occurs twice, the result is the first
- * occurrence.
+ * Converts a local time to UTC. `local_s` counts seconds since 1970 on the local clock. If a clock
+ * change skips that time, the result is the moment of the change. If the time occurs twice, the
+ * result is the first occurrence.
  */
 int64_t sw_zone_to_utc(const struct sw_zone *z, int64_t local_s);
 /**

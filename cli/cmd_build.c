@@ -169,8 +169,8 @@ static int start_unpacker(struct output *o, int *ret_fd, struct sw_error *err)
 		return rc;
 	if (pipe2(fds, O_CLOEXEC) < 0)
 		return sw_fail_sys(err, errno, "pipe");
-	rc = sw_spawn_attached(argv, (const int[]){fds[0], STDOUT_FILENO, STDERR_FILENO}, 3, &pid,
-			       err);
+	rc = sw_spawn_in_our_group(argv, (const int[]){fds[0], STDOUT_FILENO, STDERR_FILENO}, 3,
+				   &pid, err);
 	close(fds[0]);
 	if (rc < 0) {
 		close(fds[1]);

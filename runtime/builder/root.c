@@ -72,7 +72,7 @@ int bld_root_mkdir(const struct bld_root *r, const char *path, uid_t uid, gid_t 
 
 char *bld_root_read_text(const struct bld_root *r, const char *path)
 {
-	char *text = sw_read_regular(r->fd, path, SW_FOLLOW_ALL, TEXT_FILE_MAX_BYTES);
+	char *text = sw_read_regular_file(r->fd, path, SW_FOLLOW_ALL, TEXT_FILE_MAX_BYTES);
 
 	return text != NULL ? text : sw_strdup("");
 }

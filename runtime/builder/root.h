@@ -41,7 +41,7 @@ void bld_root_remove_leftovers(const char *mounts_dir);
 
 /**
  * Calls openat2 inside the root. On failure, returns -1 and sets errno. Always pass O_PATH, because
- * the path may lead to a device, which must not be opened. To read a file, use sw_open_regular
+ * the path may lead to a device, which must not be opened. To read a file, use sw_open_regular_file
  * instead.
  */
 int bld_root_openat(const struct bld_root *r, const char *path, int flags);

@@ -295,7 +295,7 @@ static bool is_archive(const unsigned char *p, size_t n)
 static int unpack_if_archive(struct step *s, const struct bld_copy_options *options,
 			     const char *source, const char *dest)
 {
-	sw_autoclose int fd = sw_open_regular(options->from->fd, source, SW_FOLLOW_ALL),
+	sw_autoclose int fd = sw_open_regular_file(options->from->fd, source, SW_FOLLOW_ALL),
 			 dest_fd = -1;
 	unsigned char magic[MAGIC_BYTES];
 	struct img_unpack_result result;

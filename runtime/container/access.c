@@ -92,8 +92,8 @@ char *rt_container_read_file(const struct rt_container *c, int root_fd, const ch
 		return sw_strdup("");
 	locality = rt_locality_of(path, mountinfo);
 	if (locality != RT_PATH_REMOTE)
-		text = sw_read_regular(root_fd, path,
-				       locality == RT_PATH_LOCAL ? SW_FOLLOW_ALL : SW_FOLLOW_NONE,
-				       TEXT_FILE_MAX_BYTES);
+		text = sw_read_regular_file(
+			root_fd, path, locality == RT_PATH_LOCAL ? SW_FOLLOW_ALL : SW_FOLLOW_NONE,
+			TEXT_FILE_MAX_BYTES);
 	return text != NULL ? text : sw_strdup("");
 }

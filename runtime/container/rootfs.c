@@ -78,7 +78,7 @@ static char *read_image_file(const struct img_image *image, const char *path)
 {
 	for (size_t n = sw_strv_len(image->layer_dirs); n-- > 0;) {
 		sw_autoclose int dir = open(image->layer_dirs[n], O_PATH | O_DIRECTORY | O_CLOEXEC);
-		char *text = sw_read_regular(dir, path, SW_FOLLOW_ALL, PASSWD_FILE_MAX_BYTES);
+		char *text = sw_read_regular_file(dir, path, SW_FOLLOW_ALL, PASSWD_FILE_MAX_BYTES);
 
 		/*
 		 * A whiteout (deletion marker) or an unreadable file hides the lower layers'

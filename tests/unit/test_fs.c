@@ -297,7 +297,7 @@ static void only_regular_files_inside_the_root_are_read(void **state)
 		sw_autofree char *text = NULL;
 
 		errno = 0;
-		text = sw_read_regular(root, rows[i].path, rows[i].links, rows[i].max_size);
+		text = sw_read_regular_file(root, rows[i].path, rows[i].links, rows[i].max_size);
 		assert_int_equal(text == NULL ? errno : 0, rows[i].expected_errno);
 		assert_string_equal(text ?: "", rows[i].expected_errno == 0 ? "text" : "");
 	}

@@ -142,16 +142,16 @@ static void an_attached_child_stays_in_our_session(void **state)
 {
 	char *argv[] = {(char *)"sleep", (char *)"60", NULL};
 	struct sw_error err;
-	pid_t attached_pid, detached_pid;
+	pid_t our_group_pid, detached_pid;
 
 	(void)state;
-	assert_int_equal(sw_spawn_attached(argv, NULL, 0, &attached_pid, &err), 0);
+	assert_int_equal(sw_spawn_in_our_group(argv, NULL, 0, &our_group_pid, &err), 0);
 	assert_int_equal(sw_spawn(argv, NULL, 0, &detached_pid, &err), 0);
-	assert_int_equal(getsid(attached_pid), getsid(0));
+	assert_int_equal(getsid(our_group_pid), getsid(0));
 	assert_int_equal(getsid(detached_pid), detached_pid);
-	kill(attached_pid, SIGKILL);
+	kill(our_group_pid, SIGKILL);
 	kill(detached_pid, SIGKILL);
-	assert_int_equal(sw_child_wait(attached_pid), 128 + SIGKILL);
+	assert_int_equal(sw_child_wait(our_group_pid), 128 + SIGKILL);
 	assert_int_equal(sw_child_wait(detached_pid), 128 + SIGKILL);
 }
 
