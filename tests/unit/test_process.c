@@ -138,21 +138,21 @@ static void ignored_and_blocked_signals_are_reset(void **state)
 	assert_string_equal(out, "");
 }
 
-static void an_attached_child_stays_in_our_session(void **state)
+static void a_child_in_our_group_stays_in_our_session(void **state)
 {
 	char *argv[] = {(char *)"sleep", (char *)"60", NULL};
 	struct sw_error err;
-	pid_t our_group_pid, detached_pid;
+	pid_t our_group_pid, new_session_pid;
 
 	(void)state;
 	assert_int_equal(sw_spawn_in_our_group(argv, NULL, 0, &our_group_pid, &err), 0);
-	assert_int_equal(sw_spawn(argv, NULL, 0, &detached_pid, &err), 0);
+	assert_int_equal(sw_spawn(argv, NULL, 0, &new_session_pid, &err), 0);
 	assert_int_equal(getsid(our_group_pid), getsid(0));
-	assert_int_equal(getsid(detached_pid), detached_pid);
+	assert_int_equal(getsid(new_session_pid), new_session_pid);
 	kill(our_group_pid, SIGKILL);
-	kill(detached_pid, SIGKILL);
+	kill(new_session_pid, SIGKILL);
 	assert_int_equal(sw_child_wait(our_group_pid), 128 + SIGKILL);
-	assert_int_equal(sw_child_wait(detached_pid), 128 + SIGKILL);
+	assert_int_equal(sw_child_wait(new_session_pid), 128 + SIGKILL);
 }
 
 /* ---- waiting ---- */
@@ -367,7 +367,7 @@ int main(void)
 		cmocka_unit_test(a_closed_descriptor_is_an_error),
 		cmocka_unit_test(descriptors_can_be_swapped),
 		cmocka_unit_test(ignored_and_blocked_signals_are_reset),
-		cmocka_unit_test(an_attached_child_stays_in_our_session),
+		cmocka_unit_test(a_child_in_our_group_stays_in_our_session),
 		cmocka_unit_test(the_status_is_the_exit_code_or_the_signal),
 		cmocka_unit_test(a_missing_program_is_an_error),
 		cmocka_unit_test(a_status_can_be_read_without_waiting),
