@@ -10,22 +10,22 @@
  *     ! warning: …               a line of standard error
  *     = 1                        an exit status that is not 0
  *
- * The lines before a command set up the managers (lib/fake_manager.h). An "object" line stays in
- * effect for the rest of the transcript; an "answer" line applies only to the next command. The
- * other kinds of lines are:
+ * The lines before a command set up the managers (see lib/fake_manager.h). An "object" line adds an
+ * object to the cluster for the rest of the transcript. Lines such as "answer" and "refuse" say how
+ * to respond to a call, and apply only to the next command. The other kinds of lines are:
  *
  *     file NAME TEXT     creates a file
  *     look NAME          shows a file
  *     stdin TEXT         sets the input of the next command
  *     % node ls          like "$", but does not show the command's requests
  *     env NAME=VALUE     sets a variable for the next command
- *     terminal 1         connects the next command's descriptor 1 to a 60x20 terminal
+ *     terminal 1         connects the next command's file descriptor 1 to a 60x20 terminal
  *     disk-full          makes the next command's writes to standard output fail
  *     sh COMMAND         runs a shell command and shows its output
  *     no-reruns          turns off reruns (see below) for the rest of the transcript
  *
- * Each command is also rerun with one option omitted at a time (check_options), and with one call
- * failing at a time (check_failures).
+ * Commands are also rerun: check_options leaves out each option in turn, and check_failures makes
+ * each call to a manager or agent fail in turn.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -91,12 +91,12 @@ int usleep(useconds_t us)
 	return nanosleep(&t, NULL);
 }
 
-static char dir[] = "/tmp/test_commands.XXXXXX";
+static char temp_dir[] = "/tmp/test_commands.XXXXXX";
 static struct fake_manager *manager;
 /*
  * Records what the transcripts have covered. Each key is a command or an option, such as "node rm"
  * or "node rm --force". The value is NULL for an option that had no effect, and a dummy pointer
- * otherwise. check_failures adds keys of its own, to avoid repeating its reruns.
+ * otherwise. check_failures also uses this map to remember which commands it has already rerun.
  */
 static struct sw_strmap coverage;
 
@@ -241,9 +241,9 @@ static const struct cli_option *find_option(const struct command *c, const char 
 
 	for (const struct cli_option *o = c->options; o != NULL && o->name != NULL; o++) {
 		sw_autofree char *name = sw_asprintf("--%s", o->name);
-		bool is_letter = word[1] != '-' && o->letter != 0 && word[1] == o->letter;
+		bool is_short_form = word[1] != '-' && o->letter != 0 && word[1] == o->letter;
 
-		if (!is_letter && (strlen(name) != len || strncmp(word, name, len) != 0))
+		if (!is_short_form && (strlen(name) != len || strncmp(word, name, len) != 0))
 			continue;
 		*ret_n = o->placeholder != NULL && word[len] == 0 ? 2 : 1;
 		return o;
@@ -252,8 +252,8 @@ static const struct cli_option *find_option(const struct command *c, const char 
 	return NULL;
 }
 
-/* A setup line that makes one call to Watch fail. */
-#define FAIL_WATCH "refuse Watch SW_EINTERNAL nothing more happens\n"
+/* A setup line that makes one Watch call fail. Commands use Watch to wait for changes. */
+#define FAIL_WATCH "refuse Watch SW_EINTERNAL no more changes\n"
 
 /*
  * Reruns the command with each option left out in turn; the result must differ. Calls to Watch are
@@ -344,10 +344,10 @@ static void check_failures(char **words, const char *setup_lines, const char *in
 
 /* The state that the lines of the current transcript have set up. */
 static struct {
-	struct sw_buf objects; /* for all commands */
+	struct sw_buf objects; /* for the rest of the transcript */
 	struct sw_buf answers; /* for the next command only */
 	char *input;
-	char *variable, *saved_value; /* set by "env" */
+	char *variable, *saved_value; /* the variable that an "env" line set, and its old value */
 	bool no_reruns;
 } script = {.objects = SW_BUF_INIT(CANNED_TEXT_MAX / 2),
 	    .answers = SW_BUF_INIT(CANNED_TEXT_MAX / 2)};
@@ -496,7 +496,7 @@ static void handle_line(struct transcript *t, const char *line)
 /* Each transcript starts in an empty folder, which is also the user's home. */
 static void begin_transcript(const char *name)
 {
-	sw_autofree char *folder = sw_asprintf("%s/%s", dir, name);
+	sw_autofree char *folder = sw_asprintf("%s/%s", temp_dir, name);
 
 	assert_int_equal(mkdir(folder, 0700), 0);
 	assert_int_equal(chdir(folder), 0);
@@ -556,9 +556,9 @@ static void every_command_and_option_has_a_transcript_and_an_effect(void **state
 }
 
 /*
- * Listens at the address of a manager in the backed-up cluster, so that `init --from-backup` finds
- * that manager running. Returns -1 if the address is taken, for example by another run of this
- * test.
+ * One transcript restores a backup while a manager of the original cluster is still running. This
+ * function opens a listening socket that stands in for that manager. It returns -1 if the address
+ * is in use, for example by another run of this test.
  */
 static int listen_at(const char *address, unsigned port)
 {
@@ -580,17 +580,17 @@ static int setup(void **state)
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGALRM, command_on_timeout);
 	umask(022);
-	if (mkdtemp(dir) == NULL)
+	if (mkdtemp(temp_dir) == NULL)
 		return -1;
 	for (size_t i = 0; i < SW_COUNT(unset_variables); i++)
 		unsetenv(unset_variables[i]);
-	setenv("SWARM_RUN_DIR", dir, 1);
+	setenv("SWARM_RUN_DIR", temp_dir, 1);
 	setenv("LC_ALL", "C", 1); /* keeps tar's messages in English */
 	setenv("SWARM_MONITOR", "0s", 1);
 	for (int tries = 0; listen_at("127.94.17.3", 2377) < 0; tries++)
 		if (tries > TIMEOUT_S || sleep(1) != 0)
 			return -1;
-	manager = fake_manager_start(dir);
+	manager = fake_manager_start(temp_dir);
 	return manager != NULL ? 0 : -1;
 }
 
@@ -603,7 +603,7 @@ static int teardown(void **state)
 	sw_strmap_fini(&coverage, NULL);
 	sw_buf_fini(&script.objects);
 	sw_buf_fini(&script.answers);
-	return chdir("/") == 0 ? sw_remove_tree(dir, &err) : -1;
+	return chdir("/") == 0 ? sw_remove_tree(temp_dir, &err) : -1;
 }
 
 int main(void)

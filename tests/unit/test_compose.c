@@ -28,14 +28,15 @@
 
 /* ---- intentional deviations from Docker, and their reasons ---- */
 
-#define VALID_IN_COMPOSE  "the Compose specification allows it"
+#define VALID_IN_COMPOSE  "the Compose specification allows this file"
 #define LENIENT_TYPES     "like Compose, we accept any value that parses as the type, quoted or not"
-#define DROPPED_BY_DOCKER "Docker's CLI drops it; we honour it"
-#define REFUSED_EARLY     "Docker refuses it in the engine; we refuse it earlier, in the CLI"
+#define DROPPED_BY_DOCKER "we honour a setting that Docker's CLI drops"
+#define REFUSED_EARLY     "Docker refuses the stack in the engine; we refuse it in the CLI"
 #define DOCKER_PRINTER_BUG \
 	"Docker's CLI fails in its own JSON printer; there is nothing wrong with the file"
-#define LENIENT_VERSIONS       "Compose accepts version 2 files and unquoted versions"
-#define FAILED_ROLLBACK_PAUSES "in rollback_config, we treat failure_action: rollback as pause"
+#define LENIENT_VERSIONS "Compose accepts version 2 files and unquoted versions"
+#define ROLLBACK_TREATED_AS_PAUSE \
+	"in rollback_config, we treat `failure_action: rollback` as `pause`"
 #define ABSOLUTE_CONTEXT \
 	"like Compose, we print an absolute build context if the file has no version"
 
@@ -55,7 +56,7 @@ static const struct {
 	{"labels", LENIENT_TYPES},
 	{"env-map", LENIENT_TYPES},
 	{"command-list", LENIENT_TYPES},
-	{"env-dollar", "variables nest in ${…}, as in Compose"},
+	{"env-dollar", "like Compose, we allow ${…} to be nested"},
 	{"configs-content", VALID_IN_COMPOSE},
 	{"depends-map", VALID_IN_COMPOSE},
 	{"pull-policy", VALID_IN_COMPOSE},
@@ -63,9 +64,9 @@ static const struct {
 	{"group-add", VALID_IN_COMPOSE},
 	{"oom-score-adj", DROPPED_BY_DOCKER},
 	{"tmpfs-one", DROPPED_BY_DOCKER},
-	{"restart-noq", "we honour restart: no; Docker's CLI drops it and always restarts"},
+	{"restart-noq", "we honour `restart: no`; Docker's CLI drops it and always restarts"},
 	{"restart-no", "same as restart-noq"},
-	{"duration-07", "durations are kept in ms: 1 µs becomes 1 ms"},
+	{"duration-07", "we store durations in milliseconds, so 1 µs becomes 1 ms"},
 	{"ports-long-05", REFUSED_EARLY},
 	{"ports-long-06", REFUSED_EARLY},
 	{"ports-long-07", REFUSED_EARLY},
@@ -80,8 +81,8 @@ static const struct {
 	{"secrets-driver", REFUSED_EARLY},
 	{"TestLoadSecretDriver#1", REFUSED_EARLY},
 	{"TestLoadV38#1", "credential_spec is for Windows; we warn and ignore it"},
-	{"promstack__cadvisor_docker-stack", FAILED_ROLLBACK_PAUSES},
-	{"promstack__docker-stack", FAILED_ROLLBACK_PAUSES},
+	{"promstack__cadvisor_docker-stack", ROLLBACK_TREATED_AS_PAUSE},
+	{"promstack__docker-stack", ROLLBACK_TREATED_AS_PAUSE},
 	{"x-ext", DROPPED_BY_DOCKER},
 	{"yaml-bools", DOCKER_PRINTER_BUG},
 	{"TestNonStringKeys#2", DOCKER_PRINTER_BUG},
@@ -122,7 +123,7 @@ static const char *deviation_reason(const char *name)
 
 struct case_input {
 	const json_t *texts;    /* maps file names to their contents */
-	const char *folder;     /* contains the files that are not in `texts`; may be NULL */
+	const char *folder;     /* where to look for files that are not in `texts`; may be NULL */
 	const json_t *env;      /* the environment variables */
 	const char *stack_name; /* NULL for the default */
 };
@@ -306,7 +307,7 @@ static char *check_config(const json_t *test_case, const struct case_input *in,
 		if (rc == 0)
 			failure = sw_strdup("accepted, but should be refused");
 		else if (result.n_errors == 0 || strchr(result.diagnostics, ':') == NULL)
-			failure = sw_strdup("refused without a position");
+			failure = sw_strdup("refused, but the error gives no position in the file");
 	} else if (rc) {
 		failure = sw_asprintf("refused: %.300s", result.diagnostics);
 	} else {
@@ -595,7 +596,7 @@ static void drop_extensions(json_t *map)
 		json_object_del(map, key);
 }
 
-static json_t *new_started_condition(void)
+static json_t *make_service_started_condition(void)
 {
 	return json_pack("{ss}", "condition", "service_started");
 }
@@ -630,7 +631,7 @@ static void normalize_service(json_t *s)
 		return;
 	map = json_object();
 	json_array_foreach (depends_on, i, item)
-		json_object_set_new(map, json_string_value(item), new_started_condition());
+		json_object_set_new(map, json_string_value(item), make_service_started_condition());
 	json_object_set_new(s, "depends_on", map);
 }
 
@@ -681,8 +682,8 @@ static char *check_error_message(const json_t *test_case, const char *output)
 	return NULL;
 }
 
-/* Parses JSON and turns each "$$" back into "$"; Compose doubles dollar signs to escape them. */
-static json_t *parse_unescaping_dollars(const char *printed)
+/* Turns each "$$" back into "$" and parses the JSON. Compose escapes a "$" by doubling it. */
+static json_t *unescape_dollars_and_parse(const char *printed)
 {
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
 	json_t *json;
@@ -738,7 +739,7 @@ static char *check_compose_case(const json_t *test_case, struct compose_options 
 		return failure;
 	}
 	expected = expand_working_dir(json_object_get(test_case, "config"));
-	actual = parse_unescaping_dollars(result.config);
+	actual = unescape_dollars_and_parse(result.config);
 	normalize_compose(expected);
 	normalize_compose(actual);
 	failure = describe_difference(expected, actual, "config");
@@ -805,10 +806,13 @@ static void files_written_for_compose_load_as_expected(void **state)
 	expect_suite_passed(&t, "spec.json", 34);
 }
 
+/* ---- cases with their own stack file ---- */
+
+/* Runs the stack file at `path` as a test case. A JSON file holds the expected results. */
 static void run_file_case(struct tally *t, const char *suite, const char *path,
-			  const char *expect_path)
+			  const char *expected_json_path)
 {
-	json_t *test_case = json_load_file(expect_path, 0, NULL), *texts;
+	json_t *test_case = json_load_file(expected_json_path, 0, NULL), *texts;
 	sw_autofree char *text = NULL;
 	const char *file_names[] = {"stack.yml"}, *name = strrchr(path, '/') + 1;
 	sw_autofree char *stem = sw_strndup(name, strcspn(name, "."));
@@ -846,12 +850,13 @@ static void real_world_files_load_as_expected(void **state)
 		const char *suffix = strstr(names[i]->d_name, ".expect.json");
 
 		if (suffix) {
-			sw_autofree char *expect_path = sw_asprintf("%s/%s", dir, names[i]->d_name);
+			sw_autofree char *expected_json_path =
+				sw_asprintf("%s/%s", dir, names[i]->d_name);
 			sw_autofree char *file =
 				sw_asprintf("%s/%.*s.yml", dir, (int)(suffix - names[i]->d_name),
 					    names[i]->d_name);
 
-			run_file_case(&t, "wild", file, expect_path);
+			run_file_case(&t, "wild", file, expected_json_path);
 		}
 		free(names[i]);
 	}
@@ -859,13 +864,14 @@ static void real_world_files_load_as_expected(void **state)
 	expect_suite_passed(&t, "wild", 49);
 }
 
-static void run_single_file_suite(const char *suite, const char *file, const char *expect_file)
+static void run_single_file_suite(const char *suite, const char *file,
+				  const char *expected_json_file)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", SW_CASES, file);
-	sw_autofree char *expect_path = sw_asprintf("%s/%s", SW_CASES, expect_file);
+	sw_autofree char *expected_json_path = sw_asprintf("%s/%s", SW_CASES, expected_json_file);
 	struct tally t = {0};
 
-	run_file_case(&t, suite, path, expect_path);
+	run_file_case(&t, suite, path, expected_json_path);
 	expect_suite_passed(&t, suite, 1);
 }
 

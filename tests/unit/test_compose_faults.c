@@ -126,7 +126,7 @@ static void every_error_names_its_line_and_column(void **state)
 
 /*
  * If we ignore a valid Docker or Compose setting, or give it a different effect, the user must get
- * a warning or an error. The settings in `accepted` cause neither.
+ * a warning or an error. The settings in `accepted` are supported, so they produce no message.
  */
 static void no_key_is_silently_ignored(void **state)
 {
@@ -240,7 +240,7 @@ static void a_platform_restricts_placement(void **state)
 	compose_result_fini(&r);
 }
 
-/* A manager's error message names an object, but gives no position in the file. */
+/* A manager's error message only names an object, so the CLI looks up where it is defined. */
 static void manager_errors_are_traced_to_a_line_in_the_file(void **state)
 {
 	struct compose_result r;
@@ -307,7 +307,7 @@ static void expect_report(struct diag *owned_diag, const char *expected)
 	assert_string_equal(report, expected);
 }
 
-static void messages_are_sorted_by_position_and_then_in_the_order_reported(void **state)
+static void messages_are_sorted_by_position_and_ties_keep_their_order(void **state)
 {
 	struct diag *d = diag_new();
 	uint16_t a = diag_add_source(d, "a", "", 0), b = diag_add_source(d, "b", "", 0);
@@ -323,7 +323,7 @@ static void messages_are_sorted_by_position_and_then_in_the_order_reported(void 
 			 "a:3:1: fourth\nb:1:1: fifth\n");
 }
 
-static void source_excerpts_omit_control_characters_and_long_lines(void **state)
+static void source_excerpts_mask_control_characters_and_omit_long_lines(void **state)
 {
 	sw_autofree char *text = sw_asprintf("a\033b\177\n%0200d\n%0201d\n", 0, 0);
 	sw_autofree char *expected = sw_asprintf("a: whole file\n"
@@ -345,18 +345,18 @@ static void source_excerpts_omit_control_characters_and_long_lines(void **state)
 static void at_most_100_errors_and_200_warnings_are_shown(void **state)
 {
 	(void)state;
-	for (int n_over_limit = 0; n_over_limit <= 1; n_over_limit++) {
+	for (int n_extra_errors = 0; n_extra_errors <= 1; n_extra_errors++) {
 		sw_auto(sw_buf) struct sw_buf expected = SW_BUF_INIT(1 << 16);
 		struct diag *d = diag_new();
 		uint16_t file = diag_add_source(d, "a", "", 0);
 
-		for (int i = 0; i < 100 + n_over_limit; i++)
+		for (int i = 0; i < 100 + n_extra_errors; i++)
 			diag_report_at(d, DIAG_ERROR, file, 0, 0, NULL, "bad");
-		for (int i = 0; i < 200 + 2 * n_over_limit; i++)
+		for (int i = 0; i < 200 + 2 * n_extra_errors; i++)
 			diag_report_at(d, DIAG_WARNING, file, 0, 0, NULL, "odd");
 		for (int i = 0; i < 300; i++)
 			sw_buf_adds(&expected, i < 100 ? "a: bad\n" : "a: warning: odd\n");
-		if (n_over_limit) {
+		if (n_extra_errors) {
 			diag_add_note(d, &(struct yaml_node){.file = file}, "dropped");
 			sw_buf_adds(&expected, "and 1 more error\nand 2 more warnings\n");
 		}
@@ -429,8 +429,8 @@ int main(void)
 		cmocka_unit_test(manager_errors_are_traced_to_a_line_in_the_file),
 		cmocka_unit_test(errors_are_sorted_and_show_the_line_with_a_caret),
 		cmocka_unit_test(an_error_is_traced_to_the_object_with_the_longest_matching_name),
-		cmocka_unit_test(messages_are_sorted_by_position_and_then_in_the_order_reported),
-		cmocka_unit_test(source_excerpts_omit_control_characters_and_long_lines),
+		cmocka_unit_test(messages_are_sorted_by_position_and_ties_keep_their_order),
+		cmocka_unit_test(source_excerpts_mask_control_characters_and_omit_long_lines),
 		cmocka_unit_test(at_most_100_errors_and_200_warnings_are_shown),
 		cmocka_unit_test(oversized_input_is_refused),
 		cmocka_unit_test(excess_errors_are_only_counted),

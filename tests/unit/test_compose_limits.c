@@ -1,7 +1,8 @@
 // links: compose
 /*
  * Tests the limits on a stack as a whole, such as the total number of YAML values in its files.
- * Most cases start with a counter that is close to its limit, so that a small file can exceed it.
+ * The loader keeps a counter for each total. Most tests preset a counter to a value near its limit,
+ * so that a small file is enough to exceed the limit.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -59,7 +60,7 @@ static struct load loader_with_room_for_values(size_t n)
 	return (struct load){.n_values = YAML_VALUES_MAX - n};
 }
 
-static void inherited_values_count_once_for_each_service(void **state)
+static void inherited_values_are_counted_again_for_each_service(void **state)
 {
 	/* The file has 10 values; b inherits 4 from a, and c inherits 4 from b. */
 	static const char text[] = "services: {a: {dns: [x, y]}, c: {extends: b}, b: {extends: a}}";
@@ -95,15 +96,15 @@ static void yaml_expansion_stops_at_the_first_value_over_the_limit(void **state)
 static void no_more_files_are_read_once_the_total_size_exceeds_the_limit(void **state)
 {
 	static const char text[] = "services: {a: {env_file: e}}";
-	const size_t max_bytes_before = LOAD_BYTES_MAX - strlen(text);
+	const size_t max_initial_bytes_read = LOAD_BYTES_MAX - strlen(text);
 
 	(void)state;
-	expect_load((struct load){.bytes_read = max_bytes_before}, text, NULL);
-	expect_load((struct load){.bytes_read = max_bytes_before + 1}, text,
+	expect_load((struct load){.bytes_read = max_initial_bytes_read}, text, NULL);
+	expect_load((struct load){.bytes_read = max_initial_bytes_read + 1}, text,
 		    "can't read /w/e: the files read so far already exceed 64 MB");
 }
 
-static void the_work_of_merging_is_limited(void **state)
+static void the_number_of_comparisons_during_merging_is_limited(void **state)
 {
 	/* Merging each of the two lists counts as 202 comparisons. */
 	static const char text[] = "services: {a: {dns: [x, y], cap_add: [x, y]}, "
@@ -137,11 +138,11 @@ static void an_extends_chain_has_at_most_100_services(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(inherited_values_count_once_for_each_service),
+		cmocka_unit_test(inherited_values_are_counted_again_for_each_service),
 		cmocka_unit_test(variables_from_env_files_count_as_values),
 		cmocka_unit_test(yaml_expansion_stops_at_the_first_value_over_the_limit),
 		cmocka_unit_test(no_more_files_are_read_once_the_total_size_exceeds_the_limit),
-		cmocka_unit_test(the_work_of_merging_is_limited),
+		cmocka_unit_test(the_number_of_comparisons_during_merging_is_limited),
 		cmocka_unit_test(an_extends_chain_has_at_most_100_services),
 	};
 

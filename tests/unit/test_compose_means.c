@@ -58,7 +58,7 @@ static void an_unset_variable_is_reported_once(void **state)
 	compose_result_fini(&r);
 }
 
-static void the_project_name_variable_expands_to_the_stack_name(void **state)
+static void COMPOSE_PROJECT_NAME_expands_to_the_stack_name(void **state)
 {
 	static const char *const files[] = {
 		"a.yml", "name: other\nservices: {a: {image: x, user: '${COMPOSE_PROJECT_NAME}'}}",
@@ -107,7 +107,7 @@ static void files_are_found_as_compose_finds_them(void **state)
 	compose_result_fini(&r);
 }
 
-static void the_override_file_is_looked_for_next_to_the_compose_file(void **state)
+static void the_override_file_comes_from_the_same_folder_as_the_compose_file(void **state)
 {
 	static const char *const files[] = {"../compose.yaml",
 					    "services: {a: {image: x}}",
@@ -125,7 +125,7 @@ static void the_override_file_is_looked_for_next_to_the_compose_file(void **stat
 	compose_result_fini(&r);
 }
 
-static void the_compose_file_variable_can_be_set_in_dotenv(void **state)
+static void COMPOSE_FILE_can_be_set_in_dotenv(void **state)
 {
 	static const char *const files[] = {".env",
 					    "COMPOSE_FILE=one.yaml;two.yaml\n"
@@ -144,7 +144,7 @@ static void the_compose_file_variable_can_be_set_in_dotenv(void **state)
 	compose_result_fini(&r);
 }
 
-static void a_missing_file_is_reported(void **state)
+static void loading_fails_if_no_stack_file_is_found(void **state)
 {
 	struct compose_result r;
 
@@ -488,11 +488,11 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(dotenv_supplies_variables),
 		cmocka_unit_test(an_unset_variable_is_reported_once),
-		cmocka_unit_test(the_project_name_variable_expands_to_the_stack_name),
+		cmocka_unit_test(COMPOSE_PROJECT_NAME_expands_to_the_stack_name),
 		cmocka_unit_test(files_are_found_as_compose_finds_them),
-		cmocka_unit_test(the_override_file_is_looked_for_next_to_the_compose_file),
-		cmocka_unit_test(the_compose_file_variable_can_be_set_in_dotenv),
-		cmocka_unit_test(a_missing_file_is_reported),
+		cmocka_unit_test(the_override_file_comes_from_the_same_folder_as_the_compose_file),
+		cmocka_unit_test(COMPOSE_FILE_can_be_set_in_dotenv),
+		cmocka_unit_test(loading_fails_if_no_stack_file_is_found),
 		cmocka_unit_test(additional_yaml_documents_are_merged),
 		cmocka_unit_test(
 			the_first_file_decides_whether_compose_or_stack_deploy_rules_apply),

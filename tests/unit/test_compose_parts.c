@@ -168,7 +168,7 @@ static void a_file_named_by_extends_uses_its_own_folder_but_not_its_own_dotenv(v
 	compose_result_fini(&r);
 }
 
-static void a_service_of_an_included_file_can_be_extended(void **state)
+static void a_service_from_an_included_file_can_be_extended(void **state)
 {
 	static const char *const files[] = {
 		"a.yml", "include: [b.yml]\nservices: {a: {extends: b, user: a}}\n", "b.yml",
@@ -189,7 +189,7 @@ static void a_service_of_an_included_file_can_be_extended(void **state)
 
 /* ---- profiles ---- */
 
-static void services_of_inactive_profiles_are_left_out(void **state)
+static void services_in_inactive_profiles_are_left_out(void **state)
 {
 #define STACK                                                                                  \
 	"services:\n"                                                                          \
@@ -207,7 +207,7 @@ static void services_of_inactive_profiles_are_left_out(void **state)
 							     NULL};
 	const struct {
 		struct fixture fixture;
-		/* the expected numbers of services, and of dependencies of "web" */
+		/* how many services should load, and how many dependencies "web" should have */
 		size_t n_services, n_dependencies;
 	} rows[] = {
 		{{.files = files}, 1, 0},
@@ -358,7 +358,7 @@ static void yaml_aliases_count_towards_the_nesting_limit(void **state)
 		for (int i = 3; i <= depth; i++)
 			sw_buf_addf(&text, "x-%d: &%d [*%d, leaf]\n", i, i, i - 1);
 		if (depth > YAML_DEPTH_MAX) {
-			/* The loader must stop before it reports the unknown key. */
+			/* Add an unknown key; the loader must stop before reporting it. */
 			sw_autofree char *with_unknown_key =
 				sw_asprintf("unchecked: 1\n%s", sw_buf_str(&text));
 
@@ -380,8 +380,8 @@ static void at_most_1000_files_are_read(void **state)
 			 "a.yml:1001:5: more than 1000 files are included or extended");
 }
 
-/* Three services extend the faulty b.yml, but its error is reported only once. */
-static void an_extended_file_is_read_once(void **state)
+/* Three services extend a faulty service in b.yml, but the error is reported only once. */
+static void a_file_named_by_extends_is_read_only_once(void **state)
 {
 	sw_autofree char *text =
 		repeat_line("services:\n  a: {extends: {file: b.yml, service: b}}\n"
@@ -398,21 +398,23 @@ static void an_extended_file_is_read_once(void **state)
 
 static void runaway_includes_and_extends_are_refused(void **state)
 {
-	sw_autofree char *long_list = repeat_line("x: &x [", "%d,", 1000);
-	sw_autofree char *large_file = sw_asprintf("%s]\nservices: {b: {image: x}}\n", long_list);
+	sw_autofree char *unclosed_list = repeat_line("x: &x [", "%d,", 1000);
+	sw_autofree char *large_file =
+		sw_asprintf("%s]\nservices: {b: {image: x}}\n", unclosed_list);
 	sw_autofree char *includes =
 		repeat_line("include:\n", "  - {path: many.yml, env_file: []} #%d\n", 999);
 	sw_autofree char *labeled_base =
 		repeat_line("services:\n  b:\n    image: x\n    labels:\n", "      l%d: x\n", 1000);
 	sw_autofree char *extending_services =
 		repeat_line(labeled_base, "  s%d: {extends: b}\n", 1000);
-	sw_autofree char *caps = repeat_line("services:\n  b:\n    image: x\n    cap_add:\n",
-					     "      - c%d\n", 50000);
-	sw_autofree char *more_caps = sw_asprintf("%s      - more\n", caps);
+	sw_autofree char *capabilities = repeat_line(
+		"services:\n  b:\n    image: x\n    cap_add:\n", "      - c%d\n", 50000);
+	sw_autofree char *more_capabilities = sw_asprintf("%s      - more\n", capabilities);
 	const char *const many_includes[] = {"a.yml", includes, "many.yml", large_file, NULL};
 	const char *const many_extends[] = {"a.yml", extending_services, NULL};
-	const char *const long_lists[] = {
-		"a.yml", "include: [b.yml, c.yml]\n", "b.yml", caps, "c.yml", more_caps, NULL};
+	const char *const long_lists_to_merge[] = {
+		"a.yml", "include: [b.yml, c.yml]\n", "b.yml", capabilities,
+		"c.yml", more_capabilities,           NULL};
 
 	(void)state;
 	expect_chain_refused("include: [0.yml]\n", "include: [#.yml]\n", 100,
@@ -424,7 +426,7 @@ static void runaway_includes_and_extends_are_refused(void **state)
 			     "98.yml:1:49: the chain of extended services is longer than 100");
 	fixture_expect_refused(&(struct fixture){.files = many_includes}, "many.yml:");
 	fixture_expect_refused(&(struct fixture){.files = many_extends}, "a.yml:");
-	fixture_expect_refused(&(struct fixture){.files = long_lists},
+	fixture_expect_refused(&(struct fixture){.files = long_lists_to_merge},
 			       "b.yml:5:7: the files are too large to be merged");
 }
 
@@ -436,12 +438,12 @@ int main(void)
 		cmocka_unit_test(a_file_that_is_included_twice_counts_once),
 		cmocka_unit_test(
 			a_file_named_by_extends_uses_its_own_folder_but_not_its_own_dotenv),
-		cmocka_unit_test(a_service_of_an_included_file_can_be_extended),
-		cmocka_unit_test(services_of_inactive_profiles_are_left_out),
+		cmocka_unit_test(a_service_from_an_included_file_can_be_extended),
+		cmocka_unit_test(services_in_inactive_profiles_are_left_out),
 		cmocka_unit_test(every_refusal_names_the_position_and_the_reason),
 		cmocka_unit_test(yaml_aliases_count_towards_the_nesting_limit),
 		cmocka_unit_test(at_most_1000_files_are_read),
-		cmocka_unit_test(an_extended_file_is_read_once),
+		cmocka_unit_test(a_file_named_by_extends_is_read_only_once),
 		cmocka_unit_test(runaway_includes_and_extends_are_refused),
 	};
 

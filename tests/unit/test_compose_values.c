@@ -15,8 +15,8 @@
 #include <cmocka.h>
 
 /*
- * Whether a small stack file loads. The file ends with the service "web", followed by `prefix` and
- * `line`.
+ * Appends `prefix` and `line` to a small stack file whose last service is "web". Returns whether
+ * the resulting file loads.
  */
 static bool line_is_accepted(const char *prefix, const char *line)
 {
@@ -89,8 +89,8 @@ static void a_config_has_exactly_one_source(void **state)
 }
 
 /*
- * A line of an env file may have a name but no value. The stack file has a `version` key, so the
- * rules of `docker stack deploy` apply.
+ * A line of an env file may have a name but no value. This env file also starts with a byte order
+ * mark. The stack file has a `version` key, so the rules of `docker stack deploy` apply.
  */
 static void a_bare_name_in_an_env_file_takes_its_value_from_the_shell(void **state)
 {

@@ -64,18 +64,18 @@ static void a_container_is_confined_by_default(void **state)
 
 static void apparmor_and_seccomp_can_be_disabled_separately(void **state)
 {
-	char *option[] = {(char *)"apparmor=unconfined"};
+	char *security_options[] = {(char *)"apparmor=unconfined"};
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	json_t *config;
 
 	(void)state;
-	container.security_opt = option;
+	container.security_opt = security_options;
 	container.n_security_opt = 1;
 	config = generate_config(&container);
 	assert_null(apparmor_profile(config));
 	assert_non_null(json_object_get(json_object_get(config, "linux"), "seccomp"));
 	json_decref(config);
-	option[0] = (char *)"seccomp:unconfined";
+	security_options[0] = (char *)"seccomp:unconfined";
 	config = generate_config(&container);
 	assert_non_null(apparmor_profile(config));
 	assert_null(json_object_get(json_object_get(config, "linux"), "seccomp"));

@@ -1,8 +1,8 @@
 // links: tar
 /*
- * Tests how swarm-tar confines itself, to limit the damage that a malicious archive can do. The
- * restrictions depend on the job: unpacking an image layer, or copying into or out of a container.
- * Forbidden system calls fail with ENOSYS.
+ * Tests how the helper program swarm-tar confines itself to limit the damage that a malicious
+ * archive can do. The restrictions depend on the job: unpacking an image layer, or copying into or
+ * out of a container. Forbidden system calls fail with ENOSYS.
  */
 #include "base/fs.h"
 #include "base/mem.h"

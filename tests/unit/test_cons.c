@@ -119,8 +119,8 @@ static void member_on_fatal(void *arg, const struct sw_error *err)
 }
 
 /*
- * A queue of frames in flight. As with a socket, they arrive when the loop polls for input. Unless
- * a test opens the queue, frames are delivered immediately.
+ * Frames are normally delivered immediately. If a test opens this queue, they wait here until the
+ * loop polls for input, as they would in a socket.
  */
 static struct {
 	uv_poll_t poll;
@@ -255,7 +255,7 @@ static void stop_member(int id)
 }
 
 /* The timer only wakes the loop, so that run_until checks its condition regularly. */
-static void timer_on_wake(uv_timer_t *t)
+static void wake_timer_on_tick(uv_timer_t *t)
 {
 	(void)t;
 }
@@ -264,13 +264,13 @@ static void timer_on_wake(uv_timer_t *t)
 static bool run_until(bool (*cond)(void *), void *arg)
 {
 	uint64_t give_up_at_ms = sw_mono_ms() + WAIT_MS;
-	uv_timer_t wake;
+	uv_timer_t wake_timer;
 
-	uv_timer_init(&loop, &wake);
-	uv_timer_start(&wake, timer_on_wake, 5, 5);
+	uv_timer_init(&loop, &wake_timer);
+	uv_timer_start(&wake_timer, wake_timer_on_tick, 5, 5);
 	while (!cond(arg) && sw_mono_ms() < give_up_at_ms)
 		uv_run(&loop, UV_RUN_ONCE);
-	uv_close((uv_handle_t *)&wake, NULL);
+	uv_close((uv_handle_t *)&wake_timer, NULL);
 	uv_run(&loop, UV_RUN_NOWAIT);
 	return cond(arg);
 }
@@ -319,16 +319,16 @@ static void propose(int id, int n, size_t size)
 {
 	struct answer_tally answers = {.n_expected = n};
 	uint8_t *p = sw_alloc(size + 1);
-	int sent = 0;
+	int n_sent = 0;
 
-	while (sent < n) {
-		int batch_start = sent;
+	while (n_sent < n) {
+		int batch_start = n_sent;
 
-		for (; sent < n && sent < batch_start + 500; sent++) {
-			memset(p, sent, size);
+		for (; n_sent < n && n_sent < batch_start + 500; n_sent++) {
+			memset(p, n_sent, size);
 			cons_propose(members[id].cons, p, size, request_on_done, &answers);
 		}
-		answers.n_expected = sent;
+		answers.n_expected = n_sent;
 		assert_true(run_until(all_answered, &answers));
 	}
 	assert_int_equal(answers.n_failed, 0);
@@ -595,9 +595,9 @@ static void three_members_replicate_and_replace_their_leader(void **state)
 	assert_int_equal(answers.last_status, 0);
 	propose(old_leader, 10, 10);
 	{
-		struct cons_member list[8];
+		struct cons_member member_list[8];
 
-		assert_int_equal(cons_members(members[old_leader].cons, list, 8), 2);
+		assert_int_equal(cons_members(members[old_leader].cons, member_list, 8), 2);
 	}
 }
 
@@ -610,10 +610,10 @@ static bool time_is_up(void *arg)
 }
 
 /*
- * The host stalls for longer than an election timeout. The leader's frames are waiting to be read,
- * so no follower may treat the leader as silent.
+ * The host stalls for longer than an election timeout. When it resumes, the leader's frames are
+ * waiting to be read, so the followers must not conclude that the leader has failed.
  */
-static void a_stall_of_the_host_does_not_cause_an_election(void **state)
+static void a_stalled_host_does_not_cause_an_election(void **state)
 {
 	int leader;
 
@@ -658,10 +658,10 @@ static void a_replaced_proposal_is_not_reported_as_committed(void **state)
 }
 
 /*
- * Asks member 1 to hand over leadership, and returns whether member 2 is now the leader. It asks
- * again on every call, because a handover may time out on a busy host.
+ * Asks member 1 to transfer leadership, and returns whether member 2 is now the leader. The request
+ * is repeated on every call, because a transfer may time out on a busy host.
  */
-static bool try_handover(void *arg)
+static bool try_leadership_transfer(void *arg)
 {
 	(void)arg;
 	if (find_leader() == 1)
@@ -674,7 +674,7 @@ static void leadership_is_transferred_on_request(void **state)
 	(void)state;
 	start_first_member();
 	add_member(1, 2);
-	assert_true(run_until(try_handover, NULL));
+	assert_true(run_until(try_leadership_transfer, NULL));
 }
 
 static void set_member_address(int id, const char *address)
@@ -690,14 +690,14 @@ static void set_member_address(int id, const char *address)
 /* Returns the address of member `id` as the leader knows it. There must be three members. */
 static const char *address_of(int id, char buf[128])
 {
-	struct cons_member list[8];
-	size_t n = cons_members(members[find_leader()].cons, list, 8);
+	struct cons_member member_list[8];
+	size_t n = cons_members(members[find_leader()].cons, member_list, 8);
 
 	assert_int_equal(n, 3);
 	for (size_t i = 0; i < n; i++)
-		if (list[i].raft_id == (uint64_t)id) {
-			assert_true(list[i].voter);
-			snprintf(buf, 128, "%s", list[i].address);
+		if (member_list[i].raft_id == (uint64_t)id) {
+			assert_true(member_list[i].voter);
+			snprintf(buf, 128, "%s", member_list[i].address);
 		}
 	return buf;
 }
@@ -725,14 +725,14 @@ static void members_can_change_their_addresses(void **state)
 
 static bool has_three_members(void *arg)
 {
-	struct cons_member list[8];
+	struct cons_member member_list[8];
 
-	return cons_members(arg, list, 8) == 3;
+	return cons_members(arg, member_list, 8) == 3;
 }
 
 /*
- * A member that restarts alone must know all the others. Otherwise members 2 and 3 could not find
- * each other while member 1, which created the cluster, is down.
+ * A restarted member must know all the other members, even if none of them is running. Otherwise
+ * members 2 and 3 could not find each other while member 1, which created the cluster, is down.
  */
 static void the_members_are_known_before_there_is_a_leader(void **state)
 {
@@ -800,8 +800,8 @@ static void a_log_smaller_than_the_last_snapshot_is_not_compacted(void **state)
 }
 
 /*
- * Recovery forms a new Raft group, and advances the log index by 2^32. This callback then applies
- * one extra entry.
+ * Called when recovery has formed a new Raft group, which advances the log index by 2^32. Applies
+ * one extra entry, so that the test can tell that the callback ran.
  */
 static void recovery_on_new_group(void *arg, uint64_t index)
 {
@@ -825,7 +825,7 @@ static int recover_member(int id, struct sw_error *err)
 	return cons_recover(m->dir, (uint64_t)id, address, &fsm, recovery_on_new_group, err);
 }
 
-static bool only_old_majority_had_fatal_errors(void *arg)
+static bool only_members_1_and_2_had_fatal_errors(void *arg)
 {
 	return members[1].had_fatal_error && members[2].had_fatal_error &&
 	       !((struct member *)arg)->had_fatal_error;
@@ -855,10 +855,10 @@ static void a_sole_surviving_member_can_recover_the_cluster(void **state)
 			 update_digest(saved.digest, (const uint8_t *)"new", 3));
 	propose(3, 10, 10);
 
-	/* The old majority returns, but its members stop with a fatal error. */
+	/* Members 1 and 2, a majority of the old group, come back but stop with a fatal error. */
 	start_member(1);
 	start_member(2);
-	assert_true(run_until(only_old_majority_had_fatal_errors, &members[3]));
+	assert_true(run_until(only_members_1_and_2_had_fatal_errors, &members[3]));
 	assert_int_equal(find_leader(), 3);
 	stop_member(1);
 	stop_member(2);
@@ -886,19 +886,19 @@ static bool has_retried_snapshot(void *arg)
 
 static void the_log_is_kept_if_a_snapshot_cannot_be_written(void **state)
 {
-	sw_autofree char *key = sw_asprintf("%s/key", members[1].dir),
-			 *hidden_key = sw_asprintf("%s/key", base_dir);
+	sw_autofree char *key_path = sw_asprintf("%s/key", members[1].dir),
+			 *hidden_key_path = sw_asprintf("%s/key", base_dir);
 	struct fsm_state saved;
 
 	(void)state;
 	start_first_member();
 	n_snapshots_begun = 0;
-	assert_int_equal(rename(key, hidden_key), 0); /* each snapshot reads the key again */
+	assert_int_equal(rename(key_path, hidden_key_path), 0); /* snapshots need the key file */
 	propose(1, 30000, 10);
 	assert_true(run_until(has_retried_snapshot, NULL));
 	saved = members[1].fsm_state;
 	stop_member(1);
-	assert_int_equal(rename(hidden_key, key), 0);
+	assert_int_equal(rename(hidden_key_path, key_path), 0);
 	start_member(1);
 	assert_true(run_until(all_have_converged, &saved));
 }
@@ -920,8 +920,8 @@ int main(void)
 			a_log_written_by_a_later_release_is_refused_but_kept, setup, teardown),
 		cmocka_unit_test_setup_teardown(three_members_replicate_and_replace_their_leader,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_stall_of_the_host_does_not_cause_an_election,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(a_stalled_host_does_not_cause_an_election, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(a_replaced_proposal_is_not_reported_as_committed,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(leadership_is_transferred_on_request, setup,
