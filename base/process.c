@@ -78,8 +78,8 @@ int sw_spawn_in_new_group(char *const *argv, const int *fds, size_t n, pid_t *re
 	return spawn_with_fds(argv, fds, n, POSIX_SPAWN_SETPGROUP, ret, err);
 }
 
-int sw_spawn_in_our_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
-			  struct sw_error *err)
+int sw_spawn_in_our_process_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
+				  struct sw_error *err)
 {
 	return spawn_with_fds(argv, fds, n, 0, ret, err);
 }

@@ -35,8 +35,8 @@ int sw_spawn_in_new_group(char *const *argv, const int *fds, size_t n, pid_t *re
  * Like sw_spawn, but the program stays in our process group: it may use the terminal, and Ctrl-C
  * reaches it too.
  */
-int sw_spawn_in_our_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
-			  struct sw_error *err) SW_MUST_CHECK;
+int sw_spawn_in_our_process_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
+				  struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Waits until a child has exited. Returns its exit status, or 128 + the signal number if it was

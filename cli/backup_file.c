@@ -89,7 +89,10 @@ int backup_write(const char *path, const char *passphrase, const Pb__BackupHeade
 	stored_header.format = FORMAT_VERSION;
 	stored_header.salt = (ProtobufCBinaryData){sizeof salt, salt};
 	header_size = msg_pack(&stored_header.base, &packed_header);
-	/* The whole header serves as the salt, so changing the header makes decryption fail. */
+	/*
+	 * The key is derived from the passphrase and the whole header, which includes the random
+	 * salt. Decryption therefore fails if the header is changed.
+	 */
 	rc = passphrase_key_new(passphrase, packed_header, header_size, &key, err);
 	if (rc != 0)
 		return rc;
@@ -204,7 +207,8 @@ char *backup_describe(const struct backup *b)
 	struct sw_buf text = SW_BUF_INIT(1000);
 	char ago[48];
 
-	(void)read_block(&p, end, &n); /* skips the snapshot's header */
+	/* The state is a header block, which we skip, followed by one block per database row. */
+	(void)read_block(&p, end, &n);
 	while ((packed_row = read_block(&p, end, &n)) != NULL) {
 		Pb__Row *row = msg_unpack(&pb__row__descriptor, packed_row, n);
 

@@ -8,10 +8,14 @@
 #include "proto/local.pb-c.h"
 #include "proto/store.pb-c.h"
 
+/**
+ * A decrypted backup. Its ManagerBootstrap message holds what a manager needs in order to restore
+ * the cluster, such as the cluster's ID and the CA's key.
+ */
 struct backup {
 	Pb__BackupHeader *header;      /* authenticated, but not encrypted */
 	ProtobufCBinaryData bootstrap; /* a packed ManagerBootstrap message */
-	ProtobufCBinaryData state;     /* a snapshot of the store */
+	ProtobufCBinaryData state;     /* the cluster's state: a snapshot of its database */
 	char *content;                 /* `bootstrap` and `state` point into this buffer */
 	size_t content_size;           /* the size of `content` */
 };

@@ -11,9 +11,9 @@ enum { MAX_NAME_WIDTH = 40, PLAIN_OUTPUT_NAME_WIDTH = 24, MIN_WIDTH = 10, MIN_HE
 /* ---- characters ---- */
 
 /*
- * Returns the length in bytes of the character at `p`, or 1 for an invalid one. This file counts
- * each character as one column: the table is nearly all ASCII, and an inexact width only affects
- * the layout.
+ * Returns the length in bytes of the character at `p`, or 1 if it is not valid UTF-8. This file
+ * counts each character as one column: the table is nearly all ASCII, and an inexact width only
+ * affects the layout.
  */
 static size_t utf8_length(const char *p)
 {
@@ -134,8 +134,8 @@ static unsigned name_column_width(const struct board_row *rows, size_t n)
  * settled ones (services that have converged) are hidden first, and then the others from the bottom
  * up. Returns the number of marked rows.
  */
-static size_t choose_visible(const struct board_row *rows, size_t n, size_t max_rows,
-			     bool *is_shown)
+static size_t choose_rows_to_show(const struct board_row *rows, size_t n, size_t max_rows,
+				  bool *is_shown)
 {
 	size_t count = 0;
 
@@ -186,7 +186,7 @@ void board_format_table(struct sw_buf *b, const struct board_row *rows, size_t n
 	max_rows = height - 1;
 	if (n > max_rows)
 		max_rows--; /* leave room for the summary line */
-	choose_visible(rows, n, max_rows, is_shown);
+	choose_rows_to_show(rows, n, max_rows, is_shown);
 	for (size_t i = 0; i < n; i++)
 		if (is_shown[i])
 			format_row(b, &rows[i], name_width, width);

@@ -40,7 +40,8 @@ void board_add_changed_lines(struct sw_buf *b, const char *old_text, const char 
 void board_format_table(struct sw_buf *b, const struct board_row *rows, size_t n, unsigned width,
 			unsigned height);
 /**
- * Returns the number of screen lines that `text`, the output of board_format_table, occupies on a
- * terminal `width` columns wide. Its lines may wrap if the terminal has since been resized.
+ * Returns the number of screen lines that `text` occupies on a terminal `width` columns wide.
+ * `text` comes from board_format_table; its lines wrap if the terminal has become narrower since
+ * the table was formatted.
  */
 unsigned board_count_lines(const char *text, unsigned width);

@@ -13,7 +13,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-enum { BATCH_ENTRIES = 1000, CHUNK_SIZE = 256 << 10, TICK_MS = 100 };
+enum { ENTRIES_PER_BATCH = 1000, CHUNK_SIZE = 256 << 10, TICK_MS = 100 };
 
 struct missing_file {
 	/* The build context that holds the file, and the file's position in that context's list. */
@@ -29,7 +29,7 @@ struct exchange {
 	struct client *client;
 	struct build_request *build;
 	const struct build_observer *observer;
-	enum { SEND_START, SEND_ENTRIES, AWAIT_MISSING, SEND_FILES, DONE } phase;
+	enum { SEND_START, SEND_ENTRIES, AWAIT_MISSING, SEND_FILES, ALL_SENT } phase;
 	size_t context_index, entry_index; /* the position of the next file list entry to send */
 	struct missing_file *missing;
 	size_t n_missing, cap_missing;
@@ -39,7 +39,7 @@ struct exchange {
 	/* Storage for the outgoing message. */
 	Pb__BuildRequest request;
 	Pb__BuildEntries entries;
-	Pb__BuildEntry batch[BATCH_ENTRIES], *batch_ptrs[BATCH_ENTRIES];
+	Pb__BuildEntry batch[ENTRIES_PER_BATCH], *batch_ptrs[ENTRIES_PER_BATCH];
 	Pb__BuildFile file;
 	uint8_t data[CHUNK_SIZE];
 	/* The outcome. */
@@ -120,30 +120,30 @@ static int read_dockerfile(struct build_request *b, const char *path, struct sw_
 	return 0;
 }
 
-int build_read_inputs(struct build_request *b, const char *context, const char *dockerfile,
+int build_read_inputs(struct build_request *b, const char *context_dir, const char *dockerfile,
 		      struct sw_error *err)
 {
-	sw_autofree char *default_path = sw_asprintf("%s/Dockerfile", context);
+	sw_autofree char *default_path = sw_asprintf("%s/Dockerfile", context_dir);
 	const char *path = dockerfile != NULL ? dockerfile : default_path;
 	struct bld_ignore *ignore = NULL;
 	int rc;
 
-	if (sw_streq(context, "-") && dockerfile == NULL) {
+	if (sw_streq(context_dir, "-") && dockerfile == NULL) {
 		/* The Dockerfile comes from standard input, and the context is empty. */
 		msg_set_str(&b->start->dockerfile_path, "Dockerfile");
 		add_context(b, "");
 		return read_dockerfile(b, "-", err);
 	}
-	if (strstr(context, "://") != NULL || sw_skip_prefix(context, "git@") != NULL)
+	if (strstr(context_dir, "://") != NULL || sw_skip_prefix(context_dir, "git@") != NULL)
 		return sw_fail(err, SW_EUNSUPP,
 			       "context %s is not a local folder: clone the repository first",
-			       context);
+			       context_dir);
 	msg_set_str(&b->start->dockerfile_path, dockerfile != NULL ? dockerfile : "Dockerfile");
 	rc = read_dockerfile(b, path, err);
 	if (rc == 0)
-		rc = build_ignore_read(context, path, &ignore, err);
+		rc = build_ignore_read(context_dir, path, &ignore, err);
 	if (rc == 0)
-		rc = build_add_folder_context(b, "", context, ignore, err);
+		rc = build_add_folder_context(b, "", context_dir, ignore, err);
 	bld_ignore_free(ignore);
 	return rc;
 }
@@ -151,8 +151,8 @@ int build_read_inputs(struct build_request *b, const char *context, const char *
 /* ---- sending ---- */
 
 /*
- * Makes ex->request the next message to send. The caller must already have filled in the member
- * that corresponds to `part_case`.
+ * Sets *ret to ex->request, the next message to send. The caller must already have filled in the
+ * field of ex->request that `part_case` selects.
  */
 static int yield_request(struct exchange *ex, Pb__BuildRequest__PartCase part_case,
 			 ProtobufCMessage **ret)
@@ -162,7 +162,10 @@ static int yield_request(struct exchange *ex, Pb__BuildRequest__PartCase part_ca
 	return CLIENT_NEXT_MESSAGE;
 }
 
-/* Sets *ret to the next batch of the file list. The final batch has `last` set. */
+/*
+ * Sets *ret to the next batch of file list entries. Only the final batch of the final context has
+ * `last` set.
+ */
 static int next_entry_batch(struct exchange *ex, ProtobufCMessage **ret)
 {
 	Pb__BuildEntries *message = &ex->entries;
@@ -170,7 +173,7 @@ static int next_entry_batch(struct exchange *ex, ProtobufCMessage **ret)
 
 	message->context = (uint32_t)ex->context_index;
 	message->n_entries = 0;
-	for (; ex->entry_index < files->n && message->n_entries < BATCH_ENTRIES;
+	for (; ex->entry_index < files->n && message->n_entries < ENTRIES_PER_BATCH;
 	     ex->entry_index++) {
 		const struct build_file *file = &files->items[ex->entry_index];
 		Pb__BuildEntry *entry = &ex->batch[message->n_entries];
@@ -248,7 +251,7 @@ static int next_message(ProtobufCMessage **ret, void *arg, struct sw_error *err)
 	case SEND_FILES:
 		if (ex->next_missing < ex->n_missing)
 			return next_file_chunk(ex, ret, err);
-		ex->phase = DONE;
+		ex->phase = ALL_SENT;
 		return CLIENT_NEXT_END;
 	default:
 		return CLIENT_NEXT_END;
@@ -345,8 +348,8 @@ static void keep_requested_tags(const Pb__BuildStart *s, Pb__ImageSummary *image
 }
 
 /*
- * The client registers the tags, because the builder may be a worker, which can't tag images for
- * the cluster.
+ * Registers the image's tags with the managers. The client must do this, because the builder may
+ * have run on a worker, and workers can't tag images for the cluster.
  */
 static int register_tags(struct client *c, const Pb__ImageSummary *image, struct sw_error *err)
 {

@@ -36,10 +36,10 @@ void build_add_image_context(struct build_request *b, const char *name, const ch
 /** Appends to one of the string lists in the BuildStart message. */
 void build_add_string(char ***list, size_t *n, const char *text);
 /**
- * Reads the Dockerfile, its ignore file and the files in the folder `context`. `dockerfile` is the
- * Dockerfile's path; NULL means CONTEXT/Dockerfile.
+ * Reads the Dockerfile, its ignore file and the files in `context_dir`. `dockerfile` is the
+ * Dockerfile's path; NULL means <context_dir>/Dockerfile.
  */
-int build_read_inputs(struct build_request *b, const char *context, const char *dockerfile,
+int build_read_inputs(struct build_request *b, const char *context_dir, const char *dockerfile,
 		      struct sw_error *err) SW_MUST_CHECK;
 /**
  * Sends the request and its files, and shows the progress until the build ends. Unless `ret` is

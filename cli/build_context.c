@@ -48,8 +48,8 @@ static int digest_file(struct walk *w, int fd, struct build_file *file)
 }
 
 /*
- * Adds a file's size to the total, and fails if the file would exceed one of the builder's limits.
- * This is done before the file is read.
+ * Adds a file's size to the total, and fails if the context would then exceed one of the builder's
+ * limits. Call this before reading the file.
  */
 static int check_limits(struct walk *w, const char *rel_path, const struct stat *st)
 {

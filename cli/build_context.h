@@ -28,7 +28,8 @@ struct build_files {
 
 /**
  * Lists and hashes the files under `root`, except those that `ignore` excludes. `ignore` may be
- * NULL. Fails as soon as one of the BLD_CONTEXT_* limits would be exceeded.
+ * NULL. Fails as soon as the context exceeds the builder's limit on path length, number of files or
+ * total size.
  */
 int build_files_read(const char *root, const struct bld_ignore *ignore, struct build_files *ret,
 		     struct sw_error *err) SW_MUST_CHECK;

@@ -14,8 +14,8 @@ enum { TAIL_LINES = 4, REDRAW_INTERVAL_MS = 100, WIDTH_MIN = 20 };
 enum step_state { RUNNING, CACHED, DONE, FAILED };
 
 /*
- * One step of the build, such as a RUN instruction. A Pb__BuildStepEvent message is an event in one
- * of these steps.
+ * One step of the build, such as a RUN instruction. The builder reports each step's progress in
+ * Pb__BuildStepEvent messages.
  */
 struct step {
 	unsigned number; /* matches the `step_number` field of the step's events */
@@ -28,8 +28,8 @@ struct step {
 struct build_progress {
 	bool live, quiet; /* see build_progress_new */
 	struct step *steps;
-	size_t n, cap;   /* the length and capacity of `steps` */
-	int drawn_lines; /* lines drawn last time, which the next redraw overwrites */
+	size_t n, cap;     /* the length and capacity of `steps` */
+	int n_drawn_lines; /* the height of the previous drawing, which the next one overwrites */
 	uint64_t started_ms, last_drawn_ms; /* monotonic times */
 	struct sw_buf warnings; /* if `live` is set, these are printed when the build ends */
 };
@@ -145,8 +145,8 @@ static void draw_progress(struct build_progress *p)
 		n_finished += p->steps[k].state != RUNNING;
 	header = sw_asprintf("[+] Building %.1fs (%zu/%zu)",
 			     (double)(sw_mono_ms() - p->started_ms) / 1000, n_finished, p->n);
-	if (p->drawn_lines > 0)
-		sw_buf_addf(&b, "\x1b[%dA", p->drawn_lines); /* moves the cursor up */
+	if (p->n_drawn_lines > 0)
+		sw_buf_addf(&b, "\x1b[%dA", p->n_drawn_lines); /* moves the cursor up */
 	add_line(&b, &n_lines, columns, header, "");
 	/* If the steps don't all fit, the oldest are omitted. */
 	if (p->n > (size_t)rows / 2)
@@ -156,7 +156,7 @@ static void draw_progress(struct build_progress *p)
 	sw_buf_adds(&b, "\x1b[J"); /* erases the rest of the screen */
 	fputs(sw_buf_str(&b), stderr);
 	sw_buf_fini(&b);
-	p->drawn_lines = n_lines;
+	p->n_drawn_lines = n_lines;
 	p->last_drawn_ms = sw_mono_ms();
 }
 

@@ -103,7 +103,7 @@ int build_stack_images(struct cli *cli, struct compose_result *stack, struct sw_
 	return rc;
 }
 
-void build_stack_warn_unbuilt(const struct compose_result *stack)
+void build_stack_warn_about_unbuilt_images(const struct compose_result *stack)
 {
 	for (size_t i = 0; i < stack->n_builds; i++)
 		for (size_t k = 0; k < stack->spec->n_services; k++) {

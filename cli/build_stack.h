@@ -8,8 +8,9 @@
 #include "cli/compose/compose.h"
 
 /**
- * Builds the image of each service that has a build section. The spec then names the exact image
- * that was built, so rebuilding an identical image does not cause the service to be updated.
+ * Builds the image of each service that has a build section, and pins the image by digest in
+ * stack->spec. If a rebuild produces an identical image, the digest stays the same, so the service
+ * is not updated.
  */
 int build_stack_images(struct cli *cli, struct compose_result *stack,
 		       struct sw_error *err) SW_MUST_CHECK;
@@ -18,4 +19,4 @@ int build_stack_images(struct cli *cli, struct compose_result *stack,
  * Suggests --build if a service has a build section but its image could not be resolved to a
  * digest.
  */
-void build_stack_warn_unbuilt(const struct compose_result *stack);
+void build_stack_warn_about_unbuilt_images(const struct compose_result *stack);

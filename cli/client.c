@@ -1,4 +1,7 @@
-/* Channels to the managers and the agent, and the loop that waits for their replies. */
+/*
+ * The RPC client: its channels to the managers and the agent, and the loop that waits for their
+ * replies. A context is a file that holds the addresses and credentials for a remote cluster.
+ */
 #include "cli/client.h"
 
 #include "base/backoff.h"
@@ -29,8 +32,8 @@ enum { MAX_LISTED_OBJECTS = 4 << 20 };
 struct client {
 	uv_loop_t loop;
 	char *run_dir;
-	struct context context; /* the addresses and credentials of a remote cluster */
-	bool is_remote;         /* `context` is in use, so the managers are reached over TLS */
+	struct context context; /* loaded only if `is_remote` is set */
+	bool is_remote;         /* a context is in use, so the managers are reached over TLS */
 	struct rpc_tls *tls;
 	struct rpc_channel *manager, *agent; /* channels to a manager and to this host's agent */
 	/* The call in progress. */
@@ -40,7 +43,7 @@ struct client {
 	void *arg;
 	bool finished; /* the call has ended */
 	bool stopped;  /* client_stop was called */
-	/* Whether a signal arrived, and whether we have finished sending. */
+	/* `interrupted`: a signal arrived. `half_closed`: we have finished sending. */
 	bool interrupted, half_closed;
 	struct sw_error status;
 	uv_timer_t tick_timer, slow_call_timer;
@@ -116,11 +119,11 @@ static struct rpc_channel *open_channel(struct client *c, const char *address)
 }
 
 /*
- * With `fail_fast`, calls fail at once while the server is down, instead of waiting for it to
- * restart.
+ * Opens a channel to the Unix socket at `path`. If `fail_fast` is set, calls fail at once while the
+ * server is down, instead of waiting for it to restart.
  */
-static int open_unix(struct client *c, const char *path, bool fail_fast, struct rpc_channel **ret,
-		     struct sw_error *err)
+static int open_unix_channel(struct client *c, const char *path, bool fail_fast,
+			     struct rpc_channel **ret, struct sw_error *err)
 {
 	sw_autofree char *address = sw_asprintf("unix:%s", path);
 	const struct rpc_channel_options o = {.address = address, .fail_fast = fail_fast};
@@ -143,7 +146,7 @@ static int connect_agent(struct client *c, struct sw_error *err)
 		return sw_fail(err, SW_EPRECOND,
 			       "this command acts on a single host: "
 			       "run it on that host, without a context");
-	rc = open_unix(c, path, true /* fail_fast */, &c->agent, err);
+	rc = open_unix_channel(c, path, true /* fail_fast */, &c->agent, err);
 	if (rc == 0)
 		return 0;
 	if (err->sys_errno == EACCES)
@@ -202,7 +205,7 @@ static int connect_local_manager(struct client *c, struct sw_error *err)
 	uint64_t deadline_ms = sw_mono_ms() + MANAGER_START_TIMEOUT_MS;
 	bool starting;
 
-	while (open_unix(c, path, false /* fail_fast */, &c->manager, err) != 0) {
+	while (open_unix_channel(c, path, false /* fail_fast */, &c->manager, err) != 0) {
 		if (err->sys_errno == EACCES)
 			return sw_fail(err, SW_EDENIED,
 				       "%s: permission denied; run this command as root", path);
@@ -335,8 +338,8 @@ static void client_on_quorum_reply(const ProtobufCMessage *reply, const struct s
 
 /*
  * Managers delay calls while there is no leader, so a slow call may mean that they have lost their
- * majority (the quorum). This callback asks the manager whether that is so, so that the user can be
- * warned.
+ * majority (the quorum). This callback asks the manager about the quorum, in order to warn the user
+ * if it is lost.
  */
 static void client_on_slow_call(uv_timer_t *t)
 {
@@ -479,7 +482,7 @@ bool client_may_retry(enum cli_method m, const struct sw_error *err)
 	return err->code == SW_ENOTLEADER;
 }
 
-/* A zeroed struct means that the call has not been retried yet. */
+/* The retry state of one call. It is all zeros until the first retry. */
 struct retry {
 	uint64_t deadline_ms; /* the monotonic time after which there are no more retries */
 	struct sw_backoff backoff;

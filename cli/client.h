@@ -39,8 +39,8 @@ enum {
 struct client_stream_ops {
 	void (*on_message)(const ProtobufCMessage *m, void *arg);
 	/**
-	 * Runs every tick_ms while the call lasts (every millisecond if `next` is set); may be
-	 * NULL.
+	 * Called every `tick_ms` milliseconds during the call, or every millisecond if `next` is
+	 * set. May be NULL.
 	 */
 	void (*on_tick)(void *arg);
 	uint64_t tick_ms;
@@ -64,7 +64,7 @@ int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *r
 		  struct sw_error *err) SW_MUST_CHECK;
 /** Cancels the call in progress. */
 void client_stop(struct client *c);
-/** Whether a call that failed with `err` can safely be repeated, and may then succeed. */
+/** Whether a call that failed with `err` is both safe to retry and worth retrying. */
 bool client_may_retry(enum cli_method m, const struct sw_error *err);
 /** Sleeps for the next back-off delay. */
 void client_backoff_sleep(struct sw_backoff *b);

@@ -17,13 +17,14 @@ struct download {
 	Pb__BackupHeader header;
 };
 
+/* The manager streams the backup in several parts. This callback receives one of them. */
 static void backup_on_part(const ProtobufCMessage *m, void *arg)
 {
 	const Pb__BackupPart *p = (const Pb__BackupPart *)m;
 	struct download *d = arg;
 	Pb__ManagerBootstrap *bootstrap;
 
-	/* The first part carries the head: a packed ManagerBootstrap message. */
+	/* Only the first part has metadata, which is a packed ManagerBootstrap message. */
 	if (p->metadata.len > 0) {
 		bootstrap = msg_unpack(&pb__manager_bootstrap__descriptor, p->metadata.data,
 				       p->metadata.len);

@@ -1,4 +1,7 @@
-/* The `image` subcommands build, save, push, tag, history and prune. */
+/*
+ * The commands `image build`, `image save`, `image push`, `image tag`, `image history` and `image
+ * prune`.
+ */
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -153,7 +156,7 @@ static int read_limits(struct cli *cli, Pb__BuildStart *s, struct sw_error *err)
 
 /* Where --output sends the result of the build. */
 struct output {
-	const char *type; /* the archive format: "tar", "oci" or "docker"; "" for no archive */
+	const char *format; /* "tar", "oci" or "docker"; "" if no archive is written */
 	char *dest;
 	pid_t tar_pid; /* the process that unpacks into a local folder, or 0 */
 };
@@ -169,8 +172,8 @@ static int start_unpacker(struct output *o, int *ret_fd, struct sw_error *err)
 		return rc;
 	if (pipe2(fds, O_CLOEXEC) < 0)
 		return sw_fail_sys(err, errno, "pipe");
-	rc = sw_spawn_in_our_group(argv, (const int[]){fds[0], STDOUT_FILENO, STDERR_FILENO}, 3,
-				   &pid, err);
+	rc = sw_spawn_in_our_process_group(
+		argv, (const int[]){fds[0], STDOUT_FILENO, STDERR_FILENO}, 3, &pid, err);
 	close(fds[0]);
 	if (rc < 0) {
 		close(fds[1]);
@@ -181,7 +184,7 @@ static int start_unpacker(struct output *o, int *ret_fd, struct sw_error *err)
 	return 0;
 }
 
-/* Parses --output ("type=TYPE,dest=PATH", "DIR" or "-"), and opens the destination, if any. */
+/* Parses --output ("type=TYPE,dest=PATH", "FOLDER" or "-"), and opens the destination, if any. */
 static int open_output(const char *text, struct output *o, int *ret_fd, struct sw_error *err)
 {
 	char **fields = sw_strv_split(text, ',');
@@ -196,17 +199,17 @@ static int open_output(const char *text, struct output *o, int *ret_fd, struct s
 	to_folder = type != NULL && sw_streq(type, "local");
 	o->dest = sw_strdup(dest != NULL ? dest : to_folder ? "." : "-");
 	if (type == NULL || sw_streq(type, "image"))
-		o->type = "";
+		o->format = "";
 	else if (to_folder || sw_streq(type, "tar"))
-		o->type = "tar";
+		o->format = "tar";
 	else if (sw_streq(type, "oci") || sw_streq(type, "docker"))
-		o->type = sw_streq(type, "oci") ? "oci" : "docker";
+		o->format = sw_streq(type, "oci") ? "oci" : "docker";
 	else
 		rc = sw_fail(err, SW_EINVAL,
 			     "--output type=%s: expected image, local, tar, oci or docker", type);
 	if (rc == 0 && to_folder) {
 		rc = start_unpacker(o, ret_fd, err);
-	} else if (rc == 0 && *o->type != 0) {
+	} else if (rc == 0 && *o->format != 0) {
 		bool is_stdout = sw_streq(o->dest, "-");
 
 		*ret_fd = is_stdout ? dup(STDOUT_FILENO)
@@ -316,7 +319,7 @@ static int publish_built_image(struct cli *cli, const struct build_request *b,
 int cmd_image_build(struct cli *cli, struct sw_error *err)
 {
 	struct build_request b = build_request_new();
-	struct output output = {.type = ""};
+	struct output output = {.format = ""};
 	Pb__ImageSummary *image = NULL;
 	const char *output_option = cli_get(cli, "output");
 	int rc;
@@ -330,7 +333,7 @@ int cmd_image_build(struct cli *cli, struct sw_error *err)
 		rc = build_read_inputs(&b, cli->args[0], cli_get(cli, "file"), err);
 	if (rc == 0)
 		rc = read_named_contexts(cli, &b, err);
-	msg_set_str(&b.start->output_format, output.type);
+	msg_set_str(&b.start->output_format, output.format);
 	if (rc == 0)
 		rc = build_run(cli, &b, &image, err);
 	rc = close_output(&output, &b, rc, err);
@@ -416,6 +419,7 @@ int cmd_image_save(struct cli *cli, struct sw_error *err)
 
 int cmd_image_history(struct cli *cli, struct sw_error *err)
 {
+	/* Pairs of a field name and its column header. */
 	static const char *const headers[] = {"ID", "IMAGE", "CreatedBy", "CREATED BY", NULL};
 	Pb__ImageRef request = PB__IMAGE_REF__INIT;
 	sw_automsg Pb__ImageInspectReply *r = NULL;

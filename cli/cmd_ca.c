@@ -25,7 +25,7 @@ static int read_cluster(struct client *c, Pb__ClusterReply **ret, struct sw_erro
 
 /* ---- reporting the result of a rotation ---- */
 
-struct rotation_progress {
+struct rotation_result {
 	size_t n_rotated, n_nodes;
 	struct sw_buf down_nodes;      /* names of nodes that are down and have old certificates */
 	struct sw_buf stale_operators; /* names of operators whose certificates no longer work */
@@ -37,11 +37,12 @@ static void append_name(struct sw_buf *list, const char *s)
 }
 
 /*
- * Finds the nodes and operators that still have old certificates. A certificate is old if its
- * `ca_number`, which identifies the issuing CA, differs from the cluster's.
+ * Finds the nodes and operators (remote users) that still have old certificates. `ca_number`
+ * identifies the CA that issued a certificate, so a certificate is old if that number differs from
+ * cluster->ca_number.
  */
-static int read_rotation_progress(struct cli *cli, const Pb__Cluster *cluster,
-				  struct rotation_progress *ret, struct sw_error *err)
+static int read_rotation_result(struct cli *cli, const Pb__Cluster *cluster,
+				struct rotation_result *ret, struct sw_error *err)
 {
 	sw_auto(objects) struct objects nodes = {0}, operators = {0};
 	int rc = cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err);
@@ -68,27 +69,28 @@ static int read_rotation_progress(struct cli *cli, const Pb__Cluster *cluster,
 
 static int print_rotation_result(struct cli *cli, const Pb__Cluster *cluster, struct sw_error *err)
 {
-	struct rotation_progress progress = {.down_nodes = SW_BUF_INIT(1 << 20),
-					     .stale_operators = SW_BUF_INIT(1 << 20)};
-	int rc = read_rotation_progress(cli, cluster, &progress, err);
+	struct rotation_result result = {.down_nodes = SW_BUF_INIT(1 << 20),
+					 .stale_operators = SW_BUF_INIT(1 << 20)};
+	int rc = read_rotation_result(cli, cluster, &result, err);
 
 	if (rc == 0) {
 		printf("Successfully rotated the root CA: "
 		       "%zu of %zu nodes have new certificates.\n",
-		       progress.n_rotated, progress.n_nodes);
-		if (progress.down_nodes.len > 0)
+		       result.n_rotated, result.n_nodes);
+		if (result.down_nodes.len > 0)
 			printf("These nodes are down, "
 			       "and will get new certificates when they return: %s\n",
-			       sw_buf_str(&progress.down_nodes));
-		if (progress.stale_operators.len > 0)
+			       sw_buf_str(&result.down_nodes));
+		/* A context is the file that holds an operator's certificate and key. */
+		if (result.stale_operators.len > 0)
 			printf("The contexts of these operators no longer work: %s\n"
 			       "Issue new contexts with: swarmctl operator issue NAME\n",
-			       sw_buf_str(&progress.stale_operators));
+			       sw_buf_str(&result.stale_operators));
 		printf("The join tokens have changed (see swarmctl join-token). Make a new backup: "
 		       "nodes will not trust a cluster restored from an older backup.\n");
 	}
-	sw_buf_fini(&progress.down_nodes);
-	sw_buf_fini(&progress.stale_operators);
+	sw_buf_fini(&result.down_nodes);
+	sw_buf_fini(&result.stale_operators);
 	return rc;
 }
 
@@ -122,9 +124,9 @@ static int wait_for_rotation(struct cli *cli, struct client *c, uint64_t timeout
 }
 
 /*
- * Renews the certificate in the current context (the file of credentials for remote access),
- * because the rotation invalidates all operators' certificates. The request still gets through,
- * because a connection that is already open stays usable for a short time after the rotation.
+ * Renews the certificate in the current context, since a rotation invalidates every operator's
+ * certificate. We can still ask for a new one, because open connections stay usable for a short
+ * time after the rotation.
  */
 static int renew_context(struct cli *cli, struct client *c, struct sw_error *err)
 {
@@ -135,8 +137,8 @@ static int renew_context(struct cli *cli, struct client *c, struct sw_error *err
 	if (rc == 0)
 		rc = pki_subject_of(old_context.cert, &subject, err);
 	if (rc == 0)
-		rc = operator_issue_certificate(c, subject.cn, false /* not read-only */,
-						&new_context, err);
+		rc = operator_issue_certificate(c, subject.cn, false /* read_only */, &new_context,
+						err);
 	if (rc == 0) {
 		char *text = context_serialize(&new_context);
 

@@ -91,7 +91,7 @@ static void init_request_fini(Pb__InitRequest *request)
 	free(request->backup_metadata.data);
 }
 
-static void print_welcome(const Pb__InitReply *r)
+static void print_init_result(const Pb__InitReply *r)
 {
 	printf("Swarm initialized: current node (%s) is now a manager.\n\n"
 	       "To add a worker to this swarm, run the following command:\n\n"
@@ -121,11 +121,11 @@ int cmd_init(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = cmd_call(cli, METHOD_ClusterInit, &request.base, &r, err);
 	if (request.backup_metadata.data != NULL)
-		restore_remove_state_file(cli);
+		restore_clean_up(cli);
 	init_request_fini(&request);
 	if (rc != 0)
 		return rc;
-	print_welcome(r);
+	print_init_result(r);
 	if (settings_has_options(cli) && (rc = settings_apply_options(cli, err)) != 0)
 		return sw_wrap(err, "the cluster was created, but with default settings");
 	if (!cli_flag(cli, "autolock"))

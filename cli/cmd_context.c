@@ -143,8 +143,8 @@ int cmd_context_use(struct cli *cli, struct sw_error *err)
 	int rc;
 
 	if (!is_default && !sw_path_exists(path))
-		return sw_fail(err, SW_ENOTFOUND,
-			       "no such context: %s (swarmctl context ls lists them)", name);
+		return sw_fail(err, SW_ENOTFOUND, "no such context: %s (see `swarmctl context ls`)",
+			       name);
 	rc = context_use(is_default ? "" : name, err);
 	if (rc == 0)
 		printf("%s\n", name);

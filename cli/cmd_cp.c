@@ -3,8 +3,8 @@
  * the other is a local path. If the local path is "-", the archive itself is read from standard
  * input or written to standard output.
  *
- * The archive thread packs or unpacks the local files, so that the event loop doesn't block on
- * them. A pipe carries the archive between the thread and the loop.
+ * A separate thread, the archive thread, packs or unpacks the local files, so that file I/O doesn't
+ * block the event loop. A pipe carries the archive between the thread and the loop.
  */
 #include "cli/cmd.h"
 
@@ -162,7 +162,7 @@ static int open_local_side(struct cp *c, struct sw_error *err)
 		return rc;
 	}
 	if (pthread_create(&c->thread, NULL, archive_thread, c) != 0)
-		abort(); /* as when memory runs out, there is no way to continue */
+		abort(); /* we treat this like running out of memory */
 	c->has_thread = true;
 	return 0;
 }

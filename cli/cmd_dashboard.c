@@ -47,6 +47,7 @@ static int resolve_stack_images(void *arg, const struct compose_result *stack,
 
 /*
  * Makes a test call, so that connection problems appear in the terminal before the URL is printed.
+ * Sets *ret_loop to the client's event loop.
  */
 static int check_access(struct cli *cli, uv_loop_t **ret_loop, struct sw_error *err)
 {

@@ -46,11 +46,12 @@ static json_t *event_to_row(const struct event_watcher *watcher, const Pb__Event
 }
 
 /*
- * Applies --filter. A filter may name any key of the row, or be one of Docker's filters:
- * event=ACTION, KIND=NAME or KIND=ID (such as service=web). The row has no keys for Docker's
- * filters, so we temporarily add them under "FilterOnly", a member that filter_match searches but
- * that is never printed. KIND=NAME and KIND=ID need the same key, so the ID goes in a second
- * "FilterOnly" member, nested inside the first.
+ * Applies --filter. A filter may name any key of the row. Docker's filters are accepted too:
+ * event=ACTION, TYPE=NAME and TYPE=ID, where TYPE is the object's type, as in service=web.
+ *
+ * The row has no keys for Docker's filters, so we add them temporarily under the special key
+ * "FilterOnly", which filter_match also searches. An object can't have two keys named TYPE, so the
+ * ID goes in a second "FilterOnly" object, nested inside the first.
  */
 static bool matches_filters(const struct event_watcher *watcher, json_t *row, const Pb__Event *e)
 {
@@ -119,6 +120,7 @@ static void events_on_message(const ProtobufCMessage *m, void *arg)
 	Pb__Event *e;
 	json_t *row;
 
+	/* SYNC marks the end of the past events. Each PUT carries one event. */
 	watcher->caught_up |= notification->action == PB__WATCH_EVENT__ACTION__SYNC;
 	if (notification->action == PB__WATCH_EVENT__ACTION__SYNC &&
 	    watcher->until_ms <= sw_wall_ms()) {
@@ -133,7 +135,7 @@ static void events_on_message(const ProtobufCMessage *m, void *arg)
 	if (e == NULL)
 		return;
 	row = event_to_row(watcher, e);
-	/* Add Docker's fields too, for the sake of templates such as {{.Actor.Attributes.name}}. */
+	/* Add Docker's fields too, so that templates such as {{.Actor.Attributes.name}} work. */
 	json_object_update_missing_new(row, docker_event_json(e)
 						    ?: json_pack("{s{sss{ss}}}", "Actor", "ID",
 								 sw_id(e->object_id).s,

@@ -1,7 +1,7 @@
 /*
- * exec: runs a command in a task. Forwards standard input to the command, and prints its output.
- * With -t, the command gets a terminal, and the local terminal is put in raw mode. Exits with the
- * command's status.
+ * exec: runs a command in a task, forwards standard input to it, and prints its output. With -t,
+ * the command gets a terminal; with -i as well, the local terminal is put in raw mode. swarmctl
+ * exits with the command's status.
  */
 #include "cli/cmd.h"
 
@@ -65,7 +65,7 @@ static void send_terminal_size(struct exec *e)
 
 	m.part_case = PB__EXEC_REQUEST__PART_SIZE;
 	m.size = &size;
-	/* If the queue is full, this resize is dropped. The next resize corrects the size. */
+	/* If the send queue is full, this update is dropped; the next resize sends another. */
 	if (e->stream != NULL && terminal_get_size(STDIN_FILENO, &size.rows, &size.columns))
 		(void)!rpc_stream_send(e->stream, &m.base);
 }
@@ -158,7 +158,7 @@ static int open_input(struct exec *e, struct sw_error *err)
 	rc = terminal_open_pollable(STDIN_FILENO, &fd, err);
 	if (rc != 0)
 		return rc;
-	rc = relay_open(&e->input, e->loop, fd, true, &ops, err);
+	rc = relay_open(&e->input, e->loop, fd, true /* reads_input */, &ops, err);
 	e->input_is_open = rc == 0;
 	if (rc != 0)
 		close(fd);

@@ -122,7 +122,7 @@ static int run_over_ssh(const struct cli *cli, const char *host, const struct sw
 	argv = sw_strv_add(sw_strv_add(sw_strv_add(argv, "--"), host), ROOT_SHELL);
 	printf("Adding %s\n", host);
 	fflush(stdout);
-	if (sw_spawn_in_our_group(argv, stdio_fds, SW_COUNT(stdio_fds), &pid, err) != 0)
+	if (sw_spawn_in_our_process_group(argv, stdio_fds, SW_COUNT(stdio_fds), &pid, err) != 0)
 		return err->code;
 	status = sw_child_wait(pid);
 	if (status == SSH_ERROR_STATUS)

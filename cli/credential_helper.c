@@ -34,8 +34,8 @@ static int spawn_helper(const char *program, int ret_fds[2], pid_t *ret_pid, str
 		close(in[1]);
 		return rc;
 	}
-	rc = sw_spawn_in_our_group(argv, (const int[]){in[0], out[1], STDERR_FILENO}, 3, ret_pid,
-				   err);
+	rc = sw_spawn_in_our_process_group(argv, (const int[]){in[0], out[1], STDERR_FILENO}, 3,
+					   ret_pid, err);
 	close(in[0]);
 	close(out[1]);
 	ret_fds[0] = out[0];

@@ -48,6 +48,6 @@ int resolve_stack(struct cli *cli, const struct compose_result *loaded_stack,
 				    loaded_stack->spec->n_services, &deployed_services, policy,
 				    err);
 	if (rc == 0)
-		build_stack_warn_unbuilt(loaded_stack);
+		build_stack_warn_about_unbuilt_images(loaded_stack);
 	return rc;
 }

@@ -95,7 +95,7 @@ static char *state_file_path(const struct cli *cli)
 	return sw_asprintf("%s/restore", cli->client_options.run_dir);
 }
 
-void restore_remove_state_file(const struct cli *cli)
+void restore_clean_up(const struct cli *cli)
 {
 	sw_autofree char *path = state_file_path(cli);
 

@@ -21,4 +21,4 @@ int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryDat
  * Removes the file that restore_prepare wrote. The file would otherwise be left behind if the agent
  * refused the restore or never answered.
  */
-void restore_remove_state_file(const struct cli *cli);
+void restore_clean_up(const struct cli *cli);

@@ -86,7 +86,7 @@ static int prepare_and_check(struct sw_error *err)
 	assert_int_equal(stat(file, &st) == 0, rc == 0);
 	assert_int_equal(st.st_mode & 0777, rc == 0 ? 0600 : 0);
 	assert_int_equal(st.st_size, rc == 0 ? 5 : 0);
-	restore_remove_state_file(&cli);
+	restore_clean_up(&cli);
 	assert_int_equal(rmdir(dir), 0);
 	free(packed_bootstrap.data);
 	return rc;

@@ -145,7 +145,7 @@ static void a_child_in_our_group_stays_in_our_session(void **state)
 	pid_t our_group_pid, new_session_pid;
 
 	(void)state;
-	assert_int_equal(sw_spawn_in_our_group(argv, NULL, 0, &our_group_pid, &err), 0);
+	assert_int_equal(sw_spawn_in_our_process_group(argv, NULL, 0, &our_group_pid, &err), 0);
 	assert_int_equal(sw_spawn(argv, NULL, 0, &new_session_pid, &err), 0);
 	assert_int_equal(getsid(our_group_pid), getsid(0));
 	assert_int_equal(getsid(new_session_pid), new_session_pid);
