@@ -23,7 +23,7 @@ struct world {
 	struct control control;
 	struct store *store;
 	struct sw_rand rand;
-	uint64_t index; /* the log index of the last committed entry */
+	uint64_t log_index; /* the index of the last committed entry */
 	int64_t now_ms;
 	struct sw_error err; /* why the last request was refused */
 };
@@ -33,7 +33,7 @@ static inline void commit(struct world *w, struct store_tx *tx)
 	uint8_t *entry;
 	size_t n = store_tx_pack(tx, &entry);
 
-	assert_int_equal(store_apply(w->store, ++w->index, entry, n, NULL), 0);
+	assert_int_equal(store_apply(w->store, ++w->log_index, entry, n, NULL), 0);
 	free(entry);
 }
 

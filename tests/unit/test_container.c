@@ -1,8 +1,8 @@
 // links: container
 /*
- * Tests the container module (`rt`) without running real containers. It covers recovering a
- * container that exited while the agent was down, resetting a container before a restart, and
- * queuing operations. The tests share one fixture and run in order.
+ * Tests the container runtime module (`rt`) without running real containers. The tests cover
+ * recovering a container that exited while the agent was down, resetting a container before a
+ * restart, and queuing operations. They share one fixture and run in order.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -77,7 +77,7 @@ static void container_on_reset(struct rt_container *c, const struct sw_error *er
 /* Creates the folder of a container that exited with status 3 while no agent was running. */
 static void make_exited_container(void)
 {
-	sw_autofree char *dir = path_of(CONTAINER_DIR), *log = path_of(CONTAINER_DIR "/log");
+	sw_autofree char *dir = path_of(CONTAINER_DIR), *log_dir = path_of(CONTAINER_DIR "/log");
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	const struct rt_spec spec = {.id = "web1", .task = &task};
@@ -85,7 +85,7 @@ static void make_exited_container(void)
 	struct sw_error err;
 
 	task.container = &container;
-	assert_int_equal(sw_mkdir_p(log, 0700, &err), 0);
+	assert_int_equal(sw_mkdir_p(log_dir, 0700, &err), 0);
 	assert_int_equal(
 		rt_record_from_spec(&record, &spec, /* log size */ 1000, /* log files */ 3, &err),
 		0);
@@ -99,7 +99,8 @@ static void make_exited_container(void)
 
 static int setup(void **state)
 {
-	sw_autofree char *images = NULL, *volumes = NULL, *state_dir = NULL, *run_dir = NULL;
+	sw_autofree char *images_dir = NULL, *volumes_dir = NULL, *state_dir = NULL,
+			 *run_dir = NULL;
 	struct sw_error err;
 
 	(void)state;
@@ -110,8 +111,8 @@ static int setup(void **state)
 	strcpy(fixture.dir, "/tmp/test_container.XXXXXX");
 	if (mkdtemp(fixture.dir) == NULL || uv_loop_init(&fixture.loop) != 0)
 		return -1;
-	images = path_of("images");
-	volumes = path_of("volumes");
+	images_dir = path_of("images");
+	volumes_dir = path_of("volumes");
 	state_dir = path_of("state");
 	run_dir = path_of("run");
 	make_exited_container();
@@ -121,13 +122,13 @@ static int setup(void **state)
 					   .shim = "/bin/false",
 					   .cgroup_parent = "/none",
 					   .on_exit = container_on_exit};
-	if (img_store_open(images, &fixture.images, &err) != 0 ||
-	    vol_open(volumes, &fixture.volumes, &err) != 0)
+	if (img_store_open(images_dir, &fixture.images, &err) != 0 ||
+	    vol_open(volumes_dir, &fixture.volumes, &err) != 0)
 		return -1;
 	return rt_open(&fixture.loop, &options, fixture.images, fixture.volumes, &fixture.rt, &err);
 }
 
-/* The loop is left open, because fixture.rt uses it and cannot be freed. */
+/* There is no way to free fixture.rt, so the loop that it uses is left open. */
 static int teardown(void **state)
 {
 	sw_autofree char *secrets_root = path_of("run/files");

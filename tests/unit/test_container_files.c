@@ -15,7 +15,7 @@
 
 /* A task of the service "web", with a network address and no other settings. */
 static struct {
-	struct tasks_env agent_context;
+	struct tasks_env tasks_env; /* what a task needs from the rest of the agent */
 	char *node_address;
 	Pb__TaskNetwork network, *networks[1];
 	Pb__Task pb_task; /* the task as the manager describes it */
@@ -37,8 +37,7 @@ static int setup(void **state)
 	pb__task_spec__init(&fixture.spec);
 	pb__revision__init(&fixture.revision);
 	fixture.node_address = (char *)"192.168.77.1";
-	fixture.agent_context =
-		(struct tasks_env){.address = &fixture.node_address, .arch = "x86_64"};
+	fixture.tasks_env = (struct tasks_env){.address = &fixture.node_address, .arch = "x86_64"};
 	fixture.network.address = 0x0a000102; /* 10.0.1.2 */
 	fixture.networks[0] = &fixture.network;
 	fixture.pb_task.networks = fixture.networks;
@@ -49,7 +48,7 @@ static int setup(void **state)
 	fixture.assignment.service_name = (char *)"web";
 	fixture.spec.container = &fixture.container;
 	fixture.revision.task = &fixture.spec;
-	fixture.task = (struct task){.env = &fixture.agent_context,
+	fixture.task = (struct task){.env = &fixture.tasks_env,
 				     .id = 5,
 				     .assignment = &fixture.assignment,
 				     .revision = &fixture.revision};
@@ -58,13 +57,14 @@ static int setup(void **state)
 
 static void the_hosts_file_lists_the_container_and_its_extra_hosts(void **state)
 {
-	char *extra[] = {(char *)"db:10.9.9.9", (char *)"me:host-gateway", (char *)"no-colon"};
+	char *extra_hosts[] = {(char *)"db:10.9.9.9", (char *)"me:host-gateway",
+			       (char *)"no-colon"};
 	sw_autofree char *text = NULL;
 
 	(void)state;
 	fixture.container.domainname = (char *)"example.org";
-	fixture.container.extra_hosts = extra;
-	fixture.container.n_extra_hosts = SW_COUNT(extra);
+	fixture.container.extra_hosts = extra_hosts;
+	fixture.container.n_extra_hosts = SW_COUNT(extra_hosts);
 	text = task_hosts_file(&fixture.task, "web2");
 	assert_non_null(strstr(text, "127.0.0.1\tlocalhost\n"));
 	assert_non_null(strstr(text, "\n10.0.1.2\tweb2.example.org web2\n"));
@@ -99,7 +99,7 @@ static void resolv_conf_uses_embedded_dns_except_on_the_host_network(void **stat
 	}
 }
 
-static void resolv_conf_is_inherited_only_on_the_host_network(void **state)
+static void the_system_resolv_conf_is_copied_only_on_the_host_network(void **state)
 {
 	sw_autofree char *default_conf = task_resolv_conf(&fixture.task), *host_network_conf = NULL,
 			 *system_conf = NULL;
@@ -152,24 +152,24 @@ static void containers_have_the_same_labels_as_in_docker(void **state)
 	sw_strv_free(labels);
 }
 
-static void claimed_generic_resources_become_one_variable_per_kind(void **state)
+static void each_kind_of_generic_resource_becomes_one_environment_variable(void **state)
 {
 	static const struct {
 		const char *kind, *value;
 		int64_t amount;
 	} rows[] = {{"gpu", "u1", 0}, {"fpga-card", "", 3}, {"gpu", "u2", 0}};
-	Pb__GenericResource claims[SW_COUNT(rows)], *claim_pointers[SW_COUNT(rows)];
+	Pb__GenericResource resources[SW_COUNT(rows)], *resource_pointers[SW_COUNT(rows)];
 	char **env;
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		pb__generic_resource__init(&claims[i]);
-		claims[i].kind = (char *)rows[i].kind;
-		claims[i].value = (char *)rows[i].value;
-		claims[i].amount = rows[i].amount;
-		claim_pointers[i] = &claims[i];
+		pb__generic_resource__init(&resources[i]);
+		resources[i].kind = (char *)rows[i].kind;
+		resources[i].value = (char *)rows[i].value;
+		resources[i].amount = rows[i].amount;
+		resource_pointers[i] = &resources[i];
 	}
-	fixture.pb_task.generic_resources = claim_pointers;
+	fixture.pb_task.generic_resources = resource_pointers;
 	fixture.pb_task.n_generic_resources = SW_COUNT(rows);
 	env = task_resource_env(&fixture.task);
 	assert_int_equal(sw_strv_len(env), 2);
@@ -185,12 +185,13 @@ int main(void)
 				       setup),
 		cmocka_unit_test_setup(resolv_conf_uses_embedded_dns_except_on_the_host_network,
 				       setup),
-		cmocka_unit_test_setup(resolv_conf_is_inherited_only_on_the_host_network, setup),
+		cmocka_unit_test_setup(the_system_resolv_conf_is_copied_only_on_the_host_network,
+				       setup),
 		cmocka_unit_test_setup(template_values_describe_the_task_its_service_and_its_node,
 				       setup),
 		cmocka_unit_test_setup(containers_have_the_same_labels_as_in_docker, setup),
-		cmocka_unit_test_setup(claimed_generic_resources_become_one_variable_per_kind,
-				       setup),
+		cmocka_unit_test_setup(
+			each_kind_of_generic_resource_becomes_one_environment_variable, setup),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

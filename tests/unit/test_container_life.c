@@ -2,11 +2,13 @@
 // with: lib/msg_text.c lib/sandbox.c lib/transcript.c
 // runs: swarm-shim
 /*
- * Tests containers from creation to removal, with the real shim, mounts, image store and volume
- * store. The tests are transcripts: text files of commands and their expected output (see
- * lib/sandbox.h). They are in data/containers, along with a script that acts as the OCI runtime.
- * Each do_* function implements one transcript command. An ordinary folder named "cgroup" stands in
- * for the cgroup of every container.
+ * Tests containers from creation to removal. The mounts, the image store, the volume store and the
+ * shim (the process that supervises a container) are all real. A script stands in for the OCI
+ * runtime, and an ordinary folder named "cgroup" stands in for the cgroup of every container.
+ *
+ * The tests are transcripts: text files of commands and their expected output (see lib/sandbox.h).
+ * The transcripts and the script are in data/containers. Each do_* function implements one
+ * transcript command.
  */
 #include "base/assert.h"
 #include "base/fs.h"
@@ -292,9 +294,9 @@ static void do_receive(char *args)
 
 	SW_ASSERT(sscanf(args, "%d %d %zu", &client, &stream, &size) == 3);
 	text = sw_new_n(char, size + 1);
-	for (ssize_t got;
-	     n < size && (got = read(client_fds[client][stream - 1], text + n, size - n)) > 0;)
-		n += (size_t)got;
+	for (ssize_t n_read;
+	     n < size && (n_read = read(client_fds[client][stream - 1], text + n, size - n)) > 0;)
+		n += (size_t)n_read;
 	sandbox_print("%zu bytes: \"%s\"", n, text + (n > 8 ? n - 8 : 0));
 }
 
@@ -324,10 +326,14 @@ static void process_on_terminal(int fd, void *ctx)
 	terminal_received = true;
 }
 
-/* "send-terminal FILE" sends the file's descriptor to the console socket, as the runtime would. */
+/*
+ * "send-terminal FILE" opens FILE and sends the descriptor to the console socket, just as the OCI
+ * runtime would send a terminal.
+ */
 static void do_send_terminal(char *args)
 {
-	sw_autoclose int file = open(args, O_RDONLY), fd = socket(AF_UNIX, SOCK_STREAM, 0);
+	sw_autoclose int file_fd = open(args, O_RDONLY),
+			 socket_fd = socket(AF_UNIX, SOCK_STREAM, 0);
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	union {
 		struct cmsghdr header;
@@ -344,9 +350,9 @@ static void do_send_terminal(char *args)
 	SW_ASSERT(glob("run/exec/*/console.sock", 0, NULL, &sockets) == 0);
 	snprintf(address.sun_path, sizeof address.sun_path, "%s", sockets.gl_pathv[0]);
 	globfree(&sockets);
-	memcpy(CMSG_DATA(&control.header), &file, sizeof file);
-	SW_ASSERT(connect(fd, (struct sockaddr *)&address, sizeof address) == 0);
-	SW_ASSERT(sendmsg(fd, &message, 0) > 0);
+	memcpy(CMSG_DATA(&control.header), &file_fd, sizeof file_fd);
+	SW_ASSERT(connect(socket_fd, (struct sockaddr *)&address, sizeof address) == 0);
+	SW_ASSERT(sendmsg(socket_fd, &message, 0) > 0);
 	run_until(&terminal_received);
 }
 
@@ -426,7 +432,7 @@ static void do_probe(char *args)
 			     probe_on_done, &process_or_probe_done, &probe, &last_error));
 }
 
-/* Cancels the probe, and waits until its folder has been removed. */
+/* Cancels the probe, and waits until the probe's temporary folder in run/exec is gone. */
 static void do_cancel_probe(char *args)
 {
 	(void)args;

@@ -1,8 +1,8 @@
 // links: build
 /*
- * Tests how the node that runs a build handles the build context: which entries are accepted, which
- * file contents are requested from the client, the digests, and the pool that keeps file contents
- * between builds.
+ * Tests how a node handles the context of an image build: which entries it accepts, which files it
+ * requests from the client, and how it computes digests. Also tests the pool, a folder that caches
+ * file contents between builds.
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -57,7 +57,7 @@ static void add_folders(struct bld_context *c, size_t first, size_t n)
 	}
 }
 
-static void paths_outside_the_context_are_refused(void **state)
+static void invalid_paths_and_file_types_are_refused(void **state)
 {
 	static const char *const bad_paths[] = {"",     "/",      "/etc", ".", "..",
 						"../a", "a/../b", "a//b", "a/"};
@@ -135,7 +135,7 @@ static void truncated_content_is_requested_again(void **state)
 	bld_context_free(c);
 }
 
-/* Returns where the pool in `dir` stores a file that contains `text` and has mode 0644. */
+/* Returns the path, in the pool `dir`, of a file that contains `text` and has mode 0644. */
 static char *content_path(const char *dir, const char *text)
 {
 	char hex[SW_SHA256_HEX_SIZE];
@@ -187,7 +187,7 @@ static void content_is_identified_by_digest_mode_and_size(void **state)
 	bld_context_free(c);
 }
 
-/* Content used in the last ten minutes is never pruned, so "e" is kept even with a limit of 0. */
+/* Content used in the last ten minutes is never pruned, so the newest file is always kept. */
 static void pruning_removes_the_least_recently_used_content(void **state)
 {
 	static const struct {
@@ -231,7 +231,7 @@ static void pruning_removes_the_least_recently_used_content(void **state)
 	bld_context_free(c);
 }
 
-/* The tree is a real folder with the context's files, which are hard links into the pool. */
+/* A context's "tree" is a copy of the context on disk. Its files are hard links into the pool. */
 static void the_tree_is_built_from_the_pool_only_once(void **state)
 {
 	sw_autofree char *dir = sw_asprintf("%s/tree", pool_dir),
@@ -292,7 +292,6 @@ static void the_total_size_does_not_overflow(void **state)
 	bld_context_free(c);
 }
 
-/* Concurrent builds share one limit. */
 static void the_number_of_entries_is_bounded_across_all_contexts(void **state)
 {
 	struct bld_context *a = bld_context_new(pool_dir), *b = bld_context_new(pool_dir);
@@ -383,12 +382,14 @@ static void a_symlink_cannot_be_created_through_another_symlink(void **state)
 static void malformed_entries_and_uploads_are_refused(void **state)
 {
 	struct bld_context *c = bld_context_new(pool_dir);
-	sw_autofree char *not_hex = sw_asprintf("%064dx", 0);
+	sw_autofree char *malformed_digest = sw_asprintf("%064dx", 0);
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(bld_context_add(c, "f", S_IFREG, 0, 0, not_hex, "", &err), SW_EINVAL);
-	assert_int_equal(bld_context_add(c, "f", S_IFREG, 0, 0, not_hex + 1, "", &err), SW_EINVAL);
+	assert_int_equal(bld_context_add(c, "f", S_IFREG, 0, 0, malformed_digest, "", &err),
+			 SW_EINVAL);
+	assert_int_equal(bld_context_add(c, "f", S_IFREG, 0, 0, malformed_digest + 1, "", &err),
+			 SW_EINVAL);
 	assert_int_equal(bld_context_add(c, "l", S_IFLNK, 0, 0, "", "", &err), SW_EINVAL);
 	assert_int_equal(add_file(c, "a", "aa", &err), 0);
 	assert_int_equal(add_file(c, "b", "bb", &err), 0);
@@ -404,7 +405,7 @@ static void malformed_entries_and_uploads_are_refused(void **state)
 
 static void an_interrupted_upload_leaves_no_file(void **state)
 {
-	sw_autofree char *grep_command = sw_asprintf("! grep -rq unfinished %s", pool_dir);
+	sw_autofree char *check_command = sw_asprintf("! grep -rq unfinished %s", pool_dir);
 	struct bld_context *c = bld_context_new(pool_dir);
 	struct sw_error err;
 
@@ -413,7 +414,7 @@ static void an_interrupted_upload_leaves_no_file(void **state)
 	assert_int_equal(bld_context_seal(c, &err), 0);
 	assert_int_equal(bld_context_put(c, 0, "unfinished", 10, false, &err), 0);
 	bld_context_free(c);
-	assert_int_equal(system(grep_command), 0);
+	assert_int_equal(system(check_command), 0);
 }
 
 /*
@@ -432,18 +433,18 @@ static void compute_digest(const struct digest_input *in, const char *pattern, c
 	sw_autofree char *link = sw_asprintf("%s/link", in->folder);
 	sw_autofree char *log = sw_asprintf("%s/log", in->folder);
 	struct bld_context *c = bld_context_new(pool_dir);
-	struct bld_ignore *exclude;
+	struct bld_ignore *exclusions;
 	struct sw_error err;
 
 	sw_sha256_hex(in->text, strlen(in->text), hex);
-	assert_int_equal(bld_ignore_new((char *[]){"**/log", NULL}, &exclude, &err), 0);
+	assert_int_equal(bld_ignore_new((char *[]){"**/log", NULL}, &exclusions, &err), 0);
 	assert_int_equal(bld_context_add(c, in->folder, S_IFDIR | 0755, 0, 0, "", "", &err), 0);
 	assert_int_equal(bld_context_add(c, file, S_IFREG | in->mode, 1, 0, hex, "", &err), 0);
 	assert_int_equal(bld_context_add(c, link, S_IFLNK, 0, 0, "", in->link_target, &err), 0);
 	assert_int_equal(add_file(c, log, in->log_text, &err), 0);
 	assert_int_equal(bld_context_seal(c, &err), 0);
-	assert_int_equal(bld_context_digest(c, pattern, exclude, hex, &err), 0);
-	bld_ignore_free(exclude);
+	assert_int_equal(bld_context_digest(c, pattern, exclusions, hex, &err), 0);
+	bld_ignore_free(exclusions);
 	bld_context_free(c);
 }
 
@@ -452,7 +453,7 @@ static void a_digest_covers_names_modes_contents_and_link_targets(void **state)
 	static const struct digest_input original = {"d", "f", 0644, "x", "t", "1"};
 	static const struct {
 		struct digest_input changed;
-		const char *original_pattern, *changed_pattern; /* the paths to digest */
+		const char *original_pattern, *changed_pattern; /* select the paths to hash */
 		bool same_digest;
 	} rows[] = {{{"d", "g", 0644, "x", "t", "1"}, ".", ".", false},
 		    {{"d", "f", 0755, "x", "t", "1"}, ".", ".", false},
@@ -505,7 +506,7 @@ int main(void)
 		cmocka_unit_test(malformed_entries_and_uploads_are_refused),
 		cmocka_unit_test(an_interrupted_upload_leaves_no_file),
 		cmocka_unit_test(a_symlink_cannot_be_created_through_another_symlink),
-		cmocka_unit_test(paths_outside_the_context_are_refused),
+		cmocka_unit_test(invalid_paths_and_file_types_are_refused),
 		cmocka_unit_test(duplicate_paths_are_refused),
 		cmocka_unit_test(identical_files_are_requested_only_once),
 		cmocka_unit_test(truncated_content_is_requested_again),

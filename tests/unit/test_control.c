@@ -4,9 +4,9 @@
  * updates and rollbacks. Each deployed version of a stack is called a generation, and each version
  * of a service's task spec is called a revision.
  *
- * The fixture (struct world) and its helpers are in control_world.h. There, new_stack(image,
- * secret_data) returns the stack "shop". Its service "shop_web" runs the image and uses the secret
- * "shop_key". Its other service is "shop_db".
+ * The fixture (struct world) and its helpers are in control_world.h. The helper
+ * new_stack(image, secret_data) returns a stack named "shop" with two services, "shop_web" and
+ * "shop_db". Only shop_web runs `image` and uses the secret "shop_key", which holds `secret_data`.
  */
 #include "tests/unit/control_world.h"
 
@@ -14,15 +14,15 @@ static void redeploying_the_same_stack_changes_nothing(void **state)
 {
 	struct world *w = world_new();
 	Pb__StackApplyReply *reply;
-	uint64_t index_before;
+	uint64_t log_index_before;
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
-	index_before = w->index;
+	log_index_before = w->log_index;
 	reply = deploy_and_get_reply(w, new_stack("web:1", "k1"));
 	assert_false(reply->changed);
 	assert_int_equal(reply->generation, 1);
-	assert_int_equal(w->index, index_before);
+	assert_int_equal(w->log_index, log_index_before);
 	msg_free(&reply->base);
 	world_free(w);
 }
@@ -43,8 +43,8 @@ static void a_changed_secret_updates_only_services_that_use_it(void **state)
 	assert_true(find_secret(w, "shop_key")->id != secret_id);
 	assert_true(has_content(find_secret(w, "shop_key"), "k2"));
 	/*
-	 * The deploy updates the service only once, so a rollback would restore the original
-	 * revision.
+	 * The deploy creates no intermediate revision, so a rollback would restore the original
+	 * one.
 	 */
 	assert_true(find_service(w, "shop_web")->prev_revision_id == web_revision_id);
 	assert_int_equal(find_service(w, "shop_web")->update->state,
@@ -136,10 +136,10 @@ static void old_generations_are_removed(void **state)
 	world_free(w);
 }
 
-static const Pb__PlanItem *find_plan_item(const Pb__StackApplyReply *reply, const char *subject)
+static const Pb__PlanItem *find_plan_item(const Pb__StackApplyReply *reply, const char *object_name)
 {
 	for (size_t i = 0; i < reply->n_plan; i++)
-		if (strcmp(reply->plan[i]->object, subject) == 0)
+		if (strcmp(reply->plan[i]->object, object_name) == 0)
 			return reply->plan[i];
 	return NULL;
 }
@@ -157,18 +157,18 @@ static void a_dry_run_shows_a_plan_and_changes_nothing(void **state)
 	struct world *w = world_new();
 	Pb__StackApplyReply *reply = new_stack_apply_reply();
 	Pb__StackSpec *spec;
-	uint64_t index_before;
+	uint64_t log_index_before;
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
 	run_until_idle(w);
-	index_before = w->index;
+	log_index_before = w->log_index;
 	spec = new_stack("web:2", "k2");
 	spec->services[0]->replicas = 3;
 	msg_add_str(&spec->services[0]->task->container->env,
 		    &spec->services[0]->task->container->n_env, "A=1");
 	assert_int_equal(try_deploy(w, spec, /* prune */ false, /* dry_run */ true, reply), 0);
-	assert_int_equal(w->index, index_before);
+	assert_int_equal(w->log_index, log_index_before);
 	assert_string_equal(find_plan_item(reply, "service shop_web")->action, "update");
 	assert_true(has_change(find_plan_item(reply, "service shop_web"),
 			       "task.container.image: web:1 -> web:2"));
@@ -299,7 +299,7 @@ static void changing_a_secret_updates_services_but_relabelling_it_does_not(void 
 	world_free(w);
 }
 
-static void unused_old_secrets_are_removed(void **state)
+static void unused_old_versions_of_a_secret_are_removed(void **state)
 {
 	struct world *w = world_new();
 	Pb__SecretUpdateRequest request = PB__SECRET_UPDATE_REQUEST__INIT;
@@ -442,7 +442,7 @@ int main(void)
 		cmocka_unit_test(a_service_can_be_created_again_once_it_is_fully_removed),
 		cmocka_unit_test(a_placement_change_keeps_the_revision_family),
 		cmocka_unit_test(changing_a_secret_updates_services_but_relabelling_it_does_not),
-		cmocka_unit_test(unused_old_secrets_are_removed),
+		cmocka_unit_test(unused_old_versions_of_a_secret_are_removed),
 		cmocka_unit_test(scaling_during_an_update_keeps_the_rollback_target),
 		cmocka_unit_test(a_rollback_keeps_the_tasks_that_were_not_updated),
 		cmocka_unit_test(a_rollback_cannot_be_rolled_back),

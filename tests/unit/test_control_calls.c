@@ -2,9 +2,12 @@
 // with: lib/canned.c lib/msg_text.c lib/transcript.c
 /*
  * Tests a manager's control API over real connections, with an in-memory store and a fake agent.
- * There is no Raft, so proposals are applied directly. Most tests are transcripts: text files of
- * commands and expected results, kept in data/control (see lib/transcript.h). A line such as
- * `$ NodeRemove ref: "n1"` makes a call, and is followed by its results:
+ * There is no Raft, so each proposed transaction is applied directly to the store. The manager and
+ * the agent both belong to the node n1.
+ *
+ * Most tests are transcripts: text files of commands and expected results, kept in data/control
+ * (see lib/transcript.h). A line such as `$ NodeRemove ref: "n1"` makes a call, and is followed by
+ * its results:
  *
  *     > Resolve name: "web"       a request to an agent
  *     + SERVICE id: …             a created object
@@ -17,9 +20,9 @@
  *
  *     object …                    stores an object
  *     edit KIND REF …             changes an object
- *     meanwhile KIND REF …        changes an object between the next proposal and its commit
+ *     meanwhile KIND REF …        changes an object just before the next transaction is applied
  *     answer …, refuse …          set how n1's agent responds during the next call
- *     pass                        runs the leader's loop until it is idle
+ *     pass                        runs the leader's reconciliation loop until it is idle
  *     depose                      makes the manager lose its leadership
  *     $1 …                        a call by the manager n1
  *     $2 …                        a call by the worker n2
@@ -85,7 +88,7 @@ static void handle_on_closed(void *arg)
 	fixture.n_handles_closed++;
 }
 
-static void run_until_closed(unsigned n)
+static void run_until_handles_closed(unsigned n)
 {
 	while (fixture.n_handles_closed < n)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
@@ -294,7 +297,7 @@ static void create_object(const char *text)
 	store_tx_free(tx);
 }
 
-/* Runs the leader's loop until it is idle, after recording a heartbeat from every ready node. */
+/* Records a heartbeat from every ready node, then runs the reconciliation loop until idle. */
 static void run_until_idle(void)
 {
 	struct leader *leader = fixture.control->env.leader;
@@ -313,15 +316,15 @@ static void run_until_idle(void)
 
 /* ---- the manager under test ---- */
 
-/* Starts a fresh manager for each transcript file or test. The file name is ignored. */
-static void start_manager(const char *file)
+/* Starts a fresh manager. Called at the start of each transcript or test. */
+static void start_manager(const char *transcript_name)
 {
 	const struct rpc_table tables[] = {{control_methods, NULL},
 					   {control_task_methods, NULL},
 					   {control_image_methods, NULL},
 					   {0}};
-	struct rpc_table bound_tables[SW_COUNT(tables)];
-	const struct rpc_server_options options = {.tables = bound_tables};
+	struct rpc_table tables_with_arg[SW_COUNT(tables)];
+	const struct rpc_server_options options = {.tables = tables_with_arg};
 	Pb__Cluster *cluster = sw_new(Pb__Cluster);
 	struct control_env env = {.list_managers = fake_list_managers,
 				  .get_last_entry = fake_last_entry,
@@ -334,7 +337,7 @@ static void start_manager(const char *file)
 	struct store_tx *tx;
 	struct sw_error err;
 
-	(void)file;
+	(void)transcript_name;
 	fixture.applied_index = 0;
 	fixture.deposed = false;
 	sw_rand_init(&fixture.rand, 7);
@@ -359,7 +362,7 @@ static void start_manager(const char *file)
 	leader_begin(env.leader, NOW_MS);
 	fixture.control = control_new(&env);
 	for (size_t i = 0; i < SW_COUNT(tables); i++)
-		bound_tables[i] = (struct rpc_table){tables[i].methods, fixture.control};
+		tables_with_arg[i] = (struct rpc_table){tables[i].methods, fixture.control};
 	fixture.manager_server = rpc_server_new(&fixture.loop, &options);
 	assert_int_equal(
 		rpc_server_listen_unix(fixture.manager_server, fixture.socket_path, 0600, &err), 0);
@@ -376,9 +379,9 @@ static void stop_manager(void)
 
 	fixture.n_handles_closed = 0;
 	rpc_server_close(fixture.manager_server, 0, handle_on_closed, NULL);
-	run_until_closed(1);
+	run_until_handles_closed(1);
 	control_free(fixture.control, handle_on_closed, NULL);
-	run_until_closed(2);
+	run_until_handles_closed(2);
 	leader_free(leader);
 	store_free(fixture.store);
 }
@@ -534,7 +537,7 @@ static void run_call_line(const char *caller, const char *text)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	rpc_channel_close(channel, handle_on_closed, NULL);
 	uv_close((uv_handle_t *)&timeout, NULL);
-	run_until_closed(1);
+	run_until_handles_closed(1);
 	uv_run(&fixture.loop, UV_RUN_NOWAIT);
 	if (tls != NULL)
 		rpc_tls_unref(tls);
@@ -626,8 +629,9 @@ static void mirror_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	else
 		assert_non_null(omap_remove(&mirror->ids, omap_id(e->id)));
 	/*
-	 * While the snapshot is being sent, add and remove events at both ends of the ID range. The
-	 * low IDs have already been sent, and the high IDs have not.
+	 * Watch begins by sending a snapshot of the existing events. While it does so, add and
+	 * remove events at both ends of the ID range. The low IDs have already been sent, and the
+	 * high IDs have not.
 	 */
 	if (mirror->n_received++ == 0) {
 		create_events(1, 1, 2);
@@ -673,7 +677,8 @@ static void reply_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 }
 
 /*
- * Calls `method` over TLS. Returns the reply, which the caller frees, or NULL on failure.
+ * Calls `method` over TLS with the credentials of `caller`. Returns the reply, which must be freed,
+ * or NULL on failure.
  */
 static void *fetch_reply(const char *caller, const char *method, const void *request)
 {
@@ -696,7 +701,7 @@ static void *fetch_reply(const char *caller, const char *method, const void *req
 	return reply;
 }
 
-static void replies_list_a_limited_number_of_tasks_and_peers(void **state)
+static void the_number_of_tasks_and_peers_in_a_reply_is_limited(void **state)
 {
 	sw_automsg Pb__Ref *explain_request = msg_text_read(&pb__ref__descriptor, "ref: web");
 	sw_automsg Pb__ImageFindRequest *find_request =
@@ -734,7 +739,7 @@ static void replies_list_a_limited_number_of_tasks_and_peers(void **state)
 	assert_true(find_reply->local);
 }
 
-static void too_many_images_and_unknown_object_kinds_are_refused(void **state)
+static void requests_with_too_many_images_or_an_unknown_object_kind_are_refused(void **state)
 {
 	sw_automsg Pb__ImageResolveRequest *request =
 		msg_new(&pb__image_resolve_request__descriptor);
@@ -841,7 +846,7 @@ static int teardown(void **state)
 	(void)state;
 	fixture.n_handles_closed = 0;
 	rpc_server_close(fixture.agent_server, 0, handle_on_closed, NULL);
-	run_until_closed(1);
+	run_until_handles_closed(1);
 	uv_run(&fixture.loop, UV_RUN_DEFAULT);
 	uv_loop_close(&fixture.loop);
 	sw_buf_fini(&fixture.changes);
@@ -888,8 +893,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(calls_behave_as_in_their_transcripts),
 		cmocka_unit_test(a_watch_snapshot_larger_than_the_send_queue_arrives_intact),
-		cmocka_unit_test(replies_list_a_limited_number_of_tasks_and_peers),
-		cmocka_unit_test(too_many_images_and_unknown_object_kinds_are_refused),
+		cmocka_unit_test(the_number_of_tasks_and_peers_in_a_reply_is_limited),
+		cmocka_unit_test(
+			requests_with_too_many_images_or_an_unknown_object_kind_are_refused),
 		cmocka_unit_test(viewers_are_read_only),
 		cmocka_unit_test(a_list_that_spans_many_pages_contains_each_object_once),
 	};

@@ -139,7 +139,7 @@ static void files_survive_a_round_trip(void **state)
 	sw_autofree char *dest = sw_asprintf("%s/in/copy", (char *)*state);
 	sw_autofree char *text = NULL;
 	struct sw_error err = {0};
-	struct stat st, other_st;
+	struct stat st, original_st;
 	int fd;
 
 	assert_int_equal(mkdir("outside/deep", 0751), 0);
@@ -155,8 +155,8 @@ static void files_survive_a_round_trip(void **state)
 	assert_int_equal(chdir(dest), 0);
 	assert_int_equal(sw_read_file("deep/f", 10, &text, NULL, &err), 0);
 	assert_string_equal(text, "text");
-	assert_int_equal(stat("twin", &st) | stat("deep/f", &other_st), 0);
-	assert_true(st.st_ino == other_st.st_ino && (st.st_mode & 0777) == 0640);
+	assert_int_equal(stat("twin", &st) | stat("deep/f", &original_st), 0);
+	assert_true(st.st_ino == original_st.st_ino && (st.st_mode & 0777) == 0640);
 	assert_int_equal(lstat("l", &st), 0);
 	assert_true(S_ISLNK(st.st_mode));
 }
@@ -216,7 +216,7 @@ __attribute__((weak)) void __lsan_enable(void);
  * Calls copy_out with leak checking suspended, because libarchive does not free its output buffer
  * after archive_write_fail.
  */
-static int copy_out_to_full_device(const char *path, int fd, struct sw_error *err)
+static int copy_out_without_leak_check(const char *path, int fd, struct sw_error *err)
 {
 	int rc;
 
@@ -241,7 +241,7 @@ static void a_missing_source_and_a_broken_stream_are_reported(void **state)
 	assert_int_equal(lseek(fd, 0, SEEK_END), 0);
 	assert_int_equal(copy_out("f", false, -1, &err), SW_EIO);
 	assert_non_null(sw_skip_prefix(err.msg, "open the stream: "));
-	assert_int_equal(copy_out_to_full_device("large", dev_full, &err), SW_EIO);
+	assert_int_equal(copy_out_without_leak_check("large", dev_full, &err), SW_EIO);
 	assert_string_equal(err.msg, "large: Write error");
 	assert_int_equal(chdir(*state), 0);
 	assert_int_equal(copy_out("f", false, fd, &err), 0);
@@ -267,12 +267,12 @@ static void an_empty_stream_is_an_error(void **state)
 	assert_int_equal(copy_in(fd, "/top", dest, false, &err), SW_ENOTFOUND);
 }
 
-/* A remote node sends the stream, and must not be able to choose the name of the local copy. */
+/* The remote node that sends the stream must not be able to choose the name of the local copy. */
 static void the_requested_path_determines_the_local_name(void **state)
 {
 	static const struct {
 		const char *source, *name_in_stream;
-		const char *expected; /* the resulting path, or NULL if the copy must fail */
+		const char *expected_path; /* NULL if the copy must fail */
 	} rows[] = {
 		{"/x", ".bashrc", "in/x"},     {"/a/y/", "./.bashrc", "in/y/.bashrc"},
 		{"z", ".ssh/key", "in/z/key"}, {"/a/.", "./one", "in/one"},
@@ -286,11 +286,11 @@ static void the_requested_path_determines_the_local_name(void **state)
 		struct sw_error err;
 
 		assert_int_equal(copy_in(fd, rows[i].source, dest, false, &err) == 0,
-				 rows[i].expected != NULL);
+				 rows[i].expected_path != NULL);
 		assert_int_equal(chdir(*state), 0);
 		assert_false(sw_path_exists("in/.bashrc") || sw_path_exists("in/.ssh") ||
 			     sw_path_exists(".bashrc"));
-		assert_true(rows[i].expected == NULL || sw_path_exists(rows[i].expected));
+		assert_true(rows[i].expected_path == NULL || sw_path_exists(rows[i].expected_path));
 	}
 }
 

@@ -2,9 +2,10 @@
 // runs: swarm-tar
 /*
  * Checks that copying to and from containers follows the rules of `docker cp` for each kind of
- * source and destination. Both ends of a copy run the swarm-tar program, which gets its root folder
- * as descriptor 3. The root is "a" for the source and "b" for the destination. swarm-tar takes a
- * mode and a path:
+ * source and destination. A copy runs the swarm-tar program twice: once for the source and once for
+ * the destination. swarm-tar treats the folder that is open on file descriptor 3 as its root. These
+ * tests use the folder "a" for the source and "b" for the destination. The program's arguments are
+ * a mode and a path:
  *
  *     out PATH        writes PATH to stdout as a tar stream
  *     follow PATH     does the same, but follows PATH if it is a symlink
@@ -27,7 +28,7 @@
 
 #include <cmocka.h>
 
-static void copies_arrive_where_docker_puts_them(void **state)
+static void files_are_copied_to_the_same_place_as_with_docker_cp(void **state)
 {
 	static const struct {
 		const char *source_args, *dest_args; /* swarm-tar's arguments at each end */
@@ -78,7 +79,7 @@ static void copies_arrive_where_docker_puts_them(void **state)
 
 /*
  * Each row is a shell command that must succeed. Later rows depend on earlier ones. The shell
- * functions `from` and `to` run swarm-tar in the folders "a" and "b", respectively.
+ * functions `from` and `to` run swarm-tar with "a" and "b", respectively, as its root.
  */
 static void metadata_is_preserved_and_failures_are_reported(void **state)
 {
@@ -146,7 +147,7 @@ static void metadata_is_preserved_and_failures_are_reported(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(copies_arrive_where_docker_puts_them),
+		cmocka_unit_test(files_are_copied_to_the_same_place_as_with_docker_cp),
 		cmocka_unit_test(metadata_is_preserved_and_failures_are_reported),
 	};
 

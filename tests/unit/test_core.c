@@ -3,13 +3,14 @@
  * Feeds Raft messages (frames) to a single consensus core and checks its replies. The core is the
  * Raft logic of one member, without disk or network I/O. In the comments, "we" means that member.
  *
- * The tests cover hostile frames and late frames. They also cover guards that the cluster
- * simulations never trigger. Guards are workarounds for flaws in libraft, numbered S1, S2 and so on
- * (see manager/consensus/guards.c).
+ * The core works around flaws in libraft with "guards", which are numbered S1, S2 and so on (see
+ * manager/consensus/guards.c). These tests cover hostile frames, late frames, and the guards that
+ * the cluster simulations never trigger.
  *
  * The fixture, `w`, is in core_world.h. ENTRIES lists log entries: {term, NULL} is an ordinary
  * entry, and {term, roles} is a configuration. `roles` has one character per member, starting with
- * ID 1: "V" for a voter, "s" for a standby, and "-" for an unused ID. The most common calls are:
+ * ID 1: "V" for a voter, "s" for a standby (a non-voting member), and "-" for an unused ID. The
+ * most common calls are:
  *
  *     start_core(own ID, term, entries on disk)
  *     receive_append(sender, term, previous index, previous term, commit index, entries)
@@ -28,9 +29,9 @@ static void receive_removal_notice(uint64_t from, uint64_t term, uint64_t conf_i
 }
 
 /*
- * The leader fails before it can commit the entry that adds this member. The member asks the new
- * leader whether it is still a member, and gets a removal notice. It must ignore the notice and
- * wait to be added again.
+ * The leader fails before it can commit the entry that adds us. We ask the new leader whether we
+ * are still a member, and get a removal notice. We must ignore the notice and wait to be added
+ * again.
  */
 static void a_new_member_is_not_mistaken_for_a_removed_one(void **state)
 {
@@ -46,7 +47,7 @@ static void a_new_member_is_not_mistaken_for_a_removed_one(void **state)
 	receive_removal_notice(2, 3, 5);
 	assert_string_equal(w.fatal_error.msg, "");
 	assert_false(cons_core_has_failed(w.core));
-	/* It can still be added. */
+	/* We can still be added. */
 	receive_append(2, 3, 3, 3, 4, ENTRIES({3, "VVVs"}));
 	assert_int_equal(cons_core_applied_index(w.core), 4);
 }
@@ -54,7 +55,7 @@ static void a_new_member_is_not_mistaken_for_a_removed_one(void **state)
 static void a_removed_member_is_notified(void **state)
 {
 	(void)state;
-	/* The notice reaches even a core that has just started and knows no commit index. */
+	/* We act on the notice even if we have just started and don't yet know the commit index. */
 	start_core(3, 2, ENTRIES({1, "VVV"}, {2, NULL}));
 	receive_removal_notice(1, 2, 5);
 	assert_non_null(strstr(w.fatal_error.msg, "was removed from the cluster"));
@@ -78,7 +79,7 @@ static struct cons_frame snapshot_frame(uint64_t term, uint64_t index,
 }
 
 /*
- * S1: by the time our reply arrives, the sender may have become the leader of our term. The sender
+ * S1: by the time our reply arrives, the sender may have been re-elected in our current term. It
  * must not conclude from the reply that we accepted the snapshot.
  */
 static void a_snapshot_from_a_former_leader_is_rejected(void **state)
@@ -121,7 +122,7 @@ static void the_log_on_disk_may_overlap_the_snapshot(void **state)
 	assert_null(cons_core_entry(w.core, 52));
 }
 
-static void an_append_from_a_former_leader_is_rejected_at_its_prev_index(void **state)
+static void a_rejection_sent_to_a_former_leader_echoes_prev_index(void **state)
 {
 	struct cons_frame f;
 
@@ -146,7 +147,7 @@ static void a_follower_with_a_short_log_reports_its_last_index(void **state)
 }
 
 /* S1: the sender would take a rejected_index of 0 to mean success. */
-static void an_append_from_a_former_leader_is_never_rejected_at_index_zero(void **state)
+static void a_rejection_sent_to_a_former_leader_never_has_index_zero(void **state)
 {
 	struct cons_frame f;
 
@@ -218,7 +219,7 @@ static void a_refused_pre_vote_carries_our_term(void **state)
 	assert_false(f.vote_result.granted);
 	assert_int_equal(f.term, 5);
 	assert_string_equal(w.sent[0].address, "m2");
-	/* A pre-vote for a later term is answered in that term. */
+	/* If the request is for a later term, the reply carries that term instead. */
 	receive_frame(2, (struct cons_frame){CONS_FRAME_VOTE, 9, .vote.pre_vote = true});
 	assert_true(find_sent_frame(2, CONS_FRAME_VOTE_RESULT, &f));
 	assert_false(f.vote_result.granted);
@@ -288,8 +289,8 @@ static void one_snapshot_is_installed_at_a_time(void **state)
 }
 
 /*
- * S14: if a follower passed a late vote to libraft, libraft would read fields that only a candidate
- * has.
+ * S14: a follower must drop a late vote. Otherwise libraft would read fields that are valid only
+ * for a candidate.
  */
 static void a_late_vote_does_not_disturb_a_follower(void **state)
 {
@@ -409,8 +410,8 @@ static void two_dead_voters_do_not_block_each_others_removal(void **state)
 }
 
 /*
- * S3: a configuration arrives in the middle of a batch. Without this guard, libraft would record it
- * under the wrong index and never consider it committed.
+ * S3: a configuration arrives in the middle of a batch of entries. Without the guard, libraft would
+ * record the configuration under the wrong index and never consider it committed.
  */
 static void a_configuration_inside_a_batch_does_not_block_the_next_change(void **state)
 {
@@ -447,7 +448,7 @@ static void the_number_of_members_is_bounded(void **state)
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 5, "m5"), 0); /* already a member */
 }
 
-/* S7: a leader does not write its own removal; it transfers the leadership first. */
+/* S7: a leader never removes itself from the cluster; it hands over leadership first. */
 static void a_leader_hands_over_before_it_leaves(void **state)
 {
 	uint64_t last_index;
@@ -464,8 +465,8 @@ static void a_leader_hands_over_before_it_leaves(void **state)
 }
 
 /*
- * S9: a follower rejects heartbeats until it has the snapshot. These rejections must not start more
- * transfers.
+ * S9: a follower rejects heartbeats until it has the snapshot. These rejections must not make us
+ * send the snapshot again.
  */
 static void only_one_snapshot_is_sent_at_a_time(void **state)
 {
@@ -527,8 +528,9 @@ static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 }
 
 /*
- * S12: a sole voter promotes a second member. Suppose the leader wrote the promotion to its own
- * disk first, and crashed before the new voter received it. Then no member could become the leader.
+ * S12: the leader is the sole voter, and promotes a second member to voter. If the leader wrote the
+ * promotion to its own disk first, and then crashed before the new voter had received the entry, no
+ * member could become the leader.
  */
 static void a_second_voter_writes_its_promotion_before_the_leader_does(void **state)
 {
@@ -575,7 +577,7 @@ static void a_delayed_promotion_is_written_when_the_second_voter_takes_over(void
 	assert_int_equal(w.last_written_index, last_index + 2);
 }
 
-/* S12: when the number of voters drops from two to one, the leader must write the change first. */
+/* S12: when one of two voters is removed, the leader must write the change to disk first. */
 static void the_remaining_voter_writes_a_removal_before_sending_it(void **state)
 {
 	uint64_t last_index;
@@ -609,7 +611,7 @@ static void a_late_rejection_does_not_stop_replication(void **state)
 	become_leader(2);
 	last_index = cons_core_last_index(w.core);
 	receive_ack(3, last_index);
-	/* Member 3 becomes unreachable, so it receives entries only with heartbeats. */
+	/* Member 3 stops answering, so we send it new entries only along with heartbeats. */
 	advance_with_acks(2, 1000);
 	receive_rejection(3, last_index, 1);
 	propose();
@@ -649,8 +651,8 @@ int main(void)
 		cmocka_unit_test_teardown(a_snapshot_from_a_former_leader_is_rejected, teardown),
 		cmocka_unit_test_teardown(an_append_may_begin_before_our_snapshot, teardown),
 		cmocka_unit_test_teardown(the_log_on_disk_may_overlap_the_snapshot, teardown),
-		cmocka_unit_test_teardown(
-			an_append_from_a_former_leader_is_rejected_at_its_prev_index, teardown),
+		cmocka_unit_test_teardown(a_rejection_sent_to_a_former_leader_echoes_prev_index,
+					  teardown),
 		cmocka_unit_test_teardown(a_follower_with_a_short_log_reports_its_last_index,
 					  teardown),
 		cmocka_unit_test_teardown(an_entry_is_acknowledged_only_after_it_is_on_disk,
@@ -685,8 +687,8 @@ int main(void)
 					  teardown),
 		cmocka_unit_test_teardown(a_late_rejection_does_not_stop_replication, teardown),
 		cmocka_unit_test_teardown(only_the_conflicting_term_is_skipped, teardown),
-		cmocka_unit_test_teardown(
-			an_append_from_a_former_leader_is_never_rejected_at_index_zero, teardown),
+		cmocka_unit_test_teardown(a_rejection_sent_to_a_former_leader_never_has_index_zero,
+					  teardown),
 		cmocka_unit_test_teardown(
 			a_delayed_promotion_is_written_when_the_second_voter_takes_over, teardown),
 	};

@@ -159,7 +159,7 @@ static void a_report_that_adds_nothing_is_not_written(void **state)
 
 	assert_int_equal(send_report(w, MANAGER, false, make_change(1, 'a', NULL, "")), 0);
 	assert_int_equal(send_report(w, WORKER, false, make_change(1, 'a', NULL, "")), 0);
-	index_before = w->index;
+	index_before = w->log_index;
 	change->local = removal->removed = true;
 	change->size = 9;
 	assert_int_equal(send_report(w, WORKER, false, change), 0);
@@ -167,7 +167,7 @@ static void a_report_that_adds_nothing_is_not_written(void **state)
 	change = make_change(1, 'a', NULL, "");
 	change->size = 9;
 	assert_int_equal(send_report(w, MANAGER, false, change), 0);
-	assert_int_equal(w->index, index_before);
+	assert_int_equal(w->log_index, index_before);
 }
 
 static void long_digests_long_names_and_too_many_names_are_refused(void **state)

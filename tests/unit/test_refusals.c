@@ -122,7 +122,7 @@ static void webhooks_need_distinct_http_urls_and_do_not_receive_past_events(void
 		update_cluster(w, "webhooks { url: \"http://a\" } webhooks { url: \"https://a\" }"),
 		0);
 	/* All events from before the update count as already delivered. */
-	assert_int_equal(store_cluster(w->store)->webhooks[1]->delivered_index, w->index - 1);
+	assert_int_equal(store_cluster(w->store)->webhooks[1]->delivered_index, w->log_index - 1);
 	world_free(w);
 }
 

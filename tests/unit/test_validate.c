@@ -75,12 +75,12 @@ static Pb__Healthcheck *make_healthcheck(const char *first_word)
 static void expect_refused(struct world *w, Pb__StackSpec *s, const char *message)
 {
 	Pb__StackApplyReply *r = new_stack_apply_reply();
-	uint64_t index_before = w->index;
+	uint64_t index_before = w->log_index;
 
 	assert_int_not_equal(try_deploy(w, s, false, false, r), 0);
 	if (strstr(w->err.msg, message) == NULL)
 		fail_msg("%s", w->err.msg);
-	assert_int_equal(w->index, index_before);
+	assert_int_equal(w->log_index, index_before);
 	msg_free(&s->base);
 	msg_free(&r->base);
 }
