@@ -484,7 +484,8 @@ static void request_certificate(struct enrollment *enrollment)
 		.tls = enrollment->tls};
 	enrollment->channel = rpc_channel_new(enrollment->env->loop, &o);
 	request.token = enrollment->token;
-	request.level = level_highest; /* the newest data format that this release supports */
+	request.level =
+		highest_supported_level; /* the newest data format that this release supports */
 	request.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
 	rpc_unary(enrollment->channel, &issue_method, &request.base, CALL_TIMEOUT_MS,
 		  join_on_certificate, enrollment);

@@ -325,7 +325,7 @@ static void warn_about_skipped_files(const struct build_files *f)
 static bool is_requested_tag(const Pb__BuildStart *s, const char *name)
 {
 	for (size_t k = 0; k < s->n_tags && !image_is_pinned(name); k++)
-		if (image_same_tag(s->tags[k], name))
+		if (image_equal_ignoring_digest(s->tags[k], name))
 			return true;
 	return false;
 }

@@ -37,7 +37,8 @@ static const char *find_deployed_image(const struct objects *existing, const Pb_
 
 		if (sw_streq(s->name, spec->name))
 			return image_is_pinned(image) &&
-					       image_same_tag(image, spec->task->container->image)
+					       image_equal_ignoring_digest(
+						       image, spec->task->container->image)
 				       ? image
 				       : NULL;
 	}

@@ -327,8 +327,8 @@ static void fsm_on_leader_changed(void *arg, bool leading, uint64_t leader_id)
 	if (leader_id != 0 && m->leaderless_since_ms != 0)
 		m->was_leaderless_for_long =
 			sw_mono_ms() > m->leaderless_since_ms + LONG_LEADERLESS_MS;
-	if (leading &&
-	    level_check_cluster_not_too_old(level_lowest, store_cluster(m->store), &err) != 0)
+	if (leading && level_check_cluster_not_too_old(lowest_supported_level,
+						       store_cluster(m->store), &err) != 0)
 		manager_fatal(m, &err);
 	if (leading && !m->leading) {
 		leader_begin(m->leader, sw_mono_ms());

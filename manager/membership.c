@@ -287,7 +287,7 @@ void membership_join(struct manager *m)
 		.fail_fast = true};
 	req.address = (char *)m->options.advertise;
 	req.raft_id = m->raft_id;
-	req.level = level_highest;
+	req.level = highest_supported_level;
 	m->joining = true;
 	m->join_channel = rpc_channel_new(m->loop, &options);
 	rpc_unary(m->join_channel, &raft_methods[RAFT_JOIN], &req.base, JOIN_TIMEOUT_MS,

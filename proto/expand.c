@@ -15,7 +15,7 @@ enum {
 	MAX_HOSTNAME_LEN = 64,
 };
 
-static const struct template_options check_only_rules = {.check_only = true};
+static const struct template_options check_only_options = {.check_only = true};
 
 char *expand_task_name(const struct expand_values *values)
 {
@@ -26,7 +26,7 @@ char *expand_task_name(const struct expand_values *values)
 			   sw_id(values->task_id).s);
 }
 
-json_t *expand_new_template_data(const struct expand_values *values)
+json_t *template_data_new(const struct expand_values *values)
 {
 	sw_autofree char *name = NULL, *slot = NULL;
 	json_t *labels;
@@ -60,7 +60,7 @@ struct expansion {
 	struct sw_error *err;
 };
 
-/* Expands the text in place. Errors refer to it as `description` followed by `name`. */
+/* Expands the text in place. An error message begins with `description` and `name`. */
 static int expand_in_place(const struct expansion *e, char **text, const char *description,
 			   const char *name)
 {
@@ -90,8 +90,8 @@ static int expand_env(const struct expansion *e, Pb__ContainerSpec *c)
 	return rc;
 }
 
-static int expand_pairs(const struct expansion *e, Pb__KeyValue **kv, size_t n,
-			const char *description)
+static int expand_pair_values(const struct expansion *e, Pb__KeyValue **kv, size_t n,
+			      const char *description)
 {
 	int rc = 0;
 
@@ -113,9 +113,9 @@ static int expand_mount(const struct expansion *e, Pb__Mount *m)
 			"target of mount %.80s expands to \"%.80s\", which is not an absolute path",
 			target, m->target);
 	if (rc == 0)
-		rc = expand_pairs(e, m->labels, m->n_labels, "volume label ");
+		rc = expand_pair_values(e, m->labels, m->n_labels, "volume label ");
 	if (rc == 0)
-		rc = expand_pairs(e, m->driver_opts, m->n_driver_opts, "volume option ");
+		rc = expand_pair_values(e, m->driver_opts, m->n_driver_opts, "volume option ");
 	return rc;
 }
 
@@ -164,8 +164,8 @@ int expand_text(const char *text, const json_t *data, char **ret, struct sw_erro
 
 int expand_check_container(const Pb__ContainerSpec *c, struct sw_error *err)
 {
-	json_t *empty_data = expand_new_template_data(NULL);
-	const struct expansion e = {&check_only_rules, empty_data, err};
+	json_t *empty_data = template_data_new(NULL);
+	const struct expansion e = {&check_only_options, empty_data, err};
 	int rc = expand_fields(&e, (Pb__ContainerSpec *)c); /* a check does not modify the spec */
 
 	json_decref(empty_data);
@@ -174,7 +174,7 @@ int expand_check_container(const Pb__ContainerSpec *c, struct sw_error *err)
 
 /* ---- secrets and configs ---- */
 
-static const char *const lookup_functions[] = {"env", "secret", "config", NULL};
+static const char *const lookup_function_names[] = {"env", "secret", "config", NULL};
 
 static int fail_not_found(const char *kind, const char *key, struct sw_error *err)
 {
@@ -193,7 +193,7 @@ static int lookup_secret_or_config(const struct expand_sources *sources, bool is
 	size_t n = is_secret ? sources->container->n_secrets : sources->container->n_configs;
 	const char *kind = is_secret ? "secret" : "config";
 	const Pb__FileRef *found = NULL;
-	const ProtobufCBinaryData *data;
+	const ProtobufCBinaryData *content;
 
 	for (size_t i = n; i-- > 0;)
 		if (sw_streq(refs[i]->name, key))
@@ -203,11 +203,11 @@ static int lookup_secret_or_config(const struct expand_sources *sources, bool is
 			found = refs[i];
 	if (found == NULL)
 		return fail_not_found(kind, key, err);
-	data = sources->get_content(sources->arg, found, is_secret);
-	if (data == NULL)
+	content = sources->get_content(sources->arg, found, is_secret);
+	if (content == NULL)
 		return sw_fail(err, SW_ENOTFOUND, "%s %.60s has not arrived from the manager", kind,
 			       key);
-	*ret = json_stringn_nocheck((const char *)data->data, data->len);
+	*ret = json_stringn_nocheck((const char *)content->data, content->len);
 	return 0;
 }
 
@@ -249,7 +249,7 @@ static int render_content(const ProtobufCBinaryData *content,
 int expand_content(const ProtobufCBinaryData *content, const struct expand_sources *sources,
 		   const json_t *data, char **ret, size_t *ret_len, struct sw_error *err)
 {
-	const struct template_options options = {.lookup_names = lookup_functions,
+	const struct template_options options = {.lookup_names = lookup_function_names,
 						 .lookup = call_lookup_function,
 						 .arg = (void *)sources};
 	struct sw_buf out = SW_BUF_INIT(MAX_CONTENT_BYTES);
@@ -267,9 +267,9 @@ int expand_content(const ProtobufCBinaryData *content, const struct expand_sourc
 int expand_check_content(const ProtobufCBinaryData *content, struct sw_error *err)
 {
 	const struct template_options options = {.check_only = true,
-						 .lookup_names = lookup_functions};
+						 .lookup_names = lookup_function_names};
 	struct sw_buf out = SW_BUF_INIT(MAX_CONTENT_BYTES);
-	json_t *empty_data = expand_new_template_data(NULL);
+	json_t *empty_data = template_data_new(NULL);
 	int rc = render_content(content, &options, empty_data, &out, err);
 
 	json_decref(empty_data);

@@ -1,12 +1,12 @@
 /**
  * Expands placeholders (base/template.h) in a container's environment, hostname and mounts, and in
  * secrets and configs that have templating enabled. Managers use this module to check placeholders
- * before anything is created, and agents use it to fill them in.
+ * before anything is created, and agents use it to fill them in. The placeholders are:
  *
  *	.Service.ID .Service.Name .Service.Labels  .Task.ID .Task.Name .Task.Slot
  *	.Node.ID .Node.Hostname .Node.Platform.OS .Node.Platform.Architecture
  *
- * Templates in secrets and configs can also call the functions env, secret and config.
+ * Templates in secrets and configs can also call the functions "env", "secret" and "config".
  */
 #pragma once
 
@@ -34,7 +34,7 @@ char *expand_task_name(const struct expand_values *values);
  * Builds the JSON object in which placeholders are looked up: the `data` argument of the functions
  * below. If `values` is NULL, all the object's fields are empty. The caller owns the reference.
  */
-json_t *expand_new_template_data(const struct expand_values *values);
+json_t *template_data_new(const struct expand_values *values);
 /** Expands one string; the caller frees *ret. */
 int expand_text(const char *text, const json_t *data, char **ret,
 		struct sw_error *err) SW_MUST_CHECK;
@@ -43,7 +43,7 @@ int expand_container(Pb__ContainerSpec *c, const json_t *data, struct sw_error *
 /** Checks the container's placeholders, as far as that is possible without their values. */
 int expand_check_container(const Pb__ContainerSpec *c, struct sw_error *err) SW_MUST_CHECK;
 
-/** Where the functions env, secret and config get their results. */
+/** The data that the template functions "env", "secret" and "config" read. */
 struct expand_sources {
 	const Pb__ContainerSpec *container; /* with its own placeholders filled in */
 	/**

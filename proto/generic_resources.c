@@ -26,8 +26,8 @@ static bool is_valid_name(const char *s)
 }
 
 /*
- * A value that begins with a sign or a digit is a number; any other value is a name. A kind has
- * either one count or a list of names, never both.
+ * A value that begins with a sign or a digit is a number; any other value is a name. Each kind of
+ * resource has either one number or a list of names, never both.
  */
 int generic_resources_parse_and_add(Pb__Resources *r, const char *text, struct sw_error *err)
 {
@@ -80,9 +80,9 @@ static bool has_named_resource(Pb__GenericResource *const *resources, size_t n,
 	return false;
 }
 
-void generic_resources_claim(const Pb__Resources *available, const Pb__Resources *requested,
-			     Pb__GenericResource *const *taken, size_t n_taken,
-			     Pb__GenericResource ***ret, size_t *ret_n)
+void generic_resources_pick(const Pb__Resources *available, const Pb__Resources *requested,
+			    Pb__GenericResource *const *taken, size_t n_taken,
+			    Pb__GenericResource ***ret, size_t *ret_n)
 {
 	for (size_t i = 0; available != NULL && requested != NULL && i < requested->n_generic;
 	     i++) {

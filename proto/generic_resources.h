@@ -1,7 +1,7 @@
 /**
- * Generic resources are node resources that tasks may reserve by kind. A node either has a count
- * for a kind (fpga=2), or lists the resources of that kind by name (gpu=UUID1,gpu=UUID2). A task
- * that reserves named resources receives their names.
+ * Generic resources are user-defined resources, such as GPUs, that a node offers and tasks can
+ * reserve. For each kind of resource, a node gives either a number (fpga=2) or a list of names
+ * (gpu=UUID1,gpu=UUID2). A task that reserves named resources receives their names.
  */
 #pragma once
 
@@ -10,7 +10,7 @@
 
 enum { GENERIC_RESOURCES_MAX = 1000 }; /* per node */
 
-/** Parses a node's "KIND=N" or "KIND=NAME" option, and adds the resource to `r`. */
+/** Parses a node's "KIND=NUMBER" or "KIND=NAME" option, and adds the resource to `r`. */
 int generic_resources_parse_and_add(Pb__Resources *r, const char *text,
 				    struct sw_error *err) SW_MUST_CHECK;
 
@@ -22,6 +22,6 @@ uint64_t generic_resources_count(Pb__GenericResource *const *resources, size_t n
  * resources are picked in order, and those in `taken` are skipped. If there are not enough, fewer
  * than requested are appended, so check with generic_resources_count first.
  */
-void generic_resources_claim(const Pb__Resources *available, const Pb__Resources *requested,
-			     Pb__GenericResource *const *taken, size_t n_taken,
-			     Pb__GenericResource ***ret, size_t *ret_n);
+void generic_resources_pick(const Pb__Resources *available, const Pb__Resources *requested,
+			    Pb__GenericResource *const *taken, size_t n_taken,
+			    Pb__GenericResource ***ret, size_t *ret_n);

@@ -7,6 +7,7 @@
 #include <fnmatch.h>
 #include <string.h>
 
+/* Each needs_* function says whether a container needs the grant (privilege) of that name. */
 static bool needs_privileged(const Pb__ContainerSpec *c)
 {
 	return c->privileged;
@@ -66,8 +67,8 @@ static bool is_device_allowed(const char *path, char *const *allowed, size_t n)
 		const char *pattern = sw_skip_prefix(allowed[i], "devices=");
 
 		/*
-		 * Paths with ".." are refused, because a wildcard could match "..", so the path
-		 * could lead outside the allowed folder.
+		 * A wildcard could match "..", which would lead outside the allowed folder. Such
+		 * paths are therefore refused.
 		 */
 		if (pattern != NULL && strstr(path, "/..") == NULL &&
 		    fnmatch(pattern, path, FNM_PATHNAME) == 0)

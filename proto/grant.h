@@ -4,12 +4,13 @@
  *
  *	privileged        all capabilities and devices
  *	devices[=GLOB]    the host's devices, or only those whose path matches GLOB
- *	pid-host, ipc-host, cgroupns-host, userns-host    namespaces of the host
+ *	pid-host, ipc-host, cgroupns-host, userns-host    sharing that namespace with the host
  *	unconfined        any security_opt that disables confinement
  *
  * Grants protect against accidents, not against a hostile stack file. As with Docker, anybody who
  * can deploy a stack has full control of the nodes: no grant is needed to bind-mount the host's
- * root, to mount /dev/sda1 as a volume, to set `cap_add: ALL` or to use the host's network.
+ * root directory, to mount /dev/sda1 as a volume, to set `cap_add: ALL` or to use the host's
+ * network.
  */
 #pragma once
 

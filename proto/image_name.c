@@ -75,7 +75,7 @@ char *image_display_name(const char *image)
 		       : sw_strdup(image);
 }
 
-bool image_same_tag(const char *a, const char *b)
+bool image_equal_ignoring_digest(const char *a, const char *b)
 {
 	sw_autofree char *full_a = image_full_name(a), *full_b = image_full_name(b);
 

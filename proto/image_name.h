@@ -5,7 +5,8 @@
 
 /**
  * Returns the host of the image's registry: the part before the first slash if that looks like a
- * host, or else "docker.io". Credentials are stored under this name. The caller frees the result.
+ * host, or else "docker.io". Registry credentials are keyed by this host. The caller frees the
+ * result.
  */
 char *image_registry_host(const char *image);
 /**
@@ -14,8 +15,8 @@ char *image_registry_host(const char *image);
  */
 char *image_full_name(const char *image);
 /**
- * The reverse of image_full_name: omits the host and "library/" where they are the defaults. The
- * caller frees the result.
+ * Shortens "docker.io/library/app:latest" to "app:latest", which Docker calls the familiar name.
+ * The caller frees the result.
  */
 char *image_familiar_name(const char *full_name);
 /**
@@ -31,7 +32,7 @@ bool image_is_pinned(const char *image);
  */
 char *image_display_name(const char *image);
 /** Whether `a` and `b` refer to the same repository and tag, ignoring digests. */
-bool image_same_tag(const char *a, const char *b);
+bool image_equal_ignoring_digest(const char *a, const char *b);
 /** Whether a shell pattern matches the name, with or without its tag and digest. */
 bool image_matches(const char *image, const char *pattern);
 /**

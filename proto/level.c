@@ -1,3 +1,4 @@
+/* A level is a version of the cluster's data format, numbered like a release (see level.h). */
 #include "proto/level.h"
 
 #include "base/str.h"
@@ -7,15 +8,16 @@
 
 #ifdef SW_NEXT /* simulates the next release, for tests/integration/upgrade.sh */
 const char program_version[] = "0.2.0";
-const uint32_t level_highest = LEVEL(0, 2), level_lowest = LEVEL(0, 1);
+const uint32_t highest_supported_level = LEVEL(0, 2), lowest_supported_level = LEVEL(0, 1);
 #else
 const char program_version[] = SW_VERSION;
-const uint32_t level_highest = LEVEL(0, 1), level_lowest = LEVEL(0, 1);
+const uint32_t highest_supported_level = LEVEL(0, 1), lowest_supported_level = LEVEL(0, 1);
 #endif
 
 /*
  * Add a row for each new kind of object, and for each new field that an older manager could not
- * safely ignore. Node descriptions are exempt: the leader stores them unchanged.
+ * safely ignore. Fields of NodeDescription need no row, because the leader stores each description
+ * exactly as the node sent it.
  */
 const struct level_change level_changes[] = {
 #ifdef SW_NEXT
@@ -39,7 +41,7 @@ static uint32_t level_or_default(uint32_t level)
 
 uint32_t level_of_cluster(const Pb__Cluster *cluster)
 {
-	return cluster != NULL ? level_or_default(cluster->level) : level_highest;
+	return cluster != NULL ? level_or_default(cluster->level) : highest_supported_level;
 }
 
 uint32_t level_of_node(const Pb__Node *n)
@@ -52,33 +54,33 @@ uint32_t level_of_node(const Pb__Node *n)
 	return lower_level != UINT32_MAX ? lower_level : 0;
 }
 
-int level_check_program_not_too_old(uint32_t level, const Pb__Cluster *cluster,
+int level_check_program_not_too_old(uint32_t program_level, const Pb__Cluster *cluster,
 				    struct sw_error *err)
 {
 	uint32_t needed_level = level_of_cluster(cluster);
 
-	if (cluster == NULL || level_or_default(level) >= needed_level)
+	if (cluster == NULL || level_or_default(program_level) >= needed_level)
 		return 0;
 	return sw_fail(err, SW_EPRECOND,
 		       "this cluster needs release %s or later on all nodes: upgrade this node",
 		       level_text(needed_level).s);
 }
 
-int level_check_cluster_not_too_old(uint32_t lowest, const Pb__Cluster *cluster,
+int level_check_cluster_not_too_old(uint32_t lowest_level, const Pb__Cluster *cluster,
 				    struct sw_error *err)
 {
 	uint32_t level = level_of_cluster(cluster);
 
-	if (cluster == NULL || level >= lowest)
+	if (cluster == NULL || level >= lowest_level)
 		return 0;
 	return sw_fail(err, SW_EPRECOND,
 		       "this release can't lead a cluster at level %s: "
 		       "install release %s on all nodes first, "
-		       "then run swarmctl update --level now",
-		       level_text(level).s, level_text(lowest).s);
+		       "then run \"swarmctl update --level now\"",
+		       level_text(level).s, level_text(lowest_level).s);
 }
 
-/* ---- searching a message for newer fields ---- */
+/* ---- searching a message for fields that need a higher level ---- */
 
 struct change_search {
 	const struct level_change *changes, *found;

@@ -2,11 +2,11 @@
  * A cluster's level is the version of its data format, and determines what the managers may store.
  * Levels are numbered like releases, for example 0.2. Every node must support the cluster's level.
  *
- * Nodes of different releases work together while a cluster is upgraded. Data that an older manager
- * would not understand is stored only once all nodes support it. Each incompatible change therefore
- * has a row in level.c that names the release in which the change was introduced. The cluster's
- * level never decreases, and only the leader raises it (manager/leader/upgrade.h). This module does
- * no I/O.
+ * During an upgrade, nodes that run different releases must work together. Data that an older
+ * manager would not understand is stored only once all nodes support it. Each incompatible change
+ * therefore has a row in level.c that names the release in which the change was introduced. The
+ * cluster's level never decreases, and only the leader raises it (manager/leader/upgrade.h). This
+ * module does no I/O.
  */
 #pragma once
 
@@ -19,7 +19,7 @@ enum { LEVEL_FIRST = LEVEL(0, 1) }; /* assumed for clusters and nodes that repor
 
 /** This program's release number, and the range of cluster levels that it supports. */
 extern const char program_version[];
-extern const uint32_t level_highest, level_lowest;
+extern const uint32_t highest_supported_level, lowest_supported_level;
 
 /** A field or message that may only be stored at level `min_level` or higher. */
 struct level_change {
@@ -27,7 +27,7 @@ struct level_change {
 	const ProtobufCMessageDescriptor *message;
 	const char *field; /* NULL for the whole message */
 };
-/** The table ends with a zeroed row. */
+/** All incompatible changes. The table ends with a zeroed row. */
 extern const struct level_change level_changes[];
 
 /** A level as text, such as "0.2". */
@@ -37,13 +37,13 @@ struct level_text {
 struct level_text level_text(uint32_t level);
 
 /**
- * Returns the cluster's level, or level_highest if `cluster` is NULL, because a new cluster starts
- * at the highest level.
+ * Returns the cluster's level, or highest_supported_level if `cluster` is NULL, because a new
+ * cluster starts at the highest level.
  */
 uint32_t level_of_cluster(const Pb__Cluster *cluster);
 /**
- * The highest level that both the node's agent and its manager, if any, support. Returns 0 if
- * the node has not reported its level yet.
+ * Returns the highest level that the node supports. If the node runs a manager as well as an agent,
+ * both must support that level. Returns 0 if the node has not reported its level yet.
  */
 uint32_t level_of_node(const Pb__Node *n);
 
@@ -53,12 +53,15 @@ uint32_t level_of_node(const Pb__Node *n);
  */
 const struct level_change *level_find_unsupported(const struct level_change *changes,
 						  uint32_t level, const ProtobufCMessage *m);
-/** Returns SW_EPRECOND if a program whose highest level is `level` is too old for the cluster. */
-int level_check_program_not_too_old(uint32_t level, const Pb__Cluster *cluster,
+/**
+ * Returns SW_EPRECOND if a program is too old for the cluster. `program_level` is the highest level
+ * that the program supports.
+ */
+int level_check_program_not_too_old(uint32_t program_level, const Pb__Cluster *cluster,
 				    struct sw_error *err) SW_MUST_CHECK;
 /**
- * Returns SW_EPRECOND if the cluster is too old for a program whose lowest supported level is
- * `lowest`.
+ * Returns SW_EPRECOND if the cluster is too old for a program. `lowest_level` is the lowest level
+ * that the program supports.
  */
-int level_check_cluster_not_too_old(uint32_t lowest, const Pb__Cluster *cluster,
+int level_check_cluster_not_too_old(uint32_t lowest_level, const Pb__Cluster *cluster,
 				    struct sw_error *err) SW_MUST_CHECK;

@@ -7,9 +7,9 @@
 #include <string.h>
 
 /*
- * Whether the mount is a volume whose content exists on one node only. A volume name that contains
- * a placeholder such as {{.Node.ID}} does not count, because it refers to a different volume on
- * each node.
+ * Whether the mount is a volume whose content exists on one node only. A volume does not count if
+ * its name contains a node placeholder such as {{.Node.ID}}, because the name then refers to a
+ * different volume on each node.
  */
 static bool is_local_volume(const Pb__Mount *m)
 {
@@ -18,7 +18,7 @@ static bool is_local_volume(const Pb__Mount *m)
 	       strstr(m->source, ".Node") == NULL;
 }
 
-bool local_data_used_by_spec(const Pb__TaskSpec *spec)
+bool spec_uses_local_volumes(const Pb__TaskSpec *spec)
 {
 	const Pb__ContainerSpec *c = spec != NULL ? spec->container : NULL;
 
@@ -50,13 +50,14 @@ static char *expand_volume_name(const char *source, const Pb__Service *service,
 
 	if (strstr(source, "{{") == NULL)
 		return sw_strdup(source);
-	data = expand_new_template_data(&values);
+	data = template_data_new(&values);
 	(void)!expand_text(source, data, &name, &ignored);
 	json_decref(data);
 	return name;
 }
 
-char **local_data_volumes(const Pb__Service *service, const Pb__TaskSpec *spec,
+/* A task's slot is its replica number. It is 0 for the tasks of a global service. */
+char **task_local_volumes(const Pb__Service *service, const Pb__TaskSpec *spec,
 			  const Pb__Task *task)
 {
 	const Pb__ContainerSpec *c = spec != NULL ? spec->container : NULL;

@@ -1,8 +1,8 @@
 /**
- * The methods of the Control service, listed once for both servers and clients. Each row has the
- * form X(MethodName, method_name, request_type, reply_type, kind, routing). `kind` says whether the
- * call is unary or streaming. `routing` says whether the call goes to the leader, and whether it
- * may be retried. Both enums are defined in rpc.h.
+ * The methods of the Control service, in X-macro tables that servers and clients share. Each row
+ * has the form X(MethodName, method_name, request_type, reply_type, kind, routing). `kind` says
+ * whether the call is unary or streaming. `routing` says whether the call goes to the leader, and
+ * whether it may be retried. Both enums are defined in rpc.h.
  */
 #pragma once
 
@@ -51,7 +51,7 @@
 	  RPC_LEADER)                                                                             \
 	X(OperatorRemove, operator_remove, ref, id_reply, RPC_UNARY, RPC_LEADER)
 
-/* These calls are answered by a manager. They are read-only, except for Recover. */
+/* A manager handles these calls outside a transaction. All but Recover are read-only. */
 #define CONTROL_READS(X)                                                                      \
 	X(ClusterGet, cluster_get, empty, cluster_reply, RPC_UNARY, RPC_LEADER_RETRY)         \
 	X(List, list, list_request, list_reply, RPC_SERVER_STREAM, RPC_LEADER_RETRY)          \

@@ -88,8 +88,8 @@ static const void *field_pointer(const ProtobufCMessage *m, const ProtobufCField
 	return (const char *)m + f->offset;
 }
 
-/* Whether the field is a member of a oneof, but not the one that is set. */
-static bool is_unset_oneof(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
+/* Whether the field belongs to a oneof in which it is not the selected member. */
+static bool is_unselected_oneof_member(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {
 	uint32_t oneof_case;
 
@@ -113,11 +113,11 @@ static bool is_static_string(const char *s, const void *default_value)
 	return s == NULL || s == protobuf_c_empty_string || s == default_value;
 }
 
-static void *clone_message(const ProtobufCMessage *m, bool keep_unknown);
+static void *clone_message(const ProtobufCMessage *m, bool keep_unknown_fields);
 
 /* Copies one element of `f`'s type from `src` to `dst`. */
 static void copy_element(const ProtobufCFieldDescriptor *f, void *dst, const void *src,
-			 bool keep_unknown)
+			 bool keep_unknown_fields)
 {
 	const ProtobufCBinaryData *bytes;
 	char *const *str;
@@ -146,7 +146,7 @@ static void copy_element(const ProtobufCFieldDescriptor *f, void *dst, const voi
 		return;
 	case PROTOBUF_C_TYPE_MESSAGE:
 		submessage = src;
-		copy = *submessage != NULL ? clone_message(*submessage, keep_unknown) : NULL;
+		copy = *submessage != NULL ? clone_message(*submessage, keep_unknown_fields) : NULL;
 		memcpy(dst, &copy, sizeof copy);
 		return;
 	default:
@@ -167,7 +167,7 @@ static void copy_unknown_fields(ProtobufCMessage *dst, const ProtobufCMessage *s
 	}
 }
 
-static void *clone_message(const ProtobufCMessage *m, bool keep_unknown)
+static void *clone_message(const ProtobufCMessage *m, bool keep_unknown_fields)
 {
 	const ProtobufCMessageDescriptor *d = m->descriptor;
 	ProtobufCMessage *copy = sw_alloc(d->sizeof_message);
@@ -178,7 +178,7 @@ static void *clone_message(const ProtobufCMessage *m, bool keep_unknown)
 	memcpy(copy, m, d->sizeof_message);
 	copy->n_unknown_fields = 0;
 	copy->unknown_fields = NULL;
-	if (keep_unknown)
+	if (keep_unknown_fields)
 		copy_unknown_fields(copy, m);
 	for (unsigned i = 0; i < d->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &d->fields[i];
@@ -189,8 +189,8 @@ static void *clone_message(const ProtobufCMessage *m, bool keep_unknown)
 		char *dst_elements = NULL;
 
 		if (f->label != PROTOBUF_C_LABEL_REPEATED) {
-			if (!is_unset_oneof(m, f))
-				copy_element(f, dst, src, keep_unknown);
+			if (!is_unselected_oneof_member(m, f))
+				copy_element(f, dst, src, keep_unknown_fields);
 			continue;
 		}
 		n = element_count(m, f);
@@ -199,7 +199,7 @@ static void *clone_message(const ProtobufCMessage *m, bool keep_unknown)
 			dst_elements = sw_alloc(n * element_size);
 			for (size_t k = 0; k < n; k++)
 				copy_element(f, dst_elements + k * element_size,
-					     src_elements + k * element_size, keep_unknown);
+					     src_elements + k * element_size, keep_unknown_fields);
 		}
 		memcpy(dst, &dst_elements, sizeof dst_elements);
 	}
@@ -261,7 +261,7 @@ size_t msg_heap_size(const ProtobufCMessage *m)
 		size_t n;
 
 		if (f->label != PROTOBUF_C_LABEL_REPEATED) {
-			if (!is_unset_oneof(m, f))
+			if (!is_unselected_oneof_member(m, f))
 				total += element_heap_size(f, field_pointer(m, f));
 			continue;
 		}
@@ -303,7 +303,7 @@ bool msg_find(const ProtobufCMessage *m,
 		if (f->label == PROTOBUF_C_LABEL_REPEATED) {
 			n = element_count(m, f);
 			memcpy(&p, p, sizeof p); /* follow the pointer to the elements */
-		} else if (in_oneof ? is_unset_oneof(m, f) : is_default(f, p)) {
+		} else if (in_oneof ? is_unselected_oneof_member(m, f) : is_default(f, p)) {
 			n = 0;
 		}
 		if (n > 0 && visit(arg, m, f->name) == MSG_FOUND)

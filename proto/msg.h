@@ -1,6 +1,6 @@
 /**
- * Generic operations on protobuf-c messages, which use the messages' descriptors so that no message
- * type needs its own code.
+ * Generic operations on protobuf-c messages. The functions work from a message's descriptor, so no
+ * message type needs its own code.
  */
 #pragma once
 
@@ -11,15 +11,15 @@
 
 /** An empty message, which the caller frees with msg_free. */
 void *msg_new(const ProtobufCMessageDescriptor *d);
-/** The size in memory of a field of this type, or of one element if it is repeated. */
+/** The size in memory of one value of this type. */
 size_t msg_type_size(ProtobufCType t);
 
 /** Packs a message and returns its size; the caller frees *ret. */
 size_t msg_pack(const ProtobufCMessage *m, uint8_t **ret);
 /**
- * Returns NULL if the bytes are not a valid message of this type, or if unpacking would allocate an
- * excessive amount of memory for the size of the input. The nesting depth is bounded, since no
- * message type contains itself.
+ * Unpacks a message. Returns NULL if the bytes are not a valid message of this type, or if
+ * unpacking would need far more memory than the size of the input justifies. The nesting depth is
+ * bounded, since no message type contains itself.
  */
 void *msg_unpack(const ProtobufCMessageDescriptor *d, const void *p, size_t n);
 /** Returns a deep copy, leaving out any unknown fields. */
@@ -32,12 +32,12 @@ void *msg_clone_with_unknown(const ProtobufCMessage *m);
 bool msg_equal(const ProtobufCMessage *a, const ProtobufCMessage *b);
 /** Does nothing if `m` is NULL. */
 void msg_free(ProtobufCMessage *m);
-static inline void msg_free_p(void *message_ptr)
+static inline void msg_cleanup(void *message_ptr)
 {
 	msg_free(*(ProtobufCMessage **)message_ptr);
 }
 /** Frees a message of any type when its pointer goes out of scope. */
-#define sw_automsg __attribute__((cleanup(msg_free_p)))
+#define sw_automsg __attribute__((cleanup(msg_cleanup)))
 
 /** The result of msg_find's callback. MSG_SKIP skips the fields of the current message. */
 enum msg_visit_result { MSG_CONTINUE, MSG_FOUND, MSG_SKIP };
@@ -52,7 +52,7 @@ bool msg_find(const ProtobufCMessage *m,
 /** Estimates the message's heap usage in bytes, including the struct itself. */
 size_t msg_heap_size(const ProtobufCMessage *m);
 
-/** Like msg_clone, but takes and returns a pointer to the message type `type`. */
+/** Like msg_clone, but takes and returns a typed pointer. */
 #define msg_clone_of(type, m) ((type *)msg_clone(&(m)->base))
 
 /**

@@ -45,7 +45,7 @@ static uint32_t element_count(const ProtobufCMessage *m, const ProtobufCFieldDes
 	return (uint32_t) * (const size_t *)((const char *)m + f->quantifier_offset);
 }
 
-/* Every field is active, except the members of a oneof that are not selected. */
+/* A field is active unless it is an unselected member of a oneof. */
 static bool is_active_field(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {
 	if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0)
@@ -174,8 +174,8 @@ static char **element_texts(const ProtobufCMessage *m, const ProtobufCFieldDescr
 }
 
 /*
- * Emits a line for each of the `items` that `other_items` lacks, and returns how many there were.
- * Each of the `other_items` can be matched only once.
+ * Emits a line for each element of `items` that is missing from `other_items`, and returns the
+ * number of missing elements. Each element of `other_items` can be matched only once.
  */
 static size_t emit_missing(struct diff *d, const char *path, const char *prefix, char *const *items,
 			   uint32_t n, char *const *other_items, uint32_t n_other)
@@ -203,6 +203,10 @@ static void free_texts(char **texts, uint32_t n)
 	free(texts);
 }
 
+/*
+ * Whether the first `n` messages in the repeated field `f` are equal. Always true if the elements
+ * are not messages.
+ */
 static bool same_message_elements(const ProtobufCMessage *a, const ProtobufCMessage *b,
 				  const ProtobufCFieldDescriptor *f, uint32_t n)
 {
@@ -239,8 +243,9 @@ static void diff_list(struct diff *d, const char *path, const ProtobufCMessage *
 	free_texts(new, n_new);
 }
 
-static void diff_messages(struct diff *d, const char *path, const ProtobufCMessageDescriptor *desc,
-			  const ProtobufCMessage *a, const ProtobufCMessage *b);
+static void diff_messages(struct diff *d, const char *path,
+			  const ProtobufCMessageDescriptor *descriptor, const ProtobufCMessage *a,
+			  const ProtobufCMessage *b);
 
 static void diff_field(struct diff *d, const char *path, const ProtobufCMessage *a,
 		       const ProtobufCMessage *b, const ProtobufCFieldDescriptor *f)
@@ -264,16 +269,17 @@ static void diff_field(struct diff *d, const char *path, const ProtobufCMessage 
 	sw_buf_fini(&new);
 }
 
-static void diff_messages(struct diff *d, const char *path, const ProtobufCMessageDescriptor *desc,
-			  const ProtobufCMessage *a, const ProtobufCMessage *b)
+static void diff_messages(struct diff *d, const char *path,
+			  const ProtobufCMessageDescriptor *descriptor, const ProtobufCMessage *a,
+			  const ProtobufCMessage *b)
 {
-	sw_autofree ProtobufCMessage *empty = sw_alloc(desc->sizeof_message);
+	sw_autofree ProtobufCMessage *empty = sw_alloc(descriptor->sizeof_message);
 
-	desc->message_init(empty);
+	descriptor->message_init(empty);
 	a = a != NULL ? a : empty;
 	b = b != NULL ? b : empty;
-	for (unsigned i = 0; i < desc->n_fields; i++) {
-		const ProtobufCFieldDescriptor *f = &desc->fields[i];
+	for (unsigned i = 0; i < descriptor->n_fields; i++) {
+		const ProtobufCFieldDescriptor *f = &descriptor->fields[i];
 		char field_path[FIELD_PATH_SIZE];
 
 		snprintf(field_path, sizeof field_path, "%s%s%s", path, path[0] != 0 ? "." : "",
@@ -289,13 +295,13 @@ static void diff_messages(struct diff *d, const char *path, const ProtobufCMessa
 	}
 }
 
-void msg_diff(const ProtobufCMessageDescriptor *desc, const ProtobufCMessage *a,
+void msg_diff(const ProtobufCMessageDescriptor *descriptor, const ProtobufCMessage *a,
 	      const ProtobufCMessage *b, size_t max_lines,
 	      void (*on_line)(void *arg, const char *line), void *arg)
 {
 	struct diff d = {.max_lines = max_lines, .on_line = on_line, .arg = arg};
 
-	diff_messages(&d, "", desc, a, b);
+	diff_messages(&d, "", descriptor, a, b);
 	if (d.n_changes > max_lines) {
 		sw_autofree char *more = sw_asprintf("… and %zu more", d.n_changes - max_lines);
 

@@ -1,7 +1,7 @@
 /*
- * Converts protobuf-c messages to and from JSON. In protobuf-c, a field's "quantifier" is the
- * number of elements if the field is repeated, or the number of the selected field if it belongs to
- * a oneof.
+ * Converts protobuf-c messages to and from JSON. In protobuf-c, a field's "quantifier" holds the
+ * element count if the field is repeated, or the field number of the selected member if the field
+ * belongs to a oneof. All our fixed64 fields are object IDs.
  */
 #include "proto/msg_json.h"
 
@@ -15,6 +15,7 @@
 /* The largest integer that JavaScript represents exactly. */
 #define MAX_SAFE_INTEGER ((INT64_C(1) << 53) - 1)
 
+/* If the text is not valid UTF-8, its non-ASCII bytes are replaced with "?". */
 json_t *msg_json_string(const char *text)
 {
 	json_t *json = json_string(text);

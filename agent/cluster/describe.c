@@ -142,7 +142,8 @@ Pb__NodeDescription *describe_node(const struct describe_input *input)
 		(void)!generic_resources_parse_and_add(description->resources, generic_resources[i],
 						       NULL);
 	msg_set_str(&description->version, program_version);
-	description->level = level_highest; /* the newest data format version that we support */
+	description->level =
+		highest_supported_level; /* the newest data format version that we support */
 	msg_set_str(&description->runtime, input->runtime);
 	msg_set_str(&description->cgroup, cgroup_version());
 	msg_set_str(&description->address, input->address);

@@ -388,7 +388,7 @@ static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_e
 	const struct expand_values template_values = task_template_values(t);
 	Pb__ContainerSpec *container_spec = task_spec->container;
 	struct sw_id_text id = sw_id(t->id);
-	json_t *template_data = expand_new_template_data(&template_values);
+	json_t *template_data = template_data_new(&template_values);
 	struct rt_file *files = NULL;
 	size_t n_files = 0;
 	char short_id[13];

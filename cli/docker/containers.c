@@ -197,7 +197,7 @@ static bool passes_filters(const struct request *r, const Pb__Container *c, cons
 			filter_allows_either(r, "volume", spec->container->mounts[i]->source,
 					     spec->container->mounts[i]->target);
 	for (size_t i = 0; (ancestor = filters_value(r->filters, "ancestor", i)) != NULL; i++)
-		matches_image |= image_same_tag(ancestor, container_image(c));
+		matches_image |= image_equal_ignoring_digest(ancestor, container_image(c));
 	return matches_network && matches_volume && matches_image &&
 	       request_filters_match(r, summary) &&
 	       filters_allow_flag(r->filters, "is-task", spec->standalone == NULL) &&

@@ -33,7 +33,7 @@ static void add_cluster(struct store_tx *tx, const struct ca_bootstrap *bootstra
 		bootstrap->subnet_size != 0 ? bootstrap->subnet_size : CLUSTER_DEFAULT_SUBNET_SIZE;
 	c->vxlan_port = bootstrap->vxlan_port != 0 ? bootstrap->vxlan_port : DEFAULT_VXLAN_PORT;
 	cluster_set_defaults(c);
-	c->level = level_highest;
+	c->level = highest_supported_level;
 	c->ca_cert = copy_as_bytes(bootstrap->ca_cert);
 	c->ca_key = copy_as_bytes(bootstrap->ca_key);
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
@@ -61,7 +61,7 @@ void ca_add_first_manager(struct store_tx *tx, const struct ca_bootstrap *bootst
 	n->spec->role = n->role = PB__NODE_ROLE__MANAGER;
 	n->spec->availability = bootstrap->availability;
 	n->raft_id = bootstrap->raft_id;
-	n->manager_level = level_highest;
+	n->manager_level = highest_supported_level;
 	ca_record_cert(n, &bootstrap->cert, bootstrap->ca_number);
 	msg_set_str(&n->manager_address, bootstrap->manager_address);
 	store_tx_create(tx, PB__KIND__KIND_NODE, n);

@@ -383,7 +383,7 @@ static void add_hostname(Pb__Endpoint *e, const struct store *st, const Pb__Serv
 
 	if (*hostname == 0 || svc == NULL)
 		return;
-	data = strstr(hostname, "{{") != NULL ? expand_new_template_data(&values) : NULL;
+	data = strstr(hostname, "{{") != NULL ? template_data_new(&values) : NULL;
 	if (data == NULL || expand_text(hostname, data, &expanded, &ignored) == 0)
 		msg_set_str(&e->hostname, expanded != NULL ? expanded : hostname);
 	json_decref(data);

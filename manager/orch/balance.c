@@ -121,7 +121,7 @@ size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 	size_t n = 0;
 
 	if (svc->spec->mode != PB__SERVICE_MODE__REPLICATED || svc->removing || r == NULL ||
-	    local_data_used_by_spec(r->task) || /* these tasks must stay with their data */
+	    spec_uses_local_volumes(r->task) || /* these tasks must stay with their data */
 	    (r->task->placement != NULL && r->task->placement->n_spread > 0) ||
 	    p->uses_binpack(s, r->task))
 		return 0;

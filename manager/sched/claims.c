@@ -41,7 +41,7 @@ void sched_claim_generic_resources(const struct sched *s, struct node_info *n,
 	for (size_t i = 0; i < n_placed; i++)
 		if (placed[i]->node_id == n->id)
 			add_held(&held, placed[i]);
-	generic_resources_claim(d->resources, requested, held.items, held.n, &t->generic_resources,
-				&t->n_generic_resources);
+	generic_resources_pick(d->resources, requested, held.items, held.n, &t->generic_resources,
+			       &t->n_generic_resources);
 	free(held.items);
 }

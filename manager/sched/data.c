@@ -114,7 +114,7 @@ void sched_record_data_location(struct store_tx *tx, const Pb__Task *t)
 {
 	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id);
 	const Pb__Revision *r = store_tx_get(tx, PB__KIND__KIND_REVISION, t->revision_id);
-	char **names = s != NULL && r != NULL ? local_data_volumes(s, r->task, t) : NULL;
+	char **names = s != NULL && r != NULL ? task_local_volumes(s, r->task, t) : NULL;
 	bool superseded = names != NULL && is_superseded(tx, t);
 
 	for (char **name = names; !superseded && name != NULL && *name != NULL; name++) {
@@ -234,7 +234,7 @@ static bool volume_is_shared(const struct home_search *search, const char *volum
 	     !found && (s = store_next_stack_service(search->sched->store,
 						     search->service->stack_id, &it)) != NULL;) {
 		char **names = s->id != search->service->id
-				       ? local_data_volumes(s, s->spec->task, search->task)
+				       ? task_local_volumes(s, s->spec->task, search->task)
 				       : NULL;
 
 		found = sw_strv_has(names, volume);
@@ -255,7 +255,7 @@ static void consider_task(struct home_search *search, const Pb__Task *other, con
 	    other->node_id == 0 || s->stack_id != search->service->stack_id ||
 	    !task_counts_as_replica(other))
 		return;
-	names = local_data_volumes(s, r->task, other);
+	names = task_local_volumes(s, r->task, other);
 	if (sw_strv_has(names, volume))
 		consider_node(search, AFFINITY_SHARED_COPY, other->node_id, other->created_ms,
 			      volume);
@@ -274,7 +274,7 @@ static void consider_stack(struct home_search *search, const char *volume)
 					   &services)) != NULL;) {
 		struct store_iter tasks = {0};
 
-		if (!local_data_used_by_spec(s->spec->task))
+		if (!spec_uses_local_volumes(s->spec->task))
 			continue;
 		for (const Pb__Task *other; (other = store_next_service_task(
 						     search->sched->store, s->id, &tasks)) != NULL;)
@@ -298,7 +298,7 @@ bool sched_find_home(const struct sched *s, const struct store_tx *tx, const str
 
 	*ret = (struct home){0};
 	if (g->service != NULL && g->revision != NULL)
-		names = local_data_volumes(g->service, g->revision->task, t);
+		names = task_local_volumes(g->service, g->revision->task, t);
 	for (char **name = names; name != NULL && *name != NULL; name++) {
 		consider_copies(&search, *name);
 		if (g->service->stack_id != 0 && search.affinity < AFFINITY_OWN_COPY)
@@ -315,7 +315,7 @@ bool sched_must_colocate(const struct sched *s, const struct store_tx *tx, const
 	bool found = false;
 
 	if (g->service != NULL && g->revision != NULL && g->service->stack_id != 0)
-		names = local_data_volumes(g->service, g->revision->task, t);
+		names = task_local_volumes(g->service, g->revision->task, t);
 	for (char **name = names; !found && name != NULL && *name != NULL; name++)
 		found = volume_is_shared(&search, *name);
 	return found;
@@ -334,7 +334,7 @@ char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *
 	struct group g;
 	char *warning = NULL;
 
-	if (!local_data_used_by_spec(service->spec->task))
+	if (!spec_uses_local_volumes(service->spec->task))
 		return NULL;
 	t.service_id = service->id;
 	t.revision_id = service->revision_id;

@@ -329,7 +329,7 @@ static bool place_at_home(struct pass *p, const struct group *g, const Pb__Task 
  */
 static size_t place_pinned_tasks(struct pass *p, const struct group *g, uint64_t *ids, size_t n)
 {
-	bool uses_local_data = g->revision != NULL && local_data_used_by_spec(g->revision->task);
+	bool uses_local_data = g->revision != NULL && spec_uses_local_volumes(g->revision->task);
 	size_t n_unpinned = 0;
 
 	for (size_t i = 0; i < n; i++) {

@@ -22,7 +22,7 @@ struct store *store_new(void)
 {
 	struct store *s = sw_new(struct store);
 
-	s->supported_level = level_highest;
+	s->supported_level = highest_supported_level;
 	return s;
 }
 

@@ -182,7 +182,7 @@ int store_tx_check_level(const struct store_tx *tx, struct sw_error *err)
 	uint32_t level = level_of_cluster(store_cluster(tx->store));
 	struct omap_iter it = omap_begin(&tx->edits);
 
-	if (level >= level_highest)
+	if (level >= highest_supported_level)
 		return 0;
 	for (const struct edit *e; (e = omap_next(&it)) != NULL;) {
 		const struct level_change *unsupported =

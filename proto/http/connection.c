@@ -1,7 +1,7 @@
 /*
- * An HTTP connection. Socket events, timeouts and calls from the handler only update its state and
- * schedule a step (connection_on_step), which runs later on the loop. The step parses the input,
- * calls the handler, writes the output, and decides what to wait for next.
+ * An HTTP connection. Socket events, timeouts and calls from the request handler only update the
+ * connection's state and schedule a step (connection_on_step), which runs later on the loop. The
+ * step parses the input, calls the handler, writes the output, and decides what to wait for next.
  */
 #include "base/assert.h"
 #include "proto/http/internal.h"
@@ -15,8 +15,8 @@ enum {
 	OUT_HIGH_WATER_BYTES = 256 << 10, /* http_write returns false at this many queued bytes */
 	OUT_MAX_BYTES = 256 << 20,        /* the connection is aborted at this many queued bytes */
 	/*
-	 * Closing a socket with unread input resets it, and the client may lose the response. So we
-	 * keep reading for this long after the last response.
+	 * If a socket is closed with unread input, the connection is reset and the client may lose
+	 * the response. We therefore keep reading for this long after the last response.
 	 */
 	LINGER_MS = 5000,
 };
@@ -73,8 +73,9 @@ static void connection_read(struct http_connection *c)
 	else
 		sw_buf_add(&c->in, bytes, (size_t)n);
 	/*
-	 * New bytes restart the timeout, except in the head (the request line and headers), which
-	 * must arrive within a single timeout.
+	 * New bytes restart the timeout: the timer is stopped here, and the next step sets it
+	 * again. The exception is the head (the request line and headers), all of which must arrive
+	 * within one timeout period.
 	 */
 	if (n > 0 && c->request != NULL && c->request->input != HTTP_INPUT_HEAD)
 		sw_timer_stop(&c->timeout_timer);
@@ -103,16 +104,16 @@ static void request_parse_head(struct http_request *r)
 {
 	struct http_connection *c = r->connection;
 	struct sw_error err;
-	enum http_parse_result parsed = http_parser_feed(r->parser, &c->in, &r->body, &err);
+	enum http_parse_result result = http_parser_feed(r->parser, &c->in, &r->body, &err);
 
-	if (parsed == HTTP_PARSED_ERROR)
+	if (result == HTTP_PARSED_ERROR)
 		request_refuse(r, err.code == SW_ETOOBIG ? 431 : 400, err.msg);
-	if (parsed != HTTP_PARSED_HEAD)
+	if (result != HTTP_PARSED_HEAD)
 		return;
 	sw_timer_stop(&c->timeout_timer);
 	r->input = HTTP_INPUT_PENDING;
 	r->body_complete = !r->head->has_body;
-	if (c->over_limit)
+	if (c->over_connection_limit)
 		request_refuse(r, 503, "too many connections: try again later");
 	else
 		c->server->options.on_request(r, c->server->options.arg);
@@ -136,12 +137,12 @@ static void request_deliver_data(struct http_request *r, struct sw_buf *bytes, b
 static void request_parse_body(struct http_request *r)
 {
 	struct sw_error err;
-	enum http_parse_result parsed = HTTP_PARSED_END;
+	enum http_parse_result result = HTTP_PARSED_END;
 
 	if (!r->body_complete)
-		parsed = http_parser_feed(r->parser, &r->connection->in, &r->body, &err);
-	r->body_complete = parsed == HTTP_PARSED_END;
-	if (parsed == HTTP_PARSED_ERROR) {
+		result = http_parser_feed(r->parser, &r->connection->in, &r->body, &err);
+	r->body_complete = result == HTTP_PARSED_END;
+	if (result == HTTP_PARSED_ERROR) {
 		request_refuse(r, 400, err.msg);
 	} else if (r->input == HTTP_INPUT_STREAM) {
 		request_deliver_data(r, &r->body, r->body_complete);
@@ -299,13 +300,13 @@ static void connection_on_step(struct sw_later *l)
 		connection_update_poll_and_timeout(c);
 }
 
-void http_connection_open(struct http_server *s, int owned_fd, bool over_limit)
+void http_connection_open(struct http_server *s, int owned_fd, bool over_connection_limit)
 {
 	struct http_connection *c = sw_new(struct http_connection);
 
 	c->server = s;
 	c->fd = owned_fd;
-	c->over_limit = over_limit;
+	c->over_connection_limit = over_connection_limit;
 	c->is_tcp = setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)) == 0;
 	c->in.max = IN_MAX_BYTES;
 	c->out.max = OUT_MAX_BYTES;

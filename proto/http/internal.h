@@ -14,7 +14,7 @@ struct http_server {
 	struct http_server_options options;
 	int fd; /* -1 = not listening */
 	uv_poll_t poll;
-	struct sw_timer accept_retry; /* resumes listening after accept has failed */
+	struct sw_timer accept_retry_timer; /* resumes listening after accept has failed */
 	struct sw_list connections;
 	unsigned n_connections;
 	struct sw_closer closer;
@@ -27,19 +27,19 @@ struct http_connection {
 	struct sw_list link;
 	int fd;
 	uv_poll_t poll;
-	struct sw_later step; /* runs connection_on_step later; all request callbacks run from it */
+	struct sw_later step; /* defers connection_on_step, which invokes all request callbacks */
 	struct sw_timer timeout_timer;
 	struct sw_closer closer;
 	struct sw_buf in, out;
 	size_t out_sent;              /* bytes at the start of `out` that have been written */
 	struct http_request *request; /* NULL between requests */
 	bool is_tcp;
-	bool over_limit;       /* max_connections was exceeded, so requests are refused */
-	bool eof;              /* the client has closed its side */
-	bool timed_out;        /* `timeout_timer` has fired */
-	bool no_more_requests; /* no further request is read */
-	bool write_shut_down;  /* we have closed our side */
-	bool must_close;       /* the next step closes the connection */
+	bool over_connection_limit; /* max_connections was exceeded, so requests are refused */
+	bool eof;                   /* the client has closed its side */
+	bool timed_out;             /* `timeout_timer` has fired */
+	bool no_more_requests;      /* no further request is read */
+	bool write_shut_down;       /* we have closed our side */
+	bool must_close;            /* the next step closes the connection */
 };
 
 /* How the client's bytes are being handled. */
@@ -54,9 +54,9 @@ enum http_input {
 
 /* How far the response has progressed. */
 enum http_output {
-	HTTP_OUTPUT_NONE,
-	HTTP_OUTPUT_STREAM,
-	HTTP_OUTPUT_RAW,
+	HTTP_OUTPUT_NONE,   /* not started */
+	HTTP_OUTPUT_STREAM, /* sending the body */
+	HTTP_OUTPUT_RAW,    /* sending raw bytes (http_hijack) */
 	HTTP_OUTPUT_DONE,
 };
 
@@ -77,14 +77,14 @@ struct http_request {
 void http_server_on_connection_closed(struct http_server *s);
 
 /** Starts serving an accepted socket, and takes ownership of its descriptor. */
-void http_connection_open(struct http_server *s, int owned_fd, bool over_limit);
+void http_connection_open(struct http_server *s, int owned_fd, bool over_connection_limit);
 /** Queues bytes for sending. Returns false if the queue is now full. */
 bool http_connection_send(struct http_connection *c, const void *p, size_t n);
 void http_connection_abort(struct http_connection *c);
 
 struct http_request *http_request_new(struct http_connection *c);
 /**
- * Detaches the request from its connection, notifies its handler, and frees it unless the handler
- * still holds it.
+ * Detaches the request from its connection and calls on_end. The request is then freed, unless it
+ * has no on_end callback and the handler has yet to respond.
  */
 void http_request_end(struct http_request *r);

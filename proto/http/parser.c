@@ -9,8 +9,8 @@
 struct http_parser {
 	llhttp_t llhttp;
 	struct http_head head;
-	struct sw_buf target, headers; /* the URL and headers received so far */
-	struct sw_buf *body;           /* the caller's buffer; set during http_parser_feed */
+	struct sw_buf url, headers; /* the URL and headers received so far */
+	struct sw_buf *body;        /* the caller's buffer; set during http_parser_feed */
 	size_t max_head_bytes, head_bytes;
 	bool head_complete, request_complete;
 };
@@ -22,7 +22,7 @@ static struct http_parser *parser_of(llhttp_t *llhttp)
 
 static int parser_on_url(llhttp_t *llhttp, const char *data, size_t n)
 {
-	return sw_buf_add(&parser_of(llhttp)->target, data, n) ? 0 : -1;
+	return sw_buf_add(&parser_of(llhttp)->url, data, n) ? 0 : -1;
 }
 
 /* Receives fragments of header names and values. Trailers arrive here too, and are dropped. */
@@ -43,7 +43,7 @@ static int parser_on_header_text_end(llhttp_t *llhttp)
 	return parser_on_header_text(llhttp, "", 1);
 }
 
-static int parser_on_head(llhttp_t *llhttp)
+static int parser_on_head_complete(llhttp_t *llhttp)
 {
 	parser_of(llhttp)->head_complete = true;
 	return HPE_PAUSED;
@@ -51,12 +51,12 @@ static int parser_on_head(llhttp_t *llhttp)
 
 static int parser_on_body(llhttp_t *llhttp, const char *data, size_t n)
 {
-	/* If the body is too large, the caller finds the buffer's `overflow` flag set. */
+	/* If the body is too large, this sets the buffer's `overflow` flag for the caller. */
 	sw_buf_add(parser_of(llhttp)->body, data, n);
 	return 0;
 }
 
-static int parser_on_end(llhttp_t *llhttp)
+static int parser_on_request_complete(llhttp_t *llhttp)
 {
 	parser_of(llhttp)->request_complete = true;
 	return HPE_PAUSED;
@@ -68,9 +68,9 @@ static const llhttp_settings_t settings = {
 	.on_header_value = parser_on_header_text,
 	.on_header_field_complete = parser_on_header_text_end,
 	.on_header_value_complete = parser_on_header_text_end,
-	.on_headers_complete = parser_on_head,
+	.on_headers_complete = parser_on_head_complete,
 	.on_body = parser_on_body,
-	.on_message_complete = parser_on_end,
+	.on_message_complete = parser_on_request_complete,
 };
 
 /* Decodes in place. Returns false if there is an invalid escape or a %00. */
@@ -95,9 +95,10 @@ static bool percent_decode(char *s, bool plus_is_space)
 	return true;
 }
 
-static bool split_query(char *query, struct sw_buf *pairs)
+static bool parse_query(char *query, struct sw_buf *pairs)
 {
 	for (char *value; (value = strsep(&query, "&")) != NULL;) {
+		/* Split "name=value". If there is no "=", `value` becomes NULL. */
 		char *name = strsep(&value, "=");
 
 		if (*name == 0)
@@ -112,14 +113,14 @@ static bool split_query(char *query, struct sw_buf *pairs)
 static int finish_head(struct http_parser *p, struct sw_error *err)
 {
 	struct http_head *h = &p->head;
-	char *query = p->target.data, *path = strsep(&query, "?");
+	char *query = p->url.data, *path = strsep(&query, "?");
 
 	if (p->llhttp.http_major != 1)
 		return sw_fail(err, SW_EINVAL, "expected HTTP/1.1, found HTTP/%d.%d",
 			       p->llhttp.http_major, p->llhttp.http_minor);
 	if (path == NULL || path[0] != '/')
 		return sw_fail(err, SW_EINVAL, "expected a path that begins with /");
-	if (!percent_decode(path, false) || !split_query(query, &h->query))
+	if (!percent_decode(path, false) || !parse_query(query, &h->query))
 		return sw_fail(err, SW_EINVAL,
 			       "invalid URL escape: expected a code from %%01 to %%ff");
 	h->method = llhttp_method_name(p->llhttp.method);
@@ -130,7 +131,7 @@ static int finish_head(struct http_parser *p, struct sw_error *err)
 	h->has_body = h->content_length > 0 || (p->llhttp.flags & F_TRANSFER_ENCODING) != 0;
 	h->is_http_1_0 = p->llhttp.http_minor == 0;
 	h->keep_alive = !h->is_http_1_0 && llhttp_should_keep_alive(&p->llhttp);
-	if (http_head_header(h, "Host", 1) != NULL) /* looks for a second Host header */
+	if (http_head_find_header(h, "Host", 1) != NULL) /* looks for a second Host header */
 		return sw_fail(err, SW_EINVAL, "expected one Host header, found several");
 	return 0;
 }
@@ -173,7 +174,7 @@ struct http_parser *http_parser_new(size_t max_head_bytes)
 	struct http_parser *p = sw_new(struct http_parser);
 
 	llhttp_init(&p->llhttp, HTTP_REQUEST, &settings);
-	p->max_head_bytes = p->target.max = p->headers.max = max_head_bytes;
+	p->max_head_bytes = p->url.max = p->headers.max = max_head_bytes;
 	p->head = (struct http_head){
 		.method = "", .path = "", .query = SW_BUF_INIT(2 * max_head_bytes)};
 	return p;
@@ -181,7 +182,7 @@ struct http_parser *http_parser_new(size_t max_head_bytes)
 
 void http_parser_free(struct http_parser *p)
 {
-	sw_buf_fini(&p->target);
+	sw_buf_fini(&p->url);
 	sw_buf_fini(&p->headers);
 	sw_buf_fini(&p->head.headers);
 	sw_buf_fini(&p->head.query);
@@ -209,12 +210,12 @@ static const char *find_value(const struct sw_buf *pairs,
 	return NULL;
 }
 
-const char *http_head_header(const struct http_head *h, const char *name, size_t nth)
+const char *http_head_find_header(const struct http_head *h, const char *name, size_t nth)
 {
 	return find_value(&h->headers, strcasecmp, name, nth);
 }
 
-const char *http_head_query(const struct http_head *h, const char *name, size_t nth)
+const char *http_head_find_query_param(const struct http_head *h, const char *name, size_t nth)
 {
 	return find_value(&h->query, strcmp, name, nth);
 }

@@ -1,6 +1,6 @@
 /**
  * Turns the bytes of one HTTP/1.1 request into its head (the request line and headers) and its
- * body. It is a wrapper around llhttp, and does no I/O.
+ * body. This module is a wrapper around llhttp, and does no I/O.
  */
 #pragma once
 
@@ -21,7 +21,7 @@ enum http_parse_result {
 	HTTP_PARSED_INCOMPLETE, /* all input was consumed, and more is needed */
 	HTTP_PARSED_HEAD,       /* the request line and headers are complete */
 	HTTP_PARSED_END,        /* the whole request is complete */
-	HTTP_PARSED_ERROR,      /* SW_ETOOBIG if the head is too large, otherwise SW_EINVAL */
+	HTTP_PARSED_ERROR,      /* `err` is SW_ETOOBIG for an oversized head, else SW_EINVAL */
 };
 
 struct http_parser *http_parser_new(size_t max_head_bytes);
@@ -36,8 +36,8 @@ enum http_parse_result http_parser_feed(struct http_parser *p, struct sw_buf *in
 const struct http_head *http_parser_head(const struct http_parser *p);
 
 /**
- * These functions return the value of the `nth` header or query parameter with that name (counting
- * from 0), or NULL. Header names are case-insensitive.
+ * These functions return the value of the `nth` header or query parameter called `name`, or NULL.
+ * `nth` counts from 0. Header names are case-insensitive.
  */
-const char *http_head_header(const struct http_head *h, const char *name, size_t nth);
-const char *http_head_query(const struct http_head *h, const char *name, size_t nth);
+const char *http_head_find_header(const struct http_head *h, const char *name, size_t nth);
+const char *http_head_find_query_param(const struct http_head *h, const char *name, size_t nth);

@@ -7,9 +7,9 @@
 #include <stdio.h>
 #include <strings.h>
 
-enum { RESPONSE_HEADERS_MAX = 64 << 10 };
+enum { RESPONSE_HEADERS_MAX_BYTES = 64 << 10 };
 
-static const struct http_request_ops no_ops;
+static const struct http_request_ops empty_ops;
 
 static const struct {
 	int status;
@@ -50,8 +50,8 @@ struct http_request *http_request_new(struct http_connection *c)
 	r->connection = c;
 	r->parser = http_parser_new(c->server->options.max_head_bytes);
 	r->head = http_parser_head(r->parser);
-	r->ops = &no_ops;
-	r->response_headers.max = RESPONSE_HEADERS_MAX;
+	r->ops = &empty_ops;
+	r->response_headers.max = RESPONSE_HEADERS_MAX_BYTES;
 	return r;
 }
 
@@ -63,6 +63,10 @@ static void request_free(struct http_request *r)
 	free(r);
 }
 
+/*
+ * Without an on_end callback, the handler can't be told that the request has ended. If it has yet
+ * to respond, the request is marked as abandoned, and is freed when the handler does respond.
+ */
 void http_request_end(struct http_request *r)
 {
 	take_ptr(&r->connection)->request = NULL;
@@ -86,22 +90,22 @@ const char *http_path(const struct http_request *r)
 
 const char *http_header(const struct http_request *r, const char *name)
 {
-	return http_head_header(r->head, name, 0);
+	return http_head_find_header(r->head, name, 0);
 }
 
 const char *http_query(const struct http_request *r, const char *name)
 {
-	return http_head_query(r->head, name, 0);
+	return http_head_find_query_param(r->head, name, 0);
 }
 
 const char *http_query_nth(const struct http_request *r, const char *name, size_t i)
 {
-	return http_head_query(r->head, name, i);
+	return http_head_find_query_param(r->head, name, i);
 }
 
 void http_set_ops(struct http_request *r, const struct http_request_ops *ops, void *arg)
 {
-	r->ops = ops ?: &no_ops;
+	r->ops = ops ?: &empty_ops;
 	r->arg = arg;
 }
 
@@ -161,8 +165,8 @@ void http_add_header(struct http_request *r, const char *name, const char *value
 }
 
 /*
- * `framing` contains the header lines that delimit the response body. `close_after` is set if the
- * connection ends with this response.
+ * `framing` is the Content-Length or Transfer-Encoding header line, or empty. `close_after` is set
+ * if the connection ends with this response.
  */
 static void response_begin(struct http_request *r, int status, const char *content_type,
 			   const char *framing, bool close_after)

@@ -39,7 +39,7 @@ static void server_on_poll(uv_poll_t *poll, int status, int events)
 			 * readable, so the event loop would otherwise spin.
 			 */
 			uv_poll_stop(&s->poll);
-			sw_timer_set(&s->accept_retry, ACCEPT_RETRY_MS);
+			sw_timer_set(&s->accept_retry_timer, ACCEPT_RETRY_MS);
 		}
 		if (fd < 0)
 			return;
@@ -52,9 +52,9 @@ static void server_on_poll(uv_poll_t *poll, int status, int events)
 	}
 }
 
-static void server_on_retry(struct sw_timer *t)
+static void server_on_accept_retry(struct sw_timer *t)
 {
-	uv_poll_start(&container_of(t, struct http_server, accept_retry)->poll, UV_READABLE,
+	uv_poll_start(&container_of(t, struct http_server, accept_retry_timer)->poll, UV_READABLE,
 		      server_on_poll);
 }
 
@@ -68,7 +68,7 @@ struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_op
 	s->options.max_head_bytes = options->max_head_bytes ?: 64 << 10;
 	s->options.timeout_ms = options->timeout_ms ?: 60000;
 	sw_list_init(&s->connections);
-	sw_timer_init(&s->accept_retry, loop, &s->closer, server_on_retry);
+	sw_timer_init(&s->accept_retry_timer, loop, &s->closer, server_on_accept_retry);
 	return s;
 }
 
@@ -102,7 +102,7 @@ void http_server_close(struct http_server *s, void (*cb)(void *), void *arg)
 	if (s->fd >= 0)
 		uv_close((uv_handle_t *)&s->poll, server_on_poll_closed);
 	sw_close_p(&s->fd);
-	sw_timer_close(&s->accept_retry);
+	sw_timer_close(&s->accept_retry_timer);
 	sw_list_each (link, &s->connections)
 		http_connection_abort(sw_list_entry(link, struct http_connection, link));
 	sw_closer_close(&s->closer, server_on_closed);

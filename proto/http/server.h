@@ -10,7 +10,7 @@
  *
  * The functions in this header never invoke a callback synchronously. A request with an `on_end`
  * callback is freed after that callback. A request without one stays valid, even if its client
- * disconnects, until http_reply, http_finish or http_abort.
+ * disconnects, until the handler calls http_reply, http_finish or http_abort.
  */
 #pragma once
 
@@ -43,8 +43,8 @@ struct http_server_options {
 	size_t max_head_bytes;
 	/**
 	 * How long a client may take to send a whole head, to send more of a body, or to read more
-	 * of a finished response. Defaults to 60 seconds. Handlers, open streams and hijacked
-	 * connections have no deadline.
+	 * of a finished response. Defaults to 60 seconds. There is no time limit for handlers, open
+	 * streams or hijacked connections.
 	 */
 	uint64_t timeout_ms;
 };
@@ -52,8 +52,8 @@ struct http_server_options {
 /** Creates a server. The options are copied. */
 struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_options *options);
 /**
- * Accepts connections on a listening socket: an inherited one, or one from base/listen.h. Call this
- * once per server.
+ * Accepts connections on a listening socket, which may be inherited from the parent process or
+ * opened with base/listen.h. Call this once per server.
  */
 void http_server_listen(struct http_server *s, int owned_fd);
 /** Ends all requests and connections, then calls `cb` (may be NULL) and frees `s`. */
@@ -74,8 +74,8 @@ const char *http_path(const struct http_request *r);
 /** The first header with that name, ignoring case, or NULL. */
 const char *http_header(const struct http_request *r, const char *name);
 /**
- * The decoded value of the first query parameter with that name, or NULL. In "?all", the parameter
- * has the value "".
+ * The decoded value of the first query parameter with that name, or NULL. A parameter without a
+ * value, as in "?all", yields "".
  */
 const char *http_query(const struct http_request *r, const char *name);
 /** Like http_query, for a parameter that is repeated; `i` counts from 0. */
@@ -145,8 +145,8 @@ void http_begin_stream(struct http_request *r, int status, const char *content_t
 void http_hijack(struct http_request *r, const char *protocol, const char *content_type);
 /**
  * Queues bytes for sending. If the queue is full, the bytes are still queued, but the function
- * returns false; write no more until on_writable is called. A connection whose queue reaches 256
- * MiB is aborted.
+ * returns false; the caller should then stop writing until on_writable is called. A connection
+ * whose queue reaches 256 MiB is aborted.
  */
 bool http_write(struct http_request *r, const void *p, size_t n);
 /** Ends a stream or a hijacked connection. Queued bytes are sent first. */

@@ -43,8 +43,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 		result = http_parser_feed(parser, &in, &body, NULL);
 		SW_ASSERT(result != HTTP_PARSED_INCOMPLETE || in.len == 0);
 		SW_ASSERT(result != HTTP_PARSED_HEAD || head->path[0] == '/');
-		SW_ASSERT(strpbrk(http_head_header(head, "a", 0) ?: "", "\r\n") == NULL);
-		SW_ASSERT(strlen(http_head_query(head, "a", 0) ?: "") < HEAD_MAX_BYTES);
+		SW_ASSERT(strpbrk(http_head_find_header(head, "a", 0) ?: "", "\r\n") == NULL);
+		SW_ASSERT(strlen(http_head_find_query_param(head, "a", 0) ?: "") < HEAD_MAX_BYTES);
 		SW_ASSERT(head->has_body || body.len == 0);
 	}
 	http_parser_free(parser);

@@ -27,7 +27,7 @@ static void try_as_config_content(const uint8_t *p, size_t n)
 		.service_name = "web", .node_hostname = "n1", .os = "linux", .arch = "x86_64"};
 	const struct expand_sources files = {&container, stub_file_data, NULL};
 	const ProtobufCBinaryData in = {n, (uint8_t *)p};
-	json_t *data = expand_new_template_data(&values);
+	json_t *data = template_data_new(&values);
 	struct sw_error err;
 	char *expanded;
 	size_t expanded_len;

@@ -45,7 +45,7 @@ static Pb__ContainerSpec *make_container(void)
 static void each_placeholder_expands_to_its_value(void **state)
 {
 	Pb__ContainerSpec *c = make_container();
-	json_t *template_data = expand_new_template_data(&values);
+	json_t *template_data = template_data_new(&values);
 	sw_autofree char *task_id = sw_strdup(sw_id(2).s), *service_id = sw_strdup(sw_id(1).s);
 	sw_autofree char *node_id = sw_strdup(sw_id(3).s);
 	sw_autofree char *expected =
@@ -84,7 +84,7 @@ static void the_slot_of_a_global_task_is_its_node_id(void **state)
 
 	(void)state;
 	global_values.slot = 0;
-	template_data = expand_new_template_data(&global_values);
+	template_data = template_data_new(&global_values);
 	msg_set_str(&c->hostname, "{{.Task.Slot}}");
 	assert_int_equal(expand_container(c, template_data, &err), 0);
 	assert_string_equal(c->hostname, expected);
@@ -95,7 +95,7 @@ static void the_slot_of_a_global_task_is_its_node_id(void **state)
 static void errors_say_which_setting_is_wrong(void **state)
 {
 	Pb__ContainerSpec *c = make_container();
-	json_t *template_data = expand_new_template_data(&values);
+	json_t *template_data = template_data_new(&values);
 	struct sw_error err = {0};
 
 	(void)state;
@@ -124,7 +124,7 @@ static void errors_say_which_setting_is_wrong(void **state)
 static void long_hostnames_are_refused(void **state)
 {
 	Pb__ContainerSpec *c = make_container();
-	json_t *template_data = expand_new_template_data(&values);
+	json_t *template_data = template_data_new(&values);
 	struct sw_error err = {0};
 
 	(void)state;
@@ -165,7 +165,7 @@ static int render(const char *text, char **ret, size_t *ret_len, struct sw_error
 	Pb__ContainerSpec *c = make_container();
 	const struct expand_sources sources = {c, get_fake_file_data, NULL};
 	const ProtobufCBinaryData content = {strlen(text), (uint8_t *)text};
-	json_t *template_data = expand_new_template_data(&values);
+	json_t *template_data = template_data_new(&values);
 	int rc;
 
 	msg_add_str(&c->env, &c->n_env, "PORT=overridden");

@@ -131,8 +131,8 @@ static void run_claim_case(const json_t *test_case)
 
 		assert_int_equal(has_enough, json_is_true(json_object_get(test_case, "ok")));
 	} else if (sw_streq(op, "claim")) {
-		generic_resources_claim(node_resources, request, NULL, 0, &claimed->generic,
-					&claimed->n_generic);
+		generic_resources_pick(node_resources, request, NULL, 0, &claimed->generic,
+				       &claimed->n_generic);
 		assert_int_equal(claimed->n_generic, expected->n_generic);
 		for (size_t i = 0; i < claimed->n_generic; i++)
 			assert_string_equal(claimed->generic[i]->value,
@@ -162,8 +162,8 @@ static void a_named_resource_is_claimed_only_once(void **state)
 	first.amount = second.amount = 1;
 	request.generic = requested;
 	request.n_generic = 2;
-	generic_resources_claim(node_resources, &request, NULL, 0, &claimed->generic,
-				&claimed->n_generic);
+	generic_resources_pick(node_resources, &request, NULL, 0, &claimed->generic,
+			       &claimed->n_generic);
 	assert_true(has_resource(claimed, "gpu", "a") && has_resource(claimed, "gpu", "b"));
 	msg_free(&node_resources->base);
 	msg_free(&claimed->base);
@@ -215,23 +215,23 @@ static void named_resources_are_reused_when_free(void **state)
 	(void)state;
 	assert_int_equal(parse_resources("gpu=one,gpu=two,gpu=three", node_resources), 0);
 	assert_int_equal(generic_resources_parse_and_add(request, "gpu=2", NULL), 0);
-	generic_resources_claim(NULL, request, NULL, 0, &first_claim->generic,
-				&first_claim->n_generic);
-	generic_resources_claim(node_resources, NULL, NULL, 0, &first_claim->generic,
-				&first_claim->n_generic);
+	generic_resources_pick(NULL, request, NULL, 0, &first_claim->generic,
+			       &first_claim->n_generic);
+	generic_resources_pick(node_resources, NULL, NULL, 0, &first_claim->generic,
+			       &first_claim->n_generic);
 	assert_int_equal(first_claim->n_generic, 0);
-	generic_resources_claim(node_resources, request, NULL, 0, &first_claim->generic,
-				&first_claim->n_generic);
+	generic_resources_pick(node_resources, request, NULL, 0, &first_claim->generic,
+			       &first_claim->n_generic);
 	assert_string_equal(first_claim->generic[0]->value, "one");
 	assert_string_equal(first_claim->generic[1]->value, "two");
-	generic_resources_claim(node_resources, request, first_claim->generic,
-				first_claim->n_generic, &second_claim->generic,
-				&second_claim->n_generic);
+	generic_resources_pick(node_resources, request, first_claim->generic,
+			       first_claim->n_generic, &second_claim->generic,
+			       &second_claim->n_generic);
 	assert_int_equal(second_claim->n_generic, 1);
 	assert_string_equal(second_claim->generic[0]->value, "three");
-	generic_resources_claim(node_resources, request, second_claim->generic,
-				second_claim->n_generic, &third_claim->generic,
-				&third_claim->n_generic);
+	generic_resources_pick(node_resources, request, second_claim->generic,
+			       second_claim->n_generic, &third_claim->generic,
+			       &third_claim->n_generic);
 	assert_string_equal(third_claim->generic[1]->value, "two");
 	assert_int_equal(generic_resources_parse_and_add(node_resources, "gpu=one", NULL),
 			 SW_EINVAL);

@@ -277,7 +277,7 @@ static void a_node_description_lists_each_routed_subnet_once(void **state)
 	assert_int_equal(d->n_routes, 3);
 	assert_string_equal(d->routes[0], "10.1.0.0/24");
 	assert_string_equal(d->routes[2], "172.18.0.0/16");
-	assert_int_equal(d->level, level_highest);
+	assert_int_equal(d->level, highest_supported_level);
 	assert_int_equal(d->mtu, 1400);
 	assert_string_not_equal(d->kernel, "");
 	assert_string_equal(d->cgroup, "v1");

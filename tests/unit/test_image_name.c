@@ -56,9 +56,9 @@ static void names_are_shortened_for_display(void **state)
 static void the_same_tag_may_be_written_differently(void **state)
 {
 	(void)state;
-	assert_true(image_same_tag("app", "docker.io/library/app:latest@" DIGEST1));
-	assert_false(image_same_tag("app:1", "app:2"));
-	assert_false(image_same_tag("app", "reg:5000/app"));
+	assert_true(image_equal_ignoring_digest("app", "docker.io/library/app:latest@" DIGEST1));
+	assert_false(image_equal_ignoring_digest("app:1", "app:2"));
+	assert_false(image_equal_ignoring_digest("app", "reg:5000/app"));
 }
 
 static void registries_are_recognized(void **state)

@@ -68,7 +68,7 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 		pki_free_secret(key);
 	}
 	assert_string_equal(request->token, n->token);
-	assert_int_equal(request->level, level_highest);
+	assert_int_equal(request->level, highest_supported_level);
 	if (n->ca_error.code != 0) {
 		rpc_stream_finish(s, &n->ca_error);
 		return;

@@ -94,9 +94,9 @@ static void every_new_object_kind_has_a_level(void **state)
 	(void)state;
 	for (const struct level_change *c = level_changes; c->min_level != 0; c++)
 		highest = c->min_level > highest ? c->min_level : highest;
-	assert_int_equal(highest, level_highest);
+	assert_int_equal(highest, highest_supported_level);
 	assert_int_equal(sscanf(SW_VERSION, "%u.%u", &major, &minor), 2);
-	assert_true(LEVEL(major, minor) >= level_highest);
+	assert_true(LEVEL(major, minor) >= highest_supported_level);
 	for (int kind = PB__KIND__KIND_VOLUME_COPY + 1; kind < STORE_KIND_COUNT; kind++) {
 		const struct level_change *c = level_changes;
 
@@ -147,7 +147,8 @@ static void the_error_for_an_unsupported_level_names_the_required_release(void *
 
 	(void)state;
 	assert_int_equal(level_check_program_not_too_old(0, NULL, &err), 0);
-	assert_int_equal(level_check_cluster_not_too_old(level_highest + 1, NULL, &err), 0);
+	assert_int_equal(level_check_cluster_not_too_old(highest_supported_level + 1, NULL, &err),
+			 0);
 	assert_int_equal(level_check_program_not_too_old(0, &c, &err), 0);
 	c.level = LEVEL(1, 2);
 	assert_int_equal(level_check_program_not_too_old(LEVEL(1, 2), &c, &err), 0);

@@ -201,7 +201,7 @@ static void managers_report_which_level_they_support(void **state)
 	add_other_managers(g);
 	for (size_t i = 0; i < N_MANAGERS; i++)
 		assert_int_equal(store_node(first_store(g), FIRST_MANAGER_ID + i)->manager_level,
-				 level_highest);
+				 highest_supported_level);
 }
 
 static void raise_level(struct group *g, struct store_tx *tx)

@@ -264,11 +264,11 @@ static void only_named_local_volumes_tie_a_task_to_its_node(void **state)
 
 		msg_text_edit(c->mounts[1], cases[i][0]);
 		msg_add(&c->mounts, &c->n_mounts, msg_clone(&c->mounts[1]->base));
-		names = local_data_volumes(s, spec, replica_task);
+		names = task_local_volumes(s, spec, replica_task);
 		assert_string_equal(names != NULL ? names[0] : "", cases[i][1]);
-		assert_int_equal(sw_strv_len(names), local_data_used_by_spec(spec));
-		assert_null(local_data_volumes(s, spec, global_task));
-		assert_null(local_data_volumes(NULL, spec, replica_task));
+		assert_int_equal(sw_strv_len(names), spec_uses_local_volumes(spec));
+		assert_null(task_local_volumes(s, spec, global_task));
+		assert_null(task_local_volumes(NULL, spec, replica_task));
 		sw_strv_free(names);
 	}
 }
@@ -281,15 +281,15 @@ static void a_volume_name_may_contain_the_service_and_task_ids(void **state)
 		task_spec,
 		"container { mounts { type: MOUNT_VOLUME "
 		"source: \"{{.Service.ID}}-{{.Task.ID}}\" } mounts { type: MOUNT_VOLUME } }");
-	sw_autostrv char **names = local_data_volumes(s, spec, t);
+	sw_autostrv char **names = task_local_volumes(s, spec, t);
 
 	(void)state;
 	assert_int_equal(sw_strv_len(names), 1);
 	assert_string_equal(names[0], "0000000000005-0000000000007");
 	msg_set_str(&spec->container->mounts[0]->source, "");
-	assert_false(local_data_used_by_spec(spec));
-	assert_false(local_data_used_by_spec(NULL));
-	assert_null(local_data_volumes(s, NULL, t));
+	assert_false(spec_uses_local_volumes(spec));
+	assert_false(spec_uses_local_volumes(NULL));
+	assert_null(task_local_volumes(s, NULL, t));
 }
 
 static void other_grants_cannot_substitute_for_a_missing_grant(void **state)
@@ -336,8 +336,8 @@ static void generic_resources_of_different_kinds_are_independent(void **state)
 	for (size_t i = 0; i < SW_COUNT(invalid_texts); i++)
 		assert_int_equal(generic_resources_parse_and_add(available, invalid_texts[i], NULL),
 				 SW_EINVAL);
-	generic_resources_claim(available, requested, available->generic, 2, &claimed->generic,
-				&claimed->n_generic);
+	generic_resources_pick(available, requested, available->generic, 2, &claimed->generic,
+			       &claimed->n_generic);
 	expect_message(
 		claimed,
 		"generic { kind: \"ssd\" amount: 2 } generic { kind: \"x.y_z:-\" value: \"a\" }");
