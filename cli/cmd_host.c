@@ -1,6 +1,7 @@
 /*
  * The commands `host check` and `host stop`. `init` and `join` also use this file to check the
- * host. The agent reports the results as findings; a finding's `item` is the name of its check.
+ * host. The agent runs the checks, and reports their results as "findings". A finding's `item`
+ * field holds the name of the check.
  */
 #include "cli/cmd.h"
 #include "cli/host_check.h"
@@ -119,7 +120,7 @@ static int validate_skip_options(const struct cli *cli, const Pb__HostCheckReply
 		if (!is_known)
 			return sw_fail(err, SW_EINVAL,
 				       "--skip-check %s: "
-				       "no such check (swarmctl host check lists them)",
+				       "no such check (see `swarmctl host check`)",
 				       skipped_name);
 	}
 	return 0;

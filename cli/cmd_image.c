@@ -1,6 +1,6 @@
 /*
- * The `image` subcommands ls, pull, load, import and rm, which manage this host's images through
- * its agent.
+ * The commands `image ls`, `image pull`, `image load`, `image import` and `image rm`. They manage
+ * this host's images through its agent.
  */
 #include "cli/cmd.h"
 
@@ -62,10 +62,10 @@ static bool matches_name_argument(const struct cli *cli, const char *full_name)
 }
 
 /*
- * Returns the first PATTERN given as `--filter reference=PATTERN` that matches the image, or "".
- * Wildcards are evaluated here, because the general filtering code (filter.c) does not support
- * them. The caller then stores the pattern in the row as its "Reference", which makes the row pass
- * that filter.
+ * Checks the image against each `--filter reference=PATTERN`, and returns the first pattern that
+ * matches, or "" if none does. The general filtering code (filter.c) does not support wildcards, so
+ * they are evaluated here. The caller stores the pattern itself in the row's "Reference" field, so
+ * that the row then passes the filter.
  */
 static const char *matching_reference_pattern(const struct cli *cli, const char *full_name)
 {
@@ -103,6 +103,7 @@ static json_t *image_row(const struct cli *cli, const Pb__ImageSummary *image, c
 
 int cmd_image_ls(struct cli *cli, struct sw_error *err)
 {
+	/* Pairs of a field name and its column header. */
 	static const char *const headers[] = {"ID", "IMAGE ID", "CreatedSince", "CREATED", NULL};
 	Pb__ImageListRequest request = PB__IMAGE_LIST_REQUEST__INIT;
 	sw_automsg Pb__ImageListReply *r = NULL;

@@ -15,17 +15,17 @@
 enum { OUTPUT_BYTES_MAX = 256 << 20 };
 
 /*
- * Two JSON forms of an object. `compact` omits the fields that are unset, and is shown by default.
- * `include_unset` includes those fields, so that templates can refer to them.
+ * Two JSON forms of an object. The compact form omits unset fields, and is shown by default. The
+ * full form includes them, so that templates can refer to them.
  */
 struct json_forms {
-	json_t *compact, *include_unset;
+	json_t *compact, *full;
 };
 
 static void json_forms_fini(struct json_forms *f)
 {
 	json_decref(f->compact);
-	json_decref(f->include_unset);
+	json_decref(f->full);
 }
 
 /* The state of one inspect command. Related objects are fetched once and cached here. */
@@ -38,7 +38,7 @@ struct inspection {
 	struct sw_buf text; /* the output of a template or --pretty */
 };
 
-static struct docker_view view_with_all_fields(const struct inspection *inspection)
+static struct docker_view view_for_full_form(const struct inspection *inspection)
 {
 	struct docker_view v = inspection->view;
 
@@ -79,11 +79,11 @@ static void add_network_containers(struct cli *cli, ProtobufCMessage *network, s
 	sw_automsg Pb__ContainersReply *reply = NULL;
 	struct sw_error ignored_err;
 
-	if (host_list_containers(cli, "", &reply, &ignored_err) != 0)
+	if (host_list_containers(cli, "" /* all containers */, &reply, &ignored_err) != 0)
 		return;
 	for (size_t i = 0; i < reply->n_containers; i++) {
 		docker_network_add_container(f->compact, reply->containers[i], &v);
-		docker_network_add_container(f->include_unset, reply->containers[i], &v);
+		docker_network_add_container(f->full, reply->containers[i], &v);
 	}
 }
 
@@ -100,10 +100,10 @@ static int find_cluster_object(struct inspection *inspection, Pb__Kind kind, con
 			     : client_get(c, kind, ref, &object, err);
 	if (rc != 0 || (rc = load_related_objects(inspection, kind, err)) != 0)
 		return rc;
-	const struct docker_view all_fields_view = view_with_all_fields(inspection);
+	const struct docker_view full_view = view_for_full_form(inspection);
 
 	*ret = (struct json_forms){docker_object_json(object, &inspection->view),
-				   docker_object_json(object, &all_fields_view)};
+				   docker_object_json(object, &full_view)};
 	if (kind == PB__KIND__KIND_NETWORK)
 		add_network_containers(inspection->cli, object, ret);
 	return 0;
@@ -127,7 +127,7 @@ static int find_container(struct cli *cli, const char *ref, struct json_forms *r
 		return rc;
 	ret->compact = docker_container_json(reply->containers[0], image, &v);
 	v.include_unset = true;
-	ret->include_unset = docker_container_json(reply->containers[0], image, &v);
+	ret->full = docker_container_json(reply->containers[0], image, &v);
 	return 0;
 }
 
@@ -136,7 +136,7 @@ static int find_image(struct cli *cli, const char *ref, struct json_forms *ret,
 {
 	int rc = host_get_image(cli, ref, &ret->compact, err);
 
-	ret->include_unset = json_incref(ret->compact);
+	ret->full = json_incref(ret->compact);
 	return rc;
 }
 
@@ -200,19 +200,20 @@ static int render_object(const char *format, json_t *object, struct sw_buf *out,
 
 /*
  * As in Docker, {{json .Spec}} omits unset fields, so a template that calls the `json` function is
- * first tried on the `compact` form. If that fails, for example because the template names an unset
- * field, `include_unset` is used.
+ * first tried on the compact form. If that fails, for example because the template names an unset
+ * field, the full form is used. All other templates use the full form.
  */
-static int render_either_form(const char *format, const struct json_forms *f, struct sw_buf *out,
-			      struct sw_error *err)
+static int render_template(const char *format, const struct json_forms *f, struct sw_buf *out,
+			   struct sw_error *err)
 {
 	if (strstr(format, "json") != NULL && render_object(format, f->compact, out, err) == 0)
 		return 0;
-	return render_object(format, f->include_unset, out, err);
+	return render_object(format, f->full, out, err);
 }
 
 static int inspect_argument(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
+	/* The command is either plain `inspect`, or begins with a type, as in `node inspect`. */
 	sw_autofree char *first_word =
 		sw_strndup(cli->command->name, strcspn(cli->command->name, " "));
 	sw_auto(json_forms) struct json_forms f = {0};
@@ -224,7 +225,7 @@ static int inspect_argument(struct cli *cli, size_t i, void *ctx, struct sw_erro
 	if (rc != 0)
 		return rc;
 	if (cmd_has_template(cli))
-		return render_either_form(cli_get(cli, "format"), &f, &inspection->text, err);
+		return render_template(cli_get(cli, "format"), &f, &inspection->text, err);
 	if (cli_flag(cli, "pretty")) {
 		sw_buf_adds(&inspection->text, inspection->text.len > 0 ? "\n" : "");
 		pretty_print(first_word, f.compact, &inspection->text);

@@ -18,6 +18,7 @@ static const struct outcome_info {
 } outcomes[] = {
 	[PB__PROBE_OUTCOME__PROBE_NOT_TRIED] = {"not tried: timed out", false, true},
 	[PB__PROBE_OUTCOME__PROBE_OK] = {NULL, true, false},
+	/* A UDP service need not reply, so silence counts as a pass. */
 	[PB__PROBE_OUTCOME__PROBE_NO_REPLY] = {"not refused", true, false},
 	[PB__PROBE_OUTCOME__PROBE_REFUSED] = {"refused", false, true},
 	[PB__PROBE_OUTCOME__PROBE_TIMED_OUT] = {"no answer in 1 s", false, true},
@@ -211,8 +212,8 @@ static void add_port_rows(struct report *r, const Pb__NetCheckPort *port,
 }
 
 /*
- * Adds rows for problems with the node itself. n->firewall describes a problem with its firewall.
- * n->error says why the node sent no results, and completes a sentence that begins "node NAME".
+ * Adds rows for problems with the node itself: a firewall warning, or an error. n->error says why
+ * the node sent no results, and is worded to follow "node NAME".
  */
 static void add_node_rows(struct report *r, const Pb__NetCheckNode *n)
 {
@@ -253,6 +254,7 @@ static void append_count(struct sw_buf *b, size_t n, const char *singular, const
 static int fail_if_any_problems(const struct report *r, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(400);
+	/* append_count puts the number of failures in front, as in "2 of 9 probes failed". */
 	sw_autofree char *failed_text = sw_asprintf("of %zu probe%s failed", r->n_tried_probes,
 						    r->n_tried_probes == 1 ? "" : "s");
 	int rc = 0;

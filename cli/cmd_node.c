@@ -144,7 +144,8 @@ int cmd_node_ps(struct cli *cli, struct sw_error *err)
 		sw_automsg Pb__Node *n = NULL;
 
 		if (host_get_node(cli, cli->n_args > 0 ? cli->args[i] : "self", &n, err) != 0 ||
-		    cmd_list_filtered(cli, PB__KIND__KIND_TASK, 0, 0, n->id, &node_tasks, err) != 0)
+		    cmd_list_filtered(cli, PB__KIND__KIND_TASK, 0 /* any stack */,
+				      0 /* any service */, n->id, &node_tasks, err) != 0)
 			return err->code;
 		for (size_t k = 0; k < node_tasks.n; k++)
 			msg_add(&tasks.items, &tasks.n, take_ptr(&node_tasks.items[k]));
@@ -202,9 +203,9 @@ static int apply_spec_options(struct cli *cli, Pb__NodeSpec *spec, const char *r
 		spec->availability = (Pb__Availability)availability_index;
 		spec->drain_timeout_ms = 0;
 	}
+	/* --force sets the shortest possible timeout, which is 1 ms: 0 would select the default. */
 	if (cli_flag(cli, "force"))
-		spec->drain_timeout_ms =
-			1; /* the shortest possible, because 0 means "use the default" */
+		spec->drain_timeout_ms = 1;
 	else if (drain_deadline != NULL &&
 		 (!unit_parse_duration(drain_deadline, &drain_ns) || drain_ns <= 0))
 		return sw_fail(err, SW_EINVAL,
@@ -258,7 +259,7 @@ static int update_node_with_retry(struct cli *cli, const char *ref, const char *
  * Before a drain, warns about tasks whose volumes are on the node. Those tasks can't run until the
  * node is active again. A VolumeCopy records that a particular node holds a volume's data.
  */
-static int warn_about_local_data(struct cli *cli, const char *ref, struct sw_error *err)
+static int warn_about_volumes_on_node(struct cli *cli, const char *ref, struct sw_error *err)
 {
 	sw_auto(objects) struct objects volume_copies = {0}, services = {0};
 	struct client *c;
@@ -289,7 +290,7 @@ int cmd_node_update(struct cli *cli, struct sw_error *err)
 {
 	const char *availability = cli_get(cli, "availability");
 	int rc = availability != NULL && sw_streq(availability, "drain")
-			 ? warn_about_local_data(cli, cli->args[0], err)
+			 ? warn_about_volumes_on_node(cli, cli->args[0], err)
 			 : 0;
 
 	if (rc == 0)

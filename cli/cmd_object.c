@@ -26,8 +26,8 @@ struct object_kind {
 	const char *command_word; /* the first word of this kind's commands */
 	Pb__Kind pb_kind;
 	enum cli_method create_method, remove_method; /* METHOD_COUNT if there is no such method */
-	const char *columns;                          /* the default format of `ls` */
-	const char *const *headers;                   /* column headers; see table_render */
+	const char *ls_format;                        /* the default format of `ls` */
+	const char *const *headers; /* pairs of a field name and its column header */
 };
 
 static const char *const network_headers[] = {"ID", "NETWORK ID", NULL};
@@ -110,7 +110,7 @@ static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCM
 			"Name", name, "Driver", driver, "Scope",
 			sw_streq(driver, "bridge") ? "local" : "swarm", "CreatedAt", created_ago,
 			"UpdatedAt", updated_ago);
-	json_object_set_new(row, "LabelMap", labels);
+	json_object_set_new(row, "LabelMap", labels); /* for --filter label=… */
 	if (kind == PB__KIND__KIND_OPERATOR)
 		json_object_set_new(row, "Access",
 				    json_string(((const Pb__Operator *)object)->read_only
@@ -119,7 +119,7 @@ static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCM
 	return row;
 }
 
-static int by_object_name(const void *a, const void *b)
+static int by_row_name(const void *a, const void *b)
 {
 	return human_natural_compare(
 		json_string_value(json_object_get(*(json_t *const *)a, "Name")),
@@ -146,17 +146,18 @@ int cmd_object_ls(struct cli *cli, struct sw_error *err)
 	for (size_t i = 0; i < objects.n; i++)
 		sorted_rows[i] = object_row(cli, k->pb_kind, objects.items[i]);
 	if (objects.n > 0)
-		qsort(sorted_rows, objects.n, sizeof *sorted_rows, by_object_name);
+		qsort(sorted_rows, objects.n, sizeof *sorted_rows, by_row_name);
 	rows = to_json_array(sorted_rows, objects.n);
 	free(sorted_rows);
 	if (rc == 0)
-		rc = cmd_print_rows(cli, rows, k->columns, k->headers, err);
+		rc = cmd_print_rows(cli, rows, k->ls_format, k->headers, err);
 	json_decref(rows);
 	return rc;
 }
 
 /* ---- rm ---- */
 
+/* The state of one `rm` command. */
 struct removal {
 	const struct object_kind *kind;
 	uint64_t *ids; /* one per argument; 0 if the object could not be removed */
@@ -183,8 +184,7 @@ static int remove_object(struct cli *cli, size_t i, void *ctx, struct sw_error *
 }
 
 /*
- * Waits until a service is gone, because its tasks take time to stop. There is no need to wait for
- * other kinds of objects.
+ * Waits until the object is gone. This is needed only for services, whose tasks take time to stop.
  */
 static int await_object_removal(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
@@ -203,7 +203,7 @@ static int await_object_removal(struct cli *cli, size_t i, void *ctx, struct sw_
 int cmd_object_rm(struct cli *cli, struct sw_error *err)
 {
 	struct removal r = {.kind = command_kind(cli), .ids = sw_new_n(uint64_t, cli->n_args)};
-	int rc = cmd_begin_and_await_each(cli, remove_object, await_object_removal, &r, err);
+	int rc = cmd_begin_all_then_await(cli, remove_object, await_object_removal, &r, err);
 
 	free(r.ids);
 	return rc;

@@ -81,12 +81,13 @@ static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *im
 
 int cmd_ps(struct cli *cli, struct sw_error *err)
 {
+	/* Pairs of a field name and its column header. */
 	static const char *const headers[] = {"ID", "CONTAINER ID", "RunningFor", "CREATED", NULL};
 	sw_automsg Pb__ContainersReply *reply = NULL;
 	sw_autojson json_t *rows = json_array(), *image_cache = json_object();
 	bool include_stopped = cli_flag(cli, "all");
 	const char *filter;
-	int rc = host_list_containers(cli, "", &reply, err);
+	int rc = host_list_containers(cli, "" /* all containers */, &reply, err);
 
 	if (rc != 0)
 		return rc;

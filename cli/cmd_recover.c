@@ -40,7 +40,7 @@ static bool ask_for_confirmation(const char *lost_managers)
 	return fgets(line, sizeof line, stdin) != NULL && (line[0] == 'y' || line[0] == 'Y');
 }
 
-/* After a recovery, the manager restarts and elects itself. Waits until it has done so. */
+/* Waits until the manager has restarted and elected itself leader, as it does after a recovery. */
 static int wait_until_leader(struct client *c, struct sw_error *err)
 {
 	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 500};
@@ -70,12 +70,13 @@ int cmd_cluster_recover(struct cli *cli, struct sw_error *err)
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	request.dry_run = true; /* a dry run: only look at what the recovery would do */
+	request.dry_run = true; /* first find out what the recovery would do */
 	if (rc == 0)
 		rc = client_call(c, METHOD_Recover, &request.base, &preview, err);
 	if (rc != 0)
 		return rc;
 	lost_managers = format_lost_managers(preview);
+	/* --look only shows how recent this manager's Raft log is. */
 	if (cli_flag(cli, "look")) {
 		printf("Last log entry: %" PRIu64 " (term %" PRIu64 ")\nNot answering: %s\n\n"
 		       "Run the recovery on the manager with the highest term. If the terms "

@@ -254,8 +254,8 @@ static int run_one_off(struct cli *cli, int (*start)(struct run *r, struct sw_er
 		rc = set_exit_status(&r, err);
 	if (!cli_flag(cli, "keep") && remove_job(&r, &remove_err) != 0)
 		fprintf(stderr,
-			"swarmctl: could not remove the one-off service %s, "
-			"so it will be kept for an hour: %s\n",
+			"swarmctl: could not remove the one-off service %s "
+			"(it will be kept for an hour): %s\n",
 			sw_id(r.job_id).s, remove_err.msg);
 	msg_free(r.task != NULL ? &r.task->base : NULL);
 	return rc;

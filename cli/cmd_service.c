@@ -128,8 +128,8 @@ int cmd_service_ps(struct cli *cli, struct sw_error *err)
 
 		rc = get_service(cli, cli->args[i], &s, err);
 		if (rc == 0)
-			rc = cmd_list_filtered(cli, PB__KIND__KIND_TASK, 0, s->id, 0,
-					       &service_tasks, err);
+			rc = cmd_list_filtered(cli, PB__KIND__KIND_TASK, 0 /* any stack */, s->id,
+					       0 /* any node */, &service_tasks, err);
 		tasks.items =
 			sw_realloc(tasks.items, (tasks.n + service_tasks.n) * sizeof *tasks.items);
 		for (size_t k = 0; k < service_tasks.n; k++)
@@ -210,13 +210,14 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 	printf("%s\n", sw_id(id).s);
 	fflush(stdout);
 	msg_free(&r->base);
-	return cli_flag(cli, "detach")
-		       ? 0
-		       : wait_until_converged(cli, 0 /* no stack */, id, false /* rollback */, err);
+	return cli_flag(cli, "detach") ? 0
+				       : wait_until_converged(cli, 0 /* no stack */, id,
+							      false /* not a rollback */, err);
 }
 
 /* ---- scale, update, rollback ---- */
 
+/* Handles argument `i`, and stores the service's ID in ids[i]. */
 static int scale_service(struct cli *cli, size_t i, void *ids, struct sw_error *err)
 {
 	const char *arg = cli->args[i];
@@ -248,7 +249,8 @@ int cmd_service_scale(struct cli *cli, struct sw_error *err)
 	int rc = cmd_for_each_arg(cli, scale_service, ids, err);
 
 	for (size_t i = 0; rc == 0 && !cli_flag(cli, "detach") && i < cli->n_args; i++)
-		rc = wait_until_converged(cli, 0 /* no stack */, ids[i], false /* rollback */, err);
+		rc = wait_until_converged(cli, 0 /* no stack */, ids[i], false /* not a rollback */,
+					  err);
 	free(ids);
 	return rc;
 }
@@ -363,7 +365,7 @@ int cmd_service_update(struct cli *cli, struct sw_error *err)
 
 int cmd_service_rollback(struct cli *cli, struct sw_error *err)
 {
-	return update_with_retry(cli, true, err);
+	return update_with_retry(cli, true /* is_rollback */, err);
 }
 
 /* ---- logs ---- */

@@ -96,8 +96,11 @@ static int remove_pool(Pb__Cluster *c, const char *value, struct sw_error *err)
 
 /*
  * Handles --level. The cluster's level is the newest version of the storage format that the
- * managers may use. c->next_level is a higher level that all nodes support, or 0. "now" raises the
- * level at once, "auto" lets it rise automatically, and "hold" keeps it where it is.
+ * managers may use. If all nodes support a higher level, c->next_level holds it; otherwise
+ * c->next_level is 0.
+ *
+ * The value "now" raises the level at once, "auto" lets it rise automatically, and "hold" keeps it
+ * where it is.
  */
 static int set_level(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
@@ -134,12 +137,13 @@ static int remove_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 }
 
 /*
- * Appends a webhook. If the cluster already has one with this URL, the old one is removed. Its
- * event filter is lost, but its position in the event log is kept.
+ * Appends a webhook. If the cluster already has a webhook with this URL, the new one replaces it.
+ * The new webhook starts without an event filter, but resumes delivery where the old one stopped.
  */
 static int add_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 {
-	size_t old_index = cluster_find_webhook(c, url); /* n_webhooks if there is none */
+	/* If there is no old webhook, this is the index that the new one is about to get. */
+	size_t old_index = cluster_find_webhook(c, url);
 	Pb__Webhook *w = sw_new(Pb__Webhook);
 
 	pb__webhook__init(w);
@@ -291,8 +295,9 @@ int cmd_cluster_inspect(struct cli *cli, struct sw_error *err)
 	int rc = get_cluster(cli, &c, &r, err);
 
 	if (rc == 0) {
+		/* A held level will not be raised, so don't show a time for that. */
 		if (r->cluster->level_held)
-			r->cluster->next_level_ms = 0; /* the level will not be raised */
+			r->cluster->next_level_ms = 0;
 		json_array_append_new(results, describe_cluster(r, cmd_has_template(cli)));
 		rc = cmd_print_inspected(cli, results, err);
 	}

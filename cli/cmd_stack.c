@@ -172,10 +172,11 @@ int cmd_stack_rollback(struct cli *cli, struct sw_error *err)
 		print_changes(cli, r);
 	stack_id = r->stack_id;
 	msg_free(&r->base);
+	/* To the services, restoring an older generation is an ordinary update. */
 	return plan_only || cli_flag(cli, "detach")
 		       ? 0
 		       : wait_until_converged(cli, stack_id, 0 /* all services */,
-					      false /* rollback */, err);
+					      false /* not a service rollback */, err);
 }
 
 static int send_registry_credentials(struct cli *cli, const Pb__StackSpec *s, struct sw_error *err)
@@ -227,7 +228,8 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	compose_result_fini(&stack_file);
 	if (rc != 0 || cli_flag(cli, "detach"))
 		return rc;
-	return wait_until_converged(cli, stack_id, 0 /* all services */, false /* rollback */, err);
+	return wait_until_converged(cli, stack_id, 0 /* all services */,
+				    false /* not a service rollback */, err);
 }
 
 int cmd_stack_config(struct cli *cli, struct sw_error *err)
@@ -315,6 +317,7 @@ static json_t *generation_row(const Pb__StackGeneration *g, const Pb__Stack *s)
 
 int cmd_stack_history(struct cli *cli, struct sw_error *err)
 {
+	/* The ID field is shown under the header GENERATION. */
 	static const char *const headers[] = {"ID", "GENERATION", NULL};
 	sw_auto(objects) struct objects generations = {0};
 	sw_autojson json_t *rows = json_array();
@@ -322,8 +325,8 @@ int cmd_stack_history(struct cli *cli, struct sw_error *err)
 	int rc = get_stack(cli, cli->args[0], &s, err);
 
 	if (rc == 0)
-		rc = cmd_list_filtered(cli, PB__KIND__KIND_STACK_GENERATION, s->id, 0, 0,
-				       &generations, err);
+		rc = cmd_list_filtered(cli, PB__KIND__KIND_STACK_GENERATION, s->id,
+				       0 /* any service */, 0 /* any node */, &generations, err);
 	if (generations.n > 0)
 		qsort(generations.items, generations.n, sizeof *generations.items,
 		      by_generation_descending);
@@ -344,7 +347,8 @@ int cmd_stack_ps(struct cli *cli, struct sw_error *err)
 	int rc = get_stack(cli, cli->args[0], &s, err);
 
 	if (rc == 0)
-		rc = cmd_list_filtered(cli, PB__KIND__KIND_TASK, s->id, 0, 0, &tasks, err);
+		rc = cmd_list_filtered(cli, PB__KIND__KIND_TASK, s->id, 0 /* any service */,
+				       0 /* any node */, &tasks, err);
 	if (rc == 0)
 		rc = cmd_print_tasks(cli, &tasks, err);
 	return rc;
@@ -361,7 +365,8 @@ int cmd_stack_services(struct cli *cli, struct sw_error *err)
 		return 0;
 	}
 	if (rc == 0)
-		rc = cmd_list_filtered(cli, PB__KIND__KIND_SERVICE, s->id, 0, 0, &services, err);
+		rc = cmd_list_filtered(cli, PB__KIND__KIND_SERVICE, s->id, 0 /* any service */,
+				       0 /* any node */, &services, err);
 	if (rc == 0)
 		rc = cmd_print_services(cli, &services, err);
 	return rc;
@@ -409,5 +414,5 @@ int cmd_stack_rm(struct cli *cli, struct sw_error *err)
 {
 	sw_autofree uint64_t *ids = sw_new_n(uint64_t, cli->n_args);
 
-	return cmd_begin_and_await_each(cli, remove_stack, await_stack_removal, ids, err);
+	return cmd_begin_all_then_await(cli, remove_stack, await_stack_removal, ids, err);
 }

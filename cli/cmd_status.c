@@ -1,4 +1,4 @@
-/* `status`: prints the same summary and alerts as the web dashboard. */
+/* `status`: prints the same summary and list of problems as the web dashboard. */
 #include "base/id.h"
 #include "base/mem.h"
 #include "cli/board.h"
@@ -34,27 +34,27 @@ static void status_on_log_line(const ProtobufCMessage *m, void *arg)
 	}
 }
 
-static void print_alert(struct client *c, const Pb__Problem *alert, int64_t now_ms)
+static void print_problem(struct client *c, const Pb__Problem *problem, int64_t now_ms)
 {
 	static const struct client_stream_ops ops = {.on_message = status_on_log_line,
 						     .timeout_ms = LOGS_TIMEOUT_MS};
 	Pb__LogsRequest logs_request = PB__LOGS_REQUEST__INIT;
-	struct sw_id_text task_id = sw_id(alert->task_id);
+	struct sw_id_text task_id = sw_id(problem->task_id);
 	struct sw_error ignored_err;
 	char ago_text[48];
 
-	print_line("\n", alert->title);
-	for (size_t i = 0; i < alert->n_details; i++)
-		print_line("  ", alert->details[i]);
+	print_line("\n", problem->title);
+	for (size_t i = 0; i < problem->n_details; i++)
+		print_line("  ", problem->details[i]);
 	logs_request.ref = task_id.s;
 	logs_request.tail = 1;
-	if (alert->task_id != 0)
+	if (problem->task_id != 0)
 		(void)!client_stream(c, METHOD_ServiceLogs, &logs_request.base, &ops, NULL,
 				     &ignored_err);
-	if (alert->since_ms != 0)
-		print_line("  Since: ", human_ago(alert->since_ms, now_ms, ago_text));
-	if (alert->command[0] != 0)
-		print_line("  Next step: ", alert->command);
+	if (problem->since_ms != 0)
+		print_line("  Since: ", human_ago(problem->since_ms, now_ms, ago_text));
+	if (problem->command[0] != 0)
+		print_line("  Next step: ", problem->command);
 }
 
 int cmd_status(struct cli *cli, struct sw_error *err)
@@ -72,7 +72,7 @@ int cmd_status(struct cli *cli, struct sw_error *err)
 	print_line("", r->headline);
 	print_line("", r->summary);
 	for (size_t i = 0; i < r->n_problems; i++)
-		print_alert(c, r->problems[i], r->time_ms);
+		print_problem(c, r->problems[i], r->time_ms);
 	if (r->total_problems > r->n_problems)
 		printf("\n… and %zu more\n", r->total_problems - r->n_problems);
 	if (r->total_problems > 0)

@@ -52,7 +52,10 @@ static char *capitalize(const char *s)
 	return copy;
 }
 
-/* A revision is the version of a service's task spec from which a task was created. */
+/*
+ * Returns the text for the IMAGE column. `revision` is the version of the service's task spec from
+ * which the task was created.
+ */
 static char *image_text(const struct cli *cli, const Pb__Revision *revision)
 {
 	const Pb__ContainerSpec *c =
@@ -64,10 +67,9 @@ static char *image_text(const struct cli *cli, const Pb__Revision *revision)
 }
 
 /*
- * Returns the task's message in quotes for the ERROR column, or "" if the message is of no
- * interest. The message is hidden in two cases: the task has shut down, or it is running as
- * intended. Even then, it is shown if the task has a health status or is waiting to be restarted
- * (t->down).
+ * Returns the text for the ERROR column: the task's message in quotes, or "". The message is always
+ * shown if the task has a health status or is waiting to be restarted. Otherwise, it is hidden if
+ * the task has shut down or is running as intended.
  */
 static char *error_text(const struct cli *cli, const Pb__Task *t)
 {

@@ -104,7 +104,7 @@ int cmd_for_each_arg(struct cli *cli, cmd_arg_fn *handle_arg, void *ctx, struct 
 	return rc;
 }
 
-int cmd_begin_and_await_each(struct cli *cli, cmd_arg_fn *begin, cmd_arg_fn *await, void *ctx,
+int cmd_begin_all_then_await(struct cli *cli, cmd_arg_fn *begin, cmd_arg_fn *await, void *ctx,
 			     struct sw_error *err)
 {
 	struct sw_error await_err;

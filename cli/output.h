@@ -20,7 +20,7 @@ int cmd_for_each_arg(struct cli *cli, cmd_arg_fn *handle_arg, void *ctx,
  * Like cmd_for_each_arg, but in two rounds: it calls `begin` for every argument, and then `await`
  * for every argument. The operations that `begin` starts therefore run in parallel.
  */
-int cmd_begin_and_await_each(struct cli *cli, cmd_arg_fn *begin, cmd_arg_fn *await, void *ctx,
+int cmd_begin_all_then_await(struct cli *cli, cmd_arg_fn *begin, cmd_arg_fn *await, void *ctx,
 			     struct sw_error *err) SW_MUST_CHECK;
 /** Formats an ID for display: its first 12 characters, unless --no-trunc is given. */
 char *cmd_format_id(const struct cli *cli, uint64_t id, char out[16]);
