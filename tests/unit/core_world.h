@@ -52,9 +52,9 @@ static struct core_world {
 } w;
 
 /* The initial options and state of the next core that is started. */
-static struct cons_core_options next_options;
-static uint64_t next_vote;
-static uint64_t next_snapshot_overlap; /* how many log entries the snapshot also covers */
+static struct cons_core_options initial_options;
+static uint64_t initial_vote;
+static uint64_t initial_snapshot_overlap; /* how many log entries the snapshot also covers */
 
 /* ---- the core's callbacks ---- */
 
@@ -369,17 +369,17 @@ static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t
 				   fake_on_change_done,
 				   fake_on_fatal,
 				   NULL};
-	struct cons_core_options options = next_options;
+	struct cons_core_options options = initial_options;
 	struct cons_disk_state disk = {.term = term,
-				       .vote = next_vote,
-				       .first_index = snapshot_index + 1 - next_snapshot_overlap,
+				       .vote = initial_vote,
+				       .first_index = snapshot_index + 1 - initial_snapshot_overlap,
 				       .n_entries = n};
 	uint8_t conf[MAX_RAFT_CONF_SIZE];
 
 	options.raft_id = options.seed = id;
 	options.address = "me";
-	next_options = (struct cons_core_options){0};
-	next_vote = next_snapshot_overlap = 0;
+	initial_options = (struct cons_core_options){0};
+	initial_vote = initial_snapshot_overlap = 0;
 	memset(&w, 0, sizeof w);
 	w.now_ms = 1000;
 	w.id = id;

@@ -113,7 +113,7 @@ static void an_append_may_begin_before_our_snapshot(void **state)
 static void the_log_on_disk_may_overlap_the_snapshot(void **state)
 {
 	(void)state;
-	next_snapshot_overlap = 2;
+	initial_snapshot_overlap = 2;
 	start_core_from_snapshot(1, 5, 50, "VVV", ENTRIES({1, NULL}, {1, NULL}, {5, NULL}));
 	assert_int_equal(cons_core_last_index(w.core), 51);
 	assert_int_equal(cons_core_applied_index(w.core), 50);

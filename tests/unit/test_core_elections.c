@@ -1,12 +1,16 @@
 // links: consensus
 /*
  * Tests elections in a single consensus core, which is the Raft logic of one member without disk or
- * network I/O. The tests play the other members. core_roles.h explains the fixture and its
- * notation.
+ * network I/O. Each test stands in for the other members, and exchanges Raft messages (frames) with
+ * the core.
+ *
+ * The fixture is `w`. A string such as "VVs" gives the roles of members 1, 2 and 3: "V" is a voter,
+ * and "s" is a standby (a member without a vote). See core_roles.h for the helpers and their
+ * arguments.
  */
 #include "tests/unit/core_roles.h"
 
-static void a_vote_requires_an_up_to_date_log_and_is_recorded_for_the_sender(void **state)
+static void a_vote_is_granted_only_to_a_candidate_with_an_up_to_date_log(void **state)
 {
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}, {4, NULL}));
@@ -20,7 +24,7 @@ static void a_vote_requires_an_up_to_date_log_and_is_recorded_for_the_sender(voi
 static void a_restarted_member_does_not_vote_twice_in_a_term(void **state)
 {
 	(void)state;
-	next_vote = 2;
+	initial_vote = 2; /* the core voted for member 2 before the restart */
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	assert_false(grants_vote(3, 5, 1, 1));
 	assert_true(grants_vote(2, 5, 1, 1));
@@ -146,6 +150,7 @@ static void a_partitioned_member_does_not_raise_its_term(void **state)
 	assert_int_equal(w.term, 5);
 }
 
+/* In a handover, the leader picks a successor and tells it to start an election. */
 static void a_follower_with_a_live_leader_votes_only_during_a_handover(void **state)
 {
 	(void)state;
@@ -189,7 +194,8 @@ static void a_handover_goes_to_the_named_voter_and_blocks_new_entries(void **sta
 static void heartbeat_and_election_timers_use_the_configured_intervals(void **state)
 {
 	(void)state;
-	next_options = (struct cons_core_options){.heartbeat_ms = 70, .election_timeout_ms = 3000};
+	initial_options =
+		(struct cons_core_options){.heartbeat_ms = 70, .election_timeout_ms = 3000};
 	start_as_follower();
 	assert_in_range(ms_until_tick(), 3000, 6000);
 	w.now_ms += ms_until_tick() - 1;
@@ -198,7 +204,8 @@ static void heartbeat_and_election_timers_use_the_configured_intervals(void **st
 	advance_clock(1);
 	assert_int_equal(w.n_sent, 2);
 	become_leader(2);
-	advance_clock(ms_until_tick()); /* the early heartbeat after the first commit */
+	/* Get past the extra heartbeat that announces the leader's first commit. */
+	advance_clock(ms_until_tick());
 	assert_int_equal(ms_until_tick(), 70);
 	clear_sent();
 	cons_core_tick(w.core, w.now_ms += 69);
@@ -240,7 +247,8 @@ static void a_standby_never_campaigns(void **state)
 	assert_string_equal(address, "");
 }
 
-static void a_standby_is_skipped_in_the_failover_order(void **state)
+/* Member 1 is a standby, so member 3 is the first in line to replace the leader, member 2. */
+static void a_standby_is_skipped_when_followers_take_turns_to_campaign(void **state)
 {
 	(void)state;
 	start_core(3, 5, ENTRIES({1, "sVVV"}));
@@ -249,7 +257,7 @@ static void a_standby_is_skipped_in_the_failover_order(void **state)
 	assert_int_equal(ms_until_tick(), 5);
 }
 
-static void a_stall_of_twenty_milliseconds_postpones_the_election(void **state)
+static void an_election_is_postponed_if_its_timer_fires_twenty_milliseconds_late(void **state)
 {
 	(void)state;
 	for (uint64_t late_ms = 19; late_ms <= 20; late_ms++) {
@@ -305,7 +313,7 @@ static void a_leader_that_reconnects_is_not_replaced(void **state)
 	assert_false(find_sent_frame(0, CONS_FRAME_VOTE, NULL));
 }
 
-static void a_stalled_follower_postpones_the_election_once(void **state)
+static void a_stalled_follower_postpones_the_election_only_once(void **state)
 {
 	(void)state;
 	start_as_follower();
@@ -328,7 +336,8 @@ static void a_leader_steps_down_if_peers_are_silent_but_not_if_it_stalls(void **
 	assert_false(w.leading);
 }
 
-static void leadership_is_announced_once_and_only_after_the_barrier(void **state)
+/* The barrier is the empty entry that a leader writes at the start of its term. */
+static void leadership_is_announced_exactly_once_after_the_barrier_is_committed(void **state)
 {
 	unsigned n_callbacks_before;
 
@@ -349,7 +358,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(
-			a_vote_requires_an_up_to_date_log_and_is_recorded_for_the_sender, teardown),
+			a_vote_is_granted_only_to_a_candidate_with_an_up_to_date_log, teardown),
 		cmocka_unit_test_teardown(a_restarted_member_does_not_vote_twice_in_a_term,
 					  teardown),
 		cmocka_unit_test_teardown(nothing_is_sent_until_the_vote_is_on_disk, teardown),
@@ -371,16 +380,20 @@ int main(void)
 			heartbeat_and_election_timers_use_the_configured_intervals, teardown),
 		cmocka_unit_test_teardown(members_have_different_election_timeouts, teardown),
 		cmocka_unit_test_teardown(a_standby_never_campaigns, teardown),
-		cmocka_unit_test_teardown(a_standby_is_skipped_in_the_failover_order, teardown),
-		cmocka_unit_test_teardown(a_stall_of_twenty_milliseconds_postpones_the_election,
-					  teardown),
+		cmocka_unit_test_teardown(
+			a_standby_is_skipped_when_followers_take_turns_to_campaign, teardown),
+		cmocka_unit_test_teardown(
+			an_election_is_postponed_if_its_timer_fires_twenty_milliseconds_late,
+			teardown),
 		cmocka_unit_test_teardown(followers_take_turns_to_replace_a_lost_leader, teardown),
 		cmocka_unit_test_teardown(a_leader_that_reconnects_is_not_replaced, teardown),
-		cmocka_unit_test_teardown(a_stalled_follower_postpones_the_election_once, teardown),
+		cmocka_unit_test_teardown(a_stalled_follower_postpones_the_election_only_once,
+					  teardown),
 		cmocka_unit_test_teardown(
 			a_leader_steps_down_if_peers_are_silent_but_not_if_it_stalls, teardown),
-		cmocka_unit_test_teardown(leadership_is_announced_once_and_only_after_the_barrier,
-					  teardown),
+		cmocka_unit_test_teardown(
+			leadership_is_announced_exactly_once_after_the_barrier_is_committed,
+			teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

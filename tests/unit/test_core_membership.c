@@ -1,8 +1,14 @@
 // links: consensus
 /*
  * Tests membership changes in a single consensus core, which is the Raft logic of one member
- * without disk or network I/O. The tests play the other members. core_roles.h explains the fixture
- * and its notation.
+ * without disk or network I/O. Each test stands in for the other members, and exchanges Raft
+ * messages (frames) with the core.
+ *
+ * The fixture is `w`. A string such as "VVs" gives the roles of members 1, 2 and 3: "V" is a voter,
+ * and "s" is a standby (a member without a vote). See core_roles.h for the helpers and their
+ * arguments.
+ *
+ * w.change_status is the result of the last membership change, or -1 if there is no result yet.
  */
 #include "tests/unit/core_roles.h"
 
@@ -15,7 +21,7 @@ static struct cons_member get_member(size_t id)
 	return members[id - 1];
 }
 
-static void the_member_list_shows_which_members_are_reachable_and_up_to_date(void **state)
+static void the_member_list_shows_which_members_are_reachable_and_caught_up(void **state)
 {
 	struct cons_member first_member;
 
@@ -55,7 +61,11 @@ static void invalid_and_redundant_membership_changes_add_no_log_entry(void **sta
 	assert_int_equal(cons_core_last_index(w.core), 2);
 }
 
-static void the_thresholds_for_reachable_and_caught_up_are_exact(void **state)
+/*
+ * A member that is 64 entries behind still counts as caught up. A member becomes unreachable after
+ * 800 ms of silence.
+ */
+static void the_caught_up_and_reachable_flags_tolerate_a_limited_lag(void **state)
 {
 	(void)state;
 	start_as_leader("VVV");
@@ -109,7 +119,8 @@ static void a_blocked_removal_is_retried_and_times_out_after_ten_seconds(void **
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	become_leader(2);
-	advance_clock(ms_until_tick()); /* the early heartbeat after the first commit */
+	/* Get past the extra heartbeat that announces the leader's first commit. */
+	advance_clock(ms_until_tick());
 	assert_int_equal(cons_core_remove_member(w.core, ++w.now_ms, 2), 0);
 	assert_int_equal(ms_until_tick(), 0);
 	cons_core_tick(w.core, w.now_ms);
@@ -123,13 +134,13 @@ static void a_blocked_removal_is_retried_and_times_out_after_ten_seconds(void **
 static void a_membership_change_whose_write_hangs_has_an_unknown_outcome(void **state)
 {
 	(void)state;
-	for (int adding = 0; adding <= 1; adding++) {
-		if (adding)
+	for (int is_addition = 0; is_addition <= 1; is_addition++) {
+		if (is_addition)
 			teardown(NULL);
 		start_as_leader("VVs");
 		w.slow_disk = true;
-		assert_int_equal(adding ? cons_core_add_member(w.core, w.now_ms, 3, "m3")
-					: cons_core_remove_member(w.core, w.now_ms, 3),
+		assert_int_equal(is_addition ? cons_core_add_member(w.core, w.now_ms, 3, "m3")
+					     : cons_core_remove_member(w.core, w.now_ms, 3),
 				 0);
 		for (int i = 0; i < 601 && w.change_status == -1; i++) {
 			advance_clock(100);
@@ -170,6 +181,7 @@ static void a_promotion_waits_for_the_voters_but_not_for_other_standbys(void **s
 	assert_int_equal(w.last_written_index, 4);
 }
 
+/* The barrier is the empty entry that a leader writes at the start of its term. */
 static void a_membership_change_waits_for_the_barrier(void **state)
 {
 	(void)state;
@@ -240,8 +252,9 @@ static void an_address_change_in_a_two_member_group_is_written_at_once(void **st
 }
 
 /*
- * The sole voter proposes entry 3, which promotes member 2. It delays writing that entry to its own
- * disk until member 2 has written it. This is workaround S12 (see manager/consensus/guards.c).
+ * The core, which is the sole voter, proposes entry 3 to promote member 2. The core delays its own
+ * write of that entry until member 2 has the entry on disk. This is workaround S12 (see
+ * manager/consensus/guards.c).
  */
 static void begin_promotion(void)
 {
@@ -256,7 +269,7 @@ static void begin_promotion(void)
 static void a_delayed_promotion_is_abandoned_after_two_seconds(void **state)
 {
 	(void)state;
-	next_options.election_timeout_ms = 5000;
+	initial_options.election_timeout_ms = 5000;
 	begin_promotion();
 	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 2), SW_ENOTLEADER);
 	advance_clock(1999);
@@ -329,7 +342,7 @@ static void a_submitted_removal_has_an_unknown_outcome_if_leadership_is_lost(voi
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), SW_ENOTLEADER);
 }
 
-static void a_sole_voter_leads_again_if_a_standby_vanishes_while_being_promoted(void **state)
+static void a_sole_voter_regains_leadership_if_a_standby_fails_during_promotion(void **state)
 {
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "Vs"}));
@@ -361,7 +374,7 @@ static void only_a_non_member_receives_a_removal_notice(void **state)
  * A member that is missing from the newest configuration in its own log sends pre-vote requests to
  * find out whether it was removed.
  */
-static void an_unlisted_member_checks_for_its_removal_once_per_timeout(void **state)
+static void an_unlisted_member_checks_for_its_removal_once_per_election_timeout(void **state)
 {
 	struct cons_frame f;
 
@@ -408,10 +421,10 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(
-			the_member_list_shows_which_members_are_reachable_and_up_to_date, teardown),
+			the_member_list_shows_which_members_are_reachable_and_caught_up, teardown),
 		cmocka_unit_test_teardown(invalid_and_redundant_membership_changes_add_no_log_entry,
 					  teardown),
-		cmocka_unit_test_teardown(the_thresholds_for_reachable_and_caught_up_are_exact,
+		cmocka_unit_test_teardown(the_caught_up_and_reachable_flags_tolerate_a_limited_lag,
 					  teardown),
 		cmocka_unit_test_teardown(
 			uncommitted_members_are_listed_only_while_there_is_no_leader, teardown),
@@ -447,11 +460,12 @@ int main(void)
 		cmocka_unit_test_teardown(
 			a_submitted_removal_has_an_unknown_outcome_if_leadership_is_lost, teardown),
 		cmocka_unit_test_teardown(
-			a_sole_voter_leads_again_if_a_standby_vanishes_while_being_promoted,
+			a_sole_voter_regains_leadership_if_a_standby_fails_during_promotion,
 			teardown),
 		cmocka_unit_test_teardown(only_a_non_member_receives_a_removal_notice, teardown),
 		cmocka_unit_test_teardown(
-			an_unlisted_member_checks_for_its_removal_once_per_timeout, teardown),
+			an_unlisted_member_checks_for_its_removal_once_per_election_timeout,
+			teardown),
 		cmocka_unit_test_teardown(
 			a_standby_accepts_a_removal_notice_only_if_its_addition_was_committed,
 			teardown),

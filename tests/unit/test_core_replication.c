@@ -1,8 +1,12 @@
 // links: consensus
 /*
  * Tests log replication in a single consensus core, which is the Raft logic of one member without
- * disk or network I/O. The tests play the other members. core_roles.h explains the fixture and its
- * notation.
+ * disk or network I/O. Each test stands in for the other members, and exchanges Raft messages
+ * (frames) with the core.
+ *
+ * The fixture is `w`. A string such as "VVs" gives the roles of members 1, 2 and 3: "V" is a voter,
+ * and "s" is a standby (a member without a vote). See core_roles.h for the helpers and their
+ * arguments.
  */
 #include "tests/unit/core_roles.h"
 
@@ -50,6 +54,7 @@ static void each_frame_of_a_batch_has_the_correct_previous_term(void **state)
 	assert_int_equal(f.append.prev_term, 6);
 }
 
+/* The barrier is the empty entry that a leader writes at the start of its term. */
 static void a_leader_that_is_elected_again_writes_a_new_barrier(void **state)
 {
 	(void)state;
@@ -60,7 +65,7 @@ static void a_leader_that_is_elected_again_writes_a_new_barrier(void **state)
 	assert_int_equal(cons_core_last_term(w.core), 8);
 }
 
-static void a_late_rejection_of_entries_already_acknowledged_changes_nothing(void **state)
+static void a_late_rejection_of_acknowledged_entries_is_ignored(void **state)
 {
 	(void)state;
 	start_as_leader("VVV");
@@ -74,7 +79,7 @@ static void a_late_rejection_of_entries_already_acknowledged_changes_nothing(voi
 	assert_int_equal(last_frame_sent(3, CONS_FRAME_APPEND).append.prev_index, 3);
 }
 
-static void a_maximum_size_entry_is_sent_and_the_log_does_not_copy_it(void **state)
+static void a_maximum_size_entry_is_stored_without_copying_and_can_be_sent(void **state)
 {
 	sw_autofree void *data = sw_alloc(CONS_MAX_ENTRY_BYTES);
 	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, data, CONS_MAX_ENTRY_BYTES);
@@ -174,6 +179,7 @@ static void the_rest_of_a_batch_is_not_sent_after_a_send_fails(void **state)
 	assert_int_equal(w.n_sent, 2);
 }
 
+/* The senders are ID 0, the core's own ID, and a second leader in the core's own term. */
 static void frames_from_impossible_senders_are_ignored(void **state)
 {
 	uint8_t conf[MAX_RAFT_CONF_SIZE];
@@ -206,10 +212,10 @@ int main(void)
 					  teardown),
 		cmocka_unit_test_teardown(a_leader_that_is_elected_again_writes_a_new_barrier,
 					  teardown),
-		cmocka_unit_test_teardown(
-			a_late_rejection_of_entries_already_acknowledged_changes_nothing, teardown),
-		cmocka_unit_test_teardown(a_maximum_size_entry_is_sent_and_the_log_does_not_copy_it,
+		cmocka_unit_test_teardown(a_late_rejection_of_acknowledged_entries_is_ignored,
 					  teardown),
+		cmocka_unit_test_teardown(
+			a_maximum_size_entry_is_stored_without_copying_and_can_be_sent, teardown),
 		cmocka_unit_test_teardown(only_durable_entries_are_acknowledged, teardown),
 		cmocka_unit_test_teardown(the_entries_in_a_frame_are_written_together, teardown),
 		cmocka_unit_test_teardown(committed_entries_that_are_sent_again_are_skipped,

@@ -1,15 +1,19 @@
 // links: consensus
 /*
  * Tests snapshots in a single consensus core, which is the Raft logic of one member without disk or
- * network I/O. The tests play the other members. core_roles.h explains the fixture and its
- * notation.
+ * network I/O. Each test stands in for the other members, and exchanges Raft messages (frames) with
+ * the core.
+ *
+ * The fixture is `w`. A string such as "VVs" gives the roles of members 1, 2 and 3: "V" is a voter,
+ * and "s" is a standby (a member without a vote). See core_roles.h for the helpers and their
+ * arguments.
  */
 #include "tests/unit/core_roles.h"
 
 static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 {
 	(void)state;
-	next_options =
+	initial_options =
 		(struct cons_core_options){.snapshot_entries = 4, .snapshot_keep_entries = 2};
 	start_as_leader("VVV");
 	propose();
@@ -20,11 +24,11 @@ static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 	assert_int_equal(w.snapshot_taken_index, 4);
 	assert_int_equal(w.snapshot_taken_term, 6);
 	w.snapshot_taken_index = 0;
-	cons_core_snapshot_taken(w.core, w.now_ms, false, 0);
+	cons_core_snapshot_taken(w.core, w.now_ms, /* ok */ false, /* size */ 0);
 	assert_int_equal(w.discarded_snapshot_index, 4);
 	assert_int_equal(w.first_kept_entry_index, 0);
 	assert_int_equal(w.snapshot_taken_index, 4);
-	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
+	cons_core_snapshot_taken(w.core, w.now_ms, /* ok */ true, /* size */ 1);
 	assert_int_equal(w.first_kept_entry_index, 3);
 	assert_int_equal(w.oldest_kept_snapshot_index, 0);
 	complete_disk_writes();
@@ -33,7 +37,7 @@ static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 	assert_non_null(cons_core_entry(w.core, 3));
 }
 
-/* Acts as the leader, member 2, and makes the core append and commit a one-byte entry. */
+/* Sends the core a one-byte entry from the leader (member 2), and then commits the entry. */
 static void commit_entry(void)
 {
 	uint64_t last_index = cons_core_last_index(w.core);
@@ -46,7 +50,7 @@ static void commit_entry(void)
 /* Starts from a snapshot at index 10, and commits `n_entries` more entries. */
 static void start_follower_with_snapshot(struct cons_core_options options, unsigned n_entries)
 {
-	next_options = options;
+	initial_options = options;
 	start_core_from_snapshot(1, 5, 10, "VVV", NULL, 0);
 	for (unsigned i = 0; i < n_entries; i++)
 		commit_entry();
@@ -66,11 +70,11 @@ static void size_limits_decide_when_to_snapshot_and_how_many_entries_to_keep(voi
 	assert_int_equal(w.snapshot_taken_index, 16);
 }
 
-static void a_snapshot_waits_until_the_log_is_as_large_as_the_last_snapshot(void **state)
+static void no_snapshot_is_taken_until_the_log_is_as_large_as_the_last_snapshot(void **state)
 {
 	(void)state;
 	start_follower_with_snapshot((struct cons_core_options){.snapshot_entries = 2}, 2);
-	cons_core_snapshot_taken(w.core, w.now_ms, true, 3);
+	cons_core_snapshot_taken(w.core, w.now_ms, /* ok */ true, /* size */ 3);
 	assert_int_equal(w.first_kept_entry_index, 11);
 	commit_entry();
 	commit_entry();
@@ -146,7 +150,7 @@ static void chunks_are_assembled_in_order_and_only_from_one_snapshot(void **stat
 static void a_superseded_snapshot_is_discarded(void **state)
 {
 	(void)state;
-	next_options.snapshot_entries = 1;
+	initial_options.snapshot_entries = 1;
 	start_as_follower();
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
@@ -226,7 +230,7 @@ static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **
 	assert_false(find_sent_frame(2, CONS_FRAME_SNAPSHOT_ACK, NULL));
 }
 
-static void a_transfer_restarts_if_its_sender_or_term_or_size_changes(void **state)
+static void a_snapshot_transfer_restarts_if_its_sender_term_or_size_changes(void **state)
 {
 	static const struct {
 		uint64_t from, term, total_bytes;
@@ -286,12 +290,12 @@ static void a_snapshot_that_cannot_be_restored_stops_the_member(void **state)
 }
 
 /*
- * Makes the core the leader of term 6, and has it start sending member 3 the snapshot at index 100.
- * The snapshot is 10 bytes long, and is sent in 4-byte chunks.
+ * The core becomes the leader of term 6, and starts sending its snapshot to member 3. The snapshot
+ * has index 100, is 10 bytes long, and is sent in 4-byte chunks.
  */
 static void begin_snapshot_transfer(void)
 {
-	next_options = (struct cons_core_options){.chunk_bytes = 4, .install_timeout_ms = 3000};
+	initial_options = (struct cons_core_options){.chunk_bytes = 4, .install_timeout_ms = 3000};
 	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
 	become_leader(2);
 	advance_with_acks(2, 40);
@@ -350,7 +354,7 @@ static void a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over(void 
 	assert_false(ack_triggers_chunk(6, 100, 4));
 }
 
-/* Member 3 rejects a heartbeat, as it does while it lacks the snapshot. */
+/* Member 3 rejects a heartbeat, because it has not yet installed the snapshot. */
 static void receive_heartbeat_rejection(void)
 {
 	receive_rejection(3, cons_core_last_index(w.core), 0);
@@ -378,7 +382,7 @@ static void a_delivered_snapshot_is_not_resent_while_it_is_being_installed(void 
 static void two_members_receive_a_snapshot_at_the_same_time(void **state)
 {
 	(void)state;
-	next_options.chunk_bytes = 4;
+	initial_options.chunk_bytes = 4;
 	start_core_from_snapshot(1, 5, 100, "VVVs", ENTRIES({5, NULL}));
 	become_leader(2);
 	advance_with_acks(2, 40);
@@ -408,7 +412,7 @@ static void a_transfer_ends_when_its_receiver_is_removed(void **state)
 static void a_newer_snapshot_ends_the_transfer_of_the_old_one(void **state)
 {
 	(void)state;
-	next_options = (struct cons_core_options){
+	initial_options = (struct cons_core_options){
 		.chunk_bytes = 4, .snapshot_entries = 2, .snapshot_keep_entries = 1};
 	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
 	become_leader(2);
@@ -449,7 +453,8 @@ int main(void)
 		cmocka_unit_test_teardown(
 			size_limits_decide_when_to_snapshot_and_how_many_entries_to_keep, teardown),
 		cmocka_unit_test_teardown(
-			a_snapshot_waits_until_the_log_is_as_large_as_the_last_snapshot, teardown),
+			no_snapshot_is_taken_until_the_log_is_as_large_as_the_last_snapshot,
+			teardown),
 		cmocka_unit_test_teardown(
 			a_leader_sends_its_newest_snapshot_in_place_of_compacted_entries, teardown),
 		cmocka_unit_test_teardown(chunks_are_assembled_in_order_and_only_from_one_snapshot,
@@ -463,8 +468,8 @@ int main(void)
 			nothing_is_applied_or_compacted_while_installing_a_snapshot, teardown),
 		cmocka_unit_test_teardown(
 			chunks_are_dropped_while_our_own_snapshot_is_being_committed, teardown),
-		cmocka_unit_test_teardown(a_transfer_restarts_if_its_sender_or_term_or_size_changes,
-					  teardown),
+		cmocka_unit_test_teardown(
+			a_snapshot_transfer_restarts_if_its_sender_term_or_size_changes, teardown),
 		cmocka_unit_test_teardown(a_snapshot_is_not_installed_until_the_new_term_is_on_disk,
 					  teardown),
 		cmocka_unit_test_teardown(a_snapshot_that_cannot_be_restored_stops_the_member,

@@ -148,7 +148,7 @@ static void the_next_tick_is_computed(void **state)
 static void daylight_saving_neither_skips_nor_repeats_a_tick(void **state)
 {
 	struct sw_zone *zone = load_zone("Europe/Berlin");
-	struct sw_cron daily = parse_cron("30 2 * * *"), half_hourly = parse_cron("0,30 2 * * *");
+	struct sw_cron daily = parse_cron("30 2 * * *"), twice_daily = parse_cron("0,30 2 * * *");
 	struct sw_cron quarter_hourly = parse_cron("*/15 * * * *");
 	int64_t t;
 
@@ -161,9 +161,9 @@ static void daylight_saving_neither_skips_nor_repeats_a_tick(void **state)
 	t = sw_cron_next(&daily, zone, parse_utc("2024-03-30 01:30:00"));
 	assert_true(t == parse_utc("2024-03-31 01:00:00"));
 	assert_true(sw_cron_next(&daily, zone, t) == parse_utc("2024-04-01 00:30:00"));
-	t = sw_cron_next(&half_hourly, zone, parse_utc("2024-03-30 12:00:00"));
+	t = sw_cron_next(&twice_daily, zone, parse_utc("2024-03-30 12:00:00"));
 	assert_true(t == parse_utc("2024-03-31 01:00:00"));
-	assert_true(sw_cron_next(&half_hourly, zone, t) == parse_utc("2024-04-01 00:00:00"));
+	assert_true(sw_cron_next(&twice_daily, zone, t) == parse_utc("2024-04-01 00:00:00"));
 	/* A tick in the repeated hour occurs only the first time around. */
 	t = sw_cron_next(&daily, zone, parse_utc("2024-10-26 12:00:00"));
 	assert_true(t == parse_utc("2024-10-27 00:30:00"));
@@ -233,14 +233,15 @@ static void every_date_in_four_centuries_survives_a_round_trip(void **state)
 	assert_int_equal(sw_weekday_from_days(sw_days_from_date(1969, 12, 31)), 3);
 }
 
-/* Describes a TZif file (RFC 8536) for make_zone to generate. */
+/*
+ * Describes a zone file in TZif format (RFC 8536) for make_zone to generate. In this format, each
+ * transition refers to a "local time type", which holds a UTC offset.
+ */
 struct zone_file {
-	/*
-	 * The counts in the file's header. The RFC calls them isutcnt, isstdcnt, leapcnt and so on.
-	 */
+	/* The six counts in the file's header, in the order in which they appear there. */
 	uint32_t n_ut_flags, n_std_flags, n_leap_seconds, n_transitions, n_types, n_chars;
-	int32_t offset_s; /* the UTC offset of the last local time type; other types use 0 */
-	uint8_t type;     /* the local time type that every transition leads to */
+	int32_t offset_s;        /* the UTC offset of the last local time type; other types use 0 */
+	uint8_t transition_type; /* the local time type that every transition refers to */
 	bool simultaneous_transitions; /* all at time 0, instead of one second apart */
 	char version;                  /* defaults to '2' */
 	const char *footer;
@@ -277,7 +278,7 @@ static struct sw_zone *make_zone(const struct zone_file *f)
 			put_repeated(&b, 0, time_size - 4);
 			put_be32(&b, f->simultaneous_transitions ? 0 : i);
 		}
-		put_repeated(&b, f->type, f->n_transitions);
+		put_repeated(&b, f->transition_type, f->n_transitions);
 		for (uint32_t i = 1; i <= f->n_types; i++) {
 			put_be32(&b, i == f->n_types ? (uint32_t)f->offset_s : 0);
 			put_repeated(&b, 0, 2);
@@ -293,7 +294,10 @@ static struct sw_zone *make_zone(const struct zone_file *f)
 
 static void zone_files_are_accepted_up_to_their_limits(void **state)
 {
-	/* This brings a file to the size limit. A header is 44 bytes, and a time type is 6. */
+	/*
+	 * With MAX_CHARS characters, a file is exactly at the size limit. Each half of the file
+	 * also has a 44-byte header and a 6-byte local time type.
+	 */
 	enum { MAX_CHARS = SW_ZONE_MAX_FILE_BYTES / 2 - 44 - 6 };
 	static const struct zone_file valid[] = {
 		{.n_types = 256, .n_ut_flags = 256, .n_std_flags = 256},
@@ -312,7 +316,7 @@ static void zone_files_are_accepted_up_to_their_limits(void **state)
 		{.n_types = 1, .n_chars = MAX_CHARS, .footer = "\n"},
 		{.n_types = 1, .offset_s = 26 * 3600 + 1},
 		{.n_types = 1, .offset_s = -26 * 3600 - 1},
-		{.n_types = 1, .n_transitions = 1, .type = 1, .n_chars = 6},
+		{.n_types = 1, .n_transitions = 1, .transition_type = 1, .n_chars = 6},
 		{.n_types = 1, .n_transitions = 2, .simultaneous_transitions = true},
 		{.n_types = 1, .version = '1'},
 	};
@@ -329,7 +333,7 @@ static void zone_files_are_accepted_up_to_their_limits(void **state)
 			fail_msg("invalid file %zu was accepted", i);
 }
 
-enum { FALLBACK_OFFSET = 77 }; /* the offset that a zone reports if its footer is ignored */
+enum { FALLBACK_OFFSET_S = 77 }; /* the offset that a zone reports if its footer is ignored */
 
 /*
  * Checks the offset at `time` in two files that end with `footer`: one with a transition at time 0,
@@ -340,7 +344,7 @@ static void expect_footer_offset(const char *footer, int64_t time, int32_t expec
 	for (uint32_t n = 0; n <= 1; n++) {
 		struct sw_zone *zone = make_zone(&(struct zone_file){.n_types = 1,
 								     .n_transitions = n,
-								     .offset_s = FALLBACK_OFFSET,
+								     .offset_s = FALLBACK_OFFSET_S,
 								     .footer = footer});
 
 		if (sw_zone_offset(zone, time) != expected)
@@ -388,7 +392,7 @@ static void a_footer_applies_only_if_it_is_well_formed(void **state)
 	/* Daylight saving time lasts all year if it ends at the instant it begins. */
 	expect_footer_offset("\nA3B,M3.2.0/2,M3.2.0/3\n", july, -2 * 3600);
 	for (size_t i = 0; i < SW_COUNT(malformed); i++)
-		expect_footer_offset(malformed[i], july, FALLBACK_OFFSET);
+		expect_footer_offset(malformed[i], july, FALLBACK_OFFSET_S);
 }
 
 static void a_zone_name_has_at_most_64_characters(void **state)

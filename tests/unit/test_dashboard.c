@@ -66,12 +66,12 @@ static void only_calls_on_the_allowlist_are_forwarded(void **state)
 	assert_int_equal(access_policy_for_call("List", &list_configs.base), ALLOW_NEVER);
 }
 
-static void record_text(void *log, const char *text, size_t n)
+static void log_received_text(void *log, const char *text, size_t n)
 {
 	sw_buf_addf(log, "<%.*s>", (int)n, text);
 }
 
-static void record_bytes(void *log, const void *p, size_t n)
+static void log_sent_bytes(void *log, const void *p, size_t n)
 {
 	char hex[64];
 
@@ -88,14 +88,14 @@ static void the_page_can_access_only_four_kinds_of_object(void **state)
 	assert_int_equal(n_allowed, 4);
 }
 
-static void record_length(void *log, const char *text, size_t n)
+static void log_received_length(void *log, const char *text, size_t n)
 {
 	sw_buf_addf(log, "<%zu ending in %c>", n, text[n - 1]);
 }
 
 static void a_long_frame_arrives_whole_and_a_close_frame_is_sent_only_once(void **state)
 {
-	static const struct websocket_ops ops = {record_length, record_bytes};
+	static const struct websocket_ops ops = {log_received_length, log_sent_bytes};
 	enum { HEADER_SIZE = 8, PAYLOAD_SIZE = 0x4000 };
 	/* A text frame whose masking key is all zeros. */
 	uint8_t frame[HEADER_SIZE + PAYLOAD_SIZE] = {0x81, 0xfe, PAYLOAD_SIZE >> 8};
@@ -116,9 +116,9 @@ static void a_long_frame_arrives_whole_and_a_close_frame_is_sent_only_once(void 
 	websocket_free(w);
 }
 
-static void frames_are_read_byte_by_byte(void **state)
+static void frames_are_parsed_even_if_they_arrive_one_byte_at_a_time(void **state)
 {
-	static const struct websocket_ops ops = {record_text, record_bytes};
+	static const struct websocket_ops ops = {log_received_text, log_sent_bytes};
 	/*
 	 * Each case has the input in hex, and the expected log. The log shows received text in
 	 * angle brackets, sent bytes in hex, and "." if the WebSocket was closed.
@@ -180,9 +180,9 @@ static void a_stack_file_can_use_only_the_files_and_variables_uploaded_with_it(v
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		sw_autofree char *file = sw_asprintf("services:\n  a:\n    image: x\n    %s\n",
+		sw_autofree char *yaml = sw_asprintf("services:\n  a:\n    image: x\n    %s\n",
 						     cases[i][0]),
-				 *base64 = sw_base64(file, strlen(file));
+				 *base64 = sw_base64(yaml, strlen(yaml));
 		sw_autojson json_t *request = json_pack(
 			"{ss s[s] s{ssss} s{ss}}", "name", "s", "stack_files", "s.yml", "files",
 			"s.yml", base64, "../given.env", "QT0x", "variables", "GIVEN", "7");
@@ -251,7 +251,7 @@ int main(void)
 		cmocka_unit_test(only_calls_on_the_allowlist_are_forwarded),
 		cmocka_unit_test(the_page_can_access_only_four_kinds_of_object),
 		cmocka_unit_test(a_long_frame_arrives_whole_and_a_close_frame_is_sent_only_once),
-		cmocka_unit_test(frames_are_read_byte_by_byte),
+		cmocka_unit_test(frames_are_parsed_even_if_they_arrive_one_byte_at_a_time),
 		cmocka_unit_test(
 			a_stack_file_can_use_only_the_files_and_variables_uploaded_with_it),
 		cmocka_unit_test(the_upload_size_and_the_number_of_reported_variables_are_limited),

@@ -25,7 +25,8 @@ static void add_node(struct world *w, uint64_t id, const char *hostname)
 }
 
 /*
- * Returns the spec of the service "db", which mounts the volume "rows". `constraint` may be NULL.
+ * Returns the spec of the service "db", which mounts a volume named "rows". `constraint` may be
+ * NULL.
  */
 static Pb__ServiceSpec *database_spec(const char *constraint)
 {
@@ -118,8 +119,8 @@ static uint64_t create_database(struct world *w)
 }
 
 /*
- * Checks that the data is recorded as being on n2: a constraint causes a warning only if it
- * excludes n2.
+ * Checks that n2 is recorded as the location of the data. To do so, it tries two constraints. Only
+ * the one that excludes n2 should cause a warning.
  */
 static void expect_data_on_n2(struct world *w, uint64_t service_id)
 {
@@ -160,7 +161,7 @@ static void a_late_report_does_not_change_the_recorded_data_location(void **stat
 	world_free(w);
 }
 
-/* Records that the node has its own local volume named "rows", and when it was last used. */
+/* Records that the node has a local volume named "rows", last used at the given time. */
 static void add_volume_copy(struct world *w, uint64_t node_id, int64_t last_used_at_ms)
 {
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);

@@ -1,16 +1,17 @@
 // links: leader dispatch
 // with: lib/msg_text.c lib/transcript.c
 /*
- * Tests the leader's decisions and the messages to agents, one rule at a time. The tests are
- * transcripts in data/decisions: text files of commands and their expected output (see
+ * Tests the decisions that the leader makes, and the messages that it sends to agents. The tests
+ * are transcripts: text files of commands and their expected output, kept in data/decisions (see
  * lib/transcript.h). Each command is implemented by a do_* function, and is described in the table
- * `commands` near the end of this file. Commands on the same line are separated by "; ". Fields are
- * written as described in lib/msg_text.h. Transcripts use short words, such as "web", as IDs. IDs
- * that the leader generates are shown as @1, @2 and so on.
+ * `commands` near the end of this file. Commands on the same line are separated by "; ".
+ *
+ * Protobuf fields are written as described in lib/msg_text.h. A transcript gives its objects short
+ * IDs, such as "web". The IDs that the leader generates are shown as @1, @2 and so on.
  *
  * A pass is one round of the leader's work, and produces at most one transaction. As in a real
- * manager, a pass runs only when the leader asks for one. So if the leader fails to ask, the test
- * notices, because an expected change does not happen.
+ * manager, a pass runs only when the leader asks for one. If the leader fails to ask, an
+ * expected change is missing from the output, and the test fails.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -46,8 +47,8 @@ static struct {
 	struct assign *assigner; /* builds the messages to agents */
 	struct sw_rand rand;
 	struct sw_zone *zone;
-	struct omap silent_nodes; /* IDs of the nodes that send no heartbeats */
-	struct omap woken_nodes;  /* IDs of the nodes whose sessions have something to send */
+	struct omap silent_nodes;        /* IDs of the nodes that send no heartbeats */
+	struct omap nodes_with_messages; /* IDs of the nodes that have messages waiting */
 	uint64_t now_ms, generated_ids[MAX_GENERATED_IDS];
 	unsigned n_generated_ids, n_tasks_created;
 	bool show_events;
@@ -149,10 +150,10 @@ static struct store *copy_store_to(struct store *target)
 {
 	static uint8_t data[MAX_TEXT];
 	struct store_snapshot *snapshot = store_snapshot_begin(fixture.store);
-	size_t n = 0, got;
+	size_t n = 0, n_read;
 
-	while ((got = store_snapshot_read(snapshot, data + n, sizeof data - n)) > 0)
-		n += got;
+	while ((n_read = store_snapshot_read(snapshot, data + n, sizeof data - n)) > 0)
+		n += n_read;
 	store_snapshot_end(snapshot);
 	assert_int_equal(store_restore(target, data, n, NULL), 0);
 	return target;
@@ -222,8 +223,8 @@ static void show_changes(struct store *owned_before, bool with_time)
 	store_free(owned_before);
 }
 
-/* Commits an operator's write. After the "events" command, it also shows the resulting events. */
-static void commit_operator_write(struct store_tx *owned_tx)
+/* Commits a change made by an operator. Shows the resulting events if show_events is set. */
+static void commit_operator_change(struct store_tx *owned_tx)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 	const struct store_object *object;
@@ -247,7 +248,7 @@ static void do_put(char *args)
 	void *object = edit_or_create(tx, kind, parse_id(&args));
 
 	msg_text_edit(object, args);
-	commit_operator_write(tx);
+	commit_operator_change(tx);
 }
 
 static void do_remove(char *args)
@@ -257,7 +258,7 @@ static void do_remove(char *args)
 
 	while (*args != 0)
 		store_tx_remove(tx, kind, parse_id(&args));
-	commit_operator_write(tx);
+	commit_operator_change(tx);
 }
 
 static void write_service(char *args, bool is_update)
@@ -286,7 +287,7 @@ static void write_service(char *args, bool is_update)
 		for (size_t i = 0; i < s->spec->n_ports; i++)
 			msg_add(&r->ports, &r->n_ports, msg_clone(&s->spec->ports[i]->base));
 	}
-	commit_operator_write(tx);
+	commit_operator_change(tx);
 }
 
 static void do_put_service(char *args)
@@ -442,6 +443,7 @@ static void do_enable_events(char *args)
 	fixture.show_events = true;
 }
 
+/* Refuses six passes as too large. After each refusal, the leader puts fewer objects in a pass. */
 static void do_limit_rows(char *args)
 {
 	(void)args;
@@ -470,9 +472,7 @@ static void do_pass(char *args)
 /* The only time zone is "East", which is an hour ahead of UTC. */
 static const struct sw_zone *find_zone(void *arg, const char *name)
 {
-	/*
-	 * A TZif header and data block with one local time type. A zone file has two such blocks.
-	 */
+	/* A zone file (TZif) has two blocks. This block defines a single UTC offset. */
 	static const uint8_t block[51] = {
 		'T', 'Z', 'i', 'f', '2', [39] = 1, [43] = 1, [46] = 3600 >> 8, 3600 & 255};
 	sw_auto(sw_buf) struct sw_buf file = SW_BUF_INIT(MAX_TEXT);
@@ -692,8 +692,8 @@ static void format_message(const char *name, void *m, const char *edit, struct s
 }
 
 /*
- * Formats a message to an agent. Objects that are copied unchanged from the store are
- * shown only by their IDs.
+ * Formats a message that is addressed to an agent. If an object is copied unchanged from the store,
+ * only its ID is shown.
  */
 static void format_assignments(Pb__Assignments *m, struct sw_buf *b)
 {
@@ -732,10 +732,12 @@ static void do_send(char *args)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
 	for (uint64_t node_id = 0; (node_id = assign_next_node(fixture.assigner, node_id)) != 0;) {
-		bool woken = omap_remove(&fixture.woken_nodes, omap_id(node_id)) != NULL;
+		bool has_messages =
+			omap_remove(&fixture.nodes_with_messages, omap_id(node_id)) != NULL;
 
 		for (Pb__Assignments *m;
-		     woken && (m = assign_next_message(fixture.assigner, node_id)) != NULL;) {
+		     has_messages &&
+		     (m = assign_next_message(fixture.assigner, node_id)) != NULL;) {
 			format_assignments(m, &b);
 			msg_free(&m->base);
 			assert_false(b.overflow);
@@ -757,7 +759,7 @@ static void end_case(void)
 	if (fixture.zone != NULL)
 		sw_zone_free(fixture.zone);
 	omap_fini(&fixture.silent_nodes);
-	omap_fini(&fixture.woken_nodes);
+	omap_fini(&fixture.nodes_with_messages);
 	memset(&fixture, 0, sizeof fixture);
 }
 
@@ -773,7 +775,7 @@ static void do_begin_case(char *args)
 	fixture.leader = leader_new(fixture.store, 1);
 	leader_set_time_zone_source(fixture.leader, find_zone, &fixture.zone);
 	fixture.assigner = assign_new(fixture.store);
-	assign_set_wake_callback(fixture.assigner, session_on_wake, &fixture.woken_nodes);
+	assign_set_wake_callback(fixture.assigner, session_on_wake, &fixture.nodes_with_messages);
 	sw_rand_init(&fixture.rand, 2);
 	tx = begin_tx();
 	c = edit_or_create(tx, PB__KIND__KIND_CLUSTER, 1);
@@ -813,11 +815,11 @@ static void do_repeat(char *args)
 static const struct transcript_command commands[] = {
 	{"case", do_begin_case}, /* TITLE: starts a cluster of nodes n1 to n3, at time 100000 */
 	{"put", do_put},         /* KIND ID FIELDS: creates or edits an object */
-	{"remove", do_remove},   /* KIND ID… */
-	/* NAME SPEC: creates a service with the revision NAME1, or edits its spec */
+	{"remove", do_remove},   /* KIND ID…: removes objects */
+	/* NAME SPEC: creates or edits a service; the first revision of "web" is "web1" */
 	{"service", do_put_service},
-	{"update",
-	 do_update_service}, /* NAME SPEC: begins an update to the revision NAME2, NAME3… */
+	/* NAME SPEC: begins updating the service to a new revision, such as "web2" */
+	{"update", do_update_service},
 	/* ID REVISION SLOT NODE [STATE[/DESIRED] FIELDS]: both states default to RUNNING */
 	{"task", do_create_task},
 	{"run", do_run},       /* [MS]: lets the leader work, and shows the changes */
@@ -837,10 +839,10 @@ static const struct transcript_command commands[] = {
 	{"applied", do_mark_applied},      /* NODE…: these nodes have applied the current state */
 	{"attach", do_attach},             /* NODE: its agent opens a session */
 	{"send", do_send},                 /* [quietly]: shows the messages to attached agents */
-	{"repeat", do_repeat}, /* N COMMAND: runs it N times, with % replaced by 1 to N */
-	/* refuses passes as too large until each pass is limited to one object */
+	{"repeat", do_repeat}, /* N COMMAND: runs COMMAND N times; % stands for 1, 2, …, N */
+	/* makes the leader limit each pass to one row (stored object) */
 	{"limit-rows", do_limit_rows},
-	{"pass", do_pass},            /* shows a single pass */
+	{"pass", do_pass},            /* runs a single pass, and shows the changes */
 	{"count", do_count},          /* KIND: shows how many such objects exist */
 	{"find", do_find},            /* KIND NAME: shows the object's ID */
 	{"explain", do_explain},      /* TASK: shows why it is pending, node by node */

@@ -29,7 +29,7 @@ static struct {
 	bool reported_full, unreadable;
 } fake_disk = {.total_bytes = 100000 * MB};
 
-/* The following functions replace those of the C library, libuv and the agent. */
+/* ---- fakes for functions in the C library, libuv and the agent ---- */
 
 int statvfs(const char *path, struct statvfs *s)
 {
@@ -40,11 +40,12 @@ int statvfs(const char *path, struct statvfs *s)
 	return fake_disk.unreadable ? -1 : 0;
 }
 
+/* Makes every timer fire after 1 ms. */
 int uv_timer_start(uv_timer_t *t, uv_timer_cb cb, uint64_t timeout, uint64_t repeat)
 {
 	int (*real_start)(uv_timer_t *, uv_timer_cb, uint64_t, uint64_t);
 
-	assert_true(timeout == 1 || timeout == 500); /* immediate, or the check interval */
+	assert_true(timeout == 1 || timeout == 500); /* checks are normally 500 ms apart */
 	*(void **)&real_start = dlsym(RTLD_NEXT, "uv_timer_start");
 	return real_start(t, cb, 1, repeat);
 }
@@ -70,6 +71,8 @@ char *task_display_name(const Pb__TaskAssignment *a)
 	return sw_strdup(a->service_name);
 }
 
+/* ---- the tests and their helpers ---- */
+
 static void disk_on_changed(void *arg, bool full)
 {
 	(void)arg;
@@ -78,8 +81,8 @@ static void disk_on_changed(void *arg, bool full)
 }
 
 /*
- * Sets the free space and waits for 20 checks. Returns how many times the disk has switched between
- * full and not full.
+ * Sets the free space and waits for 20 checks. Returns fake_disk.n_changes, the running count of
+ * transitions between full and not full.
  */
 static unsigned set_free_space_and_count_changes(uv_loop_t *loop, uint64_t free_bytes)
 {
@@ -113,7 +116,7 @@ static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 	assert_int_equal(set_free_space_and_count_changes(&loop, 0), 0);
 	fake_disk.unreadable = false;
 	fake_disk.free_bytes = 32 * MB - 1;
-	while (fake_disk.n_changes == 0) /* waits until the disk usage has been measured */
+	while (fake_disk.n_changes == 0) /* the report waits for a scan of the disk usage */
 		uv_run(&loop, UV_RUN_ONCE);
 	assert_true(fake_disk.reported_full);
 	assert_string_equal(disk_problem(disk), "the disk of node n1 is full");
@@ -127,7 +130,7 @@ static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 
 static void the_largest_consumer_of_a_full_disk_is_named(void **state)
 {
-	/* Each row has the folder of the only large file, and part of the expected message. */
+	/* Each row gives a folder to put a large file in, and part of the expected message. */
 	static const char *const rows[][2] = {
 		{"containers/containers/a/upper/deep", "task web takes up"},
 		{"containers/containers/b/log", "task db takes up"},
@@ -149,7 +152,7 @@ static void the_largest_consumer_of_a_full_disk_is_named(void **state)
 	uv_loop_init(&loop);
 	assert_int_equal(vol_open(volumes_dir, &env.volumes, NULL), 0);
 	vol_mark_used(env.volumes, "used", "b");
-	sw_rand_secret(content, sizeof content); /* random, in case the file system compresses */
+	sw_rand_secret(content, sizeof content); /* random data, which can't be compressed */
 	/* A sparse file uses no space, whatever its apparent size. */
 	assert_int_equal(sw_mkdir_p(sparse_dir, 0700, NULL), 0);
 	assert_int_equal(sw_write_file_nosync(sparse_file, "", 0, 0600, NULL), 0);
