@@ -23,6 +23,7 @@ struct row {
 	double cpu_percent; /* 100 = one CPU fully used; negative if not known yet */
 };
 
+/* Returns the task's usage, or NULL. Sets *ret_time_ns to the time when its node measured it. */
 static const Pb__TaskUsage *find_task_usage(const Pb__UsageReply *r, uint64_t task_id,
 					    uint64_t node_id, uint64_t *ret_time_ns)
 {
@@ -71,7 +72,8 @@ static bool is_selected(const struct cli *cli, const Pb__NodeUsage *n, const Pb_
 	return cli->n_args == 0;
 }
 
-static int check_ref_matches(const char *ref, const Pb__UsageReply *r, struct sw_error *err)
+static int fail_if_ref_matches_nothing(const char *ref, const Pb__UsageReply *r,
+				       struct sw_error *err)
 {
 	for (size_t i = 0; i < r->n_nodes; i++) {
 		const Pb__NodeUsage *n = r->nodes[i];
@@ -85,7 +87,7 @@ static int check_ref_matches(const char *ref, const Pb__UsageReply *r, struct sw
 	}
 	return sw_fail(err, SW_ENOTFOUND,
 		       "no running task matches \"%s\": expected a service, stack, node or task. "
-		       "To list a container's processes, use swarmctl exec CONTAINER ps",
+		       "To list a container's processes, run: swarmctl exec CONTAINER ps",
 		       ref);
 }
 
@@ -139,6 +141,7 @@ static json_t *row_to_json(const struct cli *cli, const struct row *r)
 static int print_usage_table(struct cli *cli, const Pb__UsageReply *previous_reading,
 			     const Pb__UsageReply *current_reading, struct sw_error *err)
 {
+	/* Pairs of a field name and its column header. */
 	static const char *const headers[] = {"CPUPerc",     "CPU %",        "MemUsage",
 					      "MEM / LIMIT", "MemPerc",      "MEM %",
 					      "NetIO",       "NET IN / OUT", NULL};
@@ -151,6 +154,7 @@ static int print_usage_table(struct cli *cli, const Pb__UsageReply *previous_rea
 	for (size_t i = 0; i < current_reading->n_nodes; i++) {
 		const Pb__NodeUsage *node = current_reading->nodes[i];
 
+		/* The error is worded to follow "node NAME". */
 		if (*node->error != 0)
 			fprintf(stderr, "node %s %s\n", node->node, node->error);
 		for (size_t k = 0; k < node->n_tasks; k++) {
@@ -211,7 +215,7 @@ int cmd_top(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = client_call(c, METHOD_Usage, &request.base, &previous_reading, err);
 	for (size_t i = 0; rc == 0 && i < cli->n_args; i++)
-		rc = check_ref_matches(cli->args[i], previous_reading, err);
+		rc = fail_if_ref_matches_nothing(cli->args[i], previous_reading, err);
 	for (useconds_t sleep_ms = FIRST_INTERVAL_MS; rc == 0; sleep_ms = (useconds_t)interval_ms) {
 		usleep(sleep_ms * 1000); /* usage is measured over this interval */
 		rc = client_call(c, METHOD_Usage, &request.base, &current_reading, err);

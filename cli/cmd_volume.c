@@ -43,8 +43,8 @@ static struct volume *find_or_add_volume(struct sw_strmap *volumes, const char *
  * Asks all nodes for their volumes. If `to_remove` is not NULL, the nodes also delete the volumes
  * that it names.
  */
-static int list_or_remove_volumes(struct cli *cli, char **to_remove, Pb__UsageReply **ret,
-				  struct sw_error *err)
+static int send_volumes_request(struct cli *cli, char **to_remove, Pb__UsageReply **ret,
+				struct sw_error *err)
 {
 	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
 	struct client *c;
@@ -54,6 +54,7 @@ static int list_or_remove_volumes(struct cli *cli, char **to_remove, Pb__UsageRe
 	request.n_remove = sw_strv_len(to_remove);
 	if (rc == 0)
 		rc = client_call(c, METHOD_Volumes, &request.base, ret, err);
+	/* Report the nodes that failed. Each error is worded to follow "node NAME". */
 	for (size_t i = 0; rc == 0 && i < (*ret)->n_nodes; i++)
 		if (*(*ret)->nodes[i]->error != 0)
 			fprintf(stderr, "node %s %s\n", (*ret)->nodes[i]->node,
@@ -99,6 +100,7 @@ static json_t *volume_row(const char *name, const struct volume *v)
 
 int cmd_volume_ls(struct cli *cli, struct sw_error *err)
 {
+	/* The Name field is shown under the header VOLUME NAME. */
 	static const char *const headers[] = {"Name", "VOLUME NAME", NULL};
 	sw_auto(objects) struct objects declared_volumes = {0};
 	struct sw_strmap volumes = {0};
@@ -112,7 +114,7 @@ int cmd_volume_ls(struct cli *cli, struct sw_error *err)
 		find_or_add_volume(&volumes, v->spec->name)->spec = v->spec;
 	}
 	if (rc == 0)
-		rc = list_or_remove_volumes(cli, NULL, &r, err);
+		rc = send_volumes_request(cli, NULL, &r, err);
 	if (rc == 0)
 		collect_volumes(&volumes, r);
 	for (size_t i = 0; i < volumes.n; i++)
@@ -201,7 +203,7 @@ int cmd_volume_inspect(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = cmd_list(cli, PB__KIND__KIND_VOLUME_COPY, &volume_copies, err);
 	if (rc == 0)
-		rc = list_or_remove_volumes(cli, NULL, &r, err);
+		rc = send_volumes_request(cli, NULL, &r, err);
 	for (size_t i = 0; rc == 0 && i < cli->n_args; i++) {
 		json_t *object =
 			describe_volume(cli->args[i], &declared_volumes, r, &volume_copies);
@@ -219,8 +221,8 @@ int cmd_volume_inspect(struct cli *cli, struct sw_error *err)
 /* ---- forget ---- */
 
 /*
- * Tells the managers to stop waiting for a volume's data on unreachable nodes, so that its tasks
- * can start elsewhere with an empty volume.
+ * Tells the managers to stop waiting for the unreachable nodes that hold a volume's data. The tasks
+ * that use the volume can then start elsewhere with an empty one.
  */
 static int forget_volume(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
@@ -245,7 +247,7 @@ int cmd_volume_forget(struct cli *cli, struct sw_error *err)
 
 /* ---- rm ---- */
 
-enum { RELEASE_TIMEOUT_MS = 10000 }; /* how long to wait for stopping tasks to release volumes */
+enum { RELEASE_TIMEOUT_MS = 10000 }; /* how long to wait for tasks to release their volumes */
 
 /* Fails if a task is using the volume. Sets *ret_found to true if any node has the volume. */
 static int fail_if_in_use(const Pb__UsageReply *r, const char *name, bool *ret_found,
@@ -297,7 +299,7 @@ static int remove_volume(struct cli *cli, size_t i, void *listing, struct sw_err
 	if (rc == SW_ENOTFOUND && cli_flag(cli, "force"))
 		return 0;
 	if (rc == 0)
-		rc = list_or_remove_volumes(cli, names, &removal_reply, err);
+		rc = send_volumes_request(cli, names, &removal_reply, err);
 	if (rc == 0)
 		rc = first_removal_error(removal_reply, err);
 	if (rc == 0)
@@ -306,7 +308,7 @@ static int remove_volume(struct cli *cli, size_t i, void *listing, struct sw_err
 }
 
 /* Whether any volume named on the command line is used only by tasks that are stopping. */
-static bool is_any_being_released(const struct cli *cli, const Pb__UsageReply *r)
+static bool is_any_volume_being_released(const struct cli *cli, const Pb__UsageReply *r)
 {
 	for (size_t i = 0; i < r->n_nodes; i++)
 		for (size_t k = 0; k < r->nodes[i]->n_volumes; k++) {
@@ -331,8 +333,8 @@ int cmd_volume_rm(struct cli *cli, struct sw_error *err)
 	sw_automsg Pb__UsageReply *listing = NULL;
 	int rc;
 
-	while ((rc = list_or_remove_volumes(cli, NULL, &listing, err)) == 0 &&
-	       is_any_being_released(cli, listing) && sw_mono_ms() < deadline_ms) {
+	while ((rc = send_volumes_request(cli, NULL, &listing, err)) == 0 &&
+	       is_any_volume_being_released(cli, listing) && sw_mono_ms() < deadline_ms) {
 		msg_free(&take_ptr(&listing)->base);
 		client_backoff_sleep(&backoff);
 	}
@@ -349,7 +351,7 @@ int cmd_volume_prune(struct cli *cli, struct sw_error *err)
 	sw_automsg Pb__UsageReply *listing = NULL, *removal_reply = NULL;
 	struct sw_strmap volumes = {0};
 	char **unused_names = NULL;
-	int rc = list_or_remove_volumes(cli, NULL, &listing, err);
+	int rc = send_volumes_request(cli, NULL, &listing, err);
 
 	if (rc == 0)
 		collect_volumes(&volumes, listing);
@@ -358,7 +360,7 @@ int cmd_volume_prune(struct cli *cli, struct sw_error *err)
 		    ((struct volume *)volumes.entries[i].value)->tasks == NULL)
 			unused_names = sw_strv_add(unused_names, volumes.entries[i].key);
 	if (rc == 0 && unused_names != NULL)
-		rc = list_or_remove_volumes(cli, unused_names, &removal_reply, err);
+		rc = send_volumes_request(cli, unused_names, &removal_reply, err);
 	for (size_t i = 0; removal_reply != NULL && i < removal_reply->n_nodes; i++)
 		for (size_t k = 0; k < removal_reply->nodes[i]->n_volumes; k++)
 			if (removal_reply->nodes[i]->volumes[k]->removed)

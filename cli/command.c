@@ -15,6 +15,7 @@
 
 enum { MAX_HELP_BYTES = 1 << 20 };
 
+/* A context holds the addresses and credentials for a remote cluster. "" means this host. */
 const char *cli_context(struct cli *cli)
 {
 	const char *name = cli_get(cli, "context") ?: getenv("SWARM_CONTEXT");
@@ -36,9 +37,9 @@ int cli_client(struct cli *cli, struct client **ret, struct sw_error *err)
 	cli->client_options.context = cli_context(cli);
 	rc = cli->client != NULL ? 0 : client_new(&cli->client_options, &cli->client, err);
 	/*
-	 * Here, SW_ENOTFOUND means that the selected context does not exist. Return a different
-	 * error, because a command would conclude that a cluster object is missing, and some
-	 * commands treat that as success.
+	 * Here, SW_ENOTFOUND means that the selected context does not exist. We change the code,
+	 * because commands take SW_ENOTFOUND to mean that a cluster object is missing, and some of
+	 * them treat that as success.
 	 */
 	if (rc == SW_ENOTFOUND)
 		rc = err->code = SW_EPRECOND;
@@ -138,7 +139,7 @@ static int exit_status_of(int rc)
 	}
 }
 
-static int usage_error(const struct sw_error *err, const struct command *c)
+static int report_usage_error(const struct sw_error *err, const struct command *c)
 {
 	fprintf(stderr, "swarmctl: %s\nSee 'swarmctl %s%s--help'.\n", err->msg,
 		c != NULL ? c->name : "", c != NULL ? " " : "");
@@ -150,7 +151,7 @@ static int usage_error(const struct sw_error *err, const struct command *c)
 static int show_help_or_reject_command(int argc, char **argv)
 {
 	struct sw_buf out = SW_BUF_INIT(MAX_HELP_BYTES);
-	const char *alternative = synonyms_command_advice(argc, argv);
+	const char *advice = synonyms_command_advice(argc, argv);
 	struct sw_error err;
 	int n_words;
 
@@ -163,9 +164,9 @@ static int show_help_or_reject_command(int argc, char **argv)
 		write_and_free(&out, stdout);
 		return 0;
 	}
-	if (alternative != NULL) {
-		sw_fail(&err, SW_EINVAL, "this Docker command is not supported: %s", alternative);
-		return usage_error(&err, NULL);
+	if (advice != NULL) {
+		sw_fail(&err, SW_EINVAL, "this Docker command is not supported: %s", advice);
+		return report_usage_error(&err, NULL);
 	}
 	if (cli_help_group(argv[0], &out)) {
 		bool wants_help =
@@ -178,7 +179,7 @@ static int show_help_or_reject_command(int argc, char **argv)
 	} else {
 		sw_fail(&err, SW_EINVAL, "no such command: %s", argv[0]);
 	}
-	return usage_error(&err, NULL);
+	return report_usage_error(&err, NULL);
 }
 
 int cli_main(int argc, char **argv)
@@ -197,13 +198,16 @@ int cli_main(int argc, char **argv)
 		write_and_free(&out, stdout);
 		return 0;
 	}
-	/* A final --version stands for the `version` command, so it is not a global option. */
+	/*
+	 * If the last argument is --version, it stands for the `version` command, so we don't count
+	 * it as a global option.
+	 */
 	n_leading_args = argc > 0 && sw_streq(argv[argc - 1], "--version")
 				 ? cli_count_leading_options(argc - 1, argv)
 				 : cli_count_leading_options(argc, argv);
 	if (cli_parse(&cli, NULL, n_leading_args, argv, &err) != 0) {
 		cli_fini(&cli);
-		return usage_error(&err, NULL);
+		return report_usage_error(&err, NULL);
 	}
 	/* Translate Docker's command names, such as "swarm init", to ours. */
 	args = synonyms_apply(argc - n_leading_args, argv + n_leading_args);
@@ -215,7 +219,7 @@ int cli_main(int argc, char **argv)
 	}
 	if (cli_parse(&cli, command, argc - n_words, args + n_words, &err) != 0) {
 		cli_fini(&cli);
-		return usage_error(&err, command);
+		return report_usage_error(&err, command);
 	}
 	if (cli_flag(&cli, "help")) {
 		cli_help(command, &out);

@@ -33,8 +33,8 @@ struct cli_option {
 	const char *name; /* long form, without the dashes */
 	char letter;      /* short form, or 0 */
 	/*
-	 * Stands for the value in the help text, for example "FILE". NULL for a flag, which needs
-	 * no value but accepts =true or =false.
+	 * The name of the option's value in the help text, for example "FILE". It is NULL for a
+	 * flag, which needs no value but accepts =true or =false.
 	 */
 	const char *placeholder;
 	const char *help;
@@ -99,7 +99,7 @@ const char *cli_context(struct cli *cli);
 /** Returns the client, which `cli` owns. The first call creates it, without connecting. */
 int cli_client(struct cli *cli, struct client **ret, struct sw_error *err) SW_MUST_CHECK;
 
-/** Whether a context is selected, so that calls go to its managers, not to this host's daemons. */
+/** Whether a context is selected. If so, calls go to its managers, not to this host's daemons. */
 bool cli_is_remote(struct cli *cli);
 
 /* ---- parse.c ---- */

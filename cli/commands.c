@@ -111,7 +111,7 @@ static const struct cli_option init_options[] = {
 	{"default-addr-pool-mask-length", 0, "LENGTH", "Alias for --subnet-size"},
 	{"data-path-port", 0, "PORT", "UDP port for overlay network traffic (default 4789)"},
 	{"availability", 0, "STATE", "Availability of the node: active, pause or drain"},
-	{"from-backup", 0, "FILE", "Restore a cluster from a backup (swarmctl cluster backup)"},
+	{"from-backup", 0, "FILE", "Restore a cluster from a backup (see cluster backup)"},
 	PASSPHRASE_FILE,
 	{"force", 'f', NULL, "Restore even if a manager of the old cluster responds"},
 	SKIP_CHECK,
@@ -137,7 +137,7 @@ static const struct cli_option cluster_update_options[] = {
 	 "Remove an address pool; existing networks keep their subnets (can be repeated)"},
 	{"level", 0, "WHEN",
 	 "When to enable a new release's storage format: "
-	 "auto (a day after the last node is upgraded), now, or hold (not automatically)"},
+	 "auto (a day after the last node is upgraded), now, or hold (postpone it)"},
 	{"webhook-add", 0, "URL", "Post the cluster's events to this URL"},
 	{"webhook-only", 0, "EVENTS",
 	 "With --webhook-add, post only these events, such as node.down,task.fail"},
@@ -148,7 +148,7 @@ static const struct cli_option cluster_update_options[] = {
 static const struct cli_option node_add_options[] = {
 	{"role", 0, "ROLE", "Role of the new nodes: worker (default) or manager"},
 	{"advertise-addr", 0, "ADDRESS",
-	 "Address or interface that other nodes use to reach the host"},
+	 "Address or interface that other nodes use to reach the new node"},
 	SKIP_CHECK,
 	{"apt-source", 0, "FILE",
 	 "The swarm.sources file to install from (default: the one on this machine)"},
@@ -172,8 +172,8 @@ static const struct cli_option node_update_options[] = {
 
 /*
  * cli/service_flags.h has tables of the options that describe a service. These macros turn a row of
- * such a table into a cli_option. A list such as --env is changed in `service update` with a pair
- * of options, --env-add and --env-rm.
+ * such a table into a cli_option. In `service update`, each list option becomes a pair of options:
+ * for example, --env becomes --env-add and --env-rm.
  */
 #define VALUE_OPTION(name, placeholder, setter, help)          {name, 0, placeholder, help},
 #define LETTER_OPTION(name, letter, placeholder, setter, help) {name, letter, placeholder, help},
@@ -365,7 +365,7 @@ static const struct cli_option dashboard_options[] = {
 	{"port", 'p', "PORT",
 	 "Local port to listen on, bound to 127.0.0.1 (default: any free port)"},
 	{"write", 0, NULL,
-	 "Allow the dashboard to run commands and to deploy, roll back, scale and drain"},
+	 "Allow changes: running commands, deploying, rolling back, scaling and draining"},
 	{0},
 };
 
@@ -652,10 +652,11 @@ const struct command cli_commands[] = {
 	{"info", "[OPTIONS]", "Show information about this node and its cluster",
 	 OPTIONS(INSPECT_FORMAT), cmd_info, 0, 0, false},
 
-	{"operator issue", "[OPTIONS] NAME", "Create a context file for remote access",
-	 operator_issue_options, cmd_operator_issue, 1, 1, false},
-	{"operator ls", "[OPTIONS]", "List operators whose contexts are valid", LS_OPTIONS,
-	 cmd_object_ls, 0, 0, false},
+	{"operator issue", "[OPTIONS] NAME",
+	 "Create a context (a credentials file) for a remote user", operator_issue_options,
+	 cmd_operator_issue, 1, 1, false},
+	{"operator ls", "[OPTIONS]", "List the operators (remote users) with valid contexts",
+	 LS_OPTIONS, cmd_object_ls, 0, 0, false},
 	{"operator rm", "OPERATOR...", "Revoke an operator's context", NULL, cmd_object_rm, 1,
 	 NO_LIMIT, false},
 	{"context import", "[OPTIONS] FILE|-", "Import a context file", context_import_options,

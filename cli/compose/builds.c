@@ -1,6 +1,7 @@
 /*
  * Reads each service's `build:` section for `stack deploy --build`: what to build, and what to name
- * the image.
+ * the image. `struct load` holds the state of loading the stack files. Each file has a scope: its
+ * variables, and the base folder for its relative paths.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -64,7 +65,7 @@ static char **read_tags(struct load *l, const struct yaml_node *build,
 	return tags;
 }
 
-char *load_resolve_build_context(const struct load *l, const struct yaml_node *context)
+char *load_build_context_path(const struct load *l, const struct yaml_node *context)
 {
 	if (strstr(context->text, "://") != NULL)
 		return sw_strdup(context->text);
@@ -78,8 +79,9 @@ static char *copy_text_or_empty(const struct yaml_node *map, const char *key)
 	return sw_strdup(text != NULL ? text : "");
 }
 
-static void warn_ignored_keys(struct load *l, const struct yaml_node *build,
-			      const struct compose_path *path)
+/* diag_report prints the key's path in front of each message. */
+static void warn_about_ignored_keys(struct load *l, const struct yaml_node *build,
+				    const struct compose_path *path)
 {
 	for (size_t i = 0; i < build->n; i++) {
 		const struct yaml_node *key = build->pairs[i].key;
@@ -102,7 +104,7 @@ static void fill_build(struct load *l, const struct yaml_node *build,
 {
 	const struct yaml_node *context = yaml_get(build, "context");
 
-	b->context = context != NULL ? load_resolve_build_context(l, context)
+	b->context = context != NULL ? load_build_context_path(l, context)
 				     : scope_resolve_path(scope_of(l, build), ".");
 	b->dockerfile = copy_text_or_empty(build, "dockerfile");
 	b->dockerfile_inline = copy_text_or_empty(build, "dockerfile_inline");
@@ -129,7 +131,7 @@ static void add_build(struct load *l, const char *stack_name, const char *servic
 	b.image = image != NULL && *image != 0 ? sw_strdup(image)
 					       : sw_asprintf("%s-%s", stack_name, service_name);
 	if (l->options->build_images) {
-		warn_ignored_keys(l, build, &path);
+		warn_about_ignored_keys(l, build, &path);
 		fill_build(l, build, &path, &b);
 	}
 	ret->builds = sw_realloc(ret->builds, sizeof b * (ret->n_builds + 1));

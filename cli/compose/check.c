@@ -1,3 +1,11 @@
+/*
+ * Checks a stack file's YAML tree against the schema. A schema_key describes one key, and gives its
+ * type as an ST_* constant. A schema_level lists the keys of one kind of mapping, such as a
+ * service.
+ *
+ * Each function that returns a node returns the normalized value, or NULL after reporting an error.
+ * Messages such as "must be a mapping" are printed after the key's path.
+ */
 #include "cli/compose/check.h"
 
 #include "base/mem.h"
@@ -7,11 +15,6 @@
 #include <ctype.h>
 #include <stdio.h>
 
-/*
- * A schema_key describes one key of a stack file. A schema_level lists the keys of one kind of
- * mapping, such as a service. The functions that return a node return the value in its normalized
- * form, or NULL after reporting an error.
- */
 static struct yaml_node *check_value(struct check *c, const struct schema_key *k,
 				     struct yaml_node *n, const struct compose_path *path);
 static void check_mapping(struct check *c, const struct schema_level *level, struct yaml_node *map,
@@ -37,8 +40,8 @@ static void set_text(struct check *c, struct yaml_node *n, const char *text)
 }
 
 /*
- * A size with a decimal point but no unit is refused: "0.5" would be rounded to 0, which means "no
- * limit".
+ * Whether a size has a decimal point but no unit. Such sizes are refused, because "0.5" would be
+ * rounded to 0, which means "no limit".
  */
 static bool is_fractional_bytes(const char *s)
 {
@@ -128,7 +131,10 @@ static struct yaml_node *check_command(struct check *c, struct yaml_node *n,
 	return list;
 }
 
-/* Docker reformats numbers (1.50 becomes "1.5"), but leaves text, booleans and nulls unchanged. */
+/*
+ * Checks the value in a key-value pair, such as a label. Like Docker, it reformats numbers (1.50
+ * becomes "1.5"), but leaves text, booleans and nulls unchanged.
+ */
 static bool check_pair_value(struct check *c, struct yaml_node *n, const struct compose_path *path)
 {
 	char text[64];
@@ -144,8 +150,8 @@ static bool check_pair_value(struct check *c, struct yaml_node *n, const struct 
 
 /*
  * Under some keys, such as `environment` and `labels`, a name may be listed without a value.
- * Returns true if such a value stays null, to be taken from the environment later. Returns false if
- * it becomes "".
+ * Returns true if the missing value stays null, to be filled in from the environment later, and
+ * false if it becomes "".
  */
 static bool missing_value_stays_null(const struct schema_key *k)
 {
@@ -162,6 +168,7 @@ static void add_pair_from_item(struct check *c, const struct schema_key *k, stru
 	sw_autofree char *key = sw_strndup(item->text, key_len);
 	struct yaml_pair *existing = yaml_get_pair(map, key);
 
+	/* An empty scalar counts as null unless it is quoted. */
 	value->quoted = eq != NULL || !missing_value_stays_null(k);
 	if (existing) {
 		existing->value = value;
@@ -323,8 +330,8 @@ static struct yaml_node *check_value(struct check *c, const struct schema_key *k
 
 /*
  * Reports an error and returns false if the key is unknown (`k` is NULL), unsupported, or too new
- * for the file's version. `from_short_form` means that the user wrote a short form, such as the
- * port "80:80", and that the key was generated from it. Such a key is valid in any version.
+ * for the file's version. `from_short_form` means that the key was generated from a short form,
+ * such as the port "80:80". Generated keys are valid in any version.
  */
 static bool check_key(struct check *c, const struct schema_level *level, const struct schema_key *k,
 		      const struct yaml_pair *pair, bool from_short_form,
@@ -370,6 +377,7 @@ static bool check_entry(struct check *c, const struct schema_level *level, struc
 	if (n == NULL)
 		return false;
 	pair->value = n;
+	/* Some keys are ignored only under the rules of `docker stack deploy`, not Compose's. */
 	if (k->support == SCHEMA_IGNORED &&
 	    (c->uses_stack_deploy_rules || !k->only_under_stack_deploy_rules))
 		diag_report(c->diag, DIAG_WARNING, pair->key, path, "has no effect: %s", k->note);

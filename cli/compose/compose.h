@@ -38,9 +38,9 @@ struct compose_options {
 	size_t n_files;
 	const char *const *env_files; /* used instead of the .env next to the first file */
 	size_t n_env_files;
-	const char *const *profiles; /* active profiles; the default is COMPOSE_PROFILES */
+	const char *const *profiles; /* active profiles; defaults to $COMPOSE_PROFILES */
 	size_t n_profiles;
-	/* The stack's name. Defaults to COMPOSE_PROJECT_NAME, or else to the file's `name:`. */
+	/* The stack's name. Defaults to $COMPOSE_PROJECT_NAME, or else to the file's `name:`. */
 	const char *name;
 	/*
 	 * The base for relative paths; must be absolute. Defaults to the folder of the first file,
@@ -51,7 +51,7 @@ struct compose_options {
 	compose_read_fn read;     /* if NULL, files are read from disk or stdin */
 	void *arg;                /* passed to `getenv` and `read` */
 	bool no_interpolation;    /* leave variables unexpanded */
-	bool build_images;        /* --build: fill in all of compose_result.builds */
+	bool build_images;        /* --build: read every setting in the `build:` sections */
 	/* Do not create a StackSpec, and do not read the data of configs and secrets. */
 	bool skip_spec;
 	/* The format of the merged file that `stack config` prints (compose_result.config). */
@@ -70,7 +70,7 @@ struct compose_build { /* a service's `build:` */
 void compose_build_fini(struct compose_build *b);
 
 struct compose_object_position { /* where a service, network, volume, secret or config is defined */
-	char *object;            /* its name in a manager's errors, e.g. "service shop_web" */
+	char *object;            /* as named in error messages, e.g. "service shop_web" */
 	char *position;          /* e.g. "stack.yml:12:3: services.web" */
 };
 
@@ -85,8 +85,8 @@ struct compose_result {
 	struct compose_object_position *object_positions; /* one for each object in the spec */
 	size_t n_object_positions;
 	/*
-	 * The position (as in compose_object_position) of each bind mount whose source is a
-	 * relative path. If the source folder does not exist on a node, it is created empty.
+	 * A NULL-terminated list of the positions of bind mounts whose source is a relative path.
+	 * The caller warns about them, because such a path names a different folder on each node.
 	 */
 	char **relative_binds;
 };

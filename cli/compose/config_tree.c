@@ -1,6 +1,9 @@
 /*
  * Creates the output of `stack config`. How a value is printed depends on its key's type in the
  * schema. The tables below list the exceptions.
+ *
+ * A file that declares version 3.x is read under the rules of `docker stack deploy`, and other
+ * files under Compose's rules. `struct load`, the state of the loader, records which rules apply.
  */
 #include "base/buf.h"
 #include "base/mem.h"
@@ -89,7 +92,7 @@ static struct yaml_node *render_bytes(struct load *l, const char *level, const c
 static struct yaml_node *render_build_context(struct load *l, struct yaml_node *n)
 {
 	sw_autofree char *absolute =
-		l->uses_stack_deploy_rules ? NULL : load_resolve_build_context(l, n);
+		l->uses_stack_deploy_rules ? NULL : load_build_context_path(l, n);
 
 	return absolute ? yaml_new_text(l->pool, absolute, n) : n;
 }
@@ -198,7 +201,7 @@ static struct yaml_node *render_list(struct load *l, const struct schema_key *k,
 	return out;
 }
 
-/* For these keys, omitting the key may mean true, so an explicit false must be printed. */
+/* Whether the key can default to true, in which case an explicit false must be printed. */
 static bool may_default_to_true(const char *key)
 {
 	return sw_streq(key, "init") || sw_streq(key, "required") ||
@@ -254,8 +257,9 @@ static struct yaml_node *render_mapping(struct load *l, const struct schema_leve
 }
 
 /*
- * Replaces each "$" with "$$", except in STACK_NAME_PLACEHOLDER, which must still expand to the
- * stack's name at deploy time.
+ * Replaces each "$" with "$$". If the stack's name is not known yet, a variable reference
+ * (STACK_NAME_PLACEHOLDER) stands in for it. That reference is left unescaped, so that it expands
+ * at deploy time.
  */
 static struct yaml_node *escape_dollar_signs(struct load *l, struct yaml_node *n)
 {
@@ -299,9 +303,8 @@ struct yaml_node *render_config_tree(struct load *l, const struct yaml_node *roo
 	if (version == NULL || *version == 0 || sw_streq(version, "3"))
 		version = latest_version;
 	/*
-	 * A file that declares version 3.x is read under the rules of `docker stack deploy` instead
-	 * of Compose's. The output therefore declares a version only if the input was read under
-	 * those rules.
+	 * Declaring a version selects the rules of `docker stack deploy`, so the output declares
+	 * one only if the input was read under those rules.
 	 */
 	if (l->uses_stack_deploy_rules)
 		yaml_set(l->pool, out, "version", yaml_new_text(l->pool, version, root));

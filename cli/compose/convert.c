@@ -166,7 +166,7 @@ static void find_awaited_services(struct convert *c, const struct yaml_node *ser
 
 			if (condition && sw_streq(condition, "service_completed_successfully"))
 				sw_strmap_set(&c->awaited_services, depends_on->pairs[k].key->text,
-					      c /* dummy */);
+					      c /* dummy value: the map is used as a set */);
 		}
 	}
 }
@@ -181,6 +181,9 @@ Pb__StackSpec *convert_stack(struct load *l, const char *name, const struct yaml
 	find_awaited_services(&c, services);
 	for (size_t i = 0; services && services->kind == YAML_MAP && i < services->n; i++)
 		convert_service(&c, services->pairs[i].key->text, services->pairs[i].value);
+	/*
+	 * Compose turns `container_name` and `links` into aliases; `docker stack deploy` doesn't.
+	 */
 	if (!l->uses_stack_deploy_rules)
 		convert_aliases(&c);
 	/* Sort the services by name, so that reordering the file does not change the stack. */

@@ -1,6 +1,6 @@
 /**
- * Helpers shared by the files that convert the YAML tree of the merged stack files to a StackSpec.
- * Internal to this folder.
+ * Helpers for converting the merged YAML tree of a stack's files to a StackSpec. Internal to this
+ * folder.
  */
 #pragma once
 
@@ -9,7 +9,7 @@
 
 /** The state of one conversion. */
 struct convert {
-	struct load *load;
+	struct load *load; /* the loader's state, including its options and diagnostics */
 	const char *stack_name;
 	const struct yaml_node *root;
 	Pb__StackSpec *spec;

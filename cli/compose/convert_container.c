@@ -9,7 +9,7 @@
 
 #define FIELD_OFFSET(name) offsetof(Pb__ContainerSpec, name)
 
-/* Keys whose values are copied unchanged, with the offsets of their fields in the spec. */
+/* Keys whose values are copied verbatim, with the offsets of their fields in the spec. */
 static const struct {
 	const char *key;
 	size_t offset;
@@ -50,7 +50,7 @@ static const struct {
 	{"entrypoint", FIELD_OFFSET(entrypoint), FIELD_OFFSET(n_entrypoint)},
 };
 
-static void copy_unchanged_values(Pb__ContainerSpec *out, const struct yaml_node *service)
+static void copy_verbatim_values(Pb__ContainerSpec *out, const struct yaml_node *service)
 {
 	char *base = (char *)out;
 
@@ -148,15 +148,17 @@ static void convert_file_refs(struct convert *c, const struct yaml_node *service
 
 		definition = source ? yaml_get(definitions, source) : NULL;
 		if (definition == NULL) {
+			/* Say nothing if an error that was already reported may be the cause. */
 			if (!ref->had_errors && (definitions == NULL || !definitions->had_errors))
 				convert_report_error(c, ref, &item_path, NULL,
 						     "undefined %.*s \"%.60s\"; "
 						     "declare it under the top-level %s key",
-						     (int)strlen(kind) - 1, kind,
+						     (int)strlen(kind) - 1 /* drop the "s" */, kind,
 						     source ? source : "", kind);
 			continue;
 		}
-		sw_strmap_set(used_names, source, (void *)c /* dummy */);
+		sw_strmap_set(used_names, source,
+			      (void *)c /* dummy value: the map is used as a set */);
 		name = convert_full_name(c, definition, source);
 		default_target = sw_asprintf("%s%s", target_prefix, source);
 		file = CONVERT_NEW(Pb__FileRef, PB__FILE_REF__INIT);
@@ -238,7 +240,8 @@ void convert_container(struct convert *c, Pb__ContainerSpec *out, const struct y
 			       *entrypoint = yaml_get(service, "entrypoint");
 	int64_t oom_score_adj = convert_int(service, "oom_score_adj", 0);
 
-	copy_unchanged_values(out, service);
+	copy_verbatim_values(out, service);
+	/* These flags distinguish an empty list from a missing key. */
 	out->command_set = command && command->kind == YAML_SEQ;
 	out->entrypoint_set = entrypoint && entrypoint->kind == YAML_SEQ;
 	convert_environment(out, service);

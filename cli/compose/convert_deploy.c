@@ -9,8 +9,8 @@
 enum { TASKS_MAX = 1000000, KEPT_RUNS_MAX = 1000 };
 
 /*
- * Each list is in the order of the corresponding protobuf enum. The restart condition "always" is
- * an extra alias.
+ * Each list is in the order of the corresponding protobuf enum. The restart condition "always" has
+ * no enum value of its own: it is an alias of "any".
  */
 static const char *const modes[] = {"replicated", "global", "replicated-job", "global-job", NULL};
 static const char *const failure_actions[] = {"pause", "continue", "rollback", NULL};
@@ -68,7 +68,7 @@ static void convert_mode(struct convert *c, Pb__ServiceSpec *out, const struct y
 	}
 }
 
-/* Sets how many successful runs and failed runs keep their tasks. */
+/* Sets how many successful runs and how many failed runs are kept in the job's history. */
 static void convert_history(struct convert *c, Pb__Schedule *out, const struct yaml_node *schedule,
 			    const struct compose_path *path)
 {
@@ -88,8 +88,8 @@ static void convert_history(struct convert *c, Pb__Schedule *out, const struct y
 }
 
 /*
- * Converts deploy.schedule, or the service's x-cron. The cron expression is validated here, so that
- * errors can point to its position in the file.
+ * Converts deploy.schedule or its alternative, the service's `x-cron` key. The cron expression is
+ * validated here, so that errors can point to its position in the file.
  */
 static Pb__Schedule *convert_schedule(struct convert *c, const struct yaml_node *parent,
 				      const char *key, const struct compose_path *path)
@@ -227,13 +227,13 @@ static Pb__Resources *ensure_resources(Pb__Resources **field)
 }
 
 /*
- * Sets *field to `value`, a service-level limit or reservation such as `cpus`. If deploy.resources
- * also sets this field (`deploy_value` is not NULL), the two values must be equal.
+ * Sets *field to `value`, which comes from a key directly under the service, such as `cpus`.
+ * `deploy_key` is the equivalent key under deploy.resources, and `deploy_value` is its text, or
+ * NULL. If both keys are set, their values must be equal.
  */
-static void apply_service_level_resource(struct convert *c, const struct yaml_node *service,
-					 const char *key, uint64_t value, const char *deploy_value,
-					 const char *deploy_key, uint64_t *field,
-					 const struct compose_path *path)
+static void apply_resource_key(struct convert *c, const struct yaml_node *service, const char *key,
+			       uint64_t value, const char *deploy_value, const char *deploy_key,
+			       uint64_t *field, const struct compose_path *path)
 {
 	if (deploy_value != NULL && *field != value)
 		convert_report_error(c, yaml_get(service, key), path, key,
@@ -242,7 +242,7 @@ static void apply_service_level_resource(struct convert *c, const struct yaml_no
 	*field = value;
 }
 
-/* Converts deploy.resources and its service-level equivalents, such as `cpus`. */
+/* Converts deploy.resources, and the equivalent keys directly under the service, such as `cpus`. */
 static void convert_resources(struct convert *c, Pb__TaskSpec *out, const struct yaml_node *service,
 			      const struct yaml_node *deploy,
 			      const struct compose_path *deploy_path)
@@ -266,17 +266,17 @@ static void convert_resources(struct convert *c, Pb__TaskSpec *out, const struct
 		convert_generic_resources(c, out->reservations, reservations, &reservations_path);
 	}
 	if (yaml_get(service, "cpus"))
-		apply_service_level_resource(
-			c, service, "cpus", convert_cpus(c, service, deploy_path->parent),
-			yaml_get_text(limits, "cpus"), "limits.cpus",
-			&ensure_resources(&out->limits)->nano_cpus, deploy_path->parent);
+		apply_resource_key(c, service, "cpus",
+				   convert_cpus(c, service, deploy_path->parent),
+				   yaml_get_text(limits, "cpus"), "limits.cpus",
+				   &ensure_resources(&out->limits)->nano_cpus, deploy_path->parent);
 	if (convert_int(service, "pids_limit", -1) > 0)
-		apply_service_level_resource(
-			c, service, "pids_limit", (uint64_t)convert_int(service, "pids_limit", 0),
-			yaml_get_text(limits, "pids"), "limits.pids",
-			&ensure_resources(&out->limits)->pids, deploy_path->parent);
+		apply_resource_key(c, service, "pids_limit",
+				   (uint64_t)convert_int(service, "pids_limit", 0),
+				   yaml_get_text(limits, "pids"), "limits.pids",
+				   &ensure_resources(&out->limits)->pids, deploy_path->parent);
 	if (yaml_get(service, "mem_reservation"))
-		apply_service_level_resource(
+		apply_resource_key(
 			c, service, "mem_reservation", convert_bytes(service, "mem_reservation"),
 			yaml_get_text(reservations, "memory"), "reservations.memory",
 			&ensure_resources(&out->reservations)->memory, deploy_path->parent);
@@ -302,9 +302,8 @@ static Pb__RestartPolicy *convert_restart_policy(struct convert *c, const struct
 }
 
 /* Converts `restart:`, which takes the same values as `docker run --restart`. */
-static Pb__RestartPolicy *convert_service_level_restart(struct convert *c,
-							const struct yaml_node *service,
-							const struct compose_path *path)
+static Pb__RestartPolicy *convert_restart_key(struct convert *c, const struct yaml_node *service,
+					      const struct compose_path *path)
 {
 	const char *policy = runs_once(c, service, path->key) ? "no"
 							      : yaml_get_text(service, "restart"),
@@ -408,5 +407,5 @@ void convert_deploy(struct convert *c, Pb__ServiceSpec *out, const struct yaml_n
 	convert_resources(c, out->task, service, deploy, &deploy_path);
 	convert_placement(c, out->task, deploy, &deploy_path);
 	out->task->restart = policy ? convert_restart_policy(c, policy, &deploy_path)
-				    : convert_service_level_restart(c, service, path);
+				    : convert_restart_key(c, service, path);
 }

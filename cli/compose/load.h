@@ -131,7 +131,7 @@ void merge_finalize(struct load *l, struct yaml_node *root);
 void load_collect_builds(struct load *l, const char *stack_name, const struct yaml_node *root,
 			 struct compose_result *ret);
 /** Resolves a build context to an absolute path or a URL, which the caller frees. */
-char *load_resolve_build_context(const struct load *l, const struct yaml_node *context);
+char *load_build_context_path(const struct load *l, const struct yaml_node *context);
 /**
  * Adds the position of every service, network, volume, secret and config to ret->object_positions.
  */
