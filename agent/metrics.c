@@ -140,7 +140,7 @@ static void request_manager_metrics(struct metrics *m, struct http_request *r)
 {
 	sw_autofree char *address = sw_asprintf("unix:%s/manager.sock", m->env.run_dir);
 	const struct rpc_channel_options o = {
-		.address = address, .max_message = MAX_REPLY_BYTES, .fail_fast = true};
+		.address = address, .max_message_bytes = MAX_REPLY_BYTES, .fail_fast = true};
 	Pb__MetricsRequest query = PB__METRICS_REQUEST__INIT;
 	struct scrape *s = sw_new(struct scrape);
 

@@ -92,7 +92,7 @@ static struct link *link_add(struct manager *m, uint64_t raft_id, const char *ad
 	struct rpc_channel_options options = {
 		.address = address,
 		.tls = m->tls,
-		.max_message = 16 << 20,
+		.max_message_bytes = 16 << 20,
 		.connect_timeout_ms = 1000,
 		.on_state = link_on_state,
 		.admit = admit_link_peer,

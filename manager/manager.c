@@ -595,7 +595,7 @@ static int open_server(struct manager *m, struct sw_error *err)
 	const struct rpc_server_options options = {
 		.tables = tables,
 		.arg = m,
-		.max_message = 16 << 20,
+		.max_message_bytes = 16 << 20,
 		.leader_channel = links_leader_channel,
 		.admit = admit_caller,
 	};

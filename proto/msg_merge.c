@@ -1,6 +1,6 @@
 /*
- * Three-way merge of messages: applies the differences between the message that a client was
- * `shown` and the one that it `sent` back to the `stored` message.
+ * Three-way merge of messages. A client receives one message (`shown`) and returns an edited copy
+ * (`sent`). The merge applies those edits to the original (`stored`).
  */
 #include "proto/msg_merge.h"
 

@@ -387,7 +387,7 @@ static void connect_to_manager(struct session *s)
 	const struct rpc_channel_options o = {
 		.address = s->manager,
 		.tls = *s->env.tls,
-		.max_message = 16 << 20,
+		.max_message_bytes = 16 << 20,
 		.connect_timeout_ms = 2000,
 		/*
 		 * If a manager's host dies, this node must attach to another manager quickly, or it

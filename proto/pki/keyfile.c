@@ -1,6 +1,6 @@
 /*
- * Reads and writes private key files. They are encrypted if the node has a "disk key", which is a
- * secret kept in the file `disk_key_path`.
+ * Reads and writes private key files. They are encrypted if the node has a "disk key", a secret
+ * that is kept in a separate file (at `disk_key_path`).
  */
 #include "proto/pki/keyfile.h"
 

@@ -13,7 +13,7 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-/** Sets the path of the disk key. Call it before the first thread starts. */
+/** Sets the path of the disk key's file. Call this before the first thread starts. */
 void keyfile_init(const char *disk_key_path);
 
 /**
@@ -38,8 +38,8 @@ int keyfile_disable_encryption(const char *path, mode_t mode, struct sw_error *e
 /* ---- functions that take an explicit secret (NULL = no encryption) ---- */
 
 /**
- * A new secret in the form of Docker's unlock keys: SWMKEY-1-<256 bits in base64>. Free it with
- * pki_free_secret.
+ * Returns a new secret in the same format as Docker's unlock keys: SWMKEY-1-<256 bits in base64>.
+ * Free it with pki_free_secret.
  */
 char *keyfile_new_secret(void);
 /** Like keyfile_read. Returns SW_EAUTH if `secret` does not decrypt the file. */

@@ -59,7 +59,7 @@ void passphrase_key_free(struct passphrase_key *k)
 	free(k);
 }
 
-/* Each key encrypts only one file, so the chunk number makes the nonce unique. */
+/* Each key encrypts only one file, so the chunk's index makes the nonce unique. */
 static void make_nonce(uint64_t chunk_index, bool is_last, uint8_t out[NONCE_SIZE])
 {
 	memset(out, 0, NONCE_SIZE);

@@ -241,12 +241,12 @@ int pki_new_root(const char *cluster_id, char **ret_cert, char **ret_key, struct
 	return 0;
 }
 
-int pki_cross_sign(const char *new_ca_cert, const char *ca_cert, const char *ca_key,
+int pki_cross_sign(const char *new_ca_cert, const char *old_ca_cert, const char *old_ca_key,
 		   char **ret_cert, struct sw_error *err)
 {
 	auto_x509 *new_root = read_cert(new_ca_cert, err);
-	auto_x509 *ca = new_root != NULL ? read_cert(ca_cert, err) : NULL;
-	auto_pkey *key = ca != NULL ? read_key(ca_key, err) : NULL;
+	auto_x509 *old_root = new_root != NULL ? read_cert(old_ca_cert, err) : NULL;
+	auto_pkey *key = old_root != NULL ? read_key(old_ca_key, err) : NULL;
 	auto_x509 *x509 = X509_new();
 
 	if (key == NULL)
@@ -255,10 +255,10 @@ int pki_cross_sign(const char *new_ca_cert, const char *ca_cert, const char *ca_
 	    !set_random_serial(x509) ||
 	    X509_set_subject_name(x509, X509_get_subject_name(new_root)) != 1 ||
 	    X509_set1_notBefore(x509, X509_get0_notBefore(new_root)) != 1 ||
-	    X509_set1_notAfter(x509, X509_get0_notAfter(ca)) != 1 ||
-	    X509_set_issuer_name(x509, X509_get_subject_name(ca)) != 1 ||
+	    X509_set1_notAfter(x509, X509_get0_notAfter(old_root)) != 1 ||
+	    X509_set_issuer_name(x509, X509_get_subject_name(old_root)) != 1 ||
 	    X509_set_pubkey(x509, X509_get0_pubkey(new_root)) != 1 ||
-	    !add_extensions(x509, ca, cross_signed_extensions) ||
+	    !add_extensions(x509, old_root, cross_signed_extensions) ||
 	    X509_sign(x509, key, EVP_sha256()) == 0)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot sign the new root certificate");
 	*ret_cert = cert_to_pem(x509);
@@ -299,8 +299,8 @@ int pki_new_key_and_csr(char **ret_key, char **ret_csr, struct sw_error *err)
 }
 
 /*
- * Returns the request's public key, after checking that the sender has the private key. The key is
- * owned by *ret_req.
+ * Returns the public key in a certificate request (CSR), after checking that the sender has the
+ * private key. The result is owned by *ret_req.
  */
 static EVP_PKEY *verified_csr_key(const char *csr, X509_REQ **ret_req, struct sw_error *err)
 {
@@ -445,7 +445,7 @@ int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_
 		not_after_s = unix_seconds(X509_get0_notAfter(x509));
 	if (!set_random_serial(x509) || !set_validity(x509, not_before_s, not_after_s) ||
 	    X509_sign(x509, key, EVP_sha256()) == 0)
-		return pki_fail_ssl(err, SW_EINTERNAL, "cannot extend a certificate");
+		return pki_fail_ssl(err, SW_EINTERNAL, "cannot extend the certificate's validity");
 	*ret_cert = cert_to_pem(x509);
 	return *ret_cert != NULL ? 0
 				 : pki_fail_ssl(err, SW_EINTERNAL, "cannot encode the certificate");

@@ -23,6 +23,7 @@
 #define PKI_OU_VIEWER   "swarm-viewer"
 #define PKI_OU_CA       "swarm-ca"
 
+/** A certificate's subject (CN, OU and O), and its other identifying details. */
 struct pki_subject {
 	char cn[65], ou[33], o[33];
 	char serial[41]; /* hex */
@@ -53,11 +54,11 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_t lifetime_ms,
 	       char **ret_cert, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Cross-signs a new root's key with the previous root. A node whose certificate is signed by the
- * new root also presents the cross-signed certificate, so that peers that trust only the previous
- * root can still verify the node.
+ * Cross-signs a new root certificate with the previous root's key. A node whose certificate is
+ * signed by the new root also presents the cross-signed certificate, so that peers that trust only
+ * the previous root can still verify the node.
  */
-int pki_cross_sign(const char *new_ca_cert, const char *ca_cert, const char *ca_key,
+int pki_cross_sign(const char *new_ca_cert, const char *old_ca_cert, const char *old_ca_key,
 		   char **ret_cert, struct sw_error *err) SW_MUST_CHECK;
 int pki_subject_of(const char *cert, struct pki_subject *ret, struct sw_error *err) SW_MUST_CHECK;
 /** Whether `cert` was signed directly by the first certificate in `ca`. */
@@ -86,7 +87,7 @@ void pki_free_secret(char *secret);
  * certificate's DER encoding, as 50 base-36 digits. The secret has 25 base-36 digits.
  */
 char *pki_token_format(const char *ca_cert, const char *secret, struct sw_error *err);
-/** A new secret of 25 base-36 digits. */
+/** Returns a new secret of 25 base-36 digits. */
 char *pki_token_new_secret(void);
 /** Parses a token. If it was mistyped, the error explains what is wrong. */
 int pki_token_parse(const char *token, char ret_digest[51], char ret_secret[26],

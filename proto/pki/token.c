@@ -56,7 +56,7 @@ char *pki_token_new_secret(void)
 	for (size_t i = 0; i < SECRET_LEN;) {
 		sw_rand_secret(&byte, 1);
 		/*
-		 * 252 is 7 * 36. Skipping the values from 252 up makes all digits equally likely.
+		 * 252 is 7 * 36. Skipping 252 to 255 makes all digits equally likely.
 		 */
 		if (byte < 252)
 			secret[i++] = digits[byte % 36];

@@ -6,7 +6,7 @@
  * connection that has sent nothing is evicted. If there is no such connection, the oldest anonymous
  * one is evicted, since a legitimate handshake takes only milliseconds.
  *
- * A certificate records the role that its owner had when it was signed. The current role is
+ * A certificate records the role that its owner had at the time of signing. The current role is
  * determined by the server's `admit` callback, which is called when a connection begins, and again
  * for all connections when roles or root certificates may have changed.
  */
@@ -38,11 +38,13 @@ static bool is_same_host(const struct conn *a, const struct conn *b)
 	return n == address_host_length(b->address) && memcmp(a->address, b->address, n) == 0;
 }
 
+/* The older connection is evicted, unless it has sent data and the newer one has not. */
 static bool prefer_evicting_older(const struct conn *older, const struct conn *newer)
 {
 	return !older->received_data || newer->received_data;
 }
 
+/* Makes room for the new connection `c`, if there are too many anonymous connections. */
 static void evict_if_full(struct rpc_server *s, const struct conn *c)
 {
 	struct conn *victim = NULL, *same_host_victim = NULL;
@@ -83,7 +85,7 @@ void admission_remove_anonymous(struct conn *c)
 	c->server->n_anonymous--;
 }
 
-static int check_quota(const struct conn *c, struct sw_error *err)
+static int check_connections_per_peer(const struct conn *c, struct sw_error *err)
 {
 	unsigned n = 0;
 
@@ -119,7 +121,7 @@ void admission_on_handshake_done(struct conn *c)
 	if (c->cert_role != RPC_ROLE_NONE)
 		admission_remove_anonymous(c);
 	if ((c->cert_role != RPC_ROLE_NONE && c->cert_role != RPC_ROLE_LOCAL &&
-	     check_quota(c, &err) != 0) ||
+	     check_connections_per_peer(c, &err) != 0) ||
 	    apply_admit_callback(c, &err) != 0)
 		conn_refuse(c, &err);
 }
@@ -155,7 +157,7 @@ void admission_recheck_now(struct rpc_server *s)
 {
 	struct sw_error err;
 
-	s->recheck_admission = false;
+	s->needs_admission_recheck = false;
 	sw_list_each_safe (l, &s->conns) {
 		struct conn *c = sw_list_entry(l, struct conn, link);
 		enum rpc_role old_role = c->peer.role;
@@ -172,6 +174,6 @@ void admission_recheck_now(struct rpc_server *s)
 
 void rpc_server_recheck_admission(struct rpc_server *s)
 {
-	s->recheck_admission = true;
+	s->needs_admission_recheck = true;
 	hub_wake(&s->hub);
 }

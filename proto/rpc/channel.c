@@ -1,6 +1,6 @@
 /*
- * A channel is the client side of gRPC. It has one connection for new calls, and may have older
- * ones that are finishing their calls after a GOAWAY.
+ * A channel is the client side of gRPC. It has one connection for new calls. Older connections that
+ * have received a GOAWAY stay open until their calls finish.
  *
  *	idle -> resolving/connecting -> up -> (broken) -> back-off -> connecting …
  *
@@ -25,17 +25,17 @@ enum {
 
 struct rpc_channel {
 	struct hub hub; /* runs callbacks and flushes output at the end of a loop iteration */
-	struct sw_closer closer;
+	struct sw_closer closer; /* counts open handles, to tell when the channel can be freed */
 	struct rpc_channel_options options;
 	char *address;
-	struct sw_list conns, waiting;
+	struct sw_list conns, waiting; /* `waiting` holds the calls that have no connection yet */
 	size_t n_conns, n_waiting;
 	struct conn *current; /* the connection for new calls (perhaps still connecting), or NULL */
 	struct sw_timer retry_timer;
 	struct sw_backoff backoff;
 	struct sw_rand rand;
 	bool keep_connected, closing, hub_closed;
-	bool notified_up;           /* the last state reported by on_state */
+	bool reported_up;           /* the last state reported by on_state */
 	struct sw_error last_error; /* why the last connection failed */
 	void (*close_cb)(void *);
 	void *close_arg;
@@ -96,7 +96,7 @@ static void channel_on_conn_gone(struct conn *conn, const struct sw_error *reaso
 		if (!s->fail_fast)
 			continue;
 		sw_fail(&err,
-			conn->our_root_rejected             ? SW_EAUTH
+			conn->peer_distrusts_our_ca         ? SW_EAUTH
 			: c->last_error.code == SW_EREVOKED ? SW_EREVOKED
 							    : SW_EUNAVAIL,
 			"no connection to %s: %s", c->address, c->last_error.msg);
@@ -163,8 +163,8 @@ struct dns_lookup {
 };
 
 /*
- * A name may resolve to several hosts, some of which are down. This function picks a random address
- * among those in the same address family as the first result.
+ * A hostname may resolve to several hosts, some of which are down. This function picks a random
+ * address among those in the same address family as the first result.
  */
 static const struct sockaddr *choose_address(struct rpc_channel *c, const struct addrinfo *results)
 {
@@ -253,14 +253,14 @@ static void connect_now(struct rpc_channel *c)
 	 * A node can advertise any address, but it must not be able to make us connect to a unix
 	 * socket on this host.
 	 */
-	bool is_node = c->options.allow_any_node || c->options.node_id != 0;
-	const char *path = is_node ? NULL : sw_skip_prefix(c->address, "unix:");
+	bool address_is_from_node = c->options.allow_any_node || c->options.node_id != 0;
+	const char *path = address_is_from_node ? NULL : sw_skip_prefix(c->address, "unix:");
 	struct conn *conn = conn_new(&c->hub, &conn_ops);
 	int rc;
 
 	sw_timer_stop(&c->retry_timer);
 	conn->channel = c;
-	conn->max_message = c->options.max_message;
+	conn->max_message_bytes = c->options.max_message_bytes;
 	conn->is_unix = path != NULL;
 	snprintf(conn->address, sizeof conn->address, "%s", c->address);
 	conn->connect_req.data = conn;
@@ -293,7 +293,7 @@ static void start_waiting_calls(struct rpc_channel *c)
 	struct conn *conn = c->current;
 	struct sw_list *l;
 
-	while (conn != NULL && conn->ready && !conn->goaway && !sw_list_empty(&c->waiting)) {
+	while (conn != NULL && conn->ready && !conn->going_away && !sw_list_empty(&c->waiting)) {
 		struct rpc_stream *s;
 
 		l = sw_list_pop(&c->waiting);
@@ -310,7 +310,7 @@ static void start_waiting_calls(struct rpc_channel *c)
 		stream_detach(s);
 		sw_list_insert_after(&c->waiting, &s->link);
 		c->n_waiting++;
-		conn->goaway = true;
+		conn->going_away = true;
 		conn_schedule_flush(conn);
 	}
 }
@@ -323,7 +323,7 @@ static void retire_conn_after_goaway(struct rpc_channel *c)
 {
 	struct conn *conn = c->current;
 
-	if (conn == NULL || !conn->goaway)
+	if (conn == NULL || !conn->going_away)
 		return;
 	if (conn->rejection_error.code != 0) {
 		conn_fail(conn, &conn->rejection_error);
@@ -341,9 +341,9 @@ static void report_state_change(struct rpc_channel *c)
 
 	if (up)
 		sw_backoff_reset(&c->backoff);
-	if (up == c->notified_up)
+	if (up == c->reported_up)
 		return;
-	c->notified_up = up;
+	c->reported_up = up;
 	if (c->options.on_state != NULL)
 		c->options.on_state(c, up, up ? NULL : &c->last_error, c->options.arg);
 }
@@ -375,8 +375,8 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 	c->address = sw_strdup(o->address);
 	c->options.address = c->address;
 	c->options.tls = rpc_tls_ref(o->tls);
-	if (c->options.max_message == 0)
-		c->options.max_message = RPC_MAX_MESSAGE_BYTES;
+	if (c->options.max_message_bytes == 0)
+		c->options.max_message_bytes = RPC_MAX_MESSAGE_BYTES;
 	if (c->options.connect_timeout_ms == 0)
 		c->options.connect_timeout_ms = CONNECT_TIMEOUT_MS;
 	if (c->options.keepalive_ms == 0)
@@ -400,7 +400,7 @@ void rpc_channel_keep_connected(struct rpc_channel *c, bool keep)
 
 bool rpc_channel_is_up(const struct rpc_channel *c)
 {
-	return c->current != NULL && c->current->ready && !c->current->goaway;
+	return c->current != NULL && c->current->ready && !c->current->going_away;
 }
 
 const struct rpc_peer *rpc_channel_peer(const struct rpc_channel *c)
@@ -453,7 +453,7 @@ struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *
 				uint64_t timeout_ms, struct rpc_peer *on_behalf_of,
 				const struct rpc_stream_ops *ops, void *arg)
 {
-	struct rpc_stream *s = stream_new(&c->hub, c->options.max_message);
+	struct rpc_stream *s = stream_new(&c->hub, c->options.max_message_bytes);
 	struct sw_error err;
 
 	s->channel = c;
@@ -504,7 +504,7 @@ struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, u
 
 /* ---- Unary calls ---- */
 
-struct unary {
+struct unary_call {
 	ProtobufCMessage *reply;
 	void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg);
 	void *arg;
@@ -512,7 +512,7 @@ struct unary {
 
 static void unary_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	struct unary *u = arg;
+	struct unary_call *u = arg;
 
 	(void)s;
 	msg_free(u->reply);
@@ -521,7 +521,7 @@ static void unary_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 
 static void unary_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
-	struct unary *u = arg;
+	struct unary_call *u = arg;
 	struct sw_error err;
 
 	if (status->code == 0 && u->reply == NULL) {
@@ -544,7 +544,7 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
 	       void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg),
 	       void *arg)
 {
-	struct unary *u = sw_new(struct unary);
+	struct unary_call *u = sw_new(struct unary_call);
 	struct rpc_stream *s;
 
 	u->cb = cb;

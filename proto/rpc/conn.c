@@ -1,9 +1,9 @@
 /*
  * One connection: libuv stream <-> TLS over memory BIOs <-> nghttp2.
  *
- * In:  uv read -> conn_feed -> SSL_read -> nghttp2_session_mem_recv.
- * Out: conn_flush, once per loop iteration. Frames are gathered into TLS records of 16 KB, which
- *      are all sent in one write. Output pauses once RPC_QUEUE_BYTES bytes are unsent. Meanwhile
+ * In:  uv read -> conn_receive -> SSL_read -> nghttp2_session_mem_recv. Out: conn_flush, once per
+ * loop iteration. Frames are gathered into TLS records of 16 KB, and the records are sent in a
+ * single write. Output pauses once RPC_QUEUE_BYTES bytes are unsent. Meanwhile
  *      the streams' own queues fill up, and their senders are told to wait.
  */
 #include "base/assert.h"
@@ -93,7 +93,7 @@ static void fail_with_ssl_error(struct conn *c, const char *operation)
 
 	if (ERR_GET_REASON(ERR_peek_error()) == SSL_R_TLSV1_ALERT_UNKNOWN_CA) {
 		ERR_clear_error();
-		c->our_root_rejected = true;
+		c->peer_distrusts_our_ca = true;
 		sw_fail(&err, SW_EAUTH,
 			"the other end does not trust our certificate, which is from another "
 			"cluster or was issued before the root CA was rotated");
@@ -237,9 +237,9 @@ static bool gather_output(struct conn *c, bool *ret_has_more)
  */
 static void maybe_send_final_goaway(struct conn *c)
 {
-	if (!c->draining || !c->drain_acked || c->goaway)
+	if (!c->draining || !c->drain_acked || c->going_away)
 		return;
-	c->goaway = true;
+	c->going_away = true;
 	nghttp2_submit_goaway(c->h2, NGHTTP2_FLAG_NONE,
 			      nghttp2_session_get_last_proc_stream_id(c->h2), NGHTTP2_NO_ERROR,
 			      NULL, 0);
@@ -270,10 +270,10 @@ void conn_flush(struct conn *c)
 		return;
 	}
 	if (c->unwritten_bytes == 0 &&
-	    ((c->goaway && c->n_streams == 0) ||
+	    ((c->going_away && c->n_streams == 0) ||
 	     (nghttp2_session_want_read(c->h2) == 0 && nghttp2_session_want_write(c->h2) == 0)))
 		fail_with_message(c, SW_EUNAVAIL,
-				  c->goaway ? "closed after the last call ended" : "closed");
+				  c->going_away ? "closed after the last call ended" : "closed");
 }
 
 void conn_schedule_flush(struct conn *c)
@@ -323,7 +323,7 @@ void conn_drain(struct conn *c)
 
 void conn_on_stream_ended(struct conn *c)
 {
-	if (c->n_streams == 0 && (c->goaway || c->draining))
+	if (c->n_streams == 0 && (c->going_away || c->draining))
 		conn_schedule_flush(c);
 }
 
@@ -344,8 +344,8 @@ static void begin_http2(struct conn *c)
 {
 	c->handshake_done = true;
 	if (c->server != NULL && c->peer.role == RPC_ROLE_NONE &&
-	    c->max_message > RPC_MAX_ANONYMOUS_MESSAGE_BYTES)
-		c->max_message = RPC_MAX_ANONYMOUS_MESSAGE_BYTES;
+	    c->max_message_bytes > RPC_MAX_ANONYMOUS_MESSAGE_BYTES)
+		c->max_message_bytes = RPC_MAX_ANONYMOUS_MESSAGE_BYTES;
 	if (h2_start(c) != 0) {
 		fail_with_message(c, SW_EINTERNAL, "cannot start HTTP/2");
 		return;
@@ -410,7 +410,7 @@ static void receive_tls(struct conn *c)
 	}
 }
 
-void conn_feed(struct conn *c, const void *p, size_t n)
+void conn_receive(struct conn *c, const void *p, size_t n)
 {
 	if (c->dead || c->refused)
 		return;
@@ -441,7 +441,7 @@ static void conn_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 	struct sw_error err;
 
 	if (n > 0) {
-		conn_feed(c, buf->base, (size_t)n);
+		conn_receive(c, buf->base, (size_t)n);
 	} else if (n < 0) {
 		if (n == UV_EOF)
 			sw_fail(&err, SW_EUNAVAIL, "closed by the other end");
@@ -457,7 +457,7 @@ static void conn_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
  * Disconnects from a server whose certificate was signed by a root that we no longer trust. The
  * calls are cancelled first, so that the server sees a cancellation rather than a lost connection.
  */
-static void disconnect_from_old_root(struct conn *c)
+static void disconnect_from_untrusted_server(struct conn *c)
 {
 	struct sw_error err;
 
@@ -474,7 +474,7 @@ static void check_keepalive(struct conn *c)
 	uint64_t idle_ms = uv_now(c->hub->loop) - c->last_received_ms;
 
 	if (!rpc_tls_trusts_peer(c)) {
-		disconnect_from_old_root(c);
+		disconnect_from_untrusted_server(c);
 		return;
 	}
 	if (c->ping_pending) {

@@ -1,8 +1,8 @@
 /*
- * Forwards calls from a caller to another server ("upstream"). Messages pass through undecoded, in
- * both directions. If one side's queue is full, the other side is paused. Deadlines, statuses and
- * cancellations are passed on too. The caller's identity is sent as metadata, which the receiver
- * accepts only from managers.
+ * Forwards incoming calls to another server ("upstream"). Messages pass through undecoded, in both
+ * directions. If one side's queue is full, the other side is paused. Deadlines, statuses and
+ * cancellations are passed on too. The caller's identity is sent as metadata, which the upstream
+ * server accepts only from managers.
  *
  * A call that only the leader may handle is forwarded once its request is complete and there is a
  * leader. If the leader is lost, the call is forwarded again, provided that it is idempotent or
@@ -36,7 +36,7 @@ const char *role_name(enum rpc_role r)
 	return "?";
 }
 
-struct rpc_peer *forward_original_caller(const struct rpc_stream *s)
+struct rpc_peer *identify_original_caller(const struct rpc_stream *s)
 {
 	const char *role = rpc_stream_metadata(s, "swarm-role");
 	const char *caller = rpc_stream_metadata(s, "swarm-caller");
@@ -69,8 +69,8 @@ struct rpc_peer *forward_original_caller(const struct rpc_stream *s)
  */
 enum { LEADER_POLL_MS = 50, DEADLINE_MARGIN_MS = 100 };
 /*
- * Requests are kept in memory in case they must be retried. These limits are needed because even
- * anonymous callers can reach this code (by requesting a certificate).
+ * Requests are kept in memory in case they must be retried. These limits are needed because even an
+ * anonymous caller's request for a certificate is forwarded.
  */
 enum { MAX_FORWARDS = 20000, MAX_BUFFERED_BYTES = 64 << 20 };
 /*
@@ -88,12 +88,12 @@ struct forward {
 	/* The remaining members are for calls to the leader; `server` is NULL for other calls. */
 	struct sw_list link; /* in server->forwards */
 	struct rpc_server *server;
-	char *caller_key; /* the caller's key in server->callers */
+	char *caller_key; /* the caller's key in server->call_counts */
 	struct rpc_channel *upstream_channel;
 	uint8_t *request; /* the call's only request message; NULL until it has arrived */
 	size_t request_size;
-	uint64_t give_up_at_ms; /* deadline for finding a leader, on uv_now's clock */
-	struct sw_error reason; /* why the call is waiting */
+	uint64_t give_up_at_ms;      /* deadline for finding a leader, on uv_now's clock */
+	struct sw_error wait_reason; /* why the call is waiting */
 };
 
 /* ---- limits per caller ---- */
@@ -115,17 +115,17 @@ static size_t max_calls(const struct rpc_peer *p)
 /* Adds `delta` to the number of this caller's open calls, and returns the new count. */
 static size_t adjust_call_count(struct forward *f, int delta)
 {
-	struct sw_strmap *callers = &f->server->callers;
-	uintptr_t n = (uintptr_t)sw_strmap_get(callers, f->caller_key) + (uintptr_t)delta;
+	struct sw_strmap *counts = &f->server->call_counts;
+	uintptr_t n = (uintptr_t)sw_strmap_get(counts, f->caller_key) + (uintptr_t)delta;
 
 	if (n > 0)
-		sw_strmap_set(callers, f->caller_key, (void *)n);
+		sw_strmap_set(counts, f->caller_key, (void *)n);
 	else
-		sw_strmap_remove(callers, f->caller_key);
+		sw_strmap_remove(counts, f->caller_key);
 	return n;
 }
 
-static void forward_maybe_free(struct forward *f)
+static void free_forward_if_done(struct forward *f)
 {
 	if (f->caller_stream != NULL || f->upstream_stream != NULL)
 		return;
@@ -134,7 +134,7 @@ static void forward_maybe_free(struct forward *f)
 		adjust_call_count(f, -1);
 		free(f->caller_key);
 		f->server->n_forwards--;
-		f->server->forward_bytes -= f->request_size;
+		f->server->buffered_request_bytes -= f->request_size;
 	}
 	free(f->request);
 	free(f);
@@ -158,7 +158,7 @@ static void relay_bytes(struct rpc_stream *from, struct rpc_stream *to, const vo
 		rpc_stream_pause(from, true);
 }
 
-static void caller_on_raw(struct rpc_stream *s, const void *p, size_t n, void *arg)
+static void caller_on_raw_message(struct rpc_stream *s, const void *p, size_t n, void *arg)
 {
 	struct forward *f = arg;
 	struct sw_error err;
@@ -169,15 +169,15 @@ static void caller_on_raw(struct rpc_stream *s, const void *p, size_t n, void *a
 		finish_forward(f, &err);
 		return;
 	}
-	if (f->server != NULL && f->server->forward_bytes + n > MAX_BUFFERED_BYTES) {
+	if (f->server != NULL && f->server->buffered_request_bytes + n > MAX_BUFFERED_BYTES) {
 		sw_fail(&err, SW_EFULL,
 			"this manager has already buffered %zu MiB of requests for the leader",
-			f->server->forward_bytes >> 20);
+			f->server->buffered_request_bytes >> 20);
 		finish_forward(f, &err);
 		return;
 	}
 	if (f->server != NULL) {
-		f->server->forward_bytes += n;
+		f->server->buffered_request_bytes += n;
 		f->request = sw_alloc(n + 1);
 		f->request_size = n;
 		memcpy(f->request, p, n);
@@ -214,7 +214,7 @@ static void caller_on_end(struct rpc_stream *s, const struct sw_error *status, v
 	f->caller_stream = NULL;
 	if (f->upstream_stream != NULL)
 		rpc_stream_cancel(f->upstream_stream);
-	forward_maybe_free(f);
+	free_forward_if_done(f);
 }
 
 static const struct rpc_stream_ops caller_ops = {
@@ -225,7 +225,7 @@ static const struct rpc_stream_ops caller_ops = {
 
 /* ---- the upstream side ---- */
 
-static void upstream_on_raw(struct rpc_stream *s, const void *p, size_t n, void *arg)
+static void upstream_on_raw_message(struct rpc_stream *s, const void *p, size_t n, void *arg)
 {
 	struct forward *f = arg;
 
@@ -265,7 +265,7 @@ static void upstream_on_end(struct rpc_stream *s, const struct sw_error *status,
 
 	f->upstream_stream = NULL;
 	if (f->caller_stream == NULL) {
-		forward_maybe_free(f);
+		free_forward_if_done(f);
 		return;
 	}
 	if (status->code == SW_ECANCELED && !s->got_trailers) {
@@ -276,7 +276,7 @@ static void upstream_on_end(struct rpc_stream *s, const struct sw_error *status,
 	if (f->server == NULL || (has_final_status(s, status) && status->code != SW_ENOTLEADER)) {
 		finish_forward(f, status);
 	} else if (can_retry && !f->answered) {
-		f->reason = *status;
+		f->wait_reason = *status;
 		rpc_stream_pause(f->caller_stream, false);
 		sw_timer_set(&f->server->leader_poll_timer, LEADER_POLL_MS);
 	} else if (can_retry) {
@@ -311,12 +311,12 @@ static void start_upstream_call(struct forward *f, struct rpc_channel *to)
 	struct rpc_stream *s = f->caller_stream;
 	uint64_t now = uv_now(s->hub->loop), timeout_ms = 0;
 
-	if (s->deadline != 0)
-		timeout_ms = s->deadline > now ? s->deadline - now : 1;
+	if (s->deadline_ms != 0)
+		timeout_ms = s->deadline_ms > now ? s->deadline_ms - now : 1;
 	f->upstream_channel = to;
 	f->upstream_stream = channel_call(to, s->method, timeout_ms, copy_peer(rpc_stream_peer(s)),
 					  &upstream_ops, f);
-	f->upstream_stream->on_raw = upstream_on_raw;
+	f->upstream_stream->on_raw_message = upstream_on_raw_message;
 	f->upstream_stream->fail_fast = true;
 	if (f->request != NULL)
 		stream_force_send(f->upstream_stream, f->request, f->request_size);
@@ -330,22 +330,23 @@ static struct forward *forward_new(struct rpc_stream *s)
 
 	f->caller_stream = s;
 	rpc_stream_set_ops(s, &caller_ops, f);
-	s->on_raw = caller_on_raw;
+	s->on_raw_message = caller_on_raw_message;
 	s->dispatched = true;
 	return f;
 }
 
-void rpc_forward(struct rpc_stream *s, struct rpc_channel *to, const ProtobufCMessage *first)
+void rpc_forward(struct rpc_stream *s, struct rpc_channel *to,
+		 const ProtobufCMessage *first_message)
 {
-	size_t n = first != NULL ? protobuf_c_message_get_packed_size(first) : 0;
+	size_t n = first_message != NULL ? protobuf_c_message_get_packed_size(first_message) : 0;
 	sw_autofree uint8_t *packed = sw_alloc(n + 1);
 	struct forward *f = forward_new(s);
 
 	start_upstream_call(f, to);
 	stream_mark_ready(s); /* the request may be complete already */
-	if (first == NULL)
+	if (first_message == NULL)
 		return;
-	protobuf_c_message_pack(first, packed);
+	protobuf_c_message_pack(first_message, packed);
 	stream_force_send(f->upstream_stream, packed, n);
 }
 
@@ -365,11 +366,11 @@ static void handle_locally(struct forward *f)
 		return;
 	}
 	rpc_stream_set_ops(s, NULL, NULL);
-	s->on_raw = NULL;
+	s->on_raw_message = NULL;
 	s->dispatched = false;
 	stream_mark_ready(s);
 	f->caller_stream = NULL;
-	forward_maybe_free(f);
+	free_forward_if_done(f);
 }
 
 /*
@@ -391,7 +392,7 @@ static void recheck_leader(struct forward *f)
 			rpc_stream_cancel(f->upstream_stream);
 		return;
 	}
-	timed_out = f->reason.code != 0 && uv_now(server->hub.loop) >= f->give_up_at_ms;
+	timed_out = f->wait_reason.code != 0 && uv_now(server->hub.loop) >= f->give_up_at_ms;
 	if (we_are_leader) {
 		handle_locally(f);
 	} else if (!f->half_closed) {
@@ -399,9 +400,9 @@ static void recheck_leader(struct forward *f)
 	} else if (leader != NULL && !timed_out) {
 		start_upstream_call(f, leader);
 	} else if (timed_out) {
-		finish_forward(f, &f->reason);
+		finish_forward(f, &f->wait_reason);
 	} else {
-		f->reason = err;
+		f->wait_reason = err;
 		sw_timer_set(&server->leader_poll_timer, LEADER_POLL_MS);
 	}
 }
@@ -439,20 +440,20 @@ void forward_to_leader(struct rpc_stream *s)
 	 * Give up shortly before the caller's deadline, so that the caller gets the reason instead
 	 * of a bare timeout.
 	 */
-	if (s->deadline != 0 && s->deadline < f->give_up_at_ms + DEADLINE_MARGIN_MS)
-		f->give_up_at_ms = s->deadline > now + DEADLINE_MARGIN_MS
-					   ? s->deadline - DEADLINE_MARGIN_MS
+	if (s->deadline_ms != 0 && s->deadline_ms < f->give_up_at_ms + DEADLINE_MARGIN_MS)
+		f->give_up_at_ms = s->deadline_ms > now + DEADLINE_MARGIN_MS
+					   ? s->deadline_ms - DEADLINE_MARGIN_MS
 					   : now;
 	recheck_leader(f);
 }
 
-void forward_recheck(struct rpc_server *s)
+void forwards_recheck_leader(struct rpc_server *s)
 {
 	sw_list_each_safe (l, &s->forwards)
 		recheck_leader(sw_list_entry(l, struct forward, link));
 }
 
-void forward_abort_all(struct rpc_server *s)
+void forwards_abort_waiting(struct rpc_server *s)
 {
 	struct sw_error err;
 

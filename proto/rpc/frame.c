@@ -40,7 +40,11 @@ bool frame_append_packed(struct sw_buf *out, const void *p, size_t n)
 	return true;
 }
 
-int frame_next(const struct sw_buf *in, size_t *offset, size_t max_bytes, const void **ret_p,
+/*
+ * Reads the message at *offset and advances *offset past it. Returns 1 on success, 0 if more bytes
+ * are needed, or a negative error code.
+ */
+int frame_next(const struct sw_buf *in, size_t *offset, size_t max_bytes, const void **ret_payload,
 	       size_t *ret_n, struct sw_error *err)
 {
 	size_t available = in->len - *offset, n;
@@ -57,7 +61,7 @@ int frame_next(const struct sw_buf *in, size_t *offset, size_t max_bytes, const 
 			       "the message has %zu bytes; at most %zu are allowed", n, max_bytes);
 	if (available - RPC_FRAME_PREFIX_BYTES < n)
 		return 0;
-	*ret_p = p + RPC_FRAME_PREFIX_BYTES;
+	*ret_payload = p + RPC_FRAME_PREFIX_BYTES;
 	*ret_n = n;
 	*offset += RPC_FRAME_PREFIX_BYTES + n;
 	return 1;

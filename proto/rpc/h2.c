@@ -22,7 +22,7 @@ static int h2_on_begin_headers(nghttp2_session *h2, const nghttp2_frame *f, void
 
 	if (c->server == NULL || f->headers.cat != NGHTTP2_HCAT_REQUEST)
 		return 0;
-	s = stream_new(c->hub, c->max_message);
+	s = stream_new(c->hub, c->max_message_bytes);
 	s->server_side = true;
 	s->server = c->server;
 	s->id = f->hd.stream_id;
@@ -65,7 +65,7 @@ static void handle_goaway(struct conn *c, const nghttp2_goaway *goaway)
 	size_t n =
 		goaway->opaque_data_len < MAX_REASON_LEN ? goaway->opaque_data_len : MAX_REASON_LEN;
 
-	c->goaway = true;
+	c->going_away = true;
 	/* The peer is authenticated, so we can trust the reason that it gives for refusing us. */
 	if (goaway->error_code != NGHTTP2_NO_ERROR && c->rejection_error.code == 0)
 		sw_fail(&c->rejection_error,
@@ -138,7 +138,7 @@ static int h2_on_stream_close(nghttp2_session *h2, int32_t id, uint32_t error, v
 }
 
 /*
- * If we are the server and have answered before the request is complete, resets the stream so that
+ * A server may finish its answer before the request is complete. It then resets the stream, so that
  * the client stops sending (RFC 9113, 8.1).
  */
 static int h2_on_frame_send(nghttp2_session *h2, const nghttp2_frame *f, void *arg)

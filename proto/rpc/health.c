@@ -72,7 +72,7 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 
 	rpc_stream_set_ops(s, &watch_ops, server);
 	/*
-	 * No methods are added later, so there will be no updates for an unknown service. The
+	 * A server's methods are fixed, so the status of an unknown service never changes. The
 	 * protocol still requires the stream to stay open.
 	 */
 	if (status != SERVICE_UNKNOWN)

@@ -1,5 +1,5 @@
 /*
- * A hub schedules the work of one server or channel. At the end of a loop iteration, it calls the
+ * A hub schedules the work of one server or channel. At the end of a loop iteration, it runs the
  * callbacks of the streams that have pending events ("ready" streams), and then flushes the
  * connections that have output ("dirty" connections). It also enforces the streams' deadlines.
  */
@@ -34,7 +34,7 @@ void hub_run(struct hub *h)
 	h->after_run(h);
 }
 
-static void hub_on_later(struct sw_later *later)
+static void hub_on_iteration_end(struct sw_later *later)
 {
 	hub_run(container_of(later, struct hub, later));
 }
@@ -51,9 +51,9 @@ static void hub_on_timer(struct sw_timer *t)
 
 		if (s == NULL)
 			return;
-		if (s->deadline > now_ms) {
-			h->timer_due_ms = s->deadline;
-			sw_timer_set(&h->timer, s->deadline - now_ms);
+		if (s->deadline_ms > now_ms) {
+			h->timer_due_ms = s->deadline_ms;
+			sw_timer_set(&h->timer, s->deadline_ms - now_ms);
 			return;
 		}
 		omap_remove(&h->deadlines, it.key);
@@ -62,27 +62,27 @@ static void hub_on_timer(struct sw_timer *t)
 	}
 }
 
-void stream_set_deadline(struct rpc_stream *s, uint64_t deadline)
+void stream_set_deadline(struct rpc_stream *s, uint64_t deadline_ms)
 {
 	struct hub *h = s->hub;
 	uint64_t now_ms = uv_now(h->loop);
 
 	if (s->deadline_serial != 0)
-		omap_remove(&h->deadlines, omap_pair(s->deadline, s->deadline_serial));
+		omap_remove(&h->deadlines, omap_pair(s->deadline_ms, s->deadline_serial));
 	s->deadline_serial = 0;
-	if (deadline == 0) {
+	if (deadline_ms == 0) {
 		if (omap_count(&h->deadlines) == 0) {
 			sw_timer_stop(&h->timer);
 			h->timer_due_ms = 0;
 		}
 		return;
 	}
-	s->deadline = deadline;
+	s->deadline_ms = deadline_ms;
 	s->deadline_serial = ++h->deadline_serial;
-	omap_set(&h->deadlines, omap_pair(deadline, s->deadline_serial), s);
-	if (h->timer_due_ms == 0 || deadline < h->timer_due_ms) {
-		h->timer_due_ms = deadline;
-		sw_timer_set(&h->timer, deadline > now_ms ? deadline - now_ms : 0);
+	omap_set(&h->deadlines, omap_pair(deadline_ms, s->deadline_serial), s);
+	if (h->timer_due_ms == 0 || deadline_ms < h->timer_due_ms) {
+		h->timer_due_ms = deadline_ms;
+		sw_timer_set(&h->timer, deadline_ms > now_ms ? deadline_ms - now_ms : 0);
 	}
 }
 
@@ -94,7 +94,7 @@ void hub_init(struct hub *h, uv_loop_t *loop, struct sw_closer *closer,
 	h->after_run = after_run;
 	sw_list_init(&h->ready);
 	sw_list_init(&h->dirty);
-	sw_later_init(&h->later, loop, closer, hub_on_later);
+	sw_later_init(&h->later, loop, closer, hub_on_iteration_end);
 	sw_timer_init(&h->timer, loop, closer, hub_on_timer);
 	h->read_buf = sw_alloc(READ_BUF_BYTES);
 }

@@ -125,17 +125,17 @@ struct conn {
 	bool expect_manager;       /* client: the peer must be a manager */
 	bool allow_any_node;       /* client: the peer need not be a manager */
 	bool is_unix;
-	bool has_no_socket;     /* output is discarded; for tests and the fuzzer */
-	bool handshake_done;    /* the TLS handshake, if any, has completed */
-	bool ready;             /* can carry calls */
-	bool dead;              /* the connection has ended (conn_fail was called) */
-	bool goaway;            /* takes no new streams, usually because of a GOAWAY */
-	bool draining;          /* conn_drain has sent the first GOAWAY and a PING */
-	bool drain_acked;       /* the peer has answered that PING */
-	bool ping_pending;      /* a keepalive PING is unanswered */
-	bool refused;           /* conn_refuse was called, so reading has stopped */
-	bool received_data;     /* the peer has sent something */
-	bool our_root_rejected; /* client: the server does not trust the root of our certificate */
+	bool has_no_socket;         /* output is discarded; for tests and the fuzzer */
+	bool handshake_done;        /* the TLS handshake, if any, has completed */
+	bool ready;                 /* can carry calls */
+	bool dead;                  /* the connection has ended (conn_fail was called) */
+	bool going_away;            /* takes no new streams, usually because of a GOAWAY */
+	bool draining;              /* conn_drain has sent the first GOAWAY and a PING */
+	bool drain_acked;           /* the peer has answered that PING */
+	bool ping_pending;          /* a keepalive PING is unanswered */
+	bool refused;               /* conn_refuse was called, so reading has stopped */
+	bool received_data;         /* the peer has sent something */
+	bool peer_distrusts_our_ca; /* client: the server does not trust the root of our certificate */
 	/* server: the peer's root certificate is no longer trusted, and `timer` is running */
 	bool has_untrusted_root;
 	nghttp2_session *h2;
@@ -143,7 +143,7 @@ struct conn {
 	size_t unhandled_bytes;    /* bytes received but not yet handled */
 	uint64_t last_received_ms; /* on uv_now's clock */
 	uint64_t keepalive_ms;     /* the idle time before a PING is sent */
-	size_t max_message;
+	size_t max_message_bytes;
 	struct sw_list streams;
 	size_t n_streams;
 	struct rpc_peer peer;
@@ -162,7 +162,7 @@ void conn_start(struct conn *c, SSL_CTX *ctx);
 /** Advances the TLS handshake. A client calls this to start it. */
 void conn_handshake(struct conn *c);
 /** Processes bytes received from the socket. */
-void conn_feed(struct conn *c, const void *p, size_t n);
+void conn_receive(struct conn *c, const void *p, size_t n);
 /** Schedules conn_flush for the hub's next run. */
 void conn_schedule_flush(struct conn *c);
 void conn_flush(struct conn *c);
@@ -248,7 +248,7 @@ struct rpc_stream {
 	const struct rpc_stream_ops *ops;
 	void *arg;
 	/* If set, receives messages as undecoded bytes. Used for forwarding. */
-	void (*on_raw)(struct rpc_stream *s, const void *p, size_t n, void *arg);
+	void (*on_raw_message)(struct rpc_stream *s, const void *p, size_t n, void *arg);
 
 	struct sw_buf in;  /* received messages, with their gRPC framing */
 	size_t unconsumed; /* received bytes not yet credited to the flow-control window */
@@ -271,10 +271,10 @@ struct rpc_stream {
 	bool got_trailers;      /* client: the server has reported a status */
 	bool refused;           /* client: got REFUSED_STREAM, so the server never began the call */
 
-	struct sw_error *status;            /* how the call ended; NULL = OK */
-	struct sw_error *trailer_status;    /* server: what to put in the trailers; NULL = OK */
-	uint64_t deadline, deadline_serial; /* the stream's key in hub->deadlines */
-	size_t max_message, max_incoming;   /* size limits for outgoing and incoming messages */
+	struct sw_error *status;                /* how the call ended; NULL = OK */
+	struct sw_error *trailer_status;        /* server: what to put in the trailers; NULL = OK */
+	uint64_t deadline_ms, deadline_serial;  /* the stream's key in hub->deadlines */
+	size_t max_message_bytes, max_incoming; /* size limits for outgoing and incoming messages */
 
 	/* Request and response headers. */
 	size_t headers_size;
@@ -288,7 +288,7 @@ struct rpc_stream {
 	struct rpc_peer *on_behalf_of; /* the original caller of a forwarded call */
 };
 
-struct rpc_stream *stream_new(struct hub *h, size_t max_message);
+struct rpc_stream *stream_new(struct hub *h, size_t max_message_bytes);
 /** Schedules stream_deliver_events, which delivers the stream's pending events to its owner. */
 void stream_mark_ready(struct rpc_stream *s);
 /** Whether the call is still open, and we have not finished sending. */
@@ -309,8 +309,8 @@ void stream_on_deadline(struct rpc_stream *s);
  * on_end, to the stream's owner.
  */
 void stream_finish_with_error(struct rpc_stream *s, const struct sw_error *err);
-/** `deadline` is a time on uv_now's clock; 0 cancels the deadline. */
-void stream_set_deadline(struct rpc_stream *s, uint64_t deadline);
+/** `deadline_ms` is a time on uv_now's clock; 0 cancels the deadline. */
+void stream_set_deadline(struct rpc_stream *s, uint64_t deadline_ms);
 void stream_attach(struct rpc_stream *s, struct conn *c);
 void stream_detach(struct rpc_stream *s);
 /** Like rpc_stream_send_packed, but ignores how much is queued. */
@@ -331,7 +331,7 @@ bool frame_append_packed(struct sw_buf *out, const void *p, size_t n);
  * Reads the message at *offset and advances *offset past it. Returns 1 on success, 0 if more bytes
  * are needed, or a negative code if the message is refused.
  */
-int frame_next(const struct sw_buf *in, size_t *offset, size_t max_bytes, const void **ret_p,
+int frame_next(const struct sw_buf *in, size_t *offset, size_t max_bytes, const void **ret_payload,
 	       size_t *ret_n, struct sw_error *err);
 
 /* ---- status.c ---- */
@@ -360,11 +360,12 @@ struct rpc_server {
 	struct sw_list watchers;  /* streams that watch the health service */
 	struct sw_list anonymous; /* connections without a certificate, oldest first */
 	unsigned n_anonymous;
-	bool recheck_admission;            /* call admission_recheck_now after the hub's next run */
-	struct sw_list forwards;           /* calls being forwarded to the leader */
-	uint64_t leader_wait_ms;           /* how long a call waits for a leader */
-	size_t n_forwards, forward_bytes;  /* length of `forwards`; size of their requests */
-	struct sw_strmap callers;          /* caller -> its number of calls in `forwards` */
+	bool needs_admission_recheck; /* call admission_recheck_now after the hub's next run */
+	struct sw_list forwards;      /* calls being forwarded to the leader */
+	uint64_t leader_wait_ms;      /* how long a call waits for a leader */
+	size_t n_forwards,
+		buffered_request_bytes;    /* length of `forwards`; size of their requests */
+	struct sw_strmap call_counts;      /* caller -> its number of calls in `forwards` */
 	struct sw_timer leader_poll_timer; /* retries the calls waiting for a leader */
 	size_t n_conns;
 	bool serving, closing, hub_closed;
@@ -393,13 +394,13 @@ void health_notify_watchers(struct rpc_server *s);
  */
 void forward_to_leader(struct rpc_stream *s);
 /** Call this when the leader may have changed. */
-void forward_recheck(struct rpc_server *s);
+void forwards_recheck_leader(struct rpc_server *s);
 /** Called when the server closes. Ends the calls that are waiting for a leader. */
-void forward_abort_all(struct rpc_server *s);
+void forwards_abort_waiting(struct rpc_server *s);
 /**
  * The original caller of a call that a manager forwarded, or NULL if the call was not forwarded.
  */
-struct rpc_peer *forward_original_caller(const struct rpc_stream *s);
+struct rpc_peer *identify_original_caller(const struct rpc_stream *s);
 const char *role_name(enum rpc_role r);
 
 /* ---- channel.c ---- */

@@ -155,9 +155,11 @@ const char *rpc_stream_metadata(const struct rpc_stream *s, const char *name);
 /**
  * Forwards a call of any kind to another server that has the same method; this takes ownership of
  * the stream. The identity of the original caller is passed on too; the other server trusts it only
- * if we are a manager. `first` (may be NULL) is a message that was already read from the stream.
+ * if we are a manager. `first_message` (may be NULL) is a message that was already read from the
+ * stream.
  */
-void rpc_forward(struct rpc_stream *s, struct rpc_channel *to, const ProtobufCMessage *first);
+void rpc_forward(struct rpc_stream *s, struct rpc_channel *to,
+		 const ProtobufCMessage *first_message);
 
 /**
  * Ends a call. The status is OK if `err` is NULL or its code is 0. Queued messages are sent first.
@@ -175,7 +177,7 @@ struct rpc_table {
 struct rpc_server_options {
 	const struct rpc_table *tables; /* terminated by a table without methods */
 	void *arg;                      /* passed to the callbacks below */
-	size_t max_message;             /* in bytes; defaults to 4 MiB */
+	size_t max_message_bytes;       /* in bytes; defaults to 4 MiB */
 	unsigned max_connections;       /* defaults to 4096 */
 	bool require_certificate; /* refuse peers without a certificate during the handshake */
 	/**
@@ -233,7 +235,7 @@ void rpc_server_close(struct rpc_server *s, uint64_t grace_ms, void (*cb)(void *
 struct rpc_channel_options {
 	const char *address;         /* "host:port", or "unix:/path" */
 	struct rpc_tls *tls;         /* the channel takes a reference; NULL for unix sockets */
-	size_t max_message;          /* in bytes; defaults to 4 MiB */
+	size_t max_message_bytes;    /* in bytes; defaults to 4 MiB */
 	uint64_t connect_timeout_ms; /* timeout for connecting; defaults to 5 s */
 	/*
 	 * The idle time after which a PING is sent; defaults to 20 s. The peer then has 1.5 times

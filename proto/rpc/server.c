@@ -51,7 +51,7 @@ static void server_after_hub_run(struct hub *h)
 {
 	struct rpc_server *s = container_of(h, struct rpc_server, hub);
 
-	if (s->recheck_admission)
+	if (s->needs_admission_recheck)
 		admission_recheck_now(s);
 	if (!s->closing || s->hub_closed || s->n_conns > 0 || h->n_streams > 0 ||
 	    !sw_list_empty(&s->listeners))
@@ -75,7 +75,7 @@ static void server_on_grace_expired(struct sw_timer *t)
 
 static void server_on_leader_poll(struct sw_timer *t)
 {
-	forward_recheck(container_of(t, struct rpc_server, leader_poll_timer));
+	forwards_recheck_leader(container_of(t, struct rpc_server, leader_poll_timer));
 }
 
 void rpc_server_leader_changed(struct rpc_server *s)
@@ -90,8 +90,8 @@ struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_optio
 
 	s->options = *o;
 	s->leader_wait_ms = LEADER_WAIT_MS;
-	if (s->options.max_message == 0)
-		s->options.max_message = RPC_MAX_MESSAGE_BYTES;
+	if (s->options.max_message_bytes == 0)
+		s->options.max_message_bytes = RPC_MAX_MESSAGE_BYTES;
 	if (s->options.max_connections == 0)
 		s->options.max_connections = MAX_CONNECTIONS;
 	s->serving = true;
@@ -118,7 +118,7 @@ static void server_on_closed(struct sw_closer *closer)
 
 	hub_fini(&s->hub);
 	sw_strmap_fini(&s->methods, free);
-	sw_strmap_fini(&s->callers, NULL);
+	sw_strmap_fini(&s->call_counts, NULL);
 	free(s);
 	if (cb != NULL)
 		cb(arg);
@@ -157,7 +157,7 @@ void rpc_server_close(struct rpc_server *s, uint64_t grace_ms, void (*cb)(void *
 	/* End the health service's Watch calls, which would otherwise keep connections open. */
 	sw_list_each_safe (l, &s->watchers)
 		rpc_stream_finish(sw_list_entry(l, struct rpc_stream, watch_link), NULL);
-	forward_abort_all(s);
+	forwards_abort_waiting(s);
 	sw_timer_set(&s->grace_timer, grace_ms);
 	sw_closer_close(&s->closer, server_on_closed);
 	hub_wake(&s->hub);
@@ -195,7 +195,7 @@ struct conn *server_new_conn(struct rpc_server *s)
 	struct conn *c = conn_new(&s->hub, &conn_ops);
 
 	c->server = s;
-	c->max_message = s->options.max_message;
+	c->max_message_bytes = s->options.max_message_bytes;
 	s->n_conns++;
 	sw_list_append(&s->conns, &c->link);
 	return c;
@@ -448,7 +448,7 @@ void server_accept_call(struct rpc_stream *s)
 		refuse_call(s, SW_EUNSUPP, text);
 		return;
 	}
-	s->on_behalf_of = forward_original_caller(s);
+	s->on_behalf_of = identify_original_caller(s);
 	if (check_role(s, entry->method, &err) != 0) {
 		rpc_stream_finish(s, &err);
 		return;

@@ -34,14 +34,14 @@
 #define HEADER(k, v) \
 	((nghttp2_nv){(uint8_t *)(k), (uint8_t *)(v), strlen(k), strlen(v), NGHTTP2_NV_FLAG_NONE})
 
-struct rpc_stream *stream_new(struct hub *h, size_t max_message)
+struct rpc_stream *stream_new(struct hub *h, size_t max_message_bytes)
 {
 	struct rpc_stream *s = sw_new(struct rpc_stream);
 
 	s->hub = h;
-	s->max_message = s->max_incoming = max_message;
-	s->in.max = max_message + RPC_FRAME_PREFIX_BYTES + 2 * RPC_STREAM_WINDOW_BYTES;
-	s->out.max = 4 * (size_t)RPC_QUEUE_BYTES + 2 * (RPC_FRAME_PREFIX_BYTES + max_message);
+	s->max_message_bytes = s->max_incoming = max_message_bytes;
+	s->in.max = max_message_bytes + RPC_FRAME_PREFIX_BYTES + 2 * RPC_STREAM_WINDOW_BYTES;
+	s->out.max = 4 * (size_t)RPC_QUEUE_BYTES + 2 * (RPC_FRAME_PREFIX_BYTES + max_message_bytes);
 	s->grpc_status = -1;
 	h->n_streams++;
 	return s;
@@ -261,8 +261,8 @@ int stream_start_request(struct rpc_stream *s)
 	nv[n++] = HEADER("te", "trailers");
 	nv[n++] = HEADER("content-type", "application/grpc");
 	nv[n++] = HEADER("user-agent", "swarm/" SW_VERSION);
-	if (s->deadline != 0) {
-		timeout_format(s->deadline > now_ms ? s->deadline - now_ms : 1, timeout);
+	if (s->deadline_ms != 0) {
+		timeout_format(s->deadline_ms > now_ms ? s->deadline_ms - now_ms : 1, timeout);
 		nv[n++] = HEADER("grpc-timeout", timeout);
 	}
 	if (s->on_behalf_of != NULL) {
@@ -296,7 +296,8 @@ static void schedule_send_or_fail(struct rpc_stream *s, bool was_queued)
 		schedule_send(s);
 		return;
 	}
-	sw_fail(&err, SW_ETOOBIG, "the message exceeds the limit of %zu bytes", s->max_message);
+	sw_fail(&err, SW_ETOOBIG, "the message exceeds the limit of %zu bytes",
+		s->max_message_bytes);
 	fail_call(s, &err);
 }
 
@@ -318,7 +319,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 		return true;
 	if (!check_queue_space(s))
 		return false;
-	schedule_send_or_fail(s, protobuf_c_message_get_packed_size(m) <= s->max_message &&
+	schedule_send_or_fail(s, protobuf_c_message_get_packed_size(m) <= s->max_message_bytes &&
 					 frame_append_message(&s->out, m));
 	return true;
 }
@@ -329,7 +330,7 @@ bool rpc_stream_send_packed(struct rpc_stream *s, const void *p, size_t n)
 		return true;
 	if (!check_queue_space(s))
 		return false;
-	schedule_send_or_fail(s, n <= s->max_message && frame_append_packed(&s->out, p, n));
+	schedule_send_or_fail(s, n <= s->max_message_bytes && frame_append_packed(&s->out, p, n));
 	return true;
 }
 
@@ -337,7 +338,7 @@ void stream_force_send(struct rpc_stream *s, const void *p, size_t n)
 {
 	if (!stream_can_send(s))
 		return;
-	schedule_send_or_fail(s, n <= s->max_message && frame_append_packed(&s->out, p, n));
+	schedule_send_or_fail(s, n <= s->max_message_bytes && frame_append_packed(&s->out, p, n));
 	if (rpc_stream_queued(s) >= RPC_QUEUE_BYTES)
 		s->queue_full = true;
 }
@@ -406,7 +407,8 @@ void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err)
 void rpc_stream_reply(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	if (stream_can_send(s))
-		schedule_send_or_fail(s, protobuf_c_message_get_packed_size(m) <= s->max_message &&
+		schedule_send_or_fail(s, protobuf_c_message_get_packed_size(m) <=
+							 s->max_message_bytes &&
 						 frame_append_message(&s->out, m));
 	rpc_stream_finish(s, NULL);
 }
@@ -493,8 +495,8 @@ static void handle_message(struct rpc_stream *s, const void *p, size_t n)
 	struct sw_error err;
 
 	s->n_received++;
-	if (s->on_raw != NULL) {
-		s->on_raw(s, p, n, s->arg);
+	if (s->on_raw_message != NULL) {
+		s->on_raw_message(s, p, n, s->arg);
 		return;
 	}
 	if (expects_one_message(s) && s->n_received > 1) {
@@ -673,7 +675,8 @@ void stream_deliver_events(struct rpc_stream *s)
 	}
 	if (s->phase < PHASE_ABORTED && s->method != NULL)
 		deliver_messages(s);
-	if (s->server_side && s->method != NULL && s->on_raw == NULL && expects_one_message(s))
+	if (s->server_side && s->method != NULL && s->on_raw_message == NULL &&
+	    expects_one_message(s))
 		dispatch_single_request(s);
 	else if (s->method != NULL)
 		notify_half_close(s);
@@ -715,7 +718,7 @@ const struct rpc_peer *rpc_stream_peer(const struct rpc_stream *s)
 
 uint64_t rpc_stream_deadline(const struct rpc_stream *s)
 {
-	return s->deadline;
+	return s->deadline_ms;
 }
 
 const char *rpc_stream_metadata(const struct rpc_stream *s, const char *name)

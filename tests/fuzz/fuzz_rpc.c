@@ -85,11 +85,11 @@ static void feed_connection(struct rpc_server *server, uv_loop_t *loop, const ui
 	c->peer.role = RPC_ROLE_LOCAL;
 	conn_start(c, NULL);
 	if ((p[0] & 0x80) != 0)
-		conn_feed(c, call_opening, sizeof call_opening - 1);
+		conn_receive(c, call_opening, sizeof call_opening - 1);
 	read_size = (size_t)(p[0] & 0x7f) * 4 + 1;
 	/* hub_run does only the RPC layer's pending work. Running the event loop could free `c`. */
 	for (size_t offset = 1; offset < n && !c->dead; offset += read_size) {
-		conn_feed(c, p + offset, n - offset < read_size ? n - offset : read_size);
+		conn_receive(c, p + offset, n - offset < read_size ? n - offset : read_size);
 		if (c->dead)
 			break;
 		hub_run(c->hub);
@@ -100,7 +100,7 @@ static void feed_connection(struct rpc_server *server, uv_loop_t *loop, const ui
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
 	const struct rpc_table tables[] = {{methods, NULL}, {0}};
-	const struct rpc_server_options options = {.tables = tables, .max_message = 1 << 16};
+	const struct rpc_server_options options = {.tables = tables, .max_message_bytes = 1 << 16};
 	struct rpc_server *server;
 	uv_loop_t loop;
 

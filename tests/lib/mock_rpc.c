@@ -199,7 +199,7 @@ int rpc_server_listen_tls(struct rpc_server *s, const char *address, struct rpc_
 			  struct sw_error *err)
 {
 	mock_print("listen on %s for messages of up to %zu MiB", address,
-		   s->options.max_message >> 20);
+		   s->options.max_message_bytes >> 20);
 	return 0;
 }
 

@@ -127,7 +127,7 @@ static void a_refused_peer_cannot_make_calls(void **state)
 		w->refuse_all = refuse;
 		c->has_no_socket = true; /* the output is discarded */
 		conn_start(c, NULL);
-		conn_feed(c, raw_call, sizeof raw_call - 1);
+		conn_receive(c, raw_call, sizeof raw_call - 1);
 		hub_run(c->hub); /* delivers the pending events */
 		hub_run(c->hub);
 		assert_int_equal(w->calls_handled, 1); /* only the admitted peer's call counts */

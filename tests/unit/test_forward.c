@@ -183,7 +183,7 @@ static void only_a_limited_number_of_large_calls_can_wait_for_a_leader(void **st
 		assert_true(send_request(streams[i], 4000000));
 		rpc_stream_half_close(streams[i]);
 		/* Wait until the follower has queued the call or, beyond the limit, refused it. */
-		while (w->second_server->forward_bytes <
+		while (w->second_server->buffered_request_bytes <
 			       4000000 * (size_t)(i < MAX_WAITING ? i + 1 : 0) ||
 		       (i >= MAX_WAITING && w->client_calls_ended <= (unsigned)(i - MAX_WAITING)))
 			uv_run(&w->loop, UV_RUN_ONCE);
@@ -355,8 +355,8 @@ static void forwarding_propagates_deadlines_and_identities_and_disconnects(void 
 			    w->held_stream->conn->address);
 	rpc_channel_close(take_ptr(&w->channel), NULL, NULL);
 	UNTIL(w->held_stream == NULL && w->second_server->n_forwards == 0);
-	assert_int_equal(w->second_server->forward_bytes, 0);
-	assert_int_equal(w->second_server->callers.n, 0);
+	assert_int_equal(w->second_server->buffered_request_bytes, 0);
+	assert_int_equal(w->second_server->call_counts.n, 0);
 }
 
 static void a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near(void **state)
@@ -408,11 +408,11 @@ static void a_follower_accepts_calls_up_to_its_limits(void **state)
 		UNTIL(sw_list_empty(&w->second_server->forwards));
 		w->second_server->n_forwards = 0;
 		/* The request is 7 bytes long. */
-		w->second_server->forward_bytes = (64 << 20) - 7 + over_limit;
+		w->second_server->buffered_request_bytes = (64 << 20) - 7 + over_limit;
 		expect_call(w, LEADER_CALL, over_limit ? SW_EFULL : 0,
 			    over_limit ? "MiB of requests" : "");
 		UNTIL(sw_list_empty(&w->second_server->forwards));
-		w->second_server->forward_bytes = 0;
+		w->second_server->buffered_request_bytes = 0;
 	}
 }
 
@@ -424,7 +424,7 @@ static void operators_may_have_more_calls_in_progress_than_workers(void **state)
 	for (int i = 0; i < 129; i++)
 		start_call(w, &methods[LEADER_CALL]);
 	expect_call(w, UNARY, 0, "");
-	assert_int_equal((uintptr_t)sw_strmap_get(&w->second_server->callers, "operator alice"),
+	assert_int_equal((uintptr_t)sw_strmap_get(&w->second_server->call_counts, "operator alice"),
 			 129);
 }
 

@@ -322,7 +322,7 @@ static void an_oversized_message_is_refused(void **state)
 
 	rpc_channel_close(w->channel, NULL, NULL);
 	options = (struct rpc_channel_options){
-		.address = w->address, .tls = tls, .max_message = 8 << 20};
+		.address = w->address, .tls = tls, .max_message_bytes = 8 << 20};
 	w->channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
 	start_unary_call(w, &methods[UNARY], large_text, 5000);

@@ -124,8 +124,8 @@ static void a_message_may_be_exactly_as_large_as_the_limit(void **state)
 	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
 
 	start_server(w);
-	w->server->options.max_message = 100;
-	REOPEN(.max_message = 100);
+	w->server->options.max_message_bytes = 100;
+	REOPEN(.max_message_bytes = 100);
 	for (unsigned over_limit = 0; over_limit < 2; over_limit++) {
 		int code = over_limit ? SW_ETOOBIG : 0;
 		const char *error = over_limit ? "exceeds the limit of 100 bytes" : "";
@@ -251,13 +251,14 @@ static void a_peer_that_does_not_speak_http2_is_disconnected(void **state)
 	struct world *w = *state;
 	struct conn *c;
 
-	w->server = rpc_server_new(
-		&w->loop, &(struct rpc_server_options){.max_message = 1000, .max_connections = 7});
+	w->server = rpc_server_new(&w->loop, &(struct rpc_server_options){.max_message_bytes = 1000,
+									  .max_connections = 7});
 	assert_int_equal(w->server->options.max_connections, 7);
 	c = add_conn(w, "10.0.0.1:1");
 	conn_start(c, NULL);
-	assert_int_equal(c->max_message, 1000); /* stricter than the limit for anonymous peers */
-	conn_feed(c, request, strlen(request));
+	assert_int_equal(c->max_message_bytes,
+			 1000); /* stricter than the limit for anonymous peers */
+	conn_receive(c, request, strlen(request));
 	assert_true(c->dead);
 }
 
@@ -295,7 +296,7 @@ static void an_oversized_header_or_reply_fails_only_its_own_call(void **state)
 	sw_autofree char *text = sw_asprintf("/%0*d", RPC_MAX_HEADER_BYTES, 0);
 	struct rpc_method long_path_method = methods[UNARY];
 
-	w->server->options.max_message = 1000;
+	w->server->options.max_message_bytes = 1000;
 	start_held_call(w);
 	reply_with_text(w->held_stream, text);
 	expect_end(w, 1, SW_ETOOBIG, "limit of 1000 bytes");

@@ -269,10 +269,11 @@ static void a_closing_server_refuses_new_calls_and_closes_once_its_calls_end(voi
 	uv_read_stop(&client_conn->uv.stream);
 	rpc_server_close(take_ptr(&w->server), DAY_MS, server_on_closed, w);
 	advance_clock(w, 0);
-	assert_false(server_conn->goaway); /* The final GOAWAY waits for the answer to a ping. */
+	assert_false(
+		server_conn->going_away); /* The final GOAWAY waits for the answer to a ping. */
 	uv_read_start(&client_conn->uv.stream, server_conn->uv.stream.alloc_cb,
 		      server_conn->uv.stream.read_cb);
-	UNTIL(server_conn->goaway);
+	UNTIL(server_conn->going_away);
 	assert_false(nghttp2_session_check_request_allowed(client_conn->h2));
 	assert_false(rpc_channel_is_up(w->channel));
 	assert_string_equal(strchr(channel_last_error(w->channel), ' '), " is going away");

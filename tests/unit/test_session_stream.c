@@ -40,7 +40,7 @@ static struct fixture {
 struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_options *o)
 {
 	(void)loop;
-	assert_int_equal(o->max_message, 16 << 20);
+	assert_int_equal(o->max_message_bytes, 16 << 20);
 	assert_int_equal(o->connect_timeout_ms, 2000);
 	assert_int_equal(o->keepalive_ms, 1000);
 	assert_true(o->fail_fast);
