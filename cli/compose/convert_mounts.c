@@ -35,7 +35,7 @@ static void resolve_volume(struct convert *c, Pb__Mount *m, const struct yaml_no
 	key = sw_strdup(m->source);
 	name = convert_full_name(c, volume, key);
 	msg_set_str(&m->source, name);
-	sw_strmap_set(&c->used_volumes, key, (void *)c /* dummy */);
+	sw_strmap_set(&c->used_volumes, key, (void *)c /* dummy value */);
 	if (convert_is_external(volume))
 		return;
 	msg_set_str(&m->driver, driver ? driver : "");
@@ -57,7 +57,8 @@ static void convert_mount_options(struct convert *c, Pb__Mount *m, const struct 
 	msg_set_str(&m->propagation, propagation ? propagation : "");
 	/*
 	 * If the host folder is missing, Compose creates it by default, whereas `docker stack
-	 * deploy` does not. Follow whichever rules apply to this stack file.
+	 * deploy` does not. We behave like `docker stack deploy` if the stack file declares version
+	 * 3.x, and like Compose otherwise.
 	 */
 	m->create_host_path = yaml_get(bind, "create_host_path")
 				      ? convert_bool(bind, "create_host_path")
@@ -71,9 +72,9 @@ static void convert_mount_options(struct convert *c, Pb__Mount *m, const struct 
 }
 
 /*
- * Records a bind mount with a relative source. If the source folder does not exist on a node, it is
- * created empty. This deserves a warning only if the cluster has several nodes, so the decision is
- * left to the caller of compose_load.
+ * Records the position of a bind mount whose source is a relative path. A node that lacks the
+ * source folder creates an empty one. That matters only if the cluster has several nodes, so the
+ * caller of compose_load decides whether to warn the user.
  */
 static void record_relative_bind(struct load *l, const struct yaml_node *source,
 				 const struct compose_path *path)

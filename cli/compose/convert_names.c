@@ -1,7 +1,7 @@
 /*
- * Adds a service's alternative names, as Compose does: its container_name, and any alias that
- * another service gives it in `links`. A link alias applies only on the networks that the two
- * services share.
+ * Gives each service its DNS aliases, as Compose does. They come from the service's
+ * `container_name` and from the `links` of other services. A link alias applies only on the
+ * networks that the two services share.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -10,14 +10,14 @@
 
 /* Records which service each DNS name refers to on each network. */
 struct name_table {
-	struct convert *convert;
+	struct convert *conversion;
 	const struct yaml_node *services; /* in the same order as the spec's services */
 	struct sw_strmap owners;          /* "<network> <name>" -> the service that owns the name */
 };
 
 /*
- * Assigns `name` to `service` on one network. Reports an error if another service owns the name
- * there.
+ * Assigns `name` to `service` on one network. If another service owns the name there, reports an
+ * error at `origin`, the YAML node that the name came from.
  */
 static void claim_name(struct name_table *names, const struct yaml_pair *service,
 		       Pb__NetworkAttachment *attachment, const char *name,
@@ -29,7 +29,7 @@ static void claim_name(struct name_table *names, const struct yaml_pair *service
 	if (owner == service)
 		return;
 	if (owner != NULL) {
-		convert_report_error(names->convert, origin, path, NULL,
+		convert_report_error(names->conversion, origin, path, NULL,
 				     "\"%.60s\" already refers to service %s on the same network",
 				     name, owner->key->text);
 		return;
@@ -52,7 +52,7 @@ static void add_container_name(struct name_table *names, size_t service_index,
 {
 	const struct yaml_pair *service = &names->services->pairs[service_index];
 	const struct yaml_node *name = yaml_get(service->value, "container_name");
-	const Pb__ServiceSpec *s = names->convert->spec->services[service_index];
+	const Pb__ServiceSpec *s = names->conversion->spec->services[service_index];
 	struct compose_path key_path = {path, "container_name", 0};
 
 	for (size_t k = 0; name && *name->text && k < s->task->n_networks; k++)
@@ -63,7 +63,7 @@ static void add_container_name(struct name_table *names, size_t service_index,
 static void add_link(struct name_table *names, size_t service_index, const struct yaml_node *link,
 		     const struct compose_path *path)
 {
-	const Pb__ServiceSpec *source_spec = names->convert->spec->services[service_index],
+	const Pb__ServiceSpec *linking_spec = names->conversion->spec->services[service_index],
 			      *target_spec;
 	size_t target_len = strcspn(link->text, ":");
 	sw_autofree char *target_name = sw_strndup(link->text, target_len);
@@ -71,22 +71,22 @@ static void add_link(struct name_table *names, size_t service_index, const struc
 
 	if (target == NULL) {
 		if (!names->services->had_errors)
-			convert_report_error(names->convert, link, path, NULL,
+			convert_report_error(names->conversion, link, path, NULL,
 					     "undefined service \"%.60s\"", target_name);
 		return;
 	}
 	if (link->text[target_len] == 0 || link->text[target_len + 1] == 0)
 		return;
-	target_spec = names->convert->spec->services[target - names->services->pairs];
+	target_spec = names->conversion->spec->services[target - names->services->pairs];
 	for (size_t k = 0; k < target_spec->task->n_networks; k++)
-		if (find_attachment(source_spec, target_spec->task->networks[k]->name))
+		if (find_attachment(linking_spec, target_spec->task->networks[k]->name))
 			claim_name(names, target, target_spec->task->networks[k],
 				   link->text + target_len + 1, link, path);
 }
 
 void convert_aliases(struct convert *c)
 {
-	struct name_table names = {.convert = c, .services = yaml_get(c->root, "services")};
+	struct name_table names = {.conversion = c, .services = yaml_get(c->root, "services")};
 	struct compose_path services_path = {NULL, "services", 0};
 
 	/* Claim each service's own name first, so that no alias can take it. */

@@ -74,12 +74,16 @@ static void convert_ports(struct convert *c, Pb__ServiceSpec *out, const struct 
 	}
 }
 
-/* Whether the name stands for a network mode rather than for a network of the cluster. */
+/* Returns true if `name` is a network mode rather than the name of a real network. */
 static bool is_network_mode(const char *name)
 {
 	return sw_streq(name, "host") || sw_streq(name, "none");
 }
 
+/*
+ * Attaches the service to one network. `settings` holds the service's options for that network, and
+ * may be NULL. Errors are reported at the YAML node `origin`.
+ */
 static void attach_network(struct convert *c, Pb__ServiceSpec *out, const char *service_key,
 			   const char *network_key, const struct yaml_node *settings,
 			   const struct yaml_node *origin, const struct compose_path *path)
@@ -103,7 +107,7 @@ static void attach_network(struct convert *c, Pb__ServiceSpec *out, const char *
 		msg_set_str(&out->task->network_mode, name);
 		return;
 	}
-	sw_strmap_set(&c->used_networks, network_key, (void *)c /* dummy */);
+	sw_strmap_set(&c->used_networks, network_key, (void *)c /* dummy value */);
 	attachment = CONVERT_NEW(Pb__NetworkAttachment, PB__NETWORK_ATTACHMENT__INIT);
 	msg_set_str(&attachment->name, name);
 	convert_strings(settings, "aliases", &attachment->aliases, &attachment->n_aliases);

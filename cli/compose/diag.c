@@ -17,7 +17,7 @@ struct source {
 
 struct message {
 	enum diag_severity severity;
-	uint16_t file; /* index into diag.sources */
+	uint16_t file; /* the source file, as an index into diag.sources */
 	uint32_t line, col;
 	size_t order; /* insertion order, which makes the sort stable */
 	char *path;   /* the key path, such as "services.web.image" */
@@ -33,7 +33,7 @@ struct diag {
 	struct message *messages;
 	size_t n_messages, cap_messages;
 	size_t n_errors, n_warnings;
-	bool last_was_stored; /* false if the latest message was dropped (too many messages) */
+	bool last_message_stored; /* false if it was dropped because there are too many */
 };
 
 struct diag *diag_new(void)
@@ -106,9 +106,9 @@ static void add_diagnostic(struct diag *d, enum diag_severity severity, uint16_t
 	struct message *m;
 
 	++*count;
-	d->last_was_stored =
+	d->last_message_stored =
 		*count <= (severity == DIAG_ERROR ? DIAG_ERRORS_MAX : DIAG_WARNINGS_MAX);
-	if (!d->last_was_stored)
+	if (!d->last_message_stored)
 		return;
 	vsnprintf(text, sizeof text, fmt, ap);
 	sw_buf_adds(&b, text);
@@ -150,7 +150,7 @@ void diag_add_note(struct diag *d, const struct yaml_node *n, const char *text)
 {
 	struct message *m;
 
-	if (d->n_messages == 0 || !d->last_was_stored)
+	if (d->n_messages == 0 || !d->last_message_stored)
 		return;
 	m = &d->messages[d->n_messages - 1];
 	free(m->note);

@@ -14,8 +14,9 @@ struct yaml_node;
 
 enum diag_severity { DIAG_ERROR, DIAG_WARNING };
 
+/* Messages beyond these limits are counted but not printed. */
 enum {
-	DIAG_ERRORS_MAX = 100, /* messages beyond these limits are only counted */
+	DIAG_ERRORS_MAX = 100,
 	DIAG_WARNINGS_MAX = 200,
 };
 
@@ -35,8 +36,8 @@ struct diag *diag_new(void);
 void diag_free(struct diag *d);
 
 /**
- * Stores a copy of a file's text, to quote in messages. Returns the file's number, which YAML nodes
- * use to refer to the file.
+ * Stores a copy of a source file's text, so that messages can quote it. Returns the file's number,
+ * which YAML nodes use to refer to the file.
  */
 uint16_t diag_add_source(struct diag *d, const char *name, const char *text, size_t len);
 const char *diag_source_name(const struct diag *d, uint16_t file);

@@ -1,4 +1,7 @@
-/* Parses a file into one normalized tree per YAML document. */
+/*
+ * Parses a stack file into one tree per YAML document. Also expands and normalizes those trees:
+ * normalizing checks the values and replaces short forms with long ones.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/check.h"
@@ -6,8 +9,8 @@
 #include "cli/compose/load.h"
 
 /*
- * Parses a version such as "3.8". The minor version defaults to the newest. Returns false for an
- * unknown version.
+ * Parses a version such as "3.8". If the minor version is omitted, the latest one is assumed.
+ * Returns false for an unknown version.
  */
 static bool parse_version(const char *text, char *ret_major_digit, unsigned *ret_minor)
 {
@@ -30,9 +33,10 @@ static bool is_version_3(const struct yaml_node *root)
 }
 
 /*
- * Sets *ret_minor to the file's minor version, which determines the keys that are valid. Under
- * Compose's rules, which apply unless the first file declares version 3.x, *ret_minor is always the
- * newest minor version.
+ * Sets *ret_minor to the file's minor version. That version determines which keys are valid.
+ *
+ * If the first stack file declares version 3.x, all files are read under the rules of `docker stack
+ * deploy`. Otherwise Compose's rules apply, and *ret_minor is always the latest minor version.
  */
 static bool read_version(struct load *l, const struct yaml_node *root, unsigned *ret_minor)
 {
@@ -128,7 +132,7 @@ struct yaml_node *document_expand(struct load *l, const struct yaml_node *raw)
 			   &l->n_values);
 }
 
-bool document_check(struct load *l, struct yaml_node *root)
+bool document_normalize(struct load *l, struct yaml_node *root)
 {
 	struct check check = {.pool = l->pool,
 			      .diag = l->diag,

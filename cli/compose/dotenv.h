@@ -1,12 +1,12 @@
 /**
- * Parses Compose's env file format. The format is always used for `.env`. It is also used for the
- * files that a service lists under `env_file`, unless the stack file declares version 3.x.
+ * Parses Compose's env file format. `.env` always has this format. So do the files that a service
+ * lists under `env_file`, unless the stack file declares version 3.x.
  *
  *	PLAIN=the rest of the line   # a comment must be preceded by a space
  *	DOUBLE="two\nlines, $VARIABLES"
  *	SINGLE='taken literally'
  *	export EXPORTED=the word export is ignored
- *	FROM_THE_SHELL
+ *	INHERITED   # a name without "=" takes its value from the environment
  *
  * Quoted values may span several lines. A variable such as $X is looked up in the environment
  * first, and then among the variables defined on earlier lines.

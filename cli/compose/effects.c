@@ -1,8 +1,8 @@
 /*
  * Reports values that are valid in Compose but that we ignore or don't support. Checking them at
- * load time lets the message point to a position in the file; otherwise the problem would show up
- * later in a task, if at all. Keys that are always ignored, regardless of their value, are marked
- * in schema.c instead.
+ * load time lets the message point to a position in the file; otherwise the problem would go
+ * unnoticed, or would appear only when a task runs. Keys that are always ignored, regardless of
+ * their value, are marked in schema.c instead.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -43,12 +43,11 @@ static const struct {
 
 #define MTU_OPTION "com.docker.network.driver.mtu"
 
-/* The drivers and options that we support. */
-static const char *const log_drivers[] = {"", "json-file", "local", "none"};
-static const char *const log_options[] = {"max-size", "max-file"};
-static const char *const network_options[] = {MTU_OPTION, "encrypted"};
-static const char *const network_drivers[] = {"", "overlay", "bridge"};
-static const char *const security_options[] = {
+static const char *const supported_log_drivers[] = {"", "json-file", "local", "none"};
+static const char *const supported_log_options[] = {"max-size", "max-file"};
+static const char *const supported_network_options[] = {MTU_OPTION, "encrypted"};
+static const char *const supported_network_drivers[] = {"", "overlay", "bridge"};
+static const char *const supported_security_options[] = {
 	"no-new-privileges",       "no-new-privileges:true",  "no-new-privileges=true",
 	"no-new-privileges:false", "no-new-privileges=false", "seccomp:unconfined",
 	"seccomp=unconfined",      "apparmor:unconfined",     "apparmor=unconfined",
@@ -89,7 +88,7 @@ static void check_security_options(struct convert *c, const struct yaml_node *se
 	for (size_t i = 0; list && i < list->n; i++) {
 		struct compose_path item_path = {&key_path, NULL, i};
 
-		if (!IS_ONE_OF(security_options, list->items[i]->text))
+		if (!IS_ONE_OF(supported_security_options, list->items[i]->text))
 			diag_report(c->load->diag, DIAG_ERROR, list->items[i], &item_path,
 				    "expected no-new-privileges, seccomp=unconfined, "
 				    "apparmor=unconfined, label=disable or systempaths=unconfined. "
@@ -120,12 +119,12 @@ static void warn_unsupported_options(struct convert *c, const struct yaml_node *
 
 bool spec_supports_log_driver(const char *driver)
 {
-	return IS_ONE_OF(log_drivers, driver);
+	return IS_ONE_OF(supported_log_drivers, driver);
 }
 
 bool spec_supports_log_option(const char *option)
 {
-	return IS_ONE_OF(log_options, option);
+	return IS_ONE_OF(supported_log_options, option);
 }
 
 static void check_logging(struct convert *c, const struct yaml_node *service,
@@ -141,7 +140,8 @@ static void check_logging(struct convert *c, const struct yaml_node *service,
 			    "logs stay on the node; read them with \"swarmctl service logs\"",
 			    driver);
 	else
-		warn_unsupported_options(c, log, "options", log_options, SW_COUNT(log_options),
+		warn_unsupported_options(c, log, "options", supported_log_options,
+					 SW_COUNT(supported_log_options),
 					 "only max-size and max-file are supported", &key_path);
 }
 
@@ -171,15 +171,16 @@ void convert_check_network(struct convert *c, const struct yaml_node *network,
 {
 	const char *driver = yaml_get_text(network, "driver");
 
-	if (driver && !IS_ONE_OF(network_drivers, driver))
+	if (driver && !IS_ONE_OF(supported_network_drivers, driver))
 		convert_report_error(
 			c, yaml_get(network, "driver"), path, "driver",
 			"\"%.60s\" is not supported: "
 			"expected overlay, or bridge for a node-local network "
 			"(to use the host's network, set network_mode: host on the service)",
 			driver);
-	warn_unsupported_options(
-		c, network, "driver_opts", network_options, SW_COUNT(network_options),
-		"only com.docker.network.driver.mtu and encrypted are supported", path);
+	warn_unsupported_options(c, network, "driver_opts", supported_network_options,
+				 SW_COUNT(supported_network_options),
+				 "only com.docker.network.driver.mtu and encrypted are supported",
+				 path);
 	check_mtu(c, network, path);
 }

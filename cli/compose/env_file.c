@@ -9,19 +9,19 @@
 
 #include <ctype.h>
 
-enum { ENV_FILE_BYTES_MAX = 1 << 20, ENV_LINES_MAX = 10000 };
+enum { ENV_FILE_BYTES_MAX = 1 << 20, ENV_FILE_LINES_MAX = 10000 };
 
 struct env_reader {
 	struct load *load;
-	/* The folder and variables of the stack file that lists the env file being read. */
+	/* The folder and variables of the stack file that refers to the current env file. */
 	const struct scope *scope;
 	const struct yaml_node *environment; /* the service's `environment`; may be NULL */
 	struct sw_strmap file_variables;     /* the variables read so far: name -> char * */
 };
 
 /*
- * Looks up a variable that an env file uses, first among the stack file's variables (the shell's
- * and those in .env), and then in the service's `environment`.
+ * Looks up a variable that an env file refers to. The stack file's variables (from the shell and
+ * from .env) are searched first, and then the service's `environment`.
  */
 static const char *env_lookup(void *arg, const char *name)
 {
@@ -31,7 +31,7 @@ static const char *env_lookup(void *arg, const char *name)
 	return value ? value : yaml_get_text(r->environment, name);
 }
 
-/* ---- verbatim values, as in `docker stack deploy` and with `format: raw` ---- */
+/* ---- raw env files (`docker stack deploy`, or `format: raw`): values are taken literally ---- */
 
 static bool has_space(const char *s)
 {
@@ -78,8 +78,8 @@ static int parse_raw(struct env_reader *r, char *text, struct dotenv_position *e
 		len = strlen(line);
 		if (len > 0 && line[len - 1] == '\r')
 			line[len - 1] = 0;
-		if (++error_pos->line > ENV_LINES_MAX)
-			return sw_fail(err, SW_ETOOBIG, "more than %d lines", ENV_LINES_MAX);
+		if (++error_pos->line > ENV_FILE_LINES_MAX)
+			return sw_fail(err, SW_ETOOBIG, "more than %d lines", ENV_FILE_LINES_MAX);
 		rc = parse_raw_line(r, line, err);
 	}
 	return rc;

@@ -11,7 +11,7 @@ struct expansion {
 	struct yaml_pool *pool;
 	struct diag *diag;
 	const struct interpolate_env *env;
-	size_t *n_values; /* number of values in all files */
+	size_t *n_values; /* number of YAML values in all files */
 	int depth;        /* nesting depth after aliases are expanded */
 	bool too_large;
 };
@@ -35,22 +35,22 @@ static struct yaml_node *copy_scalar(struct expansion *e, const struct yaml_node
 	struct yaml_node *copy = yaml_pool_alloc(e->pool, sizeof *copy);
 	sw_autofree char *text = NULL;
 	struct sw_error err = {0};
-	size_t n_warned;
+	size_t next_unreported;
 
 	*copy = *n;
 	if (e->env == NULL || memchr(n->text, '$', n->len) == NULL || !should_interpolate(path))
 		return copy;
 	/* interpolate() appends to env->unset_names. Warn only about the names that it adds. */
-	n_warned = e->env->unset_names ? sw_strv_len(*e->env->unset_names) : 0;
+	next_unreported = e->env->unset_names ? sw_strv_len(*e->env->unset_names) : 0;
 	if (interpolate(n->text, e->env, &text, &err)) {
 		diag_report(e->diag, DIAG_ERROR, n, path, "%s", err.msg);
 		return copy;
 	}
 	for (char **unset = e->env->unset_names ? *e->env->unset_names : NULL;
-	     unset && unset[n_warned]; n_warned++)
+	     unset && unset[next_unreported]; next_unreported++)
 		diag_report(e->diag, DIAG_WARNING, n, path,
 			    "the \"%.60s\" variable is not set: defaulting to a blank string",
-			    unset[n_warned]);
+			    unset[next_unreported]);
 	copy->len = strlen(text);
 	copy->text = yaml_pool_strndup(e->pool, text, copy->len);
 	copy->quoted = true;
@@ -97,7 +97,7 @@ static void add_missing_pairs(struct expansion *e, struct merge_state *m,
 			continue;
 		if (sw_strmap_has(&m->seen_keys, pair->key->text))
 			continue;
-		sw_strmap_set(&m->seen_keys, pair->key->text, m /* dummy */);
+		sw_strmap_set(&m->seen_keys, pair->key->text, m /* dummy value */);
 		yaml_append_pair(e->pool, m->map, pair->key,
 				 copy_node(e, pair->value, &child_path));
 	}
@@ -106,7 +106,7 @@ static void add_missing_pairs(struct expansion *e, struct merge_state *m,
 			apply_merge_key(e, m, source->pairs[i].value);
 }
 
-/* `source` is the value of a `<<` key. */
+/* Merges `source`, the value of a `<<` key, into the mapping that is being built. */
 static void apply_merge_key(struct expansion *e, struct merge_state *m,
 			    const struct yaml_node *source)
 {

@@ -9,12 +9,12 @@
 /* A source of base services: the current document, or a file that `extends` refers to. */
 struct base_file {
 	struct base_file *next;
-	const struct scope *outer_scope; /* provides the variables for expanding the file */
-	const char *path;                /* NULL for the current document */
+	const struct scope *variable_scope; /* provides the variables used in the file */
+	const char *path;                   /* NULL for the current document */
 
 	/*
-	 * A list of the file's expanded documents. A service in them is checked only when another
-	 * service extends it. For the current document, the only item is its `services` mapping.
+	 * A list of the file's expanded documents. Their services are not validated until another
+	 * service extends them. For the current document, the only item is its `services` mapping.
 	 */
 	struct yaml_node *docs;
 	struct sw_strmap resolved; /* name -> service, already merged with its base */
@@ -28,6 +28,10 @@ struct extends_chain {
 	size_t length;
 };
 
+/*
+ * Returns the service `name` from `base_file`, merged with its base. If that fails, reports an
+ * error at the YAML node `origin` and returns NULL.
+ */
 static struct yaml_node *resolve_extends(struct load *l, struct base_file *base_file,
 					 const char *name, const struct yaml_node *origin,
 					 const struct extends_chain *parent);
@@ -35,14 +39,14 @@ static struct yaml_node *resolve_extends(struct load *l, struct base_file *base_
 /* ---- services in other files ---- */
 
 /*
- * Loads the file that the YAML node `file` names. A file is read only once for each set of
- * variables (each scope).
+ * Loads a base file. `file` is the value of the key `extends.file`. A file is read only once for
+ * each set of variables (each scope).
  */
 static struct base_file *load_base_file(struct load *l, const struct base_file *referring_file,
 					const struct yaml_node *file)
 {
-	const struct scope *outer_scope =
-		referring_file->path ? referring_file->outer_scope : scope_of(l, file);
+	const struct scope *variable_scope =
+		referring_file->path ? referring_file->variable_scope : scope_of(l, file);
 	sw_autofree char *path = load_resolve_file_path(l, file), *dir = NULL;
 	struct yaml_node *raw_docs = yaml_new(l->pool, YAML_SEQ, file);
 	struct base_file *base_file;
@@ -51,15 +55,15 @@ static struct base_file *load_base_file(struct load *l, const struct base_file *
 		return NULL;
 	dir = scope_dirname(path);
 	for (base_file = l->base_files; base_file; base_file = base_file->next)
-		if (base_file->outer_scope == outer_scope && sw_streq(base_file->path, path))
+		if (base_file->variable_scope == variable_scope && sw_streq(base_file->path, path))
 			return base_file;
 	base_file = yaml_pool_alloc(l->pool, sizeof *base_file);
 	base_file->next = l->base_files;
-	base_file->outer_scope = outer_scope;
+	base_file->variable_scope = variable_scope;
 	base_file->path = yaml_pool_strndup(l->pool, path, strlen(path));
 	base_file->docs = yaml_new(l->pool, YAML_SEQ, file);
 	l->base_files = base_file;
-	document_read(l, scope_new(l, outer_scope, dir), path, file, raw_docs);
+	document_read(l, scope_new(l, variable_scope, dir), path, file, raw_docs);
 	for (size_t i = 0; i < raw_docs->n; i++) {
 		struct yaml_node *root = document_expand(l, raw_docs->items[i]);
 
@@ -70,9 +74,9 @@ static struct base_file *load_base_file(struct load *l, const struct base_file *
 	return base_file;
 }
 
-/* Checks and returns the service `name`. Errors in the file's other services are ignored. */
-static struct yaml_node *check_and_get_service(struct load *l, const struct yaml_node *root,
-					       const char *name)
+/* Validates and returns the service `name`. Errors in the file's other services are ignored. */
+static struct yaml_node *validate_and_get_service(struct load *l, const struct yaml_node *root,
+						  const char *name)
 {
 	const struct yaml_pair *services = yaml_get_pair(root, "services");
 	const struct yaml_pair *service = services ? yaml_get_pair(services->value, name) : NULL;
@@ -84,7 +88,7 @@ static struct yaml_node *check_and_get_service(struct load *l, const struct yaml
 	trimmed_services = yaml_new(l->pool, YAML_MAP, services->value);
 	yaml_append_pair(l->pool, trimmed_services, service->key, service->value);
 	yaml_append_pair(l->pool, trimmed_root, services->key, trimmed_services);
-	document_check(l, trimmed_root);
+	document_normalize(l, trimmed_root);
 	return yaml_get(yaml_get(trimmed_root, "services"), name);
 }
 
@@ -95,8 +99,9 @@ static struct yaml_node *find_definition(struct load *l, const struct base_file 
 
 	for (size_t i = 0; i < base_file->docs->n; i++) {
 		struct yaml_node *service =
-			base_file->path ? check_and_get_service(l, base_file->docs->items[i], name)
-					: yaml_get(base_file->docs->items[i], name);
+			base_file->path
+				? validate_and_get_service(l, base_file->docs->items[i], name)
+				: yaml_get(base_file->docs->items[i], name);
 
 		if (service && service->kind == YAML_MAP)
 			found = found ? merge_services(l, found, service) : service;
@@ -153,8 +158,9 @@ static struct yaml_node *extend_service(struct load *l, struct base_file *base_f
 	if (name && base_file)
 		base = resolve_extends(l, base_file, name->text, name, chain);
 	/*
-	 * The copy of the base counts towards the limit on the stack's size. The first call adds
-	 * nothing: it only avoids walking the base's tree if the limit has already been exceeded.
+	 * The copy of the base counts towards the limit on the stack's size. The first call below
+	 * adds 0, just to test the limit: if it has already been exceeded, we skip counting the
+	 * values in the base.
 	 */
 	if (base && load_add_to_value_count(l, 0, extends) &&
 	    load_add_to_value_count(l, tree_value_count(base), extends))

@@ -36,7 +36,11 @@ static char *find_first_existing_file(struct load *l, const char *folder,
 	return NULL;
 }
 
-/* `cwd_scope` provides the variables: those in the environment and in the current folder's .env. */
+/*
+ * Returns the files listed in COMPOSE_FILE or, if it is not set, the nearest file with a default
+ * name and its override file. `cwd_scope` holds the variables from the environment and from the
+ * current folder's .env.
+ */
 char **find_default_stack_files(const struct scope *cwd_scope)
 {
 	const char *compose_file = scope_get(cwd_scope, "COMPOSE_FILE");

@@ -33,20 +33,20 @@ static struct scope *create_project_scope(struct load *l, const struct yaml_node
 }
 
 /* Reports an error and returns false if the include is circular or too deep. */
-static bool check_include_chain(struct load *l, const struct yaml_node *origin, const char *path,
+static bool check_include_chain(struct load *l, const struct yaml_node *path_node, const char *path,
 				const struct include_chain *include_chain)
 {
 	int depth = 0;
 
 	for (; include_chain; include_chain = include_chain->parent, depth++)
 		if (sw_streq(include_chain->path, path)) {
-			diag_report(l->diag, DIAG_ERROR, origin, NULL,
+			diag_report(l->diag, DIAG_ERROR, path_node, NULL,
 				    "circular include: \"%.200s\" includes this file",
-				    origin->text);
+				    path_node->text);
 			return false;
 		}
 	if (depth > LOAD_INCLUDE_MAX)
-		diag_report(l->diag, DIAG_ERROR, origin, NULL,
+		diag_report(l->diag, DIAG_ERROR, path_node, NULL,
 			    "includes are nested more than %d levels deep", LOAD_INCLUDE_MAX);
 	return depth <= LOAD_INCLUDE_MAX;
 }
@@ -55,23 +55,23 @@ static struct yaml_node *load_included_project(struct load *l,
 					       const struct yaml_node *include_entry,
 					       const struct include_chain *include_chain)
 {
-	const struct yaml_node *list = yaml_get(include_entry, "path");
+	const struct yaml_node *path_nodes = yaml_get(include_entry, "path");
 	struct yaml_node *root = NULL;
 	sw_autostrv char **paths = NULL;
 	bool valid = true;
 
-	for (size_t i = 0; list && i < list->n; i++) {
-		sw_autofree char *path = load_resolve_file_path(l, list->items[i]);
+	for (size_t i = 0; path_nodes && i < path_nodes->n; i++) {
+		sw_autofree char *path = load_resolve_file_path(l, path_nodes->items[i]);
 
-		valid &= path && check_include_chain(l, list->items[i], path, include_chain);
+		valid &= path && check_include_chain(l, path_nodes->items[i], path, include_chain);
 		paths = sw_strv_add(paths, path ? path : "");
 	}
 	if (paths == NULL && !include_entry->had_errors)
 		diag_report(l->diag, DIAG_ERROR, include_entry, NULL,
 			    "an include entry needs a path");
 	if (valid && paths)
-		root = load_files(l, create_project_scope(l, include_entry, paths[0]), paths, list,
-				  include_chain);
+		root = load_files(l, create_project_scope(l, include_entry, paths[0]), paths,
+				  path_nodes, include_chain);
 	return root;
 }
 
@@ -107,7 +107,10 @@ static struct yaml_node *without_duplicates(struct load *l, const struct yaml_no
 	return out;
 }
 
-/* Returns the included project's objects. Its `name` and x- keys are left out. */
+/*
+ * Returns the included project's objects, except those that the including file, `root`, defines
+ * identically. The project's `name` and its x-* extension keys are left out.
+ */
 static struct yaml_node *included_objects(struct load *l, const struct yaml_node *project,
 					  const struct yaml_node *root)
 {

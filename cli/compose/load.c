@@ -119,8 +119,8 @@ static void choose_stack_name(struct load *l, const struct scope *scope,
 	    interpolate(raw_name, &scope->env, &expanded_name, &ignored) == 0)
 		chosen = expanded_name;
 	/*
-	 * `stack config` has no stack name, so it leaves ${COMPOSE_PROJECT_NAME} to be expanded at
-	 * deploy time.
+	 * The command `stack config` (which sets skip_spec) needs no stack name. It leaves
+	 * ${COMPOSE_PROJECT_NAME} in its output, to be expanded at deploy time.
 	 */
 	if (sw_is_empty(chosen) && l->options->skip_spec)
 		chosen = STACK_NAME_PLACEHOLDER;
@@ -143,7 +143,7 @@ struct yaml_node *load_files(struct load *l, const struct scope *scope, char *co
 	for (size_t i = 0; i < docs->n; i++) {
 		struct yaml_node *root = document_expand(l, docs->items[i]);
 
-		if (root == NULL || !document_check(l, root)) {
+		if (root == NULL || !document_normalize(l, root)) {
 			failed = true;
 			continue;
 		}
@@ -231,9 +231,9 @@ static void produce_result(struct load *l, const struct yaml_node *root, struct 
 	if (diag_error_count(l->diag) > 0)
 		return;
 	if (l->options->config_format == COMPOSE_YAML)
-		ret->config = print_yaml(render_config_tree(l, root));
+		ret->config = format_as_yaml(render_config_tree(l, root));
 	else if (l->options->config_format == COMPOSE_JSON)
-		ret->config = print_json(render_config_tree(l, root));
+		ret->config = format_as_json(render_config_tree(l, root));
 }
 
 int compose_load(const struct compose_options *options, struct compose_result *ret)

@@ -13,7 +13,7 @@
 /* Stands in for the stack's name in `stack config`, where the name is not known. */
 #define STACK_NAME_PLACEHOLDER "${COMPOSE_PROJECT_NAME}"
 
-/* Limits, because a stack file may be untrusted. */
+/* These limits protect against malicious stack files. */
 enum {
 	LOAD_FILES_MAX = 1000,
 	LOAD_INCLUDE_MAX = 32,            /* depth of nested includes */
@@ -38,16 +38,16 @@ struct load {
 	struct source_file *source_files; /* indexed by source file number */
 	size_t n_source_files, cap_source_files;
 	struct base_file *base_files; /* files that `extends` has read */
-	size_t n_values;              /* number of values so far, in all files */
+	size_t n_values;              /* number of YAML values so far, in all files */
 	size_t n_comparisons;         /* number of values compared while merging */
 	size_t bytes_read;            /* total size of the files read */
-	char **relative_binds;        /* becomes compose_result.relative_binds */
+	char **relative_binds;        /* positions of bind mounts with a relative source */
 	/*
 	 * Set if the first file has version 3.x. The rules of `docker stack deploy` then apply
 	 * instead of Compose's.
 	 */
 	bool uses_stack_deploy_rules;
-	bool rules_decided; /* the first file has determined uses_stack_deploy_rules */
+	bool rules_decided; /* true once the first file has been parsed */
 };
 
 /**
@@ -90,7 +90,7 @@ bool document_read(struct load *l, const struct scope *scope, const char *path,
 /** Returns a new tree with aliases, `<<` and variables expanded, or NULL after an error. */
 struct yaml_node *document_expand(struct load *l, const struct yaml_node *raw);
 /** Normalizes an expanded document. Returns false if it can't be processed further. */
-bool document_check(struct load *l, struct yaml_node *root);
+bool document_normalize(struct load *l, struct yaml_node *root);
 
 /** The chain of files that include the current one. */
 struct include_chain {
@@ -98,8 +98,9 @@ struct include_chain {
 	const char *path;
 };
 /**
- * Merges the files into one tree, with include and extends resolved. Returns NULL after an error.
- * `paths` is NULL-terminated; `path_nodes` is the YAML list that the paths came from, or NULL.
+ * Merges the files into one tree, with `include` and `extends` resolved. Returns NULL after an
+ * error. `paths` is NULL-terminated; `path_nodes` is the YAML list that the paths came from, or
+ * NULL.
  */
 struct yaml_node *load_files(struct load *l, const struct scope *scope, char *const *paths,
 			     const struct yaml_node *path_nodes,
@@ -115,13 +116,16 @@ void extends_free_files(struct load *l);
 void profiles_apply(struct load *l, struct yaml_node *root, const struct scope *project_scope);
 
 /**
- * These functions fill in `environment`, for one service or for all of them: they read env_file,
- * and look up the names that have no value.
+ * These functions fill in `environment`, for one service or for all of them: they read the files
+ * under `env_file`, and look up each variable that is listed without a value.
  */
 void resolve_service_environment(struct load *l, struct yaml_node *service,
 				 const struct compose_path *path);
 void resolve_all_environments(struct load *l, struct yaml_node *root);
-/** Merges `override` on top of `base`, both normalized. The result shares nodes with them. */
+/**
+ * These functions merge `override` on top of `base`. Both trees must be normalized. The result
+ * shares nodes with them.
+ */
 struct yaml_node *merge_files(struct load *l, struct yaml_node *base, struct yaml_node *override);
 struct yaml_node *merge_services(struct load *l, struct yaml_node *base,
 				 struct yaml_node *override);
@@ -146,5 +150,5 @@ Pb__StackSpec *convert_stack(struct load *l, const char *name, const struct yaml
  */
 struct yaml_node *render_config_tree(struct load *l, const struct yaml_node *root);
 /** These functions format a tree as text, which the caller frees. */
-char *print_yaml(const struct yaml_node *root);
-char *print_json(const struct yaml_node *root);
+char *format_as_yaml(const struct yaml_node *root);
+char *format_as_json(const struct yaml_node *root);

@@ -1,6 +1,6 @@
 /*
  * Records where each service, network, volume, secret and config is defined in the stack file, so
- * that an error reported by a manager can point to that line.
+ * that an error that a manager reports about one of these objects can point to its definition.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -8,20 +8,22 @@
 
 static const struct {
 	const char *key;
-	const char *kind; /* the word that starts a manager's message about such an object */
+	const char *kind; /* a manager's messages about such an object begin with this word */
 } sections[] = {
 	{"services", "service"}, {"networks", "network"}, {"volumes", "volume"},
 	{"secrets", "secret"},   {"configs", "config"},
 };
 
-static void record_position(struct load *l, const char *section, const char *kind, const char *name,
-			    const struct yaml_node *key, struct compose_object_position *ret)
+static void record_position(struct load *l, const char *section_key, const char *kind,
+			    const char *name, const struct yaml_node *key_node,
+			    struct compose_object_position *ret)
 {
-	struct compose_path section_path = {NULL, section, 0}, path = {&section_path, key->text, 0};
+	struct compose_path section_path = {NULL, section_key, 0},
+			    path = {&section_path, key_node->text, 0};
 
 	*ret = (struct compose_object_position){
 		.object = sw_asprintf("%s %s", kind, name),
-		.position = diag_format_position(l->diag, key, &path),
+		.position = diag_format_position(l->diag, key_node, &path),
 	};
 }
 

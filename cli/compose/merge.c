@@ -1,6 +1,6 @@
 /*
- * Merges several files, with later ones taking precedence. A table defines the merge strategy for
- * each path.
+ * Merges several files, with later ones taking precedence. The table merge_policies defines the
+ * strategy for each key path, such as "services.*.ports".
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -14,23 +14,24 @@ enum merge_strategy {
 	MERGE_BY_IDENTITY, /* replace old items that have the same identity, then sort */
 	MERGE_KEEP_LAST,   /* concatenate, then keep only the last item of each identity */
 	MERGE_COMBINE,     /* concatenate, then merge items with the same identity */
-	MERGE_LOGGING,     /* deep-merge if the driver is the same; otherwise replace */
+	MERGE_LOGGING,     /* deep-merge if the log driver is the same; otherwise replace */
 };
 
 struct merge_policy {
 	/*
-	 * Which files this applies to: all, those read under the rules of `docker stack deploy`, or
-	 * those read under Compose's rules.
+	 * The files that this policy applies to. A stack's files are read under the rules of
+	 * `docker stack deploy` if the first file declares version 3.x, and under Compose's rules
+	 * otherwise.
 	 */
 	enum { ALL_FILES, STACK_DEPLOY_FILES, COMPOSE_FILES } applies_to;
-	const char *path; /* from the root; * matches any name */
+	const char *path; /* a key path from the root, in which * matches any key */
 	enum merge_strategy strategy;
 	/*
 	 * Returns a list item's identity, a string that is equal for items that count as
 	 * duplicates. The caller frees it.
 	 */
 	char *(*identity)(const struct yaml_node *item);
-	int (*compare)(const void *a, const void *b); /* Docker's order for the merged items */
+	int (*compare)(const void *a, const void *b); /* sorts the merged items as Docker does */
 };
 
 static const char *text_or_default(const struct yaml_node *item, const char *key,
@@ -41,7 +42,7 @@ static const char *text_or_default(const struct yaml_node *item, const char *key
 	return s ? s : fallback;
 }
 
-static char *published_port_identity(const struct yaml_node *item)
+static char *stack_deploy_port_identity(const struct yaml_node *item)
 {
 	const char *published = yaml_get_text(item, "published");
 
@@ -50,7 +51,7 @@ static char *published_port_identity(const struct yaml_node *item)
 			   text_or_default(item, "protocol", "tcp"));
 }
 
-static char *port_identity(const struct yaml_node *item)
+static char *compose_port_identity(const struct yaml_node *item)
 {
 	const char *ip = text_or_default(item, "host_ip", "");
 
@@ -80,7 +81,7 @@ static char *path_identity(const struct yaml_node *item)
 	return sw_strdup(text_or_default(item, "path", ""));
 }
 
-/* A secret or config is identified by its target, relative to the default folder. */
+/* A secret or config is identified by its target path, with any `default_folder` prefix removed. */
 static char *file_identity(const struct yaml_node *item, const char *default_folder)
 {
 	const char *target = text_or_default(item, "target", text_or_default(item, "source", ""));
@@ -128,7 +129,7 @@ static int compare_by_target(const void *a, const void *b)
 	return compare_by_key(a, b, "target");
 }
 
-static int compare_by_published(const void *pa, const void *pb)
+static int compare_by_published_port(const void *pa, const void *pb)
 {
 	const char *a = text_or_default(*(struct yaml_node *const *)pa, "published", "0");
 	const char *b = text_or_default(*(struct yaml_node *const *)pb, "published", "0");
@@ -151,8 +152,8 @@ static const struct merge_policy merge_policies[] = {
 	{STACK_DEPLOY_FILES, "secrets.*", MERGE_REPLACE},
 	{STACK_DEPLOY_FILES, "configs.*", MERGE_REPLACE},
 	{STACK_DEPLOY_FILES, "services.*.networks.*.aliases", MERGE_REPLACE},
-	{STACK_DEPLOY_FILES, "services.*.ports", MERGE_BY_IDENTITY, published_port_identity,
-	 compare_by_published},
+	{STACK_DEPLOY_FILES, "services.*.ports", MERGE_BY_IDENTITY, stack_deploy_port_identity,
+	 compare_by_published_port},
 	{STACK_DEPLOY_FILES, "services.*.volumes", MERGE_BY_IDENTITY, target_identity,
 	 compare_by_target},
 	{STACK_DEPLOY_FILES, "services.*.secrets", MERGE_BY_IDENTITY, source_identity,
@@ -161,7 +162,7 @@ static const struct merge_policy merge_policies[] = {
 	 compare_by_source},
 
 	{COMPOSE_FILES, "networks.*.ipam.config", MERGE_COMBINE, subnet_identity},
-	{COMPOSE_FILES, "services.*.ports", MERGE_KEEP_LAST, port_identity},
+	{COMPOSE_FILES, "services.*.ports", MERGE_KEEP_LAST, compose_port_identity},
 	{COMPOSE_FILES, "services.*.volumes", MERGE_KEEP_LAST, target_identity},
 	{COMPOSE_FILES, "services.*.devices", MERGE_KEEP_LAST, device_identity},
 	{COMPOSE_FILES, "services.*.secrets", MERGE_KEEP_LAST, secret_identity},
@@ -240,9 +241,10 @@ static struct yaml_node *merge_by_identity(struct yaml_pool *pool, const struct 
 	return result;
 }
 
-static bool contains_scalar(const struct yaml_node *list, size_t n, const struct yaml_node *item)
+static bool contains_scalar(const struct yaml_node *list, size_t n_items,
+			    const struct yaml_node *item)
 {
-	for (size_t i = 0; item->kind == YAML_SCALAR && i < n; i++)
+	for (size_t i = 0; item->kind == YAML_SCALAR && i < n_items; i++)
 		if (list->items[i]->kind == YAML_SCALAR &&
 		    sw_streq(list->items[i]->text, item->text))
 			return true;

@@ -36,7 +36,7 @@ static void put_true(struct check *c, struct yaml_node *map, const char *key)
 	yaml_set(c->pool, map, key, n);
 }
 
-/* Most short forms are scalars, so this is also the test for a short form. */
+/* Most short forms are scalars, so callers also use this function to recognize a short form. */
 static bool is_non_null_scalar(const struct yaml_node *n)
 {
 	return n->kind == YAML_SCALAR && !yaml_is_null(n);
@@ -101,7 +101,10 @@ static void append_ports(struct check *c, struct yaml_node *list, const char *te
 		} else {
 			port = port_to_long_form(c, ports[i], item);
 		}
-		/* Stop one item past the limit, so that check_list_length reports it. */
+		/*
+		 * The list may have as many items as a mapping. Allow one more, so that
+		 * check_list_length reports the error.
+		 */
 		if (list->n <= YAML_MAP_MAX)
 			yaml_append_item(c->pool, list, port);
 		msg_free(&ports[i]->base);
@@ -227,6 +230,7 @@ static struct yaml_node *wrap_items(struct check *c, struct yaml_node *n,
 	return list;
 }
 
+/* Normalizes a service's list of secrets or configs. */
 struct yaml_node *normalize_file_refs(struct check *c, struct yaml_node *n,
 				      const struct compose_path *path)
 {
@@ -247,7 +251,7 @@ struct yaml_node *normalize_env_file(struct check *c, struct yaml_node *n,
 
 /* ---- lists of names ---- */
 
-/* A list of names becomes a mapping with empty values. */
+/* Converts a list of names to a mapping with empty values. */
 struct yaml_node *normalize_name_list(struct check *c, struct yaml_node *n,
 				      const struct compose_path *path)
 {

@@ -34,7 +34,7 @@ static json_t *to_json(const struct yaml_node *n)
 	return json;
 }
 
-char *print_json(const struct yaml_node *root)
+char *format_as_json(const struct yaml_node *root)
 {
 	json_t *json = to_json(root);
 	char *text = json_dumps(json, JSON_INDENT(2) | JSON_SORT_KEYS), *with_newline;
@@ -127,7 +127,7 @@ static void put_node(struct sw_buf *b, const struct yaml_node *n, int indent, bo
 	}
 }
 
-char *print_yaml(const struct yaml_node *root)
+char *format_as_yaml(const struct yaml_node *root)
 {
 	struct sw_buf b = SW_BUF_INIT(OUTPUT_MAX);
 
