@@ -2,11 +2,13 @@
 // with: lib/msg_text.c
 /*
  * Tests the dispatcher's session with one agent, over a real connection. The dispatcher is the part
- * of a manager that sends agents their tasks (assignments) and reports the tasks' statuses to the
- * leader. The tests also cover size limits and the end of the session.
+ * of a manager that sends agents their tasks (assignments). It also sends reports to the leader,
+ * which carry the agents' heartbeats and task statuses. The tests also cover size limits and the
+ * end of the session.
  *
  * To trigger new assignments, a test changes the registry credentials that the agent's task needs.
- * The credentials consist of one repeated letter, which shows which change has reached the agent.
+ * The credentials consist of one repeated letter. Each change uses a different letter, so that the
+ * test can tell which change has reached the agent.
  */
 #include "base/buf.h"
 #include "base/clock.h"
@@ -26,14 +28,14 @@ enum {
 	TIMEOUT_MS = 20000,
 	CLUSTER_ID = 1,
 	LARGE_CREDENTIALS_SIZE = 3 << 20,
-	SETTLE_ITERATIONS = 200
+	FLUSH_ITERATIONS = 200
 };
 #define DAY_MS (24LL * 3600 * 1000)
 static const char node_id_text[] = "0000000000abc";
 
 struct fixture {
 	uv_loop_t loop;
-	struct sw_closer closer; /* tracks the closing of the next two handles */
+	struct sw_closer closer; /* waits for `timeout` and `answer_later` to close */
 	struct sw_timer timeout;
 	struct sw_later answer_later; /* delivers the fake leader's answer to a report */
 	struct store *store;
@@ -52,15 +54,12 @@ struct fixture {
 	size_t max_report_bytes;         /* packed size of the largest report */
 	unsigned n_statuses_received;    /* statuses in the reports */
 	bool fail_next_report;           /* makes the next report with statuses fail */
-	bool report_fails;               /* the report in flight will fail */
-	size_t message_length;           /* the length of the status message in the last report */
+	bool current_report_fails;       /* makes the report in flight fail */
+	size_t status_text_length;       /* the length of the last reported status text */
 	bool autolock_enabled, has_unlock_key;
 	bool leader_unreachable; /* makes all reports fail */
-	/*
-	 * Text logs of the messages to the agent (except assignments) and the reports to the
-	 * leader.
-	 */
-	struct sw_buf sent_text, reported_text;
+	/* Text logs of the messages that each side has received. Assignments are left out. */
+	struct sw_buf agent_log, leader_log;
 	bool session_ended;
 	struct sw_error end_status;
 	struct sw_buf
@@ -79,25 +78,26 @@ static void leader_on_answer_due(struct sw_later *l)
 	struct fixture *f = container_of(l, struct fixture, answer_later);
 
 	f->n_reports++;
-	f->report_cb(f->report_arg, f->report_fails || f->leader_unreachable ? SW_EUNAVAIL : 0,
+	f->report_cb(f->report_arg,
+		     f->current_report_fails || f->leader_unreachable ? SW_EUNAVAIL : 0,
 		     f->applied_index);
-	f->report_fails = false;
+	f->current_report_fails = false;
 }
 
-static void fake_report(void *arg, const Pb__StatusBatch *b,
+static void fake_report(void *arg, const Pb__StatusBatch *batch,
 			void (*cb)(void *cb_arg, int rc, uint64_t index), void *cb_arg)
 {
 	struct fixture *f = arg;
-	size_t n = protobuf_c_message_get_packed_size(&b->base);
+	size_t n = protobuf_c_message_get_packed_size(&batch->base);
 
 	f->max_report_bytes = n > f->max_report_bytes ? n : f->max_report_bytes;
-	if (b->n_nodes > 0 && b->nodes[0]->n_statuses > 0) {
-		f->n_statuses_received += (unsigned)b->nodes[0]->n_statuses;
-		f->message_length = strlen(b->nodes[0]->statuses[0]->message);
-		f->report_fails = f->fail_next_report;
+	if (batch->n_nodes > 0 && batch->nodes[0]->n_statuses > 0) {
+		f->n_statuses_received += (unsigned)batch->nodes[0]->n_statuses;
+		f->status_text_length = strlen(batch->nodes[0]->statuses[0]->message);
+		f->current_report_fails = f->fail_next_report;
 		f->fail_next_report = false;
 	}
-	msg_text_put(&b->base, &f->reported_text);
+	msg_text_put(&batch->base, &f->leader_log);
 	f->report_cb = cb;
 	f->report_arg = cb_arg;
 	sw_later_schedule(&f->answer_later);
@@ -140,7 +140,7 @@ static void store_credentials(struct fixture *f, char letter, size_t n)
 	set_registry_auth(f->store, &f->applied_index, auth);
 }
 
-static struct rpc_tls *new_tls_context(struct fixture *f, const char *ou)
+static struct rpc_tls *new_tls_context(struct fixture *f, const char *org_unit)
 {
 	sw_autofree char *csr = NULL, *cert = NULL;
 	struct sw_error err;
@@ -148,8 +148,8 @@ static struct rpc_tls *new_tls_context(struct fixture *f, const char *ou)
 	char *key = NULL;
 
 	assert_int_equal(pki_new_key_and_csr(&key, &csr, &err), 0);
-	assert_int_equal(pki_sign(f->ca_cert, f->ca_key, csr, node_id_text, ou, "cluster1", DAY_MS,
-				  &cert, &err),
+	assert_int_equal(pki_sign(f->ca_cert, f->ca_key, csr, node_id_text, org_unit, "cluster1",
+				  DAY_MS, &cert, &err),
 			 0);
 	tls = rpc_tls_new(cert, key, f->ca_cert, &err);
 	assert_non_null(tls);
@@ -173,7 +173,7 @@ static void agent_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 
 	(void)s;
 	if (message->assignments == NULL && message->assignments_part.len == 0)
-		msg_text_put(m, &f->sent_text);
+		msg_text_put(m, &f->agent_log);
 	if (message->autolock != NULL) {
 		f->autolock_enabled = message->autolock->enabled;
 		f->has_unlock_key = *message->autolock->key != 0;
@@ -234,7 +234,9 @@ static void start_dispatcher(struct fixture *f)
 	rpc_tls_unref(tls);
 }
 
-/* Opens the session with a hello, and waits for the first assignments and the first report. */
+/*
+ * Opens the session with a hello message, and waits for the first assignments and the first report.
+ */
 static void open_session(struct fixture *f)
 {
 	Pb__AgentMessage m = PB__AGENT_MESSAGE__INIT;
@@ -250,7 +252,7 @@ static void open_session(struct fixture *f)
 /* Runs the loop long enough for all pending messages to be sent. */
 static void flush_messages(struct fixture *f)
 {
-	for (unsigned i = 0; i < SETTLE_ITERATIONS; i++)
+	for (unsigned i = 0; i < FLUSH_ITERATIONS; i++)
 		uv_run(&f->loop, UV_RUN_NOWAIT);
 }
 
@@ -261,7 +263,7 @@ static int setup(void **state)
 	struct sw_error err;
 
 	assert_true(sw_id_parse(node_id_text, &f->node_id));
-	f->sent_text.max = f->reported_text.max = f->assignment_parts.max = 64 << 20;
+	f->agent_log.max = f->leader_log.max = f->assignment_parts.max = 64 << 20;
 	assert_int_equal(uv_loop_init(&f->loop), 0);
 	sw_timer_init(&f->timeout, &f->loop, &f->closer, test_on_timeout);
 	sw_timer_set(&f->timeout, TIMEOUT_MS);
@@ -306,8 +308,8 @@ static int teardown(void **state)
 	assert_int_equal(uv_loop_close(&f->loop), 0);
 	store_free(f->store);
 	sw_buf_fini(&f->assignment_parts);
-	sw_buf_fini(&f->sent_text);
-	sw_buf_fini(&f->reported_text);
+	sw_buf_fini(&f->agent_log);
+	sw_buf_fini(&f->leader_log);
 	free(f->ca_cert);
 	pki_free_secret(f->ca_key);
 	free(f);
@@ -326,7 +328,10 @@ static void an_idle_agent_receives_every_change(void **state)
 	}
 }
 
-/* The agent stops reading, and the first message is too large for the server's buffers. */
+/*
+ * The agent stops reading. The first change is too large for the server's buffers, so its message
+ * stays in the queue.
+ */
 static void changes_wait_until_a_queued_message_has_been_sent(void **state)
 {
 	struct fixture *f = *state;
@@ -355,7 +360,7 @@ static void a_change_of_managers_does_not_hold_up_assignments(void **state)
 		uv_run(&f->loop, UV_RUN_ONCE);
 }
 
-/* The changes exceed the limit for one message, so they must be sent in parts. */
+/* The first change exceeds the size limit for one message, so it must be sent in parts. */
 static void assignments_of_any_size_arrive(void **state)
 {
 	struct fixture *f = *state;
@@ -369,21 +374,21 @@ static void assignments_of_any_size_arrive(void **state)
 	assert_false(f->session_ended);
 }
 
-enum { N_STATUSES = 1000, MESSAGE_LENGTH = 1000 };
+enum { N_STATUSES = 1000, STATUS_TEXT_LENGTH = 1000 };
 
 /*
- * Sends statuses for `n` consecutive task IDs, each with a message of `length` bytes. The tasks
- * need not exist. Returns false if the stream is full.
+ * Sends statuses for `n` consecutive task IDs, each with a status text of `text_length` bytes. The
+ * tasks need not exist. Returns false if the stream is full.
  */
-static bool send_statuses(struct fixture *f, uint64_t first_task_id, size_t n, size_t length)
+static bool send_statuses(struct fixture *f, uint64_t first_task_id, size_t n, size_t text_length)
 {
-	sw_autofree char *letters = sw_alloc(length + 1);
+	sw_autofree char *letters = sw_alloc(text_length + 1);
 	sw_autofree Pb__TaskStatus *statuses = sw_new_n(Pb__TaskStatus, n);
 	sw_autofree Pb__TaskStatus **status_pointers = sw_new_n(Pb__TaskStatus *, n);
 	Pb__AgentMessage m = PB__AGENT_MESSAGE__INIT;
 
-	memset(letters, 'x', length);
-	letters[length] = 0;
+	memset(letters, 'x', text_length);
+	letters[text_length] = 0;
 	for (size_t i = 0; i < n; i++) {
 		pb__task_status__init(&statuses[i]);
 		statuses[i].task_id = first_task_id + i;
@@ -403,9 +408,9 @@ static void a_report_to_the_leader_fits_in_one_message(void **state)
 	assert_true(send_statuses(f, 1000, 1, 1 << 20));
 	while (f->n_statuses_received < 1)
 		uv_run(&f->loop, UV_RUN_ONCE);
-	assert_int_equal(f->message_length, 1024);
+	assert_int_equal(f->status_text_length, 1024);
 	for (unsigned i = 1; i <= 5; i++) {
-		while (!send_statuses(f, i * 10000, N_STATUSES, MESSAGE_LENGTH))
+		while (!send_statuses(f, i * 10000, N_STATUSES, STATUS_TEXT_LENGTH))
 			uv_run(&f->loop, UV_RUN_ONCE);
 	}
 	while (f->n_statuses_received < 5 * N_STATUSES + 1)
@@ -414,7 +419,7 @@ static void a_report_to_the_leader_fits_in_one_message(void **state)
 }
 
 /* The manager must repeat a failed report, because the agent does not resend its statuses. */
-static void unacknowledged_reports_are_repeated(void **state)
+static void failed_reports_are_repeated(void **state)
 {
 	struct fixture *f = *state;
 
@@ -448,9 +453,10 @@ static void expect_end(struct fixture *f, int code)
 }
 
 /*
- * A description is stored in the node object, so a long one would bloat every update of the node.
+ * An agent's description of its node is stored in the node object, so a long description would
+ * bloat every update of that object.
  */
-static void long_descriptions_are_refused(void **state)
+static void long_node_descriptions_are_refused(void **state)
 {
 	struct fixture *f = *state;
 	Pb__AgentMessage m = PB__AGENT_MESSAGE__INIT;
@@ -530,11 +536,11 @@ static void send_as_agent(struct fixture *f, const char *text)
 	assert_true(rpc_stream_send(f->stream, m));
 }
 
-/* Clears `b`, then runs the loop until `text` appears in `b`. */
-static void await_text(struct fixture *f, struct sw_buf *b, const char *text)
+/* Clears the log, then runs the loop until `text` appears in it. */
+static void await_text(struct fixture *f, struct sw_buf *log, const char *text)
 {
-	sw_buf_reset(b);
-	while (strstr(sw_buf_str(b), text) == NULL)
+	sw_buf_reset(log);
+	while (strstr(sw_buf_str(log), text) == NULL)
 		uv_run(&f->loop, UV_RUN_ONCE);
 }
 
@@ -543,71 +549,71 @@ static void an_agent_learns_of_roles_keys_and_revocations(void **state)
 	struct fixture *f = *state;
 
 	put_object(f, PB__KIND__KIND_CLUSTER, CLUSTER_ID, "heartbeat_ms: 7000");
-	await_text(f, &f->sent_text, "heartbeat_ms: 7000");
+	await_text(f, &f->agent_log, "heartbeat_ms: 7000");
 	put_object(f, PB__KIND__KIND_CLUSTER, CLUSTER_ID, "ca_cert: one former_ca: old");
-	await_text(f, &f->sent_text, "root_certs: \"oneold\"");
+	await_text(f, &f->agent_log, "root_certs: \"oneold\"");
 	put_object(f, PB__KIND__KIND_CLUSTER, CLUSTER_ID, "ca_cert: two");
-	await_text(f, &f->sent_text, "root_certs: \"twoold\"");
+	await_text(f, &f->agent_log, "root_certs: \"twoold\"");
 	put_object(f, PB__KIND__KIND_CLUSTER, CLUSTER_ID, "-former_ca");
-	await_text(f, &f->sent_text, "root_certs: \"two\"");
+	await_text(f, &f->agent_log, "root_certs: \"two\"");
 	put_object(f, PB__KIND__KIND_REVOCATION, 1, "subject: expired expires_ms: 1");
 	put_object(f, PB__KIND__KIND_REVOCATION, 2, "subject: gone expires_ms: 9000000000000");
-	await_text(f, &f->sent_text, "revoked: \"gone\"");
-	assert_null(strstr(f->sent_text.data, "expired"));
-	assert_null(strstr(f->sent_text.data, "managers:"));
+	await_text(f, &f->agent_log, "revoked: \"gone\"");
+	assert_null(strstr(f->agent_log.data, "expired"));
+	assert_null(strstr(f->agent_log.data, "managers:"));
 	put_object(f, PB__KIND__KIND_NODE, f->node_id, "spec { role: MANAGER }");
-	await_text(f, &f->sent_text, "managers: 0000000000abc");
-	assert_non_null(strstr(f->sent_text.data, "role: MANAGER"));
+	await_text(f, &f->agent_log, "managers: 0000000000abc");
+	assert_non_null(strstr(f->agent_log.data, "role: MANAGER"));
 	put_object(f, PB__KIND__KIND_CLUSTER, CLUSTER_ID, "autolock: true unlock_key: open");
-	await_text(f, &f->sent_text, "key: \"open\"");
+	await_text(f, &f->agent_log, "key: \"open\"");
 	put_object(f, PB__KIND__KIND_NODE, f->node_id, NULL);
-	await_text(f, &f->sent_text, "removed: true");
+	await_text(f, &f->agent_log, "removed: true");
 }
 
 static void changes_are_reported_again_after_a_failure_or_a_change_of_leader(void **state)
 {
 	struct fixture *f = *state;
-	sw_autofree char *first = sw_asprintf("statuses { task_id: %s message: first }",
-					      sw_id(TASK_ID).s),
-			 *second = sw_asprintf("statuses { task_id: %s message: second }",
-					       sw_id(TASK_ID).s);
+	sw_autofree char *first_status = sw_asprintf("statuses { task_id: %s message: first }",
+						     sw_id(TASK_ID).s),
+			 *second_status = sw_asprintf("statuses { task_id: %s message: second }",
+						      sw_id(TASK_ID).s);
 
-	send_as_agent(f, first);
-	await_text(f, &f->reported_text, "first");
-	send_as_agent(f, second);
-	await_text(f, &f->reported_text, "second");
+	send_as_agent(f, first_status);
+	await_text(f, &f->leader_log, "first");
+	send_as_agent(f, second_status);
+	await_text(f, &f->leader_log, "second");
 	f->leader_unreachable = true;
 	send_as_agent(f, "hello { description { hostname: renamed } }");
-	await_text(f, &f->reported_text, "renamed");
-	await_text(f, &f->reported_text, "renamed");
+	await_text(f, &f->leader_log, "renamed");
+	await_text(f, &f->leader_log, "renamed");
 	f->leader_unreachable = false;
 	flush_messages(f);
 	dispatch_resend_reports(f->dispatch);
 	send_as_agent(f, "heartbeat: true");
-	await_text(f, &f->reported_text, "second");
-	assert_non_null(strstr(f->reported_text.data, "renamed"));
+	await_text(f, &f->leader_log, "second");
+	assert_non_null(strstr(f->leader_log.data, "renamed"));
 	send_as_agent(f, "heartbeat: true");
-	await_text(f, &f->reported_text, node_id_text);
+	await_text(f, &f->leader_log, node_id_text);
 }
 
 static void a_silent_agent_is_not_reported_as_alive(void **state)
 {
 	struct fixture *f = *state;
 
-	sw_buf_reset(&f->reported_text);
+	sw_buf_reset(&f->leader_log);
 	mono_shift_ms += 3600000;
 	for (unsigned n = f->n_reports; f->n_reports == n;)
 		uv_run(&f->loop, UV_RUN_ONCE);
-	assert_string_equal(sw_buf_str(&f->reported_text), "");
+	assert_string_equal(sw_buf_str(&f->leader_log), "");
 }
 
-static void a_manager_without_a_leader_disconnects_its_agents(void **state)
+static void a_manager_that_cannot_reach_the_leader_disconnects_its_agents(void **state)
 {
 	struct fixture *f = *state;
 
 	f->leader_unreachable = true;
 	send_as_agent(f, "heartbeat: true");
-	await_text(f, &f->reported_text, node_id_text);
+	await_text(f, &f->leader_log, node_id_text);
 	flush_messages(f);
 	mono_shift_ms += 10000;
 	expect_end(f, SW_EUNAVAIL);
@@ -625,8 +631,8 @@ static void a_session_ends_when_it_is_replaced_or_cannot_be_served(void **state)
 	struct fixture *f = *state;
 
 	/*
-	 * The new session replaces the old one. It can't be served, because the agent has seen a
-	 * newer state than the manager has.
+	 * The new session replaces the old one. The manager cannot serve the new session, because
+	 * the agent has already seen a newer version of the store than the manager has.
 	 */
 	open_new_session(f, "hello { last_version: 1000 }");
 	expect_end(f, SW_ECANCELED);
@@ -651,11 +657,11 @@ int main(void)
 		cmocka_unit_test_setup_teardown(assignments_of_any_size_arrive, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_report_to_the_leader_fits_in_one_message, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(unacknowledged_reports_are_repeated, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(failed_reports_are_repeated, setup, teardown),
 		cmocka_unit_test_setup_teardown(statuses_for_tasks_of_other_nodes_are_ignored,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(long_descriptions_are_refused, setup, teardown),
+		cmocka_unit_test_setup_teardown(long_node_descriptions_are_refused, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(a_flood_of_empty_statuses_is_refused, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(an_oversized_message_from_an_agent_ends_its_session,
@@ -669,8 +675,9 @@ int main(void)
 			teardown),
 		cmocka_unit_test_setup_teardown(a_silent_agent_is_not_reported_as_alive, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_manager_without_a_leader_disconnects_its_agents,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_manager_that_cannot_reach_the_leader_disconnects_its_agents, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
 			a_session_ends_when_it_is_replaced_or_cannot_be_served, setup, teardown),
 	};

@@ -4,11 +4,11 @@
  * Tests how one manager's dispatcher serves the sessions of several agents. The streams, the clock
  * and the leader are fakes. Objects and messages are written as text (see lib/msg_text.h).
  *
- * The dispatcher sends each agent a snapshot (everything that is assigned to its node), followed by
- * changes. It also sends a roster, which lists the managers and the revoked certificates. In the
- * other direction, it collects heartbeats, task statuses and node descriptions into reports to the
- * leader. In an agent's hello message, `last_version` is the latest store index that the agent has
- * received.
+ * The dispatcher sends each agent a snapshot (everything that is assigned to the agent's node),
+ * followed by changes. The dispatcher also sends a roster, which lists the managers and the revoked
+ * certificates. In the other direction, it collects heartbeats, task statuses and node descriptions
+ * into reports to the leader. In an agent's hello message, `last_version` is the latest store index
+ * that the agent has received.
  */
 #include "base/loop.h"
 #include "base/mem.h"
@@ -28,7 +28,7 @@
 
 #include <cmocka.h>
 
-enum { MAX_TEXT = 1 << 20, STILL_OPEN = 1 };
+enum { MAX_TEXT_BYTES = 1 << 20, STILL_OPEN = 1 };
 
 /* Replaces the real stream. It records what the dispatcher sends to one agent. */
 struct rpc_stream {
@@ -39,7 +39,7 @@ struct rpc_stream {
 	bool is_full;        /* makes rpc_stream_send fail */
 	bool wants_writable; /* the dispatcher is waiting for on_writable */
 	size_t queued_bytes;
-	int status; /* STILL_OPEN, or the code that the stream ended with */
+	int end_code; /* STILL_OPEN, or the code that the stream ended with */
 };
 
 static struct {
@@ -99,15 +99,15 @@ void rpc_stream_notify_when_empty(struct rpc_stream *s)
 
 void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err)
 {
-	s->status = err != NULL ? err->code : 0;
+	s->end_code = err != NULL ? err->code : 0;
 }
 
-static void fake_report(void *arg, const Pb__StatusBatch *b, void (*cb)(void *, int, uint64_t),
+static void fake_report(void *arg, const Pb__StatusBatch *batch, void (*cb)(void *, int, uint64_t),
 			void *cb_arg)
 {
 	(void)arg;
 	assert_null(fixture.report);
-	fixture.report = b;
+	fixture.report = batch;
 	fixture.report_cb = cb;
 	fixture.report_arg = cb_arg;
 }
@@ -126,7 +126,7 @@ static void run_loop_once(void)
 	uv_run(&fixture.loop, UV_RUN_NOWAIT);
 	for (struct rpc_stream *s = agent1; s <= agent3; s++)
 		while (s->wants_writable && !s->is_full && s->queued_bytes == 0 &&
-		       s->status == STILL_OPEN) {
+		       s->end_code == STILL_OPEN) {
 			s->wants_writable = false;
 			s->ops->on_writable(s, s->arg);
 		}
@@ -152,7 +152,7 @@ static void answer_report(int rc)
 static void put_object(Pb__Kind kind, uint64_t id, const char *text)
 {
 	struct store_tx *tx = store_tx_new(fixture.store, 1);
-	sw_autofree uint8_t *p = NULL;
+	sw_autofree uint8_t *packed = NULL;
 	size_t n;
 
 	if (store_get(fixture.store, kind, id) == NULL) {
@@ -165,8 +165,9 @@ static void put_object(Pb__Kind kind, uint64_t id, const char *text)
 		msg_text_edit(store_tx_edit(tx, kind, id), text);
 	else
 		store_tx_remove(tx, kind, id);
-	n = store_tx_pack(tx, &p);
-	assert_int_equal(store_apply(fixture.store, store_index(fixture.store) + 1, p, n, NULL), 0);
+	n = store_tx_pack(tx, &packed);
+	assert_int_equal(
+		store_apply(fixture.store, store_index(fixture.store) + 1, packed, n, NULL), 0);
 	store_tx_free(tx);
 }
 
@@ -192,7 +193,7 @@ static void send_statuses(struct rpc_stream *s, uint64_t n)
 
 static void open_session(struct rpc_stream *s)
 {
-	s->status = STILL_OPEN;
+	s->end_code = STILL_OPEN;
 	dispatch_methods[0].handle(s, NULL, fixture.dispatch);
 }
 
@@ -202,7 +203,7 @@ static bool has_received(struct rpc_stream *s, const char *text)
 	return strstr(sw_buf_str(&s->received), text) != NULL;
 }
 
-/* Opens sessions for the first two agents, and leaves no message or report pending. */
+/* Opens sessions for agent1 and agent2, and leaves no message or report pending. */
 static int setup(void **state)
 {
 	(void)state;
@@ -214,7 +215,7 @@ static int setup(void **state)
 		fixture.store, &fixture.loop, fake_report, fake_manager_addresses, NULL});
 	for (uint64_t i = 0; i < SW_COUNT(fixture.agents); i++) {
 		fixture.agents[i] =
-			(struct rpc_stream){.peer.node_id = i + 1, .received.max = MAX_TEXT};
+			(struct rpc_stream){.peer.node_id = i + 1, .received.max = MAX_TEXT_BYTES};
 		put_object(PB__KIND__KIND_NODE, i + 1, "spec { } description { }");
 	}
 	for (struct rpc_stream *s = agent1; s <= agent2; s++) {
@@ -240,7 +241,7 @@ static int teardown(void **state)
 		answer_report(SW_ECANCELED);
 	uv_run(&fixture.loop, UV_RUN_DEFAULT);
 	for (struct rpc_stream *s = agent1; s <= agent3; s++) {
-		assert_int_not_equal(s->status, STILL_OPEN);
+		assert_int_not_equal(s->end_code, STILL_OPEN);
 		sw_buf_fini(&s->received);
 	}
 	return uv_loop_close(&fixture.loop);
@@ -248,10 +249,10 @@ static int teardown(void **state)
 
 /* ---- messages to agents ---- */
 
-static void a_new_agent_gets_its_tasks_once_the_leader_knows_of_it(void **state)
+static void a_new_agent_gets_its_snapshot_after_it_has_been_reported_to_the_leader(void **state)
 {
 	(void)state;
-	fake_now_ms += 5000; /* an empty report is due */
+	fake_now_ms += 5000; /* an idle manager sends an empty report every five seconds */
 	open_session(agent3);
 	dispatch_managers_changed(fixture.dispatch);
 	send_as_agent(agent3, "heartbeat: true");
@@ -309,7 +310,7 @@ static void a_removed_worker_is_notified_at_once(void **state)
 	assert_int_equal(agent1->received.len, 0);
 }
 
-/* The first agent must receive `text`, but not while its stream is full. */
+/* Checks that agent1 receives `text`, but not while its stream is full. */
 static void expect_sent_when_writable(const char *text)
 {
 	agent1->is_full = true;
@@ -340,7 +341,7 @@ static void changes_are_sent_in_batches_but_a_snapshot_is_one_message(void **sta
 	assert_non_null(strstr(strstr(agent1->received.data, "tasks {"), "assignments {"));
 	sw_buf_reset(&agent1->received);
 	open_session(agent1);
-	agent1->status = STILL_OPEN; /* reset, because the old session ended on this stream */
+	agent1->end_code = STILL_OPEN; /* reset, because the old session ended on this stream */
 	send_as_agent(agent1, "hello { last_version: 1 }");
 	assert_true(has_received(agent1, "last"));
 	assert_null(strstr(strstr(agent1->received.data, "tasks {"), "assignments {"));
@@ -367,7 +368,7 @@ static char *pad_with_letters(const char *prefix, size_t n)
 	return text;
 }
 
-static void each_large_message_is_sent_in_parts_starting_with_the_first(void **state)
+static void every_large_message_is_split_into_parts_in_the_same_way(void **state)
 {
 	sw_autofree char *task =
 		pad_with_letters("node_id: 1 state: TASK_FAILED message: ", 600000);
@@ -386,10 +387,7 @@ static void each_large_message_is_sent_in_parts_starting_with_the_first(void **s
 	}
 }
 
-/*
- * Changes an object. The first agent must then receive `expected`, or nothing if `expected` is
- * NULL.
- */
+/* Calls put_object, then checks that agent1 receives `expected`, or nothing if that is NULL. */
 static void expect_sent(Pb__Kind kind, uint64_t id, const char *text, const char *expected)
 {
 	run_loop_once();
@@ -421,8 +419,11 @@ static void a_revocation_is_not_listed_once_it_has_expired(void **state)
 	assert_false(has_received(agent1, "revoked"));
 }
 
-/* A revision is a version of a service's task spec. Agents do not keep unused revisions. */
-static void a_revision_is_sent_again_if_it_is_needed_after_being_unused(void **state)
+/*
+ * A revision is a version of a service's task spec. An agent drops a revision when none of its
+ * tasks uses it.
+ */
+static void a_dropped_revision_is_sent_again_when_a_task_needs_it(void **state)
 {
 	static const char task[] = "node_id: 1 revision_id: 1 state: TASK_ASSIGNED";
 
@@ -440,7 +441,7 @@ static void a_revision_is_sent_again_if_it_is_needed_after_being_unused(void **s
 	expect_sent(PB__KIND__KIND_TASK, 3, task, "revisions {");
 }
 
-static void tasks_with_incomplete_revisions_are_sent_without_credentials(void **state)
+static void tasks_with_incomplete_revisions_are_sent_without_registry_credentials(void **state)
 {
 	static const char *const revisions[] = {"", "task { }"};
 
@@ -592,8 +593,9 @@ static void a_description_is_resent_after_a_failure(void **state)
 }
 
 /*
- * The agent has moved to another manager, and has reported there that its address has changed and
- * that task 1 is down. Its old session on this manager must not overwrite either fact.
+ * The agent has moved to another manager, where it has reported two changes: it has a new address,
+ * and task 1 is restarting. The agent's old session on this manager must not overwrite either
+ * change.
  */
 static void a_stale_session_resends_only_task_states_newer_than_the_stored_ones(void **state)
 {
@@ -676,7 +678,7 @@ static void the_size_of_a_report_is_limited_to_one_mebibyte(void **state)
 	assert_int_equal(n_reported, 1500 + 1);
 }
 
-static void known_tasks_are_still_updated_once_the_status_limit_is_reached(void **state)
+static void existing_statuses_can_still_be_updated_when_a_node_is_at_its_limit(void **state)
 {
 	(void)state;
 	send_statuses(agent1, 20000);
@@ -716,6 +718,7 @@ static void an_idle_manager_reports_every_five_seconds(void **state)
 	assert_null(fixture.report);
 }
 
+/* In an ack, an agent tells the manager which version of a network it has applied. */
 static void acks_are_ignored_until_the_node_has_been_sent_its_snapshot(void **state)
 {
 	(void)state;
@@ -726,8 +729,9 @@ static void acks_are_ignored_until_the_node_has_been_sent_its_snapshot(void **st
 }
 
 /*
- * An agent acknowledges the version of each network that it has applied. If all of its networks are
- * up to date, the node is reported as having applied the store's current index.
+ * A network's version is a store index. A node's applied index is the oldest version among its
+ * out-of-date networks. If all of its networks are up to date, the store's current index is used
+ * instead.
  */
 static void the_applied_index_of_a_node_is_its_oldest_network_version(void **state)
 {
@@ -760,13 +764,13 @@ static void sessions_end_only_after_ten_seconds_without_a_leader(void **state)
 	answer_report(SW_EUNAVAIL);
 	fire_timer_after(9999);
 	answer_report(SW_EUNAVAIL);
-	assert_int_equal(agent1->status, STILL_OPEN);
+	assert_int_equal(agent1->end_code, STILL_OPEN);
 	open_session(agent3);
 	send_as_agent(agent3, "hello { last_version: 1 }");
 	fire_timer_after(1);
-	assert_int_equal(agent1->status, SW_EUNAVAIL);
-	assert_int_equal(agent2->status, SW_EUNAVAIL);
-	assert_int_equal(agent3->status, STILL_OPEN);
+	assert_int_equal(agent1->end_code, SW_EUNAVAIL);
+	assert_int_equal(agent2->end_code, SW_EUNAVAIL);
+	assert_int_equal(agent3->end_code, STILL_OPEN);
 }
 
 static void a_manager_that_is_behind_has_three_seconds_to_catch_up(void **state)
@@ -775,9 +779,9 @@ static void a_manager_that_is_behind_has_three_seconds_to_catch_up(void **state)
 	open_session(agent3);
 	send_as_agent(agent3, "hello { last_version: 99 }");
 	fire_timer_after(2999);
-	assert_int_equal(agent3->status, STILL_OPEN);
+	assert_int_equal(agent3->end_code, STILL_OPEN);
 	fire_timer_after(1);
-	assert_int_equal(agent3->status, SW_EUNAVAIL);
+	assert_int_equal(agent3->end_code, SW_EUNAVAIL);
 }
 
 static void a_new_session_ends_after_ten_seconds_without_a_leader(void **state)
@@ -787,7 +791,7 @@ static void a_new_session_ends_after_ten_seconds_without_a_leader(void **state)
 	send_as_agent(agent3, "hello { last_version: 1 }");
 	answer_report(SW_EUNAVAIL);
 	fire_timer_after(10000);
-	assert_int_equal(agent3->status, SW_EUNAVAIL);
+	assert_int_equal(agent3->end_code, SW_EUNAVAIL);
 }
 
 static void an_agent_can_leave_while_its_report_is_in_flight(void **state)
@@ -795,14 +799,14 @@ static void an_agent_can_leave_while_its_report_is_in_flight(void **state)
 	(void)state;
 	send_as_agent(agent1, "statuses { task_id: a }");
 	agent1->ops->on_half_close(agent1, agent1->arg);
-	assert_int_equal(agent1->status, 0);
+	assert_int_equal(agent1->end_code, 0);
 	agent1->ops->on_end(agent1, &(struct sw_error){0}, agent1->arg);
 	answer_report(SW_EUNAVAIL);
 	fire_timer_after(5000);
 	assert_int_equal(fixture.report->n_nodes, 0);
 }
 
-/* The cluster's "level" is the version of the state format, which every node must support. */
+/* The cluster's "level" is the version of its data format. Every node must support that level. */
 static void an_agent_that_is_too_old_for_the_cluster_is_refused(void **state)
 {
 	(void)state;
@@ -810,30 +814,30 @@ static void an_agent_that_is_too_old_for_the_cluster_is_refused(void **state)
 	put_object(PB__KIND__KIND_CLUSTER, 1, "level: 2");
 	send_as_agent(agent1, "hello { description { level: 1 } }");
 	send_as_agent(agent2, "hello { description { level: 2 } }");
-	assert_true(agent1->status < 0);
-	assert_int_equal(agent2->status, STILL_OPEN);
+	assert_true(agent1->end_code < 0);
+	assert_int_equal(agent2->end_code, STILL_OPEN);
 }
 
-static void a_manager_without_state_refuses_agents(void **state)
+static void a_manager_without_a_cluster_object_refuses_agents(void **state)
 {
 	(void)state;
 	put_object(PB__KIND__KIND_CLUSTER, 1, NULL);
 	open_session(agent3);
-	assert_int_equal(agent3->status, SW_EUNAVAIL);
+	assert_int_equal(agent3->end_code, SW_EUNAVAIL);
 }
 
 /*
- * A Raft snapshot may contain revocations and role changes whose log entries this manager never
- * saw.
+ * A Raft snapshot is a copy of the whole store. It may contain revocations and role changes whose
+ * log entries this manager never saw.
  */
 static void agents_are_brought_up_to_date_after_a_raft_snapshot(void **state)
 {
-	struct store_snapshot *snapshot = store_snapshot_begin(fixture.store);
+	struct store_snapshot *raft_snapshot = store_snapshot_begin(fixture.store);
 	uint8_t data[1024];
-	size_t n = store_snapshot_read(snapshot, data, sizeof data);
+	size_t n = store_snapshot_read(raft_snapshot, data, sizeof data);
 
 	(void)state;
-	store_snapshot_end(snapshot);
+	store_snapshot_end(raft_snapshot);
 	assert_int_equal(store_restore(fixture.store, data, n, NULL), 0);
 	assert_true(has_received(agent2, "snapshot: true"));
 	assert_true(has_received(agent2, "roster"));
@@ -846,15 +850,16 @@ static void a_manager_that_is_stopping_refuses_agents(void **state)
 	dispatch_close(fixture.dispatch, dispatch_on_closed, fixture.store);
 	open_session(agent3);
 	fixture.dispatch = NULL;
-	assert_int_equal(agent1->status, SW_EUNAVAIL);
-	assert_int_equal(agent3->status, SW_EUNAVAIL);
+	assert_int_equal(agent1->end_code, SW_EUNAVAIL);
+	assert_int_equal(agent3->end_code, SW_EUNAVAIL);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
-			a_new_agent_gets_its_tasks_once_the_leader_knows_of_it, setup, teardown),
+			a_new_agent_gets_its_snapshot_after_it_has_been_reported_to_the_leader,
+			setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			an_agent_that_is_ahead_is_served_when_the_manager_has_caught_up, setup,
 			teardown),
@@ -869,19 +874,17 @@ int main(void)
 		cmocka_unit_test_setup_teardown(changes_are_merged_while_a_message_is_queued, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
-			each_large_message_is_sent_in_parts_starting_with_the_first, setup,
-			teardown),
+			every_large_message_is_split_into_parts_in_the_same_way, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			an_agent_is_sent_its_role_and_settings_only_when_they_change, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(a_revocation_is_not_listed_once_it_has_expired,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_revision_is_sent_again_if_it_is_needed_after_being_unused, setup,
-			teardown),
+			a_dropped_revision_is_sent_again_when_a_task_needs_it, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			tasks_with_incomplete_revisions_are_sent_without_credentials, setup,
-			teardown),
+			tasks_with_incomplete_revisions_are_sent_without_registry_credentials,
+			setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_node_is_told_about_a_network_only_while_it_has_a_live_task_there, setup,
 			teardown),
@@ -912,7 +915,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(the_size_of_a_report_is_limited_to_one_mebibyte,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			known_tasks_are_still_updated_once_the_status_limit_is_reached, setup,
+			existing_statuses_can_still_be_updated_when_a_node_is_at_its_limit, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
 			a_retried_report_omits_removed_tasks_and_data_already_delivered, setup,
@@ -934,8 +937,8 @@ int main(void)
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(an_agent_that_is_too_old_for_the_cluster_is_refused,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_manager_without_state_refuses_agents, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(a_manager_without_a_cluster_object_refuses_agents,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(agents_are_brought_up_to_date_after_a_raft_snapshot,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_manager_that_is_stopping_refuses_agents, setup,

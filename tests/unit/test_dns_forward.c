@@ -32,7 +32,8 @@ static const uint8_t query[] = {0, 9,   1, 0,   0,   1,   0, 0, 0, 0, 0, 0,
 static uv_loop_t loop;
 
 /*
- * Reports that the task has no network views (tables of cluster names), so every name is external.
+ * A view holds the DNS names of one cluster network. This stub returns no views, so every name is
+ * external.
  */
 static size_t stub_get_views(void *arg, uint64_t task_id, const struct view **ret, size_t max)
 {
@@ -78,32 +79,34 @@ static void answer_query(int fd, uint8_t rcode)
 }
 
 /*
- * In some rows, the container has three upstream servers of its own. The first has a closed port,
- * the second never answers, and the third works.
+ * A container has egress if it may reach hosts outside the cluster.
+ *
+ * In the last two test cases, the container has three upstream servers of its own. The first has a
+ * closed port, the second never answers, and the third works.
  */
 static void queries_are_forwarded_only_if_the_container_has_egress(void **state)
 {
 	/* The response code shows which server has answered. */
-	enum { SERVFAIL = 2, FROM_HOST = 8, FROM_CONTAINER = 9 };
+	enum { SERVFAIL = 2, FROM_HOST_UPSTREAM = 8, FROM_CONTAINER_UPSTREAM = 9 };
 	static char *const host_servers[] = {"127.0.0.2", NULL};
 	static char *const container_servers[] = {"127.0.0.99", "127.0.0.4", "127.0.0.3", NULL};
 	static const struct {
 		char *const *servers;
 		bool has_egress;
 		int rcode;
-	} rows[] = {{NULL, true, FROM_HOST},
-		    {container_servers, true, FROM_CONTAINER},
-		    {container_servers, false, SERVFAIL}};
+	} cases[] = {{NULL, true, FROM_HOST_UPSTREAM},
+		     {container_servers, true, FROM_CONTAINER_UPSTREAM},
+		     {container_servers, false, SERVFAIL}};
 
 	(void)state;
 	uv_loop_init(&loop);
-	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		struct sw_closer closer = {0};
 		struct dns_server *server =
 			dns_server_new(&loop, &closer, host_servers, stub_get_views, NULL);
 		struct dns_sandbox *sandbox =
-			dns_sandbox_open(server, 1, open_udp("127.0.0.11", true), rows[i].servers,
-					 rows[i].has_egress);
+			dns_sandbox_open(server, 1, open_udp("127.0.0.11", true), cases[i].servers,
+					 cases[i].has_egress);
 		sw_autoclose int client = open_udp("127.0.0.11", false),
 				 host_upstream = open_udp(host_servers[0], true),
 				 container_upstream = open_udp(container_servers[2], true),
@@ -115,11 +118,11 @@ static void queries_are_forwarded_only_if_the_container_has_egress(void **state)
 		while (recv(client, answer, sizeof answer, 0) < 0) {
 			poll(&(struct pollfd){uv_backend_fd(&loop), POLLIN}, 1, 10);
 			uv_run(&loop, UV_RUN_NOWAIT);
-			answer_query(host_upstream, FROM_HOST);
-			answer_query(container_upstream, FROM_CONTAINER);
+			answer_query(host_upstream, FROM_HOST_UPSTREAM);
+			answer_query(container_upstream, FROM_CONTAINER_UPSTREAM);
 		}
 		assert_memory_equal(answer, query, 2);
-		assert_int_equal(answer[3] & 15, rows[i].rcode);
+		assert_int_equal(answer[3] & 15, cases[i].rcode);
 		dns_sandbox_close(sandbox);
 		dns_server_close(server);
 		sw_closer_close(&closer, closer_on_closed);
@@ -132,6 +135,7 @@ static void queries_are_forwarded_only_if_the_container_has_egress(void **state)
 
 static char *const upstream_addresses[] = {"127.0.1.1", "127.0.1.2", "127.0.1.3", "127.0.1.4",
 					   NULL};
+/* Like `query`, but for the name "a", which has no dot. */
 static const uint8_t dotless_query[] = {0, 9, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 1, 'a', 0, 0, 1, 0, 1};
 
 static struct {
@@ -260,7 +264,10 @@ static void responses_and_truncated_headers_from_a_client_are_ignored(void **sta
 	start_server(upstream_addresses, NULL);
 	send(fixture.client, truncated_header, sizeof truncated_header, 0);
 	send(fixture.client, response, sizeof response, 0);
-	/* This query lacks its question, so it gets FORMERR. No other answer may arrive first. */
+	/*
+	 * This query has no question section, so it gets FORMERR. That must be the first answer
+	 * that the client receives.
+	 */
 	send(fixture.client, query, DNS_HEADER_SIZE, 0);
 	expect_answer(fixture.client, DNS_FORMERR);
 }
@@ -276,7 +283,7 @@ static void expect_query_limit(int client, int limit)
 	expect_answer(client, DNS_SERVFAIL);
 }
 
-static void a_sandbox_may_have_eight_pending_queries_even_if_another_floods(void **state)
+static void a_sandbox_is_allowed_eight_pending_queries_during_a_flood_from_another(void **state)
 {
 	sw_autoclose int flooder = open_udp("127.0.1.12", false);
 	struct dns_sandbox *sandbox;
@@ -388,14 +395,15 @@ int main(void)
 		cmocka_unit_test_teardown(responses_and_truncated_headers_from_a_client_are_ignored,
 					  teardown),
 		cmocka_unit_test_teardown(
-			a_sandbox_may_have_eight_pending_queries_even_if_another_floods, teardown),
+			a_sandbox_is_allowed_eight_pending_queries_during_a_flood_from_another,
+			teardown),
 		cmocka_unit_test_teardown(changes_to_resolv_conf_take_effect, teardown),
 		cmocka_unit_test(a_flood_from_one_container_does_not_starve_another),
 	};
 
 	if (unshare(CLONE_NEWNET) != 0 || system("ip link set lo up") != 0) {
 		puts("skipped: namespaces need root");
-		return 77;
+		return 77; /* CTest's code for a skipped test */
 	}
 	alarm(120);
 	return cmocka_run_group_tests(tests, NULL, NULL);

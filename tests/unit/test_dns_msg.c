@@ -1,5 +1,5 @@
 // links: overlay
-/* Tests reading and writing DNS messages, byte by byte (RFC 1035, RFC 6891). */
+/* Tests the reading and writing of DNS messages in wire format (RFC 1035, RFC 6891). */
 #include "base/mem.h"
 #include "overlay/dns_msg.h"
 
@@ -46,8 +46,8 @@ static void the_name_in_a_query_is_converted_to_lower_case(void **state)
 
 static void truncated_and_malformed_queries_are_refused(void **state)
 {
-	/* Each row is an offset, and the byte to store there. */
-	static const uint8_t changes[][2] = {
+	/* Each row gives an offset into the query, and the byte to store there. */
+	static const uint8_t corruptions[][2] = {
 		{2, 0x81},           /* a response */
 		{5, 2},              /* two questions */
 		{7, 1},              /* an answer count of 1 */
@@ -62,9 +62,9 @@ static void truncated_and_malformed_queries_are_refused(void **state)
 	(void)state;
 	for (size_t n = 0; n < QUERY_SIZE; n++)
 		assert_false(dns_read_query(query, n, &q));
-	for (size_t i = 0; i < SW_COUNT(changes); i++) {
+	for (size_t i = 0; i < SW_COUNT(corruptions); i++) {
 		memcpy(copy, query, QUERY_SIZE);
-		copy[changes[i][0]] = changes[i][1];
+		copy[corruptions[i][0]] = corruptions[i][1];
 		assert_false(dns_read_query(copy, QUERY_SIZE, &q));
 	}
 }
@@ -93,7 +93,7 @@ static void nothing_is_read_beyond_the_end_of_a_message(void **state)
 	munmap(pages, 2 * page_size);
 }
 
-static void oversized_messages_and_oversized_labels_in_records_are_refused(void **state)
+static void a_query_is_refused_if_it_is_too_large_or_a_record_has_an_oversized_label(void **state)
 {
 	static uint8_t packet[DNS_MESSAGE_MAX + 1];
 	struct dns_query q;
@@ -127,7 +127,7 @@ static void an_answer_repeats_the_question(void **state)
 	assert_memory_equal(out, "\1\2\201\201\0\0\0\0\0\0\0\0", DNS_HEADER_SIZE);
 }
 
-static void an_answer_omits_the_rd_flag_and_opt_record_if_the_query_does(void **state)
+static void a_query_without_recursion_or_edns_gets_an_answer_without_them(void **state)
 {
 	static const uint8_t packet[] =
 		"\1\2\0\0\0\1\0\0\0\1\0\1" QUESTION "\0\0\20\0\1\0\0\0\0\0\0"
@@ -194,7 +194,7 @@ static void an_answer_that_does_not_fit_is_marked_as_truncated(void **state)
 				 &(struct dns_answer){.addresses = addresses, .n_addresses = n},
 				 out, sizeof out);
 		assert_int_equal(out[7], 29);                 /* the answer count */
-		assert_int_equal((out[2] & 2) != 0, n == 30); /* the TC flag */
+		assert_int_equal((out[2] & 2) != 0, n == 30); /* the TC (truncated) flag */
 	}
 }
 
@@ -278,11 +278,12 @@ int main(void)
 		cmocka_unit_test(the_name_in_a_query_is_converted_to_lower_case),
 		cmocka_unit_test(truncated_and_malformed_queries_are_refused),
 		cmocka_unit_test(nothing_is_read_beyond_the_end_of_a_message),
-		cmocka_unit_test(oversized_messages_and_oversized_labels_in_records_are_refused),
+		cmocka_unit_test(
+			a_query_is_refused_if_it_is_too_large_or_a_record_has_an_oversized_label),
 		cmocka_unit_test(oversized_names_and_labels_in_the_question_are_refused),
 		cmocka_unit_test(unrelated_records_are_skipped_but_a_second_opt_record_is_refused),
 		cmocka_unit_test(an_answer_repeats_the_question),
-		cmocka_unit_test(an_answer_omits_the_rd_flag_and_opt_record_if_the_query_does),
+		cmocka_unit_test(a_query_without_recursion_or_edns_gets_an_answer_without_them),
 		cmocka_unit_test(a_record_is_written_only_if_it_is_valid_and_fits),
 		cmocka_unit_test(an_answer_that_does_not_fit_is_marked_as_truncated),
 		cmocka_unit_test(an_upstream_answer_must_match_its_query),

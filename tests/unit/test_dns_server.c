@@ -1,7 +1,7 @@
 // links: overlay
 /*
- * Tests how the embedded DNS server shuts down, and how it defers a query until the node has
- * applied the network rules that make the name's address reachable.
+ * Tests how the embedded DNS server shuts down, and how it defers queries. A query for a task's
+ * address is deferred until the node has applied the network rules that make the task reachable.
  *
  * A sandbox is a container's network namespace. A view is what the node knows about one network,
  * including the names and addresses of its tasks.
@@ -41,7 +41,7 @@ static size_t stub_get_no_views(void *arg, uint64_t task_id, const struct view *
 }
 
 /*
- * When the agent exits, it closes the sockets and the server in one loop iteration, but libuv
+ * When the agent exits, it closes the sandboxes and the server in one loop iteration, but libuv
  * does not finish closing their handles until the next iteration.
  */
 static void the_server_outlives_its_sandboxes_at_shutdown(void **state)
@@ -74,7 +74,10 @@ static void the_server_outlives_its_sandboxes_at_shutdown(void **state)
 
 /* ---- names whose addresses are not reachable yet ---- */
 
-/* A view and its version. The feed_* helpers update it as messages from a manager would. */
+/*
+ * A view and its version. feed_network and feed_endpoint update the view as if a manager had sent a
+ * message.
+ */
 static struct view_fixture network_view;
 
 static size_t stub_get_one_view(void *arg, uint64_t task_id, const struct view **ret, size_t max)
@@ -89,16 +92,16 @@ static size_t stub_get_one_view(void *arg, uint64_t task_id, const struct view *
  */
 static void create_view_with_web_task(void)
 {
-	Pb__Endpoint e = PB__ENDPOINT__INIT;
+	Pb__Endpoint endpoint = PB__ENDPOINT__INIT;
 
 	feed_network(&network_view, 7);
-	e.task_id = 1;
-	e.service_id = 2;
-	e.service = (char *)"web";
-	e.address = 0x0a000001;
-	e.slot = 1;
-	e.ready = true;
-	feed_endpoint(&network_view, &e);
+	endpoint.task_id = 1;
+	endpoint.service_id = 2;
+	endpoint.service = (char *)"web";
+	endpoint.address = 0x0a000001;
+	endpoint.slot = 1;
+	endpoint.ready = true;
+	feed_endpoint(&network_view, &endpoint);
 }
 
 /* Sends a query for "web", and returns the socket on which the answer will arrive. */
@@ -166,7 +169,7 @@ static void a_query_is_deferred_until_the_rules_are_applied_or_it_times_out(void
 	}
 }
 
-static void a_sandbox_may_have_512_deferred_queries(void **state)
+static void a_sandbox_can_have_at_most_512_deferred_queries(void **state)
 {
 	const struct sockaddr_in loopback = {.sin_family = AF_INET,
 					     .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -202,7 +205,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_server_outlives_its_sandboxes_at_shutdown),
 		cmocka_unit_test(a_query_is_deferred_until_the_rules_are_applied_or_it_times_out),
-		cmocka_unit_test(a_sandbox_may_have_512_deferred_queries),
+		cmocka_unit_test(a_sandbox_can_have_at_most_512_deferred_queries),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

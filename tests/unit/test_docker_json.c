@@ -4,14 +4,16 @@
  * Tests each field's conversion to and from Docker's JSON. The tests are transcripts in
  * data/docker_json: text files of commands and their expected output. The commands are:
  *
- *     object TYPE FIELDS     creates an object, replacing any of that type, and makes it current
+ *     object TYPE FIELDS     creates or replaces the object of that type, and makes it current
  *     edit FIELDS            changes the current object
- *     show [PATH...]         prints its JSON as the Docker API returns it
- *     inspect [PATH...]      like `show`, but includes our extensions
+ *     show [PATH...]         prints the current object as the Docker API returns it
+ *     inspect [PATH...]      like `show`, but includes the fields that Docker does not have
  *     template [PATH...]     like `inspect`, but also includes unset fields
- *     summary [PATH...]      prints the container as it appears in a list of containers
+ *     summary [PATH...]      prints the Container object as it appears in a container list
  *     read TYPE JSON         converts a Docker request to our protobuf message, and prints it
  *     image JSON             sets the image that containers use
+ *
+ * Each PATH, such as Spec.Name, selects a part of the JSON to print.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -21,15 +23,21 @@
 #include "tests/lib/msg_text.h"
 #include "tests/lib/transcript.h"
 
-enum { TEXT_MAX = 1 << 16, NOW_MS = 600000, LINE_WIDTH = 140, N_IMAGES = 7, N_NODES = 8 };
-enum type {
+enum {
+	TEXT_MAX = 1 << 16,
+	NOW_MS = 600000,
+	LINE_WIDTH = 140,
+	FAKE_IMAGE_COUNT = 7,
+	FAKE_NODE_COUNT = 8
+};
+enum object_type {
 	SERVICE,
 	TASK,
 	NODE,
 	NETWORK,
 	REVISION,
 	CLUSTER,
-	HOST,
+	HOST_INFO,
 	CONTAINER,
 	IMAGE,
 	EVENT,
@@ -45,15 +53,15 @@ static const ProtobufCMessageDescriptor *const descriptors[N_TYPES] = {
 	&pb__event__descriptor,      &pb__volume__descriptor,    &pb__secret__descriptor,
 };
 static ProtobufCMessage *objects[N_TYPES];
-static enum type current_type;
+static enum object_type current_type;
 static json_t *image;
 static struct transcript *current_transcript;
 
 static void set_object(char *args)
 {
-	const char *name = transcript_word(&args);
+	const char *type_name = transcript_word(&args);
 
-	for (current_type = 0; !sw_streq(descriptors[current_type]->short_name, name);
+	for (current_type = 0; !sw_streq(descriptors[current_type]->short_name, type_name);
 	     current_type++)
 		SW_ASSERT(current_type + 1 < N_TYPES);
 	msg_free(objects[current_type]);
@@ -67,6 +75,7 @@ static void edit_object(char *args)
 
 /* ---- converting to JSON ---- */
 
+/* `view` supplies the related objects and the output options. */
 static json_t *current_object_to_json(const struct docker_view *view)
 {
 	const void *object = objects[current_type];
@@ -74,10 +83,10 @@ static json_t *current_object_to_json(const struct docker_view *view)
 	switch (current_type) {
 	case CLUSTER:
 		return docker_cluster_json(view->cluster->cluster, view);
-	case HOST:
+	case HOST_INFO:
 		return json_pack("{soso}", "info",
-				 docker_info_json(object, N_IMAGES, N_NODES, view), "version",
-				 docker_version_json(object));
+				 docker_info_json(object, FAKE_IMAGE_COUNT, FAKE_NODE_COUNT, view),
+				 "version", docker_version_json(object));
 	case CONTAINER:
 		return docker_container_json(object, image, view);
 	case IMAGE:
@@ -128,7 +137,7 @@ static void print_paths(json_t *owned_json, char *paths)
 	json_decref(owned_json);
 }
 
-/* Returns the context for a conversion: the related objects, and the output options. */
+/* Returns a view of the objects that the transcript has created, with the given output options. */
 static const struct docker_view *make_view(bool with_extensions, bool include_unset)
 {
 	static struct docker_view view;
@@ -175,19 +184,20 @@ static void set_image(char *args)
 static ProtobufCMessage *convert_request(const char *type, const json_t *json, json_t *warnings,
 					 struct sw_error *err)
 {
-	const Pb__Service *stored = (Pb__Service *)objects[SERVICE];
+	const Pb__Service *stored_service = (Pb__Service *)objects[SERVICE];
 	const char *container_name = sw_skip_prefix(type, "container:");
-	Pb__ServiceSpec *service = NULL;
+	Pb__ServiceSpec *spec = NULL;
 	void *m = NULL;
 	int rc;
 
 	if (container_name != NULL) {
 		rc = docker_read_container(
 			json, &(struct docker_create_context){container_name, image, 1, warnings},
-			&service, err);
+			&spec, err);
 	} else if (sw_streq(type, "service") || sw_streq(type, "update")) {
-		rc = docker_read_service(json, sw_streq(type, "update") ? stored->spec : NULL,
-					 make_view(false, false), &service, err);
+		rc = docker_read_service(json,
+					 sw_streq(type, "update") ? stored_service->spec : NULL,
+					 make_view(false, false), &spec, err);
 	} else if (sw_streq(type, "cluster")) {
 		m = msg_clone(&((Pb__ClusterReply *)objects[CLUSTER])->cluster->base);
 		rc = docker_read_cluster(json, m, err);
@@ -198,7 +208,7 @@ static ProtobufCMessage *convert_request(const char *type, const json_t *json, j
 		rc = docker_read_spec(json, m, err);
 	}
 	SW_ASSERT(rc == err->code);
-	return m ?: service;
+	return m ?: spec;
 }
 
 static void read_request(char *args)

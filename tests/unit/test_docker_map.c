@@ -14,7 +14,8 @@
 #include "tests/lib/msg_text.h"
 #include "tests/unit/cases.h"
 
-static const struct docker_view empty_view; /* no related objects, and default output options */
+/* A view gives a conversion its related objects and output options. This one has neither. */
+static const struct docker_view empty_view;
 static struct sw_error err;
 
 static char *with_double_quotes(const char *text)
@@ -35,13 +36,14 @@ static json_t *parse_json(const char *text)
 	return json;
 }
 
-static void *parse_message(const ProtobufCMessageDescriptor *d, const char *text)
+static void *parse_message(const ProtobufCMessageDescriptor *descriptor, const char *text)
 {
 	sw_autofree char *s = with_double_quotes(text);
 
-	return msg_text_read(d, s);
+	return msg_text_read(descriptor, s);
 }
 
+/* Checks the value at `path`, which is a dotted path such as "Spec.Name". */
 static void assert_json(const json_t *json, const char *path, const char *expected)
 {
 	sw_autofree char *actual = json_dumps(map_get(json, path) ?: json_null(),
@@ -120,14 +122,14 @@ static void every_docker_field_survives_a_round_trip(void **state)
 
 #define MINIMAL_TASK "task { container { image: 'i' } } "
 
-static void an_update_keeps_fields_that_docker_lacks(void **state)
+static void an_update_preserves_the_fields_that_docker_does_not_have(void **state)
 {
 	static const struct {
 		/*
-		 * The spec `stored` is converted to JSON, `path` is set to `value`, and the JSON is
-		 * read back. `result` is the expected spec, or NULL if the spec must be unchanged.
+		 * The test converts the `stored` spec to JSON, sets `path` to `value`, and converts
+		 * the JSON back. `expected` is NULL if the spec must be unchanged.
 		 */
-		const char *stored, *path, *value, *result;
+		const char *stored, *path, *value, *expected;
 	} cases[] = {
 		{MINIMAL_TASK "depends_on { service: 'db' }", "Mode.Replicated.Replicas", "5",
 		 MINIMAL_TASK "replicas: 5 depends_on { service: 'db' }"},
@@ -176,7 +178,7 @@ static void an_update_keeps_fields_that_docker_lacks(void **state)
 					    &(struct docker_view){.networks = {&network, 1}},
 					    &merged, &err),
 			0);
-		assert_message(merged, cases[i].result ?: cases[i].stored);
+		assert_message(merged, cases[i].expected ?: cases[i].stored);
 	}
 }
 
@@ -405,7 +407,7 @@ static void a_newer_api_version_is_treated_as_the_latest_supported_one(void **st
 	assert_int_equal(routes_find("GET", "/nothing", true, &match, &err), SW_ENOTFOUND);
 }
 
-static void label_filters_must_all_match_but_other_filters_need_one_match(void **state)
+static void all_label_values_must_match_but_one_value_is_enough_for_other_filters(void **state)
 {
 	static const struct filter known_filters[] = {{"name", "Name", FILTER_PATTERN},
 						      {"id", "Id", FILTER_PREFIX},
@@ -450,17 +452,18 @@ static void label_filters_must_all_match_but_other_filters_need_one_match(void *
 }
 
 /*
- * Checks that routes_find returns `rc` for each request, and that the route's flags, masked with
- * `mask`, equal `flags`.
+ * Checks that routes_find returns `rc` for each request, and that the route has the expected flags.
+ * Only the flags in `mask` are compared.
  */
-static void assert_routes(const char *const *requests, int rc, unsigned mask, unsigned flags)
+static void assert_routes(const char *const *requests, int rc, unsigned mask,
+			  unsigned expected_flags)
 {
 	for (; *requests != NULL; requests++) {
 		sw_autofree char *method = sw_strndup(*requests, strcspn(*requests, " "));
 		struct route_match match;
 
 		if (routes_find(method, strchr(*requests, '/'), false, &match, &err) != rc ||
-		    (match.route->flags & mask) != flags)
+		    (match.route->flags & mask) != expected_flags)
 			fail_msg("%s", *requests);
 		free(match.name);
 	}
@@ -518,6 +521,7 @@ static void only_cluster_requests_need_a_manager(void **state)
 	assert_routes(local_requests, 0, ROUTE_MANAGER_ONLY | ROUTE_SENSITIVE, 0);
 }
 
+/* ROUTE_PRECOND_409 makes a route report a failed precondition as HTTP 409 (Conflict). */
 static void a_container_in_the_wrong_state_is_reported_as_a_conflict(void **state)
 {
 	static const char *const requests[] = {
@@ -554,21 +558,21 @@ static void unsupported_requests_are_recognized(void **state)
 	assert_routes(requests, SW_EUNSUPP, 0, 0);
 }
 
-static json_t *make_string_list(size_t n, size_t length)
+static json_t *make_string_list(size_t n, size_t string_length)
 {
 	json_t *list = json_array();
 
 	while (n-- > 0)
-		json_array_append_new(list, json_sprintf("%0*d", (int)length, 0));
+		json_array_append_new(list, json_sprintf("%0*d", (int)string_length, 0));
 	return list;
 }
 
-static void filters_are_bounded(void **state)
+static void the_number_and_length_of_filter_values_are_limited(void **state)
 {
 	static const struct filter known_filters[] = {{"name", NULL, FILTER_PATTERN}, {"id"}, {0}};
 	static const struct {
 		const char *key;
-		size_t n_values, length;
+		size_t n_values, value_length;
 		int rc;
 	} cases[] = {
 		{"name", 32, 300, 0}, {"name", 33, 1, SW_EINVAL}, {"name", 1, 301, SW_EINVAL},
@@ -577,9 +581,9 @@ static void filters_are_bounded(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		sw_autojson json_t *request = json_pack(
-					   "{so}", cases[i].key,
-					   make_string_list(cases[i].n_values, cases[i].length)),
+		sw_autojson json_t *request = json_pack("{so}", cases[i].key,
+							make_string_list(cases[i].n_values,
+									 cases[i].value_length)),
 				   *filters = NULL;
 		sw_autofree char *text = json_dumps(request, 0);
 
@@ -587,7 +591,7 @@ static void filters_are_bounded(void **state)
 	}
 }
 
-static void lists_in_requests_are_bounded(void **state)
+static void the_error_for_an_overlong_list_states_the_limit(void **state)
 {
 	static const char *const paths[] = {"Env", "HostConfig.Binds"};
 
@@ -607,12 +611,12 @@ static void lists_in_requests_are_bounded(void **state)
 static void request_values_are_parsed_as_in_docker(void **state)
 {
 	sw_autojson json_t *header = query_decode_json_header("eyJhIjoiPz8_Pj4-In0"),
-			   *text = map_string("a\x7f\x80\xff");
+			   *sanitized = map_string("a\x7f\x80\xff");
 	int64_t ms;
 
 	(void)state;
 	assert_json(header, "a", "'?\?\?>>>'");
-	assert_string_equal(json_string_value(text), "a\x7f??");
+	assert_string_equal(json_string_value(sanitized), "a\x7f??");
 	assert_false(query_parse_flag("False") || query_parse_flag("no") ||
 		     query_parse_flag("none") || query_parse_flag(NULL));
 	assert_null(query_decode_json_header("not base64!"));
@@ -624,7 +628,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(every_docker_field_survives_a_round_trip),
-		cmocka_unit_test(an_update_keeps_fields_that_docker_lacks),
+		cmocka_unit_test(an_update_preserves_the_fields_that_docker_does_not_have),
 		cmocka_unit_test(errors_name_the_field),
 		cmocka_unit_test(tasks_are_converted_to_the_json_that_docker_clients_expect),
 		cmocka_unit_test(a_docker_run_request_becomes_a_service_pinned_to_this_node),
@@ -634,12 +638,13 @@ int main(void)
 		cmocka_unit_test(a_list_may_have_up_to_10000_entries),
 		cmocka_unit_test(paths_are_routed_to_their_handlers),
 		cmocka_unit_test(a_newer_api_version_is_treated_as_the_latest_supported_one),
-		cmocka_unit_test(label_filters_must_all_match_but_other_filters_need_one_match),
+		cmocka_unit_test(
+			all_label_values_must_match_but_one_value_is_enough_for_other_filters),
 		cmocka_unit_test(only_cluster_requests_need_a_manager),
 		cmocka_unit_test(a_container_in_the_wrong_state_is_reported_as_a_conflict),
 		cmocka_unit_test(unsupported_requests_are_recognized),
-		cmocka_unit_test(filters_are_bounded),
-		cmocka_unit_test(lists_in_requests_are_bounded),
+		cmocka_unit_test(the_number_and_length_of_filter_values_are_limited),
+		cmocka_unit_test(the_error_for_an_overlong_list_states_the_limit),
 		cmocka_unit_test(request_values_are_parsed_as_in_docker),
 	};
 

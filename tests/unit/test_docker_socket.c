@@ -1,8 +1,8 @@
 // links: agent
 /*
  * Tests the two Docker API sockets (read-write and read-only) that the agent offers to containers.
- * The agent listens on them, and starts the API server, swarm-dockerd, when it is needed.
- * Containers must keep their access to the sockets when the agent restarts.
+ * The agent listens on them, and starts the API server, swarm-dockerd, on demand. Containers must
+ * keep their access to the sockets when the agent restarts.
  */
 #include "agent/docker_socket.h"
 #include "base/fs.h"
@@ -62,8 +62,8 @@ static struct docker_socket *open_sockets(void)
 }
 
 /*
- * Starts a process that listens on `n` of the sockets. Each socket gets a hard link, which stands
- * in for a bind mount into a container.
+ * Starts a process that listens on the first `n` sockets. Each socket gets a hard link, which
+ * stands in for a bind mount into a container.
  */
 static pid_t start_listener(int n)
 {
@@ -93,6 +93,10 @@ static bool is_still_mounted(const char *path)
 	return stat(path, &st) == 0 && st.st_nlink == 2;
 }
 
+/*
+ * The agent takes the sockets from the old server and kills it with SIGKILL, so the test's SIGTERM
+ * comes too late.
+ */
 static void the_sockets_are_taken_over_from_the_old_server(void **state)
 {
 	pid_t old_pid = start_listener(2);
@@ -133,14 +137,14 @@ static void an_unrelated_listener_is_not_killed(void **state)
 static void expect_mount_source(struct docker_socket *sockets, const char *requested,
 				const char *expected)
 {
-	sw_automsg Pb__Mount *m = msg_new(&pb__mount__descriptor);
+	sw_automsg Pb__Mount *bind_mount = msg_new(&pb__mount__descriptor);
 
-	msg_set_str(&m->source, requested);
-	docker_socket_prepare_mount(sockets, m);
-	assert_string_equal(m->source, expected);
+	msg_set_str(&bind_mount->source, requested);
+	docker_socket_prepare_mount(sockets, bind_mount);
+	assert_string_equal(bind_mount->source, expected);
 }
 
-static void our_socket_is_mounted_only_if_the_host_has_no_docker_socket(void **state)
+static void the_agent_substitutes_its_socket_only_if_the_host_has_no_docker_socket(void **state)
 {
 	struct docker_socket *sockets = open_sockets();
 
@@ -199,7 +203,8 @@ int main(void)
 						NULL),
 		cmocka_unit_test_setup_teardown(an_unrelated_listener_is_not_killed, setup, NULL),
 		cmocka_unit_test_setup_teardown(
-			our_socket_is_mounted_only_if_the_host_has_no_docker_socket, setup, NULL),
+			the_agent_substitutes_its_socket_only_if_the_host_has_no_docker_socket,
+			setup, NULL),
 	};
 
 	alarm(300);

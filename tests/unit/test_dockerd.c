@@ -2,19 +2,22 @@
 // with: lib/fake_manager.c lib/canned.c lib/msg_text.c lib/transcript.c
 // runs: swarm-dockerd swarm-tar
 /*
- * Tests the Docker API by running swarm-dockerd against a fake manager and agent (see
- * lib/fake_manager.h). Most tests are transcripts in data/dockerd: text files of requests and their
- * expected results (see lib/transcript.h). A request in a transcript has the form
+ * Tests the Docker API by running swarm-dockerd ("the server") against a fake manager, which also
+ * acts as the agent (see lib/fake_manager.h). Most tests are transcripts in data/dockerd: text
+ * files of requests and their expected results (see lib/transcript.h). A request in a transcript
+ * has the form
  *
  *     [read-only] METHOD PATH [BODY] [| FIELD...]
  *
- * The result lists the RPC calls that the request caused, except routine lookups such as List and
- * Info. It then shows the HTTP status, and the response body or the selected FIELDs. $ID stands for
- * the ID of the last exec instance, and a BODY of "tar" stands for a build context.
+ * The result begins with the RPC calls that the request caused; routine lookups such as List and
+ * Info are left out. The HTTP status comes next, followed by either the response body or the
+ * selected FIELDs. $ID stands for the ID of the last exec instance, and a BODY of "tar" stands for
+ * a build context.
  *
  * Lines that begin with "answer" or "refuse" set the fake manager's answers, and "header" adds an
- * HTTP header. These lines apply only to the next request, but a "keep" line makes the preceding
- * answers the defaults for the rest of the file.
+ * HTTP header. These lines apply only to the next request. A "keep" line turns the preceding
+ * answers into defaults for the rest of the file. An "object" line declares a cluster object, which
+ * also lasts for the rest of the file.
  *
  * A request that succeeds is then repeated, with each of its RPC calls failing in turn. If the
  * server hides such a failure from the client, or goes on to make more calls, the result says so on
@@ -44,21 +47,21 @@
 
 #include <cmocka.h>
 
-enum { MAX_TEXT = CANNED_TEXT_MAX / 4, MAX_RESPONSE = 64 << 20, TIMEOUT_S = 60 };
+enum { MAX_TEXT_BYTES = CANNED_TEXT_MAX / 4, MAX_RESPONSE_BYTES = 64 << 20, TIMEOUT_S = 60 };
 
-static char dir[] = "/tmp/test_dockerd.XXXXXX", exec_id[65] = "$ID";
+static char temp_dir[] = "/tmp/test_dockerd.XXXXXX", exec_id[65] = "$ID";
 static struct sockaddr_un socket_addrs[2]; /* the second is read-only */
-static struct sw_buf default_answers = SW_BUF_INIT(MAX_TEXT), answers = SW_BUF_INIT(MAX_TEXT),
-		     headers = SW_BUF_INIT(MAX_TEXT);
+static struct sw_buf default_answers = SW_BUF_INIT(MAX_TEXT_BYTES),
+		     answers = SW_BUF_INIT(MAX_TEXT_BYTES), headers = SW_BUF_INIT(MAX_TEXT_BYTES);
 static struct fake_manager *fake_manager;
 static pid_t dockerd_pid;
 
-static char *replace_first(const char *text, const char *old, const char *new)
+static char *replace_first(const char *text, const char *from, const char *to)
 {
-	const char *match = strstr(text, old);
+	const char *match = strstr(text, from);
 
-	return match != NULL ? sw_asprintf("%.*s%s%s", (int)(match - text), text, new,
-					   match + strlen(old))
+	return match != NULL ? sw_asprintf("%.*s%s%s", (int)(match - text), text, to,
+					   match + strlen(from))
 			     : sw_strdup(text);
 }
 
@@ -74,14 +77,14 @@ static char *split_at(char *text, const char *separator)
 }
 
 /*
- * Returns the whole response. Carriage returns are dropped, and other control characters except
- * newlines are written in octal.
+ * Sends a request, and returns the whole response. Carriage returns are dropped, and other control
+ * characters except newlines are written in octal.
  */
 static char *send_request(bool read_only, const char *request, const struct sw_buf *body)
 {
 	sw_autoclose int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	const struct timeval timeout = {.tv_sec = TIMEOUT_S};
-	struct sw_buf b = SW_BUF_INIT(MAX_RESPONSE);
+	struct sw_buf b = SW_BUF_INIT(MAX_RESPONSE_BYTES);
 	uint8_t chunk[4096];
 	ssize_t n;
 
@@ -103,27 +106,27 @@ static char *send_request(bool read_only, const char *request, const struct sw_b
 }
 
 /*
- * Copies some lines of `text` to the transcript, each preceded by `marker`. A line matches if it
- * begins with one of `prefixes`. If `select_matches` is true, the matching lines are copied;
- * otherwise the other lines are.
+ * Copies lines of `text` to the transcript, each preceded by `marker`. If `keep_matches` is true,
+ * only the lines that begin with one of `prefixes` are copied. If it is false, those lines are left
+ * out.
  */
 static void put_lines(struct transcript *t, const char *marker, char *text,
-		      const char *const *prefixes, bool select_matches)
+		      const char *const *prefixes, bool keep_matches)
 {
 	for (char *line; (line = strsep(&text, "\n")) != NULL;) {
 		bool matches = false;
 
 		for (size_t i = 0; prefixes[i] != NULL; i++)
 			matches |= sw_skip_prefix(line, prefixes[i]) != NULL;
-		if (matches == select_matches)
+		if (matches == keep_matches)
 			transcript_put(t, marker, line);
 	}
 }
 
-/* Prints the selected fields on one line, or on one line per element if `json` is an array. */
+/* Adds the selected fields to the transcript as one line. An array gets one line per element. */
 static void put_fields(struct transcript *t, const json_t *json, char **fields)
 {
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT_BYTES);
 
 	for (size_t i = 0; i < json_array_size(json); i++)
 		put_fields(t, json_array_get(json, i), fields);
@@ -160,7 +163,7 @@ static void add_build_context(struct sw_buf *b)
 	sw_autofree char *command =
 		sw_asprintf("cd %s && echo FROM scratch >Dockerfile && ln -sf /etc/passwd link && "
 			    "tar c --mtime=@1 --mode=644 Dockerfile link",
-			    dir);
+			    temp_dir);
 	FILE *tar = popen(command, "r");
 
 	for (int c; (c = getc(tar)) != EOF;)
@@ -168,7 +171,8 @@ static void add_build_context(struct sw_buf *b)
 	assert_int_equal(pclose(tar), 0);
 }
 
-static void reset_fake(unsigned failing_call)
+/* `failing_call` is the number of the call that should fail, counting from 1, or 0 for none. */
+static void reset_fake_manager(unsigned failing_call)
 {
 	snprintf(fake_manager->canned.lines, CANNED_TEXT_MAX, "%s%s", sw_buf_str(&answers),
 		 sw_buf_str(&default_answers));
@@ -183,7 +187,7 @@ static void fail_each_call_in_turn(struct transcript *t, const char *request,
 	for (unsigned i = 1, n = fake_manager->n_calls; i <= n; i++) {
 		sw_autofree char *response = NULL;
 
-		reset_fake(i);
+		reset_fake_manager(i);
 		response = send_request(false, request, body);
 		if (strstr(response, INJECTED_FAILURE_MESSAGE) == NULL)
 			transcript_put(t, "! hides a failure of ", fake_manager->failed_method);
@@ -201,32 +205,32 @@ static void run_request(struct transcript *t, const char *line)
 	sw_autofree char *line_copy = replace_first(read_only_line ?: line, "$ID", exec_id),
 			 *request = NULL, *response = NULL;
 	char *fields = split_at(line_copy, " | "), *path = split_at(line_copy, " "),
-	     *body = split_at(path, " ");
+	     *body_text = split_at(path, " ");
 	const char *method = line_copy; /* only the first word is left */
-	sw_auto(sw_buf) struct sw_buf content = SW_BUF_INIT(MAX_TEXT);
+	sw_auto(sw_buf) struct sw_buf body = SW_BUF_INIT(MAX_TEXT_BYTES);
 
-	if (sw_streq(body, "tar"))
-		add_build_context(&content);
+	if (sw_streq(body_text, "tar"))
+		add_build_context(&body);
 	else
-		sw_buf_adds(&content, body);
-	reset_fake(0);
+		sw_buf_adds(&body, body_text);
+	reset_fake_manager(0);
 	request = sw_asprintf("%s %s HTTP/1.0\r\n%sContent-Length: %zu\r\n\r\n", method, path,
-			      sw_buf_str(&headers), content.len);
-	response = send_request(read_only_line != NULL, request, &content);
+			      sw_buf_str(&headers), body.len);
+	response = send_request(read_only_line != NULL, request, &body);
 	assert_non_null(sw_skip_prefix(response, "HTTP/1.1 "));
 	if (sw_ends_with(path, "/exec"))
 		(void)sscanf(response, "%*[^{]{\"Id\":\"%64[0-9a-f]", exec_id);
 	put_lines(t, "> ", fake_manager->canned.requests, lookups, false);
 	put_response(t, response, fields);
 	/*
-	 * Some requests are exempt from failure injection: an exec instance can be started only
-	 * once, a response to HEAD can't carry an error message, and a request with filters makes
-	 * the same calls as one without.
+	 * Some requests are not repeated with failing calls. For example, an exec instance can be
+	 * started only once, a response to HEAD can't carry an error message, and a request with
+	 * filters makes the same calls as one without.
 	 */
 	if (read_only_line == NULL && sw_skip_prefix(response, "HTTP/1.1 2") != NULL &&
 	    sw_skip_prefix(path, "/exec/") == NULL && !sw_streq(method, "HEAD") &&
-	    !sw_streq(body, "tar") && strstr(path, "filters=") == NULL)
-		fail_each_call_in_turn(t, request, &content);
+	    !sw_streq(body_text, "tar") && strstr(path, "filters=") == NULL)
+		fail_each_call_in_turn(t, request, &body);
 	sw_buf_reset(&answers);
 	sw_buf_reset(&headers);
 }
@@ -274,8 +278,8 @@ static int listen_on_socket(int i)
 	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
 	socket_addrs[i].sun_family = AF_UNIX;
-	snprintf(socket_addrs[i].sun_path, sizeof socket_addrs[i].sun_path, "%s/docker%d.sock", dir,
-		 i);
+	snprintf(socket_addrs[i].sun_path, sizeof socket_addrs[i].sun_path, "%s/docker%d.sock",
+		 temp_dir, i);
 	unlink(socket_addrs[i].sun_path);
 	assert_int_equal(bind(fd, (struct sockaddr *)&socket_addrs[i], sizeof *socket_addrs), 0);
 	assert_int_equal(listen(fd, 1), 0);
@@ -292,8 +296,8 @@ static void stop_dockerd(void)
 static void start_dockerd(char *idle_timeout)
 {
 	sw_autofree char *program = sw_sibling_path("swarm-dockerd");
-	char *argv[] = {program, "--run-dir", dir,          "--state-dir",
-			dir,     "--idle",    idle_timeout, NULL};
+	char *argv[] = {program,  "--run-dir", temp_dir,     "--state-dir",
+			temp_dir, "--idle",    idle_timeout, NULL};
 	sw_autoclose int read_write_fd = listen_on_socket(0), read_only_fd = listen_on_socket(1);
 	struct sw_error err;
 
@@ -308,7 +312,7 @@ static void set_answers(const char *text)
 	sw_buf_reset(&answers);
 	sw_buf_reset(&default_answers);
 	sw_buf_adds(&default_answers, text);
-	reset_fake(0);
+	reset_fake_manager(0);
 }
 
 static void assert_response(const char *request, const char *expected)
@@ -331,7 +335,7 @@ static void an_invalid_build_context_is_refused_with_a_reason(void **state)
 
 static void builds_leave_no_files_behind(void **state)
 {
-	sw_autofree char *builds_dir = sw_asprintf("%s/docker-builds", dir);
+	sw_autofree char *builds_dir = sw_asprintf("%s/docker-builds", temp_dir);
 
 	(void)state;
 	assert_response("POST /build HTTP/1.0\r\nContent-Length: 3\r\n\r\nbad",
@@ -344,7 +348,7 @@ static void builds_leave_no_files_behind(void **state)
 	assert_int_equal(access(builds_dir, F_OK), -1);
 }
 
-static void the_read_only_socket_accepts_half_as_many_connections(void **state)
+static void the_read_write_socket_accepts_256_connections_and_the_read_only_one_128(void **state)
 {
 	static const char request[] = "GET /plugins HTTP/1.0\r\n\r\n";
 	static const size_t limits[] = {256, 128};
@@ -393,13 +397,13 @@ static void the_oom_killer_picks_the_server_before_any_container(void **state)
 	assert_true(atoi(text) >= 500);
 }
 
-static void docker_top_lists_the_processes_of_a_cgroup(void **state)
+static void docker_top_lists_the_processes_in_the_cgroup_of_the_container(void **state)
 {
 	sw_autofree char *answer_line = sw_asprintf(
 		"answer Containers containers { pid: %d assignment { task { } } }\n", dockerd_pid);
 	sw_autofree char *expected_row =
 		sw_asprintf("[\"%u\",\"%d\",\"%d\",\"00:", geteuid(), dockerd_pid, getpid());
-	sw_autofree char *command = sw_asprintf("swarm-dockerd --run-dir %s ", dir);
+	sw_autofree char *command = sw_asprintf("swarm-dockerd --run-dir %s ", temp_dir);
 
 	(void)state;
 	set_answers(answer_line);
@@ -414,7 +418,7 @@ static void docker_top_lists_the_processes_of_a_cgroup(void **state)
 static void docker_top_omits_the_processes_of_other_cgroups(void **state)
 {
 	static const char request[] = "GET /containers/c/top HTTP/1.0\r\n\r\n";
-	sw_autofree char *fake_cgroup_file = sw_asprintf("%s/cgroup", dir);
+	sw_autofree char *fake_cgroup_file = sw_asprintf("%s/cgroup", temp_dir);
 	sw_autofree char *own_cgroup_file = sw_asprintf("/proc/%d/cgroup", getpid());
 	sw_autofree char *expected_row = sw_asprintf("[\"%u\",\"%d\",", geteuid(), getpid());
 	sw_autofree char *answer_line = NULL, *response = NULL;
@@ -485,7 +489,7 @@ static void an_idle_server_exits_if_no_container_mounts_its_socket(void **state)
 	assert_int_equal(await_exit_or_calls(1), 2);
 }
 
-static void an_idle_server_exits_if_the_agent_fails(void **state)
+static void an_idle_server_exits_if_the_agent_cannot_list_the_containers(void **state)
 {
 	(void)state;
 	set_answers("refuse Containers SW_EIO broken\n");
@@ -496,7 +500,8 @@ static void an_idle_server_exits_if_the_agent_fails(void **state)
 static void the_server_needs_its_sockets_and_a_valid_idle_timeout(void **state)
 {
 	sw_autofree char *program = sw_sibling_path("swarm-dockerd");
-	char *argv[] = {program, "--run-dir", dir, "--state-dir", dir, "--idle", "1ms", NULL};
+	char *argv[] = {program,  "--run-dir", temp_dir, "--state-dir",
+			temp_dir, "--idle",    "1ms",    NULL};
 	struct sw_error err;
 
 	(void)state;
@@ -533,7 +538,7 @@ static int setup(void **state)
 {
 	(void)state;
 	signal(SIGPIPE, SIG_IGN);
-	if (mkdtemp(dir) == NULL || (fake_manager = fake_manager_start(dir)) == NULL)
+	if (mkdtemp(temp_dir) == NULL || (fake_manager = fake_manager_start(temp_dir)) == NULL)
 		return -1;
 	start_dockerd("1h");
 	return 0;
@@ -549,7 +554,7 @@ static int teardown(void **state)
 	sw_buf_fini(&default_answers);
 	sw_buf_fini(&answers);
 	sw_buf_fini(&headers);
-	return sw_remove_tree(dir, &err);
+	return sw_remove_tree(temp_dir, &err);
 }
 
 int main(void)
@@ -558,14 +563,15 @@ int main(void)
 		cmocka_unit_test(requests_are_answered_as_in_their_transcripts),
 		cmocka_unit_test(an_invalid_build_context_is_refused_with_a_reason),
 		cmocka_unit_test(builds_leave_no_files_behind),
-		cmocka_unit_test(the_read_only_socket_accepts_half_as_many_connections),
+		cmocka_unit_test(
+			the_read_write_socket_accepts_256_connections_and_the_read_only_one_128),
 		cmocka_unit_test(server_errors_use_the_docker_format),
 		cmocka_unit_test(the_oom_killer_picks_the_server_before_any_container),
-		cmocka_unit_test(docker_top_lists_the_processes_of_a_cgroup),
+		cmocka_unit_test(docker_top_lists_the_processes_in_the_cgroup_of_the_container),
 		cmocka_unit_test(docker_top_omits_the_processes_of_other_cgroups),
 		cmocka_unit_test(cpu_time_is_divided_evenly_among_the_processors),
 		cmocka_unit_test(an_idle_server_exits_if_no_container_mounts_its_socket),
-		cmocka_unit_test(an_idle_server_exits_if_the_agent_fails),
+		cmocka_unit_test(an_idle_server_exits_if_the_agent_cannot_list_the_containers),
 		cmocka_unit_test(the_server_needs_its_sockets_and_a_valid_idle_timeout),
 		cmocka_unit_test(a_mounted_socket_or_a_client_keeps_the_server_running),
 	};
