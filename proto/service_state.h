@@ -16,16 +16,17 @@ bool service_is_updating(const Pb__Service *s);
 /** Whether an update or a rollback has failed and is waiting for an operator. */
 bool service_update_is_paused(const Pb__Service *s);
 /**
- * A job's latest run. Returns NULL if it has never run, or if it has no cron schedule and has been
- * modified since its latest run.
+ * Returns a job's last run. Returns NULL if the job has never run, or if it has no cron schedule
+ * and has been modified since that run.
  */
 const Pb__JobRun *service_last_run(const Pb__Service *s);
-/** Whether the service is a job whose latest run is in the given state. */
+/** Whether the service is a job whose last run is in the given state. */
 bool service_last_run_has_state(const Pb__Service *s, Pb__JobState state);
 
 /** A summary of the service's tasks, computed by the caller. */
 struct service_progress {
 	uint64_t running, desired; /* numbers of tasks */
+	/* `converged` means that the service is in its desired state, or that the job completed. */
 	bool converged, failed, rolled_back;
 };
 

@@ -31,8 +31,8 @@ static inline bool task_has_ended(const Pb__Task *t)
 }
 
 /**
- * Returns the time at which a running task last started. If its container has been restarted, this
- * is updated_ms, because each restart updates the stored task.
+ * Returns the time at which a running task last started. If its container has been restarted, the
+ * result is updated_ms, because each restart updates the stored task.
  */
 static inline int64_t task_up_since_ms(const Pb__Task *t)
 {
@@ -59,8 +59,8 @@ static inline bool task_holds_resources(const Pb__Task *t)
 }
 
 /**
- * Returns the host's port number for `p`, a port that is published in host mode. `i` is the index
- * of `p` in the task's list of ports. The result is the number set in the spec, or else the one
+ * Returns the port number that `p` uses on the host. `p` is published in host mode, and `i` is its
+ * index in the task's list of ports. The result is the number set in the spec, or else the one
  * chosen when the task was placed. Returns 0 if none has been chosen yet.
  */
 static inline uint32_t task_host_port(const Pb__Task *t, const Pb__PortConfig *p, size_t i)

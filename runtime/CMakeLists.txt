@@ -8,5 +8,6 @@ add_dependencies(sw_image swarm-tar)
 sw_library(volume DIR volume DEPS base)
 sw_library(container DIR container DEPS image volume proto PACKAGES PkgConfig::JANSSON PkgConfig::SECCOMP)
 add_subdirectory(shim)
+# The builder's front end, which parses Dockerfiles.
 sw_library(front DIR builder/front DEPS base PACKAGES PkgConfig::JANSSON)
 sw_library(build DIR builder DEPS front container image PACKAGES PkgConfig::JANSSON)

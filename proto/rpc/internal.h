@@ -2,10 +2,10 @@
  * Internal declarations shared by the files of proto/rpc.
  *
  * Each server or channel has a scheduler, called its hub. The hub runs at the end of a loop
- * iteration, to deliver the streams' events and flush the connections. Every callback to a stream's
- * owner (the code that set its callbacks) comes from the hub, never from inside a function that the
- * owner has called. A `struct conn` holds a connection's socket, TLS state and nghttp2 session. A
- * stream represents one RPC.
+ * iteration, to deliver the streams' events and flush the connections. A `struct conn` holds a
+ * connection's socket, TLS state and nghttp2 session. A stream represents one call, and its owner
+ * is the code that set its callbacks. Those callbacks always run from the hub, never from inside a
+ * function that the owner has called.
  *
  * nghttp2's callbacks only record events and put the stream on the hub's list of ready streams.
  */
@@ -28,7 +28,8 @@ enum {
 	RPC_CONN_WINDOW_BYTES = 4 << 20,
 	RPC_MAX_STREAMS = 1000, /* concurrent calls per connection */
 	/*
-	 * the same for a peer without a certificate; a joining node needs only one call at a time
+	 * The same limit for a peer without a certificate. A joining node makes only one call at a
+	 * time.
 	 */
 	RPC_MAX_STREAMS_ANONYMOUS = 4,
 	RPC_MAX_HEADER_BYTES = 16 * 1024,
@@ -38,7 +39,7 @@ enum {
 	RPC_MAX_WAITING_CALLS = 10000, /* calls waiting for a channel to connect */
 	RPC_FRAME_PREFIX_BYTES = 5,    /* gRPC's message prefix: a flags byte and the length */
 	RPC_HANDSHAKE_TIMEOUT_MS = 10000,
-	/* a connection without a certificate is only for joining the cluster */
+	/* how long a peer without a certificate may stay connected (enough to join the cluster) */
 	RPC_ANONYMOUS_LIFETIME_MS = 120000,
 	RPC_PING_TIMEOUT_MS = 10000,
 	RPC_LINGER_MS = 1000, /* how long a refused peer has to read the reason */
@@ -56,12 +57,12 @@ enum {
 
 struct hub {
 	uv_loop_t *loop;
-	struct sw_closer *closer;
+	struct sw_closer *closer; /* counts open handles for the server or channel */
 	struct sw_later later;    /* defers hub_run to the end of the loop iteration */
 	struct sw_timer timer;    /* fires at the earliest of the `deadlines` */
 	uint64_t timer_due_ms;    /* when `timer` fires, on uv_now's clock; 0 = not set */
 	struct omap deadlines;    /* (time, serial) -> stream */
-	uint64_t deadline_serial; /* makes the keys of `deadlines` unique */
+	uint64_t deadline_serial; /* the last serial used; serials keep those keys unique */
 	struct sw_list ready;     /* streams with events to deliver */
 	struct sw_list dirty;     /* connections with data to send */
 	size_t n_streams;
@@ -135,7 +136,7 @@ struct conn {
 	bool ping_pending;          /* a keepalive PING is unanswered */
 	bool refused;               /* conn_refuse was called, so reading has stopped */
 	bool received_data;         /* the peer has sent something */
-	bool peer_distrusts_our_ca; /* client: the server does not trust the root of our certificate */
+	bool peer_distrusts_our_ca; /* client: the server does not trust our root CA */
 	/* server: the peer's root certificate is no longer trusted, and `timer` is running */
 	bool has_untrusted_root;
 	nghttp2_session *h2;
@@ -216,7 +217,7 @@ int rpc_tls_identify_peer(struct conn *c, struct sw_error *err) SW_MUST_CHECK;
  * be compared with < and >.
  */
 enum phase {
-	/* a client is waiting for a connection; a server has not dispatched the request yet */
+	/* client: there is no connection yet; server: the request has not been examined yet */
 	PHASE_WAITING,
 	PHASE_OPEN,
 	PHASE_CLOSED,   /* all frames were sent and received */
@@ -250,20 +251,20 @@ struct rpc_stream {
 	/* If set, receives messages as undecoded bytes. Used for forwarding. */
 	void (*on_raw_message)(struct rpc_stream *s, const void *p, size_t n, void *arg);
 
-	struct sw_buf in;  /* received messages, with their gRPC framing */
-	size_t unconsumed; /* received bytes not yet credited to the flow-control window */
-	struct sw_buf out; /* framed messages to send, starting at out_sent */
-	size_t out_sent;
+	struct sw_buf in;        /* received messages, with their gRPC framing */
+	size_t uncredited_bytes; /* received bytes not yet credited to the flow-control window */
+	struct sw_buf out;       /* framed messages to send, starting at out_offset */
+	size_t out_offset;
 	unsigned n_received;       /* number of messages received */
 	ProtobufCMessage *request; /* server: the request, if the method takes just one */
 
 	enum phase phase;
 	enum direction_state local, remote; /* the outgoing and the incoming direction */
 	bool server_side;
-	bool dispatched;   /* server: the call was passed to its handler, or is being forwarded */
-	bool owner_done;   /* the owner has finished or cancelled the call */
-	bool headers_sent; /* used only by servers */
-	bool deferred;     /* the send queue is empty; new data must resume nghttp2's sending */
+	bool dispatched;    /* server: the call was passed to its handler, or is being forwarded */
+	bool owner_done;    /* the owner has finished or cancelled the call */
+	bool headers_sent;  /* used only by servers */
+	bool send_deferred; /* nghttp2 found the send queue empty, and waits to be resumed */
 	bool paused;
 	bool queue_full;        /* call on_writable when the queue has room */
 	bool notify_when_empty; /* call on_writable when the queue is empty */
@@ -271,10 +272,11 @@ struct rpc_stream {
 	bool got_trailers;      /* client: the server has reported a status */
 	bool refused;           /* client: got REFUSED_STREAM, so the server never began the call */
 
-	struct sw_error *status;                /* how the call ended; NULL = OK */
-	struct sw_error *trailer_status;        /* server: what to put in the trailers; NULL = OK */
-	uint64_t deadline_ms, deadline_serial;  /* the stream's key in hub->deadlines */
-	size_t max_message_bytes, max_incoming; /* size limits for outgoing and incoming messages */
+	struct sw_error *status;               /* how the call ended; NULL = OK */
+	struct sw_error *trailer_status;       /* server: what to put in the trailers; NULL = OK */
+	uint64_t deadline_ms, deadline_serial; /* the stream's key in hub->deadlines */
+	/* size limits for outgoing and incoming messages, respectively */
+	size_t max_message_bytes, max_incoming_bytes;
 
 	/* Request and response headers. */
 	size_t headers_size;
@@ -282,7 +284,7 @@ struct rpc_stream {
 	char *path, *grpc_message, *content_type;
 	bool is_post;
 	int http_status, grpc_status; /* 0 and -1, respectively, until they are received */
-	int sw_code;                  /* our own error code, from the swarm-code trailer */
+	int swarm_code;               /* our own error code, from the swarm-code trailer */
 	uint64_t timeout_ms;          /* from grpc-timeout */
 
 	struct rpc_peer *on_behalf_of; /* the original caller of a forwarded call */
@@ -315,9 +317,9 @@ void stream_attach(struct rpc_stream *s, struct conn *c);
 void stream_detach(struct rpc_stream *s);
 /** Like rpc_stream_send_packed, but ignores how much is queued. */
 void stream_force_send(struct rpc_stream *s, const void *p, size_t n);
-/** Client: submits the request's headers on s->conn. */
+/** Client: submits the request's headers on s->conn. Returns the stream ID (< 0 on failure). */
 int stream_start_request(struct rpc_stream *s);
-/** nghttp2's callbacks use these to fill `in` and to drain `out`. */
+/** nghttp2's callbacks use the next two functions to fill `in` and to drain `out`. */
 void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n);
 ssize_t stream_provide_data(struct rpc_stream *s, uint8_t *buf, size_t n, uint32_t *flags);
 /** Records one received header. Returns false if the headers exceed RPC_MAX_HEADER_BYTES. */
@@ -341,8 +343,8 @@ char *grpc_message_decode(const char *p, size_t n);
 int error_code_by_name(const char *name, size_t n); /* returns 0 for an unknown name */
 bool timeout_parse(const char *p, size_t n, uint64_t *ret_ms);
 void timeout_format(uint64_t ms, char out[16]);
-void status_from_h2(uint32_t h2_error, struct sw_error *err);
-void status_from_http(int status, struct sw_error *err);
+void error_from_h2_code(uint32_t h2_error, struct sw_error *err);
+void error_from_http_status(int status, struct sw_error *err);
 
 /* ---- server.c ---- */
 
@@ -363,9 +365,9 @@ struct rpc_server {
 	bool needs_admission_recheck; /* call admission_recheck_now after the hub's next run */
 	struct sw_list forwards;      /* calls being forwarded to the leader */
 	uint64_t leader_wait_ms;      /* how long a call waits for a leader */
-	size_t n_forwards,
-		buffered_request_bytes;    /* length of `forwards`; size of their requests */
-	struct sw_strmap call_counts;      /* caller -> its number of calls in `forwards` */
+	/* the length of `forwards`, and the total size of those calls' requests */
+	size_t n_forwards, buffered_request_bytes;
+	struct sw_strmap call_counts;      /* caller -> number of calls in `forwards` */
 	struct sw_timer leader_poll_timer; /* retries the calls waiting for a leader */
 	size_t n_conns;
 	bool serving, closing, hub_closed;

@@ -93,15 +93,15 @@ struct rpc_stream_ops {
  * leader.
  */
 enum rpc_routing {
-	RPC_ANY_MANAGER,
-	RPC_LEADER,       /* ends with SW_EUNKNOWN if the leader is lost during the call */
-	RPC_LEADER_RETRY, /* idempotent: the call is retried on the next leader */
+	RPC_ANY_MANAGER,  /* the server that receives the call handles it */
+	RPC_LEADER,       /* the call ends with SW_EUNKNOWN if the leader is lost meanwhile */
+	RPC_LEADER_RETRY, /* the call is idempotent, so it is retried on the next leader */
 };
 
 /**
- * An RPC method. On the server, its handler is called once the request headers have been accepted.
- * For UNARY and SERVER_STREAM, the handler receives the single request message. For the other kinds
- * it receives NULL, and should call rpc_stream_set_ops. The handler answers, immediately or later,
+ * An RPC method. For UNARY and SERVER_STREAM, the server calls the handler with the single request
+ * message. For the other kinds, the handler is called with NULL as soon as the request headers have
+ * been accepted, and should call rpc_stream_set_ops. The handler answers, immediately or later,
  * with rpc_stream_send and rpc_stream_finish. A handler that answers later should set an on_end
  * callback; the stream is freed when that callback returns. Without on_end, a stream whose call has
  * ended stays allocated (and discards messages sent on it) until the handler calls
@@ -114,7 +114,7 @@ struct rpc_method {
 	unsigned roles; /* who may call it: a mask of enum rpc_role */
 	enum rpc_routing routing;
 	void (*handle)(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-	size_t max_request; /* a request size limit that is stricter than the server's, or 0 */
+	size_t max_request_bytes; /* a limit that is stricter than the server's, or 0 */
 };
 
 /* ---- Streams, both sides ---- */
@@ -153,7 +153,7 @@ const char *rpc_stream_metadata(const struct rpc_stream *s, const char *name);
 /* ---- Server side ---- */
 
 /**
- * Forwards a call of any kind to another server that has the same method; this takes ownership of
+ * Forwards a call of any kind to another server that has the same method, and takes ownership of
  * the stream. The identity of the original caller is passed on too; the other server trusts it only
  * if we are a manager. `first_message` (may be NULL) is a message that was already read from the
  * stream.
@@ -177,7 +177,7 @@ struct rpc_table {
 struct rpc_server_options {
 	const struct rpc_table *tables; /* terminated by a table without methods */
 	void *arg;                      /* passed to the callbacks below */
-	size_t max_message_bytes;       /* in bytes; defaults to 4 MiB */
+	size_t max_message_bytes;       /* defaults to 4 MiB */
 	unsigned max_connections;       /* defaults to 4096 */
 	bool require_certificate; /* refuse peers without a certificate during the handshake */
 	/**
@@ -235,8 +235,8 @@ void rpc_server_close(struct rpc_server *s, uint64_t grace_ms, void (*cb)(void *
 struct rpc_channel_options {
 	const char *address;         /* "host:port", or "unix:/path" */
 	struct rpc_tls *tls;         /* the channel takes a reference; NULL for unix sockets */
-	size_t max_message_bytes;    /* in bytes; defaults to 4 MiB */
-	uint64_t connect_timeout_ms; /* timeout for connecting; defaults to 5 s */
+	size_t max_message_bytes;    /* defaults to 4 MiB */
+	uint64_t connect_timeout_ms; /* defaults to 5 s */
 	/*
 	 * The idle time after which a PING is sent; defaults to 20 s. The peer then has 1.5 times
 	 * this interval to answer, but at most 10 s.
@@ -244,8 +244,8 @@ struct rpc_channel_options {
 	uint64_t keepalive_ms;
 	/**
 	 * If set, calls fail as soon as an attempt to connect fails, and report the reason. The
-	 * code is SW_EREVOKED if the server no longer accepts our certificate, and SW_EAUTH if it
-	 * does not trust the root that signed it.
+	 * error code is SW_EREVOKED if the server no longer accepts our certificate, and SW_EAUTH
+	 * if the server does not trust our root CA.
 	 */
 	bool fail_fast;
 	/**
@@ -266,9 +266,9 @@ struct rpc_channel_options {
 };
 
 /**
- * Creates a channel to one server. It connects at the first call, and reconnects with a back-off
- * (100 ms to 5 s) while there are calls or `rpc_channel_keep_connected` is on. Calls wait for the
- * connection until their deadline.
+ * Creates a channel to one server. It connects when the first call is made. It reconnects, with a
+ * back-off of 100 ms to 5 s, as long as calls are waiting or rpc_channel_keep_connected has been
+ * enabled. Calls wait for the connection until their deadline.
  */
 struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_options *o);
 /** Keeps the channel connected even without calls. */

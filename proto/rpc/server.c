@@ -239,7 +239,7 @@ static int identify_unix_peer(struct conn *c, struct sw_error *err)
 	return 0;
 }
 
-static void start_conn(struct listener *l, struct conn *c)
+static void start_accepted_conn(struct listener *l, struct conn *c)
 {
 	struct sockaddr_storage addr;
 	struct sw_error err;
@@ -287,7 +287,7 @@ static void listener_on_connection(uv_stream_t *stream, int status)
 	if (rc != 0)
 		conn_fail(c, &err);
 	else
-		start_conn(l, c);
+		start_accepted_conn(l, c);
 }
 
 /* ---- Listening ---- */
@@ -382,8 +382,8 @@ static int check_role(const struct rpc_stream *s, const struct rpc_method *m, st
 		return 0;
 	if (peer->role == RPC_ROLE_VIEWER)
 		return sw_fail(err, SW_EDENIED,
-			       "the context of %s is read-only: "
-			       "%s requires a context issued without --look",
+			       "operator %s is read-only: "
+			       "%s requires a context file issued without --look",
 			       peer->name, strrchr(m->path, '/') + 1);
 	for (size_t i = 0; i < SW_COUNT(roles); i++) {
 		size_t n = strlen(required_roles);
@@ -443,7 +443,8 @@ void server_accept_call(struct rpc_stream *s)
 		return;
 	}
 	if (entry == NULL) {
-		snprintf(text, sizeof text, "release %s has no method %.100s: upgrade this node",
+		snprintf(text, sizeof text,
+			 "this node runs release %s, which has no method %.100s: upgrade the node",
 			 SW_VERSION, s->path);
 		refuse_call(s, SW_EUNSUPP, text);
 		return;
@@ -454,8 +455,9 @@ void server_accept_call(struct rpc_stream *s)
 		return;
 	}
 	s->method = entry->method;
-	if (s->method->max_request != 0 && s->method->max_request < s->max_incoming)
-		s->max_incoming = s->method->max_request;
+	if (s->method->max_request_bytes != 0 &&
+	    s->method->max_request_bytes < s->max_incoming_bytes)
+		s->max_incoming_bytes = s->method->max_request_bytes;
 	if (route_to_leader(s))
 		return;
 	if (s->method->kind == RPC_CLIENT_STREAM || s->method->kind == RPC_BIDI)

@@ -121,11 +121,11 @@ void timeout_format(uint64_t ms, char out[16])
 		snprintf(out, 16, "%" PRIu64 "S", ms / 1000 <= 99999999 ? ms / 1000 : 99999999);
 }
 
-void status_from_h2(uint32_t h2_error, struct sw_error *err)
+void error_from_h2_code(uint32_t h2_error, struct sw_error *err)
 {
 	switch (h2_error) {
 	case NGHTTP2_CANCEL:
-		sw_fail(err, SW_ECANCELED, "the other side has cancelled the call");
+		sw_fail(err, SW_ECANCELED, "the other end has cancelled the call");
 		return;
 	case NGHTTP2_REFUSED_STREAM:
 		sw_fail(err, SW_EUNAVAIL, "the call was refused before it began");
@@ -140,7 +140,7 @@ void status_from_h2(uint32_t h2_error, struct sw_error *err)
 }
 
 /* https://github.com/grpc/grpc/blob/master/doc/http-grpc-status-mapping.md */
-void status_from_http(int status, struct sw_error *err)
+void error_from_http_status(int status, struct sw_error *err)
 {
 	int code = SW_EUNKNOWN;
 

@@ -5,10 +5,10 @@
  *	   |           |           |               ^
  *	   +-----------+-----------+--> ABORTED ---+
  *
- * WAITING: a client's stream has no connection yet, or a server has not looked at the request yet.
- * CLOSED: nghttp2 has seen the last frame. Pending messages are still delivered.
- * ABORTED: cancelled, past its deadline, or disconnected. Pending messages are dropped.
- * NOTIFIED: on_end was called. The stream is freed now, or after a later rpc_stream_finish.
+ * WAITING: a client's stream has no connection yet, or a server has not examined the request yet.
+ * CLOSED: nghttp2 has seen the last frame. Pending messages are still delivered. ABORTED:
+ * cancelled, past its deadline, or disconnected. Pending messages are dropped. NOTIFIED: on_end was
+ * called. The stream is freed now, or after a later rpc_stream_finish.
  *
  * A server's stream goes straight from WAITING to CLOSED if it is refused before
  * stream_deliver_events has run for it.
@@ -39,7 +39,7 @@ struct rpc_stream *stream_new(struct hub *h, size_t max_message_bytes)
 	struct rpc_stream *s = sw_new(struct rpc_stream);
 
 	s->hub = h;
-	s->max_message_bytes = s->max_incoming = max_message_bytes;
+	s->max_message_bytes = s->max_incoming_bytes = max_message_bytes;
 	s->in.max = max_message_bytes + RPC_FRAME_PREFIX_BYTES + 2 * RPC_STREAM_WINDOW_BYTES;
 	s->out.max = 4 * (size_t)RPC_QUEUE_BYTES + 2 * (RPC_FRAME_PREFIX_BYTES + max_message_bytes);
 	s->grpc_status = -1;
@@ -140,7 +140,7 @@ void stream_abort(struct rpc_stream *s, const struct sw_error *status, uint32_t 
 	stream_set_deadline(s, 0);
 	sw_buf_fini(&s->in);
 	sw_buf_fini(&s->out);
-	s->out_sent = 0;
+	s->out_offset = 0;
 	stream_mark_ready(s);
 }
 
@@ -183,19 +183,19 @@ static bool should_notify_writable(const struct rpc_stream *s)
 
 ssize_t stream_provide_data(struct rpc_stream *s, uint8_t *buf, size_t n, uint32_t *flags)
 {
-	size_t n_queued = s->out.len - s->out_sent;
+	size_t n_queued = s->out.len - s->out_offset;
 	size_t count = n_queued < n ? n_queued : n;
 
 	if (count > 0) {
-		memcpy(buf, s->out.data + s->out_sent, count);
-		s->out_sent += count;
+		memcpy(buf, s->out.data + s->out_offset, count);
+		s->out_offset += count;
 		/*
 		 * Dropping the sent bytes means moving the unsent ones, so do it only when
 		 * everything has been sent, or when enough has been sent to justify the cost.
 		 */
-		if (s->out_sent == s->out.len || s->out_sent > RPC_QUEUE_BYTES / 2) {
-			sw_buf_drop(&s->out, s->out_sent);
-			s->out_sent = 0;
+		if (s->out_offset == s->out.len || s->out_offset > RPC_QUEUE_BYTES / 2) {
+			sw_buf_drop(&s->out, s->out_offset);
+			s->out_offset = 0;
 		}
 		if (should_notify_writable(s))
 			stream_mark_ready(s);
@@ -210,7 +210,7 @@ ssize_t stream_provide_data(struct rpc_stream *s, uint8_t *buf, size_t n, uint32
 		return (ssize_t)count;
 	}
 	if (count == 0) {
-		s->deferred = true;
+		s->send_deferred = true;
 		return NGHTTP2_ERR_DEFERRED;
 	}
 	return (ssize_t)count;
@@ -239,8 +239,8 @@ static void schedule_send(struct rpc_stream *s)
 
 		s->headers_sent = true;
 		nghttp2_submit_response(c->h2, s->id, nv, SW_COUNT(nv), &data);
-	} else if (s->deferred) {
-		s->deferred = false;
+	} else if (s->send_deferred) {
+		s->send_deferred = false;
 		nghttp2_session_resume_data(c->h2, s->id);
 	}
 	conn_schedule_flush(c);
@@ -345,7 +345,7 @@ void stream_force_send(struct rpc_stream *s, const void *p, size_t n)
 
 size_t rpc_stream_queued(const struct rpc_stream *s)
 {
-	return s->out.len - s->out_sent;
+	return s->out.len - s->out_offset;
 }
 
 void rpc_stream_notify_when_empty(struct rpc_stream *s)
@@ -389,7 +389,7 @@ void stream_finish_with_error(struct rpc_stream *s, const struct sw_error *err)
 	free(s->status);
 	s->status = copy_error(err);
 	sw_buf_reset(&s->out);
-	s->out_sent = 0;
+	s->out_offset = 0;
 	send_status(s, err);
 }
 
@@ -444,7 +444,7 @@ void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n)
 {
 	struct sw_error err;
 
-	s->unconsumed += n;
+	s->uncredited_bytes += n;
 	if (!wants_input(s))
 		return;
 	if (s->conn->unhandled_bytes + n > RPC_MAX_UNHANDLED_BYTES || !sw_buf_add(&s->in, p, n)) {
@@ -461,14 +461,14 @@ void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n)
  * bytes that are still in s->in are credited only if `include_buffered` is true. It is false while
  * the stream is paused, which holds the sender back.
  */
-static void consume_window(struct rpc_stream *s, bool include_buffered)
+static void replenish_window(struct rpc_stream *s, bool include_buffered)
 {
 	size_t n_withheld = include_buffered ? 0 : s->in.len, n;
 
-	if (s->conn == NULL || s->unconsumed <= n_withheld)
+	if (s->conn == NULL || s->uncredited_bytes <= n_withheld)
 		return;
-	n = s->unconsumed - n_withheld;
-	s->unconsumed = n_withheld;
+	n = s->uncredited_bytes - n_withheld;
+	s->uncredited_bytes = n_withheld;
 	nghttp2_session_consume_stream(s->conn->h2, s->id, n);
 	conn_schedule_flush(s->conn);
 }
@@ -537,7 +537,7 @@ static void deliver_messages(struct rpc_stream *s)
 	int rc;
 
 	while (wants_input(s) && !s->paused) {
-		rc = frame_next(&s->in, &offset, s->max_incoming, &p, &n, &err);
+		rc = frame_next(&s->in, &offset, s->max_incoming_bytes, &p, &n, &err);
 		if (rc == 0)
 			break;
 		if (rc < 0) {
@@ -549,22 +549,23 @@ static void deliver_messages(struct rpc_stream *s)
 	if (s->phase >= PHASE_ABORTED)
 		return;
 	drop_input(s, wants_input(s) ? offset : s->in.len);
-	consume_window(s, !s->paused);
+	replenish_window(s, !s->paused);
 }
 
 /* ---- Ending and event delivery ---- */
 
-/* Returns the status from the trailers (NULL for OK), or an error if they are missing. */
+/* Returns the status in the trailers (NULL for OK), or an error if the server sent none. */
 static struct sw_error *status_from_response(const struct rpc_stream *s)
 {
 	struct sw_error err = {0};
 
 	if (s->http_status != 0 && s->http_status != 200 && s->grpc_status < 0)
-		status_from_http(s->http_status, &err);
+		error_from_http_status(s->http_status, &err);
 	else if (s->grpc_status < 0)
 		sw_fail(&err, SW_EINTERNAL, "the server ended the call without a status");
 	else if (s->grpc_status > 0)
-		sw_fail(&err, s->sw_code != 0 ? s->sw_code : sw_code_from_grpc(s->grpc_status),
+		sw_fail(&err,
+			s->swarm_code != 0 ? s->swarm_code : sw_code_from_grpc(s->grpc_status),
 			"%s",
 			s->grpc_message != NULL ? s->grpc_message : "the server gave no reason");
 	return copy_error(&err);
@@ -588,7 +589,7 @@ void stream_on_closed(struct rpc_stream *s, uint32_t h2_error)
 		stream_detach(s);
 		stream_mark_ready(s);
 	} else {
-		status_from_h2(h2_error, &err);
+		error_from_h2_code(h2_error, &err);
 		s->refused = h2_error == NGHTTP2_REFUSED_STREAM;
 		stream_abort(s, &err, NGHTTP2_NO_ERROR);
 	}
@@ -628,8 +629,8 @@ static void notify_end(struct rpc_stream *s)
 	if (ops != NULL && ops->on_end != NULL)
 		ops->on_end(s, s->status != NULL && !ended_normally ? s->status : &ok, s->arg);
 	/*
-	 * An owner without on_end does not know that the call has ended, so the stream stays
-	 * allocated until the owner calls rpc_stream_finish.
+	 * An owner without an on_end callback does not know that the call has ended, so the stream
+	 * stays allocated until the owner calls rpc_stream_finish.
 	 */
 	if (!awaits_finish)
 		stream_free(s);
@@ -746,7 +747,7 @@ static int parse_status_code(const char *p, size_t n)
 	return sw_parse_i64(text, 0, 9999, &value) ? (int)value : -1;
 }
 
-static void set_header_field(char **field, const char *p, size_t n)
+static void replace_string(char **field, const char *p, size_t n)
 {
 	free(*field);
 	*field = sw_strndup(p, n);
@@ -773,19 +774,19 @@ bool stream_receive_header(struct rpc_stream *s, const char *key, size_t key_len
 	if (s->headers_size > RPC_MAX_HEADER_BYTES)
 		return false;
 	if (text_equals(key, key_len, ":path"))
-		set_header_field(&s->path, value, value_len);
+		replace_string(&s->path, value, value_len);
 	else if (text_equals(key, key_len, ":method"))
 		s->is_post = text_equals(value, value_len, "POST");
 	else if (text_equals(key, key_len, ":status"))
 		s->http_status = parse_status_code(value, value_len);
 	else if (text_equals(key, key_len, "content-type"))
-		set_header_field(&s->content_type, value, value_len);
+		replace_string(&s->content_type, value, value_len);
 	else if (text_equals(key, key_len, "grpc-timeout"))
 		timeout_parse(value, value_len, &s->timeout_ms);
 	else if (text_equals(key, key_len, "grpc-status"))
 		s->grpc_status = parse_status_code(value, value_len);
 	else if (text_equals(key, key_len, "swarm-code"))
-		s->sw_code = error_code_by_name(value, value_len);
+		s->swarm_code = error_code_by_name(value, value_len);
 	else if (text_equals(key, key_len, "grpc-message"))
 		free(s->grpc_message), s->grpc_message = grpc_message_decode(value, value_len);
 	else if (key_len > 0 && key[0] != ':')

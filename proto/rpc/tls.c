@@ -28,7 +28,7 @@ struct rpc_tls {
 
 /* ---- Building a context ---- */
 
-/* Passes an empty passphrase ("") so that OpenSSL does not prompt for one. */
+/* The empty passphrase ("") keeps OpenSSL from prompting for one. */
 static int load_cert_and_key(SSL_CTX *ctx, const char *cert_pem, const char *key_pem,
 			     struct sw_error *err)
 {
@@ -54,7 +54,7 @@ static int load_cert_and_key(SSL_CTX *ctx, const char *cert_pem, const char *key
 	return 0;
 }
 
-/* Loads the trusted root certificates. There is normally one, but several during a CA rotation. */
+/* Loads the trusted root certificates. Normally there is one; a CA rotation adds more. */
 static int load_trusted_roots(SSL_CTX *ctx, const char *ca_pem, struct sw_error *err)
 {
 	X509_STORE *store = SSL_CTX_get_cert_store(ctx);
@@ -90,7 +90,7 @@ static int tls_on_alpn(SSL *ssl, const unsigned char **out, unsigned char *n_out
 	return SSL_TLSEXT_ERR_ALERT_FATAL;
 }
 
-static SSL_CTX *new_base_ctx(struct sw_error *err)
+static SSL_CTX *new_base_context(struct sw_error *err)
 {
 	SSL_CTX *ctx;
 
@@ -124,7 +124,7 @@ static int build_context(struct rpc_tls *t, const char *cert, const char *key, c
 		rc = pki_subject_of(cert != NULL ? cert : ca, &subject, err);
 	if (rc != 0)
 		return rc;
-	ctx = new_base_ctx(err);
+	ctx = new_base_context(err);
 	if (ctx == NULL)
 		return SW_EINTERNAL;
 	if (cert != NULL)
@@ -192,7 +192,7 @@ bool rpc_tls_can_serve(const struct rpc_tls *t)
 static const struct {
 	const char *ou;
 	enum rpc_role role;
-} roles[] = {
+} roles_by_ou[] = {
 	{PKI_OU_WORKER, RPC_ROLE_WORKER},
 	{PKI_OU_MANAGER, RPC_ROLE_MANAGER},
 	{PKI_OU_OPERATOR, RPC_ROLE_OPERATOR},
@@ -217,11 +217,11 @@ static int check_subject(const struct conn *c, const X509 *x509, struct pki_subj
 	if (c->expect_manager && !sw_streq(subject.ou, PKI_OU_MANAGER))
 		return sw_fail(err, SW_EDENIED, "expected a manager, but %s has the role %s",
 			       subject.cn, subject.ou);
-	for (size_t i = 0; i < SW_COUNT(roles); i++) {
-		if (!sw_streq(subject.ou, roles[i].ou))
+	for (size_t i = 0; i < SW_COUNT(roles_by_ou); i++) {
+		if (!sw_streq(subject.ou, roles_by_ou[i].ou))
 			continue;
 		*ret = subject;
-		*ret_role = roles[i].role;
+		*ret_role = roles_by_ou[i].role;
 		return 0;
 	}
 	return sw_fail(err, SW_EDENIED, "the certificate of %s has the unknown role %s", subject.cn,

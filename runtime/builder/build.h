@@ -1,7 +1,7 @@
 /**
  * The state of one build, shared by the threads that run its stages. `lock` guards the fields that
- * follow it. The earlier fields don't change while stages are running. A step is the execution of
- * one Dockerfile instruction.
+ * follow it. The earlier fields don't change while stages are running. Each stage consists of
+ * steps, and a step executes one Dockerfile instruction.
  */
 #pragma once
 
@@ -18,17 +18,17 @@ struct build {
 	struct bld_file file;           /* the parsed Dockerfile */
 	struct bld_program program;     /* its instructions, grouped into stages */
 	char **global_args;             /* the ARGs before the first FROM, as NAME=value */
-	char created_time[32];          /* SOURCE_DATE_EPOCH in RFC 3339 format, or "" */
+	char created_time[32];          /* from SOURCE_DATE_EPOCH, in RFC 3339 format, or "" */
 	char *mounts_dir, *secrets_dir; /* folders that hold mount points and secret files */
 	struct stage *stages;           /* one for each element of program.stages */
 	pthread_mutex_t lock;
 	pthread_cond_t step_or_stage_ended;
-	unsigned free_step_slots;  /* how many more steps may run concurrently */
-	unsigned last_step_number; /* steps are numbered to identify them in events */
-	char **held_layers;        /* digests of the layers to release when the build ends */
-	char **pinned_images;      /* IDs of the images to unpin when the build ends */
+	unsigned n_free_step_slots; /* how many more steps may run concurrently */
+	unsigned last_step_number;  /* steps are numbered to identify them in events */
+	char **held_layers;         /* digests of the layers to release when the build ends */
+	char **pinned_images;       /* IDs of the images to unpin when the build ends */
 	struct bld_warnings warnings;
-	/* The first failure. Steps read `failed` without the lock. */
+	/* These record the first failure. As an exception, steps read `failed` without the lock. */
 	atomic_bool failed;
 	struct sw_error err;
 	struct bld_pos err_pos;

@@ -2,13 +2,13 @@
  * A step is a RUN instruction that is being executed. Each of its --mount=type=cache mounts is
  * backed by a folder in `caches_dir`. The folder is named after a hash of the cache's ID.
  *
- * A step holds a shared or exclusive flock on its folder, depending on the sharing mode; removing a
- * folder requires an exclusive lock. The kernel releases the lock when a process is killed. A
- * folder may be removed after a step has opened it but before the step has locked it. So once the
- * step holds the lock, it checks that the folder is still at its path. A folder is renamed before
- * it is emptied, so that a new step gets either the whole folder or a new one, never a partly
- * deleted one. If a process is killed while emptying a renamed folder, the next bld_caches_prune
- * deletes the rest.
+ * A step holds a shared or exclusive flock on its folder, depending on the mount's `sharing`
+ * option; removing a folder requires an exclusive lock. If the holder is killed, the kernel
+ * releases its lock. A folder may be removed after a step has opened it but before the step has
+ * locked it. So once the step holds the lock, it checks that the folder is still at its path. A
+ * folder is renamed before it is emptied, so that a new step gets either the whole folder or a new
+ * one, never a partly deleted one. If a process is killed while emptying a renamed folder, the next
+ * bld_caches_prune deletes the rest.
  */
 #include "runtime/builder/caches.h"
 
@@ -79,13 +79,13 @@ int bld_cache_open(const char *caches_dir, const char *id, enum bld_sharing shar
 		   int *ret_fd, struct sw_error *err)
 {
 	unsigned n_folders = sharing == BLD_PRIVATE ? BLD_MAX_PRIVATE_FOLDERS : 1;
-	char hex[SW_SHA256_HEX_SIZE];
+	char id_hash[SW_SHA256_HEX_SIZE];
 	int rc = 1;
 
-	sw_sha256_hex(id, strlen(id), hex);
+	sw_sha256_hex(id, strlen(id), id_hash);
 	for (unsigned k = 0; rc == 1 && k < n_folders; k++) {
-		sw_autofree char *dir = k == 0 ? sw_asprintf("%s/%.32s", caches_dir, hex)
-					       : sw_asprintf("%s/%.32s-%u", caches_dir, hex, k);
+		sw_autofree char *dir = k == 0 ? sw_asprintf("%s/%.32s", caches_dir, id_hash)
+					       : sw_asprintf("%s/%.32s-%u", caches_dir, id_hash, k);
 
 		rc = open_and_lock_folder(dir, id, sharing == BLD_SHARED ? LOCK_SH : LOCK_EX,
 					  ret_fd, err);
@@ -108,7 +108,7 @@ struct folder {
 	int64_t last_used_ms;
 };
 
-static int by_most_recent_use(const void *a, const void *b)
+static int compare_most_recent_first(const void *a, const void *b)
 {
 	const struct folder *x = a, *y = b;
 
@@ -154,7 +154,7 @@ static size_t list_folders(const char *caches_dir, struct folder **ret)
 	if (d != NULL)
 		closedir(d);
 	if (n > 1)
-		qsort(folders, n, sizeof *folders, by_most_recent_use);
+		qsort(folders, n, sizeof *folders, compare_most_recent_first);
 	*ret = folders;
 	return n;
 }
@@ -184,7 +184,7 @@ static int remove_folder(const char *caches_dir, const char *name, struct sw_err
 	/*
 	 * Downgrade the lock for the slow deletion. A step that opened the folder just before the
 	 * rename can then get a shared lock, see that the folder has moved, and create a new one.
-	 * Concurrent prunes are still locked out, because they need an exclusive lock.
+	 * Another bld_caches_prune is still locked out, because it needs an exclusive lock.
 	 */
 	if (lock_folder(fd, LOCK_SH | LOCK_NB) == 0) {
 		rc = sw_remove_tree(trash_path, err);

@@ -1,5 +1,5 @@
 /**
- * Manages the folders that back RUN --mount=type=cache, and keeps them between builds. A step (a
+ * Manages the cache folders for RUN --mount=type=cache, which are kept between builds. A step (a
  * running RUN instruction) holds a lock on each folder that it uses, so that the folder can't be
  * removed while in use. These functions may be called concurrently from several threads and
  * processes.
@@ -31,10 +31,10 @@ int bld_cache_open(const char *caches_dir, const char *id, enum bld_sharing shar
 void bld_cache_close(int fd);
 
 /**
- * Removes folders that have not been used since the Unix time `cutoff_ms`, then the least recently
- * used ones until the remaining folders take up at most `keep_bytes`. A folder that a step is using
- * is never removed. If a removal fails, continues with the other folders and reports the first
- * error. Adds the number and size of the removed folders to *ret_n and *ret_bytes.
+ * Removes folders that have not been used since the Unix time `cutoff_ms`. Then removes the least
+ * recently used folders, until the rest take up at most `keep_bytes`. A folder that a step is using
+ * is never removed. If a removal fails, the function continues with the other folders and reports
+ * the first error. Adds the number and size of the removed folders to *ret_n and *ret_bytes.
  */
 int bld_caches_prune(const char *caches_dir, int64_t cutoff_ms, uint64_t keep_bytes, size_t *ret_n,
 		     uint64_t *ret_bytes, struct sw_error *err) SW_MUST_CHECK;

@@ -219,9 +219,9 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 {
 	struct build b = {.host = host,
 			  .options = options,
-			  .free_step_slots = host->max_parallel_steps != 0
-						     ? host->max_parallel_steps
-						     : DEFAULT_PARALLEL_STEPS};
+			  .n_free_step_slots = host->max_parallel_steps != 0
+						       ? host->max_parallel_steps
+						       : DEFAULT_PARALLEL_STEPS};
 	int rc;
 
 	pthread_mutex_init(&b.lock, NULL);

@@ -115,16 +115,16 @@ static void record_held_layer(struct build *b, const char *diff_id)
 static void acquire_step_slot(struct build *b)
 {
 	pthread_mutex_lock(&b->lock);
-	while (b->free_step_slots == 0)
+	while (b->n_free_step_slots == 0)
 		pthread_cond_wait(&b->step_or_stage_ended, &b->lock);
-	b->free_step_slots--;
+	b->n_free_step_slots--;
 	pthread_mutex_unlock(&b->lock);
 }
 
 static void release_step_slot(struct build *b)
 {
 	pthread_mutex_lock(&b->lock);
-	b->free_step_slots++;
+	b->n_free_step_slots++;
 	pthread_cond_broadcast(&b->step_or_stage_ended);
 	pthread_mutex_unlock(&b->lock);
 }

@@ -480,8 +480,8 @@ void mock_rpc_print_methods(char *args)
 			for (size_t i = 0; i < SW_COUNT(role_names); i++)
 				if (m->roles & 1u << i)
 					sw_buf_addf(&text, " %s", role_names[i]);
-			if (m->max_request != 0)
-				sw_buf_addf(&text, " (%zu KiB)", m->max_request >> 10);
+			if (m->max_request_bytes != 0)
+				sw_buf_addf(&text, " (%zu KiB)", m->max_request_bytes >> 10);
 			mock_print("%s:%s -> %s", strrchr(m->path, '.') + 1, sw_buf_str(&text),
 				   routes[m->routing]);
 		}

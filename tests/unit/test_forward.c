@@ -596,9 +596,9 @@ static void a_follower_refuses_a_second_or_oversized_request(void **state)
 
 	assert_true(send_request(s, 1) && send_request(s, 2));
 	expect_end(w, 1, SW_EINVAL, "a second one");
-	follower_methods[LEADER_CALL].max_request = 7;
+	follower_methods[LEADER_CALL].max_request_bytes = 7;
 	expect_call(w, LEADER_CALL, 0, "");
-	follower_methods[LEADER_CALL].max_request = 6;
+	follower_methods[LEADER_CALL].max_request_bytes = 6;
 	expect_call(w, LEADER_CALL, SW_ETOOBIG, "at most 6");
 }
 
