@@ -3,6 +3,9 @@
  * Tests the Dockerfile front end: shell-style word expansion, parsing and build checks. BuildKit's
  * parser is our reference, and many cases come from BuildKit's tests. Those cases are read from the
  * folder given by the macro SW_CASES.
+ *
+ * Parsing has two steps. The text becomes a bld_file, which has one node per instruction. The nodes
+ * are then validated and grouped into the stages of a bld_program. ("bld" is short for "builder".)
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -108,7 +111,7 @@ static void words_are_split(void **state)
 }
 
 /* Returns `ctx` as the value of every variable. */
-static const char *get_constant_var(void *ctx, const char *name)
+static const char *get_same_value_for_any_var(void *ctx, const char *name)
 {
 	(void)name;
 	return ctx;
@@ -169,7 +172,7 @@ static void any_whitespace_character_separates_words(void **state)
 	sw_strv_free(words);
 }
 
-static void the_cost_of_a_pattern_is_bounded(void **state)
+static void the_cost_of_pattern_matching_is_bounded(void **state)
 {
 	sw_autofree char *value = sw_asprintf("%5000s", ""), *result = NULL;
 	sw_autofree char *pattern = sw_asprintf("x%s", value);
@@ -204,23 +207,23 @@ static void word_nesting_and_size_are_bounded(void **state)
 	memset(long_value, 'x', 100000);
 	for (int i = 0; i < 100; i++)
 		sw_buf_adds(&b, "$a");
-	shell.get_var = get_constant_var;
+	shell.get_var = get_same_value_for_any_var;
 	shell.ctx = long_value;
 	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &word, &err), SW_ETOOBIG);
-	/* A pathological pattern also terminates, whether it matches or not. */
+	/* Matching a pathological pattern must finish. The result does not matter. */
 	(void)!bld_shell_expand(&shell, "${a//*a*b*c*d*e*f*g*h*i*j*k/y}", &word, &err);
 	sw_buf_fini(&b);
 }
 
 /* ---- the parser ---- */
 
-static void put_quoted(struct sw_buf *b, const char *s)
+static void append_quoted(struct sw_buf *b, const char *s)
 {
 	sw_buf_addc(b, '"');
 	for (; *s != 0; s++) {
 		if (*s == '"' || *s == '\\')
 			sw_buf_addc(b, '\\');
-		/* In the lookup string, each control character is followed by its escape letter. */
+		/* The string below pairs each control character with its escape letter. */
 		const char *escape_pair = *s != 0 ? strchr("\bb\ff\nn\rr\tt", *s) : NULL;
 
 		if (escape_pair != NULL && *s < ' ')
@@ -231,28 +234,31 @@ static void put_quoted(struct sw_buf *b, const char *s)
 	sw_buf_addc(b, '"');
 }
 
-/* Prints an instruction as an S-expression, in the format of the reference parser. */
-static void dump_node(struct sw_buf *b, const struct bld_node *n)
+/*
+ * Appends an instruction as an S-expression, in the format of the reference parser. The "trigger"
+ * of an ONBUILD instruction is the instruction that it wraps.
+ */
+static void dump_node(struct sw_buf *b, const struct bld_node *node)
 {
-	bool has_pairs = strcasecmp(n->name, "env") == 0 || strcasecmp(n->name, "label") == 0;
+	bool has_pairs = strcasecmp(node->name, "env") == 0 || strcasecmp(node->name, "label") == 0;
 
 	sw_buf_addc(b, '(');
-	for (const char *s = n->name; *s != 0; s++)
+	for (const char *s = node->name; *s != 0; s++)
 		sw_buf_addc(b, (char)(*s >= 'A' && *s <= 'Z' ? *s | 0x20 : *s));
-	for (size_t i = 0; i < sw_strv_len(n->flags); i++) {
+	for (size_t i = 0; i < sw_strv_len(node->flags); i++) {
 		sw_buf_adds(b, i == 0 ? " [" : " ");
-		put_quoted(b, n->flags[i]);
+		append_quoted(b, node->flags[i]);
 	}
-	sw_buf_adds(b, n->flags != NULL ? "]" : "");
-	for (size_t i = 0; i < sw_strv_len(n->args); i++) {
+	sw_buf_adds(b, node->flags != NULL ? "]" : "");
+	for (size_t i = 0; i < sw_strv_len(node->args); i++) {
 		sw_buf_addc(b, ' ');
-		put_quoted(b, n->args[i]);
+		append_quoted(b, node->args[i]);
 		if (has_pairs && i % 2 == 1)
-			sw_buf_adds(b, n->pair_form == BLD_PAIR_EQUALS ? " \"=\"" : " \"\"");
+			sw_buf_adds(b, node->pair_form == BLD_PAIR_EQUALS ? " \"=\"" : " \"\"");
 	}
-	if (n->trigger != NULL) {
+	if (node->trigger != NULL) {
 		sw_buf_addc(b, ' ');
-		dump_node(b, n->trigger);
+		dump_node(b, node->trigger);
 	}
 	sw_buf_addc(b, ')');
 }
@@ -270,9 +276,9 @@ static char *dump_file(const struct bld_file *f)
 }
 
 /*
- * The reference parser accepts \u0000 in an argument. No program can receive a zero byte, so we
- * refuse it. This function checks the refusal, and then truncates `text` and `expected` before the
- * line with the zero byte.
+ * The reference parser accepts \u0000 in an argument. Our parser refuses it, because an argument
+ * cannot contain a zero byte. This function checks the refusal, and then truncates `text` and
+ * `expected` before the line with the zero byte.
  */
 static void truncate_at_zero_byte_line(char *text, size_t *len, char *expected)
 {
@@ -301,28 +307,28 @@ static void the_parser_agrees_with_the_reference_dumps(void **state)
 	(void)state;
 	if (d == NULL)
 		skip_for_missing_path(dir);
-	for (struct dirent *e; (e = readdir(d)) != NULL;) {
-		sw_autofree char *input_path = sw_asprintf("%s/%s/Dockerfile", dir, e->d_name);
-		sw_autofree char *result_path = sw_asprintf("%s/%s/result", dir, e->d_name);
+	for (struct dirent *entry; (entry = readdir(d)) != NULL;) {
+		sw_autofree char *input_path = sw_asprintf("%s/%s/Dockerfile", dir, entry->d_name);
+		sw_autofree char *result_path = sw_asprintf("%s/%s/result", dir, entry->d_name);
 		sw_autofree char *text = NULL, *expected = NULL, *actual = NULL;
 		struct bld_file f;
 		struct sw_error err;
 		size_t len;
 
-		if (*e->d_name == '.')
+		if (*entry->d_name == '.')
 			continue;
 		assert_int_equal(sw_read_file(input_path, 1 << 20, &text, &len, &err), 0);
 		assert_int_equal(sw_read_file(result_path, 1 << 20, &expected, NULL, &err), 0);
-		if (sw_streq(e->d_name, "json"))
+		if (sw_streq(entry->d_name, "json"))
 			truncate_at_zero_byte_line(text, &len, expected);
 		if (bld_file_parse(text, len, &f, NULL, &err) != 0)
-			fail_msg("%s: %s", e->d_name, err.msg);
+			fail_msg("%s: %s", entry->d_name, err.msg);
 		actual = dump_file(&f);
 		expected[strcspn(expected, "\r")] = 0;
 		for (size_t k = strlen(expected); k > 0 && expected[k - 1] == '\n';)
 			expected[--k] = 0;
 		if (!sw_streq(actual, expected))
-			fail_msg("%s:\n%s\n--- expected\n%s", e->d_name, actual, expected);
+			fail_msg("%s:\n%s\n--- expected\n%s", entry->d_name, actual, expected);
 		bld_file_fini(&f);
 		n_cases++;
 	}
@@ -334,29 +340,29 @@ static void the_parser_agrees_with_the_reference_dumps(void **state)
 
 static json_t *strings_to_json(char **strv, size_t from, size_t to)
 {
-	json_t *a = json_array();
+	json_t *array = json_array();
 
 	for (size_t i = from; i < to; i++)
-		json_array_append_new(a, json_string(strv[i]));
-	return a;
+		json_array_append_new(array, json_string(strv[i]));
+	return array;
 }
 
 static json_t *pairs_to_json(char **strv)
 {
-	json_t *a = json_array();
+	json_t *array = json_array();
 
 	for (size_t i = 0; strv[i] != NULL; i += 2)
-		json_array_append_new(a, strings_to_json(strv, i, i + 2));
-	return a;
+		json_array_append_new(array, strings_to_json(strv, i, i + 2));
+	return array;
 }
 
-static void put_string(json_t *object, const char *key, const char *value)
+static void set_string_field(json_t *object, const char *key, const char *value)
 {
 	if (value != NULL)
 		json_object_set_new(object, key, json_string(value));
 }
 
-static void put_copy_fields(json_t *object, const struct bld_instr *instr)
+static void set_copy_fields(json_t *object, const struct bld_instr *instr)
 {
 	char **args = instr->node->args;
 	size_t n = sw_strv_len(args);
@@ -373,11 +379,11 @@ static void put_copy_fields(json_t *object, const struct bld_instr *instr)
 							instr->node->heredocs[heredoc].text, "path",
 							instr->node->heredocs[heredoc].name));
 	}
-	put_string(object, "dest", args[n - 1]);
-	put_string(object, "from",
-		   sw_is_empty(instr->flag[BLD_F_FROM]) ? NULL : instr->flag[BLD_F_FROM]);
-	put_string(object, "chown", instr->flag[BLD_F_CHOWN]);
-	put_string(object, "chmod", instr->flag[BLD_F_CHMOD]);
+	set_string_field(object, "dest", args[n - 1]);
+	set_string_field(object, "from",
+			 sw_is_empty(instr->flag[BLD_F_FROM]) ? NULL : instr->flag[BLD_F_FROM]);
+	set_string_field(object, "chown", instr->flag[BLD_F_CHOWN]);
+	set_string_field(object, "chmod", instr->flag[BLD_F_CHMOD]);
 	if (bld_instr_flag_is_true(instr, BLD_F_LINK))
 		json_object_set_new(object, "link", json_true());
 	json_object_set_new(object, "sources",
@@ -388,7 +394,7 @@ static void put_copy_fields(json_t *object, const struct bld_instr *instr)
 	json_decref(sources);
 }
 
-static void put_run_fields(json_t *object, const struct bld_instr *instr)
+static void set_run_fields(json_t *object, const struct bld_instr *instr)
 {
 	static const struct {
 		enum bld_flag flag;
@@ -412,7 +418,7 @@ static void put_run_fields(json_t *object, const struct bld_instr *instr)
 	json_decref(used_flags);
 }
 
-static void put_healthcheck_fields(json_t *object, const struct bld_instr *instr)
+static void set_healthcheck_fields(json_t *object, const struct bld_instr *instr)
 {
 	char **args = instr->node->args;
 	json_t *health = json_object(), *test;
@@ -453,11 +459,11 @@ static json_t *build_args_to_json(char **args)
 	json_t *out = json_array();
 
 	for (; *args != NULL; args++) {
-		const char *eq = strchr(*args, '=');
+		const char *equals_sign = strchr(*args, '=');
 		sw_autofree char *key = sw_strndup(*args, strcspn(*args, "="));
 
 		json_array_append_new(out, json_pack("{s:s, s:s?}", "key", key, "value",
-						     eq != NULL ? eq + 1 : NULL));
+						     equals_sign != NULL ? equals_sign + 1 : NULL));
 	}
 	return out;
 }
@@ -476,11 +482,11 @@ static json_t *instr_to_json(const struct bld_instr *instr)
 		json_object_set_new(object, "cmd", strings_to_json(args, 0, n));
 		json_object_set_new(object, "shell_form", json_boolean(!instr->node->is_json));
 		if (instr->kind == BLD_RUN)
-			put_run_fields(object, instr);
+			set_run_fields(object, instr);
 		break;
 	case BLD_ADD:
 	case BLD_COPY:
-		put_copy_fields(object, instr);
+		set_copy_fields(object, instr);
 		break;
 	case BLD_ENV:
 	case BLD_LABEL:
@@ -501,19 +507,19 @@ static json_t *instr_to_json(const struct bld_instr *instr)
 		json_object_set_new(object, "args", build_args_to_json(args));
 		break;
 	case BLD_HEALTHCHECK:
-		put_healthcheck_fields(object, instr);
+		set_healthcheck_fields(object, instr);
 		break;
 	case BLD_ONBUILD:
 		trigger = bld_instr_trigger_text(instr);
-		put_string(object, "expression", trigger);
+		set_string_field(object, "expression", trigger);
 		break;
 	default:
-		put_string(object,
-			   instr->kind == BLD_MAINTAINER   ? "maintainer"
-			   : instr->kind == BLD_WORKDIR    ? "path"
-			   : instr->kind == BLD_STOPSIGNAL ? "signal"
-							   : "user",
-			   args[0]);
+		set_string_field(object,
+				 instr->kind == BLD_MAINTAINER   ? "maintainer"
+				 : instr->kind == BLD_WORKDIR    ? "path"
+				 : instr->kind == BLD_STOPSIGNAL ? "signal"
+								 : "user",
+				 args[0]);
 	}
 	return object;
 }
@@ -554,14 +560,14 @@ static void drop_empty_members(json_t *json)
 		json_object_del(json, key);
 }
 
-static void assert_stages_equal(const char *case_name, const struct bld_program *p,
+static void assert_stages_equal(const char *case_name, const struct bld_program *program,
 				json_t *expected)
 {
-	assert_int_equal(p->n_stages, json_array_size(expected));
-	for (size_t s = 0; s < p->n_stages; s++) {
-		json_t *expected_stage = json_array_get(expected, s),
+	assert_int_equal(program->n_stages, json_array_size(expected));
+	for (size_t i = 0; i < program->n_stages; i++) {
+		json_t *expected_stage = json_array_get(expected, i),
 		       *expected_commands = json_object_get(expected_stage, "commands");
-		const struct bld_stage *stage = &p->stages[s];
+		const struct bld_stage *stage = &program->stages[i];
 
 		assert_string_equal(stage->base, string_field(expected_stage, "base"));
 		assert_string_equal(stage->name != NULL ? stage->name : "",
@@ -613,8 +619,9 @@ static void run_instruction_case(const json_t *test_case)
 		const char *line = strstr(expected, "on line ");
 		const char *colon = line != NULL ? strstr(line, ": ") : NULL;
 		/*
-		 * A "did you mean" suggestion that begins with "A" or "a" is not compared, because
-		 * several candidates may be equally close.
+		 * A "did you mean" suggestion is ignored if the suggested word begins with the
+		 * letter A. In those cases, several words may be equally close to the misspelled
+		 * one.
 		 */
 		const char *hint = strstr(expected, " (did you mean A");
 		sw_autofree char *message = sw_strdup(colon != NULL ? colon + 2 : expected);
@@ -677,10 +684,13 @@ static void invalid_files_are_refused(void **state)
 	run_instruction_cases("errors.json");
 }
 
-static void unusual_files_are_parsed_or_refused(void **state)
+static void edge_cases_give_the_expected_instruction_or_error(void **state)
 {
 	static const char *const rows[][2] = {
-		/* Each row has a Dockerfile, and the dump of its last instruction or the error. */
+		/*
+		 * Each row has a Dockerfile and the expected result: either the dump of the last
+		 * instruction, or an error message.
+		 */
 		{"FROM a AS Zz09-_.", "(from \"a\" \"AS\" \"Zz09-_.\")"},
 		{"FROM a\rAS\rb", "(from \"a\" \"AS\" \"b\")"},
 		{"FROM a\nCOPY --chown='a b'\\c -x y", "(copy [\"--chown=a bc\"] \"-x\" \"y\")"},
@@ -900,15 +910,15 @@ static void heredoc_text_and_options_are_parsed(void **state)
 
 /* ---- build checks ---- */
 
-static bool has_warning(const struct bld_warnings *w, const char *rule, int line)
+static bool has_warning(const struct bld_warnings *warnings, const char *rule, int line)
 {
-	for (size_t i = 0; i < w->n; i++)
-		if (sw_streq(w->items[i].rule, rule) && w->items[i].pos.line == line)
+	for (size_t i = 0; i < warnings->n; i++)
+		if (sw_streq(warnings->items[i].rule, rule) && warnings->items[i].pos.line == line)
 			return true;
 	return false;
 }
 
-static void collect_warnings(const char *text, struct bld_warnings *w)
+static void collect_warnings(const char *text, struct bld_warnings *warnings)
 {
 	struct bld_file f;
 	struct bld_program p;
@@ -916,7 +926,7 @@ static void collect_warnings(const char *text, struct bld_warnings *w)
 
 	assert_int_equal(bld_file_parse(text, strlen(text), &f, NULL, &err), 0);
 	assert_int_equal(bld_program_from_file(&f, &p, NULL, &err), 0);
-	bld_run_checks(&f, &p, w);
+	bld_run_checks(&f, &p, warnings);
 	bld_program_fini(&p);
 	bld_file_fini(&f);
 }
@@ -954,67 +964,68 @@ static void each_build_check_warns_unless_it_is_skipped(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		struct bld_warnings w = {0};
-		sw_autofree char *with_skip =
+		struct bld_warnings warnings = {0};
+		sw_autofree char *with_skip_directive =
 			sw_asprintf("# check=skip=%s\n%s", cases[i].rule, cases[i].text);
 
-		collect_warnings(cases[i].text, &w);
-		if (!has_warning(&w, cases[i].rule, cases[i].line))
+		collect_warnings(cases[i].text, &warnings);
+		if (!has_warning(&warnings, cases[i].rule, cases[i].line))
 			fail_msg("no %s warning for %s", cases[i].rule, cases[i].text);
-		bld_warnings_fini(&w);
-		collect_warnings(with_skip, &w);
-		if (has_warning(&w, cases[i].rule, cases[i].line + 1))
+		bld_warnings_fini(&warnings);
+		collect_warnings(with_skip_directive, &warnings);
+		if (has_warning(&warnings, cases[i].rule, cases[i].line + 1))
 			fail_msg("%s was reported although it is skipped", cases[i].rule);
-		bld_warnings_fini(&w);
+		bld_warnings_fini(&warnings);
 	}
 }
 
 static void clean_files_pass_the_checks_but_inconsistent_casing_does_not(void **state)
 {
-	struct bld_warnings w = {0};
+	struct bld_warnings warnings = {0};
 
 	(void)state;
 	collect_warnings("ARG V=1\nFROM a:${V} AS b\nENV PUBLIC_KEY=x\nWORKDIR /a\nWORKDIR b\n"
 			 "EXPOSE 80/tcp\nCMD [\"x\"]\n",
-			 &w);
+			 &warnings);
 	collect_warnings("from $TARGETPLATFORM$TARGETOS$TARGETARCH$TARGETVARIANT$TARGETSTAGE\n"
 			 "from $BUILDPLATFORM$BUILDOS$BUILDARCH$BUILDVARIANT$\n",
-			 &w);
+			 &warnings);
 	collect_warnings(
-		"# check=skipped=x; skip=StageNameCasing , FromAsCasing;skip=x\nFROM a as B\n", &w);
-	assert_int_equal(w.n, 0);
-	collect_warnings("from a\nrun b\nRUN c\n", &w);
-	assert_true(sw_ends_with(w.items[0].text, "majority (lowercase)"));
-	bld_warnings_fini(&w);
-	collect_warnings("from a\nRUN c\n", &w);
-	assert_true(sw_ends_with(w.items[0].text, "majority (uppercase)"));
-	bld_warnings_fini(&w);
+		"# check=skipped=x; skip=StageNameCasing , FromAsCasing;skip=x\nFROM a as B\n",
+		&warnings);
+	assert_int_equal(warnings.n, 0);
+	collect_warnings("from a\nrun b\nRUN c\n", &warnings);
+	assert_true(sw_ends_with(warnings.items[0].text, "majority (lowercase)"));
+	bld_warnings_fini(&warnings);
+	collect_warnings("from a\nRUN c\n", &warnings);
+	assert_true(sw_ends_with(warnings.items[0].text, "majority (uppercase)"));
+	bld_warnings_fini(&warnings);
 }
 
 /* ---- parsing a single instruction ---- */
 
 static void an_env_value_begins_after_the_first_equals_sign(void **state)
 {
-	struct bld_node n = {0};
+	struct bld_node node = {0};
 
 	(void)state;
-	assert_int_equal(bld_node_parse("ENV A=-Db=c D==", '\\', &n, NULL), 0);
-	assert_int_equal(sw_strv_len(n.args), 4);
-	assert_string_equal(n.args[0], "A");
-	assert_string_equal(n.args[1], "-Db=c");
-	assert_string_equal(n.args[3], "=");
-	bld_node_fini(&n);
+	assert_int_equal(bld_node_parse("ENV A=-Db=c D==", '\\', &node, NULL), 0);
+	assert_int_equal(sw_strv_len(node.args), 4);
+	assert_string_equal(node.args[0], "A");
+	assert_string_equal(node.args[1], "-Db=c");
+	assert_string_equal(node.args[3], "=");
+	bld_node_fini(&node);
 }
 
 /* If nesting were allowed, each ONBUILD would add a level of recursion to the parser. */
 static void nested_onbuild_is_refused_regardless_of_case_and_flags(void **state)
 {
-	struct bld_node n = {0};
+	struct bld_node node = {0};
 
 	(void)state;
-	assert_int_equal(bld_node_parse("onbuild -- Onbuild\t-- ONBUILD RUN a", '\\', &n, NULL),
+	assert_int_equal(bld_node_parse("onbuild -- Onbuild\t-- ONBUILD RUN a", '\\', &node, NULL),
 			 SW_EINVAL);
-	bld_node_fini(&n);
+	bld_node_fini(&node);
 }
 
 int main(void)
@@ -1024,13 +1035,13 @@ int main(void)
 		cmocka_unit_test(words_are_split),
 		cmocka_unit_test(words_are_expanded_according_to_the_options),
 		cmocka_unit_test(any_whitespace_character_separates_words),
-		cmocka_unit_test(the_cost_of_a_pattern_is_bounded),
+		cmocka_unit_test(the_cost_of_pattern_matching_is_bounded),
 		cmocka_unit_test(word_nesting_and_size_are_bounded),
 		cmocka_unit_test(the_parser_agrees_with_the_reference_dumps),
 		cmocka_unit_test(instructions_are_parsed_as_in_buildkit),
 		cmocka_unit_test(whole_dockerfiles_are_parsed_as_in_buildkit),
 		cmocka_unit_test(invalid_files_are_refused),
-		cmocka_unit_test(unusual_files_are_parsed_or_refused),
+		cmocka_unit_test(edge_cases_give_the_expected_instruction_or_error),
 		cmocka_unit_test(durations_are_parsed_as_in_go),
 		cmocka_unit_test(the_file_size_and_the_number_of_warnings_are_limited),
 		cmocka_unit_test(stages_are_found_by_name_and_number),

@@ -29,9 +29,9 @@ static void every_kind_of_line_is_parsed(void **state)
 				   "PLAIN=one two   # a trailing comment\n"
 				   "DOUBLE=\"tab\\there $HOST\"\n"
 				   "SINGLE='$HOST'\n"
-				   "export SHELLISH=1\r\n"
+				   "export SHELL_STYLE=1\r\n"
 				   "HASH=a#b\n"
-				   "USES=${PLAIN}-${HOST}\n"
+				   "WITH_VARIABLES=${PLAIN}-${HOST}\n"
 				   "LINES=\"one\ntwo\"  # done\n"
 				   "DOLLAR=pa$$word \n"
 				   "ESCAPED=\"\\$HOST\"\n"
@@ -41,12 +41,18 @@ static void every_kind_of_line_is_parsed(void **state)
 				   "HOST\n"
 				   "UNSET\n";
 	static const char *const expected[][2] = {
-		{"DOLLAR", "pa$word"},  {"DOUBLE", "tab\there h1"},
-		{"EMPTY", ""},          {"ESCAPED", "$HOST"},
-		{"HASH", "a#b"},        {"HOST", "h1"},
-		{"LINES", "one\ntwo"},  {"PLAIN", "one two"},
-		{"SHELLISH", "1"},      {"SINGLE", "$HOST"},
-		{"USES", "one two-h1"}, {"a_b.c-9", "xqy\n"},
+		{"DOLLAR", "pa$word"},
+		{"DOUBLE", "tab\there h1"},
+		{"EMPTY", ""},
+		{"ESCAPED", "$HOST"},
+		{"HASH", "a#b"},
+		{"HOST", "h1"},
+		{"LINES", "one\ntwo"},
+		{"PLAIN", "one two"},
+		{"SHELL_STYLE", "1"},
+		{"SINGLE", "$HOST"},
+		{"WITH_VARIABLES", "one two-h1"},
+		{"a_b.c-9", "xqy\n"},
 	};
 	struct sw_strmap variables = {0};
 	struct dotenv_position position;
@@ -98,7 +104,7 @@ static void values_are_limited_to_one_megabyte_in_total(void **state)
 	}
 }
 
-static void errors_give_their_line_and_column(void **state)
+static void errors_include_the_line_and_column(void **state)
 {
 	static const struct {
 		const char *text;
@@ -128,10 +134,10 @@ static void errors_give_their_line_and_column(void **state)
 }
 
 /*
- * Each variable is twice as long as the previous one: without a limit, thirty lines would exhaust
- * all memory.
+ * Each value is twice as long as the previous one. Without a limit, thirty lines would exhaust all
+ * memory.
  */
-static void values_that_expand_without_bound_are_refused(void **state)
+static void values_that_grow_exponentially_are_refused(void **state)
 {
 	struct sw_buf b = SW_BUF_INIT(4096);
 	struct sw_strmap variables = {0};
@@ -156,8 +162,8 @@ int main(void)
 		cmocka_unit_test(every_kind_of_line_is_parsed),
 		cmocka_unit_test(the_last_line_needs_no_newline),
 		cmocka_unit_test(values_are_limited_to_one_megabyte_in_total),
-		cmocka_unit_test(values_that_expand_without_bound_are_refused),
-		cmocka_unit_test(errors_give_their_line_and_column),
+		cmocka_unit_test(values_that_grow_exponentially_are_refused),
+		cmocka_unit_test(errors_include_the_line_and_column),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

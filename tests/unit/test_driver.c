@@ -1,7 +1,7 @@
 // links: container
 /*
- * Tests how OCI runtimes are run, how their error messages are cleaned up, and how /proc/PID/cgroup
- * is parsed.
+ * Tests the driver, which invokes an OCI runtime such as runc or crun. The tests also cover how the
+ * runtime's error messages are cleaned up, and how /proc/PID/cgroup is parsed.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -30,7 +30,7 @@ static void expect_cgroup_dir(const char *text, bool is_v2, const char *controll
 		assert_string_equal(actual != NULL ? actual : "nothing", expected);
 }
 
-static void the_folder_of_each_cgroup_controller_is_found(void **state)
+static void the_directory_of_each_cgroup_controller_is_found(void **state)
 {
 	static const char v1_text[] =
 		"9:cpuset:/a\n8:memory:/b\n4:cpu,cpuacct:/c\n1:name=systemd:/d\n";
@@ -60,7 +60,7 @@ static void log_prefixes_are_stripped_from_runtime_messages(void **state)
 	assert_string_equal(rt_strip_log_prefix(plain_message), "no file");
 }
 
-static void only_a_leading_timestamp_is_removed_from_a_message(void **state)
+static void text_that_only_resembles_a_timestamp_prefix_is_kept(void **state)
 {
 	static const char *const messages[] = {
 		"2026-01-02T10:11Z: odd",
@@ -81,7 +81,10 @@ static void only_a_leading_timestamp_is_removed_from_a_message(void **state)
 	assert_string_equal(rt_strip_log_prefix(blank_line), "");
 }
 
-/* The shim is the parent process of a container. It replies on file descriptor 3. */
+/*
+ * The shim is the parent process of a container. The shim reports the container's PID on file
+ * descriptor 3.
+ */
 static void a_shim_must_reply_with_a_pid(void **state)
 {
 	char *silent_argv[] = {"/bin/true", NULL}, *missing_argv[] = {"/no/such/shim", NULL};
@@ -97,7 +100,7 @@ static void a_shim_must_reply_with_a_pid(void **state)
 	assert_int_equal(pid, 0);
 }
 
-static void the_open_file_limit_is_the_hard_rlimit_of_this_process(void **state)
+static void the_host_file_limit_is_the_hard_rlimit_of_this_process(void **state)
 {
 	struct rlimit limit;
 
@@ -110,18 +113,19 @@ static void the_open_file_limit_is_the_hard_rlimit_of_this_process(void **state)
 }
 
 /*
- * A cgroup lists processes from other PID namespaces as PID 0. Signalling PID 0 would kill the
- * caller's process group, so this test calls rt_cgroup_kill in a child with its own session.
+ * In cgroup.procs, a process from another PID namespace appears as PID 0. Signalling PID 0 would
+ * kill the caller's process group, so this test calls rt_cgroup_kill in a child with its own
+ * session.
  */
 static void processes_in_other_pid_namespaces_are_not_killed(void **state)
 {
 	char dir[] = "/tmp/test_driver.XXXXXX";
-	sw_autofree char *procs = sw_asprintf("%s/cgroup.procs", mkdtemp(dir));
+	sw_autofree char *procs_path = sw_asprintf("%s/cgroup.procs", mkdtemp(dir));
 	int status;
 	pid_t pid;
 
 	(void)state;
-	assert_int_equal(sw_write_file_nosync(procs, "0\n", 2, 0600, NULL), 0);
+	assert_int_equal(sw_write_file_nosync(procs_path, "0\n", 2, 0600, NULL), 0);
 	pid = fork();
 	if (pid == 0)
 		_exit(setsid() < 0 || rt_cgroup_kill(dir));
@@ -132,45 +136,46 @@ static void processes_in_other_pid_namespaces_are_not_killed(void **state)
 	assert_null(rt_cgroup_path(0, "memory"));
 }
 
-static void a_runtime_reports_its_status_or_is_killed_at_the_deadline(void **state)
+static void a_runtime_returns_its_exit_code_or_is_killed_at_the_deadline(void **state)
 {
-	char *fail_argv[] = {"/bin/sh", "-c", "printf out; printf error >&2; exit 3", NULL};
-	char *hang_argv[] = {"/bin/sleep", "1000", NULL};
+	char *failing_argv[] = {"/bin/sh", "-c", "printf out; printf error >&2; exit 3", NULL};
+	char *hanging_argv[] = {"/bin/sleep", "1000", NULL};
 	struct sw_error err;
 	char out[7];
 	int exit_code;
 
 	(void)state;
-	assert_int_equal(rt_run_program(fail_argv, 100000, out, sizeof out, &exit_code, &err), 0);
+	assert_int_equal(rt_run_program(failing_argv, 100000, out, sizeof out, &exit_code, &err),
+			 0);
 	assert_int_equal(exit_code, 3);
 	assert_string_equal(out, "outerr");
-	assert_int_equal(rt_run_program(hang_argv, 1, out, sizeof out, &exit_code, &err), 0);
+	assert_int_equal(rt_run_program(hanging_argv, 1, out, sizeof out, &exit_code, &err), 0);
 	assert_int_equal(exit_code, -1);
 }
 
 static void the_output_of_a_runtime_is_read_to_its_end(void **state)
 {
-	enum { SIZE = 100000 }; /* large enough to need many reads */
+	enum { OUTPUT_BYTES = 100000 }; /* large enough to need many reads */
 	char *argv[] = {"/bin/sh", "-c", "printf 'a\\n%099998d' 0", NULL};
-	sw_autofree char *out = sw_alloc(2 * SIZE);
+	sw_autofree char *out = sw_alloc(2 * OUTPUT_BYTES);
 	int exit_code;
 
 	(void)state;
-	assert_int_equal(rt_run_program(argv, 100000, out, 2 * SIZE, &exit_code, NULL), 0);
+	assert_int_equal(rt_run_program(argv, 100000, out, 2 * OUTPUT_BYTES, &exit_code, NULL), 0);
 	assert_int_equal(exit_code, 0);
-	assert_int_equal(strlen(out), SIZE);
+	assert_int_equal(strlen(out), OUTPUT_BYTES);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_folder_of_each_cgroup_controller_is_found),
+		cmocka_unit_test(the_directory_of_each_cgroup_controller_is_found),
 		cmocka_unit_test(log_prefixes_are_stripped_from_runtime_messages),
-		cmocka_unit_test(only_a_leading_timestamp_is_removed_from_a_message),
+		cmocka_unit_test(text_that_only_resembles_a_timestamp_prefix_is_kept),
 		cmocka_unit_test(a_shim_must_reply_with_a_pid),
-		cmocka_unit_test(the_open_file_limit_is_the_hard_rlimit_of_this_process),
+		cmocka_unit_test(the_host_file_limit_is_the_hard_rlimit_of_this_process),
 		cmocka_unit_test(processes_in_other_pid_namespaces_are_not_killed),
-		cmocka_unit_test(a_runtime_reports_its_status_or_is_killed_at_the_deadline),
+		cmocka_unit_test(a_runtime_returns_its_exit_code_or_is_killed_at_the_deadline),
 		cmocka_unit_test(the_output_of_a_runtime_is_read_to_its_end),
 	};
 

@@ -1,7 +1,8 @@
 // links: agent manager cli
 /*
- * Some files must survive a power failure. These tests check the order in which such files are
- * synced, and their permissions.
+ * Some files must survive a power failure. These tests check the permissions of such files and the
+ * order in which they are synced. Each file is first written and synced as NAME.tmp. It is then
+ * renamed, and its folder is synced. Most of the files are in a folder named "d".
  */
 #include "agent/cluster/egress.h"
 #include "agent/cluster/identity.h"
@@ -24,19 +25,19 @@
 
 #include <cmocka.h>
 
-static char dir[] = "/tmp/test_durable_files.XXXXXX";
+static char temp_dir[] = "/tmp/test_durable_files.XXXXXX";
 static char sync_log[1000]; /* "NAME MODE" for each synced file or folder, in order */
 static struct sw_error err;
 
 /* Records the file's name and mode instead of syncing it. */
 int fsync(int fd)
 {
-	char link[32], path[256] = "";
+	char fd_link[32], path[256] = "";
 	size_t n = strlen(sync_log);
 	struct stat st;
 
-	snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-	assert_true(readlink(link, path, sizeof path - 1) > 0);
+	snprintf(fd_link, sizeof fd_link, "/proc/self/fd/%d", fd);
+	assert_true(readlink(fd_link, path, sizeof path - 1) > 0);
 	assert_int_equal(fstat(fd, &st), 0);
 	snprintf(sync_log + n, sizeof sync_log - n, "%s%s %o", n > 0 ? ", " : "",
 		 strrchr(path, '/') + 1, st.st_mode & 0777);
@@ -66,11 +67,11 @@ static void a_new_certificate_is_synced_before_its_key(void **state)
 
 static void node_addresses_are_synced(void **state)
 {
-	const struct identity id = {.advertise = "a", .address = "b", .listen = "c"};
+	const struct identity identity = {.advertise = "a", .address = "b", .listen = "c"};
 	char subnet[EGRESS_CIDR_SIZE];
 
 	(void)state;
-	expect_synced(identity_write_addresses(&id, "d", &err),
+	expect_synced(identity_write_addresses(&identity, "d", &err),
 		      "managers.tmp 644, d 755, advertise.tmp 644, d 755, address.tmp 644, d 755, "
 		      "listen.tmp 644, d 755");
 	expect_synced(egress_choose_and_save_subnet("d", "gate", subnet, &err),
@@ -94,7 +95,10 @@ static void a_plaintext_key_is_erased_once_its_encrypted_copy_is_synced(void **s
 	expect_synced(keyfile_disable_encryption("d/key", 0600, &err), "key.tmp 600, d 755");
 }
 
-/* A manager that is removed from the Raft group retires its ID. The next load creates a new one. */
+/*
+ * A manager that is removed from the Raft group retires its ID. The next call to raft_id_load
+ * creates a new ID.
+ */
 static void every_change_of_the_raft_id_is_synced(void **state)
 {
 	uint64_t id;
@@ -105,8 +109,8 @@ static void every_change_of_the_raft_id_is_synced(void **state)
 	expect_synced(mkdir("d/raft", 0700), "d 755");
 	expect_synced(raft_id_load("d", &id, &err), "d 755, raft-id.tmp 600, d 755");
 	/*
-	 * The Raft log of the retired ID was moved to raft.removed above. Retiring and loading the
-	 * ID again leaves the log there.
+	 * The call above moved the retired ID's Raft log to raft.removed. The log must stay there
+	 * when the new ID is retired and replaced in turn.
 	 */
 	raft_id_retire("d");
 	expect_synced(raft_id_load("d", &id, &err), "d 755, raft-id.tmp 600, d 755");
@@ -120,7 +124,7 @@ static void files_written_by_the_cli_are_private_and_synced(void **state)
 	sw_auto(sw_buf) struct sw_buf content = SW_BUF_INIT(100);
 
 	(void)state;
-	setenv("XDG_CONFIG_HOME", dir, 1);
+	setenv("XDG_CONFIG_HOME", temp_dir, 1);
 	setenv("DOCKER_CONFIG", "docker", 1);
 	expect_synced(context_use("a", &err), "current.tmp 600, swarm 700");
 	expect_synced(context_save("a", "text", &err), "a.ctx.tmp 600, contexts 700");
@@ -135,13 +139,13 @@ static int setup(void **state)
 {
 	(void)state;
 	umask(0);
-	return chdir(mkdtemp(dir)) ?: mkdir("d", 0755);
+	return chdir(mkdtemp(temp_dir)) ?: mkdir("d", 0755);
 }
 
 static int teardown(void **state)
 {
 	(void)state;
-	return sw_remove_tree(dir, &err);
+	return sw_remove_tree(temp_dir, &err);
 }
 
 int main(void)

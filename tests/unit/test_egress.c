@@ -1,7 +1,8 @@
 // links: agent_cluster
 /*
- * Tests how the egress subnet is chosen. Containers reach other networks through this subnet, so no
- * other program on the host may use it.
+ * Tests how the egress subnet is chosen. Containers use this subnet to reach outside networks, so
+ * it must not overlap any other subnet that the host uses. In these tests, "xup" is our own
+ * interface, which connects the host to the egress subnet.
  */
 #include "agent/cluster/egress.h"
 
@@ -44,13 +45,15 @@ static void the_previous_subnet_is_kept_if_it_is_still_free(void **state)
 {
 	(void)state;
 	expect_subnet("172.25.0.0/16", "172.25.0.0/16", "xup", SW_COUNT(routes));
-	/* After a reboot, docker_gwbridge took our previous subnet, so another one is chosen. */
+	/*
+	 * docker_gwbridge has taken our previous subnet during a reboot, so another one is chosen.
+	 */
 	expect_subnet("172.20.0.0/16", "172.18.0.0/16", "xup", SW_COUNT(routes));
 	/* The only route to this subnet is on our own interface, so the subnet is kept. */
 	expect_subnet("172.22.0.0/16", "172.22.0.0/16", "xup", SW_COUNT(routes));
 	/*
-	 * This subnet contains our own interface's route, so it is kept even though other routes
-	 * overlap it.
+	 * Our own interface has a route within this subnet, so the subnet is kept even though other
+	 * routes overlap it.
 	 */
 	expect_subnet("172.16.0.0/12", "172.16.0.0/12", "xup", SW_COUNT(routes));
 	expect_subnet("172.20.0.0/16", "nonsense", "xup", SW_COUNT(routes));

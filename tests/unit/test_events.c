@@ -1,8 +1,8 @@
 // links: store
 // with: lib/msg_text.c
 /*
- * The event log. Each event is written in the same transaction as its change, IDs increase over
- * time, and the size of the log is bounded.
+ * Tests the event log. Each event is written in the same transaction as the change that it
+ * describes. Event IDs increase over time, and the size of the log is bounded.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -20,7 +20,7 @@
 struct fixture {
 	struct store *store;
 	struct sw_rand rand;
-	uint64_t index; /* the index of the last applied Raft entry */
+	uint64_t applied_index; /* the index of the last applied Raft entry */
 	int64_t now_ms;
 };
 
@@ -53,7 +53,7 @@ static void commit(struct fixture *f, struct store_tx *tx)
 	events_record_changes(tx, &f->rand);
 	events_trim(tx);
 	len = store_tx_pack(tx, &packed);
-	assert_int_equal(store_apply(f->store, ++f->index, packed, len, &err), 0);
+	assert_int_equal(store_apply(f->store, ++f->applied_index, packed, len, &err), 0);
 	store_tx_free(tx);
 	f->now_ms += 10;
 }
@@ -161,7 +161,7 @@ static void the_event_for_an_unhealthy_or_failed_task_gives_the_reason(void **st
 	assert_string_equal(last_event(f)->name, "?.3"); /* the task has no service */
 }
 
-static void events_beyond_the_limit_are_summarized(void **state)
+static void events_beyond_the_limit_per_transaction_are_summarized(void **state)
 {
 	struct fixture *f = *state;
 	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
@@ -179,7 +179,7 @@ static void events_beyond_the_limit_are_summarized(void **state)
 	assert_true(has_summary);
 }
 
-/* The log is not trimmed until it exceeds EVENTS_KEPT by more than 200 events. */
+/* The log is trimmed to EVENTS_KEPT events, but only once it exceeds that size by more than 200. */
 static void events_are_trimmed_in_batches(void **state)
 {
 	struct fixture *f = *state;
@@ -213,21 +213,24 @@ static void the_oldest_events_are_removed(void **state)
 	assert_int_equal(last_event(f)->object_id, EVENTS_KEPT + 1000);
 }
 
-/* A generation is a deployed version of a stack. Its actor is the operator who deployed it. */
+/*
+ * A generation is a deployed version of a stack. The `actor` field names the operator who deployed
+ * that version.
+ */
 static void editing_a_stack_generation_keeps_its_original_actor(void **state)
 {
 	struct fixture *f = *state;
 	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
-	Pb__StackGeneration *g = sw_new(Pb__StackGeneration);
+	Pb__StackGeneration *generation = sw_new(Pb__StackGeneration);
 
-	pb__stack_generation__init(g);
-	g->id = 1;
-	store_tx_create(tx, PB__KIND__KIND_STACK_GENERATION, g);
+	pb__stack_generation__init(generation);
+	generation->id = 1;
+	store_tx_create(tx, PB__KIND__KIND_STACK_GENERATION, generation);
 	events_set_actor(tx, "ann");
 	commit(f, tx);
 	tx = store_tx_new(f->store, f->now_ms);
-	g = store_tx_edit(tx, PB__KIND__KIND_STACK_GENERATION, 1);
-	g->failed = true;
+	generation = store_tx_edit(tx, PB__KIND__KIND_STACK_GENERATION, 1);
+	generation->failed = true;
 	events_set_actor(tx, "bob");
 	commit(f, tx);
 	assert_string_equal(store_stack_generation(f->store, 1)->actor, "ann");
@@ -243,8 +246,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			the_event_for_an_unhealthy_or_failed_task_gives_the_reason, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(events_beyond_the_limit_are_summarized, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(
+			events_beyond_the_limit_per_transaction_are_summarized, setup, teardown),
 		cmocka_unit_test_setup_teardown(events_are_trimmed_in_batches, setup, teardown),
 		cmocka_unit_test_setup_teardown(the_oldest_events_are_removed, setup, teardown),
 		cmocka_unit_test_setup_teardown(editing_a_stack_generation_keeps_its_original_actor,

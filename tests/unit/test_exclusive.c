@@ -1,18 +1,23 @@
 // links: control
 /*
- * Resources with a single owner: names, published ports, subnets and addresses. A write that could
- * compete for such a resource is "exclusive": no other write may be in progress at the same time.
- * So is a write that removes or replaces an object that a service could use.
+ * Tests resources that can have only one owner: names, published ports, subnets and addresses.
+ *
+ * A write is "exclusive" if no other write may be in progress at the same time. Two kinds of write
+ * are exclusive: those that could compete for such a resource, and those that remove or replace an
+ * object that a service could use.
+ *
+ * A `struct world` is a simulated manager with its store. new_stack returns a stack named "shop",
+ * with the services shop_web and shop_db.
  */
 #include "tests/unit/control_world.h"
 
 /* Builds the transaction for `request`, and returns whether it is exclusive. */
-static bool is_exclusive(struct world *w, build_fn build, const void *request, void *reply)
+static bool is_exclusive(struct world *w, build_fn build_tx, const void *request, void *reply)
 {
 	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
 	bool exclusive;
 
-	assert_int_equal(build(&w->control, tx, request, reply, &w->err), 0);
+	assert_int_equal(build_tx(&w->control, tx, request, reply, &w->err), 0);
 	exclusive = ctl_is_exclusive(tx);
 	store_tx_free(tx);
 	return exclusive;
@@ -102,7 +107,7 @@ static void two_services_of_a_stack_cannot_claim_the_same_port_or_address(void *
 	world_free(w);
 }
 
-/* Deploys a stack whose services "web" and "db" publish the given ports; 0 means no port. */
+/* Deploys a stack whose services shop_web and shop_db publish the given ports; 0 means no port. */
 static void deploy_with_ports(struct world *w, uint32_t web_port, uint32_t db_port)
 {
 	Pb__StackSpec *spec = new_stack("web:1", "one");
@@ -132,24 +137,25 @@ static void expect_port_owner(struct world *w, uint32_t port, const char *owner)
 
 /*
  * One service can take over the port of another in a single deploy, regardless of their order in
- * the stack file. The port is reserved for its new owner immediately, even before the leader has
- * assigned it.
+ * the stack file. The port is reserved for its new owner immediately, although the leader allocates
+ * ports in a later step.
  */
 static void a_port_can_move_between_services_in_one_deploy(void **state)
 {
 	static const struct {
-		uint32_t web, db;
+		uint32_t web_port, db_port;
 	} deploys[] = {{8080, 0}, {0, 8080}, {8080, 8081}, {8081, 8080}, {0, 8081}};
 	struct world *w = world_new();
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(deploys); i++) {
-		deploy_with_ports(w, deploys[i].web, deploys[i].db);
+		deploy_with_ports(w, deploys[i].web_port, deploys[i].db_port);
+		/* Check the owners both before and after the leader has allocated the ports. */
 		for (int round = 0; round < 2; round++) {
-			if (deploys[i].web != 0)
-				expect_port_owner(w, deploys[i].web, "shop_web");
-			if (deploys[i].db != 0)
-				expect_port_owner(w, deploys[i].db, "shop_db");
+			if (deploys[i].web_port != 0)
+				expect_port_owner(w, deploys[i].web_port, "shop_web");
+			if (deploys[i].db_port != 0)
+				expect_port_owner(w, deploys[i].db_port, "shop_db");
 			run_until_idle(w);
 		}
 	}
@@ -234,17 +240,17 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 	assert_int_equal(handle_request(w, ctl_build_network_create_tx, &create_network, &reply),
 			 0);
 	/*
-	 * The network is edited three times. The second edit retires it, that is, marks it for
-	 * removal once it is unused. Only that edit is exclusive, because it releases the network's
-	 * name. The other two neither claim nor release anything.
+	 * The network is edited three times. The second edit retires it, which means that it will
+	 * be removed once it is unused. Only that edit is exclusive, because it releases the
+	 * network's name. The other two neither claim nor release anything.
 	 */
 	for (int step = 0; step < 3; step++) {
-		Pb__Network *n;
+		Pb__Network *network;
 
 		tx = store_tx_new(w->store, ++w->now_ms);
-		n = store_tx_edit(tx, PB__KIND__KIND_NETWORK, reply.id);
-		n->retired = step > 0;
-		n->spec->attachable = !n->spec->attachable;
+		network = store_tx_edit(tx, PB__KIND__KIND_NETWORK, reply.id);
+		network->retired = step > 0;
+		network->spec->attachable = !network->spec->attachable;
 		assert_int_equal(ctl_is_exclusive(tx), step == 1);
 		commit(w, tx);
 		store_tx_free(tx);
@@ -299,7 +305,7 @@ static void a_stack_change_is_exclusive_only_if_it_creates_the_stack_implicitly(
 }
 
 /* If writes that claim a port were not exclusive, two of them could see the same port as free. */
-static void a_write_that_claims_a_unique_value_is_exclusive(void **state)
+static void a_write_that_claims_a_port_or_subnet_is_exclusive(void **state)
 {
 	struct world *w = world_new();
 	Pb__ServiceCreateRequest create = PB__SERVICE_CREATE_REQUEST__INIT;
@@ -319,7 +325,7 @@ static void a_write_that_claims_a_unique_value_is_exclusive(void **state)
 	assert_true(is_exclusive(w, ctl_build_service_create_tx, &create, &reply));
 	assert_int_equal(handle_request(w, ctl_build_service_create_tx, &create, &reply), 0);
 	update.id = reply.id;
-	/* The port is taken even before the leader has assigned it. */
+	/* The port is reserved even before the leader has allocated it. */
 	msg_set_str(&spec->name, "second");
 	assert_int_equal(handle_request(w, ctl_build_service_create_tx, &create, &reply),
 			 SW_EPRECOND);
@@ -351,8 +357,8 @@ static void a_write_that_claims_a_unique_value_is_exclusive(void **state)
 }
 
 /*
- * A service that sets ipv4_address reserves a range that starts there, with one address per
- * replica. Other services may use any address outside that range.
+ * A service that sets ipv4_address reserves one address per replica, starting at the given address.
+ * Other services may use any address outside that range.
  */
 static void fixed_addresses_of_different_services_must_not_overlap(void **state)
 {
@@ -399,8 +405,8 @@ static void fixed_addresses_of_different_services_must_not_overlap(void **state)
 }
 
 /*
- * In Docker, a removed service disappears immediately. Here, the service releases its port
- * immediately, but keeps its name and its network for a moment longer.
+ * In Docker, a removed service disappears immediately. In our implementation, the service releases
+ * its port immediately, but holds on to its name and its network until it has been cleaned up.
  */
 static void a_removed_service_frees_its_port_before_its_name(void **state)
 {
@@ -474,7 +480,7 @@ int main(void)
 		cmocka_unit_test(requesting_an_address_or_retiring_a_network_is_exclusive),
 		cmocka_unit_test(
 			a_stack_change_is_exclusive_only_if_it_creates_the_stack_implicitly),
-		cmocka_unit_test(a_write_that_claims_a_unique_value_is_exclusive),
+		cmocka_unit_test(a_write_that_claims_a_port_or_subnet_is_exclusive),
 		cmocka_unit_test(fixed_addresses_of_different_services_must_not_overlap),
 		cmocka_unit_test(a_removed_service_frees_its_port_before_its_name),
 	};

@@ -1,7 +1,7 @@
 // links: container
 /*
- * Tests how commands are run in a container: the arguments for the OCI runtime, and the exit code.
- * A shell script stands in for the runtime.
+ * Tests how commands are run in a container. The tests check what is passed to the OCI runtime, and
+ * the exit code that comes back. A shell script stands in for the runtime.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -21,11 +21,15 @@
 #include <cmocka.h>
 
 /*
- * This script is run as "runtime --root DIR --log LOG exec --process FILE --pid-file PID_FILE …
- * ID". It copies FILE to DIR/process and exits with status 3.
+ * This script is run as follows:
+ *
+ *     runtime --root DIR --log LOG exec --process FILE --pid-file PID_FILE … ID
+ *
+ * It copies FILE to DIR/process, writes its PID to PID_FILE, and exits with status 3.
  */
 static const char copying_runtime[] =
 	"#!/bin/sh\ncp \"$7\" \"$2/process\"\necho $$ > \"$9\"\nexit 3\n";
+/* This script writes an error message to LOG, and exits with status 1. */
 static const char failing_runtime[] =
 	"#!/bin/sh\necho 'exec: \"nothing\": not found' > \"$4\"\nexit 1\n";
 static const char oci_config[] =
@@ -35,10 +39,10 @@ static const char oci_config[] =
 struct fixture {
 	char dir[64];
 	uv_loop_t loop;
-	struct rt rt;
+	struct rt rt; /* the state that all containers on a node share */
 	struct rt_container container;
 	struct rt_process_result result;
-	bool ended;
+	bool process_ended;
 };
 
 static void write_file(const struct fixture *f, const char *name, const char *text)
@@ -89,7 +93,7 @@ static void process_on_end(const struct rt_process_result *result, void *ctx)
 	struct fixture *f = ctx;
 
 	f->result = *result;
-	f->ended = true;
+	f->process_ended = true;
 }
 
 static void run_process(struct fixture *f, const char *runtime_script,
@@ -103,7 +107,7 @@ static void run_process(struct fixture *f, const char *runtime_script,
 	if (rt_process_start(&f->container, spec, &ops, f, &p, &err) != 0)
 		fail_msg("%s", err.msg);
 	uv_run(&f->loop, UV_RUN_DEFAULT);
-	assert_true(f->ended);
+	assert_true(f->process_ended);
 }
 
 static void the_environments_of_the_command_and_the_container_are_merged(void **state)
@@ -144,7 +148,7 @@ static void a_missing_command_is_reported(void **state)
 	assert_string_equal(f->result.reason, "exec: \"nothing\": not found");
 }
 
-static void a_node_runs_at_most_256_commands_and_only_in_running_containers(void **state)
+static void a_command_is_refused_if_256_are_running_or_the_container_is_not_running(void **state)
 {
 	static char *argv[] = {(char *)"id", NULL};
 	const struct rt_process_spec spec = {.argv = argv, .in = -1, .out = -1, .err = -1};
@@ -168,8 +172,8 @@ int main(void)
 			teardown),
 		cmocka_unit_test_setup_teardown(a_missing_command_is_reported, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_node_runs_at_most_256_commands_and_only_in_running_containers, setup,
-			teardown),
+			a_command_is_refused_if_256_are_running_or_the_container_is_not_running,
+			setup, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -17,7 +17,7 @@
 static Pb__KeyValue tier_label = {PROTOBUF_C_MESSAGE_INIT(&pb__key_value__descriptor),
 				  (char *)"tier", (char *)"front"};
 static Pb__KeyValue *const labels[] = {&tier_label};
-static const struct expand_values values = {
+static const struct expand_values placeholder_values = {
 	.service_id = 1,
 	.task_id = 2,
 	.node_id = 3,
@@ -30,7 +30,7 @@ static const struct expand_values values = {
 	.slot = 4,
 };
 
-static Pb__ContainerSpec *make_container(void)
+static Pb__ContainerSpec *make_container_spec(void)
 {
 	Pb__ContainerSpec *c = sw_new(Pb__ContainerSpec);
 	Pb__Mount *m = sw_new(Pb__Mount);
@@ -44,8 +44,8 @@ static Pb__ContainerSpec *make_container(void)
 
 static void each_placeholder_expands_to_its_value(void **state)
 {
-	Pb__ContainerSpec *c = make_container();
-	json_t *template_data = template_data_new(&values);
+	Pb__ContainerSpec *c = make_container_spec();
+	json_t *template_data = template_data_new(&placeholder_values);
 	sw_autofree char *task_id = sw_strdup(sw_id(2).s), *service_id = sw_strdup(sw_id(1).s);
 	sw_autofree char *node_id = sw_strdup(sw_id(3).s);
 	sw_autofree char *expected =
@@ -63,7 +63,7 @@ static void each_placeholder_expands_to_its_value(void **state)
 	msg_set_str(&c->mounts[0]->source, "{{.Service.Name}}-{{.Task.Slot}}");
 	msg_set_str(&c->mounts[0]->target, "/data/{{.Node.Hostname}}");
 	assert_int_equal(expand_check_container(c, &err), 0);
-	assert_string_equal(c->hostname, "web-{{.Task.Slot}}"); /* the check changes nothing */
+	assert_string_equal(c->hostname, "web-{{.Task.Slot}}"); /* still unexpanded */
 	assert_int_equal(expand_container(c, template_data, &err), 0);
 	assert_string_equal(c->env[0], expected);
 	assert_string_equal(c->env[1], "B={no template}");
@@ -74,10 +74,11 @@ static void each_placeholder_expands_to_its_value(void **state)
 	msg_free(&c->base);
 }
 
+/* A global service runs one task on each node, so its tasks have no slot (replica) numbers. */
 static void the_slot_of_a_global_task_is_its_node_id(void **state)
 {
-	struct expand_values global_values = values;
-	Pb__ContainerSpec *c = make_container();
+	struct expand_values global_values = placeholder_values;
+	Pb__ContainerSpec *c = make_container_spec();
 	sw_autofree char *expected = sw_strdup(sw_id(3).s);
 	struct sw_error err = {0};
 	json_t *template_data;
@@ -94,8 +95,8 @@ static void the_slot_of_a_global_task_is_its_node_id(void **state)
 
 static void errors_say_which_setting_is_wrong(void **state)
 {
-	Pb__ContainerSpec *c = make_container();
-	json_t *template_data = template_data_new(&values);
+	Pb__ContainerSpec *c = make_container_spec();
+	json_t *template_data = template_data_new(&placeholder_values);
 	struct sw_error err = {0};
 
 	(void)state;
@@ -107,7 +108,7 @@ static void errors_say_which_setting_is_wrong(void **state)
 	assert_int_equal(expand_check_container(c, &err), SW_EINVAL);
 	assert_string_equal(
 		err.msg, "environment variable A: template:1:5: function \"secret\" not defined");
-	/* Whether a label exists is known only when the container starts. */
+	/* A missing label cannot be detected until the container starts. */
 	msg_set_str(&c->env[0], "A={{.Service.Labels.none}}");
 	assert_int_equal(expand_check_container(c, &err), 0);
 	assert_int_equal(expand_container(c, template_data, &err), SW_EINVAL);
@@ -123,8 +124,8 @@ static void errors_say_which_setting_is_wrong(void **state)
 
 static void long_hostnames_are_refused(void **state)
 {
-	Pb__ContainerSpec *c = make_container();
-	json_t *template_data = template_data_new(&values);
+	Pb__ContainerSpec *c = make_container_spec();
+	json_t *template_data = template_data_new(&placeholder_values);
 	struct sw_error err = {0};
 
 	(void)state;
@@ -137,7 +138,10 @@ static void long_hostnames_are_refused(void **state)
 
 /* ---- the contents of secrets and configs ---- */
 
-/* A secret or config named "pending" has not arrived from the manager yet. */
+/*
+ * Returns the content of a secret or config. For the name "pending", returns NULL, as if the
+ * content had not arrived from the manager yet.
+ */
 static const ProtobufCBinaryData *get_fake_file_data(void *arg, const Pb__FileRef *ref,
 						     bool is_secret)
 {
@@ -162,10 +166,10 @@ static Pb__FileRef *make_ref(const char *name, const char *target)
 
 static int render(const char *text, char **ret, size_t *ret_len, struct sw_error *err)
 {
-	Pb__ContainerSpec *c = make_container();
+	Pb__ContainerSpec *c = make_container_spec();
 	const struct expand_sources sources = {c, get_fake_file_data, NULL};
 	const ProtobufCBinaryData content = {strlen(text), (uint8_t *)text};
-	json_t *template_data = template_data_new(&values);
+	json_t *template_data = template_data_new(&placeholder_values);
 	int rc;
 
 	msg_add_str(&c->env, &c->n_env, "PORT=overridden");
@@ -196,7 +200,7 @@ static void assert_renders_as(const char *text, const char *expected, size_t exp
 	free(actual);
 }
 
-static void templates_can_read_variables_secrets_and_configs(void **state)
+static void templates_can_read_env_variables_and_secrets_and_configs(void **state)
 {
 	(void)state;
 	assert_renders_as("p={{env \"PORT\"}}{{env \"NONE\"}}", "p=80", 4);
@@ -207,7 +211,7 @@ static void templates_can_read_variables_secrets_and_configs(void **state)
 	assert_renders_as("{{config \"pending\"}}", "a\0\xff", 3);
 }
 
-static void a_template_that_fails_gives_the_reason(void **state)
+static void a_template_error_includes_the_reason(void **state)
 {
 	const ProtobufCBinaryData with_zero_byte = {2, (uint8_t *)"a\0"};
 	struct sw_error err = {0};
@@ -230,8 +234,8 @@ int main(void)
 		cmocka_unit_test(the_slot_of_a_global_task_is_its_node_id),
 		cmocka_unit_test(errors_say_which_setting_is_wrong),
 		cmocka_unit_test(long_hostnames_are_refused),
-		cmocka_unit_test(templates_can_read_variables_secrets_and_configs),
-		cmocka_unit_test(a_template_that_fails_gives_the_reason),
+		cmocka_unit_test(templates_can_read_env_variables_and_secrets_and_configs),
+		cmocka_unit_test(a_template_error_includes_the_reason),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

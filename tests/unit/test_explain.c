@@ -17,8 +17,7 @@
 
 #include <cmocka.h>
 
-/* Object IDs. */
-enum { SERVICE = 1, REVISION, TASK, NETWORK, OTHER_TASK, NODE = 10 };
+enum { SERVICE_ID = 1, REVISION_ID, TASK_ID, NETWORK_ID, OTHER_TASK_ID, NODE_ID = 10 };
 
 struct fixture {
 	struct store *store;
@@ -26,7 +25,7 @@ struct fixture {
 	struct store_tx *tx;
 	Pb__Node *node; /* meets every requirement in the task's spec */
 	Pb__TaskSpec *task_spec;
-	Pb__Revision *revision;
+	Pb__Revision *revision; /* the version of the service's spec that the tasks run */
 };
 
 static Pb__Node *add_node(struct store_tx *tx)
@@ -34,7 +33,7 @@ static Pb__Node *add_node(struct store_tx *tx)
 	Pb__Node *n = sw_new(Pb__Node);
 
 	pb__node__init(n);
-	n->id = NODE;
+	n->id = NODE_ID;
 	n->state = PB__NODE_STATE__NODE_READY;
 	n->spec = sw_new(Pb__NodeSpec);
 	pb__node_spec__init(n->spec);
@@ -57,18 +56,18 @@ static void add_service(struct fixture *f)
 {
 	Pb__Service *s = sw_new(Pb__Service);
 	Pb__Revision *r = sw_new(Pb__Revision);
-	Pb__PortConfig *p = sw_new(Pb__PortConfig);
+	Pb__PortConfig *port = sw_new(Pb__PortConfig);
 	Pb__Platform *platform = sw_new(Pb__Platform);
 
 	pb__service__init(s);
-	s->id = SERVICE;
-	s->revision_id = REVISION;
+	s->id = SERVICE_ID;
+	s->revision_id = REVISION_ID;
 	s->spec = sw_new(Pb__ServiceSpec);
 	pb__service_spec__init(s->spec);
 	store_tx_create(f->tx, PB__KIND__KIND_SERVICE, s);
 	pb__revision__init(r);
-	r->id = REVISION;
-	r->service_id = SERVICE;
+	r->id = REVISION_ID;
+	r->service_id = SERVICE_ID;
 	r->task = f->task_spec = sw_new(Pb__TaskSpec);
 	pb__task_spec__init(r->task);
 	r->task->container = sw_new(Pb__ContainerSpec);
@@ -85,10 +84,10 @@ static void add_service(struct fixture *f)
 	pb__resources__init(r->task->reservations);
 	r->task->reservations->nano_cpus = 500000000;
 	r->task->reservations->memory = 100 << 20;
-	pb__port_config__init(p);
-	p->target = p->published = 8081;
-	p->mode = PB__PUBLISH_MODE__PUBLISH_HOST;
-	msg_add(&r->ports, &r->n_ports, p);
+	pb__port_config__init(port);
+	port->target = port->published = 8081;
+	port->mode = PB__PUBLISH_MODE__PUBLISH_HOST;
+	msg_add(&r->ports, &r->n_ports, port);
 	f->revision = store_tx_create(f->tx, PB__KIND__KIND_REVISION, r);
 }
 
@@ -98,8 +97,8 @@ static void add_task(struct fixture *f, uint64_t id, uint64_t node_id)
 
 	pb__task__init(t);
 	t->id = id;
-	t->service_id = SERVICE;
-	t->revision_id = REVISION;
+	t->service_id = SERVICE_ID;
+	t->revision_id = REVISION_ID;
 	t->node_id = node_id;
 	t->slot = (uint32_t)id;
 	t->desired = PB__TASK_STATE__TASK_RUNNING;
@@ -116,7 +115,7 @@ static int setup(void **state)
 	f->tx = store_tx_new(f->store, 1);
 	f->node = add_node(f->tx);
 	add_service(f);
-	add_task(f, TASK, 0);
+	add_task(f, TASK_ID, 0);
 	*state = f;
 	return 0;
 }
@@ -135,13 +134,13 @@ static void record_result(void *arg, const struct sched_node_result *result)
 {
 	char **out = arg;
 
-	assert_int_equal(result->node->id, NODE);
+	assert_int_equal(result->node->id, NODE_ID);
 	assert_null(*out);
 	*out = result->detail[0] != 0 ? sw_asprintf("%s (%s)", result->reason, result->detail)
 				      : sw_strdup(result->reason);
 }
 
-/* Commits the fixture's transaction, and checks the explanation for TASK on the only node. */
+/* Commits the fixture's transaction, and checks the explanation for TASK_ID on the only node. */
 static void expect_explanation(struct fixture *f, const char *expected)
 {
 	sw_autofree uint8_t *packed = NULL;
@@ -151,7 +150,7 @@ static void expect_explanation(struct fixture *f, const char *expected)
 	store_tx_free(f->tx);
 	assert_int_equal(store_apply(f->store, 1, packed, len, NULL), 0);
 	sched_reset(f->sched);
-	sched_explain(f->sched, store_task(f->store, TASK), record_result, &actual);
+	sched_explain(f->sched, store_task(f->store, TASK_ID), record_result, &actual);
 	assert_non_null(actual);
 	if (strcmp(actual, expected) != 0)
 		fail_msg("expected \"%s\", got \"%s\"", expected, actual);
@@ -178,7 +177,7 @@ static void a_node_that_is_down_is_reported_as_unavailable(void **state)
 	expect_explanation(f, "not available for new tasks (it is down)");
 }
 
-static void a_missing_runtime_is_reported(void **state)
+static void a_missing_oci_runtime_is_reported(void **state)
 {
 	struct fixture *f = *state;
 
@@ -249,7 +248,7 @@ static void a_port_conflict_is_reported(void **state)
 {
 	struct fixture *f = *state;
 
-	add_task(f, OTHER_TASK, NODE);
+	add_task(f, OTHER_TASK_ID, NODE_ID);
 	expect_explanation(f, "host-mode port already in use (8081/tcp)");
 }
 
@@ -259,28 +258,28 @@ static void a_node_at_the_replica_limit_is_reported(void **state)
 
 	f->revision->ports[0]->mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
 	f->task_spec->placement->max_replicas_per_node = 1;
-	add_task(f, OTHER_TASK, NODE);
+	add_task(f, OTHER_TASK_ID, NODE_ID);
 	expect_explanation(f, "max replicas per node limit reached (1)");
 }
 
 /*
  * Regression test: an explanation without details, like the one below, used to crash the manager.
  */
-static void a_node_that_cannot_encrypt_is_reported(void **state)
+static void a_node_that_cannot_encrypt_network_traffic_is_reported(void **state)
 {
 	struct fixture *f = *state;
-	Pb__Network *n = sw_new(Pb__Network);
+	Pb__Network *network = sw_new(Pb__Network);
 	Pb__NetworkAttachment *attachment = sw_new(Pb__NetworkAttachment);
 
-	pb__network__init(n);
-	n->id = NETWORK;
-	n->spec = sw_new(Pb__NetworkSpec);
-	pb__network_spec__init(n->spec);
-	msg_set_str(&n->spec->driver, "overlay");
-	msg_kv_set(&n->spec->driver_opts, &n->spec->n_driver_opts, "encrypted", "");
-	store_tx_create(f->tx, PB__KIND__KIND_NETWORK, n);
+	pb__network__init(network);
+	network->id = NETWORK_ID;
+	network->spec = sw_new(Pb__NetworkSpec);
+	pb__network_spec__init(network->spec);
+	msg_set_str(&network->spec->driver, "overlay");
+	msg_kv_set(&network->spec->driver_opts, &network->spec->n_driver_opts, "encrypted", "");
+	store_tx_create(f->tx, PB__KIND__KIND_NETWORK, network);
 	pb__network_attachment__init(attachment);
-	attachment->network_id = NETWORK;
+	attachment->network_id = NETWORK_ID;
 	msg_add(&f->task_spec->networks, &f->task_spec->n_networks, attachment);
 	msg_set_str(&f->node->description->wireguard_key, "");
 	expect_explanation(f, "cannot encrypt the task's network: install wireguard-go");
@@ -295,7 +294,7 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(a_node_that_is_down_is_reported_as_unavailable,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_missing_runtime_is_reported, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_missing_oci_runtime_is_reported, setup, teardown),
 		cmocka_unit_test_setup_teardown(insufficient_resources_are_reported, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_denied_privilege_is_reported, setup, teardown),
@@ -308,8 +307,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_port_conflict_is_reported, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_node_at_the_replica_limit_is_reported, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_node_that_cannot_encrypt_is_reported, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(
+			a_node_that_cannot_encrypt_network_traffic_is_reported, setup, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

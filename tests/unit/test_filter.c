@@ -23,8 +23,8 @@
 #include <cmocka.h>
 
 /*
- * Returns the default profile for a container with the capability `cap`, or with no capabilities if
- * `cap` is NULL.
+ * Returns the default profile for a container that has CAP_KILL and the capability `cap`. If `cap`
+ * is NULL, the container has no capabilities.
  */
 static json_t *profile_with_cap(const char *cap)
 {
@@ -39,11 +39,11 @@ static json_t *profile_with_cap(const char *cap)
  * Runs in the child. Returns 0 if everything is as expected, or a number that identifies the check
  * that failed.
  */
-static int try_syscalls(const char *bpf_base64, bool may_chroot)
+static int try_syscalls(const char *bpf_base64, bool is_chroot_allowed)
 {
-	size_t n = 0;
-	struct sock_filter *instructions = sw_unbase64(bpf_base64, &n);
-	struct sock_fprog prog = {.len = (unsigned short)(n / sizeof *instructions),
+	size_t n_bytes = 0;
+	struct sock_filter *instructions = sw_unbase64(bpf_base64, &n_bytes);
+	struct sock_fprog prog = {.len = (unsigned short)(n_bytes / sizeof *instructions),
 				  .filter = instructions};
 
 	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 ||
@@ -59,7 +59,7 @@ static int try_syscalls(const char *bpf_base64, bool may_chroot)
 		return 5;
 	if (socket(AF_UNIX, SOCK_STREAM, 0) < 0)
 		return 6;
-	if (chroot("/nowhere/at/all") != -1 || (errno == EPERM) == may_chroot)
+	if (chroot("/nowhere/at/all") != -1 || (errno == EPERM) == is_chroot_allowed)
 		return 7;
 	if (socket(AF_ALG, SOCK_SEQPACKET, 0) != -1 || errno != EPERM)
 		return 8;
@@ -67,7 +67,7 @@ static int try_syscalls(const char *bpf_base64, bool may_chroot)
 		return 9;
 	/*
 	 * The filter must refuse the namespace flags with EPERM. CLONE_THREAD without CLONE_SIGHAND
-	 * is invalid, so a call that passes the filter fails too, but with EINVAL.
+	 * is invalid, so any call that the filter allows still fails, but with EINVAL.
 	 */
 	for (long flag = CLONE_NEWNS; flag <= CLONE_NEWNET; flag <<= 1)
 		if (syscall(SYS_clone, flag | CLONE_THREAD, 0L, 0L, 0L, 0L) != -1 ||
@@ -104,7 +104,10 @@ static void a_seccomp_profile_is_enforced(void **state)
 	rt_seccomp_cache_free(cache);
 }
 
-/* Returns a profile that allows everything except getppid calls that meet the conditions. */
+/*
+ * Returns a profile that refuses a getppid call if its arguments meet the conditions. All other
+ * calls are allowed.
+ */
 static json_t *profile_with_conditions(json_t *conditions)
 {
 	return json_pack("{s:s, s:[{s:[ss], s:s, s:o}]}", "defaultAction", "SCMP_ACT_ALLOW",
@@ -116,11 +119,11 @@ static json_t *profile_with_conditions(json_t *conditions)
  * Runs in the child. Calls getppid with 4, 5 and 6 as its third argument, and returns a mask of the
  * calls that were refused: 0x4 for the first, 0x2 for the second, 0x1 for the third.
  */
-static int find_refused_arguments(const char *bpf_base64)
+static int probe_getppid_arguments(const char *bpf_base64)
 {
-	size_t n = 0;
-	struct sock_filter *instructions = sw_unbase64(bpf_base64, &n);
-	struct sock_fprog prog = {.len = (unsigned short)(n / sizeof *instructions),
+	size_t n_bytes = 0;
+	struct sock_filter *instructions = sw_unbase64(bpf_base64, &n_bytes);
+	struct sock_fprog prog = {.len = (unsigned short)(n_bytes / sizeof *instructions),
 				  .filter = instructions};
 	int refused = 0;
 
@@ -133,7 +136,7 @@ static int find_refused_arguments(const char *bpf_base64)
 	return refused;
 }
 
-static void a_rule_compares_the_specified_argument(void **state)
+static void each_comparison_operator_is_applied_to_the_specified_argument(void **state)
 {
 	static const struct {
 		const char *op;
@@ -156,7 +159,7 @@ static void a_rule_compares_the_specified_argument(void **state)
 		assert_non_null(bpf_base64);
 		pid = fork();
 		if (pid == 0)
-			_exit(find_refused_arguments(bpf_base64));
+			_exit(probe_getppid_arguments(bpf_base64));
 		assert_int_equal(waitpid(pid, &status, 0), pid);
 		assert_int_equal(status, W_EXITCODE(rows[i].refused_mask, 0));
 	}
@@ -203,8 +206,12 @@ static bool profile_mentions(const char *cap, const char *word)
 	return strstr(text, quoted) != NULL;
 }
 
-static void dangerous_calls_need_their_capability(void **state)
+static void dangerous_syscalls_require_the_matching_capability(void **state)
 {
+	/*
+	 * Each row has a capability and the calls that it allows. For the NULL row, the test checks
+	 * only that the calls are refused by default.
+	 */
 	static const char *const rows[][2] = {
 		{"CAP_DAC_READ_SEARCH", "open_by_handle_at"},
 		{"CAP_SYS_ADMIN", "mount umount2 setns unshare sethostname move_mount"},
@@ -231,7 +238,10 @@ static void dangerous_calls_need_their_capability(void **state)
 			assert_true(rows[i][0] == NULL || profile_mentions(rows[i][0], *call));
 		}
 	}
-	/* CAP_SYS_ADMIN allows clone3, so the rule that makes it fail with ENOSYS is absent. */
+	/*
+	 * CAP_SYS_ADMIN allows clone3, so the profile has no rule that makes clone3 fail with
+	 * ENOSYS.
+	 */
 	assert_false(profile_mentions("CAP_SYS_ADMIN", "errnoRet"));
 }
 
@@ -239,9 +249,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_seccomp_profile_is_enforced),
-		cmocka_unit_test(a_rule_compares_the_specified_argument),
+		cmocka_unit_test(each_comparison_operator_is_applied_to_the_specified_argument),
 		cmocka_unit_test(unsupported_profiles_are_left_to_the_runtime),
-		cmocka_unit_test(dangerous_calls_need_their_capability),
+		cmocka_unit_test(dangerous_syscalls_require_the_matching_capability),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

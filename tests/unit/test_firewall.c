@@ -1,7 +1,8 @@
 // links: overlay
 /*
- * Tests how our traffic is allowed through other programs' firewalls: which chains need a rule, and
- * where in the chain it goes.
+ * Tests how our containers' traffic is allowed through other programs' firewalls. We keep our rules
+ * in a chain of our own, and add a rule that jumps to that chain. The tests check which chains need
+ * the jump, and where it is inserted.
  */
 #include "base/mem.h"
 #include "overlay/firewall.h"
@@ -17,11 +18,11 @@
 
 enum { TEXT_MAX = 1 << 16 };
 
-/* Our containers' traffic enters and leaves the host's network stack through "abcup". */
+/* The gate interface, "abcup", is where our traffic enters and leaves the host's network stack. */
 static const struct firewall_config our_config = {.gate_interface = "abcup",
 						  .chain_name = "swarm-abc"};
 
-/* Returns the changes that are needed, given this `iptables -S` output. */
+/* Returns the changes that are needed, given a listing (the output of `iptables -S`). */
 static char *changes_for(const char *listing, const struct firewall_config *config)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
@@ -51,9 +52,9 @@ static void expect_no_change(const char *listing)
 }
 
 /*
- * Parts of listings. OUR_RULES is the content of our chain, and OUR_JUMP is the rule in FORWARD
- * that jumps to it. OUR_CHAIN_ENDING_IN is a whole listing, in which `rule` replaces the last of
- * OUR_RULES.
+ * These macros are used to build listings. OUR_RULES holds the two rules of our chain, and OUR_JUMP
+ * is the rule in FORWARD that jumps to our chain. OUR_CHAIN_ENDING_IN is a whole listing, in which
+ * `rule` replaces the second rule of our chain.
  */
 #define OUR_RULES                           \
 	"-A swarm-abc -o abcup -j ACCEPT\n" \
@@ -62,7 +63,7 @@ static void expect_no_change(const char *listing)
 	"-P FORWARD DROP\n" OUR_JUMP "-A swarm-abc -o abcup -j ACCEPT\n-A swarm-abc " rule "\n"
 #define OUR_JUMP "-A FORWARD -m comment --comment \"swarm: a \\\"quoted\\\" word\" -j swarm-abc\n"
 
-static void only_chains_that_drop_by_default_get_a_rule(void **state)
+static void only_chains_that_drop_packets_by_default_get_a_jump(void **state)
 {
 	(void)state;
 	expect_change("-P FORWARD DROP\n", "-I FORWARD 1 ");
@@ -87,7 +88,7 @@ static void only_chains_that_drop_by_default_get_a_rule(void **state)
 	expect_no_change("-P FORWARD ACCEPT\n-N a\n-A FORWARD -j a\n-A a -j a\n"); /* a cycle */
 }
 
-/* The administrator's rules come first, so that traffic they block stays blocked. */
+/* The administrator's rules come first, so that we never let through traffic that they block. */
 static void blocking_rules_come_before_ours(void **state)
 {
 	(void)state;
@@ -100,7 +101,7 @@ static void blocking_rules_come_before_ours(void **state)
 		      "-I FORWARD 2 ");
 	/*
 	 * This listing resembles ufw's. FORWARD ends with jumps to a logging chain and to an empty
-	 * chain, and our rule goes before both.
+	 * chain, and our jump goes before both.
 	 */
 	expect_change("-P FORWARD DROP\n-N before\n-N log\n-N reject\n-A FORWARD -j before\n"
 		      "-A FORWARD -j log\n-A FORWARD -j reject\n-A before -p icmp -j ACCEPT\n"
@@ -126,7 +127,7 @@ static void our_rules_are_rewritten_only_when_necessary(void **state)
 	expect_no_change(
 		"-P FORWARD DROP\n-N zone\n-A FORWARD -i abcup -g zone\n-A zone -j ACCEPT\n");
 	/*
-	 * Our rule is still needed if another rule merely logs our traffic, merely counts it, or
+	 * Our jump is still needed if another rule merely logs our traffic, merely counts it, or
 	 * accepts everything except our traffic.
 	 */
 	expect_no_change("-P FORWARD DROP\n" OUR_JUMP "-A FORWARD -i abcup -j LOG\n" OUR_RULES);
@@ -147,8 +148,8 @@ static void our_rules_are_rewritten_only_when_necessary(void **state)
 }
 
 /*
- * Our containers, like any other client, can reach Docker's containers only through published
- * ports.
+ * Like any other client, our containers can reach Docker's containers only through published ports.
+ * A "foreign" bridge is one that connects another program's containers, such as docker0.
  */
 static void docker_containers_are_reachable_only_through_published_ports(void **state)
 {
@@ -212,7 +213,10 @@ static void only_rules_that_differ_are_changed(void **state)
 	/* Our jump comes after the rule that drops everything, where it has no effect. */
 	expect_change("-P FORWARD ACCEPT\n-A FORWARD -j DROP\n" OUR_JUMP OUR_RULES,
 		      "-D FORWARD 2\n-I FORWARD 1 ");
-	/* A DROP rule that was added to our own chain is not treated as another firewall. */
+	/*
+	 * A DROP rule that was added to our own chain is not mistaken for another program's
+	 * firewall.
+	 */
 	expect_change("-P FORWARD ACCEPT\n" OUR_JUMP "-A swarm-abc -j DROP\n", "-X swarm-abc\n");
 }
 
@@ -245,17 +249,17 @@ static void tables_do_not_affect_each_other(void **state)
 	for (size_t i = 0; i < SW_COUNT(other_tables); i++) {
 		sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 		struct firewall *firewall = firewall_new();
-		struct chain *other;
+		struct chain *other_chain;
 
 		firewall_ensure_chain(firewall, "ip", "t", "swarm-abc");
 		firewall_ensure_chain(firewall, "ip", "t", "c")->on_forward_hook = true;
-		other = firewall_ensure_chain(firewall, other_tables[i][0], other_tables[i][1],
-					      "c");
-		other->on_forward_hook = other->drops_by_policy = true;
+		other_chain = firewall_ensure_chain(firewall, other_tables[i][0],
+						    other_tables[i][1], "c");
+		other_chain->on_forward_hook = other_chain->drops_by_policy = true;
 		firewall_append_nft_commands(firewall, &our_config, &text);
 		assert_non_null(strstr(sw_buf_str(&text), "delete chain ip t swarm-abc\n"));
 		/* A packet that one table accepts can still be dropped by another. */
-		*firewall_add_rule(other) =
+		*firewall_add_rule(other_chain) =
 			(struct rule){.verdict = VERDICT_ACCEPT, .in_interface = "abcup"};
 		firewall_ensure_chain(firewall, "ip", "t", "c")->drops_by_policy = true;
 		sw_buf_reset(&text);
@@ -325,7 +329,8 @@ struct expected_rule {
 	enum verdict verdict;
 };
 
-static void expect_only_rule(const struct firewall *firewall, const struct expected_rule *expected)
+static void expect_single_rule(const struct firewall *firewall,
+			       const struct expected_rule *expected)
 {
 	const struct rule *rule;
 
@@ -375,7 +380,7 @@ static void nftables_statements_are_parsed(void **state)
 		struct firewall *firewall = firewall_new();
 
 		assert_int_equal(firewall_read_nft(firewall, listing, NULL), 0);
-		expect_only_rule(firewall, &rows[i]);
+		expect_single_rule(firewall, &rows[i]);
 		firewall_free(firewall);
 	}
 }
@@ -399,7 +404,7 @@ static void iptables_options_are_parsed(void **state)
 		struct firewall *firewall = firewall_new();
 
 		firewall_read_iptables(firewall, "ip", listing);
-		expect_only_rule(firewall, &rows[i]);
+		expect_single_rule(firewall, &rows[i]);
 		firewall_free(firewall);
 	}
 }
@@ -427,11 +432,11 @@ static void our_chain_is_kept_while_any_chain_of_its_table_needs_it(void **state
 	firewall_free(firewall);
 }
 
-static void a_chain_that_ends_in_an_unconditional_drop_is_reported(void **state)
+static void a_chain_that_ends_in_an_unconditional_drop_is_listed_as_default_deny(void **state)
 {
 	static const struct {
 		const char *statement;
-		size_t n_dropping_chains;
+		size_t n_default_deny_chains;
 	} rows[] = {{"counter", 1}, {"log", 1}, {"limit", 0}};
 
 	(void)state;
@@ -448,7 +453,7 @@ static void a_chain_that_ends_in_an_unconditional_drop_is_reported(void **state)
 
 		assert_int_equal(firewall_read_nft(firewall, listing, NULL), 0);
 		names = firewall_list_default_deny_chains(firewall);
-		assert_int_equal(sw_strv_len(names), rows[i].n_dropping_chains);
+		assert_int_equal(sw_strv_len(names), rows[i].n_default_deny_chains);
 		firewall_free(firewall);
 	}
 }
@@ -456,7 +461,7 @@ static void a_chain_that_ends_in_an_unconditional_drop_is_reported(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(only_chains_that_drop_by_default_get_a_rule),
+		cmocka_unit_test(only_chains_that_drop_packets_by_default_get_a_jump),
 		cmocka_unit_test(blocking_rules_come_before_ours),
 		cmocka_unit_test(our_rules_are_rewritten_only_when_necessary),
 		cmocka_unit_test(docker_containers_are_reachable_only_through_published_ports),
@@ -468,7 +473,8 @@ int main(void)
 		cmocka_unit_test(nftables_statements_are_parsed),
 		cmocka_unit_test(iptables_options_are_parsed),
 		cmocka_unit_test(our_chain_is_kept_while_any_chain_of_its_table_needs_it),
-		cmocka_unit_test(a_chain_that_ends_in_an_unconditional_drop_is_reported),
+		cmocka_unit_test(
+			a_chain_that_ends_in_an_unconditional_drop_is_listed_as_default_deny),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
