@@ -1,4 +1,7 @@
-/* Reads and writes context files. */
+/*
+ * Reads and writes context files. A context holds the addresses of a remote cluster and the
+ * credentials of an operator (a remote user).
+ */
 #include "cli/context.h"
 
 #include "base/buf.h"

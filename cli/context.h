@@ -25,13 +25,16 @@ char *context_serialize(const struct context *c);
  * underscores and dots, and must not begin with a dot.
  */
 bool context_name_is_valid(const char *name);
-/** Returns $XDG_CONFIG_HOME/swarm or ~/.config/swarm; the caller frees. */
+/** Returns $XDG_CONFIG_HOME/swarm or ~/.config/swarm. The caller frees the result. */
 char *context_config_dir(void);
-/** Returns the path of the context's file; the caller frees. */
+/** Returns the path of the context's file. The caller frees the result. */
 char *context_path(const char *name);
 int context_load(const char *name, struct context *ret, struct sw_error *err) SW_MUST_CHECK;
 int context_save(const char *name, const char *text, struct sw_error *err) SW_MUST_CHECK;
 /** The name of the context in use, or "" if there is none. The caller frees it. */
 char *context_current(void);
-/** Makes `name` the context that later commands use by default. An empty name selects this host. */
+/**
+ * Makes `name` the context that later commands use by default. If `name` is empty, they use no
+ * context and connect to the local host.
+ */
 int context_use(const char *name, struct sw_error *err) SW_MUST_CHECK;

@@ -6,7 +6,7 @@
 
 /**
  * Asks the helper called `name` for the server's credentials. Returns the base64-encoded
- * "user:password", or NULL; the caller frees. If the helper fails, a warning is printed that
- * includes the helper's output.
+ * "user:password", which the caller frees. If the helper fails, prints a warning with the helper's
+ * output and returns NULL.
  */
 char *credential_helper_get(const char *name, const char *server);

@@ -59,24 +59,24 @@ static struct yaml_node *check_scalar(struct check *c, enum schema_type type, st
 
 	if (n->kind != YAML_SCALAR || yaml_is_null(n))
 		return report_wrong_type(c, n, path, schema_type_text(type));
-	if (type == ST_INT) {
+	if (type == TYPE_INT) {
 		valid = unit_parse_int(n->text, &integer);
 		if (valid)
 			snprintf(text, sizeof text, "%lld", (long long)integer);
-	} else if (type == ST_NUMBER) {
+	} else if (type == TYPE_NUMBER) {
 		valid = unit_parse_float(n->text, &real) && unit_normalize_number(n->text, text);
-	} else if (type == ST_BOOL) {
+	} else if (type == TYPE_BOOL) {
 		valid = unit_parse_bool(n->text, &boolean);
 		if (valid)
 			strcpy(text, boolean ? "true" : "false");
-	} else if (type == ST_DURATION) {
+	} else if (type == TYPE_DURATION) {
 		valid = unit_parse_duration(n->text, &integer) && integer >= 0;
-	} else if (type == ST_BYTES) {
+	} else if (type == TYPE_BYTES) {
 		valid = unit_parse_bytes(n->text, 1024, &integer) && !is_fractional_bytes(n->text);
 	}
 	if (!valid)
 		return report_wrong_type(c, n, path, schema_type_text(type));
-	if (type == ST_INT || type == ST_NUMBER || type == ST_BOOL) {
+	if (type == TYPE_INT || type == TYPE_NUMBER || type == TYPE_BOOL) {
 		set_text(c, n, text);
 		n->print_unquoted = true;
 	}
@@ -96,10 +96,10 @@ static struct yaml_node *check_text_list(struct check *c, struct yaml_node *n,
 		yaml_append_item(c->pool, list, n);
 	}
 	if (list->kind != YAML_SEQ)
-		return report_wrong_type(c, n, path, schema_type_text(ST_TEXT_LIST));
+		return report_wrong_type(c, n, path, schema_type_text(TYPE_TEXT_LIST));
 	for (size_t i = 0; i < list->n; i++) {
 		struct compose_path child_path = {path, NULL, i};
-		struct yaml_node *item = check_scalar(c, ST_TEXT, list->items[i], &child_path);
+		struct yaml_node *item = check_scalar(c, TYPE_TEXT, list->items[i], &child_path);
 
 		if (item)
 			list->items[kept++] = item;
@@ -117,7 +117,7 @@ static struct yaml_node *check_command(struct check *c, struct yaml_node *n,
 	if (n->kind == YAML_SEQ)
 		return check_text_list(c, n, path);
 	if (n->kind != YAML_SCALAR || yaml_is_null(n))
-		return report_wrong_type(c, n, path, schema_type_text(ST_COMMAND));
+		return report_wrong_type(c, n, path, schema_type_text(TYPE_COMMAND));
 	words = split_shell_words(n->text);
 	if (words == NULL) {
 		diag_report(c->diag, DIAG_ERROR, n, path, "unterminated quote in \"%.80s\"",
@@ -200,13 +200,13 @@ static struct yaml_node *check_pairs(struct check *c, const struct schema_key *k
 		for (size_t i = 0; i < n->n; i++) {
 			struct compose_path child_path = {path, NULL, i};
 
-			if (check_scalar(c, ST_TEXT, n->items[i], &child_path))
+			if (check_scalar(c, TYPE_TEXT, n->items[i], &child_path))
 				add_pair_from_item(c, k, map, n->items[i]);
 		}
 		return map;
 	}
 	if (n->kind != YAML_MAP)
-		return report_wrong_type(c, n, path, schema_type_text(ST_PAIRS));
+		return report_wrong_type(c, n, path, schema_type_text(TYPE_PAIRS));
 	for (size_t i = 0; i < map->n; i++) {
 		struct compose_path child_path = {path, map->pairs[i].key->text, 0};
 
@@ -237,7 +237,7 @@ static struct yaml_node *check_named_objects(struct check *c, const struct schem
 	size_t kept = 0;
 
 	if (n->kind != YAML_MAP)
-		return report_wrong_type(c, n, path, schema_type_text(ST_NAMED));
+		return report_wrong_type(c, n, path, schema_type_text(TYPE_NAMED));
 	for (size_t i = 0; i < n->n; i++) {
 		struct yaml_pair *pair = &n->pairs[i];
 		struct compose_path child_path = {path, pair->key->text, 0};
@@ -278,7 +278,7 @@ static struct yaml_node *check_object_list(struct check *c, const struct schema_
 	size_t kept = 0;
 
 	if (n->kind != YAML_SEQ)
-		return report_wrong_type(c, n, path, schema_type_text(ST_LIST));
+		return report_wrong_type(c, n, path, schema_type_text(TYPE_LIST));
 	for (size_t i = 0; i < n->n; i++) {
 		struct compose_path child_path = {path, NULL, i};
 
@@ -306,19 +306,19 @@ static struct yaml_node *check_value(struct check *c, const struct schema_key *k
 		return NULL;
 	n->has_override_tag |= has_override_tag;
 	switch (k->type) {
-	case ST_ANY:
+	case TYPE_ANY:
 		return n;
-	case ST_TEXT_LIST:
+	case TYPE_TEXT_LIST:
 		return check_text_list(c, n, path);
-	case ST_COMMAND:
+	case TYPE_COMMAND:
 		return check_command(c, n, path);
-	case ST_PAIRS:
+	case TYPE_PAIRS:
 		return check_pairs(c, k, n, path);
-	case ST_NAMED:
+	case TYPE_NAMED:
 		return check_named_objects(c, k, n, path);
-	case ST_LIST:
+	case TYPE_LIST:
 		return check_object_list(c, k, n, path);
-	case ST_OBJECT:
+	case TYPE_OBJECT:
 		if (n->kind != YAML_MAP)
 			return report_wrong_type(c, n, path, schema_type_text(k->type));
 		check_mapping(c, k->sublevel, n, path);

@@ -218,19 +218,19 @@ static struct yaml_node *render_value(struct load *l, const struct schema_level 
 
 	if (IS_LISTED(omitted_once_resolved, level->name, k->name) && !l->uses_stack_deploy_rules)
 		return NULL;
-	if (k->type == ST_NAMED)
+	if (k->type == TYPE_NAMED)
 		return n->n == 0 ? NULL : render_named_objects(l, k, n);
-	if (k->type == ST_LIST && n->kind == YAML_SEQ)
+	if (k->type == TYPE_LIST && n->kind == YAML_SEQ)
 		return render_list(l, k, n);
-	if (k->type == ST_OBJECT)
+	if (k->type == TYPE_OBJECT)
 		return n->kind == YAML_MAP ? render_mapping(l, k->sublevel, n) : NULL;
-	if (k->type == ST_BOOL && sw_streq(n->text, "false") && !may_default_to_true(k->name))
+	if (k->type == TYPE_BOOL && sw_streq(n->text, "false") && !may_default_to_true(k->name))
 		return NULL;
 	if (is_zero && IS_LISTED(omitted_if_zero, level->name, k->name))
 		return NULL;
-	if (k->type == ST_DURATION)
+	if (k->type == TYPE_DURATION)
 		return render_duration(l, n);
-	if (k->type == ST_BYTES)
+	if (k->type == TYPE_BYTES)
 		return render_bytes(l, level->name, k->name, n);
 	if (sw_streq(level->name, "build") && sw_streq(k->name, "context"))
 		return render_build_context(l, n);

@@ -1,6 +1,6 @@
 /*
- * Records where each service, network, volume, secret and config is defined in the stack file, so
- * that an error that a manager reports about one of these objects can point to its definition.
+ * Records where each service, network, volume, secret and config is defined in the stack file. If a
+ * manager rejects one of these objects, the error message can then point to its definition.
  */
 #include "base/mem.h"
 #include "base/str.h"

@@ -1,4 +1,4 @@
-/* Prints the merged stack file as JSON or as YAML. */
+/* Formats the merged stack file as JSON or as YAML. */
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -8,7 +8,7 @@
 #include <jansson.h>
 #include <strings.h>
 
-enum { OUTPUT_MAX = 64 << 20 };
+enum { OUTPUT_BYTES_MAX = 64 << 20 };
 
 static json_t *to_json(const struct yaml_node *n)
 {
@@ -61,8 +61,11 @@ static bool is_safe_unquoted(const char *s)
 	       0;
 }
 
-/* `n` is the node that holds `text`, or NULL if `text` is a key. */
-static void put_scalar(struct sw_buf *b, const struct yaml_node *n, const char *text)
+/*
+ * Appends a scalar, in quotes if necessary. `n` is the node that holds `text`, or NULL if `text` is
+ * a key.
+ */
+static void append_scalar(struct sw_buf *b, const struct yaml_node *n, const char *text)
 {
 	json_t *json;
 	char *quoted;
@@ -90,9 +93,9 @@ static int compare_pair_keys(const void *pa, const void *pb)
 	return strcmp(a->key->text, b->key->text);
 }
 
-static void put_node(struct sw_buf *b, const struct yaml_node *n, int indent, bool after_dash);
+static void append_node(struct sw_buf *b, const struct yaml_node *n, int indent, bool after_dash);
 
-static void put_pairs(struct sw_buf *b, const struct yaml_node *n, int indent, bool after_dash)
+static void append_pairs(struct sw_buf *b, const struct yaml_node *n, int indent, bool after_dash)
 {
 	sw_autofree struct yaml_pair *sorted = sw_memdup(n->pairs, n->n * sizeof *n->pairs);
 
@@ -100,38 +103,40 @@ static void put_pairs(struct sw_buf *b, const struct yaml_node *n, int indent, b
 	for (size_t i = 0; i < n->n; i++) {
 		if (i > 0 || !after_dash)
 			sw_buf_addf(b, "%*s", indent, "");
-		put_scalar(b, NULL, sorted[i].key->text);
+		append_scalar(b, NULL, sorted[i].key->text);
 		sw_buf_addc(b, ':');
-		put_node(b, sorted[i].value, indent + 2, false);
+		append_node(b, sorted[i].value, indent + 2, false);
 	}
 }
 
-/* Prints a value and a newline. The caller has printed "-" (if `after_dash`) or "key:". */
-static void put_node(struct sw_buf *b, const struct yaml_node *n, int indent, bool after_dash)
+/*
+ * Appends a value and a newline. The caller has already appended "-" (if `after_dash`) or "key:".
+ */
+static void append_node(struct sw_buf *b, const struct yaml_node *n, int indent, bool after_dash)
 {
 	if (n->kind == YAML_SCALAR) {
 		sw_buf_addc(b, ' ');
-		put_scalar(b, n, n->text);
+		append_scalar(b, n, n->text);
 		sw_buf_addc(b, '\n');
 	} else if (n->n == 0) {
 		sw_buf_adds(b, n->kind == YAML_SEQ ? " []\n" : " {}\n");
 	} else if (n->kind == YAML_MAP) {
 		sw_buf_addc(b, after_dash ? ' ' : '\n');
-		put_pairs(b, n, indent, after_dash);
+		append_pairs(b, n, indent, after_dash);
 	} else {
 		sw_buf_addc(b, '\n');
 		for (size_t i = 0; i < n->n; i++) {
 			sw_buf_addf(b, "%*s-", indent, "");
-			put_node(b, n->items[i], indent + 2, true);
+			append_node(b, n->items[i], indent + 2, true);
 		}
 	}
 }
 
 char *format_as_yaml(const struct yaml_node *root)
 {
-	struct sw_buf b = SW_BUF_INIT(OUTPUT_MAX);
+	struct sw_buf b = SW_BUF_INIT(OUTPUT_BYTES_MAX);
 
 	if (root->n > 0)
-		put_pairs(&b, root, 0, false);
+		append_pairs(&b, root, 0, false);
 	return b.len ? sw_buf_take(&b) : sw_strdup("{}\n");
 }

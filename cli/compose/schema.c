@@ -11,8 +11,12 @@
 /*
  * A level is a table of the keys allowed in one kind of mapping. Each row gives the key's name, its
  * type, and the minor version of the file format that introduced it: 4 means version 3.4, and SPEC
- * means that the key comes from the Compose specification. Modifiers such as REQUIRED or WARN may
- * follow. By default a key is honoured, is optional and has no short form.
+ * means that the key is not tied to a version (most such keys come from the Compose specification).
+ *
+ * By default a key takes effect, is optional and has no short form. Modifiers at the end of the row
+ * change that. For example, WARN ignores the key with a warning, and REFUSE makes it an error. NOTE
+ * only documents the key; a note that begins with "our extension" marks a key that Docker does not
+ * have.
  */
 #define LEVEL_WITH_POLICY(unknown_keys, variable, title, ...)                \
 	static const struct schema_key variable##_keys[] = {__VA_ARGS__};    \
@@ -24,7 +28,7 @@
 #define SUBLEVEL(l)           .sublevel = &(l)
 #define NORMALIZE(f)          .normalize = (f)
 #define WARN(text)            .support = SCHEMA_IGNORED, .note = (text)
-#define WARN_UNDER_STACK_RULES(text) \
+#define WARN_IN_VERSION_3(text) \
 	.support = SCHEMA_IGNORED, .only_under_stack_deploy_rules = true, .note = (text)
 #define REFUSE(text) .support = SCHEMA_REFUSED, .note = (text)
 #define NOTE(text)   .note = (text)
@@ -35,261 +39,268 @@
 #define WINDOWS_ONLY     "it only applies to Windows"
 #define USE_LIMITS       "use deploy.resources.limits instead"
 
-LEVEL(update_config, "update_config", {"parallelism", ST_INT, 0}, {"delay", ST_DURATION, 0},
-      {"failure_action", ST_TEXT, 0}, {"monitor", ST_DURATION, 0},
-      {"max_failure_ratio", ST_NUMBER, 0}, {"order", ST_TEXT, 4},
-      {"progress_deadline", ST_DURATION, SPEC,
-       NOTE("extension: a new task fails unless it is running within this time "
+LEVEL(update_config, "update_config", {"parallelism", TYPE_INT, 0}, {"delay", TYPE_DURATION, 0},
+      {"failure_action", TYPE_TEXT, 0}, {"monitor", TYPE_DURATION, 0},
+      {"max_failure_ratio", TYPE_NUMBER, 0}, {"order", TYPE_TEXT, 4},
+      {"progress_deadline", TYPE_DURATION, SPEC,
+       NOTE("our extension: a new task fails if it is not running after this time "
 	    "(default 10m; 0s means no limit)")},
-      {"x-progress-deadline", ST_DURATION, 0,
-       NOTE("same as progress_deadline, for files shared with other tools")});
+      {"x-progress-deadline", TYPE_DURATION, 0,
+       NOTE("same as progress_deadline, for files that other tools also read")});
 
-LEVEL(discrete_resource, "discrete_resource_spec", {"kind", ST_TEXT, 5}, {"value", ST_INT, 5});
+LEVEL(discrete_resource, "discrete_resource_spec", {"kind", TYPE_TEXT, 5}, {"value", TYPE_INT, 5});
 
 LEVEL(generic_resource, "generic_resources[]",
-      {"discrete_resource_spec", ST_OBJECT, 5, SUBLEVEL(discrete_resource)});
+      {"discrete_resource_spec", TYPE_OBJECT, 5, SUBLEVEL(discrete_resource)});
 
-LEVEL(limits, "limits", {"cpus", ST_TEXT, 0}, {"memory", ST_BYTES, 0}, {"pids", ST_INT, 9});
+LEVEL(limits, "limits", {"cpus", TYPE_TEXT, 0}, {"memory", TYPE_BYTES, 0}, {"pids", TYPE_INT, 9});
 
-LEVEL(reservations, "reservations", {"cpus", ST_TEXT, 0}, {"memory", ST_BYTES, 0},
-      {"generic_resources", ST_LIST, 5, SUBLEVEL(generic_resource)},
-      {"devices", ST_ANY, SPEC, REFUSE("use generic_resources and node labels instead")});
+LEVEL(reservations, "reservations", {"cpus", TYPE_TEXT, 0}, {"memory", TYPE_BYTES, 0},
+      {"generic_resources", TYPE_LIST, 5, SUBLEVEL(generic_resource)},
+      {"devices", TYPE_ANY, SPEC, REFUSE("use generic_resources and node labels instead")});
 
-LEVEL(resources, "resources", {"limits", ST_OBJECT, 0, SUBLEVEL(limits)},
-      {"reservations", ST_OBJECT, 0, SUBLEVEL(reservations)});
+LEVEL(resources, "resources", {"limits", TYPE_OBJECT, 0, SUBLEVEL(limits)},
+      {"reservations", TYPE_OBJECT, 0, SUBLEVEL(reservations)});
 
-LEVEL(restart_policy, "restart_policy", {"condition", ST_TEXT, 0}, {"delay", ST_DURATION, 0},
-      {"max_attempts", ST_INT, 0}, {"window", ST_DURATION, 0});
+LEVEL(restart_policy, "restart_policy", {"condition", TYPE_TEXT, 0}, {"delay", TYPE_DURATION, 0},
+      {"max_attempts", TYPE_INT, 0}, {"window", TYPE_DURATION, 0});
 
-LEVEL(preference, "preferences[]", {"spread", ST_TEXT, 3});
+LEVEL(preference, "preferences[]", {"spread", TYPE_TEXT, 3});
 
-LEVEL(placement, "placement", {"constraints", ST_TEXT_LIST, 0},
-      {"preferences", ST_LIST, 3, SUBLEVEL(preference)}, {"max_replicas_per_node", ST_INT, 8});
+LEVEL(placement, "placement", {"constraints", TYPE_TEXT_LIST, 0},
+      {"preferences", TYPE_LIST, 3, SUBLEVEL(preference)}, {"max_replicas_per_node", TYPE_INT, 8});
 
-LEVEL(schedule_history, "history", {"success", ST_INT, SPEC}, {"failure", ST_INT, SPEC});
+LEVEL(schedule_history, "history", {"success", TYPE_INT, SPEC}, {"failure", TYPE_INT, SPEC});
 
 LEVEL(schedule, "schedule",
-      {"cron", ST_TEXT, SPEC, REQUIRED, NOTE("[second] minute hour day month weekday")},
-      {"timezone", ST_TEXT, SPEC, NOTE("a tzdata name, such as Europe/Berlin; defaults to UTC")},
-      {"overlap", ST_TEXT, SPEC, NOTE("allow, forbid or replace")},
-      {"history", ST_OBJECT, SPEC, SUBLEVEL(schedule_history),
+      {"cron", TYPE_TEXT, SPEC, REQUIRED, NOTE("fields: [second] minute hour day month weekday")},
+      {"timezone", TYPE_TEXT, SPEC, NOTE("a tzdata name, such as Europe/Berlin; defaults to UTC")},
+      {"overlap", TYPE_TEXT, SPEC, NOTE("allow, forbid or replace")},
+      {"history", TYPE_OBJECT, SPEC, SUBLEVEL(schedule_history),
        NOTE("the number of past runs whose tasks are kept")},
-      {"suspend", ST_BOOL, SPEC},
-      {"start_deadline", ST_DURATION, SPEC,
+      {"suspend", TYPE_BOOL, SPEC},
+      {"start_deadline", TYPE_DURATION, SPEC,
        NOTE("a run is skipped if it is delayed by more than this")});
 
-LEVEL(deploy, "deploy", {"mode", ST_TEXT, 0}, {"replicas", ST_INT, 0}, {"labels", ST_PAIRS, 0},
-      {"update_config", ST_OBJECT, 0, SUBLEVEL(update_config)},
-      {"rollback_config", ST_OBJECT, 7, SUBLEVEL(update_config)},
-      {"resources", ST_OBJECT, 0, SUBLEVEL(resources)},
-      {"restart_policy", ST_OBJECT, 0, SUBLEVEL(restart_policy)},
-      {"placement", ST_OBJECT, 0, SUBLEVEL(placement)},
-      {"schedule", ST_OBJECT, SPEC, SUBLEVEL(schedule),
-       NOTE("extension: runs a job on a schedule")},
-      {"max_concurrent", ST_INT, SPEC, NOTE("extension: how many tasks of a job run at once")},
-      {"rebalance", ST_TEXT, SPEC, NOTE("extension: never or on-join")},
-      {"endpoint_mode", ST_TEXT, 2});
+LEVEL(deploy, "deploy", {"mode", TYPE_TEXT, 0}, {"replicas", TYPE_INT, 0},
+      {"labels", TYPE_PAIRS, 0}, {"update_config", TYPE_OBJECT, 0, SUBLEVEL(update_config)},
+      {"rollback_config", TYPE_OBJECT, 7, SUBLEVEL(update_config)},
+      {"resources", TYPE_OBJECT, 0, SUBLEVEL(resources)},
+      {"restart_policy", TYPE_OBJECT, 0, SUBLEVEL(restart_policy)},
+      {"placement", TYPE_OBJECT, 0, SUBLEVEL(placement)},
+      {"schedule", TYPE_OBJECT, SPEC, SUBLEVEL(schedule),
+       NOTE("our extension: runs a job on a schedule")},
+      {"max_concurrent", TYPE_INT, SPEC,
+       NOTE("our extension: how many tasks of a job run at once")},
+      {"rebalance", TYPE_TEXT, SPEC, NOTE("our extension: the value is `never` or `on-join`")},
+      {"endpoint_mode", TYPE_TEXT, 2});
 
-LEVEL(healthcheck, "healthcheck", {"test", ST_ANY, 0, NORMALIZE(normalize_health_test)},
-      {"interval", ST_DURATION, 0}, {"timeout", ST_DURATION, 0}, {"retries", ST_INT, 0},
-      {"start_period", ST_DURATION, 4}, {"start_interval", ST_DURATION, 12},
-      {"disable", ST_BOOL, 0});
+LEVEL(healthcheck, "healthcheck", {"test", TYPE_ANY, 0, NORMALIZE(normalize_health_test)},
+      {"interval", TYPE_DURATION, 0}, {"timeout", TYPE_DURATION, 0}, {"retries", TYPE_INT, 0},
+      {"start_period", TYPE_DURATION, 4}, {"start_interval", TYPE_DURATION, 12},
+      {"disable", TYPE_BOOL, 0});
 
-LEVEL(logging, "logging", {"driver", ST_TEXT, 0}, {"options", ST_PAIRS, 0, NULLABLE});
+LEVEL(logging, "logging", {"driver", TYPE_TEXT, 0}, {"options", TYPE_PAIRS, 0, NULLABLE});
 
 EXTENSIBLE_LEVEL(
-	service_network, "networks of a service", {"aliases", ST_TEXT_LIST, 0},
-	{"driver_opts", ST_PAIRS, 13, WARN("network interfaces take no options")},
-	{"ipv4_address", ST_TEXT, 0},
-	{"ipv6_address", ST_TEXT, 0, WARN("networks have IPv4 addresses only")},
-	{"priority", ST_INT, SPEC, WARN("networks are attached in the order of their names")},
-	{"gw_priority", ST_INT, SPEC, WARN("the gateway is chosen by the node")},
-	{"link_local_ips", ST_TEXT_LIST, SPEC, WARN("link-local addresses are not assigned")},
-	{"mac_address", ST_TEXT, SPEC, WARN("MAC addresses are derived from IP addresses")},
-	{"interface_name", ST_TEXT, SPEC, WARN("interfaces are named by the node")});
+	service_network, "networks of a service", {"aliases", TYPE_TEXT_LIST, 0},
+	{"driver_opts", TYPE_PAIRS, 13, WARN("network interfaces take no options")},
+	{"ipv4_address", TYPE_TEXT, 0},
+	{"ipv6_address", TYPE_TEXT, 0, WARN("networks have IPv4 addresses only")},
+	{"priority", TYPE_INT, SPEC, WARN("networks are attached in the order of their names")},
+	{"gw_priority", TYPE_INT, SPEC, WARN("the gateway is chosen by the node")},
+	{"link_local_ips", TYPE_TEXT_LIST, SPEC, WARN("link-local addresses are not assigned")},
+	{"mac_address", TYPE_TEXT, SPEC, WARN("MAC addresses are derived from IP addresses")},
+	{"interface_name", TYPE_TEXT, SPEC, WARN("interfaces are named by the node")});
 
-EXTENSIBLE_LEVEL(port, "ports[]", {"target", ST_INT, 2}, {"published", ST_INT, 2},
-		 {"protocol", ST_TEXT, 2}, {"mode", ST_TEXT, 2}, {"name", ST_TEXT, SPEC},
-		 {"host_ip", ST_TEXT, SPEC}, {"x-interface", ST_TEXT, 0},
-		 {"app_protocol", ST_TEXT, SPEC, WARN("it is only informational")});
+EXTENSIBLE_LEVEL(port, "ports[]", {"target", TYPE_INT, 2}, {"published", TYPE_INT, 2},
+		 {"protocol", TYPE_TEXT, 2}, {"mode", TYPE_TEXT, 2}, {"name", TYPE_TEXT, SPEC},
+		 {"host_ip", TYPE_TEXT, SPEC}, {"x-interface", TYPE_TEXT, 0},
+		 {"app_protocol", TYPE_TEXT, SPEC, WARN("it is only informational")});
 
-LEVEL(mount_bind, "bind", {"propagation", ST_TEXT, 2}, {"create_host_path", ST_BOOL, SPEC},
-      {"selinux", ST_TEXT, SPEC, WARN("SELinux labels are not changed")},
-      {"recursive", ST_TEXT, SPEC, WARN("bind mounts are always recursive")});
+LEVEL(mount_bind, "bind", {"propagation", TYPE_TEXT, 2}, {"create_host_path", TYPE_BOOL, SPEC},
+      {"selinux", TYPE_TEXT, SPEC, WARN("SELinux labels are not changed")},
+      {"recursive", TYPE_TEXT, SPEC, WARN("bind mounts are always recursive")});
 
-LEVEL(mount_volume, "volume", {"nocopy", ST_BOOL, 2}, {"subpath", ST_TEXT, SPEC},
-      {"labels", ST_PAIRS, SPEC});
+LEVEL(mount_volume, "volume", {"nocopy", TYPE_BOOL, 2}, {"subpath", TYPE_TEXT, SPEC},
+      {"labels", TYPE_PAIRS, SPEC});
 
-LEVEL(mount_tmpfs, "tmpfs", {"size", ST_BYTES, 6}, {"mode", ST_INT, SPEC});
+LEVEL(mount_tmpfs, "tmpfs", {"size", TYPE_BYTES, 6}, {"mode", TYPE_INT, SPEC});
 
-EXTENSIBLE_LEVEL(mount, "volumes[]", {"type", ST_TEXT, 2, REQUIRED}, {"source", ST_TEXT, 2},
-		 {"target", ST_TEXT, 2}, {"read_only", ST_BOOL, 2},
-		 {"consistency", ST_TEXT, 2, NOTE("no effect on Linux, as with Docker")},
-		 {"bind", ST_OBJECT, 2, SUBLEVEL(mount_bind)},
-		 {"volume", ST_OBJECT, 2, SUBLEVEL(mount_volume)},
-		 {"tmpfs", ST_OBJECT, 6, SUBLEVEL(mount_tmpfs)},
-		 {"image", ST_ANY, SPEC, REFUSE("images can't be mounted")});
+EXTENSIBLE_LEVEL(mount, "volumes[]", {"type", TYPE_TEXT, 2, REQUIRED}, {"source", TYPE_TEXT, 2},
+		 {"target", TYPE_TEXT, 2}, {"read_only", TYPE_BOOL, 2},
+		 {"consistency", TYPE_TEXT, 2, NOTE("no effect on Linux, as with Docker")},
+		 {"bind", TYPE_OBJECT, 2, SUBLEVEL(mount_bind)},
+		 {"volume", TYPE_OBJECT, 2, SUBLEVEL(mount_volume)},
+		 {"tmpfs", TYPE_OBJECT, 6, SUBLEVEL(mount_tmpfs)},
+		 {"image", TYPE_ANY, SPEC, REFUSE("images can't be mounted")});
 
-EXTENSIBLE_LEVEL(file_ref, "secrets[] and configs[]", {"source", ST_TEXT, 1},
-		 {"target", ST_TEXT, 1}, {"uid", ST_TEXT, 1}, {"gid", ST_TEXT, 1},
-		 {"mode", ST_INT, 1});
+EXTENSIBLE_LEVEL(file_ref, "secrets[] and configs[]", {"source", TYPE_TEXT, 1},
+		 {"target", TYPE_TEXT, 1}, {"uid", TYPE_TEXT, 1}, {"gid", TYPE_TEXT, 1},
+		 {"mode", TYPE_INT, 1});
 
-LEVEL(ulimit, "ulimits.*", {"soft", ST_INT, 0, REQUIRED}, {"hard", ST_INT, 0, REQUIRED});
+LEVEL(ulimit, "ulimits.*", {"soft", TYPE_INT, 0, REQUIRED}, {"hard", TYPE_INT, 0, REQUIRED});
 
-LEVEL(dependency, "depends_on.*", {"condition", ST_TEXT, SPEC},
-      {"required", ST_BOOL, SPEC, NOTE("if false, the dependency need not be in the stack")},
-      {"restart", ST_BOOL, SPEC, WARN("services are not restarted along with their dependencies")});
+LEVEL(dependency, "depends_on.*", {"condition", TYPE_TEXT, SPEC},
+      {"required", TYPE_BOOL, SPEC, NOTE("if false, the dependency need not be in the stack")},
+      {"restart", TYPE_BOOL, SPEC,
+       WARN("services are not restarted along with their dependencies")});
 
-LEVEL(env_file, "env_file[]", {"path", ST_TEXT, SPEC, REQUIRED}, {"required", ST_BOOL, SPEC},
-      {"format", ST_TEXT, SPEC});
+LEVEL(env_file, "env_file[]", {"path", TYPE_TEXT, SPEC, REQUIRED}, {"required", TYPE_BOOL, SPEC},
+      {"format", TYPE_TEXT, SPEC});
 
-LEVEL(credential_spec, "credential_spec", {"config", ST_TEXT, 8}, {"file", ST_TEXT, 3},
-      {"registry", ST_TEXT, 3});
+LEVEL(credential_spec, "credential_spec", {"config", TYPE_TEXT, 8}, {"file", TYPE_TEXT, 3},
+      {"registry", TYPE_TEXT, 3});
 
-LEVEL(extends, "extends", {"file", ST_TEXT, 0}, {"service", ST_TEXT, 0, REQUIRED});
+LEVEL(extends, "extends", {"file", TYPE_TEXT, 0}, {"service", TYPE_TEXT, 0, REQUIRED});
 
-LEVEL(include, "include[]", {"path", ST_TEXT_LIST, SPEC, REQUIRED},
-      {"project_directory", ST_TEXT, SPEC}, {"env_file", ST_TEXT_LIST, SPEC});
+LEVEL(include, "include[]", {"path", TYPE_TEXT_LIST, SPEC, REQUIRED},
+      {"project_directory", TYPE_TEXT, SPEC}, {"env_file", TYPE_TEXT_LIST, SPEC});
 
 /* Any key is accepted here. Those that have no effect are reported at build time (builds.c). */
-LEVEL_WITH_POLICY(LEVEL_OPEN, build, "build", {"context", ST_TEXT, 0}, {"dockerfile", ST_TEXT, 0},
-		  {"dockerfile_inline", ST_TEXT, 0}, {"target", ST_TEXT, 0},
-		  {"network", ST_TEXT, 0}, {"args", ST_PAIRS, 0}, {"labels", ST_PAIRS, 0},
-		  {"additional_contexts", ST_PAIRS, 0},
-		  {"tags", ST_TEXT_LIST, 0, NOTE("additional names for the image")},
-		  {"no_cache", ST_BOOL, 0}, {"pull", ST_BOOL, 0});
+LEVEL_WITH_POLICY(LEVEL_OPEN, build, "build", {"context", TYPE_TEXT, 0},
+		  {"dockerfile", TYPE_TEXT, 0}, {"dockerfile_inline", TYPE_TEXT, 0},
+		  {"target", TYPE_TEXT, 0}, {"network", TYPE_TEXT, 0}, {"args", TYPE_PAIRS, 0},
+		  {"labels", TYPE_PAIRS, 0}, {"additional_contexts", TYPE_PAIRS, 0},
+		  {"tags", TYPE_TEXT_LIST, 0, NOTE("additional names for the image")},
+		  {"no_cache", TYPE_BOOL, 0}, {"pull", TYPE_BOOL, 0});
 
 EXTENSIBLE_LEVEL(
-	service, "services", {"image", ST_TEXT, 0}, {"entrypoint", ST_COMMAND, 0, NULLABLE},
-	{"command", ST_COMMAND, 0, NULLABLE}, {"environment", ST_PAIRS, 0},
-	{"env_file", ST_LIST, 0, SUBLEVEL(env_file), NORMALIZE(normalize_env_file)},
-	{"labels", ST_PAIRS, 0}, {"deploy", ST_OBJECT, 0, SUBLEVEL(deploy), NULLABLE},
-	{"x-cron", ST_OBJECT, 0, SUBLEVEL(schedule),
-	 NOTE("same as deploy.schedule, for files shared with other tools")},
-	{"x-rebalance", ST_TEXT, 0, NOTE("same as deploy.rebalance")}, {"hostname", ST_TEXT, 0},
-	{"domainname", ST_TEXT, 0}, {"user", ST_TEXT, 0}, {"working_dir", ST_TEXT, 0},
-	{"group_add", ST_TEXT_LIST, SPEC},
-	{"extra_hosts", ST_TEXT_LIST, 0, NORMALIZE(normalize_extra_hosts)},
-	{"dns", ST_TEXT_LIST, 0}, {"dns_search", ST_TEXT_LIST, 0}, {"dns_opt", ST_TEXT_LIST, SPEC},
-	{"healthcheck", ST_OBJECT, 0, SUBLEVEL(healthcheck)}, {"init", ST_BOOL, 7},
-	{"logging", ST_OBJECT, 0, SUBLEVEL(logging)},
-	{"networks", ST_NAMED, 0, SUBLEVEL(service_network), NORMALIZE(normalize_name_list)},
-	{"network_mode", ST_TEXT, 0, NOTE("host, none, bridge or default")},
-	{"ports", ST_LIST, 0, SUBLEVEL(port), NORMALIZE(normalize_ports)},
-	{"volumes", ST_LIST, 0, SUBLEVEL(mount), NORMALIZE(normalize_volumes)},
-	{"tmpfs", ST_TEXT_LIST, 0},
-	{"secrets", ST_LIST, 1, SUBLEVEL(file_ref), NORMALIZE(normalize_file_refs)},
-	{"configs", ST_LIST, 3, SUBLEVEL(file_ref), NORMALIZE(normalize_file_refs)},
-	{"depends_on", ST_NAMED, 0, SUBLEVEL(dependency), NORMALIZE(normalize_depends_on),
-	 NOTE("tasks are not created until the conditions have been met once")},
-	{"restart", ST_TEXT, 0, NOTE("used if deploy.restart_policy is absent")},
-	{"isolation", ST_TEXT, 5}, {"read_only", ST_BOOL, 0}, {"stdin_open", ST_BOOL, 0},
-	{"tty", ST_BOOL, 0}, {"stop_grace_period", ST_DURATION, 0}, {"stop_signal", ST_TEXT, 0},
-	{"sysctls", ST_PAIRS, 0},
-	{"ulimits", ST_NAMED, 0, SUBLEVEL(ulimit), NORMALIZE(normalize_ulimits)},
-	{"cap_add", ST_TEXT_LIST, 0}, {"cap_drop", ST_TEXT_LIST, 0}, {"privileged", ST_BOOL, 0},
-	{"devices", ST_TEXT_LIST, 0, NORMALIZE(normalize_devices)},
-	{"security_opt", ST_TEXT_LIST, 0}, {"pid", ST_TEXT, 0}, {"ipc", ST_TEXT, 0},
-	{"userns_mode", ST_TEXT, 0}, {"cgroupns_mode", ST_TEXT, 9},
-	{"cgroup", ST_TEXT, SPEC, NOTE("host or private, like cgroupns_mode")},
-	{"cgroup_parent", ST_TEXT, 0,
+	service, "services", {"image", TYPE_TEXT, 0}, {"entrypoint", TYPE_COMMAND, 0, NULLABLE},
+	{"command", TYPE_COMMAND, 0, NULLABLE}, {"environment", TYPE_PAIRS, 0},
+	{"env_file", TYPE_LIST, 0, SUBLEVEL(env_file), NORMALIZE(normalize_env_file)},
+	{"labels", TYPE_PAIRS, 0}, {"deploy", TYPE_OBJECT, 0, SUBLEVEL(deploy), NULLABLE},
+	{"x-cron", TYPE_OBJECT, 0, SUBLEVEL(schedule),
+	 NOTE("same as deploy.schedule, for files that other tools also read")},
+	{"x-rebalance", TYPE_TEXT, 0, NOTE("same as deploy.rebalance")}, {"hostname", TYPE_TEXT, 0},
+	{"domainname", TYPE_TEXT, 0}, {"user", TYPE_TEXT, 0}, {"working_dir", TYPE_TEXT, 0},
+	{"group_add", TYPE_TEXT_LIST, SPEC},
+	{"extra_hosts", TYPE_TEXT_LIST, 0, NORMALIZE(normalize_extra_hosts)},
+	{"dns", TYPE_TEXT_LIST, 0}, {"dns_search", TYPE_TEXT_LIST, 0},
+	{"dns_opt", TYPE_TEXT_LIST, SPEC}, {"healthcheck", TYPE_OBJECT, 0, SUBLEVEL(healthcheck)},
+	{"init", TYPE_BOOL, 7}, {"logging", TYPE_OBJECT, 0, SUBLEVEL(logging)},
+	{"networks", TYPE_NAMED, 0, SUBLEVEL(service_network), NORMALIZE(normalize_name_list)},
+	{"network_mode", TYPE_TEXT, 0, NOTE("host, none, bridge or default")},
+	{"ports", TYPE_LIST, 0, SUBLEVEL(port), NORMALIZE(normalize_ports)},
+	{"volumes", TYPE_LIST, 0, SUBLEVEL(mount), NORMALIZE(normalize_volumes)},
+	{"tmpfs", TYPE_TEXT_LIST, 0},
+	{"secrets", TYPE_LIST, 1, SUBLEVEL(file_ref), NORMALIZE(normalize_file_refs)},
+	{"configs", TYPE_LIST, 3, SUBLEVEL(file_ref), NORMALIZE(normalize_file_refs)},
+	{"depends_on", TYPE_NAMED, 0, SUBLEVEL(dependency), NORMALIZE(normalize_depends_on),
+	 NOTE("the conditions only delay the creation of the first tasks")},
+	{"restart", TYPE_TEXT, 0, NOTE("used if deploy.restart_policy is absent")},
+	{"isolation", TYPE_TEXT, 5}, {"read_only", TYPE_BOOL, 0}, {"stdin_open", TYPE_BOOL, 0},
+	{"tty", TYPE_BOOL, 0}, {"stop_grace_period", TYPE_DURATION, 0},
+	{"stop_signal", TYPE_TEXT, 0}, {"sysctls", TYPE_PAIRS, 0},
+	{"ulimits", TYPE_NAMED, 0, SUBLEVEL(ulimit), NORMALIZE(normalize_ulimits)},
+	{"cap_add", TYPE_TEXT_LIST, 0}, {"cap_drop", TYPE_TEXT_LIST, 0},
+	{"privileged", TYPE_BOOL, 0}, {"devices", TYPE_TEXT_LIST, 0, NORMALIZE(normalize_devices)},
+	{"security_opt", TYPE_TEXT_LIST, 0}, {"pid", TYPE_TEXT, 0}, {"ipc", TYPE_TEXT, 0},
+	{"userns_mode", TYPE_TEXT, 0}, {"cgroupns_mode", TYPE_TEXT, 9},
+	{"cgroup", TYPE_TEXT, SPEC, NOTE("host or private, like cgroupns_mode")},
+	{"cgroup_parent", TYPE_TEXT, 0,
 	 WARN("containers are always placed under their agent's cgroup")},
-	{"shm_size", ST_BYTES, 0}, {"oom_score_adj", ST_INT, 13},
-	{"mac_address", ST_TEXT, 0, WARN("MAC addresses are derived from IP addresses")},
-	{"pull_policy", ST_TEXT, SPEC}, {"platform", ST_TEXT, SPEC},
-	{"runtime", ST_TEXT, SPEC,
+	{"shm_size", TYPE_BYTES, 0}, {"oom_score_adj", TYPE_INT, 13},
+	{"mac_address", TYPE_TEXT, 0, WARN("MAC addresses are derived from IP addresses")},
+	{"pull_policy", TYPE_TEXT, SPEC}, {"platform", TYPE_TEXT, SPEC},
+	{"runtime", TYPE_TEXT, SPEC,
 	 NOTE("runc and crun are accepted, but each node always uses its own runtime")},
-	{"scale", ST_INT, SPEC, NOTE("used if deploy.replicas is absent")},
-	{"cpus", ST_TEXT, SPEC, NOTE("used if deploy.resources.limits.cpus is absent")},
-	{"pids_limit", ST_INT, SPEC, NOTE("used if deploy.resources.limits.pids is absent")},
-	{"mem_reservation", ST_BYTES, SPEC,
+	{"scale", TYPE_INT, SPEC, NOTE("used if deploy.replicas is absent")},
+	{"cpus", TYPE_TEXT, SPEC, NOTE("used if deploy.resources.limits.cpus is absent")},
+	{"pids_limit", TYPE_INT, SPEC, NOTE("used if deploy.resources.limits.pids is absent")},
+	{"mem_reservation", TYPE_BYTES, SPEC,
 	 NOTE("used if deploy.resources.reservations.memory is absent")},
-	{"build", ST_OBJECT, 0, SUBLEVEL(build), NORMALIZE(normalize_build), NULLABLE,
+	{"build", TYPE_OBJECT, 0, SUBLEVEL(build), NORMALIZE(normalize_build), NULLABLE,
 	 NOTE("for `stack deploy --build`")},
-	{"credential_spec", ST_OBJECT, 3, SUBLEVEL(credential_spec), WARN(WINDOWS_ONLY)},
-	{"container_name", ST_TEXT, 0,
-	 WARN_UNDER_STACK_RULES("containers are named after their service and task; "
-				"in a file without `version`, this name becomes a DNS alias")},
-	{"expose", ST_TEXT_LIST, 0,
+	{"credential_spec", TYPE_OBJECT, 3, SUBLEVEL(credential_spec), WARN(WINDOWS_ONLY)},
+	{"container_name", TYPE_TEXT, 0,
+	 WARN_IN_VERSION_3("containers are named after their service and task; "
+			   "in a file without `version`, this name becomes a DNS alias")},
+	{"expose", TYPE_TEXT_LIST, 0,
 	 WARN("services on one network can reach all of each other's ports")},
-	{"external_links", ST_TEXT_LIST, 0, WARN("services reach each other by name on a network")},
-	{"links", ST_TEXT_LIST, 0,
-	 WARN_UNDER_STACK_RULES("services reach each other by name on a network")},
-	{"annotations", ST_PAIRS, SPEC, WARN("annotations are not supported")},
-	{"attach", ST_BOOL, SPEC, WARN("deploying never attaches to a service's output")},
-	{"blkio_config", ST_ANY, SPEC, WARN("disk I/O limits are not supported")},
-	{"cpu_count", ST_ANY, SPEC, WARN(WINDOWS_ONLY)},
-	{"cpu_percent", ST_ANY, SPEC, WARN(WINDOWS_ONLY)},
-	{"cpu_period", ST_ANY, SPEC, WARN(USE_LIMITS)},
-	{"cpu_rt_period", ST_ANY, SPEC, WARN("real-time scheduling is not supported")},
-	{"cpu_rt_runtime", ST_ANY, SPEC, WARN("real-time scheduling is not supported")},
-	{"develop", ST_ANY, SPEC, WARN(SINGLE_HOST_ONLY)},
-	{"device_cgroup_rules", ST_TEXT_LIST, SPEC,
+	{"external_links", TYPE_TEXT_LIST, 0,
+	 WARN("services reach each other by name on a network")},
+	{"links", TYPE_TEXT_LIST, 0,
+	 WARN_IN_VERSION_3("services reach each other by name on a network")},
+	{"annotations", TYPE_PAIRS, SPEC, WARN("annotations are not supported")},
+	{"attach", TYPE_BOOL, SPEC, WARN("deploying never attaches to a service's output")},
+	{"blkio_config", TYPE_ANY, SPEC, WARN("disk I/O limits are not supported")},
+	{"cpu_count", TYPE_ANY, SPEC, WARN(WINDOWS_ONLY)},
+	{"cpu_percent", TYPE_ANY, SPEC, WARN(WINDOWS_ONLY)},
+	{"cpu_period", TYPE_ANY, SPEC, WARN(USE_LIMITS)},
+	{"cpu_rt_period", TYPE_ANY, SPEC, WARN("real-time scheduling is not supported")},
+	{"cpu_rt_runtime", TYPE_ANY, SPEC, WARN("real-time scheduling is not supported")},
+	{"develop", TYPE_ANY, SPEC, WARN(SINGLE_HOST_ONLY)},
+	{"device_cgroup_rules", TYPE_TEXT_LIST, SPEC,
 	 WARN("list the devices under `devices` instead")},
-	{"mem_swappiness", ST_ANY, SPEC, WARN("the node's own setting applies")},
-	{"oom_kill_disable", ST_ANY, SPEC, WARN("the OOM killer can't be disabled")},
-	{"post_start", ST_ANY, SPEC, WARN("hooks are not run")},
-	{"pre_stop", ST_ANY, SPEC, WARN("hooks are not run")},
-	{"profiles", ST_TEXT_LIST, SPEC,
+	{"mem_swappiness", TYPE_ANY, SPEC, WARN("the node's own setting applies")},
+	{"oom_kill_disable", TYPE_ANY, SPEC, WARN("the OOM killer can't be disabled")},
+	{"post_start", TYPE_ANY, SPEC, WARN("hooks are not run")},
+	{"pre_stop", TYPE_ANY, SPEC, WARN("hooks are not run")},
+	{"profiles", TYPE_TEXT_LIST, SPEC,
 	 NOTE("the service is deployed only if one of these profiles is active")},
-	{"storage_opt", ST_ANY, SPEC, WARN("the node's own settings apply")},
-	{"use_api_socket", ST_ANY, SPEC,
+	{"storage_opt", TYPE_ANY, SPEC, WARN("the node's own settings apply")},
+	{"use_api_socket", TYPE_ANY, SPEC,
 	 REFUSE("it would give the container control of the whole cluster")},
-	{"uts", ST_TEXT, SPEC, REFUSE("the host's UTS namespace can't be shared")},
-	{"extends", ST_OBJECT, 0, SUBLEVEL(extends), NORMALIZE(normalize_extends)},
-	{"volume_driver", ST_ANY, 0, REFUSE("set `driver` in the top-level `volumes` section")},
-	{"volumes_from", ST_ANY, 0, REFUSE("mount the same named volume in both services")},
-	{"cpu_quota", ST_ANY, 0, REFUSE(USE_LIMITS)},
-	{"cpu_shares", ST_ANY, 0, REFUSE("use deploy.resources.reservations.cpus instead")},
-	{"cpuset", ST_ANY, 0, REFUSE(USE_LIMITS)},
-	{"mem_limit", ST_ANY, 0, REFUSE("use deploy.resources.limits.memory instead")},
-	{"memswap_limit", ST_ANY, 0, REFUSE("use deploy.resources.limits.memory instead")},
-	{"gpus", ST_ANY, SPEC, REFUSE("use deploy.resources.reservations.generic_resources")},
-	{"models", ST_ANY, SPEC, REFUSE(SINGLE_HOST_ONLY)},
-	{"provider", ST_ANY, SPEC, REFUSE(SINGLE_HOST_ONLY)});
+	{"uts", TYPE_TEXT, SPEC, REFUSE("the host's UTS namespace can't be shared")},
+	{"extends", TYPE_OBJECT, 0, SUBLEVEL(extends), NORMALIZE(normalize_extends)},
+	{"volume_driver", TYPE_ANY, 0, REFUSE("set `driver` in the top-level `volumes` section")},
+	{"volumes_from", TYPE_ANY, 0, REFUSE("mount the same named volume in both services")},
+	{"cpu_quota", TYPE_ANY, 0, REFUSE(USE_LIMITS)},
+	{"cpu_shares", TYPE_ANY, 0, REFUSE("use deploy.resources.reservations.cpus instead")},
+	{"cpuset", TYPE_ANY, 0, REFUSE(USE_LIMITS)},
+	{"mem_limit", TYPE_ANY, 0, REFUSE("use deploy.resources.limits.memory instead")},
+	{"memswap_limit", TYPE_ANY, 0, REFUSE("use deploy.resources.limits.memory instead")},
+	{"gpus", TYPE_ANY, SPEC, REFUSE("use deploy.resources.reservations.generic_resources")},
+	{"models", TYPE_ANY, SPEC, REFUSE(SINGLE_HOST_ONLY)},
+	{"provider", TYPE_ANY, SPEC, REFUSE(SINGLE_HOST_ONLY)});
 
-LEVEL(ipam_config, "ipam.config[]", {"subnet", ST_TEXT, 0}, {"gateway", ST_TEXT, SPEC},
-      {"ip_range", ST_TEXT, SPEC, WARN("addresses come from the whole subnet")},
-      {"aux_addresses", ST_PAIRS, SPEC, WARN("addresses can't be reserved")});
+LEVEL(ipam_config, "ipam.config[]", {"subnet", TYPE_TEXT, 0}, {"gateway", TYPE_TEXT, SPEC},
+      {"ip_range", TYPE_TEXT, SPEC, WARN("addresses come from the whole subnet")},
+      {"aux_addresses", TYPE_PAIRS, SPEC, WARN("addresses can't be reserved")});
 
-LEVEL(ipam, "ipam", {"driver", ST_TEXT, 0, NOTE("only the default driver is supported")},
-      {"config", ST_LIST, 0, SUBLEVEL(ipam_config)},
-      {"options", ST_PAIRS, SPEC, WARN("the IPAM driver has no options")});
+LEVEL(ipam, "ipam", {"driver", TYPE_TEXT, 0, NOTE("only the default driver is supported")},
+      {"config", TYPE_LIST, 0, SUBLEVEL(ipam_config)},
+      {"options", TYPE_PAIRS, SPEC, WARN("the IPAM driver has no options")});
 
-EXTENSIBLE_LEVEL(network, "networks", {"name", ST_TEXT, 0}, {"driver", ST_TEXT, 0},
-		 {"driver_opts", ST_PAIRS, 0}, {"ipam", ST_OBJECT, 0, SUBLEVEL(ipam)},
-		 {"external", ST_BOOL, 0, NORMALIZE(normalize_external)}, {"internal", ST_BOOL, 0},
-		 {"attachable", ST_BOOL, 2}, {"labels", ST_PAIRS, 0},
-		 {"enable_ipv4", ST_BOOL, SPEC, WARN("networks always have IPv4")},
-		 {"enable_ipv6", ST_BOOL, SPEC, WARN("networks have IPv4 addresses only")});
+EXTENSIBLE_LEVEL(network, "networks", {"name", TYPE_TEXT, 0}, {"driver", TYPE_TEXT, 0},
+		 {"driver_opts", TYPE_PAIRS, 0}, {"ipam", TYPE_OBJECT, 0, SUBLEVEL(ipam)},
+		 {"external", TYPE_BOOL, 0, NORMALIZE(normalize_external)},
+		 {"internal", TYPE_BOOL, 0}, {"attachable", TYPE_BOOL, 2},
+		 {"labels", TYPE_PAIRS, 0},
+		 {"enable_ipv4", TYPE_BOOL, SPEC, WARN("networks always have IPv4")},
+		 {"enable_ipv6", TYPE_BOOL, SPEC, WARN("networks have IPv4 addresses only")});
 
-EXTENSIBLE_LEVEL(volume, "volumes", {"name", ST_TEXT, 0}, {"driver", ST_TEXT, 0},
-		 {"x-cache", ST_BOOL, 0}, {"driver_opts", ST_PAIRS, 0},
-		 {"external", ST_BOOL, 0, NORMALIZE(normalize_external)}, {"labels", ST_PAIRS, 0},
-		 {"x-cluster-spec", ST_ANY, 10, WARN("cluster volumes are not supported")});
+EXTENSIBLE_LEVEL(volume, "volumes", {"name", TYPE_TEXT, 0}, {"driver", TYPE_TEXT, 0},
+		 {"x-cache", TYPE_BOOL, 0}, {"driver_opts", TYPE_PAIRS, 0},
+		 {"external", TYPE_BOOL, 0, NORMALIZE(normalize_external)},
+		 {"labels", TYPE_PAIRS, 0},
+		 {"x-cluster-spec", TYPE_ANY, 10, WARN("cluster volumes are not supported")});
 
-EXTENSIBLE_LEVEL(secret, "secrets", {"name", ST_TEXT, 0}, {"file", ST_TEXT, 1},
-		 {"environment", ST_TEXT, SPEC}, {"content", ST_TEXT, SPEC},
-		 {"external", ST_BOOL, 1, NORMALIZE(normalize_external)}, {"labels", ST_PAIRS, 1},
-		 {"driver", ST_TEXT, 8,
+EXTENSIBLE_LEVEL(secret, "secrets", {"name", TYPE_TEXT, 0}, {"file", TYPE_TEXT, 1},
+		 {"environment", TYPE_TEXT, SPEC}, {"content", TYPE_TEXT, SPEC},
+		 {"external", TYPE_BOOL, 1, NORMALIZE(normalize_external)},
+		 {"labels", TYPE_PAIRS, 1},
+		 {"driver", TYPE_TEXT, 8,
 		  NOTE("refused at deploy time, since secret drivers are not supported")},
-		 {"driver_opts", ST_PAIRS, 8}, {"template_driver", ST_TEXT, 8});
+		 {"driver_opts", TYPE_PAIRS, 8}, {"template_driver", TYPE_TEXT, 8});
 
-EXTENSIBLE_LEVEL(config, "configs", {"name", ST_TEXT, 0}, {"file", ST_TEXT, 3},
-		 {"environment", ST_TEXT, SPEC}, {"content", ST_TEXT, SPEC},
-		 {"external", ST_BOOL, 3, NORMALIZE(normalize_external)}, {"labels", ST_PAIRS, 3},
-		 {"template_driver", ST_TEXT, 8});
+EXTENSIBLE_LEVEL(config, "configs", {"name", TYPE_TEXT, 0}, {"file", TYPE_TEXT, 3},
+		 {"environment", TYPE_TEXT, SPEC}, {"content", TYPE_TEXT, SPEC},
+		 {"external", TYPE_BOOL, 3, NORMALIZE(normalize_external)},
+		 {"labels", TYPE_PAIRS, 3}, {"template_driver", TYPE_TEXT, 8});
 
 static const struct schema_key top_keys[] = {
-	{"version", ST_TEXT, 0, NOTE("\"3\" to \"3.13\"; defaults to the newest")},
-	{"name", ST_TEXT, SPEC, NOTE("the stack's name, unless one is given on the command line")},
-	{"services", ST_NAMED, 0, SUBLEVEL(service)},
-	{"networks", ST_NAMED, 0, SUBLEVEL(network)},
-	{"volumes", ST_NAMED, 0, SUBLEVEL(volume)},
-	{"secrets", ST_NAMED, 1, SUBLEVEL(secret)},
-	{"configs", ST_NAMED, 3, SUBLEVEL(config)},
-	{"include", ST_LIST, SPEC, SUBLEVEL(include), NORMALIZE(normalize_include), NULLABLE},
-	{"models", ST_ANY, SPEC, REFUSE(SINGLE_HOST_ONLY)},
+	{"version", TYPE_TEXT, 0, NOTE("\"3\" to \"3.13\"; defaults to the newest")},
+	{"name", TYPE_TEXT, SPEC,
+	 NOTE("the stack's name, unless one is given on the command line")},
+	{"services", TYPE_NAMED, 0, SUBLEVEL(service)},
+	{"networks", TYPE_NAMED, 0, SUBLEVEL(network)},
+	{"volumes", TYPE_NAMED, 0, SUBLEVEL(volume)},
+	{"secrets", TYPE_NAMED, 1, SUBLEVEL(secret)},
+	{"configs", TYPE_NAMED, 3, SUBLEVEL(config)},
+	{"include", TYPE_LIST, SPEC, SUBLEVEL(include), NORMALIZE(normalize_include), NULLABLE},
+	{"models", TYPE_ANY, SPEC, REFUSE(SINGLE_HOST_ONLY)},
 };
 
 const struct schema_level schema_top_level = {"top level", top_keys, SW_COUNT(top_keys),
@@ -306,7 +317,9 @@ const struct schema_key *schema_find(const struct schema_level *level, const cha
 const char *schema_suggest_key(const struct schema_level *level, const char *name)
 {
 	size_t len = strlen(name);
-	/* A suggestion must be fewer edits away than this. Longer names are allowed more typos. */
+	/*
+	 * A suggestion's edit distance must be below this value. Longer names may have more typos.
+	 */
 	unsigned best_distance = len < 4 ? 2 : len < 8 ? 3 : 4;
 	const char *nearest = NULL;
 
@@ -324,19 +337,19 @@ const char *schema_suggest_key(const struct schema_level *level, const char *nam
 const char *schema_type_text(enum schema_type t)
 {
 	static const char *const texts[] = {
-		[ST_ANY] = "anything",
-		[ST_TEXT] = "a single value",
-		[ST_INT] = "a whole number",
-		[ST_NUMBER] = "a number",
-		[ST_BOOL] = "true or false",
-		[ST_DURATION] = "a duration such as 1m30s",
-		[ST_BYTES] = "a size such as 50M",
-		[ST_TEXT_LIST] = "a list of single values",
-		[ST_COMMAND] = "a command line or a list of words",
-		[ST_PAIRS] = "a mapping or a list of KEY=VALUE",
-		[ST_OBJECT] = "a mapping",
-		[ST_NAMED] = "a mapping of names",
-		[ST_LIST] = "a list",
+		[TYPE_ANY] = "anything",
+		[TYPE_TEXT] = "a single value",
+		[TYPE_INT] = "a whole number",
+		[TYPE_NUMBER] = "a number",
+		[TYPE_BOOL] = "true or false",
+		[TYPE_DURATION] = "a duration such as 1m30s",
+		[TYPE_BYTES] = "a size such as 50M",
+		[TYPE_TEXT_LIST] = "a list of single values",
+		[TYPE_COMMAND] = "a command line or a list of words",
+		[TYPE_PAIRS] = "a mapping or a list of KEY=VALUE",
+		[TYPE_OBJECT] = "a mapping",
+		[TYPE_NAMED] = "a mapping of names",
+		[TYPE_LIST] = "a list",
 	};
 
 	return texts[t];
@@ -357,9 +370,9 @@ void schema_walk(const struct schema_level *root,
 		for (size_t i = 0; i < current.level->n_keys; i++) {
 			const struct schema_key *k = &current.level->keys[i];
 			sw_autofree char *path = sw_asprintf("%s%s", current.prefix, k->name);
-			const char *suffix = k->type == ST_NAMED  ? ".*."
-					     : k->type == ST_LIST ? "[]."
-								  : ".";
+			const char *suffix = k->type == TYPE_NAMED  ? ".*."
+					     : k->type == TYPE_LIST ? "[]."
+								    : ".";
 
 			visit(arg, path, k);
 			if (k->sublevel == NULL || n_pending >= SW_COUNT(pending))

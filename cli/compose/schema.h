@@ -14,29 +14,29 @@ struct compose_path;
 struct yaml_node;
 
 enum schema_type {
-	ST_ANY,  /* not checked */
-	ST_TEXT, /* a single value */
-	ST_INT,
-	ST_NUMBER,
-	ST_BOOL,
-	ST_DURATION,  /* 1m30s */
-	ST_BYTES,     /* 50M */
-	ST_TEXT_LIST, /* a single value, or a list of them */
-	ST_COMMAND,   /* a list, or a line that is split as in a shell */
-	ST_PAIRS,     /* a mapping of single values, or a list of KEY=VALUE */
-	ST_OBJECT,    /* a mapping with the keys of `sublevel` */
-	ST_NAMED,     /* a mapping from user-chosen names to ST_OBJECTs */
-	ST_LIST,      /* a list in which each item is an ST_OBJECT */
+	TYPE_ANY,  /* not checked */
+	TYPE_TEXT, /* a single value */
+	TYPE_INT,
+	TYPE_NUMBER,
+	TYPE_BOOL,
+	TYPE_DURATION,  /* 1m30s */
+	TYPE_BYTES,     /* 50M */
+	TYPE_TEXT_LIST, /* a single value, or a list of them */
+	TYPE_COMMAND,   /* a list, or a line that is split as in a shell */
+	TYPE_PAIRS,     /* a mapping of single values, or a list of KEY=VALUE */
+	TYPE_OBJECT,    /* a mapping with the keys of `sublevel` */
+	TYPE_NAMED,     /* a mapping from user-chosen names to TYPE_OBJECT values */
+	TYPE_LIST,      /* a list in which each item is a TYPE_OBJECT */
 };
 
 /** What happens when a file uses a key. */
 enum schema_support {
-	SCHEMA_HONOURED,
-	SCHEMA_IGNORED, /* accepted, with a warning that it has no effect */
-	SCHEMA_REFUSED, /* an error that suggests an alternative */
+	SCHEMA_HONOURED, /* the key takes effect */
+	SCHEMA_IGNORED,  /* accepted, with a warning that it has no effect */
+	SCHEMA_REFUSED,  /* rejected, with an error that gives a reason or an alternative */
 };
 
-/* Values for schema_key.since_minor. SCHEMA_LATEST_MINOR denotes the newest file format. */
+/* Special values of schema_key.since_minor, below. The latest file format is version 3.13. */
 enum { SCHEMA_COMPOSE_SPEC = 255, SCHEMA_LATEST_MINOR = 13 };
 
 struct schema_key {
@@ -48,7 +48,7 @@ struct schema_key {
 	 */
 	unsigned char since_minor;
 	enum schema_support support;
-	/* The nested keys of an ST_OBJECT, ST_NAMED or ST_LIST. */
+	/* The nested keys of a TYPE_OBJECT, TYPE_NAMED or TYPE_LIST. */
 	const struct schema_level *sublevel;
 	/*
 	 * Expands a short form, such as the port "80:80", before the type is checked. Returns NULL

@@ -77,7 +77,7 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
 			    error_pos.line, error_pos.col, err.msg);
 	else if (rc && referrer)
 		diag_report(s->load->diag, DIAG_ERROR, referrer, NULL, "%s", err.msg);
-	else if (rc) /* pass "" as the file's text, so that a password is never quoted */
+	else if (rc) /* pass "" as the file's text, so that the error can't reveal a password */
 		diag_report_at(s->load->diag, DIAG_ERROR,
 			       load_add_source(s->load, s, absolute, "", 0), error_pos.line,
 			       error_pos.col, NULL, "%s", err.msg);

@@ -43,9 +43,9 @@ void scope_read_dotenv(struct scope *s, const struct yaml_node *referrer);
 
 /** Returns the scope of the file that a YAML node comes from. */
 const struct scope *scope_of(const struct load *l, const struct yaml_node *n);
-/** Returns NULL if the variable is not set. */
+/** Returns the value of a variable, or NULL if it is not set. */
 const char *scope_get(const struct scope *s, const char *name);
-/** Resolves a path against the scope's folder, and expands "~". The caller frees. */
+/** Resolves a path against the scope's folder, and expands "~". The caller frees the result. */
 char *scope_resolve_path(const struct scope *s, const char *path);
-/** Returns the folder part of an absolute path. The caller frees. */
+/** Returns the folder part of an absolute path. The caller frees the result. */
 char *scope_dirname(const char *path);

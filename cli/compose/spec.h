@@ -8,8 +8,8 @@
 #include "proto/types.pb-c.h"
 
 /**
- * Parses "[[ip:]published:]target[/protocol]", where ports may be ranges, and appends one entry per
- * port to the array *ports. *n is the array's length.
+ * Parses "[[ip:]published:]target[/protocol]", in which a port may also be a range. Appends one
+ * entry per port to the array *ports, whose length is *n.
  */
 int spec_parse_ports(const char *s, Pb__PortConfig ***ports, size_t *n,
 		     struct sw_error *err) SW_MUST_CHECK;
@@ -21,8 +21,8 @@ int spec_parse_publish(const char *s, Pb__PortConfig ***ports, size_t *n,
 		       struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Parses "[source:]target[:options]". A source that begins with a dot, a slash or a tilde denotes a
- * bind mount. Relative paths are not resolved.
+ * Parses a mount written as "[source:]target[:options]". A source that begins with a dot, a slash
+ * or a tilde denotes a bind mount. Relative paths are not resolved.
  */
 int spec_parse_volume(const char *s, Pb__Mount **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Parses --mount: type=volume,source=…,target=… */
@@ -44,8 +44,8 @@ int spec_parse_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err) SW_
 int spec_parse_device(const char *s, Pb__Device **ret, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Converts an image reference to Docker's short form: without "docker.io/library/", and with
- * ":latest" if it has neither a tag nor a digest. The caller frees *ret.
+ * Converts an image reference to the form that Docker displays: without "docker.io/library/", and
+ * with ":latest" if it has neither a tag nor a digest. The caller frees *ret.
  */
 int spec_normalize_image(const char *s, char **ret, struct sw_error *err) SW_MUST_CHECK;
 

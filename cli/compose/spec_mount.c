@@ -1,4 +1,7 @@
-/* Parses the two notations for mounts: "source:target:options" and --mount. */
+/*
+ * Parses the two notations for mounts: "source:target:options", and the key=value fields of
+ * --mount.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/units.h"
@@ -133,7 +136,7 @@ int spec_parse_volume(const char *s, Pb__Mount **ret, struct sw_error *err)
 	return 0;
 }
 
-/* ---- --mount ---- */
+/* ---- the --mount option ---- */
 
 struct mount_parser {
 	Pb__Mount *mount;

@@ -140,7 +140,7 @@ int spec_parse_ports(const char *s, Pb__PortConfig ***ports, size_t *n, struct s
 			 ports, n, err);
 }
 
-/* ---- --publish ---- */
+/* ---- the --publish option ---- */
 
 static int parse_publish_field(void *arg, const char *key, const char *value, struct sw_error *err)
 {

@@ -7,9 +7,10 @@
 
 #include <ctype.h>
 
-/* ---- --secret, --config ---- */
+/* ---- secrets and configs ---- */
 
-static int parse_ref_field(void *arg, const char *key, const char *value, struct sw_error *err)
+/* A FileRef refers to a secret or config, which appears in the container as a file. */
+static int parse_file_ref_field(void *arg, const char *key, const char *value, struct sw_error *err)
 {
 	Pb__FileRef *ref = arg;
 	unsigned long mode;
@@ -50,7 +51,7 @@ int spec_parse_file_ref(const char *s, Pb__FileRef **ret, struct sw_error *err)
 	if (strchr(s, '=') == NULL && strchr(s, ',') == NULL)
 		msg_set_str(&ref->name, s);
 	else
-		rc = for_each_option_field(s, parse_ref_field, ref, err);
+		rc = for_each_option_field(s, parse_file_ref_field, ref, err);
 	if (rc == 0 && *ref->name == 0)
 		rc = sw_fail(err, SW_EINVAL, "source is required in \"%s\"", s);
 	if (rc) {
@@ -63,7 +64,7 @@ int spec_parse_file_ref(const char *s, Pb__FileRef **ret, struct sw_error *err)
 	return 0;
 }
 
-/* ---- --network ---- */
+/* ---- networks ---- */
 
 static int parse_network_field(void *arg, const char *key, const char *value, struct sw_error *err)
 {
@@ -114,7 +115,7 @@ int spec_parse_network(const char *s, Pb__NetworkAttachment **ret, struct sw_err
 	return 0;
 }
 
-/* ---- --ulimit, --device ---- */
+/* ---- ulimits and devices ---- */
 
 int spec_parse_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err)
 {
@@ -261,8 +262,8 @@ static size_t registry_host_length(const char *s, size_t n)
 }
 
 /*
- * Skips Docker Hub's host name, and the "library/" prefix of its official images. The 8 below is
- * the length of that prefix.
+ * Skips Docker Hub's host name, and the "library/" prefix of its official images. In the code
+ * below, 8 is strlen("library/").
  */
 static const char *skip_docker_hub_prefix(const char *s)
 {

@@ -5,8 +5,9 @@
 
 #include <yaml.h>
 
-enum { CHUNK_SIZE = 64 << 10, ANCHORS_MAX = 10000 };
+enum { CHUNK_BYTES = 64 << 10, ANCHORS_MAX = 10000 };
 
+/* A pool is a list of chunks, from which memory is handed out sequentially. */
 struct chunk {
 	struct chunk *next;
 	size_t used, size;
@@ -40,7 +41,7 @@ void *yaml_pool_alloc(struct yaml_pool *p, size_t n)
 
 	n = (n + 15) & ~(size_t)15;
 	if (c == NULL || c->size - c->used < n) {
-		size_t size = n > CHUNK_SIZE ? n : CHUNK_SIZE;
+		size_t size = n > CHUNK_BYTES ? n : CHUNK_BYTES;
 
 		c = sw_alloc(sizeof *c + size);
 		c->size = size;
@@ -184,7 +185,7 @@ const char *yaml_kind_name(const struct yaml_node *n)
 
 size_t yaml_value_count(const struct yaml_node *n)
 {
-	return 1 + n->len / 64;
+	return 1 + n->len / 64; /* every 64 bytes of text count as one more value */
 }
 
 /* ---- building the tree from libyaml's events ---- */
@@ -242,7 +243,7 @@ static void add_anchor(struct yaml_reader *r, const yaml_char_t *name, struct ya
 	r->anchors[r->n_anchors++] = (struct anchor){sw_strdup((const char *)name), n};
 }
 
-/* The latest definition of an anchor wins. */
+/* Returns the node that an alias refers to. The latest definition of an anchor wins. */
 static struct yaml_node *find_anchor(struct yaml_reader *r, const yaml_event_t *e)
 {
 	const char *name = (const char *)e->data.alias.anchor;
@@ -302,7 +303,7 @@ static void open_node(struct yaml_reader *r, struct yaml_node *n, const yaml_eve
 	r->stack[r->depth++] = n;
 }
 
-/* Pairs with equal keys keep their order from the file. */
+/* Orders pairs by key. Pairs with equal keys keep their order from the file. */
 static int compare_pair_keys(const void *pa, const void *pb)
 {
 	const struct yaml_pair *const *a = pa, *const *b = pb;
@@ -355,7 +356,7 @@ static void read_tag(struct yaml_node *n, const yaml_char_t *tag)
 	n->has_override_tag = t && sw_streq(t, "!override");
 }
 
-static void yaml_on_scalar(struct yaml_reader *r, const yaml_event_t *e)
+static void handle_scalar(struct yaml_reader *r, const yaml_event_t *e)
 {
 	struct yaml_node *n = new_node_at_event(r, YAML_SCALAR, e);
 	const char *text = (const char *)e->data.scalar.value;
@@ -376,7 +377,7 @@ static void yaml_on_scalar(struct yaml_reader *r, const yaml_event_t *e)
 	attach_node(r, n, e);
 }
 
-static void yaml_on_collection(struct yaml_reader *r, const yaml_event_t *e, enum yaml_kind kind)
+static void handle_collection(struct yaml_reader *r, const yaml_event_t *e, enum yaml_kind kind)
 {
 	bool is_seq = kind == YAML_SEQ;
 	struct yaml_node *n = new_node_at_event(r, kind, e);
@@ -390,20 +391,20 @@ static void yaml_on_collection(struct yaml_reader *r, const yaml_event_t *e, enu
 		open_node(r, n, e);
 }
 
-/* Returns true at the end of the document. */
-static bool yaml_on_event(struct yaml_reader *r, const yaml_event_t *e)
+/* Handles one event from libyaml. Returns true at the end of the document. */
+static bool handle_event(struct yaml_reader *r, const yaml_event_t *e)
 {
 	struct yaml_node *n;
 
 	switch (e->type) {
 	case YAML_SCALAR_EVENT:
-		yaml_on_scalar(r, e);
+		handle_scalar(r, e);
 		return false;
 	case YAML_SEQUENCE_START_EVENT:
-		yaml_on_collection(r, e, YAML_SEQ);
+		handle_collection(r, e, YAML_SEQ);
 		return false;
 	case YAML_MAPPING_START_EVENT:
-		yaml_on_collection(r, e, YAML_MAP);
+		handle_collection(r, e, YAML_MAP);
 		return false;
 	case YAML_SEQUENCE_END_EVENT:
 	case YAML_MAPPING_END_EVENT:
@@ -478,7 +479,7 @@ bool yaml_next_document(struct yaml_reader *r, struct yaml_node **ret)
 			report_parser_error(r);
 			break;
 		}
-		document_ended = yaml_on_event(r, &e);
+		document_ended = handle_event(r, &e);
 		yaml_event_delete(&e);
 	}
 	*ret = r->failed ? NULL : r->root;

@@ -11,10 +11,10 @@
 enum {
 	YAML_DEPTH_MAX = 64,
 	YAML_FILE_NODES_MAX = 100000, /* nodes in one file, before aliases are expanded */
-	/* values in all files, including copies made by aliases, `<<` and `extends` */
+	/* values in all files (see yaml_value_count), including copies made by aliases or `extends` */
 	YAML_VALUES_MAX = 1000000,
-	YAML_MAP_MAX = 10000, /* keys of one mapping */
-	YAML_BYTES_MAX = 4 << 20,
+	YAML_MAP_MAX = 10000,     /* keys in one mapping */
+	YAML_BYTES_MAX = 4 << 20, /* size of one file */
 };
 
 /** An arena for nodes, freed as a whole. */
@@ -45,11 +45,11 @@ struct yaml_node {
 	bool has_override_tag;      /* !override: replaces the value instead of merging */
 	uint32_t line, col;         /* 1-based */
 	uint32_t end_line, end_col; /* just past the last character */
-	const char *text;           /* scalar */
-	size_t len;                 /* of `text` */
-	struct yaml_node **items;   /* sequence */
-	struct yaml_pair *pairs;    /* mapping */
-	size_t n, cap;              /* of `items` or `pairs` */
+	const char *text;           /* scalar: its text */
+	size_t len;                 /* length of `text` */
+	struct yaml_node **items;   /* sequence: its items */
+	struct yaml_pair *pairs;    /* mapping: its pairs */
+	size_t n, cap;              /* length and capacity of `items` or `pairs` */
 };
 
 /** Reads the documents of a YAML stream one by one. */
@@ -58,7 +58,10 @@ struct yaml_reader;
 /** Errors are reported to `d`. `file_number` is what diag_add_source returned for `text`. */
 struct yaml_reader *yaml_open(struct yaml_pool *p, struct diag *d, uint16_t file_number,
 			      const char *text, size_t n);
-/** Returns false after an error. *ret is NULL if there are no more documents. */
+/**
+ * Reads the next document into *ret. Returns false after an error. *ret is NULL if there are no
+ * more documents.
+ */
 bool yaml_next_document(struct yaml_reader *r, struct yaml_node **ret);
 /** Warns that the next document, if there is one, is ignored. */
 void yaml_warn_extra_document(struct yaml_reader *r);
@@ -82,12 +85,12 @@ struct yaml_node *yaml_get(const struct yaml_node *map, const char *key);
 struct yaml_pair *yaml_get_pair(const struct yaml_node *map, const char *key);
 /** The text of the scalar under `key`, or NULL if it is absent, null or not a scalar. */
 const char *yaml_get_text(const struct yaml_node *map, const char *key);
-/** Whether the value is an unquoted "", "~" or "null". */
+/** Whether the node is an unquoted scalar whose text is empty, "~" or "null". */
 bool yaml_is_null(const struct yaml_node *n);
 /** Returns a phrase for error messages, such as "a mapping" or "a list". */
 const char *yaml_kind_name(const struct yaml_node *n);
 /**
- * Returns the number of values that the node counts as, for the limit YAML_VALUES_MAX. Its children
- * are not included. A long string counts as several values.
+ * Returns how much the node counts towards YAML_VALUES_MAX, not including its children. Most nodes
+ * count as one value, but a long string counts as several.
  */
 size_t yaml_value_count(const struct yaml_node *n);

@@ -23,22 +23,22 @@ bool is_origin_allowed(const char *origin, const char *host)
 
 const ProtobufCMessageDescriptor *descriptor_of_allowed_kind(Pb__Kind kind)
 {
-	static const ProtobufCMessageDescriptor *const kinds[] = {
+	static const ProtobufCMessageDescriptor *const descriptors[] = {
 		[PB__KIND__KIND_NODE] = &pb__node__descriptor,
 		[PB__KIND__KIND_SERVICE] = &pb__service__descriptor,
 		[PB__KIND__KIND_EVENT] = &pb__event__descriptor,
 		[PB__KIND__KIND_STACK_GENERATION] = &pb__stack_generation__descriptor,
 	};
 
-	return (size_t)kind < SW_COUNT(kinds) ? kinds[kind] : NULL;
+	return (size_t)kind < SW_COUNT(descriptors) ? descriptors[kind] : NULL;
 }
 
-static bool lists_allowed_kind(const void *request)
+static bool is_allowed_list_request(const void *request)
 {
 	return descriptor_of_allowed_kind(((const Pb__ListRequest *)request)->kind) != NULL;
 }
 
-static bool watches_allowed_kind(const void *request)
+static bool is_allowed_watch_request(const void *request)
 {
 	const Pb__WatchRequest *r = request;
 
@@ -57,18 +57,16 @@ static bool is_dry_run_rollback(const void *request)
 
 static const struct {
 	const char *method;
-	enum access_policy policy;
-	/*
-	 * If this returns true, the request is always allowed, regardless of `policy`. May be NULL.
-	 */
-	bool (*is_read_only)(const void *request);
+	enum access_policy default_policy;
+	/* An optional test for harmless requests, to which `default_policy` does not apply. */
+	bool (*is_always_allowed)(const void *request);
 } call_rules[] = {
 	{"Overview", ALLOW_ALWAYS},
 	{"Explain", ALLOW_ALWAYS},
 	{"ServiceLogs", ALLOW_ALWAYS},
 	{"Usage", ALLOW_ALWAYS},
-	{"List", ALLOW_NEVER, lists_allowed_kind},
-	{"Watch", ALLOW_NEVER, watches_allowed_kind},
+	{"List", ALLOW_NEVER, is_allowed_list_request},
+	{"Watch", ALLOW_NEVER, is_allowed_watch_request},
 	{"StackApply", ALLOW_IN_WRITE_MODE, is_dry_run_apply},
 	{"StackRollback", ALLOW_IN_WRITE_MODE, is_dry_run_rollback},
 	{"ServiceUpdate", ALLOW_IN_WRITE_MODE},
@@ -80,9 +78,9 @@ enum access_policy access_policy_for_call(const char *method, const ProtobufCMes
 {
 	for (size_t i = 0; i < SW_COUNT(call_rules); i++)
 		if (sw_streq(call_rules[i].method, method))
-			return call_rules[i].is_read_only != NULL &&
-					       call_rules[i].is_read_only(request)
+			return call_rules[i].is_always_allowed != NULL &&
+					       call_rules[i].is_always_allowed(request)
 				       ? ALLOW_ALWAYS
-				       : call_rules[i].policy;
+				       : call_rules[i].default_policy;
 	return ALLOW_NEVER;
 }

@@ -19,7 +19,7 @@ struct dashboard_config {
 	const struct rpc_method *methods; /* the methods of the Control service */
 	size_t n_methods;
 	/**
-	 * Opens a channel to a manager; successive values of `attempt` select the managers in turn.
+	 * Opens a channel to a manager; each new value of `attempt` selects the next manager.
 	 * *ret_name receives the manager's name, for display. The caller closes the channel and
 	 * frees the name.
 	 */
@@ -35,5 +35,8 @@ struct dashboard_config {
 
 /** Starts the server, with a copy of `config`. Returns NULL if the port is unavailable. */
 struct dashboard *dashboard_start(const struct dashboard_config *config, struct sw_error *err);
-/** The URL of the page, including the access key. The caller frees. */
+/**
+ * Returns the URL of the page, which the caller frees. The URL includes the access key, a random
+ * secret that the page must present to the server.
+ */
 char *dashboard_url(const struct dashboard *d);

@@ -9,8 +9,8 @@ enum { KEY_BYTES = 16 };
 struct dashboard {
 	struct dashboard_config config;
 	char key[2 * KEY_BYTES + 1]; /* the access key, in hex; the page must send it */
-	unsigned n_load_jobs;        /* LoadStack calls in progress, each on a thread */
-	uint64_t next_warning_ms;    /* earliest loop time to warn again about a wrong key */
+	unsigned n_load_jobs;        /* stack files being loaded, each on its own thread */
+	uint64_t next_warning_ms;    /* no warning about a wrong key until uv_now() reaches this */
 };
 
 /** Takes over a request that was upgraded to a WebSocket. */

@@ -173,15 +173,15 @@ static json_t *parse_json(const char *text)
 static const char *value_by_type(enum schema_type t, bool use_second)
 {
 	static const char *const texts[][2] = {
-		[ST_TEXT] = {"\"one\"", "\"two\""},
-		[ST_INT] = {"3", "4"},
-		[ST_NUMBER] = {"0.25", "0.5"},
-		[ST_BOOL] = {"true", "false"},
-		[ST_DURATION] = {"\"7s\"", "\"8s\""},
-		[ST_BYTES] = {"\"50M\"", "\"60M\""},
-		[ST_TEXT_LIST] = {"[\"one\"]", "[\"two\"]"},
-		[ST_COMMAND] = {"[\"one\"]", "[\"two\"]"},
-		[ST_PAIRS] = {"{\"k\": \"one\"}", "{\"k\": \"two\"}"},
+		[TYPE_TEXT] = {"\"one\"", "\"two\""},
+		[TYPE_INT] = {"3", "4"},
+		[TYPE_NUMBER] = {"0.25", "0.5"},
+		[TYPE_BOOL] = {"true", "false"},
+		[TYPE_DURATION] = {"\"7s\"", "\"8s\""},
+		[TYPE_BYTES] = {"\"50M\"", "\"60M\""},
+		[TYPE_TEXT_LIST] = {"[\"one\"]", "[\"two\"]"},
+		[TYPE_COMMAND] = {"[\"one\"]", "[\"two\"]"},
+		[TYPE_PAIRS] = {"{\"k\": \"one\"}", "{\"k\": \"two\"}"},
 	};
 
 	return (size_t)t < SW_COUNT(texts) && texts[t][0] != NULL ? texts[t][use_second] : "null";
@@ -534,19 +534,19 @@ static void every_key_of_a_task_reaches_the_runtime(void **state)
 static void every_type_has_a_description_for_errors(void **state)
 {
 	(void)state;
-	assert_string_equal(schema_type_text(ST_ANY), "anything");
-	assert_string_equal(schema_type_text(ST_TEXT), "a single value");
-	assert_string_equal(schema_type_text(ST_INT), "a whole number");
-	assert_string_equal(schema_type_text(ST_NUMBER), "a number");
-	assert_string_equal(schema_type_text(ST_BOOL), "true or false");
-	assert_string_equal(schema_type_text(ST_DURATION), "a duration such as 1m30s");
-	assert_string_equal(schema_type_text(ST_BYTES), "a size such as 50M");
-	assert_string_equal(schema_type_text(ST_TEXT_LIST), "a list of single values");
-	assert_string_equal(schema_type_text(ST_COMMAND), "a command line or a list of words");
-	assert_string_equal(schema_type_text(ST_PAIRS), "a mapping or a list of KEY=VALUE");
-	assert_string_equal(schema_type_text(ST_OBJECT), "a mapping");
-	assert_string_equal(schema_type_text(ST_NAMED), "a mapping of names");
-	assert_string_equal(schema_type_text(ST_LIST), "a list");
+	assert_string_equal(schema_type_text(TYPE_ANY), "anything");
+	assert_string_equal(schema_type_text(TYPE_TEXT), "a single value");
+	assert_string_equal(schema_type_text(TYPE_INT), "a whole number");
+	assert_string_equal(schema_type_text(TYPE_NUMBER), "a number");
+	assert_string_equal(schema_type_text(TYPE_BOOL), "true or false");
+	assert_string_equal(schema_type_text(TYPE_DURATION), "a duration such as 1m30s");
+	assert_string_equal(schema_type_text(TYPE_BYTES), "a size such as 50M");
+	assert_string_equal(schema_type_text(TYPE_TEXT_LIST), "a list of single values");
+	assert_string_equal(schema_type_text(TYPE_COMMAND), "a command line or a list of words");
+	assert_string_equal(schema_type_text(TYPE_PAIRS), "a mapping or a list of KEY=VALUE");
+	assert_string_equal(schema_type_text(TYPE_OBJECT), "a mapping");
+	assert_string_equal(schema_type_text(TYPE_NAMED), "a mapping of names");
+	assert_string_equal(schema_type_text(TYPE_LIST), "a list");
 }
 
 /*

@@ -1,6 +1,6 @@
 // The changes that the user can make from the page: rolling back, scaling, and draining or activating a node. Each
-// change is first previewed as a "plan". Applying it fails if somebody else has changed the object since the plan was
-// made.
+// change is first previewed as a "plan". Applying the plan fails if somebody else has changed the object since the plan
+// was made.
 import { call, getObject } from './cluster.js';
 import { h } from './dom.js';
 import { changeLine, planItem, proposeChange } from './dialog.js';
@@ -33,7 +33,7 @@ function stackPlanItem(item, spec) {
 }
 
 /**
- * Makes a dry run of a StackApply or StackRollback call, and returns the result in the form that proposeChange()
+ * Performs a dry run of a StackApply or StackRollback call, and returns the result in the form that proposeChange()
  * expects. The real call fails if the stack has changed since the dry run.
  */
 export async function planStack(method, request, signal) {
@@ -109,14 +109,14 @@ export function scaleService(id, name) {
 }
 
 // Availability -> [button label, description of the effect]
-const AVAILABILITIES = {
+const AVAILABILITY_TEXTS = {
 	DRAIN: ['Drain', 'Tasks on this node will move to other nodes, and no new ones will start here. ' +
 		'Tasks whose data is on this node will wait until it is active again.'],
 	ACTIVE: ['Activate', 'The node will accept tasks again.'],
 };
 
 export function setAvailability(id, name, availability) {
-	const [verb, effect] = AVAILABILITIES[availability];
+	const [verb, effect] = AVAILABILITY_TEXTS[availability];
 
 	proposeChange({
 		title: `${verb} ${name}`,

@@ -1,7 +1,8 @@
-// Everything above the board: the headline, the alerts, the browser tab's title, and the outage banner. The overview's
-// `problems` field lists what needs an operator's attention. Each problem is shown in an alert box.
+// Draws everything above the grid of services and nodes: the headline, the alerts, the browser tab's title, and the
+// outage banner. The data comes from `cluster.overview`, the latest summary from a manager. Each item in its `problems`
+// list is shown in an alert box.
 import { rollBackService } from './actions.js';
-import { cluster, mayWrite, select, subscribe } from './cluster.js';
+import { cluster, canMakeChanges, select, subscribe } from './cluster.js';
 import { button, byId, commandBox, dataChanged, fill, h, setClasses, setText } from './dom.js';
 import { lastLogLine } from './logs.js';
 import { formatDuration, formatNumber, formatTime } from './text.js';
@@ -16,18 +17,19 @@ const ICONS = {
 
 let alertBoxes = new Map(), showAll = false;
 
-const objectIdOf = problem => problem.service_id || problem.node_id;
+/** A problem's subject is the service or node that it concerns. Some problems have no subject. */
+const subjectIdOf = problem => problem.service_id || problem.node_id;
 
-/** Selects the service or node that an alert is about. */
+/** Selects the subject of a problem, and opens the given tab of its details. */
 function selectSubject(problem, tab = 'why') {
-	select({ kind: problem.service_id ? 'service' : 'node', id: objectIdOf(problem), name: problem.name, tab,
+	select({ kind: problem.service_id ? 'service' : 'node', id: subjectIdOf(problem), name: problem.name, tab,
 		task: problem.task_id });
 }
 
 export function openNextAlert() {
-	const problems = cluster.overview?.problems.filter(objectIdOf) ?? [];
+	const problems = cluster.overview?.problems.filter(subjectIdOf) ?? [];
 	const next = problems[
-		(problems.findIndex(problem => objectIdOf(problem) === cluster.selection?.id) + 1) % problems.length];
+		(problems.findIndex(problem => subjectIdOf(problem) === cluster.selection?.id) + 1) % problems.length];
 
 	if (next)
 		selectSubject(next);
@@ -39,7 +41,7 @@ const alertActions = box => [
 	box.problem.can_roll_back &&
 		button('Roll back…', () => rollBackService(box.problem.service_id, box.problem.name)),
 	box.problem.node_id && button(`Tasks on ${box.problem.name}`, () => selectSubject(box.problem)),
-	!objectIdOf(box.problem) && box.problem.command && commandBox(box.problem.command),
+	!subjectIdOf(box.problem) && box.problem.command && commandBox(box.problem.command),
 ];
 
 function newAlertBox() {
@@ -67,16 +69,16 @@ function updateAlertBox(box, problem) {
 
 function drawAlerts() {
 	const { problems, total_problems: problemCount } = cluster.overview,
-		previous = alertBoxes, moreButton = byId('more-alerts');
+		previousBoxes = alertBoxes, moreButton = byId('more-alerts');
 
 	alertBoxes = new Map();
 	for (const problem of showAll ? problems : problems.slice(0, ALERTS_SHOWN_BY_DEFAULT)) {
-		alertBoxes.set(objectIdOf(problem), previous.get(objectIdOf(problem)) ?? newAlertBox());
-		updateAlertBox(alertBoxes.get(objectIdOf(problem)), problem);
+		alertBoxes.set(subjectIdOf(problem), previousBoxes.get(subjectIdOf(problem)) ?? newAlertBox());
+		updateAlertBox(alertBoxes.get(subjectIdOf(problem)), problem);
 	}
 	if (dataChanged(byId('alerts'), [...alertBoxes.keys()]))
 		fill(byId('alerts'), [...alertBoxes.values()].map(box => box.element));
-	if (dataChanged(byId('announcer'), problems.map(objectIdOf)))
+	if (dataChanged(byId('announcer'), problems.map(subjectIdOf)))
 		fill(byId('announcer'), cluster.overview.headline, problems.map(problem => ` ${problem.title}.`));
 	moreButton.hidden = problems.length <= ALERTS_SHOWN_BY_DEFAULT;
 	setText(moreButton, showAll ? 'Show fewer'
@@ -101,13 +103,13 @@ function drawBrowserTab() {
 		`<rect width="16" height="16" rx="3" fill="${colour}"/><path d="${shape}" fill="#fff"/></svg>`);
 }
 
-function outageText({ code, message, manager }) {
-	const asOf = cluster.overview && h('span', `Last updated at ${formatTime(cluster.overview.time_ms)}.`);
+function outageBanner({ code, message, manager }) {
+	const lastUpdated = cluster.overview && h('span', `Last updated at ${formatTime(cluster.overview.time_ms)}.`);
 
 	if (code === 'WRONG_KEY' || code === 'NO_SERVER')
 		return [h('b', 'This link no longer works.'),
-			h('span', 'Run ', h('code', 'swarmctl dashboard'), ' again.'), asOf];
-	return [h('b', `No answer from ${manager}.`), asOf, h('span', 'Trying again…'), h('small', message)];
+			h('span', 'Run ', h('code', 'swarmctl dashboard'), ' again.'), lastUpdated];
+	return [h('b', `No answer from ${manager}.`), lastUpdated, h('span', 'Trying again…'), h('small', message)];
 }
 
 subscribe('overview', () => {
@@ -118,11 +120,11 @@ subscribe('overview', () => {
 });
 subscribe('connection', () => {
 	if (dataChanged(byId('outage'), cluster.outage))
-		fill(byId('outage'), cluster.outage && outageText(cluster.outage));
+		fill(byId('outage'), cluster.outage && outageBanner(cluster.outage));
 	if (!cluster.overview)
 		setText(byId('headline'), 'Not connected.');
-	setText(byId('access-mode'), mayWrite() ? 'read-write' : 'read-only');
-	setClasses(byId('access-mode'), { writable: mayWrite() });
+	setText(byId('access-mode'), canMakeChanges() ? 'read-write' : 'read-only');
+	setClasses(byId('access-mode'), { writable: canMakeChanges() });
 	drawBrowserTab();
 });
 byId('more-alerts').onclick = () => {

@@ -9,7 +9,7 @@ const STATE_LABELS = {
 	updated: 'new version',
 	running: 'running',
 	starting: 'starting',
-	lost: 'lost',
+	lost: 'lost', // the task's node went down
 };
 
 const statesIn = counts => Object.keys(STATE_LABELS).filter(state => counts[state] > 0);
@@ -25,8 +25,8 @@ export const taskBlocks = (counts, max, previous = counts) => statesIn(counts).m
 		h(`i.block.${state}${i >= (previous[state] ?? 0) ? '.appearing' : ''}`)));
 
 /**
- * Draws a bar whose whole length represents `fullCount` tasks. Each problem state is marked by a block on top of the
- * bar.
+ * Draws a bar whose whole length represents `fullCount` tasks. Failing, waiting and lost tasks are not part of the bar:
+ * each of those states gets one block, drawn over the bar.
  */
 export const taskBar = (counts, fullCount) => countTasks(counts) > 0 && h('span.bar', statesIn(counts).map(state =>
 	['failing', 'waiting', 'lost'].includes(state)

@@ -1,6 +1,8 @@
 // The board: services are rows, nodes are columns. It is rebuilt when the rows or columns change,
 // and otherwise updated cell by cell. Its data comes from `cluster.overview`, the latest summary from a manager.
-// A row or column may stand for a collapsed group of services or nodes. In that case `heading.fold` is set.
+//
+// Each row and column has a `heading` that describes it. `heading.fold` is set if it stands for several services or
+// nodes that are collapsed into one. For a row, `heading.group` is the name of the service's stack.
 import { countTasks, describeTasks, legend, taskBar, taskBlocks } from './blocks.js';
 import { cluster, select, setExpandedGroups, subscribe } from './cluster.js';
 import { button, byId, commandBox, dataChanged, fill, h, setClasses, setText } from './dom.js';
@@ -11,6 +13,7 @@ import {
 } from './text.js';
 import { usedFraction } from './usage.js';
 
+// Networks are drawn as vertical lines. NETWORK_LANES is the number of lines that fit side by side.
 const NETWORK_LANES = 5, NO_TASKS = {};
 const RESOURCES = [
 	{ key: 'cpu', title: 'CPU', reservedFraction: column => column.reserved_nano_cpus / column.nano_cpus },
@@ -19,13 +22,13 @@ const RESOURCES = [
 ];
 
 const board = byId('board');
-let layout, width = innerWidth, columnHeaders = [], rowViews = [], meterRows = [];
+let layout, boardWidth = innerWidth, columnHeaders = [], rowViews = [], meterRows = [];
 
 const isDown = column => column.down_nodes === column.heading.count;
 const gridColumnStyle = position => ({ 'grid-column': position.gridColumn });
 
-/** Selects a service or a node, or expands a collapsed group. */
-export function openHeading(axis, heading) {
+/** Selects a service or a node, or expands a collapsed row or column. */
+export function selectOrExpand(axis, heading) {
 	if (heading.fold)
 		setExpandedGroups([...cluster.expandedGroups, { axis, heading }]);
 	else if (axis === 'nodes')
@@ -51,7 +54,7 @@ function columnHeader(column, i) {
 			vertical: position.vertical },
 		style: gridColumnStyle(position),
 		'aria-label': describeColumn(column),
-		onclick: () => openHeading('nodes', column.heading),
+		onclick: () => selectOrExpand('nodes', column.heading),
 	}, column.manager && h('i.manager-ring', { classes: { leader: column.leader } }), h('span', position.label));
 }
 
@@ -119,7 +122,7 @@ function newRow({ heading }, networkCell) {
 	const name = heading.fold ? h('b.name', heading.name)
 		: h('span.name', h('span.visually-hidden', heading.name.slice(0, -shortName.length)), shortName);
 	const element = h('div.row.service',
-		{ role: 'row', 'data-name': heading.name, onclick: () => openHeading('services', heading) },
+		{ role: 'row', 'data-name': heading.name, onclick: () => selectOrExpand('services', heading) },
 		gridCell('rowheader', heading.key, { class: 'label' }, name, state, taskCount), networkCell,
 		cells.map(cell => cell.element));
 
@@ -146,7 +149,7 @@ function stateText(row) {
 	return row.state === 'converged' ? row.image : row.state;
 }
 
-/** Draws each cell as blocks. A bar is used instead for a collapsed group, or if the blocks would not fit. */
+/** Draws each cell as blocks. A bar is used instead in a collapsed column, or if the blocks would not fit. */
 function updateCells(cells, row) {
 	const byColumn = new Map(row.cells.map(counts => [counts.column, counts]));
 	const maxTasks = Math.max(...row.cells.filter(counts => counts.column).map(countTasks));
@@ -186,7 +189,7 @@ function newMeterRow(resource) {
 		gridCell('gridcell', `${resource.key}/${column.heading.key}`, {
 			class: isDown(column) ? 'hatched' : 'meter',
 			style: gridColumnStyle(layout.positions[i]),
-			onclick: () => openHeading('nodes', column.heading),
+			onclick: () => selectOrExpand('nodes', column.heading),
 		}));
 	const element = h(`div.row.usage.${resource.key}`, { role: 'row', 'data-name': resource.title },
 		gridCell('rowheader', resource.key, { class: 'label' }, h('span.name', resource.title), total),
@@ -248,7 +251,7 @@ function rebuild() {
 		heading.group && heading.name !== heading.group &&
 			heading.group !== overview.rows[i - 1]?.heading.group;
 
-	layout = computeLayout(overview.columns, width);
+	layout = computeLayout(overview.columns, boardWidth);
 	columnHeaders = overview.columns.map(columnHeader);
 	rowViews = overview.rows.map((row, i) => newRow(row, networkSegments(lines, i, row.networks)));
 	meterRows = RESOURCES.map(newMeterRow);
@@ -287,7 +290,7 @@ function updateHighlights() {
 function draw() {
 	const { overview, expandedGroups } = cluster;
 	const structure = [
-		width,
+		boardWidth,
 		expandedGroups,
 		overview.columns.map(column => [column.heading, column.leader, describeColumn(column)]),
 		overview.rows.map(row => [row.heading, row.generation, row.networks]),
@@ -308,7 +311,7 @@ subscribe('selection', () => {
 		board.querySelector('.service[aria-selected=true]')?.scrollIntoView({ block: 'nearest' }));
 });
 new ResizeObserver(([{ contentRect }]) => {
-	width = Math.round(contentRect.width);
+	boardWidth = Math.round(contentRect.width);
 	if (cluster.overview)
 		requestAnimationFrame(draw);
 }).observe(board);

@@ -1,22 +1,24 @@
-// What the page knows about the cluster, and the connection that keeps this data up to date.
+// What the page knows about the cluster, and the connection that keeps this data up to date. The data is an "overview":
+// a grid with services as rows and nodes as columns. In a large cluster, several services or nodes are collapsed into a
+// group that shares one row or column. The user can expand such a group.
 import { Connection } from './connection.js';
 
 const SILENCE_TIMEOUT_MS = 10e3; // a manager sends an overview of the cluster every second
 const FIRST_OVERVIEW_TIMEOUT_MS = 30e3;
-const LEADERLESS_TIMEOUT_MS = 15e3; // after this, try another manager: this one may be cut off from the rest
+const LEADERLESS_TIMEOUT_MS = 15e3; // a manager with no leader for this long may be isolated, so we try another
 
 export const cluster = {
 	overview: null, // the latest overview: an OverviewReply with all of its rows and columns
 	connected: false, // whether overviews are arriving
 	outage: null, // why the connection was lost: { code, message, manager }
-	writeEnabled: false, // whether swarmctl dashboard was started with --write
+	writeEnabled: false, // whether `swarmctl dashboard` was started with --write
 	expandedGroups: [], // the expanded groups, outermost first: { axis: 'nodes' or 'services', heading }
 	search: '', // the text in the search box
 	selection: null, // { kind: 'service' or 'node', id, name, tab, task }
 };
 
 const events = new EventTarget();
-let connection, overviewController, overviewDeadline = Infinity;
+let connection, overviewAbortController, overviewDeadline = Infinity;
 
 /** Subscribes to changes. `topic` is 'overview', 'connection', 'selection', 'search' or 'usage'. */
 export const subscribe = (topic, listener, signal) => events.addEventListener(topic, () => listener(), { signal });
@@ -24,7 +26,7 @@ export const emit = topic => events.dispatchEvent(new Event(topic));
 
 export const stream = (...args) => connection.stream(...args);
 
-/** Resolves to the last message of a call. */
+/** Calls a method on the manager, and resolves to the last reply. */
 export async function call(name, message, signal) {
 	let reply;
 
@@ -35,7 +37,7 @@ export async function call(name, message, signal) {
 export const getObject = async (kind, ref, signal) => (await call('List', { kind, ref }, signal)).objects[0];
 export const serviceRow = id => cluster.overview.rows.find(row => row.heading.key === id);
 export const sleep = ms => new Promise(resolve => setTimeout(resolve, ms));
-export const mayWrite = () => cluster.writeEnabled && !cluster.overview?.read_only;
+export const canMakeChanges = () => cluster.writeEnabled && !cluster.overview?.read_only;
 
 /** Returns the reason why changes are currently impossible, or '' if they are allowed. */
 export function readOnlyReason() {
@@ -55,7 +57,7 @@ export function select(selection) {
 
 export function setExpandedGroups(groups) {
 	cluster.expandedGroups = groups;
-	overviewController?.abort(); // restarts the overview stream
+	overviewAbortController?.abort(); // restarts the overview stream
 }
 
 /**
@@ -68,10 +70,10 @@ export function setSearch(text) {
 	cluster.search = text;
 	emit('search');
 	if ([...rows, ...columns].some(item => item.heading.fold))
-		overviewController.abort();
+		overviewAbortController.abort();
 }
 
-/** A reply has only the rows and columns that changed. The others are taken from the previous overview. */
+/** A reply contains only the rows and columns that changed. The others are taken from the previous overview. */
 function mergeByKey(keys, previous = [], changed) {
 	const itemByKey = new Map([...previous, ...changed].map(item => [item.heading.key, item]));
 
@@ -99,10 +101,10 @@ function followOverview() {
 
 	for (const { axis, heading } of cluster.expandedGroups)
 		request[axis] = heading.fold;
-	overviewController = new AbortController();
+	overviewAbortController = new AbortController();
 	overviewDeadline = Date.now() + FIRST_OVERVIEW_TIMEOUT_MS;
 	return new Promise((resolve, reject) => {
-		overviewController.signal.onabort = resolve;
+		overviewAbortController.signal.onabort = resolve;
 		stream('Overview', request, reply => {
 			// Messages that were queued while the computer was asleep are stale.
 			if (Date.now() > overviewDeadline)
@@ -113,7 +115,7 @@ function followOverview() {
 				leaderSeenAtMs = Date.now();
 			else if (Date.now() - leaderSeenAtMs > LEADERLESS_TIMEOUT_MS)
 				reject({ code: 'NO_LEADER' });
-		}, overviewController.signal).then(resolve, reject);
+		}, overviewAbortController.signal).then(resolve, reject);
 	});
 }
 

@@ -1,12 +1,12 @@
 // The "command" pane: runs a command line in a task, without a terminal.
-import { call, mayWrite, readOnlyReason, stream } from './cluster.js';
+import { call, canMakeChanges, readOnlyReason, stream } from './cluster.js';
 import { button, commandBox, fill, h } from './dom.js';
 import { renderAnsi } from './logs.js';
 import { base64ToBytes, compareByName, shellQuote } from './text.js';
 
-const OUTPUT_LENGTH_MAX = 100e3;
+const OUTPUT_CHARS_MAX = 100e3;
 
-/** A command made of plain words is run directly, so that it also works in an image without a shell. */
+/** A command that uses no shell syntax is run directly, so that it works even if the image has no shell. */
 const toArgv = line => /^[\w./:@,+ -]+$/.test(line) ? line.trim().split(/ +/) : ['sh', '-c', line];
 
 export async function commandPane(pane, { id }, signal) {
@@ -18,10 +18,10 @@ export async function commandPane(pane, { id }, signal) {
 	const taskSelect = h('select', { 'aria-label': 'Task', onchange: showCliHint },
 		tasks.map(task => h('option', `${task.name} on ${task.node}`)));
 	const input = h('input.command-line', { 'aria-label': 'Command', placeholder: 'Command', required: true,
-		disabled: !mayWrite(), spellcheck: 'false' });
+		disabled: !canMakeChanges(), spellcheck: 'false' });
 	const output = h('pre.lines', { role: 'log', tabindex: 0, 'aria-label': 'Output' },
-		!mayWrite() && readOnlyReason());
-	const runButton = h('button.primary', { disabled: !mayWrite() }, 'Run');
+		!canMakeChanges() && readOnlyReason());
+	const runButton = h('button.primary', { disabled: !canMakeChanges() }, 'Run');
 	const stopButton = button('Stop', () => finish('stopped'), { hidden: true });
 	const cliHint = h('div.align-right');
 	let execController, outputText = '', pendingFrame;
@@ -31,7 +31,7 @@ export async function commandPane(pane, { id }, signal) {
 	}
 
 	function appendOutput(chunk) {
-		outputText = (outputText + chunk).slice(-OUTPUT_LENGTH_MAX);
+		outputText = (outputText + chunk).slice(-OUTPUT_CHARS_MAX);
 		pendingFrame ??= requestAnimationFrame(() => {
 			pendingFrame = null;
 			fill(output, renderAnsi(outputText));

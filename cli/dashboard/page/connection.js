@@ -13,12 +13,15 @@ export class Connection {
 	#hello = Promise.withResolvers();
 
 	/**
-	 * Resolves to the server's greeting, { write, manager }: whether changes are allowed, and the manager's name.
-	 * Rejects with the code WRONG_KEY or NO_SERVER.
+	 * Resolves to the server's hello message, { write, manager }: whether changes are allowed, and the manager's
+	 * name. Rejects with the code WRONG_KEY or NO_SERVER.
 	 */
 	hello = this.#hello.promise;
 
-	/** `key` is the access key. `attempt` counts reconnections; swarmctl uses it to pick the next manager. */
+	/**
+	 * `key` is the access key. `attempt` is the number of earlier connection attempts; swarmctl uses it to pick the
+	 * next manager.
+	 */
 	constructor(key, attempt) {
 		this.#socket.onopen = () => this.#send({ key, attempt });
 		this.#socket.onmessage = event => this.#receive(JSON.parse(event.data));
@@ -36,7 +39,7 @@ export class Connection {
 	 * Starts a call, and passes each reply to `onMessage`. The promise settles when the call ends. If `signal`
 	 * cancels the call, the promise never settles, since nobody is waiting for it.
 	 */
-	stream(name, message, onMessage, signal) {
+	stream(method, message, onMessage, signal) {
 		const id = ++this.#lastId, { promise, resolve, reject } = Promise.withResolvers();
 		const cancel = () => {
 			this.#calls.delete(id);
@@ -54,7 +57,7 @@ export class Connection {
 			return Promise.reject(toError({ ...CONNECTION_LOST, message: 'The page is not connected.' }));
 		signal?.addEventListener('abort', cancel);
 		this.#calls.set(id, { onMessage, onEnd });
-		this.#send({ id, call: name, message });
+		this.#send({ id, call: method, message });
 		return promise;
 	}
 

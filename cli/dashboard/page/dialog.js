@@ -1,5 +1,5 @@
 // The dialog in which every change is confirmed. It shows the change's effect and the equivalent command.
-import { mayWrite, readOnlyReason, subscribe } from './cluster.js';
+import { canMakeChanges, readOnlyReason, subscribe } from './cluster.js';
 import { button, byId, commandBox, errorElement, fill, h, setText } from './dom.js';
 
 const dialog = byId('dialog');
@@ -56,7 +56,7 @@ export function proposeChange({ title, verb, command, form, plan }) {
 		commandSlot = h('div.command-slot');
 	const confirmButton = button(verb, applyPlan, { class: 'primary' });
 	const signal = showDialog(title, [form, body],
-		{ content: [errorSlot, readOnlyNote, commandSlot], confirmButton: mayWrite() && confirmButton });
+		{ content: [errorSlot, readOnlyNote, commandSlot], confirmButton: canMakeChanges() && confirmButton });
 	let apply, planController, replanTimer;
 
 	function setApplyFunction(newApply) {

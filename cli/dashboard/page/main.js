@@ -1,6 +1,6 @@
 // Starts the page, and handles its keyboard shortcuts and the controls in its header.
-import { matchesSearch, openHeading } from './board.js';
-import { call, cluster, connect, getObject, mayWrite, select, setExpandedGroups, setSearch } from './cluster.js';
+import { matchesSearch, selectOrExpand } from './board.js';
+import { call, cluster, connect, getObject, canMakeChanges, select, setExpandedGroups, setSearch } from './cluster.js';
 import { chooseFiles } from './deploy.js';
 import { showTab } from './details.js';
 import { byId, commandBox, h } from './dom.js';
@@ -35,7 +35,7 @@ async function openBestMatch() {
 	const best = matches.find(item => item.heading.name === cluster.search) ?? matches[0];
 
 	if (best)
-		openHeading(rows.includes(best) ? 'services' : 'nodes', best.heading);
+		selectOrExpand(rows.includes(best) ? 'services' : 'nodes', best.heading);
 	else
 		await openTask(cluster.search);
 	searchBox.blur();
@@ -106,7 +106,7 @@ addEventListener('keydown', event => {
 // ---- buttons ----
 
 byId('deploy').onclick = chooseFiles;
-byId('access-mode').onclick = () => mayWrite()
+byId('access-mode').onclick = () => canMakeChanges()
 	? showDialog('This page can make changes',
 		h('p', 'You will see the effect of each change, and be asked to confirm it.'))
 	: showDialog('This page is read-only', [
