@@ -210,7 +210,7 @@ int build_ignore_read(const char *root, const char *dockerfile, struct bld_ignor
 	*ret = NULL;
 	if (!sw_path_exists(path))
 		return 0;
-	rc = sw_read_file(path, BLD_IGNORE_FILE_MAX, &text, &n, err);
+	rc = sw_read_file(path, BLD_IGNORE_FILE_MAX_BYTES, &text, &n, err);
 	if (rc < 0)
 		return rc;
 	lines = bld_ignore_parse(text, n);

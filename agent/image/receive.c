@@ -273,8 +273,8 @@ static void write_pieces_in_thread(struct sw_job *j)
 	while (r->pieces_being_written != NULL && !atomic_load(&r->stop_requested)) {
 		struct piece *p = r->pieces_being_written;
 
-		if (bld_context_put(r->contexts[p->context], p->index, p->data, p->len, p->is_last,
-				    &r->err) < 0)
+		if (bld_context_store_part(r->contexts[p->context], p->index, p->data, p->len,
+					   p->is_last, &r->err) < 0)
 			return;
 		r->n_files_written += p->is_last;
 		r->pieces_being_written = p->next;

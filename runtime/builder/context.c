@@ -1,8 +1,8 @@
 /*
- * A build context is the list of files that a client sends for a build. Their contents are stored
- * in the pool, a folder that all builds share. Files in the pool are named after their digests.
- * When a real folder with the context's files is needed, it is built from hard links into the pool.
- * That folder is called the tree.
+ * A build context is the list of files that a client sends for a build. The files' contents are
+ * stored in the pool, a folder that all builds share. Files in the pool are named after their
+ * digests. When a real folder with the context's files is needed, it is built from hard links into
+ * the pool. That folder is called the tree.
  */
 #include "runtime/builder/context.h"
 
@@ -39,9 +39,9 @@ struct entry {
 };
 
 struct bld_context {
-	char *pool;
+	char *pool_dir;
 	struct entry *entries; /* sorted by path once the context is sealed */
-	size_t n, cap;
+	size_t n_entries, cap_entries;
 	size_t path_bytes;      /* including link targets */
 	uint32_t *sorted_index; /* maps the client's index to the index in `entries` */
 
@@ -52,18 +52,18 @@ struct bld_context {
 	struct sw_sha256 *hash;
 	char *tmp_path;
 
-	pthread_mutex_t lock; /* guards `tree` */
-	char *tree;           /* the tree's path; NULL until it is needed */
+	pthread_mutex_t lock; /* guards `tree_dir` */
+	char *tree_dir;       /* NULL until the tree is needed */
 };
 
 /* Totals over all contexts, for the quota. */
 static atomic_size_t total_entries, total_path_bytes;
 
-struct bld_context *bld_context_new(const char *pool)
+struct bld_context *bld_context_new(const char *pool_dir)
 {
 	struct bld_context *c = sw_new(struct bld_context);
 
-	c->pool = sw_strdup(pool);
+	c->pool_dir = sw_strdup(pool_dir);
 	c->fd = -1;
 	pthread_mutex_init(&c->lock, NULL);
 	return c;
@@ -85,18 +85,18 @@ void bld_context_free(struct bld_context *c)
 	if (c == NULL)
 		return;
 	stop_receiving(c);
-	for (size_t i = 0; i < c->n; i++) {
+	for (size_t i = 0; i < c->n_entries; i++) {
 		free(c->entries[i].path);
 		free(c->entries[i].target);
 	}
-	if (c->tree != NULL)
-		img_store_remove_tmp_dir(c->tree);
-	atomic_fetch_sub(&total_entries, c->n);
+	if (c->tree_dir != NULL)
+		img_store_remove_tmp_dir(c->tree_dir);
+	atomic_fetch_sub(&total_entries, c->n_entries);
 	atomic_fetch_sub(&total_path_bytes, c->path_bytes);
-	free(c->tree);
+	free(c->tree_dir);
 	free(c->entries);
 	free(c->sorted_index);
-	free(c->pool);
+	free(c->pool_dir);
 	pthread_mutex_destroy(&c->lock);
 	free(c);
 }
@@ -126,13 +126,14 @@ static int charge_quota(struct bld_context *c, size_t bytes, struct sw_error *er
 		       "context: the builds on a node share a limit of %d entries and %d MiB of "
 		       "paths (entries in this context so far: %zu); exclude files with "
 		       ".dockerignore, or wait for other builds to finish",
-		       BLD_CONTEXT_ENTRIES_MAX, BLD_CONTEXT_PATH_QUOTA >> 20, c->n);
+		       BLD_CONTEXT_ENTRIES_MAX, BLD_CONTEXT_PATH_QUOTA >> 20, c->n_entries);
 }
 
 int bld_context_add(struct bld_context *c, const char *path, mode_t mode, uint64_t size,
 		    int64_t mtime, const char *digest_hex, const char *target, struct sw_error *err)
 {
-	struct entry e = {.mode = mode, .size = size, .mtime = mtime, .index = (uint32_t)c->n};
+	struct entry e = {
+		.mode = mode, .size = size, .mtime = mtime, .index = (uint32_t)c->n_entries};
 	int rc;
 
 	if (!is_valid_path(path))
@@ -142,31 +143,31 @@ int bld_context_add(struct bld_context *c, const char *path, mode_t mode, uint64
 			       path);
 	if (S_ISREG(mode) &&
 	    (strlen(digest_hex) != 64 || !sw_unhex(digest_hex, sizeof e.digest, e.digest)))
-		return sw_fail(err, SW_EINVAL, "context: %.200s has no valid digest", path);
+		return sw_fail(err, SW_EINVAL, "context: %.200s has an invalid digest", path);
 	if (S_ISLNK(mode) && (*target == 0 || strlen(target) > BLD_CONTEXT_PATH_MAX))
-		return sw_fail(err, SW_EINVAL, "context: the link %.200s has no valid target",
+		return sw_fail(err, SW_EINVAL, "context: the link %.200s has an invalid target",
 			       path);
 	rc = charge_quota(c, strlen(path) + (S_ISLNK(mode) ? strlen(target) : 0), err);
 	if (rc < 0)
 		return rc;
 	e.path = sw_strdup(path);
 	e.target = S_ISLNK(mode) ? sw_strdup(target) : NULL;
-	sw_grow(c->entries, c->cap, c->n + 1);
-	c->entries[c->n++] = e;
+	sw_grow(c->entries, c->cap_entries, c->n_entries + 1);
+	c->entries[c->n_entries++] = e;
 	return 0;
 }
 
-static int by_path(const void *a, const void *b)
+static int compare_paths(const void *a, const void *b)
 {
 	return strcmp(((const struct entry *)a)->path, ((const struct entry *)b)->path);
 }
 
 int bld_context_seal(struct bld_context *c, struct sw_error *err)
 {
-	if (c->n > 1)
-		qsort(c->entries, c->n, sizeof *c->entries, by_path);
-	c->sorted_index = sw_new_n(uint32_t, c->n + 1);
-	for (size_t i = 0; i < c->n; i++) {
+	if (c->n_entries > 1)
+		qsort(c->entries, c->n_entries, sizeof *c->entries, compare_paths);
+	c->sorted_index = sw_new_n(uint32_t, c->n_entries + 1);
+	for (size_t i = 0; i < c->n_entries; i++) {
 		c->sorted_index[c->entries[i].index] = (uint32_t)i;
 		if (i > 0 && sw_streq(c->entries[i - 1].path, c->entries[i].path))
 			return sw_fail(err, SW_EINVAL, "context: %.200s is listed twice",
@@ -179,7 +180,9 @@ static const struct entry *find_entry(const struct bld_context *c, const char *p
 {
 	const struct entry key = {.path = (char *)path};
 
-	return c->n > 0 ? bsearch(&key, c->entries, c->n, sizeof *c->entries, by_path) : NULL;
+	return c->n_entries > 0
+		       ? bsearch(&key, c->entries, c->n_entries, sizeof *c->entries, compare_paths)
+		       : NULL;
 }
 
 /* ---- the pool ---- */
@@ -193,7 +196,7 @@ static char *pool_path(const struct bld_context *c, const struct entry *e)
 	char hex[SW_SHA256_HEX_SIZE];
 
 	sw_hex(e->digest, SW_SHA256_SIZE, hex);
-	return sw_asprintf("%s/%.2s/%s-%o", c->pool, hex, hex, (unsigned)(e->mode & 07777));
+	return sw_asprintf("%s/%.2s/%s-%o", c->pool_dir, hex, hex, (unsigned)(e->mode & 07777));
 }
 
 /*
@@ -211,7 +214,7 @@ static bool touch_if_in_pool(const struct bld_context *c, const struct entry *e)
 	       utimensat(AT_FDCWD, path, NULL, 0) == 0;
 }
 
-static int by_digest_and_mode(const void *a, const void *b)
+static int compare_digest_and_mode(const void *a, const void *b)
 {
 	const struct entry *x = *(const struct entry *const *)a,
 			   *y = *(const struct entry *const *)b;
@@ -222,18 +225,18 @@ static int by_digest_and_mode(const void *a, const void *b)
 
 size_t bld_context_find_missing(struct bld_context *c, uint32_t **ret, uint64_t *ret_bytes)
 {
-	const struct entry **files = sw_new_n(const struct entry *, c->n + 1);
+	const struct entry **files = sw_new_n(const struct entry *, c->n_entries + 1);
 	size_t n_files = 0, n_missing = 0;
 
-	for (size_t i = 0; i < c->n; i++)
+	for (size_t i = 0; i < c->n_entries; i++)
 		if (S_ISREG(c->entries[i].mode))
 			files[n_files++] = &c->entries[i];
 	if (n_files > 1)
-		qsort(files, n_files, sizeof *files, by_digest_and_mode);
+		qsort(files, n_files, sizeof *files, compare_digest_and_mode);
 	*ret = sw_new_n(uint32_t, n_files + 1);
 	*ret_bytes = 0;
 	for (size_t i = 0; i < n_files; i++) {
-		if ((i > 0 && by_digest_and_mode(&files[i - 1], &files[i]) == 0) ||
+		if ((i > 0 && compare_digest_and_mode(&files[i - 1], &files[i]) == 0) ||
 		    touch_if_in_pool(c, files[i]))
 			continue;
 		(*ret)[n_missing++] = files[i]->index;
@@ -284,13 +287,13 @@ static int finish_receiving(struct bld_context *c, const struct entry *e, struct
 	return rc;
 }
 
-int bld_context_put(struct bld_context *c, uint32_t index, const void *p, size_t n, bool is_last,
-		    struct sw_error *err)
+int bld_context_store_part(struct bld_context *c, uint32_t index, const void *p, size_t n,
+			   bool is_last, struct sw_error *err)
 {
 	const struct entry *e;
 	int rc = 0;
 
-	if (index >= c->n || c->sorted_index == NULL ||
+	if (index >= c->n_entries || c->sorted_index == NULL ||
 	    !S_ISREG(c->entries[c->sorted_index[index]].mode))
 		return sw_fail(err, SW_EINVAL, "context: there is no file with index %u", index);
 	e = &c->entries[c->sorted_index[index]];
@@ -338,11 +341,11 @@ int bld_context_read_file(const struct bld_context *c, const char *path, size_t 
 
 /* ---- digests ---- */
 
-static void digest_entry(struct sw_sha256 *hash, const struct entry *e, const char *rel)
+static void hash_entry(struct sw_sha256 *hash, const struct entry *e, const char *rel_path)
 {
 	uint32_t mode = e->mode;
 
-	sw_sha256_add(hash, rel, strlen(rel) + 1);
+	sw_sha256_add(hash, rel_path, strlen(rel_path) + 1);
 	sw_sha256_add(hash, &mode, sizeof mode);
 	if (S_ISREG(e->mode))
 		sw_sha256_add(hash, e->digest, sizeof e->digest);
@@ -354,11 +357,11 @@ static void digest_entry(struct sw_sha256 *hash, const struct entry *e, const ch
  * Hashes everything below a folder. A binary search finds the folder's first entry. For a folder
  * "a", it looks for "a/" rather than "a", because a sibling such as "a.b" sorts between the two.
  */
-static void digest_folder_contents(struct sw_sha256 *hash, const struct bld_context *c,
-				   const char *dir, const struct bld_ignore *exclude)
+static void hash_folder_contents(struct sw_sha256 *hash, const struct bld_context *c,
+				 const char *dir, const struct bld_ignore *exclude)
 {
 	sw_autofree char *prefix = *dir != 0 ? sw_asprintf("%s/", dir) : sw_strdup("");
-	size_t prefix_len = strlen(prefix), lo = 0, hi = c->n;
+	size_t prefix_len = strlen(prefix), lo = 0, hi = c->n_entries;
 
 	while (lo < hi) {
 		size_t mid = (lo + hi) / 2;
@@ -368,11 +371,11 @@ static void digest_folder_contents(struct sw_sha256 *hash, const struct bld_cont
 		else
 			hi = mid;
 	}
-	for (; lo < c->n && strncmp(c->entries[lo].path, prefix, prefix_len) == 0; lo++) {
-		const char *rel = c->entries[lo].path + prefix_len;
+	for (; lo < c->n_entries && strncmp(c->entries[lo].path, prefix, prefix_len) == 0; lo++) {
+		const char *rel_path = c->entries[lo].path + prefix_len;
 
-		if (exclude == NULL || !bld_ignore_excludes(exclude, rel))
-			digest_entry(hash, &c->entries[lo], rel);
+		if (exclude == NULL || !bld_ignore_excludes(exclude, rel_path))
+			hash_entry(hash, &c->entries[lo], rel_path);
 	}
 }
 
@@ -412,7 +415,7 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 	int rc = 0;
 
 	if (*path == 0) {
-		digest_folder_contents(hash, c, "", exclude);
+		hash_folder_contents(hash, c, "", exclude);
 		n_matches = 1;
 	} else if (passes_through_symlink(c, path)) {
 		rc = sw_fail(err, SW_EUNSUPP, "the path passes through a symbolic link");
@@ -421,12 +424,12 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 
 		n_matches = e != NULL;
 		if (e != NULL)
-			digest_entry(hash, e, S_ISDIR(e->mode) ? "" : path);
+			hash_entry(hash, e, S_ISDIR(e->mode) ? "" : path);
 		if (e != NULL && S_ISDIR(e->mode))
-			digest_folder_contents(hash, c, path, exclude);
+			hash_folder_contents(hash, c, path, exclude);
 	} else {
 		rc = bld_glob_new(path, false, &glob, err);
-		for (size_t i = 0; rc == 0 && i < c->n; i++) {
+		for (size_t i = 0; rc == 0 && i < c->n_entries; i++) {
 			const struct entry *e = &c->entries[i];
 
 			if (!bld_glob_match(glob, e->path))
@@ -435,9 +438,9 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 			if (S_ISLNK(e->mode))
 				rc = sw_fail(err, SW_EUNSUPP,
 					     "the path passes through a symbolic link");
-			digest_entry(hash, e, e->path);
+			hash_entry(hash, e, e->path);
 			if (S_ISDIR(e->mode))
-				digest_folder_contents(hash, c, e->path, exclude);
+				hash_folder_contents(hash, c, e->path, exclude);
 		}
 		bld_glob_free(glob);
 	}
@@ -464,8 +467,8 @@ static int make_parents(int root_fd, const char *path, struct sw_error *err)
 }
 
 /*
- * File systems limit the number of hard links to a file (65,000 on ext4). At the limit, the pool
- * gets a fresh copy of the file, and existing links keep the old one.
+ * File systems limit the number of hard links to a file (65,000 on ext4). At the limit, the pool's
+ * file is replaced with a fresh copy. Existing links still refer to the old file.
  */
 static int replace_with_copy(const char *path, struct sw_error *err)
 {
@@ -530,7 +533,7 @@ static int make_tree(const struct bld_context *c, const char *dir, struct sw_err
 	int rc = root_fd < 0 ? sw_fail_sys(err, errno, "open %s", dir) : 0;
 
 	for (int pass = 0; pass < 2; pass++)
-		for (size_t i = 0; rc == 0 && i < c->n; i++) {
+		for (size_t i = 0; rc == 0 && i < c->n_entries; i++) {
 			if (pass == 0)
 				rc = make_parents(root_fd, c->entries[i].path, err);
 			if (rc == 0 && S_ISLNK(c->entries[i].mode) == (pass == 1))
@@ -546,16 +549,16 @@ int bld_context_ensure_tree(struct bld_context *c, struct img_store *store, cons
 	int rc = 0;
 
 	pthread_mutex_lock(&c->lock);
-	if (c->tree == NULL) {
+	if (c->tree_dir == NULL) {
 		rc = img_store_create_tmp_dir(store, &tmp, err);
 		if (rc == 0)
 			rc = make_tree(c, tmp, err);
 		if (rc == 0)
-			c->tree = take_ptr(&tmp);
+			c->tree_dir = take_ptr(&tmp);
 		else if (tmp != NULL)
 			img_store_remove_tmp_dir(tmp);
 	}
-	*ret = c->tree;
+	*ret = c->tree_dir;
 	pthread_mutex_unlock(&c->lock);
 	return rc;
 }
@@ -568,7 +571,7 @@ struct pool_file {
 	uint64_t size;
 };
 
-static int by_most_recent_use(const void *a, const void *b)
+static int compare_most_recent_first(const void *a, const void *b)
 {
 	const struct pool_file *x = a, *y = b;
 
@@ -604,7 +607,7 @@ static void list_pool(const char *dir, struct pool_file **files, size_t *n, size
 		closedir(d);
 }
 
-int bld_pool_prune(const char *pool, uint64_t keep_bytes, struct sw_error *err)
+int bld_pool_prune(const char *pool_dir, uint64_t keep_bytes, struct sw_error *err)
 {
 	struct pool_file *files = NULL;
 	size_t n = 0, cap = 0;
@@ -612,9 +615,9 @@ int bld_pool_prune(const char *pool, uint64_t keep_bytes, struct sw_error *err)
 	int64_t cutoff_s = sw_wall_ms() / 1000 - KEEP_RECENT_S;
 	int rc = 0;
 
-	list_pool(pool, &files, &n, &cap, 0);
+	list_pool(pool_dir, &files, &n, &cap, 0);
 	if (n > 1)
-		qsort(files, n, sizeof *files, by_most_recent_use);
+		qsort(files, n, sizeof *files, compare_most_recent_first);
 	for (size_t i = 0; i < n; i++) {
 		total_bytes += files[i].size;
 		if (total_bytes > keep_bytes && files[i].last_used_s < cutoff_s &&

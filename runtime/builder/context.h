@@ -6,7 +6,7 @@
  * a Dockerfile instruction needs it. A fully cached build never assembles the tree.
  *
  * Paths come from another machine, so they are checked: they must be normalized, relative and free
- * of "..". All contexts of this process together hold at most BLD_CONTEXT_ENTRIES_MAX entries and
+ * of "..". The contexts in this process share a quota of BLD_CONTEXT_ENTRIES_MAX entries and
  * BLD_CONTEXT_PATH_QUOTA bytes of paths.
  *
  * Several threads may call bld_context_ensure_tree at once. The other functions do no locking.
@@ -22,13 +22,13 @@ enum { BLD_CONTEXT_PATH_QUOTA = 256 << 20 }; /* the total size of all contexts' 
 
 struct bld_context;
 
-/** Creates an empty context. `pool` is the path of the pool's folder. */
-struct bld_context *bld_context_new(const char *pool);
+/** Creates an empty context whose file contents are kept in the pool at `pool_dir`. */
+struct bld_context *bld_context_new(const char *pool_dir);
 void bld_context_free(struct bld_context *c);
 
 /**
  * Adds a folder, file or symbolic link. For a file, `digest_hex` is the SHA-256 of its content. For
- * a link, `target` is the path that it points to.
+ * a link, `target` is the path that it points to. `mtime` is in seconds since 1970.
  */
 int bld_context_add(struct bld_context *c, const char *path, mode_t mode, uint64_t size,
 		    int64_t mtime, const char *digest_hex, const char *target,
@@ -47,8 +47,8 @@ size_t bld_context_find_missing(struct bld_context *c, uint32_t **ret, uint64_t 
  * Stores the next part of a missing file. `is_last` marks the last part, after which the file is
  * checked against its digest.
  */
-int bld_context_put(struct bld_context *c, uint32_t index, const void *p, size_t n, bool is_last,
-		    struct sw_error *err) SW_MUST_CHECK;
+int bld_context_store_part(struct bld_context *c, uint32_t index, const void *p, size_t n,
+			   bool is_last, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Returns the modification time that the client sent for a file, in seconds, or -1 if there is no
@@ -60,9 +60,9 @@ int bld_context_read_file(const struct bld_context *c, const char *path, size_t 
 			  char **ret, size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Computes a digest of everything that matches the pattern and is not excluded, and writes the
- * digest to `hex`. Returns SW_ENOTFOUND if the pattern matches nothing. Returns SW_EUNSUPP if a
- * path passes through a symbolic link; the caller must then hash the files in the folder that
- * bld_context_ensure_tree returns.
+ * digest to `hex` (65 bytes). Returns SW_ENOTFOUND if the pattern matches nothing. Returns
+ * SW_EUNSUPP if a path passes through a symbolic link; the caller must then hash the files in the
+ * folder that bld_context_ensure_tree returns.
  */
 int bld_context_digest(const struct bld_context *c, const char *pattern,
 		       const struct bld_ignore *exclude, char *hex,
@@ -77,4 +77,4 @@ int bld_context_ensure_tree(struct bld_context *c, struct img_store *store, cons
  * Removes the least recently used files until the pool is no larger than `keep_bytes`. Files used
  * in the last few minutes are kept, because a build may be about to read them.
  */
-int bld_pool_prune(const char *pool, uint64_t keep_bytes, struct sw_error *err) SW_MUST_CHECK;
+int bld_pool_prune(const char *pool_dir, uint64_t keep_bytes, struct sw_error *err) SW_MUST_CHECK;

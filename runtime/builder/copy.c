@@ -1,7 +1,7 @@
 /*
  * Copies, finds and hashes the files that a Dockerfile's COPY or ADD instruction names. A folder
- * may contain untrusted symbolic links, so it is walked with descriptors, and the links in it are
- * never followed.
+ * may contain untrusted symbolic links, so it is traversed by file descriptor rather than by path,
+ * and its links are never followed.
  */
 #include "runtime/builder/copy.h"
 
@@ -73,12 +73,12 @@ static const char *base_name(const char *path)
 
 /* ---- copying ---- */
 
-static int copy_data(const struct bld_copy_options *c, int in, int out, const char *name,
+static int copy_data(const struct bld_copy_options *o, int in, int out, const char *name,
 		     struct sw_error *err)
 {
 	char block[BLOCK_BYTES];
 
-	/* Try a reflink first, then a copy within the kernel, and finally read and write. */
+	/* Try a reflink first, then copy_file_range, and finally read() and write(). */
 	if (ioctl(out, FICLONE, in) == 0)
 		return 0;
 	for (;;) {
@@ -90,7 +90,7 @@ static int copy_data(const struct bld_copy_options *c, int in, int out, const ch
 			continue;
 		if (n < 0)
 			break;
-		if (c->cancel != NULL && atomic_load(c->cancel))
+		if (o->cancel != NULL && atomic_load(o->cancel))
 			return sw_fail(err, SW_ECANCELED, "cancelled");
 	}
 	if (errno != EXDEV && errno != EINVAL && errno != EOPNOTSUPP && errno != ENOSYS)
@@ -132,27 +132,27 @@ static void copy_xattrs(int in, int out)
 }
 
 /*
- * Returns the modification time that the build context c->mtime_source records for the file, or
- * else the time in `st`. `rel` is the file's path relative to c->source.
+ * Returns the file's modification time from the build context (o->mtimes_from), or else from `st`.
+ * `rel_path` is the file's path relative to o->source.
  */
-static int64_t source_mtime(const struct bld_copy_options *c, const char *rel,
+static int64_t source_mtime(const struct bld_copy_options *o, const char *rel_path,
 			    const struct stat *st)
 {
-	sw_autofree char *path = c->mtime_source != NULL ? join_path(c->source, rel) : NULL;
-	int64_t mtime = path != NULL ? bld_context_mtime(c->mtime_source, path) : -1;
+	sw_autofree char *path = o->mtimes_from != NULL ? join_path(o->source, rel_path) : NULL;
+	int64_t mtime = path != NULL ? bld_context_mtime(o->mtimes_from, path) : -1;
 
 	return mtime >= 0 ? mtime : st->st_mtime;
 }
 
 /* Sets the owner, mode and times. For a regular file, the caller has set the owner already. */
-static int set_metadata(const struct bld_copy_options *c, int dir_fd, const char *name,
+static int set_metadata(const struct bld_copy_options *o, int dir_fd, const char *name,
 			const struct stat *st, struct sw_error *err)
 {
-	int64_t mtime = st->st_mtime < c->max_mtime ? st->st_mtime : c->max_mtime;
+	int64_t mtime = st->st_mtime < o->max_mtime ? st->st_mtime : o->max_mtime;
 	const struct timespec ts[2] = {{.tv_sec = mtime}, {.tv_sec = mtime}};
-	uid_t uid = c->set_owner ? c->uid : st->st_uid;
-	gid_t gid = c->set_owner ? c->gid : st->st_gid;
-	mode_t mode = bld_mode_apply(&c->mode, st->st_mode, S_ISDIR(st->st_mode));
+	uid_t uid = o->set_owner ? o->uid : st->st_uid;
+	gid_t gid = o->set_owner ? o->gid : st->st_gid;
+	mode_t mode = bld_mode_apply(&o->mode, st->st_mode, S_ISDIR(st->st_mode));
 
 	if (!S_ISREG(st->st_mode) && fchownat(dir_fd, name, uid, gid, AT_SYMLINK_NOFOLLOW) < 0)
 		return sw_fail_sys(err, errno, "chown %s", name);
@@ -167,22 +167,22 @@ static int set_metadata(const struct bld_copy_options *c, int dir_fd, const char
  * Copies a regular file's content, owner and extended attributes. The owner is set before the
  * attributes, because chown clears file capabilities.
  */
-static int copy_data_and_attrs(const struct bld_copy_options *c, int in, int out, const char *name,
+static int copy_data_and_attrs(const struct bld_copy_options *o, int in, int out, const char *name,
 			       struct sw_error *err)
 {
 	struct stat st;
-	int rc = copy_data(c, in, out, name, err);
+	int rc = copy_data(o, in, out, name, err);
 
 	if (rc != 0)
 		return rc;
 	if (fstat(in, &st) < 0 ||
-	    fchown(out, c->set_owner ? c->uid : st.st_uid, c->set_owner ? c->gid : st.st_gid) < 0)
+	    fchown(out, o->set_owner ? o->uid : st.st_uid, o->set_owner ? o->gid : st.st_gid) < 0)
 		return sw_fail_sys(err, errno, "chown %s", name);
 	copy_xattrs(in, out);
 	return 0;
 }
 
-static int copy_file(const struct bld_copy_options *c, int from_dir_fd, const char *name,
+static int copy_file(const struct bld_copy_options *o, int from_dir_fd, const char *name,
 		     int to_dir_fd, const char *to_name, struct sw_error *err)
 {
 	sw_autoclose int in =
@@ -195,7 +195,7 @@ static int copy_file(const struct bld_copy_options *c, int from_dir_fd, const ch
 		     0600);
 	if (out < 0)
 		return sw_fail_sys(err, errno, "create %s", to_name);
-	return copy_data_and_attrs(c, in, out, to_name, err);
+	return copy_data_and_attrs(o, in, out, to_name, err);
 }
 
 static int copy_link_or_special_file(int from_dir_fd, const char *name, int to_dir_fd,
@@ -237,11 +237,11 @@ static int remove_existing_dest(int to_dir_fd, const char *to_name, bool source_
 						   : 0;
 }
 
-static int copy_folder_contents(const struct bld_copy_options *c, int from_dir_fd, int to_dir_fd,
-				const char *rel, unsigned depth, struct sw_error *err);
+static int copy_folder_contents(const struct bld_copy_options *o, int from_dir_fd, int to_dir_fd,
+				const char *rel_path, unsigned depth, struct sw_error *err);
 
-static int copy_folder(const struct bld_copy_options *c, int from_dir_fd, const char *name,
-		       int to_dir_fd, const char *to_name, const char *rel, unsigned depth,
+static int copy_folder(const struct bld_copy_options *o, int from_dir_fd, const char *name,
+		       int to_dir_fd, const char *to_name, const char *rel_path, unsigned depth,
 		       struct sw_error *err)
 {
 	sw_autoclose int in =
@@ -255,52 +255,52 @@ static int copy_folder(const struct bld_copy_options *c, int from_dir_fd, const 
 	out = openat(to_dir_fd, to_name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	if (out < 0)
 		return sw_fail_sys(err, errno, "open %s", to_name);
-	return copy_folder_contents(c, in, out, rel, depth + 1, err);
+	return copy_folder_contents(o, in, out, rel_path, depth + 1, err);
 }
 
-static int copy_entry(const struct bld_copy_options *c, int from_dir_fd, const char *name,
-		      int to_dir_fd, const char *to_name, const char *rel, unsigned depth,
+static int copy_entry(const struct bld_copy_options *o, int from_dir_fd, const char *name,
+		      int to_dir_fd, const char *to_name, const char *rel_path, unsigned depth,
 		      struct sw_error *err)
 {
 	struct stat st;
 	bool is_folder;
 	int rc;
 
-	if (c->cancel != NULL && atomic_load(c->cancel))
+	if (o->cancel != NULL && atomic_load(o->cancel))
 		return sw_fail(err, SW_ECANCELED, "cancelled");
 	if (fstatat(from_dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
-		return sw_fail_sys(err, errno, "stat %s", rel);
+		return sw_fail_sys(err, errno, "stat %s", rel_path);
 	if (S_ISSOCK(st.st_mode))
 		return 0;
-	st.st_mtime = source_mtime(c, rel, &st);
+	st.st_mtime = source_mtime(o, rel_path, &st);
 	is_folder = S_ISDIR(st.st_mode);
 	rc = remove_existing_dest(to_dir_fd, to_name, is_folder, err);
 	if (rc == 0 && is_folder)
-		rc = copy_folder(c, from_dir_fd, name, to_dir_fd, to_name, rel, depth, err);
+		rc = copy_folder(o, from_dir_fd, name, to_dir_fd, to_name, rel_path, depth, err);
 	else if (rc == 0 && S_ISREG(st.st_mode))
-		rc = copy_file(c, from_dir_fd, name, to_dir_fd, to_name, err);
+		rc = copy_file(o, from_dir_fd, name, to_dir_fd, to_name, err);
 	else if (rc == 0)
 		rc = copy_link_or_special_file(from_dir_fd, name, to_dir_fd, to_name, &st, err);
-	return rc == 0 ? set_metadata(c, to_dir_fd, to_name, &st, err) : rc;
+	return rc == 0 ? set_metadata(o, to_dir_fd, to_name, &st, err) : rc;
 }
 
-static bool is_excluded(const struct bld_ignore *exclude, const char *rel)
+static bool is_excluded(const struct bld_ignore *exclude, const char *rel_path)
 {
-	return exclude != NULL && bld_ignore_excludes(exclude, rel);
+	return exclude != NULL && bld_ignore_excludes(exclude, rel_path);
 }
 
-static int copy_folder_contents(const struct bld_copy_options *c, int from_dir_fd, int to_dir_fd,
-				const char *rel, unsigned depth, struct sw_error *err)
+static int copy_folder_contents(const struct bld_copy_options *o, int from_dir_fd, int to_dir_fd,
+				const char *rel_path, unsigned depth, struct sw_error *err)
 {
 	char **names = NULL;
 	int rc = depth > DEPTH_MAX ? sw_fail(err, SW_ETOOBIG, "folders are nested too deeply")
 				   : list_names(from_dir_fd, &names, err);
 
 	for (char **name = names; rc == 0 && name != NULL && *name != NULL; name++) {
-		sw_autofree char *path = join_path(rel, *name);
+		sw_autofree char *path = join_path(rel_path, *name);
 
-		if (!is_excluded(c->exclude, path))
-			rc = copy_entry(c, from_dir_fd, *name, to_dir_fd, *name, path, depth, err);
+		if (!is_excluded(o->exclude, path))
+			rc = copy_entry(o, from_dir_fd, *name, to_dir_fd, *name, path, depth, err);
 	}
 	sw_strv_free(names);
 	return rc;
@@ -310,7 +310,7 @@ static int copy_folder_contents(const struct bld_copy_options *c, int from_dir_f
  * Opens the folder that holds `path`, creating any missing folders, and stores the last component
  * of the path in *ret_name.
  */
-static int open_parent(const struct bld_copy_options *c, const char *path, int *ret_fd,
+static int open_parent(const struct bld_copy_options *o, const char *path, int *ret_fd,
 		       char **ret_name, struct sw_error *err)
 {
 	sw_autofree char *clean = bld_path_clean(path);
@@ -319,47 +319,47 @@ static int open_parent(const struct bld_copy_options *c, const char *path, int *
 
 	*ret_name = sw_strdup(slash[1] != 0 ? slash + 1 : ".");
 	*slash = 0;
-	rc = bld_root_mkdir(c->to, clean, c->set_owner ? c->uid : 0, c->set_owner ? c->gid : 0,
+	rc = bld_root_mkdir(o->to, clean, o->set_owner ? o->uid : 0, o->set_owner ? o->gid : 0,
 			    ret_fd, err);
 	if (rc < 0)
 		free(take_ptr(ret_name));
 	return rc;
 }
 
-static bool dest_is_folder(const struct bld_copy_options *c, const char *dest)
+static bool dest_is_folder(const struct bld_copy_options *o, const char *dest)
 {
 	struct stat st;
 
 	return sw_ends_with(dest, "/") || sw_ends_with(dest, "/.") ||
-	       (bld_root_stat(c->to, dest, &st) && S_ISDIR(st.st_mode));
+	       (bld_root_stat(o->to, dest, &st) && S_ISDIR(st.st_mode));
 }
 
 /*
- * Calls open_parent for the path that a file is copied to. That path is `dest`, or dest/NAME if
- * `dest` is a folder (NAME is the base name of `source`).
+ * Like open_parent, for a file's destination. The destination is `dest`, or dest/NAME if `dest` is
+ * a folder (NAME is the base name of `source`).
  */
-static int open_dest_parent(const struct bld_copy_options *c, const char *source, const char *dest,
+static int open_dest_parent(const struct bld_copy_options *o, const char *source, const char *dest,
 			    int *ret_fd, char **ret_name, struct sw_error *err)
 {
 	sw_autofree char *path_in_dest = NULL;
 
-	if (!dest_is_folder(c, dest))
-		return open_parent(c, dest, ret_fd, ret_name, err);
+	if (!dest_is_folder(o, dest))
+		return open_parent(o, dest, ret_fd, ret_name, err);
 	path_in_dest = sw_asprintf("%s/%s", dest, base_name(source));
-	return open_parent(c, path_in_dest, ret_fd, ret_name, err);
+	return open_parent(o, path_in_dest, ret_fd, ret_name, err);
 }
 
 /*
  * Copies a source that is a regular file. `path_fd` is an O_PATH descriptor of the source. A
  * symbolic link at the destination is replaced, not followed.
  */
-static int copy_source_file(const struct bld_copy_options *c, int path_fd, const struct stat *st,
+static int copy_source_file(const struct bld_copy_options *o, int path_fd, const struct stat *st,
 			    const char *source, const char *dest, struct sw_error *err)
 {
 	sw_autoclose int to_dir_fd = -1, out = -1, in = -1;
 	sw_autofree char *name = NULL;
 	char fd_path[48];
-	int rc = open_dest_parent(c, source, dest, &to_dir_fd, &name, err);
+	int rc = open_dest_parent(o, source, dest, &to_dir_fd, &name, err);
 
 	if (rc == 0)
 		rc = remove_existing_dest(to_dir_fd, name, false, err);
@@ -372,48 +372,48 @@ static int copy_source_file(const struct bld_copy_options *c, int path_fd, const
 	out = openat(to_dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (out < 0)
 		return sw_fail_sys(err, errno, "create %s", dest);
-	rc = copy_data_and_attrs(c, in, out, source, err);
-	return rc == 0 ? set_metadata(c, to_dir_fd, name, st, err) : rc;
+	rc = copy_data_and_attrs(o, in, out, source, err);
+	return rc == 0 ? set_metadata(o, to_dir_fd, name, st, err) : rc;
 }
 
 int bld_copy_path(const struct bld_copy_options *options, const char *source, const char *dest,
 		  struct sw_error *err)
 {
 	struct bld_copy_options options_with_source = *options;
-	const struct bld_copy_options *c = &options_with_source;
-	sw_autoclose int in = bld_root_openat(c->from, source, O_PATH), to_dir_fd = -1;
-	uid_t uid = c->set_owner ? c->uid : 0;
-	gid_t gid = c->set_owner ? c->gid : 0;
+	const struct bld_copy_options *o = &options_with_source;
+	sw_autoclose int in = bld_root_openat(o->from, source, O_PATH), to_dir_fd = -1;
+	uid_t uid = o->set_owner ? o->uid : 0;
+	gid_t gid = o->set_owner ? o->gid : 0;
 	struct stat st;
 	int rc;
 
 	if (in < 0 || fstat(in, &st) < 0)
 		return sw_fail(err, SW_ENOTFOUND, "\"%s\": not found", source);
 	options_with_source.source = source;
-	st.st_mtime = source_mtime(c, "", &st);
+	st.st_mtime = source_mtime(o, "", &st);
 	if (S_ISREG(st.st_mode))
-		return copy_source_file(c, in, &st, source, dest, err);
+		return copy_source_file(o, in, &st, source, dest, err);
 	if (!S_ISDIR(st.st_mode)) {
 		sw_autofree char *name = NULL;
 
-		rc = open_dest_parent(c, source, dest, &to_dir_fd, &name, err);
+		rc = open_dest_parent(o, source, dest, &to_dir_fd, &name, err);
 		if (rc == 0)
 			rc = remove_existing_dest(to_dir_fd, name, false, err);
 		if (rc == 0 && mknodat(to_dir_fd, name, st.st_mode, st.st_rdev) < 0)
 			rc = sw_fail_sys(err, errno, "create %s", dest);
-		return rc == 0 ? set_metadata(c, to_dir_fd, name, &st, err) : rc;
+		return rc == 0 ? set_metadata(o, to_dir_fd, name, &st, err) : rc;
 	}
-	rc = bld_root_mkdir(c->to, dest, uid, gid, &to_dir_fd, err);
-	return rc == 0 ? copy_folder_contents(c, in, to_dir_fd, "", 0, err) : rc;
+	rc = bld_root_mkdir(o->to, dest, uid, gid, &to_dir_fd, err);
+	return rc == 0 ? copy_folder_contents(o, in, to_dir_fd, "", 0, err) : rc;
 }
 
-int bld_copy_bytes(const struct bld_copy_options *c, const void *p, size_t n, mode_t mode,
+int bld_copy_bytes(const struct bld_copy_options *o, const void *p, size_t n, mode_t mode,
 		   const char *dest, struct sw_error *err)
 {
 	struct stat st = {.st_mode = S_IFREG | mode, .st_mtime = sw_wall_ms() / 1000};
 	sw_autoclose int to_dir_fd = -1, out = -1;
 	sw_autofree char *name = NULL;
-	int rc = open_parent(c, dest, &to_dir_fd, &name, err);
+	int rc = open_parent(o, dest, &to_dir_fd, &name, err);
 
 	if (rc == 0)
 		rc = remove_existing_dest(to_dir_fd, name, false, err);
@@ -422,7 +422,7 @@ int bld_copy_bytes(const struct bld_copy_options *c, const void *p, size_t n, mo
 	out = openat(to_dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (out < 0)
 		return sw_fail_sys(err, errno, "create %s", dest);
-	if (c->set_owner && fchown(out, c->uid, c->gid) < 0)
+	if (o->set_owner && fchown(out, o->uid, o->gid) < 0)
 		return sw_fail_sys(err, errno, "chown %s", dest);
 	for (const char *s = p; n > 0;) {
 		ssize_t written = write(out, s, n);
@@ -434,7 +434,7 @@ int bld_copy_bytes(const struct bld_copy_options *c, const void *p, size_t n, mo
 		s += written;
 		n -= (size_t)written;
 	}
-	return set_metadata(c, to_dir_fd, name, &st, err);
+	return set_metadata(o, to_dir_fd, name, &st, err);
 }
 
 /* ---- patterns ---- */
@@ -488,12 +488,12 @@ char **bld_copy_find_matches(const struct bld_root *from, const char *pattern)
 
 /* ---- digests ---- */
 
-static void digest_number(struct sw_sha256 *h, uint64_t v)
+static void hash_number(struct sw_sha256 *h, uint64_t v)
 {
 	sw_sha256_add(h, &v, sizeof v);
 }
 
-static int digest_data(struct sw_sha256 *h, int fd, struct sw_error *err)
+static int hash_data(struct sw_sha256 *h, int fd, struct sw_error *err)
 {
 	char block[BLOCK_BYTES];
 
@@ -510,12 +510,12 @@ static int digest_data(struct sw_sha256 *h, int fd, struct sw_error *err)
 	}
 }
 
-static int digest_folder_contents(struct sw_sha256 *h, int dir_fd, const char *rel,
-				  const struct bld_ignore *exclude, unsigned depth,
-				  struct sw_error *err);
+static int hash_folder_contents(struct sw_sha256 *h, int dir_fd, const char *rel_path,
+				const struct bld_ignore *exclude, unsigned depth,
+				struct sw_error *err);
 
-static int digest_entry(struct sw_sha256 *h, int dir_fd, const char *name, const char *rel,
-			const struct bld_ignore *exclude, unsigned depth, struct sw_error *err)
+static int hash_entry(struct sw_sha256 *h, int dir_fd, const char *name, const char *rel_path,
+		      const struct bld_ignore *exclude, unsigned depth, struct sw_error *err)
 {
 	sw_autoclose int fd = openat(dir_fd, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
 	char target[LINK_TARGET_MAX], fd_path[48];
@@ -523,13 +523,13 @@ static int digest_entry(struct sw_sha256 *h, int dir_fd, const char *name, const
 	ssize_t n;
 
 	if (fd < 0 || fstat(fd, &st) < 0)
-		return sw_fail_sys(err, errno, "stat %s", rel);
-	sw_sha256_add(h, rel, strlen(rel) + 1);
-	digest_number(h, st.st_mode);
-	digest_number(h, (uint64_t)st.st_uid << 32 | st.st_gid);
-	digest_number(h, S_ISREG(st.st_mode) ? (uint64_t)st.st_size : st.st_rdev);
+		return sw_fail_sys(err, errno, "stat %s", rel_path);
+	sw_sha256_add(h, rel_path, strlen(rel_path) + 1);
+	hash_number(h, st.st_mode);
+	hash_number(h, (uint64_t)st.st_uid << 32 | st.st_gid);
+	hash_number(h, S_ISREG(st.st_mode) ? (uint64_t)st.st_size : st.st_rdev);
 	if (S_ISDIR(st.st_mode))
-		return digest_folder_contents(h, fd, rel, exclude, depth + 1, err);
+		return hash_folder_contents(h, fd, rel_path, exclude, depth + 1, err);
 	if (S_ISLNK(st.st_mode)) {
 		n = readlinkat(dir_fd, name, target, sizeof target);
 		sw_sha256_add(h, target, n > 0 ? (size_t)n : 0);
@@ -538,22 +538,22 @@ static int digest_entry(struct sw_sha256 *h, int dir_fd, const char *name, const
 		return 0;
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
 	sw_autoclose int in = open(fd_path, O_RDONLY | O_CLOEXEC);
-	return in < 0 ? sw_fail_sys(err, errno, "open %s", rel) : digest_data(h, in, err);
+	return in < 0 ? sw_fail_sys(err, errno, "open %s", rel_path) : hash_data(h, in, err);
 }
 
-static int digest_folder_contents(struct sw_sha256 *h, int dir_fd, const char *rel,
-				  const struct bld_ignore *exclude, unsigned depth,
-				  struct sw_error *err)
+static int hash_folder_contents(struct sw_sha256 *h, int dir_fd, const char *rel_path,
+				const struct bld_ignore *exclude, unsigned depth,
+				struct sw_error *err)
 {
 	char **names = NULL;
 	int rc = depth > DEPTH_MAX ? sw_fail(err, SW_ETOOBIG, "folders are nested too deeply")
 				   : list_names(dir_fd, &names, err);
 
 	for (char **name = names; rc == 0 && name != NULL && *name != NULL; name++) {
-		sw_autofree char *path = join_path(rel, *name);
+		sw_autofree char *path = join_path(rel_path, *name);
 
 		if (!is_excluded(exclude, path))
-			rc = digest_entry(h, dir_fd, *name, path, exclude, depth, err);
+			rc = hash_entry(h, dir_fd, *name, path, exclude, depth, err);
 	}
 	sw_strv_free(names);
 	return rc;
@@ -574,15 +574,15 @@ int bld_copy_digest(const struct bld_root *from, const char *source,
 		return sw_fail(err, SW_ENOTFOUND, "\"%s\": not found", source);
 	}
 	if (S_ISDIR(st.st_mode)) {
-		rc = digest_folder_contents(h, fd, "", exclude, 0, err);
+		rc = hash_folder_contents(h, fd, "", exclude, 0, err);
 	} else {
-		digest_number(h, st.st_mode);
-		digest_number(h, (uint64_t)st.st_uid << 32 | st.st_gid);
+		hash_number(h, st.st_mode);
+		hash_number(h, (uint64_t)st.st_uid << 32 | st.st_gid);
 		snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
 		sw_autoclose int in =
 			S_ISREG(st.st_mode) ? open(fd_path, O_RDONLY | O_CLOEXEC) : -1;
 		if (in >= 0)
-			rc = digest_data(h, in, err);
+			rc = hash_data(h, in, err);
 		else
 			rc = S_ISREG(st.st_mode) ? sw_fail_sys(err, errno, "open %s", source) : 0;
 	}

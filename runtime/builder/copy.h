@@ -17,9 +17,9 @@ struct bld_copy_options {
 	uid_t uid, gid;       /* used if set_owner is true */
 	struct bld_mode mode; /* --chmod */
 	int64_t max_mtime; /* in seconds since 1970; later modification times are clamped to it */
-	/* Supplies the files' modification times. If it is NULL, the times on disk are used. */
-	const struct bld_context *mtime_source;
-	const char *source;               /* set internally by bld_copy_path */
+	/* The build context that supplies the modification times; NULL = use the times on disk. */
+	const struct bld_context *mtimes_from;
+	const char *source;               /* the path being copied; set by bld_copy_path */
 	const struct bld_ignore *exclude; /* patterns relative to the source; may be NULL */
 	const atomic_bool *cancel;        /* copying stops when *cancel is set; may be NULL */
 };
@@ -29,10 +29,12 @@ struct bld_copy_options {
  * copied into dest. A file is copied into dest if dest is a folder or ends with a slash; otherwise,
  * dest is the name of the copy.
  */
-int bld_copy_path(const struct bld_copy_options *c, const char *source, const char *dest,
+int bld_copy_path(const struct bld_copy_options *options, const char *source, const char *dest,
 		  struct sw_error *err) SW_MUST_CHECK;
-/** Writes the bytes to the file `dest`. Its permissions are `mode`, as modified by c->mode. */
-int bld_copy_bytes(const struct bld_copy_options *c, const void *p, size_t n, mode_t mode,
+/**
+ * Writes the bytes to the file `dest`. The file's permissions are `mode`, with --chmod applied.
+ */
+int bld_copy_bytes(const struct bld_copy_options *o, const void *p, size_t n, mode_t mode,
 		   const char *dest, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Returns a sorted list of the paths in `from` that match the pattern, or NULL if there are none.

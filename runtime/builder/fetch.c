@@ -1,3 +1,4 @@
+/* Downloads a URL into memory with libcurl, for the ADD instruction of a Dockerfile. */
 #include "runtime/builder/fetch.h"
 
 #include "base/buf.h"

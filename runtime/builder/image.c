@@ -203,7 +203,7 @@ void bld_image_add_history(struct bld_image *s, const char *created_by, const ch
 struct apply_ctx {
 	struct bld_image *image;
 	const struct bld_instr *instr;
-	struct bld_shell shell; /* expands variables */
+	struct bld_shell_options shell; /* expands variables */
 	struct sw_error *err;
 };
 

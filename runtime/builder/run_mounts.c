@@ -235,8 +235,9 @@ int run_mounts_parse(struct run *r)
 	const char *text;
 	int rc = 0;
 
-	for (size_t k = 0;
-	     rc == 0 && (text = bld_instr_flag_at(r->step->instr, BLD_F_MOUNT, k)) != NULL; k++) {
+	for (size_t k = 0; rc == 0 && (text = bld_instr_nth_flag_value(r->step->instr,
+								       BLD_FLAG_MOUNT, k)) != NULL;
+	     k++) {
 		r->mounts = sw_realloc(r->mounts, sizeof *r->mounts * (r->n_mounts + 1));
 		rc = parse_mount(r->step, text, &r->mounts[r->n_mounts]);
 		r->n_mounts += rc == 0;

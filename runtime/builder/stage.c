@@ -65,7 +65,7 @@ int stage_resolve_global_args(struct build *b, struct sw_error *err)
 
 		for (char **arg = node->args; rc == 0 && *arg != NULL; arg++) {
 			struct scope scope = {b->global_args};
-			struct bld_shell shell = {
+			struct bld_shell_options shell = {
 				.escape = b->file.escape, .get_var = scope_get, .ctx = &scope};
 			sw_autofree char *name = sw_strndup(*arg, strcspn(*arg, "=")),
 					 *value = NULL;
@@ -89,7 +89,8 @@ static int expand_with_global_args(struct build *b, const char *text, char **ret
 				   struct sw_error *err)
 {
 	struct scope scope = {b->global_args};
-	struct bld_shell shell = {.escape = b->file.escape, .get_var = scope_get, .ctx = &scope};
+	struct bld_shell_options shell = {
+		.escape = b->file.escape, .get_var = scope_get, .ctx = &scope};
 
 	return bld_shell_expand(&shell, text, ret, err);
 }
@@ -406,14 +407,15 @@ static void start_needed_stages(struct build *b, size_t index, bool *seen)
 	if (dependency >= 0 && b->program.stages[dependency].name != NULL)
 		start_needed_stages(b, (size_t)dependency, seen);
 	for (size_t k = 0; k < parsed->n_instrs; k++) {
-		const char *from_flag = parsed->instrs[k].flag[BLD_F_FROM];
+		const char *from_flag = parsed->instrs[k].flag_values[BLD_FLAG_FROM];
 		const char *mount;
 
 		dependency = from_flag != NULL ? bld_stage_find(&b->program, from_flag, index) : -1;
 		if (dependency >= 0 && build_find_named_context(b, from_flag) == NULL)
 			start_needed_stages(b, (size_t)dependency, seen);
-		for (size_t m = 0;
-		     (mount = bld_instr_flag_at(&parsed->instrs[k], BLD_F_MOUNT, m)) != NULL; m++) {
+		for (size_t m = 0; (mount = bld_instr_nth_flag_value(&parsed->instrs[k],
+								     BLD_FLAG_MOUNT, m)) != NULL;
+		     m++) {
 			const char *option = strstr(mount, "from=");
 			const char *value = option != NULL ? option + strlen("from=") : NULL;
 			sw_autofree char *name =

@@ -73,7 +73,7 @@ void step_key_add_list(struct step *s, const char *name, char *const *list)
 
 int step_expand_word(struct step *s, const char *text, char **ret)
 {
-	struct bld_shell shell = {
+	struct bld_shell_options shell = {
 		.escape = s->escape, .get_var = bld_image_get_var, .ctx = s->image};
 
 	return bld_shell_expand(&shell, text, ret, s->err);

@@ -75,10 +75,10 @@ static bool is_git_url(const char *s)
 
 static int add_heredoc(struct step *s, struct copy_instr *c, const struct bld_heredoc *h)
 {
-	struct bld_shell shell = {.escape = s->escape,
-				  .disable_quoting = true,
-				  .get_var = bld_image_get_var,
-				  .ctx = s->image};
+	struct bld_shell_options shell = {.escape = s->escape,
+					  .disable_quoting = true,
+					  .get_var = bld_image_get_var,
+					  .ctx = s->image};
 	sw_autofree char *text = NULL;
 	int rc = 0;
 
@@ -140,7 +140,7 @@ static int parse_dest(struct step *s, struct copy_instr *c, const char *arg)
 
 static int parse_mode(struct step *s, struct copy_instr *c)
 {
-	const char *flag = s->instr->flag[BLD_F_CHMOD];
+	const char *flag = s->instr->flag_values[BLD_FLAG_CHMOD];
 	int rc = flag != NULL ? step_expand_word(s, flag, &c->mode_text) : 0;
 
 	return rc == 0 && flag != NULL ? bld_mode_parse(c->mode_text, &c->mode, s->err) : rc;
@@ -153,7 +153,8 @@ static int parse_excludes(struct step *s, struct copy_instr *c)
 	int rc = 0;
 
 	for (size_t k = 0;
-	     rc == 0 && (value = bld_instr_flag_at(s->instr, BLD_F_EXCLUDE, k)) != NULL; k++) {
+	     rc == 0 && (value = bld_instr_nth_flag_value(s->instr, BLD_FLAG_EXCLUDE, k)) != NULL;
+	     k++) {
 		sw_autofree char *word = NULL;
 
 		rc = step_expand_word(s, value, &word);
@@ -169,7 +170,8 @@ static int parse_excludes(struct step *s, struct copy_instr *c)
 
 static int parse_instruction(struct step *s, struct copy_instr *c)
 {
-	const char *from = s->instr->flag[BLD_F_FROM], *chown = s->instr->flag[BLD_F_CHOWN];
+	const char *from = s->instr->flag_values[BLD_FLAG_FROM],
+		   *chown = s->instr->flag_values[BLD_FLAG_CHOWN];
 	char **args = s->instr->node->args;
 	size_t n = sw_strv_len(args);
 	sw_autofree char *from_name = NULL;
@@ -189,10 +191,10 @@ static int parse_instruction(struct step *s, struct copy_instr *c)
 		rc = step_expand_word(s, from != NULL ? from : "", &from_name);
 	if (rc == 0 && from != NULL && *from_name == 0)
 		rc = sw_fail(s->err, SW_EINVAL, "COPY --from needs a value");
-	c->keep_parents = bld_instr_flag_is_true(s->instr, BLD_F_PARENTS);
+	c->keep_parents = bld_instr_flag_is_true(s->instr, BLD_FLAG_PARENTS);
 	c->unpack_archives =
-		s->instr->kind == BLD_ADD && (s->instr->flag[BLD_F_UNPACK] == NULL ||
-					      bld_instr_flag_is_true(s->instr, BLD_F_UNPACK));
+		s->instr->kind == BLD_ADD && (s->instr->flag_values[BLD_FLAG_UNPACK] == NULL ||
+					      bld_instr_flag_is_true(s->instr, BLD_FLAG_UNPACK));
 	if (rc == 0)
 		rc = source_find(s, from_name, &c->from_tree);
 	return rc;
@@ -213,7 +215,7 @@ static char *url_file_name(const char *url)
 
 static int verify_checksum(struct step *s, const struct download *download, const char *url)
 {
-	const char *checksum = s->instr->flag[BLD_F_CHECKSUM];
+	const char *checksum = s->instr->flag_values[BLD_FLAG_CHECKSUM];
 	char hex[SW_SHA256_HEX_SIZE];
 	sw_autofree char *word = NULL;
 	int rc;
@@ -406,7 +408,7 @@ static int copy_into_root(struct step *s, struct bld_root *root, void *arg)
 					   .set_owner = c->owner != NULL,
 					   .mode = c->mode,
 					   .max_mtime = s->build->options->epoch,
-					   .mtime_source = c->from_tree.context,
+					   .mtimes_from = c->from_tree.context,
 					   .exclude = c->exclude,
 					   .cancel = s->build->host->cancel};
 	int rc = 0;
@@ -468,9 +470,9 @@ int step_copy(struct step *s)
 	 * image's /etc/passwd.
 	 */
 	if (rc == 0)
-		rc = step_add_layer(s,
-				    bld_instr_flag_is_true(s->instr, BLD_F_LINK) && c.owner == NULL,
-				    s->instr->node->original, copy_into_root, &c);
+		rc = step_add_layer(
+			s, bld_instr_flag_is_true(s->instr, BLD_FLAG_LINK) && c.owner == NULL,
+			s->instr->node->original, copy_into_root, &c);
 	copy_instr_fini(&c);
 	return rc;
 }

@@ -89,16 +89,16 @@ static char **proxy_env(const struct step *s)
  */
 static int select_network_and_check_security(struct run *r)
 {
-	const char *flag = r->step->instr->flag[BLD_F_NETWORK];
+	const char *flag = r->step->instr->flag_values[BLD_FLAG_NETWORK];
 	const char *network = !sw_is_empty(flag) && !sw_streq(flag, "default")
 				      ? flag
 				      : r->step->build->options->network;
 
-	if (r->step->instr->flag[BLD_F_SECURITY] != NULL &&
-	    !sw_streq(r->step->instr->flag[BLD_F_SECURITY], "sandbox"))
+	if (r->step->instr->flag_values[BLD_FLAG_SECURITY] != NULL &&
+	    !sw_streq(r->step->instr->flag_values[BLD_FLAG_SECURITY], "sandbox"))
 		return sw_fail(r->step->err, SW_EUNSUPP,
 			       "RUN --security=%.40s: only sandbox is supported",
-			       r->step->instr->flag[BLD_F_SECURITY]);
+			       r->step->instr->flag_values[BLD_FLAG_SECURITY]);
 	if (!sw_streq(network, "") && !sw_streq(network, "default") && !sw_streq(network, "none") &&
 	    !sw_streq(network, "host"))
 		return sw_fail(r->step->err, SW_EINVAL,

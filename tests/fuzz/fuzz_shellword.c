@@ -18,7 +18,7 @@ static const char *fake_getenv(void *ctx, const char *name)
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
-	struct bld_shell shell = {.get_var = fake_getenv};
+	struct bld_shell_options shell = {.get_var = fake_getenv};
 	sw_autofree char *text = NULL, *word = NULL;
 	struct sw_error err;
 	char **words = NULL;
@@ -28,11 +28,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 	shell.escape = p[0] & 1 ? '`' : '\\';
 	shell.keep_quotes = p[0] & 2;
 	shell.keep_escapes = p[0] & 4;
-	shell.keep_unset = p[0] & 8;
+	shell.keep_unset_vars = p[0] & 8;
 	shell.disable_quoting = p[0] & 16;
 	text = sw_strndup((const char *)p + 1, n - 1);
 	if (bld_shell_expand(&shell, text, &word, &err) == 0)
-		SW_ASSERT(strlen(word) <= BLD_WORD_MAX);
+		SW_ASSERT(strlen(word) <= BLD_WORD_MAX_BYTES);
 	if (bld_shell_expand_words(&shell, text, &words, &err) == 0)
 		sw_strv_free(words);
 	return 0;

@@ -251,7 +251,7 @@ static struct bld_context *context_from_folder(char *folder)
 
 		SW_ASSERT(sw_read_file(paths[missing_indexes[i]], MAX_FILE_BYTES, &data, &n,
 				       NULL) == 0);
-		SW_ASSERT(bld_context_put(c, missing_indexes[i], data, n, true, NULL) == 0);
+		SW_ASSERT(bld_context_store_part(c, missing_indexes[i], data, n, true, NULL) == 0);
 	}
 	return c;
 }

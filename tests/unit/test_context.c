@@ -107,11 +107,13 @@ static void identical_files_are_requested_only_once(void **state)
 	assert_int_equal(bld_context_seal(c, &err), 0);
 	assert_int_equal(bld_context_find_missing(c, &missing, &missing_bytes), 1);
 	assert_int_equal(missing_bytes, 4);
-	assert_int_equal(bld_context_put(c, missing[0], "sam", 3, true, &err), SW_ECONFLICT);
-	assert_int_equal(bld_context_put(c, missing[0], "sane", 4, true, &err), SW_ECONFLICT);
-	assert_int_equal(bld_context_put(c, missing[0], "same!", 5, false, &err), SW_ECONFLICT);
-	assert_int_equal(bld_context_put(c, missing[0], "sa", 2, false, &err), 0);
-	assert_int_equal(bld_context_put(c, missing[0], "me", 2, true, &err), 0);
+	assert_int_equal(bld_context_store_part(c, missing[0], "sam", 3, true, &err), SW_ECONFLICT);
+	assert_int_equal(bld_context_store_part(c, missing[0], "sane", 4, true, &err),
+			 SW_ECONFLICT);
+	assert_int_equal(bld_context_store_part(c, missing[0], "same!", 5, false, &err),
+			 SW_ECONFLICT);
+	assert_int_equal(bld_context_store_part(c, missing[0], "sa", 2, false, &err), 0);
+	assert_int_equal(bld_context_store_part(c, missing[0], "me", 2, true, &err), 0);
 	assert_int_equal(bld_context_find_missing(c, &still_missing, &missing_bytes), 0);
 	assert_int_equal(missing_bytes, 0);
 	bld_context_free(c);
@@ -176,13 +178,13 @@ static void content_is_identified_by_digest_mode_and_size(void **state)
 	assert_int_equal(add_file(c, "d", "one", &err), 0);
 	assert_int_equal(bld_context_seal(c, &err), 0);
 	assert_int_equal(count_missing(c), 3);
-	assert_int_equal(bld_context_put(c, 0, "one", 3, true, &err), 0);
+	assert_int_equal(bld_context_store_part(c, 0, "one", 3, true, &err), 0);
 	assert_int_equal(count_missing(c), 2);
 	assert_int_equal(truncate(path, 2), 0);
 	assert_int_equal(count_missing(c), 3);
-	assert_int_equal(bld_context_put(c, 4, "one", 3, true, &err), SW_EINVAL);
+	assert_int_equal(bld_context_store_part(c, 4, "one", 3, true, &err), SW_EINVAL);
 	assert_int_equal(unlink(path) ?: mkdir(path, 0700), 0);
-	assert_true(bld_context_put(c, 0, "one", 3, true, &err) < 0);
+	assert_true(bld_context_store_part(c, 0, "one", 3, true, &err) < 0);
 	assert_non_null(strstr(err.msg, "store a file from the build context"));
 	bld_context_free(c);
 }
@@ -211,7 +213,7 @@ static void pruning_removes_the_least_recently_used_content(void **state)
 	for (uint32_t i = 0; i < SW_COUNT(files); i++) {
 		sw_autofree char *path = content_path(dir, files[i].text);
 
-		assert_int_equal(bld_context_put(c, i, files[i].text, 1, true, &err), 0);
+		assert_int_equal(bld_context_store_part(c, i, files[i].text, 1, true, &err), 0);
 		set_age(path, files[i].age_s);
 	}
 	for (size_t k = 0; k < SW_COUNT(rows); k++) {
@@ -255,7 +257,7 @@ static void the_tree_is_built_from_the_pool_only_once(void **state)
 	assert_string_equal(err.msg, "the context has no file a/b");
 	assert_true(bld_context_ensure_tree(c, store, &tree, &err) < 0);
 	assert_non_null(strstr(err.msg, "create a hard link for a/b/c/file"));
-	assert_int_equal(bld_context_put(c, 0, "x", 1, true, &err), 0);
+	assert_int_equal(bld_context_store_part(c, 0, "x", 1, true, &err), 0);
 	set_age(pooled_file, 1000);
 	assert_int_equal(bld_context_ensure_tree(c, store, &tree, &err), 0);
 	assert_int_equal(bld_context_ensure_tree(c, store, &tree_again, &err), 0);
@@ -394,12 +396,12 @@ static void malformed_entries_and_uploads_are_refused(void **state)
 	assert_int_equal(add_file(c, "a", "aa", &err), 0);
 	assert_int_equal(add_file(c, "b", "bb", &err), 0);
 	add_folders(c, 0, 1);
-	assert_int_equal(bld_context_put(c, 0, "a", 1, false, &err), SW_EINVAL);
+	assert_int_equal(bld_context_store_part(c, 0, "a", 1, false, &err), SW_EINVAL);
 	assert_int_equal(bld_context_seal(c, &err), 0);
-	assert_int_equal(bld_context_put(c, 2, "a", 1, false, &err), SW_EINVAL);
-	assert_int_equal(bld_context_put(c, 3, "a", 1, false, &err), SW_EINVAL);
-	assert_int_equal(bld_context_put(c, 0, "a", 1, false, &err), 0);
-	assert_int_equal(bld_context_put(c, 1, "b", 1, false, &err), SW_EINVAL);
+	assert_int_equal(bld_context_store_part(c, 2, "a", 1, false, &err), SW_EINVAL);
+	assert_int_equal(bld_context_store_part(c, 3, "a", 1, false, &err), SW_EINVAL);
+	assert_int_equal(bld_context_store_part(c, 0, "a", 1, false, &err), 0);
+	assert_int_equal(bld_context_store_part(c, 1, "b", 1, false, &err), SW_EINVAL);
 	bld_context_free(c);
 }
 
@@ -412,7 +414,7 @@ static void an_interrupted_upload_leaves_no_file(void **state)
 	(void)state;
 	assert_int_equal(add_file(c, "a", "unfinished file", &err), 0);
 	assert_int_equal(bld_context_seal(c, &err), 0);
-	assert_int_equal(bld_context_put(c, 0, "unfinished", 10, false, &err), 0);
+	assert_int_equal(bld_context_store_part(c, 0, "unfinished", 10, false, &err), 0);
 	bld_context_free(c);
 	assert_int_equal(system(check_command), 0);
 }

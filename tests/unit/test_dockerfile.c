@@ -68,7 +68,7 @@ static void run_word_cases(const char *file, bool split_words)
 	json_array_foreach (json_object_get(json, "cases"), i, test_case) {
 		json_t *env = json_object_get(test_case, "env"),
 		       *expected = json_object_get(test_case, "words"), *item;
-		struct bld_shell shell = {.get_var = get_env_var, .ctx = env};
+		struct bld_shell_options shell = {.get_var = get_env_var, .ctx = env};
 		const char *input = string_field(test_case, "input");
 		bool expect_ok = sw_streq(string_field(test_case, "expect"), "ok");
 		struct sw_error err = {0};
@@ -122,10 +122,12 @@ static void words_are_expanded_according_to_the_options(void **state)
 	static const struct {
 		/* `result` is the expanded text, or the end of the error message. */
 		const char *text, *result;
-		struct bld_shell shell;
+		struct bld_shell_options shell;
 	} rows[] = {
-		{"$u ${u} ${u/a/b} ${u//a/b}", "$u ${u} ${u/a/b} ${u//a/b}", {.keep_unset = true}},
-		{"$z ${z} ${z/a/b}", "aa aa ba", {.keep_unset = true}},
+		{"$u ${u} ${u/a/b} ${u//a/b}",
+		 "$u ${u} ${u/a/b} ${u//a/b}",
+		 {.keep_unset_vars = true}},
+		{"$z ${z} ${z/a/b}", "aa aa ba", {.keep_unset_vars = true}},
 		{"\"\\a\\$\\\"\"", "\\a\\$\\\"", {.keep_escapes = true}},
 		{"\"`$z\\$z\"", "$z\\aa", {.escape = '`'}},
 		{"${z#a}\\b", "ab", {0}},
@@ -146,7 +148,7 @@ static void words_are_expanded_according_to_the_options(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct bld_shell shell = rows[i].shell;
+		struct bld_shell_options shell = rows[i].shell;
 		sw_autofree char *word = NULL;
 		struct sw_error err;
 
@@ -162,7 +164,7 @@ static void words_are_expanded_according_to_the_options(void **state)
 
 static void any_whitespace_character_separates_words(void **state)
 {
-	const struct bld_shell shell = {0};
+	const struct bld_shell_options shell = {0};
 	char **words;
 
 	(void)state;
@@ -191,7 +193,7 @@ static void word_nesting_and_size_are_bounded(void **state)
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
 	struct sw_error err;
 	sw_autofree char *word = NULL;
-	struct bld_shell shell = {0};
+	struct bld_shell_options shell = {0};
 
 	(void)state;
 	for (int i = 0; i < 1000; i++)
@@ -381,10 +383,12 @@ static void set_copy_fields(json_t *object, const struct bld_instr *instr)
 	}
 	set_string_field(object, "dest", args[n - 1]);
 	set_string_field(object, "from",
-			 sw_is_empty(instr->flag[BLD_F_FROM]) ? NULL : instr->flag[BLD_F_FROM]);
-	set_string_field(object, "chown", instr->flag[BLD_F_CHOWN]);
-	set_string_field(object, "chmod", instr->flag[BLD_F_CHMOD]);
-	if (bld_instr_flag_is_true(instr, BLD_F_LINK))
+			 sw_is_empty(instr->flag_values[BLD_FLAG_FROM])
+				 ? NULL
+				 : instr->flag_values[BLD_FLAG_FROM]);
+	set_string_field(object, "chown", instr->flag_values[BLD_FLAG_CHOWN]);
+	set_string_field(object, "chmod", instr->flag_values[BLD_FLAG_CHMOD]);
+	if (bld_instr_flag_is_true(instr, BLD_FLAG_LINK))
 		json_object_set_new(object, "link", json_true());
 	json_object_set_new(object, "sources",
 			    json_array_size(sources) > 0 ? json_incref(sources) : json_null());
@@ -399,8 +403,9 @@ static void set_run_fields(json_t *object, const struct bld_instr *instr)
 	static const struct {
 		enum bld_flag flag;
 		const char *name;
-	} shown_flags[] = {
-		{BLD_F_MOUNT, "mount"}, {BLD_F_NETWORK, "network"}, {BLD_F_SECURITY, "security"}};
+	} shown_flags[] = {{BLD_FLAG_MOUNT, "mount"},
+			   {BLD_FLAG_NETWORK, "network"},
+			   {BLD_FLAG_SECURITY, "security"}};
 	json_t *files = json_array(), *used_flags = json_array();
 
 	for (size_t k = 0; k < instr->node->n_heredocs; k++)
@@ -408,7 +413,7 @@ static void set_run_fields(json_t *object, const struct bld_instr *instr)
 				      json_pack("{s:s, s:s}", "name", instr->node->heredocs[k].name,
 						"data", instr->node->heredocs[k].text));
 	for (size_t k = 0; k < SW_COUNT(shown_flags); k++)
-		if (instr->flag[shown_flags[k].flag] != NULL)
+		if (instr->flag_values[shown_flags[k].flag] != NULL)
 			json_array_append_new(used_flags, json_string(shown_flags[k].name));
 	if (json_array_size(files) > 0)
 		json_object_set(object, "files", files);
@@ -876,7 +881,7 @@ static void a_heredoc_after_onbuild_belongs_to_the_trigger(void **state)
 
 	(void)state;
 	assert_int_equal(bld_file_parse(text, strlen(text), &f, NULL, NULL), 0);
-	assert_string_equal(f.syntax, "b");
+	assert_string_equal(f.syntax_directive, "b");
 	trigger = f.nodes[1].trigger;
 	assert_int_equal(trigger->pos.line, 3);
 	assert_int_equal(trigger->pos.last_line, 5);

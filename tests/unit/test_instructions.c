@@ -575,9 +575,10 @@ static int setup(void **state)
 	size_t n = bld_context_find_missing(fixture.context, &missing_indexes, &bytes);
 
 	for (size_t i = 0; i < n; i++)
-		assert_int_equal(bld_context_put(fixture.context, missing_indexes[i],
-						 contents[missing_indexes[i]],
-						 strlen(contents[missing_indexes[i]]), true, &err),
+		assert_int_equal(bld_context_store_part(fixture.context, missing_indexes[i],
+							contents[missing_indexes[i]],
+							strlen(contents[missing_indexes[i]]), true,
+							&err),
 				 0);
 	return 0;
 }

@@ -26,7 +26,8 @@ struct checker {
  */
 static char *get_directive_value(const struct bld_file *f, const char *key)
 {
-	char **parts = f->check != NULL ? sw_strv_split(f->check, ';') : NULL, *found = NULL;
+	char **parts = f->check_directive != NULL ? sw_strv_split(f->check_directive, ';') : NULL,
+	     *found = NULL;
 
 	for (char **p = parts; p != NULL && *p != NULL && found == NULL; p++) {
 		const char *s = *p;
@@ -52,16 +53,16 @@ bool bld_rule_is_skipped(const struct bld_file *f, const char *rule)
 {
 	sw_autofree char *value = get_directive_value(f, "skip");
 	char **names = value != NULL ? sw_strv_split(value, ',') : NULL;
-	bool skips = false;
+	bool is_skipped = false;
 
 	for (char **entry = names; entry != NULL && *entry != NULL; entry++) {
 		char *name = *entry + strspn(*entry, " \t");
 
 		name[strcspn(name, " \t")] = 0;
-		skips |= strcasecmp(name, rule) == 0 || strcasecmp(name, "all") == 0;
+		is_skipped |= strcasecmp(name, rule) == 0 || strcasecmp(name, "all") == 0;
 	}
 	sw_strv_free(names);
-	return skips;
+	return is_skipped;
 }
 
 enum letter_case { LOWER = 1, UPPER = 2 };
@@ -121,11 +122,11 @@ static bool is_declared_arg(const struct bld_program *p, const char *name, size_
 }
 
 /*
- * Warns about undeclared variables in a FROM line. Forms such as ${x:-y} allow for an unset
- * variable, so they cause no warning.
+ * Warns about undeclared variables in a FROM line. A form such as ${x:-y} handles the case where x
+ * is unset, so it causes no warning.
  */
-static void check_base_name_variables(const struct checker *c, const struct bld_node *node,
-				      const char *text)
+static void check_base_image_variables(const struct checker *c, const struct bld_node *node,
+				       const char *text)
 {
 	for (const char *s = strchr(text, '$'); s != NULL; s = strchr(s + 1, '$')) {
 		const char *name = s + 1 + (s[1] == '{');
@@ -139,14 +140,14 @@ static void check_base_name_variables(const struct checker *c, const struct bld_
 	}
 }
 
-/* Checks a stage's FROM line. */
-static void check_stage_header(const struct checker *c, size_t index)
+/* Checks the FROM line of the stage at `index`. */
+static void check_from_line(const struct checker *c, size_t index)
 {
 	static const char *const reserved[] = {"scratch", "context"};
 	const struct bld_stage *s = &c->program->stages[index];
 	const struct bld_node *node = s->node;
 
-	check_base_name_variables(c, node, s->base);
+	check_base_image_variables(c, node, s->base);
 	if (s->platform != NULL) {
 		if (sw_streq(s->platform, "$TARGETPLATFORM") ||
 		    sw_streq(s->platform, "${TARGETPLATFORM}"))
@@ -328,7 +329,7 @@ void bld_run_checks(const struct bld_file *f, const struct bld_program *p, struc
 	for (size_t i = 0; i < p->n_global_args; i++)
 		check_instr(&c, &p->global_args[i]);
 	for (size_t i = 0; i < p->n_stages; i++) {
-		check_stage_header(&c, i);
+		check_from_line(&c, i);
 		check_stage_body(&c, &p->stages[i]);
 	}
 }

@@ -1,13 +1,15 @@
 /**
- * Implements Docker's build checks, which warn about questionable Dockerfiles. Each check is known
- * by the name of its rule. These functions look only at the Dockerfile, and do no I/O.
+ * Implements Docker's build checks, which warn about questionable Dockerfiles. Each check enforces
+ * one named rule, such as StageNameCasing. These functions look only at the Dockerfile, and do no
+ * I/O.
  */
 #pragma once
 
 #include "runtime/builder/front/program.h"
 
 /**
- * Runs the checks and appends their warnings to `w`. Omits the rules listed in `# check=skip=…`.
+ * Runs the checks and appends their warnings to `w`. Skips the rules that are listed in `#
+ * check=skip=…`.
  */
 void bld_run_checks(const struct bld_file *f, const struct bld_program *p, struct bld_warnings *w);
 /** Whether the Dockerfile has `# check=error=true`, which turns warnings into errors. */

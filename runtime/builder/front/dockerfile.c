@@ -75,8 +75,8 @@ void bld_file_fini(struct bld_file *f)
 	for (size_t i = 0; i < f->n_nodes; i++)
 		bld_node_fini(&f->nodes[i]);
 	free(f->nodes);
-	free(f->syntax);
-	free(f->check);
+	free(f->syntax_directive);
+	free(f->check_directive);
 	bld_warnings_fini(&f->warnings);
 	*f = (struct bld_file){0};
 }
@@ -86,14 +86,14 @@ void bld_file_fini(struct bld_file *f)
 /* Reads the next line, with its newline. Returns false at the end of the text. */
 static bool read_raw_line(struct line_reader *reader, const char **ret, size_t *ret_n)
 {
-	const char *nl;
+	const char *newline;
 
 	if (reader->cursor == reader->end)
 		return false;
-	nl = memchr(reader->cursor, '\n', (size_t)(reader->end - reader->cursor));
+	newline = memchr(reader->cursor, '\n', (size_t)(reader->end - reader->cursor));
 	*ret = reader->cursor;
-	*ret_n = nl != NULL ? (size_t)(nl + 1 - reader->cursor)
-			    : (size_t)(reader->end - reader->cursor);
+	*ret_n = newline != NULL ? (size_t)(newline + 1 - reader->cursor)
+				 : (size_t)(reader->end - reader->cursor);
 	reader->cursor += *ret_n;
 	reader->line_number++;
 	return true;
@@ -157,8 +157,8 @@ static int set_escape(struct parser *p, const char *value)
 }
 
 /*
- * Parses "# name=value". Directives are recognized only until the first line that is not a known
- * directive.
+ * Parses "# name=value". Directives must come first in the file: the first line that is not a known
+ * directive ends them.
  */
 static int parse_directive(struct parser *p, const char *line)
 {
@@ -198,7 +198,8 @@ static int parse_directive(struct parser *p, const char *line)
 	*seen = true;
 	if (seen == &p->escape_seen)
 		return set_escape(p, value);
-	*(seen == &p->syntax_seen ? &p->file->syntax : &p->file->check) = take_ptr(&value);
+	*(seen == &p->syntax_seen ? &p->file->syntax_directive : &p->file->check_directive) =
+		take_ptr(&value);
 	return 0;
 }
 
@@ -207,8 +208,9 @@ static int parse_directive(struct parser *p, const char *line)
 /* Returns true and fills *ret if the word starts a heredoc, as <<EOF, <<-'EOF' and 3<<EOF do. */
 static bool parse_heredoc_marker(const char *word, struct bld_heredoc *ret)
 {
-	struct bld_shell shell_keeping_quotes = {.keep_quotes = true, .keep_unset = true};
-	struct bld_shell shell_stripping_quotes = {.keep_unset = true};
+	struct bld_shell_options shell_keeping_quotes = {.keep_quotes = true,
+							 .keep_unset_vars = true};
+	struct bld_shell_options shell_stripping_quotes = {.keep_unset_vars = true};
 	struct sw_error ignored;
 	size_t n_digits = strspn(word, "0123456789");
 	const char *name = sw_skip_prefix(word + n_digits, "<<");
@@ -270,9 +272,9 @@ static int read_heredoc(struct parser *p, struct bld_heredoc *h)
 
 static int read_heredocs(struct parser *p, struct bld_node *node)
 {
-	struct bld_shell tokenizer = {
-		.keep_quotes = true, .keep_escapes = true, .keep_unset = true};
-	struct bld_node *owner = node->trigger != NULL ? node->trigger : node;
+	struct bld_shell_options tokenizer = {
+		.keep_quotes = true, .keep_escapes = true, .keep_unset_vars = true};
+	struct bld_node *heredoc_owner = node->trigger != NULL ? node->trigger : node;
 	struct sw_error ignored;
 	char **words = NULL;
 	int rc = 0;
@@ -286,15 +288,16 @@ static int read_heredocs(struct parser *p, struct bld_node *node)
 
 		if (!parse_heredoc_marker(*word, &h))
 			continue;
-		if (owner->n_heredocs == BLD_HEREDOCS_MAX) {
+		if (heredoc_owner->n_heredocs == BLD_HEREDOCS_MAX) {
 			free(h.name);
 			rc = sw_fail(p->err, SW_ETOOBIG, "more than %d heredocs in an instruction",
 				     BLD_HEREDOCS_MAX);
 			break;
 		}
-		owner->heredocs = sw_realloc(owner->heredocs, sizeof h * (owner->n_heredocs + 1));
-		owner->heredocs[owner->n_heredocs++] = h;
-		rc = read_heredoc(p, &owner->heredocs[owner->n_heredocs - 1]);
+		heredoc_owner->heredocs = sw_realloc(heredoc_owner->heredocs,
+						     sizeof h * (heredoc_owner->n_heredocs + 1));
+		heredoc_owner->heredocs[heredoc_owner->n_heredocs++] = h;
+		rc = read_heredoc(p, &heredoc_owner->heredocs[heredoc_owner->n_heredocs - 1]);
 	}
 	sw_strv_free(words);
 	return rc;

@@ -1,10 +1,9 @@
 /**
  * Parses a Dockerfile's text into instructions: joins lines, removes comments and parser
- * directives, splits flags and arguments, and reads heredocs. It does not expand variables or
- * interpret instructions.
+ * directives, separates flags from arguments, and reads heredocs. The parser does not expand
+ * variables or interpret instructions.
  *
- * The parser does no I/O. It limits the size of the file and the number of instructions and
- * heredocs.
+ * It does no I/O, and it limits the size of the file and the number of instructions and heredocs.
  */
 #pragma once
 
@@ -31,6 +30,7 @@ struct bld_heredoc {
 	int fd;           /* the 3 in 3<<EOF, or 0 if no number was given */
 };
 
+/** How an ENV or LABEL instruction separates names from values. */
 enum bld_pair_form {
 	BLD_PAIR_EQUALS, /* NAME=value */
 	BLD_PAIR_SPACE,  /* NAME value */
@@ -68,9 +68,9 @@ void bld_warn(struct bld_warnings *w, struct bld_pos pos, const char *rule, cons
 
 /** A parsed Dockerfile. */
 struct bld_file {
-	char escape;  /* the escape character: a backslash or a backtick */
-	char *syntax; /* the value of "# syntax=", or NULL */
-	char *check;  /* the value of "# check=", or NULL */
+	char escape;            /* the escape character: a backslash or a backtick */
+	char *syntax_directive; /* the value of "# syntax=", or NULL */
+	char *check_directive;  /* the value of "# check=", or NULL */
 	struct bld_node *nodes;
 	size_t n_nodes, cap_nodes;
 	struct bld_warnings warnings;

@@ -190,7 +190,8 @@ static int split_words(const char *rest, char escape, struct bld_node *node, str
 }
 
 /* Accepts a JSON array, or else treats the whole text as one shell command. */
-static int split_command(const char *rest, char escape, struct bld_node *node, struct sw_error *err)
+static int split_json_or_command(const char *rest, char escape, struct bld_node *node,
+				 struct sw_error *err)
 {
 	int rc = parse_json_list(rest, node, err);
 
@@ -198,7 +199,8 @@ static int split_command(const char *rest, char escape, struct bld_node *node, s
 }
 
 /* Accepts a JSON array, or else words separated by white space. */
-static int split_list(const char *rest, char escape, struct bld_node *node, struct sw_error *err)
+static int split_json_or_words(const char *rest, char escape, struct bld_node *node,
+			       struct sw_error *err)
 {
 	int rc = parse_json_list(rest, node, err);
 
@@ -259,7 +261,7 @@ static int split_healthcheck(const char *rest, char escape, struct bld_node *nod
 	if (*kind == 0)
 		return 0;
 	node->args = sw_strv_add(node->args, kind);
-	return split_command(skip_spaces(end), escape, node, err);
+	return split_json_or_command(skip_spaces(end), escape, node, err);
 }
 
 /* Parses the instruction that follows ONBUILD into node->trigger. */
@@ -283,11 +285,11 @@ static const struct {
 	const char *name;
 	int (*split)(const char *rest, char escape, struct bld_node *node, struct sw_error *err);
 } splitters[] = {
-	{"add", split_list},
+	{"add", split_json_or_words},
 	{"arg", split_quoted_words},
-	{"cmd", split_command},
-	{"copy", split_list},
-	{"entrypoint", split_command},
+	{"cmd", split_json_or_command},
+	{"copy", split_json_or_words},
+	{"entrypoint", split_json_or_command},
 	{"env", split_pairs},
 	{"expose", split_words},
 	{"from", split_words},
@@ -295,11 +297,11 @@ static const struct {
 	{"label", split_pairs},
 	{"maintainer", split_single_arg},
 	{"onbuild", split_onbuild},
-	{"run", split_command},
-	{"shell", split_command},
+	{"run", split_json_or_command},
+	{"shell", split_json_or_command},
 	{"stopsignal", split_single_arg},
 	{"user", split_single_arg},
-	{"volume", split_list},
+	{"volume", split_json_or_words},
 	{"workdir", split_single_arg},
 };
 

@@ -1,7 +1,7 @@
 /*
- * Matches file name patterns as Docker does. A pattern is compiled into tokens. The matcher avoids
- * backtracking by tracking the set of tokens that are reachable at each character of the path. The
- * helpers at the end of the file normalize and join paths.
+ * Matches file name patterns as Docker does. A pattern is compiled into tokens. The matcher never
+ * backtracks: for each character of the path, it keeps the set of all positions in the pattern that
+ * the match could have reached. The helpers at the end of the file normalize and join paths.
  */
 #include "runtime/builder/front/glob.h"
 
@@ -20,15 +20,15 @@ enum token_kind {
 	ANY_TEXT,    /* anything at all */
 };
 
-struct range {
+struct char_range {
 	uint32_t lo, hi;
 };
 
 struct token {
 	enum token_kind kind;
-	uint32_t c;           /* for LITERAL */
-	bool negated;         /* for CLASS */
-	struct range *ranges; /* for CLASS */
+	uint32_t c;                /* for LITERAL */
+	bool negated;              /* for CLASS */
+	struct char_range *ranges; /* for CLASS */
 	size_t n_ranges;
 };
 
@@ -36,9 +36,9 @@ struct bld_glob {
 	struct token *tokens;
 	size_t n, cap;
 	/*
-	 * How the pattern is matched. GENERAL uses the tokens. Like Docker, we match simple
-	 * patterns by comparing strings instead (EXACT, PREFIX, SUFFIX), although this sometimes
-	 * gives a different result.
+	 * How the pattern is matched. GENERAL uses the tokens. Simple patterns are matched by
+	 * comparing strings (EXACT, PREFIX, SUFFIX). In rare cases the tokens would give a
+	 * different result, but Docker takes the same shortcut.
 	 */
 	enum { GENERAL, EXACT, PREFIX, SUFFIX } strategy;
 	char *pattern;
@@ -99,7 +99,7 @@ static bool parse_class(struct bld_glob *g, const char **s)
 		(*s)++;
 	}
 	while (t->n_ranges == 0 || **s != ']') {
-		struct range r;
+		struct char_range r;
 
 		if (!read_class_char(s, &r.lo))
 			return false;
@@ -118,7 +118,7 @@ static bool parse_class(struct bld_glob *g, const char **s)
 	return true;
 }
 
-/* Parses "*" or "**"; the first star has already been read. */
+/* Parses "*", or "**" if `globstar` enables it. The first star has already been read. */
 static void parse_stars(struct bld_glob *g, const char **s, bool at_start, bool globstar)
 {
 	if (!globstar || **s != '*') {

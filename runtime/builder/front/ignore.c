@@ -47,8 +47,8 @@ char **bld_ignore_parse(const char *text, size_t n)
 	if (n >= 3 && memcmp(cursor, "\xef\xbb\xbf", 3) == 0)
 		cursor += 3; /* skip the UTF-8 byte order mark */
 	while (cursor < end) {
-		const char *nl = memchr(cursor, '\n', (size_t)(end - cursor));
-		const char *line_end = nl != NULL ? nl : end;
+		const char *newline = memchr(cursor, '\n', (size_t)(end - cursor));
+		const char *line_end = newline != NULL ? newline : end;
 		sw_autofree char *line = NULL;
 
 		if (*cursor != '#') {
@@ -59,7 +59,7 @@ char **bld_ignore_parse(const char *text, size_t n)
 				lines = sw_strv_add(lines, normalized);
 			}
 		}
-		cursor = nl != NULL ? nl + 1 : end;
+		cursor = newline != NULL ? newline + 1 : end;
 	}
 	return lines;
 }
@@ -122,8 +122,8 @@ void bld_ignore_free(struct bld_ignore *ignore)
  * then for the whole path. `matched` has one flag for each pattern, and carries the matches over
  * from one call to the next.
  *
- * A pattern is skipped if a match would not change the result so far, and its flag then stays
- * unset. This affects some results, but Docker does the same.
+ * A pattern is not tried if it could only confirm the result so far. Its flag then stays unset,
+ * which can change the result of a later call; Docker behaves the same way.
  */
 static bool apply_patterns(const struct bld_ignore *ignore, const char *path, bool *matched)
 {

@@ -11,7 +11,7 @@
 struct bld_ignore;
 
 /* Limits on a .dockerignore file: its size in bytes, and the number of patterns. */
-enum { BLD_IGNORE_FILE_MAX = 1 << 20, BLD_IGNORE_PATTERNS_MAX = 10000 };
+enum { BLD_IGNORE_FILE_MAX_BYTES = 1 << 20, BLD_IGNORE_PATTERNS_MAX = 10000 };
 
 /*
  * Limits on a build context. The client applies them to each context separately. The node that runs

@@ -13,7 +13,7 @@ static mode_t user_class_mask(char c)
 }
 
 /* Parses the letters after an operator. Returns false for an unknown letter. */
-static bool parse_bits(const char **s, struct bld_mode_op *op)
+static bool parse_permissions(const char **s, struct bld_mode_op *op)
 {
 	if (**s == 'u' || **s == 'g' || **s == 'o') {
 		op->copy_from = *(*s)++;
@@ -66,7 +66,7 @@ static bool parse_clause(const char **s, struct bld_mode *m)
 		m->n_ops++;
 		*op = (struct bld_mode_op){.symbol = *(*s)++,
 					   .class_mask = class_mask != 0 ? class_mask : ALL_BITS};
-		if (!parse_bits(s, op))
+		if (!parse_permissions(s, op))
 			return false;
 	}
 	return true;

@@ -8,7 +8,8 @@
 enum { BLD_MODE_OPS_MAX = 16 };
 
 /**
- * One operation of a symbolic mode, such as "go+r". The letters u, g and o name classes of users.
+ * One operation of a symbolic mode, such as "go+r". The letters u, g and o stand for the three
+ * classes of users: owner, group and others.
  */
 struct bld_mode_op {
 	char symbol;           /* the operator: '=', '+' or '-' */
@@ -18,7 +19,7 @@ struct bld_mode_op {
 	char copy_from;        /* the class whose bits are copied ('u', 'g' or 'o'), or 0 */
 };
 
-/** A zeroed bld_mode leaves the mode unchanged. */
+/** A parsed --chmod value. A zeroed struct leaves a file's permissions unchanged. */
 struct bld_mode {
 	struct bld_mode_op ops[BLD_MODE_OPS_MAX];
 	size_t n_ops;

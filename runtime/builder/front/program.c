@@ -11,7 +11,7 @@
 #include <limits.h>
 #include <stdio.h>
 
-/* A name is suggested for a misspelled instruction only if the edit distance is less than this. */
+/* A misspelled instruction gets a suggestion only if the edit distance is less than this. */
 enum { SUGGESTION_DISTANCE_LIMIT = 3 };
 
 enum flag_type { FLAG_TEXT, FLAG_BOOL, FLAG_LIST };
@@ -20,37 +20,37 @@ static const struct {
 	const char *name;
 	enum flag_type type;
 } flag_defs[BLD_FLAG_COUNT] = {
-	[BLD_F_PLATFORM] = {"platform", FLAG_TEXT},
-	[BLD_F_FROM] = {"from", FLAG_TEXT},
-	[BLD_F_CHOWN] = {"chown", FLAG_TEXT},
-	[BLD_F_CHMOD] = {"chmod", FLAG_TEXT},
-	[BLD_F_LINK] = {"link", FLAG_BOOL},
-	[BLD_F_PARENTS] = {"parents", FLAG_BOOL},
-	[BLD_F_KEEP_GIT] = {"keep-git-dir", FLAG_BOOL},
-	[BLD_F_CHECKSUM] = {"checksum", FLAG_TEXT},
-	[BLD_F_UNPACK] = {"unpack", FLAG_BOOL},
-	[BLD_F_EXCLUDE] = {"exclude", FLAG_LIST},
-	[BLD_F_MOUNT] = {"mount", FLAG_LIST},
-	[BLD_F_NETWORK] = {"network", FLAG_TEXT},
-	[BLD_F_SECURITY] = {"security", FLAG_TEXT},
-	[BLD_F_INTERVAL] = {"interval", FLAG_TEXT},
-	[BLD_F_TIMEOUT] = {"timeout", FLAG_TEXT},
-	[BLD_F_START_PERIOD] = {"start-period", FLAG_TEXT},
-	[BLD_F_START_INTERVAL] = {"start-interval", FLAG_TEXT},
-	[BLD_F_RETRIES] = {"retries", FLAG_TEXT},
+	[BLD_FLAG_PLATFORM] = {"platform", FLAG_TEXT},
+	[BLD_FLAG_FROM] = {"from", FLAG_TEXT},
+	[BLD_FLAG_CHOWN] = {"chown", FLAG_TEXT},
+	[BLD_FLAG_CHMOD] = {"chmod", FLAG_TEXT},
+	[BLD_FLAG_LINK] = {"link", FLAG_BOOL},
+	[BLD_FLAG_PARENTS] = {"parents", FLAG_BOOL},
+	[BLD_FLAG_KEEP_GIT] = {"keep-git-dir", FLAG_BOOL},
+	[BLD_FLAG_CHECKSUM] = {"checksum", FLAG_TEXT},
+	[BLD_FLAG_UNPACK] = {"unpack", FLAG_BOOL},
+	[BLD_FLAG_EXCLUDE] = {"exclude", FLAG_LIST},
+	[BLD_FLAG_MOUNT] = {"mount", FLAG_LIST},
+	[BLD_FLAG_NETWORK] = {"network", FLAG_TEXT},
+	[BLD_FLAG_SECURITY] = {"security", FLAG_TEXT},
+	[BLD_FLAG_INTERVAL] = {"interval", FLAG_TEXT},
+	[BLD_FLAG_TIMEOUT] = {"timeout", FLAG_TEXT},
+	[BLD_FLAG_START_PERIOD] = {"start-period", FLAG_TEXT},
+	[BLD_FLAG_START_INTERVAL] = {"start-interval", FLAG_TEXT},
+	[BLD_FLAG_RETRIES] = {"retries", FLAG_TEXT},
 };
 
 enum arity { ANY_ARGS, AT_LEAST_ONE, EXACTLY_ONE, AT_LEAST_TWO };
 
 #define BIT(x) (1u << (x))
 
-static int check_from(struct bld_instr *instr, struct sw_error *err);
-static int check_arg(struct bld_instr *instr, struct sw_error *err);
+static int check_from_instr(struct bld_instr *instr, struct sw_error *err);
+static int check_arg_instr(struct bld_instr *instr, struct sw_error *err);
 static int check_name_value_pairs(struct bld_instr *instr, struct sw_error *err);
 static int parse_healthcheck(struct bld_instr *instr, struct sw_error *err);
-static int check_onbuild(struct bld_instr *instr, struct sw_error *err);
-static int check_shell(struct bld_instr *instr, struct sw_error *err);
-static int check_volume(struct bld_instr *instr, struct sw_error *err);
+static int check_onbuild_instr(struct bld_instr *instr, struct sw_error *err);
+static int check_shell_instr(struct bld_instr *instr, struct sw_error *err);
+static int check_volume_instr(struct bld_instr *instr, struct sw_error *err);
 
 static const struct {
 	const char *name;
@@ -59,30 +59,33 @@ static const struct {
 	/* Checks the arguments, and may store parsed values in *instr. NULL if not needed. */
 	int (*check)(struct bld_instr *instr, struct sw_error *err);
 } instr_defs[BLD_KIND_COUNT] = {
-	[BLD_FROM] = {"FROM", ANY_ARGS, BIT(BLD_F_PLATFORM), check_from},
+	[BLD_FROM] = {"FROM", ANY_ARGS, BIT(BLD_FLAG_PLATFORM), check_from_instr},
 	[BLD_ADD] = {"ADD", AT_LEAST_TWO,
-		     BIT(BLD_F_CHOWN) | BIT(BLD_F_CHMOD) | BIT(BLD_F_LINK) | BIT(BLD_F_KEEP_GIT) |
-			     BIT(BLD_F_CHECKSUM) | BIT(BLD_F_UNPACK) | BIT(BLD_F_EXCLUDE)},
-	[BLD_ARG] = {"ARG", AT_LEAST_ONE, 0, check_arg},
+		     BIT(BLD_FLAG_CHOWN) | BIT(BLD_FLAG_CHMOD) | BIT(BLD_FLAG_LINK) |
+			     BIT(BLD_FLAG_KEEP_GIT) | BIT(BLD_FLAG_CHECKSUM) |
+			     BIT(BLD_FLAG_UNPACK) | BIT(BLD_FLAG_EXCLUDE)},
+	[BLD_ARG] = {"ARG", AT_LEAST_ONE, 0, check_arg_instr},
 	[BLD_CMD] = {"CMD", ANY_ARGS, 0},
 	[BLD_COPY] = {"COPY", AT_LEAST_TWO,
-		      BIT(BLD_F_FROM) | BIT(BLD_F_CHOWN) | BIT(BLD_F_CHMOD) | BIT(BLD_F_LINK) |
-			      BIT(BLD_F_PARENTS) | BIT(BLD_F_EXCLUDE)},
+		      BIT(BLD_FLAG_FROM) | BIT(BLD_FLAG_CHOWN) | BIT(BLD_FLAG_CHMOD) |
+			      BIT(BLD_FLAG_LINK) | BIT(BLD_FLAG_PARENTS) | BIT(BLD_FLAG_EXCLUDE)},
 	[BLD_ENTRYPOINT] = {"ENTRYPOINT", ANY_ARGS, 0},
 	[BLD_ENV] = {"ENV", AT_LEAST_ONE, 0, check_name_value_pairs},
 	[BLD_EXPOSE] = {"EXPOSE", AT_LEAST_ONE, 0},
 	[BLD_HEALTHCHECK] = {"HEALTHCHECK", AT_LEAST_ONE,
-			     BIT(BLD_F_INTERVAL) | BIT(BLD_F_TIMEOUT) | BIT(BLD_F_START_PERIOD) |
-				     BIT(BLD_F_START_INTERVAL) | BIT(BLD_F_RETRIES),
+			     BIT(BLD_FLAG_INTERVAL) | BIT(BLD_FLAG_TIMEOUT) |
+				     BIT(BLD_FLAG_START_PERIOD) | BIT(BLD_FLAG_START_INTERVAL) |
+				     BIT(BLD_FLAG_RETRIES),
 			     parse_healthcheck},
 	[BLD_LABEL] = {"LABEL", AT_LEAST_ONE, 0, check_name_value_pairs},
 	[BLD_MAINTAINER] = {"MAINTAINER", EXACTLY_ONE, 0},
-	[BLD_ONBUILD] = {"ONBUILD", ANY_ARGS, 0, check_onbuild},
-	[BLD_RUN] = {"RUN", ANY_ARGS, BIT(BLD_F_MOUNT) | BIT(BLD_F_NETWORK) | BIT(BLD_F_SECURITY)},
-	[BLD_SHELL] = {"SHELL", AT_LEAST_ONE, 0, check_shell},
+	[BLD_ONBUILD] = {"ONBUILD", ANY_ARGS, 0, check_onbuild_instr},
+	[BLD_RUN] = {"RUN", ANY_ARGS,
+		     BIT(BLD_FLAG_MOUNT) | BIT(BLD_FLAG_NETWORK) | BIT(BLD_FLAG_SECURITY)},
+	[BLD_SHELL] = {"SHELL", AT_LEAST_ONE, 0, check_shell_instr},
 	[BLD_STOPSIGNAL] = {"STOPSIGNAL", EXACTLY_ONE, 0},
 	[BLD_USER] = {"USER", EXACTLY_ONE, 0},
-	[BLD_VOLUME] = {"VOLUME", AT_LEAST_ONE, 0, check_volume},
+	[BLD_VOLUME] = {"VOLUME", AT_LEAST_ONE, 0, check_volume_instr},
 	[BLD_WORKDIR] = {"WORKDIR", EXACTLY_ONE, 0},
 };
 
@@ -93,7 +96,7 @@ const char *bld_instr_kind_name(enum bld_instr_kind k)
 
 /* ---- flags ---- */
 
-const char *bld_instr_flag_at(const struct bld_instr *instr, enum bld_flag flag, size_t k)
+const char *bld_instr_nth_flag_value(const struct bld_instr *instr, enum bld_flag flag, size_t k)
 {
 	sw_autofree char *prefix = sw_asprintf("--%s=", flag_defs[flag].name);
 
@@ -108,7 +111,7 @@ const char *bld_instr_flag_at(const struct bld_instr *instr, enum bld_flag flag,
 
 bool bld_instr_flag_is_true(const struct bld_instr *instr, enum bld_flag flag)
 {
-	return instr->flag[flag] != NULL && sw_streq(instr->flag[flag], "true");
+	return instr->flag_values[flag] != NULL && sw_streq(instr->flag_values[flag], "true");
 }
 
 static int parse_flag(struct bld_instr *instr, const char *text, struct sw_error *err)
@@ -122,7 +125,7 @@ static int parse_flag(struct bld_instr *instr, const char *text, struct sw_error
 		f++;
 	if (f == BLD_FLAG_COUNT)
 		return sw_fail(err, SW_EINVAL, "unknown flag: --%.100s", name);
-	if (instr->flag[f] != NULL && flag_defs[f].type != FLAG_LIST)
+	if (instr->flag_values[f] != NULL && flag_defs[f].type != FLAG_LIST)
 		return sw_fail(err, SW_EINVAL, "duplicate flag specified: --%s", name);
 	if (flag_defs[f].type == FLAG_BOOL) {
 		bool is_true = value == NULL || strcasecmp(value + 1, "true") == 0;
@@ -131,12 +134,12 @@ static int parse_flag(struct bld_instr *instr, const char *text, struct sw_error
 			return sw_fail(err, SW_EINVAL,
 				       "expecting boolean value for flag --%s, not: %.100s", name,
 				       value + 1);
-		instr->flag[f] = is_true ? "true" : "false";
+		instr->flag_values[f] = is_true ? "true" : "false";
 		return 0;
 	}
 	if (value == NULL)
 		return sw_fail(err, SW_EINVAL, "missing a value on flag: --%s", name);
-	instr->flag[f] = value + 1;
+	instr->flag_values[f] = value + 1;
 	return 0;
 }
 
@@ -158,7 +161,7 @@ static bool is_valid_stage_name(const char *s)
 	return true;
 }
 
-static int check_from(struct bld_instr *instr, struct sw_error *err)
+static int check_from_instr(struct bld_instr *instr, struct sw_error *err)
 {
 	char **args = instr->node->args;
 
@@ -172,7 +175,7 @@ static int check_from(struct bld_instr *instr, struct sw_error *err)
 	return 0;
 }
 
-static int check_arg(struct bld_instr *instr, struct sw_error *err)
+static int check_arg_instr(struct bld_instr *instr, struct sw_error *err)
 {
 	for (char **arg = instr->node->args; *arg != NULL; arg++)
 		if (**arg == '=' || **arg == 0)
@@ -189,14 +192,14 @@ static int check_name_value_pairs(struct bld_instr *instr, struct sw_error *err)
 	return 0;
 }
 
-static int check_shell(struct bld_instr *instr, struct sw_error *err)
+static int check_shell_instr(struct bld_instr *instr, struct sw_error *err)
 {
 	if (!instr->node->is_json)
 		return sw_fail(err, SW_EINVAL, "SHELL requires the arguments to be in JSON form");
 	return 0;
 }
 
-static int check_volume(struct bld_instr *instr, struct sw_error *err)
+static int check_volume_instr(struct bld_instr *instr, struct sw_error *err)
 {
 	for (char **arg = instr->node->args; *arg != NULL; arg++)
 		if (**arg == 0)
@@ -252,9 +255,9 @@ static int parse_health_duration(const struct bld_instr *instr, enum bld_flag f,
 {
 	int rc;
 
-	if (sw_is_empty(instr->flag[f]))
+	if (sw_is_empty(instr->flag_values[f]))
 		return 0;
-	rc = bld_parse_duration(instr->flag[f], ret_ns, err);
+	rc = bld_parse_duration(instr->flag_values[f], ret_ns, err);
 	if (rc == 0 && *ret_ns != 0 && *ret_ns < 1000000)
 		return sw_fail(err, SW_EINVAL, "Interval \"%s\" cannot be less than 1ms",
 			       flag_defs[f].name);
@@ -263,12 +266,13 @@ static int parse_health_duration(const struct bld_instr *instr, enum bld_flag f,
 
 static int parse_healthcheck(struct bld_instr *instr, struct sw_error *err)
 {
-	static const enum bld_flag duration_flags[] = {BLD_F_INTERVAL, BLD_F_TIMEOUT,
-						       BLD_F_START_PERIOD, BLD_F_START_INTERVAL};
+	static const enum bld_flag duration_flags[] = {BLD_FLAG_INTERVAL, BLD_FLAG_TIMEOUT,
+						       BLD_FLAG_START_PERIOD,
+						       BLD_FLAG_START_INTERVAL};
 	uint64_t *durations[] = {&instr->health.interval_ns, &instr->health.timeout_ns,
 				 &instr->health.start_period_ns, &instr->health.start_interval_ns};
 	const char *kind = instr->node->args[0];
-	const char *retries_text = instr->flag[BLD_F_RETRIES];
+	const char *retries_text = instr->flag_values[BLD_FLAG_RETRIES];
 	int64_t retries = 0;
 
 	if (strcasecmp(kind, "NONE") == 0) {
@@ -296,7 +300,7 @@ static int parse_healthcheck(struct bld_instr *instr, struct sw_error *err)
 	return 0;
 }
 
-static int check_onbuild(struct bld_instr *instr, struct sw_error *err)
+static int check_onbuild_instr(struct bld_instr *instr, struct sw_error *err)
 {
 	const struct bld_node *trigger = instr->node->trigger;
 
@@ -455,7 +459,7 @@ static void add_stage(struct bld_program *p, const struct bld_instr *instr)
 	s = &p->stages[p->n_stages++];
 	*s = (struct bld_stage){.node = instr->node,
 				.base = instr->node->args[0],
-				.platform = instr->flag[BLD_F_PLATFORM]};
+				.platform = instr->flag_values[BLD_FLAG_PLATFORM]};
 	if (n_args(instr) == 3) {
 		s->name = sw_strdup(instr->node->args[2]);
 		for (char *c = s->name; *c != 0; c++)

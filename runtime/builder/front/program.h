@@ -34,24 +34,24 @@ enum bld_instr_kind {
 };
 
 enum bld_flag {
-	BLD_F_PLATFORM,
-	BLD_F_FROM,
-	BLD_F_CHOWN,
-	BLD_F_CHMOD,
-	BLD_F_LINK,
-	BLD_F_PARENTS,
-	BLD_F_KEEP_GIT,
-	BLD_F_CHECKSUM,
-	BLD_F_UNPACK,
-	BLD_F_EXCLUDE, /* may be repeated */
-	BLD_F_MOUNT,   /* may be repeated */
-	BLD_F_NETWORK,
-	BLD_F_SECURITY,
-	BLD_F_INTERVAL,
-	BLD_F_TIMEOUT,
-	BLD_F_START_PERIOD,
-	BLD_F_START_INTERVAL,
-	BLD_F_RETRIES,
+	BLD_FLAG_PLATFORM,
+	BLD_FLAG_FROM,
+	BLD_FLAG_CHOWN,
+	BLD_FLAG_CHMOD,
+	BLD_FLAG_LINK,
+	BLD_FLAG_PARENTS,
+	BLD_FLAG_KEEP_GIT,
+	BLD_FLAG_CHECKSUM,
+	BLD_FLAG_UNPACK,
+	BLD_FLAG_EXCLUDE, /* may be repeated */
+	BLD_FLAG_MOUNT,   /* may be repeated */
+	BLD_FLAG_NETWORK,
+	BLD_FLAG_SECURITY,
+	BLD_FLAG_INTERVAL,
+	BLD_FLAG_TIMEOUT,
+	BLD_FLAG_START_PERIOD,
+	BLD_FLAG_START_INTERVAL,
+	BLD_FLAG_RETRIES,
 	BLD_FLAG_COUNT
 };
 
@@ -65,9 +65,9 @@ struct bld_instr {
 	const struct bld_node *node;
 	/**
 	 * The value of each flag, or NULL if it was not given. Boolean flags are "true" or "false".
-	 * For flags that may be repeated, use bld_instr_flag_at.
+	 * For flags that may be repeated, use bld_instr_nth_flag_value.
 	 */
-	const char *flag[BLD_FLAG_COUNT];
+	const char *flag_values[BLD_FLAG_COUNT];
 	struct bld_health_options health; /* HEALTHCHECK's options */
 };
 
@@ -100,7 +100,7 @@ int bld_instr_from_node(const struct bld_node *node, struct bld_instr *ret,
 			struct sw_error *err) SW_MUST_CHECK;
 
 /** The k-th value of a repeatable flag, counting from 0, or NULL if there are no more. */
-const char *bld_instr_flag_at(const struct bld_instr *instr, enum bld_flag flag, size_t k);
+const char *bld_instr_nth_flag_value(const struct bld_instr *instr, enum bld_flag flag, size_t k);
 /** Whether a boolean flag was given and is true. */
 bool bld_instr_flag_is_true(const struct bld_instr *instr, enum bld_flag flag);
 /** The text of the instruction after ONBUILD, with its heredocs. The caller frees the result. */

@@ -1,7 +1,8 @@
 /*
- * Matches the patterns in variable substitutions such as ${x#p}. The matcher avoids backtracking by
- * tracking the set of pattern positions that are reachable at each character. A match takes
- * O(pattern length * value length) steps, and is abandoned if it needs more than STEPS_MAX.
+ * Matches the patterns in variable substitutions such as ${name#pattern}. The matcher never
+ * backtracks: for each character of the value, it keeps the set of all positions in the pattern
+ * that the match could have reached. A match takes O(pattern length * value length) steps, and is
+ * abandoned if it needs more than STEPS_MAX.
  */
 #include "runtime/builder/front/shellpattern.h"
 

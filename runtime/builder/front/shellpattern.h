@@ -1,6 +1,6 @@
 /**
- * Pattern matching for the shell substitutions ${x#p}, ${x%p} and ${x/p/r}. Patterns may contain
- * `*`, `?` and backslash escapes. Does no I/O.
+ * Pattern matching for the shell substitutions ${name#pattern}, ${name%pattern} and
+ * ${name/pattern/replacement}. Patterns may contain `*`, `?` and backslash escapes. Does no I/O.
  */
 #pragma once
 

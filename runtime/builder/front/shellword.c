@@ -1,7 +1,7 @@
 /*
- * Expands quotes, escapes and variables in one pass. The result is collected both as one string and
- * as a list of words. The string can't be split afterwards, because by then it no longer shows
- * which spaces were quoted.
+ * Processes quotes and escapes, and expands variables, in one pass. The result is collected both as
+ * one string and as a list of words. The string can't be split afterwards, because by then it no
+ * longer shows which spaces were quoted.
  */
 #include "runtime/builder/front/shellword.h"
 
@@ -11,7 +11,7 @@
 #include "runtime/builder/front/shellpattern.h"
 
 struct lexer {
-	const struct bld_shell *shell;
+	const struct bld_shell_options *shell;
 	const char *cursor;
 	bool keep_escapes; /* escape characters stay in the result */
 	unsigned depth;    /* nesting depth of ${…} */
@@ -42,7 +42,8 @@ static bool is_letter(char c)
 
 static void output_init(struct output *o)
 {
-	*o = (struct output){.text = SW_BUF_INIT(BLD_WORD_MAX), .word = SW_BUF_INIT(BLD_WORD_MAX)};
+	*o = (struct output){.text = SW_BUF_INIT(BLD_WORD_MAX_BYTES),
+			     .word = SW_BUF_INIT(BLD_WORD_MAX_BYTES)};
 }
 
 static void output_fini(struct output *o)
@@ -137,8 +138,8 @@ static int require_value(const struct lexer *lex, const char *name, const char *
  * Expands a variable with a modifier, such as ${name-word}. The modifier's operator, `op`, has
  * already been read.
  */
-static int expand_modifier(struct lexer *lex, const char *name, char op, bool empty_is_unset,
-			   char **ret)
+static int expand_with_modifier(struct lexer *lex, const char *name, char op, bool empty_is_unset,
+				char **ret)
 {
 	const char *value;
 	sw_autofree char *word = NULL;
@@ -183,7 +184,7 @@ static int expand_replacement(struct lexer *lex, const char *name, char **ret)
 	if (rc < 0)
 		return rc;
 	value = lookup_variable(lex, name);
-	if (value == NULL && lex->shell->keep_unset) {
+	if (value == NULL && lex->shell->keep_unset_vars) {
 		*ret = sw_asprintf("${%s/%s%s/%s}", name, replace_all ? "/" : "", pattern,
 				   replacement);
 		return 0;
@@ -198,7 +199,7 @@ static int expand_braced(struct lexer *lex, char **ret)
 	sw_autofree char *name = NULL;
 	const char *value;
 	bool has_colon;
-	char op[3] = {0}; /* such as "-" or ":-"; op[has_colon] skips the colon, if any */
+	char op[3] = {0}; /* such as "-" or ":-"; op[has_colon] is the "-" in both cases */
 
 	if (*lex->cursor == 0)
 		return sw_fail(lex->err, SW_EINVAL, "syntax error: missing '}'");
@@ -208,7 +209,7 @@ static int expand_braced(struct lexer *lex, char **ret)
 	if (*lex->cursor == '}') {
 		lex->cursor++;
 		value = lookup_variable(lex, name);
-		*ret = value == NULL && lex->shell->keep_unset
+		*ret = value == NULL && lex->shell->keep_unset_vars
 			       ? sw_asprintf("${%s}", name)
 			       : sw_strdup(value != NULL ? value : "");
 		return 0;
@@ -223,7 +224,7 @@ static int expand_braced(struct lexer *lex, char **ret)
 	if (op[has_colon] == 0 || strchr(has_colon ? "+-?" : "+-?#%", op[has_colon]) == NULL)
 		return sw_fail(lex->err, SW_EINVAL, "unsupported modifier (%s) in substitution",
 			       op);
-	return expand_modifier(lex, name, op[has_colon], has_colon, ret);
+	return expand_with_modifier(lex, name, op[has_colon], has_colon, ret);
 }
 
 /* Expands $name or ${…}; the cursor is on the dollar sign. */
@@ -247,7 +248,7 @@ static int expand_dollar(struct lexer *lex, char **ret)
 	value = *name != 0 ? lookup_variable(lex, name) : NULL;
 	if (*name == 0)
 		*ret = sw_strdup("$");
-	else if (value == NULL && lex->shell->keep_unset)
+	else if (value == NULL && lex->shell->keep_unset_vars)
 		*ret = sw_asprintf("$%s", name);
 	else
 		*ret = sw_strdup(value != NULL ? value : "");
@@ -339,7 +340,8 @@ static int lex_until(struct lexer *lex, char terminator, bool keep_escapes, stru
 		rc = lex_next(lex, o);
 	lex->keep_escapes = saved_keep_escapes;
 	if (rc == 0 && o->text.overflow)
-		rc = sw_fail(lex->err, SW_ETOOBIG, "a word is longer than %d bytes", BLD_WORD_MAX);
+		rc = sw_fail(lex->err, SW_ETOOBIG, "a word is longer than %d bytes",
+			     BLD_WORD_MAX_BYTES);
 	if (rc == 0 && terminator != 0) {
 		if (*lex->cursor == 0)
 			return sw_fail(lex->err, SW_EINVAL, "syntax error: missing '%c'",
@@ -349,7 +351,7 @@ static int lex_until(struct lexer *lex, char terminator, bool keep_escapes, stru
 	return rc;
 }
 
-static int lex_text(const struct bld_shell *s, const char *text, struct output *o,
+static int lex_text(const struct bld_shell_options *s, const char *text, struct output *o,
 		    struct sw_error *err)
 {
 	struct lexer lex = {.shell = s, .cursor = text, .err = err};
@@ -362,7 +364,8 @@ static int lex_text(const struct bld_shell *s, const char *text, struct output *
 	return rc < 0 ? sw_wrap(err, "failed to process \"%.160s\"", text) : 0;
 }
 
-int bld_shell_expand(const struct bld_shell *s, const char *text, char **ret, struct sw_error *err)
+int bld_shell_expand(const struct bld_shell_options *s, const char *text, char **ret,
+		     struct sw_error *err)
 {
 	struct output o;
 	int rc = lex_text(s, text, &o, err);
@@ -373,7 +376,7 @@ int bld_shell_expand(const struct bld_shell *s, const char *text, char **ret, st
 	return rc;
 }
 
-int bld_shell_expand_words(const struct bld_shell *s, const char *text, char ***ret,
+int bld_shell_expand_words(const struct bld_shell_options *s, const char *text, char ***ret,
 			   struct sw_error *err)
 {
 	struct output o;
