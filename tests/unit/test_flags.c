@@ -31,16 +31,16 @@ static int apply_flags(const char *command, const char *flags, const char *arg,
 		sw_asprintf("%s%s%s %s", command, *flags != 0 ? " " : "", flags, arg);
 	char **words = sw_strv_split(line, ' ');
 	struct cli cli = {0};
-	const struct command *c;
+	const struct command *found_command;
 	int n_command_words, rc;
 
 	for (size_t i = 0; i < sw_strv_len(words); i++)
 		for (char *p = words[i]; *p != 0; p++)
 			*p = *p == '~' ? ' ' : *p;
-	c = cli_find_command((int)sw_strv_len(words), words, &n_command_words);
-	assert_non_null(c);
-	rc = cli_parse(&cli, c, (int)sw_strv_len(words) - n_command_words, words + n_command_words,
-		       err);
+	found_command = cli_find_command((int)sw_strv_len(words), words, &n_command_words);
+	assert_non_null(found_command);
+	rc = cli_parse(&cli, found_command, (int)sw_strv_len(words) - n_command_words,
+		       words + n_command_words, err);
 	if (rc == 0)
 		rc = service_flags_apply(&cli, spec, err);
 	cli_fini(&cli);
@@ -73,20 +73,20 @@ static char *spec_json_after_flags(const char *create_flags, const char *update_
 static const struct {
 	const char *create_flags, *update_flags, *expected, *forbidden;
 } cases[] = {
-	/* environment variables; setup sets SET_VAR and unsets UNSET_VAR */
+	/* environment variables; in this process, SET_VAR is set and UNSET_VAR is not */
 	{"-e A=1 -e A=2", NULL, "\"Env\":[\"A=2\"]", NULL},
 	{"-e L:A=1 -e L:B=2", NULL, "\"Env\":[\"L:A=1\",\"L:B=2\"]", NULL},
 	{"-e L:A=1", "--env-rm L", "\"Env\":[\"L:A=1\"]", NULL},
-	{"-e SET_VAR", NULL, "\"Env\":[\"SET_VAR=from here\"]", NULL},
-	{"", "--env-add SET_VAR", "\"Env\":[\"SET_VAR=from here\"]", NULL},
+	{"-e SET_VAR", NULL, "\"Env\":[\"SET_VAR=inherited\"]", NULL},
+	{"", "--env-add SET_VAR", "\"Env\":[\"SET_VAR=inherited\"]", NULL},
 	{"-e UNSET_VAR", NULL, "\"Env\":[\"UNSET_VAR\"]", NULL},
 	{"-e =1", NULL, "--env: expected NAME=VALUE, not \"=1\"", NULL},
 	{"", "--env-rm A --env-add A=1", "\"Env\":[\"A=1\"]", NULL},
 	{"--env-file test_flags.env -e B=3", NULL,
-	 "\"Env\":[\"A=1\",\"B=3\",\"SET_VAR=from here\"]", NULL},
+	 "\"Env\":[\"A=1\",\"B=3\",\"SET_VAR=inherited\"]", NULL},
 	{"--env-file test_flags.none", NULL, "--env-file", NULL},
 
-	/* removing a value that is not there is not an error */
+	/* removing a value that does not exist is allowed */
 	{"--label a=1", "--label-rm b --mount-rm /x --dns-rm 1.1.1.1 --constraint-rm a==b",
 	 "\"Labels\":{\"a\":\"1\"}", NULL},
 
@@ -109,7 +109,7 @@ static const struct {
 	{"--ulimit nproc=1 --ulimit nofile=1", "--ulimit-add nproc=2",
 	 "{\"Hard\":2,\"Name\":\"nproc\",\"Soft\":2},{\"Hard\":1,\"Name\":\"nofile\"", NULL},
 
-	/* hosts */
+	/* --host, and other flags whose values have a fixed syntax */
 	{"--host a:1.1.1.1 --host a:2.2.2.2", NULL, "\"ExtraHosts\":[\"a:1.1.1.1\",\"a:2.2.2.2\"]",
 	 NULL},
 	{"--host a:1.1.1.1 --host a:2.2.2.2 --host b:1.1.1.1", "--host-rm a:2.2.2.2",
@@ -166,7 +166,7 @@ static const struct {
 	 "\"Healthcheck\":{\"Test\":[\"NONE\"]}", NULL},
 	{"--no-healthcheck", "--health-interval 5s", "\"IntervalMs\":5000", "NONE"},
 
-	/* an empty value restores the image's entrypoint */
+	/* working directory and entrypoint; an empty value restores the image's entrypoint */
 	{"--entrypoint a~b", "--entrypoint=", "\"Container\":{}", NULL},
 	{"-w /tmp", NULL, "\"Workdir\":\"/tmp\"", NULL},
 
@@ -212,7 +212,7 @@ static void flags_set_the_expected_fields(void **state)
 
 /*
  * No manager is running, so a valid command line exits with EXIT_UNREACHABLE. An invalid one must
- * fail before it tries to connect.
+ * be rejected before the CLI tries to connect.
  */
 static void invalid_command_lines_fail_before_connecting(void **state)
 {
@@ -259,7 +259,7 @@ static int setup(void **state)
 	assert_non_null(f);
 	fputs("# a file of variables\n\nA=1\n  B=2\nSET_VAR\nUNSET_VAR\n", f);
 	fclose(f);
-	setenv("SET_VAR", "from here", 1);
+	setenv("SET_VAR", "inherited", 1);
 	unsetenv("UNSET_VAR");
 	return 0;
 }
@@ -320,7 +320,7 @@ static void valid_values_are_accepted_and_invalid_ones_refused(void **state)
 		}
 }
 
-static void timestamps_are_named_as_in_docker(void **state)
+static void timestamp_keys_follow_the_docker_naming_convention(void **state)
 {
 	static const struct {
 		const ProtobufCMessageDescriptor *type;
@@ -329,7 +329,7 @@ static void timestamps_are_named_as_in_docker(void **state)
 		{&pb__node__descriptor, "CreatedAt"},        {&pb__node__descriptor, "UpdatedAt"},
 		{&pb__node__descriptor, "CertExpiresAt"},    {&pb__node__descriptor, "StateAt"},
 		{&pb__cluster__descriptor, "NextLevelAt"},   {&pb__cluster__descriptor, "BackupAt"},
-		{&pb__update_config__descriptor, "DelayMs"}, /* a duration */
+		{&pb__update_config__descriptor, "DelayMs"}, /* not a timestamp */
 	};
 
 	(void)state;
@@ -370,7 +370,7 @@ static void values_are_converted_to_json_according_to_their_type(void **state)
 	update.order = (Pb__UpdateOrder)99;
 	update._monitor_case = PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;
 	network.address = 0x0a010203;
-	cluster.level = 1 << 16 | 2; /* version 1.2 of the stored state */
+	cluster.level = 1 << 16 | 2; /* data format version 1.2 */
 	config.data = (ProtobufCBinaryData){4, (uint8_t *)"text"};
 	assert_json_field(&update.base, false, "MaxFailureRatio", "0.5");
 	assert_json_field(&update.base, false, "Order", "\"unknown\"");
@@ -392,8 +392,8 @@ static void lists_keep_their_empty_strings(void **state)
 	assert_json_field(&spec->base, false, "Command", "[\"\", \"a\"]");
 }
 
-/* In JSON keys, "id" becomes "ID" only where it is a separate word. */
-static void the_suffix_of_uid_is_not_capitalized(void **state)
+/* In JSON keys, "id" becomes "ID" only where it is a separate word, so "uid" becomes "Uid". */
+static void the_key_uid_keeps_its_lowercase_ending(void **state)
 {
 	Pb__FileRef ref = PB__FILE_REF__INIT;
 
@@ -419,10 +419,10 @@ int main(void)
 		cmocka_unit_test(flags_set_the_expected_fields),
 		cmocka_unit_test(invalid_command_lines_fail_before_connecting),
 		cmocka_unit_test(valid_values_are_accepted_and_invalid_ones_refused),
-		cmocka_unit_test(timestamps_are_named_as_in_docker),
+		cmocka_unit_test(timestamp_keys_follow_the_docker_naming_convention),
 		cmocka_unit_test(values_are_converted_to_json_according_to_their_type),
 		cmocka_unit_test(lists_keep_their_empty_strings),
-		cmocka_unit_test(the_suffix_of_uid_is_not_capitalized),
+		cmocka_unit_test(the_key_uid_keeps_its_lowercase_ending),
 		cmocka_unit_test(negative_numbers_keep_their_sign),
 	};
 

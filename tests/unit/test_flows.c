@@ -19,10 +19,16 @@
 
 #include <cmocka.h>
 
-enum { CLIENT = 0x0a090001, VIP = 0x0a090002, BACKEND = 0x0a090003, OTHER_BACKEND = 0x0a090004 };
+/* VIP is a service's virtual IP address, and a backend is one of the service's tasks. */
+enum {
+	CLIENT_IP = 0x0a090001,
+	VIP = 0x0a090002,
+	BACKEND_IP = 0x0a090003,
+	OTHER_BACKEND_IP = 0x0a090004
+};
 
 /*
- * Adds an entry for a UDP flow from CLIENT to VIP:port, with its destination translated to
+ * Adds an entry for a UDP flow from CLIENT_IP to VIP:port, with its destination translated to
  * `backend`.
  */
 static int add_translated_flow(uint16_t port, uint32_t backend)
@@ -33,14 +39,14 @@ static int add_translated_flow(uint16_t port, uint32_t backend)
 
 	nfct_set_attr_u8(ct, ATTR_L3PROTO, AF_INET);
 	nfct_set_attr_u8(ct, ATTR_L4PROTO, IPPROTO_UDP);
-	nfct_set_attr_u32(ct, ATTR_ORIG_IPV4_SRC, htonl(CLIENT));
+	nfct_set_attr_u32(ct, ATTR_ORIG_IPV4_SRC, htonl(CLIENT_IP));
 	nfct_set_attr_u32(ct, ATTR_ORIG_IPV4_DST, htonl(VIP));
 	nfct_set_attr_u16(ct, ATTR_ORIG_PORT_SRC, htons((uint16_t)(40000 + port)));
 	nfct_set_attr_u16(ct, ATTR_ORIG_PORT_DST, htons(port));
 	nfct_set_attr_u8(ct, ATTR_REPL_L3PROTO, AF_INET);
 	nfct_set_attr_u8(ct, ATTR_REPL_L4PROTO, IPPROTO_UDP);
 	nfct_set_attr_u32(ct, ATTR_REPL_IPV4_SRC, htonl(backend));
-	nfct_set_attr_u32(ct, ATTR_REPL_IPV4_DST, htonl(CLIENT));
+	nfct_set_attr_u32(ct, ATTR_REPL_IPV4_DST, htonl(CLIENT_IP));
 	nfct_set_attr_u16(ct, ATTR_REPL_PORT_SRC, htons(port));
 	nfct_set_attr_u16(ct, ATTR_REPL_PORT_DST, htons((uint16_t)(40000 + port)));
 	nfct_set_attr_u32(ct, ATTR_TIMEOUT, 100);
@@ -77,14 +83,15 @@ static unsigned sum_of_ports(void)
 static void only_matching_flows_are_ended(void **state)
 {
 	const struct flow_filter by_port = {.vip = VIP, .port = 53},
-				 by_backend = {.backend = OTHER_BACKEND, .all_protocols = true};
+				 by_backend = {.backend = OTHER_BACKEND_IP, .all_protocols = true};
 	struct sw_error err;
 
 	(void)state;
-	if (geteuid() != 0 || unshare(CLONE_NEWNET) != 0 || add_translated_flow(53, BACKEND) != 0)
+	if (geteuid() != 0 || unshare(CLONE_NEWNET) != 0 ||
+	    add_translated_flow(53, BACKEND_IP) != 0)
 		skip();
-	assert_int_equal(add_translated_flow(100, BACKEND), 0);
-	assert_int_equal(add_translated_flow(1000, OTHER_BACKEND), 0);
+	assert_int_equal(add_translated_flow(100, BACKEND_IP), 0);
+	assert_int_equal(add_translated_flow(1000, OTHER_BACKEND_IP), 0);
 	assert_int_equal(sum_of_ports(), 1153);
 	assert_int_equal(flows_end(&by_port, 1, &err), 0);
 	assert_int_equal(sum_of_ports(), 1100);
@@ -93,19 +100,20 @@ static void only_matching_flows_are_ended(void **state)
 }
 
 /*
- * Called by flows_end_udp between listing a flow and removing it. Simulates a client that starts a
- * new flow from the same port at that moment.
+ * Called by flows_end_udp after it has listed a flow, and before it removes the flow. Simulates a
+ * client that starts a new flow from the same port at that moment. Returns true if the listed flow
+ * should be removed.
  */
 static bool reconnect_before_removal(const void *arg, const struct udp_flow *flow)
 {
-	const struct flow_filter old_backend_filter = {.backend = BACKEND};
+	const struct flow_filter old_backend_filter = {.backend = BACKEND_IP};
 	struct sw_error err;
 
 	(void)arg;
-	if (addr_embedded_ipv4(&flow->receiver) != BACKEND)
+	if (addr_embedded_ipv4(&flow->receiver) != BACKEND_IP)
 		return false;
 	assert_int_equal(flows_end(&old_backend_filter, 1, &err), 0);
-	assert_int_equal(add_translated_flow(flow->port, OTHER_BACKEND), 0);
+	assert_int_equal(add_translated_flow(flow->port, OTHER_BACKEND_IP), 0);
 	return true;
 }
 
@@ -114,16 +122,16 @@ static void add_direct_flow(uint8_t protocol, const char *from, const char *to, 
 {
 	struct nfct_handle *h = nfct_open(CONNTRACK, 0);
 	struct nf_conntrack *ct = nfct_new();
-	bool ipv6 = strchr(to, ':') != NULL;
-	uint8_t family = ipv6 ? AF_INET6 : AF_INET;
+	bool is_ipv6 = strchr(to, ':') != NULL;
+	uint8_t family = is_ipv6 ? AF_INET6 : AF_INET;
 	struct in6_addr address;
 
 	nfct_set_attr_u8(ct, ATTR_L3PROTO, family);
 	nfct_set_attr_u8(ct, ATTR_L4PROTO, protocol);
 	assert_int_equal(inet_pton(family, from, &address), 1);
-	nfct_set_attr(ct, ipv6 ? ATTR_IPV6_SRC : ATTR_IPV4_SRC, &address);
+	nfct_set_attr(ct, is_ipv6 ? ATTR_IPV6_SRC : ATTR_IPV4_SRC, &address);
 	assert_int_equal(inet_pton(family, to, &address), 1);
-	nfct_set_attr(ct, ipv6 ? ATTR_IPV6_DST : ATTR_IPV4_DST, &address);
+	nfct_set_attr(ct, is_ipv6 ? ATTR_IPV6_DST : ATTR_IPV4_DST, &address);
 	nfct_set_attr_u16(ct, ATTR_PORT_SRC, htons(40000));
 	nfct_set_attr_u16(ct, ATTR_PORT_DST, htons(port));
 	nfct_setobjopt(ct, NFCT_SOPT_SETUP_REPLY);
@@ -133,7 +141,7 @@ static void add_direct_flow(uint8_t protocol, const char *from, const char *to, 
 	nfct_close(h);
 }
 
-static void publishing_a_port_ends_udp_flows_to_the_host(void **state)
+static void publishing_a_udp_port_ends_existing_flows_to_that_port_on_the_host(void **state)
 {
 	const struct plan_host host = {.gateway = 0xac120001, .prefix_len = 16};
 	const struct gate_port ports[] = {{.protocol = PB__PROTOCOL__UDP, .published = 1},
@@ -144,7 +152,7 @@ static void publishing_a_port_ends_udp_flows_to_the_host(void **state)
 
 	(void)state;
 	if (geteuid() != 0 || unshare(CLONE_NEWNET) != 0 ||
-	    add_translated_flow(1000, BACKEND) != 0 ||
+	    add_translated_flow(1000, BACKEND_IP) != 0 ||
 	    system("ip link set lo up && ip address add 10.9.0.7 dev lo && "
 		   "ip address add fd77::7 dev lo nodad") != 0)
 		skip();
@@ -161,7 +169,8 @@ static void a_new_flow_from_the_same_port_is_not_ended(void **state)
 	struct sw_error err;
 
 	(void)state;
-	if (geteuid() != 0 || unshare(CLONE_NEWNET) != 0 || add_translated_flow(53, BACKEND) != 0)
+	if (geteuid() != 0 || unshare(CLONE_NEWNET) != 0 ||
+	    add_translated_flow(53, BACKEND_IP) != 0)
 		skip();
 	assert_int_equal(flows_end_udp(reconnect_before_removal, NULL, &err), 0);
 	assert_int_equal(sum_of_ports(), 53);
@@ -171,7 +180,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_matching_flows_are_ended),
-		cmocka_unit_test(publishing_a_port_ends_udp_flows_to_the_host),
+		cmocka_unit_test(
+			publishing_a_udp_port_ends_existing_flows_to_that_port_on_the_host),
 		cmocka_unit_test(a_new_flow_from_the_same_port_is_not_ended),
 	};
 

@@ -1,19 +1,21 @@
 // links: rpc
 /*
- * Tests how a follower handles calls that only the leader can serve: it forwards them, queues them,
- * retries them, and reports unknown outcomes.
+ * Tests how a follower handles calls that only the leader can serve: it forwards them, queues them
+ * and retries them. The follower also tells the client when the outcome of a call is unknown.
  *
- * The fixture (struct world) is in rpc_world.h and rpc_frozen.h. The handlers of the SLOW methods
- * leave their call unanswered, in w->held_stream. UNTIL runs the loop until a condition holds.
- * expect_end(w, n, code, text) waits for the client's nth call to end, and checks its status. The
- * follower answers UNARY itself, so tests call that method to be sure that earlier calls have
- * arrived.
+ * The fixture (struct world) is in rpc_world.h and rpc_frozen.h. The SLOW methods leave a call
+ * unanswered, and store it in w->held_stream. UNTIL runs the loop until a condition holds.
+ * expect_end(w, n, code, text) waits for the client's nth call to end, and checks its status.
+ * expect_call makes a call and checks it in the same way.
+ *
+ * The follower answers the UNARY method itself. Once a UNARY call has ended, a test knows that all
+ * earlier calls have reached the follower.
  */
 #include "tests/unit/rpc_frozen.h"
 
 /*
- * The follower's copy of the method table. In this copy, the RPC server forwards the LEADER_*
- * methods to the leader, whereas the FORWARDED* methods are forwarded by their handler,
+ * The follower's copy of the method table. The RPC server forwards the LEADER_* methods to the
+ * leader automatically. The FORWARDED* methods are forwarded explicitly by their handler,
  * forward_call.
  */
 static struct rpc_method follower_methods[N_METHODS + 1];
@@ -35,9 +37,10 @@ static void forward_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 
 /*
  * Sets up two servers: w->server is the leader and w->second_server is the follower. The client
- * calls the follower, with a certificate for the organizational unit `ou`.
+ * calls the follower, using a certificate whose organizational unit (`org_unit`) sets the client's
+ * role.
  */
-static struct world *setup_follower(void **state, const char *ou)
+static struct world *setup_follower(void **state, const char *org_unit)
 {
 	struct world *w = *state;
 	const struct rpc_table tables[] = {{follower_methods, w}, {0}};
@@ -63,7 +66,7 @@ static struct world *setup_follower(void **state, const char *ou)
 	w->second_server = rpc_server_new(&w->loop, &options);
 	listen_on(w, w->second_server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->second_server));
-	start_channel(w, make_tls(w, ou, "cluster1", DAY_MS));
+	start_channel(w, make_tls(w, org_unit, "cluster1", DAY_MS));
 	return w;
 }
 
@@ -168,7 +171,8 @@ static void a_call_waits_for_a_leader(void **state)
 }
 
 /*
- * The total size of the waiting calls is limited. Once they have ended, there is room for new ones.
+ * The total size of the waiting calls is limited. Once those calls have ended, there is room for
+ * new ones.
  */
 static void only_a_limited_number_of_large_calls_can_wait_for_a_leader(void **state)
 {
@@ -182,7 +186,7 @@ static void only_a_limited_number_of_large_calls_can_wait_for_a_leader(void **st
 		streams[i] = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &client_ops, w);
 		assert_true(send_request(streams[i], 4000000));
 		rpc_stream_half_close(streams[i]);
-		/* Wait until the follower has queued the call or, beyond the limit, refused it. */
+		/* Wait until the follower has queued the call, or refused it as over the limit. */
 		while (w->second_server->buffered_request_bytes <
 			       4000000 * (size_t)(i < MAX_WAITING ? i + 1 : 0) ||
 		       (i >= MAX_WAITING && w->client_calls_ended <= (unsigned)(i - MAX_WAITING)))
@@ -296,7 +300,7 @@ static void a_call_is_retried_with_the_next_leader(void **state)
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
 	char address[64];
 	struct rpc_channel_options options = {.address = address, .tls = tls};
-	struct rpc_channel *old_leader = w->leader_channel;
+	struct rpc_channel *old_leader_channel = w->leader_channel;
 
 	snprintf(address, sizeof address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_unary_call(w, &methods[LEADER_IDEMPOTENT], "hello", 60000);
@@ -307,12 +311,12 @@ static void a_call_is_retried_with_the_next_leader(void **state)
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->calls_handled, 2);
-	rpc_channel_close(old_leader, NULL, NULL);
+	rpc_channel_close(old_leader_channel, NULL, NULL);
 }
 
 /*
- * The follower believes that its own address is the leader's. The call is marked as forwarded,
- * so it is refused when it arrives for the second time.
+ * The follower believes that its own address is the leader's. It marks the call as forwarded, and
+ * therefore refuses the call when it comes back.
  */
 static void forwarding_does_not_loop(void **state)
 {
@@ -342,7 +346,7 @@ static void a_missing_leader_is_reported_before_a_short_deadline_expires(void **
 	expect_end(w, 2, SW_EUNAVAIL, "no leader now");
 }
 
-static void forwarding_propagates_deadlines_and_identities_and_disconnects(void **state)
+static void the_leader_sees_the_deadline_identity_and_disconnection_of_the_caller(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_WORKER);
 
@@ -376,7 +380,7 @@ static void a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near(v
 	expect_end(w, 3, SW_EUNAVAIL, "no leader now");
 }
 
-static void a_newly_elected_leader_validates_its_waiting_requests(void **state)
+static void a_follower_that_becomes_the_leader_validates_the_queued_requests(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
@@ -447,7 +451,7 @@ static void a_call_forwarded_to_a_specific_server_is_never_retried(void **state)
 	expect_call(w, SLOW, SW_EUNAVAIL, "no connection to");
 }
 
-static void a_revoked_follower_reports_the_reason_at_once(void **state)
+static void a_follower_whose_certificate_is_revoked_reports_the_reason_at_once(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
@@ -499,7 +503,7 @@ static void a_forwarded_call_does_not_gain_the_role_of_the_follower(void **state
 	expect_call(w, LEADER_CALL, SW_EDENIED, "is read-only");
 }
 
-static void a_write_is_retried_only_if_the_leader_did_not_begin_it(void **state)
+static void a_write_is_retried_only_if_the_leader_has_not_started_to_process_it(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 	const struct sw_error deposed = {.code = SW_ENOTLEADER};
@@ -521,7 +525,7 @@ static void a_write_is_retried_only_if_the_leader_did_not_begin_it(void **state)
 	assert_int_equal(w->calls_handled, 3);
 }
 
-static void an_election_that_keeps_the_leader_does_not_disturb_calls(void **state)
+static void reelecting_the_same_leader_does_not_disturb_calls(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
@@ -545,13 +549,13 @@ static void an_admission_recheck_that_demotes_nobody_does_not_disturb_calls(void
 	start_call(w, &methods[LEADER_SLOW]);
 	UNTIL(w->held_stream != NULL);
 	admission_recheck_now(w->server);
-	w->held_stream->conn->peer.role = RPC_ROLE_WORKER; /* The next recheck restores the role. */
+	w->held_stream->conn->peer.role = RPC_ROLE_WORKER; /* restored by the next recheck */
 	admission_recheck_now(w->server);
 	reply_with_text(w->held_stream, "done");
 	expect_end(w, 1, 0, "");
 }
 
-static void the_leader_handles_a_call_that_was_forwarded_to_it(void **state)
+static void a_follower_that_has_become_the_leader_handles_a_forwarded_call(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_MANAGER);
 	struct rpc_peer *caller = sw_new(struct rpc_peer);
@@ -589,7 +593,7 @@ static void a_partly_answered_call_is_not_retried(void **state)
 	expect_end(w, 1, SW_EUNAVAIL, "lost");
 }
 
-static void a_follower_refuses_a_second_or_oversized_request(void **state)
+static void a_follower_refuses_an_extra_or_oversized_request_message(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[LEADER_CALL], 0, &client_ops, w);
@@ -621,9 +625,9 @@ static void anonymous_callers_share_the_quota_of_their_address(void **state)
 }
 
 /* Returns the only stream on the server's newest connection. */
-static struct rpc_stream *sole_stream_of(const struct rpc_server *s)
+static struct rpc_stream *sole_stream_of(const struct rpc_server *server)
 {
-	return sw_list_entry(newest_conn(s)->streams.next, struct rpc_stream, link);
+	return sw_list_entry(newest_conn(server)->streams.next, struct rpc_stream, link);
 }
 
 static void a_slow_caller_throttles_the_leader(void **state)
@@ -679,23 +683,23 @@ int main(void)
 		REAL_TIME(a_call_is_retried_with_the_next_leader),
 		REAL_TIME(forwarding_does_not_loop),
 		FROZEN_TIME(a_missing_leader_is_reported_before_a_short_deadline_expires),
-		FROZEN_TIME(forwarding_propagates_deadlines_and_identities_and_disconnects),
+		FROZEN_TIME(the_leader_sees_the_deadline_identity_and_disconnection_of_the_caller),
 		FROZEN_TIME(a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near),
-		FROZEN_TIME(a_newly_elected_leader_validates_its_waiting_requests),
+		FROZEN_TIME(a_follower_that_becomes_the_leader_validates_the_queued_requests),
 		FROZEN_TIME(a_follower_accepts_calls_up_to_its_limits),
 		FROZEN_TIME(operators_may_have_more_calls_in_progress_than_workers),
 		FROZEN_TIME(a_call_forwarded_to_a_specific_server_is_never_retried),
-		FROZEN_TIME(a_revoked_follower_reports_the_reason_at_once),
+		FROZEN_TIME(a_follower_whose_certificate_is_revoked_reports_the_reason_at_once),
 		FROZEN_TIME(a_call_that_cannot_be_retried_in_time_ends_with_the_last_error),
 		FROZEN_TIME(only_a_confirmed_manager_may_call_on_behalf_of_others),
 		FROZEN_TIME(a_forwarded_call_does_not_gain_the_role_of_the_follower),
-		FROZEN_TIME(a_write_is_retried_only_if_the_leader_did_not_begin_it),
-		FROZEN_TIME(an_election_that_keeps_the_leader_does_not_disturb_calls),
+		FROZEN_TIME(a_write_is_retried_only_if_the_leader_has_not_started_to_process_it),
+		FROZEN_TIME(reelecting_the_same_leader_does_not_disturb_calls),
 		FROZEN_TIME(an_admission_recheck_that_demotes_nobody_does_not_disturb_calls),
-		FROZEN_TIME(the_leader_handles_a_call_that_was_forwarded_to_it),
+		FROZEN_TIME(a_follower_that_has_become_the_leader_handles_a_forwarded_call),
 		FROZEN_TIME(a_closing_follower_lets_forwarded_calls_finish),
 		FROZEN_TIME(a_partly_answered_call_is_not_retried),
-		FROZEN_TIME(a_follower_refuses_a_second_or_oversized_request),
+		FROZEN_TIME(a_follower_refuses_an_extra_or_oversized_request_message),
 		FROZEN_TIME(anonymous_callers_share_the_quota_of_their_address),
 		FROZEN_TIME(a_slow_caller_throttles_the_leader),
 		FROZEN_TIME(a_slow_receiver_throttles_a_forwarded_upload),

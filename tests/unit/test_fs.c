@@ -22,7 +22,7 @@
 
 #include <cmocka.h>
 
-enum { TREE_DEPTH = 5000, LOW_FD_LIMIT = 64, SMALL_STACK = 128 << 10 };
+enum { TREE_DEPTH = 5000, LOW_FD_LIMIT = 64, SMALL_STACK_BYTES = 128 << 10 };
 
 static char test_dir[64];
 
@@ -64,7 +64,7 @@ static void a_tree_of_any_depth_is_removed(void **state)
 	lowered = (struct rlimit){LOW_FD_LIMIT, original.rlim_max};
 	setrlimit(RLIMIT_NOFILE, &lowered);
 	pthread_attr_init(&attr);
-	pthread_attr_setstacksize(&attr, SMALL_STACK);
+	pthread_attr_setstacksize(&attr, SMALL_STACK_BYTES);
 	assert_int_equal(pthread_create(&thread, &attr, remove_tree_thread, &err), 0);
 	pthread_join(thread, &result);
 	pthread_attr_destroy(&attr);
@@ -103,19 +103,19 @@ static void removal_does_not_enter_mounts(void **state)
 static void leftovers_of_an_interrupted_write_are_harmless(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/file", test_dir),
-			 *tmp = sw_asprintf("%s.tmp", path);
+			 *temp_path = sw_asprintf("%s.tmp", path);
 	sw_autofree char *text = NULL;
 	struct sw_error err;
 	struct stat st;
 
 	(void)state;
-	assert_int_equal(sw_write_file(tmp, "half", 4, 0644, &err), 0);
+	assert_int_equal(sw_write_file(temp_path, "half", 4, 0644, &err), 0);
 	assert_int_equal(sw_write_file(path, "whole", 5, 0600, &err), 0);
 	assert_int_equal(sw_read_file(path, 10, &text, NULL, &err), 0);
 	assert_string_equal(text, "whole");
 	assert_int_equal(stat(path, &st), 0);
 	assert_int_equal(st.st_mode & 07777, 0600);
-	assert_false(sw_path_exists(tmp));
+	assert_false(sw_path_exists(temp_path));
 }
 
 static int setup(void **state)
@@ -133,8 +133,8 @@ static int teardown(void **state)
 	return sw_remove_tree(test_dir, &err);
 }
 
-static char sync_log[8];                  /* a letter per fsync call: f (file) or d (folder) */
-static const char *failing_sync_log = ""; /* fsync fails when sync_log equals this */
+static char sync_log[8];                      /* a letter per fsync call: f (file) or d (folder) */
+static const char *sync_failure_trigger = ""; /* fsync fails when sync_log equals this */
 static ino_t last_synced_inode;
 
 int fsync(int fd)
@@ -145,10 +145,10 @@ int fsync(int fd)
 		strcat(sync_log, S_ISDIR(st.st_mode) ? "d" : "f");
 	last_synced_inode = st.st_ino;
 	errno = EIO;
-	return strcmp(sync_log, failing_sync_log) == 0 ? -1 : 0;
+	return strcmp(sync_log, sync_failure_trigger) == 0 ? -1 : 0;
 }
 
-static void syncs_and_read_limits_and_locks_take_effect(void **state)
+static void writes_are_synced_reads_are_limited_and_locks_are_exclusive(void **state)
 {
 	sw_autofree char *path_a = sw_asprintf("%s/a", test_dir),
 			 *path_b = sw_asprintf("%s/b", test_dir), *text = NULL;
@@ -198,7 +198,7 @@ static void expect_content(const char *path, const char *expected)
 	assert_string_equal(text, expected);
 }
 
-static int writes_left = -1; /* writes left until the disk is full; -1 for no limit */
+static int writes_left = -1; /* the disk is full when this reaches 0; -1 for no limit */
 
 /* Unless writes_left is -1, calls alternate between failing with EINTR and writing one byte. */
 ssize_t write(int fd, const void *p, size_t n)
@@ -224,16 +224,16 @@ static void a_failed_sync_fails_the_write(void **state)
 	(void)state;
 	assert_int_equal(sw_mkdir_p("d", 0700, NULL), 0);
 	*sync_log = 0;
-	failing_sync_log = "f";
+	sync_failure_trigger = "f";
 	assert_int_equal(sw_write_file("a", "", 0, 0600, NULL), SW_EIO);
 	assert_false(sw_path_exists("a"));
-	failing_sync_log = "ffd";
+	sync_failure_trigger = "ffd";
 	assert_int_equal(sw_write_file("a", "", 0, 0600, NULL), SW_EIO);
 	assert_int_equal(last_synced_inode, stat_of(".").st_ino);
-	failing_sync_log = "ffdd";
+	sync_failure_trigger = "ffdd";
 	assert_int_equal(sw_rename("a", "d/a", NULL), SW_EIO);
 	assert_int_equal(last_synced_inode, stat_of("d").st_ino);
-	failing_sync_log = "";
+	sync_failure_trigger = "";
 	assert_int_equal(sw_write_file_nosync("a", "", 0, 0600, NULL), 0);
 	assert_string_equal(sync_log, "ffdd");
 }
@@ -271,7 +271,7 @@ static void only_regular_files_inside_the_root_are_read(void **state)
 {
 	static const struct {
 		const char *path;
-		enum sw_follow_links links;
+		enum sw_follow_links follow_links;
 		size_t max_size;
 		int expected_errno;
 	} rows[] = {
@@ -287,7 +287,7 @@ static void only_regular_files_inside_the_root_are_read(void **state)
 		{"fifo", SW_FOLLOW_ALL, 4, ENXIO},
 		{"/etc/passwd", SW_FOLLOW_ALL, 4, ENOENT},
 	};
-	sw_autoclose int root = open(".", O_RDONLY | O_DIRECTORY);
+	sw_autoclose int root_fd = open(".", O_RDONLY | O_DIRECTORY);
 
 	(void)state;
 	assert_int_equal(mkdir("d", 0700) ?: mkfifo("fifo", 0600), 0);
@@ -297,7 +297,8 @@ static void only_regular_files_inside_the_root_are_read(void **state)
 		sw_autofree char *text = NULL;
 
 		errno = 0;
-		text = sw_read_regular_file(root, rows[i].path, rows[i].links, rows[i].max_size);
+		text = sw_read_regular_file(root_fd, rows[i].path, rows[i].follow_links,
+					    rows[i].max_size);
 		assert_int_equal(text == NULL ? errno : 0, rows[i].expected_errno);
 		assert_string_equal(text ?: "", rows[i].expected_errno == 0 ? "text" : "");
 	}
@@ -337,16 +338,16 @@ static void removal_does_not_follow_links(void **state)
 }
 
 /*
- * Makes the nth unlinkat call on the folder "tree/victim" fail with errno set to `error`. If that
- * is ENOENT, the folder really is removed first.
+ * Makes the nth unlinkat call on the folder "tree/victim" fail with errno set to `error`. For
+ * ENOENT, the folder is actually removed before the call fails.
  */
 static struct unlink_fault {
 	int nth_call, error; /* calls are counted from 1 */
 } unlink_fault;
 
 /*
- * Fails as unlink_fault specifies. It also simulates a race: after a failed attempt to remove
- * "tree/raced", it mounts "data" there.
+ * Injects the failure that unlink_fault describes. This function also simulates a race: after a
+ * failed attempt to remove "tree/raced", it mounts "data" on that folder.
  */
 int unlinkat(int dir_fd, const char *name, int flags)
 {
@@ -385,8 +386,9 @@ static void removal_reports_errors_except_for_entries_that_vanish(void **state)
 
 	(void)state;
 	/*
-	 * Removing a non-empty folder takes three unlinkat calls: the first treats it as a file,
-	 * the second as a folder, and the third comes after it has been emptied.
+	 * Removing a non-empty folder takes three unlinkat calls. The first tries to remove it as a
+	 * file, and the second as a folder. The third succeeds, because the folder has been emptied
+	 * by then.
 	 */
 	for (int call = 1; call <= 3; call++) {
 		assert_int_equal(sw_mkdir_p("tree/victim/d", 0700, NULL), 0);
@@ -403,19 +405,19 @@ static void removal_reports_errors_except_for_entries_that_vanish(void **state)
 	assert_int_equal(err.sys_errno, ENOTEMPTY);
 }
 
-static void removal_reports_a_lack_of_descriptors(void **state)
+static void removal_fails_when_it_runs_out_of_file_descriptors(void **state)
 {
 	struct rlimit original;
 
 	(void)state;
 	assert_int_equal(sw_mkdir_p("tree/a/b", 0700, NULL), 0);
 	getrlimit(RLIMIT_NOFILE, &original);
-	for (int n_spare = 0; n_spare < 3; n_spare++) {
+	for (int n_spare_fds = 0; n_spare_fds < 3; n_spare_fds++) {
 		int lowest_free_fd = open(".", O_PATH), rc;
 
 		close(lowest_free_fd);
-		setrlimit(RLIMIT_NOFILE,
-			  &(struct rlimit){(rlim_t)(lowest_free_fd + n_spare), original.rlim_max});
+		setrlimit(RLIMIT_NOFILE, &(struct rlimit){(rlim_t)(lowest_free_fd + n_spare_fds),
+							  original.rlim_max});
 		rc = sw_remove_tree("tree", NULL);
 		setrlimit(RLIMIT_NOFILE, &original);
 		assert_int_equal(rc, SW_EFULL);
@@ -423,8 +425,8 @@ static void removal_reports_a_lack_of_descriptors(void **state)
 }
 
 /*
- * sw_remove_tree moves deep folders to the top of the tree, under names such as ".deep-0". An
- * interrupted removal can leave such a folder behind.
+ * sw_remove_tree moves deeply nested folders to the top of the tree, under names such as ".deep-0".
+ * An interrupted removal can leave such a folder behind.
  */
 static void an_interrupted_removal_can_be_repeated(void **state)
 {
@@ -437,14 +439,14 @@ static void an_interrupted_removal_can_be_repeated(void **state)
 
 static void a_socket_does_not_replace_a_file(void **state)
 {
-	sw_autofree char *too_long = sw_asprintf("%0108d", 0);
+	sw_autofree char *overlong_path = sw_asprintf("%0108d", 0);
 	int fd;
 
 	(void)state;
 	assert_int_equal(sw_write_file("f", "kept", 4, 0600, NULL), 0);
 	assert_int_equal(sw_listen_unix("f", 0600, &fd, NULL), SW_EEXIST);
 	expect_content("f", "kept");
-	assert_int_equal(sw_listen_unix(too_long, 0600, &fd, NULL), SW_EINVAL);
+	assert_int_equal(sw_listen_unix(overlong_path, 0600, &fd, NULL), SW_EINVAL);
 }
 
 int main(void)
@@ -454,8 +456,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(removal_does_not_enter_mounts, setup, teardown),
 		cmocka_unit_test_setup_teardown(leftovers_of_an_interrupted_write_are_harmless,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(syncs_and_read_limits_and_locks_take_effect, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(
+			writes_are_synced_reads_are_limited_and_locks_are_exclusive, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(removal_does_not_enter_a_tmpfs, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			short_writes_are_resumed_and_the_old_file_survives_a_full_disk, setup,
@@ -475,8 +478,8 @@ int main(void)
 			removal_does_not_enter_a_mount_that_appears_concurrently, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			removal_reports_errors_except_for_entries_that_vanish, setup, teardown),
-		cmocka_unit_test_setup_teardown(removal_reports_a_lack_of_descriptors, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(removal_fails_when_it_runs_out_of_file_descriptors,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(an_interrupted_removal_can_be_repeated, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_socket_does_not_replace_a_file, setup, teardown),

@@ -4,73 +4,79 @@
  * node's published ports. Each version of the gate's rules is called a generation. An update must
  * not touch rules that have not changed.
  *
+ * Each published port has two chains. c_PROTO_PORT chooses a node for a new connection, and
+ * l_PROTO_PORT chooses a local task. A "flow" is a connection.
+ *
  * The fixture is in gate_world.h. A test changes g.ingress, which is this node's view of the
  * ingress network, and then inspects the commands that gate_world_apply produces. WEB and OTHER are
  * service IDs. Each node has a number, which the rules use to mark connections; SELF is both this
- * node's ID and its number. gate_world_setup_with_web starts with WEB publishing TCP port 8080,
- * with two local tasks. The last arguments of put_task are the task's ID, its address, and whether
- * it is draining.
+ * node's ID and its number.
+ *
+ * After gate_world_setup_with_web, WEB publishes TCP port 8080 and has two local tasks, 1 and 2.
+ * The last three arguments of put_task are the task's ID, its address, and whether it is draining
+ * (finishing its connections before it stops).
  */
 #include "tests/unit/gate_world.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-static bool contains(const struct sw_buf *b, const char *text)
+static bool contains(const struct sw_buf *b, const char *fragment)
 {
-	return strstr(b->data, text) != NULL;
+	return strstr(b->data, fragment) != NULL;
 }
 
 static void each_map_lookup_is_followed_by_a_fallback_rule(void **state)
 {
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
-	assert_true(contains(&text, "c_tcp_8080 ct mark set numgen inc mod 2 map { "));
-	assert_true(contains(&text, "c_tcp_8080 ct mark 0 ct mark set 0x40000000\n"));
-	assert_true(contains(&text,
+	gate_world_setup_with_web(&g, &commands);
+	assert_true(contains(&commands, "c_tcp_8080 ct mark set numgen inc mod 2 map { "));
+	assert_true(contains(&commands, "c_tcp_8080 ct mark 0 ct mark set 0x40000000\n"));
+	assert_true(contains(&commands,
 			     "dnat ip to numgen inc mod 2 map { 0 : 172.18.0.2, 1 : 172.18.0.3 }"));
-	assert_true(
-		contains(&text, "meta nfproto ipv4 meta l4proto tcp dnat ip to 172.18.0.3:80\n"));
-	gate_world_teardown(&g, &text);
+	assert_true(contains(&commands,
+			     "meta nfproto ipv4 meta l4proto tcp dnat ip to 172.18.0.3:80\n"));
+	gate_world_teardown(&g, &commands);
 }
 
 /* Without brackets, nft reads the port as the last group of the address. */
 static void an_ipv6_target_is_written_in_brackets(void **state)
 {
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
-	assert_true(contains(&text, "dnat ip6 to [fd6e:86b3:4c05::ac12:3]:80\n"));
-	gate_world_teardown(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
+	assert_true(contains(&commands, "dnat ip6 to [fd6e:86b3:4c05::ac12:3]:80\n"));
+	gate_world_teardown(&g, &commands);
 }
 
 /* Adds a task of WEB on node SELF + 1. */
-static void put_remote_task(struct view_fixture *s, uint64_t id)
+static void put_remote_task(struct view_fixture *ingress, uint64_t id)
 {
-	Pb__Endpoint e = PB__ENDPOINT__INIT;
+	Pb__Endpoint endpoint = PB__ENDPOINT__INIT;
 
-	e.task_id = id;
-	e.service_id = WEB;
-	e.service = "s";
-	e.node_id = SELF + 1;
-	e.node_address = NODE_ADDRESS + 1;
-	e.slot = (uint32_t)id;
-	e.ready = true;
-	feed_endpoint(s, &e);
+	endpoint.task_id = id;
+	endpoint.service_id = WEB;
+	endpoint.service = "s";
+	endpoint.node_id = SELF + 1;
+	endpoint.node_address = NODE_ADDRESS + 1;
+	endpoint.slot = (uint32_t)id;
+	endpoint.ready = true;
+	feed_endpoint(ingress, &endpoint);
 }
 
 /*
  * After a node is marked as down, its tasks can stay in the view. The gate ends the connections to
- * that node only once, so any connection routed there later would hang.
+ * that node when it learns of the failure, but not again afterwards. A connection that was routed
+ * there later would therefore hang.
  */
 static void a_node_that_is_down_gets_no_connections(void **state)
 {
-	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
+	struct sw_buf commands = SW_BUF_INIT(TEXT_MAX);
 	Pb__NodePeer peer = PB__NODE_PEER__INIT;
 	struct gate_world g;
 
@@ -84,16 +90,16 @@ static void a_node_that_is_down_gets_no_connections(void **state)
 	for (int round = 0; round < 3; round++) {
 		peer.down = round == 1;
 		feed_peer(&g.ingress, &peer);
-		gate_world_apply(&g, &text);
-		assert_true(contains(&text, "c_tcp_8080 ct mark"));
-		assert_int_equal(contains(&text, " : 0x8,"), !peer.down);
+		gate_world_apply(&g, &commands);
+		assert_true(contains(&commands, "c_tcp_8080 ct mark"));
+		assert_int_equal(contains(&commands, " : 0x8,"), !peer.down);
 	}
-	gate_world_teardown(&g, &text);
+	gate_world_teardown(&g, &commands);
 }
 
 /*
- * If all nodes started their round robin at the same task, that task would get the first client of
- * every node.
+ * If all nodes started their round robin at the same task, every node would send its first
+ * connection to that task.
  */
 static void nodes_start_their_round_robin_at_different_tasks(void **state)
 {
@@ -102,7 +108,7 @@ static void nodes_start_their_round_robin_at_different_tasks(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(expected_maps); i++) {
-		struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
+		struct sw_buf commands = SW_BUF_INIT(TEXT_MAX);
 		struct gate_world g;
 
 		gate_world_init(&g);
@@ -110,9 +116,9 @@ static void nodes_start_their_round_robin_at_different_tasks(void **state)
 		put_task(&g.ingress, WEB, 1, 0, false);
 		put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
 		put_remote_task(&g.ingress, 2);
-		gate_world_apply_and_append(&g, i, &text);
-		assert_true(contains(&text, expected_maps[i]));
-		gate_world_teardown(&g, &text);
+		gate_world_apply_and_append(&g, i, &commands);
+		assert_true(contains(&commands, expected_maps[i]));
+		gate_world_teardown(&g, &commands);
 	}
 }
 
@@ -179,27 +185,27 @@ static void the_rules_are_as_expected(void **state)
 		"ether daddr set meta mark & 0x3fffffff map @nodes accept\n"
 		"}\n}\n";
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
-	assert_int_equal(strncmp(text.data, tables, strlen(tables)), 0);
-	gate_world_teardown(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
+	assert_int_equal(strncmp(commands.data, tables, strlen(tables)), 0);
+	gate_world_teardown(&g, &commands);
 }
 
-static void changed_tasks_do_not_touch_shared_maps(void **state)
+static void a_change_to_a_task_does_not_touch_the_maps_that_all_ports_share(void **state)
 {
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	put_task(&g.ingress, WEB, 2, 0, true);
-	gate_world_apply(&g, &text);
-	assert_true(contains(&text, "flush chain inet gate c_tcp_8080\n"));
-	assert_false(contains(&text, "element"));
-	assert_false(contains(&text, "delete"));
-	gate_world_teardown(&g, &text);
+	gate_world_apply(&g, &commands);
+	assert_true(contains(&commands, "flush chain inet gate c_tcp_8080\n"));
+	assert_false(contains(&commands, "element"));
+	assert_false(contains(&commands, "delete"));
+	gate_world_teardown(&g, &commands);
 }
 
 /*
@@ -210,10 +216,10 @@ static void the_local_state_of_a_task_overrides_the_view(void **state)
 {
 	Pb__Endpoint starting_task = PB__ENDPOINT__INIT;
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	put_task(&g.ingress, WEB, 1, 0, true);
 	put_task(&g.ingress, WEB, 2, 0, true);
 	starting_task.task_id = 3;
@@ -221,96 +227,98 @@ static void the_local_state_of_a_task_overrides_the_view(void **state)
 	starting_task.node_id = SELF;
 	feed_endpoint(&g.ingress, &starting_task);
 	gate_set_accepting(g.gate, 1, false);
-	gate_world_apply(&g, &text);
-	assert_true(contains(&text, "dnat ip to 172.18.0.3:80"));
-	assert_false(contains(&text, "172.18.0.2"));
+	gate_world_apply(&g, &commands);
+	assert_true(contains(&commands, "dnat ip to 172.18.0.3:80"));
+	assert_false(contains(&commands, "172.18.0.2"));
 
 	gate_set_accepting(g.gate, 2, false);
 	feed_endpoint(&g.ingress, &starting_task);
-	gate_world_apply(&g, &text);
-	assert_true(contains(&text, "dnat ip to 172.18.0.4:80"));
+	gate_world_apply(&g, &commands);
+	assert_true(contains(&commands, "dnat ip to 172.18.0.4:80"));
 
 	starting_task.task_id = 4;
 	feed_endpoint(&g.ingress, &starting_task);
 	gate_set_accepting(g.gate, 4, true);
-	gate_world_apply(&g, &text);
-	assert_true(contains(&text, "dnat ip to 172.18.0.5:80"));
-	assert_false(contains(&text, "172.18.0.4"));
-	gate_world_teardown(&g, &text);
+	gate_world_apply(&g, &commands);
+	assert_true(contains(&commands, "dnat ip to 172.18.0.5:80"));
+	assert_false(contains(&commands, "172.18.0.4"));
+	gate_world_teardown(&g, &commands);
 }
 
 static void removing_a_port_removes_its_chains(void **state)
 {
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	put_service(&g.ingress, WEB + 2, 0, PUBLISHED_PORT + 1);
-	gate_world_apply(&g, &text);
-	assert_true(contains(&text, "add element inet gate svc { tcp . 8081 : jump c_tcp_8081 }"));
-	assert_false(contains(&text, "8080"));
+	gate_world_apply(&g, &commands);
+	assert_true(
+		contains(&commands, "add element inet gate svc { tcp . 8081 : jump c_tcp_8081 }"));
+	assert_false(contains(&commands, "8080"));
 	feed_service_removal(&g.ingress, WEB + 2);
-	gate_world_apply(&g, &text);
-	assert_true(contains(&text, "delete element inet gate svc { tcp . 8081 }"));
-	assert_true(contains(&text, "delete chain inet gate l_tcp_8081"));
-	assert_false(contains(&text, "8080"));
+	gate_world_apply(&g, &commands);
+	assert_true(contains(&commands, "delete element inet gate svc { tcp . 8081 }"));
+	assert_true(contains(&commands, "delete chain inet gate l_tcp_8081"));
+	assert_false(contains(&commands, "8080"));
 	/* Deleting the chains again would make the next change fail. */
 	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
-	gate_world_apply(&g, &text);
-	assert_false(contains(&text, "delete"));
-	gate_world_teardown(&g, &text);
+	gate_world_apply(&g, &commands);
+	assert_false(contains(&commands, "delete"));
+	gate_world_teardown(&g, &commands);
 }
 
 static void a_port_that_moves_to_another_service_keeps_its_chains(void **state)
 {
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	put_tcp_port_owner(&g.ingress, OTHER);
-	gate_world_apply(&g, &text);
-	assert_true(contains(&text, "flush chain inet gate c_tcp_8080\n"));
-	assert_false(contains(&text, "delete"));
-	gate_world_teardown(&g, &text);
+	gate_world_apply(&g, &commands);
+	assert_true(contains(&commands, "flush chain inet gate c_tcp_8080\n"));
+	assert_false(contains(&commands, "delete"));
+	gate_world_teardown(&g, &commands);
 }
 
 static void nodes_are_added_and_removed_as_map_elements(void **state)
 {
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
-	gate_world_apply(&g, &text);
-	assert_true(contains(&text, "add element netdev gate nodes { 0x8 : "));
-	assert_false(contains(&text, "delete"));
+	gate_world_apply(&g, &commands);
+	assert_true(contains(&commands, "add element netdev gate nodes { 0x8 : "));
+	assert_false(contains(&commands, "delete"));
 	feed_node_removal(&g.ingress, SELF + 1);
-	gate_world_apply(&g, &text);
-	assert_true(contains(&text, "delete element netdev gate nodes { 0x8 : "));
-	assert_false(contains(&text, "table"));
-	gate_world_teardown(&g, &text);
+	gate_world_apply(&g, &commands);
+	assert_true(contains(&commands, "delete element netdev gate nodes { 0x8 : "));
+	assert_false(contains(&commands, "table"));
+	gate_world_teardown(&g, &commands);
 }
 
 static void a_new_node_number_rebuilds_the_gate(void **state)
 {
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	put_node(&g.ingress, SELF + 50, NODE_ADDRESS);
-	gate_world_apply(&g, &text);
-	assert_true(contains(&text, "delete table inet gate\n"));
-	assert_true(contains(&text, "identity { 198.18.0.57 }"));
-	gate_world_teardown(&g, &text);
+	gate_world_apply(&g, &commands);
+	assert_true(contains(&commands, "delete table inet gate\n"));
+	assert_true(contains(&commands, "identity { 198.18.0.57 }"));
+	gate_world_teardown(&g, &commands);
 }
 
-/**
- * A host was reinstalled, or left and rejoined, and its old node is still in the view. The old
- * node's ID may sort before or after the new one.
+/*
+ *
+ * If a host is reinstalled, or leaves the cluster and rejoins it, its old node can remain in the
+ * view. The old node's ID may be lower or higher than the new node's.
  */
 static void an_old_node_with_our_address_is_ignored(void **state)
 {
@@ -320,113 +328,117 @@ static void an_old_node_with_our_address_is_ignored(void **state)
 	for (size_t i = 0; i < SW_COUNT(ids); i++) {
 		Pb__NodePeer old_node = PB__NODE_PEER__INIT;
 		struct gate_world g;
-		struct sw_buf text;
+		struct sw_buf commands;
 		size_t n_peers;
 
-		gate_world_setup_with_web(&g, &text);
+		gate_world_setup_with_web(&g, &commands);
 		old_node.node_id = ids[i];
 		old_node.number = SELF + 50;
 		old_node.address = NODE_ADDRESS;
 		old_node.down = true;
 		feed_peer(&g.ingress, &old_node);
-		gate_world_apply(&g, &text);
+		gate_world_apply(&g, &commands);
 		assert_int_equal(gate_node_number(g.gate), SELF);
 		gate_peers(g.gate, &n_peers);
 		assert_int_equal(n_peers, 0);
-		gate_world_teardown(&g, &text);
+		gate_world_teardown(&g, &commands);
 	}
 }
 
-/**
+/*
+ *
  * A restarted agent takes over an existing table only if the table has the expected structure. A
  * hash of the structure is stored in the name of an empty chain ("as_HASH"). A takeover begins by
- * flushing that chain, so it fails if the chain is missing.
+ * flushing that chain, so the takeover fails if the hash is different.
  */
 static void existing_rules_are_taken_over_only_if_their_structure_matches(void **state)
 {
 	struct gate_world g, other;
-	struct sw_buf text, fresh_rules, takeover = SW_BUF_INIT(TEXT_MAX);
+	struct sw_buf commands, fresh_rules, takeover = SW_BUF_INIT(TEXT_MAX);
 	sw_autofree char *add_hash_chain = NULL;
-	size_t n;
+	size_t chain_text_len;
 
 	(void)state;
 	gate_world_setup_with_web(&g, &fresh_rules);
 	gate_append_takeover_commands(g.gate, &takeover);
 	assert_int_equal(strncmp(takeover.data, "flush chain inet gate as_", 25), 0);
-	n = strcspn(takeover.data + 6, "\n"); /* 6 skips "flush " */
-	add_hash_chain = sw_asprintf("add %.*s\n", (int)n, takeover.data + 6);
+	chain_text_len = strcspn(takeover.data + 6, "\n"); /* 6 skips "flush " */
+	add_hash_chain = sw_asprintf("add %.*s\n", (int)chain_text_len, takeover.data + 6);
 	assert_true(contains(&fresh_rules, add_hash_chain));
 	assert_false(contains(&takeover, "delete"));
-	gate_world_setup_with_web(&other, &text);
+	gate_world_setup_with_web(&other, &commands);
 	put_node(&other.ingress, SELF + 50, NODE_ADDRESS);
-	gate_world_apply(&other, &text);
-	assert_false(contains(&text, add_hash_chain));
+	gate_world_apply(&other, &commands);
+	assert_false(contains(&commands, add_hash_chain));
 	sw_buf_fini(&takeover);
-	gate_world_teardown(&other, &text);
+	gate_world_teardown(&other, &commands);
 	gate_world_teardown(&g, &fresh_rules);
 }
 
-/**
+/*
+ *
  * If an update of the gate fails, the next update creates all rules again, and also ends the
- * connections (flows) that the failed update should have ended.
+ * connections that the failed update should have ended.
  */
 static void ending_connections_is_retried_until_it_succeeds(void **state)
 {
-	struct flow_filter *flows = NULL;
-	size_t n = 0, cap = 0;
+	struct flow_filter *filters = NULL;
+	size_t n = 0, capacity = 0;
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
-	gate_world_apply(&g, &text);
+	gate_world_apply(&g, &commands);
 	put_task(&g.ingress, WEB, 1, 0, true);
 	gate_refresh(g.gate, g.ingress.view, SELF, 0);
-	gate_collect_stale_flows(g.gate, g.applied_generation, &flows, &n, &cap);
+	gate_collect_stale_flows(g.gate, g.applied_generation, &filters, &n, &capacity);
 	assert_int_equal(n, 1);
-	assert_int_equal(flows[0].backend, GATEWAY + 1);
+	assert_int_equal(filters[0].backend, GATEWAY + 1);
 	n = 0; /* assume that the update failed, so the next one starts from generation 0 */
-	gate_collect_stale_flows(g.gate, 0, &flows, &n, &cap);
+	gate_collect_stale_flows(g.gate, 0, &filters, &n, &capacity);
 	assert_int_equal(n, 1);
 	gate_trim_history(g.gate, gate_generation(g.gate));
 	n = 0;
-	gate_collect_stale_flows(g.gate, 0, &flows, &n, &cap);
+	gate_collect_stale_flows(g.gate, 0, &filters, &n, &capacity);
 	assert_int_equal(n, 0);
-	free(flows);
-	gate_world_teardown(&g, &text);
+	free(filters);
+	gate_world_teardown(&g, &commands);
 }
 
 /*
- * Refreshes the gate and checks the filters for the connections that must be ended. Each filter is
- * written as "TASK/MARK/PORT/PROTOCOLS ". A field that is 0 matches any value.
+ * Refreshes the gate, and checks which connections it would end. The gate describes these
+ * connections with filters. In `expected`, each filter is written as "TASK/MARK/PORT/PROTOCOLS ". A
+ * field that is 0 matches any value.
  */
 static void expect_stale_flows(struct gate_world *g, const char *expected)
 {
-	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
-	struct flow_filter *flows = NULL;
-	size_t n = 0, cap = 0;
+	sw_auto(sw_buf) struct sw_buf actual = SW_BUF_INIT(TEXT_MAX);
+	struct flow_filter *filters = NULL;
+	size_t n = 0, capacity = 0;
 
 	gate_refresh(g->gate, g->ingress.view, SELF, 0);
-	gate_collect_stale_flows(g->gate, g->applied_generation, &flows, &n, &cap);
+	gate_collect_stale_flows(g->gate, g->applied_generation, &filters, &n, &capacity);
 	for (size_t i = 0; i < n; i++) {
-		assert_int_equal(flows[i].mask, flows[i].mark != 0 ? UINT32_MAX : 0);
-		sw_buf_addf(&text, "%u/%x/%u/%s ",
-			    flows[i].backend != 0 ? flows[i].backend - GATEWAY : 0, flows[i].mark,
-			    flows[i].port, flows[i].all_protocols ? "all" : "udp");
+		assert_int_equal(filters[i].mask, filters[i].mark != 0 ? UINT32_MAX : 0);
+		sw_buf_addf(&actual, "%u/%x/%u/%s ",
+			    filters[i].backend != 0 ? filters[i].backend - GATEWAY : 0,
+			    filters[i].mark, filters[i].port,
+			    filters[i].all_protocols ? "all" : "udp");
 	}
-	free(flows);
-	assert_string_equal(sw_buf_str(&text), expected);
+	free(filters);
+	assert_string_equal(sw_buf_str(&actual), expected);
 	g->applied_generation = gate_generation(g->gate);
 }
 
 static void tcp_connections_last_until_their_task_is_gone(void **state)
 {
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	put_task(&g.ingress, WEB, 1, 0, true);
 	put_task(&g.ingress, WEB, 2, 0, true);
 	expect_stale_flows(&g, "");
@@ -436,33 +448,33 @@ static void tcp_connections_last_until_their_task_is_gone(void **state)
 	expect_stale_flows(&g, "");
 	feed_service_removal(&g.ingress, WEB);
 	expect_stale_flows(&g, "2/0/0/all 1/0/0/all ");
-	gate_world_teardown(&g, &text);
+	gate_world_teardown(&g, &commands);
 }
 
-static void udp_connections_end_when_their_task_drains(void **state)
+static void udp_connections_end_when_their_task_starts_draining(void **state)
 {
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	expect_stale_flows(&g, "");
 	put_task(&g.ingress, WEB, 1, 0, true);
 	expect_stale_flows(&g, "1/0/0/udp ");
 	put_task(&g.ingress, WEB, 2, 0, true);
 	expect_stale_flows(&g, "0/40000000/8080/udp ");
-	gate_world_teardown(&g, &text);
+	gate_world_teardown(&g, &commands);
 }
 
 static void connections_to_and_from_a_lost_node_are_ended_once(void **state)
 {
 	Pb__NodePeer peer = PB__NODE_PEER__INIT;
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	peer.node_id = peer.number = SELF + 1;
 	peer.address = NODE_ADDRESS + 1;
 	put_node(&g.ingress, SELF + 2, NODE_ADDRESS + 2);
@@ -474,17 +486,17 @@ static void connections_to_and_from_a_lost_node_are_ended_once(void **state)
 	}
 	feed_node_removal(&g.ingress, SELF + 2);
 	expect_stale_flows(&g, "0/9/0/all 0/80000009/0/all ");
-	gate_world_teardown(&g, &text);
+	gate_world_teardown(&g, &commands);
 }
 
 static void a_removal_is_remembered_until_it_has_been_applied(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf takeover = SW_BUF_INIT(TEXT_MAX);
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	feed_service_removal(&g.ingress, WEB);
 	gate_refresh(g.gate, g.ingress.view, SELF, 0);
 	gate_trim_history(g.gate, g.applied_generation);
@@ -495,81 +507,84 @@ static void a_removal_is_remembered_until_it_has_been_applied(void **state)
 	sw_buf_reset(&takeover);
 	gate_append_takeover_commands(g.gate, &takeover);
 	assert_false(contains(&takeover, "8080"));
-	gate_world_teardown(&g, &text);
+	gate_world_teardown(&g, &commands);
 }
 
 static void each_protocol_of_a_port_is_removed_separately(void **state)
 {
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	gate_refresh(g.gate, g.ingress.view, SELF, 0);
 	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__SCTP, WEB);
-	gate_world_apply(&g, &text);
-	assert_true(contains(&text, "delete chain inet gate l_tcp_8080"));
-	assert_true(contains(&text, "delete chain inet gate l_udp_8080"));
-	assert_false(contains(&text, "delete chain inet gate l_sctp_8080"));
-	gate_world_teardown(&g, &text);
+	gate_world_apply(&g, &commands);
+	assert_true(contains(&commands, "delete chain inet gate l_tcp_8080"));
+	assert_true(contains(&commands, "delete chain inet gate l_udp_8080"));
+	assert_false(contains(&commands, "delete chain inet gate l_sctp_8080"));
+	gate_world_teardown(&g, &commands);
 }
 
-/* The layout is the set of ports and nodes. The layout generation records when it last changed. */
+/*
+ * The layout is the set of ports and nodes. The layout generation is the last generation in which
+ * that set changed.
+ */
 static void only_ports_and_nodes_affect_the_layout_generation(void **state)
 {
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 	uint64_t generation_before;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
-	gate_world_apply(&g, &text);
+	gate_world_apply(&g, &commands);
 	generation_before = gate_generation(g.gate);
 	assert_int_equal(gate_layout_generation(g.gate), generation_before);
 	put_task(&g.ingress, WEB, 1, 0, false);
-	gate_world_apply(&g, &text);
+	gate_world_apply(&g, &commands);
 	assert_int_equal(gate_generation(g.gate), generation_before);
 	put_task(&g.ingress, WEB, 3, 0, false);
-	put_service(&g.ingress, OTHER, 0, 0); /* unchanged */
-	gate_world_apply(&g, &text);
+	put_service(&g.ingress, OTHER, 0, 0); /* changes nothing */
+	gate_world_apply(&g, &commands);
 	assert_int_equal(gate_generation(g.gate), generation_before + 1);
 	assert_int_equal(gate_layout_generation(g.gate), generation_before);
-	assert_false(contains(&text, "nodes"));
+	assert_false(contains(&commands, "nodes"));
 	feed_node_removal(&g.ingress, SELF + 1);
-	gate_world_apply(&g, &text);
+	gate_world_apply(&g, &commands);
 	assert_int_equal(gate_layout_generation(g.gate), generation_before + 2);
-	gate_world_teardown(&g, &text);
+	gate_world_teardown(&g, &commands);
 }
 
 static void a_task_gets_connections_only_once_its_node_is_known(void **state)
 {
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	put_remote_task(&g.ingress, 3);
-	gate_world_apply(&g, &text);
-	assert_string_equal(sw_buf_str(&text), "");
+	gate_world_apply(&g, &commands);
+	assert_string_equal(sw_buf_str(&commands), "");
 	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
-	gate_world_apply(&g, &text);
-	assert_true(contains(&text, "mod 3 map { 0 : 0x8, "));
-	assert_false(contains(&text, "172.18.0.4"));
+	gate_world_apply(&g, &commands);
+	assert_true(contains(&commands, "mod 3 map { 0 : 0x8, "));
+	assert_false(contains(&commands, "172.18.0.4"));
 	/* Draining tasks serve connections that other nodes still send here. */
 	put_task(&g.ingress, WEB, 1, 0, true);
 	put_task(&g.ingress, WEB, 2, 0, true);
-	gate_world_apply(&g, &text);
-	assert_true(contains(&text, "map { 0 : 172.18.0.2, 1 : 172.18.0.3 }"));
+	gate_world_apply(&g, &commands);
+	assert_true(contains(&commands, "map { 0 : 172.18.0.2, 1 : 172.18.0.3 }"));
 	put_task(&g.ingress, WEB, 1, 0, false);
-	gate_world_apply(&g, &text);
-	assert_true(contains(&text, "dnat ip to 172.18.0.2:80"));
-	assert_false(contains(&text, "172.18.0.3"));
-	gate_world_teardown(&g, &text);
+	gate_world_apply(&g, &commands);
+	assert_true(contains(&commands, "dnat ip to 172.18.0.2:80"));
+	assert_false(contains(&commands, "172.18.0.3"));
+	gate_world_teardown(&g, &commands);
 }
 
-static uint32_t descending_address(void *arg, uint64_t task_id)
+static uint32_t task_address_in_reverse_order(void *arg, uint64_t task_id)
 {
 	(void)arg;
 	return GATEWAY + 10 - (uint32_t)task_id;
@@ -577,86 +592,87 @@ static uint32_t descending_address(void *arg, uint64_t task_id)
 
 static void task_addresses_need_not_be_in_ascending_order(void **state)
 {
-	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
+	struct sw_buf commands = SW_BUF_INIT(TEXT_MAX);
 	struct gate_world g;
 
 	(void)state;
 	gate_world_init(&g);
 	gate_free(g.gate);
-	g.gate = gate_new(descending_address, NULL);
+	g.gate = gate_new(task_address_in_reverse_order, NULL);
 	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	for (uint64_t id = 1; id <= 4; id++) {
 		put_task(&g.ingress, WEB, id, 0, false);
 		expect_stale_flows(&g, "");
 	}
-	gate_world_teardown(&g, &text);
+	gate_world_teardown(&g, &commands);
 }
 
+/* A snapshot is a message with the complete view, rather than changes to it. */
 static void a_snapshot_replaces_all_services(void **state)
 {
 	Pb__NetworkView snapshot = PB__NETWORK_VIEW__INIT;
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	snapshot.snapshot = true;
 	feed_view(&g.ingress, &snapshot);
 	put_node(&g.ingress, SELF, NODE_ADDRESS);
-	gate_world_apply(&g, &text);
-	assert_true(contains(&text, "delete chain inet gate l_tcp_8080"));
+	gate_world_apply(&g, &commands);
+	assert_true(contains(&commands, "delete chain inet gate l_tcp_8080"));
 	assert_false(g.ingress.view->all_changed);
-	gate_world_teardown(&g, &text);
+	gate_world_teardown(&g, &commands);
 }
 
 static void a_node_without_a_number_has_no_rules_or_ports(void **state)
 {
 	struct gate_port *ports;
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	put_node(&g.ingress, 0, NODE_ADDRESS);
-	gate_world_apply(&g, &text);
-	gate_append_takeover_commands(g.gate, &text);
-	assert_string_equal(sw_buf_str(&text), "");
+	gate_world_apply(&g, &commands);
+	gate_append_takeover_commands(g.gate, &commands);
+	assert_string_equal(sw_buf_str(&commands), "");
 	assert_int_equal(gate_ports(g.gate, true, &ports), 0);
 	free(ports);
-	gate_world_teardown(&g, &text);
+	gate_world_teardown(&g, &commands);
 }
 
 static void ports_are_sorted_by_number_and_protocol(void **state)
 {
 	struct gate_port *ports;
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	put_service(&g.ingress, OTHER, 0, PUBLISHED_PORT);
 	put_service(&g.ingress, OTHER + 1, 0, PUBLISHED_PORT - 1);
-	gate_world_apply(&g, &text);
+	gate_world_apply(&g, &commands);
 	assert_int_equal(gate_ports(g.gate, true, &ports), 3);
 	assert_int_equal(ports[0].published, PUBLISHED_PORT - 1);
 	assert_int_equal(ports[1].protocol, PB__PROTOCOL__TCP);
 	assert_int_equal(ports[2].protocol, PB__PROTOCOL__UDP);
 	assert_false(gate_service_is_accepting(g.gate, OTHER + 2));
 	free(ports);
-	gate_world_teardown(&g, &text);
+	gate_world_teardown(&g, &commands);
 }
 
 /** Even if every update fails, the gate's list of stale connections does not keep growing. */
 static void stale_connections_are_recorded_once(void **state)
 {
-	struct flow_filter *flows = NULL;
-	size_t n = 0, cap = 0;
+	struct flow_filter *filters = NULL;
+	size_t n = 0, capacity = 0;
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	for (unsigned i = 0; i < 1000; i++) {
 		uint64_t generation_before = gate_generation(g.gate);
 
@@ -666,24 +682,25 @@ static void stale_connections_are_recorded_once(void **state)
 		gate_refresh(g.gate, g.ingress.view, SELF, 0);
 		assert_true(gate_generation(g.gate) > generation_before);
 	}
-	gate_collect_stale_flows(g.gate, g.applied_generation, &flows, &n, &cap);
+	gate_collect_stale_flows(g.gate, g.applied_generation, &filters, &n, &capacity);
 	assert_in_range(n, 1, 8);
 	for (size_t i = 0; i < n; i++)
 		for (size_t k = 0; k < i; k++)
-			assert_false(flows[i].backend == flows[k].backend &&
-				     flows[i].mark == flows[k].mark &&
-				     flows[i].port == flows[k].port);
-	free(flows);
-	sw_buf_reset(&text);
-	gate_append_commands(g.gate, g.applied_generation, &text);
-	assert_true(text.len < 4096);
-	gate_world_teardown(&g, &text);
+			assert_false(filters[i].backend == filters[k].backend &&
+				     filters[i].mark == filters[k].mark &&
+				     filters[i].port == filters[k].port);
+	free(filters);
+	sw_buf_reset(&commands);
+	gate_append_commands(g.gate, g.applied_generation, &commands);
+	assert_true(commands.len < 4096);
+	gate_world_teardown(&g, &commands);
 }
 
-static size_t count_ports(const struct gate *g, bool include_closed)
+/* A port is closed while no task can serve it. */
+static size_t count_ports(const struct gate *gate, bool include_closed)
 {
 	struct gate_port *ports = NULL;
-	size_t n = gate_ports(g, include_closed, &ports);
+	size_t n = gate_ports(gate, include_closed, &ports);
 
 	free(ports);
 	return n;
@@ -695,28 +712,28 @@ static size_t count_ports(const struct gate *g, bool include_closed)
  */
 static void a_port_is_claimed_only_while_a_task_can_serve_it(void **state)
 {
-	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
+	struct sw_buf commands = SW_BUF_INIT(TEXT_MAX);
 	struct gate_world g;
 	uint64_t layout_generation;
 
 	(void)state;
 	gate_world_init(&g);
 	put_tcp_port_owner(&g.ingress, WEB);
-	gate_world_apply(&g, &text);
+	gate_world_apply(&g, &commands);
 	assert_int_equal(count_ports(g.gate, false), 0);
 	assert_int_equal(count_ports(g.gate, true), 1);
 	layout_generation = gate_layout_generation(g.gate);
 	put_task(&g.ingress, WEB, 1, 0, false);
-	gate_world_apply(&g, &text);
+	gate_world_apply(&g, &commands);
 	assert_int_equal(count_ports(g.gate, false), 1);
 	assert_true(gate_service_is_accepting(g.gate, WEB));
 	/* Claiming the port changes the layout, which the agent saves for its next run. */
 	assert_true(gate_layout_generation(g.gate) > layout_generation);
 	put_task(&g.ingress, WEB, 1, 0, true);
-	gate_world_apply(&g, &text);
+	gate_world_apply(&g, &commands);
 	assert_int_equal(count_ports(g.gate, false), 0);
 	assert_false(gate_service_is_accepting(g.gate, WEB));
-	gate_world_teardown(&g, &text);
+	gate_world_teardown(&g, &commands);
 }
 
 int main(void)
@@ -727,7 +744,7 @@ int main(void)
 		cmocka_unit_test(a_node_that_is_down_gets_no_connections),
 		cmocka_unit_test(nodes_start_their_round_robin_at_different_tasks),
 		cmocka_unit_test(the_rules_are_as_expected),
-		cmocka_unit_test(changed_tasks_do_not_touch_shared_maps),
+		cmocka_unit_test(a_change_to_a_task_does_not_touch_the_maps_that_all_ports_share),
 		cmocka_unit_test(the_local_state_of_a_task_overrides_the_view),
 		cmocka_unit_test(removing_a_port_removes_its_chains),
 		cmocka_unit_test(a_port_that_moves_to_another_service_keeps_its_chains),
@@ -737,7 +754,7 @@ int main(void)
 		cmocka_unit_test(existing_rules_are_taken_over_only_if_their_structure_matches),
 		cmocka_unit_test(ending_connections_is_retried_until_it_succeeds),
 		cmocka_unit_test(tcp_connections_last_until_their_task_is_gone),
-		cmocka_unit_test(udp_connections_end_when_their_task_drains),
+		cmocka_unit_test(udp_connections_end_when_their_task_starts_draining),
 		cmocka_unit_test(connections_to_and_from_a_lost_node_are_ended_once),
 		cmocka_unit_test(a_removal_is_remembered_until_it_has_been_applied),
 		cmocka_unit_test(each_protocol_of_a_port_is_removed_separately),

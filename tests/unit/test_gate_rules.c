@@ -1,18 +1,20 @@
 // links: overlay
 /*
  * Tests the gate's nftables rules in the real kernel, which requires root. The gate is the network
- * namespace that routes a node's published ports. Rules that were changed in place must be
- * identical to rules created from scratch. In a takeover, a restarted agent adopts the existing
+ * namespace that routes a node's published ports. Updating the rules incrementally must give the
+ * same result as creating them from scratch. In a takeover, a restarted agent adopts the existing
  * rules instead of recreating them.
  *
  * WEB is a service ID. Each node has a number, which the rules use to mark connections. SELF is
- * this node's ID and its initial number.
+ * this node's ID and its initial number. A gate_world holds the gate and its view of the cluster,
+ * and generates nftables commands. A rules_world is the network namespace in which those commands
+ * are run. The rules refer to an interface named "vx", so the tests create one.
  */
 #include "base/rand.h"
 #include "tests/unit/gate_world.h"
 #include "tests/unit/rules_world.h"
 
-/* ---- leftovers of an earlier run ---- */
+/* ---- taking over the rules of an earlier run ---- */
 
 /**
  * Loads the rules of an earlier run of the agent. They publish two ports: one for the service WEB,
@@ -21,47 +23,47 @@
 static void load_old_rules(struct rules_world *w)
 {
 	struct gate_world g;
-	struct sw_buf text;
+	struct sw_buf commands;
 
 	rules_enter_namespace(w);
 	run_shell("ip link add vx up type bridge");
-	gate_world_setup_with_web(&g, &text);
-	rules_load(w, &text);
+	gate_world_setup_with_web(&g, &commands);
+	rules_load(w, &commands);
 	put_service(&g.ingress, WEB + 2, 0, PUBLISHED_PORT + 1);
-	gate_world_apply(&g, &text);
-	rules_load(w, &text);
-	gate_world_teardown(&g, &text);
+	gate_world_apply(&g, &commands);
+	rules_load(w, &commands);
+	gate_world_teardown(&g, &commands);
 }
 
 static void a_takeover_drops_a_port_that_was_removed_meanwhile(void **state)
 {
 	sw_autofree char *after_takeover = NULL, *after_republish = NULL;
-	struct sw_buf text, takeover = SW_BUF_INIT(TEXT_MAX);
+	struct sw_buf commands, takeover = SW_BUF_INIT(TEXT_MAX);
 	struct rules_world w;
 	struct gate_world g;
 
 	(void)state;
 	load_old_rules(&w);
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	gate_append_takeover_commands(g.gate, &takeover);
 	rules_load(&w, &takeover);
 	after_takeover = rules_dump(&w);
 	assert_non_null(strstr(after_takeover, "tcp . 8080 : jump c_tcp_8080"));
 	assert_null(strstr(after_takeover, "tcp . 8081"));
 	put_service(&g.ingress, WEB + 2, 0, PUBLISHED_PORT + 1);
-	gate_world_apply(&g, &text);
-	rules_load(&w, &text);
+	gate_world_apply(&g, &commands);
+	rules_load(&w, &commands);
 	after_republish = rules_dump(&w);
 	assert_non_null(strstr(after_republish, "tcp . 8081 : jump c_tcp_8081"));
 	sw_buf_fini(&takeover);
-	gate_world_teardown(&g, &text);
+	gate_world_teardown(&g, &commands);
 	rules_leave_namespace(&w);
 }
 
 static void a_failed_takeover_leaves_the_rules_unchanged(void **state)
 {
 	sw_autofree char *before = NULL, *after = NULL;
-	struct sw_buf text, takeover = SW_BUF_INIT(TEXT_MAX);
+	struct sw_buf commands, takeover = SW_BUF_INIT(TEXT_MAX);
 	struct rules_world w;
 	struct gate_world g;
 	struct sw_error err;
@@ -69,26 +71,26 @@ static void a_failed_takeover_leaves_the_rules_unchanged(void **state)
 	(void)state;
 	load_old_rules(&w);
 	before = rules_dump(&w);
-	gate_world_setup_with_web(&g, &text);
+	gate_world_setup_with_web(&g, &commands);
 	put_node(&g.ingress, SELF + 50, NODE_ADDRESS);
-	gate_world_apply(&g, &text);
+	gate_world_apply(&g, &commands);
 	gate_append_takeover_commands(g.gate, &takeover);
 	assert_int_not_equal(nftables_run(w.nft, sw_buf_str(&takeover), NULL, &err), 0);
 	after = rules_dump(&w);
 	assert_string_equal(before, after);
-	rules_load(&w, &text); /* creates the rules from scratch */
+	rules_load(&w, &commands); /* creates the rules from scratch */
 	sw_buf_fini(&takeover);
-	gate_world_teardown(&g, &text);
+	gate_world_teardown(&g, &commands);
 	rules_leave_namespace(&w);
 }
 
-/* ---- arbitrary transitions ---- */
+/* ---- random changes ---- */
 
 enum { N_SERVICES = 3, N_NODES = 3, N_PORTS = 4, NO_OWNER = N_SERVICES, N_ROUNDS = 300 };
 
 /* As in a real cluster, each combination of port and protocol belongs to at most one service. */
 struct fixture {
-	struct gate_world g;
+	struct gate_world gate_world;
 	struct sw_rand rand;
 	/* The next two arrays have an entry for each TCP port, then one for each UDP port. */
 	unsigned port_owners[2 * N_PORTS]; /* the service's index, or NO_OWNER */
@@ -102,32 +104,32 @@ static size_t random_below(struct fixture *f, size_t limit)
 	return (size_t)(sw_rand_u64(&f->rand) % limit);
 }
 
-/** Puts all services into one message, so that a port moves between them in one update. */
+/* Sends all services in one message, so that a port can change owners in a single update. */
 static void publish_ports(struct fixture *f)
 {
-	Pb__ServiceView s[N_SERVICES], *services[N_SERVICES];
-	Pb__PortConfig p[2 * N_PORTS], *ports[N_SERVICES][2 * N_PORTS];
+	Pb__ServiceView views[N_SERVICES], *services[N_SERVICES];
+	Pb__PortConfig port_configs[2 * N_PORTS], *ports[N_SERVICES][2 * N_PORTS];
 
 	for (size_t i = 0; i < N_SERVICES; i++) {
-		s[i] = (Pb__ServiceView)PB__SERVICE_VIEW__INIT;
-		s[i].service_id = WEB + i;
-		s[i].name = "s";
-		s[i].ports = ports[i];
-		services[i] = &s[i];
+		views[i] = (Pb__ServiceView)PB__SERVICE_VIEW__INIT;
+		views[i].service_id = WEB + i;
+		views[i].name = "s";
+		views[i].ports = ports[i];
+		services[i] = &views[i];
 	}
-	for (size_t i = 0; i < SW_COUNT(p); i++) {
+	for (size_t i = 0; i < SW_COUNT(port_configs); i++) {
 		Pb__ServiceView *service =
-			f->port_owners[i] != NO_OWNER ? &s[f->port_owners[i]] : NULL;
+			f->port_owners[i] != NO_OWNER ? &views[f->port_owners[i]] : NULL;
 
-		p[i] = (Pb__PortConfig)PB__PORT_CONFIG__INIT;
-		p[i].protocol = i < N_PORTS ? PB__PROTOCOL__TCP : PB__PROTOCOL__UDP;
-		p[i].published = PUBLISHED_PORT + (uint32_t)i % N_PORTS;
-		p[i].target = f->target_ports[i];
-		p[i].mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
+		port_configs[i] = (Pb__PortConfig)PB__PORT_CONFIG__INIT;
+		port_configs[i].protocol = i < N_PORTS ? PB__PROTOCOL__TCP : PB__PROTOCOL__UDP;
+		port_configs[i].published = PUBLISHED_PORT + (uint32_t)i % N_PORTS;
+		port_configs[i].target = f->target_ports[i];
+		port_configs[i].mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
 		if (service != NULL)
-			service->ports[service->n_ports++] = &p[i];
+			service->ports[service->n_ports++] = &port_configs[i];
 	}
-	feed_services(&f->g.ingress, services, N_SERVICES);
+	feed_services(&f->gate_world.ingress, services, N_SERVICES);
 }
 
 static void reassign_random_ports(struct fixture *f)
@@ -148,28 +150,28 @@ static void remove_random_service(struct fixture *f)
 	for (size_t i = 0; i < SW_COUNT(f->port_owners); i++)
 		if (f->port_owners[i] == service)
 			f->port_owners[i] = NO_OWNER;
-	feed_service_removal(&f->g.ingress, WEB + service);
+	feed_service_removal(&f->gate_world.ingress, WEB + service);
 }
 
 static void put_random_task(struct fixture *f)
 {
-	Pb__Endpoint e = PB__ENDPOINT__INIT;
+	Pb__Endpoint endpoint = PB__ENDPOINT__INIT;
 	uint32_t node = (uint32_t)random_below(f, N_NODES + 1);
 
-	e.task_id = 1 + random_below(f, 6);
-	e.service_id = WEB + e.task_id % N_SERVICES;
-	e.service = "s";
-	e.node_id = SELF + node;
-	e.node_address = NODE_ADDRESS + node;
-	e.slot = (uint32_t)e.task_id;
-	e.ready = random_below(f, 4) != 0;
-	e.draining = random_below(f, 3) == 0;
-	feed_endpoint(&f->g.ingress, &e);
+	endpoint.task_id = 1 + random_below(f, 6);
+	endpoint.service_id = WEB + endpoint.task_id % N_SERVICES;
+	endpoint.service = "s";
+	endpoint.node_id = SELF + node;
+	endpoint.node_address = NODE_ADDRESS + node;
+	endpoint.slot = (uint32_t)endpoint.task_id;
+	endpoint.ready = random_below(f, 4) != 0;
+	endpoint.draining = random_below(f, 3) == 0;
+	feed_endpoint(&f->gate_world.ingress, &endpoint);
 }
 
 static void remove_random_task(struct fixture *f)
 {
-	feed_task_removal(&f->g.ingress, 1 + random_below(f, 6));
+	feed_task_removal(&f->gate_world.ingress, 1 + random_below(f, 6));
 }
 
 /** Adds or replaces a node, sometimes with a different number. */
@@ -177,20 +179,20 @@ static void put_random_node(struct fixture *f)
 {
 	uint32_t node = 1 + (uint32_t)random_below(f, N_NODES);
 
-	put_node(&f->g.ingress, SELF + node + 10 * (uint32_t)random_below(f, 2),
+	put_node(&f->gate_world.ingress, SELF + node + 10 * (uint32_t)random_below(f, 2),
 		 NODE_ADDRESS + node);
 }
 
 static void remove_random_node(struct fixture *f)
 {
-	feed_node_removal(&f->g.ingress, SELF + 1 + random_below(f, N_NODES));
+	feed_node_removal(&f->gate_world.ingress, SELF + 1 + random_below(f, N_NODES));
 }
 
 static void maybe_change_own_number(struct fixture *f)
 {
 	if (random_below(f, 4) == 0)
 		f->own_number = SELF + 100 + (uint32_t)random_below(f, 2);
-	put_node(&f->g.ingress, f->own_number, NODE_ADDRESS);
+	put_node(&f->gate_world.ingress, f->own_number, NODE_ADDRESS);
 }
 
 static const struct {
@@ -204,42 +206,45 @@ static const struct {
 
 static void make_random_change(struct fixture *f)
 {
-	size_t total_weight = 0, pick;
+	size_t total_weight = 0, random_weight;
 
 	for (size_t i = 0; i < SW_COUNT(changes); i++)
 		total_weight += changes[i].weight;
-	pick = random_below(f, total_weight);
+	random_weight = random_below(f, total_weight);
 	for (size_t i = 0; i < SW_COUNT(changes); i++) {
-		if (pick < changes[i].weight) {
+		if (random_weight < changes[i].weight) {
 			changes[i].change(f);
 			return;
 		}
-		pick -= changes[i].weight;
+		random_weight -= changes[i].weight;
 	}
 }
 
-static void load_next_generation(struct fixture *f, struct rules_world *w)
+static void update_kernel_rules(struct fixture *f, struct rules_world *w)
 {
-	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
+	struct sw_buf commands = SW_BUF_INIT(TEXT_MAX);
 
-	gate_world_apply_and_append(&f->g, 0, &text);
-	rules_load(w, &text);
-	f->loaded_number = gate_node_number(f->g.gate);
-	sw_buf_fini(&text);
+	gate_world_apply_and_append(&f->gate_world, 0, &commands);
+	rules_load(w, &commands);
+	f->loaded_number = gate_node_number(f->gate_world.gate);
+	sw_buf_fini(&commands);
 }
 
-/** Takes over the rules as a restarted agent would, without knowing what the maps contain. */
+/*
+ * Takes over the rules as a restarted agent would, without knowing what the loaded nftables maps
+ * contain.
+ */
 static void take_over(struct fixture *f, struct rules_world *w)
 {
-	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
+	struct sw_buf commands = SW_BUF_INIT(TEXT_MAX);
 
-	gate_refresh(f->g.gate, f->g.ingress.view, SELF, 0);
-	if (gate_node_number(f->g.gate) == f->loaded_number) {
-		gate_append_takeover_commands(f->g.gate, &text);
-		rules_load(w, &text);
-		f->g.applied_generation = gate_generation(f->g.gate);
+	gate_refresh(f->gate_world.gate, f->gate_world.ingress.view, SELF, 0);
+	if (gate_node_number(f->gate_world.gate) == f->loaded_number) {
+		gate_append_takeover_commands(f->gate_world.gate, &commands);
+		rules_load(w, &commands);
+		f->gate_world.applied_generation = gate_generation(f->gate_world.gate);
 	}
-	sw_buf_fini(&text);
+	sw_buf_fini(&commands);
 }
 
 static void change_and_compare(struct fixture *f, struct rules_world *w)
@@ -249,20 +254,20 @@ static void change_and_compare(struct fixture *f, struct rules_world *w)
 	for (size_t n = random_below(f, 6); n > 0; n--) {
 		make_random_change(f);
 		if (random_below(f, 2) == 0) /* refresh the gate without loading its rules */
-			gate_refresh(f->g.gate, f->g.ingress.view, SELF, 0);
+			gate_refresh(f->gate_world.gate, f->gate_world.ingress.view, SELF, 0);
 	}
 	if (random_below(f, 4) == 0)
 		take_over(f, w);
-	load_next_generation(f, w);
+	update_kernel_rules(f, w);
 	updated_rules = rules_dump(w);
-	f->g.applied_generation = 0; /* makes the next load start from scratch */
-	load_next_generation(f, w);
+	f->gate_world.applied_generation = 0; /* makes the next load start from scratch */
+	update_kernel_rules(f, w);
 	fresh_rules = rules_dump(w);
 	assert_string_equal(updated_rules, fresh_rules);
 }
 
 /** The resulting rules must not depend on how many changes arrive at once. */
-static void changes_in_place_give_the_same_rules_as_a_fresh_start(void **state)
+static void incremental_updates_give_the_same_rules_as_starting_from_scratch(void **state)
 {
 	struct fixture f = {.own_number = SELF};
 	struct rules_world w;
@@ -270,14 +275,14 @@ static void changes_in_place_give_the_same_rules_as_a_fresh_start(void **state)
 	(void)state;
 	rules_enter_namespace(&w);
 	run_shell("ip link add vx up type bridge");
-	gate_world_init(&f.g);
+	gate_world_init(&f.gate_world);
 	sw_rand_init(&f.rand, 7);
 	for (size_t i = 0; i < SW_COUNT(f.port_owners); i++)
 		f.port_owners[i] = NO_OWNER;
-	load_next_generation(&f, &w);
+	update_kernel_rules(&f, &w);
 	for (unsigned round = 0; round < N_ROUNDS; round++)
 		change_and_compare(&f, &w);
-	gate_world_fini(&f.g);
+	gate_world_fini(&f.gate_world);
 	rules_leave_namespace(&w);
 }
 
@@ -286,12 +291,12 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_takeover_drops_a_port_that_was_removed_meanwhile),
 		cmocka_unit_test(a_failed_takeover_leaves_the_rules_unchanged),
-		cmocka_unit_test(changes_in_place_give_the_same_rules_as_a_fresh_start),
+		cmocka_unit_test(incremental_updates_give_the_same_rules_as_starting_from_scratch),
 	};
 
 	if (geteuid() != 0) {
 		print_message("skipped: network namespaces need root\n");
-		return 77;
+		return 77; /* CTest's code for a skipped test */
 	}
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

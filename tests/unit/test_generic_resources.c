@@ -1,8 +1,9 @@
 // links: proto
 /*
- * Tests how a node's generic resources are parsed and assigned to tasks. A resource is either a
- * count ("gpu=2") or a named item ("gpu=one"). Some cases come from swarmkit's tests, and are read
- * from the folder given by the macro SW_CASES.
+ * Tests how a node's generic resources are parsed and assigned to tasks. A resource is either
+ * discrete, with a count ("gpu=2"), or named ("gpu=card0"). A task claims the resources that
+ * generic_resources_pick chooses for it. Some cases come from swarmkit's tests, and are read from
+ * the folder given by the macro SW_CASES.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -60,15 +61,15 @@ static bool has_resource(const Pb__Resources *r, const char *kind, const char *v
 
 static void generic_node_resources_are_parsed(void **state)
 {
-	json_t *root = load_cases("generic-parse.json"), *test_case, *value, *name;
+	json_t *document = load_cases("generic-parse.json"), *test_case, *value, *name;
 	const char *kind;
 	size_t i, k;
 
 	(void)state;
-	if (root == NULL)
+	if (document == NULL)
 		skip();
-	assert_true(json_array_size(json_object_get(root, "cases")) > 0);
-	json_array_foreach (json_object_get(root, "cases"), i, test_case) {
+	assert_true(json_array_size(json_object_get(document, "cases")) > 0);
+	json_array_foreach (json_object_get(document, "cases"), i, test_case) {
 		Pb__Resources *r = new_resources();
 		bool expect_ok =
 			sw_streq(json_string_value(json_object_get(test_case, "expect")), "ok");
@@ -88,7 +89,7 @@ static void generic_node_resources_are_parsed(void **state)
 		}
 		msg_free(&r->base);
 	}
-	json_decref(root);
+	json_decref(document);
 }
 
 /* Converts JSON such as {"apple": 2} or {"apple": ["red", "blue"]} to resources. */
@@ -139,8 +140,8 @@ static void run_claim_case(const json_t *test_case)
 					    expected->generic[i]->value);
 	}
 	/*
-	 * The "reclaim" cases are skipped. We have nothing to reclaim, because we work out from the
-	 * tasks which resources are in use.
+	 * The "reclaim" cases, which return resources to the node, are skipped. Our implementation
+	 * has no such step: it looks at the tasks to find out which resources are in use.
 	 */
 	msg_free(&node_resources->base);
 	msg_free(&request->base);
@@ -148,7 +149,7 @@ static void run_claim_case(const json_t *test_case)
 	msg_free(&expected->base);
 }
 
-/* A client of the API may request the same kind of resource twice. */
+/* An API request may list the same kind of resource twice. Each entry must get its own GPU. */
 static void a_named_resource_is_claimed_only_once(void **state)
 {
 	Pb__GenericResource first = PB__GENERIC_RESOURCE__INIT, second = PB__GENERIC_RESOURCE__INIT;
@@ -171,15 +172,15 @@ static void a_named_resource_is_claimed_only_once(void **state)
 
 static void tasks_claim_generic_resources(void **state)
 {
-	json_t *root = load_cases("generic-claim.json"), *test_case;
+	json_t *document = load_cases("generic-claim.json"), *test_case;
 	size_t i;
 
 	(void)state;
-	if (root == NULL)
+	if (document == NULL)
 		skip();
-	json_array_foreach (json_object_get(root, "cases"), i, test_case)
+	json_array_foreach (json_object_get(document, "cases"), i, test_case)
 		run_claim_case(test_case);
-	json_decref(root);
+	json_decref(document);
 }
 
 static void amounts_and_the_number_of_resources_are_limited(void **state)

@@ -1,7 +1,7 @@
 // links: proto
 /*
- * Tests grants: the settings with which a node's administrator allows containers to use privileges,
- * such as access to the host's devices.
+ * Tests grants. A grant is a node setting that allows containers to use a privilege, such as access
+ * to the host's devices.
  */
 #include "base/mem.h"
 #include "proto/grant.h"
@@ -14,13 +14,14 @@
 #include <cmocka.h>
 
 /*
- * Checks that the container lacks the grant `expected` on a host whose only grant is `granted`. For
- * both arguments, NULL means no grant.
+ * Checks which grant the container needs but the node does not have. `expected` is NULL if no grant
+ * should be missing. `node_grant` is the node's only grant, or NULL if it has none.
  */
-static void expect_missing_grant(Pb__ContainerSpec *c, const char *expected, const char *granted)
+static void expect_missing_grant(Pb__ContainerSpec *container, const char *expected,
+				 const char *node_grant)
 {
-	char *grants[] = {(char *)granted};
-	const char *actual = grant_find_missing(c, grants, granted != NULL ? 1 : 0);
+	char *grants[] = {(char *)node_grant};
+	const char *actual = grant_find_missing(container, grants, node_grant != NULL ? 1 : 0);
 
 	if (expected == NULL)
 		assert_null(actual);
@@ -30,45 +31,45 @@ static void expect_missing_grant(Pb__ContainerSpec *c, const char *expected, con
 
 static void each_privilege_needs_its_own_grant(void **state)
 {
-	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
+	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 
 	(void)state;
-	expect_missing_grant(&c, NULL, NULL);
-	c.privileged = true;
-	expect_missing_grant(&c, "privileged", NULL);
-	expect_missing_grant(&c, "privileged", "pid-host");
-	expect_missing_grant(&c, NULL, "privileged");
-	c.privileged = false;
-	c.pid_mode = (char *)"host";
-	expect_missing_grant(&c, "pid-host", "privileged");
-	expect_missing_grant(&c, NULL, "pid-host");
-	c.pid_mode = (char *)"";
+	expect_missing_grant(&container, NULL, NULL);
+	container.privileged = true;
+	expect_missing_grant(&container, "privileged", NULL);
+	expect_missing_grant(&container, "privileged", "pid-host");
+	expect_missing_grant(&container, NULL, "privileged");
+	container.privileged = false;
+	container.pid_mode = (char *)"host";
+	expect_missing_grant(&container, "pid-host", "privileged");
+	expect_missing_grant(&container, NULL, "pid-host");
+	container.pid_mode = (char *)"";
 	char *opts[] = {(char *)"no-new-privileges:true", (char *)"seccomp=unconfined"};
-	c.security_opt = opts;
-	c.n_security_opt = 1;
-	expect_missing_grant(&c, NULL, NULL);
-	c.n_security_opt = 2;
-	expect_missing_grant(&c, "unconfined", NULL);
-	expect_missing_grant(&c, NULL, "unconfined");
+	container.security_opt = opts;
+	container.n_security_opt = 1;
+	expect_missing_grant(&container, NULL, NULL);
+	container.n_security_opt = 2;
+	expect_missing_grant(&container, "unconfined", NULL);
+	expect_missing_grant(&container, NULL, "unconfined");
 }
 
 static void a_device_grant_can_be_limited_to_a_path_pattern(void **state)
 {
-	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
-	Pb__Device d = PB__DEVICE__INIT, *devices[] = {&d};
+	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
+	Pb__Device device = PB__DEVICE__INIT, *devices[] = {&device};
 
 	(void)state;
-	c.devices = devices;
-	c.n_devices = 1;
-	d.source = (char *)"/dev/dri/card0";
-	expect_missing_grant(&c, "devices", NULL);
-	expect_missing_grant(&c, NULL, "devices");
-	expect_missing_grant(&c, NULL, "devices=/dev/dri/*");
-	expect_missing_grant(&c, "devices", "devices=/dev/snd/*");
-	expect_missing_grant(&c, "devices", "devices=/dev/*");
-	d.source = (char *)"/dev/dri/../sda";
-	expect_missing_grant(&c, "devices", "devices=/dev/dri/*");
-	expect_missing_grant(&c, "devices", "devices=/dev/dri/*/sda");
+	container.devices = devices;
+	container.n_devices = 1;
+	device.source = (char *)"/dev/dri/card0";
+	expect_missing_grant(&container, "devices", NULL);
+	expect_missing_grant(&container, NULL, "devices");
+	expect_missing_grant(&container, NULL, "devices=/dev/dri/*");
+	expect_missing_grant(&container, "devices", "devices=/dev/snd/*");
+	expect_missing_grant(&container, "devices", "devices=/dev/*");
+	device.source = (char *)"/dev/dri/../sda";
+	expect_missing_grant(&container, "devices", "devices=/dev/dri/*");
+	expect_missing_grant(&container, "devices", "devices=/dev/dri/*/sda");
 }
 
 static void grant_syntax_is_validated(void **state)

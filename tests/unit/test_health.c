@@ -3,9 +3,14 @@
  * Tests health checks: how probe results change a task's health, and how a service's settings are
  * merged with those of its image. A probe is one run of the health check.
  *
- * The times are in milliseconds. health_begin takes the container's start time and the current
- * time. health_record_probe takes whether the probe succeeded, when it began, and the current time.
- * It returns false for a failure that does not count toward the retries.
+ * The tests use these functions, whose times are all in milliseconds:
+ *
+ *     health_begin(config, container_start_time, now)
+ *     health_record_probe(health, config, succeeded, probe_start_time, now)
+ *     health_resume(now, delay)
+ *
+ * health_record_probe returns false for a failure that does not count toward the retry limit.
+ * health_resume is for a container that was already healthy before the agent restarted.
  */
 #include "agent/task/health.h"
 #include "base/mem.h"
@@ -18,7 +23,7 @@
 
 #include <cmocka.h>
 
-static const struct rt_health default_check = {
+static const struct rt_health default_config = {
 	.interval_ms = 30000,
 	.timeout_ms = 30000,
 	.start_interval_ms = 5000,
@@ -27,30 +32,30 @@ static const struct rt_health default_check = {
 
 static void the_first_success_makes_a_task_healthy_and_lengthens_the_interval(void **state)
 {
-	struct health h = health_begin(&default_check, 1000, 1000);
+	struct health h = health_begin(&default_config, 1000, 1000);
 
 	(void)state;
 	assert_int_equal(h.next_probe_ms, 6000);
-	assert_true(health_record_probe(&h, &default_check, true, 6000, 6100));
+	assert_true(health_record_probe(&h, &default_config, true, 6000, 6100));
 	assert_int_equal(h.state, HEALTH_HEALTHY);
 	assert_int_equal(h.next_probe_ms, 36100);
 }
 
-static void failures_during_the_first_interval_do_not_count(void **state)
+static void failures_do_not_count_until_one_interval_has_passed(void **state)
 {
-	struct health h = health_begin(&default_check, 1000, 1000);
+	struct health h = health_begin(&default_config, 1000, 1000);
 
 	(void)state;
 	for (uint64_t now_ms = 6000; now_ms < 31000; now_ms += 5000) {
-		assert_false(health_record_probe(&h, &default_check, false, now_ms, now_ms));
+		assert_false(health_record_probe(&h, &default_config, false, now_ms, now_ms));
 		assert_int_equal(h.state, HEALTH_STARTING);
 		assert_int_equal(h.next_probe_ms, now_ms + 5000);
 	}
 }
 
 /*
- * Returns how long a task takes to become unhealthy if every probe fails. As in Docker, it takes
- * the start period plus one interval for each retry.
+ * Returns how long a task takes to become unhealthy if every probe fails. As in Docker, that time
+ * is the start period plus one interval for each retry.
  */
 static uint64_t ms_until_unhealthy(const struct rt_health *config, uint64_t start_ms)
 {
@@ -65,9 +70,9 @@ static uint64_t ms_until_unhealthy(const struct rt_health *config, uint64_t star
 	return now_ms - start_ms;
 }
 
-static void a_task_that_never_becomes_healthy_fails_after_its_retries(void **state)
+static void a_task_whose_probes_all_fail_becomes_unhealthy_after_its_retries(void **state)
 {
-	struct rt_health config = default_check;
+	struct rt_health config = default_config;
 
 	(void)state;
 	assert_int_equal(ms_until_unhealthy(&config, 7), 90000);
@@ -82,15 +87,15 @@ static void a_task_that_never_becomes_healthy_fails_after_its_retries(void **sta
 
 static void every_failure_counts_after_the_task_has_been_healthy(void **state)
 {
-	struct health h = health_begin(&default_check, 0, 0);
+	struct health h = health_begin(&default_config, 0, 0);
 
 	(void)state;
-	health_record_probe(&h, &default_check, true, 5000, 5000);
-	assert_true(health_record_probe(&h, &default_check, false, 35000, 35000));
-	assert_true(health_record_probe(&h, &default_check, false, 65000, 65000));
+	health_record_probe(&h, &default_config, true, 5000, 5000);
+	assert_true(health_record_probe(&h, &default_config, false, 35000, 35000));
+	assert_true(health_record_probe(&h, &default_config, false, 65000, 65000));
 	assert_int_equal(h.state, HEALTH_HEALTHY);
 	assert_int_equal(h.failing_streak, 2);
-	assert_true(health_record_probe(&h, &default_check, false, 95000, 95000));
+	assert_true(health_record_probe(&h, &default_config, false, 95000, 95000));
 	assert_int_equal(h.state, HEALTH_UNHEALTHY);
 }
 
@@ -100,11 +105,11 @@ static void a_success_ends_a_failing_streak(void **state)
 
 	(void)state;
 	assert_int_equal(h.next_probe_ms, 10);
-	health_record_probe(&h, &default_check, false, 10, 10);
-	health_record_probe(&h, &default_check, false, 20, 20);
-	health_record_probe(&h, &default_check, true, 30, 30);
-	health_record_probe(&h, &default_check, false, 40, 40);
-	health_record_probe(&h, &default_check, false, 50, 50);
+	health_record_probe(&h, &default_config, false, 10, 10);
+	health_record_probe(&h, &default_config, false, 20, 20);
+	health_record_probe(&h, &default_config, true, 30, 30);
+	health_record_probe(&h, &default_config, false, 40, 40);
+	health_record_probe(&h, &default_config, false, 50, 50);
 	assert_int_equal(h.state, HEALTH_HEALTHY);
 	assert_int_equal(h.failing_streak, 2);
 }
@@ -112,7 +117,7 @@ static void a_success_ends_a_failing_streak(void **state)
 /* The start period is measured from the container's start time, which survives an agent restart. */
 static void an_agent_restart_does_not_reset_the_start_period(void **state)
 {
-	struct rt_health config = default_check;
+	struct rt_health config = default_config;
 	struct health h;
 
 	(void)state;
@@ -124,6 +129,7 @@ static void an_agent_restart_does_not_reset_the_start_period(void **state)
 
 /* ---- merging the service's and the image's settings (runtime/container/health.h) ---- */
 
+/* Returns the words in the form "[a][b]". The caller frees the result. */
 static char *join_in_brackets(const char *const *words)
 {
 	char *s = sw_strdup("");
@@ -230,8 +236,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_first_success_makes_a_task_healthy_and_lengthens_the_interval),
-		cmocka_unit_test(failures_during_the_first_interval_do_not_count),
-		cmocka_unit_test(a_task_that_never_becomes_healthy_fails_after_its_retries),
+		cmocka_unit_test(failures_do_not_count_until_one_interval_has_passed),
+		cmocka_unit_test(a_task_whose_probes_all_fail_becomes_unhealthy_after_its_retries),
 		cmocka_unit_test(every_failure_counts_after_the_task_has_been_healthy),
 		cmocka_unit_test(a_success_ends_a_failing_streak),
 		cmocka_unit_test(an_agent_restart_does_not_reset_the_start_period),

@@ -18,8 +18,8 @@
 #include <cmocka.h>
 
 /*
- * The interfaces that the fake getifaddrs below reports. The first `n_interfaces_up` of them are
- * up.
+ * The fake getifaddrs below reports these interfaces and addresses. It marks the first
+ * `n_interfaces_up` rows as up.
  */
 static const char *const interfaces[][2] = {{"lo", "127.0.0.1"},
 					    {"eth0", "10.0.0.1"},
@@ -61,7 +61,7 @@ void freeifaddrs(struct ifaddrs *entries)
 static void an_address_or_interface_may_be_followed_by_a_port(void **state)
 {
 	static const struct {
-		const char *input, *host;
+		const char *input, *ip;
 		unsigned port; /* 0 if the input is invalid */
 	} rows[] = {
 		{"10.0.0.1", "10.0.0.1", 2377},    {"10.0.0.1:99", "10.0.0.1", 99},
@@ -75,48 +75,52 @@ static void an_address_or_interface_may_be_followed_by_a_port(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct sw_error err;
 		unsigned port = 0;
-		char host[64] = "";
-		int rc = host_address_parse(rows[i].input, 2377, host, &port, &err);
+		char ip[64] = "";
+		int rc = host_address_parse(rows[i].input, 2377, ip, &port, &err);
 
 		if (rows[i].port == 0) {
 			assert_int_equal(rc, SW_EINVAL);
 			continue;
 		}
 		assert_int_equal(rc, 0);
-		assert_string_equal(host, rows[i].host);
+		assert_string_equal(ip, rows[i].ip);
 		assert_int_equal(port, rows[i].port);
 	}
 }
 
+/*
+ * The agent calls host_address_resolve each time it starts. The first two arguments are the
+ * configured address and the address that the agent used in its previous run.
+ */
 static void the_address_is_resolved_again_at_each_start(void **state)
 {
 	struct sw_error err;
-	char host[64];
+	char ip[64];
 
 	(void)state;
-	assert_int_equal(host_address_resolve("10.0.0.1:99", "10.0.0.2", host, &err), 0);
-	assert_string_equal(host, "10.0.0.1");
-	assert_int_equal(host_address_resolve("no-such-interface", "10.0.0.2", host, &err),
+	assert_int_equal(host_address_resolve("10.0.0.1:99", "10.0.0.2", ip, &err), 0);
+	assert_string_equal(ip, "10.0.0.1");
+	assert_int_equal(host_address_resolve("no-such-interface", "10.0.0.2", ip, &err),
 			 SW_EINVAL);
 	/* No address was configured, and the previous one no longer belongs to this host. */
-	if (host_address_resolve("", "192.0.2.77", host, &err) == 0) {
-		sw_autofree char *resolved = sw_strdup(host);
+	if (host_address_resolve("", "192.0.2.77", ip, &err) == 0) {
+		sw_autofree char *resolved = sw_strdup(ip);
 
 		assert_string_not_equal(resolved, "192.0.2.77");
-		assert_int_equal(host_address_resolve("", resolved, host, &err), 0);
-		assert_string_equal(host, resolved);
+		assert_int_equal(host_address_resolve("", resolved, ip, &err), 0);
+		assert_string_equal(ip, resolved);
 	}
 }
 
 static void an_interface_resolves_to_the_first_address_that_getifaddrs_lists(void **state)
 {
 	struct sw_error err;
-	char host[64];
+	char ip[64];
 
 	(void)state;
 	n_interfaces_up = 4;
-	assert_int_equal(host_address_resolve("eth1", NULL, host, &err), 0);
-	assert_string_equal(host, "10.0.1.2"); /* getifaddrs lists the table in reverse */
+	assert_int_equal(host_address_resolve("eth1", NULL, ip, &err), 0);
+	assert_string_equal(ip, "10.0.1.2"); /* getifaddrs lists the rows in reverse */
 	n_interfaces_up = 2;
 }
 
@@ -124,32 +128,32 @@ static void an_unusable_previous_address_is_replaced(void **state)
 {
 	static const char *const previous_addresses[] = {NULL, "", "127.0.0.1", "10.0.1.1"};
 	struct sw_error err;
-	char host[64];
+	char ip[64];
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(previous_addresses); i++) {
-		assert_int_equal(host_address_resolve("", previous_addresses[i], host, &err), 0);
-		assert_string_equal(host, "10.0.0.1");
+		assert_int_equal(host_address_resolve("", previous_addresses[i], ip, &err), 0);
+		assert_string_equal(ip, "10.0.0.1");
 	}
 }
 
-static void the_error_says_why_there_is_no_address(void **state)
+static void the_error_explains_why_no_address_was_found(void **state)
 {
 	struct sw_error err;
 	unsigned port;
-	char host[64];
+	char ip[64];
 
 	(void)state;
 	n_interfaces_up = 1;
-	assert_int_equal(host_address_parse("tun0", 2377, host, &port, &err), SW_EINVAL);
+	assert_int_equal(host_address_parse("tun0", 2377, ip, &port, &err), SW_EINVAL);
 	assert_string_equal(
 		err.msg,
 		"tun0 is neither an IPv4 address nor an interface that has an IPv4 address");
-	assert_int_equal(host_address_parse("", 2377, host, &port, &err), SW_EINVAL);
+	assert_int_equal(host_address_parse("", 2377, ip, &port, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "this host has no IPv4 address other than loopback");
 	n_interfaces_up = 2;
 	getifaddrs_fails = true;
-	assert_int_equal(host_address_parse("", 2377, host, &port, &err), SW_EIO);
+	assert_int_equal(host_address_parse("", 2377, ip, &port, &err), SW_EIO);
 	getifaddrs_fails = false;
 }
 
@@ -177,20 +181,20 @@ static void an_address_is_guessed_only_if_the_host_has_exactly_one(void **state)
 {
 	struct sw_error err;
 	unsigned port;
-	char host[64];
+	char ip[64];
 
 	(void)state;
 	n_interfaces_up = 1;
-	assert_int_equal(host_address_parse("", 2377, host, &port, &err), SW_EINVAL);
+	assert_int_equal(host_address_parse("", 2377, ip, &port, &err), SW_EINVAL);
 	n_interfaces_up = 3;
-	assert_int_equal(host_address_parse("", 2377, host, &port, &err), SW_EINVAL);
-	assert_int_equal(host_address_parse("eth0", 2377, host, &port, &err), 0);
-	assert_string_equal(host, "10.0.0.1");
-	assert_int_equal(host_address_resolve("", "10.0.1.1", host, &err), 0);
-	assert_string_equal(host, "10.0.1.1");
+	assert_int_equal(host_address_parse("", 2377, ip, &port, &err), SW_EINVAL);
+	assert_int_equal(host_address_parse("eth0", 2377, ip, &port, &err), 0);
+	assert_string_equal(ip, "10.0.0.1");
+	assert_int_equal(host_address_resolve("", "10.0.1.1", ip, &err), 0);
+	assert_string_equal(ip, "10.0.1.1");
 	n_interfaces_up = 2;
-	assert_int_equal(host_address_parse("", 2377, host, &port, &err), 0);
-	assert_string_equal(host, "10.0.0.1");
+	assert_int_equal(host_address_parse("", 2377, ip, &port, &err), 0);
+	assert_string_equal(ip, "10.0.0.1");
 }
 
 int main(void)
@@ -200,7 +204,7 @@ int main(void)
 		cmocka_unit_test(the_address_is_resolved_again_at_each_start),
 		cmocka_unit_test(an_interface_resolves_to_the_first_address_that_getifaddrs_lists),
 		cmocka_unit_test(an_unusable_previous_address_is_replaced),
-		cmocka_unit_test(the_error_says_why_there_is_no_address),
+		cmocka_unit_test(the_error_explains_why_no_address_was_found),
 		cmocka_unit_test(ports_are_parsed_and_a_port_in_use_is_detected),
 		cmocka_unit_test(an_address_is_guessed_only_if_the_host_has_exactly_one),
 	};

@@ -34,7 +34,7 @@
 
 enum { TIMEOUT_S = 120 };
 
-static char dir[] = "/tmp/test_host_facts.XXXXXX";
+static char temp_dir[] = "/tmp/test_host_facts.XXXXXX";
 
 /* ---- stand-ins for kernel features ---- */
 
@@ -43,6 +43,7 @@ int wireguard_check_support(struct sw_error *err)
 	return sw_fail(err, SW_EUNSUPP, "no WireGuard");
 }
 
+/* Reports a firewall chain that drops packets, and two missing kernel features. */
 void net_check_kernel(char ***ret_dropping_chains, char ***ret_missing_features)
 {
 	*ret_dropping_chains = sw_strv_add(NULL, "FORWARD");
@@ -55,17 +56,17 @@ int adjtimex(struct timex *t)
 	return TIME_ERROR;
 }
 
-uint32_t net_underlay_mtu(const struct net *n)
+uint32_t net_underlay_mtu(const struct net *net)
 {
-	(void)n;
+	(void)net;
 	return 1400;
 }
 
-/* In these tests, `n` does not point to a struct net: it is the key itself, as a string. */
-const char *net_wireguard_key(const struct net *n, const char **ret_error)
+/* Instead of a real struct net, the tests pass a string, which is returned as the key. */
+const char *net_wireguard_key(const struct net *net, const char **ret_error)
 {
 	*ret_error = "a reason";
-	return (const char *)n;
+	return (const char *)net;
 }
 
 /* ---- facts ---- */
@@ -75,18 +76,22 @@ static void run_shell(const char *command)
 	assert_int_equal(system(command), 0);
 }
 
+/*
+ * `request` is a HostCheckRequest in text form. `is_member` says whether the host is already in a
+ * cluster.
+ */
 static const struct host_facts *read_facts(const char *request, bool is_member)
 {
-	sw_automsg Pb__HostCheckRequest *r =
+	sw_automsg Pb__HostCheckRequest *parsed_request =
 		msg_text_read(&pb__host_check_request__descriptor, request);
 	static struct host_facts facts;
 
 	host_facts_fini(&facts);
 	facts = (struct host_facts){.is_member = is_member};
-	host_facts_read(&(struct host_query){.request = r,
+	host_facts_read(&(struct host_query){.request = parsed_request,
 					     .advertise = "10.1.0.1",
 					     .listen = ":2000",
-					     .state_dir = dir,
+					     .state_dir = temp_dir,
 					     .peer_port = 2001},
 			&facts);
 	return &facts;
@@ -106,11 +111,11 @@ static void ports_in_use_by_other_programs_are_found(void **state)
 {
 	const int fds[] = {bind_port(SOCK_STREAM, 2000), bind_port(SOCK_STREAM, 2001),
 			   bind_port(SOCK_DGRAM, 4789), bind_port(SOCK_DGRAM, WIREGUARD_PORT)};
-	const struct host_facts *f;
+	const struct host_facts *facts;
 	pid_t child;
 
 	(void)state;
-	/* Ports that this process holds are not reported, so the sockets are handed to a child. */
+	/* A process's own ports are not reported, so the test hands the sockets to a child. */
 	assert_null(read_facts("", false)->ports[HOST_PORT_PEER].used_by);
 	child = fork();
 	if (child == 0) {
@@ -120,14 +125,14 @@ static void ports_in_use_by_other_programs_are_found(void **state)
 	}
 	for (size_t i = 0; i < SW_COUNT(fds); i++)
 		close(fds[i]);
-	f = read_facts("", false);
+	facts = read_facts("", false);
 	for (size_t i = 0; i < HOST_PORT_COUNT; i++)
-		assert_string_equal(f->ports[i].used_by, "test_host_facts");
-	assert_true(f->user_chose_manager_port);
-	assert_int_equal(f->ports[HOST_PORT_PEER].number, 2001);
-	f = read_facts("listen: \":4789\" vxlan_port: 2000", false);
-	assert_null(f->ports[HOST_PORT_MANAGER].used_by);
-	assert_null(f->ports[HOST_PORT_VXLAN].used_by);
+		assert_string_equal(facts->ports[i].used_by, "test_host_facts");
+	assert_true(facts->user_chose_manager_port);
+	assert_int_equal(facts->ports[HOST_PORT_PEER].number, 2001);
+	facts = read_facts("listen: \":4789\" vxlan_port: 2000", false);
+	assert_null(facts->ports[HOST_PORT_MANAGER].used_by);
+	assert_null(facts->ports[HOST_PORT_VXLAN].used_by);
 	assert_null(read_facts("", true)->ports[HOST_PORT_PEER].used_by);
 	kill(child, SIGKILL);
 	sw_child_wait(child);
@@ -136,16 +141,16 @@ static void ports_in_use_by_other_programs_are_found(void **state)
 /* Reads the facts from a fake /proc and /sys/fs/cgroup, which `script` fills with files. */
 static const struct host_facts *read_facts_from_files(const char *script)
 {
-	const struct host_facts *f;
+	const struct host_facts *facts;
 	int status;
 
 	assert_int_equal(mount("tmpfs", "/proc", "tmpfs", 0, NULL), 0);
 	assert_int_equal(mount("tmpfs", "/sys/fs/cgroup", "tmpfs", 0, NULL), 0);
 	status = system(script);
-	f = read_facts("", false);
+	facts = read_facts("", false);
 	assert_int_equal(umount2("/sys/fs/cgroup", MNT_DETACH) | umount2("/proc", MNT_DETACH), 0);
 	assert_int_equal(status, 0);
-	return f;
+	return facts;
 }
 
 /* In the script, `row PORT STATE INODE` prints a line of a socket table; state 0A is LISTEN. */
@@ -159,15 +164,16 @@ static void ipv6_and_kernel_sockets_are_found(void **state)
 		"{ row 2000 01 10; row 2000 0A 11; row 2001 0A 12; } >net/tcp6 && "
 		"{ row 4789 07 13; row %d 07 14; } >net/udp6",
 		WIREGUARD_PORT);
-	const struct host_facts *f = read_facts_from_files(script);
+	const struct host_facts *facts = read_facts_from_files(script);
 
 	(void)state;
-	assert_string_equal(f->ports[HOST_PORT_MANAGER].used_by, "nginx");
-	assert_string_equal(f->ports[HOST_PORT_PEER].used_by, "the kernel");
-	assert_null(f->ports[HOST_PORT_VXLAN].used_by);
-	assert_string_equal(f->ports[HOST_PORT_WIREGUARD].used_by, "another WireGuard interface");
-	assert_int_equal(f->n_routes, 0);
-	assert_null(f->missing_controllers); /* the controllers are unknown, not missing */
+	assert_string_equal(facts->ports[HOST_PORT_MANAGER].used_by, "nginx");
+	assert_string_equal(facts->ports[HOST_PORT_PEER].used_by, "the kernel");
+	assert_null(facts->ports[HOST_PORT_VXLAN].used_by);
+	assert_string_equal(facts->ports[HOST_PORT_WIREGUARD].used_by,
+			    "another WireGuard interface");
+	assert_int_equal(facts->n_routes, 0);
+	assert_null(facts->missing_controllers); /* the controllers are unknown, not missing */
 }
 
 static void missing_controllers_are_found_in_both_cgroup_versions(void **state)
@@ -182,10 +188,10 @@ static void missing_controllers_are_found_in_both_cgroup_versions(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		const struct host_facts *f = read_facts_from_files(rows[i][0]);
+		const struct host_facts *facts = read_facts_from_files(rows[i][0]);
 
-		assert_int_equal(sw_strv_len(f->missing_controllers), 1);
-		assert_string_equal(f->missing_controllers[0], rows[i][1]);
+		assert_int_equal(sw_strv_len(facts->missing_controllers), 1);
+		assert_string_equal(facts->missing_controllers[0], rows[i][1]);
 	}
 }
 
@@ -193,7 +199,7 @@ static void missing_controllers_are_found_in_both_cgroup_versions(void **state)
  * To find out whether overlayfs works, the agent tries a mount in a folder named "check". Each
  * script creates a file with that name, so the mount fails.
  */
-static void a_failed_mount_is_blamed_on_the_kernel_only_if_it_lacks_overlayfs(void **state)
+static void overlayfs_is_reported_as_missing_only_if_the_kernel_does_not_list_it(void **state)
 {
 	static const struct {
 		const char *script;
@@ -206,11 +212,11 @@ static void a_failed_mount_is_blamed_on_the_kernel_only_if_it_lacks_overlayfs(vo
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		const struct host_facts *f = read_facts_from_files(rows[i].script);
+		const struct host_facts *facts = read_facts_from_files(rows[i].script);
 
-		assert_int_equal(sw_strv_has(f->missing_features, "overlayfs"),
+		assert_int_equal(sw_strv_has(facts->missing_features, "overlayfs"),
 				 rows[i].lacks_overlayfs);
-		assert_int_equal(f->overlayfs_error == NULL, rows[i].lacks_overlayfs);
+		assert_int_equal(facts->overlayfs_error == NULL, rows[i].lacks_overlayfs);
 	}
 }
 
@@ -221,7 +227,7 @@ static void a_host_can_be_checked_without_any_address_options(void **state)
 
 	(void)state;
 	host_facts_read(
-		&(struct host_query){.request = &request, .state_dir = dir, .peer_port = 2001},
+		&(struct host_query){.request = &request, .state_dir = temp_dir, .peer_port = 2001},
 		&facts);
 	assert_false(facts.user_chose_manager_port);
 	assert_int_equal(facts.ports[HOST_PORT_MANAGER].number, 2377);
@@ -229,7 +235,8 @@ static void a_host_can_be_checked_without_any_address_options(void **state)
 	host_facts_fini(&facts);
 }
 
-static void a_dhcp_address_is_reported_unless_its_interface_was_given(void **state)
+/* The address of eth1 has a limited lifetime (see setup), so it looks like a DHCP address. */
+static void advertising_a_dhcp_address_is_reported_but_naming_its_interface_is_not(void **state)
 {
 	(void)state;
 	assert_string_equal(read_facts("advertise: 10.2.0.1", false)->dhcp_interface, "eth1");
@@ -239,50 +246,51 @@ static void a_dhcp_address_is_reported_unless_its_interface_was_given(void **sta
 	assert_non_null(read_facts("advertise: eth9", false)->address_error);
 }
 
-static void facts_about_the_kernel_the_resolvers_and_the_disk_are_collected(void **state)
+static void kernel_and_dns_and_disk_facts_are_collected(void **state)
 {
-	const struct host_facts *f;
+	const struct host_facts *facts;
 
 	(void)state;
 	assert_int_equal(mount("tmpfs", "/etc", "tmpfs", 0, NULL), 0);
 	assert_null(read_facts("", true)->resolvers);
 	run_shell("printf 'nameserver a\n#nameserver b\nnameserver c\n' >/etc/resolv.conf && "
 		  "echo cpuset pids >/sys/fs/cgroup/cgroup.controllers");
-	f = read_facts("address_pools: p address_pools: q", false);
+	facts = read_facts("address_pools: p address_pools: q", false);
 	assert_int_equal(umount2("/etc", MNT_DETACH), 0);
-	assert_string_equal(f->resolvers[1], "c");
-	assert_string_equal(f->pools[1], "q");
-	assert_int_equal(sw_strv_len(f->missing_controllers), 2);
-	assert_string_equal(f->missing_controllers[1], "cpu");
-	assert_true(sw_strv_has(f->missing_features, "bridge"));
-	assert_string_equal(f->dropping_chains[0], "FORWARD");
-	assert_string_equal(f->encryption_error, "no WireGuard");
-	assert_true(f->clock_unsynchronised && f->n_routes > 0);
-	assert_string_equal(f->state_dir, dir);
-	assert_true(f->overlayfs_error == NULL ||
-		    strstr(f->overlayfs_error, "No such file") == NULL);
-	assert_in_range(f->free_bytes, 60 << 20, 64 << 20);
+	assert_string_equal(facts->resolvers[1], "c");
+	assert_string_equal(facts->pools[1], "q");
+	assert_int_equal(sw_strv_len(facts->missing_controllers), 2);
+	assert_string_equal(facts->missing_controllers[1], "cpu");
+	assert_true(sw_strv_has(facts->missing_features, "bridge"));
+	assert_string_equal(facts->dropping_chains[0], "FORWARD");
+	assert_string_equal(facts->encryption_error, "no WireGuard");
+	assert_true(facts->clock_unsynchronised && facts->n_routes > 0);
+	assert_string_equal(facts->state_dir, temp_dir);
+	assert_true(facts->overlayfs_error == NULL ||
+		    strstr(facts->overlayfs_error, "No such file") == NULL);
+	assert_in_range(facts->free_bytes, 60 << 20, 64 << 20);
 	assert_false(sw_path_exists("check"));
 	run_shell("touch check"); /* makes the trial overlayfs mount fail */
-	f = read_facts("", true);
-	assert_true(f->overlayfs_error != NULL || sw_strv_has(f->missing_features, "overlayfs"));
+	facts = read_facts("", true);
+	assert_true(facts->overlayfs_error != NULL ||
+		    sw_strv_has(facts->missing_features, "overlayfs"));
 }
 
 static void a_node_description_lists_each_routed_subnet_once(void **state)
 {
 	struct describe_input input = {.address = "", .runtime = "", .net = (struct net *)"key"};
-	sw_automsg Pb__NodeDescription *d = describe_node(&input), *without_key = NULL;
+	sw_automsg Pb__NodeDescription *description = describe_node(&input), *without_key = NULL;
 
 	(void)state;
-	assert_int_equal(d->n_routes, 3);
-	assert_string_equal(d->routes[0], "10.1.0.0/24");
-	assert_string_equal(d->routes[2], "172.18.0.0/16");
-	assert_int_equal(d->level, highest_supported_level);
-	assert_int_equal(d->mtu, 1400);
-	assert_string_not_equal(d->kernel, "");
-	assert_string_equal(d->cgroup, "v1");
-	assert_string_equal(d->wireguard_key, "key");
-	assert_int_equal(d->wireguard_port, WIREGUARD_PORT);
+	assert_int_equal(description->n_routes, 3);
+	assert_string_equal(description->routes[0], "10.1.0.0/24");
+	assert_string_equal(description->routes[2], "172.18.0.0/16");
+	assert_int_equal(description->level, highest_supported_level);
+	assert_int_equal(description->mtu, 1400);
+	assert_string_not_equal(description->kernel, "");
+	assert_string_equal(description->cgroup, "v1");
+	assert_string_equal(description->wireguard_key, "key");
+	assert_int_equal(description->wireguard_port, WIREGUARD_PORT);
 	input.net = (struct net *)"";
 	without_key = describe_node(&input);
 	assert_int_equal(without_key->wireguard_port, 0);
@@ -292,45 +300,49 @@ static void a_node_description_lists_each_routed_subnet_once(void **state)
 static void a_node_description_has_at_most_256_routes(void **state)
 {
 	const struct describe_input input = {.address = "", .runtime = ""};
-	sw_automsg Pb__NodeDescription *d = NULL;
+	sw_automsg Pb__NodeDescription *description = NULL;
 
 	(void)state;
 	run_shell("seq -f 'route add 10.9.%g.0/24 dev eth0' 0 255 | ip -batch -");
-	d = describe_node(&input);
+	description = describe_node(&input);
 	run_shell("ip route flush root 10.9.0.0/16");
-	assert_int_equal(d->n_routes, 256);
+	assert_int_equal(description->n_routes, 256);
 }
 
 static void a_host_with_both_cgroup_versions_is_described_as_hybrid(void **state)
 {
 	const struct describe_input input = {.address = "", .runtime = ""};
-	sw_automsg Pb__NodeDescription *d = NULL;
+	sw_automsg Pb__NodeDescription *description = NULL;
 
 	(void)state;
 	assert_int_equal(mkdir("/sys/fs/cgroup/unified", 0755), 0);
-	d = describe_node(&input);
+	description = describe_node(&input);
 	assert_int_equal(rmdir("/sys/fs/cgroup/unified"), 0);
-	assert_string_equal(d->cgroup, "hybrid");
+	assert_string_equal(description->cgroup, "hybrid");
 }
 
-static void the_default_route_is_used_if_the_previous_address_no_longer_exists(void **state)
+static void a_lost_address_is_replaced_by_the_source_address_of_the_default_route(void **state)
 {
 	struct sw_error err;
-	char host[64];
+	char ip[64];
 
 	(void)state;
-	assert_int_equal(host_address_resolve("", "10.9.9.9", host, &err), 0);
-	assert_string_equal(host, "10.2.0.1");
-	assert_int_equal(host_address_resolve("", "10.1.0.1", host, &err), 0);
-	assert_string_equal(host, "10.1.0.1");
-	assert_int_equal(host_address_resolve("eth1", "10.1.0.1", host, &err), 0);
-	assert_string_equal(host, "10.2.0.1");
-	assert_int_equal(host_address_resolve("eth9", "10.1.0.1", host, &err), SW_EINVAL);
+	assert_int_equal(host_address_resolve("", "10.9.9.9", ip, &err), 0);
+	assert_string_equal(ip, "10.2.0.1");
+	assert_int_equal(host_address_resolve("", "10.1.0.1", ip, &err), 0);
+	assert_string_equal(ip, "10.1.0.1");
+	assert_int_equal(host_address_resolve("eth1", "10.1.0.1", ip, &err), 0);
+	assert_string_equal(ip, "10.2.0.1");
+	assert_int_equal(host_address_resolve("eth9", "10.1.0.1", ip, &err), SW_EINVAL);
 	run_shell("ip route del default");
-	assert_int_equal(host_address_resolve("", "10.9.9.9", host, &err), SW_EINVAL);
+	assert_int_equal(host_address_resolve("", "10.9.9.9", ip, &err), SW_EINVAL);
 	run_shell("ip route add default via 10.2.0.254");
 }
 
+/*
+ * Containers reach outside networks through the egress subnet. Each row has a shell command, and
+ * the subnet that must be chosen after that command has run.
+ */
 static void the_egress_subnet_is_kept_while_it_is_free(void **state)
 {
 	static const char *const rows[][2] = {
@@ -343,7 +355,7 @@ static void the_egress_subnet_is_kept_while_it_is_free(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		run_shell(rows[i][0]);
-		assert_int_equal(egress_choose_and_save_subnet(dir, "gate", subnet, NULL), 0);
+		assert_int_equal(egress_choose_and_save_subnet(temp_dir, "gate", subnet, NULL), 0);
 		assert_string_equal(subnet, rows[i][1]);
 	}
 }
@@ -354,14 +366,14 @@ static void the_egress_subnet_is_kept_while_it_is_free(void **state)
 static pid_t start_agent(const char *options)
 {
 	sw_autofree char *program = sw_sibling_path("swarm-agentd");
-	sw_autofree char *line = sw_asprintf(
+	sw_autofree char *shell_command = sw_asprintf(
 		"ulimit -Sn 100; ASAN_OPTIONS=detect_leaks=0 NOTIFY_SOCKET=@notify exec '%s' %s",
 		program, options);
 	pid_t pid = fork();
 
 	if (pid == 0) {
 		prctl(PR_SET_PDEATHSIG, SIGKILL);
-		execl("/bin/sh", "sh", "-c", line, NULL);
+		execl("/bin/sh", "sh", "-c", shell_command, NULL);
 		_exit(127);
 	}
 	return pid;
@@ -409,31 +421,31 @@ static void info_on_reply(const ProtobufCMessage *reply, const struct sw_error *
 
 static Pb__NodeDescription *fetch_description(void)
 {
-	static const struct rpc_method info = {
+	static const struct rpc_method info_method = {
 		"/swarm.v1.Local/Info", &pb__info_request__descriptor, &pb__info_reply__descriptor};
-	sw_autofree char *address = sw_asprintf("unix:%s/run/agent.sock", dir);
-	sw_automsg ProtobufCMessage *request = msg_text_read(info.in, "detailed: true");
-	ProtobufCMessage *d = NULL;
-	struct rpc_channel *c;
+	sw_autofree char *address = sw_asprintf("unix:%s/run/agent.sock", temp_dir);
+	sw_automsg ProtobufCMessage *request = msg_text_read(info_method.in, "detailed: true");
+	ProtobufCMessage *description = NULL;
+	struct rpc_channel *channel;
 	uv_loop_t loop;
 
 	uv_loop_init(&loop);
-	c = rpc_channel_new(&loop, &(struct rpc_channel_options){.address = address});
-	rpc_unary(c, &info, request, TIMEOUT_S * 1000, info_on_reply, &d);
-	while (d == NULL)
+	channel = rpc_channel_new(&loop, &(struct rpc_channel_options){.address = address});
+	rpc_unary(channel, &info_method, request, TIMEOUT_S * 1000, info_on_reply, &description);
+	while (description == NULL)
 		uv_run(&loop, UV_RUN_ONCE);
-	rpc_channel_close(c, NULL, NULL);
+	rpc_channel_close(channel, NULL, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	uv_loop_close(&loop);
-	return (Pb__NodeDescription *)d;
+	return (Pb__NodeDescription *)description;
 }
 
 static void an_agent_applies_its_options_and_notifies_systemd_when_ready(void **state)
 {
 	const struct sockaddr_un notify_addr = {AF_UNIX, "\0notify"};
 	sw_autoclose int notify_fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-	sw_automsg Pb__NodeDescription *d = NULL;
-	char text[16] = "";
+	sw_automsg Pb__NodeDescription *description = NULL;
+	char notification[16] = "";
 	struct rlimit file_limit;
 	struct stat st;
 	pid_t pid;
@@ -448,18 +460,18 @@ static void an_agent_applies_its_options_and_notifies_systemd_when_ready(void **
 		"--peer-port 99 "
 		"--reserve-cpus 0.5 --reserve-memory 1M --docker-group daemon --metrics-addr "
 		"eth0:98");
-	assert_true(read(notify_fd, text, sizeof text - 1) > 0);
-	assert_string_equal(text, "READY=1");
+	assert_true(read(notify_fd, notification, sizeof notification - 1) > 0);
+	assert_string_equal(notification, "READY=1");
 	kill(pid, SIGPIPE); /* the agent must ignore it */
-	d = fetch_description();
-	assert_string_equal(d->hostname, "n7");
-	assert_string_equal(d->engine_labels[0]->key, "a");
-	assert_string_equal(d->privileges[0], "pid-host");
-	assert_string_equal(d->resources->generic[0]->kind, "gpu");
-	assert_non_null(strstr(d->problem, "/none"));
-	assert_int_equal(d->peer_port, 99);
-	assert_int_equal(d->resources->nano_cpus, host_total_nano_cpus() - 500000000);
-	assert_int_equal(d->resources->memory, host_total_memory_bytes() - (1 << 20));
+	description = fetch_description();
+	assert_string_equal(description->hostname, "n7");
+	assert_string_equal(description->engine_labels[0]->key, "a");
+	assert_string_equal(description->privileges[0], "pid-host");
+	assert_string_equal(description->resources->generic[0]->kind, "gpu");
+	assert_non_null(strstr(description->problem, "/none"));
+	assert_int_equal(description->peer_port, 99);
+	assert_int_equal(description->resources->nano_cpus, host_total_nano_cpus() - 500000000);
+	assert_int_equal(description->resources->memory, host_total_memory_bytes() - (1 << 20));
 	assert_false(host_port_is_free(98));
 	assert_int_equal(stat("run/docker-ro.sock", &st), 0);
 	assert_int_equal(st.st_gid, getgrnam("daemon")->gr_gid);
@@ -476,9 +488,9 @@ static int setup(void **state)
 	(void)state;
 	alarm(TIMEOUT_S);
 	umask(022);
-	if (mkdtemp(dir) == NULL || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
-	    mount("tmpfs", dir, "tmpfs", 0, "size=64m") != 0 ||
-	    mount("tmpfs", "/sys/fs/cgroup", "tmpfs", 0, NULL) != 0 || chdir(dir) != 0)
+	if (mkdtemp(temp_dir) == NULL || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
+	    mount("tmpfs", temp_dir, "tmpfs", 0, "size=64m") != 0 ||
+	    mount("tmpfs", "/sys/fs/cgroup", "tmpfs", 0, NULL) != 0 || chdir(temp_dir) != 0)
 		return -1;
 	return system("ip -batch - <<END\n"
 		      "link add eth0 up type veth peer name eth1\n"
@@ -496,7 +508,7 @@ static int setup(void **state)
 static int teardown(void **state)
 {
 	(void)state;
-	return umount2(dir, MNT_DETACH) ?: rmdir(dir);
+	return umount2(temp_dir, MNT_DETACH) ?: rmdir(temp_dir);
 }
 
 int main(void)
@@ -505,15 +517,17 @@ int main(void)
 		cmocka_unit_test(ports_in_use_by_other_programs_are_found),
 		cmocka_unit_test(ipv6_and_kernel_sockets_are_found),
 		cmocka_unit_test(missing_controllers_are_found_in_both_cgroup_versions),
-		cmocka_unit_test(a_failed_mount_is_blamed_on_the_kernel_only_if_it_lacks_overlayfs),
+		cmocka_unit_test(
+			overlayfs_is_reported_as_missing_only_if_the_kernel_does_not_list_it),
 		cmocka_unit_test(a_host_can_be_checked_without_any_address_options),
-		cmocka_unit_test(a_dhcp_address_is_reported_unless_its_interface_was_given),
-		cmocka_unit_test(facts_about_the_kernel_the_resolvers_and_the_disk_are_collected),
+		cmocka_unit_test(
+			advertising_a_dhcp_address_is_reported_but_naming_its_interface_is_not),
+		cmocka_unit_test(kernel_and_dns_and_disk_facts_are_collected),
 		cmocka_unit_test(a_node_description_lists_each_routed_subnet_once),
 		cmocka_unit_test(a_node_description_has_at_most_256_routes),
 		cmocka_unit_test(a_host_with_both_cgroup_versions_is_described_as_hybrid),
 		cmocka_unit_test(
-			the_default_route_is_used_if_the_previous_address_no_longer_exists),
+			a_lost_address_is_replaced_by_the_source_address_of_the_default_route),
 		cmocka_unit_test(the_egress_subnet_is_kept_while_it_is_free),
 		cmocka_unit_test(invalid_options_are_refused),
 		cmocka_unit_test(an_agent_applies_its_options_and_notifies_systemd_when_ready),
@@ -521,7 +535,7 @@ int main(void)
 
 	if (unshare(CLONE_NEWNET | CLONE_NEWNS) != 0) {
 		printf("skipped: namespaces need root\n");
-		return 77;
+		return 77; /* CTest's code for a skipped test */
 	}
 	return cmocka_run_group_tests(tests, setup, teardown);
 }
