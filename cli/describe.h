@@ -1,4 +1,7 @@
-/** Converts protobuf messages to JSON for `inspect`, guided by their descriptors. */
+/**
+ * Converts protobuf messages to JSON for swarmctl's `inspect` commands, using the messages'
+ * descriptors.
+ */
 #pragma once
 
 #include <jansson.h>
@@ -8,7 +11,7 @@
 /**
  * Converts a message to a JSON object, with field names in Docker's style ("CreatedAt", "Spec").
  * Unset fields are normally omitted. With `include_unset`, they get their default value instead, so
- * that a template can distinguish them from fields that don't exist.
+ * that a --format template can distinguish them from fields that don't exist.
  */
 json_t *describe_object(const ProtobufCMessage *m, bool include_unset);
 /**

@@ -11,7 +11,10 @@
 enum {
 	YAML_DEPTH_MAX = 64,
 	YAML_FILE_NODES_MAX = 100000, /* nodes in one file, before aliases are expanded */
-	/* values in all files (see yaml_value_count), including copies made by aliases or `extends` */
+	/*
+	 * The limit on the values in all files (see yaml_value_count), including the copies made by
+	 * aliases, `<<` and `extends`.
+	 */
 	YAML_VALUES_MAX = 1000000,
 	YAML_MAP_MAX = 10000,     /* keys in one mapping */
 	YAML_BYTES_MAX = 4 << 20, /* size of one file */

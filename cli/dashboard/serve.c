@@ -1,6 +1,7 @@
 /*
  * The dashboard's HTTP server. It serves the page's files and upgrades requests for /socket to a
- * WebSocket. The files contain no secrets, so they can be fetched without the access key.
+ * WebSocket. The WebSocket requires the access key, a random secret in the page's URL. The files
+ * contain no secrets, so they can be fetched without the key.
  */
 #include "base/digest.h"
 #include "base/listen.h"

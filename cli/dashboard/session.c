@@ -37,7 +37,7 @@ struct session {
 	struct sw_timer hello_timer;
 	struct sw_list calls;
 	size_t n_calls;
-	struct sw_closer closer; /* keeps the session alive until its calls and jobs end */
+	struct sw_closer closer; /* reference count: delays freeing until calls and jobs end */
 	bool paused;             /* the page is not reading fast enough */
 };
 
@@ -50,7 +50,10 @@ struct call {
 	Pb__Kind list_kind; /* for List: the kind of object requested */
 };
 
-/* A LoadStack call in progress. It parses uploaded stack files on a separate thread. */
+/*
+ * A LoadStack call in progress. We answer this call ourselves, by parsing the uploaded stack files
+ * on a separate thread.
+ */
 struct load_job {
 	struct sw_job job;
 	struct session *session;
@@ -77,7 +80,7 @@ static void session_write(void *arg, const void *p, size_t n)
 		session_set_paused(s, true);
 }
 
-/* Sends {"id": id, field: value} to the page. The prefix owned_ marks an argument that is freed. */
+/* Sends {"id": id, field: value} to the page. Takes ownership of `owned_value`. */
 static void session_send(struct session *s, json_int_t id, const char *field, json_t *owned_value)
 {
 	sw_autojson json_t *frame = json_pack("{sI so}", "id", id, field, owned_value);
@@ -86,7 +89,7 @@ static void session_send(struct session *s, json_int_t id, const char *field, js
 	websocket_send(s->socket, text);
 }
 
-/* Sends and frees the final message, if any, and ends the call. */
+/* Ends a call. If `owned_message` is not NULL, it is first sent to the page and freed. */
 static void session_end_call(struct session *s, json_int_t id, json_t *owned_message,
 			     const struct sw_error *status)
 {
@@ -309,7 +312,7 @@ static void session_on_hello_timeout(struct sw_timer *t)
 	http_abort(container_of(t, struct session, hello_timer)->request);
 }
 
-static void session_on_closed(struct sw_closer *closer)
+static void session_free(struct sw_closer *closer)
 {
 	struct session *s = container_of(closer, struct session, closer);
 
@@ -317,7 +320,7 @@ static void session_on_closed(struct sw_closer *closer)
 	free(s);
 }
 
-static void session_on_end(struct http_request *r, void *arg)
+static void session_on_disconnect(struct http_request *r, void *arg)
 {
 	struct session *s = arg;
 
@@ -328,7 +331,7 @@ static void session_on_end(struct http_request *r, void *arg)
 	if (s->manager != NULL)
 		rpc_channel_close(s->manager, NULL, NULL);
 	sw_timer_close(&s->hello_timer);
-	sw_closer_close(&s->closer, session_on_closed);
+	sw_closer_close(&s->closer, session_free);
 }
 
 void session_start(struct dashboard *d, struct http_request *r)
@@ -338,7 +341,7 @@ void session_start(struct dashboard *d, struct http_request *r)
 		.on_data = session_on_data,
 		.on_data_end = session_on_data_end,
 		.on_writable = session_on_writable,
-		.on_end = session_on_end,
+		.on_end = session_on_disconnect,
 	};
 	struct session *s = sw_new(struct session);
 

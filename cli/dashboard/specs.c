@@ -8,8 +8,8 @@
 #include <limits.h>
 
 /*
- * The stack file loader is told that the uploaded files are in UPLOAD_DIR, a folder that does not
- * exist. UPLOAD_DIR is deeply nested, so that even a path with ".." resolves to somewhere below
+ * We tell the stack file loader that the uploaded files are in UPLOAD_DIR, although no such folder
+ * exists. UPLOAD_DIR is deeply nested, so that even a path with ".." resolves to somewhere below
  * UPLOAD_ROOT. A resolved path that starts with UPLOAD_ROOT was therefore relative in the stack
  * file.
  */
@@ -25,7 +25,10 @@ enum {
 
 struct upload {
 	const json_t *files, *variables;
-	/* The page receives the two sets below, and asks the user to supply what they list. */
+	/*
+	 * The two sets below are sent to the page, which asks the user for those files and
+	 * variables.
+	 */
 	json_t *missing_paths;  /* requested by the loader, but not uploaded */
 	json_t *used_variables; /* looked up by the loader */
 };
@@ -36,7 +39,7 @@ static void add_to_set(json_t *set, const char *name)
 		json_object_set_new(set, name, json_true());
 }
 
-static const char *upload_getenv(void *arg, const char *name)
+static const char *get_uploaded_variable(void *arg, const char *name)
 {
 	struct upload *u = arg;
 
@@ -49,7 +52,7 @@ static const char *upload_getenv(void *arg, const char *name)
  * Makes the path relative to UPLOAD_DIR. A path that was absolute in the stack file is returned
  * unchanged.
  */
-static char *upload_relative_path(const char *path)
+static char *relative_to_upload_dir(const char *path)
 {
 	struct sw_buf name = SW_BUF_INIT(PATH_MAX);
 	size_t common_len = strlen(UPLOAD_DIR "/");
@@ -62,11 +65,11 @@ static char *upload_relative_path(const char *path)
 	return sw_buf_take(&name);
 }
 
-static int upload_read(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
-		       struct sw_error *err)
+static int read_uploaded_file(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
+			      struct sw_error *err)
 {
 	struct upload *u = arg;
-	sw_autofree char *name = upload_relative_path(path);
+	sw_autofree char *name = relative_to_upload_dir(path);
 	const char *base64 = json_string_value(json_object_get(u->files, name));
 	sw_autofree void *content = base64 != NULL ? sw_unbase64(base64, ret_n) : NULL;
 
@@ -123,8 +126,8 @@ json_t *specs_load_stack(const struct dashboard_config *config, const json_t *re
 		.n_files = json_array_size(stack_file_names),
 		.name = sw_is_empty(stack_name) ? NULL : stack_name,
 		.working_dir = UPLOAD_DIR,
-		.getenv = upload_getenv,
-		.read = upload_read,
+		.getenv = get_uploaded_variable,
+		.read = read_uploaded_file,
 		.arg = &u,
 	};
 	sw_auto(compose_result) struct compose_result loaded = {0};

@@ -1,8 +1,9 @@
 /*
  * `docker cp`: copies files to and from a container as a tar archive.
  *
- * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
- * then runs again from the top (see request.h).
+ * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
+ * the answer arrives, the request's handler runs again from the top, and this time gets the answer
+ * (see request.h).
  */
 #include "cli/docker/find.h"
 
@@ -24,7 +25,7 @@ static json_int_t to_go_file_mode(unsigned mode)
 }
 
 /* The container, and the RPC that copies files to or from it. */
-struct copy {
+struct copy_call {
 	struct found_container container;
 	enum cli_method method;
 	Pb__CopyStart start;
@@ -33,9 +34,9 @@ struct copy {
 
 /*
  * Finds the container and prepares the RPC in `c`. Returns the metadata of the requested path, in
- * the form of Docker's PathStat.
+ * the form of Docker's PathStat. Returns NULL on an error, or while an answer is still pending.
  */
-static json_t *prepare_and_stat(struct request *r, struct copy *c)
+static json_t *prepare_copy_and_stat_path(struct request *r, struct copy_call *c)
 {
 	sw_autofree char *path = sw_strdup(request_param(r, "path")), *line = NULL;
 	const Pb__CopyReply *reply;
@@ -87,8 +88,8 @@ static void archive_get_on_message(struct request *r, const ProtobufCMessage *m)
 void archive_get(struct request *r)
 {
 	static const struct request_callbacks callbacks = {.on_message = archive_get_on_message};
-	struct copy c;
-	sw_autojson json_t *path_stat = prepare_and_stat(r, &c);
+	struct copy_call c;
+	sw_autojson json_t *path_stat = prepare_copy_and_stat_path(r, &c);
 
 	if (path_stat == NULL)
 		return;
@@ -114,8 +115,8 @@ static void archive_put_on_data(struct request *r, const void *p, size_t n)
 void archive_put(struct request *r)
 {
 	static const struct request_callbacks callbacks = {.on_data = archive_put_on_data};
-	struct copy c;
-	sw_autojson json_t *folder_stat = prepare_and_stat(r, &c);
+	struct copy_call c;
+	sw_autojson json_t *folder_stat = prepare_copy_and_stat_path(r, &c);
 
 	if (folder_stat == NULL)
 		return;

@@ -11,15 +11,15 @@
 enum {
 	READ_TIMEOUT_MS = 30000,
 	WRITE_TIMEOUT_MS = 120000, /* removing a service may wait for its tasks to stop */
-	RETRY_DELAY_MS = 200,      /* delay between retries during an election */
+	RETRY_DELAY_MS = 200,      /* delay between retries during a leader election */
 	POLL_DELAY_MIN_MS = 5,
 	POLL_DELAY_MAX_MS = 500,
 };
 
 /*
- * Untrusted clients use a separate, read-only socket. This limits the total size of the answers
- * cached for them. Without a limit, each of their connections could keep a list of all tasks in
- * memory.
+ * The limit on the total size of the answers cached for untrusted clients, which connect to a
+ * separate, read-only socket. Without a limit, each of their connections could keep a list of all
+ * tasks in memory.
  */
 enum { READ_ONLY_CACHE_BYTES_MAX = 128 << 20 };
 
@@ -80,7 +80,7 @@ void ask_poll_for(struct request *r, const char *awaited)
 		ask_retry_in(r, delay_ms < POLL_DELAY_MAX_MS ? delay_ms : POLL_DELAY_MAX_MS);
 }
 
-static void answer_count_memory(struct answer *a, const ProtobufCMessage *m)
+static void answer_add_to_cache_size(struct answer *a, const ProtobufCMessage *m)
 {
 	size_t bytes = a->request->read_only ? msg_heap_size(m) : 0;
 
@@ -103,13 +103,13 @@ static void answer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	} else if (a->object_type == NULL) {
 		msg_free(a->reply);
 		a->reply = msg_clone(m);
-		answer_count_memory(a, m);
+		answer_add_to_cache_size(a, m);
 	} else if (!objects_add_page(&a->objects, &a->cap_objects, a->object_type,
 				     (const Pb__ListReply *)m)) {
 		sw_fail(&a->status, SW_ECORRUPT, "the manager's list can't be decoded");
 	}
 	for (size_t i = first_new; i < a->objects.n; i++)
-		answer_count_memory(a, a->objects.items[i]);
+		answer_add_to_cache_size(a, a->objects.items[i]);
 }
 
 static void answer_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -171,27 +171,27 @@ static const struct answer *get_answer(struct request *r, enum cli_method method
 	return NULL;
 }
 
-const void *ask_with_timeout(struct request *r, enum cli_method m, const void *message,
+const void *ask_with_timeout(struct request *r, enum cli_method method, const void *message,
 			     uint64_t timeout_ms)
 {
-	const struct answer *a = get_answer(r, m, message, timeout_ms);
+	const struct answer *a = get_answer(r, method, message, timeout_ms);
 
 	return a != NULL ? a->reply : NULL;
 }
 
-const void *ask(struct request *r, enum cli_method m, const void *message)
+const void *ask(struct request *r, enum cli_method method, const void *message)
 {
-	return ask_with_timeout(r, m, message,
-				cli_methods[m].routing == RPC_LEADER ? WRITE_TIMEOUT_MS
-								     : READ_TIMEOUT_MS);
+	return ask_with_timeout(r, method, message,
+				cli_methods[method].routing == RPC_LEADER ? WRITE_TIMEOUT_MS
+									  : READ_TIMEOUT_MS);
 }
 
-const Pb__IdReply *ask_by_ref(struct request *r, enum cli_method m, const char *ref)
+const Pb__IdReply *ask_by_ref(struct request *r, enum cli_method method, const char *ref)
 {
 	Pb__Ref message = PB__REF__INIT;
 
 	message.ref = (char *)ref;
-	return ask(r, m, &message);
+	return ask(r, method, &message);
 }
 
 struct objects ask_list(struct request *r, Pb__Kind kind, uint64_t service_id)

@@ -2,10 +2,10 @@
  * Handles POST /build, the protocol of Docker's classic builder: the client sends the build context
  * as a tar archive, and reads progress messages, one per line.
  *
- * A thread runs swarm-tar to unpack the archive into a folder, and then builds the image in the
- * same way as `swarmctl image build`. The event loop sends the archive to the thread over a socket
- * pair, and reads the thread's progress messages. Closing the loop's end of the pair cancels the
- * build.
+ * A thread runs the helper program swarm-tar to unpack the archive into a folder, and then builds
+ * the image in the same way as `swarmctl image build`. The event loop sends the archive to the
+ * thread over a socket pair, and reads the thread's progress messages. Closing the loop's end of
+ * the pair cancels the build.
  */
 #include "base/fs.h"
 #include "base/process.h"
@@ -23,8 +23,8 @@ enum { BUILDS_MAX = 8, DEFAULT_CPU_PERIOD_US = 100000, LINE_BYTES_MAX = 1 << 20 
 
 struct builder {
 	struct dockerd *dockerd;
-	struct request *request; /* NULL once the client has disconnected */
-	struct sw_closer closer;
+	struct request *request;    /* NULL once the client has disconnected */
+	struct sw_closer closer;    /* delays freeing until `job` is done */
 	struct relay relay;         /* the loop's end of the socket pair */
 	struct sw_buf partial_line; /* progress text that has no newline yet */
 	struct sw_job job;
@@ -77,7 +77,7 @@ static void builder_on_step(const Pb__BuildStepEvent *step, void *arg)
  * Whether the client is still connected. With no events requested, poll reports only a hangup or an
  * error.
  */
-static bool builder_has_client(void *arg)
+static bool is_docker_client_connected(void *arg)
 {
 	return poll(&(struct pollfd){.fd = ((const struct builder *)arg)->fd}, 1, 0) <= 0;
 }
@@ -85,30 +85,31 @@ static bool builder_has_client(void *arg)
 static int build_from_folder(struct builder *b, const char *dir, struct sw_error *err)
 {
 	const struct build_observer observer = {
-		.on_step = builder_on_step, .on_tick = builder_has_client, .arg = b};
+		.on_step = builder_on_step, .on_tick = is_docker_client_connected, .arg = b};
 	sw_autofree char *unresolved_path = sw_asprintf("%s/%s", dir, b->dockerfile);
 	sw_autofree char *dockerfile_path = realpath(unresolved_path, NULL),
 			 *real_dir = realpath(dir, NULL);
 	const char *relative_path = dockerfile_path != NULL && real_dir != NULL
 					    ? sw_skip_prefix(dockerfile_path, real_dir)
 					    : NULL;
-	struct client *client;
+	struct client *rpc_client;
 	struct stat st;
 	int rc;
 
 	/* If the client has gone, the archive may be incomplete even though it unpacked cleanly. */
-	if (!builder_has_client(b))
+	if (!is_docker_client_connected(b))
 		return sw_fail(err, SW_ECANCELED, "cancelled");
 	if (relative_path == NULL || *relative_path != '/' || stat(dockerfile_path, &st) != 0 ||
 	    !S_ISREG(st.st_mode))
 		return sw_fail(err, SW_EINVAL, "Cannot locate specified Dockerfile: %s",
 			       b->dockerfile);
 	if (build_read_inputs(&b->build, dir, dockerfile_path, err) != 0 ||
-	    client_new(&(struct client_options){.run_dir = b->dockerd->run_dir}, &client, err) != 0)
+	    client_new(&(struct client_options){.run_dir = b->dockerd->run_dir}, &rpc_client,
+		       err) != 0)
 		return err->code;
 	msg_set_str(&b->build.start->dockerfile_path, b->dockerfile);
-	rc = build_run_with_observer(client, &b->build, &observer, &b->image, err);
-	client_free(client);
+	rc = build_run_with_observer(rpc_client, &b->build, &observer, &b->image, err);
+	client_free(rpc_client);
 	return rc;
 }
 
@@ -212,13 +213,13 @@ static void relay_on_closed(struct relay *relay)
 	sw_closer_close(&container_of(relay, struct builder, relay)->closer, builder_free);
 }
 
-static void builder_on_client_data(struct request *r, const void *p, size_t n)
+static void builder_on_body_data(struct request *r, const void *p, size_t n)
 {
 	if (!relay_write(&((struct builder *)r->state)->relay, p, n))
 		http_pause(r->http, true);
 }
 
-static void builder_on_client_data_end(struct request *r)
+static void builder_on_body_end(struct request *r)
 {
 	relay_end_writing(&((struct builder *)r->state)->relay);
 }
@@ -291,7 +292,7 @@ static void read_options(struct request *r, Pb__BuildStart *start)
 		{"squash", "use a multi-stage build"},
 		{"session", "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
 	};
-	int64_t memory = request_number(r, "memory", 0),
+	int64_t memory_bytes = request_number(r, "memory", 0),
 		cpu_quota_us = request_number(r, "cpuquota", 0),
 		cpu_period_us = request_number(r, "cpuperiod", 0);
 	const char *tag;
@@ -311,7 +312,7 @@ static void read_options(struct request *r, Pb__BuildStart *start)
 		msg_set_str(&start->network, request_param(r, "networkmode"));
 	start->no_cache = request_flag(r, "nocache");
 	start->pull = request_flag(r, "pull");
-	start->memory = memory > 0 ? (uint64_t)memory : 0;
+	start->memory = memory_bytes > 0 ? (uint64_t)memory_bytes : 0;
 	if (cpu_quota_us > 0 && cpu_quota_us <= INT32_MAX)
 		start->nano_cpus =
 			(uint64_t)(cpu_quota_us * 1000000000 /
@@ -337,9 +338,8 @@ static int open_socket_pair(struct builder *b, struct sw_error *err)
 
 void builder_start(struct request *r)
 {
-	static const struct request_callbacks callbacks = {.on_data = builder_on_client_data,
-							   .on_data_end =
-								   builder_on_client_data_end,
+	static const struct request_callbacks callbacks = {.on_data = builder_on_body_data,
+							   .on_data_end = builder_on_body_end,
 							   .on_writable = builder_on_writable,
 							   .on_close = builder_on_request_close};
 	const char *dockerfile = request_param(r, "dockerfile");

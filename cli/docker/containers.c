@@ -1,7 +1,9 @@
 /*
- * Finds, lists and inspects containers for the Docker API. The ask functions make RPCs. They return
- * no result until the answer has arrived, and the handler then runs again from the top (see
- * request.h).
+ * Finds, lists and inspects containers for the Docker API.
+ *
+ * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
+ * the answer arrives, the request's handler runs again from the top, and this time gets the answer
+ * (see request.h).
  */
 #include "base/clock.h"
 #include "base/id.h"
@@ -12,7 +14,10 @@
 
 /* ---- lookups ---- */
 
-/* Asks the agent for the container `ref` or, if `ref` is "", for one page of all its containers. */
+/*
+ * Asks this node's agent for the container `ref` or, if `ref` is "", for one page of all its
+ * containers.
+ */
 static const Pb__ContainersReply *ask_containers(struct request *r, const char *ref,
 						 uint64_t after_task_id)
 {
@@ -75,7 +80,10 @@ static Pb__ContainerState state_from_task(const Pb__Task *t)
 							 : PB__CONTAINER_STATE__CONTAINER_CREATED;
 }
 
-/* Describes a container on another node, using what the managers know about its task. */
+/*
+ * Finds a container on another node, and fills in `ret` from what the managers know about the
+ * container's task.
+ */
 static void find_remote_container(struct request *r, struct found_container *ret)
 {
 	const Pb__Task *t = find_task(r, r->name_in_path);

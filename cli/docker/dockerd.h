@@ -24,7 +24,10 @@ struct dockerd {
 	unsigned n_builds;            /* number of builds in progress */
 };
 
-/** Answers a request, now or later. `read_only` is set if it arrived on the read-only socket. */
+/**
+ * Answers a request, now or later. `read_only` is true if the request arrived on the read-only
+ * socket, which is meant for untrusted clients.
+ */
 void dockerd_serve(struct dockerd *d, struct http_request *http, bool read_only);
 /** Sends an error response: the HTTP `status`, with the body {"message": …}. */
 void dockerd_reply_error(struct http_request *http, int status, const char *message);

@@ -13,14 +13,14 @@ enum { TICK_MS = 250 };
  * The response normally starts once all past events have arrived, so that they can be sorted. It
  * starts earlier if either of these limits is exceeded.
  */
-enum { SYNC_TIMEOUT_MS = 10000, BUFFERED_EVENTS_MAX = 10000 };
+enum { PAST_EVENTS_TIMEOUT_MS = 10000, BUFFERED_EVENTS_MAX = 10000 };
 enum { AGENT_STREAM, MANAGER_STREAM }; /* indexes in r->streams */
 
-struct events {
+struct events_state {
 	int64_t since_ms, until_ms; /* Unix times; until_ms is 0 if there is no end time */
 	bool follow_cluster;        /* also follow the cluster's events, from the manager */
 	/* bit mask of the streams that have not sent all their past events yet */
-	unsigned unsynced_streams;
+	unsigned streams_catching_up;
 	/* events in JSON, held until the response starts; sorted by time, then by arrival */
 	struct omap buffered;
 	bool replaying; /* the manager is sending past events, which may be duplicates */
@@ -69,10 +69,10 @@ static bool matches_filters(const struct request *r, const json_t *event)
 
 /* ---- the stream ---- */
 
-/* This is also the request's on_close callback. */
+/* Frees the buffered events. This function also serves as the request's on_close callback. */
 static void free_buffered_events(struct request *r)
 {
-	struct events *state = r->state;
+	struct events_state *state = r->state;
 	struct omap_iter it = omap_begin(&state->buffered);
 
 	for (json_t *event; (event = omap_next(&it)) != NULL;)
@@ -88,7 +88,7 @@ static void free_buffered_events(struct request *r)
  */
 static void flush_events(struct request *r)
 {
-	struct events *state = r->state;
+	struct events_state *state = r->state;
 	struct omap_iter it = omap_begin(&state->buffered);
 
 	reply_begin(r, REPLY_JSON);
@@ -101,7 +101,7 @@ static void flush_events(struct request *r)
 
 static void handle_event(struct request *r, const Pb__Event *e)
 {
-	struct events *state = r->state;
+	struct events_state *state = r->state;
 	sw_autojson json_t *event = docker_event_json(e);
 
 	if (e->id != 0 && e->id <= state->last_event_id && state->replaying)
@@ -124,7 +124,7 @@ static void handle_event(struct request *r, const Pb__Event *e)
 static void events_on_message(struct request *r, const ProtobufCMessage *m)
 {
 	const Pb__WatchEvent *update = (const Pb__WatchEvent *)m;
-	struct events *state = r->state;
+	struct events_state *state = r->state;
 	sw_automsg Pb__Event *e = NULL;
 
 	if (update->action == PB__WATCH_EVENT__ACTION__PUT &&
@@ -133,23 +133,24 @@ static void events_on_message(struct request *r, const ProtobufCMessage *m)
 		handle_event(r, e);
 	if (update->action == PB__WATCH_EVENT__ACTION__SYNC) {
 		/*
-		 * Only the manager sets time_ms. from_manager is 0 or 1, so it is also the index of
-		 * the stream (AGENT_STREAM or MANAGER_STREAM).
+		 * SYNC means that a stream has sent all its past events. Only the manager sets
+		 * time_ms. Since `from_manager` is 0 or 1, it also serves as the index of the
+		 * stream (AGENT_STREAM or MANAGER_STREAM).
 		 */
 		bool from_manager = update->time_ms != 0;
 
-		state->unsynced_streams &= ~(1U << from_manager);
+		state->streams_catching_up &= ~(1U << from_manager);
 		state->replaying &= !from_manager;
 		state->resume_from_ms = state->resume_from_ms ?: update->time_ms;
 	}
 	if (r->reply_format == REPLY_NOT_STARTED &&
-	    (state->unsynced_streams == 0 || omap_count(&state->buffered) > BUFFERED_EVENTS_MAX))
+	    (state->streams_catching_up == 0 || omap_count(&state->buffered) > BUFFERED_EVENTS_MAX))
 		flush_events(r);
 }
 
 /*
- * Ends the response if the agent's stream has ended, or on SW_ETOOBIG. Otherwise events_on_tick
- * reopens the manager's stream.
+ * Called when either stream ends. Ends the response if it was the agent's stream, or if a size
+ * limit was exceeded. Otherwise events_on_tick will reopen the manager's stream.
  */
 static void events_on_end(struct request *r, const struct sw_error *status)
 {
@@ -159,7 +160,7 @@ static void events_on_end(struct request *r, const struct sw_error *status)
 
 static void watch_cluster(struct request *r)
 {
-	struct events *state = r->state;
+	struct events_state *state = r->state;
 	Pb__WatchRequest message = PB__WATCH_REQUEST__INIT;
 
 	message.kinds = (Pb__Kind[]){PB__KIND__KIND_EVENT};
@@ -171,12 +172,12 @@ static void watch_cluster(struct request *r)
 
 static void events_on_tick(struct request *r)
 {
-	const struct events *state = r->state;
+	const struct events_state *state = r->state;
 
 	if (state->follow_cluster && r->streams[MANAGER_STREAM] == NULL)
 		watch_cluster(r);
 	if (r->reply_format != REPLY_NOT_STARTED ||
-	    uv_now(r->dockerd->loop) - r->start_ms > SYNC_TIMEOUT_MS)
+	    uv_now(r->dockerd->loop) - r->start_ms > PAST_EVENTS_TIMEOUT_MS)
 		flush_events(r);
 	sw_timer_set(&r->timer, TICK_MS);
 }
@@ -187,8 +188,8 @@ void events_follow(struct request *r)
 							   .on_end = events_on_end,
 							   .on_timer = events_on_tick,
 							   .on_close = free_buffered_events};
-	struct events state = {.since_ms = request_time(r, "since"),
-			       .until_ms = request_time(r, "until")};
+	struct events_state state = {.since_ms = request_time(r, "since"),
+				     .until_ms = request_time(r, "until")};
 	Pb__ContainerEventsRequest message = PB__CONTAINER_EVENTS_REQUEST__INIT;
 	bool only_containers = filters_value(r->filters, "type", 1) == NULL &&
 			       sw_streq(filters_value(r->filters, "type", 0) ?: "", "container");
@@ -198,12 +199,13 @@ void events_follow(struct request *r)
 		return;
 	message.include_past = *request_param(r, "since") != 0 || state.until_ms != 0;
 	/*
-	 * With `until` but no `since`, all past events are needed. message.past is then 1, so the
-	 * watch starts 1 ms after the epoch.
+	 * With `until` but no `since`, all past events are needed. In that case
+	 * message.include_past is 1, so the cluster's events are replayed from 1 ms after the
+	 * epoch.
 	 */
 	state.resume_from_ms = state.since_ms ?: message.include_past;
-	state.unsynced_streams = 1U << AGENT_STREAM | (unsigned)state.follow_cluster
-							      << MANAGER_STREAM;
+	state.streams_catching_up = 1U << AGENT_STREAM | (unsigned)state.follow_cluster
+								 << MANAGER_STREAM;
 	r->state = sw_memdup(&state, sizeof state);
 	stream_open(r, &callbacks, METHOD_ContainerEvents, &message);
 	events_on_tick(r);

@@ -2,7 +2,7 @@
 // outage banner. The data comes from `cluster.overview`, the latest summary from a manager. Each item in its `problems`
 // list is shown in an alert box.
 import { rollBackService } from './actions.js';
-import { cluster, canMakeChanges, select, subscribe } from './cluster.js';
+import { canMakeChanges, cluster, select, subscribe } from './cluster.js';
 import { button, byId, commandBox, dataChanged, fill, h, setClasses, setText } from './dom.js';
 import { lastLogLine } from './logs.js';
 import { formatDuration, formatNumber, formatTime } from './text.js';

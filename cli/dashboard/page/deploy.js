@@ -47,7 +47,8 @@ function planTitle(plan, stack) {
 }
 
 function proposeDeploy(fileList) {
-	const files = new Map(fileList.map(file => [file.name, file])), stack_files = pickStackFiles([...files.keys()]);
+	const files = new Map(fileList.map(file => [file.name, file])), stackFiles = pickStackFiles([...files.keys()]);
+	// In the cluster overview, each row is a service, and `heading.group` is the name of its stack.
 	const stacks = [...new Set(cluster.overview?.rows.map(row => row.heading.group))].filter(Boolean);
 	const nameInput = h('input', { list: 'stacks', spellcheck: 'false' });
 	const pruneCheckbox = h('input', { type: 'checkbox' });
@@ -64,7 +65,8 @@ function proposeDeploy(fileList) {
 
 	async function makePlan(signal) {
 		const loaded = await call('LoadStack',
-			{ name: nameInput.value, stack_files, files: await encodeFiles(files), variables }, signal);
+			{ name: nameInput.value, stack_files: stackFiles, files: await encodeFiles(files), variables },
+			signal);
 		const diagnostics = loaded.diagnostics && h('pre.diagnostics', loaded.diagnostics);
 
 		for (const variable of Object.keys(loaded.variables))
@@ -87,11 +89,11 @@ function proposeDeploy(fileList) {
 		...Object.entries(variables).filter(([, value]) => value).map(([variable, value]) =>
 			`${shellQuote(variable)}=${shellQuote(value)}`),
 		`swarmctl stack deploy${pruneCheckbox.checked ? ' --prune' : ''}`,
-		...stack_files.map(file => `-c ${shellQuote(file)}`),
+		...stackFiles.map(file => `-c ${shellQuote(file)}`),
 		shellQuote(nameInput.value || nameInput.placeholder || 'NAME'),
 	].join(' ');
 
-	proposeChange({ title: `Deploy ${stack_files.join(', ')}`, verb: 'Deploy', command, form, plan: makePlan });
+	proposeChange({ title: `Deploy ${stackFiles.join(', ')}`, verb: 'Deploy', command, form, plan: makePlan });
 	nameInput.focus();
 }
 
@@ -100,7 +102,7 @@ export function chooseFiles() {
 
 	showDialog('Deploy a stack file', [
 		h('p.muted', 'Choose the stack file and any files it refers to, ' +
-			'or drop or paste them anywhere on the page. You will see the plan first.'),
+			'or drop or paste them anywhere on the page. You will see the changes before they are made.'),
 		h('div.form', h('label', 'Files', input)),
 	]);
 	input.focus();

@@ -1,5 +1,5 @@
-// The detail area below the board. It shows one pane at a time. Each pane is drawn by a function that takes (element,
-// selection, signal); aborting the signal cancels the pane's requests and listeners.
+// The detail area, below the board (the grid of services and nodes). It shows one pane at a time. Each pane is drawn by
+// a function that takes (element, selection, signal); aborting the signal cancels the pane's requests and listeners.
 import { cluster, select, subscribe } from './cluster.js';
 import { commandPane } from './command.js';
 import { button, byId, errorElement, fill, h, setClasses } from './dom.js';
@@ -9,10 +9,10 @@ import { logsPane } from './logs.js';
 import { versionsPane } from './versions.js';
 import { nodePane, whyPane } from './why.js';
 
-const TABS = { why: whyPane, logs: logsPane, command: commandPane, versions: versionsPane };
+const PANE_BY_TAB = { why: whyPane, logs: logsPane, command: commandPane, versions: versionsPane };
 
 const detailArea = byId('details');
-let paneController = new AbortController();
+let paneAbortController = new AbortController();
 
 export function showTab(tab) {
 	if (cluster.selection?.kind === 'service')
@@ -20,7 +20,7 @@ export function showTab(tab) {
 }
 
 function tabList(currentTab) {
-	const names = Object.keys(TABS);
+	const names = Object.keys(PANE_BY_TAB);
 	const onkeydown = ({ key }) => {
 		const step = { ArrowLeft: -1, ArrowRight: 1 }[key];
 
@@ -44,13 +44,13 @@ function draw() {
 		: h('span.align-right.hint.muted', h('kbd', '↑'), ' ', h('kbd', '↓'), ' to move around the board, ',
 			h('kbd', '?'), ' for all shortcuts');
 
-	paneController.abort();
-	paneController = new AbortController();
+	paneAbortController.abort();
+	paneAbortController = new AbortController();
 	setClasses(detailArea, { tall: selection });
 	fill(detailArea, h('div.tabs', h('h2', title), tab && tabList(tab), cornerItem), pane);
 	if (hadFocus)
 		selection ? (detailArea.querySelector('[aria-selected=true]') ?? pane).focus() : focusBoard();
-	(TABS[tab] ?? (selection ? nodePane : lastHourPane))(pane, selection, paneController.signal)
+	(PANE_BY_TAB[tab] ?? (selection ? nodePane : lastHourPane))(pane, selection, paneAbortController.signal)
 		.catch(error => pane.prepend(errorElement(error)));
 }
 
@@ -63,5 +63,5 @@ subscribe('selection', () => {
 // can't be fetched again, so the command pane is never reloaded.
 subscribe('connection', () => {
 	if (cluster.selection?.tab !== 'command')
-		cluster.connected ? draw() : paneController.abort();
+		cluster.connected ? draw() : paneAbortController.abort();
 });

@@ -6,9 +6,9 @@ const dialog = byId('dialog');
 let dialogController = new AbortController();
 
 /**
- * Opens the dialog with the focus on its close button, and returns a signal that fires when the dialog closes. The
- * footer may have a confirmation button (`footer.confirmButton`) and other content (`footer.content`), which precedes
- * the buttons.
+ * Opens the dialog with the focus on its close button, and returns an AbortSignal that is aborted when the dialog
+ * closes. The footer may have a confirmation button (`footer.confirmButton`) and other content (`footer.content`),
+ * which precedes the buttons.
  */
 export function showDialog(title, body, footer = {}) {
 	const closeButton = button(footer.confirmButton ? 'Cancel' : 'Close', () => dialog.close());
@@ -30,7 +30,10 @@ dialog.addEventListener('close', () => {
 	fill(dialog);
 });
 
-/** Renders a line of a plan: "path: old -> new", "path: + added" or "path: - removed". */
+/**
+ * Renders one line of a plan (the preview of a change). The line has the form "path: old -> new", "path: + added" or
+ * "path: - removed".
+ */
 export function changeLine(line, prefix) {
 	if (/^labels: . com\.docker\.stack\.image=/.test(line))
 		return null; // this label only repeats the image's name
@@ -48,8 +51,10 @@ export const planItem = (name, changes, effect) =>
 	h('div.plan-item', h('b', name), h('div', changes), h('span.muted', effect));
 
 /**
- * Shows a change, and applies it when the operator confirms. `plan(signal)` resolves to { title, body, apply }; without
- * `apply` there is nothing to confirm. The plan is recomputed when `form` is edited, and when applying it fails.
+ * Shows a change, and applies it when the user confirms. `verb` is the label of the confirmation button, and
+ * `command()` returns the equivalent command line. `plan(signal)` resolves to { title, body, apply }, a preview of the
+ * change. If the `apply` function is missing, there is nothing to confirm. The plan is recomputed when `form` is
+ * edited, and when applying it fails.
  */
 export function proposeChange({ title, verb, command, form, plan }) {
 	const body = h('div'), errorSlot = h('div.full-width'), readOnlyNote = h('p.full-width.muted'),
@@ -87,11 +92,11 @@ export function proposeChange({ title, verb, command, form, plan }) {
 	}
 
 	async function applyPlan() {
-		const applying = apply(signal);
+		const applyPromise = apply(signal);
 
 		setApplyFunction(null);
 		try {
-			await applying;
+			await applyPromise;
 			dialog.close();
 		} catch (error) {
 			fill(errorSlot, errorElement(error.code === 'SW_ECONFLICT'

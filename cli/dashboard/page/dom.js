@@ -8,8 +8,8 @@ const toNodes = children => children.flat(Infinity)
 	.map(child => child instanceof Node ? child : escapeControlChars(String(child)));
 
 /**
- * Creates an element, as in h('p.muted', { title: 'a' }, 'text'). The attributes are optional, and empty children are
- * left out.
+ * Creates an element, as in h('p.muted', { title: 'a' }, 'text'). The name `h` is the usual abbreviation of
+ * "hyperscript". The attributes are optional. Falsy children, other than 0, are left out.
  */
 export function h(selector, ...children) {
 	const [tag, ...classes] = selector.split('.');
@@ -47,8 +47,8 @@ export function fill(element, ...children) {
 const lastDataByElement = new WeakMap();
 
 /**
- * Remembers `data` for this element, and returns whether it differs from the data of the previous call. Callers use
- * this to avoid needless redraws, since a redraw loses the focus.
+ * Returns whether `data` has changed since the previous call for this element. Callers use this to avoid needless
+ * redraws, since a redraw loses the focus.
  */
 export function dataChanged(element, data) {
 	const text = JSON.stringify(data), previous = lastDataByElement.get(element);

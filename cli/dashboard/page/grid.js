@@ -1,6 +1,6 @@
-// Keyboard and pointer navigation of the board. Only one cell, the tab stop, can be reached with the Tab key. The arrow
-// keys move the tab stop to other cells. A tooltip shows the label of the cell most recently reached with the keyboard
-// or the mouse.
+// Keyboard and pointer navigation of the board (the grid of services and nodes). Only one cell, the tab stop, can be
+// reached with the Tab key. The arrow keys move the tab stop to other cells. A tooltip shows the label of the cell most
+// recently reached with the keyboard or the mouse.
 import { byId, fill, h } from './dom.js';
 
 const board = byId('board'), tooltip = byId('tooltip');
@@ -9,7 +9,7 @@ const MOVES = {
 	ArrowUp: [-1, 0], ArrowDown: [1, 0], ArrowLeft: [0, -1], ArrowRight: [0, 1],
 	PageUp: [-10, 0], PageDown: [10, 0], Home: [0, -Infinity], End: [0, Infinity],
 };
-let tabStop, lastFocusedId;
+let tabStop, lastFocusedCellId;
 
 const cellsIn = element => [...element.querySelectorAll('[data-cell]')];
 const clampedItem = (list, index) => list[Math.max(0, Math.min(list.length - 1, index))];
@@ -31,7 +31,8 @@ export function preserveFocus(rebuild) {
 
 	rebuild();
 	tooltip.hidden = true;
-	moveTabStop(board.querySelector(`[data-cell="${lastFocusedId}"]`) ?? board.querySelector('[role=rowheader]'));
+	moveTabStop(board.querySelector(`[data-cell="${lastFocusedCellId}"]`) ??
+		board.querySelector('[role=rowheader]'));
 	if (hadFocus)
 		tabStop.focus({ preventScroll: true });
 }
@@ -67,7 +68,7 @@ board.addEventListener('keydown', event => {
 board.addEventListener('focusin', ({ target }) => {
 	if (!target.dataset.cell)
 		return;
-	lastFocusedId = target.dataset.cell;
+	lastFocusedCellId = target.dataset.cell;
 	moveTabStop(target);
 });
 board.addEventListener('pointerover', event =>

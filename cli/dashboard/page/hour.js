@@ -4,8 +4,8 @@ import { cluster, serviceRow, sleep, stream, subscribe } from './cluster.js';
 import { fill, h } from './dom.js';
 import { formatTime, shorten, stripPrefix } from './text.js';
 
-const HOUR_MS = 3600e3, REDRAW_MS = 5000, EVENTS_MAX = 500, LINES_MAX = 60, LANES_MAX = 5, TRACKS_MAX = 3;
-const CHARACTER_WIDTH_PX = 7, LANE_NAME_PX = 80;
+const HOUR_MS = 3600e3, REDRAW_INTERVAL_MS = 5000, EVENTS_MAX = 500, LINES_MAX = 60, LANES_MAX = 5, TRACKS_MAX = 3;
+const CHARACTER_WIDTH_PX = 7, LANE_NAME_WIDTH_PX = 80;
 // The labels on the time axis: [minutes ago, text]
 const TICKS = [[60, '1 h ago'], [30, '30 min'], [15, '15 min'], [5, '5 min'], [2, '2 min'], [1, '1 min'], [0, 'now']];
 const PAST_TENSES = {
@@ -13,19 +13,20 @@ const PAST_TENSES = {
 	pause: 'paused', active: 'activated', promote: 'promoted', demote: 'demoted',
 };
 // Matches the start of a message about the progress of an update, such as "UPDATE_PAUSED: ".
-const UPDATE_STATE = /^(?:UPDATE|ROLLBACK)_[A-Z]+: /;
+const UPDATE_STATE_PREFIX = /^(?:UPDATE|ROLLBACK)_[A-Z]+: /;
 
 const isUpdatePause = event => /^[A-Z]+_PAUSED/.test(event.message);
 const isFailure = event =>
 	['fail', 'reject', 'unhealthy', 'down', 'disconnected'].includes(event.action) || isUpdatePause(event);
 const actionText = event => PAST_TENSES[event.action] ?? event.action;
-const messageText = event => event.message.replace(UPDATE_STATE, '').replace('->', '→');
+const messageText = event => event.message.replace(UPDATE_STATE_PREFIX, '').replace('->', '→');
 
 // ---- the list ----
 
 /**
- * Events with the same key share a line. Identical task failures of one service are grouped, since they would otherwise
- * flood the list. Other events are grouped by transaction, which their `version` field identifies.
+ * Returns a grouping key: events with the same key share a line in the list. Identical task failures of one service are
+ * grouped, since they would otherwise flood the list. Other events are grouped if they come from the same transaction,
+ * that is, if they have the same `version`.
  */
 const lineKey = event => event.kind === 'task' ? `${event.name.replace(/\d+$/, '')} ${event.message}` : event.version;
 
@@ -33,7 +34,7 @@ const lineKey = event => event.kind === 'task' ? `${event.name.replace(/\d+$/, '
 function eventLine(events) {
 	const mainEvent = events.find(({ kind }) => kind === 'stack' || kind === 'node') ??
 		events.find(isUpdatePause) ?? events.find(({ name }) => name) ?? events[0];
-	const subject = UPDATE_STATE.test(mainEvent.message) ? mainEvent.name
+	const subject = UPDATE_STATE_PREFIX.test(mainEvent.message) ? mainEvent.name
 		: `${mainEvent.kind} ${mainEvent.name} ${actionText(mainEvent)}`;
 	const title = events.slice(0, 20).map(event => `${event.name} ${actionText(event)}`).join('\n');
 
@@ -72,9 +73,9 @@ function toMark(event, laterEvents, now) {
 		return mark;
 	if (isUpdatePause(event))
 		return { ...mark, label: `${name} paused`, endMs: laterEvents[0]?.created_ms ?? now };
-	if (UPDATE_STATE.test(event.message))
+	if (UPDATE_STATE_PREFIX.test(event.message))
 		return null;
-	if (laterEvents[0] ? UPDATE_STATE.test(laterEvents[0].message) : serviceRow(event.object_id)?.updating)
+	if (laterEvents[0] ? UPDATE_STATE_PREFIX.test(laterEvents[0].message) : serviceRow(event.object_id)?.updating)
 		return { ...mark, label: `${name} updating`, cssClass: 'in-progress',
 			endMs: laterEvents[0]?.created_ms ?? now };
 	return event.message ? { ...mark, label: `${name}: ${messageText(event)}` } : mark;
@@ -88,7 +89,7 @@ function laneElement(marks, now, percentPerCharacter) {
 	const tracks = [[]];
 	const isFree = (track, left, right) => track.every(placed => right <= placed.left || placed.right <= left);
 
-	// Periods come before points, and newer marks before older ones.
+	// Place periods before points, and newer marks before older ones.
 	for (const mark of marks.toSorted((a, b) => !a.endMs - !b.endMs || b.startMs - a.startMs)) {
 		const left = ageToPercent(now - mark.startMs);
 		const right = mark.endMs ? ageToPercent(now - mark.endMs) : left + percentPerCharacter;
@@ -112,7 +113,7 @@ function laneElement(marks, now, percentPerCharacter) {
 }
 
 function timeline(events, now, width) {
-	// Where points overlap, only the first is drawn, so list a stack's events before those of its services.
+	// Where points overlap, only the first is drawn, so a stack's events must precede its services' events.
 	const ordered = ['node', 'stack', 'service', 'task'].flatMap(kind =>
 		events.filter(event => event.kind === kind));
 	const marks = [...Map.groupBy(ordered, event => event.object_id).values()]
@@ -122,7 +123,7 @@ function timeline(events, now, width) {
 
 	return [
 		lanes.map(([name, group]) => [h('span.muted', shorten(name, 9)),
-			laneElement(group, now, 100 * CHARACTER_WIDTH_PX / (width - LANE_NAME_PX))]),
+			laneElement(group, now, 100 * CHARACTER_WIDTH_PX / (width - LANE_NAME_WIDTH_PX))]),
 		h('div.axis.muted', TICKS.map(([minutes, label]) =>
 			h('span', { style: { left: `${ageToPercent(minutes * 60e3)}%` } }, label))),
 	];
@@ -135,7 +136,7 @@ export async function lastHourPane(pane, _, signal) {
 	function draw() {
 		const now = cluster.overview.time_ms;
 
-		if (!hasSnapshot || now - drawnAtMs < REDRAW_MS)
+		if (!hasSnapshot || now - drawnAtMs < REDRAW_INTERVAL_MS)
 			return;
 		drawnAtMs = now;
 		events = events.filter(event => now - event.created_ms < HOUR_MS);

@@ -1,8 +1,9 @@
-// Computes the positions and headings of the board's columns for a given width.
+// Lays out the columns of the board (the grid of services and nodes) for a given width.
 import { stripPrefix, sum } from './text.js';
 
 // LABEL_PX, NETWORKS_PX and UNPLACED_PX are the widths of the three fixed columns, which show the service names, the
-// network lines, and the tasks that have no node.
+// network lines, and the tasks that have no node. ROOMY_COLUMN_PX is the width that a node's column needs in order to
+// show a full name.
 const LABEL_PX = 300, NETWORKS_PX = 60, UNPLACED_PX = 36, CHARACTER_WIDTH_PX = 7, ROOMY_COLUMN_PX = 72;
 
 export const narrowScreen = matchMedia('(max-width: 760px)');
@@ -15,22 +16,23 @@ export const narrowScreen = matchMedia('(max-width: 760px)');
 export function computeLayout(columns, width) {
 	const fixedWidths = narrowScreen.matches ? [16] : [LABEL_PX, NETWORKS_PX, UNPLACED_PX];
 	const gap = narrowScreen.matches ? 4 : 12;
-	const tracks = fixedWidths.map(px => `${px}px`), sections = [];
+	const gridTracks = fixedWidths.map(px => `${px}px`), sections = [];
 	const freeWidth = width - sum(fixedWidths, px => px), roomy = freeWidth / columns.length >= ROOMY_COLUMN_PX;
-	// `heading.fold` marks a column that stands for several nodes. If a column stands for a whole group, such as
-	// "fra-b", the sections are named after the groups' prefixes, such as "fra".
-	const sectionByPrefix = columns.some(({ heading }) => heading.fold && heading.name === heading.group);
+	// Normally each section is one `heading.group`: a zone, or a common hostname prefix such as "fra-b". But a
+	// column may stand for several nodes (`heading.fold`). If a column covers a whole group, the sections are
+	// formed from shorter prefixes instead, such as "fra".
+	const useShorterPrefixes = columns.some(({ heading }) => heading.fold && heading.name === heading.group);
 	const positions = columns.map(({ heading }) => {
-		const name = sectionByPrefix ? heading.group.replace(/[-_.]?[^-_.]*$/, '') : heading.group;
-		const shortName = stripPrefix(name, heading.name.replace(/ to .*/, '…'));
+		const sectionName = useShorterPrefixes ? heading.group.replace(/[-_.]?[^-_.]*$/, '') : heading.group;
+		const shortName = stripPrefix(sectionName, heading.name.replace(/ to .*/, '…'));
 
-		if (sections.at(-1)?.name !== name) {
+		if (sections.at(-1)?.name !== sectionName) {
 			if (sections.length > 0)
-				tracks.push(`${gap}px`);
-			sections.push({ name, gridColumn: tracks.length + 1, span: 0 });
+				gridTracks.push(`${gap}px`);
+			sections.push({ name: sectionName, gridColumn: gridTracks.length + 1, span: 0 });
 		}
 		sections.at(-1).span++;
-		return { label: roomy ? heading.name : shortName, gridColumn: tracks.push('minmax(0, 1fr)') };
+		return { label: roomy ? heading.name : shortName, gridColumn: gridTracks.push('minmax(0, 1fr)') };
 	});
 	const columnWidth = (freeWidth - gap * (sections.length - 1)) / columns.length;
 	const blockPx = roomy ? 13 : columnWidth >= 30 ? 11 : columnWidth >= 21 ? 9 : columnWidth >= 7 ? 6 : 4;
@@ -41,7 +43,7 @@ export function computeLayout(columns, width) {
 		positions,
 		sections: roomy && sections.length === 1 ? [] : sections,
 		unplaced: { gridColumn: fixedWidths.length },
-		template: tracks.join(' '),
+		template: gridTracks.join(' '),
 		roomy,
 		blockPx,
 		// A cell with more tasks than this shows a bar instead of one block per task.

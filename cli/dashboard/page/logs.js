@@ -3,13 +3,14 @@ import { call, serviceRow, stream } from './cluster.js';
 import { commandBox, fill, h } from './dom.js';
 import { base64ToText, compareByName, formatTime, shellQuote, shorten } from './text.js';
 
-const LINES_MAX = 1000, LINE_LENGTH_MAX = 2000, NOTICES_MAX = 3;
-// A manager's Explain call lists at most this many tasks. For larger services, logs are shown one task at a time.
+const LINES_MAX = 1000, LINE_CHARS_MAX = 2000, NOTICES_MAX = 3;
+// The Explain call, which describes a service's tasks, returns at most this many. For larger services, logs are shown
+// one task at a time.
 const TASKS_MAX = 100;
 
 /**
- * Applies an ANSI style (SGR) sequence to `style`. 256-colour and RGB codes are ignored: they are replaced with 99, a
- * code that has no meaning.
+ * Applies an ANSI style (SGR) sequence to `style`. 256-colour and RGB codes are ignored: they are replaced with the
+ * unused code 99.
  */
 function applyStyleCodes(style, parameters) {
 	for (const code of parameters.replace(/(?<=^|;)[34]8;(5;\d+|2(;\d+){3})/g, '99').split(';').map(Number)) {
@@ -56,10 +57,10 @@ export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
 		failingTasks.map(taskOption), running.toSorted(compareByName).map(taskOption));
 	const filterInput = h('input', { type: 'search', placeholder: 'Filter lines…', 'aria-label': 'Filter lines',
 		oninput: applyFilter });
-	const followCheckbox = h('input', { type: 'checkbox', checked: true, onchange: flush });
+	const followCheckbox = h('input', { type: 'checkbox', checked: true, onchange: showPendingLines });
 	const lines = h('div.lines', { role: 'log', tabindex: 0, 'aria-live': 'off', 'aria-label': 'Log lines' });
 	const notices = h('span.muted'), cliHint = h('div.align-right'), timeByLine = new WeakMap();
-	let streamController, pendingEntries = [], flushTimer;
+	let streamController, pendingEntries = [], showLinesTimer;
 
 	const matchesFilter = line => line.textContent.toLowerCase().includes(filterInput.value.toLowerCase());
 
@@ -82,15 +83,15 @@ export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
 		previous ? previous.after(line) : lines.prepend(line);
 	}
 
-	function flush() {
-		flushTimer = null;
+	function showPendingLines() {
+		showLinesTimer = null;
 		if (!followCheckbox.checked)
 			return;
-		const atEnd = lines.scrollHeight - lines.scrollTop - lines.clientHeight < 40;
+		const isScrolledToEnd = lines.scrollHeight - lines.scrollTop - lines.clientHeight < 40;
 
 		pendingEntries.splice(0).forEach(insertLine);
 		[...lines.children].slice(0, -LINES_MAX).forEach(line => line.remove());
-		if (atEnd)
+		if (isScrolledToEnd)
 			lines.scrollTop = lines.scrollHeight;
 	}
 
@@ -103,10 +104,10 @@ export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
 	function handleEntry(entry) {
 		if (entry.notice)
 			return showNotice(entry.notice);
-		pendingEntries.push({ ...entry, line: shorten(base64ToText(entry.line), LINE_LENGTH_MAX) });
+		pendingEntries.push({ ...entry, line: shorten(base64ToText(entry.line), LINE_CHARS_MAX) });
 		if (pendingEntries.length > LINES_MAX)
 			pendingEntries.shift();
-		flushTimer ??= setTimeout(flush, 100);
+		showLinesTimer ??= setTimeout(showPendingLines, 100);
 	}
 
 	function openStream() {

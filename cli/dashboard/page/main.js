@@ -1,6 +1,6 @@
 // Starts the page, and handles its keyboard shortcuts and the controls in its header.
 import { matchesSearch, selectOrExpand } from './board.js';
-import { call, cluster, connect, getObject, canMakeChanges, select, setExpandedGroups, setSearch } from './cluster.js';
+import { call, canMakeChanges, cluster, connect, getObject, select, setExpandedGroups, setSearch } from './cluster.js';
 import { chooseFiles } from './deploy.js';
 import { showTab } from './details.js';
 import { byId, commandBox, h } from './dom.js';
@@ -22,8 +22,8 @@ function loadAccessKey() {
 
 // ---- search ----
 
-/** Opens the service of a task, given the task's ID or SERVICE.SLOT. */
-async function openTask(ref) {
+/** Selects the service that a task belongs to. `ref` is the task's ID, or its name, such as "web.2". */
+async function selectServiceOfTask(ref) {
 	const name = ref.includes('.') ? ref : (await call('Explain', { ref })).tasks[0].name;
 	const service = await getObject('KIND_SERVICE', name.slice(0, name.lastIndexOf('.')));
 
@@ -37,7 +37,7 @@ async function openBestMatch() {
 	if (best)
 		selectOrExpand(rows.includes(best) ? 'services' : 'nodes', best.heading);
 	else
-		await openTask(cluster.search);
+		await selectServiceOfTask(cluster.search);
 	searchBox.blur();
 }
 
@@ -72,12 +72,13 @@ function openServiceTab(tab) {
 	showTab(tab);
 }
 
+// Key -> [description, action]
 const SHORTCUTS = {
 	'/': ['search', () => searchBox.select()],
 	w: ['explain the state of a service', () => openServiceTab('why')],
-	l: ['show its logs', () => openServiceTab('logs')],
-	c: ['run a command in it', () => openServiceTab('command')],
-	v: ['show its versions', () => openServiceTab('versions')],
+	l: ['show the logs of a service', () => openServiceTab('logs')],
+	c: ['run a command in a service', () => openServiceTab('command')],
+	v: ['show the versions of a service', () => openServiceTab('versions')],
 	n: ['open the next alert', openNextAlert],
 	d: ['deploy a stack file', chooseFiles],
 	Escape: ['go back', goBack],
@@ -111,7 +112,7 @@ byId('access-mode').onclick = () => canMakeChanges()
 		h('p', 'You will see the effect of each change, and be asked to confirm it.'))
 	: showDialog('This page is read-only', [
 		h('p', 'Instead of making a change, each button shows the command that would make it. ' +
-			'To make changes here, run this with a context that is not read-only:'),
+			'To make changes here, run the following command, using a context that is not read-only:'),
 		commandBox('swarmctl dashboard --write'),
 	]);
 byId('theme').onclick = () => {

@@ -19,7 +19,7 @@ export const formatCpus = nanoCpus => `${Number((nanoCpus / 1e9).toFixed(2))} CP
 export const sum = (list, valueOf) => list.reduce((total, item) => total + valueOf(item), 0);
 export const compareByName = (a, b) => a.name.localeCompare(b.name, 'en', { numeric: true });
 
-/** Turns TASK_RUNNING into "running". */
+/** Formats an enum value. For example, TASK_RUNNING becomes "running". */
 export const formatEnum = value => String(value).replace(/^[A-Z]+_/, '').toLowerCase();
 
 /** Removes a prefix and the separator after it. For example, stripPrefix('shop', 'shop_web') returns 'web'. */
@@ -42,7 +42,10 @@ export function formatDuration(ms) {
 	return `${Math.max(0, Math.floor(ms / unitMs))} ${unit}`;
 }
 
-/** Names the versions before and after an update: by image tag if the tags differ, otherwise "old" and "new". */
+/**
+ * Returns names for a service's versions before and after an update: the two image tags if they differ, and otherwise
+ * "old" and "new".
+ */
 export function versionNames({ previous_image, image }) {
 	const tags = [previous_image, image].map(name => name.split(':').at(-1));
 

@@ -1,13 +1,13 @@
-// Polls the nodes' CPU, memory and disk usage. A column of the board stands for one node or for a collapsed group of
-// nodes. Only the few nodes listed in each column's `sample_nodes` field are polled.
+// Polls the nodes' CPU, memory and disk usage. In the grid of services and nodes, a column stands for one node or for a
+// collapsed group of nodes. To limit the load, we poll only the nodes in each column's `sample_nodes` list.
 import { call, cluster, emit, subscribe } from './cluster.js';
 import { sum } from './text.js';
 
 const POLL_INTERVAL_MS = 5000;
 
-let usageByNodeId = new Map(), inFlight = false, nextPollAtMs = 0;
+let usageByNodeId = new Map(), isPolling = false, nextPollAtMs = 0;
 
-/** Returns the fraction of 'cpu', 'memory' or 'disk' that is in use on a board column's nodes, or NaN if unknown. */
+/** Returns the fraction of 'cpu', 'memory' or 'disk' that is in use on a column's nodes, or NaN if unknown. */
 export function usedFraction(column, resource) {
 	const fractions = column.sample_nodes.map(id => usageByNodeId.get(id)?.[resource]).filter(Number.isFinite);
 
@@ -28,15 +28,15 @@ function usageEntry({ node_id, host: reading, memory: totalMemory }) {
 subscribe('overview', async () => {
 	const nodeIds = cluster.overview.columns.flatMap(column => column.sample_nodes);
 
-	if (inFlight || Date.now() < nextPollAtMs || document.hidden || nodeIds.length === 0)
+	if (isPolling || Date.now() < nextPollAtMs || document.hidden || nodeIds.length === 0)
 		return;
-	inFlight = true;
+	isPolling = true;
 	const reply = await call('Usage', { nodes: nodeIds, host_only: true }).catch(() => ({ nodes: [] }));
 
 	usageByNodeId = new Map(reply.nodes.filter(node => node.host).map(usageEntry));
 	// CPU usage is calculated from two readings, so poll again without delay if a node has been read only once.
 	nextPollAtMs = [...usageByNodeId.values()].some(usage => usage.cpu === undefined) ? 0
 		: Date.now() + POLL_INTERVAL_MS;
-	inFlight = false;
+	isPolling = false;
 	emit('usage');
 });

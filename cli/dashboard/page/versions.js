@@ -1,5 +1,6 @@
 // The "versions" pane. It lists the generations (deployed versions) of a service's stack. Each row shows what changed
-// and who deployed it, and has a rollback button. For a service without a stack, the pane shows the last change.
+// in one generation and who deployed it. Earlier generations have a rollback button. For a service without a stack, the
+// pane shows the last change.
 import { rollBackService, rollBackStack } from './actions.js';
 import { call, cluster, getObject, serviceRow, stream, subscribe } from './cluster.js';
 import { button, dataChanged, errorElement, fill, h } from './dom.js';

@@ -9,7 +9,7 @@ import {
 	versionNames,
 } from './text.js';
 
-const BLOCKS_MAX = 96, REFRESH_MS = 10e3, LOG_PREVIEWS_MAX = 3;
+const TASK_BLOCKS_MAX = 96, REFRESH_INTERVAL_MS = 10e3, LOG_PREVIEWS_MAX = 3;
 
 /**
  * Fetches a service or node and the manager's explanation of its state, and passes both to `draw`. Repeats this
@@ -17,20 +17,21 @@ const BLOCKS_MAX = 96, REFRESH_MS = 10e3, LOG_PREVIEWS_MAX = 3;
  */
 function keepPaneUpdated(pane, kind, id, signal, watchedState, draw) {
 	const errorBox = h('div');
-	let inFlight = false;
+	let isFetching = false;
 
 	async function refresh() {
-		if (inFlight ||
-			!dataChanged(errorBox, [watchedState(), Math.floor(cluster.overview.time_ms / REFRESH_MS)]))
+		if (isFetching ||
+			!dataChanged(errorBox,
+				[watchedState(), Math.floor(cluster.overview.time_ms / REFRESH_INTERVAL_MS)]))
 			return;
-		inFlight = true;
+		isFetching = true;
 		try {
 			draw(...await Promise.all([getObject(kind, id, signal), call('Explain', { ref: id }, signal)]));
 			fill(errorBox);
 		} catch (error) {
 			fill(errorBox, errorElement(error));
 		}
-		inFlight = false;
+		isFetching = false;
 	}
 
 	pane.prepend(errorBox);
@@ -43,36 +44,42 @@ const factList = pairs =>
 
 // ---- a service ----
 
+/** Draws the service's tasks as blocks. During an update, the old and new versions are shown separately. */
 function tasksByVersion(row) {
 	const [from, to] = versionNames(row), { running, ...otherCounts } = row.total;
 	const groups = row.updating ? [[to, otherCounts], [from, { running }]]
 		: [[row.image.split(':').at(-1), row.total]];
 
 	return groups.filter(([, counts]) => countTasks(counts) > 0).map(([name, counts]) =>
-		h('div.version', h('b', shorten(name, 20)), h('div.task-blocks', taskBlocks(counts, BLOCKS_MAX)),
+		h('div.version', h('b', shorten(name, 20)),
+			h('div.task-blocks', taskBlocks(counts, TASK_BLOCKS_MAX)),
 			h('small.muted', describeTasks(counts))));
 }
 
-/** Charts a task's memory or CPU request (whichever is scarcer) against the free amount on the emptiest nodes. */
+/**
+ * Draws a chart that compares what a task requests with what is free on the nodes that come closest to having enough.
+ * The chart shows either memory or CPU, whichever is scarcer.
+ */
 function shortageChart({ reservation: requested, nodes, count: nodeCount }) {
-	const freeFractionOf = (node, resource) =>
+	const freeToRequestedRatio = (node, resource) =>
 		requested[resource] ? node[`free_${resource}`] / requested[resource] : Infinity;
-	const [resource, format] = freeFractionOf(nodes[0], 'memory') <= freeFractionOf(nodes[0], 'nano_cpus')
-		? ['memory', formatBytes]
-		: ['nano_cpus', formatCpus];
+	const [resource, format] =
+		freeToRequestedRatio(nodes[0], 'memory') <= freeToRequestedRatio(nodes[0], 'nano_cpus')
+			? ['memory', formatBytes]
+			: ['nano_cpus', formatCpus];
 
-	return freeFractionOf(nodes[0], resource) < 1 && h('div.shortage',
+	return freeToRequestedRatio(nodes[0], resource) < 1 && h('div.shortage',
 		h('small.requested', `${format(requested[resource])} requested`),
 		nodes.map(node => [
 			h('span', node.name),
-			h('i', { style: { '--fraction': Math.min(freeFractionOf(node, resource), 1) } }),
+			h('i', { style: { '--fraction': Math.min(freeToRequestedRatio(node, resource), 1) } }),
 			h('small.muted', `${format(node[`free_${resource}`])} free`),
 		]),
 		nodeCount > nodes.length && [h('span', `${formatNumber(nodeCount - nodes.length)} more`),
 			h('small.muted', 'with at most this much free')]);
 }
 
-/** Shows why a group of nodes can't take a task. `refusal` is an ExplainRefusal (proto/control.proto). */
+/** Shows why a group of nodes can't run a task. `refusal` is an ExplainRefusal (proto/control.proto). */
 function refusalDetails(refusal) {
 	const { reason, nodes, count: nodeCount } = refusal;
 	const details = [...Map.groupBy(nodes, node => node.detail)]
