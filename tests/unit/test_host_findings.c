@@ -1,7 +1,8 @@
 // links: agent_host
 /*
- * Tests how the host check turns the facts about a host into findings, and which verdict each
- * finding gets.
+ * Tests the check that decides whether a host is fit to be a cluster node. The check turns facts
+ * about the host into findings. Each finding concerns one checklist item, such as "kernel", and has
+ * a verdict and a text.
  */
 #include "agent/host/findings.h"
 
@@ -29,9 +30,9 @@ static struct host_facts good_host(void)
 }
 
 /**
- * Evaluates the facts. The finding for `item` must have the given verdict and contain `substring`,
- * and all other findings must be OK. If `substring` is empty, the finding's text must be empty
- * too.
+ * Runs the check on the facts in `f`. The finding for the checklist item `item` must have the given
+ * verdict and contain `substring`, and all other findings must be OK. If `substring` is empty, the
+ * finding's text must be empty too.
  */
 static void expect_finding(const struct host_facts *f, const char *item, int verdict,
 			   const char *substring)
@@ -103,7 +104,7 @@ static void ports_in_use_are_reported(void **state)
 	f.ports[HOST_PORT_VXLAN] = (struct host_port_status){4789, (char *)"ovs"};
 	expect_finding(&f, "ports", REFUSED, "--data-path-port");
 	f = good_host();
-	f.ports[HOST_PORT_WIREGUARD] = (struct host_port_status){51820, (char *)"another"};
+	f.ports[HOST_PORT_WIREGUARD] = (struct host_port_status){51820, (char *)"other-vpn"};
 	expect_finding(&f, "ports", WARNING, "encrypted");
 }
 
@@ -114,14 +115,16 @@ static void chains_that_drop_packets_are_listed(void **state)
 	(void)state;
 	expect_finding(&f, "firewall", OK, "");
 	f.dropping_chains = LIST("ip filter FORWARD", "inet filter forward");
+	/* The finding says that a rule to accept container traffic will be added. */
 	expect_finding(&f, "firewall", OK, "added to ip filter FORWARD, inet filter forward");
 	f.firewall_error = (char *)"table inet firewalld: not permitted";
 	expect_finding(&f, "firewall", WARNING, "not permitted");
 }
 
 /*
- * Certificates are backdated by an hour, so a host is refused only if its clock is more than an
- * hour off. `clock_ahead_ms` is how far the manager's clock is ahead of this host's.
+ * Certificates are backdated by an hour, so they tolerate that much clock difference. A host is
+ * refused only if its clock is off by more than an hour. `clock_ahead_ms` is how far the manager's
+ * clock is ahead of this host's.
  */
 static void clock_differences_are_judged_by_their_size(void **state)
 {
@@ -181,8 +184,9 @@ static void an_ambiguous_address_is_refused_and_a_dhcp_address_gives_a_warning(v
 }
 
 /*
- * Our networks get their subnets from address pools. The subnets avoid the host's specific routes,
- * but one of them could still make a name server behind the default route unreachable.
+ * Our networks get their subnets from address pools. A subnet never overlaps the host's routes,
+ * except for the default route. A new subnet could therefore hide a name server that the host
+ * reaches through the default route.
  */
 static void a_pool_that_contains_a_name_server_is_reported(void **state)
 {

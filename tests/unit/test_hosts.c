@@ -1,7 +1,7 @@
 // links: manager
 /*
- * Tests how a manager finds out whether a host is still up when its agent falls silent. The leader
- * is simulated.
+ * Tests how a manager probes a host whose agent has fallen silent, to find out whether the host is
+ * still up. The manager's leader module, which tracks the agents' heartbeats, is simulated.
  */
 #include "manager/internal.h"
 #include "proto/msg.h"
@@ -20,8 +20,8 @@ enum { NODE_ID = 7 };
 static unsigned n_refused_probes;
 
 /*
- * The next two functions stand in for the leader. There is one node, and its heartbeat is always
- * overdue.
+ * The next two functions stand in for the leader module. There is one node, and its heartbeat is
+ * always overdue.
  */
 size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max)
 {
@@ -75,8 +75,8 @@ static uint16_t bind_any_port(int fd)
 }
 
 /*
- * A refused connection means that the host is up but its agent is not running. The leader is not
- * told about a probe that connects or times out.
+ * A refused connection means that the host is up but its agent is not running. The leader module is
+ * not told about a probe that connects or times out.
  */
 static void only_a_refused_connection_is_reported_to_the_leader(void **state)
 {

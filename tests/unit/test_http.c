@@ -20,11 +20,11 @@
 
 enum {
 	WAIT_LIMIT_S = 60,                          /* RUN_UNTIL fails after this long */
-	DEFAULT_TIMEOUT = 0,                        /* selects the server's default of 60 seconds */
+	USE_DEFAULT_TIMEOUT = 0,                    /* selects the server's default of 60 seconds */
 	LONG_TIMEOUT_MS = 10 * WAIT_LIMIT_S * 1000, /* never expires during a test */
 	MAX_CONNECTIONS = 2,
-	MAX_HEAD_BYTES = 256, /* limits the request line and headers */
-	LARGE_SIZE = 32 << 20,
+	MAX_HEAD_BYTES = 256, /* the size limit for the request line plus the headers */
+	LARGE_BODY_BYTES = 32 << 20,
 };
 
 static struct {
@@ -34,7 +34,8 @@ static struct {
 	socklen_t address_size;
 	struct http_request *last_request; /* the last request to reach the handler */
 	unsigned n_connections;
-	unsigned n_started, n_ended; /* only requests with an on_end callback are counted */
+	/* These two counters cover only requests that have an on_end callback. */
+	unsigned n_requests_started, n_requests_ended;
 	size_t n_zeros_written;
 	struct sw_buf received; /* what the client has read */
 } fixture;
@@ -68,13 +69,13 @@ static void request_on_data_end(struct http_request *r, void *arg)
 }
 
 /*
- * Writes zeros until the output queue is full. Finishes the response once LARGE_SIZE bytes have
- * been written in total.
+ * Writes zero bytes until the output queue is full. Finishes the response once LARGE_BODY_BYTES
+ * bytes have been written in total.
  */
 static void write_zeros(struct http_request *r, void *arg)
 {
 	(void)arg;
-	while (fixture.n_zeros_written < LARGE_SIZE) {
+	while (fixture.n_zeros_written < LARGE_BODY_BYTES) {
 		fixture.n_zeros_written += sizeof zeros;
 		if (!http_write(r, zeros, sizeof zeros))
 			return;
@@ -85,19 +86,21 @@ static void write_zeros(struct http_request *r, void *arg)
 static void request_on_end(struct http_request *r, void *arg)
 {
 	(void)r, (void)arg;
-	fixture.n_ended++;
+	fixture.n_requests_ended++;
 }
 
 /*
  * The path selects the behavior:
  *
  *   /later    leaves the request for the test to answer
- *   /body     echoes a body of up to 8 bytes; with ?hijack, echoes the raw bytes after the body
+ *   /body     echoes a body of up to 8 bytes; with ?hijack, takes over the connection instead,
+ *             and echoes whatever follows the body
  *   /stream   echoes the body as it arrives; with ?paused, starts paused
- *   /flood    sends LARGE_SIZE zeros
+ *   /flood    sends a large body of zero bytes
  *
  * For any other path, the response is the first of these that exists: the second "q" parameter, the
- * header named X, or the path itself.
+ * header named X, or the path itself. With ?header=VALUE, the response also gets an X header with
+ * that value.
  */
 static void server_on_request(struct http_request *r, void *arg)
 {
@@ -108,7 +111,7 @@ static void server_on_request(struct http_request *r, void *arg)
 	fixture.last_request = r;
 	if (sw_streq(path, "/later"))
 		return;
-	fixture.n_started++;
+	fixture.n_requests_started++;
 	http_set_ops(r, &ops, arg);
 	if (sw_streq(path, "/body")) {
 		http_read_body(r, 8);
@@ -145,7 +148,7 @@ static void start_server(int family, uint64_t timeout_ms)
 	int fd;
 
 	memset(&fixture, 0, sizeof fixture);
-	fixture.received.max = 2 * LARGE_SIZE;
+	fixture.received.max = 2 * LARGE_BODY_BYTES;
 	uv_loop_init(&fixture.loop);
 	assert_int_equal(family == AF_UNIX ? sw_listen_unix(path, 0600, &fd, NULL)
 					   : sw_listen_tcp("127.0.0.1:0", &fd, NULL),
@@ -162,7 +165,7 @@ static void stop_server(void)
 	http_server_close(fixture.server, NULL, NULL);
 	uv_run(&fixture.loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&fixture.loop), 0);
-	assert_int_equal(fixture.n_started, fixture.n_ended);
+	assert_int_equal(fixture.n_requests_started, fixture.n_requests_ended);
 	sw_buf_fini(&fixture.received);
 	if (fixture.address.ss_family == AF_UNIX)
 		unlink(((struct sockaddr_un *)&fixture.address)->sun_path);
@@ -259,7 +262,7 @@ static void valid_requests_are_answered(void **state)
 	};
 
 	(void)state;
-	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	start_server(AF_UNIX, USE_DEFAULT_TIMEOUT);
 	for (size_t i = 0; i < SW_COUNT(cases); i++)
 		assert_string_equal(exchange(cases[i][0]), cases[i][1]);
 	stop_server();
@@ -291,7 +294,7 @@ static void invalid_requests_are_refused(void **state)
 	};
 
 	(void)state;
-	start_server(AF_INET, DEFAULT_TIMEOUT);
+	start_server(AF_INET, USE_DEFAULT_TIMEOUT);
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		if (status_of(exchange(cases[i].request)) != cases[i].status)
 			fail_msg("%s: %s", cases[i].request, fixture.received.data);
@@ -321,7 +324,7 @@ static void the_header_size_limit_does_not_apply_to_the_body(void **state)
 
 	(void)state;
 	assert_int_equal(strlen(request), MAX_HEAD_BYTES + 300);
-	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	start_server(AF_UNIX, USE_DEFAULT_TIMEOUT);
 	assert_string_equal(exchange(request), expected);
 	stop_server();
 }
@@ -342,14 +345,14 @@ static void the_number_of_connections_is_limited(void **state)
 	sw_autoclose int first_fd = -1, second_fd = -1;
 
 	(void)state;
-	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	start_server(AF_UNIX, USE_DEFAULT_TIMEOUT);
 	first_fd = connect_client("GET /stream?paused" HTTP11 "\r\n");
 	second_fd = connect_client("");
 	assert_int_equal(status_of(exchange("GET /" HTTP11 "\r\n")), 503);
 	sw_close_p(&second_fd);
 	RUN_UNTIL(fixture.n_connections == 1);
 	assert_int_equal(status_of(exchange("GET /" HTTP11 "\r\n")), 200);
-	assert_true(first_fd >= 0 && fixture.n_ended < fixture.n_started);
+	assert_true(first_fd >= 0 && fixture.n_requests_ended < fixture.n_requests_started);
 	stop_server();
 }
 
@@ -358,14 +361,14 @@ static void a_slow_reader_throttles_the_handler(void **state)
 	int fd;
 
 	(void)state;
-	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	start_server(AF_UNIX, USE_DEFAULT_TIMEOUT);
 	fd = connect_client("GET /flood HTTP/1.0\r\n\r\n");
 	for (int i = 0; i < 1000; i++)
 		uv_run(&fixture.loop, UV_RUN_NOWAIT);
-	assert_in_range(fixture.n_zeros_written, 1, LARGE_SIZE / 2);
+	assert_in_range(fixture.n_zeros_written, 1, LARGE_BODY_BYTES / 2);
 	read_response(fd);
-	/* The body consists of zeros, so strlen gives the size of the headers. */
-	assert_int_equal(fixture.received.len - strlen(fixture.received.data), LARGE_SIZE);
+	/* The body consists of zero bytes, so strlen gives the size of the headers. */
+	assert_int_equal(fixture.received.len - strlen(fixture.received.data), LARGE_BODY_BYTES);
 	stop_server();
 }
 
@@ -375,7 +378,7 @@ static void a_paused_handler_throttles_the_client(void **state)
 	int fd;
 
 	(void)state;
-	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	start_server(AF_UNIX, USE_DEFAULT_TIMEOUT);
 	fd = connect_client("POST /body?hijack" HTTP11 "\r\n");
 	RUN_UNTIL(fixture.last_request != NULL);
 	http_set_ops(fixture.last_request,
@@ -384,13 +387,13 @@ static void a_paused_handler_throttles_the_client(void **state)
 						.on_end = request_on_end},
 		     NULL);
 	http_pause(fixture.last_request, true);
-	for (size_t i = 0; i < LARGE_SIZE / sizeof zeros; i++) {
+	for (size_t i = 0; i < LARGE_BODY_BYTES / sizeof zeros; i++) {
 		ssize_t n = send(fd, zeros, sizeof zeros, MSG_DONTWAIT);
 
 		sent += n > 0 ? (size_t)n : 0;
 		uv_run(&fixture.loop, UV_RUN_NOWAIT);
 	}
-	assert_in_range(sent, 1, LARGE_SIZE / 2);
+	assert_in_range(sent, 1, LARGE_BODY_BYTES / 2);
 	shutdown(fd, SHUT_WR);
 	http_pause(fixture.last_request, false);
 	read_response(fd);
@@ -404,11 +407,11 @@ static void a_hang_up_ends_an_idle_stream(void **state)
 	for (int i = 0; i < 2; i++) {
 		int fd;
 
-		start_server(i == 0 ? AF_UNIX : AF_INET, DEFAULT_TIMEOUT);
+		start_server(i == 0 ? AF_UNIX : AF_INET, USE_DEFAULT_TIMEOUT);
 		fd = connect_client("GET /stream?paused" HTTP11 "\r\n");
 		RUN_UNTIL(!read_and_check_eof(fd) && fixture.received.len > 0);
 		close(fd);
-		RUN_UNTIL(fixture.n_ended == 1);
+		RUN_UNTIL(fixture.n_requests_ended == 1);
 		stop_server();
 	}
 }
@@ -418,7 +421,7 @@ static void a_request_without_an_on_end_callback_outlives_its_server(void **stat
 	int fd;
 
 	(void)state;
-	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	start_server(AF_UNIX, USE_DEFAULT_TIMEOUT);
 	fd = connect_client("GET /later" HTTP11 "\r\n");
 	RUN_UNTIL(fixture.last_request != NULL);
 	stop_server();
@@ -463,7 +466,7 @@ static void progress_extends_the_deadline_for_a_body_but_not_for_headers(void **
 
 	(void)state;
 	loop_time_freeze();
-	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	start_server(AF_UNIX, USE_DEFAULT_TIMEOUT);
 	headers_fd = connect_client("GET /");
 	body_fd = start_request("POST /body HTTP/1.0\r\n" LENGTH(2));
 	loop_time_advance(&fixture.loop, 59999);
@@ -492,7 +495,7 @@ static void a_body_gets_the_full_timeout_even_after_slow_headers(void **state)
 	send_text(fd, LENGTH(1));
 	RUN_UNTIL(fixture.last_request != NULL);
 	loop_time_advance(&fixture.loop, 999);
-	assert_int_equal(fixture.n_ended, 0);
+	assert_int_equal(fixture.n_requests_ended, 0);
 	send_text(fd, "a");
 	assert_int_equal(status_of(read_response(fd)), 200);
 	stop_server();
@@ -513,7 +516,7 @@ static void paused_uploads_and_hijacked_connections_have_no_deadline(void **stat
 		int fd = start_request(cases[i][0]);
 
 		loop_time_advance(&fixture.loop, 100000);
-		assert_int_equal(fixture.n_ended, i);
+		assert_int_equal(fixture.n_requests_ended, i);
 		http_pause(fixture.last_request, false);
 		send_text(fd, "a");
 		shutdown(fd, SHUT_WR);
@@ -525,17 +528,17 @@ static void paused_uploads_and_hijacked_connections_have_no_deadline(void **stat
 
 static void a_client_is_dropped_only_when_it_stops_reading(void **state)
 {
-	sw_autofree char *body = sw_alloc(LARGE_SIZE / 4);
+	sw_autofree char *body = sw_alloc(LARGE_BODY_BYTES / 4);
 	sw_autoclose int fd = -1;
 
 	(void)state;
 	loop_time_freeze();
 	start_server(AF_UNIX, 1000);
 	fd = start_request("GET /later" HTTP11 "\r\n");
-	http_reply(fixture.last_request, 200, NULL, body, LARGE_SIZE / 4);
+	http_reply(fixture.last_request, 200, NULL, body, LARGE_BODY_BYTES / 4);
 	for (int i = 0; i < 4; i++) {
 		loop_time_advance(&fixture.loop, 999);
-		assert_true(read(fd, body, LARGE_SIZE / 4) > 0);
+		assert_true(read(fd, body, LARGE_BODY_BYTES / 4) > 0);
 		loop_time_advance(&fixture.loop, 0);
 		assert_int_equal(fixture.n_connections, 1);
 	}
@@ -551,7 +554,7 @@ static void a_closing_connection_lingers_for_five_seconds(void **state)
 
 	(void)state;
 	loop_time_freeze();
-	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	start_server(AF_UNIX, USE_DEFAULT_TIMEOUT);
 	fd = connect_client("GET / HTTP/1.0\r\n\r\n");
 	RUN_UNTIL(read_and_check_eof(fd));
 	loop_time_advance(&fixture.loop, 4999);
@@ -572,7 +575,7 @@ static void a_slow_handler_does_not_shorten_the_timeout_of_the_next_request(void
 	loop_time_freeze();
 	start_server(AF_UNIX, 1000);
 	fd = start_request("POST /later" HTTP11 LENGTH(1));
-	fixture.n_started++;
+	fixture.n_requests_started++;
 	http_set_ops(fixture.last_request, &(struct http_request_ops){.on_end = request_on_end},
 		     NULL);
 	http_read_body(fixture.last_request, 1);
@@ -603,22 +606,22 @@ static void pausing_an_upload_restarts_its_timeout(void **state)
 	http_pause(fixture.last_request, false);
 	loop_time_advance(&fixture.loop, 0);
 	loop_time_advance(&fixture.loop, 999);
-	assert_int_equal(fixture.n_ended, 0);
+	assert_int_equal(fixture.n_requests_ended, 0);
 	loop_time_advance(&fixture.loop, 1);
-	assert_int_equal(fixture.n_ended, 1);
+	assert_int_equal(fixture.n_requests_ended, 1);
 	close(fd);
 	stop_server();
 	loop_time_resume();
 }
 
-static void a_full_queue_accepts_writes_again_once_it_has_drained(void **state)
+static void a_full_output_queue_accepts_writes_again_once_it_has_drained(void **state)
 {
 	enum { QUEUE_SIZE = 256 << 10 };
 	sw_autofree char *bytes = sw_alloc(QUEUE_SIZE);
 	sw_autoclose int fd = -1;
 
 	(void)state;
-	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	start_server(AF_UNIX, USE_DEFAULT_TIMEOUT);
 	fd = start_request("GET /later HTTP/1.0\r\n\r\n");
 	http_begin_stream(fixture.last_request, 200, NULL);
 	RUN_UNTIL(!read_and_check_eof(fd) && fixture.received.len > 0);
@@ -647,7 +650,7 @@ static void a_client_that_shuts_down_its_reading_side_is_dropped(void **state)
 static void a_request_can_be_hijacked_and_aborted_after_its_client_has_gone(void **state)
 {
 	(void)state;
-	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	start_server(AF_UNIX, USE_DEFAULT_TIMEOUT);
 	close(start_request("POST /later" HTTP11 LENGTH(1)));
 	RUN_UNTIL(fixture.n_connections == 0);
 	http_hijack(fixture.last_request, "tcp", NULL);
@@ -661,7 +664,7 @@ static void only_the_first_response_to_a_request_is_sent(void **state)
 	int fd;
 
 	(void)state;
-	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	start_server(AF_UNIX, USE_DEFAULT_TIMEOUT);
 	fd = start_request("GET /later" HTTP11 "\r\n");
 	http_reply(fixture.last_request, 200, NULL, "a", 1);
 	http_reply(fixture.last_request, 500, NULL, "b", 1);
@@ -676,9 +679,9 @@ static void a_response_that_has_begun_is_not_interrupted_by_100_continue(void **
 
 	(void)state;
 	loop_time_freeze();
-	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	start_server(AF_UNIX, USE_DEFAULT_TIMEOUT);
 	fd = start_request("POST /later" HTTP11 "Expect: 100-continue\r\n" LENGTH(1) "a");
-	fixture.n_started++;
+	fixture.n_requests_started++;
 	http_set_ops(fixture.last_request,
 		     &(struct http_request_ops){.on_data_end = request_on_data_end,
 						.on_end = request_on_end},
@@ -706,7 +709,7 @@ static void a_hijacked_connection_closes_when_its_response_ends(void **state)
 static void statuses_204_and_304_have_no_body(void **state)
 {
 	(void)state;
-	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	start_server(AF_UNIX, USE_DEFAULT_TIMEOUT);
 	for (int status = 204; status <= 304; status += 100) {
 		int fd = start_request("GET /later" HTTP11 "\r\n");
 
@@ -722,7 +725,7 @@ static void an_empty_write_does_not_end_a_stream(void **state)
 	int fd;
 
 	(void)state;
-	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	start_server(AF_UNIX, USE_DEFAULT_TIMEOUT);
 	fd = start_request("POST /later" HTTP11 LENGTH(1));
 	http_begin_stream(fixture.last_request, 200, NULL);
 	assert_true(http_write(fixture.last_request, "", 0) &&
@@ -738,7 +741,7 @@ static void the_rest_of_an_abandoned_upload_is_not_parsed_as_a_request(void **st
 	int fd;
 
 	(void)state;
-	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	start_server(AF_UNIX, USE_DEFAULT_TIMEOUT);
 	fd = start_request("POST /stream?paused" HTTP11 LENGTH(18) "GET /" HTTP11 "\r\n");
 	http_finish(fixture.last_request);
 	shutdown(fd, SHUT_WR);
@@ -753,7 +756,7 @@ static void a_half_closed_client_still_gets_its_response(void **state)
 	for (int use_tcp = 0; use_tcp <= 1; use_tcp++) {
 		int fd;
 
-		start_server(use_tcp ? AF_INET : AF_UNIX, DEFAULT_TIMEOUT);
+		start_server(use_tcp ? AF_INET : AF_UNIX, USE_DEFAULT_TIMEOUT);
 		fd = start_request("POST /later" HTTP11 LENGTH(2) "{}");
 		http_set_ops(fixture.last_request,
 			     &(struct http_request_ops){.on_data = request_on_data}, NULL);
@@ -771,9 +774,10 @@ static void a_half_closed_client_still_gets_its_response(void **state)
 	loop_time_resume();
 }
 
+/* The first 16 connections over the limit receive a 503. Any further ones get no response. */
 static void connections_far_over_the_limit_are_closed_at_once(void **state)
 {
-	int fds[MAX_CONNECTIONS + 16]; /* up to 16 excess connections receive a 503 */
+	int fds[MAX_CONNECTIONS + 16];
 
 	(void)state;
 	start_server(AF_UNIX, LONG_TIMEOUT_MS);
@@ -793,7 +797,7 @@ static void no_connection_is_accepted_while_descriptors_are_exhausted(void **sta
 
 	(void)state;
 	loop_time_freeze();
-	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	start_server(AF_UNIX, USE_DEFAULT_TIMEOUT);
 	fd = connect_client("GET / HTTP/1.0\r\n\r\n");
 	getrlimit(RLIMIT_NOFILE, &limit);
 	setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, limit.rlim_max});
@@ -826,7 +830,7 @@ static void a_server_can_restart_with_custom_headers_and_error_format(void **sta
 	int fd;
 
 	(void)state;
-	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	start_server(AF_UNIX, USE_DEFAULT_TIMEOUT);
 	http_server_close(fixture.server, server_on_closed, &closed);
 	uv_run(&fixture.loop, UV_RUN_DEFAULT);
 	assert_true(closed);
@@ -861,7 +865,7 @@ int main(void)
 		cmocka_unit_test(a_closing_connection_lingers_for_five_seconds),
 		cmocka_unit_test(a_slow_handler_does_not_shorten_the_timeout_of_the_next_request),
 		cmocka_unit_test(pausing_an_upload_restarts_its_timeout),
-		cmocka_unit_test(a_full_queue_accepts_writes_again_once_it_has_drained),
+		cmocka_unit_test(a_full_output_queue_accepts_writes_again_once_it_has_drained),
 		cmocka_unit_test(a_client_that_shuts_down_its_reading_side_is_dropped),
 		cmocka_unit_test(a_request_can_be_hijacked_and_aborted_after_its_client_has_gone),
 		cmocka_unit_test(only_the_first_response_to_a_request_is_sent),

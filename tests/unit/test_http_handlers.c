@@ -2,9 +2,11 @@
 // with: lib/mock_loop.c lib/mock_http.c lib/mock_calls.c lib/msg_text.c lib/transcript.c
 /*
  * Runs the handlers of the Docker API and of the dashboard step by step, in virtual time, to test
- * streams, slow clients, retries and timeouts. The clock starts at 10,000 seconds. The transcripts
- * are in data/http_handlers, and their commands are listed in `commands` below. In a command, $ID
- * stands for the most recent "Id" in a response, or for the access key in the dashboard's URL.
+ * streams, slow clients, retries and timeouts. The clock starts at 10,000 seconds.
+ *
+ * The test cases are the transcripts in data/http_handlers: text files of commands and their
+ * expected output. The commands are listed in `commands` below. In a command, $ID stands for the
+ * most recent "Id" in a response, or for the access key in the dashboard's URL.
  */
 #include "base/assert.h"
 #include "base/listen.h"
@@ -87,7 +89,7 @@ static void add_exec_bytes(char *args)
 	dockerd.exec_bytes += (size_t)atol(args);
 }
 
-/* ---- a mock of the relay to a build's thread; every write reports a full queue ---- */
+/* ---- mock relay (the connection to a build's thread); its queue is always full ---- */
 
 static struct relay *build_relay;
 static const struct relay_ops *build_ops;
@@ -176,11 +178,11 @@ static struct rpc_channel *connect_manager(void *arg, size_t attempt, char **ret
 	return &manager;
 }
 
-static int resolve_images(void *arg, const struct compose_result *loaded, struct sw_buf *warnings,
+static int resolve_images(void *arg, const struct compose_result *compose, struct sw_buf *warnings,
 			  struct sw_error *err)
 {
 	sw_buf_adds(warnings, "resolved");
-	return sw_streq(loaded->spec->name, "offline") ? sw_fail(err, SW_EIO, "no registry") : 0;
+	return sw_streq(compose->spec->name, "offline") ? sw_fail(err, SW_EIO, "no registry") : 0;
 }
 
 static void start_dashboard(char *args)
@@ -232,7 +234,7 @@ static void send_frame(char *args)
 
 /* ---- transcripts ---- */
 
-static void run_jobs(char *args)
+static void run_background_jobs(char *args)
 {
 	while (mock_loop_run_job())
 		mock_loop_settle();
@@ -246,7 +248,7 @@ static void repeat_quietly(char *args)
 		run_line(NULL, args);
 }
 
-/* Each comment gives the command's arguments in capitals, what the command does, or both. */
+/* In the comments below, words in capitals are the command's arguments. */
 static const struct transcript_command commands[] = {
 	{"api", send_api_request},             /* REQUEST, as for mock_http_new_request */
 	{"read-only", send_read_only_request}, /* REQUEST */
@@ -266,13 +268,13 @@ static const struct transcript_command commands[] = {
 	{"reply", mock_calls_reply},             /* METHOD FIELDS: replies and ends the call */
 	{"end", mock_calls_end},                 /* METHOD [CODE MESSAGE] */
 	{"queue", mock_calls_set_queued_bytes},  /* METHOD BYTES: sets the amount of unsent data */
-	{"held-bytes", add_read_only_cache_bytes}, /* N: enlarges the read-only API's cache */
+	{"held-bytes", add_read_only_cache_bytes}, /* N: adds to the cache's memory use */
 	{"exec-bytes", add_exec_bytes},            /* N: adds to the memory used by execs */
 	{"build-prints", deliver_build_output},    /* TEXT, in which ~ is a newline */
 	{"build-reads", drain_build_input},
 	{"dashboard", start_dashboard}, /* PORT [write] */
 	{"common-headers", print_common_headers},
-	{"jobs", run_jobs},
+	{"jobs", run_background_jobs},
 	{"wait", mock_loop_advance_time}, /* MILLISECONDS */
 	{"quietly", repeat_quietly},      /* TIMES COMMAND */
 };
@@ -295,19 +297,19 @@ static void run_line(struct transcript *t, const char *line)
 	output = NULL;
 }
 
-static void begin_file(const char *name)
+static void begin_transcript(const char *name)
 {
 	mock_loop_reset();
 	run_line(NULL, "answer Info node_id: n1 in_cluster: true role: MANAGER");
 }
 
-static void end_file(void)
+static void end_transcript(void)
 {
 	static struct sw_list old_execs = {&old_execs, &old_execs};
 
 	mock_http_reset();
 	mock_loop_settle();
-	run_jobs(NULL);
+	run_background_jobs(NULL);
 	mock_calls_reset();
 	/*
 	 * The next transcript generates the same random IDs, so the list of execs must be emptied.
@@ -322,7 +324,7 @@ static void end_file(void)
 
 int main(void)
 {
-	static const struct transcript_ops ops = {begin_file, run_line, end_file};
+	static const struct transcript_ops ops = {begin_transcript, run_line, end_transcript};
 
 	return transcript_replay_folder("http_handlers", &ops) != 0;
 }

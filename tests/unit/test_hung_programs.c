@@ -1,5 +1,5 @@
 // links: container overlay
-/* Helper programs that hang are killed at their deadlines. */
+/* Tests that a helper program that hangs is killed when its time limit expires. */
 #include "overlay/program.h"
 #include "runtime/container/driver.h"
 #include "tests/unit/frozen_time.h"
@@ -16,7 +16,7 @@
 static char *const hanging_command[] = {"/bin/sleep", "1000", NULL};
 
 /* Replaces libc's poll: every wait advances the fake clock and times out immediately. */
-int poll(void *fds, unsigned long n, int ms);
+int poll(void *fds, unsigned long n, int timeout_ms);
 int poll(void *fds, unsigned long n, int timeout_ms)
 {
 	(void)fds, (void)n;

@@ -1,5 +1,8 @@
 // links: agent_cluster
-/* Tests how the files that hold a node's identity are written, renewed and loaded. */
+/*
+ * Tests how a node's identity is written to disk, renewed and loaded. The identity consists of the
+ * node's certificate and key, the CA's certificate, and the addresses of the node and the managers.
+ */
 #include "agent/cluster/identity.h"
 #include "base/clock.h"
 #include "base/fs.h"
@@ -20,7 +23,7 @@
  * Rewriting the file that lists the managers costs two fsyncs, so identity_set_managers returns
  * whether a rewrite is needed.
  */
-static void an_unchanged_manager_list_is_not_written_again(void **state)
+static void setting_the_manager_list_reports_whether_it_changed(void **state)
 {
 	char *managers[] = {(char *)"10.0.0.1:2377", (char *)"10.0.0.2:2377"};
 	char *other_managers[] = {(char *)"10.0.0.1:2377", (char *)"10.0.0.3:2377"};
@@ -122,6 +125,7 @@ static void a_certificate_must_name_a_node_and_a_cluster(void **state)
 static void addresses_are_optional_and_may_end_in_a_newline(void **state)
 {
 	char dir[] = "/tmp/test-identity-XXXXXX";
+	/* The interface to advertise, its IP address, and the address to listen on. */
 	const struct identity hand_edited = {
 		.advertise = "eth0\n", .address = "10.0.0.1\n", .listen = ":99\n"};
 	struct identity identity = {0};
@@ -151,7 +155,7 @@ static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 	static const char *const files[] = {"ca.pem", "key.pem", "cert.pem"};
 	char dir[] = "/tmp/test-identity-XXXXXX";
 	char *ca, *ca_key, *keys[2], *certs[2];
-	const gid_t group = geteuid() == 0 ? 60002 : getgid();
+	const gid_t dir_gid = geteuid() == 0 ? 60002 : getgid(); /* root can use any group */
 	struct stat st;
 	struct identity identity;
 	struct sw_error err;
@@ -177,7 +181,7 @@ static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 		assert_int_not_equal(identity_write(dir, getgid(), certs[1], keys[1], ca, &err), 0);
 		assert_int_equal(rmdir(path), 0);
 		assert_int_equal(sw_rename(saved_path, path, &err), 0);
-		assert_int_equal(chown(dir, (uid_t)-1, group), 0);
+		assert_int_equal(chown(dir, (uid_t)-1, dir_gid), 0);
 		assert_int_equal(identity_load(dir, &identity, &err), 0);
 		/* The new certificate is used only if the new key has been written. */
 		assert_string_equal(identity.cert, certs[sw_streq(files[i], "cert.pem")]);
@@ -186,7 +190,7 @@ static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 	sw_autofree char *key_path = sw_asprintf("%s/key.pem", dir);
 
 	assert_int_equal(stat(key_path, &st), 0);
-	assert_int_equal(st.st_gid, group); /* the renewed key has the folder's group */
+	assert_int_equal(st.st_gid, dir_gid); /* the renewed key has the folder's group */
 	for (int i = 0; i < 2; i++) {
 		pki_free_secret(keys[i]);
 		free(certs[i]);
@@ -197,8 +201,8 @@ static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 }
 
 /*
- * If an unreadable identity counted as missing, `init` or `join` would be allowed, and would delete
- * the manager's state.
+ * If an unreadable identity counted as missing, the node would accept `init` or `join`. On a
+ * manager, either command would then delete the stored cluster state.
  */
 static void an_unreadable_identity_is_not_treated_as_missing(void **state)
 {
@@ -234,7 +238,7 @@ int main(void)
 		cmocka_unit_test(a_certificate_must_name_a_node_and_a_cluster),
 		cmocka_unit_test(addresses_are_optional_and_may_end_in_a_newline),
 		cmocka_unit_test(an_interrupted_renewal_leaves_a_usable_identity),
-		cmocka_unit_test(an_unchanged_manager_list_is_not_written_again),
+		cmocka_unit_test(setting_the_manager_list_reports_whether_it_changed),
 		cmocka_unit_test(managers_are_written_one_per_line),
 		cmocka_unit_test(an_expired_identity_can_be_loaded),
 		cmocka_unit_test(an_unreadable_identity_is_not_treated_as_missing),

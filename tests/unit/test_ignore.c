@@ -91,7 +91,7 @@ static void patterns_match_the_expected_paths(void **state)
  * Returns true if the client would send `path` in a build context. The client enters an excluded
  * folder only if a "!" pattern may match something in it.
  */
-static bool is_sent_in_context(const struct bld_ignore *ignore, const char *path)
+static bool is_included_in_build_context(const struct bld_ignore *ignore, const char *path)
 {
 	sw_autofree char *copy = sw_strdup(path);
 
@@ -114,9 +114,9 @@ static bool array_contains(const json_t *array, const char *s)
 }
 
 /*
- * Cases marked legacy_walker describe Docker's legacy builder, and are skipped. Unlike that
- * builder, and like BuildKit, we enter an excluded folder if a "!" pattern with a wildcard may
- * match files in it.
+ * Cases marked legacy_walker describe Docker's legacy builder, and are skipped. We follow BuildKit
+ * instead: we enter an excluded folder even if the only "!" pattern that may match files in it
+ * contains a wildcard.
  */
 static void ignored_files_are_left_out_of_the_context(void **state)
 {
@@ -139,7 +139,7 @@ static void ignored_files_are_left_out_of_the_context(void **state)
 			json_array_foreach (all_paths, k, entry) {
 				const char *path = json_string_value(entry);
 
-				if (is_sent_in_context(ignore, path) !=
+				if (is_included_in_build_context(ignore, path) !=
 				    array_contains(json_object_get(test_case, "sent"), path))
 					fail_msg("%s %s: wrong result for %s",
 						 json_string_value(
@@ -153,40 +153,40 @@ static void ignored_files_are_left_out_of_the_context(void **state)
 	json_decref(root);
 }
 
-static void globs_match_whole_characters_and_folders(void **state)
+static void globs_handle_multibyte_characters_and_double_stars(void **state)
 {
 	static const struct {
 		const char *pattern, *path;
 		bool globstar, should_match;
-	} rows[] = {{"?", "é", false, true},
-		    {"?", "€", false, true},
-		    {"?", "😀", false, true},
-		    {"??", "éa", false, true},
-		    {"?", "\xe0\xa4\x85", false, true},
-		    {"??", "\xc3z", false, true},
-		    {"[à-ü]", "é", false, true},
-		    {"[a-z]", "é", false, false},
-		    {"[^a]", "^", false, true},
-		    {"[^a]", "a", false, false},
-		    {"[\\]]", "]", false, true},
-		    {"a**", "a/b", false, false},
-		    {"a**", "a/b", true, true},
-		    {"?/**", "a/b/c", true, true},
-		    {"a/**/b", "a/xb", true, false},
-		    {"a/**/b", "a/x/y/b", true, true},
-		    {"a/**/b", "a/x", true, false},
-		    {"**b", "ab", true, true},
-		    {"**ab", "b", true, false},
-		    {"**/b", "b", true, true}};
+	} cases[] = {{"?", "é", false, true},
+		     {"?", "€", false, true},
+		     {"?", "😀", false, true},
+		     {"??", "éa", false, true},
+		     {"?", "\xe0\xa4\x85", false, true},
+		     {"??", "\xc3z", false, true},
+		     {"[à-ü]", "é", false, true},
+		     {"[a-z]", "é", false, false},
+		     {"[^a]", "^", false, true},
+		     {"[^a]", "a", false, false},
+		     {"[\\]]", "]", false, true},
+		     {"a**", "a/b", false, false},
+		     {"a**", "a/b", true, true},
+		     {"?/**", "a/b/c", true, true},
+		     {"a/**/b", "a/xb", true, false},
+		     {"a/**/b", "a/x/y/b", true, true},
+		     {"a/**/b", "a/x", true, false},
+		     {"**b", "ab", true, true},
+		     {"**ab", "b", true, false},
+		     {"**/b", "b", true, true}};
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		struct bld_glob *g;
 
-		assert_int_equal(bld_glob_new(rows[i].pattern, rows[i].globstar, &g, NULL), 0);
-		if (bld_glob_match(g, rows[i].path) != rows[i].should_match)
-			fail_msg("wrong result when matching %s against %s", rows[i].pattern,
-				 rows[i].path);
+		assert_int_equal(bld_glob_new(cases[i].pattern, cases[i].globstar, &g, NULL), 0);
+		if (bld_glob_match(g, cases[i].path) != cases[i].should_match)
+			fail_msg("wrong result when matching %s against %s", cases[i].pattern,
+				 cases[i].path);
 		bld_glob_free(g);
 	}
 	assert_false(bld_glob_has_wildcard("a\\*\\"));
@@ -211,13 +211,13 @@ static void malformed_and_overlong_globs_are_refused(void **state)
 
 static void an_excluded_folder_is_entered_only_if_its_files_may_be_reincluded(void **state)
 {
-	char **lines = bld_ignore_parse("/ \n", 3);
+	char **parsed_patterns = bld_ignore_parse("/ \n", 3);
 	char *patterns[] = {"out", " ", "!src/keep", "!doc*/a", NULL};
 	struct bld_ignore *ignore;
 
 	(void)state;
-	assert_string_equal(lines[0], "/");
-	sw_strv_free(lines);
+	assert_string_equal(parsed_patterns[0], "/");
+	sw_strv_free(parsed_patterns);
 	assert_null(bld_ignore_parse("\xef\xbb\xbf", 3)); /* only a byte order mark */
 	assert_int_equal(bld_ignore_new(patterns, &ignore, NULL), 0);
 	assert_true(bld_ignore_may_reinclude(ignore, "src"));
@@ -303,7 +303,7 @@ int main(void)
 		cmocka_unit_test(lines_are_parsed_into_patterns),
 		cmocka_unit_test(patterns_match_the_expected_paths),
 		cmocka_unit_test(ignored_files_are_left_out_of_the_context),
-		cmocka_unit_test(globs_match_whole_characters_and_folders),
+		cmocka_unit_test(globs_handle_multibyte_characters_and_double_stars),
 		cmocka_unit_test(malformed_and_overlong_globs_are_refused),
 		cmocka_unit_test(an_excluded_folder_is_entered_only_if_its_files_may_be_reincluded),
 		cmocka_unit_test(an_absolute_path_is_not_appended_to_the_base),

@@ -1,5 +1,8 @@
 // links: agent_image
-/* Tests which images are removed when disk usage exceeds its limit, the watermark. */
+/*
+ * Tests which images the garbage collector removes when disk usage exceeds a threshold called the
+ * watermark. `struct world`, `setup` and the RPC helpers come from rpc_world.h.
+ */
 #include "agent/cluster/session.h"
 #include "agent/image/image_gc.h"
 #include "base/fs.h"
@@ -13,11 +16,12 @@
 /* A fake manager, and the lists that it returns when asked which images to keep. */
 static struct {
 	struct world *world;
-	char *images[4];    /* names of images that services use */
-	char *spare_ids[4]; /* IDs of locally built images that another node also has */
-	size_t n_images, n_spare;
+	char *images[4];        /* names of images that services use */
+	char *deletable_ids[4]; /* IDs of locally built images that another node also has */
+	size_t n_images, n_deletable;
 } manager;
 
+/* Replaces the agent's function of the same name, so that calls go to the fake manager. */
 struct rpc_channel *session_channel(const struct session *s)
 {
 	(void)s;
@@ -31,8 +35,8 @@ static void manager_on_keep_request(struct rpc_stream *s, const ProtobufCMessage
 	(void)m, (void)arg;
 	r.images = manager.images;
 	r.n_images = manager.n_images;
-	r.deletable = manager.spare_ids;
-	r.n_deletable = manager.n_spare;
+	r.deletable = manager.deletable_ids;
+	r.n_deletable = manager.n_deletable;
 	rpc_stream_reply(s, &r.base);
 }
 
@@ -103,21 +107,21 @@ static void images_that_may_be_needed_are_kept(void **state)
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS));
 
-	sw_autofree char *unused = add_image(store, "docker.io/library/unused:1", false);
-	sw_autofree char *used_by_service = add_image(store, "docker.io/library/web:1", false);
-	sw_autofree char *pinned = add_image(store, "docker.io/library/pinned:1", false);
-	sw_autofree char *last_copy = add_image(store, "docker.io/library/only:1", true);
-	sw_autofree char *spare_copy = add_image(store, "docker.io/library/twice:1", true);
+	sw_autofree char *unused_id = add_image(store, "docker.io/library/unused:1", false);
+	sw_autofree char *service_image_id = add_image(store, "docker.io/library/web:1", false);
+	sw_autofree char *pinned_id = add_image(store, "docker.io/library/pinned:1", false);
+	sw_autofree char *only_copy_id = add_image(store, "docker.io/library/only:1", true);
+	sw_autofree char *spare_copy_id = add_image(store, "docker.io/library/twice:1", true);
 	const struct image_gc_env env = {
 		.loop = &w->loop, .store = store, .state_dir = dir, .watermark_percent = 1};
 	struct image_gc *gc = image_gc_new(&env);
 
 	manager.images[manager.n_images++] = (char *)"web:1";
-	manager.spare_ids[manager.n_spare++] = spare_copy;
-	img_store_pin(store, pinned); /* as if a container were using it */
+	manager.deletable_ids[manager.n_deletable++] = spare_copy_id;
+	img_store_pin(store, pinned_id); /* as if a container were using it */
 	threads_before = count_threads();
 	image_gc_run_now(gc);
-	while (has_image(store, unused))
+	while (has_image(store, unused_id))
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	/*
 	 * Wait for the collector's thread to end. The thread stays in /proc for a moment after it
@@ -125,11 +129,11 @@ static void images_that_may_be_needed_are_kept(void **state)
 	 */
 	while (count_threads() > threads_before)
 		uv_run(&w->loop, UV_RUN_NOWAIT);
-	assert_false(has_image(store, unused));
-	assert_false(has_image(store, spare_copy));
-	assert_true(has_image(store, used_by_service));
-	assert_true(has_image(store, pinned));
-	assert_true(has_image(store, last_copy));
+	assert_false(has_image(store, unused_id));
+	assert_false(has_image(store, spare_copy_id));
+	assert_true(has_image(store, service_image_id));
+	assert_true(has_image(store, pinned_id));
+	assert_true(has_image(store, only_copy_id));
 	img_store_close(store);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }

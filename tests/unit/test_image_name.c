@@ -1,5 +1,5 @@
 // links: proto
-/* Image names: how they are normalized, pinned to a digest, shortened and matched. */
+/* Tests how image names are normalized, pinned to a digest, shortened and matched. */
 #include "proto/image_name.h"
 
 #include "base/mem.h"
@@ -16,7 +16,7 @@
 #define DIGEST1 "sha256:0000000000000000000000000000000000000000000000000000000000000001"
 #define DIGEST2 "sha256:0000000000000000000000000000000000000000000000000000000000000002"
 
-static void expect_and_free(char *actual, const char *expected)
+static void assert_equal_and_free(char *actual, const char *expected)
 {
 	assert_string_equal(actual, expected);
 	free(actual);
@@ -25,32 +25,33 @@ static void expect_and_free(char *actual, const char *expected)
 static void full_names_have_a_host_a_namespace_and_a_tag(void **state)
 {
 	(void)state;
-	expect_and_free(image_full_name("app"), "docker.io/library/app:latest");
-	expect_and_free(image_full_name("app:1@" DIGEST1), "docker.io/library/app:1");
-	expect_and_free(image_full_name("shop/app"), "docker.io/shop/app:latest");
-	expect_and_free(image_full_name("docker.io/app:1"), "docker.io/library/app:1");
-	expect_and_free(image_full_name("index.docker.io/shop/app"), "docker.io/shop/app:latest");
-	expect_and_free(image_full_name("reg:5000/app"), "reg:5000/app:latest");
-	expect_and_free(image_full_name("localhost/app:2"), "localhost/app:2");
+	assert_equal_and_free(image_full_name("app"), "docker.io/library/app:latest");
+	assert_equal_and_free(image_full_name("app:1@" DIGEST1), "docker.io/library/app:1");
+	assert_equal_and_free(image_full_name("shop/app"), "docker.io/shop/app:latest");
+	assert_equal_and_free(image_full_name("docker.io/app:1"), "docker.io/library/app:1");
+	assert_equal_and_free(image_full_name("index.docker.io/shop/app"),
+			      "docker.io/shop/app:latest");
+	assert_equal_and_free(image_full_name("reg:5000/app"), "reg:5000/app:latest");
+	assert_equal_and_free(image_full_name("localhost/app:2"), "localhost/app:2");
 }
 
 static void pinning_keeps_the_tag_and_replaces_the_digest(void **state)
 {
 	(void)state;
-	expect_and_free(image_pin("app", DIGEST1), "app:latest@" DIGEST1);
-	expect_and_free(image_pin("reg:5000/app", DIGEST1), "reg:5000/app:latest@" DIGEST1);
-	expect_and_free(image_pin("app:1@" DIGEST1, DIGEST2), "app:1@" DIGEST2);
+	assert_equal_and_free(image_pin("app", DIGEST1), "app:latest@" DIGEST1);
+	assert_equal_and_free(image_pin("reg:5000/app", DIGEST1), "reg:5000/app:latest@" DIGEST1);
+	assert_equal_and_free(image_pin("app:1@" DIGEST1, DIGEST2), "app:1@" DIGEST2);
 }
 
 static void names_are_shortened_for_display(void **state)
 {
 	(void)state;
-	expect_and_free(image_display_name("app:1@" DIGEST1), "app:1");
-	expect_and_free(image_display_name("reg:5000/app@" DIGEST1), "reg:5000/app@" DIGEST1);
-	expect_and_free(image_familiar_name("docker.io/library/app"), "app");
-	expect_and_free(image_familiar_name("docker.io/library/a/b"), "library/a/b");
-	expect_and_free(image_familiar_name("docker.io/shop/app"), "shop/app");
-	expect_and_free(image_familiar_name("reg:5000/app"), "reg:5000/app");
+	assert_equal_and_free(image_display_name("app:1@" DIGEST1), "app:1");
+	assert_equal_and_free(image_display_name("reg:5000/app@" DIGEST1), "reg:5000/app@" DIGEST1);
+	assert_equal_and_free(image_familiar_name("docker.io/library/app"), "app");
+	assert_equal_and_free(image_familiar_name("docker.io/library/a/b"), "library/a/b");
+	assert_equal_and_free(image_familiar_name("docker.io/shop/app"), "shop/app");
+	assert_equal_and_free(image_familiar_name("reg:5000/app"), "reg:5000/app");
 }
 
 static void the_same_tag_may_be_written_differently(void **state)
@@ -64,12 +65,13 @@ static void the_same_tag_may_be_written_differently(void **state)
 static void registries_are_recognized(void **state)
 {
 	(void)state;
-	expect_and_free(image_registry_host("app.v2:1"), "docker.io");
-	expect_and_free(image_registry_host("index.docker.io/app"), "docker.io");
-	expect_and_free(image_registry_host("ghcr.io/shop/app"), "ghcr.io");
-	expect_and_free(image_host_from_registry_url("https://index.docker.io/v1/"), "docker.io");
-	expect_and_free(image_host_from_registry_url("http://reg:5000/v2"), "reg:5000");
-	expect_and_free(image_host_from_registry_url(""), "docker.io");
+	assert_equal_and_free(image_registry_host("app.v2:1"), "docker.io");
+	assert_equal_and_free(image_registry_host("index.docker.io/app"), "docker.io");
+	assert_equal_and_free(image_registry_host("ghcr.io/shop/app"), "ghcr.io");
+	assert_equal_and_free(image_host_from_registry_url("https://index.docker.io/v1/"),
+			      "docker.io");
+	assert_equal_and_free(image_host_from_registry_url("http://reg:5000/v2"), "reg:5000");
+	assert_equal_and_free(image_host_from_registry_url(""), "docker.io");
 }
 
 static void a_pattern_may_omit_the_digest_and_the_tag(void **state)

@@ -3,7 +3,7 @@
 /*
  * Tests how a node reports, serves, fetches and garbage-collects images. The store and the disk are
  * simulated, and the transcripts in data/image_sharing play the part of the managers and the other
- * nodes. See lib/script.h for their format.
+ * nodes. A transcript is a text file of commands and their expected output; see lib/script.h.
  */
 #include "agent/image/answer.h"
 #include "agent/image/image_gc.h"
@@ -24,17 +24,19 @@ static size_t n_images;
 static size_t n_filler_images; /* in addition to `images`; their IDs are plain numbers */
 static uint64_t change_count;
 static unsigned used_percent;
-static bool has_session;
-static struct peers *peers;                            /* exchanges images with the other nodes */
-static struct rpc_tls *tls = (struct rpc_tls *)&peers; /* a dummy: any non-NULL pointer will do */
+static bool has_session;    /* the node is connected to a manager */
+static struct peers *peers; /* the module that exchanges images with other nodes */
+/* Stands for the node's TLS certificate. Any non-NULL pointer will do. */
+static struct rpc_tls *tls = (struct rpc_tls *)&peers;
 static struct image_gc *gc;
 static struct {
 	struct sw_job job;
 	char operation[16];
-	atomic_bool cancel, stalled;
+	atomic_bool cancelled, stalled;
 	size_t bytes_received;
 } pull;
 
+/* Returns a dummy channel to the manager, or NULL if there is no session. */
 struct rpc_channel *session_channel(const struct session *s)
 {
 	(void)s;
@@ -125,8 +127,8 @@ int img_store_remove(struct img_store *s, const char *name, struct sw_error *err
 	return 0;
 }
 
-static int print_pruning(const char *label, int64_t before_ms, uint64_t keep_bytes,
-			 struct sw_error *err)
+static int print_prune_call(const char *label, int64_t before_ms, uint64_t keep_bytes,
+			    struct sw_error *err)
 {
 	script_print("%s: keep %d h, %d GiB", label,
 		     before_ms == INT64_MAX ? 0 : (int)((sw_wall_ms() - before_ms) / HOUR_MS),
@@ -137,26 +139,26 @@ static int print_pruning(const char *label, int64_t before_ms, uint64_t keep_byt
 int img_store_prune_unfinished(struct img_store *s, int64_t before_ms, struct sw_error *err)
 {
 	(void)s;
-	return print_pruning("leftovers", before_ms, 0, err);
+	return print_prune_call("leftovers", before_ms, 0, err);
 }
 
 int img_store_prune_steps(struct img_store *s, int64_t before_ms, uint64_t keep_bytes,
 			  size_t *ret_n, struct sw_error *err)
 {
 	(void)s, (void)ret_n;
-	return print_pruning("steps", before_ms, keep_bytes, err);
+	return print_prune_call("steps", before_ms, keep_bytes, err);
 }
 
-int bld_pool_prune(const char *pool, uint64_t keep_bytes, struct sw_error *err)
+int bld_pool_prune(const char *pool_dir, uint64_t keep_bytes, struct sw_error *err)
 {
-	return print_pruning(pool, INT64_MAX, keep_bytes, err);
+	return print_prune_call(pool_dir, INT64_MAX, keep_bytes, err);
 }
 
-int bld_caches_prune(const char *caches, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
+int bld_caches_prune(const char *caches_dir, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
 		     uint64_t *ret_bytes, struct sw_error *err)
 {
 	(void)ret_n, (void)ret_bytes;
-	return print_pruning(caches, before_ms, keep_bytes, err);
+	return print_prune_call(caches_dir, before_ms, keep_bytes, err);
 }
 
 int img_store_get_documents(struct img_store *s, const char *id, char **ret_config,
@@ -224,17 +226,17 @@ static void pull_work(struct sw_job *j)
 	(void)j;
 	if (sw_streq(pull.operation, "find")) {
 		location.is_local = true; /* every field must be overwritten */
-		rc = source->find(source->ctx, "app", &pull.cancel, &location, &err);
+		rc = source->find(source->ctx, "app", &pull.cancelled, &location, &err);
 		script_print("id=%s local=%d n2=%d n3=%d", location.id ?: "", location.is_local,
 			     sw_strv_has(location.peers, "n2"), sw_strv_has(location.peers, "n3"));
 	} else if (sw_streq(pull.operation, "documents")) {
-		rc = source->get_documents(source->ctx, "n2", "i", &pull.cancel, &config,
+		rc = source->get_documents(source->ctx, "n2", "i", &pull.cancelled, &config,
 					   &config_len, &manifest, &manifest_len, &err);
 		script_print("%s (%zu), %s (%zu)", config ?: "none", config_len, manifest ?: "none",
 			     manifest_len);
 	} else {
-		rc = source->get_layer(source->ctx, "n2", "l", 7, &pull.cancel, pull_on_data, NULL,
-				       &err);
+		rc = source->get_layer(source->ctx, "n2", "l", 7, &pull.cancelled, pull_on_data,
+				       NULL, &err);
 		script_print("%zu bytes", pull.bytes_received);
 	}
 	if (rc != 0)
@@ -247,7 +249,7 @@ static void pull_on_done(struct sw_job *j)
 {
 	(void)j;
 	pull.bytes_received = 0;
-	pull.cancel = false;
+	pull.cancelled = false;
 }
 
 /* ---- commands ---- */
@@ -261,7 +263,7 @@ static void do_pull(char *args)
 static void do_cancel_pull(char *args)
 {
 	(void)args;
-	pull.cancel = true;
+	pull.cancelled = true;
 }
 
 static void do_stall_pull(char *args)
@@ -294,7 +296,7 @@ static void do_report_soon(char *args)
 	peers_report_soon(peers);
 }
 
-static void do_count_change(char *args)
+static void do_increment_change_count(char *args)
 {
 	(void)args;
 	change_count++;
@@ -318,7 +320,8 @@ static void do_report(char *args)
 	peers_report_images(peers, report_on_done, args);
 }
 
-static void do_collect(char *args)
+/* Sets the disk usage, then runs the collector, or creates it if there is none yet. */
+static void do_collect_garbage(char *args)
 {
 	used_percent = (unsigned)atoi(args);
 	if (gc == NULL)
@@ -336,11 +339,14 @@ static void do_set_watermark(char *args)
 						 .watermark_percent = (unsigned)atoi(args)});
 }
 
-/* "Slow" stands for a call, such as an image removal, that is handled in its own thread. */
+/*
+ * The next two functions implement the made-up RPC method "Slow". Like an image removal, it is
+ * handled in its own thread. `a` holds the state of the call.
+ */
 static void slow_call_work(struct answer *a)
 {
 	sw_fail(&a->err, SW_EIO, "done");
-	a->image_reporter = peers;
+	a->image_reporter = peers; /* report the node's images before replying */
 }
 
 static void server_on_slow_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -352,16 +358,16 @@ static const struct transcript_command commands[] = {
 	{"image", do_add_image},             /* FIELDS: adds or replaces an image */
 	{"remove", do_remove_image},         /* ID */
 	{"numbered", do_set_filler_images},  /* N: sets the number of filler images */
-	{"certificate", do_set_certificate}, /* on|off: adds or removes the certificate */
+	{"certificate", do_set_certificate}, /* on|off: whether the node has a certificate */
 	{"watermark", do_set_watermark},     /* PERCENT: creates a collector with this watermark */
-	{"changed", do_count_change},        /* increments the store's change counter */
-	{"soon", do_report_soon},            /* asks for a report, as after a pull */
-	{"session", do_set_session}, /* on|off|new: "new" is a session with another cluster */
-	{"report", do_report},       /* reports the images, then prints "reported" */
-	{"pull", do_pull},           /* find|documents|layer */
-	{"cancel", do_cancel_pull},  /* cancels the pull */
-	{"hold", do_stall_pull},     /* on|off: stalls the pull's writes to disk */
-	{"collect", do_collect},     /* PERCENT: creates or runs the collector at this disk usage */
+	{"changed", do_increment_change_count},
+	{"soon", do_report_soon},        /* schedules a report, as a pull would */
+	{"session", do_set_session},     /* on|off|new: "new" is a session with another cluster */
+	{"report", do_report},           /* reports the images, then prints "reported" */
+	{"pull", do_pull},               /* find|documents|layer */
+	{"cancel", do_cancel_pull},      /* cancels the pull */
+	{"hold", do_stall_pull},         /* on|off: stalls the pull's writes to disk */
+	{"collect", do_collect_garbage}, /* PERCENT: sets the disk usage */
 	{0},
 };
 

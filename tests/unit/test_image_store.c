@@ -1,9 +1,10 @@
 // links: image
 // with: lib/fake_curl.c lib/sandbox.c lib/transcript.c
 /*
- * Tests the image store, and how it exchanges images with archives, registries and other nodes.
- * Each do_* function implements a command of the transcripts in data/images, whose format is
- * described in lib/sandbox.h. The network and the clock are simulated.
+ * Tests the image store, and how it exchanges images with archives, registries and other nodes. The
+ * test cases are the transcripts in data/images: text files of commands and their expected output
+ * (see lib/sandbox.h). Each do_* function implements one command. The network and the clock are
+ * simulated.
  */
 #include "base/assert.h"
 #include "base/blocks.h"
@@ -59,7 +60,7 @@ static int write_to_file(void *ctx, const void *p, size_t n, struct sw_error *er
 						    : sw_fail(err, SW_EFULL, "the disk is full");
 }
 
-/* ---- the host ---- */
+/* ---- replacements for system and library functions ---- */
 
 int uname(struct utsname *u)
 {
@@ -111,7 +112,7 @@ static int fake_poll(struct pollfd *fds, nfds_t n, int timeout_ms)
 	fake_now_ms += (uint64_t)timeout_ms;
 	return 0;
 }
-int poll(struct pollfd *fds, nfds_t n, int ms) __attribute__((alias("fake_poll")));
+int poll(struct pollfd *fds, nfds_t n, int timeout_ms) __attribute__((alias("fake_poll")));
 
 /*
  * "clock" prints the time, and "clock SECONDS" sets it. "clock +HOURS" sets the clock that many
@@ -135,7 +136,7 @@ static void do_reopen(char *args)
 	succeeded(img_store_open("store", &store, &error));
 }
 
-static void do_open_store_again(char *args)
+static void do_open_second_handle(char *args)
 {
 	struct img_store *second;
 
@@ -276,7 +277,7 @@ static void do_find_step(char *args)
 		sandbox_print("step %s: %s", args, layer ?: "no layer");
 }
 
-/* "step-prune BEFORE_SECONDS KEEP_BYTES" */
+/* "step-prune BEFORE_SECONDS KEEP_BYTES" prunes the build cache by age and by size. */
 static void do_prune_steps(char *args)
 {
 	int64_t before_ms = 1000 * atol(transcript_word(&args));
@@ -320,9 +321,9 @@ static void do_save(char *args)
 				   &error));
 }
 
-/* ---- single calls to a registry ---- */
+/* ---- individual requests to a registry ---- */
 
-/* "registry HOST/[REPOSITORY] [CREDENTIALS]" */
+/* "registry HOST/[REPOSITORY] [CREDENTIALS]" selects the registry for later commands. */
 static void do_select_registry(char *args)
 {
 	char *path = transcript_word(&args), *domain = strsep(&path, "/");
@@ -361,7 +362,10 @@ static void do_resolve(char *args)
 		sandbox_print("%s", digest);
 }
 
-/* "download SIZE FILE" saves the blob named "digits" to FILE. */
+/*
+ * "download SIZE FILE" saves a blob to FILE. It always requests the test blob "digits", which
+ * contains "0123456789".
+ */
 static void do_download(char *args)
 {
 	int64_t size = atol(transcript_word(&args));
@@ -382,21 +386,21 @@ static void do_upload(char *args)
 
 static struct {
 	char image[20];
-	char origin[20]; /* "built" or "pulled" */
-	char names[100]; /* the nodes that have the image, separated by spaces */
+	char origin[20];      /* "built" or "pulled" */
+	char node_names[100]; /* the nodes that have the image, separated by spaces */
 	unsigned available_at_s;
 } peers;
 
 /*
  * "nodes IMAGE built|pulled SECONDS NODE…" makes the image available on these nodes once the clock
  * reaches SECONDS. A node named "down" never answers, and one named "empty" has lost its layers.
- * Without arguments, there is no cluster.
+ * "nodes" without arguments simulates a host that is not in a cluster.
  */
 static void do_set_peers(char *args)
 {
 	memset(&peers, 0, sizeof peers);
 	sscanf(args, "%19s %19s %u %99[^\n]", peers.image, peers.origin, &peers.available_at_s,
-	       peers.names);
+	       peers.node_names);
 }
 
 static char *read_blob(const char *name, const char *suffix, size_t *ret_n)
@@ -421,7 +425,7 @@ static int locate_image(void *ctx, const char *name, const atomic_bool *cancel,
 	if (fake_now_ms >= peers.available_at_s * 1000ull)
 		*ret = (struct img_location){
 			sw_asprintf("sha256:%s", sw_sha256_hex(config, n, hex)),
-			sw_streq(peers.origin, "built"), sw_strv_split(peers.names, ' ')};
+			sw_streq(peers.origin, "built"), sw_strv_split(peers.node_names, ' ')};
 	return 0;
 }
 
@@ -521,7 +525,7 @@ static void do_push(char *args)
 	succeeded(img_push(store, args, &options, &digest, &error));
 }
 
-static void begin_file(void)
+static void begin_transcript(void)
 {
 	do_print_or_set_clock("1");
 	do_set_peers("");
@@ -529,7 +533,7 @@ static void begin_file(void)
 	do_reopen("");
 }
 
-static void end_file(void)
+static void end_transcript(void)
 {
 	img_store_close(take_ptr(&store));
 	img_registry_free(take_ptr(&registry));
@@ -542,7 +546,7 @@ int main(void)
 		{"locks", do_print_lock_count},
 		{"clock", do_print_or_set_clock},
 		{"reopen", do_reopen},
-		{"open-twice", do_open_store_again},
+		{"open-twice", do_open_second_handle},
 		{"list", do_list},
 		{"get", do_get},
 		{"get-prefix", do_get_prefix},
@@ -577,6 +581,6 @@ int main(void)
 		{"trace", fake_curl_set_trace_level},
 	};
 
-	return sandbox_replay(
-		&(struct sandbox){"images", commands, SW_COUNT(commands), begin_file, end_file});
+	return sandbox_replay(&(struct sandbox){"images", commands, SW_COUNT(commands),
+						begin_transcript, end_transcript});
 }

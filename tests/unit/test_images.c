@@ -1,8 +1,9 @@
 // links: control
 // wraps: store_next
 /*
- * Tests how the managers keep track of images: which reports they accept, and the limits that
- * apply.
+ * Tests how the managers keep track of the images that nodes report having: which reports they
+ * accept, and which limits apply. `struct world` (from control_world.h) is a fixture that holds a
+ * manager's store.
  */
 #include "base/str.h"
 #include "proto/peer.pb-c.h"
@@ -61,9 +62,9 @@ static int teardown(void **state)
 }
 
 /*
- * Returns an image ID that begins with `number` and is padded with `letter`. The caller frees it.
- * The store indexes images by the first 16 digits of their IDs, so it will find this one under
- * `number`.
+ * Returns an image ID that consists of `number`, as 16 hex digits, followed by repetitions of
+ * `letter`. The store uses those 16 digits as the key, so the image's key will be `number`. The
+ * caller frees the ID.
  */
 static char *make_image_id(uint64_t number, char letter)
 {
@@ -74,6 +75,7 @@ static char *make_image_id(uint64_t number, char letter)
 	return sw_asprintf("sha256:%016llx%s", (unsigned long long)number, rest);
 }
 
+/* Returns an entry for a report, saying that the node has this image. `name` may be NULL. */
 static Pb__ImageChange *make_change(uint64_t number, char letter, const char *name,
 				    const char *digest)
 {
@@ -174,7 +176,7 @@ static void long_digests_long_names_and_too_many_names_are_refused(void **state)
 {
 	static const struct {
 		int digest_length, name_length, n_names;
-		int report_rc, name_request_rc;
+		int report_rc, naming_request_rc;
 	} rows[] = {
 		{1500, 1500, 1, 0, 0},
 		{1501, 9, 1, SW_ETOOBIG, SW_ETOOBIG},
@@ -202,8 +204,8 @@ static void long_digests_long_names_and_too_many_names_are_refused(void **state)
 		request.names = change->names;
 		request.n_names = change->n_names;
 		assert_int_equal(handle_request(w, ctl_build_image_name_tx, &request, &reply),
-				 rows[i].name_request_rc);
-		assert_int_equal(reply.id, rows[i].name_request_rc == 0 ? 1 : 0);
+				 rows[i].naming_request_rc);
+		assert_int_equal(reply.id, rows[i].naming_request_rc == 0 ? 1 : 0);
 		msg_free(&change->base);
 	}
 	assert_int_equal(send_report(w, WORKER, false, make_change(1, 'a', long_name, "")),
@@ -226,11 +228,11 @@ static void each_node_may_report_a_limited_number_of_images(void **state)
 			 SW_EFULL);
 	assert_int_equal(send_report(w, MANAGER, false, make_change(MAX_IMAGES + 2, 'a', NULL, "")),
 			 0);
-	/* The images that a full report omits no longer count. */
+	/* After a full report, only the images in that report count toward the limit. */
 	assert_int_equal(send_report(w, WORKER, true, make_change(1, 'a', NULL, "")), 0);
 }
 
-static void a_name_can_move_from_an_image_that_the_same_report_removes(void **state)
+static void one_report_can_remove_an_image_and_give_its_name_to_another(void **state)
 {
 	struct world *w = *state;
 	Pb__ImageChange *removal = make_change(2, 'a', "app:1", "");
@@ -260,7 +262,7 @@ static void a_worker_cannot_change_a_digest(void **state)
 
 /*
  * An imported image has no digest. Services are pinned to their image's digest, so a worker that
- * could add one would control which image they run.
+ * could add a digest would control which image a service runs.
  */
 static void a_worker_cannot_add_a_digest_to_an_imported_image(void **state)
 {
@@ -308,7 +310,7 @@ static void only_nodes_that_run_an_image_may_fetch_it(void **state)
 			 *colliding_id = make_image_id(1, 'b');
 	Pb__ImageChange *local_change = make_change(2, 'a', NULL, "");
 
-	local_change->local = true;
+	local_change->local = true; /* built in this cluster, not pulled from a registry */
 	assert_int_equal(
 		send_report(w, OTHER_MANAGER, false, make_change(1, 'a', NULL, "sha256:d1")), 0);
 	assert_int_equal(send_report(w, OTHER_MANAGER, false, local_change), 0);
@@ -345,7 +347,10 @@ static void many_names_are_resolved_in_a_single_scan(void **state)
 	r->full = true;
 	n_images_visited = 0;
 	assert_int_equal(handle_request(w, ctl_build_image_report_tx, r, &reply), 0);
-	/* One scan finds the node's images, and another finds the images that have the names. */
+	/*
+	 * One scan finds the node's images, and another finds the images that currently hold the
+	 * reported names.
+	 */
 	assert_in_range(n_images_visited, MAX_IMAGES, 2 * MAX_IMAGES);
 	msg_free(&r->base);
 }
@@ -365,7 +370,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(each_node_may_report_a_limited_number_of_images,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_name_can_move_from_an_image_that_the_same_report_removes, setup,
+			one_report_can_remove_an_image_and_give_its_name_to_another, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(a_worker_cannot_change_a_digest, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_worker_cannot_add_a_digest_to_an_imported_image,

@@ -98,7 +98,7 @@ static void concatenated_streams_are_read_and_damage_is_reported(void **state)
 	}
 }
 
-static void gzip_may_be_padded_but_its_checksum_must_match(void **state)
+static void a_gzip_stream_may_be_padded_but_its_checksum_must_match(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(ORIGINAL_SIZE);
 
@@ -123,7 +123,7 @@ static void very_short_input_is_passed_through_unless_it_begins_like_gzip(void *
 	assert_int_equal(decompress(&b, 1, 2), SW_ECORRUPT);
 }
 
-static void a_stream_may_end_exactly_at_the_end_of_the_buffer(void **state)
+static void a_stream_may_fill_the_output_buffer_exactly(void **state)
 {
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(compressors); i++) {
@@ -138,9 +138,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(concatenated_streams_are_read_and_damage_is_reported),
-		cmocka_unit_test(gzip_may_be_padded_but_its_checksum_must_match),
+		cmocka_unit_test(a_gzip_stream_may_be_padded_but_its_checksum_must_match),
 		cmocka_unit_test(very_short_input_is_passed_through_unless_it_begins_like_gzip),
-		cmocka_unit_test(a_stream_may_end_exactly_at_the_end_of_the_buffer),
+		cmocka_unit_test(a_stream_may_fill_the_output_buffer_exactly),
 	};
 
 	return cmocka_run_group_tests(tests, setup, NULL);

@@ -3,7 +3,8 @@
 /*
  * Tests the result of each Dockerfile instruction, using the transcripts in data/build (see
  * lib/transcript.h). Each line of a transcript is a Dockerfile, in which "\n" stands for a newline.
- * The text of any earlier "base …" lines is prepended to it. The build's results follow the line:
+ * A line "base TEXT" builds nothing, but prepends TEXT to every later Dockerfile in the transcript.
+ * The results of each build are listed below its Dockerfile:
  *
  *     | sh -c make               a command and its settings, as printed by run_fake_runtime
  *     + /a 0644 5:6 text         a file in the image's layers
@@ -12,7 +13,7 @@
  *     ! no such file             the error, if the build failed
  *
  * "steps DOCKERFILE" builds the Dockerfile, but shows only how many steps came from the cache.
- * "image …" shows the last image as `swarmctl image …` would.
+ * "image …" shows the most recently built image as `swarmctl image …` would.
  *
  * The build context has the files "a" and "d/b", which contain "one" and "two", and a symbolic link
  * "l" to "a". Any URL under http://HOST/files/ can be downloaded (see lib/registry.h). Each build
@@ -59,7 +60,7 @@ static struct {
 	char temp_dir[40];
 	struct img_store *store;
 	struct bld_context *context;
-	struct sw_buf base;       /* the "base …" lines so far */
+	struct sw_buf base_text;  /* the text of the "base" lines so far */
 	struct sw_buf result;     /* the result of the current line */
 	char *image_id;           /* the ID of the last image built */
 	const char *http_address; /* what HOST stands for */
@@ -189,9 +190,10 @@ static void print_common_settings_and_files(const json_t *config)
 }
 
 /*
- * Implements the runtime's `run` subcommand by printing the container's configuration. The command
- * "write FILE" creates a file, and "exit N" exits with status N. If the command is a script from a
- * here-document, print_common_settings_and_files is called as well.
+ * Implements the runtime's `run` subcommand by printing the container's configuration. The
+ * container's command is not run, but two commands are simulated: "write FILE" creates a file, and
+ * "exit N" exits with status N. If the command is a script from a here-document,
+ * print_common_settings_and_files is called as well.
  */
 static int run_fake_runtime(int argc, char **argv)
 {
@@ -222,7 +224,7 @@ static int run_fake_runtime(int argc, char **argv)
 	if (sw_streq(last_arg, "/dev/pipes/script"))
 		print_common_settings_and_files(config);
 	if ((rest = sw_skip_prefix(last_arg, "write ")) != NULL)
-		make_mount_point(root, rest, false);
+		make_mount_point(root, rest, false); /* creates an empty file */
 	rest = sw_skip_prefix(last_arg, "exit ");
 	return rest != NULL ? atoi(rest) : 0;
 }
@@ -264,15 +266,15 @@ static int is_child_entry(const struct dirent *entry)
 	return !sw_streq(entry->d_name, ".") && !sw_streq(entry->d_name, "..");
 }
 
-static void show_files(const char *layer, const char *subdir)
+static void show_files(const char *layer_dir, const char *subdir)
 {
-	sw_autofree char *dir = sw_asprintf("%s%s", layer, subdir);
+	sw_autofree char *dir = sw_asprintf("%s%s", layer_dir, subdir);
 	struct dirent **list;
 	int n = scandir(dir, &list, is_child_entry, alphasort);
 
 	for (int i = 0; i < n; i++) {
 		sw_autofree char *name = sw_asprintf("%s/%s", subdir, list[i]->d_name);
-		sw_autofree char *path = sw_asprintf("%s%s", layer, name), *text = NULL;
+		sw_autofree char *path = sw_asprintf("%s%s", layer_dir, name), *text = NULL;
 		char target[100] = "";
 		struct sw_error err;
 		struct stat st;
@@ -292,7 +294,7 @@ static void show_files(const char *layer, const char *subdir)
 						  : "",
 			    text != NULL ? text : "");
 		if (S_ISDIR(st.st_mode))
-			show_files(layer, name);
+			show_files(layer_dir, name);
 		free(list[i]);
 	}
 	if (n >= 0)
@@ -323,7 +325,7 @@ static void build(const char *line)
 {
 	sw_autofree char *run_dir = sw_asprintf("%s/run", fixture.temp_dir),
 			 *cache_dir = sw_asprintf("%s/c", fixture.temp_dir);
-	sw_autofree char *text = sw_asprintf("%s%s\n", sw_buf_str(&fixture.base), line);
+	sw_autofree char *text = sw_asprintf("%s%s\n", sw_buf_str(&fixture.base_text), line);
 	const struct bld_secret secret = {"pass", "s3cret", 6};
 	struct img_image *image = NULL;
 	struct sw_error err = {0};
@@ -357,13 +359,14 @@ static void build(const char *line)
 		return;
 	}
 	assert_int_equal(img_store_get(fixture.store, fixture.image_id, &image, &err), 0);
-	for (char **layer = image->layer_dirs; layer != NULL && *layer != NULL; layer++)
-		show_files(*layer, "");
+	for (char **layer_dir = image->layer_dirs; layer_dir != NULL && *layer_dir != NULL;
+	     layer_dir++)
+		show_files(*layer_dir, "");
 	img_image_free(image);
 	show_config();
 }
 
-/* ---- "image …": saving and inspecting the last image ---- */
+/* ---- "image …": saving and inspecting the most recently built image ---- */
 
 static int write_to_fd(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
@@ -433,7 +436,7 @@ static char *expand_line(const char *s)
  * Masks what varies between machines and runs: digests, the architecture, the time at which an
  * image was added, and the HTTP server's address. The default PATH is masked for brevity.
  */
-static char *mask_host_details(const char *s)
+static char *mask_varying_details(const char *s)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
@@ -441,9 +444,9 @@ static char *mask_host_details(const char *s)
 		static const char *const masked_prefixes[] = {"\"Architecture\"", "\"Added\"",
 							      DEFAULT_PATH};
 		const char *hex = sw_skip_prefix(s, "sha256:");
-		size_t n = 1; /* characters to consume; if n > 1, they are masked */
+		size_t n = 1; /* the length of the text to mask, or 1 to copy one character */
 
-		/* The first two are JSON keys, and are masked to the end of the line. */
+		/* The first two prefixes are JSON keys: the rest of the line is masked too. */
 		for (size_t i = 0; i < SW_COUNT(masked_prefixes); i++)
 			if (sw_skip_prefix(s, masked_prefixes[i]) != NULL)
 				n = i < 2 ? strcspn(s, "\n") : strlen(masked_prefixes[i]);
@@ -471,7 +474,7 @@ static void run_line(struct transcript *t, const char *line)
 	if ((rest = sw_skip_prefix(line, "base ")) != NULL) {
 		sw_autofree char *text = expand_line(rest);
 
-		sw_buf_addf(&fixture.base, "%s\n", text);
+		sw_buf_addf(&fixture.base_text, "%s\n", text);
 		return;
 	}
 	if ((rest = sw_skip_prefix(line, "steps ")) != NULL) {
@@ -492,20 +495,20 @@ static void run_line(struct transcript *t, const char *line)
 
 		build(text);
 	}
-	masked = mask_host_details(sw_buf_str(&fixture.result));
+	masked = mask_varying_details(sw_buf_str(&fixture.result));
 	transcript_put(t, "", masked);
 	sw_buf_reset(&fixture.result);
 }
 
-static void begin_file(const char *file)
+static void begin_transcript(const char *file)
 {
 	(void)file;
-	sw_buf_reset(&fixture.base);
+	sw_buf_reset(&fixture.base_text);
 }
 
 static void instructions_give_the_expected_results(void **state)
 {
-	static const struct transcript_ops ops = {.begin = begin_file, .run = run_line};
+	static const struct transcript_ops ops = {.begin = begin_transcript, .run = run_line};
 
 	(void)state;
 	assert_int_equal(transcript_replay_folder("build", &ops), 0);
@@ -531,7 +534,7 @@ static void a_download_has_a_size_limit_and_can_be_cancelled(void **state)
 	assert_int_equal(n, strlen(text));
 }
 
-static void add_file(const char *path, const char *text)
+static void add_context_file(const char *path, const char *text)
 {
 	char hex[SW_SHA256_HEX_SIZE];
 	struct sw_error err;
@@ -554,20 +557,20 @@ static int setup(void **state)
 		printf("skipped: builds need root\n");
 		exit(77); /* CTest's code for a skipped test */
 	}
-	fixture.base.max = fixture.result.max = MAX_TEXT;
+	fixture.base_text.max = fixture.result.max = MAX_TEXT;
 	strcpy(fixture.temp_dir, "/tmp/test_instructions.XXXXXX");
 	if (mkdtemp(fixture.temp_dir) == NULL)
 		return -1;
 	fixture.http_address = registry_start();
 	store_dir = sw_asprintf("%s/store", fixture.temp_dir);
-	pool_dir = sw_asprintf("%s/pool", store_dir);
+	pool_dir = sw_asprintf("%s/pool", store_dir); /* holds the files of build contexts */
 	if (img_store_open(store_dir, &fixture.store, &err) != 0)
 		return -1;
 	fixture.context = bld_context_new(pool_dir);
-	add_file("a", contents[0]);
+	add_context_file("a", contents[0]);
 	assert_int_equal(bld_context_add(fixture.context, "d", S_IFDIR | 0755, 0, 0, "", "", &err),
 			 0);
-	add_file("d/b", contents[2]);
+	add_context_file("d/b", contents[2]);
 	assert_int_equal(bld_context_add(fixture.context, "l", S_IFLNK | 0777, 0, 0, "", "a", &err),
 			 0);
 	assert_int_equal(bld_context_seal(fixture.context, &err), 0);
@@ -590,12 +593,12 @@ static int teardown(void **state)
 
 	(void)state;
 	free(fixture.image_id);
-	sw_buf_fini(&fixture.base);
+	sw_buf_fini(&fixture.base_text);
 	sw_buf_fini(&fixture.result);
 	bld_context_free(fixture.context);
 	img_store_close(fixture.store);
 	registry_stop();
-	(void)umount2(secrets_dir, MNT_DETACH); /* a tmpfs that is kept for the next build */
+	(void)umount2(secrets_dir, MNT_DETACH); /* the builder leaves this tmpfs mounted */
 	return sw_remove_tree(fixture.temp_dir, &err);
 }
 
