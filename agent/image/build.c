@@ -238,9 +238,9 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 	sw_autofree struct bld_secret *secrets = sw_new_n(struct bld_secret, start->n_secrets + 1);
 	char **args = copy_to_strv(start->args, start->n_args),
 	     **labels = copy_to_strv(start->labels, start->n_labels);
-	struct bld_options options = {.file_name = call->dockerfile_name,
-				      .text = call->dockerfile,
-				      .text_len = call->dockerfile_size,
+	struct bld_options options = {.dockerfile_name = call->dockerfile_name,
+				      .dockerfile_text = call->dockerfile,
+				      .dockerfile_len = call->dockerfile_size,
 				      .target = start->target,
 				      .build_args = args,
 				      .labels = labels,

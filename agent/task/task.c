@@ -766,7 +766,7 @@ static void begin_cleanup(struct task *t)
 /* Whether the task's connections have drained, so that the stop signal can be sent. */
 static bool connections_have_drained(struct task *t, pid_t pid)
 {
-	uint64_t now_ms = sw_mono_ms(), n_accepted = rt_connection_count(pid);
+	uint64_t now_ms = sw_mono_ms(), n_accepted = rt_total_connection_count(pid);
 	unsigned queue_length = stop_delay_needs_queue_length(&t->stop_delay, now_ms, n_accepted)
 					? rt_accept_queue_length(pid)
 					: 0;

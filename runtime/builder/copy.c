@@ -132,14 +132,14 @@ static void copy_xattrs(int in, int out)
 }
 
 /*
- * Returns the file's modification time from the build context (o->mtimes_from), or else from `st`.
+ * Returns the file's modification time from the build context (o->mtime_context), or else from `st`.
  * `rel_path` is the file's path relative to o->source.
  */
 static int64_t source_mtime(const struct bld_copy_options *o, const char *rel_path,
 			    const struct stat *st)
 {
-	sw_autofree char *path = o->mtimes_from != NULL ? join_path(o->source, rel_path) : NULL;
-	int64_t mtime = path != NULL ? bld_context_mtime(o->mtimes_from, path) : -1;
+	sw_autofree char *path = o->mtime_context != NULL ? join_path(o->source, rel_path) : NULL;
+	int64_t mtime = path != NULL ? bld_context_mtime(o->mtime_context, path) : -1;
 
 	return mtime >= 0 ? mtime : st->st_mtime;
 }

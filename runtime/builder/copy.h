@@ -18,7 +18,7 @@ struct bld_copy_options {
 	struct bld_mode mode; /* --chmod */
 	int64_t max_mtime; /* in seconds since 1970; later modification times are clamped to it */
 	/* The build context that supplies the modification times; NULL = use the times on disk. */
-	const struct bld_context *mtimes_from;
+	const struct bld_context *mtime_context;
 	const char *source;               /* the path being copied; set by bld_copy_path */
 	const struct bld_ignore *exclude; /* patterns relative to the source; may be NULL */
 	const atomic_bool *cancel;        /* copying stops when *cancel is set; may be NULL */

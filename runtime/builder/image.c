@@ -20,17 +20,17 @@
 
 enum { UNSET_VARS_MAX = 100 }; /* how many unset variables are remembered for warnings */
 
-int bld_image_init(struct bld_image *s, const char *config, size_t config_len, const char *arch,
+int bld_image_init(struct bld_image *image, const char *config, size_t config_len, const char *arch,
 		   struct sw_error *err)
 {
 	json_t *doc, *diff_ids, *diff_id;
 	size_t k;
 
-	*s = (struct bld_image){0};
+	*image = (struct bld_image){0};
 	if (config == NULL) {
-		s->doc = json_pack("{s:s, s:s, s:{s:[s]}, s:{s:s, s:[]}, s:[]}", "os", "linux",
-				   "architecture", arch, "config", "Env", "PATH=" DEFAULT_PATH,
-				   "rootfs", "type", "layers", "diff_ids", "history");
+		image->doc = json_pack("{s:s, s:s, s:{s:[s]}, s:{s:s, s:[]}, s:[]}", "os", "linux",
+				       "architecture", arch, "config", "Env", "PATH=" DEFAULT_PATH,
+				       "rootfs", "type", "layers", "diff_ids", "history");
 		return 0;
 	}
 	doc = json_loadb(config, config_len, 0, NULL);
@@ -45,10 +45,10 @@ int bld_image_init(struct bld_image *s, const char *config, size_t config_len, c
 	/* Drop the fields that describe the temporary containers of Docker's classic builder. */
 	json_object_del(doc, "container");
 	json_object_del(doc, "container_config");
-	s->doc = doc;
+	image->doc = doc;
 	diff_ids = json_object_get(json_object_get(doc, "rootfs"), "diff_ids");
 	json_array_foreach (diff_ids, k, diff_id)
-		s->layers = sw_strv_add(s->layers, json_string_value(diff_id));
+		image->layers = sw_strv_add(image->layers, json_string_value(diff_id));
 	return 0;
 }
 
@@ -68,30 +68,30 @@ void bld_image_clone(struct bld_image *to, const struct bld_image *from)
 				 .layers = clone_list(from->layers)};
 }
 
-void bld_image_fini(struct bld_image *s)
+void bld_image_fini(struct bld_image *image)
 {
-	json_decref(s->doc);
-	sw_strv_free(s->layers);
-	sw_strv_free(s->args);
-	sw_strv_free(s->unset_vars);
-	*s = (struct bld_image){0};
+	json_decref(image->doc);
+	sw_strv_free(image->layers);
+	sw_strv_free(image->arg_vars);
+	sw_strv_free(image->unset_vars);
+	*image = (struct bld_image){0};
 }
 
-json_t *bld_image_config(const struct bld_image *s)
+json_t *bld_image_config(const struct bld_image *image)
 {
-	return json_object_get(s->doc, "config");
+	return json_object_get(image->doc, "config");
 }
 
-const char *bld_image_config_string(const struct bld_image *s, const char *key)
+const char *bld_image_config_string(const struct bld_image *image, const char *key)
 {
-	const char *value = json_string_value(json_object_get(bld_image_config(s), key));
+	const char *value = json_string_value(json_object_get(bld_image_config(image), key));
 
 	return value != NULL ? value : "";
 }
 
-const char *bld_image_workdir(const struct bld_image *s)
+const char *bld_image_workdir(const struct bld_image *image)
 {
-	const char *workdir = bld_image_config_string(s, "WorkingDir");
+	const char *workdir = bld_image_config_string(image, "WorkingDir");
 
 	return *workdir != 0 ? workdir : "/";
 }
@@ -123,12 +123,12 @@ void bld_env_set(char ***list, const char *name, const char *value)
 	*list = sw_strv_add(*list, text);
 }
 
-static const char *image_env_get(const struct bld_image *s, const char *name)
+static const char *image_env_get(const struct bld_image *image, const char *name)
 {
 	json_t *entry;
 	size_t k, n = strlen(name);
 
-	json_array_foreach (json_object_get(bld_image_config(s), "Env"), k, entry) {
+	json_array_foreach (json_object_get(bld_image_config(image), "Env"), k, entry) {
 		const char *text = json_string_value(entry);
 
 		if (text != NULL && strncmp(text, name, n) == 0 && text[n] == '=')
@@ -137,28 +137,28 @@ static const char *image_env_get(const struct bld_image *s, const char *name)
 	return NULL;
 }
 
-const char *bld_image_get_var(void *image, const char *name)
+const char *bld_image_get_var(void *ctx, const char *name)
 {
-	struct bld_image *s = image;
-	const char *value = image_env_get(s, name);
+	struct bld_image *image = ctx;
+	const char *value = image_env_get(image, name);
 
 	if (value == NULL)
-		value = bld_env_get(s->args, name);
-	if (value == NULL && sw_strv_len(s->unset_vars) < UNSET_VARS_MAX)
-		s->unset_vars = sw_strv_add(s->unset_vars, name);
+		value = bld_env_get(image->arg_vars, name);
+	if (value == NULL && sw_strv_len(image->unset_vars) < UNSET_VARS_MAX)
+		image->unset_vars = sw_strv_add(image->unset_vars, name);
 	return value;
 }
 
-char **bld_image_env(const struct bld_image *s)
+char **bld_image_env(const struct bld_image *image)
 {
 	char **env = NULL;
 	json_t *entry;
 	size_t k;
 
-	json_array_foreach (json_object_get(bld_image_config(s), "Env"), k, entry)
+	json_array_foreach (json_object_get(bld_image_config(image), "Env"), k, entry)
 		if (json_is_string(entry))
 			env = sw_strv_add(env, json_string_value(entry));
-	for (char **arg = s->args; arg != NULL && *arg != NULL; arg++) {
+	for (char **arg = image->arg_vars; arg != NULL && *arg != NULL; arg++) {
 		sw_autofree char *name = sw_strndup(*arg, strcspn(*arg, "="));
 
 		if (bld_env_get(env, name) == NULL)
@@ -169,9 +169,9 @@ char **bld_image_env(const struct bld_image *s)
 	return env;
 }
 
-char **bld_image_shell(const struct bld_image *s)
+char **bld_image_shell(const struct bld_image *image)
 {
-	json_t *array = json_object_get(bld_image_config(s), "Shell"), *word;
+	json_t *array = json_object_get(bld_image_config(image), "Shell"), *word;
 	char **shell = NULL;
 	size_t k;
 
@@ -183,7 +183,7 @@ char **bld_image_shell(const struct bld_image *s)
 
 /* ---- instructions ---- */
 
-void bld_image_add_history(struct bld_image *s, const char *created_by, const char *created_at,
+void bld_image_add_history(struct bld_image *image, const char *created_by, const char *created_at,
 			   const char *diff_id)
 {
 	json_t *entry = json_pack("{s:s, s:o}", "created", created_at, "created_by",
@@ -191,11 +191,11 @@ void bld_image_add_history(struct bld_image *s, const char *created_by, const ch
 
 	if (diff_id == NULL)
 		json_object_set_new(entry, "empty_layer", json_true());
-	json_array_append_new(json_object_get(s->doc, "history"), entry);
+	json_array_append_new(json_object_get(image->doc, "history"), entry);
 	if (diff_id == NULL)
 		return;
-	s->layers = sw_strv_add(s->layers, diff_id);
-	json_array_append_new(json_object_get(json_object_get(s->doc, "rootfs"), "diff_ids"),
+	image->layers = sw_strv_add(image->layers, diff_id);
+	json_array_append_new(json_object_get(json_object_get(image->doc, "rootfs"), "diff_ids"),
 			      json_string(diff_id));
 }
 
@@ -203,7 +203,7 @@ void bld_image_add_history(struct bld_image *s, const char *created_by, const ch
 struct apply_ctx {
 	struct bld_image *image;
 	const struct bld_instr *instr;
-	struct bld_shell_options shell; /* expands variables */
+	struct bld_shell_options expand_options; /* for expanding variables */
 	struct sw_error *err;
 };
 
@@ -226,7 +226,8 @@ static int check_args_utf8(struct apply_ctx *a)
 
 static int expand_word(struct apply_ctx *a, const char *text, char **ret)
 {
-	return bld_shell_expand(&a->shell, text, ret, a->err) ?: check_utf8(a, *ret, "the value");
+	return bld_shell_expand(&a->expand_options, text, ret, a->err)
+		       ?: check_utf8(a, *ret, "the value");
 }
 
 static json_t *ensure_config_object(struct apply_ctx *a, const char *key)
@@ -282,7 +283,7 @@ static int apply_env_or_label(struct apply_ctx *a)
 	for (size_t k = 0; rc == 0 && args[k] != NULL; k++) {
 		sw_autofree char *word = NULL;
 
-		rc = bld_shell_expand(&a->shell, args[k], &word, a->err);
+		rc = bld_shell_expand(&a->expand_options, args[k], &word, a->err);
 		if (rc == 0)
 			expanded = sw_strv_add(expanded, word);
 	}
@@ -312,8 +313,8 @@ static json_t *command_json(const struct apply_ctx *a, size_t first)
 			sw_strv_free(shell);
 			return command;
 		}
-		for (char **s = shell; *s != NULL; s++)
-			json_array_append_new(command, json_string(*s));
+		for (char **word = shell; *word != NULL; word++)
+			json_array_append_new(command, json_string(*word));
 		sw_strv_free(shell);
 	}
 	for (size_t k = first; k < sw_strv_len(args); k++)
@@ -352,7 +353,7 @@ static int apply_healthcheck(struct apply_ctx *a)
 			 {"Timeout", h->timeout_ns},
 			 {"StartPeriod", h->start_period_ns},
 			 {"StartInterval", h->start_interval_ns}};
-	json_t *check, *test;
+	json_t *healthcheck, *test;
 
 	if (check_args_utf8(a) < 0)
 		return a->err->code;
@@ -364,14 +365,14 @@ static int apply_healthcheck(struct apply_ctx *a)
 	test = json_pack("[s]", a->instr->node->is_json ? "CMD" : "CMD-SHELL");
 	for (char **arg = a->instr->node->args + 1; *arg != NULL; arg++)
 		json_array_append_new(test, json_string(*arg));
-	check = json_pack("{s:o}", "Test", test);
+	healthcheck = json_pack("{s:o}", "Test", test);
 	for (size_t k = 0; k < SW_COUNT(durations); k++)
 		if (durations[k].ns != 0)
-			json_object_set_new(check, durations[k].key,
+			json_object_set_new(healthcheck, durations[k].key,
 					    json_integer((json_int_t)durations[k].ns));
 	if (h->retries != 0)
-		json_object_set_new(check, "Retries", json_integer(h->retries));
-	json_object_set_new(bld_image_config(a->image), "Healthcheck", check);
+		json_object_set_new(healthcheck, "Retries", json_integer(h->retries));
+	json_object_set_new(bld_image_config(a->image), "Healthcheck", healthcheck);
 	return 0;
 }
 
@@ -412,7 +413,7 @@ static int apply_expose(struct apply_ctx *a)
 	for (char **arg = a->instr->node->args; rc == 0 && *arg != NULL; arg++) {
 		char **words = NULL;
 
-		rc = bld_shell_expand_words(&a->shell, *arg, &words, a->err);
+		rc = bld_shell_expand_words(&a->expand_options, *arg, &words, a->err);
 		for (char **word = words; rc == 0 && word != NULL && *word != NULL; word++)
 			rc = expose_port_range(a, *word);
 		sw_strv_free(words);
@@ -465,8 +466,8 @@ static int apply_shell(struct apply_ctx *a)
 	if (check_args_utf8(a) < 0)
 		return a->err->code;
 	shell = json_array();
-	for (char **s = a->instr->node->args; *s != NULL; s++)
-		json_array_append_new(shell, json_string(*s));
+	for (char **arg = a->instr->node->args; *arg != NULL; arg++)
+		json_array_append_new(shell, json_string(*arg));
 	json_object_set_new(bld_image_config(a->image), "Shell", shell);
 	return 0;
 }
@@ -501,25 +502,26 @@ static int (*const apply_functions[BLD_KIND_COUNT])(struct apply_ctx *) = {
 	[BLD_ONBUILD] = apply_onbuild,
 };
 
-bool bld_image_try_apply(struct bld_image *s, const struct bld_instr *instr, char escape,
+bool bld_image_try_apply(struct bld_image *image, const struct bld_instr *instr, char escape,
 			 const char *created_at, int *ret_rc, struct sw_error *err)
 {
-	struct apply_ctx a = {.image = s,
-			      .instr = instr,
-			      .shell = {.escape = escape, .get_var = bld_image_get_var, .ctx = s},
-			      .err = err};
+	struct apply_ctx a = {
+		.image = image,
+		.instr = instr,
+		.expand_options = {.escape = escape, .get_var = bld_image_get_var, .ctx = image},
+		.err = err};
 
 	if (apply_functions[instr->kind] == NULL)
 		return false;
 	*ret_rc = apply_functions[instr->kind](&a);
 	if (*ret_rc == 0)
-		bld_image_add_history(s, instr->node->original, created_at, NULL);
+		bld_image_add_history(image, instr->node->original, created_at, NULL);
 	return true;
 }
 
-char **bld_image_take_triggers(struct bld_image *s)
+char **bld_image_take_triggers(struct bld_image *image)
 {
-	json_t *config = bld_image_config(s), *trigger;
+	json_t *config = bld_image_config(image), *trigger;
 	char **triggers = NULL;
 	size_t k;
 
@@ -527,14 +529,14 @@ char **bld_image_take_triggers(struct bld_image *s)
 		if (json_is_string(trigger))
 			triggers = sw_strv_add(triggers, json_string_value(trigger));
 	json_object_del(config, "OnBuild");
-	/* This function is called at the start of a stage, which has not yet set CMD. */
-	json_object_del(s->doc, "swarm.cmd");
+	/* This function runs at the start of a stage, so forget that the base stage set CMD. */
+	json_object_del(image->doc, "swarm.cmd");
 	return triggers;
 }
 
-char *bld_image_to_json(const struct bld_image *s)
+char *bld_image_to_json(const struct bld_image *image)
 {
-	json_t *doc = json_deep_copy(s->doc);
+	json_t *doc = json_deep_copy(image->doc);
 	char *text;
 
 	json_object_del(doc, "swarm.cmd");

@@ -11,56 +11,56 @@
 struct bld_image {
 	json_t *doc;       /* the image's OCI configuration document */
 	char **layers;     /* diff IDs, lowest first; NULL-terminated, or NULL if empty */
-	char **args;       /* the ARGs in scope, as NAME=value */
+	char **arg_vars;   /* the ARGs in scope, as NAME=value */
 	char **unset_vars; /* names of variables that are used but not set */
 };
 
 /**
- * Initializes `s` from an image's configuration or, if `config` is NULL, as an empty image for
+ * Initializes `image` from an image's configuration or, if `config` is NULL, as an empty image for
  * `arch`.
  */
-int bld_image_init(struct bld_image *s, const char *config, size_t config_len, const char *arch,
+int bld_image_init(struct bld_image *image, const char *config, size_t config_len, const char *arch,
 		   struct sw_error *err) SW_MUST_CHECK;
 void bld_image_clone(struct bld_image *to, const struct bld_image *from);
-void bld_image_fini(struct bld_image *s);
+void bld_image_fini(struct bld_image *image);
 
 /** Returns the document's "config" object. */
-json_t *bld_image_config(const struct bld_image *s);
+json_t *bld_image_config(const struct bld_image *image);
 /** Returns a string field of "config", or "" if it is missing. */
-const char *bld_image_config_string(const struct bld_image *s, const char *key);
+const char *bld_image_config_string(const struct bld_image *image, const char *key);
 /**
  * Looks up a variable in the image's environment, then in the ARGs. If the variable is unset, adds
- * its name to `unset_vars` and returns NULL. `image` is a struct bld_image; it is untyped so that
- * this function can serve as the callback for variable expansion.
+ * its name to `unset_vars` and returns NULL. This function is the callback for variable expansion;
+ * `ctx` must point to a struct bld_image.
  */
-const char *bld_image_get_var(void *image, const char *name);
+const char *bld_image_get_var(void *ctx, const char *name);
 /** Accessors for a NULL-terminated list of NAME=value strings. */
 void bld_env_set(char ***list, const char *name, const char *value);
 const char *bld_env_get(char *const *list, const char *name);
 /**
- * Returns the environment for a RUN instruction: the image's variables plus the build arguments.
- * The caller frees the result.
+ * Returns the environment for a RUN instruction: the image's variables plus the ARGs in scope. The
+ * caller frees the result.
  */
-char **bld_image_env(const struct bld_image *s);
+char **bld_image_env(const struct bld_image *image);
 /** Returns the shell set by SHELL, or the default shell; the caller frees the result. */
-char **bld_image_shell(const struct bld_image *s);
+char **bld_image_shell(const struct bld_image *image);
 /** Returns the working folder, or "/" if none is set. */
-const char *bld_image_workdir(const struct bld_image *s);
+const char *bld_image_workdir(const struct bld_image *image);
 
 /**
  * Adds an instruction to the image's history, and its layer to the image. `diff_id` is NULL if the
  * instruction did not change any files.
  */
-void bld_image_add_history(struct bld_image *s, const char *created_by, const char *created_at,
+void bld_image_add_history(struct bld_image *image, const char *created_by, const char *created_at,
 			   const char *diff_id);
 /**
  * If the instruction changes only the configuration, executes it, stores 0 or an error code in
- * *ret_rc, and returns true. Otherwise, returns false. `created_at` is the time for the history
- * entry.
+ * *ret_rc, and returns true. Otherwise, returns false. `escape` is the Dockerfile's escape
+ * character, and `created_at` is the time for the history entry.
  */
-bool bld_image_try_apply(struct bld_image *s, const struct bld_instr *instr, char escape,
+bool bld_image_try_apply(struct bld_image *image, const struct bld_instr *instr, char escape,
 			 const char *created_at, int *ret_rc, struct sw_error *err);
 /** Removes and returns the image's ONBUILD triggers; the caller frees the result. */
-char **bld_image_take_triggers(struct bld_image *s);
+char **bld_image_take_triggers(struct bld_image *image);
 /** Serializes the document deterministically; the caller frees the result. */
-char *bld_image_to_json(const struct bld_image *s);
+char *bld_image_to_json(const struct bld_image *image);

@@ -112,10 +112,10 @@ static int mount_overlay(struct bld_root *r, const char *mounts_dir, const char 
 			 struct sw_error *err)
 {
 	sw_autofree char *options =
-		r->upper != NULL
+		r->upper_dir != NULL
 			? sw_asprintf("index=off,metacopy=off,redirect_dir=off,lowerdir=%s,"
 				      "upperdir=%s,workdir=%s",
-				      lower_dirs, r->upper, r->work)
+				      lower_dirs, r->upper_dir, r->work_dir)
 			: sw_asprintf("index=off,metacopy=off,lowerdir=%s", lower_dirs);
 
 	r->mount_point = make_mount_point(mounts_dir, err);
@@ -139,13 +139,13 @@ static int open_root(struct img_store *store, const char *mounts_dir, const char
 	int rc = 0;
 
 	if (writable) {
-		rc = img_store_create_tmp_dir(store, &r.upper, err);
+		rc = img_store_create_tmp_dir(store, &r.upper_dir, err);
 		if (rc == 0)
-			rc = img_store_create_tmp_dir(store, &r.work, err);
+			rc = img_store_create_tmp_dir(store, &r.work_dir, err);
 	}
 	if (rc == 0 && *lower_dirs == 0) {
-		rc = img_store_create_tmp_dir(store, &r.empty_lower, err);
-		lower_dirs = r.empty_lower;
+		rc = img_store_create_tmp_dir(store, &r.empty_lower_dir, err);
+		lower_dirs = r.empty_lower_dir;
 	}
 	/*
 	 * A single read-only folder needs no mount, and overlayfs would refuse to mount it anyway.
@@ -193,9 +193,9 @@ int bld_root_open_dir(const char *dir, struct bld_root *ret, struct sw_error *er
 	return 0;
 }
 
-void bld_root_close(struct bld_root *r, char **ret_upper)
+void bld_root_close(struct bld_root *r, char **ret_upper_dir)
 {
-	if (r->path == NULL && r->upper == NULL && r->empty_lower == NULL)
+	if (r->path == NULL && r->upper_dir == NULL && r->empty_lower_dir == NULL)
 		return;
 	if (r->fd >= 0)
 		close(r->fd);
@@ -203,19 +203,19 @@ void bld_root_close(struct bld_root *r, char **ret_upper)
 		umount2(r->mount_point, MNT_DETACH);
 		rmdir(r->mount_point);
 	}
-	if (r->upper != NULL && ret_upper != NULL)
-		*ret_upper = take_ptr(&r->upper);
-	if (r->upper != NULL)
-		img_store_remove_tmp_dir(r->upper);
-	if (r->work != NULL)
-		img_store_remove_tmp_dir(r->work);
-	if (r->empty_lower != NULL)
-		img_store_remove_tmp_dir(r->empty_lower);
+	if (r->upper_dir != NULL && ret_upper_dir != NULL)
+		*ret_upper_dir = take_ptr(&r->upper_dir);
+	if (r->upper_dir != NULL)
+		img_store_remove_tmp_dir(r->upper_dir);
+	if (r->work_dir != NULL)
+		img_store_remove_tmp_dir(r->work_dir);
+	if (r->empty_lower_dir != NULL)
+		img_store_remove_tmp_dir(r->empty_lower_dir);
 	free(r->path);
 	free(r->mount_point);
-	free(r->upper);
-	free(r->work);
-	free(r->empty_lower);
+	free(r->upper_dir);
+	free(r->work_dir);
+	free(r->empty_lower_dir);
 	*r = (struct bld_root){.fd = -1};
 }
 

@@ -10,19 +10,19 @@
 #include <sys/stat.h>
 
 struct bld_root {
-	int fd; /* an O_PATH descriptor of the root */
-	char *path;
+	int fd;            /* an O_PATH descriptor of the root */
+	char *path;        /* the path of the root on the host */
 	char *mount_point; /* NULL if nothing is mounted */
 	/* overlayfs's upper folder, which receives all changes; NULL if the root is read-only */
-	char *upper;
-	char *work;        /* overlayfs's work folder; NULL if the root is read-only */
-	char *empty_lower; /* an empty folder, used when there are no layers; otherwise NULL */
+	char *upper_dir;
+	char *work_dir;        /* overlayfs's work folder; NULL if the root is read-only */
+	char *empty_lower_dir; /* an empty folder, used when there are no layers; otherwise NULL */
 };
 
 /**
- * Mounts `layers`, a list of diff IDs with the lowest layer first. The caller must keep the layers
- * from being removed, either by calling img_store_hold_layer for each one or by pinning their
- * image. The mount point is created in `mounts_dir`.
+ * Mounts `layers`, a list of diff IDs with the lowest layer first. The caller must protect the
+ * layers from removal, by calling either img_store_hold_layer for each layer or img_store_pin for
+ * their image. The mount point is created in `mounts_dir`.
  */
 int bld_root_open(struct img_store *store, const char *mounts_dir, char *const *layers,
 		  bool writable, struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
@@ -32,11 +32,11 @@ int bld_root_open_dir(const char *dir, struct bld_root *ret, struct sw_error *er
 int bld_root_open_dir_writable(struct img_store *store, const char *mounts_dir, const char *dir,
 			       struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Unmounts the root. Stores the path of the upper folder in *ret_upper, or removes that folder if
- * `ret_upper` is NULL.
+ * Unmounts the root. Stores the path of the upper folder in *ret_upper_dir, or removes that folder if
+ * `ret_upper_dir` is NULL.
  */
-void bld_root_close(struct bld_root *r, char **ret_upper);
-/** Removes mounts and mount points that a killed agent left behind. */
+void bld_root_close(struct bld_root *r, char **ret_upper_dir);
+/** Removes the mounts and mount points left behind by a process that was killed during a build. */
 void bld_root_remove_leftovers(const char *mounts_dir);
 
 /**

@@ -10,7 +10,7 @@
 
 struct run_mount { /* one --mount flag */
 	enum { MOUNT_BIND, MOUNT_CACHE, MOUNT_TMPFS, MOUNT_SECRET } type;
-	char *target, *source, *id, *env, *from; /* option values; NULL if not given */
+	char *target, *source, *id, *env_name, *from; /* option values; NULL if not given */
 	bool read_only, required;
 	enum bld_sharing sharing; /* for a cache */
 	uint64_t size;            /* for a tmpfs, in bytes */
@@ -21,19 +21,19 @@ struct run_mount { /* one --mount flag */
 struct run {
 	struct step *step;
 	char **argv, **env;
-	const char *network; /* "default", "none" or "host" */
-	char *script;        /* the text of a heredoc that starts with #!, or NULL */
-	char *id, *bundle;   /* the container's ID, and the path of its OCI bundle */
+	const char *network;   /* "default", "none" or "host" */
+	char *script;          /* the text of a heredoc that starts with #!, or NULL */
+	char *id, *bundle_dir; /* the container's ID, and the path of its OCI bundle */
 	struct run_mount *mounts;
 	size_t n_mounts;
 	/* Used by run_mounts.c while the command runs: */
-	struct rt_mount *binds;
+	struct rt_mount *binds; /* the bind mounts to pass to the OCI runtime */
 	size_t n_binds, cap_binds;
-	struct bld_root *sources; /* the file systems that type=bind mounts come from */
-	size_t n_sources;
-	struct run_stub *stubs; /* temporary mount points, which are not in the image */
+	struct bld_root *source_roots; /* the file systems that type=bind mounts come from */
+	size_t n_source_roots;
+	struct run_stub *stubs; /* temporary mount points for paths that the image lacks */
 	size_t n_stubs, cap_stubs;
-	struct run_cache *caches;
+	struct run_cache *caches; /* the open folders of the type=cache mounts */
 	size_t n_caches;
 };
 
@@ -46,8 +46,8 @@ int run_mounts_parse(struct run *r) SW_MUST_CHECK;
  */
 int run_mounts_add_to_key(struct run *r) SW_MUST_CHECK;
 /**
- * Fills in r->binds. Waits if another step has locked one of the caches. `has_resolv_conf` says
- * whether /etc/resolv.conf will be mounted too.
+ * Fills in r->binds. Waits if another step has locked the folder of a type=cache mount.
+ * `has_resolv_conf` says whether /etc/resolv.conf will be mounted too.
  */
 int run_mounts_prepare(struct run *r, const struct bld_root *root,
 		       bool has_resolv_conf) SW_MUST_CHECK;
@@ -59,12 +59,10 @@ void run_mounts_add_bind(struct run *r, const struct bld_root *root, char *owned
 			 const char *target, bool read_only);
 /**
  * Undoes run_mounts_prepare: removes the mount points in r->stubs, and releases r->caches and
- * r->sources.
+ * r->source_roots.
  */
 void run_mounts_release(struct run *r, const struct bld_root *root);
 void run_mounts_fini(struct run *r);
 
-/**
- * Prepares the mounts, and fills the folder r->bundle with the files that the OCI runtime needs.
- */
+/** Prepares the mounts, and fills r->bundle_dir with the files that the OCI runtime needs. */
 int run_bundle_write(struct run *r, const struct bld_root *root) SW_MUST_CHECK;

@@ -1,6 +1,7 @@
 /*
  * Writes the OCI bundle for a Dockerfile's RUN instruction: its config.json, and the files that are
- * mounted in /etc (hostname, hosts and resolv.conf).
+ * mounted in /etc (hostname, hosts and resolv.conf). The container's hostname is "buildkitsandbox",
+ * as in Docker's BuildKit.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -16,7 +17,7 @@ enum { PIDS_MAX = 16384, RESOLV_CONF_MAX_BYTES = 64 << 10 };
 
 static int write_bundle_file(const struct run *r, const char *name, const char *text, mode_t mode)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", r->bundle, name);
+	sw_autofree char *path = sw_asprintf("%s/%s", r->bundle_dir, name);
 
 	return sw_write_file_nosync(path, text, strlen(text), mode, r->step->err);
 }
@@ -27,7 +28,7 @@ static int write_bundle_file(const struct run *r, const char *name, const char *
  */
 static int write_script(struct run *r, const struct bld_root *root)
 {
-	sw_autofree char *path = sw_asprintf("%s/script", r->bundle);
+	sw_autofree char *path = sw_asprintf("%s/script", r->bundle_dir);
 	int rc;
 
 	if (r->script == NULL)
@@ -87,31 +88,31 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 	Pb__TaskSpec task;
 	Pb__ContainerSpec container;
 	Pb__Resources limits;
-	struct rt_plan plan = {.id = r->id,
-			       .hostname = "buildkitsandbox",
-			       .task = &task,
-			       .image = &empty_config,
-			       .user = &user,
-			       .rootfs = root->path,
-			       .netns = netns,
-			       .cgroup = cgroup,
-			       .etc_dir = r->bundle,
-			       .has_hosts = true,
-			       .has_resolv_conf = has_resolv_conf,
-			       .shim = s->build->host->shim,
-			       .env = r->env,
-			       .mounts = r->binds,
-			       .n_mounts = r->n_binds,
-			       .has_cgroup_v2 = rt_has_cgroup_v2(),
-			       .host_caps = rt_host_caps(),
-			       .host_file_limit = rt_host_file_limit(),
-			       .apparmor = rt_apparmor_profile()};
+	struct rt_config_input input = {.id = r->id,
+					.hostname = "buildkitsandbox",
+					.task = &task,
+					.image = &empty_config,
+					.user = &user,
+					.rootfs = root->path,
+					.netns = netns,
+					.cgroup = cgroup,
+					.etc_dir = r->bundle_dir,
+					.has_hosts = true,
+					.has_resolv_conf = has_resolv_conf,
+					.shim = s->build->host->shim,
+					.env = r->env,
+					.mounts = r->binds,
+					.n_mounts = r->n_binds,
+					.has_cgroup_v2 = rt_has_cgroup_v2(),
+					.host_caps = rt_host_caps(),
+					.host_file_limit = rt_host_file_limit(),
+					.apparmor = rt_apparmor_profile()};
 	int rc = rt_user_resolve(bld_image_config_string(s->image, "User"), NULL, passwd, group,
 				 &user, s->err);
 
 	fill_task_spec(r, &task, &container, &limits, mounts, mount_ptrs);
 	if (rc == 0)
-		rc = rt_build_config_json(&plan, &json, s->err);
+		rc = rt_build_config_json(&input, &json, s->err);
 	if (rc == 0)
 		rc = write_bundle_file(r, "config.json", json, 0600);
 	rt_user_fini(&user);
@@ -120,12 +121,13 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 
 int run_bundle_write(struct run *r, const struct bld_root *root)
 {
+	/* `netns` is a namespace's path, "none" for a new namespace, or "" for the host's. */
 	const char *netns = "none", *resolv_conf = "";
 	sw_autofree char *host_resolv_conf = NULL;
 	int rc = 0;
 
 	if (sw_streq(r->network, "host"))
-		netns = ""; /* the host's namespace */
+		netns = "";
 	else if (sw_streq(r->network, "default"))
 		rc = r->step->build->host->get_network(r->step->build->host->ctx, &netns,
 						       &resolv_conf, r->step->err);

@@ -43,7 +43,7 @@ static void mount_fini(struct run_mount *m)
 	free(m->target);
 	free(m->source);
 	free(m->id);
-	free(m->env);
+	free(m->env_name);
 	free(m->from);
 	*m = (struct run_mount){0};
 }
@@ -129,10 +129,10 @@ static int parse_option(struct step *s, const char *key, const char *value, stru
 	const struct {
 		const char *key;
 		char **field;
-	} string_options[] = {
-		{"target", &m->target}, {"dst", &m->target}, {"destination", &m->target},
-		{"source", &m->source}, {"src", &m->source}, {"id", &m->id},
-		{"env", &m->env},       {"from", &m->from}};
+	} string_options[] = {{"target", &m->target},      {"dst", &m->target},
+			      {"destination", &m->target}, {"source", &m->source},
+			      {"src", &m->source},         {"id", &m->id},
+			      {"env", &m->env_name},       {"from", &m->from}};
 	bool rw;
 	int rc;
 
@@ -183,7 +183,7 @@ static int normalize_mount(struct step *s, struct run_mount *m)
 						  : m->target);
 		if (m->id == NULL)
 			return fail_invalid_mount(s, "a secret", "needs an id or a target");
-		if (m->target == NULL && m->env == NULL)
+		if (m->target == NULL && m->env_name == NULL)
 			m->target = sw_asprintf("/run/secrets/%s", m->id);
 	}
 	if (m->target == NULL && m->type != MOUNT_SECRET)
@@ -203,7 +203,7 @@ static int parse_mount(struct step *s, const char *text, struct run_mount *ret)
 	struct run_mount m = {.type = MOUNT_BIND};
 	char **options;
 	int rc = step_expand_word(s, text, &word);
-	bool access_given = false;
+	bool ro_or_rw_given = false;
 
 	if (rc < 0)
 		return rc;
@@ -214,14 +214,14 @@ static int parse_mount(struct step *s, const char *text, struct run_mount *ret)
 
 		for (char *c = key; *c != 0; c++) /* keys are case-insensitive */
 			*c = *c >= 'A' && *c <= 'Z' ? (char)(*c | 0x20) : *c;
-		access_given |=
+		ro_or_rw_given |=
 			sw_strv_has((char *[]){"ro", "readonly", "rw", "readwrite", NULL}, key);
 		rc = parse_option(s, key, eq != NULL ? eq + 1 : "", &m);
 	}
 	sw_strv_free(options);
 	if (rc == 0)
 		rc = normalize_mount(s, &m);
-	if (m.type == MOUNT_BIND && !access_given)
+	if (m.type == MOUNT_BIND && !ro_or_rw_given)
 		m.read_only = true;
 	if (rc < 0)
 		mount_fini(&m);
@@ -265,7 +265,7 @@ static int add_mount_to_key(struct run *r, const struct run_mount *m)
 	step_key_add(r->step, "mount", types[m->type]);
 	step_key_add(r->step, "how", options);
 	step_key_add(r->step, "target", m->target != NULL ? m->target : "");
-	step_key_add(r->step, "env", m->env != NULL ? m->env : "");
+	step_key_add(r->step, "env", m->env_name != NULL ? m->env_name : "");
 	if (m->type == MOUNT_SECRET)
 		step_key_add(r->step, "secret", m->id);
 	if (m->type == MOUNT_CACHE)
@@ -293,7 +293,7 @@ int run_mounts_add_to_key(struct run *r)
 
 /* ---- mount points ---- */
 
-/* Records each component of `path` that the image lacks, because the runtime will create it. */
+/* Records a stub for each component of `path` that the image lacks. */
 static void record_stubs(struct run *r, const struct bld_root *root, const char *path,
 			 bool is_folder)
 {
@@ -301,18 +301,18 @@ static void record_stubs(struct run *r, const struct bld_root *root, const char 
 
 	for (char *s = prefix + 1;; s++) {
 		struct stat st;
-		char saved = *s;
+		char saved_char = *s;
 
-		if (saved != '/' && saved != 0)
+		if (saved_char != '/' && saved_char != 0)
 			continue;
 		*s = 0;
 		if (!bld_root_stat(root, prefix, &st)) {
 			sw_grow(r->stubs, r->cap_stubs, r->n_stubs + 1);
-			r->stubs[r->n_stubs++] =
-				(struct run_stub){sw_strdup(prefix), saved == '/' || is_folder};
+			r->stubs[r->n_stubs++] = (struct run_stub){sw_strdup(prefix),
+								   saved_char == '/' || is_folder};
 		}
-		*s = saved;
-		if (saved == 0)
+		*s = saved_char;
+		if (saved_char == 0)
 			return;
 	}
 }
@@ -332,7 +332,7 @@ static void record_standard_stubs(struct run *r, const struct bld_root *root, bo
 }
 
 /*
- * Removes the stubs, deepest first. Keeps the working folder and its parents, and any stub that is
+ * Removes the stubs, deepest first. Keeps the WORKDIR folder and its parents, and any stub that is
  * no longer empty.
  */
 static void remove_stubs(struct run *r, const struct bld_root *root)
@@ -357,7 +357,7 @@ static void remove_stubs(struct run *r, const struct bld_root *root)
 	}
 }
 
-/* ---- making the mounts ---- */
+/* ---- preparing the mounts ---- */
 
 void run_mounts_add_bind(struct run *r, const struct bld_root *root, char *owned_source,
 			 const char *target, bool read_only)
@@ -372,8 +372,8 @@ void run_mounts_add_bind(struct run *r, const struct bld_root *root, char *owned
 }
 
 /*
- * Adds a type=bind mount. The path m->source is resolved inside the stage, image or context that it
- * comes from, so that a symbolic link can't make the runtime mount anything outside.
+ * Adds a type=bind mount. The path m->source is resolved inside the stage, image or build context
+ * named by m->from, so that a symbolic link can't make the runtime mount other files from the host.
  */
 static int bind_from_source(struct run *r, const struct bld_root *root, const struct run_mount *m)
 {
@@ -387,11 +387,12 @@ static int bind_from_source(struct run *r, const struct bld_root *root, const st
 
 	if (rc < 0)
 		return rc;
-	r->sources = sw_realloc(r->sources, sizeof *r->sources * (r->n_sources + 1));
-	source_root = &r->sources[r->n_sources];
+	r->source_roots =
+		sw_realloc(r->source_roots, sizeof *r->source_roots * (r->n_source_roots + 1));
+	source_root = &r->source_roots[r->n_source_roots];
 	rc = source_open(s, &src, !m->read_only, source_root);
 	if (rc == 0)
-		r->n_sources++;
+		r->n_source_roots++;
 	source_fini(&src);
 	if (rc < 0)
 		return rc;
@@ -420,7 +421,7 @@ static int compare_cache_mounts(const void *a, const void *b)
 	return cmp != 0 ? cmp : (int)y->sharing - (int)x->sharing;
 }
 
-/* Opens the cache, waiting while another step holds its lock. */
+/* Opens the cache. While another step holds the lock, bld_cache_open returns 1 and is retried. */
 static int open_cache(struct run *r, const struct run_mount *m, struct run_cache *ret)
 {
 	struct step *s = r->step;
@@ -429,7 +430,7 @@ static int open_cache(struct run *r, const struct run_mount *m, struct run_cache
 
 	while ((rc = bld_cache_open(s->build->host->cache_dir, cache_id(m), m->sharing, &ret->dir,
 				    &ret->lock_fd, s->err)) == 1) {
-		if (step_cancelled(s))
+		if (step_is_cancelled(s))
 			return sw_fail(s->err, SW_ECANCELED, "cancelled");
 		if (!wait_reported) {
 			sw_autofree char *line =
@@ -503,9 +504,9 @@ static int bind_secret(struct run *r, const struct bld_root *root, const struct 
 			       m->id);
 	if (secret == NULL)
 		return 0;
-	if (m->env != NULL) {
+	if (m->env_name != NULL) {
 		value = sw_strndup(secret->data, secret->size);
-		bld_env_set(&r->env, m->env, value);
+		bld_env_set(&r->env, m->env_name, value);
 		explicit_bzero(value, strlen(value));
 	}
 	if (m->target == NULL)
@@ -555,8 +556,8 @@ void run_mounts_release(struct run *r, const struct bld_root *root)
 		bld_cache_close(r->caches[k].lock_fd);
 		free(r->caches[k].dir);
 	}
-	for (size_t k = 0; k < r->n_sources; k++)
-		bld_root_close(&r->sources[k], NULL);
+	for (size_t k = 0; k < r->n_source_roots; k++)
+		bld_root_close(&r->source_roots[k], NULL);
 }
 
 void run_mounts_fini(struct run *r)
@@ -572,6 +573,6 @@ void run_mounts_fini(struct run *r)
 	free(r->caches);
 	free(r->mounts);
 	free(r->binds);
-	free(r->sources);
+	free(r->source_roots);
 	free(r->stubs);
 }

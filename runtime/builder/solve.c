@@ -81,8 +81,8 @@ static int store_image(struct build *b, struct stage *stage, char **ret_id, stru
 		}
 		json_object_set_new(labels, key, json_string(eq != NULL ? eq + 1 : ""));
 	}
-	if (b->created_time[0] != 0)
-		json_object_set_new(image->doc, "created", json_string(b->created_time));
+	if (b->epoch_rfc3339[0] != 0)
+		json_object_set_new(image->doc, "created", json_string(b->epoch_rfc3339));
 	config = bld_image_to_json(image);
 	if (config == NULL)
 		return sw_fail(err, SW_EINVAL,
@@ -91,23 +91,23 @@ static int store_image(struct build *b, struct stage *stage, char **ret_id, stru
 	if (rc == 0)
 		rc = img_store_add_image(b->host->store, config, strlen(config), manifest,
 					 strlen(manifest), b->options->tags, ret_id, err);
-	if (rc == 0)
+	if (rc == 0) /* record that the image did not come from a registry */
 		rc = img_store_mark_local(b->host->store, *ret_id, err);
 	return rc;
 }
 
-static int find_target(const struct build *b, size_t *ret, struct sw_error *err)
+static int find_target_stage(const struct build *b, size_t *ret, struct sw_error *err)
 {
-	int found;
+	int index;
 
 	*ret = b->program.n_stages - 1;
 	if (*b->options->target == 0)
 		return 0;
-	found = bld_stage_find(&b->program, b->options->target, b->program.n_stages);
-	if (found < 0)
+	index = bld_stage_find(&b->program, b->options->target, b->program.n_stages);
+	if (index < 0)
 		return sw_fail(err, SW_ENOTFOUND, "target stage \"%s\" could not be found",
 			       b->options->target);
-	*ret = (size_t)found;
+	*ret = (size_t)index;
 	return 0;
 }
 
@@ -119,10 +119,10 @@ static void join_stages(struct build *b)
 	}
 }
 
-static int build_target(struct build *b, char **ret_id, struct sw_error *err)
+static int build_target_stage(struct build *b, char **ret_id, struct sw_error *err)
 {
 	size_t target;
-	int rc = find_target(b, &target, err);
+	int rc = find_target_stage(b, &target, err);
 
 	if (rc == 0)
 		rc = stage_resolve_global_args(b, err);
@@ -131,7 +131,7 @@ static int build_target(struct build *b, char **ret_id, struct sw_error *err)
 	stage_start(b, target);
 	rc = stage_wait(b, target, err);
 	join_stages(b);
-	if (rc < 0 && b->failed) { /* report the first failure, not one that it caused */
+	if (rc < 0 && b->failed) { /* report the first failure, not its consequences */
 		*err = b->err;
 		rc = err->code;
 	}
@@ -190,9 +190,9 @@ static void emit_warnings(struct build *b)
 	for (size_t k = 0; k < b->warnings.n; k++) {
 		const struct bld_warning *w = &b->warnings.items[k];
 		sw_autofree char *text = sw_asprintf("%s: %s", w->rule, w->text);
-		sw_autofree char *diagnostic =
-			bld_format_diagnostic(b->options->file_name, b->options->text,
-					      b->options->text_len, w->pos, text);
+		sw_autofree char *diagnostic = bld_format_diagnostic(
+			b->options->dockerfile_name, b->options->dockerfile_text,
+			b->options->dockerfile_len, w->pos, text);
 
 		build_emit_event(b, BLD_EV_DIAGNOSTIC, 0, NULL, diagnostic, 0);
 	}
@@ -208,10 +208,10 @@ static void emit_error(struct build *b, struct sw_error *err)
 
 	if (b->err_pos.line == 0 || err->code == SW_ECANCELED)
 		return;
-	diagnostic = bld_format_diagnostic(b->options->file_name, b->options->text,
-					   b->options->text_len, b->err_pos, err->msg);
+	diagnostic = bld_format_diagnostic(b->options->dockerfile_name, b->options->dockerfile_text,
+					   b->options->dockerfile_len, b->err_pos, err->msg);
 	build_emit_event(b, BLD_EV_DIAGNOSTIC, 0, NULL, diagnostic, 0);
-	sw_wrap(err, "%s:%d", b->options->file_name, b->err_pos.line);
+	sw_wrap(err, "%s:%d", b->options->dockerfile_name, b->err_pos.line);
 }
 
 int bld_build(const struct bld_host *host, const struct bld_options *options, char **ret_id,
@@ -227,10 +227,11 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 	pthread_mutex_init(&b.lock, NULL);
 	pthread_cond_init(&b.step_or_stage_ended, NULL);
 	if (options->epoch != IMG_KEEP_TIMES)
-		sw_time_rfc3339(options->epoch * 1000, b.created_time);
+		sw_time_rfc3339(options->epoch * 1000, b.epoch_rfc3339);
 	rc = create_dirs(&b, err);
 	if (rc == 0)
-		rc = bld_file_parse(options->text, options->text_len, &b.file, &b.err_pos, err);
+		rc = bld_file_parse(options->dockerfile_text, options->dockerfile_len, &b.file,
+				    &b.err_pos, err);
 	if (rc == 0)
 		rc = bld_program_from_file(&b.file, &b.program, &b.err_pos, err);
 	if (rc == 0 && b.program.n_stages > STAGES_MAX)
@@ -240,7 +241,7 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 		b.stages = sw_new_n(struct stage, b.program.n_stages);
 		for (size_t k = 0; k < b.program.n_stages; k++)
 			b.stages[k] = (struct stage){.build = &b, .index = k};
-		rc = build_target(&b, ret_id, err);
+		rc = build_target_stage(&b, ret_id, err);
 		emit_warnings(&b);
 	}
 	if (rc < 0)

@@ -1,6 +1,6 @@
 /**
- * Builds an image from a Dockerfile. The target stage and the stages that it depends on each run on
- * a separate thread. A step (one instruction) reuses a cached layer if there is one; otherwise, it
+ * Builds an image from a Dockerfile. Only the target stage and its dependencies are built, each on
+ * its own thread. A step (one instruction) reuses a cached layer if there is one; otherwise, it
  * runs in a new overlay mount.
  *
  * A step's cache key is a digest of three things: the layers below the step, the instruction with
@@ -30,7 +30,7 @@ enum bld_event_kind {
 
 struct bld_event {
 	enum bld_event_kind kind;
-	unsigned step_number; /* counted from 1 across the whole build; 0 for WARNING */
+	unsigned step_number; /* counted from 1 across the whole build; 0 for DIAGNOSTIC */
 	const char *name;     /* such as "[build 2/5] RUN make"; set for START and CACHED */
 	const char *text;     /* a line of output, or the reason for a failure */
 	uint64_t duration_ms; /* the step's duration; set for DONE and FAILED */
@@ -46,7 +46,7 @@ struct bld_host {
 	const char *cache_dir;      /* for RUN --mount=type=cache */
 	const char *runtime, *shim; /* paths of the OCI runtime and the swarm-shim helper program */
 	const char *cgroup_parent;
-	unsigned max_parallel_steps; /* how many steps may run at once; 0 means 2 */
+	unsigned max_parallel_steps; /* how many steps may run at once; defaults to 2 if 0 */
 	/** Finds the image in the store. Pulls it if it is missing, or if `pull` is set. */
 	int (*get_image)(void *ctx, const char *name, bool pull, struct img_image **ret,
 			 struct sw_error *err);
@@ -57,7 +57,7 @@ struct bld_host {
 			   struct sw_error *err);
 	void (*on_event)(void *ctx, const struct bld_event *e);
 	void *ctx;
-	const atomic_bool *cancel;
+	const atomic_bool *cancel; /* the build stops when this becomes true */
 };
 
 struct bld_named_context { /* --build-context */
@@ -67,16 +67,16 @@ struct bld_named_context { /* --build-context */
 };
 
 struct bld_options {
-	const char *file_name;   /* the Dockerfile's name, for messages */
-	const char *text;        /* the Dockerfile's content */
-	size_t text_len;         /* in bytes */
-	const char *target;      /* the stage to build, or "" for the last one */
-	char *const *build_args; /* --build-arg, as NAME=value */
-	char *const *labels;
-	char *const *tags; /* NULL-terminated, or NULL */
-	bool no_cache;     /* ignore cached steps */
-	bool pull;         /* pull base images even if they are already in the store */
-	struct bld_context *context;
+	const char *dockerfile_name; /* for messages */
+	const char *dockerfile_text;
+	size_t dockerfile_len;       /* in bytes */
+	const char *target;          /* the stage to build, or "" for the last one */
+	char *const *build_args;     /* --build-arg, as NAME=value */
+	char *const *labels;         /* --label, as NAME=value */
+	char *const *tags;           /* NULL-terminated, or NULL */
+	bool no_cache;               /* ignore cached steps */
+	bool pull;                   /* pull base images even if they are already in the store */
+	struct bld_context *context; /* the main build context */
 	const struct bld_named_context *named_contexts;
 	size_t n_named_contexts;
 	const struct bld_secret *secrets;
@@ -84,7 +84,8 @@ struct bld_options {
 	const char *network;  /* "default" (or ""), "none" or "host" */
 	const char *platform; /* "" means this machine's platform */
 	int64_t epoch;        /* SOURCE_DATE_EPOCH in seconds, or IMG_KEEP_TIMES if not given */
-	uint64_t memory, nano_cpus; /* limits for each RUN; 0 means no limit */
+	/* Limits for each RUN, in bytes and in billionths of a CPU; 0 means no limit. */
+	uint64_t memory, nano_cpus;
 };
 
 /**
@@ -95,7 +96,7 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 	      struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Removes the processes, mounts and secrets that builds left behind when the agent was killed. Call
- * this before the first build.
+ * Removes the processes, mounts and secrets left behind if this program was killed during a build.
+ * Call this before the first build.
  */
 void bld_remove_leftovers(const char *run_dir, const char *runtime);

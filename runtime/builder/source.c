@@ -26,6 +26,7 @@ int source_find(struct step *s, const char *name, struct source *ret)
 	struct build *b = s->build;
 	const struct bld_named_context *named_context =
 		*name != 0 ? build_find_named_context(b, name) : NULL;
+	/* If `name` is an image, loading it is reported as a separate step. */
 	struct step image_step = {.build = b, .stage = s->stage, .err = s->err};
 	struct bld_image image = {0};
 	int stage_index, rc;
@@ -60,17 +61,17 @@ void source_fini(struct source *src)
 
 int source_open(struct step *s, const struct source *src, bool writable, struct bld_root *ret)
 {
-	const char *tree = NULL;
+	const char *tree_dir = NULL;
 	int rc;
 
 	if (src->context == NULL)
 		return bld_root_open(s->build->host->store, s->build->mounts_dir, src->layers,
 				     writable, ret, s->err);
-	rc = bld_context_ensure_tree(src->context, s->build->host->store, &tree, s->err);
+	rc = bld_context_ensure_tree(src->context, s->build->host->store, &tree_dir, s->err);
 	if (rc == 0 && writable)
-		return bld_root_open_dir_writable(s->build->host->store, s->build->mounts_dir, tree,
-						  ret, s->err);
-	return rc == 0 ? bld_root_open_dir(tree, ret, s->err) : rc;
+		return bld_root_open_dir_writable(s->build->host->store, s->build->mounts_dir,
+						  tree_dir, ret, s->err);
+	return rc == 0 ? bld_root_open_dir(tree_dir, ret, s->err) : rc;
 }
 
 static int digest_in_root(struct step *s, const struct bld_root *root, const char *pattern,
@@ -95,8 +96,9 @@ static int digest_in_root(struct step *s, const struct bld_root *root, const cha
 }
 
 /*
- * For a build context, uses the digests that the client sent, unless the path passes through a
- * symbolic link. In all other cases, reads and hashes the files.
+ * A build context is uploaded with the digests of its files, so bld_context_digest doesn't need to
+ * read them. That function returns SW_EUNSUPP if a path passes through a symbolic link. In that
+ * case, and for layers, the files are read and hashed here.
  */
 int source_digest(struct step *s, const struct source *src, const char *pattern,
 		  const struct bld_ignore *exclude, char hex[65])

@@ -21,8 +21,8 @@ struct source {
 int source_find(struct step *s, const char *name, struct source *ret) SW_MUST_CHECK;
 void source_fini(struct source *src);
 /**
- * Computes a digest of the files that match the pattern, and writes the digest to `hex`. Returns
- * SW_ENOTFOUND if no file matches.
+ * Computes a digest of the files that match `pattern` but not `exclude` (which may be NULL), and
+ * writes the digest to `hex`. Returns SW_ENOTFOUND if no file matches.
  */
 int source_digest(struct step *s, const struct source *src, const char *pattern,
 		  const struct bld_ignore *exclude, char hex[65]) SW_MUST_CHECK;

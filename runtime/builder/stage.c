@@ -12,7 +12,7 @@
 #include "runtime/builder/step.h"
 #include "runtime/image/manifest.h"
 
-/* ---- global build arguments ---- */
+/* ---- global ARGs ---- */
 
 struct scope { /* the variables that FROM lines and global ARGs can use */
 	char **vars;
@@ -33,7 +33,7 @@ static char **predefined_args(const struct build *b)
 		const struct {
 			const char *name;
 			char *value;
-		} rows[] = {
+		} platform_vars[] = {
 			{"PLATFORM",
 			 sw_asprintf("%s/%s%s%s", host.os, host.arch,
 				     *host.variant != 0 && !sw_streq(host.arch, "arm64") ? "/" : "",
@@ -43,11 +43,12 @@ static char **predefined_args(const struct build *b)
 			{"VARIANT", sw_strdup(host.variant)},
 		};
 
-		for (size_t k = 0; k < SW_COUNT(rows); k++) {
-			sw_autofree char *name = sw_asprintf("%s%s", prefixes[i], rows[k].name);
+		for (size_t k = 0; k < SW_COUNT(platform_vars); k++) {
+			sw_autofree char *name =
+				sw_asprintf("%s%s", prefixes[i], platform_vars[k].name);
 
-			bld_env_set(&args, name, rows[k].value);
-			free(rows[k].value);
+			bld_env_set(&args, name, platform_vars[k].value);
+			free(platform_vars[k].value);
 		}
 	}
 	bld_env_set(&args, "TARGETSTAGE",
@@ -105,7 +106,7 @@ int stage_wait(struct build *b, size_t index, struct sw_error *err)
 	int rc = 0;
 
 	pthread_mutex_lock(&b->lock);
-	if (stage->state == STAGE_IDLE) {
+	if (stage->state == STAGE_NOT_STARTED) {
 		stage->state = STAGE_RUNNING;
 		if (pthread_create(&stage->thread, NULL, stage_thread, stage) == 0)
 			stage->has_thread = true;
@@ -126,7 +127,7 @@ static void start_thread(struct build *b, size_t index)
 	struct stage *stage = &b->stages[index];
 
 	pthread_mutex_lock(&b->lock);
-	if (stage->state == STAGE_IDLE &&
+	if (stage->state == STAGE_NOT_STARTED &&
 	    pthread_create(&stage->thread, NULL, stage_thread, stage) == 0) {
 		stage->state = STAGE_RUNNING;
 		stage->has_thread = true;
@@ -221,7 +222,7 @@ static int load_base(struct stage *stage, struct bld_image *ret, struct sw_error
  * An ARG takes its value from --build-arg, or else from its own default, or else from the global
  * ARG of the same name.
  */
-static int run_arg_instr(struct step *s)
+static int execute_arg_instr(struct step *s)
 {
 	for (char **arg = s->instr->node->args; *arg != NULL; arg++) {
 		sw_autofree char *name = NULL, *value = NULL, *expanded = NULL;
@@ -239,21 +240,21 @@ static int run_arg_instr(struct step *s)
 		else
 			value = sw_strdup(bld_env_get(s->build->global_args, name));
 		if (value != NULL)
-			bld_env_set(&s->image->args, name, value);
+			bld_env_set(&s->image->arg_vars, name, value);
 	}
 	bld_image_add_history(s->image, s->instr->node->original, step_created_at(s), NULL);
 	return 0;
 }
 
-static int run_step(struct step *s)
+static int execute_instr(struct step *s)
 {
 	int rc = 0;
 
-	if (step_cancelled(s))
+	if (step_is_cancelled(s))
 		return sw_fail(s->err, SW_ECANCELED, "cancelled");
 	switch (s->instr->kind) {
 	case BLD_ARG:
-		return run_arg_instr(s);
+		return execute_arg_instr(s);
 	case BLD_ADD:
 	case BLD_COPY:
 		return step_copy(s);
@@ -299,9 +300,9 @@ static void record_failure(struct build *b, const struct bld_node *node, const s
 	pthread_mutex_unlock(&b->lock);
 }
 
-static int run_instr_as_step(struct stage *stage, struct bld_image *image,
-			     const struct bld_instr *instr, char escape, size_t number,
-			     size_t total, struct sw_error *err)
+static int execute_as_step(struct stage *stage, struct bld_image *image,
+			   const struct bld_instr *instr, char escape, size_t instr_number,
+			   size_t n_instrs, struct sw_error *err)
 {
 	struct step s = {.build = stage->build,
 			 .stage = stage,
@@ -315,9 +316,9 @@ static int run_instr_as_step(struct stage *stage, struct bld_image *image,
 	int rc;
 
 	s.name = sw_asprintf("[%s %zu/%zu] %.200s",
-			     parsed->name != NULL ? parsed->name : default_name, number, total,
-			     instr->node->original);
-	rc = run_step(&s);
+			     parsed->name != NULL ? parsed->name : default_name, instr_number,
+			     n_instrs, instr->node->original);
+	rc = execute_instr(&s);
 	warn_unset_variables(&s);
 	sw_buf_fini(&s.key_input);
 	free(s.name);
@@ -344,8 +345,8 @@ static int run_onbuild_triggers(struct stage *stage, struct bld_image *image, st
 				rc = sw_fail(err, SW_EINVAL,
 					     "FROM isn't allowed as an ONBUILD trigger");
 			if (rc == 0)
-				rc = run_instr_as_step(stage, image, &instr, file.escape, k + 1,
-						       file.n_nodes, err);
+				rc = execute_as_step(stage, image, &instr, file.escape, k + 1,
+						     file.n_nodes, err);
 		}
 		bld_file_fini(&file);
 		if (rc < 0)
@@ -367,8 +368,8 @@ static int run_stage(struct stage *stage, struct bld_image *image)
 		rc = run_onbuild_triggers(stage, image, &err);
 	for (size_t k = 0; rc == 0 && k < parsed->n_instrs; k++) {
 		node = parsed->instrs[k].node;
-		rc = run_instr_as_step(stage, image, &parsed->instrs[k], b->file.escape, k + 1,
-				       parsed->n_instrs, &err);
+		rc = execute_as_step(stage, image, &parsed->instrs[k], b->file.escape, k + 1,
+				     parsed->n_instrs, &err);
 	}
 	if (rc < 0)
 		record_failure(b, node, &err);

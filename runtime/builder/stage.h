@@ -11,11 +11,11 @@
 struct build;
 struct step;
 
-enum stage_state { STAGE_IDLE, STAGE_RUNNING, STAGE_DONE, STAGE_FAILED };
+enum stage_state { STAGE_NOT_STARTED, STAGE_RUNNING, STAGE_DONE, STAGE_FAILED };
 
 struct stage {
 	struct build *build;
-	size_t index;
+	size_t index; /* the position in the Dockerfile, counted from 0 */
 	pthread_t thread;
 	bool has_thread; /* there is a thread to join */
 	enum stage_state state;
@@ -23,7 +23,7 @@ struct stage {
 };
 
 /**
- * Sets the global build arguments: the predefined ones, such as TARGETARCH, and the ARGs before the
+ * Sets the global ARGs: the predefined ones, such as TARGETARCH, and those declared before the
  * first FROM. Call this before any stage starts.
  */
 int stage_resolve_global_args(struct build *b, struct sw_error *err) SW_MUST_CHECK;
@@ -39,6 +39,6 @@ void stage_start(struct build *b, size_t index);
 int stage_wait(struct build *b, size_t index, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Finds or pulls an image and initializes *ret from it. The progress display shows the operation as
- * a step titled "FROM name". The image is pinned until the build ends.
+ * a step titled "FROM name". The image is protected from removal until the build ends.
  */
 int stage_load_image(struct step *s, const char *name, struct bld_image *ret) SW_MUST_CHECK;

@@ -53,7 +53,7 @@ void step_warn(struct step *s, const char *rule, const char *fmt, ...)
 	pthread_mutex_unlock(&s->build->lock);
 }
 
-bool step_cancelled(const struct step *s)
+bool step_is_cancelled(const struct step *s)
 {
 	return atomic_load(s->build->host->cancel) || s->build->failed;
 }
@@ -95,14 +95,14 @@ const char *step_created_at(const struct step *s)
 {
 	const char *last_layer_time = json_string_value(json_object_get(s->image->doc, "created"));
 
-	return s->build->created_time[0] != 0 ? s->build->created_time
-	       : last_layer_time != NULL      ? last_layer_time
-					      : "1970-01-01T00:00:00Z";
+	return s->build->epoch_rfc3339[0] != 0 ? s->build->epoch_rfc3339
+	       : last_layer_time != NULL       ? last_layer_time
+					       : "1970-01-01T00:00:00Z";
 }
 
 /*
- * The store never removes a held layer. This records the layer, so that the build can release it at
- * the end.
+ * A hold on a layer prevents the image store from removing it. This function records a hold, so
+ * that it can be released when the build ends.
  */
 static void record_held_layer(struct build *b, const char *diff_id)
 {
@@ -135,7 +135,10 @@ static void release_step_slot(struct build *b)
  */
 static int store_layer(struct step *s, char *upper_dir, char **ret_diff_id)
 {
-	/* The split file holds what is needed to rebuild the layer's tar archive from its files. */
+	/*
+	 * img_pack writes a ".split" file, which contains the metadata needed to recreate the
+	 * layer's tar archive from the unpacked files.
+	 */
 	sw_autofree char *split_path = sw_asprintf("%s.split", upper_dir);
 	struct img_pack_result packed;
 	int rc = img_pack(upper_dir, s->build->options->epoch, split_path, NULL, NULL, &packed,
@@ -166,7 +169,7 @@ static int build_layer(struct step *s, bool from_scratch,
 	if (rc < 0)
 		return rc;
 	rc = make_changes(s, &root, arg);
-	if (rc == 0 && step_cancelled(s))
+	if (rc == 0 && step_is_cancelled(s))
 		rc = sw_fail(s->err, SW_ECANCELED, "cancelled");
 	bld_root_close(&root, rc == 0 ? &upper_dir : NULL);
 	return rc == 0 ? store_layer(s, upper_dir, ret_diff_id) : rc;
@@ -183,7 +186,7 @@ static void set_created_time(struct step *s, const char *diff_id)
 	struct stat st;
 	char text[32];
 
-	if (s->build->created_time[0] == 0 && diff_id != NULL &&
+	if (s->build->epoch_rfc3339[0] == 0 && diff_id != NULL &&
 	    img_store_layer_info(s->build->host->store, diff_id, &dir, NULL, &ignored) == 0 &&
 	    stat(dir, &st) == 0)
 		json_object_set_new(s->image->doc, "created",
@@ -208,7 +211,7 @@ int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 	if (!s->build->options->no_cache &&
 	    img_store_find_step(store, key, &diff_id, &ignored) == 0) {
 		step_begin(s, BLD_EV_CACHED);
-		if (diff_id != NULL) /* a layer from the cache is already held */
+		if (diff_id != NULL) /* img_store_find_step has put a hold on the layer */
 			record_held_layer(s->build, diff_id);
 		set_created_time(s, diff_id);
 		bld_image_add_history(s->image, created_by, step_created_at(s), diff_id);
@@ -216,8 +219,8 @@ int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 	}
 	acquire_step_slot(s->build);
 	step_begin(s, BLD_EV_START);
-	rc = step_cancelled(s) ? sw_fail(s->err, SW_ECANCELED, "cancelled")
-			       : build_layer(s, from_scratch, make_changes, arg, &diff_id);
+	rc = step_is_cancelled(s) ? sw_fail(s->err, SW_ECANCELED, "cancelled")
+				  : build_layer(s, from_scratch, make_changes, arg, &diff_id);
 	release_step_slot(s->build);
 	if (rc == 0)
 		rc = img_store_add_step(store, key, diff_id, s->err);

@@ -21,7 +21,7 @@ struct step {
 	struct bld_image *image; /* the stage's image so far, which the step updates */
 	const struct bld_instr *instr;
 	char escape;             /* the Dockerfile's escape character */
-	unsigned number;         /* the step's number in events */
+	unsigned number;         /* identifies the step in progress events */
 	char *name;              /* for the progress display, such as "[build 2/5] RUN make" */
 	struct sw_buf key_input; /* the text that is hashed to form the cache key */
 	struct sw_error *err;
@@ -33,22 +33,25 @@ void step_key_add_list(struct step *s, const char *name, char *const *list);
 /** Expands the stage's variables in a word. The caller frees *ret. */
 int step_expand_word(struct step *s, const char *text, char **ret) SW_MUST_CHECK;
 
-/** Assigns the step its number and sends its first event. */
+/** Assigns the step its number and sends its first progress event. */
 void step_begin(struct step *s, enum bld_event_kind kind);
 /** Sends a line of the step's output, with asterisks in place of secrets. */
 void step_emit_line(struct step *s, const char *line);
-/** Records a warning about the instruction, unless the Dockerfile has disabled `rule`. */
+/**
+ * Records a warning about the instruction, unless the Dockerfile has disabled the lint rule named
+ * `rule`.
+ */
 void step_warn(struct step *s, const char *rule, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 /** Whether the build was cancelled, or another step has failed. */
-bool step_cancelled(const struct step *s);
+bool step_is_cancelled(const struct step *s);
 /** The timestamp for the step's entry in the image's history. */
 const char *step_created_at(const struct step *s);
 
 /**
  * Hashes s->key_input and looks up the resulting key in the cache. On a miss, runs `make_changes`
- * in a writable root on top of the stage's layers (or in an empty root, if `from_scratch` is set),
- * packs the changes into a layer, and caches the layer. In either case, adds the layer to the
+ * in a writable file system on top of the stage's layers (or in an empty one, if `from_scratch` is
+ * set), packs the changes into a layer, and caches the layer. In either case, adds the layer to the
  * image, with `created_by` as the text of its history entry.
  */
 int step_add_layer(struct step *s, bool from_scratch, const char *created_by,

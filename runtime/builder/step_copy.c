@@ -21,7 +21,7 @@
 
 enum {
 	DOWNLOAD_MAX_BYTES = 1 << 30,
-	MAGIC_BYTES = 512 /* how much of a file is read to recognize an archive */
+	ARCHIVE_HEADER_BYTES = 512 /* how much of a file is read to recognize an archive */
 };
 
 /* A parsed ADD or COPY instruction. */
@@ -30,11 +30,11 @@ struct copy_instr {
 	char **patterns; /* the source paths, with variables expanded; NULL if there are none */
 	char *dest;      /* absolute; a trailing slash is kept */
 	char *owner;     /* "user:group", or NULL to keep the owner */
-	struct bld_mode mode;
+	struct bld_mode mode;               /* the parsed form of mode_text */
 	char *mode_text;                    /* the value of --chmod, or NULL to keep the mode */
 	bool keep_parents, unpack_archives; /* --parents and --unpack */
-	struct bld_ignore *exclude;
-	char **urls;     /* the sources that are URLs */
+	struct bld_ignore *exclude;         /* the --exclude patterns, or NULL */
+	char **urls;                        /* the sources that are URLs */
 	char **heredocs; /* two strings for each heredoc: its name, then its text */
 	struct download {
 		char *name, *data;
@@ -91,7 +91,7 @@ static int add_heredoc(struct step *s, struct copy_instr *c, const struct bld_he
 	return rc;
 }
 
-static int parse_source(struct step *s, struct copy_instr *c, size_t arg_index)
+static int parse_source_arg(struct step *s, struct copy_instr *c, size_t arg_index)
 {
 	int heredoc_index = bld_heredoc_index(s->instr->node, arg_index);
 	sw_autofree char *word = NULL;
@@ -178,7 +178,7 @@ static int parse_instruction(struct step *s, struct copy_instr *c)
 	int rc = 0;
 
 	for (size_t k = 0; rc == 0 && k + 1 < n; k++)
-		rc = parse_source(s, c, k);
+		rc = parse_source_arg(s, c, k);
 	if (rc == 0)
 		rc = parse_dest(s, c, args[n - 1]);
 	if (rc == 0)
@@ -299,7 +299,7 @@ static int unpack_if_archive(struct step *s, const struct bld_copy_options *opti
 {
 	sw_autoclose int fd = sw_open_regular_file(options->from->fd, source, SW_FOLLOW_ALL),
 			 dest_fd = -1;
-	unsigned char magic[MAGIC_BYTES];
+	unsigned char magic[ARCHIVE_HEADER_BYTES];
 	struct img_unpack_result result;
 	struct stat st;
 	char fd_path[48], path[4096];
@@ -316,14 +316,14 @@ static int unpack_if_archive(struct step *s, const struct bld_copy_options *opti
 	rc = bld_root_mkdir(options->to, dest, 0, 0, &dest_fd, s->err);
 	if (rc < 0)
 		return rc;
-	/* img_unpack_fd uses a child process that can't see dest_fd, so it needs a path. */
+	/* img_unpack_fd takes a path, because it runs a child process that can't use dest_fd. */
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", dest_fd);
 	n = readlink(fd_path, path, sizeof path - 1);
 	if (n < 0)
 		return sw_fail_sys(s->err, errno, "resolve the path of %s", dest);
 	path[n] = 0;
 	rc = img_unpack_fd(fd, path, TAR_ARCHIVE, NULL, &result, s->err);
-	/* A compressed file that is not an archive is copied unchanged. */
+	/* A compressed file that does not contain a tar archive is copied unchanged. */
 	if (rc == SW_ECORRUPT && strstr(s->err->msg, "not a readable tar") != NULL) {
 		if (!dest_existed)
 			rmdir(path);
@@ -408,7 +408,7 @@ static int copy_into_root(struct step *s, struct bld_root *root, void *arg)
 					   .set_owner = c->owner != NULL,
 					   .mode = c->mode,
 					   .max_mtime = s->build->options->epoch,
-					   .mtimes_from = c->from_tree.context,
+					   .mtime_context = c->from_tree.context,
 					   .exclude = c->exclude,
 					   .cancel = s->build->host->cancel};
 	int rc = 0;
@@ -432,15 +432,15 @@ static int copy_into_root(struct step *s, struct bld_root *root, void *arg)
 
 static int fill_cache_key(struct step *s, struct copy_instr *c)
 {
-	char options[16];
+	char flags[16];
 	int rc = 0;
 
 	step_key_add(s, "kind", bld_instr_kind_name(s->instr->kind));
 	step_key_add(s, "dest", c->dest);
 	step_key_add(s, "owner", c->owner != NULL ? c->owner : "");
 	step_key_add(s, "mode", c->mode_text != NULL ? c->mode_text : "");
-	snprintf(options, sizeof options, "%d %d", c->keep_parents, c->unpack_archives);
-	step_key_add(s, "how", options);
+	snprintf(flags, sizeof flags, "%d %d", c->keep_parents, c->unpack_archives);
+	step_key_add(s, "how", flags);
 	step_key_add_list(s, "heredocs", c->heredocs);
 	for (char **pattern = c->patterns; rc == 0 && pattern != NULL && *pattern != NULL;
 	     pattern++) {

@@ -20,8 +20,8 @@
 #include <stdio.h>
 
 enum {
-	LINE_BYTES_MAX = 4096,
-	LINES_MAX = 100000, /* per step; further lines of output are dropped */
+	LINE_MAX_BYTES = 4096,
+	OUTPUT_LINES_MAX = 100000, /* per step; further lines of output are dropped */
 	DELETE_TIMEOUT_MS = 30000,
 	POLL_MS = 50, /* how often to check whether the command has exited or been cancelled */
 };
@@ -109,8 +109,8 @@ static int select_network_and_check_security(struct run *r)
 	 */
 	if (sw_streq(network, "host") && !sw_streq(r->step->build->options->network, "host"))
 		return sw_fail(r->step->err, SW_EDENIED,
-			       "RUN --network=host would give the command access to the builder's "
-			       "network. To allow that, use image build --network host");
+			       "RUN --network=host would give the command access to the node's "
+			       "network. To allow that, start the build with --network host");
 	r->network = *network != 0 ? network : "default";
 	return 0;
 }
@@ -135,7 +135,7 @@ static int fill_cache_key(struct run *r)
 /* ---- running ---- */
 
 struct output {
-	char line[LINE_BYTES_MAX]; /* the line that is being collected */
+	char line[LINE_MAX_BYTES]; /* the line that is being collected */
 	size_t line_len, n_lines;
 	char last_line[200]; /* for the error message */
 };
@@ -149,7 +149,7 @@ static void flush_line(struct run *r, struct output *output)
 		if ((unsigned char)output->line[k] < ' ' && output->line[k] != '\t' &&
 		    output->line[k] != '\033')
 			output->line[k] = ' ';
-	if (output->n_lines++ < LINES_MAX)
+	if (output->n_lines++ < OUTPUT_LINES_MAX)
 		step_emit_line(r->step, output->line);
 	snprintf(output->last_line, sizeof output->last_line, "%.190s", output->line);
 	output->line_len = 0;
@@ -158,7 +158,7 @@ static void flush_line(struct run *r, struct output *output)
 static void append_output(struct run *r, struct output *output, const char *p, size_t n)
 {
 	for (size_t k = 0; k < n; k++) {
-		if (p[k] == '\n' || p[k] == '\r' || output->line_len == LINE_BYTES_MAX - 1)
+		if (p[k] == '\n' || p[k] == '\r' || output->line_len == LINE_MAX_BYTES - 1)
 			flush_line(r, output);
 		if (p[k] != '\n' && p[k] != '\r')
 			output->line[output->line_len++] = p[k];
@@ -173,7 +173,7 @@ static int spawn_runtime(struct run *r, int output_fd, pid_t *ret)
 			state_dir,
 			(char *)"run",
 			(char *)"--bundle",
-			r->bundle,
+			r->bundle_dir,
 			r->id,
 			NULL};
 	const int fds[] = {-1, output_fd, output_fd};
@@ -211,7 +211,7 @@ static int forward_output(struct run *r, int fd, pid_t pid, struct output *outpu
 		char buf[16384];
 		ssize_t n = 1;
 
-		if (step_cancelled(r->step) && !killed) {
+		if (step_is_cancelled(r->step) && !killed) {
 			killed = true;
 			delete_container(r->step->build->host->runtime,
 					 r->step->build->host->run_dir, r->id);
@@ -280,7 +280,7 @@ static int run_process(struct run *r)
 		exit_code = forward_output(r, fds[0], pid, output);
 		delete_container(r->step->build->host->runtime, r->step->build->host->run_dir,
 				 r->id);
-		if (step_cancelled(r->step))
+		if (step_is_cancelled(r->step))
 			rc = sw_fail(r->step->err, SW_ECANCELED, "cancelled");
 		else if (exit_code != 0)
 			rc = fail_with_exit_code(r, output, exit_code);
@@ -299,14 +299,14 @@ static int run_in_root(struct step *s, struct bld_root *root, void *arg)
 
 	sw_rand_secret(&random_id, sizeof random_id);
 	r->id = sw_asprintf("b%016llx", (unsigned long long)random_id);
-	r->bundle = sw_asprintf("%s/bundles/%s", s->build->host->run_dir, r->id);
-	rc = sw_mkdir_p(r->bundle, 0700, s->err);
+	r->bundle_dir = sw_asprintf("%s/bundles/%s", s->build->host->run_dir, r->id);
+	rc = sw_mkdir_p(r->bundle_dir, 0700, s->err);
 	if (rc == 0)
 		rc = run_bundle_write(r, root);
 	if (rc == 0)
 		rc = run_process(r);
 	run_mounts_release(r, root);
-	(void)!sw_remove_tree(r->bundle, &ignored);
+	(void)!sw_remove_tree(r->bundle_dir, &ignored);
 	return rc;
 }
 
@@ -316,7 +316,7 @@ static void run_fini(struct run *r)
 	sw_strv_free(r->argv);
 	sw_strv_free(r->env);
 	free(r->script);
-	free(r->bundle);
+	free(r->bundle_dir);
 	free(r->id);
 }
 
@@ -368,7 +368,7 @@ void bld_remove_leftovers(const char *run_dir, const char *runtime)
 	struct sw_error ignored;
 
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;)
-		if (*e->d_name == 'b') /* run_in_root's container IDs begin with 'b' */
+		if (*e->d_name == 'b') /* the IDs of build containers begin with 'b' */
 			delete_container(runtime, run_dir, e->d_name);
 	if (d != NULL)
 		closedir(d);

@@ -31,7 +31,7 @@ unsigned rt_parse_accept_queue_length(FILE *tcp)
  * /proc/net/snmp has one "Tcp:" line with names and another with values. The sixth value,
  * PassiveOpens, counts the incoming connections.
  */
-uint64_t rt_parse_connection_count(FILE *snmp)
+uint64_t rt_parse_total_connection_count(FILE *snmp)
 {
 	char line[LINE_MAX_LEN];
 	uint64_t n;
@@ -50,14 +50,14 @@ static FILE *open_proc_net(pid_t pid, const char *name)
 	return fopen(path, "re");
 }
 
-uint64_t rt_connection_count(pid_t pid)
+uint64_t rt_total_connection_count(pid_t pid)
 {
 	FILE *f = open_proc_net(pid, "snmp");
 	uint64_t n;
 
 	if (f == NULL)
 		return 0;
-	n = rt_parse_connection_count(f);
+	n = rt_parse_total_connection_count(f);
 	fclose(f);
 	return n;
 }

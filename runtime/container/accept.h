@@ -18,11 +18,11 @@ unsigned rt_accept_queue_length(pid_t pid);
  * Returns how many TCP connections have ever arrived in the network namespace of process `pid`,
  * including any that are still waiting. Returns 0 if the number can't be read.
  */
-uint64_t rt_connection_count(pid_t pid);
+uint64_t rt_total_connection_count(pid_t pid);
 
 /**
  * These functions compute the two counts above from the contents of /proc/net/tcp and
  * /proc/net/snmp.
  */
 unsigned rt_parse_accept_queue_length(FILE *tcp);
-uint64_t rt_parse_connection_count(FILE *snmp);
+uint64_t rt_parse_total_connection_count(FILE *snmp);

@@ -57,10 +57,10 @@ static bool is_network_fs(const char *type)
 	return false;
 }
 
-enum rt_locality rt_locality_of(const char *path, char *mountinfo)
+enum rt_locality rt_path_locality(const char *path, char *mountinfo)
 {
 	enum rt_locality locality = RT_PATH_LOCAL;
-	bool any_remote = false;
+	bool has_network_mount = false;
 	size_t longest_match_len = 0;
 
 	/* Lines have the form "36 35 98:0 /root /mount/point options - type source options". */
@@ -71,13 +71,13 @@ enum rt_locality rt_locality_of(const char *path, char *mountinfo)
 
 		if (type == NULL || sscanf(line, "%*s %*s %*s %*s %4095s", mount_point) != 1)
 			continue;
-		any_remote = any_remote || is_network_fs(type + 3);
+		has_network_mount = has_network_mount || is_network_fs(type + 3);
 		if (!is_at_or_below(path, mount_point) || strlen(mount_point) < longest_match_len)
 			continue;
 		longest_match_len = strlen(mount_point);
 		locality = is_network_fs(type + 3) ? RT_PATH_REMOTE : RT_PATH_LOCAL;
 	}
-	return locality == RT_PATH_LOCAL && any_remote ? RT_PATH_MAYBE_REMOTE : locality;
+	return locality == RT_PATH_LOCAL && has_network_mount ? RT_PATH_MAYBE_REMOTE : locality;
 }
 
 char *rt_container_read_file(const struct rt_container *c, int root_fd, const char *path)
@@ -90,7 +90,8 @@ char *rt_container_read_file(const struct rt_container *c, int root_fd, const ch
 
 	if (sw_read_file(mountinfo_path, TEXT_FILE_MAX_BYTES, &mountinfo, NULL, &ignored) < 0)
 		return sw_strdup("");
-	locality = rt_locality_of(path, mountinfo);
+	locality = rt_path_locality(path, mountinfo);
+	/* Follow symbolic links only if they can't lead to a network file system. */
 	if (locality != RT_PATH_REMOTE)
 		text = sw_read_regular_file(
 			root_fd, path, locality == RT_PATH_LOCAL ? SW_FOLLOW_ALL : SW_FOLLOW_NONE,

@@ -29,6 +29,6 @@ enum rt_locality {
 };
 /**
  * Determines whether `path` is on a network file system. `mountinfo` is the text of
- * /proc/PID/mountinfo, and is modified. Does no I/O.
+ * /proc/PID/mountinfo, which this function modifies in place. Does no I/O.
  */
-enum rt_locality rt_locality_of(const char *path, char *mountinfo);
+enum rt_locality rt_path_locality(const char *path, char *mountinfo);

@@ -1,7 +1,7 @@
 /*
- * Attaches to a running container through its shim, the helper process that holds the container's
- * input and output. The input descriptor is copied from the shim with pidfd_getfd. Output pipes are
- * sent to the shim over a socket in the container's folder.
+ * Attaches to a running container through its shim, the helper process that manages the container's
+ * standard streams. For input, this file copies a descriptor from the shim with pidfd_getfd. For
+ * output, it sends the caller's pipes to the shim over a socket in the container's folder.
  */
 #include "runtime/container/attach.h"
 

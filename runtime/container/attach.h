@@ -1,7 +1,7 @@
 /**
  * Gives access to the input, output and terminal of a container's first process. Access goes
- * through the shim, the helper that is the parent of that process. This works only for standalone
- * containers (`docker run`). Nothing here blocks.
+ * through its parent, a helper process called the shim. These functions work only for standalone
+ * containers (`docker run`), and never block.
  */
 #pragma once
 

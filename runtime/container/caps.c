@@ -58,7 +58,8 @@ static const struct {
 };
 
 /* Enables or disables the named capabilities in `cap_set`, which is indexed like `all_caps`. */
-static int set_caps(char *const *names, size_t n, bool enable, bool *cap_set, struct sw_error *err)
+static int update_cap_set(char *const *names, size_t n, bool enable, bool *cap_set,
+			  struct sw_error *err)
 {
 	for (size_t i = 0; i < n; i++) {
 		const char *name = strncasecmp(names[i], "CAP_", 4) == 0 ? names[i] + 4 : names[i];
@@ -76,7 +77,7 @@ static int set_caps(char *const *names, size_t n, bool enable, bool *cap_set, st
 	return 0;
 }
 
-static bool has_all_keyword(char *const *names, size_t n)
+static bool includes_keyword_all(char *const *names, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		if (strcasecmp(names[i], "ALL") == 0)
@@ -85,16 +86,17 @@ static bool has_all_keyword(char *const *names, size_t n)
 }
 
 /* Fails if `cap_add` names a capability that root on this host does not have. */
-static int check_available(char *const *cap_add, size_t n_add, uint64_t host_caps,
-			   struct sw_error *err)
+static int check_host_has_caps(char *const *cap_add, size_t n_add, uint64_t host_caps,
+			       struct sw_error *err)
 {
 	for (size_t i = 0; i < n_add; i++) {
 		bool cap_set[SW_COUNT(all_caps)] = {false};
-		int rc = set_caps(&cap_add[i], 1, true, cap_set, err);
+		int rc = update_cap_set(&cap_add[i], 1, true, cap_set, err);
 
 		if (rc < 0)
 			return rc;
-		for (size_t c = 0; !has_all_keyword(&cap_add[i], 1) && c < SW_COUNT(all_caps); c++)
+		for (size_t c = 0; !includes_keyword_all(&cap_add[i], 1) && c < SW_COUNT(all_caps);
+		     c++)
 			if (cap_set[c] && (host_caps >> c & 1) == 0)
 				return sw_fail(err, SW_EUNSUPP,
 					       "capability %s is not available on this host",
@@ -118,21 +120,21 @@ int rt_resolve_caps(char *const *cap_add, size_t n_add, char *const *cap_drop, s
 {
 	bool cap_set[SW_COUNT(all_caps)];
 	json_t *list;
-	int rc = check_available(cap_add, n_add, host_caps, err);
+	int rc = check_host_has_caps(cap_add, n_add, host_caps, err);
 
 	if (rc < 0)
 		return rc;
 	for (size_t c = 0; c < SW_COUNT(all_caps); c++)
 		cap_set[c] = all_caps[c].is_default || privileged;
 	/* "drop ALL, add X" leaves only X, and "add ALL, drop X" leaves everything but X. */
-	if (has_all_keyword(cap_drop, n_drop)) {
-		rc = set_caps(cap_drop, n_drop, false, cap_set, err);
+	if (includes_keyword_all(cap_drop, n_drop)) {
+		rc = update_cap_set(cap_drop, n_drop, false, cap_set, err);
 		if (rc == 0)
-			rc = set_caps(cap_add, n_add, true, cap_set, err);
+			rc = update_cap_set(cap_add, n_add, true, cap_set, err);
 	} else {
-		rc = set_caps(cap_add, n_add, true, cap_set, err);
+		rc = update_cap_set(cap_add, n_add, true, cap_set, err);
 		if (rc == 0)
-			rc = set_caps(cap_drop, n_drop, false, cap_set, err);
+			rc = update_cap_set(cap_drop, n_drop, false, cap_set, err);
 	}
 	if (rc < 0)
 		return rc;

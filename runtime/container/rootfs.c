@@ -401,31 +401,31 @@ static int write_runtime_config(const struct rt_prepare_args *p, const char *etc
 	sw_autofree char *cgroup = sw_asprintf("%s/%s", p->cgroup_parent, p->spec->id);
 	sw_autofree char *json = NULL;
 	struct rt_user user = {0};
-	struct rt_plan plan = {.id = p->spec->id,
-			       .hostname = hostname,
-			       .task = p->spec->task,
-			       .image = &p->image->config,
-			       .user = &user,
-			       .rootfs = root_mount_point,
-			       .netns = p->spec->netns,
-			       .cgroup = cgroup,
-			       .etc_dir = etc_dir,
-			       .has_hosts = p->spec->hosts != NULL,
-			       .has_resolv_conf = p->spec->resolv_conf != NULL,
-			       .shim = p->shim,
-			       .env = p->spec->env,
-			       .mounts = b->items,
-			       .n_mounts = b->n,
-			       .has_cgroup_v2 = rt_has_cgroup_v2(),
-			       .host_caps = rt_host_caps(),
-			       .host_file_limit = rt_host_file_limit(),
-			       .apparmor = rt_apparmor_profile(),
-			       .has_swap = host_has_swap(),
-			       .seccomp_filters = p->seccomp_filters};
+	struct rt_config_input input = {.id = p->spec->id,
+					.hostname = hostname,
+					.task = p->spec->task,
+					.image = &p->image->config,
+					.user = &user,
+					.rootfs = root_mount_point,
+					.netns = p->spec->netns,
+					.cgroup = cgroup,
+					.etc_dir = etc_dir,
+					.has_hosts = p->spec->hosts != NULL,
+					.has_resolv_conf = p->spec->resolv_conf != NULL,
+					.shim = p->shim,
+					.env = p->spec->env,
+					.mounts = b->items,
+					.n_mounts = b->n,
+					.has_cgroup_v2 = rt_has_cgroup_v2(),
+					.host_caps = rt_host_caps(),
+					.host_file_limit = rt_host_file_limit(),
+					.apparmor = rt_apparmor_profile(),
+					.has_swap = host_has_swap(),
+					.seccomp_filters = p->seccomp_filters};
 	int rc = resolve_user(p, &user, err);
 
 	if (rc == 0)
-		rc = rt_build_config_json(&plan, &json, err);
+		rc = rt_build_config_json(&input, &json, err);
 	if (rc == 0)
 		rc = write_file_in(p->dir, "config.json", json, err);
 	rt_user_fini(&user);

@@ -1,6 +1,6 @@
 /*
  * Generates a container's OCI config.json, with the same defaults as Docker. The input is a "plan"
- * (struct rt_plan): the task's spec, the image's configuration, the prepared bind mounts, and facts
+ * (struct rt_config_input): the task's spec, the image's configuration, the prepared bind mounts, and facts
  * about the host.
  */
 #include "runtime/container/spec.h"
@@ -55,7 +55,7 @@ static const struct {
 
 /* The config.json that is being built. */
 struct draft {
-	const struct rt_plan *plan;
+	const struct rt_config_input *input;
 	const Pb__ContainerSpec *spec;
 	json_t *mounts;
 };
@@ -126,12 +126,12 @@ static bool env_has_prefix(char *const *env, const char *prefix)
 }
 
 /*
- * Variables come from the image, the spec and d->plan->env, in that order. Later values replace
+ * Variables come from the image, the spec and d->input->env, in that order. Later values replace
  * earlier ones.
  */
 static json_t *build_environment(const struct draft *d)
 {
-	const struct rt_plan *p = d->plan;
+	const struct rt_config_input *p = d->input;
 	char **env = NULL;
 	sw_autofree char *hostname = sw_asprintf("HOSTNAME=%s", p->hostname);
 	sw_autofree char *home = sw_asprintf("HOME=%s", p->user->home);
@@ -185,13 +185,13 @@ static int build_args(const struct draft *d, json_t **ret, struct sw_error *err)
 		extend_array(args,
 			     sw_json_strings((const char *const *)c->entrypoint, c->n_entrypoint));
 	else
-		extend_array(args, sw_json_strings((const char *const *)d->plan->image->entrypoint,
-						   sw_strv_len(d->plan->image->entrypoint)));
+		extend_array(args, sw_json_strings((const char *const *)d->input->image->entrypoint,
+						   sw_strv_len(d->input->image->entrypoint)));
 	if (sets_command)
 		extend_array(args, sw_json_strings((const char *const *)c->command, c->n_command));
 	else if (!sets_entrypoint)
-		extend_array(args, sw_json_strings((const char *const *)d->plan->image->cmd,
-						   sw_strv_len(d->plan->image->cmd)));
+		extend_array(args, sw_json_strings((const char *const *)d->input->image->cmd,
+						   sw_strv_len(d->input->image->cmd)));
 	if (json_array_size(args) == n_init_args) {
 		json_decref(args);
 		return sw_fail(err, SW_EINVAL,
@@ -214,8 +214,8 @@ static void add_rlimit(json_t *rlimits, const char *type, int64_t soft, int64_t 
  */
 static void add_default_open_file_limit(const struct draft *d, json_t *rlimits)
 {
-	int64_t hard = d->plan->host_file_limit < DEFAULT_NOFILE_HARD
-			       ? (int64_t)d->plan->host_file_limit
+	int64_t hard = d->input->host_file_limit < DEFAULT_NOFILE_HARD
+			       ? (int64_t)d->input->host_file_limit
 			       : DEFAULT_NOFILE_HARD;
 
 	for (size_t i = 0; i < d->spec->n_ulimits; i++)
@@ -272,8 +272,8 @@ static bool has_security_opt(const struct draft *d, const char *option)
 static int build_process(const struct draft *d, const json_t *caps, json_t **ret,
 			 struct sw_error *err)
 {
-	const struct rt_user *u = d->plan->user;
-	const char *cwd = *d->spec->workdir != 0 ? d->spec->workdir : d->plan->image->workdir;
+	const struct rt_user *u = d->input->user;
+	const char *cwd = *d->spec->workdir != 0 ? d->spec->workdir : d->input->image->workdir;
 	json_t *args = NULL, *groups = json_array(), *process;
 	bool is_root = u->uid == 0;
 	int rc = build_args(d, &args, err);
@@ -302,9 +302,9 @@ static int build_process(const struct draft *d, const json_t *caps, json_t **ret
 		json_object_set(cap_sets, "permitted", (json_t *)caps);
 	}
 	json_object_set_new(process, "capabilities", cap_sets);
-	if (d->plan->apparmor != NULL && !d->spec->privileged &&
+	if (d->input->apparmor != NULL && !d->spec->privileged &&
 	    !has_security_opt(d, "apparmor=unconfined"))
-		json_object_set_new(process, "apparmorProfile", json_string(d->plan->apparmor));
+		json_object_set_new(process, "apparmorProfile", json_string(d->input->apparmor));
 	/*
 	 * Set the score even if it is 0: otherwise containers would inherit the agent's protection
 	 * from the OOM killer.
@@ -349,13 +349,13 @@ static int add_tmpfs_mount(const struct draft *d, const Pb__Mount *m)
 
 /*
  * Shallow targets are mounted first, so that /a does not hide /a/b. The tmpfs mounts come from
- * d->spec, and the bind mounts from d->plan. The volumes and bind mounts in d->spec are skipped,
- * because d->plan already includes them. They are subtracted from `n_remaining` during the first
+ * d->spec, and the bind mounts from d->input. The volumes and bind mounts in d->spec are skipped,
+ * because d->input already includes them. They are subtracted from `n_remaining` during the first
  * pass.
  */
 static void add_requested_mounts(const struct draft *d)
 {
-	for (size_t depth = 0, n_remaining = d->plan->n_mounts + d->spec->n_mounts;
+	for (size_t depth = 0, n_remaining = d->input->n_mounts + d->spec->n_mounts;
 	     n_remaining > 0 && depth < PATH_DEPTH_MAX; depth++) {
 		for (size_t i = 0; i < d->spec->n_mounts; i++) {
 			const Pb__Mount *m = d->spec->mounts[i];
@@ -366,8 +366,8 @@ static void add_requested_mounts(const struct draft *d)
 			else
 				n_remaining -= m->type != PB__MOUNT_TYPE__MOUNT_TMPFS && depth == 0;
 		}
-		for (size_t i = 0; i < d->plan->n_mounts; i++) {
-			const struct rt_mount *m = &d->plan->mounts[i];
+		for (size_t i = 0; i < d->input->n_mounts; i++) {
+			const struct rt_mount *m = &d->input->mounts[i];
 
 			if (path_depth(m->target) != depth)
 				continue;
@@ -379,7 +379,7 @@ static void add_requested_mounts(const struct draft *d)
 
 static void add_etc_mount(const struct draft *d, const char *name)
 {
-	sw_autofree char *source = sw_asprintf("%s/%s", d->plan->etc_dir, name);
+	sw_autofree char *source = sw_asprintf("%s/%s", d->input->etc_dir, name);
 	sw_autofree char *target = sw_asprintf("/etc/%s", name);
 
 	add_bind(d, source, target, d->spec->read_only, NULL);
@@ -413,12 +413,12 @@ static void build_mounts(const struct draft *d)
 		add_mount(d, "/dev/shm", "tmpfs", "shm", split_options(text));
 	}
 	add_etc_mount(d, "hostname");
-	if (d->plan->has_hosts)
+	if (d->input->has_hosts)
 		add_etc_mount(d, "hosts");
-	if (d->plan->has_resolv_conf)
+	if (d->input->has_resolv_conf)
 		add_etc_mount(d, "resolv.conf");
 	if (d->spec->_init_case == PB__CONTAINER_SPEC___INIT_INIT && d->spec->init)
-		add_bind(d, d->plan->shim, INIT_PATH, true, NULL);
+		add_bind(d, d->input->shim, INIT_PATH, true, NULL);
 	add_requested_mounts(d);
 }
 
@@ -433,13 +433,13 @@ static json_t *build_namespaces(const struct draft *d)
 	if (!sw_streq(d->spec->ipc_mode, "host"))
 		json_array_append_new(namespaces, json_pack("{s:s}", "type", "ipc"));
 	if (sw_streq(d->spec->cgroupns_mode, "private") ||
-	    (*d->spec->cgroupns_mode == 0 && d->plan->has_cgroup_v2))
+	    (*d->spec->cgroupns_mode == 0 && d->input->has_cgroup_v2))
 		json_array_append_new(namespaces, json_pack("{s:s}", "type", "cgroup"));
-	if (sw_streq(d->plan->netns, "none"))
+	if (sw_streq(d->input->netns, "none"))
 		json_array_append_new(namespaces, json_pack("{s:s}", "type", "network"));
-	else if (*d->plan->netns != 0)
+	else if (*d->input->netns != 0)
 		json_array_append_new(namespaces, json_pack("{s:s, s:s}", "type", "network", "path",
-							    d->plan->netns));
+							    d->input->netns));
 	return namespaces;
 }
 
@@ -498,7 +498,7 @@ static json_t *device_rules(bool privileged)
 
 static json_t *build_resources(const struct draft *d)
 {
-	const Pb__Resources *limits = d->plan->task->limits;
+	const Pb__Resources *limits = d->input->task->limits;
 	json_t *resources = json_object();
 
 	if (limits == NULL)
@@ -510,7 +510,7 @@ static json_t *build_resources(const struct draft *d)
 		 * As in Docker, allow as much swap as memory. The "swap" field limits memory and
 		 * swap combined.
 		 */
-		if (d->plan->has_swap)
+		if (d->input->has_swap)
 			json_object_set_new(memory, "swap",
 					    json_integer((json_int_t)limits->memory * 2));
 		json_object_set_new(resources, "memory", memory);
@@ -539,8 +539,8 @@ static const char *root_propagation(const struct draft *d)
 {
 	const char *propagation = NULL;
 
-	for (size_t i = 0; i < d->plan->n_mounts; i++) {
-		const char *p = d->plan->mounts[i].propagation;
+	for (size_t i = 0; i < d->input->n_mounts; i++) {
+		const char *p = d->input->mounts[i].propagation;
 
 		if (p == NULL)
 			continue;
@@ -572,7 +572,7 @@ static int build_linux(const struct draft *d, const json_t *caps, json_t **ret,
 		}
 	}
 	json_object_set_new(resources, "devices", rules);
-	if (*d->plan->netns != 0) { /* Docker's defaults for a private network namespace */
+	if (*d->input->netns != 0) { /* Docker's defaults for a private network namespace */
 		json_object_set_new(sysctls, "net.ipv4.ip_unprivileged_port_start",
 				    json_string("0"));
 		json_object_set_new(sysctls, "net.ipv4.ping_group_range",
@@ -581,7 +581,7 @@ static int build_linux(const struct draft *d, const json_t *caps, json_t **ret,
 	for (size_t i = 0; i < d->spec->n_sysctls; i++)
 		json_object_set_new(sysctls, d->spec->sysctls[i]->key,
 				    json_string(d->spec->sysctls[i]->value));
-	linux_config = json_pack("{s:s, s:o, s:o, s:o, s:o}", "cgroupsPath", d->plan->cgroup,
+	linux_config = json_pack("{s:s, s:o, s:o, s:o, s:o}", "cgroupsPath", d->input->cgroup,
 				 "namespaces", build_namespaces(d), "resources", resources,
 				 "devices", devices, "sysctl", sysctls);
 	if (root_propagation(d) != NULL)
@@ -606,7 +606,7 @@ static int build_linux(const struct draft *d, const json_t *caps, json_t **ret,
 static int check_encoding(const struct draft *d, struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = d->spec;
-	const struct rt_plan *p = d->plan;
+	const struct rt_config_input *p = d->input;
 	sw_autojson json_t *env = build_environment(d);
 	int rc = sw_utf8_check_args(c->entrypoint, c->n_entrypoint, "the entrypoint", err)
 		?: sw_utf8_check_args(c->command, c->n_command, "the command", err)
@@ -654,8 +654,8 @@ static void add_seccomp_annotation(const struct draft *d, json_t *config)
 {
 	const json_t *seccomp = json_object_get(json_object_get(config, "linux"), "seccomp");
 	sw_autofree char *program =
-		seccomp != NULL && d->plan->seccomp_filters != NULL
-			? rt_seccomp_cache_get(d->plan->seccomp_filters, seccomp)
+		seccomp != NULL && d->input->seccomp_filters != NULL
+			? rt_seccomp_cache_get(d->input->seccomp_filters, seccomp)
 			: NULL;
 
 	if (program != NULL)
@@ -663,9 +663,9 @@ static void add_seccomp_annotation(const struct draft *d, json_t *config)
 				    json_pack("{s:s}", RT_FILTER_ANNOTATION, program));
 }
 
-int rt_build_config_json(const struct rt_plan *p, char **ret, struct sw_error *err)
+int rt_build_config_json(const struct rt_config_input *p, char **ret, struct sw_error *err)
 {
-	struct draft d = {.plan = p, .spec = p->task->container, .mounts = json_array()};
+	struct draft d = {.input = p, .spec = p->task->container, .mounts = json_array()};
 	json_t *caps = NULL, *process = NULL, *linux_config = NULL, *config;
 	int rc = check_spec(&d, err);
 

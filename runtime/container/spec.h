@@ -18,7 +18,7 @@ struct rt_mount { /* a bind mount of an existing path */
 };
 
 /** Everything that config.json is generated from. */
-struct rt_plan {
+struct rt_config_input {
 	const char *id, *hostname;
 	const struct Pb__TaskSpec *task;
 	const struct img_config *image;
@@ -48,4 +48,5 @@ struct rt_plan {
 };
 
 /** Generates config.json and stores its text in *ret, which the caller frees. */
-int rt_build_config_json(const struct rt_plan *p, char **ret, struct sw_error *err) SW_MUST_CHECK;
+int rt_build_config_json(const struct rt_config_input *p, char **ret,
+			 struct sw_error *err) SW_MUST_CHECK;

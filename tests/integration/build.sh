@@ -208,7 +208,7 @@ check "a RUN step has a network interface and a DNS server" \
 check "a step with --network=none has no connectivity" \
 	build_inline 'FROM app:1\nUSER root\nRUN --network=none [ "$(ls /sys/class/net | wc -l)" = 1 ]\n'
 expect_refused "a step can't use the host's network unless the build allows it" \
-	'image build --network host' build_inline 'FROM app:1\nUSER root\nRUN --network=host true\n'
+	'start the build with --network host' build_inline 'FROM app:1\nUSER root\nRUN --network=host true\n'
 check "a step gets the host's network if the build uses --network host" build_inline \
 	'FROM app:1\nUSER root\nRUN --network=host [ "$(ls /sys/class/net | wc -l)" -gt 1 ]\n' --network host
 expect_refused "the memory limit is enforced" \

@@ -508,7 +508,7 @@ void rt_set_ctx(struct rt_container *c, void *ctx)
 }
 
 /* Pretends that half of the programs have accepted a connection. */
-uint64_t rt_connection_count(pid_t pid)
+uint64_t rt_total_connection_count(pid_t pid)
 {
 	return (uint64_t)pid % 2;
 }

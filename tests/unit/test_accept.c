@@ -64,7 +64,7 @@ static void unexpected_text_counts_as_zero(void **state)
 static uint64_t count_accepted(const char *text)
 {
 	FILE *f = fmemopen((char *)text, strlen(text), "r");
-	uint64_t n = rt_parse_connection_count(f);
+	uint64_t n = rt_parse_total_connection_count(f);
 
 	fclose(f);
 	return n;
@@ -106,7 +106,7 @@ static void connections_to_ipv4_and_ipv6_listeners_are_counted(void **state)
 		assert_int_equal(connect(client, (struct sockaddr *)&addr, sizeof addr), 0);
 		assert_int_equal(poll(&(struct pollfd){server, POLLIN}, 1, -1), 1);
 		assert_int_equal(rt_accept_queue_length(getpid()), 1);
-		assert_int_equal(rt_connection_count(getpid()), i + 1);
+		assert_int_equal(rt_total_connection_count(getpid()), i + 1);
 	}
 }
 

@@ -143,9 +143,9 @@ static int build(struct fixture *f, const char *dockerfile)
 				      .on_event = build_on_event,
 				      .ctx = f,
 				      .cancel = &f->cancel};
-	const struct bld_options options = {.file_name = "Dockerfile",
-					    .text = dockerfile,
-					    .text_len = strlen(dockerfile),
+	const struct bld_options options = {.dockerfile_name = "Dockerfile",
+					    .dockerfile_text = dockerfile,
+					    .dockerfile_len = strlen(dockerfile),
 					    .target = "",
 					    .context = f->context,
 					    .network = "",

@@ -102,13 +102,13 @@ static void print_options(const struct bld_host *host, const struct bld_options 
 int bld_build(const struct bld_host *host, const struct bld_options *options, char **ret_id,
 	      struct sw_error *err)
 {
-	sw_autostrv char **steps = sw_strv_split(options->text, ' ');
+	sw_autostrv char **steps = sw_strv_split(options->dockerfile_text, ' ');
 
-	if (sw_streq(options->text, "options"))
+	if (sw_streq(options->dockerfile_text, "options"))
 		print_options(host, options);
-	if (sw_streq(options->text, "flags"))
+	if (sw_streq(options->dockerfile_text, "flags"))
 		script_print("%s: target=%s network=%s platform=%s no_cache=%d pull=%d tag=%s",
-			     options->file_name, options->target, options->network,
+			     options->dockerfile_name, options->target, options->network,
 			     options->platform, options->no_cache, options->pull,
 			     options->tags != NULL ? *options->tags : "");
 	for (char **step = steps; *step != NULL; step++)

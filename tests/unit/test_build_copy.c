@@ -158,7 +158,7 @@ static void mtimes_from_the_build_context_override_those_on_disk(void **state)
 	assert_int_equal(bld_context_add(context, "d/file", S_IFREG, 4, 77, hex, "", &err), 0);
 	assert_int_equal(bld_context_add(context, "d/link", S_IFLNK, 0, 0, "", "file", &err), 0);
 	assert_int_equal(bld_context_seal(context, &err), 0);
-	copy_options.mtimes_from = context;
+	copy_options.mtime_context = context;
 	assert_int_equal(bld_copy_path(&copy_options, "d", "/", &err), 0);
 	assert_attributes("to/file", "100640 1:2", 77);
 	assert_attributes("to/link", "120777 3:4", 200);
@@ -345,17 +345,17 @@ static void a_closed_overlay_mount_leaves_nothing_behind(void **state)
 	assert_failed(bld_root_open_dir_writable(store, "mounts", "none", &first_root, &err),
 		      "mount the file");
 	assert_int_equal(bld_root_open(store, "mounts", NULL, false, &first_root, &err), 0);
-	assert_null(first_root.upper);
+	assert_null(first_root.upper_dir);
 	assert_null(first_root.mount_point);
-	empty_lower_dir = sw_strdup(first_root.empty_lower);
+	empty_lower_dir = sw_strdup(first_root.empty_lower_dir);
 	bld_root_close(&first_root, NULL);
 	assert_false(sw_path_exists(empty_lower_dir));
 	assert_int_equal(bld_root_open(store, "mounts", NULL, true, &first_root, &err), 0);
 	assert_int_equal(bld_root_open_dir_writable(store, "mounts", "from", &second_root, &err),
 			 0);
 	bld_root_close(&first_root, NULL);
-	upper_dir = sw_strdup(second_root.upper);
-	work_dir = sw_strdup(second_root.work);
+	upper_dir = sw_strdup(second_root.upper_dir);
+	work_dir = sw_strdup(second_root.work_dir);
 	bld_root_close(&second_root, NULL);
 	assert_false(sw_path_exists(upper_dir) || sw_path_exists(work_dir));
 	assert_int_equal(rmdir("mounts"), 0);

@@ -43,8 +43,8 @@ static void environment_variables_override_build_arguments(void **state)
 
 	(void)state;
 	assert_int_equal(bld_image_init(&image, config, sizeof config - 1, "amd64", &err), 0);
-	bld_env_set(&image.args, "A", "argument");
-	bld_env_set(&image.args, "B", "argument");
+	bld_env_set(&image.arg_vars, "A", "argument");
+	bld_env_set(&image.arg_vars, "B", "argument");
 	assert_string_equal(bld_image_get_var(&image, "A"), "image");
 	assert_string_equal(bld_image_get_var(&image, "B"), "argument");
 	assert_null(bld_image_get_var(&image, "C"));
@@ -77,7 +77,7 @@ static void entries_that_are_not_strings_are_skipped(void **state)
 	assert_int_equal(bld_image_init(&image, config, sizeof config - 1, NULL, NULL), 0);
 	assert_string_equal(bld_image_get_var(&image, "PATH"), "/bin");
 	assert_string_equal(bld_image_workdir(&image), "/");
-	bld_env_set(&image.args, "PATH", "/argument");
+	bld_env_set(&image.arg_vars, "PATH", "/argument");
 	env = bld_image_env(&image);
 	assert_int_equal(sw_strv_len(env), 1);
 	assert_string_equal(env[0], "PATH=/bin");

@@ -309,9 +309,9 @@ static void run_build(const char *text, size_t text_len)
 				      .on_event = build_on_event,
 				      .cancel = &fixture.cancel};
 	const struct bld_options options = {
-		.file_name = "Dockerfile",
-		.text = text,
-		.text_len = text_len,
+		.dockerfile_name = "Dockerfile",
+		.dockerfile_text = text,
+		.dockerfile_len = text_len,
 		.target = option_value("target"),
 		.build_args = build_args,
 		.labels = labels,

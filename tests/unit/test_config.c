@@ -20,23 +20,23 @@ static json_t *generate_config(Pb__ContainerSpec *container)
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	const struct img_config image = {.cmd = cmd};
 	struct rt_user user = {.home = (char *)"/"};
-	const struct rt_plan plan = {.id = "id",
-				     .hostname = "host",
-				     .task = &task,
-				     .image = &image,
-				     .user = &user,
-				     .rootfs = "/merged",
-				     .netns = "none",
-				     .cgroup = "/swarm/id",
-				     .etc_dir = "/etc",
-				     .shim = "/bin/shim",
-				     .apparmor = "docker-default"};
+	const struct rt_config_input input = {.id = "id",
+					      .hostname = "host",
+					      .task = &task,
+					      .image = &image,
+					      .user = &user,
+					      .rootfs = "/merged",
+					      .netns = "none",
+					      .cgroup = "/swarm/id",
+					      .etc_dir = "/etc",
+					      .shim = "/bin/shim",
+					      .apparmor = "docker-default"};
 	sw_autofree char *text = NULL;
 	struct sw_error err;
 	json_t *config;
 
 	task.container = container;
-	assert_int_equal(rt_build_config_json(&plan, &text, &err), 0);
+	assert_int_equal(rt_build_config_json(&input, &text, &err), 0);
 	config = json_loads(text, 0, NULL);
 	assert_non_null(config);
 	return config;

@@ -1,6 +1,6 @@
 // links: container
 /*
- * Tests rt_locality_of, which determines whether a file in a container is on a network file system.
+ * Tests rt_path_locality, which determines whether a file in a container is on a network file system.
  * Reading such a file could block the event loop. Each case supplies a mount table in the format of
  * /proc/PID/mountinfo. The result RT_PATH_MAYBE_REMOTE means that the path itself is local, but a
  * symbolic link could lead to a network file system.
@@ -21,7 +21,7 @@ static enum rt_locality classify_etc_passwd(const char *mountinfo)
 	char text[1000];
 
 	snprintf(text, sizeof text, "%s", mountinfo);
-	return rt_locality_of("/etc/passwd", text);
+	return rt_path_locality("/etc/passwd", text);
 }
 
 static void files_on_network_file_systems_are_recognized(void **state)

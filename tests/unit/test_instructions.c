@@ -339,9 +339,9 @@ static void build(const char *line)
 				      .get_network = get_fake_network,
 				      .on_event = build_on_event,
 				      .cancel = &fixture.cancel};
-	const struct bld_options options = {.file_name = "Dockerfile",
-					    .text = text,
-					    .text_len = strlen(text),
+	const struct bld_options options = {.dockerfile_name = "Dockerfile",
+					    .dockerfile_text = text,
+					    .dockerfile_len = strlen(text),
 					    .target = "",
 					    .build_args = build_args,
 					    .context = fixture.context,

@@ -404,7 +404,7 @@ bool rt_is_mounting(const struct rt_container *c)
 	return c->state == RT_CREATING;
 }
 
-uint64_t rt_connection_count(pid_t pid)
+uint64_t rt_total_connection_count(pid_t pid)
 {
 	assert_int_equal(pid, FAKE_PID);
 	return host.n_accepted;

@@ -34,7 +34,7 @@ struct fixture {
 	Pb__ContainerSpec container;
 	struct img_config image;
 	struct rt_user user;
-	struct rt_plan plan;
+	struct rt_config_input input;
 };
 
 static void fixture_init(struct fixture *f)
@@ -46,20 +46,20 @@ static void fixture_init(struct fixture *f)
 	pb__task_spec__init(&f->task);
 	pb__container_spec__init(&f->container);
 	f->task.container = &f->container;
-	f->plan = (struct rt_plan){.id = "id",
-				   .hostname = "host",
-				   .task = &f->task,
-				   .image = &f->image,
-				   .user = &f->user,
-				   .rootfs = "/r",
-				   .netns = "/ns",
-				   .cgroup = "/c",
-				   .etc_dir = "/e",
-				   .shim = "/shim",
-				   .has_cgroup_v2 = true,
-				   .apparmor = "docker-default",
-				   .host_caps = ALL_CAPS,
-				   .host_file_limit = 1 << 20};
+	f->input = (struct rt_config_input){.id = "id",
+					    .hostname = "host",
+					    .task = &f->task,
+					    .image = &f->image,
+					    .user = &f->user,
+					    .rootfs = "/r",
+					    .netns = "/ns",
+					    .cgroup = "/c",
+					    .etc_dir = "/e",
+					    .shim = "/shim",
+					    .has_cgroup_v2 = true,
+					    .apparmor = "docker-default",
+					    .host_caps = ALL_CAPS,
+					    .host_file_limit = 1 << 20};
 }
 
 static json_t *make_config(const struct fixture *f)
@@ -68,7 +68,7 @@ static json_t *make_config(const struct fixture *f)
 	char *text;
 	json_t *config;
 
-	if (rt_build_config_json(&f->plan, &text, &err) != 0)
+	if (rt_build_config_json(&f->input, &text, &err) != 0)
 		fail_msg("%s", err.msg);
 	config = json_loads(text, 0, NULL);
 	free(text);
@@ -216,8 +216,8 @@ static void mounts_are_as_restricted_as_in_docker(void **state)
 	tmp.read_only = true;
 	f.container.mounts = mounts;
 	f.container.n_mounts = 1;
-	f.plan.mounts = binds;
-	f.plan.n_mounts = SW_COUNT(binds);
+	f.input.mounts = binds;
+	f.input.n_mounts = SW_COUNT(binds);
 	config = make_config(&f);
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
 		assert_string_equal(mount_options(config, rows[i].target, text), rows[i].options);
@@ -236,18 +236,18 @@ static void bind_mounts_are_validated_and_sorted_by_depth(void **state)
 
 	(void)state;
 	fixture_init(&f);
-	f.plan.mounts = binds;
-	f.plan.n_mounts = SW_COUNT(binds);
+	f.input.mounts = binds;
+	f.input.n_mounts = SW_COUNT(binds);
 	config = make_config(&f);
 	mounts = json_at(config, "mounts");
 	expect_json(json_array_get(mounts, json_array_size(mounts) - 1), "source", "\"/1\"");
 	expect_json(config, "linux.rootfsPropagation", "\"rslave\"");
 	json_decref(config);
 	binds[1].target = "/\xe9";
-	assert_int_equal(rt_build_config_json(&f.plan, &text, &err), SW_EINVAL);
+	assert_int_equal(rt_build_config_json(&f.input, &text, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "a mount's target is not valid UTF-8");
 	binds[1].source = "/\xe9";
-	assert_int_equal(rt_build_config_json(&f.plan, &text, &err), SW_EINVAL);
+	assert_int_equal(rt_build_config_json(&f.input, &text, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "a mount's source is not valid UTF-8");
 }
 
@@ -314,7 +314,7 @@ static void only_a_confined_container_gets_a_compiled_seccomp_filter(void **stat
 
 	(void)state;
 	fixture_init(&f);
-	f.plan.seccomp_filters = filter_cache;
+	f.input.seccomp_filters = filter_cache;
 	config = make_config(&f);
 	compiled_filter = rt_seccomp_cache_get(filter_cache, json_at(config, "linux.seccomp"));
 	assert_string_equal(json_string_value(json_object_get(json_at(config, "annotations"),
@@ -477,7 +477,7 @@ static void open_files_are_limited_as_in_docker(void **state)
 		json_t *config;
 
 		fixture_init(&f);
-		f.plan.host_file_limit = rows[i].host_limit;
+		f.input.host_file_limit = rows[i].host_limit;
 		u.name = (char *)rows[i].ulimit_name;
 		u.soft = 5;
 		u.hard = 6;
@@ -534,12 +534,12 @@ static void a_device_gets_only_the_requested_permissions(void **state)
 	expect_json(json_array_get(json_at(config, "linux.devices"), 0), "path", "\"/dev/null\"");
 	json_decref(config);
 	d.source = "/dev/no-such-device";
-	assert_int_equal(rt_build_config_json(&f.plan, &text, &err), SW_ENOTFOUND);
+	assert_int_equal(rt_build_config_json(&f.input, &text, &err), SW_ENOTFOUND);
 	d.permissions = "x";
-	assert_int_equal(rt_build_config_json(&f.plan, &text, &err), SW_EINVAL);
+	assert_int_equal(rt_build_config_json(&f.input, &text, &err), SW_EINVAL);
 	d.permissions = "";
 	d.source = "/";
-	assert_int_equal(rt_build_config_json(&f.plan, &text, &err), SW_ENOTFOUND);
+	assert_int_equal(rt_build_config_json(&f.input, &text, &err), SW_ENOTFOUND);
 }
 
 static void a_block_device_keeps_its_attributes(void **state)
@@ -636,10 +636,10 @@ static void settings_are_applied_on_a_host_with_swap_and_cgroup_v1(void **state)
 		json_t *config;
 
 		fixture_init(&f);
-		f.plan.task = task;
-		f.plan.netns = rows[i].netns;
-		f.plan.has_swap = true;
-		f.plan.has_cgroup_v2 = false;
+		f.input.task = task;
+		f.input.netns = rows[i].netns;
+		f.input.has_swap = true;
+		f.input.has_cgroup_v2 = false;
 		config = make_config(&f);
 		expect_json(config, rows[i].path, rows[i].expected);
 		json_decref(config);
@@ -694,7 +694,7 @@ static void text_that_is_not_utf8_is_refused(void **state)
 		*strchr(spec, '%') = '\xe9';
 		fixture_init(&f);
 		f.task.container = msg_text_read(&pb__container_spec__descriptor, spec);
-		rc = rt_build_config_json(&f.plan, &text, &err);
+		rc = rt_build_config_json(&f.input, &text, &err);
 		msg_free(&f.task.container->base);
 		assert_int_equal(rc, SW_EINVAL);
 		assert_string_equal(err.msg, expected);

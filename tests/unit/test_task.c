@@ -282,7 +282,7 @@ bool rt_is_mounting(const struct rt_container *c)
 	return false;
 }
 
-uint64_t rt_connection_count(pid_t pid)
+uint64_t rt_total_connection_count(pid_t pid)
 {
 	(void)pid;
 	return fixture->n_accepted;
