@@ -17,10 +17,10 @@ struct exec {
 	struct sw_list link;
 	char id[65];          /* 32 random bytes, in hex */
 	Pb__ExecStart *start; /* the RPC message that starts the command */
-	size_t bytes;         /* memory used; counts towards ALL_EXECS_BYTES_MAX */
+	size_t memory_bytes;  /* counts towards ALL_EXECS_BYTES_MAX */
 	bool is_local;        /* the container is on this node */
 	bool attach_stdout, attach_stderr, started;
-	struct request *running_request; /* runs the command; NULL before and after that */
+	struct request *running_request; /* the start request; set only while the command runs */
 	int exit_code;
 };
 
@@ -61,7 +61,7 @@ static void evict_old_execs(struct dockerd *d)
 			return;
 		if (e->running_request != NULL)
 			continue;
-		d->exec_bytes -= e->bytes;
+		d->exec_bytes -= e->memory_bytes;
 		sw_list_remove(l);
 		msg_free(&e->start->base);
 		free(e);
@@ -137,15 +137,15 @@ void exec_create(struct request *r)
 	start->location = msg_clone(&found.location.base);
 	e = sw_new(struct exec);
 	e->start = take_ptr(&start);
-	e->bytes = sizeof *e + msg_heap_size(&e->start->base);
+	e->memory_bytes = sizeof *e + msg_heap_size(&e->start->base);
 	e->is_local = found.is_local;
 	e->attach_stdout = map_is_set(r->body, "AttachStdout");
 	e->attach_stderr = map_is_set(r->body, "AttachStderr");
-	e->exit_code = EXIT_CANNOT_RUN;
+	e->exit_code = EXIT_CANNOT_RUN; /* until the real exit code arrives */
 	sw_rand_secret(id, sizeof id);
 	sw_hex(id, sizeof id, e->id);
 	sw_list_append(&r->dockerd->execs, &e->link);
-	r->dockerd->exec_bytes += e->bytes;
+	r->dockerd->exec_bytes += e->memory_bytes;
 	reply_json(r, 201, json_pack("{ss}", "Id", e->id));
 }
 
@@ -216,8 +216,8 @@ static void exec_on_data(struct request *r, const void *p, size_t n)
 }
 
 /*
- * Forwards EOF only if the command's stdin is attached. If it is not, the client sends EOF
- * immediately, but our RPC stream must stay open to carry changes of the terminal size.
+ * Forwards EOF only if the command's stdin is attached. Without stdin, the client sends EOF
+ * immediately, but our RPC stream must stay open so that the terminal can still be resized.
  */
 static void exec_on_data_end(struct request *r)
 {
@@ -253,15 +253,16 @@ void exec_start(struct request *r)
 		e->start->tty = e->start->input = e->attach_stdout = e->attach_stderr = false;
 	else
 		reply_hijack(r, map_is_set(r->body, "Tty"));
+	/* TaskExec goes to this node's agent; Exec reaches another node through a manager. */
 	open_exec_stream(r, &callbacks, e->is_local ? METHOD_TaskExec : METHOD_Exec, e->start);
 }
 
 /* ---- attach ---- */
 
 /*
- * The client starts the container as soon as it gets our headers, so we send them only after the
- * agent's first message. Otherwise the container's first output could be missed. r->state says
- * whether the container has a terminal.
+ * The client starts the container as soon as it gets our headers. To avoid missing any output, we
+ * send the headers only after the agent's first message has arrived. r->state points to a boolean
+ * that is true if the container has a terminal.
  */
 static void attach_on_message(struct request *r, const ProtobufCMessage *m)
 {

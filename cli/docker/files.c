@@ -3,14 +3,15 @@
  * messages for the two have the same layout (see manager/control/files.c), so the handlers use the
  * secret types for both.
  *
- * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
- * then runs again from the top (see request.h).
+ * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
+ * the answer arrives, the request's handler runs again from the top, and this time gets the answer
+ * (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/request.h"
 
 struct file_kind {
-	Pb__Kind kind;
+	Pb__Kind object_kind;
 	const ProtobufCMessageDescriptor *spec_type;
 	enum cli_method create, update, remove;
 };
@@ -41,14 +42,15 @@ static json_t *make_file_item(struct request *r, size_t i, const void *arg)
 
 void files_list(struct request *r)
 {
-	struct objects all = ask_list(r, requested_kind(r)->kind, 0);
+	struct objects all = ask_list(r, requested_kind(r)->object_kind, 0);
 
 	reply_list(r, all.n, make_file_item, &all, sizeof all);
 }
 
 void files_inspect(struct request *r)
 {
-	const ProtobufCMessage *object = ask_object(r, requested_kind(r)->kind, r->name_in_path);
+	const ProtobufCMessage *object =
+		ask_object(r, requested_kind(r)->object_kind, r->name_in_path);
 
 	if (object != NULL)
 		reply_json(r, 200, docker_object_json(object, &r->view));
@@ -75,7 +77,7 @@ void files_update(struct request *r)
 	const struct file_kind *kind = requested_kind(r);
 	sw_automsg Pb__SecretUpdateRequest *req = msg_new(cli_methods[kind->update].in);
 	uint64_t version = request_object_version(r);
-	const Pb__Secret *current = ask_object(r, kind->kind, r->name_in_path);
+	const Pb__Secret *current = ask_object(r, kind->object_kind, r->name_in_path);
 
 	req->spec = msg_new(kind->spec_type);
 	if (current == NULL || docker_read_spec(r->body, &req->spec->base, &r->err) != 0)

@@ -1,6 +1,7 @@
 /**
- * Lookups and helpers that several Docker API handlers share. Most of them make RPCs, and return no
- * result until the answer has arrived. The handler then runs again (see request.h).
+ * Lookups and helpers that several Docker API handlers share. Most of them make RPCs without
+ * blocking, so at first they return no result. When the answer arrives, the handler runs again, and
+ * this time gets the result (see request.h).
  */
 #pragma once
 
@@ -17,10 +18,7 @@ const Pb__Service *find_service(struct request *r, const char *ref);
 
 /* ---- containers.c ---- */
 
-/**
- * The result of find_container. `info` may point to `remote`, so don't copy this
- * struct.
- */
+/** The result of find_container. Don't copy this struct, because `info` may point to `remote`. */
 struct found_container {
 	const Pb__Container *info;
 	Pb__TaskLocation location;
@@ -65,8 +63,11 @@ json_t *list_all_volumes(struct request *r);
 
 /* ---- registry.c ---- */
 
-/** Stores the request's credentials, if any, in the cluster, so that nodes can pull the image. */
-void registry_share_auth(struct request *r, const char *image);
+/**
+ * If the request has registry credentials, stores them in the cluster so that every node can pull
+ * the image.
+ */
+void registry_share_credentials(struct request *r, const char *image);
 /** Fails the request if the query parameter `platform` is not this node's platform. */
 void require_host_platform(struct request *r);
 

@@ -1,14 +1,15 @@
 /*
  * The /images endpoints of the Docker API, which operate on this host's images.
  *
- * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
- * then runs again from the top (see request.h).
+ * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
+ * the answer arrives, the request's handler runs again from the top, and this time gets the answer
+ * (see request.h).
  */
 #include "cli/docker/find.h"
 #include "cli/human.h"
 #include "proto/image_name.h"
 
-static const void *ask_about_image(struct request *r, enum cli_method m, const char *name)
+static const void *ask_about_image(struct request *r, enum cli_method method, const char *name)
 {
 	Pb__ImageRef req = PB__IMAGE_REF__INIT;
 	const void *reply;
@@ -16,14 +17,15 @@ static const void *ask_about_image(struct request *r, enum cli_method m, const c
 	if (!request_ok(r))
 		return NULL;
 	req.ref = (char *)name;
-	reply = m == METHOD_ImageRemove ? ask_with_timeout(r, m, &req, 0 /* no timeout */)
-					: ask(r, m, &req);
+	reply = method == METHOD_ImageRemove ? ask_with_timeout(r, method, &req, 0 /* no timeout */)
+					     : ask(r, method, &req);
 	/*
 	 * Clients recognize a missing image by this exact message. An invalid name counts as
 	 * missing too, because `docker inspect` tries each of its arguments as an image name, even
 	 * an argument that names another kind of object.
 	 */
-	if (r->err.code == SW_ENOTFOUND || (r->err.code == SW_EINVAL && m == METHOD_ImageInspect))
+	if (r->err.code == SW_ENOTFOUND ||
+	    (r->err.code == SW_EINVAL && method == METHOD_ImageInspect))
 		sw_fail(&r->err, SW_ENOTFOUND, "No such image: %s", name);
 	return reply;
 }
@@ -196,13 +198,13 @@ void images_prune(struct request *r)
 }
 
 /* Handles `docker builder prune`. */
-void images_prune_cache(struct request *r)
+void images_prune_build_cache(struct request *r)
 {
 	Pb__ImagePruneRequest req = PB__IMAGE_PRUNE_REQUEST__INIT;
 	int64_t cutoff_ms = prune_cutoff_ms(r);
 	const Pb__ImagePruneReply *reply;
 
-	req.build_cache = true; /* prune the build cache */
+	req.build_cache = true;
 	req.keep_bytes = (uint64_t)request_number(r, "keep-storage", 0);
 	req.before_ms = cutoff_ms != INT64_MAX ? cutoff_ms : 0;
 	if ((reply = ask_with_timeout(r, METHOD_ImagePrune, &req, 0 /* no timeout */)) != NULL)
@@ -252,7 +254,7 @@ void images_load(struct request *r)
 	if (*source != 0 &&
 	    (!sw_streq(source, "-") || *name == 0 || *request_param(r, "changes") != 0)) {
 		sw_fail(&r->err, SW_EUNSUPP,
-			"only docker import FILE NAME is supported: "
+			"the only supported form is docker import FILE NAME: "
 			"for a URL or --change, use ADD in a Dockerfile");
 		return;
 	}

@@ -1,8 +1,9 @@
 /*
  * The logs of services, tasks and containers.
  *
- * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
- * then runs again from the top (see request.h).
+ * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
+ * the answer arrives, the request's handler runs again from the top, and this time gets the answer
+ * (see request.h).
  */
 #include "base/buf.h"
 #include "base/clock.h"
@@ -13,7 +14,7 @@
 enum { LINE_BYTES_MAX = 1 << 20 };
 
 struct log_options {
-	uint64_t service_id;        /* if not 0, each line is prefixed with IDs ("details") */
+	uint64_t service_id;        /* if not 0, lines start with node, service and task IDs */
 	int64_t since_ms, until_ms; /* wall-clock times; 0 if unset */
 	int64_t tail;               /* number of lines from the end; -1 for all */
 	bool with_stdout, with_stderr, timestamps;
@@ -28,8 +29,8 @@ static void logs_on_line(struct request *r, const ProtobufCMessage *m)
 
 	/*
 	 * A notice is a warning that some lines are missing. We can't pass it on to the client,
-	 * because Docker's CLI exits if it receives a line without details (the node, service and
-	 * task IDs).
+	 * because Docker's CLI exits if it receives a line that lacks the node, service and task
+	 * IDs.
 	 */
 	if (*line->notice != 0) {
 		sw_info("logs are incomplete", SW_STR("object", r->name_in_path),
@@ -63,8 +64,8 @@ static const struct request_callbacks callbacks = {.on_message = logs_on_line,
 						   .on_timer = logs_on_deadline};
 
 /*
- * Reads the query parameters and begins the response. Clears *follow if the time in `until` is in
- * the past.
+ * Reads the query parameters and begins the response. Sets *follow to false if the `until`
+ * parameter is in the past.
  */
 static struct log_options *begin_logs(struct request *r, const Pb__TaskSpec *spec, bool *follow)
 {
@@ -92,8 +93,8 @@ static struct log_options *begin_logs(struct request *r, const Pb__TaskSpec *spe
 
 /*
  * Streams the log of the service or task `id`. `seen_version` is the object's version when we
- * looked it up. The local manager waits until it has that version before it answers. With
- * `until_task_ends`, the stream ends when the task does.
+ * looked it up. If the local manager lags behind, it catches up to that version before it answers.
+ * With `until_task_ends`, the stream ends when the task does.
  */
 static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_version, bool follow,
 				bool until_task_ends)

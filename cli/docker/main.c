@@ -16,8 +16,8 @@
 
 enum { N_SOCKETS = 2, FIRST_SOCKET_FD = 3, AGENT_TIMEOUT_MS = 30000, TRIM_DELAY_MS = 1000 };
 /*
- * The agent serves at most 256 log subscriptions. The read-only socket accepts fewer connections
- * than that, so that its clients can't use up all the subscriptions.
+ * Each connection can follow a log, and the agent serves at most 256 log streams. The read-only
+ * socket accepts fewer connections than that, so that its clients can't use up all the streams.
  */
 enum { CONNECTIONS_MAX = 256, READ_ONLY_CONNECTIONS_MAX = 128 };
 
@@ -104,8 +104,8 @@ static void listener_on_request(struct http_request *http, void *arg)
 	dockerd_serve(&l->program->dockerd, http, l->read_only);
 }
 
-static void listener_on_refusal(struct http_request *http, int status, const char *message,
-				void *arg)
+static void listener_on_refused_request(struct http_request *http, int status, const char *message,
+					void *arg)
 {
 	(void)arg;
 	dockerd_reply_error(http, status, message);
@@ -120,11 +120,12 @@ static void listener_on_connection_count(unsigned n, void *arg)
 	sw_timer_set(&l->program->trim_timer, TRIM_DELAY_MS);
 }
 
+/* Starts serving inherited socket number `i`. Socket 1 is the read-only one. */
 static int listener_open(struct program *p, int i, struct sw_error *err)
 {
 	const struct http_server_options options = {
 		.on_request = listener_on_request,
-		.on_refusal = listener_on_refusal,
+		.on_refusal = listener_on_refused_request,
 		.on_connection_count = listener_on_connection_count,
 		.arg = &p->listeners[i],
 		.max_connections = i > 0 ? READ_ONLY_CONNECTIONS_MAX : CONNECTIONS_MAX,
@@ -147,7 +148,7 @@ static int listener_open(struct program *p, int i, struct sw_error *err)
 	return 0;
 }
 
-/* RPCs made on this channel wait while the manager or agent is restarting. */
+/* Opens a channel to the manager or the agent. RPCs on it wait while that program is restarting. */
 static struct rpc_channel *open_channel(struct program *p, const char *socket_name)
 {
 	sw_autofree char *address = sw_asprintf("unix:%s/%s", p->dockerd.run_dir, socket_name);

@@ -2,8 +2,9 @@
  * The /networks endpoints. A manager shows all the cluster's networks; a worker shows only the ones
  * in use on that node.
  *
- * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
- * then runs again from the top (see request.h).
+ * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
+ * the answer arrives, the request's handler runs again from the top, and this time gets the answer
+ * (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -29,7 +30,7 @@ static json_t *networks_by_name(struct request *r)
 	for (size_t i = 0; i < list.n; i++) {
 		const Pb__Network *n = (const Pb__Network *)list.items[i];
 
-		if (!n->retired) /* a retired network was dropped from its stack */
+		if (!n->retired) /* "retired" means no longer part of its stack */
 			json_object_set_new(all, n->spec->name, docker_network_json(n, &r->view));
 	}
 	return all;
@@ -122,8 +123,8 @@ void networks_remove(struct request *r)
 }
 
 /*
- * Tries to remove every network that matches the filters, and relies on the managers to refuse to
- * remove those that are in use.
+ * Tries to remove every network that matches the filters. If a network is in use, the managers
+ * refuse, and it is skipped.
  */
 void networks_prune(struct request *r)
 {

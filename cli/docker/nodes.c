@@ -1,8 +1,9 @@
 /*
  * The /nodes endpoints.
  *
- * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
- * then runs again from the top (see request.h).
+ * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
+ * the answer arrives, the request's handler runs again from the top, and this time gets the answer
+ * (see request.h).
  */
 #include "cli/docker/request.h"
 
@@ -10,7 +11,7 @@ static json_t *make_node_item(struct request *r, size_t i, const void *arg)
 {
 	const struct objects *nodes = arg;
 
-	/* Docker's membership is "pending" or "accepted". Here, every node counts as accepted. */
+	/* Docker also has the membership state "pending", but our nodes are always "accepted". */
 	return filters_allow(r->filters, "membership", FILTER_EQUAL, "accepted")
 		       ? docker_object_json(nodes->items[i], &r->view)
 		       : NULL;

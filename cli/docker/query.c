@@ -9,10 +9,10 @@
 
 enum { PATTERN_LEN_MAX = 300, PATTERN_OPERATORS_MAX = 8 };
 /*
- * Limits on the number of values for one filter key. They are needed because every value is
- * compared with every object, which blocks all other clients.
+ * Limits on the number of values for one filter key. Every value is compared with every object, and
+ * all other clients have to wait in the meantime.
  */
-enum { VALUES_MAX = 2000, PATTERNS_MAX = 32 };
+enum { VALUES_PER_KEY_MAX = 2000, PATTERNS_PER_KEY_MAX = 32 };
 
 /* ---- filters ---- */
 
@@ -36,7 +36,7 @@ static bool is_safe_pattern(const char *pattern)
 
 static int add_value(json_t *list, const struct filter *f, const char *value, struct sw_error *err)
 {
-	size_t max = f->match == FILTER_PATTERN ? PATTERNS_MAX : VALUES_MAX;
+	size_t max = f->match == FILTER_PATTERN ? PATTERNS_PER_KEY_MAX : VALUES_PER_KEY_MAX;
 
 	if (json_array_size(list) == max)
 		return sw_fail(err, SW_EINVAL, "invalid filter '%s': expected at most %zu values",
@@ -54,14 +54,14 @@ static int add_value(json_t *list, const struct filter *f, const char *value, st
 static int add_values(json_t *list, const struct filter *f, json_t *values, struct sw_error *err)
 {
 	const char *value;
-	json_t *unused_flag;
+	json_t *unused;
 
 	if (!json_is_array(values) && !json_is_object(values))
 		return sw_fail(err, SW_EINVAL, "invalid filter '%s': expected a list", f->key);
 	for (size_t i = 0; i < json_array_size(values); i++)
 		if (add_value(list, f, json_string_value(json_array_get(values, i)), err) != 0)
 			return err->code;
-	json_object_foreach (values, value, unused_flag) {
+	json_object_foreach (values, value, unused) {
 		if (add_value(list, f, value, err) != 0)
 			return err->code;
 	}
@@ -187,12 +187,12 @@ bool query_parse_time(const char *text, int64_t *ret_ms)
 	return true;
 }
 
-int query_parse_credentials(const json_t *config, char **ret, struct sw_error *err)
+int query_parse_credentials(const json_t *auth_config, char **ret, struct sw_error *err)
 {
-	sw_autofree char *pair = sw_asprintf("%s:%s", map_get_text(config, "username"),
-					     map_get_text(config, "password"));
+	sw_autofree char *pair = sw_asprintf("%s:%s", map_get_text(auth_config, "username"),
+					     map_get_text(auth_config, "password"));
 
-	if (map_is_set(config, "identitytoken") || map_is_set(config, "registrytoken"))
+	if (map_is_set(auth_config, "identitytoken") || map_is_set(auth_config, "registrytoken"))
 		return sw_fail(err, SW_EUNSUPP,
 			       "identity tokens are not supported: "
 			       "log in with a username and a password or access token");
@@ -218,7 +218,7 @@ json_t *query_decode_json_header(const char *header)
 /* As in Docker, an invalid header is ignored. */
 int query_parse_registry_auth(const char *header, char **ret, struct sw_error *err)
 {
-	sw_autojson json_t *config = query_decode_json_header(header);
+	sw_autojson json_t *auth_config = query_decode_json_header(header);
 
-	return query_parse_credentials(config, ret, err);
+	return query_parse_credentials(auth_config, ret, err);
 }

@@ -29,7 +29,7 @@ struct filter {
 /**
  * Parses the `filters` parameter, which is either {"key": {"value": true}}, as the Go client sends
  * it, or {"key": ["value"]}. *ret always has the second form. `text` may be NULL. `known_filters`
- * lists the accepted keys, and ends with a zeroed row.
+ * lists the accepted keys, and ends with a zeroed entry.
  */
 int filters_parse(const char *text, const struct filter *known_filters, json_t **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
@@ -60,6 +60,7 @@ json_t *query_decode_json_header(const char *header);
  * Converts Docker's AuthConfig to USER:PASSWORD in base64, or to "" if it has no username. The
  * caller frees *ret.
  */
-int query_parse_credentials(const json_t *config, char **ret, struct sw_error *err) SW_MUST_CHECK;
+int query_parse_credentials(const json_t *auth_config, char **ret,
+			    struct sw_error *err) SW_MUST_CHECK;
 /** Like query_parse_credentials, for the X-Registry-Auth header, which may be NULL. */
 int query_parse_registry_auth(const char *header, char **ret, struct sw_error *err) SW_MUST_CHECK;

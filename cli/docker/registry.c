@@ -1,8 +1,9 @@
 /*
  * Requests that involve a registry: login, pull, push, and resolving a tag to a digest.
  *
- * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
- * then runs again from the top (see request.h).
+ * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
+ * the answer arrives, the request's handler runs again from the top, and this time gets the answer
+ * (see request.h).
  */
 #include "cli/docker/find.h"
 #include "proto/image_name.h"
@@ -30,9 +31,10 @@ void registry_login(struct request *r)
 
 /*
  * Stores the request's credentials in the cluster, after verifying them. The nodes keep only one
- * login per registry, so invalid credentials would also break other services that pull from it.
+ * login per registry, so storing invalid credentials would break every service that pulls from that
+ * registry.
  */
-void registry_share_auth(struct request *r, const char *image)
+void registry_share_credentials(struct request *r, const char *image)
 {
 	sw_autofree char *auth = request_auth(r), *host = image_registry_host(image);
 	Pb__RegistrySetRequest req = PB__REGISTRY_SET_REQUEST__INIT;
@@ -54,8 +56,8 @@ void registry_share_auth(struct request *r, const char *image)
 }
 
 /*
- * Resolves a tag to a digest. Docker's CLI then pins a service's image to that digest. For an image
- * that was built in the cluster, the digest is that of the image stored in the cluster.
+ * Resolves a tag to a digest. Docker's CLI then pins a service's image to that digest. An image
+ * that was built in the cluster resolves to the digest of the cluster's own copy.
  */
 void registry_resolve(struct request *r)
 {
@@ -95,7 +97,7 @@ static void send_status_line(struct request *r, const char *prefix, const char *
 /*
  * The response begins with the agent's first message, which arrives only once the image has been
  * found. A missing image or a wrong password can therefore be reported as an HTTP status. r->state
- * holds the ID that the requested name referred to before the pull.
+ * holds the ID of the image that had this name before the pull, or "".
  */
 static void pull_on_message(struct request *r, const ProtobufCMessage *m)
 {

@@ -9,12 +9,11 @@
  */
 #define JSON_CONTENT_TYPE "application/json"
 
+/* The first byte of a frame's header in Docker's multiplexed output. */
 enum { FRAME_STDOUT = 1, FRAME_STDERR, FRAME_ERROR };
 enum { MULTIPLEXED_API_MINOR = 42 }; /* API 1.42 added a content type for framed output */
-enum { ITEMS_PER_BATCH = 1000 };     /* items to write before yielding to other clients */
-/*
- * A client that stops reading a list for this long is disconnected, so that the list can be freed.
- */
+enum { ITEMS_PER_BATCH = 1000 };     /* list items written before yielding to other clients */
+/* A client that stops reading a list response for this long is disconnected, to free its memory. */
 enum { STALL_TIMEOUT_MS = 60000 };
 
 /* ---- non-streamed responses ---- */
@@ -64,7 +63,7 @@ static int http_status_for(const struct request *r, int code)
 		{SW_ENOTLEADER, 503}, {SW_EUNAVAIL, 503}, {SW_ETIMEOUT, 503}, {SW_EFULL, 503},
 	};
 
-	if (code == SW_EPRECOND && (r->route->flags & ROUTE_PRECOND_409) != 0)
+	if (code == SW_EPRECOND && (r->route->flags & ROUTE_PRECONDITION_409) != 0)
 		return 409;
 	for (size_t i = 0; i < SW_COUNT(statuses); i++)
 		if (statuses[i][0] == code)

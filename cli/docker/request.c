@@ -1,12 +1,13 @@
 /*
- * The lifecycle of a request: its route, its body, the repeated runs of its handler (see
- * request.h), and the streams that it opens.
+ * The lifecycle of a Docker API request: finding its route, reading its body, running its handler,
+ * and opening RPC streams for it. The handler runs again each time the answer to one of its RPCs
+ * arrives (see request.h).
  */
 #include "cli/docker/request.h"
 
 #include "base/clock.h"
 
-enum { REQUEST_BODY_BYTES_MAX = 4 << 20 }; /* enough for the largest config in base64 */
+enum { REQUEST_BODY_BYTES_MAX = 4 << 20 }; /* fits the largest Docker config, in base64 */
 /*
  * We stop reading from the HTTP client once this many bytes are queued on an RPC stream. The
  * stream's queue can hold far more than that, so the next message always fits.
@@ -115,15 +116,15 @@ static void stream_on_end(struct rpc_stream *s, const struct sw_error *status, v
 		(r->callbacks->on_end ?: reply_end)(r, status);
 }
 
-void stream_open(struct request *r, const struct request_callbacks *callbacks, enum cli_method m,
-		 const void *first_message)
+void stream_open(struct request *r, const struct request_callbacks *callbacks,
+		 enum cli_method method, const void *first_message)
 {
 	static const struct rpc_stream_ops ops = {.on_message = stream_on_message,
 						  .on_writable = stream_on_writable,
 						  .on_end = stream_on_end};
 	struct rpc_stream *s =
-		rpc_call(m < MANAGER_METHOD_COUNT ? r->dockerd->manager : r->dockerd->agent,
-			 &cli_methods[m], 0, &ops, r);
+		rpc_call(method < MANAGER_METHOD_COUNT ? r->dockerd->manager : r->dockerd->agent,
+			 &cli_methods[method], 0, &ops, r);
 
 	r->callbacks = callbacks;
 	r->streams[r->streams[0] == NULL ? 0 : 1] = s;
@@ -149,8 +150,8 @@ void stream_send(struct request *r, const void *message)
 /* ---- lifecycle ---- */
 
 /*
- * Fails unless this node is a manager. The messages match Docker's, because people and programs
- * search for them.
+ * Fails unless this node is a manager. The messages match Docker's, because users search the web
+ * for them and programs check for them.
  */
 static void require_manager(struct request *r)
 {

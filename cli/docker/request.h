@@ -12,9 +12,9 @@
  *	if (n != NULL)
  *		reply_json(r, 200, docker_node_json(n, &r->view));
  *
- * Given the same answers, a handler must therefore make the same calls in the same order. Apart
- * from these calls, it must have no side effects before its last `ask`. While a request is waiting,
- * and after it has failed, every `ask` returns NULL and every reply_* function does nothing, so a
+ * For this to work, a handler must make the same calls in the same order on every run. Apart from
+ * these calls, it must have no side effects before its last `ask`. While a request is waiting, and
+ * after it has failed, every `ask` returns NULL and every reply_* function does nothing, so a
  * single check after several calls is enough. To report an error, a handler sets r->err.
  */
 #pragma once
@@ -73,12 +73,12 @@ struct request {
 	struct dockerd *dockerd;
 	struct http_request *http;
 	const struct route *route;
-	char *name_in_path; /* the part of the path that matched the route's * */
+	char *name_in_path; /* the part of the path that matched the route's wildcard */
 	json_t *body;       /* an empty object if the request has no body */
 	json_t *filters;    /* the `filters` parameter, as parsed by filters_parse */
 	unsigned api_minor; /* 47 for API 1.47 */
 	bool read_only;     /* arrived on the socket for read-only clients */
-	uint64_t start_ms;  /* on the loop's clock */
+	uint64_t start_ms;  /* when the request arrived, on the event loop's clock */
 	int64_t start_wall_ms;
 	struct docker_view view; /* related objects needed for conversions to and from JSON */
 	struct sw_error err;
@@ -94,14 +94,17 @@ struct request {
 	struct answer **answers;
 	size_t n_answers, cap_answers;
 	size_t next_answer_index; /* in `answers`; reset whenever the handler runs again */
-	bool is_waiting;          /* for an answer or a retry timer */
+	bool is_waiting;          /* an answer or a retry timer is pending */
 	bool finished;            /* the response has ended */
 	struct sw_closer closer;
 };
 
 /* ---- request.c ---- */
 
-/** Whether the handler may continue: the request is not waiting, finished or failed. */
+/**
+ * Whether the handler may continue: the request is not waiting, and has neither finished nor
+ * failed.
+ */
 static inline bool request_ok(const struct request *r)
 {
 	return !r->is_waiting && !r->finished && r->err.code == 0;
@@ -129,36 +132,39 @@ bool request_filters_match(const struct request *r, const json_t *object);
 void request_run(struct request *r);
 
 /**
- * Starts a call in a free slot of r->streams, sends `first_message`, and delivers the replies
- * to `callbacks`. The stream is paused while the client can't keep up.
+ * Starts a streaming RPC, sends `first_message`, and passes the incoming messages to `callbacks`.
+ * The stream is stored in a free slot of r->streams, and is paused while the client can't keep up.
  */
-void stream_open(struct request *r, const struct request_callbacks *callbacks, enum cli_method m,
-		 const void *first_message);
+void stream_open(struct request *r, const struct request_callbacks *callbacks,
+		 enum cli_method method, const void *first_message);
 /**
  * Sends a message on the first stream. Reading from the client is paused while the stream can't
  * keep up.
  */
 void stream_send(struct request *r, const void *message);
 
-/* ---- ask.c. Answers live as long as the request. ---- */
+/* ---- ask.c ---- */
 
-/** Makes an RPC and returns its reply. If the RPC streams its replies, returns the last one. */
-const void *ask(struct request *r, enum cli_method m, const void *message);
+/**
+ * Makes an RPC and returns its answer, which lives as long as the request. If the answer is a
+ * stream of messages, returns the last one.
+ */
+const void *ask(struct request *r, enum cli_method method, const void *message);
 /**
  * Like ask, but the call times out after `timeout_ms`. A value of 0 lets the call run until the
  * client disconnects.
  */
-const void *ask_with_timeout(struct request *r, enum cli_method m, const void *message,
+const void *ask_with_timeout(struct request *r, enum cli_method method, const void *message,
 			     uint64_t timeout_ms);
-/** Like ask, for the methods whose request is a Ref: an object's name, ID or ID prefix. */
-const Pb__IdReply *ask_by_ref(struct request *r, enum cli_method m, const char *ref);
+/** Like ask, for the methods whose only argument is an object's name, ID or ID prefix. */
+const Pb__IdReply *ask_by_ref(struct request *r, enum cli_method method, const char *ref);
 /** Discards the last answer, so that the next run repeats its call. */
 void ask_discard_last(struct request *r);
 /** Discards the last answer, and runs the handler again after `delay_ms`. */
 void ask_retry_in(struct request *r, uint64_t delay_ms);
 /**
- * Like ask_retry_in, but the delay grows over time, and the request fails once it is two minutes
- * old. `awaited` completes the message "timed out waiting for ...".
+ * Like ask_retry_in, but the delay grows over time. If the request arrived more than two minutes
+ * ago, it fails with the message "timed out waiting for <awaited>".
  */
 void ask_poll_for(struct request *r, const char *awaited);
 
@@ -171,6 +177,7 @@ const void *ask_object(struct request *r, Pb__Kind kind, const char *ref);
 const Pb__ClusterReply *ask_cluster(struct request *r);
 /** Asks the agent about this node. `with_description` adds details such as its platform. */
 const Pb__InfoReply *ask_host_info(struct request *r, bool with_description);
+/** Whether this node is a manager. */
 bool ask_is_manager(struct request *r);
 /** Cancels the call in progress, and frees the answers. */
 void ask_free_all(struct request *r);

@@ -6,10 +6,13 @@
 
 #include <ctype.h>
 
-/* The minor numbers of DOCKER_API_OLDEST and DOCKER_API_VERSION. */
-enum { OLDEST_MINOR = 24, NEWEST_MINOR = 47 };
+/* We support API versions 1.24 (DOCKER_API_OLDEST) to 1.47 (DOCKER_API_VERSION). */
+enum { OLDEST_API_MINOR = 24, NEWEST_API_MINOR = 47 };
 
-/* A filter without a JSON path is applied by the route's handler. */
+/*
+ * Each filter is {key, JSON path, match type}. A filter without a JSON path is applied by the
+ * route's handler.
+ */
 static const struct filter node_filters[] = {
 	{"id", "ID", FILTER_PREFIX},
 	{"name", "Description.Hostname", FILTER_PREFIX},
@@ -80,16 +83,16 @@ static const struct filter event_filters[] = {
 static const struct filter prune_filters[] = {{"label", "Labels", FILTER_LABEL}, {"until"}, {0}};
 static const struct filter image_prune_filters[] = {
 	{"label", "Labels", FILTER_LABEL}, {"until"}, {"dangling"}, {0}};
-static const struct filter cache_prune_filters[] = {{"until"}, {0}};
+static const struct filter build_prune_filters[] = {{"until"}, {0}};
 static const struct filter volume_prune_filters[] = {
 	{"label", "Labels", FILTER_LABEL}, {"all"}, {0}};
 
-#define MANAGER_ONLY_JSON_BODY (ROUTE_MANAGER_ONLY | ROUTE_JSON_BODY)
+#define MANAGER_ONLY_WITH_BODY (ROUTE_MANAGER_ONLY | ROUTE_JSON_BODY)
 
 /*
  * Each row is {method, path, handler, flags, filters}. The first matching row wins. ROUTE_SENSITIVE
- * routes are refused on the read-only socket. ROUTE_PRECOND_409 routes report a failed precondition
- * with status 409. The files_* handlers serve secrets and configs.
+ * routes are refused on the read-only socket. ROUTE_PRECONDITION_409 routes report a failed
+ * precondition with status 409. The files_* handlers serve secrets and configs.
  */
 static const struct route routes[] = {
 	{"GET", "/_ping", system_ping},
@@ -102,20 +105,20 @@ static const struct route routes[] = {
 	{"POST", "/swarm/init", swarm_init, ROUTE_JSON_BODY},
 	{"POST", "/swarm/join", swarm_join, ROUTE_JSON_BODY},
 	{"POST", "/swarm/leave", swarm_leave},
-	{"POST", "/swarm/update", swarm_update, MANAGER_ONLY_JSON_BODY},
+	{"POST", "/swarm/update", swarm_update, MANAGER_ONLY_WITH_BODY},
 	{"GET", "/swarm/unlockkey", swarm_get_unlock_key, ROUTE_MANAGER_ONLY | ROUTE_SENSITIVE},
 	{"POST", "/swarm/unlock", swarm_unlock, ROUTE_JSON_BODY},
 
 	{"GET", "/nodes", nodes_list, ROUTE_MANAGER_ONLY, node_filters},
 	{"GET", "/nodes/*", nodes_inspect, ROUTE_MANAGER_ONLY},
-	{"POST", "/nodes/*/update", nodes_update, MANAGER_ONLY_JSON_BODY},
+	{"POST", "/nodes/*/update", nodes_update, MANAGER_ONLY_WITH_BODY},
 	{"DELETE", "/nodes/*", nodes_remove, ROUTE_MANAGER_ONLY},
 
 	{"GET", "/services", services_list, ROUTE_MANAGER_ONLY, service_filters},
 	{"GET", "/services/*/logs", logs_stream_service, ROUTE_MANAGER_ONLY},
 	{"GET", "/services/*", services_inspect, ROUTE_MANAGER_ONLY},
-	{"POST", "/services/create", services_create, MANAGER_ONLY_JSON_BODY},
-	{"POST", "/services/*/update", services_update, MANAGER_ONLY_JSON_BODY},
+	{"POST", "/services/create", services_create, MANAGER_ONLY_WITH_BODY},
+	{"POST", "/services/*/update", services_update, MANAGER_ONLY_WITH_BODY},
 	{"DELETE", "/services/*", services_remove, ROUTE_MANAGER_ONLY},
 
 	{"GET", "/tasks", tasks_list, ROUTE_MANAGER_ONLY, task_filters},
@@ -124,20 +127,20 @@ static const struct route routes[] = {
 
 	{"GET", "/secrets", files_list, ROUTE_MANAGER_ONLY, secret_config_filters},
 	{"GET", "/secrets/*", files_inspect, ROUTE_MANAGER_ONLY},
-	{"POST", "/secrets/create", files_create, MANAGER_ONLY_JSON_BODY},
-	{"POST", "/secrets/*/update", files_update, MANAGER_ONLY_JSON_BODY},
+	{"POST", "/secrets/create", files_create, MANAGER_ONLY_WITH_BODY},
+	{"POST", "/secrets/*/update", files_update, MANAGER_ONLY_WITH_BODY},
 	{"DELETE", "/secrets/*", files_remove, ROUTE_MANAGER_ONLY},
 
 	{"GET", "/configs", files_list, ROUTE_MANAGER_ONLY, secret_config_filters},
 	{"GET", "/configs/*", files_inspect, ROUTE_MANAGER_ONLY},
-	{"POST", "/configs/create", files_create, MANAGER_ONLY_JSON_BODY},
-	{"POST", "/configs/*/update", files_update, MANAGER_ONLY_JSON_BODY},
+	{"POST", "/configs/create", files_create, MANAGER_ONLY_WITH_BODY},
+	{"POST", "/configs/*/update", files_update, MANAGER_ONLY_WITH_BODY},
 	{"DELETE", "/configs/*", files_remove, ROUTE_MANAGER_ONLY},
 
 	{"GET", "/networks", networks_list, 0, network_filters},
 	{"GET", "/networks/", networks_list, 0, network_filters},
 	{"GET", "/networks/*", networks_inspect},
-	{"POST", "/networks/create", networks_create, MANAGER_ONLY_JSON_BODY},
+	{"POST", "/networks/create", networks_create, MANAGER_ONLY_WITH_BODY},
 	{"POST", "/networks/prune", networks_prune, 0, prune_filters},
 	{"POST", "/networks/*",
 	 .refusal_hint = "set a container's networks when you create it, "
@@ -146,10 +149,10 @@ static const struct route routes[] = {
 
 	{"GET", "/volumes", volumes_list, 0, volume_filters},
 	{"GET", "/volumes/*", volumes_inspect},
-	{"POST", "/volumes/create", volumes_create, MANAGER_ONLY_JSON_BODY},
+	{"POST", "/volumes/create", volumes_create, MANAGER_ONLY_WITH_BODY},
 	{"POST", "/volumes/prune", volumes_prune, 0, volume_prune_filters},
 	{"PUT", "/volumes/*", .refusal_hint = "volumes can't be updated; create a new one"},
-	{"DELETE", "/volumes/*", volumes_remove, ROUTE_PRECOND_409},
+	{"DELETE", "/volumes/*", volumes_remove, ROUTE_PRECONDITION_409},
 
 	{"GET", "/images/json", images_list, 0, image_filters},
 	{"GET", "/images/search", .refusal_hint = "search on the registry's website"},
@@ -162,11 +165,11 @@ static const struct route routes[] = {
 	{"POST", "/images/prune", images_prune, 0, image_prune_filters},
 	{"POST", "/images/*/tag", images_tag},
 	{"POST", "/images/*/push", registry_push, ROUTE_JSON_BODY},
-	{"DELETE", "/images/*", images_remove, ROUTE_PRECOND_409},
+	{"DELETE", "/images/*", images_remove, ROUTE_PRECONDITION_409},
 	{"POST", "/auth", registry_login, ROUTE_JSON_BODY},
 	{"GET", "/distribution/*/json", registry_resolve, ROUTE_MANAGER_ONLY | ROUTE_SENSITIVE},
 	{"POST", "/build", builder_start},
-	{"POST", "/build/prune", images_prune_cache, 0, cache_prune_filters},
+	{"POST", "/build/prune", images_prune_build_cache, 0, build_prune_filters},
 	{"POST", "/build/cancel", .refusal_hint = "to cancel a build, close its connection"},
 	{"POST", "/session", .refusal_hint = "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
 	{"POST", "/grpc", .refusal_hint = "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
@@ -175,20 +178,20 @@ static const struct route routes[] = {
 	{"GET", "/containers/json", containers_list, 0, container_filters},
 	{"GET", "/containers/*/json", containers_inspect},
 	{"GET", "/containers/*/logs", logs_stream_container},
-	{"GET", "/containers/*/stats", stats_send_usage, ROUTE_PRECOND_409},
-	{"GET", "/containers/*/top", stats_top, ROUTE_PRECOND_409},
-	{"GET", "/containers/*/archive", archive_get, ROUTE_SENSITIVE | ROUTE_PRECOND_409},
-	{"PUT", "/containers/*/archive", archive_put, ROUTE_PRECOND_409},
-	{"POST", "/containers/create", containers_create, MANAGER_ONLY_JSON_BODY},
+	{"GET", "/containers/*/stats", stats_send_usage, ROUTE_PRECONDITION_409},
+	{"GET", "/containers/*/top", stats_top, ROUTE_PRECONDITION_409},
+	{"GET", "/containers/*/archive", archive_get, ROUTE_SENSITIVE | ROUTE_PRECONDITION_409},
+	{"PUT", "/containers/*/archive", archive_put, ROUTE_PRECONDITION_409},
+	{"POST", "/containers/create", containers_create, MANAGER_ONLY_WITH_BODY},
 	{"POST", "/containers/prune", containers_prune, 0, prune_filters},
-	{"POST", "/containers/*/start", containers_start, ROUTE_JSON_BODY | ROUTE_PRECOND_409},
-	{"POST", "/containers/*/stop", containers_stop, ROUTE_PRECOND_409},
-	{"POST", "/containers/*/restart", containers_restart, ROUTE_PRECOND_409},
-	{"POST", "/containers/*/kill", containers_kill, ROUTE_PRECOND_409},
-	{"POST", "/containers/*/resize", containers_resize, ROUTE_PRECOND_409},
-	{"POST", "/containers/*/wait", containers_wait, ROUTE_PRECOND_409},
-	{"POST", "/containers/*/attach", exec_attach, ROUTE_PRECOND_409},
-	{"POST", "/containers/*/exec", exec_create, ROUTE_JSON_BODY | ROUTE_PRECOND_409},
+	{"POST", "/containers/*/start", containers_start, ROUTE_JSON_BODY | ROUTE_PRECONDITION_409},
+	{"POST", "/containers/*/stop", containers_stop, ROUTE_PRECONDITION_409},
+	{"POST", "/containers/*/restart", containers_restart, ROUTE_PRECONDITION_409},
+	{"POST", "/containers/*/kill", containers_kill, ROUTE_PRECONDITION_409},
+	{"POST", "/containers/*/resize", containers_resize, ROUTE_PRECONDITION_409},
+	{"POST", "/containers/*/wait", containers_wait, ROUTE_PRECONDITION_409},
+	{"POST", "/containers/*/attach", exec_attach, ROUTE_PRECONDITION_409},
+	{"POST", "/containers/*/exec", exec_create, ROUTE_JSON_BODY | ROUTE_PRECONDITION_409},
 	{"GET", "/containers/*/attach/ws", .refusal_hint = "use POST /containers/ID/attach"},
 	{"GET", "/containers/*/export", .refusal_hint = "use docker cp CONTAINER:/ -"},
 	{"GET", "/containers/*/changes",
@@ -203,10 +206,10 @@ static const struct route routes[] = {
 	 .refusal_hint = "use docker service update, or recreate the container"},
 	{NULL, "/containers/*/checkpoints",
 	 .refusal_hint = "keep the container's state in a volume"},
-	{"DELETE", "/containers/*", containers_remove, ROUTE_PRECOND_409},
+	{"DELETE", "/containers/*", containers_remove, ROUTE_PRECONDITION_409},
 
 	{"GET", "/exec/*/json", exec_inspect, ROUTE_SENSITIVE},
-	{"POST", "/exec/*/start", exec_start, ROUTE_JSON_BODY | ROUTE_PRECOND_409},
+	{"POST", "/exec/*/start", exec_start, ROUTE_JSON_BODY | ROUTE_PRECONDITION_409},
 	{"POST", "/exec/*/resize", exec_resize},
 
 	{"GET", "/plugins", system_plugin_list},
@@ -225,27 +228,27 @@ static int parse_version_prefix(const char **path, unsigned *ret_minor, struct s
 	unsigned long major, minor = 0;
 	char *end;
 
-	*ret_minor = NEWEST_MINOR;
+	*ret_minor = NEWEST_API_MINOR;
 	if (text == NULL || !isdigit((unsigned char)*text))
 		return 0;
 	major = strtoul(text, &end, 10);
 	if (*end == '.' && isdigit((unsigned char)end[1]))
 		minor = strtoul(end + 1, &end, 10);
-	if (major < 1 || (major == 1 && minor < OLDEST_MINOR))
+	if (major < 1 || (major == 1 && minor < OLDEST_API_MINOR))
 		return sw_fail(err, SW_EINVAL,
 			       "client version %lu.%lu is too old. Minimum supported API version "
 			       "is " DOCKER_API_OLDEST
 			       ", please upgrade your client to a newer version",
 			       major, minor);
-	if (major == 1 && minor < NEWEST_MINOR)
+	if (major == 1 && minor < NEWEST_API_MINOR)
 		*ret_minor = (unsigned)minor;
 	*path = end;
 	return 0;
 }
 
 /*
- * Returns NULL if the path does not match. Otherwise returns the part that matches the * in the
- * pattern, or "" if there is no *.
+ * Returns NULL if the path does not match. Otherwise returns the part that matches the pattern's
+ * "*", or "" if the pattern has no wildcard.
  */
 static char *match_path(const char *pattern, const char *path)
 {

@@ -7,24 +7,24 @@ struct request;
 typedef void route_handler(struct request *r);
 
 enum route_flag {
-	ROUTE_MANAGER_ONLY = 1, /* this node must be a manager */
-	ROUTE_JSON_BODY = 2,    /* the request has a JSON body */
-	ROUTE_SENSITIVE = 4,    /* refused on the read-only socket, even though it is a GET */
-	ROUTE_PRECOND_409 = 8,  /* SW_EPRECOND maps to status 409 instead of 400 */
+	ROUTE_MANAGER_ONLY = 1,     /* this node must be a manager */
+	ROUTE_JSON_BODY = 2,        /* the request has a JSON body */
+	ROUTE_SENSITIVE = 4,        /* refused on the read-only socket, even though it is a GET */
+	ROUTE_PRECONDITION_409 = 8, /* a failed precondition gives status 409 instead of 400 */
 };
 
 struct route {
 	const char *method; /* NULL matches any method; GET also matches HEAD */
-	const char *path;   /* a * matches a name, which may contain slashes */
+	const char *path;   /* the wildcard "*" matches a name, which may contain slashes */
 	route_handler *handle;
 	unsigned flags;
 	const struct filter *filters;
-	const char *refusal_hint; /* if unsupported: what the user can do instead */
+	const char *refusal_hint; /* set for unsupported routes; says what to do instead */
 };
 
 struct route_match {
 	const struct route *route;
-	char *name;         /* the part of the path that matched the *; the caller frees it */
+	char *name; /* the part of the path that matched the wildcard; the caller frees it */
 	unsigned api_minor; /* 47 for API 1.47 */
 };
 
@@ -46,7 +46,7 @@ route_handler files_list, files_inspect, files_create, files_update, files_remov
 route_handler networks_list, networks_inspect, networks_create, networks_remove, networks_prune;
 route_handler volumes_list, volumes_inspect, volumes_create, volumes_remove, volumes_prune;
 route_handler images_list, images_inspect, images_history, images_tag, images_remove, images_prune,
-	images_prune_cache, images_load, images_save;
+	images_prune_build_cache, images_load, images_save;
 route_handler registry_login, registry_resolve, registry_pull, registry_push;
 route_handler builder_start;
 route_handler containers_list, containers_inspect;

@@ -3,8 +3,9 @@
  * stored as a service with one task on this node (StandaloneContainer in proto/types.proto). The
  * managers create and remove the container, and the agent starts and stops it.
  *
- * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
- * then runs again from the top (see request.h).
+ * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
+ * the answer arrives, the request's handler runs again from the top, and this time gets the answer
+ * (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -34,7 +35,7 @@ static void report_create_error(struct request *r, const char *reason)
 /*
  * Returns the service's task once its container exists. If creation fails, the service is removed.
  */
-static const Pb__Task *await_created(struct request *r, uint64_t service_id)
+static const Pb__Task *await_container_creation(struct request *r, uint64_t service_id)
 {
 	struct objects tasks = ask_list(r, PB__KIND__KIND_TASK, service_id);
 	const Pb__Task *t = tasks.n > 0 ? (const Pb__Task *)tasks.items[0] : NULL;
@@ -94,13 +95,14 @@ void containers_create(struct request *r)
 			name);
 	else if (r->err.code == SW_ENOTFOUND) /* no such network; a 404 would trigger a pull */
 		r->err.code = SW_EINVAL;
-	if (run_reply != NULL && (t = await_created(r, run_reply->id)) != NULL)
+	if (run_reply != NULL && (t = await_container_creation(r, run_reply->id)) != NULL)
 		reply_json(r, 201,
 			   json_pack("{sssO}", "Id", container_id(t->id).s, "Warnings", warnings));
 }
 
 /* ---- start and stop ---- */
 
+/* `verb` is the action to perform on the container, such as start or stop. */
 static Pb__ContainerActRequest make_action_request(const Pb__Container *c, Pb__ContainerVerb verb)
 {
 	Pb__ContainerActRequest req = PB__CONTAINER_ACT_REQUEST__INIT;
@@ -116,7 +118,10 @@ static void act_on_container(struct request *r, Pb__ContainerVerb verb)
 	int64_t grace_s = request_number(r, "t", 0);
 
 	req.signal = request_param(r, "signal");
-	/* The parameter `t` overrides the container's grace period; negative means no limit. */
+	/*
+	 * The parameter `t` overrides the container's grace period, and a negative `t` means no
+	 * limit. Without `t`, we send -1, which selects the container's own grace period.
+	 */
 	req.grace_ms =
 		*request_param(r, "t") == 0 ? -1 : 1000 * (grace_s >= 0 ? grace_s : INT32_MAX);
 	ask_with_timeout(r, METHOD_ContainerAct, &req, 0 /* no timeout */);
@@ -206,7 +211,8 @@ void containers_wait(struct request *r)
  * Performs the action, ignoring the errors that occur if the container has already stopped or been
  * removed.
  */
-static void act_if_exists(struct request *r, const Pb__Container *c, Pb__ContainerVerb verb)
+static void act_unless_stopped_or_gone(struct request *r, const Pb__Container *c,
+				       Pb__ContainerVerb verb)
 {
 	Pb__ContainerActRequest req = make_action_request(c, verb);
 
@@ -232,8 +238,8 @@ static void remove_standalone(struct request *r, const Pb__Container *c)
 			c->assignment->service_name);
 	ask_by_ref(r, METHOD_ServiceRemove, service_id.s);
 	request_ignore_error(r, SW_ENOTFOUND);
-	act_if_exists(r, c, PB__CONTAINER_VERB__VERB_KILL);
-	act_if_exists(r, c, PB__CONTAINER_VERB__VERB_WAIT_REMOVED);
+	act_unless_stopped_or_gone(r, c, PB__CONTAINER_VERB__VERB_KILL);
+	act_unless_stopped_or_gone(r, c, PB__CONTAINER_VERB__VERB_WAIT_REMOVED);
 	if (ask_object(r, PB__KIND__KIND_SERVICE, service_id.s) != NULL)
 		ask_poll_for(r, "the container to be removed");
 	request_ignore_error(r, SW_ENOTFOUND);

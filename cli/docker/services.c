@@ -3,8 +3,9 @@
  * endpoints must be cheap: a client polls them five times a second while it waits for a service to
  * converge.
  *
- * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
- * then runs again from the top (see request.h).
+ * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
+ * the answer arrives, the request's handler runs again from the top, and this time gets the answer
+ * (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -66,7 +67,7 @@ static int compare_by_service(const void *a, const void *b)
 /* Counts the service's tasks. `tasks` must be sorted by service ID. */
 static json_t *service_status_json(const Pb__Service *s, const struct objects *tasks)
 {
-	uint64_t running, desired, completed = 0, total;
+	uint64_t n_running, n_desired, n_completed = 0, n_total;
 	struct objects service_tasks = {0};
 	size_t first = 0;
 
@@ -83,10 +84,10 @@ static json_t *service_status_json(const Pb__Service *s, const struct objects *t
 	       task_service_id(tasks->items[first + service_tasks.n]) == s->id;
 	     service_tasks.n++)
 		service_tasks.items = tasks->items + first;
-	cmd_count_tasks(s, &service_tasks, &running, &desired);
-	cmd_count_completed_tasks(s, &service_tasks, &completed, &total);
-	return json_pack("{sIsIsI}", "RunningTasks", (json_int_t)running, "DesiredTasks",
-			 (json_int_t)desired, "CompletedTasks", (json_int_t)completed);
+	cmd_count_tasks(s, &service_tasks, &n_running, &n_desired);
+	cmd_count_completed_tasks(s, &service_tasks, &n_completed, &n_total);
+	return json_pack("{sIsIsI}", "RunningTasks", (json_int_t)n_running, "DesiredTasks",
+			 (json_int_t)n_desired, "CompletedTasks", (json_int_t)n_completed);
 }
 
 static json_t *make_service_item(struct request *r, size_t i, const void *arg)
@@ -149,7 +150,7 @@ void services_create(struct request *r)
 		return;
 	if (*req->spec->name == 0)
 		req->spec->name = cmd_generate_name(req->spec->task->container->image);
-	registry_share_auth(r, req->spec->task->container->image);
+	registry_share_credentials(r, req->spec->task->container->image);
 	reply_id_and_warnings(r, 201, ask(r, METHOD_ServiceCreate, req));
 }
 
@@ -166,7 +167,7 @@ void services_update(struct request *r)
 	req->id = s->id;
 	if (!req->rollback &&
 	    docker_read_service(r->body, s->spec, &r->view, &req->spec, &r->err) == 0)
-		registry_share_auth(r, req->spec->task->container->image);
+		registry_share_credentials(r, req->spec->task->container->image);
 	reply_id_and_warnings(r, 200, ask(r, METHOD_ServiceUpdate, req));
 }
 
@@ -182,8 +183,8 @@ void services_remove(struct request *r)
 /* ---- tasks ---- */
 
 /*
- * True if the filter is absent, or if one of its values is the object's name or a prefix of the
- * object's ID.
+ * True if the filter is absent, or if one of its values is the object's name or a long enough
+ * prefix of the object's ID.
  */
 static bool matches_ref_filter(const struct request *r, const char *key, uint64_t id,
 			       const char *name)
@@ -218,8 +219,8 @@ static json_t *make_task_item(struct request *r, size_t i, const void *arg)
 	sw_autofree char *name = NULL;
 
 	/*
-	 * While a service is being removed, hide its finished tasks: `docker stack rm
-	 * --detach=false` hangs if it sees a finished task that later disappears.
+	 * While a service is being removed, hide its finished tasks. If a finished task is listed
+	 * and later disappears, `docker stack rm --detach=false` hangs.
 	 */
 	if (s == NULL || s->spec->task->standalone != NULL || (s->removing && task_has_ended(t)) ||
 	    cmd_find_by_id(&r->view.revisions, t->revision_id) == NULL)
@@ -227,6 +228,7 @@ static json_t *make_task_item(struct request *r, size_t i, const void *arg)
 	name = t->slot != 0 ? sw_asprintf("%s.%u.%s", s->spec->name, t->slot, sw_id(t->id).s)
 			    : sw_asprintf("%s.%s.%s", s->spec->name, sw_id(t->node_id).s,
 					  sw_id(t->id).s);
+	/* If only one service is listed, it is already known to match the `service` filter. */
 	if (!passes_common_filters(r, s, t->id, name) ||
 	    (lists->services.n > 1 && !matches_ref_filter(r, "service", s->id, s->spec->name)) ||
 	    !matches_ref_filter(r, "node", t->node_id,

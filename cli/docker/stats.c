@@ -1,8 +1,9 @@
 /*
  * `docker stats` and `docker top`, for the containers of this node.
  *
- * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
- * then runs again from the top (see request.h).
+ * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
+ * the answer arrives, the request's handler runs again from the top, and this time gets the answer
+ * (see request.h).
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -13,7 +14,7 @@
 #include <dirent.h>
 #include <sys/stat.h>
 
-enum { SAMPLE_INTERVAL_MS = 1000, PROC_FILE_MAX = 1 << 20 };
+enum { SAMPLE_INTERVAL_MS = 1000, PROC_FILE_BYTES_MAX = 1 << 20 };
 
 /* ---- stats ---- */
 
@@ -43,7 +44,10 @@ static json_t *cpu_stats(const struct sample *s)
 			 n_cpus);
 }
 
-/* A stopped container reports zeros. */
+/*
+ * Returns the container's statistics. A stopped container reports zero usage. Replaces *previous
+ * with the new sample.
+ */
 static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usage,
 			  struct sample *previous)
 {
@@ -63,7 +67,7 @@ static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usag
 			  (json_int_t)(usage->memory_limit ?: node_usage->memory), "stats"));
 	map_set(j, "pids_stats.current", json_integer(usage->processes));
 	map_set(j, "blkio_stats.io_service_bytes_recursive", json_array());
-	if (usage->own_network)
+	if (usage->own_network) /* false if the container uses the host's network */
 		map_set(j, "networks.eth0",
 			json_pack("{sIsI}", "rx_bytes", (json_int_t)usage->bytes_received,
 				  "tx_bytes", (json_int_t)usage->bytes_sent));
@@ -114,7 +118,7 @@ static char *read_proc_file(const char *pid, const char *file)
 	char *text;
 	size_t n;
 
-	if (sw_read_file(path, PROC_FILE_MAX, &text, &n, NULL) != 0)
+	if (sw_read_file(path, PROC_FILE_BYTES_MAX, &text, &n, NULL) != 0)
 		return NULL;
 	for (size_t i = 0; i + 1 < n; i++)
 		if (text[i] == 0)
@@ -124,10 +128,10 @@ static char *read_proc_file(const char *pid, const char *file)
 
 static json_t *process_row(const char *pid)
 {
-	sw_autofree char *line = read_proc_file(pid, "stat"),
+	sw_autofree char *stat_line = read_proc_file(pid, "stat"),
 			 *command = read_proc_file(pid, "cmdline"),
 			 *dir = sw_asprintf("/proc/%s", pid);
-	const char *stat_fields = strrchr(line ?: "", ')');
+	const char *stat_fields = strrchr(stat_line ?: "", ')');
 	unsigned long ppid, user_ticks, system_ticks, cpu_seconds;
 	struct stat st;
 
@@ -151,13 +155,13 @@ void stats_top(struct request *r)
 {
 	const Pb__Container *c = find_local_container(r);
 	const char *args = request_param(r, "ps_args");
-	const char *title = *args == 0 || sw_streq(args, "-ef") ? "CMD" : "COMMAND";
+	const char *command_title = *args == 0 || sw_streq(args, "-ef") ? "CMD" : "COMMAND";
 
 	if (c == NULL)
 		return;
 	sw_autofree char *main_pid = sw_asprintf("%u", c->pid),
-			 *cgroups = read_proc_file(main_pid, "cgroup");
-	DIR *proc = cgroups != NULL ? opendir("/proc") : NULL;
+			 *main_cgroups = read_proc_file(main_pid, "cgroup");
+	DIR *proc = main_cgroups != NULL ? opendir("/proc") : NULL;
 	json_t *rows;
 
 	if (proc == NULL) {
@@ -170,11 +174,11 @@ void stats_top(struct request *r)
 							    ? read_proc_file(e->d_name, "cgroup")
 							    : NULL;
 
-		if (process_cgroups != NULL && sw_streq(process_cgroups, cgroups))
+		if (process_cgroups != NULL && sw_streq(process_cgroups, main_cgroups))
 			json_array_append_new(rows, process_row(e->d_name));
 	}
 	closedir(proc);
 	reply_json(r, 200,
-		   json_pack("{s[sssss]so}", "Titles", "UID", "PID", "PPID", "TIME", title,
+		   json_pack("{s[sssss]so}", "Titles", "UID", "PID", "PPID", "TIME", command_title,
 			     "Processes", rows));
 }

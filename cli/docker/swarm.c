@@ -1,18 +1,20 @@
 /*
- * The /swarm endpoints: create, join, leave or unlock a cluster, and change its settings.
+ * The /swarm endpoints: create, join, leave or unlock a cluster (a "swarm" to Docker), and change
+ * its settings.
  *
- * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
- * then runs again from the top (see request.h).
+ * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
+ * the answer arrives, the request's handler runs again from the top, and this time gets the answer
+ * (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/request.h"
 #include "proto/cluster.h"
 #include "proto/enum_names.h"
 
-enum { MEMBERSHIP_TIMEOUT_MS = 120000 };
+enum { MEMBERSHIP_TIMEOUT_MS = 120000 }; /* for creating, joining or leaving a cluster */
 
 /* Returns "" on the read-only socket, whose clients must not see join tokens. */
-static const char *ask_token(struct request *r, Pb__NodeRole role, bool rotate)
+static const char *ask_join_token(struct request *r, Pb__NodeRole role, bool rotate)
 {
 	Pb__JoinTokenRequest req = PB__JOIN_TOKEN_REQUEST__INIT;
 	const Pb__JoinTokenReply *reply;
@@ -26,8 +28,8 @@ static const char *ask_token(struct request *r, Pb__NodeRole role, bool rotate)
 void swarm_inspect(struct request *r)
 {
 	const Pb__ClusterReply *c = ask_cluster(r);
-	const char *worker_token = ask_token(r, PB__NODE_ROLE__WORKER, false /* rotate */);
-	const char *manager_token = ask_token(r, PB__NODE_ROLE__MANAGER, false /* rotate */);
+	const char *worker_token = ask_join_token(r, PB__NODE_ROLE__WORKER, false /* rotate */);
+	const char *manager_token = ask_join_token(r, PB__NODE_ROLE__MANAGER, false /* rotate */);
 	json_t *j;
 
 	if (!request_ok(r))
@@ -101,8 +103,8 @@ void swarm_update(struct request *r)
 	if (current == NULL)
 		return;
 	/*
-	 * An outdated version is accepted if the settings have not changed since then. spec_version
-	 * is the version of their last change.
+	 * An outdated version is accepted as long as the settings have not changed since the client
+	 * read them. spec_version is the cluster object's version when the settings last changed.
 	 */
 	if (version != current->cluster->version &&
 	    (version < current->cluster->spec_version || version > current->cluster->version))
@@ -112,9 +114,9 @@ void swarm_update(struct request *r)
 	if (!request_ok(r)) /* after a conflict, `current` has been freed */
 		return;
 	if (request_flag(r, "rotateWorkerToken"))
-		ask_token(r, PB__NODE_ROLE__WORKER, true /* rotate */);
+		ask_join_token(r, PB__NODE_ROLE__WORKER, true /* rotate */);
 	if (request_flag(r, "rotateManagerToken"))
-		ask_token(r, PB__NODE_ROLE__MANAGER, true /* rotate */);
+		ask_join_token(r, PB__NODE_ROLE__MANAGER, true /* rotate */);
 	if (request_flag(r, "rotateManagerUnlockKey"))
 		ask_unlock_key(r, true /* rotate */);
 	if (json_integer_value(map_get(r->body, "CAConfig.ForceRotate")) >
@@ -134,6 +136,7 @@ static void clear_default_listen_address(char **listen)
 		msg_set_str(listen, "");
 }
 
+/* Fails the request if the agent finds a problem that makes this host unfit for a cluster. */
 static void check_host(struct request *r, const Pb__HostCheckRequest *req)
 {
 	const Pb__HostCheckReply *reply = ask(r, METHOD_HostCheck, req);
@@ -144,7 +147,7 @@ static void check_host(struct request *r, const Pb__HostCheckRequest *req)
 				reply->findings[i]->item, reply->findings[i]->text);
 }
 
-static void require_no_cluster(struct request *r)
+static void require_not_in_cluster(struct request *r)
 {
 	const Pb__InfoReply *host = ask_host_info(r, false /* with_description */);
 
@@ -183,7 +186,7 @@ void swarm_init(struct request *r)
 {
 	sw_automsg Pb__InitRequest *req = msg_new(&pb__init_request__descriptor);
 	sw_autojson json_t *spec = json_deep_copy(map_get(r->body, "Spec")) ?: json_object();
-	Pb__HostCheckRequest check = PB__HOST_CHECK_REQUEST__INIT;
+	Pb__HostCheckRequest check_req = PB__HOST_CHECK_REQUEST__INIT;
 	const Pb__ClusterReply *current;
 	const Pb__InitReply *reply;
 
@@ -193,13 +196,13 @@ void swarm_init(struct request *r)
 	    check_settings(spec, &r->err) != 0)
 		return;
 	clear_default_listen_address(&req->listen);
-	check.advertise = req->advertise;
-	check.listen = req->listen;
-	check.address_pools = req->address_pools;
-	check.n_address_pools = req->n_address_pools;
-	check.vxlan_port = req->vxlan_port;
-	require_no_cluster(r);
-	check_host(r, &check);
+	check_req.advertise = req->advertise;
+	check_req.listen = req->listen;
+	check_req.address_pools = req->address_pools;
+	check_req.n_address_pools = req->n_address_pools;
+	check_req.vxlan_port = req->vxlan_port;
+	require_not_in_cluster(r);
+	check_host(r, &check_req);
 	reply = ask_with_timeout(r, METHOD_ClusterInit, req, MEMBERSHIP_TIMEOUT_MS);
 	if ((current = ask_cluster(r)) == NULL)
 		return;
@@ -225,7 +228,7 @@ static const struct map join_request_map = {join_request_rows};
 void swarm_join(struct request *r)
 {
 	sw_automsg Pb__JoinRequest *req = msg_new(&pb__join_request__descriptor);
-	Pb__HostCheckRequest check = PB__HOST_CHECK_REQUEST__INIT;
+	Pb__HostCheckRequest check_req = PB__HOST_CHECK_REQUEST__INIT;
 
 	if (map_read(&join_request_map, r->body, req, &r->err) != 0)
 		return;
@@ -235,12 +238,12 @@ void swarm_join(struct request *r)
 			"a node always joins with availability \"active\": "
 			"change it afterwards with docker node update --availability");
 	clear_default_listen_address(&req->listen);
-	check.advertise = req->advertise;
-	check.listen = req->listen;
-	check.managers = req->managers;
-	check.n_managers = req->n_managers;
-	require_no_cluster(r);
-	check_host(r, &check);
+	check_req.advertise = req->advertise;
+	check_req.listen = req->listen;
+	check_req.managers = req->managers;
+	check_req.n_managers = req->n_managers;
+	require_not_in_cluster(r);
+	check_host(r, &check_req);
 	ask_with_timeout(r, METHOD_ClusterJoin, req, MEMBERSHIP_TIMEOUT_MS);
 	reply_empty(r, 200);
 }

@@ -1,8 +1,9 @@
 /*
  * System requests: ping, version, info, disk usage and plugins.
  *
- * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
- * then runs again from the top (see request.h).
+ * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
+ * the answer arrives, the request's handler runs again from the top, and this time gets the answer
+ * (see request.h).
  */
 #include "base/clock.h"
 #include "cli/docker/find.h"
@@ -32,8 +33,8 @@ void system_version(struct request *r)
 }
 
 /*
- * Answers even if the managers can't be queried, as when there is no leader. The error is then
- * reported in Swarm.Error.
+ * Responds even if the managers can't be queried, for example when there is no leader. The error is
+ * then reported in Swarm.Error.
  */
 void system_info(struct request *r)
 {
@@ -103,8 +104,8 @@ void system_plugin_list(struct request *r)
 }
 
 /*
- * `docker inspect` tries each kind of object in turn, and moves on only after a 404, so we must not
- * answer with 501.
+ * Plugins are not supported, but the status must be 404 rather than 501: `docker inspect` tries
+ * each kind of object in turn, and moves on only after a 404.
  */
 void system_plugin_inspect(struct request *r)
 {

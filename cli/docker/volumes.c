@@ -1,21 +1,23 @@
 /*
- * The /volumes endpoints. As in Docker, nothing here deletes data on another node.
+ * The /volumes endpoints. As in Docker, they never delete data on another node.
  *
- * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
- * then runs again from the top (see request.h).
+ * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
+ * the answer arrives, the request's handler runs again from the top, and this time gets the answer
+ * (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
 
 /* Lists this node's volumes. If `name_to_remove` is not NULL, that volume is removed first. */
-static const Pb__NodeUsage *ask_volumes(struct request *r, const char *name_to_remove)
+static const Pb__NodeUsage *ask_local_volumes(struct request *r, const char *name_to_remove)
 {
 	Pb__VolumesRequest req = PB__VOLUMES_REQUEST__INIT;
 
 	req.remove = (char **)&name_to_remove;
 	req.n_remove = name_to_remove != NULL;
-	return name_to_remove != NULL ? ask_with_timeout(r, METHOD_NodeVolumes, &req, 0)
-				      : ask(r, METHOD_NodeVolumes, &req);
+	return name_to_remove != NULL
+		       ? ask_with_timeout(r, METHOD_NodeVolumes, &req, 0 /* no timeout */)
+		       : ask(r, METHOD_NodeVolumes, &req);
 }
 
 static const Pb__VolumeUsage *find_volume_usage(const Pb__NodeUsage *node_usage, const char *name)
@@ -41,7 +43,7 @@ json_t *list_all_volumes(struct request *r)
 {
 	struct objects cluster_volumes =
 		ask_is_manager(r) ? ask_list(r, PB__KIND__KIND_VOLUME, 0) : (struct objects){0};
-	const Pb__NodeUsage *node_usage = ask_volumes(r, NULL);
+	const Pb__NodeUsage *node_usage = ask_local_volumes(r, NULL);
 	json_t *all;
 
 	if (node_usage == NULL)
@@ -107,8 +109,9 @@ void volumes_create(struct request *r)
 }
 
 /*
- * Refuses to remove a volume that has copies on other nodes. The managers would lose track of those
- * copies, and would no longer schedule tasks where the data is.
+ * Removes the managers' record of the volume, but fails if the volume has copies on other nodes.
+ * Without the record, the managers would lose track of those copies, and would no longer schedule
+ * tasks where the data is.
  */
 static void remove_from_cluster(struct request *r, const char *name, uint64_t this_node_id)
 {
@@ -131,7 +134,7 @@ static void remove_volume(struct request *r, const json_t *volume)
 {
 	const Pb__InfoReply *host = ask_host_info(r, false /* with_description */);
 	const char *name = map_get_text(volume, "Name");
-	const Pb__VolumeUsage *removal;
+	const Pb__VolumeUsage *result;
 
 	if (host == NULL)
 		return;
@@ -139,9 +142,9 @@ static void remove_volume(struct request *r, const json_t *volume)
 		sw_fail(&r->err, SW_EPRECOND, "remove %s: volume is in use", name);
 	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER)
 		remove_from_cluster(r, name, host->node_id);
-	removal = find_volume_usage(ask_volumes(r, name), name);
-	if (removal != NULL && !removal->removed)
-		sw_fail(&r->err, SW_EPRECOND, "remove %s: %s", name, removal->error);
+	result = find_volume_usage(ask_local_volumes(r, name), name);
+	if (result != NULL && !result->removed)
+		sw_fail(&r->err, SW_EPRECOND, "remove %s: %s", name, result->error);
 }
 
 void volumes_remove(struct request *r)
@@ -156,7 +159,7 @@ void volumes_remove(struct request *r)
 
 /*
  * Named volumes are removed only if the filter all=true is given and this node is a manager. A
- * worker can't tell whether a service still needs them.
+ * worker can't tell whether a service still needs a named volume.
  */
 void volumes_prune(struct request *r)
 {

@@ -521,7 +521,7 @@ static void only_cluster_requests_need_a_manager(void **state)
 	assert_routes(local_requests, 0, ROUTE_MANAGER_ONLY | ROUTE_SENSITIVE, 0);
 }
 
-/* ROUTE_PRECOND_409 makes a route report a failed precondition as HTTP 409 (Conflict). */
+/* ROUTE_PRECONDITION_409 makes a route report a failed precondition as HTTP 409 (Conflict). */
 static void a_container_in_the_wrong_state_is_reported_as_a_conflict(void **state)
 {
 	static const char *const requests[] = {
@@ -532,7 +532,7 @@ static void a_container_in_the_wrong_state_is_reported_as_a_conflict(void **stat
 		"POST /containers/a/attach",  NULL};
 
 	(void)state;
-	assert_routes(requests, 0, ROUTE_PRECOND_409, ROUTE_PRECOND_409);
+	assert_routes(requests, 0, ROUTE_PRECONDITION_409, ROUTE_PRECONDITION_409);
 }
 
 static void unsupported_requests_are_recognized(void **state)
