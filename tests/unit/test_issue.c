@@ -1,7 +1,8 @@
 // links: ca
 /*
  * Tests how the certificate authority answers nodes that join or renew their certificates: which of
- * them get a certificate, and for which role.
+ * them get a certificate, and for which role. `struct world`, `setup`, `teardown` and the RPC
+ * helpers come from rpc_world.h.
  */
 #include "base/clock.h"
 #include "manager/ca/ca.h"
@@ -11,13 +12,16 @@
 
 enum { NODE_ID = 13368 /* written as "0000000000abc" in the certificates of rpc_world.h */ };
 
-/* The CA under test, with a store that applies each proposal at once. */
+/*
+ * The CA under test, and its store. A transaction that the CA proposes is applied at once, without
+ * going through Raft.
+ */
 static struct authority {
 	struct store *store;
 	struct ca *ca;
 	struct sw_rand rand;
 	struct sw_later deferred_cb; /* calls `cb` in the next loop iteration */
-	uint64_t index;
+	uint64_t log_index;          /* of the last transaction applied */
 	void (*cb)(void *arg, int rc, const struct sw_error *err); /* from the last proposal */
 	void *cb_arg;
 	/* The remaining members describe the CA's last reply. */
@@ -25,7 +29,7 @@ static struct authority {
 	unsigned n_replies;
 	Pb__NodeRole role;
 	char ou[33]; /* the certificate's organizational unit, which holds the role */
-	struct pki_subject subject;
+	struct pki_subject cert_info;
 	char cert[4096];
 	uint64_t node_id;
 } authority;
@@ -35,7 +39,7 @@ static void apply_tx(const struct store_tx *tx)
 	sw_autofree uint8_t *p = NULL;
 	size_t n = store_tx_pack(tx, &p);
 
-	assert_int_equal(store_apply(authority.store, ++authority.index, p, n, NULL), 0);
+	assert_int_equal(store_apply(authority.store, ++authority.log_index, p, n, NULL), 0);
 }
 
 static void propose(void *arg, const struct store_tx *tx,
@@ -60,7 +64,7 @@ static int64_t wall_ms(void *arg)
 	return 1000000;
 }
 
-static char **no_manager_addresses(void *arg)
+static char **list_no_managers(void *arg)
 {
 	(void)arg;
 	return NULL;
@@ -68,7 +72,7 @@ static char **no_manager_addresses(void *arg)
 
 static int fixture_setup(void **state)
 {
-	struct ca_env env = {.manager_addresses = no_manager_addresses};
+	struct ca_env env = {.manager_addresses = list_no_managers};
 	struct ca_bootstrap bootstrap = {
 		.cluster_id = 1, .node_id = NODE_ID, .manager_address = "m:1"};
 	struct rpc_table tables[2] = {{ca_methods, NULL}, {0}};
@@ -122,15 +126,16 @@ static void issue_on_reply(const ProtobufCMessage *m, const struct sw_error *sta
 	assert_int_equal(pki_subject_of(cert, &s, NULL), 0);
 	snprintf(authority.ou, sizeof authority.ou, "%s", s.ou);
 	snprintf(authority.cert, sizeof authority.cert, "%s", cert);
-	authority.subject = s;
+	authority.cert_info = s;
 	authority.role = r->role;
 	authority.node_id = r->node_id;
 	assert_string_equal(s.cn, sw_id(authority.node_id).s);
 }
 
 /*
- * Calls the CA over a new connection, with a certificate for the role `ou`, or with none if
- * `ou` is NULL. Returns the status code.
+ * Calls the CA's Issue method over a new connection. The client presents a certificate whose
+ * organizational unit (its role) is `ou`, or no certificate if `ou` is NULL. Returns the status
+ * code.
  */
 static int call_issue(struct world *w, const char *ou, const Pb__IssueRequest *request)
 {
@@ -212,7 +217,9 @@ static void a_token_is_refused_if_it_is_wrong_empty_or_from_another_cluster(void
 	assert_int_equal(store_count(authority.store, PB__KIND__KIND_NODE), 1);
 }
 
-/* The cluster's level is the version of the stored state. Every node must support it. */
+/*
+ * The cluster's level is the version number of its stored state. A node must support that version.
+ */
 static void a_node_too_old_for_the_cluster_level_cannot_join(void **state)
 {
 	struct world *w = *state;
@@ -328,7 +335,7 @@ static void expired_certificates_that_a_thief_might_hold_are_refused(void **stat
 		make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
 	struct credentials operator_creds =
 		make_credentials(w->ca, w->ca_key, PKI_OU_OPERATOR, "cluster1", -DAY_MS / 2);
-	struct credentials other_key_pair, from_other_ca;
+	struct credentials with_other_key, from_other_ca;
 	struct store_tx *tx;
 	char *ca, *ca_key;
 
@@ -336,8 +343,8 @@ static void expired_certificates_that_a_thief_might_hold_are_refused(void **stat
 	from_other_ca = make_credentials(ca, ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
 	free(ca);
 	pki_free_secret(ca_key);
-	other_key_pair = make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
-	assert_int_equal(request_renewal(w, expired.cert, other_key_pair.key), SW_EAUTH);
+	with_other_key = make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
+	assert_int_equal(request_renewal(w, expired.cert, with_other_key.key), SW_EAUTH);
 	assert_int_equal(request_renewal(w, from_other_ca.cert, from_other_ca.key), SW_EAUTH);
 	assert_int_equal(request_renewal(w, operator_creds.cert, operator_creds.key), SW_EAUTH);
 
@@ -357,7 +364,7 @@ static void expired_certificates_that_a_thief_might_hold_are_refused(void **stat
 	assert_int_equal(request_renewal(w, expired.cert, expired.key), SW_EREVOKED);
 	credentials_fini(&expired);
 	credentials_fini(&operator_creds);
-	credentials_fini(&other_key_pair);
+	credentials_fini(&with_other_key);
 	credentials_fini(&from_other_ca);
 }
 
@@ -378,7 +385,7 @@ static void replace_ca(const char *cert, const char *key)
 	free(c->ca_key.data);
 	c->ca_cert = copy_as_bytes(cert);
 	c->ca_key = copy_as_bytes(key);
-	c->ca_number++;
+	c->ca_number++; /* counts how often the CA has been replaced */
 	apply_tx(tx);
 	store_tx_free(tx);
 }
@@ -432,27 +439,27 @@ static void a_node_gets_a_valid_certificate_after_the_clock_jumps(void **state)
 	assert_int_equal(request_renewal(w, node_creds.cert, node_creds.key), 0);
 	for (size_t i = 0; i < SW_COUNT(days_ahead); i++) {
 		wall_shift_ms = days_ahead[i] * DAY_MS;
-		assert_false(pki_is_valid_at(&authority.subject, sw_wall_ms()));
+		assert_false(pki_is_valid_at(&authority.cert_info, sw_wall_ms()));
 		assert_int_equal(request_renewal(w, authority.cert, node_creds.key), 0);
 		assert_int_equal(authority.node_id, NODE_ID);
-		assert_true(pki_is_valid_at(&authority.subject, sw_wall_ms()));
-		assert_true(pki_is_valid_at(&authority.subject, sw_wall_ms() + 89 * DAY_MS));
-		assert_false(pki_is_valid_at(&authority.subject, sw_wall_ms() + 91 * DAY_MS));
+		assert_true(pki_is_valid_at(&authority.cert_info, sw_wall_ms()));
+		assert_true(pki_is_valid_at(&authority.cert_info, sw_wall_ms() + 89 * DAY_MS));
+		assert_false(pki_is_valid_at(&authority.cert_info, sw_wall_ms() + 91 * DAY_MS));
 	}
 	credentials_fini(&node_creds);
 }
 
-static void an_operator_named_after_a_node_gets_no_node_certificate(void **state)
+static void an_operator_whose_name_is_a_node_id_gets_no_node_certificate(void **state)
 {
-	static const char *const ous[] = {PKI_OU_OPERATOR, PKI_OU_VIEWER};
+	static const char *const user_roles[] = {PKI_OU_OPERATOR, PKI_OU_VIEWER};
 	struct world *w = *state;
 
-	for (size_t i = 0; i < SW_COUNT(ous); i++) {
+	for (size_t i = 0; i < SW_COUNT(user_roles); i++) {
 		sw_autofree char *csr = NULL;
 		struct credentials operator_creds;
 
 		assert_int_equal(pki_new_key_and_csr(&operator_creds.key, &csr, NULL), 0);
-		assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(NODE_ID).s, ous[i],
+		assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(NODE_ID).s, user_roles[i],
 					  "cluster1", DAY_MS, &operator_creds.cert, NULL),
 				 0);
 		assert_int_equal(request_renewal(w, operator_creds.cert, operator_creds.key),
@@ -490,7 +497,7 @@ int main(void)
 			a_node_gets_a_valid_certificate_after_the_clock_jumps, fixture_setup,
 			fixture_teardown),
 		cmocka_unit_test_setup_teardown(
-			an_operator_named_after_a_node_gets_no_node_certificate, fixture_setup,
+			an_operator_whose_name_is_a_node_id_gets_no_node_certificate, fixture_setup,
 			fixture_teardown),
 	};
 

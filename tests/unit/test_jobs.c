@@ -1,8 +1,11 @@
 // links: leader
 /*
- * Tests jobs: completions, concurrency, restarts, scheduled runs and history. Also covers services
- * that depend on other services. The agents and the clock are simulated in leader_world.h, whose
- * helpers act on the service "web".
+ * Tests jobs, which are services whose tasks run to completion. Each execution of a job is called a
+ * run. The tests cover concurrency, restarts, schedules and the history of runs, as well as
+ * services that depend on other services.
+ *
+ * `struct world` (from leader_world.h) is a cluster with simulated agents and a simulated clock.
+ * The helpers in that header act on the service "web".
  */
 #include "tests/unit/leader_world.h"
 
@@ -21,8 +24,8 @@ static const Pb__JobRun *last_run(struct world *w)
 }
 
 /*
- * Returns a cluster with a job named "web", whose tasks complete after 100 ms. If `max_concurrent`
- * is 0, all the tasks run at once.
+ * Returns a cluster with a job named "web", which needs `completions` tasks to succeed. Each task
+ * takes 100 ms. If `max_concurrent` is 0, all the tasks run at once.
  */
 static struct world *cluster_with_job(Pb__ServiceMode mode, uint64_t completions,
 				      uint64_t max_concurrent)
@@ -60,15 +63,15 @@ static void a_job_respects_its_concurrency_limit(void **state)
 	run_for_ms(w, 3000);
 	assert_int_equal(last_run(w)->state, PB__JOB_STATE__JOB_SUCCEEDED);
 	assert_int_equal(last_run(w)->completed, 30);
-	/* Finished tasks are removed, and never created again. */
+	/* Old finished tasks are removed, and no new tasks replace them. */
 	assert_true(store_count(w->store, PB__KIND__KIND_TASK) <= 15);
 	uint64_t index_before = w->index;
 	run_for_ms(w, 5000);
-	assert_true(w->index == index_before);
+	assert_true(w->index == index_before); /* nothing was added to the Raft log */
 	world_free(w);
 }
 
-static void a_failing_job_is_retried_and_then_abandoned(void **state)
+static void a_job_fails_when_its_retries_are_used_up(void **state)
 {
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 2, 0);
 	struct store_tx *tx;
@@ -111,7 +114,10 @@ static void a_late_completion_counts_and_survives_history_trimming(void **state)
 	assert_non_null(late_task);
 	late_id = late_task->id;
 	tx = store_tx_new(w->store, wall_ms(w));
-	/* The slot gets more finished tasks than its history can hold. */
+	/*
+	 * Give the task's slot (its replica number) more finished tasks than the history limit
+	 * allows.
+	 */
 	for (uint64_t i = 0; i < 8; i++) {
 		t = msg_clone_of(Pb__Task, late_task);
 		t->id = late_id + 1 + i;
@@ -216,23 +222,25 @@ static void scheduled_runs_are_started_and_old_ones_are_removed(void **state)
 static void a_change_of_leader_neither_skips_nor_repeats_a_scheduled_run(void **state)
 {
 	struct world *w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
-	uint64_t runs_before;
+	uint64_t n_runs_before;
 
 	(void)state;
 	run_for_ms(w, 4000);
-	runs_before = web_service(w)->job->runs;
+	n_runs_before = web_service(w)->job->runs;
 	/* There is no leader when a run is due. The next leader starts that run exactly once. */
 	leader_end(w->leader);
 	w->now_ms += 1500;
 	leader_begin(w->leader, w->now_ms);
 	run_for_ms(w, 1500);
-	assert_int_equal(web_service(w)->job->runs + web_service(w)->job->missed, runs_before + 2);
+	assert_int_equal(web_service(w)->job->runs + web_service(w)->job->missed,
+			 n_runs_before + 2);
 	/* If several runs fall due while there is no leader, only the last one is started. */
 	leader_end(w->leader);
 	w->now_ms += 10000;
 	leader_begin(w->leader, w->now_ms);
 	run_for_ms(w, 10);
-	assert_int_equal(web_service(w)->job->runs + web_service(w)->job->missed, runs_before + 7);
+	assert_int_equal(web_service(w)->job->runs + web_service(w)->job->missed,
+			 n_runs_before + 7);
 	assert_int_equal(web_service(w)->job->missed, 4);
 	assert_non_null(strstr(web_service(w)->job->message, "had no leader"));
 	world_free(w);
@@ -292,19 +300,19 @@ static void a_suspended_schedule_starts_nothing(void **state)
 {
 	struct world *w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
 	struct store_tx *tx;
-	uint64_t runs_before;
+	uint64_t n_runs_before;
 
 	(void)state;
 	run_for_ms(w, 5000);
 	edit_service(w, &tx)->spec->schedule->suspend = true;
 	assert_int_equal(commit(w, tx), 0);
-	runs_before = web_service(w)->job->runs;
+	n_runs_before = web_service(w)->job->runs;
 	run_for_ms(w, 10000);
-	assert_int_equal(web_service(w)->job->runs, runs_before);
+	assert_int_equal(web_service(w)->job->runs, n_runs_before);
 	edit_service(w, &tx)->spec->schedule->suspend = false;
 	assert_int_equal(commit(w, tx), 0);
 	run_for_ms(w, 5000);
-	assert_in_range(web_service(w)->job->runs, runs_before + 2, runs_before + 3);
+	assert_in_range(web_service(w)->job->runs, n_runs_before + 2, n_runs_before + 3);
 	assert_int_equal(web_service(w)->job->missed, 0);
 	world_free(w);
 }
@@ -404,8 +412,11 @@ static void a_dependency_on_completion_waits_for_the_job(void **state)
 	world_free(w);
 }
 
-/* A pass is one round of the leader's loop. Its changes must fit in one Raft log entry. */
-static void a_large_job_is_created_in_several_passes(void **state)
+/*
+ * A pass is one round of the leader's loop. The changes made in one pass must fit in one Raft log
+ * entry.
+ */
+static void the_tasks_of_a_large_job_are_created_over_several_passes(void **state)
 {
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 20000, 0);
 	struct store_tx *tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
@@ -424,7 +435,7 @@ static void a_large_run_is_stopped_over_several_passes(void **state)
 	(void)state;
 	w->short_lifetime_ms = 1000000;
 	run_for_ms(w, 500);
-	w->max_pass_objects = 200;
+	w->max_pass_objects = 200; /* no pass may change more objects than this */
 	begin_update(w, "v2", 0, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run_for_ms(w, 10000);
 	assert_int_equal(count_tasks(w, ALL_NODES, "v1", PB__TASK_STATE__TASK_RUNNING), 0);
@@ -435,11 +446,11 @@ static void a_large_run_is_stopped_over_several_passes(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_large_job_is_created_in_several_passes),
+		cmocka_unit_test(the_tasks_of_a_large_job_are_created_over_several_passes),
 		cmocka_unit_test(a_job_respects_its_concurrency_limit),
 		cmocka_unit_test(a_large_run_is_stopped_over_several_passes),
 		cmocka_unit_test(a_late_completion_counts_and_survives_history_trimming),
-		cmocka_unit_test(a_failing_job_is_retried_and_then_abandoned),
+		cmocka_unit_test(a_job_fails_when_its_retries_are_used_up),
 		cmocka_unit_test(a_global_job_runs_once_on_each_node),
 		cmocka_unit_test(a_global_job_does_not_wait_for_a_node_that_is_down),
 		cmocka_unit_test(a_changed_job_starts_a_new_run),

@@ -1,5 +1,8 @@
 // links: agent
-/* Tests how a node joins a cluster or creates one. Fake managers run in the same process. */
+/*
+ * Tests how a node joins a cluster or creates one. Fake managers run in the same process. `struct
+ * world`, `setup`, `teardown` and the RPC helpers come from rpc_world.h.
+ */
 #include "agent/join.h"
 #include "base/fs.h"
 #include "base/listen.h"
@@ -15,8 +18,8 @@ enum { NODE_ID = 0xabc };
 static const char cluster_id_text[] = "0000000000xyz";
 
 /* The node under test, and the settings of the fake managers that it talks to. */
-struct node {
-	bool identity_changes; /* the node gets another identity while it is joining */
+struct fixture {
+	bool replace_identity_during_join; /* as if `init` had run in the meantime */
 	struct world *world;
 	struct join_env env;
 	struct identity identity;
@@ -30,20 +33,20 @@ struct node {
 	Pb__NodeRole granted_role;  /* the role in the CA's reply */
 	Pb__NodeRole reported_role; /* the role in the reply to `join` */
 	uint64_t node_id;           /* the node ID in the reply to `join` */
-	bool start_fails;
-	int64_t refusal_delay_ms; /* how long a starting manager takes to refuse the call */
-	char init_reply[100];     /* a summary of the reply to `init` */
+	bool start_fails;           /* start_node returns an error */
+	int64_t refusal_delay_ms;   /* how long the refusal takes if `manager_starting` is set */
+	char init_reply[100];       /* a summary of the reply to `init` */
 };
 
 /* ---- the RPC methods of the fake managers, and of the node's local API ---- */
 
-static void ca_on_root(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void ca_on_get_root(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const struct node *n = arg;
+	const struct fixture *f = arg;
 	Pb__RootReply r = PB__ROOT_REPLY__INIT;
 
 	(void)m;
-	r.ca_cert = (ProtobufCBinaryData){strlen(n->world->ca), (uint8_t *)n->world->ca};
+	r.ca_cert = (ProtobufCBinaryData){strlen(f->world->ca), (uint8_t *)f->world->ca};
 	rpc_stream_reply(s, &r.base);
 }
 
@@ -51,34 +54,34 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 {
 	const Pb__IssueRequest *request = (const Pb__IssueRequest *)msg;
 	Pb__IssueReply r = PB__ISSUE_REPLY__INIT;
-	struct node *n = arg;
+	struct fixture *f = arg;
 	char *managers[] = {(char *)"10.0.0.1:2377", (char *)"10.0.0.2:2377"};
 	sw_autofree char *csr = sw_strndup((char *)request->csr.data, request->csr.len),
 			 *cert = NULL;
 	struct sw_error err;
 
-	n->n_issue_requests++;
-	if (n->identity_changes)
-		n->identity.cert = sw_strdup("another cluster's certificate");
-	if (n->certifies_wrong_key) {
+	f->n_issue_requests++;
+	if (f->replace_identity_during_join)
+		f->identity.cert = sw_strdup("another cluster's certificate");
+	if (f->certifies_wrong_key) {
 		char *key;
 
 		free(csr);
 		assert_int_equal(pki_new_key_and_csr(&key, &csr, &err), 0);
 		pki_free_secret(key);
 	}
-	assert_string_equal(request->token, n->token);
+	assert_string_equal(request->token, f->token);
 	assert_int_equal(request->level, highest_supported_level);
-	if (n->ca_error.code != 0) {
-		rpc_stream_finish(s, &n->ca_error);
+	if (f->ca_error.code != 0) {
+		rpc_stream_finish(s, &f->ca_error);
 		return;
 	}
-	assert_int_equal(pki_sign(n->world->ca, n->world->ca_key, csr, sw_id(NODE_ID).s,
+	assert_int_equal(pki_sign(f->world->ca, f->world->ca_key, csr, sw_id(NODE_ID).s,
 				  PKI_OU_WORKER, cluster_id_text, DAY_MS, &cert, &err),
 			 0);
 	r.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
 	r.node_id = NODE_ID;
-	r.role = n->granted_role;
+	r.role = f->granted_role;
 	r.managers = managers;
 	r.n_managers = 2;
 	rpc_stream_reply(s, &r.base);
@@ -86,22 +89,22 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 
 static void local_on_join(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	join_cluster(&((struct node *)arg)->env, s, (const Pb__JoinRequest *)m);
+	join_cluster(&((struct fixture *)arg)->env, s, (const Pb__JoinRequest *)m);
 }
 
 static void local_on_init(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	join_init_cluster(&((struct node *)arg)->env, s, (const Pb__InitRequest *)m);
+	join_init_cluster(&((struct fixture *)arg)->env, s, (const Pb__InitRequest *)m);
 }
 
-static void control_on_token(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void control_on_get_token(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	Pb__JoinTokenReply r = PB__JOIN_TOKEN_REPLY__INIT;
-	struct node *n = arg;
+	struct fixture *f = arg;
 
-	if (n->manager_starting) {
-		n->manager_starting = false;
-		clock_offset_ms += n->refusal_delay_ms; /* advances the clock */
+	if (f->manager_starting) {
+		f->manager_starting = false;
+		clock_offset_ms += f->refusal_delay_ms; /* advances the clock */
 		rpc_stream_finish(s, &(struct sw_error){.code = SW_EPRECOND});
 		return;
 	}
@@ -110,11 +113,11 @@ static void control_on_token(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	rpc_stream_reply(s, &r.base);
 }
 
-enum { JOIN = 2, INIT }; /* indexes into server_methods */
+enum { JOIN_METHOD = 2, INIT_METHOD }; /* indexes into server_methods */
 
 static const struct rpc_method server_methods[] = {
 	{"/swarm.v1.Ca/Root", &pb__root_request__descriptor, &pb__root_reply__descriptor, RPC_UNARY,
-	 AUTHENTICATED_ROLES | RPC_ROLE_NONE, RPC_ANY_MANAGER, ca_on_root},
+	 AUTHENTICATED_ROLES | RPC_ROLE_NONE, RPC_ANY_MANAGER, ca_on_get_root},
 	{"/swarm.v1.Ca/Issue", &pb__issue_request__descriptor, &pb__issue_reply__descriptor,
 	 RPC_UNARY, AUTHENTICATED_ROLES | RPC_ROLE_NONE, RPC_ANY_MANAGER, ca_on_issue},
 	{"/swarm.v1.Local/ClusterJoin", &pb__join_request__descriptor, &pb__join_reply__descriptor,
@@ -127,120 +130,122 @@ static const struct rpc_method server_methods[] = {
 static const struct rpc_method new_cluster_manager_methods[] = {
 	{"/swarm.v1.Control/JoinTokenGet", &pb__join_token_request__descriptor,
 	 &pb__join_token_reply__descriptor, RPC_UNARY, RPC_ROLE_LOCAL, RPC_ANY_MANAGER,
-	 control_on_token},
+	 control_on_get_token},
 	{0},
 };
 
 static int start_node(void *arg, struct sw_error *err)
 {
-	struct node *n = arg;
-	const struct rpc_table tables[] = {{new_cluster_manager_methods, n}, {0}};
+	struct fixture *f = arg;
+	const struct rpc_table tables[] = {{new_cluster_manager_methods, f}, {0}};
 	const struct rpc_server_options o = {.tables = tables};
-	sw_autofree char *dir = sw_asprintf("%s/manager", n->run_dir),
+	sw_autofree char *dir = sw_asprintf("%s/manager", f->run_dir),
 			 *path = sw_asprintf("%s/manager.sock", dir);
 
-	n->n_node_starts++;
-	if (n->start_fails)
+	f->n_node_starts++;
+	if (f->start_fails)
 		return sw_fail(err, SW_EIO, "no network");
-	if (n->identity.role != PB__NODE_ROLE__MANAGER)
+	if (f->identity.role != PB__NODE_ROLE__MANAGER)
 		return 0;
 	assert_int_equal(sw_mkdir_p(dir, 0755, err), 0);
-	n->world->second_server = rpc_server_new(&n->world->loop, &o);
-	return rpc_server_listen_unix(n->world->second_server, path, 0600, err);
+	f->world->second_server = rpc_server_new(&f->world->loop, &o);
+	return rpc_server_listen_unix(f->world->second_server, path, 0600, err);
 }
 
-/* ---- joining ---- */
+/* ---- the fixture ---- */
 
 static int fixture_setup(void **state)
 {
-	struct node *n = sw_new(struct node);
-	const struct rpc_table tables[] = {{server_methods, n}, {0}};
+	struct fixture *f = sw_new(struct fixture);
+	const struct rpc_table tables[] = {{server_methods, f}, {0}};
 	const struct rpc_server_options o = {.tables = tables};
 	sw_autofree char *secret = pki_token_new_secret();
 	struct sw_error err;
 	struct world *w;
 
-	setup((void **)&n->world);
-	w = n->world;
-	strcpy(n->dir, "/tmp/test_join.XXXXXX");
-	assert_non_null(mkdtemp(n->dir));
-	snprintf(n->identity_dir, sizeof n->identity_dir, "%s/identity", n->dir);
-	snprintf(n->manager_dir, sizeof n->manager_dir, "%s/manager", n->dir);
-	snprintf(n->run_dir, sizeof n->run_dir, "%s/run", n->dir);
-	sw_rand_init(&n->rand, 1);
-	n->token = pki_token_format(w->ca, secret, &err);
-	n->env = (struct join_env){.loop = &w->loop,
-				   .rand = &n->rand,
-				   .identity = &n->identity,
-				   .identity_dir = n->identity_dir,
-				   .manager_dir = n->manager_dir,
-				   .run_dir = n->run_dir,
+	setup((void **)&f->world);
+	w = f->world;
+	strcpy(f->dir, "/tmp/test_join.XXXXXX");
+	assert_non_null(mkdtemp(f->dir));
+	snprintf(f->identity_dir, sizeof f->identity_dir, "%s/identity", f->dir);
+	snprintf(f->manager_dir, sizeof f->manager_dir, "%s/manager", f->dir);
+	snprintf(f->run_dir, sizeof f->run_dir, "%s/run", f->dir);
+	sw_rand_init(&f->rand, 1);
+	f->token = pki_token_format(w->ca, secret, &err);
+	f->env = (struct join_env){.loop = &w->loop,
+				   .rand = &f->rand,
+				   .identity = &f->identity,
+				   .identity_dir = f->identity_dir,
+				   .manager_dir = f->manager_dir,
+				   .run_dir = f->run_dir,
 				   .advertise = "127.0.0.7",
 				   .manager_user = "swarm",
 				   .manager_uid = geteuid(),
 				   .manager_gid = getegid(),
 				   .start_node = start_node,
-				   .arg = n};
+				   .arg = f};
 	w->server = rpc_server_new(&w->loop, &o);
 	listen_on(w, w->server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS));
-	*state = n;
+	*state = f;
 	return 0;
 }
 
 static int fixture_teardown(void **state)
 {
-	struct node *n = *state;
+	struct fixture *f = *state;
 	struct sw_error err;
 
-	teardown((void **)&n->world);
-	identity_fini(&n->identity);
-	assert_int_equal(sw_remove_tree(n->dir, &err), 0);
-	free(n->token);
-	free(n);
+	teardown((void **)&f->world);
+	identity_fini(&f->identity);
+	assert_int_equal(sw_remove_tree(f->dir, &err), 0);
+	free(f->token);
+	free(f);
 	return 0;
 }
 
+/* ---- joining ---- */
+
 static void join_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
 {
-	struct node *n = arg;
+	struct fixture *f = arg;
 
-	n->node_id = m != NULL ? ((const Pb__JoinReply *)m)->node_id : 0;
+	f->node_id = m != NULL ? ((const Pb__JoinReply *)m)->node_id : 0;
 	if (m != NULL)
-		n->reported_role = ((const Pb__JoinReply *)m)->role;
-	n->world->client_status = *status;
-	n->world->client_calls_ended++;
+		f->reported_role = ((const Pb__JoinReply *)m)->role;
+	f->world->client_status = *status;
+	f->world->client_calls_ended++;
 }
 
 /* Asks the node to join. The node tries `first_address`, if given, and then the fake manager. */
-static int call_join(struct node *n, const char *first_address, const char *advertise)
+static int call_join(struct fixture *f, const char *first_address, const char *advertise)
 {
-	char *managers[] = {(char *)first_address, n->world->address};
+	char *managers[] = {(char *)first_address, f->world->address};
 	Pb__JoinRequest request = PB__JOIN_REQUEST__INIT;
 
-	request.token = n->token;
+	request.token = f->token;
 	request.managers = first_address != NULL ? managers : managers + 1;
 	request.n_managers = first_address != NULL ? 2 : 1;
 	request.advertise = (char *)advertise;
-	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, TEST_TIMEOUT_MS,
-		  join_on_reply, n);
-	run_until(n->world, &n->world->client_calls_ended, 1);
-	return n->world->client_status.code;
+	rpc_unary(f->world->channel, &server_methods[JOIN_METHOD], &request.base, TEST_TIMEOUT_MS,
+		  join_on_reply, f);
+	run_until(f->world, &f->world->client_calls_ended, 1);
+	return f->world->client_status.code;
 }
 
 static void joining_tries_the_next_manager_if_one_is_unreachable(void **state)
 {
-	struct node *n = *state;
+	struct fixture *f = *state;
 	struct identity saved_identity = {0};
 	struct sw_error err;
 
-	assert_int_equal(call_join(n, "127.0.0.1:1", ""), 0);
-	assert_int_equal(n->node_id, NODE_ID);
-	assert_int_equal(n->n_node_starts, 1);
-	assert_string_equal(n->identity.address, "127.0.0.7");
-	assert_string_equal(n->identity.listen, "0.0.0.0:2377");
-	assert_int_equal(identity_load(n->identity_dir, &saved_identity, &err), 0);
+	assert_int_equal(call_join(f, "127.0.0.1:1", ""), 0);
+	assert_int_equal(f->node_id, NODE_ID);
+	assert_int_equal(f->n_node_starts, 1);
+	assert_string_equal(f->identity.address, "127.0.0.7");
+	assert_string_equal(f->identity.listen, "0.0.0.0:2377");
+	assert_int_equal(identity_load(f->identity_dir, &saved_identity, &err), 0);
 	assert_int_equal(saved_identity.node_id, NODE_ID);
 	assert_string_equal(saved_identity.address, "127.0.0.7");
 	assert_string_equal(saved_identity.managers[1], "10.0.0.2:2377");
@@ -249,103 +254,103 @@ static void joining_tries_the_next_manager_if_one_is_unreachable(void **state)
 
 static void a_joining_node_uses_the_given_advertise_address(void **state)
 {
-	struct node *n = *state;
+	struct fixture *f = *state;
 
-	assert_int_equal(call_join(n, NULL, "127.0.0.8:99"), 0);
-	assert_string_equal(n->identity.address, "127.0.0.8");
-	assert_string_equal(n->identity.listen, "0.0.0.0:99");
+	assert_int_equal(call_join(f, NULL, "127.0.0.8:99"), 0);
+	assert_string_equal(f->identity.address, "127.0.0.8");
+	assert_string_equal(f->identity.listen, "0.0.0.0:99");
 }
 
 static void the_caller_learns_the_role_of_the_node(void **state)
 {
-	struct node *n = *state;
+	struct fixture *f = *state;
 
-	n->granted_role = PB__NODE_ROLE__MANAGER;
-	assert_int_equal(call_join(n, NULL, ""), 0);
-	assert_int_equal(n->reported_role, PB__NODE_ROLE__MANAGER);
+	f->granted_role = PB__NODE_ROLE__MANAGER;
+	assert_int_equal(call_join(f, NULL, ""), 0);
+	assert_int_equal(f->reported_role, PB__NODE_ROLE__MANAGER);
 }
 
 static void joining_fails_if_the_node_cannot_start(void **state)
 {
-	struct node *n = *state;
+	struct fixture *f = *state;
 
-	n->start_fails = true;
-	assert_int_equal(call_join(n, NULL, ""), SW_EIO);
-	assert_string_equal(n->world->client_status.msg, "no network");
+	f->start_fails = true;
+	assert_int_equal(call_join(f, NULL, ""), SW_EIO);
+	assert_string_equal(f->world->client_status.msg, "no network");
 }
 
 static void joining_needs_a_valid_token_and_a_manager(void **state)
 {
 	Pb__JoinRequest request = PB__JOIN_REQUEST__INIT;
-	struct node *n = *state;
+	struct fixture *f = *state;
 
-	request.token = n->token;
-	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, TEST_TIMEOUT_MS,
-		  join_on_reply, n);
-	run_until(n->world, &n->world->client_calls_ended, 1);
-	assert_int_equal(n->world->client_status.code, SW_EINVAL);
-	assert_string_equal(n->world->client_status.msg,
+	request.token = f->token;
+	rpc_unary(f->world->channel, &server_methods[JOIN_METHOD], &request.base, TEST_TIMEOUT_MS,
+		  join_on_reply, f);
+	run_until(f->world, &f->world->client_calls_ended, 1);
+	assert_int_equal(f->world->client_status.code, SW_EINVAL);
+	assert_string_equal(f->world->client_status.msg,
 			    "the address of a manager (HOST:PORT) is required");
 	request.token = (char *)"nonsense";
-	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, TEST_TIMEOUT_MS,
-		  join_on_reply, n);
-	run_until(n->world, &n->world->client_calls_ended, 2);
-	assert_non_null(strstr(n->world->client_status.msg, "token"));
+	rpc_unary(f->world->channel, &server_methods[JOIN_METHOD], &request.base, TEST_TIMEOUT_MS,
+		  join_on_reply, f);
+	run_until(f->world, &f->world->client_calls_ended, 2);
+	assert_non_null(strstr(f->world->client_status.msg, "token"));
 }
 
 static void a_refused_token_is_not_tried_on_the_next_manager(void **state)
 {
-	struct node *n = *state;
+	struct fixture *f = *state;
 
 	/* A leading zero in the port gives a second address for the same manager. */
-	sw_autofree char *same_manager =
-		sw_asprintf("127.0.0.1:0%d", rpc_server_port(n->world->server));
+	sw_autofree char *second_address =
+		sw_asprintf("127.0.0.1:0%d", rpc_server_port(f->world->server));
 
-	sw_fail(&n->ca_error, SW_EAUTH, "the token was rotated");
-	assert_int_equal(call_join(n, same_manager, ""), SW_EAUTH);
-	assert_int_equal(n->n_issue_requests, 1);
-	assert_null(n->identity.cert);
-	assert_int_equal(n->n_node_starts, 0);
+	sw_fail(&f->ca_error, SW_EAUTH, "the token was rotated");
+	assert_int_equal(call_join(f, second_address, ""), SW_EAUTH);
+	assert_int_equal(f->n_issue_requests, 1);
+	assert_null(f->identity.cert);
+	assert_int_equal(f->n_node_starts, 0);
 }
 
 static void the_token_is_not_sent_to_a_manager_of_another_cluster(void **state)
 {
-	struct node *n = *state;
+	struct fixture *f = *state;
 	sw_autofree char *secret = pki_token_new_secret(), *ca = NULL;
 	char *key;
 	struct sw_error err;
 
 	assert_int_equal(pki_new_root("cluster2", &ca, &key, &err), 0);
 	pki_free_secret(key);
-	free(n->token);
-	n->token = pki_token_format(ca, secret, &err);
-	assert_int_equal(call_join(n, NULL, ""), SW_EAUTH);
-	assert_int_equal(n->n_issue_requests, 0);
+	free(f->token);
+	f->token = pki_token_format(ca, secret, &err);
+	assert_int_equal(call_join(f, NULL, ""), SW_EAUTH);
+	assert_int_equal(f->n_issue_requests, 0);
 }
 
-/* ---- a new cluster ---- */
+/* ---- creating a cluster, and what `init` and `join` leave on disk ---- */
 
 static void init_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
 {
 	const Pb__InitReply *r = (const Pb__InitReply *)m;
-	struct node *n = arg;
+	struct fixture *f = arg;
 
 	if (r != NULL)
-		snprintf(n->init_reply, sizeof n->init_reply, "%s at %s, token %s",
-			 r->node_id == n->identity.node_id ? "the node" : "another node",
+		snprintf(f->init_reply, sizeof f->init_reply, "%s at %s, token %s",
+			 r->node_id == f->identity.node_id ? "the node" : "another node",
 			 r->address, r->worker_token);
-	n->world->client_status = *status;
-	n->world->client_calls_ended++;
+	f->world->client_status = *status;
+	f->world->client_calls_ended++;
 }
 
-static int call_init(struct node *n, const Pb__InitRequest *request)
+static int call_init(struct fixture *f, const Pb__InitRequest *request)
 {
-	unsigned calls_ended_before = n->world->client_calls_ended;
+	unsigned calls_ended_before = f->world->client_calls_ended;
 
-	rpc_unary(n->world->channel, &server_methods[INIT], &request->base, TEST_TIMEOUT_MS,
-		  init_on_reply, n);
-	run_until(n->world, &n->world->client_calls_ended, calls_ended_before + 1);
-	return n->world->client_status.code;
+	rpc_unary(f->world->channel, &server_methods[INIT_METHOD], &request->base, TEST_TIMEOUT_MS,
+		  init_on_reply, f);
+	run_until(f->world, &f->world->client_calls_ended, calls_ended_before + 1);
+	return f->world->client_status.code;
 }
 
 static void write_file(const char *dir, const char *name, const char *text)
@@ -371,10 +376,10 @@ static char *read_private_file(const char *dir, const char *name, size_t *ret_n)
 }
 
 /* Reads the file in which `init` leaves the new cluster's settings for the manager. */
-static Pb__ManagerBootstrap *read_bootstrap(const struct node *n)
+static Pb__ManagerBootstrap *read_bootstrap(const struct fixture *f)
 {
 	size_t size = 0;
-	sw_autofree char *bytes = read_private_file(n->manager_dir, "bootstrap", &size);
+	sw_autofree char *bytes = read_private_file(f->manager_dir, "bootstrap", &size);
 
 	assert_non_null(bytes);
 	return msg_unpack(&pb__manager_bootstrap__descriptor, (uint8_t *)bytes, size);
@@ -385,26 +390,26 @@ static void a_new_cluster_begins_with_this_node_as_its_manager(void **state)
 	char *pools[] = {(char *)"10.1.0.0/16", (char *)"10.2.0.0/16"};
 	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
 	sw_autofree char *old_path = NULL, *key = NULL;
-	struct node *n = *state;
+	struct fixture *f = *state;
 	Pb__ManagerBootstrap *bootstrap;
 	struct identity saved_identity = {0};
 	struct sw_error err;
 
-	write_file(n->manager_dir, "old", "old cluster state");
+	write_file(f->manager_dir, "old", "old cluster state");
 	request.address_pools = pools;
 	request.n_address_pools = 2;
 	request.subnet_size = 26;
 	request.vxlan_port = 4790;
 	request.availability = PB__AVAILABILITY__DRAIN;
-	assert_int_equal(call_init(n, &request), 0);
-	assert_string_equal(n->init_reply, "the node at 127.0.0.7:2377, token SWMTKN-1");
-	assert_int_equal(identity_load(n->identity_dir, &saved_identity, &err), 0);
+	assert_int_equal(call_init(f, &request), 0);
+	assert_string_equal(f->init_reply, "the node at 127.0.0.7:2377, token SWMTKN-1");
+	assert_int_equal(identity_load(f->identity_dir, &saved_identity, &err), 0);
 	assert_int_equal(saved_identity.role, PB__NODE_ROLE__MANAGER);
-	assert_int_equal(saved_identity.node_id, n->identity.node_id);
+	assert_int_equal(saved_identity.node_id, f->identity.node_id);
 	assert_string_equal(saved_identity.managers[0], "127.0.0.7:2377");
-	old_path = sw_asprintf("%s/old", n->manager_dir);
+	old_path = sw_asprintf("%s/old", f->manager_dir);
 	assert_int_equal(access(old_path, F_OK), -1);
-	bootstrap = read_bootstrap(n);
+	bootstrap = read_bootstrap(f);
 	assert_int_equal(bootstrap->cluster_id, saved_identity.cluster_id);
 	assert_int_equal(bootstrap->n_address_pools, 2);
 	assert_string_equal(bootstrap->address_pools[1], pools[1]);
@@ -414,43 +419,47 @@ static void a_new_cluster_begins_with_this_node_as_its_manager(void **state)
 	assert_int_equal(bootstrap->term, 0);
 	key = sw_strndup((char *)bootstrap->ca_key.data, bootstrap->ca_key.len);
 	assert_int_equal(pki_check_cert(saved_identity.ca, key, saved_identity.ca, &err),
-			 0); /* the key matches the CA */
+			 0); /* the key matches the CA's certificate */
 	msg_free(&bootstrap->base);
 	identity_fini(&saved_identity);
-	assert_int_equal(call_init(n, &request), SW_EPRECOND); /* the node is in a cluster now */
-	assert_int_equal(n->n_node_starts, 1);
+	assert_int_equal(call_init(f, &request), SW_EPRECOND); /* the node is in a cluster now */
+	assert_int_equal(f->n_node_starts, 1);
 }
 
+/*
+ * A backup has two parts: a header, which is sent as `backup_metadata`, and the cluster state,
+ * which is in the file "restore" in `run_dir`.
+ */
 static void a_restored_cluster_keeps_its_ca_and_state(void **state)
 {
 	Pb__ManagerBootstrap header = PB__MANAGER_BOOTSTRAP__INIT, *bootstrap;
 	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
 	sw_autofree uint8_t *bytes = NULL;
 	sw_autofree char *source_path = NULL, *saved_state = NULL;
-	struct node *n = *state;
+	struct fixture *f = *state;
 	size_t size;
 
-	write_file(n->run_dir, "restore", "the state");
+	write_file(f->run_dir, "restore", "the state");
 	header.cluster_id = 0x123;
-	header.ca_cert = (ProtobufCBinaryData){strlen(n->world->ca), (uint8_t *)n->world->ca};
+	header.ca_cert = (ProtobufCBinaryData){strlen(f->world->ca), (uint8_t *)f->world->ca};
 	header.ca_key =
-		(ProtobufCBinaryData){strlen(n->world->ca_key), (uint8_t *)n->world->ca_key};
+		(ProtobufCBinaryData){strlen(f->world->ca_key), (uint8_t *)f->world->ca_key};
 	request.backup_metadata.len = msg_pack(&header.base, &bytes);
 	request.backup_metadata.data = bytes;
 	/* A backup without a Raft term is invalid. */
-	assert_int_equal(call_init(n, &request), SW_EINVAL);
+	assert_int_equal(call_init(f, &request), SW_EINVAL);
 	free(take_ptr(&bytes));
 	header.term = 7;
 	request.backup_metadata.len = msg_pack(&header.base, &bytes);
 	request.backup_metadata.data = bytes;
-	assert_int_equal(call_init(n, &request), 0);
-	assert_string_equal(n->identity.ca, n->world->ca);
-	assert_int_equal(n->identity.cluster_id, 0x123);
-	saved_state = read_private_file(n->manager_dir, "restore", &size);
+	assert_int_equal(call_init(f, &request), 0);
+	assert_string_equal(f->identity.ca, f->world->ca);
+	assert_int_equal(f->identity.cluster_id, 0x123);
+	saved_state = read_private_file(f->manager_dir, "restore", &size);
 	assert_string_equal(saved_state, "the state");
-	source_path = sw_asprintf("%s/restore", n->run_dir);
+	source_path = sw_asprintf("%s/restore", f->run_dir);
 	assert_int_equal(access(source_path, F_OK), -1);
-	bootstrap = read_bootstrap(n);
+	bootstrap = read_bootstrap(f);
 	assert_int_equal(bootstrap->term, 7);
 	msg_free(&bootstrap->base);
 }
@@ -459,84 +468,85 @@ static void an_incomplete_backup_is_not_restored(void **state)
 {
 	Pb__ManagerBootstrap header = PB__MANAGER_BOOTSTRAP__INIT;
 	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
-	sw_autofree uint8_t *without_ca = NULL, *without_state = NULL;
-	struct node *n = *state;
+	sw_autofree uint8_t *header_without_ca = NULL, *complete_header = NULL;
+	struct fixture *f = *state;
 
 	request.backup_metadata = (ProtobufCBinaryData){1, (uint8_t *)"\377"};
-	assert_int_equal(call_init(n, &request), SW_EINVAL);
+	assert_int_equal(call_init(f, &request), SW_EINVAL);
 	header.term = 7;
-	request.backup_metadata.len = msg_pack(&header.base, &without_ca);
-	request.backup_metadata.data = without_ca;
-	assert_int_equal(call_init(n, &request), SW_EINVAL);
-	assert_string_equal(n->world->client_status.msg, "the backup's header is invalid");
-	header.ca_cert = (ProtobufCBinaryData){strlen(n->world->ca), (uint8_t *)n->world->ca};
+	request.backup_metadata.len = msg_pack(&header.base, &header_without_ca);
+	request.backup_metadata.data = header_without_ca;
+	assert_int_equal(call_init(f, &request), SW_EINVAL);
+	assert_string_equal(f->world->client_status.msg, "the backup's header is invalid");
+	header.ca_cert = (ProtobufCBinaryData){strlen(f->world->ca), (uint8_t *)f->world->ca};
 	header.ca_key =
-		(ProtobufCBinaryData){strlen(n->world->ca_key), (uint8_t *)n->world->ca_key};
-	request.backup_metadata.len = msg_pack(&header.base, &without_state);
-	request.backup_metadata.data = without_state;
-	assert_int_not_equal(call_init(n, &request), 0);
-	assert_non_null(strstr(n->world->client_status.msg, "/run/restore"));
-	assert_int_equal(n->n_node_starts, 0);
+		(ProtobufCBinaryData){strlen(f->world->ca_key), (uint8_t *)f->world->ca_key};
+	request.backup_metadata.len = msg_pack(&header.base, &complete_header);
+	request.backup_metadata.data = complete_header;
+	/* The header is now valid, but the file with the cluster state is missing. */
+	assert_int_not_equal(call_init(f, &request), 0);
+	assert_non_null(strstr(f->world->client_status.msg, "/run/restore"));
+	assert_int_equal(f->n_node_starts, 0);
 }
 
 static void a_cluster_without_usable_addresses_is_not_created(void **state)
 {
 	char *pools[] = {(char *)"10.1.0.0/30"};
 	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
-	struct node *n = *state;
+	struct fixture *f = *state;
 
 	request.address_pools = pools;
 	request.n_address_pools = 1;
-	assert_int_equal(call_init(n, &request), SW_EINVAL);
+	assert_int_equal(call_init(f, &request), SW_EINVAL);
 	request.n_address_pools = 0;
 	request.advertise = (char *)"127.0.0.1:x";
-	assert_int_not_equal(call_init(n, &request), 0);
-	assert_null(n->identity.cert);
-	assert_int_equal(n->n_node_starts, 0);
+	assert_int_not_equal(call_init(f, &request), 0);
+	assert_null(f->identity.cert);
+	assert_int_equal(f->n_node_starts, 0);
 }
 
 static void init_waits_until_its_manager_is_ready(void **state)
 {
-	struct node *n = *state;
+	struct fixture *f = *state;
 
-	n->manager_starting = true;
-	assert_int_equal(call_init(n, &(Pb__InitRequest)PB__INIT_REQUEST__INIT), 0);
-	assert_false(n->manager_starting);
+	f->manager_starting = true;
+	assert_int_equal(call_init(f, &(Pb__InitRequest)PB__INIT_REQUEST__INIT), 0);
+	assert_false(f->manager_starting);
 }
 
 static void init_gives_up_on_a_manager_that_does_not_come_up(void **state)
 {
-	struct node *n = *state;
+	struct fixture *f = *state;
 
-	n->manager_starting = true;
-	n->refusal_delay_ms = 30000;
-	assert_int_equal(call_init(n, &(Pb__InitRequest)PB__INIT_REQUEST__INIT), SW_ETIMEOUT);
+	f->manager_starting = true;
+	f->refusal_delay_ms = 30000;
+	assert_int_equal(call_init(f, &(Pb__InitRequest)PB__INIT_REQUEST__INIT), SW_ETIMEOUT);
 	assert_non_null(
-		strstr(n->world->client_status.msg, "the manager did not come up within 30 s: "));
-	assert_string_not_equal(strchr(n->world->client_status.msg, ':'), ": ");
+		strstr(f->world->client_status.msg, "the manager did not come up within 30 s: "));
+	assert_string_not_equal(strchr(f->world->client_status.msg, ':'), ": ");
 }
 
-static void the_bootstrap_file_belongs_to_the_manager_user(void **state)
+static void the_bootstrap_file_is_owned_by_the_user_that_runs_the_manager(void **state)
 {
-	struct node *n = *state;
-	sw_autofree char *path = sw_asprintf("%s/bootstrap", n->manager_dir);
+	struct fixture *f = *state;
+	sw_autofree char *path = sw_asprintf("%s/bootstrap", f->manager_dir);
 	struct stat st;
 
 	if (geteuid() == 0) {
-		n->env.manager_uid = 60001;
-		n->env.manager_gid = 60002;
+		f->env.manager_uid = 60001;
+		f->env.manager_gid = 60002;
 	}
-	assert_int_equal(call_init(n, &(Pb__InitRequest)PB__INIT_REQUEST__INIT), 0);
+	assert_int_equal(call_init(f, &(Pb__InitRequest)PB__INIT_REQUEST__INIT), 0);
 	assert_int_equal(stat(path, &st), 0);
-	assert_int_equal(st.st_uid, n->env.manager_uid);
-	assert_int_equal(st.st_gid, n->env.manager_gid);
+	assert_int_equal(st.st_uid, f->env.manager_uid);
+	assert_int_equal(st.st_gid, f->env.manager_gid);
 }
 
 static void init_advertises_the_port_that_it_listens_on(void **state)
 {
 	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
 	sw_autofree char *address = NULL, *expected = NULL;
-	struct node *n = *state;
+	struct fixture *f = *state;
 	int fd;
 
 	assert_int_equal(sw_listen_tcp("0.0.0.0:0", &fd, NULL), 0);
@@ -544,64 +554,65 @@ static void init_advertises_the_port_that_it_listens_on(void **state)
 	expected = sw_asprintf("127.0.0.7:%d", sw_socket_port(fd));
 	close(fd);
 	request.listen = address;
-	assert_int_equal(call_init(n, &request), 0);
-	assert_string_equal(n->identity.listen, address);
-	assert_string_equal(n->identity.managers[0], expected);
+	assert_int_equal(call_init(f, &request), 0);
+	assert_string_equal(f->identity.listen, address);
+	assert_string_equal(f->identity.managers[0], expected);
 }
 
 static void joining_saves_the_addresses_and_deletes_old_manager_state(void **state)
 {
-	struct node *n = *state;
-	sw_autofree char *key_path = sw_asprintf("%s/key.pem", n->identity_dir);
+	struct fixture *f = *state;
+	sw_autofree char *key_path = sw_asprintf("%s/key.pem", f->identity_dir);
 	struct identity saved_identity;
 	struct stat st;
 
-	write_file(n->manager_dir, "old", "old cluster state");
-	n->env.listen = "127.0.0.9:98";
+	write_file(f->manager_dir, "old", "old cluster state");
+	f->env.listen = "127.0.0.9:98";
 	if (geteuid() == 0)
-		n->env.manager_gid = 60002;
-	assert_int_equal(call_join(n, NULL, "127.0.0.8:99"), 0);
-	assert_false(sw_path_exists(n->manager_dir));
-	assert_int_equal(identity_load(n->identity_dir, &saved_identity, NULL), 0);
+		f->env.manager_gid = 60002;
+	assert_int_equal(call_join(f, NULL, "127.0.0.8:99"), 0);
+	assert_false(sw_path_exists(f->manager_dir));
+	assert_int_equal(identity_load(f->identity_dir, &saved_identity, NULL), 0);
 	assert_string_equal(saved_identity.advertise, "127.0.0.8:99");
 	assert_string_equal(saved_identity.listen, "127.0.0.9:98");
 	identity_fini(&saved_identity);
 	assert_int_equal(stat(key_path, &st), 0);
 	assert_int_equal(st.st_mode & 0777, 0640);
-	assert_int_equal(st.st_gid, n->env.manager_gid);
-	assert_int_equal(stat(n->identity_dir, &st), 0);
+	assert_int_equal(st.st_gid, f->env.manager_gid);
+	assert_int_equal(stat(f->identity_dir, &st), 0);
 	assert_int_equal(st.st_mode & S_IRWXO, 0);
-	assert_int_equal(st.st_gid, n->env.manager_gid);
+	assert_int_equal(st.st_gid, f->env.manager_gid);
 }
 
 static void joining_fails_when_every_manager_is_unavailable(void **state)
 {
-	struct node *n = *state;
-	sw_autofree char *same_manager =
-		sw_asprintf("127.0.0.1:0%d", rpc_server_port(n->world->server));
+	struct fixture *f = *state;
+	/* A leading zero in the port gives a second address for the same manager. */
+	sw_autofree char *second_address =
+		sw_asprintf("127.0.0.1:0%d", rpc_server_port(f->world->server));
 
-	sw_fail(&n->ca_error, SW_EUNAVAIL, "no leader");
-	assert_int_equal(call_join(n, same_manager, ""), SW_EUNAVAIL);
-	assert_int_equal(n->n_issue_requests, 2);
+	sw_fail(&f->ca_error, SW_EUNAVAIL, "no leader");
+	assert_int_equal(call_join(f, second_address, ""), SW_EUNAVAIL);
+	assert_int_equal(f->n_issue_requests, 2);
 }
 
 static void a_certificate_for_another_key_is_refused(void **state)
 {
-	struct node *n = *state;
+	struct fixture *f = *state;
 
-	n->certifies_wrong_key = true;
-	assert_int_not_equal(call_join(n, NULL, ""), 0);
-	assert_false(sw_path_exists(n->identity_dir));
+	f->certifies_wrong_key = true;
+	assert_int_not_equal(call_join(f, NULL, ""), 0);
+	assert_false(sw_path_exists(f->identity_dir));
 }
 
 static void a_cluster_is_not_created_on_a_port_that_is_in_use(void **state)
 {
 	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
-	struct node *n = *state;
+	struct fixture *f = *state;
 
-	request.listen = n->world->address;
-	assert_int_equal(call_init(n, &request), SW_EPRECOND);
-	assert_false(sw_path_exists(n->identity_dir));
+	request.listen = f->world->address;
+	assert_int_equal(call_init(f, &request), SW_EPRECOND);
+	assert_false(sw_path_exists(f->identity_dir));
 }
 
 static void pools_are_checked_against_the_requested_subnet_size(void **state)
@@ -618,14 +629,14 @@ static void init_avoids_the_port_of_a_docker_manager(void **state)
 {
 	const Pb__InitRequest request = PB__INIT_REQUEST__INIT;
 	sw_autoclose int docker_fd = -1;
-	struct node *n = *state;
+	struct fixture *f = *state;
 	struct stat st;
 
 	assert_int_equal(sw_listen_tcp("127.0.0.1:2377", &docker_fd, NULL), 0);
-	assert_int_equal(call_init(n, &request), 0);
-	assert_string_equal(n->init_reply, "the node at 127.0.0.7:2387, token SWMTKN-1");
-	assert_string_equal(n->identity.listen, "0.0.0.0:2387");
-	assert_true(stat(n->manager_dir, &st) == 0 && (st.st_mode & 0777) == 0700);
+	assert_int_equal(call_init(f, &request), 0);
+	assert_string_equal(f->init_reply, "the node at 127.0.0.7:2387, token SWMTKN-1");
+	assert_string_equal(f->identity.listen, "0.0.0.0:2387");
+	assert_true(stat(f->manager_dir, &st) == 0 && (st.st_mode & 0777) == 0700);
 }
 
 /*
@@ -633,13 +644,13 @@ static void init_avoids_the_port_of_a_docker_manager(void **state)
  */
 static void a_late_certificate_does_not_replace_a_newer_identity(void **state)
 {
-	struct node *n = *state;
+	struct fixture *f = *state;
 
-	write_file(n->manager_dir, "raft", "new cluster state");
-	n->identity_changes = true;
-	assert_int_equal(call_join(n, NULL, ""), SW_EPRECOND);
-	assert_string_equal(n->identity.cert, "another cluster's certificate");
-	assert_true(sw_path_exists(n->manager_dir));
+	write_file(f->manager_dir, "raft", "new cluster state");
+	f->replace_identity_during_join = true;
+	assert_int_equal(call_join(f, NULL, ""), SW_EPRECOND);
+	assert_string_equal(f->identity.cert, "another cluster's certificate");
+	assert_true(sw_path_exists(f->manager_dir));
 }
 
 int main(void)
@@ -678,8 +689,9 @@ int main(void)
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(init_gives_up_on_a_manager_that_does_not_come_up,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(the_bootstrap_file_belongs_to_the_manager_user,
-						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(
+			the_bootstrap_file_is_owned_by_the_user_that_runs_the_manager,
+			fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(init_advertises_the_port_that_it_listens_on,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(

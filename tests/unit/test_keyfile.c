@@ -1,7 +1,7 @@
 // links: pki
 /*
- * Tests how private keys are encrypted on disk. They are encrypted only while the file "disk-key"
- * exists, using the secret in that file.
+ * Tests how private keys are encrypted on disk. The file "disk-key" holds the encryption secret. If
+ * that file does not exist, keys are stored unencrypted.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -38,8 +38,8 @@ static int teardown(void **state)
 }
 
 /*
- * Checks that the file named "file" holds the text "key" and has mode 0640. It must be encrypted if
- * and only if `encrypted` is true.
+ * Checks that the file named "file" holds the text "key" and has mode 0640. The file must be
+ * encrypted if and only if `encrypted` is true.
  */
 static void expect_key(bool encrypted)
 {
@@ -57,20 +57,21 @@ static void expect_key(bool encrypted)
 /* The ciphertexts in the next two tests were produced by an independent implementation. */
 static void the_format_of_key_files_is_stable(void **state)
 {
-	char file[HEADER_SIZE + 3 + PASSPHRASE_TAG_SIZE] = "SWLOCK1\n" SALT;
+	char contents[HEADER_SIZE + 3 + PASSPHRASE_TAG_SIZE] = "SWLOCK1\n" SALT;
 	sw_autofree char *key = NULL;
 
 	(void)state;
 	assert_true(sw_unhex("32a5580b5f2c4c3a343f18ec7b610ae4ee9fd3", 3 + PASSPHRASE_TAG_SIZE,
-			     file + HEADER_SIZE));
-	assert_int_equal(keyfile_decode(SECRET, file, HEADER_SIZE + PASSPHRASE_TAG_SIZE - 1, &key,
-					NULL, NULL),
+			     contents + HEADER_SIZE));
+	assert_int_equal(keyfile_decode(SECRET, contents, HEADER_SIZE + PASSPHRASE_TAG_SIZE - 1,
+					&key, NULL, NULL),
 			 SW_ECORRUPT);
-	assert_int_equal(
-		keyfile_decode(SECRET, file, HEADER_SIZE + PASSPHRASE_TAG_SIZE, &key, NULL, NULL),
-		SW_EAUTH);
-	assert_int_equal(keyfile_decode(SECRET "2", file, sizeof file, &key, NULL, NULL), SW_EAUTH);
-	assert_int_equal(keyfile_decode(SECRET, file, sizeof file, &key, NULL, NULL), 0);
+	assert_int_equal(keyfile_decode(SECRET, contents, HEADER_SIZE + PASSPHRASE_TAG_SIZE, &key,
+					NULL, NULL),
+			 SW_EAUTH);
+	assert_int_equal(keyfile_decode(SECRET "2", contents, sizeof contents, &key, NULL, NULL),
+			 SW_EAUTH);
+	assert_int_equal(keyfile_decode(SECRET, contents, sizeof contents, &key, NULL, NULL), 0);
 	assert_string_equal(key, "key");
 }
 
@@ -93,7 +94,7 @@ static void the_key_derived_from_a_passphrase_is_stable(void **state)
 static void secrets_and_salts_are_never_reused(void **state)
 {
 	sw_autofree char *secret = keyfile_new_secret(), *other_secret = keyfile_new_secret(),
-			 *first_file = NULL, *second_file = NULL;
+			 *first_contents = NULL, *second_contents = NULL;
 
 	(void)state;
 	assert_int_equal(strlen(secret), 52);
@@ -101,11 +102,12 @@ static void secrets_and_salts_are_never_reused(void **state)
 	for (int i = 0; i < 2; i++) {
 		assert_int_equal(keyfile_write_with_secret(secret, "file", "key", 3, 0600, NULL),
 				 0);
-		assert_int_equal(
-			sw_read_file("file", 100, i == 0 ? &first_file : &second_file, NULL, NULL),
-			0);
+		assert_int_equal(sw_read_file("file", 100,
+					      i == 0 ? &first_contents : &second_contents, NULL,
+					      NULL),
+				 0);
 	}
-	assert_memory_not_equal(first_file, second_file, HEADER_SIZE);
+	assert_memory_not_equal(first_contents, second_contents, HEADER_SIZE);
 }
 
 static void encrypting_wipes_the_plaintext_and_decrypting_restores_it(void **state)

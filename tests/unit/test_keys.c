@@ -1,11 +1,12 @@
 // links: compose control agent_task
 // with: lib/bundle.c lib/msg_text.c
 /*
- * Checks that no key of a stack file is lost on its way to the store or to the container. For each
- * supported key, the stack is deployed twice, with different values. The rows that the managers
- * store must then differ, even after a snapshot is restored. New keys are picked up automatically.
- * If sensible values cannot be derived from a key's type, the test fails until the key gets an
- * entry in `value_pairs`.
+ * Checks that every YAML key of a stack file has an effect on the managers' store and, where it
+ * applies, on the container. For each supported key, the stack is deployed twice, with different
+ * values. The stored rows must then differ, even after the store is restored from a snapshot.
+ *
+ * The list of keys comes from the schema, so new keys are tested automatically. If sensible values
+ * cannot be derived from a key's type, the test fails until the key gets an entry in `value_pairs`.
  */
 #include "base/buf.h"
 #include "base/str.h"
@@ -17,21 +18,22 @@
 #include <jansson.h>
 
 /*
- * Keys whose values are never stored. If another test covers the key, `reason` starts with the name
- * of that test.
+ * Keys whose values are never stored. `reason` says why, and names any other test that covers the
+ * key.
  */
 static const struct {
 	const char *path, *reason;
 } not_stored[] = {
 	{"version", "it selects the rules that apply"},
 	{"name", "the command line supplies the name"},
-	{"include*", "test_compose_parts: it names other files"},
-	{"services.*.extends*", "test_compose_parts: it names another service"},
-	{"services.*.profiles", "test_compose_parts: it leaves services out"},
-	{"services.*.depends_on.*.required", "test_compose_parts: it concerns omitted services"},
-	{"services.*.build*", "test_compose: it is for `stack deploy --build`"},
+	{"include*", "it names other files (see test_compose_parts)"},
+	{"services.*.extends*", "it names another service (see test_compose_parts)"},
+	{"services.*.profiles", "it leaves services out (see test_compose_parts)"},
+	{"services.*.depends_on.*.required",
+	 "it concerns omitted services (see test_compose_parts)"},
+	{"services.*.build*", "it is for `stack deploy --build` (see test_compose)"},
 	{"services.*.credential_spec.*", "it is for Windows"},
-	{"services.*.env_file[].required", "test_dotenv: it applies to missing files"},
+	{"services.*.env_file[].required", "it applies to missing files (see test_dotenv)"},
 	{"services.*.isolation", "only one value is supported"},
 	{"services.*.runtime", "each node has a single runtime"},
 	{"services.*.volumes[].consistency", "it has no effect on Linux"},
@@ -40,14 +42,16 @@ static const struct {
 	{"secrets.*.driver_opts", "secret drivers are refused"},
 };
 
-/*
- * Additional settings that a key needs in service "a" of `base_file`; null removes a setting. An
- * entry applies to every key whose path starts with `path`; the last such entry wins.
- */
 #define JOB "\"deploy\": {\"mode\": \"replicated-job\""
+
+/*
+ * Some keys are valid only together with other settings. These settings are added to service "a" of
+ * `base_file`; null removes a setting. An entry applies to every key whose path starts with `path`;
+ * the last such entry wins.
+ */
 static const struct {
 	const char *path, *settings;
-} companion_keys[] = {
+} extra_settings[] = {
 	{"services.*.deploy.schedule", "{" JOB ", \"schedule\": {\"cron\": \"1 1 * * *\"}}}"},
 	{"services.*.x-cron", "{" JOB "}, \"x-cron\": {\"cron\": \"1 1 * * *\"}}"},
 	{"services.*.deploy.max_concurrent", "{" JOB ", \"replicas\": 9}}"},
@@ -168,7 +172,7 @@ static json_t *parse_json(const char *text)
 	return j;
 }
 
-/* ---- a file with one key set ---- */
+/* ---- generating a stack file that sets the key under test ---- */
 
 static const char *value_by_type(enum schema_type t, bool use_second)
 {
@@ -187,7 +191,7 @@ static const char *value_by_type(enum schema_type t, bool use_second)
 	return (size_t)t < SW_COUNT(texts) && texts[t][0] != NULL ? texts[t][use_second] : "null";
 }
 
-static json_t *value_of(const char *path, const struct schema_key *k, bool use_second)
+static json_t *value_for_key(const char *path, const struct schema_key *k, bool use_second)
 {
 	for (size_t i = 0; i < SW_COUNT(value_pairs); i++)
 		if (glob_matches(value_pairs[i].path, path))
@@ -254,21 +258,21 @@ static char *make_file_with_key(const char *path, json_t *value)
 {
 	json_t *doc = parse_json(base_file),
 	       *service = json_object_get(json_object_get(doc, "services"), "a");
-	const char *companions_text = "{}", *key;
-	json_t *companions, *companion;
+	const char *settings_text = "{}", *key;
+	json_t *settings, *setting;
 	char *text;
 
-	for (size_t i = 0; i < SW_COUNT(companion_keys); i++)
-		if (strncmp(companion_keys[i].path, path, strlen(companion_keys[i].path)) == 0)
-			companions_text = companion_keys[i].settings;
-	companions = parse_json(companions_text);
-	json_object_foreach (companions, key, companion) {
-		if (json_is_null(companion))
+	for (size_t i = 0; i < SW_COUNT(extra_settings); i++)
+		if (strncmp(extra_settings[i].path, path, strlen(extra_settings[i].path)) == 0)
+			settings_text = extra_settings[i].settings;
+	settings = parse_json(settings_text);
+	json_object_foreach (settings, key, setting) {
+		if (json_is_null(setting))
 			json_object_del(service, key);
 		else
-			json_object_set(service, key, companion);
+			json_object_set(service, key, setting);
 	}
-	json_decref(companions);
+	json_decref(settings);
 	/* A secret or config has only one source. */
 	if (sw_streq(path, "secrets.*.file") || sw_streq(path, "secrets.*.environment"))
 		set_path(doc, "secrets.*.content", json_null());
@@ -343,8 +347,8 @@ static struct store *copy_via_snapshot(struct store *s)
 
 /*
  * Packs everything that a deploy creates, except the stored copy of the stack file. The task spec
- * in a service's row is left out, because agents never see it: they receive only the revision, a
- * separate row with its own copy of the spec.
+ * in a service's row is left out, because agents never see it. Agents receive only the service's
+ * revision, which is a separate row with its own copy of the spec.
  */
 static void pack_rows(struct store *s, struct sw_buf *out)
 {
@@ -375,7 +379,7 @@ static void pack_rows(struct store *s, struct sw_buf *out)
  * Loads and deploys the file, and appends the stored rows to `out`. If `should_deploy` is false,
  * appends the loaded spec instead. Returns an error message, or NULL on success.
  */
-static char *pack_stored_stack(const char *text, bool should_deploy, struct sw_buf *out)
+static char *deploy_and_pack(const char *text, bool should_deploy, struct sw_buf *out)
 {
 	struct compose_result r;
 	char *error = NULL;
@@ -403,6 +407,9 @@ static char *pack_stored_stack(const char *text, bool should_deploy, struct sw_b
 	return error;
 }
 
+/*
+ * Keys that only contain other keys (those with a `sublevel`) have no value of their own to store.
+ */
 static bool should_be_stored(const char *path, const struct schema_key *k)
 {
 	if (k->support != SCHEMA_HONOURED || k->sublevel != NULL)
@@ -414,7 +421,7 @@ static bool should_be_stored(const char *path, const struct schema_key *k)
 }
 
 struct tally {
-	unsigned n_keys, n_lost;
+	unsigned n_keys, n_failures;
 };
 
 static void check_key_is_stored(void *arg, const char *path, const struct schema_key *k)
@@ -428,9 +435,9 @@ static void check_key_is_stored(void *arg, const char *path, const struct schema
 	if (!should_be_stored(path, k))
 		return;
 	for (int i = 0; i < 2 && error == NULL; i++) {
-		char *text = make_file_with_key(path, value_of(path, k, i == 1));
+		char *text = make_file_with_key(path, value_for_key(path, k, i == 1));
 
-		error = pack_stored_stack(text, should_deploy, &rows[i]);
+		error = deploy_and_pack(text, should_deploy, &rows[i]);
 		free(text);
 	}
 	if (error == NULL && rows[0].len == rows[1].len &&
@@ -438,7 +445,7 @@ static void check_key_is_stored(void *arg, const char *path, const struct schema
 		error = sw_strdup("changing its value does not change the stored rows");
 	if (error != NULL)
 		print_message("%s: %s\n", path, error);
-	tally->n_lost += error != NULL;
+	tally->n_failures += error != NULL;
 	tally->n_keys++;
 	free(error);
 	sw_buf_fini(&rows[0]);
@@ -453,7 +460,7 @@ static void every_key_is_stored(void **state)
 	schema_walk(&schema_top_level, check_key_is_stored, &tally);
 	print_message("%u keys\n", tally.n_keys);
 	assert_true(tally.n_keys > 100);
-	assert_int_equal(tally.n_lost, 0);
+	assert_int_equal(tally.n_failures, 0);
 }
 
 /*
@@ -472,11 +479,11 @@ static const char *const not_in_bundle[][2] = {
 	{"secrets[].*", "test_lifecycle"},
 	{"configs[].*", "test_lifecycle"},
 	{"pull_policy", "test_task"},
-	{"healthcheck.disable", "test_health: it overrides the image's check"},
+	{"healthcheck.disable", "test_health"},
 	{"volumes[].volume.nocopy", "test_prepare"},
 	{"volumes[].volume.subpath", "test_bundle"},
 	{"volumes[].bind.create_host_path", "test_bundle"},
-	{"stdin_open", "api_host.sh: it is an option of the shim"},
+	{"stdin_open", "api_host.sh"},
 	{"*labels", "no test: labels are only displayed"},
 	{"userns_mode", "no test: all containers are in the host's user namespace"},
 	{"networks.*", "test_decisions"},
@@ -487,7 +494,7 @@ static void check_key_reaches_runtime(void *arg, const char *path, const struct 
 	const char *key = sw_skip_prefix(path, "services.*.");
 	struct tally *tally = arg;
 	Pb__Revision revisions[2] = {PB__REVISION__INIT, PB__REVISION__INIT};
-	struct compose_result loaded[2];
+	struct compose_result results[2];
 
 	if (key == NULL || !should_be_stored(path, k))
 		return;
@@ -495,12 +502,14 @@ static void check_key_reaches_runtime(void *arg, const char *path, const struct 
 		if (glob_matches(not_in_bundle[i][0], key))
 			return;
 	for (int i = 0; i < 2; i++) {
-		sw_autofree char *text = make_file_with_key(path, value_of(path, k, i == 1));
+		sw_autofree char *text = make_file_with_key(path, value_for_key(path, k, i == 1));
 
-		assert_int_equal(load_stack_file(text, &loaded[i]), 0);
-		revisions[i].task = loaded[i].spec->services[0]->task;
+		assert_int_equal(load_stack_file(text, &results[i]), 0);
+		revisions[i].task = results[i].spec->services[0]->task;
 	}
-	/* A key that does not change the task's spec is only for the managers, so it is skipped. */
+	/*
+	 * If the key does not change the task's spec, only the managers use it, so it is skipped.
+	 */
 	if (!msg_equal(&revisions[0].base, &revisions[1].base)) {
 		sw_autostrv char **first_bundle = bundle_describe(&revisions[0]),
 				 **second_bundle = bundle_describe(&revisions[1]);
@@ -513,11 +522,11 @@ static void check_key_reaches_runtime(void *arg, const char *path, const struct 
 		if (is_refused || is_unchanged)
 			print_message("%s: %s\n", path,
 				      is_refused ? first_bundle[0] : "the bundle does not change");
-		tally->n_lost += is_refused || is_unchanged;
+		tally->n_failures += is_refused || is_unchanged;
 		tally->n_keys++;
 	}
-	compose_result_fini(&loaded[0]);
-	compose_result_fini(&loaded[1]);
+	compose_result_fini(&results[0]);
+	compose_result_fini(&results[1]);
 }
 
 static void every_key_of_a_task_reaches_the_runtime(void **state)
@@ -528,10 +537,10 @@ static void every_key_of_a_task_reaches_the_runtime(void **state)
 	schema_walk(&schema_top_level, check_key_reaches_runtime, &tally);
 	print_message("%u keys\n", tally.n_keys);
 	assert_true(tally.n_keys > 40);
-	assert_int_equal(tally.n_lost, 0);
+	assert_int_equal(tally.n_failures, 0);
 }
 
-static void every_type_has_a_description_for_errors(void **state)
+static void every_type_has_a_description_for_use_in_error_messages(void **state)
 {
 	(void)state;
 	assert_string_equal(schema_type_text(TYPE_ANY), "anything");
@@ -553,7 +562,7 @@ static void every_type_has_a_description_for_errors(void **state)
  * `arg` points to the name of the wanted key. If `k` is that key and is refused, sets `*arg` to
  * NULL.
  */
-static void clear_if_refused(void *arg, const char *path, const struct schema_key *k)
+static void clear_name_if_key_is_refused(void *arg, const char *path, const struct schema_key *k)
 {
 	const char **name = arg;
 
@@ -577,7 +586,7 @@ static void keys_that_cannot_be_ignored_safely_are_refused(void **state)
 	for (char **name = names; *name != NULL; name++) {
 		const char *wanted_name = *name;
 
-		schema_walk(&schema_top_level, clear_if_refused, &wanted_name);
+		schema_walk(&schema_top_level, clear_name_if_key_is_refused, &wanted_name);
 		if (wanted_name != NULL)
 			fail_msg("%s is not refused", wanted_name);
 	}
@@ -589,7 +598,7 @@ int main(void)
 		cmocka_unit_test(every_key_is_stored),
 		cmocka_unit_test_setup_teardown(every_key_of_a_task_reaches_the_runtime,
 						bundle_setup, bundle_teardown),
-		cmocka_unit_test(every_type_has_a_description_for_errors),
+		cmocka_unit_test(every_type_has_a_description_for_use_in_error_messages),
 		cmocka_unit_test(keys_that_cannot_be_ignored_safely_are_refused),
 	};
 

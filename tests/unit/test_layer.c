@@ -1,8 +1,9 @@
 // links: image
 /*
  * Tests how image layers are packed, unpacked and stored. Identical files must give the same
- * digest, and a stored layer must reproduce its original archive. To make that possible, each layer
- * has a "split file", which holds the whole archive except the files' contents.
+ * digest, and it must be possible to rebuild the original archive from a stored layer. The archive
+ * is rebuilt from the layer's files and its "split file", which holds the whole archive except the
+ * files' contents.
  */
 #include "base/buf.h"
 #include "base/digest.h"
@@ -91,6 +92,7 @@ static int append_to_buf(void *ctx, const void *p, size_t n, struct sw_error *er
 	return sw_buf_add(ctx, p, n) ? 0 : sw_fail(err, SW_ETOOBIG, "too large");
 }
 
+/* img_pack's second argument is a Unix time. Later modification times are clamped to it. */
 static void identical_files_give_identical_archives(void **state)
 {
 	sw_autofree char *dir1 = make_sample_folder("one"), *dir2 = make_sample_folder("two");
@@ -155,7 +157,7 @@ static void the_archive_has_links_whiteouts_and_clamped_times(void **state)
 				     "a 0 0\nb 120 120\nlink 600 600\nsub 600 600\n");
 }
 
-static void packed_attributes_are_portable_sorted_and_not_repeated(void **state)
+static void packed_xattrs_are_portable_sorted_and_not_repeated(void **state)
 {
 	/* A POSIX ACL: version 2, then entries for the owner, the group and others. */
 	static const char acl[] = "\2\0\0\0\1\0\7\0\0\0\0\0\4\0\5\0\0\0\0\0\40\0\5\0\0\0\0\0";
@@ -182,7 +184,7 @@ static void packed_attributes_are_portable_sorted_and_not_repeated(void **state)
 	assert_int_equal(img_pack(dir, 0, NULL, append_to_buf, &tar, &packed, NULL), 0);
 	assert_int_equal(packed.n_entries, 3); /* only the value "y" makes a folder opaque */
 	assert_int_equal(getxattr(dir, "trusted.overlay.impure", NULL, 0), -1);
-	for (size_t i = 0; i < tar.len; i++) /* replaces NULs, so that strstr sees everything */
+	for (size_t i = 0; i < tar.len; i++) /* NULs would stop strstr */
 		tar.data[i] = tar.data[i] ?: ' ';
 	assert_non_null(first = strstr(tar.data, "user.first"));
 	assert_non_null(second = strstr(first, "user.second"));
@@ -281,7 +283,7 @@ static void a_layer_survives_a_round_trip(void **state)
 }
 
 /* An archive written by the system's tar command is reproduced exactly, whatever its format. */
-static void archives_from_other_tools_are_read(void **state)
+static void archives_from_other_tools_can_be_unpacked_and_rebuilt(void **state)
 {
 	static const char *const formats[] = {"gnu", "pax", "ustar"};
 	sw_autofree char *dir = sw_asprintf("%s/tree", temp_dir);
@@ -369,7 +371,7 @@ static void the_store_keeps_the_layers_of_cached_build_steps(void **state)
 	write_file(layer_tmp_dir, "file", "12345", 0644);
 	split_path = sw_asprintf("%s.split", layer_tmp_dir);
 	assert_int_equal(img_pack(layer_tmp_dir, 0, split_path, NULL, NULL, &packed, &err), 0);
-	img_store_hold_layer(store, packed.diff_id);
+	img_store_hold_layer(store, packed.diff_id); /* protects the layer from removal */
 	assert_int_equal(
 		img_store_add_layer(store, packed.diff_id, layer_tmp_dir, packed.size, &err), 0);
 	assert_int_equal(img_store_find_step(store, "k", &found_diff_id, &err), SW_ENOTFOUND);
@@ -464,7 +466,7 @@ static void removing_an_image_keeps_the_layers_of_unfinished_pulls_and_builds(vo
 	assert_int_equal(img_store_prune_steps(store, INT64_MAX, 0, &n, &err), 0);
 	assert_false(img_store_has_layer(store, build_layer.diff_id));
 	assert_true(img_store_has_layer(store, partial_pull_layer.diff_id));
-	/* A full prune also removes the layers of unfinished work. */
+	/* A full prune also removes the layer left by the interrupted pull. */
 	assert_int_equal(img_store_prune(store, true, &n, &bytes, &err), 0);
 	assert_false(img_store_has_layer(store, partial_pull_layer.diff_id));
 	img_store_close(store);
@@ -492,8 +494,8 @@ static void an_image_is_kept_while_it_has_a_name(void **state)
 	img_store_close(store);
 }
 
-/* An image may be in use by an unfinished pull or build, or by a container. */
-static void images_in_use_are_not_removed(void **state)
+/* A pull in progress holds its layers, and a container pins its image. Both prevent removal. */
+static void layers_and_images_in_use_are_not_removed(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/used", temp_dir);
 	struct img_pack_result held_layer, container_layer;
@@ -506,7 +508,7 @@ static void images_in_use_are_not_removed(void **state)
 	(void)state;
 	assert_int_equal(img_store_open(path, &store, &err), 0);
 	add_layer(store, "from a pull in progress", &held_layer);
-	add_layer(store, "from a running image", &container_layer);
+	add_layer(store, "from a container's image", &container_layer);
 	add_image(store, "docker.io/library/run:1", container_layer.diff_id);
 	img_store_hold_layer(store, held_layer.diff_id);
 	assert_int_equal(img_store_get_pinned(store, "run:1", &image, &err), 0);
@@ -572,7 +574,7 @@ static void layers_are_synced_before_their_image_is_recorded(void **state)
 }
 
 /* Packs n files with two names each, and returns the CPU time used, in milliseconds. */
-static long measure_packing_of_hard_links(int n)
+static long cpu_ms_to_pack_hard_links(int n)
 {
 	sw_autofree char *dir = sw_asprintf("%s/links%d", temp_dir, n);
 	struct img_pack_result packed;
@@ -597,11 +599,11 @@ static long measure_packing_of_hard_links(int n)
 
 static void packing_hard_links_takes_linear_time(void **state)
 {
-	long small_ms = measure_packing_of_hard_links(10000),
-	     large_ms = measure_packing_of_hard_links(40000);
+	long few_links_ms = cpu_ms_to_pack_hard_links(10000),
+	     many_links_ms = cpu_ms_to_pack_hard_links(40000);
 
 	(void)state;
-	assert_true(large_ms < 8 * small_ms + 100);
+	assert_true(many_links_ms < 8 * few_links_ms + 100);
 }
 
 static void special_files_and_metadata_survive_packing_and_unpacking(void **state)
@@ -635,15 +637,15 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(identical_files_give_identical_archives),
 		cmocka_unit_test(the_archive_has_links_whiteouts_and_clamped_times),
-		cmocka_unit_test(packed_attributes_are_portable_sorted_and_not_repeated),
+		cmocka_unit_test(packed_xattrs_are_portable_sorted_and_not_repeated),
 		cmocka_unit_test(a_missing_folder_or_an_overlong_path_is_not_packed),
 		cmocka_unit_test(the_depth_limit_does_not_count_sibling_folders),
 		cmocka_unit_test(a_layer_survives_a_round_trip),
-		cmocka_unit_test(archives_from_other_tools_are_read),
+		cmocka_unit_test(archives_from_other_tools_can_be_unpacked_and_rebuilt),
 		cmocka_unit_test(a_duplicate_name_in_an_archive_is_reported),
 		cmocka_unit_test(the_store_keeps_the_layers_of_cached_build_steps),
 		cmocka_unit_test(removing_an_image_keeps_the_layers_of_unfinished_pulls_and_builds),
-		cmocka_unit_test(images_in_use_are_not_removed),
+		cmocka_unit_test(layers_and_images_in_use_are_not_removed),
 		cmocka_unit_test(an_image_is_kept_while_it_has_a_name),
 		cmocka_unit_test(layers_are_synced_before_their_image_is_recorded),
 		cmocka_unit_test(packing_hard_links_takes_linear_time),
