@@ -50,8 +50,8 @@ static json_t *event_to_row(const struct event_watcher *watcher, const Pb__Event
  * event=ACTION, TYPE=NAME and TYPE=ID, where TYPE is the object's type, as in service=web.
  *
  * The row has no keys for Docker's filters, so we add them temporarily under the special key
- * "FilterOnly", which filter_match also searches. An object can't have two keys named TYPE, so the
- * ID goes in a second "FilterOnly" object, nested inside the first.
+ * "FilterOnly", which filter_row_matches also searches. An object can't have two keys named TYPE,
+ * so the ID goes in a second "FilterOnly" object, nested inside the first.
  */
 static bool matches_filters(const struct event_watcher *watcher, json_t *row, const Pb__Event *e)
 {
@@ -60,7 +60,7 @@ static bool matches_filters(const struct event_watcher *watcher, json_t *row, co
 	json_object_set_new(row, "FilterOnly",
 			    json_pack("{ss, ss, s{ss}}", "Event", e->action, e->kind, e->name,
 				      "FilterOnly", e->kind, sw_id(e->object_id).s));
-	matches = filter_match(row, watcher->filters, watcher->n_filters);
+	matches = filter_row_matches(row, watcher->filters, watcher->n_filters);
 	json_object_del(row, "FilterOnly");
 	return matches;
 }

@@ -4,9 +4,9 @@
 #include "base/error.h"
 
 /**
- * Converts an --env argument to the NAME=VALUE form used in specs. If the argument is only a name,
- * the value comes from this process's environment; if the variable is unset there, the name is
- * returned unchanged. The caller frees *ret.
+ * Converts an --env argument to the form NAME=VALUE. If the argument is only a name, the value
+ * comes from this process's environment; if the variable is unset there, the name is returned
+ * unchanged. The caller frees *ret.
  */
 int env_flag_parse(const char *text, char **ret, struct sw_error *err) SW_MUST_CHECK;
 

@@ -1,8 +1,8 @@
 /*
- * Filters are matched against the rows that are about to be printed. A filter has the form
- * KEY=PATTERN. A string field matches if it starts with the pattern. A string wrapped in a
- * one-element array matches if it contains the pattern anywhere. A row's FilterOnly field holds
- * extra fields that can be matched but are not printed.
+ * Filters are matched against the rows that are about to be printed, which are JSON objects. A
+ * filter has the form KEY=PATTERN. A string field matches if it starts with the pattern. To get a
+ * substring match instead, a command wraps the string in a one-element array. Fields that can be
+ * matched but are not printed go in a nested object named FilterOnly.
  */
 #include "cli/filter.h"
 
@@ -78,8 +78,11 @@ static bool have_same_key(const char *a, const char *b)
 	return key_len == strcspn(b, "=") && strncmp(a, b, key_len) == 0;
 }
 
-/* Filters with the same key are alternatives, except for label filters, which must all match. */
-bool filter_match(const json_t *row, const char *const *filters, size_t n)
+/*
+ * If several filters have the same key, only one of them has to match. Label filters are the
+ * exception: they must all match.
+ */
+bool filter_row_matches(const json_t *row, const char *const *filters, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
 		bool is_label = key_selects_field("LabelMap", filters[i], strcspn(filters[i], "="));
@@ -118,7 +121,7 @@ static void add_key(struct sw_buf *b, const char *field)
 	}
 }
 
-char *filter_keys(const json_t *row)
+char *filter_valid_keys(const json_t *row)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_KEY_LIST_BYTES);
 	const char *field;

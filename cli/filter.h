@@ -1,7 +1,7 @@
 /**
  * Applies `--filter key=value` to the rows of a list, which are JSON objects. Filters with
- * different keys must all match. Filters with the same key are alternatives, except for label
- * filters, which must all match.
+ * different keys must all match. If several filters have the same key, only one of them has to
+ * match. Label filters are the exception: they must all match.
  */
 #pragma once
 
@@ -14,11 +14,11 @@
  * filter's value. The keys "label" and "node.label" take NAME or NAME=VALUE as their value, and
  * look for that label in the row's LabelMap field.
  */
-bool filter_match(const json_t *row, const char *const *filters, size_t n);
+bool filter_row_matches(const json_t *row, const char *const *filters, size_t n);
 /** Whether the filter's key names a field of `row`. */
 bool filter_key_is_known(const json_t *row, const char *filter);
 /**
  * Returns the filter keys that are valid for `row`, such as "id, name, desired-state". The caller
  * frees the result.
  */
-char *filter_keys(const json_t *row);
+char *filter_valid_keys(const json_t *row);

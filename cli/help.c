@@ -45,7 +45,7 @@ static char *format_option(const struct cli_option *o)
 			   o->placeholder != NULL ? o->placeholder : "");
 }
 
-/* Returns the greater of `width` and the width of the widest option. */
+/* Returns the greater of `width` and the width of the widest option in the array `o`. */
 static size_t max_option_width(const struct cli_option *o, size_t width)
 {
 	for (; o != NULL && o->name != NULL; o++) {
@@ -57,7 +57,7 @@ static size_t max_option_width(const struct cli_option *o, size_t width)
 	return width;
 }
 
-/* Returns the option that follows `name` in alphabetical order, or NULL. */
+/* Searches the array `o` for the option that follows `name` alphabetically; NULL if none does. */
 static const struct cli_option *option_after(const struct cli_option *o, const char *name)
 {
 	const struct cli_option *next = NULL;
@@ -91,6 +91,7 @@ static bool is_in_group(const struct command *c)
 	return false;
 }
 
+/* Writes the help for command `c`, or the main help if `c` is NULL. */
 void cli_help(const struct command *c, struct sw_buf *out)
 {
 	size_t width = max_option_width(cli_global_options,
@@ -173,18 +174,18 @@ static void complete_options(const struct cli_option *o, const char *prefix, str
  */
 static bool complete_word(const struct command *c, int argc, char **argv, char word[64])
 {
-	const char *w = c->name;
+	const char *name_rest = c->name;
 
 	for (int i = 0; i < argc; i++) {
-		size_t len = strcspn(w, " ");
+		size_t len = strcspn(name_rest, " ");
 		bool is_last = i == argc - 1;
 
-		if (len == 0 || len >= 64 || strncmp(w, argv[i], strlen(argv[i])) != 0 ||
+		if (len == 0 || len >= 64 || strncmp(name_rest, argv[i], strlen(argv[i])) != 0 ||
 		    (!is_last && strlen(argv[i]) != len))
 			return false;
-		memcpy(word, w, len);
+		memcpy(word, name_rest, len);
 		word[len] = 0;
-		w += len + (w[len] == ' ');
+		name_rest += len + (name_rest[len] == ' ');
 	}
 	return true;
 }

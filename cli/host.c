@@ -71,8 +71,8 @@ bool host_find_container_task(struct cli *cli, const char *ref, uint64_t *ret_ta
 	struct sw_error ignored;
 
 	/*
-	 * A container's name has two dots and ends with the task's ID. The name of a global
-	 * service's task, SERVICE.NODE, also ends with an ID, but has only one dot.
+	 * A container's name, such as SERVICE.SLOT.TASK_ID, ends with the task's ID. Two dots are
+	 * required, so that the task name SERVICE.NODE_ID is not mistaken for a container's name.
 	 */
 	if (container_id_parse(ref, ret_task_id) ||
 	    (dot != strchr(ref, '.') && sw_id_parse(dot + 1, ret_task_id)))

@@ -1,4 +1,7 @@
-/** Functions that query this host's agent. The caller frees each returned message with msg_free. */
+/**
+ * Queries about this host: its containers, its images and its node. The caller frees each returned
+ * message with msg_free.
+ */
 #pragma once
 
 #include "cli/command.h"

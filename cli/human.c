@@ -1,4 +1,7 @@
-/* Human-readable durations and sizes, rounded as Docker rounds them. */
+/*
+ * Formats durations and sizes for people, rounding them as Docker does. Also compares names in
+ * natural order, and parses times that people type.
+ */
 #include "cli/human.h"
 
 #include "base/mem.h"

@@ -1,6 +1,6 @@
 /**
- * The RPC methods that swarmctl calls: those of the managers' Control service, and those of the
- * agent's Local service.
+ * The RPC methods that swarmctl and swarm-dockerd call: those of the managers' Control service, and
+ * those of the agent's Local service.
  */
 #pragma once
 

@@ -41,6 +41,10 @@ static const Pb__Service *find_service_in_ref(const struct objects *services, co
 	return best;
 }
 
+/*
+ * `suffix` is the part after "SERVICE.": a slot, a node ID prefix or a hostname. An empty suffix
+ * matches any task.
+ */
 static bool matches_slot_or_node(const Pb__Task *t, const char *suffix, const struct objects *nodes)
 {
 	const Pb__Node *n = cmd_find_by_id(nodes, t->node_id);
@@ -75,7 +79,8 @@ static int find_task_in_service(struct cli *cli, const Pb__Service *s, const cha
 {
 	sw_auto(objects) struct objects tasks = {0}, nodes = {0};
 	const Pb__Task *best = NULL;
-	int rc = cmd_list_filtered(cli, PB__KIND__KIND_TASK, 0, s->id, 0, &tasks, err);
+	int rc = cmd_list_filtered(cli, PB__KIND__KIND_TASK, 0 /* any stack */, s->id,
+				   0 /* any node */, &tasks, err);
 
 	if (rc == 0)
 		rc = cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err);

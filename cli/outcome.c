@@ -1,3 +1,9 @@
+/*
+ * Decides whether a new or changed service has converged or failed. A task that is not known to be
+ * healthy counts as ready only after it has stayed up for the "monitor period". Task states are
+ * ordered. Except in a job, a desired state above TASK_RUNNING means that the task is meant to
+ * stop.
+ */
 #include "cli/outcome.h"
 
 #include "base/str.h"
@@ -8,14 +14,15 @@ enum {
 };
 
 /*
- * Counts the tasks of the job's last run. For a job, tally.running is the number of completed
- * tasks, including those that have since been deleted, which are counted in run->deleted_tasks.
+ * Counts the tasks of the job's last run. A job's progress is measured in completed tasks, so
+ * tally.running counts those instead. The count includes completed tasks that have since been
+ * deleted (run->deleted_tasks).
  */
-static struct outcome_tally count_job_tasks(const struct outcome_input *o, const Pb__Service *s)
+static struct outcome_tally count_job_tasks(const struct outcome_input *input, const Pb__Service *s)
 {
 	const Pb__JobRun *run = service_last_run(s);
 	struct outcome_tally tally = {.desired = s->spec->replicas};
-	struct omap_iter it = omap_begin(&o->tasks);
+	struct omap_iter it = omap_begin(&input->tasks);
 
 	if (run == NULL)
 		return tally;
@@ -35,12 +42,12 @@ static struct outcome_tally count_job_tasks(const struct outcome_input *o, const
 	return tally;
 }
 
-static int64_t monitor_period_ms(const struct outcome_input *o, const Pb__Service *s)
+static int64_t monitor_period_ms(const struct outcome_input *input, const Pb__Service *s)
 {
 	const Pb__UpdateConfig *c = s->spec->update;
 
-	if (o->monitor_ms >= 0)
-		return o->monitor_ms;
+	if (input->monitor_ms >= 0)
+		return input->monitor_ms;
 	return c != NULL && c->_monitor_case == PB__UPDATE_CONFIG___MONITOR_MONITOR_MS
 		       ? (int64_t)c->monitor_ms
 		       : DEFAULT_MONITOR_MS;
@@ -55,38 +62,38 @@ static bool is_up(const Pb__Task *t)
  * Whether a task of the current revision had already been up for the monitor period when we began
  * watching the service. If so, the service's other tasks need not wait out that period.
  */
-static bool has_proved_stable(const struct outcome_input *o, const Pb__Service *s)
+static bool has_proved_stable(const struct outcome_input *input, const Pb__Service *s)
 {
-	struct omap_iter it = omap_begin(&o->tasks);
+	struct omap_iter it = omap_begin(&input->tasks);
 
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;)
 		if (t->service_id == s->id && t->revision_id == s->revision_id && is_up(t) &&
-		    o->watch_start_ms - task_up_since_ms(t) >= monitor_period_ms(o, s))
+		    input->watch_start_ms - task_up_since_ms(t) >= monitor_period_ms(input, s))
 			return true;
 	return false;
 }
 
-struct outcome_tally outcome_count_tasks(const struct outcome_input *o, const Pb__Service *s)
+struct outcome_tally outcome_count_tasks(const struct outcome_input *input, const Pb__Service *s)
 {
 	struct outcome_tally tally = {0};
-	struct omap_iter it = omap_begin(&o->tasks);
+	struct omap_iter it = omap_begin(&input->tasks);
 	int64_t monitor_ms;
 
 	/*
-	 * During an update, only tasks of the current revision count. Afterward, tasks of older
-	 * revisions count too, because an update keeps such a task only if nothing but the
-	 * placement rules changed.
+	 * During an update, only tasks of the current revision count. Afterward, older tasks count
+	 * too: if an update left a task running, only its placement rules had changed.
 	 */
 	bool is_updating = service_is_updating(s);
 
 	if (service_is_job(s))
-		return count_job_tasks(o, s);
+		return count_job_tasks(input, s);
 	tally.desired = s->spec->replicas;
-	monitor_ms = has_proved_stable(o, s) ? 0 : monitor_period_ms(o, s);
+	monitor_ms = has_proved_stable(input, s) ? 0 : monitor_period_ms(input, s);
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;) {
 		if (t->service_id != s->id)
 			continue;
-		if (t->desired > PB__TASK_STATE__TASK_RUNNING && t->state_ms < o->watch_start_ms)
+		if (t->desired > PB__TASK_STATE__TASK_RUNNING &&
+		    t->state_ms < input->watch_start_ms)
 			continue; /* it was stopped before we began watching */
 		if (t->message[0] != 0 &&
 		    (t->restarting || t->state != PB__TASK_STATE__TASK_RUNNING) &&
@@ -99,14 +106,14 @@ struct outcome_tally outcome_count_tasks(const struct outcome_input *o, const Pb
 		tally.running += is_up(t);
 		tally.ready += is_up(t) && t->reachable &&
 			       (t->health == PB__TASK_HEALTH__HEALTH_HEALTHY ||
-				o->now_ms - task_up_since_ms(t) >= monitor_ms);
+				input->now_ms - task_up_since_ms(t) >= monitor_ms);
 	}
 	return tally;
 }
 
-bool outcome_has_converged(const struct outcome_input *o, const Pb__Service *s)
+bool outcome_has_converged(const struct outcome_input *input, const Pb__Service *s)
 {
-	struct outcome_tally tally = outcome_count_tasks(o, s);
+	struct outcome_tally tally = outcome_count_tasks(input, s);
 
 	if (s->removing || (service_is_job(s) && s->spec->schedule != NULL))
 		return true;
@@ -117,9 +124,9 @@ bool outcome_has_converged(const struct outcome_input *o, const Pb__Service *s)
 	       !service_is_updating(s);
 }
 
-bool outcome_was_rolled_back(const struct outcome_input *o, const Pb__Service *s)
+bool outcome_was_rolled_back(const struct outcome_input *input, const Pb__Service *s)
 {
-	return !o->rollback_requested && s->update != NULL &&
+	return !input->rollback_requested && s->update != NULL &&
 	       s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED;
 }
 
@@ -127,11 +134,11 @@ bool outcome_was_rolled_back(const struct outcome_input *o, const Pb__Service *s
  * Whether the service is stuck: it has failed tasks that its restart policy will not replace, and
  * no other tasks are starting.
  */
-static bool is_stuck(const struct outcome_input *o, const Pb__Service *s)
+static bool is_stuck(const struct outcome_input *input, const Pb__Service *s)
 {
 	const Pb__RestartPolicy *p = s->spec->task != NULL ? s->spec->task->restart : NULL;
-	struct omap_iter it = omap_begin(&o->tasks);
-	size_t n_failed = 0, n_pending = 0;
+	struct omap_iter it = omap_begin(&input->tasks);
+	size_t n_failed = 0, n_starting = 0;
 
 	if (service_is_job(s) || service_is_global(s) || p == NULL ||
 	    p->condition != PB__RESTART_CONDITION__RESTART_NONE)
@@ -140,45 +147,45 @@ static bool is_stuck(const struct outcome_input *o, const Pb__Service *s)
 		if (t->service_id != s->id)
 			continue;
 		n_failed += t->revision_id == s->revision_id && task_state_of(t->state)->failed;
-		n_pending += task_counts_as_replica(t) && t->state != PB__TASK_STATE__TASK_RUNNING;
+		n_starting += task_counts_as_replica(t) && t->state != PB__TASK_STATE__TASK_RUNNING;
 	}
-	return n_failed > 0 && n_pending == 0 &&
-	       outcome_count_tasks(o, s).running + n_failed >= s->spec->replicas &&
-	       !outcome_has_converged(o, s) && !service_is_updating(s);
+	return n_failed > 0 && n_starting == 0 &&
+	       outcome_count_tasks(input, s).running + n_failed >= s->spec->replicas &&
+	       !outcome_has_converged(input, s) && !service_is_updating(s);
 }
 
-const Pb__Task *outcome_find_crashing_task(const struct outcome_input *o, const Pb__Service *s)
+const Pb__Task *outcome_find_crashing_task(const struct outcome_input *input, const Pb__Service *s)
 {
-	struct omap_iter it = omap_begin(&o->tasks);
-	int64_t monitor_ms = monitor_period_ms(o, s);
+	struct omap_iter it = omap_begin(&input->tasks);
+	int64_t monitor_ms = monitor_period_ms(input, s);
 
 	if (service_is_job(s) || monitor_ms == 0)
 		return NULL;
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;)
 		if (t->service_id == s->id && t->revision_id == s->revision_id &&
 		    t->desired <= PB__TASK_STATE__TASK_RUNNING && task_is_crash_looping(t) &&
-		    (!is_up(t) || o->now_ms - task_up_since_ms(t) < monitor_ms))
+		    (!is_up(t) || input->now_ms - task_up_since_ms(t) < monitor_ms))
 			return t;
 	return NULL;
 }
 
-bool outcome_has_failed(const struct outcome_input *o, const Pb__Service *s)
+bool outcome_has_failed(const struct outcome_input *input, const Pb__Service *s)
 {
-	return service_update_is_paused(s) || outcome_was_rolled_back(o, s) || is_stuck(o, s) ||
-	       outcome_find_crashing_task(o, s) != NULL ||
+	return service_update_is_paused(s) || outcome_was_rolled_back(input, s) ||
+	       is_stuck(input, s) || outcome_find_crashing_task(input, s) != NULL ||
 	       (service_last_run_has_state(s, PB__JOB_STATE__JOB_FAILED) &&
 		s->spec->schedule == NULL);
 }
 
-const char *outcome_state_text(const struct outcome_input *o, const Pb__Service *s)
+const char *outcome_state_text(const struct outcome_input *input, const Pb__Service *s)
 {
-	struct outcome_tally tally = outcome_count_tasks(o, s);
+	struct outcome_tally tally = outcome_count_tasks(input, s);
 	const struct service_progress progress = {
 		.running = tally.running,
 		.desired = tally.desired,
-		.converged = outcome_has_converged(o, s),
-		.failed = outcome_has_failed(o, s),
-		.rolled_back = outcome_was_rolled_back(o, s),
+		.converged = outcome_has_converged(input, s),
+		.failed = outcome_has_failed(input, s),
+		.rolled_back = outcome_was_rolled_back(input, s),
 	};
 
 	return service_state_label(s, &progress);

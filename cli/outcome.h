@@ -31,12 +31,12 @@ struct outcome_tally {
 	const Pb__Task *problem_task; /* the task with the latest error or reason for waiting */
 };
 
-struct outcome_tally outcome_count_tasks(const struct outcome_input *o, const Pb__Service *s);
-bool outcome_has_converged(const struct outcome_input *o, const Pb__Service *s);
-bool outcome_has_failed(const struct outcome_input *o, const Pb__Service *s);
+struct outcome_tally outcome_count_tasks(const struct outcome_input *input, const Pb__Service *s);
+bool outcome_has_converged(const struct outcome_input *input, const Pb__Service *s);
+bool outcome_has_failed(const struct outcome_input *input, const Pb__Service *s);
 /** Whether the update was rolled back automatically, rather than at the user's request. */
-bool outcome_was_rolled_back(const struct outcome_input *o, const Pb__Service *s);
+bool outcome_was_rolled_back(const struct outcome_input *input, const Pb__Service *s);
 /** Returns a task that is in a crash loop, or NULL. */
-const Pb__Task *outcome_find_crashing_task(const struct outcome_input *o, const Pb__Service *s);
+const Pb__Task *outcome_find_crashing_task(const struct outcome_input *input, const Pb__Service *s);
 /** Returns a short description of the service's state, for display. */
-const char *outcome_state_text(const struct outcome_input *o, const Pb__Service *s);
+const char *outcome_state_text(const struct outcome_input *input, const Pb__Service *s);

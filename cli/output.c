@@ -35,7 +35,7 @@ int cmd_call(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, vo
 
 static int fail_unknown_filter(const json_t *row, const char *filter, struct sw_error *err)
 {
-	sw_autofree char *keys = filter_keys(row);
+	sw_autofree char *keys = filter_valid_keys(row);
 
 	return sw_fail(err, SW_EINVAL, "unknown filter \"%.*s\"; available: %s",
 		       (int)strcspn(filter, "="), filter, keys);
@@ -57,7 +57,7 @@ static int filter_rows(struct cli *cli, json_t *rows, struct sw_error *err)
 		filters[n++] = f;
 	}
 	for (size_t i = json_array_size(rows); i-- > 0;)
-		if (!filter_match(json_array_get(rows, i), filters, n))
+		if (!filter_row_matches(json_array_get(rows, i), filters, n))
 			json_array_remove(rows, i);
 	return 0;
 }

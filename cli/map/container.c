@@ -1,4 +1,8 @@
-/* A task's container as `docker inspect` and `docker ps` show it. */
+/*
+ * Builds the JSON for a task's container: the complete object that `docker inspect` shows, and the
+ * summary that `docker ps` shows. The map_* functions (map.h) get and set JSON values by path, and
+ * map_write converts a protobuf message to JSON.
+ */
 #include "proto/container.h"
 #include "base/id.h"
 #include "base/mem.h"
@@ -53,14 +57,14 @@ static void inherit_image_config(json_t *config, const Pb__ContainerSpec *c,
 static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 {
 	const Pb__TaskSpec *spec = c->revision->task;
-	sw_automsg Pb__ContainerSpec *scratch_spec = msg_new(&pb__container_spec__descriptor);
+	sw_automsg Pb__ContainerSpec *label_holder = msg_new(&pb__container_spec__descriptor);
 	json_t *config =
-		map_write(&map_container_config, spec->container, &(struct docker_view){0});
+		map_write(&container_config_map, spec->container, &(struct docker_view){0});
 
 	map_set(j, "HostConfig", json_incref(map_get(config, "HostConfig")));
 	json_object_del(config, "HostConfig");
-	container_add_labels(c, &scratch_spec->labels, &scratch_spec->n_labels);
-	map_set(config, "Labels", cmd_labels_to_json(scratch_spec->labels, scratch_spec->n_labels));
+	container_add_labels(c, &label_holder->labels, &label_holder->n_labels);
+	map_set(config, "Labels", cmd_labels_to_json(label_holder->labels, label_holder->n_labels));
 	map_set_text(config, "Image", container_image(c));
 	if (*spec->container->hostname == 0)
 		map_set(config, "Hostname",
@@ -94,7 +98,7 @@ static void write_host_config(json_t *host_config, const Pb__TaskSpec *spec)
 	const Pb__RestartPolicy *restart = spec->standalone != NULL ? spec->restart : NULL;
 
 	json_object_update_new(host_config,
-			       map_write(&map_container_limits, spec->limits ?: &unlimited,
+			       map_write(&container_limits_map, spec->limits ?: &unlimited,
 					 &(struct docker_view){0}));
 	map_set_text(host_config, "NetworkMode",
 		     *spec->network_mode != 0 ? spec->network_mode
@@ -135,6 +139,7 @@ static json_t *mounts_json(const Pb__ContainerSpec *c)
 
 /* ---- networks ---- */
 
+/* `key` has the form "80/tcp". Port 0 is written as an empty string. */
 static void add_binding(json_t *ports, const char *key, const char *address, uint32_t port)
 {
 	if (!json_is_array(json_object_get(ports, key)))
@@ -145,8 +150,8 @@ static void add_binding(json_t *ports, const char *key, const char *address, uin
 }
 
 /*
- * Lists only host-mode ports. Ports that are published on every node belong to the service, not to
- * the container.
+ * Lists only the ports that are published on the container's own node (host mode). Ports that are
+ * published on every node belong to the service, not to the container.
  */
 static void write_ports(json_t *j, const Pb__Container *c)
 {
@@ -160,7 +165,7 @@ static void write_ports(json_t *j, const Pb__Container *c)
 	for (size_t i = 0; i < c->revision->n_ports; i++) {
 		const Pb__PortConfig *p = c->revision->ports[i];
 		sw_autofree char *key = sw_asprintf(
-			"%u/%s", p->target, docker_enum_name(map_protocol_names, p->protocol));
+			"%u/%s", p->target, docker_enum_name(docker_protocol_names, p->protocol));
 
 		if (p->mode != PB__PUBLISH_MODE__PUBLISH_HOST)
 			continue;
@@ -275,7 +280,7 @@ static json_t *status_text(const Pb__Container *c, int64_t now_ms)
 {
 	static const char *const health_suffixes[] = {"", " (health: starting)", " (healthy)",
 						      " (unhealthy)", NULL};
-	char duration[48];
+	char time_text[48];
 
 	switch (c->state) {
 	case PB__CONTAINER_STATE__CONTAINER_CREATED:
@@ -283,7 +288,7 @@ static json_t *status_text(const Pb__Container *c, int64_t now_ms)
 	case PB__CONTAINER_STATE__CONTAINER_RUNNING:
 		return json_sprintf(
 			"Up %s%s",
-			human_duration((now_ms - (c->started_ms ?: now_ms)) / 1000, duration),
+			human_duration((now_ms - (c->started_ms ?: now_ms)) / 1000, time_text),
 			docker_enum_name(health_suffixes, c->status->health));
 	case PB__CONTAINER_STATE__CONTAINER_REMOVING:
 		return json_string("Removal In Progress");
@@ -292,16 +297,16 @@ static json_t *status_text(const Pb__Container *c, int64_t now_ms)
 			"%s (%d) %s",
 			c->state == PB__CONTAINER_STATE__CONTAINER_EXITED ? "Exited" : "Restarting",
 			c->status->exit_code,
-			human_ago(c->finished_ms ?: c->status->time_ms, now_ms, duration));
+			human_ago(c->finished_ms ?: c->status->time_ms, now_ms, time_text));
 	}
 }
 
-static json_t *command_text(const json_t *inspected)
+static json_t *command_text(const json_t *complete_json)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(64 * 1024);
-	const json_t *args = map_get(inspected, "Args");
+	const json_t *args = map_get(complete_json, "Args");
 
-	sw_buf_adds(&text, map_get_text(inspected, "Path"));
+	sw_buf_adds(&text, map_get_text(complete_json, "Path"));
 	for (size_t i = 0; i < json_array_size(args); i++) {
 		const char *arg = json_string_value(json_array_get(args, i)) ?: "";
 
@@ -336,9 +341,7 @@ static json_t *port_summaries_json(json_t *ports)
 json_t *docker_container_summary(const Pb__Container *c, const json_t *image, int64_t now_ms,
 				 const struct docker_view *view)
 {
-	/*
-	 * Each row is a path in the summary, and the path in the complete object to copy it from.
-	 */
+	/* Each row is {destination path in the summary, source path in the complete object}. */
 	static const char *const copied_fields[][2] = {
 		{"Id", "Id"},
 		{"Image", "Config.Image"},
@@ -349,16 +352,16 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 		{"HostConfig.NetworkMode", "HostConfig.NetworkMode"},
 		{"NetworkSettings.Networks", "NetworkSettings.Networks"},
 	};
-	sw_autojson json_t *inspected = docker_container_json(c, image, view);
+	sw_autojson json_t *complete_json = docker_container_json(c, image, view);
 	json_t *j = json_object();
 
 	for (size_t i = 0; i < SW_COUNT(copied_fields); i++)
 		map_set(j, copied_fields[i][0],
-			json_incref(map_get(inspected, copied_fields[i][1])));
-	map_set(j, "Names", json_pack("[s]", map_get_text(inspected, "Name")));
-	map_set(j, "Command", command_text(inspected));
+			json_incref(map_get(complete_json, copied_fields[i][1])));
+	map_set(j, "Names", json_pack("[s]", map_get_text(complete_json, "Name")));
+	map_set(j, "Command", command_text(complete_json));
 	map_set(j, "Created", json_integer(c->assignment->task->created_ms / 1000));
-	map_set(j, "Ports", port_summaries_json(map_get(inspected, "NetworkSettings.Ports")));
+	map_set(j, "Ports", port_summaries_json(map_get(complete_json, "NetworkSettings.Ports")));
 	map_set(j, "Status", status_text(c, now_ms));
 	map_set_text(j, "Health.Status", docker_enum_name(health_names, c->status->health));
 	return j;
@@ -367,9 +370,9 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 void docker_network_add_container(json_t *network, const Pb__Container *c,
 				  const struct docker_view *view)
 {
-	sw_autojson json_t *all = networks_json(c, view);
+	sw_autojson json_t *endpoints = networks_json(c, view);
 	sw_autofree char *name = container_name(c);
-	const json_t *endpoint = json_object_get(all, map_get_text(network, "Name"));
+	const json_t *endpoint = json_object_get(endpoints, map_get_text(network, "Name"));
 	json_t *address;
 
 	if (endpoint == NULL || c->state != PB__CONTAINER_STATE__CONTAINER_RUNNING)

@@ -22,7 +22,8 @@
 
 /**
  * The extra input for a conversion: related objects, and options that select which fields to write.
- * If a list or the cluster is not provided, the fields that depend on it are omitted.
+ * If `networks`, `revisions` or `cluster` is not provided, the JSON fields that depend on it are
+ * omitted.
  */
 struct docker_view {
 	struct objects networks, revisions; /* borrowed; sorted by ID */
@@ -35,7 +36,7 @@ struct docker_view {
 	bool include_unset;
 };
 
-/* ---- objects of the cluster ---- */
+/* ---- cluster objects ---- */
 
 json_t *docker_service_json(const Pb__Service *s, const struct docker_view *view);
 json_t *docker_task_json(const Pb__Task *t, const struct docker_view *view);
@@ -47,10 +48,10 @@ json_t *docker_cluster_json(const Pb__Cluster *c, const struct docker_view *view
 /** The networks that every Docker host has, keyed by name. */
 json_t *docker_predefined_networks(bool in_cluster);
 /**
- * Converts a volume that is known to the cluster (`stored`), to this node (`local`), or to both.
- * One of the two may be NULL.
+ * Converts a volume, given the cluster's record of it and this node's data about it. One of the two
+ * may be NULL.
  */
-json_t *docker_volume_json(const Pb__Volume *stored, const Pb__VolumeUsage *local);
+json_t *docker_volume_json(const Pb__Volume *cluster_volume, const Pb__VolumeUsage *local_usage);
 /** Returns NULL if Docker has no such event. */
 json_t *docker_event_json(const Pb__Event *e);
 
@@ -107,7 +108,7 @@ struct docker_create_context {
 };
 /**
  * Converts the body of POST /containers/create to the spec of a service whose only task runs that
- * container on the node context->node_id.
+ * container on the node given by context->node_id.
  */
 int docker_read_container(const json_t *j, const struct docker_create_context *context,
 			  Pb__ServiceSpec **ret, struct sw_error *err) SW_MUST_CHECK;

@@ -1,3 +1,8 @@
+/*
+ * Converts between protobuf messages and Docker's JSON. A struct map is a table in which each row
+ * pairs a JSON path with a field of the message. "Write" means converting to JSON, and "read" means
+ * converting from JSON.
+ */
 #include "cli/map/map.h"
 
 #include "base/assert.h"
@@ -163,6 +168,7 @@ static bool is_key_value_list(const ProtobufCFieldDescriptor *f)
 	return f->descriptor == &pb__key_value__descriptor;
 }
 
+/* Our .proto files declare an optional field as a oneof with a single member. */
 static bool is_optional(const ProtobufCFieldDescriptor *f)
 {
 	return (f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0;
@@ -171,7 +177,7 @@ static bool is_optional(const ProtobufCFieldDescriptor *f)
 /* ---- writing: from a message to JSON ---- */
 
 /* Returns n * factor, capped at INT64_MAX. */
-static json_t *write_scaled(uint64_t n, uint64_t factor)
+static json_t *scaled_integer_json(uint64_t n, uint64_t factor)
 {
 	return json_integer(n <= INT64_MAX / factor ? (json_int_t)(n * factor) : INT64_MAX);
 }
@@ -209,8 +215,8 @@ static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescri
 		return json_string(FIELD_AT(uint64_t, p, 0) != 0 ? sw_id(FIELD_AT(uint64_t, p, 0)).s
 								 : "");
 	case PROTOBUF_C_TYPE_UINT64:
-		return write_scaled(FIELD_AT(uint64_t, p, 0),
-				    sw_ends_with(f->name, "_ms") ? NS_PER_MS : 1);
+		return scaled_integer_json(FIELD_AT(uint64_t, p, 0),
+					   sw_ends_with(f->name, "_ms") ? NS_PER_MS : 1);
 	case PROTOBUF_C_TYPE_INT64:
 		if (!sw_ends_with(f->name, "_ms"))
 			return json_integer(FIELD_AT(int64_t, p, 0));
@@ -401,8 +407,8 @@ static int compare_by_key(const void *a, const void *b)
 }
 
 /*
- * Reads a JSON object into a list sorted by key. JSON objects have no order, so a different order
- * must not look like a change.
+ * Reads a JSON object into a list of keys and values. The list is sorted by key, so that the same
+ * keys in a different order do not look like a change.
  */
 static int read_key_values(const json_t *j, Pb__KeyValue ***list, size_t *n, struct sw_error *err)
 {

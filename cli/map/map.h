@@ -22,12 +22,12 @@ enum map_flag {
 };
 
 struct map_row {
-	const char *json_path; /* such as "File.Name"; if NULL, only hooks see the field */
+	const char *json_path; /* such as "File.Name"; NULL leaves the field to the hooks, if any */
 	const char *field;     /* the name in our message; NULL if `refusal_hint` is set */
 	unsigned flags;
 	const struct map *map;         /* for a message field */
 	const char *const *enum_names; /* names of an enum's values; NULL-terminated */
-	const char *refusal_hint;      /* if the field is unsupported: what to do instead */
+	const char *refusal_hint;      /* set for unsupported fields; says what to do instead */
 };
 
 /** The mapping between one type of message and its JSON form. */
@@ -46,12 +46,12 @@ struct map {
 /* clang-format on */
 
 json_t *map_write(const struct map *map, const void *message, const struct docker_view *view);
-/** `messages` is the array of a repeated field. */
+/** Like map_write, for an array of `n` pointers to messages. */
 json_t *map_write_list(const struct map *map, const void *messages, size_t n,
 		       const struct docker_view *view);
 /**
- * Sets the fields that are present in `j`, and appends to lists. After an error the message can
- * still be freed.
+ * Sets the fields that are present in `j`, and appends to lists. After an error, the message may be
+ * partly filled in, but is safe to free.
  */
 int map_read(const struct map *map, const json_t *j, void *message,
 	     struct sw_error *err) SW_MUST_CHECK;
@@ -63,7 +63,7 @@ int map_read(const struct map *map, const json_t *j, void *message,
 int map_update(const struct map *map, const json_t *j, const void *stored, void *ret,
 	       struct sw_error *err) SW_MUST_CHECK;
 
-/* ---- values by path: "Spec.Labels" ---- */
+/* ---- JSON values, addressed by a path such as "Spec.Labels" ---- */
 
 /** Returns NULL if the value is absent or null. */
 json_t *map_get(const json_t *j, const char *path);
@@ -92,6 +92,6 @@ json_t *map_time(int64_t ms);
 json_t *map_address(uint32_t address, unsigned prefix_len);
 
 /* Tables that several files use. */
-extern const struct map map_task_spec, map_port, map_mount, map_healthcheck, map_ulimit,
-	map_resources, map_generic_resource, map_container_config, map_container_limits;
-extern const char *const map_protocol_names[];
+extern const struct map task_spec_map, port_map, mount_map, healthcheck_map, ulimit_map,
+	resources_map, generic_resource_map, container_config_map, container_limits_map;
+extern const char *const docker_protocol_names[];

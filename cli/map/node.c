@@ -62,7 +62,7 @@ static const struct map_row description_rows[] = {
 	{"Hostname", "hostname"},
 	{NULL, "platform"},
 	{NULL, "address"},
-	{"Resources", "resources", .map = &map_resources},
+	{"Resources", "resources", .map = &resources_map},
 	{"Engine.Labels", "engine_labels"},
 	{0},
 };
@@ -89,6 +89,7 @@ static void write_node(json_t *j, const void *message, const struct docker_view 
 
 	map_set_text(j, "Status.Addr",
 		     n->description != NULL ? n->description->address : "0.0.0.0");
+	/* During a CA rotation, a node's certificate may still come from the former CA. */
 	if (c != NULL && !view->with_extensions)
 		map_set(j, "Description.TLSInfo",
 			tls_info(n->ca_number == c->ca_number ? &c->ca_cert : &c->former_ca));
@@ -269,7 +270,7 @@ static const char *const supported_features[] = {"MemoryLimit",       "SwapLimit
 						 "CpuCfsQuota",       "PidsLimit", "IPv4Forwarding",
 						 "LiveRestoreEnabled"};
 
-static const char *const constant_fields[][2] = {
+static const char *const constant_info_fields[][2] = {
 	{"ServerVersion", DOCKER_ENGINE_VERSION},
 	{"OSType", "linux"},
 	{"OperatingSystem", "Linux"},
@@ -288,8 +289,8 @@ json_t *docker_info_json(const Pb__InfoReply *host, size_t n_images, size_t n_no
 
 	for (size_t i = 0; i < SW_COUNT(supported_features); i++)
 		map_set(j, supported_features[i], json_true());
-	for (size_t i = 0; i < SW_COUNT(constant_fields); i++)
-		map_set_text(j, constant_fields[i][0], constant_fields[i][1]);
+	for (size_t i = 0; i < SW_COUNT(constant_info_fields); i++)
+		map_set_text(j, constant_info_fields[i][0], constant_info_fields[i][1]);
 	for (size_t i = 0; i < desc->n_engine_labels; i++)
 		json_array_append_new(labels, json_sprintf("%s=%s", desc->engine_labels[i]->key,
 							   desc->engine_labels[i]->value));

@@ -152,16 +152,17 @@ static const struct map_row volume_spec_rows[] = {
 };
 static const struct map volume_spec_map = {volume_spec_rows};
 
-json_t *docker_volume_json(const Pb__Volume *stored, const Pb__VolumeUsage *local)
+json_t *docker_volume_json(const Pb__Volume *cluster_volume, const Pb__VolumeUsage *local_usage)
 {
 	static const Pb__VolumeSpec empty_spec = PB__VOLUME_SPEC__INIT;
-	const Pb__VolumeSpec *s = stored != NULL ? stored->spec : &empty_spec;
+	const Pb__VolumeSpec *s = cluster_volume != NULL ? cluster_volume->spec : &empty_spec;
 
-	return json_pack("{sssssssssososo}", "Name", local != NULL ? local->name : s->name,
-			 "Driver", "local", "Scope", "local", "Mountpoint",
-			 local != NULL ? local->mountpoint : "", "CreatedAt",
-			 map_time(stored != NULL ? stored->created_ms : 0), "Labels",
-			 cmd_labels_to_json(s->labels, s->n_labels), "Options",
+	return json_pack("{sssssssssososo}", "Name",
+			 local_usage != NULL ? local_usage->name : s->name, "Driver", "local",
+			 "Scope", "local", "Mountpoint",
+			 local_usage != NULL ? local_usage->mountpoint : "", "CreatedAt",
+			 map_time(cluster_volume != NULL ? cluster_volume->created_ms : 0),
+			 "Labels", cmd_labels_to_json(s->labels, s->n_labels), "Options",
 			 cmd_labels_to_json(s->driver_opts, s->n_driver_opts));
 }
 
@@ -208,10 +209,10 @@ json_t *docker_image_summary(const Pb__ImageSummary *s)
 	for (size_t i = 0; i < s->n_names; i++)
 		add_image_name(j, s->names[i]);
 	for (size_t i = 0; i < s->n_labels; i++) {
-		const char *label = s->labels[i], *end = strchrnul(label, '=');
+		const char *label = s->labels[i], *key_end = strchrnul(label, '=');
 
-		json_object_setn_new(map_get(j, "Labels"), label, (size_t)(end - label),
-				     map_string(end + (*end != 0)));
+		json_object_setn_new(map_get(j, "Labels"), label, (size_t)(key_end - label),
+				     map_string(key_end + (*key_end != 0)));
 	}
 	return j;
 }
@@ -305,6 +306,7 @@ static void redact_options(json_t *options)
 		json_object_iter_set_new(options, it, json_string(""));
 }
 
+/* Only networks have an IPAM field. Their options are not redacted. */
 void docker_redact(json_t *j)
 {
 	const char *key;
@@ -313,10 +315,10 @@ void docker_redact(json_t *j)
 	for (size_t i = 0; i < json_array_size(j); i++)
 		docker_redact(json_array_get(j, i));
 	json_object_foreach (j, key, value) {
-		if (strcasecmp(key, "Env") == 0) /* images may spell the key in any case */
+		if (strcasecmp(key, "Env") == 0) /* in images, its capitalization varies */
 			redact_environment(value);
 		else if (sw_streq(key, "Options") && json_object_get(j, "IPAM") == NULL)
-			redact_options(value); /* a network's options stay visible */
+			redact_options(value);
 		else if (sw_streq(key, "LogConfig"))
 			redact_options(json_object_get(value, "Config"));
 		else if (sw_streq(key, "Spec"))

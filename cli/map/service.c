@@ -17,17 +17,17 @@
 
 /* ---- the spec ---- */
 
-const char *const map_protocol_names[] = {"tcp", "udp", "sctp", NULL};
+const char *const docker_protocol_names[] = {"tcp", "udp", "sctp", NULL};
 
 static const struct map_row port_rows[] = {
 	{"Name", "name"},
-	{"Protocol", "protocol", .enum_names = map_protocol_names},
+	{"Protocol", "protocol", .enum_names = docker_protocol_names},
 	{"TargetPort", "target"},
 	{"PublishedPort", "published"},
 	{"PublishMode", "mode", MAP_ENUM_NAMES("ingress", "host")},
 	{0},
 };
-const struct map map_port = {port_rows};
+const struct map port_map = {port_rows};
 
 static const struct map_row update_config_rows[] = {
 	{"Parallelism", "parallelism", MAP_ALWAYS_WRITE},
@@ -68,6 +68,10 @@ static const struct {
 	{"Mode.GlobalJob", &global_mode_map},
 };
 
+/*
+ * Writes the service's mode. For --format templates (view->include_unset), a global mode is written
+ * as the string "{}", because {{if}} would treat an empty object as false.
+ */
 static void write_spec(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__ServiceSpec *s = message;
@@ -76,7 +80,7 @@ static void write_spec(json_t *j, const void *message, const struct docker_view 
 		if (i != s->mode)
 			map_set_absent(j, modes[i].json_path, view);
 		else if (view->include_unset && modes[i].map == &global_mode_map)
-			map_set_text(j, modes[i].json_path, "{}"); /* {{if}} treats this as true */
+			map_set_text(j, modes[i].json_path, "{}");
 		else
 			map_set(j, modes[i].json_path,
 				map_write(modes[i].map, s, &(struct docker_view){0}));
@@ -117,14 +121,14 @@ static int read_spec(const json_t *j, void *message, struct sw_error *err)
 static const struct map_row spec_rows[] = {
 	{"Name", "name"},
 	{"Labels", "labels", MAP_ALWAYS_WRITE},
-	{"TaskTemplate", "task", .map = &map_task_spec},
+	{"TaskTemplate", "task", .map = &task_spec_map},
 	{NULL, "mode"},
 	{NULL, "replicas"},
 	{NULL, "max_concurrent"},
 	{"UpdateConfig", "update", MAP_KEEP_EMPTY, &update_config_map},
 	{"RollbackConfig", "rollback", MAP_KEEP_EMPTY, &update_config_map},
 	{"EndpointSpec.Mode", "endpoint_mode", MAP_ENUM_NAMES("vip", "dnsrr")},
-	{"EndpointSpec.Ports", "ports", .map = &map_port},
+	{"EndpointSpec.Ports", "ports", .map = &port_map},
 	{0},
 };
 static const struct map spec_map = {spec_rows, write_spec, read_spec};
@@ -137,7 +141,7 @@ static void normalize_networks(json_t *j, const struct docker_view *view)
 {
 	json_t *task = map_get(j, "TaskTemplate"), *list;
 
-	if (!map_is_set(task, "Networks") && map_is_set(j, "Networks")) /* before API 1.44 */
+	if (!map_is_set(task, "Networks") && map_is_set(j, "Networks")) /* API 1.43 or older */
 		json_object_set(task, "Networks", map_get(j, "Networks"));
 	list = map_get(task, "Networks");
 	for (size_t i = 0; i < json_array_size(list); i++) {
@@ -153,10 +157,9 @@ static void normalize_networks(json_t *j, const struct docker_view *view)
 }
 
 /*
- * Suppose that the client removed UpdateConfig or RollbackConfig. The section may still exist after
- * the client's changes are merged into the stored spec, because it holds the progress deadline, a
- * field that Docker lacks. Its parallelism is then 0, which means "all at once", so this function
- * restores the default.
+ * If the client removes UpdateConfig or RollbackConfig, that section may remain in the merged spec,
+ * because it also holds the progress deadline, a field that Docker lacks. The section's parallelism
+ * would then be 0, which means "all at once", so this function restores the default.
  */
 static void restore_default_parallelism(const json_t *j, const char *path, Pb__UpdateConfig *merged)
 {
@@ -249,7 +252,7 @@ static const struct map_row service_rows[] = {
 	MAP_COMMON_ROWS,
 	{"Spec", "spec", .map = &spec_map},
 	{"PreviousSpec", "prev_spec", .map = &spec_map},
-	{"Endpoint.Ports", "ports", .map = &map_port},
+	{"Endpoint.Ports", "ports", .map = &port_map},
 	{NULL, "vips"},
 	{NULL, "spec_version"},
 	{"UpdateStatus", "update", .map = &update_status_map},
@@ -267,8 +270,8 @@ json_t *docker_service_json(const Pb__Service *s, const struct docker_view *view
 static void write_status(json_t *j, const Pb__Task *t, const struct docker_view *view)
 {
 	/*
-	 * Proxies send requests to any task that is "running", so a task whose container is down
-	 * and awaiting a restart is reported as "starting".
+	 * Reverse proxies send requests to any task that is "running", so a task whose container is
+	 * down and awaiting a restart is reported as "starting".
 	 */
 	const char *state = t->restarting ? "starting" : task_state_of(t->state)->name;
 	/*
@@ -294,8 +297,8 @@ static void write_status(json_t *j, const Pb__Task *t, const struct docker_view 
 		map_set_absent(j, "Status.ContainerStatus", view);
 }
 
-static json_t *host_ports(const Pb__Task *t, const Pb__Revision *revision,
-			  const struct docker_view *view)
+static json_t *host_ports_json(const Pb__Task *t, const Pb__Revision *revision,
+			       const struct docker_view *view)
 {
 	json_t *list = json_array();
 
@@ -306,7 +309,7 @@ static json_t *host_ports(const Pb__Task *t, const Pb__Revision *revision,
 
 		port.published = task_host_port(t, &port, i);
 		if (port.mode == PB__PUBLISH_MODE__PUBLISH_HOST)
-			json_array_append_new(list, map_write(&map_port, &port, view));
+			json_array_append_new(list, map_write(&port_map, &port, view));
 	}
 	return list;
 }
@@ -338,12 +341,12 @@ static void write_task(json_t *j, const void *message, const struct docker_view 
 	map_set(j, "Labels", json_object());
 	map_set(j, "Spec",
 		revision != NULL && revision->task != NULL
-			? map_write(&map_task_spec, revision->task, view)
+			? map_write(&task_spec_map, revision->task, view)
 			: json_pack("{s{}}", "ContainerSpec"));
-	if (t->job_run != 0 && t->slot != 0) /* a job's task; Docker numbers its slots from 0 */
+	if (t->job_run != 0 && t->slot != 0) /* Docker numbers a job's slots from 0 */
 		map_set(j, "Slot", json_integer(t->slot - 1));
 	write_status(j, t, view);
-	map_set(j, "Status.PortStatus.Ports", host_ports(t, revision, view));
+	map_set(j, "Status.PortStatus.Ports", host_ports_json(t, revision, view));
 	map_set_text(j, "DesiredState", task_state_of(t->desired)->name);
 	map_set(j, "NetworksAttachments", attachments_json(t, view));
 }
@@ -353,7 +356,7 @@ static const struct map_row task_rows[] = {
 	{"ServiceID", "service_id"},
 	{"Slot", "slot"},
 	{"NodeID", "node_id"},
-	{"GenericResources", "generic_resources", .map = &map_generic_resource},
+	{"GenericResources", "generic_resources", .map = &generic_resource_map},
 	{"JobIteration.Index", "job_run"},
 	{NULL, "desired"},
 	{NULL, "state"},

@@ -15,10 +15,10 @@
 #include <ctype.h>
 
 enum {
-	CONTAINER_NAME_MAX = 253,
-	SERVICE_NAME_MAX = 63,
+	CONTAINER_NAME_LEN_MAX = 253,
+	SERVICE_NAME_LEN_MAX = 63,
 	DEFAULT_CPU_PERIOD_US = 100000,
-	ENTRIES_MAX = 10000
+	LIST_ENTRIES_MAX = 10000
 };
 
 static const struct map_row device_rows[] = {
@@ -38,11 +38,11 @@ static const struct map_row container_config_rows[] = {
 	{"Env", "env", MAP_ALWAYS_WRITE},
 	{"Cmd", "command", MAP_ALWAYS_WRITE},
 	{"Entrypoint", "entrypoint", MAP_ALWAYS_WRITE},
-	{"Healthcheck", "healthcheck", .map = &map_healthcheck},
+	{"Healthcheck", "healthcheck", .map = &healthcheck_map},
 	{"WorkingDir", "workdir", MAP_ALWAYS_WRITE},
 	{"Labels", "labels", MAP_ALWAYS_WRITE},
 	{"StopSignal", "stop_signal"},
-	{"HostConfig.Mounts", "mounts", .map = &map_mount},
+	{"HostConfig.Mounts", "mounts", .map = &mount_map},
 	{"HostConfig.CapAdd", "cap_add", MAP_ALWAYS_WRITE},
 	{"HostConfig.CapDrop", "cap_drop", MAP_ALWAYS_WRITE},
 	{"HostConfig.CgroupnsMode", "cgroupns_mode", MAP_ALWAYS_WRITE},
@@ -61,7 +61,7 @@ static const struct map_row container_config_rows[] = {
 	{"HostConfig.SecurityOpt", "security_opt", MAP_ALWAYS_WRITE},
 	{"HostConfig.ShmSize", "shm_size", MAP_ALWAYS_WRITE},
 	{"HostConfig.Sysctls", "sysctls"},
-	{"HostConfig.Ulimits", "ulimits", MAP_ALWAYS_WRITE, &map_ulimit},
+	{"HostConfig.Ulimits", "ulimits", MAP_ALWAYS_WRITE, &ulimit_map},
 	{"HostConfig.UsernsMode", "userns_mode", MAP_ALWAYS_WRITE},
 	{"HostConfig.DeviceRequests", .refusal_hint = "list each device with --device"},
 	{"HostConfig.Links",
@@ -73,7 +73,7 @@ static const struct map_row container_config_rows[] = {
 	 .refusal_hint = "mount the same named volumes in both containers"},
 	{0},
 };
-const struct map map_container_config = {container_config_rows};
+const struct map container_config_map = {container_config_rows};
 
 static const struct map_row container_limits_rows[] = {
 	{"Memory", "memory", MAP_ALWAYS_WRITE},
@@ -81,7 +81,7 @@ static const struct map_row container_limits_rows[] = {
 	{"PidsLimit", "pids", MAP_READ_IF_POSITIVE},
 	{0},
 };
-const struct map map_container_limits = {container_limits_rows};
+const struct map container_limits_map = {container_limits_rows};
 
 static const struct map_row log_config_rows[] = {
 	{"Type", "name"},
@@ -91,7 +91,7 @@ static const struct map_row log_config_rows[] = {
 static const struct map log_config_map = {log_config_rows};
 
 static const struct map_row task_rows[] = {
-	{"HostConfig", "limits", .map = &map_container_limits},
+	{"HostConfig", "limits", .map = &container_limits_map},
 	{"HostConfig.LogConfig", "log", .map = &log_config_map},
 	{0},
 };
@@ -119,9 +119,7 @@ static const struct map_row endpoint_rows[] = {
 };
 static const struct map endpoint_map = {endpoint_rows};
 
-/*
- * The expected types of the fields that the functions below read directly, without a mapping table.
- */
+/* Some fields are read directly, without a mapping table. These are their expected types. */
 static const struct {
 	const char *json_path;
 	json_type type;
@@ -170,9 +168,9 @@ static int check_fields(const json_t *j, json_t *warnings, struct sw_error *err)
 		if (map_check_type(j, directly_read_fields[i].json_path,
 				   directly_read_fields[i].type, err) != 0)
 			return err->code;
-		if (json_array_size(value) + json_object_size(value) > ENTRIES_MAX)
+		if (json_array_size(value) + json_object_size(value) > LIST_ENTRIES_MAX)
 			return sw_fail(err, SW_EINVAL, "%s: expected at most %d entries",
-				       directly_read_fields[i].json_path, ENTRIES_MAX);
+				       directly_read_fields[i].json_path, LIST_ENTRIES_MAX);
 	}
 	for (size_t i = 0; i < SW_COUNT(namespaces); i++)
 		if (sw_skip_prefix(map_get_text(host_config, namespaces[i]), "container:") != NULL)
@@ -190,7 +188,7 @@ static int check_fields(const json_t *j, json_t *warnings, struct sw_error *err)
 
 /*
  * The rules for service names are stricter than those for container names. If the container's name
- * is not a valid service name, the service is named after a hash of it.
+ * is not a valid service name, the service's name is made from a hash of the container's name.
  */
 static int read_name(const char *name, Pb__ServiceSpec *s, struct sw_error *err)
 {
@@ -198,13 +196,13 @@ static int read_name(const char *name, Pb__ServiceSpec *s, struct sw_error *err)
 		strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-");
 
 	/* The error message is Docker's, word for word. */
-	if (!isalnum((unsigned char)*name) || name[n] != 0 || n > CONTAINER_NAME_MAX)
+	if (!isalnum((unsigned char)*name) || name[n] != 0 || n > CONTAINER_NAME_LEN_MAX)
 		return sw_fail(err, SW_EINVAL,
 			       "Invalid container name (%.80s), "
 			       "only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed",
 			       name);
 	msg_set_str(&s->task->standalone->name, name);
-	if (n <= SERVICE_NAME_MAX && strchr(name, '.') == NULL &&
+	if (n <= SERVICE_NAME_LEN_MAX && strchr(name, '.') == NULL &&
 	    isalnum((unsigned char)name[n - 1]))
 		msg_set_str(&s->name, name);
 	else
@@ -217,7 +215,7 @@ static int read_container_config(const json_t *j, Pb__ServiceSpec *s, struct sw_
 	Pb__ContainerSpec *c = s->task->container;
 	const json_t *timeout = map_get(j, "StopTimeout");
 	json_int_t timeout_s = json_integer_value(timeout);
-	int rc = map_read(&map_container_config, j, c, err);
+	int rc = map_read(&container_config_map, j, c, err);
 
 	c->command_set = c->n_command > 0;
 	c->entrypoint_set = c->n_entrypoint > 0;
@@ -248,7 +246,7 @@ static int read_limits_and_logging(const json_t *j, Pb__ServiceSpec *s, struct s
 	return 0;
 }
 
-static int read_restart(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
+static int read_restart_policy(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	const char *name = map_get_text(j, "HostConfig.RestartPolicy.Name");
 	Pb__RestartPolicy *p = s->task->restart = msg_new(&pb__restart_policy__descriptor);
@@ -282,7 +280,7 @@ static Pb__Mount *add_mount(Pb__ContainerSpec *c, Pb__MountType type, const char
 	return m;
 }
 
-static int read_tmpfs(Pb__Mount *m, const char *text, struct sw_error *err)
+static int read_tmpfs_options(Pb__Mount *m, const char *text, struct sw_error *err)
 {
 	static char *const default_options[] = {"", "rw", "noexec", "nosuid", "nodev", NULL};
 	sw_autofree char *options = sw_strdup(text);
@@ -325,7 +323,7 @@ static int read_mounts(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err
 	json_object_foreach (tmpfs, target, value) {
 		if ((m = add_mount(c, PB__MOUNT_TYPE__MOUNT_TMPFS, target)) == NULL)
 			return sw_fail(err, SW_EINVAL, "Duplicate mount point: %s", target);
-		if (read_tmpfs(m, json_string_value(value) ?: "", err) != 0)
+		if (read_tmpfs_options(m, json_string_value(value) ?: "", err) != 0)
 			return err->code;
 	}
 	json_object_foreach (anonymous_volumes, target, value) {
@@ -384,7 +382,7 @@ static int add_port(Pb__ServiceSpec *s, const char *key, const json_t *binding,
 
 	msg_add(&s->ports, &s->n_ports, p);
 	if (map_check_type(binding, "HostPort", JSON_STRING, err) != 0 ||
-	    s->n_ports > ENTRIES_MAX || !sw_parse_u64(target_text, 65535, &target) ||
+	    s->n_ports > LIST_ENTRIES_MAX || !sw_parse_u64(target_text, 65535, &target) ||
 	    (*slash != 0 && !spec_parse_protocol(slash + 1, &p->protocol)) ||
 	    (*host_port != 0 && !sw_parse_u64(host_port, 65535, &published)))
 		return sw_fail(err, SW_EINVAL,
@@ -441,7 +439,7 @@ int docker_read_container(const json_t *j, const struct docker_create_context *c
 	if (map_read(&standalone_map, j, t->standalone, err) != 0 ||
 	    check_fields(j, context->warnings, err) != 0 || read_name(context->name, s, err) != 0 ||
 	    read_container_config(j, s, err) != 0 || read_limits_and_logging(j, s, err) != 0 ||
-	    read_restart(j, s, err) != 0 || read_mounts(j, s, err) != 0 ||
+	    read_restart_policy(j, s, err) != 0 || read_mounts(j, s, err) != 0 ||
 	    read_networks(j, s, err) != 0)
 		return err->code;
 	return read_ports(j, context->image, s, err);

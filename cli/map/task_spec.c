@@ -30,7 +30,7 @@ static const struct map_row mount_rows[] = {
 	{"TmpfsOptions.Mode", "tmpfs_mode"},
 	{0},
 };
-const struct map map_mount = {mount_rows};
+const struct map mount_map = {mount_rows};
 
 static const struct map_row healthcheck_rows[] = {
 	{"Test", "test"},
@@ -41,7 +41,7 @@ static const struct map_row healthcheck_rows[] = {
 	{"Retries", "retries"},
 	{0},
 };
-const struct map map_healthcheck = {healthcheck_rows};
+const struct map healthcheck_map = {healthcheck_rows};
 
 static const struct map_row ulimit_rows[] = {
 	{"Name", "name"},
@@ -49,7 +49,7 @@ static const struct map_row ulimit_rows[] = {
 	{"Hard", "hard", MAP_ALWAYS_WRITE},
 	{0},
 };
-const struct map map_ulimit = {ulimit_rows};
+const struct map ulimit_map = {ulimit_rows};
 
 /* The managers look up secrets and configs by name, so IDs in requests are ignored. */
 static const struct map_row secret_ref_rows[] = {
@@ -193,9 +193,9 @@ static const struct map_row container_rows[] = {
 	{"TTY", "tty"},
 	{"OpenStdin", "stdin_open"},
 	{"ReadOnly", "read_only"},
-	{"Mounts", "mounts", .map = &map_mount},
+	{"Mounts", "mounts", .map = &mount_map},
 	{"StopGracePeriod", "stop_grace_ms"},
-	{"Healthcheck", "healthcheck", .map = &map_healthcheck},
+	{"Healthcheck", "healthcheck", .map = &healthcheck_map},
 	{"Hosts", "extra_hosts"},
 	{"DNSConfig.Nameservers", "dns"},
 	{"DNSConfig.Search", "dns_search"},
@@ -206,7 +206,7 @@ static const struct map_row container_rows[] = {
 	{"Sysctls", "sysctls"},
 	{"CapabilityAdd", "cap_add"},
 	{"CapabilityDrop", "cap_drop"},
-	{"Ulimits", "ulimits", .map = &map_ulimit},
+	{"Ulimits", "ulimits", .map = &ulimit_map},
 	{"OomScoreAdj", "oom_score_adj"},
 	{0},
 };
@@ -233,16 +233,16 @@ static const struct map_row generic_resource_rows[] = {
 	{"DiscreteResourceSpec.Value", "amount"},
 	{0},
 };
-const struct map map_generic_resource = {generic_resource_rows, write_generic_resource};
+const struct map generic_resource_map = {generic_resource_rows, write_generic_resource};
 
 static const struct map_row resources_rows[] = {
 	{"NanoCPUs", "nano_cpus"},
 	{"MemoryBytes", "memory"},
 	{"Pids", "pids", MAP_READ_IF_POSITIVE},
-	{"GenericResources", "generic", .map = &map_generic_resource},
+	{"GenericResources", "generic", .map = &generic_resource_map},
 	{0},
 };
-const struct map map_resources = {resources_rows};
+const struct map resources_map = {resources_rows};
 
 static void write_placement(json_t *j, const void *message, const struct docker_view *view)
 {
@@ -357,8 +357,8 @@ static int read_task_spec(const json_t *j, void *message, struct sw_error *err)
 static const struct map_row task_spec_rows[] = {
 	{"ContainerSpec", "container", .map = &container_map},
 	{"PluginSpec", .refusal_hint = "services run containers, not plugins"},
-	{"Resources.Limits", "limits", .map = &map_resources},
-	{"Resources.Reservations", "reservations", .map = &map_resources},
+	{"Resources.Limits", "limits", .map = &resources_map},
+	{"Resources.Reservations", "reservations", .map = &resources_map},
 	{"RestartPolicy", "restart", MAP_KEEP_EMPTY, &restart_map},
 	{"Placement", "placement", .map = &placement_map},
 	{"Networks", "networks", .map = &network_attachment_map},
@@ -368,4 +368,4 @@ static const struct map_row task_spec_rows[] = {
 	{NULL, "runtime"},
 	{0},
 };
-const struct map map_task_spec = {task_spec_rows, write_task_spec, read_task_spec};
+const struct map task_spec_map = {task_spec_rows, write_task_spec, read_task_spec};

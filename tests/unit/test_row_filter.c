@@ -32,14 +32,14 @@ static int teardown(void **state)
 
 static bool matches(const char *filter)
 {
-	return filter_match(row, &filter, 1);
+	return filter_row_matches(row, &filter, 1);
 }
 
 static bool matches_both(const char *a, const char *b)
 {
 	const char *const filters[] = {a, b};
 
-	return filter_match(row, filters, 2);
+	return filter_row_matches(row, filters, 2);
 }
 
 static void values_match_by_prefix(void **state)
@@ -89,7 +89,7 @@ static void for_each_key_at_least_one_filter_must_match(void **state)
 
 static void filter_keys_are_listed_in_their_command_line_spelling(void **state)
 {
-	sw_autofree char *keys = filter_keys(row);
+	sw_autofree char *keys = filter_valid_keys(row);
 
 	(void)state;
 	assert_string_equal(keys, "id, name, desired-state, label");
