@@ -67,7 +67,7 @@ json_t *list_all_volumes(struct request *r);
  * If the request has registry credentials, stores them in the cluster so that every node can pull
  * the image.
  */
-void registry_share_credentials(struct request *r, const char *image);
+void registry_store_request_credentials(struct request *r, const char *image);
 /** Fails the request if the query parameter `platform` is not this node's platform. */
 void require_host_platform(struct request *r);
 

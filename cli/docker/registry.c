@@ -34,7 +34,7 @@ void registry_login(struct request *r)
  * login per registry, so storing invalid credentials would break every service that pulls from that
  * registry.
  */
-void registry_share_credentials(struct request *r, const char *image)
+void registry_store_request_credentials(struct request *r, const char *image)
 {
 	sw_autofree char *auth = request_auth(r), *host = image_registry_host(image);
 	Pb__RegistrySetRequest req = PB__REGISTRY_SET_REQUEST__INIT;

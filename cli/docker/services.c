@@ -150,7 +150,7 @@ void services_create(struct request *r)
 		return;
 	if (*req->spec->name == 0)
 		req->spec->name = cmd_generate_name(req->spec->task->container->image);
-	registry_share_credentials(r, req->spec->task->container->image);
+	registry_store_request_credentials(r, req->spec->task->container->image);
 	reply_id_and_warnings(r, 201, ask(r, METHOD_ServiceCreate, req));
 }
 
@@ -167,7 +167,7 @@ void services_update(struct request *r)
 	req->id = s->id;
 	if (!req->rollback &&
 	    docker_read_service(r->body, s->spec, &r->view, &req->spec, &r->err) == 0)
-		registry_share_credentials(r, req->spec->task->container->image);
+		registry_store_request_credentials(r, req->spec->task->container->image);
 	reply_id_and_warnings(r, 200, ask(r, METHOD_ServiceUpdate, req));
 }
 
