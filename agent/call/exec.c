@@ -206,9 +206,9 @@ static int start_process(struct exec *e, const Pb__ExecStart *start, struct sw_e
 	for (size_t i = 0; i < start->n_env; i++)
 		env[i] = start->env[i];
 	rc = stdio_make_pipes(&pipes, needs_pipe, err);
-	spec.in = pipes.child[STDIO_IN];
-	spec.out = pipes.child[STDIO_OUT];
-	spec.err = pipes.child[STDIO_ERR];
+	spec.stdin_fd = pipes.child[STDIO_IN];
+	spec.stdout_fd = pipes.child[STDIO_OUT];
+	spec.stderr_fd = pipes.child[STDIO_ERR];
 	if (rc == 0)
 		rc = rt_process_start(c, &spec, &ops, e, &e->process, err);
 	stdio_adopt_pipes(&e->io, &pipes, rc == 0);

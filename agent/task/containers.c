@@ -53,8 +53,8 @@ static void describe_container(struct task *t, Pb__Container *c)
 		c->image_id = (char *)rt_image_id(t->container);
 	if (c->state == PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		c->pid = (uint32_t)rt_pid(t->container);
-	c->finished_ms = rt_exit_of(t->container)->at_ms;
-	c->oom_killed = rt_exit_of(t->container)->oom;
+	c->finished_ms = rt_exit_of(t->container)->exited_at_ms;
+	c->oom_killed = rt_exit_of(t->container)->oom_killed;
 }
 
 bool tasks_describe_next(const struct tasks *tasks, uint64_t after_id, Pb__Container *ret)

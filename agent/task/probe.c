@@ -144,7 +144,7 @@ void probes_begin(struct probes *p, struct task *t, bool was_healthy)
 	uint64_t now_ms = sw_mono_ms(), age_ms;
 	int64_t signed_age_ms = sw_wall_ms() - t->started_wall_ms;
 
-	t->health_check = rt_health(t->container);
+	t->health_check = rt_health_check(t->container);
 	if (t->health_check == NULL)
 		return;
 	age_ms = signed_age_ms > 0 ? (uint64_t)signed_age_ms : 0;

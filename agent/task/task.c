@@ -559,7 +559,7 @@ static void task_on_started(struct rt_container *c, const struct sw_error *err, 
 
 		sw_fail(&wrapped, err->code, "%s", message);
 		fail_task(t, &wrapped);
-	} else if (rt_health(t->container) != NULL) {
+	} else if (rt_health_check(t->container) != NULL) {
 		begin_health_checks(t);
 	} else {
 		t->step = STEP_RUNNING;
@@ -641,7 +641,7 @@ static void emit_exit_events(struct task *t, const struct rt_exit *e)
 {
 	if (t->step == STEP_STARTING) /* the exit arrived before task_on_started */
 		record_start(t);
-	if (e->oom)
+	if (e->oom_killed)
 		task_emit_event(t, TASK_EVENT_OOM);
 	if (t->stop_requested || t->stopped_manually)
 		task_emit_event(t, TASK_EVENT_STOP);
@@ -694,7 +694,7 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 		snprintf(reason, sizeof reason, "%s", t->health_error);
 	else if (e->status_lost)
 		snprintf(reason, sizeof reason, "%s", e->reason);
-	else if (e->oom)
+	else if (e->oom_killed)
 		snprintf(reason, sizeof reason,
 			 "task: non-zero exit (%d): out of memory (the container reached "
 			 "its memory limit)",
@@ -879,7 +879,7 @@ static void take_over_running(struct task *t, struct rt_container *c, const Pb__
 	t->step = STEP_RUNNING;
 	t->status.state = PB__TASK_STATE__TASK_RUNNING;
 	t->status.pid = (uint32_t)rt_pid(c);
-	if (rt_health(c) == NULL)
+	if (rt_health_check(c) == NULL)
 		return;
 
 	t->status.health = record->healthy ? PB__TASK_HEALTH__HEALTH_HEALTHY

@@ -1,8 +1,11 @@
 /*
- * Implements the part of container management that runs on the event loop. The blocking operations
- * (create, start, reset and remove) are in ops.c. A container's parent process is a helper called
- * the shim. The container counts as exited once the shim has exited. The shim writes the exit
- * status to the file "exit" in the container's folder.
+ * Implements the part of container management that runs on the event loop. This code is part of the
+ * agent, the daemon that runs on every node. The blocking operations (create, start, reset and
+ * remove) are in ops.c.
+ *
+ * A container's parent process is a helper called the shim. The shim writes the container's exit
+ * status to the file "exit" in the container's folder, and then terminates. Only then is the
+ * container treated as exited.
  */
 #include "runtime/container/container_internal.h"
 
@@ -36,11 +39,11 @@ const char *rt_state_name(enum rt_state s)
 /* ---- container exit ---- */
 
 /*
- * A container's processes can outlive its shim in two cases. Either the shim was killed, or the
- * container shares the host's PID namespace, in which case the kernel does not kill the other
- * processes when the first one exits.
+ * A container's processes can outlive its shim if the shim was killed, or if the container shares
+ * the host's PID namespace. In a shared namespace, the kernel does not kill the other processes
+ * when the first one exits.
  */
-bool rt_kill_remaining(const struct rt_container *c, int pid_fd)
+bool rt_kill_leftover_processes(const struct rt_container *c, int pid_fd)
 {
 	struct pollfd p = {.fd = pid_fd, .events = POLLIN};
 	bool any_killed =
@@ -68,8 +71,8 @@ static void mark_exited(struct rt_container *c)
  */
 static void finish_exit(struct rt_container *c)
 {
-	c->killing_remaining = rt_kill_remaining(c, c->pid_fd);
-	if (c->killing_remaining) {
+	c->is_killing_leftovers = rt_kill_leftover_processes(c, c->pid_fd);
+	if (c->is_killing_leftovers) {
 		/*
 		 * A process that is waiting for a network file system can take a long time to exit.
 		 */
@@ -144,6 +147,7 @@ static void finish_create(struct rt_op *op)
 		return;
 	}
 	c->state = RT_EXITED;
+	/* As in Docker, a container that could not be created has exit code 128. */
 	c->exit = (struct rt_exit){.code = 128, .status_lost = false};
 	snprintf(c->exit.reason, sizeof c->exit.reason, "%.199s", op->err.msg);
 }
@@ -167,7 +171,7 @@ static void container_on_op_ended(struct rt_op *op)
 		c->state = RT_EXITED;
 }
 
-static void begin_op(struct rt_container *c, enum rt_op_kind kind, rt_done done, void *ctx)
+static void begin_op(struct rt_container *c, enum rt_op_kind kind, rt_done_fn done, void *ctx)
 {
 	rt_op_enqueue((struct rt_op){.kind = kind,
 				     .container = c,
@@ -178,12 +182,13 @@ static void begin_op(struct rt_container *c, enum rt_op_kind kind, rt_done done,
 
 /* ---- the API ---- */
 
+/* The timer either polls for leftover processes or ends the grace period of rt_stop. */
 static void container_on_stop_timer(struct sw_timer *t)
 {
 	struct rt_container *c = container_of(t, struct rt_container, stop_timer);
 	struct sw_error ignored;
 
-	if (c->killing_remaining)
+	if (c->is_killing_leftovers)
 		finish_exit(c);
 	else
 		(void)!rt_kill(c, SIGKILL, &ignored);
@@ -212,7 +217,7 @@ static bool is_valid_id(const char *id)
 	       strspn(id, "abcdefghijklmnopqrstuvwxyz0123456789_.-") == n;
 }
 
-int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx,
+int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *ctx,
 	      struct rt_container **ret, struct sw_error *err)
 {
 	struct rt_container *c;
@@ -251,7 +256,7 @@ static int fail_wrong_state(const struct rt_container *c, const char *verb, stru
 		       c->record.id, rt_state_name(c->state));
 }
 
-int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
+int rt_start(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_error *err)
 {
 	if (c->state != RT_CREATED)
 		return fail_wrong_state(c, "start", err);
@@ -260,7 +265,7 @@ int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *e
 	return 0;
 }
 
-int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
+int rt_remove(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_error *err)
 {
 	if (c->state == RT_CREATING || c->state == RT_STARTING || c->state == RT_REMOVING)
 		return fail_wrong_state(c, "remove", err);
@@ -269,7 +274,7 @@ int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *
 	return 0;
 }
 
-int rt_reset(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
+int rt_reset(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_error *err)
 {
 	if (c->state != RT_EXITED)
 		return fail_wrong_state(c, "reset", err);
@@ -294,7 +299,7 @@ void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 	int64_t delay_ms = grace_ms >= 0 ? grace_ms : c->record.grace_ms;
 	struct sw_error ignored;
 
-	if (c->pid_fd < 0 || c->killing_remaining)
+	if (c->pid_fd < 0 || c->is_killing_leftovers)
 		return;
 	if (signal == 0)
 		signal = c->record.stop_signal != 0 ? c->record.stop_signal : SIGTERM;
@@ -345,7 +350,7 @@ const char *rt_image_id(const struct rt_container *c)
 	return c->record.image_id;
 }
 
-const struct rt_health *rt_health(const struct rt_container *c)
+const struct rt_health *rt_health_check(const struct rt_container *c)
 {
 	return c->record.health.argv != NULL ? &c->record.health : NULL;
 }
@@ -363,12 +368,12 @@ const char *rt_label(const struct rt_container *c, const char *key)
 
 const char *rt_activity(const struct rt_container *c)
 {
-	return c->killing_remaining ? "killing its remaining processes" : c->activity;
+	return c->is_killing_leftovers ? "killing its remaining processes" : c->activity;
 }
 
 bool rt_is_mounting(const struct rt_container *c)
 {
-	return c->mounting;
+	return c->is_mounting;
 }
 
 void *rt_ctx(const struct rt_container *c)
@@ -425,8 +430,8 @@ static void take_over_container(struct rt *rt, const char *id)
 }
 
 /*
- * A container's record lists only its named volumes, so the container that uses an anonymous volume
- * is found from the volume's name.
+ * A container's record lists only its named volumes. For an anonymous volume, the volume's name
+ * identifies the container.
  */
 static void mark_anonymous_volumes_used(struct rt *rt, char *const *volumes)
 {
@@ -438,9 +443,9 @@ static void mark_anonymous_volumes_used(struct rt *rt, char *const *volumes)
 	}
 }
 
-static void report_pending_exits(struct sw_later *l)
+static void report_pending_exits(struct sw_later *later)
 {
-	struct rt *rt = container_of(l, struct rt, exit_reporter);
+	struct rt *rt = container_of(later, struct rt, exit_reporter);
 
 	for (struct rt_container *c = rt_next(rt, NULL), *next; c != NULL; c = next) {
 		next = rt_next(rt, c);
@@ -474,7 +479,7 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	rt->runtime_root = sw_asprintf("%s/runtime", options->run_dir);
 	rt->files_dir = sw_asprintf("%s/files", options->run_dir);
 	if (accepts_compiled_seccomp(rt->runtime))
-		rt->seccomp_filters = rt_seccomp_cache_new();
+		rt->seccomp_cache = rt_seccomp_cache_new();
 	rt->shim = sw_strdup(options->shim);
 	rt->cgroup_parent = sw_strdup(options->cgroup_parent);
 	rt->log_max_size = options->log_max_size != 0 ? options->log_max_size : 10 << 20;
@@ -483,10 +488,10 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	rt->on_exit = options->on_exit;
 	rt->images = images;
 	rt->volumes = volumes;
-	rt_lanes_init(rt);
+	rt_op_queues_init(rt);
 	sw_list_init(&rt->processes);
 	sw_later_init(&rt->exit_reporter, loop, NULL, report_pending_exits);
-	rc = rt_processes_clean_up(rt, err);
+	rc = rt_kill_old_exec_processes(rt, err);
 	if (rc == 0)
 		rc = sw_mkdir_p(containers_dir, 0700, err);
 	if (rc == 0)
@@ -499,10 +504,10 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 		rc = rt_record_list(containers_dir, &ids, err);
 	if (rc < 0)
 		return rc; /* no cleanup: the agent exits on this error */
-	rt->sealed_runtime = rt_sealed_new(rt->runtime, rt->run_dir);
+	rt->sealed_runtime = rt_sealed_copy_new(rt->runtime, rt->run_dir);
 	if (rt->sealed_runtime != NULL) {
 		free(rt->runtime);
-		rt->runtime = sw_strdup(rt_sealed_path(rt->sealed_runtime));
+		rt->runtime = sw_strdup(rt_sealed_copy_path(rt->sealed_runtime));
 	}
 	for (char **id = ids; id != NULL && *id != NULL; id++)
 		take_over_container(rt, *id);

@@ -1,12 +1,12 @@
 /**
- * Manages this node's containers for the agent. All calls are made on the event loop's thread;
- * blocking work runs on other threads.
+ * Manages this node's containers for the agent (the daemon that runs on every node). All calls are
+ * made on the event loop's thread; blocking work runs on other threads.
  *
  * Each container has a folder. Everything needed to find the container again is stored there or in
  * the kernel. When an agent is killed, its containers keep running and logging, and the next
  * rt_open takes them over.
  *
- *	CREATING --> CREATED --> STARTING --> RUNNING --> EXITED --> REMOVING --> (freed)
+ * CREATING --> CREATED --> STARTING --> RUNNING --> EXITED --> REMOVING --> (freed)
  */
 #pragma once
 
@@ -27,10 +27,10 @@ const char *rt_state_name(enum rt_state s);
 struct rt_exit {
 	int code;                  /* the exit code, or 128 + `signal` */
 	int signal;                /* the fatal signal, or 0 if the container exited normally */
-	bool oom;                  /* the OOM killer killed a process in the container */
+	bool oom_killed;           /* the OOM killer killed a process in the container */
 	bool status_lost;          /* the exit status is unknown; `reason` says why */
 	bool creation_interrupted; /* the agent exited while creating the container */
-	int64_t at_ms;             /* wall-clock time of the exit, or 0 if unknown */
+	int64_t exited_at_ms;      /* wall-clock time of the exit, or 0 if unknown */
 	char reason[200];          /* an explanation for the user; may be empty */
 };
 
@@ -64,7 +64,7 @@ struct rt_file {          /* a secret or config; kept on tmpfs and mounted read-
 struct rt_spec {
 	const char *id;                  /* [a-z0-9][a-z0-9_.-]{0,63}: the task's ID as text */
 	const char *image;               /* a reference or ID in the image store */
-	const struct Pb__TaskSpec *task; /* with templates filled in */
+	const struct Pb__TaskSpec *task; /* with placeholders such as {{.Node.ID}} expanded */
 	/* If NULL, the task's hostname is used, or failing that, the ID's first 12 characters. */
 	const char *hostname;
 	/*
@@ -75,7 +75,7 @@ struct rt_spec {
 	const char *hosts, *resolv_conf; /* file contents, or NULL to keep the image's files */
 	char *const *env;                /* extra NAME=value pairs, NULL-terminated; may be NULL */
 	char *const *labels;             /* stored with the container: "key=value" */
-	const struct rt_file *files;
+	const struct rt_file *files;     /* the secrets and configs */
 	size_t n_files;
 };
 
@@ -86,44 +86,51 @@ struct rt_spec {
  */
 int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store *images,
 	    struct vol_store *volumes, struct rt **ret, struct sw_error *err) SW_MUST_CHECK;
-/** Kills all commands started by rt_exec or rt_process_start. Call this at shutdown. */
+/**
+ * Kills all exec'd commands (from rt_exec, or rt_process_start in process.h). Call this at
+ * shutdown.
+ */
 void rt_kill_exec_processes(struct rt *rt);
 
 /**
- * Stores the OCI runtime's version, such as "crun 1.8.1", in `buf`. Fails if the runtime can't be
- * run.
+ * Stores the version of the OCI runtime, such as "crun 1.8.1", in `buf`. `runtime` is the program's
+ * name or path. Fails if the runtime can't be run.
  */
 int rt_runtime_version(const char *runtime, char *buf, size_t n,
 		       struct sw_error *err) SW_MUST_CHECK;
 
 /** Reports the end of an operation. `err` is NULL on success. */
-typedef void (*rt_done)(struct rt_container *c, const struct sw_error *err, void *ctx);
+typedef void (*rt_done_fn)(struct rt_container *c, const struct sw_error *err, void *ctx);
 
 /**
- * Creates a container with its volumes, root file system, namespaces and cgroup. Its first process
- * waits for rt_start. If creation fails (`err` is set in the callback), the container is EXITED and
- * must be removed like any other.
+ * Creates a container with its volumes, root file system, namespaces and cgroup. The container's
+ * command does not run until rt_start is called. If creation fails (`err` is set in the callback),
+ * the container is EXITED and must be removed like any other.
  */
-int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx,
+int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *ctx,
 	      struct rt_container **ret, struct sw_error *err) SW_MUST_CHECK;
-int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err) SW_MUST_CHECK;
+int rt_start(struct rt_container *c, rt_done_fn done, void *ctx,
+	     struct sw_error *err) SW_MUST_CHECK;
 /**
  * Sends the stop signal now and SIGKILL after the grace period. If `signal` is 0 or `grace_ms` is
  * -1, that setting comes from the spec or the image. on_exit reports the exit. Calling this again
  * restarts the timer with the new grace period.
  */
 void rt_stop(struct rt_container *c, int signal, int64_t grace_ms);
+/** Sends a signal to the container's first process. */
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Cleans up an EXITED container but keeps its writable layer and its log, which the next rt_create
  * with the same ID reuses. On success, the container is freed and the callback's `c` is NULL.
  */
-int rt_reset(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err) SW_MUST_CHECK;
+int rt_reset(struct rt_container *c, rt_done_fn done, void *ctx,
+	     struct sw_error *err) SW_MUST_CHECK;
 /**
  * Removes the container, killing it first if it is running. On success, `c` is freed after the
  * callback returns.
  */
-int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err) SW_MUST_CHECK;
+int rt_remove(struct rt_container *c, rt_done_fn done, void *ctx,
+	      struct sw_error *err) SW_MUST_CHECK;
 
 struct rt_exec_result {
 	int code;          /* the command's exit code, or 128 + the number of the fatal signal */
@@ -131,13 +138,13 @@ struct rt_exec_result {
 	char output[4097]; /* the first bytes of stdout and stderr, NUL-terminated */
 };
 struct rt_exec;
-typedef void (*rt_exec_done)(const struct rt_exec_result *r, void *ctx);
+typedef void (*rt_exec_done_fn)(const struct rt_exec_result *r, void *ctx);
 
 /**
  * Runs a command in the container, with the container's user and environment. *ret may be passed to
  * rt_exec_cancel until the callback runs. The command is killed if the container exits.
  */
-int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_exec_done done,
+int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_exec_done_fn done,
 	    void *ctx, struct rt_exec **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Kills the command; the callback is not called. */
 void rt_exec_cancel(struct rt_exec *e);
@@ -157,7 +164,7 @@ const struct rt_exit *rt_exit_of(const struct rt_container *c);
 const char *rt_activity(const struct rt_container *c);
 /**
  * Whether the container's volumes are being mounted. If a volume's file server is down, this can
- * last until the server returns.
+ * last until the server is back up.
  */
 bool rt_is_mounting(const struct rt_container *c);
 pid_t rt_pid(const struct rt_container *c); /* 0 before creation and after the exit */
@@ -167,7 +174,7 @@ const char *rt_image_id(const struct rt_container *c);
  * The container's health check, merged from its spec and its image, or NULL if it has none. The
  * result is valid as long as `c` is.
  */
-const struct rt_health *rt_health(const struct rt_container *c);
+const struct rt_health *rt_health_check(const struct rt_container *c);
 const char *rt_label(const struct rt_container *c, const char *key); /* NULL if it is not set */
 void *rt_ctx(const struct rt_container *c);                          /* as set by rt_set_ctx */
 void rt_set_ctx(struct rt_container *c, void *ctx);

@@ -9,14 +9,15 @@
 #include "runtime/container/record.h"
 
 /*
- * A lane is a queue of operations. One lane runs the OCI runtime; the other mounts volumes and
- * deletes files. They are separate so that a dead file server can't delay the OCI runtime.
+ * There are two queues of blocking operations: one for running the OCI runtime, and one for
+ * mounting volumes and deleting files. They are separate so that an unresponsive file server can't
+ * delay the OCI runtime.
  */
-enum rt_lane_kind { RT_LANE_RUNTIME, RT_LANE_FILES, RT_LANE_COUNT };
+enum rt_queue_kind { RT_QUEUE_RUNTIME, RT_QUEUE_FILE_SYSTEM, RT_QUEUE_COUNT };
 
 /** A queue of blocking operations. A limited number of them run at once, each on its own thread. */
-struct rt_lane {
-	struct sw_list queue;            /* list of struct rt_op */
+struct rt_op_queue {
+	struct sw_list waiting_ops;      /* list of struct rt_op */
 	unsigned n_running, max_running; /* current and maximum number of running operations */
 };
 
@@ -31,16 +32,15 @@ struct rt {
 	void (*on_exit)(struct rt_container *, const struct rt_exit *, void *);
 	struct img_store *images;
 	struct vol_store *volumes;
-	struct rt_seccomp_cache
-		*seccomp_filters; /* compiled profiles; NULL unless the runtime is crun */
+	struct rt_seccomp_cache *seccomp_cache; /* NULL unless the runtime is crun */
 	/*
 	 * A sealed (unmodifiable) in-memory copy of the OCI runtime, or NULL if the installed
 	 * program is used. If there is a copy, `runtime` is its path.
 	 */
-	struct rt_sealed *sealed_runtime;
+	struct rt_sealed_copy *sealed_runtime;
 	struct sw_strmap containers; /* ID -> struct rt_container */
-	struct rt_lane lanes[RT_LANE_COUNT];
-	struct sw_list processes;      /* list of struct rt_process */
+	struct rt_op_queue queues[RT_QUEUE_COUNT];
+	struct sw_list processes;      /* the exec'd commands (struct rt_process) */
 	unsigned n_processes;          /* length of that list */
 	struct sw_later exit_reporter; /* calls on_exit for the exits that rt_open found */
 };
@@ -54,29 +54,32 @@ struct rt_container {
 	struct rt_exit exit;
 	bool exit_unreported; /* on_exit has yet to be called */
 	pid_t pid;            /* the PID of its first process */
-	int pid_fd;
+	int pid_fd;           /* a pidfd for that process, or -1 */
 	int lock_fd;          /* a lock that is taken during creation and inherited by the shim */
 	struct sw_child shim; /* the parent of its first process */
-	struct sw_timer stop_timer; /* sends SIGKILL, or polls for remaining processes */
+	struct sw_timer stop_timer; /* sends SIGKILL, or polls for leftover processes */
 	struct sw_closer closer;    /* frees the container once the handles above are closed */
-	bool killing_remaining;     /* the shim has exited, but processes are still alive */
+	bool is_killing_leftovers;  /* the shim has exited, but processes are still alive */
 	uint64_t poll_delay_ms;     /* delay until the next check for those processes */
 	const char *activity;       /* see rt_activity */
-	bool mounting;              /* see rt_is_mounting */
+	bool is_mounting;           /* see rt_is_mounting */
 	void *ctx;
 };
 
 /** The path of a file in the container's folder. The caller frees the result. */
 char *rt_container_path(const struct rt_container *c, const char *name);
 
-/* How long to wait for killed processes to exit, and the shortest and longest polling intervals. */
-enum { RT_KILL_TIMEOUT_MS = 10000, RT_POLL_MIN_MS = 20, RT_POLL_MAX_MS = 1000 };
+enum {
+	RT_KILL_TIMEOUT_MS = 10000, /* how long to wait for killed processes to exit */
+	RT_POLL_MIN_MS = 20,        /* the shortest interval between checks for those processes */
+	RT_POLL_MAX_MS = 1000       /* the longest interval */
+};
 /**
- * Kills the container's remaining processes. Returns false if there are none. On a worker thread,
+ * Kills the container's leftover processes. Returns false if there are none. On a worker thread,
  * `pid_fd` must be a duplicate of c->pid_fd: the event loop may close the original at any time, and
  * its number may then be reused for another container.
  */
-bool rt_kill_remaining(const struct rt_container *c, int pid_fd);
+bool rt_kill_leftover_processes(const struct rt_container *c, int pid_fd);
 
 /* ---- ops.c ---- */
 
@@ -86,7 +89,7 @@ enum rt_op_kind { RT_OP_CREATE, RT_OP_START, RT_OP_RESET, RT_OP_REMOVE };
 struct rt_op {
 	enum rt_op_kind kind;
 	struct rt_container *container;
-	rt_done done; /* the API caller's callback */
+	rt_done_fn done; /* the API caller's callback */
 	void *ctx;
 	struct rt_spec spec; /* for RT_OP_CREATE; rt_op_enqueue copies it */
 	/**
@@ -100,13 +103,14 @@ struct rt_op {
 	struct img_image *image;
 	pid_t pid;
 	/* private to ops.c */
-	int pid_fd, shim_fd; /* duplicated, because the loop may close the originals at any time */
+	/* Duplicates of the container's two pidfds; the loop may close the originals at any time. */
+	int pid_fd, shim_pid_fd;
 	struct sw_list link;
 	struct sw_job job;
 	unsigned stage; /* index of the operation's current stage */
 };
 
-void rt_lanes_init(struct rt *rt);
+void rt_op_queues_init(struct rt *rt);
 /** Queues a copy of `op`. */
 void rt_op_enqueue(struct rt_op op);
 void rt_op_free(struct rt_op *op);
@@ -114,7 +118,7 @@ void rt_op_free(struct rt_op *op);
 /* ---- process.c ---- */
 
 /**
- * Part of rt_open: kills any commands that the previous agent left running, and removes their
- * folders.
+ * Part of rt_open: kills any exec'd commands left over from the agent's previous run, and removes
+ * their folders.
  */
-int rt_processes_clean_up(struct rt *rt, struct sw_error *err) SW_MUST_CHECK;
+int rt_kill_old_exec_processes(struct rt *rt, struct sw_error *err) SW_MUST_CHECK;

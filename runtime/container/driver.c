@@ -163,7 +163,7 @@ const char *rt_apparmor_profile(void)
 	return found ? profile : NULL;
 }
 
-uint64_t rt_host_file_limit(void)
+uint64_t rt_host_open_files_limit(void)
 {
 	struct rlimit limit;
 
@@ -218,15 +218,15 @@ char *rt_cgroup_path(pid_t pid, const char *controller)
 	return rt_cgroup_parse_path(text, rt_has_cgroup_v2(), controller);
 }
 
-static bool kill_cgroup_procs(const char *folder)
+static bool kill_cgroup_procs(const char *cgroup_dir)
 {
-	sw_autofree char *path = sw_asprintf("%s/cgroup.procs", folder);
+	sw_autofree char *path = sw_asprintf("%s/cgroup.procs", cgroup_dir);
 	FILE *f = fopen(path, "re");
 	bool any_killed = false;
 	int pid;
 
 	while (f != NULL && fscanf(f, "%d", &pid) == 1) {
-		/* A process in another PID namespace is listed as 0. */
+		/* Skip processes in other PID namespaces, which are listed with PID 0. */
 		any_killed = any_killed || pid > 0;
 		if (pid > 0)
 			(void)kill(pid, SIGKILL);
@@ -237,13 +237,13 @@ static bool kill_cgroup_procs(const char *folder)
 }
 
 /* Descends into nested cgroups, which a privileged container can create. */
-static bool kill_cgroup_tree(const char *folder, int max_depth)
+static bool kill_cgroup_tree(const char *cgroup_dir, int max_depth)
 {
-	DIR *d = max_depth > 0 ? opendir(folder) : NULL;
-	bool any_killed = kill_cgroup_procs(folder);
+	DIR *d = max_depth > 0 ? opendir(cgroup_dir) : NULL;
+	bool any_killed = kill_cgroup_procs(cgroup_dir);
 
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
-		sw_autofree char *path = sw_asprintf("%s/%s", folder, e->d_name);
+		sw_autofree char *path = sw_asprintf("%s/%s", cgroup_dir, e->d_name);
 
 		if (e->d_type == DT_DIR && *e->d_name != '.')
 			any_killed = kill_cgroup_tree(path, max_depth - 1) || any_killed;
@@ -253,17 +253,17 @@ static bool kill_cgroup_tree(const char *folder, int max_depth)
 	return any_killed;
 }
 
-bool rt_cgroup_kill(const char *folder)
+bool rt_cgroup_kill(const char *cgroup_dir)
 {
-	return kill_cgroup_tree(folder, CGROUP_DEPTH_MAX);
+	return kill_cgroup_tree(cgroup_dir, CGROUP_DEPTH_MAX);
 }
 
-uint64_t rt_cgroup_oom_kill_count(const char *folder)
+uint64_t rt_cgroup_oom_kill_count(const char *cgroup_dir)
 {
 	static const char *const files[] = {"memory.events", "memory.oom_control"}; /* v2, v1 */
 
 	for (size_t i = 0; i < SW_COUNT(files); i++) {
-		sw_autofree char *path = sw_asprintf("%s/%s", folder, files[i]);
+		sw_autofree char *path = sw_asprintf("%s/%s", cgroup_dir, files[i]);
 		sw_autofree char *text = NULL;
 		struct sw_error ignored;
 		char *field;

@@ -1,7 +1,7 @@
 /**
  * Runs the OCI runtime and the shim (the helper that becomes a container's parent process). Also
- * reads the host's settings and cgroups. The functions that run a program block, so call them on a
- * worker thread.
+ * reads the host's settings and cgroups. rt_run_program and rt_spawn_shim are blocking, so call
+ * them on a worker thread.
  */
 #pragma once
 
@@ -35,7 +35,7 @@ char *rt_strip_log_prefix(char *msg);
 const char *rt_apparmor_profile(void);
 
 /** This process's hard limit on open files, which is the most that a container can be given. */
-uint64_t rt_host_file_limit(void);
+uint64_t rt_host_open_files_limit(void);
 
 /** Whether this host uses the unified cgroup v2 hierarchy. */
 bool rt_has_cgroup_v2(void);
@@ -47,12 +47,12 @@ char *rt_cgroup_path(pid_t pid, const char *controller);
 /** Like rt_cgroup_path, but takes the contents of /proc/PID/cgroup in `text`, which it modifies. */
 char *rt_cgroup_parse_path(char *text, bool is_v2, const char *controller);
 /**
- * Sends SIGKILL to every process in the cgroup and its descendants. Returns false if there were
- * none.
+ * Sends SIGKILL to every process in the cgroup, including nested cgroups. Returns false if there
+ * were no processes.
  */
-bool rt_cgroup_kill(const char *folder);
+bool rt_cgroup_kill(const char *cgroup_dir);
 /**
  * The number of processes in the cgroup that the OOM killer has killed, or 0 if the number can't be
  * read.
  */
-uint64_t rt_cgroup_oom_kill_count(const char *folder);
+uint64_t rt_cgroup_oom_kill_count(const char *cgroup_dir);

@@ -16,33 +16,32 @@
 
 struct rt_exec {
 	struct rt_process *process;
-	int fd; /* the read end of the output pipe */
+	int output_read_fd; /* the read end of the output pipe */
 	uv_poll_t output_poll;
 	struct sw_timer deadline_timer;
-	unsigned n_open_handles;
+	unsigned n_open_handles; /* libuv handles; the struct is freed when this reaches 0 */
 	size_t output_len;
 	struct rt_exec_result result;
-	rt_exec_done done;
+	rt_exec_done_fn done;
 	void *ctx;
 };
 
-static void free_if_last_handle_closed(struct rt_exec *e)
+static void exec_on_handle_closed(struct rt_exec *e)
 {
 	if (--e->n_open_handles > 0)
 		return;
-	close(e->fd);
+	close(e->output_read_fd);
 	free(e);
 }
 
 static void poll_on_close(uv_handle_t *h)
 {
-	free_if_last_handle_closed(container_of((uv_poll_t *)h, struct rt_exec, output_poll));
+	exec_on_handle_closed(container_of((uv_poll_t *)h, struct rt_exec, output_poll));
 }
 
 static void timer_on_close(uv_handle_t *h)
 {
-	free_if_last_handle_closed(
-		container_of((uv_timer_t *)h, struct rt_exec, deadline_timer.uv));
+	exec_on_handle_closed(container_of((uv_timer_t *)h, struct rt_exec, deadline_timer.uv));
 }
 
 /* Reads available data. Returns false at the end of the stream. */
@@ -51,7 +50,7 @@ static bool read_output(struct rt_exec *e)
 	char buf[4096];
 	ssize_t n_read;
 
-	while ((n_read = read(e->fd, buf, sizeof buf)) > 0) {
+	while ((n_read = read(e->output_read_fd, buf, sizeof buf)) > 0) {
 		size_t space = sizeof e->result.output - 1 - e->output_len;
 		size_t n_copy = (size_t)n_read < space ? (size_t)n_read : space;
 
@@ -93,17 +92,19 @@ static void exec_on_end(const struct rt_process_result *process_result, void *ct
 		e->done(&e->result, e->ctx);
 }
 
-static int start_exec(struct rt_exec *e, struct rt_container *c, char *const *argv, int output_fd,
-		      struct sw_error *err)
+static int start_exec(struct rt_exec *e, struct rt_container *c, char *const *argv,
+		      int output_write_fd, struct sw_error *err)
 {
 	static const struct rt_process_ops ops = {.on_end = exec_on_end};
-	const struct rt_process_spec spec = {
-		.argv = argv, .in = -1, .out = output_fd, .err = output_fd};
+	const struct rt_process_spec spec = {.argv = argv,
+					     .stdin_fd = -1,
+					     .stdout_fd = output_write_fd,
+					     .stderr_fd = output_write_fd};
 
 	return rt_process_start(c, &spec, &ops, e, &e->process, err);
 }
 
-int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_exec_done done,
+int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_exec_done_fn done,
 	    void *ctx, struct rt_exec **ret, struct sw_error *err)
 {
 	struct rt_exec *e = sw_new(struct rt_exec);
@@ -120,11 +121,11 @@ int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_e
 		free(e);
 		return rc;
 	}
-	e->fd = fds[0];
+	e->output_read_fd = fds[0];
 	e->done = done;
 	e->ctx = ctx;
-	fcntl(e->fd, F_SETFL, O_NONBLOCK);
-	SW_ASSERT(uv_poll_init(c->rt->loop, &e->output_poll, e->fd) == 0);
+	fcntl(e->output_read_fd, F_SETFL, O_NONBLOCK);
+	SW_ASSERT(uv_poll_init(c->rt->loop, &e->output_poll, e->output_read_fd) == 0);
 	sw_timer_init(&e->deadline_timer, c->rt->loop, NULL, exec_on_deadline);
 	e->n_open_handles = 2; /* `output_poll` and `deadline_timer` */
 	uv_poll_start(&e->output_poll, UV_READABLE, exec_on_readable);

@@ -1,7 +1,4 @@
-/*
- * Uses libseccomp to compile a seccomp profile (JSON) into a filter (a BPF program), and caches the
- * result.
- */
+/* Uses libseccomp to compile a seccomp profile (JSON) into a BPF program, and caches the result. */
 #include "runtime/container/filter.h"
 
 #include "base/assert.h"
@@ -26,24 +23,24 @@ enum { CACHED_PROFILES_MAX = 32, PROGRAM_MAX_BYTES = 1 << 20, ARCH_NAME_MAX = 32
 
 struct rt_seccomp_cache {
 	uv_mutex_t lock;
-	struct sw_strmap programs; /* profile as JSON text -> compiled program in base64 */
+	struct sw_strmap programs; /* profile as JSON text -> BPF program in base64 */
 };
 
 struct rt_seccomp_cache *rt_seccomp_cache_new(void)
 {
-	struct rt_seccomp_cache *f = sw_new(struct rt_seccomp_cache);
+	struct rt_seccomp_cache *cache = sw_new(struct rt_seccomp_cache);
 
-	SW_ASSERT(uv_mutex_init(&f->lock) == 0);
-	return f;
+	SW_ASSERT(uv_mutex_init(&cache->lock) == 0);
+	return cache;
 }
 
-void rt_seccomp_cache_free(struct rt_seccomp_cache *f)
+void rt_seccomp_cache_free(struct rt_seccomp_cache *cache)
 {
-	if (f == NULL)
+	if (cache == NULL)
 		return;
-	sw_strmap_fini(&f->programs, free);
-	uv_mutex_destroy(&f->lock);
-	free(f);
+	sw_strmap_fini(&cache->programs, free);
+	uv_mutex_destroy(&cache->lock);
+	free(cache);
 }
 
 static const char *get_string(const json_t *object, const char *key)
@@ -93,13 +90,13 @@ static bool add_arch(scmp_filter_ctx ctx, const char *name)
 {
 	const char *rest = name != NULL ? sw_skip_prefix(name, "SCMP_ARCH_") : NULL;
 	char lowercase_name[ARCH_NAME_MAX] = "";
-	uint32_t token;
+	uint32_t arch_token;
 	int rc;
 
 	for (size_t i = 0; rest != NULL && rest[i] != 0 && i + 1 < sizeof lowercase_name; i++)
 		lowercase_name[i] = (char)tolower((unsigned char)rest[i]);
-	token = seccomp_arch_resolve_name(lowercase_name);
-	rc = token != 0 ? seccomp_arch_add(ctx, token) : -EINVAL;
+	arch_token = seccomp_arch_resolve_name(lowercase_name);
+	rc = arch_token != 0 ? seccomp_arch_add(ctx, arch_token) : -EINVAL;
 	return rc == 0 || rc == -EEXIST;
 }
 
@@ -129,7 +126,7 @@ static bool add_rule(scmp_filter_ctx ctx, const json_t *rule)
 
 		/*
 		 * If this version of libseccomp does not know the system call, the profile's
-		 * default action applies, just as it would if the runtime compiled the profile.
+		 * default action applies, just as it would if the OCI runtime compiled the profile.
 		 */
 		if (syscall_nr != __NR_SCMP_ERROR &&
 		    seccomp_rule_add_array(ctx, action, syscall_nr, n_args, &cmp) < 0)
@@ -138,7 +135,7 @@ static bool add_rule(scmp_filter_ctx ctx, const json_t *rule)
 	return true;
 }
 
-static bool fill_filter(scmp_filter_ctx ctx, const json_t *profile)
+static bool add_archs_and_rules(scmp_filter_ctx ctx, const json_t *profile)
 {
 	const json_t *archs = json_object_get(profile, "architectures");
 	const json_t *rules = json_object_get(profile, "syscalls");
@@ -181,31 +178,31 @@ static char *compile_profile(const json_t *profile)
 	if (ctx == NULL)
 		return NULL;
 	/*
-	 * Arrange the rules as a binary tree instead of a list. The filter then runs faster. It
-	 * also loads faster, because the kernel runs it for every system call number while loading
-	 * it.
+	 * Arrange the rules as a binary tree instead of a list. The program then runs faster.
+	 * Loading is faster too, because the kernel evaluates the program for every system call
+	 * number at load time.
 	 */
 	(void)seccomp_attr_set(ctx, SCMP_FLTATR_CTL_OPTIMIZE, 2);
-	if (fill_filter(ctx, profile))
+	if (add_archs_and_rules(ctx, profile))
 		program = export_program(ctx);
 	seccomp_release(ctx);
 	return program;
 }
 
-char *rt_seccomp_cache_get(struct rt_seccomp_cache *f, const json_t *profile)
+char *rt_seccomp_cache_get(struct rt_seccomp_cache *cache, const json_t *profile)
 {
 	sw_autofree char *key = json_dumps(profile, JSON_COMPACT | JSON_SORT_KEYS);
 	char *program;
 
 	if (key == NULL)
 		return NULL;
-	uv_mutex_lock(&f->lock);
-	program = sw_strdup(sw_strmap_get(&f->programs, key));
+	uv_mutex_lock(&cache->lock);
+	program = sw_strdup(sw_strmap_get(&cache->programs, key));
 	if (program == NULL) {
 		program = compile_profile(profile);
-		if (program != NULL && f->programs.n < CACHED_PROFILES_MAX)
-			sw_strmap_set(&f->programs, key, sw_strdup(program));
+		if (program != NULL && cache->programs.n < CACHED_PROFILES_MAX)
+			sw_strmap_set(&cache->programs, key, sw_strdup(program));
 	}
-	uv_mutex_unlock(&f->lock);
+	uv_mutex_unlock(&cache->lock);
 	return program;
 }

@@ -13,9 +13,13 @@ enum {
 	DEFAULT_RETRIES = 3
 };
 
-#define DURATION_MAX_MS (365ULL * 24 * 3600 * 1000) /* so that sums can't overflow */
+/* A limit of one year ensures that adding durations can't overflow. */
+#define DURATION_MAX_MS (365ULL * 24 * 3600 * 1000)
 
-/* Returns the first nonzero argument, capped at DURATION_MAX_MS. */
+/*
+ * Returns the first nonzero argument, capped at DURATION_MAX_MS. This also serves for the retry
+ * count, which is always below the cap.
+ */
 static uint64_t choose_setting(uint64_t from_task, uint64_t from_image, uint64_t fallback)
 {
 	uint64_t value = from_task != 0 ? from_task : from_image != 0 ? from_image : fallback;
@@ -55,23 +59,23 @@ struct rt_health rt_health_merge(const Pb__Healthcheck *spec, const struct img_c
 	static const Pb__Healthcheck empty_spec = {
 		.base = PROTOBUF_C_MESSAGE_INIT(&pb__healthcheck__descriptor),
 	};
-	const Pb__Healthcheck *s = spec != NULL ? spec : &empty_spec;
+	const Pb__Healthcheck *task_check = spec != NULL ? spec : &empty_spec;
 	struct rt_health h = {
-		.interval_ms = choose_setting(s->interval_ms, image->health_interval_ms,
+		.interval_ms = choose_setting(task_check->interval_ms, image->health_interval_ms,
 					      DEFAULT_INTERVAL_MS),
-		.timeout_ms =
-			choose_setting(s->timeout_ms, image->health_timeout_ms, DEFAULT_TIMEOUT_MS),
-		.start_period_ms =
-			choose_setting(s->start_period_ms, image->health_start_period_ms, 0),
+		.timeout_ms = choose_setting(task_check->timeout_ms, image->health_timeout_ms,
+					     DEFAULT_TIMEOUT_MS),
+		.start_period_ms = choose_setting(task_check->start_period_ms,
+						  image->health_start_period_ms, 0),
 		.start_interval_ms =
-			choose_setting(s->start_interval_ms, image->health_start_interval_ms,
-				       DEFAULT_START_INTERVAL_MS),
-		.retries = (uint32_t)choose_setting(s->retries, image->health_retries,
+			choose_setting(task_check->start_interval_ms,
+				       image->health_start_interval_ms, DEFAULT_START_INTERVAL_MS),
+		.retries = (uint32_t)choose_setting(task_check->retries, image->health_retries,
 						    DEFAULT_RETRIES),
 	};
 
-	if (s->n_test > 0)
-		h.argv = build_command(s->test, s->n_test, image->shell);
+	if (task_check->n_test > 0)
+		h.argv = build_command(task_check->test, task_check->n_test, image->shell);
 	else if (image->health_test != NULL)
 		h.argv = build_command(image->health_test, sw_strv_len(image->health_test),
 				       image->shell);

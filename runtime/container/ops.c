@@ -1,13 +1,13 @@
 /*
  * Runs blocking container operations on worker threads. An operation has one or two stages, and
- * each stage runs as a job. Jobs wait in two queues ("lanes"), each with its own limit on how many
- * run at once.
+ * each stage runs as a job. Jobs wait in two queues, each with its own limit on how many run at
+ * once.
  *
- * One lane is for jobs that run the OCI runtime. Its limit is proportional to the number of
+ * One queue is for jobs that run the OCI runtime. Its limit is proportional to the number of
  * processors, because these jobs are mostly CPU-bound and more parallelism only adds latency. The
- * other lane is for mounting volumes and deleting files, which can block for minutes if a file
- * server or a disk is slow. It is separate so that one dead file server does not keep other
- * containers from starting.
+ * other queue is for mounting volumes and deleting files, which can block for minutes if a file
+ * server or a disk is slow. It is separate so that one unresponsive file server can't delay the
+ * start of other containers.
  */
 #include "runtime/container/container_internal.h"
 
@@ -37,8 +37,8 @@ enum {
 	RUNTIME_JOBS_PER_CPU = 2,
 	/* Beyond this limit, jobs would only contend for the kernel's mount and cgroup locks. */
 	RUNTIME_JOBS_MAX = 16,
-	/* This limit is high because file jobs spend most of their time waiting. */
-	FILE_JOBS_MAX = 64,
+	/* This limit is high because file system jobs spend most of their time waiting. */
+	FILE_SYSTEM_JOBS_MAX = 64,
 	REMOVAL_NICENESS = 10,
 };
 
@@ -99,7 +99,7 @@ static int spawn_shim(struct rt_op *op, const char *overlay_options, struct sw_e
 			argv = sw_strv_add(argv, arg);
 	}
 	argv = sw_strv_add(sw_strv_add(argv, log_size_arg), log_files_arg);
-	if (c->record.shared_mounts)
+	if (c->record.has_shared_mounts)
 		argv = sw_strv_add(argv, "shared=1");
 	if (op->spec.task->container->tty)
 		argv = sw_strv_add(argv, "tty=1");
@@ -118,20 +118,20 @@ static int create_container(struct rt_op *op)
 	struct rt *rt = c->rt;
 	sw_autofree char *overlay_options = NULL, *lock_path = rt_container_path(c, "lock"),
 			 *memory_cgroup = NULL;
-	struct rt_prepare_args prepare_args = {.spec = &op->spec,
-					       .dir = c->dir,
-					       .files_dir = c->files_dir,
-					       .shim = rt->shim,
-					       .cgroup_parent = rt->cgroup_parent,
-					       .images = rt->images,
-					       .volumes = rt->volumes,
-					       .seccomp_filters = rt->seccomp_filters};
+	struct rt_bundle_args bundle_args = {.spec = &op->spec,
+					     .dir = c->dir,
+					     .files_dir = c->files_dir,
+					     .shim = rt->shim,
+					     .cgroup_parent = rt->cgroup_parent,
+					     .images = rt->images,
+					     .volumes = rt->volumes,
+					     .seccomp_cache = rt->seccomp_cache};
 	int rc = img_store_get_pinned(rt->images, op->spec.image, &op->image, &op->err);
 
 	if (rt->sealed_runtime != NULL)
-		rt_sealed_refresh(rt->sealed_runtime);
+		rt_sealed_copy_refresh(rt->sealed_runtime);
 	if (rc == 0) {
-		prepare_args.image = op->image;
+		bundle_args.image = op->image;
 		rt_record_apply_image(&c->record, &op->spec, op->image);
 		rc = sw_mkdir_p(c->dir, 0700, &op->err);
 	}
@@ -140,7 +140,7 @@ static int create_container(struct rt_op *op)
 	if (rc == 0)
 		rc = rt_record_save(c->dir, &c->record, &op->err);
 	if (rc == 0)
-		rc = rt_prepare_bundle(&prepare_args, &overlay_options, &op->err);
+		rc = rt_prepare_bundle(&bundle_args, &overlay_options, &op->err);
 	if (rc == 0)
 		rc = spawn_shim(op, overlay_options, &op->err);
 	if (rc == 0 && (memory_cgroup = rt_cgroup_path(op->pid, "memory")) != NULL) {
@@ -169,15 +169,15 @@ static int start_container(struct rt_op *op)
  */
 static void wait_for_shim(const struct rt_op *op)
 {
-	struct pollfd p = {.fd = op->shim_fd, .events = POLLIN};
+	struct pollfd p = {.fd = op->shim_pid_fd, .events = POLLIN};
 
-	if (op->shim_fd >= 0)
+	if (op->shim_pid_fd >= 0)
 		(void)poll(&p, 1, RT_KILL_TIMEOUT_MS);
 }
 
 /*
- * Removes the processes, runtime state and mounts left over from the container's last run. Files
- * are left alone.
+ * Kills the processes left over from the container's last run, and removes its runtime state and
+ * mounts. Files are left alone.
  */
 static int clean_up_last_run(struct rt_op *op)
 {
@@ -188,7 +188,8 @@ static int clean_up_last_run(struct rt_op *op)
 	/* Errors are ignored, because "delete" also fails if the container was never created. */
 	(void)!run_runtime(c, "delete", "--force", &ignored);
 	wait_for_shim(op);
-	for (int waited_ms = 0; rt_kill_remaining(c, op->pid_fd); waited_ms += RT_POLL_MIN_MS) {
+	for (int waited_ms = 0; rt_kill_leftover_processes(c, op->pid_fd);
+	     waited_ms += RT_POLL_MIN_MS) {
 		if (waited_ms >= RT_KILL_TIMEOUT_MS)
 			return sw_fail(
 				&op->err, SW_ETIMEOUT,
@@ -203,8 +204,8 @@ static int clean_up_last_run(struct rt_op *op)
 }
 
 /*
- * Removes the secrets and configs, releases the volumes, and deletes the files "exit" and
- * "shim.pid", so that they are not mistaken for those of the container's next run.
+ * Removes the secrets and configs, and releases the volumes. Also deletes the files "exit" and
+ * "shim.pid", which would otherwise appear to belong to the container's next run.
  */
 static int reset_container(struct rt_op *op)
 {
@@ -241,23 +242,26 @@ static int remove_container(struct rt_op *op)
 	return rc != 0 ? rc : sw_remove_tree(op->container->dir, &op->err);
 }
 
-/* ---- lanes ---- */
+/* ---- queues ---- */
 
-/* The stages of each operation, in order. `activity` is shown to users if a stage is slow. */
+/*
+ * The stages of each operation, in order, followed by an empty entry. `activity` is shown to users
+ * if a stage is slow.
+ */
 static const struct stage {
-	enum rt_lane_kind lane;
+	enum rt_queue_kind queue_kind;
 	int (*work)(struct rt_op *op);
 	const char *activity;
 } stages[][3] = {
-	[RT_OP_CREATE] = {{RT_LANE_FILES, mount_volumes, "mounting its volumes"},
-			  {RT_LANE_RUNTIME, create_container, "creating container"}},
-	[RT_OP_START] = {{RT_LANE_RUNTIME, start_container, "starting container"}},
-	[RT_OP_RESET] = {{RT_LANE_RUNTIME, clean_up_last_run,
+	[RT_OP_CREATE] = {{RT_QUEUE_FILE_SYSTEM, mount_volumes, "mounting its volumes"},
+			  {RT_QUEUE_RUNTIME, create_container, "creating container"}},
+	[RT_OP_START] = {{RT_QUEUE_RUNTIME, start_container, "starting container"}},
+	[RT_OP_RESET] = {{RT_QUEUE_RUNTIME, clean_up_last_run,
 			  "stopping processes left from the previous run"},
-			 {RT_LANE_FILES, reset_container, "unmounting its volumes"}},
-	[RT_OP_REMOVE] = {{RT_LANE_RUNTIME, clean_up_last_run_at_low_priority,
+			 {RT_QUEUE_FILE_SYSTEM, reset_container, "unmounting its volumes"}},
+	[RT_OP_REMOVE] = {{RT_QUEUE_RUNTIME, clean_up_last_run_at_low_priority,
 			   "stopping processes left from the previous run"},
-			  {RT_LANE_FILES, remove_container, "removing its files"}},
+			  {RT_QUEUE_FILE_SYSTEM, remove_container, "removing its files"}},
 };
 
 static const struct stage *current_stage(const struct rt_op *op)
@@ -266,7 +270,7 @@ static const struct stage *current_stage(const struct rt_op *op)
 }
 
 static void enqueue_stage(struct rt_op *op);
-static void start_queued_ops(struct rt *rt, enum rt_lane_kind kind);
+static void start_queued_ops(struct rt *rt, enum rt_queue_kind queue_kind);
 
 static void run_current_stage(struct sw_job *job)
 {
@@ -278,11 +282,11 @@ static void run_current_stage(struct sw_job *job)
 static void op_on_stage_done(struct sw_job *job)
 {
 	struct rt_op *op = container_of(job, struct rt_op, job);
-	enum rt_lane_kind lane = current_stage(op)->lane;
+	enum rt_queue_kind queue_kind = current_stage(op)->queue_kind;
 	struct rt *rt = op->container->rt;
 
-	rt->lanes[lane].n_running--;
-	op->container->mounting = false;
+	rt->queues[queue_kind].n_running--;
+	op->container->is_mounting = false;
 	op->stage++;
 	if (op->rc == 0 && current_stage(op)->work != NULL) {
 		enqueue_stage(op);
@@ -291,19 +295,20 @@ static void op_on_stage_done(struct sw_job *job)
 		op->on_ended(op);
 		rt_op_free(op);
 	}
-	start_queued_ops(rt, lane);
+	start_queued_ops(rt, queue_kind);
 }
 
-static void start_queued_ops(struct rt *rt, enum rt_lane_kind kind)
+static void start_queued_ops(struct rt *rt, enum rt_queue_kind queue_kind)
 {
-	struct rt_lane *lane = &rt->lanes[kind];
+	struct rt_op_queue *queue = &rt->queues[queue_kind];
 
-	while (lane->n_running < lane->max_running && !sw_list_empty(&lane->queue)) {
-		struct rt_op *op = sw_list_entry(sw_list_pop(&lane->queue), struct rt_op, link);
+	while (queue->n_running < queue->max_running && !sw_list_empty(&queue->waiting_ops)) {
+		struct rt_op *op =
+			sw_list_entry(sw_list_pop(&queue->waiting_ops), struct rt_op, link);
 
-		lane->n_running++;
+		queue->n_running++;
 		op->container->activity = current_stage(op)->activity;
-		op->container->mounting = current_stage(op)->work == mount_volumes;
+		op->container->is_mounting = current_stage(op)->work == mount_volumes;
 		sw_job_start_dedicated(&op->job, rt->loop, NULL, run_current_stage,
 				       op_on_stage_done);
 	}
@@ -312,22 +317,22 @@ static void start_queued_ops(struct rt *rt, enum rt_lane_kind kind)
 static void enqueue_stage(struct rt_op *op)
 {
 	struct rt *rt = op->container->rt;
-	enum rt_lane_kind kind = current_stage(op)->lane;
+	enum rt_queue_kind queue_kind = current_stage(op)->queue_kind;
 
 	op->container->activity = "waiting for other containers to be created or removed";
-	sw_list_append(&rt->lanes[kind].queue, &op->link);
-	start_queued_ops(rt, kind);
+	sw_list_append(&rt->queues[queue_kind].waiting_ops, &op->link);
+	start_queued_ops(rt, queue_kind);
 }
 
-void rt_lanes_init(struct rt *rt)
+void rt_op_queues_init(struct rt *rt)
 {
 	long cpus = sysconf(_SC_NPROCESSORS_ONLN);
 
-	for (int i = 0; i < RT_LANE_COUNT; i++)
-		sw_list_init(&rt->lanes[i].queue);
-	rt->lanes[RT_LANE_RUNTIME].max_running =
+	for (int i = 0; i < RT_QUEUE_COUNT; i++)
+		sw_list_init(&rt->queues[i].waiting_ops);
+	rt->queues[RT_QUEUE_RUNTIME].max_running =
 		(unsigned)MIN(MAX(cpus, 1) * RUNTIME_JOBS_PER_CPU, RUNTIME_JOBS_MAX);
-	rt->lanes[RT_LANE_FILES].max_running = FILE_JOBS_MAX;
+	rt->queues[RT_QUEUE_FILE_SYSTEM].max_running = FILE_SYSTEM_JOBS_MAX;
 }
 
 /* ---- creating and freeing operations ---- */
@@ -372,8 +377,8 @@ static void copy_spec(struct rt_spec *to, const struct rt_spec *from)
 		to->env = sw_strv_add((char **)to->env, *e);
 }
 
-/* Whether the container has named volumes or bind mounts, which may be on a file server. */
-static bool has_mount_sources(const Pb__ContainerSpec *c)
+/* Named volumes and bind mounts are the only mounts that may be on a file server. */
+static bool has_named_volumes_or_binds(const Pb__ContainerSpec *c)
 {
 	for (size_t i = 0; i < c->n_mounts; i++)
 		if (*c->mounts[i]->source != 0)
@@ -394,11 +399,11 @@ void rt_op_enqueue(struct rt_op op)
 
 	*queued = op;
 	queued->pid_fd = duplicate_fd(c->pid_fd);
-	queued->shim_fd = duplicate_fd(sw_child_is_watched(&c->shim) ? c->shim.pidfd : -1);
+	queued->shim_pid_fd = duplicate_fd(sw_child_is_watched(&c->shim) ? c->shim.pidfd : -1);
 	if (op.kind == RT_OP_CREATE) {
 		copy_spec(&queued->spec, &spec);
 		/* Skip the first stage if there is nothing to mount. */
-		queued->stage = has_mount_sources(spec.task->container) ? 0 : 1;
+		queued->stage = has_named_volumes_or_binds(spec.task->container) ? 0 : 1;
 	}
 	enqueue_stage(queued);
 }
@@ -408,6 +413,6 @@ void rt_op_free(struct rt_op *op)
 	free_spec(&op->spec);
 	img_image_free(op->image);
 	sw_close_p(&op->pid_fd);
-	sw_close_p(&op->shim_fd);
+	sw_close_p(&op->shim_pid_fd);
 	free(op);
 }

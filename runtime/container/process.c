@@ -1,8 +1,9 @@
 /*
  * Runs additional processes in a running container. For each one, we spawn the OCI runtime's exec
  * command, which in turn starts the process. Each process has a folder for the files that the
- * runtime uses: process.json, pid, log and console.sock. If the process has a terminal (the runtime
- * calls it a console), the runtime passes it to us through console.sock.
+ * runtime uses: process.json, pid, log and console.sock. If the process has a terminal (a
+ * "console", in the runtime's terms), the runtime sends us the terminal's descriptor through
+ * console.sock.
  *
  * The runtime writes the PID file once the process has started. A request to stop the process
  * before then is retried until the file appears. When the exec command exits, we call on_end.
@@ -45,13 +46,13 @@ struct rt_process {
 	void *ctx;
 	char *dir;
 	struct sw_child exec_command; /* the OCI runtime, running as our child */
-	int listen_fd, console_fd;
-	uv_poll_t listen_poll, console_poll;
-	bool listen_poll_open, console_poll_open;
+	int listen_fd, connection_fd; /* console.sock, and the runtime's connection to it */
+	uv_poll_t listen_poll, connection_poll;
+	bool is_listen_poll_open, is_connection_poll_open;
 	struct sw_timer stop_timer;
 	struct sw_closer closer;
 	bool stop_signal_sent; /* the first SIGHUP or SIGKILL has been sent */
-	uint64_t grace_ms;
+	uint64_t grace_ms;     /* the delay between SIGHUP and SIGKILL */
 };
 
 static char *process_file_path(const struct rt_process *p, const char *name)
@@ -190,7 +191,7 @@ static void process_on_closed(struct sw_closer *closer)
 	struct rt_process *p = container_of(closer, struct rt_process, closer);
 
 	sw_close_p(&p->listen_fd);
-	sw_close_p(&p->console_fd);
+	sw_close_p(&p->connection_fd);
 	free(p->dir);
 	free(p);
 }
@@ -215,10 +216,10 @@ static void process_close(struct rt_process *p)
 	sw_list_remove(&p->link);
 	p->rt->n_processes--;
 	sw_timer_close(&p->stop_timer);
-	if (p->listen_poll_open)
+	if (p->is_listen_poll_open)
 		uv_close((uv_handle_t *)&p->listen_poll, poll_on_close);
-	if (p->console_poll_open)
-		uv_close((uv_handle_t *)&p->console_poll, poll_on_close);
+	if (p->is_connection_poll_open)
+		uv_close((uv_handle_t *)&p->connection_poll, poll_on_close);
 	sw_closer_close(&p->closer, process_on_closed);
 }
 
@@ -245,7 +246,7 @@ static void read_exit_result(const struct rt_process *p, int status,
 	result->code = not_found ? 127 : 126; /* as in a shell: not found, or not executable */
 }
 
-static void exec_on_end(struct sw_child *exec_command, int status)
+static void exec_command_on_end(struct sw_child *exec_command, int status)
 {
 	struct rt_process *p = container_of(exec_command, struct rt_process, exec_command);
 	struct rt_process_result result = {0};
@@ -280,10 +281,10 @@ static int receive_fd(int socket_fd)
 	return fd;
 }
 
-static void process_on_console(uv_poll_t *h, int status, int events)
+static void process_on_connection_readable(uv_poll_t *h, int status, int events)
 {
-	struct rt_process *p = container_of(h, struct rt_process, console_poll);
-	int fd = receive_fd(p->console_fd);
+	struct rt_process *p = container_of(h, struct rt_process, connection_poll);
+	int fd = receive_fd(p->connection_fd);
 
 	(void)status;
 	(void)events;
@@ -306,15 +307,15 @@ static void process_on_connection(uv_poll_t *h, int status, int events)
 
 	(void)status;
 	(void)events;
-	p->console_fd = accept4(p->listen_fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
-	if (p->console_fd < 0)
+	p->connection_fd = accept4(p->listen_fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
+	if (p->connection_fd < 0)
 		return;
 	uv_poll_stop(h);
-	p->console_poll_open = true;
-	watch_fd(p, &p->console_poll, p->console_fd, process_on_console);
+	p->is_connection_poll_open = true;
+	watch_fd(p, &p->connection_poll, p->connection_fd, process_on_connection_readable);
 }
 
-static int listen_for_console(struct rt_process *p, struct sw_error *err)
+static int listen_on_console_socket(struct rt_process *p, struct sw_error *err)
 {
 	sw_autofree char *path = process_file_path(p, "console.sock");
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -356,7 +357,8 @@ static bool signal_process(const struct rt_process *p, int sig)
 		return false;
 	/*
 	 * Signal the whole process group, unless the runtime's exec command is the group's leader.
-	 * `pgid` may differ from `pid`, because with crun an intermediate process leads the group.
+	 * `pgid` may differ from `pid`, because crun makes an intermediate process the group's
+	 * leader.
 	 */
 	if (pgid > 1 && pgid != p->exec_command.pid)
 		(void)kill((pid_t)-pgid, sig);
@@ -396,7 +398,10 @@ void rt_kill_exec_processes(struct rt *rt)
 		(void)signal_process(sw_list_entry(l, struct rt_process, link), SIGKILL);
 }
 
-/* Guards against PID reuse: a process outside our containers must not be killed. */
+/*
+ * Whether the process is in one of our containers. If it isn't, its PID has been reused, and it
+ * must not be killed.
+ */
 static bool is_in_container(const struct rt *rt, pid_t pid)
 {
 	sw_autofree char *path = sw_asprintf("/proc/%d/cgroup", (int)pid), *text = NULL;
@@ -406,7 +411,7 @@ static bool is_in_container(const struct rt *rt, pid_t pid)
 	       strstr(text, rt->cgroup_parent) != NULL;
 }
 
-int rt_processes_clean_up(struct rt *rt, struct sw_error *err)
+int rt_kill_old_exec_processes(struct rt *rt, struct sw_error *err)
 {
 	sw_autofree char *exec_dir = sw_asprintf("%s/exec", rt->run_dir);
 	DIR *d = opendir(exec_dir);
@@ -451,8 +456,8 @@ static int spawn_exec(const struct rt_process *p, const struct rt_container *c,
 		argv[n++] = console_path;
 	}
 	argv[n++] = c->record.id;
-	const int fds[3] = {spec->tty ? -1 : spec->in, spec->tty ? -1 : spec->out,
-			    spec->tty ? -1 : spec->err};
+	const int fds[3] = {spec->tty ? -1 : spec->stdin_fd, spec->tty ? -1 : spec->stdout_fd,
+			    spec->tty ? -1 : spec->stderr_fd};
 
 	return sw_spawn(argv, fds, 3, ret_pid, err);
 }
@@ -460,13 +465,13 @@ static int spawn_exec(const struct rt_process *p, const struct rt_container *c,
 static struct rt_process *process_new(struct rt *rt, const struct rt_process_ops *ops, void *ctx)
 {
 	struct rt_process *p = sw_new(struct rt_process);
-	static unsigned serial;
+	static unsigned last_process_number;
 
 	p->rt = rt;
 	p->ops = ops;
 	p->ctx = ctx;
-	p->dir = sw_asprintf("%s/exec/%u", rt->run_dir, ++serial);
-	p->listen_fd = p->console_fd = -1;
+	p->dir = sw_asprintf("%s/exec/%u", rt->run_dir, ++last_process_number);
+	p->listen_fd = p->connection_fd = -1;
 	return p;
 }
 
@@ -499,19 +504,19 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *spec,
 	if (rc == 0)
 		rc = write_process_json(p, c, spec, err);
 	if (rc == 0 && spec->tty)
-		rc = listen_for_console(p, err);
+		rc = listen_on_console_socket(p, err);
 	if (rc == 0)
 		rc = spawn_exec(p, c, spec, &pid, err);
 	if (rc < 0) {
 		process_free_unstarted(p);
 		return rc;
 	}
-	SW_ASSERT(sw_child_watch(&p->exec_command, rt->loop, &p->closer, pid, exec_on_end));
+	SW_ASSERT(sw_child_watch(&p->exec_command, rt->loop, &p->closer, pid, exec_command_on_end));
 	sw_list_append(&rt->processes, &p->link);
 	rt->n_processes++;
 	sw_timer_init(&p->stop_timer, rt->loop, &p->closer, process_on_stop_timer);
 	if (spec->tty) {
-		p->listen_poll_open = true;
+		p->is_listen_poll_open = true;
 		watch_fd(p, &p->listen_poll, p->listen_fd, process_on_connection);
 	}
 	*ret = p;

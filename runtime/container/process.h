@@ -5,7 +5,7 @@
  * Each process is started by the OCI runtime's `exec` command, which runs as our child. That
  * command exits as soon as the process does, with the same status. These functions do not block,
  * and use no extra threads. Processes are killed when their container exits, and when the agent
- * shuts down gracefully.
+ * (this program) shuts down gracefully.
  */
 #pragma once
 
@@ -13,7 +13,7 @@
 
 struct rt_process;
 
-/** Describes a process to start. It only has to stay valid until rt_process_start returns. */
+/** Describes a process to start. The spec need not outlive the call to rt_process_start. */
 struct rt_process_spec {
 	char *const *argv;
 	char *const *env; /* extra NAME=value pairs, NULL-terminated; may be NULL */
@@ -22,14 +22,14 @@ struct rt_process_spec {
 	 * container's setting applies.
 	 */
 	const char *user, *cwd;
-	bool tty; /* use a terminal instead of the descriptors `in`, `out` and `err` */
+	bool tty; /* use a terminal instead of the three descriptors below */
 	/*
 	 * If set, on_end is called as soon as the process has started, and the process continues on
 	 * its own. This can't be combined with `tty`.
 	 */
 	bool detach;
-	unsigned rows, columns; /* size of the terminal, or 0 if unknown */
-	int in, out, err;       /* still owned by the caller; -1 means /dev/null */
+	unsigned rows, columns;             /* size of the terminal, or 0 if unknown */
+	int stdin_fd, stdout_fd, stderr_fd; /* still owned by the caller; -1 means /dev/null */
 };
 
 struct rt_process_result {
@@ -42,6 +42,7 @@ struct rt_process_result {
 	char reason[300]; /* why it could not be started; also written to the process's stderr */
 };
 
+/** The caller's callbacks. */
 struct rt_process_ops {
 	/**
 	 * Called once if `tty` is set, with the master side of the terminal. The callback owns

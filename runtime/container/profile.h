@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 /**
- * Computes a container's capabilities, as a JSON list of names. Starts with Docker's 14 defaults
+ * Computes a container's capabilities, as a JSON list of names. Starts with Docker's default set
  * (or with all capabilities, if `privileged` is set), and applies the lists `cap_add` and
  * `cap_drop`. Each entry of those lists is either "ALL" or a name such as "NET_ADMIN" or
  * "CAP_NET_ADMIN". Returns SW_EINVAL for an unknown name. Capabilities that are missing from the

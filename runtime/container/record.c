@@ -43,12 +43,14 @@ static char *read_boot_id(void)
 	return text;
 }
 
-static int parse_log_options(struct rt_record *r, const Pb__LogDriver *log, struct sw_error *err)
+static int parse_log_options(struct rt_record *r, const Pb__LogDriver *log_driver,
+			     struct sw_error *err)
 {
 	uint64_t max_files;
 
-	for (size_t i = 0; log != NULL && i < log->n_options; i++) {
-		const char *key = log->options[i]->key, *value = log->options[i]->value;
+	for (size_t i = 0; log_driver != NULL && i < log_driver->n_options; i++) {
+		const char *key = log_driver->options[i]->key,
+			   *value = log_driver->options[i]->value;
 
 		if (sw_streq(key, "max-size")) {
 			if (!unit_parse_bytes(value, 1024, &r->log_max_size) || r->log_max_size < 0)
@@ -68,11 +70,12 @@ static int parse_log_options(struct rt_record *r, const Pb__LogDriver *log, stru
 	return 0;
 }
 
-int rt_record_from_spec(struct rt_record *r, const struct rt_spec *s, int64_t default_log_max_size,
-			int default_log_max_files, struct sw_error *err)
+int rt_record_from_spec(struct rt_record *r, const struct rt_spec *spec,
+			int64_t default_log_max_size, int default_log_max_files,
+			struct sw_error *err)
 {
-	const Pb__ContainerSpec *c = s->task->container;
-	const Pb__LogDriver *log = s->task->log;
+	const Pb__ContainerSpec *c = spec->task->container;
+	const Pb__LogDriver *log_driver = spec->task->log;
 
 	r->boot_id = read_boot_id();
 	r->grace_ms = c->_stop_grace_case == PB__CONTAINER_SPEC___STOP_GRACE_STOP_GRACE_MS
@@ -84,27 +87,27 @@ int rt_record_from_spec(struct rt_record *r, const struct rt_spec *s, int64_t de
 			return sw_fail(err, SW_EINVAL, "unknown stop signal \"%s\"",
 				       c->stop_signal);
 	}
-	r->logging_enabled = log == NULL || !sw_streq(log->name, "none");
+	r->logging_enabled = log_driver == NULL || !sw_streq(log_driver->name, "none");
 	r->log_max_size = default_log_max_size;
 	r->log_max_files = default_log_max_files;
-	for (char *const *label = s->labels; label != NULL && *label != NULL; label++)
+	for (char *const *label = spec->labels; label != NULL && *label != NULL; label++)
 		r->labels = sw_strv_add(r->labels, *label);
 	for (size_t i = 0; i < c->n_mounts; i++) {
 		const Pb__Mount *m = c->mounts[i];
 
 		if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME && *m->source != 0)
 			r->volumes = sw_strv_add(r->volumes, m->source);
-		r->shared_mounts |=
+		r->has_shared_mounts |=
 			sw_streq(m->propagation, "shared") || sw_streq(m->propagation, "rshared");
 	}
-	return parse_log_options(r, log, err);
+	return parse_log_options(r, log_driver, err);
 }
 
-void rt_record_apply_image(struct rt_record *r, const struct rt_spec *s,
+void rt_record_apply_image(struct rt_record *r, const struct rt_spec *spec,
 			   const struct img_image *image)
 {
 	r->image_id = sw_strdup(image->id);
-	r->health = rt_health_merge(s->task->container->healthcheck, &image->config);
+	r->health = rt_health_merge(spec->task->container->healthcheck, &image->config);
 	if (r->stop_signal == 0 && image->config.stop_signal != NULL)
 		r->stop_signal = rt_signal_number(image->config.stop_signal);
 }
@@ -127,13 +130,13 @@ static char **json_to_strv(const json_t *array)
 int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/container.json", dir);
-	json_t *json =
-		json_pack("{s:s*, s:s*, s:o, s:o, s:i, s:I, s:b, s:I, s:i, s:o*}", "image",
-			  r->image_id, "boot_id", r->boot_id, "labels", strv_to_json(r->labels),
-			  "volumes", strv_to_json(r->volumes), "stop_signal", r->stop_signal,
-			  "grace_ms", (json_int_t)r->grace_ms, "shared_mounts", r->shared_mounts,
-			  "log_max_size", (json_int_t)r->log_max_size, "log_max_files",
-			  r->log_max_files, "health", rt_health_to_json(&r->health));
+	json_t *json = json_pack("{s:s*, s:s*, s:o, s:o, s:i, s:I, s:b, s:I, s:i, s:o*}", "image",
+				 r->image_id, "boot_id", r->boot_id, "labels",
+				 strv_to_json(r->labels), "volumes", strv_to_json(r->volumes),
+				 "stop_signal", r->stop_signal, "grace_ms", (json_int_t)r->grace_ms,
+				 "shared_mounts", r->has_shared_mounts, "log_max_size",
+				 (json_int_t)r->log_max_size, "log_max_files", r->log_max_files,
+				 "health", rt_health_to_json(&r->health));
 	sw_autofree char *text = json != NULL ? json_dumps(json, JSON_COMPACT) : NULL;
 
 	json_decref(json);
@@ -144,8 +147,8 @@ int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *
 }
 
 /*
- * The cgroup's path is stored in a file of its own, because replacing container.json just after
- * writing it would make the kernel flush that file to disk.
+ * The cgroup's path is stored in a file of its own, to avoid rewriting container.json: file systems
+ * such as ext4 flush a file to disk when it replaces an existing one.
  */
 int rt_record_save_cgroup(const char *dir, const char *cgroup, struct sw_error *err)
 {
@@ -215,7 +218,10 @@ pid_t rt_read_pid_file(const char *dir, const char *file)
 	return (pid_t)strtol(text, NULL, 10);
 }
 
-/* Until the container is started, its first process is the OCI runtime, which waits on a FIFO. */
+/*
+ * Until the container is started, its first process is still running the OCI runtime's executable
+ * (crun or runc).
+ */
 bool rt_command_has_started(pid_t pid)
 {
 	sw_autofree char *path = sw_asprintf("/proc/%d/exe", (int)pid);
@@ -241,14 +247,14 @@ void rt_record_read_exit(const char *dir, const struct rt_record *r, struct rt_e
 
 	if (sw_read_file(path, 128, &text, NULL, &ignored) == 0 &&
 	    sscanf(text, "%d %d %lld", &e->code, &e->signal, &exit_ms) == 3) {
-		e->at_ms = exit_ms;
+		e->exited_at_ms = exit_ms;
 		/*
 		 * The OOM killer may have killed a child process, causing the parent to fail. So if
 		 * the container failed, any OOM kill in its cgroup is taken to be the cause.
 		 */
-		e->oom = e->code != 0 && r->memory_cgroup != NULL &&
-			 rt_cgroup_oom_kill_count(r->memory_cgroup) > 0;
-		if (e->oom)
+		e->oom_killed = e->code != 0 && r->memory_cgroup != NULL &&
+				rt_cgroup_oom_kill_count(r->memory_cgroup) > 0;
+		if (e->oom_killed)
 			snprintf(e->reason, sizeof e->reason,
 				 "out of memory: killed by the kernel");
 		else if (e->signal != 0)

@@ -1,7 +1,8 @@
 /**
- * Reads and writes the small files in a container's folder. A restarted agent uses these files to
- * take over the container. They are "container.json", "memory" (the path of the container's memory
- * cgroup), "pid", "shim.pid" and "exit". All calls block.
+ * Reads and writes the small files in a container's folder. When the agent (the daemon on each
+ * node) restarts, it uses these files to take over the container. The files are "container.json",
+ * "memory" (the path of the container's memory cgroup), "pid", "shim.pid" and "exit". All calls
+ * block.
  */
 #pragma once
 
@@ -11,16 +12,16 @@
 /** What the agent needs to remember about a container. */
 struct rt_record {
 	char *id;
-	char *image_id;       /* NULL until the image reference has been resolved */
-	char **labels;        /* "key=value" */
-	char **volumes;       /* the container's named volumes */
-	char *memory_cgroup;  /* the cgroup's folder; NULL until the container is created */
-	char *boot_id;        /* the kernel's boot ID at creation, to detect a reboot */
-	int stop_signal;      /* 0 means SIGTERM */
-	int64_t grace_ms;     /* delay between the stop signal and SIGKILL */
-	bool logging_enabled; /* the container's output is written to a log */
-	bool shared_mounts;   /* at least one mount has shared propagation */
-	int64_t log_max_size; /* bytes per file */
+	char *image_id;         /* NULL until the image reference has been resolved */
+	char **labels;          /* "key=value" */
+	char **volumes;         /* the container's named volumes */
+	char *memory_cgroup;    /* the cgroup's folder; NULL until the container is created */
+	char *boot_id;          /* the kernel's boot ID at creation, to detect a reboot */
+	int stop_signal;        /* 0 means SIGTERM */
+	int64_t grace_ms;       /* delay between the stop signal and SIGKILL */
+	bool logging_enabled;   /* the container's output is written to a log */
+	bool has_shared_mounts; /* at least one mount has shared propagation */
+	int64_t log_max_size;   /* bytes per file */
 	int log_max_files;
 	struct rt_health health;
 };
@@ -30,10 +31,11 @@ void rt_record_fini(struct rt_record *r);
  * Fills in the fields that come from the spec. The spec's log options, if any, override
  * `default_log_max_size` and `default_log_max_files`.
  */
-int rt_record_from_spec(struct rt_record *r, const struct rt_spec *s, int64_t default_log_max_size,
-			int default_log_max_files, struct sw_error *err) SW_MUST_CHECK;
+int rt_record_from_spec(struct rt_record *r, const struct rt_spec *spec,
+			int64_t default_log_max_size, int default_log_max_files,
+			struct sw_error *err) SW_MUST_CHECK;
 /** Fills in the image's ID. Settings that the spec omits are taken from the image. */
-void rt_record_apply_image(struct rt_record *r, const struct rt_spec *s,
+void rt_record_apply_image(struct rt_record *r, const struct rt_spec *spec,
 			   const struct img_image *image);
 int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *err) SW_MUST_CHECK;
 /**
@@ -50,7 +52,7 @@ pid_t rt_read_pid_file(const char *dir, const char *file);
 /** Whether the container's first process has started running the container's command. */
 bool rt_command_has_started(pid_t pid);
 /**
- * Fills in *ret from the exit file and the cgroup's count of OOM kills. If there is no exit file,
+ * Fills in *ret from the file "exit" and the cgroup's count of OOM kills. If that file is missing,
  * sets ret->status_lost and ret->reason.
  */
 void rt_record_read_exit(const char *dir, const struct rt_record *r, struct rt_exit *ret);

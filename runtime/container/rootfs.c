@@ -36,21 +36,21 @@ struct binds {
 	size_t n, cap;
 };
 
-static void add_bind(struct binds *b, char *owned_source, const char *target, bool read_only,
+static void add_bind(struct binds *binds, char *owned_source, const char *target, bool read_only,
 		     const char *propagation)
 {
-	sw_grow(b->items, b->cap, b->n + 1);
-	b->items[b->n++] =
+	sw_grow(binds->items, binds->cap, binds->n + 1);
+	binds->items[binds->n++] =
 		(struct rt_mount){owned_source, sw_strdup(target), read_only, propagation};
 }
 
-static void free_binds(struct binds *b)
+static void free_binds(struct binds *binds)
 {
-	for (size_t i = 0; i < b->n; i++) {
-		free(b->items[i].source);
-		free(b->items[i].target);
+	for (size_t i = 0; i < binds->n; i++) {
+		free(binds->items[i].source);
+		free(binds->items[i].target);
 	}
-	free(b->items);
+	free(binds->items);
 }
 
 int rt_ensure_tmpfs(const char *dir, struct sw_error *err)
@@ -77,12 +77,14 @@ int rt_ensure_tmpfs(const char *dir, struct sw_error *err)
 static char *read_image_file(const struct img_image *image, const char *path)
 {
 	for (size_t n = sw_strv_len(image->layer_dirs); n-- > 0;) {
-		sw_autoclose int dir = open(image->layer_dirs[n], O_PATH | O_DIRECTORY | O_CLOEXEC);
-		char *text = sw_read_regular_file(dir, path, SW_FOLLOW_ALL, PASSWD_FILE_MAX_BYTES);
+		sw_autoclose int dir_fd =
+			open(image->layer_dirs[n], O_PATH | O_DIRECTORY | O_CLOEXEC);
+		char *text =
+			sw_read_regular_file(dir_fd, path, SW_FOLLOW_ALL, PASSWD_FILE_MAX_BYTES);
 
 		/*
-		 * A whiteout (deletion marker) or an unreadable file hides the lower layers'
-		 * copies.
+		 * A whiteout (deletion marker; ENXIO) or an unreadable file (EIO) hides any copy in
+		 * a lower layer.
 		 */
 		if (text != NULL || errno == ENXIO || errno == EIO)
 			return text;
@@ -90,7 +92,7 @@ static char *read_image_file(const struct img_image *image, const char *path)
 	return NULL;
 }
 
-static int resolve_user(const struct rt_prepare_args *p, struct rt_user *u, struct sw_error *err)
+static int resolve_user(const struct rt_bundle_args *p, struct rt_user *u, struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = p->spec->task->container;
 	const char *name = *c->user != 0 ? c->user : p->image->config.user;
@@ -108,10 +110,10 @@ static int resolve_user(const struct rt_prepare_args *p, struct rt_user *u, stru
 }
 
 /*
- * Builds the mount options, "lowerdir=top:…:bottom,upperdir=…,workdir=…". The agent chooses these
- * paths, so nothing needs escaping.
+ * Builds the mount options, "lowerdir=top:…:bottom,upperdir=…,workdir=…". None of these paths comes
+ * from a container's spec, so nothing needs escaping.
  */
-static int build_overlay_options(const struct rt_prepare_args *p, char **ret, struct sw_error *err)
+static int build_overlay_options(const struct rt_bundle_args *p, char **ret, struct sw_error *err)
 {
 	struct sw_buf b = SW_BUF_INIT(MOUNT_OPTIONS_MAX_BYTES);
 
@@ -133,7 +135,8 @@ static int build_overlay_options(const struct rt_prepare_args *p, char **ret, st
 	return 0;
 }
 
-static int make_dirs(const struct rt_prepare_args *p, struct sw_error *err)
+/* The overlay is mounted on "merged". "empty" is the lower layer of an image that has no layers. */
+static int make_dirs(const struct rt_bundle_args *p, struct sw_error *err)
 {
 	static const struct {
 		const char *name;
@@ -157,11 +160,11 @@ static int write_file_in(const char *dir, const char *name, const char *text, st
 	return sw_write_file_nosync(path, text, strlen(text), 0644, err);
 }
 
-static int write_etc_files(const struct rt_prepare_args *p, const char *etc_dir,
+static int write_etc_files(const struct rt_bundle_args *p, const char *etc_dir,
 			   const char *hostname, struct sw_error *err)
 {
-	sw_autofree char *line = sw_asprintf("%s\n", hostname);
-	int rc = write_file_in(etc_dir, "hostname", line, err);
+	sw_autofree char *hostname_line = sw_asprintf("%s\n", hostname);
+	int rc = write_file_in(etc_dir, "hostname", hostname_line, err);
 
 	if (rc == 0 && p->spec->hosts != NULL)
 		rc = write_file_in(etc_dir, "hosts", p->spec->hosts, err);
@@ -170,7 +173,7 @@ static int write_etc_files(const struct rt_prepare_args *p, const char *etc_dir,
 	return rc;
 }
 
-static int write_secrets_and_configs(const struct rt_prepare_args *p, struct binds *b,
+static int write_secrets_and_configs(const struct rt_bundle_args *p, struct binds *binds,
 				     struct sw_error *err)
 {
 	int rc = p->spec->n_files > 0 ? sw_mkdir_p(p->files_dir, 0700, err) : 0;
@@ -179,7 +182,7 @@ static int write_secrets_and_configs(const struct rt_prepare_args *p, struct bin
 		const struct rt_file *f = &p->spec->files[i];
 		char *path = sw_asprintf("%s/%zu", p->files_dir, i);
 
-		add_bind(b, path, f->path, true, NULL);
+		add_bind(binds, path, f->path, true, NULL);
 		if (f->path[0] != '/')
 			return sw_fail(err, SW_EINVAL, "file target \"%s\" is not absolute",
 				       f->path);
@@ -194,7 +197,7 @@ static int write_secrets_and_configs(const struct rt_prepare_args *p, struct bin
  * Copies the image's own files at `target` into a new volume, through a temporary mount of the
  * container's root.
  */
-static int populate_volume(const struct rt_prepare_args *p, const char *overlay_options,
+static int populate_volume(const struct rt_bundle_args *p, const char *overlay_options,
 			   const char *volume_path, const char *target, struct sw_error *err)
 {
 	struct open_how how = {.flags = O_PATH | O_DIRECTORY | O_CLOEXEC,
@@ -218,8 +221,8 @@ static int populate_volume(const struct rt_prepare_args *p, const char *overlay_
 }
 
 /*
- * A bind mount does not inherit its source's read-only flag, so the caller checks the source and
- * sets the flag explicitly.
+ * Whether `path` is on a read-only mount. A bind mount does not inherit that flag from its source,
+ * so the flag must be set explicitly.
  */
 static bool is_read_only_mount(const char *path)
 {
@@ -228,8 +231,8 @@ static bool is_read_only_mount(const char *path)
 	return statvfs(path, &fs) == 0 && (fs.f_flag & ST_RDONLY) != 0;
 }
 
-static int use_volume(struct vol_store *volumes, const Pb__Mount *m, const char *name,
-		      const char *container_id, char **ret_path, struct sw_error *err)
+static int acquire_volume(struct vol_store *volumes, const Pb__Mount *m, const char *name,
+			  const char *container_id, char **ret_path, struct sw_error *err)
 {
 	char **options = NULL;
 	int rc;
@@ -258,7 +261,7 @@ int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s, struct 
 		sw_autofree char *path = NULL;
 
 		if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME && *m->source != 0)
-			rc = use_volume(volumes, m, m->source, s->id, &path, err);
+			rc = acquire_volume(volumes, m, m->source, s->id, &path, err);
 		/*
 		 * Access the path now, so that any wait for an unresponsive file server happens
 		 * here, and not in a later stage of creating the container.
@@ -271,11 +274,13 @@ int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s, struct 
 
 /*
  * Mounts a subfolder of a volume. *path is the volume's folder on entry, and the new mount point on
- * return. Another container that uses the volume can replace the subfolder with a symbolic link at
- * any time. `subpath` is therefore resolved with the volume as its root, and the result is mounted
- * where no container can change it; the OCI runtime uses that mount.
+ * return.
+ *
+ * Another container that uses the volume can replace the subfolder with a symbolic link at any
+ * time. To be safe, this function resolves `subpath` without leaving the volume, and mounts the
+ * result in SUBPATHS_DIR, which no container can reach. The OCI runtime then uses that mount.
  */
-static int mount_subpath(const struct rt_prepare_args *p, const char *volume_name,
+static int mount_subpath(const struct rt_bundle_args *p, const char *volume_name,
 			 const char *subpath, size_t mount_index, char **path, struct sw_error *err)
 {
 	const struct open_how how = {.flags = O_PATH | O_CLOEXEC,
@@ -317,8 +322,8 @@ void rt_unmount_subpaths(const char *dir)
 		closedir(d);
 }
 
-static int add_volume_mount(const struct rt_prepare_args *p, const char *overlay_options,
-			    const Pb__Mount *m, size_t mount_index, struct binds *b,
+static int add_volume_mount(const struct rt_bundle_args *p, const char *overlay_options,
+			    const Pb__Mount *m, size_t mount_index, struct binds *binds,
 			    struct sw_error *err)
 {
 	sw_autofree char *name = *m->source != 0 ? sw_strdup(m->source)
@@ -326,7 +331,7 @@ static int add_volume_mount(const struct rt_prepare_args *p, const char *overlay
 	char *path = NULL;
 	int rc;
 
-	rc = use_volume(p->volumes, m, name, p->spec->id, &path, err);
+	rc = acquire_volume(p->volumes, m, name, p->spec->id, &path, err);
 	if (rc == 0 && !m->no_copy && *m->subpath == 0 && vol_is_empty(path))
 		rc = populate_volume(p, overlay_options, path, m->target, err);
 	if (rc == 0 && *m->subpath != 0)
@@ -334,14 +339,14 @@ static int add_volume_mount(const struct rt_prepare_args *p, const char *overlay
 	if (rc == 0) {
 		bool read_only = m->read_only || is_read_only_mount(path);
 
-		add_bind(b, take_ptr(&path), m->target, read_only, NULL);
+		add_bind(binds, take_ptr(&path), m->target, read_only, NULL);
 	}
 	free(path);
 	return rc;
 }
 
-static int prepare_mounts(const struct rt_prepare_args *p, const char *overlay_options,
-			  struct binds *b, struct sw_error *err)
+static int prepare_mounts(const struct rt_bundle_args *p, const char *overlay_options,
+			  struct binds *binds, struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = p->spec->task->container;
 	int rc = 0;
@@ -350,7 +355,7 @@ static int prepare_mounts(const struct rt_prepare_args *p, const char *overlay_o
 		const Pb__Mount *m = c->mounts[i];
 
 		if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME) {
-			rc = add_volume_mount(p, overlay_options, m, i, b, err);
+			rc = add_volume_mount(p, overlay_options, m, i, binds, err);
 		} else if (m->type == PB__MOUNT_TYPE__MOUNT_BIND) {
 			if (m->create_host_path && !sw_path_exists(m->source))
 				rc = sw_mkdir_p(m->source, 0755, err);
@@ -359,7 +364,7 @@ static int prepare_mounts(const struct rt_prepare_args *p, const char *overlay_o
 					     "bind mount source %s does not exist on this node",
 					     m->source);
 			if (rc == 0)
-				add_bind(b, sw_strdup(m->source), m->target, m->read_only,
+				add_bind(binds, sw_strdup(m->source), m->target, m->read_only,
 					 *m->propagation != 0 ? m->propagation : NULL);
 		}
 	}
@@ -376,7 +381,7 @@ static int prepare_mounts(const struct rt_prepare_args *p, const char *overlay_o
 			skip |= sw_streq(c->mounts[k]->target, target);
 		m.target = (char *)target;
 		if (!skip)
-			rc = add_volume_mount(p, overlay_options, &m, c->n_mounts + i, b, err);
+			rc = add_volume_mount(p, overlay_options, &m, c->n_mounts + i, binds, err);
 	}
 	return rc;
 }
@@ -394,8 +399,9 @@ static bool host_has_swap(void)
 	return first_newline != NULL && first_newline[1] != 0;
 }
 
-static int write_runtime_config(const struct rt_prepare_args *p, const char *etc_dir,
-				const char *hostname, const struct binds *b, struct sw_error *err)
+static int write_runtime_config(const struct rt_bundle_args *p, const char *etc_dir,
+				const char *hostname, const struct binds *binds,
+				struct sw_error *err)
 {
 	sw_autofree char *root_mount_point = sw_asprintf("%s/merged", p->dir);
 	sw_autofree char *cgroup = sw_asprintf("%s/%s", p->cgroup_parent, p->spec->id);
@@ -414,14 +420,14 @@ static int write_runtime_config(const struct rt_prepare_args *p, const char *etc
 					.has_resolv_conf = p->spec->resolv_conf != NULL,
 					.shim = p->shim,
 					.env = p->spec->env,
-					.mounts = b->items,
-					.n_mounts = b->n,
+					.mounts = binds->items,
+					.n_mounts = binds->n,
 					.has_cgroup_v2 = rt_has_cgroup_v2(),
 					.host_caps = rt_host_caps(),
-					.host_file_limit = rt_host_file_limit(),
+					.host_open_files_limit = rt_host_open_files_limit(),
 					.apparmor = rt_apparmor_profile(),
 					.has_swap = host_has_swap(),
-					.seccomp_filters = p->seccomp_filters};
+					.seccomp_cache = p->seccomp_cache};
 	int rc = resolve_user(p, &user, err);
 
 	if (rc == 0)
@@ -432,7 +438,7 @@ static int write_runtime_config(const struct rt_prepare_args *p, const char *etc
 	return rc;
 }
 
-int rt_prepare_bundle(const struct rt_prepare_args *p, char **ret_overlay_options,
+int rt_prepare_bundle(const struct rt_bundle_args *p, char **ret_overlay_options,
 		      struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = p->spec->task->container;

@@ -6,22 +6,26 @@
 
 #include "runtime/container/container.h"
 
-struct rt_prepare_args {
+/**
+ * The input to rt_prepare_bundle. A bundle is the folder that the OCI runtime creates a container
+ * from.
+ */
+struct rt_bundle_args {
 	const struct rt_spec *spec;
 	const char *dir;       /* the container's folder; created if it is missing */
 	const char *files_dir; /* a folder on tmpfs; created if there are secrets or configs */
 	const char *shim, *cgroup_parent; /* `shim` is the path of the swarm-shim helper program */
 	struct img_store *images;
 	struct vol_store *volumes;
-	struct rt_seccomp_cache *seccomp_filters; /* compiled seccomp profiles, or NULL */
-	const struct img_image *image;
+	struct rt_seccomp_cache *seccomp_cache; /* compiled seccomp profiles, or NULL */
+	const struct img_image *image;          /* the container's image */
 };
 
 /**
  * Prepares folders, /etc files, secrets, volumes and config.json. *ret_overlay_options receives the
  * overlayfs mount options for the container's root; the caller frees the string.
  */
-int rt_prepare_bundle(const struct rt_prepare_args *p, char **ret_overlay_options,
+int rt_prepare_bundle(const struct rt_bundle_args *p, char **ret_overlay_options,
 		      struct sw_error *err) SW_MUST_CHECK;
 /**
  * Removes the temporary mounts that rt_prepare_bundle made for subfolders of volumes. Call this
@@ -30,10 +34,10 @@ int rt_prepare_bundle(const struct rt_prepare_args *p, char **ret_overlay_option
 void rt_unmount_subpaths(const char *dir);
 
 /**
- * Creates and mounts the named volumes. Call this before rt_prepare_bundle. It may block if a file
- * server is unresponsive.
+ * Creates and mounts the named volumes. Call this before rt_prepare_bundle. This function may block
+ * for a long time if a file server is unresponsive.
  */
-int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s,
+int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *spec,
 		     struct sw_error *err) SW_MUST_CHECK;
 
 /**

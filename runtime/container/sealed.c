@@ -1,6 +1,7 @@
 /*
- * Keeps a sealed (unmodifiable) copy of the OCI runtime in a memfd, so that the runtime need not
- * copy itself each time it runs. The copy is executed through a symbolic link to /proc/PID/fd/N.
+ * Keeps a sealed (unmodifiable) copy of the OCI runtime in a memfd. Without it, the runtime would
+ * make such a copy itself, for security, each time it runs. Our copy is executed through a symbolic
+ * link to /proc/PID/fd/N.
  */
 #include "runtime/container/sealed.h"
 
@@ -23,15 +24,15 @@
 
 enum { SEALS = F_SEAL_SEAL | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE };
 
-struct rt_sealed {
+struct rt_sealed_copy {
 	char *installed_path;     /* the program on disk */
 	char *link_path;          /* the symbolic link to the copy */
 	pthread_mutex_t lock;     /* guards the fields below */
 	struct stat stat_at_copy; /* the installed file's status when it was copied */
-	int fd; /* the copy; the link refers to it by number, so the number is fixed */
+	int fd; /* the memfd; the link contains this number, so it must not change */
 };
 
-static bool is_unchanged(const struct stat *a, const struct stat *b)
+static bool is_same_file_version(const struct stat *a, const struct stat *b)
 {
 	return a->st_dev == b->st_dev && a->st_ino == b->st_ino && a->st_size == b->st_size &&
 	       a->st_mtim.tv_sec == b->st_mtim.tv_sec && a->st_mtim.tv_nsec == b->st_mtim.tv_nsec;
@@ -64,40 +65,40 @@ static int copy_to_memfd(const char *path, struct stat *st)
 	return fd;
 }
 
-struct rt_sealed *rt_sealed_new(const char *program, const char *folder)
+struct rt_sealed_copy *rt_sealed_copy_new(const char *program, const char *folder)
 {
-	sw_autofree char *path = sw_find_program(program), *target = NULL;
-	struct rt_sealed *s;
+	sw_autofree char *path = sw_find_program(program), *link_target = NULL;
+	struct rt_sealed_copy *s;
 	struct stat st;
 	int fd = path != NULL ? copy_to_memfd(path, &st) : -1;
 
 	if (fd < 0)
 		return NULL;
-	s = sw_new(struct rt_sealed);
+	s = sw_new(struct rt_sealed_copy);
 	s->link_path = sw_asprintf("%s%s", folder, strrchr(path, '/'));
 	s->installed_path = take_ptr(&path);
 	s->stat_at_copy = st;
 	s->fd = fd;
 	pthread_mutex_init(&s->lock, NULL);
-	target = sw_asprintf("/proc/%d/fd/%d", (int)getpid(), fd);
-	(void)unlink(s->link_path); /* left by an earlier agent */
-	if (symlink(target, s->link_path) == 0 && access(s->link_path, X_OK) == 0)
+	link_target = sw_asprintf("/proc/%d/fd/%d", (int)getpid(), fd);
+	(void)unlink(s->link_path); /* remove the link from an earlier run, if any */
+	if (symlink(link_target, s->link_path) == 0 && access(s->link_path, X_OK) == 0)
 		return s;
-	rt_sealed_free(s);
+	rt_sealed_copy_free(s);
 	return NULL;
 }
 
-const char *rt_sealed_path(const struct rt_sealed *s)
+const char *rt_sealed_copy_path(const struct rt_sealed_copy *s)
 {
 	return s->link_path;
 }
 
-void rt_sealed_refresh(struct rt_sealed *s)
+void rt_sealed_copy_refresh(struct rt_sealed_copy *s)
 {
 	struct stat st;
 
 	pthread_mutex_lock(&s->lock);
-	if (stat(s->installed_path, &st) == 0 && !is_unchanged(&st, &s->stat_at_copy)) {
+	if (stat(s->installed_path, &st) == 0 && !is_same_file_version(&st, &s->stat_at_copy)) {
 		sw_autoclose int fd = copy_to_memfd(s->installed_path, &st);
 
 		/* dup3 is atomic, so a concurrent exec finds either the old copy or the new one. */
@@ -107,7 +108,7 @@ void rt_sealed_refresh(struct rt_sealed *s)
 	pthread_mutex_unlock(&s->lock);
 }
 
-void rt_sealed_free(struct rt_sealed *s)
+void rt_sealed_copy_free(struct rt_sealed_copy *s)
 {
 	if (s == NULL)
 		return;

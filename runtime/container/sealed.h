@@ -1,28 +1,28 @@
 /**
- * Starts the OCI runtime from a sealed (unmodifiable) copy in memory. The copy is made once and
- * then reused.
+ * Keeps a sealed (unmodifiable) copy of the OCI runtime in memory. The copy is made once and then
+ * reused.
  *
- * crun and runc insist on running from a file that no container can write to. Whenever they are
- * started from their installed file, they make a sealed copy and re-execute themselves from it.
- * That doubles the cost of their `start` and `exec` commands, and thus of every health check.
- * Starting them from our own copy avoids this.
+ * crun and runc run only from a file that no container can write to. Whenever they are started from
+ * their installed file, they make a sealed copy and re-execute themselves from it. That doubles the
+ * cost of their `start` and `exec` commands, and thus of every health check. Starting them from our
+ * own copy avoids this.
  */
 #pragma once
 
-struct rt_sealed;
+struct rt_sealed_copy;
 
 /**
  * Copies `program` (a name or a path) into memory, and creates a symbolic link that points to the
- * copy. The link is placed in `folder` and named after the program. It works for as long as this
- * process lives. Returns NULL on failure (no such program, or the kernel can't run programs from
- * memory); the caller should then run the installed program.
+ * copy. The link is placed in `folder` and named after the program. The link is valid for as long
+ * as this process lives. Returns NULL on failure (no such program, or the kernel can't run programs
+ * from memory); the caller should then run the installed program.
  */
-struct rt_sealed *rt_sealed_new(const char *program, const char *folder);
+struct rt_sealed_copy *rt_sealed_copy_new(const char *program, const char *folder);
 
 /** The path of the symbolic link. Execute this path to run the copy. */
-const char *rt_sealed_path(const struct rt_sealed *s);
+const char *rt_sealed_copy_path(const struct rt_sealed_copy *s);
 
 /** Copies the program again if an upgrade has replaced it. Thread-safe. */
-void rt_sealed_refresh(struct rt_sealed *s);
+void rt_sealed_copy_refresh(struct rt_sealed_copy *s);
 
-void rt_sealed_free(struct rt_sealed *s);
+void rt_sealed_copy_free(struct rt_sealed_copy *s);

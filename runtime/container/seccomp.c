@@ -397,7 +397,10 @@ static const struct {
 	{"CAP_PERFMON", {"perf_event_open"}},
 };
 
-/* The arguments that are allowed for personality(2). */
+/*
+ * The arguments that are allowed for personality(2): PER_LINUX and PER_LINUX32, each with or
+ * without UNAME26, and 0xffffffff, which only queries the current value.
+ */
 static const json_int_t personalities[] = {0x0, 0x0008, 0x20000, 0x20008, 0xffffffff};
 
 enum {
@@ -428,7 +431,11 @@ static json_t *single_name_array(const char *name)
 	return json_pack("[s]", name);
 }
 
-/* Returns a rule's "args": one comparison with the system call's first argument. */
+/*
+ * Returns a rule's "args": one comparison with the system call's first argument. For
+ * SCMP_CMP_MASKED_EQ, `value` is the mask and `value_two` is the expected result; other operators
+ * ignore `value_two`.
+ */
 static json_t *arg_condition(json_int_t value, json_int_t value_two, const char *op)
 {
 	return json_pack("[{s:i, s:I, s:I, s:s}]", "index", 0, "value", value, "valueTwo",

@@ -214,8 +214,8 @@ static void add_rlimit(json_t *rlimits, const char *type, int64_t soft, int64_t 
  */
 static void add_default_open_file_limit(const struct draft *d, json_t *rlimits)
 {
-	int64_t hard = d->input->host_file_limit < DEFAULT_NOFILE_HARD
-			       ? (int64_t)d->input->host_file_limit
+	int64_t hard = d->input->host_open_files_limit < DEFAULT_NOFILE_HARD
+			       ? (int64_t)d->input->host_open_files_limit
 			       : DEFAULT_NOFILE_HARD;
 
 	for (size_t i = 0; i < d->spec->n_ulimits; i++)
@@ -653,14 +653,13 @@ static int check_spec(const struct draft *d, struct sw_error *err)
 static void add_seccomp_annotation(const struct draft *d, json_t *config)
 {
 	const json_t *seccomp = json_object_get(json_object_get(config, "linux"), "seccomp");
-	sw_autofree char *program =
-		seccomp != NULL && d->input->seccomp_filters != NULL
-			? rt_seccomp_cache_get(d->input->seccomp_filters, seccomp)
-			: NULL;
+	sw_autofree char *program = seccomp != NULL && d->input->seccomp_cache != NULL
+					    ? rt_seccomp_cache_get(d->input->seccomp_cache, seccomp)
+					    : NULL;
 
 	if (program != NULL)
 		json_object_set_new(config, "annotations",
-				    json_pack("{s:s}", RT_FILTER_ANNOTATION, program));
+				    json_pack("{s:s}", RT_SECCOMP_BPF_ANNOTATION, program));
 }
 
 int rt_build_config_json(const struct rt_config_input *p, char **ret, struct sw_error *err)

@@ -37,14 +37,14 @@ struct rt_config_input {
 	char *const *env; /* extra NAME=value pairs, which override all others; may be NULL */
 	const struct rt_mount *mounts; /* the bind mounts; tmpfs mounts come from `task` */
 	size_t n_mounts;
-	bool has_cgroup_v2, has_swap; /* properties of the host */
-	const char *apparmor;         /* AppArmor profile, or NULL */
-	uint64_t host_caps;           /* a bit mask of the capabilities available on the host */
-	uint64_t host_file_limit;     /* the agent's hard limit on open files */
+	bool has_cgroup_v2, has_swap;   /* properties of the host */
+	const char *apparmor;           /* AppArmor profile, or NULL */
+	uint64_t host_caps;             /* a bit mask of the capabilities available on the host */
+	uint64_t host_open_files_limit; /* the agent's hard limit on open files */
 	/*
 	 * Compiled seccomp profiles. If this is NULL, the OCI runtime compiles the profile itself.
 	 */
-	struct rt_seccomp_cache *seccomp_filters;
+	struct rt_seccomp_cache *seccomp_cache;
 };
 
 /** Generates config.json and stores its text in *ret, which the caller frees. */

@@ -56,7 +56,7 @@ static void container_on_exit(struct rt_container *c, const struct rt_exit *e, v
 	struct driver *d = ctx;
 	struct sw_error err;
 
-	printf("exit %s %d %s%s%s\n", rt_id(c), e->code, e->oom ? "oom " : "",
+	printf("exit %s %d %s%s%s\n", rt_id(c), e->code, e->oom_killed ? "oom " : "",
 	       e->status_lost ? "lost " : "", e->reason);
 	fflush(stdout);
 	if (rt_remove(c, container_on_removed, d, &err) < 0)
@@ -104,9 +104,9 @@ static void exec_in_container(struct rt_container *c)
 				       .tty = getenv("RT_EXEC_TTY") != NULL,
 				       .rows = 33,
 				       .columns = 77,
-				       .in = -1,
-				       .out = 1,
-				       .err = 2};
+				       .stdin_fd = -1,
+				       .stdout_fd = 1,
+				       .stderr_fd = 2};
 	struct rt_process *p;
 	struct sw_error err;
 	bool should_stop = getenv("RT_EXEC_STOP") != NULL;
@@ -114,7 +114,7 @@ static void exec_in_container(struct rt_container *c)
 	char byte;
 
 	if (should_stop && pipe(output_pipe) == 0)
-		spec.out = output_pipe[1];
+		spec.stdout_fd = output_pipe[1];
 	if (rt_process_start(c, &spec, &ops, c, &p, &err) < 0) {
 		print_error(&err);
 		(void)!rt_kill(c, SIGKILL, &err);

@@ -145,13 +145,13 @@ char **bundle_describe(const Pb__Revision *revision)
 				     .netns = "/ns",
 				     .hosts = hosts,
 				     .resolv_conf = resolv};
-	const struct rt_prepare_args prepare_args = {.spec = &spec,
-						     .dir = "bundle",
-						     .files_dir = "files",
-						     .shim = "/shim",
-						     .cgroup_parent = "/swarm",
-						     .volumes = volumes,
-						     .image = &image};
+	const struct rt_bundle_args prepare_args = {.spec = &spec,
+						    .dir = "bundle",
+						    .files_dir = "files",
+						    .shim = "/shim",
+						    .cgroup_parent = "/swarm",
+						    .volumes = volumes,
+						    .image = &image};
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(1 << 20);
 	struct sw_error err;
 	json_t *config;

@@ -58,7 +58,7 @@ struct op { /* an asynchronous operation on a container */
 	/* RESET removes an exited container so that it can be created again with the same ID. */
 	enum { CREATE, START, REMOVE, RESET } kind;
 	struct rt_container *container;
-	rt_done done;
+	rt_done_fn done;
 	void *ctx;
 };
 
@@ -253,7 +253,7 @@ bool host_make_task_unhealthy(struct host *h, uint64_t task_id)
 {
 	struct rt_container *c = omap_get(&h->containers, omap_id(task_id));
 
-	if (c == NULL || c->state != RT_RUNNING || rt_health(c) == NULL)
+	if (c == NULL || c->state != RT_RUNNING || rt_health_check(c) == NULL)
 		return false;
 	c->healthy_at_ms = UINT64_MAX;
 	return true;
@@ -375,7 +375,8 @@ static void op_on_due(void *arg, bool is_due)
 	}
 }
 
-static int begin_op(struct rt_container *c, int kind, enum rt_state state, rt_done done, void *ctx)
+static int begin_op(struct rt_container *c, int kind, enum rt_state state, rt_done_fn done,
+		    void *ctx)
 {
 	struct op *op = sw_new(struct op);
 
@@ -389,7 +390,7 @@ static int begin_op(struct rt_container *c, int kind, enum rt_state state, rt_do
 	return 0;
 }
 
-int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx,
+int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *ctx,
 	      struct rt_container **ret, struct sw_error *err)
 {
 	struct host *h = (struct host *)rt;
@@ -417,7 +418,7 @@ static int fail_wrong_state(const struct rt_container *c, struct sw_error *err)
 	return sw_fail(err, SW_EPRECOND, "container %s is in state %d", c->id, c->state);
 }
 
-int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
+int rt_start(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_error *err)
 {
 	if (c->state != RT_CREATED)
 		return fail_wrong_state(c, err);
@@ -426,7 +427,7 @@ int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *e
 	return begin_op(c, START, RT_STARTING, done, ctx);
 }
 
-int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
+int rt_remove(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_error *err)
 {
 	if (c->state == RT_CREATING || c->state == RT_STARTING || c->state == RT_REMOVING)
 		return fail_wrong_state(c, err);
@@ -434,7 +435,7 @@ int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *
 	return begin_op(c, REMOVE, RT_REMOVING, done, ctx);
 }
 
-int rt_reset(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
+int rt_reset(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_error *err)
 {
 	return c->state == RT_EXITED ? begin_op(c, RESET, RT_REMOVING, done, ctx)
 				     : fail_wrong_state(c, err);
@@ -521,7 +522,7 @@ unsigned rt_accept_queue_length(pid_t pid)
 
 /* ---- health checks ---- */
 
-const struct rt_health *rt_health(const struct rt_container *c)
+const struct rt_health *rt_health_check(const struct rt_container *c)
 {
 	static char *argv[] = {(char *)"check", NULL};
 	/* The numbers are the interval, timeout, start period, start interval and retries. */
@@ -536,7 +537,7 @@ const struct rt_health *rt_health(const struct rt_container *c)
 struct rt_exec {
 	struct rt_container *container;
 	struct sim_process *process;
-	rt_exec_done done; /* NULL if cancelled */
+	rt_exec_done_fn done; /* NULL if cancelled */
 	void *ctx;
 };
 
@@ -553,7 +554,7 @@ static void exec_on_due(void *arg, bool is_due)
 	e->done(&r, e->ctx);
 }
 
-int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_exec_done done,
+int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_exec_done_fn done,
 	    void *ctx, struct rt_exec **ret, struct sw_error *err)
 {
 	struct rt_exec *e = sw_new(struct rt_exec);

@@ -158,7 +158,7 @@ static void a_reset_removes_the_exit_status_and_secrets_but_keeps_the_log(void *
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	assert_string_equal(rt_id(fixture.exited_container), "web1");
 	assert_int_equal(fixture.exit_info.code, 3);
-	assert_int_equal(fixture.exit_info.at_ms, 1234);
+	assert_int_equal(fixture.exit_info.exited_at_ms, 1234);
 	sw_autofree char *secrets_dir = path_of("run/files/web1");
 
 	assert_int_equal(sw_mkdir_p(secrets_dir, 0700, &err), 0);
@@ -181,8 +181,8 @@ static void operation_on_done(struct rt_container *c, const struct sw_error *err
 	--*(unsigned *)ctx;
 }
 
-/* A lane is a queue that limits how many of its operations run at once. */
-static void operations_wait_while_their_lane_is_full(void **state)
+/* Each queue limits how many of its operations run at once. */
+static void operations_wait_while_their_queue_is_at_its_limit(void **state)
 {
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
@@ -192,9 +192,9 @@ static void operations_wait_while_their_lane_is_full(void **state)
 
 	(void)state;
 	task.container = &container;
-	assert_int_equal(fixture.rt->lanes[RT_LANE_FILES].max_running, 64);
-	assert_in_range(fixture.rt->lanes[RT_LANE_RUNTIME].max_running, 2, 16);
-	fixture.rt->lanes[RT_LANE_RUNTIME].max_running = 1;
+	assert_int_equal(fixture.rt->queues[RT_QUEUE_FILE_SYSTEM].max_running, 64);
+	assert_in_range(fixture.rt->queues[RT_QUEUE_RUNTIME].max_running, 2, 16);
+	fixture.rt->queues[RT_QUEUE_RUNTIME].max_running = 1;
 	/* A spec without a network namespace is refused. */
 	assert_int_equal(rt_create(fixture.rt, &spec, operation_on_done, &n_pending, &first, NULL),
 			 SW_EINVAL);
@@ -242,7 +242,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(volumes_of_an_exited_container_are_still_in_use),
 		cmocka_unit_test(a_reset_removes_the_exit_status_and_secrets_but_keeps_the_log),
-		cmocka_unit_test(operations_wait_while_their_lane_is_full),
+		cmocka_unit_test(operations_wait_while_their_queue_is_at_its_limit),
 		cmocka_unit_test(secrets_are_kept_in_memory),
 		cmocka_unit_test(getting_the_version_fails_if_the_oci_runtime_fails),
 	};

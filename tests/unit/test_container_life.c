@@ -109,7 +109,7 @@ static void do_select(char *args)
 
 static void do_show_details(char *args)
 {
-	const struct rt_health *h = rt_health(container);
+	const struct rt_health *h = rt_health_check(container);
 
 	(void)args;
 	sandbox_print("label %s, log %s, health check %s", rt_label(container, "task"),
@@ -246,7 +246,7 @@ static void do_wait(char *args)
 		sandbox_print("%s", rt_activity(container));
 	else
 		sandbox_print("exit %d, signal %d%s%s%s \"%s\"", e->code, e->signal,
-			      e->oom ? ", OOM" : "", e->status_lost ? ", lost" : "",
+			      e->oom_killed ? ", OOM" : "", e->status_lost ? ", lost" : "",
 			      e->creation_interrupted ? ", incomplete" : "", e->reason);
 }
 
@@ -373,9 +373,9 @@ static void do_exec(char *args)
 					     .detach = sw_streq(mode, "detach"),
 					     .rows = 24,
 					     .columns = 80,
-					     .in = in,
-					     .out = out,
-					     .err = err};
+					     .stdin_fd = in,
+					     .stdout_fd = out,
+					     .stderr_fd = err};
 
 	check_result(rt_process_start(container, &spec, &ops, &process_or_probe_done, &process,
 				      &last_error));
@@ -390,7 +390,8 @@ static void do_exec_with(char *args)
 {
 	static const struct rt_process_ops ops = {.on_end = process_on_end};
 	char *argv[] = {"command", NULL, NULL}, *env[] = {NULL, NULL};
-	struct rt_process_spec spec = {.argv = argv, .env = env, .in = -1, .out = -1, .err = -1};
+	struct rt_process_spec spec = {
+		.argv = argv, .env = env, .stdin_fd = -1, .stdout_fd = -1, .stderr_fd = -1};
 
 	*strchr(args, '%') = '\xe9';
 	argv[1] = (char *)transcript_word(&args);

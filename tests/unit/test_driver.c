@@ -108,7 +108,7 @@ static void the_host_file_limit_is_the_hard_rlimit_of_this_process(void **state)
 	assert_int_equal(getrlimit(RLIMIT_NOFILE, &limit), 0);
 	assert_int_equal(
 		setrlimit(RLIMIT_NOFILE, &(struct rlimit){limit.rlim_max - 1, limit.rlim_max}), 0);
-	assert_int_equal(rt_host_file_limit(), limit.rlim_max);
+	assert_int_equal(rt_host_open_files_limit(), limit.rlim_max);
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
 }
 

@@ -114,8 +114,12 @@ static void the_environments_of_the_command_and_the_container_are_merged(void **
 {
 	static char *argv[] = {(char *)"id", (char *)"-u", NULL};
 	static char *env[] = {(char *)"HOME=/home", (char *)"B=2", NULL};
-	const struct rt_process_spec spec = {
-		.argv = argv, .env = env, .cwd = "/tmp", .in = -1, .out = -1, .err = -1};
+	const struct rt_process_spec spec = {.argv = argv,
+					     .env = env,
+					     .cwd = "/tmp",
+					     .stdin_fd = -1,
+					     .stdout_fd = -1,
+					     .stderr_fd = -1};
 	struct fixture *f = *state;
 	sw_autofree char *path = sw_asprintf("%s/process", f->dir), *text = NULL;
 	struct sw_error err;
@@ -139,7 +143,8 @@ static void the_environments_of_the_command_and_the_container_are_merged(void **
 static void a_missing_command_is_reported(void **state)
 {
 	static char *argv[] = {(char *)"nothing", NULL};
-	const struct rt_process_spec spec = {.argv = argv, .in = -1, .out = -1, .err = -1};
+	const struct rt_process_spec spec = {
+		.argv = argv, .stdin_fd = -1, .stdout_fd = -1, .stderr_fd = -1};
 	struct fixture *f = *state;
 
 	run_process(f, failing_runtime, &spec);
@@ -151,7 +156,8 @@ static void a_missing_command_is_reported(void **state)
 static void a_command_is_refused_if_256_are_running_or_the_container_is_not_running(void **state)
 {
 	static char *argv[] = {(char *)"id", NULL};
-	const struct rt_process_spec spec = {.argv = argv, .in = -1, .out = -1, .err = -1};
+	const struct rt_process_spec spec = {
+		.argv = argv, .stdin_fd = -1, .stdout_fd = -1, .stderr_fd = -1};
 	struct fixture *f = *state;
 	struct rt_process *p;
 	struct sw_error err;

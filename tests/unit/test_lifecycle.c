@@ -46,10 +46,10 @@ struct rt_container {
 	enum rt_state state;
 	struct rt_exit exit;
 	const char *op; /* the operation in progress, or NULL */
-	rt_done on_op_done;
+	rt_done_fn on_op_done;
 	img_pull_done on_pull_done;
 	void (*on_join_done)(void *arg, const char *netns, const struct sw_error *err);
-	rt_exec_done on_probe_done;
+	rt_exec_done_fn on_probe_done;
 	void (*on_routing_updated)(void *arg);
 	void *ctx, *probe_ctx, *routing_updated_arg;
 };
@@ -239,7 +239,7 @@ static void print_spec(const struct rt_spec *s)
 	}
 }
 
-int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx,
+int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *ctx,
 	      struct rt_container **ret, struct sw_error *err)
 {
 	struct rt_container *c = &host.containers[msg_text_id(spec->id)];
@@ -262,21 +262,21 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	return 0;
 }
 
-int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
+int rt_start(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_error *err)
 {
 	c->state = RT_STARTING;
 	c->on_op_done = done;
 	return begin_op(c, "start", ctx, err);
 }
 
-int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
+int rt_remove(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_error *err)
 {
 	c->state = RT_REMOVING;
 	c->on_op_done = done;
 	return begin_op(c, "remove", ctx, err);
 }
 
-int rt_reset(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
+int rt_reset(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_error *err)
 {
 	c->state = RT_REMOVING;
 	c->on_op_done = done;
@@ -301,18 +301,18 @@ int rt_kill(struct rt_container *c, int signal, struct sw_error *err)
 static void probe_on_due(void *arg, bool should_run)
 {
 	struct rt_container *c = arg;
-	rt_exec_done done = c->on_probe_done;
+	rt_exec_done_fn done = c->on_probe_done;
 
 	c->on_probe_done = NULL;
 	if (should_run && done != NULL)
 		done(&host.probe, c->probe_ctx);
 }
 
-int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_exec_done done,
+int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_exec_done_fn done,
 	    void *ctx, struct rt_exec **ret, struct sw_error *err)
 {
 	(void)argv;
-	assert_int_equal(timeout_ms, rt_health(c)->timeout_ms);
+	assert_int_equal(timeout_ms, rt_health_check(c)->timeout_ms);
 	print_result(c, "probe");
 	if (sw_streq(host.refused_op, "probe"))
 		return sw_fail(err, SW_EINVAL, "refused");
@@ -348,7 +348,7 @@ struct rt_container *rt_next(struct rt *rt, struct rt_container *after)
 	return NULL;
 }
 
-const struct rt_health *rt_health(const struct rt_container *c)
+const struct rt_health *rt_health_check(const struct rt_container *c)
 {
 	static const struct rt_health check = {
 		.interval_ms = 10000, .timeout_ms = 3000, .start_interval_ms = 10000, .retries = 2};
@@ -563,8 +563,8 @@ static void do_exit(char *args)
 
 	c->state = RT_EXITED;
 	c->exit = (struct rt_exit){.code = atoi(args),
-				   .at_ms = (int64_t)sim.now_ms,
-				   .oom = strstr(args, "oom") != NULL,
+				   .exited_at_ms = (int64_t)sim.now_ms,
+				   .oom_killed = strstr(args, "oom") != NULL,
 				   .status_lost = strstr(args, "lost") != NULL,
 				   .creation_interrupted = strstr(args, "incomplete") != NULL};
 	if (strchr(args, ':') != NULL)

@@ -59,7 +59,7 @@ static void fixture_init(struct fixture *f)
 					    .has_cgroup_v2 = true,
 					    .apparmor = "docker-default",
 					    .host_caps = ALL_CAPS,
-					    .host_file_limit = 1 << 20};
+					    .host_open_files_limit = 1 << 20};
 }
 
 static json_t *make_config(const struct fixture *f)
@@ -314,11 +314,11 @@ static void only_a_confined_container_gets_a_compiled_seccomp_filter(void **stat
 
 	(void)state;
 	fixture_init(&f);
-	f.input.seccomp_filters = filter_cache;
+	f.input.seccomp_cache = filter_cache;
 	config = make_config(&f);
 	compiled_filter = rt_seccomp_cache_get(filter_cache, json_at(config, "linux.seccomp"));
 	assert_string_equal(json_string_value(json_object_get(json_at(config, "annotations"),
-							      RT_FILTER_ANNOTATION))
+							      RT_SECCOMP_BPF_ANNOTATION))
 				    ?: "",
 			    compiled_filter ?: "");
 	json_decref(config);
@@ -477,7 +477,7 @@ static void open_files_are_limited_as_in_docker(void **state)
 		json_t *config;
 
 		fixture_init(&f);
-		f.input.host_file_limit = rows[i].host_limit;
+		f.input.host_open_files_limit = rows[i].host_limit;
 		u.name = (char *)rows[i].ulimit_name;
 		u.soft = 5;
 		u.hard = 6;

@@ -112,13 +112,13 @@ static void bind_mounts_honour_the_read_only_flag(void **state)
 	Pb__Mount mounts[2] = {PB__MOUNT__INIT, PB__MOUNT__INIT},
 		  *mount_list[] = {&mounts[0], &mounts[1]};
 	const struct rt_spec spec = {.id = "task", .image = "app:1", .task = &task, .netns = ""};
-	const struct rt_prepare_args args = {.spec = &spec,
-					     .dir = dir,
-					     .files_dir = files_dir,
-					     .shim = "/shim",
-					     .cgroup_parent = "/swarm",
-					     .images = image_store,
-					     .image = image};
+	const struct rt_bundle_args args = {.spec = &spec,
+					    .dir = dir,
+					    .files_dir = files_dir,
+					    .shim = "/shim",
+					    .cgroup_parent = "/swarm",
+					    .images = image_store,
+					    .image = image};
 	struct sw_error err;
 	json_t *config;
 
@@ -197,13 +197,13 @@ static void a_user_name_is_refused_if_an_upper_layer_removes_passwd(void **state
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	const struct rt_spec spec = {.id = "task", .image = "app:1", .task = &task, .netns = ""};
-	const struct rt_prepare_args args = {.spec = &spec,
-					     .dir = dir,
-					     .files_dir = dir,
-					     .shim = "/shim",
-					     .cgroup_parent = "/swarm",
-					     .images = image_store,
-					     .image = &image_copy};
+	const struct rt_bundle_args args = {.spec = &spec,
+					    .dir = dir,
+					    .files_dir = dir,
+					    .shim = "/shim",
+					    .cgroup_parent = "/swarm",
+					    .images = image_store,
+					    .image = &image_copy};
 	struct sw_error err;
 
 	(void)state;
@@ -224,7 +224,7 @@ static void a_user_name_is_refused_if_an_upper_layer_removes_passwd(void **state
 }
 
 /* Prepares a container that mounts a new volume, and returns whether the volume was filled. */
-static bool new_volume_is_filled(const struct rt_prepare_args *args, Pb__Mount *m, const char *name)
+static bool new_volume_is_filled(const struct rt_bundle_args *args, Pb__Mount *m, const char *name)
 {
 	sw_autofree char *overlay_options = NULL, *path = NULL;
 	struct sw_error err;
@@ -245,13 +245,13 @@ static void a_new_volume_is_filled_from_the_image_unless_nocopy_is_set(void **st
 	Pb__Mount m = PB__MOUNT__INIT, *mounts[] = {&m};
 	const struct rt_spec spec = {.id = "task", .image = "app:1", .task = &task, .netns = ""};
 	struct img_image image_copy = *image;
-	struct rt_prepare_args args = {.spec = &spec,
-				       .dir = dir,
-				       .files_dir = dir,
-				       .shim = "/shim",
-				       .cgroup_parent = "/swarm",
-				       .images = image_store,
-				       .image = &image_copy};
+	struct rt_bundle_args args = {.spec = &spec,
+				      .dir = dir,
+				      .files_dir = dir,
+				      .shim = "/shim",
+				      .cgroup_parent = "/swarm",
+				      .images = image_store,
+				      .image = &image_copy};
 	struct img_pack_result layer;
 	char *layers[2] = {NULL};
 	struct sw_error err;
@@ -320,11 +320,11 @@ static void secrets_are_read_only_and_have_the_requested_owner_and_mode(void **s
 				 .mode = 04440};
 	const struct rt_spec spec = {
 		.id = "task", .task = &task, .netns = "", .files = &secret, .n_files = 1};
-	const struct rt_prepare_args args = {.spec = &spec,
-					     .dir = dir,
-					     .files_dir = files_dir,
-					     .cgroup_parent = "/swarm",
-					     .image = image};
+	const struct rt_bundle_args args = {.spec = &spec,
+					    .dir = dir,
+					    .files_dir = files_dir,
+					    .cgroup_parent = "/swarm",
+					    .image = image};
 	struct sw_error err;
 	json_t *config;
 
@@ -351,11 +351,11 @@ static void the_layers_of_an_image_must_fit_in_one_mount(void **state)
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	const struct rt_spec spec = {.id = "task", .task = &task, .netns = ""};
 	struct img_image image_copy = *image;
-	const struct rt_prepare_args args = {.spec = &spec,
-					     .dir = dir,
-					     .files_dir = dir,
-					     .cgroup_parent = "/swarm",
-					     .image = &image_copy};
+	const struct rt_bundle_args args = {.spec = &spec,
+					    .dir = dir,
+					    .files_dir = dir,
+					    .cgroup_parent = "/swarm",
+					    .image = &image_copy};
 
 	(void)state;
 	task.container = &container;
@@ -440,13 +440,13 @@ static void hosts_and_resolver_files_are_mounted_only_if_the_spec_has_them(void 
 					     .netns = "",
 					     .hosts = mask & 1 ? "hosts" : NULL,
 					     .resolv_conf = mask & 2 ? "resolver" : NULL};
-		const struct rt_prepare_args args = {.spec = &spec,
-						     .dir = dir,
-						     .files_dir = dir,
-						     .shim = "/shim",
-						     .cgroup_parent = "/swarm",
-						     .images = image_store,
-						     .image = image};
+		const struct rt_bundle_args args = {.spec = &spec,
+						    .dir = dir,
+						    .files_dir = dir,
+						    .shim = "/shim",
+						    .cgroup_parent = "/swarm",
+						    .images = image_store,
+						    .image = image};
 		struct sw_error err;
 		json_t *config;
 

@@ -27,13 +27,13 @@ static struct fixture {
 	struct task tasks[N_TASKS];
 	unsigned n_started, n_reports; /* calls to rt_exec and to task_report_health */
 	char health_text[512];         /* from the last report */
-	rt_exec_done on_check_done;    /* the callback of the check that started last */
+	rt_exec_done_fn on_check_done; /* the callback of the check that started last */
 	void *check_ctx;               /* the argument for on_check_done, which is the task */
 } fixtures[3], *fixture;
 
 /* ---- stubs for the container runtime and the tasks ---- */
 
-const struct rt_health *rt_health(const struct rt_container *c)
+const struct rt_health *rt_health_check(const struct rt_container *c)
 {
 	static char *argv[] = {(char *)"true", NULL};
 	static const struct rt_health check = {.argv = argv,
@@ -46,7 +46,7 @@ const struct rt_health *rt_health(const struct rt_container *c)
 	return &check;
 }
 
-int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_exec_done done,
+int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_exec_done_fn done,
 	    void *ctx, struct rt_exec **ret, struct sw_error *err)
 {
 	(void)c, (void)argv, (void)timeout_ms, (void)err;

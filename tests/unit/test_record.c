@@ -129,7 +129,7 @@ static void the_record_lists_only_named_volumes(void **state)
 	container.n_mounts = 2;
 	assert_int_equal(rt_record_from_spec(&r, &(struct rt_spec){.task = &task}, 50, 2, NULL), 0);
 	assert_null(r.volumes);
-	assert_true(r.shared_mounts);
+	assert_true(r.has_shared_mounts);
 	assert_int_equal(r.log_max_size, 50);
 	assert_int_equal(r.log_max_files, 2);
 	rt_record_fini(&r);
@@ -168,11 +168,11 @@ static void an_exit_file_is_trusted_only_if_it_is_complete(void **state)
 	write_file("exit", "3 0 1234\n");
 	write_file("memory.events", "oom 1\n");
 	rt_record_read_exit(dir, &r, &failed_exit);
-	assert_false(failed_exit.oom || failed_exit.status_lost);
+	assert_false(failed_exit.oom_killed || failed_exit.status_lost);
 	assert_string_equal(failed_exit.reason, "");
 	write_file("memory.oom_control", "oom_kill 1\n");
 	rt_record_read_exit(dir, &r, &oom_exit);
-	assert_true(oom_exit.oom);
+	assert_true(oom_exit.oom_killed);
 	write_file("exit", "0 0");
 	rt_record_read_exit(dir, &r, &truncated_exit);
 	assert_true(truncated_exit.status_lost);

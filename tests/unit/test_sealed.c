@@ -21,7 +21,7 @@
 
 struct fixture {
 	char dir[40], program_path[60];
-	struct rt_sealed *sealed;
+	struct rt_sealed_copy *sealed;
 };
 
 /* Copies `source_path` and renames the copy over the program, as a package manager would. */
@@ -50,7 +50,7 @@ static int teardown(void **state)
 	struct fixture *f = *state;
 	sw_autofree char *command = sw_asprintf("rm -r %s", f->dir);
 
-	rt_sealed_free(f->sealed);
+	rt_sealed_copy_free(f->sealed);
 	assert_int_equal(system(command), 0);
 	free(f);
 	return 0;
@@ -59,7 +59,7 @@ static int teardown(void **state)
 /* Runs the sealed copy with the argument /proc/self/exe, and checks what it prints. */
 static void expect_output(const struct fixture *f, const char *expected)
 {
-	char *argv[] = {(char *)rt_sealed_path(f->sealed), (char *)"/proc/self/exe", NULL};
+	char *argv[] = {(char *)rt_sealed_copy_path(f->sealed), (char *)"/proc/self/exe", NULL};
 	char out[200];
 	struct sw_error err;
 	int exit_code;
@@ -75,11 +75,11 @@ static void a_program_runs_from_its_sealed_copy(void **state)
 	char run_dir[60];
 
 	assert_int_equal(mkdir(strcat(strcpy(run_dir, f->dir), "/run"), 0700), 0);
-	f->sealed = rt_sealed_new(f->program_path, run_dir);
+	f->sealed = rt_sealed_copy_new(f->program_path, run_dir);
 	assert_non_null(f->sealed);
 	expect_output(f, "/memfd:program (deleted)\n");
 
-	int fd = open(rt_sealed_path(f->sealed), O_RDONLY | O_CLOEXEC);
+	int fd = open(rt_sealed_copy_path(f->sealed), O_RDONLY | O_CLOEXEC);
 
 	assert_int_equal(fcntl(fd, F_GET_SEALS),
 			 F_SEAL_SEAL | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE);
@@ -93,16 +93,16 @@ static void an_upgraded_program_is_copied_again(void **state)
 	char run_dir[60];
 
 	assert_int_equal(mkdir(strcat(strcpy(run_dir, f->dir), "/run"), 0700), 0);
-	f->sealed = rt_sealed_new(f->program_path, run_dir);
+	f->sealed = rt_sealed_copy_new(f->program_path, run_dir);
 	assert_non_null(f->sealed);
 	assert_int_equal(linkat(AT_FDCWD, f->program_path, AT_FDCWD, backup_path, 0), 0);
 	install_program(f, "/bin/echo");
 	expect_output(f, "/memfd:program (deleted)\n");
-	rt_sealed_refresh(f->sealed);
+	rt_sealed_copy_refresh(f->sealed);
 	expect_output(f, "/proc/self/exe\n");
 	/* Undo the upgrade. */
 	assert_int_equal(rename(backup_path, f->program_path), 0);
-	rt_sealed_refresh(f->sealed);
+	rt_sealed_copy_refresh(f->sealed);
 	expect_output(f, "/memfd:program (deleted)\n");
 }
 
@@ -113,13 +113,13 @@ static void an_upgraded_program_is_copied_again(void **state)
 static bool is_copied_again_after(const struct fixture *f, const char *change_command)
 {
 	sw_autofree char *command = sw_asprintf("cd %s && %s", f->dir, change_command);
-	sw_autoclose int old_fd = open(rt_sealed_path(f->sealed), O_RDONLY | O_CLOEXEC);
+	sw_autoclose int old_fd = open(rt_sealed_copy_path(f->sealed), O_RDONLY | O_CLOEXEC);
 	struct stat before, after;
 
 	assert_int_equal(system(command), 0);
-	rt_sealed_refresh(f->sealed);
+	rt_sealed_copy_refresh(f->sealed);
 	assert_int_equal(fstat(old_fd, &before), 0);
-	assert_int_equal(stat(rt_sealed_path(f->sealed), &after), 0);
+	assert_int_equal(stat(rt_sealed_copy_path(f->sealed), &after), 0);
 	assert_int_equal(after.st_mode & 07777, 0755);
 	return before.st_ino != after.st_ino;
 }
@@ -130,10 +130,10 @@ static void only_a_changed_and_readable_program_is_copied_again(void **state)
 	sw_autofree char *run_dir = sw_asprintf("%s/run", f->dir),
 			 *stale_link = sw_asprintf("%s/program", run_dir);
 
-	assert_null(rt_sealed_new(f->program_path, run_dir));
+	assert_null(rt_sealed_copy_new(f->program_path, run_dir));
 	assert_int_equal(mkdir(run_dir, 0700), 0);
 	assert_int_equal(symlink("/left/by/an/earlier/agent", stale_link), 0);
-	f->sealed = rt_sealed_new(f->program_path, run_dir);
+	f->sealed = rt_sealed_copy_new(f->program_path, run_dir);
 	assert_non_null(f->sealed);
 	assert_false(is_copied_again_after(f, "true"));
 	assert_true(is_copied_again_after(f, "touch -d @1 program"));
@@ -149,7 +149,7 @@ static void a_missing_program_is_not_copied(void **state)
 {
 	struct fixture *f = *state;
 
-	assert_null(rt_sealed_new("no-such-program", f->dir));
+	assert_null(rt_sealed_copy_new("no-such-program", f->dir));
 }
 
 int main(void)

@@ -64,11 +64,11 @@ static void preparing_a_container_opens_no_special_file(void **state)
 	struct img_image image = {.layer_dirs = (char *[]){root_dir, NULL},
 				  .config.cmd = (char *[]){"x", NULL}};
 	const struct rt_spec spec = {.id = "task", .task = &task, .netns = ""};
-	const struct rt_prepare_args args = {.spec = &spec,
-					     .dir = "container",
-					     .shim = "/shim",
-					     .cgroup_parent = "/swarm",
-					     .image = &image};
+	const struct rt_bundle_args args = {.spec = &spec,
+					    .dir = "container",
+					    .shim = "/shim",
+					    .cgroup_parent = "/swarm",
+					    .image = &image};
 	sw_autofree char *overlay_options = NULL;
 	struct sw_error err;
 

@@ -32,7 +32,7 @@ enum { TIMEOUT_MS = 60000, NO_CALLS_WAIT_MS = 100, SERVICE_ID = 3 };
 struct rt_container {
 	struct rt_container *next;
 	char id[SW_ID_LEN + 1];
-	rt_done done; /* callback of the last request */
+	rt_done_fn done; /* callback of the last request */
 	void *ctx;
 	struct task *task;
 	bool removing; /* a removal or reset was requested, and its callback has not returned */
@@ -148,7 +148,7 @@ void net_forget_network(struct net *n, uint64_t network_id)
 
 /* ---- containers ---- */
 
-static int begin_request(struct rt_container *c, const char *name, rt_done done, void *ctx)
+static int begin_request(struct rt_container *c, const char *name, rt_done_fn done, void *ctx)
 {
 	record_call(name);
 	c->done = done;
@@ -156,7 +156,7 @@ static int begin_request(struct rt_container *c, const char *name, rt_done done,
 	return 0;
 }
 
-int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx,
+int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *ctx,
 	      struct rt_container **ret, struct sw_error *err)
 {
 	struct rt_container *c = sw_new(struct rt_container);
@@ -168,7 +168,7 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	return begin_request(c, "create", done, ctx);
 }
 
-int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
+int rt_start(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_error *err)
 {
 	(void)err;
 	return begin_request(c, "start", done, ctx);
@@ -193,7 +193,7 @@ const char *rt_image_id(const struct rt_container *c)
 	return NULL;
 }
 
-int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
+int rt_remove(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_error *err)
 {
 	if (c->removing)
 		return sw_fail(err, SW_EPRECOND, "it is being removed");
@@ -201,14 +201,14 @@ int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *
 	return begin_request(c, "remove", done, ctx);
 }
 
-int rt_reset(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
+int rt_reset(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_error *err)
 {
 	(void)err;
 	c->removing = true;
 	return begin_request(c, "reset", done, ctx);
 }
 
-int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_exec_done done,
+int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_exec_done_fn done,
 	    void *ctx, struct rt_exec **ret, struct sw_error *err)
 {
 	(void)c, (void)argv, (void)timeout_ms, (void)done, (void)ctx, (void)ret;
@@ -247,7 +247,7 @@ pid_t rt_pid(const struct rt_container *c)
 	return 77;
 }
 
-const struct rt_health *rt_health(const struct rt_container *c)
+const struct rt_health *rt_health_check(const struct rt_container *c)
 {
 	(void)c;
 	return NULL;
@@ -423,7 +423,7 @@ static void expect_no_calls(void)
 
 static void complete_request(struct rt_container *c, const struct sw_error *err)
 {
-	rt_done done = c->done;
+	rt_done_fn done = c->done;
 
 	assert_non_null(done);
 	c->done = NULL;

@@ -131,7 +131,7 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *s,
 		script_print("variable %s", *e);
 	script_print("user=%s cwd=%s tty=%d detach=%d size=%ux%u", s->user, s->cwd, s->tty,
 		     s->detach, s->columns, s->rows);
-	set_stdio(s->in, s->out, s->err);
+	set_stdio(s->stdin_fd, s->stdout_fd, s->stderr_fd);
 	process_ops = ops;
 	process_ctx = ctx;
 	*ret = (struct rt_process *)c;

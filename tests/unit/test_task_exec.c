@@ -42,8 +42,8 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *s,
 	(void)c, (void)err;
 	assert_string_equal(s->argv[0], "sleep");
 	if (output_fds != NULL) {
-		output_fds[0] = dup(s->out);
-		take_ptr(&output_fds)[1] = dup(s->err);
+		output_fds[0] = dup(s->stdout_fd);
+		take_ptr(&output_fds)[1] = dup(s->stderr_fd);
 	}
 	process.ops = ops;
 	process.ctx = ctx;
