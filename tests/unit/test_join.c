@@ -1,7 +1,8 @@
 // links: agent
 /*
- * Tests how a node joins a cluster or creates one. Fake managers run in the same process. `struct
- * world`, `setup`, `teardown` and the RPC helpers come from rpc_world.h.
+ * Tests how a node joins a cluster or creates one. Fake managers run in the same process.
+ *
+ * `struct world`, `setup`, `teardown` and the RPC helpers come from rpc_world.h.
  */
 #include "agent/join.h"
 #include "base/fs.h"

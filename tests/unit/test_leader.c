@@ -1,8 +1,12 @@
 // links: leader
 /*
- * Tests how the leader spreads tasks and handles node loss, updates, restarts and addresses. The
- * leader works in passes, each of which computes one transaction. The agents and the clock are
- * simulated in leader_world.h, where `new_service` creates the service "web" with the image "v1".
+ * Tests how the leader spreads tasks, allocates addresses, and handles node loss, updates and
+ * restarts. The leader works in passes, each of which computes one transaction.
+ *
+ * `struct world` (from leader_world.h) is a cluster with simulated agents and a simulated clock.
+ * `new_service` creates the service "web" with the image "v1". `w->index` is the index of the last
+ * Raft log entry. If `w->max_pass_objects` is set, a pass that changes more objects than that is
+ * rejected as too large.
  */
 #include "base/str.h"
 #include "tests/unit/leader_world.h"
@@ -46,9 +50,9 @@ static void one_pass_creates_and_places_tasks(void **state)
 }
 
 /*
- * No work may be due while a pass is being committed. Otherwise the leader's timer would fire again
- * and again with a deadline in the past. That would starve the event loop, and the manager would
- * lose the leadership.
+ * While a pass is being committed, the leader must not report that any work is due. Otherwise the
+ * leader's timer would fire again and again with a deadline in the past. That would starve the
+ * event loop, and the manager would lose its leadership.
  */
 static void nothing_is_due_while_a_pass_is_in_flight(void **state)
 {
@@ -86,8 +90,8 @@ static const Pb__Task *first_task(struct world *w)
 }
 
 /*
- * An agent never repeats a report that has been acknowledged, so the leader must keep each report
- * until a pass has committed it.
+ * An agent never repeats a task status report that has been acknowledged, so the leader must keep
+ * each report until a pass has committed it.
  */
 static void reports_in_a_failed_pass_are_not_lost(void **state)
 {
@@ -172,7 +176,7 @@ static void progress_reports_of_a_large_service_are_batched_but_failures_are_not
 	world_free(w);
 }
 
-static uint64_t due_in_ms(const struct world *w)
+static uint64_t ms_until_next_pass(const struct world *w)
 {
 	return leader_ms_until_due(w->leader, wall_ms(w), w->now_ms);
 }
@@ -181,7 +185,7 @@ static uint64_t due_in_ms(const struct world *w)
  * Commits passes until nothing is left to do. Meanwhile, the clock stands still and the agents send
  * no reports.
  */
-static void settle(struct world *w)
+static void run_passes_until_idle(struct world *w)
 {
 	do {
 		struct store_tx *tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
@@ -191,7 +195,10 @@ static void settle(struct world *w)
 	} while (leader_has_work(w->leader));
 }
 
-/* Runs a pass and fails it with `rc`. Returns the number of tasks that it would have written. */
+/*
+ * Computes a pass, and tells the leader that the commit failed with `rc`. Returns the number of
+ * tasks that the pass would have written.
+ */
 static size_t fail_pass(struct world *w, int rc)
 {
 	struct store_tx *tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
@@ -210,7 +217,7 @@ static size_t fail_pass(struct world *w, int rc)
 static void the_batching_delay_depends_on_the_number_of_replicas(void **state)
 {
 	static const struct {
-		uint64_t replicas, batch_ms;
+		uint64_t replicas, delay_ms;
 	} rows[] = {{199, 0}, {200, 20}, {2600, 250}};
 
 	(void)state;
@@ -219,22 +226,22 @@ static void the_batching_delay_depends_on_the_number_of_replicas(void **state)
 		const Pb__Task *t;
 
 		new_service(w, PB__SERVICE_MODE__REPLICATED, rows[i].replicas, NO_NETWORK);
-		settle(w);
+		run_passes_until_idle(w);
 		t = first_task(w);
 		report_state(w, t->node_id, t, PB__TASK_STATE__TASK_PREPARING);
-		assert_int_equal(leader_has_work(w->leader), rows[i].batch_ms == 0);
-		assert_int_equal(leader_is_batching(w->leader), rows[i].batch_ms != 0);
-		if (rows[i].batch_ms != 0) {
-			assert_int_equal(due_in_ms(w), rows[i].batch_ms);
-			w->now_ms += rows[i].batch_ms + 1;
-			assert_int_equal(due_in_ms(w), 0);
+		assert_int_equal(leader_has_work(w->leader), rows[i].delay_ms == 0);
+		assert_int_equal(leader_is_batching(w->leader), rows[i].delay_ms != 0);
+		if (rows[i].delay_ms != 0) {
+			assert_int_equal(ms_until_next_pass(w), rows[i].delay_ms);
+			w->now_ms += rows[i].delay_ms + 1;
+			assert_int_equal(ms_until_next_pass(w), 0);
 		}
-		settle(w);
+		run_passes_until_idle(w);
 		assert_false(leader_is_batching(w->leader));
 		/* A repeated report of a state other than RUNNING is batched in the same way. */
 		t = first_task(w);
 		report_state(w, t->node_id, t, PB__TASK_STATE__TASK_PREPARING);
-		assert_int_equal(leader_has_work(w->leader), rows[i].batch_ms == 0);
+		assert_int_equal(leader_has_work(w->leader), rows[i].delay_ms == 0);
 		world_free(w);
 	}
 }
@@ -249,18 +256,18 @@ static void the_back_off_after_each_failed_pass_doubles_up_to_five_seconds(void 
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
 	for (int round = 0; round < 3; round++) {
 		for (size_t i = 0; i < SW_COUNT(back_offs_ms); i++) {
-			w->now_ms += i > 0 ? due_in_ms(w) : 0;
+			w->now_ms += i > 0 ? ms_until_next_pass(w) : 0;
 			agents_tick(w);
 			fail_pass(w, SW_EIO);
-			assert_in_range(due_in_ms(w), back_offs_ms[i] * 3 / 4,
+			assert_in_range(ms_until_next_pass(w), back_offs_ms[i] * 3 / 4,
 					back_offs_ms[i] * 5 / 4);
 		}
-		/* A new term resets the back-off, and so does a conflict. */
+		/* Being elected again resets the back-off, and so does a conflict. */
 		if (round == 0) {
 			leader_end(w->leader);
 			leader_begin(w->leader, w->now_ms);
 		} else {
-			w->now_ms += due_in_ms(w);
+			w->now_ms += ms_until_next_pass(w);
 			fail_pass(w, SW_ECONFLICT);
 		}
 		assert_true(leader_has_work(w->leader));
@@ -268,17 +275,18 @@ static void the_back_off_after_each_failed_pass_doubles_up_to_five_seconds(void 
 	world_free(w);
 }
 
-static void a_reduced_pass_size_doubles_after_each_committed_pass(void **state)
+/* Whenever a pass is too large to commit, the limit on the size of a pass is divided by four. */
+static void a_reduced_pass_size_limit_doubles_after_each_committed_pass(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
 
 	(void)state;
-	settle(w);
+	run_passes_until_idle(w);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1000, NO_NETWORK);
 	for (int i = 0; i < 2; i++) {
 		fail_pass(w, SW_ETOOBIG);
-		w->now_ms += due_in_ms(w);
+		w->now_ms += ms_until_next_pass(w);
 	}
 	assert_in_range(fail_pass(w, SW_ECONFLICT), 120, 125);
 	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
@@ -305,12 +313,12 @@ static void a_former_leader_drops_its_pass_and_its_reports(void **state)
 	leader_record_description(w->leader, 1, &d);
 	assert_false(leader_has_work(w->leader));
 	assert_false(leader_is_batching(w->leader));
-	assert_int_equal(due_in_ms(w), UINT64_MAX);
+	assert_int_equal(ms_until_next_pass(w), UINT64_MAX);
 	leader_begin(w->leader, w->now_ms);
 	assert_false(leader_is_batching(w->leader));
-	leader_finish_pass(w->leader, SW_EUNKNOWN); /* the outcome of the earlier term's pass */
+	leader_finish_pass(w->leader, SW_EUNKNOWN); /* the outcome of the dropped pass */
 	assert_true(leader_has_work(w->leader));
-	settle(w);
+	run_passes_until_idle(w);
 	assert_int_equal(count_running(w, ALL_NODES), 1);
 	assert_int_equal(count_tasks(w, ALL_NODES, NULL, PB__TASK_STATE__TASK_ASSIGNED), 1);
 	assert_null(store_node(w->store, 1)->description);
@@ -324,7 +332,7 @@ static void removed_tasks_and_nodes_are_forgotten(void **state)
 	struct store_tx *tx;
 
 	(void)state;
-	settle(w);
+	run_passes_until_idle(w);
 	report_state(w, 1, &(Pb__Task){.id = 99}, PB__TASK_STATE__TASK_FAILED);
 	assert_false(leader_has_work(w->leader));
 	leader_record_description(w->leader, 1, &d);
@@ -333,9 +341,9 @@ static void removed_tasks_and_nodes_are_forgotten(void **state)
 		store_tx_remove(tx, PB__KIND__KIND_NODE, id);
 	assert_int_equal(commit(w, tx), 0);
 	leader_record_connection_refused(w->leader, 1, w->now_ms);
-	settle(w);
+	run_passes_until_idle(w);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_NODE), 0);
-	assert_int_equal(due_in_ms(w), UINT64_MAX);
+	assert_int_equal(ms_until_next_pass(w), UINT64_MAX);
 	world_free(w);
 }
 
@@ -350,7 +358,7 @@ static void marking_many_nodes_as_down_is_spread_over_passes(void **state)
 		add_node(w, tx, id);
 	assert_int_equal(commit(w, tx), 0);
 	leader_begin(w->leader, w->now_ms);
-	settle(w);
+	run_passes_until_idle(w);
 	w->max_pass_objects = 80;
 	run_for_ms(w, 7000);
 	for (uint64_t id = N_NODES + 1; id <= TOTAL_NODES; id++)
@@ -363,7 +371,7 @@ static void a_pass_that_is_too_large_is_repeated_with_fewer_changes(void **state
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
-	size_t previous_rows = SIZE_MAX;
+	size_t previous_row_count = SIZE_MAX;
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1000, NO_NETWORK);
@@ -376,8 +384,8 @@ static void a_pass_that_is_too_large_is_repeated_with_fewer_changes(void **state
 		leader_record_heartbeat(w->leader, 1, w->now_ms);
 		tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 		assert_non_null(tx);
-		assert_true(i < 2 || store_tx_row_count(tx) < previous_rows);
-		previous_rows = store_tx_row_count(tx);
+		assert_true(i < 2 || store_tx_row_count(tx) < previous_row_count);
+		previous_row_count = store_tx_row_count(tx);
 		store_tx_free(tx);
 		leader_finish_pass(w->leader, SW_ETOOBIG);
 	}
@@ -469,6 +477,10 @@ static void a_paused_leader_marks_no_node_as_down_when_it_resumes(void **state)
 	world_free(w);
 }
 
+/*
+ * The grace period is how long a node may be silent before it is marked as down. If the node's host
+ * refuses a connection, the host must still be up.
+ */
 static void a_refused_connection_restarts_the_grace_period(void **state)
 {
 	struct world *w = world_new();
@@ -522,7 +534,7 @@ static void set_ca_number(struct world *w, uint64_t node_id, uint32_t ca_number)
 	assert_int_equal(commit(w, tx), 0);
 }
 
-static void the_former_ca_is_trusted_while_a_node_needs_it(void **state)
+static void the_former_ca_is_trusted_while_a_ready_node_needs_it(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -598,7 +610,7 @@ static void a_global_service_has_one_task_on_each_available_node(void **state)
 	world_free(w);
 }
 
-static void an_update_replaces_tasks_one_by_one(void **state)
+static void an_update_replaces_tasks_gradually(void **state)
 {
 	struct world *w = world_new();
 
@@ -664,7 +676,7 @@ static void a_crash_loop_backs_off_and_history_is_bounded(void **state)
 {
 	static const struct {
 		int32_t limit;
-		uint64_t max_tasks; /* per slot, including one that may be stopping */
+		uint64_t max_tasks; /* per replica, including one that may be stopping */
 	} rows[] = {{5, 7}, {1, 2}, {0, 2}};
 
 	(void)state;
@@ -735,11 +747,11 @@ static void an_update_counts_failures_even_without_task_history(void **state)
  */
 static void a_thousand_crash_loops_need_few_log_entries(void **state)
 {
-	enum { N_TASKS = 1000, SECONDS = 60 };
+	enum { N_TASKS = 1000, DURATION_S = 60 };
 	struct world *w = world_new();
 	struct sw_rand rand;
 	int64_t *next_report_ms = sw_new_n(int64_t, N_TASKS);
-	uint32_t *restarts = sw_new_n(uint32_t, N_TASKS);
+	uint32_t *n_reports = sw_new_n(uint32_t, N_TASKS);
 	uint64_t index_before;
 
 	(void)state;
@@ -750,7 +762,7 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 	for (int i = 0; i < N_TASKS; i++)
 		next_report_ms[i] = (int64_t)(w->now_ms + sw_rand_below(&rand, 30000));
 	index_before = w->index;
-	for (uint64_t end_ms = w->now_ms + SECONDS * 1000; w->now_ms < end_ms; w->now_ms++) {
+	for (uint64_t end_ms = w->now_ms + DURATION_S * 1000; w->now_ms < end_ms; w->now_ms++) {
 		struct store_iter it = {0};
 		int i = 0;
 
@@ -764,8 +776,8 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 				continue;
 			s.task_id = t->id;
 			s.state = PB__TASK_STATE__TASK_RUNNING;
-			s.restarting = restarts[i] % 2 == 0;
-			s.restarts = ++restarts[i];
+			s.restarting = n_reports[i] % 2 == 0;
+			s.restarts = ++n_reports[i];
 			next_report_ms[i] = (int64_t)w->now_ms + (s.restarting ? 30000 : 20);
 			leader_record_status(w->leader, t->node_id, &s);
 		}
@@ -779,11 +791,11 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 		}
 	}
 	print_message("%llu log entries per second\n",
-		      (unsigned long long)(w->index - index_before) / SECONDS);
-	assert_true(w->index - index_before > SECONDS);
-	assert_true(w->index - index_before < 20 * SECONDS);
+		      (unsigned long long)(w->index - index_before) / DURATION_S);
+	assert_true(w->index - index_before > DURATION_S);
+	assert_true(w->index - index_before < 20 * DURATION_S);
 	free(next_report_ms);
-	free(restarts);
+	free(n_reports);
 	world_free(w);
 }
 
@@ -823,10 +835,9 @@ static void add_small_network(struct world *w)
 
 /*
  * A node's kernel may hang while its agent keeps running. The node then never confirms that it has
- * stopped sending connections to a task. After 10 s, the leader must release the task anyway, that
- * is, allow it to stop.
+ * stopped sending connections to a task. After 10 s, the leader must allow the task to stop anyway.
  */
-static void a_task_is_released_even_if_a_node_never_confirms_its_removal(void **state)
+static void a_task_may_stop_even_if_a_node_never_confirms_the_routing_change(void **state)
 {
 	struct world *w = world_new();
 
@@ -860,7 +871,7 @@ static void the_leader_continues_from_a_restored_snapshot(void **state)
 	snapshot = store_snapshot_begin(source->store);
 	n = store_snapshot_read(snapshot, data, sizeof data);
 	store_snapshot_end(snapshot);
-	settle(w);
+	run_passes_until_idle(w);
 	assert_int_equal(store_restore(w->store, data, n, NULL), 0);
 	w->index = source->index;
 	assert_true(leader_has_work(w->leader));
@@ -868,7 +879,7 @@ static void the_leader_continues_from_a_restored_snapshot(void **state)
 	 * A pass is due now, because the leader must start waiting for the nodes to confirm that
 	 * they can reach the task.
 	 */
-	assert_int_equal(due_in_ms(w), 0);
+	assert_int_equal(ms_until_next_pass(w), 0);
 	world_free(source);
 	world_free(w);
 }
@@ -888,7 +899,7 @@ static void addresses_of_removed_tasks_are_reused(void **state)
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		if (t->state == PB__TASK_STATE__TASK_NEW)
 			assert_non_null(strstr(t->message, "no free address"));
-	/* The network gets the first VXLAN ID (VNI) in the range. */
+	/* The network gets the lowest VXLAN ID (VNI) that the leader allocates. */
 	assert_int_equal(store_network(w->store, SMALL_NETWORK_ID)->vni, 1 << 23);
 	scale(w, 3);
 	run_for_ms(w, 300);
@@ -898,6 +909,7 @@ static void addresses_of_removed_tasks_are_reused(void **state)
 	world_free(w);
 }
 
+/* Adds a service with no replicas. */
 static void add_idle_service(struct world *w, struct store_tx *tx, unsigned i)
 {
 	Pb__Service *s = sw_new(Pb__Service);
@@ -1012,7 +1024,7 @@ int main(void)
 			progress_reports_of_a_large_service_are_batched_but_failures_are_not),
 		cmocka_unit_test(the_batching_delay_depends_on_the_number_of_replicas),
 		cmocka_unit_test(the_back_off_after_each_failed_pass_doubles_up_to_five_seconds),
-		cmocka_unit_test(a_reduced_pass_size_doubles_after_each_committed_pass),
+		cmocka_unit_test(a_reduced_pass_size_limit_doubles_after_each_committed_pass),
 		cmocka_unit_test(a_former_leader_drops_its_pass_and_its_reports),
 		cmocka_unit_test(removed_tasks_and_nodes_are_forgotten),
 		cmocka_unit_test(marking_many_nodes_as_down_is_spread_over_passes),
@@ -1024,17 +1036,17 @@ int main(void)
 		cmocka_unit_test(a_paused_leader_marks_no_node_as_down_when_it_resumes),
 		cmocka_unit_test(a_refused_connection_restarts_the_grace_period),
 		cmocka_unit_test(a_new_leader_waits_while_nodes_are_still_connecting),
-		cmocka_unit_test(the_former_ca_is_trusted_while_a_node_needs_it),
+		cmocka_unit_test(the_former_ca_is_trusted_while_a_ready_node_needs_it),
 		cmocka_unit_test(draining_a_node_moves_its_tasks_but_pausing_it_does_not),
 		cmocka_unit_test(a_global_service_has_one_task_on_each_available_node),
-		cmocka_unit_test(an_update_replaces_tasks_one_by_one),
+		cmocka_unit_test(an_update_replaces_tasks_gradually),
 		cmocka_unit_test(a_failing_update_pauses_or_rolls_back),
 		cmocka_unit_test(a_crash_loop_backs_off_and_history_is_bounded),
 		cmocka_unit_test(a_task_that_runs_long_enough_resets_the_back_off),
 		cmocka_unit_test(an_update_counts_failures_even_without_task_history),
 		cmocka_unit_test(a_thousand_crash_loops_need_few_log_entries),
 		cmocka_unit_test(rejected_tasks_are_retried_with_a_back_off),
-		cmocka_unit_test(a_task_is_released_even_if_a_node_never_confirms_its_removal),
+		cmocka_unit_test(a_task_may_stop_even_if_a_node_never_confirms_the_routing_change),
 		cmocka_unit_test(the_leader_continues_from_a_restored_snapshot),
 		cmocka_unit_test(addresses_of_removed_tasks_are_reused),
 		cmocka_unit_test(a_removed_service_leaves_nothing_behind),

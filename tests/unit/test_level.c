@@ -1,7 +1,8 @@
 // links: store
 /*
- * Tests which fields may be stored at each level. A cluster's level is the newest version of the
- * stored state that all of its nodes support.
+ * Tests levels, which are the version numbers of a cluster's stored state. A cluster runs at the
+ * highest level that all of its nodes support. A `struct level_change` gives the lowest level at
+ * which a field may be stored (or a whole message, if the field is NULL).
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -45,8 +46,8 @@ static void a_field_that_is_too_new_is_found_at_any_depth(void **state)
 	msg_free(&s->base);
 }
 
-/* A field that is explicitly set counts as used, even if its value is zero. */
-static void an_explicit_zero_counts_as_using_a_field(void **state)
+/* A field that is explicitly set is checked against the level, even if its value is zero. */
+static void a_field_that_is_too_new_is_found_even_if_it_is_set_to_zero(void **state)
 {
 	static const struct level_change changes[] = {
 		{LEVEL(0, 2), &pb__restart_policy__descriptor, "delay_ms"},
@@ -84,7 +85,7 @@ static void agent_reports_are_exempt_from_the_level_check(void **state)
 
 /*
  * Managers running release 0.1 know the object kinds up to KIND_VOLUME_COPY. Each later kind must
- * have a row in `level_changes`, and this program must support every level in that table.
+ * have a row in `level_changes`, and the current release must support every level in that table.
  */
 static void every_new_object_kind_has_a_level(void **state)
 {
@@ -107,7 +108,7 @@ static void every_new_object_kind_has_a_level(void **state)
 	}
 }
 
-static void a_node_supports_only_what_both_its_agent_and_its_manager_support(void **state)
+static void a_node_has_the_lower_level_of_its_agent_and_manager_processes(void **state)
 {
 	Pb__NodeDescription d = PB__NODE_DESCRIPTION__INIT;
 	Pb__Node n = PB__NODE__INIT;
@@ -118,14 +119,14 @@ static void a_node_supports_only_what_both_its_agent_and_its_manager_support(voi
 	assert_int_equal(level_of_node(&n), LEVEL_FIRST);
 	d.level = LEVEL(0, 3);
 	assert_int_equal(level_of_node(&n), LEVEL(0, 3));
-	n.raft_id = 1;
+	n.raft_id = 1; /* makes the node a manager */
 	n.manager_level = LEVEL(0, 2);
 	assert_int_equal(level_of_node(&n), LEVEL(0, 2));
 	n.manager_level = LEVEL(0, 4);
 	assert_int_equal(level_of_node(&n), LEVEL(0, 3));
 }
 
-static void the_first_change_newer_than_the_given_level_is_returned(void **state)
+static void the_first_unsupported_change_in_the_table_is_returned(void **state)
 {
 	static const struct level_change changes[] = {
 		{LEVEL(0, 2), &pb__mount__descriptor, "cache"},
@@ -179,11 +180,11 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_field_that_is_too_new_is_found_at_any_depth),
-		cmocka_unit_test(an_explicit_zero_counts_as_using_a_field),
+		cmocka_unit_test(a_field_that_is_too_new_is_found_even_if_it_is_set_to_zero),
 		cmocka_unit_test(agent_reports_are_exempt_from_the_level_check),
 		cmocka_unit_test(every_new_object_kind_has_a_level),
-		cmocka_unit_test(a_node_supports_only_what_both_its_agent_and_its_manager_support),
-		cmocka_unit_test(the_first_change_newer_than_the_given_level_is_returned),
+		cmocka_unit_test(a_node_has_the_lower_level_of_its_agent_and_manager_processes),
+		cmocka_unit_test(the_first_unsupported_change_in_the_table_is_returned),
 		cmocka_unit_test(the_error_for_an_unsupported_level_names_the_required_release),
 		cmocka_unit_test(a_field_that_is_too_new_is_found_in_any_list_item),
 	};

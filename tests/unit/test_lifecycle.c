@@ -2,10 +2,12 @@
 // with: lib/msg_text.c lib/transcript.c sim/sim_loop.c sim/sim_time.c
 /*
  * Tests the lifecycle of a task on its node, in virtual time. The runtime, the image store and the
- * network are scripted fakes. The transcripts in data/lifecycle (see lib/transcript.h) show the
- * calls to these fakes, the events (marked "!") and the reported statuses (marked "="). The table
- * at the end of this file lists the available commands; after each command, the agent gets 100 ms
- * to act.
+ * network are scripted fakes.
+ *
+ * The test cases are the transcripts in data/lifecycle: text files of commands and their expected
+ * output (see lib/transcript.h). The output shows the calls to the fakes, the events (marked "!")
+ * and the reported statuses (marked "="). The table at the end of this file lists the available
+ * commands; after each command, the agent gets 100 ms to act.
  */
 #include "agent/task/task.h"
 #include "base/fs.h"
@@ -38,7 +40,8 @@ enum {
 
 /*
  * The fake host's state for one task. `host.containers` is indexed by the task's ID. A sandbox is a
- * task's network namespace, and the operation "join" creates it.
+ * task's network namespace; the output shows its creation as "join". A probe is one run of the
+ * health check.
  */
 struct rt_container {
 	bool exists, has_health_check, has_start_period, has_sandbox;
@@ -63,14 +66,15 @@ static struct agent {
 } agents[MAX_AGENTS], *agent = agents;
 static struct sim sim;
 static struct sw_buf line_results = SW_BUF_INIT(MAX_TEXT);
-static char dir[] = "/tmp/test_lifecycle.XXXXXX";
+/* The agent keeps one record file per task in this folder. */
+static char records_dir[] = "/tmp/test_lifecycle.XXXXXX";
 
 static struct {
 	struct rt_container containers[MAX_TASKS];
 	char failing_op[16], refused_op[16], held_op[16]; /* set by "fail", "refuse" and "hold" */
-	struct rt_exec_result probe;                      /* the result of every health check */
+	struct rt_exec_result probe_result;               /* the result of every probe */
 	bool no_image, no_network, verbose, has_published_port; /* see the command "set" */
-	unsigned n_accepted, n_queued; /* the connection counts of every container */
+	unsigned n_accepted, n_queued; /* each container's accepted and queued connections */
 	uint64_t last_output_ms;
 } host;
 
@@ -94,12 +98,13 @@ static void print_result(const struct rt_container *c, const char *text)
 
 /* ---- asynchronous operations ---- */
 
-static void op_on_due(void *arg, bool should_run)
+/* Completes the operation in progress. `is_due` is false if the simulation has ended first. */
+static void op_on_due(void *arg, bool is_due)
 {
 	struct rt_container *c = arg;
 	const struct sw_error broken_error = {.code = SW_EIO, .msg = "broken"};
 
-	if (!should_run || c->op == NULL || sw_streq(c->op, host.held_op))
+	if (!is_due || c->op == NULL || sw_streq(c->op, host.held_op))
 		return;
 	const char *op = c->op;
 	const struct sw_error *err = sw_streq(op, host.failing_op) ? &broken_error : NULL;
@@ -189,14 +194,14 @@ const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *s)
 	return host.containers[s->task_id].has_sandbox ? "/ns" : NULL;
 }
 
-bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool serving,
+bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
 			       void (*applied)(void *arg), void *arg)
 {
 	struct rt_container *c = &host.containers[task_id];
 
 	(void)n;
 	if (host.has_published_port)
-		print_result(c, serving ? "serving" : "not-serving");
+		print_result(c, accepting ? "serving" : "not-serving");
 	c->on_routing_updated = applied;
 	c->routing_updated_arg = arg;
 	return host.has_published_port;
@@ -209,6 +214,10 @@ void net_sandbox_remove(struct net *n, uint64_t task_id)
 	host.containers[task_id].has_sandbox = false;
 }
 
+/*
+ * print_result identifies everything by its entry in `host.containers`, so the next two functions
+ * use a network ID as the index.
+ */
 void net_apply_view(struct net *n, const Pb__NetworkView *v)
 {
 	(void)n;
@@ -298,14 +307,14 @@ int rt_kill(struct rt_container *c, int signal, struct sw_error *err)
 	return 0;
 }
 
-static void probe_on_due(void *arg, bool should_run)
+static void probe_on_due(void *arg, bool is_due)
 {
 	struct rt_container *c = arg;
 	rt_exec_done_fn done = c->on_probe_done;
 
 	c->on_probe_done = NULL;
-	if (should_run && done != NULL)
-		done(&host.probe, c->probe_ctx);
+	if (is_due && done != NULL)
+		done(&host.probe_result, c->probe_ctx);
 }
 
 int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_exec_done_fn done,
@@ -350,7 +359,7 @@ struct rt_container *rt_next(struct rt *rt, struct rt_container *after)
 
 const struct rt_health *rt_health_check(const struct rt_container *c)
 {
-	static const struct rt_health check = {
+	static const struct rt_health without_start_period = {
 		.interval_ms = 10000, .timeout_ms = 3000, .start_interval_ms = 10000, .retries = 2};
 	static const struct rt_health with_start_period = {.interval_ms = 10000,
 							   .timeout_ms = 3000,
@@ -360,7 +369,7 @@ const struct rt_health *rt_health_check(const struct rt_container *c)
 
 	if (c->has_start_period)
 		return &with_start_period;
-	return c->has_health_check ? &check : NULL;
+	return c->has_health_check ? &without_start_period : NULL;
 }
 
 const char *rt_id(const struct rt_container *c)
@@ -489,7 +498,7 @@ static void do_restart_agent(char *args)
 	sim_process_init(&agent->process, &sim);
 	agent->tasks = tasks_new(&(struct tasks_env){.loop = &agent->process.loop,
 						     .rand = &sim.rand,
-						     .records_dir = dir,
+						     .records_dir = records_dir,
 						     .hostname = "n1",
 						     .arch = "x86_64",
 						     .allowed_privileges = privileges,
@@ -508,29 +517,29 @@ static void do_restart_agent(char *args)
 
 /* ---- commands ---- */
 
-static Pb__Assignments *staged; /* what the next "assign" sends along with its tasks */
+static Pb__Assignments *staged_message; /* what the next "assign" sends along with its tasks */
 
 static void do_begin_case(char *args)
 {
 	memset(&host, 0, sizeof host);
 	host.last_output_ms = sim.now_ms;
 	sw_rand_init(&sim.rand, 1);
-	msg_free((ProtobufCMessage *)staged);
-	staged = msg_text_read(&pb__assignments__descriptor,
-			       "revisions { id: r task { container { image: web } } }");
-	assert_int_equal(sw_remove_tree(dir, NULL), 0);
-	assert_int_equal(sw_mkdir_p(dir, 0700, NULL), 0);
+	msg_free((ProtobufCMessage *)staged_message);
+	staged_message = msg_text_read(&pb__assignments__descriptor,
+				       "revisions { id: r task { container { image: web } } }");
+	assert_int_equal(sw_remove_tree(records_dir, NULL), 0);
+	assert_int_equal(sw_mkdir_p(records_dir, 0700, NULL), 0);
 	do_restart_agent(args);
 }
 
 static void do_edit_spec(char *args)
 {
-	msg_text_edit(staged->revisions[0]->task, args);
+	msg_text_edit(staged_message->revisions[0]->task, args);
 }
 
 static void do_stage_fields(char *args)
 {
-	msg_text_edit(staged, args);
+	msg_text_edit(staged_message, args);
 }
 
 static void do_assign(char *args)
@@ -543,11 +552,11 @@ static void do_assign(char *args)
 				    "s revision_id: r slot: 1 desired: TASK_RUNNING %s }",
 				    *id, args);
 
-		msg_add(&staged->tasks, &staged->n_tasks,
+		msg_add(&staged_message->tasks, &staged_message->n_tasks,
 			msg_text_read(&pb__task_assignment__descriptor, text));
 	}
-	tasks_apply_assignments(agent->tasks, staged);
-	msg_text_edit(staged, "-snapshot -tasks -secrets -configs -registries -networks");
+	tasks_apply_assignments(agent->tasks, staged_message);
+	msg_text_edit(staged_message, "-snapshot -tasks -secrets -configs -registries -networks");
 }
 
 static void do_send(char *args)
@@ -585,9 +594,10 @@ static void do_set_probe_result(char *args)
 {
 	const char *code = transcript_word(&args);
 
-	host.probe =
+	host.probe_result =
 		(struct rt_exec_result){.code = atoi(code), .timed_out = sw_streq(code, "timeout")};
-	snprintf(host.probe.output, sizeof host.probe.output, "%s%s", args, *args != 0 ? "\n" : "");
+	snprintf(host.probe_result.output, sizeof host.probe_result.output, "%s%s", args,
+		 *args != 0 ? "\n" : "");
 }
 
 static void do_set_connection_counts(char *args)
@@ -602,19 +612,20 @@ static void do_reboot(char *args)
 	do_restart_agent(args);
 }
 
-static void do_fail(char *args)
+static void do_set_failing_op(char *args)
 {
 	snprintf(host.failing_op, sizeof host.failing_op, "%s", args);
 }
 
-static void do_refuse(char *args)
+static void do_set_refused_op(char *args)
 {
 	snprintf(host.refused_op, sizeof host.refused_op, "%s", args);
 }
 
-static void do_hold(char *args)
+static void do_set_held_op(char *args)
 {
 	snprintf(host.held_op, sizeof host.held_op, "%s", args);
+	/* Complete any operations that are no longer held. */
 	for (size_t i = 0; i < MAX_TASKS; i++)
 		op_on_due(&host.containers[i], true);
 }
@@ -682,8 +693,8 @@ static void do_list(char *args)
 
 static void do_rename_record(char *args)
 {
-	sw_autofree char *from = sw_asprintf("%s/%s", dir, sw_id(msg_text_id("a")).s),
-			 *to = sw_asprintf("%s/%s", dir, sw_id(msg_text_id(args)).s);
+	sw_autofree char *from = sw_asprintf("%s/%s", records_dir, sw_id(msg_text_id("a")).s),
+			 *to = sw_asprintf("%s/%s", records_dir, sw_id(msg_text_id(args)).s);
 
 	assert_int_equal(rename(from, to), 0);
 }
@@ -735,8 +746,9 @@ static const struct transcript_command commands[] = {
 	{"assign", do_assign},
 	{"send", do_send}, /* FIELDS: sends an arbitrary Assignments message */
 	/*
-	 * TASK CODE [oom] [lost] [incomplete] [unseen] [: REASON]; with "unseen", the agent is not
-	 * notified of the exit
+	 * TASK CODE [oom] [lost] [incomplete] [unseen] [: REASON]: the task's container exits.
+	 * "lost" means that the exit status is unknown, "incomplete" that the container's creation
+	 * was interrupted, and "unseen" that the agent is not notified.
 	 */
 	{"exit", do_exit},
 	{"crash", do_crash}, /* N: task "a" exits N times with status 1 */
@@ -744,19 +756,19 @@ static const struct transcript_command commands[] = {
 	{"probe", do_set_probe_result},
 	/* ACCEPTED QUEUED: sets these two connection counts for every container */
 	{"connections", do_set_connection_counts},
-	{"fail", do_fail},     /* [OPERATION]: this operation fails from now on */
-	{"refuse", do_refuse}, /* [OPERATION]: this operation cannot start from now on */
-	{"hold", do_hold},     /* [OPERATION]: this operation hangs until the next "hold" */
-	{"docker",
-	 do_docker_command}, /* start, stop, restart, kill N, exec or ps, applied to task "a" */
+	{"fail", do_set_failing_op},   /* [OPERATION]: this operation fails from now on */
+	{"refuse", do_set_refused_op}, /* [OPERATION]: this operation cannot start from now on */
+	{"hold", do_set_held_op},      /* [OPERATION]: this operation hangs until the next "hold" */
+	/* start|stop|restart|kill N|exec|ps: runs this Docker command on task "a" */
+	{"docker", do_docker_command},
 	{"agent", do_restart_agent},  /* the agent is killed and started again */
 	{"reboot", do_reboot},        /* like "agent", but the network namespaces are lost */
 	{"list", do_list},            /* describes all containers and networks */
 	{"rename", do_rename_record}, /* LETTER: renames the record file of task "a" */
-	{"drain", do_drain},          /* the node leaves the cluster */
+	{"drain", do_drain},          /* removes all tasks, as when leaving the cluster */
 	{"route", do_finish_routing}, /* completes the pending routing change for task "a" */
 	{"wait", do_wait},            /* SECONDS */
-	{"...", do_hide_results},     /* hides the line's results so far */
+	{"...", do_hide_results},     /* discards this line's earlier output */
 };
 
 static void run_line(struct transcript *t, const char *line)
@@ -777,12 +789,12 @@ static void tasks_behave_as_in_their_transcripts(void **state)
 	unsigned n_mismatches;
 
 	(void)state;
-	assert_non_null(mkdtemp(dir));
+	assert_non_null(mkdtemp(records_dir));
 	sim_init(&sim, 1);
 	sim.now_ms = 1000000;
 	sim_set_clocks(&sim);
 	n_mismatches = transcript_replay_folder("lifecycle", &ops);
-	assert_int_equal(sw_remove_tree(dir, NULL), 0);
+	assert_int_equal(sw_remove_tree(records_dir, NULL), 0);
 	assert_int_equal(n_mismatches, 0);
 }
 

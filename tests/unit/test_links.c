@@ -26,10 +26,13 @@
 
 #include <cmocka.h>
 
-static void the_mtu_leaves_room_for_each_tunnel(void **state)
+/*
+ * A view is a node's copy of a network's settings and endpoints. Only overlay networks have a VNI.
+ */
+static void the_mtu_leaves_room_for_vxlan_and_encryption_headers(void **state)
 {
 	static const struct {
-		const char *network;
+		const char *network_text;
 		uint32_t mtu;
 	} rows[] = {
 		{"spec { driver: bridge }", 1500},
@@ -45,8 +48,8 @@ static void the_mtu_leaves_room_for_each_tunnel(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autofree char *text =
-			sw_asprintf("version: 1 snapshot: true network { %s }", rows[i].network);
+		sw_autofree char *text = sw_asprintf("version: 1 snapshot: true network { %s }",
+						     rows[i].network_text);
 		sw_automsg Pb__NetworkView *m = msg_text_read(&pb__network_view__descriptor, text);
 		struct view *v = view_new(7);
 
@@ -69,6 +72,7 @@ static struct rtnetlink *enter_new_namespace(void)
 	return rtnl;
 }
 
+/* Sends the steps to the kernel in one batch. Each step is one change to the network setup. */
 static int apply_steps(struct rtnetlink *rtnl, const struct plan_step *steps, size_t n,
 		       struct sw_error *err)
 {
@@ -171,8 +175,9 @@ static void addresses_routes_and_rules_are_written(void **state)
 }
 
 /*
- * rtnetlink_read_state ignores fd77::1, because it returns only those IPv6 addresses that are
- * derived from an IPv4 address (see overlay/addr.h).
+ * Our IPv6 addresses are derived from IPv4 addresses (see overlay/addr.h), so they are written here
+ * as an IPv4 address and prefix length. rtnetlink_read_state ignores all other IPv6 addresses, such
+ * as fd77::1.
  */
 static void addresses_of_both_families_are_read(void **state)
 {
@@ -238,7 +243,7 @@ static void only_permanent_neighbours_are_read(void **state)
 }
 
 /* Deleting a missing interface does not count as an error; each of the other steps fails. */
-static void the_first_real_error_of_a_batch_is_reported(void **state)
+static void the_first_error_in_a_batch_is_reported(void **state)
 {
 	static const struct plan_step steps[] = {
 		{.op = PLAN_DEL_LINK, .name = "missing"},
@@ -357,12 +362,12 @@ static void interfaces_created_with_the_ip_command_are_read_correctly(void **sta
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_mtu_leaves_room_for_each_tunnel),
+		cmocka_unit_test(the_mtu_leaves_room_for_vxlan_and_encryption_headers),
 		cmocka_unit_test(interfaces_are_created_with_their_settings),
 		cmocka_unit_test(addresses_routes_and_rules_are_written),
 		cmocka_unit_test(addresses_of_both_families_are_read),
 		cmocka_unit_test(only_permanent_neighbours_are_read),
-		cmocka_unit_test(the_first_real_error_of_a_batch_is_reported),
+		cmocka_unit_test(the_first_error_in_a_batch_is_reported),
 		cmocka_unit_test(a_namespace_is_created_with_or_without_ipv6),
 		cmocka_unit_test(interfaces_created_with_the_ip_command_are_read_correctly),
 	};

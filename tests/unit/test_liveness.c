@@ -54,7 +54,7 @@ static void fixture_free(struct fixture *f)
 }
 
 /* Advances the time in small steps. Meanwhile, nodes 1 to `last_live_node` send heartbeats. */
-static void advance(struct fixture *f, uint64_t ms, uint64_t last_live_node)
+static void advance_time(struct fixture *f, uint64_t ms, uint64_t last_live_node)
 {
 	for (uint64_t end_ms = f->now_ms + ms; f->now_ms < end_ms;) {
 		f->now_ms += 100;
@@ -69,38 +69,41 @@ static void a_node_is_dead_after_the_grace_period(void **state)
 	struct fixture f = fixture_new();
 
 	(void)state;
-	advance(&f, 1000, LAST_NODE);
-	advance(&f, GRACE_MS - 100, LAST_NODE - 1);
+	advance_time(&f, 1000, LAST_NODE);
+	advance_time(&f, GRACE_MS - 100, LAST_NODE - 1);
 	assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
 	assert_int_equal(liveness_ms_until_due(f.liveness, f.now_ms), 100);
-	advance(&f, 100, LAST_NODE - 1);
+	advance_time(&f, 100, LAST_NODE - 1);
 	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
 	assert_true(liveness_is_node_alive(f.liveness, 1));
-	advance(&f, 100, LAST_NODE - 1);
+	advance_time(&f, 100, LAST_NODE - 1);
 	assert_int_equal(liveness_ms_until_due(f.liveness, f.now_ms), 0);
-	advance(&f, 100, LAST_NODE);
+	advance_time(&f, 100, LAST_NODE);
 	assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
 	fixture_free(&f);
 }
 
-/* While an agent is restarting, its host refuses connections. */
+/*
+ * While an agent is restarting, its host refuses connections, which shows that the host is still
+ * up. The agent has LIVENESS_RESTART_MS to come back.
+ */
 static void a_host_that_refuses_connections_is_alive_for_a_limited_time(void **state)
 {
 	struct fixture f = fixture_new();
-	uint64_t late_node_ids
-		[LAST_NODE]; /* nodes that have been silent for half the grace period */
+	/* A node is late once it has been silent for half the grace period. */
+	uint64_t late_node_ids[LAST_NODE];
 
 	(void)state;
-	advance(&f, 1000, LAST_NODE);
-	advance(&f, GRACE_MS / 2 - 100, LAST_NODE - 1);
+	advance_time(&f, 1000, LAST_NODE);
+	advance_time(&f, GRACE_MS / 2 - 100, LAST_NODE - 1);
 	assert_int_equal(liveness_late_nodes(f.liveness, late_node_ids, LAST_NODE), 0);
-	advance(&f, 100, LAST_NODE - 1);
+	advance_time(&f, 100, LAST_NODE - 1);
 	assert_int_equal(liveness_late_nodes(f.liveness, late_node_ids, LAST_NODE), 1);
 	assert_int_equal(late_node_ids[0], LAST_NODE);
 	for (uint64_t ms = GRACE_MS / 2; ms < LIVENESS_RESTART_MS; ms += 500) {
 		assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
 		liveness_record_refusal(f.liveness, LAST_NODE);
-		advance(&f, 500, LAST_NODE - 1);
+		advance_time(&f, 500, LAST_NODE - 1);
 	}
 	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
 	fixture_free(&f);
@@ -111,16 +114,16 @@ static void a_host_that_goes_silent_after_refusing_connections_is_dead(void **st
 	struct fixture f = fixture_new();
 
 	(void)state;
-	advance(&f, 1000, LAST_NODE);
-	advance(&f, 3000, LAST_NODE - 1);
+	advance_time(&f, 1000, LAST_NODE);
+	advance_time(&f, 3000, LAST_NODE - 1);
 	liveness_record_refusal(f.liveness, LAST_NODE);
-	advance(&f, GRACE_MS - 100, LAST_NODE - 1);
+	advance_time(&f, GRACE_MS - 100, LAST_NODE - 1);
 	assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
-	advance(&f, 100, LAST_NODE - 1);
+	advance_time(&f, 100, LAST_NODE - 1);
 	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
 	/* An earlier refusal does not extend the next grace period. */
-	advance(&f, 100, LAST_NODE);
-	advance(&f, GRACE_MS, LAST_NODE - 1);
+	advance_time(&f, 100, LAST_NODE);
+	advance_time(&f, GRACE_MS, LAST_NODE - 1);
 	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
 	fixture_free(&f);
 }
@@ -154,34 +157,35 @@ static void a_shorter_heartbeat_interval_restarts_the_grace_period(void **state)
 
 	(void)state;
 	set_heartbeat_interval(&f, 2, 30000);
-	advance(&f, 100, LAST_NODE);
-	advance(&f, 15000, 0);
+	advance_time(&f, 100, LAST_NODE);
+	advance_time(&f, 15000, 0);
 	set_heartbeat_interval(&f, 3, 1000);
-	advance(&f, GRACE_MS, 1);
+	advance_time(&f, GRACE_MS, 1);
 	assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
-	advance(&f, 100, 1);
+	advance_time(&f, 100, 1);
 	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
 	assert_true(liveness_is_node_alive(f.liveness, 1));
-	/* A longer interval does not restart the grace period. */
+	/* A longer interval extends the grace period, but does not restart it. */
 	set_heartbeat_interval(&f, 4, 1500);
-	advance(&f, 100, 1);
+	advance_time(&f, 100, 1);
 	assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
-	advance(&f, 2 * 1000, 1);
+	advance_time(&f, 2 * 1000, 1);
 	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
 	fixture_free(&f);
 }
 
-static void a_stall_of_the_leader_does_not_count_against_nodes(void **state)
+/* However long the leader stalls, only LIVENESS_MAX_GAP_MS of that time counts as silence. */
+static void a_stalled_leader_does_not_declare_nodes_dead(void **state)
 {
 	struct fixture f = fixture_new();
 
 	(void)state;
-	advance(&f, 1000, LAST_NODE);
+	advance_time(&f, 1000, LAST_NODE);
 	f.now_ms += 3600 * 1000;
 	assert_true(liveness_ms_until_due(f.liveness, f.now_ms) > 0);
 	liveness_set_time(f.liveness, f.now_ms);
 	assert_true(liveness_is_node_alive(f.liveness, 1));
-	advance(&f, GRACE_MS - LIVENESS_MAX_GAP_MS, 0);
+	advance_time(&f, GRACE_MS - LIVENESS_MAX_GAP_MS, 0);
 	assert_false(liveness_is_node_alive(f.liveness, 1));
 	fixture_free(&f);
 }
@@ -189,25 +193,25 @@ static void a_stall_of_the_leader_does_not_count_against_nodes(void **state)
 static void a_new_leader_waits_longer_while_nodes_are_still_reconnecting(void **state)
 {
 	struct fixture f = fixture_new();
-	uint64_t newcomer_id = 100;
+	uint64_t reconnecting_node_id = 100;
 
 	(void)state;
-	advance(&f, GRACE_MS - 100, 0);
+	advance_time(&f, GRACE_MS - 100, 0);
 	liveness_record_heartbeat(f.liveness, 1);
-	advance(&f, GRACE_MS / 2 - 100, 1);
+	advance_time(&f, GRACE_MS / 2 - 100, 1);
 	assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
-	advance(&f, 100, 1);
+	advance_time(&f, 100, 1);
 	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
 
 	liveness_start_tracking(f.liveness, f.now_ms);
 	for (uint64_t ms = 0; ms < LIVENESS_NEW_LEADER_WAIT_MS - 1000; ms += 1000) {
-		advance(&f, 1000, 1);
-		liveness_record_heartbeat(f.liveness, newcomer_id++);
+		advance_time(&f, 1000, 1);
+		liveness_record_heartbeat(f.liveness, reconnecting_node_id++);
 		assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
 	}
 	for (int i = 0; i < 2; i++) {
-		liveness_record_heartbeat(f.liveness, newcomer_id++);
-		advance(&f, 1000, 1);
+		liveness_record_heartbeat(f.liveness, reconnecting_node_id++);
+		advance_time(&f, 1000, 1);
 	}
 	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
 	fixture_free(&f);
@@ -219,23 +223,23 @@ static void a_connected_node_gets_no_extra_time_while_others_reconnect(void **st
 
 	(void)state;
 	liveness_record_heartbeat(f.liveness, 1);
-	advance(&f, GRACE_MS - 100, 0);
+	advance_time(&f, GRACE_MS - 100, 0);
 	liveness_record_heartbeat(f.liveness, 2);
-	assert_int_equal(liveness_ms_until_due(f.liveness, f.now_ms - 1),
-			 100); /* a past time counts as now */
-	advance(&f, 100, 0);
+	/* A time in the past is treated as the current time. */
+	assert_int_equal(liveness_ms_until_due(f.liveness, f.now_ms - 1), 100);
+	advance_time(&f, 100, 0);
 	assert_false(liveness_is_node_alive(f.liveness, 1));
 	fixture_free(&f);
 }
 
-static void extra_time_for_reconnecting_does_not_carry_over_to_the_next_term(void **state)
+static void extra_time_for_reconnecting_does_not_outlast_the_next_election(void **state)
 {
 	struct fixture f = fixture_new();
 
 	(void)state;
 	liveness_allow_reconnect_time(f.liveness);
 	liveness_start_tracking(f.liveness, f.now_ms);
-	advance(&f, GRACE_MS, 0);
+	advance_time(&f, GRACE_MS, 0);
 	assert_false(liveness_is_node_alive(f.liveness, 1));
 	fixture_free(&f);
 }
@@ -247,12 +251,12 @@ static void nodes_have_more_time_after_a_long_election(void **state)
 
 	(void)state;
 	liveness_allow_reconnect_time(f.liveness);
-	advance(&f, GRACE_MS + 3000, 1);
+	advance_time(&f, GRACE_MS + 3000, 1);
 	assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
-	advance(&f, LIVENESS_RECONNECT_MS - GRACE_MS - 3000, 1);
+	advance_time(&f, LIVENESS_RECONNECT_MS - GRACE_MS - 3000, 1);
 	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
 	liveness_start_tracking(f.liveness, f.now_ms); /* an ordinary change of leader */
-	advance(&f, GRACE_MS + 3000, 1);
+	advance_time(&f, GRACE_MS + 3000, 1);
 	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
 	fixture_free(&f);
 }
@@ -284,10 +288,10 @@ int main(void)
 		cmocka_unit_test(a_host_that_refuses_connections_is_alive_for_a_limited_time),
 		cmocka_unit_test(a_host_that_goes_silent_after_refusing_connections_is_dead),
 		cmocka_unit_test(a_shorter_heartbeat_interval_restarts_the_grace_period),
-		cmocka_unit_test(a_stall_of_the_leader_does_not_count_against_nodes),
+		cmocka_unit_test(a_stalled_leader_does_not_declare_nodes_dead),
 		cmocka_unit_test(a_new_leader_waits_longer_while_nodes_are_still_reconnecting),
 		cmocka_unit_test(a_connected_node_gets_no_extra_time_while_others_reconnect),
-		cmocka_unit_test(extra_time_for_reconnecting_does_not_carry_over_to_the_next_term),
+		cmocka_unit_test(extra_time_for_reconnecting_does_not_outlast_the_next_election),
 		cmocka_unit_test(nodes_have_more_time_after_a_long_election),
 		cmocka_unit_test(unknown_and_removed_nodes_are_not_alive),
 	};

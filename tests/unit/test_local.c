@@ -2,8 +2,9 @@
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 // wraps: vol_list vol_remove
 /*
- * Some calls on the agent's socket depend on other parts of the node. This program simulates those
- * parts and tests the calls. The transcripts are in data/local; see lib/script.h for their format.
+ * Tests the RPC methods on the agent's Unix socket that depend on other parts of the node. Those
+ * parts are simulated here. The test cases are the transcripts in data/local: text files of
+ * commands and their expected output (see lib/script.h).
  */
 #include "agent/local.h"
 #include "tests/lib/script.h"
@@ -12,10 +13,10 @@
 #include <sys/syscall.h>
 
 static struct identity identity = {.cert = "a certificate", .node_id = 7};
-static const struct host_check_env check_env;
+static const struct host_check_env host_check_env;
 static void (*on_leave_done)(void *arg);
 static void *on_leave_done_arg;
-static jmp_buf *exit_point; /* where _exit jumps to; NULL outside a handler */
+static jmp_buf *exit_jump_target; /* where _exit jumps to; NULL outside an RPC handler */
 
 const char *session_manager_address(const struct session *s)
 {
@@ -55,7 +56,7 @@ void join_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__Jo
 void host_check_start(const struct host_check_env *env, struct rpc_stream *s,
 		      const Pb__HostCheckRequest *r)
 {
-	SW_ASSERT(env == &check_env && s != NULL);
+	SW_ASSERT(env == &host_check_env && s != NULL);
 	script_print("check %s", r->advertise);
 }
 
@@ -75,23 +76,23 @@ int __wrap_vol_remove(struct vol_store *s, const char *name, struct sw_error *er
 	return script_injected_error(name, err);
 }
 
-/* An exit inside a handler is only recorded in the transcript. Any other exit is real. */
+/* An exit inside an RPC handler is only recorded in the transcript. Any other exit is real. */
 void _exit(int status)
 {
-	while (exit_point == NULL)
+	while (exit_jump_target == NULL)
 		syscall(SYS_exit_group, status);
 	script_print("exit %d", status);
-	longjmp(*exit_point, 1);
+	longjmp(*exit_jump_target, 1);
 }
 
-static int unlock(void *arg, const char *key, struct sw_error *err)
+static int fake_unlock(void *arg, const char *key, struct sw_error *err)
 {
 	(void)arg;
 	script_print("unlock with %s", key);
 	return script_injected_error("start", err);
 }
 
-static void leave(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
+static void fake_leave_or_stop(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 {
 	(void)arg;
 	on_leave_done = cb;
@@ -128,23 +129,23 @@ static void do_list_methods(char *args)
 	print_methods(local_image_methods);
 }
 
-/* Calls the method that takes this type of request. */
+/* Calls the method whose request type matches that of `request`. */
 static void dispatch(struct rpc_stream *s, const ProtobufCMessage *request, void *arg)
 {
 	static jmp_buf jump_buffer;
 
-	exit_point = &jump_buffer;
+	exit_jump_target = &jump_buffer;
 	if (setjmp(jump_buffer) == 0)
 		for (const struct rpc_method *m = local_methods; m->path != NULL; m++)
 			if (m->in == request->descriptor)
 				m->handle(s, request, arg);
-	exit_point = NULL;
+	exit_jump_target = NULL;
 }
 
 static const struct transcript_command commands[] = {
 	{"node", do_set_node_state},  /* [locked] [leaving]: sets the node's state */
 	{"left", do_finish_leaving},  /* the node has finished leaving or stopping */
-	{"methods", do_list_methods}, /* lists the methods; each must be local-only */
+	{"methods", do_list_methods}, /* lists the methods; all must be for local callers only */
 	{0},
 };
 
@@ -165,10 +166,10 @@ int main(void)
 {
 	static struct local_env env = {.loop = &script_loop,
 				       .identity = &identity,
-				       .host_check = &check_env,
-				       .unlock = unlock,
-				       .leave = leave,
-				       .stop = leave};
+				       .host_check = &host_check_env,
+				       .unlock = fake_unlock,
+				       .leave = fake_leave_or_stop,
+				       .stop = fake_leave_or_stop};
 
 	script_init();
 	return script_replay(&(struct script){"local", methods, commands, &env});

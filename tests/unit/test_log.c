@@ -18,15 +18,16 @@
 enum { N_LINES = 400000, N_FILES = 3, LINES_PER_SECOND = 1000 };
 
 static char dir[64];
-static char shared_log_path[80]; /* N_LINES lines, rotated into N_FILES files */
+/* A log that several tests share. It has N_LINES lines, rotated into N_FILES files. */
+static char shared_log_path[80];
 
 /*
- * Appends the lines numbered from `from` up to, but not including, `to`. Each line contains its
- * number n, and has a timestamp n milliseconds after 10:00:00.
+ * Appends the lines with numbers in the range [from, to). Each line contains its number n, and has
+ * a timestamp n milliseconds after 10:00:00.
  */
-static void write_lines(const char *name, int from, int to)
+static void write_lines(const char *path, int from, int to)
 {
-	FILE *f = fopen(name, "a");
+	FILE *f = fopen(path, "a");
 
 	assert_non_null(f);
 	for (int n = from; n < to; n++) {
@@ -38,14 +39,14 @@ static void write_lines(const char *name, int from, int to)
 	fclose(f);
 }
 
-/* Returns the Unix time, in nanoseconds, of second `s` of the log. */
+/* Returns the Unix time, in nanoseconds, at `s` seconds after the log starts. */
 static int64_t log_time_ns(int s)
 {
 	return (1797501600ll + s) * 1000000000; /* 2026-12-17T10:00:00Z */
 }
 
 /* Returns the number of bytes that this process has read. */
-static long long bytes_read(void)
+static long long total_bytes_read(void)
 {
 	FILE *f = fopen("/proc/self/io", "r");
 	long long n = 0;
@@ -55,6 +56,7 @@ static long long bytes_read(void)
 	return n;
 }
 
+/* Opens the shared log. `tail` limits reading to that many lines at the end; -1 means no limit. */
 static struct log_reader *open_log(int64_t since_ns, int64_t tail, bool follow)
 {
 	const struct log_options o = {.since_ns = since_ns, .tail = tail, .follow = follow};
@@ -91,13 +93,13 @@ static void the_last_lines_are_found_without_reading_the_whole_log(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		long long bytes_before = bytes_read();
+		long long bytes_before = total_bytes_read();
 		struct log_reader *r =
 			open_log(cases[i].since_s != 0 ? log_time_ns((int)cases[i].since_s) : 0,
 				 cases[i].tail, false);
 		int n = next_line_number(r);
 
-		assert_true(bytes_read() - bytes_before < 2 << 20);
+		assert_true(total_bytes_read() - bytes_before < 2 << 20);
 		assert_int_equal(n, cases[i].first_line);
 		for (int k = n + 1; n >= 0 && k < N_LINES; k++)
 			assert_int_equal(next_line_number(r), k);
@@ -131,10 +133,10 @@ static void each_call_reads_a_bounded_amount(void **state)
 
 	(void)state;
 	do {
-		long long bytes_before = bytes_read();
+		long long bytes_before = total_bytes_read();
 
 		rc = log_reader_next(r, &line, &err);
-		assert_true(bytes_read() - bytes_before < 1 << 20);
+		assert_true(total_bytes_read() - bytes_before < 1 << 20);
 		n_calls++;
 	} while (rc == LOG_AGAIN);
 	assert_int_equal(rc, LOG_RECORD);
@@ -148,27 +150,27 @@ static void each_call_reads_a_bounded_amount(void **state)
  */
 static void a_non_following_reader_stops_at_the_original_end(void **state)
 {
-	struct log_reader *not_following = open_log(0, 2, /* follow */ false),
-			  *following = open_log(0, 2, /* follow */ true);
+	struct log_reader *non_following_reader = open_log(0, 2, /* follow */ false),
+			  *following_reader = open_log(0, 2, /* follow */ true);
 	sw_autofree char *older_path = sw_asprintf("%s.3", shared_log_path);
 
 	(void)state;
-	assert_int_equal(next_line_number(not_following), N_LINES - 2);
-	assert_int_equal(next_line_number(following), N_LINES - 2);
+	assert_int_equal(next_line_number(non_following_reader), N_LINES - 2);
+	assert_int_equal(next_line_number(following_reader), N_LINES - 2);
 	write_lines(shared_log_path, N_LINES, N_LINES + 2);
-	assert_int_equal(next_line_number(not_following), N_LINES - 1);
-	assert_int_equal(next_line_number(not_following), -1);
+	assert_int_equal(next_line_number(non_following_reader), N_LINES - 1);
+	assert_int_equal(next_line_number(non_following_reader), -1);
 	for (int n = -1; n < 2; n++)
-		assert_int_equal(next_line_number(following), N_LINES + n);
-	assert_int_equal(next_line_number(following), -1);
+		assert_int_equal(next_line_number(following_reader), N_LINES + n);
+	assert_int_equal(next_line_number(following_reader), -1);
 	assert_int_equal(rename(shared_log_path, older_path), 0); /* a rotation */
 	write_lines(shared_log_path, N_LINES + 2, N_LINES + 3);
-	assert_int_equal(next_line_number(not_following), -1);
-	log_reader_close(not_following);
-	log_reader_close(following);
+	assert_int_equal(next_line_number(non_following_reader), -1);
+	log_reader_close(non_following_reader);
+	log_reader_close(following_reader);
 }
 
-static void a_non_following_reader_stops_if_its_last_file_is_gone(void **state)
+static void a_non_following_reader_stops_if_the_newest_file_is_replaced(void **state)
 {
 	sw_autofree char *newest_path = sw_asprintf("%s/gone", dir),
 			 *older_path = sw_asprintf("%s.1", newest_path),
@@ -180,7 +182,8 @@ static void a_non_following_reader_stops_if_its_last_file_is_gone(void **state)
 	write_lines(older_path, 0, 2);
 	write_lines(newest_path, 2, 3);
 	assert_int_equal(next_line_number(r), 0);
-	assert_int_equal(rename(newest_path, removed_path), 0); /* its inode must not be reused */
+	/* The file is renamed rather than deleted, so that the new file gets another inode. */
+	assert_int_equal(rename(newest_path, removed_path), 0);
 	write_lines(newest_path, 3, 4);
 	assert_int_equal(next_line_number(r), 1);
 	assert_int_equal(next_line_number(r), -1);
@@ -212,14 +215,14 @@ static void damaged_parts_of_a_log_are_skipped(void **state)
 
 static void lines_whose_timestamp_equals_since_ns_are_all_included(void **state)
 {
-	sw_autofree char *name = sw_asprintf("%s/burst", dir);
+	sw_autofree char *path = sw_asprintf("%s/burst", dir);
 	struct log_reader *r = log_reader_open(
-		name, &(struct log_options){.tail = -1, .since_ns = log_time_ns(1)});
+		path, &(struct log_options){.tail = -1, .since_ns = log_time_ns(1)});
 	FILE *f;
 
 	(void)state;
-	write_lines(name, 0, 1);
-	f = fopen(name, "a");
+	write_lines(path, 0, 1);
+	f = fopen(path, "a");
 	for (int n = 1; n < 5000; n++)
 		fprintf(f, "2026-12-17T10:00:01.000000000Z stdout F line %d\n", n);
 	fclose(f);
@@ -229,13 +232,13 @@ static void lines_whose_timestamp_equals_since_ns_are_all_included(void **state)
 
 static void skipping_a_large_damaged_part_takes_several_calls(void **state)
 {
-	sw_autofree char *name = sw_asprintf("%s/zeros", dir);
-	struct log_reader *r = log_reader_open(name, &(struct log_options){.tail = -1});
+	sw_autofree char *path = sw_asprintf("%s/zeros", dir);
+	struct log_reader *r = log_reader_open(path, &(struct log_options){.tail = -1});
 	struct log_record line;
 
 	(void)state;
-	write_lines(name, 0, 0);
-	assert_int_equal(truncate(name, 700 << 10), 0);
+	write_lines(path, 0, 0);
+	assert_int_equal(truncate(path, 700 << 10), 0);
 	assert_int_equal(log_reader_next(r, &line, NULL), LOG_AGAIN);
 	assert_int_equal(log_reader_next(r, &line, NULL), LOG_END);
 	log_reader_close(r);
@@ -257,7 +260,7 @@ static void a_read_error_is_reported(void **state)
 /* If a rotation removes the file being read, reading continues with the oldest remaining file. */
 static void a_slow_reader_continues_after_its_file_is_rotated_away(void **state)
 {
-	sw_autofree char *log_path = sw_asprintf("%s/own", dir),
+	sw_autofree char *log_path = sw_asprintf("%s/slow", dir),
 			 *older_path = sw_asprintf("%s.1", log_path);
 	const struct log_options o = {.tail = -1, .follow = true};
 	struct log_reader *r;
@@ -285,11 +288,11 @@ static int setup(void **state)
 		return -1;
 	snprintf(shared_log_path, sizeof shared_log_path, "%s/log", dir);
 	for (int i = 0; i < N_FILES; i++) {
-		sw_autofree char *name = i == 0 ? sw_strdup(shared_log_path)
+		sw_autofree char *path = i == 0 ? sw_strdup(shared_log_path)
 						: sw_asprintf("%s.%d", shared_log_path, i);
 		int lines_per_file = N_LINES / N_FILES, from = (N_FILES - 1 - i) * lines_per_file;
 
-		write_lines(name, from, i == 0 ? N_LINES : from + lines_per_file);
+		write_lines(path, from, i == 0 ? N_LINES : from + lines_per_file);
 	}
 	return 0;
 }
@@ -304,13 +307,13 @@ static int teardown(void **state)
 
 static void old_lines_are_found_while_a_rotation_is_in_progress(void **state)
 {
-	sw_autofree char *missing_log = sw_asprintf("%s/rotating", dir),
-			 *older_path = sw_asprintf("%s.1", missing_log);
+	sw_autofree char *missing_path = sw_asprintf("%s/rotating", dir),
+			 *older_path = sw_asprintf("%s.1", missing_path);
 	struct log_reader *r;
 
 	(void)state;
 	write_lines(older_path, 7, 8);
-	r = log_reader_open(missing_log, &(struct log_options){.tail = -1});
+	r = log_reader_open(missing_path, &(struct log_options){.tail = -1});
 	assert_int_equal(next_line_number(r), 7);
 	log_reader_close(r);
 }
@@ -343,7 +346,7 @@ int main(void)
 		cmocka_unit_test(the_log_is_read_completely_and_in_order),
 		cmocka_unit_test(each_call_reads_a_bounded_amount),
 		cmocka_unit_test(a_non_following_reader_stops_at_the_original_end),
-		cmocka_unit_test(a_non_following_reader_stops_if_its_last_file_is_gone),
+		cmocka_unit_test(a_non_following_reader_stops_if_the_newest_file_is_replaced),
 		cmocka_unit_test(damaged_parts_of_a_log_are_skipped),
 		cmocka_unit_test(lines_whose_timestamp_equals_since_ns_are_all_included),
 		cmocka_unit_test(skipping_a_large_damaged_part_takes_several_calls),

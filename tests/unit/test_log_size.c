@@ -1,8 +1,8 @@
 // links: consensus
 // with: sim/sim_time.c sim/sim_net.c sim/sim_disk.c sim/sim_member.c
 /*
- * The Raft log is kept in memory, so it must stay small even after many large entries have been
- * written.
+ * Tests that the Raft log, which is kept in memory, stays small even after many large entries have
+ * been written. The test simulates a Raft group with a single member.
  */
 #include "base/mem.h"
 #include "manager/consensus/core_internal.h"
@@ -39,9 +39,9 @@ static int restore_snapshot(void *arg, uint64_t index, const uint8_t *p, size_t 
 	return 0;
 }
 
-static void member_on_leader_changed(void *arg, bool leading, uint64_t leader)
+static void member_on_leader_changed(void *arg, bool is_leading, uint64_t leader_id)
 {
-	(void)arg, (void)leading, (void)leader;
+	(void)arg, (void)is_leading, (void)leader_id;
 }
 
 static void member_on_fatal(void *arg, const struct sw_error *reason)
@@ -101,8 +101,8 @@ static void the_size_of_the_log_is_bounded(void **state)
 
 	(void)state;
 	sim_init(&s, 1);
-	sim_member_init(&m, &net, /* net_index */ 0, /* members */ 1, &ops, &applied_index);
-	for (unsigned ms = 0; ms < 50; ms++) /* lets the first entry reach the disk */
+	sim_member_init(&m, &net, /* net_index */ 0, /* n_voters */ 1, &ops, &applied_index);
+	for (unsigned ms = 0; ms < 50; ms++) /* lets the initial configuration reach the disk */
 		advance_one_ms(&s);
 	assert_true(sim_member_boot(&m, (struct cons_core_options){.seed = 1}));
 	run_until(&s, &m, is_leader);

@@ -21,7 +21,7 @@
 struct fixture {
 	char dir[40], path[60];
 	struct logfile log;
-	struct stream out;
+	struct stream stream; /* the container's stdout or stderr */
 };
 
 static int setup(void **state)
@@ -34,7 +34,7 @@ static int setup(void **state)
 		return -1;
 	snprintf(f->path, sizeof f->path, "%s/log", f->dir);
 	f->log.path = f->path;
-	f->out.name = "stdout";
+	f->stream.name = "stdout";
 	return 0;
 }
 
@@ -49,25 +49,25 @@ static int teardown(void **state)
 	return 0;
 }
 
-static void append(struct fixture *f, const char *text)
+static void append_to_log(struct fixture *f, const char *text)
 {
-	log_add(&f->log, &f->out, text, strlen(text));
+	log_add(&f->log, &f->stream, text, strlen(text));
 }
 
 /*
- * Returns the lines of the log file with this suffix, without their timestamps and each followed by
- * "|". Returns "" if the file does not exist.
+ * Reads the log file whose name ends in `suffix`. Returns its lines without their timestamps, with
+ * "|" after each line. Returns "" if the file does not exist.
  */
 static char *read_log(const struct fixture *f, const char *suffix)
 {
 	sw_autofree char *path = sw_asprintf("%s%s", f->path, suffix), *content = NULL;
-	char *lines = sw_strdup(""), *save = NULL;
+	char *lines = sw_strdup(""), *strtok_state = NULL;
 	struct sw_error err;
 
 	if (sw_read_file(path, 1 << 20, &content, NULL, &err) != 0)
 		return lines;
-	for (char *line = strtok_r(content, "\n", &save); line != NULL;
-	     line = strtok_r(NULL, "\n", &save)) {
+	for (char *line = strtok_r(content, "\n", &strtok_state); line != NULL;
+	     line = strtok_r(NULL, "\n", &strtok_state)) {
 		char *extended_lines = sw_asprintf("%s%s|", lines, strchr(line, ' ') + 1);
 
 		free(lines);
@@ -82,15 +82,15 @@ static void lines_are_reassembled_from_partial_writes(void **state)
 	sw_autofree char *text = NULL;
 
 	log_open(&f->log);
-	append(f, "a");
-	append(f, "b\nc\n\nd");
-	log_flush(&f->log, &f->out);
+	append_to_log(f, "a");
+	append_to_log(f, "b\nc\n\nd");
+	log_flush(&f->log, &f->stream);
 	text = read_log(f, "");
 	/* F marks a full line, and P a partial one. */
 	assert_string_equal(text, "stdout F ab|stdout F c|stdout F |stdout P d|");
 }
 
-static void log_files_are_rotated_and_the_oldest_removed(void **state)
+static void log_files_are_rotated_and_the_oldest_one_is_removed(void **state)
 {
 	struct fixture *f = *state;
 	sw_autofree char *current_text = NULL, *previous_text = NULL, *removed_text = NULL;
@@ -100,7 +100,7 @@ static void log_files_are_rotated_and_the_oldest_removed(void **state)
 	f->log.max_files = 2;
 	log_open(&f->log);
 	for (const char *line = "1\n2\n3\n4\n5\n"; *line != 0; line += 2) {
-		log_add(&f->log, &f->out, line, 2);
+		log_add(&f->log, &f->stream, line, 2);
 		assert_int_equal(stat(f->path, &st), 0);
 		assert_true(st.st_size <= f->log.max_size);
 	}
@@ -122,8 +122,8 @@ static void a_long_line_is_split_and_read_back_with_its_stream_and_time(void **s
 
 	log_open(&f->log);
 	dprintf(f->log.fd, "damaged\n1970-01-02T00:00:01.000000002Z stdout F \n");
-	f->out.name = "stderr";
-	append(f, line);
+	f->stream.name = "stderr";
+	append_to_log(f, line);
 	assert_int_equal(log_reader_next(r, &record, NULL), LOG_RECORD);
 	assert_true(record.stream == LOG_STDOUT && record.len == 0 &&
 		    record.time_ns == 86401000000002);
@@ -142,11 +142,11 @@ static void lines_already_in_a_reopened_file_count_towards_the_limit(void **stat
 
 	f->log.max_size = 100;
 	log_open(&f->log);
-	append(f, "1\n2\n");
+	append_to_log(f, "1\n2\n");
 	close(f->log.fd);
 	f->log.size = 0;
 	log_open(&f->log);
-	append(f, "3\n");
+	append_to_log(f, "3\n");
 	text = read_log(f, "");
 	assert_string_equal(text, "stdout F 3|");
 }
@@ -156,8 +156,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(lines_are_reassembled_from_partial_writes, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(log_files_are_rotated_and_the_oldest_removed, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(log_files_are_rotated_and_the_oldest_one_is_removed,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_long_line_is_split_and_read_back_with_its_stream_and_time, setup,
 			teardown),

@@ -12,17 +12,20 @@
 
 #include <cmocka.h>
 
-enum { MAX_FIRINGS = 100 };
+enum { MAX_TIMER_CALLS = 100 };
 
 struct fixture {
-	struct sw_closer closer;
+	struct sw_closer closer; /* waits for the two handles below to close */
 	struct sw_timer timer;
 	struct sw_later deferred_call;    /* runs at the end of a loop iteration */
 	unsigned n_calls;                 /* how often the callbacks have run */
 	unsigned n_calls_before_deferred; /* `n_calls` when the deferred callback ran */
 };
 
-/* Stays busy for longer than one clock tick, as the leader does in a large cluster. */
+/*
+ * Stays busy for more than a millisecond, and then sets its timer to fire again at once. The
+ * leader's timer behaves like this in a large cluster.
+ */
 static void busy_timer_on_due(struct sw_timer *t)
 {
 	struct fixture *f = container_of(t, struct fixture, timer);
@@ -30,7 +33,7 @@ static void busy_timer_on_due(struct sw_timer *t)
 
 	while (sw_mono_ms() < until_ms)
 		continue;
-	if (++f->n_calls < MAX_FIRINGS)
+	if (++f->n_calls < MAX_TIMER_CALLS)
 		sw_timer_set(t, 0);
 }
 
@@ -85,7 +88,11 @@ static void callbacks_run_once_and_leave_the_loop_idle(void **state)
 	uv_loop_init(&loop);
 	sw_timer_init(&f.timer, &loop, NULL, counting_timer_on_due);
 	sw_later_init(&f.deferred_call, &loop, NULL, counting_deferred_call_on_run);
-	frozen_at_ms += 500; /* the timeout must count from now, not from the loop's cached time */
+	/*
+	 * Advance the clock without running the loop. The timer must not use the loop's cached
+	 * time.
+	 */
+	frozen_at_ms += 500;
 	sw_timer_set(&f.timer, 100);
 	loop_time_advance(&loop, 99);
 	assert_int_equal(f.n_calls, 0);
@@ -109,18 +116,18 @@ static void callbacks_run_once_and_leave_the_loop_idle(void **state)
  * Counts three steps: a job's work function, its completion callback, and the closing of the job's
  * owner. The owner uses a struct sw_closer to wait for the job.
  */
-static unsigned job_steps;
+static unsigned n_steps_done;
 
 static void job_on_step(struct sw_job *j)
 {
 	(void)j;
-	job_steps++;
+	n_steps_done++;
 }
 
 static void owner_on_closed(struct sw_closer *c)
 {
 	(void)c;
-	assert_int_equal(job_steps++, 2);
+	assert_int_equal(n_steps_done++, 2);
 }
 
 static void an_owner_is_closed_only_after_its_job_has_finished(void **state)
@@ -131,13 +138,13 @@ static void an_owner_is_closed_only_after_its_job_has_finished(void **state)
 		struct sw_job job = {0};
 		uv_loop_t loop;
 
-		job_steps = 0;
+		n_steps_done = 0;
 		uv_loop_init(&loop);
 		(use_own_thread ? sw_job_start_dedicated : sw_job_start)(&job, &loop, &closer,
 									 job_on_step, job_on_step);
 		sw_closer_close(&closer, owner_on_closed);
 		uv_run(&loop, UV_RUN_DEFAULT);
-		assert_int_equal(job_steps, 3);
+		assert_int_equal(n_steps_done, 3);
 		assert_int_equal(uv_loop_close(&loop), 0);
 	}
 }

@@ -1,7 +1,10 @@
 // links: manager
 /*
  * Runs several managers in one event loop, to test Raft membership, authentication between
- * managers, the forwarding of agent reports, and recovery.
+ * managers, the forwarding of agent reports, and recovery from the loss of a majority.
+ *
+ * `struct group` and its helpers come from manager_world.h. At the start of each test, only the
+ * first manager is running. `write_node` stores a node with the given ID and role.
  */
 #include "proto/level.h"
 #include "tests/unit/manager_world.h"
@@ -107,7 +110,7 @@ static void a_follower_forwards_agent_reports(void **state)
 
 /* ---- after a power failure ---- */
 
-/* Returns true if every manager knows a leader and lists the current address of `m`. */
+/* Returns true if every manager knows who the leader is, and lists the current address of `m`. */
 static bool is_known_everywhere(const struct group *g, const struct member *m)
 {
 	for (size_t i = 0; i < N_MANAGERS; i++) {
@@ -131,7 +134,7 @@ static void managers_find_each_other_after_all_their_addresses_change(void **sta
 	struct group *g = *state;
 
 	add_other_managers(g);
-	g->members[0].join[0] = g->members[0].address;
+	g->members[0].join[0] = g->members[0].address; /* the address to join through */
 	for (int round = 0; round < 2; round++) {
 		stop_all_managers(g);
 		for (size_t i = 0; i < N_MANAGERS; i++)
@@ -172,8 +175,11 @@ static bool has_event(const struct store *s, const char *action)
 	return false;
 }
 
-/* Each manager sends the leader a digest of its state. A mismatch produces an event. */
-static void managers_whose_states_diverge_raise_an_alarm(void **state)
+/*
+ * Each manager sends the leader a digest of its state. compare_digest compares it with the leader's
+ * own digest, and records an event if they differ.
+ */
+static void an_event_is_recorded_if_the_states_of_managers_diverge(void **state)
 {
 	struct group *g = *state;
 	struct manager *m = g->members[0].manager;
@@ -215,7 +221,7 @@ static void a_manager_too_old_for_the_cluster_level_cannot_join(void **state)
 {
 	struct group *g = *state;
 
-	write_node(g, WORKER_ID, PB__NODE_ROLE__MANAGER);
+	write_node(g, WORKER_ID, PB__NODE_ROLE__MANAGER); /* a worker that has been promoted */
 	store_set_supported_level(g->members[0].manager->store, LEVEL(9, 0));
 	commit_changes(g, raise_level);
 	assert_int_equal(request_raft_join(g, WORKER_ID), SW_EPRECOND);
@@ -256,8 +262,9 @@ int main(void)
 						group_teardown),
 		cmocka_unit_test_setup_teardown(a_manager_cannot_use_the_raft_id_of_another_manager,
 						group_setup, group_teardown),
-		cmocka_unit_test_setup_teardown(managers_whose_states_diverge_raise_an_alarm,
-						group_setup, group_teardown),
+		cmocka_unit_test_setup_teardown(
+			an_event_is_recorded_if_the_states_of_managers_diverge, group_setup,
+			group_teardown),
 		cmocka_unit_test_setup_teardown(managers_report_which_level_they_support,
 						group_setup, group_teardown),
 		cmocka_unit_test_setup_teardown(a_manager_too_old_for_the_cluster_level_cannot_join,

@@ -12,7 +12,7 @@
 
 static char *const managers[] = {(char *)"a", (char *)"b", (char *)"c", NULL};
 
-static void every_manager_is_tried_before_one_is_repeated(void **state)
+static void every_manager_is_tried_once_before_any_is_tried_again(void **state)
 {
 	(void)state;
 	for (uint64_t seed = 1; seed <= 200; seed++) {
@@ -49,7 +49,7 @@ static void managers_are_chosen_evenly(void **state)
 		assert_in_range(times_chosen[i], 900, 1100);
 }
 
-static void a_single_manager_is_tried_again(void **state)
+static void the_only_manager_is_tried_again_after_it_fails(void **state)
 {
 	char *const only_manager[] = {(char *)"a", NULL};
 	struct manager_choice c = {0};
@@ -90,9 +90,9 @@ static void fallbacks_are_tried_after_known_addresses(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(every_manager_is_tried_before_one_is_repeated),
+		cmocka_unit_test(every_manager_is_tried_once_before_any_is_tried_again),
 		cmocka_unit_test(managers_are_chosen_evenly),
-		cmocka_unit_test(a_single_manager_is_tried_again),
+		cmocka_unit_test(the_only_manager_is_tried_again_after_it_fails),
 		cmocka_unit_test(fallbacks_are_tried_after_known_addresses),
 	};
 

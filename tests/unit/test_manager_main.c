@@ -1,9 +1,14 @@
 // links: manager
 // with: lib/transcript.c
 /*
- * Tests how swarm-managerd handles its options and signals. The transcripts are in
- * data/manager_main. The manager is a fake, and the name of its state folder ("broken", "removed"
- * or "interrupted") selects how it behaves.
+ * Tests how swarm-managerd handles its options and signals. The test cases are the transcripts in
+ * data/manager_main: text files of commands and their expected output.
+ *
+ * The manager is a fake. Three names for its state folder select special behavior:
+ *
+ *   broken        the manager fails to start
+ *   removed       the manager reports a fatal error
+ *   interrupted   reloading fails, and the process gets SIGINT instead of SIGTERM
  */
 #include "tests/unit/daemon_world.h"
 
@@ -23,10 +28,11 @@ void keyfile_init(const char *path)
 int manager_new(uv_loop_t *loop, const struct manager_options *o, struct manager **ret,
 		struct sw_error *err)
 {
-	char name[16];
+	char process_name[16];
 
 	(void)loop;
-	SW_ASSERT(prctl(PR_GET_NAME, name) == 0 && sw_streq(name, "swarm-managerd"));
+	SW_ASSERT(prctl(PR_GET_NAME, process_name) == 0 &&
+		  sw_streq(process_name, "swarm-managerd"));
 	if (sw_streq(o->state_dir, "broken"))
 		return sw_fail(err, SW_EIO, "broken");
 	if (sw_streq(o->state_dir, "removed"))
@@ -39,8 +45,8 @@ int manager_new(uv_loop_t *loop, const struct manager_options *o, struct manager
 	print_setting_list("join", o->join);
 	manager.options = *o;
 	*ret = &manager;
-	raise(SIGPIPE);
-	raise(SIGHUP);
+	raise(SIGPIPE); /* must be ignored */
+	raise(SIGHUP);  /* must cause a reload once the start is complete */
 	return 0;
 }
 
@@ -48,7 +54,7 @@ int manager_reload(struct manager *m, struct sw_error *err)
 {
 	bool interrupted = sw_streq(m->options.state_dir, "interrupted");
 
-	SW_ASSERT(sw_mark_loop_thread(true));
+	SW_ASSERT(sw_mark_loop_thread(true)); /* true if already marked as an event loop thread */
 	dprintf(1, "reload\n");
 	raise(interrupted ? SIGINT : SIGTERM);
 	return interrupted ? sw_fail(err, SW_EIO, "no key") : 0;
