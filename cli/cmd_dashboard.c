@@ -37,7 +37,7 @@ static int resolve_stack_images(void *arg, const struct compose_result *stack,
 	 */
 	cli.saved_context = (char *)(cli.client_options.context ?: "");
 	cli_redirect_warnings(warning_stream);
-	rc = resolve_stack(&cli, stack, RESOLVE_ALWAYS, err);
+	rc = resolve_images_for_stack(&cli, stack, RESOLVE_ALWAYS, err);
 	cli_redirect_warnings(NULL);
 	fclose(warning_stream);
 	sw_buf_add(warnings, text, n);

@@ -250,7 +250,7 @@ int cmd_inspect(struct cli *cli, struct sw_error *err)
 	rc = cmd_for_each_arg(cli, inspect_argument, &inspection, err);
 	fwrite(sw_buf_str(&inspection.text), 1, inspection.text.len, stdout);
 	if (json_array_size(results) > 0)
-		(void)!cmd_print_inspected(cli, results, err);
+		(void)!cmd_print_inspect_output(cli, results, err);
 	sw_buf_fini(&inspection.text);
 	objects_fini(&inspection.view.networks);
 	objects_fini(&inspection.view.revisions);

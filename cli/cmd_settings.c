@@ -183,7 +183,7 @@ static const struct {
 	{"webhook-only", set_webhook_filter},
 };
 
-bool settings_has_options(const struct cli *cli)
+bool settings_any_option_given(const struct cli *cli)
 {
 	for (size_t i = 0; i < SW_COUNT(setting_options); i++)
 		if (cli_get(cli, setting_options[i].option) != NULL)
@@ -260,7 +260,7 @@ int cmd_cluster_update(struct cli *cli, struct sw_error *err)
 {
 	int rc;
 
-	if (!settings_has_options(cli))
+	if (!settings_any_option_given(cli))
 		return sw_fail(err, SW_EINVAL,
 			       "no changes were specified: see swarmctl update --help");
 	if (cli_get(cli, "webhook-only") != NULL &&
@@ -299,7 +299,7 @@ int cmd_cluster_inspect(struct cli *cli, struct sw_error *err)
 		if (r->cluster->level_held)
 			r->cluster->next_level_ms = 0;
 		json_array_append_new(results, describe_cluster(r, cmd_has_template(cli)));
-		rc = cmd_print_inspected(cli, results, err);
+		rc = cmd_print_inspect_output(cli, results, err);
 	}
 	return rc;
 }

@@ -130,7 +130,7 @@ int cmd_stack_plan(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = resolve_parse_policy(cli_get(cli, "resolve-image"), &policy, err);
 	if (rc == 0)
-		rc = resolve_stack(cli, &stack_file, policy, err);
+		rc = resolve_images_for_stack(cli, &stack_file, policy, err);
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
 	if (rc == 0) {
@@ -212,7 +212,7 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	if (rc == 0 && options.build_images)
 		rc = build_stack_images(cli, &stack_file, err);
 	if (rc == 0)
-		rc = resolve_stack(cli, &stack_file, policy, err);
+		rc = resolve_images_for_stack(cli, &stack_file, policy, err);
 	if (rc == 0 && cli_flag(cli, "with-registry-auth"))
 		rc = send_registry_credentials(cli, stack_file.spec, err);
 	if (rc == 0) {

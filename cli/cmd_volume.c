@@ -214,7 +214,7 @@ int cmd_volume_inspect(struct cli *cli, struct sw_error *err)
 			json_array_append_new(results, object);
 	}
 	if (rc == 0)
-		rc = cmd_print_inspected(cli, results, err);
+		rc = cmd_print_inspect_output(cli, results, err);
 	return rc;
 }
 

@@ -19,7 +19,7 @@ struct outcome_input {
 	bool rollback_requested;
 };
 
-/** Task counts of one service. */
+/** The result of counting a service's tasks. */
 struct outcome_tally {
 	uint64_t running; /* for a job, the number of completed tasks */
 	uint64_t desired;
@@ -28,7 +28,7 @@ struct outcome_tally {
 	 * the monitor period.
 	 */
 	uint64_t ready;
-	const Pb__Task *problem_task; /* the task with the latest error or reason for waiting */
+	const Pb__Task *problem_task; /* the task that most recently failed or was held up */
 };
 
 struct outcome_tally outcome_count_tasks(const struct outcome_input *input, const Pb__Service *s);

@@ -126,7 +126,7 @@ bool cmd_has_template(const struct cli *cli)
 	return format != NULL && !sw_streq(format, "json");
 }
 
-int cmd_print_inspected(struct cli *cli, const json_t *objects, struct sw_error *err)
+int cmd_print_inspect_output(struct cli *cli, const json_t *objects, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(MAX_OUTPUT_BYTES);
 	int rc = 0;
@@ -200,6 +200,7 @@ char *cmd_format_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t
 					    ? protocols[ports[i]->protocol]
 					    : "?";
 
+		/* A task shows only host-mode ports; a service shows only the others. */
 		if (is_host_mode != (t != NULL))
 			continue;
 		sw_buf_addf(&b, "%s%s:%u->%u/%s", b.len > 0 ? ", " : "",
@@ -212,7 +213,7 @@ char *cmd_format_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t
 	return sw_buf_take(&b);
 }
 
-/* Counts the service's tasks that are in progress. */
+/* Counts the service's tasks that are meant to run and have not ended. */
 static uint64_t count_live_tasks(const Pb__Service *s, const struct objects *tasks)
 {
 	uint64_t n = 0;
@@ -234,7 +235,7 @@ void cmd_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t
 		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
 
 		if (t->service_id != s->id || t->desired > PB__TASK_STATE__TASK_RUNNING)
-			continue;
+			continue; /* not this service's task, or not meant to keep running */
 		desired++;
 		running += t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting;
 	}

@@ -1,6 +1,6 @@
 /**
- * Helpers for command handlers: fetching lists of objects, and printing them according to --format
- * and --filter.
+ * Helpers for command handlers: iterating over arguments, fetching objects, and printing them
+ * according to --format and --filter.
  */
 #pragma once
 
@@ -42,7 +42,8 @@ int cmd_print_rows(struct cli *cli, json_t *rows, const char *default_format,
 /** Whether --format is given and is a template rather than "json". */
 bool cmd_has_template(const struct cli *cli);
 /** Prints objects for `inspect`: as JSON, or according to --format. */
-int cmd_print_inspected(struct cli *cli, const json_t *objects, struct sw_error *err) SW_MUST_CHECK;
+int cmd_print_inspect_output(struct cli *cli, const json_t *objects,
+			     struct sw_error *err) SW_MUST_CHECK;
 /** Fetches all objects of a kind. */
 int cmd_list(struct cli *cli, Pb__Kind kind, struct objects *ret,
 	     struct sw_error *err) SW_MUST_CHECK;
@@ -55,15 +56,15 @@ void *cmd_find_by_id(const struct objects *list, uint64_t id);
 json_t *cmd_labels_to_json(Pb__KeyValue *const *kv, size_t n);
 /**
  * Formats the ports that are published on every node, as in "*:80->8080/tcp, …". If `t` is not
- * NULL, formats that task's host-mode ports instead.
+ * NULL, formats the ports that this task publishes on its own node (host mode) instead.
  */
 char *cmd_format_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t);
 /** Counts a service's running and desired tasks. */
 void cmd_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t *ret_running,
 		     uint64_t *ret_desired);
 /**
- * Counts the completed tasks of a job's last run, and the total that the run needs. Returns false
- * if the service is not a job.
+ * Reports how many tasks of a job's last run have completed, and how many must complete in total.
+ * Returns false if the service is not a job.
  */
 bool cmd_count_completed_tasks(const Pb__Service *s, const struct objects *tasks,
 			       uint64_t *ret_completed, uint64_t *ret_total);
@@ -82,5 +83,5 @@ int cmd_print_tasks(struct cli *cli, const struct objects *tasks,
 /** Sorts the services by name, and prints them as `service ls` does. */
 int cmd_print_services(struct cli *cli, const struct objects *services,
 		       struct sw_error *err) SW_MUST_CHECK;
-/** Generates a name from the image's name and a random suffix. The caller frees it. */
+/** Generates a name from the image's name and a random suffix. The caller frees the result. */
 char *cmd_generate_name(const char *image);

@@ -13,19 +13,22 @@ const struct cli_option cli_global_options[] = {
 	{0},
 };
 
-/* If the arguments begin with `words`, returns the number of words. Otherwise returns 0. */
+/*
+ * `words` is a space-separated list, such as "service ls". If the arguments begin with those words,
+ * returns the number of words. Otherwise returns 0.
+ */
 int cli_match_words(const char *words, int argc, char **argv)
 {
-	const char *w = words;
+	const char *rest = words;
 	int n = 0;
 
-	while (*w != 0) {
-		size_t len = strcspn(w, " ");
+	while (*rest != 0) {
+		size_t len = strcspn(rest, " ");
 
-		if (n >= argc || strlen(argv[n]) != len || strncmp(w, argv[n], len) != 0)
+		if (n >= argc || strlen(argv[n]) != len || strncmp(rest, argv[n], len) != 0)
 			return 0;
 		n++;
-		w += len + (w[len] == ' ');
+		rest += len + (rest[len] == ' ');
 	}
 	return n;
 }
@@ -78,7 +81,7 @@ static bool is_true_or_false(const char *s)
 	return sw_streq(s, "true") || sw_streq(s, "false");
 }
 
-/* `owned_` marks a parameter that the function takes ownership of and frees. */
+/* Reports an unknown option, with advice if we have any. Frees `owned_option`. */
 static int fail_unknown_option(const struct command *c, char *owned_option, struct sw_error *err)
 {
 	sw_autofree char *option = owned_option;
@@ -99,7 +102,7 @@ static int parse_long_option(struct cli *cli, const struct command *c, int argc,
 
 	if (o == NULL)
 		return fail_unknown_option(c, sw_asprintf("--%.*s", (int)name_len, name), err);
-	if (o->placeholder == NULL) {
+	if (o->placeholder == NULL) { /* a boolean option */
 		if (value != NULL && !is_true_or_false(value))
 			return sw_fail(err, SW_EINVAL, "--%s takes true or false, not \"%s\"",
 				       o->name, value);

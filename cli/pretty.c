@@ -1,3 +1,4 @@
+/* `inspect --pretty`: turns an object in Docker's JSON format into human-readable text. */
 #include "cli/pretty.h"
 
 #include "base/mem.h"

@@ -11,11 +11,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { N_HUB_KEYS = 3 };
+enum { N_DOCKER_HUB_KEYS = 3 };
 
 /* The keys under which config.json may list Docker Hub. `docker login` uses the first. */
-static const char *const docker_hub_keys[N_HUB_KEYS] = {"https://index.docker.io/v1/", "docker.io",
-							"index.docker.io"};
+static const char *const docker_hub_keys[N_DOCKER_HUB_KEYS] = {"https://index.docker.io/v1/",
+							       "docker.io", "index.docker.io"};
 
 static char *config_path(void)
 {
@@ -31,6 +31,10 @@ static const char *config_key_for_host(const char *host)
 	return sw_streq(host, "docker.io") ? docker_hub_keys[0] : host;
 }
 
+/*
+ * Returns the name of the registry's credential helper, or NULL. `stored_auth` holds the
+ * credentials that config.json itself has for the registry, if any.
+ */
 static const char *find_credential_helper(const json_t *config, const char *host,
 					  const char *stored_auth)
 {
@@ -55,7 +59,7 @@ static const char *find_stored_auth(const json_t *config, const char *host)
 	sw_autofree char *url = sw_asprintf("https://%s", host);
 	const char *auth = NULL;
 
-	for (int k = 0; k < N_HUB_KEYS && auth == NULL && sw_streq(host, "docker.io"); k++)
+	for (int k = 0; k < N_DOCKER_HUB_KEYS && auth == NULL && sw_streq(host, "docker.io"); k++)
 		auth = json_string_value(
 			json_object_get(json_object_get(auths, docker_hub_keys[k]), "auth"));
 	if (auth == NULL)

@@ -26,13 +26,14 @@ int resolve_parse_policy(const char *text, enum resolve_policy *ret, struct sw_e
 }
 
 /*
- * Finds the existing service with the same name as `spec`. Returns that service's image if the
+ * Finds the deployed service with the same name as `spec`. Returns that service's image if the
  * image is pinned to a digest and has the same tag as the image in `spec`. Otherwise returns NULL.
  */
-static const char *find_deployed_image(const struct objects *existing, const Pb__ServiceSpec *spec)
+static const char *find_deployed_image(const struct objects *deployed_services,
+				       const Pb__ServiceSpec *spec)
 {
-	for (size_t i = 0; i < existing->n; i++) {
-		const Pb__ServiceSpec *s = ((const Pb__Service *)existing->items[i])->spec;
+	for (size_t i = 0; i < deployed_services->n; i++) {
+		const Pb__ServiceSpec *s = ((const Pb__Service *)deployed_services->items[i])->spec;
 		const char *image = s->task->container->image;
 
 		if (sw_streq(s->name, spec->name))
@@ -106,8 +107,8 @@ static bool digest_matches(const Pb__ResolvedImage *resolved, const char *pinned
 
 /*
  * Replaces *image with the same image pinned to its digest. `deployed_image` is the service's
- * current image, or NULL. If the lookup failed or found the same content, *image is set to
- * `deployed_image` instead.
+ * current image, or NULL. If the lookup failed, or showed that the image has not changed,
+ * `deployed_image` is used instead.
  */
 static void pin_image(char **image, const Pb__ResolvedImage *resolved, const char *deployed_image)
 {
@@ -131,7 +132,8 @@ static bool needs_lookup(const char *image, const char *deployed_image, enum res
 }
 
 int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
-		   const struct objects *existing, enum resolve_policy policy, struct sw_error *err)
+		   const struct objects *deployed_services, enum resolve_policy policy,
+		   struct sw_error *err)
 {
 	struct sw_strmap image_names = {0};
 	Pb__ImageResolveReply *reply = NULL;
@@ -139,7 +141,7 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 
 	for (size_t i = 0; i < n; i++) {
 		char **image = &specs[i]->task->container->image;
-		const char *deployed_image = find_deployed_image(existing, specs[i]);
+		const char *deployed_image = find_deployed_image(deployed_services, specs[i]);
 
 		if (needs_lookup(*image, deployed_image, policy))
 			sw_strmap_set(&image_names, *image, cli); /* the value is a dummy */
@@ -154,7 +156,7 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 
 			if (sw_streq(*image, image_names.entries[k].key))
 				pin_image(image, reply->images[k],
-					  find_deployed_image(existing, specs[i]));
+					  find_deployed_image(deployed_services, specs[i]));
 		}
 	if (reply != NULL)
 		msg_free(&reply->base);

@@ -20,19 +20,19 @@ int resolve_parse_policy(const char *text, enum resolve_policy *ret,
 			 struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Adds a digest to each image that has none. `existing` lists the services that are already
- * deployed. A service whose image tag is unchanged keeps its digest, unless a lookup finds
- * different content. An image that can't be resolved causes a warning and is pulled by its tag.
+ * Adds a digest to each image that has none. If a service is in `deployed_services` and its image
+ * tag is unchanged, it keeps its digest, unless a lookup shows that the tag now points to another
+ * image. If an image can't be resolved, a warning is printed, and the nodes pull the image by its
+ * tag.
  */
 int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
-		   const struct objects *existing, enum resolve_policy policy,
+		   const struct objects *deployed_services, enum resolve_policy policy,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** Like resolve_images, for a new service or a changed image; respects `--no-resolve-image`. */
 int resolve_service_image(struct cli *cli, Pb__ServiceSpec *spec,
 			  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Calls resolve_images for the services in a stack file, with the stack's deployed services as
- * `existing`.
+ * Fetches a stack's deployed services, and calls resolve_images for the services in its stack file.
  */
-int resolve_stack(struct cli *cli, const struct compose_result *loaded_stack,
-		  enum resolve_policy policy, struct sw_error *err) SW_MUST_CHECK;
+int resolve_images_for_stack(struct cli *cli, const struct compose_result *loaded_stack,
+			     enum resolve_policy policy, struct sw_error *err) SW_MUST_CHECK;

@@ -11,7 +11,8 @@
 
 /*
  * With Docker Compose, a bind mount refers to a folder on the local host. In a cluster, it refers
- * to a folder on whichever node runs the task.
+ * to a folder on whichever node runs the task. For each bind mount with a relative source path,
+ * relative_binds gives its position in the stack file.
  */
 static int warn_about_relative_binds(struct cli *cli, const struct compose_result *loaded_stack,
 				     struct sw_error *err)
@@ -19,15 +20,16 @@ static int warn_about_relative_binds(struct cli *cli, const struct compose_resul
 	sw_auto(objects) struct objects nodes = {0};
 	int rc = loaded_stack->relative_binds ? cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err) : 0;
 
-	for (char **folder = loaded_stack->relative_binds; nodes.n > 1 && *folder != NULL; folder++)
+	for (char **position = loaded_stack->relative_binds; nodes.n > 1 && *position != NULL;
+	     position++)
 		cli_warn("%s: this is a different folder on each node; "
 			 "to give every node the same files, use a config",
-			 *folder);
+			 *position);
 	return rc;
 }
 
-int resolve_stack(struct cli *cli, const struct compose_result *loaded_stack,
-		  enum resolve_policy policy, struct sw_error *err)
+int resolve_images_for_stack(struct cli *cli, const struct compose_result *loaded_stack,
+			     enum resolve_policy policy, struct sw_error *err)
 {
 	sw_auto(objects) struct objects deployed_services = {0};
 	sw_automsg Pb__Stack *stack = NULL;
@@ -37,8 +39,8 @@ int resolve_stack(struct cli *cli, const struct compose_result *loaded_stack,
 	if (rc == 0)
 		rc = client_get(c, PB__KIND__KIND_STACK, loaded_stack->spec->name, &stack, err);
 	if (rc == 0)
-		rc = cmd_list_filtered(cli, PB__KIND__KIND_SERVICE, stack->id, 0, 0,
-				       &deployed_services, err);
+		rc = cmd_list_filtered(cli, PB__KIND__KIND_SERVICE, stack->id, 0 /* any service */,
+				       0 /* any node */, &deployed_services, err);
 	else if (rc == SW_ENOTFOUND)
 		rc = 0;
 	if (rc == 0)

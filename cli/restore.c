@@ -1,3 +1,7 @@
+/*
+ * Prepares a backup so that this host's agent can restore the cluster from it. A backup contains
+ * the cluster's state and a "bootstrap" message, which holds what a new manager needs to start.
+ */
 #include "cli/restore.h"
 
 #include "base/fs.h"
@@ -63,12 +67,9 @@ static int find_reachable_manager(char *const *managers, size_t n)
 	return found;
 }
 
-/*
- * Fails if the original cluster is still running, because the two clusters would compete for the
- * same nodes.
- */
-static int check_original_cluster_down(const ProtobufCBinaryData *packed_bootstrap,
-				       struct sw_error *err)
+/* If the original cluster were still running, the two clusters would compete for the same nodes. */
+static int fail_if_original_cluster_is_up(const ProtobufCBinaryData *packed_bootstrap,
+					  struct sw_error *err)
 {
 	sw_automsg Pb__ManagerBootstrap *bootstrap = msg_unpack(
 		&pb__manager_bootstrap__descriptor, packed_bootstrap->data, packed_bootstrap->len);
@@ -122,7 +123,7 @@ int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryDat
 	passphrase_free(passphrase);
 	if (rc != 0)
 		return rc;
-	rc = cli_flag(cli, "force") ? 0 : check_original_cluster_down(&backup.bootstrap, err);
+	rc = cli_flag(cli, "force") ? 0 : fail_if_original_cluster_is_up(&backup.bootstrap, err);
 	if (rc == 0)
 		rc = sw_write_file_nosync(path, backup.state.data, backup.state.len, 0600, err);
 	if (rc == 0) {

@@ -36,22 +36,23 @@ struct option_handler {
 	void (*set_switch)(Pb__ServiceSpec *s, bool on);
 };
 
+/* Built from the option tables in service_flags.h. */
 static const struct option_handler handlers[] = {
-#define X(name, placeholder, suffix, help) {name, flag_set_##suffix, NULL},
+#define X(name, placeholder, setter, help) {name, flag_set_##setter, NULL},
 	SERVICE_VALUE_OPTIONS(X)
 #undef X
-#define X(name, letter, placeholder, suffix, help) {name, flag_set_##suffix, NULL},
+#define X(name, letter, placeholder, setter, help) {name, flag_set_##setter, NULL},
 		SERVICE_SHORT_OPTIONS(X)
 #undef X
-#define X(name, letter, suffix, help) {name, NULL, flag_switch_##suffix},
+#define X(name, letter, setter, help) {name, NULL, flag_switch_##setter},
 			SERVICE_SWITCHES(X)
 #undef X
-#define X(name, placeholder, suffix, help) {name, flag_add_##suffix, NULL},
+#define X(name, placeholder, setter, help) {name, flag_add_##setter, NULL},
 				SERVICE_REPEATABLE_OPTIONS(X)
 #undef X
-#define X(name, letter, update_name, placeholder, rm_placeholder, suffix, help)         \
-	{name, flag_add_##suffix, NULL}, {update_name "-add", flag_add_##suffix, NULL}, \
-		{update_name "-rm", flag_rm_##suffix, NULL},
+#define X(name, letter, update_name, placeholder, rm_placeholder, setter, help)         \
+	{name, flag_add_##setter, NULL}, {update_name "-add", flag_add_##setter, NULL}, \
+		{update_name "-rm", flag_rm_##setter, NULL},
 					SERVICE_LIST_OPTIONS(X)
 #undef X
 };
@@ -115,11 +116,11 @@ static int apply_option(Pb__ServiceSpec *spec, const struct option_handler *hand
 }
 
 /*
- * Applies the -rm options if `rm_options` is true, and all the others if it is false. The caller
+ * Applies the -rm options if `is_rm_pass` is true, and all the others if it is false. The caller
  * applies the -rm options first, so `--env-rm A --env-add A=1` sets A regardless of the options'
  * order.
  */
-static int apply_options(const struct cli *cli, Pb__ServiceSpec *spec, bool rm_options,
+static int apply_options(const struct cli *cli, Pb__ServiceSpec *spec, bool is_rm_pass,
 			 struct sw_error *err)
 {
 	int rc = 0;
@@ -128,7 +129,7 @@ static int apply_options(const struct cli *cli, Pb__ServiceSpec *spec, bool rm_o
 		const struct cli_parsed_option *option = &cli->options[i];
 		const struct option_handler *handler = find_handler(option->name);
 
-		if (handler != NULL && sw_ends_with(option->name, "-rm") == rm_options &&
+		if (handler != NULL && sw_ends_with(option->name, "-rm") == is_rm_pass &&
 		    !is_overridden_cap_drop(cli, option))
 			rc = apply_option(spec, handler, option, err);
 	}
@@ -136,7 +137,8 @@ static int apply_options(const struct cli *cli, Pb__ServiceSpec *spec, bool rm_o
 }
 
 /*
- * Log options belong to a driver, so --log-driver clears them, even if it names the current driver.
+ * Log options are specific to a driver, so they are cleared whenever --log-driver is given, even if
+ * the driver stays the same.
  */
 static void reset_log_options(const struct cli *cli, Pb__ServiceSpec *spec)
 {
@@ -176,13 +178,13 @@ int service_flags_apply(const struct cli *cli, Pb__ServiceSpec *spec, struct sw_
 	int rc = service_flags_check_conflicts(cli, spec, err);
 
 	if (rc == 0)
-		rc = apply_options(cli, spec, true /* rm_options */, err);
+		rc = apply_options(cli, spec, true /* is_rm_pass */, err);
 	if (rc == 0)
 		rc = read_env_files(cli, spec, err);
 	if (rc != 0)
 		return rc;
 	reset_log_options(cli, spec);
-	rc = apply_options(cli, spec, false /* rm_options */, err);
+	rc = apply_options(cli, spec, false /* is_rm_pass */, err);
 	if (rc == 0)
 		drop_empty_submessages(spec);
 	return rc;

@@ -11,7 +11,7 @@
 
 #include "cli/command.h"
 
-/* Single-valued options that apply to any task, including one-off tasks. */
+/* Single-valued options that apply to any task, including those started by `swarmctl run`. */
 #define SERVICE_TASK_VALUE_OPTIONS(X)                                                           \
 	X("entrypoint", "COMMAND", entrypoint, "Overwrite the default ENTRYPOINT of the image") \
 	X("health-cmd", "COMMAND", health_cmd, "Command to run to check health")                \
@@ -38,7 +38,7 @@
 	X("stop-signal", "SIGNAL", stop_signal, "Signal to stop the container")
 
 /* Single-valued options that apply only to services: scale, schedule, restarts and updates. */
-#define SERVICE_ONLY_VALUE_OPTIONS(X)                                                            \
+#define SERVICE_LEVEL_VALUE_OPTIONS(X)                                                           \
 	X("endpoint-mode", "MODE", endpoint_mode, "Endpoint mode: vip (default) or dnsrr")       \
 	X("max-concurrent", "N", max_concurrent,                                                 \
 	  "Number of job tasks to run concurrently (default: all)")                              \
@@ -85,7 +85,7 @@
 	X("update-progress-deadline", "DURATION", update_progress_deadline,                      \
 	  "Maximum time for each new task to start (default 10m)")
 
-#define SERVICE_VALUE_OPTIONS(X) SERVICE_TASK_VALUE_OPTIONS(X) SERVICE_ONLY_VALUE_OPTIONS(X)
+#define SERVICE_VALUE_OPTIONS(X) SERVICE_TASK_VALUE_OPTIONS(X) SERVICE_LEVEL_VALUE_OPTIONS(X)
 
 /* Options that also have a one-letter form, which is given in the second column. */
 #define SERVICE_SHORT_OPTIONS(X)                                                         \

@@ -1,4 +1,7 @@
-/** The functions that apply each service option to a spec. Internal to the service_*.c files. */
+/**
+ * The functions that apply each service option to a spec. Internal to the service_*.c files. The
+ * declarations are generated from the option tables in service_flags.h.
+ */
 #pragma once
 
 #include "base/mem.h"
@@ -22,33 +25,33 @@ int flag_fail_bad_value(const char *expected, const char *value, struct sw_error
 void flag_clear_strings(char **strings, size_t *n);
 
 /* Defined in service_values.c: the setters of single-valued options and of switches. */
-#define X(name, placeholder, suffix, help) \
-	int flag_set_##suffix(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
+#define X(name, placeholder, setter, help) \
+	int flag_set_##setter(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
 SERVICE_VALUE_OPTIONS(X)
 #undef X
-#define X(name, letter, placeholder, suffix, help) \
-	int flag_set_##suffix(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
+#define X(name, letter, placeholder, setter, help) \
+	int flag_set_##setter(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
 SERVICE_SHORT_OPTIONS(X)
 #undef X
-#define X(name, letter, suffix, help) void flag_switch_##suffix(Pb__ServiceSpec *s, bool on);
+#define X(name, letter, setter, help) void flag_switch_##setter(Pb__ServiceSpec *s, bool on);
 SERVICE_SWITCHES(X)
 #undef X
 
 /* The remaining functions are defined in service_lists.c. */
 
-/** Compares capability names, ignoring case and the prefix CAP_. */
+/** Whether two capability names are equal, ignoring case and the prefix CAP_. */
 bool flag_capability_matches(const char *existing, const char *value);
 
 /*
  * The flag_add_* and flag_rm_* functions edit a list. A flag_rm_* function returns SW_ENOTFOUND if
  * no item matches.
  */
-#define X(name, placeholder, suffix, help) \
-	int flag_add_##suffix(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
+#define X(name, placeholder, setter, help) \
+	int flag_add_##setter(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
 SERVICE_REPEATABLE_OPTIONS(X)
 #undef X
-#define X(name, letter, update_name, placeholder, rm_placeholder, suffix, help)             \
-	int flag_add_##suffix(Pb__ServiceSpec *s, const char *value, struct sw_error *err); \
-	int flag_rm_##suffix(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
+#define X(name, letter, update_name, placeholder, rm_placeholder, setter, help)             \
+	int flag_add_##setter(Pb__ServiceSpec *s, const char *value, struct sw_error *err); \
+	int flag_rm_##setter(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
 SERVICE_LIST_OPTIONS(X)
 #undef X

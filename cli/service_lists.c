@@ -47,16 +47,16 @@ bool flag_capability_matches(const char *existing, const char *value)
 static int remove_string(char **list, size_t *n, const char *value, match_fn matches,
 			 struct sw_error *err)
 {
-	size_t kept = 0, n_before = *n;
+	size_t n_kept = 0, n_before = *n;
 
 	for (size_t i = 0; i < n_before; i++) {
 		if (matches(list[i], value))
 			free(list[i]);
 		else
-			list[kept++] = list[i];
+			list[n_kept++] = list[i];
 	}
-	*n = kept;
-	return kept < n_before ? 0 : sw_fail(err, SW_ENOTFOUND, "nothing matches \"%s\"", value);
+	*n = n_kept;
+	return n_kept < n_before ? 0 : sw_fail(err, SW_ENOTFOUND, "nothing matches \"%s\"", value);
 }
 
 static void upsert_string(char ***list, size_t *n, const char *value, match_fn matches)
@@ -75,8 +75,8 @@ static void upsert_string(char ***list, size_t *n, const char *value, match_fn m
 #define RM(name)  int flag_rm_##name(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 
 /*
- * RM_STRING defines the removal function for a list of strings; STRING_LIST defines the add
- * function as well.
+ * For a list of strings, RM_STRING defines only the RM function, and STRING_LIST defines both the
+ * ADD and RM functions.
  */
 #define RM_STRING(name, parent, field, matches)                                               \
 	RM(name)                                                                              \
@@ -129,14 +129,14 @@ ADD(env)
 /* Accepts NAME:ADDRESS or NAME=ADDRESS. An IPv6 address may be in brackets. */
 ADD(host)
 {
-	size_t name_len = strcspn(value, ":="), len;
+	size_t name_len = strcspn(value, ":="), address_len;
 	sw_autofree char *address = sw_strdup(value[name_len] != 0 ? value + name_len + 1 : "");
 	sw_autofree char *entry = NULL;
 
-	len = strlen(address);
-	if (len > 2 && address[0] == '[' && address[len - 1] == ']') {
-		memmove(address, address + 1, len - 2);
-		address[len - 2] = 0;
+	address_len = strlen(address);
+	if (address_len > 2 && address[0] == '[' && address[address_len - 1] == ']') {
+		memmove(address, address + 1, address_len - 2);
+		address[address_len - 2] = 0;
 	}
 	if (name_len == 0 || (!is_ip_address(address) && !sw_streq(address, "host-gateway")))
 		return flag_fail_bad_value("NAME:ADDRESS", value, err);
@@ -242,7 +242,7 @@ RM(placement_pref)
 				       key, string_matches, err);
 }
 
-/* ---- lists of pairs ---- */
+/* ---- lists of key-value pairs ---- */
 
 static int add_pair(Pb__KeyValue ***pairs, size_t *n, const char *value, struct sw_error *err)
 {
@@ -261,16 +261,16 @@ static int remove_if(void *array, size_t *n,
 		     const char *value, struct sw_error *err)
 {
 	ProtobufCMessage **items = array;
-	size_t kept = 0, n_before = *n;
+	size_t n_kept = 0, n_before = *n;
 
 	for (size_t i = 0; i < n_before; i++) {
 		if (matches(items[i], value))
 			msg_free(items[i]);
 		else
-			items[kept++] = items[i];
+			items[n_kept++] = items[i];
 	}
-	*n = kept;
-	return kept < n_before ? 0 : sw_fail(err, SW_ENOTFOUND, "nothing matches \"%s\"", value);
+	*n = n_kept;
+	return n_kept < n_before ? 0 : sw_fail(err, SW_ENOTFOUND, "nothing matches \"%s\"", value);
 }
 
 /*
@@ -298,6 +298,7 @@ static bool key_matches(const ProtobufCMessage *m, const char *value)
 	return sw_streq(((const Pb__KeyValue *)m)->key, value);
 }
 
+/* Defines the ADD and RM functions for a list of key-value pairs. */
 #define PAIR_LIST(name, field, n_field)                                           \
 	ADD(name)                                                                 \
 	{                                                                         \
@@ -514,7 +515,7 @@ static bool port_matches(const ProtobufCMessage *m, const char *value)
 
 RM(port)
 {
-	/* Adding the port to a scratch spec checks its syntax. */
+	/* To check the value's syntax, try adding the port to a scratch spec. */
 	Pb__ServiceSpec *scratch = service_flags_new_spec();
 	int rc = flag_add_port(scratch, value, err);
 

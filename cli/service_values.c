@@ -53,25 +53,26 @@ static int parse_ratio(const char *value, double *ret, struct sw_error *err)
 }
 
 /*
- * Sets *ret to the index of `value` in `words`, a NULL-terminated list of an enum's names, in the
- * order of their values.
+ * Sets *ret to the index of `value` in `enum_names`. The list is NULL-terminated, and is in the
+ * same order as the enum's values.
  */
-static int parse_enum(const char *const *words, const char *value, int *ret, struct sw_error *err)
+static int parse_enum(const char *const *enum_names, const char *value, int *ret,
+		      struct sw_error *err)
 {
 	struct sw_buf choices = SW_BUF_INIT(256);
 	int rc;
 
-	for (int i = 0; words[i] != NULL; i++) {
-		if (sw_streq(words[i], value)) {
+	for (int i = 0; enum_names[i] != NULL; i++) {
+		if (sw_streq(enum_names[i], value)) {
 			*ret = i;
 			sw_buf_fini(&choices);
 			return 0;
 		}
 		sw_buf_addf(&choices, "%s%s",
-			    i == 0                 ? ""
-			    : words[i + 1] != NULL ? ", "
-						   : " or ",
-			    words[i]);
+			    i == 0                      ? ""
+			    : enum_names[i + 1] != NULL ? ", "
+							: " or ",
+			    enum_names[i]);
 	}
 	rc = flag_fail_bad_value(sw_buf_str(&choices), value, err);
 	sw_buf_fini(&choices);
@@ -83,15 +84,15 @@ static int parse_enum(const char *const *words, const char *value, int *ret, str
  */
 #define SET(name) int flag_set_##name(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 
-#define SET_ENUM(name, field, Enum, ...)                                \
-	SET(name)                                                       \
-	{                                                               \
-		static const char *const words[] = {__VA_ARGS__, NULL}; \
-		int i, rc = parse_enum(words, value, &i, err);          \
-                                                                        \
-		if (rc == 0)                                            \
-			s->field = (Enum)i;                             \
-		return rc;                                              \
+#define SET_ENUM(name, field, Enum, ...)                                     \
+	SET(name)                                                            \
+	{                                                                    \
+		static const char *const enum_names[] = {__VA_ARGS__, NULL}; \
+		int i, rc = parse_enum(enum_names, value, &i, err);          \
+                                                                             \
+		if (rc == 0)                                                 \
+			s->field = (Enum)i;                                  \
+		return rc;                                                   \
 	}
 
 #define SET_STRING(name, field)                                 \
@@ -184,8 +185,8 @@ SET(log_driver)
 
 SET(restart_condition)
 {
-	static const char *const words[] = {"any", "on-failure", "none", NULL};
-	int i, rc = parse_enum(words, value, &i, err);
+	static const char *const enum_names[] = {"any", "on-failure", "none", NULL};
+	int i, rc = parse_enum(enum_names, value, &i, err);
 
 	ENSURE_MSG(s->task->restart, Pb__RestartPolicy, restart_policy);
 	if (rc == 0)
@@ -244,8 +245,8 @@ static Pb__UpdateConfig *ensure_update_config(Pb__UpdateConfig **c)
 	}                                                                                          \
 	SET(config##_order)                                                                        \
 	{                                                                                          \
-		static const char *const words[] = {"stop-first", "start-first", NULL};            \
-		int i, rc = parse_enum(words, value, &i, err);                                     \
+		static const char *const enum_names[] = {"stop-first", "start-first", NULL};       \
+		int i, rc = parse_enum(enum_names, value, &i, err);                                \
                                                                                                    \
 		if (rc == 0)                                                                       \
 			ensure_update_config(&s->config)->order = (Pb__UpdateOrder)i;              \
@@ -253,8 +254,8 @@ static Pb__UpdateConfig *ensure_update_config(Pb__UpdateConfig **c)
 	}                                                                                          \
 	SET(config##_failure_action)                                                               \
 	{                                                                                          \
-		static const char *const words[] = {"pause", "continue", extra_action, NULL};      \
-		int i, rc = parse_enum(words, value, &i, err);                                     \
+		static const char *const enum_names[] = {"pause", "continue", extra_action, NULL}; \
+		int i, rc = parse_enum(enum_names, value, &i, err);                                \
                                                                                                    \
 		if (rc == 0)                                                                       \
 			ensure_update_config(&s->config)->failure_action = (Pb__FailureAction)i;   \
@@ -352,8 +353,8 @@ SET(schedule_timezone)
 
 SET(schedule_overlap)
 {
-	static const char *const words[] = {"allow", "forbid", "replace", NULL};
-	int i, rc = parse_enum(words, value, &i, err);
+	static const char *const enum_names[] = {"allow", "forbid", "replace", NULL};
+	int i, rc = parse_enum(enum_names, value, &i, err);
 
 	if (rc == 0)
 		ensure_schedule(s)->overlap = (Pb__Overlap)i;

@@ -4,7 +4,7 @@
 #include "cli/command.h"
 
 /** Whether the command line has any option that changes a setting. */
-bool settings_has_options(const struct cli *cli);
+bool settings_any_option_given(const struct cli *cli);
 /** Validates the options of `init`, so that errors are found before the cluster is created. */
 int settings_check_options(const struct cli *cli, struct sw_error *err) SW_MUST_CHECK;
 /** Reads the cluster's settings, applies the options to them and writes the result back. */

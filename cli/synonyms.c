@@ -9,8 +9,8 @@
 
 /*
  * Docker's command names and our equivalents. The first matching row applies. If its `our_name` is
- * empty, the matched words are dropped. A row that maps a name to itself exempts that name from the
- * rows below it.
+ * empty, the matched words are dropped. A row that maps a name to itself keeps a later, more
+ * general row from changing that name.
  */
 static const struct {
 	const char *docker_name, *our_name;
@@ -41,7 +41,7 @@ static const struct {
 	{"--version", "version"},
 };
 
-/* Synonyms for the second word of a command. */
+/* Synonyms for the second word of a command. Each row is {Docker's word, our word}. */
 static const char *const verb_synonyms[][2] = {{"list", "ls"}, {"remove", "rm"}};
 
 static const struct {
@@ -69,6 +69,7 @@ static const struct {
 	 "to free space now, use swarmctl image prune --all and swarmctl volume prune"},
 };
 
+/* A row whose command is "" describes a global option. */
 static const struct {
 	const char *command, *option, *short_option, *advice;
 } unsupported_options[] = {

@@ -1,6 +1,6 @@
 /*
- * Aligns columns like Go's tabwriter: each column is at least 10 characters wide, including 3
- * spaces of padding. The last column is not padded.
+ * Renders rows according to --format. Table layout follows Go's tabwriter: each column is at least
+ * 10 characters wide, including 3 spaces of padding. The last column is not padded.
  */
 #include "cli/table.h"
 

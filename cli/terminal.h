@@ -11,21 +11,21 @@ int terminal_set_raw(int fd, struct sw_error *err) SW_MUST_CHECK;
 void terminal_restore(void);
 /**
  * Writes to standard output or error without buffering. The call blocks even if `fd` is
- * non-blocking. This matters on a terminal, where the three standard streams share one O_NONBLOCK
- * flag, which the event loop sets for standard input. A broken pipe is not an error.
+ * non-blocking. (On a terminal, the three standard streams share one O_NONBLOCK flag, and the event
+ * loop sets that flag for standard input.) A broken pipe is not an error.
  */
 int terminal_write(int fd, const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
 /** Gets the terminal's size. Returns false if `fd` is not a terminal. */
 bool terminal_get_size(int fd, unsigned *ret_rows, unsigned *ret_columns);
 /**
- * Reads a line from standard input. On a terminal, it first prints the prompt and, if `is_secret`
- * is set, turns off echo.
+ * Reads a line from standard input. On a terminal, the function first prints the prompt and, if
+ * `is_secret` is set, turns off echo.
  */
 int terminal_prompt(const char *prompt, bool is_secret, char **ret,
 		    struct sw_error *err) SW_MUST_CHECK;
 /**
- * Opens a pollable descriptor that delivers the input of `fd`. Normally this is a duplicate of
- * `fd`. If `fd` can't be polled (a regular file, for example), the result is a pipe that a thread
- * feeds from `fd`.
+ * Opens a pollable descriptor for reading from `fd`. Normally this is a duplicate of `fd`. If `fd`
+ * can't be polled (a regular file, for example), the result is a pipe that a thread feeds from
+ * `fd`.
  */
 int terminal_open_pollable(int fd, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;

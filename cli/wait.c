@@ -1,3 +1,6 @@
+/*
+ * Waits for services to converge, or for a service or stack to be removed, and shows the progress.
+ */
 #include "cli/wait.h"
 
 #include "base/clock.h"
@@ -37,8 +40,8 @@ struct wait {
 	 */
 	Pb__Kind removal_kind;
 	uint64_t removal_id;
-	uint64_t deadline_ms; /* on the monotonic clock */
-	struct outcome_input outcome;
+	uint64_t deadline_ms;             /* on the monotonic clock */
+	struct outcome_input observed;    /* the latest known services and tasks */
 	int64_t clock_offset_ms;          /* the managers' clock minus ours */
 	bool still_exists;                /* the object being removed still exists */
 	bool paused, rolled_back, failed; /* each is set if at least one service is in that state */
@@ -50,8 +53,9 @@ struct wait {
 };
 
 /*
- * SWARM_MONITOR overrides the services' --update-monitor time, for scripts and tests that deploy
- * often. If the variable is unset, *ret_ms is -1.
+ * New tasks are watched for failure during their service's monitor period (--update-monitor).
+ * SWARM_MONITOR overrides that period, for scripts and tests that deploy often. If the variable is
+ * unset, *ret_ms is -1.
  */
 static int read_monitor_override(int64_t *ret_ms, struct sw_error *err)
 {
@@ -85,34 +89,34 @@ int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error 
 
 static void evaluate_services(struct wait *w)
 {
-	struct omap_iter it = omap_begin(&w->outcome.services);
-	bool all_finished = omap_count(&w->outcome.services) > 0;
+	struct omap_iter it = omap_begin(&w->observed.services);
+	bool all_finished = omap_count(&w->observed.services) > 0;
 
 	if (!w->snapshot_complete || w->removal_id != 0)
 		return;
-	w->outcome.now_ms = sw_wall_ms() + w->clock_offset_ms;
+	w->observed.now_ms = sw_wall_ms() + w->clock_offset_ms;
 	w->failed = w->paused = w->rolled_back = false;
 	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;) {
-		all_finished &=
-			outcome_has_converged(&w->outcome, s) || outcome_has_failed(&w->outcome, s);
-		w->failed |= outcome_has_failed(&w->outcome, s);
+		all_finished &= outcome_has_converged(&w->observed, s) ||
+				outcome_has_failed(&w->observed, s);
+		w->failed |= outcome_has_failed(&w->observed, s);
 		w->paused |= service_update_is_paused(s);
-		w->rolled_back |= outcome_was_rolled_back(&w->outcome, s);
+		w->rolled_back |= outcome_was_rolled_back(&w->observed, s);
 	}
 	w->done = all_finished;
 }
 
-/* ---- the progress table (formatted by cli/board.h) ---- */
+/* ---- the progress table, or "board" (cli/board.h) ---- */
 
 static struct board_row progress_row(const struct wait *w, const Pb__Service *s)
 {
-	struct outcome_tally tally = outcome_count_tasks(&w->outcome, s);
-	bool converged = outcome_has_converged(&w->outcome, s);
+	struct outcome_tally tally = outcome_count_tasks(&w->observed, s);
+	bool converged = outcome_has_converged(&w->observed, s);
 
 	return (struct board_row){.name = s->spec->name,
 				  .running = tally.running,
 				  .desired = tally.desired,
-				  .state = outcome_state_text(&w->outcome, s),
+				  .state = outcome_state_text(&w->observed, s),
 				  .reason = tally.problem_task != NULL && !converged
 						    ? tally.problem_task->message
 						    : "",
@@ -161,14 +165,14 @@ static void print_changes(struct wait *w, const struct board_row *rows, size_t n
 
 static void show_progress(struct wait *w)
 {
-	struct omap_iter it = omap_begin(&w->outcome.services);
+	struct omap_iter it = omap_begin(&w->observed.services);
 	sw_autofree struct board_row *rows = NULL;
 	size_t n = 0;
 
 	if (w->quiet || !w->snapshot_complete || !w->needs_redraw || w->removal_id != 0)
 		return;
 	w->needs_redraw = false;
-	rows = sw_new_n(struct board_row, omap_count(&w->outcome.services) + 1);
+	rows = sw_new_n(struct board_row, omap_count(&w->observed.services) + 1);
 	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;)
 		rows[n++] = progress_row(w, s);
 	if (n > 1)
@@ -181,17 +185,17 @@ static void show_progress(struct wait *w)
 }
 
 /* Lists each task that should be running but is not, and says why. */
-static void print_reasons(const struct wait *w)
+static void print_why_not_converged(const struct wait *w)
 {
-	struct omap_iter it = omap_begin(&w->outcome.services);
+	struct omap_iter it = omap_begin(&w->observed.services);
 
 	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;) {
-		struct outcome_tally tally = outcome_count_tasks(&w->outcome, s);
-		struct omap_iter tasks = omap_begin(&w->outcome.tasks);
+		struct outcome_tally tally = outcome_count_tasks(&w->observed, s);
+		struct omap_iter tasks = omap_begin(&w->observed.tasks);
 
 		if (s->blocked_reason[0] != 0)
 			fprintf(stderr, "%s: %s\n", s->spec->name, s->blocked_reason);
-		if (s->update != NULL && outcome_has_failed(&w->outcome, s))
+		if (s->update != NULL && outcome_has_failed(&w->observed, s))
 			fprintf(stderr, "%s: %s\n", s->spec->name, s->update->message);
 		for (const Pb__Task *t; (t = omap_next(&tasks)) != NULL;)
 			if (t->service_id == s->id && t->desired <= PB__TASK_STATE__TASK_RUNNING &&
@@ -200,7 +204,7 @@ static void print_reasons(const struct wait *w)
 				fprintf(stderr, "%s.%u: %s: %s\n", s->spec->name, t->slot,
 					task_state_of(t->state)->name,
 					t->message[0] != 0 ? t->message : "no reason given yet");
-		if (tally.problem_task != NULL && !outcome_has_converged(&w->outcome, s))
+		if (tally.problem_task != NULL && !outcome_has_converged(&w->observed, s))
 			fprintf(stderr, "%s.%u: %s: %s\n", s->spec->name, tally.problem_task->slot,
 				task_state_of(tally.problem_task->state)->name,
 				tally.problem_task->message);
@@ -223,19 +227,22 @@ static void print_log_tails(struct wait *w)
 {
 	const struct client_stream_ops ops = {.on_message = print_log_line,
 					      .timeout_ms = LOG_TIMEOUT_MS};
-	struct omap_iter it = omap_begin(&w->outcome.services);
+	struct omap_iter it = omap_begin(&w->observed.services);
 
 	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;) {
-		const Pb__Task *t = outcome_find_crashing_task(&w->outcome, s),
-			       *failing = outcome_count_tasks(&w->outcome, s).problem_task;
+		const Pb__Task *t = outcome_find_crashing_task(&w->observed, s),
+			       *problem_task = outcome_count_tasks(&w->observed, s).problem_task;
 		Pb__LogsRequest req = PB__LOGS_REQUEST__INIT;
 		struct sw_id_text id;
 		struct sw_error ignored;
 
-		/* Prefer the newest failing task, provided it has run and has no health check. */
-		if (failing != NULL && failing->running_ms != 0 &&
-		    failing->health == PB__TASK_HEALTH__HEALTH_NONE)
-			t = failing;
+		/*
+		 * Prefer the task with the most recent problem, provided that it has run
+		 * (running_ms is the time when it first ran) and has no health check.
+		 */
+		if (problem_task != NULL && problem_task->running_ms != 0 &&
+		    problem_task->health == PB__TASK_HEALTH__HEALTH_NONE)
+			t = problem_task;
 		if (t == NULL || t->running_ms == 0)
 			continue;
 		id = sw_id(t->id);
@@ -263,8 +270,8 @@ static void on_snapshot_complete(struct wait *w, int64_t manager_now_ms)
 {
 	w->snapshot_complete = true;
 	w->clock_offset_ms = manager_now_ms - sw_wall_ms();
-	if (w->outcome.watch_start_ms == 0)
-		w->outcome.watch_start_ms = manager_now_ms;
+	if (w->observed.watch_start_ms == 0)
+		w->observed.watch_start_ms = manager_now_ms;
 }
 
 static void on_watch_event(const ProtobufCMessage *m, void *arg)
@@ -276,9 +283,9 @@ static void on_watch_event(const ProtobufCMessage *m, void *arg)
 	if (event->action == PB__WATCH_EVENT__ACTION__SYNC)
 		on_snapshot_complete(w, event->time_ms);
 	else if (event->kind == PB__KIND__KIND_SERVICE)
-		apply_event(&w->outcome.services, &pb__service__descriptor, event);
+		apply_event(&w->observed.services, &pb__service__descriptor, event);
 	else if (event->kind == PB__KIND__KIND_TASK)
-		apply_event(&w->outcome.tasks, &pb__task__descriptor, event);
+		apply_event(&w->observed.tasks, &pb__task__descriptor, event);
 	if (w->removal_id != 0 && event->id == w->removal_id && event->kind == w->removal_kind) {
 		w->still_exists = event->action == PB__WATCH_EVENT__ACTION__PUT;
 		w->done = !w->still_exists;
@@ -341,8 +348,8 @@ static int run_watch(struct wait *w, const Pb__WatchRequest *req, struct sw_erro
 	if (w->cli->exit_status == EXIT_INTERRUPTED)
 		return 0;
 	do {
-		clear_objects(&w->outcome.services);
-		clear_objects(&w->outcome.tasks);
+		clear_objects(&w->observed.services);
+		clear_objects(&w->observed.tasks);
 		w->snapshot_complete = w->still_exists = false;
 		rc = client_stream(w->client, METHOD_Watch, &req->base, &ops, w, err);
 		if (rc != 0 && rc != SW_EUNAVAIL && rc != SW_EFULL && rc != SW_ENOTLEADER &&
@@ -362,7 +369,7 @@ static int wait_init(struct wait *w, struct cli *cli, struct sw_error *err)
 	int rc = wait_parse_timeout(cli, &timeout_ms, err);
 
 	if (rc == 0)
-		rc = read_monitor_override(&w->outcome.monitor_ms, err);
+		rc = read_monitor_override(&w->observed.monitor_ms, err);
 	w->cli = cli;
 	w->deadline_ms = sw_mono_ms() + timeout_ms;
 	w->is_terminal = isatty(STDOUT_FILENO) == 1;
@@ -394,7 +401,7 @@ int wait_until_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id
 {
 	Pb__Kind kinds[] = {PB__KIND__KIND_SERVICE, PB__KIND__KIND_TASK};
 	Pb__WatchRequest req = PB__WATCH_REQUEST__INIT;
-	struct wait w = {.outcome.rollback_requested = rollback_requested};
+	struct wait w = {.observed.rollback_requested = rollback_requested};
 	int rc = wait_init(&w, cli, err);
 
 	req.kinds = kinds;
@@ -409,12 +416,12 @@ int wait_until_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id
 				"check its progress with: swarmctl service ls\n");
 		cli->exit_status = EXIT_INTERRUPTED;
 	} else if (rc == 0 && (w.timed_out || w.failed)) {
-		print_reasons(&w);
+		print_why_not_converged(&w);
 		print_log_tails(&w);
 		rc = fail_not_converged(&w, err);
 	}
-	clear_objects(&w.outcome.services);
-	clear_objects(&w.outcome.tasks);
+	clear_objects(&w.observed.services);
+	clear_objects(&w.observed.tasks);
 	free(w.last_printed);
 	return rc;
 }
@@ -439,8 +446,8 @@ int wait_until_removed(struct cli *cli, Pb__Kind kind, uint64_t id, const char *
 		cli->exit_status = EXIT_INTERRUPTED;
 	if (rc == 0 && w.timed_out)
 		rc = sw_fail(err, SW_ETIMEOUT, "%s is still being removed", name);
-	clear_objects(&w.outcome.services);
-	clear_objects(&w.outcome.tasks);
+	clear_objects(&w.observed.services);
+	clear_objects(&w.observed.tasks);
 	free(w.last_printed);
 	return rc;
 }

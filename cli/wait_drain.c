@@ -50,7 +50,7 @@ static void drain_on_message(const ProtobufCMessage *m, void *arg)
 	ProtobufCMessage *task = NULL;
 	size_t remaining;
 
-	if (event->action == PB__WATCH_EVENT__ACTION__SYNC)
+	if (event->action == PB__WATCH_EVENT__ACTION__SYNC) /* marks the end of the snapshot */
 		d->snapshot_complete = true;
 	else if (event->action == PB__WATCH_EVENT__ACTION__PUT)
 		task = msg_unpack(&pb__task__descriptor, event->object.data, event->object.len);
