@@ -1,12 +1,12 @@
 // links: manager
 // with: lib/mock_loop.c lib/mock_raft.c lib/mock_rpc.c lib/msg_text.c lib/transcript.c
 /*
- * Tests a whole manager (node n1, Raft ID 1) whose clock, peers and Raft group are scripted by the
- * transcripts in data/manager. A transcript can therefore force any order of events, such as a slow
- * reader, a late reply or a proposal that is still in flight.
+ * Tests a whole manager (node n1, Raft ID 1) by replaying the transcripts in data/manager. A
+ * transcript is a test script with its expected results. It controls the manager's clock, peers and
+ * Raft group, so it can simulate a slow reader, a late reply or a proposal that is still in flight.
  *
- * A line consists of commands from the `commands` table below, separated by "; ". It may also
- * contain:
+ * Each script line consists of commands from the `commands` table below, separated by "; ". It may
+ * also contain:
  *
  *   | REGEX    at the end: shows only matching results, plus any failed calls (marked with "!")
  *   | !        at the end: shows only failed calls
@@ -41,14 +41,14 @@
 enum { TEXT_MAX = 4 << 20, MAX_SINGLE_LINE_LEN = 120, DAY_MS = 24 * 3600 * 1000 };
 
 static struct {
-	char *ca, *ca_key, *key, *csr;
+	char *ca_cert, *ca_key, *key, *csr; /* `key` and `csr` belong to node n1 */
 	struct manager *manager;
-	char **join; /* the addresses of the managers to join */
+	char **join_addresses; /* the addresses of the managers to join */
 	struct store_watcher watcher;
 	struct sw_buf out;         /* the results of the current line */
-	bool editing;              /* a command is editing the store directly */
+	bool hide_changes;         /* true while a command edits the store directly */
 	char *ignored_unlink_path; /* the next unlink of this file has no effect */
-	long http_status;          /* the response to webhook requests; 0 means no connection */
+	long http_status;          /* returned for webhook requests; 0 means no connection */
 } fixture = {.out = SW_BUF_INIT(TEXT_MAX)};
 
 /* ---- results ---- */
@@ -65,8 +65,8 @@ void mock_print(const char *format, ...)
 }
 
 /*
- * Strips the leading zeros from the IDs that were written in the transcript, and replaces random
- * IDs and other long words with "…". The caller frees the result.
+ * Shortens the IDs in `s`. A transcript's own IDs, such as "n1", lose the zeros that pad them to
+ * full length. Random IDs and other long words become "…". The caller frees the result.
  */
 static char *abbreviate(const char *s)
 {
@@ -78,7 +78,7 @@ static char *abbreviate(const char *s)
 		n = strspn(s, "0123456789abcdefghijklmnopqrstuvwxyz") ?: 1;
 		if (n == SW_ID_LEN && zeros > 4 && zeros < n)
 			sw_buf_add(&b, s + zeros, n - zeros);
-		else if (n >= 17 || (n == SW_ID_LEN && *s <= '3')) /* IDs begin with 0 to 3 */
+		else if (n >= 17 || (n == SW_ID_LEN && *s <= '3')) /* IDs start with 0, 1, 2 or 3 */
 			sw_buf_adds(&b, "…");
 		else
 			sw_buf_add(&b, s, n);
@@ -140,6 +140,7 @@ static void print_backup_part(const char *label, const Pb__BackupPart *part)
 				       part->metadata.len);
 		print_fields(label, bootstrap);
 	}
+	/* The size is rounded down to a multiple of 10 kB. */
 	mock_print("%s about %zu0 kB of state", label, part->data.len / 10000);
 }
 
@@ -171,7 +172,7 @@ static void store_on_change(void *arg, const struct store_change *c, uint64_t in
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	const char *kind = store_kinds[c->kind].descriptor->short_name;
 
-	if (c->kind == PB__KIND__KIND_EVENT || fixture.editing)
+	if (c->kind == PB__KIND__KIND_EVENT || fixture.hide_changes)
 		return;
 	if (c->old == NULL) {
 		sw_buf_addf(&text, "+ %s", kind);
@@ -319,9 +320,9 @@ static void apply_tx(struct store_tx *owned_tx)
 	size_t n = store_tx_pack(owned_tx, &entry);
 
 	store_tx_free(owned_tx);
-	fixture.editing = true;
+	fixture.hide_changes = true;
 	mock_raft_apply(entry, n);
-	fixture.editing = false;
+	fixture.hide_changes = false;
 }
 
 static void do_add(char *args)
@@ -384,7 +385,7 @@ static void do_add_cluster(char *args)
 		    "CLUSTER c name: default address_pools: \"10.0.0.0/8\" subnet_size: 24 "
 		    "task_history_limit: 5 heartbeat_ms: 1000 node_cert_ms: %d ca_cert: \"%s\" "
 		    "ca_key: \"%s\"",
-		    2 * DAY_MS, fixture.ca, fixture.ca_key);
+		    2 * DAY_MS, fixture.ca_cert, fixture.ca_key);
 }
 
 static void do_add_node(char *args)
@@ -456,7 +457,7 @@ static void do_send_digest(char *args)
 
 static void do_enroll(char *args)
 {
-	sw_autofree char *token = pki_token_format(fixture.ca, transcript_word(&args), NULL);
+	sw_autofree char *token = pki_token_format(fixture.ca_cert, transcript_word(&args), NULL);
 
 	run_command(do_call, "Issue token: %s csr: \"%s\" %s", token, fixture.csr, args);
 }
@@ -476,7 +477,7 @@ static void do_report(char *args)
 	batches_send(fixture.manager, batch, report_on_done, NULL);
 }
 
-/* ---- files, in the current folder ---- */
+/* ---- files (paths are relative to the test's temporary folder) ---- */
 
 static void write_file(const char *path, const void *p, size_t n)
 {
@@ -525,8 +526,8 @@ static void do_write_certificate(char *args)
 	const char *role = transcript_word(&args);
 	sw_autofree char *cert = NULL;
 
-	assert_int_equal(pki_sign(fixture.ca, fixture.ca_key, fixture.csr, "00000000000n1", role,
-				  "000000000000c", atoll(args), &cert, NULL),
+	assert_int_equal(pki_sign(fixture.ca_cert, fixture.ca_key, fixture.csr, "00000000000n1",
+				  role, "000000000000c", atoll(args), &cert, NULL),
 			 0);
 	write_file("identity/cert.pem", cert, strlen(cert));
 }
@@ -571,8 +572,9 @@ static void do_start(char *args)
 	struct sw_error err;
 
 	while (*args != 0)
-		fixture.join = sw_strv_add(fixture.join, transcript_word(&args));
-	o.join = fixture.join;
+		fixture.join_addresses =
+			sw_strv_add(fixture.join_addresses, transcript_word(&args));
+	o.join = fixture.join_addresses;
 	if (manager_new(NULL, &o, &fixture.manager, &err) != 0)
 		fail_msg("%s", err.msg);
 	fixture.watcher =
@@ -615,7 +617,7 @@ static void do_stop(char *args)
 		mock_loop_settle();
 	while (mock_loop_run_job());
 	assert_null(fixture.manager);
-	sw_strv_free(take_ptr(&fixture.join));
+	sw_strv_free(take_ptr(&fixture.join_addresses));
 }
 
 static void do_reload(char *args)
@@ -647,29 +649,33 @@ static const struct transcript_command commands[] = {
 	{"service", do_add_service}, /* ID FIELDS: adds a service and a revision with that ID */
 	{"task", do_add_task},       /* ID SERVICE NODE FIELDS: adds a running task */
 
-	{"as", mock_rpc_set_caller}, /* ROLE [NODE [forwarded]]: sets the caller of later calls */
+	{"as", mock_rpc_set_caller}, /* ROLE [NODE [forwarded]]: sets who makes later calls */
 	{"open", mock_rpc_open},     /* LABEL METHOD FIELDS */
 	{"$", do_call},              /* METHOD FIELDS: opens a call labeled "<" */
 	{"send", mock_rpc_send},     /* LABEL FIELDS */
 	{"half-close", mock_rpc_half_close}, /* LABEL */
 	{"end", mock_rpc_end},               /* LABEL [ERROR] */
-	/* MESSAGES [LABEL [silently]]: sets how many more messages a stream accepts */
+	/*
+	 * MESSAGES [LABEL [silently]]: sets how many more messages a stream accepts. With
+	 * "silently", the manager is not told that the stream is writable again.
+	 */
 	{"room", mock_rpc_set_send_capacity},
 	{"deadline", mock_rpc_set_deadline}, /* LABEL MS */
 	{"disconnect", mock_rpc_disconnect}, /* ADDRESS ERROR */
-	{"accept", mock_rpc_accept},         /* ADDRESS: answers with the caller's certificate */
+	/* ADDRESS: accepts the manager's connection, using the identity that was set with "as" */
+	{"accept", mock_rpc_accept},
 	{"methods", mock_rpc_print_methods},
 	{"settings", do_update_settings}, /* FIELDS: calls ClusterUpdate */
 	{"digest", do_send_digest}, /* right|wrong: sends a correct or incorrect state digest */
 	{"enroll", do_enroll},      /* SECRET FIELDS: calls Issue with a join token */
-	{"report", do_report},      /* FIELDS: forwards a report from this manager's agents */
+	{"report", do_report},      /* FIELDS: sends a batch of agent reports to the leader */
 
 	{"members", mock_raft_set_members}, /* N[,leader][,lost][,behind][,standby][,moved]… */
-	{"role", mock_raft_announce_role},  /* announces the leader, which then starts work */
+	{"role", mock_raft_announce_role},  /* tells the manager who the leader is */
 	{"hold", mock_raft_hold_requests},  /* [off]: makes proposals and barriers wait */
 	{"commit", mock_raft_commit},       /* [ERROR]: completes the oldest waiting request */
 	{"snapshot", mock_raft_take_snapshot},
-	{"install", mock_raft_install_snapshot}, /* restores the snapshot */
+	{"install", mock_raft_install_snapshot}, /* restores the latest snapshot */
 	{"frame", mock_raft_send_frame},         /* N [ADDRESS]: sends a Raft message */
 	{"break-disk", mock_raft_break_disk},
 	{"fatal", mock_raft_report_fatal}, /* ERROR */
@@ -679,7 +685,10 @@ static const struct transcript_command commands[] = {
 	/* PATH: the next unlink of this file is lost, as in a power failure */
 	{"lose-unlink", do_ignore_next_unlink},
 	{"certificate", do_write_certificate}, /* ROLE LIFETIME_MS: replaces n1's certificate */
-	/* FIELDS: writes the bootstrap file; a term makes the manager restore the snapshot */
+	/*
+	 * FIELDS: writes the bootstrap file. If FIELDS include a Raft term, the manager will
+	 * restore the latest snapshot when it starts.
+	 */
 	{"bootstrap", do_write_bootstrap},
 	{"load-id", do_load_raft_id}, /* reads the Raft ID file, and shows any error */
 };
@@ -754,10 +763,10 @@ static void the_manager_behaves_as_in_its_transcripts(void **state)
 	assert_non_null(mkdtemp(folder));
 	assert_int_equal(chdir(folder), 0);
 	mock_loop_reset();
-	assert_int_equal(pki_new_root("000000000000c", &fixture.ca, &fixture.ca_key, NULL), 0);
+	assert_int_equal(pki_new_root("000000000000c", &fixture.ca_cert, &fixture.ca_key, NULL), 0);
 	assert_int_equal(pki_new_key_and_csr(&fixture.key, &fixture.csr, NULL), 0);
 	write_file("identity/key.pem", fixture.key, strlen(fixture.key));
-	write_file("identity/ca.pem", fixture.ca, strlen(fixture.ca));
+	write_file("identity/ca.pem", fixture.ca_cert, strlen(fixture.ca_cert));
 	n_mismatches = transcript_replay_folder("manager", &ops);
 	assert_int_equal(sw_remove_tree(folder, NULL), 0);
 	assert_int_equal(n_mismatches, 0);

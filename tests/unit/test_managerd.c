@@ -27,6 +27,7 @@
 
 #include <cmocka.h>
 
+/* STRAY_FD is a file descriptor that the manager must not inherit. */
 enum { TIMEOUT_MS = 20000, TEST_UID = 60001, TEST_GID = 60002, STRAY_FD = 99 };
 
 struct fixture {
@@ -57,8 +58,9 @@ static void increment_counter(const char *state_dir, const char *counter)
 
 /*
  * Increments the counter "starts" once, and the counter "reloads" on each SIGHUP. The counters
- * "confined", "unprivileged" and "sigusr1-unblocked" record how the process was started. Exits at
- * once if the state folder's parent contains a file named "broken".
+ * "confined" (own session, no new privileges), "unprivileged" and "sigusr1-unblocked" record how
+ * the process was started. Exits at once if the state folder's parent contains a file named
+ * "broken".
  */
 static int fake_manager_main(const char *state_dir)
 {
@@ -90,7 +92,7 @@ static int fake_manager_main(const char *state_dir)
 
 /* ---- the agent ---- */
 
-/* Selects which of the three C library overrides below fails. */
+/* The next three functions override the C library's. This variable selects the one that fails. */
 static enum { NO_CALL, SETGROUPS, SETRESGID, SETRESUID } failing_call;
 
 int setgroups(size_t n, const gid_t *groups)
@@ -314,8 +316,8 @@ static void a_manager_is_restarted_when_its_options_change(void **state)
 }
 
 /*
- * The agent that marked the manager as outdated may be killed before it is the manager's turn to
- * restart. The next agent must still see the mark.
+ * An agent may be killed after it marks the manager as outdated but before it restarts the manager.
+ * The next agent must still see the mark.
  */
 static void an_outdated_manager_stays_marked_until_it_restarts(void **state)
 {
@@ -465,7 +467,7 @@ static void a_stop_or_a_start_waits_for_a_wipe_to_finish(void **state)
 	assert_int_equal(f->n_stops, 0);
 	assert_false(has_run_file(f, "manager.pid"));
 	run_until_stopped(f);
-	assert_true(has_run_file(f, "manager.pid")); /* no back-off before this start */
+	assert_true(has_run_file(f, "manager.pid")); /* the start was not delayed */
 	run_until_started(f, 1);
 	managerd_restart(f->managerd);
 	run_until_started(f, 2);
@@ -549,7 +551,7 @@ static void kill_manager(struct fixture *f)
 	assert_int_equal(waitpid(atoi(pid), NULL, WNOHANG), -1); /* the agent has reaped it */
 }
 
-static void the_back_off_is_reset_after_a_second_of_uptime(void **state)
+static void the_back_off_is_reset_after_more_than_a_second_of_uptime(void **state)
 {
 	static const struct {
 		int64_t uptime_ms, delay_ms;
@@ -693,8 +695,8 @@ int main(int argc, char **argv)
 			a_start_is_retried_if_the_socket_link_cannot_be_created, setup, teardown),
 		cmocka_unit_test_setup_teardown(without_a_manager_no_signal_is_sent, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(the_back_off_is_reset_after_a_second_of_uptime,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			the_back_off_is_reset_after_more_than_a_second_of_uptime, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_manager_that_cannot_drop_its_privileges_does_not_run, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_pid_file_that_names_no_live_process_is_ignored,

@@ -24,8 +24,8 @@
 	"'os':'linux','architecture':'arm','rootfs':{'type':'layers','diff_ids':[" DIGEST "]}"
 
 /*
- * Returns a JSON object with the members of `base` and `overrides`; on a conflict, `overrides`
- * wins. Both are written with single quotes.
+ * Returns the text of a JSON object that has the members of `base` and `overrides`. On a conflict,
+ * `overrides` wins. Both arguments use single quotes in place of double quotes.
  */
 static char *make_document(const char *base, const char *overrides)
 {
@@ -133,6 +133,7 @@ static void malformed_fields_are_refused(void **state)
 static void an_error_names_the_field(void **state)
 {
 	static const char *const rows[][2] = {
+		/* Each row has an invalid member and the expected error. */
 		{"'layers':1", "layers: missing or not a list"},
 		{"'layers':[{" DESCRIPTOR "},1]", "layers[1]: missing or not an object"},
 		{"'config':{'mediaType':1}", "config: mediaType: must be a string"},
@@ -250,17 +251,18 @@ static void an_empty_variant_counts_as_none_and_ties_go_to_the_first_entry(void 
 	assert_null(img_index_choose(&index, &(struct img_platform){"linux", "amd64"}));
 }
 
-static const char *machine = ""; /* what the fake uname reports */
+static const char *fake_machine_type = ""; /* what the fake uname reports */
 
 int uname(struct utsname *ret)
 {
-	strcpy(ret->machine, machine);
+	strcpy(ret->machine, fake_machine_type);
 	return 0;
 }
 
 static void each_machine_type_maps_to_its_oci_platform(void **state)
 {
 	static const char *const rows[][3] = {
+		/* Each row has a machine type, and the expected architecture and variant. */
 		{"x86_64", "amd64", ""},    {"aarch64", "arm64", "v8"}, {"armv7l", "arm", "v7"},
 		{"ppc64le", "ppc64le", ""}, {"s390x", "s390x", ""},     {"riscv64", "riscv64", ""},
 		{"i686", "386", ""},        {"vax", "unknown", ""},
@@ -268,17 +270,17 @@ static void each_machine_type_maps_to_its_oci_platform(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		machine = rows[i][0];
+		fake_machine_type = rows[i][0];
 		assert_string_equal(img_platform_host().os, "linux");
 		assert_string_equal(img_platform_host().arch, rows[i][1]);
 		assert_string_equal(img_platform_host().variant, rows[i][2]);
 	}
 }
 
-static void an_index_is_recognized_by_its_type_or_else_by_its_content(void **state)
+static void an_index_is_recognized_by_its_media_type_or_else_by_its_content(void **state)
 {
 	static const struct {
-		const char *type, *members;
+		const char *media_type, *members;
 		bool is_index;
 	} rows[] = {
 		{IMG_MEDIA_TYPE_OCI_INDEX "; charset=utf-8", "'a':1", true},
@@ -294,7 +296,8 @@ static void an_index_is_recognized_by_its_type_or_else_by_its_content(void **sta
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *text = make_document("'schemaVersion':2", rows[i].members);
 
-		assert_int_equal(img_is_index(rows[i].type, text, strlen(text)), rows[i].is_index);
+		assert_int_equal(img_is_index(rows[i].media_type, text, strlen(text)),
+				 rows[i].is_index);
 	}
 }
 
@@ -361,7 +364,7 @@ int main(void)
 		cmocka_unit_test(the_closest_platform_is_chosen),
 		cmocka_unit_test(an_empty_variant_counts_as_none_and_ties_go_to_the_first_entry),
 		cmocka_unit_test(each_machine_type_maps_to_its_oci_platform),
-		cmocka_unit_test(an_index_is_recognized_by_its_type_or_else_by_its_content),
+		cmocka_unit_test(an_index_is_recognized_by_its_media_type_or_else_by_its_content),
 		cmocka_unit_test(docker_and_oci_layer_types_are_accepted),
 		cmocka_unit_test(the_number_of_layers_is_limited),
 		cmocka_unit_test(a_document_is_one_object_of_limited_size_with_unique_keys),

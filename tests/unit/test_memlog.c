@@ -11,7 +11,7 @@
 
 enum { N_ENTRIES = 200, ENTRY_SIZE = 10 };
 
-/* Each entry's term equals its index. */
+/* Returns a log in which each entry's term equals its index. */
 static struct memlog make_log(void)
 {
 	static const uint8_t data[ENTRY_SIZE];

@@ -1,8 +1,8 @@
 // links: compose
 /*
- * Tests how stack files are merged. Each case has two files and the expected result, and runs
- * twice: first under Compose's rules, and then with a `version` key, which selects Docker's stack
- * rules.
+ * Tests how stack files are merged. A case consists of two files and the expected result. Each case
+ * runs twice: first under the merge rules of Docker Compose, and then under those of `docker
+ * stack`, which apply when the files have a `version` key.
  */
 #include "base/error.h"
 #include "base/mem.h"
@@ -25,7 +25,7 @@ static const char *stub_getenv(void *arg, const char *name)
 
 /*
  * In these tests, a file's "path" is really its text, so this function returns the path as the
- * content. Absolute paths, such as that of .env, are reported as missing.
+ * content. Absolute paths, such as /w/.env, are reported as missing.
  */
 static int read_path_as_content(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 				struct sw_error *err)
@@ -64,16 +64,16 @@ static char *load_merged(const char *const *files, size_t n)
 
 static const struct {
 	const char *name, *base, *override, *merged;
-	const char *merged_as_stack; /* the result under Docker's stack rules, if it differs */
+	const char *merged_as_stack; /* the result under `docker stack` rules, if it differs */
 } cases[] = {
 	/* user-chosen names are not confused with Compose's own keys */
-	{"a service called test", "services: {test: {image: i, user: u}}",
+	{"a service named 'test'", "services: {test: {image: i, user: u}}",
 	 "services: {test: {image: j}}", "services: {test: {image: j, user: u}}"},
-	{"a service called command", "services: {command: {image: i, user: u}}",
+	{"a service named 'command'", "services: {command: {image: i, user: u}}",
 	 "services: {command: {tty: true}}", "services: {command: {image: i, user: u, tty: true}}"},
 	{"a list in an extension field", WEB("x-a: {ports: [1, 2]}"), OVERRIDE("x-a: {ports: [3]}"),
 	 WEB("x-a: {ports: [1, 2, 3]}")},
-	{"secrets of a build", WEB("build: {secrets: [a]}"), OVERRIDE("build: {secrets: [b]}"),
+	{"build secrets", WEB("build: {secrets: [a]}"), OVERRIDE("build: {secrets: [b]}"),
 	 WEB("build: {secrets: [a, b]}")},
 
 	/* empty values have no effect */
@@ -88,22 +88,22 @@ static const struct {
 	{"an empty list as the command", WEB("command: [a]"), OVERRIDE("command: []"),
 	 WEB("command: []")},
 
-	/* networks of a service */
+	/* a service's networks */
 	{"a network that is listed again",
 	 WEB("networks: {n: {aliases: [a], ipv4_address: 10.0.0.5}}"), OVERRIDE("networks: [n, m]"),
 	 WEB("networks: {n: {aliases: [a], ipv4_address: 10.0.0.5}, m: }")},
-	{"other aliases", WEB("networks: {n: {aliases: [a], ipv4_address: 10.0.0.5}}"),
+	{"changed aliases", WEB("networks: {n: {aliases: [a], ipv4_address: 10.0.0.5}}"),
 	 OVERRIDE("networks: {n: {aliases: [b, a]}}"),
 	 WEB("networks: {n: {aliases: [a, b], ipv4_address: 10.0.0.5}}"),
 	 WEB("networks: {n: {aliases: [b, a], ipv4_address: 10.0.0.5}}")},
-	{"another address", WEB("networks: {n: {aliases: [a], ipv4_address: 10.0.0.5}}"),
+	{"a changed address", WEB("networks: {n: {aliases: [a], ipv4_address: 10.0.0.5}}"),
 	 OVERRIDE("networks: {n: {ipv4_address: 10.0.0.6}}"),
 	 WEB("networks: {n: {aliases: [a], ipv4_address: 10.0.0.6}}")},
 
 	/* builds */
 	{"a build context with added args", WEB("build: ./dir"),
 	 OVERRIDE("build: {args: {A: '1'}}"), WEB("build: {context: ./dir, args: {A: '1'}}")},
-	{"another context", WEB("build: {context: a, args: {A: '1'}}"), OVERRIDE("build: b"),
+	{"a changed context", WEB("build: {context: a, args: {A: '1'}}"), OVERRIDE("build: b"),
 	 WEB("build: {context: b, args: {A: '1'}}")},
 	{"arguments as a map and as a list", WEB("build: {args: {A: '1', B: '2'}}"),
 	 OVERRIDE("build: {args: ['B=3=4', C]}"), WEB("build: {args: {A: '1', B: '3=4', C: }}")},
@@ -120,7 +120,7 @@ static const struct {
 	     "deploy: {placement: {constraints: [a==b, c==d]}}")},
 
 	/* lists of objects: which entries count as the same */
-	{"a port at another address", WEB("ports: ['127.0.0.1:90:9090', '80:80']"),
+	{"the same port on a different address", WEB("ports: ['127.0.0.1:90:9090', '80:80']"),
 	 OVERRIDE("ports: ['90:9090', {target: 80, published: 80, mode: ingress, protocol: tcp}]"),
 	 WEB("ports: ['127.0.0.1:90:9090', '80:80', '90:9090']"),
 	 WEB("ports: ['80:80', '90:9090']")},
@@ -198,7 +198,7 @@ static unsigned merge_differs(const char *name, const char *version_line, const 
 	return 1;
 }
 
-static void files_merge_as_in_compose(void **state)
+static void files_merge_as_in_docker_compose_and_docker_stack(void **state)
 {
 	unsigned n_failures = 0;
 
@@ -217,7 +217,8 @@ static void files_merge_as_in_compose(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(files_merge_as_in_compose)};
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(files_merge_as_in_docker_compose_and_docker_stack)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,8 +2,8 @@
 // with: lib/msg_text.c
 /*
  * Tests the metrics that describe a cluster's state, and the events that are sent to webhooks. A
- * struct cluster_metrics holds the counters behind the metrics. A webhook's `events` field lists
- * the events that it receives.
+ * webhook's `events` field is a filter: it names the events to send. Each delivery carries a list
+ * of events and a text summary with one line per event.
  */
 #include "base/json.h"
 #include "base/metrics.h"
@@ -156,6 +156,7 @@ static void failure_counts_are_kept_until_their_service_is_removed(void **state)
 	expect_line("swarm_task_failures_total{service=\"web\",reason=\"restarted\"} 0");
 }
 
+/* Adds `count` copies of `e` in one Raft log entry. An entry's events are delivered together. */
 static void add_events(int64_t now_ms, size_t count, struct event e)
 {
 	struct store_tx *tx = store_tx_new(store, now_ms);
@@ -240,7 +241,9 @@ static void a_summary_ends_before_the_first_line_that_does_not_fit(void **state)
 	Pb__Webhook webhook = PB__WEBHOOK__INIT;
 
 	(void)state;
-	/* These lines fill the summary exactly, apart from the room reserved for "and N more". */
+	/*
+	 * 123 short lines fill the summary exactly, except for the room reserved for "and N more".
+	 */
 	add_events(1, 123, short_line);
 	assert_int_equal(deliver(&webhook), 123);
 	assert_int_equal(output.len, 123 * 16);
@@ -250,7 +253,6 @@ static void a_summary_ends_before_the_first_line_that_does_not_fit(void **state)
 	assert_true(sw_ends_with(output.data, "from its agent\nand 2 more\n"));
 }
 
-/* Each call to add_events makes one Raft log entry, whose events are delivered together. */
 static void a_backlog_is_split_at_log_entry_boundaries(void **state)
 {
 	Pb__Webhook webhook = PB__WEBHOOK__INIT;

@@ -16,7 +16,10 @@
 
 enum { FEW_ENTRIES = 100, MANY_ENTRIES = 500 * 1000 };
 
-/* An empty entry of BuildEntries takes two bytes on the wire and about 100 bytes in memory. */
+/*
+ * In a BuildEntries message, an empty entry takes two bytes on the wire but about 100 bytes in
+ * memory.
+ */
 static void a_small_message_cannot_decode_into_a_huge_one(void **state)
 {
 	static uint8_t encoded[2 * MANY_ENTRIES];
@@ -32,7 +35,7 @@ static void a_small_message_cannot_decode_into_a_huge_one(void **state)
 	assert_null(msg_unpack(&pb__build_entries__descriptor, encoded, sizeof encoded));
 }
 
-static void fields_of_a_newer_release_survive_full_copies_and_merges(void **state)
+static void unknown_fields_survive_merges_and_full_copies(void **state)
 {
 	Pb__ContainerSpec empty = PB__CONTAINER_SPEC__INIT;
 	sw_automsg Pb__ContainerSpec *c = msg_new(&pb__container_spec__descriptor);
@@ -51,7 +54,7 @@ static void fields_of_a_newer_release_survive_full_copies_and_merges(void **stat
 	assert_true(msg_equal(NULL, NULL));
 }
 
-static void a_copy_owns_every_string_of_a_list(void **state)
+static void a_copy_owns_every_string_in_a_list(void **state)
 {
 	char *env[] = {(char *)protobuf_c_empty_string, NULL};
 	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
@@ -95,7 +98,7 @@ static void empty_values_use_no_heap_memory_but_list_items_do(void **state)
 	sw_automsg Pb__Cluster *empty = msg_new(&pb__cluster__descriptor);
 	sw_automsg Pb__Cluster *copy = msg_clone(&empty->base);
 	sw_automsg Pb__ContainerSpec *c = msg_new(&pb__container_spec__descriptor);
-	const size_t overhead = 16; /* for each allocation */
+	const size_t overhead = 16; /* bytes per allocation */
 
 	(void)state;
 	assert_int_equal(msg_heap_size(&copy->base), sizeof *copy + overhead);
@@ -170,8 +173,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_small_message_cannot_decode_into_a_huge_one),
-		cmocka_unit_test(fields_of_a_newer_release_survive_full_copies_and_merges),
-		cmocka_unit_test(a_copy_owns_every_string_of_a_list),
+		cmocka_unit_test(unknown_fields_survive_merges_and_full_copies),
+		cmocka_unit_test(a_copy_owns_every_string_in_a_list),
 		cmocka_unit_test(messages_of_different_types_are_not_equal),
 		cmocka_unit_test(the_heap_size_includes_lists_strings_and_bytes),
 		cmocka_unit_test(empty_values_use_no_heap_memory_but_list_items_do),

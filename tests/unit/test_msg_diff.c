@@ -34,8 +34,8 @@ static void expect_diff(const Pb__ContainerSpec *a, const Pb__ContainerSpec *b, 
 
 static void each_difference_is_reported_once(void **state)
 {
-	static char *before[] = {(char *)"A=1", (char *)"B=2", (char *)"A=1"};
-	static char *after[] = {(char *)"B=2", (char *)"A=1", (char *)"C=3"};
+	static char *old_env[] = {(char *)"A=1", (char *)"B=2", (char *)"A=1"};
+	static char *new_env[] = {(char *)"B=2", (char *)"A=1", (char *)"C=3"};
 	Pb__ContainerSpec a = PB__CONTAINER_SPEC__INIT, b = PB__CONTAINER_SPEC__INIT;
 
 	(void)state;
@@ -44,8 +44,8 @@ static void each_difference_is_reported_once(void **state)
 	expect_diff(&a, &a, 10, "");
 	expect_diff(&a, &b, 10, "image: web:1 -> web:2\n");
 	expect_diff(NULL, &b, 10, "image: (none) -> web:2\n");
-	a.env = before;
-	b.env = after;
+	a.env = old_env;
+	b.env = new_env;
 	a.n_env = b.n_env = 3;
 	/* A=1 was listed twice, and one copy was removed. */
 	expect_diff(&a, &b, 10, "image: web:1 -> web:2\nenv: - A=1\nenv: + C=3\n");

@@ -110,7 +110,7 @@ static void signed_numbers_too_large_for_javascript_become_strings(void **state)
 	}
 }
 
-static void an_enum_value_of_a_newer_release_is_shown_as_a_number(void **state)
+static void an_unknown_enum_value_is_shown_as_a_number(void **state)
 {
 	Pb__Mount m = PB__MOUNT__INIT;
 	sw_autojson json_t *json = NULL;
@@ -203,7 +203,7 @@ int main(void)
 		cmocka_unit_test(every_message_of_the_api_survives_a_round_trip),
 		cmocka_unit_test(javascript_can_read_every_value),
 		cmocka_unit_test(signed_numbers_too_large_for_javascript_become_strings),
-		cmocka_unit_test(an_enum_value_of_a_newer_release_is_shown_as_a_number),
+		cmocka_unit_test(an_unknown_enum_value_is_shown_as_a_number),
 		cmocka_unit_test(errors_name_the_field),
 		cmocka_unit_test(numbers_must_fit_their_fields),
 		cmocka_unit_test(large_numbers_stay_exact_and_unknown_enum_names_are_refused),

@@ -1,8 +1,10 @@
 // links: overlay
 /*
  * Tests the text of the host's nftables rules, the detection of stale UDP flows after a rule
- * change, and the check that a port is free. Traffic to ingress ports goes to the "gate", a network
- * namespace that has the address 198.18.0.3 in these tests.
+ * change, and the probe that tells whether a port is free.
+ *
+ * Traffic to ingress ports goes to the "gate", a network namespace that has the address 198.18.0.3
+ * in these tests. A port's "binding" restricts it to one host address, one interface, or both.
  */
 #include "overlay/nat_flows.h"
 
@@ -45,21 +47,25 @@ static struct addr_bind make_binding(const char *address, const char *interface)
 	return b;
 }
 
-/* Writes the rules for one ingress port and one host-mode port, both with this binding. */
-static void write_rules(bool ipv6, const char *address, const char *interface, struct sw_buf *out)
+/*
+ * Writes the rules for one ingress port and one host-mode port. Both are bound to `address` and
+ * `interface`; an empty string means any.
+ */
+static void write_rules(bool has_ipv6, const char *address, const char *interface,
+			struct sw_buf *out)
 {
 	struct plan_host h = host;
 	struct gate_port ingress_port = {PB__PROTOCOL__TCP, 8080, make_binding(address, interface)};
-	struct nat_port port = {.protocol = PB__PROTOCOL__UDP,
-				.published = 53,
-				.target = 5353,
-				.binding = make_binding(address, interface),
-				.address = TASK_ADDRESS};
+	struct nat_port host_port = {.protocol = PB__PROTOCOL__UDP,
+				     .published = 53,
+				     .target = 5353,
+				     .binding = make_binding(address, interface),
+				     .address = TASK_ADDRESS};
 
-	h.has_ipv6 = ipv6;
+	h.has_ipv6 = has_ipv6;
 	*out = (struct sw_buf)SW_BUF_INIT(TEXT_MAX);
 	nat_append_base_tables("x", &h, out);
-	nat_append_ports("x", &h, &port, 1, &ingress_port, 1, out);
+	nat_append_ports("x", &h, &host_port, 1, &ingress_port, 1, out);
 }
 
 static void a_host_without_ipv6_gets_no_ipv6_table(void **state)
@@ -179,6 +185,7 @@ static void containers_cannot_reach_the_agent_the_tunnels_or_loopback(void **sta
 		    "iifname != \"xwg\" udp dport 4790 drop\n}\n"
 		    "chain guard { type filter hook output priority filter;\n"
 		    "oifname != \"xwg\" udp dport 4790 drop\n}\n"));
+	/* The set named "others", which holds dockerd's subnets, exists only for IPv4. */
 	assert_null(strstr(strstr(b.data, "table ip6"), "others"));
 	sw_buf_fini(&b);
 }
@@ -202,7 +209,7 @@ static void our_nat_rules_precede_the_docker_rules(void **state)
 
 /*
  * The addresses of dockerd's containers are not routable from other nodes, so replies to those
- * addresses would be lost. The nftables set "others" holds their subnets.
+ * addresses would be lost. The containers' subnets are kept in the nftables set named "others".
  */
 static void connections_from_docker_containers_use_the_host_address(void **state)
 {
@@ -234,10 +241,10 @@ static void connections_from_docker_containers_use_the_host_address(void **state
 
 /* ---- UDP flows ---- */
 
-static void udp_flows_to_a_former_task_are_stale(void **state)
+static void a_udp_flow_is_stale_if_the_current_rules_would_send_it_elsewhere(void **state)
 {
 	static const struct {
-		const char *destination, *receiver;
+		const char *destination, *receiver; /* the address before and after NAT */
 		uint16_t port;
 		bool is_stale;
 	} cases[] = {
@@ -296,10 +303,7 @@ static void udp_flows_to_a_former_task_are_stale(void **state)
 
 /* ---- checks against the kernel ---- */
 
-/*
- * Returns a socket bound to a free port, and fills in `ret` so that it can be passed to
- * nat_probe_port.
- */
+/* Returns a socket bound to a free port. Describes that port in `ret`, for nat_probe_port. */
 static int bind_free_port(int type, struct nat_port *ret)
 {
 	struct sockaddr_in addr = {.sin_family = AF_INET,
@@ -322,8 +326,8 @@ static void a_port_is_probed_only_where_it_is_published(void **state)
 	static const struct {
 		const char *address_in_use; /* the address to which another socket is bound */
 		const char *address, *interface;
-		bool ipv6;
-		int result;
+		bool has_ipv6;
+		int expected_rc;
 	} rows[] = {
 		{"::ffff:127.0.0.1", "127.0.0.2", "", true, 0},
 		{"::ffff:127.0.0.1", "::", "", true, 0},
@@ -347,7 +351,8 @@ static void a_port_is_probed_only_where_it_is_published(void **state)
 				 1);
 		assert_int_equal(bind(fd, (struct sockaddr *)&other_addr, sizeof other_addr), 0);
 		port.binding = make_binding(rows[i].address, rows[i].interface);
-		assert_int_equal(nat_probe_port(&port, rows[i].ipv6, &err), rows[i].result);
+		assert_int_equal(nat_probe_port(&port, rows[i].has_ipv6, &err),
+				 rows[i].expected_rc);
 	}
 	port.binding = make_binding("", "missing");
 	assert_true(nat_probe_port(&port, false, &err) < 0);
@@ -363,7 +368,7 @@ static void a_port_is_probed_only_where_it_is_published(void **state)
 
 static void tables_are_listed_for_each_ip_version_in_use(void **state)
 {
-	sw_autofree char *ipv4_only = NULL, *both_versions = NULL, *missing_rules = NULL;
+	sw_autofree char *ipv4_only = NULL, *both_versions = NULL, *rules_of_missing_table = NULL;
 	struct sw_error err;
 	struct nft_ctx *nft;
 
@@ -376,7 +381,7 @@ static void tables_are_listed_for_each_ip_version_in_use(void **state)
 	assert_string_equal(ipv4_only, "table ip x_net {\n}\n");
 	assert_int_equal(nat_list_rules(nft, "x", true, &both_versions, &err), 0);
 	assert_string_equal(both_versions, "table ip x_net {\n}\ntable ip6 x_net {\n}\n");
-	assert_int_equal(nat_list_rules(nft, "y", true, &missing_rules, &err), SW_EIO);
+	assert_int_equal(nat_list_rules(nft, "y", true, &rules_of_missing_table, &err), SW_EIO);
 	assert_non_null(strstr(err.msg, "nftables: Error: "));
 	nft_ctx_free(nft);
 }
@@ -423,7 +428,7 @@ int main(void)
 		cmocka_unit_test(containers_cannot_reach_the_agent_the_tunnels_or_loopback),
 		cmocka_unit_test(our_nat_rules_precede_the_docker_rules),
 		cmocka_unit_test(connections_from_docker_containers_use_the_host_address),
-		cmocka_unit_test(udp_flows_to_a_former_task_are_stale),
+		cmocka_unit_test(a_udp_flow_is_stale_if_the_current_rules_would_send_it_elsewhere),
 		cmocka_unit_test(a_port_is_probed_only_where_it_is_published),
 		cmocka_unit_test(tables_are_listed_for_each_ip_version_in_use),
 		cmocka_unit_test(a_port_is_free_once_its_socket_is_closed),

@@ -1,7 +1,8 @@
 // links: overlay
 /*
  * Tests a host's networks against the real kernel, in a private network namespace. Needs root. A
- * "sandbox" is a task's network namespace, and a "view" is what the host is told about a network.
+ * "view" is what the host is told about a network. A "sandbox" is a task's network namespace. In
+ * these tests, a task is only a sandbox, which stands in for a container.
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -38,10 +39,10 @@ enum {
 	FIRST_VIP = SUBNET + 100,
 	NETWORK_ID = 77,
 	FIRST_SERVICE_ID = 5,
-	ROUNDS = 10,
+	ROUNDS = 10, /* how many times a test replaces a service */
 	FIRST_TASK_ID = 7,
 	/* Equals FD_SETSIZE. Using a descriptor this high with select() aborts the process. */
-	SELECT_MAX = 1024,
+	SELECT_FD_LIMIT = 1024,
 	TIMEOUT_MS = 60000,
 	SILENCE_MS = 500, /* how long to wait for an answer that may never come */
 	MAX_TASKS = 1100,
@@ -51,7 +52,7 @@ struct fixture {
 	uv_loop_t loop;
 	struct net *net;
 	char dir[64];
-	char *netns[MAX_TASKS]; /* the namespaces of the tasks created so far */
+	char *netns_paths[MAX_TASKS]; /* the sandboxes of the tasks created so far */
 	size_t n_tasks;
 	bool closed;
 	unsigned n_applied, n_refused; /* how many versions of the view were applied or refused */
@@ -107,23 +108,23 @@ static void fixture_fini(struct fixture *f)
 	assert_int_equal(uv_loop_close(&f->loop), 0);
 	assert_int_equal(sw_remove_tree(f->dir, NULL), 0);
 	for (size_t i = 0; i < f->n_tasks; i++)
-		free(f->netns[i]);
+		free(f->netns_paths[i]);
 }
 
-static void sandbox_on_created(void *arg, const char *netns, const struct sw_error *err)
+static void sandbox_on_created(void *arg, const char *netns_path, const struct sw_error *err)
 {
 	struct fixture *f = arg;
 
-	if (netns == NULL)
+	if (netns_path == NULL)
 		fail_msg("%s", err->msg);
-	f->netns[f->n_tasks++] = sw_strdup(netns);
+	f->netns_paths[f->n_tasks++] = sw_strdup(netns_path);
 }
 
 static void run_in_last_task(const struct fixture *f, const char *command)
 {
 	char line[256];
 
-	snprintf(line, sizeof line, "nsenter --net=%s %s", f->netns[f->n_tasks - 1], command);
+	snprintf(line, sizeof line, "nsenter --net=%s %s", f->netns_paths[f->n_tasks - 1], command);
 	run_shell(line);
 }
 
@@ -151,7 +152,7 @@ static int socket_in_last_task(const struct fixture *f, int type)
 {
 	int original_ns = ns_open_current(), ns, fd;
 
-	assert_int_equal(ns_open(f->netns[f->n_tasks - 1], &ns, NULL), 0);
+	assert_int_equal(ns_open(f->netns_paths[f->n_tasks - 1], &ns, NULL), 0);
 	assert_int_equal(ns_enter(ns, NULL), 0);
 	fd = socket(AF_INET, type | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	ns_return(original_ns);
@@ -190,15 +191,15 @@ static int resolve_web(struct fixture *f)
  */
 static void networking_works_with_a_thousand_open_files(void **state)
 {
-	struct rlimit limit = {4 * SELECT_MAX, 4 * SELECT_MAX};
-	int fds[SELECT_MAX];
+	struct rlimit limit = {4 * SELECT_FD_LIMIT, 4 * SELECT_FD_LIMIT};
+	int fds[SELECT_FD_LIMIT];
 	struct fixture f;
 
 	(void)state;
 	setrlimit(RLIMIT_NOFILE, &limit);
 	for (size_t i = 0; i < SW_COUNT(fds); i++)
 		fds[i] = open("/dev/null", O_RDONLY | O_CLOEXEC);
-	assert_true(fds[SELECT_MAX - 1] >= SELECT_MAX);
+	assert_true(fds[SELECT_FD_LIMIT - 1] >= SELECT_FD_LIMIT);
 	fixture_init(&f);
 	make_task(&f, 0);
 	assert_int_equal(resolve_web(&f), DNS_NXDOMAIN);
@@ -241,7 +242,7 @@ static void replace_service(struct fixture *f, unsigned round)
 	net_apply_view(f->net, &view);
 }
 
-/** Connects `fd` and closes it. Returns 0, an errno value, or EINPROGRESS after a timeout. */
+/** Connects `fd`, then closes it. Returns 0 or an errno value; EINPROGRESS means a timeout. */
 static int try_connection(int fd, uint32_t address, uint16_t port, int timeout_ms)
 {
 	struct sockaddr_in to = {
@@ -258,7 +259,7 @@ static int try_connection(int fd, uint32_t address, uint16_t port, int timeout_m
 	return error;
 }
 
-/** Like try_connection, for an address that is expected to accept or refuse the connection. */
+/** Calls try_connection with a long timeout. Use it when an answer is expected. */
 static int connect_from_last_task(const struct fixture *f, uint32_t address, uint16_t port)
 {
 	return try_connection(socket_in_last_task(f, SOCK_STREAM), address, port, TIMEOUT_MS);
@@ -294,7 +295,7 @@ static void a_sandbox_can_be_recreated_while_its_predecessor_is_being_removed(vo
 	for (int i = 0; i < 3; i++) {
 		net_sandbox_remove(f.net, FIRST_TASK_ID);
 		f.n_tasks = 0;
-		free(f.netns[0]);
+		free(f.netns_paths[0]);
 		make_task(&f, 0); /* fails the test if the sandbox cannot be created */
 		run_in_last_task(&f, "true");
 	}
