@@ -38,15 +38,15 @@ struct cp {
 	struct sw_error local_err;
 };
 
-/* For an upload, packs the local files (copy_out). For a download, unpacks them (copy_in). */
+/* For an upload, packs the local files (copy_to_tar). For a download, unpacks them (copy_from_tar). */
 static void *archive_thread(void *arg)
 {
 	struct cp *c = arg;
 
-	c->local_rc = c->is_upload ? copy_out(c->local_path, cli_flag(c->cli, "follow-link"),
-					      c->thread_fd, &c->local_err)
-				   : copy_in(c->thread_fd, c->remote_path, c->local_path,
-					     cli_flag(c->cli, "archive"), &c->local_err);
+	c->local_rc = c->is_upload ? copy_to_tar(c->local_path, cli_flag(c->cli, "follow-link"),
+						 c->thread_fd, &c->local_err)
+				   : copy_from_tar(c->thread_fd, c->remote_path, c->local_path,
+						   cli_flag(c->cli, "archive"), &c->local_err);
 	close(c->thread_fd);
 	return NULL;
 }

@@ -108,7 +108,7 @@ static void measure_in_thread(struct sw_job *job)
 		rt_read_usage(u->pids[i], &counters);
 		t->cpu_ns = counters.cpu_ns;
 		t->memory = counters.memory_bytes;
-		t->memory_limit = counters.memory_limit;
+		t->memory_limit = counters.memory_limit_bytes;
 		t->bytes_received = counters.received_bytes;
 		t->bytes_sent = counters.sent_bytes;
 		t->processes = counters.n_processes;

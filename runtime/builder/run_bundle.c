@@ -106,7 +106,7 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 					.has_cgroup_v2 = rt_has_cgroup_v2(),
 					.host_caps = rt_host_caps(),
 					.host_open_files_limit = rt_host_open_files_limit(),
-					.apparmor = rt_apparmor_profile()};
+					.apparmor_profile = rt_apparmor_profile()};
 	int rc = rt_user_resolve(bld_image_config_string(s->image, "User"), NULL, passwd, group,
 				 &user, s->err);
 

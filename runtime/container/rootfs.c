@@ -92,12 +92,12 @@ static char *read_image_file(const struct img_image *image, const char *path)
 	return NULL;
 }
 
-static int resolve_user(const struct rt_bundle_args *p, struct rt_user *u, struct sw_error *err)
+static int resolve_user(const struct rt_bundle_args *args, struct rt_user *u, struct sw_error *err)
 {
-	const Pb__ContainerSpec *c = p->spec->task->container;
-	const char *name = *c->user != 0 ? c->user : p->image->config.user;
-	sw_autofree char *passwd = read_image_file(p->image, "etc/passwd");
-	sw_autofree char *group = read_image_file(p->image, "etc/group");
+	const Pb__ContainerSpec *c = args->spec->task->container;
+	const char *name = *c->user != 0 ? c->user : args->image->config.user;
+	sw_autofree char *passwd = read_image_file(args->image, "etc/passwd");
+	sw_autofree char *group = read_image_file(args->image, "etc/group");
 	char **extra_groups = NULL;
 	int rc;
 
@@ -110,33 +110,34 @@ static int resolve_user(const struct rt_bundle_args *p, struct rt_user *u, struc
 }
 
 /*
- * Builds the mount options, "lowerdir=top:…:bottom,upperdir=…,workdir=…". None of these paths comes
- * from a container's spec, so nothing needs escaping.
+ * Builds the mount options, "lowerdir=top:…:bottom,upperdir=…,workdir=…". This program generates
+ * the paths itself, so nothing needs escaping.
  */
-static int build_overlay_options(const struct rt_bundle_args *p, char **ret, struct sw_error *err)
+static int build_overlay_options(const struct rt_bundle_args *args, char **ret,
+				 struct sw_error *err)
 {
 	struct sw_buf b = SW_BUF_INIT(MOUNT_OPTIONS_MAX_BYTES);
 
 	sw_buf_adds(&b, "index=off,metacopy=off,lowerdir=");
-	for (size_t n = sw_strv_len(p->image->layer_dirs); n-- > 0;)
-		sw_buf_addf(&b, "%s%s", p->image->layer_dirs[n], n > 0 ? ":" : "");
-	if (p->image->layer_dirs == NULL)
-		sw_buf_addf(&b, "%s/empty", p->dir);
-	sw_buf_addf(&b, ",upperdir=%s/upper,workdir=%s/work", p->dir, p->dir);
+	for (size_t n = sw_strv_len(args->image->layer_dirs); n-- > 0;)
+		sw_buf_addf(&b, "%s%s", args->image->layer_dirs[n], n > 0 ? ":" : "");
+	if (args->image->layer_dirs == NULL)
+		sw_buf_addf(&b, "%s/empty", args->dir);
+	sw_buf_addf(&b, ",upperdir=%s/upper,workdir=%s/work", args->dir, args->dir);
 	if (b.overflow) {
 		sw_buf_fini(&b);
 		return sw_fail(
 			err, SW_ETOOBIG,
 			"the image's %zu layers do not fit in one mount: use fewer layers, or a "
 			"state folder with a shorter path",
-			sw_strv_len(p->image->layer_dirs));
+			sw_strv_len(args->image->layer_dirs));
 	}
 	*ret = sw_buf_take(&b);
 	return 0;
 }
 
 /* The overlay is mounted on "merged". "empty" is the lower layer of an image that has no layers. */
-static int make_dirs(const struct rt_bundle_args *p, struct sw_error *err)
+static int make_dirs(const struct rt_bundle_args *args, struct sw_error *err)
 {
 	static const struct {
 		const char *name;
@@ -146,7 +147,7 @@ static int make_dirs(const struct rt_bundle_args *p, struct sw_error *err)
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < SW_COUNT(dirs); i++) {
-		sw_autofree char *path = sw_asprintf("%s%s", p->dir, dirs[i].name);
+		sw_autofree char *path = sw_asprintf("%s%s", args->dir, dirs[i].name);
 
 		rc = sw_mkdir_p(path, dirs[i].mode, err);
 	}
@@ -160,27 +161,27 @@ static int write_file_in(const char *dir, const char *name, const char *text, st
 	return sw_write_file_nosync(path, text, strlen(text), 0644, err);
 }
 
-static int write_etc_files(const struct rt_bundle_args *p, const char *etc_dir,
+static int write_etc_files(const struct rt_bundle_args *args, const char *etc_dir,
 			   const char *hostname, struct sw_error *err)
 {
 	sw_autofree char *hostname_line = sw_asprintf("%s\n", hostname);
 	int rc = write_file_in(etc_dir, "hostname", hostname_line, err);
 
-	if (rc == 0 && p->spec->hosts != NULL)
-		rc = write_file_in(etc_dir, "hosts", p->spec->hosts, err);
-	if (rc == 0 && p->spec->resolv_conf != NULL)
-		rc = write_file_in(etc_dir, "resolv.conf", p->spec->resolv_conf, err);
+	if (rc == 0 && args->spec->hosts != NULL)
+		rc = write_file_in(etc_dir, "hosts", args->spec->hosts, err);
+	if (rc == 0 && args->spec->resolv_conf != NULL)
+		rc = write_file_in(etc_dir, "resolv.conf", args->spec->resolv_conf, err);
 	return rc;
 }
 
-static int write_secrets_and_configs(const struct rt_bundle_args *p, struct binds *binds,
+static int write_secrets_and_configs(const struct rt_bundle_args *args, struct binds *binds,
 				     struct sw_error *err)
 {
-	int rc = p->spec->n_files > 0 ? sw_mkdir_p(p->files_dir, 0700, err) : 0;
+	int rc = args->spec->n_files > 0 ? sw_mkdir_p(args->files_dir, 0700, err) : 0;
 
-	for (size_t i = 0; rc == 0 && i < p->spec->n_files; i++) {
-		const struct rt_file *f = &p->spec->files[i];
-		char *path = sw_asprintf("%s/%zu", p->files_dir, i);
+	for (size_t i = 0; rc == 0 && i < args->spec->n_files; i++) {
+		const struct rt_file *f = &args->spec->files[i];
+		char *path = sw_asprintf("%s/%zu", args->files_dir, i);
 
 		add_bind(binds, path, f->path, true, NULL);
 		if (f->path[0] != '/')
@@ -197,12 +198,12 @@ static int write_secrets_and_configs(const struct rt_bundle_args *p, struct bind
  * Copies the image's own files at `target` into a new volume, through a temporary mount of the
  * container's root.
  */
-static int populate_volume(const struct rt_bundle_args *p, const char *overlay_options,
+static int populate_volume(const struct rt_bundle_args *args, const char *overlay_options,
 			   const char *volume_path, const char *target, struct sw_error *err)
 {
 	struct open_how how = {.flags = O_PATH | O_DIRECTORY | O_CLOEXEC,
 			       .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
-	sw_autofree char *root_mount_point = sw_asprintf("%s/merged", p->dir);
+	sw_autofree char *root_mount_point = sw_asprintf("%s/merged", args->dir);
 	int rc = 0;
 
 	if (mount("overlay", root_mount_point, "overlay", 0, overlay_options) < 0)
@@ -280,14 +281,14 @@ int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s, struct 
  * time. To be safe, this function resolves `subpath` without leaving the volume, and mounts the
  * result in SUBPATHS_DIR, which no container can reach. The OCI runtime then uses that mount.
  */
-static int mount_subpath(const struct rt_bundle_args *p, const char *volume_name,
+static int mount_subpath(const struct rt_bundle_args *args, const char *volume_name,
 			 const char *subpath, size_t mount_index, char **path, struct sw_error *err)
 {
 	const struct open_how how = {.flags = O_PATH | O_CLOEXEC,
 				     .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
 	sw_autoclose int root_fd = open(*path, O_PATH | O_DIRECTORY | O_CLOEXEC);
 	sw_autoclose int fd = sw_openat2(root_fd, subpath, &how);
-	sw_autofree char *dir = sw_asprintf("%s/" SUBPATHS_DIR, p->dir);
+	sw_autofree char *dir = sw_asprintf("%s/" SUBPATHS_DIR, args->dir);
 	sw_autofree char *mount_point = sw_asprintf("%s/%zu", dir, mount_index);
 	char fd_path[48];
 	struct stat st;
@@ -322,20 +323,20 @@ void rt_unmount_subpaths(const char *dir)
 		closedir(d);
 }
 
-static int add_volume_mount(const struct rt_bundle_args *p, const char *overlay_options,
+static int add_volume_mount(const struct rt_bundle_args *args, const char *overlay_options,
 			    const Pb__Mount *m, size_t mount_index, struct binds *binds,
 			    struct sw_error *err)
 {
 	sw_autofree char *name = *m->source != 0 ? sw_strdup(m->source)
-						 : vol_anonymous_name(p->spec->id, mount_index);
+						 : vol_anonymous_name(args->spec->id, mount_index);
 	char *path = NULL;
 	int rc;
 
-	rc = acquire_volume(p->volumes, m, name, p->spec->id, &path, err);
+	rc = acquire_volume(args->volumes, m, name, args->spec->id, &path, err);
 	if (rc == 0 && !m->no_copy && *m->subpath == 0 && vol_is_empty(path))
-		rc = populate_volume(p, overlay_options, path, m->target, err);
+		rc = populate_volume(args, overlay_options, path, m->target, err);
 	if (rc == 0 && *m->subpath != 0)
-		rc = mount_subpath(p, name, m->subpath, mount_index, &path, err);
+		rc = mount_subpath(args, name, m->subpath, mount_index, &path, err);
 	if (rc == 0) {
 		bool read_only = m->read_only || is_read_only_mount(path);
 
@@ -345,17 +346,17 @@ static int add_volume_mount(const struct rt_bundle_args *p, const char *overlay_
 	return rc;
 }
 
-static int prepare_mounts(const struct rt_bundle_args *p, const char *overlay_options,
+static int prepare_mounts(const struct rt_bundle_args *args, const char *overlay_options,
 			  struct binds *binds, struct sw_error *err)
 {
-	const Pb__ContainerSpec *c = p->spec->task->container;
+	const Pb__ContainerSpec *c = args->spec->task->container;
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < c->n_mounts; i++) {
 		const Pb__Mount *m = c->mounts[i];
 
 		if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME) {
-			rc = add_volume_mount(p, overlay_options, m, i, binds, err);
+			rc = add_volume_mount(args, overlay_options, m, i, binds, err);
 		} else if (m->type == PB__MOUNT_TYPE__MOUNT_BIND) {
 			if (m->create_host_path && !sw_path_exists(m->source))
 				rc = sw_mkdir_p(m->source, 0755, err);
@@ -372,8 +373,8 @@ static int prepare_mounts(const struct rt_bundle_args *p, const char *overlay_op
 	 * Each VOLUME path in the image gets an anonymous volume, unless something is already
 	 * mounted there.
 	 */
-	for (size_t i = 0; rc == 0 && i < sw_strv_len(p->image->config.volumes); i++) {
-		const char *target = p->image->config.volumes[i];
+	for (size_t i = 0; rc == 0 && i < sw_strv_len(args->image->config.volumes); i++) {
+		const char *target = args->image->config.volumes[i];
 		Pb__Mount m = PB__MOUNT__INIT;
 		bool skip = target[0] != '/';
 
@@ -381,7 +382,8 @@ static int prepare_mounts(const struct rt_bundle_args *p, const char *overlay_op
 			skip |= sw_streq(c->mounts[k]->target, target);
 		m.target = (char *)target;
 		if (!skip)
-			rc = add_volume_mount(p, overlay_options, &m, c->n_mounts + i, binds, err);
+			rc = add_volume_mount(args, overlay_options, &m, c->n_mounts + i, binds,
+					      err);
 	}
 	return rc;
 }
@@ -399,72 +401,72 @@ static bool host_has_swap(void)
 	return first_newline != NULL && first_newline[1] != 0;
 }
 
-static int write_runtime_config(const struct rt_bundle_args *p, const char *etc_dir,
+static int write_runtime_config(const struct rt_bundle_args *args, const char *etc_dir,
 				const char *hostname, const struct binds *binds,
 				struct sw_error *err)
 {
-	sw_autofree char *root_mount_point = sw_asprintf("%s/merged", p->dir);
-	sw_autofree char *cgroup = sw_asprintf("%s/%s", p->cgroup_parent, p->spec->id);
+	sw_autofree char *root_mount_point = sw_asprintf("%s/merged", args->dir);
+	sw_autofree char *cgroup = sw_asprintf("%s/%s", args->cgroup_parent, args->spec->id);
 	sw_autofree char *json = NULL;
 	struct rt_user user = {0};
-	struct rt_config_input input = {.id = p->spec->id,
+	struct rt_config_input input = {.id = args->spec->id,
 					.hostname = hostname,
-					.task = p->spec->task,
-					.image = &p->image->config,
+					.task = args->spec->task,
+					.image = &args->image->config,
 					.user = &user,
 					.rootfs = root_mount_point,
-					.netns = p->spec->netns,
+					.netns = args->spec->netns,
 					.cgroup = cgroup,
 					.etc_dir = etc_dir,
-					.has_hosts = p->spec->hosts != NULL,
-					.has_resolv_conf = p->spec->resolv_conf != NULL,
-					.shim = p->shim,
-					.env = p->spec->env,
+					.has_hosts = args->spec->hosts != NULL,
+					.has_resolv_conf = args->spec->resolv_conf != NULL,
+					.shim = args->shim,
+					.env = args->spec->env,
 					.mounts = binds->items,
 					.n_mounts = binds->n,
 					.has_cgroup_v2 = rt_has_cgroup_v2(),
 					.host_caps = rt_host_caps(),
 					.host_open_files_limit = rt_host_open_files_limit(),
-					.apparmor = rt_apparmor_profile(),
+					.apparmor_profile = rt_apparmor_profile(),
 					.has_swap = host_has_swap(),
-					.seccomp_cache = p->seccomp_cache};
-	int rc = resolve_user(p, &user, err);
+					.seccomp_cache = args->seccomp_cache};
+	int rc = resolve_user(args, &user, err);
 
 	if (rc == 0)
 		rc = rt_build_config_json(&input, &json, err);
 	if (rc == 0)
-		rc = write_file_in(p->dir, "config.json", json, err);
+		rc = write_file_in(args->dir, "config.json", json, err);
 	rt_user_fini(&user);
 	return rc;
 }
 
-int rt_prepare_bundle(const struct rt_bundle_args *p, char **ret_overlay_options,
+int rt_prepare_bundle(const struct rt_bundle_args *args, char **ret_overlay_options,
 		      struct sw_error *err)
 {
-	const Pb__ContainerSpec *c = p->spec->task->container;
-	sw_autofree char *etc_dir = sw_asprintf("%s/etc", p->dir);
+	const Pb__ContainerSpec *c = args->spec->task->container;
+	sw_autofree char *etc_dir = sw_asprintf("%s/etc", args->dir);
 	sw_autofree char *overlay_options = NULL;
 	char hostname[65];
 	struct binds binds = {0};
 	int rc;
 
-	if (p->spec->hostname != NULL)
-		snprintf(hostname, sizeof hostname, "%s", p->spec->hostname);
+	if (args->spec->hostname != NULL)
+		snprintf(hostname, sizeof hostname, "%s", args->spec->hostname);
 	else if (*c->hostname != 0)
 		snprintf(hostname, sizeof hostname, "%s", c->hostname);
 	else
-		snprintf(hostname, sizeof hostname, "%.12s", p->spec->id);
-	rc = make_dirs(p, err);
+		snprintf(hostname, sizeof hostname, "%.12s", args->spec->id);
+	rc = make_dirs(args, err);
 	if (rc == 0)
-		rc = build_overlay_options(p, &overlay_options, err);
+		rc = build_overlay_options(args, &overlay_options, err);
 	if (rc == 0)
-		rc = write_etc_files(p, etc_dir, hostname, err);
+		rc = write_etc_files(args, etc_dir, hostname, err);
 	if (rc == 0)
-		rc = prepare_mounts(p, overlay_options, &binds, err);
+		rc = prepare_mounts(args, overlay_options, &binds, err);
 	if (rc == 0)
-		rc = write_secrets_and_configs(p, &binds, err);
+		rc = write_secrets_and_configs(args, &binds, err);
 	if (rc == 0)
-		rc = write_runtime_config(p, etc_dir, hostname, &binds, err);
+		rc = write_runtime_config(args, etc_dir, hostname, &binds, err);
 	free_binds(&binds);
 	if (rc == 0)
 		*ret_overlay_options = take_ptr(&overlay_options);

@@ -25,7 +25,7 @@ struct rt_bundle_args {
  * Prepares folders, /etc files, secrets, volumes and config.json. *ret_overlay_options receives the
  * overlayfs mount options for the container's root; the caller frees the string.
  */
-int rt_prepare_bundle(const struct rt_bundle_args *p, char **ret_overlay_options,
+int rt_prepare_bundle(const struct rt_bundle_args *args, char **ret_overlay_options,
 		      struct sw_error *err) SW_MUST_CHECK;
 /**
  * Removes the temporary mounts that rt_prepare_bundle made for subfolders of volumes. Call this

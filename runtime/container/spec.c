@@ -1,7 +1,7 @@
 /*
- * Generates a container's OCI config.json, with the same defaults as Docker. The input is a "plan"
- * (struct rt_config_input): the task's spec, the image's configuration, the prepared bind mounts, and facts
- * about the host.
+ * Generates a container's OCI config.json, with the same defaults as Docker. The input (struct
+ * rt_config_input) consists of the task's spec, the image's configuration, the prepared bind
+ * mounts, and facts about the host.
  */
 #include "runtime/container/spec.h"
 
@@ -15,12 +15,14 @@
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 
-#define INIT_PATH        "/dev/.swarm-init"
+/* Where the init program is mounted in a container that asks for one (--init). */
+#define INIT_PATH "/dev/.swarm-init"
+
 #define DEFAULT_PATH_ENV "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 enum {
 	CPU_PERIOD_US = 100000,
-	DEFAULT_SHM_SIZE = 64 << 20,
+	DEFAULT_SHM_BYTES = 64 << 20,
 	DEFAULT_NOFILE_SOFT = 1024,
 	DEFAULT_NOFILE_HARD = 524288,
 	PTS_MAJOR = 136, /* the major number of the devices in /dev/pts */
@@ -54,7 +56,7 @@ static const struct {
 };
 
 /* The config.json that is being built. */
-struct draft {
+struct config_draft {
 	const struct rt_config_input *input;
 	const Pb__ContainerSpec *spec;
 	json_t *mounts;
@@ -69,7 +71,7 @@ static json_t *split_options(const char *s)
 	return array;
 }
 
-static void add_mount(const struct draft *d, const char *target, const char *type,
+static void add_mount(const struct config_draft *d, const char *target, const char *type,
 		      const char *source, json_t *options)
 {
 	json_array_append_new(d->mounts,
@@ -77,8 +79,8 @@ static void add_mount(const struct draft *d, const char *target, const char *typ
 					"source", source, "options", options));
 }
 
-static void add_bind(const struct draft *d, const char *source, const char *target, bool read_only,
-		     const char *propagation)
+static void add_bind(const struct config_draft *d, const char *source, const char *target,
+		     bool read_only, const char *propagation)
 {
 	add_mount(d, target, "bind", source,
 		  json_pack("[s, s, s]", "rbind",
@@ -117,7 +119,7 @@ static void env_unset(char **env, const char *name)
 		env[n_kept] = NULL;
 }
 
-static bool env_has_prefix(char *const *env, const char *prefix)
+static bool env_has_entry_with_prefix(char *const *env, const char *prefix)
 {
 	for (; env != NULL && *env != NULL; env++)
 		if (strncmp(*env, prefix, strlen(prefix)) == 0)
@@ -129,19 +131,19 @@ static bool env_has_prefix(char *const *env, const char *prefix)
  * Variables come from the image, the spec and d->input->env, in that order. Later values replace
  * earlier ones.
  */
-static json_t *build_environment(const struct draft *d)
+static json_t *build_environment(const struct config_draft *d)
 {
-	const struct rt_config_input *p = d->input;
+	const struct rt_config_input *input = d->input;
 	char **env = NULL;
-	sw_autofree char *hostname = sw_asprintf("HOSTNAME=%s", p->hostname);
-	sw_autofree char *home = sw_asprintf("HOME=%s", p->user->home);
+	sw_autofree char *hostname = sw_asprintf("HOSTNAME=%s", input->hostname);
+	sw_autofree char *home = sw_asprintf("HOME=%s", input->user->home);
 	json_t *array;
 
 	env_set(&env, DEFAULT_PATH_ENV);
 	env_set(&env, hostname);
 	if (d->spec->tty)
 		env_set(&env, "TERM=xterm");
-	for (char **e = p->image->env; e != NULL && *e != NULL; e++)
+	for (char **e = input->image->env; e != NULL && *e != NULL; e++)
 		env_set(&env, *e);
 	for (size_t i = 0; i < d->spec->n_env; i++) {
 		if (strchr(d->spec->env[i], '=') != NULL)
@@ -149,9 +151,9 @@ static json_t *build_environment(const struct draft *d)
 		else
 			env_unset(env, d->spec->env[i]); /* a bare name unsets the variable */
 	}
-	for (char *const *e = p->env; e != NULL && *e != NULL; e++)
+	for (char *const *e = input->env; e != NULL && *e != NULL; e++)
 		env_set(&env, *e);
-	if (!env_has_prefix(env, "HOME="))
+	if (!env_has_entry_with_prefix(env, "HOME="))
 		env_set(&env, home);
 	array = sw_json_strings((const char *const *)env, sw_strv_len(env));
 	sw_strv_free(env);
@@ -169,7 +171,7 @@ static void extend_array(json_t *array, json_t *owned_items)
  * Combines the entrypoint and the command. If the spec sets an entrypoint, the image's command is
  * ignored.
  */
-static int build_args(const struct draft *d, json_t **ret, struct sw_error *err)
+static int build_args(const struct config_draft *d, json_t **ret, struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = d->spec;
 	bool sets_entrypoint = c->entrypoint_set || c->n_entrypoint > 0;
@@ -209,10 +211,10 @@ static void add_rlimit(json_t *rlimits, const char *type, int64_t soft, int64_t 
 
 /*
  * Applies systemd's default limits on open files, as Docker does, unless the spec sets its own.
- * Without a default, containers would inherit the agent's limit, and programs that close all
+ * Without a default, containers would inherit this daemon's limit, and programs that close all
  * descriptors up to the limit would take seconds to start.
  */
-static void add_default_open_file_limit(const struct draft *d, json_t *rlimits)
+static void add_default_open_file_limit(const struct config_draft *d, json_t *rlimits)
 {
 	int64_t hard = d->input->host_open_files_limit < DEFAULT_NOFILE_HARD
 			       ? (int64_t)d->input->host_open_files_limit
@@ -225,7 +227,7 @@ static void add_default_open_file_limit(const struct draft *d, json_t *rlimits)
 		   hard < DEFAULT_NOFILE_SOFT ? hard : DEFAULT_NOFILE_SOFT, hard);
 }
 
-static int build_rlimits(const struct draft *d, json_t *process, struct sw_error *err)
+static int build_rlimits(const struct config_draft *d, json_t *process, struct sw_error *err)
 {
 	static const char *const ulimit_names[] = {
 		"as",   "core",   "cpu",   "data", "fsize",  "locks",  "memlock",    "msgqueue",
@@ -253,7 +255,7 @@ static int build_rlimits(const struct draft *d, json_t *process, struct sw_error
 	return 0;
 }
 
-static bool has_security_opt(const struct draft *d, const char *option)
+static bool has_security_opt(const struct config_draft *d, const char *option)
 {
 	for (size_t i = 0; i < d->spec->n_security_opt; i++) {
 		const char *s = d->spec->security_opt[i];
@@ -269,7 +271,7 @@ static bool has_security_opt(const struct draft *d, const char *option)
 	return false;
 }
 
-static int build_process(const struct draft *d, const json_t *caps, json_t **ret,
+static int build_process(const struct config_draft *d, const json_t *caps, json_t **ret,
 			 struct sw_error *err)
 {
 	const struct rt_user *u = d->input->user;
@@ -292,8 +294,8 @@ static int build_process(const struct draft *d, const json_t *caps, json_t **ret
 			    has_security_opt(d, "no-new-privileges") ||
 				    has_security_opt(d, "no-new-privileges=true"));
 	/*
-	 * A user other than root gets only the bounding set, which limits the capabilities that the
-	 * user can gain by running a setuid program.
+	 * A non-root user starts with no capabilities. Only the bounding set is filled in; it
+	 * limits the capabilities that the user can gain by running a setuid program.
 	 */
 	json_t *cap_sets = json_object();
 	json_object_set(cap_sets, "bounding", (json_t *)caps);
@@ -302,12 +304,13 @@ static int build_process(const struct draft *d, const json_t *caps, json_t **ret
 		json_object_set(cap_sets, "permitted", (json_t *)caps);
 	}
 	json_object_set_new(process, "capabilities", cap_sets);
-	if (d->input->apparmor != NULL && !d->spec->privileged &&
+	if (d->input->apparmor_profile != NULL && !d->spec->privileged &&
 	    !has_security_opt(d, "apparmor=unconfined"))
-		json_object_set_new(process, "apparmorProfile", json_string(d->input->apparmor));
+		json_object_set_new(process, "apparmorProfile",
+				    json_string(d->input->apparmor_profile));
 	/*
-	 * Set the score even if it is 0: otherwise containers would inherit the agent's protection
-	 * from the OOM killer.
+	 * Set the score even if it is 0: otherwise containers would inherit this daemon's
+	 * protection from the OOM killer.
 	 */
 	json_object_set_new(process, "oomScoreAdj", json_integer(d->spec->oom_score_adj));
 	rc = build_rlimits(d, process, err);
@@ -330,16 +333,16 @@ static size_t path_depth(const char *path)
 	return n;
 }
 
-static int add_tmpfs_mount(const struct draft *d, const Pb__Mount *m)
+static int add_tmpfs_mount(const struct config_draft *d, const Pb__Mount *m)
 {
 	json_t *opts = split_options("nosuid,nodev,noexec,rprivate");
-	char text[64];
+	char option[64];
 
-	snprintf(text, sizeof text, "mode=%o", m->tmpfs_mode != 0 ? m->tmpfs_mode : 01777);
-	json_array_append_new(opts, json_string(text));
+	snprintf(option, sizeof option, "mode=%o", m->tmpfs_mode != 0 ? m->tmpfs_mode : 01777);
+	json_array_append_new(opts, json_string(option));
 	if (m->tmpfs_size != 0) {
-		snprintf(text, sizeof text, "size=%llu", (unsigned long long)m->tmpfs_size);
-		json_array_append_new(opts, json_string(text));
+		snprintf(option, sizeof option, "size=%llu", (unsigned long long)m->tmpfs_size);
+		json_array_append_new(opts, json_string(option));
 	}
 	if (m->read_only)
 		json_array_append_new(opts, json_string("ro"));
@@ -350,10 +353,10 @@ static int add_tmpfs_mount(const struct draft *d, const Pb__Mount *m)
 /*
  * Shallow targets are mounted first, so that /a does not hide /a/b. The tmpfs mounts come from
  * d->spec, and the bind mounts from d->input. The volumes and bind mounts in d->spec are skipped,
- * because d->input already includes them. They are subtracted from `n_remaining` during the first
- * pass.
+ * because d->input already includes them. The skipped mounts are subtracted from `n_remaining` when
+ * `depth` is 0.
  */
-static void add_requested_mounts(const struct draft *d)
+static void add_requested_mounts(const struct config_draft *d)
 {
 	for (size_t depth = 0, n_remaining = d->input->n_mounts + d->spec->n_mounts;
 	     n_remaining > 0 && depth < PATH_DEPTH_MAX; depth++) {
@@ -377,7 +380,7 @@ static void add_requested_mounts(const struct draft *d)
 	}
 }
 
-static void add_etc_mount(const struct draft *d, const char *name)
+static void add_etc_mount(const struct config_draft *d, const char *name)
 {
 	sw_autofree char *source = sw_asprintf("%s/%s", d->input->etc_dir, name);
 	sw_autofree char *target = sw_asprintf("/etc/%s", name);
@@ -385,10 +388,10 @@ static void add_etc_mount(const struct draft *d, const char *name)
 	add_bind(d, source, target, d->spec->read_only, NULL);
 }
 
-static void build_mounts(const struct draft *d)
+static void build_mounts(const struct config_draft *d)
 {
-	uint64_t shm_size = d->spec->shm_size != 0 ? d->spec->shm_size : DEFAULT_SHM_SIZE;
-	char text[96];
+	uint64_t shm_size = d->spec->shm_size != 0 ? d->spec->shm_size : DEFAULT_SHM_BYTES;
+	char shm_options[96];
 
 	for (size_t i = 0; i < SW_COUNT(base_mounts); i++) {
 		sw_autofree char *opts = sw_strdup(base_mounts[i].options);
@@ -408,9 +411,9 @@ static void build_mounts(const struct draft *d)
 	if (sw_streq(d->spec->ipc_mode, "host")) {
 		add_bind(d, "/dev/shm", "/dev/shm", false, NULL);
 	} else {
-		snprintf(text, sizeof text, "nosuid,noexec,nodev,mode=1777,size=%llu",
+		snprintf(shm_options, sizeof shm_options, "nosuid,noexec,nodev,mode=1777,size=%llu",
 			 (unsigned long long)shm_size);
-		add_mount(d, "/dev/shm", "tmpfs", "shm", split_options(text));
+		add_mount(d, "/dev/shm", "tmpfs", "shm", split_options(shm_options));
 	}
 	add_etc_mount(d, "hostname");
 	if (d->input->has_hosts)
@@ -424,7 +427,7 @@ static void build_mounts(const struct draft *d)
 
 /* ---- the "linux" section ---- */
 
-static json_t *build_namespaces(const struct draft *d)
+static json_t *build_namespaces(const struct config_draft *d)
 {
 	json_t *namespaces = json_pack("[{s:s}, {s:s}]", "type", "mount", "type", "uts");
 
@@ -471,11 +474,12 @@ static int add_device(const Pb__Device *device, json_t *devices, json_t *rules,
 }
 
 /*
- * Docker's device rules: any device node may be created, but only the harmless ones can be opened.
+ * Docker's device rules: any device node may be created, but only the devices listed below can be
+ * opened.
  */
 static json_t *device_rules(bool privileged)
 {
-	/* Major and minor numbers of null, zero, full, random, urandom, tty, console, ptmx */
+	/* {major, minor} of null, zero, full, random, urandom, tty, console and ptmx. */
 	static const int char_devices[][2] = {{1, 3}, {1, 5}, {1, 7}, {1, 8},
 					      {1, 9}, {5, 0}, {5, 1}, {5, 2}};
 	json_t *rules = json_pack("[{s:b, s:s}]", "allow", privileged, "access", "rwm");
@@ -496,7 +500,7 @@ static json_t *device_rules(bool privileged)
 	return rules;
 }
 
-static json_t *build_resources(const struct draft *d)
+static json_t *build_resources(const struct config_draft *d)
 {
 	const Pb__Resources *limits = d->input->task->limits;
 	json_t *resources = json_object();
@@ -535,24 +539,24 @@ static json_t *build_resources(const struct draft *d)
  * a mode is set for the root, the OCI runtime makes all mounts private, so nothing can propagate
  * between the host and a bind mount.
  */
-static const char *root_propagation(const struct draft *d)
+static const char *root_propagation(const struct config_draft *d)
 {
 	const char *propagation = NULL;
 
 	for (size_t i = 0; i < d->input->n_mounts; i++) {
-		const char *p = d->input->mounts[i].propagation;
+		const char *mode = d->input->mounts[i].propagation;
 
-		if (p == NULL)
+		if (mode == NULL)
 			continue;
-		if (sw_streq(p, "shared") || sw_streq(p, "rshared"))
+		if (sw_streq(mode, "shared") || sw_streq(mode, "rshared"))
 			return "rshared";
-		if (sw_streq(p, "slave") || sw_streq(p, "rslave"))
+		if (sw_streq(mode, "slave") || sw_streq(mode, "rslave"))
 			propagation = "rslave";
 	}
 	return propagation;
 }
 
-static int build_linux(const struct draft *d, const json_t *caps, json_t **ret,
+static int build_linux(const struct config_draft *d, const json_t *caps, json_t **ret,
 		       struct sw_error *err)
 {
 	bool privileged = d->spec->privileged;
@@ -603,10 +607,10 @@ static int build_linux(const struct draft *d, const json_t *caps, json_t **ret,
  * Checks that all text destined for config.json is valid UTF-8. The image's configuration needs no
  * check, because it was parsed from JSON.
  */
-static int check_encoding(const struct draft *d, struct sw_error *err)
+static int check_encoding(const struct config_draft *d, struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = d->spec;
-	const struct rt_config_input *p = d->input;
+	const struct rt_config_input *input = d->input;
 	sw_autojson json_t *env = build_environment(d);
 	int rc = sw_utf8_check_args(c->entrypoint, c->n_entrypoint, "the entrypoint", err)
 		?: sw_utf8_check_args(c->command, c->n_command, "the command", err)
@@ -617,9 +621,9 @@ static int check_encoding(const struct draft *d, struct sw_error *err)
 		rc = sw_utf8_check_variable(json_string_value(json_array_get(env, i)), err);
 	for (size_t i = 0; rc == 0 && i < c->n_mounts; i++)
 		rc = sw_utf8_check(c->mounts[i]->target, "a mount's target", err);
-	for (size_t i = 0; rc == 0 && i < p->n_mounts; i++)
-		rc = sw_utf8_check(p->mounts[i].source, "a mount's source", err)
-			     ?: sw_utf8_check(p->mounts[i].target, "a mount's target", err);
+	for (size_t i = 0; rc == 0 && i < input->n_mounts; i++)
+		rc = sw_utf8_check(input->mounts[i].source, "a mount's source", err)
+			     ?: sw_utf8_check(input->mounts[i].target, "a mount's target", err);
 	for (size_t i = 0; rc == 0 && i < c->n_devices; i++)
 		rc = sw_utf8_check(c->devices[i]->source, "a device's source", err)
 			     ?: sw_utf8_check(c->devices[i]->target, "a device's target", err);
@@ -629,7 +633,7 @@ static int check_encoding(const struct draft *d, struct sw_error *err)
 	return rc;
 }
 
-static int check_spec(const struct draft *d, struct sw_error *err)
+static int check_spec(const struct config_draft *d, struct sw_error *err)
 {
 	const struct {
 		const char *key, *value;
@@ -638,6 +642,7 @@ static int check_spec(const struct draft *d, struct sw_error *err)
 		     {"userns", d->spec->userns_mode},
 		     {"cgroup", d->spec->cgroupns_mode}};
 
+	/* Reject modes of the form "container:ID". */
 	for (size_t i = 0; i < SW_COUNT(modes); i++)
 		if (strchr(modes[i].value, ':') != NULL)
 			return sw_fail(err, SW_EUNSUPP,
@@ -650,7 +655,7 @@ static int check_spec(const struct draft *d, struct sw_error *err)
 	return check_encoding(d, err);
 }
 
-static void add_seccomp_annotation(const struct draft *d, json_t *config)
+static void add_seccomp_annotation(const struct config_draft *d, json_t *config)
 {
 	const json_t *seccomp = json_object_get(json_object_get(config, "linux"), "seccomp");
 	sw_autofree char *program = seccomp != NULL && d->input->seccomp_cache != NULL
@@ -662,16 +667,17 @@ static void add_seccomp_annotation(const struct draft *d, json_t *config)
 				    json_pack("{s:s}", RT_SECCOMP_BPF_ANNOTATION, program));
 }
 
-int rt_build_config_json(const struct rt_config_input *p, char **ret, struct sw_error *err)
+int rt_build_config_json(const struct rt_config_input *input, char **ret, struct sw_error *err)
 {
-	struct draft d = {.input = p, .spec = p->task->container, .mounts = json_array()};
+	struct config_draft d = {
+		.input = input, .spec = input->task->container, .mounts = json_array()};
 	json_t *caps = NULL, *process = NULL, *linux_config = NULL, *config;
 	int rc = check_spec(&d, err);
 
 	if (rc == 0)
 		rc = rt_resolve_caps(d.spec->cap_add, d.spec->n_cap_add, d.spec->cap_drop,
-				     d.spec->n_cap_drop, d.spec->privileged, p->host_caps, &caps,
-				     err);
+				     d.spec->n_cap_drop, d.spec->privileged, input->host_caps,
+				     &caps, err);
 	if (rc == 0)
 		rc = build_process(&d, caps, &process, err);
 	if (rc == 0)
@@ -679,9 +685,9 @@ int rt_build_config_json(const struct rt_config_input *p, char **ret, struct sw_
 	if (rc == 0) {
 		build_mounts(&d);
 		config = json_pack("{s:s, s:O, s:{s:s, s:b}, s:s, s:O, s:O}", "ociVersion", "1.0.2",
-				   "process", process, "root", "path", p->rootfs, "readonly",
-				   d.spec->read_only, "hostname", p->hostname, "mounts", d.mounts,
-				   "linux", linux_config);
+				   "process", process, "root", "path", input->rootfs, "readonly",
+				   d.spec->read_only, "hostname", input->hostname, "mounts",
+				   d.mounts, "linux", linux_config);
 		if (*d.spec->domainname != 0)
 			json_object_set_new(config, "domainname", json_string(d.spec->domainname));
 		add_seccomp_annotation(&d, config);

@@ -21,10 +21,12 @@ struct rt_mount { /* a bind mount of an existing path */
 struct rt_config_input {
 	const char *id, *hostname;
 	const struct Pb__TaskSpec *task;
-	const struct img_config *image;
+	const struct img_config *image; /* the image's configuration */
 	const struct rt_user *user;
 	/*
-	 * `netns` is the path of a network namespace, "" for the host's, or "none" for a new one.
+	 * `rootfs` is the mount point of the root file system, and `cgroup` is the path of the
+	 * container's cgroup. `netns` is the path of a network namespace, "" for the host's, or
+	 * "none" for a new one.
 	 */
 	const char *rootfs, *netns, *cgroup;
 	/*
@@ -38,9 +40,9 @@ struct rt_config_input {
 	const struct rt_mount *mounts; /* the bind mounts; tmpfs mounts come from `task` */
 	size_t n_mounts;
 	bool has_cgroup_v2, has_swap;   /* properties of the host */
-	const char *apparmor;           /* AppArmor profile, or NULL */
+	const char *apparmor_profile;   /* the profile's name, or NULL for none */
 	uint64_t host_caps;             /* a bit mask of the capabilities available on the host */
-	uint64_t host_open_files_limit; /* the agent's hard limit on open files */
+	uint64_t host_open_files_limit; /* this process's hard limit on open files */
 	/*
 	 * Compiled seccomp profiles. If this is NULL, the OCI runtime compiles the profile itself.
 	 */
@@ -48,5 +50,5 @@ struct rt_config_input {
 };
 
 /** Generates config.json and stores its text in *ret, which the caller frees. */
-int rt_build_config_json(const struct rt_config_input *p, char **ret,
+int rt_build_config_json(const struct rt_config_input *input, char **ret,
 			 struct sw_error *err) SW_MUST_CHECK;

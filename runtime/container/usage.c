@@ -20,9 +20,9 @@ enum { TEXT_FILE_MAX_BYTES = 1 << 20 };
 /* cgroup v1 reports "no limit" as a huge number, just below 2^63. */
 #define NO_LIMIT_THRESHOLD (1ull << 62)
 
-static char *read_text(const char *folder, const char *name)
+static char *read_text_or_empty(const char *dir, const char *name)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", folder, name);
+	sw_autofree char *path = sw_asprintf("%s/%s", dir, name);
 	struct sw_error ignored;
 	char *text = NULL;
 
@@ -31,9 +31,9 @@ static char *read_text(const char *folder, const char *name)
 }
 
 /* Returns the number in the file, or 0 if the file contains "max" or can't be read. */
-static uint64_t read_number(const char *folder, const char *name)
+static uint64_t read_number(const char *dir, const char *name)
 {
-	sw_autofree char *text = read_text(folder, name);
+	sw_autofree char *text = read_text_or_empty(dir, name);
 
 	return strtoull(text, NULL, 10);
 }
@@ -54,9 +54,10 @@ uint64_t rt_usage_parse_field(const char *text, const char *key)
  * /proc/net/dev has two header lines, then a line per interface: its name, eight receive counters
  * and eight transmit counters. Each group begins with the byte count.
  */
-void rt_usage_parse_net(const char *text, uint64_t *ret_received, uint64_t *ret_sent)
+void rt_usage_parse_net_dev(const char *text, uint64_t *ret_received_bytes,
+			    uint64_t *ret_sent_bytes)
 {
-	*ret_received = *ret_sent = 0;
+	*ret_received_bytes = *ret_sent_bytes = 0;
 	for (const char *line = text; line != NULL; line = strchr(line, '\n')) {
 		uint64_t received, sent;
 		const char *colon;
@@ -68,51 +69,51 @@ void rt_usage_parse_net(const char *text, uint64_t *ret_received, uint64_t *ret_
 		    sscanf(colon + 1, "%" SCNu64 " %*u %*u %*u %*u %*u %*u %*u %" SCNu64, &received,
 			   &sent) != 2)
 			continue;
-		*ret_received += received;
-		*ret_sent += sent;
+		*ret_received_bytes += received;
+		*ret_sent_bytes += sent;
 	}
 }
 
 static void read_memory(pid_t pid, bool is_cgroup_v2, struct rt_usage *u)
 {
-	sw_autofree char *folder = rt_cgroup_path(pid, "memory"), *stat = NULL;
+	sw_autofree char *cgroup_dir = rt_cgroup_path(pid, "memory"), *stat_text = NULL;
 	uint64_t inactive_cache_bytes;
 
-	if (folder == NULL)
+	if (cgroup_dir == NULL)
 		return;
-	stat = read_text(folder, "memory.stat");
-	inactive_cache_bytes =
-		rt_usage_parse_field(stat, is_cgroup_v2 ? "inactive_file" : "total_inactive_file");
+	stat_text = read_text_or_empty(cgroup_dir, "memory.stat");
+	inactive_cache_bytes = rt_usage_parse_field(
+		stat_text, is_cgroup_v2 ? "inactive_file" : "total_inactive_file");
 	u->memory_bytes =
-		read_number(folder, is_cgroup_v2 ? "memory.current" : "memory.usage_in_bytes");
+		read_number(cgroup_dir, is_cgroup_v2 ? "memory.current" : "memory.usage_in_bytes");
 	u->memory_bytes -=
 		inactive_cache_bytes < u->memory_bytes ? inactive_cache_bytes : u->memory_bytes;
-	u->memory_limit =
-		read_number(folder, is_cgroup_v2 ? "memory.max" : "memory.limit_in_bytes");
-	if (u->memory_limit >= NO_LIMIT_THRESHOLD)
-		u->memory_limit = 0;
+	u->memory_limit_bytes =
+		read_number(cgroup_dir, is_cgroup_v2 ? "memory.max" : "memory.limit_in_bytes");
+	if (u->memory_limit_bytes >= NO_LIMIT_THRESHOLD)
+		u->memory_limit_bytes = 0;
 }
 
 static void read_cpu(pid_t pid, bool is_cgroup_v2, struct rt_usage *u)
 {
-	sw_autofree char *folder = rt_cgroup_path(pid, "cpuacct"), *stat = NULL;
+	sw_autofree char *cgroup_dir = rt_cgroup_path(pid, "cpuacct"), *stat_text = NULL;
 
-	if (folder == NULL)
+	if (cgroup_dir == NULL)
 		return;
 	if (!is_cgroup_v2) {
-		u->cpu_ns = read_number(folder, "cpuacct.usage");
+		u->cpu_ns = read_number(cgroup_dir, "cpuacct.usage");
 		return;
 	}
-	stat = read_text(folder, "cpu.stat");
-	u->cpu_ns = rt_usage_parse_field(stat, "usage_usec") * 1000;
+	stat_text = read_text_or_empty(cgroup_dir, "cpu.stat");
+	u->cpu_ns = rt_usage_parse_field(stat_text, "usage_usec") * 1000;
 }
 
 static void read_process_count(pid_t pid, struct rt_usage *u)
 {
-	sw_autofree char *folder = rt_cgroup_path(pid, "pids");
+	sw_autofree char *cgroup_dir = rt_cgroup_path(pid, "pids");
 
-	if (folder != NULL)
-		u->n_processes = (uint32_t)read_number(folder, "pids.current");
+	if (cgroup_dir != NULL)
+		u->n_processes = (uint32_t)read_number(cgroup_dir, "pids.current");
 }
 
 static void read_network(pid_t pid, struct rt_usage *u)
@@ -126,8 +127,8 @@ static void read_network(pid_t pid, struct rt_usage *u)
 			   container_netns.st_ino != host_netns.st_ino;
 	if (!u->has_own_netns)
 		return;
-	text = read_text(proc_dir, "net/dev");
-	rt_usage_parse_net(text, &u->received_bytes, &u->sent_bytes);
+	text = read_text_or_empty(proc_dir, "net/dev");
+	rt_usage_parse_net_dev(text, &u->received_bytes, &u->sent_bytes);
 }
 
 void rt_read_usage(pid_t pid, struct rt_usage *ret)

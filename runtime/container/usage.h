@@ -11,7 +11,7 @@
 struct rt_usage {
 	uint64_t cpu_ns;                     /* total CPU time so far */
 	uint64_t memory_bytes;               /* excluding the inactive page cache */
-	uint64_t memory_limit;               /* in bytes; 0 if there is no limit */
+	uint64_t memory_limit_bytes;         /* 0 if there is no limit */
 	uint64_t received_bytes, sent_bytes; /* network traffic; 0 unless has_own_netns */
 	uint32_t n_processes;
 	bool has_own_netns; /* false if the container uses the host's network namespace */
@@ -24,10 +24,11 @@ struct rt_usage {
 void rt_read_usage(pid_t pid, struct rt_usage *ret);
 
 /**
- * Adds up the traffic of the interfaces in the text of /proc/net/dev, except for the loopback
- * interface. Does no I/O.
+ * Parses `text`, the contents of /proc/net/dev, and adds up the traffic of all interfaces except
+ * loopback. Does no I/O.
  */
-void rt_usage_parse_net(const char *text, uint64_t *ret_received, uint64_t *ret_sent);
+void rt_usage_parse_net_dev(const char *text, uint64_t *ret_received_bytes,
+			    uint64_t *ret_sent_bytes);
 /**
  * Returns the number on the line "KEY NUMBER" of `text`, or 0 if there is no such line. Does no
  * I/O.

@@ -101,7 +101,10 @@ static void add_group(struct rt_user *u, uint32_t gid)
 	u->groups[u->n_groups++] = gid;
 }
 
-/* Adds the group if it lists the user as a member. */
+/*
+ * Adds this line's group to the user's groups if the user is a member. Always returns false, so
+ * that every line is visited.
+ */
 static bool add_if_member(char **fields, void *ctx)
 {
 	struct lookup *lookup = ctx;
@@ -110,13 +113,13 @@ static bool add_if_member(char **fields, void *ctx)
 	if (fields[3] == NULL || !parse_id(fields[2], &gid))
 		return false;
 	for (char *member = fields[3]; member != NULL;) {
-		char *end = strchr(member, ',');
+		char *next_member = strchr(member, ',');
 
-		if (end != NULL)
-			*end++ = 0;
+		if (next_member != NULL)
+			*next_member++ = 0;
 		if (sw_streq(member, lookup->name))
 			add_group(lookup->user, gid);
-		member = end;
+		member = next_member;
 	}
 	return false;
 }
@@ -126,7 +129,7 @@ static int resolve_group(const char *name, const char *group_text, uint32_t *ret
 {
 	struct lookup lookup = {.name = name};
 
-	for_each_line(group_text, 3, match_group, &lookup);
+	for_each_line(group_text, /* min_fields */ 3, match_group, &lookup);
 	if (lookup.found)
 		*ret = lookup.id;
 	else if (!parse_id(name, ret))
@@ -150,12 +153,12 @@ static int resolve_ids(const char *name, const char *group_name, char *const *ex
 	int rc = 0;
 
 	/* As in Docker, a number is first looked up as a user name, and only then as a user ID. */
-	for_each_line(passwd_text, 4, match_passwd, &lookup);
+	for_each_line(passwd_text, /* min_fields */ 4, match_passwd, &lookup);
 	if (!lookup.found && parse_id(name, &lookup.id)) {
 		u->uid = lookup.id;
 		u->gid = 0;
 		lookup.by_id = true;
-		for_each_line(passwd_text, 4, match_passwd, &lookup);
+		for_each_line(passwd_text, /* min_fields */ 4, match_passwd, &lookup);
 	} else if (!lookup.found) {
 		return sw_fail(err, SW_EINVAL, "user \"%s\" is not in the image's /etc/passwd",
 			       name);
@@ -165,7 +168,7 @@ static int resolve_ids(const char *name, const char *group_name, char *const *ex
 	} else if (lookup.found_name != NULL) {
 		struct lookup membership = {.name = lookup.found_name, .user = u};
 
-		for_each_line(group_text, 4, add_if_member, &membership);
+		for_each_line(group_text, /* min_fields */ 4, add_if_member, &membership);
 	}
 	free(lookup.found_name);
 	for (; rc == 0 && extra_groups != NULL && *extra_groups != NULL; extra_groups++) {
@@ -183,13 +186,13 @@ int rt_user_resolve(const char *user, char *const *extra_groups, const char *pas
 {
 	struct rt_user u = {.home = sw_strdup("/")};
 	sw_autofree char *name = sw_strdup(sw_is_empty(user) ? "0" : user);
-	char *colon = strchr(name, ':');
+	char *group_name = strchr(name, ':');
 	int rc;
 
-	if (colon != NULL)
-		*colon++ = 0;
-	rc = resolve_ids(*name != 0 ? name : "0", sw_is_empty(colon) ? NULL : colon, extra_groups,
-			 passwd_text, group_text, &u, err);
+	if (group_name != NULL)
+		*group_name++ = 0;
+	rc = resolve_ids(*name != 0 ? name : "0", sw_is_empty(group_name) ? NULL : group_name,
+			 extra_groups, passwd_text, group_text, &u, err);
 	if (rc < 0) {
 		rt_user_fini(&u);
 		return rc;

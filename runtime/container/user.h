@@ -19,10 +19,10 @@ struct rt_user {
 void rt_user_fini(struct rt_user *u);
 
 /**
- * Resolves `user`, which is "", "name", "uid", "name:group" or "uid:gid". `passwd_text` and
- * `group_text` are the contents of /etc/passwd and /etc/group, or "" if the image has none.
- * `extra_groups` is a NULL-terminated list of supplementary groups, by name or number, and may be
- * NULL.
+ * Resolves `user`, which is "" (meaning root), "name", "uid", "name:group" or "uid:gid".
+ * `passwd_text` and `group_text` are the contents of /etc/passwd and /etc/group, or "" if the image
+ * has none. `extra_groups` is a NULL-terminated list of supplementary groups, by name or number,
+ * and may be NULL.
  */
 int rt_user_resolve(const char *user, char *const *extra_groups, const char *passwd_text,
 		    const char *group_text, struct rt_user *ret,

@@ -4,8 +4,8 @@
  *
  * These functions block and may change the process's working folder. On a node, the helper program
  * swarm-tar runs them after a chroot into the container, so that no path or symbolic link can
- * escape from the container. When the command-line client runs them, they do not follow symbolic
- * links inside the destination.
+ * escape from the container. The command-line client has no chroot; it is protected because
+ * copy_from_tar does not follow symbolic links inside the destination.
  */
 #pragma once
 
@@ -19,31 +19,30 @@
  * contents without the folder itself). If `follow_link` is set, a symbolic link at the end of the
  * path is followed.
  */
-int copy_out(const char *path, bool follow_link, int fd, struct sw_error *err) SW_MUST_CHECK;
+int copy_to_tar(const char *path, bool follow_link, int fd, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Returns the path component that begins every name in copy_out's stream for `path`. The caller
+ * Returns the path component that begins every name in copy_to_tar's stream for `path`. The caller
  * frees the result.
  */
-char *copy_top_name(const char *path);
+char *copy_top_level_name(const char *path);
 
 /**
- * Reads a stream written by copy_out from `fd`. As with cp, the copy goes inside `dest` if that is
- * a folder; otherwise the copy itself is named `dest`. If the stream holds only a folder's
+ * Reads a stream written by copy_to_tar from `fd`. As with cp, the copy goes inside `dest` if that
+ * is a folder; otherwise the copy itself is named `dest`. If the stream holds only a folder's
  * contents, they go into `dest`, which is created if necessary. If `keep_owners` is set, the owners
  * recorded in the stream are kept; otherwise files belong to the caller.
  *
  * `source` is the path that was requested from the sender. It determines the name of the copy
  * inside `dest`, and whether a whole folder or only its contents are copied. If `source` is NULL,
- * the sender is trusted, and the names in the stream determine these things instead.
+ * the sender is trusted, and the names in the stream are used instead.
  */
-int copy_in(int fd, const char *source, const char *dest, bool keep_owners,
-	    struct sw_error *err) SW_MUST_CHECK;
+int copy_from_tar(int fd, const char *source, const char *dest, bool keep_owners,
+		  struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Unpacks an arbitrary tar archive, plain or gzipped, into the folder `dest`, preserving ownership.
- * This function follows symbolic links, so it is safe only in swarm-tar, where no link can escape
- * from the root.
+ * This function follows symbolic links, so it is safe only inside swarm-tar's chroot.
  */
 int copy_extract(int fd, const char *dest, struct sw_error *err) SW_MUST_CHECK;
 

@@ -14,17 +14,19 @@ enum { BLOCK_BYTES = 64 * 1024 };
 
 struct unpacker {
 	struct archive *tar_reader, *disk_writer;
-	const char *source; /* the path requested from the sender, or NULL */
-	char *prefix;       /* replaces the first component of each name in the stream */
-	bool dest_chosen;   /* we have changed to the destination folder and set `prefix` */
-	bool keep_names;    /* copy_extract sets this to use the stream's names unchanged */
+	const char *source;   /* the path requested from the sender, or NULL */
+	char *top_level_name; /* replaces the first component of each name in the stream */
+	bool dest_chosen;     /* the working folder and `top_level_name` have been set */
+	/* Set by copy_extract: keep names unchanged, accept gzip, and follow symbolic links. */
+	bool is_arbitrary_archive;
 };
 
-static int fail_archive(struct archive *a, const char *context, struct sw_error *err)
+static int fail_archive(struct archive *a, const char *err_prefix, struct sw_error *err)
 {
 	const char *reason = archive_error_string(a);
 
-	return sw_fail(err, SW_EIO, "%s: %s", context, reason != NULL ? reason : "unknown error");
+	return sw_fail(err, SW_EIO, "%s: %s", err_prefix,
+		       reason != NULL ? reason : "unknown error");
 }
 
 /* Whether the path is relative, not empty, and has no ".." component. */
@@ -41,16 +43,16 @@ static bool is_safe_path(const char *name)
 }
 
 /*
- * Maps a name in the stream to a path relative to the current folder. The caller frees the result.
+ * Maps a name in the stream to a path relative to the working folder. The caller frees the result.
  */
-static char *to_local_path(const struct unpacker *in, const char *name)
+static char *to_local_path(const struct unpacker *u, const char *name)
 {
 	const char *rest = strchr(name, '/');
 
-	if (in->keep_names)
+	if (u->is_arbitrary_archive)
 		return sw_strdup(name);
-	return rest != NULL && rest[1] != 0 ? sw_asprintf("%s%s", in->prefix, rest)
-					    : sw_strdup(in->prefix);
+	return rest != NULL && rest[1] != 0 ? sw_asprintf("%s%s", u->top_level_name, rest)
+					    : sw_strdup(u->top_level_name);
 }
 
 static int enter_dir(const char *dir, struct sw_error *err)
@@ -62,7 +64,7 @@ static int enter_dir(const char *dir, struct sw_error *err)
  * Changes to the parent folder of `dest`, and names the copy after the last component of `dest`.
  * This applies when `dest` is not an existing folder.
  */
-static int enter_parent(struct unpacker *in, const char *dest, struct sw_error *err)
+static int enter_parent(struct unpacker *u, const char *dest, struct sw_error *err)
 {
 	const char *slash = strrchr(dest, '/');
 	sw_autofree char *dir = NULL;
@@ -72,134 +74,135 @@ static int enter_parent(struct unpacker *in, const char *dest, struct sw_error *
 	dir = slash == NULL   ? sw_strdup(".")
 	      : slash == dest ? sw_strdup("/")
 			      : sw_strndup(dest, (size_t)(slash - dest));
-	in->prefix = sw_strdup(slash != NULL ? slash + 1 : dest);
-	if (!is_safe_path(in->prefix) || sw_streq(in->prefix, "."))
+	u->top_level_name = sw_strdup(slash != NULL ? slash + 1 : dest);
+	if (!is_safe_path(u->top_level_name) || sw_streq(u->top_level_name, "."))
 		return sw_fail(err, SW_EINVAL, "%s: not a valid file name", dest);
 	return enter_dir(dir, err);
 }
 
 /* Chooses the destination folder and name, once the type of the first entry is known. */
-static int choose_destination(struct unpacker *in, const char *dest, struct archive_entry *e,
+static int choose_destination(struct unpacker *u, const char *dest, struct archive_entry *e,
 			      struct sw_error *err)
 {
 	const char *name = archive_entry_pathname(e);
-	sw_autofree char *top_name = in->source != NULL ? copy_top_name(in->source)
-							: sw_strndup(name, strcspn(name, "/"));
-	bool contents_only = sw_streq(top_name, ".");
+	sw_autofree char *source_name = u->source != NULL ? copy_top_level_name(u->source)
+							  : sw_strndup(name, strcspn(name, "/"));
+	bool contents_only = sw_streq(source_name, ".");
 	bool source_is_folder = archive_entry_filetype(e) == AE_IFDIR;
 	struct stat st;
 	bool dest_exists = stat(dest, &st) == 0;
 
-	if (!is_safe_path(top_name))
+	if (!is_safe_path(source_name))
 		return sw_fail(err, SW_EDENIED, "\"%.200s\" points outside the destination folder",
-			       top_name);
-	in->dest_chosen = true;
+			       source_name);
+	u->dest_chosen = true;
 	if (contents_only && !dest_exists && mkdir(dest, 0755) != 0)
 		return sw_fail_sys(err, errno, "%s", dest);
 	if (contents_only || (dest_exists && S_ISDIR(st.st_mode))) {
-		in->prefix = take_ptr(&top_name);
+		u->top_level_name = take_ptr(&source_name);
 		return enter_dir(dest, err);
 	}
 	if (dest_exists && source_is_folder)
 		return sw_fail(err, SW_EINVAL, "%s is a file and can't be replaced by a folder",
 			       dest);
-	return enter_parent(in, dest, err);
+	return enter_parent(u, dest, err);
 }
 
-static int copy_content(struct unpacker *in, const char *name, struct sw_error *err)
+static int copy_content(struct unpacker *u, const char *name, struct sw_error *err)
 {
 	const void *p;
 	int64_t offset;
 	size_t n;
 	int rc;
 
-	while ((rc = archive_read_data_block(in->tar_reader, &p, &n, &offset)) == ARCHIVE_OK)
-		if (archive_write_data_block(in->disk_writer, p, n, offset) < ARCHIVE_WARN)
-			return fail_archive(in->disk_writer, name, err);
-	return rc == ARCHIVE_EOF ? 0 : fail_archive(in->tar_reader, name, err);
+	while ((rc = archive_read_data_block(u->tar_reader, &p, &n, &offset)) == ARCHIVE_OK)
+		if (archive_write_data_block(u->disk_writer, p, n, offset) < ARCHIVE_WARN)
+			return fail_archive(u->disk_writer, name, err);
+	return rc == ARCHIVE_EOF ? 0 : fail_archive(u->tar_reader, name, err);
 }
 
-static int copy_entry(struct unpacker *in, const char *dest, struct archive_entry *e,
+static int copy_entry(struct unpacker *u, const char *dest, struct archive_entry *e,
 		      struct sw_error *err)
 {
 	const char *name = archive_entry_pathname(e), *hardlink = archive_entry_hardlink(e);
 	sw_autofree char *local_path = NULL, *local_hardlink = NULL;
 	int rc = 0;
 
-	while (in->keep_names && name != NULL && *name == '/')
+	while (u->is_arbitrary_archive && name != NULL && *name == '/')
 		name = name[1] != 0 ? name + 1 : ".";
 	if (name == NULL || !is_safe_path(name) || (hardlink != NULL && !is_safe_path(hardlink)))
 		return sw_fail(err, SW_EDENIED, "\"%.200s\" points outside the destination folder",
 			       name != NULL ? name : "?");
-	if (!in->dest_chosen && (rc = choose_destination(in, dest, e, err)) != 0)
+	if (!u->dest_chosen && (rc = choose_destination(u, dest, e, err)) != 0)
 		return rc;
-	local_path = to_local_path(in, name);
+	local_path = to_local_path(u, name);
 	archive_entry_set_pathname(e, local_path);
 	if (hardlink != NULL) {
-		local_hardlink = to_local_path(in, hardlink);
+		local_hardlink = to_local_path(u, hardlink);
 		archive_entry_set_hardlink(e, local_hardlink);
 	}
-	if (archive_write_header(in->disk_writer, e) < ARCHIVE_WARN)
-		return fail_archive(in->disk_writer, local_path, err);
+	if (archive_write_header(u->disk_writer, e) < ARCHIVE_WARN)
+		return fail_archive(u->disk_writer, local_path, err);
 	if (archive_entry_size(e) > 0)
-		rc = copy_content(in, local_path, err);
-	if (rc == 0 && archive_write_finish_entry(in->disk_writer) < ARCHIVE_WARN)
-		rc = fail_archive(in->disk_writer, local_path, err);
+		rc = copy_content(u, local_path, err);
+	if (rc == 0 && archive_write_finish_entry(u->disk_writer) < ARCHIVE_WARN)
+		rc = fail_archive(u->disk_writer, local_path, err);
 	return rc;
 }
 
-static int read_entries(struct unpacker *in, const char *dest, struct sw_error *err)
+static int read_entries(struct unpacker *u, const char *dest, struct sw_error *err)
 {
 	int rc = 0;
 
 	while (rc == 0) {
 		struct archive_entry *e;
-		int status = archive_read_next_header(in->tar_reader, &e);
+		int status = archive_read_next_header(u->tar_reader, &e);
 
 		if (status == ARCHIVE_EOF)
-			return in->dest_chosen ? 0
-					       : sw_fail(err, SW_ENOTFOUND, "the archive is empty");
-		rc = status < ARCHIVE_WARN ? fail_archive(in->tar_reader, "read the stream", err)
-					   : copy_entry(in, dest, e, err);
+			return u->dest_chosen ? 0
+					      : sw_fail(err, SW_ENOTFOUND, "the archive is empty");
+		rc = status < ARCHIVE_WARN ? fail_archive(u->tar_reader, "read the stream", err)
+					   : copy_entry(u, dest, e, err);
 	}
 	return rc;
 }
 
 static int unpack_stream(int fd, const char *source, const char *dest, bool keep_owners,
-			 bool keep_names, struct sw_error *err)
+			 bool is_arbitrary_archive, struct sw_error *err)
 {
-	struct unpacker in = {.tar_reader = archive_read_new(),
-			      .disk_writer = archive_write_disk_new(),
-			      .source = source,
-			      .keep_names = keep_names,
-			      .dest_chosen = keep_names};
+	struct unpacker u = {.tar_reader = archive_read_new(),
+			     .disk_writer = archive_write_disk_new(),
+			     .source = source,
+			     .is_arbitrary_archive = is_arbitrary_archive,
+			     .dest_chosen = is_arbitrary_archive};
 	int flags = ARCHIVE_EXTRACT_PERM | ARCHIVE_EXTRACT_TIME | ARCHIVE_EXTRACT_SECURE_NODOTDOT |
 		    ARCHIVE_EXTRACT_SECURE_NOABSOLUTEPATHS;
 	int rc = 0;
 
-	archive_read_support_format_tar(in.tar_reader);
-	if (keep_names)
-		archive_read_support_filter_gzip(in.tar_reader);
+	archive_read_support_format_tar(u.tar_reader);
+	if (is_arbitrary_archive)
+		archive_read_support_filter_gzip(u.tar_reader);
 	else
 		flags |= ARCHIVE_EXTRACT_SECURE_SYMLINKS;
 	if (keep_owners)
 		flags |= ARCHIVE_EXTRACT_OWNER;
-	archive_write_disk_set_options(in.disk_writer, flags);
-	if (archive_read_open_fd(in.tar_reader, fd, BLOCK_BYTES) != ARCHIVE_OK)
-		rc = fail_archive(in.tar_reader, "read the stream", err);
+	archive_write_disk_set_options(u.disk_writer, flags);
+	if (archive_read_open_fd(u.tar_reader, fd, BLOCK_BYTES) != ARCHIVE_OK)
+		rc = fail_archive(u.tar_reader, "read the stream", err);
 	if (rc == 0)
-		rc = read_entries(&in, dest, err);
-	if (archive_write_close(in.disk_writer) != ARCHIVE_OK && rc == 0)
-		rc = fail_archive(in.disk_writer, dest, err);
-	archive_write_free(in.disk_writer);
-	archive_read_free(in.tar_reader);
-	free(in.prefix);
+		rc = read_entries(&u, dest, err);
+	if (archive_write_close(u.disk_writer) != ARCHIVE_OK && rc == 0)
+		rc = fail_archive(u.disk_writer, dest, err);
+	archive_write_free(u.disk_writer);
+	archive_read_free(u.tar_reader);
+	free(u.top_level_name);
 	return rc;
 }
 
-int copy_in(int fd, const char *source, const char *dest, bool keep_owners, struct sw_error *err)
+int copy_from_tar(int fd, const char *source, const char *dest, bool keep_owners,
+		  struct sw_error *err)
 {
-	return unpack_stream(fd, source, dest, keep_owners, /* keep_names */ false, err);
+	return unpack_stream(fd, source, dest, keep_owners, /* is_arbitrary_archive */ false, err);
 }
 
 int copy_extract(int fd, const char *dest, struct sw_error *err)
@@ -208,5 +211,5 @@ int copy_extract(int fd, const char *dest, struct sw_error *err)
 
 	return rc != 0 ? rc
 		       : unpack_stream(fd, NULL, dest, /* keep_owners */ true,
-				       /* keep_names */ true, err);
+				       /* is_arbitrary_archive */ true, err);
 }

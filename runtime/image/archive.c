@@ -24,11 +24,12 @@ struct loader {
 	char **image_ids; /* the images loaded so far */
 };
 
-static int open_member(const struct loader *l, const char *path, int *ret_fd, struct sw_error *err)
+static int open_member(const struct loader *loader, const char *path, int *ret_fd,
+		       struct sw_error *err)
 {
 	struct open_how how = {.flags = O_RDONLY | O_CLOEXEC,
 			       .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
-	long fd = sw_openat2(l->dir_fd, path, &how);
+	long fd = sw_openat2(loader->dir_fd, path, &how);
 
 	if (fd < 0)
 		return sw_fail_sys(err, errno, "open %s in the archive", path);
@@ -36,12 +37,12 @@ static int open_member(const struct loader *l, const char *path, int *ret_fd, st
 	return 0;
 }
 
-static int read_member(const struct loader *l, const char *path, char **ret, size_t *ret_len,
+static int read_member(const struct loader *loader, const char *path, char **ret, size_t *ret_len,
 		       struct sw_error *err)
 {
 	sw_autoclose int fd = -1;
 	char fd_path[48];
-	int rc = open_member(l, path, &fd, err);
+	int rc = open_member(loader, path, &fd, err);
 
 	if (rc < 0)
 		return rc;
@@ -55,7 +56,7 @@ static char *blob_path(const char *digest)
 	return sw_asprintf("blobs/sha256/%s", digest + strlen("sha256:"));
 }
 
-static int read_blob(const struct loader *l, const char *digest, char **ret, size_t *ret_len,
+static int read_blob(const struct loader *loader, const char *digest, char **ret, size_t *ret_len,
 		     struct sw_error *err)
 {
 	sw_autofree char *path = NULL;
@@ -65,7 +66,7 @@ static int read_blob(const struct loader *l, const char *digest, char **ret, siz
 	if (!img_digest_is_sha256(digest))
 		return sw_fail(err, SW_EUNSUPP, "digest %s: only sha256 is supported", digest);
 	path = blob_path(digest);
-	rc = read_member(l, path, ret, ret_len, err);
+	rc = read_member(loader, path, ret, ret_len, err);
 	if (rc == 0 && !sw_streq(sw_sha256_hex(*ret, *ret_len, hex), digest + strlen("sha256:"))) {
 		free(take_ptr(ret));
 		rc = sw_fail(err, SW_ECORRUPT, "blob %s does not match its digest: got sha256:%s",
@@ -78,7 +79,7 @@ static int read_blob(const struct loader *l, const char *digest, char **ret, siz
  * Unpacks a layer into the store and verifies it. `digest` is the expected hash of the file at
  * `path`, or NULL if unknown. `diff_id` is the expected hash of the uncompressed data.
  */
-static int load_layer(const struct loader *l, const char *path, const char *digest,
+static int load_layer(const struct loader *loader, const char *path, const char *digest,
 		      const char *diff_id, struct sw_error *err)
 {
 	struct img_unpack_result unpacked;
@@ -86,67 +87,69 @@ static int load_layer(const struct loader *l, const char *path, const char *dige
 	sw_autoclose int fd = -1;
 	int rc;
 
-	if (img_store_has_layer(l->store, diff_id))
+	if (img_store_has_layer(loader->store, diff_id))
 		return 0;
-	rc = open_member(l, path, &fd, err);
+	rc = open_member(loader, path, &fd, err);
 	if (rc == 0)
-		rc = img_store_create_tmp_dir(l->store, &tmp_dir, err);
+		rc = img_store_create_tmp_dir(loader->store, &tmp_dir, err);
 	if (rc < 0)
 		return rc;
 	rc = img_unpack_fd(fd, tmp_dir, TAR_LAYER, NULL, &unpacked, err);
 	if (rc == 0 && digest != NULL && !sw_streq(unpacked.digest, digest))
 		rc = sw_fail(err, SW_ECORRUPT, "digest mismatch: got %s", unpacked.digest);
 	if (rc == 0 && !sw_streq(unpacked.diff_id, diff_id))
-		rc = sw_fail(err, SW_ECORRUPT, "unpacks to %s, but the image expects %s",
+		rc = sw_fail(err, SW_ECORRUPT,
+			     "its uncompressed digest is %s, but the image expects %s",
 			     unpacked.diff_id, diff_id);
 	if (rc < 0) {
 		img_store_remove_tmp_dir(tmp_dir);
 		return sw_wrap(err, "layer %s", path);
 	}
-	return img_store_add_layer(l->store, diff_id, tmp_dir, unpacked.size, err);
+	return img_store_add_layer(loader->store, diff_id, tmp_dir, unpacked.size, err);
 }
 
 /*
  * Loads the image's layers and holds them, so that they can't be removed. The caller must call
  * release_layers, even on failure.
  */
-static int load_layers(const struct loader *l, const struct img_config *c, char *const *paths,
-		       char *const *digests, struct sw_error *err)
+static int load_layers(const struct loader *loader, const struct img_config *c,
+		       char *const *layer_paths, char *const *layer_digests, struct sw_error *err)
 {
 	int rc = 0;
 
 	for (char **diff_id = c->diff_ids; diff_id != NULL && *diff_id != NULL; diff_id++)
-		img_store_hold_layer(l->store, *diff_id);
-	if (sw_strv_len(c->diff_ids) != sw_strv_len(paths))
+		img_store_hold_layer(loader->store, *diff_id);
+	if (sw_strv_len(c->diff_ids) != sw_strv_len(layer_paths))
 		return sw_fail(err, SW_EINVAL,
 			       "the manifest and the config list different numbers of layers "
 			       "(%zu and %zu)",
-			       sw_strv_len(paths), sw_strv_len(c->diff_ids));
-	for (size_t i = 0; rc == 0 && paths != NULL && paths[i] != NULL; i++)
-		rc = load_layer(l, paths[i], digests != NULL ? digests[i] : NULL, c->diff_ids[i],
+			       sw_strv_len(layer_paths), sw_strv_len(c->diff_ids));
+	for (size_t i = 0; rc == 0 && layer_paths != NULL && layer_paths[i] != NULL; i++)
+		rc = load_layer(loader, layer_paths[i],
+				layer_digests != NULL ? layer_digests[i] : NULL, c->diff_ids[i],
 				err);
 	return rc;
 }
 
-static void release_layers(const struct loader *l, const struct img_config *c)
+static void release_layers(const struct loader *loader, const struct img_config *c)
 {
 	for (char **diff_id = c->diff_ids; diff_id != NULL && *diff_id != NULL; diff_id++)
-		img_store_release_layer(l->store, *diff_id);
+		img_store_release_layer(loader->store, *diff_id);
 }
 
-static int add_loaded_image(struct loader *l, const char *config, size_t config_len,
+static int add_loaded_image(struct loader *loader, const char *config, size_t config_len,
 			    const char *manifest, size_t manifest_len, char *const *names,
 			    struct sw_error *err)
 {
 	sw_autofree char *id = NULL;
-	int rc = img_store_add_image(l->store, config, config_len, manifest, manifest_len, names,
-				     &id, err);
+	int rc = img_store_add_image(loader->store, config, config_len, manifest, manifest_len,
+				     names, &id, err);
 
 	if (rc == 0)
-		rc = img_store_mark_local(l->store, id, err);
+		rc = img_store_mark_local(loader->store, id, err);
 	/* The archive lists an image once for each of its names. */
-	if (rc == 0 && !sw_strv_has(l->image_ids, id))
-		l->image_ids = sw_strv_add(l->image_ids, id);
+	if (rc == 0 && !sw_strv_has(loader->image_ids, id))
+		loader->image_ids = sw_strv_add(loader->image_ids, id);
 	return rc;
 }
 
@@ -155,28 +158,28 @@ static char *normalize_name(const char *name)
 {
 	struct img_ref r = {0};
 	struct sw_error ignored;
-	char *full = NULL;
+	char *full_name = NULL;
 
 	if (name != NULL && img_ref_parse_pull(name, &r, &ignored) == 0)
-		full = img_ref_full(&r);
+		full_name = img_ref_full(&r);
 	img_ref_fini(&r);
-	return full;
+	return full_name;
 }
 
-static int load_manifest(struct loader *l, const char *digest, const char *name,
+static int load_manifest(struct loader *loader, const char *digest, const char *name,
 			 struct sw_error *err)
 {
 	sw_autofree char *manifest = NULL, *config = NULL, *full_name = normalize_name(name);
-	char **paths = NULL, **digests = NULL, *names[2] = {full_name, NULL};
+	char **layer_paths = NULL, **layer_digests = NULL, *names[2] = {full_name, NULL};
 	struct img_manifest m = {0};
 	struct img_config c = {0};
 	size_t manifest_len, config_len = 0;
-	int rc = read_blob(l, digest, &manifest, &manifest_len, err);
+	int rc = read_blob(loader, digest, &manifest, &manifest_len, err);
 
 	if (rc == 0)
 		rc = img_manifest_parse(manifest, manifest_len, &m, err);
 	if (rc == 0)
-		rc = read_blob(l, m.config.digest, &config, &config_len, err);
+		rc = read_blob(loader, m.config.digest, &config, &config_len, err);
 	if (rc == 0)
 		rc = img_config_parse(config, config_len, &c, err);
 	for (size_t i = 0; rc == 0 && i < m.n_layers; i++) {
@@ -189,18 +192,18 @@ static int load_manifest(struct loader *l, const char *digest, const char *name,
 		if (rc < 0)
 			break;
 		path = blob_path(m.layers[i].digest);
-		paths = sw_strv_add(paths, path);
-		digests = sw_strv_add(digests, m.layers[i].digest);
+		layer_paths = sw_strv_add(layer_paths, path);
+		layer_digests = sw_strv_add(layer_digests, m.layers[i].digest);
 	}
 	if (rc == 0) {
-		rc = load_layers(l, &c, paths, digests, err);
+		rc = load_layers(loader, &c, layer_paths, layer_digests, err);
 		if (rc == 0)
-			rc = add_loaded_image(l, config, config_len, manifest, manifest_len, names,
-					      err);
-		release_layers(l, &c);
+			rc = add_loaded_image(loader, config, config_len, manifest, manifest_len,
+					      names, err);
+		release_layers(loader, &c);
 	}
-	sw_strv_free(paths);
-	sw_strv_free(digests);
+	sw_strv_free(layer_paths);
+	sw_strv_free(layer_digests);
 	img_config_fini(&c);
 	img_manifest_fini(&m);
 	return rc;
@@ -208,52 +211,54 @@ static int load_manifest(struct loader *l, const char *digest, const char *name,
 
 /*
  * Loads the image that `d` refers to. `d` describes either a manifest or the index of a
- * multi-platform image. If the entry for this machine is yet another index, the load fails.
+ * multi-platform image. Only one level of nesting is supported: that index's entry for this machine
+ * must be a manifest.
  */
-static int load_index_entry(struct loader *l, const struct img_desc *d, const char *name,
+static int load_index_entry(struct loader *loader, const struct img_descriptor *d, const char *name,
 			    struct sw_error *err)
 {
 	struct img_platform host = img_platform_host();
 	sw_autofree char *doc = NULL;
 	struct img_index nested_index = {0};
-	const struct img_desc *chosen;
+	const struct img_descriptor *chosen;
 	size_t n;
 	int rc;
 
-	if (!img_is_index(d->media_type, "", 0))
-		return load_manifest(l, d->digest, name, err);
-	rc = read_blob(l, d->digest, &doc, &n, err);
+	if (!img_is_index(d->media_type, "", 0)) /* check only the media type */
+		return load_manifest(loader, d->digest, name, err);
+	rc = read_blob(loader, d->digest, &doc, &n, err);
 	if (rc == 0)
 		rc = img_index_parse(doc, n, &nested_index, err);
 	if (rc < 0)
 		return rc;
-	chosen = img_index_choose(&nested_index, &host);
+	chosen = img_index_choose_manifest(&nested_index, &host);
 	if (chosen == NULL || img_is_index(chosen->media_type, "", 0))
 		rc = sw_fail(err, SW_ENOTFOUND, "the archive has no image for %s/%s", host.os,
 			     host.arch);
 	else
-		rc = load_manifest(l, chosen->digest, name, err);
+		rc = load_manifest(loader, chosen->digest, name, err);
 	img_index_fini(&nested_index);
 	return rc;
 }
 
-static int load_oci_archive(struct loader *l, struct sw_error *err)
+static int load_oci_archive(struct loader *loader, struct sw_error *err)
 {
 	sw_autofree char *layout = NULL, *doc = NULL;
 	struct img_index index = {0};
 	size_t n;
-	int rc = read_member(l, "oci-layout", &layout, &n, err);
+	int rc = read_member(loader, "oci-layout", &layout, &n, err);
 
 	if (rc == 0)
 		rc = img_check_oci_layout(layout, n, err);
 	if (rc == 0)
-		rc = read_member(l, "index.json", &doc, &n, err);
+		rc = read_member(loader, "index.json", &doc, &n, err);
 	if (rc == 0)
 		rc = img_index_parse(doc, n, &index, err);
 	if (rc == 0 && index.n_manifests == 0)
 		rc = sw_fail(err, SW_EINVAL, "the archive's index is empty");
 	for (size_t i = 0; rc == 0 && i < index.n_manifests; i++)
-		rc = load_index_entry(l, &index.manifests[i], index.manifests[i].ref_name, err);
+		rc = load_index_entry(loader, &index.manifests[i], index.manifests[i].ref_name,
+				      err);
 	img_index_fini(&index);
 	return rc;
 }
@@ -271,15 +276,15 @@ static char **json_to_strv(const json_t *array)
 	return strv;
 }
 
-static int load_docker_image(struct loader *l, const json_t *entry, struct sw_error *err)
+static int load_docker_image(struct loader *loader, const json_t *entry, struct sw_error *err)
 {
 	const char *config_path = json_string_value(json_object_get(entry, "Config"));
-	char **paths = json_to_strv(json_object_get(entry, "Layers"));
+	char **layer_paths = json_to_strv(json_object_get(entry, "Layers"));
 	char **tags = json_to_strv(json_object_get(entry, "RepoTags")), **names = NULL;
 	struct img_config c = {0};
 	sw_autofree char *config = NULL;
 	size_t config_len = 0;
-	int rc = config_path != NULL ? read_member(l, config_path, &config, &config_len, err)
+	int rc = config_path != NULL ? read_member(loader, config_path, &config, &config_len, err)
 				     : sw_fail(err, SW_EINVAL,
 					       "manifest.json: an image has no \"Config\" field");
 
@@ -292,24 +297,24 @@ static int load_docker_image(struct loader *l, const json_t *entry, struct sw_er
 			names = sw_strv_add(names, full_name);
 	}
 	if (rc == 0) {
-		rc = load_layers(l, &c, paths, NULL, err);
+		rc = load_layers(loader, &c, layer_paths, NULL, err);
 		if (rc == 0)
-			rc = add_loaded_image(l, config, config_len, NULL, 0, names, err);
-		release_layers(l, &c);
+			rc = add_loaded_image(loader, config, config_len, NULL, 0, names, err);
+		release_layers(loader, &c);
 	}
 	img_config_fini(&c);
 	sw_strv_free(names);
 	sw_strv_free(tags);
-	sw_strv_free(paths);
+	sw_strv_free(layer_paths);
 	return rc;
 }
 
-static int load_docker_archive(struct loader *l, struct sw_error *err)
+static int load_docker_archive(struct loader *loader, struct sw_error *err)
 {
 	sw_autofree char *doc = NULL;
 	json_t *images;
 	size_t n;
-	int rc = read_member(l, "manifest.json", &doc, &n, err);
+	int rc = read_member(loader, "manifest.json", &doc, &n, err);
 
 	if (rc < 0)
 		return rc;
@@ -319,14 +324,14 @@ static int load_docker_archive(struct loader *l, struct sw_error *err)
 		rc = sw_fail(err, SW_EINVAL,
 			     "manifest.json in the archive is not a list of images");
 	for (size_t i = 0; rc == 0 && i < json_array_size(images); i++)
-		rc = load_docker_image(l, json_array_get(images, i), err);
+		rc = load_docker_image(loader, json_array_get(images, i), err);
 	json_decref(images);
 	return rc;
 }
 
 int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err)
 {
-	struct loader l = {.store = s, .dir_fd = -1};
+	struct loader loader = {.store = s, .dir_fd = -1};
 	struct img_unpack_result unpacked;
 	sw_autofree char *tmp_dir = NULL;
 	int rc = img_store_create_tmp_dir(s, &tmp_dir, err);
@@ -335,26 +340,26 @@ int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err)
 		return rc;
 	rc = img_unpack_fd(fd, tmp_dir, TAR_FILES, NULL, &unpacked, err);
 	if (rc == 0) {
-		l.dir_fd = open(tmp_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-		if (l.dir_fd < 0)
+		loader.dir_fd = open(tmp_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+		if (loader.dir_fd < 0)
 			rc = sw_fail_sys(err, errno, "open %s", tmp_dir);
-		else if (faccessat(l.dir_fd, "oci-layout", F_OK, 0) == 0)
-			rc = load_oci_archive(&l, err);
-		else if (faccessat(l.dir_fd, "manifest.json", F_OK, 0) == 0)
-			rc = load_docker_archive(&l, err);
+		else if (faccessat(loader.dir_fd, "oci-layout", F_OK, 0) == 0)
+			rc = load_oci_archive(&loader, err);
+		else if (faccessat(loader.dir_fd, "manifest.json", F_OK, 0) == 0)
+			rc = load_docker_archive(&loader, err);
 		else
 			rc = sw_fail(
 				err, SW_EINVAL,
 				"the archive has neither oci-layout nor manifest.json; to import a "
 				"plain file system, use \"image import\"");
-		sw_close_p(&l.dir_fd);
+		sw_close_p(&loader.dir_fd);
 	}
 	img_store_remove_tmp_dir(tmp_dir);
 	if (rc < 0) {
-		sw_strv_free(l.image_ids);
+		sw_strv_free(loader.image_ids);
 		return sw_wrap(err, "image load");
 	}
-	*ret_ids = l.image_ids;
+	*ret_ids = loader.image_ids;
 	return 0;
 }
 

@@ -7,15 +7,16 @@
 #include "runtime/image/store.h"
 
 /**
- * Loads a docker-archive or oci-archive (plain, gzip or zstd); the format is detected from the
- * content. If an image has several platforms, loads only the one for this machine. *ret_ids
- * receives a NULL-terminated list of the loaded images' IDs; the caller frees the list.
+ * Loads a `docker save` archive or an OCI archive (plain, gzip or zstd) from `fd`; the format is
+ * detected from the content. If an image has several platforms, loads only the one for this
+ * machine. *ret_ids receives a NULL-terminated list of the loaded images' IDs; the caller frees the
+ * list.
  */
 int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Turns a tarball of a root file system into an image with one layer. `name` is the new image's
- * name, and may be NULL.
+ * Reads a tarball of a root file system from `fd`, and turns it into an image with one layer.
+ * `name` is the new image's name, and may be NULL.
  */
 int img_import(struct img_store *s, int fd, const char *name, char **ret_id,
 	       struct sw_error *err) SW_MUST_CHECK;

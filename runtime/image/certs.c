@@ -17,12 +17,12 @@
 
 enum {
 	PEM_FILE_MAX_BYTES = 1 << 20,
-	CA_BYTES_MAX = 8 << 20,
+	CA_TOTAL_MAX_BYTES = 8 << 20,
 	CLIENT_CERTS_MAX = 64,
 	CHAIN_CERTS_MAX = 16
 };
 
-static void cert_fini(struct img_client_cert *cert)
+static void client_cert_fini(struct img_client_cert *cert)
 {
 	X509_free(cert->leaf);
 	sk_X509_pop_free(cert->chain, X509_free);
@@ -35,7 +35,7 @@ void img_certs_fini(struct img_certs *c)
 	free(c->dir);
 	free(c->ca_pem);
 	for (size_t i = 0; i < c->n_client_certs; i++)
-		cert_fini(&c->client_certs[i]);
+		client_cert_fini(&c->client_certs[i]);
 	free(c->client_certs);
 	*c = (struct img_certs){0};
 }
@@ -51,15 +51,15 @@ static bool is_valid_host(const char *host)
 			    ".-_:[]") == strlen(host);
 }
 
-static int add_ca(struct img_certs *c, const char *path, struct sw_error *err)
+static int add_ca_file(struct img_certs *c, const char *path, struct sw_error *err)
 {
 	sw_autofree char *pem = NULL, *old_ca_pem = take_ptr(&c->ca_pem);
 	size_t n;
 	int rc = sw_read_file(path, PEM_FILE_MAX_BYTES, &pem, &n, err);
 
-	if (rc == 0 && c->ca_pem_len + n > CA_BYTES_MAX)
+	if (rc == 0 && c->ca_pem_len + n > CA_TOTAL_MAX_BYTES)
 		rc = sw_fail(err, SW_ETOOBIG, "%s: the CA certificates exceed %d bytes in total",
-			     c->dir, CA_BYTES_MAX);
+			     c->dir, CA_TOTAL_MAX_BYTES);
 	if (rc < 0)
 		return rc;
 	c->ca_pem = sw_asprintf("%s%s\n", old_ca_pem != NULL ? old_ca_pem : "", pem);
@@ -68,8 +68,8 @@ static int add_ca(struct img_certs *c, const char *path, struct sw_error *err)
 }
 
 /* Checks that the other half of a certificate/key pair exists, and optionally returns its path. */
-static int find_counterpart(const char *path, const char *suffix, const char *other_suffix,
-			    char **ret_other, struct sw_error *err)
+static int find_matching_file(const char *path, const char *suffix, const char *other_suffix,
+			      char **ret_other, struct sw_error *err)
 {
 	sw_autofree char *other =
 		sw_asprintf("%.*s%s", (int)(strlen(path) - strlen(suffix)), path, other_suffix);
@@ -82,7 +82,7 @@ static int find_counterpart(const char *path, const char *suffix, const char *ot
 	return 0;
 }
 
-/* An encrypted key is useless here: there is nobody to ask for its passphrase. */
+/* Encrypted keys can't be used, because there is no user to ask for the passphrase. */
 static int refuse_passphrase(char *buf, int size, int for_writing, void *arg)
 {
 	(void)buf, (void)size, (void)for_writing, (void)arg;
@@ -141,7 +141,7 @@ static int add_client_cert(struct img_certs *c, const char *path, struct sw_erro
 {
 	sw_autofree char *key_path = NULL;
 	struct img_client_cert cert = {0};
-	int rc = find_counterpart(path, ".cert", ".key", &key_path, err);
+	int rc = find_matching_file(path, ".cert", ".key", &key_path, err);
 
 	if (rc == 0 && c->n_client_certs == CLIENT_CERTS_MAX)
 		rc = sw_fail(err, SW_ETOOBIG, "%s: more than %d certificates", c->dir,
@@ -155,7 +155,7 @@ static int add_client_cert(struct img_certs *c, const char *path, struct sw_erro
 		rc = sw_fail(err, SW_EPRECOND, "%s is not the key of %s", key_path, path);
 	}
 	if (rc < 0) {
-		cert_fini(&cert);
+		client_cert_fini(&cert);
 		return rc;
 	}
 	c->client_certs =
@@ -164,7 +164,7 @@ static int add_client_cert(struct img_certs *c, const char *path, struct sw_erro
 	return 0;
 }
 
-static int add_file(struct img_certs *c, const char *name, struct sw_error *err)
+static int add_file_by_extension(struct img_certs *c, const char *name, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", c->dir, name);
 	const char *dot = strrchr(name, '.');
@@ -172,11 +172,11 @@ static int add_file(struct img_certs *c, const char *name, struct sw_error *err)
 	if (dot == NULL)
 		return 0;
 	if (sw_streq(dot, ".crt"))
-		return add_ca(c, path, err);
+		return add_ca_file(c, path, err);
 	if (sw_streq(dot, ".cert"))
 		return add_client_cert(c, path, err);
 	if (sw_streq(dot, ".key"))
-		return find_counterpart(path, ".key", ".cert", NULL, err);
+		return find_matching_file(path, ".key", ".cert", NULL, err);
 	return 0;
 }
 
@@ -197,7 +197,7 @@ int img_certs_load(char *const *dirs, const char *host, struct img_certs *ret, s
 	}
 	for (int i = 0; i < n_entries; i++) {
 		if (rc == 0)
-			rc = add_file(&c, entries[i]->d_name, err);
+			rc = add_file_by_extension(&c, entries[i]->d_name, err);
 		free(entries[i]);
 	}
 	free(entries);
@@ -210,7 +210,7 @@ int img_certs_load(char *const *dirs, const char *host, struct img_certs *ret, s
 
 /* ---- presenting client certificates ---- */
 
-static bool has_listed_issuer(const STACK_OF(X509_NAME) * accepted_cas, const X509 *cert)
+static bool is_issued_by_one_of(const STACK_OF(X509_NAME) * accepted_cas, const X509 *cert)
 {
 	for (int i = 0; i < sk_X509_NAME_num(accepted_cas); i++)
 		if (X509_NAME_cmp(sk_X509_NAME_value(accepted_cas, i),
@@ -223,10 +223,10 @@ static bool has_listed_issuer(const STACK_OF(X509_NAME) * accepted_cas, const X5
 static bool is_from_accepted_ca(const struct img_client_cert *cert,
 				const STACK_OF(X509_NAME) * accepted_cas)
 {
-	if (sk_X509_NAME_num(accepted_cas) <= 0 || has_listed_issuer(accepted_cas, cert->leaf))
+	if (sk_X509_NAME_num(accepted_cas) <= 0 || is_issued_by_one_of(accepted_cas, cert->leaf))
 		return true;
 	for (int i = 0; i < sk_X509_num(cert->chain); i++)
-		if (has_listed_issuer(accepted_cas, sk_X509_value(cert->chain, i)))
+		if (is_issued_by_one_of(accepted_cas, sk_X509_value(cert->chain, i)))
 			return true;
 	return false;
 }
@@ -244,7 +244,7 @@ static int certs_on_cert_request(SSL *ssl, void *arg)
 	return 1; /* continue the handshake without a certificate */
 }
 
-void img_certs_offer(const struct img_certs *c, SSL_CTX *ctx)
+void img_certs_offer_client_certs(const struct img_certs *c, SSL_CTX *ctx)
 {
 	SSL_CTX_set_cert_cb(ctx, certs_on_cert_request, (void *)c);
 }

@@ -1,7 +1,7 @@
 /*
- * Streaming decompression of gzip (using Intel's ISA-L library) and zstd. Other data is passed
- * through unchanged. A gzip stream consists of one or more "members", and a zstd stream of one or
- * more "frames".
+ * Streaming decompression of gzip (using Intel's ISA-L library) and zstd. Data in any other format
+ * is passed through unchanged. A gzip stream consists of one or more "members", and a zstd stream
+ * of one or more "frames".
  */
 #include "runtime/image/inflate.h"
 
@@ -11,15 +11,15 @@
 #include <string.h>
 #include <zstd.h>
 
-enum { OUT_BUF_SIZE = 256 << 10, MAGIC_BYTES = 4, ZSTD_WINDOW_LOG_MAX = 27 };
+enum { OUT_BUF_SIZE = 256 << 10, MAGIC_LEN = 4, ZSTD_WINDOW_LOG_MAX = 27 };
 
-enum format { UNKNOWN, PLAIN, GZIP, ZSTD };
+enum format { FORMAT_UNKNOWN, FORMAT_PLAIN, FORMAT_GZIP, FORMAT_ZSTD };
 
 struct img_inflate {
 	enum format format;
 	img_sink sink;
 	void *ctx;
-	unsigned char magic[MAGIC_BYTES]; /* the first bytes of the stream */
+	unsigned char magic[MAGIC_LEN]; /* the first bytes of the stream */
 	size_t magic_len;
 	bool in_frame;     /* inside a gzip member or zstd frame */
 	bool member_ended; /* a gzip member has ended; zero padding may follow */
@@ -45,7 +45,7 @@ void img_inflate_free(struct img_inflate *z)
 	free(z);
 }
 
-static void gzip_begin(struct img_inflate *z)
+static void begin_gzip_member(struct img_inflate *z)
 {
 	isal_inflate_init(&z->gzip);
 	z->gzip.crc_flag = ISAL_GZIP;
@@ -67,7 +67,7 @@ static int decompress_gzip(struct img_inflate *z, const unsigned char *p, size_t
 				p++, n--;
 				continue;
 			}
-			gzip_begin(z);
+			begin_gzip_member(z);
 		}
 		z->gzip.next_in = (uint8_t *)p;
 		z->gzip.avail_in = (uint32_t)(n > (1u << 30) ? 1u << 30 : n);
@@ -120,9 +120,9 @@ static int decompress(struct img_inflate *z, const void *p, size_t n, struct sw_
 	if (n == 0)
 		return 0;
 	switch (z->format) {
-	case GZIP:
+	case FORMAT_GZIP:
 		return decompress_gzip(z, p, n, err);
-	case ZSTD:
+	case FORMAT_ZSTD:
 		return decompress_zstd(z, p, n, err);
 	default:
 		return z->sink(z->ctx, p, n, err);
@@ -132,14 +132,14 @@ static int decompress(struct img_inflate *z, const void *p, size_t n, struct sw_
 static void detect_format(struct img_inflate *z)
 {
 	if (z->magic_len >= 2 && memcmp(z->magic, "\x1f\x8b", 2) == 0) {
-		z->format = GZIP;
-	} else if (z->magic_len == MAGIC_BYTES && memcmp(z->magic, "\x28\xb5\x2f\xfd", 4) == 0) {
-		z->format = ZSTD;
+		z->format = FORMAT_GZIP;
+	} else if (z->magic_len == MAGIC_LEN && memcmp(z->magic, "\x28\xb5\x2f\xfd", 4) == 0) {
+		z->format = FORMAT_ZSTD;
 		z->zstd = ZSTD_createDStream();
 		/* A stream can ask for any window size, so limit the window to 128 MiB. */
 		ZSTD_DCtx_setParameter(z->zstd, ZSTD_d_windowLogMax, ZSTD_WINDOW_LOG_MAX);
 	} else {
-		z->format = PLAIN;
+		z->format = FORMAT_PLAIN;
 	}
 }
 
@@ -148,12 +148,12 @@ int img_inflate_add(struct img_inflate *z, const void *p, size_t n, struct sw_er
 	const unsigned char *cursor = p;
 	int rc;
 
-	if (z->format == UNKNOWN) {
-		while (z->magic_len < MAGIC_BYTES && n > 0) {
+	if (z->format == FORMAT_UNKNOWN) {
+		while (z->magic_len < MAGIC_LEN && n > 0) {
 			z->magic[z->magic_len++] = *cursor++;
 			n--;
 		}
-		if (z->magic_len < MAGIC_BYTES)
+		if (z->magic_len < MAGIC_LEN)
 			return 0;
 		detect_format(z);
 		rc = decompress(z, z->magic, z->magic_len, err);
@@ -165,12 +165,12 @@ int img_inflate_add(struct img_inflate *z, const void *p, size_t n, struct sw_er
 
 bool img_inflate_is_uncompressed(const struct img_inflate *z)
 {
-	return z->format == PLAIN;
+	return z->format == FORMAT_PLAIN;
 }
 
 int img_inflate_end(struct img_inflate *z, struct sw_error *err)
 {
-	if (z->format == UNKNOWN && z->magic_len > 0) {
+	if (z->format == FORMAT_UNKNOWN && z->magic_len > 0) {
 		int rc;
 
 		detect_format(z);

@@ -1,6 +1,6 @@
 /**
- * Streaming decompression of gzip (including multi-member streams), zstd and uncompressed data. The
- * format is detected from the first bytes.
+ * Streaming decompression of gzip (including multi-member streams) and zstd. The format is detected
+ * from the first bytes; uncompressed data is passed through unchanged.
  */
 #pragma once
 
@@ -12,8 +12,8 @@
 struct img_inflate;
 
 /**
- * Receives the next bytes of a stream. If it returns a negative error code, the function that
- * called it fails with that code.
+ * A callback that receives the next bytes of a stream. Returning a negative error code aborts the
+ * operation with that code.
  */
 typedef int (*img_sink)(void *ctx, const void *p, size_t n, struct sw_error *err);
 

@@ -1,4 +1,4 @@
-/* Formats an image as JSON, as `docker image inspect` and `docker history` show it. */
+/* Describes an image in the JSON formats of `docker image inspect` and `docker history`. */
 #include "runtime/image/inspect.h"
 
 #include "base/clock.h"
@@ -8,7 +8,7 @@
 #include <jansson.h>
 #include <string.h>
 
-static json_t *list_json(char *const *list)
+static json_t *string_array_json(char *const *list)
 {
 	json_t *array = json_array();
 
@@ -17,12 +17,14 @@ static json_t *list_json(char *const *list)
 	return array;
 }
 
-static json_t *list_json_or_null(char *const *list)
+static json_t *string_array_json_or_null(char *const *list)
 {
-	return list != NULL ? list_json(list) : json_null();
+	return list != NULL ? string_array_json(list) : json_null();
 }
 
-/* Converts "key=value" strings to an object; keys without a value get "". */
+/*
+ * Converts "key=value" strings to an object; a string without "=" becomes a key whose value is "".
+ */
 static json_t *key_value_json(char *const *list)
 {
 	json_t *object = json_object();
@@ -63,7 +65,7 @@ static json_t *health_json(const struct img_config *c)
 			 {"StartInterval", c->health_start_interval_ms}};
 	json_t *object = json_object();
 
-	json_object_set_new(object, "Test", list_json(c->health_test));
+	json_object_set_new(object, "Test", string_array_json(c->health_test));
 	for (size_t i = 0; i < SW_COUNT(durations); i++)
 		if (durations[i].ms > 0)
 			json_object_set_new(object, durations[i].key,
@@ -79,11 +81,11 @@ static json_t *config_json(const struct img_config *c)
 
 	json_object_set_new(object, "User", string_or_empty(c->user));
 	json_object_set_new(object, "ExposedPorts", string_set_json(c->ports));
-	json_object_set_new(object, "Env", list_json(c->env));
-	json_object_set_new(object, "Cmd", list_json_or_null(c->cmd));
+	json_object_set_new(object, "Env", string_array_json(c->env));
+	json_object_set_new(object, "Cmd", string_array_json_or_null(c->cmd));
 	json_object_set_new(object, "Volumes", string_set_json(c->volumes));
 	json_object_set_new(object, "WorkingDir", string_or_empty(c->workdir));
-	json_object_set_new(object, "Entrypoint", list_json_or_null(c->entrypoint));
+	json_object_set_new(object, "Entrypoint", string_array_json_or_null(c->entrypoint));
 	json_object_set_new(object, "Labels", key_value_json(c->labels));
 	if (c->stop_signal != NULL)
 		json_object_set_new(object, "StopSignal", json_string(c->stop_signal));
@@ -99,7 +101,7 @@ char *img_image_json(const struct img_image *image)
 	char *out;
 
 	json_object_set_new(object, "Id", json_string(image->id));
-	json_object_set_new(object, "RepoTags", list_json(image->names));
+	json_object_set_new(object, "RepoTags", string_array_json(image->names));
 	if (image->digest != NULL && image->digest[0] != 0)
 		json_array_append_new(digests, json_string(image->digest));
 	json_object_set_new(object, "RepoDigests", digests);
@@ -111,7 +113,7 @@ char *img_image_json(const struct img_image *image)
 	json_object_set_new(object, "Os", string_or_empty(image->config.platform.os));
 	json_object_set_new(object, "Size", json_integer((json_int_t)image->size));
 	json_object_set_new(rootfs, "Type", json_string("layers"));
-	json_object_set_new(rootfs, "Layers", list_json(image->config.diff_ids));
+	json_object_set_new(rootfs, "Layers", string_array_json(image->config.diff_ids));
 	json_object_set_new(object, "RootFS", rootfs);
 	out = json_dumps(object, JSON_INDENT(4));
 	json_decref(object);

@@ -1,4 +1,4 @@
-/** Formats an image as `docker image inspect` and `docker history` show it. */
+/** Describes an image in the JSON formats of `docker image inspect` and `docker history`. */
 #pragma once
 
 #include "runtime/image/store.h"

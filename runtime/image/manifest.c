@@ -1,7 +1,7 @@
 /*
  * Parses and validates an image's JSON documents (index, manifest and configuration), and chooses
- * the manifest for a platform. In names, "desc" means an OCI descriptor: a reference to a blob or a
- * manifest.
+ * the manifest for a platform. The documents refer to blobs and to each other through
+ * "descriptors".
  */
 #include "runtime/image/manifest.h"
 
@@ -30,15 +30,15 @@ static void json_decref_on_cleanup(json_t **doc)
 
 #define autojson __attribute__((cleanup(json_decref_on_cleanup))) json_t
 
-static int parse_doc(const struct parse_ctx *c, const void *p, size_t n, json_t **ret)
+static int parse_doc(const struct parse_ctx *c, const void *text, size_t len, json_t **ret)
 {
 	json_error_t json_error;
 	json_t *doc;
 
-	if (n > IMG_DOC_MAX_BYTES)
+	if (len > IMG_DOC_MAX_BYTES)
 		return sw_fail(c->err, SW_ETOOBIG, "%s has %zu bytes; at most %d are allowed",
-			       c->err_prefix, n, IMG_DOC_MAX_BYTES);
-	doc = json_loadb(p, n, JSON_REJECT_DUPLICATES, &json_error);
+			       c->err_prefix, len, IMG_DOC_MAX_BYTES);
+	doc = json_loadb(text, len, JSON_REJECT_DUPLICATES, &json_error);
 	if (doc == NULL)
 		return sw_fail(c->err, SW_EINVAL, "%s is not valid JSON: %s (line %d)",
 			       c->err_prefix, json_error.text, json_error.line);
@@ -100,8 +100,8 @@ static int get_list(const struct parse_ctx *c, const json_t *object, const char 
 }
 
 /* Lists the keys of an object or, if `with_values` is set, its entries as "key=value". */
-static int get_map(const struct parse_ctx *c, const json_t *object, const char *key,
-		   bool with_values, char ***ret)
+static int get_map_as_list(const struct parse_ctx *c, const json_t *object, const char *key,
+			   bool with_values, char ***ret)
 {
 	json_t *value = json_object_get(object, key);
 	const char *name;
@@ -133,53 +133,53 @@ void img_platform_fini(struct img_platform *p)
 	*p = (struct img_platform){0};
 }
 
-void img_desc_fini(struct img_desc *d)
+void img_descriptor_fini(struct img_descriptor *d)
 {
 	free(d->media_type);
 	free(d->digest);
 	free(d->ref_name);
 	img_platform_fini(&d->platform);
-	*d = (struct img_desc){0};
+	*d = (struct img_descriptor){0};
 }
 
-static void descs_free(struct img_desc *d, size_t n)
+static void descriptors_free(struct img_descriptor *d, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		img_desc_fini(&d[i]);
+		img_descriptor_fini(&d[i]);
 	free(d);
 }
 
 void img_index_fini(struct img_index *index)
 {
-	descs_free(index->manifests, index->n_manifests);
+	descriptors_free(index->manifests, index->n_manifests);
 	*index = (struct img_index){0};
 }
 
 void img_manifest_fini(struct img_manifest *m)
 {
 	free(m->media_type);
-	img_desc_fini(&m->config);
-	descs_free(m->layers, m->n_layers);
+	img_descriptor_fini(&m->config);
+	descriptors_free(m->layers, m->n_layers);
 	*m = (struct img_manifest){0};
 }
 
-void img_config_fini(struct img_config *c)
+void img_config_fini(struct img_config *config)
 {
-	img_platform_fini(&c->platform);
-	free(c->created);
-	sw_strv_free(c->diff_ids);
-	sw_strv_free(c->env);
-	sw_strv_free(c->entrypoint);
-	sw_strv_free(c->cmd);
-	sw_strv_free(c->volumes);
-	sw_strv_free(c->ports);
-	sw_strv_free(c->labels);
-	sw_strv_free(c->shell);
-	sw_strv_free(c->health_test);
-	free(c->user);
-	free(c->workdir);
-	free(c->stop_signal);
-	*c = (struct img_config){0};
+	img_platform_fini(&config->platform);
+	free(config->created);
+	sw_strv_free(config->diff_ids);
+	sw_strv_free(config->env);
+	sw_strv_free(config->entrypoint);
+	sw_strv_free(config->cmd);
+	sw_strv_free(config->volumes);
+	sw_strv_free(config->ports);
+	sw_strv_free(config->labels);
+	sw_strv_free(config->shell);
+	sw_strv_free(config->health_test);
+	free(config->user);
+	free(config->workdir);
+	free(config->stop_signal);
+	*config = (struct img_config){0};
 }
 
 /* Checks for the form "type/subtype" of RFC 6838, in which each part has 1 to 127 characters. */
@@ -229,7 +229,7 @@ static int check_urls(const struct parse_ctx *c, const json_t *object)
 static int check_annotations(const struct parse_ctx *c, const json_t *object)
 {
 	char **annotations = NULL;
-	int rc = get_map(c, object, "annotations", true, &annotations);
+	int rc = get_map_as_list(c, object, "annotations", true, &annotations);
 
 	sw_strv_free(annotations);
 	return rc;
@@ -261,7 +261,8 @@ static bool is_valid_digest(const char *s)
 	return true;
 }
 
-static int parse_desc_fields(const struct parse_ctx *c, const json_t *object, struct img_desc *d)
+static int parse_descriptor_fields(const struct parse_ctx *c, const json_t *object,
+				   struct img_descriptor *d)
 {
 	const json_t *platform = json_object_get(object, "platform");
 	const json_t *annotations = json_object_get(object, "annotations");
@@ -291,32 +292,33 @@ static int parse_desc_fields(const struct parse_ctx *c, const json_t *object, st
 	if (platform != NULL && !json_is_null(platform) &&
 	    parse_platform(c, platform, &d->platform) < 0)
 		return SW_EINVAL;
+	/* If both annotations are present, the second one wins. */
 	if (get_str(c, annotations, "org.opencontainers.image.ref.name", &d->ref_name) < 0 ||
 	    get_str(c, annotations, "io.containerd.image.name", &d->ref_name) < 0)
 		return SW_EINVAL;
 	return 0;
 }
 
-static int parse_desc(const struct parse_ctx *c, const json_t *object, const char *field,
-		      struct img_desc *ret)
+static int parse_descriptor(const struct parse_ctx *c, const json_t *object, const char *field,
+			    struct img_descriptor *ret)
 {
-	struct img_desc d = {0};
+	struct img_descriptor d = {0};
 	char err_prefix[160];
 	int rc;
 
 	snprintf(err_prefix, sizeof err_prefix, "%s: %s", c->err_prefix, field);
 	if (!json_is_object(object))
 		return fail_field(c, field, "missing or not an object");
-	rc = parse_desc_fields(&(struct parse_ctx){err_prefix, c->err}, object, &d);
+	rc = parse_descriptor_fields(&(struct parse_ctx){err_prefix, c->err}, object, &d);
 	if (rc < 0)
-		img_desc_fini(&d);
+		img_descriptor_fini(&d);
 	else
 		*ret = d;
 	return rc;
 }
 
-static int parse_descs(const struct parse_ctx *c, const json_t *object, const char *field,
-		       size_t max, struct img_desc **ret, size_t *ret_n)
+static int parse_descriptors(const struct parse_ctx *c, const json_t *object, const char *field,
+			     size_t max, struct img_descriptor **ret, size_t *ret_n)
 {
 	const json_t *value = json_object_get(object, field);
 	size_t n = json_array_size(value);
@@ -325,12 +327,12 @@ static int parse_descs(const struct parse_ctx *c, const json_t *object, const ch
 		return fail_field(c, field, "missing or not a list");
 	if (n > max)
 		return fail_field(c, field, "has too many entries");
-	*ret = sw_new_n(struct img_desc, n + 1);
+	*ret = sw_new_n(struct img_descriptor, n + 1);
 	for (size_t i = 0; i < n; i++) {
 		char name[48];
 
 		snprintf(name, sizeof name, "%s[%zu]", field, i);
-		if (parse_desc(c, json_array_get(value, i), name, &(*ret)[i]) < 0)
+		if (parse_descriptor(c, json_array_get(value, i), name, &(*ret)[i]) < 0)
 			return SW_EINVAL;
 		*ret_n = i + 1;
 	}
@@ -351,36 +353,37 @@ static int check_common_fields(const struct parse_ctx *c, const json_t *object)
 	if (rc == 0 && type != NULL && !is_valid_media_type(type))
 		rc = fail_field(c, "artifactType", "not a media type");
 	if (rc == 0 && subject != NULL && !json_is_null(subject)) {
-		struct img_desc d = {0};
+		struct img_descriptor d = {0};
 
-		rc = parse_desc(c, subject, "subject", &d);
-		img_desc_fini(&d);
+		rc = parse_descriptor(c, subject, "subject", &d);
+		img_descriptor_fini(&d);
 	}
 	free(type);
 	return rc < 0 ? rc : check_annotations(c, object);
 }
 
-int img_desc_parse(const void *p, size_t n, struct img_desc *ret, struct sw_error *err)
+int img_descriptor_parse(const void *text, size_t len, struct img_descriptor *ret,
+			 struct sw_error *err)
 {
 	struct parse_ctx c = {"descriptor", err};
 	autojson *doc = NULL;
-	int rc = parse_doc(&c, p, n, &doc);
+	int rc = parse_doc(&c, text, len, &doc);
 
-	return rc < 0 ? rc : parse_desc(&c, doc, "descriptor", ret);
+	return rc < 0 ? rc : parse_descriptor(&c, doc, "descriptor", ret);
 }
 
-int img_index_parse(const void *p, size_t n, struct img_index *ret, struct sw_error *err)
+int img_index_parse(const void *text, size_t len, struct img_index *ret, struct sw_error *err)
 {
 	struct parse_ctx c = {"image index", err};
 	struct img_index index = {0};
 	autojson *doc = NULL;
-	int rc = parse_doc(&c, p, n, &doc);
+	int rc = parse_doc(&c, text, len, &doc);
 
 	if (rc == 0)
 		rc = check_common_fields(&c, doc);
 	if (rc == 0)
-		rc = parse_descs(&c, doc, "manifests", IMG_MANIFESTS_MAX, &index.manifests,
-				 &index.n_manifests);
+		rc = parse_descriptors(&c, doc, "manifests", IMG_MANIFESTS_MAX, &index.manifests,
+				       &index.n_manifests);
 	if (rc < 0) {
 		img_index_fini(&index);
 		return rc;
@@ -389,21 +392,21 @@ int img_index_parse(const void *p, size_t n, struct img_index *ret, struct sw_er
 	return 0;
 }
 
-int img_manifest_parse(const void *p, size_t n, struct img_manifest *ret, struct sw_error *err)
+int img_manifest_parse(const void *text, size_t len, struct img_manifest *ret, struct sw_error *err)
 {
 	struct parse_ctx c = {"image manifest", err};
 	struct img_manifest m = {0};
 	autojson *doc = NULL;
-	int rc = parse_doc(&c, p, n, &doc);
+	int rc = parse_doc(&c, text, len, &doc);
 
 	if (rc == 0)
 		rc = check_common_fields(&c, doc);
 	if (rc == 0)
 		rc = get_str(&c, doc, "mediaType", &m.media_type);
 	if (rc == 0)
-		rc = parse_desc(&c, json_object_get(doc, "config"), "config", &m.config);
+		rc = parse_descriptor(&c, json_object_get(doc, "config"), "config", &m.config);
 	if (rc == 0)
-		rc = parse_descs(&c, doc, "layers", IMG_LAYERS_MAX, &m.layers, &m.n_layers);
+		rc = parse_descriptors(&c, doc, "layers", IMG_LAYERS_MAX, &m.layers, &m.n_layers);
 	if (rc == 0 && m.n_layers == 0)
 		rc = fail_field(&c, "layers", "must have at least one layer");
 	if (rc < 0) {
@@ -482,9 +485,9 @@ static int parse_run_config(const struct parse_ctx *c, const json_t *object,
 	    get_list(c, object, "Entrypoint", &config->entrypoint) < 0 ||
 	    get_list(c, object, "Cmd", &config->cmd) < 0 ||
 	    get_list(c, object, "Shell", &config->shell) < 0 ||
-	    get_map(c, object, "Volumes", false, &config->volumes) < 0 ||
-	    get_map(c, object, "ExposedPorts", false, &config->ports) < 0 ||
-	    get_map(c, object, "Labels", true, &config->labels) < 0 ||
+	    get_map_as_list(c, object, "Volumes", false, &config->volumes) < 0 ||
+	    get_map_as_list(c, object, "ExposedPorts", false, &config->ports) < 0 ||
+	    get_map_as_list(c, object, "Labels", true, &config->labels) < 0 ||
 	    get_str(c, object, "User", &config->user) < 0 ||
 	    get_str(c, object, "WorkingDir", &config->workdir) < 0 ||
 	    get_str(c, object, "StopSignal", &config->stop_signal) < 0)
@@ -495,12 +498,12 @@ static int parse_run_config(const struct parse_ctx *c, const json_t *object,
 	return parse_health(c, json_object_get(object, "Healthcheck"), config);
 }
 
-int img_config_parse(const void *p, size_t n, struct img_config *ret, struct sw_error *err)
+int img_config_parse(const void *text, size_t len, struct img_config *ret, struct sw_error *err)
 {
 	struct parse_ctx c = {"image config", err};
 	struct img_config config = {0};
 	autojson *doc = NULL;
-	int rc = parse_doc(&c, p, n, &doc);
+	int rc = parse_doc(&c, text, len, &doc);
 
 	if (rc == 0)
 		rc = parse_platform(&c, doc, &config.platform);
@@ -522,12 +525,12 @@ int img_config_parse(const void *p, size_t n, struct img_config *ret, struct sw_
 	return 0;
 }
 
-int img_check_oci_layout(const void *p, size_t n, struct sw_error *err)
+int img_check_oci_layout(const void *text, size_t len, struct sw_error *err)
 {
 	struct parse_ctx c = {"oci-layout", err};
 	autojson *doc = NULL;
 	sw_autofree char *version = NULL;
-	int rc = parse_doc(&c, p, n, &doc);
+	int rc = parse_doc(&c, text, len, &doc);
 
 	if (rc == 0)
 		rc = get_str(&c, doc, "imageLayoutVersion", &version);
@@ -536,7 +539,7 @@ int img_check_oci_layout(const void *p, size_t n, struct sw_error *err)
 	return rc;
 }
 
-bool img_is_index(const char *media_type, const void *p, size_t n)
+bool img_is_index(const char *media_type, const void *text, size_t len)
 {
 	struct parse_ctx c = {"image", NULL};
 	autojson *doc = NULL;
@@ -547,9 +550,9 @@ bool img_is_index(const char *media_type, const void *p, size_t n)
 		return true;
 	if (media_type != NULL &&
 	    (sw_skip_prefix(media_type, IMG_MEDIA_TYPE_OCI_MANIFEST) != NULL ||
-	     sw_skip_prefix(media_type, IMG_MEDIA_TYPE_DOCKER_V2) != NULL))
+	     sw_skip_prefix(media_type, IMG_MEDIA_TYPE_DOCKER_MANIFEST) != NULL))
 		return false;
-	if (parse_doc(&c, p, n, &doc) < 0)
+	if (parse_doc(&c, text, len, &doc) < 0)
 		return false;
 	declared_type = json_string_value(json_object_get(doc, "mediaType"));
 	if (declared_type != NULL)
@@ -571,16 +574,16 @@ static int platform_rank(const struct img_platform *image, const struct img_plat
 		return 1;
 	if (target->variant != NULL && *target->variant != 0)
 		return sw_streq(image->variant, target->variant) ? 2 : -1;
-	/* Every machine of the architecture supports these baseline variants. */
+	/* Prefer these baseline variants, which run on every machine of their architecture. */
 	if (sw_streq(image->variant, "v8") || sw_streq(image->variant, "v1"))
 		return 1;
 	return 0;
 }
 
-const struct img_desc *img_index_choose(const struct img_index *index,
-					const struct img_platform *target)
+const struct img_descriptor *img_index_choose_manifest(const struct img_index *index,
+						       const struct img_platform *target)
 {
-	const struct img_desc *best = NULL;
+	const struct img_descriptor *best = NULL;
 	int best_rank = -1;
 
 	for (size_t i = 0; i < index->n_manifests; i++) {
@@ -601,7 +604,7 @@ struct img_platform img_platform_host(void)
 {
 	static const struct {
 		const char *machine, *arch, *variant;
-	} rows[] = {
+	} platforms[] = {
 		{"x86_64", "amd64", ""},    {"aarch64", "arm64", "v8"}, {"armv7l", "arm", "v7"},
 		{"ppc64le", "ppc64le", ""}, {"s390x", "s390x", ""},     {"riscv64", "riscv64", ""},
 		{"i686", "386", ""},
@@ -609,10 +612,10 @@ struct img_platform img_platform_host(void)
 	struct utsname u = {0};
 
 	uname(&u);
-	for (size_t i = 0; i < SW_COUNT(rows); i++)
-		if (sw_streq(u.machine, rows[i].machine))
-			return (struct img_platform){(char *)"linux", (char *)rows[i].arch,
-						     (char *)rows[i].variant};
+	for (size_t i = 0; i < SW_COUNT(platforms); i++)
+		if (sw_streq(u.machine, platforms[i].machine))
+			return (struct img_platform){(char *)"linux", (char *)platforms[i].arch,
+						     (char *)platforms[i].variant};
 	return (struct img_platform){(char *)"linux", (char *)"unknown", (char *)""};
 }
 

@@ -17,36 +17,36 @@ enum {
 	IMG_LIST_MAX = 4096,         /* maximum length of any list in a configuration */
 };
 
-#define IMG_MEDIA_TYPE_OCI_INDEX     "application/vnd.oci.image.index.v1+json"
-#define IMG_MEDIA_TYPE_OCI_MANIFEST  "application/vnd.oci.image.manifest.v1+json"
-#define IMG_MEDIA_TYPE_OCI_CONFIG    "application/vnd.oci.image.config.v1+json"
-#define IMG_MEDIA_TYPE_DOCKER_LIST   "application/vnd.docker.distribution.manifest.list.v2+json"
-#define IMG_MEDIA_TYPE_DOCKER_V2     "application/vnd.docker.distribution.manifest.v2+json"
-#define IMG_MEDIA_TYPE_DOCKER_CONFIG "application/vnd.docker.container.image.v1+json"
+#define IMG_MEDIA_TYPE_OCI_INDEX       "application/vnd.oci.image.index.v1+json"
+#define IMG_MEDIA_TYPE_OCI_MANIFEST    "application/vnd.oci.image.manifest.v1+json"
+#define IMG_MEDIA_TYPE_OCI_CONFIG      "application/vnd.oci.image.config.v1+json"
+#define IMG_MEDIA_TYPE_DOCKER_LIST     "application/vnd.docker.distribution.manifest.list.v2+json"
+#define IMG_MEDIA_TYPE_DOCKER_MANIFEST "application/vnd.docker.distribution.manifest.v2+json"
+#define IMG_MEDIA_TYPE_DOCKER_CONFIG   "application/vnd.docker.container.image.v1+json"
 
 struct img_platform {
 	char *os, *arch, *variant; /* NULL if not given */
 };
 
 /** An OCI descriptor: a reference to a blob or a manifest. */
-struct img_desc {
+struct img_descriptor {
 	char *media_type;
 	char *digest;
-	int64_t size;
+	int64_t size; /* in bytes */
 	struct img_platform platform;
 	/* the annotation io.containerd.image.name, or else org.opencontainers.image.ref.name */
 	char *ref_name;
 };
 
 struct img_index {
-	struct img_desc *manifests;
+	struct img_descriptor *manifests;
 	size_t n_manifests;
 };
 
 struct img_manifest {
 	char *media_type; /* NULL if not given */
-	struct img_desc config;
-	struct img_desc *layers;
+	struct img_descriptor config;
+	struct img_descriptor *layers;
 	size_t n_layers;
 };
 
@@ -70,40 +70,40 @@ struct img_config {
 };
 
 void img_platform_fini(struct img_platform *p);
-void img_desc_fini(struct img_desc *d);
+void img_descriptor_fini(struct img_descriptor *d);
 void img_index_fini(struct img_index *index);
 void img_manifest_fini(struct img_manifest *m);
-void img_config_fini(struct img_config *c);
+void img_config_fini(struct img_config *config);
 
-int img_desc_parse(const void *p, size_t n, struct img_desc *ret,
-		   struct sw_error *err) SW_MUST_CHECK;
-int img_index_parse(const void *p, size_t n, struct img_index *ret,
+int img_descriptor_parse(const void *text, size_t len, struct img_descriptor *ret,
+			 struct sw_error *err) SW_MUST_CHECK;
+int img_index_parse(const void *text, size_t len, struct img_index *ret,
 		    struct sw_error *err) SW_MUST_CHECK;
-int img_manifest_parse(const void *p, size_t n, struct img_manifest *ret,
+int img_manifest_parse(const void *text, size_t len, struct img_manifest *ret,
 		       struct sw_error *err) SW_MUST_CHECK;
-int img_config_parse(const void *p, size_t n, struct img_config *ret,
+int img_config_parse(const void *text, size_t len, struct img_config *ret,
 		     struct sw_error *err) SW_MUST_CHECK;
 /** Validates the contents of an oci-layout file. */
-int img_check_oci_layout(const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
+int img_check_oci_layout(const void *text, size_t len, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Whether the document at `p` is an index (in Docker's terms, a manifest list), judging by its
+ * Whether the document `text` is an index (in Docker's terms, a manifest list), judging by its
  * media type or its fields.
  */
-bool img_is_index(const char *media_type, const void *p, size_t n);
+bool img_is_index(const char *media_type, const void *text, size_t len);
 
 /**
  * Returns the descriptor of the manifest that best matches the platform `target`, or NULL if none
  * matches. The target's variant may be NULL.
  */
-const struct img_desc *img_index_choose(const struct img_index *index,
-					const struct img_platform *target);
+const struct img_descriptor *img_index_choose_manifest(const struct img_index *index,
+						       const struct img_platform *target);
 
 /** Returns this machine's platform. Its strings are static. */
 struct img_platform img_platform_host(void);
 
 /**
  * Returns SW_EUNSUPP for anything that is not an ordinary layer, such as an encrypted layer or an
- * artifact. Accepts uncompressed, gzip and zstd layers.
+ * OCI artifact (a file that is not part of an image). Accepts uncompressed, gzip and zstd layers.
  */
 int img_check_layer_type(const char *media_type, struct sw_error *err) SW_MUST_CHECK;

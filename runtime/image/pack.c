@@ -28,22 +28,23 @@ enum {
 	TYPE_FIFO = '6'
 };
 enum {
-	PATH_BYTES_MAX = 4096,
-	XATTR_BYTES_MAX = 64 << 10,
+	PATH_MAX_BYTES = 4096,
+	XATTR_MAX_BYTES = 64 << 10,
 	DEPTH_MAX = 1000,
 	READ_BUF_BYTES = 256 << 10
 };
 
-struct pack {
+struct packer {
 	struct img_tar tar;
-	struct img_split *split; /* records how to rebuild the archive (split.h); may be NULL */
+	/* The "split file", which records how to rebuild the archive (see split.h); may be NULL. */
+	struct img_split *split;
 	struct sw_sha256 *hash;
 	img_sink sink;
 	void *ctx;
 	uint64_t size, n_entries;
-	int64_t max_mtime;  /* upper limit for modification times, in seconds */
-	struct omap links;  /* hard-linked files: (device, inode) -> first name */
-	struct sw_buf path; /* of the current entry, relative to the layer's root */
+	int64_t max_mtime;      /* upper limit for modification times, in seconds */
+	struct omap hard_links; /* hard-linked files: (device, inode) -> first name */
+	struct sw_buf path;     /* of the current entry, relative to the layer's root */
 	unsigned depth;
 	char *read_buf, *xattr_names, *xattr_value; /* scratch buffers, allocated once */
 	struct sw_error *err;
@@ -52,13 +53,13 @@ struct pack {
 /* Passes the archive's bytes to the hash, the split file and the caller's sink. */
 static int tar_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
-	struct pack *pack = ctx;
+	struct packer *packer = ctx;
 
-	sw_sha256_add(pack->hash, p, n);
-	pack->size += n;
-	if (pack->split != NULL)
-		img_split_add(pack->split, p, n);
-	return pack->sink != NULL ? pack->sink(pack->ctx, p, n, err) : 0;
+	sw_sha256_add(packer->hash, p, n);
+	packer->size += n;
+	if (packer->split != NULL)
+		img_split_add(packer->split, p, n);
+	return packer->sink != NULL ? packer->sink(packer->ctx, p, n, err) : 0;
 }
 
 /* ---- extended attributes ---- */
@@ -87,20 +88,21 @@ static int compare_xattrs(const void *a, const void *b)
 /*
  * Collects the attributes that belong in the archive. Also removes overlayfs's attributes from the
  * file, except for the opaque marker. `proc_path` is a path under /proc/self/fd, because llistxattr
- * and related calls do not take a folder's descriptor.
+ * and related calls have no *at() variants.
  */
-static int read_xattrs(struct pack *pack, const char *proc_path, struct xattrs *x)
+static int read_xattrs(struct packer *packer, const char *proc_path, struct xattrs *x)
 {
-	char *names = pack->xattr_names, *value = pack->xattr_value;
-	ssize_t n = llistxattr(proc_path, names, XATTR_BYTES_MAX);
+	char *names = packer->xattr_names, *value = packer->xattr_value;
+	ssize_t n = llistxattr(proc_path, names, XATTR_MAX_BYTES);
 
 	if (n < 0)
 		return errno == ENOTSUP || errno == EPERM
 			       ? 0
-			       : sw_fail_sys(pack->err, errno, "list the extended attributes of %s",
-					     sw_buf_str(&pack->path));
+			       : sw_fail_sys(packer->err, errno,
+					     "list the extended attributes of %s",
+					     sw_buf_str(&packer->path));
 	for (char *s = names; s < names + n; s += strlen(s) + 1) {
-		ssize_t len = lgetxattr(proc_path, s, value, XATTR_BYTES_MAX);
+		ssize_t len = lgetxattr(proc_path, s, value, XATTR_MAX_BYTES);
 
 		if (sw_skip_prefix(s, "trusted.overlay.") != NULL) {
 			if (sw_streq(s, "trusted.overlay.opaque"))
@@ -128,23 +130,23 @@ static int read_xattrs(struct pack *pack, const char *proc_path, struct xattrs *
  * Returns the name under which a hard-linked file was already packed. If the file has not been seen
  * before, records its current name and returns NULL.
  */
-static const char *first_link_name(struct pack *pack, const struct stat *st)
+static const char *find_or_record_hard_link(struct packer *packer, const struct stat *st)
 {
 	if (st->st_nlink < 2 || S_ISDIR(st->st_mode))
 		return NULL;
 	const struct omap_key file = {st->st_dev, st->st_ino};
-	const char *first = omap_get(&pack->links, file);
+	const char *first = omap_get(&packer->hard_links, file);
 
 	if (first == NULL)
-		omap_set(&pack->links, file, sw_strdup(sw_buf_str(&pack->path)));
+		omap_set(&packer->hard_links, file, sw_strdup(sw_buf_str(&packer->path)));
 	return first;
 }
 
-static int64_t clamped_mtime(const struct pack *pack, const struct stat *st)
+static int64_t clamped_mtime(const struct packer *packer, const struct stat *st)
 {
-	return st->st_mtime > pack->max_mtime ? pack->max_mtime
-	       : st->st_mtime > 0             ? st->st_mtime
-					      : 0;
+	return st->st_mtime > packer->max_mtime ? packer->max_mtime
+	       : st->st_mtime > 0               ? st->st_mtime
+						: 0;
 }
 
 static void set_mtime(int dir_fd, const char *name, int64_t seconds)
@@ -154,23 +156,23 @@ static void set_mtime(int dir_fd, const char *name, int64_t seconds)
 	(void)utimensat(dir_fd, name, ts, AT_SYMLINK_NOFOLLOW);
 }
 
-static int pack_content(struct pack *pack, int dir_fd, const char *name, uint64_t size)
+static int pack_content(struct packer *packer, int dir_fd, const char *name, uint64_t size)
 {
 	sw_autoclose int fd = openat(dir_fd, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
 
 	if (fd < 0)
-		return sw_fail_sys(pack->err, errno, "open %s", sw_buf_str(&pack->path));
+		return sw_fail_sys(packer->err, errno, "open %s", sw_buf_str(&packer->path));
 	while (size > 0) {
-		ssize_t n = read(fd, pack->read_buf,
+		ssize_t n = read(fd, packer->read_buf,
 				 size < READ_BUF_BYTES ? (size_t)size : READ_BUF_BYTES);
 		int rc;
 
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n <= 0)
-			return sw_fail(pack->err, SW_EIO, "%s shrank while it was being read",
-				       sw_buf_str(&pack->path));
-		rc = img_tar_write_data(&pack->tar, pack->read_buf, (size_t)n, pack->err);
+			return sw_fail(packer->err, SW_EIO, "%s shrank while it was being read",
+				       sw_buf_str(&packer->path));
+		rc = img_tar_write_data(&packer->tar, packer->read_buf, (size_t)n, packer->err);
 		if (rc < 0)
 			return rc;
 		size -= (uint64_t)n;
@@ -178,34 +180,37 @@ static int pack_content(struct pack *pack, int dir_fd, const char *name, uint64_
 	return 0;
 }
 
-/* Writes ".wh.NAME" for a deleted file, or ".wh..wh..opq" inside an opaque folder. */
-static int pack_whiteout(struct pack *pack, const char *dir, const char *name)
+/*
+ * Writes a whiteout, an empty entry named ".wh.NAME" that marks NAME as deleted. The special name
+ * ".wh..wh..opq" marks its folder as opaque.
+ */
+static int pack_whiteout(struct packer *packer, const char *dir, const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s%s.wh.%s", dir, *dir != 0 ? "/" : "", name);
 	const struct img_tar_entry e = {.path = path, .type = TYPE_FILE, .mode = 0};
 
-	pack->n_entries++;
-	return img_tar_begin_entry(&pack->tar, &e, pack->err);
+	packer->n_entries++;
+	return img_tar_begin_entry(&packer->tar, &e, packer->err);
 }
 
-static int pack_children(struct pack *pack, int fd);
+static int pack_children(struct packer *packer, int fd);
 
-static int pack_dir(struct pack *pack, int dir_fd, const char *name, bool opaque)
+static int pack_dir(struct packer *packer, int dir_fd, const char *name, bool opaque)
 {
 	int fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	int rc = 0;
 
 	if (fd < 0)
-		return sw_fail_sys(pack->err, errno, "open %s", sw_buf_str(&pack->path));
-	if (++pack->depth > DEPTH_MAX) {
+		return sw_fail_sys(packer->err, errno, "open %s", sw_buf_str(&packer->path));
+	if (++packer->depth > DEPTH_MAX) {
 		close(fd);
-		return sw_fail(pack->err, SW_ETOOBIG, "folders are nested too deeply");
+		return sw_fail(packer->err, SW_ETOOBIG, "folders are nested too deeply");
 	}
 	if (opaque)
-		rc = pack_whiteout(pack, sw_buf_str(&pack->path), ".wh..opq");
+		rc = pack_whiteout(packer, sw_buf_str(&packer->path), ".wh..opq");
 	if (rc == 0)
-		rc = pack_children(pack, fd);
-	pack->depth--;
+		rc = pack_children(packer, fd);
+	packer->depth--;
 	close(fd);
 	return rc;
 }
@@ -220,21 +225,21 @@ static char tar_type(mode_t mode)
 				: TYPE_FILE;
 }
 
-static int pack_entry(struct pack *pack, int dir_fd, const char *name, const struct stat *st)
+static int pack_entry(struct packer *packer, int dir_fd, const char *name, const struct stat *st)
 {
 	sw_autofree char *proc_path = sw_asprintf("/proc/self/fd/%d/%s", dir_fd, name);
-	char target[PATH_BYTES_MAX];
+	char target[PATH_MAX_BYTES];
 	struct xattrs xattrs = {0};
-	struct img_tar_entry e = {.path = sw_buf_str(&pack->path),
+	struct img_tar_entry e = {.path = sw_buf_str(&packer->path),
 				  .type = tar_type(st->st_mode),
 				  .mode = st->st_mode & 07777,
 				  .uid = st->st_uid,
 				  .gid = st->st_gid,
-				  .mtime = clamped_mtime(pack, st),
+				  .mtime = clamped_mtime(packer, st),
 				  .major = major(st->st_rdev),
 				  .minor = minor(st->st_rdev)};
-	const char *first_name = first_link_name(pack, st);
-	int rc = read_xattrs(pack, proc_path, &xattrs);
+	const char *first_name = find_or_record_hard_link(packer, st);
+	int rc = read_xattrs(packer, proc_path, &xattrs);
 
 	if (e.type == TYPE_FILE)
 		e.size = (uint64_t)st->st_size;
@@ -242,7 +247,7 @@ static int pack_entry(struct pack *pack, int dir_fd, const char *name, const str
 		ssize_t n = readlinkat(dir_fd, name, target, sizeof target - 1);
 
 		if (n < 0)
-			rc = sw_fail_sys(pack->err, errno, "readlink %s", e.path);
+			rc = sw_fail_sys(packer->err, errno, "readlink %s", e.path);
 		target[n < 0 ? 0 : n] = 0;
 		e.target = target;
 	}
@@ -254,12 +259,12 @@ static int pack_entry(struct pack *pack, int dir_fd, const char *name, const str
 	e.xattrs = xattrs.items;
 	e.n_xattrs = first_name != NULL ? 0 : xattrs.n;
 	if (rc == 0)
-		rc = img_tar_begin_entry(&pack->tar, &e, pack->err);
-	pack->n_entries++;
+		rc = img_tar_begin_entry(&packer->tar, &e, packer->err);
+	packer->n_entries++;
 	if (rc == 0 && e.size > 0)
-		rc = pack_content(pack, dir_fd, name, e.size);
+		rc = pack_content(packer, dir_fd, name, e.size);
 	if (rc == 0 && e.type == TYPE_DIR)
-		rc = pack_dir(pack, dir_fd, name, xattrs.opaque);
+		rc = pack_dir(packer, dir_fd, name, xattrs.opaque);
 	set_mtime(dir_fd, name, e.mtime);
 	xattrs_free(&xattrs);
 	return rc;
@@ -270,14 +275,14 @@ static int compare_names(const void *a, const void *b)
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-static int list_names(struct pack *pack, int fd, char ***ret)
+static int list_names(struct packer *packer, int fd, char ***ret)
 {
 	DIR *d = fdopendir(fcntl(fd, F_DUPFD_CLOEXEC, 3));
 	char **names = NULL;
 	size_t n = 0, cap = 0;
 
 	if (d == NULL)
-		return sw_fail_sys(pack->err, errno, "read %s", sw_buf_str(&pack->path));
+		return sw_fail_sys(packer->err, errno, "read %s", sw_buf_str(&packer->path));
 	for (struct dirent *e; (e = readdir(d)) != NULL;) {
 		if (sw_streq(e->d_name, ".") || sw_streq(e->d_name, ".."))
 			continue;
@@ -292,36 +297,36 @@ static int list_names(struct pack *pack, int fd, char ***ret)
 	return 0;
 }
 
-static int pack_children(struct pack *pack, int fd)
+static int pack_children(struct packer *packer, int fd)
 {
-	size_t parent_len = pack->path.len;
+	size_t parent_len = packer->path.len;
 	char **names = NULL;
-	int rc = list_names(pack, fd, &names);
+	int rc = list_names(packer, fd, &names);
 
 	for (char **name = names; rc == 0 && name != NULL && *name != NULL; name++) {
 		struct stat st;
 
 		if (fstatat(fd, *name, &st, AT_SYMLINK_NOFOLLOW) < 0) {
-			rc = sw_fail_sys(pack->err, errno, "stat %s/%s", sw_buf_str(&pack->path),
-					 *name);
+			rc = sw_fail_sys(packer->err, errno, "stat %s/%s",
+					 sw_buf_str(&packer->path), *name);
 			break;
 		}
 		if (S_ISCHR(st.st_mode) && st.st_rdev == 0) { /* an overlayfs whiteout */
-			rc = pack_whiteout(pack, sw_buf_str(&pack->path), *name);
+			rc = pack_whiteout(packer, sw_buf_str(&packer->path), *name);
 			continue;
 		}
 		if (S_ISSOCK(st.st_mode))
 			continue;
 		if (parent_len > 0)
-			sw_buf_addc(&pack->path, '/');
-		if (!sw_buf_adds(&pack->path, *name))
-			rc = sw_fail(pack->err, SW_ETOOBIG, "a path is longer than %d bytes",
-				     PATH_BYTES_MAX);
+			sw_buf_addc(&packer->path, '/');
+		if (!sw_buf_adds(&packer->path, *name))
+			rc = sw_fail(packer->err, SW_ETOOBIG, "a path is longer than %d bytes",
+				     PATH_MAX_BYTES);
 		else
-			rc = pack_entry(pack, fd, *name, &st);
-		pack->path.len = parent_len;
-		if (pack->path.data != NULL)
-			pack->path.data[parent_len] = 0;
+			rc = pack_entry(packer, fd, *name, &st);
+		packer->path.len = parent_len;
+		if (packer->path.data != NULL)
+			packer->path.data[parent_len] = 0;
 	}
 	sw_strv_free(names);
 	return rc;
@@ -330,56 +335,56 @@ static int pack_children(struct pack *pack, int fd)
 int img_pack(const char *dir, int64_t max_mtime, const char *split_path, img_sink sink, void *ctx,
 	     struct img_pack_result *ret, struct sw_error *err)
 {
-	struct pack pack = {.sink = sink,
-			    .ctx = ctx,
-			    .max_mtime = max_mtime,
-			    .path = SW_BUF_INIT(PATH_BYTES_MAX - 1),
-			    .hash = sw_sha256_new(),
-			    .read_buf = sw_alloc(READ_BUF_BYTES),
-			    .xattr_names = sw_alloc(XATTR_BYTES_MAX),
-			    .xattr_value = sw_alloc(XATTR_BYTES_MAX),
-			    .err = err};
+	struct packer packer = {.sink = sink,
+				.ctx = ctx,
+				.max_mtime = max_mtime,
+				.path = SW_BUF_INIT(PATH_MAX_BYTES - 1),
+				.hash = sw_sha256_new(),
+				.read_buf = sw_alloc(READ_BUF_BYTES),
+				.xattr_names = sw_alloc(XATTR_MAX_BYTES),
+				.xattr_value = sw_alloc(XATTR_MAX_BYTES),
+				.err = err};
 	sw_autoclose int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	sw_autofree char *root = sw_asprintf("/proc/self/fd/%d", fd);
+	sw_autofree char *root_proc_path = sw_asprintf("/proc/self/fd/%d", fd);
 	uint8_t digest[SW_SHA256_SIZE];
 	char hex[SW_SHA256_HEX_SIZE];
 	struct xattrs xattrs = {0};
 	struct omap_iter it;
 	int rc = fd < 0 ? sw_fail_sys(err, errno, "open %s", dir) : 0;
 
-	pack.tar = (struct img_tar){.sink = tar_sink, .ctx = &pack};
+	packer.tar = (struct img_tar){.sink = tar_sink, .ctx = &packer};
 	if (rc == 0 && split_path != NULL)
-		rc = img_split_new(split_path, &pack.split, err);
+		rc = img_split_new(split_path, &packer.split, err);
 	if (rc == 0) {
-		sw_autofree char *proc_path = sw_asprintf("%s/.", root);
+		sw_autofree char *proc_path = sw_asprintf("%s/.", root_proc_path);
 
 		/* The root gets no entry; this call only removes overlayfs's attributes. */
-		rc = read_xattrs(&pack, proc_path, &xattrs);
+		rc = read_xattrs(&packer, proc_path, &xattrs);
 		xattrs_free(&xattrs);
 	}
 	if (rc == 0)
-		rc = pack_children(&pack, fd);
+		rc = pack_children(&packer, fd);
 	if (rc == 0)
-		rc = img_tar_end(&pack.tar, err);
-	if (rc == 0 && pack.split != NULL)
-		rc = img_split_end(take_ptr(&pack.split), err);
-	img_split_abort(pack.split);
+		rc = img_tar_end(&packer.tar, err);
+	if (rc == 0 && packer.split != NULL)
+		rc = img_split_end(take_ptr(&packer.split), err);
+	img_split_abort(packer.split);
 	if (max_mtime != IMG_KEEP_TIMES)
 		set_mtime(fd, ".", max_mtime);
-	sw_sha256_end(pack.hash, digest);
-	it = omap_begin(&pack.links);
+	sw_sha256_end(packer.hash, digest);
+	it = omap_begin(&packer.hard_links);
 	for (char *path; (path = omap_next(&it)) != NULL;)
 		free(path);
-	omap_fini(&pack.links);
-	free(pack.read_buf);
-	free(pack.xattr_names);
-	free(pack.xattr_value);
-	sw_buf_fini(&pack.path);
+	omap_fini(&packer.hard_links);
+	free(packer.read_buf);
+	free(packer.xattr_names);
+	free(packer.xattr_value);
+	sw_buf_fini(&packer.path);
 	if (rc < 0)
 		return rc;
 	snprintf(ret->diff_id, sizeof ret->diff_id, "sha256:%s",
 		 sw_hex(digest, SW_SHA256_SIZE, hex));
-	ret->size = pack.size;
-	ret->n_entries = pack.n_entries;
+	ret->size = packer.size;
+	ret->n_entries = packer.n_entries;
 	return 0;
 }

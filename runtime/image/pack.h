@@ -17,10 +17,10 @@ struct img_pack_result {
 #define IMG_KEEP_TIMES INT64_MAX /* pass as img_pack's `max_mtime` to disable clamping */
 
 /**
- * Packs `dir` into an archive, which is passed to `sink` unless that is NULL. This call blocks.
- * Modification times are clamped to `max_mtime` (Unix time in seconds), both in the archive and on
- * disk. Unless `split_path` is NULL, a "split file" is written there; it holds what is needed to
- * rebuild the same archive from `dir` later (see split.h).
+ * Packs `dir` into an archive, and passes the archive to `sink`, which may be NULL. This call
+ * blocks. Modification times are clamped to `max_mtime` (Unix time in seconds), both in the archive
+ * and on disk. Unless `split_path` is NULL, a "split file" is written there; it holds what is
+ * needed to rebuild the same archive from `dir` later (see split.h).
  */
 int img_pack(const char *dir, int64_t max_mtime, const char *split_path, img_sink sink, void *ctx,
 	     struct img_pack_result *ret, struct sw_error *err) SW_MUST_CHECK;

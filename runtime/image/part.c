@@ -1,4 +1,7 @@
-/* Keeps incomplete downloads in files called "parts", so that the downloads can be resumed. */
+/*
+ * Keeps incomplete downloads in "part files" (parts for short), so that the downloads can be
+ * resumed.
+ */
 #include "runtime/image/part.h"
 
 #include "base/fs.h"
@@ -14,24 +17,27 @@
 #include <unistd.h>
 
 enum {
-	BLOB_MIN_BYTES = 1 << 20, /* smaller downloads are not saved */
+	SAVED_BLOB_MIN_BYTES = 1 << 20, /* smaller downloads are not saved */
 	BLOCK_BYTES = 256 << 10
 };
-/* A part may use at most 1/factor of the free disk space. */
-enum { SPACE_FACTOR_COMPRESSED = 4, SPACE_FACTOR_UNCOMPRESSED = 8 };
+/*
+ * A part may use at most a quarter of the free disk space, or an eighth if the download's size is
+ * unknown.
+ */
+enum { FREE_SPACE_DIVISOR_KNOWN_SIZE = 4, FREE_SPACE_DIVISOR_UNKNOWN_SIZE = 8 };
 
 struct img_part {
 	int fd; /* holds a lock on the file until img_part_close */
 	char *path;
 	int64_t saved_bytes, max_bytes;
-	bool discarded; /* the file was deleted because it could not grow */
+	bool discarded; /* the file was deleted because a write failed or exceeded max_bytes */
 };
 
-static int64_t max_part_bytes(const char *store_dir, unsigned factor)
+static int64_t max_part_bytes(const char *store_dir, unsigned divisor)
 {
 	struct statvfs s;
 
-	return statvfs(store_dir, &s) == 0 ? (int64_t)((uint64_t)s.f_bavail * s.f_frsize / factor)
+	return statvfs(store_dir, &s) == 0 ? (int64_t)((uint64_t)s.f_bavail * s.f_frsize / divisor)
 					   : 0;
 }
 
@@ -46,10 +52,10 @@ struct img_part *img_part_open(const char *store_dir, const char *digest, int64_
 	struct stat st;
 
 	if (size < 0)
-		size = max_part_bytes(store_dir, SPACE_FACTOR_UNCOMPRESSED);
-	else if (size >= max_part_bytes(store_dir, SPACE_FACTOR_COMPRESSED))
+		size = max_part_bytes(store_dir, FREE_SPACE_DIVISOR_UNKNOWN_SIZE);
+	else if (size >= max_part_bytes(store_dir, FREE_SPACE_DIVISOR_KNOWN_SIZE))
 		return NULL;
-	if (hex == NULL || size < BLOB_MIN_BYTES || sw_mkdir_p(dir, 0700, &ignored) < 0)
+	if (hex == NULL || size < SAVED_BLOB_MIN_BYTES || sw_mkdir_p(dir, 0700, &ignored) < 0)
 		return NULL;
 	fd = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
 	/* The previous holder of the lock may have removed the file. */
@@ -100,7 +106,8 @@ static void discard_part(struct img_part *p)
 {
 	p->discarded = true;
 	unlink(p->path);
-	(void)!ftruncate(p->fd, 0); /* the disk may be full, and the layer needs the space */
+	(void)!ftruncate(
+		p->fd, 0); /* the disk may be full, and the layer being unpacked needs the space */
 }
 
 void img_part_add(struct img_part *p, const void *data, size_t n)

@@ -1,9 +1,9 @@
 /**
  * Keeps incomplete downloads on disk. A "part" is a file that holds the bytes received so far for
- * one blob, which is a layer from a registry or from another node. The file is kept until the layer
- * is in the image store. A pull that was interrupted, even by a crash of the agent, resumes where
- * the part ends. Failure to save a part is not an error, and a saved part is not trusted until the
- * digest of the whole blob has been verified.
+ * one blob (an image layer from a registry or from another node). The file is kept until the layer
+ * is in the image store. A pull that was interrupted, even by a crash, resumes where the part ends.
+ * Failure to save a part is not an error, and a saved part is not trusted until the digest of the
+ * whole blob has been verified.
  */
 #pragma once
 
@@ -17,10 +17,12 @@ struct img_part;
 
 /**
  * Opens or creates the part for a blob. Returns NULL if the blob is small, the disk is nearly full,
- * or another pull is using the part. The other functions treat a NULL part as empty, and save
- * nothing. `store_dir` is the image store's folder. `size` is the blob's size in bytes. Pass -1 if
- * the size is not known, as with a layer from another node; the part is then limited to a fraction
- * of the free disk space.
+ * or another pull is using the part. The other functions accept a NULL part, which always stays
+ * empty.
+ *
+ * `store_dir` is the image store's folder. `size` is the blob's size in bytes. Pass -1 if the size
+ * is not known, as with a layer from another node; the part is then limited to a fraction of the
+ * free disk space.
  */
 struct img_part *img_part_open(const char *store_dir, const char *digest, int64_t size);
 /** Closes the part, and deletes its file unless `keep` is set. */
@@ -35,5 +37,7 @@ void img_part_add(struct img_part *p, const void *data, size_t n);
 /** Returns the number of saved bytes. */
 int64_t img_part_size(const struct img_part *p);
 
-/** Removes unused parts that were last written before the wall-clock time `before_ms`. */
+/**
+ * Removes the parts that are not open and were last written before the wall-clock time `before_ms`.
+ */
 void img_parts_prune(const char *store_dir, int64_t before_ms);

@@ -89,14 +89,14 @@ static int fetch_manifest(struct img_registry *registry, const struct img_ref *r
 	struct img_platform host = img_platform_host();
 	sw_autofree char *doc = NULL, *type = NULL;
 	struct img_index index = {0};
-	const struct img_desc *desc;
+	const struct img_descriptor *desc;
 	size_t n;
 	int rc = img_registry_get_manifest(registry, ref->digest != NULL ? ref->digest : ref->tag,
 					   &doc, &n, &type, err);
 
 	if (rc == 0 && img_is_index(type, doc, n)) {
 		rc = img_index_parse(doc, n, &index, err);
-		desc = rc == 0 ? img_index_choose(&index, &host) : NULL;
+		desc = rc == 0 ? img_index_choose_manifest(&index, &host) : NULL;
 		if (rc == 0 && desc == NULL)
 			rc = sw_fail(err, SW_ENOTFOUND, "the image is not available for %s/%s",
 				     host.os, host.arch);
@@ -126,9 +126,9 @@ static int fetch_config(struct img_pull *pull, struct img_registry *registry, st
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i <= pull->manifest.n_layers; i++) {
-		const struct img_desc *desc = i < pull->manifest.n_layers
-						      ? &pull->manifest.layers[i]
-						      : &pull->manifest.config;
+		const struct img_descriptor *desc = i < pull->manifest.n_layers
+							    ? &pull->manifest.layers[i]
+							    : &pull->manifest.config;
 
 		if (!img_digest_is_sha256(desc->digest))
 			rc = sw_fail(err, SW_EUNSUPP, "digest %.100s: only sha256 is supported",

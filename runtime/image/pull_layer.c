@@ -17,7 +17,7 @@ enum { PEER_POLL_MS = 2000 };
 struct attempt { /* one attempt to fetch the layer from one source */
 	struct img_pull *pull;
 	struct img_registry *registry;
-	const struct img_desc *desc;
+	const struct img_descriptor *desc;
 	const char *peer, *diff_id;
 	struct img_unpack *unpack;
 	struct img_part *part; /* keeps the received bytes; may be NULL */
@@ -87,7 +87,8 @@ static int unpack_and_store(struct img_pull *pull, const char *diff_id, const ch
 	if (rc == 0 && digest != NULL && !sw_streq(unpacked.digest, digest))
 		rc = sw_fail(err, SW_ECORRUPT, "digest mismatch: got %s", unpacked.digest);
 	if (rc == 0 && !sw_streq(unpacked.diff_id, diff_id))
-		rc = sw_fail(err, SW_ECORRUPT, "unpacks to %s, but the image expects %s",
+		rc = sw_fail(err, SW_ECORRUPT,
+			     "its uncompressed digest is %s, but the image expects %s",
 			     unpacked.diff_id, diff_id);
 	if (rc < 0) {
 		img_store_remove_tmp_dir(tmp_dir);

@@ -131,7 +131,7 @@ static int push_layer(struct push *p, size_t i)
 	/* If the layer was pulled, the registry may still have it under its original digest. */
 	if (i < p->pulled_manifest.n_layers &&
 	    !sw_streq(p->pulled_manifest.layers[i].digest, diff_id)) {
-		const struct img_desc *d = &p->pulled_manifest.layers[i];
+		const struct img_descriptor *d = &p->pulled_manifest.layers[i];
 
 		if (reuse_blob(p, d->digest)) {
 			snprintf(l->digest, sizeof l->digest, "%s", d->digest);

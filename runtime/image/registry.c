@@ -26,7 +26,7 @@ enum {
 
 #define ACCEPT_MANIFESTS                                                     \
 	"Accept: " IMG_MEDIA_TYPE_OCI_INDEX ", " IMG_MEDIA_TYPE_OCI_MANIFEST \
-	", " IMG_MEDIA_TYPE_DOCKER_LIST ", " IMG_MEDIA_TYPE_DOCKER_V2
+	", " IMG_MEDIA_TYPE_DOCKER_LIST ", " IMG_MEDIA_TYPE_DOCKER_MANIFEST
 
 /* Compares the whole host name, because localhost.example.com is not a loopback address. */
 static bool is_loopback(const char *domain)
@@ -195,7 +195,7 @@ static char *url_host(const char *url)
 static CURLcode registry_on_ssl_ctx(CURL *handle, void *ssl_ctx, void *certs)
 {
 	(void)handle;
-	img_certs_offer(certs, ssl_ctx);
+	img_certs_offer_client_certs(certs, ssl_ctx);
 	return CURLE_OK;
 }
 

@@ -170,7 +170,7 @@ static const X509 *presented_cert(const struct img_certs *certs, X509 *ca)
 	BIO *server_end, *client_end;
 	const X509 *cert;
 
-	img_certs_offer(certs, client_ctx);
+	img_certs_offer_client_certs(certs, client_ctx);
 	client = SSL_new(client_ctx);
 	SSL_use_certificate(server, certs->client_certs[0].leaf);
 	SSL_use_PrivateKey(server, certs->client_certs[0].key);

@@ -30,7 +30,7 @@ static json_t *generate_config(Pb__ContainerSpec *container)
 					      .cgroup = "/swarm/id",
 					      .etc_dir = "/etc",
 					      .shim = "/bin/shim",
-					      .apparmor = "docker-default"};
+					      .apparmor_profile = "docker-default"};
 	sw_autofree char *text = NULL;
 	struct sw_error err;
 	json_t *config;

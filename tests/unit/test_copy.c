@@ -1,6 +1,6 @@
 // links: copy
 /*
- * Tests copy_out, which packs files into a tar stream, and copy_in, which unpacks a stream that may
+ * Tests copy_to_tar, which packs files into a tar stream, and copy_from_tar, which unpacks a stream that may
  * be malicious. Both functions may change the working folder, so the tests restore it after each
  * call.
  */
@@ -112,7 +112,7 @@ static void malicious_archives_are_refused(void **state)
 		sw_autofree char *dest = sw_asprintf("%s/in", (char *)*state);
 		struct sw_error err = {0};
 
-		assert_int_not_equal(copy_in(fd, "/top", dest, false, &err), 0);
+		assert_int_not_equal(copy_from_tar(fd, "/top", dest, false, &err), 0);
 		assert_non_null(strstr(err.msg, cases[i].message));
 		assert_int_equal(chdir(*state), 0);
 		assert_int_not_equal(access("outside/x", F_OK), 0);
@@ -129,7 +129,7 @@ static void existing_symlinks_are_not_followed(void **state)
 	struct sw_error err = {0};
 
 	assert_int_equal(symlink("../outside", "in/top"), 0);
-	(void)!copy_in(fd, "/top", dest, false, &err);
+	(void)!copy_from_tar(fd, "/top", dest, false, &err);
 	assert_int_equal(chdir(*state), 0);
 	assert_int_not_equal(access("outside/x", F_OK), 0);
 }
@@ -147,10 +147,10 @@ static void files_survive_a_round_trip(void **state)
 	assert_int_equal(link("outside/deep/f", "outside/twin"), 0);
 	assert_int_equal(symlink("nowhere", "outside/l"), 0);
 	fd = open("stream", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-	assert_int_equal(copy_out("outside", false, fd, &err), 0);
+	assert_int_equal(copy_to_tar("outside", false, fd, &err), 0);
 	assert_int_equal(chdir(*state), 0);
 	assert_int_equal(lseek(fd, 0, SEEK_SET), 0);
-	assert_int_equal(copy_in(fd, "outside", dest, false, &err), 0);
+	assert_int_equal(copy_from_tar(fd, "outside", dest, false, &err), 0);
 	close(fd);
 	assert_int_equal(chdir(dest), 0);
 	assert_int_equal(sw_read_file("deep/f", 10, &text, NULL, &err), 0);
@@ -184,9 +184,9 @@ static void sources_and_destinations_are_interpreted_as_in_cp(void **state)
 		sw_autoclose int fd = memfd_create("stream", MFD_CLOEXEC);
 		struct sw_error err = {0};
 
-		assert_int_equal(copy_out(rows[i].source, false, fd, &err), 0);
+		assert_int_equal(copy_to_tar(rows[i].source, false, fd, &err), 0);
 		assert_int_equal(chdir(*state) ?: lseek(fd, 0, SEEK_SET), 0);
-		assert_int_equal(copy_in(fd, rows[i].source, rows[i].dest, false, &err) != 0,
+		assert_int_equal(copy_from_tar(fd, rows[i].source, rows[i].dest, false, &err) != 0,
 				 rows[i].error != NULL);
 		assert_non_null(strstr(err.msg, rows[i].error ?: ""));
 		assert_int_equal(chdir(*state) ?: system(rows[i].check_command), 0);
@@ -202,7 +202,7 @@ static void the_top_name_is_the_last_path_component_or_a_dot(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autofree char *top = copy_top_name(rows[i][0]);
+		sw_autofree char *top = copy_top_level_name(rows[i][0]);
 
 		assert_string_equal(top, rows[i][1]);
 	}
@@ -213,7 +213,7 @@ __attribute__((weak)) void __lsan_disable(void);
 __attribute__((weak)) void __lsan_enable(void);
 
 /*
- * Calls copy_out with leak checking suspended, because libarchive does not free its output buffer
+ * Calls copy_to_tar with leak checking suspended, because libarchive does not free its output buffer
  * after archive_write_fail.
  */
 static int copy_out_without_leak_check(const char *path, int fd, struct sw_error *err)
@@ -222,7 +222,7 @@ static int copy_out_without_leak_check(const char *path, int fd, struct sw_error
 
 	if (__lsan_disable != NULL)
 		__lsan_disable();
-	rc = copy_out(path, false, fd, err);
+	rc = copy_to_tar(path, false, fd, err);
 	if (__lsan_enable != NULL)
 		__lsan_enable();
 	return rc;
@@ -235,26 +235,26 @@ static void a_missing_source_and_a_broken_stream_are_reported(void **state)
 	struct sw_error err;
 
 	assert_int_equal(system("seq 9 >f && seq 99999 >large && ln -s missing l"), 0);
-	assert_int_equal(copy_out("missing", false, fd, &err), SW_ENOTFOUND);
-	assert_int_equal(copy_out("l", true, fd, &err), SW_ENOTFOUND);
+	assert_int_equal(copy_to_tar("missing", false, fd, &err), SW_ENOTFOUND);
+	assert_int_equal(copy_to_tar("l", true, fd, &err), SW_ENOTFOUND);
 	assert_int_equal(copy_stat("missing", fd, &err), 0);
 	assert_int_equal(lseek(fd, 0, SEEK_END), 0);
-	assert_int_equal(copy_out("f", false, -1, &err), SW_EIO);
+	assert_int_equal(copy_to_tar("f", false, -1, &err), SW_EIO);
 	assert_non_null(sw_skip_prefix(err.msg, "open the stream: "));
 	assert_int_equal(copy_out_without_leak_check("large", dev_full, &err), SW_EIO);
 	assert_string_equal(err.msg, "large: Write error");
 	assert_int_equal(chdir(*state), 0);
-	assert_int_equal(copy_out("f", false, fd, &err), 0);
+	assert_int_equal(copy_to_tar("f", false, fd, &err), 0);
 	/* The stream has four blocks: a header, the data, and two for the end marker. */
 	assert_int_equal(lseek(fd, 0, SEEK_END), 4 * 512);
 	assert_int_equal(pwrite(fd, "not a header", 12, 1024), 12);
 	assert_int_equal(chdir(*state) ?: lseek(fd, 0, SEEK_SET), 0);
 	assert_int_equal(ftruncate(fd, 1024 + 12), 0);
-	assert_int_equal(copy_in(fd, "f", "in", false, &err), SW_EIO);
+	assert_int_equal(copy_from_tar(fd, "f", "in", false, &err), SW_EIO);
 	assert_non_null(sw_skip_prefix(err.msg, "read the stream: "));
 	assert_int_equal(ftruncate(fd, 513), 0);
 	assert_int_equal(chdir(*state) ?: lseek(fd, 0, SEEK_SET), 0);
-	assert_int_equal(copy_in(fd, "f", "in", false, &err), SW_EIO);
+	assert_int_equal(copy_from_tar(fd, "f", "in", false, &err), SW_EIO);
 	assert_non_null(sw_skip_prefix(err.msg, "f: Truncated"));
 }
 
@@ -264,7 +264,7 @@ static void an_empty_stream_is_an_error(void **state)
 	sw_autofree char *dest = sw_asprintf("%s/in", (char *)*state);
 	struct sw_error err = {0};
 
-	assert_int_equal(copy_in(fd, "/top", dest, false, &err), SW_ENOTFOUND);
+	assert_int_equal(copy_from_tar(fd, "/top", dest, false, &err), SW_ENOTFOUND);
 }
 
 /* The remote node that sends the stream must not be able to choose the name of the local copy. */
@@ -285,7 +285,7 @@ static void the_requested_path_determines_the_local_name(void **state)
 			&(struct entry){rows[i].name_in_stream, AE_IFREG, NULL, false}, 1);
 		struct sw_error err;
 
-		assert_int_equal(copy_in(fd, rows[i].source, dest, false, &err) == 0,
+		assert_int_equal(copy_from_tar(fd, rows[i].source, dest, false, &err) == 0,
 				 rows[i].expected_path != NULL);
 		assert_int_equal(chdir(*state), 0);
 		assert_false(sw_path_exists("in/.bashrc") || sw_path_exists("in/.ssh") ||

@@ -50,14 +50,14 @@ static bool is_accepted(const char *base, const char *overrides)
 	sw_autofree char *text = make_document(base, overrides);
 	struct img_manifest m = {0};
 	struct img_config c = {0};
-	struct img_desc d = {0};
+	struct img_descriptor d = {0};
 	int rc = sw_streq(base, CONFIG)     ? img_config_parse(text, strlen(text), &c, NULL)
 		 : sw_streq(base, MANIFEST) ? img_manifest_parse(text, strlen(text), &m, NULL)
-					    : img_desc_parse(text, strlen(text), &d, NULL);
+					    : img_descriptor_parse(text, strlen(text), &d, NULL);
 
 	img_manifest_fini(&m);
 	img_config_fini(&c);
-	img_desc_fini(&d);
+	img_descriptor_fini(&d);
 	return rc == 0;
 }
 
@@ -217,7 +217,7 @@ static void the_length_of_each_list_in_a_configuration_is_limited(void **state)
 
 static void the_closest_platform_is_chosen(void **state)
 {
-	struct img_desc entries[] = {
+	struct img_descriptor entries[] = {
 		{.platform = {"windows", "amd64"}},     {.platform = {"linux", "amd64", "v3"}},
 		{.platform = {"linux", "amd64", "v1"}}, {.platform = {"linux", "arm"}},
 		{.platform = {"linux", "arm", "v7"}},   {0}};
@@ -225,30 +225,34 @@ static void the_closest_platform_is_chosen(void **state)
 			       index_without_platform = {&entries[5], 1};
 
 	(void)state;
-	assert_ptr_equal(img_index_choose(&index, &(struct img_platform){"linux", "amd64"}),
-			 &entries[2]);
-	assert_ptr_equal(img_index_choose(&index, &(struct img_platform){"linux", "arm", "v6"}),
-			 &entries[3]);
-	assert_ptr_equal(img_index_choose(&index, &entries[4].platform), &entries[4]);
-	assert_null(img_index_choose(&index, &(struct img_platform){"linux", "amd64", "v2"}));
-	assert_ptr_equal(img_index_choose(&index_without_platform, &entries[4].platform),
+	assert_ptr_equal(
+		img_index_choose_manifest(&index, &(struct img_platform){"linux", "amd64"}),
+		&entries[2]);
+	assert_ptr_equal(
+		img_index_choose_manifest(&index, &(struct img_platform){"linux", "arm", "v6"}),
+		&entries[3]);
+	assert_ptr_equal(img_index_choose_manifest(&index, &entries[4].platform), &entries[4]);
+	assert_null(
+		img_index_choose_manifest(&index, &(struct img_platform){"linux", "amd64", "v2"}));
+	assert_ptr_equal(img_index_choose_manifest(&index_without_platform, &entries[4].platform),
 			 &entries[5]);
 }
 
 static void an_empty_variant_counts_as_none_and_ties_go_to_the_first_entry(void **state)
 {
-	struct img_desc entries[] = {{0},
-				     {.platform = {"linux", "arm64", "v9"}},
-				     {.platform = {"linux", "arm64", "v8"}},
-				     {.platform = {"linux", "arm64", ""}}};
+	struct img_descriptor entries[] = {{0},
+					   {.platform = {"linux", "arm64", "v9"}},
+					   {.platform = {"linux", "arm64", "v8"}},
+					   {.platform = {"linux", "arm64", ""}}};
 	const struct img_index index = {entries, SW_COUNT(entries)};
 
 	(void)state;
-	assert_ptr_equal(img_index_choose(&index, &entries[3].platform), &entries[2]);
-	assert_ptr_equal(img_index_choose(&index, &entries[1].platform), &entries[1]);
-	assert_ptr_equal(img_index_choose(&index, &(struct img_platform){"linux", "arm64", "v7"}),
-			 &entries[3]);
-	assert_null(img_index_choose(&index, &(struct img_platform){"linux", "amd64"}));
+	assert_ptr_equal(img_index_choose_manifest(&index, &entries[3].platform), &entries[2]);
+	assert_ptr_equal(img_index_choose_manifest(&index, &entries[1].platform), &entries[1]);
+	assert_ptr_equal(
+		img_index_choose_manifest(&index, &(struct img_platform){"linux", "arm64", "v7"}),
+		&entries[3]);
+	assert_null(img_index_choose_manifest(&index, &(struct img_platform){"linux", "amd64"}));
 }
 
 static const char *fake_machine_type = ""; /* what the fake uname reports */
@@ -286,7 +290,7 @@ static void an_index_is_recognized_by_its_media_type_or_else_by_its_content(void
 		{IMG_MEDIA_TYPE_OCI_INDEX "; charset=utf-8", "'a':1", true},
 		{IMG_MEDIA_TYPE_DOCKER_LIST, "'a':1", true},
 		{IMG_MEDIA_TYPE_OCI_MANIFEST, "'manifests':[]", false},
-		{IMG_MEDIA_TYPE_DOCKER_V2, "'manifests':[]", false},
+		{IMG_MEDIA_TYPE_DOCKER_MANIFEST, "'manifests':[]", false},
 		{"text/plain", "'mediaType':'" IMG_MEDIA_TYPE_DOCKER_LIST "'", true},
 		{NULL, "'mediaType':'" IMG_MEDIA_TYPE_OCI_INDEX "'", true},
 		{NULL, "'mediaType':'a/b','manifests':[]", false},
@@ -342,16 +346,17 @@ static void a_document_is_one_object_of_limited_size_with_unique_keys(void **sta
 	sw_autofree char *with_repeated_key = sw_asprintf("{\"size\":2,%s", valid + 1),
 			 *wrapped_in_list = sw_asprintf("[%s]", valid),
 			 *padded = sw_asprintf("%*s", IMG_DOC_MAX_BYTES + 1, valid);
-	struct img_desc d = {0};
+	struct img_descriptor d = {0};
 
 	(void)state;
-	assert_int_equal(img_desc_parse(with_repeated_key, strlen(with_repeated_key), &d, NULL),
+	assert_int_equal(
+		img_descriptor_parse(with_repeated_key, strlen(with_repeated_key), &d, NULL),
+		SW_EINVAL);
+	assert_int_equal(img_descriptor_parse(wrapped_in_list, strlen(wrapped_in_list), &d, NULL),
 			 SW_EINVAL);
-	assert_int_equal(img_desc_parse(wrapped_in_list, strlen(wrapped_in_list), &d, NULL),
-			 SW_EINVAL);
-	assert_int_equal(img_desc_parse(padded, IMG_DOC_MAX_BYTES + 1, &d, NULL), SW_ETOOBIG);
-	assert_int_equal(img_desc_parse(padded + 1, IMG_DOC_MAX_BYTES, &d, NULL), 0);
-	img_desc_fini(&d);
+	assert_int_equal(img_descriptor_parse(padded, IMG_DOC_MAX_BYTES + 1, &d, NULL), SW_ETOOBIG);
+	assert_int_equal(img_descriptor_parse(padded + 1, IMG_DOC_MAX_BYTES, &d, NULL), 0);
+	img_descriptor_fini(&d);
 }
 
 int main(void)

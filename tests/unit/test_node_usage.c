@@ -114,7 +114,7 @@ void rt_read_usage(pid_t pid, struct rt_usage *ret)
 
 	*ret = (struct rt_usage){.cpu_ns = n + 1,
 				 .memory_bytes = n + 2,
-				 .memory_limit = n + 3,
+				 .memory_limit_bytes = n + 3,
 				 .received_bytes = n + 4,
 				 .sent_bytes = n + 5,
 				 .n_processes = (uint32_t)n + 6,

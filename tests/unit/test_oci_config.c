@@ -57,7 +57,7 @@ static void fixture_init(struct fixture *f)
 					    .etc_dir = "/e",
 					    .shim = "/shim",
 					    .has_cgroup_v2 = true,
-					    .apparmor = "docker-default",
+					    .apparmor_profile = "docker-default",
 					    .host_caps = ALL_CAPS,
 					    .host_open_files_limit = 1 << 20};
 }

@@ -182,8 +182,8 @@ static void pull_with_part(size_t corrupt_at)
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, strchr(fixture.packed.diff_id, ':') + 1);
 	sw_autofree char *part = sw_memdup(fixture.layer.data, PART_SIZE);
 	char *diff_ids[] = {fixture.packed.diff_id, NULL};
-	struct img_desc layer = {.digest = fixture.packed.diff_id,
-				 .size = (int64_t)fixture.layer.len};
+	struct img_descriptor layer = {.digest = fixture.packed.diff_id,
+				       .size = (int64_t)fixture.layer.len};
 	struct img_pull pull = {.puller = &fixture.puller};
 	struct sw_error err;
 
@@ -217,8 +217,8 @@ static int pull_from_nodes(const char *script, struct img_registry *registry)
 {
 	static const struct img_peer_ops peer_ops = {
 		.find = fake_find, .get_layer = fake_get_layer, .on_corrupt = peers_on_corrupt};
-	struct img_desc layer = {.digest = fixture.packed.diff_id,
-				 .size = (int64_t)fixture.layer.len};
+	struct img_descriptor layer = {.digest = fixture.packed.diff_id,
+				       .size = (int64_t)fixture.layer.len};
 	struct img_pull pull = {.puller = &fixture.puller,
 				.manifest.layers = &layer,
 				.config.diff_ids = (char *[]){fixture.packed.diff_id, NULL},
@@ -273,8 +273,8 @@ static void failed_nodes_are_not_asked_again_after_the_registry_fails(void **sta
 
 static void a_complete_part_is_verified_without_a_request(void **state)
 {
-	struct img_desc layer = {.digest = fixture.packed.diff_id,
-				 .size = (int64_t)fixture.layer.len};
+	struct img_descriptor layer = {.digest = fixture.packed.diff_id,
+				       .size = (int64_t)fixture.layer.len};
 	struct img_pull pull = {.puller = &fixture.puller,
 				.manifest.layers = &layer,
 				.config.diff_ids = (char *[]){fixture.packed.diff_id, NULL},

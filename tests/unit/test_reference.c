@@ -293,17 +293,17 @@ static int parse_document(const char *type, const char *doc, size_t n, struct sw
 	struct img_manifest manifest = {0};
 	struct img_index index = {0};
 	struct img_config config = {0};
-	struct img_desc descriptor = {0};
+	struct img_descriptor descriptor = {0};
 	int rc = sw_streq(type, "manifest")     ? img_manifest_parse(doc, n, &manifest, err)
 		 : sw_streq(type, "imageIndex") ? img_index_parse(doc, n, &index, err)
 		 : sw_streq(type, "config")     ? img_config_parse(doc, n, &config, err)
 		 : sw_streq(type, "layout")     ? img_check_oci_layout(doc, n, err)
-						: img_desc_parse(doc, n, &descriptor, err);
+						: img_descriptor_parse(doc, n, &descriptor, err);
 
 	img_manifest_fini(&manifest);
 	img_index_fini(&index);
 	img_config_fini(&config);
-	img_desc_fini(&descriptor);
+	img_descriptor_fini(&descriptor);
 	return rc;
 }
 

@@ -39,10 +39,10 @@ static void traffic_is_summed_over_all_interfaces_except_loopback(void **state)
 	uint64_t received_bytes, sent_bytes;
 
 	(void)state;
-	rt_usage_parse_net(text, &received_bytes, &sent_bytes);
+	rt_usage_parse_net_dev(text, &received_bytes, &sent_bytes);
 	assert_int_equal(received_bytes, 2105);
 	assert_int_equal(sent_bytes, 237);
-	rt_usage_parse_net("", &received_bytes, &sent_bytes);
+	rt_usage_parse_net_dev("", &received_bytes, &sent_bytes);
 	assert_int_equal(received_bytes + sent_bytes, 0);
 }
 
@@ -111,7 +111,7 @@ static void an_exited_process_has_zero_usage(void **state)
 	memset(&u, 1, sizeof u);
 	rt_read_usage(EXITED_PID, &u);
 	assert_false(u.has_own_netns);
-	assert_int_equal(u.memory_bytes | u.memory_limit | u.cpu_ns | u.n_processes |
+	assert_int_equal(u.memory_bytes | u.memory_limit_bytes | u.cpu_ns | u.n_processes |
 				 u.received_bytes | u.sent_bytes,
 			 0);
 }
@@ -144,7 +144,7 @@ static void both_cgroup_versions_are_read(void **state)
 		assert_int_equal(system(rows[i].script), 0);
 		rt_read_usage(getpid(), &u);
 		assert_int_equal(u.memory_bytes, rows[i].memory);
-		assert_int_equal(u.memory_limit, rows[i].memory_limit);
+		assert_int_equal(u.memory_limit_bytes, rows[i].memory_limit);
 		assert_int_equal(u.cpu_ns, rows[i].cpu_ns);
 		assert_int_equal(u.n_processes, 4);
 	}
