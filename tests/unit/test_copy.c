@@ -216,7 +216,7 @@ __attribute__((weak)) void __lsan_enable(void);
  * Calls copy_to_tar with leak checking suspended, because libarchive does not free its output buffer
  * after archive_write_fail.
  */
-static int copy_out_without_leak_check(const char *path, int fd, struct sw_error *err)
+static int copy_to_tar_without_leak_check(const char *path, int fd, struct sw_error *err)
 {
 	int rc;
 
@@ -241,7 +241,7 @@ static void a_missing_source_and_a_broken_stream_are_reported(void **state)
 	assert_int_equal(lseek(fd, 0, SEEK_END), 0);
 	assert_int_equal(copy_to_tar("f", false, -1, &err), SW_EIO);
 	assert_non_null(sw_skip_prefix(err.msg, "open the stream: "));
-	assert_int_equal(copy_out_without_leak_check("large", dev_full, &err), SW_EIO);
+	assert_int_equal(copy_to_tar_without_leak_check("large", dev_full, &err), SW_EIO);
 	assert_string_equal(err.msg, "large: Write error");
 	assert_int_equal(chdir(*state), 0);
 	assert_int_equal(copy_to_tar("f", false, fd, &err), 0);
