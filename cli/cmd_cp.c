@@ -38,7 +38,9 @@ struct cp {
 	struct sw_error local_err;
 };
 
-/* For an upload, packs the local files (copy_to_tar). For a download, unpacks them (copy_from_tar). */
+/*
+ * For an upload, packs the local files (copy_to_tar). For a download, unpacks them (copy_from_tar).
+ */
 static void *archive_thread(void *arg)
 {
 	struct cp *c = arg;

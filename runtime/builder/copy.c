@@ -132,8 +132,8 @@ static void copy_xattrs(int in, int out)
 }
 
 /*
- * Returns the file's modification time from the build context (o->mtime_context), or else from `st`.
- * `rel_path` is the file's path relative to o->source.
+ * Returns the file's modification time from the build context (o->mtime_context), or else from
+ * `st`. `rel_path` is the file's path relative to o->source.
  */
 static int64_t source_mtime(const struct bld_copy_options *o, const char *rel_path,
 			    const struct stat *st)

@@ -32,8 +32,8 @@ int bld_root_open_dir(const char *dir, struct bld_root *ret, struct sw_error *er
 int bld_root_open_dir_writable(struct img_store *store, const char *mounts_dir, const char *dir,
 			       struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Unmounts the root. Stores the path of the upper folder in *ret_upper_dir, or removes that folder if
- * `ret_upper_dir` is NULL.
+ * Unmounts the root. Stores the path of the upper folder in *ret_upper_dir, or removes that folder
+ * if `ret_upper_dir` is NULL.
  */
 void bld_root_close(struct bld_root *r, char **ret_upper_dir);
 /** Removes the mounts and mount points left behind by a process that was killed during a build. */

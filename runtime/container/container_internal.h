@@ -103,7 +103,9 @@ struct rt_op {
 	struct img_image *image;
 	pid_t pid;
 	/* private to ops.c */
-	/* Duplicates of the container's two pidfds; the loop may close the originals at any time. */
+	/*
+	 * Duplicates of the container's two pidfds; the loop may close the originals at any time.
+	 */
 	int pid_fd, shim_pid_fd;
 	struct sw_list link;
 	struct sw_job job;

@@ -1,9 +1,9 @@
 // links: container
 /*
- * Tests rt_path_locality, which determines whether a file in a container is on a network file system.
- * Reading such a file could block the event loop. Each case supplies a mount table in the format of
- * /proc/PID/mountinfo. The result RT_PATH_MAYBE_REMOTE means that the path itself is local, but a
- * symbolic link could lead to a network file system.
+ * Tests rt_path_locality, which determines whether a file in a container is on a network file
+ * system. Reading such a file could block the event loop. Each case supplies a mount table in the
+ * format of /proc/PID/mountinfo. The result RT_PATH_MAYBE_REMOTE means that the path itself is
+ * local, but a symbolic link could lead to a network file system.
  */
 #include "runtime/container/access.h"
 

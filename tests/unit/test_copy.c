@@ -1,8 +1,8 @@
 // links: copy
 /*
- * Tests copy_to_tar, which packs files into a tar stream, and copy_from_tar, which unpacks a stream that may
- * be malicious. Both functions may change the working folder, so the tests restore it after each
- * call.
+ * Tests copy_to_tar, which packs files into a tar stream, and copy_from_tar, which unpacks a stream
+ * that may be malicious. Both functions may change the working folder, so the tests restore it
+ * after each call.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -213,8 +213,8 @@ __attribute__((weak)) void __lsan_disable(void);
 __attribute__((weak)) void __lsan_enable(void);
 
 /*
- * Calls copy_to_tar with leak checking suspended, because libarchive does not free its output buffer
- * after archive_write_fail.
+ * Calls copy_to_tar with leak checking suspended, because libarchive does not free its output
+ * buffer after archive_write_fail.
  */
 static int copy_to_tar_without_leak_check(const char *path, int fd, struct sw_error *err)
 {
