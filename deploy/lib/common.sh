@@ -35,8 +35,8 @@ scaled_time_limit() {
 	echo $(($1 * (load > cores ? load : cores) * ${SWARM_SLOWDOWN:-1} / cores))
 }
 
-# wait_for SECONDS WHAT COMMAND...: retries the command until it succeeds. Gives up after `scaled_time_limit SECONDS`
-# seconds.
+# wait_for SECONDS WHAT COMMAND...: retries the command until it succeeds. Gives up after SECONDS, adjusted for the
+# system load. WHAT describes the condition in the error message.
 wait_for() {
 	local start_time=$SECONDS limit=$1 what=$2
 	shift 2

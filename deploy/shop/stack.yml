@@ -1,6 +1,6 @@
 # The demo's application: nginx in front, three small web servers, and Redis behind them.
-# `image build` or `stack deploy --build` builds the web server's image from web/Dockerfile. No registry is needed
-# for that image.
+# The web server's image is built from web/Dockerfile, by `swarmctl image build` or `swarmctl stack deploy --build`.
+# No registry is needed for that image.
 version: "3.9"
 
 services:

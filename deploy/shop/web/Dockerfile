@@ -1,4 +1,4 @@
-# A busybox web server with one page. `stack deploy --build` builds it.
+# A busybox web server with one page. `swarmctl stack deploy --build` builds it.
 FROM busybox
 COPY --chmod=755 page.sh /www/cgi-bin/index.cgi
 EXPOSE 8080
