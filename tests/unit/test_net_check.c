@@ -2,13 +2,13 @@
 /*
  * Tests how a manager plans a network check: which nodes probe each published port. If a port is
  * skipped, its `skip_reason` field gives the reason, and `skip_is_failure` says whether that counts
- * as a failure.
+ * as a failure. The fixture, struct world, holds a manager's store.
  */
 #include "base/buf.h"
 #include "proto/probe.h"
 #include "tests/unit/control_world.h"
 
-enum { N_NODES = 3 };
+enum { MAX_TASK_NODE_ID = 3 }; /* tasks run only on nodes n1 to n3 */
 
 static void add_node(struct store_tx *tx, uint64_t id, Pb__NodeState state)
 {
@@ -27,7 +27,7 @@ static void add_node(struct store_tx *tx, uint64_t id, Pb__NodeState state)
 	store_tx_create(tx, PB__KIND__KIND_NODE, node);
 }
 
-/* Creates nodes n1, n2 and so on. All are up except node `down_id`, which may be 0 for none. */
+/* Creates nodes n1, n2 and so on. Node `down_id` is down; pass 0 to have all nodes up. */
 static struct world *world_with_nodes(unsigned n_nodes, unsigned down_id)
 {
 	struct world *w = world_new();
@@ -69,7 +69,7 @@ static void add_service(struct world *w, uint64_t id, Pb__PortConfig *owned_port
 	s->spec = new_service(name, "busybox");
 	msg_add(&s->ports, &s->n_ports, owned_port);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, s);
-	for (unsigned node_id = 1; node_id <= N_NODES; node_id++) {
+	for (unsigned node_id = 1; node_id <= MAX_TASK_NODE_ID; node_id++) {
 		Pb__Task *t;
 
 		if ((node_mask & 1u << node_id) == 0)
@@ -87,9 +87,9 @@ static void add_service(struct world *w, uint64_t id, Pb__PortConfig *owned_port
 	store_tx_free(tx);
 }
 
-static const Pb__TaskState task_running = PB__TASK_STATE__TASK_RUNNING;
+static const Pb__TaskState RUNNING_STATE = PB__TASK_STATE__TASK_RUNNING;
 
-/* ---- checking the plan ---- */
+/* ---- plans ---- */
 
 /*
  * Plans a check of this service, or of all services if `service` is NULL. The caller frees the
@@ -109,7 +109,10 @@ static Pb__NetCheckReply *make_plan(struct world *w, const char *service)
 	return r;
 }
 
-/* Checks the list of probes, in which "n1>n2" means that n1 probes n2. Frees the world. */
+/*
+ * Compares the planned probes with `expected`, in which "n1>n2" means that n1 probes n2. Frees the
+ * world.
+ */
 static void expect_probes(struct world *owned_world, const char *expected)
 {
 	Pb__NetCheckReply *r = make_plan(owned_world, NULL);
@@ -131,7 +134,7 @@ static void each_node_probes_itself_and_the_next_node(void **state)
 
 	(void)state;
 	add_service(w, 10, make_port(8080, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 2,
-		    task_running);
+		    RUNNING_STATE);
 	expect_probes(w, "n1>n1 n1>n2 n2>n2 n2>n3 n3>n3 n3>n1");
 }
 
@@ -141,7 +144,7 @@ static void a_single_node_probes_only_itself(void **state)
 
 	(void)state;
 	add_service(w, 10, make_port(8080, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
-		    task_running);
+		    RUNNING_STATE);
 	expect_probes(w, "n1>n1");
 }
 
@@ -153,11 +156,11 @@ static void nodes_that_are_down_are_not_probed(void **state)
 
 	(void)state;
 	add_service(world_n1_down, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""),
-		    1u << 2, task_running);
+		    1u << 2, RUNNING_STATE);
 	add_service(world_n2_down, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""),
-		    1u << 1, task_running);
+		    1u << 1, RUNNING_STATE);
 	add_service(world_n3_down, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""),
-		    1u << 1, task_running);
+		    1u << 1, RUNNING_STATE);
 	expect_probes(world_n1_down, "n2>n2 n2>n3 n3>n3 n3>n2");
 	expect_probes(world_n2_down, "n1>n1 n1>n3 n3>n3 n3>n1");
 	expect_probes(world_n3_down, "n1>n1 n1>n2 n2>n2 n2>n1");
@@ -177,7 +180,7 @@ static void nodes_without_an_address_are_not_probed(void **state)
 	commit(w, tx);
 	store_tx_free(tx);
 	add_service(w, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
-		    task_running);
+		    RUNNING_STATE);
 	expect_probes(w, "n1>n1 n1>n4 n4>n4 n4>n1");
 }
 
@@ -192,7 +195,7 @@ static void tasks_of_removed_nodes_are_not_probed(void **state)
 	commit(w, tx);
 	store_tx_free(tx);
 	add_service(w, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_HOST, ""), 1u << 1 | 1u << 3,
-		    task_running);
+		    RUNNING_STATE);
 	expect_probes(w, "");
 }
 
@@ -202,7 +205,7 @@ static void host_ports_are_probed_where_a_task_runs(void **state)
 
 	(void)state;
 	add_service(w, 10, make_port(8080, PB__PUBLISH_MODE__PUBLISH_HOST, ""), 1u << 2,
-		    task_running);
+		    RUNNING_STATE);
 	expect_probes(w, "n1>n2 n2>n2");
 }
 
@@ -213,9 +216,9 @@ static void a_port_bound_to_one_address_is_probed_only_locally(void **state)
 	(void)state;
 	add_service(ingress_world, 10,
 		    make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, "127.0.0.1"), 1u << 2,
-		    task_running);
+		    RUNNING_STATE);
 	add_service(host_world, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_HOST, "127.0.0.1"),
-		    1u << 2, task_running);
+		    1u << 2, RUNNING_STATE);
 	expect_probes(ingress_world, "n1>n1 n2>n2 n3>n3");
 	expect_probes(host_world, "n2>n2");
 }
@@ -226,14 +229,11 @@ static void a_port_bound_to_all_ipv4_addresses_is_probed_from_other_nodes(void *
 
 	(void)state;
 	add_service(w, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, "0.0.0.0"), 1u << 2,
-		    task_running);
+		    RUNNING_STATE);
 	expect_probes(w, "n1>n1 n1>n2 n2>n2 n2>n1");
 }
 
-/*
- * A target that is marked `only_if_local` is probed only if its address belongs to the probing
- * node.
- */
+/* `only_if_local` tells a node to skip the target unless the address is one of its own. */
 static void probes_carry_the_address_and_port_of_their_target(void **state)
 {
 	struct world *w = world_with_nodes(2, 0);
@@ -242,9 +242,9 @@ static void probes_carry_the_address_and_port_of_their_target(void **state)
 
 	(void)state;
 	add_service(w, 10, make_port(8080, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
-		    task_running);
+		    RUNNING_STATE);
 	add_service(w, 11, make_port(5432, PB__PUBLISH_MODE__PUBLISH_INGRESS, "127.0.0.1"), 1u << 1,
-		    task_running);
+		    RUNNING_STATE);
 	r = make_plan(w, NULL);
 	request = ctl_new_probe_request(w->store, r, 0);
 	assert_int_equal(request->n_targets, 3);
@@ -269,7 +269,7 @@ static void a_reason_is_given_for_each_port_that_is_not_probed(void **state)
 		Pb__TaskState task_state;
 		uint64_t replicas;
 		const char *reason;
-		bool is_fault;
+		bool is_failure;
 	} rows[] = {
 		{"", "", PB__PROTOCOL__TCP, 0, 0, 1, "no running task", true},
 		{"", "", PB__PROTOCOL__TCP, 0, 0, 0, "none is desired", false},
@@ -306,7 +306,7 @@ static void a_reason_is_given_for_each_port_that_is_not_probed(void **state)
 		r = make_plan(w, NULL);
 		assert_int_equal(r->n_ports, 1);
 		if (strstr(r->ports[0]->skip_reason, rows[i].reason) == NULL ||
-		    (r->ports[0]->skip_is_failure != 0) != rows[i].is_fault)
+		    (r->ports[0]->skip_is_failure != 0) != rows[i].is_failure)
 			fail_msg("row %zu: %s", i, r->ports[0]->skip_reason);
 		assert_int_equal(r->nodes[0]->n_probes, 0);
 		assert_string_equal(r->ports[0]->address, "");
@@ -324,9 +324,9 @@ static void the_check_can_be_limited_to_named_services(void **state)
 
 	(void)state;
 	add_service(w, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
-		    task_running);
+		    RUNNING_STATE);
 	add_service(w, 11, make_port(81, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
-		    task_running);
+		    RUNNING_STATE);
 	r = make_plan(w, "s11");
 	assert_int_equal(r->n_ports, 1);
 	assert_int_equal(r->ports[0]->port, 81);
@@ -350,7 +350,7 @@ static void ports_beyond_the_probe_limit_are_skipped(void **state)
 
 	(void)state;
 	add_service(w, 10, make_port(1, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
-		    task_running);
+		    RUNNING_STATE);
 	tx = store_tx_new(w->store, ++w->now_ms);
 	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 10);
 	for (uint32_t i = 2; i <= N_PORTS; i++)
@@ -371,26 +371,26 @@ static void ports_beyond_the_probe_limit_are_skipped(void **state)
 
 static void a_check_covers_a_limited_number_of_services_and_ports(void **state)
 {
-	enum { MAX_NAMES = 1000, MAX_PORTS = 20000 };
+	enum { MAX_SERVICES = 1000, MAX_PORTS = 20000 };
 
 	(void)state;
 	for (unsigned excess = 0; excess <= 2; excess++) {
 		struct world *w = world_with_nodes(1, 0);
 		sw_automsg Pb__NetCheckRequest *request =
 			msg_new(&pb__net_check_request__descriptor);
-		sw_automsg Pb__NetCheckReply *named_reply =
+		sw_automsg Pb__NetCheckReply *plan_by_name =
 						     msg_new(&pb__net_check_reply__descriptor),
-					     *full_reply =
+					     *plan_for_all =
 						     msg_new(&pb__net_check_reply__descriptor);
 		int expected = excess > 0 ? SW_ETOOBIG : 0;
 		struct store_tx *tx;
 		Pb__Service *s;
 
 		add_service(w, 10, make_port(1, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 0,
-			    task_running);
-		while (request->n_services < MAX_NAMES + excess)
+			    RUNNING_STATE);
+		while (request->n_services < MAX_SERVICES + excess)
 			msg_add_str(&request->services, &request->n_services, "s10");
-		assert_int_equal(ctl_plan_net_check(&w->control, request, named_reply, &w->err),
+		assert_int_equal(ctl_plan_net_check(&w->control, request, plan_by_name, &w->err),
 				 expected);
 		tx = store_tx_new(w->store, ++w->now_ms);
 		s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 10);
@@ -402,9 +402,9 @@ static void a_check_covers_a_limited_number_of_services_and_ports(void **state)
 		assert_int_equal(
 			ctl_plan_net_check(&w->control,
 					   &(Pb__NetCheckRequest)PB__NET_CHECK_REQUEST__INIT,
-					   full_reply, &w->err),
+					   plan_for_all, &w->err),
 			expected);
-		assert_in_range(full_reply->n_ports, MAX_PORTS, MAX_PORTS + 1);
+		assert_in_range(plan_for_all->n_ports, MAX_PORTS, MAX_PORTS + 1);
 		world_free(w);
 	}
 }
@@ -419,7 +419,7 @@ static void results_of_a_large_cluster_fit_in_a_message(void **state)
 	(void)state;
 	for (uint64_t id = 10; id < 60; id++)
 		add_service(w, id, make_port((uint32_t)id, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""),
-			    1u << 1, task_running);
+			    1u << 1, RUNNING_STATE);
 	r = make_plan(w, NULL);
 	for (size_t i = 0; i < r->n_nodes; i++) {
 		for (size_t k = 0; k < r->nodes[i]->n_probes; k++) {
@@ -427,7 +427,7 @@ static void results_of_a_large_cluster_fit_in_a_message(void **state)
 
 			pb__probe_result__init(result);
 			result->outcome = PB__PROBE_OUTCOME__PROBE_FAILED;
-			result->latency_us = 1000000; /* the probe's duration, in microseconds */
+			result->latency_us = 1000000;
 			msg_set_str(&result->error, "Network is unreachable");
 			r->nodes[i]->probes[k]->result = result;
 		}

@@ -62,7 +62,7 @@ static void net_on_applied(void *arg, uint64_t network_id, uint64_t version,
 	(void)arg, (void)network_id, (void)version, (void)err;
 }
 
-/* Runs the loop, and completes the orders that it submits. */
+/* Runs the loop, and completes any orders that the agent submits. */
 static void settle(uv_loop_t *loop)
 {
 	for (int i = 0; i < 5; i++) {
@@ -119,6 +119,7 @@ static int teardown(void **state)
 	return uv_loop_close(&fixture.loop) ?: sw_remove_tree(fixture.dir, NULL);
 }
 
+/* Fires the agent's periodic timer, which normally fires once a second. */
 static void tick(struct net *n)
 {
 	n->tick_timer.cb(&n->tick_timer);
@@ -137,8 +138,8 @@ static void a_failed_load_balancer_update_is_retried_at_the_next_tick(void **sta
 	struct net *n = *state;
 
 	/*
-	 * Stop watching the test machine's firewall, since a change there would also cause an
-	 * order.
+	 * Stop watching the test machine's firewall, because a change there would make the agent
+	 * submit an extra order.
 	 */
 	sw_close_p(&n->nft_generation_fd);
 	n->has_legacy_iptables = false;

@@ -25,7 +25,7 @@
 
 #include <cmocka.h>
 
-enum { NOBODY = 65534 };
+enum { NOBODY_UID = 65534 };
 
 static void expect_prefix(const char *text, const char *prefix)
 {
@@ -104,7 +104,7 @@ ssize_t recv(int fd, void *buffer, size_t size, int flags)
 static void netlink_failures_are_retried_or_reported(void **state)
 {
 	const struct plan_step step = {.op = PLAN_SET_LINK, .name = "lo"};
-	struct plan_state actual = {0};
+	struct plan_state kernel_state = {0};
 	struct rtnetlink *rtnl;
 	struct sw_error err;
 
@@ -113,39 +113,41 @@ static void netlink_failures_are_retried_or_reported(void **state)
 		skip();
 	assert_int_equal(rtnetlink_open(&rtnl, &err), 0);
 	faults.last_seq = UINT32_MAX;
-	faults.n_interruptions = 5; /* a dump is attempted five times */
-	expect_error(rtnetlink_read_state(rtnl, &actual, &err), &err,
+	faults.n_interruptions = 5; /* all five attempts are interrupted */
+	expect_error(rtnetlink_read_state(rtnl, &kernel_state, &err), &err,
 		     "the network state kept changing");
 	faults.n_interruptions = 4;
-	assert_int_equal(rtnetlink_read_state(rtnl, &actual, &err), 0);
+	assert_int_equal(rtnetlink_read_state(rtnl, &kernel_state, &err), 0);
 	assert_int_equal(faults.n_interruptions, 0);
 	faults.recv_errno = ENOBUFS;
-	expect_error(rtnetlink_find_link(rtnl, "lo", &actual, &err), &err, "read from netlink");
+	expect_error(rtnetlink_find_link(rtnl, "lo", &kernel_state, &err), &err,
+		     "read from netlink");
 	assert_int_equal(rtnetlink_queue_step(rtnl, &step, NULL, &err), 0);
 	expect_error(rtnetlink_flush(rtnl, &err), &err, "read from netlink");
 	faults.recv_errno = 0;
 	faults.reply_errno = EPERM;
-	expect_error(rtnetlink_find_link(rtnl, "lo", &actual, &err), &err, "look up interface lo");
-	expect_error(rtnetlink_read_state(rtnl, &actual, &err), &err,
+	expect_error(rtnetlink_find_link(rtnl, "lo", &kernel_state, &err), &err,
+		     "look up interface lo");
+	expect_error(rtnetlink_read_state(rtnl, &kernel_state, &err), &err,
 		     "read a netlink dump of type");
 	faults.reply_errno = 0;
-	plan_state_fini(&actual);
+	plan_state_fini(&kernel_state);
 	rtnetlink_close(rtnl);
 }
 
 static void a_lack_of_privileges_is_reported(void **state)
 {
-	sw_autostrv char **dropping_chains = NULL, **missing_features = NULL;
+	sw_autostrv char **default_deny_chains = NULL, **missing_features = NULL;
 	char path[] = "/tmp/net-errors-XXXXXX";
 	struct sw_error err;
 	int rc, fd;
 
 	(void)state;
-	if (unshare(CLONE_NEWNET) != 0 || setresuid(NOBODY, NOBODY, 0) != 0)
+	if (unshare(CLONE_NEWNET) != 0 || setresuid(NOBODY_UID, NOBODY_UID, 0) != 0)
 		skip();
 	close(mkstemp(path));
 	rc = ns_create(path, -1, false, &fd, &err);
-	net_check_kernel(&dropping_chains, &missing_features);
+	net_check_kernel(&default_deny_chains, &missing_features);
 	assert_int_equal(setresuid(0, 0, 0), 0);
 	assert_int_equal(unlink(path), -1); /* ns_create has removed it */
 	expect_error(rc, &err, "create a network namespace");

@@ -1,19 +1,20 @@
 // links: overlay
 // with: lib/transcript.c lib/msg_text.c lib/net_probe.c
 /*
- * Tests a host's networks through overlay/net.h, using the transcripts in data/net. Needs root,
- * because each transcript has its own network namespace and its own /run. This host is node 1; node
- * N is at 10.0.0.N.
+ * Tests a host's networks through overlay/net.h, by replaying the transcripts (test scripts with
+ * their expected results) in data/net. Each transcript gets its own network namespace and its own
+ * /run, so the test needs root. This host is node 1; node N is at 10.0.0.N.
  *
  * A "sandbox" is a task's network namespace, and the "gate" is the namespace through which
  * published ports pass. A "view" is what the managers tell the host about a network. An "order" is
  * a batch of network changes, which an "applier" thread carries out.
  *
  * The test replaces the applier threads and the clock. After each transcript line, it completes
- * orders until none are left. In files named kernel_*, the orders change the real kernel; in the
- * others, they are simulated, and succeed unless "fail" says otherwise. Each command is described
- * above its function, here or in lib/net_probe.h. A line of the form "in NS COMMAND" runs a shell
- * command.
+ * orders until none are left. In transcripts named kernel_*, the orders change the real kernel. In
+ * the others, orders are simulated, and succeed unless the "fail" command makes them fail.
+ *
+ * Each command is described above its function, here or in lib/net_probe.h. A line of the form
+ * "in NS COMMAND" runs a shell command in the network namespace NS.
  */
 #include "base/fs.h"
 #include "base/id.h"
@@ -56,12 +57,12 @@ static struct fixture {
 	struct sw_buf out;     /* the results of the current line */
 	bool use_kernel;       /* orders change the real kernel instead of being simulated */
 	uint64_t view_version; /* the last version that send_view generated */
-	char **shown_parts, **failing_parts,
-		**held_work; /* the arguments of "show", "fail" and "hold" */
+	/* the arguments of the commands "show", "fail" and "hold" */
+	char **shown_parts, **failing_parts, **paused_appliers;
 } fixture;
 
 #define PRINT(...) sw_buf_addf(&fixture.out, __VA_ARGS__)
-#define IP(a)      addr_text(ADDR_IPV4, a).s
+#define IP_TEXT(a) addr_text(ADDR_IPV4, a).s
 
 static bool is_shown(const char *part)
 {
@@ -73,7 +74,7 @@ static bool is_shown(const char *part)
 static void print_peers(const struct plan_peer *peers, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		PRINT(", %s at %s", IP(peers[i].address), IP(peers[i].node_address));
+		PRINT(", %s at %s", IP_TEXT(peers[i].address), IP_TEXT(peers[i].node_address));
 	PRINT("\n");
 }
 
@@ -82,7 +83,7 @@ static void print_host(const struct sync_order *order)
 	const struct plan_host *h = &order->host;
 
 	PRINT("host%s: %s/%u mtu %u of %u%s, number %u vni %u ports %u and %u",
-	      order->verify_host ? " (verify)" : "", IP(h->gateway), h->prefix_len, h->mtu,
+	      order->verify_host ? " (verify)" : "", IP_TEXT(h->gateway), h->prefix_len, h->mtu,
 	      h->underlay_mtu, h->has_ipv6 ? " ipv6" : "", h->node_number, h->vni, h->vxlan_port,
 	      h->encrypted_vxlan_port);
 	print_peers(h->peers, h->n_peers);
@@ -95,7 +96,7 @@ static void print_network(const struct sync_network *network)
 	PRINT("network %s: mtu %u%s", sw_id(p->id).s, p->mtu,
 	      network->is_encrypted ? " encrypted" : "");
 	if (p->has_vxlan)
-		PRINT(" vni %u from %s:%u", p->vni, IP(p->local_address), p->port);
+		PRINT(" vni %u from %s:%u", p->vni, IP_TEXT(p->local_address), p->port);
 	print_peers(p->peers, p->n_peers);
 }
 
@@ -104,10 +105,11 @@ static void print_sandbox(const struct sync_sandbox *sandbox)
 	PRINT("%s %s", sandbox->is_new ? "create" : "check", sw_id(sandbox->plan.task_id).s);
 	for (const struct plan_interface *interface = sandbox->plan.interfaces;
 	     interface < sandbox->plan.interfaces + sandbox->plan.n_interfaces; interface++)
-		PRINT(", %s/%u mtu %u as %s on %s", IP(interface->address), interface->prefix_len,
-		      interface->mtu, interface->outer_name, interface->bridge_name);
+		PRINT(", %s/%u mtu %u as %s on %s", IP_TEXT(interface->address),
+		      interface->prefix_len, interface->mtu, interface->outer_name,
+		      interface->bridge_name);
 	if (sandbox->plan.gateway != 0)
-		PRINT(", via %s", IP(sandbox->plan.gateway));
+		PRINT(", via %s", IP_TEXT(sandbox->plan.gateway));
 	PRINT("%s\n", sandbox->plan.has_ipv6 ? " with ipv6" : "");
 }
 
@@ -129,7 +131,8 @@ static void print_ports(const struct sync_order *order)
 			   &order->ingress_ports[i].binding, "the gate");
 	for (size_t i = 0; i < order->n_ports; i++) {
 		const struct nat_port *p = &order->ports[i];
-		sw_autofree char *destination = sw_asprintf("%s:%u", IP(p->address), p->target);
+		sw_autofree char *destination =
+			sw_asprintf("%s:%u", IP_TEXT(p->address), p->target);
 
 		print_port(p->protocol, p->published, &p->binding, destination);
 	}
@@ -149,9 +152,9 @@ static void print_rule_update(const char *target, const char *text, const struct
 	for (size_t i = 0; i < n_flows && is_shown("flows"); i++) {
 		PRINT("end %s flows in %s:", flows[i].all_protocols ? "all" : "UDP", target);
 		if (flows[i].vip != 0)
-			PRINT(" through %s", IP(flows[i].vip));
+			PRINT(" through %s", IP_TEXT(flows[i].vip));
 		if (flows[i].backend != 0)
-			PRINT(" to %s", IP(flows[i].backend));
+			PRINT(" to %s", IP_TEXT(flows[i].backend));
 		if (flows[i].mask != 0)
 			PRINT(" mark %#x/%#x", flows[i].mark, flows[i].mask);
 		if (flows[i].port != 0)
@@ -254,13 +257,13 @@ static void simulate_order(struct sync_order *order)
 	}
 }
 
-/* Returns false if the applier has no order, or if its `name` was passed to "hold". */
-static bool complete_order(struct applier *a, const char *name)
+/* Completes the applier's order. Returns false if there is none, or if the applier is paused. */
+static bool complete_order(struct applier *a, const char *applier_name)
 {
 	struct sync_order *order;
 
 	uv_run(&fixture.loop, UV_RUN_NOWAIT);
-	if (a->order == NULL || sw_strv_has(fixture.held_work, name))
+	if (a->order == NULL || sw_strv_has(fixture.paused_appliers, applier_name))
 		return false;
 	order = take_ptr(&a->order);
 	if (fixture.use_kernel)
@@ -285,7 +288,7 @@ static void set_words(char ***list, const char *args)
 	*list = sw_strv_split(args, ' ');
 }
 
-/* PART...: selects what print_order and net_on_applied print from now on. */
+/* PART...: selects what is printed from now on, such as "host", "networks" or "rules". */
 static void do_show(char *args)
 {
 	set_words(&fixture.shown_parts, args);
@@ -297,13 +300,16 @@ static void do_fail(char *args)
 	set_words(&fixture.failing_parts, args);
 }
 
-/* orders|removals|nothing: selects which kind of work is left unfinished from now on. */
+/*
+ * orders|removals|nothing: pauses one applier, or neither. "removals" is the applier that removes
+ * namespaces, and "orders" is the one that does everything else.
+ */
 static void do_hold(char *args)
 {
-	set_words(&fixture.held_work, args);
+	set_words(&fixture.paused_appliers, args);
 }
 
-/* [SECONDS]: lets time pass. */
+/* [SECONDS]: advances the clock, by one second by default. */
 static void do_tick(char *args)
 {
 	for (int n = *args != 0 ? atoi(args) : 1; n > 0; n--) {
@@ -371,7 +377,7 @@ static void do_open(char *args)
 static void do_close(char *args)
 {
 	(*args != 0 ? net_destroy : net_close)(fixture.net, net_on_closed, &fixture);
-	set_words(&fixture.held_work, "");
+	set_words(&fixture.paused_appliers, "");
 	while (fixture.net != NULL)
 		complete_orders();
 }
@@ -435,7 +441,7 @@ static void send_view(const char *network, char *owned_text)
 	free(owned_text);
 }
 
-/* NETWORK FIELDS: sends an arbitrary NetworkView. The next five commands are shorthands for it. */
+/* NETWORK FIELDS: sends any view. The next five commands send common kinds of view. */
 static void do_send_view(char *args)
 {
 	const char *network = transcript_word(&args);
@@ -454,7 +460,7 @@ static void do_send_network(char *args)
 			      vni, name, sw_streq(name, "ingress") ? name : "overlay", args));
 }
 
-/* NETWORK NUMBER [FIELDS]: adds or changes a peer node. */
+/* NETWORK NODE_NUMBER [FIELDS]: adds or changes a peer node. */
 static void do_send_node(char *args)
 {
 	const char *network = transcript_word(&args);
@@ -516,7 +522,7 @@ static void sandbox_on_created(void *arg, const char *netns, const struct sw_err
 	PRINT("%s: %s\n", id, netns != NULL ? netns : err->msg);
 }
 
-/* Parses PUBLISHED[,ADDRESS[,INTERFACE]]. The target is port 80. */
+/* Parses PUBLISHED[,ADDRESS[,INTERFACE]]. The target port is always 80. */
 static struct net_port parse_port(Pb__Protocol protocol, char *text)
 {
 	struct net_port p = {protocol, 80, (uint16_t)atoi(strsep(&text, ","))};
@@ -527,7 +533,7 @@ static struct net_port parse_port(Pb__Protocol protocol, char *text)
 }
 
 /*
- * Implements "create" and "keep"; the latter adopts a sandbox from an earlier agent. Both take:
+ * Implements "create", and also "keep", which adopts a sandbox from an earlier agent. Both take:
  *
  *   ID [internal] [NETWORK=ADDRESS]... [tcp=PORT]... [udp=PORT]... [dns=ADDRESS]...
  */
@@ -535,12 +541,12 @@ static void declare_sandbox(char *args, bool keep)
 {
 	const char *id = transcript_word(&args), *path;
 	Pb__TaskNetwork networks[MAX_ITEMS];
-	const Pb__TaskNetwork *list[MAX_ITEMS] = {networks, networks + 1, networks + 2,
-						  networks + 3};
+	const Pb__TaskNetwork *network_ptrs[MAX_ITEMS] = {networks, networks + 1, networks + 2,
+							  networks + 3};
 	struct net_port ports[MAX_ITEMS];
 	char *dns[MAX_ITEMS];
 	struct net_sandbox_spec s = {.task_id = msg_text_id(id),
-				     .networks = list,
+				     .networks = network_ptrs,
 				     .has_egress = true,
 				     .ports = ports,
 				     .dns_servers = dns};
@@ -584,7 +590,7 @@ static void do_remove_sandbox(char *args)
 	net_sandbox_remove(fixture.net, msg_text_id(args));
 }
 
-/* Combines "query" and "reply" (see lib/net_probe.h). */
+/* Runs the commands "query" and "reply" (see lib/net_probe.h). */
 static void do_resolve(char *args)
 {
 	probe_send_dns_query(args);
@@ -680,7 +686,7 @@ static void end_file(void)
 	sw_buf_fini(&fixture.out);
 	sw_strv_free(fixture.shown_parts);
 	sw_strv_free(fixture.failing_parts);
-	sw_strv_free(fixture.held_work);
+	sw_strv_free(fixture.paused_appliers);
 }
 
 static void the_host_behaves_as_in_its_transcripts(void **state)

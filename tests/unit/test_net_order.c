@@ -5,8 +5,8 @@
  *
  * A "sandbox" is a task's network namespace, and the "gate" is the namespace through which
  * published ports pass. A "view" is what the managers have told this node about a network. "lb"
- * stands for load balancing. Many tests set `closing` so that the code does not try to wake the
- * event loop, which does not exist here.
+ * stands for load balancing. A "generation" is a version number of a set of rules. Many tests set
+ * `closing` so that the code does not try to wake the event loop, which does not exist here.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -34,7 +34,7 @@ struct fixture {
 };
 
 /* Adds a ready task of service 1 to the view. Task N has the address 10.9.0.N. */
-static void feed_task(struct view_fixture *s, uint64_t id, uint32_t node_address)
+static void feed_task(struct view_fixture *feed, uint64_t id, uint32_t node_address)
 {
 	Pb__Endpoint e = PB__ENDPOINT__INIT;
 
@@ -45,7 +45,7 @@ static void feed_task(struct view_fixture *s, uint64_t id, uint32_t node_address
 	e.node_id = node_address - LOCAL_ADDR + 1;
 	e.node_address = node_address;
 	e.ready = true;
-	feed_endpoint(s, &e);
+	feed_endpoint(feed, &e);
 }
 
 static void fixture_init(struct fixture *f)
@@ -88,7 +88,7 @@ static void tasks_of_this_host_are_not_peers(void **state)
 }
 
 /* The kernel refuses a second interface with the same VNI until the first one is gone. */
-static void a_network_waits_until_its_predecessor_is_removed(void **state)
+static void a_network_waits_for_the_removal_of_one_with_the_same_vni_or_id(void **state)
 {
 	static const struct {
 		uint64_t vni_or_id;
@@ -120,8 +120,8 @@ static void a_network_waits_until_its_predecessor_is_removed(void **state)
 static void egress_addresses_are_reused_as_late_as_possible(void **state)
 {
 	static const struct {
-		uint8_t prefix;
-		/* These are offsets into the egress subnet. */
+		uint8_t prefix_len;
+		/* Offsets into the egress subnet. Those from 2 to `used_up_to` are in use. */
 		uint32_t last_allocated, used_up_to, expected;
 	} rows[] = {
 		{24, 249, 0, 250},
@@ -129,7 +129,7 @@ static void egress_addresses_are_reused_as_late_as_possible(void **state)
 		{16, PLAN_SANDBOXES_PER_BRIDGE - 2, 0, PLAN_SANDBOXES_PER_BRIDGE - 1},
 		{16, PLAN_SANDBOXES_PER_BRIDGE - 1, 0, 2},
 		{16, PLAN_SANDBOXES_PER_BRIDGE + 5, 3, 4},
-		/* Branches (extra bridges) are used only when the main bridge is full. */
+		/* Extra bridges are used only when the main bridge is full. */
 		{16, 7, PLAN_SANDBOXES_PER_BRIDGE - 1, PLAN_SANDBOXES_PER_BRIDGE},
 		{22, 7, 1017, 1018},
 	};
@@ -138,7 +138,7 @@ static void egress_addresses_are_reused_as_late_as_possible(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct net net = {.run_dir = "/run/x",
-				  .host.prefix_len = rows[i].prefix,
+				  .host.prefix_len = rows[i].prefix_len,
 				  .last_offset = rows[i].last_allocated,
 				  .gate = gate_new(gate_get_local_address, NULL),
 				  .closing = true};
@@ -221,15 +221,15 @@ static void an_order_includes_the_ports_and_rules_of_existing_sandboxes(void **s
 	sandbox.dirty = true;
 	order_add_sandboxes(&f.net, f.order);
 	assert_false(f.order->update_all_sandboxes);
-	assert_true(f.net.dirty); /* an order that updates all sandboxes follows */
+	assert_true(f.net.dirty); /* a later order will update all sandboxes */
 	assert_int_equal(f.order->n_ports, 2);
 	omap_fini(&f.net.sandboxes);
 	fixture_fini(&f);
 }
 
 /*
- * An order's descriptors belong to the applier's descriptor table. In the event loop's table, the
- * same numbers refer to other files.
+ * The applier thread has its own file descriptor table, and an order's descriptors belong to that
+ * table. In the event loop's thread, the same numbers refer to other files.
  */
 static void freeing_an_order_closes_no_descriptors(void **state)
 {
@@ -244,9 +244,9 @@ static void freeing_an_order_closes_no_descriptors(void **state)
 }
 
 /* The number of sandboxes in one order is limited; the next order contains the rest. */
-static void many_sandboxes_are_created_in_several_batches(void **state)
+static void many_sandboxes_are_created_in_several_orders(void **state)
 {
-	enum { N_SANDBOXES = 20, BATCH_SIZE = 16 };
+	enum { N_SANDBOXES = 20, MAX_PER_ORDER = 16 };
 	struct net net = {0};
 	struct sandbox sandboxes[N_SANDBOXES];
 	struct sync_order *first = sync_order_new("/run/x", "x"),
@@ -261,18 +261,18 @@ static void many_sandboxes_are_created_in_several_batches(void **state)
 		omap_set(&net.sandboxes, omap_id(i + 1), &sandboxes[i]);
 	}
 	order_add_sandboxes(&net, first);
-	assert_int_equal(first->n_sandboxes, BATCH_SIZE);
+	assert_int_equal(first->n_sandboxes, MAX_PER_ORDER);
 	assert_true(net.dirty);
 	net.dirty = false;
 	order_add_sandboxes(&net, second);
-	assert_int_equal(second->n_sandboxes, N_SANDBOXES - BATCH_SIZE);
+	assert_int_equal(second->n_sandboxes, N_SANDBOXES - MAX_PER_ORDER);
 	assert_false(net.dirty);
 	sync_order_free(first);
 	sync_order_free(second);
 	omap_fini(&net.sandboxes);
 }
 
-static void feed_node(struct view_fixture *s, uint64_t id, uint32_t address)
+static void feed_node(struct view_fixture *feed, uint64_t id, uint32_t address)
 {
 	Pb__NodePeer p = PB__NODE_PEER__INIT;
 
@@ -280,7 +280,7 @@ static void feed_node(struct view_fixture *s, uint64_t id, uint32_t address)
 	p.number = (uint32_t)id;
 	p.address = address;
 	p.wireguard_key = (char *)"AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
-	feed_peer(s, &p);
+	feed_peer(feed, &p);
 }
 
 static void only_other_hosts_become_wireguard_peers(void **state)
@@ -328,8 +328,8 @@ static void encryption_waits_for_node_numbers(void **state)
 }
 
 /*
- * The managers must not conclude that a sandbox whose update failed can reach the network's
- * services.
+ * If a sandbox's update fails, the managers must not assume that the sandbox can reach the
+ * network's services.
  */
 static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state)
 {
@@ -375,7 +375,7 @@ static void net_on_mtu_change(void *arg)
 static void a_new_underlay_mtu_is_reported(void **state)
 {
 	unsigned n_reports = 0;
-	/* The loopback interface's MTU exceeds the upper limit of 9000. */
+	/* The underlay is the loopback interface, whose large MTU is capped at 9000. */
 	struct net net = {.underlay_address = 0x7f000001,
 			  .underlay_mtu = 1500,
 			  .smallest_mtu = 1500,
@@ -396,7 +396,7 @@ static void a_new_underlay_mtu_is_reported(void **state)
 	assert_int_equal(net.underlay_mtu, 9000);
 }
 
-static void feed_service(struct view_fixture *s)
+static void feed_service(struct view_fixture *feed)
 {
 	Pb__PortConfig port = PB__PORT_CONFIG__INIT, *ports = &port;
 	Pb__ServiceView service = PB__SERVICE_VIEW__INIT, *services = &service;
@@ -406,14 +406,14 @@ static void feed_service(struct view_fixture *s)
 	service.vip = 0x0a0900ff;
 	service.ports = &ports;
 	service.n_ports = 1;
-	feed_services(s, &services, 1);
+	feed_services(feed, &services, 1);
 }
 
 /*
- * Simulates an order for the sandbox's load-balancing rules, with the result `code`. Returns
- * whether the rules had to be written.
+ * Simulates an order that updates the sandbox's load-balancing rules and ends with `error_code` (0
+ * for success). Returns whether the rules had to be written.
  */
-static bool update_lb_rules(struct fixture *f, struct sandbox *sandbox, int code)
+static bool update_lb_rules(struct fixture *f, struct sandbox *sandbox, int error_code)
 {
 	struct sync_order *order = sync_order_new("/run/x", "x");
 	bool rules_written;
@@ -421,13 +421,13 @@ static bool update_lb_rules(struct fixture *f, struct sandbox *sandbox, int code
 	order_add_lb(&f->net, sandbox, order);
 	rules_written = order->n_lb_updates > 0;
 	if (rules_written) {
-		order->lb_updates[0].err.code = code;
+		order->lb_updates[0].err.code = error_code;
 		order->lb_updates[0].nft_generation = 7;
 	}
 	net_lb_record_results(&f->net, order);
-	assert_int_equal(sandbox->nft_generation, code == 0 ? 7 : 0);
+	assert_int_equal(sandbox->nft_generation, error_code == 0 ? 7 : 0);
 	net_lb_trim_history(&f->net);
-	assert_int_equal(f->net.rules_need_retry, code != 0);
+	assert_int_equal(f->net.rules_need_retry, error_code != 0);
 	sync_order_free(order);
 	return rules_written;
 }
@@ -462,9 +462,9 @@ static void lb_rules_are_rewritten_after_a_failure_or_an_external_change(void **
 	fixture_fini(&f);
 }
 
-/* net_on_applied stores APPLIED on success, or the error code on failure. */
 enum { APPLIED = 1 };
 
+/* Stores the reported result in `arg`: APPLIED on success, or the error code on failure. */
 static void net_on_applied(void *arg, uint64_t network_id, uint64_t version,
 			   const struct sw_error *err)
 {
@@ -472,6 +472,7 @@ static void net_on_applied(void *arg, uint64_t network_id, uint64_t version,
 	*(int *)arg = err != NULL ? err->code : APPLIED;
 }
 
+/* The history of rule changes lets a sandbox catch up without reloading all of its rules. */
 static void rule_history_is_kept_for_the_sandbox_that_is_furthest_behind(void **state)
 {
 	Pb__TaskNetwork task_networks[] = {{.network_id = NETWORK_ID},
@@ -540,7 +541,7 @@ static void fixture_init_with_gate(struct fixture *f, char *run_dir, int *report
 static void old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked(void **state)
 {
 	static const struct {
-		int gate_code, host_code;
+		int gate_error_code, host_error_code;
 		bool tries_takeover;
 		uint32_t nft_generation;
 		int reported_result; /* 0 if nothing is reported */
@@ -562,8 +563,8 @@ static void old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked
 		assert_int_equal(order->gate.takeover_commands != NULL, rounds[i].tries_takeover);
 		assert_int_equal(order->gate.nft_generation, rounds[i].nft_generation);
 		order->gate.nft_generation = order->gate.commands != NULL ? 7 : 8;
-		order->gate.err.code = rounds[i].gate_code;
-		order->err.code = rounds[i].host_code;
+		order->gate.err.code = rounds[i].gate_error_code;
+		order->err.code = rounds[i].host_error_code;
 		reported_result = 0;
 		gate_record_result(&f.net, order);
 		assert_int_equal(reported_result, rounds[i].reported_result);
@@ -574,7 +575,7 @@ static void old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked
 	fixture_fini(&f);
 }
 
-static void open_ports_are_saved_for_the_next_agent(void **state)
+static void published_ports_are_saved_for_the_next_agent(void **state)
 {
 	char folder[] = "/tmp/net-order-XXXXXX";
 	sw_autofree char *path = sw_asprintf("%s/ingress", mkdtemp(folder)), *data = NULL;
@@ -606,7 +607,7 @@ static void open_ports_are_saved_for_the_next_agent(void **state)
 	fixture_fini(&f);
 }
 
-static void the_gate_is_open_for_a_local_task_only_while_its_sandbox_is_ready(void **state)
+static void the_gate_forwards_to_a_local_task_only_while_its_sandbox_is_ready(void **state)
 {
 	const struct net_sandbox_spec spec = {.task_id = 3, .has_egress = true};
 	struct sync_sandbox result = {.plan.task_id = 3, .resolver_fd = -1};
@@ -637,7 +638,7 @@ static void the_gate_is_open_for_a_local_task_only_while_its_sandbox_is_ready(vo
 	sandbox_record_result(&f.net, &result);
 	assert_true(gate_service_is_accepting(f.net.gate, 1));
 
-	sandbox->state = SANDBOX_WAITING; /* leaves no namespace to remove */
+	sandbox->state = SANDBOX_WAITING; /* in this state, it has no namespace to remove */
 	net_sandbox_remove(&f.net, 3);
 	assert_false(gate_service_is_accepting(f.net.gate, 1));
 	sandbox_record_result(&f.net, &result); /* a late result is ignored */
@@ -651,7 +652,11 @@ static void count_call(void *arg)
 	++*(int *)arg;
 }
 
-static void only_a_later_order_confirms_that_a_task_accepts_connections(void **state)
+/*
+ * net_sandbox_set_accepting records that a task accepts connections. Its callback runs once the
+ * gate has been updated.
+ */
+static void a_gate_callback_waits_for_the_order_that_contains_its_change(void **state)
 {
 	struct sandbox sandbox = {.task_id = 3, .state = SANDBOX_READY, .offset = 2};
 	int reported_result = 0, n_calls = 0;
@@ -706,10 +711,10 @@ static void a_saved_ingress_view_reserves_ports_but_leaves_the_rules_alone(void 
 	fixture_fini(&f);
 }
 
-static void a_failed_gate_update_is_retried_and_acknowledged_once(void **state)
+static void a_failed_gate_update_is_retried_and_success_is_reported_once(void **state)
 {
 	static const struct {
-		int code;
+		int error_code;
 		bool rules_changed_externally, rules_written;
 		int reported_result; /* 0 if nothing is reported */
 	} rounds[] = {
@@ -727,14 +732,14 @@ static void a_failed_gate_update_is_retried_and_acknowledged_once(void **state)
 		order_add_gate(&f.net, order);
 		assert_int_equal(order->n_ingress_ports, 1);
 		assert_int_equal(order->gate.commands != NULL, rounds[i].rules_written);
-		order->gate.err.code = rounds[i].code;
+		order->gate.err.code = rounds[i].error_code;
 		/* After an external change, gate_record_result would try to wake the loop. */
 		order->gate.rules_changed_externally = f.net.closing =
 			rounds[i].rules_changed_externally;
 		reported_result = f.net.rules_need_retry = false;
 		gate_record_result(&f.net, order);
 		assert_int_equal(reported_result, rounds[i].reported_result);
-		assert_int_equal(f.net.rules_need_retry, rounds[i].code != 0);
+		assert_int_equal(f.net.rules_need_retry, rounds[i].error_code != 0);
 		sync_order_free(order);
 	}
 	gate_free(f.net.gate);
@@ -766,11 +771,11 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(tasks_of_this_host_are_not_peers),
-		cmocka_unit_test(a_network_waits_until_its_predecessor_is_removed),
+		cmocka_unit_test(a_network_waits_for_the_removal_of_one_with_the_same_vni_or_id),
 		cmocka_unit_test(egress_addresses_are_reused_as_late_as_possible),
 		cmocka_unit_test(a_sandbox_uses_only_networks_whose_views_have_arrived),
 		cmocka_unit_test(an_order_includes_the_ports_and_rules_of_existing_sandboxes),
-		cmocka_unit_test(many_sandboxes_are_created_in_several_batches),
+		cmocka_unit_test(many_sandboxes_are_created_in_several_orders),
 		cmocka_unit_test(freeing_an_order_closes_no_descriptors),
 		cmocka_unit_test(only_other_hosts_become_wireguard_peers),
 		cmocka_unit_test(encryption_waits_for_node_numbers),
@@ -780,11 +785,11 @@ int main(void)
 		cmocka_unit_test(rule_history_is_kept_for_the_sandbox_that_is_furthest_behind),
 		cmocka_unit_test(
 			old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked),
-		cmocka_unit_test(open_ports_are_saved_for_the_next_agent),
-		cmocka_unit_test(the_gate_is_open_for_a_local_task_only_while_its_sandbox_is_ready),
-		cmocka_unit_test(only_a_later_order_confirms_that_a_task_accepts_connections),
+		cmocka_unit_test(published_ports_are_saved_for_the_next_agent),
+		cmocka_unit_test(the_gate_forwards_to_a_local_task_only_while_its_sandbox_is_ready),
+		cmocka_unit_test(a_gate_callback_waits_for_the_order_that_contains_its_change),
 		cmocka_unit_test(a_saved_ingress_view_reserves_ports_but_leaves_the_rules_alone),
-		cmocka_unit_test(a_failed_gate_update_is_retried_and_acknowledged_once),
+		cmocka_unit_test(a_failed_gate_update_is_retried_and_success_is_reported_once),
 		cmocka_unit_test(a_service_missing_from_a_snapshot_loses_its_rules),
 	};
 

@@ -1,7 +1,7 @@
 // links: overlay
 /*
  * Tests that the creation of a sandbox (a task's network namespace) times out if the managers never
- * send the views that describe its networks. Needs root.
+ * send a "view" (a description) of the task's network. Needs root.
  */
 #include "base/fs.h"
 #include "base/mem.h"

@@ -2,7 +2,7 @@
 // with: lib/msg_text.c
 /*
  * Tests the calls that list a node's containers, act on them and read their events. The tasks are
- * simulated.
+ * simulated. The fixture, struct world, runs an RPC server and its client in one event loop.
  */
 #include "agent/call/call.h"
 #include "agent/call/event_history.h"
@@ -180,8 +180,8 @@ static int fixture_setup(void **state)
 		"state: CONTAINER_EXITED status { } assignment { task { id: 0000000000002 } } "
 		"revision { task { standalone { name: 00 } container { } } }");
 	env.loop = &w->loop;
-	env.event_history =
-		env.event_history ?: event_history_new(NULL); /* it lives as long as the program */
+	/* The event history is never freed, so all tests share it. */
+	env.event_history = env.event_history ?: event_history_new(NULL);
 	w->server = rpc_server_new(&w->loop, &(struct rpc_server_options){.tables = tables});
 	listen_on(w, w->server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
@@ -218,8 +218,8 @@ static void a_name_takes_precedence_over_an_id_prefix(void **state)
 static void the_reply_waits_until_the_action_has_taken_effect(void **state)
 {
 	/*
-	 * The test emits these events after each request, and increments the exit code before each
-	 * one. The N in "done N" is therefore the number of events that preceded the reply.
+	 * After each request, the test emits these events. It increments the exit code before each
+	 * event, so the N in "done N" is the number of events that preceded the reply.
 	 */
 	static const enum task_event events[] = {TASK_EVENT_DIE, TASK_EVENT_START, TASK_EVENT_FAIL,
 						 TASK_EVENT_DESTROY};
@@ -279,7 +279,7 @@ static void a_start_request_fails_if_its_container_fails(void **state)
 			    "the container was removed");
 }
 
-static void readers_get_new_events_and_can_ask_for_recent_ones(void **state)
+static void clients_get_new_events_and_can_ask_for_recent_ones(void **state)
 {
 	struct world *w = *state;
 
@@ -287,8 +287,8 @@ static void readers_get_new_events_and_can_ask_for_recent_ones(void **state)
 		event_history_add(env.event_history, SERVICE_TASK, TASK_EVENT_START);
 	call_method(w, EVENTS, "");
 	event_history_add(env.event_history, STANDALONE_TASK, TASK_EVENT_STARTING);
-	event_history_add(env.event_history, N_TASKS + 1,
-			  TASK_EVENT_START); /* an unknown task has no events */
+	/* The event of an unknown task is dropped. */
+	event_history_add(env.event_history, N_TASKS + 1, TASK_EVENT_START);
 	event_history_add(env.event_history, STANDALONE_TASK, TASK_EVENT_START);
 	event_history_add(env.event_history, STANDALONE_TASK, TASK_EVENT_DIE);
 	run_until(w, &w->client_messages, 3);
@@ -311,7 +311,7 @@ static void finished_requests_do_not_count_towards_the_open_request_limit(void *
 }
 
 /* The probe targets in this test have no address, so nothing is actually sent. */
-static void the_number_of_ports_in_a_probe_is_limited(void **state)
+static void the_number_of_targets_in_a_probe_request_is_limited(void **state)
 {
 	static struct net *const no_network;
 	struct sw_buf request = SW_BUF_INIT(1 << 20);
@@ -367,12 +367,12 @@ int main(void)
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_start_request_fails_if_its_container_fails,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(readers_get_new_events_and_can_ask_for_recent_ones,
+		cmocka_unit_test_setup_teardown(clients_get_new_events_and_can_ask_for_recent_ones,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(
 			finished_requests_do_not_count_towards_the_open_request_limit,
 			fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(the_number_of_ports_in_a_probe_is_limited,
+		cmocka_unit_test_setup_teardown(the_number_of_targets_in_a_probe_request_is_limited,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_long_list_is_paginated, fixture_setup,
 						fixture_teardown),

@@ -2,19 +2,21 @@
 // with: lib/msg_text.c lib/registry.c lib/transcript.c
 /*
  * Tests the calls on an agent's socket that manage the node's images, volumes and cluster
- * membership. The registry is the fake from lib/registry.h. The transcripts are in data/node, in
- * the format of lib/transcript.h. Their commands are:
+ * membership. The image registry is a fake (lib/registry.h). The test replays the transcripts (test
+ * scripts with their expected results) in data/node. Their commands are:
  *
  *   $ METHOD FIELDS    makes a call; the results are its replies, or "! CODE message"
  *   drop NAME          removes a file from the current archive
  *   be STATE           sets the node's state: WORKER, MANAGER, LOCKED, LEAVING or STOPPED
  *   cache ID           creates a small cache folder, as RUN --mount=type=cache does
- *   pin ID, unpin ID   marks an image as used, or no longer used, by a container
+ *   pin ID, unpin ID   marks an image as in use by a container, or removes that mark
  *
- * The current archive is the one that ImageLoad sends; any archive in a reply replaces it. The
- * initial archive contains only the file "a", whose content begins with "one". That file also
- * serves as the build context. HOST stands for the registry's address, AUTH for its credentials,
- * and #N for the Nth distinct digest that has appeared.
+ * The test keeps a "current" tar archive, which it sends with each ImageLoad call. Whenever a reply
+ * contains an archive, that archive becomes the current one. The initial archive contains only the
+ * file "a", whose content begins with "one". That file also serves as the build context.
+ *
+ * In a transcript, HOST stands for the registry's address, AUTH for its credentials, and #N for the
+ * Nth distinct digest that has appeared.
  */
 #include "agent/local.h"
 #include "base/digest.h"
@@ -49,7 +51,7 @@ static char file_content[300000]; /* the content of "a"; too large for one messa
 static struct {
 	uv_loop_t loop;
 	uv_timer_t timeout; /* restarted for each call */
-	char top_dir[40], address[80];
+	char top_dir[40], socket_address[80];
 	const char *registry_address;
 	struct rpc_server *server;
 	struct identity identity;
@@ -97,7 +99,7 @@ static char *mask_varying_values(const char *s)
 			sw_buf_addf(&b, "#%u", digest_number(digest));
 			s = rest + DIGEST_DIGITS;
 		} else if (rest != s && strspn(rest, "0123456789abcdef") == 12) {
-			sw_buf_adds(&b, "#…"); /* depends on the compression library */
+			sw_buf_adds(&b, "#…"); /* a short digest, which may vary between hosts */
 			s = rest + 12;
 		} else if ((rest = sw_skip_prefix(s, " duration_ms: ")) != NULL) {
 			/* The whole field is dropped, because it is absent when it is 0. */
@@ -156,7 +158,7 @@ static char *expand_placeholders(const char *s)
 	return sw_buf_take(&b);
 }
 
-/* ---- archives ---- */
+/* ---- archives and caches ---- */
 
 static int append_to_archive(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
@@ -241,7 +243,7 @@ static void send_context_listing(struct rpc_stream *s)
 	assert_true(rpc_stream_send(s, &request.base));
 }
 
-static void send_needed_files(struct rpc_stream *s, const Pb__MissingFiles *missing)
+static void send_missing_files(struct rpc_stream *s, const Pb__MissingFiles *missing)
 {
 	for (size_t i = 0; i < missing->n_indexes; i++) {
 		Pb__BuildRequest request = PB__BUILD_REQUEST__INIT;
@@ -264,7 +266,7 @@ static void send_needed_files(struct rpc_stream *s, const Pb__MissingFiles *miss
 
 static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	bool *has_archive = arg;
+	bool *received_archive = arg;
 	const Pb__BuildEvent *event = (const Pb__BuildEvent *)m;
 	const ProtobufCBinaryData *data = NULL;
 
@@ -273,12 +275,12 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	else if (m->descriptor == &pb__build_event__descriptor && event->output.len > 0)
 		data = &event->output;
 	if (data != NULL) {
-		if (!*has_archive)
+		if (!*received_archive)
 			sw_buf_reset(&fixture.archive);
-		*has_archive = true;
+		*received_archive = true;
 		(void)!append_to_archive(NULL, data->data, data->len, NULL);
 	} else if (m->descriptor == &pb__build_event__descriptor && event->missing_files != NULL) {
-		send_needed_files(s, event->missing_files);
+		send_missing_files(s, event->missing_files);
 	} else {
 		msg_text_put(m, &fixture.result);
 		sw_buf_addc(&fixture.result, '\n');
@@ -287,10 +289,10 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 
 static void stream_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
-	const bool *has_archive = arg;
+	const bool *received_archive = arg;
 
 	(void)s;
-	if (*has_archive)
+	if (*received_archive)
 		print_archive_contents();
 	if (status->code != 0)
 		sw_buf_addf(&fixture.result, "! %s %s\n", sw_code_name(status->code), status->msg);
@@ -329,7 +331,7 @@ static const struct rpc_method *find_method(const char *name)
 	return NULL;
 }
 
-/* ---- the cluster ---- */
+/* ---- fakes for the rest of the agent ---- */
 
 size_t tasks_count(const struct tasks *t)
 {
@@ -392,6 +394,8 @@ static void set_node_state(const char *name)
 		sw_streq(name, "MANAGER") ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
 }
 
+/* ---- running a transcript line ---- */
+
 static void send_request(struct rpc_stream *s, const struct rpc_method *m, const char *text)
 {
 	ProtobufCMessage *request = msg_text_read(m->in, text);
@@ -411,12 +415,12 @@ static void run_line(struct transcript *t, const char *line)
 {
 	static const struct rpc_stream_ops ops = {.on_message = stream_on_message,
 						  .on_end = stream_on_end};
-	const struct rpc_channel_options o = {.address = fixture.address};
+	const struct rpc_channel_options o = {.address = fixture.socket_address};
 	sw_autofree char *name = NULL, *text = expand_placeholders(line), *masked = NULL;
 	struct rpc_channel *channel;
 	const char *call = sw_skip_prefix(text, "$ ");
 	const struct rpc_method *m;
-	bool has_archive = false;
+	bool received_archive = false;
 
 	if (call == NULL) {
 		if (sw_skip_prefix(text, "drop ") != NULL)
@@ -437,7 +441,7 @@ static void run_line(struct transcript *t, const char *line)
 	name = sw_strndup(call, strcspn(call, " "));
 	m = find_method(name);
 	fixture.call_ended = fixture.handle_closed = false;
-	send_request(rpc_call(channel, m, TIMEOUT_MS / 2, &ops, &has_archive), m,
+	send_request(rpc_call(channel, m, TIMEOUT_MS / 2, &ops, &received_archive), m,
 		     call + strlen(name));
 	while (!fixture.call_ended)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
@@ -474,8 +478,9 @@ static void start_server(void)
 	struct sw_error err;
 
 	fixture.server = rpc_server_new(&fixture.loop, &o);
-	assert_int_equal(rpc_server_listen_unix(fixture.server, strchr(fixture.address, ':') + 1,
-						0600, &err),
+	assert_int_equal(rpc_server_listen_unix(fixture.server,
+						strchr(fixture.socket_address, ':') + 1, 0600,
+						&err),
 			 0);
 }
 
@@ -494,7 +499,7 @@ static int setup(void **state)
 
 	(void)state;
 	if (geteuid() != 0) {
-		printf("skipped: layers need root\n");
+		printf("skipped: unpacking image layers needs root\n");
 		exit(77); /* CTest counts this as skipped */
 	}
 	uv_loop_init(&fixture.loop);
@@ -502,7 +507,8 @@ static int setup(void **state)
 	strcpy(fixture.top_dir, "/tmp/test_node_images.XXXXXX");
 	if (mkdtemp(fixture.top_dir) == NULL)
 		return -1;
-	snprintf(fixture.address, sizeof fixture.address, "unix:%s/sock", fixture.top_dir);
+	snprintf(fixture.socket_address, sizeof fixture.socket_address, "unix:%s/sock",
+		 fixture.top_dir);
 	fixture.archive.max = fixture.result.max = MAX_BYTES;
 	memset(file_content, '#', sizeof file_content - 1);
 	for (size_t i = 3; i < sizeof file_content - 1; i += 50)
@@ -551,8 +557,8 @@ static int setup(void **state)
 }
 
 /*
- * The session, the struct peers and the image garbage collector are never freed, so the loop stays
- * open.
+ * The session, `images_env.peers` and the image garbage collector are never freed, so the loop
+ * cannot be closed.
  */
 static int teardown(void **state)
 {

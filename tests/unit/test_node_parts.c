@@ -1,9 +1,10 @@
 // links: agent
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
- * Tests several parts of a node in virtual time: its session with a manager, its metrics, the host
- * check, the Docker sockets, and the search for an OCI runtime. The transcripts are in
- * data/node_parts; see lib/script.h for their format.
+ * Tests several parts of a node in virtual time: its session with a manager, its metrics, the check
+ * of its host's setup, its Docker sockets, and the search for an OCI runtime. The test replays the
+ * transcripts (test scripts with their expected results) in data/node_parts; see lib/script.h. The
+ * non-static functions below are fakes that replace the real ones.
  */
 #include "agent/docker_socket.h"
 #include "agent/host/facts.h"
@@ -163,8 +164,8 @@ void http_reply_text(struct http_request *r, int status, const char *text)
 }
 
 /*
- * Prints the metrics without comments. Each line is cut off before its labels, so that the
- * transcripts do not depend on the release number.
+ * Prints the metrics, except for comment lines. A line with labels is cut off before them, because
+ * one label holds the program's version, which changes with each release.
  */
 void http_reply(struct http_request *r, int status, const char *type, const void *p, size_t n)
 {
@@ -179,7 +180,7 @@ void http_reply(struct http_request *r, int status, const char *type, const void
 
 static void do_start_metrics(char *args)
 {
-	static const struct sw_stall_detector detector = {.stalled_ms = 1500};
+	static const struct sw_stall_detector stall_detector = {.stalled_ms = 1500};
 
 	metrics_new(&(struct metrics_env){.loop = &script_loop,
 					  .address = sw_strdup(args),
@@ -188,7 +189,7 @@ static void do_start_metrics(char *args)
 					  .identity = &identity,
 					  .session = session,
 					  .net = &net,
-					  .stall_detector = &detector});
+					  .stall_detector = &stall_detector});
 }
 
 static void do_send_http_request(char *args)
@@ -258,7 +259,7 @@ static void server_on_host_check(struct rpc_stream *s, const ProtobufCMessage *m
 	host_check_start(&env, s, (const Pb__HostCheckRequest *)m);
 }
 
-/* ---- Docker's sockets ---- */
+/* ---- the Docker sockets ---- */
 
 static struct docker_socket *docker_sockets;
 static struct sw_child *dockerd_process;
@@ -362,17 +363,17 @@ static void do_search_for_runtime(char *args)
 }
 
 static const struct transcript_command commands[] = {
-	{"node", do_set_identity}, /* none|locked|worker|manager|invalid: sets the identity */
-	{"leave", do_set_leaving}, /* on|off: the node is leaving, and its networks are gone */
-	{"session", do_control_session},    /* start|stop|describe */
-	{"status", do_send_status},         /* FIELDS: a task's status changes */
-	{"ack", do_send_network_ack},       /* NETWORK: acknowledges the network's version 1 */
-	{"metrics", do_start_metrics},      /* ADDRESS: creates the metrics server */
-	{"http", do_send_http_request},     /* METHOD PATH */
-	{"sockets", do_open_sockets},       /* [GROUP]: opens Docker's sockets */
-	{"connect", do_connect},            /* SOCKET */
-	{"mount", do_prepare_mount},        /* PATH: a container is about to mount PATH */
-	{"exit", do_exit_dockerd},          /* STATUS: swarm-dockerd exits */
+	{"node", do_set_identity},       /* none|locked|worker|manager|invalid: sets the identity */
+	{"leave", do_set_leaving},       /* on|off: sets whether the node is leaving the cluster */
+	{"session", do_control_session}, /* start|stop|describe */
+	{"status", do_send_status},      /* FIELDS: a task's status changes */
+	{"ack", do_send_network_ack},    /* NETWORK: acknowledges version 1 of the network */
+	{"metrics", do_start_metrics},   /* ADDRESS: creates the metrics server */
+	{"http", do_send_http_request},  /* METHOD PATH */
+	{"sockets", do_open_sockets},    /* [GROUP]: opens the Docker sockets */
+	{"connect", do_connect},         /* SOCKET */
+	{"mount", do_prepare_mount},     /* PATH: a container is about to mount PATH */
+	{"exit", do_exit_dockerd},       /* STATUS: swarm-dockerd exits */
 	{"runtime", do_search_for_runtime}, /* starts the search for a runtime */
 	{0},
 };

@@ -1,8 +1,8 @@
 // links: agent_call
 // with: lib/msg_text.c
 /*
- * Tests the resource and volume usage that a node reports to managers. The node's containers are
- * simulated.
+ * Tests what a node reports to the managers about its resource usage and its volumes. The node's
+ * containers are simulated.
  */
 #include "agent/call/call.h"
 #include "base/clock.h"
@@ -122,8 +122,8 @@ void rt_read_usage(pid_t pid, struct rt_usage *ret)
 }
 
 /*
- * The volume "data" is used by the first container and by a container that belongs to no task. The
- * volume "old" is unused.
+ * The fake volume store lists one volume, "data". It is used by the first container and by a
+ * container that belongs to no task. An unused volume, "old", is not listed but can be removed.
  */
 int vol_list(struct vol_store *s, char ***ret, struct sw_error *err)
 {
@@ -219,7 +219,7 @@ static void host_only_usage_omits_the_tasks(void **state)
 	proc_meminfo = "MemTotal:  900 kB\nMemFree:  100 kB\nMemAvailable:  600 kB\n";
 	u = msg_text_read(&pb__node_usage__descriptor, call_handler(usage_on_call, &request.base));
 	assert_int_equal(u->n_tasks, 0);
-	assert_int_equal(u->host->cpu_total, 255);         /* user time includes guest time */
+	assert_int_equal(u->host->cpu_total, 255);         /* without the two guest counters */
 	assert_int_equal(u->host->cpu_busy, 255 - 8 - 16); /* without idle and iowait */
 	assert_int_equal(u->host->memory_used, 300 << 10);
 	assert_int_equal(u->host->disk_used, 700);
@@ -285,7 +285,7 @@ static void a_failure_to_list_the_volumes_is_reported(void **state)
 	vol_list_fails = false;
 }
 
-static void volumes_are_listed_with_their_users_after_a_prune(void **state)
+static void a_prune_removes_unused_volumes_and_says_what_uses_the_others(void **state)
 {
 	char *names[] = {(char *)"old", (char *)"data", (char *)"none"};
 	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
@@ -312,7 +312,7 @@ int main(void)
 		cmocka_unit_test(a_caller_that_has_disconnected_gets_no_reply),
 		cmocka_unit_test(a_volume_is_marked_as_releasing_once_its_tasks_are_told_to_stop),
 		cmocka_unit_test(a_failure_to_list_the_volumes_is_reported),
-		cmocka_unit_test(volumes_are_listed_with_their_users_after_a_prune),
+		cmocka_unit_test(a_prune_removes_unused_volumes_and_says_what_uses_the_others),
 	};
 
 	reply_text.max = MAX_TEXT;

@@ -1,5 +1,8 @@
 // links: control
-/* Tests how an operator changes a node's role or availability, or removes the node. */
+/*
+ * Tests how an operator changes a node's role or availability, or removes the node. The fixture,
+ * struct world, holds a manager's store.
+ */
 #include "tests/unit/control_world.h"
 
 enum { FIRST_MANAGER = 101, SECOND_MANAGER, WORKER };
