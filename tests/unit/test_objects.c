@@ -41,7 +41,7 @@ static void expect_message(const void *m, const char *text)
 static void a_service_is_described_by_its_most_important_state(void **state)
 {
 	static const struct {
-		const char *label, *service;
+		const char *label, *service_edit;
 		struct service_progress progress;
 	} cases[] = {
 		{"being removed", "removing: true", {.rolled_back = true}},
@@ -66,7 +66,7 @@ static void a_service_is_described_by_its_most_important_state(void **state)
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		sw_automsg Pb__Service *s = READ_MSG(service, "spec { }");
 
-		msg_text_edit(s, cases[i].service);
+		msg_text_edit(s, cases[i].service_edit);
 		assert_string_equal(service_state_label(s, &cases[i].progress), cases[i].label);
 	}
 }
@@ -150,7 +150,7 @@ static void a_webhook_change_is_distinguished_from_other_changes(void **state)
 
 	(void)state;
 	assert_int_equal(cluster_find_webhook(b, "b"), 1);
-	assert_int_equal(cluster_find_webhook(b, "c"), 2); /* not found */
+	assert_int_equal(cluster_find_webhook(b, "c"), 2); /* n_webhooks means not found */
 	assert_true(cluster_equal_ignoring_webhooks(a, b));
 	b->autolock = true;
 	assert_false(cluster_equal_ignoring_webhooks(a, b) ||
@@ -191,33 +191,35 @@ static void containers_are_sorted_newest_first_and_then_by_id(void **state)
 		msg_free(&sorted[i]->base);
 }
 
-static void only_the_containers_of_services_get_swarm_labels(void **state)
+static void only_service_containers_get_swarm_labels(void **state)
 {
 	sw_automsg Pb__Container *c = READ_MSG(
 		container,
 		"assignment { service_name: \"web\" task { id: 1 node_id: 2 service_id: 3 } } "
 		"revision { task { container { labels { key: \"a\" } labels { key: \"b\" } } } }");
 	/* These mounts exist only to hold the two label lists. */
-	sw_automsg Pb__Mount *service_holder = READ_MSG(mount, ""),
-			     *standalone_holder = READ_MSG(mount, "");
+	sw_automsg Pb__Mount *service_label_holder = READ_MSG(mount, ""),
+			     *standalone_label_holder = READ_MSG(mount, "");
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1000);
 
 	(void)state;
-	container_add_labels(c, &service_holder->labels, &service_holder->n_labels);
-	for (size_t i = 2; i < service_holder->n_labels; i++)
-		sw_buf_addf(&b, "%s=%s ",
-			    sw_skip_prefix(service_holder->labels[i]->key, "com.docker.swarm.")
-				    ?: "",
-			    service_holder->labels[i]->value);
+	container_add_labels(c, &service_label_holder->labels, &service_label_holder->n_labels);
+	for (size_t i = 2; i < service_label_holder->n_labels; i++)
+		sw_buf_addf(
+			&b, "%s=%s ",
+			sw_skip_prefix(service_label_holder->labels[i]->key, "com.docker.swarm.")
+				?: "",
+			service_label_holder->labels[i]->value);
 	assert_string_equal(b.data,
 			    "task= task.id=0000000000001 task.name=web.0000000000002.0000000000001 "
 			    "node.id=0000000000002 service.id=0000000000003 service.name=web ");
 	msg_text_edit(c, "revision { task { standalone { } } }");
-	container_add_labels(c, &standalone_holder->labels, &standalone_holder->n_labels);
-	expect_message(standalone_holder, "labels { key: \"a\" } labels { key: \"b\" }");
+	container_add_labels(c, &standalone_label_holder->labels,
+			     &standalone_label_holder->n_labels);
+	expect_message(standalone_label_holder, "labels { key: \"a\" } labels { key: \"b\" }");
 }
 
-static void the_normal_and_the_read_only_docker_socket_are_recognized(void **state)
+static void both_the_normal_and_the_read_only_docker_sockets_are_recognized(void **state)
 {
 	sw_automsg Pb__Mount *m = READ_MSG(mount, "source: \"/run/docker.sock\"");
 
@@ -235,8 +237,8 @@ static void the_normal_and_the_read_only_docker_socket_are_recognized(void **sta
 static void only_named_local_volumes_tie_a_task_to_its_node(void **state)
 {
 	/*
-	 * Each row has an edit to the mount of volume "db", and the name of the local volume that
-	 * the task then uses, if any.
+	 * Each row edits a mount of the volume "db". The second column is the name of the local
+	 * volume that the task then uses, or "" for none.
 	 */
 	static const char *const cases[][2] = {
 		{"", "db"},
@@ -295,8 +297,8 @@ static void a_volume_name_may_contain_the_service_and_task_ids(void **state)
 static void other_grants_cannot_substitute_for_a_missing_grant(void **state)
 {
 	/*
-	 * A grant is a node's explicit permission to use a setting. Each row has a container
-	 * setting and the grant that it needs.
+	 * A node allows a risky container setting only if the node has been given the matching
+	 * permission, called a "grant". Each row has a setting and the grant that it needs.
 	 */
 	static const char *const cases[][2] = {
 		{"ipc_mode: \"host\"", "ipc-host"},
@@ -309,12 +311,12 @@ static void other_grants_cannot_substitute_for_a_missing_grant(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		sw_automsg Pb__ContainerSpec *c = READ_MSG(container_spec, cases[i][0]);
-		char *allowed[] = {(char *)"privileged", (char *)"devices=/dev/a",
-				   (char *)cases[i][1]};
+		char *grants[] = {(char *)"privileged", (char *)"devices=/dev/a",
+				  (char *)cases[i][1]};
 
 		c->privileged = true;
-		assert_non_null(grant_find_missing(c, allowed, 2));
-		assert_null(grant_find_missing(c, allowed, 3));
+		assert_non_null(grant_find_missing(c, grants, 2));
+		assert_null(grant_find_missing(c, grants, 3));
 	}
 }
 
@@ -349,7 +351,7 @@ static void generic_resources_of_different_kinds_are_independent(void **state)
 	"\" mounts { target: \"/\" } mounts { target: \"/\" labels { } labels { value: \"" text \
 	"\" } driver_opts { value: \"" text "\" } }"
 
-static void placeholders_are_expanded_in_every_list_item(void **state)
+static void templates_are_expanded_in_every_list_item(void **state)
 {
 	sw_automsg Pb__ContainerSpec *c = READ_MSG(container_spec, SPEC_WITH("{{.}}"));
 	json_t *data = json_integer(7);
@@ -357,7 +359,7 @@ static void placeholders_are_expanded_in_every_list_item(void **state)
 	(void)state;
 	assert_int_equal(expand_container(c, data, NULL), 0);
 	expect_message(c, SPEC_WITH("7"));
-	msg_text_edit(c, "hostname: \"{{printf `%064d` 1}}{{/* The limit applies after the "
+	msg_text_edit(c, "hostname: \"{{printf `%064d` 1}}{{/* The length limit applies after "
 			 "expansion. */}}\" mounts { target: \"{{`/`}}\" }");
 	assert_int_equal(expand_check_container(c, NULL), 0);
 	assert_int_equal(expand_container(c, data, NULL), 0);
@@ -377,13 +379,13 @@ int main(void)
 		cmocka_unit_test(a_webhook_change_is_distinguished_from_other_changes),
 		cmocka_unit_test(a_container_id_begins_with_its_task_id),
 		cmocka_unit_test(containers_are_sorted_newest_first_and_then_by_id),
-		cmocka_unit_test(only_the_containers_of_services_get_swarm_labels),
-		cmocka_unit_test(the_normal_and_the_read_only_docker_socket_are_recognized),
+		cmocka_unit_test(only_service_containers_get_swarm_labels),
+		cmocka_unit_test(both_the_normal_and_the_read_only_docker_sockets_are_recognized),
 		cmocka_unit_test(only_named_local_volumes_tie_a_task_to_its_node),
 		cmocka_unit_test(a_volume_name_may_contain_the_service_and_task_ids),
 		cmocka_unit_test(other_grants_cannot_substitute_for_a_missing_grant),
 		cmocka_unit_test(generic_resources_of_different_kinds_are_independent),
-		cmocka_unit_test(placeholders_are_expanded_in_every_list_item),
+		cmocka_unit_test(templates_are_expanded_in_every_list_item),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -159,7 +159,8 @@ static void a_container_is_confined_as_in_docker(void **state)
 		expect_json(config, sets[i], docker_caps);
 	}
 	assert_null(json_at(config, "process.capabilities.ambient"));
-	expect_json(config, "process.oomScoreAdj", "0"); /* the agent's -900 is not inherited */
+	/* The container must not inherit the agent's own OOM score adjustment of -900. */
+	expect_json(config, "process.oomScoreAdj", "0");
 	assert_null(json_at(config, "process.capabilities.inheritable"));
 	expect_json(config, "process.apparmorProfile", "\"docker-default\"");
 	expect_json(config, "root.readonly", "false");
@@ -198,22 +199,22 @@ static void mounts_are_as_restricted_as_in_docker(void **state)
 		{"/dev/shm", "nosuid,noexec,nodev,mode=1777,size=67108864"},
 		{"/etc/hostname", "rbind,rprivate,rw"},
 		{"/read-only", "rbind,rprivate,ro"},
-		{"/written", "rbind,rprivate,rw"},
+		{"/writable", "rbind,rprivate,rw"},
 		{"/tmp", "nosuid,nodev,noexec,rprivate,mode=1777,ro"},
 	};
 	static const struct rt_mount binds[] = {
 		{.source = (char *)"/a", .target = (char *)"/read-only", .read_only = true},
-		{.source = (char *)"/b", .target = (char *)"/written"}};
-	Pb__Mount tmp = PB__MOUNT__INIT, *mounts[] = {&tmp};
+		{.source = (char *)"/b", .target = (char *)"/writable"}};
+	Pb__Mount tmpfs_mount = PB__MOUNT__INIT, *mounts[] = {&tmpfs_mount};
 	struct fixture f;
 	char text[200];
 	json_t *config;
 
 	(void)state;
 	fixture_init(&f);
-	tmp.type = PB__MOUNT_TYPE__MOUNT_TMPFS;
-	tmp.target = (char *)"/tmp";
-	tmp.read_only = true;
+	tmpfs_mount.type = PB__MOUNT_TYPE__MOUNT_TMPFS;
+	tmpfs_mount.target = (char *)"/tmp";
+	tmpfs_mount.read_only = true;
 	f.container.mounts = mounts;
 	f.container.n_mounts = 1;
 	f.input.mounts = binds;
@@ -251,14 +252,14 @@ static void bind_mounts_are_validated_and_sorted_by_depth(void **state)
 	assert_string_equal(err.msg, "a mount's source is not valid UTF-8");
 }
 
-static const char *machine; /* if set, uname reports this machine type */
+static const char *fake_machine_type; /* if set, uname reports this machine type */
 
 int uname(struct utsname *ret)
 {
 	int rc = (int)syscall(SYS_uname, ret);
 
-	if (machine != NULL)
-		strcpy(ret->machine, machine);
+	if (fake_machine_type != NULL)
+		strcpy(ret->machine, fake_machine_type);
 	return rc;
 }
 
@@ -274,9 +275,9 @@ static void the_seccomp_profile_covers_every_abi_of_the_machine(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		json_t *profile;
 
-		machine = rows[i][0];
+		fake_machine_type = rows[i][0];
 		profile = rt_seccomp_profile(NULL);
-		machine = NULL;
+		fake_machine_type = NULL;
 		if (rows[i][1] != NULL)
 			expect_json(profile, "architectures", rows[i][1]);
 		else
@@ -286,7 +287,7 @@ static void the_seccomp_profile_covers_every_abi_of_the_machine(void **state)
 }
 
 /* AF_ALG is 38, and AF_VSOCK is 40. */
-static void all_socket_families_but_alg_and_vsock_are_allowed(void **state)
+static void all_socket_families_except_af_alg_and_af_vsock_are_allowed(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf allowed = SW_BUF_INIT(200);
 	json_t *profile = rt_seccomp_profile(NULL), *rules = json_at(profile, "syscalls");
@@ -472,7 +473,7 @@ static void open_files_are_limited_as_in_docker(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		Pb__Ulimit u = PB__ULIMIT__INIT, *list[] = {&u};
+		Pb__Ulimit u = PB__ULIMIT__INIT, *ulimits[] = {&u};
 		struct fixture f;
 		json_t *config;
 
@@ -481,7 +482,7 @@ static void open_files_are_limited_as_in_docker(void **state)
 		u.name = (char *)rows[i].ulimit_name;
 		u.soft = 5;
 		u.hard = 6;
-		f.container.ulimits = list;
+		f.container.ulimits = ulimits;
 		f.container.n_ulimits = rows[i].ulimit_name != NULL;
 		config = make_config(&f);
 		expect_json(config, "process.rlimits", rows[i].expected);
@@ -489,7 +490,7 @@ static void open_files_are_limited_as_in_docker(void **state)
 	}
 }
 
-static void a_service_can_override_or_remove_the_variables_of_its_image(void **state)
+static void a_service_can_override_or_remove_env_variables_set_by_its_image(void **state)
 {
 	struct fixture f;
 	json_t *config;
@@ -570,7 +571,7 @@ static void a_block_device_keeps_its_attributes(void **state)
 	json_decref(config);
 }
 
-static void each_host_mode_shares_only_one_namespace_with_the_host(void **state)
+static void setting_a_namespace_mode_to_host_shares_only_that_namespace(void **state)
 {
 	static const char *const names[] = {"\"pid\"", "\"ipc\"", "\"cgroup\""};
 
@@ -595,7 +596,7 @@ static void each_host_mode_shares_only_one_namespace_with_the_host(void **state)
 static void settings_are_applied_on_a_host_with_swap_and_cgroup_v1(void **state)
 {
 	static const struct {
-		const char *netns, *task, *path, *expected;
+		const char *netns, *task, *json_path, *expected;
 	} rows[] = {
 		{"", "container { sysctls { key: a value: 1 } sysctls { key: b value: 2 } }",
 		 "linux.sysctl", "{\"a\": \"1\", \"b\": \"2\"}"},
@@ -641,7 +642,7 @@ static void settings_are_applied_on_a_host_with_swap_and_cgroup_v1(void **state)
 		f.input.has_swap = true;
 		f.input.has_cgroup_v2 = false;
 		config = make_config(&f);
-		expect_json(config, rows[i].path, rows[i].expected);
+		expect_json(config, rows[i].json_path, rows[i].expected);
 		json_decref(config);
 		msg_free(&task->base);
 	}
@@ -668,7 +669,7 @@ static void text_that_is_not_utf8_is_refused(void **state)
 {
 	/* The % in each spec is replaced by a byte that is not valid UTF-8. */
 	static const struct {
-		const char *spec, *subject;
+		const char *spec, *field_in_error;
 	} rows[] = {
 		{"command: a command: \"b%\"", "argument 2 of the command"},
 		{"entrypoint: \"%\"", "argument 1 of the entrypoint"},
@@ -686,7 +687,8 @@ static void text_that_is_not_utf8_is_refused(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *spec = sw_strdup(rows[i].spec), *text = NULL;
-		sw_autofree char *expected = sw_asprintf("%s is not valid UTF-8", rows[i].subject);
+		sw_autofree char *expected =
+			sw_asprintf("%s is not valid UTF-8", rows[i].field_in_error);
 		struct sw_error err = {0};
 		struct fixture f;
 		int rc;
@@ -708,17 +710,17 @@ int main(void)
 		cmocka_unit_test(mounts_are_as_restricted_as_in_docker),
 		cmocka_unit_test(bind_mounts_are_validated_and_sorted_by_depth),
 		cmocka_unit_test(the_seccomp_profile_covers_every_abi_of_the_machine),
-		cmocka_unit_test(all_socket_families_but_alg_and_vsock_are_allowed),
+		cmocka_unit_test(all_socket_families_except_af_alg_and_af_vsock_are_allowed),
 		cmocka_unit_test(only_a_confined_container_gets_a_compiled_seccomp_filter),
 		cmocka_unit_test(each_security_option_affects_only_its_own_restriction),
 		cmocka_unit_test(a_non_root_user_starts_without_capabilities),
 		cmocka_unit_test(a_custom_entrypoint_clears_the_image_command),
 		cmocka_unit_test(resource_limits_are_set),
 		cmocka_unit_test(open_files_are_limited_as_in_docker),
-		cmocka_unit_test(a_service_can_override_or_remove_the_variables_of_its_image),
+		cmocka_unit_test(a_service_can_override_or_remove_env_variables_set_by_its_image),
 		cmocka_unit_test(a_device_gets_only_the_requested_permissions),
 		cmocka_unit_test(a_block_device_keeps_its_attributes),
-		cmocka_unit_test(each_host_mode_shares_only_one_namespace_with_the_host),
+		cmocka_unit_test(setting_a_namespace_mode_to_host_shares_only_that_namespace),
 		cmocka_unit_test(settings_are_applied_on_a_host_with_swap_and_cgroup_v1),
 		cmocka_unit_test(a_privileged_container_has_all_capabilities_and_writable_cgroups),
 		cmocka_unit_test(text_that_is_not_utf8_is_refused),

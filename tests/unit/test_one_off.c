@@ -1,7 +1,7 @@
 // links: control
 /*
  * Tests one-off tasks, which are started by `run` and `stack run`. Such a task either has its own
- * spec or copies the spec of a service.
+ * spec or copies the spec of a service. The fixture, struct world, holds a manager's store.
  */
 #include "tests/unit/control_world.h"
 
@@ -24,7 +24,7 @@ static void a_one_off_command_becomes_a_job(void **state)
 	assert_int_equal(s->spec->mode, PB__SERVICE_MODE__REPLICATED_JOB);
 	assert_string_equal(s->spec->task->container->command[0], "migrate");
 	assert_int_equal(s->spec->task->restart->condition, PB__RESTART_CONDITION__RESTART_NONE);
-	/* A deploy with --prune does not remove the job. */
+	/* Deploying the stack with --prune does not remove the job. */
 	Pb__StackSpec *spec = new_stack("web:1", "k1");
 	Pb__StackApplyReply *apply_reply = new_stack_apply_reply();
 	assert_int_equal(try_deploy(w, spec, /* prune */ true, /* dry_run */ false, apply_reply),
@@ -84,7 +84,8 @@ static void a_task_with_its_own_spec_joins_only_attachable_networks(void **state
 	Pb__ServiceSpec spec = PB__SERVICE_SPEC__INIT;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
-	Pb__NetworkAttachment use = PB__NETWORK_ATTACHMENT__INIT, *uses[] = {&use};
+	Pb__NetworkAttachment attachment = PB__NETWORK_ATTACHMENT__INIT,
+			      *attachments[] = {&attachment};
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	const Pb__Service *s;
 
@@ -100,15 +101,15 @@ static void a_task_with_its_own_spec_joins_only_attachable_networks(void **state
 			 0);
 	container.image = (char *)"tool:1";
 	task.container = &container;
-	task.networks = uses;
+	task.networks = attachments;
 	task.n_networks = 1;
 	spec.task = &task;
 	request.spec = &spec;
-	use.name = (char *)"closed";
+	attachment.name = (char *)"closed";
 	assert_int_equal(handle_request(w, ctl_build_service_run_tx, &request, &reply),
 			 SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "network closed is for services only"));
-	use.name = (char *)"open";
+	attachment.name = (char *)"open";
 	assert_int_equal(handle_request(w, ctl_build_service_run_tx, &request, &reply), 0);
 	s = store_service(w->store, reply.id);
 	assert_true(s->one_off && s->stack_id == 0);

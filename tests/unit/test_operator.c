@@ -19,12 +19,12 @@
 
 #include <cmocka.h>
 
-static char dir[] = "/tmp/test_operator.XXXXXX";
+static char config_home[] = "/tmp/test_operator.XXXXXX";
 
 static int setup(void **state)
 {
 	(void)state;
-	return mkdtemp(dir) != NULL ? setenv("XDG_CONFIG_HOME", dir, 1) : -1;
+	return mkdtemp(config_home) != NULL ? setenv("XDG_CONFIG_HOME", config_home, 1) : -1;
 }
 
 static int teardown(void **state)
@@ -32,10 +32,12 @@ static int teardown(void **state)
 	struct sw_error err;
 
 	(void)state;
-	return sw_remove_tree(dir, &err);
+	return sw_remove_tree(config_home, &err);
 }
 
-/* Returns a context whose certificate has this lifetime, as text that the caller frees. */
+/*
+ * Returns the text of a new context whose certificate has the given lifetime. The caller frees it.
+ */
 static char *make_context(int64_t lifetime_ms)
 {
 	sw_autofree char *csr = NULL;
@@ -143,7 +145,7 @@ static void the_context_folder_follows_the_xdg_specification(void **state)
 	}
 	unsetenv("HOME");
 	sw_autofree char *folder_without_home = context_config_dir();
-	setenv("XDG_CONFIG_HOME", dir, 1);
+	setenv("XDG_CONFIG_HOME", config_home, 1);
 	assert_string_equal(folder_without_home, "/.config/swarm");
 }
 

@@ -15,7 +15,7 @@
 #include <cmocka.h>
 
 struct fixture {
-	char dir[40], path[60];
+	char dir[40], path[60]; /* `path` holds the configuration, or the captured output */
 	/* the values of the options */
 	char *name, *level, *listen, **labels;
 	bool quiet;
@@ -111,7 +111,7 @@ static void a_flag_needs_no_argument_and_the_last_value_of_an_option_wins(void *
 	assert_false(f->quiet);
 }
 
-/* Checks that the option makes the process print this text and exit with status 0. */
+/* Checks that the option makes the process print `expected` and exit with status 0. */
 static void assert_prints_and_exits(struct fixture *f, const char *option, const char *expected)
 {
 	const struct sw_option table[] = {

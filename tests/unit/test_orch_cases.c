@@ -1,10 +1,12 @@
 // links: leader
 /*
- * Tests the orchestrators against SwarmKit's scenarios (sched/orchestrator.json in the SW_CASES
- * folder). A scenario creates one service and then runs a series of steps, each with an action
- * ("do") and its expected result ("expect"). `deviations` lists the scenarios in which we
- * deliberately differ from SwarmKit. In calls to count_running and count_tasks, node ID 0 means all
- * nodes.
+ * Tests the orchestrators against SwarmKit's scenarios, which are read from
+ * SW_CASES/sched/orchestrator.json. A scenario creates one service, "web", and then runs a series
+ * of steps, each with an action ("do") and its expected result ("expect"). `deviations` lists the
+ * scenarios in which we deliberately differ from SwarmKit.
+ *
+ * The fixture, struct world, runs the leader's logic with simulated agents. Its helpers
+ * count_running and count_tasks take a node ID as their second argument; 0 means all nodes.
  */
 #include "base/str.h"
 #include "tests/unit/cases.h"
@@ -16,7 +18,7 @@ static const struct {
 	const char *name, *reason;
 } deviations[] = {
 	/* We reject constraints on node.name, so add_constraint uses node.role instead. */
-	{"update-placement-only-keeps-tasks", "node.name is not a valid key: node.role is used"},
+	{"update-placement-only-keeps-tasks", "node.name is not a valid constraint key"},
 };
 
 struct scenario_run {
@@ -129,8 +131,8 @@ static void update_image(struct scenario_run *r, const json_t *action)
 }
 
 /*
- * Adds a revision that differs from the current one only in placement. Such revisions form a
- * "family", so the function sets `family_id` as the API would.
+ * Adds a revision that differs from the current one only in placement. Revisions that differ only
+ * in this way form a "family", and `family_id` points to the first of them.
  */
 static void add_constraint(struct scenario_run *r)
 {
@@ -224,7 +226,7 @@ static void run_action(struct scenario_run *r)
 			json_object_foreach ((json_t *)value, node_name, setting)
 				update_node(r, node_id_from_name(node_name), NULL,
 					    json_string_value(setting));
-		else /* the other keys need no action (credentials are not part of a spec) */
+		else /* the remaining keys need no action of their own */
 			assert_true(sw_streq(key, "registry_auth") || sw_streq(key, "update") ||
 				    sw_streq(key, "task_timeout_ms"));
 	}

@@ -2,6 +2,8 @@
 // with: lib/msg_text.c
 /*
  * Tests how the CLI decides whether a service has converged, has failed, or is still in progress.
+ * The "monitor period" is how long new tasks must stay up before the service counts as converged.
+ * The default is 5 seconds.
  */
 #include "base/mem.h"
 #include "cli/outcome.h"
@@ -21,11 +23,11 @@ enum { START_MS = 1000000 };
 
 /* A service and its tasks. The service has two replicas, and its revision ID is 7. */
 struct fixture {
-	struct outcome_input
-		input; /* if its `monitor_ms` is -1, the service's own setting applies */
+	/* If `input.monitor_ms` is -1, the service's own monitor period applies. */
+	struct outcome_input input;
 	Pb__Service service;
 	Pb__ServiceSpec spec;
-	Pb__TaskSpec task;
+	Pb__TaskSpec task_spec;
 	Pb__UpdateConfig update;
 	Pb__Task tasks[3];
 };
@@ -36,12 +38,12 @@ static void fixture_init(struct fixture *f)
 		.input = {.now_ms = START_MS, .watch_start_ms = START_MS, .monitor_ms = -1}};
 	pb__service__init(&f->service);
 	pb__service_spec__init(&f->spec);
-	pb__task_spec__init(&f->task);
+	pb__task_spec__init(&f->task_spec);
 	pb__update_config__init(&f->update);
 	f->service.id = 1;
 	f->service.revision_id = 7;
 	f->service.spec = &f->spec;
-	f->spec.task = &f->task;
+	f->spec.task = &f->task_spec;
 	f->spec.replicas = 2;
 	omap_set(&f->input.services, omap_id(1), &f->service);
 	for (uint32_t i = 0; i < 3; i++) {
@@ -84,7 +86,7 @@ static void new_tasks_must_stay_up_for_the_monitor_period(void **state)
 	fixture_fini(&f);
 }
 
-static void the_spec_sets_the_monitor_period(void **state)
+static void the_monitor_period_comes_from_the_spec_unless_it_is_overridden(void **state)
 {
 	struct fixture f;
 
@@ -105,7 +107,8 @@ static void the_spec_sets_the_monitor_period(void **state)
 }
 
 /*
- * After a job changes, its latest run still has the old revision until the leader starts a new run.
+ * When a job is changed, its latest run belongs to the old revision until the leader starts a new
+ * run.
  */
 static void an_old_run_does_not_decide_the_outcome_of_a_changed_job(void **state)
 {
@@ -188,7 +191,8 @@ static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 	add_running_task(&f, 1, START_MS);
 	f.tasks[1].restarts = 2;
 	f.tasks[1].updated_ms = f.input.now_ms = START_MS + 6000;
-	assert_false(outcome_has_failed(&f.input, &f.service)); /* too few restarts to give up */
+	assert_false(
+		outcome_has_failed(&f.input, &f.service)); /* too few restarts to count as failed */
 	f.tasks[1].restarts = 3;
 	assert_true(outcome_has_failed(&f.input, &f.service));
 	assert_ptr_equal(outcome_find_crashing_task(&f.input, &f.service), &f.tasks[1]);
@@ -211,13 +215,13 @@ static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 	"} "
 
 /*
- * Each row starts with a service whose two tasks have been running for a long time, and edits the
- * service and the tasks (see msg_text_edit). In the edits, the time 1000000 is START_MS, which
+ * Each row starts with a service whose two tasks have been running for a long time, and then edits
+ * the service and the tasks. In an edit, "-field" clears a field, and the time 1000000 (START_MS)
  * means "just now".
  */
 static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 {
-	enum { WAITING, CONVERGED, HAS_FAILED };
+	enum { WAITING, CONVERGED, FAILED };
 	static const struct {
 		int outcome;
 		unsigned n_running;
@@ -237,11 +241,11 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		{WAITING, 2, "update { state: UPDATE_RUNNING }"},
 		{WAITING, 1, "update { state: UPDATE_RUNNING }", {"revision_id: old"}},
 		{CONVERGED, 2, "update { state: UPDATE_COMPLETED }", {"revision_id: old"}},
-		{HAS_FAILED, 2, "update { state: UPDATE_PAUSED }"},
-		{HAS_FAILED, 2, "update { state: ROLLBACK_PAUSED }"},
-		{HAS_FAILED, 2, "update { state: ROLLBACK_COMPLETED }"},
+		{FAILED, 2, "update { state: UPDATE_PAUSED }"},
+		{FAILED, 2, "update { state: ROLLBACK_PAUSED }"},
+		{FAILED, 2, "update { state: ROLLBACK_COMPLETED }"},
 		{WAITING, 1, "spec { task { restart { } } }", {FAILED_TASK}},
-		{HAS_FAILED, 1, NO_RESTARTS, {FAILED_TASK}},
+		{FAILED, 1, NO_RESTARTS, {FAILED_TASK}},
 		{WAITING, 1, NO_RESTARTS, {FAILED_TASK "revision_id: old"}},
 		{WAITING, 1, NO_RESTARTS, {FAILED_TASK "service_id: other"}},
 		{WAITING, 1, NO_RESTARTS "spec { replicas: 3 }", {FAILED_TASK}},
@@ -250,7 +254,7 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		 0,
 		 NO_RESTARTS "spec { replicas: 1 }",
 		 {FAILED_TASK, "state: TASK_READY"}},
-		{HAS_FAILED, 1, "", {"restarts: 9 restarting: true"}},
+		{FAILED, 1, "", {"restarts: 9 restarting: true"}},
 		{WAITING, 1, "", {"restarts: 9 restarting: true revision_id: old"}},
 		{WAITING, 1, "", {"restarts: 9 " FAILED_TASK}},
 		{WAITING,
@@ -265,7 +269,7 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		 0,
 		 JOB("JOB_ACTIVE"),
 		 {"job_run: 2 state: TASK_COMPLETE service_id: other"}},
-		{HAS_FAILED, 0, JOB("JOB_FAILED")},
+		{FAILED, 0, JOB("JOB_FAILED")},
 		{WAITING, 3, JOB("JOB_ACTIVE deleted_tasks: 3 completed: 9")},
 		{WAITING, 0, JOB("JOB_ACTIVE"), {"job_run: 2 restarts: 9 restarting: true"}},
 		{WAITING, 0, JOB("JOB_ACTIVE") NO_RESTARTS, {FAILED_TASK, FAILED_TASK}},
@@ -299,7 +303,7 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 			msg_text_edit(tasks[k], rows[i].task_edits[k] ?: "");
 			omap_set(&o.tasks, omap_id(k), tasks[k]);
 		}
-		outcome = outcome_has_failed(&o, s) ? HAS_FAILED : outcome_has_converged(&o, s);
+		outcome = outcome_has_failed(&o, s) ? FAILED : outcome_has_converged(&o, s);
 		if (outcome != rows[i].outcome ||
 		    outcome_count_tasks(&o, s).running != rows[i].n_running)
 			fail_msg("row %zu: outcome %d with %d running", i, outcome,
@@ -314,7 +318,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(new_tasks_must_stay_up_for_the_monitor_period),
-		cmocka_unit_test(the_spec_sets_the_monitor_period),
+		cmocka_unit_test(the_monitor_period_comes_from_the_spec_unless_it_is_overridden),
 		cmocka_unit_test(an_old_run_does_not_decide_the_outcome_of_a_changed_job),
 		cmocka_unit_test(healthy_tasks_need_no_monitor_period),
 		cmocka_unit_test(scaling_up_a_stable_service_is_not_monitored),

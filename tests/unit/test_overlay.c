@@ -1,12 +1,13 @@
 // links: overlay
 /*
  * Tests the networking code that does no I/O: views, name resolution and the text of the
- * load-balancing rules. A "view" is what a node knows about a network. Each "sandbox" (a task's
- * network namespace) has its own copy of the rules, and every change to the rules increments their
- * "generation".
+ * load-balancing ("lb") rules. A "view" is what a node knows about a network. A "backend" is a task
+ * that receives a service's connections. Each "sandbox" (a task's network namespace) has its own
+ * copy of the rules. The rules have a version number, called their "generation". A history of
+ * changes lets a sandbox catch up from an older generation.
  *
- * The fixture is the network "net", with two services: shop_web has the virtual address 10.0.0.5
- * and tasks at 10.0.0.10 and 10.0.0.11; shop_db has no virtual address and one task at 10.0.0.12.
+ * The fixture is the network "net", with two services: shop_web has the virtual IP (VIP) 10.0.0.5
+ * and tasks at 10.0.0.10 and 10.0.0.11; shop_db has no VIP and one task at 10.0.0.12.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -92,7 +93,7 @@ static int teardown(void **state)
 	return 0;
 }
 
-/* ---- names ---- */
+/* ---- name resolution ---- */
 
 static struct zone_result lookup(struct fixture *f, const char *name, uint16_t type,
 				 enum zone_verdict expected)
@@ -106,7 +107,7 @@ static struct zone_result lookup(struct fixture *f, const char *name, uint16_t t
 	return r;
 }
 
-static void a_service_name_resolves_to_its_virtual_address(void **state)
+static void a_service_name_resolves_to_its_virtual_ip(void **state)
 {
 	struct zone_result r = lookup(*state, "shop_web", DNS_A, ZONE_ANSWER);
 
@@ -177,7 +178,7 @@ static void a_one_letter_name_can_be_qualified(void **state)
 	assert_int_equal(lookup(f, "a.net", DNS_A, ZONE_ANSWER).addresses[0], 0x0a00000d);
 }
 
-static void without_a_virtual_address_a_name_resolves_to_the_tasks(void **state)
+static void without_a_virtual_ip_a_name_resolves_to_the_tasks(void **state)
 {
 	struct zone_result r = lookup(*state, "shop_db", DNS_A, ZONE_ANSWER);
 
@@ -226,7 +227,7 @@ static void addresses_resolve_to_names(void **state)
 
 static void a_reverse_lookup_needs_exactly_four_valid_octets(void **state)
 {
-	/* The first four names would match a task if their numbers were allowed to overflow. */
+	/* The first four names would match a task if octets above 255 were allowed to overflow. */
 	static const char *const invalid_names[] = {"256.1.1.1.in-addr.arpa",
 						    "0.257.1.1.in-addr.arpa",
 						    "0.1.257.1.in-addr.arpa",
@@ -275,9 +276,9 @@ static void a_change_rewrites_only_the_affected_rules(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t old_generation = lb_generation(f->lb);
-	sw_autofree char *rules = NULL, *unchanged_rules = rules_since(f, old_generation);
+	sw_autofree char *rules = NULL, *empty_update = rules_since(f, old_generation);
 
-	assert_string_equal(unchanged_rules, "");
+	assert_string_equal(empty_update, "");
 	put_task(f, 3, DB_ID, "shop_db", 0x0a00000c, false);
 	assert_int_equal(lb_generation(f->lb), old_generation);
 	put_task(f, 2, WEB_ID, "shop_web", 0x0a00000b, false);
@@ -381,8 +382,8 @@ static void all_connections_to_a_node_are_dropped_when_it_goes_down(void **state
 }
 
 /*
- * As long as a sandbox cannot be updated, all of its stale flows must be remembered. Recording each
- * flow only once keeps memory use bounded.
+ * While a sandbox cannot be updated, the load balancer must remember every flow that should be
+ * ended there. Recording each flow only once keeps memory use bounded.
  */
 static void stale_flows_are_recorded_once(void **state)
 {
@@ -414,7 +415,7 @@ static void backends_are_sorted_by_address(void **state)
 	assert_non_null(strstr(rules, "{ 0 : 10.0.0.9, 1 : 10.0.0.10, 2 : 10.0.0.11 }"));
 }
 
-static void a_sandbox_that_missed_trimmed_changes_gets_the_whole_table(void **state)
+static void a_sandbox_gets_the_whole_table_if_the_history_it_needs_is_gone(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t old_generation = lb_generation(f->lb);
@@ -490,6 +491,8 @@ static void removing_a_service_removes_its_chain(void **state)
 	assert_null(strstr(whole_table, "s_"));
 }
 
+/* ---- MTUs and other cases ---- */
+
 static void the_smallest_underlay_mtu_determines_the_overlay_mtu(void **state)
 {
 	struct fixture *f = *state;
@@ -501,7 +504,7 @@ static void the_smallest_underlay_mtu_determines_the_overlay_mtu(void **state)
 	large_mtu_node.mtu = 9000;
 	small_mtu_node.node_id = 2;
 	small_mtu_node.mtu = 1400;
-	legacy_node.node_id = 3; /* an older node that does not report its MTU */
+	legacy_node.node_id = 3; /* runs an older release, so it reports no MTU */
 	feed_peer(&f->view_feed, &large_mtu_node);
 	feed_peer(&f->view_feed, &small_mtu_node);
 	feed_peer(&f->view_feed, &legacy_node);
@@ -575,14 +578,14 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(the_smallest_underlay_mtu_determines_the_overlay_mtu),
 		TEST(the_overlay_mtu_ignores_tiny_mtus_and_nodes_that_are_down),
-		TEST(a_service_name_resolves_to_its_virtual_address),
+		TEST(a_service_name_resolves_to_its_virtual_ip),
 		TEST(tasks_have_their_own_names),
 		TEST(addresses_are_shuffled),
 		TEST(the_number_of_addresses_is_limited),
 		TEST(a_container_host_name_resolves_to_its_address),
 		TEST(a_name_can_be_qualified_by_its_network),
 		TEST(a_one_letter_name_can_be_qualified),
-		TEST(without_a_virtual_address_a_name_resolves_to_the_tasks),
+		TEST(without_a_virtual_ip_a_name_resolves_to_the_tasks),
 		TEST(a_task_that_is_not_ready_is_left_out_of_answers),
 		TEST(a_lookup_waits_until_the_view_is_applied),
 		TEST(addresses_resolve_to_names),
@@ -596,7 +599,7 @@ int main(void)
 		TEST(all_connections_to_a_node_are_dropped_when_it_goes_down),
 		TEST(stale_flows_are_recorded_once),
 		TEST(backends_are_sorted_by_address),
-		TEST(a_sandbox_that_missed_trimmed_changes_gets_the_whole_table),
+		TEST(a_sandbox_gets_the_whole_table_if_the_history_it_needs_is_gone),
 		TEST(a_service_is_removed_only_once),
 		TEST(a_service_without_tasks_can_reappear),
 		TEST(removing_a_service_removes_its_chain),

@@ -1,10 +1,13 @@
 // links: overview
 // with: lib/msg_text.c
 /*
- * Tests the overview, a grid with a row for each service and a column for each node: what its cells
- * count, when each problem appears and disappears, and how the nodes of a large cluster are folded
- * into groups. A fold is a single row or column that stands for several services or nodes; a
- * request can expand a fold by giving its range.
+ * Tests the overview, a grid with a row for each service and a column for each node. The tests
+ * cover what its cells count, when each problem appears and disappears, and how a large cluster is
+ * condensed.
+ *
+ * A "fold" is a single row or column that stands for several services or nodes. A request can
+ * expand a fold by giving its range. Nodes form a "group" if they have the same zone label or,
+ * without one, if their names differ only in a number.
  *
  * The fixture has three managers, n1 to n3, and the service "web" with two running tasks.
  */
@@ -50,7 +53,7 @@ static void remove_object(Pb__Kind kind, uint64_t id)
 	commit(tx);
 }
 
-/* Creates an object from protobuf text, replacing any earlier one. */
+/* Creates an object from protobuf text, replacing any object with the same ID. */
 static void put_object(Pb__Kind kind, uint64_t id, char *owned_text)
 {
 	struct store_object *object = msg_text_read(store_kinds[kind].descriptor, owned_text);
@@ -71,11 +74,11 @@ static void put_node(unsigned id, const char *state, const char *spec)
 			       state, (long long)fixture.now_ms, spec, id));
 }
 
-static void put_web(const char *extra_spec, const char *extra_service)
+static void put_web(const char *spec_fields, const char *service_fields)
 {
 	put_object(PB__KIND__KIND_SERVICE, WEB_ID,
 		   sw_asprintf("revision_id: %s spec { name: \"web\" replicas: 2 %s } %s",
-			       sw_id(NEW_REV).s, extra_spec, extra_service));
+			       sw_id(NEW_REV).s, spec_fields, service_fields));
 }
 
 /* Creates or replaces a task of "web". A `node_id` of 0 leaves it unassigned. */
@@ -99,7 +102,8 @@ static const Pb__OverviewReply *build_reply(void)
 						 SW_COUNT(fixture.managers)};
 
 	msg_free((ProtobufCMessage *)fixture.reply);
-	while ((fixture.reply = overview_build_reply(fixture.overview, &context, 10)) == NULL)
+	while ((fixture.reply = overview_build_reply(fixture.overview, &context,
+						     /* max_tasks */ 10)) == NULL)
 		continue;
 	sw_buf_reset(&fixture.text);
 	return fixture.reply;
@@ -115,9 +119,10 @@ static const char *problems_text(void)
 }
 
 /*
- * Describes each cell of the first row by its node ID, followed by one letter per task: r(unning),
- * u(pdated), s(tarting), f(ailing), w(aiting) or l(ost). For example, "1:rr 2:f" means two running
- * tasks on node 1 and a failing one on node 2.
+ * Describes each cell of the first row by its node ID, followed by one letter per task: r =
+ * running, u = running and already updated, s = starting, f = failing, w = waiting, l = lost
+ * because its node is down. For example, "1:rr 2:f" means two running tasks on node 1 and a failing
+ * one on node 2.
  */
 static const char *cells_text(void)
 {
@@ -145,12 +150,12 @@ static const char *columns_text(void)
 	return sw_buf_str(&fixture.text);
 }
 
-static void reopen_overview(const Pb__OverviewRange *nodes, const char *search)
+static void reopen_overview(const Pb__OverviewRange *node_range, const char *search)
 {
 	Pb__OverviewRequest request = PB__OVERVIEW_REQUEST__INIT;
 
 	request.max_columns = 8;
-	request.nodes = (Pb__OverviewRange *)nodes;
+	request.nodes = (Pb__OverviewRange *)node_range;
 	request.search = (char *)search;
 	if (fixture.overview != NULL)
 		overview_free(fixture.overview);
@@ -210,7 +215,7 @@ static void a_failure_is_shown_until_its_slot_recovers(void **state)
 	assert_string_equal(problems_text(), "");
 }
 
-static void a_paused_update_shows_both_versions(void **state)
+static void a_paused_update_shows_the_tasks_of_both_revisions(void **state)
 {
 	(void)state;
 	put_task(2, 2, 2, OLD_REV, RUNNING);
@@ -399,9 +404,9 @@ static void nodes_are_folded_only_if_they_outnumber_the_columns(void **state)
 	assert_int_equal(fixture.reply->columns[2]->availability, PB__AVAILABILITY__ACTIVE);
 }
 
-static void put_zones(unsigned zones, unsigned nodes_per_zone)
+static void put_zones(unsigned n_zones, unsigned nodes_per_zone)
 {
-	for (unsigned i = 0; i < zones * nodes_per_zone; i++) {
+	for (unsigned i = 0; i < n_zones * nodes_per_zone; i++) {
 		sw_autofree char *spec =
 			sw_asprintf("labels { key: zone value: %c }", 'a' + i / nodes_per_zone);
 
@@ -479,9 +484,9 @@ static void an_expanded_range_hides_other_nodes_but_a_reversed_range_is_ignored(
 static void the_requested_number_of_rows_is_limited(void **state)
 {
 	/*
-	 * The requested maximum is clamped to the range 8 to 60, and 0 means 60. The services are
-	 * folded into half that many rows. In each case, the 120 services divide evenly among the
-	 * rows.
+	 * The requested maximum is clamped to between 8 and 60; 0 means 60. There are too many
+	 * services to fit, so they are folded, and the folds use half of the allowed rows. In each
+	 * case, the 120 services divide evenly among those rows.
 	 */
 	static const struct {
 		uint32_t requested, expected;
@@ -551,11 +556,11 @@ static void many_tasks_are_counted_in_several_steps(void **state)
 
 	(void)state;
 	reopen_overview(NULL, "");
-	assert_null(overview_build_reply(fixture.overview, &context, 0));
+	assert_null(overview_build_reply(fixture.overview, &context, /* max_tasks */ 0));
 	assert_string_equal(cells_text(), "1:r 2:r");
 }
 
-/* A generation is the number of a stack's deployed version. */
+/* A stack's generation is its version number. */
 static void a_fold_shows_a_generation_only_if_it_covers_a_single_stack(void **state)
 {
 	(void)state;
@@ -599,7 +604,7 @@ static const char *details_text(void)
 	return sw_buf_str(&fixture.text);
 }
 
-static void only_replaceable_tasks_are_counted_for_a_lost_node(void **state)
+static void only_tasks_that_need_replacing_are_counted_when_a_node_is_down(void **state)
 {
 	(void)state;
 	put_task(3, 2, 3, NEW_REV, "desired: TASK_SHUTDOWN state: TASK_RUNNING");
@@ -608,10 +613,11 @@ static void only_replaceable_tasks_are_counted_for_a_lost_node(void **state)
 	put_task(2, 2, 2, NEW_REV, RUNNING);
 	put_task(6, 4, 3, NEW_REV, RUNNING);
 	put_node(3, "DOWN", "");
+	/* Tasks 3 and 6 need replacing, and only task 3 has been replaced. */
 	assert_non_null(strstr(details_text(), ": 1 of 2."));
 }
 
-static void at_most_five_lost_nodes_are_named(void **state)
+static void at_most_five_of_the_nodes_that_are_down_are_named(void **state)
 {
 	(void)state;
 	for (unsigned id = 2; id <= 6; id++)
@@ -653,6 +659,7 @@ static void a_single_restart_is_reported_in_the_singular(void **state)
 		"1 restart so far. 1 of 2 tasks are running. swarmctl service logs web");
 }
 
+/* The fixture has no scheduler, so the overview cannot work out why a task does not fit. */
 static void without_a_scheduler_waiting_tasks_show_their_own_message(void **state)
 {
 	(void)state;
@@ -724,7 +731,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(a_failure_is_shown_until_its_slot_recovers),
-		TEST(a_paused_update_shows_both_versions),
+		TEST(a_paused_update_shows_the_tasks_of_both_revisions),
 		TEST(only_a_pending_task_with_a_message_counts_as_waiting),
 		TEST(a_crash_loop_is_shown_for_an_old_revision_but_not_for_a_starting_task),
 		TEST(a_service_being_removed_counts_only_running_tasks_as_desired),
@@ -748,8 +755,8 @@ int main(void)
 		TEST(many_tasks_are_counted_in_several_steps),
 		TEST(a_fold_shows_a_generation_only_if_it_covers_a_single_stack),
 		TEST(only_changes_are_sent),
-		TEST(only_replaceable_tasks_are_counted_for_a_lost_node),
-		TEST(at_most_five_lost_nodes_are_named),
+		TEST(only_tasks_that_need_replacing_are_counted_when_a_node_is_down),
+		TEST(at_most_five_of_the_nodes_that_are_down_are_named),
 		TEST(no_lost_tasks_are_reported_for_a_node_that_cannot_run_tasks),
 		TEST(a_missing_leader_is_a_problem_even_if_all_managers_answer),
 		TEST(a_single_restart_is_reported_in_the_singular),

@@ -1,19 +1,22 @@
 // links: leader
-/* Tests which nodes receive tasks under the placement strategies "binpack" and "spread". */
+/*
+ * Tests which nodes receive tasks under the placement strategies "binpack" and "spread". The
+ * fixture, struct world, runs the leader's logic with three simulated nodes.
+ */
 #include "tests/unit/leader_world.h"
 
 /*
  * Creates a cluster with the given strategy. Each node has 1000 nano-CPUs and the given amount of
  * memory.
  */
-static struct world *make_cluster(const uint64_t memory[N_NODES], Pb__PlacementStrategy placement)
+static struct world *make_cluster(const uint64_t memory[N_NODES], Pb__PlacementStrategy strategy)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		set_resources(tx, id, memory[id - 1], 1000);
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->placement = placement;
+	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->placement = strategy;
 	assert_int_equal(commit(w, tx), 0);
 	return w;
 }
@@ -39,16 +42,16 @@ static void placement_follows_the_strategy_and_the_reservations(void **state)
 				    binpack = PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK;
 	const struct {
 		uint64_t node_memory[N_NODES];
-		Pb__PlacementStrategy placement;
-		uint64_t replicas, task_memory, task_cpus;
+		Pb__PlacementStrategy strategy;
+		uint64_t replicas, task_memory, task_nano_cpus;
 		size_t expected[N_NODES]; /* running tasks per node */
 	} rows[] = {
 		{{1000, 1000, 1000}, spread, 6, 100, 0, {2, 2, 2}},
 		{{1000, 1000, 1000}, binpack, 6, 100, 0, {6, 0, 0}},
 		{{1000, 1000, 1000}, binpack, 12, 100, 0, {10, 2, 0}},
 		/*
-		 * Fullness is the share of a node's resources that is reserved. The fullest node
-		 * with enough room is chosen.
+		 * Of the nodes with enough room, the fullest is chosen: the one that has the
+		 * largest share of its resources reserved.
 		 */
 		{{1000, 400, 2000}, binpack, 5, 300, 0, {3, 1, 1}},
 		/* The scarcest resource determines how full a node is. */
@@ -63,9 +66,9 @@ static void placement_follows_the_strategy_and_the_reservations(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct world *w = make_cluster(rows[i].node_memory, rows[i].placement);
+		struct world *w = make_cluster(rows[i].node_memory, rows[i].strategy);
 
-		deploy(w, rows[i].replicas, rows[i].task_memory, rows[i].task_cpus);
+		deploy(w, rows[i].replicas, rows[i].task_memory, rows[i].task_nano_cpus);
 		for (uint64_t id = 1; id <= N_NODES; id++)
 			if (count_running(w, id) != rows[i].expected[id - 1])
 				fail_msg("row %zu, node %d: %zu tasks", i, (int)id,
@@ -102,15 +105,12 @@ static void spread_preferences_take_precedence_over_packing(void **state)
 	assert_int_equal(count_running(w, 3), 3);
 	/* Either node 1 or node 2 has no tasks. */
 	assert_int_equal(count_running(w, 1) * count_running(w, 2), 0);
-	assert_int_equal(count_running(w, 0), 6); /* on all nodes */
+	assert_int_equal(count_running(w, 0), 6); /* node ID 0 means all nodes */
 	world_free(w);
 }
 
-/*
- * If a node's resources shrink below what its tasks have reserved, the tasks stay, and the node
- * counts as the fullest.
- */
-static void a_node_may_shrink_below_its_reservations(void **state)
+/* Node 1's resources shrink below what its tasks have reserved. */
+static void an_overcommitted_node_keeps_its_tasks_and_counts_as_the_fullest(void **state)
 {
 	const uint64_t node_memory[N_NODES] = {1000, 1000, 1000};
 	struct world *w = make_cluster(node_memory, PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK);
@@ -152,7 +152,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(placement_follows_the_strategy_and_the_reservations),
 		cmocka_unit_test(spread_preferences_take_precedence_over_packing),
-		cmocka_unit_test(a_node_may_shrink_below_its_reservations),
+		cmocka_unit_test(an_overcommitted_node_keeps_its_tasks_and_counts_as_the_fullest),
 		cmocka_unit_test(packed_tasks_are_not_rebalanced),
 	};
 

@@ -22,7 +22,8 @@ static int parse(const char *line, struct cli *cli, struct sw_error *err)
 	assert_non_null(c);
 	memset(cli, 0, sizeof *cli);
 	rc = cli_parse(cli, c, argc - n_words, argv + n_words, err);
-	for (size_t i = 0; i < cli->n_options; i++) /* the values point into argv */
+	/* Copy the values, because they point into argv, which is about to be freed. */
+	for (size_t i = 0; i < cli->n_options; i++)
 		cli->options[i].value = strdup(cli->options[i].value);
 	sw_strv_free(argv);
 	return rc;
@@ -35,7 +36,7 @@ static void free_cli(struct cli *cli)
 	cli_fini(cli);
 }
 
-static void options_after_the_container_command_belong_to_that_command(void **state)
+static void exec_does_not_parse_the_options_of_the_command_it_runs(void **state)
 {
 	struct cli cli;
 	struct sw_error err;
@@ -95,7 +96,7 @@ static void global_options_are_parsed_even_if_there_is_no_command(void **state)
 	cli_fini(&cli);
 }
 
-static void leading_options_are_counted_with_their_values(void **state)
+static void the_words_before_the_command_name_are_counted(void **state)
 {
 	static const struct {
 		const char *line;
@@ -116,14 +117,14 @@ static void leading_options_are_counted_with_their_values(void **state)
 
 static void short_options_have_several_forms(void **state)
 {
-	static const char *const lines[] = {"-q -f name=a", "-qf name=a", "-qfname=a", "-qf=name=a",
-					    "-q=true -f=name=a"};
+	static const char *const spellings[] = {"-q -f name=a", "-qf name=a", "-qfname=a",
+						"-qf=name=a", "-q=true -f=name=a"};
 	struct cli cli;
 	struct sw_error err;
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(lines); i++) {
-		sw_autofree char *line = sw_asprintf("service ls %s", lines[i]);
+	for (size_t i = 0; i < SW_COUNT(spellings); i++) {
+		sw_autofree char *line = sw_asprintf("service ls %s", spellings[i]);
 
 		assert_int_equal(parse(line, &cli, &err), 0);
 		assert_true(cli_flag(&cli, "quiet"));
@@ -141,9 +142,8 @@ static void short_options_have_several_forms(void **state)
 
 static void each_command_takes_as_many_arguments_as_its_usage_says(void **state)
 {
-	enum {
-		MANY_ARGS = 16
-	}; /* a command whose usage has "..." must accept at least this many */
+	/* A command whose usage contains "..." must accept at least this many arguments. */
+	enum { MANY_ARGS = 16 };
 	unsigned n_mismatches = 0;
 
 	(void)state;
@@ -226,11 +226,11 @@ static void short_options_use_the_same_letters_as_docker(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(options_after_the_container_command_belong_to_that_command),
+		cmocka_unit_test(exec_does_not_parse_the_options_of_the_command_it_runs),
 		cmocka_unit_test(options_can_be_repeated_and_invalid_lines_are_refused),
 		cmocka_unit_test(options_may_follow_an_argument),
 		cmocka_unit_test(global_options_are_parsed_even_if_there_is_no_command),
-		cmocka_unit_test(leading_options_are_counted_with_their_values),
+		cmocka_unit_test(the_words_before_the_command_name_are_counted),
 		cmocka_unit_test(short_options_have_several_forms),
 		cmocka_unit_test(each_command_takes_as_many_arguments_as_its_usage_says),
 		cmocka_unit_test(short_options_use_the_same_letters_as_docker),
