@@ -1,4 +1,7 @@
-/* Collects the reports of this manager's agents and sends them to the leader in batches. */
+/*
+ * Sends batches of agents' reports to the leader and, on the leader, receives them. The leader acts
+ * on the reports in its next pass (round of decisions).
+ */
 #include "manager/internal.h"
 
 #include "base/clock.h"
@@ -19,20 +22,20 @@ static void apply_reports(struct manager *m, const Pb__StatusBatch *batch)
 		const Pb__NodeReport *r = batch->nodes[i];
 
 		leader_record_heartbeat(m->leader, r->node_id, now_ms);
-		leader_record_applied(m->leader, r->node_id, r->applied_index);
+		leader_record_applied_index(m->leader, r->node_id, r->applied_index);
 		if (r->description != NULL)
 			leader_record_description(m->leader, r->node_id, r->description);
 		for (size_t k = 0; k < r->n_statuses; k++)
 			leader_record_status(m->leader, r->node_id, r->statuses[k]);
 	}
 	if (leader_has_work(m->leader))
-		sw_later_schedule(&m->pass);
-	else if (leader_is_batching(m->leader))
+		sw_later_schedule(&m->next_pass);
+	else if (leader_has_held_reports(m->leader))
 		manager_arm_pass_timer(m);
 }
 
 /* Handles the Status call, which delivers another manager's batch to the leader. */
-void batches_on_status(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
+void batches_on_status_request(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	struct manager *m = arg;
 	Pb__StatusReply reply = PB__STATUS_REPLY__INIT;
@@ -66,7 +69,7 @@ static void batch_finish(struct pending_batch *p, int rc, uint64_t leader_index)
 	free(p);
 }
 
-static void batch_on_deferred(void *arg, int rc)
+static void batch_finish_deferred(void *arg, int rc)
 {
 	struct pending_batch *p = arg;
 
@@ -94,7 +97,7 @@ void batches_on_leader_changed(struct manager *m)
 	copy = sw_new(struct pending_batch);
 	*copy = *abandoned;
 	abandoned->cb = NULL;
-	manager_defer(m, batch_on_deferred, copy, SW_EUNAVAIL);
+	manager_defer(m, batch_finish_deferred, copy, SW_EUNAVAIL);
 }
 
 void batches_send(void *arg, const Pb__StatusBatch *batch,
@@ -102,20 +105,21 @@ void batches_send(void *arg, const Pb__StatusBatch *batch,
 {
 	struct manager *m = arg;
 	struct sw_error err = {0};
-	const struct link *leader = links_find_leader(m, &err);
+	const struct link *leader_link = links_find_leader(m, &err);
 	struct pending_batch *p = sw_new(struct pending_batch);
 	Pb__StatusBatch with_digest = *batch;
 
 	*p = (struct pending_batch){m, cb, cb_arg};
 	if (m->leading)
 		apply_reports(m, batch);
-	if (leader == NULL) {
-		manager_defer(m, batch_on_deferred, p, err.code);
+	/* There is no link if this manager is the leader (err.code is 0), or if it knows of none. */
+	if (leader_link == NULL) {
+		manager_defer(m, batch_finish_deferred, p, err.code);
 		return;
 	}
 	m->pending_batch = p;
 	with_digest.index = store_index(m->store);
 	with_digest.digest = store_digest(m->store);
-	rpc_unary(leader->channel, &raft_methods[RAFT_STATUS], &with_digest.base, BATCH_TIMEOUT_MS,
-		  batch_on_reply, p);
+	rpc_unary(leader_link->channel, &raft_methods[RAFT_STATUS], &with_digest.base,
+		  BATCH_TIMEOUT_MS, batch_on_reply, p);
 }

@@ -59,7 +59,10 @@ static int load_subject(struct manager *m, const char *cert, struct sw_error *er
 
 /* ---- expired certificates ---- */
 
-/* A search for the private key of this node's trusted root CA. The key is in the cluster's row. */
+/*
+ * A search for the private key of the root CA that this node trusts. The key is in the cluster's
+ * row, that is, the Pb__Cluster object in the replicated state.
+ */
 struct root_search {
 	const char *ca_pem;   /* the text of ca.pem, which begins with the trusted root */
 	Pb__Cluster *cluster; /* the result, or NULL */
@@ -71,14 +74,14 @@ static bool root_search_matches(const struct root_search *search, const Pb__Clus
 	       strncmp(search->ca_pem, (const char *)c->ca_cert.data, c->ca_cert.len) == 0;
 }
 
-static void search_on_entry(void *arg, uint64_t index, const uint8_t *data, size_t n)
+static void root_search_on_entry(void *arg, uint64_t index, const uint8_t *data, size_t n)
 {
 	struct root_search *search = arg;
-	Pb__Command *entry = msg_unpack(&pb__command__descriptor, data, n);
+	Pb__Command *command = msg_unpack(&pb__command__descriptor, data, n);
 
 	(void)index;
-	for (size_t i = 0; entry != NULL && i < entry->n_rows && search->cluster == NULL; i++) {
-		const Pb__Row *row = entry->rows[i];
+	for (size_t i = 0; command != NULL && i < command->n_rows && search->cluster == NULL; i++) {
+		const Pb__Row *row = command->rows[i];
 		Pb__Cluster *c = NULL;
 
 		if (row->kind == PB__KIND__KIND_CLUSTER && row->object.len > 0)
@@ -87,7 +90,7 @@ static void search_on_entry(void *arg, uint64_t index, const uint8_t *data, size
 			search->cluster = take_ptr(&c);
 		msg_free(c != NULL ? &c->base : NULL);
 	}
-	msg_free(entry != NULL ? &entry->base : NULL);
+	msg_free(command != NULL ? &command->base : NULL);
 }
 
 /*
@@ -102,7 +105,7 @@ static Pb__Cluster *find_cluster_with_trusted_root(const struct manager *m, cons
 
 	if (c != NULL && root_search_matches(&search, c))
 		return msg_clone_of(Pb__Cluster, c);
-	cons_for_each_unapplied(m->cons, search_on_entry, &search);
+	cons_for_each_unapplied(m->cons, root_search_on_entry, &search);
 	return search.cluster;
 }
 
@@ -133,10 +136,10 @@ static int extend_certificate(struct manager *m, const char *ca_pem, char **cert
 int certificate_load(struct manager *m, struct sw_error *err)
 {
 	sw_autofree char *cert = NULL;
-	sw_autofree char *ca = NULL;
+	sw_autofree char *ca_pem = NULL;
 	struct sw_error extend_err;
 	char *key = NULL;
-	int rc = read_identity(m, &cert, &key, &ca, err);
+	int rc = read_identity(m, &cert, &key, &ca_pem, err);
 
 	if (rc == 0)
 		rc = load_subject(m, cert, err);
@@ -145,19 +148,20 @@ int certificate_load(struct manager *m, struct sw_error *err)
 	 * here (on a new manager, for example), the agent gets a certificate from another manager.
 	 */
 	if (rc == 0 && m->cons != NULL && !pki_is_valid_at(&m->cert, sw_wall_ms()) &&
-	    extend_certificate(m, ca, &cert, &extend_err) != 0)
+	    extend_certificate(m, ca_pem, &cert, &extend_err) != 0)
 		sw_warn("certificate has expired", SW_ERR(&extend_err));
 	if (rc == 0 && m->tls == NULL) {
-		m->tls = rpc_tls_new(cert, key, ca, err);
+		m->tls = rpc_tls_new(cert, key, ca_pem, err);
 		rc = m->tls != NULL ? 0 : err->code;
 	} else if (rc == 0) {
-		rc = rpc_tls_renew(m->tls, cert, key, ca, err);
+		rc = rpc_tls_renew(m->tls, cert, key, ca_pem, err);
 	}
 	if (key != NULL)
 		pki_free_secret(key);
 	return rc;
 }
 
+/* Encrypts the Raft log's key file, if autolock has been turned on. */
 void certificate_encrypt_raft_key(struct manager *m)
 {
 	SW_ALLOW_BLOCKING(); /* writes one small file, and only if it is not encrypted yet */

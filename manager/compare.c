@@ -42,16 +42,16 @@ static void report_divergence(struct manager *m, uint64_t node_id, uint64_t inde
 void compare_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *batch)
 {
 	if (batch->index == store_index(m->store) && batch->digest == store_digest(m->store))
-		omap_remove(&m->diverged, omap_id(node_id)); /* the states agree again */
+		omap_remove(&m->diverged_nodes, omap_id(node_id)); /* the states agree again */
 	if (!store_digest_differs(m->store, batch->index, batch->digest) ||
-	    omap_has(&m->diverged, omap_id(node_id)))
+	    omap_has(&m->diverged_nodes, omap_id(node_id)))
 		return;
-	omap_set(&m->diverged, omap_id(node_id), m);
+	omap_set(&m->diverged_nodes, omap_id(node_id), m);
 	report_divergence(m, node_id, batch->index);
 }
 
 void forget_diverged_managers(struct manager *m)
 {
-	omap_fini(&m->diverged);
-	m->diverged = (struct omap){0};
+	omap_fini(&m->diverged_nodes);
+	m->diverged_nodes = (struct omap){0};
 }

@@ -68,7 +68,7 @@ struct manager {
 	struct sw_histogram proposal_latency;   /* covers only our own proposals */
 
 	struct store_watcher watcher;
-	struct sw_later pass;           /* runs the leader's next pass */
+	struct sw_later next_pass;      /* runs the leader's next pass */
 	struct sw_later members_update; /* runs after a change to the Raft configuration */
 	struct sw_timer pass_timer;     /* fires when the leader's next pass is due */
 	struct sw_later run_deferred;   /* runs the callbacks in `deferred` */
@@ -91,10 +91,10 @@ struct manager {
 	bool joining, removing_member, membership_closed;
 
 	struct restart_turns
-		turns;          /* leader only: which manager may restart next after an upgrade */
-	struct omap diverged;   /* (node ID, 0): managers already reported as diverged */
-	struct sw_list probes;  /* probes of hosts that miss heartbeats */
-	struct sw_strmap zones; /* name -> struct sw_zone */
+		turns; /* leader only: which manager may restart next after an upgrade */
+	struct omap diverged_nodes; /* (node ID, 0): managers already reported as diverged */
+	struct sw_list probes;      /* probes of hosts that miss heartbeats */
+	struct sw_strmap zones;     /* name -> struct sw_zone */
 	void (*close_cb)(void *);
 	void *close_arg;
 };
@@ -196,7 +196,7 @@ void hosts_close(struct manager *m);
 
 /* batches.c */
 /** Handles Raft.Status, in which another manager forwards a batch of agents' reports. */
-void batches_on_status(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg);
+void batches_on_status_request(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg);
 /**
  * Abandons the batch that is in flight to the former leader, because the call may hang and delay
  * the nodes' heartbeats.

@@ -28,7 +28,7 @@ const struct rpc_method raft_methods[] = {
 		       RPC_ANY_MANAGER, membership_on_join},
 	[RAFT_STATUS] = {"/swarm.v1.Raft/Status", &pb__status_batch__descriptor,
 			 &pb__status_reply__descriptor, RPC_UNARY, RPC_ROLE_MANAGER,
-			 RPC_ANY_MANAGER, batches_on_status},
+			 RPC_ANY_MANAGER, batches_on_status_request},
 	{0},
 };
 

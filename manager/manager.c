@@ -142,7 +142,7 @@ int64_t manager_wall_ms(void *arg)
 static void schedule_pass_if_needed(struct manager *m)
 {
 	if (leader_has_work(m->leader) && !m->closer.closing)
-		sw_later_schedule(&m->pass);
+		sw_later_schedule(&m->next_pass);
 }
 
 void manager_arm_pass_timer(struct manager *m)
@@ -188,7 +188,7 @@ static void run_pass(struct manager *m)
 
 static void manager_on_pass(struct sw_later *l)
 {
-	run_pass(container_of(l, struct manager, pass));
+	run_pass(container_of(l, struct manager, next_pass));
 }
 
 static void manager_on_pass_timer(struct sw_timer *t)
@@ -563,13 +563,13 @@ static void create_components(struct manager *m)
 		.store = m->store,
 		.loop = m->loop,
 		.report = batches_send,
-		.manager_addresses = membership_addresses,
+		.get_manager_addresses = membership_addresses,
 		.arg = m,
 	};
 	const struct ca_env ca_env = {
 		.store = m->store,
 		.proposer = proposer,
-		.manager_addresses = membership_addresses,
+		.get_manager_addresses = membership_addresses,
 		.arg = m,
 	};
 
@@ -623,7 +623,7 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 	m->store = store_new();
 	m->leader = leader_new(m->store, sw_rand_seed());
 	leader_set_time_zone_source(m->leader, zones_get, m);
-	sw_later_init(&m->pass, loop, &m->closer, manager_on_pass);
+	sw_later_init(&m->next_pass, loop, &m->closer, manager_on_pass);
 	sw_later_init(&m->run_deferred, loop, &m->closer, manager_on_run_deferred);
 	sw_later_init(&m->members_update, loop, &m->closer, manager_on_members_update);
 	sw_timer_init(&m->pass_timer, loop, &m->closer, manager_on_pass_timer);
@@ -684,7 +684,7 @@ static void cons_on_closed(void *arg)
 
 	manager_on_run_deferred(&m->run_deferred);
 	store_unwatch(m->store, &m->watcher);
-	sw_later_close(&m->pass);
+	sw_later_close(&m->next_pass);
 	sw_later_close(&m->run_deferred);
 	sw_later_close(&m->members_update);
 	sw_timer_close(&m->pass_timer);

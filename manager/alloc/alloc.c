@@ -166,17 +166,18 @@ void allocator_on_change(struct allocator *a, const struct store_change *c)
 
 void allocator_reset(struct allocator *a)
 {
-	static const Pb__Kind order[] = {PB__KIND__KIND_NETWORK, PB__KIND__KIND_SERVICE,
-					 PB__KIND__KIND_TASK, PB__KIND__KIND_NODE};
+	static const Pb__Kind ordered_kinds[] = {PB__KIND__KIND_NETWORK, PB__KIND__KIND_SERVICE,
+						 PB__KIND__KIND_TASK, PB__KIND__KIND_NODE};
 
 	allocator_clear(a);
 	a->next_node_number = 1;
-	for (size_t i = 0; i < SW_COUNT(order); i++) {
+	for (size_t i = 0; i < SW_COUNT(ordered_kinds); i++) {
 		struct store_iter it = {0};
 
 		for (const struct store_object *object;
-		     (object = store_next(a->store, order[i], &it)) != NULL;) {
-			struct store_change c = {.kind = order[i], .id = object->id, .new = object};
+		     (object = store_next(a->store, ordered_kinds[i], &it)) != NULL;) {
+			struct store_change c = {
+				.kind = ordered_kinds[i], .id = object->id, .new = object};
 
 			allocator_on_change(a, &c);
 		}
@@ -206,40 +207,40 @@ static uint32_t allocate_vni(struct allocator *a)
 
 static void allocate_network(struct allocator *a, struct store_tx *tx, uint64_t id)
 {
-	const Pb__Network *old = store_tx_get(tx, PB__KIND__KIND_NETWORK, id);
+	const Pb__Network *current = store_tx_get(tx, PB__KIND__KIND_NETWORK, id);
 	const Pb__IpamConfig *ipam;
 	struct in_addr gateway;
 	Pb__Network *n;
 	uint32_t subnet;
-	unsigned prefix;
+	unsigned prefix_len;
 
-	if (old == NULL || old->prefix_len != 0 || !network_uses_subnet(old->spec))
+	if (current == NULL || current->prefix_len != 0 || !network_uses_subnet(current->spec))
 		return;
-	ipam = old->spec->n_ipam > 0 ? old->spec->ipam[0] : NULL;
+	ipam = current->spec->n_ipam > 0 ? current->spec->ipam[0] : NULL;
 	if (ipam != NULL && ipam->subnet[0] != 0) {
-		if (cidr_parse(ipam->subnet, &subnet, &prefix, NULL) != 0)
+		if (cidr_parse(ipam->subnet, &subnet, &prefix_len, NULL) != 0)
 			return; /* the API has already validated the subnet */
-	} else if (subnet_choose(a, tx, &subnet, &prefix, NULL) != 0) {
+	} else if (subnet_choose(a, tx, &subnet, &prefix_len, NULL) != 0) {
 		return; /* the tasks on this network will report the failure */
 	}
 	n = store_tx_edit(tx, PB__KIND__KIND_NETWORK, id);
 	n->subnet = subnet;
-	n->prefix_len = prefix;
+	n->prefix_len = prefix_len;
 	n->gateway = subnet + 1;
 	if (ipam != NULL && inet_pton(AF_INET, ipam->gateway, &gateway) == 1)
 		n->gateway = ntohl(gateway.s_addr);
 	if (sw_is_empty(n->spec->driver) || sw_streq(n->spec->driver, "overlay"))
 		n->vni = allocate_vni(a);
-	address_map_add(a, id, subnet, prefix, n->gateway);
+	address_map_add(a, id, subnet, prefix_len, n->gateway);
 	if (has_explicit_subnet(n->spec))
 		allocator_reserve_claims(a, tx, id);
 }
 
 static void allocate_node_number(struct allocator *a, struct store_tx *tx, uint64_t id)
 {
-	const Pb__Node *old = store_tx_get(tx, PB__KIND__KIND_NODE, id);
+	const Pb__Node *current = store_tx_get(tx, PB__KIND__KIND_NODE, id);
 
-	if (old == NULL || old->number != 0)
+	if (current == NULL || current->number != 0)
 		return;
 	/*
 	 * Tries each number from 1 to NODE_NUMBER_MAX, starting at next_node_number and wrapping
@@ -308,7 +309,7 @@ static int allocate_addresses(struct allocator *a, const struct store_tx *tx,
 	for (size_t i = 0; i < spec->n_networks; i++) {
 		uint64_t network_id = spec->networks[i]->network_id;
 		const Pb__Network *n = store_tx_get(tx, PB__KIND__KIND_NETWORK, network_id);
-		Pb__TaskNetwork *attachment;
+		Pb__TaskNetwork *task_network;
 		uint32_t address;
 
 		if (n == NULL)
@@ -319,11 +320,11 @@ static int allocate_addresses(struct allocator *a, const struct store_tx *tx,
 		address = allocate_task_address(a, n, spec->networks[i], t, err);
 		if (address == 0)
 			return SW_EFULL;
-		attachment = sw_new(Pb__TaskNetwork);
-		pb__task_network__init(attachment);
-		attachment->network_id = network_id;
-		attachment->address = address;
-		msg_add(&t->networks, &t->n_networks, attachment);
+		task_network = sw_new(Pb__TaskNetwork);
+		pb__task_network__init(task_network);
+		task_network->network_id = network_id;
+		task_network->address = address;
+		msg_add(&t->networks, &t->n_networks, task_network);
 		if (!has_vip_if_needed(service, network_id))
 			return sw_fail(
 				err, SW_EFULL,
@@ -343,14 +344,14 @@ static void release_addresses(struct allocator *a, Pb__Task *t)
 
 static void allocate_task(struct allocator *a, struct store_tx *tx, uint64_t id)
 {
-	const Pb__Task *old = store_tx_get(tx, PB__KIND__KIND_TASK, id);
+	const Pb__Task *current = store_tx_get(tx, PB__KIND__KIND_TASK, id);
 	const Pb__Revision *revision;
 	struct sw_error err = {0};
 	Pb__Task *t;
 
-	if (old == NULL || !needs_allocation(old))
+	if (current == NULL || !needs_allocation(current))
 		return;
-	revision = store_tx_get(tx, PB__KIND__KIND_REVISION, old->revision_id);
+	revision = store_tx_get(tx, PB__KIND__KIND_REVISION, current->revision_id);
 	if (revision == NULL || revision->task == NULL)
 		return;
 	t = store_tx_edit(tx, PB__KIND__KIND_TASK, id);
@@ -414,9 +415,9 @@ bool allocator_run(struct allocator *a, struct store_tx *tx, uint64_t max_rows)
 		 * Tasks that could not get an address are retried only when an address may have
 		 * become available.
 		 */
-		bool retry = steps[k].kind != PB__KIND__KIND_TASK || a->should_retry_tasks;
+		bool should_retry = steps[k].kind != PB__KIND__KIND_TASK || a->should_retry_tasks;
 		sw_autofree uint64_t *ids =
-			collect_candidates(tx, steps[k].kind, retry ? waiting[k] : NULL, &n);
+			collect_candidates(tx, steps[k].kind, should_retry ? waiting[k] : NULL, &n);
 
 		for (size_t i = 0; i < n; i++) {
 			if (steps[k].kind == PB__KIND__KIND_TASK &&

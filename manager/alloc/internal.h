@@ -31,6 +31,10 @@ struct address_map {
 	uint32_t next_offset;
 };
 
+/*
+ * An omap is an ordered map whose keys are pairs of integers. Below, an omap whose comment has no
+ * "->" is used as a set: its values are arbitrary non-NULL pointers.
+ */
 struct allocator {
 	struct store *store;
 	struct omap address_maps;     /* (network ID, 0) -> struct address_map */
@@ -41,7 +45,7 @@ struct allocator {
 	struct omap waiting_services; /* (service ID, 0): services that need ports or virtual IPs */
 	struct omap node_numbers;     /* (node number, 0): the numbers in use */
 	struct omap waiting_nodes;    /* (node ID, 0): nodes without a number */
-	struct omap routes;           /* (address << 8 | prefix, node ID): the hosts' routes */
+	struct omap routes;           /* (address << 8 | prefix_len, node ID): nodes' routes */
 	/* a resource has become available, so the next allocator_run retries waiting tasks */
 	bool should_retry_tasks;
 	uint32_t next_vni, next_node_number;
@@ -55,7 +59,7 @@ struct address_map *address_map_get(const struct allocator *a, uint64_t network_
  */
 struct address_map *address_map_ensure(struct allocator *a, uint64_t network_id);
 struct address_map *address_map_add(struct allocator *a, uint64_t network_id, uint32_t subnet,
-				    unsigned prefix, uint32_t gateway);
+				    unsigned prefix_len, uint32_t gateway);
 void address_map_remove(struct allocator *a, uint64_t network_id);
 /** Allocates a free address. Returns 0 if there is none. */
 uint32_t address_map_allocate_any(struct address_map *map);
@@ -87,18 +91,18 @@ uint32_t allocator_claimed_address(const Pb__NetworkAttachment *attachment, uint
 
 /** Chooses a free subnet from the cluster's address pools. Returns SW_EFULL if there is none. */
 int subnet_choose(const struct allocator *a, const struct store_tx *tx, uint32_t *ret_subnet,
-		  unsigned *ret_prefix, struct sw_error *err);
+		  unsigned *ret_prefix_len, struct sw_error *err);
 /**
  * Returns a node that has a route overlapping the subnet, or NULL if there is none. The route is
- * stored in *ret_route and *ret_prefix.
+ * stored in *ret_route and *ret_prefix_len.
  */
 const Pb__Node *subnet_find_overlapping_route(const struct allocator *a, uint32_t subnet,
-					      unsigned prefix, uint32_t *ret_route,
-					      unsigned *ret_prefix);
+					      unsigned prefix_len, uint32_t *ret_route,
+					      unsigned *ret_prefix_len);
 /** Adds the node's routes to a->routes or, if `present` is false, removes them. `n` may be NULL. */
 void subnet_track_routes(struct allocator *a, const Pb__Node *n, bool present);
 /** Returns a network that overlaps the subnet, or NULL. */
 const Pb__Network *subnet_find_overlapping_network(const struct allocator *a, uint32_t subnet,
-						   unsigned prefix);
+						   unsigned prefix_len);
 /** Whether the network's driver is one that uses a subnet. */
 bool network_uses_subnet(const Pb__NetworkSpec *spec);

@@ -15,6 +15,7 @@
 
 enum { MAX_CLAIMS = 4096 }; /* per service and network */
 
+/* An ingress port is published on every node; a host-mode port only on the nodes that run a task. */
 static bool is_ingress(const Pb__PortConfig *p)
 {
 	return p->mode == PB__PUBLISH_MODE__PUBLISH_INGRESS;
@@ -99,18 +100,18 @@ static bool vips_need_update(const struct store *store, const struct store_tx *t
 
 uint32_t allocator_claimed_address(const Pb__NetworkAttachment *attachment, uint32_t slot)
 {
-	struct in_addr in;
+	struct in_addr parsed;
 
 	if (sw_is_empty(attachment->ipv4_address) ||
-	    inet_pton(AF_INET, attachment->ipv4_address, &in) != 1)
+	    inet_pton(AF_INET, attachment->ipv4_address, &parsed) != 1)
 		return 0;
-	return ntohl(in.s_addr) + (slot > 0 ? slot - 1 : 0);
+	return ntohl(parsed.s_addr) + (slot > 0 ? slot - 1 : 0);
 }
 
 /* The number of addresses that a service claims, starting at ipv4_address: one per replica. */
-static uint64_t n_claims(const Pb__ServiceSpec *s)
+static uint64_t n_claims(const Pb__ServiceSpec *spec)
 {
-	return s->replicas < MAX_CLAIMS ? s->replicas : MAX_CLAIMS;
+	return spec->replicas < MAX_CLAIMS ? spec->replicas : MAX_CLAIMS;
 }
 
 /* Reserves or releases the service's claims in one network, or in all if `network_id` is 0. */
@@ -188,6 +189,7 @@ static bool still_requests_port(const Pb__Service *s, const Pb__PortConfig *assi
 	return false;
 }
 
+/* Marks the service's ports, virtual IPs and claims as in use or as free. `s` may be NULL. */
 static void mark_service(struct allocator *a, const Pb__Service *s, bool in_use)
 {
 	if (s == NULL)
@@ -344,7 +346,7 @@ static bool can_update_vips(struct allocator *a, const Pb__Service *s)
 		address = address_map_allocate_any(map);
 		if (address == 0)
 			continue;
-		address_map_set_used(map, address, false);
+		address_map_set_used(map, address, false); /* it was only a trial allocation */
 		return true;
 	}
 	for (size_t i = 0; i < s->n_vips; i++)
@@ -355,10 +357,10 @@ static bool can_update_vips(struct allocator *a, const Pb__Service *s)
 
 void allocate_service(struct allocator *a, struct store_tx *tx, uint64_t id)
 {
-	const Pb__Service *old = store_tx_get(tx, PB__KIND__KIND_SERVICE, id);
-	bool should_update_ports = old != NULL && ports_need_update(old);
-	bool should_update_vips =
-		old != NULL && vips_need_update(a->store, tx, old) && can_update_vips(a, old);
+	const Pb__Service *current = store_tx_get(tx, PB__KIND__KIND_SERVICE, id);
+	bool should_update_ports = current != NULL && ports_need_update(current);
+	bool should_update_vips = current != NULL && vips_need_update(a->store, tx, current) &&
+				  can_update_vips(a, current);
 	Pb__Service *s;
 
 	if (!should_update_ports && !should_update_vips)
@@ -376,7 +378,7 @@ void allocate_service(struct allocator *a, struct store_tx *tx, uint64_t id)
  * Whether the service's removal is already committed, in which case its ports will soon be free. A
  * removal in the current transaction does not count.
  */
-static bool is_being_removed(const struct allocator *a, const Pb__Service *s)
+static bool is_removal_committed(const struct allocator *a, const Pb__Service *s)
 {
 	const Pb__Service *committed = store_service(a->store, s->id);
 
@@ -398,16 +400,16 @@ static int check_host_mode_ports(const struct allocator *a, const struct store_t
 
 		for (size_t i = 0; s != NULL && s->id != service_id && i < s->spec->n_ports; i++)
 			if (!is_ingress(s->spec->ports[i]) && is_same_port(s->spec->ports[i], p))
-				return sw_fail(err,
-					       is_being_removed(a, s) ? SW_EUNAVAIL : SW_EPRECOND,
-					       "port %u is %s published in host mode by service "
-					       "%s%s: it can't also be published on every node",
-					       p->published, s->removing ? "still" : "already",
-					       s->spec->name,
-					       is_being_removed(a, s) ? ", which is being removed"
-					       : s->removing ? ", which must first be removed by a "
-							       "separate deployment"
-							     : "");
+				return sw_fail(
+					err, is_removal_committed(a, s) ? SW_EUNAVAIL : SW_EPRECOND,
+					"port %u is %s published in host mode by service "
+					"%s%s: it can't also be published on every node",
+					p->published, s->removing ? "still" : "already",
+					s->spec->name,
+					is_removal_committed(a, s) ? ", which is being removed"
+					: s->removing ? ", which must first be removed by a "
+							"separate deployment"
+						      : "");
 	}
 	return 0;
 }
@@ -454,10 +456,10 @@ int allocator_check_ports(const struct allocator *a, const struct store_tx *tx, 
  */
 static const Pb__ServiceSpec *find_port_conflict(struct omap *ingress_ports,
 						 struct omap *host_mode_ports,
-						 const Pb__ServiceSpec *s, uint32_t *ret_port)
+						 const Pb__ServiceSpec *spec, uint32_t *ret_port)
 {
-	for (size_t i = 0; i < s->n_ports; i++) {
-		const Pb__PortConfig *p = s->ports[i];
+	for (size_t i = 0; i < spec->n_ports; i++) {
+		const Pb__PortConfig *p = spec->ports[i];
 		struct omap_key key = omap_id(port_key(p->protocol, p->published));
 		const Pb__ServiceSpec *other = omap_get(ingress_ports, key);
 
@@ -467,29 +469,30 @@ static const Pb__ServiceSpec *find_port_conflict(struct omap *ingress_ports,
 		if (other == NULL && is_ingress(p))
 			other = omap_get(host_mode_ports, key);
 		*ret_port = p->published;
-		if (other != NULL && other != s)
+		if (other != NULL && other != spec)
 			return other;
-		omap_set(is_ingress(p) ? ingress_ports : host_mode_ports, key, (void *)s);
+		omap_set(is_ingress(p) ? ingress_ports : host_mode_ports, key, (void *)spec);
 	}
 	return NULL;
 }
 
 /* Like find_port_conflict, but for claimed addresses. */
-static const Pb__ServiceSpec *find_address_conflict(struct omap *claims, const Pb__ServiceSpec *s,
-						    uint32_t *ret_address)
+static const Pb__ServiceSpec *
+find_address_conflict(struct omap *claims, const Pb__ServiceSpec *spec, uint32_t *ret_address)
 {
-	for (size_t i = 0; s->task != NULL && i < s->task->n_networks; i++) {
-		const Pb__NetworkAttachment *attachment = s->task->networks[i];
+	for (size_t i = 0; spec->task != NULL && i < spec->task->n_networks; i++) {
+		const Pb__NetworkAttachment *attachment = spec->task->networks[i];
 
 		for (uint32_t slot = 1;
-		     allocator_claimed_address(attachment, 1) != 0 && slot <= n_claims(s); slot++) {
+		     allocator_claimed_address(attachment, 1) != 0 && slot <= n_claims(spec);
+		     slot++) {
 			const Pb__ServiceSpec *other;
 
 			*ret_address = allocator_claimed_address(attachment, slot);
 			other = omap_set(claims,
 					 omap_pair(sw_hash_str(attachment->name), *ret_address),
-					 (void *)s);
-			if (other != NULL && other != s)
+					 (void *)spec);
+			if (other != NULL && other != spec)
 				return other;
 		}
 	}
@@ -555,7 +558,7 @@ static int check_claim(const struct allocator *a, const struct store_tx *tx, uin
 	struct in_addr parsed_gateway;
 	uint64_t count = n_claims(spec) > 0 ? n_claims(spec) : 1;
 	const Pb__Service *other;
-	unsigned prefix;
+	unsigned prefix_len;
 
 	if (first == 0)
 		return sw_fail(err, SW_EINVAL,
@@ -572,12 +575,12 @@ static int check_claim(const struct allocator *a, const struct store_tx *tx, uin
 			"service %s: ipv4_address can't be combined with start-first: the new "
 			"task would need the address that the old one still has",
 			spec->name);
-	if (ipam == NULL || cidr_parse(ipam->subnet, &subnet, &prefix, NULL) != 0)
+	if (ipam == NULL || cidr_parse(ipam->subnet, &subnet, &prefix_len, NULL) != 0)
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: ipv4_address requires network %s to have an explicit "
 			       "subnet (set one in the network's ipam section)",
 			       spec->name, attachment->name);
-	if (first <= subnet || first - subnet + count >= 1ULL << (32 - prefix))
+	if (first <= subnet || first - subnet + count >= 1ULL << (32 - prefix_len))
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: the address range starting at %s (for %u task%s) is "
 			       "not within subnet %s of network %s",

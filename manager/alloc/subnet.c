@@ -19,18 +19,18 @@ bool network_uses_subnet(const Pb__NetworkSpec *spec)
  * Gets the network's assigned subnet, or else the one that its spec requests. Returns false if
  * there is neither.
  */
-static bool get_subnet(const Pb__Network *n, uint32_t *ret_subnet, unsigned *ret_prefix)
+static bool get_subnet(const Pb__Network *n, uint32_t *ret_subnet, unsigned *ret_prefix_len)
 {
 	if (n->prefix_len == 0)
 		return n->spec->n_ipam > 0 && !sw_is_empty(n->spec->ipam[0]->subnet) &&
-		       cidr_parse(n->spec->ipam[0]->subnet, ret_subnet, ret_prefix, NULL) == 0;
+		       cidr_parse(n->spec->ipam[0]->subnet, ret_subnet, ret_prefix_len, NULL) == 0;
 	*ret_subnet = n->subnet;
-	*ret_prefix = n->prefix_len;
+	*ret_prefix_len = n->prefix_len;
 	return true;
 }
 
 const Pb__Network *subnet_find_overlapping_network(const struct allocator *a, uint32_t subnet,
-						   unsigned prefix)
+						   unsigned prefix_len)
 {
 	struct store_iter it = {0};
 
@@ -38,17 +38,17 @@ const Pb__Network *subnet_find_overlapping_network(const struct allocator *a, ui
 	     (object = store_next(a->store, PB__KIND__KIND_NETWORK, &it)) != NULL;) {
 		const Pb__Network *n = (const Pb__Network *)object;
 		uint32_t other_subnet;
-		unsigned other_prefix;
+		unsigned other_prefix_len;
 
-		if (get_subnet(n, &other_subnet, &other_prefix) &&
-		    cidr_overlaps(subnet, prefix, other_subnet, other_prefix))
+		if (get_subnet(n, &other_subnet, &other_prefix_len) &&
+		    cidr_overlaps(subnet, prefix_len, other_subnet, other_prefix_len))
 			return n;
 	}
 	return NULL;
 }
 
 static bool overlaps_subnet_assigned_in_tx(const struct store_tx *tx, uint32_t subnet,
-					   unsigned prefix)
+					   unsigned prefix_len)
 {
 	struct store_iter it = {0};
 	const struct store_object *object;
@@ -58,7 +58,7 @@ static bool overlaps_subnet_assigned_in_tx(const struct store_tx *tx, uint32_t s
 		const Pb__Network *n = (const Pb__Network *)object;
 
 		if (n != NULL && n->prefix_len != 0 &&
-		    cidr_overlaps(subnet, prefix, n->subnet, n->prefix_len))
+		    cidr_overlaps(subnet, prefix_len, n->subnet, n->prefix_len))
 			return true;
 	}
 	return false;
@@ -69,13 +69,13 @@ static bool overlaps_subnet_assigned_in_tx(const struct store_tx *tx, uint32_t s
 void subnet_track_routes(struct allocator *a, const Pb__Node *n, bool present)
 {
 	uint32_t address;
-	unsigned prefix;
+	unsigned prefix_len;
 
 	for (size_t i = 0; n != NULL && n->description != NULL && i < n->description->n_routes;
 	     i++) {
-		if (cidr_parse(n->description->routes[i], &address, &prefix, NULL) != 0)
+		if (cidr_parse(n->description->routes[i], &address, &prefix_len, NULL) != 0)
 			continue;
-		struct omap_key key = {(uint64_t)address << 8 | prefix, n->id};
+		struct omap_key key = {(uint64_t)address << 8 | prefix_len, n->id};
 
 		if (present)
 			omap_set(&a->routes, key, a);
@@ -85,18 +85,18 @@ void subnet_track_routes(struct allocator *a, const Pb__Node *n, bool present)
 }
 
 const Pb__Node *subnet_find_overlapping_route(const struct allocator *a, uint32_t subnet,
-					      unsigned prefix, uint32_t *ret_route,
-					      unsigned *ret_prefix)
+					      unsigned prefix_len, uint32_t *ret_route,
+					      unsigned *ret_prefix_len)
 {
 	struct omap_iter it = omap_begin(&a->routes);
 
 	while (omap_next(&it) != NULL) {
 		uint32_t route = (uint32_t)(it.key.first >> 8);
-		unsigned route_prefix = (unsigned)(it.key.first & 0xff);
+		unsigned route_prefix_len = (unsigned)(it.key.first & 0xff);
 
-		if (cidr_overlaps(subnet, prefix, route, route_prefix)) {
+		if (cidr_overlaps(subnet, prefix_len, route, route_prefix_len)) {
 			*ret_route = route;
-			*ret_prefix = route_prefix;
+			*ret_prefix_len = route_prefix_len;
 			return store_node(a->store, it.key.second);
 		}
 		/* Many nodes may share this route, so skip ahead to the next distinct route. */
@@ -110,39 +110,41 @@ const Pb__Node *subnet_find_overlapping_route(const struct allocator *a, uint32_
  * few thousand networks.
  */
 int subnet_choose(const struct allocator *a, const struct store_tx *tx, uint32_t *ret_subnet,
-		  unsigned *ret_prefix, struct sw_error *err)
+		  unsigned *ret_prefix_len, struct sw_error *err)
 {
 	const Pb__Cluster *c = store_cluster(a->store);
-	unsigned subnet_prefix =
+	unsigned subnet_prefix_len =
 		c != NULL && c->subnet_size != 0 ? c->subnet_size : CLUSTER_DEFAULT_SUBNET_SIZE;
 
 	for (size_t i = 0; c != NULL && i < c->n_address_pools; i++) {
-		uint32_t base, step = 1U << (32 - subnet_prefix), route;
-		unsigned pool_prefix, route_prefix;
+		uint32_t base, step = 1U << (32 - subnet_prefix_len), route;
+		unsigned pool_prefix_len, route_prefix_len;
 
-		if (cidr_parse(c->address_pools[i], &base, &pool_prefix, NULL) != 0)
+		if (cidr_parse(c->address_pools[i], &base, &pool_prefix_len, NULL) != 0)
 			continue;
 		for (uint64_t candidate = base;
-		     candidate < (uint64_t)base + (1ULL << (32 - pool_prefix)); candidate += step) {
+		     candidate < (uint64_t)base + (1ULL << (32 - pool_prefix_len));
+		     candidate += step) {
 			if (subnet_find_overlapping_network(a, (uint32_t)candidate,
-							    subnet_prefix) != NULL ||
-			    subnet_find_overlapping_route(a, (uint32_t)candidate, subnet_prefix,
-							  &route, &route_prefix) != NULL ||
-			    overlaps_subnet_assigned_in_tx(tx, (uint32_t)candidate, subnet_prefix))
+							    subnet_prefix_len) != NULL ||
+			    subnet_find_overlapping_route(a, (uint32_t)candidate, subnet_prefix_len,
+							  &route, &route_prefix_len) != NULL ||
+			    overlaps_subnet_assigned_in_tx(tx, (uint32_t)candidate,
+							   subnet_prefix_len))
 				continue;
 			*ret_subnet = (uint32_t)candidate;
-			*ret_prefix = subnet_prefix;
+			*ret_prefix_len = subnet_prefix_len;
 			return 0;
 		}
 	}
 	return sw_fail(err, SW_EFULL, "no free /%u subnet is left in the cluster's address pools",
-		       subnet_prefix);
+		       subnet_prefix_len);
 }
 
 /* Returns the name of an overlapping network in `tx` (other than `excluded_name`), or NULL. */
 static const char *find_overlapping_new_network(const struct store_tx *tx,
 						const char *excluded_name, uint32_t subnet,
-						unsigned prefix)
+						unsigned prefix_len)
 {
 	struct store_iter it = {0};
 	const struct store_object *object;
@@ -151,13 +153,13 @@ static const char *find_overlapping_new_network(const struct store_tx *tx,
 	while (store_tx_next_edit(tx, PB__KIND__KIND_NETWORK, &it, &id, &object)) {
 		const Pb__Network *n = (const Pb__Network *)object;
 		uint32_t other_subnet;
-		unsigned other_prefix;
+		unsigned other_prefix_len;
 
 		for (size_t i = 0; n != NULL && i < n->spec->n_ipam; i++)
 			if (!sw_streq(n->spec->name, excluded_name) &&
-			    cidr_parse(n->spec->ipam[i]->subnet, &other_subnet, &other_prefix,
+			    cidr_parse(n->spec->ipam[i]->subnet, &other_subnet, &other_prefix_len,
 				       NULL) == 0 &&
-			    cidr_overlaps(subnet, prefix, other_subnet, other_prefix))
+			    cidr_overlaps(subnet, prefix_len, other_subnet, other_prefix_len))
 				return n->spec->name;
 	}
 	return NULL;
@@ -170,29 +172,29 @@ static int check_subnet(const struct allocator *a, const struct store_tx *tx, co
 	const Pb__Node *node;
 	const char *other_name;
 	uint32_t subnet, route;
-	unsigned prefix, route_prefix;
-	int rc = cidr_parse(cidr, &subnet, &prefix, err);
+	unsigned prefix_len, route_prefix_len;
+	int rc = cidr_parse(cidr, &subnet, &prefix_len, err);
 
 	if (rc != 0) {
 		sw_wrap(err, "network %s", name);
 		return rc;
 	}
-	other = subnet_find_overlapping_network(a, subnet, prefix);
+	other = subnet_find_overlapping_network(a, subnet, prefix_len);
 	if (other != NULL && !sw_streq(other->spec->name, name))
 		return sw_fail(err, SW_EPRECOND,
 			       "network %s: subnet %s overlaps that of network %s", name, cidr,
 			       other->spec->name);
-	other_name = find_overlapping_new_network(tx, name, subnet, prefix);
+	other_name = find_overlapping_new_network(tx, name, subnet, prefix_len);
 	if (other_name != NULL)
 		return sw_fail(err, SW_EPRECOND,
 			       "network %s: subnet %s overlaps that of network %s", name, cidr,
 			       other_name);
-	node = subnet_find_overlapping_route(a, subnet, prefix, &route, &route_prefix);
+	node = subnet_find_overlapping_route(a, subnet, prefix_len, &route, &route_prefix_len);
 	if (node != NULL)
 		return sw_fail(err, SW_EPRECOND,
 			       "network %s: subnet %s overlaps the route to %s/%u on node %s: "
 			       "choose another subnet",
-			       name, cidr, allocator_format_ip(route).s, route_prefix,
+			       name, cidr, allocator_format_ip(route).s, route_prefix_len,
 			       node->description->hostname);
 	return 0;
 }
@@ -202,15 +204,15 @@ static int check_gateway(const char *name, const Pb__IpamConfig *ipam, struct sw
 {
 	uint32_t subnet, broadcast;
 	struct in_addr gateway;
-	unsigned prefix;
+	unsigned prefix_len;
 
 	if (sw_is_empty(ipam->gateway))
 		return 0;
-	if (sw_is_empty(ipam->subnet) || cidr_parse(ipam->subnet, &subnet, &prefix, NULL) != 0)
+	if (sw_is_empty(ipam->subnet) || cidr_parse(ipam->subnet, &subnet, &prefix_len, NULL) != 0)
 		return sw_fail(err, SW_EINVAL,
 			       "network %s: gateway %s was specified without a subnet", name,
 			       ipam->gateway);
-	broadcast = subnet | ~cidr_mask(prefix);
+	broadcast = subnet | ~cidr_mask(prefix_len);
 	if (inet_pton(AF_INET, ipam->gateway, &gateway) != 1 || ntohl(gateway.s_addr) <= subnet ||
 	    ntohl(gateway.s_addr) >= broadcast)
 		return sw_fail(err, SW_EINVAL,
@@ -257,20 +259,20 @@ void address_map_set_used(struct address_map *map, uint32_t address, bool used)
 	}
 	map->used[i / 64] |= 1ULL << (i % 64);
 	/*
-	 * The search position advances here, so that it is also up to date on Raft followers, which
-	 * may become the leader.
+	 * next_offset is updated here, rather than in address_map_allocate_any, so that it is also
+	 * up to date on Raft followers. They never allocate, but may become the leader.
 	 */
 	map->next_offset = i + 1;
 }
 
 struct address_map *address_map_add(struct allocator *a, uint64_t network_id, uint32_t subnet,
-				    unsigned prefix, uint32_t gateway)
+				    unsigned prefix_len, uint32_t gateway)
 {
 	struct address_map *map = sw_new(struct address_map);
 
 	map->network_id = network_id;
 	map->subnet = subnet;
-	map->size = 1U << (32 - prefix);
+	map->size = 1U << (32 - prefix_len);
 	map->used = sw_new_n(uint64_t, (map->size + 63) / 64);
 	map->claimed = sw_new_n(uint64_t, (map->size + 63) / 64);
 	map->next_offset = 2;

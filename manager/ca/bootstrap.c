@@ -33,7 +33,7 @@ static void add_cluster(struct store_tx *tx, const struct ca_bootstrap *bootstra
 		bootstrap->subnet_size != 0 ? bootstrap->subnet_size : CLUSTER_DEFAULT_SUBNET_SIZE;
 	c->vxlan_port = bootstrap->vxlan_port != 0 ? bootstrap->vxlan_port : DEFAULT_VXLAN_PORT;
 	cluster_set_defaults(c);
-	c->level = highest_supported_level;
+	c->level = highest_supported_level; /* the version of the data format */
 	c->ca_cert = copy_as_bytes(bootstrap->ca_cert);
 	c->ca_key = copy_as_bytes(bootstrap->ca_key);
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);

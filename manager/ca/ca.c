@@ -233,6 +233,7 @@ static int identify_node(struct ca *c, struct store_tx *tx, const struct rpc_pee
 
 	if (req->token[0] != 0) {
 		rc = check_token(c, req->token, ret_role, err);
+		/* The node must support the cluster's level (the version of its data format). */
 		if (rc == 0)
 			rc = level_check_program_not_too_old(req->level,
 							     store_cluster(c->env.store), err);
@@ -263,8 +264,8 @@ static int identify_node(struct ca *c, struct store_tx *tx, const struct rpc_pee
 }
 
 /*
- * Sets *ret_cert to the new certificate, followed by `cross_certs`: the cross-signed roots with
- * which a peer that still trusts an earlier root CA can verify it.
+ * Sets *ret_cert to the new certificate, followed by `cross_certs`: cross-signed root certificates,
+ * which let a peer verify the new certificate even if it still trusts an earlier root CA.
  */
 static int sign_certificate(struct ca *c, const Pb__IssueRequest *req, uint64_t node_id,
 			    Pb__NodeRole role, char **ret_cert, struct sw_error *err)
@@ -306,14 +307,14 @@ static void issuance_on_committed(void *arg, int rc, const struct sw_error *err)
 	issuance_finish(arg, rc != 0 ? err : NULL);
 }
 
-static void issuance_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void issuance_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s;
 	(void)status;
 	((struct issuance *)arg)->stream = NULL;
 }
 
-static const struct rpc_stream_ops issuance_ops = {.on_end = issuance_on_end};
+static const struct rpc_stream_ops issuance_ops = {.on_end = issuance_on_stream_end};
 
 /*
  * The node's manager_cert_signed_ms field lets admit_manager tell a newly promoted manager from a
@@ -362,7 +363,7 @@ static int issuance_prepare_reply(struct issuance *issuance, struct store_tx *tx
 		return rc;
 	ca_record_cert(store_tx_edit(tx, PB__KIND__KIND_NODE, issuance->reply.node_id), &subject,
 		       store_cluster(c->env.store)->ca_number);
-	char **managers = c->env.manager_addresses(c->env.arg);
+	char **managers = c->env.get_manager_addresses(c->env.arg);
 	for (size_t i = 0; managers != NULL && managers[i] != NULL; i++)
 		msg_add_str(&issuance->reply.managers, &issuance->reply.n_managers, managers[i]);
 	sw_strv_free(managers);
@@ -375,11 +376,11 @@ static int issuance_prepare_reply(struct issuance *issuance, struct store_tx *tx
  */
 static void warn_about_refusal(struct ca *c, const struct rpc_stream *s, const struct sw_error *err)
 {
-	int64_t now = c->env.proposer.wall_ms(c->env.proposer.arg);
+	int64_t now_ms = c->env.proposer.wall_ms(c->env.proposer.arg);
 
-	if (now >= c->last_warning_ms && now - c->last_warning_ms < WARNING_INTERVAL_MS)
+	if (now_ms >= c->last_warning_ms && now_ms - c->last_warning_ms < WARNING_INTERVAL_MS)
 		return;
-	c->last_warning_ms = now;
+	c->last_warning_ms = now_ms;
 	sw_warn("certificate request refused", SW_STR("peer", rpc_stream_peer(s)->address),
 		SW_ERR(err));
 }

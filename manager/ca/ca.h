@@ -23,7 +23,7 @@ struct ca_env {
 	/**
 	 * Returns the managers' addresses as host:port. The caller frees them with sw_strv_free.
 	 */
-	char **(*manager_addresses)(void *arg);
+	char **(*get_manager_addresses)(void *arg);
 	void *arg;
 };
 

@@ -88,7 +88,7 @@ static bool send_role(struct session *s)
 {
 	const Pb__Node *n = store_node(s->dispatch->env.store, s->node_id);
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
-	char **managers = s->dispatch->env.manager_addresses(s->dispatch->env.arg);
+	char **managers = s->dispatch->env.get_manager_addresses(s->dispatch->env.arg);
 	bool ok;
 
 	m.heartbeat_ms = cluster_heartbeat_ms(store_cluster(s->dispatch->env.store));

@@ -28,7 +28,7 @@ struct dispatch_env {
 	 * Returns a NULL-terminated list of the managers' addresses (host:port), which the caller
 	 * frees.
 	 */
-	char **(*manager_addresses)(void *arg);
+	char **(*get_manager_addresses)(void *arg);
 	void *arg;
 };
 

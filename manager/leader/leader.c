@@ -286,7 +286,7 @@ void leader_record_description(struct leader *l, uint64_t node_id, const Pb__Nod
 	l->needs_pass = true;
 }
 
-void leader_record_applied(struct leader *l, uint64_t node_id, uint64_t index)
+void leader_record_applied_index(struct leader *l, uint64_t node_id, uint64_t index)
 {
 	if (l->leading && propagation_record_applied(l->propagation, node_id, index))
 		l->needs_pass = true;
@@ -451,7 +451,7 @@ bool leader_has_work(const struct leader *l)
 	return l->leading && !must_wait(l, l->mono_ms) && (l->needs_pass || l->has_urgent_reports);
 }
 
-bool leader_is_batching(const struct leader *l)
+bool leader_has_held_reports(const struct leader *l)
 {
 	return l->leading && l->batch_due_ms != UINT64_MAX;
 }

@@ -58,7 +58,7 @@ void leader_record_connection_refused(struct leader *l, uint64_t node_id, uint64
  * Records that the node has applied all network configuration up to this Raft index (see
  * manager/leader/propagation.h).
  */
-void leader_record_applied(struct leader *l, uint64_t node_id, uint64_t index);
+void leader_record_applied_index(struct leader *l, uint64_t node_id, uint64_t index);
 void leader_record_description(struct leader *l, uint64_t node_id, const Pb__NodeDescription *d);
 
 /**
@@ -88,7 +88,7 @@ bool leader_has_work(const struct leader *l);
  * Whether reports are being held back for batching. leader_ms_until_due accounts for their
  * deadline.
  */
-bool leader_is_batching(const struct leader *l);
+bool leader_has_held_reports(const struct leader *l);
 /**
  * Returns the milliseconds until leader_compute_pass must be called, or UINT64_MAX if no call is
  * scheduled or if leader_finish_pass must come first. If leader_compute_pass is called late, the

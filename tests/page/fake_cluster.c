@@ -118,7 +118,7 @@ static void cluster_on_tick(struct sw_timer *timer)
 	for (uint64_t id = 1, now = sw_mono_ms(); id <= cluster.n_nodes; id++)
 		if (id != cluster.silent_node_id) {
 			leader_record_heartbeat(cluster.leader, id, now);
-			leader_record_applied(cluster.leader, id, store_index(cluster.store));
+			leader_record_applied_index(cluster.leader, id, store_index(cluster.store));
 		}
 	for (struct omap_iter it = omap_begin(&cluster.changed_tasks); omap_next(&it) != NULL;) {
 		const Pb__Task *t = store_task(cluster.store, it.key.first);

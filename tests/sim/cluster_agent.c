@@ -47,7 +47,7 @@ static void send_report(struct agent *a)
 	assign_set_leader_index(a->world->managers[a->manager_index].assign, a->node_id,
 				store_index(leader->store));
 	if (!a->network_stuck)
-		leader_record_applied(
+		leader_record_applied_index(
 			leader->leader, a->node_id,
 			assign_acked_index(a->world->managers[a->manager_index].assign,
 					   a->node_id));

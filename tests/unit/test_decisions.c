@@ -669,7 +669,8 @@ static void do_mark_down(char *args)
 static void do_mark_applied(char *args)
 {
 	while (*args != 0)
-		leader_record_applied(fixture.leader, parse_id(&args), store_index(fixture.store));
+		leader_record_applied_index(fixture.leader, parse_id(&args),
+					    store_index(fixture.store));
 }
 
 static void session_on_wake(void *arg, uint64_t node_id)

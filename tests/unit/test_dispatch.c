@@ -212,7 +212,7 @@ static void start_dispatcher(struct fixture *f)
 	const struct dispatch_env env = {.store = f->store,
 					 .loop = &f->loop,
 					 .report = fake_report,
-					 .manager_addresses = stub_manager_addresses,
+					 .get_manager_addresses = stub_manager_addresses,
 					 .arg = f};
 	struct rpc_table tables[2] = {{dispatch_methods, NULL}, {0}};
 	const struct rpc_server_options server_options = {.tables = tables};

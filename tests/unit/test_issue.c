@@ -72,7 +72,7 @@ static char **list_no_managers(void *arg)
 
 static int fixture_setup(void **state)
 {
-	struct ca_env env = {.manager_addresses = list_no_managers};
+	struct ca_env env = {.get_manager_addresses = list_no_managers};
 	struct ca_bootstrap bootstrap = {
 		.cluster_id = 1, .node_id = NODE_ID, .manager_address = "m:1"};
 	struct rpc_table tables[2] = {{ca_methods, NULL}, {0}};

@@ -188,13 +188,13 @@ static void an_event_is_recorded_if_the_states_of_managers_diverge(void **state)
 	batch.index = store_index(m->store);
 	batch.digest = store_digest(m->store);
 	compare_digest(m, FIRST_MANAGER_ID, &batch);
-	assert_int_equal(omap_count(&m->diverged), 0);
+	assert_int_equal(omap_count(&m->diverged_nodes), 0);
 	batch.digest++;
 	compare_digest(m, FIRST_MANAGER_ID, &batch);
 	batch.digest--;
 	batch.index++; /* a digest for an entry that the leader has not applied is ignored */
 	compare_digest(m, FIRST_MANAGER_ID, &batch);
-	assert_int_equal(omap_count(&m->diverged), 1);
+	assert_int_equal(omap_count(&m->diverged_nodes), 1);
 	while (!has_event(m->store, "diverged"))
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 }

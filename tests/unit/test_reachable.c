@@ -59,10 +59,10 @@ static void a_task_is_reachable_once_every_node_on_its_network_confirms_it(void 
 	assert_int_equal(count_running(w, 0), N_NODES);
 	assert_int_equal(count_reachable(w), 0);
 	for (uint64_t id = 1; id < N_NODES; id++)
-		leader_record_applied(w->leader, id, w->index);
+		leader_record_applied_index(w->leader, id, w->index);
 	run_for_ms(w, 100);
 	assert_int_equal(count_reachable(w), 0);
-	leader_record_applied(w->leader, N_NODES, w->index);
+	leader_record_applied_index(w->leader, N_NODES, w->index);
 	run_for_ms(w, 100);
 	assert_int_equal(count_reachable(w), N_NODES);
 	world_free(w);
