@@ -75,7 +75,7 @@ static int store_image(struct build *b, struct stage *stage, char **ret_id, stru
 		rc = sw_utf8_check(*label, "a label", err);
 		if (rc < 0)
 			return rc;
-		if (labels == NULL) {
+		if (!json_is_object(labels)) {
 			labels = json_object();
 			json_object_set_new(bld_image_config(image), "Labels", labels);
 		}
