@@ -93,7 +93,7 @@ check "n1 pulls the image again" ctl n1 image pull shop/app:1
 echo "== a node that serves corrupt data"
 remove_image n3 shop/app:1; remove_image n3 loaded:1
 check "the image is removed from n3" within 10 lacks_image n3 shop/app
-for f in "$(image_dir n2)"/l/*/noise; do printf 'x' | dd of="$f" conv=notrunc bs=1 seek=4711 2>/dev/null; done
+for f in "$(image_dir n2)"/l/*/noise; do printf 'corrupted' | dd of="$f" conv=notrunc bs=1 seek=4711 2>/dev/null; done
 check "the image is pulled from another node instead" within 10 ctl n3 image pull shop/app:1
 check "the received image is correct" test "$(image_id_on n3 shop/app)" = "$image_id"
 check "the content is correct" sh -c "cmp $work/root/noise $(image_dir n3)/l/*/noise"
