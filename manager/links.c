@@ -217,7 +217,7 @@ void links_update(struct manager *m)
 struct link *links_find_leader(const struct manager *m, struct sw_error *err)
 {
 	const char *address;
-	uint64_t leader_id = cons_leader(m->cons, &address);
+	uint64_t leader_id = cons_leader_id(m->cons, &address);
 	struct link *l = leader_id != 0 ? find_link(m, leader_id) : NULL;
 
 	if (m->leading)

@@ -15,7 +15,7 @@ static void write_own_metrics(const struct manager *m, struct sw_buf *out)
 	sw_metric_gauge(out, "swarm_manager_leader", "Whether this manager is the leader.",
 			m->leading);
 	sw_metric_gauge(out, "swarm_raft_has_leader", "Whether this manager knows of a leader.",
-			cons_leader(m->cons, &leader_address) != 0);
+			cons_leader_id(m->cons, &leader_address) != 0);
 	sw_metric_gauge(out, "swarm_raft_behind_entries",
 			"Entries in this manager's log that it has not applied yet.",
 			last_index > applied_index ? (double)(last_index - applied_index) : 0);
@@ -63,7 +63,7 @@ static void metrics_on_call(struct rpc_stream *s, const ProtobufCMessage *msg, v
 
 	if (cons_has_disk_error(m->cons))
 		reply.unhealthy_reason = (char *)"the manager can't write its Raft log";
-	else if (cons_leader(m->cons, &leader_address) == 0)
+	else if (cons_leader_id(m->cons, &leader_address) == 0)
 		reply.unhealthy_reason = (char *)"the manager does not know of a leader";
 	if (!((const Pb__MetricsRequest *)msg)->health_only) {
 		write_own_metrics(m, &text);

@@ -31,7 +31,7 @@ void allocator_retry(struct allocator *a);
  * Allocates resources to the objects in the store and in `tx`: nodes get a number, networks get a
  * VNI and a subnet, services get their published ports and virtual IPs, and NEW tasks get their
  * addresses and become PENDING. If a task can't get its addresses, its `message` field says why.
- * Returns true if some tasks were left for the next call because `tx` already has more than 2 *
+ * Returns true if some tasks were left for the next call because `tx` already has more than twice
  * `max_rows` rows (changed objects).
  */
 bool allocator_run(struct allocator *a, struct store_tx *tx, uint64_t max_rows);

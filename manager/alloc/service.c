@@ -15,7 +15,7 @@
 
 enum { MAX_CLAIMS = 4096 }; /* per service and network */
 
-/* An ingress port is published on every node; a host-mode port only on the nodes that run a task. */
+/* An ingress port is published on every node. A host-mode port is published where its task runs. */
 static bool is_ingress(const Pb__PortConfig *p)
 {
 	return p->mode == PB__PUBLISH_MODE__PUBLISH_INGRESS;

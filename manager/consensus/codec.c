@@ -18,34 +18,34 @@ enum {
  * The largest log index or term that is accepted. The limit keeps sums from overflowing, and only a
  * damaged or malicious frame can exceed it.
  */
-#define INDEX_MAX ((uint64_t)1 << 62)
+#define INDEX_OR_TERM_MAX ((uint64_t)1 << 62)
 
-/* Appends `value` as a little-endian integer of `bytes` bytes. */
-static void put_uint(struct sw_buf *b, uint64_t value, size_t bytes)
+/* Appends `value` as a little-endian integer that is `n_bytes` long. */
+static void put_uint(struct sw_buf *b, uint64_t value, size_t n_bytes)
 {
 	uint8_t encoded[8];
 
-	for (size_t i = 0; i < bytes; i++)
+	for (size_t i = 0; i < n_bytes; i++)
 		encoded[i] = (uint8_t)(value >> (8 * i));
-	sw_buf_add(b, encoded, bytes);
+	sw_buf_add(b, encoded, n_bytes);
 }
 
-static void put_append(const struct cons_frame *f, struct sw_buf *b)
+static void put_append_body(const struct cons_frame *f, struct sw_buf *b)
 {
 	put_uint(b, f->append.prev_index, 8);
 	put_uint(b, f->append.prev_term, 8);
 	put_uint(b, f->append.commit_index, 8);
-	put_uint(b, f->append.n, 4);
-	for (uint32_t i = 0; i < f->append.n; i++) {
+	put_uint(b, f->append.n_entries, 4);
+	for (uint32_t i = 0; i < f->append.n_entries; i++) {
 		put_uint(b, f->append.entries[i].term, 8);
 		put_uint(b, f->append.entries[i].type, 1);
 		put_uint(b, f->append.entries[i].n, 4);
 	}
-	for (uint32_t i = 0; i < f->append.n; i++)
+	for (uint32_t i = 0; i < f->append.n_entries; i++)
 		sw_buf_add(b, f->append.entries[i].p, f->append.entries[i].n);
 }
 
-static void put_snapshot(const struct cons_frame *f, struct sw_buf *b)
+static void put_snapshot_chunk(const struct cons_frame *f, struct sw_buf *b)
 {
 	put_uint(b, f->snapshot.index, 8);
 	put_uint(b, f->snapshot.last_term, 8);
@@ -66,7 +66,7 @@ void cons_frame_encode(const struct cons_frame *f, struct sw_buf *b)
 	put_uint(b, f->term, 8);
 	switch (f->type) {
 	case CONS_FRAME_APPEND:
-		put_append(f, b);
+		put_append_body(f, b);
 		break;
 	case CONS_FRAME_APPEND_RESULT:
 		put_uint(b, f->append_result.rejected_index, 8);
@@ -90,7 +90,7 @@ void cons_frame_encode(const struct cons_frame *f, struct sw_buf *b)
 		put_uint(b, f->vote_result.features, 2);
 		break;
 	case CONS_FRAME_SNAPSHOT:
-		put_snapshot(f, b);
+		put_snapshot_chunk(f, b);
 		break;
 	case CONS_FRAME_TIMEOUT_NOW:
 		put_uint(b, f->timeout_now.last_index, 8);
@@ -112,27 +112,27 @@ struct reader {
 	bool malformed;
 };
 
-static uint64_t get_uint(struct reader *r, size_t bytes)
+static uint64_t get_uint(struct reader *r, size_t n_bytes)
 {
 	uint64_t value = 0;
 
-	if (r->remaining < bytes) {
+	if (r->remaining < n_bytes) {
 		r->malformed = true;
 		return 0;
 	}
-	for (size_t i = 0; i < bytes; i++)
+	for (size_t i = 0; i < n_bytes; i++)
 		value |= (uint64_t)r->p[i] << (8 * i);
-	r->p += bytes;
-	r->remaining -= bytes;
+	r->p += n_bytes;
+	r->remaining -= n_bytes;
 	return value;
 }
 
-/* Reads a log index or a term, and marks the frame as malformed if it exceeds INDEX_MAX. */
+/* Reads a log index or a term. A value above INDEX_OR_TERM_MAX marks the frame as malformed. */
 static uint64_t get_index_or_term(struct reader *r)
 {
 	uint64_t value = get_uint(r, 8);
 
-	if (value > INDEX_MAX)
+	if (value > INDEX_OR_TERM_MAX)
 		r->malformed = true;
 	return value;
 }
@@ -194,27 +194,27 @@ static bool is_valid_entry(const struct cons_frame_entry *e, uint64_t min_term, 
 	return e->type != CONS_CONF_CHANGE || cons_conf_is_valid(e->p, e->n);
 }
 
-static void get_append(struct reader *r, struct cons_frame *f)
+static void get_append_body(struct reader *r, struct cons_frame *f)
 {
 	uint64_t prev_term;
 
 	f->append.prev_index = get_index_or_term(r);
 	f->append.prev_term = get_index_or_term(r);
 	f->append.commit_index = get_index_or_term(r);
-	f->append.n = (uint32_t)get_uint(r, 4);
-	if (f->append.n > r->remaining / ENTRY_HEADER_BYTES ||
+	f->append.n_entries = (uint32_t)get_uint(r, 4);
+	if (f->append.n_entries > r->remaining / ENTRY_HEADER_BYTES ||
 	    (f->append.prev_index == 0) != (f->append.prev_term == 0))
 		r->malformed = true;
-	if (r->malformed || f->append.n == 0)
+	if (r->malformed || f->append.n_entries == 0)
 		return;
-	f->append.entries = sw_new_n(struct cons_frame_entry, f->append.n);
-	for (uint32_t i = 0; i < f->append.n; i++) {
+	f->append.entries = sw_new_n(struct cons_frame_entry, f->append.n_entries);
+	for (uint32_t i = 0; i < f->append.n_entries; i++) {
 		f->append.entries[i].term = get_uint(r, 8);
 		f->append.entries[i].type = (uint8_t)get_uint(r, 1);
 		f->append.entries[i].n = (uint32_t)get_uint(r, 4);
 	}
 	prev_term = f->append.prev_term;
-	for (uint32_t i = 0; i < f->append.n && !r->malformed; i++) {
+	for (uint32_t i = 0; i < f->append.n_entries && !r->malformed; i++) {
 		struct cons_frame_entry *e = &f->append.entries[i];
 
 		e->p = get_bytes(r, e->n);
@@ -224,7 +224,7 @@ static void get_append(struct reader *r, struct cons_frame *f)
 	}
 }
 
-static void get_snapshot(struct reader *r, struct cons_frame *f)
+static void get_snapshot_chunk(struct reader *r, struct cons_frame *f)
 {
 	f->snapshot.index = get_index_or_term(r);
 	f->snapshot.last_term = get_index_or_term(r);
@@ -251,7 +251,7 @@ static void get_body(struct reader *r, struct cons_frame *f)
 
 	switch (f->type) {
 	case CONS_FRAME_APPEND:
-		get_append(r, f);
+		get_append_body(r, f);
 		return;
 	case CONS_FRAME_APPEND_RESULT:
 		f->append_result.rejected_index = get_index_or_term(r);
@@ -273,7 +273,7 @@ static void get_body(struct reader *r, struct cons_frame *f)
 		f->vote_result.features = (uint16_t)get_uint(r, 2);
 		return;
 	case CONS_FRAME_SNAPSHOT:
-		get_snapshot(r, f);
+		get_snapshot_chunk(r, f);
 		return;
 	case CONS_FRAME_TIMEOUT_NOW:
 		f->timeout_now.last_index = get_index_or_term(r);

@@ -2,7 +2,7 @@
  * Encodes and decodes the frames that Raft members exchange (docs/protocols/raft.md). Decoding
  * trusts nothing: every length is checked before memory is allocated. The decoder also checks entry
  * types, the order of terms and the format of configurations, because libraft checks these only
- * with assertions, which Debian's build disables.
+ * with assertions, which Debian's build disables. The prefix `cons` stands for consensus.
  */
 #pragma once
 
@@ -12,7 +12,7 @@
 enum {
 	CONS_TARGET_FRAME_BYTES = 1024 * 1024, /* entries are added to a frame up to this size */
 	CONS_MAX_FRAME_BYTES = 2 * CONS_TARGET_FRAME_BYTES,
-	CONS_MAX_CONF_BYTES = 64 * 1024, /* limits an encoded configuration (list of members) */
+	CONS_MAX_CONF_BYTES = 64 * 1024, /* for an encoded configuration (list of members) */
 	CONS_MAX_MEMBERS = 64,
 	CONS_MAX_ADDRESS_LEN = 127,
 };
@@ -29,7 +29,7 @@ enum cons_frame_type {
 	CONS_FRAME_REMOVED, /* sent by a leader: "you are no longer a member" */
 };
 
-/** A log entry within a frame. `p` points into the frame's data. */
+/** A log entry within a frame. `p` points to the entry's `n` bytes in the frame's data. */
 struct cons_frame_entry {
 	uint64_t term;
 	const uint8_t *p;
@@ -44,7 +44,7 @@ struct cons_frame {
 		struct cons_append {
 			uint64_t prev_index, prev_term, commit_index;
 			struct cons_frame_entry *entries; /* freed by cons_frame_fini */
-			uint32_t n;
+			uint32_t n_entries;
 		} append;
 		struct cons_append_result {
 			uint64_t rejected_index; /* 0 on success */
@@ -64,7 +64,7 @@ struct cons_frame {
 			uint64_t index, last_term, conf_index;
 			uint64_t total_bytes, offset; /* the snapshot's size; this chunk's start */
 			const uint8_t *conf, *p;      /* the configuration, and this chunk's data */
-			uint32_t conf_len, n;
+			uint32_t conf_len, n;         /* their lengths in bytes */
 		} snapshot;
 		struct cons_timeout_now {
 			uint64_t last_index, last_term;

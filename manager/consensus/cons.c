@@ -70,8 +70,8 @@ struct cons {
 	struct seal *seal; /* the key that decrypts outgoing snapshots, on the loop's thread */
 	struct sw_closer closer;
 	struct sw_timer timer;
-	struct sw_later later; /* schedules run_turn */
-	uv_async_t async;      /* signalled by the disk thread */
+	struct sw_later next_turn; /* schedules run_turn */
+	uv_async_t disk_signal;    /* signalled by the disk thread */
 	/* Requests move from `pending` (not yet submitted) to `in_flight` to `answered`. */
 	struct sw_list events, pending, in_flight, answered;
 	size_t n_unanswered;  /* requests in `pending` and `in_flight` */
@@ -106,9 +106,9 @@ static void io_write(void *arg, uint64_t seq, uint64_t from_index,
 }
 
 static void io_snapshot_commit(void *arg, uint64_t seq, const struct cons_snapshot_meta *m,
-			       uint64_t keep_from)
+			       uint64_t first_kept_index)
 {
-	cons_disk_snapshot_commit(((struct cons *)arg)->disk, seq, m, keep_from);
+	cons_disk_snapshot_commit(((struct cons *)arg)->disk, seq, m, first_kept_index);
 }
 
 static void io_snapshot_install(void *arg, uint64_t seq, const struct cons_snapshot_meta *m,
@@ -272,7 +272,7 @@ static void io_on_members_changed(void *arg)
 		c->options.fsm.on_members_changed(c->options.fsm.arg);
 }
 
-static void io_on_change_done(void *arg, int status, uint64_t index)
+static void io_on_membership_change_done(void *arg, int status, uint64_t index)
 {
 	struct cons *c = arg;
 	struct request *req;
@@ -310,7 +310,7 @@ static const struct cons_io io_callbacks = {
 	.restore = io_restore,
 	.on_leader_changed = io_on_leader_changed,
 	.on_members_changed = io_on_members_changed,
-	.on_change_done = io_on_change_done,
+	.on_membership_change_done = io_on_membership_change_done,
 	.on_fatal = io_on_fatal,
 };
 
@@ -467,12 +467,12 @@ static void log_disk_health(struct cons *c)
 
 static void arm_timer(struct cons *c)
 {
-	uint64_t now = sw_mono_ms(), next_tick = cons_core_next_tick(c->core);
+	uint64_t now_ms = sw_mono_ms(), next_tick_ms = cons_core_next_tick(c->core);
 
-	if (next_tick == UINT64_MAX)
+	if (next_tick_ms == UINT64_MAX)
 		sw_timer_stop(&c->timer);
 	else
-		sw_timer_set(&c->timer, next_tick > now ? next_tick - now : 0);
+		sw_timer_set(&c->timer, next_tick_ms > now_ms ? next_tick_ms - now_ms : 0);
 }
 
 static void teardown(struct cons *c);
@@ -493,7 +493,7 @@ static void run_turn(struct cons *c)
 	if (c->closing || c->had_fatal_error) {
 		fail_requests(c, &c->pending, SW_ENOTLEADER);
 		fail_requests(c, &c->in_flight, SW_EUNKNOWN);
-		io_on_change_done(c, SW_EUNKNOWN, 0);
+		io_on_membership_change_done(c, SW_EUNKNOWN, 0);
 		drop_events(c);
 	} else if (!cons_core_is_elected(c->core)) {
 		fail_requests(c, &c->in_flight, SW_EUNKNOWN);
@@ -515,19 +515,20 @@ static void cons_on_timer(struct sw_timer *t)
 	run_turn(container_of(t, struct cons, timer));
 }
 
-static void cons_on_later(struct sw_later *l)
+static void cons_on_turn_scheduled(struct sw_later *l)
 {
-	run_turn(container_of(l, struct cons, later));
+	run_turn(container_of(l, struct cons, next_turn));
 }
 
-static void cons_on_async(uv_async_t *a)
+static void cons_on_disk_signal(uv_async_t *a)
 {
-	run_turn(container_of(a, struct cons, async));
+	run_turn(container_of(a, struct cons, disk_signal));
 }
 
+/* Runs on the disk thread. */
 static void cons_on_writes_durable(void *arg)
 {
-	uv_async_send(&((struct cons *)arg)->async);
+	uv_async_send(&((struct cons *)arg)->disk_signal);
 }
 
 /* ---- lifecycle ---- */
@@ -548,18 +549,18 @@ static int open_core(struct cons *c, struct sw_error *err)
 	struct cons_io io = io_callbacks;
 	uint8_t *snapshot = NULL;
 	char key_path[PATH_MAX];
-	size_t n = 0;
+	size_t snapshot_len = 0;
 	int rc;
 
 	rc = cons_disk_open(c->options.dir, c->options.raft_id, cons_on_writes_durable, c, &c->disk,
-			    &state, &snapshot, &n, err);
+			    &state, &snapshot, &snapshot_len, err);
 	if (rc != 0)
 		return rc;
 	snprintf(key_path, sizeof key_path, "%s/key", c->options.dir);
 	rc = seal_open(key_path, false, &c->seal, err);
 	if (rc == 0 && state.snapshot.index > 0)
-		rc = c->options.fsm.restore(c->options.fsm.arg, state.snapshot.index, snapshot, n,
-					    err);
+		rc = c->options.fsm.restore(c->options.fsm.arg, state.snapshot.index, snapshot,
+					    snapshot_len, err);
 	free(snapshot);
 	io.arg = c;
 	if (rc == 0)
@@ -571,7 +572,7 @@ static int open_core(struct cons *c, struct sw_error *err)
 
 static void async_on_closed(uv_handle_t *h)
 {
-	struct cons *c = container_of((uv_async_t *)h, struct cons, async);
+	struct cons *c = container_of((uv_async_t *)h, struct cons, disk_signal);
 
 	sw_closer_drop(&c->closer);
 }
@@ -598,8 +599,8 @@ static void teardown(struct cons *c)
 	}
 	seal_close(c->seal);
 	sw_timer_close(&c->timer);
-	sw_later_close(&c->later);
-	uv_close((uv_handle_t *)&c->async, async_on_closed);
+	sw_later_close(&c->next_turn);
+	uv_close((uv_handle_t *)&c->disk_signal, async_on_closed);
 	sw_closer_close(&c->closer, cons_on_closed);
 }
 
@@ -617,8 +618,8 @@ int cons_open(uv_loop_t *loop, const struct cons_options *o, struct cons **ret,
 	sw_list_init(&c->in_flight);
 	sw_list_init(&c->answered);
 	sw_timer_init(&c->timer, loop, &c->closer, cons_on_timer);
-	sw_later_init(&c->later, loop, &c->closer, cons_on_later);
-	SW_ASSERT(uv_async_init(loop, &c->async, cons_on_async) == 0);
+	sw_later_init(&c->next_turn, loop, &c->closer, cons_on_turn_scheduled);
+	SW_ASSERT(uv_async_init(loop, &c->disk_signal, cons_on_disk_signal) == 0);
 	sw_closer_hold(&c->closer);
 	rc = open_core(c, err);
 	if (rc != 0) {
@@ -636,7 +637,7 @@ void cons_close(struct cons *c, void (*cb)(void *), void *arg)
 	c->closing = true;
 	c->close_cb = cb;
 	c->close_arg = arg;
-	sw_later_schedule(&c->later);
+	sw_later_schedule(&c->next_turn);
 }
 
 /* ---- requests and queries ---- */
@@ -655,17 +656,18 @@ static struct event *event_push(struct cons *c, enum event_kind kind, uint64_t r
 		memcpy(e->data, p, n);
 	c->inbound_bytes += n;
 	sw_list_append(&c->events, &e->link);
-	sw_later_schedule(&c->later);
+	sw_later_schedule(&c->next_turn);
 	return e;
 }
 
-void cons_receive(struct cons *c, uint64_t from, const char *address, const uint8_t *p, size_t n)
+void cons_receive(struct cons *c, uint64_t sender_id, const char *address, const uint8_t *p,
+		  size_t n)
 {
 	/* Dropping a frame is safe, because the peer resends it. */
 	if (c->closing || c->had_fatal_error || n > CONS_MAX_FRAME_BYTES + CONS_MAX_CONF_BYTES ||
 	    c->inbound_bytes + n > MAX_INBOUND_BYTES)
 		return;
-	event_push(c, EV_FRAME, from, address, p, n);
+	event_push(c, EV_FRAME, sender_id, address, p, n);
 }
 
 void cons_peer_lost(struct cons *c, uint64_t raft_id)
@@ -687,13 +689,13 @@ static void request_push(struct cons *c, struct cons_entry *e, done_cb cb, void 
 	*req = (struct request){.entry = e, .cb = cb, .arg = arg};
 	sw_list_append(&c->pending, &req->link);
 	c->n_unanswered++;
-	sw_later_schedule(&c->later);
+	sw_later_schedule(&c->next_turn);
 }
 
 static void refuse_request(struct cons *c, done_cb cb, void *arg, int status)
 {
 	queue_answer(c, cb, arg, status);
-	sw_later_schedule(&c->later);
+	sw_later_schedule(&c->next_turn);
 }
 
 void cons_propose(struct cons *c, const uint8_t *p, size_t n, done_cb cb, void *arg)
@@ -749,7 +751,7 @@ bool cons_is_leader(const struct cons *c)
 	return !c->had_fatal_error && cons_core_is_leader(c->core);
 }
 
-uint64_t cons_leader(const struct cons *c, const char **ret_address)
+uint64_t cons_leader_id(const struct cons *c, const char **ret_address)
 {
 	return cons_core_leader_id(c->core, ret_address);
 }
@@ -791,7 +793,7 @@ void cons_last_entry(const struct cons *c, uint64_t *ret_term, uint64_t *ret_ind
 	*ret_term = cons_core_last_term(c->core);
 }
 
-size_t cons_in_flight(const struct cons *c)
+size_t cons_count_in_flight(const struct cons *c)
 {
 	return c->n_unanswered;
 }

@@ -1,7 +1,8 @@
 /**
- * `cons` (consensus) is a member of the cluster's Raft group. It drives libraft through raft_step
- * and works around libraft's flaws. It keeps the log in SQLite, and sends Raft messages (frames)
- * through a transport that the caller provides. No code outside this folder includes raft.h.
+ * A `struct cons` (for "consensus") is one member of the cluster's Raft group. It drives libraft
+ * through raft_step and works around libraft's flaws. It keeps the log in SQLite, and sends Raft
+ * messages (frames) through a transport that the caller provides. No code outside this folder
+ * includes raft.h.
  *
  * `cons` does not interpret proposals: they are opaque bytes, and the state machine gets them back
  * in the same order on every member. A `cons` may be used only on the loop's thread; it writes to
@@ -26,7 +27,7 @@ struct cons_member {
 	bool voter;
 	bool self;
 	bool leader;
-	bool reachable; /* it has answered the leader within two election timeouts */
+	bool reachable; /* we have heard from it within the last two election timeouts */
 	bool caught_up; /* as far as the leader knows, its log is nearly up to date */
 };
 
@@ -82,7 +83,7 @@ struct cons_options {
 	uint64_t heartbeat_ms, election_timeout_ms;
 	struct cons_fsm fsm;
 	struct cons_transport transport;
-	uint64_t seed;
+	uint64_t seed; /* for the random election timeouts */
 };
 
 /** Creates the first member of a new group. Fails if the folder is already in use. */
@@ -119,13 +120,14 @@ int cons_open(uv_loop_t *loop, const struct cons_options *o, struct cons **ret,
 void cons_close(struct cons *c, void (*cb)(void *), void *arg);
 
 /**
- * Encrypts the file that holds the log's encryption key, if autolock has been turned on
- * (proto/pki/keyfile.h). May block.
+ * Encrypts the file that holds the log's encryption key, if autolock (encryption of key files) has
+ * been turned on; see proto/pki/keyfile.h. May block.
  */
 int cons_encrypt_key_file(struct cons *c, struct sw_error *err) SW_MUST_CHECK;
 
-/** Receives a frame from the member with Raft ID `from`, which the transport has authenticated. */
-void cons_receive(struct cons *c, uint64_t from, const char *address, const uint8_t *p, size_t n);
+/** Receives a frame from another member. The transport must have authenticated `sender_id`. */
+void cons_receive(struct cons *c, uint64_t sender_id, const char *address, const uint8_t *p,
+		  size_t n);
 /**
  * Reports that the connection to a member broke. If that member was the leader, a quick fail-over
  * follows: the voters start an election without waiting for the timeout (timing.c).
@@ -151,7 +153,7 @@ void cons_barrier(struct cons *c, void (*cb)(void *arg, int status, uint64_t ind
 
 bool cons_is_leader(const struct cons *c);
 /** Returns the leader's Raft ID, or 0 and an empty address if no leader is known. */
-uint64_t cons_leader(const struct cons *c, const char **ret_address);
+uint64_t cons_leader_id(const struct cons *c, const char **ret_address);
 uint64_t cons_applied_index(const struct cons *c);
 /** Whether writes to the log are currently failing. */
 bool cons_has_disk_error(const struct cons *c);
@@ -171,7 +173,7 @@ void cons_last_entry(const struct cons *c, uint64_t *ret_term, uint64_t *ret_ind
 /**
  * The number of proposals in flight. Callers should stop proposing while it exceeds a few hundred.
  */
-size_t cons_in_flight(const struct cons *c);
+size_t cons_count_in_flight(const struct cons *c);
 
 /**
  * Fills `out` with the members of the last applied configuration and returns how many there are.

@@ -1,8 +1,11 @@
 /*
- * Handles the events of the core, which is the I/O-free part of a Raft member (core.h): frames from
- * peers, completed disk writes, proposals, and startup. Each event is passed to libraft in one or
- * more steps; see step.c. After that, the core applies any committed entries, and begins a snapshot
- * if one is due. Labels such as S5 refer to guards (workarounds for libraft's flaws); see guards.c.
+ * The core is the I/O-free part of a Raft member (core.h). This file handles its events: frames
+ * from peers, completed disk writes, proposals, and startup. Each event is passed to libraft in one
+ * or more steps; see step.c. After that, the core applies any committed entries, and begins a
+ * snapshot if one is due. Labels such as S5 refer to guards (workarounds for libraft's flaws); see
+ * guards.c.
+ *
+ * The core is "stalled" while it waits to retry a failed write of the term and vote.
  */
 #include "manager/consensus/core.h"
 
@@ -77,8 +80,8 @@ uint64_t core_queue_disk_op(struct cons_core *c, enum op_kind kind, uint64_t las
 {
 	sw_grow(c->ops, c->cap_ops, c->n_ops + 1);
 	c->ops[c->n_ops++] =
-		(struct disk_op){.kind = kind, .seq = ++c->seq, .last_index = last_index};
-	return c->seq;
+		(struct disk_op){.kind = kind, .seq = ++c->queued_seq, .last_index = last_index};
+	return c->queued_seq;
 }
 
 /* ---- starting ---- */
@@ -176,7 +179,7 @@ static void start_raft(struct cons_core *c)
  * Schedules a restart of libraft, which takes place when all queued disk writes have finished.
  * Until then, nothing is sent or received.
  */
-void core_restart_raft(struct cons_core *c)
+void core_schedule_raft_restart(struct cons_core *c)
 {
 	if (c->restarting)
 		return;
@@ -187,7 +190,7 @@ void core_restart_raft(struct cons_core *c)
 	c->delayed_write_from = c->delayed_send_from = 0;
 	members_abort_change(c);
 	if (!c->installing_snapshot) {
-		incoming_free(c->incoming);
+		incoming_snapshot_free(c->incoming);
 		c->incoming = NULL;
 	}
 }
@@ -291,8 +294,8 @@ static void apply_committed(struct cons_core *c)
  */
 static bool is_snapshot_due(const struct cons_core *c)
 {
-	return c->bytes_since_snapshot >= c->options.snapshot_bytes ||
-	       (c->applied_index >= c->snapshot.index + c->options.snapshot_entries &&
+	return c->bytes_since_snapshot >= c->options.snapshot_after_bytes ||
+	       (c->applied_index >= c->snapshot.index + c->options.snapshot_after_entries &&
 		c->bytes_since_snapshot >= c->last_snapshot_size);
 }
 
@@ -322,10 +325,7 @@ static void notify_leader_change(struct cons_core *c)
 	c->io.on_leader_changed(c->io.arg, leading, leader_id);
 }
 
-/*
- * Runs after each event. It does nothing while the core is stalled, which means that the core is
- * waiting to retry a failed write of the term and vote.
- */
+/* Runs after each event. Does nothing if the core has failed or is stalled. */
 void core_after_event(struct cons_core *c)
 {
 	if (c->failed || c->stalled)
@@ -335,7 +335,7 @@ void core_after_event(struct cons_core *c)
 	 * (step.c). If we lost leadership during that delay, we restart libraft.
 	 */
 	if (c->delayed_write_from != 0 && !c->restarting && raft_state(&c->raft) != RAFT_LEADER)
-		core_restart_raft(c);
+		core_schedule_raft_restart(c);
 	/* S12: the delayed write proceeds once the new voter has received the change. */
 	if (c->delayed_write_from != 0 && !c->restarting) {
 		raft_index match_index = 0;
@@ -347,7 +347,7 @@ void core_after_event(struct cons_core *c)
 			c->delayed_write_from = 0;
 			step_queue_write(c, from_index);
 		} else if (c->now >= c->delayed_write_deadline_ms) {
-			core_restart_raft(c);
+			core_schedule_raft_restart(c);
 		}
 	}
 	restart_if_disk_idle(c);
@@ -424,7 +424,7 @@ static void finish_snapshot_install(struct cons_core *c)
 	if (c->commit_index < c->applied_index)
 		c->commit_index = c->applied_index;
 	c->durable_index = incoming->meta.index;
-	incoming_free(incoming);
+	incoming_snapshot_free(incoming);
 	c->incoming = NULL;
 	c->installing_snapshot = false;
 	c->io.snapshot_delete_older(c->io.arg, c->snapshot.index);
@@ -455,9 +455,9 @@ void core_finish_disk_ops(struct cons_core *c)
 			continue;
 		if (op.kind == OP_WRITE && !op.superseded)
 			report_entries_written(c, op.last_index);
-		else if (op.kind == OP_SNAPSHOT)
+		else if (op.kind == OP_COMMIT_SNAPSHOT)
 			finish_snapshot_commit(c);
-		else if (op.kind == OP_INSTALL)
+		else if (op.kind == OP_INSTALL_SNAPSHOT)
 			finish_snapshot_install(c);
 	}
 }
@@ -493,7 +493,7 @@ void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t
 		c->bytes_since_snapshot -= c->new_snapshot_log_bytes;
 		c->last_snapshot_size = size;
 		c->committing_snapshot = true;
-		c->io.snapshot_commit(c->io.arg, core_queue_disk_op(c, OP_SNAPSHOT, 0),
+		c->io.snapshot_commit(c->io.arg, core_queue_disk_op(c, OP_COMMIT_SNAPSHOT, 0),
 				      &c->new_snapshot,
 				      c->new_snapshot.index - c->n_entries_to_keep + 1);
 	}
@@ -508,7 +508,7 @@ static void receive_append(struct cons_core *c, uint64_t sender_id, const char *
 
 	if (!guard_trim_append(c, f))
 		return;
-	remaining = f->append.n;
+	remaining = f->append.n_entries;
 	do {
 		uint32_t n = guard_max_batch_length(c, frame_entries, remaining);
 		struct raft_message m = {.type = RAFT_APPEND_ENTRIES};
@@ -549,6 +549,7 @@ static void receive_append(struct cons_core *c, uint64_t sender_id, const char *
 	} while (remaining > 0 && !c->stalled && !c->failed);
 }
 
+/* Passes a frame that carries no log data (a vote, a result or TimeoutNow) to libraft. */
 static void receive_control_frame(struct cons_core *c, uint64_t sender_id, const char *address,
 				  struct cons_frame *f)
 {
@@ -646,9 +647,10 @@ static bool notify_if_removed(struct cons_core *c, uint64_t sender_id, const cha
 }
 
 /*
- * Whether we are known to have been in a committed configuration. If not, we have not been removed:
- * the leader may have failed while adding us, and we will be added again. Being a voter is also
- * proof, because a member is promoted only after its addition is committed.
+ * Whether we are known to have been in a committed configuration. If we never were, a removal
+ * notice does not apply to us: the leader may have failed while adding us, and we will be added
+ * again. Being a voter also proves membership, because a member is promoted only after its addition
+ * is committed.
  */
 static bool was_member(const struct cons_core *c)
 {
@@ -694,7 +696,7 @@ void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t sender_id, co
 	if (f.type == CONS_FRAME_APPEND)
 		receive_append(c, sender_id, address, &f);
 	else if (f.type == CONS_FRAME_SNAPSHOT)
-		incoming_on_chunk(c, sender_id, address, &f);
+		incoming_snapshot_on_chunk(c, sender_id, address, &f);
 	else if (f.type == CONS_FRAME_SNAPSHOT_ACK)
 		transfer_on_ack(c, sender_id, &f);
 	else if (f.type == CONS_FRAME_REMOVED)
@@ -708,7 +710,7 @@ void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t sender_id, co
 /* ---- proposals ---- */
 
 static int submit_entries(struct cons_core *c, struct cons_entry **entries, size_t n,
-			  uint64_t *ret_first)
+			  uint64_t *ret_first_index)
 {
 	struct raft_event ev = {.type = RAFT_SUBMIT};
 	uint64_t term = raft_current_term(&c->raft);
@@ -736,7 +738,7 @@ static int submit_entries(struct cons_core *c, struct cons_entry **entries, size
 	free(raft_entries);
 	if (rc != 0)
 		return rc == RAFT_CANTCHANGE ? SW_EPRECOND : SW_ENOTLEADER;
-	*ret_first = first_index;
+	*ret_first_index = first_index;
 	return 0;
 }
 
@@ -750,7 +752,7 @@ int core_submit(struct cons_core *c, uint8_t type, const void *p, size_t n, uint
 }
 
 int cons_core_propose(struct cons_core *c, uint64_t now, struct cons_entry **entries, size_t n,
-		      uint64_t *ret_first, uint64_t *ret_term)
+		      uint64_t *ret_first_index, uint64_t *ret_term)
 {
 	int rc;
 
@@ -759,7 +761,7 @@ int cons_core_propose(struct cons_core *c, uint64_t now, struct cons_entry **ent
 		return SW_ENOTLEADER;
 	if (c->stalled)
 		return SW_EUNAVAIL;
-	rc = submit_entries(c, entries, n, ret_first);
+	rc = submit_entries(c, entries, n, ret_first_index);
 	if (rc == 0)
 		*ret_term = entries[0]->term;
 	core_after_event(c);
@@ -788,9 +790,10 @@ static void set_default_options(struct cons_core_options *o)
 	o->heartbeat_ms = o->heartbeat_ms > 0 ? o->heartbeat_ms : 100;
 	o->election_timeout_ms = o->election_timeout_ms > 0 ? o->election_timeout_ms : 400;
 	o->install_timeout_ms = o->install_timeout_ms > 0 ? o->install_timeout_ms : 60000;
-	o->snapshot_entries = o->snapshot_entries > 0 ? o->snapshot_entries : 8192;
+	o->snapshot_after_entries =
+		o->snapshot_after_entries > 0 ? o->snapshot_after_entries : 8192;
 	o->snapshot_keep_entries = o->snapshot_keep_entries > 0 ? o->snapshot_keep_entries : 4096;
-	o->snapshot_bytes = o->snapshot_bytes > 0 ? o->snapshot_bytes : 64 << 20;
+	o->snapshot_after_bytes = o->snapshot_after_bytes > 0 ? o->snapshot_after_bytes : 64 << 20;
 	o->snapshot_keep_bytes = o->snapshot_keep_bytes > 0 ? o->snapshot_keep_bytes : 16 << 20;
 	o->chunk_bytes = o->chunk_bytes > 0 ? o->chunk_bytes : 512 * 1024;
 }
@@ -830,8 +833,8 @@ int cons_core_new(const struct cons_core_options *o, const struct cons_io *io,
 		memlog_append(&c->log, cons_entry_ref(disk->entries[i]));
 	cons_disk_state_fini(disk);
 	/*
-	 * libraft is not started until the first tick. By then, the caller is ready for the cons_io
-	 * callbacks.
+	 * Setting `restarting` makes the first tick start libraft. By then, the caller is ready for
+	 * the cons_io callbacks.
 	 */
 	c->restarting = true;
 	*ret = c;
@@ -849,7 +852,7 @@ void cons_core_free(struct cons_core *c)
 		cons_entry_unref(c->held_entries[i]);
 	free(c->held_entries);
 	sw_strv_free(c->held_addresses);
-	incoming_free(c->incoming);
+	incoming_snapshot_free(c->incoming);
 	cons_snapshot_meta_fini(&c->snapshot);
 	cons_snapshot_meta_fini(&c->applied_conf);
 	cons_snapshot_meta_fini(&c->new_snapshot);

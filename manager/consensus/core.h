@@ -54,7 +54,7 @@ void cons_snapshot_meta_copy(struct cons_snapshot_meta *to, const struct cons_sn
  * between the snapshot and the first entry.
  */
 struct cons_disk_state {
-	uint64_t term, vote;
+	uint64_t term, vote; /* `vote` is the ID of the member that we voted for, or 0 */
 	struct cons_snapshot_meta snapshot;
 	uint64_t first_index;
 	struct cons_entry **entries;
@@ -82,11 +82,11 @@ struct cons_io {
 	void (*write)(void *arg, uint64_t seq, uint64_t from_index,
 		      struct cons_entry *const *entries, size_t n);
 	/**
-	 * Makes a finished snapshot the current one and deletes the entries below `keep_from`,
+	 * Makes a finished snapshot the current one and deletes the entries below `first_kept_index`,
 	 * atomically.
 	 */
 	void (*snapshot_commit)(void *arg, uint64_t seq, const struct cons_snapshot_meta *m,
-				uint64_t keep_from);
+				uint64_t first_kept_index);
 	/**
 	 * Stores a received snapshot, makes it current, and deletes every entry. `p` stays valid
 	 * until the operation is durable.
@@ -113,6 +113,7 @@ struct cons_io {
 				size_t cap);
 	void (*snapshot_close)(void *arg, void *snapshot);
 
+	/** Queues a frame for a member. Returns false if it can't be queued. */
 	bool (*send)(void *arg, uint64_t raft_id, const char *address, const uint8_t *p, size_t n);
 
 	/** Called for every committed entry, of every type, in order. */
@@ -125,7 +126,7 @@ struct cons_io {
 	void (*on_leader_changed)(void *arg, bool leading, uint64_t leader_id);
 	void (*on_members_changed)(void *arg);
 	/** Reports the result of cons_core_add_member or cons_core_remove_member. */
-	void (*on_change_done)(void *arg, int status, uint64_t index);
+	void (*on_membership_change_done)(void *arg, int status, uint64_t index);
 	/** After this, only cons_core_free may be called. */
 	void (*on_fatal)(void *arg, const struct sw_error *reason);
 	void *arg;
@@ -140,11 +141,12 @@ struct cons_core_options {
 	uint64_t install_timeout_ms;
 	/*
 	 * A snapshot is taken after this many entries or bytes, whichever comes first (by default
-	 * 8192 entries or 64 MiB). The `keep` fields limit how much of the log is kept afterwards
-	 * (4096 entries or 16 MiB). Zeros select the defaults. The whole log is held in memory.
+	 * 8192 entries or 64 MiB). The entry limit applies only once the log is as large as the
+	 * previous snapshot. The `keep` fields limit how much of the log is kept afterwards (4096
+	 * entries or 16 MiB). Zeros select the defaults. The whole log is held in memory.
 	 */
-	uint64_t snapshot_entries, snapshot_keep_entries;
-	size_t snapshot_bytes, snapshot_keep_bytes;
+	uint64_t snapshot_after_entries, snapshot_keep_entries;
+	size_t snapshot_after_bytes, snapshot_keep_bytes;
 	size_t chunk_bytes; /* bytes of a snapshot in one frame; 0 selects 512 KiB */
 };
 
@@ -164,10 +166,12 @@ void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t sender_id, co
 /** Reports that everything in the disk queue up to `seq` is durable. */
 void cons_core_writes_durable(struct cons_core *c, uint64_t now, uint64_t seq);
 /**
- * Reports the result of cons_io.snapshot_take. `size` is the size of the snapshot's state in bytes.
+ * Reports the result of cons_io.snapshot_take. `size` is the number of bytes of state in the
+ * snapshot.
  */
 void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t size);
 void cons_core_tick(struct cons_core *c, uint64_t now);
+/** The time at which cons_core_tick is next due, or UINT64_MAX. */
 uint64_t cons_core_next_tick(const struct cons_core *c);
 void cons_core_peer_lost(struct cons_core *c, uint64_t now, uint64_t id);
 /** Reports that the leader no longer considers us a member. This leads to cons_io.on_fatal. */
@@ -175,16 +179,16 @@ void cons_core_membership_revoked(struct cons_core *c, uint64_t now);
 
 /**
  * Proposes n entries (commands or barriers) as one batch. They get consecutive indexes starting at
- * *ret_first, and their term is set to *ret_term. The caller keeps its references. Returns
+ * *ret_first_index, and their term is set to *ret_term. The caller keeps its references. Returns
  * SW_ENOTLEADER if this member is not the leader, or SW_EUNAVAIL while the term or vote can't be
  * written.
  */
 int cons_core_propose(struct cons_core *c, uint64_t now, struct cons_entry **entries, size_t n,
-		      uint64_t *ret_first, uint64_t *ret_term);
+		      uint64_t *ret_first_index, uint64_t *ret_term);
 
 /**
  * These two functions add or remove a member. They return 0 if the change has started;
- * on_change_done then reports its result. They return SW_EPRECOND while another change is in
+ * on_membership_change_done then reports its result. They return SW_EPRECOND while another change is in
  * progress.
  */
 int cons_core_add_member(struct cons_core *c, uint64_t now, uint64_t id, const char *address);

@@ -13,7 +13,7 @@
 
 #include <raft.h>
 
-enum op_kind { OP_WRITE, OP_SNAPSHOT, OP_INSTALL };
+enum op_kind { OP_WRITE, OP_COMMIT_SNAPSHOT, OP_INSTALL_SNAPSHOT };
 
 /** An operation in the disk queue. */
 struct disk_op {
@@ -30,9 +30,9 @@ struct disk_op {
 struct transfer {
 	uint64_t peer_id;
 	char address[128];
-	uint64_t index, size, offset;
+	uint64_t index, size, offset; /* the snapshot's index and size; the current chunk's start */
 	void *snapshot;
-	uint64_t started_ms, sent_ms;
+	uint64_t started_ms, sent_ms; /* when the transfer began; when a chunk was last sent */
 	struct transfer *next;
 };
 
@@ -46,11 +46,11 @@ struct incoming_snapshot {
 
 enum change_kind { CHANGE_NONE, CHANGE_ADD, CHANGE_REMOVE };
 enum change_step {
-	STEP_SUBMIT,    /* waiting to submit the new configuration */
-	STEP_APPLYING,  /* waiting for that configuration to be applied */
-	STEP_CATCH_UP,  /* waiting for the new member to catch up with the log */
-	STEP_PROMOTE,   /* waiting to submit the configuration that makes it a voter */
-	STEP_PROMOTING, /* waiting for that configuration to be applied */
+	STEP_SUBMIT,           /* waiting to submit the new configuration */
+	STEP_AWAIT_APPLY,      /* waiting for that configuration to be applied */
+	STEP_CATCH_UP,         /* waiting for the new member to catch up with the log */
+	STEP_SUBMIT_PROMOTION, /* waiting to submit the configuration that makes it a voter */
+	STEP_AWAIT_PROMOTION,  /* waiting for that configuration to be applied */
 };
 
 /** The membership change in progress (members.c). */
@@ -59,7 +59,7 @@ struct change {
 	enum change_step step;
 	uint64_t raft_id;
 	char address[128];
-	uint64_t index; /* index of the configuration entry that was submitted last */
+	uint64_t conf_index; /* index of the configuration entry that was submitted last */
 	uint64_t deadline_ms, next_poll_ms;
 };
 
@@ -87,12 +87,12 @@ struct cons_core {
 
 	struct disk_op *ops; /* in order of seq */
 	size_t n_ops, cap_ops;
-	uint64_t seq, durable_seq; /* the last queued and the last durable operation */
+	uint64_t queued_seq, durable_seq; /* the last queued and the last durable operation */
 
 	/*
-	 * Set if the term or vote could not be written. All work is then suspended, and libraft's
-	 * update is held back, together with its entries and the addresses of its messages'
-	 * recipients.
+	 * Set if the term or vote could not be written. All work is then suspended, and the output
+	 * of libraft's last step is held back, together with its entries and the addresses of its
+	 * messages' recipients.
 	 */
 	bool stalled;
 	struct raft_update held_update;
@@ -100,6 +100,7 @@ struct cons_core {
 	size_t n_held_entries;
 	char **held_addresses;
 
+	/* `failed`: a fatal error has occurred. `restarting`: libraft is waiting to (re)start. */
 	bool failed, restarting;
 	bool installing_snapshot;           /* a received snapshot is being written to disk */
 	struct incoming_snapshot *incoming; /* the snapshot being received or installed */
@@ -182,7 +183,7 @@ int core_submit(struct cons_core *c, uint8_t type, const void *p, size_t n, uint
 bool core_decode_conf(const uint8_t *p, size_t n, struct raft_configuration *ret);
 /** Records an operation that is about to be passed to cons_io, and returns its `seq`. */
 uint64_t core_queue_disk_op(struct cons_core *c, enum op_kind kind, uint64_t last_index);
-void core_restart_raft(struct cons_core *c);
+void core_schedule_raft_restart(struct cons_core *c);
 bool core_is_sole_voter(struct cons_core *c);
 const struct raft_server *core_find_server(const struct raft_configuration *conf, uint64_t id);
 unsigned core_count_voters(const struct raft_configuration *conf);
@@ -237,6 +238,6 @@ void transfer_stop_all(struct cons_core *c);
 uint64_t transfer_take_lost_index(struct cons_core *c, uint64_t peer_id);
 /** Records that the peer has all entries up to `index`. */
 void transfer_record_match(struct cons_core *c, uint64_t peer_id, uint64_t index);
-void incoming_on_chunk(struct cons_core *c, uint64_t sender_id, const char *address,
-		       const struct cons_frame *f);
-void incoming_free(struct incoming_snapshot *in);
+void incoming_snapshot_on_chunk(struct cons_core *c, uint64_t sender_id, const char *address,
+				const struct cons_frame *f);
+void incoming_snapshot_free(struct incoming_snapshot *in);

@@ -20,7 +20,7 @@ struct cons_disk {
 	struct disk_db *db;
 	pthread_mutex_t db_lock; /* protects `db`, which both threads use */
 	pthread_mutex_t lock;    /* protects the fields below */
-	pthread_cond_t wake;     /* signalled when a job is queued or the thread must stop */
+	pthread_cond_t wakeup;   /* signalled when a job is queued or the thread must stop */
 	pthread_t thread;
 	struct disk_job *head, **tail; /* jobs waiting to be written */
 	struct disk_job *batch;        /* jobs being written */
@@ -81,7 +81,7 @@ static void wait_before_retry(struct cons_disk *d)
 	until.tv_nsec += RETRY_MS * 1000000L;
 	until.tv_sec += until.tv_nsec / 1000000000L;
 	until.tv_nsec %= 1000000000L;
-	pthread_cond_timedwait(&d->wake, &d->lock, &until);
+	pthread_cond_timedwait(&d->wakeup, &d->lock, &until);
 }
 
 /* Marks the batch as durable. Call it with the lock held. */
@@ -107,7 +107,7 @@ static void *disk_thread(void *arg)
 		int rc;
 
 		while (d->head == NULL && d->batch == NULL && !d->stopping)
-			pthread_cond_wait(&d->wake, &d->lock);
+			pthread_cond_wait(&d->wakeup, &d->lock);
 		if (d->batch == NULL)
 			d->batch = batch_dequeue(d);
 		if (d->batch == NULL)
@@ -137,7 +137,7 @@ static void push_job(struct cons_disk *d, struct disk_job *j)
 	pthread_mutex_lock(&d->lock);
 	*d->tail = j;
 	d->tail = &j->next;
-	pthread_cond_signal(&d->wake);
+	pthread_cond_signal(&d->wakeup);
 	pthread_mutex_unlock(&d->lock);
 }
 
@@ -157,13 +157,13 @@ void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from_index,
 }
 
 void cons_disk_snapshot_commit(struct cons_disk *d, uint64_t seq,
-			       const struct cons_snapshot_meta *m, uint64_t keep_from)
+			       const struct cons_snapshot_meta *m, uint64_t first_kept_index)
 {
 	struct disk_job *j = sw_new(struct disk_job);
 
-	j->kind = DISK_SNAPSHOT;
+	j->kind = DISK_COMMIT_SNAPSHOT;
 	j->seq = seq;
-	j->from_index = keep_from;
+	j->from_index = first_kept_index;
 	cons_snapshot_meta_copy(&j->meta, m);
 	push_job(d, j);
 }
@@ -173,7 +173,7 @@ void cons_disk_snapshot_install(struct cons_disk *d, uint64_t seq,
 {
 	struct disk_job *j = sw_new(struct disk_job);
 
-	j->kind = DISK_INSTALL;
+	j->kind = DISK_INSTALL_SNAPSHOT;
 	j->seq = seq;
 	j->snapshot_data = p;
 	j->snapshot_len = n;
@@ -250,7 +250,7 @@ int cons_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *), vo
 	d->arg = arg;
 	pthread_mutex_init(&d->db_lock, NULL);
 	pthread_mutex_init(&d->lock, NULL);
-	pthread_cond_init(&d->wake, NULL);
+	pthread_cond_init(&d->wakeup, NULL);
 	SW_ASSERT(pthread_create(&d->thread, NULL, disk_thread, d) == 0);
 	*ret = d;
 	return 0;
@@ -260,15 +260,15 @@ void cons_disk_close(struct cons_disk *d)
 {
 	pthread_mutex_lock(&d->lock);
 	d->stopping = true;
-	pthread_cond_signal(&d->wake);
+	pthread_cond_signal(&d->wakeup);
 	pthread_mutex_unlock(&d->lock);
 	pthread_join(d->thread, NULL);
-	cons_disk_durable_seq(d);
+	cons_disk_durable_seq(d); /* frees the finished jobs */
 	job_free_all(d->batch);
 	job_free_all(d->head);
 	disk_db_close(d->db);
 	pthread_mutex_destroy(&d->db_lock);
 	pthread_mutex_destroy(&d->lock);
-	pthread_cond_destroy(&d->wake);
+	pthread_cond_destroy(&d->wakeup);
 	free(d);
 }

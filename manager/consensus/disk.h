@@ -4,7 +4,7 @@
  * docs/formats/raft-log.md.
  *
  * Writes are queued, each with a sequence number, `seq`. One worker thread processes the queue in
- * order, batching the waiting operations into one transaction. A failed transaction is repeated
+ * order, batching the waiting operations into one transaction. A failed transaction is retried
  * until it succeeds, and its operations don't count as durable until then. cons_disk_get_error
  * gives the reason for the failure.
  */
@@ -35,10 +35,10 @@ bool cons_disk_set_term(struct cons_disk *d, uint64_t term, uint64_t vote);
 void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from_index,
 		     struct cons_entry *const *entries, size_t n);
 /**
- * Queues an operation that makes this snapshot current and deletes the entries below `keep_from`.
+ * Queues an operation that makes this snapshot current and deletes the entries below `first_kept_index`.
  */
 void cons_disk_snapshot_commit(struct cons_disk *d, uint64_t seq,
-			       const struct cons_snapshot_meta *m, uint64_t keep_from);
+			       const struct cons_snapshot_meta *m, uint64_t first_kept_index);
 /**
  * Queues an operation that stores a received snapshot, makes it current, and deletes every entry.
  * `p` must stay valid until cons_disk_durable_seq reaches `seq`.

@@ -25,7 +25,7 @@
 #define REJOIN_ADVICE "remove this manager's data folder and rejoin the cluster as a new manager"
 
 /* Kinds of encrypted records, for struct seal_record_id; snapshot.c uses kind 3. */
-enum { SEAL_ENTRY = 1, SEAL_TERM = 2, SEAL_META = 4 };
+enum { SEAL_ENTRY = 1, SEAL_TERM = 2, SEAL_SNAPSHOT_META = 4 };
 
 /* Stored snapshot metadata: index, term and configuration index, followed by the configuration. */
 enum { META_HEADER_BYTES = 3 * 8 };
@@ -34,7 +34,7 @@ enum { Q_INSERT_ENTRY, Q_DELETE_FROM, Q_DELETE_BELOW, Q_SET_STATE, Q_SET_COUNT, 
 
 /*
  * The columns (docs/formats/raft-log.md): i is an entry's index, t is its term * 4 + its type, k is
- * SEAL_TERM or SEAL_META, and b is encrypted data.
+ * SEAL_TERM or SEAL_SNAPSHOT_META, and b is encrypted data.
  */
 static const char *const query_texts[N_QUERIES] = {
 	[Q_INSERT_ENTRY] = "INSERT INTO log (i, t, b) VALUES (?1, ?2, ?3)",
@@ -73,7 +73,7 @@ static void build_path(const struct disk_db *d, const char *name, char out[PATH_
 	snprintf(out, PATH_MAX, "%s/%s", d->dir, name);
 }
 
-static int fail_db(struct disk_db *d, struct sw_error *err, const char *action)
+static int fail_with_db_error(struct disk_db *d, struct sw_error *err, const char *action)
 {
 	int code = sqlite3_errcode(d->db) & 0xff;
 
@@ -84,16 +84,16 @@ static int fail_db(struct disk_db *d, struct sw_error *err, const char *action)
 static int run_sql(struct disk_db *d, const char *sql, struct sw_error *err)
 {
 	if (sqlite3_exec(d->db, sql, NULL, NULL, NULL) != SQLITE_OK)
-		return fail_db(d, err, sql);
+		return fail_with_db_error(d, err, sql);
 	return 0;
 }
 
-static int step_statement(struct disk_db *d, int query, struct sw_error *err)
+static int run_query(struct disk_db *d, int query, struct sw_error *err)
 {
 	int rc = sqlite3_step(d->queries[query]);
 
 	if (rc != SQLITE_DONE)
-		fail_db(d, err, query_texts[query]);
+		fail_with_db_error(d, err, query_texts[query]);
 	sqlite3_reset(d->queries[query]);
 	return rc == SQLITE_DONE ? 0 : SW_EIO;
 }
@@ -174,19 +174,20 @@ static int write_mark(struct disk_db *d, struct sw_error *err)
 static int check_mark(struct disk_db *d, struct sw_error *err)
 {
 	uint8_t buf[16];
-	uint64_t mark;
+	uint64_t n_marked_commits;
 
 	if (pread(d->mark_fd, buf, sizeof buf, 0) != sizeof buf ||
 	    get_le64(buf) != ~get_le64(buf + 8))
 		return sw_fail(err, SW_ECORRUPT, "%s/mark is damaged: " REJOIN_ADVICE, d->dir);
-	mark = get_le64(buf);
-	if (mark > d->n_commits)
+	n_marked_commits = get_le64(buf);
+	if (n_marked_commits > d->n_commits)
 		return sw_fail(
 			err, SW_ECORRUPT,
 			"%s/raft.db is missing acknowledged entries (its transaction count is %llu "
 			"instead of %llu), because the database or its WAL was damaged or "
 			"replaced: " REJOIN_ADVICE,
-			d->dir, (unsigned long long)d->n_commits, (unsigned long long)mark);
+			d->dir, (unsigned long long)d->n_commits,
+			(unsigned long long)n_marked_commits);
 	return 0;
 }
 
@@ -195,7 +196,7 @@ static int commit_transaction(struct disk_db *d, struct sw_error *err)
 	int rc;
 
 	sqlite3_bind_int64(d->queries[Q_SET_COUNT], 1, (sqlite3_int64)(d->n_commits + 1));
-	rc = step_statement(d, Q_SET_COUNT, err);
+	rc = run_query(d, Q_SET_COUNT, err);
 	if (rc == 0)
 		rc = run_sql(d, "COMMIT", err);
 	if (rc != 0) {
@@ -209,13 +210,14 @@ static int commit_transaction(struct disk_db *d, struct sw_error *err)
 
 /* ---- writing ---- */
 
-static int put_state(struct disk_db *d, int kind, const uint8_t *p, size_t n, struct sw_error *err)
+static int put_state_row(struct disk_db *d, int kind, const uint8_t *p, size_t n,
+			 struct sw_error *err)
 {
 	size_t sealed_len = seal_to_buffer(d, (struct seal_record_id){(uint64_t)kind, 0, 0}, p, n);
 
 	sqlite3_bind_int(d->queries[Q_SET_STATE], 1, kind);
 	sqlite3_bind_blob(d->queries[Q_SET_STATE], 2, d->sealed, (int)sealed_len, SQLITE_STATIC);
-	return step_statement(d, Q_SET_STATE, err);
+	return run_query(d, Q_SET_STATE, err);
 }
 
 static int put_term(struct disk_db *d, uint64_t term, uint64_t vote, struct sw_error *err)
@@ -224,7 +226,7 @@ static int put_term(struct disk_db *d, uint64_t term, uint64_t vote, struct sw_e
 
 	put_le64(buf, term);
 	put_le64(buf + 8, vote);
-	return put_state(d, SEAL_TERM, buf, sizeof buf, err);
+	return put_state_row(d, SEAL_TERM, buf, sizeof buf, err);
 }
 
 static int put_snapshot_meta(struct disk_db *d, const struct cons_snapshot_meta *m,
@@ -236,7 +238,7 @@ static int put_snapshot_meta(struct disk_db *d, const struct cons_snapshot_meta 
 	put_le64(buf + 8, m->term);
 	put_le64(buf + 16, m->conf_index);
 	memcpy(buf + META_HEADER_BYTES, m->conf, m->conf_len);
-	return put_state(d, SEAL_META, buf, META_HEADER_BYTES + m->conf_len, err);
+	return put_state_row(d, SEAL_SNAPSHOT_META, buf, META_HEADER_BYTES + m->conf_len, err);
 }
 
 static int put_entry(struct disk_db *d, uint64_t index, const struct cons_entry *e,
@@ -248,13 +250,13 @@ static int put_entry(struct disk_db *d, uint64_t index, const struct cons_entry 
 	sqlite3_bind_int64(d->queries[Q_INSERT_ENTRY], 1, (sqlite3_int64)index);
 	sqlite3_bind_int64(d->queries[Q_INSERT_ENTRY], 2, (sqlite3_int64)(e->term * 4 + e->type));
 	sqlite3_bind_blob(d->queries[Q_INSERT_ENTRY], 3, d->sealed, (int)n, SQLITE_STATIC);
-	return step_statement(d, Q_INSERT_ENTRY, err);
+	return run_query(d, Q_INSERT_ENTRY, err);
 }
 
 static int delete_entries(struct disk_db *d, int query, uint64_t index, struct sw_error *err)
 {
 	sqlite3_bind_int64(d->queries[query], 1, (sqlite3_int64)index);
-	return step_statement(d, query, err);
+	return run_query(d, query, err);
 }
 
 /* The part of a received snapshot that snapshot_write has not read yet. */
@@ -285,12 +287,12 @@ static int write_job(struct disk_db *d, const struct disk_job *j, struct sw_erro
 		for (size_t i = 0; i < j->n_entries && rc == 0; i++)
 			rc = put_entry(d, j->from_index + i, j->entries[i], err);
 		break;
-	case DISK_SNAPSHOT:
+	case DISK_COMMIT_SNAPSHOT:
 		rc = put_snapshot_meta(d, &j->meta, err);
 		if (rc == 0)
 			rc = delete_entries(d, Q_DELETE_BELOW, j->from_index, err);
 		break;
-	case DISK_INSTALL:
+	case DISK_INSTALL_SNAPSHOT:
 		rc = put_snapshot_meta(d, &j->meta, err);
 		if (rc == 0)
 			rc = delete_entries(d, Q_DELETE_FROM, 0, err);
@@ -307,7 +309,7 @@ int disk_db_write_batch(struct disk_db *d, struct disk_job *first, struct sw_err
 	for (struct disk_job *j = first; j != NULL && rc == 0; j = j->next) {
 		struct byte_reader reader = {j->snapshot_data, j->snapshot_len};
 
-		if (j->kind == DISK_INSTALL)
+		if (j->kind == DISK_INSTALL_SNAPSHOT)
 			rc = snapshot_write(d->dir, d->seal, j->meta.index, read_bytes, &reader,
 					    err);
 	}
@@ -363,7 +365,7 @@ static int query_integer(struct disk_db *d, const char *sql, uint64_t *ret, stru
 
 	if (sqlite3_prepare_v2(d->db, sql, -1, &s, NULL) != SQLITE_OK ||
 	    sqlite3_step(s) != SQLITE_ROW)
-		rc = fail_db(d, err, sql);
+		rc = fail_with_db_error(d, err, sql);
 	else
 		*ret = (uint64_t)sqlite3_column_int64(s, 0);
 	sqlite3_finalize(s);
@@ -379,7 +381,7 @@ static int open_sqlite(struct disk_db *d, bool is_new, struct sw_error *err)
 	build_path(d, "raft.db", path);
 	if (sqlite3_open_v2(path, &d->db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, NULL) !=
 	    SQLITE_OK)
-		return fail_db(d, err, "opening the database");
+		return fail_with_db_error(d, err, "opening the database");
 	rc = run_sql(d,
 		     "PRAGMA locking_mode = EXCLUSIVE;"
 		     "PRAGMA journal_mode = WAL;"
@@ -399,7 +401,7 @@ static int open_sqlite(struct disk_db *d, bool is_new, struct sw_error *err)
 	for (int i = 0; i < N_QUERIES && rc == 0; i++)
 		if (sqlite3_prepare_v3(d->db, query_texts[i], -1, SQLITE_PREPARE_PERSISTENT,
 				       &d->queries[i], NULL) != SQLITE_OK)
-			rc = fail_db(d, err, query_texts[i]);
+			rc = fail_with_db_error(d, err, query_texts[i]);
 	return rc;
 }
 
@@ -504,8 +506,8 @@ const char *disk_db_dir(const struct disk_db *d)
 
 /* ---- loading ---- */
 
-static int load_state(struct disk_db *d, int kind, uint8_t **ret, size_t *ret_n,
-		      struct sw_error *err)
+static int load_state_row(struct disk_db *d, int kind, uint8_t **ret, size_t *ret_n,
+			  struct sw_error *err)
 {
 	sqlite3_stmt *s = NULL;
 	int rc = 0, step_rc;
@@ -514,7 +516,7 @@ static int load_state(struct disk_db *d, int kind, uint8_t **ret, size_t *ret_n,
 	*ret_n = 0;
 	if (sqlite3_prepare_v2(d->db, "SELECT b FROM state WHERE k = ?1", -1, &s, NULL) !=
 	    SQLITE_OK)
-		return fail_db(d, err, "reading the state");
+		return fail_with_db_error(d, err, "reading the state");
 	sqlite3_bind_int(s, 1, kind);
 	step_rc = sqlite3_step(s);
 	if (step_rc == SQLITE_ROW) {
@@ -535,7 +537,7 @@ static int load_state(struct disk_db *d, int kind, uint8_t **ret, size_t *ret_n,
 			*ret_n = n - SEAL_OVERHEAD;
 		}
 	} else if (step_rc != SQLITE_DONE) {
-		rc = fail_db(d, err, "reading the state");
+		rc = fail_with_db_error(d, err, "reading the state");
 	}
 	sqlite3_finalize(s);
 	return rc;
@@ -545,7 +547,7 @@ static int load_snapshot_meta(struct disk_db *d, struct cons_snapshot_meta *m, s
 {
 	sw_autofree uint8_t *p = NULL;
 	size_t n = 0;
-	int rc = load_state(d, SEAL_META, &p, &n, err);
+	int rc = load_state_row(d, SEAL_SNAPSHOT_META, &p, &n, err);
 
 	if (rc != 0 || p == NULL)
 		return rc;
@@ -608,7 +610,7 @@ static int load_entries(struct disk_db *d, struct cons_disk_state *state, struct
 
 	if (sqlite3_prepare_v2(d->db, "SELECT i, t, b FROM log ORDER BY i", -1, &s, NULL) !=
 	    SQLITE_OK)
-		return fail_db(d, err, "reading the log");
+		return fail_with_db_error(d, err, "reading the log");
 	while ((step_rc = sqlite3_step(s)) == SQLITE_ROW && rc == 0)
 		rc = load_entry(d, s, state, &cap, err);
 	if (rc == 0 && step_rc != SQLITE_DONE)
@@ -650,7 +652,7 @@ int disk_db_load(struct disk_db *d, struct cons_disk_state *ret, uint8_t **ret_s
 	sw_autofree uint8_t *term_record = NULL;
 	uint8_t *snapshot = NULL;
 	size_t term_record_len = 0;
-	int rc = load_state(d, SEAL_TERM, &term_record, &term_record_len, err);
+	int rc = load_state_row(d, SEAL_TERM, &term_record, &term_record_len, err);
 
 	if (rc == 0 && (term_record == NULL || term_record_len != 16))
 		rc = sw_fail(err, SW_ECORRUPT,
@@ -684,7 +686,7 @@ int cons_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 	struct disk_job job = {.kind = DISK_WRITE, .from_index = 1, .n_entries = 1};
 	struct cons_entry *entry;
 	sw_autofree uint8_t *conf = NULL;
-	size_t n = 0;
+	size_t conf_len = 0;
 	char path[PATH_MAX];
 	int rc;
 
@@ -695,14 +697,14 @@ int cons_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 	rc = sw_mkdir_p(dir, 0700, err);
 	if (rc != 0)
 		return rc;
-	conf = cons_core_initial_conf(raft_id, address, &n);
+	conf = cons_core_initial_conf(raft_id, address, &conf_len);
 	if (conf == NULL)
 		return sw_fail(err, SW_EINVAL, "invalid Raft member (ID %llu, address \"%s\")",
 			       (unsigned long long)raft_id, address);
 	rc = disk_db_open(dir, raft_id, &d, err);
 	if (rc != 0)
 		return rc;
-	entry = cons_entry_new(1, CONS_CONF_CHANGE, conf, n);
+	entry = cons_entry_new(1, CONS_CONF_CHANGE, conf, conf_len);
 	job.entries = &entry;
 	rc = disk_db_write_batch(d, &job, err);
 	if (rc == 0)

@@ -6,18 +6,18 @@
 #include "manager/consensus/core.h"
 
 /** A job writes log entries, commits a snapshot that we took, or installs one that we received. */
-enum disk_job_kind { DISK_WRITE, DISK_SNAPSHOT, DISK_INSTALL };
+enum disk_job_kind { DISK_WRITE, DISK_COMMIT_SNAPSHOT, DISK_INSTALL_SNAPSHOT };
 
 struct disk_job {
 	enum disk_job_kind kind;
 	struct disk_job *next;
 	uint64_t seq;
-	/* the first index to overwrite (DISK_WRITE) or to keep (DISK_SNAPSHOT) */
+	/* the first index to overwrite (DISK_WRITE) or to keep (DISK_COMMIT_SNAPSHOT) */
 	uint64_t from_index;
 	struct cons_entry **entries; /* the job holds a reference to each entry */
 	size_t n_entries;
-	struct cons_snapshot_meta meta;
-	const uint8_t *snapshot_data; /* for DISK_INSTALL; not owned */
+	struct cons_snapshot_meta meta; /* of the snapshot to commit or install */
+	const uint8_t *snapshot_data;   /* for DISK_INSTALL_SNAPSHOT; not owned */
 	size_t snapshot_len;
 };
 

@@ -1,7 +1,7 @@
 /*
- * Guards are numbered workarounds (S1, S2, ...) that make libraft safe to use. Most are functions
- * in this file. The others are inline, labelled with their number, in core.c, step.c,
- * timing.c and transfer.c.
+ * A guard is a workaround that makes libraft safe to use. The guards are numbered S1, S2 and so on.
+ * Most are functions in this file. The others are inline, labelled with their number, in core.c,
+ * step.c, timing.c and transfer.c.
  */
 #include "manager/consensus/core_internal.h"
 
@@ -45,12 +45,12 @@ bool guard_trim_append(struct cons_core *c, struct cons_frame *f)
 	if (memlog_term(&c->log, commit_index) == 0)
 		return false;
 	n_skipped = commit_index - f->append.prev_index;
-	if (n_skipped > f->append.n)
-		n_skipped = f->append.n;
-	f->append.n -= (uint32_t)n_skipped;
-	if (f->append.n > 0)
+	if (n_skipped > f->append.n_entries)
+		n_skipped = f->append.n_entries;
+	f->append.n_entries -= (uint32_t)n_skipped;
+	if (f->append.n_entries > 0)
 		memmove(f->append.entries, f->append.entries + n_skipped,
-			f->append.n * sizeof *f->append.entries);
+			f->append.n_entries * sizeof *f->append.entries);
 	f->append.prev_index = commit_index;
 	f->append.prev_term = memlog_term(&c->log, commit_index);
 	return true;

@@ -10,14 +10,14 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { ROLE_REMOVED = -1 };
+enum { ROLE_REMOVED = -1 }; /* used in place of a libraft role, to remove the member */
 enum { POLL_MS = 20, ADD_TIMEOUT_MS = 60000, REMOVE_TIMEOUT_MS = 10000 };
 enum { MAX_MISSING_ENTRIES = 64 }; /* a member that lacks at most this many entries has caught up */
 
 static void end_change(struct cons_core *c, int status, uint64_t index)
 {
 	c->change = (struct change){0};
-	c->io.on_change_done(c->io.arg, status, index);
+	c->io.on_membership_change_done(c->io.arg, status, index);
 }
 
 /*
@@ -42,7 +42,7 @@ static int submit_change(struct cons_core *c, int role)
 	const struct raft_configuration *old_conf = &c->raft.configuration;
 	struct raft_configuration conf;
 	struct raft_buffer buf = {0};
-	bool present = false;
+	bool is_in_old_conf = false;
 	int rc = 0;
 
 	raft_configuration_init(&conf);
@@ -55,16 +55,16 @@ static int submit_change(struct cons_core *c, int role)
 						    address_to_record(c, s, placeholder), s->role);
 		else if (role >= 0)
 			rc = raft_configuration_add(&conf, s->id, c->change.address, role);
-		present = present || s->id == c->change.raft_id;
+		is_in_old_conf = is_in_old_conf || s->id == c->change.raft_id;
 	}
-	if (rc == 0 && !present && role >= 0)
+	if (rc == 0 && !is_in_old_conf && role >= 0)
 		rc = raft_configuration_add(&conf, c->change.raft_id, c->change.address, role);
 	if (rc == 0)
 		rc = raft_configuration_encode(&conf, &buf);
 	raft_configuration_close(&conf);
 	if (rc != 0)
 		return rc == RAFT_DUPLICATEADDRESS ? SW_EEXIST : SW_EINTERNAL;
-	rc = core_submit(c, CONS_CONF_CHANGE, buf.base, buf.len, &c->change.index);
+	rc = core_submit(c, CONS_CONF_CHANGE, buf.base, buf.len, &c->change.conf_index);
 	raft_free(buf.base);
 	return rc;
 }
@@ -116,8 +116,8 @@ static void promote_if_caught_up(struct cons_core *c)
 	}
 	if (!is_caught_up(c, c->change.raft_id))
 		return;
-	c->change.step = STEP_PROMOTE;
-	try_submit_change(c, RAFT_VOTER, STEP_PROMOTING);
+	c->change.step = STEP_SUBMIT_PROMOTION;
+	try_submit_change(c, RAFT_VOTER, STEP_AWAIT_PROMOTION);
 }
 
 static void begin_change(struct cons_core *c)
@@ -127,13 +127,14 @@ static void begin_change(struct cons_core *c)
 	if (c->change.kind == CHANGE_REMOVE && s == NULL)
 		end_change(c, SW_ENOTFOUND, 0);
 	else if (c->change.kind == CHANGE_REMOVE)
-		try_submit_change(c, ROLE_REMOVED, STEP_APPLYING);
+		try_submit_change(c, ROLE_REMOVED, STEP_AWAIT_APPLY);
 	else if (s == NULL)
-		try_submit_change(c, RAFT_STANDBY, STEP_APPLYING);
+		try_submit_change(c, RAFT_STANDBY, STEP_AWAIT_APPLY);
 	else if (s->role == RAFT_VOTER && strcmp(s->address, c->change.address) == 0)
 		end_change(c, 0, c->applied_conf.conf_index);
 	else if (s->role == RAFT_VOTER)
-		try_submit_change(c, RAFT_VOTER, STEP_PROMOTING); /* only its address has changed */
+		/* Only its address has changed. Like a promotion, this needs no further step. */
+		try_submit_change(c, RAFT_VOTER, STEP_AWAIT_PROMOTION);
 	else
 		c->change.step = STEP_CATCH_UP; /* an earlier attempt made it a standby */
 }
@@ -145,34 +146,35 @@ void members_tick(struct cons_core *c)
 		return;
 	c->change.next_poll_ms = c->now + POLL_MS;
 	if (c->now >= c->change.deadline_ms) {
-		bool may_still_commit =
-			c->change.step == STEP_APPLYING || c->change.step == STEP_PROMOTING;
+		bool may_still_commit = c->change.step == STEP_AWAIT_APPLY ||
+					c->change.step == STEP_AWAIT_PROMOTION;
 
 		end_change(c, may_still_commit ? SW_EUNKNOWN : SW_ETIMEOUT, 0);
 	} else if (c->change.step == STEP_SUBMIT) {
 		begin_change(c);
 	} else if (c->change.step == STEP_CATCH_UP) {
 		promote_if_caught_up(c);
-	} else if (c->change.step == STEP_PROMOTE) {
-		try_submit_change(c, RAFT_VOTER, STEP_PROMOTING);
+	} else if (c->change.step == STEP_SUBMIT_PROMOTION) {
+		try_submit_change(c, RAFT_VOTER, STEP_AWAIT_PROMOTION);
 	}
 }
 
 void members_on_applied(struct cons_core *c, uint64_t index)
 {
-	if (c->change.kind == CHANGE_NONE || c->change.index != index || index == 0)
+	if (c->change.kind == CHANGE_NONE || c->change.conf_index != index || index == 0)
 		return;
-	if (c->change.step == STEP_APPLYING && c->change.kind == CHANGE_ADD) {
+	if (c->change.step == STEP_AWAIT_APPLY && c->change.kind == CHANGE_ADD) {
 		c->change.step = STEP_CATCH_UP;
 		c->change.next_poll_ms = c->now;
-	} else if (c->change.step == STEP_APPLYING || c->change.step == STEP_PROMOTING) {
+	} else if (c->change.step == STEP_AWAIT_APPLY || c->change.step == STEP_AWAIT_PROMOTION) {
 		end_change(c, 0, index);
 	}
 }
 
 void members_abort_change(struct cons_core *c)
 {
-	bool may_still_commit = c->change.step == STEP_APPLYING || c->change.step == STEP_PROMOTING;
+	bool may_still_commit =
+		c->change.step == STEP_AWAIT_APPLY || c->change.step == STEP_AWAIT_PROMOTION;
 
 	if (c->change.kind != CHANGE_NONE)
 		end_change(c, may_still_commit ? SW_EUNKNOWN : SW_ENOTLEADER, 0);

@@ -61,7 +61,7 @@ static int serialize_snapshot(const struct cons_fsm *fsm, struct sw_buf *out, st
 static int write_group(struct disk_db *db, uint64_t term, const struct cons_snapshot_meta *meta,
 		       const struct sw_buf *snapshot, struct sw_error *err)
 {
-	struct disk_job job = {.kind = DISK_INSTALL,
+	struct disk_job job = {.kind = DISK_INSTALL_SNAPSHOT,
 			       .meta = *meta,
 			       .snapshot_data = (const uint8_t *)snapshot->data,
 			       .snapshot_len = snapshot->len};

@@ -36,22 +36,24 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 	do {
 		size_t bytes = 0;
 
-		f.append.n = 0;
-		while (prev_index + f.append.n < last_index && bytes < CONS_TARGET_FRAME_BYTES) {
+		f.append.n_entries = 0;
+		while (prev_index + f.append.n_entries < last_index &&
+		       bytes < CONS_TARGET_FRAME_BYTES) {
 			const struct cons_entry *e =
-				memlog_get(&c->log, prev_index + f.append.n + 1);
+				memlog_get(&c->log, prev_index + f.append.n_entries + 1);
 
-			if (e == NULL || (f.append.n > 0 && bytes + e->n > CONS_TARGET_FRAME_BYTES))
+			if (e == NULL ||
+			    (f.append.n_entries > 0 && bytes + e->n > CONS_TARGET_FRAME_BYTES))
 				break;
-			frame_entries[f.append.n++] =
+			frame_entries[f.append.n_entries++] =
 				(struct cons_frame_entry){e->term, e->data, e->n, e->type};
 			bytes += e->n + 16u; /* allow for the entry's header */
 		}
-		if (!core_send(c, m->server_id, m->server_address, &f) || f.append.n == 0)
+		if (!core_send(c, m->server_id, m->server_address, &f) || f.append.n_entries == 0)
 			break;
-		prev_index += f.append.n;
+		prev_index += f.append.n_entries;
 		f.append.prev_index = prev_index;
-		f.append.prev_term = frame_entries[f.append.n - 1].term;
+		f.append.prev_term = frame_entries[f.append.n_entries - 1].term;
 	} while (prev_index < last_index);
 	free(frame_entries);
 }
@@ -150,7 +152,7 @@ static void delay_if_voter_count_changes(struct cons_core *c, uint64_t index,
 	n_new_voters = core_count_voters(&conf);
 	if (c->change.kind != CHANGE_NONE)
 		n_old_voters = n_new_voters + (c->change.kind == CHANGE_REMOVE) -
-			       (c->change.step == STEP_PROMOTE);
+			       (c->change.step == STEP_SUBMIT_PROMOTION);
 	if (n_new_voters == 2 && n_old_voters == 1) {
 		c->delayed_write_from = index;
 		c->awaited_voter_id = c->change.raft_id;
@@ -214,7 +216,8 @@ static void install_snapshot(struct cons_core *c)
 	for (size_t i = 0; i < c->n_ops; i++)
 		c->ops[i].superseded = c->ops[i].kind == OP_WRITE;
 	memlog_reset(&c->log, incoming->meta.index, incoming->meta.term);
-	c->io.snapshot_install(c->io.arg, core_queue_disk_op(c, OP_INSTALL, incoming->meta.index),
+	c->io.snapshot_install(c->io.arg,
+			       core_queue_disk_op(c, OP_INSTALL_SNAPSHOT, incoming->meta.index),
 			       &incoming->meta, incoming->data, incoming->len);
 }
 

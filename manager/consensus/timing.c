@@ -52,7 +52,7 @@ static void tick_election(struct cons_core *c)
 	 * Restarting libraft begins a new term.
 	 */
 	if (core_is_sole_voter(c) && guard_enabled(c, CONS_S5))
-		core_restart_raft(c);
+		core_schedule_raft_restart(c);
 	else
 		deliver_timeout(c);
 }

@@ -212,7 +212,7 @@ uint64_t transfer_next_tick(const struct cons_core *c)
 	return next;
 }
 
-void incoming_free(struct incoming_snapshot *incoming)
+void incoming_snapshot_free(struct incoming_snapshot *incoming)
 {
 	if (incoming == NULL)
 		return;
@@ -225,7 +225,7 @@ static void incoming_begin(struct cons_core *c, uint64_t sender_id, const struct
 {
 	struct incoming_snapshot *incoming = sw_new(struct incoming_snapshot);
 
-	incoming_free(c->incoming);
+	incoming_snapshot_free(c->incoming);
 	c->incoming = incoming;
 	incoming->leader_id = sender_id;
 	incoming->term = f->term;
@@ -269,13 +269,13 @@ static void incoming_deliver(struct cons_core *c, uint64_t sender_id, const char
 		raft_free(m.install_snapshot.data.base);
 	}
 	if (!c->installing_snapshot && c->incoming == incoming && !c->stalled) {
-		incoming_free(incoming); /* libraft did not need it */
+		incoming_snapshot_free(incoming); /* libraft did not need it */
 		c->incoming = NULL;
 	}
 }
 
-void incoming_on_chunk(struct cons_core *c, uint64_t sender_id, const char *address,
-		       const struct cons_frame *f)
+void incoming_snapshot_on_chunk(struct cons_core *c, uint64_t sender_id, const char *address,
+				const struct cons_frame *f)
 {
 	struct cons_frame ack = {.type = CONS_FRAME_SNAPSHOT_ACK, .term = f->term};
 	struct incoming_snapshot *incoming = c->incoming;

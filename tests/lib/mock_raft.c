@@ -274,7 +274,7 @@ bool cons_is_leader(const struct cons *c)
 	return c->leader_id == c->options.raft_id;
 }
 
-uint64_t cons_leader(const struct cons *c, const char **ret_address)
+uint64_t cons_leader_id(const struct cons *c, const char **ret_address)
 {
 	return c->leader_id;
 }

@@ -116,7 +116,7 @@ void manager_boot(struct manager *m)
 {
 	const struct cons_core_options options = {.seed = sw_rand_u64(&m->world->sim.rand),
 						  .install_timeout_ms = 3000,
-						  .snapshot_entries = 300,
+						  .snapshot_after_entries = 300,
 						  .snapshot_keep_entries = 100,
 						  .chunk_bytes = 4096};
 

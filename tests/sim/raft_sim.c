@@ -170,10 +170,10 @@ static void boot_node(struct node *node)
 	const struct cons_core_options options = {
 		.seed = sw_rand_u64(&node->cluster->sim.rand),
 		.install_timeout_ms = 600000,
-		.snapshot_entries = 60,
+		.snapshot_after_entries = 60,
 		.snapshot_keep_entries = 20,
-		/* Entries are 8 bytes long, so snapshot_bytes is reached before snapshot_entries. */
-		.snapshot_bytes = 300,
+		/* Entries are 8 bytes long, so snapshot_after_bytes is reached before snapshot_after_entries. */
+		.snapshot_after_bytes = 300,
 		.snapshot_keep_bytes = 80,
 		.chunk_bytes = 5};
 

@@ -188,12 +188,12 @@ void sim_disk_write(struct sim_disk *d, uint64_t seq, uint64_t first_index,
 }
 
 void sim_disk_write_snapshot(struct sim_disk *d, uint64_t seq, const struct cons_snapshot_meta *m,
-			     uint64_t keep_from, const uint8_t *p, size_t n)
+			     uint64_t first_kept_index, const uint8_t *p, size_t n)
 {
 	struct op *op = sw_new(struct op);
 
 	op->seq = seq;
-	op->first_index = keep_from;
+	op->first_index = first_kept_index;
 	op->snapshot_data = sw_memdup(p, n);
 	op->snapshot_size = n;
 	cons_snapshot_meta_copy(&op->meta, m);

@@ -17,11 +17,12 @@ static void io_write(void *arg, uint64_t seq, uint64_t from, struct cons_entry *
 }
 
 static void io_commit_snapshot(void *arg, uint64_t seq, const struct cons_snapshot_meta *meta,
-			       uint64_t keep_from)
+			       uint64_t first_kept_index)
 {
 	struct sim_member *m = arg;
 
-	sim_disk_write_snapshot(m->disk, seq, meta, keep_from, m->snapshot, m->snapshot_size);
+	sim_disk_write_snapshot(m->disk, seq, meta, first_kept_index, m->snapshot,
+				m->snapshot_size);
 }
 
 static void io_install_snapshot(void *arg, uint64_t seq, const struct cons_snapshot_meta *meta,
@@ -122,12 +123,12 @@ static void io_on_members_changed(void *arg)
 	(void)arg;
 }
 
-static void io_on_change_done(void *arg, int status, uint64_t index)
+static void io_on_membership_change_done(void *arg, int status, uint64_t index)
 {
 	struct sim_member *m = arg;
 
-	if (m->ops->on_change_done != NULL)
-		m->ops->on_change_done(m->arg, status, index);
+	if (m->ops->on_membership_change_done != NULL)
+		m->ops->on_membership_change_done(m->arg, status, index);
 }
 
 static void io_on_fatal(void *arg, const struct sw_error *reason)
@@ -215,7 +216,7 @@ bool sim_member_boot(struct sim_member *m, struct cons_core_options options)
 				   io_restore,
 				   io_on_leader_changed,
 				   io_on_members_changed,
-				   io_on_change_done,
+				   io_on_membership_change_done,
 				   io_on_fatal,
 				   m};
 	struct cons_disk_state state;

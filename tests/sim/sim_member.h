@@ -19,7 +19,7 @@ struct sim_member_ops {
 	/** Called after every input to the core; may be NULL. */
 	void (*after_step)(void *arg);
 	/** Reports the result of a membership change; may be NULL. */
-	void (*on_change_done)(void *arg, int status, uint64_t index);
+	void (*on_membership_change_done)(void *arg, int status, uint64_t index);
 };
 
 struct sim_member {

@@ -79,11 +79,11 @@ static void fake_write(void *arg, uint64_t seq, uint64_t from, struct cons_entry
 }
 
 static void fake_commit_snapshot(void *arg, uint64_t seq, const struct cons_snapshot_meta *m,
-				 uint64_t keep_from)
+				 uint64_t first_kept_index)
 {
 	(void)arg;
 	(void)m;
-	w.first_kept_entry_index = keep_from;
+	w.first_kept_entry_index = first_kept_index;
 	w.queued_seq = seq;
 }
 
@@ -273,7 +273,7 @@ static inline bool entry_was_sent(uint64_t index)
 
 		assert_int_equal(cons_frame_decode(w.sent[i].data, w.sent[i].len, &f, NULL), 0);
 		found = found || (f.type == CONS_FRAME_APPEND && f.append.prev_index < index &&
-				  index <= f.append.prev_index + f.append.n);
+				  index <= f.append.prev_index + f.append.n_entries);
 		cons_frame_fini(&f);
 	}
 	return found;
@@ -339,7 +339,7 @@ static inline void receive_append(uint64_t from, uint64_t term, uint64_t prev_in
 	f.append.prev_term = prev_term;
 	f.append.commit_index = commit_index;
 	f.append.entries = frame_entries;
-	f.append.n = (uint32_t)n;
+	f.append.n_entries = (uint32_t)n;
 	receive_frame(from, f);
 }
 

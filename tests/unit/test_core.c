@@ -523,7 +523,7 @@ static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 		advance_with_append_replies(2, idle_ms);
 		propose();
 		assert_true(find_sent_frame(2, CONS_FRAME_APPEND, &f));
-		assert_int_equal(f.append.n, 1);
+		assert_int_equal(f.append.n_entries, 1);
 	}
 }
 
@@ -619,7 +619,7 @@ static void a_late_rejection_does_not_stop_replication(void **state)
 	advance_with_acks(2, 200);
 	assert_true(find_sent_frame(3, CONS_FRAME_APPEND, &f));
 	assert_int_equal(f.append.prev_index, last_index);
-	assert_int_equal(f.append.n, 1);
+	assert_int_equal(f.append.n_entries, 1);
 }
 
 /* S16: our entries from earlier terms may still match the leader's log. */

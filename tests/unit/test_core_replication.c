@@ -35,7 +35,7 @@ static void large_batches_are_split_into_frames(void **state)
 	f = last_frame_sent(2, CONS_FRAME_APPEND);
 	assert_int_equal(f.append.prev_index, 4);
 	assert_int_equal(f.append.prev_term, 6);
-	assert_int_equal(f.append.n, 1);
+	assert_int_equal(f.append.n_entries, 1);
 	assert_int_equal(f.append.commit_index, 2);
 }
 

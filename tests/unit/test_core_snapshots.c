@@ -14,7 +14,7 @@ static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 {
 	(void)state;
 	initial_options =
-		(struct cons_core_options){.snapshot_entries = 4, .snapshot_keep_entries = 2};
+		(struct cons_core_options){.snapshot_after_entries = 4, .snapshot_keep_entries = 2};
 	start_as_leader("VVV");
 	propose();
 	receive_ack(2, 3);
@@ -60,7 +60,7 @@ static void size_limits_decide_when_to_snapshot_and_how_many_entries_to_keep(voi
 {
 	(void)state;
 	start_follower_with_snapshot(
-		(struct cons_core_options){.snapshot_bytes = 3, .snapshot_keep_bytes = 2}, 4);
+		(struct cons_core_options){.snapshot_after_bytes = 3, .snapshot_keep_bytes = 2}, 4);
 	assert_int_equal(w.snapshot_taken_index, 13);
 	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
 	assert_int_equal(w.first_kept_entry_index, 12);
@@ -73,7 +73,7 @@ static void size_limits_decide_when_to_snapshot_and_how_many_entries_to_keep(voi
 static void no_snapshot_is_taken_until_the_log_is_as_large_as_the_last_snapshot(void **state)
 {
 	(void)state;
-	start_follower_with_snapshot((struct cons_core_options){.snapshot_entries = 2}, 2);
+	start_follower_with_snapshot((struct cons_core_options){.snapshot_after_entries = 2}, 2);
 	cons_core_snapshot_taken(w.core, w.now_ms, /* ok */ true, /* size */ 3);
 	assert_int_equal(w.first_kept_entry_index, 11);
 	commit_entry();
@@ -89,7 +89,8 @@ static void a_leader_sends_its_newest_snapshot_in_place_of_compacted_entries(voi
 
 	(void)state;
 	start_follower_with_snapshot(
-		(struct cons_core_options){.snapshot_entries = 4, .snapshot_keep_entries = 2}, 4);
+		(struct cons_core_options){.snapshot_after_entries = 4, .snapshot_keep_entries = 2},
+		4);
 	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
 	complete_disk_writes();
 	become_leader(2);
@@ -150,7 +151,7 @@ static void chunks_are_assembled_in_order_and_only_from_one_snapshot(void **stat
 static void a_superseded_snapshot_is_discarded(void **state)
 {
 	(void)state;
-	initial_options.snapshot_entries = 1;
+	initial_options.snapshot_after_entries = 1;
 	start_as_follower();
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
@@ -189,7 +190,7 @@ static void a_snapshot_is_not_installed_if_the_log_already_covers_it(void **stat
 static void nothing_is_applied_or_compacted_while_installing_a_snapshot(void **state)
 {
 	(void)state;
-	start_follower_with_snapshot((struct cons_core_options){.snapshot_bytes = 2}, 2);
+	start_follower_with_snapshot((struct cons_core_options){.snapshot_after_bytes = 2}, 2);
 	w.slow_disk = true;
 	receive_append(2, 5, 12, 5, 12, ENTRIES({5, NULL}));
 	receive_chunk(50, 0, "ab");
@@ -221,7 +222,7 @@ static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **
 
 	(void)state;
 	f.snapshot.conf_len = (uint32_t)encode_raft_conf("VVV", conf);
-	start_follower_with_snapshot((struct cons_core_options){.snapshot_entries = 1}, 1);
+	start_follower_with_snapshot((struct cons_core_options){.snapshot_after_entries = 1}, 1);
 	w.slow_disk = true;
 	w.snapshot_taken_index = 0;
 	cons_core_snapshot_taken(w.core, w.now_ms, true, 0);
@@ -413,7 +414,7 @@ static void a_newer_snapshot_ends_the_transfer_of_the_old_one(void **state)
 {
 	(void)state;
 	initial_options = (struct cons_core_options){
-		.chunk_bytes = 4, .snapshot_entries = 2, .snapshot_keep_entries = 1};
+		.chunk_bytes = 4, .snapshot_after_entries = 2, .snapshot_keep_entries = 1};
 	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
 	become_leader(2);
 	receive_rejection(3, 101, 0);

@@ -119,7 +119,7 @@ static bool is_known_everywhere(const struct group *g, const struct member *m)
 
 		while (k < n && !sw_streq(list[k].address, m->address))
 			k++;
-		if (k == n || cons_leader(g->members[i].manager->cons, NULL) == 0)
+		if (k == n || cons_leader_id(g->members[i].manager->cons, NULL) == 0)
 			return false;
 	}
 	return true;

@@ -726,7 +726,7 @@ static void a_non_leader_refuses_requests_and_limits_how_many_are_queued(void **
 	cons_propose(fixture.member, NULL, 0, request_on_answer, &answer);
 	expect_answer(&answer, SW_EUNAVAIL);
 	assert_int_equal(barrier_answer, SW_EUNAVAIL);
-	assert_int_equal(cons_in_flight(fixture.member), 0);
+	assert_int_equal(cons_count_in_flight(fixture.member), 0);
 }
 
 static void closing_answers_every_request(void **state)
@@ -766,7 +766,7 @@ static uint64_t leader_after_processing_queue(void)
 
 	cons_barrier(fixture.member, request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
-	return cons_leader(fixture.member, NULL);
+	return cons_leader_id(fixture.member, NULL);
 }
 
 static void a_follower_limits_queued_frames_and_forgets_a_lost_leader(void **state)
@@ -835,7 +835,7 @@ static void each_proposal_gets_its_own_index_but_barriers_share_an_index(void **
 	cons_propose(fixture.member, (const uint8_t *)"a", 1, store_answered_index, &indexes[1]);
 	cons_propose(fixture.member, (const uint8_t *)"b", 1, store_answered_index, &indexes[2]);
 	cons_barrier(fixture.member, store_answered_index, &indexes[3]);
-	while (cons_in_flight(fixture.member) > 0)
+	while (cons_count_in_flight(fixture.member) > 0)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	assert_int_equal(indexes[1], last_applied + 1);
 	assert_int_equal(indexes[2], last_applied + 2);
