@@ -82,8 +82,8 @@ struct cons_io {
 	void (*write)(void *arg, uint64_t seq, uint64_t from_index,
 		      struct cons_entry *const *entries, size_t n);
 	/**
-	 * Makes a finished snapshot the current one and deletes the entries below `first_kept_index`,
-	 * atomically.
+	 * Makes a finished snapshot the current one and deletes the entries below
+	 * `first_kept_index`, atomically.
 	 */
 	void (*snapshot_commit)(void *arg, uint64_t seq, const struct cons_snapshot_meta *m,
 				uint64_t first_kept_index);
@@ -188,8 +188,8 @@ int cons_core_propose(struct cons_core *c, uint64_t now, struct cons_entry **ent
 
 /**
  * These two functions add or remove a member. They return 0 if the change has started;
- * on_membership_change_done then reports its result. They return SW_EPRECOND while another change is in
- * progress.
+ * on_membership_change_done then reports its result. They return SW_EPRECOND while another change
+ * is in progress.
  */
 int cons_core_add_member(struct cons_core *c, uint64_t now, uint64_t id, const char *address);
 int cons_core_remove_member(struct cons_core *c, uint64_t now, uint64_t id);

@@ -35,7 +35,8 @@ bool cons_disk_set_term(struct cons_disk *d, uint64_t term, uint64_t vote);
 void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from_index,
 		     struct cons_entry *const *entries, size_t n);
 /**
- * Queues an operation that makes this snapshot current and deletes the entries below `first_kept_index`.
+ * Queues an operation that makes this snapshot current and deletes the entries below
+ * `first_kept_index`.
  */
 void cons_disk_snapshot_commit(struct cons_disk *d, uint64_t seq,
 			       const struct cons_snapshot_meta *m, uint64_t first_kept_index);

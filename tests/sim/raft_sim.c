@@ -172,7 +172,7 @@ static void boot_node(struct node *node)
 		.install_timeout_ms = 600000,
 		.snapshot_after_entries = 60,
 		.snapshot_keep_entries = 20,
-		/* Entries are 8 bytes long, so snapshot_after_bytes is reached before snapshot_after_entries. */
+		/* Entries are 8 bytes long, so the byte limit is reached before the entry limit. */
 		.snapshot_after_bytes = 300,
 		.snapshot_keep_bytes = 80,
 		.chunk_bytes = 5};

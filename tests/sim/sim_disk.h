@@ -34,8 +34,8 @@ bool sim_disk_set_term(struct sim_disk *d, uint64_t term, uint64_t vote);
 void sim_disk_write(struct sim_disk *d, uint64_t seq, uint64_t first_index,
 		    struct cons_entry *const *entries, size_t n);
 /**
- * Writes a snapshot, and deletes the log entries below `first_kept_index`. If `first_kept_index` is 0, the
- * snapshot came from the leader and replaces the whole log.
+ * Writes a snapshot, and deletes the log entries below `first_kept_index`. If `first_kept_index` is
+ * 0, the snapshot came from the leader and replaces the whole log.
  */
 void sim_disk_write_snapshot(struct sim_disk *d, uint64_t seq, const struct cons_snapshot_meta *m,
 			     uint64_t first_kept_index, const uint8_t *p, size_t n);
