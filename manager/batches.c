@@ -112,7 +112,7 @@ void batches_send(void *arg, const Pb__StatusBatch *batch,
 	*p = (struct pending_batch){m, cb, cb_arg};
 	if (m->leading)
 		apply_reports(m, batch);
-	/* There is no link if this manager is the leader (err.code is 0), or if it knows of none. */
+	/* There is no link if we are the leader (err.code is then 0), or no leader is known. */
 	if (leader_link == NULL) {
 		manager_defer(m, batch_finish_deferred, p, err.code);
 		return;
