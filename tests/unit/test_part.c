@@ -52,7 +52,7 @@ static int append_to_buf(void *ctx, const void *p, size_t n, struct sw_error *er
 	return sw_buf_add(ctx, p, n) ? 0 : sw_fail(err, SW_ETOOBIG, "too large");
 }
 
-static void a_partial_download_is_resumed(void **state)
+static void a_reopened_part_continues_where_it_left_off(void **state)
 {
 	struct img_part *p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
 	struct sw_buf replayed = SW_BUF_INIT(BLOB_SIZE);
@@ -76,14 +76,14 @@ static void a_partial_download_is_resumed(void **state)
 	sw_buf_fini(&replayed);
 }
 
-static void a_partial_download_has_only_one_writer(void **state)
+static void a_part_has_only_one_writer(void **state)
 {
 	struct img_part *p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
 
 	(void)state;
 	assert_non_null(p);
 	assert_null(img_part_open(store_dir, DIGEST, BLOB_SIZE));
-	img_parts_prune(store_dir, INT64_MAX); /* must skip a part that is in use */
+	img_parts_prune(store_dir, INT64_MAX); /* the part is in use, so it is kept */
 	assert_true(sw_path_exists(part_path));
 	img_part_close(p, /* keep */ false);
 }
@@ -110,9 +110,13 @@ static void a_part_that_outgrows_its_blob_is_discarded(void **state)
 	img_part_close(p, /* keep */ false);
 }
 
-static void a_failed_write_discards_the_part_but_not_its_successor(void **state)
+/*
+ * After a failed write, a new part is opened for the same blob. Writing to or closing the discarded
+ * part must not affect the new one.
+ */
+static void a_part_is_discarded_after_a_failed_write(void **state)
 {
-	struct img_part *p = img_part_open(store_dir, DIGEST, 1 << 20), *successor;
+	struct img_part *p = img_part_open(store_dir, DIGEST, 1 << 20), *new_part;
 	sw_autoclose int fd = open(part_path, O_RDONLY | O_CLOEXEC);
 	struct rlimit limit;
 
@@ -124,13 +128,13 @@ static void a_failed_write_discards_the_part_but_not_its_successor(void **state)
 	img_part_add(p, blob, 200);
 	assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
 	assert_false(sw_path_exists(part_path));
-	successor = img_part_open(store_dir, DIGEST, BLOB_SIZE);
+	new_part = img_part_open(store_dir, DIGEST, BLOB_SIZE);
 	img_part_add(p, blob, 1);
 	img_part_add(p, blob, BLOB_SIZE);
-	assert_int_equal(lseek(fd, 0, SEEK_END), 0);
+	assert_int_equal(lseek(fd, 0, SEEK_END), 0); /* the discarded file stays empty */
 	img_part_close(p, /* keep */ false);
 	assert_true(sw_path_exists(part_path));
-	img_part_close(successor, /* keep */ false);
+	img_part_close(new_part, /* keep */ false);
 }
 
 static void a_truncated_part_cannot_be_replayed(void **state)
@@ -164,17 +168,18 @@ static void a_complete_part_is_kept_and_an_oversized_one_is_emptied(void **state
 	img_part_close(p, /* keep */ false);
 }
 
-static void unsuitable_blobs_get_no_part(void **state)
+static void a_blob_with_an_unsuitable_size_or_digest_gets_no_part(void **state)
 {
-	struct img_part *no_part = img_part_open(store_dir, DIGEST, 1000);
+	struct img_part *no_part = img_part_open(store_dir, DIGEST, 1000); /* too small */
 	struct sw_buf replayed = SW_BUF_INIT(10);
 	struct sw_error err;
 
 	(void)state;
 	assert_null(no_part);
 	assert_null(img_part_open(store_dir, "sha512:00", BLOB_SIZE));
-	assert_null(img_part_open(store_dir, DIGEST, (1 << 20) - 1)); /* just too small */
+	assert_null(img_part_open(store_dir, DIGEST, (1 << 20) - 1)); /* 1 MiB is the minimum */
 	assert_null(img_part_open(store_dir, DIGEST, INT64_MAX));     /* would fill the disk */
+	/* The other functions accept a NULL part. */
 	img_part_add(no_part, blob, 10);
 	assert_int_equal(img_part_size(no_part), 0);
 	assert_int_equal(img_part_replay(no_part, append_to_buf, &replayed, &err), 0);
@@ -212,13 +217,13 @@ static void old_parts_are_removed(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_partial_download_is_resumed),
-		cmocka_unit_test(a_partial_download_has_only_one_writer),
+		cmocka_unit_test(a_reopened_part_continues_where_it_left_off),
+		cmocka_unit_test(a_part_has_only_one_writer),
 		cmocka_unit_test(a_part_that_outgrows_its_blob_is_discarded),
-		cmocka_unit_test(a_failed_write_discards_the_part_but_not_its_successor),
+		cmocka_unit_test(a_part_is_discarded_after_a_failed_write),
 		cmocka_unit_test(a_truncated_part_cannot_be_replayed),
 		cmocka_unit_test(a_complete_part_is_kept_and_an_oversized_one_is_emptied),
-		cmocka_unit_test(unsuitable_blobs_get_no_part),
+		cmocka_unit_test(a_blob_with_an_unsuitable_size_or_digest_gets_no_part),
 		cmocka_unit_test(a_blob_of_unknown_size_gets_a_part),
 		cmocka_unit_test(old_parts_are_removed),
 	};

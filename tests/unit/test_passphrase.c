@@ -1,7 +1,7 @@
 // links: cli
 /*
- * Tests the prompt for a passphrase, and checks that an encrypted chunk can be decrypted only with
- * the right position and salt.
+ * Tests the passphrase prompt and the encryption of data. Data is encrypted in numbered chunks, and
+ * a chunk can be decrypted only with the right index, "last chunk" flag and salt.
  */
 #include "base/mem.h"
 #include "cli/passphrase.h"
@@ -24,6 +24,7 @@ int isatty(int fd)
 	return fd == 0;
 }
 
+/* No command-line options are set, so there is no --passphrase-file. */
 const char *cli_get(const struct cli *cli, const char *name)
 {
 	(void)cli, (void)name;
@@ -38,7 +39,7 @@ int terminal_prompt(const char *prompt, bool secret, char **ret, struct sw_error
 	return 0;
 }
 
-static void a_new_passphrase_must_be_typed_twice(void **state)
+static void only_a_new_passphrase_must_be_typed_twice(void **state)
 {
 	sw_autofree char *passphrase = NULL;
 
@@ -48,24 +49,23 @@ static void a_new_passphrase_must_be_typed_twice(void **state)
 	assert_int_equal(passphrase_read(NULL, /* confirm */ true, &passphrase, NULL), 0);
 	assert_string_equal(passphrase, "three");
 	free(take_ptr(&passphrase));
-	typed_answers = (const char *const[]){"existing", "unread"};
+	typed_answers = (const char *const[]){"existing", "never asked for"};
 	assert_int_equal(passphrase_read(NULL, /* confirm */ false, &passphrase, NULL), 0);
 	assert_string_equal(passphrase, "existing");
-	assert_string_equal(*typed_answers, "unread");
+	assert_string_equal(*typed_answers, "never asked for");
 }
 
-static void a_chunk_is_decrypted_only_with_the_right_position_and_salt(void **state)
+static void decryption_needs_the_right_index_flag_and_salt(void **state)
 {
 	struct passphrase_key *key = passphrase_key_from_secret("secret", "a", 1),
 			      *other_salt_key = passphrase_key_from_secret("secret", "b", 1);
 	uint8_t plaintext[4] = "text", ciphertext[4 + PASSPHRASE_TAG_SIZE];
 
 	(void)state;
-	passphrase_encrypt(key, 1, false, plaintext, 4, ciphertext);
-	assert_false(
-		passphrase_decrypt(key, 257, false, ciphertext, 4, plaintext)); /* wrong index */
-	assert_false(passphrase_decrypt(key, 1, true, ciphertext, 4,
-					plaintext)); /* wrongly marked as last */
+	passphrase_encrypt(key, /* chunk_index */ 1, /* is_last */ false, plaintext, 4, ciphertext);
+	/* Try a wrong index, a wrong flag and a wrong salt. */
+	assert_false(passphrase_decrypt(key, 257, false, ciphertext, 4, plaintext));
+	assert_false(passphrase_decrypt(key, 1, true, ciphertext, 4, plaintext));
 	assert_false(passphrase_decrypt(other_salt_key, 1, false, ciphertext, 4, plaintext));
 	assert_true(passphrase_decrypt(key, 1, false, ciphertext, 4, plaintext));
 	assert_memory_equal(plaintext, "text", 4);
@@ -76,8 +76,8 @@ static void a_chunk_is_decrypted_only_with_the_right_position_and_salt(void **st
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_new_passphrase_must_be_typed_twice),
-		cmocka_unit_test(a_chunk_is_decrypted_only_with_the_right_position_and_salt),
+		cmocka_unit_test(only_a_new_passphrase_must_be_typed_twice),
+		cmocka_unit_test(decryption_needs_the_right_index_flag_and_salt),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

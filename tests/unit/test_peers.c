@@ -22,13 +22,17 @@
 #include <sys/mman.h>
 #include <sys/stat.h>
 
-/* The fake peer sends a layer in pieces. The layer is eight times the size of the send queue. */
+/*
+ * The fake peer sends a layer in pieces. The layer is eight times the size of the RPC stream's send
+ * queue.
+ */
 enum { PIECE_SIZE = 128 << 10, N_PIECES = 64 };
 
 static struct {
 	/*
-	 * The tests never free their fixtures (see main). Keeping them in `all_worlds` stops the
-	 * leak sanitizer from reporting them.
+	 * Each test has a `struct world`, which holds its event loop, RPC server and client. The
+	 * worlds are never freed (see main), so they are kept in `all_worlds` to stop the leak
+	 * sanitizer from reporting them.
 	 */
 	struct world *world, *all_worlds[3];
 	size_t n_worlds;
@@ -132,7 +136,7 @@ static const struct rpc_method fake_peer_methods[] = {
 	{0},
 };
 
-static const struct rpc_method peer_methods[] = {
+static const struct rpc_method real_peer_methods[] = {
 	{"/swarm.v1.Peer/Image", &pb__peer_image_request__descriptor, &pb__peer_image__descriptor,
 	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, peers_on_image_call},
 	{"/swarm.v1.Peer/Layer", &pb__peer_layer_request__descriptor, &pb__peer_data__descriptor,
@@ -143,7 +147,7 @@ static const struct rpc_method peer_methods[] = {
 /* ---- the thread that pulls ---- */
 
 struct pull {
-	const struct img_peer_ops *source;
+	const struct img_peer_ops *ops;
 	atomic_bool cancel, finished;
 	struct img_location known_image, unknown_image; /* the results of two lookups */
 	size_t received_bytes;
@@ -170,17 +174,17 @@ static int receive_after_stall(void *ctx, const void *p, size_t n, struct sw_err
 static void *run_pull(void *arg)
 {
 	struct pull *pull = arg;
-	const struct img_peer_ops *source = pull->source;
+	const struct img_peer_ops *ops = pull->ops;
 	struct sw_error err;
 
-	pull->rc = source->find(source->ctx, "docker.io/library/app:1", &pull->cancel,
-				&pull->known_image, &err);
+	pull->rc = ops->find(ops->ctx, "docker.io/library/app:1", &pull->cancel, &pull->known_image,
+			     &err);
 	if (pull->rc == 0)
-		pull->rc = source->find(source->ctx, "docker.io/library/app:2", &pull->cancel,
-					&pull->unknown_image, &err);
+		pull->rc = ops->find(ops->ctx, "docker.io/library/app:2", &pull->cancel,
+				     &pull->unknown_image, &err);
 	if (pull->rc == 0)
-		pull->rc = source->get_layer(source->ctx, pull->known_image.peers[0], "sha256:2", 0,
-					     &pull->cancel, receive_after_stall, pull, &err);
+		pull->rc = ops->get_layer(ops->ctx, pull->known_image.peers[0], "sha256:2", 0,
+					  &pull->cancel, receive_after_stall, pull, &err);
 	atomic_store(&pull->finished, true);
 	return NULL;
 }
@@ -190,7 +194,7 @@ static void report_on_done(void *arg)
 	++*(unsigned *)arg;
 }
 
-static void a_layer_larger_than_the_queue_arrives_intact(void **state)
+static void a_layer_larger_than_the_send_queue_arrives_intact(void **state)
 {
 	struct world *w = *state;
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
@@ -200,7 +204,7 @@ static void a_layer_larger_than_the_queue_arrives_intact(void **state)
 	struct pull pull = {.in_order = true};
 	char dir[] = "/tmp/test_peers.XXXXXX";
 	struct peers *peers;
-	unsigned n_reports = 0;
+	unsigned n_reports_done = 0;
 	struct sw_error err;
 	pthread_t thread;
 
@@ -213,7 +217,7 @@ static void a_layer_larger_than_the_queue_arrives_intact(void **state)
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, rpc_tls_ref(tls));
 	peers = peers_new(&env);
-	pull.source = peers_puller_ops(peers);
+	pull.ops = peers_puller_ops(peers);
 	assert_int_equal(pthread_create(&thread, NULL, run_pull, &pull), 0);
 	/* The thread does not wake the loop when it exits, so the loop must not block. */
 	for (; !atomic_load(&pull.finished); usleep(100))
@@ -226,8 +230,8 @@ static void a_layer_larger_than_the_queue_arrives_intact(void **state)
 	assert_int_equal(pull.received_bytes, (size_t)N_PIECES * PIECE_SIZE);
 	assert_true(pull.in_order);
 	/* The callback runs only after the thread that prepares the report has exited. */
-	peers_report_images(peers, report_on_done, &n_reports);
-	run_until(w, &n_reports, 1);
+	peers_report_images(peers, report_on_done, &n_reports_done);
+	run_until(w, &n_reports_done, 1);
 	img_location_fini(&pull.known_image);
 	img_store_close(env.store);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
@@ -260,18 +264,20 @@ static void an_image_is_served_only_to_nodes_that_the_manager_approves(void **st
 					     &request.image_id, &err),
 			 0);
 	const struct rpc_table tables[] = {
-		{manager_methods, NULL}, {peer_methods, peers_new(&env)}, {0}};
+		{manager_methods, NULL}, {real_peer_methods, peers_new(&env)}, {0}};
 	const struct rpc_server_options server_options = {.tables = tables};
 	use_world(w);
 	w->server = rpc_server_new(&w->loop, &server_options);
 	listen_on(w, w->server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, rpc_tls_ref(tls));
-	rpc_unary(w->channel, &peer_methods[0], &request.base, TEST_TIMEOUT_MS, client_on_image, w);
+	rpc_unary(w->channel, &real_peer_methods[0], &request.base, TEST_TIMEOUT_MS,
+		  client_on_image, w);
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_ENOTFOUND);
 	fixture.authorized = true;
-	rpc_unary(w->channel, &peer_methods[0], &request.base, TEST_TIMEOUT_MS, client_on_image, w);
+	rpc_unary(w->channel, &real_peer_methods[0], &request.base, TEST_TIMEOUT_MS,
+		  client_on_image, w);
 	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, strlen(config));
@@ -342,8 +348,8 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	struct img_puller_options options = {0};
 	struct img_image *image = NULL;
 	struct img_puller *puller;
-	struct peers *peers, *target_peers;
-	unsigned n_reports = 0;
+	struct peers *source_peers, *target_peers;
+	unsigned n_reports_done = 0;
 	struct sw_error err;
 
 	if (geteuid() != 0)
@@ -354,8 +360,9 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	assert_int_equal(img_store_open(source_dir, &source_env.store, &err), 0);
 	assert_int_equal(img_store_open(target_dir, &target_env.store, &err), 0);
 	import_image(tmp_dir, source_env.store);
-	peers = peers_new(&source_env);
-	const struct rpc_table tables[] = {{manager_methods, NULL}, {peer_methods, peers}, {0}};
+	source_peers = peers_new(&source_env);
+	const struct rpc_table tables[] = {
+		{manager_methods, NULL}, {real_peer_methods, source_peers}, {0}};
 	const struct rpc_server_options server_options = {.tables = tables};
 	use_world(w);
 	fixture.authorized = true;
@@ -365,8 +372,8 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, rpc_tls_ref(tls));
 
-	peers_report_images(peers, report_on_done, &n_reports);
-	run_until(w, &n_reports, 1);
+	peers_report_images(source_peers, report_on_done, &n_reports_done);
+	run_until(w, &n_reports_done, 1);
 	expected = sw_asprintf("full: true images { image_id: \"%s\" "
 			       "names: \"docker.io/library/app:1\" size: ",
 			       fixture.image_id);
@@ -385,25 +392,25 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	run_until(w, &w->client_calls_ended, 2);
 
 	/*
-	 * The target reports its new image now, so that the reports below all come from the source.
+	 * Make the target report its new image now, so that all later reports come from the source.
 	 */
-	peers_report_images(target_peers, report_on_done, &n_reports);
-	run_until(w, &n_reports, 2);
+	peers_report_images(target_peers, report_on_done, &n_reports_done);
+	run_until(w, &n_reports_done, 2);
 
 	/* If the store can't be read, nothing is sent: an empty report would be wrong. */
 	sw_buf_reset(&fixture.report_log);
 	assert_int_equal(img_store_tag(source_env.store, fixture.image_id, "app:1", &err), 0);
 	rename_table(source_dir, "images", "hidden");
-	n_reports = 0;
-	peers_report_images(peers, report_on_done, &n_reports);
-	run_until(w, &n_reports, 1);
+	n_reports_done = 0;
+	peers_report_images(source_peers, report_on_done, &n_reports_done);
+	run_until(w, &n_reports_done, 1);
 	assert_string_equal(sw_buf_str(&fixture.report_log), "");
 	rename_table(source_dir, "hidden", "images");
 
 	assert_int_equal(img_store_remove(source_env.store, "app:1", &err), 0);
-	n_reports = 0;
-	peers_report_images(peers, report_on_done, &n_reports);
-	run_until(w, &n_reports, 1);
+	n_reports_done = 0;
+	peers_report_images(source_peers, report_on_done, &n_reports_done);
+	run_until(w, &n_reports_done, 1);
 	free(take_ptr(&expected));
 	expected = sw_asprintf("images { image_id: \"%s\" removed: true }\n", fixture.image_id);
 	assert_non_null(strstr(sw_buf_str(&fixture.report_log), expected));
@@ -420,12 +427,12 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup(a_layer_larger_than_the_queue_arrives_intact, setup),
+		cmocka_unit_test_setup(a_layer_larger_than_the_send_queue_arrives_intact, setup),
 		cmocka_unit_test_setup(an_image_is_served_only_to_nodes_that_the_manager_approves,
 				       setup),
 		cmocka_unit_test_setup(an_image_can_be_pulled_from_another_node, setup),
 	};
 
-	alarm(300); /* ends the test if a polling loop never finishes */
+	alarm(300); /* kills this program if a polling loop never finishes */
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

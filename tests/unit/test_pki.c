@@ -23,7 +23,7 @@
 
 #define HOUR_MS (3600LL * 1000)
 
-static int64_t clock_offset_s; /* how far our wall clock is ahead of the one that OpenSSL uses */
+static int64_t clock_offset_s; /* added to the wall clock; OpenSSL still sees the real time */
 
 /* Overrides libc's clock_gettime so that the tests can shift the wall clock. */
 int clock_gettime(clockid_t id, struct timespec *t)
@@ -34,7 +34,7 @@ int clock_gettime(clockid_t id, struct timespec *t)
 	return rc;
 }
 
-/* Two unrelated roots with the same cluster ID. */
+/* The root certificates and keys of two unrelated CAs that have the same cluster ID. */
 struct ca {
 	char *cert, *key, *other_cert, *other_key;
 };
@@ -133,7 +133,10 @@ static void an_expired_certificate_is_rejected(void **state)
 	pki_free_secret(key);
 }
 
-/* A manager that has been switched off for months has to extend its own certificate. */
+/*
+ * A manager that has been switched off for months has to extend the validity of its own expired
+ * certificate.
+ */
 static void extending_a_certificate_changes_only_its_validity_period(void **state)
 {
 	struct ca *ca = *state;
@@ -167,7 +170,7 @@ static void extending_a_certificate_changes_only_its_validity_period(void **stat
 	pki_free_secret(key);
 }
 
-static void a_request_proves_possession_of_the_key(void **state)
+static void a_csr_proves_possession_of_the_key(void **state)
 {
 	struct ca *ca = *state;
 	sw_autofree char *csr = NULL;
@@ -220,7 +223,7 @@ static void clocks_may_differ_by_an_hour(void **state)
 	}
 }
 
-static void invalid_requests_are_not_signed(void **state)
+static void an_invalid_csr_is_not_signed(void **state)
 {
 	struct ca *ca = *state;
 	sw_autofree char *csr = NULL;
@@ -238,7 +241,7 @@ static void invalid_requests_are_not_signed(void **state)
 	assert_int_equal(pki_sign(ca->cert, ca->other_key, csr, "x", PKI_OU_WORKER, "o", HOUR_MS,
 				  &cert, &err),
 			 SW_EINVAL);
-	/* Corrupt a character in the middle of the request, within its key or signature. */
+	/* Corrupt a character in the middle of the CSR, within its key or signature. */
 	p = strchr(csr, '\n') + 130;
 	*p = *p == 'A' ? 'B' : 'A';
 	assert_int_not_equal(
@@ -247,7 +250,7 @@ static void invalid_requests_are_not_signed(void **state)
 	pki_free_secret(key);
 }
 
-static void a_token_identifies_its_root(void **state)
+static void a_token_contains_the_root_digest_and_a_secret(void **state)
 {
 	struct ca *ca = *state;
 	sw_autofree char *secret = pki_token_new_secret();
@@ -317,11 +320,11 @@ static void the_error_says_what_is_wrong_with_a_mistyped_token(void **state)
 }
 
 /*
- * A peer that trusts only the former root accepts a new certificate if it comes with the
- * cross-signed copy of the new root. The reverse does not hold: a peer that trusts only the new
- * root rejects an old certificate.
+ * A peer that trusts only the old root (`ca->cert`) accepts a certificate issued by the new root
+ * (`ca->other_cert`) if it comes with the cross-signed copy of the new root. The reverse does not
+ * hold: a peer that trusts only the new root rejects a certificate issued by the old one.
  */
-static void cross_signing_links_the_new_root_to_the_former_one(void **state)
+static void cross_signing_links_the_new_root_to_the_old_one(void **state)
 {
 	struct ca *ca = *state;
 	sw_autofree char *cross_signed = NULL;
@@ -339,16 +342,16 @@ static void cross_signing_links_the_new_root_to_the_former_one(void **state)
 	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "0000000000abc", PKI_OU_WORKER,
 				  "cluster1", HOUR_MS, &old_cert, &err),
 			 0);
-	sw_autofree char *chain = sw_asprintf("%s%s", new_cert, cross_signed);
+	sw_autofree char *new_chain = sw_asprintf("%s%s", new_cert, cross_signed);
 	sw_autofree char *old_chain = sw_asprintf("%s%s", old_cert, cross_signed);
 	sw_autofree char *both_roots = sw_asprintf("%s%s", ca->other_cert, ca->cert);
 
 	assert_int_equal(pki_check_cert(new_cert, key, ca->cert, &err), SW_EAUTH);
-	assert_int_equal(pki_check_cert(chain, key, ca->cert, &err), 0);
-	assert_int_equal(pki_check_cert(chain, key, ca->other_cert, &err), 0);
+	assert_int_equal(pki_check_cert(new_chain, key, ca->cert, &err), 0);
+	assert_int_equal(pki_check_cert(new_chain, key, ca->other_cert, &err), 0);
 	assert_int_equal(pki_check_cert(old_chain, key, ca->other_cert, &err), SW_EAUTH);
 	assert_int_equal(pki_check_cert(old_cert, key, both_roots, &err), 0);
-	assert_true(pki_is_signed_by(chain, both_roots));
+	assert_true(pki_is_signed_by(new_chain, both_roots));
 	assert_false(pki_is_signed_by(old_cert, both_roots));
 	pki_free_secret(key);
 }
@@ -366,8 +369,8 @@ static void only_identical_secrets_compare_equal(void **state)
 }
 
 /*
- * The time of issue must be exact, because an agent compares it with the timestamp of its list of
- * managers.
+ * The time of issue must be exact. An agent trusts a manager that is missing from its list of
+ * managers only if the manager's certificate is newer than that list.
  */
 static void the_time_of_issue_is_not_backdated(void **state)
 {
@@ -386,10 +389,10 @@ static void the_time_of_issue_is_not_backdated(void **state)
 }
 
 /*
- * Asks a new CA to sign a request for a key on the given curve. If `forged` is set, the request is
- * signed with a key other than the one it contains.
+ * Asks a new CA to sign a CSR for a key on the given curve. If `forged` is set, the CSR is signed
+ * with a key other than the one it contains.
  */
-static int sign_request_on_curve(const char *curve, bool forged)
+static int sign_csr_on_curve(const char *curve, bool forged)
 {
 	EVP_PKEY *key = EVP_EC_gen(curve), *other_key = EVP_EC_gen(curve);
 	sw_autofree char *root = NULL, *root_key = NULL, *cert = NULL;
@@ -410,12 +413,12 @@ static int sign_request_on_curve(const char *curve, bool forged)
 	return pki_sign(root, root_key, text, "n", PKI_OU_WORKER, "c", 1000, &cert, &err);
 }
 
-static void a_request_must_be_signed_with_its_own_strong_key(void **state)
+static void a_csr_with_a_forged_signature_or_a_weak_key_is_refused(void **state)
 {
 	(void)state;
-	assert_int_equal(sign_request_on_curve("P-256", false), 0);
-	assert_int_equal(sign_request_on_curve("P-256", true), SW_EDENIED);
-	assert_int_equal(sign_request_on_curve("P-224", false), SW_EINVAL);
+	assert_int_equal(sign_csr_on_curve("P-256", false), 0);
+	assert_int_equal(sign_csr_on_curve("P-256", true), SW_EDENIED);
+	assert_int_equal(sign_csr_on_curve("P-224", false), SW_EINVAL);
 }
 
 static void a_node_cannot_act_as_a_ca_and_extending_never_shortens_validity(void **state)
@@ -452,6 +455,10 @@ static X509 *decode_certificate(const char *pem)
 	return x509;
 }
 
+/*
+ * The role is stored in the OU field. It is ambiguous if there are two such fields, or if it
+ * contains a NUL byte.
+ */
 static void an_ambiguous_role_is_refused(void **state)
 {
 	static const struct {
@@ -476,7 +483,7 @@ static void an_ambiguous_role_is_refused(void **state)
 	}
 }
 
-static void subject_fields_must_be_present_and_fit(void **state)
+static void subject_fields_must_be_present_and_not_too_long(void **state)
 {
 	static const struct {
 		/*
@@ -557,8 +564,7 @@ static void the_error_names_the_first_unreadable_argument(void **state)
 	sw_autofree char *longest_allowed = sw_asprintf("%-65536s", ca->cert);
 	sw_autofree char *too_long = sw_asprintf("%s ", longest_allowed);
 	/*
-	 * Each case has a CA certificate, a CA key, a request, and the start of the expected
-	 * message.
+	 * Each case has a CA certificate, a CA key, a CSR, and the start of the expected message.
 	 */
 	const char *const cases[][4] = {
 		{NULL, "", "", "the certificate is empty"},
@@ -589,7 +595,7 @@ static void the_error_names_the_first_unreadable_argument(void **state)
 	assert_string_equal(err.msg, "no reason");
 }
 
-static void a_leaf_certificate_has_restricted_key_usage_and_its_own_key_digest(void **state)
+static void certificates_have_the_expected_key_usage_digest_and_lifetime(void **state)
 {
 	struct ca *ca = *state;
 	sw_autofree char *key = NULL, *csr = NULL, *cert = NULL, *extended = NULL;
@@ -613,7 +619,7 @@ static void a_leaf_certificate_has_restricted_key_usage_and_its_own_key_digest(v
 	assert_int_equal(root.not_after_ms - root.not_before_ms, (20 * 365 * 24 + 1) * HOUR_MS);
 }
 
-static void a_cross_signed_root_expires_with_the_former_root(void **state)
+static void a_cross_signed_root_expires_with_the_old_root(void **state)
 {
 	struct ca *ca = *state;
 	sw_autofree char *cross_signed = NULL;
@@ -675,7 +681,7 @@ static void damaged_pem_never_passes_a_check(void **state)
 	}
 }
 
-static void a_token_encodes_the_whole_digest(void **state)
+static void the_largest_digest_fits_in_50_base36_digits(void **state)
 {
 	uint8_t sha[32];
 	char digest[51];
@@ -693,27 +699,26 @@ int main(void)
 		cmocka_unit_test(no_certificate_outlives_its_root),
 		cmocka_unit_test(an_expired_certificate_is_rejected),
 		cmocka_unit_test(extending_a_certificate_changes_only_its_validity_period),
-		cmocka_unit_test(a_request_proves_possession_of_the_key),
+		cmocka_unit_test(a_csr_proves_possession_of_the_key),
 		cmocka_unit_test(clocks_may_differ_by_an_hour),
-		cmocka_unit_test(invalid_requests_are_not_signed),
-		cmocka_unit_test(a_token_identifies_its_root),
+		cmocka_unit_test(an_invalid_csr_is_not_signed),
+		cmocka_unit_test(a_token_contains_the_root_digest_and_a_secret),
 		cmocka_unit_test(a_root_matches_a_token_only_if_it_is_sent_alone),
 		cmocka_unit_test(the_error_says_what_is_wrong_with_a_mistyped_token),
-		cmocka_unit_test(cross_signing_links_the_new_root_to_the_former_one),
+		cmocka_unit_test(cross_signing_links_the_new_root_to_the_old_one),
 		cmocka_unit_test(only_identical_secrets_compare_equal),
 		cmocka_unit_test(the_time_of_issue_is_not_backdated),
-		cmocka_unit_test(a_request_must_be_signed_with_its_own_strong_key),
+		cmocka_unit_test(a_csr_with_a_forged_signature_or_a_weak_key_is_refused),
 		cmocka_unit_test(a_node_cannot_act_as_a_ca_and_extending_never_shortens_validity),
 		cmocka_unit_test(an_ambiguous_role_is_refused),
-		cmocka_unit_test(subject_fields_must_be_present_and_fit),
+		cmocka_unit_test(subject_fields_must_be_present_and_not_too_long),
 		cmocka_unit_test(a_subject_with_an_empty_field_is_not_signed),
 		cmocka_unit_test(a_certificate_can_be_extended_after_the_clock_is_set_back),
 		cmocka_unit_test(the_error_names_the_first_unreadable_argument),
-		cmocka_unit_test(
-			a_leaf_certificate_has_restricted_key_usage_and_its_own_key_digest),
-		cmocka_unit_test(a_cross_signed_root_expires_with_the_former_root),
+		cmocka_unit_test(certificates_have_the_expected_key_usage_digest_and_lifetime),
+		cmocka_unit_test(a_cross_signed_root_expires_with_the_old_root),
 		cmocka_unit_test(damaged_pem_never_passes_a_check),
-		cmocka_unit_test(a_token_encodes_the_whole_digest),
+		cmocka_unit_test(the_largest_digest_fits_in_50_base36_digits),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

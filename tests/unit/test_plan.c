@@ -1,10 +1,12 @@
 // links: overlay
 /*
- * Planning the steps that bring links (network interfaces), addresses and forwarding entries to
- * their desired state. Bridges and routes that belong to other programs must be left alone.
+ * Tests the planner, which works out the steps that bring links (network interfaces), addresses and
+ * forwarding entries to their desired state. Bridges and routes that belong to other programs must
+ * be left alone.
  *
  * The gate is the network namespace that routes traffic to and from a host's containers. The uplink
- * is the veth pair that connects the gate to the host: "up0" in the gate, and "xup" on the host.
+ * is the veth pair that connects the gate to the host. Its ends are named "up0" in the gate and, in
+ * these tests, "xup" on the host.
  */
 #include "overlay/plan.h"
 
@@ -17,16 +19,18 @@
 
 #include <cmocka.h>
 
-/* Three endpoints, 10.9.0.1 to 10.9.0.3, and two nodes, 10.0.0.1 and 10.0.0.2. */
+/*
+ * Three container addresses (10.9.0.1 to 10.9.0.3) and two node addresses (10.0.0.1 and 10.0.0.2).
+ */
 enum { ADDR_A = 0x0a090001, ADDR_B, ADDR_C, NODE = 0x0a000001, OTHER_NODE };
 
 /*
- * Checks the steps that turn the `existing` forwarding entries into the `desired` ones. In `steps`,
- * a digit is the last byte of an address: "+1" adds the entry for ADDR_A, "-2" removes the one for
- * ADDR_B, and "?2" makes the bridge forget the MAC address of ADDR_B.
+ * Checks the steps that turn the `existing` forwarding entries into the `desired` ones. In
+ * `expected`, each digit is the last byte of an address: "+1" adds the entry for ADDR_A, "-2"
+ * removes the one for ADDR_B, and "?2" makes the bridge forget the MAC address of ADDR_B.
  */
 static void expect_steps(const struct plan_peer *desired, size_t n_desired,
-			 const struct plan_peer *existing, size_t n_existing, const char *steps)
+			 const struct plan_peer *existing, size_t n_existing, const char *expected)
 {
 	struct plan_fdb fdb[4] = {0};
 	const struct plan_state actual = {.fdb = fdb, .n_fdb = n_existing};
@@ -49,7 +53,7 @@ static void expect_steps(const struct plan_peer *desired, size_t n_desired,
 			    s->op == PLAN_FORGET_MAC);
 		strcat(text, step);
 	}
-	assert_string_equal(text, steps);
+	assert_string_equal(text, expected);
 	plan_fini(&p);
 }
 
@@ -142,7 +146,13 @@ static bool has_step(const struct plan *p, enum plan_op op, const char *name)
 	return false;
 }
 
-/* Each row has a link that is wrong in one respect, and the kind of step that should fix it. */
+/*
+ * Each row has a link that is wrong in one respect, and the kind of step that should fix it.
+ *
+ * "br0" and "vxlan0" belong to an overlay network. The other links are in the gate: "gw0" is the
+ * containers' bridge, "vx" is a VXLAN device, "gw1" is a branch (an extra bridge for when gw0 is
+ * full), and "gu1" connects that branch to gw0.
+ */
 static void a_link_that_differs_is_repaired_or_replaced(void **state)
 {
 	static const struct {
@@ -189,7 +199,10 @@ static void a_link_that_differs_is_repaired_or_replaced(void **state)
 	}
 }
 
-/* Link 3 already has the address, but a step is still needed to add it to link 5. */
+/*
+ * docker_gwbridge (index 3) already has the address, but a step is still needed to add it to br0
+ * (index 5).
+ */
 static void an_address_on_another_link_does_not_count(void **state)
 {
 	struct plan p = {0};
@@ -205,22 +218,26 @@ static void an_address_on_another_link_does_not_count(void **state)
 static void the_uplink_is_replaced_if_its_host_end_is_missing(void **state)
 {
 	const struct plan_host host = {
-		.gateway = 0xac130001, .prefix_len = 16, .gate_interface = "yup"};
+		.gateway = 0xac130001, .prefix_len = 16, .gate_interface = "absent"};
 	struct plan_link uplink = {.name = "up0", .kind = PLAN_VETH, .index = PLAN_UPLINK_INDEX};
 	const struct plan_state gate = {.links = &uplink, .n_links = 1};
 	struct plan p = {0};
 
 	(void)state;
 	plan_host_link_diff(&host, &docker_host, &gate, &p);
-	assert_true(has_step(&p, PLAN_DEL_LINK, "up0") && has_step(&p, PLAN_ADD_VETH, "yup"));
+	assert_true(has_step(&p, PLAN_DEL_LINK, "up0") && has_step(&p, PLAN_ADD_VETH, "absent"));
 	plan_fini(&p);
 }
 
+/*
+ * The pair's inner end is in a sandbox (a container's network namespace). The pair is broken if its
+ * outer end is missing or if its inner end has the wrong index.
+ */
 static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **state)
 {
 	static const struct {
 		int inner_index;
-		bool has_outer;
+		bool has_outer_end;
 	} rows[] = {{PLAN_ETH_INDEX, false}, {9, true}};
 	struct plan_interface interface = {
 		.network_id = 77, .address = ADDR_A, .prefix_len = 24, .outer_name = "va"};
@@ -231,13 +248,14 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct plan_link inner = {.name = "eth0", .index = rows[i].inner_index},
 				 outer = {.name = "va"};
-		const struct plan_state inside = {
+		const struct plan_state inner_state = {
 			.links = &inner, .n_links = 1, .addrs = &address, .n_addrs = 1};
-		const struct plan_state outside = {.links = &outer, .n_links = rows[i].has_outer};
+		const struct plan_state outer_state = {.links = &outer,
+						       .n_links = rows[i].has_outer_end};
 		struct plan p = {0};
 
 		plan_mac_from_ipv4(ADDR_A, inner.mac);
-		plan_interface_diff(&sandbox, 0, &inside, &outside, &p);
+		plan_interface_diff(&sandbox, 0, &inner_state, &outer_state, &p);
 		assert_true(has_step(&p, PLAN_DEL_LINK, "eth0") &&
 			    has_step(&p, PLAN_ADD_VETH, "va"));
 		assert_true(has_step(&p, PLAN_PUT_ADDR, ""));
@@ -250,6 +268,7 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 
 static void foreign_routes_are_left_alone(void **state)
 {
+	/* The first subnet, 172.18.0.0/16, is already used by docker_gwbridge. */
 	struct plan_host with_conflict = {
 		.gateway = 0xac120001, .prefix_len = 16, .gate_interface = "xup"};
 	struct plan_host without_conflict = {

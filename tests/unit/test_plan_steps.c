@@ -1,22 +1,27 @@
 // links: overlay
 // with: lib/transcript.c
 /*
- * The steps that take the kernel from its current state to the desired one, tested on simulated
- * namespaces. The transcripts in data/plan (see lib/transcript.h) use these commands:
+ * Tests the planner, which works out the steps that bring the kernel's network state to the desired
+ * state. The tests run on simulated namespaces. Steps are planned for one of these objects at a
+ * time:
+ *
+ *     gate               the namespace that routes traffic to and from containers
+ *     link               the veth pair between the gate and the host
+ *     branch gw1         an extra bridge in the gate, used when the main bridge is full
+ *     net                a network's namespace
+ *     sandbox            a container's namespace
+ *
+ * In the transcripts in data/plan (see lib/transcript.h), a line that names an object plans its
+ * steps, prints them and applies them. After that, planning again must find nothing to do. The
+ * other commands are:
  *
  *     set mtu 1400       changes the desired state (see set_field)
- *     peers 2 5          sets the list of other nodes to nodes 2 and 5
- *     gate, link, branch gw1, net, sandbox
- *                        plans the steps for the named object, prints them and applies them
+ *     peers 2 5          declares that the other nodes are node 2 and node 5
  *     remove vx          removes an interface, as another program might
  *     down vx            brings an interface down
  *     detach swe7        takes an interface out of its bridge
  *
- * The objects are the gate (the namespace that routes traffic to and from containers), its link to
- * the host, a branch (an overflow bridge in the gate), a network's namespace, and a sandbox (a
- * container's namespace).
- *
- * Once the steps have been applied, planning again must find nothing to do.
+ * In the code, a `struct plan_link` is any network interface.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -103,7 +108,7 @@ static void apply_neigh_step(struct plan_state *s, const struct plan_step *step)
 	size_t i = 0;
 
 	if (!sw_streq(step->name, "vxlan0"))
-		return; /* other devices' neighbours are not tracked: they are always rewritten */
+		return; /* not simulated, because every plan sets these entries again */
 	while (i < s->n_neighs && s->neighs[i].address != step->address)
 		i++;
 	if (step->op == PLAN_DEL_NEIGH) {
@@ -134,41 +139,45 @@ static void apply_link_step(struct plan_state *s, const struct plan_step *step)
 }
 
 /* Removes a link and, if it is one end of a veth pair, the other end too. */
-static void remove_link_or_pair(struct plan_state *outside, struct plan_state *inside,
+static void remove_link_or_pair(struct plan_state *outer, struct plan_state *inner,
 				const char *name)
 {
-	const struct plan_link *l = plan_find_link(outside, name) != NULL
-					    ? plan_find_link(outside, name)
-					    : plan_find_link(inside, name);
+	const struct plan_link *l = plan_find_link(outer, name) != NULL
+					    ? plan_find_link(outer, name)
+					    : plan_find_link(inner, name);
 	bool veth = l != NULL && l->kind == PLAN_VETH;
 
-	remove_link(outside, name);
-	remove_link(inside, name);
+	remove_link(outer, name);
+	remove_link(inner, name);
 	for (size_t i = 0; veth && i < SW_COUNT(fixture.interfaces); i++) {
-		char inner[PLAN_NAME_SIZE];
+		char inner_name[PLAN_NAME_SIZE];
 
-		snprintf(inner, sizeof inner, "eth%zu", i);
-		if (sw_streq(name, inner) || sw_streq(name, fixture.interfaces[i].outer_name)) {
-			remove_link(inside, inner);
-			remove_link(outside, fixture.interfaces[i].outer_name);
+		snprintf(inner_name, sizeof inner_name, "eth%zu", i);
+		if (sw_streq(name, inner_name) ||
+		    sw_streq(name, fixture.interfaces[i].outer_name)) {
+			remove_link(inner, inner_name);
+			remove_link(outer, fixture.interfaces[i].outer_name);
 		}
 	}
 	if (sw_streq(name, "up0") || sw_streq(name, fixture.desired_host.gate_interface)) {
-		remove_link(inside, "up0");
-		remove_link(outside, fixture.desired_host.gate_interface);
+		remove_link(inner, "up0");
+		remove_link(outer, fixture.desired_host.gate_interface);
 	}
 }
 
-/* `outside` corresponds to PLAN_OUTER, and `inside` to PLAN_INNER. */
-static void apply_step(const struct plan_step *step, struct plan_state *outside,
-		       struct plan_state *inside)
+/*
+ * A plan involves up to two namespaces, such as the two sides of a veth pair. `step->side` says
+ * whether the step runs in the `outer` or the `inner` one.
+ */
+static void apply_step(const struct plan_step *step, struct plan_state *outer,
+		       struct plan_state *inner)
 {
-	struct plan_state *s = step->side == PLAN_INNER ? inside : outside;
+	struct plan_state *s = step->side == PLAN_INNER ? inner : outer;
 	struct plan_link *l;
 
 	switch (step->op) {
 	case PLAN_DEL_LINK:
-		remove_link_or_pair(outside, inside, step->name);
+		remove_link_or_pair(outer, inner, step->name);
 		break;
 	case PLAN_ADD_BRIDGE:
 	case PLAN_ADD_VXLAN:
@@ -183,8 +192,8 @@ static void apply_step(const struct plan_step *step, struct plan_state *outside,
 		memcpy(l->mac, step->mac, 6);
 		break;
 	case PLAN_ADD_VETH:
-		add_link(outside, step->name, PLAN_VETH, 0)->mtu = step->mtu;
-		l = add_link(inside, step->inner_name, PLAN_VETH, step->inner_index);
+		add_link(outer, step->name, PLAN_VETH, 0)->mtu = step->mtu;
+		l = add_link(inner, step->inner_name, PLAN_VETH, step->inner_index);
 		l->mtu = step->mtu;
 		memcpy(l->mac, step->mac, 6);
 		break;
@@ -208,7 +217,7 @@ static void apply_step(const struct plan_step *step, struct plan_state *outside,
 		apply_neigh_step(s, step);
 		break;
 	default:
-		break; /* routes and rules are not tracked: they are always rewritten */
+		break; /* routes and rules are not simulated, because every plan sets them again */
 	}
 }
 
@@ -258,27 +267,27 @@ static void append_step(struct sw_buf *b, const struct plan_step *step)
 /* ---- commands ---- */
 
 /* Plans the steps for `object`, and returns the two namespaces in which the steps run. */
-static void plan_object(const char *object, struct plan *p, struct plan_state **ret_outside,
-			struct plan_state **ret_inside)
+static void plan_object(const char *object, struct plan *p, struct plan_state **ret_outer,
+			struct plan_state **ret_inner)
 {
-	*ret_outside = *ret_inside = &fixture.gate;
+	*ret_outer = *ret_inner = &fixture.gate;
 	if (sw_streq(object, "gate")) {
 		plan_gate_diff(&fixture.desired_host, &fixture.gate, p);
 	} else if (sw_streq(object, "link")) {
-		*ret_outside = &fixture.host;
+		*ret_outer = &fixture.host;
 		plan_host_link_diff(&fixture.desired_host, &fixture.host, &fixture.gate, p);
 	} else if (sw_skip_prefix(object, "branch ") != NULL) {
 		plan_branch_diff(&fixture.desired_host, sw_skip_prefix(object, "branch "),
 				 &fixture.gate, p);
 	} else if (sw_streq(object, "net")) {
-		*ret_outside = &fixture.net;
+		*ret_outer = &fixture.net;
 		plan_net_diff(&fixture.desired_net, &fixture.net, p);
 	} else if (sw_streq(object, "sandbox")) {
 		/*
 		 * The sandbox's first interface connects to the gate; a second would connect to a
 		 * network.
 		 */
-		*ret_inside = &fixture.sandbox;
+		*ret_inner = &fixture.sandbox;
 		for (size_t i = 0; i < fixture.desired_sandbox.n_interfaces; i++)
 			plan_interface_diff(&fixture.desired_sandbox, i, &fixture.sandbox,
 					    &fixture.gate, p);
@@ -288,20 +297,22 @@ static void plan_object(const char *object, struct plan *p, struct plan_state **
 	}
 }
 
-static void reconcile(struct transcript *t, const char *object)
+static void plan_and_apply(struct transcript *t, const char *object)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT_SIZE);
 	struct plan p = {0}, remaining = {0};
-	struct plan_state *outside, *inside;
+	struct plan_state *outer, *inner;
 
-	plan_object(object, &p, &outside, &inside);
+	plan_object(object, &p, &outer, &inner);
 	for (size_t i = 0; i < p.n; i++) {
 		append_step(&b, &p.steps[i]);
-		apply_step(&p.steps[i], outside, inside);
+		apply_step(&p.steps[i], outer, inner);
 	}
-	plan_object(object, &remaining, &outside, &inside);
+	plan_object(object, &remaining, &outer, &inner);
 	/*
-	 * The link between the host and the gate needs a second round to get its host-side address.
+	 * Apply a second round of steps, because the host's end of the veth pair to the gate gets
+	 * its address only then. plan_invalidates_state is false for the steps that every plan
+	 * repeats (routes, rules and neighbours), so those are not printed.
 	 */
 	for (size_t i = 0; i < remaining.n; i++) {
 		struct plan single_step = {&remaining.steps[i], 1, 1};
@@ -310,10 +321,10 @@ static void reconcile(struct transcript *t, const char *object)
 			sw_buf_adds(&b, "then: ");
 			append_step(&b, &remaining.steps[i]);
 		}
-		apply_step(&remaining.steps[i], outside, inside);
+		apply_step(&remaining.steps[i], outer, inner);
 	}
 	plan_fini(&remaining);
-	plan_object(object, &remaining, &outside, &inside);
+	plan_object(object, &remaining, &outer, &inner);
 	if (plan_invalidates_state(&remaining))
 		sw_buf_adds(&b, "the plan does not converge\n");
 	transcript_put(t, "", sw_buf_str(&b));
@@ -364,17 +375,21 @@ static void set_field(const char *text)
 	fail_msg("no such field: %s", name);
 }
 
-/* For each number N in `text`, adds a node at 10.0.0.N, its gate, and a task at 10.9.0.N. */
+/*
+ * For each number N in `text`, adds a node at 10.0.0.N, a task on it at 10.9.0.N, and the node's
+ * gate, whose address plan_identity_address derives from N.
+ */
 static void set_peers(const char *text)
 {
 	size_t n = 0;
 	char *end;
 
-	for (uint32_t k; n < MAX_PEERS && (k = (uint32_t)strtoul(text, &end, 10)) != 0;
+	for (uint32_t number; n < MAX_PEERS && (number = (uint32_t)strtoul(text, &end, 10)) != 0;
 	     text = end, n++) {
 		fixture.peer_gates[n] =
-			(struct plan_peer){plan_identity_address(k), 0x0a000000 + k};
-		fixture.peer_tasks[n] = (struct plan_peer){0x0a090000 + k, 0x0a000000 + k};
+			(struct plan_peer){plan_identity_address(number), 0x0a000000 + number};
+		fixture.peer_tasks[n] =
+			(struct plan_peer){0x0a090000 + number, 0x0a000000 + number};
 	}
 	fixture.desired_host.n_peers = fixture.desired_net.n_peers = n;
 }
@@ -401,7 +416,7 @@ static void run_line(struct transcript *t, const char *line)
 			if (find_link(namespaces[i], rest) != NULL)
 				find_link(namespaces[i], rest)->master = 0;
 	} else {
-		reconcile(t, line);
+		plan_and_apply(t, line);
 	}
 }
 

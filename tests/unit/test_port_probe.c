@@ -1,7 +1,7 @@
 // links: agent_call
 /*
- * Port probes: how each kind of response is interpreted. The targets are this process's own
- * sockets.
+ * Tests how a port probe interprets each kind of response. Most of the targets are this process's
+ * own sockets.
  */
 #include "agent/call/port_probe.h"
 
@@ -28,7 +28,7 @@ enum { MAX_PROBES = 200 };
 
 /* The arguments for one call of port_probe_run. */
 struct batch {
-	Pb__ProbeTarget targets[MAX_PROBES], *target_list[MAX_PROBES];
+	Pb__ProbeTarget targets[MAX_PROBES], *target_ptrs[MAX_PROBES];
 	Pb__ProbeResult *results[MAX_PROBES];
 	size_t n_probes;
 };
@@ -53,7 +53,7 @@ static void add_probe(struct batch *b, const char *address, unsigned port, Pb__P
 	b->targets[i].address = (char *)address;
 	b->targets[i].port = port;
 	b->targets[i].protocol = protocol;
-	b->target_list[i] = &b->targets[i];
+	b->target_ptrs[i] = &b->targets[i];
 	b->results[i] = sw_new(Pb__ProbeResult);
 	pb__probe_result__init(b->results[i]);
 }
@@ -72,7 +72,7 @@ static int bind_loopback(int type, unsigned *ret_port)
 	return fd;
 }
 
-static void each_kind_of_response_has_a_distinct_outcome(void **state)
+static void each_kind_of_response_has_the_expected_outcome(void **state)
 {
 	struct batch *b = batch_new();
 	unsigned open_tcp_port, closed_tcp_port, open_udp_port, closed_udp_port;
@@ -91,7 +91,7 @@ static void each_kind_of_response_has_a_distinct_outcome(void **state)
 	add_probe(b, "nowhere", 80, PB__PROTOCOL__TCP);
 	add_probe(b, "127.0.0.1", 65536 + open_tcp_port, PB__PROTOCOL__TCP);
 	add_probe(b, "127.0.0.1", open_tcp_port, PB__PROTOCOL__SCTP);
-	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
+	port_probe_run(b->target_ptrs, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
 	assert_int_equal(b->results[0]->outcome, PB__PROBE_OUTCOME__PROBE_OK);
 	assert_in_range(b->results[0]->latency_us, 1, 1000000);
 	assert_int_equal(b->results[1]->outcome, PB__PROBE_OUTCOME__PROBE_REFUSED);
@@ -144,7 +144,7 @@ static void a_silent_port_times_out(void **state)
 	black_hole_open(&hole);
 	for (size_t i = 0; i < PROBE_CONCURRENT_MAX; i++)
 		add_probe(b, "127.0.0.1", hole.port, PB__PROTOCOL__TCP);
-	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
+	port_probe_run(b->target_ptrs, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
 	elapsed_ms = sw_mono_ms() - start_ms;
 	for (size_t i = 0; i < b->n_probes; i++)
 		assert_int_equal(b->results[i]->outcome, PB__PROBE_OUTCOME__PROBE_TIMED_OUT);
@@ -163,7 +163,7 @@ static void probes_that_would_miss_the_deadline_are_skipped(void **state)
 	black_hole_open(&hole);
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		add_probe(b, "127.0.0.1", hole.port, PB__PROTOCOL__TCP);
-	port_probe_run(b->target_list, b->results, b->n_probes,
+	port_probe_run(b->target_ptrs, b->results, b->n_probes,
 		       sw_mono_ms() + PROBE_TCP_TIMEOUT_MS * 3 / 2, -1);
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		assert_int_equal(b->results[i]->outcome,
@@ -184,14 +184,14 @@ static void a_cancelled_probe_returns_at_once(void **state)
 	black_hole_open(&hole);
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		add_probe(b, "127.0.0.1", hole.port, PB__PROTOCOL__TCP);
-	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, cancel_fd);
+	port_probe_run(b->target_ptrs, b->results, b->n_probes, sw_mono_ms() + 10000, cancel_fd);
 	assert_in_range(sw_mono_ms() - start_ms, 0, PROBE_TCP_TIMEOUT_MS - 1);
 	assert_int_equal(b->results[0]->outcome, PB__PROBE_OUTCOME__PROBE_NOT_TRIED);
 	black_hole_close(&hole);
 	batch_free(b);
 }
 
-static void all_probes_run_even_if_they_exceed_the_concurrency_limit(void **state)
+static void probes_beyond_the_concurrency_limit_run_later(void **state)
 {
 	struct batch *b = batch_new();
 	unsigned port;
@@ -201,7 +201,7 @@ static void all_probes_run_even_if_they_exceed_the_concurrency_limit(void **stat
 	assert_int_equal(listen(fd, MAX_PROBES), 0);
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		add_probe(b, "127.0.0.1", port, PB__PROTOCOL__TCP);
-	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
+	port_probe_run(b->target_ptrs, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		assert_int_equal(b->results[i]->outcome, PB__PROBE_OUTCOME__PROBE_OK);
 	batch_free(b);
@@ -216,7 +216,7 @@ static void nothing_is_sent_after_the_deadline(void **state)
 	(void)state;
 	add_probe(b, "127.0.0.1", port, PB__PROTOCOL__UDP);
 	add_probe(b, "nowhere", port, PB__PROTOCOL__UDP);
-	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms(), -1);
+	port_probe_run(b->target_ptrs, b->results, b->n_probes, sw_mono_ms(), -1);
 	assert_int_equal(recv(fd, &(char){0}, 1, MSG_DONTWAIT), -1);
 	assert_int_equal(b->results[1]->outcome, PB__PROBE_OUTCOME__PROBE_NOT_TRIED);
 	batch_free(b);
@@ -230,12 +230,12 @@ static void a_local_failure_is_reported_with_its_reason(void **state)
 
 	(void)state;
 	add_probe(b, "224.0.0.9", UINT16_MAX, PB__PROTOCOL__TCP);
-	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 60000, -1);
+	port_probe_run(b->target_ptrs, b->results, b->n_probes, sw_mono_ms() + 60000, -1);
 	assert_int_equal(b->results[0]->outcome, PB__PROBE_OUTCOME__PROBE_FAILED);
 	assert_string_equal(b->results[0]->error, "Network is unreachable");
 	assert_int_equal(getrlimit(RLIMIT_NOFILE, &file_limit), 0);
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, file_limit.rlim_max}), 0);
-	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 60000, -1);
+	port_probe_run(b->target_ptrs, b->results, b->n_probes, sw_mono_ms() + 60000, -1);
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &file_limit), 0);
 	assert_string_equal(b->results[0]->error, "Too many open files");
 	batch_free(b);
@@ -254,7 +254,7 @@ static void an_ipv6_port_can_be_probed(void **state)
 	assert_int_equal(listen(fd, 1), 0);
 	b = batch_new();
 	add_probe(b, "::1", ntohs(addr.sin6_port), PB__PROTOCOL__TCP);
-	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 60000, -1);
+	port_probe_run(b->target_ptrs, b->results, b->n_probes, sw_mono_ms() + 60000, -1);
 	assert_int_equal(b->results[0]->outcome, PB__PROBE_OUTCOME__PROBE_OK);
 	batch_free(b);
 }
@@ -281,7 +281,7 @@ static void addresses_of_other_hosts_are_not_probed(void **state)
 		add_probe(b, rows[i].address, port, PB__PROTOCOL__TCP);
 		b->targets[i].only_if_local = true;
 	}
-	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
+	port_probe_run(b->target_ptrs, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
 		assert_int_equal(b->results[i]->outcome, rows[i].outcome);
 	batch_free(b);
@@ -299,7 +299,7 @@ int getifaddrs(struct ifaddrs **ret)
 		{.ifa_addr = (struct sockaddr *)&last_addr},
 	};
 
-	/* Connecting to a multicast address fails at once, without sending anything. */
+	/* These are multicast addresses, so probing them fails at once and sends nothing. */
 	inet_pton(AF_INET, "224.0.0.1", &first_addr.sin_addr);
 	inet_pton(AF_INET6, "ff05::1", &middle_addr.sin6_addr);
 	inet_pton(AF_INET, "224.0.0.2", &last_addr.sin_addr);
@@ -315,8 +315,8 @@ void freeifaddrs(struct ifaddrs *interfaces)
 static void the_address_of_any_interface_counts_as_local(void **state)
 {
 	/*
-	 * The first four belong to this host: three from getifaddrs above, and the loopback
-	 * address.
+	 * The first four addresses belong to this host: getifaddrs above returns three of them, and
+	 * the fourth is the loopback address.
 	 */
 	static const char *const addresses[] = {"224.0.0.1", "ff05::1", "224.0.0.2", "::1",
 						"224.0.0.3", "ff05::2", "0.0.0.0",   "::"};
@@ -327,7 +327,7 @@ static void the_address_of_any_interface_counts_as_local(void **state)
 		add_probe(b, addresses[i], 1, PB__PROTOCOL__TCP);
 		b->targets[i].only_if_local = true;
 	}
-	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
+	port_probe_run(b->target_ptrs, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
 	for (size_t i = 0; i < b->n_probes; i++)
 		assert_int_equal(b->results[i]->outcome == PB__PROBE_OUTCOME__PROBE_NOT_LOCAL,
 				 i >= 4);
@@ -337,11 +337,11 @@ static void the_address_of_any_interface_counts_as_local(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(each_kind_of_response_has_a_distinct_outcome),
+		cmocka_unit_test(each_kind_of_response_has_the_expected_outcome),
 		cmocka_unit_test(a_silent_port_times_out),
 		cmocka_unit_test(probes_that_would_miss_the_deadline_are_skipped),
 		cmocka_unit_test(a_cancelled_probe_returns_at_once),
-		cmocka_unit_test(all_probes_run_even_if_they_exceed_the_concurrency_limit),
+		cmocka_unit_test(probes_beyond_the_concurrency_limit_run_later),
 		cmocka_unit_test(nothing_is_sent_after_the_deadline),
 		cmocka_unit_test(a_local_failure_is_reported_with_its_reason),
 		cmocka_unit_test(an_ipv6_port_can_be_probed),

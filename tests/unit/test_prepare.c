@@ -1,5 +1,5 @@
 // links: container
-/* Preparing a container's files and volumes from its task spec and its image. */
+/* Tests how a container's files and volumes are prepared from its task spec and its image. */
 #include "base/digest.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -28,8 +28,9 @@ static struct img_store *image_store;
 static struct img_image *image;
 
 /*
- * Stores the image app:1 and loads it into `image`. It has one layer, and its stop signal is
- * SIGUSR1. A layer is stored with a "split file", from which its archive can be rebuilt.
+ * Stores the image app:1 and loads it into `image`. The image has one layer, and its stop signal is
+ * SIGUSR1. Each layer is stored with a "split file": metadata that allows the layer's tar archive
+ * to be rebuilt exactly.
  */
 static void add_image(void)
 {
@@ -87,10 +88,10 @@ static int teardown(void **state)
 }
 
 /*
- * Returns the mode of the bind mount at `target` in an OCI runtime configuration: "ro", "rw", or
- * "none" if there is no such mount.
+ * Returns the access option of the bind mount at `target` in an OCI runtime configuration: "ro" or
+ * "rw". Returns "none" if there is no such mount.
  */
-static const char *mount_mode(const json_t *config, const char *target)
+static const char *mount_access(const json_t *config, const char *target)
 {
 	size_t i;
 	json_t *m;
@@ -136,16 +137,16 @@ static void bind_mounts_honour_the_read_only_flag(void **state)
 	if (rt_prepare_bundle(&args, &overlay_options, &err) != 0)
 		fail_msg("%s", err.msg);
 	config = json_load_file(config_path, 0, NULL);
-	assert_string_equal(mount_mode(config, "/read-only"), "ro");
-	assert_string_equal(mount_mode(config, "/writable"), "rw");
+	assert_string_equal(mount_access(config, "/read-only"), "ro");
+	assert_string_equal(mount_access(config, "/writable"), "rw");
 	json_decref(config);
 }
 
-static void the_stop_signal_defaults_to_that_of_the_image(void **state)
+static void the_image_supplies_the_default_stop_signal(void **state)
 {
 	static const struct {
 		const char *spec_signal;
-		int signal;
+		int expected_signal;
 	} rows[] = {{"", SIGUSR1}, {"SIGINT", SIGINT}};
 
 	(void)state;
@@ -160,7 +161,7 @@ static void the_stop_signal_defaults_to_that_of_the_image(void **state)
 		container.stop_signal = (char *)rows[i].spec_signal;
 		assert_int_equal(rt_record_from_spec(&record, &spec, 1, 1, &err), 0);
 		rt_record_apply_image(&record, &spec, image);
-		assert_int_equal(record.stop_signal, rows[i].signal);
+		assert_int_equal(record.stop_signal, rows[i].expected_signal);
 		assert_string_equal(record.image_id, image->id);
 		rt_record_fini(&record);
 	}
@@ -223,8 +224,12 @@ static void a_user_name_is_refused_if_an_upper_layer_removes_passwd(void **state
 	free(layers[1]);
 }
 
-/* Prepares a container that mounts a new volume, and returns whether the volume was filled. */
-static bool new_volume_is_filled(const struct rt_bundle_args *args, Pb__Mount *m, const char *name)
+/*
+ * Prepares a container that mounts a new volume, and returns whether the volume was populated with
+ * files from the image.
+ */
+static bool new_volume_is_populated(const struct rt_bundle_args *args, Pb__Mount *m,
+				    const char *name)
 {
 	sw_autofree char *overlay_options = NULL, *path = NULL;
 	struct sw_error err;
@@ -236,7 +241,7 @@ static bool new_volume_is_filled(const struct rt_bundle_args *args, Pb__Mount *m
 	return !vol_is_empty(path);
 }
 
-static void a_new_volume_is_filled_from_the_image_unless_nocopy_is_set(void **state)
+static void a_new_volume_is_populated_unless_nocopy_is_set(void **state)
 {
 	sw_autofree char *dir = sw_asprintf("%s/v", tmp_dir),
 			 *volumes_dir = sw_asprintf("%s/volumes", tmp_dir);
@@ -271,15 +276,15 @@ static void a_new_volume_is_filled_from_the_image_unless_nocopy_is_set(void **st
 	container.n_mounts = 1;
 	m.type = PB__MOUNT_TYPE__MOUNT_VOLUME;
 	m.target = "/etc";
-	assert_true(new_volume_is_filled(&args, &m, "first"));
+	assert_true(new_volume_is_populated(&args, &m, "first"));
 	m.no_copy = true;
-	assert_false(new_volume_is_filled(&args, &m, "second"));
+	assert_false(new_volume_is_populated(&args, &m, "second"));
 	assert_int_equal(umount2(dir, MNT_DETACH), 0);
 	vol_close(args.volumes);
 	free(layers[0]);
 }
 
-static void a_filled_volume_has_the_owner_and_mode_of_the_image_folder(void **state)
+static void a_volume_gets_the_owner_and_mode_of_its_source_folder(void **state)
 {
 	sw_autofree char *from = sw_asprintf("%s/from", tmp_dir),
 			 *to = sw_asprintf("%s/to", tmp_dir);
@@ -333,20 +338,21 @@ static void secrets_are_read_only_and_have_the_requested_owner_and_mode(void **s
 	assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
 	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, &err), 0);
 	assert_owner_and_mode(files_dir, ".", 0, 0, S_IFDIR | 0700);
+	/* A secret's file is named after its index in the spec. */
 	assert_owner_and_mode(files_dir, "0", 5, 6, S_IFREG | 0440);
 	config = json_load_file(config_path, 0, NULL);
-	assert_string_equal(mount_mode(config, secret.path), "ro");
+	assert_string_equal(mount_access(config, secret.path), "ro");
 	json_decref(config);
 	secret.path = "relative";
 	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "file target \"relative\" is not absolute");
 }
 
-static void the_layers_of_an_image_must_fit_in_one_mount(void **state)
+static void the_layer_paths_must_fit_in_the_overlay_mount_options(void **state)
 {
 	sw_autofree char *dir = sw_asprintf("%s/layers", tmp_dir), *overlay_options = NULL,
 			 *expected = NULL;
-	sw_autofree char *long_name = sw_asprintf("/%04000d", 0);
+	sw_autofree char *long_path = sw_asprintf("/%04000d", 0);
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	const struct rt_spec spec = {.id = "task", .task = &task, .netns = ""};
@@ -359,7 +365,7 @@ static void the_layers_of_an_image_must_fit_in_one_mount(void **state)
 
 	(void)state;
 	task.container = &container;
-	image_copy.layer_dirs = (char *[]){long_name, NULL};
+	image_copy.layer_dirs = (char *[]){long_path, NULL};
 	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, NULL), SW_ETOOBIG);
 	image_copy.layer_dirs = (char *[]){"/bottom", "/top", NULL};
 	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, NULL), 0);
@@ -374,7 +380,7 @@ static void the_layers_of_an_image_must_fit_in_one_mount(void **state)
 	assert_string_equal(overlay_options, expected);
 }
 
-static void filling_a_volume_preserves_owners_modes_and_links(void **state)
+static void populating_a_volume_preserves_owners_modes_and_links(void **state)
 {
 	sw_autofree char
 		*from = sw_asprintf("%s/from", tmp_dir),
@@ -393,14 +399,18 @@ static void filling_a_volume_preserves_owners_modes_and_links(void **state)
 	assert_owner_and_mode(to, "l", 5, 6, S_IFLNK | 0777);
 }
 
+/*
+ * The containers are "a" and "ab", so one ID is a prefix of the other. Each has an anonymous
+ * volume.
+ */
 static void only_anonymous_volumes_are_removed_with_their_container(void **state)
 {
 	sw_autofree char *dir = sw_asprintf("%s/own", tmp_dir),
-			 *anonymous_a = vol_anonymous_name("a", 0),
-			 *anonymous_ab = vol_anonymous_name("ab", 0), *outside_path = NULL;
+			 *volume_of_a = vol_anonymous_name("a", 0),
+			 *volume_of_ab = vol_anonymous_name("ab", 0), *outside_path = NULL;
 	/* Each row: a volume, and the container that uses it. */
 	const char *const volume_users[][2] = {
-		{anonymous_a, "a"}, {"named", "a"}, {anonymous_ab, "ab"}};
+		{volume_of_a, "a"}, {"named", "a"}, {volume_of_ab, "ab"}};
 	sw_autostrv char **remaining = NULL;
 	struct vol_store *store;
 	struct sw_error err;
@@ -417,10 +427,10 @@ static void only_anonymous_volumes_are_removed_with_their_container(void **state
 	}
 	vol_release(store, "a");
 	assert_int_equal(vol_remove_anonymous(store, "a", &err), 0);
-	assert_int_not_equal(vol_remove(store, anonymous_ab, &err), 0);
+	assert_int_not_equal(vol_remove(store, volume_of_ab, &err), 0);
 	assert_int_equal(vol_list(store, &remaining, &err), 0);
 	assert_int_equal(sw_strv_len(remaining), 2);
-	assert_false(sw_strv_has(remaining, anonymous_a));
+	assert_false(sw_strv_has(remaining, volume_of_a));
 	vol_close(store);
 }
 
@@ -454,9 +464,9 @@ static void hosts_and_resolver_files_are_mounted_only_if_the_spec_has_them(void 
 		assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
 		assert_int_equal(rt_prepare_bundle(&args, &overlay_options, &err), 0);
 		config = json_load_file(config_path, 0, NULL);
-		assert_string_equal(mount_mode(config, "/etc/hosts"),
+		assert_string_equal(mount_access(config, "/etc/hosts"),
 				    spec.hosts != NULL ? "rw" : "none");
-		assert_string_equal(mount_mode(config, "/etc/resolv.conf"),
+		assert_string_equal(mount_access(config, "/etc/resolv.conf"),
 				    spec.resolv_conf != NULL ? "rw" : "none");
 		json_decref(config);
 	}
@@ -473,7 +483,7 @@ static void each_of_many_layers_gets_a_separate_folder(void **state)
 
 		assert_int_equal(img_store_create_tmp_dir(image_store, &layer_dir, &err), 0);
 		split_file_path = sw_asprintf("%s.split", layer_dir);
-		/* Each folder holds a file, so an attempt to reuse its name would fail. */
+		/* The folder is not empty, so renaming a later layer over it would fail. */
 		file_path = sw_asprintf("%s/file", layer_dir);
 		assert_int_equal(sw_write_file_nosync(split_file_path, "", 0, 0600, &err), 0);
 		assert_int_equal(sw_write_file_nosync(file_path, "", 0, 0600, &err), 0);
@@ -485,13 +495,13 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(bind_mounts_honour_the_read_only_flag),
-		cmocka_unit_test(the_stop_signal_defaults_to_that_of_the_image),
+		cmocka_unit_test(the_image_supplies_the_default_stop_signal),
 		cmocka_unit_test(a_user_name_is_refused_if_an_upper_layer_removes_passwd),
-		cmocka_unit_test(a_new_volume_is_filled_from_the_image_unless_nocopy_is_set),
-		cmocka_unit_test(a_filled_volume_has_the_owner_and_mode_of_the_image_folder),
+		cmocka_unit_test(a_new_volume_is_populated_unless_nocopy_is_set),
+		cmocka_unit_test(a_volume_gets_the_owner_and_mode_of_its_source_folder),
 		cmocka_unit_test(secrets_are_read_only_and_have_the_requested_owner_and_mode),
-		cmocka_unit_test(the_layers_of_an_image_must_fit_in_one_mount),
-		cmocka_unit_test(filling_a_volume_preserves_owners_modes_and_links),
+		cmocka_unit_test(the_layer_paths_must_fit_in_the_overlay_mount_options),
+		cmocka_unit_test(populating_a_volume_preserves_owners_modes_and_links),
 		cmocka_unit_test(only_anonymous_volumes_are_removed_with_their_container),
 		cmocka_unit_test(hosts_and_resolver_files_are_mounted_only_if_the_spec_has_them),
 		cmocka_unit_test(each_of_many_layers_gets_a_separate_folder),

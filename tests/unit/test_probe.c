@@ -1,7 +1,7 @@
 // links: agent_task
 /*
- * Running the health checks of many tasks at once, which is the job of `struct probes`. The
- * containers are simulated.
+ * Tests `struct probes`, which runs the health checks of many tasks at once. The containers are
+ * simulated.
  */
 #include "agent/task/task.h"
 #include "runtime/container/health.h"
@@ -25,10 +25,10 @@ static struct fixture {
 	struct sw_rand rand;
 	struct probes *probes;
 	struct task tasks[N_TASKS];
-	unsigned n_started, n_reports; /* calls to rt_exec and to task_report_health */
-	char health_text[512];         /* from the last report */
-	rt_exec_done_fn on_check_done; /* the callback of the check that started last */
-	void *check_ctx;               /* the argument for on_check_done, which is the task */
+	unsigned n_checks_started, n_reports; /* calls to rt_exec and to task_report_health */
+	char health_text[512];                /* from the last report */
+	rt_exec_done_fn on_check_done;        /* the callback of the check that started last */
+	void *check_ctx; /* the argument for on_check_done, which is the task */
 } fixtures[3], *fixture;
 
 /* ---- stubs for the container runtime and the tasks ---- */
@@ -50,7 +50,7 @@ int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_e
 	    void *ctx, struct rt_exec **ret, struct sw_error *err)
 {
 	(void)c, (void)argv, (void)timeout_ms, (void)err;
-	fixture->n_started++;
+	fixture->n_checks_started++;
 	fixture->on_check_done = done;
 	fixture->check_ctx = ctx;
 	*ret = (struct rt_exec *)ctx;
@@ -90,16 +90,16 @@ static int setup(void **state)
 	for (unsigned i = 0; i < N_TASKS; i++) {
 		fixture->tasks[i].id = i + 1;
 		fixture->tasks[i].revision = &revision;
-		probes_begin(fixture->probes, &fixture->tasks[i], false);
+		probes_begin(fixture->probes, &fixture->tasks[i], /* was_healthy */ false);
 	}
 	return 0;
 }
 
 /* Runs the loop until no more checks can start, and returns how many have started so far. */
-static unsigned run_loop(void)
+static unsigned run_and_count_started_checks(void)
 {
 	uv_run(&fixture->loop, UV_RUN_DEFAULT);
-	return fixture->n_started;
+	return fixture->n_checks_started;
 }
 
 static void the_number_of_concurrent_checks_is_limited(void **state)
@@ -107,17 +107,17 @@ static void the_number_of_concurrent_checks_is_limited(void **state)
 	const struct rt_exec_result success = {.code = 0};
 
 	(void)state;
-	assert_int_equal(run_loop(), MAX_CONCURRENT);
+	assert_int_equal(run_and_count_started_checks(), MAX_CONCURRENT);
 	fixture->on_check_done(&success, fixture->check_ctx);
 	assert_int_equal(fixture->n_reports, 1);
-	assert_int_equal(run_loop(), MAX_CONCURRENT + 1);
+	assert_int_equal(run_and_count_started_checks(), MAX_CONCURRENT + 1);
 }
 
 static void the_output_of_a_failed_check_becomes_one_short_line(void **state)
 {
 	static const struct {
 		struct rt_exec_result result;
-		const char *text;
+		const char *expected;
 	} rows[] = {
 		{{.code = 1, .output = "a\tb\177c\037d\r\n"}, "a b c d"},
 		{{.code = 1, .output = "caf\303\251"}, "caf\303\251"},
@@ -129,22 +129,22 @@ static void the_output_of_a_failed_check_becomes_one_short_line(void **state)
 	struct rt_exec_result long_result = {.code = 1};
 
 	(void)state;
-	run_loop();
+	run_and_count_started_checks();
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
 		fixture->on_check_done(&rows[i].result, &fixture->tasks[i]);
-		assert_string_equal(fixture->health_text, rows[i].text);
+		assert_string_equal(fixture->health_text, rows[i].expected);
 	}
 	memset(long_result.output, 'x', 401);
 	fixture->on_check_done(&long_result, fixture->check_ctx);
 	assert_int_equal(strlen(fixture->health_text), 400);
 }
 
-static void a_task_that_ends_makes_room_for_another_check(void **state)
+static void cancelling_a_check_makes_room_for_another(void **state)
 {
 	(void)state;
-	assert_int_equal(run_loop(), MAX_CONCURRENT);
-	probes_end(fixture->probes, fixture->check_ctx);
-	assert_int_equal(run_loop(), MAX_CONCURRENT + 1);
+	assert_int_equal(run_and_count_started_checks(), MAX_CONCURRENT);
+	probes_end(fixture->probes, fixture->check_ctx); /* stops checking that task */
+	assert_int_equal(run_and_count_started_checks(), MAX_CONCURRENT + 1);
 	assert_int_equal(fixture->n_reports, 0);
 }
 
@@ -153,7 +153,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(the_number_of_concurrent_checks_is_limited, setup),
 		cmocka_unit_test_setup(the_output_of_a_failed_check_becomes_one_short_line, setup),
-		cmocka_unit_test_setup(a_task_that_ends_makes_room_for_another_check, setup),
+		cmocka_unit_test_setup(cancelling_a_check_makes_room_for_another, setup),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,7 @@
 // links: base
 /*
- * Child processes: which descriptors and signal settings they inherit, and how exits are reported.
+ * Tests which descriptors and signal settings child processes inherit, and how their exits are
+ * reported.
  */
 #include "base/mem.h"
 #include "base/process.h"
@@ -87,8 +88,8 @@ static void a_closed_descriptor_is_an_error(void **state)
 	assert_int_equal(err.sys_errno, EBADF);
 }
 
-/* Opens a pipe with high descriptor numbers. */
-static void open_high_pipe(int ends[2])
+/* Opens a pipe whose descriptors are 20 or higher, so that 3 and 4 stay free. */
+static void open_high_numbered_pipe(int ends[2])
 {
 	int fds[2];
 
@@ -107,8 +108,8 @@ static void descriptors_can_be_swapped(void **state)
 	pid_t pid;
 
 	(void)state;
-	open_high_pipe(a);
-	open_high_pipe(b);
+	open_high_numbered_pipe(a);
+	open_high_numbered_pipe(b);
 	assert_int_equal(dup3(a[1], 3, O_CLOEXEC), 3);
 	assert_int_equal(dup3(b[1], 4, O_CLOEXEC), 4);
 	pid = spawn_script("printf b >&3; printf a >&4", (const int[]){-1, -1, -1, 4, 3}, 5);
@@ -138,7 +139,7 @@ static void ignored_and_blocked_signals_are_reset(void **state)
 	assert_string_equal(out, "");
 }
 
-static void a_child_in_our_group_stays_in_our_session(void **state)
+static void a_child_in_our_process_group_stays_in_our_session(void **state)
 {
 	char *argv[] = {(char *)"sleep", (char *)"60", NULL};
 	struct sw_error err;
@@ -157,7 +158,7 @@ static void a_child_in_our_group_stays_in_our_session(void **state)
 
 /* ---- waiting ---- */
 
-static void the_status_is_the_exit_code_or_the_signal(void **state)
+static void the_status_is_the_exit_code_or_128_plus_the_signal(void **state)
 {
 	(void)state;
 	assert_int_equal(sw_child_wait(spawn_script("exit 0", NULL, 0)), 0);
@@ -204,7 +205,7 @@ struct watched_child {
 
 struct fixture {
 	uv_loop_t loop;
-	struct sw_closer closer;
+	struct sw_closer closer; /* counts the handles that are still open */
 	struct watched_child watched[N_CHILDREN];
 	bool closed;
 };
@@ -299,7 +300,7 @@ static void a_reaped_process_cannot_be_watched(void **state)
 	fixture_free(f);
 }
 
-static void a_sibling_path_is_in_the_same_folder_as_this_program(void **state)
+static void sw_sibling_path_uses_the_folder_of_this_program(void **state)
 {
 	sw_autofree char *self = realpath("/proc/self/exe", NULL);
 	sw_autofree char *sibling = sw_sibling_path(strrchr(self, '/') + 1);
@@ -325,7 +326,7 @@ static void the_status_is_unknown_if_the_process_is_not_our_child(void **state)
 	fixture_free(f);
 }
 
-static void a_group_leader_is_watched_without_leaking_descriptors(void **state)
+static void watching_a_process_group_leader_leaks_no_descriptors(void **state)
 {
 	char *argv[] = {(char *)"sleep", (char *)"60", NULL};
 	struct fixture *f = fixture_new();
@@ -352,6 +353,7 @@ static void the_first_executable_on_the_path_is_found(void **state)
 	setenv("PATH", "/etc:/bin/.:/bin", 1);
 	first_match = sw_find_program("sh");
 	assert_string_equal(first_match, "/bin/./sh");
+	/* /etc/group exists, but is not executable. */
 	assert_null(sw_find_program("group") ?: sw_find_program("/etc/group"));
 	unsetenv("PATH");
 	default_path_match = sw_find_program("sh");
@@ -367,19 +369,19 @@ int main(void)
 		cmocka_unit_test(a_closed_descriptor_is_an_error),
 		cmocka_unit_test(descriptors_can_be_swapped),
 		cmocka_unit_test(ignored_and_blocked_signals_are_reset),
-		cmocka_unit_test(a_child_in_our_group_stays_in_our_session),
-		cmocka_unit_test(the_status_is_the_exit_code_or_the_signal),
+		cmocka_unit_test(a_child_in_our_process_group_stays_in_our_session),
+		cmocka_unit_test(the_status_is_the_exit_code_or_128_plus_the_signal),
 		cmocka_unit_test(a_missing_program_is_an_error),
 		cmocka_unit_test(a_status_can_be_read_without_waiting),
 		cmocka_unit_test(simultaneous_exits_are_each_reported_once),
 		cmocka_unit_test(the_exit_callback_may_watch_another_process),
 		cmocka_unit_test(a_reaped_process_cannot_be_watched),
-		cmocka_unit_test(a_sibling_path_is_in_the_same_folder_as_this_program),
+		cmocka_unit_test(sw_sibling_path_uses_the_folder_of_this_program),
 		cmocka_unit_test(the_status_is_unknown_if_the_process_is_not_our_child),
-		cmocka_unit_test(a_group_leader_is_watched_without_leaking_descriptors),
+		cmocka_unit_test(watching_a_process_group_leader_leaks_no_descriptors),
 		cmocka_unit_test(the_first_executable_on_the_path_is_found),
 	};
 
-	alarm(300); /* ends the test if a polling loop never finishes */
+	alarm(300); /* kills this program if a polling loop never finishes */
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 // links: overlay
-/* Running external network tools: input and output of any size, and error messages. */
+/* Tests how external network tools are run: large input and output, and error messages. */
 #include "base/mem.h"
 #include "overlay/program.h"
 
@@ -13,7 +13,7 @@
 
 enum { LARGE_SIZE = 4 << 20 }; /* more than any pipe holds */
 
-static void large_streams_do_not_block_a_program(void **state)
+static void large_input_and_output_do_not_cause_a_deadlock(void **state)
 {
 	char *argv[] = {"sh", "-c", "head -c 4000000 /dev/zero >&2; cat /dev/stdin", NULL};
 	sw_autofree char *input = memset(sw_alloc(LARGE_SIZE + 1), 'x', LARGE_SIZE), *output = NULL;
@@ -28,12 +28,12 @@ static void output_is_limited_to_16_mib(void **state)
 {
 	char *at_limit_argv[] = {"head", "-c", "16777216", "/dev/zero", NULL};
 	char *over_limit_argv[] = {"head", "-c", "16777217", "/dev/zero", NULL};
-	sw_autofree char *output = NULL, *long_output = NULL;
+	sw_autofree char *output = NULL, *over_limit_output = NULL;
 	struct sw_error err;
 
 	(void)state;
 	assert_int_equal(program_run(at_limit_argv, "", &output, &err), 0);
-	assert_int_equal(program_run(over_limit_argv, "", &long_output, &err), SW_EFULL);
+	assert_int_equal(program_run(over_limit_argv, "", &over_limit_output, &err), SW_EFULL);
 }
 
 static void the_error_includes_the_name_of_a_missing_program(void **state)
@@ -48,12 +48,12 @@ static void the_error_includes_the_name_of_a_missing_program(void **state)
 
 static void the_error_quotes_stderr(void **state)
 {
-	char *message_argv[] = {"sh", "-c", "printf broken >&2; exit 1", NULL},
+	char *noisy_argv[] = {"sh", "-c", "printf broken >&2; exit 1", NULL},
 	     *silent_argv[] = {"false", NULL};
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(program_run(message_argv, "", NULL, &err), SW_EIO);
+	assert_int_equal(program_run(noisy_argv, "", NULL, &err), SW_EIO);
 	assert_string_equal(err.msg, "sh failed: broken");
 	assert_int_equal(program_run(silent_argv, "", NULL, &err), SW_EIO);
 	assert_string_equal(err.msg, "false failed: no reason given");
@@ -62,7 +62,7 @@ static void the_error_quotes_stderr(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(large_streams_do_not_block_a_program),
+		cmocka_unit_test(large_input_and_output_do_not_cause_a_deadlock),
 		cmocka_unit_test(output_is_limited_to_16_mib),
 		cmocka_unit_test(the_error_includes_the_name_of_a_missing_program),
 		cmocka_unit_test(the_error_quotes_stderr),
