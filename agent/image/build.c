@@ -188,13 +188,13 @@ static int expand_tags(const Pb__BuildStart *start, char ***ret, struct sw_error
 	for (size_t i = 0; rc == 0 && i < start->n_tags; i++) {
 		struct img_ref ref = {0};
 
-		rc = img_ref_parse_pull(start->tags[i], &ref, err);
+		rc = img_ref_parse_canonical(start->tags[i], &ref, err);
 		if (rc == 0 && ref.digest != NULL)
 			rc = sw_fail(err, SW_EINVAL,
 				     "refusing to create a tag with a digest reference: %.200s",
 				     start->tags[i]);
 		if (rc == 0) {
-			sw_autofree char *full_name = img_ref_full(&ref);
+			sw_autofree char *full_name = img_ref_format_full(&ref);
 
 			tags = sw_strv_add(tags, full_name);
 		}

@@ -210,8 +210,8 @@ static void image_gc_on_keep_list(const ProtobufCMessage *reply, const struct sw
 		struct sw_error ignored;
 
 		sw_strmap_set(&gc->needed_images, r->images[i], gc);
-		if (img_ref_parse_pull(r->images[i], &ref, &ignored) == 0) {
-			sw_autofree char *full_name = img_ref_full(&ref);
+		if (img_ref_parse_canonical(r->images[i], &ref, &ignored) == 0) {
+			sw_autofree char *full_name = img_ref_format_full(&ref);
 
 			sw_strmap_set(&gc->needed_images, full_name, gc);
 		}

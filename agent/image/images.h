@@ -16,7 +16,7 @@ struct images_env {
 	uv_loop_t *loop;
 	struct img_store *store;
 	struct img_puller *puller;
-	const struct img_registries *registries;
+	const struct img_registry_config *registries;
 	struct peers *peers;
 	struct image_gc *gc;
 	const char *state_dir, *run_dir;

@@ -123,7 +123,7 @@ static int find_image(void *ctx, const char *name, const atomic_bool *cancel,
 		size_t first = (size_t)sw_rand_seed() % r->n_peers;
 
 		ret->id = sw_strdup(r->image_id);
-		ret->is_local = r->local;
+		ret->built_or_loaded = r->local;
 		for (size_t i = 0; i < r->n_peers; i++)
 			ret->peers = sw_strv_add(ret->peers,
 						 r->peers[(first + i) % r->n_peers]->address);

@@ -11,7 +11,7 @@
 #include "proto/peer.pb-c.h"
 
 struct registry_query {
-	const struct img_registries *registries;
+	const struct img_registry_config *registries;
 	char *name; /* an image name or, for a login, the registry's host */
 	char *auth;
 };
@@ -23,7 +23,7 @@ static int resolve_digest(void *arg, img_sink sink, void *ctx, const atomic_bool
 	sw_autofree char *digest = NULL;
 	struct img_ref ref = {0};
 	struct img_registry *registry;
-	int rc = img_ref_parse_pull(query->name, &ref, err);
+	int rc = img_ref_parse_canonical(query->name, &ref, err);
 
 	if (rc < 0)
 		return rc;
@@ -33,8 +33,8 @@ static int resolve_digest(void *arg, img_sink sink, void *ctx, const atomic_bool
 		return rc;
 	}
 	registry = img_registry_new(&ref, query->registries, query->auth, cancel);
-	img_registry_limit_waiting(registry); /* fail rather than wait out a rate limit */
-	rc = img_registry_resolve(registry, ref.tag, &digest, err);
+	img_registry_refuse_long_waits(registry); /* fail rather than wait out a rate limit */
+	rc = img_registry_resolve_tag(registry, ref.tag, &digest, err);
 	if (rc == 0)
 		rc = sink(ctx, digest, strlen(digest), err);
 	img_registry_free(registry);

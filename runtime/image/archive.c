@@ -160,8 +160,8 @@ static char *normalize_name(const char *name)
 	struct sw_error ignored;
 	char *full_name = NULL;
 
-	if (name != NULL && img_ref_parse_pull(name, &r, &ignored) == 0)
-		full_name = img_ref_full(&r);
+	if (name != NULL && img_ref_parse_canonical(name, &r, &ignored) == 0)
+		full_name = img_ref_format_full(&r);
 	img_ref_fini(&r);
 	return full_name;
 }

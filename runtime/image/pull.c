@@ -19,13 +19,13 @@ enum { PARALLEL_LAYERS_MAX = 3, PARALLEL_PULLS_MAX = 4 };
 
 struct waiter { /* one caller of img_pull; several may share a pull */
 	struct sw_list link;
-	img_pull_done done;
+	img_pull_done_fn done;
 	void *ctx;
 };
 
 /* ---- on a pull's threads ---- */
 
-static void record_error(struct img_pull *pull, int rc, const struct sw_error *err)
+static void record_error_and_stop(struct img_pull *pull, int rc, const struct sw_error *err)
 {
 	pthread_mutex_lock(&pull->lock);
 	if (pull->rc == 0) {
@@ -59,8 +59,9 @@ static void *layer_thread(void *ctx)
 	struct img_pull *pull = ctx;
 	struct img_registry *registry = pull->peers_only ? NULL : open_registry(pull);
 
+	/* If the registry asks us to wait a long time, other nodes can be tried instead. */
 	if (registry != NULL && pull->puller->options.peer_ops != NULL)
-		img_registry_limit_waiting(registry);
+		img_registry_refuse_long_waits(registry);
 	atomic_store(&pull->layers_total, (unsigned)n_layers(pull));
 	for (size_t i; (i = atomic_fetch_add(&pull->next_layer, 1)) < n_layers(pull);) {
 		struct sw_error err = {0};
@@ -68,7 +69,7 @@ static void *layer_thread(void *ctx)
 						  : img_pull_layer(pull, registry, i, &err);
 
 		if (rc < 0) {
-			record_error(pull, rc, &err);
+			record_error_and_stop(pull, rc, &err);
 			break;
 		}
 		atomic_fetch_add(&pull->layers_done, 1);
@@ -174,10 +175,11 @@ static int fetch_layers_and_add_image(struct img_pull *pull, const struct sw_buf
 				      const char *manifest, size_t manifest_len,
 				      struct sw_error *err)
 {
-	sw_autofree char *full_name = img_ref_full(&pull->ref);
+	sw_autofree char *full_name = img_ref_format_full(&pull->ref);
 	char *names[] = {full_name, pull->tagged_name, NULL};
 	int rc;
 
+	/* Protect the layers from removal until the image that uses them has been added. */
 	for (size_t i = 0; i < n_layers(pull); i++)
 		img_store_hold_layer(pull->puller->store, pull->config.diff_ids[i]);
 	rc = fetch_layers(pull, err);
@@ -208,7 +210,7 @@ static int pull_from_registry(struct img_pull *pull, struct img_registry *regist
 }
 
 /*
- * Checks that the manifest belongs to the image. A node could otherwise combine a manifest with
+ * Checks that the manifest belongs to the image. A peer could otherwise combine a manifest with
  * another image's config, and so make a digest resolve to an image of its choice.
  */
 static int check_manifest_matches_image(const struct img_pull *pull, const char *manifest,
@@ -224,7 +226,7 @@ static int check_manifest_matches_image(const struct img_pull *pull, const char 
 	return rc;
 }
 
-/* Verifies the config and manifest that a node sent, and parses the config. */
+/* Verifies the config and manifest that a peer sent, and parses the config. */
 static int check_documents(struct img_pull *pull, const struct sw_buf *config, const char *manifest,
 			   size_t manifest_len, struct sw_error *err)
 {
@@ -284,7 +286,7 @@ static int pull_from_peers(struct img_pull *pull, struct sw_error *err)
 		rc = fetch_layers_and_add_image(pull, &config, manifest, manifest_len, err);
 		pull->peers_only = false;
 	}
-	if (rc == 0 && pull->location.is_local)
+	if (rc == 0 && pull->location.built_or_loaded)
 		rc = img_store_mark_local(pull->puller->store, pull->image_id, err);
 	sw_buf_fini(&config);
 	return rc;
@@ -299,7 +301,7 @@ static void reset_attempt(struct img_pull *pull)
 	atomic_store(&pull->layers_done, 0);
 	if (pull->rc < 0) { /* a layer's thread failed and stopped the others */
 		atomic_store(&pull->stop, false);
-		if (atomic_load(&pull->puller->cancel)) /* the puller was closed meanwhile */
+		if (atomic_load(&pull->puller->cancelled)) /* the puller was closed meanwhile */
 			atomic_store(&pull->stop, true);
 		pull->rc = 0;
 	}
@@ -316,25 +318,26 @@ static int pull_from_any_source(struct img_pull *pull, struct img_registry *regi
 				struct sw_error *err)
 {
 	bool found_peers = img_pull_find_peers(pull);
-	bool peers_first = found_peers && (pull->location.is_local || pull->ref.digest != NULL);
+	bool peers_first =
+		found_peers && (pull->location.built_or_loaded || pull->ref.digest != NULL);
 	struct sw_error fallback_err = {0};
 	int rc;
 
 	if (peers_first) {
 		rc = pull_from_peers(pull, err);
-		if (rc == 0 || rc == SW_EFULL || atomic_load(&pull->puller->cancel))
+		if (rc == 0 || rc == SW_EFULL || atomic_load(&pull->puller->cancelled))
 			return rc;
 		reset_attempt(pull);
 	}
 	rc = pull_from_registry(pull, registry, peers_first ? &fallback_err : err);
-	if (rc == 0 || (!peers_first && rc == SW_EFULL) || atomic_load(&pull->puller->cancel))
+	if (rc == 0 || (!peers_first && rc == SW_EFULL) || atomic_load(&pull->puller->cancelled))
 		return rc;
 	/*
 	 * If both sources failed, report the registry's error, unless the image was built or loaded
 	 * on a node.
 	 */
 	if (peers_first) {
-		if (!pull->location.is_local)
+		if (!pull->location.built_or_loaded)
 			*err = fallback_err;
 		return err->code;
 	}
@@ -477,7 +480,7 @@ struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,
 void img_puller_close(struct img_puller *p, void (*cb)(void *ctx), void *ctx)
 {
 	p->closing = true;
-	atomic_store(&p->cancel, true);
+	atomic_store(&p->cancelled, true);
 	p->on_closed = cb;
 	p->closed_ctx = ctx;
 	sw_list_each (i, &p->pulls)
@@ -510,24 +513,24 @@ static char *name_without_digest(const char *name)
 
 	if (img_ref_parse(name, &r, &ignored) == 0 && r.tag != NULL && r.digest != NULL) {
 		free(take_ptr(&r.digest));
-		tagged = img_ref_full(&r);
+		tagged = img_ref_format_full(&r);
 	}
 	img_ref_fini(&r);
 	return tagged;
 }
 
-int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_done done,
+int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_done_fn done,
 	     void *ctx, struct sw_error *err)
 {
 	struct img_ref ref = {0};
 	struct img_pull *pull;
 	struct waiter *w;
 	sw_autofree char *full_name = NULL;
-	int rc = img_ref_parse_pull(name, &ref, err);
+	int rc = img_ref_parse_canonical(name, &ref, err);
 
 	if (rc < 0)
 		return rc;
-	full_name = img_ref_full(&ref);
+	full_name = img_ref_format_full(&ref);
 	pull = find_pull(p, full_name, auth);
 	if (pull == NULL) {
 		pull = sw_new(struct img_pull);

@@ -8,10 +8,10 @@
 struct img_puller;
 struct img_pull;
 
-struct img_location {  /* which other nodes have an image */
-	char *id;      /* the image's ID, or NULL if no node has the image */
-	bool is_local; /* the image was built or loaded on a node, not pulled from a registry */
-	char **peers;  /* the nodes' addresses, in order of preference; NULL-terminated */
+struct img_location {         /* which other nodes have an image */
+	char *id;             /* the image's ID, or NULL if no node has the image */
+	bool built_or_loaded; /* the image originated on a node, not in a registry */
+	char **peers;         /* the nodes' addresses, in order of preference; NULL-terminated */
 };
 
 void img_location_fini(struct img_location *l);
@@ -28,16 +28,16 @@ struct img_peer_ops {
 	int (*find)(void *ctx, const char *name, const atomic_bool *cancel,
 		    struct img_location *ret, struct sw_error *err);
 	/**
-	 * Gets the image's configuration and manifest, which the caller frees. *ret_manifest is
-	 * NULL if the image has no manifest.
+	 * Gets the image's config and manifest (its "documents"), which the caller frees.
+	 * *ret_manifest is NULL if the image has no manifest.
 	 */
 	int (*get_documents)(void *ctx, const char *peer, const char *image_id,
 			     const atomic_bool *cancel, char **ret_config, size_t *ret_config_len,
 			     char **ret_manifest, size_t *ret_manifest_len, struct sw_error *err);
 	/**
-	 * Gets a layer as an uncompressed archive, starting at `offset`. Returns SW_EUNAVAIL
-	 * if the node is unreachable or busy; the puller then keeps the bytes received so far, and
-	 * resumes after them.
+	 * Gets a layer as an uncompressed archive, starting at `offset`. Returns SW_EUNAVAIL if the
+	 * node is unreachable or busy; the puller then keeps the bytes received so far, and resumes
+	 * the download later.
 	 */
 	int (*get_layer)(void *ctx, const char *peer, const char *diff_id, int64_t offset,
 			 const atomic_bool *cancel, img_sink sink, void *sink_ctx,
@@ -53,7 +53,7 @@ struct img_peer_ops {
 };
 
 struct img_puller_options { /* the objects pointed to must outlive the puller */
-	struct img_registries registries;
+	struct img_registry_config registries;
 	const struct img_peer_ops *peer_ops; /* if NULL, only registries are used */
 };
 
@@ -65,11 +65,12 @@ struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,
 void img_puller_close(struct img_puller *p, void (*cb)(void *ctx), void *ctx);
 
 /** Reports the result of a pull: `image_id` on success or `err` on failure; the other is NULL. */
-typedef void (*img_pull_done)(struct img_pull *pull, const char *image_id,
-			      const struct sw_error *err, void *ctx);
+typedef void (*img_pull_done_fn)(struct img_pull *pull, const char *image_id,
+				 const struct sw_error *err, void *ctx);
 
 /**
- * Pulls an image: resolves its name, then downloads, verifies and unpacks three layers at a time.
+ * Pulls an image: resolves its name, then downloads, verifies and unpacks its layers, up to three
+ * at a time.
  *
  * An image that was built in the cluster or is named by digest is first requested from other nodes;
  * any other image is first requested from its registry. If one source fails to supply a layer, the
@@ -77,7 +78,7 @@ typedef void (*img_pull_done)(struct img_pull *pull, const char *image_id,
  * reference share a download. `auth` is "user:password" in base64, or NULL. `done` is called once,
  * in a later iteration of the event loop.
  */
-int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_done done,
+int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_done_fn done,
 	     void *ctx, struct sw_error *err) SW_MUST_CHECK;
 
 /**

@@ -10,10 +10,10 @@ struct img_puller {
 	uv_loop_t *loop;
 	struct img_store *store;
 	struct img_puller_options options;
-	struct sw_list pulls; /* running and queued pulls, oldest first */
-	unsigned n_running;   /* number of pulls that have a thread */
-	uv_async_t wake;      /* signaled when a pull finishes, or the puller closes */
-	atomic_bool cancel;   /* a copy of `closing` that the pull threads can read */
+	struct sw_list pulls;  /* running and queued pulls, oldest first */
+	unsigned n_running;    /* number of pulls that have a thread */
+	uv_async_t wake;       /* signaled when a pull finishes, or the puller closes */
+	atomic_bool cancelled; /* a copy of `closing` that the pull threads can read */
 	bool closing;
 	void (*on_closed)(void *);
 	void *closed_ctx;

@@ -61,8 +61,9 @@ bool img_pull_find_peers(struct img_pull *pull)
 }
 
 /*
- * Makes one attempt to add the layer to the store; `stream` feeds its bytes to the unpacker. The
- * bytes must match `digest`, unless that is NULL. After decompression, they must match `diff_id`.
+ * Makes one attempt to add the layer to the store. The callback `stream` feeds the layer's bytes to
+ * the unpacker. The bytes must match `digest`, unless that is NULL. After decompression, they must
+ * match `diff_id`.
  */
 static int unpack_and_store(struct img_pull *pull, const char *diff_id, const char *digest,
 			    int (*stream)(struct attempt *attempt, struct img_unpack *u,
@@ -97,6 +98,7 @@ static int unpack_and_store(struct img_pull *pull, const char *diff_id, const ch
 	return img_store_add_layer(pull->puller->store, diff_id, tmp_dir, unpacked.size, err);
 }
 
+/* Receives the bytes that are read back from the part. */
 static int replay_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	struct attempt *attempt = ctx;
@@ -159,19 +161,19 @@ static bool is_resumable(int rc)
 	return rc == SW_EUNAVAIL || rc == SW_ECANCELED;
 }
 
-/* Whether the error is on our side, so that another source would not help. */
-static bool is_local_error(int rc)
+/* After such an error, trying another source would not help. */
+static bool is_error_on_our_side(int rc)
 {
 	return rc == SW_ECANCELED || rc == SW_EFULL;
 }
 
-struct sources { /* the nodes that one layer can be fetched from */
+struct peer_fetch { /* the state of fetching one layer from other nodes */
 	struct img_pull *pull;
 	const char *diff_id;
 	char *const *peers;
 	size_t n_peers;
 	bool *excluded; /* for each node: true once it has sent a corrupt layer */
-	/* the node that last added to the part; NULL if only an earlier pull did */
+	/* the node that last added to the part; NULL if the part was left by an earlier pull */
 	const char *last_peer;
 	int64_t peak_part_size; /* the largest size that the part has reached */
 	bool progressed;        /* `peak_part_size` grew in this round of attempts */
@@ -189,67 +191,69 @@ struct sources { /* the nodes that one layer can be fetched from */
  * requested again, because the part may have come from another node or been damaged by a power
  * failure.
  */
-static int try_peer(struct sources *src, size_t peer_index, struct sw_error *err)
+static int try_peer(struct peer_fetch *fetch, size_t peer_index, struct sw_error *err)
 {
-	const struct img_peer_ops *ops = src->pull->puller->options.peer_ops;
-	const char *peer = src->peers[peer_index];
+	const struct img_peer_ops *ops = fetch->pull->puller->options.peer_ops;
+	const char *peer = fetch->peers[peer_index];
 
 	for (;;) {
-		struct attempt attempt = {.pull = src->pull, .diff_id = src->diff_id, .peer = peer};
-		int rc = unpack_and_store(src->pull, src->diff_id, NULL, stream_from_peer, &attempt,
-					  err);
+		struct attempt attempt = {
+			.pull = fetch->pull, .diff_id = fetch->diff_id, .peer = peer};
+		int rc = unpack_and_store(fetch->pull, fetch->diff_id, NULL, stream_from_peer,
+					  &attempt, err);
 		int64_t part_size = img_part_size(attempt.part);
 
 		img_part_close(attempt.part, is_resumable(rc));
 		if (rc == SW_ECORRUPT && attempt.resume_offset > 0) {
-			src->suspect_error = *err;
-			src->suspect = src->last_peer;
+			fetch->suspect_error = *err;
+			fetch->suspect = fetch->last_peer;
 			continue;
 		}
 		if (rc == SW_ECORRUPT) {
-			src->excluded[peer_index] = true;
-			src->suspect_error.code = 0; /* `peer` may be to blame for both errors */
-			ops->on_corrupt(ops->ctx, peer, src->diff_id, err);
-		} else if (rc == 0 && src->suspect_error.code != 0) {
-			ops->on_corrupt(ops->ctx, src->suspect, src->diff_id, &src->suspect_error);
+			fetch->excluded[peer_index] = true;
+			fetch->suspect_error.code = 0; /* `peer` may be to blame for both errors */
+			ops->on_corrupt(ops->ctx, peer, fetch->diff_id, err);
+		} else if (rc == 0 && fetch->suspect_error.code != 0) {
+			ops->on_corrupt(ops->ctx, fetch->suspect, fetch->diff_id,
+					&fetch->suspect_error);
 		}
-		src->progressed |= part_size > src->peak_part_size;
-		src->peak_part_size =
-			part_size > src->peak_part_size ? part_size : src->peak_part_size;
+		fetch->progressed |= part_size > fetch->peak_part_size;
+		fetch->peak_part_size =
+			part_size > fetch->peak_part_size ? part_size : fetch->peak_part_size;
 		if (part_size > attempt.resume_offset)
-			src->last_peer = peer;
+			fetch->last_peer = peer;
 		return rc;
 	}
 }
 
 /*
- * Tries each node once, beginning at index `start`, which varies from layer to layer to spread the
- * load. Sets *ret_any_unavailable if a node was temporarily unavailable.
+ * Tries each node once, beginning at index `start`. The caller varies `start` from layer to layer
+ * to spread the load. Sets *ret_any_unavailable if a node was temporarily unavailable.
  */
-static int try_each_peer(struct sources *src, size_t start, bool *ret_any_unavailable,
+static int try_each_peer(struct peer_fetch *fetch, size_t start, bool *ret_any_unavailable,
 			 struct sw_error *err)
 {
-	int rc = sw_fail(err, SW_ENOTFOUND, "no node has layer %.19s", src->diff_id);
+	int rc = sw_fail(err, SW_ENOTFOUND, "no node has layer %.19s", fetch->diff_id);
 
 	*ret_any_unavailable = false;
-	for (size_t k = 0; k < src->n_peers && !atomic_load(&src->pull->stop); k++) {
-		size_t peer_index = (start + k) % src->n_peers;
+	for (size_t k = 0; k < fetch->n_peers && !atomic_load(&fetch->pull->stop); k++) {
+		size_t peer_index = (start + k) % fetch->n_peers;
 
-		if (src->excluded[peer_index])
+		if (fetch->excluded[peer_index])
 			continue;
-		rc = try_peer(src, peer_index, err);
-		if (rc == 0 || is_local_error(rc))
+		rc = try_peer(fetch, peer_index, err);
+		if (rc == 0 || is_error_on_our_side(rc))
 			return rc;
-		sw_wrap(err, "from %s", src->peers[peer_index]);
+		sw_wrap(err, "from %s", fetch->peers[peer_index]);
 		*ret_any_unavailable |= rc == SW_EUNAVAIL;
 	}
 	return rc;
 }
 
 /*
- * Fetches the layer from the nodes that have the image. The caller sets `may_retry` if there is no
- * other source. Unavailable nodes are then retried; the retry limits are reset whenever the
- * download makes progress.
+ * Fetches the layer from the nodes that have the image. If `may_retry` is set (because there is no
+ * other source), unavailable nodes are retried. The retry limits are reset whenever the download
+ * makes progress.
  */
 static int fetch_from_peers(struct img_pull *pull, size_t layer, bool may_retry,
 			    struct sw_error *err)
@@ -257,11 +261,11 @@ static int fetch_from_peers(struct img_pull *pull, size_t layer, bool may_retry,
 	char *const *peers = peers_of(pull);
 	size_t n = sw_strv_len(peers);
 	sw_autofree bool *excluded = sw_new_n(bool, n + 1);
-	struct sources src = {.pull = pull,
-			      .diff_id = pull->config.diff_ids[layer],
-			      .peers = peers,
-			      .n_peers = n,
-			      .excluded = excluded};
+	struct peer_fetch fetch = {.pull = pull,
+				   .diff_id = pull->config.diff_ids[layer],
+				   .peers = peers,
+				   .n_peers = n,
+				   .excluded = excluded};
 	struct img_retry retry;
 	struct sw_rand rand;
 	bool any_unavailable;
@@ -269,15 +273,15 @@ static int fetch_from_peers(struct img_pull *pull, size_t layer, bool may_retry,
 	sw_rand_init(&rand, sw_rand_seed());
 	img_retry_begin(&retry, sw_mono_ms());
 	for (;;) {
-		int rc = try_each_peer(&src, layer, &any_unavailable, err);
+		int rc = try_each_peer(&fetch, layer, &any_unavailable, err);
 		int64_t delay_ms;
 
-		if (rc == 0 || is_local_error(rc) || !any_unavailable || !may_retry)
+		if (rc == 0 || is_error_on_our_side(rc) || !any_unavailable || !may_retry)
 			return rc;
-		if (src.progressed)
+		if (fetch.progressed)
 			img_retry_begin(&retry, sw_mono_ms());
-		src.progressed = false;
-		delay_ms = img_retry_next_delay(&retry, sw_mono_ms(), 0, &rand);
+		fetch.progressed = false;
+		delay_ms = img_retry_next_delay_ms(&retry, sw_mono_ms(), 0, &rand);
 		if (delay_ms < 0)
 			return rc;
 		img_sleep((uint64_t)delay_ms, &pull->stop);
@@ -333,7 +337,7 @@ int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t 
 		return 0;
 	if (peers_of(pull) != NULL) {
 		rc = fetch_from_peers(pull, layer, registry == NULL, &peer_err);
-		if (rc == 0 || is_local_error(rc) || registry == NULL) {
+		if (rc == 0 || is_error_on_our_side(rc) || registry == NULL) {
 			*err = peer_err;
 			return rc;
 		}
@@ -343,7 +347,7 @@ int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t 
 		int64_t retry_after_s, delay_ms;
 
 		rc = fetch_from_registry(pull, registry, layer, err);
-		if (rc == 0 || is_local_error(rc))
+		if (rc == 0 || is_error_on_our_side(rc))
 			return rc;
 		retry_after_s = img_registry_retry_after_s(registry);
 		/*
@@ -353,9 +357,9 @@ int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t 
 		if (peer_err.code == 0 && img_pull_find_peers(pull) &&
 		    fetch_from_peers(pull, layer, retry_after_s == 0, &peer_err) == 0)
 			return 0;
-		delay_ms = retry_after_s > 0
-				   ? img_retry_next_delay(&retry, sw_mono_ms(), retry_after_s, NULL)
-				   : -1;
+		delay_ms = retry_after_s > 0 ? img_retry_next_delay_ms(&retry, sw_mono_ms(),
+								       retry_after_s, NULL)
+					     : -1;
 		if (delay_ms < 0)
 			return rc;
 		if (wait_and_poll_peers(pull, layer, delay_ms, &peer_err))

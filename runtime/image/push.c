@@ -52,25 +52,25 @@ static void report_progress(const struct push *p, const char *fmt, ...)
 
 /* ---- compressing a layer ---- */
 
-struct layer_file {
+struct layer_file { /* the temporary file that receives a compressed layer */
 	int fd;
 	struct sw_sha256 *hash;
 	uint64_t size;
 };
 
-static int file_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int file_sink(void *ctx, const void *data, size_t n, struct sw_error *err)
 {
 	struct layer_file *file = ctx;
-	int rc = sw_write_all(file->fd, p, n);
+	int rc = sw_write_all(file->fd, data, n);
 
-	sw_sha256_add(file->hash, p, n);
+	sw_sha256_add(file->hash, data, n);
 	file->size += n;
 	return rc < 0 ? sw_fail_sys(err, -rc, "write the compressed layer") : 0;
 }
 
-static int deflate_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int deflate_sink(void *ctx, const void *data, size_t n, struct sw_error *err)
 {
-	return img_deflate_add(ctx, p, n, err);
+	return img_deflate_add(ctx, data, n, err);
 }
 
 /*
@@ -114,7 +114,7 @@ static bool reuse_blob(struct push *p, const char *digest)
 		report_progress(p, "%.19s: Layer already exists", digest);
 		return true;
 	}
-	if (img_registry_mount(p->registry, digest)) {
+	if (img_registry_mount_blob(p->registry, digest)) {
 		report_progress(p, "%.19s: Mounted from another repository", digest);
 		return true;
 	}
@@ -233,7 +233,7 @@ static char *find_other_repository(const struct img_image *image, const struct i
 	return found;
 }
 
-static int push_all(struct push *p, const struct img_ref *ref, char **ret_digest)
+static int push_blobs_and_manifest(struct push *p, const struct img_ref *ref, char **ret_digest)
 {
 	size_t n = sw_strv_len(p->image->config.diff_ids);
 	int rc = img_store_get_documents(p->store, p->image->id, &p->config, &p->config_len,
@@ -266,7 +266,7 @@ int img_push(struct img_store *s, const char *name, const struct img_push_option
 	struct push p = {.store = s, .options = options, .err = err};
 	struct img_ref ref = {0};
 	sw_autofree char *mount_from = NULL;
-	int rc = img_ref_parse_pull(name, &ref, err);
+	int rc = img_ref_parse_canonical(name, &ref, err);
 
 	if (rc < 0)
 		return rc;
@@ -280,7 +280,7 @@ int img_push(struct img_store *s, const char *name, const struct img_push_option
 		mount_from = find_other_repository(p.image, &ref);
 		img_registry_enable_push(p.registry, mount_from);
 		report_progress(&p, "The push refers to repository [%s/%s]", ref.domain, ref.path);
-		rc = push_all(&p, &ref, ret_digest);
+		rc = push_blobs_and_manifest(&p, &ref, ret_digest);
 		if (rc == 0)
 			rc = add_digest_name(&p, &ref, *ret_digest);
 		img_store_unpin(s, p.image->id);

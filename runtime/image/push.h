@@ -5,7 +5,7 @@
 #include "runtime/image/store.h"
 
 struct img_push_options {
-	const struct img_registries *registries;
+	const struct img_registry_config *registries;
 	const char *auth; /* "user:password" in base64; may be NULL */
 	void (*on_progress)(void *ctx, const char *line); /* receives progress messages */
 	void *ctx;

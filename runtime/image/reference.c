@@ -162,13 +162,13 @@ bool img_digest_is_valid(const char *s)
 	return true;
 }
 
-static int fail_reference(struct sw_error *err, const char *s, const char *reason)
+static int fail_invalid_ref(struct sw_error *err, const char *reference, const char *reason)
 {
-	return sw_fail(err, SW_EINVAL, "image reference \"%.200s\": %s", s, reason);
+	return sw_fail(err, SW_EINVAL, "image reference \"%.200s\": %s", reference, reason);
 }
 
-/* Removes "@digest" and ":tag" from `name` (a copy of `s`), and stores them in *r. */
-static int split_off_tag_and_digest(const char *s, char *name, struct img_ref *r,
+/* Removes "@digest" and ":tag" from `name` (a copy of `reference`), and stores them in *r. */
+static int split_off_tag_and_digest(const char *reference, char *name, struct img_ref *r,
 				    struct sw_error *err)
 {
 	char *at_sign = strchr(name, '@');
@@ -177,7 +177,8 @@ static int split_off_tag_and_digest(const char *s, char *name, struct img_ref *r
 	if (at_sign != NULL) {
 		*at_sign = 0;
 		if (!img_digest_is_valid(at_sign + 1))
-			return fail_reference(err, s, "expected a digest (sha256:…) after the @");
+			return fail_invalid_ref(err, reference,
+						"expected a digest (sha256:…) after the @");
 		r->digest = sw_strdup(at_sign + 1);
 	}
 	slash = strrchr(name, '/');
@@ -185,24 +186,26 @@ static int split_off_tag_and_digest(const char *s, char *name, struct img_ref *r
 	if (colon != NULL) {
 		*colon = 0;
 		if (!is_valid_tag(colon + 1))
-			return fail_reference(err, s, "invalid tag");
+			return fail_invalid_ref(err, reference, "invalid tag");
 		r->tag = sw_strdup(colon + 1);
 	}
 	return 0;
 }
 
-static int check_path(const char *s, const struct img_ref *r, struct sw_error *err)
+static int check_path(const char *reference, const struct img_ref *r, struct sw_error *err)
 {
 	if (*r->path == 0)
-		return fail_reference(err, s, "repository name must have at least one component");
+		return fail_invalid_ref(err, reference,
+					"repository name must have at least one component");
 	for (const char *p = r->path; *p != 0; p++)
 		if (*p >= 'A' && *p <= 'Z')
-			return fail_reference(err, s, "repository name must be lowercase");
+			return fail_invalid_ref(err, reference,
+						"repository name must be lowercase");
 	if (!is_valid_path(r->path))
-		return fail_reference(err, s, "invalid reference format");
+		return fail_invalid_ref(err, reference, "invalid reference format");
 	if (strlen(r->path) > NAME_MAX_LEN)
-		return fail_reference(err, s,
-				      "repository name must not be more than 255 characters");
+		return fail_invalid_ref(err, reference,
+					"repository name must not be more than 255 characters");
 	return 0;
 }
 
@@ -214,13 +217,13 @@ int img_ref_parse_raw(const char *s, struct img_ref *ret, struct sw_error *err)
 	int rc;
 
 	if (strlen(s) > REF_MAX_LEN)
-		return fail_reference(err, s, "longer than 1024 characters");
+		return fail_invalid_ref(err, s, "longer than 1024 characters");
 	name = sw_strdup(s);
 	if (*name == 0)
-		return fail_reference(err, s, "repository name must have at least one component");
+		return fail_invalid_ref(err, s, "repository name must have at least one component");
 	rc = split_off_tag_and_digest(s, name, &r, err);
 	if (rc == 0 && *name == 0)
-		rc = fail_reference(err, s, "invalid reference format");
+		rc = fail_invalid_ref(err, s, "invalid reference format");
 	if (rc == 0) {
 		slash = strchr(name, '/');
 		if (slash != NULL)
@@ -263,10 +266,10 @@ int img_ref_parse(const char *s, struct img_ref *ret, struct sw_error *err)
 	int rc;
 
 	if (strlen(s) > REF_MAX_LEN)
-		return fail_reference(err, s, "longer than 1024 characters");
+		return fail_invalid_ref(err, s, "longer than 1024 characters");
 	if (strlen(s) == 64 && is_lower_hex(s, 64))
-		return fail_reference(err, s,
-				      "a string of 64 hexadecimal digits is an ID, not a name");
+		return fail_invalid_ref(err, s,
+					"a string of 64 hexadecimal digits is an ID, not a name");
 	name = sw_strdup(s);
 	rc = split_off_tag_and_digest(s, name, &r, err);
 	if (rc < 0)
@@ -290,7 +293,7 @@ int img_ref_parse(const char *s, struct img_ref *ret, struct sw_error *err)
 	else
 		r.path = sw_strdup(rest);
 	if (!is_valid_domain(r.domain))
-		rc = fail_reference(err, s, "invalid reference format (bad registry host)");
+		rc = fail_invalid_ref(err, s, "invalid reference format (bad registry host)");
 	else
 		rc = check_path(s, &r, err);
 	if (rc < 0)
@@ -302,7 +305,7 @@ fail:
 	return rc;
 }
 
-int img_ref_parse_pull(const char *s, struct img_ref *ret, struct sw_error *err)
+int img_ref_parse_canonical(const char *s, struct img_ref *ret, struct sw_error *err)
 {
 	int rc = img_ref_parse(s, ret, err);
 
@@ -323,12 +326,12 @@ static char *format_reference(const char *domain, const char *path, const struct
 			   r->digest != NULL ? "@" : "", r->digest != NULL ? r->digest : "");
 }
 
-char *img_ref_full(const struct img_ref *r)
+char *img_ref_format_full(const struct img_ref *r)
 {
 	return format_reference(r->domain, r->path, r);
 }
 
-char *img_ref_familiar(const struct img_ref *r)
+char *img_ref_format_familiar(const struct img_ref *r)
 {
 	const char *name = sw_skip_prefix(r->path, "library/");
 

@@ -20,8 +20,8 @@
 
 enum {
 	ATTEMPTS_MAX = 5,
-	RETRY_AFTER_MAX_S = 60,        /* the longest Retry-After delay that we wait for */
-	RETRY_AFTER_LIMITED_MAX_S = 5, /* the maximum after img_registry_limit_waiting */
+	RETRY_AFTER_MAX_S = 60,      /* the longest Retry-After delay that we wait for */
+	RETRY_AFTER_SHORT_MAX_S = 5, /* used instead if the client refuses long waits */
 };
 
 #define ACCEPT_MANIFESTS                                                     \
@@ -46,8 +46,8 @@ static void add_url(struct img_registry *r, char *url)
 }
 
 struct img_registry *img_registry_new(const struct img_ref *ref,
-				      const struct img_registries *registries, const char *auth,
-				      const atomic_bool *cancel)
+				      const struct img_registry_config *registries,
+				      const char *auth, const atomic_bool *cancel)
 {
 	const struct img_registry_host *hosts = registries->hosts;
 	struct img_registry *r = sw_new(struct img_registry);
@@ -167,12 +167,12 @@ static size_t registry_on_body(char *p, size_t size, size_t n, void *ctx)
 		p += n_skipped;
 		len -= n_skipped;
 	}
-	if (c->size > 0 && (int64_t)len > c->size - c->received)
+	if (c->blob_size > 0 && (int64_t)len > c->blob_size - c->received)
 		c->sink_rc = sw_fail(&c->sink_err, SW_ECORRUPT,
 				     "%s sent more than the expected %lld bytes", c->url,
-				     (long long)c->size);
+				     (long long)c->blob_size);
 	else if (len > 0)
-		c->sink_rc = c->sink(c->ctx, p, len, &c->sink_err);
+		c->sink_rc = c->sink(c->sink_ctx, p, len, &c->sink_err);
 	if (c->sink_rc < 0)
 		return 0;
 	c->received += (int64_t)len;
@@ -232,8 +232,8 @@ static int configure_certs(struct img_registry *r, const char *url, struct sw_er
 }
 
 /*
- * Reports a transport error. For a certificate error, returns a code that prevents retries, and
- * tells the user where to install certificates.
+ * Fills in `err` for a transport error. A certificate error gets a code that prevents retries, and
+ * a message that tells the user where to install certificates.
  */
 static int fail_transport(const struct registry_call *c, const char *message, struct sw_error *err)
 {
@@ -467,10 +467,10 @@ int img_registry_request(struct registry_call *c, size_t url_index, const char *
 }
 
 /*
- * Puts the registry's Retry-After delay at the start of the message, where truncation can't remove
- * it.
+ * Records when the registry's Retry-After delay ends. Also puts the delay at the start of the error
+ * message, where truncation can't remove it.
  */
-static int prefix_retry_after(struct img_registry *r, int64_t seconds, struct sw_error *err)
+static int report_retry_after(struct img_registry *r, int64_t seconds, struct sw_error *err)
 {
 	struct sw_date d = sw_date_from_unix(sw_wall_ms() / 1000 + seconds);
 
@@ -486,7 +486,7 @@ static int prefix_retry_after(struct img_registry *r, int64_t seconds, struct sw
  * response fails at once, so that other nodes can be asked for the image. A blob request is
  * retried, because a registry that disappears in the middle of a pull may be restarting.
  */
-static int fetch_with_retry(struct registry_call *c, const char *kind, const char *reference,
+static int fetch_with_retry(struct registry_call *c, const char *kind, const char *tag_or_digest,
 			    const char *accept, struct sw_error *err)
 {
 	struct img_registry *r = c->registry;
@@ -500,7 +500,7 @@ static int fetch_with_retry(struct registry_call *c, const char *kind, const cha
 
 		for (size_t i = 0; i < r->n_urls; i++) {
 			sw_autofree char *url = sw_asprintf("%s/v2/%s/%s/%s", r->urls[i],
-							    r->repository, kind, reference);
+							    r->repository, kind, tag_or_digest);
 			struct sw_error url_err = {0};
 
 			c->url = url;
@@ -518,8 +518,8 @@ static int fetch_with_retry(struct registry_call *c, const char *kind, const cha
 		if (!retry)
 			return rc;
 		if (c->retry_after_s > RETRY_AFTER_MAX_S || attempt == ATTEMPTS_MAX ||
-		    (c->retry_after_s > RETRY_AFTER_LIMITED_MAX_S && r->limit_waiting))
-			return c->retry_after_s > 0 ? prefix_retry_after(r, c->retry_after_s, err)
+		    (c->retry_after_s > RETRY_AFTER_SHORT_MAX_S && r->refuse_long_waits))
+			return c->retry_after_s > 0 ? report_retry_after(r, c->retry_after_s, err)
 						    : rc;
 		img_sleep(c->retry_after_s > 0 ? (uint64_t)c->retry_after_s * 1000
 					       : sw_backoff_next(&backoff, &r->rand),
@@ -542,9 +542,9 @@ int img_registry_login(struct img_registry *r, struct sw_error *err)
 	return rc;
 }
 
-void img_registry_limit_waiting(struct img_registry *r)
+void img_registry_refuse_long_waits(struct img_registry *r)
 {
-	r->limit_waiting = true;
+	r->refuse_long_waits = true;
 }
 
 int64_t img_registry_retry_after_s(const struct img_registry *r)
@@ -554,19 +554,19 @@ int64_t img_registry_retry_after_s(const struct img_registry *r)
 	return r->retry_at_ms == 0 ? 0 : ms > 0 ? (ms + 999) / 1000 : 1;
 }
 
-int img_registry_get_manifest(struct img_registry *r, const char *reference, char **ret,
+int img_registry_get_manifest(struct img_registry *r, const char *tag_or_digest, char **ret,
 			      size_t *ret_len, char **ret_media_type, struct sw_error *err)
 {
 	struct registry_call c = {.registry = r, .body = SW_BUF_INIT(IMG_DOC_MAX_BYTES)};
 	char hex[SW_SHA256_HEX_SIZE];
-	const char *expected_hex = sw_skip_prefix(reference, "sha256:");
-	int rc = fetch_with_retry(&c, "manifests", reference, ACCEPT_MANIFESTS, err);
+	const char *expected_hex = sw_skip_prefix(tag_or_digest, "sha256:");
+	int rc = fetch_with_retry(&c, "manifests", tag_or_digest, ACCEPT_MANIFESTS, err);
 
 	if (rc == 0 && expected_hex != NULL &&
 	    !sw_streq(sw_sha256_hex(sw_buf_str(&c.body), c.body.len, hex), expected_hex))
 		rc = sw_fail(err, SW_ECORRUPT,
 			     "registry %s: manifest %s does not match its digest: got sha256:%s",
-			     r->urls[r->url_index], reference, hex);
+			     r->urls[r->url_index], tag_or_digest, hex);
 	if (rc == 0) {
 		*ret_len = c.body.len;
 		*ret = c.body.data != NULL ? sw_buf_take(&c.body) : sw_strdup("");
@@ -580,7 +580,8 @@ int img_registry_get_manifest(struct img_registry *r, const char *reference, cha
  * Uses HEAD, which Docker Hub does not count as a pull. If the registry omits the
  * Docker-Content-Digest header, the manifest is downloaded and hashed.
  */
-int img_registry_resolve(struct img_registry *r, const char *tag, char **ret, struct sw_error *err)
+int img_registry_resolve_tag(struct img_registry *r, const char *tag, char **ret,
+			     struct sw_error *err)
 {
 	struct registry_call c = {
 		.registry = r, .method = "HEAD", .body = SW_BUF_INIT(IMG_DOC_MAX_BYTES)};
@@ -602,9 +603,9 @@ int img_registry_get_blob(struct img_registry *r, const char *digest, int64_t of
 {
 	struct registry_call c = {.registry = r,
 				  .sink = sink,
-				  .ctx = ctx,
+				  .sink_ctx = ctx,
 				  .received = offset,
-				  .size = size,
+				  .blob_size = size,
 				  .body = SW_BUF_INIT(1 << 20)};
 	int rc = fetch_with_retry(&c, "blobs", digest, NULL, err);
 

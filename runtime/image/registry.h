@@ -21,7 +21,7 @@ struct img_registry_host { /* how to reach one registry */
 	const char *auth;
 };
 
-struct img_registries { /* all configured registries */
+struct img_registry_config { /* all configured registries */
 	const struct img_registry_host *hosts;
 	size_t n_hosts;
 	char *const *cert_dirs; /* folders with TLS certificates (certs.h), or NULL */
@@ -34,8 +34,8 @@ struct img_registry;
  * outlive the client. `auth`, unless it is NULL, overrides the credentials in `registries`.
  */
 struct img_registry *img_registry_new(const struct img_ref *ref,
-				      const struct img_registries *registries, const char *auth,
-				      const atomic_bool *cancel);
+				      const struct img_registry_config *registries,
+				      const char *auth, const atomic_bool *cancel);
 void img_registry_free(struct img_registry *r);
 
 /**
@@ -48,15 +48,15 @@ int img_registry_login(struct img_registry *r, struct sw_error *err) SW_MUST_CHE
  * Gets a manifest or index by tag or digest. A document requested by digest is verified against
  * that digest. The caller frees *ret and *ret_media_type.
  */
-int img_registry_get_manifest(struct img_registry *r, const char *reference, char **ret,
+int img_registry_get_manifest(struct img_registry *r, const char *tag_or_digest, char **ret,
 			      size_t *ret_len, char **ret_media_type,
 			      struct sw_error *err) SW_MUST_CHECK;
 /**
  * Returns the digest that the tag currently points to. For a multi-platform image, this is the
  * digest of the index. The caller frees the result.
  */
-int img_registry_resolve(struct img_registry *r, const char *tag, char **ret,
-			 struct sw_error *err) SW_MUST_CHECK;
+int img_registry_resolve_tag(struct img_registry *r, const char *tag, char **ret,
+			     struct sw_error *err) SW_MUST_CHECK;
 /**
  * Streams a blob starting at `offset`, and resumes it after an interruption. The caller checks the
  * digest. Returns SW_ECORRUPT if the blob is not `size` bytes long (pass -1 if the size is
@@ -69,8 +69,11 @@ int img_registry_get_blob(struct img_registry *r, const char *digest, int64_t of
  * Makes later calls fail with SW_EUNAVAIL if the registry asks us to wait for more than a few
  * seconds. Use this when there is an alternative to the registry.
  */
-void img_registry_limit_waiting(struct img_registry *r);
-/** Returns the seconds left to wait if the last call failed with a Retry-After delay, or else 0. */
+void img_registry_refuse_long_waits(struct img_registry *r);
+/**
+ * If the last call failed with a Retry-After delay, returns the number of seconds left to wait.
+ * Otherwise returns 0.
+ */
 int64_t img_registry_retry_after_s(const struct img_registry *r);
 
 /* ---- pushing ---- */
@@ -86,13 +89,14 @@ bool img_registry_has_blob(struct img_registry *r, const char *digest);
  * Asks the registry to link ("mount") a blob into this repository from the one given to
  * img_registry_enable_push. Returns false if the blob must be uploaded instead.
  */
-bool img_registry_mount(struct img_registry *r, const char *digest);
+bool img_registry_mount_blob(struct img_registry *r, const char *digest);
 /**
  * Uploads the contents of `fd` as a blob, in chunks. After an interruption, the upload resumes at
  * the offset that the registry reports.
  */
 int img_registry_send_blob(struct img_registry *r, const char *digest, int fd, uint64_t size,
 			   struct sw_error *err) SW_MUST_CHECK;
-int img_registry_send_manifest(struct img_registry *r, const char *reference,
+/** Uploads the `n` bytes at `p` as a manifest. */
+int img_registry_send_manifest(struct img_registry *r, const char *tag_or_digest,
 			       const char *media_type, const void *p, size_t n,
 			       struct sw_error *err) SW_MUST_CHECK;

@@ -28,10 +28,10 @@ struct img_registry {
 	const struct curl_lib *lib; /* libcurl's functions; NULL before the first request */
 	CURL *curl;                 /* NULL before the first request */
 	struct sw_rand rand;
-	bool limit_waiting;   /* fail rather than wait out a long Retry-After delay */
-	uint64_t retry_at_ms; /* monotonic time at which Retry-After expires, or 0 */
-	bool push_enabled;    /* whether tokens must also allow pushing */
-	char *mount_from;     /* repository to mount blobs from, or NULL if there is none */
+	bool refuse_long_waits; /* fail rather than wait out a long Retry-After delay */
+	uint64_t retry_at_ms;   /* monotonic time at which Retry-After expires, or 0 */
+	bool push_enabled;      /* whether tokens must also allow pushing */
+	char *mount_from;       /* repository to mount blobs from, or NULL if there is none */
 };
 
 /** An HTTP request and its response. */
@@ -46,23 +46,23 @@ struct registry_call {
 	char *location;           /* Location header of the response */
 	char *accepted_range;     /* Range header of the response to an upload */
 	img_sink sink; /* receives a blob's bytes; if NULL, the response goes to `body` */
-	void *ctx;
+	void *sink_ctx;
 	struct sw_buf body; /* the response body, unless it went to `sink` */
 	/* the response's Content-Type, WWW-Authenticate and Docker-Content-Digest headers */
 	char *response_content_type, *challenge, *digest;
 	int64_t retry_after_s; /* the response's Retry-After delay, or 0 */
 	int64_t received;      /* bytes of the blob received so far */
-	int64_t size;          /* expected size of the blob; 0 or -1 if not known */
+	int64_t blob_size;     /* expected size of the blob; 0 or -1 if not known */
 	long status;           /* the HTTP status, or 0 if there was no response */
 	int sink_rc;           /* the result of the last call to `sink` */
 	struct sw_error sink_err;
 	bool resumed;       /* the request has a Range header */
-	int64_t skip_bytes; /* how much to discard if the server ignored the Range */
+	int64_t skip_bytes; /* bytes to discard if the server ignored that header */
 };
 
 /**
  * Sends the request to c->url, authenticating if the server demands it. `url_index` is the index of
- * the request's base URL in c->registry->urls. `accept` is a whole Accept header, or NULL. The
+ * the request's base URL in c->registry->urls. `accept` is a complete "Accept: ..." line, or NULL. The
  * download starts at `offset`. Returns 0 for a 2xx status.
  */
 int img_registry_request(struct registry_call *c, size_t url_index, const char *accept,

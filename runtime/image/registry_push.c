@@ -1,8 +1,8 @@
 /*
  * Uploads blobs and manifests to a registry. A blob is sent in chunks, unless the registry can link
  * ("mount") it from another repository. Only the registry itself (the "origin") is contacted, never
- * a mirror. A request that fails temporarily is retried a limited number of times (see retry.h).
- * The limits are reset for each call and for each chunk of a blob.
+ * a mirror. A call (an HTTP request) that fails temporarily is retried a limited number of times
+ * (see retry.h). The limits apply separately to each call and to each chunk of a blob.
  */
 #include "base/clock.h"
 #include "base/mem.h"
@@ -25,8 +25,8 @@ void img_registry_enable_push(struct img_registry *r, const char *mount_from)
 }
 
 /*
- * Tries HTTPS, then HTTP if that is allowed. `path` is a whole URL, an absolute path, or a path
- * relative to /v2/REPOSITORY/.
+ * Makes the call over HTTPS. If there is no response, falls back to HTTP where that is allowed.
+ * `path` is a full URL, an absolute path, or a path relative to /v2/REPOSITORY/.
  */
 static int call_once(struct registry_call *c, const char *path, struct sw_error *err)
 {
@@ -59,7 +59,7 @@ static int wait_for_retry(const struct registry_call *c, struct img_retry *retry
 			  struct sw_error *err)
 {
 	int64_t delay_ms =
-		img_retry_next_delay(retry, sw_mono_ms(), c->retry_after_s, &c->registry->rand);
+		img_retry_next_delay_ms(retry, sw_mono_ms(), c->retry_after_s, &c->registry->rand);
 
 	if (retry->delay_too_long)
 		return sw_wrap(err,
@@ -83,7 +83,7 @@ static int call_with_retry(struct registry_call *c, const char *path, unsigned *
 	for (*ret_n_retries = 0;; ++*ret_n_retries) {
 		int rc = call_once(c, path, err);
 
-		if (rc == 0 || !img_retry_is_retryable(c->status, rc))
+		if (rc == 0 || !img_is_retryable_error(c->status, rc))
 			return rc;
 		rc = wait_for_retry(c, &retry, rc, err);
 		if (rc < 0)
@@ -104,7 +104,7 @@ bool img_registry_has_blob(struct img_registry *r, const char *digest)
 	return exists;
 }
 
-bool img_registry_mount(struct img_registry *r, const char *digest)
+bool img_registry_mount_blob(struct img_registry *r, const char *digest)
 {
 	sw_autofree char *path = sw_asprintf("blobs/uploads/?mount=%s&from=%s", digest,
 					     r->mount_from != NULL ? r->mount_from : "");
@@ -154,8 +154,8 @@ static int read_chunk(int fd, char *buf, size_t n, uint64_t offset, struct sw_er
 struct upload {
 	struct img_registry *registry;
 	int fd;
-	uint64_t size, offset;
-	char *location; /* the URL from the registry's last response */
+	uint64_t size, offset; /* the size of the blob, and where the next chunk starts */
+	char *location;        /* the URL from the registry's last response */
 	char *chunk;
 	struct img_retry retry;
 };
@@ -252,11 +252,11 @@ int img_registry_send_blob(struct img_registry *r, const char *digest, int fd, u
 	return rc;
 }
 
-int img_registry_send_manifest(struct img_registry *r, const char *reference,
+int img_registry_send_manifest(struct img_registry *r, const char *tag_or_digest,
 			       const char *media_type, const void *p, size_t n,
 			       struct sw_error *err)
 {
-	sw_autofree char *path = sw_asprintf("manifests/%s", reference);
+	sw_autofree char *path = sw_asprintf("manifests/%s", tag_or_digest);
 	struct registry_call c = {.registry = r,
 				  .method = "PUT",
 				  .data = p,

@@ -6,5 +6,5 @@
 
 /** Releases the space. Call this before opening the database or removing images. */
 void img_release_reserved_space(const char *store_dir);
-/** Reserves the space again, unless the disk is nearly full. */
+/** Reserves the space, unless it is already reserved or the disk is nearly full. */
 void img_reserve_space(const char *store_dir);

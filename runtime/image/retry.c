@@ -13,8 +13,8 @@ void img_retry_begin(struct img_retry *r, uint64_t now_ms)
 				.deadline_ms = now_ms + IMG_RETRY_TIMEOUT_MS};
 }
 
-int64_t img_retry_next_delay(struct img_retry *r, uint64_t now_ms, int64_t retry_after_s,
-			     struct sw_rand *rand)
+int64_t img_retry_next_delay_ms(struct img_retry *r, uint64_t now_ms, int64_t retry_after_s,
+				struct sw_rand *rand)
 {
 	uint64_t remaining_ms = r->deadline_ms > now_ms ? r->deadline_ms - now_ms : 0, delay_ms;
 
@@ -28,10 +28,10 @@ int64_t img_retry_next_delay(struct img_retry *r, uint64_t now_ms, int64_t retry
 	return delay_ms <= remaining_ms ? (int64_t)delay_ms : -1;
 }
 
-bool img_retry_is_retryable(long status, int code)
+bool img_is_retryable_error(long status, int error_code)
 {
 	if (status == 0)
-		return sw_code_is_retryable(code);
+		return sw_code_is_retryable(error_code);
 	return status == 408 || status == 429 || status >= 500;
 }
 

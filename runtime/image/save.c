@@ -133,7 +133,7 @@ static void add_docker_entry(struct save *save, const struct img_image *image, j
 		struct sw_error ignored;
 
 		if (img_ref_parse(*name, &parsed, &ignored) == 0 && parsed.digest == NULL) {
-			sw_autofree char *familiar = img_ref_familiar(&parsed);
+			sw_autofree char *familiar = img_ref_format_familiar(&parsed);
 
 			json_array_append_new(tags, json_string(familiar));
 		}
@@ -150,8 +150,8 @@ static void keep_requested_name(struct img_image *image, const char *ref)
 	struct img_ref parsed = {0};
 	struct sw_error ignored;
 
-	if (img_ref_parse_pull(ref, &parsed, &ignored) == 0) {
-		sw_autofree char *full_name = img_ref_full(&parsed);
+	if (img_ref_parse_canonical(ref, &parsed, &ignored) == 0) {
+		sw_autofree char *full_name = img_ref_format_full(&parsed);
 
 		if (sw_strv_has(image->names, full_name)) {
 			sw_strv_free(image->names);

@@ -13,6 +13,6 @@
  */
 int img_save(struct img_store *s, char *const *refs, bool oci_only, img_sink sink, void *ctx,
 	     struct sw_error *err) SW_MUST_CHECK;
-/** Writes the root file system, with all layers combined, as one tar archive. */
+/** Writes an image's root file system, with all layers combined, as one tar archive. */
 int img_save_rootfs(struct img_store *s, const char *id, img_sink sink, void *ctx,
 		    struct sw_error *err) SW_MUST_CHECK;

@@ -1,6 +1,6 @@
 /*
- * Writes split files, and rebuilds tar archives from them. A split file holds everything in an
- * archive except the contents of its regular files. split.h describes the format.
+ * Writes a layer's "split file", and rebuilds the layer's tar archive from it. A split file holds
+ * everything in an archive except the contents of its regular files. split.h describes the format.
  */
 #include "runtime/image/split.h"
 
@@ -75,7 +75,7 @@ enum {
 };
 
 /* What the next bytes of the archive are. */
-enum state {
+enum parse_state {
 	HEADER,
 	RAW_PAYLOAD,  /* the payload of an entry other than a regular file */
 	METADATA,     /* the payload of a pax header or a GNU long name */
@@ -89,7 +89,7 @@ struct img_split {
 	FILE *out;
 	ZSTD_CStream *zstd;
 	struct sw_buf raw; /* archive bytes collected for the next 'R' record (split.h) */
-	enum state state;
+	enum parse_state state;
 	unsigned char header[BLOCK_BYTES];
 	size_t header_len;          /* bytes of `header` received so far */
 	uint64_t remaining;         /* bytes left in the current payload or padding */
@@ -98,7 +98,7 @@ struct img_split {
 	struct sw_buf metadata;     /* the bytes of that payload received so far */
 	char *next_path;            /* the next entry's path from a METADATA payload, or NULL */
 	int64_t next_size;          /* the next entry's size from a pax header, or -1 */
-	bool sparse;                /* the next entry is a sparse file, which is not supported */
+	bool next_is_sparse;        /* the next entry is a sparse file, which is not supported */
 	bool cannot_rebuild;        /* the archive uses an unsupported feature, or is invalid */
 	int write_errno;            /* errno of a failed write */
 	struct hash_set seen_paths; /* for detecting duplicates */
@@ -236,7 +236,7 @@ static void parse_pax(struct img_split *s)
 			s->next_size = strtoll(field + strlen("size="), NULL, 10);
 		} else if (sw_skip_prefix(field, "GNU.sparse.") != NULL ||
 			   sw_skip_prefix(field, "SUN.holesdata") != NULL) {
-			s->sparse = true;
+			s->next_is_sparse = true;
 		}
 		p += len;
 	}
@@ -256,7 +256,7 @@ static void end_metadata(struct img_split *s)
 	s->metadata = (struct sw_buf)SW_BUF_INIT(METADATA_MAX_BYTES);
 }
 
-static void begin_payload(struct img_split *s, enum state state, uint64_t size)
+static void begin_payload(struct img_split *s, enum parse_state state, uint64_t size)
 {
 	s->remaining = size;
 	s->padding = (BLOCK_BYTES - size % BLOCK_BYTES) % BLOCK_BYTES;
@@ -271,7 +271,7 @@ static void handle_file(struct img_split *s, int64_t size)
 		s->next_path != NULL ? take_ptr(&s->next_path) : header_path(s->header);
 	char normalized[PATH_MAX_LEN];
 
-	if (s->sparse || !tar_normalize_name(path, normalized) ||
+	if (s->next_is_sparse || !tar_normalize_name(path, normalized) ||
 	    !hash_set_add_path(&s->seen_paths, normalized))
 		s->cannot_rebuild = true;
 	if (size > 0 && !s->cannot_rebuild)
@@ -308,9 +308,9 @@ static void handle_header(struct img_split *s)
 		handle_file(s, size);
 	} else {
 		/*
-		 * In images, only regular files have a payload, so other entries with a nonzero
-		 * size are unsupported. The exceptions are devices, folders and FIFOs (types 3 to
-		 * 6), whose size is ignored.
+		 * In images, only regular files have a payload. The size of a device, folder or
+		 * FIFO (types 3 to 6) is ignored. Any other entry with a nonzero size is
+		 * unsupported.
 		 */
 		if (size != 0 && strchr("23456", type) == NULL)
 			s->cannot_rebuild = true;
@@ -321,7 +321,7 @@ static void handle_header(struct img_split *s)
 			s->state = DISCARD;
 	}
 	free(take_ptr(&s->next_path));
-	s->sparse = false;
+	s->next_is_sparse = false;
 }
 
 static void end_payload(struct img_split *s)
@@ -468,9 +468,9 @@ static int refill(struct rebuild *r)
 	return 1;
 }
 
-static int fail_truncated(const struct rebuild *r)
+static int fail_malformed(const struct rebuild *r)
 {
-	return sw_fail(r->err, SW_ECORRUPT, "split file is truncated");
+	return sw_fail(r->err, SW_ECORRUPT, "split file is truncated or malformed");
 }
 
 static int read_varint(struct rebuild *r, uint64_t *ret)
@@ -481,14 +481,14 @@ static int read_varint(struct rebuild *r, uint64_t *ret)
 		int rc = refill(r);
 
 		if (rc <= 0)
-			return rc < 0 ? rc : fail_truncated(r);
+			return rc < 0 ? rc : fail_malformed(r);
 		v |= (uint64_t)(r->decompressed[r->read_offset] & 0x7f) << shift;
 		if ((r->decompressed[r->read_offset++] & 0x80) == 0) {
 			*ret = v;
 			return 0;
 		}
 	}
-	return fail_truncated(r);
+	return fail_malformed(r);
 }
 
 static int copy_raw_record(struct rebuild *r, uint64_t n)
@@ -500,7 +500,7 @@ static int copy_raw_record(struct rebuild *r, uint64_t n)
 				       : (size_t)n;
 
 		if (rc <= 0)
-			return rc < 0 ? rc : fail_truncated(r);
+			return rc < 0 ? rc : fail_malformed(r);
 		rc = r->sink(r->ctx, r->decompressed + r->read_offset, chunk, r->err);
 		if (rc < 0)
 			return rc;
@@ -516,11 +516,11 @@ static int read_path(struct rebuild *r, char path[PATH_MAX_LEN])
 	int rc = read_varint(r, &n);
 
 	if (rc == 0 && (n == 0 || n >= PATH_MAX_LEN))
-		rc = fail_truncated(r);
+		rc = fail_malformed(r);
 	for (uint64_t i = 0; rc == 0 && i < n; i++) {
 		rc = refill(r);
 		if (rc == 0)
-			rc = fail_truncated(r);
+			rc = fail_malformed(r);
 		if (rc > 0) {
 			path[i] = (char)r->decompressed[r->read_offset++];
 			rc = 0;
@@ -580,7 +580,7 @@ static int copy_records(struct rebuild *r)
 				     "the layer's archive can't be rebuilt, because it contains "
 				     "duplicate names or sparse files");
 		else if (rc == 0)
-			rc = fail_truncated(r);
+			rc = fail_malformed(r);
 		if (rc < 0)
 			return rc;
 	}

@@ -1,12 +1,12 @@
 /**
- * A split file holds the parts of a layer's tar archive that are lost in unpacking: the headers,
- * the padding and the order of the entries. The archive can be rebuilt byte for byte from the
- * split file and the unpacked files. A layer is thus stored only once, yet can still be sent as an
- * archive.
+ * When a layer's tar archive is unpacked, the headers, the padding and the order of the entries
+ * would normally be lost. They are saved in a "split file" instead, so that the archive can be
+ * rebuilt byte for byte from that file and the unpacked files. A layer is thus stored only once,
+ * yet can still be sent as an archive.
  *
  * The file is one zstd stream of records, each with a type letter, a varint `size` and a payload:
  *	R  `size` raw bytes of the archive
- *	F  a file's path (varint length, then bytes); stands for the file's `size` bytes of content
+ *	F  the path (varint length, then bytes) of a file whose `size` bytes of content go here
  *	X  no payload; marks an archive that can't be rebuilt (duplicate names, sparse files)
  */
 #pragma once
@@ -26,7 +26,7 @@ int img_split_new(const char *path, struct img_split **ret, struct sw_error *err
  * by img_split_end.
  */
 void img_split_add(struct img_split *s, const void *p, size_t n);
-/** Frees `s`. If this returns 0, the file is complete; otherwise it has been removed. */
+/** Finishes the split file and frees `s`. On failure, the file is removed. */
 int img_split_end(struct img_split *s, struct sw_error *err) SW_MUST_CHECK;
 /** Frees `s` (may be NULL) and removes the file. */
 void img_split_abort(struct img_split *s);

@@ -187,10 +187,10 @@ void img_store_close(struct img_store *s)
 static int normalize_name(const char *name, char **ret, struct sw_error *err)
 {
 	struct img_ref r = {0};
-	int rc = img_ref_parse_pull(name, &r, err);
+	int rc = img_ref_parse_canonical(name, &r, err);
 
 	if (rc == 0)
-		*ret = img_ref_full(&r);
+		*ret = img_ref_format_full(&r);
 	img_ref_fini(&r);
 	return rc;
 }

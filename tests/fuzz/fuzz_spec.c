@@ -60,7 +60,7 @@ static void try_other_parsers(const char *s, struct sw_error *err)
 	(void)unit_parse_nano_cpus(s, &value);
 	(void)unit_normalize_number(s, number_text);
 	if (img_ref_parse(s, &ref, err) == 0) {
-		sw_autofree char *full = img_ref_full(&ref);
+		sw_autofree char *full = img_ref_format_full(&ref);
 		struct img_ref reparsed_ref;
 
 		SW_ASSERT(img_ref_parse(full, &reparsed_ref, err) == 0);

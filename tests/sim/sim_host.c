@@ -96,7 +96,7 @@ struct pending_result {
 	struct host *host;
 	struct sim_process *process;
 	uint64_t id; /* the task's ID, or the hash of the image's name */
-	img_pull_done pull_done;
+	img_pull_done_fn pull_done;
 	void (*sandbox_done)(void *arg, const char *netns, const struct sw_error *err);
 	void *ctx;
 };
@@ -127,7 +127,7 @@ static void pull_on_due(void *arg, bool is_due)
 	p->pull_done(NULL, "", NULL, p->ctx);
 }
 
-int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_done done,
+int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_done_fn done,
 	     void *ctx, struct sw_error *err)
 {
 	struct host *h = (struct host *)p;

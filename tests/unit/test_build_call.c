@@ -20,7 +20,7 @@ static struct images_env env;
  * The callbacks that complete the pending image pull and the pending creation of a sandbox. A
  * sandbox is the network namespace in which a build runs.
  */
-static img_pull_done pull_done_cb;
+static img_pull_done_fn pull_done_cb;
 static void (*sandbox_done_cb)(void *arg, const char *netns, const struct sw_error *err);
 static void *pull_ctx, *sandbox_arg;
 static uint64_t sandbox_task_id;
@@ -152,7 +152,7 @@ int img_import(struct img_store *s, int fd, const char *name, char **ret_id, str
 	return 0;
 }
 
-int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_done done,
+int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_done_fn done,
 	     void *ctx, struct sw_error *err)
 {
 	(void)p;

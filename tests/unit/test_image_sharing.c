@@ -225,10 +225,11 @@ static void pull_work(struct sw_job *j)
 
 	(void)j;
 	if (sw_streq(pull.operation, "find")) {
-		location.is_local = true; /* every field must be overwritten */
+		location.built_or_loaded = true; /* every field must be overwritten */
 		rc = source->find(source->ctx, "app", &pull.cancelled, &location, &err);
-		script_print("id=%s local=%d n2=%d n3=%d", location.id ?: "", location.is_local,
-			     sw_strv_has(location.peers, "n2"), sw_strv_has(location.peers, "n3"));
+		script_print("id=%s local=%d n2=%d n3=%d", location.id ?: "",
+			     location.built_or_loaded, sw_strv_has(location.peers, "n2"),
+			     sw_strv_has(location.peers, "n3"));
 	} else if (sw_streq(pull.operation, "documents")) {
 		rc = source->get_documents(source->ctx, "n2", "i", &pull.cancelled, &config,
 					   &config_len, &manifest, &manifest_len, &err);

@@ -33,8 +33,8 @@ static const struct img_registry_host registry_hosts[] = {
 	 .mirrors = (char *[]){"https://m1", "https://m2", NULL},
 	 .auth = "configured"},
 };
-static const struct img_registries registries = {registry_hosts, SW_COUNT(registry_hosts),
-						 (char *[]){"certs", NULL}};
+static const struct img_registry_config registries = {registry_hosts, SW_COUNT(registry_hosts),
+						      (char *[]){"certs", NULL}};
 static struct img_store *store;
 static struct img_registry *registry;
 static struct sw_error error;
@@ -358,7 +358,7 @@ static void do_resolve(char *args)
 {
 	sw_autofree char *digest = NULL;
 
-	if (succeeded(img_registry_resolve(registry, args, &digest, &error)))
+	if (succeeded(img_registry_resolve_tag(registry, args, &digest, &error)))
 		sandbox_print("%s", digest);
 }
 

@@ -50,7 +50,7 @@ struct rt_container {
 	struct rt_exit exit;
 	const char *op; /* the operation in progress, or NULL */
 	rt_done_fn on_op_done;
-	img_pull_done on_pull_done;
+	img_pull_done_fn on_pull_done;
 	void (*on_join_done)(void *arg, const char *netns, const struct sw_error *err);
 	rt_exec_done_fn on_probe_done;
 	void (*on_routing_updated)(void *arg);
@@ -149,7 +149,7 @@ void img_image_free(struct img_image *image)
 	(void)image;
 }
 
-int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_done done,
+int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_done_fn done,
 	     void *ctx, struct sw_error *err)
 {
 	struct rt_container *c = &host.containers[((struct task *)ctx)->id];

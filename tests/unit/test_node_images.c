@@ -62,7 +62,7 @@ static struct {
 	struct images_env images_env;
 	struct local_env local_env;
 	struct img_registry_host registry_host;
-	struct img_registries registries;
+	struct img_registry_config registries;
 	char **digests; /* in the order in which they first appeared */
 	struct sw_buf archive, result;
 	bool call_ended, handle_closed;
@@ -518,7 +518,8 @@ static int setup(void **state)
 	fixture.registry_address = registry_start();
 	fixture.registry_host = (struct img_registry_host){.host = (char *)fixture.registry_address,
 							   .auth = REGISTRY_AUTH};
-	fixture.registries = (struct img_registries){.hosts = &fixture.registry_host, .n_hosts = 1};
+	fixture.registries =
+		(struct img_registry_config){.hosts = &fixture.registry_host, .n_hosts = 1};
 	store_dir = sw_asprintf("%s/images", fixture.top_dir);
 	volumes_dir = sw_asprintf("%s/volumes", fixture.top_dir);
 	fixture.images_env = (struct images_env){.loop = &fixture.loop,

@@ -224,7 +224,7 @@ static void a_layer_larger_than_the_send_queue_arrives_intact(void **state)
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	pthread_join(thread, NULL);
 	assert_int_equal(pull.rc, 0);
-	assert_true(pull.known_image.is_local);
+	assert_true(pull.known_image.built_or_loaded);
 	assert_string_equal(pull.known_image.id, "sha256:1");
 	assert_null(pull.unknown_image.id);
 	assert_int_equal(pull.received_bytes, (size_t)N_PIECES * PIECE_SIZE);

@@ -123,7 +123,7 @@ static int fake_find(void *ctx, const char *name, const atomic_bool *cancel,
 	char hex[SW_SHA256_HEX_SIZE];
 
 	(void)ctx, (void)name, (void)cancel, (void)err;
-	*ret = (struct img_location){.is_local = !fixture.from_registry};
+	*ret = (struct img_location){.built_or_loaded = !fixture.from_registry};
 	ret->id = sw_asprintf("sha256:%s",
 			      sw_sha256_hex(fixture.config, strlen(fixture.config), hex));
 	for (size_t i = 0; i < fixture.n_nodes; i++) {

@@ -184,7 +184,7 @@ static int teardown(void **state)
 static struct img_registry *make_client(void)
 {
 	struct img_ref ref = {.domain = registry.host, .path = (char *)"r"};
-	const struct img_registries no_settings = {0};
+	const struct img_registry_config no_settings = {0};
 	struct img_registry *r = img_registry_new(&ref, &no_settings, NULL, NULL);
 
 	img_registry_enable_push(r, "other"); /* the repository from which blobs are mounted */
@@ -219,7 +219,7 @@ static void a_blob_mount_is_retried_when_the_registry_is_busy(void **state)
 	(void)state;
 	refuse(POST_MOUNT, 1, STATUS_BUSY "Retry-After: 1\r\n");
 	r = make_client();
-	assert_true(img_registry_mount(r, DIGEST));
+	assert_true(img_registry_mount_blob(r, DIGEST));
 	assert_int_equal(registry.n_requests[POST_MOUNT], 2);
 	img_registry_free(r);
 }
@@ -231,7 +231,7 @@ static void a_permanently_refused_blob_mount_is_not_retried(void **state)
 	(void)state;
 	refuse(POST_MOUNT, UINT32_MAX, "405 Method Not Allowed\r\n");
 	r = make_client();
-	assert_false(img_registry_mount(r, DIGEST));
+	assert_false(img_registry_mount_blob(r, DIGEST));
 	assert_int_equal(registry.n_requests[POST_MOUNT], 1);
 	img_registry_free(r);
 }
@@ -333,17 +333,17 @@ static void the_retry_after_header_is_honoured(void **state)
 	sw_rand_init(&rand, 1);
 	img_retry_begin(&retry, now_ms);
 	for (int k = 0; k < 3; k++) { /* these waits do not count as attempts */
-		assert_int_equal(img_retry_next_delay(&retry, now_ms, 30, &rand), 30000);
+		assert_int_equal(img_retry_next_delay_ms(&retry, now_ms, 30, &rand), 30000);
 		now_ms += 30000;
 	}
 	/* Only 30 s remain until the deadline. */
-	assert_int_equal(img_retry_next_delay(&retry, now_ms, 31, &rand), -1);
+	assert_int_equal(img_retry_next_delay_ms(&retry, now_ms, 31, &rand), -1);
 	assert_true(retry.delay_too_long);
-	assert_int_equal(img_retry_next_delay(&retry, now_ms, 30, &rand), 30000);
+	assert_int_equal(img_retry_next_delay_ms(&retry, now_ms, 30, &rand), 30000);
 	now_ms += IMG_RETRY_TIMEOUT_MS;
-	assert_int_equal(img_retry_next_delay(&retry, now_ms, 1, &rand), -1);
+	assert_int_equal(img_retry_next_delay_ms(&retry, now_ms, 1, &rand), -1);
 	img_retry_begin(&retry, now_ms); /* an upload does this after each accepted chunk */
-	assert_int_equal(img_retry_next_delay(&retry, now_ms, 120, &rand), 120000);
+	assert_int_equal(img_retry_next_delay_ms(&retry, now_ms, 120, &rand), 120000);
 }
 
 static void attempts_are_limited_if_there_is_no_retry_after_header(void **state)
@@ -356,26 +356,26 @@ static void attempts_are_limited_if_there_is_no_retry_after_header(void **state)
 	sw_rand_init(&rand, 1);
 	img_retry_begin(&retry, 0);
 	for (int k = 1; k < IMG_RETRY_ATTEMPTS_MAX; k++) {
-		int64_t delay_ms = img_retry_next_delay(&retry, 0, 0, &rand);
+		int64_t delay_ms = img_retry_next_delay_ms(&retry, 0, 0, &rand);
 
 		assert_true(delay_ms > previous_ms);
 		previous_ms = delay_ms;
 	}
-	assert_int_equal(img_retry_next_delay(&retry, 0, 0, &rand), -1);
+	assert_int_equal(img_retry_next_delay_ms(&retry, 0, 0, &rand), -1);
 	assert_false(retry.delay_too_long);
 	img_retry_begin(&retry, 0);
-	assert_int_equal(img_retry_next_delay(&retry, IMG_RETRY_TIMEOUT_MS, 0, &rand), -1);
+	assert_int_equal(img_retry_next_delay_ms(&retry, IMG_RETRY_TIMEOUT_MS, 0, &rand), -1);
 }
 
 static void only_temporary_failures_are_retried(void **state)
 {
 	(void)state;
-	assert_true(img_retry_is_retryable(429, SW_EUNAVAIL));
-	assert_true(img_retry_is_retryable(503, SW_EUNAVAIL));
-	assert_true(img_retry_is_retryable(0, SW_EUNAVAIL));
-	assert_false(img_retry_is_retryable(0, SW_ECANCELED));
-	assert_false(img_retry_is_retryable(405, SW_EIO));
-	assert_false(img_retry_is_retryable(404, SW_ENOTFOUND));
+	assert_true(img_is_retryable_error(429, SW_EUNAVAIL));
+	assert_true(img_is_retryable_error(503, SW_EUNAVAIL));
+	assert_true(img_is_retryable_error(0, SW_EUNAVAIL));
+	assert_false(img_is_retryable_error(0, SW_ECANCELED));
+	assert_false(img_is_retryable_error(405, SW_EIO));
+	assert_false(img_is_retryable_error(404, SW_ENOTFOUND));
 }
 
 #define WITH_REGISTRY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)

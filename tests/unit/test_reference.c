@@ -52,12 +52,12 @@ static void run_name_cases(const char *file,
 			fail_msg("%s: parsing \"%s\" returned %d", file,
 				 string_field(test_case, "input"), rc);
 		if (rc == 0 && string_field(test_case, "full") != NULL) {
-			sw_autofree char *full_name = img_ref_full(&ref);
+			sw_autofree char *full_name = img_ref_format_full(&ref);
 
 			assert_string_equal(full_name, string_field(test_case, "full"));
 		}
 		if (rc == 0 && string_field(test_case, "familiar") != NULL) {
-			sw_autofree char *familiar_name = img_ref_familiar(&ref);
+			sw_autofree char *familiar_name = img_ref_format_familiar(&ref);
 
 			assert_string_equal(familiar_name, string_field(test_case, "familiar"));
 		}
@@ -70,7 +70,7 @@ static void names_are_normalized(void **state)
 {
 	(void)state;
 	run_name_cases("refs/normalize.json", img_ref_parse);
-	run_name_cases("refs/docker-ref.json", img_ref_parse_pull);
+	run_name_cases("refs/docker-ref.json", img_ref_parse_canonical);
 	run_name_cases("refs/parse.json", img_ref_parse_raw);
 	/*
 	 * Upstream has a special parser for input that may be either an ID or a name. We make that
@@ -162,11 +162,11 @@ static void a_digest_takes_precedence_over_a_tag(void **state)
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(img_ref_parse_pull(name_with_tag_and_digest, &ref, &err), 0);
+	assert_int_equal(img_ref_parse_canonical(name_with_tag_and_digest, &ref, &err), 0);
 	assert_null(ref.tag);
 	assert_string_equal(ref.digest, digest);
 	img_ref_fini(&ref);
-	assert_int_equal(img_ref_parse_pull("app", &ref, &err), 0);
+	assert_int_equal(img_ref_parse_canonical("app", &ref, &err), 0);
 	assert_string_equal(ref.tag, "latest");
 	assert_null(ref.digest);
 	img_ref_fini(&ref);
@@ -233,7 +233,7 @@ static void a_name_is_expanded_or_refused_with_a_reason(void **state)
 		struct sw_error err;
 		int rc = (rows[i].use_raw_parser ? img_ref_parse_raw : img_ref_parse)(rows[i].name,
 										      &ref, &err);
-		sw_autofree char *full_name = rc == 0 ? img_ref_full(&ref) : NULL;
+		sw_autofree char *full_name = rc == 0 ? img_ref_format_full(&ref) : NULL;
 
 		assert_string_equal(full_name ?: strstr(err.msg, "\": ") + 3, rows[i].result);
 		img_ref_fini(&ref);
@@ -256,7 +256,7 @@ static void a_reference_has_at_most_1024_characters(void **state)
 
 /*
  * The cases for upstream's ParseNamed function expect it to accept only canonical names. A name is
- * canonical if parsing it and formatting it with img_ref_full does not change it.
+ * canonical if parsing it and formatting it with img_ref_format_full does not change it.
  */
 static void names_are_split_into_domain_and_path(void **state)
 {
@@ -272,7 +272,7 @@ static void names_are_split_into_domain_and_path(void **state)
 		struct sw_error err;
 		int rc = (must_be_canonical ? img_ref_parse : img_ref_parse_raw)(
 			string_field(test_case, "input"), &ref, &err);
-		sw_autofree char *full_name = rc == 0 ? img_ref_full(&ref) : NULL;
+		sw_autofree char *full_name = rc == 0 ? img_ref_format_full(&ref) : NULL;
 		bool ok = rc == 0 && (!must_be_canonical ||
 				      sw_streq(full_name, string_field(test_case, "input")));
 
@@ -382,7 +382,7 @@ static void tags_hosts_and_digests_are_checked_at_their_limits(void **state)
 		sw_autofree char *name = sw_asprintf("%s%.*d", rows[i].prefix, rows[i].n_zeros, 0);
 		struct img_ref ref = {0};
 		sw_autofree char *familiar_name =
-			img_ref_parse(name, &ref, NULL) == 0 ? img_ref_familiar(&ref) : NULL;
+			img_ref_parse(name, &ref, NULL) == 0 ? img_ref_format_familiar(&ref) : NULL;
 
 		assert_string_equal(familiar_name ?: "", rows[i].valid ? name : "");
 		img_ref_fini(&ref);

@@ -33,7 +33,7 @@ static void only_localhost_is_insecure_by_default(void **state)
 		{"127.0.0.1.example.com:5000", false},
 		{"registry.example.com:5000", false},
 	};
-	const struct img_registries settings = {0};
+	const struct img_registry_config settings = {0};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
@@ -134,7 +134,7 @@ static void a_token_for_a_mirror_is_sent_only_to_that_mirror(void **state)
 	assert_int_equal(pthread_create(&thread, NULL, serve, NULL), 0);
 
 	const struct img_registry_host host = {.host = domain, .mirrors = mirrors};
-	const struct img_registries settings = {.hosts = &host, .n_hosts = 1};
+	const struct img_registry_config settings = {.hosts = &host, .n_hosts = 1};
 	const struct img_ref ref = {.domain = domain, .path = (char *)"app"};
 	struct img_registry *r = img_registry_new(&ref, &settings, NULL, NULL);
 

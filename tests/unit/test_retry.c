@@ -14,11 +14,11 @@ enum { NOW_MS = 1000 }; /* time stands still in these tests */
 static void only_temporary_errors_are_retried(void **state)
 {
 	(void)state;
-	assert_true(img_retry_is_retryable(429, 0) && img_retry_is_retryable(408, 0) &&
-		    img_retry_is_retryable(503, 0));
-	assert_false(img_retry_is_retryable(401, 0) || img_retry_is_retryable(404, 0));
-	assert_true(img_retry_is_retryable(0, SW_EUNAVAIL));
-	assert_false(img_retry_is_retryable(0, SW_ECORRUPT));
+	assert_true(img_is_retryable_error(429, 0) && img_is_retryable_error(408, 0) &&
+		    img_is_retryable_error(503, 0));
+	assert_false(img_is_retryable_error(401, 0) || img_is_retryable_error(404, 0));
+	assert_true(img_is_retryable_error(0, SW_EUNAVAIL));
+	assert_false(img_is_retryable_error(0, SW_ECORRUPT));
 }
 
 static void delays_grow_and_attempts_are_limited(void **state)
@@ -31,12 +31,12 @@ static void delays_grow_and_attempts_are_limited(void **state)
 	sw_rand_init(&rand, 1);
 	img_retry_begin(&retry, NOW_MS);
 	for (int i = 1; i < IMG_RETRY_ATTEMPTS_MAX; i++) {
-		int64_t delay_ms = img_retry_next_delay(&retry, NOW_MS, 0, &rand);
+		int64_t delay_ms = img_retry_next_delay_ms(&retry, NOW_MS, 0, &rand);
 
 		assert_true(delay_ms > previous_ms);
 		previous_ms = delay_ms;
 	}
-	assert_int_equal(img_retry_next_delay(&retry, NOW_MS, 0, &rand), -1);
+	assert_int_equal(img_retry_next_delay_ms(&retry, NOW_MS, 0, &rand), -1);
 	assert_false(retry.delay_too_long);
 }
 
@@ -47,9 +47,9 @@ static void the_retry_after_header_is_respected(void **state)
 	(void)state;
 	img_retry_begin(&retry, NOW_MS);
 	for (int i = 0; i < 2 * IMG_RETRY_ATTEMPTS_MAX; i++)
-		assert_int_equal(img_retry_next_delay(&retry, NOW_MS, 5, NULL), 5000);
+		assert_int_equal(img_retry_next_delay_ms(&retry, NOW_MS, 5, NULL), 5000);
 	assert_int_equal(
-		img_retry_next_delay(&retry, NOW_MS, IMG_RETRY_TIMEOUT_MS / 1000 + 1, NULL), -1);
+		img_retry_next_delay_ms(&retry, NOW_MS, IMG_RETRY_TIMEOUT_MS / 1000 + 1, NULL), -1);
 	assert_true(retry.delay_too_long);
 }
 

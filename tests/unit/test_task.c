@@ -55,7 +55,7 @@ static struct fixture {
 	bool down; /* the container has exited and awaits a restart */
 	char message[200];
 	struct rt_container *containers; /* newest first */
-	img_pull_done pull_done;
+	img_pull_done_fn pull_done;
 	void *pull_ctx;
 	void (*join_done)(void *arg, const char *netns, const struct sw_error *err);
 	void *join_arg;
@@ -95,7 +95,7 @@ void img_image_free(struct img_image *i)
 	(void)i;
 }
 
-int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_done done,
+int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_done_fn done,
 	     void *ctx, struct sw_error *err)
 {
 	(void)p, (void)name, (void)auth, (void)err;
