@@ -133,10 +133,10 @@ static void snapshot_work(struct sw_job *j)
 	char key_path[PATH_MAX];
 
 	snprintf(key_path, sizeof key_path, "%s/key", cons_disk_dir(c->disk));
-	c->snapshot.succeeded = seal_open(key_path, false, &seal, &c->snapshot.err) == 0 &&
+	c->snapshot.succeeded = seal_load(key_path, false, &seal, &c->snapshot.err) == 0 &&
 				snapshot_write(cons_disk_dir(c->disk), seal, c->snapshot.index,
 					       read_snapshot_from_fsm, c, &c->snapshot.err) == 0;
-	seal_close(seal);
+	seal_free(seal);
 }
 
 static void run_turn(struct cons *c);
@@ -557,7 +557,7 @@ static int open_core(struct cons *c, struct sw_error *err)
 	if (rc != 0)
 		return rc;
 	snprintf(key_path, sizeof key_path, "%s/key", c->options.dir);
-	rc = seal_open(key_path, false, &c->seal, err);
+	rc = seal_load(key_path, false, &c->seal, err);
 	if (rc == 0 && state.snapshot.index > 0)
 		rc = c->options.fsm.restore(c->options.fsm.arg, state.snapshot.index, snapshot,
 					    snapshot_len, err);
@@ -597,7 +597,7 @@ static void teardown(struct cons *c)
 		cons_disk_close(c->disk);
 		cons_core_free(c->core);
 	}
-	seal_close(c->seal);
+	seal_free(c->seal);
 	sw_timer_close(&c->timer);
 	sw_later_close(&c->next_turn);
 	uv_close((uv_handle_t *)&c->disk_signal, async_on_closed);

@@ -139,7 +139,7 @@ struct cons_core {
 	 * The value of raft.election_timer_start when we last postponed an election because this
 	 * process was starved of CPU time.
 	 */
-	uint64_t starved_timer_start_ms;
+	uint64_t postponed_timer_start_ms;
 	uint64_t next_removal_check_ms; /* when to check again whether we were removed */
 	/* When to campaign next after losing the connection to the leader, or 0. */
 	uint64_t failover_due_ms;

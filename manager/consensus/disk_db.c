@@ -25,7 +25,7 @@
 #define REJOIN_ADVICE "remove this manager's data folder and rejoin the cluster as a new manager"
 
 /* Kinds of encrypted records, for struct seal_record_id; snapshot.c uses kind 3. */
-enum { SEAL_ENTRY = 1, SEAL_TERM = 2, SEAL_SNAPSHOT_META = 4 };
+enum { RECORD_ENTRY = 1, RECORD_TERM = 2, RECORD_SNAPSHOT_META = 4 };
 
 /* Stored snapshot metadata: index, term and configuration index, followed by the configuration. */
 enum { META_HEADER_BYTES = 3 * 8 };
@@ -34,7 +34,7 @@ enum { Q_INSERT_ENTRY, Q_DELETE_FROM, Q_DELETE_BELOW, Q_SET_STATE, Q_SET_COUNT, 
 
 /*
  * The columns (docs/formats/raft-log.md): i is an entry's index, t is its term * 4 + its type, k is
- * SEAL_TERM or SEAL_SNAPSHOT_META, and b is encrypted data.
+ * RECORD_TERM or RECORD_SNAPSHOT_META, and b is encrypted data.
  */
 static const char *const query_texts[N_QUERIES] = {
 	[Q_INSERT_ENTRY] = "INSERT INTO log (i, t, b) VALUES (?1, ?2, ?3)",
@@ -226,7 +226,7 @@ static int put_term(struct disk_db *d, uint64_t term, uint64_t vote, struct sw_e
 
 	put_le64(buf, term);
 	put_le64(buf + 8, vote);
-	return put_state_row(d, SEAL_TERM, buf, sizeof buf, err);
+	return put_state_row(d, RECORD_TERM, buf, sizeof buf, err);
 }
 
 static int put_snapshot_meta(struct disk_db *d, const struct cons_snapshot_meta *m,
@@ -238,13 +238,13 @@ static int put_snapshot_meta(struct disk_db *d, const struct cons_snapshot_meta 
 	put_le64(buf + 8, m->term);
 	put_le64(buf + 16, m->conf_index);
 	memcpy(buf + META_HEADER_BYTES, m->conf, m->conf_len);
-	return put_state_row(d, SEAL_SNAPSHOT_META, buf, META_HEADER_BYTES + m->conf_len, err);
+	return put_state_row(d, RECORD_SNAPSHOT_META, buf, META_HEADER_BYTES + m->conf_len, err);
 }
 
 static int put_entry(struct disk_db *d, uint64_t index, const struct cons_entry *e,
 		     struct sw_error *err)
 {
-	struct seal_record_id record_id = {SEAL_ENTRY, index, e->term * 4 + e->type};
+	struct seal_record_id record_id = {RECORD_ENTRY, index, e->term * 4 + e->type};
 	size_t n = seal_to_buffer(d, record_id, e->data, e->n);
 
 	sqlite3_bind_int64(d->queries[Q_INSERT_ENTRY], 1, (sqlite3_int64)index);
@@ -432,7 +432,7 @@ static int open_files(struct disk_db *d, bool is_new, struct sw_error *err)
 			       "%s is missing, but the folder is not empty: " REJOIN_ADVICE,
 			       db_path);
 	build_path(d, "key", path);
-	rc = seal_open(path, is_new, &d->seal, err);
+	rc = seal_load(path, is_new, &d->seal, err);
 	if (rc != 0)
 		return rc;
 	build_path(d, "mark", path);
@@ -490,7 +490,7 @@ void disk_db_close(struct disk_db *d)
 	sqlite3_close(d->db);
 	sw_close_p(&d->reservations[0].fd);
 	sw_close_p(&d->reservations[1].fd);
-	seal_close(d->seal);
+	seal_free(d->seal);
 	if (d->mark_fd >= 0)
 		close(d->mark_fd);
 	if (d->lock_fd >= 0)
@@ -547,7 +547,7 @@ static int load_snapshot_meta(struct disk_db *d, struct cons_snapshot_meta *m, s
 {
 	sw_autofree uint8_t *p = NULL;
 	size_t n = 0;
-	int rc = load_state_row(d, SEAL_SNAPSHOT_META, &p, &n, err);
+	int rc = load_state_row(d, RECORD_SNAPSHOT_META, &p, &n, err);
 
 	if (rc != 0 || p == NULL)
 		return rc;
@@ -570,7 +570,7 @@ static int load_entry(struct disk_db *d, sqlite3_stmt *s, struct cons_disk_state
 	uint64_t term_and_type = (uint64_t)sqlite3_column_int64(s, 1);
 	const uint8_t *p = sqlite3_column_blob(s, 2);
 	size_t n = (size_t)sqlite3_column_bytes(s, 2);
-	struct seal_record_id record_id = {SEAL_ENTRY, index, term_and_type};
+	struct seal_record_id record_id = {RECORD_ENTRY, index, term_and_type};
 	struct cons_entry *e;
 
 	if (state->n_entries == 0)
@@ -652,7 +652,7 @@ int disk_db_load(struct disk_db *d, struct cons_disk_state *ret, uint8_t **ret_s
 	sw_autofree uint8_t *term_record = NULL;
 	uint8_t *snapshot = NULL;
 	size_t term_record_len = 0;
-	int rc = load_state_row(d, SEAL_TERM, &term_record, &term_record_len, err);
+	int rc = load_state_row(d, RECORD_TERM, &term_record, &term_record_len, err);
 
 	if (rc == 0 && (term_record == NULL || term_record_len != 16))
 		rc = sw_fail(err, SW_ECORRUPT,

@@ -21,7 +21,7 @@ static inline uint64_t memlog_last_index(const struct memlog *l)
 }
 /** Returns NULL if the entry is not in the log. */
 struct cons_entry *memlog_get(const struct memlog *l, uint64_t index);
-/** Returns 0 if the term is not known. */
+/** Returns the term of the entry at `index`, or 0 if it is not known. */
 uint64_t memlog_term(const struct memlog *l, uint64_t index);
 /**
  * Returns how many entries, counting back from `index`, fit within `max_entries` and `max_bytes`.
@@ -29,7 +29,7 @@ uint64_t memlog_term(const struct memlog *l, uint64_t index);
  */
 uint64_t memlog_count_within_limits(const struct memlog *l, uint64_t index, uint64_t max_entries,
 				    size_t max_bytes);
-/** Takes over the caller's reference. */
+/** Takes over the caller's reference to `e`. */
 void memlog_append(struct memlog *l, struct cons_entry *e);
 /** Deletes entries >= index. */
 void memlog_truncate_from(struct memlog *l, uint64_t index);

@@ -18,15 +18,15 @@ enum { NONCE_OFFSET = 2, CIPHERTEXT_OFFSET = NONCE_OFFSET + NONCE_SIZE };
 struct seal {
 	uint8_t key[KEY_SIZE];
 	/*
-	 * A nonce is 8 random bytes, chosen at startup, followed by a counter. It is therefore
-	 * never used twice with the same key, however often the process starts.
+	 * A nonce is 8 random bytes, chosen at startup, followed by a counter. As a result, no
+	 * nonce is used twice with the same key, even across restarts.
 	 */
 	uint8_t nonce_prefix[8];
 	uint32_t nonce_counter;
 	EVP_CIPHER_CTX *encryptor, *decryptor;
 };
 
-int seal_open(const char *path, bool create, struct seal **ret, struct sw_error *err)
+int seal_load(const char *path, bool create, struct seal **ret, struct sw_error *err)
 {
 	uint8_t new_key[KEY_SIZE];
 	sw_autofree char *key_data = NULL;
@@ -62,7 +62,7 @@ int seal_open(const char *path, bool create, struct seal **ret, struct sw_error 
 	return 0;
 }
 
-void seal_close(struct seal *s)
+void seal_free(struct seal *s)
 {
 	if (s == NULL)
 		return;

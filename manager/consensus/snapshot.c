@@ -20,7 +20,7 @@
 enum {
 	CHUNK_BYTES = 1024 * 1024,
 	SEALED_CHUNK_BYTES = CHUNK_BYTES + SEAL_OVERHEAD,
-	SEAL_SNAPSHOT = 3 /* seal_record_id.kind of a chunk */
+	RECORD_SNAPSHOT_CHUNK = 3 /* seal_record_id.kind of a chunk */
 };
 
 static const char magic[8] = "SWSNAP1\n";
@@ -52,12 +52,12 @@ static size_t fill_chunk(size_t (*read_data)(void *arg, uint8_t *buf, size_t cap
 }
 
 /*
- * A chunk's record ID, which is authenticated, says whether the chunk is the last one, so that
- * truncation at a chunk boundary is detected.
+ * A chunk's record ID is authenticated, and says whether the chunk is the last one. This lets us
+ * detect a file that was truncated at a chunk boundary.
  */
 static struct seal_record_id chunk_record_id(uint64_t index, uint64_t chunk_number, bool is_last)
 {
-	return (struct seal_record_id){SEAL_SNAPSHOT, index, chunk_number * 2 + is_last};
+	return (struct seal_record_id){RECORD_SNAPSHOT_CHUNK, index, chunk_number * 2 + is_last};
 }
 
 static int write_chunks(int fd, struct seal *seal, uint64_t index,
@@ -258,8 +258,8 @@ void snapshot_remove_below(const char *dir, uint64_t index)
 		if (digits == NULL)
 			continue;
 		/*
-		 * An unfinished file at or above `index` is kept, because another thread may still
-		 * be writing it.
+		 * The same test applies to unfinished (.tmp) files: one at or above `index` must be
+		 * kept, because another thread may still be writing it.
 		 */
 		index_in_name = strtoull(digits, NULL, 10);
 		if (index_in_name < index)

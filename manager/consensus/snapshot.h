@@ -22,6 +22,7 @@ int snapshot_write(const char *dir, struct seal *seal, uint64_t index,
 struct snapshot_file;
 int snapshot_open(const char *dir, struct seal *seal, uint64_t index, struct snapshot_file **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
+/** Returns the size of the decrypted data, in bytes. */
 uint64_t snapshot_size(const struct snapshot_file *f);
 /**
  * Reads up to `cap` bytes at `offset`. Returns the number of bytes read, or 0 with `err` set if the

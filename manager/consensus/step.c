@@ -1,8 +1,8 @@
 /*
- * Passes one event to libraft, and carries out the resulting update in the order that libraft
- * requires. The term and vote are made durable first. Then the entries, the snapshot, the messages,
- * the commit index and any change of leadership are handled. Labels such as S12 refer to guards
- * (workarounds for libraft's flaws); see guards.c.
+ * Runs one step: passes an event to libraft, and carries out the resulting update in the order that
+ * libraft requires. The term and vote are made durable first. Then the entries, the snapshot, the
+ * messages, the commit index and any change of leadership are handled. Labels such as S12 refer to
+ * guards (workarounds for libraft's flaws); see guards.c.
  */
 #include "manager/consensus/core.h"
 
@@ -25,7 +25,7 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 	struct cons_frame_entry *frame_entries =
 		a->n_entries > 0 ? sw_new_n(struct cons_frame_entry, a->n_entries) : NULL;
 
-	/* S12: don't send a change from two voters to one until it is on our own disk. */
+	/* S12: an entry that leaves only one voter is not sent until it is on our own disk. */
 	if (c->delayed_send_from != 0 && last_index >= c->delayed_send_from)
 		last_index =
 			prev_index >= c->delayed_send_from ? prev_index : c->delayed_send_from - 1;
@@ -107,8 +107,8 @@ static void send_message(struct cons_core *c, struct raft_message *m)
 
 /*
  * Saves the update's entries in c->held_entries, and frees the memory that libraft leaves to its
- * caller. This must happen right away, because the update may be held until later, and its entries
- * point into the received frame, which does not outlive the step.
+ * caller. This must happen right away, because the entries point into the received frame, which
+ * does not outlive the step. The update itself may be applied later (see stall).
  */
 static void hold_entries(struct cons_core *c, struct raft_update *u)
 {
@@ -249,17 +249,17 @@ static void handle_leadership_change(struct cons_core *c)
 }
 
 /*
- * Followers learn of a commit only from the leader's next message, and their agents are waiting for
- * it. If no further entry is on its way, the leader therefore sends its next heartbeat early. The
- * short delay lets a new entry carry the news instead.
+ * Followers learn of a commit only from the leader's next message, and can't pass the change on to
+ * their agents until then. So once every entry is committed, the leader sends its next heartbeat
+ * early. It waits a moment first, in case a new entry arrives and makes the heartbeat unnecessary.
  */
 static void announce_commit(struct cons_core *c)
 {
-	enum { DELAY_MS = 3 };
+	enum { ANNOUNCE_DELAY_MS = 3 };
 
 	if (raft_state(&c->raft) == RAFT_LEADER && c->commit_index == raft_last_index(&c->raft) &&
-	    c->next_heartbeat_ms > c->now + DELAY_MS)
-		c->next_heartbeat_ms = c->now + DELAY_MS;
+	    c->next_heartbeat_ms > c->now + ANNOUNCE_DELAY_MS)
+		c->next_heartbeat_ms = c->now + ANNOUNCE_DELAY_MS;
 }
 
 static void apply_update(struct cons_core *c)
@@ -298,7 +298,7 @@ static bool write_term(struct cons_core *c)
 }
 
 /*
- * Stalls the core, which holds the update until the term and vote can be written. The recipients'
+ * Stalls the core: the update is held until the term and vote can be written. The recipients'
  * addresses are copied, because a reply's destination points into the received message, which does
  * not outlive the step.
  */

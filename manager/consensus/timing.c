@@ -10,11 +10,11 @@
 #include "manager/consensus/core_internal.h"
 
 enum {
-	STALL_RETRY_MS = 100,     /* between attempts to write the term and vote */
-	ELECTION_PAUSE_MS = 10,   /* the minimum time between election attempts */
-	STARVED_DELAY_MS = 20,    /* if a timer fires this late, we were starved of CPU time */
-	FAILOVER_BASE_MS = 5,     /* how long the first voter waits before it campaigns */
-	FAILOVER_STAGGER_MS = 30, /* each voter waits this much longer than the previous one */
+	STALL_RETRY_MS = 100,         /* the time between attempts to write the term and vote */
+	MIN_ELECTION_GAP_MS = 10,     /* the minimum time between election attempts */
+	STARVATION_THRESHOLD_MS = 20, /* a timer this late means that we lacked CPU time */
+	FAILOVER_BASE_MS = 5,         /* how long the first voter waits before it campaigns */
+	FAILOVER_STAGGER_MS = 30,     /* each voter waits this much longer than the previous one */
 	FAILOVER_RETRY_MS = 60,
 	MAX_FAILOVER_TRIES = 4,
 };
@@ -33,10 +33,10 @@ static void deliver_timeout(struct cons_core *c)
  */
 static bool postpone_if_starved(struct cons_core *c)
 {
-	if (c->now < raft_timeout(&c->raft) + STARVED_DELAY_MS ||
-	    c->starved_timer_start_ms == c->raft.election_timer_start)
+	if (c->now < raft_timeout(&c->raft) + STARVATION_THRESHOLD_MS ||
+	    c->postponed_timer_start_ms == c->raft.election_timer_start)
 		return false;
-	c->starved_timer_start_ms = c->raft.election_timer_start;
+	c->postponed_timer_start_ms = c->raft.election_timer_start;
 	c->next_election_ms = c->now + c->options.heartbeat_ms;
 	return true;
 }
@@ -46,7 +46,7 @@ static void tick_election(struct cons_core *c)
 	if (c->now < raft_timeout(&c->raft) || c->now < c->next_election_ms ||
 	    raft_role(&c->raft) != RAFT_VOTER || postpone_if_starved(c))
 		return;
-	c->next_election_ms = c->now + ELECTION_PAUSE_MS;
+	c->next_election_ms = c->now + MIN_ELECTION_GAP_MS;
 	/*
 	 * Guard S5 (see guards.c): libraft would let a sole voter lead again in its old term.
 	 * Restarting libraft begins a new term.
@@ -124,13 +124,13 @@ static void tick_failover(struct cons_core *c)
 
 /*
  * A leader steps down when no majority has answered for an election timeout. A leader that is
- * starved of CPU time sends nothing, so that time does not count toward the timeout.
+ * starved of CPU time sends nothing, so the timeout is extended by the time that was lost.
  */
 static void extend_contact_deadline(struct cons_core *c)
 {
 	uint64_t late_ms = c->now - c->next_heartbeat_ms;
 
-	if (late_ms >= STARVED_DELAY_MS && c->raft.election_timer_start + late_ms <= c->now)
+	if (late_ms >= STARVATION_THRESHOLD_MS && c->raft.election_timer_start + late_ms <= c->now)
 		c->raft.election_timer_start += late_ms;
 }
 

@@ -11,7 +11,7 @@
 
 enum {
 	CHUNK_RETRY_MS = 400,
-	RESULT_TIMEOUT_MS = 2000, /* how long to wait for the peer's result after the last chunk */
+	CONFIRM_TIMEOUT_MS = 2000, /* how long the peer has to confirm a fully sent snapshot */
 };
 
 /*
@@ -55,7 +55,7 @@ static struct transfer **transfer_find_link(struct cons_core *c, uint64_t peer_i
 	return link;
 }
 
-/* Ends a transfer. The snapshot counts as lost unless the peer confirms it within `timeout_ms`. */
+/* Stops a transfer. The snapshot counts as lost unless the peer confirms it within `timeout_ms`. */
 static void transfer_stop(struct cons_core *c, struct transfer **link, uint64_t timeout_ms)
 {
 	struct transfer *t = *link;
@@ -167,7 +167,7 @@ void transfer_on_ack(struct cons_core *c, uint64_t sender_id, const struct cons_
 	if (t == NULL || t->index != f->ack.index || f->term != raft_current_term(&c->raft))
 		return;
 	if (f->ack.received_bytes >= t->size) {
-		transfer_stop(c, link, RESULT_TIMEOUT_MS);
+		transfer_stop(c, link, CONFIRM_TIMEOUT_MS);
 		return;
 	}
 	/*
@@ -260,8 +260,8 @@ static void incoming_deliver(struct cons_core *c, uint64_t sender_id, const char
 	core_step(c, &ev);
 	/*
 	 * If libraft accepted the snapshot, it is now being installed, or is being held until the
-	 * term is written. We must then free the message's configuration and data. Otherwise
-	 * libraft has freed them.
+	 * term is written. In that case, we must free the message's configuration and data.
+	 * Otherwise, libraft has already freed them.
 	 */
 	if (c->installing_snapshot ||
 	    (c->stalled && (c->held_update.flags & (RAFT_UPDATE_SNAPSHOT)) != 0)) {
@@ -289,8 +289,8 @@ void incoming_snapshot_on_chunk(struct cons_core *c, uint64_t sender_id, const c
 	if (f->snapshot.index <= c->commit_index) {
 		/*
 		 * We already have everything in this snapshot, so acknowledge all of it. The
-		 * leader's libraft will find out when we answer the next heartbeat, which refers to
-		 * the snapshot's index.
+		 * leader's next heartbeat refers to the snapshot's index, and our answer will tell
+		 * libraft that we have that entry.
 		 */
 		ack.ack.index = f->snapshot.index;
 		ack.ack.received_bytes = f->snapshot.total_bytes;

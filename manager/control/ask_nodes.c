@@ -14,7 +14,7 @@ struct node_call {
 /* Counts one pending call as finished. After the last one, sends the reply and frees `fanout`. */
 static void finish_node_call(struct ctl_fanout *fanout)
 {
-	struct sw_closer *closer = &fanout->control->closer;
+	struct sw_closer *closer = &fanout->control->closer; /* the control API's reference count */
 
 	if (--fanout->n_pending > 0)
 		return;
@@ -80,7 +80,7 @@ void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *f
 		omap_set(&selected_ids, omap_id(fanout->node_ids[i]), fanout);
 	fanout->control = c;
 	fanout->stream = s;
-	fanout->n_pending = 1; /* delays the reply until all requests have been sent */
+	fanout->n_pending = 1; /* an extra count, held until all requests have been sent */
 	sw_closer_hold(&c->closer);
 	rpc_stream_set_ops(s, &ops, fanout);
 	for (const struct store_object *node;

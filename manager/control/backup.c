@@ -13,7 +13,7 @@ enum { PART_BYTES = 256 * 1024 };
 struct backup {
 	struct control *control;
 	struct rpc_stream *stream;       /* NULL once the caller has disconnected */
-	struct store_snapshot *snapshot; /* NULL until the read barrier has completed */
+	struct store_snapshot *snapshot; /* NULL until backup_on_barrier has run */
 	Pb__BackupPart part;             /* the next part to send */
 	uint8_t data[PART_BYTES];
 };
@@ -66,26 +66,26 @@ static const struct rpc_stream_ops backup_ops = {.on_writable = backup_on_writab
 						 .on_end = backup_on_end};
 
 /*
- * Packs the backup's header. When the backup is restored, the first manager needs this information
- * before it can load the state.
+ * Packs the backup's metadata. The manager that restores the backup needs this information before
+ * it can load the state.
  */
-static void pack_header(struct control *c, const Pb__Cluster *cluster, ProtobufCBinaryData *ret)
+static void pack_metadata(struct control *c, const Pb__Cluster *cluster, ProtobufCBinaryData *ret)
 {
-	Pb__ManagerBootstrap header = PB__MANAGER_BOOTSTRAP__INIT;
+	Pb__ManagerBootstrap metadata = PB__MANAGER_BOOTSTRAP__INIT;
 	Pb__ManagerStatus statuses[16];
 	char *addresses[SW_COUNT(statuses)];
 	uint64_t last_index;
 
-	header.cluster_id = cluster->id;
-	header.ca_key = cluster->ca_key;
-	header.ca_cert = cluster->ca_cert;
-	header.saved_ms = sw_wall_ms();
-	header.n_managers = c->env.list_managers(c->env.arg, statuses, SW_COUNT(statuses));
-	for (size_t i = 0; i < header.n_managers; i++)
+	metadata.cluster_id = cluster->id;
+	metadata.ca_key = cluster->ca_key;
+	metadata.ca_cert = cluster->ca_cert;
+	metadata.saved_ms = sw_wall_ms();
+	metadata.n_managers = c->env.list_managers(c->env.arg, statuses, SW_COUNT(statuses));
+	for (size_t i = 0; i < metadata.n_managers; i++)
 		addresses[i] = statuses[i].address;
-	header.managers = addresses;
-	c->env.get_last_entry(c->env.arg, &header.term, &last_index);
-	ret->len = msg_pack(&header.base, &ret->data);
+	metadata.managers = addresses;
+	c->env.get_last_entry(c->env.arg, &metadata.term, &last_index);
+	ret->len = msg_pack(&metadata.base, &ret->data);
 }
 
 /*
@@ -109,7 +109,7 @@ static void backup_on_barrier(void *arg, int rc)
 		return;
 	}
 	b->snapshot = store_snapshot_begin(c->env.store);
-	pack_header(c, store_cluster(c->env.store), &b->part.metadata);
+	pack_metadata(c, store_cluster(c->env.store), &b->part.metadata);
 	backup_send_parts(b);
 }
 

@@ -20,7 +20,7 @@ static char *copy_as_string(const ProtobufCBinaryData *b)
 	return sw_strndup((const char *)b->data, b->len);
 }
 
-/* Erases the contents of `b` and replaces them with the text, taking ownership of it. */
+/* Erases the contents of `b` and replaces them with `owned_text`, which `b` then owns. */
 static void wipe_and_replace(ProtobufCBinaryData *b, char *owned_text)
 {
 	if (b->data != NULL)
@@ -29,8 +29,11 @@ static void wipe_and_replace(ProtobufCBinaryData *b, char *owned_text)
 	*b = (ProtobufCBinaryData){strlen(owned_text), (uint8_t *)owned_text};
 }
 
-/* Prepends a cross-certificate to the existing ones, and keeps the newest MAX_CROSS_CERTS. */
-static char *add_cross_cert(const char *cross_cert, const ProtobufCBinaryData *old_cross_certs)
+/*
+ * Returns a new string: `cross_cert` followed by the existing cross-certificates, up to
+ * MAX_CROSS_CERTS in all.
+ */
+static char *prepend_cross_cert(const char *cross_cert, const ProtobufCBinaryData *old_cross_certs)
 {
 	static const char pem_end[] = "-----END CERTIFICATE-----\n";
 	char *cross_certs = sw_asprintf("%s%.*s", cross_cert, (int)old_cross_certs->len,
@@ -104,7 +107,7 @@ int ctl_build_ca_rotate_tx(struct control *c, struct store_tx *tx, const Protobu
 	wipe_and_replace(&edited->ca_cert, cert);
 	wipe_and_replace(&edited->ca_key, key);
 	wipe_and_replace(&edited->former_ca, take_ptr(&former_cert));
-	wipe_and_replace(&edited->cross_certs, add_cross_cert(cross_cert, &old->cross_certs));
+	wipe_and_replace(&edited->cross_certs, prepend_cross_cert(cross_cert, &old->cross_certs));
 	edited->ca_number++;
 	((Pb__IdReply *)reply)->id = old->id;
 	return 0;

@@ -1,6 +1,6 @@
 /*
  * Implements the ClusterUpdate and UnlockKeyGet methods, which deal with the cluster's settings.
- * One of those settings is the level: the version of the stored state that the cluster may use.
+ * One of those settings is the level: the version of the data format that the cluster uses.
  */
 #include "manager/control/internal.h"
 
@@ -32,7 +32,7 @@ static int check_webhook(const Pb__Cluster *c, size_t index, struct sw_error *er
 			       w->url);
 	if (cluster_find_webhook(c, w->url) != index)
 		return sw_fail(err, SW_EINVAL, "webhook \"%.200s\" is listed twice", w->url);
-	/* An empty list means all events. */
+	/* There is no minimum number of events, because an empty list selects all of them. */
 	if (w->n_events > MAX_WEBHOOK_EVENTS)
 		return sw_fail(err, SW_EINVAL,
 			       "too many events for one webhook (%zu): the limit is %d",
@@ -75,9 +75,9 @@ static void copy_settings(Pb__Cluster *to, const Pb__Cluster *from)
 {
 	to->task_history_limit = from->task_history_limit;
 	to->heartbeat_ms = from->heartbeat_ms;
-	to->node_cert_ms = from->node_cert_ms;
+	to->node_cert_ms = from->node_cert_ms; /* the lifetime of a node certificate */
 	to->placement = from->placement;
-	to->level_held = from->level_held;
+	to->level_held = from->level_held; /* stops the level from rising automatically */
 	to->level = from->level;
 	to->autolock = from->autolock;
 	while (to->n_webhooks > 0)

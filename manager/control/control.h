@@ -43,7 +43,7 @@ struct control_env {
 struct control *control_new(const struct control_env *env);
 /** Ends the log streams, which would otherwise delay closing the server. */
 void control_end_log_streams(struct control *c);
-/** Ends the streams of the Overview method, for the same reason. */
+/** Ends the Overview method's streams, which would also delay closing the server. */
 void control_end_overview_streams(struct control *c);
 /** Fails pending writes with SW_ECANCELED, and calls cb once `c` has been freed. */
 void control_free(struct control *c, void (*cb)(void *), void *arg);

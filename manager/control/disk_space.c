@@ -1,7 +1,7 @@
 /*
- * A manager whose disk is full can write only to the space that it reserved in advance
- * (consensus/disk_db.c). That space is kept for changes that remove objects. Changes that enlarge
- * the state are refused, and the error names a node with a full disk.
+ * Refuses changes that enlarge the state when too many managers have a full disk. The error names
+ * one of those managers. A manager whose disk is full can write only to the space that it reserved
+ * in advance (consensus/disk_db.c), and that space is kept for changes that remove objects.
  */
 #include "manager/control/internal.h"
 
@@ -16,8 +16,8 @@ static const char *const state_growing_methods[] = {
 };
 
 /*
- * If at least half of the managers have a full disk, returns the message that one of them reported.
- * Otherwise returns NULL.
+ * If at least half of the managers have a full disk, the others can't form a majority. In that
+ * case, returns the message that one of the affected managers reported. Otherwise returns NULL.
  */
 static const char *disk_full_reason(const struct store *s)
 {

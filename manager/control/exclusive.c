@@ -3,8 +3,9 @@
  *
  * A service refers to secrets, configs, networks and volumes. Before a write removes or replaces
  * such an object, it checks that nothing uses the object. But a concurrent write could create a
- * service that uses it, and no version check would notice. Similarly, two writes could claim a
- * resource that can have only one owner: a published port, a subnet or an address.
+ * service that uses it, and the store would see no conflict between the two writes. Similarly, two
+ * writes could claim a resource that can have only one owner: a published port, a subnet or an
+ * address.
  *
  * Writes that remove or replace such objects, or claim such resources, are "exclusive": writes.c
  * proposes an exclusive write only when no other write is in flight, and holds back later writes
@@ -21,7 +22,9 @@ static bool is_removed_or_replaced(Pb__Kind kind, const struct store_object *old
 		return false;
 	if (edited == NULL || !sw_streq(store_name_of(kind, old), store_name_of(kind, edited)))
 		return true;
-	/* A retired network has been dropped from its stack, and is removed once it is unused. */
+	/*
+	 * A retired network has been dropped from its stack, and will be removed once it is unused.
+	 */
 	return kind == PB__KIND__KIND_NETWORK && ((const Pb__Network *)edited)->retired &&
 	       !((const Pb__Network *)old)->retired;
 }

@@ -15,7 +15,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-enum { TASK_GROUPS_MAX = 20, NODES_PER_REASON = 4, TASKS_MAX = 100 };
+enum { TASK_GROUPS_MAX = 20, NODES_PER_REASON = 4, LISTED_TASKS_MAX = 100 };
 
 static void add_line(Pb__ExplainReply *reply, const char *fmt, ...)
 	__attribute__((format(printf, 2, 3)));
@@ -45,7 +45,8 @@ static double fit_score(const Pb__Resources *requested, const Pb__ExplainNode *n
 }
 
 /*
- * Nodes that lack resources are sorted by fit_score, highest first. Other nodes are sorted by name.
+ * Nodes that were rejected for lack of resources are sorted by fit_score, highest first. Other
+ * nodes are sorted by name.
  */
 static bool ranks_before(const Pb__Resources *requested, const Pb__ExplainNode *a,
 			 const Pb__ExplainNode *b)
@@ -55,7 +56,7 @@ static bool ranks_before(const Pb__Resources *requested, const Pb__ExplainNode *
 	return strverscmp(a->name, b->name) < 0;
 }
 
-/* A refusal groups the nodes that the scheduler rejected for the same reason. */
+/* A refusal is a group of nodes that the scheduler rejected for the same reason. */
 static Pb__ExplainRefusal *find_or_add_refusal(Pb__ExplainTask *task,
 					       const struct sched_node_result *result)
 {
@@ -115,7 +116,7 @@ static const char *wait_reason(const struct store *store, const Pb__Task *t)
 {
 	const Pb__Node *n = store_node(store, t->node_id);
 
-	/* A task is live if it is meant to run and has not ended. */
+	/* A task counts as a replica if it is meant to run and has not ended. */
 	if (!task_counts_as_replica(t))
 		return "";
 	if (t->state == PB__TASK_STATE__TASK_NEW)
@@ -258,19 +259,19 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 {
 	struct store_iter it = {0};
 	struct omap running_by_slot = {0}; /* slot_key -> its running task */
-	size_t n_running = 0, n_live = 0;
+	size_t n_running = 0, n_replicas = 0;
 
 	for (const Pb__Task *t; (t = store_next_service_task(c->env.store, s->id, &it)) != NULL;) {
-		n_live += task_counts_as_replica(t);
+		n_replicas += task_counts_as_replica(t);
 		if (is_running(t)) {
-			if (n_running++ < TASKS_MAX)
+			if (n_running++ < LISTED_TASKS_MAX)
 				msg_add(&reply->running, &reply->n_running,
 					describe_task(c->env.store, t));
 			omap_set(&running_by_slot, slot_key(t), (void *)t);
 		}
 	}
 	add_line(reply, "service %s: %zu of %llu tasks running%s", s->spec->name, n_running,
-		 (unsigned long long)(service_is_global(s) ? n_live : s->spec->replicas),
+		 (unsigned long long)(service_is_global(s) ? n_replicas : s->spec->replicas),
 		 s->removing ? ", being removed" : "");
 	if (s->blocked_reason[0] != 0)
 		add_line(reply, "  %s", s->blocked_reason);
@@ -290,7 +291,7 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
  */
 static void find_replacements(const struct store *store, Pb__ExplainReply *reply)
 {
-	sw_auto(omap) struct omap replaced_by_slot = {0}; /* key: (a = service ID, b = slot) */
+	sw_auto(omap) struct omap replaced_by_slot = {0}; /* keyed by (service ID, slot) */
 	uint64_t service_id = 0;
 
 	for (size_t i = 0; i < reply->n_tasks; i++) {
@@ -328,9 +329,9 @@ static void explain_node(const struct store *store, Pb__ExplainReply *reply, con
 		add_line(reply, "  %s", n->message);
 	if (n->description != NULL && n->description->problem[0] != 0)
 		add_line(reply, "  %s", n->description->problem);
-	/* A task that is still stopping is neither live nor dead, so it is included. */
+	/* A task that is still stopping has not ended yet, so it is included. */
 	for (const Pb__Task *t; (t = store_next_node_task(store, n->id, &it)) != NULL;)
-		if (!task_has_ended(t) && reply->n_tasks < TASKS_MAX)
+		if (!task_has_ended(t) && reply->n_tasks < LISTED_TASKS_MAX)
 			msg_add(&reply->tasks, &reply->n_tasks, describe_task(store, t));
 		else
 			reply->omitted += !task_has_ended(t);

@@ -120,8 +120,9 @@ enum ctl_file_change ctl_put_secret_or_config(struct control *c, struct store_tx
 
 /* ---- RPC methods: each builds a transaction from a request ---- */
 
-static int build_create(struct control *c, struct store_tx *tx, Pb__Kind kind,
-			const ProtobufCMessage *spec, ProtobufCMessage *reply, struct sw_error *err)
+static int build_create_tx(struct control *c, struct store_tx *tx, Pb__Kind kind,
+			   const ProtobufCMessage *spec, ProtobufCMessage *reply,
+			   struct sw_error *err)
 {
 	const Pb__SecretSpec *s = (const Pb__SecretSpec *)spec;
 	uint64_t stack_id;
@@ -138,8 +139,9 @@ static int build_create(struct control *c, struct store_tx *tx, Pb__Kind kind,
 }
 
 /* If the request has no data, only the labels change. */
-static int build_update(struct control *c, struct store_tx *tx, Pb__Kind kind, const char *ref,
-			const ProtobufCMessage *spec, ProtobufCMessage *reply, struct sw_error *err)
+static int build_update_tx(struct control *c, struct store_tx *tx, Pb__Kind kind, const char *ref,
+			   const ProtobufCMessage *spec, ProtobufCMessage *reply,
+			   struct sw_error *err)
 {
 	const struct store_object *object;
 	const Pb__Secret *old;
@@ -178,8 +180,8 @@ int ctl_build_secret_create_tx(struct control *c, struct store_tx *tx, const Pro
 {
 	const Pb__SecretCreateRequest *r = (const Pb__SecretCreateRequest *)m;
 
-	return build_create(c, tx, PB__KIND__KIND_SECRET, r->spec != NULL ? &r->spec->base : NULL,
-			    reply, err);
+	return build_create_tx(c, tx, PB__KIND__KIND_SECRET,
+			       r->spec != NULL ? &r->spec->base : NULL, reply, err);
 }
 
 int ctl_build_config_create_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
@@ -187,8 +189,8 @@ int ctl_build_config_create_tx(struct control *c, struct store_tx *tx, const Pro
 {
 	const Pb__ConfigCreateRequest *r = (const Pb__ConfigCreateRequest *)m;
 
-	return build_create(c, tx, PB__KIND__KIND_CONFIG, r->spec != NULL ? &r->spec->base : NULL,
-			    reply, err);
+	return build_create_tx(c, tx, PB__KIND__KIND_CONFIG,
+			       r->spec != NULL ? &r->spec->base : NULL, reply, err);
 }
 
 int ctl_build_secret_update_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
@@ -196,8 +198,8 @@ int ctl_build_secret_update_tx(struct control *c, struct store_tx *tx, const Pro
 {
 	const Pb__SecretUpdateRequest *r = (const Pb__SecretUpdateRequest *)m;
 
-	return build_update(c, tx, PB__KIND__KIND_SECRET, r->ref,
-			    r->spec != NULL ? &r->spec->base : NULL, reply, err);
+	return build_update_tx(c, tx, PB__KIND__KIND_SECRET, r->ref,
+			       r->spec != NULL ? &r->spec->base : NULL, reply, err);
 }
 
 int ctl_build_config_update_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
@@ -205,8 +207,8 @@ int ctl_build_config_update_tx(struct control *c, struct store_tx *tx, const Pro
 {
 	const Pb__ConfigUpdateRequest *r = (const Pb__ConfigUpdateRequest *)m;
 
-	return build_update(c, tx, PB__KIND__KIND_CONFIG, r->ref,
-			    r->spec != NULL ? &r->spec->base : NULL, reply, err);
+	return build_update_tx(c, tx, PB__KIND__KIND_CONFIG, r->ref,
+			       r->spec != NULL ? &r->spec->base : NULL, reply, err);
 }
 
 int ctl_build_secret_remove_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,

@@ -60,8 +60,9 @@ void image_names_add(struct image_names *batch, const char *name, uint64_t image
 }
 
 /*
- * Decides whether an image may keep one of its current names. If so, any assignment of that name is
- * marked to be skipped. With `keep_existing`, every image keeps its names.
+ * Decides whether an image keeps `name`, which it currently has. The image loses the name only if
+ * the batch assigns it to another image and `keep_existing` is false. If the name is kept, any
+ * assignment of it is marked to be skipped.
  */
 static bool decide_to_keep_name(const struct image_names *batch, const char *name,
 				uint64_t image_id, bool keep_existing)

@@ -1,7 +1,7 @@
 /*
  * Tracks which nodes have which images. Agents report their images (Images.Report). A node that
- * needs an image asks a manager which nodes have it (Images.Find), and then fetches it from their
- * agents. Each image is one row in the store, which lists the nodes that have the image. A local
+ * needs an image asks a manager which nodes have it (Images.Find), and then fetches it from those
+ * nodes. Each image is one row in the store, which lists the nodes that have the image. A local
  * image is one that was built or loaded in the cluster, rather than pulled from a registry.
  */
 #include "manager/control/internal.h"
@@ -114,9 +114,9 @@ static bool would_change_image(const Pb__Image *old, const Pb__ImageChange *chan
 }
 
 /*
- * Whether the node's reports may set image names and digests. Only operators may set them, but a
- * manager's reports are trusted too, because root on a manager counts as an operator. A name
- * assigned on a worker is valid only on that node.
+ * Whether the node's reports may set image names and digests. That right is reserved for operators,
+ * and root on a manager counts as an operator. A name assigned on a worker is valid only on that
+ * node.
  */
 static bool is_trusted_node(const struct store_tx *tx, uint64_t node_id)
 {
@@ -132,7 +132,7 @@ static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64
 	const Pb__Image *old = store_tx_get(tx, PB__KIND__KIND_IMAGE, id);
 	Pb__Image *image;
 
-	/* Two IDs that share their first 64 bits are no coincidence, so the new one is forged. */
+	/* Two IDs will not share their first 64 bits by chance, so the new one must be forged. */
 	if (old != NULL && !sw_streq(old->image_id, change->image_id))
 		return;
 	if (change->removed) { /* the node has removed the image */
@@ -244,8 +244,8 @@ static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *
 }
 
 /*
- * A full report comes from a node that has just started. If a name was reassigned to another image
- * while the node was down, such a report does not undo that.
+ * Assigns the reported names. A full report never takes a name away from another image: it comes
+ * from a node that has just started, and the name may have been reassigned while the node was down.
  */
 static void apply_names(struct store_tx *tx, const Pb__ImageReport *r)
 {
@@ -306,7 +306,7 @@ const struct rpc_method control_image_methods[] = {
 	{"/swarm.v1.Images/Keep", &pb__image_keep_request__descriptor,
 	 &pb__image_keep_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
 	 RPC_LEADER_RETRY, images_on_keep_query},
-	/* "May this node fetch the image?" Other releases call the method by this name. */
+	/* "May" means "may this node fetch the image?" The name is kept for compatibility. */
 	{"/swarm.v1.Images/May", &pb__image_access_request__descriptor,
 	 &pb__image_access_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
 	 RPC_LEADER_RETRY, images_on_access_check},
@@ -416,10 +416,10 @@ bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *im
 }
 
 /*
- * Serves the method Images.May ("may I send this?"), which a node calls before it sends an image to
- * another node. An image from a registry might be private, so a worker may fetch it only if one of
- * the worker's tasks uses it. Any node may fetch a local image, because it could be the base of
- * another build.
+ * Serves the method Images.May. Before a node sends an image to another node, it calls this method
+ * to check that the recipient may fetch the image. An image from a registry might be private, so a
+ * worker may fetch it only if one of the worker's tasks uses it. Any node may fetch a local image,
+ * because it could be the base of another build.
  */
 static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
@@ -488,7 +488,7 @@ static void images_on_keep_query(struct rpc_stream *s, const ProtobufCMessage *m
 	sw_strmap_fini(&deletable, NULL);
 }
 
-/* ---- channels to agents, and forwarding builds to a node ---- */
+/* ---- channels to agents, and build forwarding ---- */
 
 static bool can_build(const Pb__Node *n)
 {

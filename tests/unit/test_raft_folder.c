@@ -468,15 +468,15 @@ static void nonces_are_unique_and_every_byte_is_authenticated(void **state)
 	const size_t n = sizeof sealed[0];
 
 	(void)state;
-	assert_int_equal(seal_open("key", true, &seal, NULL), 0);
-	assert_int_equal(seal_open("key", true, &reopened_seal, NULL), 0);
-	assert_int_equal(seal_open("other", true, &other_seal, NULL), 0);
+	assert_int_equal(seal_load("key", true, &seal, NULL), 0);
+	assert_int_equal(seal_load("key", true, &reopened_seal, NULL), 0);
+	assert_int_equal(seal_load("other", true, &other_seal, NULL), 0);
 	for (size_t i = 0; i < 3; i++)
 		seal_encrypt(i < 2 ? seal : reopened_seal, id, plain, sizeof plain, sealed[i]);
 	assert_memory_not_equal(sealed[0], sealed[1], n);
 	assert_memory_not_equal(sealed[0], sealed[2], n);
 	/*
-	 * The nonce begins at offset 2: 8 random bytes chosen by seal_open, then a 4-byte counter.
+	 * The nonce begins at offset 2: 8 random bytes chosen by seal_load, then a 4-byte counter.
 	 */
 	assert_memory_equal(sealed[0] + 2, sealed[1] + 2, 8);
 	assert_memory_not_equal(sealed[0] + 2, sealed[2] + 2, 8);
@@ -491,9 +491,9 @@ static void nonces_are_unique_and_every_byte_is_authenticated(void **state)
 		assert_false(seal_decrypt(seal, id, sealed[0], n, plain));
 		sealed[0][i] ^= 1;
 	}
-	seal_close(seal);
-	seal_close(reopened_seal);
-	seal_close(other_seal);
+	seal_free(seal);
+	seal_free(reopened_seal);
+	seal_free(other_seal);
 }
 
 /* Supplies a 2 MiB snapshot, one quarter per call. The quarters are filled with 'a' to 'd'. */
@@ -514,7 +514,7 @@ static void a_snapshot_can_be_read_at_any_offset_but_not_after_being_renamed(voi
 	int quarter = 0;
 
 	(void)state;
-	assert_int_equal(seal_open("key", true, &seal, NULL), 0);
+	assert_int_equal(seal_load("key", true, &seal, NULL), 0);
 	assert_int_equal(snapshot_write(".", seal, 7, supply_next_quarter, &quarter, NULL), 0);
 	assert_int_equal(snapshot_open(".", seal, 7, &f, NULL), 0);
 	assert_int_equal(snapshot_read(f, 2 * MIB - 1, buf, 2, NULL), 1);
@@ -540,7 +540,7 @@ static void a_snapshot_can_be_read_at_any_offset_but_not_after_being_renamed(voi
 	sync_fails = true;
 	assert_int_not_equal(snapshot_write(".", seal, 8, supply_next_quarter, &quarter, NULL), 0);
 	assert_false(sw_path_exists("snap-00000000000000000008"));
-	seal_close(seal);
+	seal_free(seal);
 }
 
 /* ---- a member that uses the folder ---- */

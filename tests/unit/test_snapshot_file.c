@@ -65,7 +65,7 @@ static void a_snapshot_is_synced_when_written_and_verified_when_loaded(void **st
 
 	(void)state;
 	assert_int_equal(chdir(mkdtemp(dir)) ?: mkdir("snapshots", 0700), 0);
-	assert_int_equal(seal_open("key", true, &seal, &err), 0);
+	assert_int_equal(seal_load("key", true, &seal, &err), 0);
 	*sync_log = 0;
 	assert_int_equal(snapshot_write("snapshots", seal, SNAPSHOT_INDEX, supply_next_chunk,
 					&remaining, &err),
@@ -88,7 +88,7 @@ static void a_snapshot_is_synced_when_written_and_verified_when_loaded(void **st
 	dir_sync_fails = false;
 	snapshot_remove_below("snapshots", SNAPSHOT_INDEX + 1);
 	assert_int_equal(rmdir("snapshots"), 0);
-	seal_close(seal);
+	seal_free(seal);
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, &err), 0);
 }
 
