@@ -92,7 +92,7 @@ static int store_image(struct build *b, struct stage *stage, char **ret_id, stru
 		rc = img_store_add_image(b->host->store, config, strlen(config), manifest,
 					 strlen(manifest), b->options->tags, ret_id, err);
 	if (rc == 0) /* record that the image did not come from a registry */
-		rc = img_store_mark_local(b->host->store, *ret_id, err);
+		rc = img_store_mark_built_or_loaded(b->host->store, *ret_id, err);
 	return rc;
 }
 

@@ -146,7 +146,7 @@ static int add_loaded_image(struct loader *loader, const char *config, size_t co
 				     names, &id, err);
 
 	if (rc == 0)
-		rc = img_store_mark_local(loader->store, id, err);
+		rc = img_store_mark_built_or_loaded(loader->store, id, err);
 	/* The archive lists an image once for each of its names. */
 	if (rc == 0 && !sw_strv_has(loader->image_ids, id))
 		loader->image_ids = sw_strv_add(loader->image_ids, id);
@@ -401,7 +401,7 @@ int img_import(struct img_store *s, int fd, const char *name, char **ret_id, str
 	if (rc == 0)
 		rc = img_store_add_image(s, config, strlen(config), NULL, 0, names, ret_id, err);
 	if (rc == 0)
-		rc = img_store_mark_local(s, *ret_id, err);
+		rc = img_store_mark_built_or_loaded(s, *ret_id, err);
 	img_store_release_layer(s, unpacked.diff_id);
 	return rc;
 }

@@ -35,7 +35,7 @@ enum {
 };
 
 struct packer {
-	struct img_tar tar;
+	struct img_tar_writer tar;
 	/* The "split file", which records how to rebuild the archive (see split.h); may be NULL. */
 	struct img_split *split;
 	struct sw_sha256 *hash;
@@ -352,7 +352,7 @@ int img_pack(const char *dir, int64_t max_mtime, const char *split_path, img_sin
 	struct omap_iter it;
 	int rc = fd < 0 ? sw_fail_sys(err, errno, "open %s", dir) : 0;
 
-	packer.tar = (struct img_tar){.sink = tar_sink, .ctx = &packer};
+	packer.tar = (struct img_tar_writer){.sink = tar_sink, .ctx = &packer};
 	if (rc == 0 && split_path != NULL)
 		rc = img_split_new(split_path, &packer.split, err);
 	if (rc == 0) {

@@ -287,7 +287,7 @@ static int pull_from_peers(struct img_pull *pull, struct sw_error *err)
 		pull->peers_only = false;
 	}
 	if (rc == 0 && pull->location.built_or_loaded)
-		rc = img_store_mark_local(pull->puller->store, pull->image_id, err);
+		rc = img_store_mark_built_or_loaded(pull->puller->store, pull->image_id, err);
 	sw_buf_fini(&config);
 	return rc;
 }

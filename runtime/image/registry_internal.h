@@ -62,8 +62,8 @@ struct registry_call {
 
 /**
  * Sends the request to c->url, authenticating if the server demands it. `url_index` is the index of
- * the request's base URL in c->registry->urls. `accept` is a complete "Accept: ..." line, or NULL. The
- * download starts at `offset`. Returns 0 for a 2xx status.
+ * the request's base URL in c->registry->urls. `accept` is a complete "Accept: ..." line, or NULL.
+ * The download starts at `offset`. Returns 0 for a 2xx status.
  */
 int img_registry_request(struct registry_call *c, size_t url_index, const char *accept,
 			 int64_t offset, struct sw_error *err) SW_MUST_CHECK;

@@ -22,7 +22,7 @@ enum { TYPE_FILE = '0' }; /* tar's entry type for a regular file */
 
 struct save {
 	struct img_store *store;
-	struct img_tar tar;
+	struct img_tar_writer tar;
 	struct sw_strmap written_blobs; /* digests of the blobs that are already in the archive */
 	json_t *index_entries;          /* for the OCI layout's index.json */
 	json_t *docker_entries;         /* for Docker's manifest.json */

@@ -85,7 +85,7 @@ const char *img_store_dir(const struct img_store *s)
 }
 
 /* Removes split files (split.h) whose layer no longer exists. */
-static int remove_orphaned_splits(const char *dir, struct sw_error *err)
+static int remove_orphaned_split_files(const char *dir, struct sw_error *err)
 {
 	sw_autofree char *splits_dir = sw_asprintf("%s/s", dir);
 	DIR *d = opendir(splits_dir);
@@ -145,7 +145,7 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 		rc = sw_remove_tree(tmp_dir, err);
 	if (rc == 0)
 		rc = sw_mkdir_p(tmp_dir, 0700, err);
-	img_release_reserved_space(dir);
+	img_release_reserved_space(dir); /* so that the database opens even on a full disk */
 	if (rc == 0)
 		rc = img_db_open(db_path, &s->db, err);
 	if (rc == 0)
@@ -153,7 +153,7 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 	if (rc == 0)
 		rc = img_db_remove_leftovers(s->db, layers_dir, boot_id, err);
 	if (rc == 0)
-		rc = remove_orphaned_splits(dir, err);
+		rc = remove_orphaned_split_files(dir, err);
 	if (rc == 0)
 		rc = img_store_prune_unfinished(s, sw_wall_ms() - IMG_UNFINISHED_KEEP_MS, err);
 	img_reserve_space(dir);
@@ -213,8 +213,9 @@ static int find_image_id(struct img_store *s, const char *name, char **ret_id, c
 		return 0;
 	}
 	/*
-	 * An image can be found by digest even if it was never pulled under that name. An image
-	 * that was loaded without a manifest is identified by the digest of its configuration.
+	 * A NAME@DIGEST reference can match an image that was never pulled under that name. The
+	 * digest is looked up as a manifest digest, and then as an image ID, which identifies an
+	 * image that was loaded without a manifest.
 	 */
 	if (hex == NULL && full_name != NULL && strchr(full_name, '@') != NULL) {
 		const char *digest = strchr(full_name, '@') + 1;
@@ -333,7 +334,7 @@ static bool was_added_before(const char *path, int64_t before_ms)
 }
 
 /*
- * Collects the diff IDs of layers that nothing uses. Such layers are left behind by interrupted
+ * Collects the diff IDs of layers that nothing uses. Such layers are left behind by unfinished
  * pulls and builds, and the next pull or build can reuse them.
  */
 static int collect_unused_layers(struct img_store *s, struct sw_strmap *ret, struct sw_error *err)
@@ -349,10 +350,10 @@ static int collect_unused_layers(struct img_store *s, struct sw_strmap *ret, str
 }
 
 /*
- * Removes layers that no image or build step uses, except those that are held, are listed in
+ * Moves the layers that no image or build step uses to the trash: renames their folders and adds
+ * the new paths to *trash, for empty_trash to delete. Skips layers that are held, are listed in
  * `keep`, or were added after `before_ms`. Database rows are deleted first, so a crash can leave
- * only orphaned folders, which img_db_remove_leftovers removes. This function just renames the
- * folders and adds them to *trash; empty_trash deletes them.
+ * only orphaned folders, which img_db_remove_leftovers removes.
  */
 static int trash_unused_layers(struct img_store *s, int64_t before_ms, const struct sw_strmap *keep,
 			       char ***trash, struct sw_error *err)
@@ -382,8 +383,8 @@ static int trash_unused_layers(struct img_store *s, int64_t before_ms, const str
 }
 
 /*
- * Deletes the folders in `trash`. Call it without the lock. Whatever can't be deleted now is
- * deleted when the store is next opened.
+ * Deletes the folders in `trash`, and then restores the reserve of disk space. The caller must not
+ * hold the lock. Whatever can't be deleted now is deleted when the store is next opened.
  */
 static int empty_trash(struct img_store *s, char **trash, struct sw_error *err)
 {
@@ -431,7 +432,7 @@ int img_store_remove(struct img_store *s, const char *name, struct sw_error *err
 	int rc, trash_rc;
 
 	lock_store(s);
-	img_release_reserved_space(s->dir);
+	img_release_reserved_space(s->dir); /* so that removal works even on a full disk */
 	rc = find_image_id(s, name, &id, &full_name, err);
 	if (rc == 0 && full_name != NULL)
 		rc = img_db_count_other_tags(s->db, id, full_name, &n_other_tags, err);
@@ -466,7 +467,7 @@ int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_
 
 	lock_store(s);
 	img_release_reserved_space(s->dir);
-	freed_bytes = img_db_layer_bytes(s->db);
+	freed_bytes = img_db_total_layer_bytes(s->db);
 	rc = list_locked(s, &images, &n, err);
 	for (size_t i = 0; rc == 0 && i < n; i++) {
 		if (is_in_use(s, &s->pins, images[i]->id) || (!all && images[i]->names != NULL))
@@ -477,7 +478,7 @@ int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_
 	if (rc == 0)
 		rc = prune_unfinished_locked(
 			s, all ? INT64_MAX : sw_wall_ms() - IMG_UNFINISHED_KEEP_MS, &trash, err);
-	freed_bytes -= img_db_layer_bytes(s->db);
+	freed_bytes -= img_db_total_layer_bytes(s->db);
 	unlock_store(s);
 	trash_rc = empty_trash(s, trash, rc == 0 ? err : &(struct sw_error){0});
 	rc = rc != 0 ? rc : trash_rc;
@@ -564,9 +565,9 @@ bool img_store_has_layer(struct img_store *s, const char *diff_id)
 }
 
 /*
- * Replaces a damaged layer, keeping its folder name and database row. Running containers continue
- * to use the old folder. The folders are exchanged atomically. The split file can be replaced
- * separately, because the old and new ones describe the same archive.
+ * Replaces a damaged layer, keeping its folder name and database row. The two folders are exchanged
+ * atomically, and running containers continue to use the damaged one. The split file can be
+ * replaced separately, because the old and new split files describe the same archive.
  */
 static int replace_layer(struct img_store *s, const char *diff_id, const char *tmp_dir,
 			 struct sw_error *err)
@@ -765,12 +766,14 @@ int img_store_prune_steps(struct img_store *s, int64_t before_ms, uint64_t keep_
 	return rc != 0 ? rc : trash_rc;
 }
 
-int img_store_mark_local(struct img_store *s, const char *id, struct sw_error *err)
+/* ---- miscellaneous ---- */
+
+int img_store_mark_built_or_loaded(struct img_store *s, const char *id, struct sw_error *err)
 {
 	int rc;
 
 	lock_store(s);
-	rc = img_db_mark_local(s->db, id, err);
+	rc = img_db_mark_built_or_loaded(s->db, id, err);
 	unlock_store(s);
 	atomic_fetch_add(&s->change_count, 1);
 	return rc;

@@ -39,7 +39,7 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 void img_store_close(struct img_store *s);
 const char *img_store_dir(const struct img_store *s);
 
-/** Finds an image by reference or by ID ("sha256:…", or a prefix of at least 6 digits). */
+/** Finds an image by reference or by ID ("sha256:…", or a prefix of at least 6 hex digits). */
 int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**
@@ -63,30 +63,32 @@ int img_store_remove(struct img_store *s, const char *name, struct sw_error *err
 /**
  * Removes the unused images that have no name. With `all`, removes every unused image. Returns the
  * number of removed images in *ret_n, and the size of the removed layers in *ret_bytes. Also
- * removes the leftovers of interrupted pulls and builds: those older than IMG_UNFINISHED_KEEP_MS
- * or, with `all`, those of any age.
+ * removes the leftovers of unfinished pulls and builds: those older than a day or, with `all`,
+ * those of any age.
  */
 int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_bytes,
 		    struct sw_error *err) SW_MUST_CHECK;
 
+/** How long the leftovers of an unfinished pull or build are kept. */
 enum { IMG_UNFINISHED_KEEP_MS = 24 * 3600 * 1000 };
 
 /**
- * Removes leftovers of interrupted pulls and builds that date from before the wall-clock time
+ * Removes leftovers of unfinished pulls and builds that date from before the wall-clock time
  * `before_ms`.
  */
 int img_store_prune_unfinished(struct img_store *s, int64_t before_ms,
 			       struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * A pinned image can't be removed. Pins are counted, and kept only in memory, so they must be set
- * again after a restart. These two functions never block.
+ * These two functions add and remove a pin, and never block. A pinned image can't be removed. Pins
+ * are counted, and kept only in memory, so they must be set again after a restart.
  */
 void img_store_pin(struct img_store *s, const char *id);
 void img_store_unpin(struct img_store *s, const char *id);
 
-/** Records that the image did not come from a registry. */
-int img_store_mark_local(struct img_store *s, const char *id, struct sw_error *err) SW_MUST_CHECK;
+/** Sets the image's `local` flag, which means that it did not come from a registry. */
+int img_store_mark_built_or_loaded(struct img_store *s, const char *id,
+				   struct sw_error *err) SW_MUST_CHECK;
 /** Returns a counter that increases whenever images or names change. */
 uint64_t img_store_change_count(const struct img_store *s);
 
@@ -161,8 +163,9 @@ int img_store_find_step(struct img_store *s, const char *key, char **ret_diff_id
 int img_store_add_step(struct img_store *s, const char *key, const char *diff_id,
 		       struct sw_error *err) SW_MUST_CHECK;
 /**
- * Evicts steps that have not been used since `before_ms`, then the least recently used ones until
- * their layers take at most `keep_bytes`. *ret_n is the number of evicted steps.
+ * Evicts the steps that have not been used since `before_ms`. Then evicts the least recently used
+ * steps until the remaining steps' layers take up at most `keep_bytes`. *ret_n is the number of
+ * evicted steps.
  */
 int img_store_prune_steps(struct img_store *s, int64_t before_ms, uint64_t keep_bytes,
 			  size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;

@@ -38,9 +38,9 @@ static const char schema[] =
 	" WITHOUT ROWID;"
 	"CREATE INDEX IF NOT EXISTS by_step_layer ON steps(layer);"
 	/*
-	 * The table `life` is used to detect layers that a reboot may have left incomplete. Its
-	 * only row holds the host's boot ID, and the number of the last layer that was synced to
-	 * disk.
+	 * The table `life` describes the host's current boot, and is used to detect layers that a
+	 * reboot may have left incomplete. Its only row holds the boot ID and the number of the
+	 * last layer that was synced to disk.
 	 */
 	"CREATE TABLE IF NOT EXISTS life("
 	" one INTEGER PRIMARY KEY CHECK (one = 1), boot TEXT NOT NULL, synced INTEGER NOT NULL);"
@@ -61,14 +61,14 @@ static int db_fail(struct img_db *db, struct sw_error *err)
 		       "image database: %s", sqlite3_errmsg(db->conn));
 }
 
-static int db_exec(struct img_db *db, const char *sql, struct sw_error *err)
+static int exec_sql(struct img_db *db, const char *sql, struct sw_error *err)
 {
 	return sqlite3_exec(db->conn, sql, NULL, NULL, NULL) == SQLITE_OK ? 0 : db_fail(db, err);
 }
 
 /*
- * Prepares a statement and binds the arguments. `types` has one letter for each: 's' for a string,
- * 'i' for an int64_t, 'b' for a blob (a pointer and a size_t). Returns NULL on failure.
+ * Prepares a statement and binds the arguments. `types` has one letter per argument: 's' for a
+ * string, 'i' for an int64_t, 'b' for a blob (a pointer and a size_t). Returns NULL on failure.
  */
 static sqlite3_stmt *db_prepare(struct img_db *db, const char *sql, const char *types, ...)
 {
@@ -104,7 +104,7 @@ static const char *column_text(sqlite3_stmt *stmt, int col)
 }
 
 /* Runs a statement that returns no rows, and frees it. */
-static int db_run(struct img_db *db, sqlite3_stmt *stmt, struct sw_error *err)
+static int run_statement(struct img_db *db, sqlite3_stmt *stmt, struct sw_error *err)
 {
 	int status = stmt != NULL ? sqlite3_step(stmt) : SQLITE_ERROR;
 	int rc = status == SQLITE_DONE || status == SQLITE_ROW ? 0 : db_fail(db, err);
@@ -148,9 +148,9 @@ static int query_one_image_id(struct img_db *db, sqlite3_stmt *stmt, char **ret,
 }
 
 /*
- * Sets whether commits wait for the disk. Commits of layers and build steps are not synced, because
- * their files could be lost in a power failure anyway. The commit of an image is synced, which
- * makes the earlier commits durable too.
+ * Sets whether commits wait for the disk. The commit that adds a layer or a build step does not
+ * wait, because the layer's files could be lost in a power failure anyway. The commit that adds an
+ * image does wait, which makes the earlier commits durable too.
  */
 static void set_synchronous(struct img_db *db, bool sync)
 {
@@ -161,7 +161,7 @@ static void set_synchronous(struct img_db *db, bool sync)
 static int commit_or_rollback(struct img_db *db, int rc, struct sw_error *err)
 {
 	if (rc == 0)
-		rc = db_exec(db, "COMMIT", err);
+		rc = exec_sql(db, "COMMIT", err);
 	if (rc < 0)
 		sqlite3_exec(db->conn, "ROLLBACK", NULL, NULL, NULL);
 	return rc;
@@ -189,9 +189,9 @@ int img_db_open(const char *path, struct img_db **ret, struct sw_error *err)
 		return rc;
 	}
 	sqlite3_busy_timeout(db->conn, 5000);
-	rc = db_exec(db, schema, err);
+	rc = exec_sql(db, schema, err);
 	if (rc == 0 && schema_version(db) != SCHEMA_VERSION) /* avoid a write on every open */
-		rc = db_exec(db, "PRAGMA user_version=1", err);
+		rc = exec_sql(db, "PRAGMA user_version=1", err);
 	if (rc < 0) {
 		img_db_close(db);
 		return rc;
@@ -240,20 +240,22 @@ static int64_t query_number(sqlite3_stmt *stmt)
  * be incomplete. The table `life` holds the last boot ID, and the number of the last layer that was
  * synced.
  */
-static int drop_unsynced(struct img_db *db, const char *boot_id, struct sw_error *err)
+static int drop_incomplete_after_reboot(struct img_db *db, const char *boot_id,
+					struct sw_error *err)
 {
 	int rc;
 
 	if (query_number(db_prepare(db, "SELECT boot = ? FROM life", "s", boot_id)) == 1)
 		return 0;
-	rc = db_exec(db, "BEGIN IMMEDIATE", err);
+	rc = exec_sql(db, "BEGIN IMMEDIATE", err);
 	if (rc < 0)
 		return rc;
-	rc = db_exec(db, "DELETE FROM steps WHERE layer > (SELECT synced FROM life)", err);
+	rc = exec_sql(db, "DELETE FROM steps WHERE layer > (SELECT synced FROM life)", err);
 	if (rc == 0)
-		rc = db_exec(db, "DELETE FROM layers WHERE n IN (" SELECT_UNUSED_LAYERS ")", err);
+		rc = exec_sql(db, "DELETE FROM layers WHERE n IN (" SELECT_UNUSED_LAYERS ")", err);
 	if (rc == 0)
-		rc = db_run(db, db_prepare(db, "UPDATE life SET boot = ?", "s", boot_id), err);
+		rc = run_statement(db, db_prepare(db, "UPDATE life SET boot = ?", "s", boot_id),
+				   err);
 	return commit_or_rollback(db, rc, err);
 }
 
@@ -262,7 +264,7 @@ int64_t img_db_last_layer_number(struct img_db *db)
 	return query_number(db_prepare(db, "SELECT coalesce(max(n), 0) FROM layers", ""));
 }
 
-uint64_t img_db_layer_bytes(struct img_db *db)
+uint64_t img_db_total_layer_bytes(struct img_db *db)
 {
 	return (uint64_t)query_number(
 		db_prepare(db, "SELECT coalesce(sum(size), 0) FROM layers", ""));
@@ -271,7 +273,7 @@ uint64_t img_db_layer_bytes(struct img_db *db)
 int img_db_remove_leftovers(struct img_db *db, const char *layers_dir, const char *boot_id,
 			    struct sw_error *err)
 {
-	int rc = drop_unsynced(db, boot_id, err);
+	int rc = drop_incomplete_after_reboot(db, boot_id, err);
 	DIR *d = rc == 0 ? opendir(layers_dir) : NULL;
 
 	if (rc == 0 && d == NULL)
@@ -384,15 +386,17 @@ int img_db_load_image(struct img_db *db, const char *store_dir, const char *id,
 
 int img_db_set_name(struct img_db *db, const char *full_name, const char *id, struct sw_error *err)
 {
-	return db_run(db,
-		      db_prepare(db, "INSERT OR REPLACE INTO names(name, image) VALUES(?, ?)", "ss",
-				 full_name, id),
-		      err);
+	return run_statement(db,
+			     db_prepare(db,
+					"INSERT OR REPLACE INTO names(name, image) VALUES(?, ?)",
+					"ss", full_name, id),
+			     err);
 }
 
 int img_db_drop_name(struct img_db *db, const char *full_name, struct sw_error *err)
 {
-	return db_run(db, db_prepare(db, "DELETE FROM names WHERE name = ?", "s", full_name), err);
+	return run_statement(db, db_prepare(db, "DELETE FROM names WHERE name = ?", "s", full_name),
+			     err);
 }
 
 int img_db_count_other_tags(struct img_db *db, const char *id, const char *full_name, size_t *ret,
@@ -415,7 +419,7 @@ int img_db_count_other_tags(struct img_db *db, const char *id, const char *full_
 
 int img_db_drop_image(struct img_db *db, const char *id, struct sw_error *err)
 {
-	return db_run(db, db_prepare(db, "DELETE FROM images WHERE id = ?", "s", id), err);
+	return run_statement(db, db_prepare(db, "DELETE FROM images WHERE id = ?", "s", id), err);
 }
 
 int img_db_list_unused_layers(struct img_db *db, char ***ret_dir_names, char ***ret_diff_ids,
@@ -452,12 +456,12 @@ int img_db_add_layer(struct img_db *db, const char *store_dir, const char *diff_
 	int rc;
 
 	set_synchronous(db, false);
-	rc = db_exec(db, "BEGIN IMMEDIATE", err);
+	rc = exec_sql(db, "BEGIN IMMEDIATE", err);
 	if (rc == 0)
-		rc = db_run(db,
-			    db_prepare(db, "INSERT INTO layers(diff_id, size) VALUES(?, ?)", "si",
-				       diff_id, (int64_t)size),
-			    err);
+		rc = run_statement(db,
+				   db_prepare(db, "INSERT INTO layers(diff_id, size) VALUES(?, ?)",
+					      "si", diff_id, (int64_t)size),
+				   err);
 	if (rc == 0) {
 		sw_autofree char *tmp_split = sw_asprintf("%s.split", tmp_dir), *split_path = NULL;
 
@@ -497,10 +501,10 @@ int img_db_layer_info(struct img_db *db, const char *diff_id, char **ret_dir_nam
 
 int img_db_drop_layer(struct img_db *db, const char *dir_name, struct sw_error *err)
 {
-	return db_run(db,
-		      db_prepare(db, "DELETE FROM layers WHERE n = ?", "i",
-				 (int64_t)strtoll(dir_name, NULL, 36)),
-		      err);
+	return run_statement(db,
+			     db_prepare(db, "DELETE FROM layers WHERE n = ?", "i",
+					(int64_t)strtoll(dir_name, NULL, 36)),
+			     err);
 }
 
 int img_db_add_image(struct img_db *db, const char *id, const char *digest, const void *config,
@@ -508,39 +512,40 @@ int img_db_add_image(struct img_db *db, const char *id, const char *digest, cons
 		     char *const *diff_ids, char *const *names, int64_t last_synced_layer,
 		     struct sw_error *err)
 {
-	int rc = db_exec(db, "BEGIN IMMEDIATE", err);
+	int rc = exec_sql(db, "BEGIN IMMEDIATE", err);
 
 	if (rc < 0)
 		return rc;
-	rc = db_run(db,
-		    db_prepare(db,
-			       "INSERT INTO images(id, digest, config, manifest, added_ms)"
-			       " VALUES(?, ?, ?, ?, ?) ON CONFLICT(id) DO UPDATE SET"
-			       " digest = CASE excluded.digest WHEN '' THEN digest ELSE "
-			       "excluded.digest END,"
-			       " manifest = coalesce(excluded.manifest, manifest)",
-			       "ssbbi", id, digest, config, config_len, manifest, manifest_len,
-			       sw_wall_ms()),
-		    err);
+	rc = run_statement(db,
+			   db_prepare(db,
+				      "INSERT INTO images(id, digest, config, manifest, added_ms)"
+				      " VALUES(?, ?, ?, ?, ?) ON CONFLICT(id) DO UPDATE SET"
+				      " digest = CASE excluded.digest WHEN '' THEN digest ELSE "
+				      "excluded.digest END,"
+				      " manifest = coalesce(excluded.manifest, manifest)",
+				      "ssbbi", id, digest, config, config_len, manifest,
+				      manifest_len, sw_wall_ms()),
+			   err);
 	for (size_t i = 0; rc == 0 && diff_ids != NULL && diff_ids[i] != NULL; i++)
-		rc = db_run(db,
-			    db_prepare(db,
-				       "INSERT OR REPLACE INTO image_layers(image, pos, layer) "
-				       "VALUES(?, ?,"
-				       " (SELECT n FROM layers WHERE diff_id = ?))",
-				       "sis", id, (int64_t)i, diff_ids[i]),
-			    err);
+		rc = run_statement(
+			db,
+			db_prepare(db,
+				   "INSERT OR REPLACE INTO image_layers(image, pos, layer) "
+				   "VALUES(?, ?,"
+				   " (SELECT n FROM layers WHERE diff_id = ?))",
+				   "sis", id, (int64_t)i, diff_ids[i]),
+			err);
 	for (size_t i = 0; rc == 0 && names != NULL && names[i] != NULL; i++)
 		rc = img_db_set_name(db, names[i], id, err);
 	if (rc == 0)
-		rc = db_run(db,
-			    db_prepare(db, "UPDATE life SET synced = ?1 WHERE synced < ?1", "i",
-				       last_synced_layer),
-			    err);
+		rc = run_statement(db,
+				   db_prepare(db, "UPDATE life SET synced = ?1 WHERE synced < ?1",
+					      "i", last_synced_layer),
+				   err);
 	return commit_or_rollback(db, rc, err);
 }
 
-static char *column_blob(sqlite3_stmt *stmt, int col, size_t *ret_n)
+static char *copy_blob_column(sqlite3_stmt *stmt, int col, size_t *ret_n)
 {
 	size_t n = (size_t)sqlite3_column_bytes(stmt, col);
 	const void *p = sqlite3_column_blob(stmt, col);
@@ -561,8 +566,8 @@ int img_db_get_documents(struct img_db *db, const char *id, char **ret_config,
 	int rc = stmt != NULL ? sqlite3_step(stmt) : SQLITE_ERROR;
 
 	if (rc == SQLITE_ROW) {
-		*ret_config = column_blob(stmt, 0, ret_config_len);
-		*ret_manifest = column_blob(stmt, 1, ret_manifest_len);
+		*ret_config = copy_blob_column(stmt, 0, ret_config_len);
+		*ret_manifest = copy_blob_column(stmt, 1, ret_manifest_len);
 		rc = 0;
 	} else {
 		rc = rc == SQLITE_DONE ? sw_fail(err, SW_ENOTFOUND, "no such image: %.19s", id)
@@ -596,12 +601,12 @@ int img_db_find_step(struct img_db *db, const char *key, char **ret_diff_id, str
 	 * has to write to the database.
 	 */
 	if (rc == 0)
-		rc = db_run(db,
-			    db_prepare(db,
-				       "UPDATE steps SET used_ms = ?2 WHERE key = ?1"
-				       " AND used_ms < ?2 - 3600000",
-				       "si", key, sw_wall_ms()),
-			    err);
+		rc = run_statement(db,
+				   db_prepare(db,
+					      "UPDATE steps SET used_ms = ?2 WHERE key = ?1"
+					      " AND used_ms < ?2 - 3600000",
+					      "si", key, sw_wall_ms()),
+				   err);
 	return rc;
 }
 
@@ -610,12 +615,12 @@ int img_db_add_step(struct img_db *db, const char *key, const char *diff_id, str
 	int rc;
 
 	set_synchronous(db, false);
-	rc = db_run(db,
-		    db_prepare(db,
-			       "INSERT OR REPLACE INTO steps(key, layer, used_ms)"
-			       " VALUES(?1, (SELECT n FROM layers WHERE diff_id = ?2), ?3)",
-			       "ssi", key, diff_id != NULL ? diff_id : "", sw_wall_ms()),
-		    err);
+	rc = run_statement(db,
+			   db_prepare(db,
+				      "INSERT OR REPLACE INTO steps(key, layer, used_ms)"
+				      " VALUES(?1, (SELECT n FROM layers WHERE diff_id = ?2), ?3)",
+				      "ssi", key, diff_id != NULL ? diff_id : "", sw_wall_ms()),
+			   err);
 	set_synchronous(db, true);
 	return rc;
 }
@@ -624,11 +629,11 @@ int img_db_prune_steps(struct img_db *db, int64_t before_ms, uint64_t keep_bytes
 		       struct sw_error *err)
 {
 	int changes_before = sqlite3_total_changes(db->conn);
-	int rc = db_run(db, db_prepare(db, "DELETE FROM steps WHERE used_ms < ?", "i", before_ms),
-			err);
+	int rc = run_statement(
+		db, db_prepare(db, "DELETE FROM steps WHERE used_ms < ?", "i", before_ms), err);
 
 	if (rc == 0)
-		rc = db_run(
+		rc = run_statement(
 			db,
 			db_prepare(
 				db,
@@ -641,9 +646,12 @@ int img_db_prune_steps(struct img_db *db, int64_t before_ms, uint64_t keep_bytes
 	return rc;
 }
 
-int img_db_mark_local(struct img_db *db, const char *id, struct sw_error *err)
+/* ---- miscellaneous ---- */
+
+int img_db_mark_built_or_loaded(struct img_db *db, const char *id, struct sw_error *err)
 {
-	return db_run(db, db_prepare(db, "UPDATE images SET local = 1 WHERE id = ?", "s", id), err);
+	return run_statement(
+		db, db_prepare(db, "UPDATE images SET local = 1 WHERE id = ?", "s", id), err);
 }
 
 int img_db_find_by_digest(struct img_db *db, const char *digest, char **ret_id,

@@ -24,7 +24,7 @@ int img_db_remove_leftovers(struct img_db *db, const char *layers_dir, const cha
  */
 int64_t img_db_last_layer_number(struct img_db *db);
 /** Returns the total uncompressed size of all layers. */
-uint64_t img_db_layer_bytes(struct img_db *db);
+uint64_t img_db_total_layer_bytes(struct img_db *db);
 
 int img_db_find_by_name(struct img_db *db, const char *full_name, char **ret_id,
 			struct sw_error *err);
@@ -61,11 +61,12 @@ int img_db_add_image(struct img_db *db, const char *id, const char *digest, cons
 int img_db_get_documents(struct img_db *db, const char *id, char **ret_config,
 			 size_t *ret_config_len, char **ret_manifest, size_t *ret_manifest_len,
 			 struct sw_error *err);
+/* The next three functions manage the build cache, which maps a Dockerfile step to its layer. */
 int img_db_find_step(struct img_db *db, const char *key, char **ret_diff_id, struct sw_error *err);
 int img_db_add_step(struct img_db *db, const char *key, const char *diff_id, struct sw_error *err);
 int img_db_prune_steps(struct img_db *db, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
 		       struct sw_error *err);
 /** Records that the image was built or loaded on a node, rather than pulled from a registry. */
-int img_db_mark_local(struct img_db *db, const char *id, struct sw_error *err);
+int img_db_mark_built_or_loaded(struct img_db *db, const char *id, struct sw_error *err);
 int img_db_find_by_digest(struct img_db *db, const char *digest, char **ret_id,
 			  struct sw_error *err);

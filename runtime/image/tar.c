@@ -66,7 +66,7 @@ static void add_pax_number(struct sw_buf *pax, const char *key, uint64_t value)
 		       (size_t)snprintf(text, sizeof text, "%llu", (unsigned long long)value));
 }
 
-static void build_pax(const struct img_tar_entry *e, const char *path, struct sw_buf *pax)
+static void build_pax_records(const struct img_tar_entry *e, const char *path, struct sw_buf *pax)
 {
 	if (e->gid > OCTAL_MAX(7))
 		add_pax_number(pax, "gid", e->gid);
@@ -85,7 +85,7 @@ static void build_pax(const struct img_tar_entry *e, const char *path, struct sw
 	}
 }
 
-static int write_header(struct img_tar *t, const struct img_tar_entry *e, const char *path,
+static int write_header(struct img_tar_writer *t, const struct img_tar_entry *e, const char *path,
 			char type, uint64_t size, struct sw_error *err)
 {
 	char header[BLOCK_BYTES] = {0};
@@ -113,15 +113,16 @@ static int write_header(struct img_tar *t, const struct img_tar_entry *e, const 
 	return t->sink(t->ctx, header, BLOCK_BYTES, err);
 }
 
-static int write_padding(struct img_tar *t, size_t n, struct sw_error *err)
+static int write_padding(struct img_tar_writer *t, size_t data_len, struct sw_error *err)
 {
 	static const char zero[BLOCK_BYTES];
-	size_t padding = (BLOCK_BYTES - n % BLOCK_BYTES) % BLOCK_BYTES;
+	size_t padding = (BLOCK_BYTES - data_len % BLOCK_BYTES) % BLOCK_BYTES;
 
 	return padding > 0 ? t->sink(t->ctx, zero, padding, err) : 0;
 }
 
-static int write_pax(struct img_tar *t, const struct sw_buf *pax, struct sw_error *err)
+static int write_pax_header(struct img_tar_writer *t, const struct sw_buf *pax,
+			    struct sw_error *err)
 {
 	const struct img_tar_entry e = {.path = "PaxHeaders.0", .mode = 0644};
 	int rc = write_header(t, &e, e.path, PAX_TYPE, pax->len, err);
@@ -131,18 +132,19 @@ static int write_pax(struct img_tar *t, const struct sw_buf *pax, struct sw_erro
 	return rc == 0 ? write_padding(t, pax->len, err) : rc;
 }
 
-int img_tar_begin_entry(struct img_tar *t, const struct img_tar_entry *e, struct sw_error *err)
+int img_tar_begin_entry(struct img_tar_writer *t, const struct img_tar_entry *e,
+			struct sw_error *err)
 {
 	struct sw_buf pax = SW_BUF_INIT(PAX_MAX_BYTES);
 	sw_autofree char *path = sw_asprintf("%s%s", e->path, e->type == DIRTYPE ? "/" : "");
 	int rc = 0;
 
-	build_pax(e, path, &pax);
+	build_pax_records(e, path, &pax);
 	if (pax.overflow)
 		rc = sw_fail(err, SW_ETOOBIG, "the extended attributes of %s are too large",
 			     e->path);
 	if (rc == 0 && pax.len > 0)
-		rc = write_pax(t, &pax, err);
+		rc = write_pax_header(t, &pax, err);
 	if (rc == 0)
 		rc = write_header(t, e, path, e->type, e->type == REGTYPE ? e->size : 0, err);
 	sw_buf_fini(&pax);
@@ -151,7 +153,7 @@ int img_tar_begin_entry(struct img_tar *t, const struct img_tar_entry *e, struct
 	return rc;
 }
 
-int img_tar_write_data(struct img_tar *t, const void *p, size_t n, struct sw_error *err)
+int img_tar_write_data(struct img_tar_writer *t, const void *p, size_t n, struct sw_error *err)
 {
 	static const char zero[BLOCK_BYTES];
 	int rc;
@@ -165,7 +167,7 @@ int img_tar_write_data(struct img_tar *t, const void *p, size_t n, struct sw_err
 	return rc;
 }
 
-int img_tar_end(struct img_tar *t, struct sw_error *err)
+int img_tar_end(struct img_tar_writer *t, struct sw_error *err)
 {
 	static const char zero[2 * BLOCK_BYTES];
 

@@ -26,7 +26,7 @@ struct img_tar_entry {
 	mode_t mode;
 	uid_t uid;
 	gid_t gid;
-	int64_t mtime;      /* seconds */
+	int64_t mtime;      /* seconds since 1970 */
 	uint64_t size;      /* regular files only; pass the content to img_tar_write_data */
 	const char *target; /* where a link points; NULL for other types */
 	unsigned major, minor;
@@ -34,8 +34,8 @@ struct img_tar_entry {
 	size_t n_xattrs;
 };
 
-/** The writer. Set `sink` and `ctx`, and zero the rest. */
-struct img_tar {
+/** To initialize a writer, set `sink` and `ctx`, and zero the rest. */
+struct img_tar_writer {
 	img_sink sink;
 	void *ctx;
 	uint64_t remaining; /* bytes of the current entry's content not yet written */
@@ -43,10 +43,10 @@ struct img_tar {
 };
 
 /** Writes an entry's header. */
-int img_tar_begin_entry(struct img_tar *t, const struct img_tar_entry *e,
+int img_tar_begin_entry(struct img_tar_writer *t, const struct img_tar_entry *e,
 			struct sw_error *err) SW_MUST_CHECK;
 /** Writes the next bytes of the current entry's content. */
-int img_tar_write_data(struct img_tar *t, const void *p, size_t n,
+int img_tar_write_data(struct img_tar_writer *t, const void *p, size_t n,
 		       struct sw_error *err) SW_MUST_CHECK;
 /** Writes the end-of-archive marker. */
-int img_tar_end(struct img_tar *t, struct sw_error *err) SW_MUST_CHECK;
+int img_tar_end(struct img_tar_writer *t, struct sw_error *err) SW_MUST_CHECK;

@@ -19,7 +19,7 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 
-/* No write should take as long as STALL_TIMEOUT_MS, even on a busy disk. */
+/* STALL_TIMEOUT_MS is far longer than any write should take, even on a busy disk. */
 enum { STALL_TIMEOUT_MS = 120000, SOCKET_BUFFER_BYTES = 1 << 20 };
 
 struct img_unpack {
@@ -115,7 +115,7 @@ static int send_all(const struct img_unpack *u, const char *p, size_t n, struct 
 	return 0;
 }
 
-static int child_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int decompressed_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	struct img_unpack *u = ctx;
 
@@ -149,13 +149,13 @@ static int start_child(struct img_unpack *u, const char *dir, enum tar_mode mode
 	char mode_text[4], max_bytes_text[24], max_entries_text[24];
 	char *argv[] = {program,        (char *)"unpack", mode_text,
 			max_bytes_text, max_entries_text, NULL};
-	int fds[2], size = SOCKET_BUFFER_BYTES, rc;
+	int fds[2], buffer_size = SOCKET_BUFFER_BYTES, rc;
 
 	if (dir_fd < 0)
 		return sw_fail_sys(err, errno, "open %s", dir);
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) < 0)
 		return sw_fail_sys(err, errno, "create a socket pair for %s", TAR_PROGRAM);
-	setsockopt(fds[0], SOL_SOCKET, SO_SNDBUF, &size, sizeof size);
+	setsockopt(fds[0], SOL_SOCKET, SO_SNDBUF, &buffer_size, sizeof buffer_size);
 	snprintf(mode_text, sizeof mode_text, "%u", (unsigned)mode % TAR_MODE_COUNT);
 	snprintf(max_bytes_text, sizeof max_bytes_text, "%llu",
 		 (unsigned long long)u->limits.max_bytes);
@@ -193,7 +193,7 @@ int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limit
 	}
 	u->compressed_hash = sw_sha256_new();
 	u->decompressed_hash = sw_sha256_new();
-	u->decompressor = img_inflate_new(child_sink, u);
+	u->decompressor = img_inflate_new(decompressed_sink, u);
 	*ret = u;
 	return 0;
 }
@@ -207,20 +207,20 @@ int img_unpack_add(struct img_unpack *u, const void *p, size_t n, struct sw_erro
 	return img_inflate_add(u->decompressor, p, n, err);
 }
 
-static void unpack_destroy(struct img_unpack *u, bool kill_child, struct img_unpack_result *result)
+static void finish_and_free(struct img_unpack *u, bool kill_child, struct img_unpack_result *result)
 {
-	uint8_t compressed[SW_SHA256_SIZE], decompressed[SW_SHA256_SIZE];
+	uint8_t compressed_digest[SW_SHA256_SIZE], decompressed_digest[SW_SHA256_SIZE];
 	char hex[SW_SHA256_HEX_SIZE];
 
-	sw_sha256_end(u->compressed_hash, compressed);
-	sw_sha256_end(u->decompressed_hash, decompressed);
+	sw_sha256_end(u->compressed_hash, compressed_digest);
+	sw_sha256_end(u->decompressed_hash, decompressed_digest);
 	if (img_inflate_is_uncompressed(u->decompressor))
-		memcpy(compressed, decompressed, sizeof compressed);
+		memcpy(compressed_digest, decompressed_digest, sizeof compressed_digest);
 	if (result != NULL) {
 		snprintf(result->digest, sizeof result->digest, "sha256:%s",
-			 sw_hex(compressed, SW_SHA256_SIZE, hex));
+			 sw_hex(compressed_digest, SW_SHA256_SIZE, hex));
 		snprintf(result->diff_id, sizeof result->diff_id, "sha256:%s",
-			 sw_hex(decompressed, SW_SHA256_SIZE, hex));
+			 sw_hex(decompressed_digest, SW_SHA256_SIZE, hex));
 		result->compressed_size = u->compressed_bytes;
 		result->size = u->decompressed_bytes;
 	}
@@ -253,7 +253,7 @@ int img_unpack_end(struct img_unpack *u, struct img_unpack_result *ret, struct s
 	}
 	if (rc == 0 && u->split != NULL)
 		rc = img_split_end(take_ptr(&u->split), err);
-	unpack_destroy(u, rc < 0, &result);
+	finish_and_free(u, rc < 0, &result);
 	if (rc == 0)
 		*ret = result;
 	return rc;
@@ -262,19 +262,19 @@ int img_unpack_end(struct img_unpack *u, struct img_unpack_result *ret, struct s
 void img_unpack_abort(struct img_unpack *u)
 {
 	if (u != NULL)
-		unpack_destroy(u, true, NULL);
+		finish_and_free(u, true, NULL);
 }
 
 int img_unpack_fd(int fd, const char *dir, enum tar_mode mode, const struct tar_limits *limits,
 		  struct img_unpack_result *ret, struct sw_error *err)
 {
-	enum { BLOCK_BYTES = 128 << 10 };
-	sw_autofree char *block = sw_alloc(BLOCK_BYTES);
+	enum { CHUNK_BYTES = 128 << 10 };
+	sw_autofree char *chunk = sw_alloc(CHUNK_BYTES);
 	struct img_unpack *u;
 	int rc = img_unpack_start(dir, mode, limits, &u, err);
 
 	while (rc == 0) {
-		ssize_t n_read = read(fd, block, BLOCK_BYTES);
+		ssize_t n_read = read(fd, chunk, CHUNK_BYTES);
 
 		if (n_read < 0 && errno == EINTR)
 			continue;
@@ -283,7 +283,7 @@ int img_unpack_fd(int fd, const char *dir, enum tar_mode mode, const struct tar_
 		if (n_read < 0)
 			rc = sw_fail_sys(err, errno, "read the archive");
 		else
-			rc = img_unpack_add(u, block, (size_t)n_read, err);
+			rc = img_unpack_add(u, chunk, (size_t)n_read, err);
 		if (rc < 0)
 			img_unpack_abort(u);
 	}

@@ -24,9 +24,9 @@ struct img_unpack_result {
 struct img_unpack;
 
 /**
- * Starts unpacking into `dir`, which must exist and be empty. `limits` may be NULL. For a layer,
- * the information needed to rebuild the archive is saved in the file "<dir>.split" (see
- * runtime/image/split.h). These functions block, so call them on a worker thread.
+ * Starts unpacking into `dir`, which must exist and be empty. `limits` may be NULL. If `mode` is
+ * TAR_LAYER, the information needed to rebuild the archive is saved in the file "<dir>.split" (see
+ * runtime/image/split.h). All the functions in this file block, so call them on a worker thread.
  */
 int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limits *limits,
 		     struct img_unpack **ret, struct sw_error *err) SW_MUST_CHECK;

@@ -14,15 +14,15 @@ enum {
 	TIMESTAMP_LEN = 30,
 	LINE_MAX_LEN = 16384 + 64,
 	FILES_MAX = 1000,
-	READ_BUDGET_BYTES =
-		512 << 10,      /* read limit per call, because callers run on an event loop */
+	/* the most that one call to log_reader_next reads, so as not to stall the event loop */
+	READ_BUDGET_BYTES = 512 << 10,
 	CHUNK_BYTES = 64 << 10, /* more than twice the longest line */
 };
 
 /*
- * The reader first searches for the starting point, from the newest file to the oldest: it uses
- * binary search for the option `since_ns`, and counts lines backwards for the option `tail`. Then
- * it reads forwards from that point.
+ * The reader first searches for the starting point, going from the newest file to the oldest. It
+ * finds the time `options.since_ns` by binary search, and the last `options.tail` lines by counting
+ * backwards. Then it reads forwards from that point.
  */
 struct log_reader {
 	char *path;
@@ -30,7 +30,7 @@ struct log_reader {
 	int fd; /* -1 if the next file must be opened */
 	ino_t inode;
 	off_t read_offset;
-	size_t budget; /* bytes that this call may still read */
+	size_t budget_bytes; /* how much more the current call to log_reader_next may read */
 	/* searching for the start */
 	bool searching;
 	bool search_ends_here; /* no older file needs to be searched */
@@ -80,8 +80,8 @@ static char *log_file_path(const char *path, int i)
 	return i == 0 ? sw_strdup(path) : sw_asprintf("%s.%d", path, i);
 }
 
-/* Returns the index of the file with this inode, or -1. Inode 0 means the oldest file. */
-static int file_index(const char *path, ino_t inode)
+/* Returns the index of the file with this inode, or -1. Pass 0 to find the oldest file. */
+static int find_file_index(const char *path, ino_t inode)
 {
 	int oldest = -1;
 
@@ -126,9 +126,9 @@ static ssize_t read_at(struct log_reader *r, char *buf, size_t n, off_t offset)
 	do
 		n_read = pread(r->fd, buf, n, offset);
 	while (n_read < 0 && errno == EINTR);
-	r->budget -= n_read > 0 && (size_t)n_read < r->budget ? (size_t)n_read
-		     : n_read > 0                             ? r->budget
-							      : 0;
+	r->budget_bytes -= n_read > 0 && (size_t)n_read < r->budget_bytes ? (size_t)n_read
+			   : n_read > 0                                   ? r->budget_bytes
+									  : 0;
 	return n_read;
 }
 
@@ -180,7 +180,7 @@ static off_t find_since_offset(struct log_reader *r, char *chunk, off_t end)
  */
 static bool find_tail_start(struct log_reader *r, char *chunk)
 {
-	while (r->budget > 0 && r->read_offset > r->min_offset) {
+	while (r->budget_bytes > 0 && r->read_offset > r->min_offset) {
 		off_t offset = r->read_offset - r->min_offset > CHUNK_BYTES
 				       ? r->read_offset - CHUNK_BYTES
 				       : r->min_offset;
@@ -210,7 +210,7 @@ static void begin_search(struct log_reader *r, char *chunk, off_t end)
 	r->read_offset = end;
 }
 
-static bool open_newest(struct log_reader *r, char *chunk)
+static bool begin_search_in_newest_file(struct log_reader *r, char *chunk)
 {
 	struct stat st;
 
@@ -231,23 +231,23 @@ static int search_for_start(struct log_reader *r)
 {
 	sw_autofree char *chunk = sw_alloc(CHUNK_BYTES);
 
-	if (r->fd < 0 && !open_newest(r, chunk))
+	if (r->fd < 0 && !begin_search_in_newest_file(r, chunk))
 		return LOG_END;
 	for (;;) {
 		struct stat st;
 
 		if (r->options.tail >= 0 && find_tail_start(r, chunk))
 			break;
-		if (r->budget == 0)
+		if (r->budget_bytes == 0)
 			return LOG_AGAIN;
 		r->read_offset = r->min_offset;
-		if (r->search_ends_here || !open_file(r, file_index(r->path, r->inode) + 1))
+		if (r->search_ends_here || !open_file(r, find_file_index(r->path, r->inode) + 1))
 			break;
 		begin_search(r, chunk, fstat(r->fd, &st) == 0 ? st.st_size : 0);
 	}
 	r->searching = false;
 	/* If the search ran out of older files, start at the beginning of the oldest. */
-	if (r->fd < 0 && !open_file(r, file_index(r->path, 0)))
+	if (r->fd < 0 && !open_file(r, find_file_index(r->path, 0)))
 		return LOG_END;
 	return LOG_RECORD;
 }
@@ -257,17 +257,17 @@ static int search_for_start(struct log_reader *r)
 /* Opens the next newer file. Returns false if there is none. */
 static bool open_next_file(struct log_reader *r)
 {
-	int i = file_index(r->path, r->inode);
+	int i = find_file_index(r->path, r->inode);
 
 	/*
-	 * Without `follow`, reading stops in the file `end_inode`, or at once if that file has been
-	 * deleted.
+	 * Without `follow`, the file with `end_inode` is the last one to be read. If that file has
+	 * been deleted, reading stops now.
 	 */
 	if (i == 0 || (!r->options.follow &&
-		       (r->inode == r->end_inode || file_index(r->path, r->end_inode) < 0)))
+		       (r->inode == r->end_inode || find_file_index(r->path, r->end_inode) < 0)))
 		return false;
 	/* If rotation deleted the file being read, continue with the oldest remaining one. */
-	return open_file(r, i > 0 ? i - 1 : file_index(r->path, 0));
+	return open_file(r, i > 0 ? i - 1 : find_file_index(r->path, 0));
 }
 
 /* Returns how many bytes the next read may add to the buffer. */
@@ -301,7 +301,7 @@ static int next_line(struct log_reader *r, const char **ret, size_t *ret_n, stru
 			r->unread_len -= len + (end != NULL);
 			return LOG_RECORD;
 		}
-		if (r->budget == 0)
+		if (r->budget_bytes == 0)
 			return LOG_AGAIN;
 		memmove(r->buf, r->buf + r->unread_offset, r->unread_len);
 		r->unread_offset = 0;
@@ -321,7 +321,7 @@ int log_reader_next(struct log_reader *r, struct log_record *ret, struct sw_erro
 	size_t n = 0;
 	int rc;
 
-	r->budget = READ_BUDGET_BYTES;
+	r->budget_bytes = READ_BUDGET_BYTES;
 	if (r->searching && (rc = search_for_start(r)) != LOG_RECORD)
 		return rc;
 	while ((rc = next_line(r, &line, &n, err)) == LOG_RECORD)

@@ -28,7 +28,8 @@ struct log_options {
 struct log_reader;
 
 /**
- * `path` is the current log file (see rt_log_path). A log that does not exist yet counts as empty.
+ * Creates a reader. `path` is the log's current file, not a rotated one. A log that does not exist
+ * yet counts as empty.
  */
 struct log_reader *log_reader_open(const char *path, const struct log_options *options);
 void log_reader_close(struct log_reader *r);
@@ -43,7 +44,7 @@ enum log_result {
 int log_reader_next(struct log_reader *r, struct log_record *ret, struct sw_error *err);
 
 /**
- * Parses one line of the file, without its newline. Returns false if it is malformed. Does no
- * I/O.
+ * Parses one line of a log file, without its newline. Returns false if the line is malformed. Does
+ * no I/O.
  */
 bool log_parse_line(const char *line, size_t n, struct log_record *ret);

@@ -10,9 +10,10 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-enum { ENLARGED_PIPE_SIZE = 1 << 20 };
+enum { ENLARGED_PIPE_BYTES = 1 << 20 };
 
-int attach_listen(struct attach *a, const char *dir)
+/* Binds to a relative path, since the absolute one may be too long for a socket address. */
+int attach_listen(struct attach_server *a, const char *dir)
 {
 	struct sockaddr_un addr = {.sun_family = AF_UNIX, .sun_path = ATTACH_SOCKET};
 
@@ -23,7 +24,7 @@ int attach_listen(struct attach *a, const char *dir)
 	return bind(a->socket, (struct sockaddr *)&addr, sizeof addr) < 0 ? -1 : chdir("/");
 }
 
-static void drop_client(struct attach *a, int i)
+static void drop_client(struct attach_server *a, int i)
 {
 	close(a->pipes[i][0]);
 	close(a->pipes[i][1]);
@@ -32,14 +33,14 @@ static void drop_client(struct attach *a, int i)
 }
 
 /* Even when no events are requested, poll reports an error for a pipe whose reader is gone. */
-static void drop_disconnected_clients(struct attach *a)
+static void drop_disconnected_clients(struct attach_server *a)
 {
 	for (int i = a->n_clients; i-- > 0;)
 		if (poll(&(struct pollfd){.fd = a->pipes[i][0]}, 1, 0) > 0)
 			drop_client(a, i);
 }
 
-void attach_accept(struct attach *a)
+void attach_accept(struct attach_server *a)
 {
 	int pipes[2];
 	char request;
@@ -68,7 +69,7 @@ void attach_accept(struct attach *a)
 		close(ATTACH_INPUT_FD);
 }
 
-int attach_find_full_pipe(const struct attach *a)
+int attach_find_full_pipe(const struct attach_server *a)
 {
 	for (int i = 0; i < a->n_clients; i++)
 		for (int stream = 0; stream < 2; stream++)
@@ -78,14 +79,14 @@ int attach_find_full_pipe(const struct attach *a)
 	return -1;
 }
 
-void attach_enlarge_pipes(const struct attach *a)
+void attach_enlarge_pipes(const struct attach_server *a)
 {
 	for (int i = 0; i < a->n_clients; i++)
 		for (int stream = 0; stream < 2; stream++)
-			fcntl(a->pipes[i][stream], F_SETPIPE_SZ, ENLARGED_PIPE_SIZE);
+			fcntl(a->pipes[i][stream], F_SETPIPE_SZ, ENLARGED_PIPE_BYTES);
 }
 
-void attach_write(struct attach *a, bool is_stderr, const char *p, size_t n)
+void attach_write(struct attach_server *a, bool is_stderr, const char *p, size_t n)
 {
 	for (int i = a->n_clients; i-- > 0;)
 		if (write(a->pipes[i][is_stderr], p, n) != (ssize_t)n)

@@ -1,20 +1,20 @@
 /**
  * The protocol between the agent and the shim (a container's parent process) for attaching a client
- * to the container's input and output. The agent does not wait for a reply.
+ * to the container's input and output.
  *
  * To attach to the input, the agent uses pidfd_getfd to copy the shim's descriptor ATTACH_INPUT_FD
  * (a pipe or the terminal). To attach to the output, it sends a one-byte datagram to ATTACH_SOCKET
  * in the container's folder. The datagram carries the write ends of two non-blocking pipes, for
- * stdout and stderr.
+ * stdout and stderr. The shim sends no reply.
  */
 #pragma once
 
 #define ATTACH_SOCKET "attach.sock"
 
-enum { ATTACH_INPUT_FD = 63 }; /* above all of the shim's other descriptors */
+enum { ATTACH_INPUT_FD = 63 }; /* higher than any other descriptor of the shim */
 
 /* Values of the datagram's single byte. */
 enum {
 	ATTACH_KEEP_INPUT = 'k',  /* the input stays open for later clients */
-	ATTACH_CLOSE_INPUT = 'c', /* the input ends when the agent closes its copy */
+	ATTACH_CLOSE_INPUT = 'c', /* the input ends when the agent closes its descriptor */
 };

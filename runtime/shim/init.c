@@ -19,24 +19,24 @@ static int report_exec_error(const char *name, const char *reason)
 
 int init_main(char **argv)
 {
-	sigset_t all, none;
+	sigset_t all_signals, no_signals;
 	pid_t child;
 
-	sigfillset(&all);
-	sigemptyset(&none);
-	sigprocmask(SIG_BLOCK, &all, NULL);
+	sigfillset(&all_signals);
+	sigemptyset(&no_signals);
+	sigprocmask(SIG_BLOCK, &all_signals, NULL);
 	child = fork();
 	if (child < 0)
 		return report_exec_error(argv[0], strerror(errno));
 	if (child == 0) {
 		setpgid(0, 0);
 		tcsetpgrp(0, getpid());
-		sigprocmask(SIG_SETMASK, &none, NULL);
+		sigprocmask(SIG_SETMASK, &no_signals, NULL);
 		execvp(argv[0], argv);
 		_exit(report_exec_error(argv[0], strerror(errno)));
 	}
 	for (;;) {
-		int sig = sigwaitinfo(&all, NULL), status;
+		int sig = sigwaitinfo(&all_signals, NULL), status;
 		pid_t pid;
 
 		if (sig > 0 && sig != SIGCHLD)

@@ -45,7 +45,7 @@ static void rotate(struct logfile *l)
 
 /*
  * Writes the buffered line. `tag` is 'F' for a full line, or 'P' for a partial one. If the disk is
- * full, lines are lost, but the container is never stopped.
+ * full, lines are lost, but the container keeps running.
  */
 static void write_line(struct logfile *l, struct stream *s, char tag)
 {

@@ -6,7 +6,7 @@
  * and runs the OCI runtime to create the container. It then copies the container's output to the
  * log, and finally writes the container's exit status to the file "exit".
  *
- *	swarm-shim run KEY=VALUE…    fd 3: one line back to the agent, "ok PID" or "err REASON"
+ *	swarm-shim run KEY=VALUE…    fd 3: the reply to the agent, "ok PID" or "err REASON"
  *	                             fd 4: a lock that is held until the shim exits
  *	swarm-shim init -- COMMAND…  runs as PID 1 in a container started with --init
  *
@@ -46,7 +46,7 @@ enum {
 	REPLY_FD = 3,
 	LOCK_FD = 4,
 	DRAIN_MS = 200,      /* how long to wait for more output after the container exits */
-	LATE_READS_MAX = 64, /* reads allowed after that time, for output that is already there */
+	LATE_READS_MAX = 64, /* reads allowed after DRAIN_MS, to collect buffered output */
 	RUNTIME_OUTPUT_MAX_BYTES = 2000
 };
 
@@ -56,10 +56,10 @@ struct shim {
 	/* whether to stay in the host's mount namespace, so that mounts can propagate */
 	bool shared_mounts;
 	bool tty, open_stdin, attachable;
-	struct attach attach;
+	struct attach_server attach;
 	int console_listener; /* the socket on which the runtime sends the terminal, or -1 */
 	struct logfile log;
-	struct stream out, err;
+	struct stream out, err; /* the container's stdout and stderr */
 	int signal_fd;
 	pid_t create_pid;    /* the runtime's "create" process, or 0 once it has exited */
 	pid_t container_pid; /* 0 until created */
@@ -67,8 +67,8 @@ struct shim {
 	int wait_status; /* of the container, as returned by waitpid */
 	/* after the container has exited: the monotonic time at which to stop waiting for output */
 	long long drain_deadline_ms;
-	char runtime_output
-		[RUNTIME_OUTPUT_MAX_BYTES]; /* what the runtime printed during "create" */
+	/* what the runtime printed during "create" */
+	char runtime_output[RUNTIME_OUTPUT_MAX_BYTES];
 	size_t runtime_output_len;
 };
 
@@ -186,7 +186,7 @@ static void parse_arguments(struct shim *s, char **argv)
  * Unmounts the network namespaces of all other containers from the shim's mount namespace. The
  * runtime copies and reads the mount table several times, so without this, each running container
  * would slow down the start of the next. This works only if the folder that contains `path` is a
- * mount point (ns_isolate_folder makes it one).
+ * mount point (the agent normally makes it one).
  */
 static int unmount_other_netns(const char *path)
 {
@@ -331,7 +331,7 @@ static int exit_code(int wait_status)
 	return WIFEXITED(wait_status) ? WEXITSTATUS(wait_status) : 128 + WTERMSIG(wait_status);
 }
 
-static int read_pid(const struct shim *s)
+static int read_container_pid(const struct shim *s)
 {
 	char path[PATH_BUF_SIZE], buf[32] = {0};
 	int fd;
@@ -355,7 +355,7 @@ static void drain_runtime_output(struct shim *s)
 	}
 }
 
-/* Reports the result of "create" to the agent. Returns false if it failed. */
+/* Reports the result of "create" to the agent. Returns false if "create" failed. */
 static bool handle_create_exit(struct shim *s, int status)
 {
 	char text[32];
@@ -363,7 +363,7 @@ static bool handle_create_exit(struct shim *s, int status)
 
 	drain_runtime_output(s);
 	s->create_pid = 0;
-	pid = WIFEXITED(status) && WEXITSTATUS(status) == 0 ? read_pid(s) : 0;
+	pid = WIFEXITED(status) && WEXITSTATUS(status) == 0 ? read_container_pid(s) : 0;
 	if (pid <= 0) {
 		if (s->runtime_output_len == 0)
 			s->runtime_output_len =
@@ -405,9 +405,9 @@ static bool reap_children(struct shim *s)
 }
 
 /*
- * A grandchild may hold the pipes open forever, so after the container exits, the shim waits at
- * most DRAIN_MS for more output. On a busy host, output may still be unread by then; up to
- * LATE_READS_MAX more reads collect it.
+ * Copies output until the container has exited. Another process may hold the pipes open forever, so
+ * the shim then waits at most DRAIN_MS for more output. On a busy host, some output may still be
+ * unread at that point; up to LATE_READS_MAX more reads collect it.
  */
 static void event_loop(struct shim *s)
 {

@@ -23,7 +23,7 @@ struct stream {           /* the container's standard output or standard error *
 struct logfile {
 	const char *path; /* if NULL, all output is discarded */
 	int fd;
-	long long size, max_size; /* of the current file, in bytes */
+	long long size, max_size; /* the current file's size and size limit, in bytes */
 	int max_files;            /* how many files to keep, including the current one */
 };
 
@@ -50,24 +50,24 @@ int console_receive(int listener);
 
 enum { ATTACH_CLIENTS_MAX = 16 };
 
-struct attach {
+struct attach_server {
 	int socket; /* -1 if attaching is disabled */
 	int n_clients;
-	int pipes[ATTACH_CLIENTS_MAX][2]; /* for standard output and error */
+	int pipes[ATTACH_CLIENTS_MAX][2]; /* each client's pipes for stdout and stderr */
 };
 
 /** Opens the socket in `dir`. Returns -1 and sets errno on failure. */
-int attach_listen(struct attach *a, const char *dir);
+int attach_listen(struct attach_server *a, const char *dir);
 /** Receives a new client's pipes on a->socket. */
-void attach_accept(struct attach *a);
+void attach_accept(struct attach_server *a);
 /**
  * Returns the descriptor of a pipe with no room for PIPE_BUF more bytes, or -1 if all have room.
  */
-int attach_find_full_pipe(const struct attach *a);
+int attach_find_full_pipe(const struct attach_server *a);
 /** Enlarges the clients' pipes to hold the remaining output of a container that has exited. */
-void attach_enlarge_pipes(const struct attach *a);
+void attach_enlarge_pipes(const struct attach_server *a);
 /** Writes to all clients, and drops those that don't accept the data. */
-void attach_write(struct attach *a, bool is_stderr, const char *p, size_t n);
+void attach_write(struct attach_server *a, bool is_stderr, const char *p, size_t n);
 
 /* ---- init.c: PID 1 in a container started with --init ---- */
 

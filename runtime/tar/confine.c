@@ -3,8 +3,8 @@
  * over this process through a malicious archive can only read and write files inside one folder.
  *
  * Two of the capabilities that the process needs could allow an escape. CAP_SYS_ADMIN is needed to
- * mark a folder as opaque for overlayfs; to make it safe, the filter blocks the system calls for
- * mounting, entering namespaces and tracing. CAP_MKNOD could be used to create a device node for
+ * mark a folder as opaque for overlayfs; to prevent its abuse, the filter blocks the system calls
+ * for mounting, entering namespaces and tracing. CAP_MKNOD could be used to create a device node for
  * the host's disk, so a layer's folder is mounted with "nodev".
  */
 #include "runtime/tar/tar.h"
@@ -141,8 +141,8 @@ static int allow_non_executable_memory(scmp_filter_ctx filter)
 }
 
 /*
- * Calls that are not listed fail with ENOSYS, as on an older kernel, so that the C library falls
- * back to older calls.
+ * System calls that are not allowed fail with ENOSYS, as on an older kernel, so that the C library
+ * falls back to older ones.
  */
 static int install_seccomp_filter(struct sw_error *err)
 {

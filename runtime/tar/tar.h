@@ -9,8 +9,8 @@
  * "unpack" is for image layers and archives. The other commands copy files out of a container or
  * into it (see copy.c).
  *
- * swarm-tar is a separate program rather than a fork, because the forked child of a multi-threaded
- * process can deadlock on a C library lock that another thread was holding.
+ * swarm-tar is a separate program because a plain fork() would be unsafe: the child of a
+ * multi-threaded process can deadlock on a C library lock that another thread was holding.
  */
 #pragma once
 
@@ -25,8 +25,8 @@ enum { TAR_ROOT_FD = 3 };
 
 enum tar_mode {
 	TAR_LAYER,   /* converts whiteouts for overlayfs; keeps owners, modes, xattrs and devices */
-	TAR_ARCHIVE, /* like a layer, but without whiteouts; also accepts bzip2 and xz */
-	TAR_FILES,   /* plain files, folders and links only, without owners */
+	TAR_ARCHIVE, /* like TAR_LAYER, but without whiteouts; also accepts bzip2 and xz */
+	TAR_FILES,   /* accepts only regular files, folders and links; ignores owners */
 	TAR_MODE_COUNT,
 };
 

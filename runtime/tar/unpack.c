@@ -3,9 +3,9 @@
  * or entry name can lead out of it. This file decides what an archive may create there. If any
  * entry is refused, the whole archive is rejected.
  *
- * Whiteouts (OCI image-spec, layer.md): ".wh.NAME" hides NAME in the layers below and becomes
- * overlayfs's 0:0 character device; ".wh..wh..opq" hides the folder's contents in those layers and
- * becomes an opaque folder.
+ * Whiteouts (OCI image-spec, layer.md): ".wh.NAME" hides NAME in the layers below. It is converted
+ * to overlayfs's form of a whiteout, a character device with the number 0:0. ".wh..wh..opq" hides
+ * all of its folder's contents in those layers, so the folder is marked as opaque.
  */
 #include "runtime/tar/tar.h"
 
@@ -121,7 +121,7 @@ static int apply_whiteout(struct unpacker *u, char *base_name)
  * Drops the extended attributes named trusted.* or user.overlay.*, because a layer could use them
  * to control overlayfs.
  */
-static void drop_trusted_xattrs(struct archive_entry *entry)
+static void drop_unsafe_xattrs(struct archive_entry *entry)
 {
 	struct {
 		char *name;
@@ -179,7 +179,7 @@ static int write_entry(struct unpacker *u, struct archive_entry *entry)
 	bool dir_replaces_whiteout = false;
 	struct stat st;
 
-	/* libarchive would write a hard link's data to its target. */
+	/* If a hard link had data, libarchive would overwrite the link's target with it. */
 	if (is_hard_link)
 		archive_entry_unset_size(entry);
 	if (u->mode == TAR_LAYER && lstat(u->path, &st) == 0 && is_whiteout(&st)) {
@@ -199,7 +199,7 @@ static int write_entry(struct unpacker *u, struct archive_entry *entry)
 	return dir_replaces_whiteout ? set_opaque(u, u->path) : 0;
 }
 
-static int normalize_link_target(struct unpacker *u, struct archive_entry *entry)
+static int normalize_hard_link_target(struct unpacker *u, struct archive_entry *entry)
 {
 	char target[4096];
 	const char *raw_target = archive_entry_hardlink(entry);
@@ -242,9 +242,9 @@ static int unpack_entry(struct unpacker *u, struct archive_entry *entry)
 	if (u->mode != TAR_FILES && make_parents(u, u->path) < 0)
 		return -1;
 	archive_entry_copy_pathname(entry, u->path);
-	if (normalize_link_target(u, entry) < 0)
+	if (normalize_hard_link_target(u, entry) < 0)
 		return -1;
-	drop_trusted_xattrs(entry);
+	drop_unsafe_xattrs(entry);
 	return write_entry(u, entry);
 }
 
@@ -268,8 +268,8 @@ static int unpack_entries(struct unpacker *u)
 	if (archive_write_close(u->out) != ARCHIVE_OK)
 		return fail_write(u, "set the folders' modes and times");
 	/*
-	 * Discard the trailing padding. The parent has to hash the whole stream, and sends
-	 * everything that it hashes.
+	 * Discard the trailing padding. The parent sends the whole stream, and would report an
+	 * error if we exited before the end.
 	 */
 	while (read(u->sock, padding, sizeof padding) > 0)
 		;

@@ -46,6 +46,7 @@ struct mount_args {
 	struct sw_buf data;
 };
 
+/* Returns the value of the last "key=value" option with this key, or "" if there is none. */
 static const char *get_option(char *const *options, const char *key)
 {
 	const char *value = NULL;
@@ -97,7 +98,7 @@ int vol_options_check(char *const *options, struct sw_error *err)
 	return 0;
 }
 
-/* Appends the host's address to `out`. The kernel does not resolve host names. */
+/* Appends the IP address of `host` to `out`, because the kernel can't resolve host names. */
 static int resolve_host(const char *host, size_t host_len, struct sw_buf *out, struct sw_error *err)
 {
 	sw_autofree char *name = sw_strndup(host, host_len);

@@ -60,7 +60,7 @@ static char *add_image(struct img_store *s, const char *name, bool built_locally
 	assert_int_equal(img_store_add_image(s, config, strlen(config), NULL, 0, names, &id, &err),
 			 0);
 	if (built_locally)
-		assert_int_equal(img_store_mark_local(s, id, &err), 0);
+		assert_int_equal(img_store_mark_built_or_loaded(s, id, &err), 0);
 	return id;
 }
 

@@ -210,7 +210,7 @@ static void do_tag(char *args)
 
 static void do_mark_local(char *args)
 {
-	succeeded(img_store_mark_local(store, args, &error));
+	succeeded(img_store_mark_built_or_loaded(store, args, &error));
 }
 
 static void do_remove(char *args)

@@ -27,7 +27,7 @@ static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 static void assert_round_trips(const struct img_tar_entry *e)
 {
 	sw_auto(sw_buf) struct sw_buf bytes = SW_BUF_INIT(1 << 16);
-	struct img_tar t = {.sink = buf_sink, .ctx = &bytes};
+	struct img_tar_writer t = {.sink = buf_sink, .ctx = &bytes};
 	struct archive *reader = archive_read_new();
 	struct archive_entry *read_back;
 
@@ -96,7 +96,7 @@ static void headers_are_written_in_one_canonical_form(void **state)
 	memset(longest_name, 'n', sizeof longest_name - 1);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_auto(sw_buf) struct sw_buf bytes = SW_BUF_INIT(1 << 16);
-		struct img_tar t = {.sink = buf_sink, .ctx = &bytes};
+		struct img_tar_writer t = {.sink = buf_sink, .ctx = &bytes};
 		const char *out;
 
 		assert_int_equal(img_tar_begin_entry(&t, &rows[i].entry, NULL), 0);
@@ -116,7 +116,7 @@ static void excess_data_and_oversized_attributes_are_refused(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf bytes = SW_BUF_INIT(4 << 20);
 	sw_autofree char *value = sw_alloc(2 << 20);
-	struct img_tar t = {.sink = buf_sink, .ctx = &bytes};
+	struct img_tar_writer t = {.sink = buf_sink, .ctx = &bytes};
 	struct img_tar_entry e = {.type = '0', .path = "a", .size = 2};
 
 	(void)state;
