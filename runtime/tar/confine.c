@@ -4,8 +4,8 @@
  *
  * Two of the capabilities that the process needs could allow an escape. CAP_SYS_ADMIN is needed to
  * mark a folder as opaque for overlayfs; to prevent its abuse, the filter blocks the system calls
- * for mounting, entering namespaces and tracing. CAP_MKNOD could be used to create a device node for
- * the host's disk, so a layer's folder is mounted with "nodev".
+ * for mounting, entering namespaces and tracing. CAP_MKNOD could be used to create a device node
+ * for the host's disk, so a layer's folder is mounted with "nodev".
  */
 #include "runtime/tar/tar.h"
 
