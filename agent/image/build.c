@@ -646,7 +646,7 @@ static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 		rc = receiver_add_entries(call->receiver, request->entries, &err);
 		break;
 	case PB__BUILD_REQUEST__PART_FILE:
-		rc = receiver_add_file_piece(call->receiver, request->file, &err);
+		rc = receiver_add_file_chunk(call->receiver, request->file, &err);
 		break;
 	default:
 		rc = sw_fail(&err, SW_EINVAL, "received an empty build message");

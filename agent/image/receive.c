@@ -20,10 +20,10 @@ struct missing_files {
 	size_t n, n_requested;
 };
 
-struct piece { /* a part of a file */
-	struct piece *next;
+struct chunk { /* a part of a file */
+	struct chunk *next;
 	uint32_t context, index; /* which context, and which of its entries */
-	bool is_last;            /* this is the file's last piece */
+	bool is_last;            /* this is the file's last chunk */
 	size_t len;
 	uint8_t data[];
 };
@@ -40,13 +40,13 @@ struct receiver {
 	enum { RECEIVING_ENTRIES, FINDING_MISSING, REQUESTING_FILES, RECEIVING_FILES } phase;
 	bool free_pending;                         /* receiver_free has been called */
 	bool client_finished;                      /* receiver_end_input has been called */
-	struct piece *queued_pieces, **queue_tail; /* pieces for the next write job */
+	struct chunk *queued_chunks, **queue_tail; /* chunks for the next write job */
 	size_t queued_bytes;
 	/* in use by the job while it runs */
 	struct sw_job job;
 	bool job_running;
 	atomic_bool stop_requested;
-	struct piece *pieces_being_written;
+	struct chunk *chunks_being_written;
 	size_t n_files_written;
 	struct sw_error err;
 };
@@ -69,14 +69,14 @@ struct receiver *receiver_new(uv_loop_t *loop, struct img_store *store, struct r
 	r->missing = sw_new_n(struct missing_files, n_contexts);
 	for (size_t i = 0; i < n_contexts; i++)
 		r->contexts[i] = bld_context_new(pool_dir);
-	r->queue_tail = &r->queued_pieces;
+	r->queue_tail = &r->queued_chunks;
 	return r;
 }
 
-static void free_pieces(struct piece *p)
+static void free_chunks(struct chunk *p)
 {
 	while (p != NULL) {
-		struct piece *next = p->next;
+		struct chunk *next = p->next;
 
 		free(p);
 		p = next;
@@ -89,8 +89,8 @@ static void receiver_destroy(struct receiver *r)
 		bld_context_free(r->contexts[i]);
 		free(r->missing[i].indexes);
 	}
-	free_pieces(r->queued_pieces);
-	free_pieces(r->pieces_being_written);
+	free_chunks(r->queued_chunks);
+	free_chunks(r->chunks_being_written);
 	free(r->contexts);
 	free(r->missing);
 	free(r);
@@ -266,31 +266,31 @@ int receiver_add_entries(struct receiver *r, const Pb__BuildEntries *batch, stru
 
 /* ---- writing files ---- */
 
-static void write_pieces_in_thread(struct sw_job *j)
+static void write_chunks_in_thread(struct sw_job *j)
 {
 	struct receiver *r = container_of(j, struct receiver, job);
 
-	while (r->pieces_being_written != NULL && !atomic_load(&r->stop_requested)) {
-		struct piece *p = r->pieces_being_written;
+	while (r->chunks_being_written != NULL && !atomic_load(&r->stop_requested)) {
+		struct chunk *p = r->chunks_being_written;
 
 		if (bld_context_store_part(r->contexts[p->context], p->index, p->data, p->len,
 					   p->is_last, &r->err) < 0)
 			return;
 		r->n_files_written += p->is_last;
-		r->pieces_being_written = p->next;
+		r->chunks_being_written = p->next;
 		free(p);
 	}
 }
 
 static void receiver_on_written(struct sw_job *j);
 
-static void write_queued_pieces(struct receiver *r)
+static void write_queued_chunks(struct receiver *r)
 {
-	r->pieces_being_written = take_ptr(&r->queued_pieces);
-	r->queue_tail = &r->queued_pieces;
+	r->chunks_being_written = take_ptr(&r->queued_chunks);
+	r->queue_tail = &r->queued_chunks;
 	r->queued_bytes = 0;
 	r->n_files_written = 0;
-	start_job(r, write_pieces_in_thread, receiver_on_written);
+	start_job(r, write_chunks_in_thread, receiver_on_written);
 }
 
 static void receiver_on_written(struct sw_job *j)
@@ -304,20 +304,20 @@ static void receiver_on_written(struct sw_job *j)
 	rpc_stream_pause(r->stream, false);
 	if (r->n_missing_files == 0)
 		r->on_done(r->arg, NULL);
-	else if (r->queued_pieces != NULL)
-		write_queued_pieces(r);
+	else if (r->queued_chunks != NULL)
+		write_queued_chunks(r);
 	else if (r->client_finished)
 		receiver_end_input(r);
 }
 
-int receiver_add_file_piece(struct receiver *r, const Pb__BuildFile *f, struct sw_error *err)
+int receiver_add_file_chunk(struct receiver *r, const Pb__BuildFile *f, struct sw_error *err)
 {
-	struct piece *p;
+	struct chunk *p;
 
 	if (r->phase != RECEIVING_FILES || r->n_missing_files == 0 || f->context >= r->n_contexts)
 		return sw_fail(err, SW_EINVAL, "received a file that was not requested");
 	p = sw_alloc(sizeof *p + f->data.len);
-	*p = (struct piece){.context = f->context,
+	*p = (struct chunk){.context = f->context,
 			    .index = f->index,
 			    .is_last = f->last_chunk,
 			    .len = f->data.len};
@@ -327,7 +327,7 @@ int receiver_add_file_piece(struct receiver *r, const Pb__BuildFile *f, struct s
 	r->queue_tail = &p->next;
 	r->queued_bytes += sizeof *p + p->len;
 	if (!r->job_running)
-		write_queued_pieces(r);
+		write_queued_chunks(r);
 	else if (r->queued_bytes >= QUEUED_BYTES_MAX)
 		rpc_stream_pause(r->stream, true);
 	return 0;

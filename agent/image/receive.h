@@ -28,7 +28,7 @@ void receiver_free(struct receiver *r);
 
 int receiver_add_entries(struct receiver *r, const Pb__BuildEntries *batch,
 			 struct sw_error *err) SW_MUST_CHECK;
-int receiver_add_file_piece(struct receiver *r, const Pb__BuildFile *f,
+int receiver_add_file_chunk(struct receiver *r, const Pb__BuildFile *f,
 			    struct sw_error *err) SW_MUST_CHECK;
 /** Call this when the client has sent everything, even if writes are still in progress. */
 void receiver_end_input(struct receiver *r);

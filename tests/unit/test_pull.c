@@ -1,9 +1,9 @@
 // links: image
 // with: lib/registry.c
 /*
- * Pulling an image from other nodes (peers) that disconnect, send corrupt data, or both. The nodes
- * are fakes that fail as each test specifies, and count the bytes that they send. A "part" is a
- * partial download that is kept on disk.
+ * Tests how an image is pulled from other nodes (peers) that disconnect, send corrupt data, or
+ * both. The nodes are fakes. Each test specifies how they fail, and they count the bytes that they
+ * send. A "part" is a partial download that is kept on disk.
  */
 #include "base/buf.h"
 #include "base/digest.h"
@@ -34,16 +34,16 @@ static struct {
 	struct img_pack_result packed;
 	char *config;
 	bool from_registry;          /* the image came from a registry, not from a build */
-	bool all_nodes_forge;        /* every node sends an altered configuration */
-	char *image_name, *manifest; /* optional; if image_name is NULL, IMAGE_NAME is pulled */
-	const char *forging_node;    /* if set, only this node sends an altered configuration */
+	bool all_nodes_forge_config; /* every node sends a forged configuration */
+	char *image_name, *manifest; /* may be NULL; the name then defaults to IMAGE_NAME */
+	const char *forging_node;    /* if set, only this node forges the configuration */
 	struct img_store *store;
 	/* The nodes are named "a", "b" and "c". */
 	struct node {
 		unsigned n_good_calls;    /* this many calls succeed first */
 		unsigned n_failing_calls; /* then this many calls fail */
 		int64_t fail_after_bytes; /* how much a failing call sends */
-		int64_t corrupt_at;       /* the position of a corrupted byte, or 0 for none */
+		int64_t corrupt_offset;   /* the offset of a corrupt byte, or 0 for none */
 		bool stalls;              /* a failing call hangs instead of disconnecting */
 		/* a failing call reports a shutdown instead of disconnecting */
 		bool shuts_down;
@@ -52,8 +52,8 @@ static struct {
 	} nodes[MAX_NODES];
 	size_t n_nodes;
 	atomic_bool stalled; /* a node's call is hanging */
-	struct sw_buf
-		blamed_nodes; /* the nodes reported for corrupt data; "?" for an unknown sender */
+	/* The nodes that the puller has blamed for corrupt data. "?" is an unknown sender. */
+	struct sw_buf blamed_nodes;
 } fixture;
 
 static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
@@ -134,11 +134,12 @@ static int fake_find(void *ctx, const char *name, const atomic_bool *cancel,
 	return 0;
 }
 
-static int fake_get_documents(void *ctx, const char *peer, const char *id,
-			      const atomic_bool *cancel, char **ret_config, size_t *ret_config_len,
-			      char **ret_manifest, size_t *ret_manifest_len, struct sw_error *err)
+static int fake_get_config_and_manifest(void *ctx, const char *peer, const char *id,
+					const atomic_bool *cancel, char **ret_config,
+					size_t *ret_config_len, char **ret_manifest,
+					size_t *ret_manifest_len, struct sw_error *err)
 {
-	bool forged = fixture.all_nodes_forge ||
+	bool forged = fixture.all_nodes_forge_config ||
 		      (fixture.forging_node != NULL && sw_streq(peer, fixture.forging_node));
 
 	(void)ctx, (void)id, (void)cancel, (void)err;
@@ -161,9 +162,9 @@ static int send_range(struct node *node, int64_t from, int64_t to, img_sink sink
 
 		length = to - offset < PIECE_SIZE ? to - offset : PIECE_SIZE;
 		memcpy(piece, fixture.layer.data + offset, (size_t)length);
-		if (node->corrupt_at >= offset && node->corrupt_at < offset + length &&
-		    node->corrupt_at != 0)
-			piece[node->corrupt_at - offset] ^= 1;
+		if (node->corrupt_offset >= offset && node->corrupt_offset < offset + length &&
+		    node->corrupt_offset != 0)
+			piece[node->corrupt_offset - offset] ^= 1;
 		rc = sink(ctx, piece, (size_t)length, err);
 		node->bytes_sent += length;
 	}
@@ -218,7 +219,7 @@ struct pull_state {
 	uv_loop_t loop;
 	struct img_puller *puller;
 	struct sw_error err;
-	uv_timer_t poll_timer; /* closes the puller when a node stalls */
+	uv_timer_t stall_check_timer; /* closes the puller when a node stalls */
 	bool closing;
 };
 
@@ -232,11 +233,11 @@ static void begin_close(struct pull_state *ps)
 	if (ps->closing)
 		return;
 	ps->closing = true;
-	uv_close((uv_handle_t *)&ps->poll_timer, NULL);
+	uv_close((uv_handle_t *)&ps->stall_check_timer, NULL);
 	img_puller_close(ps->puller, puller_on_closed, ps);
 }
 
-static void poll_timer_on_tick(uv_timer_t *t)
+static void close_puller_if_stalled(uv_timer_t *t)
 {
 	struct pull_state *ps = t->data;
 	unsigned layers_done, layers_total;
@@ -262,8 +263,8 @@ static void pull_on_done(struct img_pull *p, const char *id, const struct sw_err
 /* Runs a pull. If a node stalls, the puller is closed, as when an agent is stopped. */
 static struct sw_error run_pull(void)
 {
-	const struct img_peer_ops peer_ops = {fake_find, fake_get_documents, fake_get_layer,
-					      peers_on_corrupt_layer, NULL};
+	const struct img_peer_ops peer_ops = {fake_find, fake_get_config_and_manifest,
+					      fake_get_layer, peers_on_corrupt_layer, NULL};
 	const struct img_puller_options options = {.peer_ops = &peer_ops};
 	struct pull_state ps = {0};
 	struct sw_error err;
@@ -271,9 +272,9 @@ static struct sw_error run_pull(void)
 	atomic_store(&fixture.stalled, false);
 	assert_int_equal(uv_loop_init(&ps.loop), 0);
 	ps.puller = img_puller_new(&ps.loop, fixture.store, &options);
-	uv_timer_init(&ps.loop, &ps.poll_timer);
-	ps.poll_timer.data = &ps;
-	uv_timer_start(&ps.poll_timer, poll_timer_on_tick, 1, 1);
+	uv_timer_init(&ps.loop, &ps.stall_check_timer);
+	ps.stall_check_timer.data = &ps;
+	uv_timer_start(&ps.stall_check_timer, close_puller_if_stalled, 1, 1);
 	assert_int_equal(img_pull(ps.puller,
 				  fixture.image_name != NULL ? fixture.image_name : IMAGE_NAME,
 				  REGISTRY_AUTH, pull_on_done, &ps, &err),
@@ -306,29 +307,30 @@ static void concurrent_pull_on_done(struct img_pull *p, const char *id, const st
 /* A user must not obtain a private image through another user's credentials. */
 static void only_pulls_with_the_same_credentials_are_shared(void **state)
 {
-	static const char *const auth[] = {NULL, "YTpi", "YTpi", "Yzpk"};
+	static const char *const credentials[] = {NULL, "YTpi", "YTpi", "Yzpk"};
 	const struct img_puller_options options = {0};
 	struct concurrent_pulls pulls = {0};
 	struct sw_error err;
-	size_t n_changes = 0;
+	size_t n_differences = 0;
 
 	(void)state;
 	assert_int_equal(uv_loop_init(&pulls.state.loop), 0);
-	uv_timer_init(&pulls.state.loop, &pulls.state.poll_timer);
+	uv_timer_init(&pulls.state.loop, &pulls.state.stall_check_timer);
 	pulls.state.puller = img_puller_new(&pulls.state.loop, fixture.store, &options);
-	for (size_t i = 0; i < SW_COUNT(auth); i++)
-		assert_int_equal(img_pull(pulls.state.puller, IMAGE_NAME, auth[i],
+	for (size_t i = 0; i < SW_COUNT(credentials); i++)
+		assert_int_equal(img_pull(pulls.state.puller, IMAGE_NAME, credentials[i],
 					  concurrent_pull_on_done, &pulls, &err),
 				 0);
 	uv_run(&pulls.state.loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&pulls.state.loop), 0);
 	/*
-	 * The four requests should result in three pulls. The callbacks of a shared pull run
-	 * consecutively, so `finished` should change from one pull to another exactly twice.
+	 * Two of the four requests have the same credentials, so there should be three pulls. The
+	 * callbacks of a shared pull run consecutively, so neighbouring elements of `finished`
+	 * should differ in exactly two places.
 	 */
 	for (size_t i = 1; i < pulls.n_finished; i++)
-		n_changes += pulls.finished[i] != pulls.finished[i - 1];
-	assert_int_equal(n_changes, 2);
+		n_differences += pulls.finished[i] != pulls.finished[i - 1];
+	assert_int_equal(n_differences, 2);
 }
 
 static void pull_on_cancelled(struct img_pull *p, const char *id, const struct sw_error *err,
@@ -478,7 +480,7 @@ static void a_corrupt_layer_is_fetched_again_from_another_node(void **state)
 {
 	(void)state;
 	fixture.n_nodes = 2;
-	fixture.nodes[0] = (struct node){.corrupt_at = 2000000};
+	fixture.nodes[0] = (struct node){.corrupt_offset = 2000000};
 	assert_string_equal(run_pull().msg, "");
 	assert_int_equal(fixture.nodes[0].n_calls, 1);
 	expect_stored("a");
@@ -489,7 +491,7 @@ static void a_corrupt_part_is_fetched_again_from_another_node(void **state)
 	(void)state;
 	fixture.n_nodes = 2;
 	fixture.nodes[0] = (struct node){
-		.n_failing_calls = 9, .fail_after_bytes = 3000000, .corrupt_at = 2000000};
+		.n_failing_calls = 9, .fail_after_bytes = 3000000, .corrupt_offset = 2000000};
 	assert_string_equal(run_pull().msg, "");
 	assert_int_equal(fixture.nodes[0].n_calls, 1);
 	assert_int_equal(fixture.nodes[1].n_calls, 2);
@@ -502,13 +504,13 @@ static void the_sender_of_a_corrupt_part_is_still_blamed_after_a_retry(void **st
 	(void)state;
 	fixture.n_nodes = 2;
 	fixture.nodes[0] = (struct node){
-		.n_failing_calls = 1, .fail_after_bytes = 3000000, .corrupt_at = 2000000};
+		.n_failing_calls = 1, .fail_after_bytes = 3000000, .corrupt_offset = 2000000};
 	fixture.nodes[1] =
 		(struct node){.n_good_calls = 1, .n_failing_calls = 1, .fail_after_bytes = 2500000};
 	assert_string_equal(run_pull().msg, "");
 	/*
-	 * The second node sends the rest of the layer, which then fails verification. Its second
-	 * call starts from the beginning and is cut off.
+	 * The second node sends the rest of the layer, and the layer then fails verification. The
+	 * next call to that node starts from the beginning and is cut off.
 	 */
 	assert_int_equal(fixture.nodes[1].n_calls, 2);
 	assert_int_equal(fixture.nodes[0].n_calls, 2); /* the first node completes the download */
@@ -521,10 +523,10 @@ static void a_corrupt_part_from_an_earlier_pull_is_fetched_again(void **state)
 	fixture.n_nodes = 1;
 	fixture.nodes[0] = (struct node){.n_failing_calls = 1,
 					 .fail_after_bytes = 3000000,
-					 .corrupt_at = 2000000,
+					 .corrupt_offset = 2000000,
 					 .stalls = true};
 	assert_int_equal(run_pull().code, SW_ECANCELED);
-	fixture.nodes[0].corrupt_at = 0;
+	fixture.nodes[0].corrupt_offset = 0;
 	assert_string_equal(run_pull().msg, "");
 	expect_stored("?");
 }
@@ -532,9 +534,10 @@ static void a_corrupt_part_from_an_earlier_pull_is_fetched_again(void **state)
 /* ---- manifests, configurations and the choice of source ---- */
 
 /*
- * Creates a manifest for the given configuration, and pins the image name to the manifest's digest.
+ * Creates a manifest for the given configuration, and sets the image name to one that is pinned to
+ * that manifest: NAME@sha256:DIGEST.
  */
-static void pin_manifest(const char *config_digest)
+static void pin_manifest(const char *config_digest_hex)
 {
 	char hex[SW_SHA256_HEX_SIZE];
 
@@ -545,7 +548,7 @@ static void pin_manifest(const char *config_digest)
 			    "vnd.oci.image.config.v1+json\",\"digest\":\"sha256:%s\",\"size\":1},"
 			    "\"layers\":[{\"mediaType\":\"application/"
 			    "vnd.oci.image.layer.v1.tar\",\"digest\":\"sha256:%s\",\"size\":1}]}",
-			    config_digest, config_digest);
+			    config_digest_hex, config_digest_hex);
 	fixture.image_name =
 		sw_asprintf("localhost:1/team/app@sha256:%s",
 			    sw_sha256_hex(fixture.manifest, strlen(fixture.manifest), hex));
@@ -609,8 +612,8 @@ static void a_layer_that_is_corrupt_on_every_node_is_reported(void **state)
 	(void)state;
 	fixture.n_nodes = 2;
 	fixture.nodes[0] = (struct node){
-		.n_failing_calls = 1, .fail_after_bytes = 1000000, .corrupt_at = 2000000};
-	fixture.nodes[1] = (struct node){.corrupt_at = 3000000};
+		.n_failing_calls = 1, .fail_after_bytes = 1000000, .corrupt_offset = 2000000};
+	fixture.nodes[1] = (struct node){.corrupt_offset = 3000000};
 	err = run_pull();
 	assert_int_equal(err.code, SW_ECORRUPT);
 	assert_non_null(strstr(err.msg, fixture.packed.diff_id));
@@ -625,9 +628,9 @@ static void the_manifest_and_configuration_from_a_node_must_match_their_digests(
 
 	(void)state;
 	fixture.n_nodes = 1;
-	fixture.all_nodes_forge = true;
+	fixture.all_nodes_forge_config = true;
 	assert_int_not_equal(run_pull().code, 0);
-	fixture.all_nodes_forge = false;
+	fixture.all_nodes_forge_config = false;
 	pin_manifest(sw_sha256_hex(fixture.config, strlen(fixture.config), hex));
 	strstr(fixture.manifest, ":1}")[1] = '2'; /* the manifest no longer matches its digest */
 	assert_int_not_equal(run_pull().code, 0);
@@ -663,7 +666,7 @@ static void the_error_of_a_failed_layer_is_not_hidden_by_cancelled_layers(void *
 			    "\"layers\",\"diff_ids\":[\"%s\",\"sha256:%064d\"]}}",
 			    fixture.packed.diff_id, 0);
 	fixture.n_nodes = 1;
-	fixture.nodes[0] = (struct node){.corrupt_at = 3000000};
+	fixture.nodes[0] = (struct node){.corrupt_offset = 3000000};
 	assert_int_equal(run_pull().code, SW_ECORRUPT);
 }
 
@@ -691,6 +694,6 @@ int main(void)
 		TEST(the_error_of_a_failed_layer_is_not_hidden_by_cancelled_layers),
 	};
 
-	alarm(300); /* ends the test if a polling loop never finishes */
+	alarm(300); /* kills this program if a polling loop never finishes */
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

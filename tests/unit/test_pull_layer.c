@@ -1,7 +1,7 @@
 // links: image
 /*
- * Downloading one layer: resuming from a "part" (a partial download on disk), and falling back from
- * one source to the next. The registry and the other nodes are simulated.
+ * Tests the download of one layer: how it resumes from a "part" (a partial download on disk), and
+ * how it falls back from one source to the next. The registry and the other nodes are simulated.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -35,8 +35,8 @@ static struct {
 	int64_t last_offset; /* the offset in the last request to the registry */
 	int registry_rc;     /* if not 0, the registry fails with this code */
 	const char *script;  /* one letter per request to a node: see fake_get_layer */
-	char node_log[32];   /* the node name of each request, and "!" for each on_corrupt call */
-	int paused_ms;       /* the total of the pauses between retries */
+	char node_log[32];   /* the names of the nodes asked, with "!" when one is blamed */
+	int paused_ms;       /* the total time spent waiting between retries */
 } fixture;
 
 /* ---- the registry ---- */
@@ -72,7 +72,7 @@ void img_location_fini(struct img_location *location)
 
 /*
  * The next letter of the script selects the outcome: u (unavailable), p (some progress, then
- * unavailable), c (corrupt data), f (our disk is full) or k (success).
+ * unavailable), c (corrupt data), f (our disk is full) or k (OK).
  */
 static int fake_get_layer(void *ctx, const char *peer, const char *diff_id, int64_t offset,
 			  const atomic_bool *cancel, img_sink sink, void *sink_ctx,
@@ -94,7 +94,7 @@ static int fake_get_layer(void *ctx, const char *peer, const char *diff_id, int6
 		       "failed");
 }
 
-/* Reports that a third node, "c", also has the image. */
+/* The pulls start with nodes "a" and "b". This lookup reports that node "c" also has the image. */
 static int fake_find(void *ctx, const char *name, const atomic_bool *cancel,
 		     struct img_location *ret, struct sw_error *err)
 {
@@ -173,10 +173,10 @@ static int teardown(void **state)
 }
 
 /*
- * Pulls a layer whose first bytes are already on disk. If `corrupt_at` is not 0, the byte at that
- * offset is damaged.
+ * Pulls a layer whose first bytes are already on disk. If `corrupt_offset` is not 0, the byte at
+ * that offset is corrupt.
  */
-static void pull_with_part(size_t corrupt_at)
+static void pull_with_part(size_t corrupt_offset)
 {
 	sw_autofree char *dir = sw_asprintf("%s/part", img_store_dir(fixture.puller.store));
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, strchr(fixture.packed.diff_id, ':') + 1);
@@ -187,8 +187,8 @@ static void pull_with_part(size_t corrupt_at)
 	struct img_pull pull = {.puller = &fixture.puller};
 	struct sw_error err;
 
-	if (corrupt_at != 0)
-		part[corrupt_at] ^= 1;
+	if (corrupt_offset != 0)
+		part[corrupt_offset] ^= 1;
 	assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
 	assert_int_equal(sw_write_file_nosync(path, part, PART_SIZE, 0600, &err), 0);
 	pull.manifest.layers = &layer;
@@ -241,8 +241,8 @@ static void nodes_are_retried_until_they_send_corrupt_data_or_stop_making_progre
 	assert_int_equal(pull_from_nodes("cuuuupuuuu", NULL), SW_EUNAVAIL);
 	assert_string_equal(fixture.node_log, "a!bbbbbbbbb");
 	/*
-	 * The previous pull left a partial download behind, and the corruption might be there. So
-	 * the node is blamed only after a download from offset 0 has failed as well.
+	 * The previous pull left a part behind, and the corrupt bytes might be in that part. The
+	 * node is therefore blamed only after a download from offset 0 has failed as well.
 	 */
 	assert_int_equal(pull_from_nodes("cck", NULL), 0);
 	assert_string_equal(fixture.node_log, "aa!b");
@@ -279,21 +279,21 @@ static void a_complete_part_is_verified_without_a_request(void **state)
 				.manifest.layers = &layer,
 				.config.diff_ids = (char *[]){fixture.packed.diff_id, NULL},
 				.lock = PTHREAD_MUTEX_INITIALIZER,
-				.stop = true};
+				.stop = true}; /* the first attempt is cancelled */
 	struct img_part *part =
 		img_part_open(img_store_dir(fixture.puller.store), layer.digest, layer.size);
 	struct sw_error err;
 
 	(void)state;
 	img_part_add(part, fixture.layer.data, fixture.layer.len);
-	img_part_close(part, true);
+	img_part_close(part, /* keep */ true);
 	assert_int_equal(img_pull_layer(&pull, FAKE_REGISTRY, 0, &err), SW_ECANCELED);
 	atomic_store(&pull.stop, false);
 	assert_int_equal(img_pull_layer(&pull, FAKE_REGISTRY, 0, &err), 0);
 	assert_int_equal(fixture.registry_calls, 0);
 }
 
-static void a_damaged_part_is_downloaded_again(void **state)
+static void a_corrupt_part_is_downloaded_again(void **state)
 {
 	(void)state;
 	pull_with_part(PART_SIZE / 2);
@@ -315,7 +315,7 @@ int main(void)
 			failed_nodes_are_not_asked_again_after_the_registry_fails, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_complete_part_is_verified_without_a_request,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_damaged_part_is_downloaded_again, setup,
+		cmocka_unit_test_setup_teardown(a_corrupt_part_is_downloaded_again, setup,
 						teardown),
 	};
 

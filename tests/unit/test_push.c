@@ -1,6 +1,6 @@
 // links: image
 /*
- * Pushing to a registry that temporarily refuses requests. The registry is simulated by a thread.
+ * Tests pushing to a registry that temporarily refuses requests. A thread simulates the registry.
  * It refuses one kind of request a set number of times, with or without a Retry-After header, and
  * then accepts such requests.
  */
@@ -30,12 +30,16 @@ enum { TLS_HANDSHAKE = 22 }; /* the first byte that a TLS client sends */
 
 /* ---- the registry ---- */
 
-enum { HEAD_BLOB, POST_MOUNT, POST_UPLOAD, GET_UPLOAD, PATCH_UPLOAD, PUT_UPLOAD, N_KINDS };
+/*
+ * The kinds of request. To "mount" a blob is to reuse it from another repository on the same
+ * registry, instead of uploading it.
+ */
+enum { HEAD_BLOB, POST_MOUNT, POST_UPLOAD, GET_UPLOAD, PATCH_UPLOAD, PUT_UPLOAD, N_REQUEST_KINDS };
 
 static const struct {
 	const char *method, *path_fragment;
 	const char *normal_response; /* the status and headers, without Content-Length */
-} request_kinds[N_KINDS] = {
+} request_kinds[N_REQUEST_KINDS] = {
 	[HEAD_BLOB] = {"HEAD", "/blobs/", "404 Not Found\r\n"},
 	[POST_MOUNT] = {"POST", "mount=", "201 Created\r\n"},
 	[POST_UPLOAD] = {"POST", "/uploads/", "202 Accepted\r\nLocation: /v2/r/up\r\n"},
@@ -50,13 +54,13 @@ static struct {
 	char host[32];
 	pthread_t thread;
 	/* how the registry behaves */
-	int refused_kind;             /* the kind of request to refuse */
-	unsigned n_refusals;          /* how many such requests to refuse */
-	const char *refusal_response; /* the response to a refused request */
-	const char *final_response;   /* the response after the refusals, or NULL for success */
-	bool has_blob;                /* HEAD reports that the blob exists */
+	int refused_kind;                    /* the kind of request to refuse */
+	unsigned n_refusals;                 /* how many such requests to refuse */
+	const char *refusal_response;        /* the response to a refused request */
+	const char *response_after_refusals; /* NULL means the normal response */
+	bool has_blob;                       /* HEAD reports that the blob exists */
 	/* what the registry has received */
-	unsigned n_requests[N_KINDS];
+	unsigned n_requests[N_REQUEST_KINDS];
 	size_t uploaded_bytes; /* the total size of accepted chunks */
 } registry;
 
@@ -101,7 +105,7 @@ static int classify_request(const char *request)
 {
 	sw_autofree char *line = sw_strndup(request, strcspn(request, "\r"));
 
-	for (int k = 0; k < N_KINDS; k++)
+	for (int k = 0; k < N_REQUEST_KINDS; k++)
 		if (sw_skip_prefix(line, request_kinds[k].method) != NULL &&
 		    strstr(line, request_kinds[k].path_fragment) != NULL)
 			return k;
@@ -121,8 +125,8 @@ static void serve(int fd)
 			kind < 0                                 ? "400 Bad Request\r\n"
 			: refused                                ? registry.refusal_response
 			: kind == HEAD_BLOB && registry.has_blob ? "200 OK\r\n"
-			: kind == registry.refused_kind && registry.final_response != NULL
-				? registry.final_response
+			: kind == registry.refused_kind && registry.response_after_refusals != NULL
+				? registry.response_after_refusals
 				: request_kinds[kind].normal_response;
 		sw_autofree char *text =
 			sw_asprintf("HTTP/1.1 %sContent-Length: 0\r\n\r\n", response);
@@ -268,13 +272,13 @@ static void the_final_put_is_retried_even_without_a_retry_after_header(void **st
 	assert_int_equal(registry.n_requests[PUT_UPLOAD], 3);
 }
 
-static void an_upload_succeeds_if_only_its_response_was_lost(void **state)
+static void a_lost_response_is_not_an_error_if_the_blob_was_stored(void **state)
 {
 	struct sw_error err = {0};
 
 	(void)state;
 	refuse(PUT_UPLOAD, 1, "502 Bad Gateway\r\n");
-	registry.final_response = "404 Not Found\r\n"; /* this upload no longer exists */
+	registry.response_after_refusals = "404 Not Found\r\n"; /* this upload no longer exists */
 	assert_int_equal(push(&err), SW_ENOTFOUND);
 	registry.n_requests[PUT_UPLOAD] = 0;
 	registry.has_blob = true;
@@ -332,11 +336,12 @@ static void the_retry_after_header_is_honoured(void **state)
 	(void)state;
 	sw_rand_init(&rand, 1);
 	img_retry_begin(&retry, now_ms);
-	for (int k = 0; k < 3; k++) { /* these waits do not count as attempts */
-		assert_int_equal(img_retry_next_delay_ms(&retry, now_ms, 30, &rand), 30000);
+	for (int k = 0; k < 3; k++) { /* these retries do not use up the limited attempts */
+		assert_int_equal(
+			img_retry_next_delay_ms(&retry, now_ms, /* retry_after_s */ 30, &rand), 30000);
 		now_ms += 30000;
 	}
-	/* Only 30 s remain until the deadline. */
+	/* The deadline is 120 s after the start, so only 30 s remain. */
 	assert_int_equal(img_retry_next_delay_ms(&retry, now_ms, 31, &rand), -1);
 	assert_true(retry.delay_too_long);
 	assert_int_equal(img_retry_next_delay_ms(&retry, now_ms, 30, &rand), 30000);
@@ -370,6 +375,7 @@ static void attempts_are_limited_if_there_is_no_retry_after_header(void **state)
 static void only_temporary_failures_are_retried(void **state)
 {
 	(void)state;
+	/* The first argument is the HTTP status, or 0 if there was no response. */
 	assert_true(img_is_retryable_error(429, SW_EUNAVAIL));
 	assert_true(img_is_retryable_error(503, SW_EUNAVAIL));
 	assert_true(img_is_retryable_error(0, SW_EUNAVAIL));
@@ -388,7 +394,7 @@ int main(void)
 		WITH_REGISTRY(after_a_failed_chunk_the_upload_resumes_at_the_reported_offset),
 		WITH_REGISTRY(the_final_put_is_retried_when_the_registry_is_busy),
 		WITH_REGISTRY(the_final_put_is_retried_even_without_a_retry_after_header),
-		WITH_REGISTRY(an_upload_succeeds_if_only_its_response_was_lost),
+		WITH_REGISTRY(a_lost_response_is_not_an_error_if_the_blob_was_stored),
 		WITH_REGISTRY(a_permanent_failure_of_an_upload_is_reported),
 		WITH_REGISTRY(a_push_fails_at_once_if_the_registry_asks_us_to_wait_an_hour),
 		WITH_REGISTRY(the_retry_after_header_can_be_a_date),

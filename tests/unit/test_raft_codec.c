@@ -1,13 +1,13 @@
 // links: consensus
 /*
- * Encoding and decoding Raft messages (frames). Valid frames survive a round trip, and invalid ones
- * are refused before they can reach libraft.
+ * Tests how Raft messages (frames) are encoded and decoded. Valid frames survive a round trip, and
+ * invalid ones are refused before they can reach libraft.
  */
 #include "tests/unit/core_world.h"
 
 /*
- * An append frame in term 5 with one entry. The arguments are the previous entry's index and term,
- * and then the new entry's term, data, size and type.
+ * An append frame in term 5 with one entry and a commit index of 7. The arguments are the previous
+ * entry's index and term, and then the new entry's term, data, size and type.
  */
 #define APPEND(prev_index, prev_term, ...)                          \
 	{                                                           \
@@ -35,8 +35,8 @@
 	}
 
 /*
- * A configuration as libraft encodes it (see encode_raft_conf): one voter with ID 1 and the address
- * "m".
+ * A Raft configuration (the list of members) as libraft encodes it. This one has a single voter,
+ * with ID 1 and the address "m".
  */
 static const uint8_t one_voter[24] = {1, 1, [9] = 1, [17] = 'm', 0, 1};
 static uint8_t zeros[CONS_MAX_ENTRY_BYTES + 1];
@@ -102,6 +102,7 @@ static void an_entry_of_the_maximum_size_is_accepted(void **state)
 	assert_int_equal(round_trip(b.data, b.len), 0);
 }
 
+/* A header has 10 bytes: the version, the frame type and an 8-byte term. */
 static void a_header_that_has_no_term_or_is_cut_short_is_malformed(void **state)
 {
 	const uint8_t without_term[10] = {1, CONS_FRAME_REMOVED},
@@ -138,6 +139,7 @@ static void impossible_frames_are_refused(void **state)
 		SNAPSHOT(9, 5, 9, 6, 7),
 		{CONS_FRAME_SNAPSHOT, 5, .snapshot = {9, 5, 9, 6, 4, zeros, zeros, 24, 2}},
 	};
+	/* Byte 37 is the most significant byte of the entry count. */
 	const uint8_t billions_of_entries[] = {1, CONS_FRAME_APPEND, 5, [37] = 0xff};
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(CONS_MAX_FRAME_BYTES);
 
@@ -150,7 +152,7 @@ static void impossible_frames_are_refused(void **state)
 	assert_int_equal(round_trip(billions_of_entries, sizeof billions_of_entries), SW_EINVAL);
 }
 
-/* encode_raft_conf takes one letter per member; 'V' stands for a voter. */
+/* encode_raft_conf encodes a configuration with one member per letter; 'V' stands for a voter. */
 static void damaged_configurations_are_refused(void **state)
 {
 	static const struct {
@@ -185,7 +187,7 @@ static void damaged_configurations_are_refused(void **state)
 	for (size_t n = 0; n <= 20; n++) /* one_voter is 20 bytes plus padding */
 		assert_int_equal(cons_conf_is_valid(one_voter, n), n == 20);
 	memcpy(conf, one_voter, sizeof one_voter);
-	conf[19] = 2; /* the highest role */
+	conf[19] = 2; /* the largest valid role number (a spare) */
 	assert_true(cons_conf_is_valid(conf, sizeof one_voter));
 	memset(roles, 'V', CONS_MAX_MEMBERS + 1);
 	assert_false(cons_conf_is_valid(conf, encode_raft_conf(roles, conf)));

@@ -1,9 +1,11 @@
 // links: consensus
 /*
- * A Raft member's data folder: what survives a restart, which damage is detected, and how failures
- * reach callers. Each test runs in a temporary working directory, in which the data folder is
- * "raft". The folder holds the database (raft.db), the encryption key (key), a count of committed
- * transactions (mark) and the snapshots (snap-INDEX).
+ * Tests a Raft member's data folder: what survives a restart, which damage is detected, and how
+ * failures are reported to callers. The prefix "cons" stands for "consensus".
+ *
+ * Each test runs in a temporary working directory, in which the data folder is "raft". The folder
+ * holds the database ("raft.db"), the encryption key ("key"), a file that counts the committed
+ * transactions ("mark") and the snapshots ("snap-INDEX").
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -108,8 +110,9 @@ static int teardown(void **state)
 }
 
 /*
- * Queues a write of one log entry for each letter, all in term 3. `first_index` is also the write's
- * sequence number.
+ * Queues a write of one log entry for each letter, all in term 3. Each queued write has a sequence
+ * number, which cons_disk_durable_seq returns once the write is durable. Here that number is
+ * `first_index`.
  */
 static void append_entries(uint64_t first_index, const char *letters)
 {
@@ -180,7 +183,7 @@ static void a_received_snapshot_replaces_the_log_and_a_local_one_trims_it(void *
 	(void)state;
 	reopen_and_expect_log(1, "");
 	append_entries(9, "abcd");
-	queue_snapshot(true);
+	queue_snapshot(/* from_leader */ true);
 	assert_int_equal(link("raft/mark", "raft/snap-9.tmp"), 0); /* a leftover temporary file */
 	reopen_and_expect_log(11, "");
 	assert_false(sw_path_exists("raft/snap-9.tmp"));
@@ -189,7 +192,7 @@ static void a_received_snapshot_replaces_the_log_and_a_local_one_trims_it(void *
 	assert_true(
 		cons_conf_is_valid(fixture.loaded.snapshot.conf, fixture.loaded.snapshot.conf_len));
 	append_entries(7, "abcde");
-	queue_snapshot(false);
+	queue_snapshot(/* from_leader */ false);
 	reopen_and_expect_log(9, "cde");
 	append_entries(10, "d");
 	reopen_and_expect_log(9, "cd");
@@ -228,7 +231,7 @@ static void a_large_received_snapshot_is_written_completely(void **state)
 	reopen_and_expect_log(1, "");
 	data[MIB] = 'z';
 	meta.conf = cons_core_initial_conf(1, "m1", &meta.conf_len);
-	cons_disk_snapshot_install(fixture.disk, 4, &meta, data, MIB + 1);
+	cons_disk_snapshot_install(fixture.disk, /* seq */ 4, &meta, data, MIB + 1);
 	cons_snapshot_meta_fini(&meta);
 	while (cons_disk_durable_seq(fixture.disk) != 4 && sw_mono_ms() < deadline_ms)
 		usleep(1000);
@@ -255,7 +258,7 @@ static void a_closed_folder_leaves_no_descriptor_open(void **state)
 
 	(void)state;
 	reopen_and_expect_log(1, "");
-	queue_snapshot(true);
+	queue_snapshot(/* from_leader */ true);
 	reopen_and_expect_log(11, "");
 	close_all();
 	assert_int_equal(count_descriptors(), n_open_before);
@@ -319,7 +322,7 @@ static void a_snapshot_that_cannot_be_written_does_not_replace_the_log(void **st
 	append_entries(1, "a");
 	reopen_and_expect_log(1, "a");
 	assert_int_equal(mkdir("raft/snap-00000000000000000010", 0700), 0);
-	queue_snapshot(true);
+	queue_snapshot(/* from_leader */ true);
 	reopen_and_expect_log(1, "a");
 	assert_false(sw_path_exists("raft/snap-00000000000000000010.tmp"));
 }
@@ -329,7 +332,7 @@ static void create_populated_folder(void)
 {
 	assert_int_equal(sw_remove_tree("raft", NULL), 0);
 	reopen_and_expect_log(1, "");
-	queue_snapshot(true);
+	queue_snapshot(/* from_leader */ true);
 	append_entries(11, "abc");
 	close_all();
 }
@@ -460,10 +463,11 @@ static void truncated_zeroed_and_missing_files_are_refused(void **state)
 
 /* ---- encryption ---- */
 
+/* To "seal" data is to encrypt and authenticate it. A `struct seal` holds the key. */
 static void nonces_are_unique_and_every_byte_is_authenticated(void **state)
 {
 	const struct seal_record_id id = {1, 2, 3}, other_ids[] = {{9, 2, 3}, {1, 9, 3}, {1, 2, 9}};
-	uint8_t plain[8] = {0}, sealed[3][sizeof plain + SEAL_OVERHEAD] = {0};
+	uint8_t plaintext[8] = {0}, sealed[3][sizeof plaintext + SEAL_OVERHEAD] = {0};
 	struct seal *seal, *reopened_seal, *other_seal;
 	const size_t n = sizeof sealed[0];
 
@@ -472,7 +476,8 @@ static void nonces_are_unique_and_every_byte_is_authenticated(void **state)
 	assert_int_equal(seal_load("key", true, &reopened_seal, NULL), 0);
 	assert_int_equal(seal_load("other", true, &other_seal, NULL), 0);
 	for (size_t i = 0; i < 3; i++)
-		seal_encrypt(i < 2 ? seal : reopened_seal, id, plain, sizeof plain, sealed[i]);
+		seal_encrypt(i < 2 ? seal : reopened_seal, id, plaintext, sizeof plaintext,
+			     sealed[i]);
 	assert_memory_not_equal(sealed[0], sealed[1], n);
 	assert_memory_not_equal(sealed[0], sealed[2], n);
 	/*
@@ -481,14 +486,14 @@ static void nonces_are_unique_and_every_byte_is_authenticated(void **state)
 	assert_memory_equal(sealed[0] + 2, sealed[1] + 2, 8);
 	assert_memory_not_equal(sealed[0] + 2, sealed[2] + 2, 8);
 	assert_memory_not_equal(sealed[0] + 10, sealed[1] + 10, 4);
-	assert_true(seal_decrypt(reopened_seal, id, sealed[0], n, plain));
-	assert_false(seal_decrypt(other_seal, id, sealed[0], n, plain));
+	assert_true(seal_decrypt(reopened_seal, id, sealed[0], n, plaintext));
+	assert_false(seal_decrypt(other_seal, id, sealed[0], n, plaintext));
 	for (size_t i = 0; i < SW_COUNT(other_ids); i++)
-		assert_false(seal_decrypt(seal, other_ids[i], sealed[0], n, plain));
+		assert_false(seal_decrypt(seal, other_ids[i], sealed[0], n, plaintext));
 	for (size_t i = 0; i < n; i++) {
-		assert_false(seal_decrypt(seal, id, sealed[0], i, plain));
+		assert_false(seal_decrypt(seal, id, sealed[0], i, plaintext));
 		sealed[0][i] ^= 1;
-		assert_false(seal_decrypt(seal, id, sealed[0], n, plain));
+		assert_false(seal_decrypt(seal, id, sealed[0], n, plaintext));
 		sealed[0][i] ^= 1;
 	}
 	seal_free(seal);
@@ -506,7 +511,7 @@ static size_t supply_next_quarter(void *arg, uint8_t *buf, size_t cap)
 	return ++*quarter <= 4 ? MIB / 2 : 0;
 }
 
-static void a_snapshot_can_be_read_at_any_offset_but_not_after_being_renamed(void **state)
+static void a_snapshot_is_readable_at_any_offset_unless_damaged_or_renamed(void **state)
 {
 	struct snapshot_file *f;
 	struct seal *seal;
@@ -520,7 +525,10 @@ static void a_snapshot_can_be_read_at_any_offset_but_not_after_being_renamed(voi
 	assert_int_equal(snapshot_read(f, 2 * MIB - 1, buf, 2, NULL), 1);
 	assert_int_equal(snapshot_read(f, MIB - 1, buf, 2, NULL), 2);
 	assert_memory_equal(buf, "bc", 2);
-	/* Failing to load a chunk does not corrupt the previously loaded one. */
+	/*
+	 * The file is read in chunks. A failure to load one chunk does not corrupt the chunk that
+	 * was loaded before.
+	 */
 	assert_int_equal(snapshot_read(f, 0, buf, 1, NULL), 1);
 	sw_autoclose int fd = open("snap-00000000000000000007", O_RDWR | O_CLOEXEC);
 	uint8_t saved[8];
@@ -642,11 +650,11 @@ static void expect_new_group(uint64_t old_index, uint64_t old_term, const char *
 	close_all();
 }
 
-static void recovery_applies_each_entry_once_and_jumps_ahead_of_the_old_group(void **state)
+static void recovery_applies_each_entry_once_and_raises_the_index_and_term(void **state)
 {
 	(void)state;
 	reopen_and_expect_log(1, "");
-	queue_snapshot(true);
+	queue_snapshot(/* from_leader */ true);
 	append_entries(9, "abcd");
 	assert_true(cons_disk_set_term(fixture.disk, 7, 0));
 	close_all();
@@ -667,7 +675,7 @@ static void a_group_can_be_created_only_in_a_new_folder(void **state)
 	expect_new_group(50, 7, "!");
 }
 
-static void a_new_group_releases_the_snapshot_that_it_wrote(void **state)
+static void creating_a_group_calls_snapshot_end_once(void **state)
 {
 	struct cons_fsm fsm = options.fsm;
 	unsigned n_calls = 0;
@@ -691,7 +699,7 @@ static void startup_and_recovery_fail_if_the_state_machine_refuses_the_snapshot(
 }
 
 /* A barrier is an empty log entry that is answered once all earlier entries have been applied. */
-static void a_barrier_waits_for_earlier_writes_and_entries_are_limited_in_size(void **state)
+static void entry_size_is_limited_and_a_barrier_waits_for_earlier_writes(void **state)
 {
 	sw_autofree uint8_t *large_entry = sw_alloc(CONS_MAX_ENTRY_BYTES + 1);
 	int answer = PENDING;
@@ -710,7 +718,7 @@ static void a_barrier_waits_for_earlier_writes_and_entries_are_limited_in_size(v
 	assert_int_equal(reopen(), 0);
 }
 
-static void a_non_leader_refuses_requests_and_limits_how_many_are_queued(void **state)
+static void a_non_leader_refuses_requests_and_limits_its_request_queue(void **state)
 {
 	int answer = PENDING, barrier_answer = PENDING;
 
@@ -731,7 +739,7 @@ static void a_non_leader_refuses_requests_and_limits_how_many_are_queued(void **
 
 static void closing_answers_every_request(void **state)
 {
-	int submitted_answer = PENDING, queued_answer = PENDING, change_answer = PENDING;
+	int submitted_answer = PENDING, queued_answer = PENDING, membership_answer = PENDING;
 
 	(void)state;
 	start_leader();
@@ -743,11 +751,11 @@ static void closing_answers_every_request(void **state)
 	cons_for_each_unapplied(fixture.member, fsm_apply, NULL);
 	assert_string_equal(fixture.fsm_state, "a");
 	cons_propose(fixture.member, NULL, 0, request_on_answer, &queued_answer);
-	cons_remove_member(fixture.member, 2, request_on_answer, &change_answer);
+	cons_remove_member(fixture.member, 2, request_on_answer, &membership_answer);
 	close_all();
 	assert_int_equal(submitted_answer, SW_EUNKNOWN);
 	assert_int_equal(queued_answer, SW_ENOTLEADER);
-	assert_int_equal(change_answer, SW_ENOTLEADER);
+	assert_int_equal(membership_answer, SW_ENOTLEADER);
 }
 
 static void receive_heartbeat(uint64_t sender_id, uint64_t term)
@@ -760,7 +768,7 @@ static void receive_heartbeat(uint64_t sender_id, uint64_t term)
 }
 
 /* Waits until the follower has processed its queue, and then returns the ID of its leader. */
-static uint64_t leader_after_processing_queue(void)
+static uint64_t drain_queue_and_get_leader(void)
 {
 	int answer = PENDING;
 
@@ -775,19 +783,19 @@ static void a_follower_limits_queued_frames_and_forgets_a_lost_leader(void **sta
 
 	(void)state;
 	assert_int_equal(cons_open(&fixture.loop, &options, &fixture.member, NULL), 0);
-	assert_int_equal(leader_after_processing_queue(), 0);
+	assert_int_equal(drain_queue_and_get_leader(), 0);
 	/* The queue is full at 64 MiB, so the heartbeat is dropped. */
 	for (int i = 0; i < 64; i++)
 		cons_receive(fixture.member, 2, "peer", junk, MIB);
 	receive_heartbeat(2, 5);
-	assert_int_equal(leader_after_processing_queue(), 0);
+	assert_int_equal(drain_queue_and_get_leader(), 0);
 	/* Oversized frames take no room in the queue. */
 	for (int i = 0; i < 16; i++)
 		cons_receive(fixture.member, 2, "peer", junk, 4 * MIB);
 	receive_heartbeat(2, 5);
-	assert_int_equal(leader_after_processing_queue(), 2);
+	assert_int_equal(drain_queue_and_get_leader(), 2);
 	cons_peer_lost(fixture.member, 2);
-	assert_int_equal(leader_after_processing_queue(), 0);
+	assert_int_equal(drain_queue_and_get_leader(), 0);
 }
 
 static void a_proposal_has_an_unknown_outcome_if_the_leader_is_deposed(void **state)
@@ -802,23 +810,23 @@ static void a_proposal_has_an_unknown_outcome_if_the_leader_is_deposed(void **st
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	receive_heartbeat(2, 9);
 	expect_answer(&answer, SW_EUNKNOWN);
-	assert_int_equal(leader_after_processing_queue(), 2);
+	assert_int_equal(drain_queue_and_get_leader(), 2);
 }
 
 static void closing_leaves_the_outcome_of_a_membership_change_unknown(void **state)
 {
-	int change_answer = PENDING, barrier_answer = PENDING;
+	int membership_answer = PENDING, barrier_answer = PENDING;
 
 	(void)state;
 	start_leader();
-	cons_add_member(fixture.member, 2, "m2", request_on_answer, &change_answer);
+	cons_add_member(fixture.member, 2, "m2", request_on_answer, &membership_answer);
 	cons_barrier(fixture.member, request_on_answer, &barrier_answer);
 	expect_answer(&barrier_answer, 0);
 	close_all();
-	assert_int_equal(change_answer, SW_EUNKNOWN);
+	assert_int_equal(membership_answer, SW_EUNKNOWN);
 }
 
-static void store_answered_index(void *arg, int status, uint64_t index)
+static void save_index_on_answer(void *arg, int status, uint64_t index)
 {
 	assert_int_equal(status, 0);
 	*(uint64_t *)arg = index;
@@ -831,10 +839,10 @@ static void each_proposal_gets_its_own_index_but_barriers_share_an_index(void **
 	(void)state;
 	start_leader();
 	last_applied = cons_applied_index(fixture.member);
-	cons_barrier(fixture.member, store_answered_index, &indexes[0]);
-	cons_propose(fixture.member, (const uint8_t *)"a", 1, store_answered_index, &indexes[1]);
-	cons_propose(fixture.member, (const uint8_t *)"b", 1, store_answered_index, &indexes[2]);
-	cons_barrier(fixture.member, store_answered_index, &indexes[3]);
+	cons_barrier(fixture.member, save_index_on_answer, &indexes[0]);
+	cons_propose(fixture.member, (const uint8_t *)"a", 1, save_index_on_answer, &indexes[1]);
+	cons_propose(fixture.member, (const uint8_t *)"b", 1, save_index_on_answer, &indexes[2]);
+	cons_barrier(fixture.member, save_index_on_answer, &indexes[3]);
 	while (cons_count_in_flight(fixture.member) > 0)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	assert_int_equal(indexes[1], last_applied + 1);
@@ -856,7 +864,7 @@ static void a_large_log_is_replaced_by_a_snapshot(void **state)
 	assert_int_equal(cons_open(&fixture.loop, &counting_options, &fixture.member, NULL), 0);
 	while (!cons_is_leader(fixture.member))
 		uv_run(&fixture.loop, UV_RUN_ONCE);
-	assert_int_equal(n_calls, 1);
+	assert_int_equal(n_calls, 1); /* on_members_changed has been called */
 	/* A stand-in for an old snapshot. Its removal shows that a new one has been taken. */
 	assert_int_equal(link("raft/mark", "raft/snap-00000000000000000001"), 0);
 	cons_propose(fixture.member, (const uint8_t *)"a", 1, NULL, NULL);
@@ -870,7 +878,7 @@ static void a_large_log_is_replaced_by_a_snapshot(void **state)
 		assert_true(sw_mono_ms() < deadline_ms);
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	}
-	assert_int_equal(n_calls, 2);
+	assert_int_equal(n_calls, 2); /* snapshot_end has been called too */
 	assert_int_equal(reopen(), 0);
 	assert_int_equal(fixture.loaded.snapshot.index, 8193);
 	assert_int_equal(fixture.loaded.first_index, 8193 - 4096 + 1);
@@ -879,16 +887,16 @@ static void a_large_log_is_replaced_by_a_snapshot(void **state)
 
 static void a_member_stops_when_its_membership_is_revoked(void **state)
 {
-	int answer = PENDING, change_answer = PENDING;
+	int answer = PENDING, membership_answer = PENDING;
 
 	(void)state;
 	start_leader();
-	cons_add_member(fixture.member, 2, "m2", request_on_answer, &change_answer);
+	cons_add_member(fixture.member, 2, "m2", request_on_answer, &membership_answer);
 	cons_membership_revoked(fixture.member);
 	cons_barrier(fixture.member, request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
 	assert_int_equal(fixture.err.code, SW_EREVOKED);
-	assert_int_equal(change_answer, SW_EUNKNOWN);
+	assert_int_equal(membership_answer, SW_EUNKNOWN);
 	assert_false(cons_is_leader(fixture.member));
 	cons_add_member(fixture.member, 2, "m2", request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
@@ -936,23 +944,23 @@ int main(void)
 		cmocka_unit_test_setup_teardown(nonces_are_unique_and_every_byte_is_authenticated,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_snapshot_can_be_read_at_any_offset_but_not_after_being_renamed, setup,
+			a_snapshot_is_readable_at_any_offset_unless_damaged_or_renamed, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			recovery_applies_each_entry_once_and_jumps_ahead_of_the_old_group, setup,
+			recovery_applies_each_entry_once_and_raises_the_index_and_term, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(a_group_can_be_created_only_in_a_new_folder, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_new_group_releases_the_snapshot_that_it_wrote,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(creating_a_group_calls_snapshot_end_once, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(
 			startup_and_recovery_fail_if_the_state_machine_refuses_the_snapshot, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			a_barrier_waits_for_earlier_writes_and_entries_are_limited_in_size, setup,
+			entry_size_is_limited_and_a_barrier_waits_for_earlier_writes, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			a_non_leader_refuses_requests_and_limits_how_many_are_queued, setup,
+			a_non_leader_refuses_requests_and_limits_its_request_queue, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(closing_answers_every_request, setup, teardown),
 		cmocka_unit_test_setup_teardown(
@@ -971,6 +979,6 @@ int main(void)
 						setup, teardown),
 	};
 
-	alarm(300); /* ends the test if a polling loop never finishes */
+	alarm(300); /* kills this program if a polling loop never finishes */
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,10 @@
 // links: leader
 /*
- * A new task counts as reachable once every node that may connect to it has updated its network
- * rules. A node confirms this by reporting the log index that it has applied. A stopping task waits
- * for the same confirmations, and may be stopped only after that; it is then marked as released.
- * Both waits are managed by `struct propagation` (see manager/leader/propagation.h).
+ * Tests the two waits that `struct propagation` manages (see manager/leader/propagation.h).
+ *
+ * A new task is marked `reachable` once every node that may connect to it has updated its network
+ * rules. A node confirms the update by reporting the log index that it has applied. A stopping task
+ * waits for the same confirmations, and is then marked `may_stop`.
  */
 #include "manager/leader/propagation.h"
 #include "tests/unit/leader_world.h"
@@ -48,7 +49,7 @@ static void a_task_without_networks_is_reachable_as_soon_as_it_runs(void **state
 	world_free(w);
 }
 
-static void a_task_is_reachable_once_every_node_on_its_network_confirms_it(void **state)
+static void a_task_is_reachable_once_every_node_on_its_network_confirms(void **state)
 {
 	struct world *w = world_new();
 
@@ -99,8 +100,11 @@ static void add_running_task(struct store_tx *tx, uint64_t task_id, uint64_t nod
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
 }
 
-/* Task 11 waits for node 2 unless that node is down. The other nodes do not use the network. */
-static void only_nodes_that_are_up_and_use_the_network_are_waited_for(void **state)
+/*
+ * Task 11 runs on node 1, and waits for node 2 unless node 2 is down. The other nodes do not use
+ * the network.
+ */
+static void only_nodes_that_are_up_and_use_the_network_must_confirm(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -142,7 +146,7 @@ static bool wait_ends_at(struct world *w, struct propagation *prop, uint64_t tas
 	return ended;
 }
 
-static void a_node_is_waited_for_from_the_assignment_of_its_task_until_the_task_ends(void **state)
+static void a_node_must_confirm_only_while_it_has_an_active_task(void **state)
 {
 	static const struct {
 		Pb__TaskState before, after; /* the states of task 12, on node 2 */
@@ -179,7 +183,8 @@ static void a_node_is_waited_for_from_the_assignment_of_its_task_until_the_task_
 	}
 }
 
-static void a_wait_lasts_ten_seconds_from_its_first_check(void **state)
+/* The ten seconds start when propagation_run first sees the waiting task. */
+static void a_wait_times_out_after_ten_seconds(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -198,8 +203,8 @@ static void a_wait_lasts_ten_seconds_from_its_first_check(void **state)
 	assert_true(wait_ends_at(w, prop, 11, 10500));
 	assert_int_equal(propagation_ms_until_due(prop, 10501), 0);
 	tx = store_tx_new(w->store, wall_ms(w));
-	propagation_run(prop, tx, 10500,
-			1); /* both waits are over, but only one task may be edited */
+	/* Both waits are over, but only one task may be edited. */
+	propagation_run(prop, tx, 10500, 1);
 	assert_int_equal(store_tx_row_count(tx), 1);
 	store_tx_free(tx);
 
@@ -244,7 +249,7 @@ static void the_applied_index_of_a_node_is_kept_until_the_node_is_removed(void *
 	propagation_on_change(prop, &change, w->index);
 	assert_true(propagation_record_applied(prop, 2, 7));
 
-	/* A removed node is not waited for, even if its task is still listed. */
+	/* A removed node does not have to confirm, even if its task is still in the store. */
 	propagation_on_elected(prop);
 	propagation_record_applied(prop, 1, w->index);
 	tx = store_tx_new(w->store, wall_ms(w));
@@ -284,11 +289,10 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_task_without_networks_is_reachable_as_soon_as_it_runs),
-		cmocka_unit_test(a_task_is_reachable_once_every_node_on_its_network_confirms_it),
-		cmocka_unit_test(only_nodes_that_are_up_and_use_the_network_are_waited_for),
-		cmocka_unit_test(
-			a_node_is_waited_for_from_the_assignment_of_its_task_until_the_task_ends),
-		cmocka_unit_test(a_wait_lasts_ten_seconds_from_its_first_check),
+		cmocka_unit_test(a_task_is_reachable_once_every_node_on_its_network_confirms),
+		cmocka_unit_test(only_nodes_that_are_up_and_use_the_network_must_confirm),
+		cmocka_unit_test(a_node_must_confirm_only_while_it_has_an_active_task),
+		cmocka_unit_test(a_wait_times_out_after_ten_seconds),
 		cmocka_unit_test(the_applied_index_of_a_node_is_kept_until_the_node_is_removed),
 		cmocka_unit_test(only_a_stopping_task_skips_the_wait_when_its_node_is_down),
 		cmocka_unit_test(the_wait_for_a_node_that_never_confirms_times_out),

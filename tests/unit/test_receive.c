@@ -1,8 +1,9 @@
 // links: agent_image
 /*
- * Receiving a build context (the files that an image is built from) over a simulated stream. The
- * client first sends one entry (path, size and digest) per file, and the receiver then requests the
- * files that it lacks. The receiver does its disk work in background jobs.
+ * Tests how a build context (the files that an image is built from) is received over a simulated
+ * stream. A build may have several contexts. The sender first sends one entry (path, size and
+ * digest) per file, and the receiver then requests the files that it lacks. The receiver does its
+ * disk work in background jobs.
  */
 #include "agent/image/receive.h"
 #include "base/digest.h"
@@ -133,7 +134,7 @@ static void send_file(struct fixture *f, uint32_t i)
 	file.index = i;
 	file.data = (ProtobufCBinaryData){strlen(file_names[i]), (uint8_t *)file_names[i]};
 	file.last_chunk = true;
-	assert_int_equal(receiver_add_file_piece(f->receiver, &file, &f->err), 0);
+	assert_int_equal(receiver_add_file_chunk(f->receiver, &file, &f->err), 0);
 }
 
 /* Sends the entry for a file that contains `data`, and returns the receiver's status. */
@@ -156,15 +157,15 @@ static int send_entry(struct fixture *f, uint32_t context_index, ProtobufCBinary
 	return receiver_add_entries(f->receiver, &m, &f->err);
 }
 
-static void send_piece(struct fixture *f, uint32_t context_index, ProtobufCBinaryData data,
-		       bool end)
+static void send_chunk(struct fixture *f, uint32_t context_index, ProtobufCBinaryData data,
+		       bool last)
 {
 	Pb__BuildFile file = PB__BUILD_FILE__INIT;
 
 	file.context = context_index;
 	file.data = data;
-	file.last_chunk = end;
-	assert_int_equal(receiver_add_file_piece(f->receiver, &file, &f->err), 0);
+	file.last_chunk = last;
+	assert_int_equal(receiver_add_file_chunk(f->receiver, &file, &f->err), 0);
 }
 
 static const ProtobufCBinaryData first_data = {5, (uint8_t *)"first"},
@@ -186,7 +187,7 @@ static void files_that_arrive_during_a_write_are_not_lost(void **state)
 	run_jobs(f);
 	receiver_on_writable(f->receiver);
 	assert_int_equal(
-		receiver_add_file_piece(f->receiver, &(Pb__BuildFile)PB__BUILD_FILE__INIT, NULL),
+		receiver_add_file_chunk(f->receiver, &(Pb__BuildFile)PB__BUILD_FILE__INIT, NULL),
 		SW_EINVAL);
 	assert_int_equal(f->n_done_calls, 1);
 	assert_int_equal(f->err.code, 0);
@@ -199,17 +200,17 @@ static void files_that_arrive_during_a_write_are_not_lost(void **state)
 static void the_stream_is_paused_while_4_mib_are_waiting_to_be_written(void **state)
 {
 	static uint8_t zeros[5 << 20];
-	const ProtobufCBinaryData piece = {1 << 20, zeros};
+	const ProtobufCBinaryData chunk = {1 << 20, zeros};
 	struct fixture *f = *state;
 
 	assert_int_equal(
 		send_entry(f, 0, (ProtobufCBinaryData){sizeof zeros, zeros}, sizeof zeros, true),
 		0);
 	run_jobs(f);
-	/* The first piece does not count as waiting, because it is written at once. */
+	/* The first chunk does not count as waiting, because it is written at once. */
 	for (int i = 1; i <= 5; i++) {
 		assert_false(stream.paused);
-		send_piece(f, 0, piece, i == 5);
+		send_chunk(f, 0, chunk, i == 5);
 	}
 	assert_true(stream.paused);
 	run_jobs(f);
@@ -228,12 +229,12 @@ static void each_context_gets_its_own_files(void **state)
 	assert_int_equal(send_entry(f, 0, first_data, first_data.len, false), 0);
 	assert_int_equal(send_entry(f, 1, second_data, second_data.len, true), 0);
 	run_jobs(f);
-	send_piece(f, 1, second_data, true);
+	send_chunk(f, 1, second_data, true);
 	run_jobs(f);
-	send_piece(f, 0, first_data, false);
+	send_chunk(f, 0, first_data, false);
 	run_jobs(f);
 	assert_int_equal(f->n_done_calls, 0);
-	send_piece(f, 0, (ProtobufCBinaryData){0}, true);
+	send_chunk(f, 0, (ProtobufCBinaryData){0}, true);
 	run_jobs(f);
 	assert_int_equal(f->n_done_calls, 1);
 	assert_int_equal(f->err.code, 0);

@@ -1,5 +1,8 @@
 // links: container
-/* Saving and loading a container's record, which the agent reads after a restart. */
+/*
+ * Tests how a container's record is saved and loaded. The record holds the settings that the agent
+ * needs in order to take over the container after the agent restarts.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -156,20 +159,18 @@ static void a_record_from_an_earlier_version_is_loaded(void **state)
 	rt_record_fini(&r);
 }
 
-/*
- * A complete exit file holds the container's exit code, the signal number and the time of the exit.
- */
+/* A complete exit file holds three numbers: the exit code, the signal number and the exit time. */
 static void an_exit_file_is_trusted_only_if_it_is_complete(void **state)
 {
 	const struct rt_record r = {.memory_cgroup = dir};
-	struct rt_exit failed_exit = {0}, oom_exit = {0}, truncated_exit = {0};
+	struct rt_exit nonzero_exit = {0}, oom_exit = {0}, truncated_exit = {0};
 
 	(void)state;
 	write_file("exit", "3 0 1234\n");
 	write_file("memory.events", "oom 1\n");
-	rt_record_read_exit(dir, &r, &failed_exit);
-	assert_false(failed_exit.oom_killed || failed_exit.status_lost);
-	assert_string_equal(failed_exit.reason, "");
+	rt_record_read_exit(dir, &r, &nonzero_exit);
+	assert_false(nonzero_exit.oom_killed || nonzero_exit.status_lost);
+	assert_string_equal(nonzero_exit.reason, "");
 	write_file("memory.oom_control", "oom_kill 1\n");
 	rt_record_read_exit(dir, &r, &oom_exit);
 	assert_true(oom_exit.oom_killed);
@@ -179,14 +180,14 @@ static void an_exit_file_is_trusted_only_if_it_is_complete(void **state)
 	assert_int_equal(truncated_exit.code, 137);
 }
 
-static void dot_and_dot_dot_are_not_listed_as_containers(void **state)
+static void listing_containers_skips_the_dot_entries(void **state)
 {
 	sw_autostrv char **ids = NULL;
 
 	(void)state;
 	write_file("web", "");
 	assert_int_equal(rt_record_list(dir, &ids, NULL), 0);
-	assert_int_equal(sw_strv_len(ids), 1);
+	assert_int_equal(sw_strv_len(ids), 1); /* "web", but not "." or ".." */
 	assert_true(rt_record_list("/no/such/folder", &ids, NULL) < 0);
 }
 
@@ -229,7 +230,7 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(an_exit_file_is_trusted_only_if_it_is_complete,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(dot_and_dot_dot_are_not_listed_as_containers, setup,
+		cmocka_unit_test_setup_teardown(listing_containers_skips_the_dot_entries, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(the_default_grace_period_is_ten_seconds, setup,
 						teardown),

@@ -1,6 +1,9 @@
 // links: agent_task
 // with: lib/msg_text.c
-/* Saving, loading and removing the task records that a node keeps on disk. */
+/*
+ * Tests how task records are saved, loaded and removed. A node keeps one record per task on disk,
+ * so that a restarted agent can take over its tasks without a manager.
+ */
 #include "agent/task/records.h"
 #include "base/fs.h"
 #include "base/id.h"
@@ -20,16 +23,16 @@
 
 static unsigned n_loaded;
 
-static void records_on_load(void *arg, Pb__TaskRecord *owned_record)
+static void records_on_load(void *arg, Pb__TaskRecord *record)
 {
 	(void)arg;
-	assert_int_equal(owned_record->assignment->task->id, 5);
-	assert_string_equal(owned_record->revision->task->container->image, "app:1");
+	assert_int_equal(record->assignment->task->id, 5);
+	assert_string_equal(record->revision->task->container->image, "app:1");
 	n_loaded++;
-	msg_free(&owned_record->base);
+	msg_free(&record->base);
 }
 
-static void a_record_that_could_not_be_written_is_written_later(void **state)
+static void a_failed_save_can_be_retried_and_damaged_files_are_removed(void **state)
 {
 	char tmp_dir[] = "/tmp/test_records.XXXXXX";
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
@@ -132,7 +135,7 @@ static void incomplete_records_are_dropped(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_record_that_could_not_be_written_is_written_later),
+		cmocka_unit_test(a_failed_save_can_be_retried_and_damaged_files_are_removed),
 		cmocka_unit_test(
 			a_record_file_is_private_and_is_written_only_when_the_record_changes),
 		cmocka_unit_test(incomplete_records_are_dropped),

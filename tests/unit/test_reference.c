@@ -1,8 +1,8 @@
 // links: image
 /*
- * Parsing of image names (also called references) and of JSON documents such as manifests, and
- * normalization of the paths in a layer. The parsers are checked against upstream test cases, taken
- * from the Go package distribution/reference and from the OCI image specification.
+ * Tests how image names (also called references) and JSON documents such as manifests are parsed,
+ * and how the paths in a layer are normalized. The parsers are checked against upstream test cases,
+ * taken from the Go package distribution/reference and from the OCI image specification.
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -86,8 +86,9 @@ static void names_are_normalized(void **state)
  */
 
 /*
- * Whether the whole input matches the grammar rule of the upstream test `test_name`: a domain, a
- * name, a reference or a 64-digit ID.
+ * Returns whether the whole input matches the grammar rule that the upstream test `test_name`
+ * covers. The rules are for a domain, a name without a tag or digest, a full reference, and a
+ * 64-digit ID.
  */
 static bool matches_rule(const char *test_name, const char *input, struct img_ref *ref)
 {
@@ -109,16 +110,17 @@ static bool matches_rule(const char *test_name, const char *input, struct img_re
 }
 
 /*
- * Compares `actual` with the test case's regexp submatch `i`. One test case has a Go expression
- * there instead of a string, and is skipped.
+ * Compares `actual` with the test case's regexp submatch `i`. In one test case, the submatch is a
+ * Go expression instead of a string, so that comparison is skipped.
  */
-static void expect_submatch(const json_t *test_case, size_t i, const char *part, const char *actual)
+static void expect_submatch(const json_t *test_case, size_t i, const char *component,
+			    const char *actual)
 {
 	const char *expected =
 		json_string_value(json_array_get(json_object_get(test_case, "subs"), i));
 
 	if (expected != NULL && !sw_streq(expected, actual != NULL ? actual : ""))
-		fail_msg("%s of %s: \"%s\", expected \"%s\"", part,
+		fail_msg("%s of %s: \"%s\", expected \"%s\"", component,
 			 string_field(test_case, "input"), actual, expected);
 }
 
@@ -202,8 +204,8 @@ static void a_digest_has_an_algorithm_and_enough_hexadecimal_digits(void **state
 static void a_name_is_expanded_or_refused_with_a_reason(void **state)
 {
 	static const struct {
-		bool use_raw_parser;       /* img_ref_parse_raw applies no defaults */
-		const char *name, *result; /* result: the full name, or how the error ends */
+		bool use_raw_parser;         /* img_ref_parse_raw applies no defaults */
+		const char *name, *expected; /* the full name, or the end of the error message */
 	} rows[] = {
 		{false, "index.docker.io/app", "docker.io/library/app"},
 		{false, "A/app", "A/app"},
@@ -235,7 +237,7 @@ static void a_name_is_expanded_or_refused_with_a_reason(void **state)
 										      &ref, &err);
 		sw_autofree char *full_name = rc == 0 ? img_ref_format_full(&ref) : NULL;
 
-		assert_string_equal(full_name ?: strstr(err.msg, "\": ") + 3, rows[i].result);
+		assert_string_equal(full_name ?: strstr(err.msg, "\": ") + 3, rows[i].expected);
 		img_ref_fini(&ref);
 	}
 }
@@ -255,8 +257,8 @@ static void a_reference_has_at_most_1024_characters(void **state)
 }
 
 /*
- * The cases for upstream's ParseNamed function expect it to accept only canonical names. A name is
- * canonical if parsing it and formatting it with img_ref_format_full does not change it.
+ * Upstream's ParseNamed function accepts only canonical names. A name is canonical if it is
+ * unchanged after being parsed and then formatted with img_ref_format_full.
  */
 static void names_are_split_into_domain_and_path(void **state)
 {
@@ -366,7 +368,7 @@ static void layer_paths_are_validated(void **state)
 	assert_true(tar_normalize_name("..a/b..", out));
 }
 
-static void tags_hosts_and_digests_are_checked_at_their_limits(void **state)
+static void edge_cases_of_tags_hosts_and_digests_are_handled(void **state)
 {
 	static const struct {
 		const char *prefix;
@@ -401,7 +403,7 @@ int main(void)
 		cmocka_unit_test(a_reference_has_at_most_1024_characters),
 		cmocka_unit_test(image_documents_are_validated),
 		cmocka_unit_test(layer_paths_are_validated),
-		cmocka_unit_test(tags_hosts_and_digests_are_checked_at_their_limits),
+		cmocka_unit_test(edge_cases_of_tags_hosts_and_digests_are_handled),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
