@@ -338,7 +338,8 @@ static void the_retry_after_header_is_honoured(void **state)
 	img_retry_begin(&retry, now_ms);
 	for (int k = 0; k < 3; k++) { /* these retries do not use up the limited attempts */
 		assert_int_equal(
-			img_retry_next_delay_ms(&retry, now_ms, /* retry_after_s */ 30, &rand), 30000);
+			img_retry_next_delay_ms(&retry, now_ms, /* retry_after_s */ 30, &rand),
+			30000);
 		now_ms += 30000;
 	}
 	/* The deadline is 120 s after the start, so only 30 s remain. */
