@@ -1,8 +1,8 @@
 // links: control
 // with: lib/msg_text.c
 /*
- * Refusing invalid requests to change the cluster. The STEPS macro makes a series of calls to one
- * cluster, and checks the result of each.
+ * Tests that invalid requests to change the cluster are refused. The STEPS macro sends a series of
+ * requests to one cluster, and checks the result of each.
  */
 #include "base/str.h"
 #include "proto/pki/pki.h"
@@ -31,12 +31,12 @@ static void run_steps(struct world *w, build_fn build,
 }
 
 /*
- * Passes each step's request to ctl_build_<name>_tx, which turns it into a transaction. `reply` is
- * the reply's type; for example, "id" stands for IdReply.
+ * Passes each step's request to ctl_build_<name>_tx, which turns it into a transaction.
+ * `reply_name` gives the type of the reply; for example, "id" stands for IdReply.
  */
-#define STEPS(name, reply, ...)                                                \
+#define STEPS(name, reply_name, ...)                                           \
 	run_steps(w, ctl_build_##name##_tx, &pb__##name##_request__descriptor, \
-		  &pb__##reply##_reply__descriptor, (const struct step[]){__VA_ARGS__, {0}})
+		  &pb__##reply_name##_reply__descriptor, (const struct step[]){__VA_ARGS__, {0}})
 #define NETWORK(name, subnet) "networks { name: " name " ipam { subnet: \"" subnet "\" } } "
 #define TASK_ON_NETWORK(network, address)                                                        \
 	" task { container { image: app } networks { name: " network " ipv4_address: \"" address \
@@ -65,7 +65,7 @@ static void a_stack_with_conflicting_or_missing_objects_is_refused(void **state)
 	world_free(w);
 }
 
-static void a_fixed_address_is_refused_unless_exactly_one_task_can_hold_it(void **state)
+static void a_fixed_address_must_be_valid_and_used_by_only_one_task(void **state)
 {
 	struct world *w = world_new();
 
@@ -126,7 +126,7 @@ static void webhooks_need_distinct_http_urls_and_do_not_receive_past_events(void
 	world_free(w);
 }
 
-static void the_url_and_filter_list_of_a_webhook_are_limited_in_length(void **state)
+static void the_url_and_event_list_of_a_webhook_are_limited_in_length(void **state)
 {
 	struct world *w = world_new();
 
@@ -135,14 +135,14 @@ static void the_url_and_filter_list_of_a_webhook_are_limited_in_length(void **st
 		sw_autofree char *long_url =
 			sw_asprintf("webhooks { url: \"http://%0*d\" }",
 				    2048 - (int)strlen("http://") + over_limit, 0);
-		sw_auto(sw_buf) struct sw_buf filters = SW_BUF_INIT(4096);
+		sw_auto(sw_buf) struct sw_buf many_events = SW_BUF_INIT(4096);
 
-		sw_buf_adds(&filters, "webhooks { url: \"http://a\"");
+		sw_buf_adds(&many_events, "webhooks { url: \"http://a\"");
 		for (int i = 0; i < 64 + over_limit; i++)
-			sw_buf_adds(&filters, " events: node");
-		sw_buf_adds(&filters, " }");
+			sw_buf_adds(&many_events, " events: node");
+		sw_buf_adds(&many_events, " }");
 		assert_int_equal(update_cluster(w, long_url), over_limit ? SW_EINVAL : 0);
-		assert_int_equal(update_cluster(w, sw_buf_str(&filters)),
+		assert_int_equal(update_cluster(w, sw_buf_str(&many_events)),
 				 over_limit ? SW_EINVAL : 0);
 	}
 	world_free(w);
@@ -194,7 +194,7 @@ static void writes_are_refused_until_the_cluster_is_initialized(void **state)
 {
 	static const struct {
 		build_fn build;
-		const ProtobufCMessageDescriptor *request, *reply;
+		const ProtobufCMessageDescriptor *request_type, *reply_type;
 	} rows[] = {
 		{ctl_build_ca_rotate_tx, &pb__empty__descriptor, &pb__id_reply__descriptor},
 		{ctl_build_cluster_update_tx, &pb__cluster_update_request__descriptor,
@@ -211,8 +211,8 @@ static void writes_are_refused_until_the_cluster_is_initialized(void **state)
 	commit(w, tx);
 	store_tx_free(tx);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_automsg ProtobufCMessage *request = msg_new(rows[i].request),
-					    *reply = msg_new(rows[i].reply);
+		sw_automsg ProtobufCMessage *request = msg_new(rows[i].request_type),
+					    *reply = msg_new(rows[i].reply_type);
 
 		assert_int_equal(handle_request(w, rows[i].build, request, reply), SW_EUNAVAIL);
 	}
@@ -272,6 +272,10 @@ static void a_node_is_not_promoted_while_it_is_being_demoted(void **state)
 	world_free(w);
 }
 
+/*
+ * A second CA rotation is refused until every node that is up has renewed its certificate.
+ * `ca_number` counts the rotations.
+ */
 static void only_nodes_that_are_up_delay_the_next_ca_rotation(void **state)
 {
 	(void)state;
@@ -305,9 +309,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_stack_with_conflicting_or_missing_objects_is_refused),
-		cmocka_unit_test(a_fixed_address_is_refused_unless_exactly_one_task_can_hold_it),
+		cmocka_unit_test(a_fixed_address_must_be_valid_and_used_by_only_one_task),
 		cmocka_unit_test(webhooks_need_distinct_http_urls_and_do_not_receive_past_events),
-		cmocka_unit_test(the_url_and_filter_list_of_a_webhook_are_limited_in_length),
+		cmocka_unit_test(the_url_and_event_list_of_a_webhook_are_limited_in_length),
 		cmocka_unit_test(a_cluster_has_at_most_64_address_pools),
 		cmocka_unit_test(the_host_and_credentials_of_a_registry_are_limited_in_length),
 		cmocka_unit_test(writes_are_refused_until_the_cluster_is_initialized),

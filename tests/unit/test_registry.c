@@ -1,5 +1,8 @@
 // links: image
-/* Registry security: which hosts may be used without verified TLS, and which are sent a token. */
+/*
+ * Tests two aspects of registry security: which hosts may be used without verified TLS, and which
+ * hosts receive a token.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/image/registry_internal.h"
@@ -87,7 +90,7 @@ static void respond(int fd, const char *request)
 	(void)!send(fd, text, strlen(text), MSG_NOSIGNAL);
 }
 
-static void *serve(void *arg)
+static void *server_thread(void *arg)
 {
 	int fd;
 
@@ -131,7 +134,7 @@ static void a_token_for_a_mirror_is_sent_only_to_that_mirror(void **state)
 	snprintf(mirror_url, sizeof mirror_url, "http://127.0.0.1:%u", server.port);
 	for (size_t i = 0; i < N_MIRRORS; i++)
 		mirrors[i] = mirror_url;
-	assert_int_equal(pthread_create(&thread, NULL, serve, NULL), 0);
+	assert_int_equal(pthread_create(&thread, NULL, server_thread, NULL), 0);
 
 	const struct img_registry_host host = {.host = domain, .mirrors = mirrors};
 	const struct img_registry_config settings = {.hosts = &host, .n_hosts = 1};

@@ -1,6 +1,8 @@
 // links: image
 // with: lib/registry.c
-/* Pushing an image to a registry and pulling it back. Each test builds on the one before it. */
+/*
+ * Tests pushing an image to a registry and pulling it back. Each test builds on the one before it.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -29,7 +31,7 @@ enum { FILE_SIZE = 1 << 20 }; /* the size of the image's only file */
 static struct {
 	char tmp_dir[40], *image_name, *image_id;
 	struct img_store *store;
-	struct sw_buf output;
+	struct sw_buf progress_log;
 } fixture;
 
 static int file_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
@@ -74,8 +76,8 @@ static int setup(void **state)
 	if (mkdtemp(fixture.tmp_dir) == NULL)
 		return -1;
 	dir = sw_asprintf("%s/store", fixture.tmp_dir);
-	fixture.output.max = 1 << 16;
-	fixture.image_name = sw_asprintf("%s/own:1", registry_start());
+	fixture.progress_log.max = 1 << 16;
+	fixture.image_name = sw_asprintf("%s/one:1", registry_start());
 	if (img_store_open(dir, &fixture.store, &err) != 0)
 		return -1;
 	import_image();
@@ -89,7 +91,7 @@ static int teardown(void **state)
 	(void)state;
 	registry_stop();
 	img_store_close(fixture.store);
-	sw_buf_fini(&fixture.output);
+	sw_buf_fini(&fixture.progress_log);
 	free(fixture.image_name);
 	free(fixture.image_id);
 	return sw_remove_tree(fixture.tmp_dir, &err);
@@ -98,7 +100,7 @@ static int teardown(void **state)
 static void push_on_progress(void *ctx, const char *line)
 {
 	(void)ctx;
-	sw_buf_addf(&fixture.output, "%s\n", line);
+	sw_buf_addf(&fixture.progress_log, "%s\n", line);
 }
 
 static int push(const char *name, const char *auth, struct sw_error *err)
@@ -108,13 +110,13 @@ static int push(const char *name, const char *auth, struct sw_error *err)
 		.registries = &no_settings, .auth = auth, .on_progress = push_on_progress};
 	sw_autofree char *digest = NULL;
 
-	sw_buf_reset(&fixture.output);
+	sw_buf_reset(&fixture.progress_log);
 	return img_push(fixture.store, name, &options, &digest, err);
 }
 
-static bool has_output(const char *text)
+static bool progress_log_contains(const char *text)
 {
-	return strstr(sw_buf_str(&fixture.output), text) != NULL;
+	return strstr(sw_buf_str(&fixture.progress_log), text) != NULL;
 }
 
 struct pull_result {
@@ -161,16 +163,16 @@ static void existing_blobs_are_not_uploaded_again(void **state)
 	struct sw_error err;
 
 	(void)state;
-	memcpy(strstr(other_name, "/own"), "/two", 4);
+	memcpy(strstr(other_name, "/one"), "/two", 4);
 	assert_int_equal(push(fixture.image_name, REGISTRY_AUTH, &err), 0);
-	assert_true(has_output("Pushed"));
+	assert_true(progress_log_contains("Pushed"));
 	/* The layer and the configuration were uploaded. */
 	assert_int_equal(registry_count_requests("PATCH", "uploads"), 2);
 	assert_int_equal(push(fixture.image_name, REGISTRY_AUTH, &err), 0);
-	assert_true(has_output("Layer already exists"));
+	assert_true(progress_log_contains("Layer already exists"));
 	assert_int_equal(img_store_tag(fixture.store, fixture.image_id, other_name, &err), 0);
 	assert_int_equal(push(other_name, REGISTRY_AUTH, &err), 0);
-	assert_true(has_output("Mounted from another repository"));
+	assert_true(progress_log_contains("Mounted from another repository"));
 	/* Only the configuration is uploaded again. */
 	assert_int_equal(registry_count_requests("PATCH", "uploads"), 3);
 }

@@ -1,8 +1,11 @@
 // links: base
 /*
- * A relay reads from a file descriptor and offers the data to a callback. It also writes to the
- * descriptor: if relay_write has to queue data, it returns false, and the relay later reports that
- * the queue has drained. No data may be lost when one side is slower than the other.
+ * Tests the relay, which reads from a file descriptor and offers the data to a callback. If the
+ * callback refuses the data, the relay holds it until relay_resume is called.
+ *
+ * The relay also writes to the descriptor. If relay_write has to queue data, it returns false, and
+ * the relay later reports that the queue has drained. No data may be lost when one side is slower
+ * than the other.
  */
 #include "base/fs.h"
 #include "base/loop.h"
@@ -26,12 +29,12 @@ enum { TIMEOUT_MS = 60000, LARGE_SIZE = 4 << 20 };
 
 struct fixture {
 	uv_loop_t loop;
-	struct sw_timer timeout;
+	struct sw_timer timeout_timer;
 	struct relay relay;
 	int peer_fd; /* the other end of the relay's socket */
 	struct sw_buf received;
-	int expected_error;
-	bool accepts_data; /* if false, relay_on_data refuses data, which the relay then holds */
+	int expected_errno;
+	bool accepts_data; /* whether relay_on_data accepts data */
 	bool drained, got_eof, closed, timed_out;
 };
 
@@ -44,7 +47,7 @@ static bool relay_on_data(struct relay *r, const void *p, size_t n)
 
 static void relay_on_eof(struct relay *r, int error)
 {
-	assert_int_equal(error, container_of(r, struct fixture, relay)->expected_error);
+	assert_int_equal(error, container_of(r, struct fixture, relay)->expected_errno);
 	container_of(r, struct fixture, relay)->got_eof = true;
 }
 
@@ -60,7 +63,7 @@ static void relay_on_closed(struct relay *r)
 
 static void fixture_on_timeout(struct sw_timer *t)
 {
-	container_of(t, struct fixture, timeout)->timed_out = true;
+	container_of(t, struct fixture, timeout_timer)->timed_out = true;
 }
 
 static const struct relay_ops ops = {relay_on_data, relay_on_eof, relay_on_drained,
@@ -85,9 +88,10 @@ static int setup(void **state)
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends),
 			 0);
 	f->peer_fd = ends[1];
-	assert_int_equal(relay_open(&f->relay, &f->loop, ends[0], true, &ops, &err), 0);
-	sw_timer_init(&f->timeout, &f->loop, NULL, fixture_on_timeout);
-	sw_timer_set(&f->timeout, TIMEOUT_MS);
+	assert_int_equal(
+		relay_open(&f->relay, &f->loop, ends[0], /* reads_input */ true, &ops, &err), 0);
+	sw_timer_init(&f->timeout_timer, &f->loop, NULL, fixture_on_timeout);
+	sw_timer_set(&f->timeout_timer, TIMEOUT_MS);
 	return 0;
 }
 
@@ -97,7 +101,7 @@ static int teardown(void **state)
 
 	relay_close(&f->relay);
 	run_until(f, &f->closed);
-	sw_timer_close(&f->timeout);
+	sw_timer_close(&f->timeout_timer);
 	uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&f->loop), 0);
 	sw_close_p(&f->peer_fd);
@@ -191,7 +195,7 @@ static void a_connection_reset_is_reported_and_unblocks_the_writer(void **state)
 	sw_autofree char *zeros = sw_alloc(LARGE_SIZE);
 
 	signal(SIGPIPE, SIG_IGN);
-	f->expected_error = ECONNRESET;
+	f->expected_errno = ECONNRESET;
 	assert_false(relay_write(&f->relay, zeros, LARGE_SIZE));
 	sw_close_p(&f->peer_fd);
 	run_until(f, &f->drained);
@@ -201,6 +205,7 @@ static void a_connection_reset_is_reported_and_unblocks_the_writer(void **state)
 
 static void nothing_is_read_once_a_callback_has_closed_the_relay(void **state)
 {
+	/* With these callbacks, the relay is closed as soon as its queue has drained. */
 	static const struct relay_ops closing_ops = {relay_on_data, relay_on_eof, relay_close,
 						     relay_on_closed};
 	struct fixture *f = *state;
@@ -216,22 +221,22 @@ static void nothing_is_read_once_a_callback_has_closed_the_relay(void **state)
 	assert_int_equal(f->received.len, 0);
 }
 
-/* Closes the relay and reopens it on another file descriptor. */
-static void reopen(struct fixture *f, int owned_fd, bool reads_input)
+/* Closes the relay and reopens it on `fd`, which the relay then owns. */
+static void reopen(struct fixture *f, int fd, bool reads_input)
 {
 	relay_close(&f->relay);
 	run_until(f, &f->closed);
 	f->closed = false;
-	assert_int_equal(relay_open(&f->relay, &f->loop, owned_fd, reads_input, &ops, NULL), 0);
+	assert_int_equal(relay_open(&f->relay, &f->loop, fd, reads_input, &ops, NULL), 0);
 }
 
-static void ending_the_output_closes_a_pipe(void **state)
+static void a_pipe_is_closed_when_writing_ends(void **state)
 {
 	struct fixture *f = *state;
 	int ends[2];
 
 	assert_int_equal(pipe2(ends, O_NONBLOCK), 0);
-	reopen(f, ends[1], false);
+	reopen(f, ends[1], /* reads_input */ false);
 	assert_true(relay_reading_has_ended(&f->relay));
 	relay_end_writing(&f->relay);
 	run_until(f, &f->closed);
@@ -247,7 +252,7 @@ static void a_pipe_is_drained_and_closed_without_further_callbacks(void **state)
 	int ends[2];
 
 	assert_int_equal(pipe2(ends, O_NONBLOCK), 0);
-	reopen(f, ends[1], false);
+	reopen(f, ends[1], /* reads_input */ false);
 	assert_false(relay_write(&f->relay, zeros, LARGE_SIZE));
 	relay_end_writing(&f->relay);
 	assert_true(relay_write(&f->relay, "late", 4));
@@ -261,7 +266,7 @@ static void a_pipe_is_drained_and_closed_without_further_callbacks(void **state)
 	assert_false(f->drained || f->got_eof);
 }
 
-static void a_relay_that_only_writes_ignores_input_and_needs_no_callbacks(void **state)
+static void a_write_only_relay_ignores_input_and_needs_no_callbacks(void **state)
 {
 	static const struct relay_ops no_ops = {0};
 	struct fixture *f = *state;
@@ -271,7 +276,8 @@ static void a_relay_that_only_writes_ignores_input_and_needs_no_callbacks(void *
 
 	signal(SIGPIPE, SIG_IGN);
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
-	assert_int_equal(relay_open(r, &f->loop, ends[0], false, &no_ops, NULL), 0);
+	assert_int_equal(relay_open(r, &f->loop, ends[0], /* reads_input */ false, &no_ops, NULL),
+			 0);
 	assert_false(uv_is_active((uv_handle_t *)&r->poll));
 	assert_int_equal(sw_write_all(ends[1], "x", 1), 0);
 	assert_false(relay_write(r, zeros, LARGE_SIZE));
@@ -289,7 +295,8 @@ static void a_relay_that_failed_to_open_does_nothing(void **state)
 	sw_autoclose int fd = open("/dev/null", O_RDWR);
 	sw_autofree struct relay *r = sw_new(struct relay);
 
-	assert_int_equal(relay_open(r, &f->loop, fd, true, &ops, NULL), SW_EUNSUPP);
+	assert_int_equal(relay_open(r, &f->loop, fd, /* reads_input */ true, &ops, NULL),
+			 SW_EUNSUPP);
 	assert_false(relay_is_open(r));
 	assert_true(relay_reading_has_ended(r));
 	assert_true(relay_write(r, "x", 1));
@@ -317,7 +324,7 @@ static void a_failed_connection_does_not_overwrite_held_data(void **state)
 	sw_autofree char *zeros = sw_alloc(LARGE_SIZE);
 
 	signal(SIGPIPE, SIG_IGN);
-	f->expected_error = ECONNRESET;
+	f->expected_errno = ECONNRESET;
 	assert_int_equal(sw_write_all(f->peer_fd, "one", 3), 0);
 	run_until(f, &f->relay.paused);
 	assert_int_equal(sw_write_all(f->peer_fd, "two", 3), 0);
@@ -353,7 +360,7 @@ static void a_closed_terminal_counts_as_end_of_file(void **state)
 	int master, slave;
 
 	assert_int_equal(openpty(&master, &slave, NULL, NULL, NULL), 0);
-	reopen(f, master, true);
+	reopen(f, master, /* reads_input */ true);
 	close(slave);
 	run_until(f, &f->got_eof);
 }
@@ -372,12 +379,12 @@ int main(void)
 			a_connection_reset_is_reported_and_unblocks_the_writer, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			nothing_is_read_once_a_callback_has_closed_the_relay, setup, teardown),
-		cmocka_unit_test_setup_teardown(ending_the_output_closes_a_pipe, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_pipe_is_closed_when_writing_ends, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(
 			a_pipe_is_drained_and_closed_without_further_callbacks, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_relay_that_only_writes_ignores_input_and_needs_no_callbacks, setup,
-			teardown),
+			a_write_only_relay_ignores_input_and_needs_no_callbacks, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_relay_that_failed_to_open_does_nothing, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_closed_relay_neither_offers_nor_writes_data,

@@ -1,7 +1,7 @@
 // links: agent
 /*
- * Renewing a node's certificate when its role changes. The node's session with the cluster and its
- * manager process (swarm-managerd) are faked.
+ * Tests how a node renews its certificate when its role changes. Two things are faked: the node's
+ * manager process (swarm-managerd), and the node's session (its connection to the cluster).
  */
 #include "agent/cluster/renew.h"
 #include "base/fs.h"
@@ -64,7 +64,10 @@ static void assign_role(Pb__NodeRole role)
 	renew_set_role(node.renewer, role);
 }
 
-/* Issues a certificate for the assigned role, then promotes the node before it gets the reply. */
+/*
+ * Issues a certificate for the assigned role, and then promotes the node while the reply is still
+ * on its way.
+ */
 static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	const Pb__IssueRequest *request = (const Pb__IssueRequest *)msg;

@@ -1,7 +1,7 @@
 // links: agent_cluster
 /*
- * When a node renews its certificate, and when it restarts an outdated manager. The clock, the
- * timers and the RPC calls are all faked.
+ * Tests when a node renews its certificate, and when it restarts an outdated manager. The clock,
+ * the timers and the RPC calls are all faked.
  *
  * A root is a CA certificate, and a session is a node's authenticated connection to a manager. A
  * manager is outdated if it still runs the previous release. Outdated managers restart one at a
@@ -49,8 +49,9 @@ static struct {
 	bool manager_is_outdated;
 	bool no_session; /* the node is not connected to a manager */
 	char dialled_address[16];
-	const void *used_session, *restarted_manager;
-	unsigned n_installs, n_root_changes, n_removals, n_reloads, n_restarts;
+	const void *last_used_session, *restarted_manager;
+	unsigned n_tls_installs, n_root_changes, n_node_removals, n_manager_reloads,
+		n_manager_restarts;
 } fixture;
 
 /* ---- fakes ---- */
@@ -93,7 +94,7 @@ void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
 
 struct rpc_channel *session_channel(const struct session *s)
 {
-	fixture.used_session = s;
+	fixture.last_used_session = s;
 	return fixture.no_session ? NULL : (struct rpc_channel *)&fixture;
 }
 
@@ -129,7 +130,7 @@ int rpc_tls_renew(struct rpc_tls *t, const char *cert, const char *key, const ch
 		  struct sw_error *err)
 {
 	(void)t;
-	fixture.n_installs++;
+	fixture.n_tls_installs++;
 	return pki_check_cert_ignoring_time(cert, key, ca, err);
 }
 
@@ -172,13 +173,13 @@ void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
 void managerd_reload(struct managerd *m)
 {
 	(void)m;
-	fixture.n_reloads++;
+	fixture.n_manager_reloads++;
 }
 
 void managerd_restart(struct managerd *m)
 {
 	fixture.restarted_manager = m;
-	fixture.n_restarts++;
+	fixture.n_manager_restarts++;
 }
 
 static int trust_any_manager(void *arg, struct rpc_peer *manager, struct sw_error *err)
@@ -190,7 +191,7 @@ static int trust_any_manager(void *arg, struct rpc_peer *manager, struct sw_erro
 static void node_on_removed(void *arg)
 {
 	(void)arg;
-	fixture.n_removals++;
+	fixture.n_node_removals++;
 }
 
 static void node_on_roots_changed(void *arg)
@@ -210,8 +211,8 @@ static void finish_job(void)
 }
 
 /*
- * Advances time and fires the timer. The timer must never be set far ahead, since the wall clock
- * may jump at any time.
+ * Advances the clock and fires the timer. The delay must never exceed a minute, so that the node
+ * soon notices if the wall clock jumps.
  */
 static void fire_timer(void)
 {
@@ -244,8 +245,8 @@ static char *issue_certificate(const char *csr)
 }
 
 /*
- * A node can ask for a certificate in three ways: for a new key, for its current key, or
- * anonymously, with its old certificate attached to the request.
+ * A node can request a certificate for a new key or for its current key. If it can't authenticate,
+ * it sends an anonymous request with its old certificate attached.
  */
 enum request_kind { NEW_KEY, SAME_KEY, WITH_OLD_CERTIFICATE };
 
@@ -254,7 +255,7 @@ static void grant_request(enum request_kind expected)
 {
 	const Pb__IssueRequest *request = (const Pb__IssueRequest *)fixture.request;
 	Pb__IssueReply r = PB__ISSUE_REPLY__INIT;
-	unsigned installs_before = fixture.n_installs;
+	unsigned installs_before = fixture.n_tls_installs;
 	struct identity saved_identity;
 
 	assert_non_null(request);
@@ -266,9 +267,9 @@ static void grant_request(enum request_kind expected)
 	assert_int_equal(pki_check_csr(csr, fixture.identity.cert, NULL) != 0, expected == NEW_KEY);
 	r.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
 	answer_call(&r.base, 0);
-	assert_int_equal(fixture.n_installs, installs_before + 1);
-	assert_int_equal(fixture.n_reloads, fixture.n_installs);
-	assert_int_equal(fixture.n_root_changes, fixture.n_installs);
+	assert_int_equal(fixture.n_tls_installs, installs_before + 1);
+	assert_int_equal(fixture.n_manager_reloads, fixture.n_tls_installs);
+	assert_int_equal(fixture.n_root_changes, fixture.n_tls_installs);
 	assert_int_equal(identity_load(fixture.identity_dir, &saved_identity, NULL), 0);
 	assert_string_equal(saved_identity.cert, cert);
 	identity_fini(&saved_identity);
@@ -334,7 +335,7 @@ static void a_certificate_is_renewed_in_the_second_half_of_its_lifetime(void **s
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
 	grant_request(NEW_KEY);
-	assert_int_equal(fixture.n_removals, 0);
+	assert_int_equal(fixture.n_node_removals, 0);
 }
 
 static void a_certificate_is_replaced_after_the_clock_jumps_either_way(void **state)
@@ -356,7 +357,7 @@ static void a_node_whose_certificate_is_rejected_renews_it_or_learns_of_its_remo
 	grant_request(WITH_OLD_CERTIFICATE);
 	renew_on_cert_rejected(fixture.renewer);
 	answer_call(NULL, SW_EREVOKED);
-	assert_int_equal(fixture.n_removals, 1);
+	assert_int_equal(fixture.n_node_removals, 1);
 }
 
 static void a_ca_rotation_renews_the_certificate_and_then_drops_the_old_root(void **state)
@@ -390,20 +391,20 @@ static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(voi
 	fixture.manager_is_outdated = true;
 	restarter_schedule_if_outdated(restarter);
 	/*
-	 * For 100 s the leader denies the manager its turn to restart. Then no leader answers for
-	 * 60 s.
+	 * For the first 100 s, the leader replies that it is not this manager's turn. For the next
+	 * 60 s, no leader replies.
 	 */
 	for (int second = 0; second < 100 + 60; second++) {
-		assert_int_equal(fixture.n_restarts, 0);
+		assert_int_equal(fixture.n_manager_restarts, 0);
 		fire_timer();
 		answer_call(second > 0 && second < 100 ? &r.base : NULL, 0);
 	}
-	assert_int_equal(fixture.n_restarts, 1);
+	assert_int_equal(fixture.n_manager_restarts, 1);
 	r.granted = true;
 	restarter_schedule_if_outdated(restarter);
 	fire_timer();
 	answer_call(&r.base, 0);
-	assert_int_equal(fixture.n_restarts, 2);
+	assert_int_equal(fixture.n_manager_restarts, 2);
 }
 
 static void retries_back_off_until_a_renewal_succeeds(void **state)
@@ -457,7 +458,7 @@ static void no_request_is_sent_while_the_private_key_is_damaged(void **state)
 	grant_request(WITH_OLD_CERTIFICATE);
 }
 
-static void roots_that_change_during_a_renewal_are_installed_after_it(void **state)
+static void a_change_of_roots_waits_for_the_write_in_progress(void **state)
 {
 	sw_autofree char *roots = sw_asprintf("%s\n", fixture.ca);
 	struct sw_job *write_job;
@@ -468,7 +469,7 @@ static void roots_that_change_during_a_renewal_are_installed_after_it(void **sta
 	write_job = take_ptr(&fixture.job);
 	renew_set_roots(fixture.renewer, &(ProtobufCBinaryData){strlen(roots), (uint8_t *)roots});
 	fire_timer();
-	assert_int_equal(fixture.n_installs, 0); /* only one write runs at a time */
+	assert_int_equal(fixture.n_tls_installs, 0); /* only one write runs at a time */
 	renew_set_roots(fixture.renewer,
 			&(ProtobufCBinaryData){strlen(fixture.ca), (uint8_t *)fixture.ca});
 	write_job->done(write_job);
@@ -561,7 +562,7 @@ static void a_certificate_for_another_key_is_not_installed(void **state)
 	fire_timer();
 	reissue_certificate();
 	finish_job();
-	assert_int_equal(fixture.n_installs, 0);
+	assert_int_equal(fixture.n_tls_installs, 0);
 	assert_false(sw_path_exists(fixture.identity_dir));
 	fire_timer();
 	grant_request(NEW_KEY);
@@ -590,13 +591,13 @@ static void a_node_that_is_stopped_during_a_renewal_keeps_its_identity_on_disk(v
 	(void)state;
 	renew_on_cert_rejected(fixture.renewer);
 	reissue_certificate();
-	fixture.identity.leaving = true;
+	fixture.identity.leaving = true; /* the agent sets this when it stops */
 	finish_job();
 	assert_true(sw_path_exists(fixture.identity_dir));
-	assert_int_equal(fixture.n_reloads, 0);
+	assert_int_equal(fixture.n_manager_reloads, 0);
 }
 
-static void nothing_is_renewed_without_a_reason(void **state)
+static void no_renewal_starts_if_nothing_has_changed(void **state)
 {
 	(void)state;
 	renew_on_cert_rejected(fixture.renewer);
@@ -612,7 +613,7 @@ static void nothing_is_renewed_without_a_reason(void **state)
 			&(ProtobufCBinaryData){strlen(fixture.ca), (uint8_t *)fixture.ca});
 	fire_timer();
 	assert_null(fixture.request);
-	assert_int_equal(fixture.n_installs, 0);
+	assert_int_equal(fixture.n_tls_installs, 0);
 }
 
 static void an_outdated_manager_restarts_after_a_minute_without_a_session(void **state)
@@ -626,8 +627,8 @@ static void an_outdated_manager_restarts_after_a_minute_without_a_session(void *
 	restarter_schedule_if_outdated(restarter);
 	for (int second = 0; second <= 60; second++)
 		fire_timer();
-	assert_int_equal(fixture.n_restarts, 1);
-	assert_ptr_equal(fixture.used_session, &session);
+	assert_int_equal(fixture.n_manager_restarts, 1);
+	assert_ptr_equal(fixture.last_used_session, &session);
 	assert_ptr_equal(fixture.restarted_manager, &managerd);
 }
 
@@ -656,7 +657,7 @@ static void a_manager_that_has_already_restarted_needs_no_turn(void **state)
 	answer_call(&r.base, 0);
 	fire_timer();
 	assert_null(fixture.request);
-	assert_int_equal(fixture.n_restarts, 0);
+	assert_int_equal(fixture.n_manager_restarts, 0);
 }
 
 int main(void)
@@ -685,8 +686,8 @@ int main(void)
 			teardown),
 		cmocka_unit_test_setup_teardown(no_request_is_sent_while_the_private_key_is_damaged,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(
-			roots_that_change_during_a_renewal_are_installed_after_it, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_change_of_roots_waits_for_the_write_in_progress,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_renewal_starts_exactly_when_it_is_due, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_certificate_from_the_old_root_is_renewed_promptly,
@@ -702,7 +703,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			a_node_that_is_stopped_during_a_renewal_keeps_its_identity_on_disk, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(nothing_is_renewed_without_a_reason, setup,
+		cmocka_unit_test_setup_teardown(no_renewal_starts_if_nothing_has_changed, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
 			an_outdated_manager_restarts_after_a_minute_without_a_session, setup,

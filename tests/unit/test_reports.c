@@ -1,8 +1,8 @@
 // links: leader
 // with: lib/msg_text.c
 /*
- * How the leader stores the task statuses and node descriptions that agents report. It writes them
- * during a pass, which is one round of its loop and results in one transaction.
+ * Tests how the leader stores the task statuses and node descriptions that agents report. The
+ * leader works in passes, and each pass writes the waiting reports in one transaction.
  */
 #include "base/str.h"
 #include "manager/leader/reports.h"
@@ -19,7 +19,7 @@ static void report_status(struct reports *reports, const Pb__Task *t, const char
 }
 
 /*
- * Simulates a pass: writes the pending reports to a transaction, without committing it. The text
+ * Simulates a pass: writes the waiting reports to a transaction, without committing it. The text
  * form of the task must then contain `expected`. If `expected` is NULL, the task must not change.
  */
 static void expect_task_after_pass(struct world *w, struct reports *reports, const Pb__Task *t,
@@ -71,7 +71,7 @@ static void each_status_change_is_stored(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		report_status(reports, t, rows[i][0]);
 		expect_task_after_pass(w, reports, t, rows[i][1]);
-		reports_finish_pass(reports, true);
+		reports_finish_pass(reports, /* committed */ true);
 		assert_false(reports_are_waiting(reports));
 	}
 	reports_free(reports);
@@ -89,10 +89,10 @@ static void the_newest_report_is_kept_if_a_pass_fails_to_commit(void **state)
 	report_status(reports, t, "state: TASK_RUNNING restarts: 2");
 	report_status(reports, t, "state: TASK_STARTING");
 	expect_task_after_pass(w, reports, t, "restarts: 2");
-	reports_finish_pass(reports, false);
+	reports_finish_pass(reports, /* committed */ false);
 	expect_task_after_pass(w, reports, t, "restarts: 2");
 	report_status(reports, t, "state: TASK_RUNNING restarts: 3");
-	reports_finish_pass(reports, false);
+	reports_finish_pass(reports, /* committed */ false);
 	expect_task_after_pass(w, reports, t, "restarts: 3");
 	reports_free(reports);
 	world_free(w);
@@ -108,7 +108,7 @@ static void a_report_from_the_wrong_node_is_ignored(void **state)
 	report_status(reports, &(Pb__Task){.id = t->id, .node_id = t->node_id + 1},
 		      "state: TASK_FAILED");
 	expect_task_after_pass(w, reports, t, NULL);
-	/* The same goes for a report on a task that no longer exists. */
+	/* A report about a task that no longer exists is ignored too. */
 	report_status(reports, &(Pb__Task){.id = t->id + 1, .node_id = t->node_id},
 		      "state: TASK_FAILED");
 	expect_task_after_pass(w, reports, t, NULL);
@@ -120,7 +120,7 @@ static void a_report_from_the_wrong_node_is_ignored(void **state)
  * If two nodes claim the same address, the timestamp in `address_changed_ms` decides which one
  * keeps it.
  */
-static void the_address_timestamp_changes_only_with_the_address(void **state)
+static void the_timestamp_is_updated_only_when_the_address_changes(void **state)
 {
 	static const char *const descriptions[] = {"address: a", "address: a mtu: 1400",
 						   "address: b"};
@@ -142,7 +142,7 @@ static void the_address_timestamp_changes_only_with_the_address(void **state)
 }
 
 /* Uncommitted reports could be out of date by the time this manager is the leader again. */
-static void reports_in_flight_are_dropped_when_leadership_is_lost(void **state)
+static void uncommitted_reports_are_dropped_when_leadership_is_lost(void **state)
 {
 	struct world *w = world_new();
 	const Pb__Task *t = start_task(w);
@@ -152,7 +152,7 @@ static void reports_in_flight_are_dropped_when_leadership_is_lost(void **state)
 	report_status(reports, t, "state: TASK_RUNNING restarts: 1");
 	expect_task_after_pass(w, reports, t, "restarts: 1");
 	reports_clear(reports);
-	reports_finish_pass(reports, false);
+	reports_finish_pass(reports, /* committed */ false);
 	assert_false(reports_are_waiting(reports));
 	reports_free(reports);
 	world_free(w);
@@ -164,8 +164,8 @@ int main(void)
 		cmocka_unit_test(each_status_change_is_stored),
 		cmocka_unit_test(the_newest_report_is_kept_if_a_pass_fails_to_commit),
 		cmocka_unit_test(a_report_from_the_wrong_node_is_ignored),
-		cmocka_unit_test(the_address_timestamp_changes_only_with_the_address),
-		cmocka_unit_test(reports_in_flight_are_dropped_when_leadership_is_lost),
+		cmocka_unit_test(the_timestamp_is_updated_only_when_the_address_changes),
+		cmocka_unit_test(uncommitted_reports_are_dropped_when_leadership_is_lost),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

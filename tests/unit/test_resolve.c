@@ -1,7 +1,8 @@
 // links: cli
 /*
- * Choosing the version of an image that a service will run, by pinning the image's name to a
- * digest. The CLI asks a manager to look the image up in its registry; that lookup is simulated.
+ * Tests how the CLI chooses the version of an image that a service will run. The CLI pins the
+ * image, which means that it appends a digest to the image's name. To get the digest, it asks a
+ * manager to query the registry; that lookup is simulated.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -23,7 +24,7 @@
 
 /* The answer that the fake client_call gives for every image. */
 static struct {
-	const char *pinned, *digests[2], *error; /* `pinned` is the name with a digest appended */
+	const char *pinned_name, *digests[2], *error;
 	bool unverified;    /* the registry did not answer, so the digest came from a node */
 	unsigned n_lookups; /* the number of images that were looked up */
 } lookup;
@@ -71,7 +72,7 @@ int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *req
 
 		pb__resolved_image__init(resolved);
 		resolved->unverified = lookup.unverified;
-		msg_set_str(&resolved->pinned_name, lookup.pinned);
+		msg_set_str(&resolved->pinned_name, lookup.pinned_name);
 		msg_set_str(&resolved->error, lookup.error != NULL ? lookup.error : "");
 		for (size_t k = 0; k < 2 && lookup.digests[k] != NULL; k++)
 			msg_add_str(&resolved->digests, &resolved->n_digests, lookup.digests[k]);
@@ -105,11 +106,12 @@ static void expect_resolved(const char *deployed_image, enum resolve_policy poli
 	Pb__Service *old_service = make_service(deployed_image),
 		    *new_service = make_service("app:1");
 	ProtobufCMessage *services[] = {&old_service->base};
-	const struct objects existing = {services, 1};
+	const struct objects deployed_services = {services, 1};
 	struct cli cli = {0};
 	struct sw_error err;
 
-	assert_int_equal(resolve_images(&cli, &new_service->spec, 1, &existing, policy, &err), 0);
+	assert_int_equal(
+		resolve_images(&cli, &new_service->spec, 1, &deployed_services, policy, &err), 0);
 	assert_string_equal(new_service->spec->task->container->image, expected);
 	msg_free(&old_service->base);
 	msg_free(&new_service->base);
@@ -118,11 +120,11 @@ static void expect_resolved(const char *deployed_image, enum resolve_policy poli
 static void the_digest_changes_only_if_the_content_has_changed(void **state)
 {
 	(void)state;
-	lookup.pinned = "app:1@" DIGEST2;
+	lookup.pinned_name = "app:1@" DIGEST2;
 	lookup.digests[0] = DIGEST2;
 	expect_resolved("app:1@" DIGEST1, RESOLVE_ALWAYS, "app:1@" DIGEST2);
 	expect_resolved("app:2@" DIGEST1, RESOLVE_CHANGED, "app:1@" DIGEST2);
-	lookup.digests[1] = DIGEST1; /* the same image, in another manifest list */
+	lookup.digests[1] = DIGEST1; /* both digests now refer to the same image */
 	expect_resolved("app:1@" DIGEST1, RESOLVE_ALWAYS, "app:1@" DIGEST1);
 }
 
@@ -130,12 +132,12 @@ static void after_a_failed_lookup_a_warning_says_which_version_will_run(void **s
 {
 	(void)state;
 	lookup.error = "down";
-	lookup.pinned = "app:1@" DIGEST2;
+	lookup.pinned_name = "app:1@" DIGEST2;
 	lookup.unverified = true;
 	expect_resolved("app:1", RESOLVE_CHANGED, "app:1@" DIGEST2);
 	assert_string_equal(last_warning,
 			    "image app:1: down; using the version already on the nodes");
-	lookup.pinned = "";
+	lookup.pinned_name = "";
 	lookup.unverified = false;
 	expect_resolved("app:1", RESOLVE_ALWAYS, "app:1");
 	assert_string_equal(last_warning,
@@ -153,14 +155,15 @@ static void a_pinned_image_is_kept_without_a_lookup(void **state)
 	struct cli cli = {0};
 
 	(void)state;
-	lookup.pinned = "db:1@" DIGEST2;
-	for (size_t n_existing = 0; n_existing <= 1; n_existing++) {
-		const struct objects existing = {services, n_existing};
+	lookup.pinned_name = "db:1@" DIGEST2;
+	for (size_t n_deployed = 0; n_deployed <= 1; n_deployed++) {
+		const struct objects deployed_services = {services, n_deployed};
 
 		lookup.n_lookups = 0;
 		msg_set_str(&unpinned_service->spec->task->container->image, "db:1");
-		assert_int_equal(resolve_images(&cli, specs, 2, &existing, RESOLVE_ALWAYS, NULL),
-				 0);
+		assert_int_equal(
+			resolve_images(&cli, specs, 2, &deployed_services, RESOLVE_ALWAYS, NULL),
+			0);
 		assert_int_equal(lookup.n_lookups, 1);
 		assert_string_equal(pinned_service->spec->task->container->image, "app:1@" DIGEST1);
 		assert_string_equal(unpinned_service->spec->task->container->image,
@@ -177,7 +180,7 @@ static void keeping_the_deployed_version_does_not_need_the_registry(void **state
 	expect_resolved("app:1@" DIGEST1, RESOLVE_CHANGED, "app:1@" DIGEST1);
 	expect_resolved("app:1@" DIGEST1, RESOLVE_NEVER, "app:1@" DIGEST1);
 	assert_int_equal(lookup.n_lookups, 0);
-	lookup.pinned = "";
+	lookup.pinned_name = "";
 	lookup.error = "the registry is down";
 	expect_resolved("app:1@" DIGEST1, RESOLVE_ALWAYS, "app:1@" DIGEST1);
 	expect_resolved("app:2@" DIGEST1, RESOLVE_ALWAYS, "app:1");

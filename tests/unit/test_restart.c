@@ -1,5 +1,8 @@
 // links: agent_task
-/* How many times a node restarts a failed container, and how long it waits before each restart. */
+/*
+ * Tests how many times a node restarts a failed container, and how long it waits before each
+ * restart.
+ */
 #include "agent/task/task.h"
 #include "base/rand.h"
 #include "tests/unit/frozen_time.h"
@@ -13,7 +16,7 @@
 enum { MAX_CONSECUTIVE_RESTARTS = 10, MINUTE_MS = 60 * 1000 };
 
 static struct sw_rand rng;
-static Pb__Task stored_task;
+static Pb__Task assigned_task;
 static Pb__TaskAssignment assignment;
 static Pb__TaskSpec spec;
 static Pb__Revision revision;
@@ -22,11 +25,11 @@ static struct task new_task(void)
 {
 	static const struct tasks_env env = {.rand = &rng};
 
-	pb__task__init(&stored_task);
+	pb__task__init(&assigned_task);
 	pb__task_assignment__init(&assignment);
 	pb__task_spec__init(&spec);
 	pb__revision__init(&revision);
-	assignment.task = &stored_task;
+	assignment.task = &assigned_task;
 	revision.task = &spec;
 	return (struct task){.env = &env, .assignment = &assignment, .revision = &revision};
 }
@@ -70,7 +73,7 @@ static void restarts_stop_after_too_many_in_a_row(void **state)
 	assert_false(fail_and_restart(&t, MINUTE_MS - 1, &delay_ms));
 }
 
-static void all_restarts_count_towards_max_attempts(void **state)
+static void attempts_on_other_nodes_count_towards_max_attempts(void **state)
 {
 	struct task t = new_task();
 	Pb__RestartPolicy policy = PB__RESTART_POLICY__INIT;
@@ -81,7 +84,7 @@ static void all_restarts_count_towards_max_attempts(void **state)
 	policy.max_attempts = 3;
 	policy._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
 	policy.delay_ms = 7;
-	stored_task.attempt = 1; /* the task replaces one that failed on another node */
+	assigned_task.attempt = 1; /* the task replaces one that failed on another node */
 	assert_true(fail_and_restart(&t, MINUTE_MS, &delay_ms));
 	assert_int_equal(delay_ms, 7);
 	assert_true(fail_and_restart(&t, MINUTE_MS, &delay_ms));
@@ -93,7 +96,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_long_run_resets_the_backoff),
 		cmocka_unit_test(restarts_stop_after_too_many_in_a_row),
-		cmocka_unit_test(all_restarts_count_towards_max_attempts),
+		cmocka_unit_test(attempts_on_other_nodes_count_towards_max_attempts),
 	};
 
 	sw_rand_init(&rng, 1);

@@ -11,14 +11,17 @@
 
 #include <cmocka.h>
 
-/* There are three managers, all of them up to date. Node 1 is the leader. */
+/*
+ * There are three managers, and node 1 is the leader. The requester's two fellow managers are both
+ * caught up: they are running and have the whole Raft log.
+ */
 static struct turn_request request_from(uint64_t node_id)
 {
 	return (struct turn_request){
 		.node_id = node_id, .is_leader = node_id == 1, .n_others = 2, .n_caught_up = 2};
 }
 
-static void managers_restart_one_after_the_other_and_the_leader_last(void **state)
+static void managers_restart_one_at_a_time_and_the_leader_goes_last(void **state)
 {
 	struct turn_request leader = request_from(1), node2 = request_from(2),
 			    node3 = request_from(3);
@@ -27,7 +30,7 @@ static void managers_restart_one_after_the_other_and_the_leader_last(void **stat
 
 	(void)state;
 	restart_turns_on_elected(&t, now_ms);
-	now_ms += TURN_FIRST_DELAY_MS;
+	now_ms += TURN_FIRST_DELAY_MS; /* a new leader grants no turn until then */
 	assert_non_null(restart_turns_request(&t, &node2, now_ms - 1));
 	assert_non_null(restart_turns_request(&t, &leader, now_ms));
 	assert_null(restart_turns_request(&t, &node2, now_ms));
@@ -40,6 +43,9 @@ static void managers_restart_one_after_the_other_and_the_leader_last(void **stat
 	assert_null(restart_turns_request(&t, &node3, now_ms));
 	restart_turns_finish(&t, 3);
 	assert_non_null(restart_turns_request(&t, &leader, now_ms));
+	/*
+	 * The leader may restart once no other manager has asked in the last TURN_LEADER_WAIT_MS.
+	 */
 	assert_null(restart_turns_request(&t, &leader, now_ms + TURN_LEADER_WAIT_MS));
 }
 
@@ -67,7 +73,7 @@ static void a_leader_that_asks_first_gives_the_others_time_to_ask(void **state)
 	assert_null(restart_turns_request(&t, &leader, 53000));
 }
 
-static void a_lost_manager_does_not_delay_the_others_if_they_have_a_quorum(void **state)
+static void a_manager_that_is_down_causes_no_delay_if_a_quorum_remains(void **state)
 {
 	struct turn_request r = {.node_id = 2, .n_others = 4, .n_caught_up = 3};
 	struct restart_turns t = {0};
@@ -91,10 +97,10 @@ static void a_single_manager_need_not_wait(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(managers_restart_one_after_the_other_and_the_leader_last),
+		cmocka_unit_test(managers_restart_one_at_a_time_and_the_leader_goes_last),
 		cmocka_unit_test(a_manager_that_fails_to_start_halts_the_upgrade),
 		cmocka_unit_test(a_leader_that_asks_first_gives_the_others_time_to_ask),
-		cmocka_unit_test(a_lost_manager_does_not_delay_the_others_if_they_have_a_quorum),
+		cmocka_unit_test(a_manager_that_is_down_causes_no_delay_if_a_quorum_remains),
 		cmocka_unit_test(a_single_manager_need_not_wait),
 	};
 

@@ -1,5 +1,5 @@
 // links: image
-/* When, and how many times, a registry request is retried. */
+/* Tests when, and how many times, a registry request is retried. */
 #include "base/error.h"
 #include "runtime/image/retry.h"
 
@@ -14,6 +14,7 @@ enum { NOW_MS = 1000 }; /* time stands still in these tests */
 static void only_temporary_errors_are_retried(void **state)
 {
 	(void)state;
+	/* The arguments are the HTTP status (0 if there was no response) and our error code. */
 	assert_true(img_is_retryable_error(429, 0) && img_is_retryable_error(408, 0) &&
 		    img_is_retryable_error(503, 0));
 	assert_false(img_is_retryable_error(401, 0) || img_is_retryable_error(404, 0));
@@ -47,7 +48,8 @@ static void the_retry_after_header_is_respected(void **state)
 	(void)state;
 	img_retry_begin(&retry, NOW_MS);
 	for (int i = 0; i < 2 * IMG_RETRY_ATTEMPTS_MAX; i++)
-		assert_int_equal(img_retry_next_delay_ms(&retry, NOW_MS, 5, NULL), 5000);
+		assert_int_equal(
+			img_retry_next_delay_ms(&retry, NOW_MS, /* retry_after_s */ 5, NULL), 5000);
 	assert_int_equal(
 		img_retry_next_delay_ms(&retry, NOW_MS, IMG_RETRY_TIMEOUT_MS / 1000 + 1, NULL), -1);
 	assert_true(retry.delay_too_long);

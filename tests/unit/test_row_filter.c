@@ -1,5 +1,5 @@
 // links: cli
-/* The --filter option of list commands. */
+/* Tests the --filter option of list commands, which selects the rows of a table. */
 #include "cli/filter.h"
 
 #include "base/mem.h"
@@ -30,12 +30,12 @@ static int teardown(void **state)
 	return 0;
 }
 
-static bool matches(const char *filter)
+static bool row_matches(const char *filter)
 {
 	return filter_row_matches(row, &filter, 1);
 }
 
-static bool matches_both(const char *a, const char *b)
+static bool row_matches_two_filters(const char *a, const char *b)
 {
 	const char *const filters[] = {a, b};
 
@@ -45,49 +45,51 @@ static bool matches_both(const char *a, const char *b)
 static void values_match_by_prefix(void **state)
 {
 	(void)state;
-	assert_true(matches("name=web") && matches("id=1A") && matches("desired-state=running"));
-	assert_false(matches("name=eb") || matches("name=web.12") || matches("node=web"));
+	assert_true(row_matches("name=web") && row_matches("id=1A") &&
+		    row_matches("desired-state=running"));
+	assert_false(row_matches("name=eb") || row_matches("name=web.12") ||
+		     row_matches("node=web"));
 }
 
-static void a_key_without_a_value_matches_any_text(void **state)
+static void a_filter_without_a_value_matches_any_value_of_its_key(void **state)
 {
 	(void)state;
-	assert_true(matches("name"));
-	assert_false(matches("names"));
+	assert_true(row_matches("name"));
+	assert_false(row_matches("names"));
 }
 
 static void numbers_never_match(void **state)
 {
 	(void)state;
 	json_object_set_new(row, "Slot", json_integer(1));
-	assert_false(matches("slot=1"));
+	assert_false(row_matches("slot=1"));
 }
 
 static void keys_with_a_common_prefix_are_distinct(void **state)
 {
 	(void)state;
 	json_object_set_new(row, "Names", json_string("db"));
-	assert_false(matches_both("name=db", "names=db"));
+	assert_false(row_matches_two_filters("name=db", "names=db"));
 }
 
 static void labels_match_by_key_or_by_key_and_value(void **state)
 {
 	(void)state;
-	assert_true(matches("label=eu") && matches("label=tier=front") &&
-		    matches("node.label=tier"));
-	assert_false(matches("label=tier=fro") || matches("label=ti"));
+	assert_true(row_matches("label=eu") && row_matches("label=tier=front") &&
+		    row_matches("node.label=tier"));
+	assert_false(row_matches("label=tier=fro") || row_matches("label=ti"));
 }
 
 static void for_each_key_at_least_one_filter_must_match(void **state)
 {
 	(void)state;
-	assert_true(matches_both("name=db", "name=web"));
-	assert_true(matches_both("name=web", "id=1a"));
-	assert_false(matches_both("name=db", "id=1a"));
-	assert_false(matches_both("name=web", "id=2"));
+	assert_true(row_matches_two_filters("name=db", "name=web"));
+	assert_true(row_matches_two_filters("name=web", "id=1a"));
+	assert_false(row_matches_two_filters("name=db", "id=1a"));
+	assert_false(row_matches_two_filters("name=web", "id=2"));
 }
 
-static void filter_keys_are_listed_in_their_command_line_spelling(void **state)
+static void valid_keys_are_listed_as_the_user_would_type_them(void **state)
 {
 	sw_autofree char *keys = filter_valid_keys(row);
 
@@ -102,12 +104,12 @@ int main(void)
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		TEST(values_match_by_prefix),
-		TEST(a_key_without_a_value_matches_any_text),
+		TEST(a_filter_without_a_value_matches_any_value_of_its_key),
 		TEST(numbers_never_match),
 		TEST(keys_with_a_common_prefix_are_distinct),
 		TEST(labels_match_by_key_or_by_key_and_value),
 		TEST(for_each_key_at_least_one_filter_must_match),
-		TEST(filter_keys_are_listed_in_their_command_line_spelling),
+		TEST(valid_keys_are_listed_as_the_user_would_type_them),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

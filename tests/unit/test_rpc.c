@@ -1,6 +1,10 @@
 // links: rpc
 /*
- * Calls of all kinds between a server and a client: permissions, how calls end, and back-pressure.
+ * Tests all kinds of RPC calls between a server and a client, including permissions, how calls end,
+ * and back-pressure.
+ *
+ * The fixture (struct world) and the server's `methods` come from rpc_world.h. The SLOW methods
+ * leave a call unanswered, and store the server's stream in w->held_stream.
  */
 #include "base/clock.h"
 #include "tests/unit/rpc_frozen.h"
@@ -234,7 +238,7 @@ static void a_refused_peer_receives_the_reason(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
-	w->refuse_all = true;
+	w->refuse_all = true; /* the server gives the reason "revoked yesterday" */
 	start_unary_call(w, &methods[UNARY], "x", 600);
 	UNTIL(!sw_streq(channel_last_error(w->channel), "not connected yet"));
 	advance_clock(w, 600);
@@ -362,7 +366,7 @@ static void losing_the_server_ends_calls_at_once_and_the_channel_reconnects(void
 	assert_int_equal(w->connects, 2);
 }
 
-static void handle_on_close(uv_handle_t *h)
+static void free_closed_handle(uv_handle_t *h)
 {
 	free(h);
 }
@@ -376,7 +380,7 @@ static void listener_on_connection(uv_stream_t *listener, int status)
 	assert_int_equal(status, 0);
 	uv_tcp_init(listener->loop, connection);
 	assert_int_equal(uv_accept(listener, (uv_stream_t *)connection), 0);
-	uv_close((uv_handle_t *)connection, handle_on_close);
+	uv_close((uv_handle_t *)connection, free_closed_handle);
 	++*n_accepted;
 }
 
@@ -399,7 +403,7 @@ static void reconnection_attempts_back_off(void **state)
 	start_channel(w, make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS));
 	rpc_channel_keep_connected(w->channel, true);
 	run_until(w, &n_accepted, 3);
-	uv_close((uv_handle_t *)listener, handle_on_close);
+	uv_close((uv_handle_t *)listener, free_closed_handle);
 	/* The delays are 100 and 200 ms; jitter shortens them by at most 25%. */
 	assert_in_range(sw_mono_ms() - start_ms, 225, TEST_TIMEOUT_MS);
 }
@@ -518,8 +522,8 @@ static void health_can_be_checked_and_watched(void **state)
 /* ---- The schema, encodings and invalid requests ---- */
 
 /*
- * Whether the message type `d` leads to a cycle of nested types. `path` lists the types that
- * enclose `d`, and `depth` is their number. `*n_visited` is incremented for each type visited.
+ * Returns whether the message type `d` leads to a cycle of nested types. `path` lists the `depth`
+ * types that enclose `d`. `*n_visited` is incremented for each type visited.
  */
 static bool is_recursive(const ProtobufCMessageDescriptor *d,
 			 const ProtobufCMessageDescriptor **path, size_t depth, size_t *n_visited)
@@ -620,15 +624,15 @@ static void messages_are_framed(void **state)
 	sw_buf_fini(&b);
 }
 
-static void an_undecodable_request_is_blamed_on_the_caller(void **state)
+static void an_undecodable_request_is_refused_as_invalid(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	Pb__IssueReply wrong_type = PB__ISSUE_REPLY__INIT;
+	Pb__IssueReply wrong_message = PB__ISSUE_REPLY__INIT;
 	struct rpc_method m = methods[UNARY];
 
-	m.in = wrong_type.base.descriptor;
-	wrong_type.node_id = 1;
-	rpc_unary(w->channel, &m, &wrong_type.base, TEST_TIMEOUT_MS, client_on_reply, w);
+	m.in = wrong_message.base.descriptor;
+	wrong_message.node_id = 1;
+	rpc_unary(w->channel, &m, &wrong_message.base, TEST_TIMEOUT_MS, client_on_reply, w);
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_EINVAL);
 	assert_int_equal(w->calls_handled, 0);
@@ -639,15 +643,15 @@ static void a_unary_call_has_exactly_one_request(void **state)
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	struct rpc_method m = methods[UNARY];
 
-	m.kind = RPC_BIDI;
-	for (unsigned n = 0; n <= 2; n++) {
+	m.kind = RPC_BIDI; /* lets the client send any number of requests */
+	for (unsigned n_requests = 0; n_requests <= 2; n_requests++) {
 		struct rpc_stream *s = rpc_call(w->channel, &m, 0, &client_ops, w);
 
-		for (unsigned i = 0; i < n; i++)
+		for (unsigned i = 0; i < n_requests; i++)
 			assert_true(send_request(s, 1));
 		rpc_stream_half_close(s);
-		run_until(w, &w->client_calls_ended, n + 1);
-		assert_int_equal(w->client_status.code, n == 1 ? 0 : SW_EINVAL);
+		run_until(w, &w->client_calls_ended, n_requests + 1);
+		assert_int_equal(w->client_status.code, n_requests == 1 ? 0 : SW_EINVAL);
 	}
 	assert_int_equal(w->calls_handled, 1);
 }
@@ -710,7 +714,7 @@ int main(void)
 		cmocka_unit_test(no_message_type_contains_itself),
 		cmocka_unit_test(timeouts_are_parsed_and_status_texts_are_percent_encoded),
 		cmocka_unit_test(messages_are_framed),
-		TEST(an_undecodable_request_is_blamed_on_the_caller),
+		TEST(an_undecodable_request_is_refused_as_invalid),
 		TEST(a_unary_call_has_exactly_one_request),
 		TEST(another_user_cannot_call_through_the_unix_socket),
 	};

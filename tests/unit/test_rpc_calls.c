@@ -2,6 +2,11 @@
 /*
  * Tests malformed requests and replies, the ways in which an RPC call can end, and health checks.
  * The clock moves only when a test calls advance_clock().
+ *
+ * The helpers come from rpc_connections.h. start_held_call starts a call that the server leaves
+ * unanswered. It returns the client's stream, and stores the server's stream in w->held_stream.
+ * UNTIL runs the loop until a condition holds. expect_end waits until the given number of calls
+ * have ended, and checks the last call's error code and message.
  */
 #include "tests/unit/rpc_connections.h"
 
@@ -25,7 +30,7 @@ static void a_paused_reader_gets_its_messages_before_the_call_ends(void **state)
 static void a_unary_call_needs_exactly_one_valid_reply(void **state)
 {
 	static const struct {
-		int count;
+		int n_replies;
 		const char *bytes, *error;
 	} cases[] = {{0, "", "without a reply"},
 		     {2, "", "a second one"},
@@ -35,7 +40,7 @@ static void a_unary_call_needs_exactly_one_valid_reply(void **state)
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
 		start_unary_call(w, &methods[SLOW], "", 0);
 		UNTIL(w->calls_handled > i);
-		for (int k = 0; k < cases[i].count; k++)
+		for (int k = 0; k < cases[i].n_replies; k++)
 			assert_true(rpc_stream_send_packed(w->held_stream, cases[i].bytes,
 							   strlen(cases[i].bytes)));
 		rpc_stream_finish(w->held_stream, NULL);
@@ -146,7 +151,11 @@ static void only_grpc_post_requests_are_served(void **state)
 	expect_end(w, 4, 0, "");
 }
 
-static void a_manager_needs_all_three_headers_to_call_on_behalf_of_someone_else(void **state)
+/*
+ * A manager may forward a call on behalf of another caller. If one of the swarm-* headers is
+ * missing, the call counts as the manager's own.
+ */
+static void a_forwarded_call_needs_all_three_forwarding_headers(void **state)
 {
 	static const struct {
 		const char *headers[9];
@@ -171,7 +180,7 @@ static void a_manager_needs_all_three_headers_to_call_on_behalf_of_someone_else(
 	}
 	send_headers(w, c, "POST",
 		     (const char *[]){GRPC_CONTENT_TYPE, "swarm-forwarded", "1", "swarm-role",
-				      "king", "swarm-caller", "x", NULL});
+				      "no-such-role", "swarm-caller", "x", NULL});
 	expect_end(w, 5, SW_EAUTH, "the caller has the role none");
 }
 
@@ -190,8 +199,8 @@ static void metadata_excludes_transport_headers(void **state)
 		assert_null(rpc_stream_metadata(w->held_stream, names[i]));
 	}
 	/*
-	 * This header brings the total to exactly the limit. Its name and HTTP/2's overhead take 33
-	 * bytes.
+	 * This header brings the total size to exactly the limit. The 33 bytes are its one-byte
+	 * name and HTTP/2's overhead of 32 bytes per header.
 	 */
 	assert_true(
 		stream_receive_header(w->held_stream, "t", 1, filler,
@@ -214,6 +223,7 @@ static void extreme_header_values_are_converted_correctly(void **state)
 	(void)state;
 	assert_string_equal(truncated, "a%4");
 	assert_string_equal(with_nul, "a%00b");
+	/* The first three letters of a name do not match any code. */
 	assert_int_equal(error_code_by_name(sw_code_name(SW_ENOTFOUND), 3), 0);
 	for (size_t i = 0; i < SW_COUNT(timeouts); i++) {
 		timeout_format(timeouts[i].ms, text);
@@ -321,7 +331,10 @@ static void callbacks_are_optional_and_a_half_close_is_reported_once(void **stat
 	advance_clock(w, 0);
 	assert_int_equal(w->half_closes, 1);
 
-	/* Without on_end, the stream outlives its call until the handler finishes it. */
+	/*
+	 * The handler has no on_end callback, so its stream is not freed when the call ends, but
+	 * only when the handler calls rpc_stream_finish.
+	 */
 	rpc_stream_cancel(s);
 	UNTIL(newest_conn(w->server)->n_streams == 0);
 	advance_clock(w, 0);
@@ -487,7 +500,7 @@ int main(void)
 		TEST(non_grpc_http_replies_are_errors),
 		TEST(the_status_from_a_third_party_grpc_server_is_understood),
 		TEST(only_grpc_post_requests_are_served),
-		TEST(a_manager_needs_all_three_headers_to_call_on_behalf_of_someone_else),
+		TEST(a_forwarded_call_needs_all_three_forwarding_headers),
 		TEST(metadata_excludes_transport_headers),
 		TEST(extreme_header_values_are_converted_correctly),
 		TEST(nothing_is_sent_after_a_call_has_finished),

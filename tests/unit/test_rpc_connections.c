@@ -2,6 +2,11 @@
 /*
  * Tests how RPC connections are established: how addresses are resolved and how certificates are
  * checked. A root is a CA certificate. The clock moves only when a test calls advance_clock().
+ *
+ * The helpers come from rpc_connections.h. REOPEN replaces the client's channel with one that has
+ * the given options; REOPEN(0) uses the defaults. expect_call makes a call, and checks its error
+ * code and message. start_held_call starts a call that the server leaves unanswered, and stores the
+ * server's stream in w->held_stream.
  */
 #include "tests/unit/rpc_connections.h"
 
@@ -68,10 +73,10 @@ static void the_error_says_why_an_address_is_unusable(void **state)
 }
 
 /*
- * A node can report any address. If that address could name a local socket, the manager would
- * connect to that socket without checking a certificate.
+ * A node can report any address as its own. If that address were allowed to name a Unix socket, the
+ * manager would connect to the socket without checking a certificate.
  */
-static void the_address_of_a_node_is_never_a_local_socket(void **state)
+static void the_address_of_a_node_is_never_a_unix_socket(void **state)
 {
 	struct world *w = *state;
 
@@ -95,7 +100,7 @@ static void an_overlong_host_name_is_refused(void **state)
 	}
 }
 
-static void both_ends_of_a_unix_socket_are_local_and_have_no_quota(void **state)
+static void unix_socket_peers_have_the_local_role_and_no_connection_quota(void **state)
 {
 	struct world *w = *state;
 	char dir[] = "/tmp/test_rpc.XXXXXX";
@@ -124,9 +129,9 @@ static void both_ends_of_a_unix_socket_are_local_and_have_no_quota(void **state)
 static void calls_work_over_ipv6(void **state)
 {
 	struct world *w = *state;
-	sw_autoclose int probe_fd = -1;
+	sw_autoclose int ipv6_check_fd = -1;
 
-	if (sw_listen_tcp("[::1]:0", &probe_fd, NULL) != 0)
+	if (sw_listen_tcp("[::1]:0", &ipv6_check_fd, NULL) != 0)
 		skip();
 	strcpy(w->address, "[::1]:0");
 	start_server(w);
@@ -295,18 +300,22 @@ static void a_node_certificate_must_contain_a_node_id(void **state)
 	expect_call(w, UNARY, SW_EUNAVAIL, "");
 }
 
-static void rechecking_admission_does_not_extend_the_grace_period_of_an_old_root(void **state)
+/*
+ * After the root is rotated, a peer whose certificate comes from the old root stays connected for a
+ * grace period of 60 s.
+ */
+static void rechecking_admission_does_not_extend_the_grace_period(void **state)
 {
 	struct world *w = *state;
 	sw_autofree char *ca = NULL, *ca_key = NULL;
-	sw_autoclose int silent_fd = -1;
+	sw_autoclose int idle_client_fd = -1;
 
 	start_server(w);
 	REOPEN(.keepalive_ms = DAY_MS);
 	start_held_call(w);
 	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
 	assert_int_equal(rpc_tls_renew(w->held_stream->conn->tls, ca, ca_key, ca, NULL), 0);
-	silent_fd = connect_from(w, 1);
+	idle_client_fd = connect_from(w, 1); /* from 127.0.0.1; never starts a TLS handshake */
 	UNTIL(w->server->n_conns == 2);
 	for (int i = 0; i < 2; i++) {
 		assert_non_null(w->held_stream);
@@ -318,7 +327,7 @@ static void rechecking_admission_does_not_extend_the_grace_period_of_an_old_root
 	assert_non_null(strstr(w->server_status.msg, "issued before the root CA was rotated"));
 }
 
-static void each_kind_of_refusal_has_its_own_code(void **state)
+static void each_kind_of_refusal_gives_the_expected_error(void **state)
 {
 	struct world *w = *state;
 	struct rpc_tls *tls_without_h2 = make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS);
@@ -340,13 +349,13 @@ static void each_kind_of_refusal_has_its_own_code(void **state)
 static void a_new_root_must_be_cross_signed_and_installing_it_closes_old_connections(void **state)
 {
 	struct world *w = *state;
-	sw_autofree char *ca = NULL, *ca_key = NULL, *cross_cert = NULL;
+	sw_autofree char *ca = NULL, *ca_key = NULL, *cross_signed_root = NULL;
 
 	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
-	assert_int_equal(pki_cross_sign(ca, w->ca, w->ca_key, &cross_cert, NULL), 0);
+	assert_int_equal(pki_cross_sign(ca, w->ca, w->ca_key, &cross_signed_root, NULL), 0);
 	struct credentials creds = make_credentials(ca, ca_key, PKI_OU_WORKER, "cluster1", DAY_MS);
 	sw_autofree char *cert = creds.cert, *key = creds.key,
-			 *chain = sw_asprintf("%s%s", cert, cross_cert);
+			 *chain = sw_asprintf("%s%s", cert, cross_signed_root);
 
 	start_server(w);
 	REOPEN(.tls = rpc_tls_new(cert, key, w->ca, NULL));
@@ -378,9 +387,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(every_address_of_a_name_is_tried_eventually),
 		TEST(the_error_says_why_an_address_is_unusable),
-		TEST(the_address_of_a_node_is_never_a_local_socket),
+		TEST(the_address_of_a_node_is_never_a_unix_socket),
 		TEST(an_overlong_host_name_is_refused),
-		TEST(both_ends_of_a_unix_socket_are_local_and_have_no_quota),
+		TEST(unix_socket_peers_have_the_local_role_and_no_connection_quota),
 		TEST(calls_work_over_ipv6),
 		TEST(listening_needs_a_free_port_and_a_certificate),
 		TEST(a_socket_file_has_the_requested_mode_and_is_removed_on_close),
@@ -391,8 +400,8 @@ int main(void)
 		TEST(an_anonymous_client_that_has_a_root_verifies_the_server),
 		TEST(the_server_picks_h2_among_the_offered_protocols),
 		TEST(a_node_certificate_must_contain_a_node_id),
-		TEST(rechecking_admission_does_not_extend_the_grace_period_of_an_old_root),
-		TEST(each_kind_of_refusal_has_its_own_code),
+		TEST(rechecking_admission_does_not_extend_the_grace_period),
+		TEST(each_kind_of_refusal_gives_the_expected_error),
 		TEST(a_new_root_must_be_cross_signed_and_installing_it_closes_old_connections),
 		TEST(a_worker_may_be_the_server_if_allow_any_node_is_set),
 	};
