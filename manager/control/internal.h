@@ -9,20 +9,20 @@
 struct control {
 	struct control_env env;
 	struct store_watcher store_watcher;
-	struct sw_closer closer;
-	struct sw_later retry_writes; /* a deferred callback that retries the waiting writes */
+	struct sw_closer closer; /* a reference count that delays freeing this struct */
+	struct sw_later deferred_write_retry; /* retries the waiting writes */
 	/* Fails a waiting write just before its deadline, so that the caller is told the reason. */
 	struct sw_timer write_deadline_timer;
-	/* writes that wait for the state to change, or for other writes to finish */
+	/* Writes that are waiting for the state to change, or for other writes to finish. */
 	struct sw_list waiting_writes;
-	size_t n_writes_in_flight;        /* writes that have been proposed to Raft */
-	const void *exclusive_write;      /* the write that the others wait for (exclusive.c) */
-	struct sw_list watch_streams;     /* open Watch streams */
-	struct sw_list overview_streams;  /* open Overview streams */
-	struct sw_list log_readers;       /* list of struct log_reader */
-	struct sw_later refresh_logs;     /* opens log streams after tasks or nodes have changed */
-	struct sw_timer logs_retry_timer; /* reopens broken log streams */
-	struct sw_strmap agent_channels;  /* "ADDRESS NODE_ID" -> struct rpc_channel */
+	size_t n_writes_in_flight;             /* writes that have been proposed to Raft */
+	const void *exclusive_write;           /* the write that must run alone (exclusive.c) */
+	struct sw_list watch_streams;          /* open Watch streams */
+	struct sw_list overview_streams;       /* open Overview streams */
+	struct sw_list log_readers;            /* list of struct log_reader */
+	struct sw_later deferred_logs_refresh; /* opens log streams when tasks or nodes change */
+	struct sw_timer logs_retry_timer;      /* reopens broken log streams */
+	struct sw_strmap agent_channels;       /* "ADDRESS NODE_ID" -> struct rpc_channel */
 	void (*on_closed)(void *);
 	void *closed_arg;
 };
@@ -84,7 +84,7 @@ bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *im
 
 /* image_names.c */
 struct image_names;
-/** Collects name assignments, so that they can be applied together. */
+/** Creates a batch, which collects name assignments so that they can be applied together. */
 struct image_names *image_names_new(void);
 void image_names_free(struct image_names *batch);
 /** Records that `name` should refer to the image. `name` must outlive `batch`. */
@@ -102,8 +102,8 @@ void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void 
 /* ask_nodes.c */
 /**
  * A request that is sent to several nodes' agents in parallel. The answers that arrive within
- * `timeout_ms` are combined in `reply`. ask_nodes.c sends `reply`, and then frees both it and this
- * struct. If this struct is embedded in another, it must therefore be the first member.
+ * `timeout_ms` are combined in `reply`. ask_nodes.c sends and frees `reply`, and then calls free()
+ * on this struct. An enclosing struct must therefore have the ctl_fanout as its first member.
  */
 struct ctl_fanout {
 	const struct rpc_method *method; /* the method to call on the agents */
@@ -118,8 +118,8 @@ struct ctl_fanout {
 	ProtobufCMessage *(*build_request)(struct ctl_fanout *fanout, size_t index,
 					   const Pb__Node *n);
 	/**
-	 * Receives a node's answer. If `m` is NULL, `error` is the reason, such as "is down". It is
-	 * meant to be printed after the node's name.
+	 * Receives a node's answer. If `m` is NULL, `error` is the reason, such as "is down". The
+	 * reason is meant to be printed after the node's name.
 	 */
 	void (*on_reply)(struct ctl_fanout *fanout, size_t index, const ProtobufCMessage *m,
 			 const char *error);
@@ -128,7 +128,7 @@ struct ctl_fanout {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	size_t n_pending;
 };
-/** Sends the requests. As with every `owned_` parameter, the function takes ownership. */
+/** Sends the requests. This function takes ownership of `owned_fanout`. */
 void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *owned_fanout);
 
 /* net_check.c */
@@ -188,7 +188,7 @@ void ctl_on_overview(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 void ctl_on_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /** Sends a committed change to the Watch streams that are interested in it. */
 void ctl_watch_on_change(struct control *c, const struct store_change *ch, uint64_t index);
-/** Ends all watches, because the store's state has been replaced. */
+/** Ends all Watch streams, with `reason` as the error message. */
 void ctl_end_watch_streams(struct control *c, const char *reason);
 
 /* validate.c */
@@ -235,7 +235,7 @@ enum ctl_file_change ctl_put_secret_or_config(struct control *c, struct store_tx
  */
 void ctl_retire_secret_or_config(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 
-/* stack_label.c: an object created outside a deployment joins the stack named in its label. */
+/* stack_label.c: an object that is created on its own can join a stack by naming it in a label. */
 /**
  * Finds the stack named in a new object's labels, creating it if necessary, and stores its ID in
  * *ret_id. The ID is 0 if the labels name no stack.
@@ -316,7 +316,7 @@ int ctl_find_service(struct control *c, const char *ref, const Pb__Service **ret
 int ctl_copy_checked_spec(struct control *c, struct store_tx *tx, uint64_t service_id,
 			  const Pb__ServiceSpec *spec, Pb__ServiceSpec **ret,
 			  struct sw_error *err) SW_MUST_CHECK;
-/** Returns the service's ID. */
+/** Creates a service, and returns its ID. */
 uint64_t ctl_create_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *owned_spec,
 			    uint64_t stack_id);
 bool ctl_same_ports(Pb__PortConfig *const *a, size_t n_a, Pb__PortConfig *const *b, size_t n_b);

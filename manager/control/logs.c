@@ -21,7 +21,7 @@
 enum {
 	RETRY_MS = 1000,
 	/* how long this manager waits for its state to catch up with what the reader has seen */
-	CATCH_UP_TIMEOUT_MS = 5000,
+	STATE_WAIT_TIMEOUT_MS = 5000,
 	MAX_CLOCK_SKEW_MS = 10000, /* the nodes' clocks may differ by this much */
 };
 
@@ -60,7 +60,7 @@ struct position {
 	int64_t time_ms;     /* the timestamp of the last line */
 	size_t n_lines;      /* how many of the received lines have that timestamp */
 	bool catching_up;    /* the stream was reopened, and has not yet delivered a new line */
-	size_t n_duplicates; /* while catching up: how many of those `n_lines` have arrived again */
+	size_t n_duplicates; /* while catching up: lines with that timestamp that were resent */
 };
 
 struct queued_line {
@@ -122,7 +122,7 @@ static void report_missing_lines(struct source *src, const char *reason)
 /* ---- positions in the tasks' logs ---- */
 
 /* Returns NULL for a task that we don't know, so that a hostile node can't use up our memory. */
-static struct position *position_of(struct source *src, uint64_t task_id)
+static struct position *find_or_add_position(struct source *src, uint64_t task_id)
 {
 	struct position *p = omap_get(&src->positions, omap_id(task_id));
 	const Pb__Task *t;
@@ -149,7 +149,10 @@ static bool position_advance(struct position *p, int64_t time_ms)
 	return true;
 }
 
-/* Prepares for a reopened stream. Returns the time of the oldest position, or INT64_MAX. */
+/*
+ * Prepares for a reopened stream. Returns the time of the oldest position, or INT64_MAX if there
+ * are no positions.
+ */
 static int64_t rewind_positions(struct source *src)
 {
 	struct omap_iter it = omap_begin(&src->positions);
@@ -224,7 +227,7 @@ static bool follows_forever(const struct log_reader *r)
 	return r->request->follow && !r->request->until_end;
 }
 
-/* Returns true if the logs have ended and `r` has been freed. */
+/* If the logs have ended, finishes the call, frees `r` and returns true. */
 static bool reader_maybe_finish(struct log_reader *r)
 {
 	struct omap_iter it = omap_begin(&r->sources);
@@ -244,7 +247,7 @@ static void source_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 {
 	struct source *src = arg;
 	const Pb__LogLine *line = (const Pb__LogLine *)m;
-	struct position *position = position_of(src, line->task_id);
+	struct position *position = find_or_add_position(src, line->task_id);
 
 	(void)s;
 	if (position != NULL && !position_advance(position, line->time_ms))
@@ -413,13 +416,13 @@ static int resolve_target(struct log_reader *r, struct sw_error *err)
 
 /*
  * Whether we must still wait for our state to reach the latest Raft index that the reader has seen.
- * Until it does, the requested task may be missing from our state, or may appear not to have
- * started yet.
+ * Until then, the requested task may be missing from our state, or may appear not to have started
+ * yet.
  */
 static bool must_wait_for_state(const struct log_reader *r)
 {
 	return store_index(r->control->env.store) < r->request->min_index &&
-	       sw_wall_ms() - r->started_ms < CATCH_UP_TIMEOUT_MS;
+	       sw_wall_ms() - r->started_ms < STATE_WAIT_TIMEOUT_MS;
 }
 
 /*
@@ -464,7 +467,7 @@ static void refresh_all_readers(struct control *c)
 
 static void logs_on_refresh(struct sw_later *l)
 {
-	refresh_all_readers(container_of(l, struct control, refresh_logs));
+	refresh_all_readers(container_of(l, struct control, deferred_logs_refresh));
 }
 
 static void logs_on_retry(struct sw_timer *t)
@@ -475,7 +478,7 @@ static void logs_on_retry(struct sw_timer *t)
 void ctl_logs_on_change(struct control *c)
 {
 	if (!sw_list_empty(&c->log_readers))
-		sw_later_schedule(&c->refresh_logs);
+		sw_later_schedule(&c->deferred_logs_refresh);
 }
 
 /* ---- the reader ---- */
@@ -531,7 +534,7 @@ void ctl_on_service_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *
 void ctl_logs_init(struct control *c)
 {
 	sw_list_init(&c->log_readers);
-	sw_later_init(&c->refresh_logs, c->env.loop, &c->closer, logs_on_refresh);
+	sw_later_init(&c->deferred_logs_refresh, c->env.loop, &c->closer, logs_on_refresh);
 	sw_timer_init(&c->logs_retry_timer, c->env.loop, &c->closer, logs_on_retry);
 }
 
@@ -547,6 +550,6 @@ void control_end_log_streams(struct control *c)
 void ctl_logs_close(struct control *c)
 {
 	control_end_log_streams(c);
-	sw_later_close(&c->refresh_logs);
+	sw_later_close(&c->deferred_logs_refresh);
 	sw_timer_close(&c->logs_retry_timer);
 }

@@ -13,71 +13,68 @@
  * arguments are the method's name, the same name in snake case, the request and reply types, the
  * kind of RPC, and how the call is routed to the leader.
  */
-#define X(name, snake, in_, out_, kind_, routing_) \
-	static void on_##snake(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+#define X(name, snake_name, in_, out_, kind_, routing_) \
+	static void on_##snake_name(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 CONTROL_WRITES(X)
 #undef X
 
 /* Writes come first in control_methods, so these values are indexes into it. */
 enum {
-#define X(name, snake, in_, out_, kind_, routing_) WRITE_##snake,
+#define X(name, snake_name, in_, out_, kind_, routing_) WRITE_##snake_name,
 	CONTROL_WRITES(X)
 #undef X
 };
 
 enum {
-#define X(name, snake, in_, out_, kind_, routing_) READ_##snake,
+#define X(name, snake_name, in_, out_, kind_, routing_) READ_##snake_name,
 	CONTROL_READS(X)
 #undef X
 };
 
 /*
- * Not every read is harmless (a backup contains all secrets), so the read methods that viewers and
- * managers may call are listed explicitly.
+ * Not every read is harmless (a backup contains all secrets), so viewers and managers may call only
+ * the read methods that are listed here.
  */
-#define READ_BIT(snake) (1 << READ_##snake)
+#define READ_BIT(snake_name) (1 << READ_##snake_name)
 enum {
 	VIEWER_READS = READ_BIT(cluster_get) | READ_BIT(list) | READ_BIT(watch) |
 		       READ_BIT(overview) | READ_BIT(explain) | READ_BIT(quorum) |
 		       READ_BIT(service_logs),
 	MANAGER_READS = READ_BIT(quorum),
 };
-#define READ_ROLES(snake)                                                          \
-	(OPERATOR_ROLES | (READ_BIT(snake) & VIEWER_READS ? RPC_ROLE_VIEWER : 0) | \
-	 (READ_BIT(snake) & MANAGER_READS ? RPC_ROLE_MANAGER : 0))
+#define READ_ROLES(snake_name)                                                          \
+	(OPERATOR_ROLES | (READ_BIT(snake_name) & VIEWER_READS ? RPC_ROLE_VIEWER : 0) | \
+	 (READ_BIT(snake_name) & MANAGER_READS ? RPC_ROLE_MANAGER : 0))
 
 /* Like writes, most reads are routed to the leader, so that operators see their own writes. */
 const struct rpc_method control_methods[] = {
-#define X(name, snake, in_, out_, kind_, routing_)    \
-	[WRITE_##snake] = {CONTROL_PATH #name,        \
-			   &pb__##in_##__descriptor,  \
-			   &pb__##out_##__descriptor, \
-			   kind_,                     \
-			   OPERATOR_ROLES,            \
-			   routing_,                  \
-			   on_##snake},
+#define X(name, snake_name, in_, out_, kind_, routing_)    \
+	[WRITE_##snake_name] = {CONTROL_PATH #name,        \
+				&pb__##in_##__descriptor,  \
+				&pb__##out_##__descriptor, \
+				kind_,                     \
+				OPERATOR_ROLES,            \
+				routing_,                  \
+				on_##snake_name},
 	CONTROL_WRITES(X)
 #undef X
-#define X(name, snake, in_, out_, kind_, routing_) \
-	{CONTROL_PATH #name,                       \
-	 &pb__##in_##__descriptor,                 \
-	 &pb__##out_##__descriptor,                \
-	 kind_,                                    \
-	 READ_ROLES(snake),                        \
-	 routing_,                                 \
-	 ctl_on_##snake},
+#define X(name, snake_name, in_, out_, kind_, routing_)       \
+	{CONTROL_PATH #name,        &pb__##in_##__descriptor, \
+	 &pb__##out_##__descriptor, kind_,                    \
+	 READ_ROLES(snake_name),    routing_,                 \
+	 ctl_on_##snake_name},
 		CONTROL_READS(X)
 #undef X
 			{0},
 };
 
-#define X(name, snake, in_, out_, kind_, routing_)                                         \
-	static void on_##snake(struct rpc_stream *s, const ProtobufCMessage *m, void *arg) \
-	{                                                                                  \
-		static const struct ctl_write w = {&control_methods[WRITE_##snake],        \
-						   ctl_build_##snake##_tx};                \
-                                                                                           \
-		ctl_start_write(arg, s, m, &w);                                            \
+#define X(name, snake_name, in_, out_, kind_, routing_)                                         \
+	static void on_##snake_name(struct rpc_stream *s, const ProtobufCMessage *m, void *arg) \
+	{                                                                                       \
+		static const struct ctl_write w = {&control_methods[WRITE_##snake_name],        \
+						   ctl_build_##snake_name##_tx};                \
+                                                                                                \
+		ctl_start_write(arg, s, m, &w);                                                 \
 	}
 CONTROL_WRITES(X)
 #undef X

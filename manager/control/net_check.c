@@ -10,9 +10,9 @@
 #include "proto/probe.pb-c.h"
 
 /*
- * The time that an agent gets in addition to the time needed for its probes. One second of this
- * margin is for the reply: an agent stops probing a second before the deadline, and sends the
- * results it has so far. The rest allows for slow machines.
+ * The extra time that an agent gets, beyond what its probes need. One second of this margin is for
+ * the reply: an agent stops probing a second before the deadline, and sends the results it has so
+ * far. The rest allows for slow machines.
  */
 enum { MARGIN_MS = 3000 };
 
@@ -41,18 +41,16 @@ static void record_probe_reply(struct ctl_fanout *fanout, size_t index, const Pr
 	if (r == NULL)
 		msg_set_str(&node->error, error);
 	else
-		msg_set_str(&node->firewall_warning,
-			    r->firewall_warning); /* a firewall warning, or empty */
+		msg_set_str(&node->firewall_warning, r->firewall_warning);
 	for (size_t i = 0; r != NULL && i < r->n_results && i < node->n_probes; i++)
 		node->probes[i]->result = msg_clone_of(Pb__ProbeResult, r->results[i]);
 }
 
 /*
- * The timeout is the time that the busiest node needs if all of its probes time out, plus a margin.
- * An agent runs up to PROBE_CONCURRENT_MAX probes at once. An unresponsive node can't delay the
- * result any longer than this timeout.
+ * Returns how long to wait for the agents: the time that the busiest node needs if all of its
+ * probes time out, plus a margin. An agent runs up to PROBE_CONCURRENT_MAX probes at once.
  */
-static uint64_t probe_timeout_ms(const Pb__NetCheckReply *plan)
+static uint64_t agent_timeout_ms(const Pb__NetCheckReply *plan)
 {
 	size_t max_probes = 0;
 
@@ -79,7 +77,7 @@ void ctl_on_net_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 	}
 	fanout = sw_new(struct ctl_fanout);
 	*fanout = (struct ctl_fanout){.method = &probe_method,
-				      .timeout_ms = probe_timeout_ms(reply),
+				      .timeout_ms = agent_timeout_ms(reply),
 				      .reply = &reply->base,
 				      .build_request = build_probe_request,
 				      .on_reply = record_probe_reply};

@@ -20,7 +20,7 @@ struct plan {
 	Pb__NetCheckReply *reply;
 	const Pb__Node **nodes; /* in the order of reply->nodes */
 	size_t *successor;      /* per node: the next node that is up, possibly itself */
-	bool *has_task;         /* per node: whether it runs a task of the current service */
+	bool *has_task;         /* per node: whether it runs a task of the service being added */
 	size_t ports_left;      /* how many more ports can be probed within the limits */
 };
 
@@ -91,7 +91,7 @@ static bool is_specific_address(const char *host_ip)
 	return *host_ip != 0 && !sw_streq(host_ip, "0.0.0.0") && !sw_streq(host_ip, "::");
 }
 
-static bool is_unexpectedly_down(const struct candidate *c)
+static bool lacks_expected_task(const struct candidate *c)
 {
 	return !c->has_running_task && c->should_have_task;
 }
@@ -134,9 +134,9 @@ static bool is_over_limit(const struct candidate *c)
 static const struct skip_reason {
 	bool (*applies)(const struct candidate *c);
 	const char *text;
-	bool is_fault; /* the reason is a problem, not just a note */
+	bool is_failure; /* the reason is a problem, not just a note */
 } skip_reasons[] = {
-	{is_unexpectedly_down, "no running task", true},
+	{lacks_expected_task, "no running task", true},
 	{has_no_running_task, "no running task, and none is desired", false},
 	{is_unassigned, "not probed: no port has been assigned yet", true},
 	{is_sctp, "not probed: SCTP probes are not supported", false},
@@ -204,7 +204,7 @@ static void plan_add_port(struct plan *p, const struct candidate *c)
 	msg_add(&p->reply->ports, &p->reply->n_ports, port);
 	if (reason != NULL) {
 		msg_set_str(&port->skip_reason, reason->text);
-		port->skip_is_failure = reason->is_fault;
+		port->skip_is_failure = reason->is_failure;
 		return;
 	}
 	p->ports_left--;
@@ -326,8 +326,8 @@ Pb__ProbeRequest *ctl_new_probe_request(const struct store *s, const Pb__NetChec
 
 		pb__probe_target__init(t);
 		/*
-		 * With `only_if_local` set, the agent probes the address only if it belongs to the
-		 * agent's host.
+		 * With `only_if_local` set, the agent skips the probe unless the address belongs to
+		 * its own host.
 		 */
 		t->only_if_local = *port->address != 0;
 		msg_set_str(&t->address,

@@ -88,9 +88,9 @@ static void revoke_certificate(struct control *c, struct store_tx *tx, uint64_t 
 }
 
 /*
- * A VolumeCopy records that a node has data for a volume. When a node is removed, this function
- * removes its records, so that tasks stop waiting for the data. Unless `force` is set, it fails if
- * a service still uses any of the volumes.
+ * A VolumeCopy records that a node has data for a volume. This function removes the records of a
+ * node that is being removed, so that tasks stop waiting for the data. It fails if a service still
+ * uses any of the volumes, unless `force` is set.
  */
 static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb__Node *n,
 				bool force, struct sw_error *err)
@@ -205,7 +205,8 @@ int ctl_build_join_token_get_tx(struct control *c, struct store_tx *tx, const Pr
  * Removes the operator if its certificate predates the last CA rotation, so that a new certificate
  * can be issued. Returns true if the operator was removed.
  */
-static bool drop_outdated_operator(struct store_tx *tx, const Pb__Cluster *cluster, uint64_t id)
+static bool remove_operator_if_outdated(struct store_tx *tx, const Pb__Cluster *cluster,
+					uint64_t id)
 {
 	const Pb__Operator *record =
 		(const Pb__Operator *)store_tx_get(tx, PB__KIND__KIND_OPERATOR, id);
@@ -232,7 +233,7 @@ int ctl_build_operator_issue_tx(struct control *c, struct store_tx *tx, const Pr
 	if (cluster == NULL)
 		return sw_fail(err, SW_EPRECOND, "the cluster is not initialized yet");
 	if (ctl_find_by_name(tx, PB__KIND__KIND_OPERATOR, r->name, &existing_id) == 0 &&
-	    !drop_outdated_operator(tx, cluster, existing_id))
+	    !remove_operator_if_outdated(tx, cluster, existing_id))
 		return sw_fail(err, SW_EEXIST, "operator %s already exists", r->name);
 
 	sw_autofree char *ca_cert = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
@@ -266,7 +267,7 @@ int ctl_build_operator_issue_tx(struct control *c, struct store_tx *tx, const Pr
 
 /*
  * Removing the operator's record revokes the certificate, because managers refuse any operator who
- * has no record (see ca_admit).
+ * has no record (see manager/ca/ca.c).
  */
 int ctl_build_operator_remove_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 				 ProtobufCMessage *reply, struct sw_error *err)

@@ -34,9 +34,9 @@ static const Pb__Service *find_service_that_uses(const struct store *s, uint64_t
 	struct store_iter it = {0};
 	const Pb__Service *service, *being_removed = NULL;
 
-	for (const struct store_object *row;
-	     (row = store_next(s, PB__KIND__KIND_REVISION, &it)) != NULL;) {
-		const Pb__Revision *r = (const Pb__Revision *)row;
+	for (const struct store_object *object;
+	     (object = store_next(s, PB__KIND__KIND_REVISION, &it)) != NULL;) {
+		const Pb__Revision *r = (const Pb__Revision *)object;
 		const Pb__TaskSpec *t = r->task;
 		bool used = false;
 
@@ -136,11 +136,11 @@ int ctl_build_volume_create_tx(struct control *c, struct store_tx *tx, const Pro
 	    (rc = ctl_check_name_available(tx, PB__KIND__KIND_VOLUME, spec->name, err)) != 0)
 		return rc;
 	if (spec->driver[0] != 0 && !sw_streq(spec->driver, "local"))
-		return sw_fail(err, SW_EUNSUPP,
-			       "volume %s has the driver \"%s\": only local is supported (use "
-			       "driver options for NFS, CIFS, "
-			       "tmpfs or bind mounts)",
-			       spec->name, spec->driver);
+		return sw_fail(
+			err, SW_EUNSUPP,
+			"volume %s has the driver \"%s\": only the local driver is supported (use "
+			"driver options for NFS, CIFS, tmpfs or bind mounts)",
+			spec->name, spec->driver);
 	v = sw_new(Pb__Volume);
 	pb__volume__init(v);
 	v->id = ctl_new_id(c);

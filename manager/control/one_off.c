@@ -1,9 +1,9 @@
 /*
  * Creates one-off tasks, which are either derived from a service (`swarmctl stack run`) or have
  * their own spec (`swarmctl run`). A one-off task is stored as a job with a single task, which is
- * not retried. The job is marked with Service.one_off, so orch/jobs.c removes it an hour after it
- * ends. A standalone container (one from `docker run`) is created here too, but is never removed
- * automatically.
+ * not retried. The job is marked with Service.one_off, which tells orch/jobs.c to remove the job an
+ * hour after it has ended. A standalone container (one from `docker run`) is created here too, but
+ * is never removed automatically.
  */
 #include "manager/control/internal.h"
 
@@ -30,8 +30,8 @@ static void make_one_off(Pb__ServiceSpec *s)
 
 /*
  * Derives a one-off task's spec from a service's spec. The task runs alongside the service, with
- * the service's secrets, configs and networks, but without its ports. It gets a new name, which
- * ends in the last six characters of `id` so as to be unique.
+ * the service's secrets, configs and networks, but without its ports. It gets a new name, made
+ * unique by appending the last six characters of `id`.
  */
 static Pb__ServiceSpec *derive_spec(const Pb__ServiceSpec *source, const Pb__ServiceRunRequest *r,
 				    uint64_t id)

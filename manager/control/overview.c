@@ -23,9 +23,7 @@ struct reader {
 	struct control *control;
 	struct rpc_stream *stream;
 	struct overview *overview;
-	/*
-	 * The whole of the last summary, although the reader may have been sent only the changes.
-	 */
+	/* The last summary in full. The reader may have been sent only the changes. */
 	Pb__OverviewReply *last_summary;
 	/*
 	 * The leader's list of unreachable managers, or NULL. Followers don't talk to each other,
@@ -34,8 +32,8 @@ struct reader {
 	Pb__QuorumReply *leader_reply;
 	uint64_t next_query_ms; /* earliest time (uv_now) to ask the leader again */
 	struct sw_timer timer;
-	struct sw_closer closer;
-	bool send_once; /* the stream ends after the first summary */
+	struct sw_closer closer; /* a reference count that delays freeing this struct */
+	bool send_once;          /* the stream ends after the first summary */
 };
 
 static void reader_on_closed(struct sw_closer *closer)

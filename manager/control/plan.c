@@ -17,10 +17,10 @@ static Pb__PlanItem *add_item(Pb__StackApplyReply *r, Pb__Kind kind, const char 
 			      const char *action)
 {
 	Pb__PlanItem *item = sw_new(Pb__PlanItem);
-	sw_autofree char *subject = sw_asprintf("%s %s", store_kinds[kind].name, name);
+	sw_autofree char *kind_and_name = sw_asprintf("%s %s", store_kinds[kind].name, name);
 
 	pb__plan_item__init(item);
-	msg_set_str(&item->object, subject);
+	msg_set_str(&item->object, kind_and_name);
 	msg_set_str(&item->action, action);
 	msg_add(&r->plan, &r->n_plan, item);
 	return item;
@@ -128,7 +128,8 @@ static void plan_secrets_or_configs(const struct store_tx *tx, Pb__Kind kind,
 	}
 }
 
-static void plan_objects(const struct store_tx *tx, Pb__Kind kind, Pb__StackApplyReply *reply)
+static void plan_networks_or_volumes(const struct store_tx *tx, Pb__Kind kind,
+				     Pb__StackApplyReply *reply)
 {
 	struct store_iter it = {0};
 	const struct store_object *object;
@@ -143,8 +144,8 @@ static void plan_objects(const struct store_tx *tx, Pb__Kind kind, Pb__StackAppl
 
 void ctl_describe_plan(const struct store_tx *tx, Pb__StackApplyReply *reply)
 {
-	plan_objects(tx, PB__KIND__KIND_NETWORK, reply);
-	plan_objects(tx, PB__KIND__KIND_VOLUME, reply);
+	plan_networks_or_volumes(tx, PB__KIND__KIND_NETWORK, reply);
+	plan_networks_or_volumes(tx, PB__KIND__KIND_VOLUME, reply);
 	plan_secrets_or_configs(tx, PB__KIND__KIND_SECRET, reply);
 	plan_secrets_or_configs(tx, PB__KIND__KIND_CONFIG, reply);
 	plan_services(tx, reply);

@@ -1,5 +1,6 @@
 /*
- * Implements the ClusterGet and List methods. Secrets are redacted from the objects in the replies.
+ * Implements the ClusterGet and List methods. Secret data and keys are redacted from the objects in
+ * the replies.
  */
 #include "manager/control/internal.h"
 
@@ -69,8 +70,8 @@ struct store_object *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind ki
 /* ---- ClusterGet ---- */
 
 /*
- * Lists, in r->older, the nodes that run an older release than the others. Releases are compared by
- * level, which is the newest version of the stored state that a release supports.
+ * Adds to the reply the nodes that run an older release than the others. Releases are compared by
+ * level: the newest version of the data format that a release supports.
  */
 static void add_outdated_nodes(const struct store *store, Pb__ClusterReply *r)
 {

@@ -35,8 +35,8 @@ static size_t find_lost_managers(const struct control *c, Pb__ManagerStatus mana
 }
 
 /*
- * Reports which managers are lost. Any manager can serve this call, because without a majority
- * there is no leader.
+ * Reports which managers are lost. This call is not routed to the leader, because without a
+ * majority there is no leader.
  */
 void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {

@@ -15,7 +15,7 @@
 #include "proto/peer.pb-c.h"
 
 enum {
-	LOOKUPS_MAX = 8,   /* in flight at once */
+	LOOKUPS_MAX = 8,   /* the most lookups that may be in flight at once */
 	IMAGES_MAX = 1000, /* per request; enough for any stack */
 	REGISTRY_TIMEOUT_MS = 10000,
 	/* used instead of REGISTRY_TIMEOUT_MS if a local image takes precedence anyway */
@@ -35,7 +35,7 @@ struct resolve_call {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	Pb__ImageResolveRequest *request;
 	Pb__ImageResolveReply *reply;
-	size_t next_index, n_pending;        /* the next image to look up; lookups in flight */
+	size_t next_index, n_pending; /* the next image to look up, and the lookups in flight */
 	struct sw_strmap unresponsive_hosts; /* registries that did not answer */
 };
 
@@ -106,25 +106,25 @@ static void set_result(struct resolve_call *r, size_t index, const char *digest,
 	const char *name = r->request->images[index]->name;
 	sw_autofree char *full_name = image_full_name(name), *pinned_name = NULL,
 			 *repo_digest = NULL;
-	const Pb__Image *cluster_image = ctl_find_image(r->control->env.store, full_name),
+	const Pb__Image *known_image = ctl_find_image(r->control->env.store, full_name),
 			*pinned_image;
 	Pb__ResolvedImage *result = r->reply->images[index];
 
 	if (image_is_pinned(name)) {
 		digest = strchr(name, '@') + 1;
-	} else if (cluster_image != NULL && cluster_image->local &&
-		   !was_pushed(cluster_image, full_name)) {
-		if (digest != NULL && !sw_streq(digest, digest_of(cluster_image)))
+	} else if (known_image != NULL && known_image->local &&
+		   !was_pushed(known_image, full_name)) {
+		if (digest != NULL && !sw_streq(digest, digest_of(known_image)))
 			msg_set_str(&result->error,
 				    "using the image built in this cluster; to use the registry's "
 				    "version instead, run swarmctl image pull");
-		digest = digest_of(cluster_image);
-	} else if (digest == NULL && cluster_image != NULL) {
+		digest = digest_of(known_image);
+	} else if (digest == NULL && known_image != NULL) {
 		sw_autofree char *reason = sw_asprintf("%s", status->msg);
 
 		msg_set_str(&result->error, reason);
 		result->unverified = true;
-		digest = digest_of(cluster_image);
+		digest = digest_of(known_image);
 	}
 	if (digest == NULL) {
 		msg_set_str(&result->error, status->msg);
@@ -164,7 +164,7 @@ static void resolve_image(struct resolve_call *r, size_t index)
 	const Pb__ImageToResolve *image = r->request->images[index];
 	sw_autofree char *host = image_registry_host(image->name),
 			 *full_name = image_full_name(image->name);
-	const Pb__Image *cluster_image = ctl_find_image(r->control->env.store, full_name);
+	const Pb__Image *known_image = ctl_find_image(r->control->env.store, full_name);
 	Pb__ResolveRequest request = PB__RESOLVE_REQUEST__INIT;
 	struct rpc_channel *channel = NULL;
 	struct sw_error err = {0}, reason;
@@ -174,7 +174,7 @@ static void resolve_image(struct resolve_call *r, size_t index)
 		set_result(r, index, NULL, &err);
 		return;
 	}
-	/* The agent on this manager's own node contacts the registry for us. */
+	/* Unless the registry is unresponsive, the agent on our own node contacts it for us. */
 	if (sw_strmap_get(&r->unresponsive_hosts, host) != NULL)
 		sw_fail(&err, SW_EUNAVAIL, "registry %s did not answer", host);
 	else if ((channel = control_agent_channel(r->control, r->control->env.self_node_id,
@@ -190,8 +190,7 @@ static void resolve_image(struct resolve_call *r, size_t index)
 	request.auth = (char *)credentials_for(r->control, image);
 	r->n_pending++;
 	rpc_unary(channel, &resolve_method, &request.base,
-		  cluster_image != NULL && cluster_image->local &&
-				  !was_pushed(cluster_image, full_name)
+		  known_image != NULL && known_image->local && !was_pushed(known_image, full_name)
 			  ? LOCAL_IMAGE_TIMEOUT_MS
 			  : REGISTRY_TIMEOUT_MS,
 		  resolve_on_reply, l);

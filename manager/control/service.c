@@ -72,7 +72,10 @@ static int extract_network_mode(const char *service_name, Pb__TaskSpec *t, struc
 	return 0;
 }
 
-/* Sets use->network_id. If use->name is a network's ID, it is replaced with that network's name. */
+/*
+ * Sets the attachment's network_id. If the attachment's `name` holds a network ID, the ID is
+ * replaced with the network's name.
+ */
 static int resolve_network(const struct store_tx *tx, Pb__NetworkAttachment *attachment)
 {
 	const Pb__Network *n = NULL;
@@ -154,7 +157,7 @@ enum rollout {
  * Copies the spec without its placement. The pull policy is dropped too, because it does not affect
  * running tasks.
  */
-static Pb__TaskSpec *without_placement(const Pb__TaskSpec *t)
+static Pb__TaskSpec *copy_without_placement(const Pb__TaskSpec *t)
 {
 	Pb__TaskSpec *copy = msg_clone_of(Pb__TaskSpec, t);
 
@@ -174,8 +177,8 @@ static enum rollout required_rollout(const Pb__Revision *r, const Pb__ServiceSpe
 		return ROLLOUT_ALL;
 	if (msg_equal(&r->task->base, &spec->task->base))
 		return ROLLOUT_NONE;
-	old_task = without_placement(r->task);
-	new_task = without_placement(spec->task);
+	old_task = copy_without_placement(r->task);
+	new_task = copy_without_placement(spec->task);
 	only_placement_differs = msg_equal(&old_task->base, &new_task->base);
 	msg_free(&old_task->base);
 	msg_free(&new_task->base);
@@ -263,8 +266,8 @@ static bool same_schedule(const Pb__ServiceSpec *a, const Pb__ServiceSpec *b)
 
 /*
  * If an update is unfinished and `spec` matches the previous revision, returns that revision;
- * otherwise returns NULL. If the revision is reused, the tasks that have not been updated yet can
- * keep running.
+ * otherwise returns NULL. Reusing the revision lets the tasks that have not been updated yet keep
+ * running.
  */
 static const Pb__Revision *find_revision_to_reuse(const struct store_tx *tx, const Pb__Service *s,
 						  const Pb__ServiceSpec *spec)

@@ -209,9 +209,9 @@ static int check_mounts(const Pb__ServiceSpec *s, struct sw_error *err)
 				       s->name, source, target);
 		if (*c->mounts[i]->driver != 0 && !sw_streq(c->mounts[i]->driver, "local"))
 			return sw_fail(err, SW_EUNSUPP,
-				       "service %s: volume %s has the driver \"%s\": only local is "
-				       "supported (use driver_opts for NFS, CIFS, tmpfs or "
-				       "bind mounts)",
+				       "service %s: volume %s has the driver \"%s\": only the "
+				       "local driver is supported (use driver_opts for NFS, CIFS, "
+				       "tmpfs or bind mounts)",
 				       s->name, c->mounts[i]->source, c->mounts[i]->driver);
 		for (size_t k = 0; k < i; k++)
 			if (sw_streq(target, c->mounts[k]->target))

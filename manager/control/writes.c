@@ -43,7 +43,7 @@ static void release_exclusivity(struct write_op *op)
 	if (c->exclusive_write == op)
 		c->exclusive_write = NULL;
 	if (!sw_list_empty(&c->waiting_writes) && !c->closer.closing)
-		sw_later_schedule(&c->retry_writes);
+		sw_later_schedule(&c->deferred_write_retry);
 }
 
 static void op_free(struct write_op *op)
@@ -198,7 +198,7 @@ void ctl_start_write(struct control *c, struct rpc_stream *s, const ProtobufCMes
 
 static void retry_waiting_writes(struct sw_later *l)
 {
-	struct control *c = container_of(l, struct control, retry_writes);
+	struct control *c = container_of(l, struct control, deferred_write_retry);
 	struct sw_list to_retry;
 
 	/*
@@ -215,7 +215,7 @@ static void retry_waiting_writes(struct sw_later *l)
 void ctl_writes_init(struct control *c)
 {
 	sw_list_init(&c->waiting_writes);
-	sw_later_init(&c->retry_writes, c->env.loop, &c->closer, retry_waiting_writes);
+	sw_later_init(&c->deferred_write_retry, c->env.loop, &c->closer, retry_waiting_writes);
 	sw_timer_init(&c->write_deadline_timer, c->env.loop, &c->closer, writes_on_deadline_timer);
 }
 
@@ -225,7 +225,7 @@ void ctl_writes_on_change(struct control *c, Pb__Kind kind)
 	if (kind == PB__KIND__KIND_TASK || kind == PB__KIND__KIND_EVENT)
 		return;
 	if (!sw_list_empty(&c->waiting_writes) && !c->closer.closing)
-		sw_later_schedule(&c->retry_writes);
+		sw_later_schedule(&c->deferred_write_retry);
 }
 
 void ctl_writes_close(struct control *c)
@@ -235,6 +235,6 @@ void ctl_writes_close(struct control *c)
 	sw_fail(&err, SW_ECANCELED, "this manager is stopping: try another manager");
 	for (struct sw_list *link; (link = sw_list_pop(&c->waiting_writes)) != NULL;)
 		op_finish(sw_list_entry(link, struct write_op, link), &err);
-	sw_later_close(&c->retry_writes);
+	sw_later_close(&c->deferred_write_retry);
 	sw_timer_close(&c->write_deadline_timer);
 }

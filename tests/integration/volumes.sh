@@ -119,7 +119,8 @@ check "a volume is created with options" is precreated ctl n1 volume create --dr
 check "a service mounts it by name alone" ctl n1 service create -q --name consumer --constraint node.hostname==n2 \
 	--mount type=volume,source=precreated,target=/d busybox sleep 100000
 check "the service sees its files" is deep read_file consumer /d/sub/file
-check "another driver is refused" says 'has the driver "rexray": only local' ctl n1 volume create -d rexray other
+check "another driver is refused" says 'has the driver "rexray": only the local driver' \
+	ctl n1 volume create -d rexray other
 check "the service is removed" ctl n1 service rm consumer
 check "the volume can now be removed" within 20 is precreated ctl n1 volume rm precreated
 
@@ -157,7 +158,8 @@ check "a service is created with a missing subpath" \
 	create_with_mount no_subpath 'type=volume,source=s_plain,target=/x,volume-subpath=nope'
 check "the error names the subpath" \
 	within 20 task_is_rejected no_subpath 'volume s_plain has no folder nope'
-check "an unknown driver is refused" says 'volume d4 has the driver "rexray": only local' create_with_mount bad_driver type=volume,source=d4,target=/x,volume-driver=rexray
+check "an unknown driver is refused" says 'volume d4 has the driver "rexray": only the local driver' \
+	create_with_mount bad_driver type=volume,source=d4,target=/x,volume-driver=rexray
 cat >"$work/bad.yml" <<'YML'
 services: { web: { image: busybox, volumes: [ "nowhere:/x" ] } }
 YML
