@@ -36,6 +36,7 @@ foreach(source ${unit_tests})
 	add_test(NAME unit.${name} COMMAND ${name})
 	set_tests_properties(unit.${name} PROPERTIES TIMEOUT 600 LABELS unit SKIP_RETURN_CODE 77)
 endforeach()
+# These two tests use the same port, so they must not run at the same time.
 set_tests_properties(unit.test_commands unit.test_join PROPERTIES RESOURCE_LOCK manager_port)
 
 foreach(suite sim wire fuzz bench page integration)

@@ -436,7 +436,7 @@ static void take_over_container(struct rt *rt, const char *id)
 static void mark_anonymous_volumes_used(struct rt *rt, char *const *volumes)
 {
 	for (; volumes != NULL && *volumes != NULL; volumes++) {
-		sw_autofree char *id = vol_anonymous_owner(*volumes);
+		sw_autofree char *id = vol_owner_of_anonymous(*volumes);
 
 		if (id != NULL && rt_find(rt, id) != NULL)
 			vol_mark_used(rt->volumes, *volumes, id);

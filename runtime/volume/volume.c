@@ -32,7 +32,8 @@ struct vol_store {
 	pthread_cond_t claim_released;
 };
 
-#define TRASH_PREFIX ".gone-" /* a removed volume has this prefix until its files are deleted */
+/* A removed volume's folder gets a name with this prefix while its files are being deleted. */
+#define TRASH_PREFIX ".gone-"
 
 enum { COPY_DEPTH_MAX = 256, OPTIONS_MAX_BYTES = 16384 };
 
@@ -126,9 +127,8 @@ static int ensure_volume(const char *dir, const char *name, char *const *options
 			 *requested = join_options(options);
 	sw_autofree char *data_dir = sw_asprintf("%s/_data", dir);
 	/*
-	 * The options file is checked first: if it exists, _data may be mounted from an
-	 * unresponsive file server. access(2) on _data would then hang, whereas the mkdir below
-	 * would not.
+	 * Check for the options file first. If it exists, _data may be a mount from an unresponsive
+	 * file server, and checking for _data would hang. (The mkdir below does not hang.)
 	 */
 	bool is_new = !sw_path_exists(options_path) && !sw_path_exists(data_dir);
 	int rc = vol_options_check(options, err);
@@ -150,9 +150,10 @@ static int ensure_volume(const char *dir, const char *name, char *const *options
 }
 
 /*
- * Searches the mount table, which is the only way to detect a bind mount from the same file system.
- * The table's paths have their symbolic links resolved. This function resolves only the parent of
- * `path`, because accessing the mount point itself could hang on an unresponsive file server.
+ * Whether `path` is a mount point. This function searches the mount table, which is the only way to
+ * detect a bind mount from the same file system. The table lists paths with their symbolic links
+ * resolved. Only the parent of `path` is resolved here, because accessing the mount point itself
+ * could hang on an unresponsive file server.
  */
 static bool is_mounted(const char *path)
 {
@@ -210,7 +211,8 @@ static const char *find_use(const struct vol_store *s, const char *name)
 }
 
 /*
- * The caller must hold the lock, which is released while waiting for another thread's claim to end.
+ * Waits until no other thread has claimed the volume, and then claims it. The caller must hold the
+ * lock, which is released during the wait.
  */
 static void claim_volume(struct vol_store *s, const char *name)
 {
@@ -310,6 +312,8 @@ void vol_release(struct vol_store *s, const char *container_id)
 	pthread_mutex_unlock(&s->lock);
 	sw_strv_free(names);
 }
+
+/* ---- populating a new volume with an image's files ---- */
 
 bool vol_is_empty(const char *path)
 {
@@ -433,6 +437,8 @@ int vol_populate(const char *path, const char *source_dir, struct sw_error *err)
 		      : 0;
 }
 
+/* ---- listing and removing volumes ---- */
+
 int vol_list(struct vol_store *s, char ***ret, struct sw_error *err)
 {
 	struct dirent **entries = NULL;
@@ -502,12 +508,14 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 	return rc == 0 ? sw_remove_tree(trash_dir, err) : rc;
 }
 
+/* ---- anonymous volumes ---- */
+
 char *vol_anonymous_name(const char *container_id, size_t i)
 {
 	return sw_asprintf("anon-%s-%zu", container_id, i);
 }
 
-char *vol_anonymous_owner(const char *name)
+char *vol_owner_of_anonymous(const char *name)
 {
 	const char *container_id = sw_skip_prefix(name, "anon-"),
 		   *end = container_id != NULL ? strrchr(container_id, '-') : NULL;

@@ -18,10 +18,10 @@ bool vol_name_is_valid(const char *name);
 
 /**
  * Creates the volume if it does not exist, and marks it as used by the container. *ret_path
- * receives the path of its data folder. The driver options (see options.h) are stored with a new
- * volume; later calls must pass the same options or none. A volume with options is mounted here,
- * and stays mounted until the last container releases it; mounting may wait for a file server. Call
- * vol_release even after a failure.
+ * receives the path of the volume's data folder. The driver options (see options.h) are stored with
+ * a new volume; later calls must pass the same options or none. If the volume has options, this
+ * function mounts it, and may have to wait for a file server. The volume stays mounted until the
+ * last container releases it. Call vol_release even after a failure.
  */
 int vol_acquire(struct vol_store *s, const char *name, char *const *options,
 		const char *container_id, char **ret_path, struct sw_error *err) SW_MUST_CHECK;
@@ -53,7 +53,7 @@ char *vol_anonymous_name(const char *container_id, size_t i);
  * Returns the ID of the container that owns an anonymous volume, or NULL for a named volume. The
  * caller frees the result.
  */
-char *vol_anonymous_owner(const char *name);
+char *vol_owner_of_anonymous(const char *name);
 /** Removes the anonymous volumes of a removed container. */
 int vol_remove_anonymous(struct vol_store *s, const char *container_id,
 			 struct sw_error *err) SW_MUST_CHECK;

@@ -1,13 +1,13 @@
 """Simulates an application's users, and records their writes.
 
-client.py use PORT JOURNAL FLAG_FILE RATE ADDRESS...
+client.py read-write PORT JOURNAL FLAG_FILE RATE ADDRESS...
     Sends RATE requests per second until FLAG_FILE is removed, opening a new connection to each address in turn. The
     requests write rows, write files, or read the application's version (its "edition"). Each acknowledged write is
     recorded in the file JOURNAL. Prints "N requests, F failed" and each kind of failure, with the time and address of
     its first and last occurrence. Exits with 1 if any request failed.
 client.py read PORT FLAG_FILE RATE ADDRESS...
-    Like "use", but only reads the edition. After a timeout or a lost connection it retries once, as a user would; the
-    first line also reports "R retried".
+    Like "read-write", but only reads the edition. After a timeout or a lost connection it retries once, as a user
+    would. Prints "N requests, F failed, R retried".
 client.py compare PORT JOURNAL ADDRESS
     Compares JOURNAL with the application's data, and prints "R rows, F files, M missing". Exits with 1 if anything is
     missing or changed, and with 2 if the application does not answer.
@@ -22,7 +22,7 @@ import threading
 import time
 
 TIMEOUT_S = 20  # a busy machine may be slow to answer
-THREADS = 8
+N_THREADS = 8
 
 
 def request(address, port, method, path, body=None):
@@ -85,7 +85,7 @@ def send_traffic(port, journal, flag_file, rate, addresses):
                     failures[error_text].append(time_and_address)
 
     with open(journal or os.devnull, "a", encoding="ascii") as journal_file:
-        threads = [threading.Thread(target=send_until_stopped) for _ in range(THREADS)]
+        threads = [threading.Thread(target=send_until_stopped) for _ in range(N_THREADS)]
         for t in threads:
             t.start()
         for t in threads:
@@ -116,7 +116,7 @@ def compare(port, journal, address):
 
 
 def main(mode, port, *rest):
-    if mode == "use":
+    if mode == "read-write":
         return send_traffic(int(port), rest[0], rest[1], float(rest[2]), rest[3:])
     if mode == "read":
         return send_traffic(int(port), None, rest[0], float(rest[1]), rest[2:])

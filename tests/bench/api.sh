@@ -2,6 +2,15 @@
 # Measures the Docker API: swarm-dockerd's memory use, the time to list many tasks, and the time for `docker service ls`
 # compared with Docker's own daemon.
 # SERVICES (default 1000) and TASKS (default 10000) set the sizes.
+# Each line of output shows what is measured, the result, and the target, if there is one.
+#
+# These helpers come from integration/lib.sh and integration/api/lib.sh:
+#   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
+#   ctl NODE ARGUMENT...        runs swarmctl on the node
+#   on NODE COMMAND...          runs the command on the node
+#   within SECONDS COMMAND...   retries the command until it succeeds
+#   is TEXT COMMAND...          succeeds if the command prints exactly TEXT
+#   api PATH [CURL-OPTION...]   sends a request to the Docker API
 set -uo pipefail
 LAB=${LAB:-bapi}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
@@ -17,10 +26,10 @@ median_ms() { # COMMAND...
 		echo "$((($(date +%s%N) - start_ns) / 1000000)) ms"
 	done | sort -n | sed -n 3p
 }
-swarm_dockerd_memory() { # FIELD
+swarm_dockerd_memory() { # FIELD: prints a memory figure from /proc, such as VmRSS
 	awk -v key="$1:" '$1 == key { printf "%.1f MiB", $2 / 1024 }' "/proc/$(dockerd_pid n1)/"{status,smaps_rollup}
 }
-measure_service_ls() { # LABEL
+measure_service_ls() { # DAEMON-NAME: creates the services, and times listing them
 	api "/services/create?n=[1-$services]" -H 'Content-Type: application/json' \
 		-d '{"Mode":{"Replicated":{"Replicas":0}},"TaskTemplate":{"ContainerSpec":{"Image":"busybox"}}}' >/dev/null
 	print_row "docker service ls, $(count_lines docker_cli service ls -q) services: $1" \

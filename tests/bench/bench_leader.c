@@ -121,6 +121,7 @@ int main(int argc, char **argv)
 	       (unsigned long long)n_services, (double)elapsed_us / 1e6,
 	       (unsigned long long)n_passes, (double)n_tasks * 1e6 / (double)elapsed_us,
 	       (double)apply_us / 1e6, (double)(heap_bytes() - heap_before) / (double)n_tasks);
+	/* Simulate an election: end the leader's term, and begin a new one. */
 	leader_end(b.leader);
 	start_us = sw_mono_us();
 	leader_begin(b.leader, 1);

@@ -1,10 +1,10 @@
 /*
- * Measures the cost of setting up a container's network. Usage: bench_net [COUNT [joined]]
+ * Measures the cost of setting up a container's network. Usage: bench_net [COUNT [shared]]
  *
  * Runs in a private namespace, and creates sandboxes (containers' network namespaces) without any
  * containers. Reports the time until the first sandbox is ready, the time until all of them are
  * ready, and the processor time for each batch of a hundred. The processor time should not grow
- * from batch to batch. With "joined", the sandboxes belong to tasks of one service on one network,
+ * from batch to batch. With "shared", the sandboxes belong to tasks of one service on one network,
  * and each task is added to that network's endpoints. Needs root.
  */
 #include "base/clock.h"
@@ -28,9 +28,9 @@ enum {
 };
 
 static struct net *net;
-static unsigned n_created, n_requested, n_sandboxes;
+static unsigned n_created, n_requested, n_wanted;
 static bool sandboxes_share_network;
-static uint64_t last_version;
+static uint64_t last_view_version;
 
 static double cpu_ms(void)
 {
@@ -65,6 +65,7 @@ static void request_sandbox(void)
 	net_sandbox_create(net, &s, sandbox_on_created, NULL);
 }
 
+/* Sends the first "view" (what a node knows about a network): the subnet and one service. */
 static void announce_network(void)
 {
 	Pb__NetworkView view = PB__NETWORK_VIEW__INIT;
@@ -78,7 +79,7 @@ static void announce_network(void)
 	s.name = "web";
 	s.vip = SUBNET + 2;
 	view.network_id = NETWORK_ID;
-	view.version = ++last_version;
+	view.version = ++last_view_version;
 	view.snapshot = true;
 	view.network = &network;
 	view.services = &services;
@@ -86,7 +87,7 @@ static void announce_network(void)
 	net_apply_view(net, &view);
 }
 
-/** Announces the task as running, so that the service's virtual IP forwards to it. */
+/* Announces the task as running, so that the service's virtual IP forwards to it. */
 static void announce_task(uint64_t task_id)
 {
 	Pb__NetworkView view = PB__NETWORK_VIEW__INIT;
@@ -100,7 +101,7 @@ static void announce_task(uint64_t task_id)
 	e.slot = (uint32_t)task_id;
 	e.ready = true;
 	view.network_id = NETWORK_ID;
-	view.version = ++last_version;
+	view.version = ++last_view_version;
 	view.endpoints = &endpoints;
 	view.n_endpoints = 1;
 	net_apply_view(net, &view);
@@ -123,7 +124,7 @@ static void sandbox_on_created(void *arg, const char *netns, const struct sw_err
 	}
 	if (sandboxes_share_network)
 		announce_task(n_created);
-	if (n_requested < n_sandboxes)
+	if (n_requested < n_wanted)
 		request_sandbox();
 }
 
@@ -143,7 +144,7 @@ int main(int argc, char **argv)
 	uint64_t start_ms;
 	uv_loop_t loop;
 
-	n_sandboxes = argc > 1 ? (unsigned)atoi(argv[1]) : 1000;
+	n_wanted = argc > 1 ? (unsigned)atoi(argv[1]) : 1000;
 	sandboxes_share_network = argc > 2;
 	if (unshare(CLONE_NEWNET | CLONE_NEWNS) != 0 ||
 	    mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 || mkdtemp(dir) == NULL ||
@@ -162,9 +163,9 @@ int main(int argc, char **argv)
 		uv_run(&loop, UV_RUN_ONCE);
 	printf("first sandbox ready after %llu ms\n",
 	       (unsigned long long)(sw_mono_ms() - start_ms));
-	while (n_created < n_sandboxes)
+	while (n_created < n_wanted)
 		uv_run(&loop, UV_RUN_ONCE);
-	printf("all %u sandboxes ready after %llu ms\n", n_sandboxes,
+	printf("all %u sandboxes ready after %llu ms\n", n_wanted,
 	       (unsigned long long)(sw_mono_ms() - start_ms));
 	start_ms = sw_mono_ms();
 	net_destroy(net, net_on_closed, NULL);

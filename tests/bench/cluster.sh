@@ -1,11 +1,17 @@
 #!/bin/bash
 # Measures deploys, removals, memory, writes and failover on three managers.
 # Each line shows a measurement, its design target and, for comparison, the figure for Docker's swarm mode.
+#
+# These helpers come from integration/lib.sh:
+#   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
+#   ctl NODE ARGUMENT...        runs swarmctl on the node
+#   within SECONDS COMMAND...   retries the command until it succeeds
+#   is TEXT COMMAND...          succeeds if the command prints exactly TEXT
 set -uo pipefail
 LAB=${LAB:-bench}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
 runtime=${RUNTIME:-crun}
-runs=${RUNS:-3}
+n_runs=${RUNS:-3}
 
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
 elapsed_ms() { # COMMAND...
@@ -16,9 +22,9 @@ elapsed_ms() { # COMMAND...
 }
 median() { sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
 print_row() { printf '%-58s %12s   %s\n' "$1" "$2" "${3:-}"; }
-rss() { awk '/^VmRSS/ { s += $2 } END { printf "%.1f MiB", s / 1024 }' /proc/"$1"/status; }
+format_rss() { awk '/^VmRSS/ { s += $2 } END { printf "%.1f MiB", s / 1024 }' /proc/"$1"/status; }
 # Prints the memory of several processes, counting shared pages once. Dirty pages are counted for every process.
-# A mapped file's clean pages are counted only for the process that has the most of them.
+# A mapped file's clean pages are counted only for the process with the largest number of those pages.
 combined_memory() { # PID...
 	local p
 	for p; do sed "s/^/$p /" "/proc/$p/smaps"; done | awk '
@@ -35,9 +41,9 @@ combined_memory() { # PID...
 			printf "%.1f MiB", total / 1024
 		}'
 }
-pss() { awk '/^Pss:/ { s += $2 } END { print s }' "$@" 2>/dev/null; }
+pss_kib() { awk '/^Pss:/ { s += $2 } END { print s }' "$@" 2>/dev/null; }
 
-stack_file() { # REPLICAS NETWORK [NETWORK-OPTIONS]
+print_stack_file() { # REPLICAS NETWORK [NETWORK-OPTIONS]
 	cat <<YML
 services:
   web:
@@ -50,7 +56,7 @@ networks:
 YML
 }
 
-# The baseline: starts containers like those of stack_file with the OCI runtime alone, two at a time.
+# The baseline: starts containers like those of print_stack_file with the OCI runtime alone, two at a time.
 run_bare_runtime() { # COUNT
 	local bundle n=$1 i
 	bundle=$(mktemp -d)
@@ -69,42 +75,44 @@ run_bare_runtime() { # COUNT
 start_lab 3 3
 echo
 pids=("$(cat "$run/n1/agent.pid")" "$(cat "$run/n1/run/manager.pid")")
-print_row "memory when idle: agent" "$(rss "${pids[0]}")"
-print_row "memory when idle: manager (leader)" "$(rss "${pids[1]}")"
-print_row "memory when idle: both, shared pages counted once" "$(combined_memory "${pids[@]}")" "<= 20 MiB; Docker: 131"
+print_row "memory when idle: agent" "$(format_rss "${pids[0]}")"
+print_row "memory when idle: manager (leader)" "$(format_rss "${pids[1]}")"
+print_row "memory when idle: both, shared pages counted once" "$(combined_memory "${pids[@]}")" \
+	"<= 20 MiB; Docker: 131 MiB"
 
 for n in 1 10 100; do
 	for mode in overlay host; do
-		stack_file $n x >"$work/s.yml"
+		print_stack_file $n x >"$work/s.yml"
 		[ $mode = overlay ] || sed -i '/networks/,$d' "$work/s.yml"
 		[ $mode = overlay ] ||
 			printf '    network_mode: host\n    deploy: { replicas: %s, update_config: { monitor: 0s } }\n' \
 				$n >>"$work/s.yml"
-		: >"$work/up" && : >"$work/down"
-		for ((i = 0; i < runs; i++)); do
-			elapsed_ms ctl n1 stack deploy -q -c "$work/s.yml" s >>"$work/up"
-			elapsed_ms ctl n1 stack rm s >>"$work/down"
+		: >"$work/deploy_ms" && : >"$work/rm_ms"
+		for ((i = 0; i < n_runs; i++)); do
+			elapsed_ms ctl n1 stack deploy -q -c "$work/s.yml" s >>"$work/deploy_ms"
+			elapsed_ms ctl n1 stack rm s >>"$work/rm_ms"
 		done
 		target=
-		[ $mode$n = overlay1 ] && target="<= 150; Docker: 1140"
-		[ $mode$n = overlay100 ] && target="<= 2500; Docker: 29300"
-		print_row "stack deploy, replicas=$n, $mode: until all are running" "$(median <"$work/up") ms" "$target"
-		[ $mode$n = overlay1 ] && target="<= 300; Docker: 5900"
-		[ $mode$n = overlay100 ] && target="<= 2000; Docker: 15500"
-		print_row "stack rm, replicas=$n, $mode: until nothing is left" "$(median <"$work/down") ms" "$target"
+		[ $mode$n = overlay1 ] && target="<= 150 ms; Docker: 1140 ms"
+		[ $mode$n = overlay100 ] && target="<= 2500 ms; Docker: 29300 ms"
+		print_row "stack deploy, replicas=$n, $mode: until all are running" \
+			"$(median <"$work/deploy_ms") ms" "$target"
+		[ $mode$n = overlay1 ] && target="<= 300 ms; Docker: 5900 ms"
+		[ $mode$n = overlay100 ] && target="<= 2000 ms; Docker: 15500 ms"
+		print_row "stack rm, replicas=$n, $mode: until nothing is left" "$(median <"$work/rm_ms") ms" "$target"
 	done
 	print_row "$runtime alone, containers=$n: run and delete" "$(elapsed_ms run_bare_runtime $n) ms"
 done
 
-stack_file 100 x >"$work/s.yml"
-pss_before=$(pss /proc/"$(cat "$run/n1/agent.pid")"/smaps_rollup)
+print_stack_file 100 x >"$work/s.yml"
+pss_before=$(pss_kib /proc/"$(cat "$run/n1/agent.pid")"/smaps_rollup)
 ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null
-pss_after=$(pss /proc/"$(cat "$run/n1/agent.pid")"/smaps_rollup)
+pss_after=$(pss_kib /proc/"$(cat "$run/n1/agent.pid")"/smaps_rollup)
 n_containers=$(count_containers n1)
 shim_pss=$(for p in /proc/[0-9]*; do
 	[ "$(cat "$p/comm" 2>/dev/null)" = swarm-shim ] && cat "$p/smaps_rollup"
 done 2>/dev/null | awk '/^Pss:/ { s += $2; n++ } END { if (n) printf "%.2f", s / n }')
-print_row "memory per container: swarm-shim (PSS)" "$shim_pss KiB" "shim + agent <= 307 KiB; Docker: 4800"
+print_row "memory per container: swarm-shim (PSS)" "$shim_pss KiB" "shim + agent <= 307 KiB; Docker: 4800 KiB"
 print_row "memory per container: agent, mean of $n_containers" \
 	"$(((pss_after - pss_before) / (n_containers > 0 ? n_containers : 1))) KiB"
 cpu_ms() { awk '{ ns += $1 } END { printf "%d", ns / 1e6 }' "/proc/$1"/task/*/schedstat; } # PID
@@ -122,7 +130,7 @@ start_ms=$(now_ms)
 "$lab" kill n3 all
 until [ "$(ctl n1 service ps s_web --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' 2>/dev/null | grep -v '^n3 ' | grep -ci running)" = 20 ]; do sleep 0.05; done
 print_row "node killed: time until all 20 tasks are running again" \
-	"$(($(now_ms) - start_ms)) ms" "<= 5000; Docker: 15500"
+	"$(($(now_ms) - start_ms)) ms" "<= 5000 ms; Docker: 15500 ms"
 "$lab" start n3
 within 20 node_is n3 ready
 ctl n1 stack rm s >/dev/null
@@ -134,14 +142,14 @@ for in_flight in 1 64 1024; do
 	print_row "services created through the leader, $in_flight in flight" \
 		"$("$top/build/release/bin/bench_writes" $in_flight 3 "$(manager_socket "$leader_node")" |
 			sed 's/.*failed, //; s/, longest.*//')" \
-		"$([ $in_flight = 64 ] && echo '>= 5,000; Docker: 224')"
+		"$([ $in_flight = 64 ] && echo '>= 5,000/s; Docker: 224/s')"
 done
 follower=$([ "$leader_node" = n1 ] && echo n2 || echo n1)
 print_row "services created through a follower, 64 in flight" \
 	"$("$top/build/release/bin/bench_writes" 64 3 "$(manager_socket $follower)" |
 		sed 's/.*failed, //; s/, longest.*//')"
 
-for ((i = 0; i < runs; i++)); do
+for ((i = 0; i < n_runs; i++)); do
 	leader_node=$(leader n1 || leader n2)
 	follower_sockets=$(for n in n1 n2 n3; do [ $n = "$leader_node" ] || manager_socket $n; done)
 	# shellcheck disable=SC2086
@@ -153,18 +161,18 @@ for ((i = 0; i < runs; i++)); do
 	within 20 ctl "$leader_node" node ls
 	within 20 is 3 sh -c "'$lab' ctl n1 node ls --format '{{.ManagerStatus}}' | grep -ciwE 'leader|reachable'" >/dev/null
 done | median >"$work/out"
-print_row "leader's process killed: longest time without a write" "$(cat "$work/out") ms" "< 50; Docker: 10600"
-for ((i = 0; i < runs; i++)); do
+print_row "leader's process killed: longest time without a write" "$(cat "$work/out") ms" "< 50 ms; Docker: 10600 ms"
+for ((i = 0; i < n_runs; i++)); do
 	leader_node=$(leader n1 || leader n2)
 	follower_sockets=$(for n in n1 n2 n3; do [ $n = "$leader_node" ] || manager_socket $n; done)
 	# shellcheck disable=SC2086
 	"$top/build/release/bin/bench_writes" 2 6 $follower_sockets >"$work/gap" &
 	sleep 1
-	"$lab" cut "$leader_node"
+	"$lab" cut "$leader_node" # disconnects the node from the network
 	wait $!
 	"$lab" heal
 	sed 's/.*longest gap //; s/ ms//' "$work/gap"
 	within 20 is 3 sh -c "'$lab' ctl n1 node ls --format '{{.ManagerStatus}}' | grep -ciwE 'leader|reachable'" >/dev/null
 done | median >"$work/out"
-print_row "leader's host cut off: longest time without a write" "$(cat "$work/out") ms" "< 1000"
+print_row "leader's host cut off: longest time without a write" "$(cat "$work/out") ms" "< 1000 ms"
 finish

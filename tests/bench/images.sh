@@ -1,13 +1,18 @@
 #!/bin/bash
 # Measures image pulls, transfers between nodes, builds and memory on six nodes. For comparison, it also times other
 # tools, and the underlying commands on their own ("bare").
-# Each line shows what is measured, the result (the median of RUNS), and the target.
+# Each line shows what is measured, the result, and the target. The result is the median of RUNS runs (default 3).
+#
+# These helpers come from integration/lib.sh:
+#   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
+#   ctl NODE ARGUMENT...        runs swarmctl on the node
+#   within SECONDS COMMAND...   retries the command until it succeeds
 set -uo pipefail
 LAB=${LAB:-bimg}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
 . "$top/deploy/lib/images.sh"
 . "$here/storefront/bases.sh"
-runs=${RUNS:-3}
+n_runs=${RUNS:-3}
 registry=192.168.77.250:5000
 
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
@@ -23,7 +28,7 @@ print_row() { printf '%-62s %12s   %s\n' "$1" "$2" "${3:-}"; }
 measure() {
 	local label=$1 target=$2 setup=$3 i
 	shift 3
-	for ((i = 0; i < runs; i++)); do
+	for ((i = 0; i < n_runs; i++)); do
 		$setup >/dev/null 2>&1
 		elapsed_ms "$@"
 	done | median >"$work/ms"
@@ -44,6 +49,7 @@ stop_docker() {
 trap 'stop_docker; clean_up' EXIT
 
 "$top/deploy/install-deps" build run lab peer || { echo "skipped: the required packages can't be installed"; exit 77; }
+# storefront is a sample application with a multi-stage build. Its base images are named node, cc and small.
 make_storefront_bases "$work" || exit 1
 mkdir -p "$work/cc-root" "$work/node-root" "$work/three-layers"
 tar -C "$work/cc-root" -xf "$top/build/lab-bases/cc.tar"
@@ -73,7 +79,7 @@ bare_pull() { # hashes, decompresses, hashes again and unpacks each layer, all l
 }
 clear_bare() { rm -rf "$work/bare" "$work/copy" "$work/oci"; mkdir "$work/bare"; }
 prune_n2() { prune_images n2; }
-measure "pull from a registry, cold" "<= 1500" prune_n2 ctl n2 image pull "$registry/elsewhere/three:1"
+measure "pull from a registry, cold" "<= 1500 ms" prune_n2 ctl n2 image pull "$registry/elsewhere/three:1"
 measure "  bare: gzip, sha256sum (twice) and tar, layers in parallel" "" clear_bare bare_pull
 measure "  skopeo, without unpacking" "" clear_bare \
 	in_registry_ns skopeo copy -q --src-tls-verify=false "docker://$registry/elsewhere/three:1" "dir:$work/copy"
@@ -106,10 +112,10 @@ change_source() { echo "console.log($RANDOM$RANDOM);" >"$app/react-app/src/main.
 swarm_build() { build n1 -t app:1 "$app"; }
 prune_cache() { ctl n1 image rm app:1; ctl n1 image prune --build-cache; }
 no_setup() { true; }
-measure "three-stage build (npm, gcc), cold" "<= 1000" prune_cache swarm_build
-measure "  one line of the front end changed" "<= 600" change_source swarm_build
-measure "  nothing changed" "<= 100" no_setup swarm_build
-bare_build() { # runs the build's commands directly, with both stages in parallel
+measure "three-stage build (npm, gcc), cold" "<= 1000 ms" prune_cache swarm_build
+measure "  one line of the front end changed" "<= 600 ms" change_source swarm_build
+measure "  nothing changed" "<= 100 ms" no_setup swarm_build
+bare_build() { # runs the commands of the npm and gcc stages directly, in parallel
 	{ chroot "$work/node-root" sh -c 'cd /app && npm install --no-audit --no-fund && npm run build'; } &
 	{ chroot "$work/cc-root" sh -c 'cd /app && make --version && make'; } &
 	wait $(jobs -p | tail -n 2)
@@ -124,16 +130,16 @@ docker_build() { DOCKER_BUILDKIT=0 run_docker build -q --network none -t app:1 "
 prune_docker_build() { run_docker image rm -f app:1; run_docker image prune -f; }
 export DOCKER_BUILDKIT=0
 measure "  docker build, cold" "" prune_docker_build docker_build
-measure "  docker build, changed" "" change_source docker_build
-measure "  docker build, cached" "" no_setup docker_build
+measure "  docker build, one line changed" "" change_source docker_build
+measure "  docker build, nothing changed" "" no_setup docker_build
 run_buildah() { buildah --root "$work/buildah/root" --runroot "$work/buildah/run" --storage-driver overlay "$@"; }
 buildah_build() { run_buildah bud -q --layers --isolation oci --runtime crun --network none -t "$1" "$2"; }
 for base in node cc small; do buildah_build $base "$work/$base" >/dev/null 2>&1; done
 buildah_build_app() { buildah_build app:1 "$app"; }
 prune_buildah() { run_buildah rmi -f app:1; run_buildah rmi --prune -f; }
 measure "  buildah bud, cold" "" prune_buildah buildah_build_app
-measure "  buildah bud, changed" "" change_source buildah_build_app
-measure "  buildah bud, cached" "" no_setup buildah_build_app
+measure "  buildah bud, one line changed" "" change_source buildah_build_app
+measure "  buildah bud, nothing changed" "" no_setup buildah_build_app
 run_buildah rmi -a -f >/dev/null 2>&1
 
 echo

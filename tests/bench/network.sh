@@ -1,7 +1,14 @@
 #!/bin/bash
-# Measures throughput and latency of plain and encrypted overlays between two nodes, compared with veth and a hand-built
-# VXLAN. Also measures connections per second to a task: directly, through its service's virtual address, and
-# through its published port on the other node. SECONDS_EACH (default 3) sets the length of each measurement.
+# Measures the throughput and latency of plain and encrypted overlay networks between two nodes, compared with veth and
+# a hand-built VXLAN. Also measures connections per second to a task: directly, through its service's virtual IP, and
+# through its published port on each node. SECONDS_EACH (default 3) sets the length of each measurement.
+# Each line of output shows what is measured, the result, and the target, if there is one.
+#
+# These helpers come from integration/lib.sh:
+#   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
+#   ctl NODE ARGUMENT...        runs swarmctl on the node
+#   on NODE COMMAND...          runs the command on the node
+#   within SECONDS COMMAND...   retries the command until it succeeds
 set -uo pipefail
 LAB=${LAB:-bnet}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
@@ -13,6 +20,7 @@ in_netns() { local n=$1 ns=$2; shift 2; on "$n" nsenter --net="$ns" "$@"; } # NO
 format_gbit_per_s() { awk -v b="$1" 'BEGIN { printf "%.2f Gbit/s", b / 1e9 }'; }
 iperf_is_listening() { "$@" ss -ltn | grep -q :5201; }
 # measure LABEL TARGET ADDRESS SERVER-COMMAND-PREFIX -- CLIENT-COMMAND-PREFIX
+# Measures throughput and round-trip time to ADDRESS. The prefixes, such as "on n2", say where each side runs.
 measure() {
 	local label=$1 target=$2 address=$3 server=() client rate rtt
 	shift 3
@@ -27,7 +35,7 @@ measure() {
 	rtt=$("${client[@]}" ping -q -i 0.01 -c 200 "$address" 2>/dev/null | sed -n 's|.*= [0-9.]*/\([0-9.]*\)/.*|\1|p')
 	print_row "$label" "$(format_gbit_per_s "$rate")" "round trip ${rtt:-?} ms   $target"
 }
-connection_rate() { # NETNS-COMMAND... URL: prints the rate of sequential connections
+connection_rate() { # COMMAND-PREFIX... URL: prints the rate of sequential connections
 	local url=${!#}
 	"${@:1:$#-1}" hey -z "${duration_s}s" -c 1 -disable-keepalive "$url" |
 		awk '/Requests\/sec/ { printf "%.0f/s, %.1f us each", $2, 1e6 / $2 }'
@@ -66,14 +74,14 @@ on n1 ip link del vx0
 on n2 ip link del vx0
 for a in $addresses; do
 	mtu=$(in_netns n1 "$client_ns" tracepath -n "$a" 2>/dev/null | sed -n 's/.*pmtu \([0-9]*\).*/\1/p' | head -n 1)
-	measure "our network, MTU ${mtu:-?}, task to task ($a)" ">= 0.98 of the kernel's VXLAN, unless encrypted" \
+	measure "overlay network, MTU ${mtu:-?}, task to task ($a)" ">= 0.98 of the kernel's VXLAN, unless encrypted" \
 		"$a" in_netns n2 "$server_ns" -- in_netns n1 "$client_ns"
 done
 
 echo
 # Find the task's address and the service's virtual IP on the unencrypted network (the one with the larger MTU).
-device_to() { in_netns n1 "$client_ns" ip -o route get "$1" | sed 's/.* dev \([^ ]*\).*/\1/'; }
-is_unencrypted() { in_netns n1 "$client_ns" ip -o link show "$(device_to "$1")" | grep -q 'mtu 1450'; }
+interface_for_address() { in_netns n1 "$client_ns" ip -o route get "$1" | sed 's/.* dev \([^ ]*\).*/\1/'; }
+is_unencrypted() { in_netns n1 "$client_ns" ip -o link show "$(interface_for_address "$1")" | grep -q 'mtu 1450'; }
 task_address=$(for a in $addresses; do is_unencrypted "$a" && echo "$a"; done | head -n 1)
 vip=$(ctl n1 service inspect s_server | grep -oE '10\.[0-9]+\.[0-9]+\.[0-9]+' | sort -u | grep -vxF "$addresses" |
 	while read -r ip; do
@@ -82,7 +90,7 @@ vip=$(ctl n1 service inspect s_server | grep -oE '10\.[0-9]+\.[0-9]+\.[0-9]+' | 
 # Disable TIME_WAIT. Otherwise old connections would collide with new ones, and delay them by milliseconds.
 in_netns n2 "$server_ns" sh -c 'echo 0 >/proc/sys/net/ipv4/tcp_max_tw_buckets'
 print_row "connections: directly to the task" "$(connection_rate in_netns n1 "$client_ns" "http://$task_address/")"
-print_row "connections: to the service's virtual address" \
+print_row "connections: to the service's virtual IP" \
 	"$(connection_rate in_netns n1 "$client_ns" "http://$vip/")" "<= 7 us slower than a direct connection"
 print_row "connections: to the published port on the task's node" \
 	"$(connection_rate nsenter --net="/run/netns/swl-$LAB" http://192.168.77.2:8080/)"

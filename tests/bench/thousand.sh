@@ -1,7 +1,12 @@
 #!/bin/bash
 # Starts a thousand containers of one service on one node, then adds a hundred stacks, each with a network and a
 # port. Measures the time and memory used, to show whether any cost grows faster than the number of containers.
-# REPLICAS (default 1000) and STACKS (default 100) set the sizes.
+# REPLICAS (default 1000) and STACKS (default 100) set the sizes. NETWORK names a network for the service to join.
+# Each line of output shows what is measured, the result, and the target, if there is one.
+#
+# These helpers come from integration/lib.sh:
+#   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
+#   ctl NODE ARGUMENT...        runs swarmctl on the node
 set -uo pipefail
 LAB=${LAB:-b1000}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
@@ -9,7 +14,7 @@ replicas=${REPLICAS:-1000} stacks=${STACKS:-100}
 
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
 print_row() { printf '%-58s %12s   %s\n' "$1" "$2" "${3:-}"; }
-cpu_ms() { awk '{ print ($14 + $15) * 10 }' "/proc/$1/stat"; }
+cpu_ms() { awk '{ print ($14 + $15) * 10 }' "/proc/$1/stat"; } # PID
 sum_running_replicas() { # PATTERN
 	ctl n1 service ls --format '{{.Name}} {{.Replicas}}' 2>/dev/null |
 		awk -v n="$1" '$1 ~ n { split($2, r, "/"); s += r[1] } END { print s + 0 }'
@@ -30,9 +35,9 @@ start_ms=$(now_ms)
 ctl n1 service create -q -d --name many --replicas "$replicas" ${NETWORK:+--network "$NETWORK"} busybox \
 	sh -c 'trap "exit 0" TERM; sleep 100000 & wait' >/dev/null
 print_row "$replicas containers of one service: the first is running" \
-	"$(($(wait_until_running many 1) - start_ms)) ms" "<= 500"
+	"$(($(wait_until_running many 1) - start_ms)) ms" "<= 500 ms"
 print_row "all are running" "$(($(wait_until_running many "$replicas") - start_ms)) ms" \
-	"<= 25000 on 2 cores; Docker: 279000"
+	"<= 25000 ms on 2 cores; Docker: 279000 ms"
 print_row "processor time: agent, manager" \
 	"$(($(cpu_ms "$agent_pid") - agent_cpu_before)), $(($(cpu_ms "$manager_pid") - manager_cpu_before)) ms"
 print_row "open file descriptors of the agent" "$(find "/proc/$agent_pid/fd" -type l | wc -l)"
@@ -60,5 +65,5 @@ fi
 start_ms=$(now_ms)
 ctl n1 service rm many >/dev/null
 until [ "$(count_containers n1)" = 0 ]; do sleep 0.1; done
-print_row "the $replicas containers are removed" "$(($(now_ms) - start_ms)) ms" "<= 8000"
+print_row "the $replicas containers are removed" "$(($(now_ms) - start_ms)) ms" "<= 8000 ms"
 finish

@@ -1,9 +1,18 @@
 #!/bin/bash
-# Counts the failed requests to a published port during rolling updates, scaling and a drain, and measures how long
-# updates take. The requests are spread over all nodes, and each uses a new connection. The service has a health check,
-# since without one a task would get connections before its server is listening.
+# Counts the failed requests to a published port during rolling updates, scaling and the draining of a node. Also
+# measures how long updates take. The requests are spread over all nodes, and each uses a new connection. The service
+# has a health check, since without one a task would get connections before its server is listening.
 # UPDATES (default 100) is the number of updates, and RATE (default 1000) is the number of requests per second.
 # CLIENT_PORTS narrows the clients' range of source ports; with "20000 22000", each port is reused within seconds.
+# Each line of output shows what is measured, the result, and the target, if there is one.
+#
+# These helpers come from integration/lib.sh:
+#   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
+#   ctl NODE ARGUMENT...        runs swarmctl on the node
+#   on NODE COMMAND...          runs the command on the node
+#   within SECONDS COMMAND...   retries the command until it succeeds
+#   is TEXT COMMAND...          succeeds if the command prints exactly TEXT
+#   runs NODE SERVICE COUNT     succeeds if NODE reports that the service has COUNT running tasks
 set -uo pipefail
 LAB=${LAB:-bupd}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
@@ -26,8 +35,8 @@ YML
 }
 
 # Lists client connections that have been open for two seconds (a request takes only milliseconds), with their
-# conntrack entries on each host and in its gate (the network namespace through which published ports pass). This
-# shows where a reply was lost.
+# conntrack entries on each node. The entries come from the node itself and from its "gate", the network namespace that
+# handles traffic to published ports. They show where a reply was lost.
 report_stalled_connections() {
 	local n conn port
 	local -A old_counts=() counts # connection -> number of consecutive polls that have seen it
@@ -126,7 +135,7 @@ for parallelism in 1 5; do
 	start_ms=$(now_ms)
 	ctl n1 service update -q --update-parallelism $parallelism --env-add "P=$parallelism" t_web >/dev/null 2>&1
 	print_row "update of 20 replicas on an overlay, parallelism $parallelism" "$(($(now_ms) - start_ms)) ms" \
-		"$([ $parallelism = 1 ] && echo '<= 4000; Docker: 80700')"
+		"$([ $parallelism = 1 ] && echo '<= 4000 ms; Docker: 80700 ms')"
 done
 ctl n1 stack rm t >/dev/null
 finish

@@ -42,7 +42,8 @@ static struct input split_input(const char *p, size_t n)
 
 /*
  * Returns a part of the input as the file's content. The first character of the file's name selects
- * the part (c is 0, a is 1 and b is 2), except that .env is always ENV_PART.
+ * the part: c.yml is part 0, a.yml is part 1, and b.yml is part 2. The file .env is always
+ * ENV_PART.
  */
 static int fake_read(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 		     struct sw_error *err)

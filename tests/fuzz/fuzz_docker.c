@@ -110,7 +110,7 @@ static void try_other_objects(json_t *body, const char *name)
 static void try_as_path_filter_and_header(const char *text)
 {
 	static const struct filter known_filters[] = {{"name", "Name", FILTER_PATTERN}, {0}};
-	sw_autofree char *auth = NULL, *pattern = sw_asprintf("{\"name\":[\"%s\"]}", text);
+	sw_autofree char *auth = NULL, *filter_json = sw_asprintf("{\"name\":[\"%s\"]}", text);
 	sw_autojson json_t *raw_filters = NULL, *name_filters = NULL;
 	struct route_match m;
 	struct sw_error err;
@@ -120,7 +120,7 @@ static void try_as_path_filter_and_header(const char *text)
 	query_parse_time(text, &(int64_t){0});
 	(void)!query_parse_registry_auth(text, &auth, &err);
 	(void)!filters_parse(text, known_filters, &raw_filters, &err);
-	if (filters_parse(pattern, known_filters, &name_filters, &err) == 0)
+	if (filters_parse(filter_json, known_filters, &name_filters, &err) == 0)
 		filters_allow(name_filters, "name", FILTER_PATTERN, "shop_web.1");
 }
 

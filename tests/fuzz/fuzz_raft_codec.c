@@ -1,7 +1,7 @@
 // links: consensus
 /*
- * Fuzzes Raft frames from another manager. Decoding must terminate, and a decoded frame must keep
- * its size, type and term in a round trip.
+ * Fuzzes Raft frames from another manager. Decoding must terminate. Encoding a decoded frame again
+ * must preserve its size, type and term.
  */
 #include "base/assert.h"
 #include "manager/consensus/codec.h"

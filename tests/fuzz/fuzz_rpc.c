@@ -81,13 +81,16 @@ static void feed_connection(struct rpc_server *server, uv_loop_t *loop, const ui
 	struct conn *c = server_new_conn(server);
 	size_t read_size;
 
-	c->has_no_socket = true; /* the connection has no socket, and discards its output */
+	c->has_no_socket = true; /* the output is discarded */
 	c->peer.role = RPC_ROLE_LOCAL;
 	conn_start(c, NULL);
 	if ((p[0] & 0x80) != 0)
 		conn_receive(c, call_opening, sizeof call_opening - 1);
 	read_size = (size_t)(p[0] & 0x7f) * 4 + 1;
-	/* hub_run does only the RPC layer's pending work. Running the event loop could free `c`. */
+	/*
+	 * After each read, hub_run does the RPC layer's pending work. It is used instead of running
+	 * the event loop, which could free `c`.
+	 */
 	for (size_t offset = 1; offset < n && !c->dead; offset += read_size) {
 		conn_receive(c, p + offset, n - offset < read_size ? n - offset : read_size);
 		if (c->dead)

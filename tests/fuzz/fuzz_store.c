@@ -1,7 +1,7 @@
 // links: store
 /*
  * Fuzzes the managers' store. The input is applied as a Raft log entry, and then restored as a
- * snapshot. If the store refuses the entry, its contents must not change.
+ * snapshot. An entry that is refused must leave the store unchanged.
  */
 #include "base/assert.h"
 #include "manager/store/store.h"

@@ -5,8 +5,8 @@
  * header. Checksums are computed here, since the fuzzer would never guess them.
  *
  * Every archive is used to write a "split file", which records how to rebuild the archive from its
- * unpacked files. Unpacking needs root, and is slow because it starts a process. So only one
- * archive in sixteen is also unpacked and rebuilt; the result must equal the original.
+ * unpacked files. One archive in sixteen is also unpacked and rebuilt, and the result must equal
+ * the original. (Unpacking needs root, and is too slow to do every time, as it starts a process.)
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -20,7 +20,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { BLOCK_BYTES = 512, MAX_TAR_BYTES = 256 << 10, NAME_FIELD_BYTES = 100 };
+enum { BLOCK_BYTES = 512, TAR_MAX_BYTES = 256 << 10, NAME_FIELD_BYTES = 100 };
 
 /* Offsets of the fields in a ustar header. */
 enum {
@@ -78,7 +78,7 @@ static void set_checksum(uint8_t *header)
 /* Writes an entry's header and content, and returns the number of bytes that they occupy. */
 static size_t add_entry(struct input *in, uint8_t *header)
 {
-	static const char types[] = "0012345567gxLKSA0V";
+	static const char types[] = "0012345567gxLKSA0V"; /* tar types; common ones repeat */
 	uint8_t flags = next_byte(in);
 	size_t size;
 
@@ -105,7 +105,7 @@ static size_t make_tar(const uint8_t *p, size_t n, uint8_t *tar)
 	struct input in = {p, n};
 	size_t offset = 0;
 
-	while (in.n > 0 && offset < MAX_TAR_BYTES / 2)
+	while (in.n > 0 && offset < TAR_MAX_BYTES / 2)
 		offset += add_entry(&in, tar + offset);
 	return offset + 2 * BLOCK_BYTES;
 }
@@ -167,7 +167,7 @@ static void unpack_and_rebuild(const char *dir, const char *split_path, const ui
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
-	static uint8_t tar[MAX_TAR_BYTES];
+	static uint8_t tar[TAR_MAX_BYTES];
 	static unsigned n_runs;
 	char temp_dir[] = "/tmp/fuzz-tar-XXXXXX";
 	struct sw_error err;

@@ -25,7 +25,7 @@ static void try_as_config_content(const uint8_t *p, size_t n)
 	};
 	const struct expand_values values = {
 		.service_name = "web", .node_hostname = "n1", .os = "linux", .arch = "x86_64"};
-	const struct expand_sources files = {&container, stub_file_data, NULL};
+	const struct expand_sources sources = {&container, stub_file_data, NULL};
 	const ProtobufCBinaryData in = {n, (uint8_t *)p};
 	json_t *data = template_data_new(&values);
 	struct sw_error err;
@@ -33,7 +33,7 @@ static void try_as_config_content(const uint8_t *p, size_t n)
 	size_t expanded_len;
 
 	(void)!expand_check_content(&in, &err);
-	if (expand_content(&in, &files, data, &expanded, &expanded_len, &err) == 0)
+	if (expand_content(&in, &sources, data, &expanded, &expanded_len, &err) == 0)
 		free(expanded);
 	json_decref(data);
 }

@@ -8,29 +8,29 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n);
 
 enum { MESSAGE_MAX_BYTES = 200 };
 
-struct peer {
+struct endpoint {
 	struct websocket *socket;
-	bool has_refused;
+	bool refused_a_message;
 };
 
 /*
  * Refuses some messages, as the dashboard's server does when a client sends the wrong key. No
  * message may follow a refusal.
  */
-static void peer_on_text(void *arg, const char *text, size_t n)
+static void endpoint_on_text(void *arg, const char *text, size_t n)
 {
-	struct peer *p = arg;
+	struct endpoint *e = arg;
 
-	SW_ASSERT(n <= MESSAGE_MAX_BYTES && !p->has_refused);
-	p->has_refused = n > 0 && text[n - 1] % 2 == 1;
-	if (p->has_refused)
-		websocket_close(p->socket, 4001);
+	SW_ASSERT(n <= MESSAGE_MAX_BYTES && !e->refused_a_message);
+	e->refused_a_message = n > 0 && text[n - 1] % 2 == 1;
+	if (e->refused_a_message)
+		websocket_close(e->socket, 4001);
 	else
-		websocket_send(p->socket, "answer");
+		websocket_send(e->socket, "answer");
 }
 
 /* Reads every byte of the output, so that the sanitizers can catch an invalid buffer. */
-static void peer_write(void *arg, const void *bytes, size_t n)
+static void endpoint_write(void *arg, const void *bytes, size_t n)
 {
 	(void)arg;
 	(void)sw_hash(bytes, n);
@@ -38,14 +38,14 @@ static void peer_write(void *arg, const void *bytes, size_t n)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 {
-	static const struct websocket_ops ops = {peer_on_text, peer_write};
-	struct peer p = {websocket_new(&ops, &p, MESSAGE_MAX_BYTES)};
+	static const struct websocket_ops ops = {endpoint_on_text, endpoint_write};
+	struct endpoint e = {websocket_new(&ops, &e, MESSAGE_MAX_BYTES)};
 
 	for (size_t offset = 1, read_size; offset < n; offset += read_size) {
 		read_size = n - offset <= data[0] ? n - offset : data[0] + 1u;
-		if (!websocket_feed(p.socket, data + offset, read_size))
+		if (!websocket_feed(e.socket, data + offset, read_size))
 			break;
 	}
-	websocket_free(p.socket);
+	websocket_free(e.socket);
 	return 0;
 }

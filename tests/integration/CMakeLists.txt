@@ -1,8 +1,10 @@
+# rt_driver is a minimal stand-in for the agent. runtime.sh uses it to test the container runtime.
 add_executable(rt_driver rt_driver.c)
 target_link_libraries(rt_driver PRIVATE sw_flags sw_container sw_image sw_volume)
 add_dependencies(rt_driver swarm-shim)
 
-# upgrade.sh needs programs that pose as a later release. They differ only in how proto/level.c is compiled.
+# upgrade.sh needs programs that pose as a later release. They are built from the normal sources, but with SW_NEXT
+# defined, which raises the version numbers in proto/level.c.
 foreach(program manager:swarm-managerd agent:swarm-agentd cli:swarmctl)
 	string(REPLACE ":" ";" program ${program})
 	list(GET program 0 folder)

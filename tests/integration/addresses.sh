@@ -1,6 +1,13 @@
 #!/bin/bash
 # Tests subnets and addresses chosen by the user, and the errors for invalid ones. Also tests internal and bridge
 # networks, and the network modes "host" and "none".
+#
+# These helpers come from lib.sh:
+#   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
+#   ctl NODE ARGUMENT...        runs swarmctl on the node
+#   check TITLE COMMAND...      passes if the command succeeds
+#   is TEXT COMMAND...          succeeds if the command prints exactly TEXT
+#   says PATTERN COMMAND...     succeeds if the command's output matches PATTERN
 set -uo pipefail
 LAB=${LAB:-address}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -59,7 +66,7 @@ check "an overlap with another network is refused" \
 	says 'overlaps that of network a_net' ctl n1 network create --subnet 10.77.0.128/25 invalid
 check "an overlap with a node's routes is refused" \
 	says 'overlaps the route to 192.168.77.0/24 on node n' ctl n1 network create --subnet 192.168.0.0/16 invalid
-check "an overlap with the egress subnet is refused" \
+check "an overlap with the subnet for outgoing traffic is refused" \
 	says 'overlaps the route to 172.18.0.0/16' ctl n1 network create --subnet 172.18.4.0/24 invalid
 check "an invalid subnet is refused" says 'host bits' ctl n1 network create --subnet 10.79.0.1/24 invalid
 stack_with_option 'ipv4_address: 10.99.0.1' >"$work/r1.yml"
@@ -108,7 +115,7 @@ except OSError:
     sys.exit(1)
 PY
 check "bridge: egress works" in_task_netns n1 k_bridged ip route get 192.168.77.254
-task_pid() { containers "$1" | awk -v c="$2" 'index($1, c) { print $2; exit }'; } # NODE TASK
+task_pid() { containers "$1" | awk -v c="$2" 'index($1, c) { print $2; exit }'; } # NODE TASK-ID
 host_task=$(ctl n1 service ps k_host --no-trunc -q | head -n 1)
 none_task=$(ctl n1 service ps k_none --no-trunc -q | head -n 1)
 check "host: the task shares the node's network" \

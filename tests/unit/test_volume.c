@@ -244,8 +244,8 @@ static void names_are_limited_to_255_characters(void **state)
 	assert_true(vol_name_is_valid(name + 1));
 	assert_false(vol_name_is_valid(""));
 	/* These look like the names of anonymous volumes, but are not. */
-	assert_null(vol_anonymous_owner("anon-ymous"));
-	assert_null(vol_anonymous_owner("data-1"));
+	assert_null(vol_owner_of_anonymous("anon-ymous"));
+	assert_null(vol_owner_of_anonymous("data-1"));
 }
 
 static void populating_handles_missing_folders_conflicts_and_deep_trees(void **state)

@@ -1,5 +1,5 @@
 <?php
-// The blog's web service. It stores the rows from ../../client.py in MariaDB, and the files in a volume.
+// The blog's web service. tests/apps/client.py sends it rows, which go to MariaDB, and files, which go to a volume.
 const EDITION = 'edition 1'; // the application's version, which the test edits to trigger an update
 $path = parse_url($_SERVER['REQUEST_URI'], PHP_URL_PATH);
 $is_write = in_array($_SERVER['REQUEST_METHOD'], ['POST', 'PUT']);
