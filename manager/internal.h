@@ -21,17 +21,17 @@
 #include "proto/local.pb-c.h"
 #include "proto/pki/pki.h"
 
-enum { MAX_MEMBERS = 16, MAX_ADDRESS = 128 };
+enum { MAX_MEMBERS = 16, ADDRESS_BYTES_MAX = 128 };
 
 /** The connections to another member. */
 struct link {
 	struct manager *manager;
 	uint64_t raft_id;
-	char address[MAX_ADDRESS];
-	/* our Raft log's last index at the time the member announced its address, or 0 */
+	char address[ADDRESS_BYTES_MAX];
+	/* the last index in our Raft log when the member announced its address, or 0 */
 	uint64_t index_at_announcement;
-	char configured_address[MAX_ADDRESS]; /* from the latest Raft configuration */
-	struct rpc_channel *channel;          /* for Raft frames and agents' reports */
+	char configured_address[ADDRESS_BYTES_MAX]; /* from the latest Raft configuration */
+	struct rpc_channel *channel;                /* for Raft frames and agents' reports */
 	/* for forwarded calls; a separate channel, so that they can't starve Raft traffic */
 	struct rpc_channel *call_channel;
 	struct rpc_stream *stream; /* outgoing Raft frames; NULL while there is no stream */
@@ -49,7 +49,7 @@ struct deferred {
 struct manager {
 	uv_loop_t *loop;
 	struct manager_options options;
-	struct sw_closer closer;
+	struct sw_closer closer; /* a reference count that delays freeing this struct */
 	struct rpc_tls *tls;
 	struct pki_subject cert; /* the certificate in use */
 	struct sw_timer cert_timer;
@@ -69,7 +69,7 @@ struct manager {
 
 	struct store_watcher watcher;
 	struct sw_later next_pass;      /* runs the leader's next pass */
-	struct sw_later members_update; /* runs after a change to the Raft configuration */
+	struct sw_later members_update; /* handles a change to the Raft configuration */
 	struct sw_timer pass_timer;     /* fires when the leader's next pass is due */
 	struct sw_later run_deferred;   /* runs the callbacks in `deferred` */
 	struct sw_list deferred;
@@ -90,9 +90,9 @@ struct manager {
 	struct sw_backoff join_backoff;
 	bool joining, removing_member, membership_closed;
 
-	struct restart_turns
-		turns; /* leader only: which manager may restart next after an upgrade */
-	struct omap diverged_nodes; /* (node ID, 0): managers already reported as diverged */
+	/* leader only: decides which manager may restart next after an upgrade */
+	struct restart_turns restart_turns;
+	struct omap diverged_nodes; /* (node ID, 0): managers whose state differs from ours */
 	struct sw_list probes;      /* probes of hosts that miss heartbeats */
 	struct sw_strmap zones;     /* name -> struct sw_zone */
 	void (*close_cb)(void *);
@@ -207,11 +207,9 @@ void batches_send(void *arg, const Pb__StatusBatch *batch,
 		  void (*cb)(void *cb_arg, int rc, uint64_t index), void *cb_arg);
 
 /* compare.c */
-/**
- * Compares the digest of another manager's state with our own. For the leader only.
- */
+/** Compares the digest of another manager's state with our own. Only the leader calls this. */
 void compare_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *batch);
-/** Forgets which managers were reported as diverged, so that they can be reported again. */
+/** Forgets which managers had a different state, so that they can be reported again. */
 void forget_diverged_managers(struct manager *m);
 
 /* restarts.c */

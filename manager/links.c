@@ -243,7 +243,7 @@ struct inbound {
 	struct manager *manager;
 	struct rpc_stream *stream;
 	uint64_t node_id, raft_id;
-	char address[MAX_ADDRESS];
+	char address[ADDRESS_BYTES_MAX];
 };
 
 /*
@@ -280,7 +280,7 @@ bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
 {
 	if (raft_id == m->raft_id)
 		return node_id == m->node_id;
-	if (raft_id == 0 || sw_is_empty(address) || strlen(address) >= MAX_ADDRESS ||
+	if (raft_id == 0 || sw_is_empty(address) || strlen(address) >= ADDRESS_BYTES_MAX ||
 	    !is_raft_id_of_node(m, node_id, raft_id))
 		return false;
 	apply_announced_address(m, raft_id, address);

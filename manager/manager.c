@@ -332,7 +332,7 @@ static void fsm_on_leader_changed(void *arg, bool leading, uint64_t leader_id)
 		manager_fatal(m, &err);
 	if (leading && !m->leading) {
 		leader_begin(m->leader, sw_mono_ms());
-		restart_turns_on_elected(&m->turns, sw_mono_ms());
+		restart_turns_on_elected(&m->restart_turns, sw_mono_ms());
 		forget_diverged_managers(m);
 		if (m->was_leaderless_for_long)
 			leader_allow_reconnect_time(m->leader);

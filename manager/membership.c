@@ -40,7 +40,7 @@ struct join {
 	uint64_t node_id, raft_id;
 	bool has_moved; /* the caller is already a member, but has a new address */
 	uint32_t level; /* the highest cluster level that the caller supports */
-	char address[MAX_ADDRESS];
+	char address[ADDRESS_BYTES_MAX];
 };
 
 static void join_finish(struct join *j, const struct sw_error *err)
@@ -142,7 +142,7 @@ static int check_join(const struct manager *m, const Pb__Node *n, const Pb__Raft
 {
 	if (n == NULL || n->spec->role != PB__NODE_ROLE__MANAGER)
 		return sw_fail(err, SW_EDENIED, "this node has not been promoted to manager");
-	if (req->raft_id == 0 || strlen(req->address) >= MAX_ADDRESS ||
+	if (req->raft_id == 0 || strlen(req->address) >= ADDRESS_BYTES_MAX ||
 	    strchr(req->address, ':') == NULL)
 		return sw_fail(err, SW_EINVAL, "a Raft ID and a host:port address are required");
 	if (n->raft_id != req->raft_id && membership_node_id(m, req->raft_id) != 0)
@@ -198,7 +198,7 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	j->raft_id = req->raft_id;
 	j->level = req->level;
 	snprintf(j->address, sizeof j->address, "%s", req->address);
-	restart_turns_finish(&m->turns,
+	restart_turns_finish(&m->restart_turns,
 			     node_id); /* the caller is up, so another manager may restart */
 	/* A member whose Raft ID is not in its node's row must join like a new one. */
 	member.voter &= n->raft_id == req->raft_id;

@@ -65,7 +65,7 @@ static int apply_network(struct deployment *d, const Pb__NetworkSpec *spec, stru
 				spec->name);
 			msg_add_str(&d->reply->warnings, &d->reply->n_warnings, warning);
 		}
-		/* A retired network was awaiting removal, but the stack file declares it again. */
+		/* If the network is retired (awaiting removal), declaring it again keeps it. */
 		if (rc == 0 && old->retired)
 			((Pb__Network *)store_tx_edit(d->tx, PB__KIND__KIND_NETWORK, id))->retired =
 				false;
@@ -85,7 +85,7 @@ static int apply_network(struct deployment *d, const Pb__NetworkSpec *spec, stru
 	return 0;
 }
 
-/* In the functions called here, "file" means a secret or a config (files.c). */
+/* In names such as CTL_FILE_CREATED, "file" means a secret or a config. */
 static int apply_secret_or_config(struct deployment *d, Pb__Kind kind, const ProtobufCMessage *spec,
 				  struct sw_error *err)
 {
@@ -257,7 +257,7 @@ static const Pb__ServiceSpec *find_service_in_cycle(const Pb__StackSpec *spec)
 		return NULL;
 	while (removed[current])
 		current++;
-	/* This service may not be part of a cycle itself, but its dependencies lead into one. */
+	/* This service might not be in a cycle itself, but its dependencies lead into one. */
 	while (n_remaining-- > 0)
 		current = blocker[current];
 	return spec->services[current];

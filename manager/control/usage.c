@@ -25,14 +25,14 @@ static const struct rpc_method volumes_method = {
 	.kind = RPC_UNARY,
 };
 
-struct usage_query {
+struct node_query {
 	struct ctl_fanout fanout;
 	const ProtobufCMessage *request; /* not owned; valid only during ctl_ask_nodes */
 };
 
 /* Adds an entry for the node to the reply, and returns a copy of the caller's request. */
-static ProtobufCMessage *build_usage_request(struct ctl_fanout *fanout, size_t index,
-					     const Pb__Node *n)
+static ProtobufCMessage *build_node_request(struct ctl_fanout *fanout, size_t index,
+					    const Pb__Node *n)
 {
 	Pb__UsageReply *r = (Pb__UsageReply *)fanout->reply;
 	Pb__NodeUsage *u = sw_new(Pb__NodeUsage);
@@ -42,11 +42,11 @@ static ProtobufCMessage *build_usage_request(struct ctl_fanout *fanout, size_t i
 	u->node_id = n->id;
 	msg_set_str(&u->node, n->description != NULL ? n->description->hostname : "?");
 	msg_add(&r->nodes, &r->n_nodes, u);
-	return msg_clone(container_of(fanout, struct usage_query, fanout)->request);
+	return msg_clone(container_of(fanout, struct node_query, fanout)->request);
 }
 
-static void record_usage_reply(struct ctl_fanout *fanout, size_t index, const ProtobufCMessage *m,
-			       const char *error)
+static void record_node_reply(struct ctl_fanout *fanout, size_t index, const ProtobufCMessage *m,
+			      const char *error)
 {
 	Pb__NodeUsage **entry = &((Pb__UsageReply *)fanout->reply)->nodes[index];
 	Pb__NodeUsage *answer;
@@ -67,15 +67,15 @@ static void query_nodes(struct control *c, struct rpc_stream *s, const struct rp
 			const ProtobufCMessage *request, uint64_t timeout_ms)
 {
 	Pb__UsageReply *reply = sw_new(Pb__UsageReply);
-	struct usage_query *query = sw_new(struct usage_query);
+	struct node_query *query = sw_new(struct node_query);
 
 	pb__usage_reply__init(reply);
 	query->request = request;
 	query->fanout = (struct ctl_fanout){.method = method,
 					    .timeout_ms = timeout_ms,
 					    .reply = &reply->base,
-					    .build_request = build_usage_request,
-					    .on_reply = record_usage_reply};
+					    .build_request = build_node_request,
+					    .on_reply = record_node_reply};
 	if (method == &usage_method) {
 		query->fanout.node_ids = ((const Pb__UsageRequest *)request)->nodes;
 		query->fanout.n_node_ids = ((const Pb__UsageRequest *)request)->n_nodes;

@@ -13,7 +13,7 @@
 #include "proto/msg.h"
 
 enum {
-	MAX_TRIES = 20,
+	MAX_ATTEMPTS = 20,       /* how many times a write is attempted if it keeps conflicting */
 	DEADLINE_CHECK_MS = 250, /* how often the deadlines of waiting writes are checked */
 	/*
 	 * A waiting write fails this long before its deadline, so that the caller learns why it was
@@ -30,12 +30,12 @@ struct write_op {
 	const struct ctl_write *write; /* the method and its `build` function */
 	ProtobufCMessage *request, *reply;
 	char *actor; /* the caller's name, recorded in events */
-	unsigned tries;
+	unsigned n_attempts;
 	bool in_flight; /* its transaction has been proposed, and the result is pending */
 	struct sw_error wait_reason;
 };
 
-/* Wakes the waiting writes. If this write was blocking them, it stops doing so. */
+/* Ends this write's exclusive access, if it has any, and wakes the waiting writes. */
 static void release_exclusivity(struct write_op *op)
 {
 	struct control *c = op->control;
@@ -82,7 +82,7 @@ static void op_on_proposal_result(void *arg, int rc, const struct sw_error *err)
 	op->in_flight = false;
 	op->control->n_writes_in_flight--;
 	release_exclusivity(op);
-	if (rc == SW_ECONFLICT && op->tries < MAX_TRIES && op->stream != NULL) {
+	if (rc == SW_ECONFLICT && op->n_attempts < MAX_ATTEMPTS && op->stream != NULL) {
 		op_attempt(op);
 		return;
 	}
@@ -136,14 +136,14 @@ static void op_attempt(struct write_op *op)
 		return;
 	}
 	tx = store_tx_new(c->env.store, c->env.proposer.wall_ms(c->env.proposer.arg));
-	op->tries++;
+	op->n_attempts++;
 	msg_free(op->reply);
 	op->reply = msg_new(op->write->method->out);
 	rc = ctl_check_disk_space(c->env.store, op->write->method, &err);
 	if (rc == 0)
 		rc = op->write->build(c, tx, op->request, op->reply, &err);
 	if (rc == 0)
-		rc = store_tx_check_level(tx, &err);
+		rc = store_tx_check_level(tx, &err); /* does the cluster's data format allow it? */
 	is_exclusive = rc == 0 && ctl_is_exclusive(tx);
 	if (is_exclusive)
 		c->exclusive_write = op;
@@ -151,7 +151,7 @@ static void op_attempt(struct write_op *op)
 		release_exclusivity(op); /* the rebuilt transaction is not exclusive */
 	if ((rc == SW_EUNAVAIL || (is_exclusive && c->n_writes_in_flight > 0)) &&
 	    !c->closer.closing) {
-		op->tries--; /* waiting does not count as a try */
+		op->n_attempts--; /* waiting does not count as an attempt */
 		if (rc == 0)
 			sw_fail(&err, SW_EUNAVAIL, "other changes must finish first");
 		op_wait(op, &err);

@@ -1,7 +1,7 @@
 /*
  * Keeps a session for each attached agent, and builds the messages that tell the agent which tasks
- * to run (assign.h). An item is dirty if it has to be sent. views.c builds the network views, which
- * tell a node what it needs to know about each network.
+ * to run (assign.h). Anything that has yet to be sent to the agent is called dirty. views.c builds
+ * the network views, which tell a node what it needs to know about each network.
  */
 #include "manager/dispatch/assign_internal.h"
 
@@ -143,11 +143,11 @@ uint64_t assign_next_node(const struct assign *a, uint64_t after)
 	return s != NULL ? s->node_id : 0;
 }
 
-/* ---- events ---- */
+/* ---- changes in the store ---- */
 
 /*
- * Whether the task is due to stop, but must keep running for now. The leader releases the task once
- * no node sends new connections to it.
+ * Whether the task is due to stop, but must keep running for now. The leader sets `may_stop` once
+ * no node sends new connections to the task.
  */
 static bool is_stop_deferred(const Pb__Task *t)
 {
@@ -261,7 +261,7 @@ static void assign_on_change(void *arg, const struct store_change *c, uint64_t i
 	}
 }
 
-/* After the store has loaded a snapshot, every session starts over. */
+/* After the store has loaded a Raft snapshot, every session starts over. */
 static void assign_on_reset(void *arg)
 {
 	struct assign *a = arg;
@@ -354,8 +354,8 @@ static void flush_registries(struct session *s, Pb__Assignments *m)
 
 /*
  * A revision is a version of a service's task spec. The agent keeps a revision, with its secrets
- * and configs, as long as a task on the node uses it. The session keeps the same reference count as
- * the agent, and sends the revision only with the first such task.
+ * and configs, as long as a task on the node uses it. The session counts those tasks too, and sends
+ * the revision only with the first of them.
  */
 static void revision_ref(struct session *s, Pb__Assignments *m, uint64_t id)
 {
@@ -407,7 +407,7 @@ static void add_task(struct session *s, Pb__Assignments *m, const Pb__Task *t)
 	if (omap_has(&s->sent_tasks, omap_id(t->id)))
 		return;
 	if (task_has_ended(t)) {
-		omap_set(&s->sent_tasks, omap_id(t->id), s);
+		omap_set(&s->sent_tasks, omap_id(t->id), s); /* `s` stands for "no revision" */
 		return;
 	}
 	omap_set(&s->sent_tasks, omap_id(t->id), (void *)(uintptr_t)t->revision_id);
@@ -472,7 +472,7 @@ void assign_set_leader_index(struct assign *a, uint64_t node_id, uint64_t leader
 {
 	struct session *s = session_of(a, node_id);
 
-	if (s == NULL || s->seen_index != ASSIGN_SEEN_UNKNOWN)
+	if (s == NULL || s->seen_index != ASSIGN_INDEX_UNKNOWN)
 		return;
 	s->seen_index = leader_index;
 	s->is_awake = false;

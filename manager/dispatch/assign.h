@@ -9,8 +9,8 @@
  * message. Only the affected sessions are touched: a task is sent to its own node, and an endpoint
  * to the nodes that use its network.
  *
- * If a running task must stop, its agent is notified only after the leader has released the task.
- * The leader does that once no node sends new connections to the task
+ * If a running task must stop, its agent is notified only after the leader has released the task
+ * (allowed it to stop). The leader does that once no node sends new connections to the task
  * (manager/leader/propagation.h).
  */
 #pragma once
@@ -30,18 +30,18 @@ void assign_free(struct assign *a);
 void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint64_t node_id),
 			      void *arg);
 
+#define ASSIGN_INDEX_UNKNOWN UINT64_MAX /* see assign_attach */
 /**
- * assign_attach starts a session for a node's agent, beginning with a snapshot. `seen_index` is the
- * Raft index of the newest state that the agent has received (Assignments.version). The agent is
- * sent nothing until this manager's store has reached that index. Given an older state, the agent
- * would stop the tasks created since then, and would send connections to tasks that have been
- * released.
+ * Starts a session for a node's agent, beginning with a snapshot. `seen_index` is the Raft index of
+ * the newest state that the agent has received (Assignments.version). The agent is sent nothing
+ * until this manager's store has reached that index. If the agent were sent an older state, it
+ * would stop the tasks that are missing from that state, and would send connections to tasks that
+ * have been released.
  *
  * An agent that does not know this index (because the agent has just started) passes
- * ASSIGN_SEEN_UNKNOWN. Such an agent is sent nothing until assign_set_leader_index has supplied the
+ * ASSIGN_INDEX_UNKNOWN. Such an agent is sent nothing until assign_set_leader_index has supplied the
  * leader's index.
  */
-#define ASSIGN_SEEN_UNKNOWN UINT64_MAX
 void assign_attach(struct assign *a, uint64_t node_id, uint64_t seen_index);
 /**
  * Supplies the Raft index of the leader's store. The index must have been read after the session
@@ -59,18 +59,18 @@ bool assign_is_attached(const struct assign *a, uint64_t node_id);
 uint64_t assign_next_node(const struct assign *a, uint64_t after);
 
 /**
- * Returns the next message, or NULL if there is nothing to send. The caller frees it with msg_free.
- * A message's size is limited, so keep calling this function until it returns NULL. Also call it
- * periodically while assign_is_behind is true, because `on_wake` does not run when the store
- * catches up.
+ * Returns the next message, or NULL if there is nothing to send. The caller frees the message with
+ * msg_free. A message's size is limited, so keep calling this function until it returns NULL. Also
+ * call it periodically while assign_is_behind is true, because `on_wake` does not run when the
+ * store catches up.
  */
 Pb__Assignments *assign_next_message(struct assign *a, uint64_t node_id);
 
 /** Records that the node has applied this version of the network's view to its kernel. */
 void assign_ack_view(struct assign *a, uint64_t node_id, uint64_t network_id, uint64_t version);
 /**
- * Returns the Raft index up to which the node has acknowledged all its network views. If it has
- * acknowledged everything, this is the store's index. If a task was withdrawn from the views at or
- * before that index, the node sends it no new connections.
+ * Returns the Raft index up to which the node has acknowledged all its network views. If the node
+ * has acknowledged everything, the result is the store's index. The node sends no new connections
+ * to a task that was withdrawn from the views at or before the returned index.
  */
 uint64_t assign_acked_index(const struct assign *a, uint64_t node_id);

@@ -1,3 +1,8 @@
+/*
+ * Runs a session (a two-way stream) for each agent that is attached to this manager. A session sends
+ * the agent its assignments, such as the tasks to run. It collects the agent's heartbeats and task
+ * statuses, which are forwarded to the leader in reports.
+ */
 #include "manager/dispatch/dispatch.h"
 
 #include "base/clock.h"
@@ -17,7 +22,7 @@
 enum {
 	HEARTBEAT_FORWARD_MS = 250, /* how often agents' heartbeats are forwarded to the leader */
 	MAX_BEHIND_MS = 3000,       /* how long a session waits for this manager to catch up */
-	MAX_ISOLATED_MS = 10000,    /* how long sessions last if no leader can be reached */
+	MAX_ISOLATED_MS = 10000,    /* how long to keep sessions when no leader can be reached */
 };
 /*
  * A manager without agents still reports to the leader at this interval, so that the leader can
@@ -60,7 +65,7 @@ struct session {
 	Pb__NodeDescription *description;
 	bool description_sent;
 	struct omap statuses;        /* (task, 0) -> struct status_entry */
-	uint8_t *packed_assignments; /* set while they are being sent in parts */
+	uint8_t *packed_assignments; /* set while large assignments are being sent in parts */
 	size_t packed_len, packed_offset;
 };
 
@@ -109,7 +114,7 @@ static bool send_role(struct session *s)
 
 /*
  * Sends the roster: the managers' IDs, the root certificates and the revocations. Omits the
- * revocations of expired certificates, because those are refused anyway.
+ * revocations of expired certificates, because such certificates are refused anyway.
  */
 static bool send_roster(const struct session *s)
 {
@@ -211,7 +216,7 @@ static void send_assignments(struct session *s)
 	rpc_stream_notify_when_empty(s->stream);
 }
 
-static void session_write(struct session *s)
+static void session_send_pending(struct session *s)
 {
 	if (!s->has_hello)
 		return;
@@ -340,14 +345,14 @@ static void dispatch_on_reported(void *arg, int rc, uint64_t leader_index)
 			assign_set_leader_index(d->assign, s->node_id, leader_index);
 		s->in_report = false;
 	}
-	/* Send the rest at once. After a failure, the retry is left to the heartbeat timer. */
+	/* Send any remaining data at once. After a failure, the heartbeat timer retries. */
 	if (any_unsent_data && rc == 0 && !d->closer.closing)
 		sw_later_schedule(&d->flush);
 	sw_closer_drop(&d->closer);
 }
 
 /* Nodes take turns, so that a node with a constant backlog does not hold up the others. */
-static void add_reports(struct dispatch *d, Pb__StatusBatch *b, bool with_heartbeats)
+static void add_node_reports(struct dispatch *d, Pb__StatusBatch *b, bool with_heartbeats)
 {
 	struct omap_iter it = omap_seek(&d->sessions, omap_id(d->first_node_id));
 	struct budget budget = {REPORT_MAX_ITEMS, REPORT_MAX_BYTES};
@@ -379,7 +384,7 @@ static void send_report(struct dispatch *d, bool with_heartbeats)
 		return;
 	b = sw_new(Pb__StatusBatch);
 	pb__status_batch__init(b);
-	add_reports(d, b, with_heartbeats);
+	add_node_reports(d, b, with_heartbeats);
 	if (b->n_nodes == 0 &&
 	    (!with_heartbeats || sw_mono_ms() - d->reported_at_ms < EMPTY_REPORT_INTERVAL_MS)) {
 		msg_free(&b->base);
@@ -398,7 +403,7 @@ static void dispatch_on_flush(struct sw_later *l)
 	struct omap_iter it = omap_begin(&d->sessions);
 
 	for (struct session *s; (s = omap_next(&it)) != NULL;)
-		session_write(s);
+		session_send_pending(s);
 	send_report(d, /* with_heartbeats */ false);
 }
 
@@ -429,9 +434,9 @@ static void check_lagging_sessions(struct dispatch *d)
 
 /*
  * Ends the sessions if this manager can't reach a leader, so that the agents try other managers,
- * which may still have one. Even the local agent's session is ended: if the other managers have
- * rotated the CA meanwhile, this manager can't rejoin them until its agent has asked one of them
- * for a new certificate.
+ * which may still be in contact with a leader. Even the local agent's session is ended: if the
+ * other managers have rotated the CA meanwhile, this manager can't rejoin them until its agent has
+ * asked one of them for a new certificate.
  */
 static void end_sessions_if_isolated(struct dispatch *d)
 {
@@ -502,7 +507,7 @@ static void handle_hello(struct session *s, const Pb__AgentHello *h)
 		return;
 	s->has_hello = s->must_send_role = s->must_send_roster = true;
 	assign_attach(s->dispatch->assign, s->node_id,
-		      h->last_version != 0 ? h->last_version : ASSIGN_SEEN_UNKNOWN);
+		      h->last_version != 0 ? h->last_version : ASSIGN_INDEX_UNKNOWN);
 	sw_info("agent attached", SW_ID("node", s->node_id));
 }
 
@@ -580,7 +585,7 @@ static void session_on_half_close(struct rpc_stream *stream, void *arg)
 static void session_on_writable(struct rpc_stream *stream, void *arg)
 {
 	(void)stream;
-	session_write(arg);
+	session_send_pending(arg);
 }
 
 static const struct rpc_stream_ops session_ops = {
@@ -638,7 +643,7 @@ const struct rpc_method dispatch_methods[] = {
 	{0},
 };
 
-/* ---- events ---- */
+/* ---- changes in the cluster ---- */
 
 static void broadcast_role(struct dispatch *d)
 {
@@ -704,8 +709,8 @@ static bool advances_task_state(const struct dispatch *d, const Pb__TaskStatus *
 /*
  * A session may be stale: if a host changes its address, the old connection stays open here until
  * it times out, while the agent is already reporting to another manager. Task states never move
- * backwards, so it is always safe to resend a status that is ahead of the stored state. Everything
- * else waits for the agent's next message.
+ * backwards, so it is always safe to resend a status that is ahead of the stored state. The other
+ * statuses are resent only after the agent's next message has shown that the session is alive.
  */
 void dispatch_resend_reports(struct dispatch *d)
 {

@@ -1,6 +1,6 @@
 /**
- * Runs the agents' sessions on this manager, sending assignments and receiving reports. assign.c
- * decides what to send.
+ * Runs the agents' sessions on this manager, sending assignments (such as the tasks to run) and
+ * receiving reports. assign.c decides what to send.
  *
  * Each session remembers the last reported status of each task. When the leader changes,
  * dispatch_resend_reports sends these statuses to the new leader, so the agents need not repeat

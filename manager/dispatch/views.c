@@ -338,8 +338,9 @@ void views_rebuild_indexes(struct assign *a)
 /* ---- messages ---- */
 
 /*
- * Returns 0 unless the address is in canonical form. The leader detects nodes that share an address
- * by comparing strings, so it would miss a duplicate written in another notation.
+ * Accepts only the canonical form of an address, and returns 0 for any other. The leader compares
+ * addresses as strings to find duplicates, so it would miss one that is written in another
+ * notation.
  */
 static uint32_t parse_ipv4(const char *s)
 {
@@ -358,8 +359,9 @@ static const Pb__NetworkAttachment *find_network_attachment(const Pb__TaskSpec *
 }
 
 /*
- * A custom host name is sent so that it resolves in DNS, because programs may advertise it to their
- * peers. Agents derive the default host names themselves (overlay/view.c).
+ * Adds the task's custom host name, if it has one. The name must resolve in DNS, because programs
+ * may advertise it to their peers. Agents derive the default host names themselves
+ * (overlay/view.c).
  */
 static void add_hostname(Pb__Endpoint *e, const struct store *st, const Pb__Service *svc,
 			 const Pb__Revision *r, const Pb__Task *t)
@@ -416,8 +418,8 @@ static void add_endpoint(const struct store *st, Pb__NetworkView *view, const Pb
 	msg_add(&view->endpoints, &view->n_endpoints, e);
 }
 
-/* This function and the next two add an item's current state to the view, or list it as removed. */
-static void view_add_member(const struct assign *a, Pb__NetworkView *view, uint64_t task_id)
+/* This function and the next two either add an item to the view or list the item as removed. */
+static void view_update_endpoint(const struct assign *a, Pb__NetworkView *view, uint64_t task_id)
 {
 	const Pb__Task *t = store_task(a->store, task_id);
 
@@ -427,7 +429,7 @@ static void view_add_member(const struct assign *a, Pb__NetworkView *view, uint6
 		append_id(&view->removed_endpoints, &view->n_removed_endpoints, task_id);
 }
 
-static void view_add_service(const struct assign *a, Pb__NetworkView *view, uint64_t service_id)
+static void view_update_service(const struct assign *a, Pb__NetworkView *view, uint64_t service_id)
 {
 	const Pb__Service *s = store_service(a->store, service_id);
 	const Pb__NetworkAttachment *attachment;
@@ -454,7 +456,7 @@ static void view_add_service(const struct assign *a, Pb__NetworkView *view, uint
 	msg_add(&view->services, &view->n_services, service_view);
 }
 
-static void view_add_peer(const struct assign *a, Pb__NetworkView *view, uint64_t node_id)
+static void view_update_peer(const struct assign *a, Pb__NetworkView *view, uint64_t node_id)
 {
 	const Pb__Node *n = store_node(a->store, node_id);
 	bool on_network = view->network_id == INGRESS ||
@@ -468,7 +470,7 @@ static void view_add_peer(const struct assign *a, Pb__NetworkView *view, uint64_
 	p = sw_new(Pb__NodePeer);
 	pb__node_peer__init(p);
 	p->node_id = node_id;
-	p->number = n->number;
+	p->number = n->number; /* a small number that identifies the node in the ingress network */
 	p->down = is_down(n);
 	p->address = parse_ipv4(n->description->address);
 	msg_set_str(&p->wireguard_key, n->description->wireguard_key);
@@ -485,16 +487,16 @@ static void add_full_view(const struct assign *a, Pb__NetworkView *view)
 	const struct store_object *object;
 
 	while (omap_next_with_first(&it, id) != NULL)
-		view_add_member(a, view, it.key.second);
+		view_update_endpoint(a, view, it.key.second);
 	it = omap_seek(&a->services, omap_pair(id, 0));
 	while (omap_next_with_first(&it, id) != NULL)
-		view_add_service(a, view, it.key.second);
+		view_update_service(a, view, it.key.second);
 	it = omap_seek(&a->member_counts, omap_pair(id, 0));
 	while (id != INGRESS && omap_next_with_first(&it, id) != NULL)
-		view_add_peer(a, view, it.key.second);
+		view_update_peer(a, view, it.key.second);
 	while (id == INGRESS &&
 	       (object = store_next(a->store, PB__KIND__KIND_NODE, &nodes)) != NULL)
-		view_add_peer(a, view, object->id);
+		view_update_peer(a, view, object->id);
 }
 
 static void add_changes(const struct assign *a, Pb__NetworkView *view,
@@ -503,16 +505,16 @@ static void add_changes(const struct assign *a, Pb__NetworkView *view,
 	struct omap_iter it = omap_begin(&use->dirty_endpoints);
 
 	while (omap_next(&it) != NULL)
-		view_add_member(a, view, it.key.first);
+		view_update_endpoint(a, view, it.key.first);
 	it = omap_begin(&use->dirty_services);
 	while (omap_next(&it) != NULL)
-		view_add_service(a, view, it.key.first);
+		view_update_service(a, view, it.key.first);
 	it = omap_begin(&use->dirty_peers);
 	while (omap_next(&it) != NULL)
-		view_add_peer(a, view, it.key.first);
+		view_update_peer(a, view, it.key.first);
 }
 
-static Pb__Network *ingress_network(void)
+static Pb__Network *new_ingress_network(void)
 {
 	Pb__Network *n = sw_new(Pb__Network);
 
@@ -540,7 +542,7 @@ Pb__NetworkView *build_network_view(struct session *s, uint64_t id, struct netwo
 	view->snapshot = use->needs_full_view;
 	view->vxlan_port = c != NULL ? c->vxlan_port : 0;
 	if (id == INGRESS)
-		view->network = ingress_network();
+		view->network = new_ingress_network();
 	else if (n != NULL)
 		view->network = msg_clone(&n->base);
 	if (use->needs_full_view)

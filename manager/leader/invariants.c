@@ -6,10 +6,11 @@
 typedef const char *rule_check_fn(const struct store_object *old,
 				  const struct store_object *updated);
 
-static const char *check_task(const struct store_object *old_head,
-			      const struct store_object *updated_head)
+static const char *check_task(const struct store_object *old_object,
+			      const struct store_object *updated_object)
 {
-	const Pb__Task *old = (const Pb__Task *)old_head, *updated = (const Pb__Task *)updated_head;
+	const Pb__Task *old = (const Pb__Task *)old_object,
+		       *updated = (const Pb__Task *)updated_object;
 
 	if (updated->state < old->state)
 		return "a task's state must not move backwards";
@@ -22,11 +23,11 @@ static const char *check_task(const struct store_object *old_head,
 	return NULL;
 }
 
-static const char *check_service(const struct store_object *old_head,
-				 const struct store_object *updated_head)
+static const char *check_service(const struct store_object *old_object,
+				 const struct store_object *updated_object)
 {
-	const Pb__Service *old = (const Pb__Service *)old_head;
-	const Pb__Service *updated = (const Pb__Service *)updated_head;
+	const Pb__Service *old = (const Pb__Service *)old_object;
+	const Pb__Service *updated = (const Pb__Service *)updated_object;
 
 	if (old->n_vips == 0 || updated->spec->endpoint_mode != PB__ENDPOINT_MODE__ENDPOINT_VIP)
 		return NULL;
@@ -38,20 +39,22 @@ static const char *check_service(const struct store_object *old_head,
 	return NULL;
 }
 
-static const char *check_node(const struct store_object *old_head,
-			      const struct store_object *updated_head)
+static const char *check_node(const struct store_object *old_object,
+			      const struct store_object *updated_object)
 {
-	const Pb__Node *old = (const Pb__Node *)old_head, *updated = (const Pb__Node *)updated_head;
+	const Pb__Node *old = (const Pb__Node *)old_object,
+		       *updated = (const Pb__Node *)updated_object;
 
+	/* The number identifies the node in the ingress network. */
 	return old->number != 0 && updated->number != old->number ? "a node must keep its number"
 								  : NULL;
 }
 
-static const char *check_network(const struct store_object *old_head,
-				 const struct store_object *updated_head)
+static const char *check_network(const struct store_object *old_object,
+				 const struct store_object *updated_object)
 {
-	const Pb__Network *old = (const Pb__Network *)old_head;
-	const Pb__Network *updated = (const Pb__Network *)updated_head;
+	const Pb__Network *old = (const Pb__Network *)old_object;
+	const Pb__Network *updated = (const Pb__Network *)updated_object;
 
 	if (old->prefix_len != 0 &&
 	    (updated->subnet != old->subnet || updated->prefix_len != old->prefix_len))

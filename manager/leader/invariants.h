@@ -1,10 +1,11 @@
 /**
  * Invariants that every change to the cluster's state must obey. For example, a task's state only
- * advances, and an address never changes.
+ * advances, and a network keeps its subnet.
  *
- * The leader checks each of its transactions (leader.h) before proposing it, and the simulator
- * checks every change that is applied. Managers do not check the rules when they apply entries,
- * because a single bad entry would then halt all managers at once. This module does no I/O.
+ * The leader checks each of its transactions (leader.h) before proposing it, and the simulator in
+ * the tests checks every change that is applied. Managers do not check the rules when they apply
+ * entries, because a single bad entry would then halt all managers at once. This module does no
+ * I/O.
  */
 #pragma once
 

@@ -92,7 +92,7 @@ static void attach(struct agent *a)
 		return;
 	a->manager_index = manager_index;
 	assign_attach(a->world->managers[manager_index].assign, a->node_id,
-		      a->seen_version != 0 ? a->seen_version : ASSIGN_SEEN_UNKNOWN);
+		      a->seen_version != 0 ? a->seen_version : ASSIGN_INDEX_UNKNOWN);
 	send_report(a);
 }
 

@@ -98,7 +98,7 @@ static void an_agent_without_state_waits_for_the_leader(void **state)
 {
 	struct fixture *f = *state;
 
-	assign_attach(f->assign, PULLING_NODE, ASSIGN_SEEN_UNKNOWN);
+	assign_attach(f->assign, PULLING_NODE, ASSIGN_INDEX_UNKNOWN);
 	expect_auth_sent(f, PULLING_NODE, "-");
 	assign_set_leader_index(f->assign, PULLING_NODE, f->index + 1);
 	assert_true(assign_is_behind(f->assign, PULLING_NODE));
