@@ -1,13 +1,21 @@
 // links: rpc
 /*
- * Tests the limits that an RPC server places on its peers. The clock moves only when a test calls
- * advance_clock().
+ * Tests the limits that an RPC server places on its peers. A connection is anonymous until the peer
+ * presents a certificate, and silent until the peer sends something. The clock moves only when a
+ * test calls advance_clock().
+ *
+ * The helpers come from rpc_connections.h. UNTIL runs the event loop until a condition holds.
+ * REOPEN replaces the client's channel with one that has the given options. expect_call makes a
+ * call, and checks its error code and message. expect_end waits until the given number of calls
+ * have ended, and checks the last of them in the same way. start_held_call starts a call that the
+ * server leaves unanswered, and stores the server's stream in w->held_stream. A channel whose
+ * address is "no port" can never connect.
  */
 #include "tests/unit/rpc_connections.h"
 
-/* ---- Limits ---- */
+/* ---- Limits on connections, calls and messages ---- */
 
-static void a_flood_evicts_the_oldest_silent_connection_from_the_same_address(void **state)
+static void too_many_connections_from_one_address_evict_its_oldest_silent_one(void **state)
 {
 	struct world *w = *state;
 	int fds[66]; /* 1 from 127.0.0.2 and 65 from 127.0.0.3; the limit per address is 64 */
@@ -54,7 +62,7 @@ static struct conn *add_conn(struct world *w, const char *address)
 	return c;
 }
 
-static void a_silent_connection_is_evicted_first_and_otherwise_the_oldest(void **state)
+static void the_oldest_connection_is_evicted_only_if_none_is_silent(void **state)
 {
 	struct world *w = *state;
 	struct conn *conns[1024];
@@ -74,14 +82,15 @@ static void a_silent_connection_is_evicted_first_and_otherwise_the_oldest(void *
 	assert_int_equal(address_host_length("unix"), 4);
 }
 
-static void the_quota_counts_live_connections_with_the_same_name_and_role(void **state)
+static void the_limit_per_peer_counts_live_connections_with_the_same_name_and_role(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	struct conn *c = NULL;
 
 	/*
-	 * A peer's quota is 128 connections. The first two connections do not count, because their
-	 * role or name differs from the client's.
+	 * A peer may have 128 connections. This loop adds 127 with the client's name and role, and
+	 * two that do not count because their role or name differs. The client's own connection is
+	 * then the 128th, and the next one is refused.
 	 */
 	for (int i = 0; i < 129; i++) {
 		c = add_conn(w, "10.0.0.1:1");
@@ -98,7 +107,7 @@ static void the_quota_counts_live_connections_with_the_same_name_and_role(void *
 	assert_true(c->dead);
 }
 
-static void only_calls_that_are_still_waiting_count_against_the_limit(void **state)
+static void cancelled_calls_do_not_count_against_the_limit_on_waiting_calls(void **state)
 {
 	static const struct rpc_stream_ops ops = {0};
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
@@ -150,7 +159,7 @@ static void a_message_may_be_exactly_as_large_as_the_limit(void **state)
 	}
 }
 
-static void a_full_queue_becomes_writable_when_it_is_half_empty(void **state)
+static void a_full_queue_becomes_writable_again_once_half_of_it_has_been_sent(void **state)
 {
 	static uint8_t bytes[RPC_QUEUE_BYTES];
 	struct world *w = *state;
@@ -385,13 +394,13 @@ int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup_frozen, teardown_frozen)
 	const struct CMUnitTest tests[] = {
-		TEST(a_flood_evicts_the_oldest_silent_connection_from_the_same_address),
+		TEST(too_many_connections_from_one_address_evict_its_oldest_silent_one),
 		TEST(anonymous_connections_from_many_addresses_are_limited),
-		TEST(a_silent_connection_is_evicted_first_and_otherwise_the_oldest),
-		TEST(the_quota_counts_live_connections_with_the_same_name_and_role),
-		TEST(only_calls_that_are_still_waiting_count_against_the_limit),
+		TEST(the_oldest_connection_is_evicted_only_if_none_is_silent),
+		TEST(the_limit_per_peer_counts_live_connections_with_the_same_name_and_role),
+		TEST(cancelled_calls_do_not_count_against_the_limit_on_waiting_calls),
 		TEST(a_message_may_be_exactly_as_large_as_the_limit),
-		TEST(a_full_queue_becomes_writable_when_it_is_half_empty),
+		TEST(a_full_queue_becomes_writable_again_once_half_of_it_has_been_sent),
 		TEST(a_full_socket_delays_messages_without_losing_them),
 		TEST(sending_resumes_when_the_socket_has_room_even_if_the_peer_is_silent),
 		TEST(both_ends_announce_their_limits),

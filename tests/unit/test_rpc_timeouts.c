@@ -2,6 +2,13 @@
 /*
  * Tests how RPC connections and calls time out, and how channels and servers close. A peer is
  * silent if it has sent nothing. The clock moves only when a test calls advance_clock().
+ *
+ * The helpers come from rpc_connections.h. UNTIL runs the event loop until a condition holds.
+ * REOPEN replaces the client's channel with one that has the given options. expect_call makes a
+ * call, and checks its error code and message. expect_end waits until the given number of calls
+ * have ended, and checks the last of them in the same way. start_held_call starts a call that the
+ * server leaves unanswered, and stores the server's stream in w->held_stream. A channel whose
+ * address is "no port" can never connect.
  */
 #include "tests/unit/rpc_connections.h"
 
@@ -185,7 +192,7 @@ static void the_backoff_grows_from_100_ms_to_5_s(void **state)
 	for (unsigned i = 0; i < 12; i++) {
 		/*
 		 * The call fails as soon as the next connection attempt fails, so its duration is
-		 * the back-off delay.
+		 * the backoff delay.
 		 */
 		start_call(w, &methods[UNARY]);
 		for (delay_ms = 0; w->client_calls_ended == i; delay_ms += 25) {
@@ -210,7 +217,7 @@ static void a_channel_without_calls_does_not_reconnect(void **state)
 	start_held_call(w);
 	conn_fail(newest_conn(w->server), &(struct sw_error){.code = SW_EIO});
 	UNTIL(w->disconnects == 2);
-	expect_call(w, UNARY, 0, ""); /* No back-off delays the next call. */
+	expect_call(w, UNARY, 0, ""); /* The next call connects without a backoff. */
 }
 
 static void a_successful_connection_resets_the_backoff(void **state)

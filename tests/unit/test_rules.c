@@ -1,5 +1,8 @@
 // links: overlay
-/* Using the kernel's generation counter to detect when any program changes the nftables rules. */
+/*
+ * Tests reading the kernel's generation counter, which advances whenever any program changes the
+ * nftables rules.
+ */
 #include "overlay/rules.h"
 #include "tests/unit/rules_world.h"
 

@@ -1,7 +1,7 @@
 // links: dispatch
 /*
- * The checks and limits that a manager applies to the task statuses and the node description that
- * an agent sends.
+ * Tests the checks and limits that a manager applies to the task statuses and the node description
+ * that an agent sends.
  */
 #include "base/str.h"
 #include "manager/dispatch/sanitize.h"
@@ -38,7 +38,7 @@ static void statuses_are_truncated_and_accepted_only_from_the_assigned_node(void
 	store_free(s);
 }
 
-static void the_size_of_a_description_is_limited(void **state)
+static void the_size_of_a_node_description_is_limited(void **state)
 {
 	Pb__NodeDescription d = PB__NODE_DESCRIPTION__INIT;
 	static char text[AGENT_DESCRIPTION_MAX + 1];
@@ -55,7 +55,10 @@ static void the_size_of_a_description_is_limited(void **state)
 	assert_int_equal(sanitize_check_description(&d, &err), 0);
 }
 
-/* The scheduler's work grows quadratically with a node's generic resources, such as GPUs. */
+/*
+ * The scheduler's work grows quadratically with the number of generic resources (such as GPUs) on a
+ * node.
+ */
 static void the_number_of_generic_resources_is_limited(void **state)
 {
 	Pb__GenericResource resource = PB__GENERIC_RESOURCE__INIT, *list[GENERIC_RESOURCES_MAX + 1];
@@ -78,7 +81,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(statuses_are_truncated_and_accepted_only_from_the_assigned_node),
-		cmocka_unit_test(the_size_of_a_description_is_limited),
+		cmocka_unit_test(the_size_of_a_node_description_is_limited),
 		cmocka_unit_test(the_number_of_generic_resources_is_limited),
 	};
 

@@ -1,6 +1,6 @@
 // links: leader
 /*
- * Constraints and task placement, tested with both SwarmKit's test cases and our own. SwarmKit's
+ * Tests constraints and task placement, using both SwarmKit's test cases and our own. SwarmKit's
  * cases are JSON files (see cases.h). A placement case lists nodes, services and steps. Each step
  * lists the tasks that are already running ("given"), the actions ("do") and the outcome
  * ("expect").
@@ -219,7 +219,7 @@ static bool node_matches(const Pb__Node *n, const char *text)
 	return matches;
 }
 
-static void a_node_without_a_description_matches_no_value(void **state)
+static void a_node_without_a_description_satisfies_no_equality_constraint(void **state)
 {
 	static const char *const constraints[] = {
 		"node.hostname == a",          "node.ip == 10.0.0.1", "node.platform.os == linux",
@@ -255,7 +255,7 @@ struct fixture {
 	struct store *store;
 	struct sched *sched;
 	struct store_watcher watcher;
-	uint64_t index; /* the index of the last committed transaction */
+	uint64_t last_index; /* the index of the last committed transaction */
 	uint64_t last_task_id;
 	const char *node_names[16]; /* entry i belongs to the node with ID i + 1 */
 	size_t n_nodes;
@@ -276,7 +276,7 @@ static void commit(struct fixture *f, struct store_tx *tx)
 	uint8_t *p;
 	size_t n = store_tx_pack(tx, &p);
 
-	if (store_apply(f->store, ++f->index, p, n, &err) != 0)
+	if (store_apply(f->store, ++f->last_index, p, n, &err) != 0)
 		fail_msg("%s", err.msg);
 	free(p);
 	store_tx_free(tx);
@@ -365,7 +365,10 @@ static void add_ports(Pb__Revision *r, const json_t *ports)
 	}
 }
 
-/* Adds only the service's revision (the version of its spec that tasks use), under the same ID. */
+/*
+ * Stores a revision (the version of a service's spec that its tasks use), but not the service
+ * itself. The service and its revision have the same ID.
+ */
 static void add_service(struct fixture *f, const char *name, const json_t *json)
 {
 	struct store_tx *tx = store_tx_new(f->store, 1);
@@ -503,6 +506,7 @@ static void check_counts(const struct fixture *f, const char *key, const json_t 
 		assert_int_equal(count_tasks(f, service, find_node_id(f, node_name), new_only),
 				 json_integer_value(count));
 	}
+	/* Each key in "sum" is a list of node names joined by "+". */
 	json_object_foreach (json_object_get(expected, "sum"), node_name, count) {
 		char **node_names = sw_strv_split(node_name, '+');
 		json_int_t sum = 0;
@@ -788,7 +792,7 @@ int main(void)
 		cmocka_unit_test(constraints_are_parsed_and_matched),
 		cmocka_unit_test(constraints_select_nodes),
 		cmocka_unit_test(our_extended_constraint_operators_work),
-		cmocka_unit_test(a_node_without_a_description_matches_no_value),
+		cmocka_unit_test(a_node_without_a_description_satisfies_no_equality_constraint),
 		cmocka_unit_test(an_invalid_subnet_matches_no_address),
 		cmocka_unit_test(tasks_are_placed_as_in_swarmkit),
 		cmocka_unit_test(a_generic_resource_belongs_to_one_task),

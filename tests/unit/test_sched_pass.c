@@ -1,9 +1,9 @@
 // links: sched
 // with: lib/msg_text.c
 /*
- * A pass (one run) of the scheduler: the order in which it places tasks, how it takes account of
- * uncommitted changes in its transaction, and where it places tasks with local volumes. The cluster
- * has two nodes, n1 and n2, with 2 MiB of memory each. Objects are written in the format of
+ * Tests a pass (one run) of the scheduler: the order in which it places tasks, how it takes account
+ * of uncommitted changes in its transaction, and where it places tasks with local volumes. The
+ * cluster has two nodes, n1 and n2, with 2 MiB of memory each. Objects are written in the format of
  * lib/msg_text.h, in which "-field" clears a field.
  *
  * A revision is a version of a service's task spec. A slot is a replica's number, which a task
@@ -37,8 +37,8 @@ static struct {
 	struct store *store;
 	struct sched *sched;
 	struct store_watcher watcher;
-	struct store_tx *tx; /* collects the changes until the next commit or pass */
-	struct sw_buf text;
+	struct store_tx *tx;       /* collects the changes until the next commit or pass */
+	struct sw_buf result_text; /* holds the string that a helper returns */
 	int64_t now_ms;
 } fixture;
 
@@ -104,11 +104,11 @@ static const char *schedule_at_most(uint64_t max_tasks)
 
 	sched_run(fixture.sched, fixture.tx, max_tasks);
 	commit();
-	sw_buf_reset(&fixture.text);
+	sw_buf_reset(&fixture.result_text);
 	for (const struct store_object *t;
 	     (t = store_next(fixture.store, PB__KIND__KIND_TASK, &it)) != NULL;)
-		sw_buf_addf(&fixture.text, "%u", (unsigned)((const Pb__Task *)t)->node_id);
-	return sw_buf_str(&fixture.text);
+		sw_buf_addf(&fixture.result_text, "%u", (unsigned)((const Pb__Task *)t)->node_id);
+	return sw_buf_str(&fixture.result_text);
 }
 
 static const char *schedule(void)
@@ -125,10 +125,10 @@ static void append_explanation(void *arg, const struct sched_node_result *result
 static const char *commit_and_explain(unsigned task_id)
 {
 	commit();
-	sw_buf_reset(&fixture.text);
+	sw_buf_reset(&fixture.result_text);
 	sched_explain(fixture.sched, store_task(fixture.store, task_id), append_explanation,
-		      &fixture.text);
-	return sw_buf_str(&fixture.text);
+		      &fixture.result_text);
+	return sw_buf_str(&fixture.result_text);
 }
 
 static void watcher_on_change(void *arg, const struct store_change *c, uint64_t index)
@@ -141,7 +141,7 @@ static int setup(void **state)
 {
 	(void)state;
 	memset(&fixture, 0, sizeof fixture);
-	fixture.text.max = 4096;
+	fixture.result_text.max = 4096;
 	fixture.store = store_new();
 	fixture.tx = store_tx_new(fixture.store, ++fixture.now_ms);
 	for (unsigned id = 1; id <= 2; id++)
@@ -164,7 +164,7 @@ static int teardown(void **state)
 	store_unwatch(fixture.store, &fixture.watcher);
 	sched_free(fixture.sched);
 	store_free(fixture.store);
-	sw_buf_fini(&fixture.text);
+	sw_buf_fini(&fixture.result_text);
 	return 0;
 }
 
@@ -427,8 +427,8 @@ static void a_slot_uses_only_the_volume_copy_on_the_node_where_it_last_started(v
 	record_task_start(3);
 	assert_int_equal(count_volume_users(1), 0);
 	/*
-	 * Task 3 has taken over slot 1. Even after it fails, a late report that task 1 has started
-	 * is ignored.
+	 * Task 3 has taken over slot 1. A late report that task 1 has started is ignored, even if
+	 * task 3 has failed in the meantime.
 	 */
 	PUT(TASK, 3, "state: TASK_REJECTED running_ms: 1");
 	record_task_start(1);
@@ -461,7 +461,7 @@ static void a_pass_sees_the_volume_copies_that_its_transaction_adds_and_removes(
 	assert_string_equal(schedule(), "2");
 }
 
-static void a_task_whose_data_is_unavailable_is_not_updated_in_every_pass(void **state)
+static void a_task_that_is_waiting_for_its_data_is_not_rewritten_on_every_pass(void **state)
 {
 	(void)state;
 	put_service(1, WITH_VOLUME, "");
@@ -480,7 +480,8 @@ static void a_task_whose_data_is_unavailable_is_not_updated_in_every_pass(void *
 	assert_true(store_tx_is_empty(fixture.tx));
 }
 
-static void replicas_share_a_node_only_if_services_of_their_stack_share_the_volume(void **state)
+static void
+replicas_stay_together_only_if_another_service_in_the_stack_uses_their_volume(void **state)
 {
 	static const struct {
 		const char *task_spec1, *task_spec2; /* for services 1 and 2 */
@@ -509,7 +510,7 @@ static void replicas_share_a_node_only_if_services_of_their_stack_share_the_volu
 	}
 }
 
-static void services_of_a_new_stack_that_share_a_volume_share_a_node(void **state)
+static void new_services_in_a_stack_are_placed_on_the_same_node_if_they_share_a_volume(void **state)
 {
 	(void)state;
 	for (unsigned id = 1; id <= 2; id++) {
@@ -583,9 +584,9 @@ int main(void)
 		TEST(a_slot_uses_only_the_volume_copy_on_the_node_where_it_last_started),
 		TEST(a_task_adopts_only_an_unused_volume_copy_on_an_existing_node),
 		TEST(a_pass_sees_the_volume_copies_that_its_transaction_adds_and_removes),
-		TEST(a_task_whose_data_is_unavailable_is_not_updated_in_every_pass),
-		TEST(replicas_share_a_node_only_if_services_of_their_stack_share_the_volume),
-		TEST(services_of_a_new_stack_that_share_a_volume_share_a_node),
+		TEST(a_task_that_is_waiting_for_its_data_is_not_rewritten_on_every_pass),
+		TEST(replicas_stay_together_only_if_another_service_in_the_stack_uses_their_volume),
+		TEST(new_services_in_a_stack_are_placed_on_the_same_node_if_they_share_a_volume),
 		TEST(a_task_without_its_service_or_revision_does_not_tie_a_volume_to_its_node),
 		TEST(a_node_that_is_down_and_lacks_the_data_is_reported_as_unavailable),
 		TEST(a_warning_is_given_for_the_first_slot_that_cannot_run_where_its_data_is),

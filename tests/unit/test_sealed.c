@@ -107,8 +107,8 @@ static void an_upgraded_program_is_copied_again(void **state)
 }
 
 /*
- * Runs `change_command` with a shell in the program's folder. Returns whether a refresh then copies
- * the program again.
+ * Runs `change_command` in the program's directory. Returns whether a refresh then copies the
+ * program again.
  */
 static bool is_copied_again_after(const struct fixture *f, const char *change_command)
 {

@@ -1,5 +1,5 @@
 // links: agent_task
-/* Secrets and configs as files in a container: path, owner and mode. */
+/* Tests the path, owner and mode of the files that hold secrets and configs in a container. */
 #include "agent/task/task.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -49,7 +49,7 @@ static void expect_file(const struct rt_file *f, const char *path, const char *t
 	assert_int_equal(f->mode, mode);
 }
 
-static void secrets_have_the_requested_path_and_owner(void **state)
+static void files_have_the_requested_path_owner_and_mode(void **state)
 {
 	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
 	Pb__FileRef default_ref = make_ref(1, "key"), custom_ref = make_ref(1, "key"),
@@ -138,7 +138,7 @@ static void a_missing_secret_is_reported_by_name(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(secrets_have_the_requested_path_and_owner),
+		cmocka_unit_test(files_have_the_requested_path_owner_and_mode),
 		cmocka_unit_test(errors_say_whether_a_secret_or_a_config_is_at_fault_and_why),
 		cmocka_unit_test(a_missing_secret_is_reported_by_name),
 	};

@@ -1,16 +1,16 @@
 // links: control
 // with: lib/msg_text.c
-/* Validating service specs, and deciding whether a change to a spec starts a rolling update. */
+/* Tests how service specs are validated, and which changes to a spec start a rolling update. */
 #include "manager/sched/constraint.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_world.h"
 
 /* Fields of the service, its task and its container, in the format of lib/msg_text.h. */
-struct fields {
+struct spec_fields {
 	const char *service, *task, *container;
 };
 
-static Pb__ServiceSpec *make_spec(struct fields fields)
+static Pb__ServiceSpec *make_spec(struct spec_fields fields)
 {
 	sw_autofree char *text =
 		sw_asprintf("name: web %s task { %s container { image: app %s } }",
@@ -19,10 +19,10 @@ static Pb__ServiceSpec *make_spec(struct fields fields)
 	return msg_text_read(&pb__service_spec__descriptor, text);
 }
 
-static void each_limit_of_a_spec_is_enforced(void **state)
+static void each_validation_rule_is_enforced(void **state)
 {
 	static const struct {
-		struct fields valid, invalid;
+		struct spec_fields valid, invalid;
 	} rows[] = {
 		{{"replicas: 1000000"}, {"replicas: 1000001"}},
 		{{"mode: GLOBAL"}, {"mode: GLOBAL replicas: 1"}},
@@ -109,7 +109,7 @@ static void naming_rules_are_stricter_for_services_than_for_other_objects(void *
 	world_free(w);
 }
 
-static const Pb__Service *put_service(struct world *w, struct fields fields)
+static const Pb__Service *put_service(struct world *w, struct spec_fields fields)
 {
 	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
 	int change_kind;
@@ -124,11 +124,11 @@ static const Pb__Service *put_service(struct world *w, struct fields fields)
  * A revision is a version of a service's task spec. Revisions belong to the same family if they
  * differ only in placement or pull policy.
  */
-static void only_some_changes_replace_tasks(void **state)
+static void only_some_changes_create_a_revision_or_start_an_update(void **state)
 {
 	static const struct {
-		struct fields before, after;
-		bool new_revision, starts_update, same_family;
+		struct spec_fields before, after;
+		bool creates_revision, starts_update, stays_in_family;
 	} rows[] = {
 		{{0}, {"replicas: 2 labels { key: a }"}},
 		{{0}, {.container = "user: app"}, true, true},
@@ -145,11 +145,11 @@ static void only_some_changes_replace_tasks(void **state)
 		uint64_t first_revision_id = put_service(w, rows[i].before)->revision_id;
 		const Pb__Service *s = put_service(w, rows[i].after);
 
-		assert_int_equal(s->revision_id != first_revision_id, rows[i].new_revision);
+		assert_int_equal(s->revision_id != first_revision_id, rows[i].creates_revision);
 		assert_int_equal(s->update != NULL, rows[i].starts_update);
 		assert_int_equal(store_revision(w->store, s->revision_id)->family_id ==
 					 first_revision_id,
-				 rows[i].same_family);
+				 rows[i].stays_in_family);
 		world_free(w);
 	}
 }
@@ -174,9 +174,9 @@ static void each_constraint_key_selects_the_right_field_of_a_node(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(each_limit_of_a_spec_is_enforced),
+		cmocka_unit_test(each_validation_rule_is_enforced),
 		cmocka_unit_test(naming_rules_are_stricter_for_services_than_for_other_objects),
-		cmocka_unit_test(only_some_changes_replace_tasks),
+		cmocka_unit_test(only_some_changes_create_a_revision_or_start_an_update),
 		cmocka_unit_test(each_constraint_key_selects_the_right_field_of_a_node),
 	};
 

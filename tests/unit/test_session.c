@@ -1,8 +1,8 @@
 // links: agent_cluster
 /*
- * A node's session with a manager, and the renewal of the node's certificate. The node opens a
- * stream and sends a hello; it is "attached" once the manager answers. The manager then sends the
- * node its assignments (the tasks to run), with a version number.
+ * Tests a node's session with a manager, and the renewal of the node's certificate. The node opens
+ * a stream and sends a hello; it is "attached" once the manager answers. The manager then sends the
+ * node its assignments (the tasks to run). Each set of assignments has a version number.
  *
  * A fake manager runs in the same process. Sessions are never freed, so each test uses its own
  * event loop.
@@ -25,9 +25,9 @@ struct manager {
 	struct world *world;
 	struct rpc_stream *stream; /* the manager's end of the session */
 	unsigned n_hellos, n_session_ends, n_statuses, n_heartbeats, n_acks, n_certs_issued;
-	unsigned refusals_left; /* how many more certificate requests to refuse */
-	char last_ack[40];      /* "NETWORK_ID: VERSION", followed by the error if any */
-	uint64_t seen_version;  /* the newest assignment version, as reported in the hello */
+	unsigned refusals_left;    /* how many more certificate requests to refuse */
+	char last_ack[40];         /* "NETWORK_ID: VERSION", followed by the error if any */
+	uint64_t version_in_hello; /* the last assignment version that the node received */
 	Pb__TaskState last_state;
 	Pb__NodeRole role; /* the role for which certificates are issued */
 };
@@ -40,7 +40,7 @@ struct node {
 	struct session *session;
 	char dir[64];
 	/* how many times each callback has run */
-	unsigned n_attach_calls, n_assignment_calls, n_removal_calls, n_role_changes;
+	unsigned n_attaches, n_assignment_updates, n_removals, n_role_changes;
 	unsigned n_tasks; /* the number of tasks last assigned */
 	Pb__NodeRole role;
 };
@@ -49,7 +49,7 @@ static const char cluster_id[] = "0000000000xyz";
 
 /* ---- the manager ---- */
 
-static void session_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
+static void manager_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	const Pb__AgentMessage *m = (const Pb__AgentMessage *)msg;
 	Pb__ManagerMessage answer = PB__MANAGER_MESSAGE__INIT;
@@ -57,7 +57,7 @@ static void session_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 
 	if (m->hello != NULL) {
 		manager->n_hellos++;
-		manager->seen_version = m->hello->last_version;
+		manager->version_in_hello = m->hello->last_version;
 		answer.node_id = NODE_ID;
 		assert_true(rpc_stream_send(s, &answer.base));
 	}
@@ -74,7 +74,7 @@ static void session_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 	}
 }
 
-static void session_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void manager_on_session_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct manager *manager = arg;
 
@@ -84,10 +84,10 @@ static void session_on_end(struct rpc_stream *s, const struct sw_error *status, 
 	manager->n_session_ends++;
 }
 
-static void manager_on_session(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void manager_on_new_session(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct rpc_stream_ops ops = {.on_message = session_on_message,
-						  .on_end = session_on_end};
+	static const struct rpc_stream_ops ops = {.on_message = manager_on_message,
+						  .on_end = manager_on_session_end};
 	struct manager *manager = arg;
 
 	(void)m;
@@ -95,7 +95,7 @@ static void manager_on_session(struct rpc_stream *s, const ProtobufCMessage *m, 
 	rpc_stream_set_ops(s, &ops, manager);
 }
 
-static void manager_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
+static void manager_on_cert_request(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	const Pb__IssueRequest *request = (const Pb__IssueRequest *)msg;
 	Pb__IssueReply r = PB__ISSUE_REPLY__INIT;
@@ -123,9 +123,9 @@ static void manager_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, 
 static const struct rpc_method manager_methods[] = {
 	{"/swarm.v1.Dispatch/Session", &pb__agent_message__descriptor,
 	 &pb__manager_message__descriptor, RPC_BIDI, AUTHENTICATED_ROLES, RPC_ANY_MANAGER,
-	 manager_on_session},
+	 manager_on_new_session},
 	{"/swarm.v1.Ca/Issue", &pb__issue_request__descriptor, &pb__issue_reply__descriptor,
-	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, manager_on_issue},
+	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, manager_on_cert_request},
 	{0},
 };
 
@@ -142,7 +142,7 @@ static Pb__NodeDescription *describe_node(void *arg)
 
 static void node_on_attached(void *arg)
 {
-	((struct node *)arg)->n_attach_calls++;
+	((struct node *)arg)->n_attaches++;
 }
 
 static void node_on_assignments(void *arg, const Pb__Assignments *m)
@@ -150,7 +150,7 @@ static void node_on_assignments(void *arg, const Pb__Assignments *m)
 	struct node *node = arg;
 
 	node->n_tasks = (unsigned)m->n_tasks;
-	node->n_assignment_calls++;
+	node->n_assignment_updates++;
 }
 
 static void node_on_role_change(void *arg, Pb__NodeRole role)
@@ -163,7 +163,7 @@ static void node_on_role_change(void *arg, Pb__NodeRole role)
 
 static void node_on_removed(void *arg)
 {
-	((struct node *)arg)->n_removal_calls++;
+	((struct node *)arg)->n_removals++;
 }
 
 static struct node *node_new(struct world *w, const char *ou)
@@ -215,7 +215,7 @@ static struct node *node_new(struct world *w, const char *ou)
 	return node;
 }
 
-/* Stops the node and its manager. The session is never freed, so the loop stays open. */
+/* Stops the node and its manager. The session is never freed, so the event loop is not closed. */
 static int node_stop(struct node *node)
 {
 	struct world *w = node->manager.world;
@@ -239,14 +239,14 @@ static void send_assignments(struct node *node, uint64_t version)
 	Pb__Assignments a = PB__ASSIGNMENTS__INIT;
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 	sw_autofree uint8_t *packed = NULL;
-	unsigned n_calls_before = node->n_assignment_calls;
+	unsigned n_updates_before = node->n_assignment_updates;
 
 	a.version = version;
 	m.assignments_part.len = msg_pack(&a.base, &packed);
 	m.assignments_part.data = packed;
 	m.last_part = true;
 	assert_true(rpc_stream_send(node->manager.stream, &m.base));
-	run_until(node->manager.world, &node->n_assignment_calls, n_calls_before + 1);
+	run_until(node->manager.world, &node->n_assignment_updates, n_updates_before + 1);
 }
 
 static void a_node_forgets_its_assignment_version_when_it_leaves_the_cluster(void **state)
@@ -254,17 +254,17 @@ static void a_node_forgets_its_assignment_version_when_it_leaves_the_cluster(voi
 	struct node *node = node_new(*state, PKI_OU_WORKER);
 
 	session_start(node->session);
-	run_until(*state, &node->n_attach_calls, 1);
+	run_until(*state, &node->n_attaches, 1);
 	send_assignments(node, 7);
 	send_assignments(node, 3);
 	rpc_stream_cancel(node->manager.stream);
-	run_until(*state, &node->n_attach_calls, 2);
-	assert_int_equal(node->manager.seen_version, 7);
+	run_until(*state, &node->n_attaches, 2);
+	assert_int_equal(node->manager.version_in_hello, 7);
 	session_stop(node->session);
 	run_until(*state, &node->manager.n_session_ends, 2);
 	session_start(node->session); /* as if the node had joined another cluster */
-	run_until(*state, &node->n_attach_calls, 3);
-	assert_int_equal(node->manager.seen_version, 0);
+	run_until(*state, &node->n_attaches, 3);
+	assert_int_equal(node->manager.version_in_hello, 0);
 	assert_int_equal(node_stop(node), 0);
 }
 
@@ -277,7 +277,7 @@ static void report_status(struct node *node, Pb__TaskState task_state)
 	session_send_status(node->session, &status);
 }
 
-static void only_the_latest_status_is_sent_after_a_reconnect(void **state)
+static void only_the_latest_queued_status_is_sent_on_connecting(void **state)
 {
 	struct node *node = node_new(*state, PKI_OU_WORKER);
 
@@ -287,7 +287,7 @@ static void only_the_latest_status_is_sent_after_a_reconnect(void **state)
 	run_until(*state, &node->manager.n_statuses, 1);
 	assert_int_equal(node->manager.last_state, PB__TASK_STATE__TASK_RUNNING);
 	rpc_stream_cancel(node->manager.stream);
-	run_until(*state, &node->n_attach_calls, 2); /* the session reconnects by itself */
+	run_until(*state, &node->n_attaches, 2); /* the session reconnects by itself */
 	report_status(node, PB__TASK_STATE__TASK_COMPLETE);
 	run_until(*state, &node->manager.n_statuses, 2);
 	assert_int_equal(node->manager.last_state, PB__TASK_STATE__TASK_COMPLETE);
@@ -312,17 +312,17 @@ static void assignments_can_arrive_in_parts(void **state)
 	a.version = 9;
 	size = msg_pack(&a.base, &packed);
 	session_start(node->session);
-	run_until(*state, &node->n_attach_calls, 1);
+	run_until(*state, &node->n_attaches, 1);
 	for (size_t offset = 0; offset < size; offset++) {
 		m.assignments_part = (ProtobufCBinaryData){1, packed + offset};
 		m.last_part = offset + 1 == size;
 		assert_true(rpc_stream_send(node->manager.stream, &m.base));
 	}
-	run_until(*state, &node->n_assignment_calls, 1);
+	run_until(*state, &node->n_assignment_updates, 1);
 	assert_int_equal(node->n_tasks, 2);
 	rpc_stream_cancel(node->manager.stream);
-	run_until(*state, &node->n_attach_calls, 2);
-	assert_int_equal(node->manager.seen_version, 9);
+	run_until(*state, &node->n_attaches, 2);
+	assert_int_equal(node->manager.version_in_hello, 9);
 	assert_int_equal(node_stop(node), 0);
 }
 
@@ -335,7 +335,7 @@ static void manager_addresses_are_saved(void **state)
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 
 	session_start(node->session);
-	run_until(*state, &node->n_attach_calls, 1);
+	run_until(*state, &node->n_attaches, 1);
 	m.managers = first_list;
 	m.n_managers = 1;
 	assert_true(rpc_stream_send(node->manager.stream, &m.base));
@@ -359,7 +359,7 @@ static void the_session_sends_network_acks_and_the_node_description(void **state
 	assert_null(session_manager_address(node->session));
 	assert_null(session_channel(node->session));
 	session_start(node->session);
-	run_until(*state, &node->n_attach_calls, 1);
+	run_until(*state, &node->n_attaches, 1);
 	assert_string_equal(session_manager_address(node->session),
 			    ((struct world *)*state)->address);
 	assert_non_null(session_channel(node->session));
@@ -384,7 +384,7 @@ static void the_manager_sets_the_heartbeat_interval_and_the_role(void **state)
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 
 	session_start(node->session);
-	run_until(*state, &node->n_attach_calls, 1);
+	run_until(*state, &node->n_attaches, 1);
 	m.heartbeat_ms = 20;
 	assert_true(rpc_stream_send(node->manager.stream, &m.base));
 	run_until(*state, &node->manager.n_heartbeats, 5);
@@ -393,10 +393,10 @@ static void the_manager_sets_the_heartbeat_interval_and_the_role(void **state)
 	assert_true(rpc_stream_send(node->manager.stream, &m.base));
 	run_until(*state, &node->n_role_changes, 1);
 	assert_int_equal(node->role, PB__NODE_ROLE__MANAGER);
-	assert_int_equal(node->n_removal_calls, 0);
+	assert_int_equal(node->n_removals, 0);
 	m.removed = true;
 	assert_true(rpc_stream_send(node->manager.stream, &m.base));
-	run_until(*state, &node->n_removal_calls, 1);
+	run_until(*state, &node->n_removals, 1);
 	assert_int_equal(node->n_role_changes, 1);
 	assert_int_equal(node_stop(node), 0);
 }
@@ -407,15 +407,15 @@ static void a_revoked_certificate_means_that_the_node_was_removed(void **state)
 	struct sw_error err;
 
 	session_start(node->session);
-	run_until(*state, &node->n_attach_calls, 1);
+	run_until(*state, &node->n_attaches, 1);
 	sw_fail(&err, SW_EREVOKED, "removed");
 	rpc_stream_finish(node->manager.stream, &err);
 	node->manager.stream = NULL;
-	run_until(*state, &node->n_removal_calls, 1);
+	run_until(*state, &node->n_removals, 1);
 	assert_int_equal(node_stop(node), 0);
 }
 
-/* ---- certificates ---- */
+/* ---- certificate renewal ---- */
 
 static void node_on_roots_changed(void *arg)
 {
@@ -439,7 +439,7 @@ static void a_certificate_for_a_new_role_is_requested_until_it_is_issued(void **
 
 	renewer = renew_new(&env);
 	session_start(node->session);
-	run_until(*state, &node->n_attach_calls, 1);
+	run_until(*state, &node->n_attaches, 1);
 	renew_start(renewer);
 	node->manager.refusals_left = 2;
 	node->manager.role = PB__NODE_ROLE__WORKER;
@@ -451,13 +451,15 @@ static void a_certificate_for_a_new_role_is_requested_until_it_is_issued(void **
 	assert_int_equal(node_stop(node), 0);
 }
 
+/* ---- time since the node was last attached ---- */
+
 static void a_detached_node_counts_as_recently_attached_only_for_a_while(void **state)
 {
 	struct node *node = node_new(*state, PKI_OU_WORKER);
 
 	assert_false(session_was_attached_within(node->session, UINT64_MAX));
 	session_start(node->session);
-	run_until(*state, &node->n_attach_calls, 1);
+	run_until(*state, &node->n_attaches, 1);
 	assert_true(session_was_attached_within(node->session, 0));
 	assert_int_equal(node_stop(node), 0);
 	assert_true(session_was_attached_within(node->session, UINT64_MAX));
@@ -469,7 +471,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(
 			a_node_forgets_its_assignment_version_when_it_leaves_the_cluster, setup),
-		cmocka_unit_test_setup(only_the_latest_status_is_sent_after_a_reconnect, setup),
+		cmocka_unit_test_setup(only_the_latest_queued_status_is_sent_on_connecting, setup),
 		cmocka_unit_test_setup(assignments_can_arrive_in_parts, setup),
 		cmocka_unit_test_setup(manager_addresses_are_saved, setup),
 		cmocka_unit_test_setup(the_session_sends_network_acks_and_the_node_description,

@@ -1,6 +1,6 @@
 // links: agent_cluster
 /*
- * The timers and flow control of a node's session with a manager, tested with a frozen clock and
+ * Tests the timers and flow control of a node's session with a manager, using a frozen clock and
  * fake RPCs. The node opens a stream and sends a hello; it is "attached" once the manager answers.
  */
 #include "agent/cluster/session.h"
@@ -32,7 +32,7 @@ static struct fixture {
 	bool queue_full;                  /* makes rpc_stream_send refuse messages */
 	unsigned n_connection_attempts, n_cancels, n_hellos, n_heartbeats, n_statuses,
 		last_batch_size;
-	unsigned n_assignment_calls, n_removal_calls, n_cert_rejections, n_address_saves;
+	unsigned n_assignment_updates, n_removals, n_cert_rejections, n_address_saves;
 } fixtures[16], *f = fixtures;
 
 /* ---- fakes ---- */
@@ -108,13 +108,13 @@ static void node_on_attached(void *arg)
 static void node_on_assignments(void *arg, const Pb__Assignments *m)
 {
 	(void)arg;
-	assert_int_equal(m->n_tasks, f->n_assignment_calls++ == 0);
+	assert_int_equal(m->n_tasks, f->n_assignment_updates++ == 0);
 }
 
 static void node_on_removed(void *arg)
 {
 	(void)arg;
-	f->n_removal_calls++;
+	f->n_removals++;
 }
 
 static void node_on_cert_rejected(void *arg)
@@ -152,6 +152,7 @@ static int setup(void **state)
 	(void)state;
 	f++;
 	loop_time_freeze();
+	/* Start the clock at the beginning of a heartbeat interval. */
 	frozen_at_ms += (int64_t)sw_ms_to_next_period(CLUSTER_DEFAULT_HEARTBEAT_MS);
 	uv_loop_init(&f->loop);
 	sw_rand_init(&f->rand, 1);
@@ -244,10 +245,10 @@ static void an_error_on_the_stream_of_a_stopped_session_has_no_effect(void **sta
 		end_stream(codes[i]);
 		assert_false(uv_loop_alive(&f->loop));
 	}
-	assert_int_equal(f->n_removal_calls + f->n_cert_rejections, 0);
+	assert_int_equal(f->n_removals + f->n_cert_rejections, 0);
 }
 
-static void a_restart_waits_for_the_previous_stream_to_end(void **state)
+static void a_restarted_session_waits_for_its_previous_stream_to_end(void **state)
 {
 	(void)state;
 	start_and_attach();
@@ -305,7 +306,7 @@ static void new_assignments_contain_no_leftovers_from_earlier_ones(void **state)
 		receive_from_manager((Pb__ManagerMessage){.assignments_part = {size, packed},
 							  .last_part = true});
 	}
-	assert_int_equal(f->n_assignment_calls, 2);
+	assert_int_equal(f->n_assignment_updates, 2);
 }
 
 static void manager_addresses_are_saved_once_for_each_change(void **state)
@@ -333,7 +334,8 @@ int main(void)
 			a_node_connects_only_once_it_has_credentials_and_a_manager_address, setup),
 		cmocka_unit_test_setup(an_error_on_the_stream_of_a_stopped_session_has_no_effect,
 				       setup),
-		cmocka_unit_test_setup(a_restart_waits_for_the_previous_stream_to_end, setup),
+		cmocka_unit_test_setup(a_restarted_session_waits_for_its_previous_stream_to_end,
+				       setup),
 		cmocka_unit_test_setup(the_stream_is_cancelled_if_the_hello_cannot_be_sent, setup),
 		cmocka_unit_test_setup(statuses_wait_for_room_in_the_queue_and_are_sent_in_batches,
 				       setup),

@@ -1,6 +1,9 @@
 // links: control
 // with: lib/msg_text.c
-/* Updating the cluster's settings: which changes are accepted, and what an update leaves intact. */
+/*
+ * Tests updates to the cluster's settings: which changes are accepted, and what an update leaves
+ * intact.
+ */
 #include "proto/pki/pki.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_world.h"
@@ -20,7 +23,7 @@ static int write_settings(struct world *w, Pb__Cluster *c)
 	return handle_request(w, ctl_build_cluster_update_tx, &request, &reply);
 }
 
-static void set_history_limit(Pb__Cluster *c)
+static void set_unlimited_history(Pb__Cluster *c)
 {
 	c->task_history_limit = -1;
 }
@@ -30,12 +33,12 @@ static void set_heartbeat(Pb__Cluster *c)
 	c->heartbeat_ms = 5000;
 }
 
-static void set_one_hour_cert_expiry(Pb__Cluster *c)
+static void set_one_hour_cert_lifetime(Pb__Cluster *c)
 {
 	c->node_cert_ms = 3600 * 1000;
 }
 
-static void set_placement(Pb__Cluster *c)
+static void set_binpack_placement(Pb__Cluster *c)
 {
 	c->placement = PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK;
 }
@@ -60,12 +63,12 @@ static void set_too_long_heartbeat(Pb__Cluster *c)
 	c->heartbeat_ms = 300001;
 }
 
-static void set_too_short_cert_expiry(Pb__Cluster *c)
+static void set_too_short_cert_lifetime(Pb__Cluster *c)
 {
 	c->node_cert_ms = 3600 * 1000 - 1;
 }
 
-static void set_too_long_cert_expiry(Pb__Cluster *c)
+static void set_too_long_cert_lifetime(Pb__Cluster *c)
 {
 	c->node_cert_ms = UINT64_MAX;
 }
@@ -123,8 +126,8 @@ static void set_stale_version(Pb__Cluster *c)
 
 static void each_setting_can_be_changed(void **state)
 {
-	void (*const changes[])(Pb__Cluster *) = {set_history_limit, set_heartbeat,
-						  set_one_hour_cert_expiry, set_placement,
+	void (*const changes[])(Pb__Cluster *) = {set_unlimited_history, set_heartbeat,
+						  set_one_hour_cert_lifetime, set_binpack_placement,
 						  add_pool};
 
 	(void)state;
@@ -175,14 +178,14 @@ static void old_invalid_pools_do_not_block_other_changes(void **state)
 	commit(w, tx);
 	store_tx_free(tx);
 	c = read_settings(w);
-	set_placement(c);
+	set_binpack_placement(c);
 	assert_int_equal(write_settings(w, c), 0);
 	msg_free(&c->base);
 	world_free(w);
 }
 
 /* Shortening the lifetime of new certificates does not affect an existing 90-day certificate. */
-static void a_removed_node_is_refused_for_as_long_as_its_certificate_lasts(void **state)
+static void the_revocation_of_a_removed_node_lasts_as_long_as_its_certificate(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
@@ -201,7 +204,7 @@ static void a_removed_node_is_refused_for_as_long_as_its_certificate_lasts(void 
 	commit(w, tx);
 	store_tx_free(tx);
 	c = read_settings(w);
-	set_one_hour_cert_expiry(c);
+	set_one_hour_cert_lifetime(c);
 	assert_int_equal(write_settings(w, c), 0);
 	msg_free(&c->base);
 	request.ref = (char *)sw_id(99).s;
@@ -228,7 +231,7 @@ static void the_ca_key_cannot_be_changed(void **state)
 	store_tx_free(tx);
 	c = read_settings(w);
 	assert_int_equal(c->ca_key.len, 0);
-	set_placement(c);
+	set_binpack_placement(c);
 	assert_int_equal(write_settings(w, c), 0);
 	assert_int_equal(store_cluster(w->store)->ca_key.len, 3);
 	msg_free(&c->base);
@@ -251,8 +254,8 @@ static void an_update_with_an_invalid_setting_changes_nothing(void **state)
 		{set_invalid_history_limit, SW_EINVAL, "history"},
 		{set_too_short_heartbeat, SW_EINVAL, "heartbeat 499 ms"},
 		{set_too_long_heartbeat, SW_EINVAL, "heartbeat"},
-		{set_too_short_cert_expiry, SW_EINVAL, "expiry 3599999 ms: expected 1h"},
-		{set_too_long_cert_expiry, SW_EINVAL, "expected 1h to"},
+		{set_too_short_cert_lifetime, SW_EINVAL, "expiry 3599999 ms: expected 1h"},
+		{set_too_long_cert_lifetime, SW_EINVAL, "expected 1h to"},
 		{set_invalid_placement, SW_EINVAL, "strategy 2"},
 		{remove_all_pools, SW_EINVAL, "address pools (0)"},
 		{add_too_many_pools, SW_EINVAL, "address pools (65)"},
@@ -270,7 +273,7 @@ static void an_update_with_an_invalid_setting_changes_nothing(void **state)
 		Pb__Cluster *c = read_settings(w);
 		uint64_t old_version = store_cluster(w->store)->version;
 
-		set_placement(c);
+		set_binpack_placement(c);
 		rows[i].change(c);
 		assert_int_equal(write_settings(w, c), rows[i].expected_rc);
 		if (strstr(w->err.msg, rows[i].message) == NULL)
@@ -289,7 +292,7 @@ static int edit_settings(struct world *w, const char *text)
 	return write_settings(w, c);
 }
 
-static void unrelated_changes_preserve_the_unlock_key_and_the_progress_of_webhooks(void **state)
+static void unrelated_changes_preserve_the_unlock_key_and_webhook_delivery_progress(void **state)
 {
 	struct world *w = world_new();
 
@@ -300,7 +303,8 @@ static void unrelated_changes_preserve_the_unlock_key_and_the_progress_of_webhoo
 	assert_string_not_equal(original->unlock_key, "");
 	assert_int_not_equal(original->webhooks[0]->delivered_index, 0);
 	/*
-	 * `level` is the version of the stored state; `level_held` stops it rising automatically.
+	 * `level` is the version of the data format. `level_held` prevents it from being raised
+	 * automatically.
 	 */
 	assert_int_equal(edit_settings(w, "level_held: true"), 0);
 	assert_true(store_cluster(w->store)->level_held);
@@ -353,11 +357,11 @@ int main(void)
 		cmocka_unit_test(each_setting_can_be_changed),
 		cmocka_unit_test(writing_unchanged_settings_keeps_the_version),
 		cmocka_unit_test(old_invalid_pools_do_not_block_other_changes),
-		cmocka_unit_test(a_removed_node_is_refused_for_as_long_as_its_certificate_lasts),
+		cmocka_unit_test(the_revocation_of_a_removed_node_lasts_as_long_as_its_certificate),
 		cmocka_unit_test(the_ca_key_cannot_be_changed),
 		cmocka_unit_test(an_update_with_an_invalid_setting_changes_nothing),
 		cmocka_unit_test(
-			unrelated_changes_preserve_the_unlock_key_and_the_progress_of_webhooks),
+			unrelated_changes_preserve_the_unlock_key_and_webhook_delivery_progress),
 		cmocka_unit_test(a_rotation_creates_a_new_ca_that_is_cross_signed_by_the_old_one),
 	};
 
