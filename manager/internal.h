@@ -21,16 +21,16 @@
 #include "proto/local.pb-c.h"
 #include "proto/pki/pki.h"
 
-enum { MAX_MEMBERS = 16, ADDRESS_BYTES_MAX = 128 };
+enum { MAX_MEMBERS = 16, MAX_ADDRESS_BYTES = 128 };
 
 /** The connections to another member. */
 struct link {
 	struct manager *manager;
 	uint64_t raft_id;
-	char address[ADDRESS_BYTES_MAX];
+	char address[MAX_ADDRESS_BYTES];
 	/* the last index in our Raft log when the member announced its address, or 0 */
 	uint64_t index_at_announcement;
-	char configured_address[ADDRESS_BYTES_MAX]; /* from the latest Raft configuration */
+	char configured_address[MAX_ADDRESS_BYTES]; /* from the latest Raft configuration */
 	struct rpc_channel *channel;                /* for Raft frames and agents' reports */
 	/* for forwarded calls; a separate channel, so that they can't starve Raft traffic */
 	struct rpc_channel *call_channel;

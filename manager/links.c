@@ -171,9 +171,9 @@ static void link_move(struct link *l, const char *address)
 }
 
 /*
- * Adopts the configured address only if it has changed. A new configuration that concerns someone
- * else still lists the old address of `member`, and must not override an address that `member` has
- * announced in the meantime.
+ * Adopts the configured address only if it has changed. A configuration in which only other members
+ * have changed still lists this member's old address. The old address must not override one that
+ * the member has announced in the meantime.
  */
 static void apply_configured_address(struct manager *m, const struct cons_member *member,
 				     uint64_t conf_index)
@@ -243,13 +243,13 @@ struct inbound {
 	struct manager *manager;
 	struct rpc_stream *stream;
 	uint64_t node_id, raft_id;
-	char address[ADDRESS_BYTES_MAX];
+	char address[MAX_ADDRESS_BYTES];
 };
 
 /*
  * Whether the Raft ID may belong to this node. A follower's state may date from before the node
  * joined, so a follower accepts any ID that is not in use by another node. The leader's state is
- * current, so it also refuses an ID that differs from the one in the node's row.
+ * current, so the leader also refuses an ID that differs from the one stored for the node.
  */
 static bool is_raft_id_of_node(const struct manager *m, uint64_t node_id, uint64_t raft_id)
 {
@@ -280,7 +280,7 @@ bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
 {
 	if (raft_id == m->raft_id)
 		return node_id == m->node_id;
-	if (raft_id == 0 || sw_is_empty(address) || strlen(address) >= ADDRESS_BYTES_MAX ||
+	if (raft_id == 0 || sw_is_empty(address) || strlen(address) >= MAX_ADDRESS_BYTES ||
 	    !is_raft_id_of_node(m, node_id, raft_id))
 		return false;
 	apply_announced_address(m, raft_id, address);
@@ -288,9 +288,9 @@ bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
 }
 
 /*
- * Ends the stream and returns true if the caller is not a manager. A manager that was demoted while
- * it was cut off keeps asking for votes until it receives SW_EREVOKED, which means "you are no
- * longer a member". Only the leader sends that code, because a follower's state may predate the
+ * If the caller is not a manager, ends the stream and returns true. A manager that was demoted
+ * while it was cut off keeps asking for votes until it receives SW_EREVOKED, which means "you are
+ * no longer a member". Only the leader sends that code, because a follower's state may predate the
  * caller's promotion.
  */
 static bool refuse_former_member(const struct manager *m, struct rpc_stream *s)

@@ -20,7 +20,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { MAX_PEM_BYTES = 64 * 1024, MAX_APPLY_ERRORS = 4096, CLOSE_GRACE_MS = 1000 };
+enum { MAX_PEM_BYTES = 64 * 1024, MAX_APPLY_ERRORS = 4096, SERVER_CLOSE_GRACE_MS = 1000 };
 /* After this long without a leader, agents have backed off and are slow to reconnect. */
 enum { LONG_LEADERLESS_MS = 5000 };
 
@@ -85,7 +85,7 @@ static void proposal_finish(struct proposal *p, int rc, struct sw_error *err)
 	free(p);
 }
 
-static void proposal_on_committed(void *arg, int status, uint64_t index)
+static void proposal_on_result(void *arg, int status, uint64_t index)
 {
 	struct proposal *p = arg;
 	struct sw_error err = {0}, *failure;
@@ -128,7 +128,7 @@ void manager_propose(void *arg, const struct store_tx *tx,
 	if (p->size > CONS_MAX_ENTRY_BYTES)
 		manager_defer(m, proposal_on_too_big, p, SW_ETOOBIG);
 	else
-		cons_propose(m->cons, bytes, p->size, proposal_on_committed, p);
+		cons_propose(m->cons, bytes, p->size, proposal_on_result, p);
 }
 
 int64_t manager_wall_ms(void *arg)
@@ -173,10 +173,10 @@ static void run_pass(struct manager *m)
 	struct store_tx *tx = leader_compute_pass(m->leader, sw_wall_ms(), sw_mono_ms());
 
 	hosts_probe_late_nodes(m);
-	if (leader_violation(m->leader) != NULL)
+	if (leader_last_violation(m->leader) != NULL)
 		sw_err("leader's pass discarded: it would violate a state rule",
-		       SW_STR("rule", leader_violation(m->leader)->rule),
-		       SW_ID("object", leader_violation(m->leader)->id));
+		       SW_STR("rule", leader_last_violation(m->leader)->rule),
+		       SW_ID("object", leader_last_violation(m->leader)->id));
 	if (tx == NULL) {
 		schedule_pass_if_needed(m);
 		manager_arm_pass_timer(m);
@@ -281,7 +281,7 @@ static void fsm_apply(void *arg, uint64_t index, const uint8_t *data, size_t n)
 		manager_fatal(m, &err);
 	if (rc == 0 || !cons_is_leader(m->cons))
 		return;
-	/* Keeps the error for proposal_on_committed. If the map is full, drops the oldest error. */
+	/* Keeps the error for proposal_on_result. If the map is full, drops the oldest error. */
 	if (omap_count(&m->apply_errors) >= MAX_APPLY_ERRORS) {
 		struct omap_iter it = omap_begin(&m->apply_errors);
 
@@ -390,7 +390,7 @@ static void fsm_on_fatal(void *arg, const struct sw_error *reason)
 	struct manager *m = arg;
 
 	if (reason->code == SW_EREVOKED)
-		raft_id_retire(m->options.state_dir);
+		raft_id_retire(m->options.state_dir); /* the group has removed this manager */
 	manager_fatal(m, reason);
 }
 
@@ -651,9 +651,9 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 }
 
 /*
- * The last step of closing. The functions below appear in reverse order of execution. manager_close
- * closes the RPC server first, followed by the agents' sessions (dispatch), the operators' API
- * (control), and finally Raft (cons).
+ * The remaining functions shut the manager down, and appear in reverse order of execution.
+ * manager_close closes the RPC server first, followed by the agents' sessions (dispatch), the
+ * operators' API (control), and finally Raft (cons).
  */
 static void manager_on_all_closed(struct sw_closer *c)
 {
@@ -727,5 +727,5 @@ void manager_close(struct manager *m, void (*cb)(void *), void *arg)
 	control_end_overview_streams(m->control);
 	hosts_close(m);
 	webhooks_close(m->webhooks);
-	rpc_server_close(m->server, CLOSE_GRACE_MS, server_on_closed, m);
+	rpc_server_close(m->server, SERVER_CLOSE_GRACE_MS, server_on_closed, m);
 }

@@ -1,13 +1,14 @@
 /*
  * Maintains the members of the Raft group and their addresses. Every manager asks to join when it
  * starts. A new manager becomes a member. For an existing member, the leader records the current
- * address and the highest cluster level (the release number in proto/level.h) that the member
- * supports. The request may go to any manager, which records the caller's address and forwards the
- * call to the leader, if there is one. A node that should no longer be a manager leaves the group.
+ * address and the highest cluster level (version of the data format; see proto/level.h) that the
+ * member supports. The request may go to any manager, which records the caller's address and
+ * forwards the call to the leader, if there is one. A node that should no longer be a manager is
+ * removed from the group.
  *
- * The nodes' rows in the store are the desired state: a member whose Raft ID is in no row is an
- * orphan, and is removed. A manager that has lost its state therefore joins with a new Raft ID, and
- * the member with its old ID is removed.
+ * Each node has a row (a record) in the store, and these rows are the desired state. A member whose
+ * Raft ID appears in no row is an orphan, and is removed. A manager that has lost its state
+ * therefore joins with a new Raft ID, and the member with its old ID is removed.
  */
 #include "manager/internal.h"
 
@@ -40,7 +41,7 @@ struct join {
 	uint64_t node_id, raft_id;
 	bool has_moved; /* the caller is already a member, but has a new address */
 	uint32_t level; /* the highest cluster level that the caller supports */
-	char address[ADDRESS_BYTES_MAX];
+	char address[MAX_ADDRESS_BYTES];
 };
 
 static void join_finish(struct join *j, const struct sw_error *err)
@@ -142,7 +143,7 @@ static int check_join(const struct manager *m, const Pb__Node *n, const Pb__Raft
 {
 	if (n == NULL || n->spec->role != PB__NODE_ROLE__MANAGER)
 		return sw_fail(err, SW_EDENIED, "this node has not been promoted to manager");
-	if (req->raft_id == 0 || strlen(req->address) >= ADDRESS_BYTES_MAX ||
+	if (req->raft_id == 0 || strlen(req->address) >= MAX_ADDRESS_BYTES ||
 	    strchr(req->address, ':') == NULL)
 		return sw_fail(err, SW_EINVAL, "a Raft ID and a host:port address are required");
 	if (n->raft_id != req->raft_id && membership_node_id(m, req->raft_id) != 0)
@@ -198,8 +199,8 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	j->raft_id = req->raft_id;
 	j->level = req->level;
 	snprintf(j->address, sizeof j->address, "%s", req->address);
-	restart_turns_finish(&m->restart_turns,
-			     node_id); /* the caller is up, so another manager may restart */
+	/* The caller is up, so another manager may now restart. */
+	restart_turns_finish(&m->restart_turns, node_id);
 	/* A member whose Raft ID is not in its node's row must join like a new one. */
 	member.voter &= n->raft_id == req->raft_id;
 	if (member.voter && sw_streq(member.address, req->address) &&
@@ -259,6 +260,7 @@ static void join_on_reply(const ProtobufCMessage *reply, const struct sw_error *
 		return;
 	drop_join_channel(m);
 	if (reply != NULL) {
+		/* If we rejoined with a new Raft ID, the old ID's log is no longer needed. */
 		raft_id_delete_retired_log(m->options.state_dir);
 		sw_info("joined the Raft group");
 		return;

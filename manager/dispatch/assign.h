@@ -39,8 +39,8 @@ void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint6
  * have been released.
  *
  * An agent that does not know this index (because the agent has just started) passes
- * ASSIGN_INDEX_UNKNOWN. Such an agent is sent nothing until assign_set_leader_index has supplied the
- * leader's index.
+ * ASSIGN_INDEX_UNKNOWN. Such an agent is sent nothing until assign_set_leader_index has supplied
+ * the leader's index.
  */
 void assign_attach(struct assign *a, uint64_t node_id, uint64_t seen_index);
 /**

@@ -1,7 +1,7 @@
 /*
- * Runs a session (a two-way stream) for each agent that is attached to this manager. A session sends
- * the agent its assignments, such as the tasks to run. It collects the agent's heartbeats and task
- * statuses, which are forwarded to the leader in reports.
+ * Runs a session (a two-way stream) for each agent that is attached to this manager. A session
+ * sends the agent its assignments, such as the tasks to run. It collects the agent's heartbeats and
+ * task statuses, which are forwarded to the leader in reports.
  */
 #include "manager/dispatch/dispatch.h"
 

@@ -22,7 +22,7 @@
 
 /*
  * The leader works in passes, each of which produces one transaction. A pass changes at most this
- * many rows (stored objects). They fill about a quarter of the largest Raft entry, so the
+ * many rows (stored objects). That many rows fill about a quarter of the largest Raft entry, so the
  * transaction is quick to write and read.
  */
 enum { MAX_ROWS = 2000 };
@@ -30,13 +30,13 @@ enum { MAX_ROWS = 2000 };
  * Reports of container restarts within a running task are batched, so that even many
  * crash-looping tasks cause only a few Raft entries per second.
  */
-enum { BATCH_MS = 250 };
+enum { MAX_BATCH_DELAY_MS = 250 };
 /*
- * A pass reads all tasks of a changed service, so the reports of a large service are batched while
- * the service starts. The delay grows in proportion to the number of replicas.
+ * Whenever a service changes, a pass reads all of its tasks. That is costly for a large service, so
+ * its reports are batched while it starts. The delay grows in proportion to the number of replicas.
  */
 enum { LARGE_SERVICE_REPLICAS = 200, REPLICAS_PER_MS_OF_DELAY = 10 };
-/* A pass that follows a failed one would most likely fail too, so there is a pause first. */
+/* After a pass fails, the leader pauses, because an immediate retry would most likely fail too. */
 enum { FIRST_RETRY_MS = 50, MAX_RETRY_MS = 5000 };
 
 struct leader {
@@ -225,17 +225,17 @@ static uint64_t batch_delay_ms(const struct leader *l, const Pb__Task *t, const 
 	uint64_t ms;
 
 	if (s->state == t->state && s->state == PB__TASK_STATE__TASK_RUNNING)
-		return BATCH_MS;
+		return MAX_BATCH_DELAY_MS;
 	if (s->state > PB__TASK_STATE__TASK_RUNNING || service == NULL ||
 	    service->spec->replicas < LARGE_SERVICE_REPLICAS || service_is_updating(service))
 		return 0;
 	ms = service->spec->replicas / REPLICAS_PER_MS_OF_DELAY;
-	return ms < BATCH_MS ? ms : BATCH_MS;
+	return ms < MAX_BATCH_DELAY_MS ? ms : MAX_BATCH_DELAY_MS;
 }
 
 /*
- * A node may report only on its own tasks. Otherwise it could displace the report of the task's
- * real node, because only the latest report for each task is kept.
+ * A node may report only on its own tasks. Only the latest report for each task is kept, so a
+ * report from any other node could displace the genuine one.
  */
 void leader_record_status(struct leader *l, uint64_t node_id, const Pb__TaskStatus *s)
 {
@@ -316,11 +316,13 @@ static void mark_address_conflict(struct store_tx *tx, const Pb__Node *n, uint64
 		set_node_state(tx, n->id, PB__NODE_STATE__NODE_DOWN, reason);
 }
 
-static void update_ready_node_message(struct store_tx *tx, const Pb__Node *n, bool host_is_refusing)
+static void update_ready_node_message(struct store_tx *tx, const Pb__Node *n,
+				      bool is_agent_port_closed)
 {
 	const char *reason =
-		host_is_refusing ? "its agent is not running, but its containers may still be up"
-				 : "";
+		is_agent_port_closed
+			? "its agent is not running, but its containers may still be up"
+			: "";
 
 	if (!sw_streq(n->message, reason))
 		msg_set_str(&((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, n->id))->message,
@@ -408,7 +410,7 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 	return tx;
 }
 
-const struct leader_violation *leader_violation(const struct leader *l)
+const struct leader_violation *leader_last_violation(const struct leader *l)
 {
 	return l->violation.rule != NULL ? &l->violation : NULL;
 }

@@ -3,12 +3,12 @@
  * transaction.
  *
  * A pass applies the agents' reports, marks unresponsive nodes as down, and then calls the
- * orchestrators, the allocator and the scheduler, in that order. They share one transaction, so the
- * tasks of a new service are created, given addresses and placed by a single Raft entry. The pass
- * also allows a task to stop (releases it) once no node sends traffic to it. Only one pass is in
- * flight at a time, so each sees the outcome of the previous one. Other writers continue meanwhile,
- * and a pass that conflicts with them is simply computed again. This module does no I/O: it is
- * given the current time and returns a transaction.
+ * orchestrators, the allocator and the scheduler, in that order. These steps share one transaction,
+ * so a single Raft entry creates a new service's tasks, gives them addresses and places them on
+ * nodes. The pass also allows a task to stop (releases it) once no node sends traffic to it. Only
+ * one pass is in flight at a time, so each sees the outcome of the previous one. Other writers
+ * continue meanwhile, and a pass that conflicts with them is simply computed again. This module
+ * does no I/O: it is given the current time and returns a transaction.
  *
  * Every manager keeps the derived state (free resources, addresses, draining tasks) up to date, so
  * that a new leader need not scan a million tasks before its first pass.
@@ -73,10 +73,10 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
  */
 struct leader_violation {
 	const char *rule;
-	uint64_t id; /* of the offending object */
+	uint64_t id; /* the ID of the offending object */
 };
 /** Returns the last pass's violation, or NULL if the pass broke no rule. */
-const struct leader_violation *leader_violation(const struct leader *l);
+const struct leader_violation *leader_last_violation(const struct leader *l);
 /**
  * Ends the pass that is in flight. `rc` is the result of its proposal. The caller frees the pass's
  * transaction.

@@ -11,7 +11,7 @@
 struct contact {
 	/* when the node was last heard from, in listening time */
 	uint64_t last_heard_ms;
-	/* when its host last refused a connection, in listening time; a heartbeat resets it to 0 */
+	/* when its host last refused a connection, in listening time; 0 after a heartbeat */
 	uint64_t refused_at_ms;
 	/*
 	 * Whether this leader has heard from the node. If not, last_heard_ms is the time at which
@@ -28,7 +28,7 @@ struct liveness {
 	/* until this listening time, nodes count as alive even if they have not been heard from */
 	uint64_t reconnect_deadline_ms;
 	uint64_t listening_ms; /* the listening time as of `mono_ms` */
-	/* when the latest node to reconnect reached this leader, in listening time */
+	/* the listening time of the most recent reconnection by any node */
 	uint64_t last_reconnect_ms;
 };
 
@@ -169,7 +169,7 @@ static uint64_t grace_ms(const struct liveness *l)
  */
 static uint64_t refusal_deadline(const struct liveness *l, const struct contact *c)
 {
-	uint64_t restart_deadline = c->last_heard_ms + LIVENESS_RESTART_MS;
+	uint64_t restart_deadline = c->last_heard_ms + LIVENESS_AGENT_RESTART_MS;
 	uint64_t grace_end = c->refused_at_ms + grace_ms(l);
 
 	return c->refused_at_ms == 0          ? 0
@@ -178,9 +178,9 @@ static uint64_t refusal_deadline(const struct liveness *l, const struct contact 
 }
 
 /*
- * The deadline of the node's next heartbeat, in listening time. A node that this leader has not
- * heard from yet gets up to LIVENESS_NEW_LEADER_WAIT_MS as long as other nodes are still
- * reconnecting.
+ * The deadline of the node's next heartbeat, in listening time. If this leader has not heard from
+ * the node yet, the deadline is extended while other nodes are still reconnecting, to at most
+ * LIVENESS_NEW_LEADER_WAIT_MS after the election.
  */
 static uint64_t heartbeat_deadline(const struct liveness *l, const struct contact *c)
 {

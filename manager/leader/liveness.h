@@ -8,7 +8,7 @@
  *
  * If a host refuses connections to its agent's port, the host is up and its containers are still
  * running; only the agent is gone, because it is being upgraded or was killed. The agent gets
- * LIVENESS_RESTART_MS to restart, as long as the host keeps refusing connections.
+ * LIVENESS_AGENT_RESTART_MS to restart, as long as the host keeps refusing connections.
  *
  * This module does no I/O.
  */
@@ -20,11 +20,11 @@ struct liveness;
 
 enum {
 	LIVENESS_GRACE_HEARTBEATS = 4, /* heartbeats that a node may miss */
-	LIVENESS_MAX_GAP_MS =
-		500, /* a longer gap between liveness_set_time calls counts as a pause */
+	/* a longer gap between liveness_set_time calls counts as a pause */
+	LIVENESS_MAX_GAP_MS = 500,
 	/* how long a new leader waits for nodes while others are still reconnecting */
 	LIVENESS_NEW_LEADER_WAIT_MS = 60000,
-	LIVENESS_RESTART_MS = 60000, /* enough for a package upgrade or a slow start */
+	LIVENESS_AGENT_RESTART_MS = 60000, /* enough for a package upgrade or a slow start */
 	/* how long agents may need to reconnect: they back off, and may try dead managers first */
 	LIVENESS_RECONNECT_MS = 30000,
 };

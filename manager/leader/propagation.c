@@ -12,7 +12,7 @@ enum wait_kind { WAIT_NONE, WAIT_REACHABLE, WAIT_RELEASE };
 
 struct task_wait {
 	enum wait_kind kind;
-	uint64_t index;    /* the log entry that marked the task as running or draining */
+	uint64_t index;    /* the log entry that marked the task as running, or asked it to stop */
 	uint64_t since_ms; /* monotonic start of the wait; 0 until the first check */
 };
 
@@ -154,7 +154,7 @@ bool propagation_record_applied(struct propagation *prop, uint64_t node_id, uint
 	return omap_count(&prop->waits) > 0;
 }
 
-/* ---- deciding ---- */
+/* ---- ending the waits ---- */
 
 /* A node that is removed or not ready counts as having applied everything. */
 static bool has_applied(const struct propagation *prop, const struct store_tx *tx, uint64_t node_id,
@@ -212,8 +212,8 @@ static bool publishes_ingress_port(const struct store_tx *tx, const Pb__Task *t)
 }
 
 /*
- * There is no need to wait for a task without an address, or for a stopping task that never ran or
- * whose node is down: nothing can connect to such a task.
+ * A task need not wait if nothing can connect to it. That is true of a task without an address, and
+ * of a stopping task that never ran or whose node is down.
  */
 static bool can_skip_wait(const struct store_tx *tx, const Pb__Task *t)
 {
@@ -248,8 +248,8 @@ static void end_wait(struct store_tx *tx, const Pb__Task *t)
 }
 
 /*
- * Ends the waits that can be skipped for tasks edited in `tx`. Ending them later would take another
- * Raft entry.
+ * For each task that `tx` edits, ends the wait at once if it can be skipped. Ending it later would
+ * take another Raft entry.
  */
 static void end_skippable_waits(struct store_tx *tx)
 {

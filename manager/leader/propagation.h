@@ -2,13 +2,14 @@
  * Makes a task wait until the nodes have applied their network views, which list each network's
  * endpoints. Each task waits twice: before it counts as reachable, and before it may be stopped.
  *
- * In the views, a task's endpoint is ready as of the log entry that marks the task as running, and
- * is draining as of the entry that asks the task to stop. Each node reports the index up to which
- * its kernel has applied its views (NodeReport.applied_index). The wait ends once all ready nodes
- * that use one of the task's networks have reached the task's log entry. If the task publishes an
- * ingress port, every ready node must reach that entry. A starting task is then marked as
- * reachable. A stopping task is released (Task.may_stop), and only then is its agent told to stop
- * it. Nodes that are down don't count, and nothing waits longer than PROPAGATION_TIMEOUT_MS.
+ * In the views, a task's endpoint starts accepting connections at the log entry that marks the task
+ * as running, and starts draining at the entry that asks the task to stop. Each node reports the
+ * index up to which its kernel has applied its views (NodeReport.applied_index). The wait ends once
+ * all ready nodes that use one of the task's networks have reached the task's log entry. If the
+ * task publishes an ingress port, every ready node must reach that entry. A starting task is then
+ * marked as reachable. A stopping task is released (Task.may_stop), and only then is its agent told
+ * to stop it. Nodes that are down don't count, and nothing waits longer than
+ * PROPAGATION_TIMEOUT_MS.
  *
  * The waits are derived from the store, so a new leader takes them over; only their timeouts start
  * again. This module does no I/O.
@@ -22,28 +23,29 @@ struct propagation;
 enum { PROPAGATION_TIMEOUT_MS = 10000 };
 
 struct propagation *propagation_new(const struct store *s);
-void propagation_free(struct propagation *d);
+void propagation_free(struct propagation *prop);
 
 /** Call this for every committed change, on every manager. */
-void propagation_on_change(struct propagation *d, const struct store_change *c, uint64_t index);
+void propagation_on_change(struct propagation *prop, const struct store_change *c, uint64_t index);
 /** Rebuilds the waits from the store. */
-void propagation_reset(struct propagation *d);
+void propagation_reset(struct propagation *prop);
 /**
  * Forgets what the nodes have applied, and restarts all timeouts. Call this when this manager
  * becomes the leader.
  */
-void propagation_on_elected(struct propagation *d);
+void propagation_on_elected(struct propagation *prop);
 
 /**
  * Records that the node has applied all its views up to `index`. Returns true if a task may be
- * waiting for that.
+ * waiting for this progress.
  */
-bool propagation_record_applied(struct propagation *d, uint64_t node_id, uint64_t index);
+bool propagation_record_applied(struct propagation *prop, uint64_t node_id, uint64_t index);
 
 /**
  * Marks the tasks whose wait is over as reachable or released, including tasks that `tx` has
  * already modified. Stops when `tx` contains `max_rows` rows (changed objects).
  */
-void propagation_run(struct propagation *d, struct store_tx *tx, uint64_t mono_ms, size_t max_rows);
+void propagation_run(struct propagation *prop, struct store_tx *tx, uint64_t mono_ms,
+		     size_t max_rows);
 /** Returns the milliseconds until the next wait times out, or UINT64_MAX if nothing is waiting. */
-uint64_t propagation_ms_until_due(const struct propagation *d, uint64_t mono_ms);
+uint64_t propagation_ms_until_due(const struct propagation *prop, uint64_t mono_ms);

@@ -1,8 +1,8 @@
 /**
  * Holds the agents' reports that are not in the store yet: the latest status of each task, and the
- * latest description of each node. The leader writes them in its next pass (one transaction of
- * decisions). A report is kept until that pass is committed, because nobody will send the report to
- * this leader again.
+ * latest description of each node. The leader writes them in its next pass (a round of decisions
+ * that produces one transaction). A report is kept until that pass is committed, because nobody
+ * will send the report to this leader again.
  */
 #pragma once
 

@@ -9,8 +9,8 @@ void restart_turns_on_elected(struct restart_turns *t, uint64_t mono_ms)
 
 /*
  * A manager may restart if all the other managers are caught up, or if enough of them are caught up
- * to form a majority on their own. If not, it stays on the old release, because the cluster would
- * lose its quorum if the new release failed to start.
+ * to form a majority on their own. Otherwise the manager stays on the old release, because the
+ * cluster would lose its quorum if the new release failed to start.
  */
 static bool is_safe_to_restart(const struct turn_request *r)
 {

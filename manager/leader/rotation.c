@@ -2,7 +2,8 @@
 
 #include "base/mem.h"
 
-static bool any_ready_node_uses_old_ca(const struct store *s, const Pb__Cluster *c)
+/* Each certificate authority (CA) has a `ca_number`, which increases with every rotation. */
+static bool any_ready_node_uses_former_ca(const struct store *s, const Pb__Cluster *c)
 {
 	struct store_iter it = {0};
 
@@ -21,7 +22,7 @@ void rotation_finish_if_ready(const struct store *s, struct store_tx *tx)
 	const Pb__Cluster *c = store_cluster(s);
 	Pb__Cluster *edited;
 
-	if (c == NULL || c->former_ca.len == 0 || any_ready_node_uses_old_ca(s, c))
+	if (c == NULL || c->former_ca.len == 0 || any_ready_node_uses_former_ca(s, c))
 		return;
 	edited = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, c->id);
 	free(edited->former_ca.data);

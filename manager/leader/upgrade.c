@@ -3,7 +3,7 @@
 #include "proto/level.h"
 
 /*
- * Returns the next node that has reported its level (the newest version of the stored state that it
+ * Returns the next node that has reported its level (the newest version of the data format that it
  * supports). A new node that has not reported yet can be skipped, because its level was checked
  * when it joined.
  */

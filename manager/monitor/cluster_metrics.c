@@ -87,8 +87,8 @@ static void write_tasks(const struct store *s, struct sw_buf *out)
 
 /*
  * Returns the next service to report on. Skips services that are being removed. Also skips one-off
- * services (those that `run` creates), because each of their random names would leave a time series
- * behind.
+ * services (created by `swarmctl run`), because each of their random names would leave a time
+ * series behind.
  */
 static const Pb__Service *next_service(const struct store *s, struct store_iter *it)
 {
@@ -145,8 +145,8 @@ static void write_paused_updates(const struct store *s, struct sw_buf *out)
 }
 
 /*
- * Zeros are written too, because Prometheus does not count the first sample of a series as an
- * increase.
+ * Zeros are written too. Prometheus does not count the first sample of a series as an increase, so
+ * it would otherwise miss a service's first failure.
  */
 static void write_failures(const struct cluster_metrics *c, const struct store *s,
 			   struct sw_buf *out)

@@ -7,7 +7,7 @@
 
 enum { LAST_LINE_BYTES = 32 }; /* room for "and 123 more" */
 
-/* Each entry of hook->only is KIND or KIND.ACTION. An empty list matches all events. */
+/* Each entry of hook->events is KIND or KIND.ACTION. An empty list matches all events. */
 static bool matches_filter(const Pb__Webhook *hook, const Pb__Event *e)
 {
 	for (size_t i = 0; i < hook->n_events; i++) {
@@ -51,13 +51,13 @@ static bool add_line_if_it_fits(struct sw_buf *text, const Pb__Event *e)
 	sw_autofree char *line = sw_asprintf("%s %s %s%s%s\n", e->kind, e->action, e->name,
 					     sw_is_empty(e->message) ? "" : ": ", e->message);
 
-	return text->len + strlen(line) <= PAYLOAD_MAX_TEXT - LAST_LINE_BYTES &&
+	return text->len + strlen(line) <= PAYLOAD_MAX_TEXT_BYTES - LAST_LINE_BYTES &&
 	       sw_buf_adds(text, line);
 }
 
 char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret_index)
 {
-	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(PAYLOAD_MAX_TEXT);
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(PAYLOAD_MAX_TEXT_BYTES);
 	sw_autojson json_t *events = json_array(), *body = NULL;
 	sw_auto(omap) struct omap undelivered = {0};
 	struct store_iter store_it = {0};

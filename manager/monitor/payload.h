@@ -4,13 +4,14 @@
 #include "manager/store/store.h"
 
 enum {
-	PAYLOAD_MAX_EVENTS = 100, /* may be exceeded to keep a Raft entry's events together */
-	PAYLOAD_MAX_TEXT = 2000,  /* bytes in the text summary; Discord's limit */
+	PAYLOAD_MAX_EVENTS = 100,      /* may be exceeded to keep a Raft entry's events together */
+	PAYLOAD_MAX_TEXT_BYTES = 2000, /* in the text summary; this is Discord's limit */
 };
 
 /**
  * Returns the JSON of the oldest events that match the webhook's filter and have not been
- * delivered, or NULL if there are none. The caller frees it. Sets *ret_index to the Raft index of
- * the newest event in the payload; store it in hook->delivered after a successful delivery.
+ * delivered, or NULL if there are none. The caller frees the result. Sets *ret_index to the Raft
+ * index of the newest event in the payload. After a successful delivery, store that index in
+ * hook->delivered_index.
  */
 char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret_index);

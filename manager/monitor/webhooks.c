@@ -184,7 +184,7 @@ static void wake_senders(void *arg)
 
 		if (hook == NULL || s->busy)
 			continue;
-		/* A different URL means a different webhook, so the back-off starts over. */
+		/* A different URL means a different webhook, so the backoff starts over. */
 		if (s->failing && !sw_streq(s->url, hook->url)) {
 			s->failing = false;
 			sw_backoff_reset(&s->backoff);

@@ -13,8 +13,8 @@
 struct webhooks;
 
 /**
- * `closer` does not finish closing until webhooks_close has been called and the last request has
- * ended.
+ * `closer` is the caller's reference count. It does not finish closing until webhooks_close has
+ * been called and the last request has ended.
  */
 struct webhooks *webhooks_new(uv_loop_t *loop, struct sw_closer *closer, struct store *store,
 			      const struct proposer *proposer);

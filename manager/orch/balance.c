@@ -12,7 +12,8 @@
 
 enum { MIN_RUN_MS = 30 * 1000 }; /* younger tasks are not moved automatically */
 
-struct load { /* of one node */
+/* The service's load on one node. */
+struct load {
 	uint64_t node_id;
 	uint64_t n_tasks; /* the service's tasks that should be running and are not moving */
 	bool has_room;    /* the node can take another task (not counting planned moves) */

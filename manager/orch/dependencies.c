@@ -21,6 +21,7 @@ static bool task_meets_condition(const Pb__Task *t, Pb__Condition c)
 	case PB__CONDITION__SERVICE_COMPLETED:
 		return t->state == PB__TASK_STATE__TASK_COMPLETE;
 	case PB__CONDITION__SERVICE_HEALTHY:
+		/* A task does not count as running until its health check has succeeded. */
 		return task_counts_as_replica(t) && t->state == PB__TASK_STATE__TASK_RUNNING &&
 		       !t->restarting;
 	default:
@@ -29,46 +30,49 @@ static bool task_meets_condition(const Pb__Task *t, Pb__Condition c)
 	}
 }
 
-/* Counts the service's live tasks, and its slots (replicas) that have met the condition. */
+/*
+ * Counts the service's slots (replicas) that have met the condition. Also counts its live tasks:
+ * those that are meant to run and have not ended.
+ */
 static void count_satisfied_slots(const struct service_view *v, const Pb__Service *s,
-				  Pb__Condition c, uint64_t *ret_satisfied, uint64_t *ret_live)
+				  Pb__Condition c, uint64_t *ret_n_satisfied, uint64_t *ret_n_live)
 {
 	struct store_iter it = {0};
 	sw_auto(omap) struct omap slots = {0};
 
-	*ret_live = 0;
+	*ret_n_live = 0;
 	for (const Pb__Task *t;
 	     (t = store_next_service_task(v->orch->store, s->id, &it)) != NULL;) {
-		*ret_live += task_counts_as_replica(t);
+		*ret_n_live += task_counts_as_replica(t);
 		if (task_meets_condition(t, c))
 			omap_set(&slots, omap_pair(t->slot, t->slot == 0 ? t->node_id : 0),
 				 v->orch);
 	}
-	*ret_satisfied = omap_count(&slots);
+	*ret_n_satisfied = omap_count(&slots);
 }
 
 /* If the dependency is a job, one successful run meets any condition. */
 static bool job_meets_condition(const struct service_view *v, const Pb__Service *s, Pb__Condition c)
 {
-	uint64_t satisfied, live;
+	uint64_t n_satisfied, n_live;
 
 	for (size_t i = 0; s->job != NULL && i < s->job->n_history; i++)
 		if (s->job->history[i]->state == PB__JOB_STATE__JOB_SUCCEEDED)
 			return true;
-	count_satisfied_slots(v, s, c, &satisfied, &live);
-	return c != PB__CONDITION__SERVICE_COMPLETED && satisfied > 0;
+	count_satisfied_slots(v, s, c, &n_satisfied, &n_live);
+	return c != PB__CONDITION__SERVICE_COMPLETED && n_satisfied > 0;
 }
 
 static bool is_condition_met(const struct service_view *v, const Pb__Service *s, Pb__Condition c)
 {
-	uint64_t satisfied, live;
+	uint64_t n_satisfied, n_live;
 
 	if (service_is_job(s))
 		return job_meets_condition(v, s, c);
-	count_satisfied_slots(v, s, c, &satisfied, &live);
+	count_satisfied_slots(v, s, c, &n_satisfied, &n_live);
 	if (service_is_global(s))
-		return satisfied > 0 && satisfied >= live;
-	return satisfied >= s->spec->replicas;
+		return n_satisfied > 0 && n_satisfied >= n_live;
+	return n_satisfied >= s->spec->replicas;
 }
 
 /* Returns NULL if the condition is met, or else a description of what is still missing. */

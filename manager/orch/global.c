@@ -41,6 +41,7 @@ static void reconcile_node(struct service_view *v, const Pb__Node *n, const stru
 			v->orch->placement.may_stay(v->revision->task, n);
 
 	if (s != NULL && !is_being_removed(s)) {
+		/* A paused node is not eligible, but keeps its live task, even an outdated one. */
 		if (may_stay && (eligible || slot_live_task(v, s, WANT_CURRENT) != NULL ||
 				 slot_live_task(v, s, WANT_OUTDATED) != NULL))
 			slot_reconcile(v, s);
@@ -63,7 +64,7 @@ void global_reconcile(struct service_view *v)
 	     (object = store_next(v->orch->store, PB__KIND__KIND_NODE, &it)) != NULL &&
 	     !view_is_tx_full(v);)
 		reconcile_node(v, (const Pb__Node *)object, slot_of_node(v, object->id));
-	/* Removes the tasks on nodes that no longer exist. */
+	/* Remove the tasks on nodes that no longer exist. */
 	for (size_t i = 0; i < v->n_slots && !view_is_tx_full(v); i++)
 		if (store_tx_get(v->tx, PB__KIND__KIND_NODE, v->slots[i].key) == NULL)
 			for (size_t k = 0; k < v->slots[i].n_tasks; k++)

@@ -183,9 +183,9 @@ static void run_pass(struct manager *m)
 	uint64_t delay_ms = leader_ms_until_due(m->leader, sw_wall_ms(), now);
 
 	m->next_pass_ms = delay_ms < UINT64_MAX - now ? now + delay_ms : UINT64_MAX;
-	if (leader_violation(m->leader) != NULL)
-		world_fail(m->world, leader_violation(m->leader)->rule,
-			   leader_violation(m->leader)->id, now);
+	if (leader_last_violation(m->leader) != NULL)
+		world_fail(m->world, leader_last_violation(m->leader)->rule,
+			   leader_last_violation(m->leader)->id, now);
 	if (tx == NULL)
 		return;
 	if (!manager_propose(m, tx, pass_on_done, m))

@@ -341,7 +341,7 @@ static void run_until_idle(void)
 		struct store_tx *tx = leader_compute_pass(fixture.leader, (int64_t)fixture.now_ms,
 							  fixture.now_ms);
 
-		assert_null(leader_violation(fixture.leader));
+		assert_null(leader_last_violation(fixture.leader));
 		if (tx != NULL) {
 			commit(tx);
 			leader_finish_pass(fixture.leader, 0);
@@ -423,7 +423,7 @@ static void do_run_interrupted(char *args)
 		if (i % 3 != 0)
 			do_elect(args);
 	}
-	assert_null(leader_violation(fixture.leader));
+	assert_null(leader_last_violation(fixture.leader));
 	show_changes(before, /* with_time */ false);
 }
 

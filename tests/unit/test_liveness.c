@@ -85,7 +85,7 @@ static void a_node_is_dead_after_the_grace_period(void **state)
 
 /*
  * While an agent is restarting, its host refuses connections, which shows that the host is still
- * up. The agent has LIVENESS_RESTART_MS to come back.
+ * up. The agent has LIVENESS_AGENT_RESTART_MS to come back.
  */
 static void a_host_that_refuses_connections_is_alive_for_a_limited_time(void **state)
 {
@@ -100,7 +100,7 @@ static void a_host_that_refuses_connections_is_alive_for_a_limited_time(void **s
 	advance_time(&f, 100, LAST_NODE - 1);
 	assert_int_equal(liveness_late_nodes(f.liveness, late_node_ids, LAST_NODE), 1);
 	assert_int_equal(late_node_ids[0], LAST_NODE);
-	for (uint64_t ms = GRACE_MS / 2; ms < LIVENESS_RESTART_MS; ms += 500) {
+	for (uint64_t ms = GRACE_MS / 2; ms < LIVENESS_AGENT_RESTART_MS; ms += 500) {
 		assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
 		liveness_record_refusal(f.liveness, LAST_NODE);
 		advance_time(&f, 500, LAST_NODE - 1);

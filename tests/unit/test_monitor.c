@@ -261,7 +261,7 @@ static void a_backlog_is_split_at_log_entry_boundaries(void **state)
 	for (int i = 1; i <= 3; i++)
 		add_events(i, 70, (struct event){"task", "fail", 2, "web.1", "exit status 1"});
 	assert_int_equal(deliver(&webhook), 140);
-	assert_in_range(output.len, 1, PAYLOAD_MAX_TEXT);
+	assert_in_range(output.len, 1, PAYLOAD_MAX_TEXT_BYTES);
 	expect_line("and 77 more");
 	assert_int_equal(deliver(&webhook), 70);
 }
