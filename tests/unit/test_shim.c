@@ -1,9 +1,9 @@
 // links: base
 // runs: swarm-shim
 /*
- * swarm-shim is the parent process of a container: it logs the output and records the exit status.
- * These tests run it with this program as its OCI runtime. The "container" follows a script in its
- * bundle, which may contain these commands:
+ * Tests swarm-shim, the parent process of a container. The shim logs the container's output and
+ * records its exit status. This test program also acts as the shim's OCI runtime. The "container"
+ * runs a script, which is stored in its bundle. The script may contain these commands:
  *
  *     out TEXT, err TEXT    prints a line
  *     unfinished TEXT       prints to both streams, without a newline
@@ -69,7 +69,7 @@ static _Noreturn void run_script(char *script)
 		else if ((rest = sw_skip_prefix(line, "await ")) != NULL)
 			close(open(rest, O_RDONLY));
 		else if (sw_streq(line, "orphan") && fork() == 0)
-			/* The poll returns when the shim exits and closes the other end. */
+			/* The poll returns when the shim exits and closes the stdout pipe. */
 			_exit(poll(&(struct pollfd){.fd = 1}, 1, -1));
 		else if ((rest = sw_skip_prefix(line, "exit ")) != NULL)
 			_exit(atoi(rest));
@@ -147,12 +147,12 @@ static int fake_runtime_main(int argc, char **argv)
 
 static struct {
 	char dir[40];
-	char *answer;    /* the shim's answer at startup: "ok PID" or "err MESSAGE" */
-	char *log;       /* lines of the form "TIME STREAM F TEXT", where F marks a full line */
-	char *exit_file; /* "CODE SIGNAL TIME"; the Unix time always starts with a 1 */
+	char *answer; /* the shim's answer at startup: "ok PID" or "err MESSAGE" */
+	char *log;    /* lines of the form "TIME STREAM F TEXT", where F marks a full line */
+	char *exit_file_text; /* "CODE SIGNAL UNIX_TIME"; only the time's first digit is checked */
 } fixture;
 
-static char *read_text(const char *name)
+static char *read_fixture_file(const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", fixture.dir, name);
 	struct sw_error err;
@@ -176,7 +176,7 @@ static int teardown(void **state)
 	(void)state;
 	free(take_ptr(&fixture.answer));
 	free(take_ptr(&fixture.log));
-	free(take_ptr(&fixture.exit_file));
+	free(take_ptr(&fixture.exit_file_text));
 	return sw_remove_tree(fixture.dir, &err);
 }
 
@@ -222,11 +222,14 @@ static pid_t start_shim(const char *script, const char *option)
 static void wait_for_shim(pid_t shim_pid)
 {
 	(void)sw_child_wait(shim_pid);
-	fixture.log = read_text("log");
-	fixture.exit_file = read_text("exit");
+	fixture.log = read_fixture_file("log");
+	fixture.exit_file_text = read_fixture_file("exit");
 }
 
-/* Runs a container until it exits. Tests that need no option pass the harmless "log_files=2". */
+/*
+ * Runs a container until it exits. If a test needs no particular option, it passes "log_files=2" as
+ * a placeholder.
+ */
 static void run_container(const char *script, const char *option)
 {
 	wait_for_shim(start_shim(script, option));
@@ -245,14 +248,14 @@ static void expect_log(const char *expected)
 
 static void the_shim_records_the_output_and_the_exit_status(void **state)
 {
-	sw_autofree char *pid = NULL, *expected_answer = NULL;
+	sw_autofree char *pid_text = NULL, *expected_answer = NULL;
 
 	(void)state;
 	run_container("out one\nerr two\nout three\nexit 7\n", "log_files=2");
-	pid = read_text("pid");
-	expected_answer = sw_asprintf("ok %s\n", pid);
+	pid_text = read_fixture_file("pid");
+	expected_answer = sw_asprintf("ok %s\n", pid_text);
 	assert_string_equal(fixture.answer, expected_answer);
-	assert_non_null(sw_skip_prefix(fixture.exit_file, "7 0 1"));
+	assert_non_null(sw_skip_prefix(fixture.exit_file_text, "7 0 1"));
 	assert_non_null(strstr(fixture.log, "stdout F one\n"));
 	assert_non_null(strstr(fixture.log, "stdout F three\n"));
 	assert_non_null(strstr(fixture.log, "stderr F two\n"));
@@ -294,11 +297,11 @@ static void the_last_output_is_not_lost_if_the_disk_is_slow(void **state)
 	assert_int_equal(WEXITSTATUS(status), LINES);
 }
 
-static void a_signal_is_distinguished_from_an_exit_status(void **state)
+static void death_by_signal_is_distinguished_from_a_normal_exit(void **state)
 {
 	(void)state;
 	run_container("signal 9\n", "log_files=2");
-	assert_non_null(sw_skip_prefix(fixture.exit_file, "137 9 1"));
+	assert_non_null(sw_skip_prefix(fixture.exit_file_text, "137 9 1"));
 }
 
 static void a_runtime_error_is_reported(void **state)
@@ -306,7 +309,7 @@ static void a_runtime_error_is_reported(void **state)
 	(void)state;
 	run_container("refuse no such file: /srv\n", "log_files=2");
 	assert_string_equal(fixture.answer, "err no such file: /srv\n");
-	assert_string_equal(fixture.exit_file, "");
+	assert_string_equal(fixture.exit_file_text, "");
 }
 
 static void a_container_does_not_inherit_ignored_signals(void **state)
@@ -322,14 +325,14 @@ static void output_is_discarded_if_the_log_cannot_be_opened(void **state)
 
 	(void)state;
 	run_container(script, "log=/no/such/folder/log");
-	assert_non_null(sw_skip_prefix(fixture.exit_file, "7 0 "));
+	assert_non_null(sw_skip_prefix(fixture.exit_file_text, "7 0 "));
 }
 
 static void terminal_output_is_logged_as_stdout(void **state)
 {
 	(void)state;
 	run_container("out one\nerr two\nexit 0\n", "tty=1");
-	assert_non_null(sw_skip_prefix(fixture.exit_file, "0 0 1"));
+	assert_non_null(sw_skip_prefix(fixture.exit_file_text, "0 0 1"));
 	expect_log("stdout F one\nstdout F two\n");
 }
 
@@ -340,7 +343,7 @@ static void the_size_of_a_log_is_limited(void **state)
 	(void)state;
 	run_container("out one\nout two\nout three\n", "log_size=50");
 	expect_log("stdout F three\n");
-	rotated_log = read_text("log.1");
+	rotated_log = read_fixture_file("log.1");
 	assert_string_equal(rotated_log, ""); /* only one file is kept by default */
 }
 
@@ -348,7 +351,7 @@ static void unfinished_lines_are_logged_even_if_an_orphan_keeps_the_streams_open
 {
 	(void)state;
 	run_container("orphan\nunfinished last\nexit 3\n", "log_files=2");
-	assert_non_null(sw_skip_prefix(fixture.exit_file, "3 0 1"));
+	assert_non_null(sw_skip_prefix(fixture.exit_file_text, "3 0 1"));
 	assert_non_null(strstr(fixture.log, " last\n"));
 	assert_non_null(strstr(fixture.log, "stdout"));
 	assert_non_null(strstr(fixture.log, "stderr"));
@@ -492,7 +495,7 @@ static void the_exit_file_appears_only_after_it_is_synced(void **state)
 	assert_int_equal(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter), 0);
 	run_container("exit 0\n", "log_files=2");
 	assert_non_null(sw_skip_prefix(fixture.answer, "ok "));
-	assert_string_equal(fixture.exit_file, "");
+	assert_string_equal(fixture.exit_file_text, "");
 }
 
 int main(int argc, char **argv)
@@ -512,7 +515,7 @@ int main(int argc, char **argv)
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(the_shim_records_the_output_and_the_exit_status,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_signal_is_distinguished_from_an_exit_status,
+		cmocka_unit_test_setup_teardown(death_by_signal_is_distinguished_from_a_normal_exit,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_runtime_error_is_reported, setup, teardown),
 		cmocka_unit_test_setup_teardown(terminal_output_is_logged_as_stdout, setup,

@@ -1,10 +1,11 @@
 // links: leader
 /*
- * The tasks of a service: when the first ones are created (depends_on), when they are replaced, and
- * which ones are removed when the service is scaled down.
+ * Tests how the leader manages a service's tasks: when it first creates them (depends_on), when it
+ * replaces them, and which ones it removes when the service is scaled down.
  *
- * new_service creates a service called "web". count_running counts its running tasks on one node,
- * or on all nodes if the node ID is 0.
+ * new_service creates a service called "web". count_running counts the running tasks of "web" on
+ * one node, or on all nodes if the node ID is 0. set_reservations sets the memory and CPU that
+ * "web" reserves, and returns its task spec.
  */
 #include "tests/unit/leader_world.h"
 
@@ -159,7 +160,7 @@ static void restart_attempts_are_counted_even_without_task_history(void **state)
 }
 
 /* A standalone container, as created by `docker run`, is the only task of a hidden service. */
-static void a_standalone_container_has_one_task_and_may_remove_itself(void **state)
+static void a_standalone_container_runs_once_and_can_be_removed_automatically(void **state)
 {
 	(void)state;
 	for (int auto_remove = 0; auto_remove <= 1; auto_remove++) {
@@ -225,7 +226,7 @@ int main(void)
 		cmocka_unit_test(scaling_down_removes_pending_tasks_first),
 		cmocka_unit_test(scaling_down_balances_the_nodes),
 		cmocka_unit_test(restart_attempts_are_counted_even_without_task_history),
-		cmocka_unit_test(a_standalone_container_has_one_task_and_may_remove_itself),
+		cmocka_unit_test(a_standalone_container_runs_once_and_can_be_removed_automatically),
 		cmocka_unit_test(a_new_leader_acts_on_changes_from_before_its_term),
 		cmocka_unit_test(a_dependency_delays_only_the_first_start),
 	};

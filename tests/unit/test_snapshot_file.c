@@ -1,7 +1,7 @@
 // links: consensus
 /*
- * A snapshot file is durable once written, and any damage to it is detected. Snapshots are
- * encrypted; `struct seal` holds the key.
+ * Tests that a snapshot file is durable once written, and that any damage to it is detected.
+ * Snapshots are encrypted; `struct seal` holds the key.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -39,10 +39,10 @@ int fsync(int fd)
 
 static size_t supply_next_chunk(void *arg, uint8_t *buf, size_t cap)
 {
-	size_t *remaining = arg, n = *remaining < cap ? *remaining : cap;
+	size_t *bytes_left = arg, n = *bytes_left < cap ? *bytes_left : cap;
 
 	memset(buf, 'x', n);
-	*remaining -= n;
+	*bytes_left -= n;
 	return n;
 }
 
@@ -58,7 +58,7 @@ static bool can_load(struct seal *seal, uint64_t max_size)
 static void a_snapshot_is_synced_when_written_and_verified_when_loaded(void **state)
 {
 	char dir[] = "/tmp/test_snapshot_file.XXXXXX";
-	size_t remaining = SNAPSHOT_SIZE;
+	size_t bytes_left = SNAPSHOT_SIZE;
 	struct seal *seal;
 	struct sw_error err;
 	glob_t files;
@@ -68,7 +68,7 @@ static void a_snapshot_is_synced_when_written_and_verified_when_loaded(void **st
 	assert_int_equal(seal_load("key", true, &seal, &err), 0);
 	*sync_log = 0;
 	assert_int_equal(snapshot_write("snapshots", seal, SNAPSHOT_INDEX, supply_next_chunk,
-					&remaining, &err),
+					&bytes_left, &err),
 			 0);
 	assert_string_equal(sync_log, "fd"); /* first the file, then its directory */
 	snapshot_remove_below("snapshots", SNAPSHOT_INDEX - 1);
@@ -83,7 +83,7 @@ static void a_snapshot_is_synced_when_written_and_verified_when_loaded(void **st
 	assert_false(can_load(seal, SNAPSHOT_SIZE));
 	dir_sync_fails = true;
 	assert_int_not_equal(snapshot_write("snapshots", seal, SNAPSHOT_INDEX, supply_next_chunk,
-					    &remaining, &err),
+					    &bytes_left, &err),
 			     0);
 	dir_sync_fails = false;
 	snapshot_remove_below("snapshots", SNAPSHOT_INDEX + 1);

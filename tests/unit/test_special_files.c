@@ -1,8 +1,8 @@
 // links: build
 /*
- * Special files in an image are never opened. An image may contain a device node where a regular
- * file is expected, and merely opening a device can affect the host. FIFOs stand in for devices
- * here, and inotify shows whether they were opened.
+ * Tests that special files in an image are never opened. An image may contain a device node where a
+ * regular file is expected, and merely opening a device can affect the host. FIFOs stand in for
+ * devices here, and inotify shows whether they were opened.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -22,7 +22,7 @@
 static char root_dir[64];
 static int inotify_fd;
 
-static bool was_opened(void)
+static bool fifo_was_opened(void)
 {
 	char events[4096];
 
@@ -51,10 +51,10 @@ static int teardown(void **state)
 static void skip_unless_inotify_ignores_o_path(void)
 {
 	close(open("etc/passwd", O_PATH | O_CLOEXEC));
-	if (was_opened())
+	if (fifo_was_opened())
 		skip();
 	close(open("etc/passwd", O_RDONLY | O_NONBLOCK | O_CLOEXEC));
-	assert_true(was_opened());
+	assert_true(fifo_was_opened());
 }
 
 static void preparing_a_container_opens_no_special_file(void **state)
@@ -76,7 +76,7 @@ static void preparing_a_container_opens_no_special_file(void **state)
 	skip_unless_inotify_ignores_o_path();
 	task.container = &c;
 	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, &err), 0);
-	assert_false(was_opened());
+	assert_false(fifo_was_opened());
 }
 
 static void a_build_opens_no_special_file(void **state)
@@ -90,7 +90,7 @@ static void a_build_opens_no_special_file(void **state)
 	text = bld_root_read_text(&root, "/etc/passwd");
 	bld_root_close(&root, NULL);
 	assert_string_equal(text, "");
-	assert_false(was_opened());
+	assert_false(fifo_was_opened());
 }
 
 static void reading_from_a_container_opens_no_special_file(void **state)
@@ -104,7 +104,7 @@ static void reading_from_a_container_opens_no_special_file(void **state)
 	root_fd = open(root_dir, O_PATH | O_CLOEXEC);
 	text = rt_container_read_file(&c, root_fd, "/etc/passwd");
 	assert_string_equal(text, "");
-	assert_false(was_opened());
+	assert_false(fifo_was_opened());
 }
 
 int main(void)

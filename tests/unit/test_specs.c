@@ -1,9 +1,7 @@
 // links: cli compose
 /*
- * Parsing the short forms of ports, mounts and other values in stack files and flags, and printing
- * ages and sizes. The cases are JSON files taken from Docker's tests (see cases.h). `deviations`
- * lists the cases in which we deliberately differ from Docker; the test fails if one of them no
- * longer differs.
+ * Tests how ports, mounts and other values in stack files and flags are parsed, and how ages and
+ * sizes are printed. The cases are JSON files taken from Docker's tests (see cases.h).
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -24,6 +22,10 @@
 
 #include "tests/unit/cases.h"
 
+/*
+ * The inputs for which we deliberately differ from Docker. A test fails if our result for one of
+ * them matches Docker's.
+ */
 static const struct {
 	const char *input, *reason;
 } deviations[] = {
@@ -131,7 +133,7 @@ static int fake_read(void *arg, const char *path, size_t max, char **ret, size_t
 	return 0;
 }
 
-/* The cases can be loaded directly, because JSON is valid YAML. */
+/* The case's value can be pasted into a stack file as it is, because JSON is valid YAML. */
 static bool check_schema(const json_t *test_case)
 {
 	const char *key = strrchr(string_field(test_case, "what"), '.') + 1,
@@ -317,7 +319,7 @@ static bool check_publish(const json_t *test_case)
 					 &err) == 0,
 	     matches = parsed == expects_ok(test_case);
 
-	/* Docker says "hostip is not supported", but we support it. */
+	/* Docker refuses a host IP address ("hostip is not supported"); we accept one. */
 	if (parsed && !expects_ok(test_case) && strstr(string_field(test_case, "error"), "hostip"))
 		matches = true;
 	else
@@ -460,7 +462,7 @@ static void invalid_mounts_are_refused_with_a_reason(void **state)
 	}
 }
 
-static void mount_options_must_suit_the_type(void **state)
+static void mount_options_must_be_valid_for_the_mount_type(void **state)
 {
 	sw_automsg Pb__Mount *tmpfs = NULL, *volume = NULL;
 
@@ -511,14 +513,14 @@ static bool check_file_ref(const json_t *test_case)
 static bool check_network(const json_t *test_case)
 {
 	const json_t *expected = json_array_get(json_object_get(test_case, "attach"), 0);
-	Pb__NetworkAttachment *network_use = NULL;
+	Pb__NetworkAttachment *attachment = NULL;
 	struct sw_error err;
-	bool parsed = spec_parse_network(string_field(test_case, "input"), &network_use, &err) == 0,
+	bool parsed = spec_parse_network(string_field(test_case, "input"), &attachment, &err) == 0,
 	     matches = parsed == expects_ok(test_case);
 
 	matches = matches &&
-		  (!parsed || sw_streq(network_use->name, string_field(expected, "Target")));
-	msg_free(network_use ? &network_use->base : NULL);
+		  (!parsed || sw_streq(attachment->name, string_field(expected, "Target")));
+	msg_free(attachment ? &attachment->base : NULL);
 	return matches;
 }
 
@@ -608,7 +610,7 @@ static void every_ulimit_that_docker_knows_is_accepted(void **state)
 	}
 }
 
-static void a_file_reference_refuses_unknown_options(void **state)
+static void unknown_options_in_a_file_reference_are_refused(void **state)
 {
 	Pb__FileRef *r;
 
@@ -628,14 +630,14 @@ int main(void)
 		cmocka_unit_test(malformed_ports_are_refused),
 		cmocka_unit_test(ports_are_parsed),
 		cmocka_unit_test(invalid_mounts_are_refused_with_a_reason),
-		cmocka_unit_test(mount_options_must_suit_the_type),
+		cmocka_unit_test(mount_options_must_be_valid_for_the_mount_type),
 		cmocka_unit_test(mounts_are_parsed),
 		cmocka_unit_test(image_references_follow_the_same_grammar_as_in_docker),
 		cmocka_unit_test(a_device_needs_an_absolute_source_and_at_most_three_parts),
 		cmocka_unit_test(the_mode_of_a_file_reference_is_at_most_7777),
 		cmocka_unit_test(file_references_networks_and_ulimits_are_parsed),
 		cmocka_unit_test(every_ulimit_that_docker_knows_is_accepted),
-		cmocka_unit_test(a_file_reference_refuses_unknown_options),
+		cmocka_unit_test(unknown_options_in_a_file_reference_are_refused),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

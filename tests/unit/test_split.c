@@ -1,8 +1,9 @@
 // links: image
 /*
- * A split file (runtime/image/split.h) holds everything in a tar archive except the contents of its
- * files. Given the split file and the unpacked files, it must be possible to rebuild the archive,
- * whatever its format, byte for byte.
+ * Tests split files (runtime/image/split.h). When an image layer is unpacked, everything in its tar
+ * archive except the file contents is saved as a series of records in a "split file". It must then
+ * be possible to rebuild the archive byte for byte from the split file and the unpacked files,
+ * whatever the archive's format.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -32,9 +33,9 @@ static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 	return sw_buf_add(ctx, p, n) ? 0 : SW_ETOOBIG;
 }
 
-static void a_split_archive_is_rebuilt_exactly(void **state)
+static void an_archive_is_rebuilt_byte_for_byte(void **state)
 {
-	/* Each command packs the folder "files" into an archive whose file name is "tar". */
+	/* Each command packs the directory "files" into an archive whose file name is "tar". */
 	static const char *const commands[] = {
 		"tar cf tar -C files -H gnu .",
 		"tar cf tar -C files -H ustar .",
@@ -114,7 +115,10 @@ static void add_entry(struct img_split *s, char type, const char *name, size_t s
 	img_split_add(s, blocks, padded_size);
 }
 
-/* Rebuilds the archive from the file "split" and the working folder, then removes "split". */
+/*
+ * Rebuilds the archive from the file "split" and the files in the current directory, then removes
+ * "split".
+ */
 static int rebuild_and_remove(struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf rebuilt = SW_BUF_INIT(4 << 20);
@@ -189,7 +193,7 @@ static void an_archive_with_a_negative_entry_size_cannot_be_rebuilt(void **state
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 
-static void a_repeated_name_is_found_among_thousands(void **state)
+static void a_duplicate_name_is_detected_among_thousands_of_entries(void **state)
 {
 	enum { N_NAMES = 3000 };
 	char dir[] = "/tmp/test_split.XXXXXX";
@@ -234,8 +238,9 @@ static void an_unfinished_split_file_is_removed(void **state)
 }
 
 /*
- * A record in a split file is a type letter, a size and a payload. 'R' records hold raw bytes of
- * the archive. 'F' records hold the length of a file's path, and then the path.
+ * A record in a split file starts with a type letter and a size. An 'R' record continues with that
+ * many raw bytes of the archive. An 'F' record stands for a file of that size, and continues with
+ * the length of the file's path and then the path itself.
  */
 static void damaged_split_files_and_changed_layers_are_reported(void **state)
 {
@@ -308,10 +313,10 @@ static void incompressible_headers_are_kept_in_full(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_split_archive_is_rebuilt_exactly),
+		cmocka_unit_test(an_archive_is_rebuilt_byte_for_byte),
 		cmocka_unit_test(archives_that_cannot_be_rebuilt_are_recognized),
 		cmocka_unit_test(an_archive_with_a_negative_entry_size_cannot_be_rebuilt),
-		cmocka_unit_test(a_repeated_name_is_found_among_thousands),
+		cmocka_unit_test(a_duplicate_name_is_detected_among_thousands_of_entries),
 		cmocka_unit_test(an_unfinished_split_file_is_removed),
 		cmocka_unit_test(damaged_split_files_and_changed_layers_are_reported),
 		cmocka_unit_test(incompressible_headers_are_kept_in_full),

@@ -9,8 +9,9 @@
  *     file NAME TEXT    creates a file for the next "load" or "service" command
  *     --OPTION VALUE    parses the value of a command-line option
  *
- * For "load" and "service", TEXT may be two files to merge, separated by " + ". The output shows
- * how the result differs from a stack whose only service, "a", has nothing but an image.
+ * For "load" and "service", TEXT may hold the contents of two files, separated by " + ", which are
+ * then merged. The output shows how the result differs from the baseline: a stack with a single
+ * service, "a", that has only an image.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -42,8 +43,7 @@ static void print_build(const struct compose_build *b, struct sw_buf *out)
 }
 
 /*
- * Prints how the stack differs from one whose only service has nothing but an image. As a side
- * effect, removes the services from `s`.
+ * Prints how the stack differs from the baseline. As a side effect, removes the services from `s`.
  */
 static void print_stack(Pb__StackSpec *s, struct sw_buf *out)
 {
@@ -77,7 +77,7 @@ static int parse_option(const char *name, const char *value, Pb__ServiceSpec *s,
 		return spec_parse_publish(value, &s->ports, &s->n_ports, err);
 	if (sw_streq(name, "--image"))
 		return spec_normalize_image(value, &c->image, err);
-#define LIST_OPTION(option, parse, owner, field)                             \
+#define PARSE_LIST_OPTION(option, parse, owner, field)                       \
 	if (sw_streq(name, option)) {                                        \
 		__typeof__(*(owner)->field) item;                            \
 		int rc = parse(value, &item, err);                           \
@@ -85,12 +85,12 @@ static int parse_option(const char *name, const char *value, Pb__ServiceSpec *s,
 			msg_add(&(owner)->field, &(owner)->n_##field, item); \
 		return rc;                                                   \
 	}
-	LIST_OPTION("--mount", spec_parse_mount, c, mounts)
-	LIST_OPTION("--volume", spec_parse_volume, c, mounts)
-	LIST_OPTION("--secret", spec_parse_file_ref, c, secrets)
-	LIST_OPTION("--ulimit", spec_parse_ulimit, c, ulimits)
-	LIST_OPTION("--device", spec_parse_device, c, devices)
-	LIST_OPTION("--network", spec_parse_network, s->task, networks)
+	PARSE_LIST_OPTION("--mount", spec_parse_mount, c, mounts)
+	PARSE_LIST_OPTION("--volume", spec_parse_volume, c, mounts)
+	PARSE_LIST_OPTION("--secret", spec_parse_file_ref, c, secrets)
+	PARSE_LIST_OPTION("--ulimit", spec_parse_ulimit, c, ulimits)
+	PARSE_LIST_OPTION("--device", spec_parse_device, c, devices)
+	PARSE_LIST_OPTION("--network", spec_parse_network, s->task, networks)
 	return sw_fail(err, SW_EINVAL, "this test does not support the option %s", name);
 }
 
@@ -145,7 +145,7 @@ static void run_line(struct transcript *t, const char *line)
 	sw_strv_free(take_ptr(&files));
 }
 
-static void stack_files_are_converted_as_the_transcripts_say(void **state)
+static void converted_stack_files_match_the_transcripts(void **state)
 {
 	(void)state;
 	assert_int_equal(
@@ -156,8 +156,8 @@ static void stack_files_are_converted_as_the_transcripts_say(void **state)
 static const char binary_secret[] = "a\0$b\r\n";
 
 /*
- * A fake file system: "key" contains `binary_secret`, the stack file contains `arg`, and all other
- * files are empty.
+ * A fake file system. The file "key" contains `binary_secret`, the stack file contains the string
+ * in `arg`, and all other files are empty.
  */
 static int fake_read(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 		     struct sw_error *err)
@@ -194,7 +194,7 @@ static void a_secret_file_is_read_byte_for_byte(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(stack_files_are_converted_as_the_transcripts_say),
+		cmocka_unit_test(converted_stack_files_match_the_transcripts),
 		cmocka_unit_test(a_secret_file_is_read_byte_for_byte),
 	};
 

@@ -1,13 +1,15 @@
 // links: compose
 // with: lib/sandbox.c lib/transcript.c
 /*
- * Loading stack files from disk, tested with the transcripts in data/stack_loading (see
- * lib/sandbox.h). There are two commands. "config ARGUMENTS" prints the merged file. "load
- * ARGUMENTS" prints the stack's name, the images to build, and the position in the files at which
- * each object and each relative bind mount is defined.
+ * Tests how stack files are loaded from disk. The transcripts in data/stack_loading (see
+ * lib/sandbox.h) use two commands:
+ *
+ *     config ARGUMENTS    prints the merged file
+ *     load ARGUMENTS      prints the stack's name, the images to build, and where each object and
+ *                         each bind mount with a relative path is defined
  *
  * An argument is a file, an option, or NAME=VALUE for an environment variable. "--in FOLDER" sets
- * the working folder, and "<FILE" redirects standard input.
+ * the working directory, and "<FILE" redirects standard input.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -43,7 +45,7 @@ static void print_result(const struct compose_options *options, const struct com
 			      b->dockerfile_inline ?: "-");
 }
 
-static void load(struct compose_options options, char *args)
+static void load_and_print(struct compose_options options, char *args)
 {
 	const char *files[ARGUMENTS_MAX], *env_files[ARGUMENTS_MAX], *profiles[ARGUMENTS_MAX];
 	char *variables[ARGUMENTS_MAX] = {0}, **next_variable = variables,
@@ -88,14 +90,15 @@ static void load(struct compose_options options, char *args)
 	compose_result_fini(&result);
 }
 
-static void load_config(char *args)
+static void run_config_command(char *args)
 {
-	load((struct compose_options){.skip_spec = true, .config_format = COMPOSE_JSON}, args);
+	load_and_print((struct compose_options){.skip_spec = true, .config_format = COMPOSE_JSON},
+		       args);
 }
 
-static void load_stack(char *args)
+static void run_load_command(char *args)
 {
-	load((struct compose_options){0}, args);
+	load_and_print((struct compose_options){0}, args);
 }
 
 static void no_setup(void)
@@ -104,8 +107,8 @@ static void no_setup(void)
 
 int main(void)
 {
-	static const struct transcript_command commands[] = {{"config", load_config},
-							     {"load", load_stack}};
+	static const struct transcript_command commands[] = {{"config", run_config_command},
+							     {"load", run_load_command}};
 
 	return sandbox_replay(
 		&(struct sandbox){"stack_loading", commands, SW_COUNT(commands), no_setup, NULL});

@@ -1,5 +1,5 @@
 // links: base
-/* The stall detector: a timer that measures how long an event loop has stalled. */
+/* Tests the stall detector, a timer that measures how long an event loop has stalled. */
 #include "base/clock.h"
 #include "base/stall_detector.h"
 #include "tests/unit/frozen_time.h"
@@ -12,8 +12,8 @@
 #include <cmocka.h>
 
 /* Fires the timer `late_ms` after it was due, and returns the total stall time so far. */
-static uint64_t total_stall_after_late_tick(struct sw_stall_detector *detector, uv_loop_t *loop,
-					    uint64_t late_ms)
+static uint64_t stalled_ms_after_late_tick(struct sw_stall_detector *detector, uv_loop_t *loop,
+					   uint64_t late_ms)
 {
 	assert_true(sw_timer_is_set(&detector->timer));
 	fake_now_ms = detector->due_ms + late_ms;
@@ -34,16 +34,19 @@ static void stalls_of_a_second_or_more_add_up(void **state)
 	/* The timer does not normally keep the loop alive, so the test calls uv_ref on it. */
 	assert_false(uv_loop_alive(&loop));
 	uv_ref((uv_handle_t *)&detector.timer.uv);
-	assert_int_equal(total_stall_after_late_tick(&detector, &loop, 999), 0);
-	assert_int_equal(total_stall_after_late_tick(&detector, &loop, 1000), 1000);
-	assert_int_equal(total_stall_after_late_tick(&detector, &loop, 2500), 3500);
+	assert_int_equal(stalled_ms_after_late_tick(&detector, &loop, 999), 0);
+	assert_int_equal(stalled_ms_after_late_tick(&detector, &loop, 1000), 1000);
+	assert_int_equal(stalled_ms_after_late_tick(&detector, &loop, 2500), 3500);
 	sw_stall_detector_stop(&detector);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
-/* Periodic timers use this delay so that they fire together, no matter when they were started. */
-static void the_delay_ends_at_the_next_multiple_of_the_period(void **state)
+/*
+ * Periodic timers take their delay from sw_ms_to_next_period so that they fire together, no matter
+ * when they were started.
+ */
+static void a_periodic_timer_is_due_at_the_next_multiple_of_its_period(void **state)
 {
 	(void)state;
 	fake_now_ms = 7001;
@@ -58,7 +61,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(stalls_of_a_second_or_more_add_up),
-		cmocka_unit_test(the_delay_ends_at_the_next_multiple_of_the_period),
+		cmocka_unit_test(a_periodic_timer_is_due_at_the_next_multiple_of_its_period),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,7 @@
 // links: leader
 /*
- * The rules that every change to the stored state must follow, and what happens when the leader
- * breaks one during a pass (one round of its loop).
+ * Tests the rules that every change to the stored state must follow, and what happens when the
+ * leader breaks a rule during a pass (one iteration of its loop).
  */
 #include "base/str.h"
 #include "manager/leader/invariants.h"
@@ -54,18 +54,18 @@ static void the_state_of_a_task_only_advances(void **state)
 	after.service_id = 9;
 	assert_string_equal(find_broken_rule(PB__KIND__KIND_TASK, &before, &after),
 			    "a task must stay in its slot");
-	/* Events have no rules. */
+	/* No rules apply to events. */
 	assert_null(find_broken_rule(PB__KIND__KIND_EVENT, &before, &after));
 	before.node_id = 0;
 	after = before;
 	after.node_id = 7;
-	assert_null(
-		find_broken_rule(PB__KIND__KIND_TASK, &before, &after)); /* the first placement */
+	/* A task that has no node yet may be assigned to one. */
+	assert_null(find_broken_rule(PB__KIND__KIND_TASK, &before, &after));
 	assert_null(find_broken_rule(PB__KIND__KIND_TASK, NULL, &after));
 	assert_null(find_broken_rule(PB__KIND__KIND_TASK, &before, NULL));
 }
 
-static void a_virtual_address_never_changes(void **state)
+static void the_virtual_ip_of_a_service_never_changes(void **state)
 {
 	Pb__ServiceSpec spec = PB__SERVICE_SPEC__INIT;
 	Pb__TaskNetwork vips[] = {PB__TASK_NETWORK__INIT, PB__TASK_NETWORK__INIT};
@@ -116,8 +116,8 @@ static void node_numbers_and_subnets_never_change(void **state)
 }
 
 /*
- * The test creates an impossible network, with a VNI but no subnet. The leader's allocator then
- * assigns it another VNI, which breaks a rule.
+ * The test creates an impossible network, which has a VNI (VXLAN network identifier) but no subnet.
+ * The leader's allocator then assigns it another VNI, which breaks a rule.
  */
 static void the_changes_of_a_pass_that_breaks_a_rule_are_discarded(void **state)
 {
@@ -149,7 +149,7 @@ int main(void)
 {
 	static const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_state_of_a_task_only_advances),
-		cmocka_unit_test(a_virtual_address_never_changes),
+		cmocka_unit_test(the_virtual_ip_of_a_service_never_changes),
 		cmocka_unit_test(node_numbers_and_subnets_never_change),
 		cmocka_unit_test(the_changes_of_a_pass_that_breaks_a_rule_are_discarded),
 	};

@@ -1,8 +1,10 @@
 // links: agent_task
 /*
- * Tests how long a task's stop signal is delayed, so that the task can accept its last connections.
- * The arguments of stop_delay_poll are the time, the number of connections accepted so far, and the
- * number still queued. It returns true when the signal should be sent.
+ * A task's stop signal is delayed so that the task can accept its last connections. These tests
+ * check the length of that delay.
+ *
+ * stop_delay_poll takes the current time in milliseconds, the number of connections accepted so
+ * far, and the number still queued. It returns true when the signal should be sent.
  */
 #include "agent/task/stop_delay.h"
 
@@ -30,7 +32,7 @@ static uint64_t poll_until_stop(struct stop_delay *d, uint64_t now_ms, uint64_t 
 	return now_ms;
 }
 
-static void a_stop_waits_for_a_gap_in_new_connections(void **state)
+static void the_signal_is_delayed_until_connections_stop_arriving(void **state)
 {
 	struct stop_delay d = {0};
 
@@ -42,8 +44,8 @@ static void a_stop_waits_for_a_gap_in_new_connections(void **state)
 }
 
 /*
- * A long gap between polls may mean that the whole host has stalled. If all of it counted as idle
- * time, connections that were still on their way would be refused.
+ * A long gap between polls may mean that the whole host has stalled. If the entire gap counted as
+ * idle time, connections that were still on their way would be refused.
  */
 static void only_part_of_a_long_gap_between_polls_counts_as_idle_time(void **state)
 {
@@ -56,7 +58,7 @@ static void only_part_of_a_long_gap_between_polls_counts_as_idle_time(void **sta
 	assert_true(stop_delay_poll(&d, 5600, 9, 0));
 }
 
-static void a_stop_waits_for_queued_connections(void **state)
+static void the_signal_is_delayed_while_connections_are_queued(void **state)
 {
 	struct stop_delay d = {0};
 
@@ -88,7 +90,7 @@ static void queued_connections_are_counted_only_when_needed(void **state)
 	assert_false(stop_delay_needs_queue_length(&d, now_ms, 0));
 }
 
-static void the_wait_is_bounded(void **state)
+static void the_delay_has_an_upper_limit(void **state)
 {
 	struct stop_delay busy_task = {0}, stuck_task = {0};
 	uint64_t now_ms = 5000, n_accepted = 1;
@@ -108,11 +110,11 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_task_without_connections_stops_at_once),
-		cmocka_unit_test(a_stop_waits_for_a_gap_in_new_connections),
+		cmocka_unit_test(the_signal_is_delayed_until_connections_stop_arriving),
 		cmocka_unit_test(only_part_of_a_long_gap_between_polls_counts_as_idle_time),
-		cmocka_unit_test(a_stop_waits_for_queued_connections),
+		cmocka_unit_test(the_signal_is_delayed_while_connections_are_queued),
 		cmocka_unit_test(queued_connections_are_counted_only_when_needed),
-		cmocka_unit_test(the_wait_is_bounded),
+		cmocka_unit_test(the_delay_has_an_upper_limit),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

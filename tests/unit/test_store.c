@@ -1,10 +1,12 @@
 // links: store
 /*
- * The store: building and applying transactions, looking up objects, and snapshots.
+ * Tests the store: building and applying transactions, looking up objects, and saving and restoring
+ * snapshots.
  *
  * A transaction is packed into a command, which is one entry in the Raft log and has one row per
- * changed object. A level is a version of the stored state, named after the release that introduced
- * it. A reference is what a user types to identify an object: an ID, an ID prefix or a name.
+ * changed object. A level is a version of the data format, and has the number of the release that
+ * introduced it. A reference is what a user types to identify an object: an ID, an ID prefix or a
+ * name.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -125,7 +127,7 @@ static void names_are_unique_but_can_be_reused_in_the_same_transaction(void **st
 	store_free(s);
 }
 
-static void references_resolve_by_id_then_name_then_prefix(void **state)
+static void a_reference_is_an_id_a_name_or_an_unambiguous_id_prefix(void **state)
 {
 	struct store *s = store_with_service(0x1234567890abcdefULL, "web");
 	struct sw_id_text id_text = sw_id(0x1234567890abcdefULL);
@@ -153,7 +155,7 @@ static void references_resolve_by_id_then_name_then_prefix(void **state)
 	store_free(s);
 }
 
-static void a_prefix_search_includes_the_highest_id_and_prefers_ids_to_names(void **state)
+static void a_lookup_finds_the_highest_id_with_a_prefix_and_prefers_ids_to_names(void **state)
 {
 	enum { HIGHEST_ID = 2 * 36 - 1 }; /* 000000000001z, the highest ID with the prefix below */
 	struct store *s = store_with_service(HIGHEST_ID, "web");
@@ -345,7 +347,10 @@ static void watcher_on_reset(void *arg)
 	++*(int *)arg;
 }
 
-/* Watchers keep pointers to objects that a restore frees, so they must be told about a restore. */
+/*
+ * Watchers keep pointers to objects in the store. A restore frees those objects, so watchers must
+ * be notified.
+ */
 static void watchers_are_notified_of_a_restored_snapshot(void **state)
 {
 	struct store *s = store_with_service(7, "web"), *restored = store_new();
@@ -379,7 +384,7 @@ static void invalid_commands_are_refused(void **state)
 	store_free(s);
 }
 
-static int apply_row(struct store *s, Pb__Kind kind, uint64_t id, const char *object)
+static int apply_row(struct store *s, Pb__Kind kind, uint64_t id, const char *packed_object)
 {
 	Pb__Command c = PB__COMMAND__INIT;
 	Pb__Row row = PB__ROW__INIT, *rows[] = {&row};
@@ -388,7 +393,7 @@ static int apply_row(struct store *s, Pb__Kind kind, uint64_t id, const char *ob
 
 	row.kind = kind;
 	row.id = id;
-	row.object = (ProtobufCBinaryData){strlen(object), (uint8_t *)object};
+	row.object = (ProtobufCBinaryData){strlen(packed_object), (uint8_t *)packed_object};
 	c.level = LEVEL_FIRST;
 	c.n_rows = 1;
 	c.rows = rows;
@@ -523,7 +528,7 @@ static size_t pack_command_with_level(uint32_t level, uint8_t **ret)
 	return msg_pack(&c.base, ret);
 }
 
-static void an_entry_from_a_later_release_is_refused_with_the_release_number(void **state)
+static void the_error_for_an_entry_from_a_later_release_names_that_release(void **state)
 {
 	struct store *s = store_with_service(7, "web");
 	struct sw_error err;
@@ -555,7 +560,7 @@ static void create_cluster(struct store *s, uint32_t level)
  * A manager that was down while the cluster's level was raised learns the new level from the log or
  * from a snapshot.
  */
-static void a_manager_below_the_cluster_level_stops(void **state)
+static void a_manager_stops_if_it_does_not_support_the_cluster_level(void **state)
 {
 	struct store *s = store_with_service(7, "web"), *outdated_store = store_new();
 	static uint8_t buf[4096];
@@ -598,7 +603,7 @@ static void digests_are_compared_at_the_same_index(void **state)
 	store_free(s);
 }
 
-static void a_revocation_makes_managers_check_their_peers_again(void **state)
+static void changes_to_revocations_and_operators_affect_access_checks(void **state)
 {
 	(void)state;
 	assert_true(
@@ -622,7 +627,7 @@ static void an_edit_conflicts_with_a_removal_in_either_order(void **state)
 	}
 }
 
-static void an_object_that_is_created_and_removed_leaves_no_row(void **state)
+static void creating_and_removing_an_object_in_one_transaction_leaves_no_row(void **state)
 {
 	struct store *s = store_new();
 	struct store_tx *tx = store_tx_new(s, 1);
@@ -648,7 +653,7 @@ static void a_name_is_not_freed_by_an_edit_that_keeps_it(void **state)
 	store_free(s);
 }
 
-static void a_snapshot_replaces_everything_and_must_be_intact(void **state)
+static void a_restore_replaces_the_whole_state_and_needs_an_intact_snapshot(void **state)
 {
 	struct store *target = store_with_service(8, "old"), *source = store_with_service(7, "web");
 	struct store_snapshot *snapshot = store_snapshot_begin(source);
@@ -674,7 +679,7 @@ static void a_snapshot_replaces_everything_and_must_be_intact(void **state)
 	store_free(target);
 }
 
-static void a_restore_frees_a_name_even_if_its_object_is_still_referenced(void **state)
+static void a_restore_frees_a_name_even_if_a_snapshot_still_holds_its_object(void **state)
 {
 	struct store *s = store_with_service(7, "web"), *empty_store = store_new();
 	struct store_snapshot *open_snapshot = store_snapshot_begin(s); /* keeps the object alive */
@@ -697,8 +702,9 @@ int main(void)
 		cmocka_unit_test(objects_have_a_version_and_timestamps),
 		cmocka_unit_test(the_second_of_two_conflicting_transactions_changes_nothing),
 		cmocka_unit_test(names_are_unique_but_can_be_reused_in_the_same_transaction),
-		cmocka_unit_test(references_resolve_by_id_then_name_then_prefix),
-		cmocka_unit_test(a_prefix_search_includes_the_highest_id_and_prefers_ids_to_names),
+		cmocka_unit_test(a_reference_is_an_id_a_name_or_an_unambiguous_id_prefix),
+		cmocka_unit_test(
+			a_lookup_finds_the_highest_id_with_a_prefix_and_prefers_ids_to_names),
 		cmocka_unit_test(
 			removing_a_task_does_not_free_the_name_of_a_service_with_the_same_id),
 		cmocka_unit_test(tasks_are_found_by_service_and_node),
@@ -712,15 +718,15 @@ int main(void)
 		cmocka_unit_test(a_snapshot_with_an_invalid_row_is_reported_as_damaged),
 		cmocka_unit_test(fields_from_a_later_release_survive_an_edit),
 		cmocka_unit_test(an_object_of_an_unknown_kind_stops_the_manager),
-		cmocka_unit_test(an_entry_from_a_later_release_is_refused_with_the_release_number),
-		cmocka_unit_test(a_manager_below_the_cluster_level_stops),
+		cmocka_unit_test(the_error_for_an_entry_from_a_later_release_names_that_release),
+		cmocka_unit_test(a_manager_stops_if_it_does_not_support_the_cluster_level),
 		cmocka_unit_test(digests_are_compared_at_the_same_index),
-		cmocka_unit_test(a_revocation_makes_managers_check_their_peers_again),
+		cmocka_unit_test(changes_to_revocations_and_operators_affect_access_checks),
 		cmocka_unit_test(an_edit_conflicts_with_a_removal_in_either_order),
-		cmocka_unit_test(an_object_that_is_created_and_removed_leaves_no_row),
+		cmocka_unit_test(creating_and_removing_an_object_in_one_transaction_leaves_no_row),
 		cmocka_unit_test(a_name_is_not_freed_by_an_edit_that_keeps_it),
-		cmocka_unit_test(a_snapshot_replaces_everything_and_must_be_intact),
-		cmocka_unit_test(a_restore_frees_a_name_even_if_its_object_is_still_referenced),
+		cmocka_unit_test(a_restore_replaces_the_whole_state_and_needs_an_intact_snapshot),
+		cmocka_unit_test(a_restore_frees_a_name_even_if_a_snapshot_still_holds_its_object),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

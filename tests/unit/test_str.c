@@ -1,5 +1,8 @@
 // links: base
-/* Parsing numbers, encodings and socket addresses; truncating text; listening on a port. */
+/*
+ * Tests the helpers that parse numbers, hex, base64 and socket addresses, truncate text, and listen
+ * on a port.
+ */
 #include "base/listen.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -82,7 +85,7 @@ static void a_listen_address_is_numeric_and_has_a_port(void **state)
 	assert_int_equal(parsed.ss_family, AF_INET6);
 }
 
-static void an_overlong_host_is_refused(void **state)
+static void a_listen_address_with_an_overlong_host_is_refused(void **state)
 {
 	sw_autofree char *address = sw_asprintf("%064d:80", 0);
 	struct sockaddr_storage parsed;
@@ -93,7 +96,7 @@ static void an_overlong_host_is_refused(void **state)
 	assert_non_null(strstr(err.msg, "is not of the form address:port"));
 }
 
-static void a_port_is_exclusive_but_reusable_after_a_restart(void **state)
+static void a_listening_port_cannot_be_shared_but_can_be_reused_after_a_restart(void **state)
 {
 	sw_autoclose int fd = -1, second_fd = -1;
 	sw_autofree char *address = NULL;
@@ -124,8 +127,9 @@ int main(void)
 		cmocka_unit_test(text_is_truncated_at_a_character_boundary),
 		cmocka_unit_test(interface_names_must_be_short_and_safe_in_firewall_rules),
 		cmocka_unit_test(a_listen_address_is_numeric_and_has_a_port),
-		cmocka_unit_test(an_overlong_host_is_refused),
-		cmocka_unit_test(a_port_is_exclusive_but_reusable_after_a_restart),
+		cmocka_unit_test(a_listen_address_with_an_overlong_host_is_refused),
+		cmocka_unit_test(
+			a_listening_port_cannot_be_shared_but_can_be_reused_after_a_restart),
 		cmocka_unit_test(a_stale_errno_does_not_affect_parsing),
 	};
 

@@ -5,9 +5,12 @@
  * lookup in both the old ruleset and the new one. That is why each map lookup has a fallback rule,
  * and why maps are never recreated.
  *
- * The gate is the network namespace through which traffic for published ports passes. WEB and OTHER
- * are service IDs, and SELF is this node's ID. The last argument of put_task says whether the task
- * is draining, that is, gets no new connections.
+ * The gate is the network namespace through which traffic for published ports passes.
+ *
+ * The put_* and feed_* helpers send updates to this node's view of the network.
+ * plan_identity_address returns a node's address in the ingress network. WEB and OTHER are service
+ * IDs, and SELF is this node's ID. The last argument of put_task says whether the task is draining.
+ * A draining task gets no new connections.
  */
 #include "overlay/lb.h"
 #include "tests/unit/gate_world.h"
@@ -94,7 +97,6 @@ static void abort_connection(int fd)
 }
 
 /*
- *
  * Reads an address from `command_fd` and listens only on that address, so that any connection that
  * bypasses NAT is refused. Sends a byte on each connection. Clients wait for that byte, so the
  * accept queue can't overflow while this process is starved of CPU.
@@ -125,8 +127,8 @@ static void start_serving_at(const struct helper *h, struct in6_addr address, ui
 }
 
 /**
- * Reads an address from `command_fd` and connects to it repeatedly until a stop byte arrives. Then
- * acknowledges the stop and waits for the next address.
+ * Reads an address from `command_fd` and connects to it repeatedly until the test sends another
+ * byte, which means "stop". Then sends an acknowledgement and waits for the next address.
  */
 static void connect_repeatedly(int command_fd, int reply_fd)
 {
@@ -222,7 +224,8 @@ static unsigned count_failures(struct fixture *f, struct in6_addr address, uint1
 }
 
 /**
- * Retries once if any connection fails, because a one-second kernel stall looks like a lost packet.
+ * Fails the test if connections fail in two consecutive runs of count_failures. One failed run is
+ * tolerated, because a one-second kernel stall looks like a lost packet.
  */
 static void expect_no_failures(struct fixture *f, struct in6_addr address, uint16_t port,
 			       void (*change)(struct fixture *f, void *arg, unsigned round),
@@ -234,7 +237,7 @@ static void expect_no_failures(struct fixture *f, struct in6_addr address, uint1
 			 results->n_attempts, strerror(results->last_errno));
 }
 
-/* ---- virtual addresses ---- */
+/* ---- virtual IP addresses (VIPs) ---- */
 
 struct vip_fixture {
 	struct view_fixture network;
@@ -242,7 +245,7 @@ struct vip_fixture {
 	uint64_t applied_generation;
 };
 
-static void apply_backends(struct fixture *f, struct vip_fixture *v, unsigned round)
+static void apply_lb_rules(struct fixture *f, struct vip_fixture *v, unsigned round)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
@@ -260,7 +263,7 @@ static void toggle_one_backend(struct fixture *f, void *arg, unsigned round)
 	struct vip_fixture *v = arg;
 
 	put_task(&v->network, WEB, 3, VIP + 3, round % 2 == 0);
-	apply_backends(f, v, round);
+	apply_lb_rules(f, v, round);
 }
 
 /** Scales from three tasks to one and back. */
@@ -283,7 +286,7 @@ static void change_other_service(struct fixture *f, void *arg, unsigned round)
 		put_service(&v->network, OTHER, VIP + 100, 0);
 	for (uint32_t i = 0; i < 3; i++)
 		put_task(&v->network, OTHER, 10 + i, VIP + 10 + i, round % 4 <= i);
-	apply_backends(f, v, round);
+	apply_lb_rules(f, v, round);
 }
 
 static void no_connection_is_refused_while_load_balancing_rules_change(void **state)
@@ -301,7 +304,7 @@ static void no_connection_is_refused_while_load_balancing_rules_change(void **st
 		put_task(&v.network, WEB, i, VIP + i, false);
 	}
 	f->client = helper_start(false, connect_repeatedly);
-	apply_backends(f, &v, 1);
+	apply_lb_rules(f, &v, 1);
 	expect_no_failures(f, addr_to_v4_mapped(VIP), TARGET_PORT, toggle_one_backend, &v);
 	expect_no_failures(f, addr_to_v4_mapped(VIP), TARGET_PORT, toggle_two_backends, &v);
 	expect_no_failures(f, addr_to_v4_mapped(VIP), TARGET_PORT, change_other_service, &v);
@@ -346,7 +349,7 @@ static void set_up_gate_network(struct fixture *f)
 	start_serving_at(&f->servers[0], in6addr_any, TARGET_PORT);
 }
 
-static void apply_gate(struct fixture *f, struct gate_world *g, unsigned round)
+static void apply_gate_rules(struct fixture *f, struct gate_world *g, unsigned round)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
@@ -360,7 +363,7 @@ static void toggle_task(struct fixture *f, void *arg, unsigned round)
 	struct gate_world *g = arg;
 
 	put_task(&g->ingress, WEB, 3, 0, round % 2 == 0);
-	apply_gate(f, g, round);
+	apply_gate_rules(f, g, round);
 }
 
 static void toggle_other_port(struct fixture *f, void *arg, unsigned round)
@@ -371,7 +374,7 @@ static void toggle_other_port(struct fixture *f, void *arg, unsigned round)
 		put_service(&g->ingress, OTHER, 0, PUBLISHED_PORT + 1);
 	else
 		feed_service_removal(&g->ingress, OTHER);
-	apply_gate(f, g, round);
+	apply_gate_rules(f, g, round);
 }
 
 static void toggle_other_node(struct fixture *f, void *arg, unsigned round)
@@ -382,7 +385,7 @@ static void toggle_other_node(struct fixture *f, void *arg, unsigned round)
 		put_node(&g->ingress, SELF + 1, NODE_ADDRESS + 1);
 	else
 		feed_node_removal(&g->ingress, SELF + 1);
-	apply_gate(f, g, round);
+	apply_gate_rules(f, g, round);
 }
 
 /** Moves the published port from one service to another in one update. */
@@ -392,7 +395,7 @@ static void move_port(struct fixture *f, void *arg, unsigned round)
 
 	put_tcp_port_owner(&g->ingress, WEB + round % 2);
 	put_task(&g->ingress, OTHER, 4, 0, false);
-	apply_gate(f, g, round);
+	apply_gate_rules(f, g, round);
 }
 
 /** Moves the published port to a new service and removes the old service in the same update. */
@@ -404,7 +407,7 @@ static void replace_port_owner(struct fixture *f, void *arg, unsigned round)
 	feed_service_removal(&g->ingress, WEB + (round + 1) % 2);
 	for (uint64_t i = 1; i <= 4; i++)
 		put_task(&g->ingress, WEB + round % 2, i, 0, false);
-	apply_gate(f, g, round);
+	apply_gate_rules(f, g, round);
 }
 
 /** Takes over the gate's existing rules, as a restarted agent does. */
@@ -426,7 +429,7 @@ static struct gate_case {
 	void (*change)(struct fixture *f, void *arg, unsigned round);
 } gate_cases[] = {
 	{"a port stays open while its tasks change", toggle_task},
-	{"a port stays open while another is added and removed", toggle_other_port},
+	{"a port stays open while another port is added and removed", toggle_other_port},
 	{"a port stays open while nodes join and leave", toggle_other_node},
 	{"a port stays open while it moves between services", move_port},
 	{"a port stays open while its service is replaced", replace_port_owner},
@@ -444,7 +447,7 @@ static void no_connection_is_refused_while_the_gate_changes(void **state)
 	put_service(&g.ingress, WEB, 0, PUBLISHED_PORT);
 	for (uint64_t i = 1; i <= 3; i++)
 		put_task(&g.ingress, WEB, i, 0, false);
-	apply_gate(f, &g, 0);
+	apply_gate_rules(f, &g, 0);
 	expect_no_failures(f, addr_to_v4_mapped(plan_identity_address(SELF)), PUBLISHED_PORT,
 			   c->change, &g);
 	expect_no_failures(f, addr_to_ipv6(plan_identity_address(SELF)), PUBLISHED_PORT, c->change,
@@ -455,9 +458,8 @@ static void no_connection_is_refused_while_the_gate_changes(void **state)
 /* ---- published ports: the host ---- */
 
 /*
- *
- * Adds or removes a second published port. `keep_base_rules` is used as a boolean: if it is NULL,
- * the base NAT rules are reloaded too.
+ * Adds or removes a second published port. The base NAT rules are reloaded too, unless
+ * `keep_base_rules` is set to any non-NULL pointer.
  */
 static void change_host_ports(struct fixture *f, void *keep_base_rules, unsigned round)
 {

@@ -1,7 +1,7 @@
 // links: image
 /*
- * Our tar writer. Its output is read back with libarchive. The entry types used here are '0'
- * (file), '2' (symbolic link) and '5' (folder).
+ * Tests our tar writer, partly by reading its output back with libarchive. The entry types used
+ * here are '0' (file), '2' (symbolic link) and '5' (directory).
  */
 #include "base/buf.h"
 #include "base/mem.h"
@@ -27,11 +27,11 @@ static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 static void assert_round_trips(const struct img_tar_entry *e)
 {
 	sw_auto(sw_buf) struct sw_buf bytes = SW_BUF_INIT(1 << 16);
-	struct img_tar_writer t = {.sink = buf_sink, .ctx = &bytes};
+	struct img_tar_writer writer = {.sink = buf_sink, .ctx = &bytes};
 	struct archive *reader = archive_read_new();
 	struct archive_entry *read_back;
 
-	assert_int_equal(img_tar_begin_entry(&t, e, NULL), 0);
+	assert_int_equal(img_tar_begin_entry(&writer, e, NULL), 0);
 	archive_read_support_format_tar(reader);
 	assert_int_equal(archive_read_open_memory(reader, bytes.data, bytes.len), ARCHIVE_OK);
 	assert_int_equal(archive_read_next_header(reader, &read_back), ARCHIVE_OK);
@@ -55,7 +55,7 @@ static void headers_are_written_in_one_canonical_form(void **state)
 		MTIME_OFFSET = 136,
 		CHECKSUM_END_OFFSET = 154
 	};
-	static char longest_name[101];
+	static char max_length_name[101];
 	static const struct {
 		struct img_tar_entry entry;
 		const char *pax_header; /* the extended header, if one is needed */
@@ -66,7 +66,7 @@ static void headers_are_written_in_one_canonical_form(void **state)
 		{{.type = '5', .path = "d", .size = 9}, NULL, SIZE_OFFSET, "00000000000"},
 		{{.type = '0', .path = "a", .mtime = -1}, NULL, MTIME_OFFSET, "00000000000"},
 		{{.type = '0', .path = "a"}, NULL, CHECKSUM_END_OFFSET, ""},
-		{{.type = '2', .path = longest_name, .target = longest_name},
+		{{.type = '2', .path = max_length_name, .target = max_length_name},
 		 NULL,
 		 MODE_OFFSET,
 		 "0000000"},
@@ -93,14 +93,15 @@ static void headers_are_written_in_one_canonical_form(void **state)
 	};
 
 	(void)state;
-	memset(longest_name, 'n', sizeof longest_name - 1);
+	memset(max_length_name, 'n', sizeof max_length_name - 1);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_auto(sw_buf) struct sw_buf bytes = SW_BUF_INIT(1 << 16);
-		struct img_tar_writer t = {.sink = buf_sink, .ctx = &bytes};
+		struct img_tar_writer writer = {.sink = buf_sink, .ctx = &bytes};
 		const char *out;
 
-		assert_int_equal(img_tar_begin_entry(&t, &rows[i].entry, NULL), 0);
-		assert_int_equal(t.remaining, rows[i].entry.type == '0' ? rows[i].entry.size : 0);
+		assert_int_equal(img_tar_begin_entry(&writer, &rows[i].entry, NULL), 0);
+		assert_int_equal(writer.remaining,
+				 rows[i].entry.type == '0' ? rows[i].entry.size : 0);
 		assert_int_equal(bytes.len, rows[i].pax_header != NULL ? 3 * 512 : 512);
 		out = sw_buf_str(&bytes);
 		assert_string_equal(out + bytes.len - 512 + rows[i].offset, rows[i].expected);
@@ -116,15 +117,15 @@ static void excess_data_and_oversized_attributes_are_refused(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf bytes = SW_BUF_INIT(4 << 20);
 	sw_autofree char *value = sw_alloc(2 << 20);
-	struct img_tar_writer t = {.sink = buf_sink, .ctx = &bytes};
+	struct img_tar_writer writer = {.sink = buf_sink, .ctx = &bytes};
 	struct img_tar_entry e = {.type = '0', .path = "a", .size = 2};
 
 	(void)state;
-	assert_int_equal(img_tar_begin_entry(&t, &e, NULL), 0);
-	assert_int_equal(img_tar_write_data(&t, "abc", 3, NULL), SW_ECORRUPT);
+	assert_int_equal(img_tar_begin_entry(&writer, &e, NULL), 0);
+	assert_int_equal(img_tar_write_data(&writer, "abc", 3, NULL), SW_ECORRUPT);
 	e.xattrs = &(struct img_tar_xattr){"user.large", value, 2 << 20};
 	e.n_xattrs = 1;
-	assert_int_equal(img_tar_begin_entry(&t, &e, NULL), SW_ETOOBIG);
+	assert_int_equal(img_tar_begin_entry(&writer, &e, NULL), SW_ETOOBIG);
 	assert_int_equal(bytes.len, 512);
 }
 
