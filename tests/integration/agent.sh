@@ -1,21 +1,21 @@
 #!/bin/bash
-# Tests an agent under stress: it is stopped during a deploy, shims (the containers' parent processes) are killed, a
-# file server is unreachable, the disk is busy, and the node leaves the cluster during a build. Nothing may hang, and no
-# task may run twice.
+# Tests an agent under stress. The test stops the agent during a deploy, kills shims (the containers' parent processes),
+# makes a file server unreachable, keeps the disk busy, and makes the node leave the cluster during a build. Nothing may
+# hang, and no task may run twice.
 set -uo pipefail
 LAB=${LAB:-iagent}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 RANDOM=${SEED:=$RANDOM}
 
-state_dir=/var/lib/swarm-lab/$LAB
+state_root=/var/lib/swarm-lab/$LAB # contains one state folder per node
 agent_pid() { cat "$run/$1/agent.pid"; }
 is_alive() { grep -q '^State:.[^ZX]' "/proc/$1/status"; }
 has_exited() { ! is_alive "$1" 2>/dev/null; }
-main_pid() { cat "$state_dir/$1/containers/containers/$2/pid" 2>/dev/null; } # NODE TASK
-task_of() { # SERVICE: prints the ID of its running task
+container_pid() { cat "$state_root/$1/containers/containers/$2/pid" 2>/dev/null; } # NODE TASK
+task_id_of() { # SERVICE: prints the ID of its running task
 	ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | head -n 1
 }
-failed_tasks() { # SERVICE
+failed_tasks() { # SERVICE: prints the state and the error of each failed or rejected task
 	ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}' | grep -iE '^(rejected|failed)'
 }
 
@@ -39,18 +39,18 @@ echo "== a shim is killed"
 ctl n1 service create -q -d --stop-grace-period 100ms --name data --mount type=volume,source=data,target=/data --restart-delay 100ms \
 	--constraint node.hostname==n2 busybox sh -c 'trap "" TERM; while :; do date >>/data/log; sleep 0.05; done' >/dev/null
 check "a task with a volume runs" within 15 runs n1 data 1
-task=$(task_of data) old_pid=$(main_pid n2 "$(task_of data)")
-kill -9 "$(cat "$state_dir/n2/containers/containers/$task/shim.pid")"
+task=$(task_id_of data) old_pid=$(container_pid n2 "$(task_id_of data)")
+kill -9 "$(cat "$state_root/n2/containers/containers/$task/shim.pid")"
 replacement_is_running() {
 	local new_pid
-	new_pid=$(main_pid n2 "$(task_of data)")
+	new_pid=$(container_pid n2 "$(task_id_of data)")
 	[ -n "$new_pid" ] && [ "$new_pid" != "$old_pid" ]
 }
 check "the task is replaced" within 15 replacement_is_running
 check "the old task's process has already exited" has_exited "$old_pid"
-task=$(task_of data) old_pid=$(main_pid n2 "$(task_of data)")
+task=$(task_id_of data) old_pid=$(container_pid n2 "$(task_id_of data)")
 "$lab" kill n2 agent
-kill -9 "$(cat "$state_dir/n2/containers/containers/$task/shim.pid")"
+kill -9 "$(cat "$state_root/n2/containers/containers/$task/shim.pid")"
 "$lab" start n2 >/dev/null 2>&1
 check "the task is replaced even if its shim was killed while the agent was down" within 15 replacement_is_running
 check "the old task's process has already exited" has_exited "$old_pid"
@@ -93,7 +93,7 @@ echo "== a container that can't be removed yet"
 ctl n1 service create -q -d --stop-grace-period 100ms --name pinned --constraint node.hostname==n2 \
 	busybox sleep 100000 >/dev/null
 check "a task runs" within 10 runs n1 pinned 1
-container_dir=$state_dir/n2/containers/containers/$(task_of pinned)
+container_dir=$state_root/n2/containers/containers/$(task_id_of pinned)
 # A mount inside the container's folder prevents its removal.
 on n2 mkdir "$container_dir/log/pinned"
 on n2 mount -t tmpfs pinned "$container_dir/log/pinned"
@@ -130,7 +130,7 @@ touch "$work/may_exit"
 wait $leave_pid
 on n2 ip addr add 192.168.77.102/24 dev eth0
 check "after leaving, the node joins with a different address" join_n2 192.168.77.102
-task_is_reachable() { ctl n1 exec "$(task_of slow)" true; }
-check "the manager reaches the node's task at that address" within 15 task_is_reachable
+task_is_reachable() { ctl n1 exec "$(task_id_of slow)" true; }
+check "the manager can reach a task on the node through the new address" within 15 task_is_reachable
 
 finish

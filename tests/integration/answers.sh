@@ -1,9 +1,10 @@
 #!/bin/bash
-# Checks that swarmctl's output and exit status can be trusted: no command may exit with 0 if its output is wrong.
+# Checks that swarmctl's output and exit status can be trusted: a command must never exit with 0 if its output is wrong.
 # RUNS (default: 60) sets how many times `swarmctl run` is repeated.
 set -uo pipefail
 LAB=${LAB:-tanswer}
-SWARM_MONITOR= # use the normal monitoring period for new tasks; most tests shorten it
+# swarmctl watches new tasks for a monitoring period before it reports success. Most tests skip that wait.
+SWARM_MONITOR= # use the default period
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 fails_with() { # PATTERN COMMAND...: expects the command to fail with matching output
 	local pattern=$1 out
@@ -37,10 +38,10 @@ count_lost_outputs() { # NODE RUNS
 for node in n1 n2 n2; do count_lost_outputs $node $((${RUNS:-60} / 3)) >"$work/lost.$node.$RANDOM" & done
 wait $(jobs -p)
 check "none of ${RUNS:-60} runs lost its output" is 0 awk '{ n += $1 } END { print n }' "$work"/lost.*
-print_long_line='seq 20000 | tr "\n" " "'
+long_line_script='seq 20000 | tr "\n" " "'
 output_digest() { ctl n1 run --rm busybox sh -c "$1" | cksum; }
 check "a line of 100 kB without a newline arrives unchanged" \
-	is "$(sh -c "$print_long_line" | cksum)" output_digest "$print_long_line"
+	is "$(sh -c "$long_line_script" | cksum)" output_digest "$long_line_script"
 
 echo "== removing several objects at once"
 check "rm reports which of the three services does not exist" \
@@ -101,6 +102,7 @@ check "logs without --tail prints the existing lines and exits" \
 
 echo "== the last manager"
 check "n2 is demoted" ctl n1 node demote n2
-check "leave warns that it would erase the cluster" fails_with "last manager.*erases all.* 3 services" ctl n1 leave
+check "the leave command warns that leaving would erase the cluster" \
+	fails_with "last manager.*erases all.* 3 services" ctl n1 leave
 check "the node is still in the cluster" node_is n1 ready
 finish

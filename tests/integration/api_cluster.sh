@@ -71,7 +71,7 @@ check "swarmctl deploys a stack" ctl n1 stack deploy -d -c "$work/stack.yml" sho
 check "the visualizer's calls work while tasks are starting" says '^4 ' python_client visualizer
 check "the stack's web service runs" within 120 runs n1 shop_web 2
 check "its data service runs" within 120 runs n1 shop_data 1
-# Run these checks with the system's docker CLI, and again with the selected CLI if that is a different one.
+# Run these checks with /usr/bin/docker. If $DOCKER or the PATH selects a different docker CLI, repeat them with it.
 selected_docker=$docker
 for docker in $(printf '%s\n' /usr/bin/docker "$selected_docker" | uniq); do
 	echo "-- $(docker_cli --version)"
@@ -113,6 +113,7 @@ for address in $addresses; do
 	check "the address $address answers" within 60 is first ctl n1 exec shop_data wget -qO- "$address"
 done
 
+# Start Prometheus now, so that it has time to discover its targets. They are checked at the end of the next section.
 for role in nodes services tasks; do
 	echo "- { job_name: $role, scrape_interval: 1h, dockerswarm_sd_configs: [{ host: 'unix://$run/n1/run/docker-ro.sock', role: $role, refresh_interval: 5s }] }"
 done | sed '1i scrape_configs:' >"$work/prometheus.yml"
@@ -136,7 +137,7 @@ check "Prometheus logs no error" not grep level=error "$work/prometheus.log"
 kill $prometheus_pid
 
 echo "== the read-only socket"
-check "the socket refuses changes" is 403 via_read_only_socket http_status /services/shop_web -X DELETE
+check "the socket refuses DELETE" is 403 via_read_only_socket http_status /services/shop_web -X DELETE
 check "it refuses access to files" \
 	is 403 via_read_only_socket http_status "/containers/$(docker_cli ps -q -f name=shop_data)/archive?path=/"
 check "it refuses POST" is 403 via_read_only_socket http_status /services/create -d '{}'
@@ -145,7 +146,7 @@ for path in swarm/unlockkey images/busybox/get images/busybox/history distributi
 done
 check "it shows the names of environment variables" says '"PASSWORD="' via_read_only_socket api /services
 for path in services tasks; do
-	check "it hides their values in /$path" not says s3cret via_read_only_socket api /$path
+	check "it hides the variables' values in /$path" not says s3cret via_read_only_socket api /$path
 done
 check "it hides the values of a container's variables" \
 	says '"PATH="' via_read_only_socket api "/containers/$(docker_cli ps -q -f name=shop_data)/json"
@@ -170,7 +171,7 @@ check "its services run" within 120 is "1/1 2/2" sorted docker_cli stack service
 check "swarmctl lists it" is s2 ctl n1 stack ls --format '{{.Name}}'
 tasks=$(task_ids s2) revisions=$(service_field s2_web .RevisionID)$(service_field s2_data .RevisionID)
 check "docker deploys it again" docker_cli stack deploy $(cli_has_detach && echo --detach=false) -c "$work/stack.yml" s2
-check "swarmctl deploys it" ctl n1 stack deploy -c "$work/stack.yml" s2
+check "swarmctl deploys the same stack" ctl n1 stack deploy -c "$work/stack.yml" s2
 check "docker deploys it a third time" docker_cli stack deploy -c "$work/stack.yml" s2
 check "no task has restarted" is "$tasks" task_ids s2
 check "no revision has changed" \
@@ -183,22 +184,22 @@ data_settings() { service_field s2_data '.Spec.TaskTemplate.ContainerSpec | [.Ar
 check "swarmctl changes one service" ctl n1 stack deploy -c "$work/changed.yml" s2
 check "its command and shm_size have changed" is '["200000",33554432]' data_settings
 check "docker reverts the change" docker_cli stack deploy -c "$work/stack.yml" s2
-check "the service keeps shm_size, which Docker's API lacks" is '["100000",33554432]' data_settings
+check "the service keeps shm_size, which Docker's API can't express" is '["100000",33554432]' data_settings
 check "the update completes" within 120 is completed docker_cli service inspect -f '{{.UpdateStatus.State}}' s2_data
 check "the other service has kept its tasks" is "$tasks" web_task_ids
 echo second >"$work/page"
-check "a deploy can change a config's content, which Docker does not allow" \
+check "a deploy can change a config's content, although Docker's own daemon would refuse" \
 	docker_cli stack deploy -c "$work/stack.yml" s2
 check "the new content is served" within 120 is second outside_cluster curl -s -m 5 192.168.77.4:8080
 check "the config's old version is not listed" is s2_page docker_cli config ls --format '{{.Name}}'
-check "a task is configured to take an hour to stop" \
+check "a service is updated so that its task takes an hour to stop" \
 	docker_cli service update -q --stop-signal CONT --stop-grace-period 1h --secret-add s2_first s2_data
 slow_container=$(docker_cli ps -q -f name=s2_data)
 check "stack rm does not wait for that task" docker_cli stack rm s2
 check "none of the stack's objects is listed" \
 	is "" echo "$(docker_cli service ls -q)$(docker_cli secret ls -q)$(docker_cli network ls -q -f type=custom)"
 docker_cli stack deploy -c "$work/stack.yml" s2 >"$work/again" 2>&1 &
-check "docker kill stops the slow task, which was still running" docker_cli kill "$slow_container"
+check "the slow task is still running, and docker kill stops it" docker_cli kill "$slow_container"
 check "the background deploy, which had to wait for that task, succeeds" wait $!
 check "swarmctl removes the stack that docker deployed" ctl n1 stack rm s2
 check "its network is gone" is "" ctl n1 network ls -q
@@ -241,9 +242,9 @@ check "no task is replaced" is "$tasks" sorted docker_cli service ps -q -f desir
 update_50_times() { for i in $(seq 50); do docker_cli service update -d --label-add "a=$i" web || return; done; }
 check "an update begins" docker_cli service update -d --force --update-delay 1s web
 check "50 more updates succeed while the first is in progress" update_50_times
-check "a client may update from an old version if only managers have changed the service" \
+check "an update based on an old version is accepted if no other client has changed the service" \
 	python_client update_from_stale_version web
-check "an old version is refused if another client has changed the service" \
+check "an update based on an old version is refused if another client has changed the service" \
 	says "^500 update out of sequence" python_client conflicting_updates web
 update_ten_times_at_once() { seq 10 | xargs -P 10 -I N "$lab" ctl n1 service update -d --label-add updateN=1 web; }
 check "ten concurrent updates by swarmctl succeed" update_ten_times_at_once
@@ -287,14 +288,14 @@ check "the service with the new image is updated" not is "$app_revision" service
 check "the other service is unchanged" is "$web_revision" service_field web .RevisionID
 
 echo "== the swarm's settings"
-swarm_version() { api /swarm | jq .Version.Index; }
-version=$(swarm_version)
+swarm_object_version() { api /swarm | jq .Version.Index; }
+version=$(swarm_object_version)
 set_history_limit() { # LIMIT [QUERY]
 	http_status "/swarm/update?version=$version${2-}" -d "{\"Orchestration\":{\"TaskHistoryRetentionLimit\":$1}}"
 }
 echo "correct horse battery" >"$work/passphrase"
 check "a backup is made" ctl n1 cluster backup --passphrase-file "$work/passphrase" "$work/backup"
-check "the backup changes the version that GET /swarm reports" within 60 not is "$version" swarm_version
+check "the backup changes the version that GET /swarm reports" within 60 not is "$version" swarm_object_version
 check "an update that rotates the unlock key is refused, because autolock is off" \
 	is 400 set_history_limit 6 '&rotateManagerUnlockKey=true'
 check "an update based on the version from before the backup is still accepted" is 200 set_history_limit 7

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Tests Docker's own clients on a host's containers and images: ps, exec, cp, build, run and docker-compose.
+# Uses Docker's own clients to work with a host's containers and images: ps, exec, cp, build, run and docker-compose.
 # Also tests misbehaving clients, and kills managers and the agent while clients are connected.
 # Most helpers are in api/lib.sh.
 set -uo pipefail
@@ -28,7 +28,7 @@ check "a network is created" docker_cli network create -d overlay net
 check "a task starts on each node" ctl n1 service create -q --name web --mode global --network net --init \
 	--mount "type=bind,source=$run/{{.Node.Hostname}}/run/docker.sock,target=/docker.sock" \
 	busybox sh -c 'seq 9; exec sleep 100000'
-local_id=$(docker_cli ps -q) remote_id=$(via_node n4 docker_cli ps -q)
+local_id=$(docker_cli ps -q) remote_id=$(via_node n4 docker_cli ps -q) # the IDs of the containers on n1 and n4
 check "ps shows this node's containers" \
 	says '^[0-9a-f]{12} +busybox:latest +"sh -c .*Up .* web\.[0-9a-z]{13}\.' docker_cli ps
 check "ps prints JSON" is "$local_id" jq -r .ID <(docker_cli ps --format '{{json .}}')
@@ -70,7 +70,7 @@ check "the API calls made by ctop and lazydocker work" python_client ctop web
 via_mounted_socket() {
 	DOCKER_HOST=unix:///proc/$(via_node "$1" docker_cli inspect -f '{{.State.Pid}}' "$2")/root/docker.sock "${@:3}"
 }
-check "a task on a worker finds itself through its mounted socket" \
+check "a task on a worker can look up its own container through its mounted socket" \
 	is web \
 	via_mounted_socket n4 "$remote_id" python_client portainer_agent "$(docker_cli exec "$remote_id" hostname)"
 event_actions() { docker_cli events --since 1h --until 0s -f "container=$1" --format '{{.Action}}' | xargs; }
@@ -90,7 +90,7 @@ check "save succeeds" docker_cli save -o "$work/mine.tar" mine:1
 check "rmi removes the tag" says "Untagged: mine:1" docker_cli rmi mine:1
 check "load works on a worker" says "Loaded image: mine:1" via_node n4 docker_cli load -i "$work/mine.tar"
 check "image prune keeps recent images" not says deleted via_node n4 docker_cli image prune -af --filter until=24h
-check "image prune keeps images in use" is 1 grep -c '^deleted' < <(via_node n4 docker_cli image prune -af)
+check "image prune deletes only the unused image" is 1 grep -c '^deleted' < <(via_node n4 docker_cli image prune -af)
 check "system df counts the images" says '^Images +2 +1 ' docker_cli system df
 mkdir "$work/app"
 echo hello >"$work/app/text"
@@ -112,6 +112,7 @@ check "a missing command gives exit status 127" exits_with 127 docker_cli run --
 check "privileges that the node does not allow are refused" \
 	fails_with "not allowed by .*agent.conf" docker_cli run --rm --privileged busybox true
 check "a network that is not attachable is refused" fails_with attachable docker_cli run --rm --network net busybox true
+# Internally, each standalone container is a service.
 check "these docker run commands leave no service behind" within 120 is web ctl n1 service ls --format '{{.Name}}'
 check "a server starts with a published port" docker_cli run -d -p 0:80 -v files:/files --name w.1 nginx
 server_answers() {
@@ -129,15 +130,15 @@ check "a second stop gives 304 (not modified)" is 304 http_status /containers/w.
 check "a container starts with --restart always" docker_cli run -d --restart always --name always busybox sleep 100000
 "$lab" kill n1 agent
 "$lab" start n1
-check "after the agent was killed, a mounted socket still works" \
+check "after the agent has been killed and restarted, a mounted socket still works" \
 	within 60 is OK via_mounted_socket n1 "$local_id" api /_ping
 check "the stopped container is still stopped" is exited container_state w.1
 "$lab" kill n1 all
-check "the node is lost" within 120 node_is n1 down n2
+check "the node is marked as down" within 120 node_is n1 down n2
 "$lab" reboot n1
 check "after a reboot, the container with --restart always runs again" within 120 docker_cli exec always true
 check "the node is ready" within 120 node_is n1 ready
-check "the stopped container starts" docker_cli start w.1
+check "the stopped container can be started" docker_cli start w.1
 check "restart succeeds" docker_cli restart w.1
 check "its file is still there" docker_cli exec w.1 test -e /kept
 check "its server answers again" within 60 server_answers
@@ -255,26 +256,26 @@ check "an exec is running" within 120 sleep_is_running
 kill -STOP "$(cat "$run/$leader_node/run/manager.pid")"
 docker_in_background list.out service ls
 list_pid=$!
-docker_in_background write.out secret create during "$work/app/text"
-write_pid=$!
+docker_in_background secret.out secret create during "$work/app/text"
+secret_pid=$!
 docker_in_background copy.out cp "$remote_id:/tmp/copy" "$work/interrupted_copy"
 copy_pid=$!
 check "the node still answers local requests while its manager is paused" docker_cli ps
 "$lab" kill "$leader_node" manager
 check "service ls is retried, and succeeds" wait $list_pid
-if wait $write_pid; then
-	check "a write that succeeds is stored" docker_cli secret inspect during
+if wait $secret_pid; then
+	check "the secret exists if secret create reported success" docker_cli secret inspect during
 else
-	check "an interrupted write reports an error" grep "Error response from daemon" "$work/write.out"
+	check "an interrupted secret create reports an error" grep "Error response from daemon" "$work/secret.out"
 fi
 if wait $copy_pid; then
-	check "a copy that succeeds is complete" cmp "$work/big" "$work/interrupted_copy"
+	check "the copy is complete if cp reported success" cmp "$work/big" "$work/interrupted_copy"
 else
 	check "an interrupted copy reports an error" test -s "$work/copy.out"
 fi
 for pid_name in log_pid exec_pid; do
 	check "the ${pid_name%_pid} stream ends" within 120 not kill -0 "${!pid_name}"
-	check "its client exits with an error" not wait "${!pid_name}"
+	check "the stream's client exits with an error" not wait "${!pid_name}"
 done
 check "another config is created" within 120 docker_cli config create after "$work/app/text"
 check "the event stream continues without duplicates" within 120 is "before after" xargs -a "$work/events.out"

@@ -1,7 +1,8 @@
 """Makes HTTP requests on demand, as a program in a task would.
 
 Each line of input is "NAME PORT"; NAME may be an address. The script looks up the name with the task's DNS server
-(127.0.0.11), and fetches a page. It then prints the elapsed milliseconds, or "ERROR, after N ms" on failure.
+(127.0.0.11), and fetches a page. It then prints the elapsed milliseconds. If the request fails, it prints
+"<error message>, after N ms" instead.
 """
 import socket
 import struct

@@ -23,7 +23,7 @@ unpack_postgresql() {
 	touch "$debs_dir/done"
 }
 pg_dir=/usr/lib/postgresql/15
-# copy_pg_programs ROOT NAME...: copies these PostgreSQL programs and their libraries
+# copy_pg_programs ROOT NAME...: copies these PostgreSQL programs and their libraries into the folder ROOT
 copy_pg_programs() {
 	local root=$1 name lib
 	shift
@@ -122,13 +122,15 @@ for n in n1 n2 n3; do
 done
 check "both application tasks answer" is 2 count_answering_tasks n1
 check "the visualizer runs only on the manager" is n1 nodes_of atsea_visualizer
-if [ ! -e /var/run/docker.sock ]; then # otherwise the visualizer gets the socket of the host's Docker
-	root=/proc/$(docker_cli inspect -f '{{.State.Pid}}' "$(docker_cli ps -q -f name=atsea_visualizer)")/root
-	DOCKER_HOST=unix://$root/var/run/docker.sock \
+# Skip the next check if Docker is installed on this host, because the visualizer would then mount Docker's own socket.
+if [ ! -e /var/run/docker.sock ]; then
+	visualizer_root=/proc/$(docker_cli inspect -f '{{.State.Pid}}' \
+		"$(docker_cli ps -q -f name=atsea_visualizer)")/root
+	DOCKER_HOST=unix://$visualizer_root/var/run/docker.sock \
 		check "the visualizer's Docker socket lists 3 nodes and 5 running tasks" \
 		within 30 is "3 5" python_client visualizer
 fi
-check "the plan for the same file shows no changes" \
+check "swarmctl stack plan shows no changes for the same stack file" \
 	says "no changes" ctl n1 stack plan -c "$shop_dir/docker-stack.yml" atsea
 
 echo "== the payment gateway"
@@ -137,8 +139,9 @@ check "swarmctl explain names the missing node label" says "pcidss" ctl n1 expla
 check "a worker is labelled" ctl n1 node update --label-add pcidss=yes n2
 check "the gateway runs" within 30 runs n1 atsea_payment_gateway 1
 check "it runs on the labelled worker" is n2 nodes_of atsea_payment_gateway
-digest=$(sha256sum <"$work/token" | cut -c 1-16)
-check "the gateway has its secret, and the application can reach it" within 20 says "token $digest" fetch_page n1 '?pay'
+token_digest=$(sha256sum <"$work/token" | cut -c 1-16)
+check "the gateway has its secret, and the application can reach it" \
+	within 20 says "token $token_digest" fetch_page n1 '?pay'
 fetch_gateway_from_n3() { # the gateway is on n2, so this request crosses between nodes
 	on n3 nsenter --net="$(netns n3 atsea_appserver)" curl -s -m 3 "http://$gateway_ip:8080/"
 }
@@ -147,10 +150,11 @@ gateway_ip=$(on n2 nsenter --net="$(netns n2 atsea_payment_gateway)" ip -o -4 ad
 nsenter --net="/run/netns/swl-$LAB" tcpdump -U -i br0 -w "$work/pcap" >/dev/null 2>&1 &
 background_pids+=($!)
 within 5 test -s "$work/pcap"
-check "the gateway is reachable from the application's task on n3" within 10 says "token $digest" fetch_gateway_from_n3
+check "the gateway is reachable from the application's task on n3" \
+	within 10 says "token $token_digest" fetch_gateway_from_n3
 check "both application tasks answer through the proxy" is 2 count_answering_tasks n1
 check "a capture shows the traffic on the unencrypted network" within 5 grep -qa "served by" "$work/pcap"
-check "the capture shows no plaintext from the payment network" not grep -qa "$digest" "$work/pcap"
+check "the capture shows no plaintext from the payment network" not grep -qa "$token_digest" "$work/pcap"
 check "no node stores the token on disk in plaintext" not grep -rqsF -f "$work/token" "/var/lib/swarm-lab/$LAB"
 
 echo "== a broken application"

@@ -1,11 +1,12 @@
 #!/bin/bash
 # Autolock: the keys on a manager's disk are encrypted, and the manager waits for the unlock key after a reboot.
+# The unlock key protects the disk key (identity/disk-key), which in turn protects the manager's other keys.
 set -uo pipefail
 LAB=${LAB:-autolock}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 state_dirs=/var/lib/swarm-lab/$LAB # one folder per node
-is_encrypted() { [ "$(head -c 7 "$state_dirs/$1" | tr -d '\0')" = SWLOCK1 ]; }
+is_encrypted() { [ "$(head -c 7 "$state_dirs/$1" | tr -d '\0')" = SWLOCK1 ]; } # NODE/FILE
 has_encrypted_keys() { # NODE
 	is_encrypted "$1/identity/disk-key" && is_encrypted "$1/identity/key.pem" && is_encrypted "$1/manager/raft/key"
 }
@@ -38,10 +39,11 @@ check "the right key is accepted" unlock n1 "$key"
 check "the cluster's state is intact" lists_secret n1
 check "the worker reconnects without an unlock key" reaches_state n2 attached
 
-echo "== a new key"
+echo "== a new unlock key"
 cp "$state_dirs/n1/identity/disk-key" "$work/before"
 new_key=$(ctl n1 unlock-key --rotate -q)
-check "the new key reaches the disk" within 120 not cmp "$state_dirs/n1/identity/disk-key" "$work/before"
+check "the disk key is re-encrypted with the new unlock key" \
+	within 120 not cmp "$state_dirs/n1/identity/disk-key" "$work/before"
 "$lab" reboot n1
 check "the manager is locked" reaches_state n1 locked
 check "the old key is refused" says "invalid key" not unlock n1 "$key"
@@ -56,12 +58,12 @@ check "n2 discards its disk key" within 120 test ! -e "$state_dirs/n2/identity/d
 
 echo "== turning autolock off"
 check "autolock is turned off" within 120 ctl n1 update --autolock=false
-check "the key on disk is no longer encrypted" within 120 not is_encrypted n1/identity/disk-key
+check "the disk key is no longer encrypted" within 120 not is_encrypted n1/identity/disk-key
 "$lab" reboot n1 n2
 check "the manager starts without an unlock key" lists_secret n1
 check "the former manager starts without an unlock key" reaches_state n2 attached
 
-echo "== the key is lost"
+echo "== the unlock key is lost"
 check "autolock is on again" ctl n1 update --autolock
 check "the keys on disk are encrypted again" within 120 has_encrypted_keys n1
 "$lab" reboot n1

@@ -1,9 +1,9 @@
-"""A misbehaving registry. The name of the requested repository selects the fault. faults.sh describes most of them.
+"""A misbehaving registry. The name of the requested repository selects the fault. faults.sh describes most faults.
 
 Usage: bad_registry.py ADDRESS PORT
 
-Four names are special: "requests", "sent", "reset" and "size". Tests use them to read or reset the registry's counters
-and to look up a layer's size.
+Four repository names are special: "requests", "sent", "reset" and "size". Tests use them to read or reset the
+registry's counters and to look up a layer's size.
 """
 
 import collections
@@ -68,7 +68,8 @@ def make_manifest(layer, diff_id=None, media_type="application/vnd.oci.image.lay
 
 
 PLAIN_LAYER = make_tar(("x", tarfile.REGTYPE, b"hello"))
-# These layers have paths or links that point outside them. A node must either refuse them or keep their files inside.
+# These layers contain paths or links that try to escape the image's root. A node must either refuse such a layer, or
+# unpack all of its files under that root.
 DOT_DOT_LAYER = make_tar(("../../../../../../../../tmp/swarm-escaped", tarfile.REGTYPE, b"out"))
 SYMLINK_LAYER = make_tar(("out", tarfile.SYMTYPE, "/tmp"), ("out/swarm-escaped", tarfile.REGTYPE, b"out"))
 HARD_LINK_LAYER = make_tar(("passwd", tarfile.LNKTYPE, "../../../../../../../etc/passwd"))
@@ -122,13 +123,14 @@ def first_layer_digest(name):
     return json.loads(MANIFESTS[name])["layers"][0]["digest"]
 
 
-# repository -> (layer, number of requests that succeed before one is refused, Retry-After value)
+# Each of these repositories answers one request for its layer with status 429.
+# repository -> (layer digest, number of requests that succeed before the 429, Retry-After value in seconds)
 RATE_LIMITS = {
     "second429": (first_layer_digest("second429"), 1, "50"),
     "parallel429": (first_layer_digest("parallel429"), 1, "50"),
     "layer429": (first_layer_digest("layer429"), 0, "7"),
 }
-LAYER_REQUESTS = collections.Counter()  # requests for those layers, per repository
+LAYER_REQUESTS = collections.Counter()  # requests for the rate-limited layer, per repository
 REQUEST_COUNTS = collections.Counter()  # all requests, per repository
 BAD_CONFIG_DIGEST = json.loads(MANIFESTS["badconfig"])["config"]["digest"]
 CORRUPT_DIGEST, FLAKY_DIGEST, SHORT_DIGEST = map(first_layer_digest, ("corrupt", "flaky", "short"))
@@ -159,7 +161,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return self.respond(200, b"{}")
         if self.path.startswith("/token"):
             return self.respond_with_error(500, "UNKNOWN", "no tokens today")
-        _, _, repo, section, digest = self.path.split("/", 4)  # for the special names, `section` is a repository
+        # `section` is "manifests" or "blobs". If `repo` is a special name, `section` names the target repository.
+        _, _, repo, section, digest = self.path.split("/", 4)
         REQUEST_COUNTS[repo] += 1
         if repo == "locked":
             return self.respond_with_error(401, "UNAUTHORIZED", "log in first", WWW_Authenticate='Basic realm="x"')

@@ -16,7 +16,7 @@ expect_refused() { # TITLE PATTERN COMMAND...: checks that the command fails wit
 		bad "$title: unexpected output: $(tail -n 1 "$work/out")"
 	fi
 }
-build() { # NODE ARGS... (with the context "-", the Dockerfile is read from stdin)
+build() { # NODE ARGS...: builds an image on the node
 	local node=$1
 	shift
 	ctl "$node" image build --progress plain "$@"
@@ -24,6 +24,7 @@ build() { # NODE ARGS... (with the context "-", the Dockerfile is read from stdi
 build_inline() { printf '%b' "$1" | build n1 "${@:2}" -; } # DOCKERFILE ARGS...: builds without a context
 output_has() { grep -qE "$1" "$work/out"; } # PATTERN: searches the output of the last check
 image_index() { ctl "$1" image save "$2" | tar -xOf - index.json; } # NODE IMAGE
+# The number 4711 is arbitrary. It makes this test's sleep process and secret easy to search for.
 has_no_build_leftovers() { # NODE: succeeds if builds left no processes, mounts, bundles or secrets
 	local build_dir=/run/swarm-lab/$LAB/$1/run/build
 	[ -z "$(ls "$build_dir/bundles" "$build_dir/mounts" "$build_dir/secrets" "$build_dir/oci" \
@@ -100,10 +101,10 @@ fi
 echo 'int main2;' >"$work/ctx/src/main.c"
 check "the build succeeds after one file has changed" build n1 "${app_args[@]}"
 if grep -q 'base 1/2' "$work/out" && grep -A1 'back 3/5' "$work/out" | grep -q CACHED && ! grep -A1 'front 2/3' "$work/out" | grep -q CACHED; then ok "only the affected steps are rebuilt"; else bad "the wrong steps were rebuilt"; fi
-echo 'services: {app: {image: "app:1", deploy: {placement: {constraints: [node.hostname == n1]}}}}' >"$work/s.yml"
-check "the built image is deployed" ctl n1 stack deploy --timeout "$(scaled_time_limit 20)s" -c "$work/s.yml" st
+echo 'services: {app: {image: "app:1", deploy: {placement: {constraints: [node.hostname == n1]}}}}' >"$work/app.yml"
+check "the built image is deployed" ctl n1 stack deploy --timeout "$(scaled_time_limit 20)s" -c "$work/app.yml" demo
 check "the service prints the expected output" \
-	within 5 sh -c "'$lab' ctl n1 service logs st_app | grep -q 'started with x'"
+	within 5 sh -c "'$lab' ctl n1 service logs demo_app | grep -q 'started with x'"
 
 count_sandboxes() { ls "$run/n1/run/net/netns" | grep -c '^s-'; } # a sandbox is a container's network namespace
 sandboxes_before=$(count_sandboxes)
@@ -114,33 +115,40 @@ echo "== a stack file with a build section"
 mkdir -p "$work/stack/web"
 printf 'FROM app:1\nUSER root\nARG V\nENV V=$V\nENTRYPOINT []\nCMD ["sh","-c","trap exit TERM; echo v=$V; sleep 1000 & wait"]\n' >"$work/stack/web/Dockerfile"
 printf 'services:\n  web:\n    build: {context: web, args: {V: "1"}}\n    deploy: {replicas: 4}\n' >"$work/stack/stack.yml"
-check "the stack is built and deployed on both nodes" ctl n1 stack deploy --build --timeout "$(scaled_time_limit 30)s" -c "$work/stack/stack.yml" bs
-check "the built image runs" within 5 sh -c "'$lab' ctl n1 service logs bs_web | grep -q v=1"
-check "a second deploy changes nothing" says 'No changes' ctl n1 stack deploy --build --timeout "$(scaled_time_limit 30)s" -c "$work/stack/stack.yml" bs
+check "the stack is built and deployed on both nodes" \
+	ctl n1 stack deploy --build --timeout "$(scaled_time_limit 30)s" -c "$work/stack/stack.yml" built
+check "the built image runs" within 5 sh -c "'$lab' ctl n1 service logs built_web | grep -q v=1"
+check "a second deploy changes nothing" says 'No changes' ctl n1 stack deploy --build --timeout "$(scaled_time_limit 30)s" -c "$work/stack/stack.yml" built
 sed -i 's/"1"/"2"/' "$work/stack/stack.yml"
-check "a change is rolled out" ctl n1 stack deploy --build --timeout "$(scaled_time_limit 60)s" -c "$work/stack/stack.yml" bs
-check "the new version runs" within 5 sh -c "'$lab' ctl n1 service logs bs_web | grep -q v=2"
-ctl n1 stack rm bs >/dev/null 2>&1
+check "a change is rolled out" \
+	ctl n1 stack deploy --build --timeout "$(scaled_time_limit 60)s" -c "$work/stack/stack.yml" built
+check "the new version runs" within 5 sh -c "'$lab' ctl n1 service logs built_web | grep -q v=2"
+ctl n1 stack rm built >/dev/null 2>&1
 
 cat >"$work/stack/plan.yml" <<'YML'
 services:
-  here: { image: app:1, build: web }
-  gone: { image: nowhere:1, build: web }
+  present: { image: app:1, build: web }
+  missing: { image: nowhere:1, build: web }
 YML
 show_plan() { ctl n1 stack plan -c "$work/stack/plan.yml" plan; }
 check "without --build, the plan suggests building a missing image" \
-	says 'service plan_gone: to build its image, use .stack deploy --build' show_plan
-check "the plan makes no such suggestion for an existing image" not says 'warning.*(app:1|plan_here)' show_plan
+	says 'service plan_missing: to build its image, use .stack deploy --build' show_plan
+check "the plan makes no such suggestion for an existing image" not says 'warning.*(app:1|plan_present)' show_plan
 
 echo "== remote builds"
 check "a build with --on succeeds" ctl n1 image build -q --on n2 -t there:1 "$work/stack/web"
 check "the image is on the chosen node" sh -c "'$lab' ctl n2 image ls --format '{{.Repository}}' | grep -q there"
 ctl n1 operator issue ann -o "$work/ann.ctx" >/dev/null 2>&1
-remote_ctl() { nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work" PATH=/usr/bin:/bin SWARM_RUN_DIR=/nowhere "$(<"$run/bin")/swarmctl" "$@"; }
-remote_ctl context import "$work/ann.ctx" >/dev/null 2>&1
-remote_ctl context use ann >/dev/null 2>&1
-check "an operator can build from outside the cluster" remote_ctl image build -q -t far:1 "$work/stack/web"
-expect_refused "a build on an unknown node is refused" 'nosuch' remote_ctl image build -q --on nosuch "$work/stack/web"
+# Runs swarmctl as a remote operator would, from outside the cluster.
+operator_ctl() {
+	nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work" PATH=/usr/bin:/bin SWARM_RUN_DIR=/nowhere \
+		"$(<"$run/bin")/swarmctl" "$@"
+}
+operator_ctl context import "$work/ann.ctx" >/dev/null 2>&1
+operator_ctl context use ann >/dev/null 2>&1
+check "an operator can build from outside the cluster" operator_ctl image build -q -t far:1 "$work/stack/web"
+expect_refused "a build on an unknown node is refused" \
+	'nosuch' operator_ctl image build -q --on nosuch "$work/stack/web"
 
 echo "== secrets"
 ctl n1 image save app:1 >"$work/app.tar"
@@ -200,12 +208,13 @@ touch -d @1500000000 "$work/escape/a"
 printf 'FROM app:1\nUSER root\nCOPY a /a\nRUN touch /b\n%s\n' \
 	'RUN [ $(stat -c %Y /a) = 1500000000 ] && [ $(stat -c %Y /b) -gt 1500000000 ]' >"$work/escape/Dockerfile"
 check "files keep their modification times" env -u SOURCE_DATE_EPOCH "$lab" ctl n1 image build -q "$work/escape"
-expect_refused "SOURCE_DATE_EPOCH clamps the times" 'exit code' build n1 "$work/escape"
+# This build has SOURCE_DATE_EPOCH=0, so the RUN step that checks the times must fail.
+expect_refused "SOURCE_DATE_EPOCH clamps the modification times" 'exit code' build n1 "$work/escape"
 
 echo "== networks and limits"
 check "a RUN step has a network interface and a DNS server" \
 	build_inline 'FROM app:1\nUSER root\nRUN ip addr | grep -q eth && grep -q 127.0.0.11 /etc/resolv.conf\n'
-check "a step with --network=none has no connectivity" \
+check "a step with --network=none has only a loopback interface" \
 	build_inline 'FROM app:1\nUSER root\nRUN --network=none [ "$(ls /sys/class/net | wc -l)" = 1 ]\n'
 expect_refused "a step can't use the host's network unless the build allows it" \
 	'start the build with --network host' build_inline 'FROM app:1\nUSER root\nRUN --network=host true\n'

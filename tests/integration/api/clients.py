@@ -28,13 +28,15 @@ def visualizer():
     """Prints how many nodes and how many running tasks Docker Swarm Visualizer would draw."""
     api = connect().api
     nodes, tasks, services = (api.get(f"{api.base_url}/{kind}").json() for kind in ("nodes", "tasks", "services"))
-    hosts = {n["ID"]: (n["Description"]["Hostname"], n["Spec"]["Role"], n["Status"]["State"], n["Spec"]["Labels"],
-                       n["Description"]["Resources"]["MemoryBytes"], n["Description"]["Platform"]["OS"]) for n in nodes}
-    names = {s["ID"]: s["Spec"]["Name"] for s in services}
+    node_info = {n["ID"]: (n["Description"]["Hostname"], n["Spec"]["Role"], n["Status"]["State"], n["Spec"]["Labels"],
+                           n["Description"]["Resources"]["MemoryBytes"], n["Description"]["Platform"]["OS"])
+                 for n in nodes}
+    service_names = {s["ID"]: s["Spec"]["Name"] for s in services}
     for t in tasks:
-        assert t["Spec"]["ContainerSpec"]["Image"] and t["UpdatedAt"] and names[t["ServiceID"]]
-        assert "NodeID" not in t or (hosts[t["NodeID"]] and len(t["Status"]["ContainerStatus"]["ContainerID"]) == 64)
-    print(len(hosts), sum(t["Status"]["State"] == "running" for t in tasks))
+        assert t["Spec"]["ContainerSpec"]["Image"] and t["UpdatedAt"] and service_names[t["ServiceID"]]
+        assert "NodeID" not in t or (node_info[t["NodeID"]]
+                                     and len(t["Status"]["ContainerStatus"]["ContainerID"]) == 64)
+    print(len(node_info), sum(t["Status"]["State"] == "running" for t in tasks))
 
 
 def traefik():
@@ -94,7 +96,10 @@ def conflicting_updates(name):
 
 
 def update_from_stale_version(name):
-    """Updates a service from a stale version. This must succeed, since the newer versions came only from managers."""
+    """Updates a service from a stale version.
+
+    This must succeed: the managers have recorded a rollout's progress since that version, but the spec is unchanged.
+    """
     services = connect().services
     services.get(name).force_update()
     stale = services.get(name)

@@ -13,8 +13,10 @@ registry=192.168.77.250:5001
 # Runs the tool under test, $tool, on $node.
 docker() { if [ "$tool" = docker ]; then via_node $node docker_cli "$@"; else ctl $node "$@"; fi; }
 on_spare_node() { node=n5 "$@"; } # n5 is not part of the cluster
+# quiet COMMAND...: runs the command, and prints its output only if it fails.
 quiet() { "$@" >"$work/quiet" 2>&1 || { cat "$work/quiet"; return 1; }; }
-# Each tool changes its own service, which is named $tool. The next two functions apply a jq filter to that service.
+# Each tool has its own service to modify, named "swarmctl" or "docker". The next two functions apply a jq filter to
+# the current tool's service.
 service_field() { api "/services/$tool" | jq -cS "$1"; }
 container_field() { service_field ".Spec.TaskTemplate.ContainerSpec$1"; }
 create_service() {
@@ -30,7 +32,8 @@ push_new_image() {
 	printf 'FROM busybox\nLABEL v=%s\n' "$(date +%s%N)" | quiet docker_cli build -t $registry/app - &&
 		quiet docker_cli push $registry/app && quiet docker_cli rmi $registry/app
 }
-# try_interactive_shell ARG...: runs the tool, which must start a shell. Prints 42 if that shell can calculate 6 * 7.
+# try_interactive_shell ARG...: runs the tool in a terminal, with arguments that start a shell. typist.py then types a
+# command that calculates 6 * 7. Prints 42 if the shell answers correctly.
 try_interactive_shell() {
 	local program=("$docker")
 	[ "$tool" = docker ] || program=("$lab" ctl n1)
@@ -57,7 +60,7 @@ outputs_are_equal() { # LINE
 		[ -n "$swarmctl_out" ] && is "$docker_out" echo "$swarmctl_out"
 }
 output_matches() { # TOOL LINE [!]PATTERN: the line must fail if the pattern starts with !, and succeed otherwise
-	local out failure_mark=
+	local out failure_mark= # becomes "!" if the line fails, and must equal the pattern's prefix
 	out=$(run_line "$1" "$2" 2>&1 | join_lines) || failure_mark='!'
 	[ "$failure_mark${3#!}" = "$3" ] && grep -qE -- "${3#!}" <<<"$out" && return
 	echo "$1: expected $3, got: $failure_mark${out:0:900}"

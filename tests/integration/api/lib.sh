@@ -1,4 +1,5 @@
-# Helpers for the Docker API tests; source this file after ../lib.sh. To test another CLI, set DOCKER to its path.
+# Helpers for the Docker API tests; source this file after ../lib.sh.
+# To test another version of the docker CLI, set DOCKER to its path.
 # shellcheck shell=bash
 "$top/deploy/install-deps" build run lab clients || { echo "skipped: Docker's clients can't be installed"; exit 77; }
 docker=${DOCKER:-$(command -v docker)}
@@ -15,7 +16,7 @@ http_status() { api "$@" -o /dev/null -w '%{http_code}'; }
 via_read_only_socket() { DOCKER_HOST=${DOCKER_HOST%.sock}-ro.sock "$@"; } # COMMAND...
 # python_client NAME [ARG...]: runs a function from clients.py. It uses Debian's Python, which has docker-py.
 python_client() { timeout 300 /usr/bin/python3 "$here/api/clients.py" "$@"; }
-outside_cluster() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...
+outside_cluster() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...: runs it as an external client
 join_swarm() { # NODE ROLE
 	via_node "$1" docker_cli swarm join --token "$(docker_cli swarm join-token -q "$2")" 192.168.77.1:2377
 }

@@ -46,7 +46,8 @@ YML
 responding_backends() {
 	for _ in {1..6}; do outside_cluster curl -s -m 5 -H "Host: $1" 192.168.77.4:8080; done | sort -u | xargs
 }
-# The standalone container, which is started below, must be the first row in sen's list, so the image is pulled early.
+# sen lists images and containers together, newest first. Pull the image now, so that the standalone container that is
+# started below comes first in that list.
 check "the image is pulled" docker_cli pull busybox
 check "the stack is deployed" docker_cli stack deploy -c "$work/stack.yml" t
 check "Traefik balances requests across the tasks" within 120 is "t_pool-1 t_pool-2" responding_backends t-pool
@@ -60,19 +61,19 @@ check "Traefik's Docker provider finds the container" within 60 is listening res
 check "Traefik has logged no error" not says ' ERR ' docker_cli service logs t_proxy
 
 echo "== sen"
-lab_tmux() { tmux -S "$work/tmux" "$@"; }
-screen_shows() { within 10 says "$1" lab_tmux capture-pane -p; }
-LANG=C.UTF-8 XDG_CACHE_HOME=$work lab_tmux new-session -d -x 180 -y 70 sen
-trap 'lab_tmux kill-server 2>/dev/null; clean_up' EXIT
+private_tmux() { tmux -S "$work/tmux" "$@"; }
+screen_shows() { within 10 says "$1" private_tmux capture-pane -p; }
+LANG=C.UTF-8 XDG_CACHE_HOME=$work private_tmux new-session -d -x 180 -y 70 sen
+trap 'private_tmux kill-server 2>/dev/null; clean_up' EXIT
 check "sen lists containers" screen_shows 'Up .* /standalone'
-lab_tmux send-keys l
+private_tmux send-keys l
 check "sen shows a log" screen_shows listening
-lab_tmux new-window sen
+private_tmux new-window sen
 check "sen starts in a second window" screen_shows 'Up .* /standalone'
-lab_tmux send-keys Enter
+private_tmux send-keys Enter
 check "sen draws graphs" screen_shows 'Memory .*[1-9][0-9.]* [kM]i?B'
 check "sen lists processes" screen_shows '\[[0-9]+\] httpd'
-lab_tmux kill-server
+private_tmux kill-server
 
 echo "== $(docker-compose version | head -n 1)"
 cat >"$work/compose.yml" <<'YML'
