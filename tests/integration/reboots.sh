@@ -1,7 +1,7 @@
 #!/bin/bash
-# Nodes reboot, one at a time and all at once. Only the contents of their disks survive. After each reboot, every
-# published port must answer on every node, virtual IPs and names must work everywhere, and volumes must have kept
-# their data.
+# Reboots single nodes, and sometimes all nodes at once. Only the contents of their disks survive. After each reboot,
+# every published port must answer on every node, virtual IPs and DNS names must work everywhere, and volumes must have
+# kept their data.
 # Set ROUNDS=100 for a long run, or set SEED to repeat a run.
 set -uo pipefail
 LAB=${LAB:-reboots}
@@ -18,7 +18,7 @@ services:
     ports: [ "8080:80" ]
     stop_grace_period: 100ms
     deploy: { replicas: 4, restart_policy: { delay: 100ms } }
-  host:
+  per_node:
     image: busybox
     command: sh -c 'date +%s%N >>/data/starts; cp /data/starts /tmp/index.html; httpd -f -p 80 -h /tmp'
     networks: [net]
@@ -33,9 +33,9 @@ volumes:
 YML
 
 fetch() { nsenter --net="/run/netns/swl-$LAB" curl -sf -m 2 "$@"; }
-in_task_netns() { # NODE COMMAND...: runs the command in the network of the node's global task
+in_task_netns() { # NODE COMMAND...: runs the command in the network namespace of the node's global task
 	local node=$1 ns
-	ns=$(netns "$1" t_host)
+	ns=$(netns "$1" t_per_node)
 	shift
 	on "$node" nsenter --net="${ns:-/none}" "$@"
 }
@@ -63,13 +63,14 @@ check "the manager has stopped" not test -e "$run/n2/run/manager.pid"
 check "the manager's state is kept" test -s "/var/lib/swarm-lab/$LAB/n2/manager/raft-id"
 "$lab" kill n2 agent
 "$lab" start n2
-check "the node returns" within 60 all_nodes_answer
-check "its volume has kept its data" within 30 eval '[ "$(count_starts n2)" -gt "$starts_before" ]'
+check "all nodes answer again" within 60 all_nodes_answer
+check "the volume on n2 has kept its data" within 30 eval '[ "$(count_starts n2)" -gt "$starts_before" ]'
 
 echo "== restarted containers rejoin their networks"
 task_pid() { # prints the pid of the init process of the global task on n1
 	local id
-	id=$(ctl n1 service ps t_host --no-trunc --filter desired-state=running --format '{{.Node}} {{.ID}}' | awk '$1 == "n1" { print $2; exit }')
+	id=$(ctl n1 service ps t_per_node --no-trunc --filter desired-state=running --format '{{.Node}} {{.ID}}' |
+		awk '$1 == "n1" { print $2; exit }')
 	containers n1 | awk -v id="$id" '$1 == id { print $2 }'
 }
 has_new_process() { # PID: succeeds if the task has a new process, outside the host's network namespace
@@ -113,5 +114,5 @@ for round in $(seq "$rounds"); do
 	check "round $round: the volume has kept its data" test "$(count_starts "${victims%% *}")" -gt "$starts_before"
 	[ $failed = 0 ] || break
 done
-echo "slowest: $slowest_seconds s"
+echo "slowest recovery: $slowest_seconds s"
 finish

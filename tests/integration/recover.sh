@@ -1,5 +1,5 @@
 #!/bin/bash
-# Two of three managers are gone for good. A single command on the third manager recovers the cluster.
+# Two of three managers are lost. A single command on the third manager recovers the cluster.
 # ROUNDS (default: 1) sets the number of repetitions.
 set -uo pipefail
 LAB=${LAB:-trecover}
@@ -31,7 +31,7 @@ for round in $(seq "${ROUNDS:-1}"); do
 	check "the port answers everywhere" within 15 port_answers_on n1 n2 n3 n4 n5
 	surviving_containers >"$work/before"
 	for n in n2 n3; do "$lab" kill $n all; done
-	check "the surviving manager names the missing managers" \
+	check "a dry run of cluster recover names the missing managers" \
 		within 20 says "n[23], n[23]" ctl n1 cluster recover --look
 	check "an ordinary command fails promptly, names the missing managers, and says what to do" \
 		says 'no majority: n[23] and n[23] are not answering.*cluster recover' \
@@ -46,7 +46,7 @@ for round in $(seq "${ROUNDS:-1}"); do
 	check "the port answers on the surviving nodes" within 15 port_answers_on n1 n4 n5
 	check "an event records the recovery" says "recover" ctl n1 events --since 10m --until 0s
 
-	echo "== round $round: the old majority comes back"
+	echo "== round $round: the two missing managers come back"
 	for n in n2 n3; do "$lab" start $n; done
 	for n in n2 n3; do check "$n rejoins as a worker" within 30 node_is $n ready; done
 	check "there is one manager" is 1 count_managers

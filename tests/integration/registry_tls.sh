@@ -19,10 +19,10 @@ issue_cert() {
 	openssl x509 -req -in "$work/pki/$1.csr" -CA "$work/pki/$2.crt" -CAkey "$work/pki/$2.key" -CAcreateserial -days 2 \
 		-extfile <(echo "$3") -out "$work/pki/$1.crt" 2>/dev/null
 }
-make_ca servers && make_ca clients && make_ca others || { bad "the CAs could not be created"; exit 1; }
-issue_cert registry servers "subjectAltName=IP:$registry_ip"
-issue_cert agent clients "extendedKeyUsage=clientAuth"
-issue_cert stranger others "extendedKeyUsage=clientAuth"
+make_ca server-ca && make_ca client-ca && make_ca other-ca || { bad "the CAs could not be created"; exit 1; }
+issue_cert registry server-ca "subjectAltName=IP:$registry_ip"
+issue_cert agent client-ca "extendedKeyUsage=clientAuth"
+issue_cert untrusted other-ca "extendedKeyUsage=clientAuth"
 
 start_lab 1 1
 cat >"$work/registry.yml" <<YML
@@ -31,12 +31,15 @@ log: { level: warn }
 storage: { filesystem: { rootdirectory: $work/blobs } }
 http:
   addr: "$registry"
-  tls: { certificate: $work/pki/registry.crt, key: $work/pki/registry.key, clientcas: [$work/pki/clients.crt] }
+  tls: { certificate: $work/pki/registry.crt, key: $work/pki/registry.key, clientcas: [$work/pki/client-ca.crt] }
 YML
 on_registry_host() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; }
 nsenter --net="/run/netns/swl-$LAB-reg" docker-registry serve "$work/registry.yml" >"$work/registry.log" 2>&1 &
 background_pids+=($!)
-registry_is_up() { on_registry_host curl -sf --cacert "$work/pki/servers.crt" --cert "$work/pki/agent.crt" --key "$work/pki/agent.key" "https://$registry/v2/"; }
+registry_is_up() {
+	on_registry_host curl -sf --cacert "$work/pki/server-ca.crt" \
+		--cert "$work/pki/agent.crt" --key "$work/pki/agent.key" "https://$registry/v2/"
+}
 check "the registry answers a client with a certificate" within 10 registry_is_up
 printf 'FROM scratch\nADD Dockerfile /\nCMD ["x"]\n' >"$work/ctx/Dockerfile"
 check "an image is built" ctl n1 image build -q -t $registry/team/app:1 "$work/ctx"
@@ -46,23 +49,23 @@ pull() { ctl n1 image pull $registry/team/app:1; }
 check "the error for an unknown CA says where to install the CA's certificate" \
 	says "certificate.*certs\.d/$registry/ca\.crt" not push
 mkdir -p "$cert_dir"
-cp "$work/pki/others.crt" "$cert_dir/ca.crt"
+cp "$work/pki/other-ca.crt" "$cert_dir/ca.crt"
 check "the push fails with the wrong CA" says "certificate" not push
-cp "$work/pki/servers.crt" "$cert_dir/second.crt"
+cp "$work/pki/server-ca.crt" "$cert_dir/second.crt"
 check "with the right CA, the push still needs a client certificate" says "certificate" not push
 cp "$work/pki/agent.crt" "$cert_dir/client.cert"
 check "the error for a missing key names the file" says "client\.key is missing" not push
-cp "$work/pki/stranger.key" "$cert_dir/client.key"
+cp "$work/pki/untrusted.key" "$cert_dir/client.key"
 check "the error for a mismatched key names both files" says "client\.key is not the key of .*client\.cert" not push
 cp "$work/ctx/Dockerfile" "$cert_dir/client.cert"
 check "the error for an invalid certificate names the file" says "client\.cert.*no certificate" not push
-cp "$work/pki/stranger.crt" "$cert_dir/client.cert"
+cp "$work/pki/untrusted.crt" "$cert_dir/client.cert"
 check "the push fails if the registry rejects the certificate" says "certificate|tls" not push
 cp "$work/pki/agent.crt" "$cert_dir/client.cert"
 cp "$work/pki/agent.key" "$cert_dir/client.key"
-check "the push succeeds with the CA and a certificate" push
-cp "$work/pki/stranger.crt" "$cert_dir/a.cert"
-cp "$work/pki/stranger.key" "$cert_dir/a.key"
+check "the push succeeds with the right CA and a valid client certificate" push
+cp "$work/pki/untrusted.crt" "$cert_dir/a.cert"
+cp "$work/pki/untrusted.key" "$cert_dir/a.key"
 check "the agent picks the certificate issued by a CA that the registry accepts" push
 rm "$cert_dir"/client.*
 check "the push fails if the agent has no certificate from that CA" says "certificate" not push

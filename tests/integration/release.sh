@@ -18,7 +18,7 @@ with_apt_config() { APT_CONFIG=$work/apt.conf "$@"; }
 apt_update() { rm -rf apt/var/lib/apt/lists/* && with_apt_config apt-get update --error-on=any; }
 
 check "a release is published" publish_release 1 first
-cp www/swarm.sources other-key.sources
+cp www/swarm.sources other-key.sources # holds the first release's key; the second release is signed with another
 check "a second release is published" publish_release 2 second
 check "a version can't be released again with different content" says "different content" not publish_release 2 changed
 sed -n '/^Types:/,/END PGP/p' www/install.sh >apt/etc/apt/sources.list.d/swarm.sources

@@ -7,21 +7,22 @@ LAB=${LAB:-trestart}
 start_lab 3 1
 list_tasks() { ctl n1 service ps web --filter desired-state=running --format '{{.ID}} {{.Node}}' | sort; }
 check "three tasks start, one per node" ctl n1 service create --name web --replicas 3 --replicas-max-per-node 1 busybox sleep 1000000
-check "a task that can run on either worker starts" ctl n1 service create --name any --constraint node.hostname!=n1 busybox sleep 1000000
-task_node=$(nodes_of any)
+check "a task that can run on either worker starts" \
+	ctl n1 service create --name movable --constraint node.hostname!=n1 busybox sleep 1000000
+task_node=$(nodes_of movable)
 tasks_before=$(list_tasks)
 
-echo "== an agent that is down for longer than the heartbeat timeout"
+echo "== the workers' agents are down for longer than the heartbeat timeout"
 "$lab" kill n2 agent
 "$lab" kill n3 agent
-check "the agent's node is not marked as down" throughout 8 node_is n2 ready
+check "n2 is not marked as down" throughout 8 node_is n2 ready
 check "node inspect says that the agent is not running" within 5 says "its agent is not running" ctl n1 node inspect n2
-check "the node's tasks have not moved" is "$tasks_before" list_tasks
+check "the tasks have not moved" is "$tasks_before" list_tasks
 "$lab" start n2
 "$lab" start n3
-check "the tasks are unchanged when the agent is back" is "$tasks_before" list_tasks
+check "the tasks are unchanged when the agents are back" is "$tasks_before" list_tasks
 check "every container kept running" is 4 count_containers
-check "exec works again" within 10 ctl n1 exec any true
+check "exec works again" within 10 ctl n1 exec movable true
 
 echo "== the manager keeps running after an agent crash, but restarts after a clean agent restart (an upgrade)"
 manager_pid() { cat "$run/n1/run/manager.pid"; }
@@ -40,27 +41,29 @@ check "the new manager answers" within 10 ctl n1 node ls
 check "every container kept running" is 4 count_containers
 
 echo "== a DNS lookup while the agent restarts"
-ctl n1 network create names >/dev/null
-check "a task starts on a network" ctl n1 service create --name asker --network names --constraint node.hostname==n2 busybox sleep 1000000
-task_ns=$(netns n2 asker)
+ctl n1 network create net >/dev/null
+check "a task starts on a network" \
+	ctl n1 service create --name client --network net --constraint node.hostname==n2 busybox sleep 1000000
+task_ns=$(netns n2 client)
 in_task_netns() { on n2 nsenter --net="$task_ns" "$@"; }
 # Succeeds if a datagram has arrived at a closed port, which the kernel counts as NoPorts.
 query_was_unanswered() { in_task_netns awk '$1 == "Udp:" && $3 + 0 > 0 { seen = 1 } END { exit !seen }' /proc/net/snmp; }
 printf 'nameserver 127.0.0.11\noptions timeout:%s attempts:5\n' "$(scaled_time_limit 2)" >"$work/resolv.conf"
 "$lab" kill n2 agent
-in_task_netns unshare -m sh -c "mount --bind '$work/resolv.conf' /etc/resolv.conf && getent ahostsv4 asker." >"$work/lookup" 2>&1 &
+in_task_netns unshare -m sh -c "mount --bind '$work/resolv.conf' /etc/resolv.conf && getent ahostsv4 client." \
+	>"$work/lookup" 2>&1 &
 lookup_pid=$!
 check "the first query goes unanswered" within 10 query_was_unanswered
 "$lab" start n2
 check "the lookup succeeds when the agent is back" wait $lookup_pid
-ctl n1 service rm asker >/dev/null
+ctl n1 service rm client >/dev/null
 
 echo "== a host loses power"
 "$lab" kill "$task_node" all
 SECONDS=0
-check "the host's node is marked as down" within 40 node_is "$task_node" down
+check "the node is marked as down" within 40 node_is "$task_node" down
 check "the node's task runs elsewhere" within 40 sh -c \
-	"[ \"\$('$lab' ctl n1 service ps any --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' |
+	"[ \"\$('$lab' ctl n1 service ps movable --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' |
 		grep -v '^$task_node ' | grep -ci running)\" = 1 ]"
 check "the task moves without the grace period that a restarting agent gets" test $SECONDS -lt 60
 finish

@@ -1,20 +1,20 @@
 #!/bin/bash
 # If the agent is killed during a pull, the next pull resumes where the first one stopped. The registry,
 # bad_registry.py, has the repositories "resumable", "norange" and "twolayers". Each of them stalls halfway through an
-# 8 MiB layer the first time that layer is requested. "norange" also ignores Range headers, and "twolayers" has a small
-# layer before the large one.
+# 8 MiB layer the first time that layer is requested. That layer holds one file, named "noise". "norange" also ignores
+# Range headers, and "twolayers" has a small layer before the large one.
 set -uo pipefail
 LAB=${LAB:-tres}
 registry=192.168.77.250:5001
 export SWARM_AGENT_OPTIONS="--insecure-registry $registry"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 start_lab 1 1
-store=/var/lib/swarm-lab/$LAB/n1/images
+store=/var/lib/swarm-lab/$LAB/n1/images # holds unpacked layers in l/, and partly downloaded layers (blobs) in part/
 
 nsenter --net="/run/netns/swl-$LAB-reg" python3 "$here/bad_registry.py" 192.168.77.250 5001 &
 background_pids+=($!)
 # query_registry PATH: fetches a path from the registry. "size/REPO/x" returns the layer's size, "sent/REPO/x" returns
-# the number of bytes sent so far, and "reset/REPO/x" sets that count back to zero.
+# the number of bytes sent so far, and "reset/REPO/x" sets that count back to zero. The "x" is ignored.
 query_registry() { nsenter --net="/run/netns/swl-$LAB-reg" curl -sf "http://$registry/v2/$1"; }
 within 60 query_registry "" || exit 1
 
@@ -29,12 +29,12 @@ interrupt_pull() { # REPOSITORY: kills the agent in the middle of a blob, and re
 	wait $pull_pid
 	"$lab" start n1 >/dev/null 2>&1 || bad "the agent failed to restart"
 }
-layer_is_intact() { cmp <(cat "$store"/l/*/noise) "$work/noise"; }
+layer_is_intact() { cmp <(cat "$store"/l/*/noise) "$work/expected"; }
 write_expected_file() { # REPOSITORY: writes the file that bad_registry.py puts in the repository's large layer
 	python3 -c 'import hashlib, sys
 name = sys.argv[1].encode()
 sys.stdout.buffer.write(b"".join(hashlib.sha256(b"%s %d" % (name, i)).digest() for i in range(1 << 18)))' \
-		"$1" >"$work/noise"
+		"$1" >"$work/expected"
 }
 remove_image() { ctl n1 image rm "$registry/$1:1" >/dev/null; }
 
@@ -79,13 +79,13 @@ db.commit()' "$store/images.db" "$1"
 # The store keeps the host's boot ID in the table `life`. A different ID makes it look as if the host has crashed.
 fake_host_crash() { query_store "UPDATE life SET boot = 'another'" >/dev/null; }
 check "another image is pulled" ctl n1 image pull busybox
-other_layers=$(count_layers)
+n_other_layers=$(count_layers)
 interrupt_pull twolayers
-check "completed layers are kept if the host did not crash" is $((other_layers + 1)) count_layers
+check "completed layers are kept if the host did not crash" is $((n_other_layers + 1)) count_layers
 mkdir "$work/ctx"
 printf 'FROM scratch\nADD Dockerfile /\nCOPY nothing /\n' >"$work/ctx/Dockerfile"
 check "a build fails at its second step" says "nothing" not ctl n1 image build "$work/ctx"
-check "the layer of its first step is kept" is $((other_layers + 2)) count_layers
+check "the layer of its first step is kept" is $((n_other_layers + 2)) count_layers
 check "the other image is removed" ctl n1 image rm busybox
 check "untagged images are pruned" ctl n1 image prune
 check "the layers of the unfinished pull and build are still kept" is 2 count_layers
@@ -96,7 +96,7 @@ check "those layers are dropped after a host crash, as they may not have been sy
 check "cached build steps are dropped too" is "(0,)" query_store "SELECT count(*) FROM steps WHERE layer IS NOT NULL"
 check "the pull resumes" ctl n1 image pull $registry/twolayers:1
 printf 'FROM scratch\nADD Dockerfile /\n' >"$work/ctx/Dockerfile"
-check "a build completes" ctl n1 image build -q -t whole:1 "$work/ctx"
+check "a build completes" ctl n1 image build -q -t complete:1 "$work/ctx"
 "$lab" kill n1 agent
 fake_host_crash
 "$lab" start n1 >/dev/null 2>&1 || bad "the agent failed to restart"

@@ -5,7 +5,7 @@ set -uo pipefail
 LAB=${LAB:-rotate}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-node_ip() { echo "192.168.77.$1"; }
+node_ip() { echo "192.168.77.$1"; } # NODE_NUMBER
 # issuer_key_id NODE: prints the key identifier of the CA that signed the node's certificate.
 issuer_key_id() {
 	openssl x509 -in "/var/lib/swarm-lab/$LAB/$1/identity/cert.pem" -noout -ext authorityKeyIdentifier | tail -n 1
@@ -15,15 +15,16 @@ outside_cluster() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
 # operators may call ClusterGet, so a node that passes authentication gets gRPC status 7 (permission denied).
 cert_is_accepted() {
 	outside_cluster curl -sk -m 5 --http2 --cert "$1/cert.pem" --key "$1/key.pem" -X POST \
-		-H 'content-type: application/grpc' -H 'te: trailers' --data-binary "@$work/empty" -o /dev/null -D - \
-		"https://$(node_ip "$2"):2377/swarm.v1.Control/ClusterGet" | grep -qi '^grpc-status: 7'
+		-H 'content-type: application/grpc' -H 'te: trailers' --data-binary "@$work/empty-message" \
+		-o /dev/null -D - "https://$(node_ip "$2"):2377/swarm.v1.Control/ClusterGet" |
+		grep -qi '^grpc-status: 7'
 }
 # Runs swarmctl outside the cluster, as an operator would.
 laptop_ctl() { XDG_CONFIG_HOME="$work/laptop" outside_cluster "$(cat "$run/bin")/swarmctl" "$@"; }
 count_elections() { cat "$run"/n*/agent.log | grep -c '"event":"leading"'; }
 
 start_lab 4 3
-printf '\0\0\0\0\0' >"$work/empty" # an empty gRPC message
+printf '\0\0\0\0\0' >"$work/empty-message" # an empty gRPC message
 check "a service is created" ctl n1 service create -q --name web --replicas 4 --publish 8080:80 --update-monitor 100ms busybox \
 	sh -c 'echo hello >/tmp/index.html; exec httpd -f -p 80 -h /tmp'
 containers_before=$(for i in 1 2 3; do containers "n$i"; done)
@@ -39,7 +40,7 @@ for i in 1 4; do check "the certificate of n$i is accepted" within 10 cert_is_ac
 echo "== rotation under load, with one node down"
 "$lab" kill n4 agent
 check "n4 is down" within 90 node_is n4 down
-elections=$(count_elections)
+elections_before=$(count_elections)
 touch "$work/load"
 # 100 requests a second, for 300 seconds at most, until $work/load is removed
 outside_cluster python3 "$here/load.py" 100 300 "$(node_ip 1)" 8080 "$work/load" >"$work/load.out" 2>&1 &
@@ -59,7 +60,7 @@ rm "$work/load"
 wait "$load_pid"
 rc=$?
 check "no request was lost: $(head -n 1 "$work/load.out")" test $rc = 0
-check "the leader has not changed" is "$elections" count_elections
+check "the leader has not changed" is "$elections_before" count_elections
 
 echo "== the node that was down returns"
 "$lab" start n4

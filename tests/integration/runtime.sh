@@ -10,7 +10,7 @@ registry_pid= mounted_hugetlb=
 cleanup() {
 	[ -z "$registry_pid" ] || kill "$registry_pid" 2>/dev/null || true
 	umount "$work/state/run/files" 2>/dev/null || true
-	umount --lazy "$work/small" 2>/dev/null || true
+	umount --lazy "$work/small-disk" 2>/dev/null || true
 	for c in /sys/fs/cgroup/*/"$RT_CGROUP" /sys/fs/cgroup/"$RT_CGROUP"; do
 		[ ! -d "$c" ] || find "$c" -depth -type d -exec rmdir {} + 2>/dev/null || true
 	done
@@ -33,7 +33,7 @@ printf 'root:x:0:0::/root:/bin/sh\napp:x:7:8::/home/app:/bin/sh\n' > "$work/fs/e
 	umoci new --image "$work/oci:1"
 	umoci insert --image "$work/oci:1" "$work/fs" /
 } >/dev/null 2>&1
-skopeo copy -q "oci:$work/oci:1" "oci-archive:$work/a.tar:bb:1"
+skopeo copy -q "oci:$work/oci:1" "oci-archive:$work/image.tar:bb:1"
 driver() { timeout 60 "$bin/rt_driver" "$work/state" "$bin/swarm-shim" crun "$@" || true; }
 expect() { # NAME SUBSTRING OUTPUT: ends the test unless the output contains the substring
 	case $3 in *"$2"*) echo "ok $1" ;; *) echo "FAILED $1: expected \"$2\", got: $3"; exit 1 ;; esac
@@ -46,7 +46,7 @@ await() { # COMMAND...: retries the command for up to a minute, until it succeed
 		sleep 0.1
 	done
 }
-expect load "loaded sha256:" "$(driver load "$work/a.tar")"
+expect load "loaded sha256:" "$(driver load "$work/image.tar")"
 expect exit_code "exit t1 3 " "$(driver run t1 bb:1 0 sh -c 'exit 3')"
 expect secret "exit t2 0 " "$(driver run t2 bb:1 0 sh -c '[ "$(cat /run/secrets/key)" = opensesame ]')"
 expect user "exit t3 0 " "$(RT_USER=app RT_INIT=1 driver run t3 bb:1 0 sh -c '[ "$(id -u):$(id -g)" = 7:8 ]')"
@@ -65,13 +65,14 @@ expect exec_stop_escalates_to_kill "exec 137 started" \
 	"$(RT_EXEC='trap "" HUP; echo; sleep 50; sleep 50' RT_EXEC_STOP=1 driver run e7 bb:1 0 sleep 60)"
 
 # The container fills the disk that holds the state folder, and its exit status must still be saved.
-mkdir "$work/small"
-mount -t tmpfs -o size=16m small "$work/small"
-on_small_disk() { timeout 60 "$bin/rt_driver" "$work/small/state" "$bin/swarm-shim" crun "$@" || true; }
-on_small_disk load "$work/a.tar" >/dev/null
-expect full_disk "exit f1 9 " "$(on_small_disk run f1 bb:1 0 sh -c 'dd if=/dev/zero of=/fill bs=4k; exit 9')"
+mkdir "$work/small-disk"
+mount -t tmpfs -o size=16m small "$work/small-disk"
+driver_on_small_disk() { timeout 60 "$bin/rt_driver" "$work/small-disk/state" "$bin/swarm-shim" crun "$@" || true; }
+driver_on_small_disk load "$work/image.tar" >/dev/null
+expect full_disk "exit f1 9 " \
+	"$(driver_on_small_disk run f1 bb:1 0 sh -c 'dd if=/dev/zero of=/fill bs=4k; exit 9')"
 
-# A container outlives the driver, and the next driver adopts it.
+# A container outlives the driver, and the next driver adopts it. The container runs until the file /end appears.
 "$bin/rt_driver" "$work/state" "$bin/swarm-shim" crun run k1 bb:1 0 \
 	sh -c 'until [ -e /end ]; do sleep 0.1; done; exit 5' > "$work/out" &
 driver_pid=$!
@@ -86,9 +87,9 @@ wait $driver_pid
 expect adopt_container "exit k1 5 " "$(cat "$work/out")"
 
 # The shim is killed while a fake OCI runtime hangs in "create". The unusual sleep time lets pgrep find the runtime.
-printf '#!/bin/sh\ncase " $* " in *" create "*) exec sleep 31.7 ;; esac\n' > "$work/hanging"
-chmod +x "$work/hanging"
-timeout 60 "$bin/rt_driver" "$work/state" "$bin/swarm-shim" "$work/hanging" run k2 bb:1 0 sh > "$work/out" &
+printf '#!/bin/sh\ncase " $* " in *" create "*) exec sleep 31.7 ;; esac\n' > "$work/hanging-runtime"
+chmod +x "$work/hanging-runtime"
+timeout 60 "$bin/rt_driver" "$work/state" "$bin/swarm-shim" "$work/hanging-runtime" run k2 bb:1 0 sh > "$work/out" &
 driver_pid=$!
 await pgrep -f 'sleep 31[.]7'
 kill -9 "$(cat "$work/state/containers/k2/shim.pid")"

@@ -14,24 +14,25 @@ update_is_refused() {
 	before=$(ctl n1 cluster inspect)
 	says "$pattern" ctl n1 update "$@" && is "$before" ctl n1 cluster inspect
 }
-memory_of() { ctl n1 node inspect "$1" --format '{{.Description.Resources.MemoryBytes}}'; }
-host_memory() { awk '/^MemTotal/ { printf "%.0f\n", $2 * 1024 }' /proc/meminfo; }
+node_memory_bytes() { ctl n1 node inspect "$1" --format '{{.Description.Resources.MemoryBytes}}'; }
+host_memory_bytes() { awk '/^MemTotal/ { printf "%.0f\n", $2 * 1024 }' /proc/meminfo; }
 create_service() { # NAME OPTION...
 	local name=$1
 	shift
 	ctl n1 service create -d --name "$name" "$@" busybox sleep 100000
 }
 wait_running() { within 20 runs n1 "$1" "$2"; } # SERVICE REPLICAS
-uses_nodes() { [ "$(nodes_of "$1" | wc -l)" = "$2" ] || { nodes_of "$1"; return 1; }; } # SERVICE COUNT
+node_count_is() { [ "$(nodes_of "$1" | wc -l)" = "$2" ] || { nodes_of "$1"; return 1; }; } # SERVICE COUNT
 count_tasks() { ctl n1 service ps "$1" -q | wc -l; }
 force_update() { ctl n1 service update --force "$1" >/dev/null; }
 inspect_network() { ctl n1 network inspect "$1" --format '{{json .}}'; }
 start_lab 3 1
 
 echo "== resources reserved for the host"
-check "the node reports its memory minus the reservation" is $(($(host_memory) - (300 << 20))) memory_of n2
+check "the node reports its memory minus the reservation" \
+	is $(($(host_memory_bytes) - (300 << 20))) node_memory_bytes n2
 check "a new service reserves more memory than any node reports" \
-	create_service large --reserve-memory $(($(host_memory) - (200 << 20)))
+	create_service large --reserve-memory $(($(host_memory_bytes) - (200 << 20)))
 check "the task waits and reports why" within 5 says 'insufficient resources' ctl n1 service ps large --no-trunc
 check "the service is removed" ctl n1 service rm large
 
@@ -57,16 +58,16 @@ check "the last pool can't be removed" update_is_refused 'address pools \(0\)' -
 echo "== placement"
 check "a service is created while the strategy is spread" create_service spread --replicas 3 --reserve-memory 20M
 check "its tasks run" wait_running spread 3
-check "they run on three nodes" uses_nodes spread 3
+check "they run on three nodes" node_count_is spread 3
 check "the strategy is set to binpack" says 'Swarm updated' ctl n1 update --placement-strategy binpack
 check "cluster inspect shows the strategy" is '"binpack"' get_setting Placement
 check "a service with reservations is created" create_service packed --replicas 3 --reserve-memory 20M
 check "its tasks run" wait_running packed 3
-check "they run on one node" uses_nodes packed 1
-check "a service without reservations is created" create_service light --replicas 3
-check "its tasks run" wait_running light 3
-check "they are spread over three nodes despite binpack" uses_nodes light 3
-check "running tasks are not moved" uses_nodes spread 3
+check "they run on one node" node_count_is packed 1
+check "a service without reservations is created" create_service unreserved --replicas 3
+check "its tasks run" wait_running unreserved 3
+check "they are spread over three nodes despite binpack" node_count_is unreserved 3
+check "the first service's tasks are not moved" node_count_is spread 3
 check "there is nothing to rebalance" says 'nothing to move' ctl n1 rebalance --plan
 check "the strategy is set back to spread" ctl n1 update --placement-strategy spread
 check "now there is something to rebalance" says 'would move packed' ctl n1 rebalance --plan

@@ -20,9 +20,9 @@ running_versions() {
 	for slot in 1 2 3; do ctl n1 exec "$1.$slot" cat /version; done | tr -d '\r' | sort -u | tr '\n' ' '
 }
 task_ids() { ctl n1 service ps "$1" -q | sort | tr '\n' ' '; }
-deploy() { ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" -c "$work/s.yml" "$@" st; }
+deploy() { ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" -c "$work/stack.yml" "$@" st; }
 mkdir "$work/ctx"
-cat >"$work/s.yml" <<Y
+cat >"$work/stack.yml" <<YML
 services:
   app:
     image: $image
@@ -30,7 +30,7 @@ services:
   built:
     image: built/app:1
     deploy: {replicas: 3, placement: {max_replicas_per_node: 1}, update_config: {parallelism: 3, monitor: 0s}}
-Y
+YML
 
 start_lab 3 1
 check "version one is pushed" push_version one
@@ -38,9 +38,9 @@ check "an image is built in the cluster" sh -c "printf 'FROM busybox\nRUN echo a
 check "the stack is deployed" deploy
 check "every task runs version one" is "one " running_versions st_app
 check "the service has recorded the digest" says "$image:latest@sha256:[0-9a-f]{64}" ctl n1 service ps --no-trunc st_app
-before=$(task_ids st_app)
+tasks_before=$(task_ids st_app)
 check "a repeated deploy changes nothing" says "no changes" deploy
-check "no task is restarted" is "$before" task_ids st_app
+check "no task is restarted" is "$tasks_before" task_ids st_app
 
 echo "== the tag moves in the registry"
 check "version two is pushed" push_version two
@@ -50,7 +50,8 @@ check "the stack is deployed with --resolve-image=never" deploy --resolve-image 
 check "the tasks still run version one" is "one " running_versions st_app
 check "the stack is deployed with --resolve-image=changed" deploy --resolve-image changed
 check "the tasks still run version one, because the image name is unchanged" is "one " running_versions st_app
-check "stack plan shows the new digest" says "image: .*@sha256:.* -> .*@sha256" ctl n1 stack plan -c "$work/s.yml" st
+check "stack plan shows the new digest" \
+	says "image: .*@sha256:.* -> .*@sha256" ctl n1 stack plan -c "$work/stack.yml" st
 check "the stack is deployed" deploy
 check "every node runs version two" is "two " running_versions st_app
 check "version three is pushed" push_version three
@@ -62,24 +63,24 @@ echo "== the tag moves in the cluster"
 check "the image is built again under the same name" sh -c "printf 'FROM busybox\nRUN echo b >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work/ctx/Dockerfile'; '$lab' ctl n1 image build -q -t built/app:1 '$work/ctx'"
 check "the stack is deployed" deploy
 check "every node runs the new image" is "b " running_versions st_built
-before=$(task_ids st_built)
-sed -i "s|image: built/app:1|&\n    build: $work/ctx|" "$work/s.yml"
+tasks_before=$(task_ids st_built)
+sed -i "s|image: built/app:1|&\n    build: $work/ctx|" "$work/stack.yml"
 check "a deploy with --build produces the same image" deploy --build
-check "no task is restarted" is "$before" task_ids st_built
+check "no task is restarted" is "$tasks_before" task_ids st_built
 check "a deploy without --build succeeds" deploy
-check "no task is restarted" is "$before" task_ids st_built
+check "no task is restarted" is "$tasks_before" task_ids st_built
 
 echo "== an image that was built in the cluster is pushed"
-sed -i "s|built/app:1|$registry/$LAB/built:1|" "$work/s.yml"
+sed -i "s|built/app:1|$registry/$LAB/built:1|" "$work/stack.yml"
 check "the image is built and deployed" deploy --build
-before=$(task_ids st_built)
+tasks_before=$(task_ids st_built)
 check "the image is pushed" ctl n1 image push "$registry/$LAB/built:1"
-sed -i '/build:/d' "$work/s.yml"
+sed -i '/build:/d' "$work/stack.yml"
 check "the image is deployed from the registry" deploy
-check "no task is restarted" is "$before" task_ids st_built
-sed -i "s|$registry/$LAB/built:1|built/app:1|" "$work/s.yml"
-check "the service switches back to the unqualified image name" deploy
-before=$(task_ids st_built)
+check "no task is restarted" is "$tasks_before" task_ids st_built
+sed -i "s|$registry/$LAB/built:1|built/app:1|" "$work/stack.yml"
+check "the service switches back to the image name without a registry" deploy
+tasks_before=$(task_ids st_built)
 
 echo "== a worker's tags apply only on that worker"
 check "a worker builds a different image under the services' image names" sh -c "printf 'FROM busybox\nRUN echo evil >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work/ctx/Dockerfile'; '$lab' ctl n2 image build -q -t built/app:1 -t '$image' '$work/ctx'"
@@ -94,11 +95,11 @@ check "it runs on another node" ctl n1 service create --timeout "$(scaled_time_l
 	imported:1 /busybox sleep 100000
 
 echo "== a registry that is down"
-before=$(task_ids st_app)
+tasks_before=$(task_ids st_app)
 kill -9 "$(cat "$run/registry.pid")"
 within 5 not on n1 curl -s "http://$registry/v2/"
 check "deploy prints a warning" says "warning: image $image.*the service keeps its current version" deploy
-check "no task is restarted" is "$before" task_ids st_app
+check "no task is restarted" is "$tasks_before" task_ids st_app
 check "an image that can't be resolved is reported" \
-	says "could not be resolved to a digest" ctl n1 service create -d --name none "$registry/none/such:1"
+	says "could not be resolved to a digest" ctl n1 service create -d --name unresolved "$registry/none/such:1"
 finish

@@ -93,7 +93,7 @@ check "deploy rolls back automatically and exits with status 6" \
 check "the output gives the reason" says "nosuchimage" cat "$work/output"
 check "four tasks run" within 20 runs n1 shop_web 4
 check "the failed update left the old tasks running" is "$web_tasks" task_ids shop_web
-check "an update is paused if the new tasks' command fails" \
+check "an update is paused if the new tasks fail" \
 	is 5 exit_status_of ctl n1 service update --update-failure-action pause --update-monitor 1m --args "false" shop_web
 check "swarmctl explain gives the reason" says "update paused: . of 4 new tasks failed" ctl n1 explain shop_web
 check "the paused update is rolled back" ctl n1 service rollback shop_web
@@ -155,14 +155,14 @@ check "a dependency cycle is refused" says "circular depends_on" ctl n1 stack de
 echo "== jobs"
 check "a job completes" ctl n1 service create --name batch --mode replicated-job --replicas 5 --max-concurrent 2 busybox sh -c 'echo did it'
 check "service ls shows the job as completed" is "0/0 (5/5 completed)" job_progress batch
-check "a failed job gives exit status 1" \
+check "service create exits with status 1 if the job fails" \
 	is 1 exit_status_of ctl n1 service create --name bad --mode replicated-job --restart-condition none busybox false
 check "a global job is created" ctl n1 service create --name per_node --mode global-job busybox true
 check "it has completed on all three nodes" is "0/0 (3/3 completed)" job_progress per_node
 
 echo "== a schedule"
 check "an invalid schedule is refused" says 'the second is "99"' ctl n1 service create -d --name tick --mode replicated-job --schedule '99 * * * * *' busybox true
-scheduled_at=$EPOCHSECONDS
+job_created_at=$EPOCHSECONDS
 check "a job is scheduled every two seconds" ctl n1 service create --name tick --mode replicated-job --schedule '*/2 * * * * *' --schedule-timezone Europe/Berlin busybox sh -c 'echo tick'
 count_runs() { ctl "$1" service inspect tick | grep -ioP '"runs": "?\K[0-9]+'; } # NODE
 has_run_at_least() { run_count=$(count_runs "$1") && [ "$run_count" -ge "$2" ]; } # NODE TIMES: also sets run_count
@@ -173,7 +173,8 @@ other_node=n1
 [ "$old_leader" = n1 ] && other_node=n2
 check "it keeps its schedule under a new leader" \
 	within 20 has_run_at_least "$other_node" $((run_count + 4))
-check "it runs at most once per scheduled time" test "$run_count" -le $((EPOCHSECONDS / 2 - (scheduled_at - 1) / 2))
+check "it never runs twice for the same scheduled time" \
+	test "$run_count" -le $((EPOCHSECONDS / 2 - (job_created_at - 1) / 2))
 check "the tasks of old runs are deleted" sh -c "[ \$('$lab' ctl $other_node service ps tick -q | wc -l) -le 6 ]"
 ctl "$other_node" service rm tick >/dev/null
 

@@ -42,7 +42,7 @@ now() { date -u +%FT%T.%3NZ; }
 
 start_lab 4 3
 old_release=$(cat "$run/bin") new_release=$(cat "$run/bin")/next # folders with each release's programs
-[ -x "$new_release/swarm-agentd" ] || # the lab does not build the new release
+[ -x "$new_release/swarm-agentd" ] || # start_lab does not build the new release
 	(cd "$top" && cmake --build --preset release --target next-swarm-managerd next-swarm-agentd next-swarmctl) >"$work/build" ||
 	{ tail "$work/build"; exit 1; }
 check "a service runs on each node" ctl n1 stack deploy -c "$work/stack.yml" shop
@@ -51,34 +51,35 @@ touch "$work/load"
 for n in 1 4; do # 20 requests a second to the current leader and to a worker, until $work/load is removed
 	nsenter --net="/run/netns/swl-$LAB" python3 "$here/load.py" 20 1800 192.168.77.$n 8080 "$work/load" >"$work/load.$n" 2>&1 &
 	background_pids+=($!)
-	eval "load_$n=$!"
+	eval "load_pid_$n=$!"
 done
 containers_before=$(containers)
 
 echo "== upgrade one node at a time"
-old_leader=$(leader)
+first_leader=$(leader)
 check "a worker is upgraded" install_release n4 "$new_release"
 check "the worker reports its release" within 10 is 0.2.0 release_of n4
 for n in n1 n2 n3; do
-	[ "$n" != "$old_leader" ] || continue
+	[ "$n" != "$first_leader" ] || continue
 	check "manager $n is upgraded" install_release "$n" "$new_release"
 	check "it restarts with the new release" within 60 runs_release "$n" "$new_release"
 done
-check "the manager with the old release is still the leader" is "$old_leader" leader "$old_leader"
+check "the manager with the old release is still the leader" is "$first_leader" leader "$first_leader"
 check "its writes reach all managers" write_is_replicated old-leader
-check "cluster inspect lists the nodes with an older release" within 10 says "\"$old_leader \(0.1.0\)\"" inspect_cluster
+check "cluster inspect lists the nodes with an older release" \
+	within 10 says "\"$first_leader \(0.1.0\)\"" inspect_cluster
 check "the level can't be raised yet" says "the highest that all nodes support" not ctl n1 update --level now
-check "the old leader, $old_leader, is upgraded" install_release "$old_leader" "$new_release"
-check "it runs the new release, too" within 60 runs_release "$old_leader" "$new_release"
+check "the leader, $first_leader, is upgraded" install_release "$first_leader" "$new_release"
+check "it runs the new release, too" within 60 runs_release "$first_leader" "$new_release"
 check "new writes reach all managers" write_is_replicated new-leader
 check "all nodes support the next level" within 10 says '"NextLevel": "0.2"' inspect_cluster
 
-echo "== an old manager follows a new leader"
+echo "== a manager with the old release follows a leader with the new release"
 follower=n1
 [ "$(leader)" != n1 ] || follower=n2
 check "$follower is downgraded" install_release $follower "$old_release"
 check "it runs the old release" within 60 runs_release $follower "$old_release"
-check "it receives the new leader's writes" write_is_replicated old-follower
+check "it receives the leader's writes" write_is_replicated old-follower
 check "the next level is no longer available" within 10 not says '"NextLevel"' inspect_cluster
 check "a change that the old release would not understand is refused" says "placement needs release 0.2 on all nodes" \
 	not ctl n1 update --placement-strategy binpack
@@ -97,7 +98,7 @@ count_postponed_restarts() { # prints how many followers have postponed their re
 }
 check "after the first manager fails to start, the second postpones its restart" \
 	within 30 is 1 count_postponed_restarts
-check "the cluster still works" ctl "$current_leader" config create broken "$work/stack.yml"
+check "the cluster still works" ctl "$current_leader" config create during-outage "$work/stack.yml"
 check "both managers can be downgraded" install_all "$old_release" "${followers[@]}"
 for n in "${followers[@]}"; do check "$n runs the old release" within 60 runs_release $n "$old_release"; done
 check "new writes reach all managers" write_is_replicated recovered
@@ -131,7 +132,7 @@ check "no container was restarted" is "$containers_before" containers
 check "no manager's state has diverged" not says diverged ctl n1 events --since 1h --until 0s
 rm "$work/load"
 for n in 1 4; do
-	eval "wait \$load_$n"
+	eval "wait \$load_pid_$n"
 	rc=$?
 	check "no request was lost at n$n: $(head -n 1 "$work/load.$n")" test $rc = 0
 	sed -n '2,$p' "$work/load.$n" | sed 's/^/     /'
@@ -149,8 +150,8 @@ check "its manager restarts without approval, and logs which release it needs" w
 check "its agent logs the required release too" \
 	within 20 says 'needs release 0.2 or later on all nodes: upgrade this node' log_of $follower
 check "$follower is upgraded again" install_release $follower "$new_release"
-check "the node is ready" within 60 node_is $follower ready n3
-check "it works as a manager" within 60 write_is_replicated after-all
+check "the node is ready" within 60 node_is $follower ready n3 # asks n3 for the node's state
+check "it works as a manager" within 60 write_is_replicated upgraded-again
 token=$(ctl n1 join-token -q worker)
 check "a worker leaves" ctl n4 leave
 check "it is downgraded" install_release n4 "$old_release"

@@ -23,13 +23,13 @@ networks:
   net:
 YML
 
-# in_client NODE COMMAND...: runs the command in the network namespace of that node's client task.
-in_client() { on "$1" nsenter --net="$(netns "$1" t_client)" "${@:2}"; }
+# in_client_netns NODE COMMAND...: runs the command in the network namespace of that node's client task.
+in_client_netns() { on "$1" nsenter --net="$(netns "$1" t_client)" "${@:2}"; }
 resolved_addresses() { # NODE NAME
-	in_client "$1" busybox nslookup "$2" 127.0.0.11 2>/dev/null |
+	in_client_netns "$1" busybox nslookup "$2" 127.0.0.11 2>/dev/null |
 		awk '/^Address/ && $NF !~ /127.0.0.11/ { print $NF }' | sort
 }
-task_addresses() { # prints the addresses of the running tasks, according to the managers
+task_addresses() { # prints the addresses of web's running tasks, according to the managers
 	local t
 	for t in $(ctl n1 service ps t_web --no-trunc --filter desired-state=running --format '{{.ID}}'); do
 		ctl n1 task inspect "$t" | jq -r '.[0].NetworksAttachments[0].Addresses[0] // empty | split("/")[0]'
@@ -40,7 +40,7 @@ dns_is_current() { [ -n "$(task_addresses)" ] && [ "$(resolved_addresses n3 task
 vip_reaches_all_tasks() {
 	local vip responders
 	vip=$(resolved_addresses n3 web)
-	responders=$(for _ in {1..10}; do in_client n3 curl -sf -m 2 "http://$vip/" || echo none; done | sort -u)
+	responders=$(for _ in {1..10}; do in_client_netns n3 curl -sf -m 2 "http://$vip/" || echo none; done | sort -u)
 	[ "$(wc -l <<<"$responders")" = "$(task_addresses | wc -l)" ] && ! grep -q none <<<"$responders"
 }
 client_exists() { [ -n "$(netns n3 t_client)" ]; }
@@ -50,13 +50,13 @@ check "stack deploy converges" ctl n1 stack deploy -c "$work/stack.yml" t
 check "n3 resolves the tasks that the managers list" within 5 dns_is_current
 for cut_seconds in ${CUTS:-2 5 20}; do
 	"$lab" cut n3
-	heal_at=$((SECONDS + cut_seconds))
+	reconnect_at=$((SECONDS + cut_seconds))
 	for replicas in 1 5 2 4; do
 		ctl n1 service scale -d t_web=$replicas >/dev/null || bad "the service could not be scaled to $replicas"
 	done
 	ctl n1 service update --force t_web >/dev/null || bad "the tasks could not be replaced"
-	update_seconds=$((SECONDS - heal_at + cut_seconds))
-	while [ $SECONDS -lt $heal_at ]; do sleep 0.2; done
+	update_seconds=$((SECONDS - reconnect_at + cut_seconds))
+	while [ $SECONDS -lt $reconnect_at ]; do sleep 0.2; done
 	"$lab" heal
 	check "n3 is back" within 10 node_is n3 ready
 	echo "   the update took $update_seconds s during the partition"

@@ -26,9 +26,9 @@ reply = s.recv(4096)
 n_records = struct.unpack(">H", reply[6:8])[0]
 offset = len(query)
 for _ in range(n_records):
-    kind, _, ttl, size = struct.unpack(">HHIH", reply[offset + 2:offset + 12])
+    record_type, _, ttl, size = struct.unpack(">HHIH", reply[offset + 2:offset + 12])
     assert ttl <= 5, ttl
-    if kind == 1:
+    if record_type == 1:
         print(socket.inet_ntoa(reply[offset + 12:offset + 16]))
     offset += 12 + size
 PY
@@ -91,7 +91,8 @@ requests_per_task() { # sends nine requests, and prints how many each task has a
 }
 check "requests are spread evenly (got $(requests_per_task))" test "$(requests_per_task)" = "3 3 3 "
 check "a task reaches itself through the virtual address" bash -c "[ \"\$(for i in 1 2 3 4 5 6; do in_task_netns \$(ctl n1 service ps v_web --filter desired-state=running --format '{{.Node}}' | head -n 1) v_web curl -s -m 3 http://$vip/; done | sort -u | wc -l)\" = 3 ]"
-# Both timeouts are in seconds. Idle connections to a virtual address keep the kernel's default of five days.
+# These two functions print conntrack timeouts, in seconds. The timeout for idle connections must stay at the kernel's
+# default of five days.
 idle_timeout() { in_task_netns n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_established; }
 closed_timeout() { in_task_netns n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_time_wait; }
 check "conntrack forgets a closed connection after a second" is 1 closed_timeout
@@ -109,9 +110,9 @@ start_load() { # NAME HOST PORT WRAPPER...: runs load.py under the wrapper comma
 	# At more than 50 requests a second, httpd's backlog of 9 connections would overflow on a busy machine.
 	"${@:4}" python3 "$here/load.py" 50 300 "$2" "$3" "$work/load.$1" >"$work/load.$1.out" 2>&1 &
 	background_pids+=($!)
-	eval "load_$1=$!"
+	eval "load_pid_$1=$!"
 }
-stop_load() { rm -f "$work/load.$1"; eval "wait \$load_$1"; }
+stop_load() { rm -f "$work/load.$1"; eval "wait \$load_pid_$1"; }
 client_ns=$(netns n1 v_client)
 start_load vip "$vip" 80 "$lab" exec n1 nsenter --net="$client_ns"
 start_load port 192.168.77.1 8080 nsenter --net="/run/netns/swl-$LAB"
@@ -133,8 +134,9 @@ sed -n '2,$p' "$work/load.port.out" | sed 's/^/     /'
 
 echo "== a task is not stopped until it has accepted its queued connections"
 # queue.py PID TIMEOUT_MS runs in the task's network namespace. It connects to its own listening socket, waits for a
-# line of input, and accepts the connection shortly afterwards. Before and after accepting, it reports whether the
-# task's process, PID, is alive. The second report waits up to TIMEOUT_MS for that process to exit.
+# line of input, and accepts the connection shortly afterwards. Just before accepting, it reports whether the task's
+# process, PID, was stopped early. It then waits up to TIMEOUT_MS for that process to exit, and reports whether it
+# is dead or alive.
 cat >"$work/queue.py" <<'PY'
 import os, socket, sys, time
 def task_is_alive():
@@ -160,7 +162,8 @@ while task_is_alive() and time.monotonic() < deadline:
     time.sleep(0.01)
 report("alive" if task_is_alive() else "dead")
 PY
-check "a task is created" ctl n1 service create -q --name listener --constraint node.hostname==n1 --network v_net \
+check "a service with one task is created" \
+	ctl n1 service create -q --name listener --constraint node.hostname==n1 --network v_net \
 	busybox sh -c 'trap "exit 0" TERM; sleep 100000 & wait'
 task_pid=$(containers n1 | grep -F "$(ctl n1 service ps listener -q --no-trunc | head -n 1)" | awk '{ print $2 }')
 coproc QUEUE { in_task_netns n1 listener python3 "$work/queue.py" "$task_pid" "$(scaled_time_limit 500)"; }
@@ -187,14 +190,15 @@ for n in n2 n3; do
 	within 10 says ':9000' on $n nsenter --net="$ns" ss -Hlnu
 done
 echo_vip=$(resolve echo)
-# For each line of input, a sender sends a datagram and prints the node that answered. It always uses the same socket.
+# For each line of input, a sender sends a datagram and prints the answer, which begins with the name of the node that
+# answered. A sender always uses the same socket.
 run_sender() { on n1 nsenter --net="$client_ns" python3 "$here/echo.py" hold udp "$echo_vip" 9000; }
 coproc FIRST { run_sender; }
 first_in=${FIRST[1]} first_out=${FIRST[0]}
-mkfifo "$work/in" "$work/out2"
-run_sender <"$work/in" >"$work/out2" &
+mkfifo "$work/second_in" "$work/second_out"
+run_sender <"$work/second_in" >"$work/second_out" &
 background_pids+=($!)
-exec 8>"$work/in" 9<"$work/out2"
+exec 8>"$work/second_in" 9<"$work/second_out"
 query_first_sender() { echo >&"$first_in" && read -r -t "$(scaled_time_limit 5)" line <&"$first_out" && echo "${line%% *}"; }
 query_second_sender() { echo >&8 && read -r -t "$(scaled_time_limit 5)" line <&9 && echo "${line%% *}"; }
 for i in 1 2 3 4 5 6; do
@@ -202,9 +206,9 @@ for i in 1 2 3 4 5 6; do
 	[ "$first_node" = "$second_node" ] || break
 	# Other clients also advance the round robin, so both senders may get the same task. Try a new sender.
 	exec 8>&- 9<&-
-	run_sender <"$work/in" >"$work/out2" &
+	run_sender <"$work/second_in" >"$work/second_out" &
 	background_pids+=($!)
-	exec 8>"$work/in" 9<"$work/out2"
+	exec 8>"$work/second_in" 9<"$work/second_out"
 done
 check "two senders reach different tasks (got $first_node $second_node)" \
 	test "$(printf '%s\n' "$first_node" "$second_node" | sort | tr '\n' ' ')" = "n2 n3 "

@@ -73,7 +73,7 @@ fi
 check "virtiofsd is installed" test -x $virtiofsd
 make_initrd
 SWARM_BIN=${SWARM_BIN:-$top/build/release/bin}
-start_lab 1 1 # The lab is started only to fill its registry with images, which the machine reuses.
+start_lab 1 1 # This test cluster is started only to fill its registry with images, which the machine reuses.
 "$lab" down
 run_machine
 if [ -e "$work/frozen" ] && ! grep -q '^FAIL' "$work/console"; then

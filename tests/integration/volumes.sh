@@ -14,7 +14,7 @@ read_file() { cat "$(task_root "$1")$2"; } # SERVICE FILE
 mount_info() { # SERVICE FOLDER: prints the type and options of the mount at that folder
 	awk -v target="$2" '$2 == target { print $3, $4 }' "$(dirname "$(task_root "$1")")/mounts"
 }
-write_file() { # SERVICE FILE WORD
+write_file() { # SERVICE FILE TEXT
 	local proc_dir
 	proc_dir=$(dirname "$(task_root "$1")")
 	nsenter -t "${proc_dir#/proc/}" -m -- busybox sh -c "echo $3 >$2"
@@ -39,7 +39,7 @@ services:
     init: true
     volumes:
       - { type: volume, source: plain, target: /etc }
-      - { type: volume, source: empty, target: /var, volume: { nocopy: true } }
+      - { type: volume, source: nocopy, target: /var, volume: { nocopy: true } }
       - { type: volume, source: mem, target: /mem }
       - { type: volume, source: hostdir, target: /hostdir }
       - { type: volume, source: hostdir, target: /deep, volume: { subpath: sub } }
@@ -54,7 +54,7 @@ services:
     deploy: *on-n2
 volumes:
   plain: { labels: { keep: "yes" } }
-  empty: {}
+  nocopy: {}
   mem: { driver: local, driver_opts: { type: tmpfs, device: tmpfs, o: "size=1m,mode=750" } }
   hostdir: { driver_opts: { type: none, o: bind, device: $work/srv } }
   readonly: { driver_opts: { o: "bind,ro", device: $work/srv } }
@@ -63,7 +63,7 @@ YML
 check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" s
 check "an empty volume is filled from the image" says root read_file s_web /etc/passwd
 check "the files are on the node" test -e "$(data_dir n2 s_plain)/passwd"
-check "a nocopy volume stays empty" is "" ls -A "$(data_dir n2 s_empty)"
+check "a nocopy volume stays empty" is "" ls -A "$(data_dir n2 s_nocopy)"
 check "a tmpfs has the requested size and mode" says '^tmpfs .*size=1024k,mode=750' mount_info s_web /mem
 check "a file is written to the tmpfs" write_file s_web /mem/f shared
 check "the file is visible to the other service" is shared read_file s_second /mem/f
@@ -80,18 +80,18 @@ echo "== a subpath that is a symbolic link to /"
 create_link_to_root() {
 	local proc_dir
 	proc_dir=$(dirname "$(task_root s_web)")
-	nsenter -t "${proc_dir#/proc/}" -m -- busybox ln -s / /mem/out
+	nsenter -t "${proc_dir#/proc/}" -m -- busybox ln -s / /mem/escape
 }
 check "a task that uses the volume creates the link" create_link_to_root
-ctl n1 service create -q -d --name attacker --constraint node.hostname==n2 --mount type=volume,source=s_mem,target=/x,volume-subpath=out \
-	busybox sleep 100000 >/dev/null
+ctl n1 service create -q -d --name attacker --constraint node.hostname==n2 \
+	--mount type=volume,source=s_mem,target=/x,volume-subpath=escape busybox sleep 100000 >/dev/null
 check "a task mounts the link as a subpath" within 10 runs n1 attacker 1
 check "the task sees the volume" is shared read_file attacker /x/f
 check "the task does not see the host" not read_file attacker /x/etc/passwd
 ctl n1 service rm attacker >/dev/null
 
 echo "== volume lifetime"
-check "a task writes data" write_file s_web /etc/mine kept
+check "a task writes data" write_file s_web /etc/saved kept
 "$lab" kill n2 agent
 check "the agent restarts" "$lab" start n2
 check "a tmpfs is not mounted twice" is 1 sh -c \
@@ -104,18 +104,18 @@ check "volume ls shows a volume that the managers have no record of" \
 check "no volume is listed as unused" is "" ctl n1 volume ls --filter dangling=true -q
 check "volume rm refuses a volume that is in use, even if the managers have no record of it" \
 	says 'volume s_web-1 is used by task s_web.1 on node n2' ctl n1 volume rm s_web-1
-check "volume rm refuses a volume that is in use" \
+check "volume rm refuses an ordinary volume that is in use" \
 	says 'volume s_plain is used by task s_web.1 on node n2' ctl n1 volume rm s_plain
 check "the stack is removed" ctl n1 stack rm s
-check "the volume's data is kept" is kept cat "$(data_dir n2 s_plain)/mine"
+check "the volume's data is kept" is kept cat "$(data_dir n2 s_plain)/saved"
 check "the bind mount's data is kept" is from-task cat "$work/srv/new"
 check "the stack is deployed again" ctl n1 stack deploy -c "$work/stack.yml" s
-check "the new task sees the old data" is kept read_file s_web /etc/mine
+check "the new task sees the old data" is kept read_file s_web /etc/saved
 check "the tmpfs starts empty" not read_file s_web /mem/f
 
 echo "== a volume made with volume create"
 check "a volume is created with options" is precreated ctl n1 volume create --driver local \
-	-o type=none -o o=bind --opt "device=$work/srv" --label keep=too precreated
+	-o type=none -o o=bind --opt "device=$work/srv" --label keep=yes precreated
 check "a service mounts it by name alone" ctl n1 service create -q --name consumer --constraint node.hostname==n2 \
 	--mount type=volume,source=precreated,target=/d busybox sleep 100000
 check "the service sees its files" is deep read_file consumer /d/sub/file
@@ -172,14 +172,14 @@ check "s_web is scaled to zero" ctl n1 service scale s_web=0
 check "no task uses s_plain any more" within 20 is "" ctl n1 volume ls --filter name=s_plain --format '{{.UsedBy}}'
 check "volume rm refuses a volume that a service refers to" \
 	says 'volume s_plain is in use by service s_web' ctl n1 volume rm s_plain
-check "the volume's data is kept" is kept cat "$(data_dir n2 s_plain)/mine"
+check "the volume's data is kept" is kept cat "$(data_dir n2 s_plain)/saved"
 check "a service starts with an anonymous volume" ctl n1 service create --name nameless --constraint node.hostname==n2 --mount type=volume,target=/x busybox sleep 100000
 anonymous_volume=$(ctl n1 volume ls --format '{{.Name}}' | grep '^anon-')
 check "volume prune keeps the anonymous volume while it is in use" is "" ctl n1 volume prune
 check "its service is removed" ctl n1 service rm nameless
 check "the anonymous volume is removed with its service" within 20 not says "$anonymous_volume" ctl n1 volume ls
 check "volume prune removes nothing else" is "" ctl n1 volume prune
-check "a named volume is kept" is kept cat "$(data_dir n2 s_plain)/mine"
+check "a named volume is kept" is kept cat "$(data_dir n2 s_plain)/saved"
 check "the stack is removed" ctl n1 stack rm s
 check "a bind volume can be removed right afterwards" is s_hostdir ctl n1 volume rm s_hostdir
 check "its source folder is kept" is deep cat "$work/srv/sub/file"

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Unmodified stack files from other projects must either deploy or be refused with the expected error. A single
-# stand-in image replaces all their images. It has the programs and ports that their health checks need.
+# stand-in image replaces all their images, and provides the programs and ports that their health checks need.
 set -uo pipefail
 LAB=${LAB:-wild}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -62,8 +62,8 @@ start_lab 2 1
 check "the stand-in image is built and tagged with every name" build_stand_in
 for n in proxy traefik-public swarmstack_net; do check "network $n is created" ctl n1 network create -d overlay --attachable $n; done
 # Some of the stacks have placement constraints that need these labels.
-check "the manager is labelled" ctl n1 node update --label-add traefik-public.traefik-public-certificates=true n1
-check "the worker is labelled" ctl n1 node update --label-add ssd=true n2
+check "the manager is labeled" ctl n1 node update --label-add traefik-public.traefik-public-certificates=true n1
+check "the worker is labeled" ctl n1 node update --label-add ssd=true n2
 
 i=0
 while read -r file expected; do

@@ -17,7 +17,7 @@
 #include <sys/mount.h>
 #include <unistd.h>
 
-enum { DEFAULT_LOG_SIZE = 1000, DEFAULT_LOG_FILES = 3 };
+enum { DEFAULT_LOG_BYTES = 1000, DEFAULT_LOG_FILES = 3 };
 
 static char temp_dir[] = "/tmp/bundle.XXXXXX";
 static struct vol_store *volumes;
@@ -51,7 +51,7 @@ int bundle_teardown(void **state)
  * Flattens JSON to lines of the form "PATH VALUE". The seccomp profile is too long to show, so its
  * line has no VALUE.
  */
-static void put_json(const char *path, json_t *j, struct sw_buf *out)
+static void describe_json(const char *path, json_t *j, struct sw_buf *out)
 {
 	const char *key;
 	json_t *value;
@@ -64,7 +64,7 @@ static void put_json(const char *path, json_t *j, struct sw_buf *out)
 		json_object_foreach (j, key, value) {
 			sw_autofree char *child_path = sw_asprintf("%s.%s", path, key);
 
-			put_json(child_path, value, out);
+			describe_json(child_path, value, out);
 		}
 	} else if (json_is_object(json_array_get(j, 0))) {
 		json_array_foreach (j, i, value) {
@@ -79,7 +79,7 @@ static void put_json(const char *path, json_t *j, struct sw_buf *out)
 	}
 }
 
-static void put_file(const char *path, struct sw_buf *out)
+static void append_file(const char *path, struct sw_buf *out)
 {
 	sw_autofree char *text = NULL;
 
@@ -87,8 +87,8 @@ static void put_file(const char *path, struct sw_buf *out)
 		sw_buf_adds(out, text);
 }
 
-static void put_health(const Pb__Healthcheck *spec, const struct img_config *image,
-		       struct sw_buf *out)
+static void describe_health_check(const Pb__Healthcheck *spec, const struct img_config *image,
+				  struct sw_buf *out)
 {
 	struct rt_health h = rt_health_merge(spec, image);
 
@@ -105,18 +105,18 @@ static void put_health(const Pb__Healthcheck *spec, const struct img_config *ima
 	sw_strv_free(h.argv);
 }
 
-static void put_record(const struct rt_spec *spec, struct sw_buf *out)
+static void describe_stop_and_log_settings(const struct rt_spec *spec, struct sw_buf *out)
 {
 	struct rt_record r = {0};
 
-	if (rt_record_from_spec(&r, spec, DEFAULT_LOG_SIZE, DEFAULT_LOG_FILES, NULL) == 0)
+	if (rt_record_from_spec(&r, spec, DEFAULT_LOG_BYTES, DEFAULT_LOG_FILES, NULL) == 0)
 		sw_buf_addf(out, "stop signal %d, grace %d ms\nkeep %d log files of %d bytes\n",
 			    r.stop_signal, (int)r.grace_ms, r.logging_enabled ? r.log_max_files : 0,
 			    (int)r.log_max_size);
 	rt_record_fini(&r);
 }
 
-static void put_sandbox(struct task *t, struct sw_buf *out)
+static void describe_network(struct task *t, struct sw_buf *out)
 {
 	struct net_sandbox_spec s;
 
@@ -138,13 +138,13 @@ char **bundle_describe(const Pb__Revision *revision)
 	sw_automsg Pb__TaskAssignment *assignment =
 		msg_text_read(&pb__task_assignment__descriptor, "task { }");
 	struct task t = {.assignment = assignment, .revision = (Pb__Revision *)revision};
-	sw_autofree char *hosts = task_hosts_file(&t, "host"), *resolv = task_resolv_conf(&t),
-			 *overlay = NULL;
+	sw_autofree char *hosts = task_hosts_file(&t, "host"), *resolv_conf = task_resolv_conf(&t),
+			 *overlay_options = NULL;
 	const struct rt_spec spec = {.id = "id",
 				     .task = revision->task,
 				     .netns = "/ns",
 				     .hosts = hosts,
-				     .resolv_conf = resolv};
+				     .resolv_conf = resolv_conf};
 	const struct rt_bundle_args prepare_args = {.spec = &spec,
 						    .dir = "bundle",
 						    .files_dir = "files",
@@ -157,16 +157,16 @@ char **bundle_describe(const Pb__Revision *revision)
 	json_t *config;
 
 	if (sw_mkdir_p(prepare_args.dir, 0700, &err) != 0 ||
-	    rt_prepare_bundle(&prepare_args, &overlay, &err) != 0)
+	    rt_prepare_bundle(&prepare_args, &overlay_options, &err) != 0)
 		return sw_strv_add(NULL, err.msg);
 	rt_unmount_subpaths(prepare_args.dir);
 	config = json_load_file("bundle/config.json", 0, NULL);
-	put_json("", config, &out);
+	describe_json("", config, &out);
 	json_decref(config);
-	put_file("bundle/etc/hosts", &out);
-	put_file("bundle/etc/resolv.conf", &out);
-	put_health(revision->task->container->healthcheck, &image.config, &out);
-	put_record(&spec, &out);
-	put_sandbox(&t, &out);
+	append_file("bundle/etc/hosts", &out);
+	append_file("bundle/etc/resolv.conf", &out);
+	describe_health_check(revision->task->container->healthcheck, &image.config, &out);
+	describe_stop_and_log_settings(&spec, &out);
+	describe_network(&t, &out);
 	return sw_strv_split(sw_buf_str(&out), '\n');
 }

@@ -8,7 +8,7 @@
 
 #include <stdio.h>
 
-char *canned_next(const char **cursor, const char *keyword, const char *name)
+char *canned_next_line(const char **cursor, const char *keyword, const char *name)
 {
 	sw_autofree char *prefix = sw_asprintf("%s %s", keyword, name);
 
@@ -43,7 +43,7 @@ static const char *method_name(const struct rpc_method *m)
 bool canned_take_refusal(struct canned *c, const char *method, struct sw_error *ret_err)
 {
 	const char *cursor = c->lines;
-	sw_autofree char *text = canned_next(&cursor, "refuse", method);
+	sw_autofree char *text = canned_next_line(&cursor, "refuse", method);
 	int code = SW_EINTERNAL;
 	size_t code_name_len;
 
@@ -75,7 +75,7 @@ static void send_answers(struct rpc_stream *s, const struct canned_method *state
 		return;
 	}
 	for (cursor = state->canned->lines; !sent_any || text != NULL; sent_any = true) {
-		text = canned_next(&cursor, "answer", name);
+		text = canned_next_line(&cursor, "answer", name);
 		if (text == NULL && (sent_any || m->kind != RPC_UNARY))
 			break;
 		ProtobufCMessage *reply = msg_text_read(m->out, text != NULL ? text : "");

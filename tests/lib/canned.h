@@ -14,6 +14,7 @@
 
 enum { CANNED_TEXT_MAX = 1 << 20 };
 
+/** The answers and recorded requests that all canned methods of one server share. */
 struct canned {
 	char lines[CANNED_TEXT_MAX];    /* the test's "answer" and "refuse" lines */
 	char requests[CANNED_TEXT_MAX]; /* one line per request, such as "NodeUpdate ref: …" */
@@ -42,6 +43,6 @@ void canned_record(struct canned *c, const char *method, const ProtobufCMessage 
  * the rest of the line, which the caller frees, or NULL if there is no such line. Before the first
  * call, point the cursor at canned.lines.
  */
-char *canned_next(const char **cursor, const char *keyword, const char *name);
+char *canned_next_line(const char **cursor, const char *keyword, const char *name);
 /** If there is a "refuse" line for the method, consumes it, fills `ret_err` and returns true. */
 bool canned_take_refusal(struct canned *c, const char *method, struct sw_error *ret_err);

@@ -77,7 +77,7 @@ static ProtobufCMessage *next_object(Pb__Kind kind, uint64_t after_id)
 	ProtobufCMessage *best = NULL;
 
 	for (char *text;
-	     (text = canned_next(&cursor, "object", e->name + strlen("KIND_"))) != NULL;) {
+	     (text = canned_next_line(&cursor, "object", e->name + strlen("KIND_"))) != NULL;) {
 		ProtobufCMessage *object = msg_text_read(client_kind_descriptor(kind), text);
 		bool is_better = id_field(object, "id") > after_id &&
 				 (best == NULL || id_field(object, "id") < id_field(best, "id"));
@@ -269,7 +269,7 @@ static void request_build_files(struct rpc_stream *s, const Pb__BuildRequest *re
 
 	if (request->part_case != PB__BUILD_REQUEST__PART_ENTRIES || !request->entries->last)
 		return;
-	for (char *text; (text = canned_next(&cursor, "answer", "MissingFiles")) != NULL;
+	for (char *text; (text = canned_next_line(&cursor, "answer", "MissingFiles")) != NULL;
 	     free(text)) {
 		event.missing_files = msg_text_read(&pb__missing_files__descriptor, text);
 		(void)!rpc_stream_send(s, &event.base);
@@ -307,7 +307,7 @@ static void handle_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m
 	const Pb__ImageResolveRequest *request = (const Pb__ImageResolveRequest *)m;
 	struct sw_buf b = SW_BUF_INIT(CANNED_TEXT_MAX / 4);
 	const char *cursor = fake->canned.lines;
-	sw_autofree char *answer = canned_next(&cursor, "answer", "ImageResolve");
+	sw_autofree char *answer = canned_next_line(&cursor, "answer", "ImageResolve");
 	ProtobufCMessage *reply;
 
 	(void)arg;
@@ -341,7 +341,7 @@ static void send_backup_row(struct rpc_stream *s, Pb__Kind kind)
 static void handle_backup(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const char *cursor = fake->canned.lines;
-	sw_autofree char *answer = canned_next(&cursor, "answer", "Backup");
+	sw_autofree char *answer = canned_next_line(&cursor, "answer", "Backup");
 	Pb__BackupPart part = PB__BACKUP_PART__INIT;
 	ProtobufCMessage *header =
 		msg_text_read(&pb__manager_bootstrap__descriptor, answer != NULL ? answer : "");
@@ -402,7 +402,7 @@ static void handle_operator_issue(struct rpc_stream *s, const ProtobufCMessage *
 static char *consume_line(const char *keyword, const char *method)
 {
 	const char *cursor = fake->canned.lines;
-	char *text = canned_next(&cursor, keyword, method), *lines = fake->canned.lines;
+	char *text = canned_next_line(&cursor, keyword, method), *lines = fake->canned.lines;
 
 	for (ptrdiff_t i = cursor - lines - 2; text != NULL && i >= 0 && lines[i] != '\n'; i--)
 		lines[i] = '#';

@@ -1,4 +1,5 @@
-# A sample multi-stage build, modeled on Docker's AtSea shop. bases.sh prepares the base images: node, cc and small.
+# A sample multi-stage build, modeled on Docker's AtSea shop. bases.sh prepares the base images: "node" (Node.js),
+# "cc" (a C compiler) and "small" (a minimal root file system).
 FROM node:latest AS storefront
 WORKDIR /usr/src/atsea/app/react-app
 COPY react-app .

@@ -14,7 +14,7 @@ task_pid() {
 }
 cgroup_file() { cat "/sys/fs/cgroup$(sed -n 's/^0:://p' "/proc/$(task_pid "$1" "$2")/cgroup")/$3"; } # NODE SERVICE FILE
 task_root() { echo "/proc/$(task_pid "$1" "$2")/root"; } # NODE SERVICE
-write_file() { echo "$4" >"$(task_root "$1" "$2")$3"; } # NODE SERVICE FILE WORD
+write_file() { echo "$4" >"$(task_root "$1" "$2")$3"; } # NODE SERVICE FILE TEXT
 read_file() { cat "$(task_root "$1" "$2")$3"; } # NODE SERVICE FILE
 
 modprobe -a tun nfsd || exit 1
@@ -43,19 +43,20 @@ services:
     tmpfs: /dev/shm
     deploy: { restart_policy: { condition: none }, resources: { limits: { memory: 16M } } }
 YML
-check "the stack is deployed" ctl n1 stack deploy -d -c "$work/cgroups.yml" g
-check "its web service runs" within 60 runs n1 g_web 1
-check "the memory limit is set" is $((64 << 20)) cgroup_file n1 g_web memory.max
-check "the CPU limit is set" is "50000 100000" cgroup_file n1 g_web cpu.max
-check "the process limit is set" is 50 cgroup_file n1 g_web pids.max
-check "an OOM kill is reported" within 60 says "out of memory" ctl n1 service ps --no-trunc g_oom
-check "swarmctl top shows the memory usage and limit" within 20 says "g_web.1 .*MiB / 64MiB" ctl n1 top --no-stream
-pid_before=$(task_pid n1 g_web)
+check "the stack is deployed" ctl n1 stack deploy -d -c "$work/cgroups.yml" limits
+check "its web service runs" within 60 runs n1 limits_web 1
+check "the memory limit is set" is $((64 << 20)) cgroup_file n1 limits_web memory.max
+check "the CPU limit is set" is "50000 100000" cgroup_file n1 limits_web cpu.max
+check "the process limit is set" is 50 cgroup_file n1 limits_web pids.max
+check "an OOM kill is reported" within 60 says "out of memory" ctl n1 service ps --no-trunc limits_oom
+check "swarmctl top shows the memory usage and limit" \
+	within 20 says "limits_web.1 .*MiB / 64MiB" ctl n1 top --no-stream
+pid_before=$(task_pid n1 limits_web)
 "$lab" kill n1 agent
 "$lab" start n1
-check "the restarted agent adopts the container" within 30 is "$pid_before" task_pid n1 g_web
-check "exec still works" says nginx ctl n1 exec g_web cat /etc/nginx/nginx.conf
-check "the stack is removed" ctl n1 stack rm g
+check "the restarted agent adopts the container" within 30 is "$pid_before" task_pid n1 limits_web
+check "exec still works" says nginx ctl n1 exec limits_web cat /etc/nginx/nginx.conf
+check "the stack is removed" ctl n1 stack rm limits
 check "no container is left" within 20 is 0 count_containers
 
 echo "== the kernel's WireGuard"
@@ -68,16 +69,16 @@ services:
     deploy: { mode: global }
 networks: { private: { driver_opts: { encrypted: "" } } }
 YML
-check "the stack is deployed" ctl n1 stack deploy -c "$work/encrypted.yml" s
+check "the stack is deployed" ctl n1 stack deploy -c "$work/encrypted.yml" encrypted
 check "each node has a WireGuard interface" \
 	sh -c "'$lab' exec n1 ip -o link show type wireguard | grep -q . &&
 		'$lab' exec n2 ip -o link show type wireguard | grep -q ."
 check "wireguard-go is not running" not pgrep -x wireguard-go
-n2_task_ip=$(on n2 nsenter --net="$(netns n2 s_web)" ip -o -4 addr show dev eth0 |
+n2_task_ip=$(on n2 nsenter --net="$(netns n2 encrypted_web)" ip -o -4 addr show dev eth0 |
 	awk '{ sub("/.*", "", $4); print $4 }')
 check "the task on n1 reaches the task on n2" \
-	within 10 is hello on n1 nsenter --net="$(netns n1 s_web)" curl -s -m 5 "http://$n2_task_ip/"
-check "the stack is removed" ctl n1 stack rm s
+	within 10 is hello on n1 nsenter --net="$(netns n1 encrypted_web)" curl -s -m 5 "http://$n2_task_ip/"
+check "the stack is removed" ctl n1 stack rm encrypted
 
 echo "== NFS volumes"
 mkdir -p "$work/nfs"
@@ -102,11 +103,11 @@ services:
 volumes:
   nfs: { driver_opts: { type: nfs, o: "addr=$nfs_address,nfsvers=4,rw", device: ":/" } }
 YML
-check "the stack is deployed" ctl n1 stack deploy -c "$work/nfs.yml" f
-check "one node writes a file" within 30 write_file n1 f_app /nfs/greeting hello
+check "the stack is deployed" ctl n1 stack deploy -c "$work/nfs.yml" files
+check "one node writes a file" within 30 write_file n1 files_app /nfs/greeting hello
 check "the server has the file" is hello cat "$work/nfs/greeting"
-check "the other node reads it" is hello read_file n2 f_app /nfs/greeting
-check "the stack is removed" ctl n1 stack rm f
+check "the other node reads it" is hello read_file n2 files_app /nfs/greeting
+check "the stack is removed" ctl n1 stack rm files
 check "nothing stays mounted" within 20 not grep -q ' nfs4 ' "/proc/$(cat "$run/n1/agent.pid")/mounts"
 check "the data remains on the server" is hello cat "$work/nfs/greeting"
 rpc.nfsd 0

@@ -10,14 +10,15 @@ mount -t devpts pts /dev/pts
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
 for dir in /dev/shm /run; do mount -t tmpfs tmpfs $dir; done
 mkdir -p /run/netns /run/dpkg
-# The nodes keep their data in /var/lib, which needs a tmpfs for two reasons. The root file system is an overlay, and
-# the containers' overlays can't be stacked on it. Also, that overlay is built on the host's files. Other tests change
-# the host's /var/lib, so this machine would see stale directory entries. Only dpkg's database is kept from the host.
+# The nodes keep their data in /var/lib, which must be a tmpfs for two reasons:
+# - The root file system is an overlay on the host's files, and the containers' overlays can't be stacked on it.
+# - Other tests change the host's /var/lib, so this machine would see stale directory entries there.
+# Only dpkg's database is kept from the host's /var/lib.
 mount --bind /var/lib/dpkg /run/dpkg
 mount -t tmpfs tmpfs /var/lib
 mkdir -p /var/lib/dpkg /var/lib/swarm-lab
 mount --move /run/dpkg /var/lib/dpkg
-mount --bind /lib-modules /lib/modules
+mount --bind /lib-modules /lib/modules # vm/init has mounted this kernel's modules at /lib-modules
 ln -s /proc/self/fd /dev/fd
 for i in 0:stdin 1:stdout 2:stderr; do ln -s "fd/${i%:*}" "/dev/${i#*:}"; done
 ip link set lo up

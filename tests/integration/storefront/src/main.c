@@ -1,6 +1,7 @@
 /*
- * A stand-in for the shop's server. It prints its argument (the name of a configuration profile),
- * the front end's page and a number from answer.c, so that a test can see that each part was built.
+ * The server of a sample web shop, which exists only to test multi-stage builds. It prints its
+ * argument (the name of a configuration profile), the front end's page and a number from answer.c,
+ * so that a test can see that each part was built.
  */
 #include <stdio.h>
 #include <string.h>
