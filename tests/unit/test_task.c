@@ -1,12 +1,12 @@
 // links: agent_task
 /*
- * The lifecycle of a task on its node, from assignment to removal. Images, networks and containers
- * are simulated: `fixture->calls` records the requests that a task makes, and the test answers
- * them. Everything else is the agent's real code.
+ * Tests the lifecycle of a task on its node, from assignment to removal. Images, networks and
+ * containers are simulated: `fixture->requests` records the requests that a task makes, and the
+ * test answers them. Everything else is the agent's real code.
  *
- * A task's slot is its replica number, which its replacement inherits. The requests "join" and
- * "leave" concern the task's networks. "reset" cleans up an exited container so that it can be
- * restarted in place, that is, without a new task.
+ * A slot is a replica number; a task's successor inherits it. The requests "join" and "leave"
+ * concern the task's networks. "reset" cleans up an exited container so that it can be restarted in
+ * place, that is, without a new task.
  */
 #include "agent/task/task.h"
 #include "base/clock.h"
@@ -27,7 +27,7 @@
 
 #include <cmocka.h>
 
-enum { TIMEOUT_MS = 60000, NO_CALLS_WAIT_MS = 100, SERVICE_ID = 3 };
+enum { TIMEOUT_MS = 60000, NO_REQUESTS_WAIT_MS = 100, SERVICE_ID = 3 };
 
 struct rt_container {
 	struct rt_container *next;
@@ -35,10 +35,13 @@ struct rt_container {
 	rt_done_fn done; /* callback of the last request */
 	void *ctx;
 	struct task *task;
-	bool removing; /* a removal or reset was requested, and its callback has not returned */
+	bool being_removed; /* a removal or reset was requested, and its callback has not returned */
 };
 
-/* Each test has its own fixture. Tasks are never freed, so the fixtures are not freed either. */
+/*
+ * Each test has its own fixture. The agent's `struct tasks` is never freed, so the fixtures are not
+ * freed either.
+ */
 static struct fixture {
 	struct fixture *previous; /* keeps earlier fixtures from being reported as leaks */
 	uv_loop_t loop;
@@ -47,12 +50,12 @@ static struct fixture {
 	struct tasks_env env;
 	struct tasks *tasks;
 	struct net *net;
-	char calls[400];           /* "pull join create start …" */
+	char requests[400];        /* "pull join create start …" */
 	char reported_states[400]; /* the states that were reported to the managers */
 	/* The next four members come from the last status report. */
 	Pb__TaskState state;
 	uint32_t restarts;
-	bool down; /* the container has exited and awaits a restart */
+	bool awaiting_restart; /* the container has exited and will be restarted */
 	char message[200];
 	struct rt_container *containers; /* newest first */
 	img_pull_done_fn pull_done;
@@ -75,9 +78,9 @@ static void append_word(char *list, size_t size, const char *word)
 	snprintf(list + n, size - n, "%s%s", n > 0 ? " " : "", word);
 }
 
-static void record_call(const char *name)
+static void record_request(const char *name)
 {
-	append_word(fixture->calls, sizeof fixture->calls, name);
+	append_word(fixture->requests, sizeof fixture->requests, name);
 }
 
 /* ---- images ---- */
@@ -87,7 +90,7 @@ int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
 {
 	(void)s, (void)name;
 	*ret = NULL;
-	return fixture->has_image ? 0 : sw_fail(err, SW_ENOTFOUND, "not here");
+	return fixture->has_image ? 0 : sw_fail(err, SW_ENOTFOUND, "no such image");
 }
 
 void img_image_free(struct img_image *i)
@@ -99,7 +102,7 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 	     void *ctx, struct sw_error *err)
 {
 	(void)p, (void)name, (void)auth, (void)err;
-	record_call("pull");
+	record_request("pull");
 	fixture->pull_done = done;
 	fixture->pull_ctx = ctx;
 	return 0;
@@ -112,22 +115,22 @@ void net_sandbox_create(struct net *n, const struct net_sandbox_spec *s,
 			void *arg)
 {
 	(void)n, (void)s;
-	record_call("join");
+	record_request("join");
 	fixture->join_done = done;
 	fixture->join_arg = arg;
 }
 
-bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool serving,
+bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
 			       void (*applied)(void *arg), void *arg)
 {
-	(void)n, (void)task_id, (void)serving, (void)applied, (void)arg;
+	(void)n, (void)task_id, (void)accepting, (void)applied, (void)arg;
 	return false;
 }
 
 void net_sandbox_remove(struct net *n, uint64_t task_id)
 {
 	(void)n, (void)task_id;
-	record_call("leave");
+	record_request("leave");
 }
 
 const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *s)
@@ -150,7 +153,7 @@ void net_forget_network(struct net *n, uint64_t network_id)
 
 static int begin_request(struct rt_container *c, const char *name, rt_done_fn done, void *ctx)
 {
-	record_call(name);
+	record_request(name);
 	c->done = done;
 	c->ctx = ctx;
 	return 0;
@@ -177,13 +180,13 @@ int rt_start(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_error
 void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 {
 	(void)c, (void)signal, (void)grace_ms;
-	record_call("stop");
+	record_request("stop");
 }
 
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err)
 {
 	(void)c, (void)signal, (void)err;
-	record_call("kill");
+	record_request("kill");
 	return 0;
 }
 
@@ -195,16 +198,16 @@ const char *rt_image_id(const struct rt_container *c)
 
 int rt_remove(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_error *err)
 {
-	if (c->removing)
+	if (c->being_removed)
 		return sw_fail(err, SW_EPRECOND, "it is being removed");
-	c->removing = true;
+	c->being_removed = true;
 	return begin_request(c, "remove", done, ctx);
 }
 
 int rt_reset(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_error *err)
 {
 	(void)err;
-	c->removing = true;
+	c->being_removed = true;
 	return begin_request(c, "reset", done, ctx);
 }
 
@@ -305,7 +308,7 @@ static void node_on_status(void *arg, const Pb__TaskStatus *s)
 		append_word(fixture->reported_states, sizeof fixture->reported_states, name);
 	fixture->state = s->state;
 	fixture->restarts = s->restarts;
-	fixture->down = s->restarting;
+	fixture->awaiting_restart = s->restarting;
 	snprintf(fixture->message, sizeof fixture->message, "%s", s->message);
 }
 
@@ -321,8 +324,9 @@ struct desired_task {
 };
 
 /*
- * Assigns one or two tasks of a service in one message. If they use a secret, the message is marked
- * as a snapshot (a complete list), like the first one that an agent gets from a manager.
+ * Assigns one or two tasks of a service in one message. If the tasks use a secret, the message is
+ * marked as a snapshot (a complete list of assignments), like the first message that an agent gets
+ * from a manager.
  */
 static void assign_tasks(const struct desired_task *desired_tasks, size_t n)
 {
@@ -391,32 +395,32 @@ static void timer_on_tick(uv_timer_t *t)
 	(void)t;
 }
 
-/* Runs the loop until `fixture->calls` equals `calls`, or until the timeout. */
-static void run_until(const char *calls, uint64_t timeout_ms)
+/* Runs the loop until `fixture->requests` equals `requests`, or until the timeout. */
+static void run_until(const char *requests, uint64_t timeout_ms)
 {
 	uint64_t deadline_ms = sw_mono_ms() + timeout_ms;
 	uv_timer_t tick_timer;
 
 	uv_timer_init(&fixture->loop, &tick_timer);
 	uv_timer_start(&tick_timer, timer_on_tick, 0, 5);
-	while (!sw_streq(fixture->calls, calls) && sw_mono_ms() < deadline_ms)
+	while (!sw_streq(fixture->requests, requests) && sw_mono_ms() < deadline_ms)
 		uv_run(&fixture->loop, UV_RUN_ONCE);
 	uv_close((uv_handle_t *)&tick_timer, NULL);
 	uv_run(&fixture->loop, UV_RUN_NOWAIT);
 }
 
-/* Expects exactly the requests in `calls`, in that order. */
-static void expect_calls(const char *calls)
+/* Expects exactly the given requests, in the given order. */
+static void expect_requests(const char *requests)
 {
-	run_until(calls, TIMEOUT_MS);
-	assert_string_equal(fixture->calls, calls);
-	fixture->calls[0] = 0;
+	run_until(requests, TIMEOUT_MS);
+	assert_string_equal(fixture->requests, requests);
+	fixture->requests[0] = 0;
 }
 
-static void expect_no_calls(void)
+static void expect_no_requests(void)
 {
-	run_until("never matches", NO_CALLS_WAIT_MS);
-	assert_string_equal(fixture->calls, "");
+	run_until("never matches", NO_REQUESTS_WAIT_MS);
+	assert_string_equal(fixture->requests, "");
 }
 
 /* ---- answering the task's requests ---- */
@@ -428,7 +432,7 @@ static void complete_request(struct rt_container *c, const struct sw_error *err)
 	assert_non_null(done);
 	c->done = NULL;
 	done(c, err, c->ctx);
-	c->removing = false;
+	c->being_removed = false;
 }
 
 static void exit_container(struct rt_container *c, int code)
@@ -481,9 +485,9 @@ static struct rt_container *prepare_task(uint64_t task_id, uint32_t slot)
 {
 	fixture->has_image = true;
 	assign(task_id, slot, PB__TASK_STATE__TASK_RUNNING);
-	expect_calls("join");
+	expect_requests("join");
 	fixture->join_done(fixture->join_arg, "/ns", NULL);
-	expect_calls("create");
+	expect_requests("create");
 	return fixture->containers;
 }
 
@@ -492,7 +496,7 @@ static struct rt_container *run_task(uint64_t task_id, uint32_t slot)
 	struct rt_container *c = prepare_task(task_id, slot);
 
 	complete_request(c, NULL);
-	expect_calls("start");
+	expect_requests("start");
 	complete_request(c, NULL);
 	assert_int_equal(fixture->state, PB__TASK_STATE__TASK_RUNNING);
 	return c;
@@ -506,18 +510,18 @@ static void a_task_pulls_its_image_joins_its_networks_and_starts(void **state)
 
 	(void)state;
 	assign(5, 1, PB__TASK_STATE__TASK_RUNNING);
-	expect_calls("pull");
+	expect_requests("pull");
 	fixture->pull_done(NULL, "sha256:1", NULL, fixture->pull_ctx);
-	expect_calls("join");
+	expect_requests("join");
 	fixture->join_done(fixture->join_arg, "/ns", NULL);
-	expect_calls("create");
+	expect_requests("create");
 	c = fixture->containers;
 	assert_string_equal(c->id, sw_id(5).s);
 	assert_int_equal(tasks_count_running(fixture->tasks), 0);
 	complete_request(c, NULL);
-	expect_calls("start");
+	expect_requests("start");
 	complete_request(c, NULL);
-	expect_no_calls();
+	expect_no_requests();
 	assert_string_equal(fixture->reported_states, "preparing ready starting running");
 	assert_int_equal(tasks_count_running(fixture->tasks), 1);
 }
@@ -527,7 +531,7 @@ static void an_image_is_pulled_according_to_the_policy(void **state)
 	static const struct {
 		const char *pull_policy;
 		bool has_image;
-		const char *calls;
+		const char *requests;
 		Pb__TaskState state;
 	} rows[] = {
 		{"", true, "join", PB__TASK_STATE__TASK_PREPARING},
@@ -543,10 +547,10 @@ static void an_image_is_pulled_according_to_the_policy(void **state)
 		fixture->pull_policy = rows[i].pull_policy;
 		fixture->has_image = rows[i].has_image;
 		assign(5, 1, PB__TASK_STATE__TASK_RUNNING);
-		if (rows[i].calls[0] != 0)
-			expect_calls(rows[i].calls);
+		if (rows[i].requests[0] != 0)
+			expect_requests(rows[i].requests);
 		else
-			expect_no_calls();
+			expect_no_requests();
 		assert_int_equal(fixture->state, rows[i].state);
 		teardown(state);
 	}
@@ -556,15 +560,15 @@ static void an_image_is_pulled_according_to_the_policy(void **state)
  * A pull continues after its task is stopped, since other tasks may share it. The stopped task
  * ignores the result.
  */
-static void a_task_that_is_stopped_during_its_pull_gets_no_container(void **state)
+static void a_task_that_is_stopped_during_an_image_pull_gets_no_container(void **state)
 {
 	(void)state;
 	assign(5, 1, PB__TASK_STATE__TASK_RUNNING);
-	expect_calls("pull");
+	expect_requests("pull");
 	assign(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
-	expect_no_calls();
+	expect_no_requests();
 	fixture->pull_done(NULL, "sha256:1", NULL, fixture->pull_ctx);
-	expect_no_calls();
+	expect_no_requests();
 	assert_string_equal(fixture->reported_states, "preparing shutdown");
 	assert_true(tasks_task_has_ended(fixture->tasks, 5));
 }
@@ -581,7 +585,7 @@ static void an_error_while_starting_the_process_fails_the_task(void **state)
 	(void)state;
 	(void)sw_fail(&err, SW_EINTERNAL, "no such program");
 	complete_request(c, NULL);
-	expect_calls("start");
+	expect_requests("start");
 	complete_request(c, &err);
 	assert_int_equal(fixture->state, PB__TASK_STATE__TASK_FAILED);
 	assert_non_null(strstr(fixture->message, "no such program"));
@@ -593,10 +597,10 @@ static void a_task_whose_container_cannot_be_created_is_rejected(void **state)
 	struct sw_error err;
 
 	(void)state;
-	(void)sw_fail(&err, SW_EINTERNAL, "no room");
+	(void)sw_fail(&err, SW_EINTERNAL, "disk full");
 	complete_request(c, &err);
 	assert_int_equal(fixture->state, PB__TASK_STATE__TASK_REJECTED);
-	assert_string_equal(fixture->message, "no room");
+	assert_string_equal(fixture->message, "disk full");
 }
 
 static void a_task_that_exits_while_unhealthy_counts_as_failed(void **state)
@@ -646,7 +650,7 @@ static void a_container_that_exits_is_restarted_in_place(void **state)
 	enum { DELAY_MS = 300 };
 	Pb__RestartPolicy p = PB__RESTART_POLICY__INIT;
 	struct rt_container *c;
-	uint64_t ended_ms;
+	uint64_t exited_ms;
 
 	(void)state;
 	p._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
@@ -655,21 +659,21 @@ static void a_container_that_exits_is_restarted_in_place(void **state)
 	c = run_task(5, 1);
 	/* Timers use the loop's clock, which may lag behind sw_mono_ms. */
 	uv_update_time(&fixture->loop);
-	ended_ms = uv_now(&fixture->loop);
+	exited_ms = uv_now(&fixture->loop);
 	exit_container(c, 3);
-	assert_true(fixture->down);
+	assert_true(fixture->awaiting_restart);
 	assert_string_equal(fixture->message,
 			    "restarting in 0.3 s (restart count 1): task: non-zero exit (3)");
-	expect_calls("reset");
-	assert_true(uv_now(&fixture->loop) - ended_ms >= DELAY_MS);
+	expect_requests("reset");
+	assert_true(uv_now(&fixture->loop) - exited_ms >= DELAY_MS);
 	complete_request(c, NULL);
-	expect_calls("create");
+	expect_requests("create");
 	c = fixture->containers;
 	complete_request(c, NULL);
-	expect_calls("start");
-	assert_true(fixture->down);
+	expect_requests("start");
+	assert_true(fixture->awaiting_restart);
 	complete_request(c, NULL);
-	assert_false(fixture->down);
+	assert_false(fixture->awaiting_restart);
 	assert_int_equal(fixture->restarts, 1);
 	assert_string_equal(fixture->reported_states, "preparing ready starting running");
 }
@@ -689,15 +693,15 @@ static void a_restart_in_place_waits_for_the_secrets(void **state)
 	fixture->tasks = tasks_new(&fixture->env); /* the agent restarts */
 	assert_int_equal(tasks_load(fixture->tasks, &err), 0);
 	exit_container(c, 3);
-	expect_calls("reset");
+	expect_requests("reset");
 	complete_request(c, NULL);
-	expect_calls("join");
+	expect_requests("join");
 	fixture->join_done(fixture->join_arg, "/ns", NULL);
-	expect_no_calls();
+	expect_no_requests();
 	assign(5, 1, PB__TASK_STATE__TASK_RUNNING);
-	expect_calls("create");
+	expect_requests("create");
 	complete_request(fixture->containers, NULL);
-	expect_calls("start");
+	expect_requests("start");
 }
 
 /*
@@ -711,9 +715,9 @@ static void a_stop_waits_until_the_accept_queue_is_empty(void **state)
 	fixture->n_accepted = 3;
 	fixture->n_queued = 1;
 	assign(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
-	expect_no_calls();
+	expect_no_requests();
 	fixture->n_queued = 0;
-	expect_calls("stop");
+	expect_requests("stop");
 }
 
 static void a_task_that_had_no_connections_stops_at_once(void **state)
@@ -721,42 +725,42 @@ static void a_task_that_had_no_connections_stops_at_once(void **state)
 	(void)state;
 	(void)run_task(5, 1);
 	assign(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
-	assert_string_equal(fixture->calls, "stop");
+	assert_string_equal(fixture->requests, "stop");
 }
 
 /*
- * Removal can fail temporarily, such as when a container's processes are stuck waiting for a file
- * server that is down.
+ * Removal can fail temporarily, for example when a container's processes are stuck waiting for a
+ * file server that is down.
  */
 static void a_failed_container_removal_is_retried(void **state)
 {
-	sw_autofree char *record_path = sw_asprintf("%s/%s", fixture->dir, sw_id(5).s);
+	sw_autofree char *task_file_path = sw_asprintf("%s/%s", fixture->dir, sw_id(5).s);
 	struct rt_container *c = run_task(5, 1);
 	struct sw_error err;
 
 	(void)state;
-	(void)sw_fail(&err, SW_EIO, "a process does not end");
+	(void)sw_fail(&err, SW_EIO, "a process will not exit");
 	unassign(5);
-	expect_calls("stop");
+	expect_requests("stop");
 	exit_container(c, 0);
-	expect_calls("leave remove");
+	expect_requests("leave remove");
 	for (int i = 0; i < 2; i++) {
 		complete_request(c, &err);
 		assert_non_null(c->task->container);
-		expect_calls("remove");
+		expect_requests("remove");
 	}
-	assert_true(sw_path_exists(record_path));
+	assert_true(sw_path_exists(task_file_path));
 	complete_request(c, NULL);
-	expect_no_calls();
-	assert_false(sw_path_exists(record_path));
+	expect_no_requests();
+	assert_false(sw_path_exists(task_file_path));
 }
 
-/* An old task and its replacement must not use the slot's volumes at the same time. */
+/* An old task and its successor must not use the slot's volumes at the same time. */
 static void a_task_waits_for_its_predecessor_in_the_slot(void **state)
 {
 	static const struct {
 		uint32_t slot;
-		bool waits;
+		bool should_wait;
 	} rows[] = {{1, true}, {2, false}};
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
@@ -765,17 +769,17 @@ static void a_task_waits_for_its_predecessor_in_the_slot(void **state)
 		setup(state);
 		old_container = run_task(5, 1);
 		assign(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
-		expect_calls("stop");
+		expect_requests("stop");
 		new_container = prepare_task(6, rows[i].slot);
 		complete_request(new_container, NULL);
-		if (rows[i].waits) {
-			expect_no_calls();
+		if (rows[i].should_wait) {
+			expect_no_requests();
 			assert_string_equal(fixture->message,
 					    "the previous task in its slot is being stopped");
 			exit_container(old_container, 0);
-			expect_calls("leave start");
+			expect_requests("leave start");
 		} else {
-			expect_calls("start");
+			expect_requests("start");
 		}
 		teardown(state);
 	}
@@ -784,8 +788,8 @@ static void a_task_waits_for_its_predecessor_in_the_slot(void **state)
 /* One message stops the old task and starts the new one. The order of their IDs must not matter. */
 static void a_task_waits_for_a_predecessor_stopped_by_the_same_message(void **state)
 {
-	for (uint64_t new_task_id = 4; new_task_id <= 6;
-	     new_task_id += 2) { /* a lower ID, then a higher one */
+	/* The new task's ID is first lower, then higher, than the old task's. */
+	for (uint64_t new_task_id = 4; new_task_id <= 6; new_task_id += 2) {
 		const struct desired_task both_tasks[] = {
 			{new_task_id, 1, PB__TASK_STATE__TASK_RUNNING},
 			{5, 1, PB__TASK_STATE__TASK_SHUTDOWN}};
@@ -794,15 +798,15 @@ static void a_task_waits_for_a_predecessor_stopped_by_the_same_message(void **st
 		setup(state);
 		old_container = run_task(5, 1);
 		assign(new_task_id, 1, PB__TASK_STATE__TASK_READY);
-		expect_calls("join");
+		expect_requests("join");
 		fixture->join_done(fixture->join_arg, "/ns", NULL);
-		expect_calls("create");
+		expect_requests("create");
 		complete_request(fixture->containers, NULL);
 		assign_tasks(both_tasks, 2);
-		expect_calls("stop");
-		expect_no_calls();
+		expect_requests("stop");
+		expect_no_requests();
 		exit_container(old_container, 0);
-		expect_calls("leave start");
+		expect_requests("leave start");
 		teardown(state);
 	}
 }
@@ -815,20 +819,20 @@ static void a_container_that_could_not_be_restarted_is_removed(void **state)
 	struct sw_error err;
 
 	(void)state;
-	(void)sw_fail(&err, SW_EIO, "a process does not end");
+	(void)sw_fail(&err, SW_EIO, "a process will not exit");
 	p._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
 	fixture->restart_policy = &p;
 	c = run_task(5, 1);
 	exit_container(c, 3);
-	expect_calls("reset");
+	expect_requests("reset");
 	unassign(5);
 	complete_request(c, &err);
-	expect_calls("leave remove");
+	expect_requests("leave remove");
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
-static void a_standalone_container_runs_only_on_request(void **state)
+static void a_standalone_container_is_started_and_stopped_manually(void **state)
 {
 	struct rt_container *c;
 	struct sw_error err;
@@ -837,24 +841,24 @@ static void a_standalone_container_runs_only_on_request(void **state)
 	fixture->standalone = true;
 	c = prepare_task(5, 1);
 	complete_request(c, NULL);
-	assert_string_equal(fixture->calls, "");
+	assert_string_equal(fixture->requests, "");
 	assert_int_equal(tasks_kill_container(fixture->tasks, 5, SIGHUP, &err), SW_EPRECOND);
 	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, false, &err), SW_EEXIST);
 	assert_int_equal(tasks_start_container(fixture->tasks, 4, &err), SW_ENOTFOUND);
 	assert_int_equal(tasks_start_container(fixture->tasks, 5, &err), 0);
-	expect_calls("start");
+	expect_requests("start");
 	complete_request(c, NULL);
 	assert_int_equal(tasks_start_container(fixture->tasks, 5, &err), SW_EEXIST);
 	assert_int_equal(tasks_kill_container(fixture->tasks, 5, SIGHUP, &err), 0);
 	assert_true(c->task->desired_running);
 	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, false, &err), 0);
-	expect_calls("kill stop");
+	expect_requests("kill stop");
 	exit_container(c, 0);
 	assert_null(tasks_created_or_running_container(fixture->tasks, 5, &err));
 	assert_false(c->task->desired_running);
 	/* The argument `true` asks for a restart after the stop. */
 	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, true, &err), 0);
-	expect_calls("reset");
+	expect_requests("reset");
 }
 
 static void a_task_of_a_service_cannot_be_started_manually(void **state)
@@ -871,7 +875,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(a_task_pulls_its_image_joins_its_networks_and_starts),
 		cmocka_unit_test(an_image_is_pulled_according_to_the_policy),
-		TEST(a_task_that_is_stopped_during_its_pull_gets_no_container),
+		TEST(a_task_that_is_stopped_during_an_image_pull_gets_no_container),
 		TEST(an_error_while_starting_the_process_fails_the_task),
 		TEST(a_task_whose_container_cannot_be_created_is_rejected),
 		cmocka_unit_test(a_task_that_exits_while_unhealthy_counts_as_failed),
@@ -883,7 +887,7 @@ int main(void)
 		cmocka_unit_test(a_task_waits_for_its_predecessor_in_the_slot),
 		cmocka_unit_test(a_task_waits_for_a_predecessor_stopped_by_the_same_message),
 		TEST(a_container_that_could_not_be_restarted_is_removed),
-		TEST(a_standalone_container_runs_only_on_request),
+		TEST(a_standalone_container_is_started_and_stopped_manually),
 		TEST(a_task_of_a_service_cannot_be_started_manually),
 	};
 

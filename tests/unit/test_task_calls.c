@@ -1,10 +1,10 @@
 // links: agent_call
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
- * The RPCs through which the agent gives access to a task: exec, attach, cp, port forwarding, logs,
- * events and network checks. The transcripts in data/task_calls (see lib/script.h for their format)
- * drive both sides: the caller, and the process inside the task. For cp, the agent starts the
- * program swarm-tar, which packs or unpacks the files.
+ * Tests the RPCs through which the agent gives access to a task: exec, attach, cp, port forwarding,
+ * logs, events and network checks (the Probe RPC). The transcripts in data/task_calls (see
+ * lib/script.h for their format) drive both sides: the caller, and the process inside the task. For
+ * cp, the agent starts the program swarm-tar, which packs or unpacks the files.
  */
 #include "agent/call/call.h"
 #include "agent/call/event_history.h"
@@ -30,7 +30,7 @@ static int stdio_fds[N_STDIO] = {-1, -1, -1}; /* the process's ends of the pipes
 static const struct rt_process_ops *process_ops;
 static void *process_ctx;
 static pid_t fake_tar_pid;       /* a child process that stands in for swarm-tar */
-static int fake_tar_socket = -1; /* tells that child which status to exit with */
+static int fake_tar_socket = -1; /* the child reads its exit status from this socket */
 
 static void set_stdio_fd(int i, int fd)
 {
@@ -192,13 +192,14 @@ int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_
 	}
 	close(pair[0]);
 	fake_tar_socket = pair[1];
-	/* Wait until the child has closed its inherited files. */
+	/* Wait until the child has closed its inherited file descriptors. */
 	SW_ASSERT(read(fake_tar_socket, &status_digit, 1) == 1);
 	return 0;
 }
 
 /* ---- the network ---- */
 
+/* Overrides libc's setns with a no-op, because the fake task has no network namespace. */
 int setns(int fd, int type)
 {
 	(void)fd, (void)type;
@@ -253,7 +254,7 @@ static void do_edit_container(char *args)
 	msg_text_edit(container, args);
 }
 
-static void do_event(char *args)
+static void do_add_event(char *args)
 {
 	static const char *const event_names[] = {"create",  "starting",  "start",  "fail",
 						  "healthy", "unhealthy", "kill",   "stop",
@@ -275,7 +276,7 @@ static void do_write_stderr(char *args)
 	SW_ASSERT(write(stdio_fds[STDIO_ERR], args, strlen(args)) > 0);
 }
 
-static void do_read(char *args)
+static void do_read_stdin(char *args)
 {
 	static char text[1 << 16];
 	ssize_t n, total = 0;
@@ -287,7 +288,7 @@ static void do_read(char *args)
 	script_print("read %zd bytes%s", total, n == 0 ? " and the end of input" : "");
 }
 
-static void do_close(char *args)
+static void do_close_stdio(char *args)
 {
 	(void)args;
 	for (int i = 0; i < N_STDIO; i++)
@@ -299,7 +300,7 @@ static void do_open_terminal(char *args)
 	struct termios modes;
 	int master;
 
-	do_close(args);
+	do_close_stdio(args);
 	SW_ASSERT(openpty(&master, &stdio_fds[STDIO_OUT], NULL, NULL, NULL) == 0);
 	tcgetattr(stdio_fds[STDIO_OUT], &modes);
 	modes.c_lflag &= ~ECHO;
@@ -308,7 +309,7 @@ static void do_open_terminal(char *args)
 	process_ops->on_terminal(master, process_ctx);
 }
 
-static void do_print_size(char *args)
+static void do_print_terminal_size(char *args)
 {
 	struct winsize size;
 
@@ -333,7 +334,7 @@ static void do_end_fake_tar(char *args)
 	sw_close_p(&fake_tar_socket);
 }
 
-static void do_log(char *args)
+static void do_append_to_log(char *args)
 {
 	sw_autoclose int fd = open("log", O_WRONLY | O_APPEND | O_CREAT, 0600);
 	const char *seconds = transcript_word(&args);
@@ -346,7 +347,7 @@ static void do_count_leaks(char *args)
 	static int baseline;
 	int n_open = 0;
 
-	do_close(args);
+	do_close_stdio(args);
 	for (int fd = 0; fd < MAX_FD; fd++)
 		n_open += fcntl(fd, F_GETFD) >= 0;
 	if (baseline != 0)
@@ -355,18 +356,19 @@ static void do_count_leaks(char *args)
 	baseline = n_open;
 }
 
+/* Each comment gives the command's arguments, if it has any, and then what the command does. */
 static const struct transcript_command commands[] = {
 	{"container", do_edit_container}, /* FIELDS: edits the only container (task "a") */
-	{"event", do_event},              /* NAME: adds the event to the agent's event history */
+	{"event", do_add_event},          /* NAME: adds the event to the agent's event history */
 	{"out", do_write_stdout},         /* TEXT: the process writes TEXT to stdout */
 	{"err", do_write_stderr},         /* TEXT: the process writes TEXT to stderr */
-	{"read", do_read},                /* the process reads its input */
-	{"close", do_close},              /* the process closes its files */
+	{"read", do_read_stdin},          /* the process reads its input */
+	{"close", do_close_stdio},        /* the process closes its stdio */
 	{"terminal", do_open_terminal},   /* the process gets its terminal */
-	{"size", do_print_size},          /* prints the size of the terminal */
+	{"size", do_print_terminal_size}, /* prints the size of the terminal */
 	{"exit", do_exit}, /* CODE: the process exits; 127 means that it could not start */
 	{"helper", do_end_fake_tar}, /* CODE|killed: swarm-tar exits, and the agent reaps it */
-	{"log", do_log},             /* SECONDS STREAM F|P TEXT: logs a full or partial line */
+	{"log", do_append_to_log},   /* SECONDS STREAM F|P TEXT: logs a full or partial line */
 	{"leaks", do_count_leaks},   /* counts the files and handles that the agent left open */
 	{0},
 };

@@ -1,7 +1,8 @@
 // links: agent_call
 /*
- * Copying files out of a container: the data and the status that the caller receives. The agent
- * runs the program swarm-tar to pack the files; here, a child process of the test stands in for it.
+ * Tests the data and the status that a caller receives when it copies files out of a container. The
+ * agent runs the program swarm-tar to pack the files; here, a child process of the test stands in
+ * for it.
  */
 #include "agent/call/call.h"
 #include "base/process.h"

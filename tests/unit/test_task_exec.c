@@ -1,8 +1,8 @@
 // links: agent_call
 // with: lib/msg_text.c
 /*
- * Running a command in a container: starting it, reading its output and cancelling it. The
- * processes are simulated.
+ * Tests starting a command in a container, reading its output and cancelling it. The command's
+ * process is simulated.
  */
 #include "agent/call/call.h"
 #include "proto/msg.h"
@@ -17,7 +17,10 @@ static struct {
 	void *ctx;
 	unsigned n_starts, n_stops;
 } process;
-/* If not NULL, receives duplicates of the stdout and stderr descriptors of the next process. */
+/*
+ * If this is not NULL, rt_process_start stores copies of the process's stdout and stderr
+ * descriptors here.
+ */
 static int *output_fds;
 static size_t output_bytes[2]; /* received from stdout and from stderr */
 

@@ -1,5 +1,5 @@
 // links: agent_call
-/* Forwarding connections to a task's ports. */
+/* Tests how the agent forwards connections to a task's ports. */
 #include "agent/call/call.h"
 #include "proto/task_access.pb-c.h"
 #include "runtime/container/access.h"
@@ -78,7 +78,7 @@ static void client_on_data(struct rpc_stream *s, const ProtobufCMessage *m, void
 
 	(void)s;
 	w->bytes_received += r->data.len;
-	w->client_messages += r->eof; /* counts only the reply that ends the task's output */
+	w->client_messages += r->eof; /* only end-of-file replies are counted */
 }
 
 static const struct rpc_method served_methods[] = {
@@ -140,7 +140,7 @@ static void forward_one_connection(struct world *w, bool fill_queue)
 	close(task_server.netns_fd);
 }
 
-static void each_direction_is_closed_separately(void **state)
+static void each_direction_of_a_connection_is_closed_separately(void **state)
 {
 	forward_one_connection(*state, false);
 }
@@ -153,8 +153,8 @@ static void a_connection_waits_while_the_listen_queue_is_full(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(each_direction_is_closed_separately, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(each_direction_of_a_connection_is_closed_separately,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_connection_waits_while_the_listen_queue_is_full,
 						setup, teardown),
 	};

@@ -1,5 +1,5 @@
 // links: agent_call
-/* Streaming the logs of a node's tasks to a caller. The tasks are simulated. */
+/* Tests how the agent streams the logs of its tasks to a caller. The tasks are simulated. */
 #include "agent/call/call.h"
 #include "base/fs.h"
 #include "proto/peer.pb-c.h"
@@ -13,11 +13,16 @@ static const uint64_t node_id = 9;
 /* ---- the tasks ---- */
 
 static struct {
-	char log_path[MAX_TASKS][80]; /* a path's address also serves as a fake container */
-	size_t n;
+	/* A pointer to one of these paths also serves as the task's `struct rt_container *`. */
+	char log_path[MAX_TASKS][80];
+	size_t count;
 	bool all_ended;
-	unsigned n_scans; /* calls of tasks_each_container; one per loop iteration when following */
-	/* The agent calls tasks_task_has_ended before each read, so reads are counted there. */
+	/*
+	 * A scan is a call to tasks_each_container. While the agent is following logs, it scans
+	 * once per loop iteration.
+	 */
+	unsigned n_scans;
+	/* This is counted in tasks_task_has_ended, which the agent calls before each read. */
 	unsigned n_reads_in_first_scan;
 } tasks;
 
@@ -33,7 +38,7 @@ void tasks_each_container(const struct tasks *unused,
 {
 	(void)unused;
 	tasks.n_scans++;
-	for (size_t i = 0; i < tasks.n; i++) {
+	for (size_t i = 0; i < tasks.count; i++) {
 		Pb__Task t = PB__TASK__INIT;
 		Pb__TaskAssignment a = PB__TASK_ASSIGNMENT__INIT;
 
@@ -70,7 +75,7 @@ static void write_line(size_t task_index, const char *text)
 /* Adds the next task, web.N, whose log has the lines "N-1", "N-2" and so on. Returns its index. */
 static size_t add_task(const char *dir, unsigned n_lines)
 {
-	size_t i = tasks.n++;
+	size_t i = tasks.count++;
 
 	snprintf(tasks.log_path[i], sizeof tasks.log_path[i], "%s/%zu", dir, i);
 	for (unsigned k = 1; k <= n_lines; k++) {
@@ -82,14 +87,14 @@ static size_t add_task(const char *dir, unsigned n_lines)
 	return i;
 }
 
-/* ---- the reader ---- */
+/* ---- the caller ---- */
 
 static struct {
 	char text[4000];
 	unsigned n_lines, n_ended_streams;
 } received;
 
-static void reader_on_line(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void caller_on_line(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__LogLine *l = (const Pb__LogLine *)m;
 	size_t n = strlen(received.text);
@@ -101,7 +106,7 @@ static void reader_on_line(struct rpc_stream *s, const ProtobufCMessage *m, void
 	received.n_lines++;
 }
 
-static void reader_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void caller_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s, (void)arg;
 	assert_int_equal(status->code, 0);
@@ -117,8 +122,8 @@ static const struct rpc_method served_methods[] = {
 static struct rpc_stream *request_logs(struct world *w, const struct call_env *env,
 				       Pb__TaskLogsRequest *request)
 {
-	static const struct rpc_stream_ops ops = {.on_message = reader_on_line,
-						  .on_end = reader_on_end};
+	static const struct rpc_stream_ops ops = {.on_message = caller_on_line,
+						  .on_end = caller_on_end};
 	static uint64_t service_id = 7;
 	const struct rpc_table tables[] = {{served_methods, (void *)env}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
@@ -161,7 +166,7 @@ static void the_tail_limit_applies_to_each_task_separately(void **state)
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
-static void following_logs_picks_up_new_tasks_and_final_lines(void **state)
+static void follow_mode_picks_up_new_tasks_and_the_last_lines_of_ended_tasks(void **state)
 {
 	struct world *w = *state;
 	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node_id};
@@ -198,7 +203,7 @@ static void the_log_of_a_task_stays_open_until_the_task_has_ended(void **state)
 	request.follow = request.until_end = true;
 	request_logs(w, &env, &request);
 	run_until(w, &received.n_lines, 1);
-	tasks.n = 0; /* the task has no container for now */
+	tasks.count = 0; /* the task is temporarily without a container */
 	write_line(0, "next");
 	run_until(w, &received.n_lines, 2);
 	write_line(0, "last");
@@ -253,7 +258,7 @@ static void the_log_of_a_removed_task_is_closed(void **state)
 	run_until(w, &received.n_lines, 2);
 	write_line(0, "next");
 	write_line(1, "last");
-	tasks.n = 1;
+	tasks.count = 1;
 	tasks.all_ended = true;
 	run_until(w, &received.n_lines, 4);
 	assert_true(is_file_open(tasks.log_path[0]));
@@ -294,8 +299,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(the_tail_limit_applies_to_each_task_separately,
 						fixture_setup, teardown),
-		cmocka_unit_test_setup_teardown(following_logs_picks_up_new_tasks_and_final_lines,
-						fixture_setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			follow_mode_picks_up_new_tasks_and_the_last_lines_of_ended_tasks,
+			fixture_setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			the_log_of_a_task_stays_open_until_the_task_has_ended, fixture_setup,
 			teardown),

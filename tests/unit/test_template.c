@@ -1,8 +1,8 @@
 // links: base
 /*
- * Rendering Go-style templates, and the position and reason given in each error. In "check mode"
- * (`check_only`), a template is validated before its values are known. Evaluating a template may
- * take only a certain number of steps: the work limit.
+ * Tests the rendering of Go-style templates, including the position and reason that each error
+ * reports. In "check mode" (`check_only`), a template is validated before its values are known. The
+ * "work limit" is the maximum number of steps that evaluating a template may take.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -24,7 +24,10 @@ static json_t *sample_data(void)
 			 "Unknown");
 }
 
-/* A fake lookup: yields "FUNCTION:KEY", or fails if the key is "none". Counts calls in `*arg`. */
+/*
+ * A fake lookup: sets `*ret` to "FUNCTION:KEY", or fails if the key is "none". Counts calls in
+ * `*arg`.
+ */
 static int fake_lookup(void *arg, const char *function, const char *key, json_t **ret,
 		       struct sw_error *err)
 {
@@ -77,7 +80,7 @@ static void assert_render_fails(const char *text, const char *expected)
  * Asserts that the template is refused both when rendered and in check mode, and that check mode
  * performs no lookups.
  */
-static void assert_always_refused(const char *text, const char *expected)
+static void assert_refused_in_both_modes(const char *text, const char *expected)
 {
 	unsigned n_lookups = 0;
 	sw_autofree char *message = render_or_check(text, true, &n_lookups);
@@ -178,24 +181,25 @@ static void branches_and_loops_work(void **state)
 static void each_error_includes_its_position(void **state)
 {
 	(void)state;
-	assert_always_refused("{{.Nope}}", "template:1:3: can't evaluate field Nope");
-	assert_always_refused("a\nbc {{ .Sub.Nope }}", "template:2:11: can't evaluate field Nope");
-	assert_always_refused("{{.Name.X}}", "template:1:8: can't evaluate field X");
-	assert_always_refused("a {{", "template:1:5: expected a value");
-	assert_always_refused("{{.Name", "template:1:8: expected }}");
-	assert_always_refused("{{nope}}", "template:1:3: function \"nope\" not defined");
-	assert_always_refused("{{upper}}", "template:1:3: wrong number of args for upper");
-	assert_always_refused("{{if .Name}}", "template:1:13: {{if}} without {{end}}");
-	assert_always_refused("{{end}}", "template:1:8: unexpected {{end}}");
-	assert_always_refused("{{\"a}}", "template:1:7: unterminated quoted string");
-	assert_always_refused("{{/* a }}", "template:1:3: unclosed comment");
-	assert_always_refused("{{$x}}", "template:1:3: undefined variable \"$x\"");
-	assert_always_refused("{{env 1}}", "template:1:3: env: expected one string");
-	assert_always_refused("{{env}}", "template:1:3: env: expected one string");
-	assert_always_refused("{{.Name .Name}}", "template:1:9: expected }}");
+	assert_refused_in_both_modes("{{.Nope}}", "template:1:3: can't evaluate field Nope");
+	assert_refused_in_both_modes("a\nbc {{ .Sub.Nope }}",
+				     "template:2:11: can't evaluate field Nope");
+	assert_refused_in_both_modes("{{.Name.X}}", "template:1:8: can't evaluate field X");
+	assert_refused_in_both_modes("a {{", "template:1:5: expected a value");
+	assert_refused_in_both_modes("{{.Name", "template:1:8: expected }}");
+	assert_refused_in_both_modes("{{nope}}", "template:1:3: function \"nope\" not defined");
+	assert_refused_in_both_modes("{{upper}}", "template:1:3: wrong number of args for upper");
+	assert_refused_in_both_modes("{{if .Name}}", "template:1:13: {{if}} without {{end}}");
+	assert_refused_in_both_modes("{{end}}", "template:1:8: unexpected {{end}}");
+	assert_refused_in_both_modes("{{\"a}}", "template:1:7: unterminated quoted string");
+	assert_refused_in_both_modes("{{/* a }}", "template:1:3: unclosed comment");
+	assert_refused_in_both_modes("{{$x}}", "template:1:3: undefined variable \"$x\"");
+	assert_refused_in_both_modes("{{env 1}}", "template:1:3: env: expected one string");
+	assert_refused_in_both_modes("{{env}}", "template:1:3: env: expected one string");
+	assert_refused_in_both_modes("{{.Name .Name}}", "template:1:9: expected }}");
 }
 
-static void unreached_branches_are_checked(void **state)
+static void check_mode_validates_branches_that_are_not_taken(void **state)
 {
 	unsigned n_lookups = 0;
 	sw_autofree char *unknown_field =
@@ -233,8 +237,8 @@ static void check_mode_accepts_expressions_that_depend_on_unknown_values(void **
 			fail_msg("%s: %s", texts[i], result);
 	}
 	assert_render_fails("{{env .Unknown}}", "template:1:3: env: expected one string");
-	assert_always_refused("{{with (.Sub)}}{{.Nope}}{{end}}",
-			      "template:1:18: can't evaluate field Nope");
+	assert_refused_in_both_modes("{{with (.Sub)}}{{.Nope}}{{end}}",
+				     "template:1:18: can't evaluate field Nope");
 }
 
 static void a_failed_lookup_fails_the_template(void **state)
@@ -243,7 +247,7 @@ static void a_failed_lookup_fails_the_template(void **state)
 	assert_render_fails("a{{secret \"none\"}}", "template:1:4: there is no secret \"none\"");
 }
 
-static void work_and_output_are_bounded(void **state)
+static void nesting_depth_and_output_size_are_limited(void **state)
 {
 	struct sw_buf nested_template = SW_BUF_INIT(1 << 16);
 	char text[400];
@@ -256,14 +260,14 @@ static void work_and_output_are_bounded(void **state)
 	assert_render_fails(text, "template:1:207: the result is too long");
 	for (int i = 0; i < 100; i++)
 		sw_buf_adds(&nested_template, "{{if true}}");
-	assert_always_refused(sw_buf_str(&nested_template),
-			      "template:1:171: nested too deeply, or too complex");
+	assert_refused_in_both_modes(sw_buf_str(&nested_template),
+				     "template:1:171: nested too deeply, or too complex");
 	sw_buf_reset(&nested_template);
 	sw_buf_adds(&nested_template, "{{");
 	for (int i = 0; i < 100; i++)
 		sw_buf_addc(&nested_template, '(');
-	assert_always_refused(sw_buf_str(&nested_template),
-			      "template:1:18: nested too deeply, or too complex");
+	assert_refused_in_both_modes(sw_buf_str(&nested_template),
+				     "template:1:18: nested too deeply, or too complex");
 	sw_buf_fini(&nested_template);
 }
 
@@ -318,35 +322,40 @@ static void functions_handle_every_kind_of_argument(void **state)
 static void malformed_actions_are_refused(void **state)
 {
 	(void)state;
-	assert_always_refused("{{upper 1 2}}", "template:1:3: wrong number of args for upper");
-	assert_always_refused("{{env \"a\" \"b\"}}", "template:1:3: env: expected one string");
-	assert_always_refused("{{.No_2}}", "template:1:3: can't evaluate field No_2");
-	assert_always_refused("{{ending}}", "template:1:3: function \"ending\" not defined");
-	assert_always_refused("{{(1}}", "template:1:5: unclosed left paren");
-	assert_always_refused("{{1|2}}", "template:1:5: expected a function");
-	assert_always_refused("{{with 1}}", "template:1:11: {{with}} without {{end}}");
-	assert_always_refused("{{range .List}}", "template:1:16: {{range}} without {{end}}");
-	assert_always_refused("{{\"a\\", "template:1:6: unterminated quoted string");
-	assert_always_refused("{{trueish}}", "template:1:3: function \"trueish\" not defined");
-	assert_always_refused("{{1 | true}}", "template:1:7: function \"true\" not defined");
-	assert_always_refused("{{-x}}", "template:1:3: bad number syntax");
-	assert_always_refused("{{/ a */}}", "template:1:3: expected a value");
-	assert_always_refused("{{1* a */}}", "template:1:4: expected }}");
-	assert_always_refused("{{if true}}{{nope}}{{end}}",
-			      "template:1:14: function \"nope\" not defined");
-	assert_always_refused("{{if true}}{{else range 1}}{{end}}", "template:1:19: expected }}");
-	assert_always_refused("{{if true}}{{end if true}}{{end}}", "template:1:18: expected }}");
-	assert_always_refused("{{range nope}}{{end}}",
-			      "template:1:9: function \"nope\" not defined");
-	assert_always_refused("{{range .List 1}}{{end}}", "template:1:15: expected }}");
-	assert_always_refused("{{a := 1}}", "template:1:5: expected a value");
-	assert_always_refused("{{range $a|$b := .List}}{{end}}",
-			      "template:1:9: undefined variable \"$a\"");
-	assert_always_refused("{{range $a, $b, $c := .List}}{{end}}",
-			      "template:1:9: undefined variable \"$a\"");
+	assert_refused_in_both_modes("{{upper 1 2}}",
+				     "template:1:3: wrong number of args for upper");
+	assert_refused_in_both_modes("{{env \"a\" \"b\"}}",
+				     "template:1:3: env: expected one string");
+	assert_refused_in_both_modes("{{.No_2}}", "template:1:3: can't evaluate field No_2");
+	assert_refused_in_both_modes("{{ending}}", "template:1:3: function \"ending\" not defined");
+	assert_refused_in_both_modes("{{(1}}", "template:1:5: unclosed left paren");
+	assert_refused_in_both_modes("{{1|2}}", "template:1:5: expected a function");
+	assert_refused_in_both_modes("{{with 1}}", "template:1:11: {{with}} without {{end}}");
+	assert_refused_in_both_modes("{{range .List}}", "template:1:16: {{range}} without {{end}}");
+	assert_refused_in_both_modes("{{\"a\\", "template:1:6: unterminated quoted string");
+	assert_refused_in_both_modes("{{trueish}}",
+				     "template:1:3: function \"trueish\" not defined");
+	assert_refused_in_both_modes("{{1 | true}}", "template:1:7: function \"true\" not defined");
+	assert_refused_in_both_modes("{{-x}}", "template:1:3: bad number syntax");
+	assert_refused_in_both_modes("{{/ a */}}", "template:1:3: expected a value");
+	assert_refused_in_both_modes("{{1* a */}}", "template:1:4: expected }}");
+	assert_refused_in_both_modes("{{if true}}{{nope}}{{end}}",
+				     "template:1:14: function \"nope\" not defined");
+	assert_refused_in_both_modes("{{if true}}{{else range 1}}{{end}}",
+				     "template:1:19: expected }}");
+	assert_refused_in_both_modes("{{if true}}{{end if true}}{{end}}",
+				     "template:1:18: expected }}");
+	assert_refused_in_both_modes("{{range nope}}{{end}}",
+				     "template:1:9: function \"nope\" not defined");
+	assert_refused_in_both_modes("{{range .List 1}}{{end}}", "template:1:15: expected }}");
+	assert_refused_in_both_modes("{{a := 1}}", "template:1:5: expected a value");
+	assert_refused_in_both_modes("{{range $a|$b := .List}}{{end}}",
+				     "template:1:9: undefined variable \"$a\"");
+	assert_refused_in_both_modes("{{range $a, $b, $c := .List}}{{end}}",
+				     "template:1:9: undefined variable \"$a\"");
 }
 
-static void loops_without_output_are_bounded(void **state)
+static void the_work_limit_applies_to_loops_without_output(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(10);
 	sw_auto(sw_buf) struct sw_buf comment_loop = SW_BUF_INIT(10000);
@@ -391,15 +400,15 @@ static void variables_last_until_their_block_ends(void **state)
 	assert_renders("{{$a := 1}}{{range .List}}{{$a = .}}{{end}}{{$a}}", "b");
 	assert_renders("{{$a := 1}}{{if false}}{{$a = 2}}{{$b := 3}}{{$b}}{{end}}{{$a}}", "1");
 	assert_renders("{{$a := 1}}{{if true}}{{$a = .Sub}}{{end}}{{$a.Deep}}", "x");
-	assert_always_refused("{{if $a := 1}}{{end}}{{$a}}",
-			      "template:1:24: undefined variable \"$a\"");
-	assert_always_refused("{{$a = 1}}", "template:1:3: undefined variable \"$a\"");
-	assert_always_refused("{{$a, $b := 1}}",
-			      "template:1:3: only range can declare two variables");
+	assert_refused_in_both_modes("{{if $a := 1}}{{end}}{{$a}}",
+				     "template:1:24: undefined variable \"$a\"");
+	assert_refused_in_both_modes("{{$a = 1}}", "template:1:3: undefined variable \"$a\"");
+	assert_refused_in_both_modes("{{$a, $b := 1}}",
+				     "template:1:3: only range can declare two variables");
 	assert_renders("{{$a_b := 1}}{{$a_b=23}}{{$a_b}}", "23");
 	assert_renders("{{$v := 0}}{{range $v = .List}}{{end}}{{$v}}", "b");
-	assert_always_refused("{{if false}}{{$b := 1}}{{else}}{{$b}}{{end}}",
-			      "template:1:34: undefined variable \"$b\"");
+	assert_refused_in_both_modes("{{if false}}{{$b := 1}}{{else}}{{$b}}{{end}}",
+				     "template:1:34: undefined variable \"$b\"");
 }
 
 static void the_examples_from_the_docker_manual_work(void **state)
@@ -430,7 +439,7 @@ static void the_examples_from_the_docker_manual_work(void **state)
 	assert_render_fails("{{slice \"ab\" 1 3}}", "template:1:3: invalid arguments for slice");
 }
 
-static void values_and_variables_are_bounded(void **state)
+static void the_size_of_values_and_the_number_of_variables_are_limited(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf declarations = SW_BUF_INIT(1000);
 
@@ -451,7 +460,8 @@ static void values_and_variables_are_bounded(void **state)
 			    "template:1:128: too complex to evaluate");
 	for (int i = 0; i < 33; i++)
 		sw_buf_adds(&declarations, "{{$a:=1}}");
-	assert_always_refused(sw_buf_str(&declarations), "template:1:291: too many variables");
+	assert_refused_in_both_modes(sw_buf_str(&declarations),
+				     "template:1:291: too many variables");
 }
 
 static void templates_exactly_at_the_limits_are_accepted(void **state)
@@ -463,7 +473,9 @@ static void templates_exactly_at_the_limits_are_accepted(void **state)
 		sw_buf_adds(&declarations, "{{$a:=1}}");
 	sw_buf_adds(&declarations, "{{$a = 2}}{{$a}}");
 	assert_renders(sw_buf_str(&declarations), "2");
-	/* A loop's variables count toward the limit only once, not once per iteration. */
+	/*
+	 * A loop's variables count toward the limit on variables only once, not once per iteration.
+	 */
 	assert_renders("{{range $i, $v := split `,,,,,,,,,,,,,,,,,,,,` `,`}}{{$v}}{{end}}", "");
 	assert_renders("{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,,,` `,`}}{{$a = print $a "
 		       "$a}}{{end}}{{len $a}}",
@@ -478,20 +490,20 @@ int main(void)
 		cmocka_unit_test(functions_refuse_unsuitable_arguments),
 		cmocka_unit_test(values_are_printed_to_a_limited_depth),
 		cmocka_unit_test(branches_and_loops_work),
-		cmocka_unit_test(values_and_variables_are_bounded),
+		cmocka_unit_test(the_size_of_values_and_the_number_of_variables_are_limited),
 		cmocka_unit_test(templates_exactly_at_the_limits_are_accepted),
 		cmocka_unit_test(the_examples_from_the_docker_manual_work),
 		cmocka_unit_test(variables_last_until_their_block_ends),
 		cmocka_unit_test(each_error_includes_its_position),
-		cmocka_unit_test(unreached_branches_are_checked),
+		cmocka_unit_test(check_mode_validates_branches_that_are_not_taken),
 		cmocka_unit_test(check_mode_accepts_expressions_that_depend_on_unknown_values),
 		cmocka_unit_test(a_failed_lookup_fails_the_template),
-		cmocka_unit_test(work_and_output_are_bounded),
+		cmocka_unit_test(nesting_depth_and_output_size_are_limited),
 		cmocka_unit_test(a_missing_field_is_an_error_but_a_missing_map_key_is_not),
 		cmocka_unit_test(only_the_branch_that_is_taken_produces_output),
 		cmocka_unit_test(functions_handle_every_kind_of_argument),
 		cmocka_unit_test(malformed_actions_are_refused),
-		cmocka_unit_test(loops_without_output_are_bounded),
+		cmocka_unit_test(the_work_limit_applies_to_loops_without_output),
 		cmocka_unit_test(an_argument_may_be_negative),
 	};
 

@@ -1,7 +1,7 @@
 // links: agent_cluster
 /*
- * An agent decides which callers to accept by consulting the roster: the list of current managers,
- * and of the names in revoked certificates.
+ * Tests how an agent decides which callers to accept. It consults the roster, which lists the
+ * current managers and the names whose certificates have been revoked.
  */
 #include "agent/cluster/trust.h"
 
@@ -90,7 +90,8 @@ static void assignments_from_a_former_manager_are_refused(void **state)
 	(void)state;
 	p.issued_ms = ROSTER_TIME_MS - 1;
 	/* This node has just joined and has no roster yet. */
-	assert_int_equal(trust_check_manager(t, &(struct rpc_peer){.name = "undated"}, &err), 0);
+	assert_int_equal(trust_check_manager(t, &(struct rpc_peer){.name = "no-issue-time"}, &err),
+			 0);
 	assert_int_equal(trust_check_manager(t, &p, &err), 0);
 	apply_roster(t, 5, 1, NULL);
 	assert_int_equal(trust_check_manager(t, &p, &err), 0);
@@ -99,8 +100,8 @@ static void assignments_from_a_former_manager_are_refused(void **state)
 	p.issued_ms = ROSTER_TIME_MS;
 	assert_int_equal(trust_check_manager(t, &p, &err), SW_EDENIED);
 	/*
-	 * If the certificate is newer than the roster, the manager is accepted, because all
-	 * managers may have been replaced while this node was down.
+	 * A manager that is missing from the roster is accepted if its certificate is newer than
+	 * the roster, because all the managers may have been replaced while this node was down.
 	 */
 	p.issued_ms = ROSTER_TIME_MS + 1;
 	assert_int_equal(trust_check_manager(t, &p, &err), 0);

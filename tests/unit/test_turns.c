@@ -1,10 +1,11 @@
 // links: agent_task
 /*
- * The queue in which tasks wait for their turn to start. If many tasks are assigned at once, the
- * first few start, and the others follow in order.
+ * Tests the queue in which tasks wait for their turn to start. If many tasks are assigned at once,
+ * the first few start, and the others follow in order.
  *
- * turns_take returns true if the task may start; otherwise it queues the task. turns_end returns
- * true if a queued task may now start, and turns_next then returns that task.
+ * turns_take returns true if the task may start; otherwise it queues the task. turns_end ends a
+ * task's turn or removes the task from the queue. It returns true if a queued task may now start;
+ * turns_next then returns that task.
  */
 #include "agent/task/turns.h"
 
@@ -17,7 +18,7 @@
 
 enum { N_PROCESSORS = 2, MAX_CONCURRENT = 8, N_TASKS = 100 };
 
-static void turns_are_limited_and_granted_in_order(void **state)
+static void turns_are_limited_in_number_and_granted_in_order(void **state)
 {
 	struct turn tasks[N_TASKS] = {0};
 	struct turns t;
@@ -88,7 +89,7 @@ static void a_task_that_no_longer_needs_its_turn_is_skipped(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(turns_are_limited_and_granted_in_order),
+		cmocka_unit_test(turns_are_limited_in_number_and_granted_in_order),
 		cmocka_unit_test(the_limit_is_four_turns_per_processor_with_a_minimum_of_eight),
 		cmocka_unit_test(a_task_that_asks_again_is_queued_only_once),
 		cmocka_unit_test(a_task_that_no_longer_needs_its_turn_is_skipped),

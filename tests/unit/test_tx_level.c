@@ -1,9 +1,10 @@
 // links: store
 // with: lib/msg_text.c
 /*
- * A transaction may use a new field only once the cluster's level (the newest version of the stored
- * state that all nodes support) includes that field. Defining SW_NEXT makes the code pretend that
- * it is release 0.2, and that this release added Cluster.placement.
+ * Tests that a transaction may use a new field only once the cluster's level includes that field.
+ * The level is the version of the data format that the cluster uses.
+ *
+ * Defining SW_NEXT simulates a future release, 0.2, in which the field Cluster.placement is new.
  */
 #define SW_NEXT
 #include "proto/level.c"

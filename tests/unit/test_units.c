@@ -1,7 +1,7 @@
 // links: base
 /*
- * Parsing and printing the values used in stack files and options: durations, sizes, numbers and
- * commands.
+ * Tests how the values in stack files and options are parsed and printed: durations, sizes, numbers
+ * and commands.
  */
 #include "base/buf.h"
 #include "base/mem.h"
@@ -77,7 +77,7 @@ static void durations_are_printed_in_go_syntax(void **state)
 	}
 }
 
-static bool parse_memory(const char *text, int64_t *ret)
+static bool parse_binary_size(const char *text, int64_t *ret)
 {
 	return unit_parse_bytes(text, 1024, ret);
 }
@@ -92,7 +92,7 @@ static void size_suffixes_are_powers_of_1024_or_1000(void **state)
 	int64_t n;
 
 	(void)state;
-	check_rows(parse_memory, rows, SW_COUNT(rows));
+	check_rows(parse_binary_size, rows, SW_COUNT(rows));
 	assert_true(unit_parse_bytes("2m", 1000, &n) && n == 2000000);
 }
 

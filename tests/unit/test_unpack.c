@@ -1,8 +1,9 @@
 // links: image
 /*
- * Unpacking hostile layers: paths and links that escape from the folder, decompression bombs, too
- * many entries, damaged data. The work is done by a child process, the unpacker. For a layer, it
- * also writes FOLDER.split, from which the archive can be rebuilt.
+ * Tests unpacking tar archives, especially hostile image layers: those with paths or links that
+ * escape from the target folder, decompression bombs, too many entries or damaged data. The work is
+ * done by a child process, the unpacker. When it unpacks a layer into FOLDER, it also writes the
+ * file FOLDER.split, which is needed to rebuild the archive.
  *
  * A whiteout is an entry named ".wh.NAME" that hides NAME in the lower layers. An opaque folder
  * hides everything that the lower layers have in that folder.
@@ -104,7 +105,7 @@ static int unpack(const struct tarball *tarball, const struct tar_limits *limits
 	return img_unpack_end(u, ret, err);
 }
 
-static bool exists(const char *name)
+static bool exists_in_test_dir(const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", test_dir, name);
 	struct stat st;
@@ -132,7 +133,7 @@ static void a_valid_layer_is_unpacked(void **state)
 	assert_int_equal(UNPACK(NULL, {'d', "etc/", ""}, {'f', "etc/hosts", "x"},
 				{'s', "link", "etc/hosts"}, {'h', "hard", "etc/hosts"}),
 			 0);
-	assert_true(exists("root/etc/hosts") && exists("root/hard"));
+	assert_true(exists_in_test_dir("root/etc/hosts") && exists_in_test_dir("root/hard"));
 	assert_true(strncmp(result.digest, "sha256:", 7) == 0);
 	assert_string_not_equal(result.digest, result.diff_id);
 }
@@ -171,7 +172,7 @@ static void overlayfs_attributes_in_a_layer_are_not_applied(void **state)
 				{'x', "unprivileged", "user.overlay.redirect"}),
 			 0);
 	assert_true(has_attribute("kept", "user.note"));
-	assert_true(exists("root/redirect"));
+	assert_true(exists_in_test_dir("root/redirect"));
 	assert_false(has_attribute("redirect", "trusted.overlay.redirect"));
 	assert_false(has_attribute("unprivileged", "user.overlay.redirect"));
 }
@@ -187,7 +188,7 @@ static void a_folder_that_replaces_a_whiteout_is_opaque(void **state)
 	assert_int_equal(UNPACK(NULL, {'d', "a/", ""}, {'f', "a/.wh.b", ""}, {'d', "a/b/", ""},
 				{'f', "a/b/c", "x"}, {'d', "a/d/", ""}),
 			 0);
-	assert_true(exists("root/a/b/c"));
+	assert_true(exists_in_test_dir("root/a/b/c"));
 	assert_true(has_attribute("a/b", "trusted.overlay.opaque"));
 	assert_false(has_attribute("a/d", "trusted.overlay.opaque"));
 }
@@ -212,10 +213,10 @@ static void names_with_dot_dot_are_refused(void **state)
 	assert_string_equal(
 		err.msg,
 		"unpack: inside: hard link to ../../escaped, which is outside the archive");
-	assert_false(exists("escaped"));
+	assert_false(exists_in_test_dir("escaped"));
 }
 
-static void names_are_normalized_within_their_limits(void **state)
+static void names_are_normalized_and_limited_in_length(void **state)
 {
 	static const char *const rows[][2] = {
 		{"/", ""}, {"//a/./b//", "a/b"}, {".a/b./...", ".a/b./..."}};
@@ -237,7 +238,7 @@ static void names_are_normalized_within_their_limits(void **state)
 	assert_false(tar_normalize_name(name, out));
 }
 
-static void entries_that_cannot_be_created_fail_the_layer(void **state)
+static void unpacking_fails_if_an_entry_cannot_be_created(void **state)
 {
 	static const struct {
 		struct entry entry; /* comes after the file "f" in the archive */
@@ -257,7 +258,7 @@ static void entries_that_cannot_be_created_fail_the_layer(void **state)
 		assert_int_equal(UNPACK(NULL, {'f', "f", "x"}, rows[i].entry), SW_ECORRUPT);
 		if (strstr(err.msg, rows[i].message) == NULL)
 			fail_msg("%s: %s", rows[i].entry.name, err.msg);
-		assert_false(exists("root.split"));
+		assert_false(exists_in_test_dir("root.split"));
 	}
 }
 
@@ -273,6 +274,9 @@ static void only_folders_become_opaque(void **state)
 }
 
 /*
+ * TAR_LAYER mode unpacks an image layer. TAR_ARCHIVE is similar, but treats whiteouts as ordinary
+ * files. TAR_FILES ignores owners, and accepts only files, folders and links.
+ *
  * The shell commands of each row run in a new folder that contains the file "f". `pack_command`
  * creates the archive "in", which is unpacked into "out"; `check_command` must then succeed.
  */
@@ -333,15 +337,15 @@ static void each_mode_unpacks_the_expected_files(void **state)
 
 static void a_missing_folder_or_unreadable_archive_leaves_nothing_behind(void **state)
 {
-	sw_autofree char *dir = sw_asprintf("%s/unread", test_dir);
+	sw_autofree char *dir = sw_asprintf("%s/unreadable", test_dir);
 
 	(void)state;
 	assert_int_equal(img_unpack_fd(-1, dir, TAR_LAYER, NULL, &result, &err), SW_ENOTFOUND);
-	assert_false(exists("unread.split"));
+	assert_false(exists_in_test_dir("unreadable.split"));
 	assert_int_equal(mkdir(dir, 0755), 0);
 	assert_int_not_equal(img_unpack_fd(-1, dir, TAR_LAYER, NULL, &result, &err), 0);
 	assert_string_equal(err.msg, "read the archive: Bad file descriptor");
-	assert_false(exists("unread.split"));
+	assert_false(exists_in_test_dir("unreadable.split"));
 	assert_int_equal(waitpid(-1, NULL, WNOHANG), -1);
 	img_unpack_abort(NULL);
 }
@@ -356,7 +360,7 @@ static void links_cannot_lead_outside_the_layer(void **state)
 	(void)!UNPACK(NULL, {'s', "out", target}, {'f', path_through_link, "x"});
 	(void)!UNPACK(NULL, {'s', "out", ".."}, {'f', path_through_link, "x"});
 	(void)!UNPACK(NULL, {'s', "a", "/"}, {'s', "a/out", "../.."}, {'f', "a/out/escaped", "x"});
-	assert_false(exists("escaped"));
+	assert_false(exists_in_test_dir("escaped"));
 }
 
 static void absolute_names_are_unpacked_below_the_root(void **state)
@@ -366,8 +370,8 @@ static void absolute_names_are_unpacked_below_the_root(void **state)
 
 	(void)state;
 	assert_int_equal(UNPACK(NULL, {'f', name, "x"}), 0);
-	assert_true(exists(path_below_root));
-	assert_false(exists("escaped"));
+	assert_true(exists_in_test_dir(path_below_root));
+	assert_false(exists_in_test_dir("escaped"));
 }
 
 static void size_limits_are_enforced(void **state)
@@ -416,7 +420,7 @@ static void a_decompression_bomb_is_stopped(void **state)
 	free(tarball.data);
 }
 
-static void damage_is_detected(void **state)
+static void a_damaged_archive_causes_no_crash_and_truncation_is_detected(void **state)
 {
 	const struct entry entries[] = {{'f', "a", "some text"}, {'f', "b", "more of it"}};
 	struct tarball tarball = pack_entries(entries, SW_COUNT(entries));
@@ -440,12 +444,12 @@ static void damage_is_detected(void **state)
 	free(tarball.data);
 }
 
-static atomic_bool stop_locale_thread;
+static atomic_bool locale_thread_should_stop;
 
 static void *keep_taking_the_locale_lock(void *arg)
 {
 	(void)arg;
-	while (!atomic_load(&stop_locale_thread))
+	while (!atomic_load(&locale_thread_should_stop))
 		freelocale(newlocale(LC_ALL_MASK, "POSIX", NULL));
 	return NULL;
 }
@@ -459,11 +463,11 @@ static void the_unpacker_cannot_deadlock_on_locks_held_by_other_threads(void **s
 	pthread_t thread;
 
 	(void)state;
-	atomic_store(&stop_locale_thread, false);
+	atomic_store(&locale_thread_should_stop, false);
 	assert_int_equal(pthread_create(&thread, NULL, keep_taking_the_locale_lock, NULL), 0);
 	for (int i = 0; i < 20; i++)
 		assert_int_equal(UNPACK(NULL, {'f', "a", "x"}), 0);
-	atomic_store(&stop_locale_thread, true);
+	atomic_store(&locale_thread_should_stop, true);
 	pthread_join(thread, NULL);
 }
 
@@ -490,8 +494,8 @@ static void a_stalled_or_killed_unpacker_causes_an_error(void **state)
 	(void)state;
 	for (int should_stall = 0; should_stall < 2; should_stall++) {
 		/*
-		 * When the unpacker is killed, use the default stall timeout, because on a busy
-		 * machine it may take longer than 300 ms to exit.
+		 * The SIGKILL case uses the default stall timeout, because on a busy machine a
+		 * killed process may take longer than 300 ms to exit.
 		 */
 		const struct tar_limits limits = {.stall_timeout_ms = should_stall ? 300 : 0};
 		sw_autofree char *dir = sw_asprintf("%s/stuck%d", test_dir, should_stall);
@@ -535,10 +539,10 @@ static void a_whiteout_hides_only_files_in_lower_layers(void **state)
 	assert_int_equal(UNPACK(NULL, {'d', "d/", ""}, {'f', "d/kept", "x"}, {'f', ".wh.d", ""},
 				{'f', ".wh..wh.plnk", ""}, {'f', ".wh..wh..opq", ""}),
 			 0);
-	assert_true(exists("root/d/kept"));
+	assert_true(exists_in_test_dir("root/d/kept"));
 	assert_true(has_attribute("d", "trusted.overlay.opaque"));
 	assert_true(has_attribute(".", "trusted.overlay.opaque"));
-	assert_false(exists("root/.wh.plnk"));
+	assert_false(exists_in_test_dir("root/.wh.plnk"));
 }
 
 int main(void)
@@ -550,8 +554,8 @@ int main(void)
 		cmocka_unit_test(a_folder_that_replaces_a_whiteout_is_opaque),
 		cmocka_unit_test(a_whiteout_needs_a_name),
 		cmocka_unit_test(names_with_dot_dot_are_refused),
-		cmocka_unit_test(names_are_normalized_within_their_limits),
-		cmocka_unit_test(entries_that_cannot_be_created_fail_the_layer),
+		cmocka_unit_test(names_are_normalized_and_limited_in_length),
+		cmocka_unit_test(unpacking_fails_if_an_entry_cannot_be_created),
 		cmocka_unit_test(only_folders_become_opaque),
 		cmocka_unit_test(each_mode_unpacks_the_expected_files),
 		cmocka_unit_test(a_missing_folder_or_unreadable_archive_leaves_nothing_behind),
@@ -559,7 +563,7 @@ int main(void)
 		cmocka_unit_test(absolute_names_are_unpacked_below_the_root),
 		cmocka_unit_test(size_limits_are_enforced),
 		cmocka_unit_test(a_decompression_bomb_is_stopped),
-		cmocka_unit_test(damage_is_detected),
+		cmocka_unit_test(a_damaged_archive_causes_no_crash_and_truncation_is_detected),
 		cmocka_unit_test(the_unpacker_cannot_deadlock_on_locks_held_by_other_threads),
 		cmocka_unit_test(a_stalled_or_killed_unpacker_causes_an_error),
 		cmocka_unit_test(a_whiteout_hides_only_files_in_lower_layers),

@@ -1,10 +1,12 @@
 // links: leader
 /*
- * How the leader updates a service, rolls it back, drains a node and rebalances tasks, and how it
- * deals with failures and deadlines. The fixture simulates three nodes and the service "web", whose
- * image is "v1" at first. run_for_ms advances the simulation.
+ * Tests how the leader updates a service, rolls it back, drains a node and rebalances tasks, and
+ * how it deals with failures and deadlines. The fixture simulates three nodes and the service
+ * "web", whose image is "v1" at first. run_for_ms advances the simulation. A node for which
+ * node_is_silent is set sends no heartbeats, and is soon marked as down.
  *
- * A revision is a version of a service's task spec; each update creates a new one.
+ * A revision is a version of a service's task spec; each update creates a new one. A task's
+ * successor is the task that replaces it.
  */
 #include "tests/unit/leader_world.h"
 
@@ -21,7 +23,7 @@ static Pb__UpdateState update_state(struct world *w)
 	return web_service(w)->update->state;
 }
 
-static size_t count_running_image(struct world *w, const char *image)
+static size_t count_running_with_image(struct world *w, const char *image)
 {
 	return count_tasks(w, ANY_NODE, image, PB__TASK_STATE__TASK_RUNNING);
 }
@@ -34,7 +36,7 @@ static size_t count_running_image(struct world *w, const char *image)
 		assert_int_equal(commit(w, _tx), 0);                  \
 	} while (0)
 
-static struct world *setup_replicas(uint64_t replicas)
+static struct world *world_with_replicas(uint64_t replicas)
 {
 	struct world *w = world_new();
 
@@ -56,7 +58,7 @@ static void set_progress_deadline(struct world *w, uint64_t ms)
 
 static void an_update_whose_tasks_never_start_rolls_back_at_the_deadline(void **state)
 {
-	struct world *w = setup_replicas(5);
+	struct world *w = world_with_replicas(5);
 
 	(void)state;
 	w->hanging_image = "v2";
@@ -66,12 +68,12 @@ static void an_update_whose_tasks_never_start_rolls_back_at_the_deadline(void **
 	run_for_ms(w, 2000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
 	/* No old task has been stopped, because no new task has been prepared yet. */
-	assert_int_equal(count_running_image(w, "v1"), 5);
+	assert_int_equal(count_running_with_image(w, "v1"), 5);
 	run_for_ms(w, 9000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__ROLLBACK_COMPLETED);
 	assert_non_null(strstr(web_service(w)->update->message,
 			       "rollback completed: 1 of 5 new tasks failed: not running when"));
-	assert_int_equal(count_running_image(w, "v1"), 5);
+	assert_int_equal(count_running_with_image(w, "v1"), 5);
 	assert_null(web_service(w)->prev_spec);
 	assert_int_equal(web_service(w)->prev_revision_id, 0);
 	world_free(w);
@@ -80,7 +82,7 @@ static void an_update_whose_tasks_never_start_rolls_back_at_the_deadline(void **
 /* The previous revision is kept even if no task uses it, because `service rollback` needs it. */
 static void the_previous_revision_is_kept_after_an_update(void **state)
 {
-	struct world *w = setup_replicas(2);
+	struct world *w = world_with_replicas(2);
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	uint64_t prev_revision_id;
 
@@ -104,7 +106,7 @@ static void the_previous_revision_is_kept_after_an_update(void **state)
  */
 static void the_progress_deadline_does_not_limit_the_whole_update(void **state)
 {
-	struct world *w = setup_replicas(3);
+	struct world *w = world_with_replicas(3);
 
 	(void)state;
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
@@ -113,13 +115,13 @@ static void the_progress_deadline_does_not_limit_the_whole_update(void **state)
 	SET_UPDATE_FIELD(w, delay_ms, 2000);
 	run_for_ms(w, 10000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
-	assert_int_equal(count_running_image(w, "v2"), 3);
+	assert_int_equal(count_running_with_image(w, "v2"), 3);
 	world_free(w);
 }
 
 static void an_update_that_continues_past_failures_reports_them(void **state)
 {
-	struct world *w = setup_replicas(4);
+	struct world *w = world_with_replicas(4);
 
 	(void)state;
 	w->failing_image = "bad";
@@ -128,7 +130,7 @@ static void an_update_that_continues_past_failures_reports_them(void **state)
 	run_for_ms(w, 3000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
 	assert_non_null(strstr(web_service(w)->update->message, "4 of 4 new tasks failed"));
-	assert_int_equal(count_running_image(w, "v1"), 0);
+	assert_int_equal(count_running_with_image(w, "v1"), 0);
 	world_free(w);
 }
 
@@ -138,7 +140,7 @@ static void an_update_that_continues_past_failures_reports_them(void **state)
  */
 static void old_tasks_stop_once_their_successors_finally_run(void **state)
 {
-	struct world *w = setup_replicas(4);
+	struct world *w = world_with_replicas(4);
 	struct store_iter it = {0};
 
 	(void)state;
@@ -147,21 +149,21 @@ static void old_tasks_stop_once_their_successors_finally_run(void **state)
 		     PB__FAILURE_ACTION__FAILURE_CONTINUE);
 	run_for_ms(w, 3000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
-	assert_int_equal(count_running_image(w, "v1"), 4);
+	assert_int_equal(count_running_with_image(w, "v1"), 4);
+	/* The `moving` flag allows a task to run alongside its successor. */
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		if (t->state == PB__TASK_STATE__TASK_RUNNING)
-			assert_true(
-				t->moving); /* this flag lets a task and its successor coexist */
+			assert_true(t->moving);
 	w->failing_image = NULL;
 	run_for_ms(w, 400000);
-	assert_int_equal(count_running_image(w, "bad"), 4);
-	assert_int_equal(count_running_image(w, "v1"), 0);
+	assert_int_equal(count_running_with_image(w, "bad"), 4);
+	assert_int_equal(count_running_with_image(w, "v1"), 0);
 	world_free(w);
 }
 
 static void failures_up_to_the_max_failure_ratio_are_tolerated(void **state)
 {
-	struct world *w = setup_replicas(4);
+	struct world *w = world_with_replicas(4);
 
 	(void)state;
 	w->short_lived_image = "v2";
@@ -174,13 +176,13 @@ static void failures_up_to_the_max_failure_ratio_are_tolerated(void **state)
 	w->short_lived_image = NULL; /* one or two tasks have failed; the others will run */
 	run_for_ms(w, 5000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
-	assert_int_equal(count_running_image(w, "v2"), 4);
+	assert_int_equal(count_running_with_image(w, "v2"), 4);
 	world_free(w);
 }
 
 static void a_failure_after_the_monitor_period_does_not_fail_the_update(void **state)
 {
-	struct world *w = setup_replicas(3);
+	struct world *w = world_with_replicas(3);
 
 	(void)state;
 	w->short_lived_image = "v2";
@@ -199,7 +201,7 @@ static void a_failure_after_the_monitor_period_does_not_fail_the_update(void **s
 
 static void a_paused_update_reports_the_reason_and_a_new_update_replaces_it(void **state)
 {
-	struct world *w = setup_replicas(3);
+	struct world *w = world_with_replicas(3);
 
 	(void)state;
 	w->failing_image = "bad";
@@ -209,26 +211,27 @@ static void a_paused_update_reports_the_reason_and_a_new_update_replaces_it(void
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_PAUSED);
 	assert_non_null(
 		strstr(web_service(w)->update->message, "update paused: 1 of 3 new tasks failed"));
-	assert_int_equal(count_running_image(w, "v1"), 3);
+	assert_int_equal(count_running_with_image(w, "v1"), 3);
 	begin_update(w, "v2", ALL_AT_ONCE, PB__UPDATE_ORDER__START_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run_for_ms(w, 2000);
-	assert_int_equal(count_running_image(w, "v2"), 3);
+	assert_int_equal(count_running_with_image(w, "v2"), 3);
 	assert_int_equal(count_running(w, ANY_NODE), 3);
 	world_free(w);
 }
 
 static void new_tasks_start_at_least_the_update_delay_apart(void **state)
 {
-	struct world *w = setup_replicas(3);
-	size_t first_seen_ms[4] = {0}; /* indexed by the number of updated tasks; 0 means not yet */
+	struct world *w = world_with_replicas(3);
+	/* Entry n is the time at which n updated tasks were first seen running, or 0 until then. */
+	size_t first_seen_ms[4] = {0};
 
 	(void)state;
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	SET_UPDATE_FIELD(w, delay_ms, 1000);
 	for (size_t ms = 0; ms < 6000; ms += 10) {
-		size_t n = count_running_image(w, "v2");
+		size_t n = count_running_with_image(w, "v2");
 
 		if (first_seen_ms[n] == 0)
 			first_seen_ms[n] = ms + 1;
@@ -243,7 +246,7 @@ static void new_tasks_start_at_least_the_update_delay_apart(void **state)
 static void a_drain_keeps_the_replica_count_and_follows_the_update_order(void **state)
 {
 	for (int start_first = 0; start_first < 2; start_first++) {
-		struct world *w = setup_replicas(6);
+		struct world *w = world_with_replicas(6);
 		struct store_tx *tx;
 		Pb__Service *s = edit_service(w, &tx);
 		size_t min_running = 6, max_running = 0;
@@ -278,7 +281,7 @@ static void a_drain_keeps_the_replica_count_and_follows_the_update_order(void **
  */
 static void a_drain_without_spare_capacity_waits_for_its_deadline(void **state)
 {
-	struct world *w = setup_replicas(3);
+	struct world *w = world_with_replicas(3);
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
 	(void)state;
@@ -315,8 +318,8 @@ static void a_start_first_update_may_exceed_max_replicas_per_node(void **state)
 	run_for_ms(w, 300);
 	assert_int_equal(count_running(w, ANY_NODE), 3);
 	/*
-	 * The new revision has the same per-node limit and every node is full. This must not
-	 * deadlock.
+	 * The new revision has the same per-node limit, and every node is already at that limit.
+	 * The update must not deadlock.
 	 */
 	tx = store_tx_new(w->store, wall_ms(w));
 	Pb__Placement *p = msg_clone_of(
@@ -333,7 +336,7 @@ static void a_start_first_update_may_exceed_max_replicas_per_node(void **state)
 		run_for_ms(w, 10);
 		assert_true(count_running(w, ANY_NODE) >= 3);
 	}
-	assert_int_equal(count_running_image(w, "v2"), 3);
+	assert_int_equal(count_running_with_image(w, "v2"), 3);
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		assert_int_equal(count_running(w, id), 1);
 	world_free(w);
@@ -356,17 +359,17 @@ static void a_node_that_is_down_does_not_delay_an_update(void **state)
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run_for_ms(w, 2000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
-	assert_int_equal(count_running_image(w, "v2"), 2);
+	assert_int_equal(count_running_with_image(w, "v2"), 2);
 	w->node_is_silent[3] = false;
 	run_for_ms(w, 1000);
-	assert_int_equal(count_running_image(w, "v2"), 3);
-	assert_int_equal(count_running_image(w, "v1"), 0);
+	assert_int_equal(count_running_with_image(w, "v2"), 3);
+	assert_int_equal(count_running_with_image(w, "v1"), 0);
 	world_free(w);
 }
 
 static void a_node_that_goes_down_does_not_fail_an_update(void **state)
 {
-	struct world *w = setup_replicas(6);
+	struct world *w = world_with_replicas(6);
 
 	(void)state;
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
@@ -375,7 +378,7 @@ static void a_node_that_goes_down_does_not_fail_an_update(void **state)
 	w->node_is_silent[2] = true;
 	run_for_ms(w, 12000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
-	assert_int_equal(count_running_image(w, "v2"), 6);
+	assert_int_equal(count_running_with_image(w, "v2"), 6);
 	world_free(w);
 }
 
@@ -390,7 +393,7 @@ static void set_availability(struct world *w, uint64_t node_id, Pb__Availability
 
 /*
  * If the service allows rebalancing, a node that becomes active again gets its share of the tasks.
- * The number of running replicas never drops while they move.
+ * The number of running replicas never drops while the tasks move.
  */
 static void tasks_move_to_a_node_that_returns(void **state)
 {
@@ -425,7 +428,7 @@ static void tasks_move_to_a_node_that_returns(void **state)
 }
 
 /*
- * A task stays where it is if it does not fit on the node with fewer tasks. Rebalancing must never
+ * A task stays where it is if it does not fit on the less loaded node. Rebalancing must never
  * reduce the number of running replicas.
  */
 static void rebalancing_ignores_full_nodes(void **state)
@@ -481,52 +484,52 @@ static void report_new_task_status(struct world *w, Pb__TaskState state, uint32_
 		leader_finish_pass(w->leader, commit(w, tx));
 }
 
-static void run_until_tasks_use_v2(struct world *w, size_t n_tasks)
+static void run_until_v2_task_count(struct world *w, size_t n_tasks)
 {
-	for (int i = 0; i < 1000 && count_running_image(w, "v2") < n_tasks; i++)
+	for (int i = 0; i < 1000 && count_running_with_image(w, "v2") < n_tasks; i++)
 		run_for_ms(w, 10);
-	assert_int_equal(count_running_image(w, "v2"), n_tasks);
+	assert_int_equal(count_running_with_image(w, "v2"), n_tasks);
 }
 
 static void an_update_fails_if_the_container_of_a_new_task_is_restarted(void **state)
 {
-	struct world *w = setup_replicas(3);
+	struct world *w = world_with_replicas(3);
 
 	(void)state;
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
-	run_until_tasks_use_v2(w, 1);
+	run_until_v2_task_count(w, 1);
 	report_new_task_status(w, PB__TASK_STATE__TASK_RUNNING, 1);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_PAUSED);
 	world_free(w);
 }
 
 /* As in Docker, an update fails only when max_failure_ratio is exceeded, not when it is reached. */
-static void an_update_continues_at_exactly_the_failure_ratio(void **state)
+static void an_update_continues_at_exactly_the_max_failure_ratio(void **state)
 {
-	struct world *w = setup_replicas(4);
+	struct world *w = world_with_replicas(4);
 
 	(void)state;
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	SET_UPDATE_FIELD(w, max_failure_ratio, 0.25F);
-	run_until_tasks_use_v2(w, 1);
+	run_until_v2_task_count(w, 1);
 	report_new_task_status(w, PB__TASK_STATE__TASK_FAILED, 0);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
 	run_for_ms(w, 10000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
-	assert_int_equal(count_running_image(w, "v2"), 4);
+	assert_int_equal(count_running_with_image(w, "v2"), 4);
 	world_free(w);
 }
 
-static void the_last_task_is_monitored_as_well(void **state)
+static void an_update_can_still_fail_after_its_last_task_has_started(void **state)
 {
-	struct world *w = setup_replicas(3);
+	struct world *w = world_with_replicas(3);
 
 	(void)state;
 	begin_update(w, "v2", ALL_AT_ONCE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
-	run_until_tasks_use_v2(w, 3);
+	run_until_v2_task_count(w, 3);
 	run_for_ms(w, 50);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
 	report_new_task_status(w, PB__TASK_STATE__TASK_FAILED, 0);
@@ -548,7 +551,7 @@ static size_t count_running_or_stopping(struct world *w)
 /* The new task must not start while the old one is still using its port or its data. */
 static void a_stop_first_update_waits_until_the_old_task_has_stopped(void **state)
 {
-	struct world *w = setup_replicas(3);
+	struct world *w = world_with_replicas(3);
 
 	(void)state;
 	w->tasks_never_stop = true;
@@ -564,7 +567,7 @@ static void a_stop_first_update_waits_until_the_old_task_has_stopped(void **stat
 		run_for_ms(w, 10);
 		assert_true(count_running_or_stopping(w) <= 3);
 	}
-	assert_int_equal(count_running_image(w, "v2"), 3);
+	assert_int_equal(count_running_with_image(w, "v2"), 3);
 	world_free(w);
 }
 
@@ -583,9 +586,9 @@ static void add_generation(struct store_tx *tx, uint64_t number)
  * A generation is a deployed version of a stack. `stack rollback` skips generations that are marked
  * as failed.
  */
-static void a_generation_that_rolled_back_is_marked_as_failed(void **state)
+static void a_generation_that_was_rolled_back_is_marked_as_failed(void **state)
 {
-	struct world *w = setup_replicas(3);
+	struct world *w = world_with_replicas(3);
 	struct store_tx *tx;
 
 	(void)state;
@@ -623,10 +626,10 @@ int main(void)
 		cmocka_unit_test(tasks_move_to_a_node_that_returns),
 		cmocka_unit_test(rebalancing_ignores_full_nodes),
 		cmocka_unit_test(an_update_fails_if_the_container_of_a_new_task_is_restarted),
-		cmocka_unit_test(an_update_continues_at_exactly_the_failure_ratio),
-		cmocka_unit_test(the_last_task_is_monitored_as_well),
+		cmocka_unit_test(an_update_continues_at_exactly_the_max_failure_ratio),
+		cmocka_unit_test(an_update_can_still_fail_after_its_last_task_has_started),
 		cmocka_unit_test(a_stop_first_update_waits_until_the_old_task_has_stopped),
-		cmocka_unit_test(a_generation_that_rolled_back_is_marked_as_failed),
+		cmocka_unit_test(a_generation_that_was_rolled_back_is_marked_as_failed),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
