@@ -1,17 +1,18 @@
 #!/bin/bash
-# chaos.sh [SECONDS [SEED]]: clients send requests to services, each of which answers with its name, while services are
-# scaled, updated, removed and recreated. Meanwhile, agents, managers and nodes are killed, and links are cut. No answer
-# may ever come from another service, and after recovery no request may fail.
+# Usage: chaos.sh [SECONDS [SEED]]
+# Clients keep sending requests to several services, and each service answers with its own name. Meanwhile, the test
+# scales, updates, removes and recreates the services, kills agents, managers and nodes, and cuts network links.
+# The wrong service must never answer a request, and no request may fail once the cluster has recovered.
 set -uo pipefail
 LAB=${LAB:-chaos}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-seconds=${1:-60} RANDOM=${2:-$$} seed=${2:-$$}
+duration_s=${1:-60} RANDOM=${2:-$$} seed=${2:-$$}
 node_count=4 service_names=(ant bee cat dog eel)
 
 # The `deploy` function generates the stack file from these arrays, which are indexed by service name.
 declare -A replicas version is_removed
 for s in "${service_names[@]}"; do replicas[$s]=2 version[$s]=1 is_removed[$s]=; done
-deploy() { # NODE TIMEOUT-SECONDS DEPLOY-OPTION
+deploy() { # NODE TIMEOUT-SECONDS DEPLOY-OPTION: writes the stack file, and deploys it from that node
 	local s i=0
 	{
 		echo "services:"
@@ -30,8 +31,8 @@ deploy() { # NODE TIMEOUT-SECONDS DEPLOY-OPTION
 YML
 		done
 		echo "networks: { net: { } }"
-	} >"$work/c.yml"
-	timeout "${2:-15}" "$lab" ctl "$1" stack deploy -q $3 --prune -c "$work/c.yml" c
+	} >"$work/stack.yml"
+	timeout "${2:-15}" "$lab" ctl "$1" stack deploy -q $3 --prune -c "$work/stack.yml" c
 }
 service_ports() { local s i=0; for s in "${service_names[@]}"; do i=$((i + 1)); echo "$s=$((8100 + i))"; done; }
 
@@ -83,9 +84,9 @@ random_action() {
 
 start_lab $node_count 3
 check "the stack is deployed" deploy n1 "$(scaled_time_limit 60)" ""
-echo "== $seconds seconds of chaos, seed $seed"
+echo "== $duration_s seconds of chaos, seed $seed"
 start_clients "$work/chaos"
-end=$((SECONDS + seconds)) n_actions=0
+end=$((SECONDS + duration_s)) n_actions=0
 while [ $SECONDS -lt $end ]; do
 	random_action >>"$work/actions" 2>&1
 	n_actions=$((n_actions + 1))
@@ -96,7 +97,7 @@ stop_clients
 heal >>"$work/actions" 2>&1
 ok "$n_actions actions ran, $(cat "$work"/chaos.* |
 	awk '/ requests$/ { n += $1 } / error / { e++ } END { print n " requests, " e + 0 " without an answer" }')"
-check "no answer came from another service" is "" grep -h ' wrong ' "$work"/chaos.1 "$work"/chaos.2 "$work"/chaos.3
+check "no answer came from the wrong service" is "" grep -h ' wrong ' "$work"/chaos.1 "$work"/chaos.2 "$work"/chaos.3
 
 echo "== after recovery"
 for s in "${service_names[@]}"; do is_removed[$s]='' replicas[$s]=3; done

@@ -1,9 +1,11 @@
 """The client of chaos.sh. Until it is stopped, it sends requests to random services, which answer with their own names.
 A request goes either from outside the cluster to a published port, or from inside a container to a service's name.
-The client prints "wrong ..." when another service answers, and "error ..." when a request fails. When it is stopped,
+The client prints "wrong ..." when the wrong service answers, and "error ..." when a request fails. When it is stopped,
 it prints the number of requests.
 
-Usage: chaos_client.py LAB-FOLDER SWITCH-NAMESPACE NODE-COUNT SERVICE=PORT...
+Usage: chaos_client.py RUN-DIR OUTSIDE-NETNS NODE-COUNT SERVICE=PORT...
+
+RUN-DIR is the test cluster's run folder. OUTSIDE-NETNS is the path of a network namespace outside the cluster.
 """
 import ctypes
 import glob
@@ -14,8 +16,8 @@ import struct
 import sys
 import time
 
-run_dir, switch_netns, node_count = sys.argv[1], sys.argv[2], int(sys.argv[3])
-services = [s.split("=") for s in sys.argv[4:]]
+run_dir, outside_netns, node_count = sys.argv[1], sys.argv[2], int(sys.argv[3])
+service_ports = [s.split("=") for s in sys.argv[4:]]
 libc = ctypes.CDLL(None, use_errno=True)
 TIMEOUT_S = 3
 CLONE_NEWNET = 0x40000000
@@ -66,15 +68,15 @@ def fetch(address, port):
     with socket.create_connection((address, port), TIMEOUT_S) as s:
         s.settimeout(TIMEOUT_S)
         s.sendall(b"GET / HTTP/1.0\r\n\r\n")
-        text = b""
+        response = b""
         while True:
             part = s.recv(4096)
             if not part:
                 break
-            text += part
-    if not text.startswith(b"HTTP/1.0 200") and not text.startswith(b"HTTP/1.1 200"):
-        raise OSError(f"unexpected response: {text[:40]!r}")
-    return text.split(b"\r\n\r\n", 1)[1].decode().strip()
+            response += part
+    if not response.startswith(b"HTTP/1.0 200") and not response.startswith(b"HTTP/1.1 200"):
+        raise OSError(f"unexpected response: {response[:40]!r}")
+    return response.split(b"\r\n\r\n", 1)[1].decode().strip()
 
 
 def enter_random_container(pids):
@@ -92,7 +94,7 @@ def enter_random_container(pids):
 
 def check_random_service():
     """Sends one request. Returns a description of what went wrong, or None."""
-    service, port = random.choice(services)
+    service, port = random.choice(service_ports)
     target = "an unresolved address"
     try:
         pids = container_pids() if random.random() < 0.5 else []
@@ -102,7 +104,7 @@ def check_random_service():
             answered_by = fetch(target, 80)
             target = f"{target}, from process {pid}"
         else:
-            enter_netns(switch_netns)
+            enter_netns(outside_netns)
             target = f"192.168.77.{random.randint(1, node_count)}:{port}"
             answered_by = fetch(target.split(":")[0], int(port))
     except OSError as e:

@@ -33,12 +33,13 @@ for n in n1 n4 n5; do "$lab" start $n; done
 check "the nodes are ready again" within 15 node_is n5 ready
 check "all tasks run" within 10 runs n1 shop_web 20
 check "every container has kept its pid" is "$(cat "$work/before")" containers
-check "logging continues" within 10 is 20 sh -c "'$lab' ctl n1 service logs shop_web 2>&1 | grep -c 'started on'"
+check "the logs still include every task" \
+	within 10 is 20 sh -c "'$lab' ctl n1 service logs shop_web 2>&1 | grep -c 'started on'"
 
 echo "== a worker is cut off"
 cut_at=$SECONDS
 "$lab" cut n4
-check "the worker is down" within 10 node_is n4 down
+check "the worker is marked as down" within 10 node_is n4 down
 check "its tasks run elsewhere" within 15 sh -c "! '$lab' ctl n1 service ps shop_web --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -v '^n4 ' | grep -vqi running && [ \$('$lab' ctl n1 service ps shop_web --filter desired-state=running --format '{{.Node}}' | grep -vc '^n4\$') = 20 ]"
 echo "     after $((SECONDS - cut_at)) s"
 "$lab" heal
@@ -81,6 +82,7 @@ n_kills=0
 enough_kills_and_writes() {
 	[ $n_kills -ge $((${CHAOS_SECONDS:-20} / 4)) ] && [ "$(wc -l <"$work/acked")" -ge $n_kills ]
 }
+# On a busy machine, this phase may run longer than planned to reach enough kills and writes.
 needs_more_time() { ! enough_kills_and_writes && [ $SECONDS -lt $((end + $(scaled_time_limit 10))) ]; }
 while [ $SECONDS -lt $end ] || needs_more_time; do
 	victim=
@@ -97,7 +99,7 @@ wait $writer_pid
 slowest_ms=$(sort -k2 -n "$work/acked" | tail -n 1 | cut -d' ' -f2)
 echo "     $n_kills leaders killed, $(wc -l <"$work/acked") writes acknowledged, slowest $slowest_ms ms"
 check "leaders were killed and writes continued" enough_kills_and_writes
-check "every failover is quick" test "$slowest_ms" -le "$(scaled_time_limit 5000)"
+check "no write was delayed for long by a failover" test "$slowest_ms" -le "$(scaled_time_limit 5000)"
 within 15 ctl n1 node ls >/dev/null
 ctl n1 secret ls --format '{{.Name}}' | sort >"$work/stored"
 check "no acknowledged write is lost" is "" sh -c "cut -d' ' -f1 '$work/acked' | sort | comm -23 - '$work/stored'"
@@ -114,7 +116,7 @@ check "acknowledged writes have survived" within 10 is "" \
 	sh -c "'$lab' ctl n1 secret ls --format '{{.Name}}' | sort >'$work/stored'
 		cut -d' ' -f1 '$work/acked' | sort | comm -23 - '$work/stored'"
 
-echo "== promote, demote, remove, rejoin"
+echo "== nodes are promoted, demoted and removed, and one rejoins"
 check "a worker becomes a manager" ctl n1 node promote n4
 check "the new manager is a Raft member" within 20 says '^(reachable|leader)' manager_state n4
 check "the new manager accepts API calls" within 10 ctl n4 node ls
@@ -128,7 +130,7 @@ check "the former leader is promoted again" ctl $other_manager node promote "$ol
 check "there are three managers again" within 20 is 3 \
 	sh -c "'$lab' ctl $other_manager node ls --format '{{.ManagerStatus}}' | grep -cwiE 'leader|reachable'"
 check "n1 accepts API calls" within 10 ctl n1 node ls
-check "removing a node that is up is refused" within 10 says "down|leave|force" ctl n1 node rm n5
+check "node rm refuses to remove a running node" within 10 says "down|leave|force" ctl n1 node rm n5
 check "a node leaves" ctl n5 leave
 check "the node is removed" within 15 ctl n1 node rm n5
 check "the node runs nothing" within 10 is 0 count_containers n5
@@ -143,7 +145,7 @@ check "a node is removed by force" ctl n1 node rm --force n4
 check "its containers are gone" within 15 is 0 count_containers n4
 check "all tasks run elsewhere" within 15 runs n1 shop_web 20
 
-echo "== a manager is stopped before it has joined"
+echo "== a manager is stopped while it is joining"
 cat >"$work/silent_server.py" <<'E' # accepts a connection, and never answers
 import socket, sys, time
 s = socket.create_server(("127.0.0.1", 2399))

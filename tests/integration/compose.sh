@@ -33,18 +33,18 @@ services:
 ---
 services:
   migrate:
-    build: { context: ., dockerfile: Once, tags: ["app/once:1", "app/once:2"] }
+    build: { context: ., dockerfile: Dockerfile.migrate, tags: ["app/once:1", "app/once:2"] }
     volumes: ["./data:/data"]
 Y
-printf 'FROM busybox\nCMD echo %s >>/data/runs\n' one >Once
+printf 'FROM busybox\nCMD echo %s >>/data/runs\n' one >Dockerfile.migrate
 echo 'TAG=latest # the newest' >.env
 printf 'QUOTED="two words"\nexport MORE=$QUOTED\n' >app.env
 deploy() { ctl n1 stack deploy --build app; }
-migrate_log() { cat data/runs; }
+migrate_log() { cat data/runs; } # each run of the migrate job appends a line to this file
 check "stack deploy finds compose.yaml without -c" \
 	sh -c "'$lab' ctl n1 stack deploy --build app >output 2>&1 || { cat output; false; }"
 check "an unset variable is reported" grep 'compose.yaml:.*"NOBODY_SET_THIS" variable is not set' output
-check "a warning says that a bind mount's source is a different folder on each node" \
+check "a warning points out that each node has its own copy of a bind mount's source folder" \
 	grep 'compose.yaml:7:15: services.db.volumes\[0\]: this is a different folder on each node' output
 check "the web service runs" within 10 runs n1 app_web 1
 for name in app-migrate:latest app/once:1 app/once:2; do
@@ -53,7 +53,7 @@ done
 check "the migrate job, on which the web service depends, has run once" is one migrate_log
 check "the same file is deployed again" deploy
 check "the job does not run again" is one migrate_log
-printf 'FROM busybox\nCMD echo %s >>/data/runs\n' two >Once
+printf 'FROM busybox\nCMD echo %s >>/data/runs\n' two >Dockerfile.migrate
 check "a changed job is deployed" deploy
 check "the job runs again" is "$(printf 'one\ntwo')" migrate_log
 check "the variables from env_file are set" is "two words two words" ctl n1 exec app_db sh -c 'echo $QUOTED $MORE'
@@ -69,7 +69,7 @@ check "a deploy without the profile succeeds" deploy
 check "a deploy with --prune removes the profile's service" \
 	says 'Removing .*app_debug' ctl n1 stack deploy --build --prune app
 for name in db the-database sql; do
-	check "$name can be looked up" says "Address.*10\\." ctl n1 exec app_web nslookup $name 127.0.0.11
+	check "the name $name resolves" says "Address.*10\\." ctl n1 exec app_web nslookup $name 127.0.0.11
 done
 cd / || exit 1
 finish

@@ -1,5 +1,6 @@
 #!/bin/bash
-# A registry that requires a password: login, --with-registry-auth, and the credentials that nodes receive and keep.
+# Tests the use of a registry that requires a password. Covers login, --with-registry-auth, and the credentials that
+# nodes receive and keep.
 set -uo pipefail
 LAB=${LAB:-creds}
 registry=192.168.77.250:5002
@@ -37,8 +38,9 @@ check "--password-stdin requires a user name" \
 check "a wrong password is refused" says "401|unauthorized" login gordon wrong
 check "the wrong password is not saved" not grep -s $registry "$DOCKER_CONFIG/config.json"
 jq -n --arg host $registry '{auths: {($host): {auth: ("gordon:outdated" | @base64)}}}' | install -D /dev/stdin "$DOCKER_CONFIG/config.json"
-check "a deploy gives outdated credentials to the nodes" ctl n1 stack deploy -d --with-registry-auth -c "$work/stack.yml" s
-check "the cluster lists the registry" is "$registry" ctl n1 registry ls --format '{{.Name}}'
+check "the stack is deployed with outdated credentials" \
+	ctl n1 stack deploy -d --with-registry-auth -c "$work/stack.yml" s
+check "the cluster has stored credentials for the registry" is "$registry" ctl n1 registry ls --format '{{.Name}}'
 check "the registry rejects the outdated credentials" \
 	within 15 says "401|unauthorized|authentication required" task_errors s_web
 check "nothing runs" runs n1 s_web 0
@@ -48,8 +50,9 @@ check "login succeeds" login gordon $password
 check "config.json is readable only by its owner" is 600 stat -c %a "$DOCKER_CONFIG/config.json"
 check "the stack is deployed" ctl n1 stack deploy -d --with-registry-auth -c "$work/stack.yml" s
 check "the stack runs on every node" within 60 runs n1 s_web 2
-check "the cluster lists one registry" is "$registry" ctl n1 registry ls --format '{{.Name}}'
-check "the password is never shown" not says "$(encoded_auth $password)" ctl n1 registry inspect $registry
+check "the cluster still has only one entry for the registry" is "$registry" ctl n1 registry ls --format '{{.Name}}'
+check "registry inspect does not show the password" \
+	not says "$(encoded_auth $password)" ctl n1 registry inspect $registry
 check "no disk holds the password in plaintext" \
 	not grep -rqsF -e "$(encoded_auth $password)" -e $password "/var/lib/swarm-lab/$LAB" "$run"
 "$lab" kill n2 agent
@@ -72,7 +75,7 @@ check "the credentials are removed from the cluster" ctl n1 registry rm $registr
 check "no registry is listed" is "" ctl n1 registry ls --format '{{.Name}}'
 check "a credential helper is called" env PATH="$work/bin:$PATH" timeout "$(scaled_time_limit 60)" "$lab" ctl n1 stack deploy --with-registry-auth -c "$work/stack.yml" s
 check "the call follows Docker's credential helper protocol" is "get $registry" head -n 1 "$work/helper-calls"
-check "the helper's credentials are sent to the nodes" is "$registry" ctl n1 registry ls --format '{{.Name}}'
+check "the cluster has stored the helper's credentials" is "$registry" ctl n1 registry ls --format '{{.Name}}'
 check "login --cluster works with a helper configured" login gordon $password --cluster
 check "logout succeeds" ctl n1 logout --cluster $registry
 check "the credentials are gone from the cluster" is "" ctl n1 registry ls --format '{{.Name}}'

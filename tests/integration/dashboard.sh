@@ -1,11 +1,13 @@
 #!/bin/bash
-# swarmctl status, read-only contexts, and the dashboard's server. The page itself is tested by tests/page/run.
+# Tests `swarmctl status`, read-only contexts, and the dashboard's server.
+# The dashboard's web page is tested by tests/page/run.
 set -uo pipefail
 LAB=${LAB:-idash}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 start_lab 3 3
-# swarmctl on an operator's laptop, outside the cluster. The dashboard must not expand $SECRET in stack files.
+# This command runs swarmctl as if on an operator's laptop, outside the cluster. It sets the variable SECRET so that a
+# later check can verify that the dashboard does not expand the laptop's variables in stack files.
 laptop_ctl=(nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work" SECRET=laptop-secret "$(cat "$run/bin")/swarmctl")
 with_context() { "${laptop_ctl[@]}" --context "$@"; }
 ip -n "swl-$LAB" link set lo up
@@ -20,24 +22,25 @@ call_dashboard() {
 	nsenter --net="/run/netns/swl-$LAB" python3 "$here/dashboard_client.py" "$(cat "$work/$1.link")" "${@:2}"
 }
 
-echo "== contexts" # "ann" has full access; "viewer" has read-only access
+echo "== contexts"
+# There are two operators: "ann" has full access, and "viewer" has read-only access (--look).
 check "an operator's context is issued" within 60 ctl n1 operator issue ann -o "$work/ann.ctx"
 check "a read-only context is issued" within 60 ctl n1 operator issue --look viewer -o "$work/viewer.ctx"
 for name in ann viewer; do check "context $name is imported" "${laptop_ctl[@]}" context import "$work/$name.ctx"; done
 check "a service is created" within 60 with_context ann service create -d --name web --init busybox sh -c 'echo hello; exec sleep 100000'
-check "the event names the operator who created it" \
+check "the event names the operator who created the service" \
 	within 60 says "service create .* web \(by ann\)" with_context viewer events --since 1h --until now
-check "a viewer reads logs" within 120 says hello with_context viewer service logs web
+check "the viewer can read logs" within 120 says hello with_context viewer service logs web
 check "status exits with 0" within 60 with_context viewer status
 for command in "service rm web" "exec web true" "join-token manager" "operator issue other"; do
 	# shellcheck disable=SC2086
-	check "a viewer is not allowed to run '$command'" within 60 says "is read-only" with_context viewer $command
+	check "the viewer is not allowed to run '$command'" within 60 says "is read-only" with_context viewer $command
 done
 
 echo "== the dashboard's server"
 check "a read-only dashboard starts" start_dashboard readonly ann
 check "a writable dashboard starts" start_dashboard writable ann --write
-check "a dashboard starts with --write and a viewer's context" start_dashboard viewer viewer --write
+check "a dashboard starts with --write and the viewer's context" start_dashboard viewer viewer --write
 check "all three dashboards listen on the loopback address only" \
 	is 3 sh -c "ip netns exec swl-$LAB ss -Hltnp | grep -c ' 127.0.0.1:.*swarmctl'"
 check "requests with a bad Host, Origin, key or WebSocket frame are refused" \
@@ -49,7 +52,7 @@ check "hosts report their resource usage" \
 	within 60 says '"disk_used":[1-9]' call_dashboard viewer Usage '{"host_only":true}'
 label_request='{"ref":"n2","spec":{"role":"MANAGER","labels":[{"key":"by","value":"page"}]}}'
 check "changes are refused without --write" says "with --write" call_dashboard readonly NodeUpdate "$label_request"
-check "changes are refused with a viewer's context" \
+check "changes are refused with the viewer's context" \
 	within 60 says "viewer is read-only" call_dashboard viewer NodeUpdate "$label_request"
 check "changes are accepted with --write" \
 	within 60 says '"end":\{\}' call_dashboard writable NodeUpdate "$label_request"
@@ -60,7 +63,8 @@ check "loading a stack file pins its images to digests, and ignores the environm
 	within 60 says 'busybox:latest@sha256:.*A=unset' \
 	call_dashboard readonly LoadStack '{"name":"s","stack_files":["s.yml"],"files":{"s.yml":"'"$stack_base64"'"}}'
 check "the service is removed" with_context ann service rm web
-check "the event names the operator who removed it" within 120 says "service remove .* web \(by ann\)" ctl n1 events --since 1h --until now
+check "the event names the operator who removed the service" \
+	within 120 says "service remove .* web \(by ann\)" ctl n1 events --since 1h --until now
 
 echo "== node failures"
 "$lab" kill n3 all

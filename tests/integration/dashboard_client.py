@@ -10,13 +10,16 @@ import sys
 from urllib.parse import urlsplit
 
 link = urlsplit(sys.argv[1])
-key = link.fragment.removeprefix("k=")
+key = link.fragment.removeprefix("k=")  # the access key, which a client must send in its first frame
 UPGRADE_HEADERS = {"Origin": f"http://{link.netloc}", "Connection": "Upgrade", "Upgrade": "websocket",
                    "Sec-WebSocket-Key": "dGhlIHNhbXBsZSBub25jZQ==", "Sec-WebSocket-Version": "13"}
 
 
-class Request:
-    """An HTTP request, with the status and headers of its response. After an upgrade, it carries WebSocket frames."""
+class HttpConnection:
+    """Sends one HTTP request, and stores the response's status and headers.
+
+    If the request is a WebSocket upgrade, the connection can then send and receive frames.
+    """
 
     def __init__(self, request_line, headers):
         self.socket = socket.create_connection((link.hostname, link.port), timeout=120)
@@ -43,13 +46,13 @@ class Request:
 
 
 def open_session():
-    ws = Request("GET /socket", UPGRADE_HEADERS).send({"key": key})
+    ws = HttpConnection("GET /socket", UPGRADE_HEADERS).send({"key": key})
     assert "hello" in ws.receive()
     return ws
 
 
 def check_bad_requests():
-    index_page = Request("GET /", {})
+    index_page = HttpConnection("GET /", {})
     assert "default-src 'none'" in index_page.headers["Content-Security-Policy"]
     for status, request_line, headers in [
         (304, "GET /", {"If-None-Match": index_page.headers["ETag"]}),
@@ -63,7 +66,7 @@ def check_bad_requests():
         (403, "GET /socket", UPGRADE_HEADERS | {"Origin": None}),
         (400, "GET /socket", UPGRADE_HEADERS | {"Sec-WebSocket-Key": None}),
     ]:
-        assert Request(request_line, headers).status == status, (request_line, headers)
+        assert HttpConnection(request_line, headers).status == status, (request_line, headers)
     call = {"id": 1, "call": "Overview", "message": {}}
     # Close codes: 4001 is "wrong key", 1009 is "message too big", and 1008 is "policy violation".
     for code, first_frame in [
@@ -72,7 +75,7 @@ def check_bad_requests():
         (4001, call),
         (1009, {"key": "0" * 1000}),
     ]:
-        ws = Request("GET /socket", UPGRADE_HEADERS).send(first_frame)
+        ws = HttpConnection("GET /socket", UPGRADE_HEADERS).send(first_frame)
         assert ws.receive() == code and ws.input.read() == b"", first_frame
     assert open_session().send([]).receive() == 1008
     assert "once: expected true or false" in open_session().send(call | {"message": {"once": 1}}).receive()

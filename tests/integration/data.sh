@@ -1,5 +1,5 @@
 #!/bin/bash
-# Local volumes and placement: a task runs on the node that has its data, or waits and reports why.
+# Tests how local volumes affect placement. A task must run on the node that has its data, or else wait and report why.
 set -uo pipefail
 LAB=${LAB:-tdata}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -44,11 +44,11 @@ check "the stack is removed" ctl n1 stack rm two
 echo "== the database's node goes down"
 "$lab" kill "$data_node" all
 check "the node is down" within 15 node_is "$data_node" down
-wait_reason="its data .volume s_db. is on $data_node, which has been down since .* UTC."
-wait_reason+=" To start with an empty volume elsewhere: swarmctl volume forget s_db"
-check "service ps shows what the task is waiting for" within 10 says "$wait_reason" ctl n1 service ps --no-trunc s_db
-check "swarmctl explain gives the same reason" says "$wait_reason" ctl n1 explain s_db
-check "a service whose volume is marked as a cache moves to another node" within 15 runs n1 s_scratch 1
+wait_pattern="its data .volume s_db. is on $data_node, which has been down since .* UTC."
+wait_pattern+=" To start with an empty volume elsewhere: swarmctl volume forget s_db"
+check "service ps shows what the task is waiting for" within 10 says "$wait_pattern" ctl n1 service ps --no-trunc s_db
+check "swarmctl explain gives the same reason" says "$wait_pattern" ctl n1 explain s_db
+check "a service whose volume is only a cache (x-cache) moves to another node" within 15 runs n1 s_scratch 1
 "$lab" start "$data_node"
 check "the database runs again when its node returns" within 30 runs n1 s_db 1
 check "the database runs on its original node" is "$data_node" task_node s_db
@@ -74,10 +74,11 @@ ctl n1 node update --availability active "$data_node" >/dev/null 2>&1
 check "the task runs again once the node is active" within 30 runs n1 s_db 1
 check "the database has four rows" within 5 is 4 count_rows s_db
 
-echo "== abandoning the data"
+echo "== giving up the data on a dead node"
 "$lab" kill "$data_node" all
 check "the node is down" within 15 node_is "$data_node" down
-check "the task waits and reports why" within 10 says "swarmctl volume forget" ctl n1 service ps --no-trunc s_db
+check "the task waits, and its status suggests volume forget" \
+	within 10 says "swarmctl volume forget" ctl n1 service ps --no-trunc s_db
 check "node rm names the volumes in use" says "has volumes that are in use: s_db" ctl n1 node rm "$data_node"
 check "volume forget succeeds" ctl n1 volume forget s_db
 check "the database starts on another node" within 20 runs n1 s_db 1

@@ -1,8 +1,10 @@
 #!/bin/bash
-# Follows the README. Runs the demo (a small web shop) twice, then tries what a new user would do next.
+# Follows the steps in the README: runs the demo (a small web shop) twice, then tries what a new user would do next.
 set -uo pipefail
 LAB=demo
-SWARM_MONITOR= # use the default monitoring period, which gives the shop's servers time to start listening
+# A deploy normally watches new tasks for a few seconds before it returns, but most tests skip that wait. Keep it here,
+# because it gives the shop's servers time to start listening.
+SWARM_MONITOR=
 here=$(dirname "$(readlink -f "$0")")
 ! LAB=$LAB "$here/../../deploy/lab" status >/dev/null 2>&1 || { echo "skipped: a demo is already running"; exit 77; }
 . "$here/lib.sh"
@@ -22,7 +24,7 @@ cd "$top" || exit 1
 check "the README's build command works with a relative path" ctl n1 image build -t hello:1 deploy/shop/web
 check "the README's deploy command works with a relative path" ctl n1 stack deploy -c deploy/shop/stack.yml shop
 
-echo "== the lab's processes are killed, but its files remain"
+echo "== the processes of the lab (the demo's cluster) are killed, but its files remain"
 # The file n1/holder contains the pid of the process that keeps n1's namespaces alive. Overwrite it with the pid of
 # an unrelated process, as if that pid had been reused. The lab must not kill that process.
 sleep 1000 &

@@ -14,6 +14,7 @@ mount -t tmpfs -o size=96m,mode=711 images "$image_dir"
 build() { ctl "$1" image build --progress plain "${@:2}"; }
 build_inline() { printf '%b' "$2" | build "$1" "${@:3}" -; } # NODE DOCKERFILE ARGS...: builds without a context
 fails_for_lack_of_space() { says 'no space left|disk.*full|not enough disk' not "$@"; }
+# Unlike the version in lib.sh, this one prints a message if the command succeeds.
 not() { if "$@"; then echo "unexpected success"; return 1; fi; }
 has_no_partial_files() { [ -z "$(ls "$image_dir/tmp" "$run/n2/run/build/bundles" "$run/n2/run/build/mounts" | grep -v ':$' | grep .)" ]; }
 has_image() { ctl n2 image ls --format '{{.Repository}}:{{.Tag}}' | sed 's|^docker.io/library/||' | grep -x "$1"; }
@@ -34,14 +35,14 @@ start_lab 2 1
 check "a small image is built" build n1 -q -t small "$work/small"
 build_random_image big 110
 ctl n1 image tag big:1 "$registry/disk/big:1" && ctl n1 image push "$registry/disk/big:1" >/dev/null
-check "the image is copied within the registry, so that no node knows its new name" \
+check "the large image is copied within the registry, to a name that no node knows" \
 	nsenter --net="/run/netns/swl-$LAB-reg" skopeo copy -q --src-tls-verify=false \
 	--dest-tls-verify=false "docker://$registry/disk/big:1" "docker://$registry/other/big:1"
 ctl n1 service create -q -d --name steady --constraint node.hostname==n2 small >/dev/null
 check "a service runs the small image" within 20 runs n1 steady 1
 
 echo "== operations that need more space than is free"
-check "a pull from a node fails" fails_for_lack_of_space ctl n2 image pull big:1
+check "a pull from another node fails" fails_for_lack_of_space ctl n2 image pull big:1
 check "a pull from a registry fails" fails_for_lack_of_space ctl n2 image pull "$registry/other/big:1"
 ctl n1 image save big:1 >"$work/big.tar"
 check "a load fails" fails_for_lack_of_space sh -c "'$lab' ctl n2 image load <'$work/big.tar'"
@@ -72,15 +73,15 @@ check "no partial result is kept" within 10 has_no_partial_files
 echo "== build cache folders"
 find_cached_file() { ls -d "$image_dir"/cache/*/x; } # prints the path of the file x in a cache folder
 cached_file_is_gone() { ! find_cached_file; }
-prune_prints() { says "$1" ctl n2 image prune --build-cache; }
+prune_says() { says "$1" ctl n2 image prune --build-cache; }
 build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x; until [ -e /c/go ]; do sleep 0.1; done\n' >"$work/slow.log" 2>&1 &
 build_pid=$!
 check "a running build uses a cache folder" within 20 find_cached_file
-check "a prune does not remove the folder" prune_prints 'and 0 cache folders'
+check "a prune does not remove the folder" prune_says 'and 0 cache folders'
 check "the folder still exists" find_cached_file
 touch "$(dirname "$(find_cached_file)")/go" # lets the build finish
 check "the build completes" wait $build_pid
-check "now a prune removes the folder" prune_prints 'and 1 cache folder$'
+check "now a prune removes the folder" prune_says 'and 1 cache folder$'
 check "the folder is gone" cached_file_is_gone
 check "a build with a private cache succeeds" build_inline n2 'FROM small\nRUN --mount=type=cache,sharing=private,target=/c echo mine > /c/x\n'
 check "the build leaves no partial copy" within 10 has_no_partial_files
@@ -88,11 +89,11 @@ check "the cache is kept for the next build" build_inline n2 'FROM small\nRUN --
 
 echo "== garbage collection starts when disk usage exceeds a threshold (the watermark)"
 ctl n2 image prune -a --build-cache >/dev/null
-rm -rf "$image_dir"/pool/*
+rm -rf "$image_dir"/pool/* # the files kept from earlier build contexts
 for i in one two three four; do build_random_image $i 19; done
 ctl n1 service create -q -d --name kept --constraint node.hostname==n1 one:1 >/dev/null
-check "a service is updated from one:1 to two:1, so that both images count as referenced" \
-	ctl n1 service update -d --image two:1 kept
+# A service refers to both its current and its previous image, which protects them from garbage collection.
+check "a service is updated from one:1 to two:1" ctl n1 service update -d --image two:1 kept
 check "a build creates a cache folder" build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x\n'
 check "the cache folder is kept" find_cached_file
 check "n2 builds an image that no other node has" \
@@ -100,13 +101,13 @@ check "n2 builds an image that no other node has" \
 for i in one two three; do check "there is room for image $i:1" ctl n2 image pull $i:1; done
 for i in one two three; do check "image $i:1 is present" has_image $i:1; done
 check "another pull uses more space" ctl n2 image pull four:1
-check "the oldest unreferenced image is removed" within 20 lacks_image three:1
+check "three:1, the oldest unreferenced image, is removed" within 20 lacks_image three:1
 check "the cache folder is removed too" within 5 cached_file_is_gone
 for i in one two four small own; do
 	check "image '$i' is kept" has_image "$(echo $i:1 | sed s/small:1/small:latest/)"
 done
 check "the removed image is pulled again" ctl n2 image pull three:1
-check "now the other unreferenced image is removed" within 20 lacks_image four:1
+check "now four:1, which is also unreferenced, is removed" within 20 lacks_image four:1
 for i in one two three own; do check "image '$i' is kept" has_image $i:1; done
 check "n1, which built the images, keeps them all" \
 	is 4 sh -c "'$lab' ctl n1 image ls --format '{{.Repository}}' | grep -cE '(^|/)(one|two|three|four)\$'"

@@ -7,8 +7,9 @@ LAB=${LAB:-tdist}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$top/deploy/lib/images.sh"
 
-ctl() { "$lab" ctl "$@"; }
+ctl() { "$lab" ctl "$@"; } # NODE ARGS...: runs swarmctl on the node; unlike the version in lib.sh, it has no timeout
 registry=192.168.77.250:5000
+# image_dir NODE: prints the path of the node's image store. The unpacked layers are in its subfolder "l".
 image_dir() { echo "/var/lib/swarm-lab/$LAB/$1/images"; }
 image_id_on() { # NODE IMAGE
 	ctl "$1" image ls --no-trunc --format '{{.Repository}}:{{.Tag}} {{.ID}}' |
@@ -25,7 +26,7 @@ printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/bin\nCOPY <<E /etc/made\nhere\
 
 start_lab 3 3 # three managers, because only a manager can set a tag for the whole cluster
 
-echo "== from a node to the others, without a registry"
+echo "== nodes pull an image from another node, without a registry"
 check "an image is built on one node" ctl n2 image build -q -t shop/app:1 "$work/ctx"
 image_id=$(image_id_on n2 shop/app)
 check "another node pulls the image" within 5 ctl n3 image pull shop/app:1
@@ -69,14 +70,14 @@ start_slow_pull "the receiver is killed"
 "$lab" kill n3 agent
 wait $pull_pid
 "$lab" start n3 >/dev/null || bad "n3 does not start"
-check "the next pull resumes" within 20 ctl n3 image pull shop/app:1
+check "a new pull resumes the transfer" within 20 ctl n3 image pull shop/app:1
 check "the layer was sent only once" layer_was_sent_once
 check "the received image is correct" layer_is_intact
 
 start_slow_pull "the sender is killed"
 "$lab" kill n2 agent
 "$lab" start n2 >/dev/null || bad "n2 does not start"
-check "the same pull resumes" wait $pull_pid
+check "the interrupted pull resumes by itself" wait $pull_pid
 check "the layer was sent only once" layer_was_sent_once
 check "the received image is correct" layer_is_intact
 
@@ -84,7 +85,7 @@ start_slow_pull "the connection is lost"
 "$lab" cut n2 n3
 check "the receiver closes the connection" within 30 n3_disconnected_from_n2
 "$lab" heal
-check "the same pull resumes" wait $pull_pid
+check "the interrupted pull resumes by itself" wait $pull_pid
 check "the layer was sent only once" layer_was_sent_once
 check "the received image is correct" layer_is_intact
 on n2 tc qdisc del dev eth0 root
@@ -95,8 +96,8 @@ remove_image n3 shop/app:1; remove_image n3 loaded:1
 check "the image is removed from n3" within 10 lacks_image n3 shop/app
 for f in "$(image_dir n2)"/l/*/noise; do printf 'corrupted' | dd of="$f" conv=notrunc bs=1 seek=4711 2>/dev/null; done
 check "the image is pulled from another node instead" within 10 ctl n3 image pull shop/app:1
-check "the received image is correct" test "$(image_id_on n3 shop/app)" = "$image_id"
-check "the content is correct" sh -c "cmp $work/root/noise $(image_dir n3)/l/*/noise"
+check "the received image has the right ID" test "$(image_id_on n3 shop/app)" = "$image_id"
+check "the received image has the right content" sh -c "cmp $work/root/noise $(image_dir n3)/l/*/noise"
 remove_image n1 shop/app:1; remove_image n1 loaded:1; remove_image n3 shop/app:1
 within 10 lacks_image n1 shop/app
 check "the pull fails if no node has a good copy" says 'damaged|no layer|no node|not found|answered' ctl n3 image pull shop/app:1

@@ -1,6 +1,7 @@
 #!/bin/bash
-# A Docker swarm and our cluster run on the same hosts without harming each other. Docker's services publish their ports
-# in host mode, because its routing mesh needs IPVS, which not every kernel has.
+# Checks that Docker Swarm and this project's cluster ("our" cluster) can share hosts without interfering with each
+# other. The Docker services publish their ports in host mode, because Docker's routing mesh needs IPVS, which not every
+# kernel has.
 set -uo pipefail
 LAB=${LAB:-docker}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -9,7 +10,7 @@ LAB=${LAB:-docker}
 registry=192.168.77.250:5000
 outside_ip=192.168.77.254
 
-run_outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
+run_outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...: runs the command outside both clusters
 ask_from_outside() { run_outside python3 "$here/echo.py" ask tcp "$@"; } # HOST PORT
 start_echo_server() { # NODE NETNS NAME PORT: starts an echo.py server in that network namespace
 	on "$1" nsenter --net="$2" python3 "$here/echo.py" serve "$3" "$4" >/dev/null 2>&1 &
@@ -26,7 +27,7 @@ start_docker() { # NODE
 		-H "unix://$work/$1/sock" --insecure-registry "$registry" >"$work/$1/log" 2>&1 </dev/null &
 	within 60 run_docker "$1" version
 }
-stop_docker() {
+stop_docker() { # stops dockerd on both nodes, and unmounts what it leaves behind
 	local n p
 	for n in n1 n2; do
 		[ -e "$work/$n/pid" ] || continue
@@ -136,16 +137,16 @@ while not os.path.exists(sys.argv[1]) and time.monotonic() < end:
 print(sent, "requests,", failed, "failed")
 PY
 check "our service is deployed with 0 replicas on the port that Docker publishes" ctl n1 stack deploy -c "$work/move.yml" m
-check "Docker still answers" within 5 docker_works first one 8000
+check "Docker's service still answers on that port" within 5 docker_works first one 8000
 run_outside python3 "$work/clients.py" "$work/moved" >"$work/clients" 2>&1 &
 clients_pid=$!
 check "our service is scaled to two tasks" ctl n1 service scale m_web=2
-check "Docker no longer answers" within 5 not docker_works first one 8000
+check "Docker's service no longer answers on that port" within 5 not docker_works first one 8000
 touch "$work/moved"
 wait $clients_pid
 check "every request was answered: $(cat "$work/clients")" grep -q ' 0 failed' "$work/clients"
 check "the stack is removed" ctl n1 stack rm m
-check "Docker answers again" within 10 docker_works first one 8000
+check "Docker's service answers again" within 10 docker_works first one 8000
 
 echo "== our agents restart"
 for n in n1 n2; do
@@ -153,10 +154,10 @@ for n in n1 n2; do
 	"$lab" start $n
 done
 check "our stack works" within 20 our_stack_works
-check "Docker works" within 10 docker_works second two 8001
+check "Docker's service works" within 10 docker_works second two 8001
 
 echo "== our nodes leave"
 for n in n2 n1; do check "$n leaves" ctl $n leave --force; done
-check "Docker works" within 10 docker_works first one 8000
+check "Docker's service works" within 10 docker_works first one 8000
 stop_docker
 finish

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs each Dockerfile feature on a node: mounts, ADD from URLs, ONBUILD, named contexts, heredocs, arguments,
+# Tests each Dockerfile feature on a node: mounts, ADD from URLs, ONBUILD, named contexts, heredocs, arguments,
 # ignore files, links, and the resulting container configuration.
 set -uo pipefail
 LAB=${LAB:-tdfile}
@@ -119,7 +119,8 @@ build_produces "cache: one ID can be mounted at two paths" out=x -- "$ctx" <<'D'
 FROM base
 RUN --mount=type=cache,id=twice,sharing=locked,target=/c --mount=type=cache,id=twice,target=/d touch /c/x && ls /d > /out
 D
-# Prints the path of the marker file "in", which exists in a cache while a build holds it. Fails if there is none.
+# While hold_cache (below) holds a cache, the cache contains a marker file named "in". This function prints that file's
+# path, and fails if there is no such file.
 find_marker_file() { ls /var/lib/swarm-lab/"$LAB"/n1/images/cache/*/in; }
 # hold_cache SHARING: starts a build that holds a cache in this sharing mode until a file named "go" appears there. The
 # build fails if that takes more than 300 s. Sets $holder_pid to the build command's pid.
@@ -219,7 +220,8 @@ build_produces "--exclude skips files" x/1.txt=one x/keep.log! x/deep/2.txt=two 
 FROM base
 COPY --exclude=*.log src /x/
 D
-build_produces "--parents keeps the path, or the part after /./" x/deep/2.txt=two y/src/deep/2.txt=two -- "$ctx" <<'D'
+build_produces "--parents keeps the whole source path, or only the part after /./" \
+	x/deep/2.txt=two y/src/deep/2.txt=two -- "$ctx" <<'D'
 FROM base
 COPY --parents src/./deep/2.txt /x/
 COPY --parents src/deep/*.txt /y/
@@ -264,7 +266,8 @@ S
 D
 
 echo "== arguments, stages, configuration"
-build_produces "default, explicit, platform and global arguments are set" "out=def given linux/amd64 base" -- --build-arg B=given "$ctx" <<'D'
+build_produces "ARG supports defaults, --build-arg, platform variables and global scope" \
+	"out=def given linux/amd64 base" -- --build-arg B=given "$ctx" <<'D'
 ARG NAME=base
 FROM ${NAME}
 ARG A=def
@@ -295,11 +298,11 @@ FROM base
 ONBUILD COPY src/1.txt /from-child
 ONBUILD RUN echo triggered > /ran
 D
-build_produces "ONBUILD runs in a child image" from-child=one ran=triggered -- "$ctx" <<'D'
+build_produces "ONBUILD triggers run in a child image" from-child=one ran=triggered -- "$ctx" <<'D'
 FROM parent
 RUN test -f /ran
 D
-build_produces "ONBUILD does not run in a grandchild image" ran! -- "$ctx" <<'D'
+build_produces "ONBUILD triggers do not run in a grandchild image" ran! -- "$ctx" <<'D'
 FROM parent AS child
 RUN rm /ran /from-child
 FROM child
@@ -335,7 +338,7 @@ D
 echo "== large and unusual contexts"
 mkdir -p "$run/many/a" # on tmpfs, so that only the builder uses the disk
 (cd "$run/many/a" && seq -f '%06g' 70000 | xargs touch)
-# The builder stores identical files as hard links to one file. 70,000 is more links than a single file can have.
+# The builder stores identical files as hard links to one file, and 70,000 exceeds the limit on hard links per file.
 build_produces "70,000 identical files are copied" out=70000 -- "$run/many" <<'D'
 FROM base
 COPY a /a
@@ -353,7 +356,7 @@ build_produces "200,000 different files are accepted" out=accepted -- "$run/many
 FROM base
 RUN echo accepted > /out
 D
-check "the node stayed up throughout" is "$lost_sessions_before" count_lost_sessions
+check "the agent kept its session throughout" is "$lost_sessions_before" count_lost_sessions
 rm -r "$run/many"
 mkdir -p "$work/odd"
 mkfifo "$work/odd/fifo"

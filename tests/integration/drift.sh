@@ -1,6 +1,7 @@
 #!/bin/bash
-# Another program changes the agent's nftables rules, network links and sysctls. The agent must restore its rules on the
-# host quickly, because every firewall reload removes them. It must repair everything else within half a minute.
+# Simulates another program that changes the agent's nftables rules, network links and sysctls. The agent must restore
+# its rules on the host quickly, because every firewall reload removes them. It must repair everything else within half
+# a minute.
 set -uo pipefail
 LAB=${LAB:-drift}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -28,7 +29,7 @@ succeeds_repeatedly() { for _ in 1 2 3 4; do "$@" || return 1; done; }
 fetch_published_port() { nsenter --net="/run/netns/swl-$LAB" curl -sf -o /dev/null -m 1 http://192.168.77.1:8080/; }
 vip=
 fetch_vip() { in_sandbox curl -sf -o /dev/null -m 1 "http://$vip/"; }
-# list_rules WRAPPER...: prints the rules of the network namespace that WRAPPER (such as `in_gate`) enters.
+# list_rules WRAPPER...: prints the rules of the network namespace that WRAPPER (such as `in_sandbox`) enters.
 list_rules() { "$@" nft list ruleset | grep -v handle | sort; }
 # Runs a command in n1's gate, the network namespace through which published ports and egress pass.
 in_gate() { on n1 nsenter --net="$run/n1/run/net/netns/gate" "$@"; }
@@ -40,11 +41,12 @@ check "the virtual IP answers" within 10 succeeds_repeatedly fetch_vip
 rules_before=$(list_rules on n1 && list_rules in_gate && list_rules in_sandbox)
 
 echo "== the host's rules"
-has_our_rules() { on n1 nft list tables | grep -qv theirs; }
+# The table "theirs" belongs to the other program. Any other table is the agent's.
+has_agent_rules() { on n1 nft list tables | grep -qv theirs; }
 firewall_reload='flush ruleset; add table inet theirs'
-# The repair takes less than a second, so we can't check that the port closes first.
+# The agent repairs its rules in less than a second, which is too quick for the test to observe the outage.
 on n1 nft "$firewall_reload"
-check "the host's rules are soon restored" within 5 has_our_rules
+check "the host's rules are soon restored" within 5 has_agent_rules
 check "the published port answers" within 5 succeeds_repeatedly fetch_published_port
 
 echo "== other rules, links and settings"
@@ -52,6 +54,7 @@ in_gate nft flush ruleset
 in_sandbox nft "$firewall_reload"
 on n1 sysctl -qw net.ipv4.ip_forward=0
 in_gate sysctl -qw net.ipv4.ip_forward=0
+# Delete the link between the host and the gate. Its name ends in "up".
 on n1 ip link del "$(on n1 ip -br link | awk '$1 ~ /up@/ { sub(/@.*/, "", $1); print $1; exit }')"
 check "within half a minute the published port answers again" within 40 succeeds_repeatedly fetch_published_port
 check "the virtual IP answers again" within 40 succeeds_repeatedly fetch_vip

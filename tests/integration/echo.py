@@ -30,25 +30,25 @@ def serve(name, port):
     while True:
         for key, _ in selector.select():
             if key.data == "accept":
-                c, _ = tcp.accept()
-                selector.register(c, selectors.EVENT_READ, "tcp")
+                conn, _ = tcp.accept()
+                selector.register(conn, selectors.EVENT_READ, "tcp")
             elif key.data == "udp":
                 data, peer = udp.recvfrom(65535)
                 answer = f"{name} {unmap_ipv4(peer[0])} {peer[1]} {len(data)}".encode()
                 # A large request gets an answer that is padded to the same size.
                 udp.sendto(answer.ljust(len(data)) if len(data) > 100 else answer, peer)
             else:
-                c = key.fileobj
+                conn = key.fileobj
                 try:
-                    data = c.recv(65535)
+                    data = conn.recv(65535)
                 except OSError:
                     data = b""
                 if not data:
-                    selector.unregister(c)
-                    c.close()
+                    selector.unregister(conn)
+                    conn.close()
                     continue
-                peer = c.getpeername()
-                c.sendall(f"{name} {unmap_ipv4(peer[0])} {peer[1]} {len(data)}\n".encode())
+                peer = conn.getpeername()
+                conn.sendall(f"{name} {unmap_ipv4(peer[0])} {peer[1]} {len(data)}\n".encode())
 
 
 def has_ipv6():

@@ -1,5 +1,6 @@
 #!/bin/bash
-# Traffic on encrypted networks can't be read on the wire.
+# Checks that traffic on encrypted networks can't be read on the wire. The network "secret" is encrypted, and the
+# network "open" is not.
 set -uo pipefail
 LAB=${LAB:-encrypt}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -16,7 +17,7 @@ send_datagram() {
 import socket
 s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 s.setsockopt(socket.IPPROTO_IP, 10, 2)  # IP_MTU_DISCOVER, IP_PMTUDISC_DO
-s.sendto(b'x' * $1, ('$secret_ip', 9))"
+s.sendto(b'x' * $1, ('$secret_web_ip', 9))"
 }
 export -f ctl on netns task_address fetch_from_task send_datagram within
 export lab run LAB work
@@ -50,14 +51,14 @@ echo "== traffic on the wire"
 nsenter --net="/run/netns/swl-$LAB" tcpdump -U -i br0 -w "$work/pcap" >/dev/null 2>&1 &
 background_pids+=($!)
 within 5 test -s "$work/pcap"
-export secret_ip
-secret_ip=$(task_address n2 e_secretweb) open_ip=$(task_address n2 e_openweb)
+export secret_web_ip
+secret_web_ip=$(task_address n2 e_secretweb) open_web_ip=$(task_address n2 e_openweb)
 check "the encrypted network carries traffic" \
-	within 5 bash -c "fetch_from_task e_secretclient $secret_ip | grep -q payload-of-secret-network"
+	within 5 bash -c "fetch_from_task e_secretclient $secret_web_ip | grep -q payload-of-secret-network"
 check "the unencrypted network carries traffic" \
-	within 5 bash -c "fetch_from_task e_openclient $open_ip | grep -q payload-of-open-network"
+	within 5 bash -c "fetch_from_task e_openclient $open_web_ip | grep -q payload-of-open-network"
 check "the encrypted network carries data larger than one packet" \
-	bash -c "[ \"\$(fetch_from_task e_secretclient $secret_ip big | wc -c)\" = 200000 ]"
+	bash -c "[ \"\$(fetch_from_task e_secretclient $secret_web_ip big | wc -c)\" = 200000 ]"
 check "the service's virtual IP works" \
 	bash -c "fetch_from_task e_secretclient \$(ctl n1 service inspect e_secretweb | grep -m1 -oE '10\.[0-9]+\.[0-9]+\.[0-9]+') | grep -q payload-of-secret"
 within 3 grep -q payload-of-open "$work/pcap"
@@ -67,6 +68,7 @@ check "the capture does not show the encrypted network's payload" bash -c "! gre
 echo "== packet sizes"
 mtu=$(on n1 nsenter --net="$(netns n1 e_secretclient)" ip -o link show eth0 | sed 's/.*mtu \([0-9]*\).*/\1/')
 check "the MTU leaves room for the VXLAN and WireGuard headers (got $mtu)" test "$mtu" = 1370
+# The largest UDP payload is the MTU minus 28 bytes of IP and UDP headers.
 check "a full-size packet is sent unfragmented" send_datagram 1342
 check "a packet one byte larger causes an error instead of being silently dropped" bash -c "! send_datagram 1343"
 
@@ -75,18 +77,18 @@ wg_link=$(on n1 ip -o link | sed -n 's/^[0-9]*: \([a-z0-9]*wg\):.*/\1/p')
 check "there is a WireGuard interface" test -n "$wg_link"
 "$lab" kill n1 agent
 on n1 ip link del "$wg_link"
-fetch_from_task e_secretclient "$secret_ip" >"$work/none" 2>&1
+fetch_from_task e_secretclient "$secret_web_ip" >"$work/none" 2>&1
 check "nothing arrives once the WireGuard interface is deleted" test ! -s "$work/none"
 check "nothing was sent in plaintext" bash -c "sleep 0.5; ! grep -q payload-of-secret $work/pcap && ! nsenter --net=/run/netns/swl-$LAB tcpdump -r $work/pcap -n udp port 4790 2>/dev/null | grep -q ."
 "$lab" start n1
 check "the agent recreates the interface" \
-	within 15 bash -c "fetch_from_task e_secretclient $secret_ip | grep -q payload-of-secret-network"
+	within 15 bash -c "fetch_from_task e_secretclient $secret_web_ip | grep -q payload-of-secret-network"
 "$lab" kill n2 agent
 check "traffic flows while an agent is dead" \
-	bash -c "fetch_from_task e_secretclient $secret_ip | grep -q payload-of-secret-network"
+	bash -c "fetch_from_task e_secretclient $secret_web_ip | grep -q payload-of-secret-network"
 "$lab" start n2
 check "traffic flows when the agent is back" \
-	within 10 bash -c "fetch_from_task e_secretclient $secret_ip | grep -q payload-of-secret-network"
+	within 10 bash -c "fetch_from_task e_secretclient $secret_web_ip | grep -q payload-of-secret-network"
 check "the WireGuard key is neither in a log nor on disk" \
 	bash -c "k=\$(cat /run/swarm-lab/$LAB/n1/run/net/wire.key); [ \${#k} = 44 ] &&
 	! grep -rqF \"\$k\" /run/swarm-lab/$LAB/n1/*.log /var/lib/swarm-lab/$LAB/n1"
@@ -102,6 +104,6 @@ table inet host {
 	}
 }
 NFT
-check "traffic flows" within 10 says payload-of-secret-network fetch_from_task e_secretclient "$secret_ip"
+check "traffic flows" within 10 says payload-of-secret-network fetch_from_task e_secretclient "$secret_web_ip"
 
 finish

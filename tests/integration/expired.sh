@@ -1,6 +1,6 @@
 #!/bin/bash
-# A cluster is powered off for 100 days, so every certificate has expired when it comes back. libfaketime advances the
-# daemons' clocks. One worker was removed beforehand and must not be readmitted.
+# Simulates a cluster that is powered off for 100 days, so that every certificate has expired when it comes back. The
+# test uses libfaketime to advance the daemons' clocks. One worker is removed beforehand and must not be readmitted.
 set -uo pipefail
 LAB=${LAB:-expired}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -13,6 +13,7 @@ days_left() { # NODE: prints how many days the node's certificate will have left
 	end=$(date -d "$(openssl x509 -noout -enddate -in "/var/lib/swarm-lab/$LAB/$1/identity/cert.pem" | cut -d= -f2)" +%s)
 	echo $(((end - $(date +%s)) / 86400 - 100))
 }
+# A new certificate is valid for 90 days.
 certificates_are_renewed() { for n; do [ "$(days_left "$n")" -ge 88 ] || return 1; done; }
 # ready_nodes_are "NODE...": succeeds if exactly these nodes are ready
 ready_nodes_are() {
@@ -57,7 +58,7 @@ check "the stack runs" within 30 runs n1 t_web 5
 check "the task with a volume runs on the node that has its data" within 20 is n5 nodes_of t_data
 check "the published port answers" within 10 fetch http://192.168.77.4:8080/
 check "the removed worker leaves the cluster by itself" within 20 says 'Swarm: inactive' ctl n6 info
-check "writes succeed" ctl n1 service scale t_web=7
+check "the cluster accepts changes" ctl n1 service scale t_web=7
 check "the removed worker can join again with a token" \
 	ctl n6 join --token "$(ctl n1 join-token -q worker)" 192.168.77.1:2377
 check "the worker is ready" within 15 node_is n6 ready

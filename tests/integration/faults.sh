@@ -1,5 +1,6 @@
 #!/bin/bash
-# Failures are reported by the commands that a user would try first, and they don't block other work.
+# Provokes failures in registries, containers and the runtime. Each failure must show up in the commands that a user
+# would try first, and must not block other work.
 set -uo pipefail
 LAB=${LAB:-ifault}
 export SWARM_AGENT_OPTIONS="--insecure-registry 192.168.77.250:5001"
@@ -35,7 +36,7 @@ check_pull_error() {
 #   tokens      the token server answers 500
 #   limited     the registry always answers 429, with a Retry-After of 1 s
 #   later       the registry always answers 429, with a Retry-After of 300 s
-#   manifest429 the first requests for the manifest get 429
+#   manifest429 the first two requests for the manifest get 429
 #   layer429    the first request for the layer gets 429
 #   second429   the second request for the layer gets 429
 #   parallel429 the same as second429, for two nodes that pull at once
@@ -58,9 +59,11 @@ check_pull_error() {
 #   dotdot      the layer tries to escape its folder with ".."
 #   link        the layer tries to escape with a symlink
 #   hard        the layer tries to escape with a hard link
-ctl n1 image pull -q $registry/stall:1 >/dev/null 2>"$work/stall" & # checked at the end
+
+# The next two pulls take a long time, so they start now and are checked at the end of the test.
+ctl n1 image pull -q $registry/stall:1 >/dev/null 2>"$work/stall" &
 stall_pid=$!
-ctl n1 service create -d --name silent $registry/silent:1 >/dev/null # checked at the end
+ctl n1 service create -d --name silent $registry/silent:1 >/dev/null
 
 echo "== registries"
 check_pull_error unknown $registry/nothere:1 "NAME_UNKNOWN|not known to registry"
@@ -96,8 +99,8 @@ check "a pull waits out a temporary rate limit" ctl n1 image pull $registry/mani
 check "a pull that hits a long rate limit says when to retry" \
 	says "again in 300 s, at 20[0-9-]+T[0-9:]+Z.*rate limit" not ctl n1 image pull $registry/later:1
 check "a rate-limited layer is retried" ctl n1 image pull $registry/layer429:1
-check "one node pulls an image" ctl n1 image pull $registry/second429:1
-check "when rate-limited, a second node gets the layer from the first node" \
+check "the first node pulls an image before the rate limit applies" ctl n1 image pull $registry/second429:1
+check "a second node, which is rate-limited, gets the layer from the first node" \
 	timeout "$(scaled_time_limit 20)" "$lab" ctl n2 image pull $registry/second429:1
 ctl n2 image pull $registry/parallel429:1 >"$work/parallel429" 2>&1 &
 parallel_pid=$!
@@ -164,11 +167,11 @@ ctl n1 stack rm more >/dev/null
 
 echo "== the runtime binary is missing"
 "$lab" kill n2 all
-SWARM_AGENT_OPTIONS="$SWARM_AGENT_OPTIONS --runtime $work/late-runtime" "$lab" start n2 >/dev/null 2>&1
+SWARM_AGENT_OPTIONS="$SWARM_AGENT_OPTIONS --runtime $work/missing-runtime" "$lab" start n2 >/dev/null 2>&1
 check "the unrelated service moves to the other node" within 20 runs n1 steady 2
 ctl n1 service create -d --name late --constraint node.hostname==n2 busybox sleep 100000 >/dev/null
-check "swarmctl explain names the missing runtime" within 10 says "late-runtime" ctl n1 explain late
-ln -s "$(command -v crun)" "$work/late-runtime"
+check "swarmctl explain names the missing runtime" within 10 says "missing-runtime" ctl n1 explain late
+ln -s "$(command -v crun)" "$work/missing-runtime"
 check "the runtime is found once it is installed" within 20 runs n1 late 1
 
 # These checks are for the pulls of "stall" and "silent", which were started at the beginning of the test.

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Secrets, configs and template placeholders as a container sees them, on one manager and one worker.
+# Checks how secrets, configs and template placeholders appear inside a container. Uses one manager and one worker.
 set -uo pipefail
 LAB=${LAB:-ifiles}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -15,22 +15,22 @@ task_root() {
 read_task_file() { cat "$(task_root "$1" "${3:-1}")$2"; } # SERVICE FILE [SLOT]
 # file_attributes SERVICE FILE: prints "UID GID MODE FILESYSTEM"
 file_attributes() {
-	local p
-	p=$(task_root "$1")
-	p=${p#/proc/}
-	nsenter -t "${p%/root}" -m -- busybox stat -c '%u %g %a' "$2" | tr '\n' ' '
-	nsenter -t "${p%/root}" -m -- busybox stat -f -c %T "$2"
+	local path
+	path=$(task_root "$1")
+	path=${path#/proc/}
+	nsenter -t "${path%/root}" -m -- busybox stat -c '%u %g %a' "$2" | tr '\n' ' '
+	nsenter -t "${path%/root}" -m -- busybox stat -f -c %T "$2"
 }
 task_env_value() { # SERVICE NAME [SLOT]: prints the value of the task's environment variable NAME
-	local p
-	p=$(task_root "$1" "${3:-1}")
-	tr '\0' '\n' <"${p%/root}/environ" | sed -n "s/^$2=//p"
+	local path
+	path=$(task_root "$1" "${3:-1}")
+	tr '\0' '\n' <"${path%/root}/environ" | sed -n "s/^$2=//p"
 }
 write_task_file() { # SERVICE FILE
-	local p
-	p=$(task_root "$1")
-	p=${p#/proc/}
-	nsenter -t "${p%/root}" -m -- busybox sh -c "echo x >$2"
+	local path
+	path=$(task_root "$1")
+	path=${path#/proc/}
+	nsenter -t "${path%/root}" -m -- busybox sh -c "echo x >$2"
 }
 
 start_lab 2 1
@@ -112,7 +112,7 @@ check "other tasks are kept" is "$other_tasks" task_ids s_other
 check "the new tasks see the new content" is hunter3 read_task_file s_web /run/secrets/pw
 check "templates that include the secret are updated" says "u:hunter3@" read_task_file s_web /run/url
 
-echo "== invalid templates"
+echo "== invalid templates and unset variables"
 web_tasks=$(task_ids s_web)
 sed -i 's/{{.Task.Name}}/{{.Task.Nome}}/' "$work/stack.yml"
 check "an unknown field is refused" \
@@ -128,14 +128,14 @@ check "a service is created with -e HOSTNAME, which is unset on the client" \
 check "the task has no HOSTNAME, not even from the node or the image" is "" task_env_value bare HOSTNAME
 check "other variables are set" is 1 task_env_value bare B
 printf '{{.Service.Labels.none}}' | ctl n1 config create --template-driver golang late - >/dev/null
-check "a template is accepted if its error only shows when it is expanded" \
+check "service create accepts a template whose error appears only on expansion" \
 	ctl n1 service create -d --name late --restart-condition none --config source=late,target=/late \
 	busybox sleep 100000
 check "the node rejects the task and gives the reason" \
 	within 10 says '^rejected .*config late: template:1:18: can.t evaluate field none' \
 	ctl n1 service ps late --no-trunc --format '{{.CurrentState}} {{.Error}}'
 
-echo "== configs that don't fit in one message"
+echo "== configs that are too large for a single RPC message"
 config_options=()
 for i in $(seq 20); do
 	head -c 1000000 /dev/urandom | ctl n1 config create "large$i" - >/dev/null

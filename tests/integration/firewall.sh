@@ -1,11 +1,11 @@
 #!/bin/bash
-# Hosts with default-drop firewalls, set up by ufw, dockerd or an administrator. Published ports and egress must
-# still work. Other programs' rules and containers must be untouched. The agent's own rules ("our" rules) must be gone
-# once the node has left the cluster.
+# Tests hosts whose firewalls drop traffic by default, as set up by ufw, dockerd or an administrator. Published ports
+# and egress must still work, so the agent adds a rule ("our" rule) to the firewall's forward chain. Other programs'
+# rules and containers must be untouched. All of our rules must be gone once the node has left the cluster.
 set -uo pipefail
 LAB=${LAB:-firewall}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-client_ip=192.168.77.254 # the address of a host outside the cluster
+outside_ip=192.168.77.254 # the address of a host outside the cluster
 
 run_outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
 ask_from_outside() { run_outside python3 "$here/echo.py" ask "$@"; } # tcp|udp HOST PORT
@@ -97,9 +97,9 @@ start_docker_container n1
 add_docker_rules iptables-nft n1
 on n1 ip6tables-nft -P FORWARD DROP
 add_nft_rules n2
-legacy_node=
+uses_iptables_legacy=
 if has_iptables_legacy; then
-	legacy_node=n3
+	uses_iptables_legacy=yes
 	add_docker_rules iptables-legacy n3
 fi
 cat >"$work/stack.yml" <<'YML'
@@ -115,12 +115,12 @@ nsenter --net="/run/netns/swl-$LAB" python3 "$here/echo.py" serve outside 7000 >
 background_pids+=($!)
 
 egress_works() { # NODE
-	says '^outside ' on "$1" nsenter --net="$(netns "$1" t_all)" python3 "$here/echo.py" ask tcp $client_ip 7000
+	says '^outside ' on "$1" nsenter --net="$(netns "$1" t_all)" python3 "$here/echo.py" ask tcp $outside_ip 7000
 }
 traffic_passes() { # NODE: tries the ingress-mode port over TCP and UDP, the host-mode port, and egress
-	says "^web $client_ip " ask_from_outside tcp "192.168.77.${1#n}" 9000 &&
-		says "^web $client_ip " ask_from_outside udp "192.168.77.${1#n}" 9000 &&
-		says "^$1 $client_ip " ask_from_outside tcp "192.168.77.${1#n}" 9100 && egress_works "$1"
+	says "^web $outside_ip " ask_from_outside tcp "192.168.77.${1#n}" 9000 &&
+		says "^web $outside_ip " ask_from_outside udp "192.168.77.${1#n}" 9000 &&
+		says "^$1 $outside_ip " ask_from_outside tcp "192.168.77.${1#n}" 9100 && egress_works "$1"
 }
 echo "== published ports and egress"
 for n in n1 n2 n3; do check "$n lets the traffic pass" within 5 traffic_passes $n; done
@@ -129,10 +129,10 @@ echo "== the firewall is reloaded"
 check "n1: FORWARD is flushed, which removes our rule" on n1 iptables-nft -F FORWARD
 check "traffic passes again" within 5 traffic_passes n1
 add_docker_rules iptables-nft n1 >/dev/null 2>&1
-check "n2: all rules are replaced" on n2 nft delete table inet filter
+check "n2: the firewall's table is deleted, to be created again" on n2 nft delete table inet filter
 add_nft_rules n2
 check "traffic passes again" within 5 traffic_passes n2
-if [ -n "$legacy_node" ]; then
+if [ -n "$uses_iptables_legacy" ]; then
 	check "n3: FORWARD is flushed in iptables-legacy" on n3 iptables-legacy -F FORWARD
 	check "traffic passes again" within 5 traffic_passes n3
 else
@@ -144,10 +144,10 @@ last_forward_rule() { on "$1" iptables-nft -S FORWARD | tail -n 1; }
 check "our rule is the last in the FORWARD chain" within 5 says 'swarm' last_forward_rule n1
 check "iptables can display our rule" \
 	says '^-A FORWARD -m comment --comment "swarm: .*" -j swarm-[a-z0-9]*$' last_forward_rule n1
-check "an administrator blocks egress" on n1 iptables-nft -A FORWARD -d $client_ip/32 -p tcp --dport 7000 -j REJECT
+check "an administrator blocks egress" on n1 iptables-nft -A FORWARD -d $outside_ip/32 -p tcp --dport 7000 -j REJECT
 check "egress is blocked" within 5 not egress_works n1
 check "the administrator allows egress again" \
-	on n1 iptables-nft -D FORWARD -d $client_ip/32 -p tcp --dport 7000 -j REJECT
+	on n1 iptables-nft -D FORWARD -d $outside_ip/32 -p tcp --dport 7000 -j REJECT
 check "egress works again" within 5 egress_works n1
 ask_docker_container() { on n1 nsenter --net="$(netns n1 t_all)" python3 "$here/echo.py" ask tcp 172.17.0.2 7000; }
 check "the host reaches Docker's container" says ^docker on n1 python3 "$here/echo.py" ask tcp 172.17.0.2 7000
@@ -160,8 +160,8 @@ check "Docker's container reaches our published port on another host" \
 echo "== ufw and firewalld"
 on n2 nft delete table inet filter
 our_interface=$(on n2 ip -o link | sed -n 's/^[0-9]*: \([a-z0-9]*up\)@.*/\1/p')
-port_is_reachable() { says "^web $client_ip " ask_from_outside tcp 192.168.77.2 9000; }
-n2_is_reachable() { node_is n2 ready && says "^web $client_ip " ask_from_outside tcp 192.168.77.1 9000; }
+port_is_reachable() { says "^web $outside_ip " ask_from_outside tcp 192.168.77.2 9000; }
+n2_is_reachable() { node_is n2 ready && says "^web $outside_ip " ask_from_outside tcp 192.168.77.1 9000; }
 if unpack_firewalls && mount_overlay n2; then
 	check "the documented ufw rules are applied" run_documented_commands 'ufw allow'
 	check "ufw is enabled" in_overlay ufw --force enable
@@ -170,7 +170,7 @@ if unpack_firewalls && mount_overlay n2; then
 	check "the other nodes reach n2" within 5 n2_is_reachable
 	check "ufw is reloaded" in_overlay ufw reload
 	check "traffic still passes" within 5 traffic_passes n2
-	check "a port is closed as documented" run_documented_commands 'ufw route deny'
+	check "the documented ufw command closes a port" run_documented_commands 'ufw route deny'
 	check "the port no longer answers" within 5 not port_is_reachable
 	check "ufw is disabled" in_overlay ufw disable
 	check "our rule is gone too" within 5 not says 'swarm-' on n2 iptables-nft -S
@@ -221,13 +221,14 @@ table inet host {
 }
 NFT
 check "three nftables rules are documented" test "$(documented_commands 'ip saddr' | wc -l)" = 3
-check "n3 stays ready with these rules" throughout 5 node_is n3 ready # a silent node is marked as down after 4 s
+# If the rules blocked n3's heartbeats, the node would be marked as down after 4 s.
+check "n3 stays ready with these rules" throughout 5 node_is n3 ready
 check "swarmctl net check passes between all nodes" ctl n1 net check
 
 echo "== cleanup"
 our_rules() { # NODE: prints our rules on the node
 	on "$1" nft list ruleset 2>/dev/null | grep -E 'swarm|_net'
-	[ -z "$legacy_node" ] || on "$1" iptables-legacy-save | grep swarm
+	[ -z "$uses_iptables_legacy" ] || on "$1" iptables-legacy-save | grep swarm
 	true
 }
 check "our rules are present" says 'swarm-' our_rules n1

@@ -1,12 +1,13 @@
 #!/bin/bash
-# A service is reachable as soon as its deploy has converged: by name from an existing task, and through its published
-# port on every node.
+# Checks that a service is reachable as soon as its deploy has converged, both by name from an existing task and through
+# its published port on every node.
 # Usage: first_request.sh [DEPLOYS]. AT_MOST_MS is the highest latency allowed; set it to 100 on an idle machine.
 set -uo pipefail
 LAB=${LAB:-first}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 n_deploys=${1:-25}
-AT_MOST_MS=${AT_MOST_MS:-900} # raised on a busy machine; the client (ask.py) reports lost packets regardless
+# This limit is scaled up on a busy machine. A lost packet still fails the test, because the client (ask.py) detects it.
+AT_MOST_MS=${AT_MOST_MS:-900}
 
 cat >"$work/caller.yml" <<'YML'
 services:
@@ -14,7 +15,7 @@ services:
 networks:
   shop: { name: shop, attachable: true }
 YML
-# The health check makes "running" mean that the server is listening.
+# With this health check, the task only counts as running once its server is listening.
 cat >"$work/stack.yml" <<'YML'
 services:
   web:
@@ -30,20 +31,20 @@ networks:
 YML
 
 # Starts the clients ahead of time, so that no process has to start between a deploy and its first request. Clients 1,
-# 2 and 3 run in tasks on n1, n2 and n3. A fourth client, "p", connects to the published port from outside the cluster.
+# 2 and 3 run in tasks on n1, n2 and n3. Client 4 connects to the published port from outside the cluster.
 # Requests are written to file descriptors 11 to 14, and results are read from 21 to 24.
 start_clients() {
 	local n ns
-	mkfifo "$work"/{in,out}{1,2,3,p}
+	mkfifo "$work"/{in,out}{1,2,3,4}
 	for n in 1 2 3; do
 		ns=$(netns n$n caller_client)
 		on n$n nsenter --net="$ns" python3 "$here/ask.py" <"$work/in$n" >"$work/out$n" &
 		background_pids+=($!)
 	done
-	nsenter --net="/run/netns/swl-$LAB" python3 "$here/ask.py" <"$work/inp" >"$work/outp" &
+	nsenter --net="/run/netns/swl-$LAB" python3 "$here/ask.py" <"$work/in4" >"$work/out4" &
 	background_pids+=($!)
-	exec 11>"$work/in1" 12>"$work/in2" 13>"$work/in3" 14>"$work/inp"
-	exec 21<"$work/out1" 22<"$work/out2" 23<"$work/out3" 24<"$work/outp"
+	exec 11>"$work/in1" 12>"$work/in2" 13>"$work/in3" 14>"$work/in4"
+	exec 21<"$work/out1" 22<"$work/out2" 23<"$work/out3" 24<"$work/out4"
 }
 record_result() { # DESCRIPTION MILLISECONDS-OR-ERROR
 	if [[ $2 =~ ^[0-9]+$ ]] && [ "$2" -le "$(scaled_time_limit "$AT_MOST_MS")" ]; then

@@ -1,6 +1,7 @@
 #!/bin/bash
-# Containers fill the managers' disks. If one of three disks is full, the cluster works as usual on the other nodes.
-# If all are full, removals still work, and the errors name the node whose disk is full and the task that filled it.
+# Lets containers fill the disks of three managers. While only one disk is full, the cluster must work as usual on the
+# other nodes. When all disks are full, it must still be possible to remove services, and error messages must name a
+# node whose disk is full and the task that filled it.
 # Set MANAGERS=1 to test a single node.
 set -uo pipefail
 LAB=${LAB:-ifull}
@@ -44,7 +45,7 @@ create_is_refused() {
 	says "disk of node n[1-3] is full: task (greedy|everywhere)" \
 		timeout "$(scaled_time_limit 3)" "$lab" ctl n1 service create -q -d --name more busybox sleep 100000
 }
-check "a new service is refused, and the error names the disk and the task" within 5 create_is_refused
+check "a new service is refused, and the error names the node and the task" within 5 create_is_refused
 [ "$n_managers" = 1 ] || check "the service that fills the disks can be removed" timeout "$(scaled_time_limit 5)" "$lab" ctl n1 service rm everywhere
 check "the service that filled n1's disk is removed without delay" timeout "$(scaled_time_limit 5)" "$lab" ctl n1 service rm greedy
 # shellcheck disable=SC2086

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Health checks decide when a task gets traffic and when it is replaced, even across an agent crash.
+# Tests health checks, which decide when a task gets traffic and when it is replaced. They must survive an agent crash.
 set -uo pipefail
 LAB=${LAB:-ihealth}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -38,7 +38,7 @@ count_processes() { # WORD: counts the processes in this lab's containers whose 
 	echo $n
 }
 
-hanging_check_pid() { # prints the pid of the health check of service "long", if it is running
+hanging_check_pid() { # prints the pid of the health check `sleep 12348` on n2, if it is running
 	local p prefix
 	prefix=$(cat "$run/n2/run/cgroup")
 	for p in $(cat /sys/fs/cgroup/pids/"$prefix"/*/cgroup.procs /sys/fs/cgroup/"$prefix"/*/cgroup.procs 2>/dev/null); do
@@ -74,7 +74,7 @@ networks:
 YML
 check "the stack is deployed" ctl n1 stack deploy -d -c "$work/stack.yml" h
 check "the client runs" within 20 runs n1 h_client 1
-check "db starts" within 10 says '^starting .*\(starting\).*no file' task_states h_db
+check "db is in the state 'starting'" within 10 says '^starting .*\(starting\).*no file' task_states h_db
 check "swarmctl explain shows why db is not running yet" \
 	says "waiting for its first successful health check" ctl n1 explain h_db
 check "app waits for db" says "waiting for service h_db to be healthy" ctl n1 explain h_app
@@ -114,9 +114,9 @@ check "no new task was created" is 1 sh -c "'$lab' ctl n1 service ps h_db --form
 echo "== health checks that hang or keep failing"
 check "service create reports an error if the health check fails and restarts are disabled" \
 	is 1 exit_status_of ctl n1 service create --name bad --restart-condition none --stop-grace-period 1s \
-	--health-cmd 'echo the word; false' --health-interval 200ms --health-retries 2 busybox sleep 100000
-check "the failure is reported" says 'unhealthy: the word' cat "$work/output"
-check "the task has failed with that reason" within 15 says '^failed .*unhealthy: the word' all_task_states bad
+	--health-cmd 'echo custom error; false' --health-interval 200ms --health-retries 2 busybox sleep 100000
+check "the failure is reported" says 'unhealthy: custom error' cat "$work/output"
+check "the task has failed with that reason" within 15 says '^failed .*unhealthy: custom error' all_task_states bad
 check "its container is gone" within 5 not has_container bad
 check "a service is created with a health check that hangs" \
 	ctl n1 service create -d --name hangs --restart-condition none --stop-grace-period 1s \
@@ -139,12 +139,12 @@ old_pid=$(hanging_check_pid)
 "$lab" kill n2 agent
 "$lab" start n2
 check "a restarted agent kills the leftover health check" within 5 test ! -e "/proc/$old_pid"
-check "the agent starts its own health check" within 10 hanging_check_pid
+check "the restarted agent starts a new health check" within 10 hanging_check_pid
 ctl n1 service rm bad hangs slow long >/dev/null
 check "the health check ends when its container is removed" within 10 not hanging_check_pid
 check "an event reports the unhealthy task" says 'unhealthy.*no file' ctl n1 events --since 10m --until now
 
-echo "== the image's health check"
+echo "== a health check defined in the image"
 mkdir "$work/img"
 cat >"$work/img/Dockerfile" <<'D'
 FROM busybox
@@ -180,8 +180,9 @@ for order in start-first stop-first; do
 	(until [ -e "$work/stop" ]; do count_running n1 w_web; sleep 0.1; done) >"$work/counts" &
 	watcher_pid=$!
 	write_web_stack /never $order
-	check "$order: the deploy is rolled back" is 6 exit_status_of ctl n1 stack deploy -c "$work/web.yml" w
-	check "the reason names the health check" says "unhealthy|health check failed" cat "$work/output"
+	check "$order: the deploy exits with 6, which means that it was rolled back" \
+		is 6 exit_status_of ctl n1 stack deploy -c "$work/web.yml" w
+	check "the error message blames the health check" says "unhealthy|health check failed" cat "$work/output"
 	touch "$work/stop"
 	wait $watcher_pid
 	check "four tasks run" within 20 runs n1 w_web 4

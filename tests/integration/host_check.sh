@@ -1,5 +1,5 @@
 #!/bin/bash
-# `swarmctl host check` finds problems on a host, and `init` and `join` run the same check.
+# Tests `swarmctl host check`, which looks for problems on a host. `swarmctl init` and `swarmctl join` run it too.
 set -uo pipefail
 LAB=${LAB:-hostchk}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -10,10 +10,10 @@ import socket, sys, time
 s = socket.socket(socket.AF_INET, socket.SOCK_STREAM if '$2' == 'tcp' else socket.SOCK_DGRAM)
 s.bind(('0.0.0.0', $3))
 if '$2' == 'tcp': s.listen()
-print('held', flush=True)
-time.sleep(1000)" >"$work/held$3" &
+print('bound', flush=True)
+time.sleep(1000)" >"$work/bound$3" &
 	background_pids+=($!)
-	within 60 test -s "$work/held$3"
+	within 60 test -s "$work/bound$3"
 }
 # host_check_says ITEM RESULT PATTERN: succeeds if n2's host check, run with $check_options, prints a matching line
 host_check_says() { says "^$1 +$2 +.*$3" ctl n2 host check "${check_options[@]}"; }
@@ -27,7 +27,7 @@ fails_with() { # PATTERN COMMAND...: expects the command to fail with matching o
 start_lab 3 3 --empty
 check_options=()
 check "a clean host passes the check" ctl n2 host check
-check "every item that is checked is listed" is "address clock disk encryption firewall kernel managers pools ports " \
+check "the output lists every item" is "address clock disk encryption firewall kernel managers pools ports " \
 	bash -c "'$lab' ctl n2 host check --format '{{.Item}}' | sort -u | tr '\n' ' '"
 check "the check leaves nothing behind" not ls "/var/lib/swarm-lab/$LAB/n2/check"
 check "the first manager creates the cluster" ctl n1 init --advertise-addr 192.168.77.1
@@ -53,11 +53,12 @@ check "an unreachable manager is an error" \
 check "a manager that refuses connections is reported" \
 	fails_with '192.168.77.3:2377 refuses connections' ctl n2 host check 192.168.77.3
 on n2 nft -f - <<'NFT'
-table ip narrow { chain out { type filter hook output priority 0; ip length > 1400 tcp dport 2377 drop; }; }
+table ip drop_large { chain out { type filter hook output priority 0; ip length > 1400 tcp dport 2377 drop; }; }
 NFT
 check "a route that drops large packets causes a warning" \
 	says 'managers +warning +192.168.77.1:2377 answers, but' ctl n2 host check 192.168.77.1
-on n2 nft delete table ip narrow
+on n2 nft delete table ip drop_large
+# An address with a limited lifetime looks as if it came from DHCP.
 on n2 ip addr add 192.168.78.2/24 dev eth0 valid_lft 3600 preferred_lft 3600
 check_options=(--advertise-addr 192.168.78.2)
 check "a DHCP address causes a warning" host_check_says address warning '--advertise-addr eth0'
