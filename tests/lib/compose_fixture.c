@@ -25,8 +25,8 @@ static const char *fixture_getenv(void *arg, const char *name)
 	return find_value(((const struct fixture *)arg)->env, name);
 }
 
-static int read_file(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
-		     struct sw_error *err)
+static int fixture_read_file(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
+			     struct sw_error *err)
 {
 	const char *name = sw_skip_prefix(path, "/w/");
 	const char *text = find_value(((const struct fixture *)arg)->files, name ? name : path);
@@ -50,7 +50,7 @@ int fixture_load(const struct fixture *fixture, const char *first_file, const ch
 					  .name = "s",
 					  .working_dir = "/w",
 					  .getenv = fixture_getenv,
-					  .read = read_file,
+					  .read = fixture_read_file,
 					  .arg = (void *)fixture,
 					  .build_images = true};
 
@@ -85,18 +85,19 @@ void fixture_expect_text_refused(const char *text, const char *expected_prefix)
 	fixture_expect_refused(&(struct fixture){.files = files}, expected_prefix);
 }
 
-const Pb__ServiceSpec *fixture_service(const struct compose_result *r, const char *key)
+const Pb__ServiceSpec *fixture_service(const struct compose_result *r, const char *name_in_file)
 {
+	/* The loader prefixes each service's name with the stack's name, "s", and an underscore. */
 	for (size_t i = 0; i < r->spec->n_services; i++)
-		if (sw_streq(r->spec->services[i]->name + strlen("s_"), key))
+		if (sw_streq(r->spec->services[i]->name + strlen("s_"), name_in_file))
 			return r->spec->services[i];
-	fail_msg("no service %s", key);
+	fail_msg("no service %s", name_in_file);
 	return NULL;
 }
 
-const Pb__ContainerSpec *fixture_container(const struct compose_result *r, const char *key)
+const Pb__ContainerSpec *fixture_container(const struct compose_result *r, const char *name_in_file)
 {
-	return fixture_service(r, key)->task->container;
+	return fixture_service(r, name_in_file)->task->container;
 }
 
 void assert_list_equal(char *const *actual, size_t n, const char *expected)
@@ -104,10 +105,10 @@ void assert_list_equal(char *const *actual, size_t n, const char *expected)
 	sw_autofree char *joined = sw_strdup("");
 
 	for (size_t i = 0; i < n; i++) {
-		char *longer = sw_asprintf("%s%s%s", joined, i ? "," : "", actual[i]);
+		char *extended = sw_asprintf("%s%s%s", joined, i ? "," : "", actual[i]);
 
 		free(joined);
-		joined = longer;
+		joined = extended;
 	}
 	assert_string_equal(joined, expected);
 }

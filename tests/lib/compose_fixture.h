@@ -26,9 +26,12 @@ void fixture_expect_refused(const struct fixture *fixture, const char *expected_
 void fixture_expect_text_refused(const char *text, const char *expected_prefix);
 
 /**
- * Returns the spec of the service that the stack file calls `key`. The test fails if there is none.
+ * Returns a service's spec, given the service's name in the stack file. The test fails if there is
+ * no such service.
  */
-const Pb__ServiceSpec *fixture_service(const struct compose_result *r, const char *key);
-const Pb__ContainerSpec *fixture_container(const struct compose_result *r, const char *key);
+const Pb__ServiceSpec *fixture_service(const struct compose_result *r, const char *name_in_file);
+/** Like fixture_service, but returns the service's container spec. */
+const Pb__ContainerSpec *fixture_container(const struct compose_result *r,
+					   const char *name_in_file);
 /** Asserts that the strings, joined with commas, equal `expected`. */
 void assert_list_equal(char *const *actual, size_t n, const char *expected);

@@ -1,3 +1,7 @@
+/*
+ * Converts a stack's spec to the JSON of Docker's API. Before a test compares this JSON with
+ * Docker's own, it calls docker_api_trim to drop every member that is null, false, zero or empty.
+ */
 #include "docker_api.h"
 
 #include "base/mem.h"
@@ -215,24 +219,25 @@ static json_t *container_json(const Pb__ContainerSpec *c)
 
 static json_t *resources_json(const Pb__Resources *r)
 {
-	json_t *object = json_object(), *generic = json_array();
+	json_t *object = json_object(), *generic_resources = json_array();
 
 	if (r == NULL) {
-		json_decref(generic);
+		json_decref(generic_resources);
 		return object;
 	}
 	put_uint(object, "NanoCPUs", r->nano_cpus);
 	put_uint(object, "MemoryBytes", r->memory);
 	put_uint(object, "Pids", r->pids);
 	for (size_t i = 0; i < r->n_generic; i++)
-		json_array_append_new(generic, json_pack("{s{sssI}}", "DiscreteResourceSpec",
-							 "Kind", r->generic[i]->kind, "Value",
-							 (json_int_t)r->generic[i]->amount));
-	put_json(object, "GenericResources", generic);
+		json_array_append_new(generic_resources,
+				      json_pack("{s{sssI}}", "DiscreteResourceSpec", "Kind",
+						r->generic[i]->kind, "Value",
+						(json_int_t)r->generic[i]->amount));
+	put_json(object, "GenericResources", generic_resources);
 	return object;
 }
 
-static json_t *restart_json(const Pb__RestartPolicy *r)
+static json_t *restart_policy_json(const Pb__RestartPolicy *r)
 {
 	static const char *const conditions[] = {"any", "on-failure", "none"};
 	json_t *object = json_object();
@@ -272,7 +277,7 @@ static json_t *task_json(const Pb__TaskSpec *t)
 	put_json(object, "Resources",
 		 json_pack("{soso}", "Limits", resources_json(t->limits), "Reservations",
 			   resources_json(t->reservations)));
-	put_json(object, "RestartPolicy", restart_json(t->restart));
+	put_json(object, "RestartPolicy", restart_policy_json(t->restart));
 	put_json(object, "Placement", placement_json(t->placement));
 	for (size_t i = 0; i < t->n_networks; i++)
 		json_array_append_new(
@@ -314,9 +319,9 @@ static json_t *update_config_json(const Pb__UpdateConfig *u)
 }
 
 /*
- * Docker writes each of the global modes as an empty object, which docker_api_trim would drop. A
- * dummy member, {"is": "wanted"}, prevents that. test_compose.c adds the same member to Docker's
- * output, so that the two can be compared.
+ * Docker writes the modes Global and GlobalJob as empty objects, which docker_api_trim would drop.
+ * A dummy member, {"is": "wanted"}, prevents that. test_compose.c adds the same member to Docker's
+ * output, so that the two outputs can be compared.
  */
 static json_t *mode_json(const Pb__ServiceSpec *s)
 {

@@ -9,7 +9,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-enum { MAX_BLOB_SIZE = 1 << 20, FIRST_PIECE_SIZE = 3 };
+enum { MAX_BLOB_SIZE = 1 << 20, FIRST_BODY_PIECE_SIZE = 3 };
 
 struct request {
 	const char *url, *method, *range, *body;
@@ -69,7 +69,7 @@ static char *choose_reply(const struct request *r)
 					       NULL) == 0);
 		return sw_strdup("201");
 	}
-	if (r->body != NULL)
+	if (r->body != NULL) /* any other request with a body is treated as part of an upload */
 		return sw_strdup("202|Location: /upload");
 	blob_name = hex != NULL ? sandbox_blob_name(hex) : sw_strdup(last_segment);
 	/* sandbox_blob_name returns "?" for an unknown digest. */
@@ -97,7 +97,7 @@ static void print_request(const struct request *r)
 /* Delivers the body in two pieces, to exercise callers that must reassemble it. */
 static CURLcode send_body(const struct request *r, char *p, size_t n)
 {
-	size_t first_size = n < FIRST_PIECE_SIZE ? n : FIRST_PIECE_SIZE;
+	size_t first_size = n < FIRST_BODY_PIECE_SIZE ? n : FIRST_BODY_PIECE_SIZE;
 
 	return r->on_reply_body(p, 1, first_size, r->ctx) == first_size &&
 			       r->on_reply_body(p + first_size, 1, n - first_size, r->ctx) ==
@@ -106,7 +106,8 @@ static CURLcode send_body(const struct request *r, char *p, size_t n)
 		       : CURLE_WRITE_ERROR;
 }
 
-static CURLcode send_item(const struct request *r, char *item)
+/* Delivers one ITEM of a reply: a transport error (!), text (=), a blob (@) or a header. */
+static CURLcode send_reply_item(const struct request *r, char *item)
 {
 	sw_autofree char *path = sw_asprintf("blobs/%s", item + 1), *text = NULL;
 	size_t n;
@@ -142,7 +143,7 @@ static CURLcode easy_perform(CURL *handle)
 	if (trace_level != TRACE_OFF)
 		print_request(r);
 	while (rc == CURLE_OK && rest != NULL)
-		rc = send_item(r, strsep(&rest, "|"));
+		rc = send_reply_item(r, strsep(&rest, "|"));
 	return rc;
 }
 

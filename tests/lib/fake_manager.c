@@ -1,3 +1,7 @@
+/*
+ * A fake manager for tests of swarmctl. The test controls it with lines of text in
+ * fake->canned.lines, such as "answer METHOD …" and "refuse METHOD …" (see fake_manager.h).
+ */
 #include "tests/lib/fake_manager.h"
 
 #include "base/clock.h"
@@ -18,8 +22,8 @@
 #include <sys/wait.h>
 
 /*
- * The delay before a Watch call is refused. It is long enough for a swarmctl command to check its
- * timeout first.
+ * The delay before a Watch call is refused. It gives a swarmctl command with a short timeout the
+ * chance to time out first.
  */
 enum { REFUSAL_DELAY_MS = 250 };
 
@@ -30,7 +34,7 @@ static char *ca_cert, *ca_key;
 /* ---- List and Watch ---- */
 
 /* Returns the ID in the field with this name, or 0 if this kind of object has no such field. */
-static uint64_t id_field(const ProtobufCMessage *object, const char *field)
+static uint64_t get_id_field(const ProtobufCMessage *object, const char *field)
 {
 	const ProtobufCFieldDescriptor *f =
 		protobuf_c_message_descriptor_get_field_by_name(object->descriptor, field);
@@ -39,7 +43,8 @@ static uint64_t id_field(const ProtobufCMessage *object, const char *field)
 }
 
 /* Returns object.parent.field, or object.field if `parent` is NULL, or "" if there is none. */
-static const char *text_field(const ProtobufCMessage *object, const char *parent, const char *field)
+static const char *get_text_field(const ProtobufCMessage *object, const char *parent,
+				  const char *field)
 {
 	const ProtobufCFieldDescriptor *f;
 
@@ -57,12 +62,13 @@ static const char *text_field(const ProtobufCMessage *object, const char *parent
 		       : "";
 }
 
+/* `ref` is an ID prefix, a name or a hostname. An empty `ref` matches every object. */
 static bool matches_ref(const ProtobufCMessage *object, const char *ref)
 {
-	return *ref == 0 || sw_skip_prefix(sw_id(id_field(object, "id")).s, ref) != NULL ||
-	       sw_streq(text_field(object, "spec", "name"), ref) ||
-	       sw_streq(text_field(object, NULL, "name"), ref) ||
-	       sw_streq(text_field(object, "description", "hostname"), ref);
+	return *ref == 0 || sw_skip_prefix(sw_id(get_id_field(object, "id")).s, ref) != NULL ||
+	       sw_streq(get_text_field(object, "spec", "name"), ref) ||
+	       sw_streq(get_text_field(object, NULL, "name"), ref) ||
+	       sw_streq(get_text_field(object, "description", "hostname"), ref);
 }
 
 /*
@@ -74,33 +80,34 @@ static ProtobufCMessage *next_object(Pb__Kind kind, uint64_t after_id)
 	const ProtobufCEnumValue *e =
 		protobuf_c_enum_descriptor_get_value(&pb__kind__descriptor, kind);
 	const char *cursor = fake->canned.lines;
-	ProtobufCMessage *best = NULL;
+	ProtobufCMessage *lowest = NULL;
 
 	for (char *text;
 	     (text = canned_next_line(&cursor, "object", e->name + strlen("KIND_"))) != NULL;) {
 		ProtobufCMessage *object = msg_text_read(client_kind_descriptor(kind), text);
-		bool is_better = id_field(object, "id") > after_id &&
-				 (best == NULL || id_field(object, "id") < id_field(best, "id"));
+		bool is_lowest_so_far =
+			get_id_field(object, "id") > after_id &&
+			(lowest == NULL || get_id_field(object, "id") < get_id_field(lowest, "id"));
 
-		msg_free(is_better ? best : object);
-		best = is_better ? object : best;
+		msg_free(is_lowest_so_far ? lowest : object);
+		lowest = is_lowest_so_far ? object : lowest;
 		free(text);
 	}
-	return best;
+	return lowest;
 }
 
 /* Returns the ID of the object's stack. For a task, that is the stack of its service. */
 static uint64_t stack_id_of(const ProtobufCMessage *object)
 {
-	uint64_t service_id = id_field(object, "service_id"),
-		 stack_id = id_field(object, "stack_id"), id = 0;
+	uint64_t service_id = get_id_field(object, "service_id"),
+		 stack_id = get_id_field(object, "stack_id"), id = 0;
 
 	if (object->descriptor == &pb__stack__descriptor)
-		return id_field(object, "id");
+		return get_id_field(object, "id");
 	for (ProtobufCMessage *s;
 	     service_id != 0 && (s = next_object(PB__KIND__KIND_SERVICE, id)) != NULL;) {
-		id = id_field(s, "id");
-		stack_id = id == service_id ? id_field(s, "stack_id") : stack_id;
+		id = get_id_field(s, "id");
+		stack_id = id == service_id ? get_id_field(s, "stack_id") : stack_id;
 		msg_free(s);
 	}
 	return stack_id;
@@ -110,12 +117,12 @@ static bool is_in_scope(const ProtobufCMessage *object, uint64_t stack_id, uint6
 			uint64_t node_id)
 {
 	uint64_t object_service_id = object->descriptor == &pb__service__descriptor
-					     ? id_field(object, "id")
-					     : id_field(object, "service_id");
+					     ? get_id_field(object, "id")
+					     : get_id_field(object, "service_id");
 
 	return (stack_id == 0 || stack_id_of(object) == stack_id) &&
 	       (service_id == 0 || object_service_id == service_id) &&
-	       (node_id == 0 || id_field(object, "node_id") == node_id);
+	       (node_id == 0 || get_id_field(object, "node_id") == node_id);
 }
 
 static void handle_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -136,7 +143,7 @@ static void handle_list(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 		Pb__ListReply reply = PB__LIST_REPLY__INIT;
 		ProtobufCBinaryData packed;
 
-		id = id_field(object, "id");
+		id = get_id_field(object, "id");
 		if (matches_ref(object, request->ref) &&
 		    is_in_scope(object, request->stack_id, request->service_id, request->node_id)) {
 			packed.len = msg_pack(object, &packed.data);
@@ -201,7 +208,7 @@ static void send_later_changes(struct rpc_stream *s)
 		sw_automsg ProtobufCMessage *object =
 			msg_text_read(client_kind_descriptor(event.kind), text);
 
-		event.id = id_field(object, "id");
+		event.id = get_id_field(object, "id");
 		event.index++;
 		event.object.len = msg_pack(object, &event.object.data);
 		(void)!rpc_stream_send(s, &event.base);
@@ -210,8 +217,8 @@ static void send_later_changes(struct rpc_stream *s)
 }
 
 /*
- * Sends the existing objects, then stays silent until the caller hangs up. A canned refusal is sent
- * after REFUSAL_DELAY_MS.
+ * Sends the existing objects and any "later" changes, then stays silent until the caller hangs up.
+ * A canned refusal is sent after REFUSAL_DELAY_MS, or at once if it names "Watch:now".
  */
 static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
@@ -238,7 +245,7 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 		for (ProtobufCMessage *object;
 		     (object = next_object(request->kinds[i], event.id)) != NULL;) {
 			event.kind = request->kinds[i];
-			event.id = id_field(object, "id");
+			event.id = get_id_field(object, "id");
 			event.object.len = msg_pack(object, &event.object.data);
 			if (is_in_scope(object, request->stack_id, request->service_id,
 					request->node_id))
@@ -335,7 +342,7 @@ static void send_backup_row(struct rpc_stream *s, Pb__Kind kind)
 }
 
 /*
- * Sends a backup that consists of a header, which is the canned answer, and a snapshot that
+ * Sends a backup: first its metadata, taken from the canned answer, and then a snapshot that
  * contains two nodes and a secret.
  */
 static void handle_backup(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -343,12 +350,12 @@ static void handle_backup(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	const char *cursor = fake->canned.lines;
 	sw_autofree char *answer = canned_next_line(&cursor, "answer", "Backup");
 	Pb__BackupPart part = PB__BACKUP_PART__INIT;
-	ProtobufCMessage *header =
+	ProtobufCMessage *metadata =
 		msg_text_read(&pb__manager_bootstrap__descriptor, answer != NULL ? answer : "");
 
 	(void)arg;
 	canned_record(&fake->canned, "Backup", m);
-	part.metadata.len = msg_pack(header, &part.metadata.data);
+	part.metadata.len = msg_pack(metadata, &part.metadata.data);
 	(void)!rpc_stream_send(s, &part.base);
 	send_backup_row(s, PB__KIND__KIND_NODE); /* stands in for the snapshot's header */
 	send_backup_row(s, PB__KIND__KIND_NODE);
@@ -356,9 +363,10 @@ static void handle_backup(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	send_backup_row(s, PB__KIND__KIND_SECRET);
 	rpc_stream_finish(s, NULL);
 	free(part.metadata.data);
-	msg_free(header);
+	msg_free(metadata);
 }
 
+/* Returns a certificate for the cluster with the ID "c", valid for one day. */
 static char *sign_csr(const char *csr, const char *name, const char *role)
 {
 	struct sw_error err;
@@ -396,8 +404,8 @@ static void handle_operator_issue(struct rpc_stream *s, const ProtobufCMessage *
 /* ---- dispatching ---- */
 
 /*
- * Returns the rest of the first line "KEYWORD METHOD …", and disables that line. The caller frees
- * the result.
+ * Returns the rest of the first line "KEYWORD METHOD …", and blanks out that line so that it is
+ * used only once. The caller frees the result.
  */
 static char *consume_line(const char *keyword, const char *method)
 {
@@ -522,12 +530,12 @@ static _Noreturn void serve(const char *dir, int ready_fd)
 
 struct fake_manager *fake_manager_start(const char *dir)
 {
-	int ready[2];
+	int ready_pipe[2];
 	pid_t pid;
 	char c;
 
 	fake = mmap(NULL, sizeof *fake, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-	if (fake == MAP_FAILED || pipe(ready) != 0)
+	if (fake == MAP_FAILED || pipe(ready_pipe) != 0)
 		return NULL;
 	/*
 	 * Only the parent may set fake->pid: the memory is shared, and fork returns 0 in the child.
@@ -535,14 +543,14 @@ struct fake_manager *fake_manager_start(const char *dir)
 	pid = fork();
 	if (pid == 0) {
 		prctl(PR_SET_PDEATHSIG, SIGKILL);
-		close(ready[0]);
-		serve(dir, ready[1]);
+		close(ready_pipe[0]);
+		serve(dir, ready_pipe[1]);
 	}
 	fake->pid = pid;
-	close(ready[1]);
-	if (read(ready[0], &c, 1) != 1)
+	close(ready_pipe[1]);
+	if (read(ready_pipe[0], &c, 1) != 1)
 		fake_manager_stop(fake);
-	close(ready[0]);
+	close(ready_pipe[0]);
 	return fake;
 }
 

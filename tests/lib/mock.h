@@ -16,6 +16,7 @@
 
 /** Adds a line to the transcript. */
 void mock_print(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/** Adds a line with the label and the message in text form. */
 void mock_print_message(const char *label, const ProtobufCMessage *m);
 /** Parses an error such as "SW_EUNAVAIL some message". An empty string means success. */
 struct sw_error mock_parse_error(char *args);
@@ -27,7 +28,7 @@ void mock_loop_reset(void);
 /** Schedules `cb` for the next run of the loop, at the current time. */
 void mock_loop_defer(void (*cb)(void *), void *arg);
 /** Runs everything that is due now. */
-void mock_loop_settle(void);
+void mock_loop_run_due_callbacks(void);
 void mock_loop_advance_time(char *args);
 void mock_loop_refuse_connections(char *args);
 /** Runs the oldest pending background job. Returns false if there is none. */
@@ -48,7 +49,7 @@ void mock_rpc_end(char *args);
 void mock_rpc_set_send_capacity(char *args);
 void mock_rpc_set_deadline(char *args);
 void mock_rpc_disconnect(char *args);
-void mock_rpc_accept(char *args);
+void mock_rpc_complete_handshake(char *args);
 void mock_rpc_print_methods(char *args);
 
 /* ---- mock_raft.c ---- */

@@ -17,8 +17,9 @@
 
 #include <jansson.h>
 
-enum { OBJECTS_MAX = 64, QUEUE_MAX = 1 << 20 };
+enum { OBJECTS_MAX = 64, QUEUED_BYTES_MAX = 1 << 20 };
 
+/* One call. The RPC layer represents every call as a stream. */
 struct rpc_stream {
 	struct sw_list link;
 	const struct rpc_method *method;
@@ -110,7 +111,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	const json_t *preset = json_object_get(preset_replies, s->method_name);
 	sw_autofree char *label = sw_asprintf("> %s%s", s->method_name, s->label_suffix);
 
-	if (s->queued_bytes > QUEUE_MAX)
+	if (s->queued_bytes > QUEUED_BYTES_MAX)
 		return false;
 	*s->label_suffix = 0;
 	if (json_is_string(preset))

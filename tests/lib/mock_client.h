@@ -28,12 +28,13 @@ void mock_http_reset(void);
 void mock_http_set_header(char *args);
 void mock_http_feed_text(char *args);
 void mock_http_end_input(char *args);
-void mock_http_stall(char *args);
-void mock_http_drain(char *args);
+void mock_http_stop_reading(char *args);
+void mock_http_resume_reading(char *args);
 void mock_http_hang_up(char *args);
 
-/* ---- mock_calls.c. Commands apply to the oldest open call of a method. ---- */
+/* ---- mock_calls.c. Commands name a method, and apply to its oldest open call. ---- */
 
+/** A mock channel. Its name appears in the output, to show where each call goes. */
 struct rpc_channel {
 	const char *name;
 };

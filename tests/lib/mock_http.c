@@ -9,7 +9,7 @@
 
 #include <stdio.h>
 
-enum { TEXT_MAX = 1 << 16, FRAME_TEXT = 0x81, FRAME_CLOSE = 0x88 };
+enum { TEXT_MAX = 1 << 16, WEBSOCKET_TEXT_FRAME = 0x81, WEBSOCKET_CLOSE_FRAME = 0x88 };
 
 struct http_request {
 	struct sw_list link;
@@ -25,9 +25,9 @@ struct http_server_options mock_http_server_options;
 char mock_http_last_id[65];
 
 static struct sw_list requests = {&requests, &requests};
-static json_t *headers; /* request headers by name; they apply to every request */
-static char etag[80];   /* the latest response's ETag; $ETAG in transcripts */
-static bool stalled;    /* the client has stopped reading */
+static json_t *headers;        /* request headers by name; they apply to every request */
+static char etag[80];          /* the latest response's ETag; $ETAG in transcripts */
+static bool client_is_stalled; /* the client has stopped reading */
 
 struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_options *o)
 {
@@ -128,7 +128,7 @@ static void request_on_ended(void *arg)
 	free(r);
 }
 
-static void request_end(struct http_request *r)
+static void end_request(struct http_request *r)
 {
 	SW_ASSERT(!r->ended);
 	r->ended = true;
@@ -197,13 +197,13 @@ void http_reply(struct http_request *r, int status, const char *type, const void
 {
 	http_begin_stream(r, status, type);
 	print_body(r, body, n);
-	request_end(r);
+	end_request(r);
 }
 
 void http_reply_text(struct http_request *r, int status, const char *line)
 {
 	mock_print("< %d %s", status, line);
-	request_end(r);
+	end_request(r);
 }
 
 void http_hijack(struct http_request *r, const char *protocol, const char *type)
@@ -222,21 +222,21 @@ bool http_write(struct http_request *r, const void *p, size_t n)
 
 	if (!r->is_websocket || *bytes == '{')
 		print_body(r, p, n);
-	else if (*bytes != FRAME_TEXT && *bytes != FRAME_CLOSE)
+	else if (*bytes != WEBSOCKET_TEXT_FRAME && *bytes != WEBSOCKET_CLOSE_FRAME)
 		mock_print("< close code %d", bytes[0] << 8 | bytes[1]);
-	return !stalled;
+	return !client_is_stalled;
 }
 
 void http_finish(struct http_request *r)
 {
 	mock_print("< finished");
-	request_end(r);
+	end_request(r);
 }
 
 void http_abort(struct http_request *r)
 {
 	mock_print("< aborted");
-	request_end(r);
+	end_request(r);
 }
 
 /* ---- commands ---- */
@@ -272,27 +272,27 @@ void mock_http_end_input(char *args)
 	newest_request()->ops->on_data_end(newest_request(), newest_request()->arg);
 }
 
-void mock_http_stall(char *args)
+void mock_http_stop_reading(char *args)
 {
-	stalled = true;
+	client_is_stalled = true;
 }
 
-void mock_http_drain(char *args)
+void mock_http_resume_reading(char *args)
 {
-	stalled = false;
+	client_is_stalled = false;
 	if (requests.prev != &requests)
 		newest_request()->ops->on_writable(newest_request(), newest_request()->arg);
 }
 
 void mock_http_hang_up(char *args)
 {
-	request_end(newest_request());
+	end_request(newest_request());
 }
 
 void mock_http_reset(void)
 {
 	while (requests.prev != &requests)
-		request_end(newest_request());
+		end_request(newest_request());
 	json_decref(take_ptr(&headers));
-	stalled = false;
+	client_is_stalled = false;
 }

@@ -101,7 +101,7 @@ void mock_loop_defer(void (*cb)(void *), void *arg)
 	schedule(fake_now_ms, cb, arg);
 }
 
-void mock_loop_settle(void)
+void mock_loop_run_due_callbacks(void)
 {
 	run_until(fake_now_ms);
 }
@@ -113,6 +113,7 @@ void mock_loop_advance_time(char *args)
 
 /* ---- base/loop.h ---- */
 
+/* A closer counts an object's open handles, and calls `cb` once the object can be freed. */
 void sw_closer_hold(struct sw_closer *c)
 {
 	c->n_open++;
@@ -133,7 +134,7 @@ void sw_closer_close(struct sw_closer *c, void (*cb)(struct sw_closer *))
 		cb(c);
 }
 
-static void handle_on_closed(void *closer)
+static void on_handle_closed(void *closer)
 {
 	sw_closer_drop(closer);
 }
@@ -171,9 +172,10 @@ void sw_timer_close(struct sw_timer *t)
 {
 	sw_timer_stop(t);
 	t->cb = NULL;
-	mock_loop_defer(handle_on_closed, t->closer);
+	mock_loop_defer(on_handle_closed, t->closer);
 }
 
+/* A struct sw_later is a deferred callback. It runs once, however often it was scheduled. */
 static void later_on_due(void *l)
 {
 	((struct sw_later *)l)->cb(l);
@@ -197,7 +199,7 @@ void sw_later_close(struct sw_later *l)
 {
 	callback_cancel(find_callback(later_on_due, l));
 	l->cb = NULL;
-	mock_loop_defer(handle_on_closed, l->closer);
+	mock_loop_defer(on_handle_closed, l->closer);
 }
 
 static void job_on_due(void *arg)

@@ -15,7 +15,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { TERM = 4 };
+enum { RAFT_TERM = 4 };
 
 typedef void (*request_cb)(void *arg, int status, uint64_t index);
 
@@ -28,6 +28,7 @@ struct request {
 	void *arg;
 };
 
+/* The consensus layer's state. `options.fsm` holds the callbacks of the manager's state machine. */
 static struct cons {
 	struct cons_options options;
 	struct cons_member members[8];
@@ -214,7 +215,7 @@ uint64_t cons_applied_index(const struct cons *c)
 
 void cons_last_entry(const struct cons *c, uint64_t *ret_term, uint64_t *ret_index)
 {
-	*ret_term = TERM;
+	*ret_term = RAFT_TERM;
 	*ret_index = c->applied_index;
 	sw_list_each (l, &c->pending)
 		++*ret_index;
@@ -240,7 +241,8 @@ void mock_raft_break_disk(char *args)
 
 /*
  * Replaces the members. Each word of `args` is "ID[,leader][,lost][,behind][,standby][,moved]". A
- * "lost" member is unreachable, a "standby" does not vote, and a "moved" member has a new address.
+ * member is "lost" if it is unreachable, and "behind" if its log is out of date. A "standby" does
+ * not vote, and a "moved" member has a new address.
  */
 void mock_raft_set_members(char *args)
 {
@@ -286,6 +288,7 @@ size_t cons_members(const struct cons *c, struct cons_member *out, size_t cap)
 	return c->n_members;
 }
 
+/* Returns the log index of the latest membership change. */
 uint64_t cons_members_index(const struct cons *c)
 {
 	return c->members_index;

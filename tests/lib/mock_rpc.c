@@ -48,7 +48,7 @@ static struct rpc_server {
 	 */
 	struct rpc_peer caller;
 	struct sw_id_text caller_name;
-	bool forwarded;
+	bool is_forwarded;
 	int send_capacity;
 } server;
 
@@ -159,7 +159,7 @@ uint64_t rpc_stream_deadline(const struct rpc_stream *s)
 
 const char *rpc_stream_metadata(const struct rpc_stream *s, const char *name)
 {
-	return server.forwarded && sw_streq(name, "swarm-forwarded") ? "1" : NULL;
+	return server.is_forwarded && sw_streq(name, "swarm-forwarded") ? "1" : NULL;
 }
 
 void rpc_forward(struct rpc_stream *s, struct rpc_channel *to, const ProtobufCMessage *first)
@@ -337,6 +337,7 @@ static struct rpc_stream *find_stream(const char *label)
 	abort_not_found("stream", label);
 }
 
+/* `args` is "ROLE [NODE [forwarded]]". It describes the caller of later incoming calls. */
 void mock_rpc_set_caller(char *args)
 {
 	const char *role = transcript_word(&args), *node = transcript_word(&args);
@@ -347,7 +348,7 @@ void mock_rpc_set_caller(char *args)
 	server.caller.node_id = *node != 0 ? msg_text_id(node) : 0;
 	server.caller_name = sw_id(server.caller.node_id);
 	server.caller.name = server.caller_name.s;
-	server.forwarded = sw_streq(args, "forwarded");
+	server.is_forwarded = sw_streq(args, "forwarded");
 }
 
 void mock_rpc_call(const char *label, const char *method, const ProtobufCMessage *request)
@@ -375,6 +376,7 @@ void mock_rpc_open(char *args)
 	mock_rpc_call(label, method, request);
 }
 
+/* `args` is "LABEL MESSAGE". Delivers the message as if the stream's peer had sent it. */
 void mock_rpc_send(char *args)
 {
 	struct rpc_stream *s = find_stream(transcript_word(&args));
@@ -449,7 +451,11 @@ void mock_rpc_disconnect(char *args)
 	}
 }
 
-void mock_rpc_accept(char *args)
+/*
+ * Brings up each channel whose address is `args`, unless the channel refuses its peer. The peer has
+ * the identity that was set with mock_rpc_set_caller.
+ */
+void mock_rpc_complete_handshake(char *args)
 {
 	sw_list_each (l, &channels) {
 		struct rpc_channel *c = sw_list_entry(l, struct rpc_channel, link);

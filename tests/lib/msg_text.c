@@ -93,7 +93,8 @@ static void put_value(const ProtobufCFieldDescriptor *f, const void *p, struct s
 	}
 }
 
-static bool is_set(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f, const char *p)
+static bool field_is_set(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
+			 const char *p)
 {
 	if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0)
 		return *(const uint32_t *)((const char *)m + f->quantifier_offset) == f->id;
@@ -119,7 +120,7 @@ static void put_field(const ProtobufCMessage *m, const ProtobufCFieldDescriptor 
 	if (f->label == PROTOBUF_C_LABEL_REPEATED) {
 		n = *(const size_t *)((const char *)m + f->quantifier_offset);
 		p = *(char *const *)p;
-	} else if (!is_set(m, f, p)) {
+	} else if (!field_is_set(m, f, p)) {
 		return;
 	}
 	for (; n > 0; n--, p += type_size(f->type)) {
@@ -290,7 +291,7 @@ static void clear_field(ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 static void read_fields(ProtobufCMessage *message, const char **cursor)
 {
 	const ProtobufCMessageDescriptor *d = message->descriptor;
-	sw_autofree bool *is_list_started = sw_new_n(bool, d->n_fields + 1);
+	sw_autofree bool *list_was_cleared = sw_new_n(bool, d->n_fields + 1); /* per field */
 	char *base = (char *)message;
 
 	for (*cursor = skip_space(*cursor); **cursor != 0 && **cursor != '}';) {
@@ -311,9 +312,9 @@ static void read_fields(ProtobufCMessage *message, const char **cursor)
 			char **list = (char **)(base + f->offset);
 
 			/* The first item replaces the old list. */
-			if (!is_list_started[f - d->fields])
+			if (!list_was_cleared[f - d->fields])
 				clear_field(message, f);
-			is_list_started[f - d->fields] = true;
+			list_was_cleared[f - d->fields] = true;
 			*list = sw_realloc(*list, (*n + 1) * size);
 			memset(*list + *n * size, 0, size);
 			read_value(f, *list + (*n)++ * size, cursor);

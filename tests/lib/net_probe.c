@@ -1,3 +1,7 @@
+/*
+ * Commands that test scripts use to inspect a host's networks. net_probe.h documents their
+ * arguments.
+ */
 #include "tests/lib/net_probe.h"
 
 #include "base/id.h"
@@ -33,7 +37,7 @@ enum {
 static struct probe {
 	uv_loop_t *loop;
 	struct sw_buf *out;
-	int home_ns;              /* the namespace in which the test runs */
+	int original_ns;          /* the namespace in which the test runs */
 	int sockets[MAX_SOCKETS]; /* a stack, with the DNS servers at the bottom */
 	size_t n_sockets;
 	char **flows; /* the arguments of each probe_add_flow call, in order */
@@ -86,7 +90,7 @@ void probe_run_shell(char *args)
 
 	enter_namespace(transcript_word(&args));
 	f = popen(args, "r");
-	ns_return(probe.home_ns);
+	ns_return(probe.original_ns);
 	while (fgets(line, sizeof line, f) != NULL) {
 		const char *start = line + strspn(line, "\t ");
 		size_t n = strcspn(start, "\n");
@@ -102,6 +106,7 @@ void probe_run_shell(char *args)
 
 /* ---- interfaces ---- */
 
+/* Describes the interface `l`. `s` holds the interfaces and addresses of its namespace. */
 static char *link_text(const struct plan_state *s, const struct plan_link *l)
 {
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
@@ -133,7 +138,7 @@ void probe_list_links(char *args)
 
 	enter_namespace(transcript_word(&args));
 	assert_int_equal(rtnetlink_open(&rtnl, NULL), 0);
-	ns_return(probe.home_ns);
+	ns_return(probe.original_ns);
 	assert_int_equal(rtnetlink_read_state(rtnl, &s, NULL), 0);
 	/* Some kernels put unused tunnel devices into every namespace. */
 	for (size_t i = 0; i < s.n_links; i++)
@@ -163,7 +168,7 @@ static struct nfct_handle *open_conntrack(const char *ns)
 
 	enter_namespace(ns);
 	h = nfct_open(CONNTRACK, 0);
-	ns_return(probe.home_ns);
+	ns_return(probe.original_ns);
 	assert_non_null(h);
 	return h;
 }
@@ -184,18 +189,18 @@ void probe_add_flow(char *args)
 {
 	struct nfct_handle *h = open_conntrack(transcript_word(&args));
 	struct nf_conntrack *ct = nfct_new();
-	const char *kind, *destination;
+	const char *flow_type, *destination;
 
 	nfct_set_attr_u16(ct, ATTR_PORT_SRC,
 			  htons((uint16_t)(FIRST_CLIENT_PORT + sw_strv_len(probe.flows))));
 	probe.flows = sw_strv_add(probe.flows, args);
-	kind = transcript_word(&args);
+	flow_type = transcript_word(&args);
 	destination = transcript_word(&args);
-	nfct_set_attr_u8(ct, ATTR_L4PROTO, sw_streq(kind, "udp") ? IPPROTO_UDP : IPPROTO_TCP);
-	if (!sw_streq(kind, "udp"))
+	nfct_set_attr_u8(ct, ATTR_L4PROTO, sw_streq(flow_type, "udp") ? IPPROTO_UDP : IPPROTO_TCP);
+	if (!sw_streq(flow_type, "udp"))
 		nfct_set_attr_u8(ct, ATTR_TCP_STATE,
-				 sw_streq(kind, "tcp") ? TCP_CONNTRACK_SYN_SENT
-						       : TCP_CONNTRACK_TIME_WAIT);
+				 sw_streq(flow_type, "tcp") ? TCP_CONNTRACK_SYN_SENT
+							    : TCP_CONNTRACK_TIME_WAIT);
 	set_address(ct, ATTR_IPV4_SRC, ATTR_IPV6_SRC,
 		    strchr(destination, ':') != NULL ? "2001:db8::9" : "192.0.2.9");
 	set_address(ct, ATTR_IPV4_DST, ATTR_IPV6_DST, destination);
@@ -245,7 +250,7 @@ static int push_socket(const char *ns, int type, bool should_bind, const char *a
 	a.sin6_addr = parsed.address;
 	enter_namespace(ns);
 	fd = probe.sockets[probe.n_sockets++] = socket(AF_INET6, type | SOCK_CLOEXEC, 0);
-	ns_return(probe.home_ns);
+	ns_return(probe.original_ns);
 	assert_int_equal((should_bind ? bind : connect)(fd, (struct sockaddr *)&a, sizeof a), 0);
 	return fd;
 }
@@ -323,8 +328,8 @@ static void answer_query(int fd, uint32_t address)
 }
 
 /*
- * Formats an A or PTR record with a compressed name: byte 3 is the type, byte 9 the low byte of the
- * TTL, and the data starts at byte 12.
+ * Formats an A or PTR record. The record's name must be compressed to two bytes, so that the type
+ * is in byte 3, the TTL's low byte is byte 9, and the data starts at byte 12.
  */
 static char *record_text(const uint8_t *r)
 {
@@ -370,7 +375,7 @@ void probe_await_dns_reply(char *args)
 
 void probe_begin(uv_loop_t *loop, struct sw_buf *out)
 {
-	probe = (struct probe){.loop = loop, .out = out, .home_ns = ns_open_current()};
+	probe = (struct probe){.loop = loop, .out = out, .original_ns = ns_open_current()};
 	push_socket("host", SOCK_DGRAM, true, "127.0.0.2", 53);
 	push_socket("host", SOCK_DGRAM, true, "127.0.0.3", 53);
 }
@@ -379,6 +384,6 @@ void probe_end(void)
 {
 	while (probe.n_sockets > 0)
 		close(probe.sockets[--probe.n_sockets]);
-	close(probe.home_ns);
+	close(probe.original_ns);
 	sw_strv_free(probe.flows);
 }

@@ -26,7 +26,8 @@ void probe_run_shell(char *args);
 void probe_list_links(char *args);
 /**
  * NS udp|tcp|closed DESTINATION PORT RECEIVER [MARK]: adds a flow (a conntrack entry) for a
- * connection to DESTINATION that NAT has redirected to RECEIVER.
+ * connection to DESTINATION that NAT has redirected to RECEIVER. "closed" stands for a TCP
+ * connection in the TIME_WAIT state.
  */
 void probe_add_flow(char *args);
 /** NS: lists the added flows that still exist. */
@@ -40,8 +41,9 @@ void probe_listen(char *args);
 void probe_connect(char *args);
 void probe_await_close(char *args);
 /**
- * NS NAME [ptr|aaaa|chaos|status|edns]: sends a DNS query. probe_await_dns_reply waits for the
- * reply to the newest pending query, and prints it.
+ * NS NAME [ptr|aaaa|chaos|status|edns]: sends a DNS query, by default for an A record. The optional
+ * word selects another record type, the CHAOS class, the STATUS opcode or EDNS.
+ * probe_await_dns_reply waits for the reply to the newest pending query, and prints it.
  */
 void probe_send_dns_query(char *args);
 void probe_await_dns_reply(char *args);

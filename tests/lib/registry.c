@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 
-enum { MAX_BYTES = 64 << 20, MAX_CONNECTIONS = 64, TLS_HANDSHAKE = 22 };
+enum { MAX_BYTES = 64 << 20, MAX_CONNECTIONS = 64, TLS_HANDSHAKE_FIRST_BYTE = 22 };
 
 /* A blob, a manifest or an unfinished upload. */
 struct item {
@@ -25,10 +25,10 @@ static struct {
 	char host[32];
 	pthread_t accept_thread, conn_threads[MAX_CONNECTIONS];
 	unsigned n_conns;
-	pthread_mutex_t lock;    /* protects the fields below */
-	struct sw_strmap items;  /* by path, such as "/v2/REPOSITORY/blobs/DIGEST" */
-	struct sw_buf log;       /* "METHOD PATH" for each authorized request */
-	int64_t cut_after_bytes; /* see registry_cut_off_next_blob; 0 disables this */
+	pthread_mutex_t lock;        /* protects the fields below */
+	struct sw_strmap items;      /* by path, such as "/v2/REPOSITORY/blobs/DIGEST" */
+	struct sw_buf log;           /* "METHOD PATH" for each authorized request */
+	int64_t cut_off_after_bytes; /* see registry_cut_off_next_blob; 0 disables this */
 } registry = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 struct request {
@@ -71,7 +71,7 @@ static bool read_request(int fd, struct request *r)
 
 	*r = (struct request){.raw = SW_BUF_INIT(MAX_BYTES)};
 	while (end == NULL) {
-		if (!read_more(fd, r) || r->raw.data[0] == TLS_HANDSHAKE)
+		if (!read_more(fd, r) || r->raw.data[0] == TLS_HANDSHAKE_FIRST_BYTE)
 			return false;
 		end = strstr(r->raw.data, "\r\n\r\n");
 	}
@@ -154,7 +154,7 @@ static void handle_get(const struct request *r, struct sw_buf *out)
 		sw_buf_add(out, item->content.data + offset, n);
 }
 
-static void begin_upload(const char *repository)
+static void discard_previous_upload(const char *repository)
 {
 	sw_autofree char *path = sw_asprintf("%s/blobs/uploads/1", repository);
 	struct item *item = sw_strmap_get(&registry.items, path);
@@ -201,7 +201,7 @@ static void handle_upload(const struct request *r, struct sw_buf *out)
 		put_response_head(out, digest_matches ? "201 Created" : "400 Bad Request", "", 0);
 	} else {
 		if (sw_streq(r->method, "POST"))
-			begin_upload(repository);
+			discard_previous_upload(repository);
 		else if (sw_streq(r->method, "PATCH"))
 			store_item(true, upload_path, "", r->body, r->body_len);
 		put_response_head(out, "202 Accepted", headers, 0);
@@ -238,17 +238,18 @@ static void handle_request(const struct request *r, struct sw_buf *out)
 	}
 }
 
-/* Returns false if the download was cut off. */
+/* Returns false if sending failed, or if the response was cut off on purpose. */
 static bool send_response(int fd, const struct request *r, const struct sw_buf *out)
 {
 	size_t n = out->len;
 	bool is_cut_off = false;
 
 	pthread_mutex_lock(&registry.lock);
-	if (registry.cut_after_bytes > 0 && sw_streq(r->method, "GET") &&
-	    strstr(r->path, "/blobs/") != NULL && (int64_t)out->len > registry.cut_after_bytes) {
-		n = (size_t)registry.cut_after_bytes;
-		registry.cut_after_bytes = 0;
+	if (registry.cut_off_after_bytes > 0 && sw_streq(r->method, "GET") &&
+	    strstr(r->path, "/blobs/") != NULL &&
+	    (int64_t)out->len > registry.cut_off_after_bytes) {
+		n = (size_t)registry.cut_off_after_bytes;
+		registry.cut_off_after_bytes = 0;
 		is_cut_off = true;
 	}
 	pthread_mutex_unlock(&registry.lock);
@@ -319,7 +320,7 @@ const char *registry_start(void)
 void registry_cut_off_next_blob(int64_t after_bytes)
 {
 	pthread_mutex_lock(&registry.lock);
-	registry.cut_after_bytes = after_bytes;
+	registry.cut_off_after_bytes = after_bytes;
 	pthread_mutex_unlock(&registry.lock);
 }
 

@@ -20,7 +20,7 @@ enum { MAX_TEXT = 1 << 20, SHORT_HASH_LEN = 12, TIME_LIMIT_S = 300 };
 
 static char temp_dir[] = "/tmp/sandbox.XXXXXX";
 static const struct sandbox *sandbox;
-static struct sw_buf result = SW_BUF_INIT(MAX_TEXT);
+static struct sw_buf result = SW_BUF_INIT(MAX_TEXT); /* the current command's output */
 
 void sandbox_print(const char *fmt, ...)
 {
@@ -96,7 +96,7 @@ static char *expand_hashes(const char *s)
 }
 
 /* Moves the result to the transcript, with paths made relative and hashes replaced by {NAME}. */
-static void put_result(struct transcript *t)
+static void flush_result(struct transcript *t)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
@@ -124,7 +124,7 @@ static void run_line(struct transcript *t, const char *text)
 		sandbox_shell(line + 1);
 	else
 		transcript_run(line, sandbox->commands, sandbox->n_commands);
-	put_result(t);
+	flush_result(t);
 }
 
 static void begin_file(const char *file)

@@ -24,7 +24,7 @@ struct sandbox {
  * skipped.
  */
 int sandbox_replay(const struct sandbox *s);
-/** Adds a line to the result of the current command. It is not thread-safe. */
+/** Adds a line to the result of the current command. This function is not thread-safe. */
 void sandbox_print(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 /** Returns true if `rc` is 0, and prints the error otherwise. */
 bool sandbox_check(int rc, const struct sw_error *err);

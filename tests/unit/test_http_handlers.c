@@ -237,7 +237,7 @@ static void send_frame(char *args)
 static void run_background_jobs(char *args)
 {
 	while (mock_loop_run_job())
-		mock_loop_settle();
+		mock_loop_run_due_callbacks();
 }
 
 static void run_line(struct transcript *t, const char *line);
@@ -256,9 +256,9 @@ static const struct transcript_command commands[] = {
 	{"header", mock_http_set_header},      /* NAME [VALUE], for all later requests */
 	{"input", mock_http_feed_text},        /* TEXT */
 	{"input-end", mock_http_end_input},
-	{"frame", send_frame},      /* TEXT */
-	{"stall", mock_http_stall}, /* the client stops reading */
-	{"drain", mock_http_drain}, /* the client has caught up */
+	{"frame", send_frame},               /* TEXT */
+	{"stall", mock_http_stop_reading},   /* the client stops reading */
+	{"drain", mock_http_resume_reading}, /* the client has caught up */
 	{"hang-up", mock_http_hang_up},
 	{"object", mock_calls_put_object},       /* KIND FIELDS: adds or replaces an object */
 	{"answer", mock_calls_preset_reply},     /* METHOD FIELDS: presets METHOD's reply */
@@ -292,7 +292,7 @@ static void run_line(struct transcript *t, const char *line)
 
 		output = t;
 		transcript_run(expanded, commands, SW_COUNT(commands));
-		mock_loop_settle();
+		mock_loop_run_due_callbacks();
 	}
 	output = NULL;
 }
@@ -308,7 +308,7 @@ static void end_transcript(void)
 	static struct sw_list old_execs = {&old_execs, &old_execs};
 
 	mock_http_reset();
-	mock_loop_settle();
+	mock_loop_run_due_callbacks();
 	run_background_jobs(NULL);
 	mock_calls_reset();
 	/*

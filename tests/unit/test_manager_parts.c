@@ -614,7 +614,7 @@ static void do_stop(char *args)
 	manager_close(fixture.manager, manager_on_closed, NULL);
 	mock_raft_fail_pending_requests();
 	do
-		mock_loop_settle();
+		mock_loop_run_due_callbacks();
 	while (mock_loop_run_job());
 	assert_null(fixture.manager);
 	sw_strv_free(take_ptr(&fixture.join_addresses));
@@ -663,7 +663,7 @@ static const struct transcript_command commands[] = {
 	{"deadline", mock_rpc_set_deadline}, /* LABEL MS */
 	{"disconnect", mock_rpc_disconnect}, /* ADDRESS ERROR */
 	/* ADDRESS: accepts the manager's connection, using the identity that was set with "as" */
-	{"accept", mock_rpc_accept},
+	{"accept", mock_rpc_complete_handshake},
 	{"methods", mock_rpc_print_methods},
 	{"settings", do_update_settings}, /* FIELDS: calls ClusterUpdate */
 	{"digest", do_send_digest}, /* right|wrong: sends a correct or incorrect state digest */
@@ -730,7 +730,7 @@ static void run_line(struct transcript *t, const char *line)
 	sw_buf_reset(&fixture.out);
 	for (char *rest = text, *command; !sw_is_empty(command = strsep(&rest, ";"));) {
 		transcript_run(command, commands, SW_COUNT(commands));
-		mock_loop_settle();
+		mock_loop_run_due_callbacks();
 	}
 	results = abbreviate(sw_buf_str(&fixture.out));
 	for (char *rest = results, *result; (result = strsep(&rest, "\n")) != NULL;)
