@@ -1,7 +1,8 @@
 // links: leader
 /*
  * Tests how soon the leader raises the cluster's level after the nodes have been upgraded. The
- * level is the version of the stored state that the cluster may use.
+ * level is the version of the data format that the cluster uses. Each node reports the highest
+ * level that it supports.
  */
 #include "manager/leader/upgrade.h"
 
@@ -36,12 +37,12 @@ static uint32_t cluster_level(const struct world *w)
 }
 
 /*
- * Advances the clock by one day minus `short_by_ms`. Then resets the nodes' heartbeat deadlines, so
- * that the jump does not make the nodes appear to be down.
+ * Advances the clock by the waiting period (one day), minus `remaining_ms`. Then resets the nodes'
+ * heartbeat deadlines, so that the jump does not make the nodes appear to be down.
  */
-static void skip_day(struct world *w, uint64_t short_by_ms)
+static void skip_waiting_period(struct world *w, uint64_t remaining_ms)
 {
-	w->now_ms += UPGRADE_WAIT_MS - short_by_ms;
+	w->now_ms += UPGRADE_WAIT_MS - remaining_ms;
 	leader_begin(w->leader, w->now_ms);
 }
 
@@ -56,7 +57,7 @@ static void the_level_rises_a_day_after_all_nodes_support_it(void **state)
 	assert_int_equal(upgrade_highest_level(w->store), NEWEST_LEVEL);
 	report_supported_level(w, 3, NEWEST_LEVEL);
 	assert_int_equal(store_cluster(w->store)->next_level, NEW_LEVEL);
-	skip_day(w, 1000);
+	skip_waiting_period(w, 1000);
 	run_for_ms(w, 500);
 	assert_int_equal(cluster_level(w), OLD_LEVEL);
 	run_for_ms(w, 1000);
@@ -72,14 +73,14 @@ static void a_downgrade_restarts_the_waiting_period(void **state)
 	(void)state;
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		report_supported_level(w, id, NEW_LEVEL);
-	skip_day(w, 1000);
+	skip_waiting_period(w, 1000);
 	report_supported_level(w, 2, OLD_LEVEL);
 	assert_int_equal(store_cluster(w->store)->next_level, 0);
 	run_for_ms(w, 2000);
 	report_supported_level(w, 2, NEW_LEVEL);
 	run_for_ms(w, 2000);
 	assert_int_equal(cluster_level(w), OLD_LEVEL);
-	skip_day(w, 0);
+	skip_waiting_period(w, 0);
 	run_for_ms(w, 100);
 	assert_int_equal(cluster_level(w), NEW_LEVEL);
 	world_free(w);
@@ -110,7 +111,7 @@ static void the_leader_wakes_up_when_the_level_is_due_to_rise(void **state)
 	world_free(w);
 }
 
-static void a_node_that_was_removed_or_never_reported_does_not_hold_the_level_back(void **state)
+static void removed_nodes_and_nodes_with_no_reported_level_do_not_block_the_upgrade(void **state)
 {
 	struct world *w = setup_old_cluster();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -128,7 +129,7 @@ static void a_node_that_was_removed_or_never_reported_does_not_hold_the_level_ba
 	world_free(w);
 }
 
-static void a_node_that_is_down_still_holds_the_level_back(void **state)
+static void a_node_that_is_down_still_blocks_the_upgrade(void **state)
 {
 	struct world *w = setup_old_cluster();
 
@@ -152,7 +153,7 @@ static void the_level_does_not_rise_while_it_is_on_hold(void **state)
 	assert_int_equal(commit(w, tx), 0);
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		report_supported_level(w, id, NEW_LEVEL);
-	skip_day(w, 0);
+	skip_waiting_period(w, 0);
 	run_for_ms(w, 1000);
 	assert_int_equal(cluster_level(w), OLD_LEVEL);
 	/* The next level is still recorded, because `update --level now` needs it. */
@@ -167,8 +168,8 @@ int main(void)
 		cmocka_unit_test(a_downgrade_restarts_the_waiting_period),
 		cmocka_unit_test(the_leader_wakes_up_when_the_level_is_due_to_rise),
 		cmocka_unit_test(
-			a_node_that_was_removed_or_never_reported_does_not_hold_the_level_back),
-		cmocka_unit_test(a_node_that_is_down_still_holds_the_level_back),
+			removed_nodes_and_nodes_with_no_reported_level_do_not_block_the_upgrade),
+		cmocka_unit_test(a_node_that_is_down_still_blocks_the_upgrade),
 		cmocka_unit_test(the_level_does_not_rise_while_it_is_on_hold),
 	};
 

@@ -1,5 +1,5 @@
 // links: container
-/* Parsing the kernel's CPU, memory and network usage files. */
+/* Tests reading CPU, memory and network usage from the kernel's statistics files. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "runtime/container/driver.h"
@@ -91,11 +91,11 @@ static void network_counters_are_read_from_the_namespace_of_the_process(void **s
 
 enum { EXITED_PID = INT32_MAX };
 
-static bool cgroup_v2;
+static bool uses_cgroup_v2;
 
 bool rt_has_cgroup_v2(void)
 {
-	return cgroup_v2;
+	return uses_cgroup_v2;
 }
 
 char *rt_cgroup_path(pid_t pid, const char *controller)
@@ -121,7 +121,7 @@ static void both_cgroup_versions_are_read(void **state)
 	static const struct {
 		bool is_v2;
 		const char *script; /* creates the files, or edits those left by the previous row */
-		uint64_t memory, memory_limit, cpu_ns;
+		uint64_t memory_bytes, memory_limit_bytes, cpu_ns;
 	} rows[] = {
 		{false,
 		 "mkdir memory cpuacct pids; echo 4 >pids/pids.current; "
@@ -140,11 +140,11 @@ static void both_cgroup_versions_are_read(void **state)
 	(void)state;
 	assert_int_equal(chdir(mkdtemp(dir)), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		cgroup_v2 = rows[i].is_v2;
+		uses_cgroup_v2 = rows[i].is_v2;
 		assert_int_equal(system(rows[i].script), 0);
 		rt_read_usage(getpid(), &u);
-		assert_int_equal(u.memory_bytes, rows[i].memory);
-		assert_int_equal(u.memory_limit_bytes, rows[i].memory_limit);
+		assert_int_equal(u.memory_bytes, rows[i].memory_bytes);
+		assert_int_equal(u.memory_limit_bytes, rows[i].memory_limit_bytes);
 		assert_int_equal(u.cpu_ns, rows[i].cpu_ns);
 		assert_int_equal(u.n_processes, 4);
 	}

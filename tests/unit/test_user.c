@@ -1,5 +1,5 @@
 // links: container
-/* Resolving a container's user and groups against the image's passwd and group files. */
+/* Tests how a container's user and groups are looked up in the image's passwd and group files. */
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -48,7 +48,7 @@ static void expect_user(const char *name, uint32_t uid, uint32_t gid, size_t n_g
 	rt_user_fini(&u);
 }
 
-static void names_and_numbers_are_looked_up(void **state)
+static void users_and_groups_are_looked_up_by_name_or_id(void **state)
 {
 	(void)state;
 	expect_user("", 0, 0, 0, "/root");
@@ -67,14 +67,15 @@ static void names_and_numbers_are_looked_up(void **state)
 static void long_lines_and_excess_groups_are_ignored(void **state)
 {
 	/* The first line is one byte too long; the second just fits. */
-	sw_autofree char *long_lines = sw_asprintf("a:x:1:1:%04088d\na:x:2:2:%04087d\n", 0, 0);
+	sw_autofree char *long_passwd_text =
+		sw_asprintf("a:x:1:1:%04088d\na:x:2:2:%04087d\n", 0, 0);
 	sw_auto(sw_buf) struct sw_buf groups = SW_BUF_INIT(1 << 16);
 	struct rt_user u;
 
 	(void)state;
 	for (int gid = 1; gid <= 1025; gid++)
 		sw_buf_addf(&groups, "g:x:%d:a\n", gid);
-	assert_int_equal(rt_user_resolve("a", NULL, long_lines, groups.data, &u, NULL), 0);
+	assert_int_equal(rt_user_resolve("a", NULL, long_passwd_text, groups.data, &u, NULL), 0);
 	assert_int_equal(u.uid, 2);
 	assert_int_equal(u.n_groups, 1024);
 	rt_user_fini(&u);
@@ -103,7 +104,7 @@ static void supplementary_groups_are_added_once(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(names_and_numbers_are_looked_up),
+		cmocka_unit_test(users_and_groups_are_looked_up_by_name_or_id),
 		cmocka_unit_test(long_lines_and_excess_groups_are_ignored),
 		cmocka_unit_test(supplementary_groups_are_added_once),
 	};

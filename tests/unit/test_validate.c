@@ -1,8 +1,11 @@
 // links: control
-/* An invalid request changes nothing, and is refused with a message that says what was expected. */
+/*
+ * Tests that an invalid request changes nothing, and is refused with a message that says what was
+ * expected.
+ */
 #include "tests/unit/control_world.h"
 
-/* Tasks would wait forever for a network that the nodes cannot create. */
+/* If a network that nodes cannot create were accepted, its tasks would wait for it forever. */
 static void networks_that_nodes_cannot_create_are_refused(void **state)
 {
 	static const struct {
@@ -47,6 +50,7 @@ static void networks_that_nodes_cannot_create_are_refused(void **state)
 	world_free(w);
 }
 
+/* create_secret takes the secret's name, its size in bytes and its template driver. */
 static void secret_sizes_and_template_drivers_are_checked(void **state)
 {
 	struct world *w = world_new();
@@ -72,7 +76,7 @@ static Pb__Healthcheck *make_healthcheck(const char *first_word)
 	return h;
 }
 
-static void expect_refused(struct world *w, Pb__StackSpec *s, const char *message)
+static void expect_deploy_refused(struct world *w, Pb__StackSpec *s, const char *message)
 {
 	Pb__StackApplyReply *r = new_stack_apply_reply();
 	uint64_t index_before = w->log_index;
@@ -114,8 +118,8 @@ static void add_bind_mount(Pb__ServiceSpec *s, const char *source)
 }
 
 /*
- * new_stack takes an image and the content of a secret, and returns the stack "shop". It has the
- * services shop_web and shop_db, and the secret shop_key, which shop_web uses.
+ * new_stack takes an image and the content of a secret, and returns the stack "shop". That stack
+ * has the services shop_web and shop_db, and the secret shop_key, which shop_web uses.
  */
 static void invalid_stack_specs_are_refused(void **state)
 {
@@ -125,55 +129,56 @@ static void invalid_stack_specs_are_refused(void **state)
 	(void)state;
 	add_dependency(s->services[0], "shop_db");
 	add_dependency(s->services[1], "shop_web");
-	expect_refused(w, s, "circular depends_on");
+	expect_deploy_refused(w, s, "circular depends_on");
 	s = new_stack("web:1", "k1");
 	add_dependency(s->services[0], "shop_cache");
-	expect_refused(w, s, "depends on shop_cache, which is not in the stack");
+	expect_deploy_refused(w, s, "depends on shop_cache, which is not in the stack");
 	s = new_stack("web:1", "k1");
 	use_secret(s->services[0], "shop_key");
-	expect_refused(w, s, "have the same target shop_key");
+	expect_deploy_refused(w, s, "have the same target shop_key");
 	s = new_stack("web:1", "k1");
 	set_schedule(s->services[0], "* * * * *", "");
-	expect_refused(w, s, "a schedule needs mode replicated-job");
+	expect_deploy_refused(w, s, "a schedule needs mode replicated-job");
 	s = new_stack("web:1", "k1");
 	s->services[0]->mode = PB__SERVICE_MODE__REPLICATED_JOB;
 	set_schedule(s->services[0], "61 * * * *", "");
-	expect_refused(w, s, "the minute is \"61\"");
+	expect_deploy_refused(w, s, "the minute is \"61\"");
 	s = new_stack("web:1", "k1");
 	s->services[0]->mode = PB__SERVICE_MODE__REPLICATED_JOB;
 	set_schedule(s->services[0], "1 * * * *", "Mars/Olympus");
-	expect_refused(w, s, "unknown time zone \"Mars/Olympus\"");
+	expect_deploy_refused(w, s, "unknown time zone \"Mars/Olympus\"");
 	s = new_stack("web:1", "k1");
 	msg_set_str(&s->services[0]->task->container->hostname, "{{.Node.Name}}");
-	expect_refused(w, s, "service shop_web: hostname: template:1:8: can't evaluate field Name");
+	expect_deploy_refused(
+		w, s, "service shop_web: hostname: template:1:8: can't evaluate field Name");
 	s = new_stack("web:1", "k1");
 	s->services[0]->task->container->healthcheck = make_healthcheck("CMD");
-	expect_refused(w, s,
-		       "invalid healthcheck test that begins with \"CMD\": expected [NONE], [CMD");
+	expect_deploy_refused(
+		w, s, "invalid healthcheck test that begins with \"CMD\": expected [NONE], [CMD");
 	s = new_stack("web:1", "k1");
 	s->services[0]->task->container->healthcheck = make_healthcheck("curl");
-	expect_refused(w, s, "begins with \"curl\"");
+	expect_deploy_refused(w, s, "begins with \"curl\"");
 	s = new_stack("web:1", "k1");
 	join_network(s->services[0], "host", "");
 	join_network(s->services[0], "none", "");
-	expect_refused(w, s,
-		       "service shop_web: networks none and host can't be combined: remove one");
+	expect_deploy_refused(
+		w, s, "service shop_web: networks none and host can't be combined: remove one");
 	s = new_stack("web:1", "k1");
 	join_network(s->services[0], "host", "");
 	join_network(s->services[0], "net", "");
-	expect_refused(w, s,
-		       "service shop_web: networks host and net can't be combined: remove one");
+	expect_deploy_refused(
+		w, s, "service shop_web: networks host and net can't be combined: remove one");
 	s = new_stack("web:1", "k1");
 	add_bind_mount(s->services[0], "data");
-	expect_refused(w, s, "\"data\" of the bind mount at /data is not an absolute path");
+	expect_deploy_refused(w, s, "\"data\" of the bind mount at /data is not an absolute path");
 	s = new_stack("web:1", "{{if}}");
 	msg_set_str(&s->secrets[0]->template_driver, "golang");
-	expect_refused(w, s, "secret shop_key: template:1:5: expected a value");
+	expect_deploy_refused(w, s, "secret shop_key: template:1:5: expected a value");
 	deploy_ok(w, new_stack("web:1", "k1"));
 	s = new_stack("web:1", "k1");
 	s->services[0]->mode = PB__SERVICE_MODE__GLOBAL;
 	s->services[0]->replicas = 0;
-	expect_refused(w, s, "the mode of service shop_web can't be changed");
+	expect_deploy_refused(w, s, "the mode of service shop_web can't be changed");
 	world_free(w);
 }
 

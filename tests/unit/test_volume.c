@@ -1,7 +1,8 @@
 // links: volume
 /*
- * A node's volumes: tracking their users (the containers that mount them), checking their driver
- * options, and populating them from an image.
+ * Tests the volume store, which is the folder that holds a node's volumes. The tests cover tracking
+ * a volume's users (the containers that mount it), checking its driver options, and populating it
+ * with files from an image.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -131,7 +132,7 @@ static void a_volume_is_unmounted_no_matter_how_the_store_path_is_spelled(void *
 		skip();
 	assert_int_equal(chdir(mkdtemp(dir)), 0);
 	assert_int_equal(mkdir("real", 0700) + symlink("real", "link") + mkdir("files", 0700), 0);
-	assert_int_equal(sw_write_file_nosync("files/precious", "x", 1, 0600, NULL), 0);
+	assert_int_equal(sw_write_file_nosync("files/must-survive", "x", 1, 0600, NULL), 0);
 	device_option = sw_asprintf("device=%s/files", dir);
 	for (size_t i = 0; i < SW_COUNT(store_names); i++) {
 		sw_autofree char *store_dir = sw_asprintf("%s/%s", dir, store_names[i]),
@@ -145,7 +146,7 @@ static void a_volume_is_unmounted_no_matter_how_the_store_path_is_spelled(void *
 		int rc = vol_remove(s, "data", NULL);
 
 		vol_close(s);
-		assert_true(sw_path_exists("files/precious"));
+		assert_true(sw_path_exists("files/must-survive"));
 		assert_int_equal(rc, 0);
 	}
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
@@ -235,7 +236,7 @@ static void a_new_volume_gets_the_same_owner_as_the_folder_in_the_image(void **s
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
-static void names_are_limited_to_255_characters(void **state)
+static void volume_names_are_limited_to_255_characters(void **state)
 {
 	sw_autofree char *name = sw_asprintf("%0256d", 1);
 
@@ -276,7 +277,7 @@ static void populating_handles_missing_folders_conflicts_and_deep_trees(void **s
 	}
 }
 
-static void a_hidden_entry_makes_a_folder_non_empty_but_is_not_a_volume(void **state)
+static void a_hidden_entry_makes_the_store_non_empty_but_is_not_listed_as_a_volume(void **state)
 {
 	char dir[] = "/tmp/test-volume-XXXXXX", *sentinel[] = {NULL}, **names = sentinel;
 	struct vol_store *s;
@@ -346,7 +347,7 @@ static void populating_does_not_follow_a_link_that_appears_during_the_copy(void 
 
 static void users_are_listed_only_for_the_exact_volume_name(void **state)
 {
-	static const char *const uses[][2] = {
+	static const char *const volume_user_pairs[][2] = {
 		{"data", "c1"}, {"data2", "c2"}, {"dat", "c3"}, {"data", "c4"}};
 	char dir[] = "/tmp/test-volume-XXXXXX";
 	sw_autostrv char **users = NULL;
@@ -354,10 +355,12 @@ static void users_are_listed_only_for_the_exact_volume_name(void **state)
 
 	(void)state;
 	assert_int_equal(vol_open(mkdtemp(dir), &s, NULL), 0);
-	for (size_t i = 0; i < SW_COUNT(uses); i++) {
+	for (size_t i = 0; i < SW_COUNT(volume_user_pairs); i++) {
 		sw_autofree char *path = NULL;
 
-		assert_int_equal(vol_acquire(s, uses[i][0], NULL, uses[i][1], &path, NULL), 0);
+		assert_int_equal(vol_acquire(s, volume_user_pairs[i][0], NULL,
+					     volume_user_pairs[i][1], &path, NULL),
+				 0);
 	}
 	users = vol_list_containers(s, "data");
 	assert_int_equal(sw_strv_len(users), 2);
@@ -377,9 +380,10 @@ int main(void)
 		cmocka_unit_test(a_new_volume_gets_the_same_owner_as_the_folder_in_the_image),
 		cmocka_unit_test(a_bind_mounted_folder_can_be_read_only),
 		cmocka_unit_test(a_volume_is_unmounted_no_matter_how_the_store_path_is_spelled),
-		cmocka_unit_test(names_are_limited_to_255_characters),
+		cmocka_unit_test(volume_names_are_limited_to_255_characters),
 		cmocka_unit_test(populating_handles_missing_folders_conflicts_and_deep_trees),
-		cmocka_unit_test(a_hidden_entry_makes_a_folder_non_empty_but_is_not_a_volume),
+		cmocka_unit_test(
+			a_hidden_entry_makes_the_store_non_empty_but_is_not_listed_as_a_volume),
 		cmocka_unit_test(
 			populating_copies_large_files_keeps_timestamps_and_reports_failures),
 		cmocka_unit_test(populating_does_not_follow_a_link_that_appears_during_the_copy),

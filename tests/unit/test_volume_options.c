@@ -20,21 +20,21 @@
 
 static char last_mount[200]; /* "SOURCE TYPE DATA", with "-" for NULL */
 static unsigned long last_flags;
-static unsigned long refused_flags; /* mount() fails if it is given any of these */
+static unsigned long failing_flags; /* mount() fails if it is given any of these */
 static unsigned n_unmounts;
 
 /*
- * While this is set, the fake access() and mount() functions call vol_release on this store. That
- * call would deadlock if the store held its lock during I/O.
+ * While this is set, the fake access() and mount() functions call vol_release on this volume store.
+ * vol_release takes the store's lock, so it would deadlock if the store held that lock during I/O.
  */
-static struct vol_store *busy_store;
+static struct vol_store *lock_test_store;
 static unsigned n_data_accesses; /* calls of access() on a volume's _data folder */
 
 int access(const char *path, int mode)
 {
 	n_data_accesses += sw_ends_with(path, "/_data");
-	if (busy_store != NULL)
-		vol_release(busy_store, "unrelated");
+	if (lock_test_store != NULL)
+		vol_release(lock_test_store, "unrelated-container");
 	return faccessat(AT_FDCWD, path, mode, 0);
 }
 
@@ -45,10 +45,10 @@ int mount(const char *source, const char *target, const char *type, unsigned lon
 	snprintf(last_mount, sizeof last_mount, "%s %s %s", source ?: "-", type ?: "-",
 		 (const char *)data ?: "-");
 	last_flags = flags;
-	if (busy_store != NULL)
-		vol_release(busy_store, "first");
+	if (lock_test_store != NULL)
+		vol_release(lock_test_store, "container1");
 	errno = EPERM;
-	return (flags & refused_flags) != 0 ? -1 : 0;
+	return (flags & failing_flags) != 0 ? -1 : 0;
 }
 
 int umount2(const char *target, int flags)
@@ -62,7 +62,7 @@ static void options_are_translated_into_mount_flags_and_data(void **state)
 {
 	static const struct {
 		const char *options;
-		const char *expected; /* the value of last_mount, or NULL if refused */
+		const char *expected; /* the value of last_mount, or NULL if invalid */
 		unsigned long flags;
 	} rows[] = {
 		{"type=tmpfs o=size=1m,,noexec,uid=1", "tmpfs tmpfs size=1m,uid=1", MS_NOEXEC},
@@ -120,7 +120,7 @@ static void a_failed_mount_reports_its_reason_and_is_undone(void **state)
 	sw_autofree char *long_option = sw_asprintf("o=%04001d", 1);
 	const struct {
 		char *options[3];
-		unsigned long refused_flags;
+		unsigned long failing_flags;
 		const char *message;
 		unsigned n_unmounts;
 	} rows[] = {
@@ -137,9 +137,9 @@ static void a_failed_mount_reports_its_reason_and_is_undone(void **state)
 		int rc;
 
 		n_unmounts = 0;
-		refused_flags = rows[i].refused_flags;
+		failing_flags = rows[i].failing_flags;
 		rc = vol_options_mount(rows[i].options, "/volume", &err);
-		refused_flags = 0;
+		failing_flags = 0;
 		assert_int_not_equal(rc, 0);
 		assert_non_null(sw_skip_prefix(err.msg, rows[i].message));
 		assert_int_equal(n_unmounts, rows[i].n_unmounts);
@@ -162,8 +162,11 @@ static void the_options_of_a_new_volume_are_synced(void **state)
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
 
-/* I/O on a dead file server can hang forever, so the store must not hold its lock during I/O. */
-static void a_dead_file_server_does_not_block_removals(void **state)
+/*
+ * I/O on an unresponsive file server can hang forever, so the store must not hold its lock during
+ * I/O.
+ */
+static void an_unresponsive_file_server_does_not_block_removals(void **state)
 {
 	char dir[] = "/tmp/test_volume_options.XXXXXX";
 	char *options[] = {"type=nfs", "device=:/a", "o=addr=10.0.0.1", NULL};
@@ -172,16 +175,16 @@ static void a_dead_file_server_does_not_block_removals(void **state)
 
 	(void)state;
 	assert_int_equal(vol_open(mkdtemp(dir), &s, NULL), 0);
-	assert_int_equal(vol_acquire(s, "v", options, "first", &first_path, NULL), 0);
-	vol_mark_used(s, "other", "unrelated");
+	assert_int_equal(vol_acquire(s, "v", options, "container1", &first_path, NULL), 0);
+	vol_mark_used(s, "other", "unrelated-container");
 	alarm(20);
-	busy_store = s;
+	lock_test_store = s;
 	n_data_accesses = 0;
-	assert_int_equal(vol_acquire(s, "v", options, "second", &second_path, NULL), 0);
+	assert_int_equal(vol_acquire(s, "v", options, "container2", &second_path, NULL), 0);
 	assert_int_equal(n_data_accesses, 0);
-	vol_release(s, "second");
+	vol_release(s, "container2");
 	assert_int_equal(vol_remove(s, "v", NULL), 0);
-	busy_store = NULL;
+	lock_test_store = NULL;
 	alarm(0);
 	vol_close(s);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
@@ -193,7 +196,7 @@ int main(void)
 		cmocka_unit_test(options_are_translated_into_mount_flags_and_data),
 		cmocka_unit_test(a_failed_mount_reports_its_reason_and_is_undone),
 		cmocka_unit_test(the_options_of_a_new_volume_are_synced),
-		cmocka_unit_test(a_dead_file_server_does_not_block_removals),
+		cmocka_unit_test(an_unresponsive_file_server_does_not_block_removals),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,7 @@
 // links: cli
 /*
- * How a CLI command waits for its changes to take effect, and what it prints meanwhile. The client
- * and the clock are simulated.
+ * Tests how a CLI command waits for its changes to take effect, and what it prints meanwhile. The
+ * client and the clock are simulated.
  *
  * The command watches the service with ID 5. A watch stream starts with a snapshot of the existing
  * objects, and then sends changes. A service has converged once its tasks have been running for the
@@ -31,8 +31,8 @@ enum { MINUTE_MS = 60 * 1000 };
 /*
  * One event of a scripted watch stream. PUT and DELETE send a change to `object`, and SYNC
  * completes a snapshot. TICK advances the clock, and INTERRUPT simulates Ctrl-C. BREAK breaks the
- * stream once, and OUTAGE breaks it after every reconnect. After END, time passes until the wait
- * stops.
+ * stream once, whereas OUTAGE breaks it again each time it reconnects. After END, time passes until
+ * the wait stops.
  */
 struct step {
 	enum { END, PUT, DELETE, SYNC, TICK, BREAK, OUTAGE, INTERRUPT } action;
@@ -40,10 +40,13 @@ struct step {
 };
 
 static struct {
-	/* The remaining steps. If NULL, client_stream sends a default stream. */
+	/*
+	 * The remaining steps. If this is NULL, client_stream sends the "default stream" instead,
+	 * which holds one service with one task.
+	 */
 	const struct step *script;
 	Pb__WatchRequest request; /* the most recent request */
-	int64_t clock_offset_ms;  /* how far the managers' clock is ahead */
+	int64_t clock_offset_ms;  /* how far the cluster's clock is ahead of ours */
 	bool is_terminal;
 	struct winsize window;
 	char printed[4000];
@@ -51,12 +54,13 @@ static struct {
 	int exit_status;
 	const char *timeout;  /* the value of --timeout */
 	bool task_is_running; /* the default stream's task is running, not pending */
-	bool stopped;
+	bool stream_stopped;
 	bool shows_progress;    /* progress is printed, and the default stream adds a failed task */
 	unsigned n_disconnects; /* how many times the stream breaks before it stays open */
 	unsigned n_streams;
 } fake;
 
+/* cli_get and cli_flag return the values of command-line options. */
 const char *cli_get(const struct cli *cli, const char *name)
 {
 	(void)cli;
@@ -96,7 +100,7 @@ int ioctl(int fd, unsigned long request, ...)
 void client_stop(struct client *c)
 {
 	(void)c;
-	fake.stopped = true;
+	fake.stream_stopped = true;
 }
 
 void client_backoff_sleep(struct sw_backoff *b)
@@ -106,6 +110,7 @@ void client_backoff_sleep(struct sw_backoff *b)
 	fake_now_ms += 100;
 }
 
+/* Sends `object` or, if `object` is NULL, the SYNC event that completes the snapshot. */
 static void send_object(const struct client_stream_ops *ops, void *arg, Pb__Kind kind,
 			ProtobufCMessage *object)
 {
@@ -145,7 +150,7 @@ static void send_step(const struct client_stream_ops *ops, void *arg, const stru
 
 static int play_script(const struct client_stream_ops *ops, void *arg, struct sw_error *err)
 {
-	for (fake.stopped = false; !fake.stopped;) {
+	for (fake.stream_stopped = false; !fake.stream_stopped;) {
 		const struct step *step = fake.script;
 
 		if (step->action != END && step->action != OUTAGE)
@@ -203,7 +208,7 @@ int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *r
 		failed_task.desired = PB__TASK_STATE__TASK_SHUTDOWN;
 		failed_task.state = PB__TASK_STATE__TASK_FAILED;
 		failed_task.state_ms = sw_wall_ms();
-		failed_task.message = (char *)"out of luck";
+		failed_task.message = (char *)"fake error";
 		send_object(ops, arg, PB__KIND__KIND_TASK, &failed_task.base);
 		ops->on_tick(arg);
 	}
@@ -213,12 +218,12 @@ int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *r
 		fake.n_disconnects--;
 		return sw_fail(err, SW_EUNAVAIL, "the leader has changed");
 	}
-	for (fake.stopped = false; !fake.stopped; fake_now_ms += ops->tick_ms)
+	for (fake.stream_stopped = false; !fake.stream_stopped; fake_now_ms += ops->tick_ms)
 		ops->on_tick(arg);
 	return 0;
 }
 
-static int run_wait(uint64_t *ret_elapsed_ms)
+static int wait_with_default_stream(uint64_t *ret_elapsed_ms)
 {
 	struct cli cli = {0};
 	struct sw_error err = {0};
@@ -242,11 +247,11 @@ static void a_wait_respects_its_timeout(void **state)
 	memset(&fake, 0, sizeof fake);
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
 		fake.timeout = rows[i].timeout;
-		assert_int_equal(run_wait(&elapsed_ms), SW_ETIMEOUT);
+		assert_int_equal(wait_with_default_stream(&elapsed_ms), SW_ETIMEOUT);
 		assert_in_range(elapsed_ms, rows[i].timeout_ms, rows[i].timeout_ms + 200);
 	}
 	fake.timeout = "90";
-	assert_int_equal(run_wait(&elapsed_ms), SW_EINVAL);
+	assert_int_equal(wait_with_default_stream(&elapsed_ms), SW_EINVAL);
 }
 
 #define SCRIPT(...) ((const struct step[]){__VA_ARGS__, {END, NULL}})
@@ -277,8 +282,9 @@ static void reset_fake(const char *timeout)
 }
 
 /*
- * Plays `script` while waiting for the object with ID 5 to be removed or, if `removed_kind` is
- * KIND_NONE, to converge. The output is stored in `fake.printed`.
+ * Plays `script` while waiting for the object with ID 5. If `removed_kind` is KIND_NONE, waits for
+ * the object to converge; otherwise, waits for it to be removed. The output is stored in
+ * `fake.printed`.
  */
 static int run_script(Pb__Kind removed_kind, const struct step *script)
 {
@@ -303,19 +309,21 @@ static int run_script(Pb__Kind removed_kind, const struct step *script)
 	return rc;
 }
 
-static void expect_wait(const struct step *script, int expected_rc, uint64_t expected_ms)
+/* Plays `script`, and checks the result of the wait and how long the wait took. */
+static void expect_wait_result(const struct step *script, int expected_rc,
+			       uint64_t expected_elapsed_ms)
 {
 	uint64_t started_ms = fake_now_ms;
 
 	assert_int_equal(run_script(PB__KIND__KIND_NONE, script), expected_rc);
-	assert_int_equal(fake_now_ms - started_ms, expected_ms);
+	assert_int_equal(fake_now_ms - started_ms, expected_elapsed_ms);
 }
 
 static void a_wait_times_out_while_no_manager_answers(void **state)
 {
 	(void)state;
 	reset_fake("1s");
-	expect_wait(SCRIPT({OUTAGE, NULL}), SW_ETIMEOUT, 1000);
+	expect_wait_result(SCRIPT({OUTAGE, NULL}), SW_ETIMEOUT, 1000);
 	assert_int_equal(fake.n_streams, 10);
 }
 
@@ -329,11 +337,11 @@ static void the_monitor_period_comes_from_the_environment_and_uses_the_cluster_c
 	fake.clock_offset_ms = MINUTE_MS;
 	service_init(&web, 5, "web");
 	setenv("SWARM_MONITOR", "0s", 1);
-	expect_wait(script, 0, 0);
+	expect_wait_result(script, 0, 0);
 	setenv("SWARM_MONITOR", "2s", 1);
-	expect_wait(script, 0, 2000);
+	expect_wait_result(script, 0, 2000);
 	setenv("SWARM_MONITOR", "-2s", 1);
-	expect_wait(script, SW_EINVAL, 0);
+	expect_wait_result(script, SW_EINVAL, 0);
 	unsetenv("SWARM_MONITOR");
 }
 
@@ -346,22 +354,22 @@ static void objects_that_are_gone_do_not_affect_the_outcome(void **state)
 	service_init(&web, 5, "web");
 	service_init(&db, 6, "db");
 	web.task.health = PB__TASK_HEALTH__HEALTH_HEALTHY;
-	expect_wait(SCRIPT({PUT, &web.service}, {PUT, &web.task}, {PUT, &db.service}, {SYNC, NULL},
-			   {TICK, NULL}, {DELETE, &db.service}),
-		    0, 100);
-	expect_wait(SCRIPT({PUT, &db.service}, {SYNC, NULL}, {BREAK, NULL}, {PUT, &web.service},
-			   {PUT, &web.task}, {SYNC, NULL}),
-		    0, 100);
+	expect_wait_result(SCRIPT({PUT, &web.service}, {PUT, &web.task}, {PUT, &db.service},
+				  {SYNC, NULL}, {TICK, NULL}, {DELETE, &db.service}),
+			   0, 100);
+	expect_wait_result(SCRIPT({PUT, &db.service}, {SYNC, NULL}, {BREAK, NULL},
+				  {PUT, &web.service}, {PUT, &web.task}, {SYNC, NULL}),
+			   0, 100);
 	/*
 	 * After a reconnect, neither the old snapshot nor an incomplete new one may decide the
 	 * outcome.
 	 */
-	expect_wait(SCRIPT({PUT, &web.task}, {SYNC, NULL}, {BREAK, NULL}, {PUT, &web.service},
-			   {SYNC, NULL}),
-		    SW_ETIMEOUT, 1000);
-	expect_wait(SCRIPT({SYNC, NULL}, {BREAK, NULL}, {PUT, &web.service}, {PUT, &web.task},
-			   {PUT, &db.service}, {SYNC, NULL}),
-		    SW_ETIMEOUT, 1000);
+	expect_wait_result(SCRIPT({PUT, &web.task}, {SYNC, NULL}, {BREAK, NULL},
+				  {PUT, &web.service}, {SYNC, NULL}),
+			   SW_ETIMEOUT, 1000);
+	expect_wait_result(SCRIPT({SYNC, NULL}, {BREAK, NULL}, {PUT, &web.service},
+				  {PUT, &web.task}, {PUT, &db.service}, {SYNC, NULL}),
+			   SW_ETIMEOUT, 1000);
 }
 
 static void an_update_that_is_resumed_during_the_wait_can_still_succeed(void **state)
@@ -376,15 +384,15 @@ static void an_update_that_is_resumed_during_the_wait_can_still_succeed(void **s
 	service_init(&db, 6, "db");
 	update.state = PB__UPDATE_STATE__UPDATE_PAUSED;
 	paused_web.service.update = &update;
-	expect_wait(SCRIPT({PUT, &paused_web.service}, {PUT, &web.task}, {PUT, &db.service},
-			   {PUT, &db.task}, {SYNC, NULL}, {PUT, &web.service}),
-		    0, 5000);
+	expect_wait_result(SCRIPT({PUT, &paused_web.service}, {PUT, &web.task}, {PUT, &db.service},
+				  {PUT, &db.task}, {SYNC, NULL}, {PUT, &web.service}),
+			   0, 5000);
 }
 
 static void a_failed_wait_shows_the_output_of_a_program_that_exited(void **state)
 {
 	static const struct {
-		bool started;
+		bool has_started;
 		Pb__TaskHealth health;
 		const char *printed;
 	} rows[] = {
@@ -405,7 +413,7 @@ static void a_failed_wait_shows_the_output_of_a_program_that_exited(void **state
 		web.task.message = (char *)"oops";
 		failed_db_task = web.task;
 		web.task.health = rows[i].health;
-		web.task.running_ms = rows[i].started ? sw_wall_ms() : 0;
+		web.task.running_ms = rows[i].has_started ? sw_wall_ms() : 0;
 		/* The failure in db is not reported, because that service has recovered. */
 		service_init(&db, 6, "db");
 		db.task.health = PB__TASK_HEALTH__HEALTH_HEALTHY;
@@ -416,10 +424,10 @@ static void a_failed_wait_shows_the_output_of_a_program_that_exited(void **state
 		 * The failure in web is reported even though it happened before the stream
 		 * reconnected.
 		 */
-		expect_wait(SCRIPT({SYNC, NULL}, {BREAK, NULL}, {PUT, &web.service},
-				   {PUT, &web.task}, {PUT, &db.service}, {PUT, &db.task},
-				   {PUT, &failed_db_task}, {SYNC, NULL}),
-			    SW_ETIMEOUT, 1000);
+		expect_wait_result(SCRIPT({SYNC, NULL}, {BREAK, NULL}, {PUT, &web.service},
+					  {PUT, &web.task}, {PUT, &db.service}, {PUT, &db.task},
+					  {PUT, &failed_db_task}, {SYNC, NULL}),
+				   SW_ETIMEOUT, 1000);
 		assert_string_equal(fake.printed, rows[i].printed);
 	}
 }
@@ -443,9 +451,10 @@ static void a_progress_line_is_printed_only_when_it_changes(void **state)
 	service_init(&web, 5, "web");
 	service_init(&db, 6, "db");
 	db.spec.replicas = 0;
-	expect_wait(SCRIPT({PUT, &web.service}, {PUT, &db.service}, {SYNC, NULL}, {TICK, NULL},
-			   {PUT, &web.service}, {TICK, NULL}, {PUT, &web.task}),
-		    0, 5000);
+	expect_wait_result(SCRIPT({PUT, &web.service}, {PUT, &db.service}, {SYNC, NULL},
+				  {TICK, NULL}, {PUT, &web.service}, {TICK, NULL},
+				  {PUT, &web.task}),
+			   0, 5000);
 	assert_memory_equal(fake.printed, "db ", 3);
 	assert_int_equal(count_printed("db "), 1);
 	assert_int_equal(count_printed("0/1"), 1);
@@ -476,9 +485,9 @@ static void a_terminal_shows_one_table_that_fits_its_window(void **state)
 		service_init(&db, 6, "db");
 		service_init(&idle, 7, "idle");
 		db.spec.replicas = idle.spec.replicas = 0;
-		expect_wait(SCRIPT({PUT, &web.service}, {PUT, &web.task}, {PUT, &db.service},
-				   {PUT, &idle.service}, {SYNC, NULL}),
-			    0, 5000);
+		expect_wait_result(SCRIPT({PUT, &web.service}, {PUT, &web.task}, {PUT, &db.service},
+					  {PUT, &idle.service}, {SYNC, NULL}),
+				   0, 5000);
 		assert_int_equal(count_printed("TASKS STATE"), 2);
 		assert_int_equal(count_printed(rows[i].erase_sequence), 1);
 		assert_int_equal(count_printed("\ndb "), rows[i].n_db_lines);
@@ -519,7 +528,7 @@ static void the_wait_for_a_removal_ends_when_the_object_is_gone(void **state)
 	assert_int_equal(fake.exit_status, EXIT_INTERRUPTED);
 }
 
-static void a_task_that_runs_for_its_monitor_period_has_converged(void **state)
+static void a_service_converges_once_its_task_has_run_for_the_monitor_period(void **state)
 {
 	uint64_t elapsed_ms;
 
@@ -527,12 +536,12 @@ static void a_task_that_runs_for_its_monitor_period_has_converged(void **state)
 	memset(&fake, 0, sizeof fake);
 	fake.task_is_running = true;
 	fake.n_disconnects = 2;
-	assert_int_equal(run_wait(&elapsed_ms), 0);
+	assert_int_equal(wait_with_default_stream(&elapsed_ms), 0);
 	assert_in_range(elapsed_ms, 5000, 5500);
 	assert_int_equal(fake.n_streams, 3);
 }
 
-static void progress_ignores_partial_snapshots_and_shows_a_past_failure_only_once(void **state)
+static void the_progress_display_ignores_partial_snapshots_and_shows_a_failure_once(void **state)
 {
 	int saved_out = dup(1), output_fd = memfd_create("output", 0), rc;
 	char text[1000] = "";
@@ -544,14 +553,14 @@ static void progress_ignores_partial_snapshots_and_shows_a_past_failure_only_onc
 	fake.task_is_running = fake.shows_progress = true;
 	fflush(stdout);
 	dup2(output_fd, 1);
-	rc = run_wait(&elapsed_ms);
+	rc = wait_with_default_stream(&elapsed_ms);
 	fflush(stdout);
 	dup2(saved_out, 1);
 	assert_int_equal(rc, 0);
 	assert_true(pread(output_fd, text, sizeof text - 1, 0) > 0);
 	assert_null(strstr(text, "0/1"));
-	assert_non_null(failure = strstr(text, "out of luck"));
-	assert_null(strstr(failure + 1, "out of luck"));
+	assert_non_null(failure = strstr(text, "fake error"));
+	assert_null(strstr(failure + 1, "fake error"));
 	close(output_fd);
 	close(saved_out);
 }
@@ -569,9 +578,9 @@ int main(void)
 		cmocka_unit_test(a_progress_line_is_printed_only_when_it_changes),
 		cmocka_unit_test(a_terminal_shows_one_table_that_fits_its_window),
 		cmocka_unit_test(the_wait_for_a_removal_ends_when_the_object_is_gone),
-		cmocka_unit_test(a_task_that_runs_for_its_monitor_period_has_converged),
+		cmocka_unit_test(a_service_converges_once_its_task_has_run_for_the_monitor_period),
 		cmocka_unit_test(
-			progress_ignores_partial_snapshots_and_shows_a_past_failure_only_once),
+			the_progress_display_ignores_partial_snapshots_and_shows_a_failure_once),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

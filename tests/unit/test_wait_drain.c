@@ -1,7 +1,8 @@
 // links: cli
 /*
- * How the CLI waits until a draining node has no running tasks. It watches the tasks through a
- * stream, which starts with a snapshot of the existing ones. The client is simulated.
+ * Tests how the CLI waits until a draining node has no running tasks. The CLI follows the tasks
+ * through a watch stream, which starts with a snapshot of the existing tasks. The client is
+ * simulated.
  */
 #include "base/backoff.h"
 #include "cli/client.h"
@@ -22,8 +23,8 @@ enum { END_OF_SNAPSHOT = 0 }; /* a special task ID; see send_task */
 
 static struct {
 	unsigned n_streams;
-	bool stopped, task_remains; /* if task_remains is set, task 2 never exits */
-	bool always_breaks;         /* every stream breaks, not only the first */
+	bool stream_stopped, task_remains; /* if task_remains is set, task 2 never exits */
+	bool always_breaks;                /* every stream breaks, not only the first */
 	unsigned n_ticks;
 } fake;
 
@@ -49,7 +50,7 @@ int cli_client(struct cli *cli, struct client **ret, struct sw_error *err)
 void client_stop(struct client *c)
 {
 	(void)c;
-	fake.stopped = true;
+	fake.stream_stopped = true;
 }
 
 void client_backoff_sleep(struct sw_backoff *b)
@@ -75,7 +76,9 @@ int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret, stru
 	return 0;
 }
 
-/* Reports a running task or, if `task_id` is END_OF_SNAPSHOT, that the snapshot is complete. */
+/*
+ * Reports a running task. If `task_id` is END_OF_SNAPSHOT, reports the end of the snapshot instead.
+ */
 static void send_task(const struct client_stream_ops *ops, void *arg, uint64_t task_id)
 {
 	Pb__WatchEvent event = PB__WATCH_EVENT__INIT;
@@ -122,14 +125,14 @@ int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *r
 		send_task(ops, arg, END_OF_SNAPSHOT);
 		return sw_fail(err, SW_EUNAVAIL, "the leader has changed");
 	}
-	fake.stopped = false;
+	fake.stream_stopped = false;
 	send_ended_task(ops, arg, PB__WATCH_EVENT__ACTION__PUT, PB__TASK_STATE__TASK_SHUTDOWN);
-	assert_false(fake.stopped); /* the snapshot is incomplete */
+	assert_false(fake.stream_stopped); /* the snapshot is incomplete */
 	if (fake.task_remains)
 		send_task(ops, arg, 2);
 	send_ended_task(ops, arg, PB__WATCH_EVENT__ACTION__REMOVE, PB__TASK_STATE__TASK_RUNNING);
 	send_task(ops, arg, END_OF_SNAPSHOT);
-	for (; !fake.stopped; fake_now_ms += ops->tick_ms, fake.n_ticks++)
+	for (; !fake.stream_stopped; fake_now_ms += ops->tick_ms, fake.n_ticks++)
 		ops->on_tick(arg);
 	return 0;
 }
@@ -146,7 +149,7 @@ static void tasks_that_ended_during_a_reconnect_do_not_prolong_the_wait(void **s
 	assert_int_equal(fake.n_streams, 2);
 }
 
-static void the_wait_times_out_while_the_watch_keeps_breaking(void **state)
+static void the_wait_times_out_if_the_stream_keeps_breaking(void **state)
 {
 	struct cli cli = {0};
 	struct sw_error err;
@@ -179,7 +182,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(tasks_that_ended_during_a_reconnect_do_not_prolong_the_wait),
-		cmocka_unit_test(the_wait_times_out_while_the_watch_keeps_breaking),
+		cmocka_unit_test(the_wait_times_out_if_the_stream_keeps_breaking),
 		cmocka_unit_test(the_wait_continues_while_tasks_remain),
 	};
 

@@ -1,7 +1,8 @@
 // links: agent_task
 /*
- * A task that is stuck in one step reports what it is waiting for. format_wait_reason takes the
- * step, the operation in progress on the task's container (or NULL), and the task's status message.
+ * Tests how a task that is stuck in one step of its lifecycle reports what it is waiting for.
+ * format_wait_reason takes the step, the operation in progress on the task's container (or NULL),
+ * and the task's status message.
  */
 #include "agent/task/task.h"
 
@@ -37,14 +38,14 @@ static void running_and_ended_tasks_have_no_wait_reason(void **state)
 
 static void the_most_specific_reason_is_reported(void **state)
 {
-	sw_autofree char *with_detail =
+	sw_autofree char *detailed_reason =
 		format_wait_reason(STEP_CREATING, "mounting its volumes", "");
-	sw_autofree char *without_repetition =
+	sw_autofree char *plain_reason =
 		format_wait_reason(STEP_CREATING, "creating container", "");
 
 	(void)state;
-	assert_string_equal(with_detail, "creating container: mounting its volumes");
-	assert_string_equal(without_repetition, "creating container");
+	assert_string_equal(detailed_reason, "creating container: mounting its volumes");
+	assert_string_equal(plain_reason, "creating container");
 	/* The status message already says that the image is being pulled, so no reason is added. */
 	assert_null(format_wait_reason(STEP_PULLING, NULL, "pulling image nginx"));
 }

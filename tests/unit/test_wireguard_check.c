@@ -32,21 +32,21 @@ ssize_t send(int fd, const void *data, size_t n, int flags)
 {
 	const struct nlmsghdr *netlink_header = data;
 	const struct genlmsghdr *genl_header = (const void *)(netlink_header + 1);
-	const struct nlattr *name = (const void *)(genl_header + 1);
+	const struct nlattr *name_attr = (const void *)(genl_header + 1);
 
 	(void)fd, (void)flags;
 	assert_int_equal(netlink_header->nlmsg_len, n);
 	assert_int_equal(netlink_header->nlmsg_type, GENL_ID_CTRL);
 	assert_int_equal(netlink_header->nlmsg_flags, NLM_F_REQUEST);
 	assert_int_equal(genl_header->cmd, CTRL_CMD_GETFAMILY);
-	assert_int_equal(name->nla_type, CTRL_ATTR_FAMILY_NAME);
-	assert_int_equal(name->nla_len, sizeof *name + sizeof "wireguard");
-	assert_string_equal((const char *)(name + 1), "wireguard");
+	assert_int_equal(name_attr->nla_type, CTRL_ATTR_FAMILY_NAME);
+	assert_int_equal(name_attr->nla_len, sizeof *name_attr + sizeof "wireguard");
+	assert_string_equal((const char *)(name_attr + 1), "wireguard");
 	module_loaded = module_exists;
 	return (ssize_t)n;
 }
 
-static void the_check_loads_the_module_if_there_is_one(void **state)
+static void checking_for_support_loads_the_module_if_it_exists(void **state)
 {
 	struct sw_error err;
 
@@ -60,7 +60,7 @@ static void the_check_loads_the_module_if_there_is_one(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_check_loads_the_module_if_there_is_one),
+		cmocka_unit_test(checking_for_support_loads_the_module_if_it_exists),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 // links: compose
-/* The YAML reader: the tree that it builds, its limits and its error messages. */
+/* Tests the YAML reader: the tree that it builds, its limits and its error messages. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/yaml.h"
@@ -47,13 +47,13 @@ static struct yaml_node *read_valid_yaml(const char *text)
 	return root;
 }
 
-static void assert_refused(const char *text, const char *first_line)
+static void assert_refused(const char *text, const char *expected_first_line)
 {
 	sw_autofree char *messages = NULL;
 
 	assert_null(read_yaml(text, &messages));
 	messages[strcspn(messages, "\n")] = 0;
-	assert_string_equal(messages, first_line);
+	assert_string_equal(messages, expected_first_line);
 }
 
 /* Returns `n` copies of `line`, followed by `suffix`. */

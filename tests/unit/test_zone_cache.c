@@ -1,5 +1,5 @@
 // links: manager
-/* The manager's cache of time zones, which it reads from the host's tzdata. */
+/* Tests the manager's cache of time zones, which are read from the host's tzdata. */
 #include "base/fs.h"
 #include "manager/internal.h"
 

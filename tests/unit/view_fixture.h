@@ -1,6 +1,6 @@
 /*
- * A node's view of a network: what the node has seen of the network's tasks, services and nodes.
- * The test feeds it updates, as a manager would.
+ * Helpers that feed updates to a node's view of a network, as a manager would. The view is what the
+ * node knows about the network's tasks (endpoints), services and nodes (peers).
  */
 #pragma once
 
@@ -18,15 +18,15 @@ struct view_fixture {
 	struct view *view;
 };
 
-static inline void feed_view(struct view_fixture *s, Pb__NetworkView *update)
+static inline void feed_view(struct view_fixture *f, Pb__NetworkView *update)
 {
-	update->network_id = s->network_id;
-	update->version = ++s->version;
-	assert_true(view_merge(s->view, update));
+	update->network_id = f->network_id;
+	update->version = ++f->version;
+	assert_true(view_merge(f->view, update));
 }
 
 /** Creates the view, and feeds it a network without endpoints. */
-static inline void feed_network(struct view_fixture *s, uint64_t network_id)
+static inline void feed_network(struct view_fixture *f, uint64_t network_id)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 	Pb__Network n = PB__NETWORK__INIT;
@@ -34,62 +34,62 @@ static inline void feed_network(struct view_fixture *s, uint64_t network_id)
 
 	spec.name = (char *)"net";
 	n.spec = &spec;
-	*s = (struct view_fixture){.network_id = network_id, .view = view_new(network_id)};
+	*f = (struct view_fixture){.network_id = network_id, .view = view_new(network_id)};
 	update.network = &n;
 	update.snapshot = true;
-	feed_view(s, &update);
+	feed_view(f, &update);
 }
 
-static inline void feed_endpoint(struct view_fixture *s, Pb__Endpoint *e)
+static inline void feed_endpoint(struct view_fixture *f, Pb__Endpoint *e)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 
 	update.endpoints = &e;
 	update.n_endpoints = 1;
-	feed_view(s, &update);
+	feed_view(f, &update);
 }
 
-static inline void feed_task_removal(struct view_fixture *s, uint64_t task_id)
+static inline void feed_task_removal(struct view_fixture *f, uint64_t task_id)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 
 	update.removed_endpoints = &task_id;
 	update.n_removed_endpoints = 1;
-	feed_view(s, &update);
+	feed_view(f, &update);
 }
 
-static inline void feed_services(struct view_fixture *s, Pb__ServiceView **services, size_t n)
+static inline void feed_services(struct view_fixture *f, Pb__ServiceView **services, size_t n)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 
 	update.services = services;
 	update.n_services = n;
-	feed_view(s, &update);
+	feed_view(f, &update);
 }
 
-static inline void feed_service_removal(struct view_fixture *s, uint64_t service_id)
+static inline void feed_service_removal(struct view_fixture *f, uint64_t service_id)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 
 	update.removed_services = &service_id;
 	update.n_removed_services = 1;
-	feed_view(s, &update);
+	feed_view(f, &update);
 }
 
-static inline void feed_peer(struct view_fixture *s, Pb__NodePeer *p)
+static inline void feed_peer(struct view_fixture *f, Pb__NodePeer *p)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 
 	update.peers = &p;
 	update.n_peers = 1;
-	feed_view(s, &update);
+	feed_view(f, &update);
 }
 
-static inline void feed_node_removal(struct view_fixture *s, uint64_t node_id)
+static inline void feed_node_removal(struct view_fixture *f, uint64_t node_id)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 
 	update.removed_peers = &node_id;
 	update.n_removed_peers = 1;
-	feed_view(s, &update);
+	feed_view(f, &update);
 }

@@ -146,6 +146,7 @@ static void error_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	rpc_stream_finish(s, &err);
 }
 
+/* Prints how the call ended, so that test_wire.py can check it. */
 static void slow_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s, (void)arg;
@@ -164,7 +165,7 @@ static void slow_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 
 /* ---- The method table ---- */
 
-/* The roles that may call every method except "Manager". */
+/* Every method except "Manager" accepts these roles. */
 #define DEFAULT_ROLES (RPC_ROLE_WORKER | RPC_ROLE_MANAGER | RPC_ROLE_LOCAL)
 #define METHOD(name, call_kind, allowed_roles, fn)                                            \
 	{                                                                                     \
@@ -195,7 +196,7 @@ static void write_file(const char *folder, const char *name, const char *text)
 		die(&err);
 }
 
-static void issue_certificate(const char *folder, const char *ca, const char *ca_key,
+static void issue_certificate(const char *folder, const char *ca_cert, const char *ca_key,
 			      const char *name, const char *ou, char **ret_cert, char **ret_key)
 {
 	sw_autofree char *cert_file = sw_asprintf("%s.pem", name);
@@ -204,7 +205,8 @@ static void issue_certificate(const char *folder, const char *ca, const char *ca
 	struct sw_error err;
 
 	if (pki_new_key_and_csr(ret_key, &csr, &err) != 0 ||
-	    pki_sign(ca, ca_key, csr, "0000000000abc", ou, "wire", DAY_MS, ret_cert, &err) != 0)
+	    pki_sign(ca_cert, ca_key, csr, "0000000000abc", ou, "wire", DAY_MS, ret_cert, &err) !=
+		    0)
 		die(&err);
 	write_file(folder, cert_file, *ret_cert);
 	write_file(folder, key_file, *ret_key);
@@ -212,20 +214,21 @@ static void issue_certificate(const char *folder, const char *ca, const char *ca
 
 static struct rpc_tls *make_tls(const char *folder)
 {
-	char *ca, *ca_key, *manager_cert, *manager_key, *worker_cert, *worker_key;
+	char *ca_cert, *ca_key, *manager_cert, *manager_key, *worker_cert, *worker_key;
 	struct rpc_tls *tls;
 	struct sw_error err;
 
-	if (pki_new_root("wire", &ca, &ca_key, &err) != 0)
+	if (pki_new_root("wire", &ca_cert, &ca_key, &err) != 0)
 		die(&err);
-	write_file(folder, "ca.pem", ca);
-	issue_certificate(folder, ca, ca_key, "manager", PKI_OU_MANAGER, &manager_cert,
+	write_file(folder, "ca.pem", ca_cert);
+	issue_certificate(folder, ca_cert, ca_key, "manager", PKI_OU_MANAGER, &manager_cert,
 			  &manager_key);
-	issue_certificate(folder, ca, ca_key, "worker", PKI_OU_WORKER, &worker_cert, &worker_key);
-	tls = rpc_tls_new(manager_cert, manager_key, ca, &err);
+	issue_certificate(folder, ca_cert, ca_key, "worker", PKI_OU_WORKER, &worker_cert,
+			  &worker_key);
+	tls = rpc_tls_new(manager_cert, manager_key, ca_cert, &err);
 	if (tls == NULL)
 		die(&err);
-	free(ca);
+	free(ca_cert);
 	free(manager_cert);
 	free(worker_cert);
 	pki_free_secret(ca_key);

@@ -23,7 +23,7 @@ def encode_varint(n):
     return out + bytes([n])
 
 
-def msg(data=b"", count=0):
+def encode_msg(data=b"", count=0):
     """Encodes a wire.Msg (see wire.proto)."""
     out = b""
     if data:
@@ -75,69 +75,69 @@ def expect_error(call, code, text=""):
 def unary_calls_work(fixture, channel):
     call = channel.unary_unary("/wire.Echo/Unary")
     for n in (0, 1, 1000, 3900000):
-        assert call(msg(b"x" * n), timeout=10) == msg(b"x" * n)
+        assert call(encode_msg(b"x" * n), timeout=10) == encode_msg(b"x" * n)
     for _ in range(500):
-        assert call(msg(b"abc")) == msg(b"abc")
+        assert call(encode_msg(b"abc")) == encode_msg(b"abc")
 
 
 def server_streaming_works(fixture, channel):
-    received = list(channel.unary_stream("/wire.Echo/Server")(msg(b"y" * 16384, 500), timeout=20))
+    received = list(channel.unary_stream("/wire.Echo/Server")(encode_msg(b"y" * 16384, 500), timeout=20))
     assert len(received) == 500
-    assert received[499] == msg(b"y" * 16384, 500)
+    assert received[499] == encode_msg(b"y" * 16384, 500)
 
 
 def client_streaming_works(fixture, channel):
-    received = channel.stream_unary("/wire.Echo/Client")((msg(b"z" * 10000) for _ in range(300)), timeout=20)
-    assert received == msg(count=300), received
+    received = channel.stream_unary("/wire.Echo/Client")((encode_msg(b"z" * 10000) for _ in range(300)), timeout=20)
+    assert received == encode_msg(count=300), received
 
 
 def bidirectional_streaming_works(fixture, channel):
-    messages = [msg(b"m%d" % i) for i in range(200)]
+    messages = [encode_msg(b"m%d" % i) for i in range(200)]
     assert list(channel.stream_stream("/wire.Echo/Bidi")(iter(messages), timeout=20)) == messages
 
 
 def an_error_keeps_its_code_and_text(fixture, channel):
-    e = expect_error(lambda: channel.unary_unary("/wire.Echo/Error")(msg()), grpc.StatusCode.NOT_FOUND)
+    e = expect_error(lambda: channel.unary_unary("/wire.Echo/Error")(encode_msg()), grpc.StatusCode.NOT_FOUND)
     assert e.details() == "no 100% m\u00e4tch", e.details()
     assert dict(e.trailing_metadata())["swarm-code"] == "SW_ENOTFOUND"
 
 
 def a_deadline_ends_the_call_on_both_sides(fixture, channel):
     start_time = time.monotonic()
-    expect_error(lambda: channel.unary_unary("/wire.Echo/Slow")(msg(), timeout=0.3),
+    expect_error(lambda: channel.unary_unary("/wire.Echo/Slow")(encode_msg(), timeout=0.3),
                  grpc.StatusCode.DEADLINE_EXCEEDED)
     assert 0.25 < time.monotonic() - start_time < 20
     assert fixture.server.stdout.readline() in ("end SW_ECANCELED\n", "end SW_ETIMEOUT\n")
 
 
 def a_cancellation_reaches_the_server(fixture, channel):
-    future = channel.unary_unary("/wire.Echo/Slow").future(msg(), wait_for_ready=True)
-    channel.unary_unary("/wire.Echo/Unary")(msg())  # ensures that the slow call has reached the server
+    future = channel.unary_unary("/wire.Echo/Slow").future(encode_msg(), wait_for_ready=True)
+    channel.unary_unary("/wire.Echo/Unary")(encode_msg())  # ensures that the slow call has reached the server
     future.cancel()
     assert fixture.server.stdout.readline() == "end SW_ECANCELED\n"
 
 
 def a_caller_without_a_certificate_is_refused(fixture, channel):
     with fixture.open_channel(None) as c:
-        expect_error(lambda: c.unary_unary("/wire.Echo/Unary")(msg(), timeout=5),
+        expect_error(lambda: c.unary_unary("/wire.Echo/Unary")(encode_msg(), timeout=5),
                      grpc.StatusCode.UNAUTHENTICATED, "worker")
 
 
 def a_caller_with_the_wrong_role_is_refused(fixture, channel):
     with fixture.open_channel("worker") as c:
-        expect_error(lambda: c.unary_unary("/wire.Echo/Manager")(msg(), timeout=5),
+        expect_error(lambda: c.unary_unary("/wire.Echo/Manager")(encode_msg(), timeout=5),
                      grpc.StatusCode.PERMISSION_DENIED, "requires the role manager")
-    assert channel.unary_unary("/wire.Echo/Manager")(msg(b"a")) == msg(b"a")
+    assert channel.unary_unary("/wire.Echo/Manager")(encode_msg(b"a")) == encode_msg(b"a")
 
 
 def an_oversized_message_is_refused(fixture, channel):
-    expect_error(lambda: channel.unary_unary("/wire.Echo/Unary")(msg(b"x" * 5000000), timeout=10),
+    expect_error(lambda: channel.unary_unary("/wire.Echo/Unary")(encode_msg(b"x" * 5000000), timeout=10),
                  grpc.StatusCode.RESOURCE_EXHAUSTED, "at most 4194304")
 
 
 def an_unknown_method_is_unimplemented(fixture, channel):
-    expect_error(lambda: channel.unary_unary("/wire.Echo/Nothing")(msg()), grpc.StatusCode.UNIMPLEMENTED)
-    expect_error(lambda: channel.unary_unary("/no.Such/Thing")(msg()), grpc.StatusCode.UNIMPLEMENTED)
+    expect_error(lambda: channel.unary_unary("/wire.Echo/Nothing")(encode_msg()), grpc.StatusCode.UNIMPLEMENTED)
+    expect_error(lambda: channel.unary_unary("/no.Such/Thing")(encode_msg()), grpc.StatusCode.UNIMPLEMENTED)
 
 
 def a_malformed_message_is_refused(fixture, channel):
@@ -202,7 +202,7 @@ class RawClient:
         """Makes n calls and cancels each at once. If the server sends a GOAWAY frame, returns its body."""
         batch_size = 500
         cancel_code = struct.pack(">I", 8)  # HTTP/2's error code CANCEL
-        body = msg(b"x", 100000)
+        body = encode_msg(b"x", 100000)
         for i in range(0, n, batch_size):
             out = b""
             for stream in range(2 * i + 1, 2 * (i + batch_size), 2):
@@ -220,27 +220,27 @@ class RawClient:
 
 
 def quick_cancellations_are_tolerated(fixture, channel):
-    """The server tolerates many cancelled calls. Immediate cancellations are sent with RawClient, because a
-    stock client may reset a stream before it has sent the HEADERS frame. That is a protocol error, which ends the
+    """The server tolerates many cancelled calls. The test uses RawClient to cancel calls immediately. If a stock
+    client does this, it may reset a stream before it has sent the HEADERS frame, and this protocol error ends the
     connection (grpc/grpc#19655)."""
     with RawClient(fixture, "manager") as raw:
         assert raw.call_and_cancel(9000) is None
-        raw.socket.sendall(raw.encode_call(20001, b"/wire.Echo/Unary", msg(b"ok")))
-        assert any(kind == raw.DATA and stream == 20001 and body.endswith(msg(b"ok"))
+        raw.socket.sendall(raw.encode_call(20001, b"/wire.Echo/Unary", encode_msg(b"ok")))
+        assert any(kind == raw.DATA and stream == 20001 and body.endswith(encode_msg(b"ok"))
                    for kind, _, stream, body in raw.receive_frames()), "the server did not answer"
-    start_stream = channel.unary_stream("/wire.Echo/Server")
+    call_server_stream = channel.unary_stream("/wire.Echo/Server")
     for _ in range(300):
-        call = start_stream(msg(b"x", 100000))
+        call = call_server_stream(encode_msg(b"x", 100000))
         next(call)
         call.cancel()
-    assert channel.unary_unary("/wire.Echo/Unary")(msg(b"ok"), timeout=10) == msg(b"ok")
+    assert channel.unary_unary("/wire.Echo/Unary")(encode_msg(b"ok"), timeout=10) == encode_msg(b"ok")
 
 
-def a_flood_of_resets_ends_the_connection(fixture, channel):
+def a_flood_of_cancellations_ends_the_connection(fixture, channel):
     """A flood of cancellations counts as an attack (CVE-2023-44487), even if it comes from a manager."""
     with RawClient(fixture, "manager") as raw:
         try:
-            assert raw.call_and_cancel(50000) is not None, "no GOAWAY after 50,000 stream resets"
+            assert raw.call_and_cancel(50000) is not None, "no GOAWAY after 50,000 cancellations"
         except OSError:  # the server closed the connection in the middle of a batch
             pass
 
@@ -266,9 +266,9 @@ def the_server_enforces_deadlines(fixture, channel):
                 break
         else:
             raise AssertionError("the server closed the connection without answering")
-        elapsed = time.monotonic() - start_time
+        elapsed_s = time.monotonic() - start_time
         assert flags & raw.END_STREAM, "the response did not end the stream"
-        assert 0.25 < elapsed < 20, elapsed
+        assert 0.25 < elapsed_s < 20, elapsed_s
         assert fixture.server.stdout.readline() == "end SW_ETIMEOUT\n"
 
 
@@ -298,7 +298,7 @@ TESTS = [
     an_unknown_method_is_unimplemented,
     a_malformed_message_is_refused,
     quick_cancellations_are_tolerated,
-    a_flood_of_resets_ends_the_connection,
+    a_flood_of_cancellations_ends_the_connection,
     health_can_be_checked_and_watched,
     the_server_enforces_deadlines,
     http1_is_refused,
