@@ -35,7 +35,7 @@ struct rt_container {
 	rt_done_fn done; /* callback of the last request */
 	void *ctx;
 	struct task *task;
-	bool being_removed; /* a removal or reset was requested, and its callback has not returned */
+	bool being_removed; /* set from a removal or reset request until its callback returns */
 };
 
 /*
