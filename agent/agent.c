@@ -16,7 +16,7 @@
 #include "agent/task/disk.h"
 #include "agent/task/oci.h"
 #include "agent/task/records.h"
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/digest.h"
 #include "base/fs.h"
 #include "base/id.h"

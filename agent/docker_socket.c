@@ -127,7 +127,7 @@ static bool take_over_sockets(struct docker_socket *d)
 	if (all_match)
 		(void)syscall(SYS_pidfd_send_signal, old_pidfd, SIGKILL, NULL, 0);
 	for (int i = 0; !all_match && i < N_SOCKETS; i++)
-		sw_close_p(&d->fds[i]);
+		sw_close_fd(&d->fds[i]);
 	return all_match;
 }
 

@@ -6,7 +6,7 @@
 
 #include "agent/cluster/address.h"
 
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/cidr.h"
 #include "base/clock.h"
 #include "base/fs.h"

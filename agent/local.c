@@ -250,13 +250,13 @@ static void local_on_volume_remove(struct rpc_stream *s, const ProtobufCMessage 
 }
 
 /*
- * Defines a method for local clients. Despite its name, RPC_ANY_MANAGER only means that the call is
+ * Defines a method for local clients. Despite its name, RPC_NOT_ROUTED only means that the call is
  * not forwarded to the leader.
  */
 #define METHOD(name, request, reply, kind, handler)                                                \
 	{                                                                                          \
 		"/swarm.v1.Local/" name, &pb__##request##__descriptor, &pb__##reply##__descriptor, \
-			kind, RPC_ROLE_LOCAL, RPC_ANY_MANAGER, handler                             \
+			kind, RPC_ROLE_LOCAL, RPC_NOT_ROUTED, handler                              \
 	}
 
 const struct rpc_method local_methods[] = {

@@ -2,7 +2,7 @@
 #include "agent/agent.h"
 
 #include "agent/cluster/describe.h"
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/options.h"
@@ -279,7 +279,7 @@ int main(int argc, char **argv)
 	sw_info("agent started", SW_STR("version", SW_VERSION));
 	if (notify_fd >= 0)
 		(void)send(notify_fd, "READY=1", strlen("READY=1"), 0);
-	sw_close_p(&notify_fd);
+	sw_close_fd(&notify_fd);
 	sw_stall_detector_start(&program.stall_detector, &program.loop);
 	(void)sw_mark_loop_thread(true); /* from here on, this thread must not block */
 	return uv_run(&program.loop, UV_RUN_DEFAULT);

@@ -21,16 +21,16 @@ enum { MAX_CONNECTIONS = 512 };
 enum { MAX_ROSTER_BYTES = 4 << 20 };
 
 /*
- * In the tables below, RPC_ANY_MANAGER only means that a call is not forwarded to the leader.
+ * In the tables below, RPC_NOT_ROUTED only means that a call is not forwarded to the leader.
  *
  * The handlers in this first table share images with other nodes. Their argument is the struct
  * peers.
  */
 static const struct rpc_method peer_methods[] = {
 	{"/swarm.v1.Peer/Image", &pb__peer_image_request__descriptor, &pb__peer_image__descriptor,
-	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_ANY_MANAGER, peers_on_image_call},
+	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_NOT_ROUTED, peers_on_image_call},
 	{"/swarm.v1.Peer/Layer", &pb__peer_layer_request__descriptor, &pb__peer_data__descriptor,
-	 RPC_SERVER_STREAM, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_ANY_MANAGER,
+	 RPC_SERVER_STREAM, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_NOT_ROUTED,
 	 peers_on_layer_call},
 	{0},
 };
@@ -39,31 +39,31 @@ static const struct rpc_method peer_methods[] = {
 static const struct rpc_method task_methods[] = {
 	/* Managers make these calls on their own behalf. */
 	{"/swarm.v1.Peer/Logs", &pb__task_logs_request__descriptor, &pb__log_line__descriptor,
-	 RPC_SERVER_STREAM, RPC_ROLE_MANAGER, RPC_ANY_MANAGER, logs_on_call},
+	 RPC_SERVER_STREAM, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, logs_on_call},
 	{"/swarm.v1.Peer/Usage", &pb__usage_request__descriptor, &pb__node_usage__descriptor,
-	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_ANY_MANAGER, usage_on_call},
+	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, usage_on_call},
 	{"/swarm.v1.Peer/Volumes", &pb__volumes_request__descriptor, &pb__node_usage__descriptor,
-	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_ANY_MANAGER, volumes_on_call},
+	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, volumes_on_call},
 	{"/swarm.v1.Peer/Probe", &pb__probe_request__descriptor, &pb__probe_reply__descriptor,
-	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_ANY_MANAGER, net_check_on_call},
+	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, net_check_on_call},
 	/* Managers forward these calls on behalf of an operator (a user of the cluster). */
 	{"/swarm.v1.Control/Exec", &pb__exec_request__descriptor, &pb__exec_reply__descriptor,
-	 RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_ANY_MANAGER, exec_on_call},
+	 RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, exec_on_call},
 	{"/swarm.v1.Control/Forward", &pb__forward_request__descriptor,
 	 &pb__forward_reply__descriptor, RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL,
-	 RPC_ANY_MANAGER, forward_on_call},
+	 RPC_NOT_ROUTED, forward_on_call},
 	{"/swarm.v1.Control/Copy", &pb__copy_request__descriptor, &pb__copy_reply__descriptor,
-	 RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_ANY_MANAGER, copy_on_call},
+	 RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, copy_on_call},
 	{0},
 };
 
 /* The handlers' argument is the struct images_env. */
 static const struct rpc_method image_methods[] = {
 	{"/swarm.v1.Peer/Resolve", &pb__resolve_request__descriptor, &pb__resolve_reply__descriptor,
-	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_ANY_MANAGER, resolve_on_call},
+	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, resolve_on_call},
 	{"/swarm.v1.Control/NodeBuild", &pb__build_request__descriptor,
-	 &pb__build_event__descriptor, RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL,
-	 RPC_ANY_MANAGER, build_on_call},
+	 &pb__build_event__descriptor, RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
+	 build_on_call},
 	{0},
 };
 

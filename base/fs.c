@@ -1,6 +1,6 @@
 #include "base/fs.h"
 
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/mem.h"
 #include "base/str.h"
 

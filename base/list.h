@@ -17,7 +17,7 @@ static inline void sw_list_init(struct sw_list *l)
 	l->next = l->prev = l;
 }
 
-static inline bool sw_list_empty(const struct sw_list *l)
+static inline bool sw_list_is_empty(const struct sw_list *l)
 {
 	return l->next == l;
 }

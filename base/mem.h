@@ -50,7 +50,7 @@ static inline void sw_free_p(void *pp)
 	free(*(void **)pp);
 }
 
-static inline void sw_close_p(int *fd)
+static inline void sw_close_fd(int *fd)
 {
 	if (*fd >= 0)
 		close(*fd);
@@ -62,7 +62,7 @@ static inline void sw_close_p(int *fd)
  * the variable with take_ptr or take_fd.
  */
 #define sw_autofree  __attribute__((cleanup(sw_free_p)))
-#define sw_autoclose __attribute__((cleanup(sw_close_p)))
+#define sw_autoclose __attribute__((cleanup(sw_close_fd)))
 /**
  * Calls TYPE_fini on a local struct at the end of its scope. For example:
  *

@@ -1,7 +1,7 @@
 #include "base/process.h"
 
 #include "base/assert.h"
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/mem.h"
 #include "base/str.h"
 
@@ -63,7 +63,7 @@ static int spawn_with_fds(char *const *argv, const int *fds, size_t n, short fla
 	if (rc == 0)
 		rc = call_posix_spawn(argv, spare_fds, n > N_STDIO ? (int)n : N_STDIO, flags, ret);
 	for (size_t i = 0; i < n; i++)
-		sw_close_p(&spare_fds[i]);
+		sw_close_fd(&spare_fds[i]);
 	return rc != 0 ? sw_fail_sys(err, rc, "run %s", argv[0]) : 0;
 }
 
@@ -128,7 +128,7 @@ static void child_on_close(uv_handle_t *h)
 	int status;
 
 	(void)reap_child(c->pid, 0, &status); /* does not wait: the process has ended */
-	sw_close_p(&c->pidfd);
+	sw_close_fd(&c->pidfd);
 	c->on_end = NULL;
 	on_end(c, status);
 	sw_closer_drop(closer);

@@ -177,7 +177,7 @@ static void relay_on_close(uv_handle_t *h)
 {
 	struct relay *r = container_of((uv_poll_t *)h, struct relay, poll);
 
-	sw_close_p(&r->fd);
+	sw_close_fd(&r->fd);
 	sw_buf_fini(&r->write_queue);
 	if (r->ops->on_closed != NULL)
 		r->ops->on_closed(r);

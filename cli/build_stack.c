@@ -61,7 +61,7 @@ static int build_service_image(struct cli *cli, const struct compose_build *sect
 	int rc;
 
 	fill_request(&request, section);
-	request.quiet = cli_flag(cli, "quiet");
+	request.quiet = cli_flag_is_on(cli, "quiet");
 	request.live_progress = isatty(STDERR_FILENO);
 	request.via_manager = cli_is_remote(cli);
 	rc = read_dockerfile_and_context(&request, section, err);
@@ -96,7 +96,7 @@ int build_stack_images(struct cli *cli, struct compose_result *stack, struct sw_
 		rc = build_service_image(cli, &stack->builds[i], &image, err);
 		if (rc == 0)
 			pin_built_image(stack->spec, &stack->builds[i], image);
-		if (rc == 0 && !cli_flag(cli, "quiet"))
+		if (rc == 0 && !cli_flag_is_on(cli, "quiet"))
 			printf("Built %s: %.19s\n", stack->builds[i].image, image->id);
 		msg_free(image != NULL ? &image->base : NULL);
 	}

@@ -79,7 +79,7 @@ static void record_backup_time(struct cli *cli)
 
 int cmd_cluster_backup(struct cli *cli, struct sw_error *err)
 {
-	bool check_only = cli_flag(cli, "check");
+	bool check_only = cli_flag_is_on(cli, "check");
 	sw_autofree char *summary = NULL;
 	char *passphrase = NULL;
 	const char *path = cli->args[0];

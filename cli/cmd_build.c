@@ -32,16 +32,16 @@ static void read_args_tags_and_labels(struct cli *cli, Pb__BuildStart *s)
 {
 	const char *option;
 
-	for (size_t i = 0; (option = cli_get_nth(cli, "build-arg", i)) != NULL; i++) {
+	for (size_t i = 0; (option = cli_option_nth_value(cli, "build-arg", i)) != NULL; i++) {
 		const char *value = strchr(option, '=') == NULL ? getenv(option) : NULL;
 		sw_autofree char *pair = value != NULL ? sw_asprintf("%s=%s", option, value) : NULL;
 
 		if (pair != NULL || strchr(option, '=') != NULL)
 			build_add_string(&s->args, &s->n_args, pair != NULL ? pair : option);
 	}
-	for (size_t i = 0; (option = cli_get_nth(cli, "tag", i)) != NULL; i++)
+	for (size_t i = 0; (option = cli_option_nth_value(cli, "tag", i)) != NULL; i++)
 		build_add_string(&s->tags, &s->n_tags, option);
-	for (size_t i = 0; (option = cli_get_nth(cli, "label", i)) != NULL; i++)
+	for (size_t i = 0; (option = cli_option_nth_value(cli, "label", i)) != NULL; i++)
 		build_add_string(&s->labels, &s->n_labels, option);
 }
 
@@ -90,7 +90,8 @@ static int read_secrets(struct cli *cli, Pb__BuildStart *s, struct sw_error *err
 	const char *option;
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && (option = cli_get_nth(cli, "secret", i)) != NULL; i++) {
+	for (size_t i = 0; rc == 0 && (option = cli_option_nth_value(cli, "secret", i)) != NULL;
+	     i++) {
 		Pb__BuildSecret *secret = sw_new(Pb__BuildSecret);
 		char **fields = sw_strv_split(option, ',');
 
@@ -108,8 +109,8 @@ static int read_named_contexts(struct cli *cli, struct build_request *b, struct 
 	const char *option;
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && (option = cli_get_nth(cli, "build-context", i)) != NULL;
-	     i++) {
+	for (size_t i = 0;
+	     rc == 0 && (option = cli_option_nth_value(cli, "build-context", i)) != NULL; i++) {
 		sw_autofree char *name = sw_strndup(option, strcspn(option, "="));
 		const char *equals = strchr(option, '=');
 		const char *image =
@@ -130,7 +131,7 @@ static int read_named_contexts(struct cli *cli, struct build_request *b, struct 
 
 static int read_limits(struct cli *cli, Pb__BuildStart *s, struct sw_error *err)
 {
-	const char *memory = cli_get(cli, "memory"), *cpus = cli_get(cli, "cpus");
+	const char *memory = cli_option_value(cli, "memory"), *cpus = cli_option_value(cli, "cpus");
 	char *end;
 	double n_cpus;
 
@@ -242,7 +243,7 @@ static int close_output(struct output *o, struct build_request *b, int rc, struc
 
 static bool uses_live_progress(const struct cli *cli)
 {
-	const char *progress = cli_get(cli, "progress");
+	const char *progress = cli_option_value(cli, "progress");
 
 	return progress == NULL || sw_streq(progress, "auto") ? isatty(STDERR_FILENO)
 							      : sw_streq(progress, "tty");
@@ -251,22 +252,28 @@ static bool uses_live_progress(const struct cli *cli)
 static int read_build_options(struct cli *cli, struct build_request *b, struct sw_error *err)
 {
 	Pb__BuildStart *s = b->start;
-	const char *progress = cli_get(cli, "progress");
+	const char *progress = cli_option_value(cli, "progress");
 	int rc;
 
 	if (progress != NULL && !sw_streq(progress, "auto") && !sw_streq(progress, "tty") &&
 	    !sw_streq(progress, "plain") && !sw_streq(progress, "quiet"))
 		return sw_fail(err, SW_EINVAL, "--progress %s: expected auto, tty, plain or quiet",
 			       progress);
-	if (cli_flag(cli, "push") && cli_get_nth(cli, "tag", 0) == NULL)
+	if (cli_flag_is_on(cli, "push") && cli_option_nth_value(cli, "tag", 0) == NULL)
 		return sw_fail(err, SW_EINVAL, "--push requires --tag");
 	read_args_tags_and_labels(cli, s);
-	msg_set_str(&s->target, cli_get(cli, "target") != NULL ? cli_get(cli, "target") : "");
-	msg_set_str(&s->network, cli_get(cli, "network") != NULL ? cli_get(cli, "network") : "");
-	msg_set_str(&s->platform, cli_get(cli, "platform") != NULL ? cli_get(cli, "platform") : "");
-	s->no_cache = cli_flag(cli, "no-cache");
-	s->pull = cli_flag(cli, "pull");
-	b->quiet = cli_flag(cli, "quiet") || (progress != NULL && sw_streq(progress, "quiet"));
+	msg_set_str(&s->target,
+		    cli_option_value(cli, "target") != NULL ? cli_option_value(cli, "target") : "");
+	msg_set_str(&s->network, cli_option_value(cli, "network") != NULL
+					 ? cli_option_value(cli, "network")
+					 : "");
+	msg_set_str(&s->platform, cli_option_value(cli, "platform") != NULL
+					  ? cli_option_value(cli, "platform")
+					  : "");
+	s->no_cache = cli_flag_is_on(cli, "no-cache");
+	s->pull = cli_flag_is_on(cli, "pull");
+	b->quiet =
+		cli_flag_is_on(cli, "quiet") || (progress != NULL && sw_streq(progress, "quiet"));
 	b->live_progress = uses_live_progress(cli);
 	rc = read_limits(cli, s, err);
 	return rc == 0 ? read_secrets(cli, s, err) : rc;
@@ -299,13 +306,14 @@ static int push_image(struct cli *cli, const char *name, bool quiet, struct sw_e
 static int publish_built_image(struct cli *cli, const struct build_request *b,
 			       const Pb__ImageSummary *image, struct sw_error *err)
 {
-	const char *iidfile = cli_get(cli, "iidfile"), *tag;
+	const char *iidfile = cli_option_value(cli, "iidfile"), *tag;
 	int rc = 0;
 
 	if (iidfile != NULL)
 		rc = sw_write_file(iidfile, image->id, strlen(image->id), 0644, err);
-	for (size_t i = 0;
-	     rc == 0 && cli_flag(cli, "push") && (tag = cli_get_nth(cli, "tag", i)) != NULL; i++)
+	for (size_t i = 0; rc == 0 && cli_flag_is_on(cli, "push") &&
+			   (tag = cli_option_nth_value(cli, "tag", i)) != NULL;
+	     i++)
 		rc = push_image(cli, tag, b->quiet, err);
 	if (rc == 0 && b->quiet)
 		printf("%s\n", image->id);
@@ -321,16 +329,17 @@ int cmd_image_build(struct cli *cli, struct sw_error *err)
 	struct build_request b = build_request_new();
 	struct output output = {.format = ""};
 	Pb__ImageSummary *image = NULL;
-	const char *output_option = cli_get(cli, "output");
+	const char *output_option = cli_option_value(cli, "output");
 	int rc;
 
-	b.via_manager = cli_get(cli, "on") != NULL || cli_is_remote(cli);
-	msg_set_str(&b.start->node, cli_get(cli, "on") != NULL ? cli_get(cli, "on") : "");
+	b.via_manager = cli_option_value(cli, "on") != NULL || cli_is_remote(cli);
+	msg_set_str(&b.start->node,
+		    cli_option_value(cli, "on") != NULL ? cli_option_value(cli, "on") : "");
 	rc = read_build_options(cli, &b, err);
 	if (rc == 0 && output_option != NULL)
 		rc = open_output(output_option, &output, &b.output_fd, err);
 	if (rc == 0)
-		rc = build_read_inputs(&b, cli->args[0], cli_get(cli, "file"), err);
+		rc = build_read_inputs(&b, cli->args[0], cli_option_value(cli, "file"), err);
 	if (rc == 0)
 		rc = read_named_contexts(cli, &b, err);
 	msg_set_str(&b.start->output_format, output.format);
@@ -348,7 +357,7 @@ int cmd_image_build(struct cli *cli, struct sw_error *err)
 
 int cmd_image_push(struct cli *cli, struct sw_error *err)
 {
-	return push_image(cli, cli->args[0], cli_flag(cli, "quiet"), err);
+	return push_image(cli, cli->args[0], cli_flag_is_on(cli, "quiet"), err);
 }
 
 int cmd_image_tag(struct cli *cli, struct sw_error *err)
@@ -387,7 +396,8 @@ int cmd_image_save(struct cli *cli, struct sw_error *err)
 {
 	static const struct client_stream_ops ops = {.on_message = save_on_data};
 	Pb__ImageSaveRequest request = PB__IMAGE_SAVE_REQUEST__INIT;
-	const char *path = cli_get(cli, "output"), *format = cli_get(cli, "format");
+	const char *path = cli_option_value(cli, "output"),
+		   *format = cli_option_value(cli, "format");
 	struct archive_writer w = {.fd = -1};
 	struct stat st;
 	int rc = cli_client(cli, &w.client, err);
@@ -439,7 +449,7 @@ int cmd_image_history(struct cli *cli, struct sw_error *err)
 
 		if (id == NULL)
 			json_object_set_new(row, "ID", json_string("<missing>"));
-		else if (!cli_flag(cli, "no-trunc"))
+		else if (!cli_flag_is_on(cli, "no-trunc"))
 			json_object_set_new(row, "ID", json_stringn(id + strlen("sha256:"), 12));
 		human_size((uint64_t)json_integer_value(json_object_get(row, "Size")), size);
 		json_object_set_new(row, "Size", json_string(size));
@@ -461,8 +471,8 @@ int cmd_image_prune(struct cli *cli, struct sw_error *err)
 	char size[32];
 	int rc = cli_client(cli, &c, err);
 
-	request.all = cli_flag(cli, "all");
-	request.build_cache = cli_flag(cli, "build-cache");
+	request.all = cli_flag_is_on(cli, "all");
+	request.build_cache = cli_flag_is_on(cli, "build-cache");
 	if (rc == 0)
 		rc = client_call(c, METHOD_ImagePrune, &request.base, &r, err);
 	if (rc == 0 && request.build_cache)

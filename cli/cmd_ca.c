@@ -109,8 +109,9 @@ static int wait_for_rotation(struct cli *cli, struct client *c, uint64_t timeout
 		rc = read_cluster(c, &r, err);
 		/* The cluster drops its former CA when the rotation is complete. */
 		if (rc == 0 && r->cluster->former_ca.len == 0)
-			return cli_flag(cli, "quiet") ? 0
-						      : print_rotation_result(cli, r->cluster, err);
+			return cli_flag_is_on(cli, "quiet")
+				       ? 0
+				       : print_rotation_result(cli, r->cluster, err);
 		if (rc == 0 && sw_mono_ms() >= deadline_ms) {
 			cli->exit_status = EXIT_TIMEOUT;
 			return sw_fail(
@@ -131,11 +132,11 @@ static int wait_for_rotation(struct cli *cli, struct client *c, uint64_t timeout
 static int renew_context(struct cli *cli, struct client *c, struct sw_error *err)
 {
 	struct context old_context = {0}, new_context = {0};
-	struct pki_subject subject = {0};
+	struct pki_cert_info subject = {0};
 	int rc = context_load(cli->client_options.context, &old_context, err);
 
 	if (rc == 0)
-		rc = pki_subject_of(old_context.cert, &subject, err);
+		rc = pki_cert_info_from_pem(old_context.cert, &subject, err);
 	if (rc == 0)
 		rc = operator_issue_certificate(c, subject.cn, false /* read_only */, &new_context,
 						err);
@@ -167,7 +168,7 @@ int cmd_ca_rotate(struct cli *cli, struct sw_error *err)
 		rc = cli_client(cli, &c, err);
 	if (rc == 0)
 		rc = client_call(c, METHOD_CaRotate, &request.base, &r, err);
-	if (rc == 0 && !cli_flag(cli, "detach"))
+	if (rc == 0 && !cli_flag_is_on(cli, "detach"))
 		rc = wait_for_rotation(cli, c, timeout_ms, err);
 	/* Renew the context even if the wait timed out, because the rotation continues. */
 	if (r != NULL && cli_is_remote(cli) && renew_context(cli, c, err) != 0)
@@ -181,7 +182,7 @@ int cmd_ca(struct cli *cli, struct sw_error *err)
 	struct client *c;
 	int rc;
 
-	if (cli_flag(cli, "rotate"))
+	if (cli_flag_is_on(cli, "rotate"))
 		return cmd_ca_rotate(cli, err);
 	rc = cli_client(cli, &c, err);
 	if (rc == 0)

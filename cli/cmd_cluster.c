@@ -33,7 +33,7 @@ static int parse_availability(const char *s, Pb__Availability *ret, struct sw_er
 static int read_number_option(struct cli *cli, const char *name, uint64_t max, uint32_t *ret,
 			      struct sw_error *err)
 {
-	const char *text = cli_get(cli, name);
+	const char *text = cli_option_value(cli, name);
 	uint64_t value = 0;
 
 	if (text != NULL && !sw_parse_u64(text, max, &value))
@@ -45,7 +45,7 @@ static int read_number_option(struct cli *cli, const char *name, uint64_t max, u
 
 static char *option_or_empty(struct cli *cli, const char *name)
 {
-	const char *s = cli_get(cli, name);
+	const char *s = cli_option_value(cli, name);
 
 	return (char *)(s != NULL ? s : "");
 }
@@ -53,13 +53,13 @@ static char *option_or_empty(struct cli *cli, const char *name)
 static int read_network_options(struct cli *cli, Pb__InitRequest *request, struct sw_error *err)
 {
 	/* --subnet-size is our name for Docker's --default-addr-pool-mask-length. */
-	const char *size_option = cli_get(cli, "subnet-size") != NULL
+	const char *size_option = cli_option_value(cli, "subnet-size") != NULL
 					  ? "subnet-size"
 					  : "default-addr-pool-mask-length";
 	const char *pool;
 	int rc = read_number_option(cli, size_option, 30, &request->subnet_size, err);
 
-	for (size_t i = 0; (pool = cli_get_nth(cli, "default-addr-pool", i)) != NULL; i++)
+	for (size_t i = 0; (pool = cli_option_nth_value(cli, "default-addr-pool", i)) != NULL; i++)
 		msg_add_str(&request->address_pools, &request->n_address_pools, pool);
 	return rc != 0 ? rc
 		       : read_number_option(cli, "data-path-port", 65535, &request->vxlan_port,
@@ -73,12 +73,13 @@ static int prepare_restore(struct cli *cli, Pb__InitRequest *request, struct sw_
 							  "data-path-port", "availability"};
 
 	for (size_t i = 0; i < SW_COUNT(conflicting_options); i++)
-		if (cli_get(cli, conflicting_options[i]) != NULL)
+		if (cli_option_value(cli, conflicting_options[i]) != NULL)
 			return sw_fail(err, SW_EINVAL,
 				       "--%s can't be combined with --from-backup: "
 				       "the backup contains that setting",
 				       conflicting_options[i]);
-	return restore_prepare(cli, cli_get(cli, "from-backup"), &request->backup_metadata, err);
+	return restore_prepare(cli, cli_option_value(cli, "from-backup"), &request->backup_metadata,
+			       err);
 }
 
 static void init_request_fini(Pb__InitRequest *request)
@@ -105,7 +106,7 @@ int cmd_init(struct cli *cli, struct sw_error *err)
 {
 	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
 	sw_automsg Pb__InitReply *r = NULL;
-	const char *availability = cli_get(cli, "availability");
+	const char *availability = cli_option_value(cli, "availability");
 	int rc = availability != NULL ? parse_availability(availability, &request.availability, err)
 				      : 0;
 
@@ -116,8 +117,9 @@ int cmd_init(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = host_preflight_check(cli, NULL, 0, err);
 	if (rc == 0)
-		rc = cli_get(cli, "from-backup") != NULL ? prepare_restore(cli, &request, err)
-							 : read_network_options(cli, &request, err);
+		rc = cli_option_value(cli, "from-backup") != NULL
+			     ? prepare_restore(cli, &request, err)
+			     : read_network_options(cli, &request, err);
 	if (rc == 0)
 		rc = cmd_call(cli, METHOD_ClusterInit, &request.base, &r, err);
 	if (request.backup_metadata.data != NULL)
@@ -128,7 +130,7 @@ int cmd_init(struct cli *cli, struct sw_error *err)
 	print_init_result(r);
 	if (settings_any_option_given(cli) && (rc = settings_apply_options(cli, err)) != 0)
 		return sw_wrap(err, "the cluster was created, but with default settings");
-	if (!cli_flag(cli, "autolock"))
+	if (!cli_flag_is_on(cli, "autolock"))
 		return 0;
 	printf("\n");
 	return cmd_unlock_key(cli, err);
@@ -140,7 +142,7 @@ int cmd_join(struct cli *cli, struct sw_error *err)
 	Pb__JoinReply *r = NULL;
 	int rc;
 
-	if (cli_get(cli, "token") == NULL)
+	if (cli_option_value(cli, "token") == NULL)
 		return sw_fail(err, SW_EINVAL,
 			       "--token is required. To get a token, run this on a manager: "
 			       "swarmctl join-token worker");
@@ -187,11 +189,11 @@ int cmd_join_token(struct cli *cli, struct sw_error *err)
 	if (!sw_streq(role, "worker") && !sw_streq(role, "manager"))
 		return sw_fail(err, SW_EINVAL, "expected worker or manager, not \"%s\"", role);
 	request.role = sw_streq(role, "manager") ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
-	request.rotate = cli_flag(cli, "rotate");
+	request.rotate = cli_flag_is_on(cli, "rotate");
 	rc = cmd_call(cli, METHOD_JoinTokenGet, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
-	if (cli_flag(cli, "quiet")) {
+	if (cli_flag_is_on(cli, "quiet")) {
 		printf("%s\n", r->token);
 	} else {
 		if (request.rotate)
@@ -238,7 +240,7 @@ int cmd_leave(struct cli *cli, struct sw_error *err)
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	request.force = cli_flag(cli, "force");
+	request.force = cli_flag_is_on(cli, "force");
 	if (rc == 0 && !request.force)
 		rc = fail_if_last_manager(cli, c, err);
 	if (rc == 0)
@@ -256,7 +258,7 @@ int cmd_info(struct cli *cli, struct sw_error *err)
 	Pb__InfoReply *r = NULL;
 	int rc;
 
-	if (cli_get(cli, "format") != NULL)
+	if (cli_option_value(cli, "format") != NULL)
 		return cmd_info_formatted(cli, err);
 	rc = cmd_call(cli, METHOD_Info, &request.base, &r, err);
 	if (rc != 0)
@@ -274,7 +276,7 @@ int cmd_info(struct cli *cli, struct sw_error *err)
 
 int cmd_version(struct cli *cli, struct sw_error *err)
 {
-	if (cli_get(cli, "format") != NULL)
+	if (cli_option_value(cli, "format") != NULL)
 		return cmd_version_formatted(cli, err);
 	printf("swarmctl " SW_VERSION "\n");
 	return 0;

@@ -23,7 +23,7 @@ enum { MAX_CONTEXT_BYTES = 256 * 1024 };
 
 static int write_context(struct cli *cli, const char *text, struct sw_error *err)
 {
-	const char *path = cli_get(cli, "output");
+	const char *path = cli_option_value(cli, "output");
 
 	if (path == NULL) {
 		fputs(text, stdout);
@@ -40,7 +40,8 @@ int cmd_operator_issue(struct cli *cli, struct sw_error *err)
 
 	if (rc == 0)
 		/* With --look, the operator gets read-only access. */
-		rc = operator_issue_certificate(c, cli->args[0], cli_flag(cli, "look"), &ctx, err);
+		rc = operator_issue_certificate(c, cli->args[0], cli_flag_is_on(cli, "look"), &ctx,
+						err);
 	if (rc == 0) {
 		char *text = context_serialize(&ctx);
 
@@ -57,7 +58,7 @@ int cmd_operator_issue(struct cli *cli, struct sw_error *err)
  */
 static char *name_for_import(const struct cli *cli)
 {
-	const char *name_option = cli_get(cli, "name"), *path = cli->args[0];
+	const char *name_option = cli_option_value(cli, "name"), *path = cli->args[0];
 	const char *slash = strrchr(path, '/');
 	const char *base = slash != NULL ? slash + 1 : path;
 

@@ -45,10 +45,11 @@ static void *archive_thread(void *arg)
 {
 	struct cp *c = arg;
 
-	c->local_rc = c->is_upload ? copy_to_tar(c->local_path, cli_flag(c->cli, "follow-link"),
-						 c->thread_fd, &c->local_err)
-				   : copy_from_tar(c->thread_fd, c->remote_path, c->local_path,
-						   cli_flag(c->cli, "archive"), &c->local_err);
+	c->local_rc = c->is_upload
+			      ? copy_to_tar(c->local_path, cli_flag_is_on(c->cli, "follow-link"),
+					    c->thread_fd, &c->local_err)
+			      : copy_from_tar(c->thread_fd, c->remote_path, c->local_path,
+					      cli_flag_is_on(c->cli, "archive"), &c->local_err);
 	close(c->thread_fd);
 	return NULL;
 }
@@ -210,7 +211,7 @@ static int copy_files(struct cp *c, const char *task_ref, char *remote_path, str
 	start.location = &location;
 	start.path = remote_path;
 	start.upload = c->is_upload;
-	start.follow_link = cli_flag(c->cli, "follow-link");
+	start.follow_link = cli_flag_is_on(c->cli, "follow-link");
 	request.part_case = PB__COPY_REQUEST__PART_START;
 	request.start = &start;
 	c->stream = rpc_call(channel, &cli_methods[METHOD_Copy], 0, &ops, c);

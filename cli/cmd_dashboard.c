@@ -65,7 +65,7 @@ static int check_access(struct cli *cli, uv_loop_t **ret_loop, struct sw_error *
 int cmd_dashboard(struct cli *cli, struct sw_error *err)
 {
 	struct dashboard_config config = {
-		.allow_writes = cli_flag(cli, "write"),
+		.allow_writes = cli_flag_is_on(cli, "write"),
 		.methods = cli_methods,
 		.n_methods = MANAGER_METHOD_COUNT,
 		.connect = connect_manager,
@@ -76,9 +76,9 @@ int cmd_dashboard(struct cli *cli, struct sw_error *err)
 	struct dashboard *d;
 	uint64_t port;
 
-	if (!sw_parse_u64(cli_get(cli, "port") ?: "0", UINT16_MAX, &port))
+	if (!sw_parse_u64(cli_option_value(cli, "port") ?: "0", UINT16_MAX, &port))
 		return sw_fail(err, SW_EINVAL, "--port %s: expected a number up to 65535",
-			       cli_get(cli, "port"));
+			       cli_option_value(cli, "port"));
 	config.port = (unsigned)port;
 	if (check_access(cli, &config.loop, err) != 0 ||
 	    (d = dashboard_start(&config, err)) == NULL)

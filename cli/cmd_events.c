@@ -75,7 +75,7 @@ static int read_filters(struct event_watcher *watcher, struct sw_error *err)
 	for (char **key = keys; *key != NULL; key++)
 		json_object_set_new(known_keys, *key + strspn(*key, " "), json_true());
 	for (const char *filter;
-	     (filter = cli_get_nth(watcher->cli, "filter", watcher->n_filters)) != NULL;) {
+	     (filter = cli_option_nth_value(watcher->cli, "filter", watcher->n_filters)) != NULL;) {
 		if (watcher->n_filters == FILTERS_MAX)
 			return sw_fail(err, SW_EINVAL, "more than %d filters", FILTERS_MAX);
 		if (strchr(filter, '=') == NULL || !filter_key_is_known(known_keys, filter))
@@ -91,7 +91,7 @@ static int read_filters(struct event_watcher *watcher, struct sw_error *err)
 static int print_row(const struct event_watcher *watcher, json_t *row, const Pb__Event *e,
 		     struct sw_error *err)
 {
-	const char *format = cli_get(watcher->cli, "format");
+	const char *format = cli_option_value(watcher->cli, "format");
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(LINE_MAX_BYTES);
 	int rc = 0;
 
@@ -171,7 +171,7 @@ int cmd_events(struct cli *cli, struct sw_error *err)
 	Pb__Kind kind = PB__KIND__KIND_EVENT;
 	Pb__WatchRequest request = PB__WATCH_REQUEST__INIT;
 	struct event_watcher watcher = {.cli = cli, .until_ms = INT64_MAX};
-	const char *since = cli_get(cli, "since"), *until = cli_get(cli, "until");
+	const char *since = cli_option_value(cli, "since"), *until = cli_option_value(cli, "until");
 	int rc = read_filters(&watcher, err);
 
 	if (rc == 0 && since != NULL)

@@ -128,13 +128,17 @@ static bool send_start(struct exec *e, Pb__TaskLocation *location)
 	start.location = location;
 	start.command = cli->args + 1;
 	start.n_command = cli->n_args - 1;
-	for (const char *variable; (variable = cli_get_nth(cli, "env", start.n_env)) != NULL;)
+	for (const char *variable;
+	     (variable = cli_option_nth_value(cli, "env", start.n_env)) != NULL;)
 		msg_add_str(&start.env, &start.n_env, variable);
-	start.user = (char *)(cli_get(cli, "user") != NULL ? cli_get(cli, "user") : "");
-	start.workdir = (char *)(cli_get(cli, "workdir") != NULL ? cli_get(cli, "workdir") : "");
+	start.user = (char *)(cli_option_value(cli, "user") != NULL ? cli_option_value(cli, "user")
+								    : "");
+	start.workdir =
+		(char *)(cli_option_value(cli, "workdir") != NULL ? cli_option_value(cli, "workdir")
+								  : "");
 	start.tty = e->use_tty;
-	start.input = cli_flag(cli, "interactive");
-	start.detach = cli_flag(cli, "detach");
+	start.input = cli_flag_is_on(cli, "interactive");
+	start.detach = cli_flag_is_on(cli, "detach");
 	if (e->use_tty && terminal_get_size(STDIN_FILENO, &size.rows, &size.columns))
 		start.size = &size;
 	sent = rpc_stream_send(e->stream, &request.base);
@@ -150,7 +154,7 @@ static int open_input(struct exec *e, struct sw_error *err)
 		.on_data = stdin_on_data, .on_eof = stdin_on_eof, .on_closed = stdin_on_closed};
 	int fd, rc;
 
-	if (!cli_flag(e->cli, "interactive")) {
+	if (!cli_flag_is_on(e->cli, "interactive")) {
 		if (!e->use_tty) /* with -t, the stream stays open for resize messages */
 			rpc_stream_half_close(e->stream);
 		return 0;
@@ -169,14 +173,15 @@ static int read_exec_options(struct exec *e, struct sw_error *err)
 {
 	unsigned rows, columns;
 
-	e->use_tty = cli_flag(e->cli, "tty");
-	for (size_t i = 0; cli_get_nth(e->cli, "env", i) != NULL; i++)
-		if (strchr(cli_get_nth(e->cli, "env", i), '=') == NULL)
+	e->use_tty = cli_flag_is_on(e->cli, "tty");
+	for (size_t i = 0; cli_option_nth_value(e->cli, "env", i) != NULL; i++)
+		if (strchr(cli_option_nth_value(e->cli, "env", i), '=') == NULL)
 			return sw_fail(err, SW_EINVAL, "--env %s: expected NAME=VALUE",
-				       cli_get_nth(e->cli, "env", i));
-	if (cli_flag(e->cli, "detach") && (e->use_tty || cli_flag(e->cli, "interactive")))
+				       cli_option_nth_value(e->cli, "env", i));
+	if (cli_flag_is_on(e->cli, "detach") &&
+	    (e->use_tty || cli_flag_is_on(e->cli, "interactive")))
 		return sw_fail(err, SW_EINVAL, "--detach can't be combined with -i or -t");
-	if (e->use_tty && cli_flag(e->cli, "interactive") &&
+	if (e->use_tty && cli_flag_is_on(e->cli, "interactive") &&
 	    !terminal_get_size(STDIN_FILENO, &rows, &columns))
 		return sw_fail(err, SW_EINVAL,
 			       "stdin is not a terminal: "

@@ -251,7 +251,7 @@ static int run_forwarder(struct forwarder *f, struct sw_error *err)
 	}
 	uv_close((uv_handle_t *)&f->sigint, NULL);
 	uv_close((uv_handle_t *)&f->sigterm, NULL);
-	while (f->n_open_polls > 0 || !sw_list_empty(&f->conns))
+	while (f->n_open_polls > 0 || !sw_list_is_empty(&f->conns))
 		uv_run(f->loop, UV_RUN_ONCE);
 	uv_run(f->loop, UV_RUN_NOWAIT);
 	return rc;
@@ -277,7 +277,7 @@ int cmd_port_forward(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = run_forwarder(&f, err);
 	for (size_t i = 0; i < f.n_listeners; i++)
-		sw_close_p(&f.listeners[i].fd);
+		sw_close_fd(&f.listeners[i].fd);
 	free(f.listeners);
 	return rc;
 }

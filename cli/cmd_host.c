@@ -17,7 +17,7 @@ static const char default_address_pool[] = "10.0.0.0/8";
 
 static char *option_or_empty(struct cli *cli, const char *name)
 {
-	const char *s = cli_get(cli, name);
+	const char *s = cli_option_value(cli, name);
 
 	return (char *)(s != NULL ? s : "");
 }
@@ -42,7 +42,7 @@ static int run_host_check(struct cli *cli, char **managers, size_t n_managers,
 	/* An invalid port is ignored here, and left for `init` to reject. */
 	if (sw_parse_u64(option_or_empty(cli, "data-path-port"), UINT16_MAX, &port))
 		request.vxlan_port = (uint32_t)port;
-	for (size_t i = 0; (pool = cli_get_nth(cli, "default-addr-pool", i)) != NULL; i++)
+	for (size_t i = 0; (pool = cli_option_nth_value(cli, "default-addr-pool", i)) != NULL; i++)
 		msg_add_str(&request.address_pools, &request.n_address_pools, pool);
 	/* If no managers are given, the check is for `init`, which would use the default pool. */
 	if (request.n_address_pools == 0 && n_managers == 0)
@@ -100,7 +100,7 @@ static bool is_check_skipped(const struct cli *cli, const char *check_name)
 {
 	const char *skipped_name;
 
-	for (size_t i = 0; (skipped_name = cli_get_nth(cli, "skip-check", i)) != NULL; i++)
+	for (size_t i = 0; (skipped_name = cli_option_nth_value(cli, "skip-check", i)) != NULL; i++)
 		if (sw_streq(skipped_name, check_name))
 			return true;
 	return false;
@@ -112,7 +112,8 @@ static int validate_skip_options(const struct cli *cli, const Pb__HostCheckReply
 {
 	const char *skipped_name;
 
-	for (size_t i = 0; (skipped_name = cli_get_nth(cli, "skip-check", i)) != NULL; i++) {
+	for (size_t i = 0; (skipped_name = cli_option_nth_value(cli, "skip-check", i)) != NULL;
+	     i++) {
 		bool is_known = false;
 
 		for (size_t k = 0; k < r->n_findings && !is_known; k++)

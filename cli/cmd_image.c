@@ -72,7 +72,7 @@ static const char *matching_reference_pattern(const struct cli *cli, const char 
 	sw_autofree char *name = image_familiar_name(full_name);
 	const char *filter, *pattern;
 
-	for (size_t i = 0; (filter = cli_get_nth(cli, "filter", i)) != NULL; i++)
+	for (size_t i = 0; (filter = cli_option_nth_value(cli, "filter", i)) != NULL; i++)
 		if ((pattern = sw_skip_prefix(filter, "reference=")) != NULL &&
 		    image_matches(name, pattern))
 			return pattern;
@@ -83,7 +83,7 @@ static const char *matching_reference_pattern(const struct cli *cli, const char 
 static json_t *image_row(const struct cli *cli, const Pb__ImageSummary *image, const char *name)
 {
 	char size[32], created_ago[48];
-	bool no_trunc = cli_flag(cli, "no-trunc");
+	bool no_trunc = cli_flag_is_on(cli, "no-trunc");
 	size_t repo_len = repository_len(name);
 	sw_autofree char *id = sw_asprintf("%.*s", no_trunc ? FULL_ID_LEN : SHORT_ID_LEN,
 					   no_trunc ? image->id : without_sha256_prefix(image->id));
@@ -201,7 +201,7 @@ static int send_archive(struct cli *cli, const char *path, const char *import_as
 	pb__image_load_request__init(&upload->request);
 	upload->request.import_as = (char *)import_as;
 	upload->fd = fd;
-	upload->quiet = cli_flag(cli, "quiet");
+	upload->quiet = cli_flag_is_on(cli, "quiet");
 	rc = client_stream(c, METHOD_ImageLoad, NULL, &ops, upload, err);
 	free(upload);
 	return rc;
@@ -209,7 +209,7 @@ static int send_archive(struct cli *cli, const char *path, const char *import_as
 
 int cmd_image_load(struct cli *cli, struct sw_error *err)
 {
-	return send_archive(cli, cli_get(cli, "input"), "", err);
+	return send_archive(cli, cli_option_value(cli, "input"), "", err);
 }
 
 int cmd_image_import(struct cli *cli, struct sw_error *err)
@@ -224,11 +224,11 @@ static void pull_on_progress(const ProtobufCMessage *m, void *arg)
 	const Pb__ImageProgress *p = (const Pb__ImageProgress *)m;
 	const struct cli *cli = arg;
 
-	if (p->line[0] != 0 && !cli_flag(cli, "quiet"))
+	if (p->line[0] != 0 && !cli_flag_is_on(cli, "quiet"))
 		printf("%s\n", p->line);
 	if (p->image == NULL)
 		return;
-	if (!cli_flag(cli, "quiet"))
+	if (!cli_flag_is_on(cli, "quiet"))
 		printf("Digest: %s\n", p->image->digest);
 	for (size_t i = 0; i < p->image->n_names; i++)
 		printf("%s\n", p->image->names[i]);

@@ -219,14 +219,15 @@ static int inspect_argument(struct cli *cli, size_t i, void *ctx, struct sw_erro
 	sw_auto(json_forms) struct json_forms f = {0};
 	struct inspection *inspection = ctx;
 	int rc = find_by_type(inspection,
-			      sw_streq(first_word, "inspect") ? cli_get(cli, "type") : first_word,
+			      sw_streq(first_word, "inspect") ? cli_option_value(cli, "type")
+							      : first_word,
 			      cli->args[i], &f, err);
 
 	if (rc != 0)
 		return rc;
 	if (cmd_has_template(cli))
-		return render_template(cli_get(cli, "format"), &f, &inspection->text, err);
-	if (cli_flag(cli, "pretty")) {
+		return render_template(cli_option_value(cli, "format"), &f, &inspection->text, err);
+	if (cli_flag_is_on(cli, "pretty")) {
 		sw_buf_adds(&inspection->text, inspection->text.len > 0 ? "\n" : "");
 		pretty_print(first_word, f.compact, &inspection->text);
 	} else {
@@ -244,7 +245,7 @@ int cmd_inspect(struct cli *cli, struct sw_error *err)
 					.text = SW_BUF_INIT(OUTPUT_BYTES_MAX)};
 	int rc;
 
-	if (cli_flag(cli, "pretty") && cli_get(cli, "format") != NULL)
+	if (cli_flag_is_on(cli, "pretty") && cli_option_value(cli, "format") != NULL)
 		return sw_fail(err, SW_EINVAL,
 			       "--format is incompatible with human friendly format");
 	rc = cmd_for_each_arg(cli, inspect_argument, &inspection, err);
@@ -264,7 +265,7 @@ int cmd_inspect(struct cli *cli, struct sw_error *err)
 static int print_formatted(struct cli *cli, json_t *object, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(OUTPUT_BYTES_MAX);
-	int rc = render_object(cli_get(cli, "format"), object, &out, err);
+	int rc = render_object(cli_option_value(cli, "format"), object, &out, err);
 
 	json_decref(object);
 	fputs(sw_buf_str(&out), stdout);

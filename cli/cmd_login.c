@@ -22,8 +22,9 @@ static char *registry_from_args(const struct cli *cli)
 static int read_credentials(const struct cli *cli, char **ret_user, char **ret_password,
 			    struct sw_error *err)
 {
-	const char *user = cli_get(cli, "username"), *password = cli_get(cli, "password");
-	bool password_on_stdin = cli_flag(cli, "password-stdin");
+	const char *user = cli_option_value(cli, "username"),
+		   *password = cli_option_value(cli, "password");
+	bool password_on_stdin = cli_flag_is_on(cli, "password-stdin");
 	int rc = 0;
 
 	*ret_user = sw_is_empty(user) ? NULL : sw_strdup(user);
@@ -87,7 +88,7 @@ int cmd_login(struct cli *cli, struct sw_error *err)
 	}
 	if (rc == 0)
 		rc = registry_auth_save(registry, encoded_credentials, err);
-	if (rc == 0 && cli_flag(cli, "cluster"))
+	if (rc == 0 && cli_flag_is_on(cli, "cluster"))
 		rc = registry_share_credentials(cli, registry, err);
 	if (rc == 0 && verified)
 		puts("Login Succeeded");
@@ -109,9 +110,9 @@ int cmd_logout(struct cli *cli, struct sw_error *err)
 	struct client *c;
 	int rc = registry_auth_save(registry, NULL, err); /* NULL removes the credentials */
 
-	if (rc == 0 && cli_flag(cli, "cluster"))
+	if (rc == 0 && cli_flag_is_on(cli, "cluster"))
 		rc = cli_client(cli, &c, err);
-	if (rc == 0 && cli_flag(cli, "cluster")) {
+	if (rc == 0 && cli_flag_is_on(cli, "cluster")) {
 		request.ref = registry;
 		rc = client_call(c, METHOD_RegistryRemove, &request.base, &r, err);
 		msg_free(r != NULL ? &r->base : NULL);

@@ -186,7 +186,7 @@ static struct tally count_outcomes(const struct probe *probes, size_t n)
 static void add_port_rows(struct report *r, const Pb__NetCheckPort *port,
 			  const struct probe *probes, size_t n)
 {
-	bool show_all = cli_flag(r->cli, "all");
+	bool show_all = cli_flag_is_on(r->cli, "all");
 	struct tally t = count_outcomes(probes, n);
 
 	r->n_tried_probes += t.n_passed + t.n_failed;

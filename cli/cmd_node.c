@@ -67,7 +67,7 @@ static json_t *node_row(const struct cli *cli, const Pb__ClusterReply *cluster, 
 	sw_autofree char *shown_id = NULL;
 	const Pb__NodeDescription *description = n->description;
 	bool is_self = n->id == local_id;
-	bool as_table = cli_get(cli, "format") == NULL && !cli_flag(cli, "quiet");
+	bool as_table = cli_option_value(cli, "format") == NULL && !cli_flag_is_on(cli, "quiet");
 
 	/*
 	 * With --format or --quiet, the full ID is shown, because scripts compare it with the
@@ -157,7 +157,7 @@ static int apply_label_options(struct cli *cli, Pb__NodeSpec *spec, struct sw_er
 {
 	const char *label;
 
-	for (size_t i = 0; (label = cli_get_nth(cli, "label-add", i)) != NULL; i++) {
+	for (size_t i = 0; (label = cli_option_nth_value(cli, "label-add", i)) != NULL; i++) {
 		size_t key_len = strcspn(label, "=");
 		sw_autofree char *key = sw_strndup(label, key_len);
 
@@ -166,7 +166,7 @@ static int apply_label_options(struct cli *cli, Pb__NodeSpec *spec, struct sw_er
 		msg_kv_set(&spec->labels, &spec->n_labels, key,
 			   label[key_len] == '=' ? label + key_len + 1 : "");
 	}
-	for (size_t i = 0; (label = cli_get_nth(cli, "label-rm", i)) != NULL; i++) {
+	for (size_t i = 0; (label = cli_option_nth_value(cli, "label-rm", i)) != NULL; i++) {
 		for (size_t k = 0; k < spec->n_labels; k++) {
 			if (!sw_streq(spec->labels[k]->key, label))
 				continue;
@@ -182,8 +182,8 @@ static int apply_label_options(struct cli *cli, Pb__NodeSpec *spec, struct sw_er
 static int apply_spec_options(struct cli *cli, Pb__NodeSpec *spec, const char *role,
 			      struct sw_error *err)
 {
-	const char *availability = cli_get(cli, "availability"),
-		   *drain_deadline = cli_get(cli, "drain-deadline");
+	const char *availability = cli_option_value(cli, "availability"),
+		   *drain_deadline = cli_option_value(cli, "drain-deadline");
 	size_t availability_index = 0;
 	int64_t drain_ns;
 
@@ -204,7 +204,7 @@ static int apply_spec_options(struct cli *cli, Pb__NodeSpec *spec, const char *r
 		spec->drain_timeout_ms = 0;
 	}
 	/* --force sets the shortest possible timeout, which is 1 ms: 0 would select the default. */
-	if (cli_flag(cli, "force"))
+	if (cli_flag_is_on(cli, "force"))
 		spec->drain_timeout_ms = 1;
 	else if (drain_deadline != NULL &&
 		 (!unit_parse_duration(drain_deadline, &drain_ns) || drain_ns <= 0))
@@ -288,19 +288,19 @@ static int warn_about_volumes_on_node(struct cli *cli, const char *ref, struct s
 
 int cmd_node_update(struct cli *cli, struct sw_error *err)
 {
-	const char *availability = cli_get(cli, "availability");
+	const char *availability = cli_option_value(cli, "availability");
 	int rc = availability != NULL && sw_streq(availability, "drain")
 			 ? warn_about_volumes_on_node(cli, cli->args[0], err)
 			 : 0;
 
 	if (rc == 0)
-		rc = update_node_with_retry(cli, cli->args[0], cli_get(cli, "role"), err);
+		rc = update_node_with_retry(cli, cli->args[0], cli_option_value(cli, "role"), err);
 
 	if (rc != 0)
 		return rc;
 	printf("%s\n", cli->args[0]);
 	fflush(stdout);
-	return cli_flag(cli, "wait") ? wait_until_drained(cli, cli->args[0], err) : 0;
+	return cli_flag_is_on(cli, "wait") ? wait_until_drained(cli, cli->args[0], err) : 0;
 }
 
 static int promote_node(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
@@ -342,7 +342,7 @@ int cmd_rebalance(struct cli *cli, struct sw_error *err)
 
 	if (cli->n_args == 1)
 		request.service = cli->args[0];
-	request.dry_run = cli_flag(cli, "plan");
+	request.dry_run = cli_flag_is_on(cli, "plan");
 	if (rc == 0)
 		rc = client_call(c, METHOD_Rebalance, &request.base, &r, err);
 	if (rc != 0)
@@ -364,7 +364,7 @@ static int remove_node(struct cli *cli, size_t i, void *ctx, struct sw_error *er
 
 	(void)ctx;
 	request.ref = cli->args[i];
-	request.force = cli_flag(cli, "force");
+	request.force = cli_flag_is_on(cli, "force");
 	if (rc == 0)
 		rc = client_call(c, METHOD_NodeRemove, &request.base, &r, err);
 	if (rc == 0)

@@ -46,7 +46,7 @@ static void append_quoted(struct sw_buf *script, const char *word)
 static int append_install_commands(const struct cli *cli, struct sw_buf *script,
 				   struct sw_error *err)
 {
-	const char *path = cli_get(cli, "apt-source");
+	const char *path = cli_option_value(cli, "apt-source");
 	sw_autofree char *apt_sources = NULL;
 
 	if (path == NULL && sw_path_exists(APT_SOURCES_PATH))
@@ -72,7 +72,7 @@ static int append_join_command(struct cli *cli, struct sw_buf *script, struct sw
 	static const char *const forwarded_options[] = {"advertise-addr", "skip-check"};
 	Pb__JoinTokenRequest request = PB__JOIN_TOKEN_REQUEST__INIT;
 	sw_automsg Pb__JoinTokenReply *r = NULL;
-	const char *role = cli_get(cli, "role"), *value;
+	const char *role = cli_option_value(cli, "role"), *value;
 	struct client *c;
 	int rc;
 
@@ -87,8 +87,8 @@ static int append_join_command(struct cli *cli, struct sw_buf *script, struct sw
 	sw_buf_adds(script, "swarmctl join --token");
 	append_quoted(script, r->token);
 	for (size_t i = 0; i < SW_COUNT(forwarded_options); i++) {
-		for (size_t k = 0; (value = cli_get_nth(cli, forwarded_options[i], k)) != NULL;
-		     k++) {
+		for (size_t k = 0;
+		     (value = cli_option_nth_value(cli, forwarded_options[i], k)) != NULL; k++) {
 			sw_buf_addf(script, " --%s", forwarded_options[i]);
 			append_quoted(script, value);
 		}
@@ -105,7 +105,7 @@ static int append_join_command(struct cli *cli, struct sw_buf *script, struct sw
 static int run_over_ssh(const struct cli *cli, const char *host, const struct sw_buf *script,
 			struct sw_error *err)
 {
-	const char *ssh = cli_get(cli, "ssh");
+	const char *ssh = cli_option_value(cli, "ssh");
 	sw_autostrv char **argv = split_shell_words(
 		ssh != NULL ? ssh : "ssh -o ConnectTimeout=30 -o ServerAliveInterval=30");
 	sw_autoclose int script_fd = memfd_create("script", MFD_CLOEXEC);

@@ -215,7 +215,7 @@ static void parse_key_values(struct cli *cli, const char *option, Pb__KeyValue *
 {
 	const char *pair;
 
-	for (size_t i = 0; (pair = cli_get_nth(cli, option, i)) != NULL; i++) {
+	for (size_t i = 0; (pair = cli_option_nth_value(cli, option, i)) != NULL; i++) {
 		size_t key_len = strcspn(pair, "=");
 		sw_autofree char *key = sw_strndup(pair, key_len);
 
@@ -252,26 +252,27 @@ static int create_network(struct cli *cli, const struct object_kind *k, struct s
 	Pb__NetworkSpec *s;
 	int rc;
 
-	if (cli_get(cli, "gateway") != NULL && cli_get(cli, "subnet") == NULL)
+	if (cli_option_value(cli, "gateway") != NULL && cli_option_value(cli, "subnet") == NULL)
 		return sw_fail(err, SW_EINVAL, "--gateway requires --subnet");
-	if (cli_get_nth(cli, "subnet", 1) != NULL || cli_get_nth(cli, "gateway", 1) != NULL)
+	if (cli_option_nth_value(cli, "subnet", 1) != NULL ||
+	    cli_option_nth_value(cli, "gateway", 1) != NULL)
 		return sw_fail(err, SW_EINVAL,
 			       "a network can have only one subnet: "
 			       "give --subnet and --gateway only once");
 	s = sw_new(Pb__NetworkSpec);
 	pb__network_spec__init(s);
 	msg_set_str(&s->name, cli->args[0]);
-	msg_set_str(&s->driver, cli_get(cli, "driver"));
-	s->internal = cli_flag(cli, "internal");
-	s->attachable = cli_flag(cli, "attachable");
+	msg_set_str(&s->driver, cli_option_value(cli, "driver"));
+	s->internal = cli_flag_is_on(cli, "internal");
+	s->attachable = cli_flag_is_on(cli, "attachable");
 	parse_key_values(cli, "opt", &s->driver_opts, &s->n_driver_opts);
 	parse_key_values(cli, "label", &s->labels, &s->n_labels);
-	if (cli_get(cli, "subnet") != NULL) {
+	if (cli_option_value(cli, "subnet") != NULL) {
 		Pb__IpamConfig *ipam = sw_new(Pb__IpamConfig);
 
 		pb__ipam_config__init(ipam);
-		msg_set_str(&ipam->subnet, cli_get(cli, "subnet"));
-		msg_set_str(&ipam->gateway, cli_get(cli, "gateway"));
+		msg_set_str(&ipam->subnet, cli_option_value(cli, "subnet"));
+		msg_set_str(&ipam->gateway, cli_option_value(cli, "gateway"));
 		msg_add(&s->ipam, &s->n_ipam, ipam);
 	}
 	request.spec = s;
@@ -288,7 +289,7 @@ static int create_volume(struct cli *cli, const struct object_kind *k, struct sw
 
 	pb__volume_spec__init(s);
 	msg_set_str(&s->name, cli->args[0]);
-	msg_set_str(&s->driver, cli_get(cli, "driver"));
+	msg_set_str(&s->driver, cli_option_value(cli, "driver"));
 	parse_key_values(cli, "opt", &s->driver_opts, &s->n_driver_opts);
 	parse_key_values(cli, "label", &s->labels, &s->n_labels);
 	request.spec = s;
@@ -320,7 +321,7 @@ static int create_secret_or_config(struct cli *cli, const struct object_kind *k,
 	if (rc == 0) {
 		msg_set_str(&s->name, cli->args[0]);
 		parse_key_values(cli, "label", &s->labels, &s->n_labels);
-		msg_set_str(&s->template_driver, cli_get(cli, "template-driver"));
+		msg_set_str(&s->template_driver, cli_option_value(cli, "template-driver"));
 		s->data = (ProtobufCBinaryData){len, (uint8_t *)data};
 		secret_request.spec = s;
 		config_request.spec = (Pb__ConfigSpec *)s;
@@ -358,7 +359,7 @@ static void remove_labels(struct cli *cli, Pb__SecretSpec *s)
 {
 	const char *key;
 
-	for (size_t i = 0; (key = cli_get_nth(cli, "label-rm", i)) != NULL; i++) {
+	for (size_t i = 0; (key = cli_option_nth_value(cli, "label-rm", i)) != NULL; i++) {
 		for (size_t k = 0; k < s->n_labels; k++) {
 			if (!sw_streq(s->labels[k]->key, key))
 				continue;

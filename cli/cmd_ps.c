@@ -55,27 +55,27 @@ static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *im
 	sw_autofree char *ports =
 		cmd_format_ports(c->revision->ports, container_is_up(c) ? c->revision->n_ports : 0,
 				 c->assignment->task);
-	bool no_trunc = cli_flag(cli, "no-trunc");
-	sw_autofree char *command = quote_command(map_get_text(summary, "Command"), no_trunc);
+	bool no_trunc = cli_flag_is_on(cli, "no-trunc");
+	sw_autofree char *command = quote_command(map_text_at(summary, "Command"), no_trunc);
 	json_t *row = json_object();
 	char created_ago[48];
 
 	map_set(row, "ID",
-		json_sprintf("%.*s", no_trunc ? -1 : SHORT_ID_LEN, map_get_text(summary, "Id")));
+		json_sprintf("%.*s", no_trunc ? -1 : SHORT_ID_LEN, map_text_at(summary, "Id")));
 	map_set_text(row, "Image", no_trunc ? container_image(c) : image);
 	map_set_text(row, "Command", command);
 	map_set_text(row, "RunningFor",
 		     human_ago(c->assignment->task->created_ms, sw_wall_ms(), created_ago));
-	map_set_text(row, "State", map_get_text(summary, "State"));
-	map_set_text(row, "Status", map_get_text(summary, "Status"));
+	map_set_text(row, "State", map_text_at(summary, "State"));
+	map_set_text(row, "Status", map_text_at(summary, "Status"));
 	map_set_text(row, "Ports", ports);
 	map_set_text(row, "Names", name);
 	/* These last two fields are there for --filter to match against. */
-	map_set(row, "LabelMap", json_incref(map_get(summary, "Labels")));
+	map_set(row, "LabelMap", json_incref(map_json_at(summary, "Labels")));
 	map_set(row, "FilterOnly",
-		json_pack("{s[s]ssssss}", "Name", name, "ID", map_get_text(summary, "Id"), "Status",
-			  map_get_text(summary, "State"), "Health",
-			  map_get_text(summary, "Health.Status")));
+		json_pack("{s[s]ssssss}", "Name", name, "ID", map_text_at(summary, "Id"), "Status",
+			  map_text_at(summary, "State"), "Health",
+			  map_text_at(summary, "Health.Status")));
 	return row;
 }
 
@@ -85,13 +85,13 @@ int cmd_ps(struct cli *cli, struct sw_error *err)
 	static const char *const headers[] = {"ID", "CONTAINER ID", "RunningFor", "CREATED", NULL};
 	sw_automsg Pb__ContainersReply *reply = NULL;
 	sw_autojson json_t *rows = json_array(), *image_cache = json_object();
-	bool include_stopped = cli_flag(cli, "all");
+	bool include_stopped = cli_flag_is_on(cli, "all");
 	const char *filter;
 	int rc = host_list_containers(cli, "" /* all containers */, &reply, err);
 
 	if (rc != 0)
 		return rc;
-	for (size_t i = 0; (filter = cli_get_nth(cli, "filter", i)) != NULL; i++)
+	for (size_t i = 0; (filter = cli_option_nth_value(cli, "filter", i)) != NULL; i++)
 		include_stopped |= sw_skip_prefix(filter, "status=") != NULL;
 	for (size_t i = 0; i < reply->n_containers; i++)
 		if (include_stopped || container_is_up(reply->containers[i]))

@@ -77,14 +77,14 @@ int cmd_cluster_recover(struct cli *cli, struct sw_error *err)
 		return rc;
 	lost_managers = format_lost_managers(preview);
 	/* --look only shows how recent this manager's Raft log is. */
-	if (cli_flag(cli, "look")) {
+	if (cli_flag_is_on(cli, "look")) {
 		printf("Last log entry: %" PRIu64 " (term %" PRIu64 ")\nNot answering: %s\n\n"
 		       "Run the recovery on the manager with the highest term. If the terms "
 		       "are equal, choose the one with the highest entry number.\n",
 		       preview->last_index, preview->term, lost_managers);
 		return 0;
 	}
-	if (!cli_flag(cli, "force") && !ask_for_confirmation(lost_managers))
+	if (!cli_flag_is_on(cli, "force") && !ask_for_confirmation(lost_managers))
 		return sw_fail(err, SW_ECANCELED, "nothing was changed");
 	request.dry_run = false;
 	rc = client_call(c, METHOD_Recover, &request.base, &final_reply, err);

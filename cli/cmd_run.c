@@ -145,7 +145,7 @@ static int parse_env_options(const struct cli *cli, Pb__ServiceRunRequest *reque
 	char *variable;
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && (value = cli_get_nth(cli, "env", i)) != NULL; i++) {
+	for (size_t i = 0; rc == 0 && (value = cli_option_nth_value(cli, "env", i)) != NULL; i++) {
 		rc = env_flag_parse(value, &variable, err);
 		if (rc == 0)
 			msg_add_str(&request->env, &request->n_env, variable);
@@ -176,7 +176,7 @@ static int start_from_service(struct run *r, struct sw_error *err)
 static int start_from_image(struct run *r, struct sw_error *err)
 {
 	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
-	const char *name = cli_get(r->cli, "name");
+	const char *name = cli_option_value(r->cli, "name");
 	int rc;
 
 	request.spec = service_flags_new_spec();
@@ -186,8 +186,9 @@ static int start_from_image(struct run *r, struct sw_error *err)
 	if (rc == 0)
 		rc = service_flags_apply(r->cli, request.spec, err);
 	/* For a one-off task, --entrypoint "" removes the image's entrypoint. */
-	request.spec->task->container->entrypoint_set = cli_get(r->cli, "entrypoint") != NULL;
-	if (rc == 0 && cli_flag(r->cli, "with-registry-auth"))
+	request.spec->task->container->entrypoint_set =
+		cli_option_value(r->cli, "entrypoint") != NULL;
+	if (rc == 0 && cli_flag_is_on(r->cli, "with-registry-auth"))
 		rc = registry_share_credentials_for_images(
 			r->cli, &request.spec->task->container->image, 1, err);
 	if (rc == 0)
@@ -241,7 +242,7 @@ static int run_one_off(struct cli *cli, int (*start)(struct run *r, struct sw_er
 		rc = start(&r, err);
 	if (rc != 0)
 		return rc;
-	if (cli_flag(cli, "detach")) {
+	if (cli_flag_is_on(cli, "detach")) {
 		printf("%s\n", sw_id(r.job_id).s);
 		return 0;
 	}
@@ -252,7 +253,7 @@ static int run_one_off(struct cli *cli, int (*start)(struct run *r, struct sw_er
 		rc = wait_for_task(&r, true, err); /* until it ends */
 	if (rc == 0)
 		rc = set_exit_status(&r, err);
-	if (!cli_flag(cli, "keep") && remove_job(&r, &remove_err) != 0)
+	if (!cli_flag_is_on(cli, "keep") && remove_job(&r, &remove_err) != 0)
 		fprintf(stderr,
 			"swarmctl: could not remove the one-off service %s "
 			"(it will be kept for an hour): %s\n",

@@ -71,7 +71,9 @@ static json_t *service_row(const struct cli *cli, const Pb__Service *s, const st
 	row = json_pack("{ssssssssssss}", "ID", cmd_format_id(cli, s->id, id), "Name",
 			s->spec->name, "Mode", mode_name(s), "Replicas", replicas, "Image", image,
 			"Ports", ports);
-	/* These two fields are never printed. They let --filter match the labels and the full ID. */
+	/*
+	 * These two fields are never printed. They let --filter match the labels and the full ID.
+	 */
 	json_object_set_new(row, "LabelMap",
 			    cmd_labels_to_json(s->spec->labels, s->spec->n_labels));
 	json_object_set_new(row, "FilterOnly", json_pack("{ss}", "ID", sw_id(s->id).s));
@@ -147,7 +149,7 @@ int cmd_service_ps(struct cli *cli, struct sw_error *err)
 static int apply_mode_option(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	static const char *const names[] = {"replicated", "global", "replicated-job", "global-job"};
-	const char *mode = cli_get(cli, "mode");
+	const char *mode = cli_option_value(cli, "mode");
 	size_t i = 0;
 
 	while (mode != NULL && i < SW_COUNT(names) && !sw_streq(names[i], mode))
@@ -166,7 +168,7 @@ static int apply_mode_option(struct cli *cli, Pb__ServiceSpec *s, struct sw_erro
 
 static int fill_new_spec(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	const char *name = cli_get(cli, "name");
+	const char *name = cli_option_value(cli, "name");
 	sw_autofree char *generated_name = name == NULL ? cmd_generate_name(cli->args[0]) : NULL;
 	int rc = apply_mode_option(cli, s, err);
 
@@ -197,7 +199,7 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 	request.spec = spec;
 	if (rc == 0)
 		rc = resolve_service_image(cli, spec, err);
-	if (rc == 0 && cli_flag(cli, "with-registry-auth"))
+	if (rc == 0 && cli_flag_is_on(cli, "with-registry-auth"))
 		rc = registry_share_credentials_for_images(cli, &spec->task->container->image, 1,
 							   err);
 	if (rc == 0)
@@ -210,9 +212,10 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 	printf("%s\n", sw_id(id).s);
 	fflush(stdout);
 	msg_free(&r->base);
-	return cli_flag(cli, "detach") ? 0
-				       : wait_until_converged(cli, 0 /* no stack */, id,
-							      false /* not a rollback */, err);
+	return cli_flag_is_on(cli, "detach")
+		       ? 0
+		       : wait_until_converged(cli, 0 /* no stack */, id, false /* not a rollback */,
+					      err);
 }
 
 /* ---- scale, update, rollback ---- */
@@ -248,7 +251,7 @@ int cmd_service_scale(struct cli *cli, struct sw_error *err)
 	uint64_t *ids = sw_new_n(uint64_t, cli->n_args);
 	int rc = cmd_for_each_arg(cli, scale_service, ids, err);
 
-	for (size_t i = 0; rc == 0 && !cli_flag(cli, "detach") && i < cli->n_args; i++)
+	for (size_t i = 0; rc == 0 && !cli_flag_is_on(cli, "detach") && i < cli->n_args; i++)
 		rc = wait_until_converged(cli, 0 /* no stack */, ids[i], false /* not a rollback */,
 					  err);
 	free(ids);
@@ -257,7 +260,7 @@ int cmd_service_scale(struct cli *cli, struct sw_error *err)
 
 static int apply_args_option(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	const char *text = cli_get(cli, "args");
+	const char *text = cli_option_value(cli, "args");
 	char **words = text != NULL ? split_shell_words(text) : NULL;
 
 	if (text != NULL && words == NULL)
@@ -270,12 +273,12 @@ static int apply_args_option(struct cli *cli, Pb__ServiceSpec *s, struct sw_erro
 
 static int apply_update_options(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	const char *image = cli_get(cli, "image");
+	const char *image = cli_option_value(cli, "image");
 	int rc = apply_args_option(cli, s, err);
 
 	if (rc == 0 && image != NULL)
 		rc = service_flags_set_image(s, image, err);
-	if (cli_flag(cli, "force"))
+	if (cli_flag_is_on(cli, "force"))
 		s->task->force_update++;
 	return rc != 0 ? rc : service_flags_apply(cli, s, err);
 }
@@ -313,9 +316,9 @@ static int try_update(struct cli *cli, bool is_rollback, uint64_t *ret_id, struc
 		rc = cli_client(cli, &c, err);
 	if (rc == 0 && !is_rollback)
 		rc = apply_update_options(cli, s->spec, err);
-	if (rc == 0 && !is_rollback && cli_get(cli, "image") != NULL)
+	if (rc == 0 && !is_rollback && cli_option_value(cli, "image") != NULL)
 		rc = resolve_service_image(cli, s->spec, err);
-	if (rc == 0 && !is_rollback && cli_flag(cli, "with-registry-auth"))
+	if (rc == 0 && !is_rollback && cli_flag_is_on(cli, "with-registry-auth"))
 		rc = registry_share_credentials_for_images(cli, &s->spec->task->container->image, 1,
 							   err);
 	if (rc == 0) {
@@ -350,14 +353,14 @@ static int update_with_retry(struct cli *cli, bool is_rollback, struct sw_error 
 		return rc;
 	printf("%s\n", cli->args[0]);
 	fflush(stdout);
-	return cli_flag(cli, "detach")
+	return cli_flag_is_on(cli, "detach")
 		       ? 0
 		       : wait_until_converged(cli, 0 /* no stack */, id, is_rollback, err);
 }
 
 int cmd_service_update(struct cli *cli, struct sw_error *err)
 {
-	bool is_rollback = cli_flag(cli, "rollback");
+	bool is_rollback = cli_flag_is_on(cli, "rollback");
 	int rc = is_rollback ? check_rollback_options(cli, err) : 0;
 
 	return rc != 0 ? rc : update_with_retry(cli, is_rollback, err);
@@ -395,12 +398,12 @@ static void end_partial_line(struct log_printer *l)
 /* Prints a prefix such as "web.1.k3j2@n1    | ". */
 static void print_prefix(const struct log_printer *l, const Pb__LogLine *line, FILE *out)
 {
-	bool with_id = !cli_flag(l->cli, "no-task-ids");
+	bool with_id = !cli_flag_is_on(l->cli, "no-task-ids");
 	char id[16];
-	sw_autofree char *text =
-		sw_asprintf("%s%s%s@%s", line->task, with_id ? "." : "",
-			    with_id ? cmd_format_id(l->cli, line->task_id, id) : "",
-			    cli_flag(l->cli, "no-resolve") ? sw_id(line->node_id).s : line->node);
+	sw_autofree char *text = sw_asprintf(
+		"%s%s%s@%s", line->task, with_id ? "." : "",
+		with_id ? cmd_format_id(l->cli, line->task_id, id) : "",
+		cli_flag_is_on(l->cli, "no-resolve") ? sw_id(line->node_id).s : line->node);
 
 	fprintf(out, "%-40s | ", text);
 }
@@ -421,9 +424,9 @@ static void logs_on_line(const ProtobufCMessage *m, void *arg)
 		fprintf(stderr, "%s\n", line->notice);
 		return;
 	}
-	if (!is_continuation && cli_flag(l->cli, "timestamps"))
+	if (!is_continuation && cli_flag_is_on(l->cli, "timestamps"))
 		fprintf(out, "%s ", sw_time_rfc3339(line->time_ms, timestamp));
-	if (!is_continuation && !cli_flag(l->cli, "raw") && !l->is_container)
+	if (!is_continuation && !cli_flag_is_on(l->cli, "raw") && !l->is_container)
 		print_prefix(l, line, out);
 	fwrite(line->line.data, 1, line->line.len, out);
 	l->partial_line_file = out;
@@ -445,11 +448,11 @@ static void logs_on_interrupt(void *arg)
 
 static int fill_logs_request(struct cli *cli, Pb__LogsRequest *request, struct sw_error *err)
 {
-	const char *tail = cli_get(cli, "tail"), *since = cli_get(cli, "since");
+	const char *tail = cli_option_value(cli, "tail"), *since = cli_option_value(cli, "since");
 
 	request->ref = cli->args[0];
 	request->is_stack = sw_skip_prefix(cli->command->name, "stack") != NULL;
-	request->follow = cli_flag(cli, "follow");
+	request->follow = cli_flag_is_on(cli, "follow");
 	request->tail = -1; /* all lines */
 	if (tail != NULL && !sw_streq(tail, "all") &&
 	    !sw_parse_i64(tail, 0, 1 << 30, &request->tail))

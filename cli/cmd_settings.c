@@ -186,7 +186,7 @@ static const struct {
 bool settings_any_option_given(const struct cli *cli)
 {
 	for (size_t i = 0; i < SW_COUNT(setting_options); i++)
-		if (cli_get(cli, setting_options[i].option) != NULL)
+		if (cli_option_value(cli, setting_options[i].option) != NULL)
 			return true;
 	return false;
 }
@@ -196,8 +196,8 @@ static int apply_options(const struct cli *cli, Pb__Cluster *c, struct sw_error 
 	const char *value;
 
 	for (size_t i = 0; i < SW_COUNT(setting_options); i++)
-		for (size_t k = 0; (value = cli_get_nth(cli, setting_options[i].option, k)) != NULL;
-		     k++)
+		for (size_t k = 0;
+		     (value = cli_option_nth_value(cli, setting_options[i].option, k)) != NULL; k++)
 			if (setting_options[i].apply(c, value, err) != 0)
 				return sw_wrap(err, "--%s", setting_options[i].option);
 	return 0;
@@ -263,13 +263,14 @@ int cmd_cluster_update(struct cli *cli, struct sw_error *err)
 	if (!settings_any_option_given(cli))
 		return sw_fail(err, SW_EINVAL,
 			       "no changes were specified: see swarmctl update --help");
-	if (cli_get(cli, "webhook-only") != NULL &&
-	    (cli_get(cli, "webhook-add") == NULL || cli_get_nth(cli, "webhook-add", 1) != NULL))
+	if (cli_option_value(cli, "webhook-only") != NULL &&
+	    (cli_option_value(cli, "webhook-add") == NULL ||
+	     cli_option_nth_value(cli, "webhook-add", 1) != NULL))
 		return sw_fail(err, SW_EINVAL, "--webhook-only needs exactly one --webhook-add");
 	if ((rc = settings_apply_options(cli, err)) != 0)
 		return rc;
 	printf("Swarm updated.\n");
-	return cli_flag(cli, "autolock") ? cmd_unlock_key(cli, err) : 0;
+	return cli_flag_is_on(cli, "autolock") ? cmd_unlock_key(cli, err) : 0;
 }
 
 /*

@@ -24,11 +24,11 @@ static const char **get_option_values(struct cli *cli, const char *option, size_
 {
 	const char **values;
 
-	for (*ret_n = 0; cli_get_nth(cli, option, *ret_n) != NULL;)
+	for (*ret_n = 0; cli_option_nth_value(cli, option, *ret_n) != NULL;)
 		++*ret_n;
 	values = sw_new_n(const char *, *ret_n + 1);
 	for (size_t i = 0; i < *ret_n; i++)
-		values[i] = cli_get_nth(cli, option, i);
+		values[i] = cli_option_nth_value(cli, option, i);
 	return values;
 }
 
@@ -77,7 +77,7 @@ static void print_changes(const struct cli *cli, const Pb__StackApplyReply *r)
 {
 	for (size_t i = 0; i < r->n_warnings; i++)
 		cli_warn("%s", r->warnings[i]);
-	if (cli_flag(cli, "quiet"))
+	if (cli_flag_is_on(cli, "quiet"))
 		return;
 	print_names("Creating", r->created, r->n_created);
 	print_names("Updating", r->updated, r->n_updated);
@@ -128,14 +128,14 @@ int cmd_stack_plan(struct cli *cli, struct sw_error *err)
 	int rc = load_stack(cli, &options, &stack_file, err);
 
 	if (rc == 0)
-		rc = resolve_parse_policy(cli_get(cli, "resolve-image"), &policy, err);
+		rc = resolve_parse_policy(cli_option_value(cli, "resolve-image"), &policy, err);
 	if (rc == 0)
 		rc = resolve_images_for_stack(cli, &stack_file, policy, err);
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
 	if (rc == 0) {
 		request.spec = stack_file.spec;
-		request.prune = cli_flag(cli, "prune");
+		request.prune = cli_flag_is_on(cli, "prune");
 		request.dry_run = true;
 		rc = apply_stack(c, &request, &stack_file, &r, err);
 	}
@@ -150,7 +150,7 @@ int cmd_stack_rollback(struct cli *cli, struct sw_error *err)
 {
 	Pb__StackRollbackRequest request = PB__STACK_ROLLBACK_REQUEST__INIT;
 	Pb__StackApplyReply *r = NULL;
-	bool plan_only = cli_flag(cli, "plan");
+	bool plan_only = cli_flag_is_on(cli, "plan");
 	struct client *c;
 	uint64_t stack_id;
 	int rc = cli_client(cli, &c, err);
@@ -173,7 +173,7 @@ int cmd_stack_rollback(struct cli *cli, struct sw_error *err)
 	stack_id = r->stack_id;
 	msg_free(&r->base);
 	/* To the services, restoring an older generation is an ordinary update. */
-	return plan_only || cli_flag(cli, "detach")
+	return plan_only || cli_flag_is_on(cli, "detach")
 		       ? 0
 		       : wait_until_converged(cli, stack_id, 0 /* all services */,
 					      false /* not a service rollback */, err);
@@ -191,7 +191,7 @@ static int send_registry_credentials(struct cli *cli, const Pb__StackSpec *s, st
 int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 {
 	struct compose_options options = {.name = cli->args[0],
-					  .build_images = cli_flag(cli, "build")};
+					  .build_images = cli_flag_is_on(cli, "build")};
 	struct compose_result stack_file = {0};
 	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
 	Pb__StackApplyReply *r = NULL;
@@ -203,7 +203,7 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	int rc = load_stack(cli, &options, &stack_file, err);
 
 	if (rc == 0)
-		rc = resolve_parse_policy(cli_get(cli, "resolve-image"), &policy, err);
+		rc = resolve_parse_policy(cli_option_value(cli, "resolve-image"), &policy, err);
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
 	/* Connect now, so that we don't build images only to find that no manager is reachable. */
@@ -213,11 +213,11 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 		rc = build_stack_images(cli, &stack_file, err);
 	if (rc == 0)
 		rc = resolve_images_for_stack(cli, &stack_file, policy, err);
-	if (rc == 0 && cli_flag(cli, "with-registry-auth"))
+	if (rc == 0 && cli_flag_is_on(cli, "with-registry-auth"))
 		rc = send_registry_credentials(cli, stack_file.spec, err);
 	if (rc == 0) {
 		request.spec = stack_file.spec;
-		request.prune = cli_flag(cli, "prune");
+		request.prune = cli_flag_is_on(cli, "prune");
 		rc = apply_stack(c, &request, &stack_file, &r, err);
 	}
 	if (rc == 0) {
@@ -226,7 +226,7 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 		msg_free(&r->base);
 	}
 	compose_result_fini(&stack_file);
-	if (rc != 0 || cli_flag(cli, "detach"))
+	if (rc != 0 || cli_flag_is_on(cli, "detach"))
 		return rc;
 	return wait_until_converged(cli, stack_id, 0 /* all services */,
 				    false /* not a service rollback */, err);
@@ -234,9 +234,9 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 
 int cmd_stack_config(struct cli *cli, struct sw_error *err)
 {
-	const char *format = cli_get(cli, "format");
+	const char *format = cli_option_value(cli, "format");
 	struct compose_options options = {
-		.no_interpolation = cli_flag(cli, "skip-interpolation"),
+		.no_interpolation = cli_flag_is_on(cli, "skip-interpolation"),
 		.skip_spec = true,
 		.config_format =
 			format != NULL && sw_streq(format, "json") ? COMPOSE_JSON : COMPOSE_YAML,
@@ -405,7 +405,7 @@ static int await_stack_removal(struct cli *cli, size_t i, void *ctx, struct sw_e
 {
 	const uint64_t *ids = ctx;
 
-	if (ids[i] == 0 || cli_flag(cli, "detach"))
+	if (ids[i] == 0 || cli_flag_is_on(cli, "detach"))
 		return 0;
 	return wait_until_removed(cli, PB__KIND__KIND_STACK, ids[i], cli->args[i], err);
 }

@@ -63,7 +63,7 @@ static char *image_text(const struct cli *cli, const Pb__Revision *revision)
 
 	if (c == NULL)
 		return sw_strdup("");
-	return cli_flag(cli, "no-trunc") ? sw_strdup(c->image) : image_display_name(c->image);
+	return cli_flag_is_on(cli, "no-trunc") ? sw_strdup(c->image) : image_display_name(c->image);
 }
 
 /*
@@ -78,7 +78,8 @@ static char *error_text(const struct cli *cli, const Pb__Task *t)
 				       ((t->state != PB__TASK_STATE__TASK_RUNNING ||
 					 t->desired > PB__TASK_STATE__TASK_RUNNING) &&
 					t->state != PB__TASK_STATE__TASK_SHUTDOWN));
-	bool is_truncated = strlen(t->message) > SHORT_ERROR_BYTES && !cli_flag(cli, "no-trunc");
+	bool is_truncated =
+		strlen(t->message) > SHORT_ERROR_BYTES && !cli_flag_is_on(cli, "no-trunc");
 	int shown_len =
 		(int)strnlen(t->message, is_truncated ? SHORT_ERROR_BYTES - 1 : MAX_ERROR_BYTES);
 
@@ -126,7 +127,7 @@ static json_t *task_row(const struct cli *cli, const struct named_task *named_ta
 	sw_autofree char *error = error_text(cli, named_task->task);
 	struct sw_id_text node_id = sw_id(named_task->task->node_id);
 	const char *node_text =
-		node != NULL && node->description != NULL && !cli_flag(cli, "no-resolve")
+		node != NULL && node->description != NULL && !cli_flag_is_on(cli, "no-resolve")
 			? node->description->hostname
 		: named_task->task->node_id != 0 ? node_id.s
 						 : "";
@@ -151,7 +152,7 @@ int cmd_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_erro
 	sw_auto(objects) struct objects services = {0}, revisions = {0}, nodes = {0};
 	struct named_task *sorted_tasks = sw_new_n(struct named_task, tasks->n + 1);
 	sw_autojson json_t *rows = json_array();
-	bool is_table = sw_skip_prefix(cli_get(cli, "format") ?: "table", "table") != NULL;
+	bool is_table = sw_skip_prefix(cli_option_value(cli, "format") ?: "table", "table") != NULL;
 	size_t n = 0;
 	int rc;
 

@@ -145,7 +145,8 @@ static int print_usage_table(struct cli *cli, const Pb__UsageReply *previous_rea
 	static const char *const headers[] = {"CPUPerc",     "CPU %",        "MemUsage",
 					      "MEM / LIMIT", "MemPerc",      "MEM %",
 					      "NetIO",       "NET IN / OUT", NULL};
-	const char *sort_by = cli_get(cli, "sort") != NULL ? cli_get(cli, "sort") : "cpu";
+	const char *sort_by =
+		cli_option_value(cli, "sort") != NULL ? cli_option_value(cli, "sort") : "cpu";
 	sw_autofree struct row *rows = NULL;
 	sw_autojson json_t *json_rows = json_array();
 	size_t n = 0, cap = 0;
@@ -183,7 +184,8 @@ static int print_usage_table(struct cli *cli, const Pb__UsageReply *previous_rea
 static int parse_top_options(const struct cli *cli, int64_t *ret_interval_ms, struct sw_error *err)
 {
 	static const char *const sort_choices[] = {"cpu", "memory", "net", "name"};
-	const char *sort_by = cli_get(cli, "sort"), *interval = cli_get(cli, "interval");
+	const char *sort_by = cli_option_value(cli, "sort"),
+		   *interval = cli_option_value(cli, "interval");
 	int64_t interval_ns = 2000000000; /* the default: 2 s */
 	bool is_valid_choice = sort_by == NULL;
 
@@ -207,7 +209,7 @@ int cmd_top(struct cli *cli, struct sw_error *err)
 	Pb__UsageReply *previous_reading = NULL, *current_reading = NULL;
 	struct client *c;
 	int64_t interval_ms = 0;
-	bool keep_refreshing = !cli_flag(cli, "no-stream") && isatty(STDOUT_FILENO);
+	bool keep_refreshing = !cli_flag_is_on(cli, "no-stream") && isatty(STDOUT_FILENO);
 	int rc = parse_top_options(cli, &interval_ms, err);
 
 	if (rc == 0)

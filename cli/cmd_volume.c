@@ -296,7 +296,7 @@ static int remove_volume(struct cli *cli, size_t i, void *listing, struct sw_err
 		rc = client_call(c, METHOD_VolumeRemove, &request.base, &reply, err);
 	if (rc == SW_ENOTFOUND && found_on_node)
 		rc = 0; /* never declared, but a node has it on disk */
-	if (rc == SW_ENOTFOUND && cli_flag(cli, "force"))
+	if (rc == SW_ENOTFOUND && cli_flag_is_on(cli, "force"))
 		return 0;
 	if (rc == 0)
 		rc = send_volumes_request(cli, names, &removal_reply, err);

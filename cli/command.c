@@ -18,7 +18,7 @@ enum { MAX_HELP_BYTES = 1 << 20 };
 /* A context holds the addresses and credentials for a remote cluster. "" means this host. */
 const char *cli_context(struct cli *cli)
 {
-	const char *name = cli_get(cli, "context") ?: getenv("SWARM_CONTEXT");
+	const char *name = cli_option_value(cli, "context") ?: getenv("SWARM_CONTEXT");
 
 	if (name != NULL)
 		return sw_streq(name, "default") ? "" : name;
@@ -29,7 +29,7 @@ const char *cli_context(struct cli *cli)
 
 int cli_client(struct cli *cli, struct client **ret, struct sw_error *err)
 {
-	const char *run_dir = cli_get(cli, "run-dir");
+	const char *run_dir = cli_option_value(cli, "run-dir");
 	int rc;
 
 	run_dir = !sw_is_empty(run_dir) ? run_dir : getenv("SWARM_RUN_DIR");
@@ -221,7 +221,7 @@ int cli_main(int argc, char **argv)
 		cli_fini(&cli);
 		return report_usage_error(&err, command);
 	}
-	if (cli_flag(&cli, "help")) {
+	if (cli_flag_is_on(&cli, "help")) {
 		cli_help(command, &out);
 		write_and_free(&out, stdout);
 		cli_fini(&cli);

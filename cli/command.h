@@ -79,11 +79,11 @@ int cli_main(int argc, char **argv);
 /* ---- helpers for command handlers ---- */
 
 /** Returns the value of an option, or NULL. If the option is repeated, the last value wins. */
-const char *cli_get(const struct cli *cli, const char *name);
+const char *cli_option_value(const struct cli *cli, const char *name);
 /** Whether a flag is on: it was given, and its last value is not "false". */
-bool cli_flag(const struct cli *cli, const char *name);
+bool cli_flag_is_on(const struct cli *cli, const char *name);
 /** Returns the i-th value of a repeatable option, or NULL if there are no more values. */
-const char *cli_get_nth(const struct cli *cli, const char *name, size_t i);
+const char *cli_option_nth_value(const struct cli *cli, const char *name, size_t i);
 /** Prints why the command failed. The caller decides on the exit status. */
 void cli_print_error(const struct cli *cli, const struct sw_error *err);
 /** Prints a warning to standard error. */

@@ -14,14 +14,15 @@ enum { MAX_OUTPUT_BYTES = 256 << 20, SHORT_ID_LEN = 12, MAX_FILTERS = 64 };
 
 char *cmd_format_id(const struct cli *cli, uint64_t id, char out[16])
 {
-	snprintf(out, 16, "%.*s", cli_flag(cli, "no-trunc") ? SW_ID_LEN : SHORT_ID_LEN,
+	snprintf(out, 16, "%.*s", cli_flag_is_on(cli, "no-trunc") ? SW_ID_LEN : SHORT_ID_LEN,
 		 sw_id(id).s);
 	return out;
 }
 
 char *cmd_format_id_full_if_quiet(const struct cli *cli, uint64_t id, char out[16])
 {
-	return cli_flag(cli, "quiet") ? strcpy(out, sw_id(id).s) : cmd_format_id(cli, id, out);
+	return cli_flag_is_on(cli, "quiet") ? strcpy(out, sw_id(id).s)
+					    : cmd_format_id(cli, id, out);
 }
 
 int cmd_call(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, void *ret,
@@ -46,7 +47,7 @@ static int filter_rows(struct cli *cli, json_t *rows, struct sw_error *err)
 	const char *filters[MAX_FILTERS];
 	size_t n = 0;
 
-	for (const char *f; (f = cli_get_nth(cli, "filter", n)) != NULL;) {
+	for (const char *f; (f = cli_option_nth_value(cli, "filter", n)) != NULL;) {
 		if (n == MAX_FILTERS)
 			return sw_fail(err, SW_EINVAL, "too many filters (the limit is %d)",
 				       MAX_FILTERS);
@@ -66,7 +67,7 @@ int cmd_print_rows(struct cli *cli, json_t *rows, const char *default_format,
 		   const char *const *headers, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(MAX_OUTPUT_BYTES);
-	const char *format = cli_get(cli, "format");
+	const char *format = cli_option_value(cli, "format");
 	json_t *row;
 	size_t i;
 	int rc = filter_rows(cli, rows, err);
@@ -76,7 +77,7 @@ int cmd_print_rows(struct cli *cli, json_t *rows, const char *default_format,
 		json_object_del(row, "LabelMap");
 		json_object_del(row, "FilterOnly");
 	}
-	if (cli_flag(cli, "quiet") && format == NULL)
+	if (cli_flag_is_on(cli, "quiet") && format == NULL)
 		format = "{{.ID}}";
 	if (rc == 0)
 		rc = table_render(rows, format, default_format, headers, &out, err);
@@ -121,7 +122,7 @@ int cmd_begin_all_then_await(struct cli *cli, cmd_arg_fn *begin, cmd_arg_fn *awa
 
 bool cmd_has_template(const struct cli *cli)
 {
-	const char *format = cli_get(cli, "format");
+	const char *format = cli_option_value(cli, "format");
 
 	return format != NULL && !sw_streq(format, "json");
 }
@@ -134,7 +135,8 @@ int cmd_print_inspect_output(struct cli *cli, const json_t *objects, struct sw_e
 	if (!cmd_has_template(cli)) {
 		json_dumpf(objects, stdout, JSON_INDENT(4) | JSON_REAL_PRECISION(15));
 		putchar('\n');
-	} else if ((rc = table_render(objects, cli_get(cli, "format"), "", NULL, &out, err)) == 0) {
+	} else if ((rc = table_render(objects, cli_option_value(cli, "format"), "", NULL, &out,
+				      err)) == 0) {
 		fputs(sw_buf_str(&out), stdout);
 	}
 	return rc;

@@ -182,14 +182,14 @@ int cli_parse(struct cli *cli, const struct command *c, int argc, char **argv, s
 		if (rc != 0)
 			return rc;
 	}
-	if (c == NULL || cli_flag(cli, "help"))
+	if (c == NULL || cli_flag_is_on(cli, "help"))
 		return 0;
 	if (cli->n_args < c->min_args || cli->n_args > c->max_args)
 		return fail_argument_count(c, err);
 	return 0;
 }
 
-const char *cli_get_nth(const struct cli *cli, const char *name, size_t i)
+const char *cli_option_nth_value(const struct cli *cli, const char *name, size_t i)
 {
 	for (size_t k = 0; k < cli->n_options; k++)
 		if (sw_streq(cli->options[k].name, name) && i-- == 0)
@@ -197,7 +197,7 @@ const char *cli_get_nth(const struct cli *cli, const char *name, size_t i)
 	return NULL;
 }
 
-const char *cli_get(const struct cli *cli, const char *name)
+const char *cli_option_value(const struct cli *cli, const char *name)
 {
 	const char *value = NULL;
 
@@ -207,9 +207,9 @@ const char *cli_get(const struct cli *cli, const char *name)
 	return value;
 }
 
-bool cli_flag(const struct cli *cli, const char *name)
+bool cli_flag_is_on(const struct cli *cli, const char *name)
 {
-	const char *value = cli_get(cli, name);
+	const char *value = cli_option_value(cli, name);
 
 	return value != NULL && !sw_streq(value, "false");
 }

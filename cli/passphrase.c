@@ -44,7 +44,7 @@ static int read_first_line(const char *path, char **ret, struct sw_error *err)
 
 int passphrase_read(struct cli *cli, bool confirm, char **ret, struct sw_error *err)
 {
-	const char *path = cli_get(cli, "passphrase-file");
+	const char *path = cli_option_value(cli, "passphrase-file");
 	char *passphrase = NULL;
 	int rc;
 

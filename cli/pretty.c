@@ -224,7 +224,7 @@ void pretty_print(const char *type, const json_t *object, struct sw_buf *out)
 				       : sw_streq(type, "node")  ? node_lines
 								 : secret_or_config_lines;
 	     line->label != NULL; line++) {
-		const json_t *value = map_get(object, line->path);
+		const json_t *value = map_json_at(object, line->path);
 
 		if (json_is_number(value) || json_is_boolean(value) ||
 		    map_is_set(object, line->path))

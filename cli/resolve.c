@@ -168,7 +168,7 @@ int resolve_service_image(struct cli *cli, Pb__ServiceSpec *spec, struct sw_erro
 {
 	static const struct objects no_services;
 
-	return resolve_images(cli, &spec, 1, &no_services,
-			      cli_flag(cli, "no-resolve-image") ? RESOLVE_NEVER : RESOLVE_ALWAYS,
-			      err);
+	return resolve_images(
+		cli, &spec, 1, &no_services,
+		cli_flag_is_on(cli, "no-resolve-image") ? RESOLVE_NEVER : RESOLVE_ALWAYS, err);
 }

@@ -58,12 +58,12 @@ static int find_reachable_manager(char *const *managers, size_t n)
 				continue;
 			if ((fds[i].revents & (POLLERR | POLLHUP)) == 0)
 				found = (int)i;
-			sw_close_p(&fds[i].fd);
+			sw_close_fd(&fds[i].fd);
 			n_pending--;
 		}
 	}
 	for (size_t i = 0; i < n; i++)
-		sw_close_p(&fds[i].fd);
+		sw_close_fd(&fds[i].fd);
 	return found;
 }
 
@@ -123,7 +123,8 @@ int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryDat
 	passphrase_free(passphrase);
 	if (rc != 0)
 		return rc;
-	rc = cli_flag(cli, "force") ? 0 : fail_if_original_cluster_is_up(&backup.bootstrap, err);
+	rc = cli_flag_is_on(cli, "force") ? 0
+					  : fail_if_original_cluster_is_up(&backup.bootstrap, err);
 	if (rc == 0)
 		rc = sw_write_file_nosync(path, backup.state.data, backup.state.len, 0600, err);
 	if (rc == 0) {

@@ -74,7 +74,7 @@ static int read_monitor_override(int64_t *ret_ms, struct sw_error *err)
 
 int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error *err)
 {
-	const char *text = cli_get(cli, "timeout");
+	const char *text = cli_option_value(cli, "timeout");
 	int64_t ns;
 
 	if (text == NULL)
@@ -373,7 +373,7 @@ static int wait_init(struct wait *w, struct cli *cli, struct sw_error *err)
 	w->cli = cli;
 	w->deadline_ms = sw_mono_ms() + timeout_ms;
 	w->is_terminal = isatty(STDOUT_FILENO) == 1;
-	w->quiet = cli_flag(cli, "quiet");
+	w->quiet = cli_flag_is_on(cli, "quiet");
 	return rc != 0 ? rc : cli_client(cli, &w->client, err);
 }
 

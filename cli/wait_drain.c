@@ -58,7 +58,8 @@ static void drain_on_message(const ProtobufCMessage *m, void *arg)
 		msg_free(task != NULL ? omap_set(&d->tasks, key, task)
 				      : omap_remove(&d->tasks, key));
 	remaining = count_remaining_tasks(d);
-	if (d->snapshot_complete && remaining != d->printed_count && !cli_flag(d->cli, "quiet")) {
+	if (d->snapshot_complete && remaining != d->printed_count &&
+	    !cli_flag_is_on(d->cli, "quiet")) {
 		printf("%zu task%s left\n", remaining, remaining == 1 ? "" : "s");
 		fflush(stdout);
 		d->printed_count = remaining;

@@ -41,7 +41,7 @@ void batches_on_status_request(struct rpc_stream *s, const ProtobufCMessage *msg
 	Pb__StatusReply reply = PB__STATUS_REPLY__INIT;
 	struct sw_error err;
 
-	if (!m->leading) {
+	if (!m->is_leader) {
 		sw_fail(&err, SW_ENOTLEADER, "this manager is not the leader");
 		rpc_stream_finish(s, &err);
 		return;
@@ -110,7 +110,7 @@ void batches_send(void *arg, const Pb__StatusBatch *batch,
 	Pb__StatusBatch with_digest = *batch;
 
 	*p = (struct pending_batch){m, cb, cb_arg};
-	if (m->leading)
+	if (m->is_leader)
 		apply_reports(m, batch);
 	/* There is no link if we are the leader (err.code is then 0), or no leader is known. */
 	if (leader_link == NULL) {

@@ -8,7 +8,7 @@
  */
 #include "manager/internal.h"
 
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/log.h"
@@ -44,8 +44,8 @@ static int read_identity(struct manager *m, char **ret_cert, char **ret_key, cha
 /* Sets m->cert and m->node_id from the certificate, which must be a manager's. */
 static int load_subject(struct manager *m, const char *cert, struct sw_error *err)
 {
-	struct pki_subject subject = {0};
-	int rc = pki_subject_of(cert, &subject, err);
+	struct pki_cert_info subject = {0};
+	int rc = pki_cert_info_from_pem(cert, &subject, err);
 
 	if (rc != 0)
 		return rc;

@@ -51,7 +51,7 @@ struct manager {
 	struct manager_options options;
 	struct sw_closer closer; /* a reference count that delays freeing this struct */
 	struct rpc_tls *tls;
-	struct pki_subject cert; /* the certificate in use */
+	struct pki_cert_info cert; /* the certificate in use */
 	struct sw_timer cert_timer;
 	uint64_t node_id, raft_id;
 	struct sw_rand rand;
@@ -75,7 +75,7 @@ struct manager {
 	struct sw_list deferred;
 	/* (Raft index, 0) -> struct sw_error: our own entries that the store refused to apply */
 	struct omap apply_errors;
-	bool leading, bootstrapping;
+	bool is_leader, bootstrapping;
 	uint64_t leaderless_since_ms;    /* monotonic time at which the leader was lost, or 0 */
 	bool was_leaderless_for_long;    /* the latest period without a leader was long */
 	Pb__ManagerBootstrap *bootstrap; /* settings of a cluster yet to be created, or NULL */

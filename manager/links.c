@@ -22,13 +22,13 @@ const struct rpc_method raft_methods[] = {
 	[RAFT_STREAM] = {"/swarm.v1.Raft/Stream", &pb__raft_frame__descriptor,
 			 &pb__raft_frame__descriptor, RPC_BIDI,
 			 RPC_ROLE_MANAGER | RPC_ROLE_WORKER, /* see refuse_former_member */
-			 RPC_ANY_MANAGER, links_on_stream},
+			 RPC_NOT_ROUTED, links_on_stream},
 	[RAFT_JOIN] = {"/swarm.v1.Raft/Join", &pb__raft_join_request__descriptor,
 		       &pb__raft_join_reply__descriptor, RPC_UNARY, RPC_ROLE_MANAGER,
-		       RPC_ANY_MANAGER, membership_on_join},
+		       RPC_NOT_ROUTED, membership_on_join},
 	[RAFT_STATUS] = {"/swarm.v1.Raft/Status", &pb__status_batch__descriptor,
-			 &pb__status_reply__descriptor, RPC_UNARY, RPC_ROLE_MANAGER,
-			 RPC_ANY_MANAGER, batches_on_status_request},
+			 &pb__status_reply__descriptor, RPC_UNARY, RPC_ROLE_MANAGER, RPC_NOT_ROUTED,
+			 batches_on_status_request},
 	{0},
 };
 
@@ -220,7 +220,7 @@ struct link *links_find_leader(const struct manager *m, struct sw_error *err)
 	uint64_t leader_id = cons_leader_id(m->cons, &address);
 	struct link *l = leader_id != 0 ? find_link(m, leader_id) : NULL;
 
-	if (m->leading)
+	if (m->is_leader)
 		return NULL;
 	if (l == NULL)
 		sw_fail(err, SW_EUNAVAIL,
@@ -257,7 +257,7 @@ static bool is_raft_id_of_node(const struct manager *m, uint64_t node_id, uint64
 
 	if (n != NULL && n->raft_id == raft_id)
 		return true;
-	if (n != NULL && n->raft_id != 0 && m->leading)
+	if (n != NULL && n->raft_id != 0 && m->is_leader)
 		return false;
 	return membership_node_id(m, raft_id) == 0;
 }
@@ -299,7 +299,7 @@ static bool refuse_former_member(const struct manager *m, struct rpc_stream *s)
 
 	if (rpc_stream_peer(s)->role == RPC_ROLE_MANAGER)
 		return false;
-	sw_fail(&err, m->leading ? SW_EREVOKED : SW_EDENIED, "node %s is not a manager",
+	sw_fail(&err, m->is_leader ? SW_EREVOKED : SW_EDENIED, "node %s is not a manager",
 		sw_id(rpc_stream_peer(s)->node_id).s);
 	rpc_stream_finish(s, &err);
 	return true;

@@ -1,7 +1,7 @@
 /* swarm-managerd: option parsing and signal handling for the manager. */
 #include "manager/manager.h"
 
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/options.h"

@@ -313,30 +313,30 @@ static int fsm_restore(void *arg, uint64_t index, const uint8_t *data, size_t n,
 	return store_restore(((struct manager *)arg)->store, data, n, err);
 }
 
-static void fsm_on_leader_changed(void *arg, bool leading, uint64_t leader_id)
+static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 {
 	struct manager *m = arg;
 	struct sw_error err;
 
-	if (leading != m->leading)
-		sw_info(leading ? "leading" : "following", SW_ID("leader", leader_id));
+	if (is_leader != m->is_leader)
+		sw_info(is_leader ? "leading" : "following", SW_ID("leader", leader_id));
 	/*
-	 * The new leader's ID is reported some time before `leading` becomes true, even on the
+	 * The new leader's ID is reported some time before `is_leader` becomes true, even on the
 	 * leader itself.
 	 */
 	if (leader_id != 0 && m->leaderless_since_ms != 0)
 		m->was_leaderless_for_long =
 			sw_mono_ms() > m->leaderless_since_ms + LONG_LEADERLESS_MS;
-	if (leading && level_check_cluster_not_too_old(lowest_supported_level,
-						       store_cluster(m->store), &err) != 0)
+	if (is_leader && level_check_cluster_not_too_old(lowest_supported_level,
+							 store_cluster(m->store), &err) != 0)
 		manager_fatal(m, &err);
-	if (leading && !m->leading) {
+	if (is_leader && !m->is_leader) {
 		leader_begin(m->leader, sw_mono_ms());
 		restart_turns_on_elected(&m->restart_turns, sw_mono_ms());
 		forget_diverged_managers(m);
 		if (m->was_leaderless_for_long)
 			leader_allow_reconnect_time(m->leader);
-	} else if (!leading && m->leading) {
+	} else if (!is_leader && m->is_leader) {
 		leader_end(m->leader);
 		cluster_metrics_fini(&m->cluster_metrics);
 	}
@@ -344,8 +344,8 @@ static void fsm_on_leader_changed(void *arg, bool leading, uint64_t leader_id)
 		m->leaderless_since_ms = 0;
 	else if (m->leaderless_since_ms == 0)
 		m->leaderless_since_ms = sw_mono_ms();
-	m->leading = leading;
-	webhooks_set_leading(m->webhooks, leading);
+	m->is_leader = is_leader;
+	webhooks_set_is_leader(m->webhooks, is_leader);
 	if (m->closer.closing)
 		return;
 	if (m->server != NULL)
@@ -354,7 +354,7 @@ static void fsm_on_leader_changed(void *arg, bool leading, uint64_t leader_id)
 		batches_on_leader_changed(m);
 	if (m->dispatch != NULL && leader_id != 0)
 		dispatch_resend_reports(m->dispatch);
-	if (leading) {
+	if (is_leader) {
 		maybe_bootstrap(m);
 		membership_reconcile(m);
 		schedule_pass_if_needed(m);
@@ -411,7 +411,7 @@ static void manager_on_store_change(void *arg, const struct store_change *c, uin
 
 	(void)index;
 	schedule_pass_if_needed(m);
-	if (m->leading)
+	if (m->is_leader)
 		cluster_metrics_count_change(&m->cluster_metrics, c);
 	if (c->kind == PB__KIND__KIND_NODE && c->new != NULL &&
 	    ((const Pb__Node *)c->new)->raft_id != 0 && !m->closer.closing)

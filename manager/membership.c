@@ -183,7 +183,7 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	struct sw_error err;
 	struct join *j;
 
-	if (!m->leading) {
+	if (!m->is_leader) {
 		(void)links_record_address(m, node_id, req->raft_id, req->address);
 		forward_to_leader(m, s, msg);
 		return;
@@ -382,7 +382,7 @@ void membership_reconcile(struct manager *m)
 	struct store_iter it = {0};
 	uint64_t id_to_remove;
 
-	if (!m->leading || m->removing_member || m->membership_closed)
+	if (!m->is_leader || m->removing_member || m->membership_closed)
 		return;
 	id_to_remove = find_orphan(m);
 	for (const struct store_object *object;

@@ -13,7 +13,7 @@ static void write_own_metrics(const struct manager *m, struct sw_buf *out)
 
 	cons_last_entry(m->cons, &term, &last_index);
 	sw_metric_gauge(out, "swarm_manager_leader", "Whether this manager is the leader.",
-			m->leading);
+			m->is_leader);
 	sw_metric_gauge(out, "swarm_raft_has_leader", "Whether this manager knows of a leader.",
 			cons_leader_id(m->cons, &leader_address) != 0);
 	sw_metric_gauge(out, "swarm_raft_behind_entries",
@@ -67,7 +67,7 @@ static void metrics_on_call(struct rpc_stream *s, const ProtobufCMessage *msg, v
 		reply.unhealthy_reason = (char *)"the manager does not know of a leader";
 	if (!((const Pb__MetricsRequest *)msg)->health_only) {
 		write_own_metrics(m, &text);
-		if (m->leading)
+		if (m->is_leader)
 			write_cluster_metrics(m, &text);
 	}
 	if (text.overflow) {
@@ -81,7 +81,7 @@ static void metrics_on_call(struct rpc_stream *s, const ProtobufCMessage *msg, v
 
 const struct rpc_method metrics_methods[] = {
 	{"/swarm.v1.Dispatch/Metrics", &pb__metrics_request__descriptor,
-	 &pb__metrics_reply__descriptor, RPC_UNARY, RPC_ROLE_LOCAL, RPC_ANY_MANAGER,
+	 &pb__metrics_reply__descriptor, RPC_UNARY, RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
 	 metrics_on_call},
 	{0},
 };

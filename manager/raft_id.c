@@ -1,7 +1,7 @@
 /* Stores a manager's Raft ID in its state folder, and cleans up after a retired ID. */
 #include "manager/raft_id.h"
 
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/fs.h"
 #include "base/log.h"
 #include "base/mem.h"

@@ -11,7 +11,7 @@
 #include "manager/internal.h"
 
 #include "base/assert.h"
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/buf.h"
 #include "base/clock.h"
 #include "base/fs.h"

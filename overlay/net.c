@@ -527,7 +527,7 @@ static void net_free(struct net *n)
 	free(n->firewall_error);
 	free(n->run_dir);
 	free(n->name_prefix);
-	sw_close_p(&n->nft_generation_fd);
+	sw_close_fd(&n->nft_generation_fd);
 	free(n);
 }
 

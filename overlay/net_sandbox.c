@@ -369,7 +369,7 @@ void sandbox_record_result(struct net *n, struct sync_sandbox *result)
 	 * not been part of any order, so it must be a replacement for the removed one.
 	 */
 	if (sandbox == NULL || sandbox->state == SANDBOX_WAITING) {
-		sw_close_p(&result->resolver_fd);
+		sw_close_fd(&result->resolver_fd);
 		return;
 	}
 	if (result->resolver_fd >= 0)

@@ -101,7 +101,7 @@ void netns_fini(struct netns *netns)
 {
 	rtnetlink_close(netns->rtnl);
 	plan_state_fini(&netns->state);
-	sw_close_p(&netns->fd);
+	sw_close_fd(&netns->fd);
 	*netns = (struct netns){.fd = -1};
 }
 
@@ -349,7 +349,7 @@ uint32_t current_nft_generation(struct sync_close_list *to_close)
 	if (fd >= 0 && to_close != NULL)
 		defer_close(to_close, fd);
 	else
-		sw_close_p(&fd);
+		sw_close_fd(&fd);
 	return generation;
 }
 
@@ -602,5 +602,5 @@ void sync_context_fini(struct sync_context *ctx)
 	netns_fini(&ctx->host);
 	netns_fini(&ctx->gate);
 	sync_context_fini_nat(ctx);
-	sw_close_p(&ctx->original_ns_fd);
+	sw_close_fd(&ctx->original_ns_fd);
 }

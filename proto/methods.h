@@ -52,26 +52,25 @@
 	X(OperatorRemove, operator_remove, ref, id_reply, RPC_UNARY, RPC_LEADER)
 
 /* A manager handles these calls outside a transaction. All but Recover are read-only. */
-#define CONTROL_READS(X)                                                                      \
-	X(ClusterGet, cluster_get, empty, cluster_reply, RPC_UNARY, RPC_LEADER_RETRY)         \
-	X(List, list, list_request, list_reply, RPC_SERVER_STREAM, RPC_LEADER_RETRY)          \
-	X(Watch, watch, watch_request, watch_event, RPC_SERVER_STREAM, RPC_LEADER_RETRY)      \
-	X(Overview, overview, overview_request, overview_reply, RPC_SERVER_STREAM,            \
-	  RPC_ANY_MANAGER)                                                                    \
-	X(Explain, explain, ref, explain_reply, RPC_UNARY, RPC_LEADER_RETRY)                  \
-	X(ImageResolve, image_resolve, image_resolve_request, image_resolve_reply, RPC_UNARY, \
-	  RPC_LEADER_RETRY)                                                                   \
-	X(Recover, recover, recover_request, recover_reply, RPC_UNARY, RPC_ANY_MANAGER)       \
-	X(Backup, backup, backup_request, backup_part, RPC_SERVER_STREAM, RPC_LEADER_RETRY)   \
-	X(Quorum, quorum, empty, quorum_reply, RPC_UNARY, RPC_ANY_MANAGER)                    \
-	X(ServiceLogs, service_logs, logs_request, log_line, RPC_SERVER_STREAM, RPC_ANY_MANAGER)
+#define CONTROL_READS(X)                                                                           \
+	X(ClusterGet, cluster_get, empty, cluster_reply, RPC_UNARY, RPC_LEADER_RETRY)              \
+	X(List, list, list_request, list_reply, RPC_SERVER_STREAM, RPC_LEADER_RETRY)               \
+	X(Watch, watch, watch_request, watch_event, RPC_SERVER_STREAM, RPC_LEADER_RETRY)           \
+	X(Overview, overview, overview_request, overview_reply, RPC_SERVER_STREAM, RPC_NOT_ROUTED) \
+	X(Explain, explain, ref, explain_reply, RPC_UNARY, RPC_LEADER_RETRY)                       \
+	X(ImageResolve, image_resolve, image_resolve_request, image_resolve_reply, RPC_UNARY,      \
+	  RPC_LEADER_RETRY)                                                                        \
+	X(Recover, recover, recover_request, recover_reply, RPC_UNARY, RPC_NOT_ROUTED)             \
+	X(Backup, backup, backup_request, backup_part, RPC_SERVER_STREAM, RPC_LEADER_RETRY)        \
+	X(Quorum, quorum, empty, quorum_reply, RPC_UNARY, RPC_NOT_ROUTED)                          \
+	X(ServiceLogs, service_logs, logs_request, log_line, RPC_SERVER_STREAM, RPC_NOT_ROUTED)
 
 /* These calls are answered by nodes. A manager forwards each call to one node or to all of them. */
-#define CONTROL_NODE_CALLS(X)                                                           \
-	X(NodeBuild, node_build, build_request, build_event, RPC_BIDI, RPC_ANY_MANAGER) \
-	X(Exec, exec, exec_request, exec_reply, RPC_BIDI, RPC_ANY_MANAGER)              \
-	X(Copy, copy, copy_request, copy_reply, RPC_BIDI, RPC_ANY_MANAGER)              \
-	X(Forward, forward, forward_request, forward_reply, RPC_BIDI, RPC_ANY_MANAGER)  \
-	X(Usage, usage, usage_request, usage_reply, RPC_UNARY, RPC_ANY_MANAGER)         \
-	X(Volumes, volumes, volumes_request, usage_reply, RPC_UNARY, RPC_ANY_MANAGER)   \
-	X(NetCheck, net_check, net_check_request, net_check_reply, RPC_UNARY, RPC_ANY_MANAGER)
+#define CONTROL_NODE_CALLS(X)                                                          \
+	X(NodeBuild, node_build, build_request, build_event, RPC_BIDI, RPC_NOT_ROUTED) \
+	X(Exec, exec, exec_request, exec_reply, RPC_BIDI, RPC_NOT_ROUTED)              \
+	X(Copy, copy, copy_request, copy_reply, RPC_BIDI, RPC_NOT_ROUTED)              \
+	X(Forward, forward, forward_request, forward_reply, RPC_BIDI, RPC_NOT_ROUTED)  \
+	X(Usage, usage, usage_request, usage_reply, RPC_UNARY, RPC_NOT_ROUTED)         \
+	X(Volumes, volumes, volumes_request, usage_reply, RPC_UNARY, RPC_NOT_ROUTED)   \
+	X(NetCheck, net_check, net_check_request, net_check_reply, RPC_UNARY, RPC_NOT_ROUTED)

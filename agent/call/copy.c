@@ -94,7 +94,7 @@ static void exit_poll_on_close(uv_handle_t *h)
 {
 	struct copy *c = container_of((uv_poll_t *)h, struct copy, exit_poll);
 
-	sw_close_p(&c->pidfd);
+	sw_close_fd(&c->pidfd);
 	sw_closer_drop(&c->call.closer);
 }
 

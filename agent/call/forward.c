@@ -90,7 +90,7 @@ static void connect_in_thread(struct sw_job *job)
 	sw_fail_sys(&f->err, errno == EINPROGRESS ? ETIMEDOUT : errno,
 		    "failed to connect to 127.0.0.1:%u in task %s", f->port, sw_id(f->task_id).s);
 	f->err.code = SW_EPRECOND; /* the task is at fault, not the node */
-	sw_close_p(&f->fd);
+	sw_close_fd(&f->fd);
 }
 
 /* ---- relaying ---- */
@@ -154,7 +154,7 @@ static void forward_on_connect_done(struct sw_job *job)
 	struct forward *f = container_of(job, struct forward, job);
 
 	f->connecting = false;
-	sw_close_p(&f->netns_fd);
+	sw_close_fd(&f->netns_fd);
 	if (f->fd >= 0 && f->call.stream != NULL &&
 	    relay_open(&f->relay, f->call.env->loop, f->fd, /* reads_input */ true, &ops,
 		       &f->err) == 0) {
@@ -164,7 +164,7 @@ static void forward_on_connect_done(struct sw_job *job)
 		rpc_stream_pause(f->call.stream, false);
 		return;
 	}
-	sw_close_p(&f->fd);
+	sw_close_fd(&f->fd);
 	if (f->call.stream != NULL)
 		forward_finish(f, &f->err);
 	else

@@ -45,7 +45,7 @@ static void net_check_on_probes_done(struct sw_job *job)
 		call_reply(&check->call, &check->reply->base);
 	msg_free(&check->request->base);
 	msg_free(&check->reply->base);
-	sw_close_p(&check->cancel_fd);
+	sw_close_fd(&check->cancel_fd);
 	call_close(&check->call);
 }
 

@@ -80,11 +80,11 @@ int stdio_make_pipes(struct stdio_pipes *p, const bool needs_pipe[STDIO_N_CHANNE
 void stdio_adopt_pipes(struct stdio *io, struct stdio_pipes *p, bool program_started)
 {
 	for (int i = 0; i < STDIO_N_CHANNELS; i++) {
-		sw_close_p(&p->child[i]);
+		sw_close_fd(&p->child[i]);
 		if (program_started && p->parent[i] >= 0)
 			stdio_open(io, (enum stdio_channel)i, take_fd(&p->parent[i]));
 		else
-			sw_close_p(&p->parent[i]);
+			sw_close_fd(&p->parent[i]);
 	}
 }
 

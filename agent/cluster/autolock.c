@@ -4,7 +4,7 @@
  */
 #include "agent/cluster/autolock.h"
 
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/fs.h"
 #include "base/log.h"
 #include "base/loop.h"

@@ -30,8 +30,8 @@ void identity_fini(struct identity *id)
 /* Copies the node ID, cluster ID, role and validity period from the certificate into `id`. */
 static int read_cert_fields(struct identity *id, struct sw_error *err)
 {
-	struct pki_subject s = {0};
-	int rc = pki_subject_of(id->cert, &s, err);
+	struct pki_cert_info s = {0};
+	int rc = pki_cert_info_from_pem(id->cert, &s, err);
 
 	if (rc != 0)
 		return rc;

@@ -2,7 +2,7 @@
 
 #include "agent/cluster/manager_choice.h"
 #include "base/backoff.h"
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/loop.h"

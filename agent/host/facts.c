@@ -1,7 +1,7 @@
 #include "agent/host/facts.h"
 
 #include "agent/cluster/address.h"
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/cidr.h"
 #include "base/fs.h"
 #include "base/mem.h"

@@ -478,7 +478,7 @@ static bool send_events(struct build_call *call)
 		struct queued_event *event;
 
 		pthread_mutex_lock(&call->lock);
-		event = sw_list_empty(&call->events)
+		event = sw_list_is_empty(&call->events)
 				? NULL
 				: sw_list_entry(call->events.next, struct queued_event, link);
 		pthread_mutex_unlock(&call->lock);

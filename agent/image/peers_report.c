@@ -170,9 +170,9 @@ static void peers_report_on_reply(const ProtobufCMessage *reply, const struct sw
 	}
 	free_images(p);
 	notify_waiters(p, status->code != 0);
-	sw_timer_set(&p->report_timer, !sw_list_empty(&p->waiters) ? 1
-				       : status->code == 0         ? POLL_INTERVAL_MS
-								   : REPORT_RETRY_MS);
+	sw_timer_set(&p->report_timer, !sw_list_is_empty(&p->waiters) ? 1
+				       : status->code == 0            ? POLL_INTERVAL_MS
+								      : REPORT_RETRY_MS);
 }
 
 static void list_images_in_thread(struct sw_job *j)

@@ -79,7 +79,7 @@ static struct piece *peek_piece(struct pump *pump, bool *ret_finished)
 	struct piece *piece = NULL;
 
 	pthread_mutex_lock(&pump->lock);
-	if (!sw_list_empty(&pump->pieces))
+	if (!sw_list_is_empty(&pump->pieces))
 		piece = sw_list_entry(pump->pieces.next, struct piece, link);
 	*ret_finished = pump->thread_finished;
 	pthread_mutex_unlock(&pump->lock);

@@ -36,7 +36,7 @@ bool turns_end(struct turns *t, struct turn *turn)
 		return false;
 	turn->granted = false;
 	t->n_granted--;
-	return !sw_list_empty(&t->waiting);
+	return !sw_list_is_empty(&t->waiting);
 }
 
 struct turn *turns_next(struct turns *t)

@@ -72,9 +72,9 @@ static json_t *prepare_copy_and_stat_path(struct request *r, struct copy_call *c
 			r->name_in_path);
 		return NULL;
 	}
-	return json_pack("{sosIsIsoso}", "name", map_string(basename(path)), "size", size, "mode",
-			 to_go_file_mode(mode), "mtime", map_time(mtime_s * 1000), "linkTarget",
-			 map_string(line + link_target_offset));
+	return json_pack("{sosIsIsoso}", "name", map_text_to_json(basename(path)), "size", size,
+			 "mode", to_go_file_mode(mode), "mtime", map_time_to_json(mtime_s * 1000),
+			 "linkTarget", map_text_to_json(line + link_target_offset));
 }
 
 static void archive_get_on_message(struct request *r, const ProtobufCMessage *m)

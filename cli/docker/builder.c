@@ -131,13 +131,13 @@ static void builder_work(struct sw_job *job)
 
 static void builder_on_job_done(struct sw_job *job)
 {
-	sw_close_p(&container_of(job, struct builder, job)->fd);
+	sw_close_fd(&container_of(job, struct builder, job)->fd);
 }
 
 static void send_build_line(struct request *r, char *owned_text)
 {
 	reply_begin(r, REPLY_PROGRESS);
-	reply_line(r, json_pack("{so}", "stream", map_string(owned_text)));
+	reply_line(r, json_pack("{so}", "stream", map_text_to_json(owned_text)));
 	free(owned_text);
 }
 

@@ -188,12 +188,12 @@ static bool filter_allows_either(const struct request *r, const char *key, const
 
 static bool passes_filters(const struct request *r, const Pb__Container *c, const json_t *summary)
 {
-	const char *name = json_string_value(json_array_get(map_get(summary, "Names"), 0)),
+	const char *name = json_string_value(json_array_get(map_json_at(summary, "Names"), 0)),
 		   *ancestor;
 	sw_autofree char *exit_code = sw_asprintf("%d", c->status->exit_code);
 	const Pb__TaskSpec *spec = c->revision->task;
 	bool matches_network = filters_allow(r->filters, "network", FILTER_EQUAL,
-					     map_get_text(summary, "HostConfig.NetworkMode"));
+					     map_text_at(summary, "HostConfig.NetworkMode"));
 	bool matches_volume = filters_value(r->filters, "volume", 0) == NULL;
 	bool matches_image = filters_allow(r->filters, "ancestor", FILTER_EQUAL, c->image_id);
 

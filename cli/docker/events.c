@@ -44,24 +44,24 @@ static bool matches_actor(const struct request *r, const json_t *event)
 
 	for (size_t i = 0; i < SW_COUNT(types); i++)
 		if (filters_value(r->filters, types[i], 0) != NULL &&
-		    (!sw_streq(map_get_text(event, "Type"), types[i]) ||
+		    (!sw_streq(map_text_at(event, "Type"), types[i]) ||
 		     (!filters_allow(r->filters, types[i], FILTER_PREFIX,
-				     map_get_text(event, "Actor.ID")) &&
+				     map_text_at(event, "Actor.ID")) &&
 		      !filters_allow(r->filters, types[i], FILTER_PREFIX,
-				     map_get_text(event, "Actor.Attributes.name")))))
+				     map_text_at(event, "Actor.Attributes.name")))))
 			return false;
 	return true;
 }
 
 static bool matches_filters(const struct request *r, const json_t *event)
 {
-	const char *action = map_get_text(event, "Action"), *image;
+	const char *action = map_text_at(event, "Action"), *image;
 	/* Drop suffixes such as ": healthy". */
 	sw_autofree char *base_action = sw_strndup(action, strcspn(action, ":"));
 	bool matches_image = filters_value(r->filters, "image", 0) == NULL;
 
 	for (size_t i = 0; (image = filters_value(r->filters, "image", i)) != NULL; i++)
-		matches_image |= image_matches(map_get_text(event, "from"), image);
+		matches_image |= image_matches(map_text_at(event, "from"), image);
 	return matches_image && request_filters_match(r, event) && matches_actor(r, event) &&
 	       (filters_allow(r->filters, "event", FILTER_EQUAL, action) ||
 		filters_allow(r->filters, "event", FILTER_EQUAL, base_action));

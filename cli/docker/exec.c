@@ -79,7 +79,7 @@ static struct exec *find_exec(struct request *r)
 
 static void read_console_size(const json_t *json, Pb__TerminalSize *size)
 {
-	const json_t *pair = map_get(json, "ConsoleSize");
+	const json_t *pair = map_json_at(json, "ConsoleSize");
 
 	if (json_array_size(pair) != 2)
 		return;

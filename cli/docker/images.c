@@ -82,8 +82,8 @@ static json_t *make_image_item(struct request *r, size_t i, const void *arg)
 	if (!filters_allow_flag(r->filters, "dangling", !map_is_set(summary, "RepoTags")))
 		return NULL;
 	if (filters_value(r->filters, "reference", 0) != NULL &&
-	    keep_matching_names(r, map_get(summary, "RepoTags")) +
-			    keep_matching_names(r, map_get(summary, "RepoDigests")) ==
+	    keep_matching_names(r, map_json_at(summary, "RepoTags")) +
+			    keep_matching_names(r, map_json_at(summary, "RepoDigests")) ==
 		    0)
 		return NULL;
 	return take_ptr(&summary);
@@ -95,7 +95,7 @@ void images_list(struct request *r)
 
 	if (*request_param(r, "filter") != 0) /* sent by clients older than API 1.41 */
 		map_set(r->filters, "reference",
-			json_pack("[o]", map_string(request_param(r, "filter"))));
+			json_pack("[o]", map_text_to_json(request_param(r, "filter"))));
 	if (all != NULL)
 		reply_list(r, all->n_images, make_image_item, all, sizeof *all);
 }
@@ -115,9 +115,9 @@ void images_history(struct request *r)
 		json_t *step = json_array_get(list, i);
 		int64_t created_ms = 0;
 
-		(void)!human_parse_time(map_get_text(step, "Created"), 0, &created_ms, NULL);
+		(void)!human_parse_time(map_text_at(step, "Created"), 0, &created_ms, NULL);
 		map_set(step, "Created", json_integer(created_ms / 1000));
-		map_set_text(step, "Id", i == 0 ? map_get_text(step, "ID") : "<missing>");
+		map_set_text(step, "Id", i == 0 ? map_text_at(step, "ID") : "<missing>");
 		map_set(step, "Tags", json_null());
 		json_object_del(step, "ID");
 	}
@@ -227,7 +227,7 @@ static void load_on_message(struct request *r, const ProtobufCMessage *m)
 {
 	const Pb__ImageSummary *image = ((const Pb__ImageProgress *)m)->image;
 	sw_autojson json_t *summary = image != NULL ? docker_image_summary(image) : NULL;
-	const json_t *tags = map_get(summary, "RepoTags");
+	const json_t *tags = map_json_at(summary, "RepoTags");
 
 	if (image == NULL)
 		return;

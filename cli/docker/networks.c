@@ -39,7 +39,7 @@ static json_t *networks_by_name(struct request *r)
 /* A network's ID equals its name only if it is predefined, like "host" or "none". */
 static bool is_predefined(const json_t *network)
 {
-	return sw_streq(map_get_text(network, "Id"), map_get_text(network, "Name"));
+	return sw_streq(map_text_at(network, "Id"), map_text_at(network, "Name"));
 }
 
 static json_t *find_network(struct request *r)
@@ -55,7 +55,7 @@ static json_t *find_network(struct request *r)
 		return json_incref(found);
 	json_object_foreach (all, name, network) {
 		if (!is_predefined(network) &&
-		    sw_skip_prefix(map_get_text(network, "Id"), r->name_in_path) != NULL &&
+		    sw_skip_prefix(map_text_at(network, "Id"), r->name_in_path) != NULL &&
 		    n_matches++ == 0)
 			found = network;
 	}
@@ -118,7 +118,7 @@ void networks_remove(struct request *r)
 	if (network != NULL && is_predefined(network))
 		sw_fail(&r->err, SW_EDENIED, "%s is a pre-defined network and cannot be removed",
 			r->name_in_path);
-	ask_by_ref(r, METHOD_NetworkRemove, map_get_text(network, "Id"));
+	ask_by_ref(r, METHOD_NetworkRemove, map_text_at(network, "Id"));
 	reply_empty(r, 204);
 }
 

@@ -156,9 +156,10 @@ bool filters_allow_object(const json_t *filters, const struct filter *known_filt
 		if (f->json_path == NULL)
 			continue;
 		if (f->match == FILTER_LABEL
-			    ? !filters_allow_labels(filters, f->key, map_get(object, f->json_path))
+			    ? !filters_allow_labels(filters, f->key,
+						    map_json_at(object, f->json_path))
 			    : !filters_allow(filters, f->key, f->match,
-					     map_get_text(object, f->json_path)))
+					     map_text_at(object, f->json_path)))
 			return false;
 	}
 	return true;
@@ -189,8 +190,8 @@ bool query_parse_time(const char *text, int64_t *ret_ms)
 
 int query_parse_credentials(const json_t *auth_config, char **ret, struct sw_error *err)
 {
-	sw_autofree char *pair = sw_asprintf("%s:%s", map_get_text(auth_config, "username"),
-					     map_get_text(auth_config, "password"));
+	sw_autofree char *pair = sw_asprintf("%s:%s", map_text_at(auth_config, "username"),
+					     map_text_at(auth_config, "password"));
 
 	if (map_is_set(auth_config, "identitytoken") || map_is_set(auth_config, "registrytoken"))
 		return sw_fail(err, SW_EUNSUPP,

@@ -21,7 +21,7 @@ static void check_login(struct request *r, char *host, char *auth)
 void registry_login(struct request *r)
 {
 	sw_autofree char *host = image_host_from_registry_url(
-				 map_get_text(r->body, "serveraddress")),
+				 map_text_at(r->body, "serveraddress")),
 			 *auth = NULL;
 
 	if (query_parse_credentials(r->body, &auth, &r->err) == 0)
@@ -91,7 +91,7 @@ static void send_status_line(struct request *r, const char *prefix, const char *
 	sw_autofree char *text = sw_asprintf("%s%s", prefix, suffix);
 
 	reply_begin(r, REPLY_PROGRESS);
-	reply_line(r, json_pack("{so}", "status", map_string(text)));
+	reply_line(r, json_pack("{so}", "status", map_text_to_json(text)));
 }
 
 /*
@@ -138,7 +138,7 @@ static void pull_image(struct request *r)
 	req.reference = name;
 	req.auth = auth;
 	req.progress = true;
-	r->state = sw_strdup(map_get_text(previous, "Id"));
+	r->state = sw_strdup(map_text_at(previous, "Id"));
 	stream_open(r, &callbacks, METHOD_ImagePull, &req);
 }
 

@@ -59,7 +59,7 @@ void containers_create(struct request *r)
 {
 	sw_automsg Pb__ServiceRunRequest *req = msg_new(&pb__service_run_request__descriptor);
 	const char *requested_name = request_param(r, "name"),
-		   *image_name = map_get_text(r->body, "Image");
+		   *image_name = map_text_at(r->body, "Image");
 	sw_autofree char *name = *requested_name != 0
 					 ? sw_strdup(requested_name + (*requested_name == '/'))
 					 : cmd_generate_name(image_name);
@@ -76,7 +76,7 @@ void containers_create(struct request *r)
 	 * the new one. Since we don't support renaming, we fail now, before the old container is
 	 * lost.
 	 */
-	if (json_object_get(map_get(r->body, "Labels"), "com.docker.compose.replace") != NULL)
+	if (json_object_get(map_json_at(r->body, "Labels"), "com.docker.compose.replace") != NULL)
 		sw_fail(&r->err, SW_EUNSUPP,
 			"replacing a container is not supported: "
 			"run docker compose down, then docker compose up");
@@ -181,7 +181,7 @@ static void wait_on_end(struct request *r, const struct sw_error *status)
 {
 	if (r->reply_format != REPLY_NOT_STARTED && status->code != 0)
 		reply_line(r, json_pack("{sis{so}}", "StatusCode", -1, "Error", "Message",
-					map_string(status->msg)));
+					map_text_to_json(status->msg)));
 	reply_end(r, r->reply_format == REPLY_NOT_STARTED ? status : NULL);
 }
 

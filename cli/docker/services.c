@@ -138,7 +138,7 @@ static void reply_id_and_warnings(struct request *r, int status, const Pb__IdRep
 		return;
 	warnings = json_array();
 	for (size_t i = 0; i < reply->n_warnings; i++)
-		json_array_append_new(warnings, map_string(reply->warnings[i]));
+		json_array_append_new(warnings, map_text_to_json(reply->warnings[i]));
 	reply_json(r, status, json_pack("{ssso}", "ID", sw_id(reply->id).s, "Warnings", warnings));
 }
 

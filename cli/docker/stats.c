@@ -58,8 +58,8 @@ static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usag
 	json_t *j = json_pack("{ssss+}", "id", container_id(c->assignment->task->id).s, "name", "/",
 			      name);
 
-	map_set(j, "read", map_time(now.wall_ms));
-	map_set(j, "preread", map_time(previous->wall_ms));
+	map_set(j, "read", map_time_to_json(now.wall_ms));
+	map_set(j, "preread", map_time_to_json(previous->wall_ms));
 	map_set(j, "cpu_stats", cpu_stats(&now));
 	map_set(j, "precpu_stats", cpu_stats(previous));
 	map_set(j, "memory_stats",
@@ -143,7 +143,7 @@ static json_t *process_row(const char *pid)
 	return json_pack("[osooo]", json_sprintf("%u", st.st_uid), pid, json_sprintf("%lu", ppid),
 			 json_sprintf("%02lu:%02lu:%02lu", cpu_seconds / 3600,
 				      cpu_seconds / 60 % 60, cpu_seconds % 60),
-			 map_string(command));
+			 map_text_to_json(command));
 }
 
 /*

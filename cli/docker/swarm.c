@@ -64,7 +64,7 @@ void swarm_unlock(struct request *r)
 {
 	Pb__UnlockRequest req = PB__UNLOCK_REQUEST__INIT;
 
-	req.key = (char *)(json_string_value(map_get(r->body, "UnlockKey")) ?: "");
+	req.key = (char *)(json_string_value(map_json_at(r->body, "UnlockKey")) ?: "");
 	ask(r, METHOD_ClusterUnlock, &req);
 	reply_empty(r, 200);
 }
@@ -119,7 +119,7 @@ void swarm_update(struct request *r)
 		ask_join_token(r, PB__NODE_ROLE__MANAGER, true /* rotate */);
 	if (request_flag(r, "rotateManagerUnlockKey"))
 		ask_unlock_key(r, true /* rotate */);
-	if (json_integer_value(map_get(r->body, "CAConfig.ForceRotate")) >
+	if (json_integer_value(map_json_at(r->body, "CAConfig.ForceRotate")) >
 	    current->cluster->ca_number) /* the number of CA rotations so far */
 		ask(r, METHOD_CaRotate, &empty);
 	reply_empty(r, 200);
@@ -185,7 +185,7 @@ static int check_settings(const json_t *spec, struct sw_error *err)
 void swarm_init(struct request *r)
 {
 	sw_automsg Pb__InitRequest *req = msg_new(&pb__init_request__descriptor);
-	sw_autojson json_t *spec = json_deep_copy(map_get(r->body, "Spec")) ?: json_object();
+	sw_autojson json_t *spec = json_deep_copy(map_json_at(r->body, "Spec")) ?: json_object();
 	Pb__HostCheckRequest check_req = PB__HOST_CHECK_REQUEST__INIT;
 	const Pb__ClusterReply *current;
 	const Pb__InitReply *reply;
@@ -233,7 +233,7 @@ void swarm_join(struct request *r)
 	if (map_read(&join_request_map, r->body, req, &r->err) != 0)
 		return;
 	if (map_is_set(r->body, "Availability") &&
-	    !sw_streq(map_get_text(r->body, "Availability"), "active"))
+	    !sw_streq(map_text_at(r->body, "Availability"), "active"))
 		sw_fail(&r->err, SW_EUNSUPP,
 			"a node always joins with availability \"active\": "
 			"change it afterwards with docker node update --availability");

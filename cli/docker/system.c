@@ -50,7 +50,7 @@ void system_info(struct request *r)
 		nodes = ask_list(r, PB__KIND__KIND_NODE, 0);
 	}
 	j = docker_info_json(host, images->n_images, nodes.n, &r->view);
-	map_set(j, "SystemTime", map_time(sw_wall_ms()));
+	map_set(j, "SystemTime", map_time_to_json(sw_wall_ms()));
 	if (request_ignore_error(r, 0 /* any error */))
 		map_set_text(j, "Swarm.Error", r->err.msg);
 	reply_json(r, 200, j);
@@ -83,16 +83,16 @@ void system_df(struct request *r)
 		return;
 	j = json_pack("{s[]s[]s[]s[]}", "Images", "Containers", "Volumes", "BuildCache");
 	for (size_t i = 0; i < images->n_images; i++) {
-		json_array_append_new(map_get(j, "Images"),
+		json_array_append_new(map_json_at(j, "Images"),
 				      image_usage_json(images->images[i], containers));
 		total_bytes += (json_int_t)images->images[i]->size;
 	}
 	for (size_t i = 0; containers[i] != NULL; i++)
 		json_array_append_new(
-			map_get(j, "Containers"),
+			map_json_at(j, "Containers"),
 			docker_container_summary(containers[i], NULL, sw_wall_ms(), &r->view));
 	json_object_foreach (volumes, name, volume) {
-		json_array_append(map_get(j, "Volumes"), volume);
+		json_array_append(map_json_at(j, "Volumes"), volume);
 	}
 	map_set(j, "LayersSize", json_integer(total_bytes));
 	reply_json(r, 200, j);

@@ -36,7 +36,7 @@ static void add_volume(json_t *all, const Pb__Volume *cluster_volume,
 	map_set(j, "UsageData",
 		json_pack("{sisI}", "Size", -1, "RefCount",
 			  (json_int_t)(local_usage != NULL ? local_usage->n_users : 0)));
-	json_object_set_new(all, map_get_text(j, "Name"), j);
+	json_object_set_new(all, map_text_at(j, "Name"), j);
 }
 
 json_t *list_all_volumes(struct request *r)
@@ -98,8 +98,8 @@ void volumes_create(struct request *r)
 	sw_automsg Pb__VolumeCreateRequest *req = msg_new(&pb__volume_create_request__descriptor);
 
 	/* A generated name is saved in the request body, so the handler's next run reuses it. */
-	if (map_get(r->body, "Name") == NULL ||
-	    (json_is_string(map_get(r->body, "Name")) && !map_is_set(r->body, "Name")))
+	if (map_json_at(r->body, "Name") == NULL ||
+	    (json_is_string(map_json_at(r->body, "Name")) && !map_is_set(r->body, "Name")))
 		map_set_text(r->body, "Name", sw_id(sw_rand_seed()).s);
 	req->spec = msg_new(&pb__volume_spec__descriptor);
 	if (docker_read_spec(r->body, &req->spec->base, &r->err) == 0)
@@ -133,7 +133,7 @@ static void remove_from_cluster(struct request *r, const char *name, uint64_t th
 static void remove_volume(struct request *r, const json_t *volume)
 {
 	const Pb__InfoReply *host = ask_host_info(r, false /* with_description */);
-	const char *name = map_get_text(volume, "Name");
+	const char *name = map_text_at(volume, "Name");
 	const Pb__VolumeUsage *result;
 
 	if (host == NULL)

@@ -34,24 +34,25 @@ static void inherit_image_config(json_t *config, const Pb__ContainerSpec *c,
 {
 	static const char *const inherited_keys[] = {"User", "WorkingDir", "StopSignal",
 						     "Healthcheck", "Volumes"};
-	const json_t *env = map_get(image_config, "Env");
+	const json_t *env = map_json_at(image_config, "Env");
 
 	for (size_t i = 0; i < SW_COUNT(inherited_keys); i++)
 		if (!map_is_set(config, inherited_keys[i]) &&
 		    map_is_set(image_config, inherited_keys[i]))
 			json_object_set(config, inherited_keys[i],
-					map_get(image_config, inherited_keys[i]));
+					map_json_at(image_config, inherited_keys[i]));
 	if (!c->entrypoint_set)
 		json_object_set(config, "Entrypoint",
-				map_get(image_config, "Entrypoint") ?: json_null());
+				map_json_at(image_config, "Entrypoint") ?: json_null());
 	if (!c->entrypoint_set && !c->command_set)
-		json_object_set(config, "Cmd", map_get(image_config, "Cmd") ?: json_null());
+		json_object_set(config, "Cmd", map_json_at(image_config, "Cmd") ?: json_null());
 	for (size_t i = 0; i < json_array_size(env); i++)
 		if (!has_env_variable(c, json_string_value(json_array_get(env, i)) ?: ""))
-			json_array_append(map_get(config, "Env"), json_array_get(env, i));
-	json_object_update_missing(map_get(config, "Labels"), map_get(image_config, "Labels"));
-	json_object_update_missing(map_get(config, "ExposedPorts"),
-				   map_get(image_config, "ExposedPorts"));
+			json_array_append(map_json_at(config, "Env"), json_array_get(env, i));
+	json_object_update_missing(map_json_at(config, "Labels"),
+				   map_json_at(image_config, "Labels"));
+	json_object_update_missing(map_json_at(config, "ExposedPorts"),
+				   map_json_at(image_config, "ExposedPorts"));
 }
 
 static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
@@ -61,7 +62,7 @@ static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 	json_t *config =
 		map_write(&container_config_map, spec->container, &(struct docker_view){0});
 
-	map_set(j, "HostConfig", json_incref(map_get(config, "HostConfig")));
+	map_set(j, "HostConfig", json_incref(map_json_at(config, "HostConfig")));
 	json_object_del(config, "HostConfig");
 	container_add_labels(c, &label_holder->labels, &label_holder->n_labels);
 	map_set(config, "Labels", cmd_labels_to_json(label_holder->labels, label_holder->n_labels));
@@ -76,7 +77,7 @@ static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 		json_boolean(spec->standalone != NULL && spec->standalone->stdin_once));
 	map_set(config, "ExposedPorts", json_object());
 	map_set(config, "Volumes", json_null());
-	inherit_image_config(config, spec->container, map_get(image, "Config"));
+	inherit_image_config(config, spec->container, map_json_at(image, "Config"));
 	map_set(j, "Config", config);
 }
 
@@ -84,8 +85,8 @@ static void write_path_and_args(json_t *j)
 {
 	json_t *args = json_array();
 
-	json_array_extend(args, map_get(j, "Config.Entrypoint"));
-	json_array_extend(args, map_get(j, "Config.Cmd"));
+	json_array_extend(args, map_json_at(j, "Config.Entrypoint"));
+	json_array_extend(args, map_json_at(j, "Config.Cmd"));
 	map_set_text(j, "Path", json_string_value(json_array_get(args, 0)) ?: "");
 	json_array_remove(args, 0);
 	map_set(j, "Args", args);
@@ -155,8 +156,8 @@ static void add_binding(json_t *ports, const char *key, const char *address, uin
  */
 static void write_ports(json_t *j, const Pb__Container *c)
 {
-	json_t *exposed_ports = map_get(j, "Config.ExposedPorts"), *requested_ports = json_object(),
-	       *bound_ports = json_object(), *unused_value;
+	json_t *exposed_ports = map_json_at(j, "Config.ExposedPorts"),
+	       *requested_ports = json_object(), *bound_ports = json_object(), *unused_value;
 	const char *name;
 
 	json_object_foreach (exposed_ports, name, unused_value) {
@@ -237,8 +238,8 @@ static json_t *state_json(const Pb__Container *c, const struct docker_view *view
 	map_set(j, "Pid", json_integer(c->pid));
 	map_set(j, "ExitCode", json_integer(running ? 0 : c->status->exit_code));
 	map_set_text(j, "Error", task_state_of(c->status->state)->failed ? c->status->message : "");
-	map_set(j, "StartedAt", map_time(c->started_ms));
-	map_set(j, "FinishedAt", map_time(c->finished_ms));
+	map_set(j, "StartedAt", map_time_to_json(c->started_ms));
+	map_set(j, "FinishedAt", map_time_to_json(c->finished_ms));
 	if (c->status->health != PB__TASK_HEALTH__HEALTH_NONE)
 		map_set(j, "Health",
 			json_pack("{sssIs[]}", "Status",
@@ -257,7 +258,7 @@ json_t *docker_container_json(const Pb__Container *c, const json_t *image,
 
 	map_set_text(j, "Id", container_id(c->assignment->task->id).s);
 	map_set(j, "Name", json_sprintf("/%s", name));
-	map_set(j, "Created", map_time(c->assignment->task->created_ms));
+	map_set(j, "Created", map_time_to_json(c->assignment->task->created_ms));
 	map_set(j, "State", state_json(c, view));
 	map_set_text(j, "Image", c->image_id);
 	map_set(j, "RestartCount", json_integer(c->status->restarts));
@@ -266,7 +267,7 @@ json_t *docker_container_json(const Pb__Container *c, const json_t *image,
 	map_set_text(j, "LogPath", ""); /* our log files are not in Docker's format */
 	write_config(j, c, image);
 	write_path_and_args(j);
-	write_host_config(map_get(j, "HostConfig"), c->revision->task);
+	write_host_config(map_json_at(j, "HostConfig"), c->revision->task);
 	map_set(j, "Mounts", mounts_json(c->revision->task->container));
 	write_ports(j, c);
 	map_set_text(j, "NetworkSettings.IPAddress", "");
@@ -304,15 +305,15 @@ static json_t *status_text(const Pb__Container *c, int64_t now_ms)
 static json_t *command_text(const json_t *complete_json)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(64 * 1024);
-	const json_t *args = map_get(complete_json, "Args");
+	const json_t *args = map_json_at(complete_json, "Args");
 
-	sw_buf_adds(&text, map_get_text(complete_json, "Path"));
+	sw_buf_adds(&text, map_text_at(complete_json, "Path"));
 	for (size_t i = 0; i < json_array_size(args); i++) {
 		const char *arg = json_string_value(json_array_get(args, i)) ?: "";
 
 		sw_buf_addf(&text, strchr(arg, ' ') != NULL ? " '%s'" : " %s", arg);
 	}
-	return map_string(sw_buf_str(&text));
+	return map_text_to_json(sw_buf_str(&text));
 }
 
 static json_t *port_summaries_json(json_t *ports)
@@ -330,9 +331,9 @@ static json_t *port_summaries_json(json_t *ports)
 			const json_t *b = json_array_get(bindings, i);
 
 			json_array_append_new(
-				list, json_pack("{sssisiss}", "IP", map_get_text(b, "HostIp"),
+				list, json_pack("{sssisiss}", "IP", map_text_at(b, "HostIp"),
 						"PrivatePort", atoi(key), "PublicPort",
-						atoi(map_get_text(b, "HostPort")), "Type", type));
+						atoi(map_text_at(b, "HostPort")), "Type", type));
 		}
 	}
 	return list;
@@ -357,11 +358,12 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 
 	for (size_t i = 0; i < SW_COUNT(copied_fields); i++)
 		map_set(j, copied_fields[i][0],
-			json_incref(map_get(complete_json, copied_fields[i][1])));
-	map_set(j, "Names", json_pack("[s]", map_get_text(complete_json, "Name")));
+			json_incref(map_json_at(complete_json, copied_fields[i][1])));
+	map_set(j, "Names", json_pack("[s]", map_text_at(complete_json, "Name")));
 	map_set(j, "Command", command_text(complete_json));
 	map_set(j, "Created", json_integer(c->assignment->task->created_ms / 1000));
-	map_set(j, "Ports", port_summaries_json(map_get(complete_json, "NetworkSettings.Ports")));
+	map_set(j, "Ports",
+		port_summaries_json(map_json_at(complete_json, "NetworkSettings.Ports")));
 	map_set(j, "Status", status_text(c, now_ms));
 	map_set_text(j, "Health.Status", docker_enum_name(health_names, c->status->health));
 	return j;
@@ -372,15 +374,15 @@ void docker_network_add_container(json_t *network, const Pb__Container *c,
 {
 	sw_autojson json_t *endpoints = networks_json(c, view);
 	sw_autofree char *name = container_name(c);
-	const json_t *endpoint = json_object_get(endpoints, map_get_text(network, "Name"));
+	const json_t *endpoint = json_object_get(endpoints, map_text_at(network, "Name"));
 	json_t *address;
 
 	if (endpoint == NULL || c->state != PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		return;
 	address = map_is_set(endpoint, "IPAddress")
-			  ? json_sprintf("%s/%lld", map_get_text(endpoint, "IPAddress"),
-					 json_integer_value(map_get(endpoint, "IPPrefixLen")))
+			  ? json_sprintf("%s/%lld", map_text_at(endpoint, "IPAddress"),
+					 json_integer_value(map_json_at(endpoint, "IPPrefixLen")))
 			  : json_string("");
-	map_set(map_get(network, "Containers"), container_id(c->assignment->task->id).s,
+	map_set(map_json_at(network, "Containers"), container_id(c->assignment->task->id).s,
 		json_pack("{ssso}", "Name", name, "IPv4Address", address));
 }

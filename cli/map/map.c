@@ -42,19 +42,19 @@ static json_t *get_member(const json_t *j, const char *name, size_t name_len)
 	return NULL;
 }
 
-json_t *map_get(const json_t *j, const char *path)
+json_t *map_json_at(const json_t *j, const char *path)
 {
 	size_t n = strcspn(path, ".");
 	json_t *value = get_member(j, path, n);
 
 	if (path[n] != 0)
-		return map_get(value, path + n + 1);
+		return map_json_at(value, path + n + 1);
 	return json_is_null(value) ? NULL : value;
 }
 
-const char *map_get_text(const json_t *j, const char *path)
+const char *map_text_at(const json_t *j, const char *path)
 {
-	return json_string_value(map_get(j, path)) ?: "";
+	return json_string_value(map_json_at(j, path)) ?: "";
 }
 
 static bool is_set(const json_t *value)
@@ -66,7 +66,7 @@ static bool is_set(const json_t *value)
 
 bool map_is_set(const json_t *j, const char *path)
 {
-	return is_set(map_get(j, path));
+	return is_set(map_json_at(j, path));
 }
 
 static int fail_wrong_type(const json_t *found, json_type expected, struct sw_error *err)
@@ -94,7 +94,7 @@ static int check_parents(const json_t *j, const char *path, struct sw_error *err
 
 int map_check_type(const json_t *j, const char *path, json_type type, struct sw_error *err)
 {
-	const json_t *value = map_get(j, path);
+	const json_t *value = map_json_at(j, path);
 	int rc = value != NULL && json_typeof(value) != type ? fail_wrong_type(value, type, err)
 							     : check_parents(j, path, err);
 
@@ -116,7 +116,7 @@ void map_set(json_t *j, const char *path, json_t *owned_value)
 
 void map_set_text(json_t *j, const char *path, const char *text)
 {
-	map_set(j, path, map_string(text));
+	map_set(j, path, map_text_to_json(text));
 }
 
 void map_set_absent(json_t *j, const char *path, const struct docker_view *view)
@@ -125,7 +125,7 @@ void map_set_absent(json_t *j, const char *path, const struct docker_view *view)
 		map_set(j, path, json_null());
 }
 
-json_t *map_string(const char *text)
+json_t *map_text_to_json(const char *text)
 {
 	json_t *j = json_string(text);
 	sw_autofree char *ascii = NULL;
@@ -139,7 +139,7 @@ json_t *map_string(const char *text)
 	return json_string(ascii);
 }
 
-json_t *map_time(int64_t ms)
+json_t *map_time_to_json(int64_t ms)
 {
 	char text[32];
 
@@ -202,7 +202,7 @@ static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescri
 			       ? map_write(row->map, FIELD_AT(void *, p, 0), view)
 			       : json_null();
 	case PROTOBUF_C_TYPE_STRING:
-		return map_string(FIELD_AT(char *, p, 0));
+		return map_text_to_json(FIELD_AT(char *, p, 0));
 	case PROTOBUF_C_TYPE_BYTES:
 		return write_bytes(p);
 	case PROTOBUF_C_TYPE_ENUM:
@@ -221,7 +221,7 @@ static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescri
 		if (!sw_ends_with(f->name, "_ms"))
 			return json_integer(FIELD_AT(int64_t, p, 0));
 		return FIELD_AT(int64_t, p, 0) != 0 || (row->flags & MAP_ALWAYS_WRITE) != 0
-			       ? map_time(FIELD_AT(int64_t, p, 0))
+			       ? map_time_to_json(FIELD_AT(int64_t, p, 0))
 			       : json_null();
 	case PROTOBUF_C_TYPE_UINT32:
 		return json_integer(FIELD_AT(uint32_t, p, 0));
@@ -456,7 +456,7 @@ static int read_list(const struct map_row *row, const ProtobufCFieldDescriptor *
 static int read_row(const struct map_row *row, const json_t *j, ProtobufCMessage *m,
 		    struct sw_error *err)
 {
-	const json_t *value = map_get(j, row->json_path);
+	const json_t *value = map_json_at(j, row->json_path);
 	const ProtobufCFieldDescriptor *f;
 
 	if (value == NULL)

@@ -66,9 +66,9 @@ int map_update(const struct map *map, const json_t *j, const void *stored, void 
 /* ---- JSON values, addressed by a path such as "Spec.Labels" ---- */
 
 /** Returns NULL if the value is absent or null. */
-json_t *map_get(const json_t *j, const char *path);
+json_t *map_json_at(const json_t *j, const char *path);
 /** Returns "" if the value is not a string. */
-const char *map_get_text(const json_t *j, const char *path);
+const char *map_text_at(const json_t *j, const char *path);
 /** Whether the value is present and is neither false, zero nor empty. */
 bool map_is_set(const json_t *j, const char *path);
 /** Fails with SW_EINVAL if the value is present but is not of type `type`. */
@@ -85,9 +85,9 @@ void map_set_absent(json_t *j, const char *path, const struct docker_view *view)
 /**
  * Makes a JSON string. If the text is not valid UTF-8, its non-ASCII bytes become question marks.
  */
-json_t *map_string(const char *text);
+json_t *map_text_to_json(const char *text);
 /** Formats a time as RFC 3339. 0 becomes Go's zero time, 0001-01-01T00:00:00Z. */
-json_t *map_time(int64_t ms);
+json_t *map_time_to_json(int64_t ms);
 /** Formats an address such as "10.0.1.7/24". A prefix length of 0 is omitted. */
 json_t *map_address(uint32_t address, unsigned prefix_len);
 

@@ -161,7 +161,7 @@ json_t *docker_volume_json(const Pb__Volume *cluster_volume, const Pb__VolumeUsa
 			 local_usage != NULL ? local_usage->name : s->name, "Driver", "local",
 			 "Scope", "local", "Mountpoint",
 			 local_usage != NULL ? local_usage->mountpoint : "", "CreatedAt",
-			 map_time(cluster_volume != NULL ? cluster_volume->created_ms : 0),
+			 map_time_to_json(cluster_volume != NULL ? cluster_volume->created_ms : 0),
 			 "Labels", cmd_labels_to_json(s->labels, s->n_labels), "Options",
 			 cmd_labels_to_json(s->driver_opts, s->n_driver_opts));
 }
@@ -195,8 +195,9 @@ static void add_image_name(json_t *j, const char *full_name)
 {
 	sw_autofree char *name = image_familiar_name(full_name);
 
-	json_array_append_new(map_get(j, image_is_pinned(full_name) ? "RepoDigests" : "RepoTags"),
-			      json_string(name));
+	json_array_append_new(
+		map_json_at(j, image_is_pinned(full_name) ? "RepoDigests" : "RepoTags"),
+		json_string(name));
 }
 
 json_t *docker_image_summary(const Pb__ImageSummary *s)
@@ -211,8 +212,8 @@ json_t *docker_image_summary(const Pb__ImageSummary *s)
 	for (size_t i = 0; i < s->n_labels; i++) {
 		const char *label = s->labels[i], *key_end = strchrnul(label, '=');
 
-		json_object_setn_new(map_get(j, "Labels"), label, (size_t)(key_end - label),
-				     map_string(key_end + (*key_end != 0)));
+		json_object_setn_new(map_json_at(j, "Labels"), label, (size_t)(key_end - label),
+				     map_text_to_json(key_end + (*key_end != 0)));
 	}
 	return j;
 }
@@ -220,7 +221,7 @@ json_t *docker_image_summary(const Pb__ImageSummary *s)
 json_t *docker_image_json(const char *inspect_json)
 {
 	json_t *j = json_loads(inspect_json, 0, NULL);
-	sw_autojson json_t *names = json_incref(map_get(j, "RepoTags"));
+	sw_autojson json_t *names = json_incref(map_json_at(j, "RepoTags"));
 
 	map_set(j, "RepoTags", json_array());
 	map_set(j, "RepoDigests", json_array());
@@ -277,8 +278,8 @@ json_t *docker_event_json(const Pb__Event *e)
 	map_set_text(j, "Actor.Attributes.name", e->name);
 	if (is_container) { /* for clients older than API 1.22 */
 		map_set_text(j, "status", action);
-		map_set_text(j, "id", map_get_text(j, "Actor.ID"));
-		map_set_text(j, "from", map_get_text(j, "Actor.Attributes.image"));
+		map_set_text(j, "id", map_text_at(j, "Actor.ID"));
+		map_set_text(j, "from", map_text_at(j, "Actor.Attributes.image"));
 	}
 	return j;
 }

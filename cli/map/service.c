@@ -97,7 +97,7 @@ static int read_spec(const json_t *j, void *message, struct sw_error *err)
 
 	s->replicas = 1;
 	for (size_t i = 0; i < SW_COUNT(modes); i++) {
-		const json_t *mode = map_get(j, modes[i].json_path);
+		const json_t *mode = map_json_at(j, modes[i].json_path);
 
 		if (mode == NULL)
 			continue;
@@ -109,7 +109,7 @@ static int read_spec(const json_t *j, void *message, struct sw_error *err)
 		if (map_read(modes[i].map, mode, s, err) != 0)
 			return sw_wrap(err, "%s", modes[i].json_path);
 		if (modes[i].map == &replicated_job_map &&
-		    map_get(mode, "TotalCompletions") == NULL)
+		    map_json_at(mode, "TotalCompletions") == NULL)
 			s->replicas = s->max_concurrent;
 	}
 	if (s->task == NULL || s->task->container == NULL || *s->task->container->image == 0)
@@ -139,18 +139,18 @@ static const struct map spec_map = {spec_rows, write_spec, read_spec};
  */
 static void normalize_networks(json_t *j, const struct docker_view *view)
 {
-	json_t *task = map_get(j, "TaskTemplate"), *list;
+	json_t *task = map_json_at(j, "TaskTemplate"), *list;
 
 	if (!map_is_set(task, "Networks") && map_is_set(j, "Networks")) /* API 1.43 or older */
-		json_object_set(task, "Networks", map_get(j, "Networks"));
-	list = map_get(task, "Networks");
+		json_object_set(task, "Networks", map_json_at(j, "Networks"));
+	list = map_json_at(task, "Networks");
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		json_t *attachment = json_array_get(list, i);
 
 		for (size_t k = 0; k < view->networks.n; k++) {
 			const Pb__Network *n = (const Pb__Network *)view->networks.items[k];
 
-			if (sw_streq(n->spec->name, map_get_text(attachment, "Target")))
+			if (sw_streq(n->spec->name, map_text_at(attachment, "Target")))
 				map_set_text(attachment, "Target", sw_id(n->id).s);
 		}
 	}
@@ -163,7 +163,7 @@ static void normalize_networks(json_t *j, const struct docker_view *view)
  */
 static void restore_default_parallelism(const json_t *j, const char *path, Pb__UpdateConfig *merged)
 {
-	if (merged != NULL && map_get(j, path) == NULL)
+	if (merged != NULL && map_json_at(j, path) == NULL)
 		merged->parallelism = 1;
 }
 
@@ -214,7 +214,7 @@ static void write_job_status(json_t *j, const Pb__Service *s)
 	map_set(j, "JobStatus.JobIteration.Index",
 		json_integer((json_int_t)(s->job != NULL ? s->job->runs : 0) + is_run_pending));
 	map_set(j, "JobStatus.LastExecution",
-		map_time(last_run != NULL ? last_run->started_ms : 0));
+		map_time_to_json(last_run != NULL ? last_run->started_ms : 0));
 }
 
 static void write_service(json_t *j, const void *message, const struct docker_view *view)
@@ -230,7 +230,7 @@ static void write_service(json_t *j, const void *message, const struct docker_vi
 				vips, json_pack("{ssso}", "NetworkID", sw_id(n->id).s, "Addr",
 						map_address(s->vips[i]->address, n->prefix_len)));
 	}
-	map_set(j, "Endpoint.Spec", json_incref(map_get(j, "Spec.EndpointSpec")));
+	map_set(j, "Endpoint.Spec", json_incref(map_json_at(j, "Spec.EndpointSpec")));
 	map_set(j, "Endpoint.VirtualIPs", vips);
 	if (s->spec->mode == PB__SERVICE_MODE__REPLICATED_JOB ||
 	    s->spec->mode == PB__SERVICE_MODE__GLOBAL_JOB)
@@ -281,7 +281,8 @@ static void write_status(json_t *j, const Pb__Task *t, const struct docker_view 
 	bool has_error = task_state_of(t->state)->failed || t->restarting ||
 			 t->state == PB__TASK_STATE__TASK_PENDING;
 
-	map_set(j, "Status.Timestamp", map_time(t->state_ms != 0 ? t->state_ms : t->created_ms));
+	map_set(j, "Status.Timestamp",
+		map_time_to_json(t->state_ms != 0 ? t->state_ms : t->created_ms));
 	map_set_text(j, "Status.State", state);
 	map_set_text(j, "Status.Message",
 		     *t->message != 0 && !has_error ? t->message

@@ -160,10 +160,10 @@ static const char *const ignored_fields[] = {"BlkioDeviceReadBps",
 static int check_fields(const json_t *j, json_t *warnings, struct sw_error *err)
 {
 	static const char *const namespaces[] = {"NetworkMode", "PidMode", "IpcMode"};
-	const json_t *host_config = map_get(j, "HostConfig");
+	const json_t *host_config = map_json_at(j, "HostConfig");
 
 	for (size_t i = 0; i < SW_COUNT(directly_read_fields); i++) {
-		const json_t *value = map_get(j, directly_read_fields[i].json_path);
+		const json_t *value = map_json_at(j, directly_read_fields[i].json_path);
 
 		if (map_check_type(j, directly_read_fields[i].json_path,
 				   directly_read_fields[i].type, err) != 0)
@@ -173,7 +173,7 @@ static int check_fields(const json_t *j, json_t *warnings, struct sw_error *err)
 				       directly_read_fields[i].json_path, LIST_ENTRIES_MAX);
 	}
 	for (size_t i = 0; i < SW_COUNT(namespaces); i++)
-		if (sw_skip_prefix(map_get_text(host_config, namespaces[i]), "container:") != NULL)
+		if (sw_skip_prefix(map_text_at(host_config, namespaces[i]), "container:") != NULL)
 			return sw_fail(err, SW_EUNSUPP,
 				       "%s: containers can't share a namespace; use docker exec, "
 				       "or put them on the same network",
@@ -213,7 +213,7 @@ static int read_name(const char *name, Pb__ServiceSpec *s, struct sw_error *err)
 static int read_container_config(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	Pb__ContainerSpec *c = s->task->container;
-	const json_t *timeout = map_get(j, "StopTimeout");
+	const json_t *timeout = map_json_at(j, "StopTimeout");
 	json_int_t timeout_s = json_integer_value(timeout);
 	int rc = map_read(&container_config_map, j, c, err);
 
@@ -232,8 +232,8 @@ static int read_container_config(const json_t *j, Pb__ServiceSpec *s, struct sw_
 
 static int read_limits_and_logging(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	json_int_t cpu_quota_us = json_integer_value(map_get(j, "HostConfig.CpuQuota"));
-	json_int_t cpu_period_us = json_integer_value(map_get(j, "HostConfig.CpuPeriod"));
+	json_int_t cpu_quota_us = json_integer_value(map_json_at(j, "HostConfig.CpuQuota"));
+	json_int_t cpu_period_us = json_integer_value(map_json_at(j, "HostConfig.CpuPeriod"));
 	Pb__TaskSpec *t = s->task;
 	int rc = map_read(&task_map, j, t, err);
 
@@ -248,7 +248,7 @@ static int read_limits_and_logging(const json_t *j, Pb__ServiceSpec *s, struct s
 
 static int read_restart_policy(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	const char *name = map_get_text(j, "HostConfig.RestartPolicy.Name");
+	const char *name = map_text_at(j, "HostConfig.RestartPolicy.Name");
 	Pb__RestartPolicy *p = s->task->restart = msg_new(&pb__restart_policy__descriptor);
 
 	if (*name == 0 || sw_streq(name, "no"))
@@ -307,8 +307,9 @@ static int read_tmpfs_options(Pb__Mount *m, const char *text, struct sw_error *e
 
 static int read_mounts(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	json_t *binds = map_get(j, "HostConfig.Binds"), *tmpfs = map_get(j, "HostConfig.Tmpfs"),
-	       *anonymous_volumes = map_get(j, "Volumes"), *value;
+	json_t *binds = map_json_at(j, "HostConfig.Binds"),
+	       *tmpfs = map_json_at(j, "HostConfig.Tmpfs"),
+	       *anonymous_volumes = map_json_at(j, "Volumes"), *value;
 	Pb__ContainerSpec *c = s->task->container;
 	const char *target;
 	Pb__Mount *m;
@@ -356,8 +357,8 @@ static int add_network(Pb__ServiceSpec *s, const char *name, const json_t *setti
 
 static int read_networks(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	json_t *endpoints = map_get(j, "NetworkingConfig.EndpointsConfig"), *settings;
-	const char *name, *mode = map_get_text(j, "HostConfig.NetworkMode");
+	json_t *endpoints = map_json_at(j, "NetworkingConfig.EndpointsConfig"), *settings;
+	const char *name, *mode = map_text_at(j, "HostConfig.NetworkMode");
 
 	if (map_is_set(j, "NetworkDisabled"))
 		return add_network(s, "none", NULL, err);
@@ -375,7 +376,7 @@ static int read_networks(const json_t *j, Pb__ServiceSpec *s, struct sw_error *e
 static int add_port(Pb__ServiceSpec *s, const char *key, const json_t *binding,
 		    struct sw_error *err)
 {
-	const char *slash = strchrnul(key, '/'), *host_port = map_get_text(binding, "HostPort");
+	const char *slash = strchrnul(key, '/'), *host_port = map_text_at(binding, "HostPort");
 	sw_autofree char *target_text = sw_strndup(key, (size_t)(slash - key));
 	Pb__PortConfig *p = msg_new(&pb__port_config__descriptor);
 	uint64_t target, published = 0;
@@ -392,7 +393,7 @@ static int add_port(Pb__ServiceSpec *s, const char *key, const json_t *binding,
 	p->mode = PB__PUBLISH_MODE__PUBLISH_HOST;
 	p->target = (uint32_t)target;
 	p->published = (uint32_t)published;
-	msg_set_str(&p->host_ip, map_get_text(binding, "HostIp"));
+	msg_set_str(&p->host_ip, map_text_at(binding, "HostIp"));
 	return 0;
 }
 
@@ -404,10 +405,10 @@ static int read_ports(const json_t *j, const json_t *image, Pb__ServiceSpec *s,
 	json_t *bindings;
 
 	if (map_is_set(j, "HostConfig.PublishAllPorts")) {
-		json_object_update(ports, map_get(image, "Config.ExposedPorts"));
-		json_object_update(ports, map_get(j, "ExposedPorts"));
+		json_object_update(ports, map_json_at(image, "Config.ExposedPorts"));
+		json_object_update(ports, map_json_at(j, "ExposedPorts"));
 	}
-	json_object_update(ports, map_get(j, "HostConfig.PortBindings"));
+	json_object_update(ports, map_json_at(j, "HostConfig.PortBindings"));
 	json_object_foreach (ports, key, bindings) {
 		/* The loop runs at least once, so that a port without bindings is published too. */
 		for (size_t i = 0; i == 0 || i < json_array_size(bindings); i++)
@@ -434,7 +435,7 @@ int docker_read_container(const json_t *j, const struct docker_create_context *c
 	 * The image is pinned by ID, because the container's files depend on this exact image, and
 	 * the tag may point to a different image by the time the container restarts.
 	 */
-	msg_set_str(&t->container->image, map_get_text(context->image, "Id"));
+	msg_set_str(&t->container->image, map_text_at(context->image, "Id"));
 	msg_set_str(&t->container->pull_policy, "never");
 	if (map_read(&standalone_map, j, t->standalone, err) != 0 ||
 	    check_fields(j, context->warnings, err) != 0 || read_name(context->name, s, err) != 0 ||

@@ -68,7 +68,7 @@ static int read_config_ref(const json_t *j, void *message, struct sw_error *err)
 	Pb__FileRef *ref = message;
 	sw_autofree char *absolute_target = sw_asprintf("/%s", ref->target);
 
-	if (map_get(j, "Runtime") != NULL)
+	if (map_json_at(j, "Runtime") != NULL)
 		return sw_fail(
 			err, SW_EUNSUPP,
 			"config %s: Runtime is only for Windows credential specs; use File instead",
@@ -126,7 +126,7 @@ static void write_container(json_t *j, const void *message, const struct docker_
 
 		if (colon != NULL)
 			json_array_set_new(
-				map_get(j, "Hosts"), i,
+				map_json_at(j, "Hosts"), i,
 				json_sprintf("%s %.*s", colon + 1, (int)(colon - host), host));
 	}
 	map_set_absent(j, "Privileges", view);
@@ -167,7 +167,7 @@ static int read_container(const json_t *j, void *message, struct sw_error *err)
 		msg_set_str(&c->isolation, "");
 	for (size_t i = 0; i < SW_COUNT(privileges); i++)
 		if (privileges[i].mode != NULL
-			    ? sw_streq(map_get_text(j, privileges[i].json_path), privileges[i].mode)
+			    ? sw_streq(map_text_at(j, privileges[i].json_path), privileges[i].mode)
 			    : map_is_set(j, privileges[i].json_path))
 			msg_add_str(&c->security_opt, &c->n_security_opt, privileges[i].option);
 	return read_hosts(c, err);
@@ -252,18 +252,17 @@ static void write_placement(json_t *j, const void *message, const struct docker_
 		map_set(j, "Preferences", json_array());
 	for (size_t i = 0; i < p->n_spread; i++)
 		json_array_append_new(
-			map_get(j, "Preferences"),
+			map_json_at(j, "Preferences"),
 			json_pack("{s{ss}}", "Spread", "SpreadDescriptor", p->spread[i]));
 }
 
 static int read_placement(const json_t *j, void *message, struct sw_error *err)
 {
-	const json_t *list = map_get(j, "Preferences");
+	const json_t *list = map_json_at(j, "Preferences");
 	Pb__Placement *p = message;
 
 	for (size_t i = 0; i < json_array_size(list); i++) {
-		const char *label =
-			map_get_text(json_array_get(list, i), "Spread.SpreadDescriptor");
+		const char *label = map_text_at(json_array_get(list, i), "Spread.SpreadDescriptor");
 
 		if (*label == 0)
 			return sw_fail(err, SW_EINVAL,
@@ -313,7 +312,7 @@ static const struct map log_driver_map = {log_driver_rows};
  */
 static int read_network_attachment(const json_t *j, void *message, struct sw_error *err)
 {
-	msg_set_str(&((Pb__NetworkAttachment *)message)->name, map_get_text(j, "Target"));
+	msg_set_str(&((Pb__NetworkAttachment *)message)->name, map_text_at(j, "Target"));
 	return map_check_type(j, "Target", JSON_STRING, err);
 }
 

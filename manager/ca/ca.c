@@ -166,7 +166,7 @@ static int check_token(struct ca *c, const char *token, Pb__NodeRole *ret_role,
  * rotation, an attacker who has the previous CA's key could forge any certificate, but would not
  * have the node's key.
  */
-static bool has_latest_cert_key(const Pb__Node *n, const struct pki_subject *subject)
+static bool has_latest_cert_key(const Pb__Node *n, const struct pki_cert_info *subject)
 {
 	return n != NULL && n->cert_key_digest.len == sizeof subject->key_digest &&
 	       memcmp(n->cert_key_digest.data, subject->key_digest, sizeof subject->key_digest) ==
@@ -189,12 +189,12 @@ static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req,
 	sw_autofree char *cert =
 		sw_strndup((char *)req->old_certificate.data, req->old_certificate.len);
 	sw_autofree char *csr = sw_strndup((char *)req->csr.data, req->csr.len);
-	struct pki_subject subject;
+	struct pki_cert_info subject;
 	const Pb__Node *n;
 	bool key_matches;
 	int rc;
 
-	if ((rc = pki_subject_of(cert, &subject, err)) != 0 ||
+	if ((rc = pki_cert_info_from_pem(cert, &subject, err)) != 0 ||
 	    (rc = pki_check_csr(csr, cert, err)) != 0)
 		return rc;
 	if (sw_streq(subject.ou, PKI_OU_OPERATOR) || sw_streq(subject.ou, PKI_OU_VIEWER) ||
@@ -320,7 +320,7 @@ static const struct rpc_stream_ops issuance_ops = {.on_end = issuance_on_stream_
  * The node's manager_cert_signed_ms field lets admit_manager tell a newly promoted manager from a
  * demoted one, even when this manager's state is stale.
  */
-void ca_record_cert(Pb__Node *n, const struct pki_subject *cert, uint32_t ca_number)
+void ca_record_cert(Pb__Node *n, const struct pki_cert_info *cert, uint32_t ca_number)
 {
 	n->cert_signed_ms = cert->issued_ms;
 	if (sw_streq(cert->ou, PKI_OU_MANAGER))
@@ -337,7 +337,7 @@ static int issuance_prepare_reply(struct issuance *issuance, struct store_tx *tx
 				  const Pb__IssueRequest *req, struct sw_error *err)
 {
 	struct ca *c = issuance->ca;
-	struct pki_subject subject;
+	struct pki_cert_info subject;
 	char *cert = NULL;
 	int rc;
 
@@ -358,7 +358,7 @@ static int issuance_prepare_reply(struct issuance *issuance, struct store_tx *tx
 	if (rc != 0)
 		return rc;
 	issuance->reply.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
-	rc = pki_subject_of(cert, &subject, err);
+	rc = pki_cert_info_from_pem(cert, &subject, err);
 	if (rc != 0)
 		return rc;
 	ca_record_cert(store_tx_edit(tx, PB__KIND__KIND_NODE, issuance->reply.node_id), &subject,
@@ -413,7 +413,7 @@ enum { NODE_OR_ANONYMOUS_ROLES = RPC_ROLE_NONE | RPC_ROLE_WORKER | RPC_ROLE_MANA
 
 const struct rpc_method ca_methods[] = {
 	{"/swarm.v1.Ca/Root", &pb__root_request__descriptor, &pb__root_reply__descriptor, RPC_UNARY,
-	 NODE_OR_ANONYMOUS_ROLES, RPC_ANY_MANAGER, ca_on_root_request},
+	 NODE_OR_ANONYMOUS_ROLES, RPC_NOT_ROUTED, ca_on_root_request},
 	{"/swarm.v1.Ca/Issue", &pb__issue_request__descriptor, &pb__issue_reply__descriptor,
 	 RPC_UNARY, NODE_OR_ANONYMOUS_ROLES, RPC_LEADER, ca_on_issue_request},
 	{0},

@@ -42,7 +42,7 @@ extern const struct rpc_method ca_methods[]; /* the handlers take a struct ca as
 struct ca_bootstrap {
 	uint64_t cluster_id, node_id;
 	uint64_t raft_id;
-	struct pki_subject cert;      /* the node's certificate */
+	struct pki_cert_info cert;    /* the node's certificate */
 	uint32_t ca_number;           /* how many CA rotations preceded `cert` */
 	const char *ca_cert, *ca_key; /* PEM */
 	const char *manager_address;  /* host:port of the first manager */
@@ -52,7 +52,7 @@ struct ca_bootstrap {
 	Pb__Availability availability;
 };
 /** Records the node's latest certificate in its row. */
-void ca_record_cert(Pb__Node *n, const struct pki_subject *cert, uint32_t ca_number);
+void ca_record_cert(Pb__Node *n, const struct pki_cert_info *cert, uint32_t ca_number);
 /** Adds a new cluster's initial objects to `tx`. */
 void ca_add_initial_objects(struct store_tx *tx, struct sw_rand *rng,
 			    const struct ca_bootstrap *bootstrap);

@@ -230,7 +230,7 @@ static void answer_request(struct cons *c, struct request *req, int status)
  */
 static void answer_requests_up_to(struct cons *c, uint64_t index, uint64_t term)
 {
-	while (!sw_list_empty(&c->in_flight)) {
+	while (!sw_list_is_empty(&c->in_flight)) {
 		struct request *req = sw_list_entry(c->in_flight.next, struct request, link);
 
 		if (req->index > index)
@@ -256,12 +256,12 @@ static int io_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, str
 	return c->options.fsm.restore(c->options.fsm.arg, index, p, n, err);
 }
 
-static void io_on_leader_changed(void *arg, bool leading, uint64_t leader_id)
+static void io_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 {
 	struct cons *c = arg;
 
 	if (c->options.fsm.on_leader_changed != NULL)
-		c->options.fsm.on_leader_changed(c->options.fsm.arg, leading, leader_id);
+		c->options.fsm.on_leader_changed(c->options.fsm.arg, is_leader, leader_id);
 }
 
 static void io_on_members_changed(void *arg)
@@ -436,7 +436,7 @@ static void deliver_answers(struct cons *c)
 
 static void fail_requests(struct cons *c, struct sw_list *list, int status)
 {
-	while (!sw_list_empty(list))
+	while (!sw_list_is_empty(list))
 		answer_request(c, sw_list_entry(list->next, struct request, link), status);
 }
 
@@ -486,7 +486,7 @@ static void run_turn(struct cons *c)
 		cons_core_writes_durable(c->core, sw_mono_ms(), cons_disk_durable_seq(c->disk));
 		handle_events(c);
 	}
-	if (!c->closing && !c->had_fatal_error && !sw_list_empty(&c->pending))
+	if (!c->closing && !c->had_fatal_error && !sw_list_is_empty(&c->pending))
 		submit_pending(c);
 	if (!c->closing && !c->had_fatal_error && cons_core_next_tick(c->core) <= sw_mono_ms())
 		cons_core_tick(c->core, sw_mono_ms());

@@ -50,11 +50,11 @@ struct cons_fsm {
 	int (*restore)(void *arg, uint64_t index, const uint8_t *data, size_t n,
 		       struct sw_error *err);
 	/**
-	 * Leadership was won or lost. `leading` becomes true only after the first entry of the new
-	 * term has been applied, so the state includes every acknowledged write. `leader_id` is 0
-	 * if no leader is known.
+	 * Leadership was won or lost. `is_leader` becomes true only after the first entry of the
+	 * new term has been applied, so the state includes every acknowledged write. `leader_id` is
+	 * 0 if no leader is known.
 	 */
-	void (*on_leader_changed)(void *arg, bool leading, uint64_t leader_id);
+	void (*on_leader_changed)(void *arg, bool is_leader, uint64_t leader_id);
 	/** A membership change was applied. */
 	void (*on_members_changed)(void *arg);
 	/**

@@ -315,14 +315,14 @@ static void maybe_snapshot(struct cons_core *c)
 
 static void notify_leader_change(struct cons_core *c)
 {
-	bool leading = cons_core_is_leader(c);
+	bool is_leader = cons_core_is_leader(c);
 	uint64_t leader_id = cons_core_leader_id(c, NULL);
 
-	if (leading == c->notified_leading && leader_id == c->notified_leader_id)
+	if (is_leader == c->notified_is_leader && leader_id == c->notified_leader_id)
 		return;
-	c->notified_leading = leading;
+	c->notified_is_leader = is_leader;
 	c->notified_leader_id = leader_id;
-	c->io.on_leader_changed(c->io.arg, leading, leader_id);
+	c->io.on_leader_changed(c->io.arg, is_leader, leader_id);
 }
 
 /* Runs after each event. Does nothing if the core has failed or is stalled. */

@@ -121,9 +121,9 @@ struct cons_io {
 	/** Replaces the state machine's state with this snapshot. */
 	int (*restore)(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err);
 	/**
-	 * `leading` is true if this member is the leader. `leader_id` is 0 if no leader is known.
+	 * `is_leader` is true if this member is the leader. `leader_id` is 0 if no leader is known.
 	 */
-	void (*on_leader_changed)(void *arg, bool leading, uint64_t leader_id);
+	void (*on_leader_changed)(void *arg, bool is_leader, uint64_t leader_id);
 	void (*on_members_changed)(void *arg);
 	/** Reports the result of cons_core_add_member or cons_core_remove_member. */
 	void (*on_membership_change_done)(void *arg, int status, uint64_t index);

@@ -126,7 +126,7 @@ struct cons_core {
 
 	bool is_elected; /* libraft's state was RAFT_LEADER after the last step */
 	/* what was last reported to cons_io.on_leader_changed */
-	bool notified_leading;
+	bool notified_is_leader;
 	uint64_t notified_leader_id;
 	uint64_t barrier_index; /* index of the barrier entry of our term, or 0 */
 	uint64_t n_submitted;   /* number of entries being submitted to libraft, or 0 */

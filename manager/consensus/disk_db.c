@@ -488,8 +488,8 @@ void disk_db_close(struct disk_db *d)
 	for (int i = 0; i < N_QUERIES; i++)
 		sqlite3_finalize(d->queries[i]);
 	sqlite3_close(d->db);
-	sw_close_p(&d->reservations[0].fd);
-	sw_close_p(&d->reservations[1].fd);
+	sw_close_fd(&d->reservations[0].fd);
+	sw_close_fd(&d->reservations[1].fd);
 	seal_free(d->seal);
 	if (d->mark_fd >= 0)
 		close(d->mark_fd);

@@ -311,8 +311,8 @@ const struct rpc_method control_image_methods[] = {
 	 &pb__image_access_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
 	 RPC_LEADER_RETRY, images_on_access_check},
 	{"/swarm.v1.Control/NodeBuild", &pb__build_request__descriptor,
-	 &pb__build_event__descriptor, RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL,
-	 RPC_ANY_MANAGER, images_on_build},
+	 &pb__build_event__descriptor, RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
+	 images_on_build},
 	{0},
 };
 

@@ -83,7 +83,7 @@ static void forward_message(struct log_reader *r, const ProtobufCMessage *m)
 {
 	struct queued_line *queued;
 
-	if (sw_list_empty(&r->backlog) && rpc_stream_send(r->stream, m))
+	if (sw_list_is_empty(&r->backlog) && rpc_stream_send(r->stream, m))
 		return;
 	queued = sw_new(struct queued_line);
 	queued->message = msg_clone(m);
@@ -232,7 +232,7 @@ static bool reader_maybe_finish(struct log_reader *r)
 {
 	struct omap_iter it = omap_begin(&r->sources);
 
-	if (follows_forever(r) || !sw_list_empty(&r->backlog))
+	if (follows_forever(r) || !sw_list_is_empty(&r->backlog))
 		return false;
 	for (const struct source *src; (src = omap_next(&it)) != NULL;)
 		if (!src->finished)
@@ -321,7 +321,7 @@ static void open_source(struct source *src)
 	src->stream = rpc_call(channel, &logs_method, /* no timeout */ 0, &ops, src);
 	(void)!rpc_stream_send(src->stream, &request.base); /* the first message always fits */
 	rpc_stream_half_close(src->stream);
-	if (!sw_list_empty(&r->backlog))
+	if (!sw_list_is_empty(&r->backlog))
 		rpc_stream_pause(src->stream, true);
 }
 
@@ -477,7 +477,7 @@ static void logs_on_retry(struct sw_timer *t)
 
 void ctl_logs_on_change(struct control *c)
 {
-	if (!sw_list_empty(&c->log_readers))
+	if (!sw_list_is_empty(&c->log_readers))
 		sw_later_schedule(&c->deferred_logs_refresh);
 }
 
@@ -487,7 +487,7 @@ static void logs_on_writable(struct rpc_stream *s, void *arg)
 {
 	struct log_reader *r = arg;
 
-	while (!sw_list_empty(&r->backlog)) {
+	while (!sw_list_is_empty(&r->backlog)) {
 		struct queued_line *queued =
 			sw_list_entry(r->backlog.next, struct queued_line, link);
 
@@ -543,7 +543,7 @@ void control_end_log_streams(struct control *c)
 	struct sw_error err;
 
 	sw_fail(&err, SW_EUNAVAIL, "this manager is stopping");
-	while (!sw_list_empty(&c->log_readers))
+	while (!sw_list_is_empty(&c->log_readers))
 		reader_finish(sw_list_entry(c->log_readers.next, struct log_reader, link), &err);
 }
 

@@ -244,8 +244,8 @@ int ctl_build_operator_issue_tx(struct control *c, struct store_tx *tx, const Pr
 	pki_free_secret(ca_key);
 	if (rc != 0)
 		return rc;
-	struct pki_subject subject = {0};
-	rc = pki_subject_of(cert, &subject, err);
+	struct pki_cert_info subject = {0};
+	rc = pki_cert_info_from_pem(cert, &subject, err);
 	if (rc != 0) {
 		free(cert);
 		return rc;

@@ -17,18 +17,18 @@ static void relay_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 const struct rpc_method control_task_methods[] = {
 	{"/swarm.v1.Control/Exec", &pb__exec_request__descriptor, &pb__exec_reply__descriptor,
-	 RPC_BIDI, OPERATOR_ROLES, RPC_ANY_MANAGER, relay_on_call},
+	 RPC_BIDI, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
 	{"/swarm.v1.Control/Usage", &pb__usage_request__descriptor, &pb__usage_reply__descriptor,
-	 RPC_UNARY, OPERATOR_ROLES | RPC_ROLE_VIEWER, RPC_ANY_MANAGER, ctl_on_usage},
+	 RPC_UNARY, OPERATOR_ROLES | RPC_ROLE_VIEWER, RPC_NOT_ROUTED, ctl_on_usage},
 	{"/swarm.v1.Control/Volumes", &pb__volumes_request__descriptor,
-	 &pb__usage_reply__descriptor, RPC_UNARY, OPERATOR_ROLES, RPC_ANY_MANAGER, ctl_on_volumes},
+	 &pb__usage_reply__descriptor, RPC_UNARY, OPERATOR_ROLES, RPC_NOT_ROUTED, ctl_on_volumes},
 	{"/swarm.v1.Control/NetCheck", &pb__net_check_request__descriptor,
-	 &pb__net_check_reply__descriptor, RPC_UNARY, OPERATOR_ROLES, RPC_ANY_MANAGER,
+	 &pb__net_check_reply__descriptor, RPC_UNARY, OPERATOR_ROLES, RPC_NOT_ROUTED,
 	 ctl_on_net_check},
 	{"/swarm.v1.Control/Forward", &pb__forward_request__descriptor,
-	 &pb__forward_reply__descriptor, RPC_BIDI, OPERATOR_ROLES, RPC_ANY_MANAGER, relay_on_call},
+	 &pb__forward_reply__descriptor, RPC_BIDI, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
 	{"/swarm.v1.Control/Copy", &pb__copy_request__descriptor, &pb__copy_reply__descriptor,
-	 RPC_BIDI, OPERATOR_ROLES, RPC_ANY_MANAGER, relay_on_call},
+	 RPC_BIDI, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
 	{0},
 };
 

@@ -42,7 +42,7 @@ static void release_exclusivity(struct write_op *op)
 
 	if (c->exclusive_write == op)
 		c->exclusive_write = NULL;
-	if (!sw_list_empty(&c->waiting_writes) && !c->closer.closing)
+	if (!sw_list_is_empty(&c->waiting_writes) && !c->closer.closing)
 		sw_later_schedule(&c->deferred_write_retry);
 }
 
@@ -118,7 +118,7 @@ static void writes_on_deadline_timer(struct sw_timer *t)
 		sw_fail(&err, SW_EPRECOND, "timed out: %s", op->wait_reason.msg);
 		op_finish(op, &err);
 	}
-	if (!sw_list_empty(&c->waiting_writes))
+	if (!sw_list_is_empty(&c->waiting_writes))
 		sw_timer_set(t, DEADLINE_CHECK_MS);
 }
 
@@ -224,7 +224,7 @@ void ctl_writes_on_change(struct control *c, Pb__Kind kind)
 	/* Tasks and events change often, and no write waits for them. */
 	if (kind == PB__KIND__KIND_TASK || kind == PB__KIND__KIND_EVENT)
 		return;
-	if (!sw_list_empty(&c->waiting_writes) && !c->closer.closing)
+	if (!sw_list_is_empty(&c->waiting_writes) && !c->closer.closing)
 		sw_later_schedule(&c->deferred_write_retry);
 }
 

@@ -639,7 +639,7 @@ static void dispatch_on_session(struct rpc_stream *stream, const ProtobufCMessag
 const struct rpc_method dispatch_methods[] = {
 	{"/swarm.v1.Dispatch/Session", &pb__agent_message__descriptor,
 	 &pb__manager_message__descriptor, RPC_BIDI, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
-	 RPC_ANY_MANAGER, dispatch_on_session, AGENT_MESSAGE_MAX},
+	 RPC_NOT_ROUTED, dispatch_on_session, AGENT_MESSAGE_MAX},
 	{0},
 };
 

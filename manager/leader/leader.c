@@ -53,7 +53,7 @@ struct leader {
 	size_t max_rows; /* limit for the next pass; lowered after a pass that was too large */
 	struct sw_backoff backoff;
 	uint64_t retry_at_ms; /* no pass starts before this time */
-	bool leading;
+	bool is_leader;
 	bool pass_in_flight;     /* a pass has been proposed, and its result is pending */
 	bool needs_pass;         /* something has changed since the last pass */
 	bool has_urgent_reports; /* some waiting reports must not be delayed for batching */
@@ -77,7 +77,7 @@ static void leader_on_change(void *arg, const struct store_change *c, uint64_t i
 	allocator_on_change(l->alloc, c);
 	if (c->kind == PB__KIND__KIND_NODE)
 		addresses_invalidate(l->addresses);
-	if (!l->leading)
+	if (!l->is_leader)
 		return;
 	if (c->kind == PB__KIND__KIND_NODE && c->new == NULL)
 		liveness_forget_node(l->liveness, c->id);
@@ -112,7 +112,7 @@ static void leader_on_reset(void *arg)
 	rebuild_indexes(l);
 	propagation_reset(l->propagation);
 	addresses_invalidate(l->addresses);
-	if (l->leading)
+	if (l->is_leader)
 		rescan_all(l);
 }
 
@@ -182,7 +182,7 @@ void leader_free(struct leader *l)
 void leader_begin(struct leader *l, uint64_t mono_ms)
 {
 	forget_reports_and_heartbeats(l);
-	l->leading = true;
+	l->is_leader = true;
 	l->has_urgent_reports = false;
 	abandon_pass(l);
 	l->mono_ms = mono_ms;
@@ -203,14 +203,14 @@ void leader_allow_reconnect_time(struct leader *l)
 
 void leader_end(struct leader *l)
 {
-	l->leading = false;
+	l->is_leader = false;
 	forget_reports_and_heartbeats(l);
 	abandon_pass(l);
 }
 
 bool leader_is_leading(const struct leader *l)
 {
-	return l->leading;
+	return l->is_leader;
 }
 
 /* ---- inputs ---- */
@@ -242,7 +242,7 @@ void leader_record_status(struct leader *l, uint64_t node_id, const Pb__TaskStat
 	const Pb__Task *t = store_task(l->store, s->task_id);
 	uint64_t wait_ms;
 
-	if (!l->leading || t == NULL || t->node_id != node_id)
+	if (!l->is_leader || t == NULL || t->node_id != node_id)
 		return;
 	reports_add_status(l->reports, node_id, s);
 	wait_ms = batch_delay_ms(l, t, s);
@@ -256,7 +256,7 @@ void leader_record_heartbeat(struct leader *l, uint64_t node_id, uint64_t mono_m
 {
 	const Pb__Node *n;
 
-	if (!l->leading)
+	if (!l->is_leader)
 		return;
 	set_clock(l, mono_ms);
 	liveness_record_heartbeat(l->liveness, node_id);
@@ -267,12 +267,12 @@ void leader_record_heartbeat(struct leader *l, uint64_t node_id, uint64_t mono_m
 
 size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max)
 {
-	return l->leading ? liveness_late_nodes(l->liveness, ret, max) : 0;
+	return l->is_leader ? liveness_late_nodes(l->liveness, ret, max) : 0;
 }
 
 void leader_record_connection_refused(struct leader *l, uint64_t node_id, uint64_t mono_ms)
 {
-	if (!l->leading)
+	if (!l->is_leader)
 		return;
 	set_clock(l, mono_ms);
 	liveness_record_refusal(l->liveness, node_id);
@@ -280,7 +280,7 @@ void leader_record_connection_refused(struct leader *l, uint64_t node_id, uint64
 
 void leader_record_description(struct leader *l, uint64_t node_id, const Pb__NodeDescription *d)
 {
-	if (!l->leading)
+	if (!l->is_leader)
 		return;
 	reports_add_description(l->reports, node_id, d);
 	l->needs_pass = true;
@@ -288,7 +288,7 @@ void leader_record_description(struct leader *l, uint64_t node_id, const Pb__Nod
 
 void leader_record_applied_index(struct leader *l, uint64_t node_id, uint64_t index)
 {
-	if (l->leading && propagation_record_applied(l->propagation, node_id, index))
+	if (l->is_leader && propagation_record_applied(l->propagation, node_id, index))
 		l->needs_pass = true;
 }
 
@@ -379,7 +379,7 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 	struct store_tx *tx;
 	bool more_work;
 
-	if (!l->leading || must_wait(l, mono_ms))
+	if (!l->is_leader || must_wait(l, mono_ms))
 		return NULL;
 	tx = store_tx_new(l->store, wall_ms);
 	set_clock(l, mono_ms);
@@ -450,12 +450,13 @@ void leader_finish_pass(struct leader *l, int rc)
 
 bool leader_has_work(const struct leader *l)
 {
-	return l->leading && !must_wait(l, l->mono_ms) && (l->needs_pass || l->has_urgent_reports);
+	return l->is_leader && !must_wait(l, l->mono_ms) &&
+	       (l->needs_pass || l->has_urgent_reports);
 }
 
 bool leader_has_held_reports(const struct leader *l)
 {
-	return l->leading && l->batch_due_ms != UINT64_MAX;
+	return l->is_leader && l->batch_due_ms != UINT64_MAX;
 }
 
 uint64_t leader_ms_until_due(const struct leader *l, int64_t wall_ms, uint64_t mono_ms)
@@ -464,7 +465,7 @@ uint64_t leader_ms_until_due(const struct leader *l, int64_t wall_ms, uint64_t m
 	uint64_t soonest_ms = liveness_ms_until_due(l->liveness, mono_ms);
 	int64_t due_wall_ms = orch_next_due_ms(l->orch), upgrade_wall_ms = upgrade_due_ms(l->store);
 
-	if (!l->leading || l->pass_in_flight)
+	if (!l->is_leader || l->pass_in_flight)
 		return UINT64_MAX;
 	if (mono_ms < l->retry_at_ms)
 		return l->retry_at_ms - mono_ms;

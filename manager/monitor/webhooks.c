@@ -1,7 +1,7 @@
 #include "manager/monitor/webhooks.h"
 
 #include "base/backoff.h"
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/curl.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -35,14 +35,14 @@ struct webhooks {
 	struct store *store;
 	struct proposer proposer;
 	struct store_watcher watcher;
-	bool leading;
+	bool is_leader;
 	atomic_bool closing;
 	struct sender senders[CLUSTER_WEBHOOKS_MAX];
 };
 
 static bool may_deliver(const struct webhooks *w)
 {
-	return w->leading && !w->closing && store_cluster(w->store) != NULL;
+	return w->is_leader && !w->closing && store_cluster(w->store) != NULL;
 }
 
 /* Returns the sender's webhook, or NULL if it has none or if may_deliver is false. */
@@ -224,9 +224,9 @@ struct webhooks *webhooks_new(uv_loop_t *loop, struct sw_closer *closer, struct 
 	return w;
 }
 
-void webhooks_set_leading(struct webhooks *w, bool leading)
+void webhooks_set_is_leader(struct webhooks *w, bool is_leader)
 {
-	w->leading = leading;
+	w->is_leader = is_leader;
 	wake_senders(w);
 }
 

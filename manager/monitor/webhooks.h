@@ -18,7 +18,7 @@ struct webhooks;
  */
 struct webhooks *webhooks_new(uv_loop_t *loop, struct sw_closer *closer, struct store *store,
 			      const struct proposer *proposer);
-void webhooks_set_leading(struct webhooks *w, bool leading);
+void webhooks_set_is_leader(struct webhooks *w, bool is_leader);
 /** The number of webhooks whose last request failed. */
 unsigned webhooks_count_failing(const struct webhooks *w);
 /** Cancels the requests in flight. No further changes to the store are proposed. */

@@ -101,7 +101,7 @@ void http_server_close(struct http_server *s, void (*cb)(void *), void *arg)
 	s->closed_arg = arg;
 	if (s->fd >= 0)
 		uv_close((uv_handle_t *)&s->poll, server_on_poll_closed);
-	sw_close_p(&s->fd);
+	sw_close_fd(&s->fd);
 	sw_timer_close(&s->accept_retry_timer);
 	sw_list_each (link, &s->connections)
 		http_connection_abort(sw_list_entry(link, struct http_connection, link));

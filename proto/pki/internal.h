@@ -8,8 +8,8 @@
 
 #include <openssl/x509.h>
 
-int pki_subject_of_x509(const X509 *cert, struct pki_subject *ret,
-			struct sw_error *err) SW_MUST_CHECK;
+int pki_cert_info_from_x509(const X509 *cert, struct pki_cert_info *ret,
+			    struct sw_error *err) SW_MUST_CHECK;
 /**
  * Checks that the certificate is signed by one of the roots, directly or through `chain` (may be
  * NULL). `flags` takes OpenSSL's X509_V_FLAG_* values.

@@ -392,11 +392,11 @@ static bool get_name_entry(const X509_NAME *name, int nid, char *out, size_t siz
 	return true;
 }
 
-int pki_subject_of_x509(const X509 *x509, struct pki_subject *ret, struct sw_error *err)
+int pki_cert_info_from_x509(const X509 *x509, struct pki_cert_info *ret, struct sw_error *err)
 {
 	const X509_NAME *name = X509_get_subject_name(x509);
 	const ASN1_INTEGER *serial = X509_get0_serialNumber(x509);
-	struct pki_subject s = {0};
+	struct pki_cert_info s = {0};
 
 	if (!get_name_entry(name, NID_commonName, s.cn, sizeof s.cn) ||
 	    !get_name_entry(name, NID_organizationalUnitName, s.ou, sizeof s.ou) ||
@@ -415,13 +415,13 @@ int pki_subject_of_x509(const X509 *x509, struct pki_subject *ret, struct sw_err
 	return 0;
 }
 
-int pki_subject_of(const char *cert, struct pki_subject *ret, struct sw_error *err)
+int pki_cert_info_from_pem(const char *cert, struct pki_cert_info *ret, struct sw_error *err)
 {
 	auto_x509 *x509 = read_cert(cert, err);
 
 	if (x509 == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
-	return pki_subject_of_x509(x509, ret, err);
+	return pki_cert_info_from_x509(x509, ret, err);
 }
 
 int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_t lifetime_ms,

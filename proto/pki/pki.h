@@ -24,7 +24,7 @@
 #define PKI_OU_CA       "swarm-ca"
 
 /** A certificate's subject (CN, OU and O), and its other identifying details. */
-struct pki_subject {
+struct pki_cert_info {
 	char cn[65], ou[33], o[33];
 	char serial[41]; /* hex */
 	/* Unix times. Certificates are backdated, so not_before_ms is an hour before issued_ms. */
@@ -60,10 +60,11 @@ int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_
  */
 int pki_cross_sign(const char *new_ca_cert, const char *old_ca_cert, const char *old_ca_key,
 		   char **ret_cert, struct sw_error *err) SW_MUST_CHECK;
-int pki_subject_of(const char *cert, struct pki_subject *ret, struct sw_error *err) SW_MUST_CHECK;
+int pki_cert_info_from_pem(const char *cert, struct pki_cert_info *ret,
+			   struct sw_error *err) SW_MUST_CHECK;
 /** Whether `cert` was signed directly by the first certificate in `ca`. */
 bool pki_is_signed_by(const char *cert, const char *ca);
-static inline bool pki_is_valid_at(const struct pki_subject *s, int64_t wall_ms)
+static inline bool pki_is_valid_at(const struct pki_cert_info *s, int64_t wall_ms)
 {
 	return s->not_before_ms <= wall_ms && wall_ms < s->not_after_ms;
 }

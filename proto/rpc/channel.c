@@ -70,7 +70,7 @@ int channel_admit(struct conn *conn, struct sw_error *err)
 
 static bool needs_connection(const struct rpc_channel *c)
 {
-	return !c->closing && (c->keep_connected || !sw_list_empty(&c->waiting));
+	return !c->closing && (c->keep_connected || !sw_list_is_empty(&c->waiting));
 }
 
 static void reconnect_later(struct rpc_channel *c)
@@ -293,7 +293,7 @@ static void start_waiting_calls(struct rpc_channel *c)
 	struct conn *conn = c->current;
 	struct sw_list *l;
 
-	while (conn != NULL && conn->ready && !conn->going_away && !sw_list_empty(&c->waiting)) {
+	while (conn != NULL && conn->ready && !conn->going_away && !sw_list_is_empty(&c->waiting)) {
 		struct rpc_stream *s;
 
 		l = sw_list_pop(&c->waiting);
@@ -431,13 +431,13 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 	c->close_cb = cb;
 	c->close_arg = arg;
 	sw_fail(&err, SW_ECANCELED, "the channel to %s was closed", c->address);
-	while (!sw_list_empty(&c->waiting))
+	while (!sw_list_is_empty(&c->waiting))
 		stream_abort(sw_list_entry(c->waiting.next, struct rpc_stream, link), &err,
 			     NGHTTP2_NO_ERROR);
 	sw_list_each_safe (l, &c->conns) {
 		struct conn *conn = sw_list_entry(l, struct conn, link);
 
-		while (!sw_list_empty(&conn->streams))
+		while (!sw_list_is_empty(&conn->streams))
 			stream_abort(sw_list_entry(conn->streams.next, struct rpc_stream, link),
 				     &err, NGHTTP2_NO_ERROR);
 		conn_fail(conn, &err);

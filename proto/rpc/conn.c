@@ -74,7 +74,7 @@ void conn_fail(struct conn *c, const struct sw_error *reason)
 	sw_fail(&err, SW_EUNAVAIL, "connection to %s lost: %s", c->address,
 		c->rejection_error.code != 0 ? c->rejection_error.msg : reason->msg);
 	sw_list_remove(&c->dirty_link);
-	while (!sw_list_empty(&c->streams))
+	while (!sw_list_is_empty(&c->streams))
 		stream_abort(sw_list_entry(c->streams.next, struct rpc_stream, link), &err,
 			     NGHTTP2_NO_ERROR);
 	c->ops->on_gone(c, c->rejection_error.code != 0 ? &c->rejection_error : reason);
@@ -293,7 +293,7 @@ void conn_refuse(struct conn *c, const struct sw_error *reason)
 	}
 	c->rejection_error = *reason;
 	c->refused = true;
-	while (!sw_list_empty(&c->streams))
+	while (!sw_list_is_empty(&c->streams))
 		stream_abort(sw_list_entry(c->streams.next, struct rpc_stream, link), reason,
 			     NGHTTP2_NO_ERROR);
 	nghttp2_submit_goaway(c->h2, NGHTTP2_FLAG_NONE, 0,
@@ -462,7 +462,7 @@ static void disconnect_from_untrusted_server(struct conn *c)
 	struct sw_error err;
 
 	sw_fail(&err, SW_ECANCELED, "reconnecting because the root CA was rotated");
-	while (!sw_list_empty(&c->streams))
+	while (!sw_list_is_empty(&c->streams))
 		stream_abort(sw_list_entry(c->streams.next, struct rpc_stream, link), &err,
 			     NGHTTP2_CANCEL);
 	conn_flush(c);

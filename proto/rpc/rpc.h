@@ -93,7 +93,7 @@ struct rpc_stream_ops {
  * leader.
  */
 enum rpc_routing {
-	RPC_ANY_MANAGER,  /* the server that receives the call handles it */
+	RPC_NOT_ROUTED,   /* the server that receives the call handles it */
 	RPC_LEADER,       /* the call ends with SW_EUNKNOWN if the leader is lost meanwhile */
 	RPC_LEADER_RETRY, /* the call is idempotent, so it is retried on the next leader */
 };

@@ -36,7 +36,7 @@ static void register_methods(struct rpc_server *s, const struct rpc_method *m, v
 	for (; m->path != NULL; m++) {
 		struct method_entry *entry = sw_new(struct method_entry);
 
-		SW_ASSERT(m->routing == RPC_ANY_MANAGER || m->kind == RPC_UNARY ||
+		SW_ASSERT(m->routing == RPC_NOT_ROUTED || m->kind == RPC_UNARY ||
 			  m->kind == RPC_SERVER_STREAM);
 		*entry = (struct method_entry){.method = m, .arg = arg};
 		free(sw_strmap_set(&s->methods, m->path, entry));
@@ -54,7 +54,7 @@ static void server_after_hub_run(struct hub *h)
 	if (s->needs_admission_recheck)
 		admission_recheck_now(s);
 	if (!s->closing || s->hub_closed || s->n_conns > 0 || h->n_streams > 0 ||
-	    !sw_list_empty(&s->listeners))
+	    !sw_list_is_empty(&s->listeners))
 		return;
 	s->hub_closed = true;
 	sw_timer_close(&s->grace_timer);
@@ -80,7 +80,7 @@ static void server_on_leader_poll(struct sw_timer *t)
 
 void rpc_server_leader_changed(struct rpc_server *s)
 {
-	if (!s->closing && !sw_list_empty(&s->forwards))
+	if (!s->closing && !sw_list_is_empty(&s->forwards))
 		sw_timer_set(&s->leader_poll_timer, 0);
 }
 
@@ -414,7 +414,7 @@ static bool route_to_leader(struct rpc_stream *s)
 	struct rpc_server *server = s->server;
 	struct sw_error err = {0};
 
-	if (s->method->routing == RPC_ANY_MANAGER || server->options.leader_channel == NULL)
+	if (s->method->routing == RPC_NOT_ROUTED || server->options.leader_channel == NULL)
 		return false;
 	if (server->options.leader_channel(server->options.arg, &err) == NULL && err.code == 0)
 		return false;

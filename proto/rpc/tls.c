@@ -114,14 +114,14 @@ static SSL_CTX *new_base_context(struct sw_error *err)
 static int build_context(struct rpc_tls *t, const char *cert, const char *key, const char *ca,
 			 struct sw_error *err)
 {
-	struct pki_subject subject = {0};
+	struct pki_cert_info subject = {0};
 	SSL_CTX *ctx;
 	int rc = 0;
 
 	if ((cert == NULL) != (key == NULL))
 		return sw_fail(err, SW_EINVAL, "a certificate and its key must be given together");
 	if (cert != NULL || ca != NULL)
-		rc = pki_subject_of(cert != NULL ? cert : ca, &subject, err);
+		rc = pki_cert_info_from_pem(cert != NULL ? cert : ca, &subject, err);
 	if (rc != 0)
 		return rc;
 	ctx = new_base_context(err);
@@ -200,12 +200,12 @@ static const struct {
 };
 
 /* Checks that the certificate names the expected cluster and node, and has an acceptable role. */
-static int check_subject(const struct conn *c, const X509 *x509, struct pki_subject *ret,
+static int check_subject(const struct conn *c, const X509 *x509, struct pki_cert_info *ret,
 			 enum rpc_role *ret_role, struct sw_error *err)
 {
-	struct pki_subject subject;
+	struct pki_cert_info subject;
 
-	if (pki_subject_of_x509(x509, &subject, err) != 0)
+	if (pki_cert_info_from_x509(x509, &subject, err) != 0)
 		return SW_EINVAL;
 	if (c->expected_cluster[0] != 0 && !sw_streq(subject.o, c->expected_cluster))
 		return sw_fail(err, SW_EDENIED,
@@ -232,7 +232,7 @@ static int tls_on_verify(int ok, X509_STORE_CTX *store)
 {
 	SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
 	struct conn *c = SSL_get_app_data(ssl);
-	struct pki_subject subject;
+	struct pki_cert_info subject;
 	enum rpc_role role;
 
 	if (!ok) {
@@ -290,7 +290,7 @@ bool rpc_tls_trusts_peer(struct conn *c)
 int rpc_tls_identify_peer(struct conn *c, struct sw_error *err)
 {
 	const unsigned char *alpn;
-	struct pki_subject subject;
+	struct pki_cert_info subject;
 	enum rpc_role role;
 	unsigned alpn_len;
 	X509 *x509;

@@ -71,7 +71,7 @@ struct bld_context *bld_context_new(const char *pool_dir)
 
 static void stop_receiving(struct bld_context *c)
 {
-	sw_close_p(&c->fd);
+	sw_close_fd(&c->fd);
 	c->fd = -1;
 	if (c->hash != NULL)
 		sw_sha256_end(take_ptr(&c->hash), NULL);

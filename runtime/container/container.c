@@ -60,7 +60,7 @@ static void mark_exited(struct rt_container *c)
 	rt_record_read_exit(c->dir, &c->record, &c->exit);
 	c->state = c->state == RT_REMOVING ? RT_REMOVING : RT_EXITED;
 	c->pid = 0;
-	sw_close_p(&c->pid_fd);
+	sw_close_fd(&c->pid_fd);
 	c->pid_fd = -1;
 	sw_timer_stop(&c->stop_timer);
 }
@@ -119,7 +119,7 @@ static void container_on_closed(struct sw_closer *closer)
 {
 	struct rt_container *c = container_of(closer, struct rt_container, closer);
 
-	sw_close_p(&c->pid_fd);
+	sw_close_fd(&c->pid_fd);
 	rt_record_fini(&c->record);
 	free(c->dir);
 	free(c->files_dir);

@@ -4,7 +4,7 @@
  */
 #include "runtime/container/driver.h"
 
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/mem.h"

@@ -148,7 +148,7 @@ static int create_container(struct rt_op *op)
 		rc = rt_record_save_cgroup(c->dir, c->record.memory_cgroup, &op->err);
 	}
 	rt_unmount_subpaths(c->dir);
-	sw_close_p(&c->lock_fd);
+	sw_close_fd(&c->lock_fd);
 	c->lock_fd = -1;
 	return rc;
 }
@@ -302,7 +302,7 @@ static void start_queued_ops(struct rt *rt, enum rt_queue_kind queue_kind)
 {
 	struct rt_op_queue *queue = &rt->queues[queue_kind];
 
-	while (queue->n_running < queue->max_running && !sw_list_empty(&queue->waiting_ops)) {
+	while (queue->n_running < queue->max_running && !sw_list_is_empty(&queue->waiting_ops)) {
 		struct rt_op *op =
 			sw_list_entry(sw_list_pop(&queue->waiting_ops), struct rt_op, link);
 
@@ -412,7 +412,7 @@ void rt_op_free(struct rt_op *op)
 {
 	free_spec(&op->spec);
 	img_image_free(op->image);
-	sw_close_p(&op->pid_fd);
-	sw_close_p(&op->shim_pid_fd);
+	sw_close_fd(&op->pid_fd);
+	sw_close_fd(&op->shim_pid_fd);
 	free(op);
 }

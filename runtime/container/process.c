@@ -11,7 +11,7 @@
 #include "runtime/container/process.h"
 
 #include "base/assert.h"
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/fs.h"
 #include "base/json.h"
 #include "base/mem.h"
@@ -190,8 +190,8 @@ static void process_on_closed(struct sw_closer *closer)
 {
 	struct rt_process *p = container_of(closer, struct rt_process, closer);
 
-	sw_close_p(&p->listen_fd);
-	sw_close_p(&p->connection_fd);
+	sw_close_fd(&p->listen_fd);
+	sw_close_fd(&p->connection_fd);
 	free(p->dir);
 	free(p);
 }
@@ -478,7 +478,7 @@ static struct rt_process *process_new(struct rt *rt, const struct rt_process_ops
 static void process_free_unstarted(struct rt_process *p)
 {
 	remove_dir(p);
-	sw_close_p(&p->listen_fd);
+	sw_close_fd(&p->listen_fd);
 	free(p->dir);
 	free(p);
 }

@@ -61,7 +61,7 @@ static int copy_to_memfd(const char *path, struct stat *st)
 	       sendfile(fd, source_fd, &offset, (size_t)(st->st_size - offset)) > 0)
 		;
 	if (offset != st->st_size || fchmod(fd, 0755) < 0 || fcntl(fd, F_ADD_SEALS, SEALS) < 0)
-		sw_close_p(&fd);
+		sw_close_fd(&fd);
 	return fd;
 }
 
@@ -113,7 +113,7 @@ void rt_sealed_copy_free(struct rt_sealed_copy *s)
 	if (s == NULL)
 		return;
 	(void)unlink(s->link_path);
-	sw_close_p(&s->fd);
+	sw_close_fd(&s->fd);
 	pthread_mutex_destroy(&s->lock);
 	free(s->link_path);
 	free(s->installed_path);

@@ -352,7 +352,7 @@ int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err)
 				err, SW_EINVAL,
 				"the archive has neither oci-layout nor manifest.json; to import a "
 				"plain file system, use \"image import\"");
-		sw_close_p(&loader.dir_fd);
+		sw_close_fd(&loader.dir_fd);
 	}
 	img_store_remove_tmp_dir(tmp_dir);
 	if (rc < 0) {

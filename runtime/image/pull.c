@@ -460,7 +460,7 @@ static void puller_on_wake(uv_async_t *h)
 	}
 	if (!p->closing)
 		start_queued(p);
-	else if (sw_list_empty(&p->pulls) && !uv_is_closing((uv_handle_t *)h))
+	else if (sw_list_is_empty(&p->pulls) && !uv_is_closing((uv_handle_t *)h))
 		uv_close((uv_handle_t *)h, puller_on_wake_closed);
 }
 

@@ -605,7 +605,7 @@ int img_split_rebuild(const char *path, const char *dir, img_sink sink, void *ct
 		rc = copy_records(r);
 	if (r->in != NULL)
 		fclose(r->in);
-	sw_close_p(&r->dir_fd);
+	sw_close_fd(&r->dir_fd);
 	ZSTD_freeDStream(r->zstd);
 	free(r);
 	return rc;

@@ -6,7 +6,7 @@
 #include "runtime/image/store.h"
 #include "runtime/image/reserve.h"
 
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/clock.h"
 #include "base/digest.h"
 #include "base/fs.h"
@@ -170,7 +170,7 @@ void img_store_close(struct img_store *s)
 	if (s == NULL)
 		return;
 	img_db_close(s->db);
-	sw_close_p(&s->lock_fd);
+	sw_close_fd(&s->lock_fd);
 	sw_strmap_fini(&s->damaged_layers, NULL);
 	sw_strmap_fini(&s->pins, NULL);
 	sw_strmap_fini(&s->holds, NULL);

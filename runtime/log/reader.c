@@ -107,7 +107,7 @@ static bool open_file(struct log_reader *r, int i)
 	sw_autofree char *name = log_file_path(r->path, i);
 	struct stat st;
 
-	sw_close_p(&r->fd);
+	sw_close_fd(&r->fd);
 	r->fd = i < 0 ? -1 : open(name, O_RDONLY | O_CLOEXEC);
 	if (r->fd < 0 || fstat(r->fd, &st) < 0)
 		return false;
@@ -345,7 +345,7 @@ void log_reader_close(struct log_reader *r)
 {
 	if (r == NULL)
 		return;
-	sw_close_p(&r->fd);
+	sw_close_fd(&r->fd);
 	free(r->path);
 	free(r);
 }

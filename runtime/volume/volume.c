@@ -1,7 +1,7 @@
 /* Creates, mounts and removes this node's volumes, and tracks which containers use them. */
 #include "runtime/volume/volume.h"
 
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/buf.h"
 #include "base/fs.h"
 #include "base/mem.h"

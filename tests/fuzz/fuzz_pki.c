@@ -18,7 +18,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 	sw_autofree char *text = sw_strndup((const char *)p, n);
 	struct sw_error err;
 	char *out = NULL, digest[51], secret[26];
-	struct pki_subject subject;
+	struct pki_cert_info subject;
 
 	if (ca_cert == NULL && pki_new_root("fuzz", &ca_cert, &ca_key, &err) != 0)
 		abort();
@@ -28,7 +28,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 	if (keyfile_decode("secret", p, n, &out, NULL, &err) == 0)
 		free(out);
 	(void)!pki_token_parse(text, digest, secret, &err);
-	(void)!pki_subject_of(text, &subject, &err);
+	(void)!pki_cert_info_from_pem(text, &subject, &err);
 	(void)!pki_check_cert(text, NULL, ca_cert, &err);
 	return 0;
 }

@@ -506,7 +506,7 @@ static _Noreturn void serve(const char *dir, int ready_fd)
 			continue;
 		*m = cli_methods[i];
 		m->roles = RPC_ROLE_LOCAL | RPC_ROLE_OPERATOR;
-		m->routing = RPC_ANY_MANAGER;
+		m->routing = RPC_NOT_ROUTED;
 		m->handle = handle_call;
 		canned_methods[i] = (struct canned_method){&fake->canned, m, should_answer_early};
 		tables[n++] = (struct rpc_table){m, &canned_methods[i]};

@@ -204,7 +204,7 @@ void mock_raft_commit(char *args)
 
 void mock_raft_fail_pending_requests(void)
 {
-	while (!sw_list_empty(&raft.pending))
+	while (!sw_list_is_empty(&raft.pending))
 		finish_oldest_request(SW_EUNKNOWN);
 }
 

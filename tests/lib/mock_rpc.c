@@ -291,9 +291,9 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
 int rpc_tls_renew(struct rpc_tls *t, const char *cert, const char *key, const char *ca,
 		  struct sw_error *err)
 {
-	struct pki_subject subject;
+	struct pki_cert_info subject;
 
-	SW_ASSERT(pki_subject_of(cert, &subject, err) == 0);
+	SW_ASSERT(pki_cert_info_from_pem(cert, &subject, err) == 0);
 	mock_print("TLS uses a certificate with %d s left",
 		   (int)((subject.not_after_ms - sw_wall_ms()) / 1000));
 	return 0;

@@ -198,7 +198,7 @@ int main(int argc, char **argv)
 {
 	static const struct rpc_method agent_methods[] = {
 		{CONTROL_PATH "Usage", &pb__usage_request__descriptor, &pb__usage_reply__descriptor,
-		 RPC_UNARY, RPC_ROLE_LOCAL, RPC_ANY_MANAGER, handle_usage},
+		 RPC_UNARY, RPC_ROLE_LOCAL, RPC_NOT_ROUTED, handle_usage},
 		{0},
 	};
 	struct control_env env = {.proposer = {propose, wall_ms, &cluster.rand},

@@ -70,10 +70,10 @@ struct manager {
 	struct sw_list proposals;
 	uint64_t next_pass_ms; /* when the leader's loop must run next */
 	uint64_t epoch;        /* identifies its latest period as leader; 0 if it has never led */
-	bool leading, was_leading; /* `was_leading` is the value of `leading` at the last tick */
-	uint32_t level;            /* the level that its release supports */
-	size_t n_writes;           /* operators' writes in progress */
-	bool has_exclusive_write;  /* one of those writes must run alone */
+	bool is_leader, was_leader; /* `was_leader` is the value of `is_leader` at the last tick */
+	uint32_t level;             /* the level that its release supports */
+	size_t n_writes;            /* operators' writes in progress */
+	bool has_exclusive_write;   /* one of those writes must run alone */
 };
 
 struct agent {

@@ -55,7 +55,7 @@ static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
 	else if (w->state_digests[index] != digest)
 		world_fail(w, "managers have different states at the same index", index,
 			   (uint64_t)m->net_index);
-	if (!m->leading && index % 64 == 0)
+	if (!m->is_leader && index % 64 == 0)
 		check_indexes(m);
 	/*
 	 * An error in the overview (the dashboard's counts) does not go away, so it is enough to
@@ -85,10 +85,10 @@ static int restore_snapshot(void *arg, uint64_t index, const uint8_t *p, size_t 
 	return rc;
 }
 
-static void manager_on_leader_changed(void *arg, bool leading, uint64_t leader_id)
+static void manager_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 {
 	(void)leader_id;
-	((struct manager *)arg)->leading = leading;
+	((struct manager *)arg)->is_leader = is_leader;
 }
 
 static void manager_on_fatal(void *arg, const struct sw_error *reason)
@@ -128,7 +128,7 @@ void manager_boot(struct manager *m)
 	m->leader = leader_new(m->store, sw_rand_u64(&m->world->sim.rand));
 	m->assign = assign_new(m->store);
 	m->overview = overview_new(m->store, &sim_overview_request);
-	m->leading = m->was_leading = false;
+	m->is_leader = m->was_leader = false;
 	if (!sim_member_boot(&m->raft, options))
 		world_fail(m->world, "the consensus core refused to start", (uint64_t)m->net_index,
 			   0);
@@ -211,15 +211,15 @@ void manager_tick(struct manager *m)
 	if (m->raft.core == NULL) /* the manager is down */
 		return;
 	sim_member_tick(&m->raft);
-	if (m->leading && !m->was_leading) {
+	if (m->is_leader && !m->was_leader) {
 		leader_begin(m->leader, now);
 		m->epoch = ++m->world->last_epoch; /* identifies this period as leader */
-	} else if (!m->leading && m->was_leading) {
+	} else if (!m->is_leader && m->was_leader) {
 		end_leadership(m);
 	}
-	m->was_leading = m->leading;
-	if (m->leading && (leader_has_work(m->leader) || now >= m->next_pass_ms ||
-			   leader_ms_until_due(m->leader, sw_wall_ms(), now) == 0))
+	m->was_leader = m->is_leader;
+	if (m->is_leader && (leader_has_work(m->leader) || now >= m->next_pass_ms ||
+			     leader_ms_until_due(m->leader, sw_wall_ms(), now) == 0))
 		run_pass(m);
 }
 
@@ -231,7 +231,7 @@ void deliver_to_manager(void *arg, int from, int to, const uint8_t *p, size_t n)
 struct manager *find_leader(struct world *w)
 {
 	for (int i = 0; i < N_MANAGERS; i++)
-		if (w->managers[i].raft.core != NULL && w->managers[i].was_leading)
+		if (w->managers[i].raft.core != NULL && w->managers[i].was_leader)
 			return &w->managers[i];
 	return NULL;
 }

@@ -113,10 +113,10 @@ static int restore_snapshot(void *arg, uint64_t index, const uint8_t *p, size_t 
 	return 0;
 }
 
-static void node_on_leader_changed(void *arg, bool leading, uint64_t leader_id)
+static void node_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 {
 	(void)arg;
-	(void)leading;
+	(void)is_leader;
 	(void)leader_id;
 }
 

@@ -94,7 +94,7 @@ static void start_next_op(struct sim_disk *d)
 	struct completion *c;
 	uint64_t delay_ms = sw_rand_range(&d->sim->rand, 1, 8);
 
-	if (d->busy || sw_list_empty(&d->queue))
+	if (d->busy || sw_list_is_empty(&d->queue))
 		return;
 	if (sim_chance(d->sim, d->hang_percent))
 		delay_ms = sw_rand_range(&d->sim->rand, 10, 8000);

@@ -111,11 +111,11 @@ static int io_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, str
 	return m->ops->restore(m->arg, index, p, n, err);
 }
 
-static void io_on_leader_changed(void *arg, bool leading, uint64_t leader_id)
+static void io_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 {
 	struct sim_member *m = arg;
 
-	m->ops->on_leader_changed(m->arg, leading, leader_id);
+	m->ops->on_leader_changed(m->arg, is_leader, leader_id);
 }
 
 static void io_on_members_changed(void *arg)

@@ -14,7 +14,7 @@ struct sim_member_ops {
 	uint8_t *(*take_snapshot)(void *arg, size_t *ret_n);
 	void (*apply)(void *arg, uint64_t index, const struct cons_entry *e);
 	int (*restore)(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err);
-	void (*on_leader_changed)(void *arg, bool leading, uint64_t leader_id);
+	void (*on_leader_changed)(void *arg, bool is_leader, uint64_t leader_id);
 	void (*on_fatal)(void *arg, const struct sw_error *reason);
 	/** Called after every input to the core; may be NULL. */
 	void (*after_step)(void *arg);

@@ -47,7 +47,7 @@ static struct core_world {
 		oldest_kept_snapshot_index, first_kept_entry_index;
 	char restored_state[16]; /* the content of the last restored snapshot */
 	unsigned n_snapshots_closed, n_leader_changed_calls, n_members_changed_calls;
-	bool leading; /* whether the core is the leader, as last reported to on_leader_changed */
+	bool is_leader; /* whether the core is the leader, as last reported to on_leader_changed */
 	uint64_t leader_id;
 } w;
 
@@ -167,11 +167,11 @@ static int fake_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, s
 	return 0;
 }
 
-static void fake_on_leader_changed(void *arg, bool leading, uint64_t leader)
+static void fake_on_leader_changed(void *arg, bool is_leader, uint64_t leader)
 {
 	(void)arg;
 	w.n_leader_changed_calls++;
-	w.leading = leading;
+	w.is_leader = is_leader;
 	w.leader_id = leader;
 }
 

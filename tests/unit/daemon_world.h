@@ -6,7 +6,7 @@
 #pragma once
 
 #include "base/assert.h"
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/process.h"

@@ -228,7 +228,7 @@ static inline int group_setup(void **state)
 	}
 	write_bootstrap(g->world, &g->members[0]);
 	start_manager(g, 0);
-	while (!g->members[0].manager->leading || store_cluster(first_store(g)) == NULL)
+	while (!g->members[0].manager->is_leader || store_cluster(first_store(g)) == NULL)
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 	return 0;
 }

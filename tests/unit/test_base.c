@@ -3,7 +3,7 @@
  * Tests the utilities in base/: maps, IDs, strings, buffers, errors, clocks, metrics and the log.
  */
 #include "base/backoff.h"
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/buf.h"
 #include "base/clock.h"
 #include "base/curl.h"

@@ -134,7 +134,7 @@ static void agent_on_logs(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 static const struct rpc_method agent_methods[] = {
 	{"/swarm.v1.Peer/Logs", &pb__task_logs_request__descriptor, &pb__log_line__descriptor,
-	 RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, agent_on_logs},
+	 RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_NOT_ROUTED, agent_on_logs},
 	{0},
 };
 

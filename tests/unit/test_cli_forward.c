@@ -133,7 +133,7 @@ static void connect_to(const char *address, unsigned port)
 {
 	struct sockaddr_in addr = {AF_INET, htons((uint16_t)port), {inet_addr(address)}};
 
-	sw_close_p(&fixture.client_fd);
+	sw_close_fd(&fixture.client_fd);
 	agent_call = (struct rpc_stream){0};
 	fixture.client_fd = socket(AF_INET, SOCK_STREAM, 0);
 	assert_int_equal(connect(fixture.client_fd, (struct sockaddr *)&addr, sizeof addr), 0);
@@ -271,7 +271,7 @@ static bool client_resets_connection(void)
 {
 	setsockopt(fixture.client_fd, SOL_SOCKET, SO_LINGER, &(struct linger){1, 0},
 		   sizeof(struct linger));
-	sw_close_p(&fixture.client_fd);
+	sw_close_fd(&fixture.client_fd);
 	return true;
 }
 
@@ -314,8 +314,8 @@ static int run_steps(bool (*const *steps)(void))
 	uv_run(&fixture.loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&fixture.loop), 0);
 	assert_null(*fixture.step);
-	sw_close_p(&fixture.client_fd);
-	sw_close_p(&fixture.output_fd);
+	sw_close_fd(&fixture.client_fd);
+	sw_close_fd(&fixture.output_fd);
 	return status;
 }
 

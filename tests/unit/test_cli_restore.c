@@ -30,7 +30,7 @@ bool cli_is_remote(struct cli *cli)
 	return is_remote;
 }
 
-bool cli_flag(const struct cli *cli, const char *name)
+bool cli_flag_is_on(const struct cli *cli, const char *name)
 {
 	(void)cli;
 	return sw_streq(name, "force") && is_forced;

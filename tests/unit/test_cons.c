@@ -150,7 +150,7 @@ static void queue_on_input(uv_poll_t *p, int status, int events)
 
 	(void)p, (void)status, (void)events;
 	assert_int_equal(read(queue.fd, &count, sizeof count), sizeof count);
-	while (!sw_list_empty(&queue.frames)) {
+	while (!sw_list_is_empty(&queue.frames)) {
 		struct frame *f = sw_list_entry(queue.frames.next, struct frame, link);
 
 		sw_list_remove(&f->link);

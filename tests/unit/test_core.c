@@ -260,7 +260,7 @@ static void a_sole_voter_starts_in_a_new_term(void **state)
 {
 	(void)state;
 	start_core_from_snapshot(1, 5, 10, "V", ENTRIES({5, NULL}));
-	assert_true(w.leading);
+	assert_true(w.is_leader);
 	assert_int_equal(w.term, 6);
 	assert_int_equal(cons_core_applied_conf_index(w.core), 1);
 	teardown(NULL);

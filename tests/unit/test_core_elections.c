@@ -102,7 +102,7 @@ static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
 	w.term_write_fails = false;
 	cons_core_tick(w.core, w.now_ms);
 	complete_disk_writes();
-	assert_true(w.leading);
+	assert_true(w.is_leader);
 	assert_int_equal(w.term, 6);
 }
 
@@ -129,7 +129,7 @@ static void a_sole_voter_restarts_libraft_only_after_its_writes_are_durable(void
 	assert_int_equal(cons_core_last_index(w.core), 2);
 	complete_disk_writes();
 	assert_int_equal(w.n_sent, 0);
-	assert_true(w.leading);
+	assert_true(w.is_leader);
 	assert_int_equal(w.term, 6);
 }
 
@@ -331,9 +331,9 @@ static void a_leader_steps_down_if_peers_are_silent_but_not_if_it_stalls(void **
 	advance_clock(150);
 	w.now_ms += 5000;
 	advance_clock(1);
-	assert_true(w.leading);
+	assert_true(w.is_leader);
 	advance_clock(1000);
-	assert_false(w.leading);
+	assert_false(w.is_leader);
 }
 
 /* The barrier is the empty entry that a leader writes at the start of its term. */
@@ -347,10 +347,10 @@ static void leadership_is_announced_exactly_once_after_the_barrier_is_committed(
 	receive_frame(2,
 		      (struct cons_frame){CONS_FRAME_VOTE_RESULT, 6, .vote_result.granted = true});
 	assert_true(cons_core_is_elected(w.core));
-	assert_false(w.leading);
+	assert_false(w.is_leader);
 	n_callbacks_before = w.n_leader_changed_calls;
 	advance_with_acks(2, 200);
-	assert_true(w.leading);
+	assert_true(w.is_leader);
 	assert_int_equal(w.n_leader_changed_calls, n_callbacks_before + 1);
 }
 

@@ -147,7 +147,7 @@ static void a_membership_change_whose_write_hangs_has_an_unknown_outcome(void **
 			receive_ack(2, 2);
 			clear_sent();
 		}
-		assert_true(w.leading);
+		assert_true(w.is_leader);
 		assert_int_equal(w.change_status, SW_EUNKNOWN);
 	}
 }
@@ -277,7 +277,7 @@ static void a_delayed_promotion_is_abandoned_after_two_seconds(void **state)
 	advance_clock(1);
 	assert_int_equal(w.change_status, SW_EUNKNOWN);
 	assert_int_equal(w.term, 7);
-	assert_true(w.leading);
+	assert_true(w.is_leader);
 }
 
 static void a_delayed_promotion_is_abandoned_when_leadership_is_lost(void **state)
@@ -287,7 +287,7 @@ static void a_delayed_promotion_is_abandoned_when_leadership_is_lost(void **stat
 	receive_frame(2, (struct cons_frame){CONS_FRAME_APPEND_RESULT, 8, .append_result = {3, 2}});
 	assert_int_equal(w.change_status, SW_EUNKNOWN);
 	assert_int_equal(w.term, 9);
-	assert_true(w.leading);
+	assert_true(w.is_leader);
 }
 
 static void a_delayed_promotion_can_be_overwritten_by_the_next_leader(void **state)
@@ -352,7 +352,7 @@ static void a_sole_voter_regains_leadership_if_a_standby_fails_during_promotion(
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
 	advance_clock(3000);
 	assert_int_equal(w.change_status, SW_EUNKNOWN);
-	assert_true(w.leading);
+	assert_true(w.is_leader);
 	assert_false(get_member(2).voter);
 }
 

@@ -200,7 +200,7 @@ static void frames_from_impossible_senders_are_ignored(void **state)
 							  .conf_len = conf_len,
 							  .n = 2}});
 	assert_int_equal(w.n_sent, 0);
-	assert_true(w.leading);
+	assert_true(w.is_leader);
 	assert_int_equal(cons_core_last_index(w.core), 2);
 }
 

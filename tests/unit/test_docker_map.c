@@ -46,7 +46,7 @@ static void *parse_message(const ProtobufCMessageDescriptor *descriptor, const c
 /* Checks the value at `path`, which is a dotted path such as "Spec.Name". */
 static void assert_json(const json_t *json, const char *path, const char *expected)
 {
-	sw_autofree char *actual = json_dumps(map_get(json, path) ?: json_null(),
+	sw_autofree char *actual = json_dumps(map_json_at(json, path) ?: json_null(),
 					      JSON_ENCODE_ANY | JSON_COMPACT),
 			 *expected_text = with_double_quotes(expected);
 
@@ -72,7 +72,7 @@ static json_t *spec_to_json(const Pb__ServiceSpec *spec)
 	s.spec = (Pb__ServiceSpec *)spec;
 	sw_autojson json_t *json = docker_service_json(&s, &empty_view);
 
-	return json_incref(map_get(json, "Spec"));
+	return json_incref(map_json_at(json, "Spec"));
 }
 
 /* ---- services ---- */
@@ -611,7 +611,7 @@ static void the_error_for_an_overlong_list_states_the_limit(void **state)
 static void request_values_are_parsed_as_in_docker(void **state)
 {
 	sw_autojson json_t *header = query_decode_json_header("eyJhIjoiPz8_Pj4-In0"),
-			   *sanitized = map_string("a\x7f\x80\xff");
+			   *sanitized = map_text_to_json("a\x7f\x80\xff");
 	int64_t ms;
 
 	(void)state;

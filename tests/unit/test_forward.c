@@ -52,7 +52,7 @@ static struct world *setup_follower(void **state, const char *org_unit)
 	for (int i = 0; i < N_METHODS; i++) {
 		follower_methods[i] = methods[i];
 		follower_methods[i].routing =
-			i >= LEADER_CALL && i < FORWARDED ? RPC_LEADER : RPC_ANY_MANAGER;
+			i >= LEADER_CALL && i < FORWARDED ? RPC_LEADER : RPC_NOT_ROUTED;
 	}
 	follower_methods[LEADER_IDEMPOTENT].routing = RPC_LEADER_RETRY;
 	follower_methods[FORWARDED].handle = forward_call;
@@ -409,13 +409,13 @@ static void a_follower_accepts_calls_up_to_its_limits(void **state)
 		w->second_server->n_forwards = 19999 + over_limit;
 		expect_call(w, LEADER_CALL, over_limit ? SW_EFULL : 0,
 			    over_limit ? "forwarding 20000 calls" : "");
-		UNTIL(sw_list_empty(&w->second_server->forwards));
+		UNTIL(sw_list_is_empty(&w->second_server->forwards));
 		w->second_server->n_forwards = 0;
 		/* The request is 7 bytes long. */
 		w->second_server->buffered_request_bytes = (64 << 20) - 7 + over_limit;
 		expect_call(w, LEADER_CALL, over_limit ? SW_EFULL : 0,
 			    over_limit ? "MiB of requests" : "");
-		UNTIL(sw_list_empty(&w->second_server->forwards));
+		UNTIL(sw_list_is_empty(&w->second_server->forwards));
 		w->second_server->buffered_request_bytes = 0;
 	}
 }

@@ -349,7 +349,7 @@ static void the_number_of_connections_is_limited(void **state)
 	first_fd = connect_client("GET /stream?paused" HTTP11 "\r\n");
 	second_fd = connect_client("");
 	assert_int_equal(status_of(exchange("GET /" HTTP11 "\r\n")), 503);
-	sw_close_p(&second_fd);
+	sw_close_fd(&second_fd);
 	RUN_UNTIL(fixture.n_connections == 1);
 	assert_int_equal(status_of(exchange("GET /" HTTP11 "\r\n")), 200);
 	assert_true(first_fd >= 0 && fixture.n_requests_ended < fixture.n_requests_started);

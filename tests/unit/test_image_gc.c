@@ -42,7 +42,7 @@ static void manager_on_keep_request(struct rpc_stream *s, const ProtobufCMessage
 
 static const struct rpc_method manager_methods[] = {
 	{"/swarm.v1.Images/Keep", &pb__image_keep_request__descriptor,
-	 &pb__image_keep_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER,
+	 &pb__image_keep_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED,
 	 manager_on_keep_request},
 	{0},
 };

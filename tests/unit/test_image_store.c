@@ -7,7 +7,7 @@
  * simulated.
  */
 #include "base/assert.h"
-#include "base/blocks.h"
+#include "base/blocking.h"
 #include "base/digest.h"
 #include "base/fs.h"
 #include "base/str.h"
@@ -83,7 +83,7 @@ static void do_print_synced(char *args)
 }
 
 /*
- * The next two functions replace those in base/blocks.c, to count how often the store takes its
+ * The next two functions replace those in base/blocking.c, to count how often the store takes its
  * lock: lock_store calls sw_warn_if_on_loop each time.
  */
 void sw_warn_if_on_loop(const char *function)

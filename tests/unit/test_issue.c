@@ -29,7 +29,7 @@ static struct authority {
 	unsigned n_replies;
 	Pb__NodeRole role;
 	char ou[33]; /* the certificate's organizational unit, which holds the role */
-	struct pki_subject cert_info;
+	struct pki_cert_info cert_info;
 	char cert[4096];
 	uint64_t node_id;
 } authority;
@@ -121,9 +121,9 @@ static void issue_on_reply(const ProtobufCMessage *m, const struct sw_error *sta
 	if (r == NULL)
 		return;
 	sw_autofree char *cert = sw_strndup((char *)r->certificate.data, r->certificate.len);
-	struct pki_subject s;
+	struct pki_cert_info s;
 
-	assert_int_equal(pki_subject_of(cert, &s, NULL), 0);
+	assert_int_equal(pki_cert_info_from_pem(cert, &s, NULL), 0);
 	snprintf(authority.ou, sizeof authority.ou, "%s", s.ou);
 	snprintf(authority.cert, sizeof authority.cert, "%s", cert);
 	authority.cert_info = s;
@@ -302,9 +302,9 @@ static void the_most_recently_issued_certificate_can_be_renewed(void **state)
 	struct credentials expired =
 		make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
 	struct store_tx *tx = store_tx_new(authority.store, 1);
-	struct pki_subject s;
+	struct pki_cert_info s;
 
-	assert_int_equal(pki_subject_of(expired.cert, &s, NULL), 0);
+	assert_int_equal(pki_cert_info_from_pem(expired.cert, &s, NULL), 0);
 	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, NODE_ID))->cert_signed_ms = s.issued_ms;
 	apply_tx(tx);
 	store_tx_free(tx);
@@ -403,10 +403,10 @@ static void a_node_that_was_offline_is_recognized_by_its_key(void **state)
 	struct credentials forged =
 		make_credentials(w->ca, w->ca_key, PKI_OU_MANAGER, "cluster1", DAY_MS);
 	struct store_tx *tx = store_tx_new(authority.store, 1);
-	struct pki_subject s;
+	struct pki_cert_info s;
 	char *ca, *ca_key;
 
-	assert_int_equal(pki_subject_of(genuine.cert, &s, NULL), 0);
+	assert_int_equal(pki_cert_info_from_pem(genuine.cert, &s, NULL), 0);
 	ca_record_cert(store_tx_edit(tx, PB__KIND__KIND_NODE, NODE_ID), &s, 0);
 	apply_tx(tx);
 	store_tx_free(tx);

@@ -118,19 +118,19 @@ enum { JOIN_METHOD = 2, INIT_METHOD }; /* indexes into server_methods */
 
 static const struct rpc_method server_methods[] = {
 	{"/swarm.v1.Ca/Root", &pb__root_request__descriptor, &pb__root_reply__descriptor, RPC_UNARY,
-	 AUTHENTICATED_ROLES | RPC_ROLE_NONE, RPC_ANY_MANAGER, ca_on_get_root},
+	 AUTHENTICATED_ROLES | RPC_ROLE_NONE, RPC_NOT_ROUTED, ca_on_get_root},
 	{"/swarm.v1.Ca/Issue", &pb__issue_request__descriptor, &pb__issue_reply__descriptor,
-	 RPC_UNARY, AUTHENTICATED_ROLES | RPC_ROLE_NONE, RPC_ANY_MANAGER, ca_on_issue},
+	 RPC_UNARY, AUTHENTICATED_ROLES | RPC_ROLE_NONE, RPC_NOT_ROUTED, ca_on_issue},
 	{"/swarm.v1.Local/ClusterJoin", &pb__join_request__descriptor, &pb__join_reply__descriptor,
-	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, local_on_join},
+	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED, local_on_join},
 	{"/swarm.v1.Local/ClusterInit", &pb__init_request__descriptor, &pb__init_reply__descriptor,
-	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, local_on_init},
+	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED, local_on_init},
 	{0},
 };
 
 static const struct rpc_method new_cluster_manager_methods[] = {
 	{"/swarm.v1.Control/JoinTokenGet", &pb__join_token_request__descriptor,
-	 &pb__join_token_reply__descriptor, RPC_UNARY, RPC_ROLE_LOCAL, RPC_ANY_MANAGER,
+	 &pb__join_token_reply__descriptor, RPC_UNARY, RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
 	 control_on_get_token},
 	{0},
 };

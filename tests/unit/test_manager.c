@@ -239,7 +239,7 @@ static void a_recovery_demotes_the_other_managers_and_marks_lost_ones_as_down(vo
 	/* The marker file requests a recovery, and lists the lost managers. */
 	write_file(g->members[0].dir, "recover", sw_id(FIRST_MANAGER_ID + 1).s, SW_ID_LEN);
 	start_manager(g, 0);
-	while (!g->members[0].manager->leading)
+	while (!g->members[0].manager->is_leader)
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 	assert_int_equal(count_voters(g), 1);
 	assert_false(sw_path_exists(marker_path));

@@ -120,10 +120,10 @@ static void print_object(const char *label, const struct store_object *object)
 static void print_certificate(const char *label, ProtobufCBinaryData pem)
 {
 	sw_autofree char *text = sw_strndup((char *)pem.data, pem.len);
-	struct pki_subject subject;
+	struct pki_cert_info subject;
 	int chain_len = 0;
 
-	assert_int_equal(pki_subject_of(text, &subject, NULL), 0);
+	assert_int_equal(pki_cert_info_from_pem(text, &subject, NULL), 0);
 	for (const char *p = text; (p = strstr(p + 1, "BEGIN CERT")) != NULL;)
 		chain_len++;
 	mock_print("%s issued to %s as %s of %s for %d days, in a chain of %d", label, subject.cn,

@@ -141,7 +141,7 @@ static void a_failed_load_balancer_update_is_retried_at_the_next_tick(void **sta
 	 * Stop watching the test machine's firewall, because a change there would make the agent
 	 * submit an extra order.
 	 */
-	sw_close_p(&n->nft_generation_fd);
+	sw_close_fd(&n->nft_generation_fd);
 	n->has_legacy_iptables = false;
 	tick(n);
 	fixture.n_orders = 0;

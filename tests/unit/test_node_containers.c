@@ -93,14 +93,14 @@ int rt_attach_resize(const struct rt_container *c, unsigned rows, unsigned colum
 enum { LIST, ACT, EVENTS, PROBE };
 static const struct rpc_method server_methods[] = {
 	{"/test.T/List", &pb__containers_request__descriptor, &pb__containers_reply__descriptor,
-	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, container_list_on_call},
+	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED, container_list_on_call},
 	{"/test.T/Act", &pb__container_act_request__descriptor,
 	 &pb__container_act_reply__descriptor, RPC_SERVER_STREAM, AUTHENTICATED_ROLES,
-	 RPC_ANY_MANAGER, container_action_on_call},
+	 RPC_NOT_ROUTED, container_action_on_call},
 	{"/test.T/Events", &pb__container_events_request__descriptor, &pb__watch_event__descriptor,
-	 RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, container_events_on_call},
+	 RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_NOT_ROUTED, container_events_on_call},
 	{"/test.T/Probe", &pb__probe_request__descriptor, &pb__probe_reply__descriptor, RPC_UNARY,
-	 AUTHENTICATED_ROLES, RPC_ANY_MANAGER, net_check_on_call},
+	 AUTHENTICATED_ROLES, RPC_NOT_ROUTED, net_check_on_call},
 	{0},
 };
 

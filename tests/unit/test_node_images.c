@@ -314,7 +314,7 @@ static void call_on_timeout(uv_timer_t *t)
 
 static const struct rpc_method peer_methods[] = {
 	{"/swarm.v1.Peer/Resolve", &pb__resolve_request__descriptor, &pb__resolve_reply__descriptor,
-	 RPC_UNARY, RPC_ROLE_LOCAL, RPC_ANY_MANAGER, resolve_on_call},
+	 RPC_UNARY, RPC_ROLE_LOCAL, RPC_NOT_ROUTED, resolve_on_call},
 	{0},
 };
 

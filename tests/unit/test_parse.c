@@ -43,8 +43,8 @@ static void exec_does_not_parse_the_options_of_the_command_it_runs(void **state)
 
 	(void)state;
 	assert_int_equal(parse("exec -t web.1 ls -l --help", &cli, &err), 0);
-	assert_true(cli_flag(&cli, "tty"));
-	assert_false(cli_flag(&cli, "help"));
+	assert_true(cli_flag_is_on(&cli, "tty"));
+	assert_false(cli_flag_is_on(&cli, "help"));
 	assert_int_equal(cli.n_args, 4);
 	assert_string_equal(cli.args[2], "-l");
 	free_cli(&cli);
@@ -57,10 +57,10 @@ static void options_can_be_repeated_and_invalid_lines_are_refused(void **state)
 
 	(void)state;
 	assert_int_equal(parse("service ls --filter name=a -q --filter=name=b", &cli, &err), 0);
-	assert_true(cli_flag(&cli, "quiet"));
-	assert_string_equal(cli_get_nth(&cli, "filter", 0), "name=a");
-	assert_string_equal(cli_get_nth(&cli, "filter", 1), "name=b");
-	assert_null(cli_get_nth(&cli, "filter", 2));
+	assert_true(cli_flag_is_on(&cli, "quiet"));
+	assert_string_equal(cli_option_nth_value(&cli, "filter", 0), "name=a");
+	assert_string_equal(cli_option_nth_value(&cli, "filter", 1), "name=b");
+	assert_null(cli_option_nth_value(&cli, "filter", 2));
 	free_cli(&cli);
 	assert_int_equal(parse("service ls --colour", &cli, &err), SW_EINVAL);
 	free_cli(&cli);
@@ -77,7 +77,7 @@ static void options_may_follow_an_argument(void **state)
 
 	(void)state;
 	assert_int_equal(parse("service ps web -q", &cli, &err), 0);
-	assert_true(cli_flag(&cli, "quiet"));
+	assert_true(cli_flag_is_on(&cli, "quiet"));
 	assert_int_equal(cli.n_args, 1);
 	free_cli(&cli);
 }
@@ -92,7 +92,7 @@ static void global_options_are_parsed_even_if_there_is_no_command(void **state)
 	assert_int_equal(cli_parse(&cli, NULL, 2, argv, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "--context needs a value: NAME");
 	assert_int_equal(cli_parse(&cli, NULL, 3, argv, &err), 0);
-	assert_string_equal(cli_get(&cli, "context"), "prod");
+	assert_string_equal(cli_option_value(&cli, "context"), "prod");
 	cli_fini(&cli);
 }
 
@@ -127,12 +127,12 @@ static void short_options_have_several_forms(void **state)
 		sw_autofree char *line = sw_asprintf("service ls %s", spellings[i]);
 
 		assert_int_equal(parse(line, &cli, &err), 0);
-		assert_true(cli_flag(&cli, "quiet"));
-		assert_string_equal(cli_get(&cli, "filter"), "name=a");
+		assert_true(cli_flag_is_on(&cli, "quiet"));
+		assert_string_equal(cli_option_value(&cli, "filter"), "name=a");
 		free_cli(&cli);
 	}
 	assert_int_equal(parse("service ls -q=false", &cli, &err), 0);
-	assert_false(cli_flag(&cli, "quiet"));
+	assert_false(cli_flag_is_on(&cli, "quiet"));
 	free_cli(&cli);
 	assert_int_equal(parse("service ls -qxtrue", &cli, &err), SW_EINVAL);
 	free_cli(&cli);

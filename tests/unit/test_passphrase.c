@@ -25,7 +25,7 @@ int isatty(int fd)
 }
 
 /* No command-line options are set, so there is no --passphrase-file. */
-const char *cli_get(const struct cli *cli, const char *name)
+const char *cli_option_value(const struct cli *cli, const char *name)
 {
 	(void)cli, (void)name;
 	return NULL;

@@ -119,28 +119,28 @@ static void fake_peer_on_layer(struct rpc_stream *s, const ProtobufCMessage *m, 
 
 static const struct rpc_method manager_methods[] = {
 	{"/swarm.v1.Images/Find", &pb__image_find_request__descriptor,
-	 &pb__image_find_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER,
+	 &pb__image_find_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED,
 	 manager_on_find},
 	{"/swarm.v1.Images/May", &pb__image_access_request__descriptor,
-	 &pb__image_access_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER,
+	 &pb__image_access_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED,
 	 manager_on_authorize},
 	{"/swarm.v1.Images/Report", &pb__image_report__descriptor,
-	 &pb__image_report_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER,
+	 &pb__image_report_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED,
 	 manager_on_report},
 	{0},
 };
 
 static const struct rpc_method fake_peer_methods[] = {
 	{"/swarm.v1.Peer/Layer", &pb__peer_layer_request__descriptor, &pb__peer_data__descriptor,
-	 RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, fake_peer_on_layer},
+	 RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_NOT_ROUTED, fake_peer_on_layer},
 	{0},
 };
 
 static const struct rpc_method real_peer_methods[] = {
 	{"/swarm.v1.Peer/Image", &pb__peer_image_request__descriptor, &pb__peer_image__descriptor,
-	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, peers_on_image_call},
+	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED, peers_on_image_call},
 	{"/swarm.v1.Peer/Layer", &pb__peer_layer_request__descriptor, &pb__peer_data__descriptor,
-	 RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, peers_on_layer_call},
+	 RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_NOT_ROUTED, peers_on_layer_call},
 	{0},
 };
 

@@ -67,7 +67,7 @@ static void a_signed_certificate_has_the_given_subject(void **state)
 	struct ca *ca = *state;
 	sw_autofree char *csr = NULL;
 	sw_autofree char *cert = NULL;
-	struct pki_subject subject;
+	struct pki_cert_info subject;
 	struct sw_error err;
 	char *key, *other_key;
 	sw_autofree char *other_csr = NULL;
@@ -76,7 +76,7 @@ static void a_signed_certificate_has_the_given_subject(void **state)
 	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "0000000000abc", PKI_OU_WORKER,
 				  "cluster1", HOUR_MS, &cert, &err),
 			 0);
-	assert_int_equal(pki_subject_of(cert, &subject, &err), 0);
+	assert_int_equal(pki_cert_info_from_pem(cert, &subject, &err), 0);
 	assert_string_equal(subject.cn, "0000000000abc");
 	assert_string_equal(subject.ou, PKI_OU_WORKER);
 	assert_string_equal(subject.o, "cluster1");
@@ -102,7 +102,7 @@ static void no_certificate_outlives_its_root(void **state)
 	struct ca *ca = *state;
 	sw_autofree char *csr = NULL;
 	sw_autofree char *cert = NULL;
-	struct pki_subject root, subject;
+	struct pki_cert_info root, subject;
 	struct sw_error err;
 	char *key;
 
@@ -110,8 +110,8 @@ static void no_certificate_outlives_its_root(void **state)
 	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "0000000000abc", PKI_OU_WORKER,
 				  "cluster1", 50 * 365 * 24 * HOUR_MS, &cert, &err),
 			 0);
-	assert_int_equal(pki_subject_of(ca->cert, &root, &err), 0);
-	assert_int_equal(pki_subject_of(cert, &subject, &err), 0);
+	assert_int_equal(pki_cert_info_from_pem(ca->cert, &root, &err), 0);
+	assert_int_equal(pki_cert_info_from_pem(cert, &subject, &err), 0);
 	assert_int_equal(subject.not_after_ms, root.not_after_ms);
 	pki_free_secret(key);
 }
@@ -143,7 +143,7 @@ static void extending_a_certificate_changes_only_its_validity_period(void **stat
 	sw_autofree char *csr = NULL;
 	sw_autofree char *cert = NULL;
 	sw_autofree char *extended = NULL;
-	struct pki_subject before, after;
+	struct pki_cert_info before, after;
 	struct sw_error err;
 	char *key;
 
@@ -160,8 +160,8 @@ static void extending_a_certificate_changes_only_its_validity_period(void **stat
 			 SW_EINVAL);
 	assert_int_equal(pki_extend(ca->cert, ca->key, cert, HOUR_MS, &extended, &err), 0);
 	assert_int_equal(pki_check_cert(extended, key, ca->cert, &err), 0);
-	assert_int_equal(pki_subject_of(cert, &before, &err), 0);
-	assert_int_equal(pki_subject_of(extended, &after, &err), 0);
+	assert_int_equal(pki_cert_info_from_pem(cert, &before, &err), 0);
+	assert_int_equal(pki_cert_info_from_pem(extended, &after, &err), 0);
 	assert_string_equal(after.cn, before.cn);
 	assert_string_equal(after.ou, before.ou);
 	/* The time of issue is kept, so an extended certificate is not mistaken for a newer one. */
@@ -376,7 +376,7 @@ static void the_time_of_issue_is_not_backdated(void **state)
 {
 	sw_autofree char *root = NULL, *root_key = NULL, *key = NULL, *csr = NULL, *cert = NULL;
 	int64_t start_ms = sw_wall_ms();
-	struct pki_subject subject;
+	struct pki_cert_info subject;
 
 	(void)state;
 	assert_int_equal(pki_new_root("cluster", &root, &root_key, NULL), 0);
@@ -384,7 +384,7 @@ static void the_time_of_issue_is_not_backdated(void **state)
 	assert_int_equal(pki_sign(root, root_key, csr, "node", PKI_OU_WORKER, "cluster", 3600000,
 				  &cert, NULL),
 			 0);
-	assert_int_equal(pki_subject_of(cert, &subject, NULL), 0);
+	assert_int_equal(pki_cert_info_from_pem(cert, &subject, NULL), 0);
 	assert_in_range(subject.issued_ms, start_ms - 2000, sw_wall_ms());
 }
 
@@ -425,7 +425,7 @@ static void a_node_cannot_act_as_a_ca_and_extending_never_shortens_validity(void
 {
 	sw_autofree char *root = NULL, *root_key = NULL, *key = NULL, *csr = NULL,
 			 *node_cert = NULL, *forged_cert = NULL, *chain = NULL, *extended = NULL;
-	struct pki_subject before, after;
+	struct pki_cert_info before, after;
 	struct sw_error err;
 
 	(void)state;
@@ -440,8 +440,8 @@ static void a_node_cannot_act_as_a_ca_and_extending_never_shortens_validity(void
 	chain = sw_asprintf("%s%s", forged_cert, node_cert);
 	assert_int_equal(pki_check_cert_ignoring_time(chain, NULL, root, &err), SW_EAUTH);
 	assert_int_equal(pki_extend(root, root_key, node_cert, 1000, &extended, &err), 0);
-	assert_int_equal(pki_subject_of(node_cert, &before, &err)
-				 ?: pki_subject_of(extended, &after, &err),
+	assert_int_equal(pki_cert_info_from_pem(node_cert, &before, &err)
+				 ?: pki_cert_info_from_pem(extended, &after, &err),
 			 0);
 	assert_int_equal(after.not_after_ms, before.not_after_ms);
 }
@@ -472,13 +472,13 @@ static void an_ambiguous_role_is_refused(void **state)
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		X509 *x509 = decode_certificate(ca->cert);
 		X509_NAME *name = X509_get_subject_name(x509);
-		struct pki_subject subject;
+		struct pki_cert_info subject;
 
 		if (cases[i].replace_existing)
 			X509_NAME_ENTRY_free(X509_NAME_delete_entry(name, 1));
 		X509_NAME_add_entry_by_txt(name, "OU", MBSTRING_UTF8,
 					   (const uint8_t *)cases[i].role, cases[i].length, -1, 0);
-		assert_int_equal(pki_subject_of_x509(x509, &subject, NULL), cases[i].code);
+		assert_int_equal(pki_cert_info_from_x509(x509, &subject, NULL), cases[i].code);
 		X509_free(x509);
 	}
 }
@@ -497,7 +497,7 @@ static void subject_fields_must_be_present_and_not_too_long(void **state)
 		{2, NID_commonName, -1, SW_EINVAL},
 	};
 	struct ca *ca = *state;
-	struct pki_subject subject;
+	struct pki_cert_info subject;
 	uint8_t text[65];
 
 	memset(text, 'x', sizeof text);
@@ -509,7 +509,7 @@ static void subject_fields_must_be_present_and_not_too_long(void **state)
 		if (cases[i].length >= 0)
 			X509_NAME_add_entry_by_NID(name, cases[i].nid, V_ASN1_UTF8STRING, text,
 						   cases[i].length, -1, 0);
-		assert_int_equal(pki_subject_of_x509(x509, &subject, NULL), cases[i].code);
+		assert_int_equal(pki_cert_info_from_x509(x509, &subject, NULL), cases[i].code);
 		X509_free(x509);
 	}
 	/* A serial number has at most 20 bytes. */
@@ -517,7 +517,7 @@ static void subject_fields_must_be_present_and_not_too_long(void **state)
 		X509 *x509 = decode_certificate(ca->cert);
 
 		ASN1_STRING_set(X509_get_serialNumber(x509), text, length);
-		assert_int_equal(pki_subject_of_x509(x509, &subject, NULL),
+		assert_int_equal(pki_cert_info_from_x509(x509, &subject, NULL),
 				 length == 20 ? 0 : SW_EINVAL);
 		X509_free(x509);
 	}
@@ -541,9 +541,9 @@ static void a_subject_with_an_empty_field_is_not_signed(void **state)
 static void a_certificate_can_be_extended_after_the_clock_is_set_back(void **state)
 {
 	struct ca *ca = *state;
-	struct pki_subject before, after;
+	struct pki_cert_info before, after;
 
-	assert_int_equal(pki_subject_of(ca->cert, &before, NULL), 0);
+	assert_int_equal(pki_cert_info_from_pem(ca->cert, &before, NULL), 0);
 	/* Repeat several times, because the new serial number is random. */
 	for (int i = 0; i < 16; i++) {
 		sw_autofree char *extended = NULL;
@@ -552,7 +552,7 @@ static void a_certificate_can_be_extended_after_the_clock_is_set_back(void **sta
 		clock_offset_s = -48 * 3600;
 		rc = pki_extend(ca->cert, ca->key, ca->cert, HOUR_MS, &extended, NULL);
 		clock_offset_s = 0;
-		assert_int_equal(rc ?: pki_subject_of(extended, &after, NULL), 0);
+		assert_int_equal(rc ?: pki_cert_info_from_pem(extended, &after, NULL), 0);
 		assert_true(after.not_before_ms < before.not_before_ms - 24 * HOUR_MS);
 		assert_in_range(after.serial[0], '4', '7'); /* positive, without a leading zero */
 	}
@@ -599,7 +599,7 @@ static void certificates_have_the_expected_key_usage_digest_and_lifetime(void **
 {
 	struct ca *ca = *state;
 	sw_autofree char *key = NULL, *csr = NULL, *cert = NULL, *extended = NULL;
-	struct pki_subject root, leaf, extended_leaf;
+	struct pki_cert_info root, leaf, extended_leaf;
 	X509 *x509;
 
 	assert_int_equal(pki_new_key_and_csr(&key, &csr, NULL), 0);
@@ -610,9 +610,9 @@ static void certificates_have_the_expected_key_usage_digest_and_lifetime(void **
 	assert_int_equal(X509_get_extended_key_usage(x509), XKU_SSL_SERVER | XKU_SSL_CLIENT);
 	X509_free(x509);
 	assert_int_equal(pki_extend(ca->cert, ca->key, cert, 3 * HOUR_MS, &extended, NULL), 0);
-	assert_int_equal(pki_subject_of(ca->cert, &root, NULL), 0);
-	assert_int_equal(pki_subject_of(cert, &leaf, NULL), 0);
-	assert_int_equal(pki_subject_of(extended, &extended_leaf, NULL), 0);
+	assert_int_equal(pki_cert_info_from_pem(ca->cert, &root, NULL), 0);
+	assert_int_equal(pki_cert_info_from_pem(cert, &leaf, NULL), 0);
+	assert_int_equal(pki_cert_info_from_pem(extended, &extended_leaf, NULL), 0);
 	assert_memory_not_equal(leaf.key_digest, root.key_digest, sizeof leaf.key_digest);
 	assert_memory_equal(leaf.key_digest, extended_leaf.key_digest, sizeof leaf.key_digest);
 	assert_int_equal((extended_leaf.not_after_ms - leaf.not_after_ms) / HOUR_MS, 2);
@@ -623,11 +623,11 @@ static void a_cross_signed_root_expires_with_the_old_root(void **state)
 {
 	struct ca *ca = *state;
 	sw_autofree char *cross_signed = NULL;
-	struct pki_subject root, subject;
+	struct pki_cert_info root, subject;
 
 	assert_int_equal(pki_cross_sign(ca->other_cert, ca->cert, ca->key, &cross_signed, NULL), 0);
-	assert_int_equal(pki_subject_of(ca->cert, &root, NULL), 0);
-	assert_int_equal(pki_subject_of(cross_signed, &subject, NULL), 0);
+	assert_int_equal(pki_cert_info_from_pem(ca->cert, &root, NULL), 0);
+	assert_int_equal(pki_cert_info_from_pem(cross_signed, &subject, NULL), 0);
 	assert_int_equal(subject.not_after_ms, root.not_after_ms);
 }
 
@@ -659,9 +659,9 @@ static void damaged_pem_never_passes_a_check(void **state)
 			assert_int_equal(pki_check_cert(ca->cert, text, ca->cert, err_or_null),
 					 SW_EINVAL);
 			assert_int_equal(pki_check_csr(text, text, err_or_null), SW_EINVAL);
-			assert_int_equal(
-				pki_subject_of(text, &(struct pki_subject){0}, err_or_null),
-				SW_EINVAL);
+			assert_int_equal(pki_cert_info_from_pem(text, &(struct pki_cert_info){0},
+								err_or_null),
+					 SW_EINVAL);
 			assert_int_equal(pki_csr_for_key(text, &out, err_or_null), SW_EINVAL);
 			assert_int_equal(pki_root_digest(text, digest, err_or_null), SW_EINVAL);
 			assert_int_equal(pki_check_received_root(text, digest, &out, err_or_null),

@@ -104,7 +104,7 @@ static int teardown(void **state)
 	sw_timer_close(&f->timeout_timer);
 	uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&f->loop), 0);
-	sw_close_p(&f->peer_fd);
+	sw_close_fd(&f->peer_fd);
 	sw_buf_fini(&f->received);
 	free(f);
 	return 0;
@@ -197,7 +197,7 @@ static void a_connection_reset_is_reported_and_unblocks_the_writer(void **state)
 	signal(SIGPIPE, SIG_IGN);
 	f->expected_errno = ECONNRESET;
 	assert_false(relay_write(&f->relay, zeros, LARGE_SIZE));
-	sw_close_p(&f->peer_fd);
+	sw_close_fd(&f->peer_fd);
 	run_until(f, &f->drained);
 	run_until(f, &f->got_eof);
 	assert_true(relay_write(&f->relay, "x", 1));
@@ -216,7 +216,7 @@ static void nothing_is_read_once_a_callback_has_closed_the_relay(void **state)
 	f->accepts_data = true;
 	assert_false(relay_write(&f->relay, zeros, LARGE_SIZE));
 	assert_int_equal(sw_write_all(f->peer_fd, "late", 4), 0);
-	sw_close_p(&f->peer_fd);
+	sw_close_fd(&f->peer_fd);
 	run_until(f, &f->closed);
 	assert_int_equal(f->received.len, 0);
 }
@@ -329,7 +329,7 @@ static void a_failed_connection_does_not_overwrite_held_data(void **state)
 	run_until(f, &f->relay.paused);
 	assert_int_equal(sw_write_all(f->peer_fd, "two", 3), 0);
 	assert_false(relay_write(&f->relay, zeros, LARGE_SIZE));
-	sw_close_p(&f->peer_fd);
+	sw_close_fd(&f->peer_fd);
 	run_until(f, &f->drained);
 	f->accepts_data = true;
 	relay_resume(&f->relay);
@@ -349,7 +349,7 @@ static void the_end_of_input_is_reported_once(void **state)
 	run_until(f, &f->got_eof);
 	f->got_eof = false;
 	assert_false(relay_write(&f->relay, zeros, LARGE_SIZE));
-	sw_close_p(&f->peer_fd);
+	sw_close_fd(&f->peer_fd);
 	run_until(f, &f->drained);
 	assert_false(f->got_eof);
 }

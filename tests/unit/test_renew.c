@@ -88,7 +88,7 @@ static void start_manager_node(struct world *w, const char *identity_dir)
 {
 	static const struct rpc_method ca_methods[] = {
 		{"/swarm.v1.Ca/Issue", &pb__issue_request__descriptor, &pb__issue_reply__descriptor,
-		 RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, ca_on_issue},
+		 RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED, ca_on_issue},
 		{0},
 	};
 	const struct rpc_table tables[] = {{ca_methods, w}, {0}};

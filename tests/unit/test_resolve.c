@@ -47,7 +47,7 @@ int cli_client(struct cli *cli, struct client **ret, struct sw_error *err)
 	return 0;
 }
 
-bool cli_flag(const struct cli *cli, const char *name)
+bool cli_flag_is_on(const struct cli *cli, const char *name)
 {
 	(void)cli, (void)name;
 	return false;

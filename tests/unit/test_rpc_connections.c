@@ -196,13 +196,13 @@ static void the_peer_is_described_by_its_certificate(void **state)
 		make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", DAY_MS);
 	sw_autofree char *cert = creds.cert, *key = creds.key;
 	const struct rpc_peer *peer;
-	struct pki_subject subject;
+	struct pki_cert_info subject;
 
 	start_server(w);
 	REOPEN(.tls = rpc_tls_new(cert, key, w->ca, NULL));
 	start_held_call(w);
 	peer = rpc_stream_peer(w->held_stream);
-	assert_int_equal(pki_subject_of(cert, &subject, NULL), 0);
+	assert_int_equal(pki_cert_info_from_pem(cert, &subject, NULL), 0);
 	assert_string_equal(sw_id(peer->node_id).s, subject.cn);
 	assert_string_equal(peer->serial, subject.serial);
 	assert_int_equal(peer->issued_ms, subject.issued_ms);

@@ -122,10 +122,10 @@ static void manager_on_cert_request(struct rpc_stream *s, const ProtobufCMessage
 
 static const struct rpc_method manager_methods[] = {
 	{"/swarm.v1.Dispatch/Session", &pb__agent_message__descriptor,
-	 &pb__manager_message__descriptor, RPC_BIDI, AUTHENTICATED_ROLES, RPC_ANY_MANAGER,
+	 &pb__manager_message__descriptor, RPC_BIDI, AUTHENTICATED_ROLES, RPC_NOT_ROUTED,
 	 manager_on_new_session},
 	{"/swarm.v1.Ca/Issue", &pb__issue_request__descriptor, &pb__issue_reply__descriptor,
-	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, manager_on_cert_request},
+	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED, manager_on_cert_request},
 	{0},
 };
 

@@ -34,7 +34,7 @@ static int fake_tar_socket = -1; /* the child reads its exit status from this so
 
 static void set_stdio_fd(int i, int fd)
 {
-	sw_close_p(&stdio_fds[i]);
+	sw_close_fd(&stdio_fds[i]);
 	if (fd < 0)
 		return;
 	stdio_fds[i] = dup(fd);
@@ -331,7 +331,7 @@ static void do_end_fake_tar(char *args)
 		SW_ASSERT(write(fake_tar_socket, args, 1) == 1);
 	while (waitid(P_PID, (id_t)fake_tar_pid, &(siginfo_t){0}, WEXITED | WNOWAIT) == 0)
 		script_settle();
-	sw_close_p(&fake_tar_socket);
+	sw_close_fd(&fake_tar_socket);
 }
 
 static void do_append_to_log(char *args)

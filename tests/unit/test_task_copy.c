@@ -70,7 +70,7 @@ static void client_on_data(struct rpc_stream *s, const ProtobufCMessage *m, void
 
 static const struct rpc_method served_methods[] = {
 	{"/swarm.v1.Control/Copy", &pb__copy_request__descriptor, &pb__copy_reply__descriptor,
-	 RPC_BIDI, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, copy_on_call},
+	 RPC_BIDI, AUTHENTICATED_ROLES, RPC_NOT_ROUTED, copy_on_call},
 	{0},
 };
 
@@ -79,7 +79,7 @@ static const struct rpc_stream *server_stream(const struct world *w)
 {
 	const struct conn *c = sw_list_entry(w->server->conns.next, struct conn, link);
 
-	if (sw_list_empty(&w->server->conns) || sw_list_empty(&c->streams))
+	if (sw_list_is_empty(&w->server->conns) || sw_list_is_empty(&c->streams))
 		return NULL;
 	return sw_list_entry(c->streams.next, struct rpc_stream, link);
 }

@@ -83,7 +83,7 @@ static void client_on_exec_reply(struct rpc_stream *s, const ProtobufCMessage *m
 
 static const struct rpc_method served_methods[] = {
 	{"/swarm.v1.Control/Exec", &pb__exec_request__descriptor, &pb__exec_reply__descriptor,
-	 RPC_BIDI, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, exec_on_call},
+	 RPC_BIDI, AUTHENTICATED_ROLES, RPC_NOT_ROUTED, exec_on_call},
 	{0},
 };
 

@@ -115,7 +115,7 @@ static void caller_on_end(struct rpc_stream *s, const struct sw_error *status, v
 
 static const struct rpc_method served_methods[] = {
 	{"/swarm.v1.Peer/Logs", &pb__task_logs_request__descriptor, &pb__log_line__descriptor,
-	 RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, logs_on_call},
+	 RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_NOT_ROUTED, logs_on_call},
 	{0},
 };
 

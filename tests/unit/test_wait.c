@@ -60,14 +60,14 @@ static struct {
 	unsigned n_streams;
 } fake;
 
-/* cli_get and cli_flag return the values of command-line options. */
-const char *cli_get(const struct cli *cli, const char *name)
+/* cli_option_value and cli_flag_is_on return the values of command-line options. */
+const char *cli_option_value(const struct cli *cli, const char *name)
 {
 	(void)cli;
 	return strcmp(name, "timeout") == 0 ? fake.timeout : NULL;
 }
 
-bool cli_flag(const struct cli *cli, const char *name)
+bool cli_flag_is_on(const struct cli *cli, const char *name)
 {
 	(void)cli;
 	return strcmp(name, "quiet") == 0 && !fake.shows_progress;

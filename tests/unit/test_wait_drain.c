@@ -28,13 +28,13 @@ static struct {
 	unsigned n_ticks;
 } fake;
 
-const char *cli_get(const struct cli *cli, const char *name)
+const char *cli_option_value(const struct cli *cli, const char *name)
 {
 	(void)cli, (void)name;
 	return "10s"; /* --timeout */
 }
 
-bool cli_flag(const struct cli *cli, const char *name)
+bool cli_flag_is_on(const struct cli *cli, const char *name)
 {
 	(void)cli;
 	return strcmp(name, "quiet") == 0;

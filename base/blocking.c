@@ -1,4 +1,4 @@
-#include "base/blocks.h"
+#include "base/blocking.h"
 
 #include "base/log.h"
 
