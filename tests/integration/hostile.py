@@ -3,14 +3,15 @@ because our own client would refuse to send such traffic. hostile.sh checks the 
 
     hostile.py idle ADDRESS COUNT              opens silent connections, and reopens those that are closed
     hostile.py unfinished ADDRESS COUNT        starts COUNT certificate requests, and never completes them
-    hostile.py early DIR ADDRESS PATH HEX      sends a call in the last packet of the handshake, posing as a
-                                               manager that forwards an operator's call
-    hostile.py node DIR ADDRESS PAYLOAD [ARG]  opens a session as that node, and sends one of PAYLOADS
+    hostile.py early DIR ADDRESS PATH HEX      poses as a manager that forwards an operator's call; the call is
+                                               sent early, in the last packet of the TLS handshake
+    hostile.py node DIR ADDRESS PAYLOAD [ARG]  opens a session with the key in DIR, and sends one of PAYLOADS
     hostile.py images DIR ADDRESS...           reports a million image names
     hostile.py impostor ADDRESS ROOT CERT      poses as a manager: answers a joining node with the real root
                                                certificate ROOT, followed by its own certificate CERT
 
-DIR holds a node's key and certificate. The modes "idle", "unfinished", "node" and "impostor" run until killed.
+DIR holds a node's key and certificate. PATH is a gRPC method's path, and HEX is the request in hexadecimal.
+The modes "idle", "unfinished", "node" and "impostor" run until killed.
 """
 import select
 import socket
@@ -76,7 +77,7 @@ def parse_address(address):
 
 
 class Connection:
-    """TLS over a socket. The data in `first_data` is sent with the last packet of the handshake."""
+    """An HTTP/2 client connection over TLS. `first_data` is sent with the last packet of the handshake."""
 
     def __init__(self, address, identity_dir=None, first_data=b""):
         ctx = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -207,10 +208,10 @@ def send_early_call(identity_dir, address, path, body):
 
 
 def encode_hello(**description):
-    """Encodes an AgentMessage (proto/dispatch.proto) with a hello and a heartbeat."""
+    """Encodes an AgentMessage (proto/dispatch.proto) with a heartbeat and a hello, which describes the node."""
     field_numbers = {"hostname": 1, "version": 5, "address": 8, "peer_port": 16}
-    d = b"".join(encode_field(field_numbers[k], v) for k, v in description.items())
-    return encode_field(1, encode_field(1, d) + encode_field(2, 1)) + encode_field(4, 1)
+    encoded_description = b"".join(encode_field(field_numbers[k], v) for k, v in description.items())
+    return encode_field(1, encode_field(1, encoded_description) + encode_field(2, 1)) + encode_field(4, 1)
 
 
 def encode_task_status(task_id, state, text=""):
@@ -257,12 +258,12 @@ def report_many_images(identity_dir, *addresses):
 
 
 def pose_as_manager(address, root, cert):
-    """Answers Ca.Root on the first connection of a joining node, and prints any join token that the node sends."""
+    """Answers a joining node's request for the root certificate, and prints any join token that the node sends."""
     ctx = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     ctx.load_cert_chain(cert)
     ctx.set_alpn_protocols(["h2"])
-    with open(root, "rb") as a, open(cert, "rb") as b:
-        roots = a.read() + b.read()
+    with open(root, "rb") as root_file, open(cert, "rb") as cert_file:
+        roots = root_file.read() + cert_file.read()
     server = socket.create_server(parse_address(address))
     print("listening", flush=True)
     while True:

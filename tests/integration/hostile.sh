@@ -1,6 +1,7 @@
 #!/bin/bash
-# The attackers: a stranger on the network, a container, a former manager, a thief with a worker's key, and a man in
-# the middle during a join. No attack may succeed, take another node down, or make the leader lose its role.
+# Attacks the cluster from five positions: as a stranger on the network, from a container, as a former manager, as a
+# thief with a worker's key, and as a man in the middle during a join. No attack may succeed, take another node down,
+# or make the leader lose its role.
 # n4 is the manager that is demoted and removed; n5 is the worker whose key is stolen.
 set -uo pipefail
 LAB=${LAB:-ihostile}
@@ -26,13 +27,14 @@ stop_attack() {
 count_elections() { cat "$run"/n[123]/agent.log | grep -c '"event":"leading"'; }
 # Succeeds if there has been no election since `record_baseline`.
 # A busy machine may cause an occasional election by itself, whereas an effective attack causes one every time.
-# So after an election, this function repeats the attacks, and fails only if a second election follows.
+# After an election, this function therefore repeats the attacks by calling $attack_function, and fails only if a
+# second election follows.
 leader_is_unchanged() {
 	is "$elections_before" count_elections && return
 	echo "there was an election; the longest scheduling delay on this machine was $(cat "$work/max-delay") ms"
-	[ -n "$repeat_attacks" ] || return
+	[ -n "$attack_function" ] || return
 	elections_before=$(count_elections)
-	$repeat_attacks
+	$attack_function
 	is "$elections_before" count_elections
 }
 record_baseline() { # saves the number of elections and the agents' pids, for `check_undisturbed` to compare
@@ -40,8 +42,8 @@ record_baseline() { # saves the number of elections and the agents' pids, for `c
 	agent_pids_before=$(cat "$run"/n[123]/agent.pid)
 }
 count_node_down_events() { ctl n1 events --since 10m --until now --filter type=node --format '{{json .}}' | grep -E '"n[123]"' | grep -ci down; }
-check_undisturbed() { # ATTACKER [FUNCTION]: FUNCTION repeats the attacks
-	repeat_attacks=${2:-}
+check_undisturbed() { # ATTACKER [ATTACK-FUNCTION]: checks that the attacks have not disturbed the cluster
+	attack_function=${2:-}
 	check "$1: the leader is unchanged" leader_is_unchanged
 	check "no other node went down" is 0 count_node_down_events
 	check "no agent has died" \
@@ -74,7 +76,7 @@ check "a container for the attacker starts" ctl n1 service create -q --name box 
 record_baseline
 
 echo "== attacks from a stranger and from a container"
-stranger_attacks() {
+run_stranger_attacks() {
 	for launcher in "${from_outside[*]}" "$lab exec n2 nsenter --net=$(netns n2 box)"; do
 		# shellcheck disable=SC2086
 		start_attack $launcher "${hostile_py[@]}" idle "$(node_ip 1):2377" 2000
@@ -82,7 +84,7 @@ stranger_attacks() {
 		stop_attack
 		# shellcheck disable=SC2086
 		start_attack $launcher "${hostile_py[@]}" idle "$(node_ip 3):2378" 1200
-		check "an agent flooded with idle connections survives a change of published ports" \
+		check "ports can still be published while an agent is flooded with idle connections" \
 			within 15 ctl n1 service update -q --publish-add 8080:80 web
 		within 15 ctl n1 service update -d --publish-rm 80 web # the service may still be changing
 		stop_attack
@@ -92,8 +94,8 @@ stranger_attacks() {
 		stop_attack
 	done
 }
-stranger_attacks
-check_undisturbed "a stranger" stranger_attacks
+run_stranger_attacks
+check_undisturbed "a stranger" run_stranger_attacks
 
 echo "== the key of a demoted or removed manager"
 config_request() { # NAME: prints a ConfigCreate request, in hex
@@ -124,40 +126,42 @@ start_attack "${pose_as_n5[@]}" nothing
 check "the attacker opens a session as n5" \
 	within 10 says '^stolen Ready' ctl n1 node ls --format '{{.Hostname}} {{.Status}}'
 stop_attack
-worker_sends_too_much() {
+send_oversized_payloads() {
 	for payload in huge-status many-statuses empty-statuses huge-hostname; do
 		start_attack "${pose_as_n5[@]}" $payload
-		check "managers still answer when the attacker sends too much: $payload" managers_keep_answering
+		check "managers still answer when the attacker sends an oversized payload: $payload" \
+			managers_keep_answering
 		stop_attack
 	done
 }
-worker_sends_too_much
+send_oversized_payloads
 # shellcheck disable=SC2086
 start_attack "${pose_as_n5[@]}" tasks $task_ids
-check "writes succeed while the attacker reports on other nodes' tasks" ctl n1 service update -q --label-add a=b web
+check "writes succeed while the attacker reports other nodes' tasks as failed" \
+	ctl n1 service update -q --label-add a=b web
 check "those tasks are unchanged" is "$task_ids" ctl n1 service ps web --no-trunc -q --filter desired-state=running
 stop_attack
 start_attack "${pose_as_n5[@]}" address "$(node_ip 1)"
 check "the attacker's claim to another node's address is refused" within 10 says "$(node_ip 1) belongs to node" ctl n1 node inspect "$(ctl n1 node ls --format '{{.ID}} {{.Hostname}}' | awk '$2 == "stolen" { print $1 }')"
 check "the other node stays up" node_is n1 ready
 stop_attack
-worker_reports_images() {
+report_many_images() {
 	on n5 "${hostile_py[@]}" images "$work/n5" "$(node_ip 1):2377" "$(node_ip 2):2377" "$(node_ip 3):2377"
 	check "managers still answer after the attacker reports a million image names" managers_keep_answering
 }
-worker_reports_images
+report_many_images
 check "writes still succeed" ctl n1 config create after "$work/empty"
-worker_attacks() { worker_sends_too_much && worker_reports_images; }
-check_undisturbed "a thief with a worker's key" worker_attacks
+run_worker_attacks() { send_oversized_payloads && report_many_images; }
+check_undisturbed "a thief with a worker's key" run_worker_attacks
 
 echo "== a man in the middle during a join"
 cluster_id=$(openssl x509 -in "$work/n1/cert.pem" -noout -subject -nameopt multiline | awk '/organizationName/ { print $3 }')
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj "/O=$cluster_id/OU=swarm-manager/CN=0000000000001" \
-	-keyout "$work/key" -out "$work/own.pem" 2>/dev/null
-cat "$work/key" >>"$work/own.pem"
+	-keyout "$work/key" -out "$work/impostor.pem" 2>/dev/null
+cat "$work/key" >>"$work/impostor.pem"
 "$lab" start n4
 check "n4 has left the cluster" within 15 says 'not in a cluster|agent|inactive' ctl n4 info
-start_attack "$lab" exec n5 "${hostile_py[@]}" impostor "$(node_ip 5):7777" "$work/n1/ca.pem" "$work/own.pem"
+start_attack "$lab" exec n5 "${hostile_py[@]}" impostor "$(node_ip 5):7777" "$work/n1/ca.pem" "$work/impostor.pem"
 check "joining through an impostor is refused" says 'not in the cluster|added' ctl n4 join --skip-check managers --token "$(ctl n1 join-token -q manager)" --advertise-addr "$(node_ip 4)" "$(node_ip 5):7777"
 check "the impostor never sees the token" not grep SWMTKN "$work/attack"
 stop_attack

@@ -43,6 +43,7 @@ DOCKERFILE
 
 build() { ctl "$1" image build --progress plain "${@:2}" --secret "id=key,src=$work/secret" -t "$registry/kill/app:1" "$work/ctx"; }
 pull() { ctl n2 image pull "$1"; }
+# remove_image IMAGE: removes the image, all other unused images and the build cache from n2.
 remove_image() { ctl n2 image prune -a --build-cache; ctl n2 image rm "$1"; ctl n2 image prune -a --build-cache; }
 image_index() { ctl "$1" image save "$registry/kill/app:1" | tar -xOf - index.json; }
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
@@ -77,7 +78,7 @@ def base36(n):
         s, n = "0123456789abcdefghijklmnopqrstuvwxyz"[n % 36] + s, n // 36
     return s or "0"
 rows = {base36(n) for (n,) in db.execute("SELECT n FROM layers")}
-for kind in "l", "s":
+for kind in "l", "s":  # "l" holds each layer's unpacked files, and "s" holds the rest of its tar archive
     on_disk = set(os.listdir(f"{store}/{kind}"))
     for name in sorted(on_disk ^ rows):
         print(f"{kind}/{name}: " + ("not in the database" if name in on_disk else "not on disk"))
@@ -132,7 +133,7 @@ for ((i = 0; i < n_kills; i++)); do
 done
 
 echo "== after all the kills"
-check "interrupted work can be pruned" ctl n2 image prune -a
+check "image prune succeeds after the interrupted operations" ctl n2 image prune -a
 check "the image store's folders match its database" within 5 is "" store_leftovers
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
 check "a pull works" within 20 pull "$registry/kill/app:1"
@@ -143,7 +144,7 @@ check "the image has the expected digests" is "$expected_index" image_index n2
 check "no secret is on the disk" not grep -rqa secret-4711 "$image_store" "$run/n2/agent.log"
 check "the image store's folders still match its database" is "" store_leftovers
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
-rm -rf "$image_store/pool" # the pool keeps files from build contexts for the next build
+rm -rf "$image_store/pool" # this folder caches files from build contexts for the next build
 check "the store is empty when everything is removed" \
 	within 5 is "" sh -c "ls '$image_store/l' '$image_store/s' '$image_store/tmp' '$image_store/part' 2>/dev/null | grep -v ':\$' | grep ."
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Tests ports that are published on every node, from the point of view of both the client and the task. The client is
-# outside the cluster of three nodes. The tasks run echo.py, which answers with its name and the client's address.
+# outside the three-node cluster. The tasks run echo.py, which replies with a server name and the client's address.
 set -uo pipefail
 LAB=${LAB:-ingress}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -133,7 +133,8 @@ check "the client's port is preserved over IPv6" bash -c \
 check "the client's port is preserved" bash -c \
 	"ask_from_outside tcp 192.168.77.1 9000 40001 | grep -q '^remote $client_ip 40001 ' &&
 	ask_from_outside udp 192.168.77.1 9001 40002 | grep -q '^remote $client_ip 40002 '"
-# tally_answers PROTOCOL [HOST]: sends six requests, and prints the number of answers per node, as in "2n1 2n2 2n3 "
+# tally_answers PROTOCOL [HOST]: sends six requests, and prints how many answers came from each node. For example,
+# "2n1 2n2 2n3 " means two answers each from n1, n2 and n3.
 tally_answers() {
 	for i in 1 2 3 4 5 6; do ask_from_outside "$1" "${2:-192.168.77.1}" 9100 | cut -d' ' -f1; done |
 		sort | uniq -c | awk '{ print $1 $2 }' | tr '\n' ' '
@@ -150,21 +151,21 @@ echo "== simultaneous connections from one client port to three nodes"
 hold_connection() { run_outside python3 "$here/echo.py" hold "$@"; }
 cat >"$work/three_connections.py" <<'PY'
 import socket, sys
-node_prefix, client, wildcard = sys.argv[1:]
-held = []
+node_prefix, client_address, wildcard_address = sys.argv[1:]
+connections = []
 for i in (1, 2, 3):
     s = socket.socket(socket.AF_INET6 if ":" in node_prefix else socket.AF_INET)
     s.settimeout(3)
     s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
-    s.bind((wildcard, 21000))  # outside the kernel's ephemeral range
+    s.bind((wildcard_address, 21000))  # outside the kernel's ephemeral range
     s.connect((f"{node_prefix}{i}", 9000))
-    held.append(s)
+    connections.append(s)
 for _ in range(3):
-    for s in held:
+    for s in connections:
         s.sendall(b"x")
         answer = s.recv(200).decode().split()
-        assert answer[0] == "remote" and answer[1] == client, answer
+        assert answer[0] == "remote" and answer[1] == client_address, answer
 print("three")
 PY
 check "all three connections work and keep the client's address" \
@@ -172,7 +173,7 @@ check "all three connections work and keep the client's address" \
 check "IPv6: all three connections work and keep the client's address" \
 	run_outside python3 "$work/three_connections.py" fd77:: $client_ip6 ::
 
-echo "== from nodes and containers"
+echo "== connections from nodes and containers"
 for a in 127.0.0.1 192.168.77.1 192.168.77.2; do
 	check "n1 connects to $a" bash -c "on n1 python3 $here/echo.py ask tcp $a 9000 | grep -q '^remote 192.168.77.1 '"
 done
@@ -180,7 +181,7 @@ check "n2, which runs the task, connects via n1" bash -c "on n2 python3 $here/ec
 check "n1 connects to its own IPv6 address" bash -c "on n1 python3 $here/echo.py ask tcp fd77::1 9000 | grep -q '^remote fd77::1 '"
 check "n1 connects to another node over IPv6" bash -c "on n1 python3 $here/echo.py ask tcp fd77::2 9000 | grep -q '^remote fd77::1 '"
 check "n2, which runs the task, connects via n1 over IPv6" bash -c "on n2 python3 $here/echo.py ask tcp fd77::1 9000 | grep -q '^remote fd77::2 '"
-check "[::1] is refused at once, so clients of localhost fall back to 127.0.0.1" \
+check "a connection to [::1] is refused at once, so that clients of localhost fall back to 127.0.0.1" \
 	bash -c "on n1 python3 $here/echo.py ask tcp ::1 9000 | grep -q Refused"
 check "n2 reaches its own port over UDP" bash -c "on n2 python3 $here/echo.py ask udp 192.168.77.2 9001 | grep -q '^remote 192.168.77.2 '"
 task_netns=$(netns n1 t_all)
@@ -209,7 +210,7 @@ check "the port is closed on another node, and over IPv4" \
 check "a port bound to an interface answers over IPv4 and IPv6" \
 	bash -c "ask_from_outside tcp 192.168.77.1 9700 | grep -q '^iface $client_ip ' &&
 	ask_from_outside tcp fd77::3 9700 | grep -q '^iface $client_ip6 '"
-check "a port bound to one interface, even a missing one, is closed on all other interfaces" bash -c \
+check "a port bound to one interface is closed on the others, even if its interface does not exist" bash -c \
 	"ask_from_outside tcp 192.168.77.1 9701 | grep -q Refused &&
 	on n1 python3 $here/echo.py ask tcp 127.0.0.1 9700 | grep -q Refused"
 check "a port can be bound to both an interface and an address" \
@@ -279,7 +280,7 @@ check "a port bound to an IPv6 address is probed" \
 	says '^t_bound6 +\[fd77::1\]:5434/tcp .* ok on 1 node,' net_check t_bound6
 check "a port bound to an interface is not probed" \
 	says '^t_iface +9700/tcp +- +- +not probed: it is published on one interface only' net_check t_iface
-check "a port without a task is not probed" \
+check "the port of a service without tasks is not probed" \
 	says '^t_empty +9500/tcp +- +- +no running task, and none is desired' net_check t_empty
 check "--all lists every probe: from each node to itself and to the next node" bash -c \
 	"[ \"\$(ctl n1 net check --all t_remote |
@@ -287,7 +288,7 @@ check "--all lists every probe: from each node to itself and to the next node" b
 check "refused probes are listed" fails_with '^closed +9600/tcp +n1 +n1 +refused' net_check closed
 check "failed probes are counted" fails_with 'net check: 6 of 6 probes failed' net_check closed
 on n2 nft -f - <<'NFT'
-table ip wall {
+table ip blocker {
 	chain in { type filter hook prerouting priority -310; iifname "eth0" tcp dport 9000 drop; }
 }
 NFT
@@ -296,22 +297,22 @@ check "a firewall in front of one node is reported" \
 	fails_with '^t_remote +9000/tcp +n[13] +n2 +no answer in 1 s' net_check $working_services
 # shellcheck disable=SC2086
 check "the other probes pass" fails_with 'net check: 1 of [0-9]+ probes failed$' net_check $working_services
-on n2 nft delete table ip wall
+on n2 nft delete table ip blocker
 # shellcheck disable=SC2086
 check "all probes pass without the firewall" net_check $working_services
 check "net check also works through another manager" ctl n3 net check t_remote
 check "an unknown service is reported" fails_with 'nothing' net_check nothing
 
-echo "== datagrams from a client that keeps sending from one port"
+echo "== a UDP client keeps using one source port while tasks start and are replaced"
 for a in 192.168.77.3 fd77::3; do
 	for p in 9800 9801; do ask_from_outside udp $a $p 42000; done
 done >/dev/null 2>&1
-late_options="--detach --constraint node.hostname==n3 --stop-grace-period 1s"
+create_options="--detach --constraint node.hostname==n3 --stop-grace-period 1s"
 # shellcheck disable=SC2086
 check "two services publish ports that the client is already sending to" bash -c \
-	"ctl n1 service create --name late1 $late_options \
+	"ctl n1 service create --name late1 $create_options \
 		--publish published=9800,target=9000,protocol=udp,mode=host busybox sleep 100000 &&
-	ctl n1 service create --name late2 $late_options \
+	ctl n1 service create --name late2 $create_options \
 		--publish published=9801,target=9000,protocol=udp busybox sleep 100000"
 within 10 runs n1 late1 1 && within 10 runs n1 late2 1
 check_udp_reply() { # TITLE SERVER-NAME PORT
@@ -394,7 +395,7 @@ read -r -t "$(scaled_time_limit 5)" line <&"${LONG_LIVED[0]}"
 check "a connection to a dead node is reset (got: $line)" test "$line" = ConnectionResetError
 "$lab" heal
 check "n2 is back" within 15 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -qi 'n2 ready'"
-check "everything converges again" within 20 bash -c "[ \"\$(ctl n1 service ps t_remote --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -c 'n2 Running')\" = 1 ]"
+check "the task on n2 runs again" within 20 bash -c "[ \"\$(ctl n1 service ps t_remote --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -c 'n2 Running')\" = 1 ]"
 start_echo_server_with_retries n2 t_remote remote 9000
 check "the port answers again via every node" within 5 bash -c \
 	"for n in 1 2 3; do ask_from_outside tcp 192.168.77.\$n 9000 | grep -q '^remote $client_ip ' &&

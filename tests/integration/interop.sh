@@ -1,13 +1,13 @@
 #!/bin/bash
-# Images from our builder work with skopeo, umoci, podman and Docker. Images that those tools write, in each of their
-# formats, can be pulled or loaded by our nodes, and run there.
+# Checks that images from this project's builder work with skopeo, umoci, podman and Docker. Also checks the reverse:
+# our nodes must be able to pull or load the images that those tools write, in each of their formats, and run them.
 set -uo pipefail
 LAB=${LAB:-tinter}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$top/deploy/lib/images.sh"
 
 registry=192.168.77.250:5000
-# Without these options, podman would raise the limits, which needs an extra capability.
+# Without these options, podman would try to raise a container's ulimits, which needs an extra capability.
 podman_ulimits="--ulimit nofile=1000:1000 --ulimit nproc=1000:1000"
 on_registry_host() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; }
 run_podman() {
@@ -39,7 +39,7 @@ list_tree() {
 }
 trees_are_equal() { diff <(list_tree "$1") <(list_tree "$2"); }
 run_count=0
-image_runs_on_node() { # NODE IMAGE: runs the image once, and expects the line that all of this test's images print
+image_runs_on_node() { # NODE IMAGE: runs the image once, and checks the line that its start script prints
 	run_count=$((run_count + 1))
 	ctl "$1" service create -q -d --name "r$run_count" --restart-condition none \
 		--constraint "node.hostname==$1" "$2" >/dev/null &&
@@ -140,7 +140,7 @@ check "podman pushes an image index" \
 	run_podman manifest create many >/dev/null &&
 	run_podman manifest add many containers-storage:$registry/podman/app:1 &&
 	run_podman manifest push -q --all --tls-verify=false many docker://$registry/podman/many:1"
-check_pull_and_run "podman's index" "$registry/podman/many:1"
+check_pull_and_run "podman's image index" "$registry/podman/many:1"
 for format in docker-archive oci-archive; do
 	check "podman saves the image in $format format" \
 		run_podman save -q --format $format -o "$work/podman-$format.tar" "$registry/podman/app:1"

@@ -1,6 +1,7 @@
 #!/bin/bash
-# Docker silently ignores some keys in stack files. Here, each of them must either take effect or cause an error that
-# gives its file, line and column. Also tests concurrent requests for one port, and one-off tasks.
+# Docker silently ignores some YAML keys in stack files. In this project, each such key must either take effect or cause
+# an error that gives its file, line and column. This test also covers one-off tasks, and services that request the
+# same port at the same time.
 set -uo pipefail
 LAB=${LAB:-ikeys}
 export SWARM_AGENT_OPTIONS="--allow unconfined"
@@ -10,7 +11,7 @@ deploy() { # NAME [STACK]: deploys the stack file on standard input
 	cat >"$work/$1.yml"
 	ctl n1 stack deploy -c "$work/$1.yml" "${2:-$1}"
 }
-in_task() { ctl n1 exec "k_$1.1" sh -c "$2"; } # SERVICE SHELL-COMMAND
+in_task() { ctl n1 exec "k_$1.1" sh -c "$2"; } # SERVICE SHELL-COMMAND; the service is in the stack "k"
 task_output_matches() { says "$3" in_task "$1" "$2"; } # SERVICE SHELL-COMMAND PATTERN
 run_outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...: runs the command outside the cluster
 # is_refused PATTERN: succeeds if the stack file on stdin is refused. PATTERN matches "LINE:COLUMN: MESSAGE".
@@ -57,7 +58,7 @@ services:
       - { target: 80, published: 8010, mode: host }
       - { target: 81, published: 8011, mode: host }
     deploy: { endpoint_mode: dnsrr, placement: { constraints: [node.hostname == n2] } }
-  arm:
+  riscv:
     image: busybox
     command: sleep 100000
     platform: linux/riscv64
@@ -73,9 +74,10 @@ check "dns_opt is applied" task_output_matches box 'cat /etc/resolv.conf' '^opti
 check "systempaths=unconfined is applied" task_output_matches box 'grep -c " /proc/[^ ]* " /proc/mounts' '^0$'
 check "other containers keep their masked paths" task_output_matches web 'grep -c " /proc/[^ ]* " /proc/mounts' '^[1-9]'
 check "create_host_path creates the folder" test -d "$work/made/here"
-check "rslave: the node mounts a tmpfs" on n1 mount -t tmpfs -o size=77k tmpfs "$work/shared/later"
+check "the node mounts a tmpfs under the source of the rslave mount" \
+	on n1 mount -t tmpfs -o size=77k tmpfs "$work/shared/later"
 check "the running task sees the new mount" task_output_matches box 'df -k /slave/later' '^tmpfs +80 '
-check "rshared: the task mounts a tmpfs" in_task box 'mount -t tmpfs -o size=77k tmpfs /both/ours'
+check "the task mounts a tmpfs under its rshared mount" in_task box 'mount -t tmpfs -o size=77k tmpfs /both/ours'
 check "the node sees the task's mount" says '^tmpfs +80 ' on n1 df -k "$work/both/ours"
 check "with the default propagation, a task does not see the new mount" \
 	not task_output_matches web 'df -k /private/later' '^tmpfs +80 '
@@ -89,10 +91,10 @@ for p in 0 1; do
 		within 10 says "host 8$p" run_outside curl -s -m 3 http://192.168.77.2:801$p/
 done
 check "the port is closed on the other node" not run_outside curl -s -m 3 http://192.168.77.1:8010/
-ctl n1 service scale -d k_arm=1 >/dev/null
+ctl n1 service scale -d k_riscv=1 >/dev/null
 check "swarmctl explain says that no node matches the platform" \
-	within 10 says 'unsupported platform' ctl n1 explain k_arm
-ctl n1 service scale -d k_arm=0 >/dev/null
+	within 10 says 'unsupported platform' ctl n1 explain k_riscv
+ctl n1 service scale -d k_riscv=0 >/dev/null
 
 echo "== errors are reported with their position"
 check "two services with the same port are refused" \
@@ -184,7 +186,7 @@ check "the other seven get an error that names the port's owner" is 7 sh -c "gre
 ctl n1 stack rm k >/dev/null
 
 echo "== one-off tasks"
-cat >"$work/att.yml" <<'YML'
+cat >"$work/attachable.yml" <<'YML'
 services:
   web:
     image: busybox
@@ -194,7 +196,7 @@ networks:
   open: { attachable: true }
   closed:
 YML
-check "the stack is deployed" ctl n1 stack deploy -c "$work/att.yml" a
+check "the stack is deployed" ctl n1 stack deploy -c "$work/attachable.yml" a
 check "a one-off task joins an attachable network" is hello-from-web ctl n1 run --rm --network a_open busybox wget -q -O - http://a_web/
 check "a one-off task can't join a network that is for services only" \
 	says 'network a_closed is for services only: set "attachable: true"' \

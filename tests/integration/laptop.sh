@@ -24,6 +24,7 @@ configs:
   c: { content: "a config" }
 YML
 # Runs swarmctl as if on a laptop, outside the nodes. /run and /var/lib are hidden, so it finds no local socket.
+# The two arguments "x" are placeholders: the first becomes $0, and `shift` drops the second.
 laptop_ctl() {
 	nsenter --net="/run/netns/swl-$LAB" unshare --mount sh -c 'mount -t tmpfs none /run && mount -t tmpfs none /var/lib && shift && exec "$@"' \
 		x x env -i HOME="$work/home" PATH=/usr/bin:/bin "$work/bin/swarmctl" "$@"
@@ -36,22 +37,22 @@ check "the context is selected" laptop_ctl context use ann
 check "node ls lists the nodes" says n2 laptop_ctl node ls
 check "recovering the cluster requires root on a manager" \
 	says "only root on a manager" laptop_ctl cluster recover --force
-check "a stack is deployed" laptop_ctl stack deploy -c "$work/stack.yml" far
-check "stack ls lists the stack" says far laptop_ctl stack ls
-check "stack services counts the running tasks" says "3/3" laptop_ctl stack services far
-check "stack ps lists the tasks" says "far_web.3" laptop_ctl stack ps far
+check "a stack is deployed" laptop_ctl stack deploy -c "$work/stack.yml" shop
+check "stack ls lists the stack" says shop laptop_ctl stack ls
+check "stack services counts the running tasks" says "3/3" laptop_ctl stack services shop
+check "stack ps lists the tasks" says "shop_web.3" laptop_ctl stack ps shop
 check "service ps lists the tasks" \
-	is 3 sh -c "true; $(declare -f laptop_ctl); LAB=$LAB work=$work; laptop_ctl service ps -q far_web | wc -l"
-check "service logs shows the output" within 10 says "hello from web" laptop_ctl service logs far_web
-check "the service is scaled up" laptop_ctl service scale far_web=4
-check "inspect shows the service" says "far_web" laptop_ctl service inspect far_web
-check "swarmctl explain counts the running tasks" says "4 of 4 tasks running" laptop_ctl explain far_web
+	is 3 sh -c "true; $(declare -f laptop_ctl); LAB=$LAB work=$work; laptop_ctl service ps -q shop_web | wc -l"
+check "service logs shows the output" within 10 says "hello from web" laptop_ctl service logs shop_web
+check "the service is scaled up" laptop_ctl service scale shop_web=4
+check "inspect shows the service" says "shop_web" laptop_ctl service inspect shop_web
+check "swarmctl explain counts the running tasks" says "4 of 4 tasks running" laptop_ctl explain shop_web
 echo s3cret >"$work/s"
 check "secret create succeeds" laptop_ctl secret create s "$work/s"
 check "the secret's value is not shown" not says s3cret laptop_ctl secret inspect s
 check "secret rm succeeds" laptop_ctl secret rm s
-check "swarmctl events shows the service" says far_web laptop_ctl events --since 10m --until now
-check "the stack is removed" laptop_ctl stack rm far
+check "swarmctl events shows the service" says shop_web laptop_ctl events --since 10m --until now
+check "the stack is removed" laptop_ctl stack rm shop
 check "nothing runs" is 0 count_containers
 
 echo "== the laptop is stolen"

@@ -10,7 +10,7 @@ import sys
 import threading
 import time
 
-rate_per_s, seconds, host, port = float(sys.argv[1]), float(sys.argv[2]), sys.argv[3], int(sys.argv[4])
+rate_per_s, duration_s, host, port = float(sys.argv[1]), float(sys.argv[2]), sys.argv[3], int(sys.argv[4])
 keep_running_file = sys.argv[5] if len(sys.argv) > 5 else None
 family = socket.AF_INET6 if ":" in host else socket.AF_INET
 N_THREADS = 16
@@ -41,7 +41,7 @@ def send_requests(thread_index):
     i = 0
     while True:
         due_time = start + i * N_THREADS / rate_per_s
-        if due_time > start + seconds or (keep_running_file and not os.path.exists(keep_running_file)):
+        if due_time > start + duration_s or (keep_running_file and not os.path.exists(keep_running_file)):
             return
         time.sleep(max(0, due_time - time.monotonic()))
         try:

@@ -6,8 +6,9 @@ set -uo pipefail
 LAB=${LAB:-many}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 replicas=${1:-250}
-FDS_PER_CONTAINER=3 # the agent holds one descriptor each for the container, its shim and its resolver
-SPARE_FDS=60        # descriptors for images, databases and connections
+# The agent holds one descriptor each for a container, its shim (the container's parent process) and its DNS resolver.
+FDS_PER_CONTAINER=3
+SPARE_FDS=60 # descriptors for images, databases and connections
 
 count_descriptors() { find "/proc/$agent_pid/fd" -type l 2>/dev/null | wc -l; }
 # Each task has a sandbox, which is its network namespace.
@@ -29,7 +30,7 @@ fds_before=$(count_descriptors)
 ctl n1 service create -q -d --name many --replicas "$replicas" busybox \
 	sh -c 'trap "exit 0" TERM; sleep 100000 & wait' >/dev/null
 check "the first tasks run" within 20 any_running
-check "at most two thirds of the tasks have started by then" \
+check "at most two thirds of the tasks have a sandbox by then" \
 	at_most "$(count_sandboxes)" $((replicas * 2 / 3))
 check "all $replicas replicas run" within 120 is "$replicas" count_running_replicas
 check "the agent has not restarted" is "$agent_pid" pgrep -F "$run/n1/agent.pid" -f swarm-agentd

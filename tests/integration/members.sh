@@ -1,6 +1,6 @@
 #!/bin/bash
-# A manager can end up with a Raft ID that the Raft group does not expect, for example if the manager loses its state.
-# The cluster must recover from each such case by itself.
+# Tests changes to the membership of the managers' Raft group. A manager's Raft ID can differ from the one that the
+# group has on record, for example after the manager has lost its state. The cluster must then recover by itself.
 # ROUNDS (default: 4) sets how many times the leader is demoted and promoted again.
 set -uo pipefail
 LAB=${LAB:-imembers}
@@ -8,10 +8,10 @@ LAB=${LAB:-imembers}
 
 state_dirs=/var/lib/swarm-lab/$LAB
 raft_id() { cat "$state_dirs/$1/manager/raft-id"; }
-count_members() { ctl "$1" node ls --format '{{.ManagerStatus}}' | grep -cE '^(Leader|Reachable)'; }
+count_live_managers() { ctl "$1" node ls --format '{{.ManagerStatus}}' | grep -cE '^(Leader|Reachable)'; }
 all_are_serving() { # NODE...: succeeds if each node reports as many live managers as there are arguments
 	local n
-	for n; do is $# count_members "$n" || return; done
+	for n; do is $# count_live_managers "$n" || return; done
 }
 count_joins() { grep -c '"joined the Raft group"' "$run/$1/agent.log"; }
 has_joined_since() { [ "$(count_joins "$1")" -gt "$2" ]; } # NODE COUNT
@@ -66,5 +66,6 @@ for n in "${dead_nodes[@]}"; do "$lab" kill "$n" all; done
 for n in "${dead_nodes[@]}"; do check "$n is demoted" within 60 ctl "${live_nodes[0]}" node demote "$n"; done
 check "both have left the Raft group" within 60 not says unreachable ctl "${live_nodes[0]}" node ls
 "$lab" kill "${live_nodes[2]}" all
-check "the group survives another failure" within 60 ctl "${live_nodes[0]}" config create after /etc/hostname
+check "the remaining three managers tolerate the loss of one more" \
+	within 60 ctl "${live_nodes[0]}" config create after /etc/hostname
 finish

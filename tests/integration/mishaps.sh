@@ -1,6 +1,7 @@
 #!/bin/bash
-# Failures in the middle of an operation: a node dies during an update, a leader dies during a deploy, a service
-# loses its only node, or a stack file is invalid.
+# Tests failures in the middle of an operation: a node dies during an update, a leader dies during a deploy, a service
+# loses its only node, managers stall, or a stack file is invalid. Also tests reusing the name and the port of a service
+# that is still being removed.
 set -uo pipefail
 LAB=${LAB:-mishap}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -69,19 +70,20 @@ check "there is a leader" \
 check "the stack is removed" ctl "$other_node" stack rm big
 
 echo "== a service's only node is cut off"
-check "a service is pinned to one node" ctl n1 service create -q --name only --constraint node.hostname==n3 --replicas 2 busybox sleep 100000
+check "a service is pinned to one node" \
+	ctl n1 service create -q --name pinned --constraint node.hostname==n3 --replicas 2 busybox sleep 100000
 "$lab" cut n3
 check "the node is down" within 15 node_is n3 down
 check "swarmctl explain shows what the service is waiting for" \
-	within 10 says 'node.hostname==n3|not available' ctl n1 explain only
+	within 10 says 'node.hostname==n3|not available' ctl n1 explain pinned
 check "other services still answer" port_answers_on n1
 "$lab" heal
-check "the service recovers when its node returns" within 30 runs n1 only 2
+check "the service recovers when its node returns" within 30 runs n1 pinned 2
 check "no task is duplicated" \
-	within 20 is 2 sh -c "'$lab' ctl n1 service ps only -q --filter desired-state=running | wc -l"
-ctl n1 service rm only >/dev/null
+	within 20 is 2 sh -c "'$lab' ctl n1 service ps pinned -q --filter desired-state=running | wc -l"
+ctl n1 service rm pinned >/dev/null
 
-echo "== managers stall, as on a paused machine, but no task is rescheduled"
+echo "== managers stall as if their machines were paused; no task may be rescheduled"
 # pause_managers SECONDS NODE...: suspends the nodes' managers for that long
 pause_managers() {
 	local n seconds=$1 pids=()
@@ -108,7 +110,7 @@ check "no node was marked as down" is "$down_events_before" count_node_down_even
 check "no task was replaced" is "$tasks_before" tasks_of_web
 check "the service answers" port_answers_on n1
 
-echo "== invalid files do not affect running services"
+echo "== invalid stack files do not affect running services"
 expect_refused() { # TITLE PATTERN [STACK]: deploys the file on stdin as STACK (default: the running stack)
 	cat >"$work/bad.yml"
 	check "$1" says "$2" ctl n1 stack deploy -c "$work/bad.yml" "${3:-m}"
@@ -129,7 +131,7 @@ YML
 expect_refused "an undefined config is refused" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
 services: { web: { image: nginx, configs: [nowhere] } }
 YML
-check "the other stack was not created" not says other ctl n1 stack ls
+check "the stack with the conflicting port was not created" not says other ctl n1 stack ls
 check "no task was replaced" \
 	is "$tasks_before" sh -c "'$lab' ctl n1 service ps m_web -q --no-trunc --filter desired-state=running | sort"
 check "the service answers" port_answers_on n2
@@ -140,32 +142,32 @@ fetch_port() { nsenter --net="/run/netns/swl-$LAB" curl -sf -m 1 -o /dev/null "h
 create_slow_to_stop() { # NAME SECONDS OPTION...: the task exits only when it is killed
 	ctl n1 service create -d --name "$1" --stop-grace-period "$2s" "${@:3}" busybox sh -c 'trap "" TERM; sleep 100000'
 }
-check "a network is created" ctl n1 network create -d overlay way
-check "a service that is slow to stop is created" create_slow_to_stop slow 1000 --publish 8085:80 --network way
-check "another service that is slow to stop is created" create_slow_to_stop slower 1000
+check "a network is created" ctl n1 network create -d overlay backend
+check "a service that is slow to stop is created" create_slow_to_stop slow 1000 --publish 8085:80 --network backend
+check "another service that is slow to stop is created" create_slow_to_stop stuck 1000
 check "the first service runs" within 10 runs n1 slow 1
-check "the second service runs too" within 10 runs n1 slower 1
+check "the second service runs too" within 10 runs n1 stuck 1
 slow_pid=$(containers | awk -v id="$(ctl n1 service ps slow -q --no-trunc)" '$1 == id { print $2 }')
-ctl n1 service rm slower >/dev/null 2>&1 &
+ctl n1 service rm stuck >/dev/null 2>&1 &
 background_pids+=($!)
-within 5 says "being removed" ctl n1 explain slower >/dev/null
-# This command waits for the name "slower", which is never freed. Its result is checked at the end.
-create_slow_to_stop slower 1 >"$work/slower" 2>&1 &
+within 5 says "being removed" ctl n1 explain stuck >/dev/null
+# This command waits for the name "stuck", which is never freed. Its result is checked at the end.
+create_slow_to_stop stuck 1 >"$work/stuck" 2>&1 &
 waiting_create_pid=$!
 ctl n1 service rm slow >/dev/null 2>&1 &
 background_pids+=($!)
 within 5 says "being removed" ctl n1 explain slow >/dev/null
 check "a new service can take the port of a removed service immediately" \
-	ctl n1 service create -d --name next --publish 8085:80 nginx
+	ctl n1 service create -d --name successor --publish 8085:80 nginx
 check "the new service answers on that port" within 4 fetch_port n2 8085
 check "the old service is still being removed" says "being removed" ctl n1 explain slow
 kill -9 "$slow_pid"
-check "the old service's name can be reused once its task is gone" create_slow_to_stop slow 1 --network way
-check "the service that took the port runs" within 20 runs n1 next 1
+check "the old service's name can be reused once its task is gone" create_slow_to_stop slow 1 --network backend
+check "the service that took the port runs" within 20 runs n1 successor 1
 check "the service that reuses the name runs" within 10 runs n1 slow 1
 ctl n1 service rm slow >/dev/null 2>&1 &
 background_pids+=($!)
-check "a network can be removed once its last service is gone" within 20 ctl n1 network rm way
+check "a network can be removed once its last service is gone" within 20 ctl n1 network rm backend
 check "creating a service fails if its name is not freed in time" not wait $waiting_create_pid
-check "the timeout error names the service" says "timed out: service slower is still being removed" cat "$work/slower"
+check "the timeout error names the service" says "timed out: service stuck is still being removed" cat "$work/stuck"
 finish

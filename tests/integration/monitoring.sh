@@ -1,5 +1,5 @@
 #!/bin/bash
-# Metrics, /healthz, alert rules and webhooks, both on a healthy cluster and as it loses managers.
+# Tests metrics, /healthz, alert rules and webhooks, first on a healthy cluster and then as the cluster loses managers.
 set -uo pipefail
 LAB=${LAB:-monitor}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -24,7 +24,7 @@ lint_metrics() {
 	grep -q '^swarm_manager_leader 1' "$work/metrics" &&
 		sed -E 's/(swarm_manager_[a-z]+)_total/\1/' "$work/metrics" | promtool check metrics
 }
-# unknown_metrics FILE...: prints the metrics that these files mention but the leader does not export.
+# unknown_metrics FILE...: prints each metric that these files mention but that the leader does not export.
 unknown_metrics() { grep -ohE 'swarm_[a-z_]+' "$@" | while read -r m; do grep -q "^# TYPE $m " "$work/metrics" || echo "$m"; done; }
 
 check "each alert fires when its condition is met, and no earlier" promtool test rules "$here/alerts.yml"
@@ -38,19 +38,20 @@ check "replicas are counted" metrics_show 'swarm_service_replicas{service="web",
 check "blocked tasks are counted" metrics_show 'swarm_tasks_blocked{reason="max_replicas"} 1'
 check "failed tasks are counted" metrics_show 'swarm_manager_tasks_total{state="failed"} 1'
 check "no network is pending" metrics_show 'swarm_networks_pending 0'
-check "there is no backup" metrics_show 'swarm_backup_timestamp_seconds 0'
+check "the metrics show that there is no backup yet" metrics_show 'swarm_backup_timestamp_seconds 0'
 echo "a long enough passphrase" >"$work/passphrase"
 check "a backup is made" within 120 ctl n2 cluster backup --passphrase-file "$work/passphrase" "$work/backup"
 check "the backup is reported" within 120 says '^swarm_backup_timestamp_seconds [1-9]' scrape
 check "Prometheus accepts the metrics" within 120 lint_metrics
 check "all metrics named in the alert rules and the docs exist" \
 	is "" unknown_metrics "$rules" "$top/docs/operate/monitoring.md"
-check "a node is healthy" within 120 is ok http_get n2 /healthz -f
+check "/healthz reports a healthy node" within 120 is ok http_get n2 /healthz -f
 check "other hosts can't read the metrics" not on n1 curl -s -m 30 http://192.168.77.2:9323/metrics
 
 echo "== webhooks"
 nsenter --net="/run/netns/swl-$LAB" python3 "$here/webhook.py" 8000 "$work" 2>/dev/null &
 background_pids+=($!)
+# The receiver, webhook.py, accepts posts to /NAME only if the file $work/NAME exists. It appends them to that file.
 touch "$work/all"
 check "a webhook URL that is not HTTP is refused" \
 	within 60 says "expected an http" ctl n1 update --webhook-add file:///etc/passwd
@@ -59,7 +60,7 @@ check "a webhook for secrets is added, although its receiver returns errors for 
 	within 120 ctl n1 update --webhook-add $receiver_url/late --webhook-only secret.create
 check "a secret is created" within 120 make_secret n1 first
 check "the secret's event is delivered" within 120 says "secret.create first" events_posted_to all
-check "earlier events are not delivered" not says service.create events_posted_to all
+check "events from before the webhook was added are not delivered" not says service.create events_posted_to all
 check "the cluster records the last event delivered to each webhook" \
 	within 120 eval "ctl n1 cluster inspect | jq -e '.[0].Webhooks | .[0].DeliveredIndex > .[1].DeliveredIndex'"
 check "the failing webhook is reported" metrics_show 'swarm_webhooks_failing 1'
@@ -72,7 +73,8 @@ touch "$work/late" # webhook.py now accepts posts to /late
 live_nodes=${live_nodes/$old_leader/}
 read -r survivor second_victim <<<"$live_nodes"
 check "the new leader posts the node.down event" within 180 says "node.down $old_leader" events_posted_to all
-check "the new leader posts the pending events" within 120 is "secret.create first" events_posted_to late
+check "the new leader posts the event that the failing webhook had missed" \
+	within 120 is "secret.create first" events_posted_to late
 check "the metrics show the unreachable manager" metrics_show 'swarm_raft_members{state="unreachable"} 1'
 
 echo "== the majority is lost"

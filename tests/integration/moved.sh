@@ -4,7 +4,7 @@
 # find each other again through a host name in agent.conf or with `swarmctl rejoin`.
 set -uo pipefail
 LAB=${LAB:-moved}
-export SWARM_ADVERTISE=eth0 # passed to init and join, not to the agents
+export SWARM_ADVERTISE=eth0 # the lab passes this to init and join as the address to advertise
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 count_managers() { # NODE: prints how many managers the node considers reachable
@@ -14,7 +14,7 @@ is_listed_at() { # NODE LAST-OCTET [VIA-NODE]: succeeds if the cluster lists the
 	says "\"Addr\": \"192.168.77.$2\"" ctl "${3:-n1}" node inspect "$1" &&
 		says "\"Addr\": \"192.168.77.$2:2377\"" ctl "${3:-n1}" node inspect "$1"
 }
-move_without_reboot() { # NODE LAST-OCTET: only the agent restarts, and its old connections are never closed
+move_without_reboot() { # NODE LAST-OCTET: changes the address and restarts the agent; peers see no disconnect
 	on "$1" ip -4 addr flush dev eth0
 	on "$1" ip addr add "192.168.77.$2/24" dev eth0
 	on "$1" ip route replace default via 192.168.77.254
@@ -23,7 +23,7 @@ move_without_reboot() { # NODE LAST-OCTET: only the agent restarts, and its old 
 	"$lab" start "$1"
 }
 n_writes=0
-write_succeeds() { # NODE: makes one write, which may have to wait for an election
+write_succeeds() { # NODE: creates a config through the node, which may have to wait for an election
 	n_writes=$((n_writes + 1))
 	echo $n_writes >"$work/config"
 	ctl "$1" config create "c$n_writes" "$work/config"
@@ -58,8 +58,10 @@ check "all managers are reachable" within 15 is 3 count_managers n1
 check "a write succeeds" write_succeeds n3
 check "all nodes are ready" within 15 all_nodes_are_ready
 
-echo "== the leader changes while a manager still has a session from a worker's old address"
-for octet in 34 35 36 37; do # the worker chooses its manager at random
+echo "== a worker moves, and then the leader changes"
+# A manager may still hold a session from the worker's old address. The new leader must not go back to that address.
+# The worker picks its manager at random, so this is repeated several times.
+for octet in 34 35 36 37; do
 	move_without_reboot n4 $octet
 	has_new_address=(says "\"Addr\": \"192.168.77.$octet\"" ctl n1 node inspect n4)
 	check "the worker has moved" within 20 "${has_new_address[@]}"

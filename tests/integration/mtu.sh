@@ -1,6 +1,6 @@
 #!/bin/bash
-# Full-size packets arrive in both directions, even if the nodes' links have different MTUs. The nodes share one
-# switch, which drops packets that exceed a port's MTU.
+# Checks that full-size packets arrive in both directions, even if the nodes' links have different MTUs. The nodes share
+# one switch, which drops packets that exceed a port's MTU.
 set -uo pipefail
 LAB=${LAB:-mtu}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -8,7 +8,7 @@ LAB=${LAB:-mtu}
 declare -A link_mtu=([n1]=9000 [n2]=1500 [n3]=1400)
 smallest_mtu=1400
 
-apply_mtu() { # NODE...
+apply_mtu() { # NODE...: applies link_mtu to each node's eth0 and to its switch port
 	local n
 	for n; do
 		ip -n "swl-$LAB" link set "p$n" mtu "${link_mtu[$n]}" || return 1
@@ -33,10 +33,10 @@ s = socket.create_connection((sys.argv[1], 9001), 5)
 s.settimeout(5)
 s.sendall(b"x" * 65536)
 s.shutdown(socket.SHUT_WR)
-got = 0
+n_received = 0
 while data := s.recv(65536):
-    got += len(data)
-sys.exit(got != 65536)' "$2"
+    n_received += len(data)
+sys.exit(n_received != 65536)' "$2"
 }
 cat >"$work/bulk_echo.py" <<'PY'
 import socket
@@ -76,7 +76,9 @@ for n in n1 n2 n3; do
 		background_pids+=($!)
 	done
 done
-check_mtu() { # SMALLEST-MTU: VXLAN adds 50 bytes to each packet, and WireGuard adds another 80
+# check_mtu SMALLEST-MTU: checks that the MTU of each task interface is derived from the smallest link MTU. VXLAN adds
+# 50 bytes to each packet, and WireGuard adds another 80.
+check_mtu() {
 	local n
 	for n in n1 n2 n3; do
 		check "$n: the overlay uses the smallest MTU" within 5 is $(($1 - 50)) task_mtu $n eth0

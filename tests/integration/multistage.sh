@@ -14,18 +14,18 @@ build() { # NODE ARGS...
 	ctl "$node" image build --progress plain "$@"
 }
 image_index() { ctl "$1" image save "$2" | tar -xOf - index.json; }
-uncached_steps() { # prints the uncached steps in $work/output, except FROM
-	awk '$2 == "FROM" { from[$1] = 1 } $2 == "DONE" && !($1 in from)' "$work/output"
+uncached_steps() { # prints the steps, other than FROM, that the saved build log does not show as cached
+	awk '$2 == "FROM" { from[$1] = 1 } $2 == "DONE" && !($1 in from)' "$work/build.log"
 }
-node_count_is() { # N: succeeds if the service's tasks run on exactly N nodes
+runs_on_n_nodes() { # N: succeeds if the service's tasks run on exactly N nodes
 	[ "$(nodes_of shop_app | wc -l)" = "$1" ]
 }
 tasks_have_printed() { # N: succeeds if at least N tasks have printed text from both the server and the front end
 	[ "$(ctl n1 service logs shop_app 2>/dev/null | grep -c 'profile postgres serves welcome to the storefront, 42$')" -ge "$1" ]
 }
-build_bases() { # NODE
-	local b
-	for b in node cc small; do build "$1" -q -t "$b" "$work/$b" || return 1; done
+build_bases() { # NODE: builds the base images "node" (Node.js), "cc" (a C compiler) and "small" (for the last stage)
+	local image
+	for image in node cc small; do build "$1" -q -t "$image" "$work/$image" || return 1; done
 }
 
 "$top/deploy/install-deps" build run lab peer || { echo "skipped: a dependency can't be installed"; exit 77; }
@@ -50,7 +50,7 @@ check "the base images are built" build_bases n1
 check "the application's three stages are built" build n1 -t atsea:1 "$app"
 [ $failed = 0 ] || exit 1
 check "the build is repeated" build n1 -t atsea:1 "$app"
-cp "$work/out" "$work/output"
+cp "$work/out" "$work/build.log"
 check "all steps are cached" is "" uncached_steps
 echo 'console.log("more");' >"$app/react-app/src/main.js"
 check "the build succeeds after a change to the front end" build n1 -t atsea:2 "$app"
@@ -61,12 +61,12 @@ else
 fi
 echo 'console.log("shop");' >"$app/react-app/src/main.js"
 check "the build succeeds after the change is reverted" build n1 -t atsea:1 "$app"
-cp "$work/out" "$work/output"
+cp "$work/out" "$work/build.log"
 check "every step comes from the cache" is "" uncached_steps
 
 echo "== five replicas"
 check "the tasks run" ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" -c "$work/stack.yml" shop
-check "the tasks are spread over all nodes" node_count_is 3
+check "the tasks are spread over all nodes" runs_on_n_nodes 3
 check "each task prints text from both the server and the front end" within 10 tasks_have_printed 5
 
 echo "== building on n2 with an empty cache"

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Containers on different nodes reach each other by name over an overlay network, and outsiders can't reach them.
-# No control plane traffic can be read on the wire.
+# Checks that containers on different nodes can reach each other by name over an overlay network, and that outsiders
+# can't reach them. Also checks that control-plane traffic can't be read on the wire.
 set -uo pipefail
 LAB=${LAB:-inet}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -39,8 +39,8 @@ networks:
     internal: true
 YML
 
-# in_task NODE SERVICE COMMAND...: runs the command in the namespaces of the service's container. The time limit
-# comes from `timeout`, because busybox's wget crashes if it is given one with -T.
+# in_task NODE SERVICE COMMAND...: runs the command in the namespaces of the service's container. It uses `timeout`,
+# because busybox's wget crashes when it is given its own timeout option, -T.
 in_task() {
 	local node=$1 id pid
 	id=$(ctl n1 service ps "$2" --filter desired-state=running --no-trunc -q | head -n 1)
@@ -75,8 +75,8 @@ check "the service's name does not resolve on another network" \
 check "the task's address is unreachable from another network" \
 	not in_task n3 shop_stranger wget -q -O- "http://$server_ip/"
 check "the host can't reach the task's address" not "$lab" exec n2 curl -sf --max-time 2 "http://$server_ip/"
-check "an internal network has no egress" not in_task n3 shop_stranger ping -c 1 -W 1 192.168.77.254
-check "an ordinary network has egress" in_task n3 shop_client ping -c 1 -W 2 192.168.77.254
+check "a task on an internal network can't reach the outside" not in_task n3 shop_stranger ping -c 1 -W 1 192.168.77.254
+check "a task on an ordinary network can reach the outside" in_task n3 shop_client ping -c 1 -W 2 192.168.77.254
 check "a ping of 60,000 bytes gets through" in_task n3 shop_client ping -c 1 -W 2 -s 60000 "$server_ip"
 
 check "a reverse lookup gives the names of the task and its network" \

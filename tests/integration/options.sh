@@ -68,8 +68,8 @@ check "n2 is back, and allows no privileges" \
 check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" s
 
 echo "== options that need no permission"
-check "cap_add is applied" cap_bit_is plain 12 1
-check "cap_drop is applied" cap_bit_is plain 27 0
+check "cap_add is applied" cap_bit_is plain 12 1 # 12 is CAP_NET_ADMIN
+check "cap_drop is applied" cap_bit_is plain 27 0 # 27 is CAP_MKNOD
 check "shm_size is applied" task_output_matches plain 'df -k /dev/shm' ' 32768 '
 check "sysctls are applied" \
 	task_output_matches plain 'cat /proc/sys/net/ipv4/tcp_syncookies /proc/sys/net/core/somaxconn | tr "\n" ,' '^0,777,'
@@ -79,7 +79,8 @@ check "a ulimit with a single value sets both limits" \
 	task_output_matches plain 'grep processes /proc/1/limits' '333 +333'
 check "oom_score_adj is applied" task_output_matches plain 'cat /proc/1/oom_score_adj' '^321$'
 check "group_add accepts numbers and names" task_output_matches plain 'grep Groups /proc/1/status' '1.*4321'
-check "init: the command is not PID 1" not task_output_matches plain 'tr "\0" " " </proc/1/cmdline' '^sleep'
+check "with 'init: true', the command is not PID 1" \
+	not task_output_matches plain 'tr "\0" " " </proc/1/cmdline' '^sleep'
 check "no-new-privileges is applied" task_output_matches plain 'grep NoNewPrivs /proc/1/status' '1$'
 check "read_only prevents writes" not in_task plain 'touch /x'
 check "the read-only container's tmpfs is writable" in_task plain 'touch /scratch/x'
@@ -100,9 +101,10 @@ check "a privileged container has CAP_SYS_ADMIN" cap_bit_is privileged 21 1
 check "a device appears at its target path" in_task fuse 'test -c /dev/f'
 check "seccomp=unconfined removes the filter" task_output_matches unconfined 'grep Seccomp: /proc/1/status' '0$'
 check "other containers have a seccomp filter" task_output_matches plain 'grep Seccomp: /proc/1/status' '2$'
-check "pid: host shows the host's processes" task_output_matches host 'ls -d /proc/[0-9]* | wc -l' '[0-9]{2}'
+check "with 'pid: host', the task sees the host's processes" \
+	task_output_matches host 'ls -d /proc/[0-9]* | wc -l' '[0-9]{2}'
 check "n1 is drained" ctl n1 node update --availability drain n1
-check "the unprivileged task moves" within 30 is n2 nodes_of s_plain
+check "the unprivileged task moves to n2" within 30 is n2 nodes_of s_plain
 check "the privileged task has nowhere to go, so it stays until the drain times out" is n1 nodes_of s_privileged
 check "swarmctl explain names the missing permission" says 'allow = privileged' ctl n1 explain s_privileged
 check "swarmctl explain names the missing device permission" says 'allow = devices' ctl n1 explain s_fuse
