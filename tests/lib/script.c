@@ -1,3 +1,7 @@
+/*
+ * Drives parts of the agent with transcripts (test scripts; see script.h). Each line of a
+ * transcript holds one or more commands, and whatever they print makes up that line's results.
+ */
 #include "tests/lib/script.h"
 
 #include "base/fs.h"
@@ -10,7 +14,7 @@
 enum {
 	MAX_TEXT = 4 << 20,
 	MAX_STREAMS = 4096,
-	IDLE_ITERATIONS = 12,
+	IDLE_ITERATIONS = 12, /* the loop counts as idle after this many iterations without work */
 	TIME_LIMIT_S = 120,
 	MAX_SHOWN_CHARS = 300
 };
@@ -19,7 +23,7 @@ struct rpc_stream {
 	const struct rpc_stream_ops *ops;
 	void *arg;
 	const ProtobufCMessageDescriptor *in; /* the type of message that the agent receives */
-	bool paused, cancelled;
+	bool paused, canceled;
 };
 
 uv_loop_t script_loop;
@@ -29,7 +33,7 @@ static pthread_mutex_t results_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct sw_buf results = SW_BUF_INIT(MAX_TEXT), thread_results = SW_BUF_INIT(MAX_TEXT);
 static struct rpc_stream streams[MAX_STREAMS], *latest_stream = streams;
 static bool stream_is_full, ignore_threads;
-static unsigned n_idle_async_handles; /* the count while no thread is working */
+static unsigned n_async_handles_when_idle; /* while no thread is working */
 static unsigned n_refused_sends;
 static uint64_t call_deadline_ms; /* for incoming calls; measured on the frozen clock */
 static struct unary_call {
@@ -103,14 +107,14 @@ static void end_stream(struct rpc_stream *s, const struct sw_error *status)
 		ops->on_end(s, status, take_ptr(&s->arg));
 }
 
-void script_settle(void)
+void script_run_until_idle(void)
 {
 	for (int idle_iterations = 0; idle_iterations < IDLE_ITERATIONS; idle_iterations++) {
 		uv_run(&script_loop, UV_RUN_NOWAIT);
-		if (latest_stream->cancelled)
+		if (latest_stream->canceled)
 			end_stream(latest_stream, &(struct sw_error){.code = SW_ECANCELED});
 		if (script_loop.active_reqs.count > 0 ||
-		    (!ignore_threads && count_async_handles() > n_idle_async_handles)) {
+		    (!ignore_threads && count_async_handles() > n_async_handles_when_idle)) {
 			idle_iterations = 0;
 			usleep(200);
 		}
@@ -172,9 +176,9 @@ void rpc_stream_half_close(struct rpc_stream *s)
 
 void rpc_stream_cancel(struct rpc_stream *s)
 {
-	if (!s->cancelled)
+	if (!s->canceled)
 		script_print("> cancel");
-	s->cancelled = true;
+	s->canceled = true;
 }
 
 const struct rpc_peer *rpc_stream_peer(const struct rpc_stream *s)
@@ -335,7 +339,7 @@ static void do_ignore_threads(char *args)
 static void do_wait_until(char *args)
 {
 	for (bool found = false; !found; usleep(200)) {
-		script_settle();
+		script_run_until_idle();
 		pthread_mutex_lock(&results_lock);
 		found = strstr(sw_buf_str(&results), args) != NULL ||
 			strstr(sw_buf_str(&thread_results), args) != NULL ||
@@ -373,8 +377,8 @@ static const struct transcript_command commands[] = {
 	{"reply", do_reply},             /* FIELDS: replies to the agent's latest unary call */
 	{"refuse", do_refuse},           /* TEXT: fails the agent's latest unary call */
 	{"wait", do_advance_clock},      /* MS: advances the clock */
-	{"fail", do_inject_failure},     /* OPERATION: makes OPERATION fail until the line ends */
-	{"busy", do_ignore_threads},     /* stops waiting for threads until the line ends */
+	{"fail", do_inject_failure},     /* OPERATION: makes it fail for the rest of the line */
+	{"busy", do_ignore_threads},     /* ignores running threads for the rest of the line */
 	/* TEXT: waits until TEXT is printed; "until blocked" waits for a send to be refused */
 	{"until", do_wait_until},
 	{"repeat", do_repeat},       /* N COMMAND: runs COMMAND N times without running the loop */
@@ -402,10 +406,10 @@ static void run_line(struct transcript *t, const char *line)
 	fprintf(stderr, "%s\n", line); /* shows where a crash or a hang happened */
 	for (char **part = parts; *part != NULL; part++) {
 		run_command(*part);
-		script_settle();
+		script_run_until_idle();
 	}
 	ignore_threads = false;
-	script_settle();
+	script_run_until_idle();
 	*failing_operation = 0;
 	transcript_put(t, "* ", sw_buf_str(&thread_results));
 	transcript_put(t, "", sw_buf_str(&results));
@@ -425,7 +429,7 @@ int script_replay(const struct script *s)
 	unsigned n_different;
 
 	script = s;
-	n_idle_async_handles = count_async_handles();
+	n_async_handles_when_idle = count_async_handles();
 	n_different =
 		transcript_replay_folder(s->folder, &(struct transcript_ops){.run = run_line});
 	return sw_remove_tree(temp_dir, NULL) != 0 || n_different > 0;

@@ -1,8 +1,8 @@
 /**
  * Drives parts of the agent with transcripts (test scripts; see transcript.h). script.c replaces
  * proto/rpc and the clocks: the transcript acts as the other end of every call, and only the "wait"
- * command advances the clock. After each command, the loop runs until it is idle and all jobs have
- * ended.
+ * command advances the clock. After each command, the loop runs until it is idle and all
+ * background jobs have ended.
  *
  * In the results, ">" marks the messages that the agent sends. Results from threads other than the
  * main one are listed first, marked with "*". The commands that all tests share are listed at the
@@ -47,4 +47,4 @@ void script_print(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
  */
 int script_injected_error(const char *operation, struct sw_error *err);
 /** Runs the loop until it is idle. */
-void script_settle(void);
+void script_run_until_idle(void);

@@ -24,6 +24,7 @@ void transcript_put(struct transcript *t, const char *prefix, const char *text)
 			sw_buf_adds(&t->out, INDENT "…\n");
 			return;
 		}
+		/* An empty line is written as "~". */
 		sw_buf_addf(&t->out, "%s%s%.*s\n", len > 0 || *prefix != 0 ? INDENT : INDENT "~",
 			    prefix, (int)len, text);
 		text += len + (text[len] == '\n');
@@ -39,6 +40,7 @@ static char *replay(const char *text, const struct transcript_ops *ops)
 	struct transcript t = {.out = SW_BUF_INIT(MAX_TEXT)};
 
 	while (*text != 0) {
+		/* Indented lines continue these two commands. After any other, they are results. */
 		bool is_multiline = sw_skip_prefix(text, "object ") != NULL ||
 				    sw_skip_prefix(text, "answer ") != NULL;
 		struct sw_buf command = SW_BUF_INIT(MAX_TEXT);
@@ -74,6 +76,10 @@ static void show_difference(const char *path, const char *actual)
 	unlink(actual_path);
 }
 
+/*
+ * Returns true if the actual results match the file. If they differ, prints the difference, or
+ * updates the file if the environment variable SW_ACCEPT is set.
+ */
 static bool replay_and_compare(const char *path, const struct transcript_ops *ops)
 {
 	struct sw_error err;

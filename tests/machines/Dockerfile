@@ -1,9 +1,10 @@
+# The image for both services in stack.yml. "store" serves /www, and "web" serves /proxy, which relays store's page.
 FROM scratch
 COPY busybox /busybox
 COPY <<END /www/index.html
 hello
 END
-COPY --chmod=755 <<'END' /front/cgi-bin/index.cgi
+COPY --chmod=755 <<'END' /proxy/cgi-bin/index.cgi
 #!/busybox sh
 printf 'Content-Type: text/plain\r\n\r\n'
 exec /busybox wget -qO- http://store/ 2>&1

@@ -3,17 +3,17 @@ services:
   web:
     build: .
     image: shop
-    command: /busybox httpd -f -p 80 -h /front
+    command: /busybox httpd -f -p 80 -h /proxy
     init: true
     ports: ["8080:80"]
-    networks: [inside]
+    networks: [backend]
     deploy: { mode: global }
   store:
     image: shop
     command: /busybox httpd -f -p 80 -h /www
     init: true
-    networks: [inside]
+    networks: [backend]
     deploy: { mode: global }
 networks:
-  inside:
+  backend:
     driver_opts: { encrypted: "" }

@@ -21,8 +21,8 @@ async function cpuMsPerSecond(pid) {
 function installTimers() {
 	const { set } = Object.getOwnPropertyDescriptor(WebSocket.prototype, 'onmessage');
 
-	window.updateTimes = [];
-	window.firstRender = new Promise(resolve => Object.defineProperty(WebSocket.prototype, 'onmessage', {
+	window.updateTimesMs = [];
+	window.firstRenderMs = new Promise(resolve => Object.defineProperty(WebSocket.prototype, 'onmessage', {
 		set(handler) {
 			set.call(this, event => {
 				const start = performance.now();
@@ -30,7 +30,7 @@ function installTimers() {
 				handler(event);
 				// Reading offsetHeight forces the layout.
 				if (event.data.includes('"rows":[{') && document.body.offsetHeight) {
-					updateTimes.push(performance.now() - start);
+					updateTimesMs.push(performance.now() - start);
 					requestAnimationFrame(() => resolve(performance.now()));
 				}
 			});
@@ -40,7 +40,7 @@ function installTimers() {
 
 async function measure(browser, { nodes, zones, stacks, replicas }) {
 	const { manager, ctl, deploy, status, startDashboard } = await startSimulatedCluster(nodes, zones),
-		loadTimes = [];
+		loadTimesMs = [];
 
 	for (let i = 1; i <= stacks; i++)
 		deploy(`team${i}`, stackOfIdenticalServices(10, replicas));
@@ -48,7 +48,7 @@ async function measure(browser, { nodes, zones, stacks, replicas }) {
 	await waitUntil(() => ctl('service', 'ls', '--format', '{{.Replicas}}').trim().split('\n')
 		.every(n => n === `${replicas}/${replicas}`), 600e3);
 	// The manager is measured twice: first without the dashboard, then with it open.
-	const withoutPage = { memory: memoryMiB(manager.pid), cpu: await cpuMsPerSecond(manager.pid) };
+	const usageWithoutPage = { memory: memoryMiB(manager.pid), cpu: await cpuMsPerSecond(manager.pid) };
 	const server = await startDashboard();
 	let page;
 
@@ -57,32 +57,33 @@ async function measure(browser, { nodes, zones, stacks, replicas }) {
 		page = await newPage();
 		await page.addInitScript(installTimers);
 		await page.goto(server.link);
-		loadTimes.push(await page.evaluate('firstRender'));
+		loadTimesMs.push(await page.evaluate('firstRenderMs'));
 	}
-	const withPage = { cpu: await cpuMsPerSecond(manager.pid), memory: memoryMiB(manager.pid) };
+	const usageWithPage = { cpu: await cpuMsPerSecond(manager.pid), memory: memoryMiB(manager.pid) };
 
 	console.log(status().stdout.trim().replace('\n', ' '));
 	for (let i = 1; i <= UPDATES; i++) {
 		ctl('service', 'scale', '-d', `team1_s${i}=${replicas * 1.5}`);
-		await waitUntil(() => page.evaluate(n => updateTimes.length > n, i));
+		await waitUntil(() => page.evaluate(n => updateTimesMs.length > n, i));
 	}
 	const devtools = await page.context().newCDPSession(page),
-		updateTimes = (await page.evaluate('updateTimes')).slice(1);
+		updateTimesMs = (await page.evaluate('updateTimesMs')).slice(1);
 
 	await devtools.send('HeapProfiler.collectGarbage');
 	const { usedSize } = await devtools.send('Runtime.getHeapUsage');
 	const { processInfo } = await (await browser.newBrowserCDPSession()).send('SystemInfo.getProcessInfo');
 	const rendererMiB = Math.max(...processInfo.filter(({ type }) => type === 'renderer')
 		.map(({ id }) => memoryMiB(id)));
-	const bytes = await page.evaluate(() => performance.getEntries().reduce((sum, entry) => sum + (entry.encodedBodySize ?? 0), 0));
+	const downloadedBytes = await page.evaluate(() => performance.getEntries()
+		.reduce((sum, entry) => sum + (entry.encodedBodySize ?? 0), 0));
 	const formatUsage = ({ memory, cpu }) => `${memory} MiB, CPU ${cpu} ms/s`;
-	const loadMs = median(loadTimes).toFixed(0), kB = (bytes / 1000).toFixed(0);
+	const loadMs = median(loadTimesMs).toFixed(0), downloadedKB = (downloadedBytes / 1000).toFixed(0);
 
-	console.log(`  first render   ${loadMs} ms (median of ${PAGE_LOADS}, empty cache, ${kB} kB of files)
-  update         ${median(updateTimes).toFixed(1)} ms (median), ${Math.max(...updateTimes).toFixed(1)} ms at most
+	console.log(`  first render   ${loadMs} ms (median of ${PAGE_LOADS}, empty cache, ${downloadedKB} kB of files)
+  update         ${median(updateTimesMs).toFixed(1)} ms (median), ${Math.max(...updateTimesMs).toFixed(1)} ms at most
   browser        ${(usedSize / 2 ** 20).toFixed(1)} MiB of heap, ${await page.countOf('*')} elements, largest renderer ${rendererMiB} MiB
   swarmctl       ${memoryMiB(server.pid)} MiB
-  manager        ${formatUsage(withoutPage)} without the page; ${formatUsage(withPage)} with it`);
+  manager        ${formatUsage(usageWithoutPage)} without the page; ${formatUsage(usageWithPage)} with it`);
 	await page.context().close();
 	manager.kill();
 	server.kill();

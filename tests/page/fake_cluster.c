@@ -1,8 +1,8 @@
 /*
- * A manager for the dashboard's tests. Its store, leader loop and operator API are real, but its
- * nodes are simulated. There is no Raft, so proposals are applied directly. There are no agents
- * either: a task starts running at once, unless its first environment variable is BROKEN=1, in
- * which case it fails. SIGUSR1 stops the heartbeats of one node.
+ * A manager for the dashboard's tests. Its store, orchestration logic and operator API are real,
+ * but its nodes are simulated. There is no Raft, so proposals are applied directly. There are no
+ * agents either: a task starts running at once, unless its first environment variable is BROKEN=1,
+ * in which case it fails. SIGUSR1 stops the heartbeats of one node.
  *
  *	fake_cluster SOCKET NODES ZONES
  */
@@ -20,7 +20,7 @@
 #include <stdio.h>
 
 enum { N_MANAGERS = 3, NODE_ID_TO_SILENCE = 20, TICK_MS = 200 };
-#define NODE_MEMORY (UINT64_C(64) << 30)
+#define NODE_MEMORY_BYTES (UINT64_C(64) << 30)
 
 static struct {
 	struct store *store;
@@ -63,7 +63,7 @@ static void add_node(struct store_tx *tx, uint64_t id, unsigned n_zones)
 	n->description->hostname = sw_asprintf("%s-%02u", zone_name, number_in_zone);
 	n->description->resources = msg_new(&pb__resources__descriptor);
 	n->description->resources->nano_cpus = 16000000000;
-	n->description->resources->memory = NODE_MEMORY;
+	n->description->resources->memory = NODE_MEMORY_BYTES;
 	store_tx_create(tx, PB__KIND__KIND_NODE, n);
 }
 
@@ -144,16 +144,16 @@ static void handle_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	(void)arg;
 	for (size_t i = 0; i < request->n_nodes; i++) {
 		Pb__NodeUsage *u = msg_new(&pb__node_usage__descriptor);
-		uint64_t noise = sw_hash(&request->nodes[i], sizeof(uint64_t));
+		uint64_t node_hash = sw_hash(&request->nodes[i], sizeof(uint64_t));
 
 		u->node_id = request->nodes[i];
-		u->memory = NODE_MEMORY;
+		u->memory = NODE_MEMORY_BYTES;
 		u->host = msg_new(&pb__host_usage__descriptor);
 		u->host->cpu_total = sw_mono_ms();
-		u->host->cpu_busy = u->host->cpu_total * (20 + noise % 41) / 100;
-		u->host->memory_used = NODE_MEMORY * (30 + noise % 37) / 100;
+		u->host->cpu_busy = u->host->cpu_total * (20 + node_hash % 41) / 100;
+		u->host->memory_used = NODE_MEMORY_BYTES * (30 + node_hash % 37) / 100;
 		u->host->disk_total = 100;
-		u->host->disk_used = 15 + noise % 29;
+		u->host->disk_used = 15 + node_hash % 29;
 		msg_add(&reply->nodes, &reply->n_nodes, u);
 	}
 	rpc_stream_reply(s, &reply->base);
@@ -176,7 +176,7 @@ static void propose(void *arg, const struct store_tx *tx,
 	cb(cb_arg, apply_tx(tx, &err), &err);
 }
 
-static int64_t wall_ms(void *arg)
+static int64_t get_wall_ms(void *arg)
 {
 	(void)arg;
 	return sw_wall_ms();
@@ -201,7 +201,7 @@ int main(int argc, char **argv)
 		 RPC_UNARY, RPC_ROLE_LOCAL, RPC_NOT_ROUTED, handle_usage},
 		{0},
 	};
-	struct control_env env = {.proposer = {propose, wall_ms, &cluster.rand},
+	struct control_env env = {.proposer = {propose, get_wall_ms, &cluster.rand},
 				  .list_managers = list_managers,
 				  .self_node_id = 1,
 				  .loop = uv_default_loop()};
@@ -210,7 +210,7 @@ int main(int argc, char **argv)
 	struct rpc_server *server;
 	struct sw_timer tick;
 	struct sw_error err;
-	uv_signal_t usr1;
+	uv_signal_t sigusr1_handle;
 	uint64_t n_zones;
 
 	if (argc != 4 || !sw_parse_u64(argv[2], 1000000, &cluster.n_nodes) ||
@@ -230,8 +230,8 @@ int main(int argc, char **argv)
 	SW_ASSERT(rpc_server_listen_unix(server, argv[1], 0600, &err) == 0);
 	sw_timer_init(&tick, env.loop, NULL, cluster_on_tick);
 	sw_timer_set(&tick, 0);
-	uv_signal_init(env.loop, &usr1);
-	uv_signal_start(&usr1, cluster_on_signal, SIGUSR1);
+	uv_signal_init(env.loop, &sigusr1_handle);
+	uv_signal_start(&sigusr1_handle, cluster_on_signal, SIGUSR1);
 	puts("ready");
 	fflush(stdout);
 	return uv_run(env.loop, UV_RUN_DEFAULT);

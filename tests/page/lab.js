@@ -114,7 +114,7 @@ async function testChanges(page) {
 async function testAccess(page, server) {
 	const { origin, port, hash } = new URL(server.link);
 
-	await step('the key leaves the address bar, survives a reload, and does not outlive the tab', async () => {
+	await step('the key is removed from the URL, survives a reload, and does not outlive the tab', async () => {
 		assert.equal(page.url(), `${origin}/`);
 		await page.reload();
 		await page.waitForVisible('.service');
@@ -145,14 +145,16 @@ async function testAccess(page, server) {
 		const site = http.createServer((_, response) => response.end('<!doctype html><body>')).listen(8099, '127.0.0.1');
 		const attackerPage = await newPage('http://127.0.0.1:8099/');
 		const outcomes = await attackerPage.evaluate(target => {
-			const outcome = (source, successEvent) => new Promise(resolve => {
+			const awaitOutcome = (source, successEvent) => new Promise(resolve => {
 				source[successEvent] = () => resolve('allowed');
 				source.onerror = () => resolve('refused');
 			});
-			const embed = (tag, src) => outcome(document.body.appendChild(Object.assign(document.createElement(tag), { src })), 'onload');
+			const embed = (tag, src) => awaitOutcome(
+				document.body.appendChild(Object.assign(document.createElement(tag), { src })),
+				'onload');
 
 			return embed('iframe', target).then(() => Promise.all([
-				outcome(new WebSocket(`${target.replace('http', 'ws')}/socket`), 'onopen'),
+				awaitOutcome(new WebSocket(`${target.replace('http', 'ws')}/socket`), 'onopen'),
 				embed('script', `${target}/main.js`),
 				...['cors', 'no-cors'].map(mode =>
 					fetch(target, { mode }).then(() => 'allowed', () => 'refused')),
@@ -166,7 +168,7 @@ async function testAccess(page, server) {
 		await attackerPage.close();
 		site.close();
 	});
-	await step('the content security policy refuses markup even from the page itself', async () => {
+	await step('the content security policy blocks markup even if the page itself inserts it', async () => {
 		await assert.rejects(page.evaluate(markup => { document.body.innerHTML = markup; }, MARKUP), /TrustedHTML/);
 		await waitUntil(() => problems.pop());
 	});
@@ -184,6 +186,7 @@ async function testHostileText(page) {
 			({ image: 'busybox', command, deploy: { restart_policy: { condition: 'none' } } });
 
 		assert.throws(() => ctl('service', 'create', '-d', '--name', MARKUP, 'busybox'));
+		// "loud" writes hostile text to its log. "odd" can't start, and the error quotes its hostile command.
 		deploy('evil', {
 			services: { loud: runOnce(['sh', '-c', script]), odd: runOnce([`\u202e${MARKUP}`]) },
 		});
@@ -226,7 +229,8 @@ async function testHostileText(page) {
 }
 
 async function testFailures(page, server) {
-	const managerHistory = [], sockets = []; // both have one entry per connection, oldest first
+	// Both lists have one entry per connection, oldest first: the manager's node name, and the WebSocket.
+	const managerHistory = [], sockets = [];
 
 	page.on('websocket', socket => {
 		sockets.push(socket);
@@ -245,10 +249,10 @@ async function testFailures(page, server) {
 		await page.evaluate(() => {
 			const { now } = Date;
 
-			window.sleptMs = 0;
-			Date.now = () => now() + sleptMs;
+			window.clockOffsetMs = 0;
+			Date.now = () => now() + clockOffsetMs;
 		});
-		const before = memoryMiB(server);
+		const memoryBeforeMiB = memoryMiB(server);
 
 		await devtools.send('Debugger.enable');
 		await Promise.all([
@@ -256,10 +260,10 @@ async function testFailures(page, server) {
 			devtools.send('Debugger.pause'),
 		]);
 		ctl('exec', 'flood', 'sh', '-c', 'for i in $(seq 40); do yes $(printf %01000d 0) | head -n 1000; usleep 100000; done >/proc/1/fd/1');
-		const growthMiB = memoryMiB(server) - before;
+		const growthMiB = memoryMiB(server) - memoryBeforeMiB;
 
 		ctl('service', 'rm', 'flood');
-		await devtools.send('Runtime.evaluate', { expression: 'sleptMs = 3600e3' });
+		await devtools.send('Runtime.evaluate', { expression: 'clockOffsetMs = 3600e3' });
 		await devtools.send('Debugger.disable');
 		await page.waitForVisible('h1', 'All 3 tasks are running.');
 		assert(sockets.length > 1 && growthMiB < 16, `${sockets.length} sockets, ${growthMiB} MiB`);
@@ -282,7 +286,7 @@ async function testFailures(page, server) {
 		await screenshotAndAudit(page, 'down');
 		lab('start', victim);
 		await page.waitForVisible('h1', 'All 3 tasks are running.');
-		return `after ${(tookMs / 1000).toFixed(1)} s`;
+		return `the alert appeared after ${(tookMs / 1000).toFixed(1)} s`;
 	});
 	await step('the page turns grey when its manager dies, then connects to another manager', async () => {
 		const currentManager = managerHistory.at(-1);

@@ -9,6 +9,7 @@ const replicatedService = (image, replicas, networks, deploy) =>
 	({ image, networks, deploy: { replicas, resources: { reservations: { cpus: '0.9', memory: '1G' } }, ...deploy } });
 const globalService = image => ({ image, network_mode: 'host', deploy: { mode: 'global' } });
 
+// Three sample stacks: shop, media and ops.
 const shop = {
 	networks: { edge: {}, inside: {}, data: {} },
 	services: {
@@ -154,7 +155,7 @@ async function testTenThousandNodes() {
 		await page.waitForVisible('.service.has-problem[data-name=team3_s4]');
 		await screenshotAndAudit(page, 'huge');
 	});
-	await step('groups expand down to single nodes and services, and Escape goes back', async () => {
+	await step('groups can be expanded to show single nodes and services, and Escape goes back', async () => {
 		await page.click('.node[aria-label^="lon-b,"]');
 		await page.click('.node[aria-label^="lon-b-01 to"]');
 		await page.waitForVisible('.node[aria-label="lon-b-02"]');

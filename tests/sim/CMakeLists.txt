@@ -13,18 +13,19 @@ target_link_libraries(cluster_sim PRIVATE sw_flags sw_consensus sw_leader sw_dis
 target_link_options(cluster_sim PRIVATE -Wl,--allow-multiple-definition)
 add_executable(agent_sim agent_sim.c sim_seeds.c sim_host.c sim_loop.c sim_time.c)
 target_link_libraries(agent_sim PRIVATE sw_flags sw_agent_task)
+# These modes choose how unreliable the network is, and whether members join and leave (see raft_sim.c).
 foreach(mode hostile inorder members members-inorder)
 	add_test(NAME sim.raft.${mode} COMMAND raft_sim --mode ${mode} --seeds 100 --from 1)
 	set_tests_properties(sim.raft.${mode} PROPERTIES TIMEOUT 1800 LABELS sim)
 endforeach()
 # Under sanitizers, each seed takes several seconds, so the tests use fewer seeds.
-set(cluster_seeds 100)
+set(n_seeds 100)
 if(SW_SANITIZE)
-	set(cluster_seeds 12)
+	set(n_seeds 12)
 endif()
-add_test(NAME sim.cluster COMMAND cluster_sim --seeds ${cluster_seeds} --from 1)
+add_test(NAME sim.cluster COMMAND cluster_sim --seeds ${n_seeds} --from 1)
 add_test(NAME sim.cluster.fresh COMMAND cluster_sim --seeds 1 --from fresh)
-add_test(NAME sim.agent COMMAND agent_sim --seeds ${cluster_seeds} --from 1)
+add_test(NAME sim.agent COMMAND agent_sim --seeds ${n_seeds} --from 1)
 add_test(NAME sim.agent.fresh COMMAND agent_sim --seeds 10 --from fresh)
 # With this seed, the agent is killed while it is stopping one task and creating that task's replacement.
 add_test(NAME sim.agent.stopping COMMAND agent_sim --seeds 1 --from 4213)

@@ -1,7 +1,7 @@
 /*
  * Simulates one node's tasks in virtual time; a seed determines the run. The agent's real code
- * (agent/task) runs on a host where everything fails now and then. At random moments, managers
- * replace tasks, the session breaks, or the agent is killed.
+ * (agent/task) runs on a host where any operation can fail. At random moments, managers replace
+ * tasks, the agent's session with the managers breaks, or the agent is killed.
  *
  *	agent_sim [--seeds N --from S]
  *
@@ -47,13 +47,13 @@ struct managed_task { /* the managers' record of a task */
 /* The simulated node, and what the managers know about it. */
 struct world {
 	struct sim sim;
-	struct host host;
+	struct host host;                   /* host.tasks is NULL while the agent is dead */
 	struct omap tasks;                  /* (id, 0) -> struct managed_task */
-	struct omap former_tasks;           /* the contents of `tasks` after the node has left */
+	struct omap former_tasks;           /* the tasks are moved here when the node leaves */
 	uint64_t current_task_ids[N_SLOTS]; /* each slot's task, or 0 if it has none yet */
 	uint64_t next_step_ms;              /* when the managers act next */
 	uint64_t restart_at_ms;             /* when the agent restarts after a kill */
-	bool attached;                      /* the agent has a session */
+	bool has_session;                   /* the agent is connected to the managers */
 	uint64_t n_tasks_created, n_kills;
 	char failure[300];
 };
@@ -126,7 +126,7 @@ static void kill_agent(struct world *w)
 	host_kill_agent(&w->host);
 	if (sim_chance(&w->sim, 20))
 		host_reboot(&w->host);
-	w->attached = false;
+	w->has_session = false;
 	w->restart_at_ms = w->sim.now_ms + sw_rand_below(&w->sim.rand, MAX_AGENT_DOWNTIME_MS);
 	w->n_kills++;
 }
@@ -168,10 +168,10 @@ static void replace_task(struct world *w, uint32_t slot, struct managed_task *ol
 static void reconcile_slot(struct world *w, uint32_t slot)
 {
 	struct managed_task *t = omap_get(&w->tasks, omap_id(w->current_task_ids[slot]));
-	bool wont_keep_running = w->host.calm && t != NULL && !sw_streq(t->image, GOOD_IMAGE) &&
-				 !sw_streq(t->image, IMAGE_WITH_HEALTH_CHECK);
+	bool must_replace_image = w->host.calm && t != NULL && !sw_streq(t->image, GOOD_IMAGE) &&
+				  !sw_streq(t->image, IMAGE_WITH_HEALTH_CHECK);
 
-	if (has_ended(t) || wont_keep_running || (!w->host.calm && sim_chance(&w->sim, 1)))
+	if (has_ended(t) || must_replace_image || (!w->host.calm && sim_chance(&w->sim, 1)))
 		replace_task(w, slot, t);
 	else if (t->desired < PB__TASK_STATE__TASK_RUNNING && sim_chance(&w->sim, 10))
 		t->desired = PB__TASK_STATE__TASK_RUNNING;
@@ -244,12 +244,12 @@ static void step_managers(struct world *w)
 		reconcile_slot(w, i);
 	if (w->host.tasks == NULL)
 		return;
-	if (!w->attached) {
-		w->attached = true;
+	if (!w->has_session) {
+		w->has_session = true;
 		tasks_report_all(w->host.tasks);
 		send_assignments(w, true);
 	} else if (!w->host.calm && sim_chance(&w->sim, 1)) {
-		w->attached = false;
+		w->has_session = false;
 	} else {
 		send_assignments(w, false);
 	}

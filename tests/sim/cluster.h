@@ -47,8 +47,8 @@ enum {
 	N_FILES = 4,                  /* a "file" is a secret or a config */
 	REPORT_INTERVAL_MS = 300,     /* between an agent's reports */
 	MAX_AGENT_DOWNTIME_MS = 8000, /* between a kill and the restart */
-	NODE_MEMORY = 600,            /* enough for all tasks even if one node is missing */
-	MAX_TASK_MEMORY = 25,         /* the largest reservation of a task */
+	NODE_MEMORY = 600,            /* bytes; all tasks fit even if one node is missing */
+	MAX_TASK_MEMORY = 25,         /* bytes; the largest reservation of a task */
 };
 
 struct pending_proposal { /* a proposed log entry that is not yet applied */
@@ -65,7 +65,7 @@ struct manager {
 	struct store *store;
 	struct store_watcher watcher;
 	struct leader *leader;
-	struct assign *assign;
+	struct assign *assign; /* computes the assignments that it sends to its agents */
 	struct overview *overview;
 	struct sw_list proposals;
 	uint64_t next_pass_ms; /* when the leader's loop must run next */
@@ -94,10 +94,10 @@ struct agent {
 	uint64_t seen_version;        /* version of its latest assignments; 0 after a restart */
 	uint64_t highest_version;     /* like `seen_version`, but kept when the agent restarts */
 	uint64_t last_not_ready_ms;   /* when a manager last considered this node not ready */
-	bool down;                    /* the host is down */
-	bool cut_off;                 /* cut off from all managers */
+	bool is_down;                 /* the host is down */
+	bool is_cut_off;              /* cut off from all managers */
 	uint64_t credentials_version; /* identifies its latest registry credentials, or 0 */
-	bool network_stuck;           /* it applies no network changes, but otherwise works */
+	bool is_network_stuck;        /* it applies no network changes, but otherwise works */
 };
 
 struct expected_service { /* what operators expect of a service after their acknowledged writes */
@@ -128,7 +128,7 @@ struct world {
 	struct expected_service services[MAX_SERVICES];
 	size_t n_services;
 	struct expected_file files[N_FILES];
-	/* the number of file versions written so far; version n contains the number n */
+	/* the number of file versions written so far; the content of version n is the number n */
 	uint64_t last_file_version;
 	/* (ID of a secret or config, 0) -> its content, cast to a pointer */
 	struct omap file_contents;
@@ -147,8 +147,8 @@ struct world {
 	struct omap stopping_since;
 	/* (task ID, 0) -> 1 + the time when it last started running, cast to a pointer */
 	struct omap running_since;
-	uint64_t state_digests[MAX_COMPARED_INDEX]; /* the first one seen at each log index */
-	uint64_t max_applied_index;                 /* the highest that any manager has applied */
+	uint64_t state_digests[MAX_COMPARED_INDEX]; /* the first digest seen at each log index */
+	uint64_t max_applied_index;                 /* the highest index applied by any manager */
 	uint64_t n_stop_checks, n_reachability_checks; /* for the run's summary */
 	uint64_t last_epoch;
 	bool may_downgrade; /* hosts may be downgraded, so the level must not rise */
@@ -259,12 +259,16 @@ uint64_t data_create_service(struct store_tx *tx, struct control *c);
 void data_check_placement(struct manager *m, const Pb__Task *before, const Pb__Task *after);
 void data_check_final_state(struct manager *m);
 
-/* cluster_kinds.c */
+/* cluster_kinds.c: special kinds of services, and registry credentials */
 /** Changes the registry's credentials. */
-void kinds_change_credentials(struct world *w, struct manager *leader);
-void kinds_note_credentials(struct agent *a, const Pb__Assignments *assignments);
-/** A callback for struct host_ops; `arg` is the agent. */
-void kinds_check_pull(void *arg, const char *image, const char *auth);
+void change_registry_credentials(struct world *w, struct manager *leader);
+/** Records which version of the registry's credentials the agent has received. */
+void record_received_credentials(struct agent *a, const Pb__Assignments *assignments);
+/**
+ * Checks that a pull uses the agent's latest credentials. A callback for struct host_ops; `arg` is
+ * the agent.
+ */
+void check_pull_credentials(void *arg, const char *image, const char *auth);
 void kinds_create_services(struct world *w, struct store_tx *tx, struct control *c);
 /** Attaches the task to a network. `id` may be 0 if the name will be resolved later. */
 void attach_to_network(Pb__TaskSpec *t, const char *name, uint64_t id);

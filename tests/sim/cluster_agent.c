@@ -3,6 +3,9 @@
  * their sessions, replacing agent/cluster/session.c and manager/dispatch/dispatch.c. Each task
  * status reaches the leader at once, and all statuses are sent again when the session or the leader
  * changes. Each period of leadership has a unique number, its epoch.
+ *
+ * An agent is "attached" while it has a session. Its `host.tasks` is NULL while the agent is dead,
+ * and a manager's `raft.core` is NULL while the manager is down.
  */
 #include "proto/msg.h"
 #include "tests/sim/cluster.h"
@@ -37,6 +40,10 @@ static void agent_on_status(void *arg, const Pb__TaskStatus *s)
 		a->synced_epoch = 0;
 }
 
+/*
+ * Sends the leader a heartbeat and the agent's progress in applying network changes. If this leader
+ * does not have the status of every task yet, sends the statuses too.
+ */
 static void send_report(struct agent *a)
 {
 	struct manager *leader = reachable_leader(a);
@@ -46,7 +53,7 @@ static void send_report(struct agent *a)
 	leader_record_heartbeat(leader->leader, a->node_id, a->world->sim.now_ms);
 	assign_set_leader_index(a->world->managers[a->manager_index].assign, a->node_id,
 				store_index(leader->store));
-	if (!a->network_stuck)
+	if (!a->is_network_stuck)
 		leader_record_applied_index(
 			leader->leader, a->node_id,
 			assign_acked_index(a->world->managers[a->manager_index].assign,
@@ -63,10 +70,10 @@ static void apply_assignments(struct agent *a, const Pb__Assignments *assignment
 	if (assignments->snapshot)
 		check_assignment_snapshot(a, assignments);
 	if (assignments->version < a->highest_version)
-		world_fail(a->world, "a node received assignments older than its last", a->node_id,
+		world_fail(a->world, "a node received assignments out of order", a->node_id,
 			   a->highest_version - assignments->version);
 	a->highest_version = assignments->version;
-	kinds_note_credentials(a, assignments);
+	record_received_credentials(a, assignments);
 	if (assignments->version > a->seen_version)
 		a->seen_version = assignments->version;
 	tasks_apply_assignments(a->host.tasks, assignments);
@@ -88,7 +95,7 @@ static void attach(struct agent *a)
 	int manager_index = (int)sw_rand_below(&a->world->sim.rand, N_MANAGERS);
 
 	a->next_attach_ms = a->world->sim.now_ms + 100;
-	if (a->world->managers[manager_index].raft.core == NULL || a->cut_off)
+	if (a->world->managers[manager_index].raft.core == NULL || a->is_cut_off)
 		return;
 	a->manager_index = manager_index;
 	assign_attach(a->world->managers[manager_index].assign, a->node_id,
@@ -104,7 +111,7 @@ static void report_refused_connection(const struct agent *a)
 {
 	struct manager *leader = find_leader(a->world);
 
-	if (leader != NULL && !a->cut_off)
+	if (leader != NULL && !a->is_cut_off)
 		leader_record_connection_refused(leader->leader, a->node_id, a->world->sim.now_ms);
 }
 
@@ -113,7 +120,7 @@ void agent_tick(struct agent *a)
 	uint64_t now = a->world->sim.now_ms;
 	Pb__Assignments *assignments;
 
-	if (a->down)
+	if (a->is_down)
 		return;
 	if (a->host.tasks == NULL && now < a->restart_at_ms) {
 		report_refused_connection(a);
@@ -121,7 +128,7 @@ void agent_tick(struct agent *a)
 	}
 	if (a->host.tasks == NULL)
 		host_start_agent(&a->host);
-	if (a->manager_index >= 0 && (a->cut_off || !is_attached(a)))
+	if (a->manager_index >= 0 && (a->is_cut_off || !is_attached(a)))
 		detach(a);
 	if (a->manager_index < 0 && now >= a->next_attach_ms)
 		attach(a);
@@ -150,14 +157,14 @@ void agent_crash_host(struct agent *a)
 	agent_kill(a, 0);
 	host_reboot(&a->host);
 	views_drop(a, true);
-	a->down = true;
+	a->is_down = true;
 }
 
 void agent_init(struct agent *a, struct world *w, uint64_t node_id)
 {
 	static const struct host_ops ops = {
 		.on_status = agent_on_status,
-		.on_pull = kinds_check_pull,
+		.on_pull = check_pull_credentials,
 		.on_create = files_check_new_container,
 		.on_start = check_task_may_start,
 		.on_stop = check_task_may_stop,

@@ -2,6 +2,9 @@
  * Heals the cluster after the faults, then runs the calm phase. Hosts do not fail in the calm
  * phase, so updates and drains must stay within each service's budget: the number of its tasks that
  * may be down at once.
+ *
+ * client_on_write_done records a write's outcome in a struct expected_service. This file has no use
+ * for the outcome, so it passes a dummy, `ignored_outcome`.
  */
 #include "manager/leader/propagation.h"
 #include "proto/task_state.h"
@@ -24,18 +27,18 @@ static void run_and_check_budgets(struct world *w, uint64_t duration_ms)
 	for (uint64_t end = w->sim.now_ms + duration_ms;
 	     w->sim.now_ms < end && w->failure[0] == 0;) {
 		struct manager *leader = find_leader(w);
-		uint64_t running[MAX_SERVICES];
+		uint64_t n_healthy[MAX_SERVICES];
 
 		world_run(w, 25, false);
 		if (leader != NULL)
-			count_healthy_tasks_by_service(w, leader->store, running);
+			count_healthy_tasks_by_service(w, leader->store, n_healthy);
 		for (size_t i = 0; leader != NULL && i < w->n_services; i++) {
 			const Pb__Service *s = store_service(leader->store, w->services[i].id);
 
 			if (s != NULL && !s->removing && !w->services[i].had_failing_image &&
-			    running[i] < w->services[i].min_running)
+			    n_healthy[i] < w->services[i].min_running)
 				world_fail(w, "fewer tasks run than the update's budget allows",
-					   running[i], w->services[i].min_running);
+					   n_healthy[i], w->services[i].min_running);
 		}
 	}
 }
@@ -44,7 +47,7 @@ static void run_and_check_budgets(struct world *w, uint64_t duration_ms)
 static void update_all_services(struct world *w, const char *image)
 {
 	struct manager *leader = find_leader(w);
-	static struct expected_service unused_expectation;
+	static struct expected_service ignored_outcome;
 	struct store_tx *tx;
 
 	if (leader == NULL || w->failure[0] != 0)
@@ -59,11 +62,11 @@ static void update_all_services(struct world *w, const char *image)
 		w->services[i].min_running =
 			required_running_tasks(store_tx_get(tx, PB__KIND__KIND_SERVICE, s->id));
 	}
-	client_propose(leader, tx, client_on_write_done, &unused_expectation);
+	client_propose(leader, tx, client_on_write_done, &ignored_outcome);
 	store_tx_free(tx);
 }
 
-/* A version that never becomes healthy must be rolled back with no downtime. */
+/* An update to an image that never becomes healthy must be rolled back with no downtime. */
 static void check_rolled_back(struct world *w)
 {
 	struct manager *leader = find_leader(w);
@@ -97,6 +100,7 @@ static uint64_t live_tasks_digest(const struct store *store, uint64_t service_id
 
 /* ---- restarts ---- */
 
+/* If a service has no restart policy, its failed tasks are restarted by their agents. */
 static bool is_restarted_in_place(const Pb__Service *s)
 {
 	return s->spec->task->restart == NULL;
@@ -184,7 +188,7 @@ static void restart_agents(struct world *w)
  * Writes new content for a secret or config. Only the services that use it may replace their tasks,
  * and they must stay within their budgets.
  */
-static void rewrite_file(struct world *w)
+static void rewrite_secret_or_config(struct world *w)
 {
 	struct expected_file *f = &w->files[sw_rand_below(&w->sim.rand, N_FILES)];
 	struct manager *leader = find_leader(w);
@@ -217,13 +221,13 @@ static void rewrite_file(struct world *w)
 static void scale_down_with_stuck_networks(struct world *w)
 {
 	struct manager *leader = find_leader(w);
-	static struct expected_service unused_expectation;
+	static struct expected_service ignored_outcome;
 	struct store_tx *tx;
 
 	if (leader == NULL || w->failure[0] != 0)
 		return;
 	for (int i = 2; i < N_AGENTS; i++)
-		w->agents[i].network_stuck = true;
+		w->agents[i].is_network_stuck = true;
 	tx = store_tx_new(leader->store, sw_wall_ms());
 	for (size_t i = 0; i < w->n_services; i++) {
 		const Pb__Service *s = store_service(leader->store, w->services[i].id);
@@ -233,19 +237,19 @@ static void scale_down_with_stuck_networks(struct world *w)
 		w->services[i].replicas = s->spec->replicas - 1;
 		((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id))->spec->replicas--;
 	}
-	client_propose(leader, tx, client_on_write_done, &unused_expectation);
+	client_propose(leader, tx, client_on_write_done, &ignored_outcome);
 	store_tx_free(tx);
 	world_run(w, PROPAGATION_TIMEOUT_MS + 5000, false);
 	if (w->failure[0] == 0)
 		check_final_state(w);
 	for (int i = 0; i < N_AGENTS; i++)
-		w->agents[i].network_stuck = false;
+		w->agents[i].is_network_stuck = false;
 }
 
 static void drain_two_nodes(struct world *w)
 {
 	struct manager *leader = find_leader(w);
-	static struct expected_service unused_expectation;
+	static struct expected_service ignored_outcome;
 	struct store_tx *tx;
 
 	if (leader == NULL || w->failure[0] != 0)
@@ -258,7 +262,7 @@ static void drain_two_nodes(struct world *w)
 		if (store_service(leader->store, w->services[i].id) != NULL)
 			w->services[i].min_running = required_running_tasks(
 				store_service(leader->store, w->services[i].id));
-	client_propose(leader, tx, client_on_write_done, &unused_expectation);
+	client_propose(leader, tx, client_on_write_done, &ignored_outcome);
 	store_tx_free(tx);
 	/*
 	 * Allow plenty of time: bin packing may have put all of a service's tasks on one node, and
@@ -272,7 +276,7 @@ static void drain_two_nodes(struct world *w)
 		while (leader != NULL && omap_next(&it) != NULL) {
 			const Pb__Task *t = store_task(leader->store, it.key.first);
 
-			/* Tasks of jobs (`run` is not 0) may stay on a drained node. */
+			/* Tasks of jobs (`job_run` is not 0) may stay on a drained node. */
 			if (host_runs_task(&w->agents[i].host, it.key.first) &&
 			    (t == NULL || t->job_run == 0))
 				world_fail(w, "a drained node still runs a task", it.key.first,
@@ -300,7 +304,7 @@ static void run_calm_phase(struct world *w)
 {
 	struct manager *leader = find_leader(w);
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-	static struct expected_service unused_expectation;
+	static struct expected_service ignored_outcome;
 	uint64_t missed_before = count_missed_runs(w);
 
 	w->calm = true;
@@ -312,7 +316,7 @@ static void run_calm_phase(struct world *w)
 	for (int i = 0; i < N_AGENTS; i++)
 		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, w->agents[i].node_id))
 			->spec->availability = PB__AVAILABILITY__ACTIVE;
-	client_propose(leader, tx, client_on_write_done, &unused_expectation);
+	client_propose(leader, tx, client_on_write_done, &ignored_outcome);
 	store_tx_free(tx);
 	update_all_services(w, NULL);
 	run_and_check_budgets(w, 60000);
@@ -323,7 +327,7 @@ static void run_calm_phase(struct world *w)
 	restart_agents(w);
 	fail_one_task_per_service(w, false, 10000);
 	fail_one_task_per_service(w, true, 25000);
-	rewrite_file(w);
+	rewrite_secret_or_config(w);
 	if (w->failure[0] == 0)
 		check_final_state(w);
 	scale_down_with_stuck_networks(w);
@@ -381,18 +385,19 @@ void world_heal(struct world *w)
 	if (leader != NULL)
 		nodes_finish_joins(w, leader->store);
 	for (int i = 0; i < N_AGENTS; i++)
-		w->agents[i].down = w->agents[i].cut_off = w->agents[i].network_stuck = false;
+		w->agents[i].is_down = w->agents[i].is_cut_off = w->agents[i].is_network_stuck =
+			false;
 	world_run(w, 5000, false);
 	releases_upgrade_all(w);
 	/* Healing does not undo drains, so make sure that at least one node accepts tasks. */
 	leader = find_leader(w);
 	if (leader != NULL && store_node(leader->store, w->agents[0].node_id) != NULL) {
 		struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-		static struct expected_service unused_expectation;
+		static struct expected_service ignored_outcome;
 
 		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, w->agents[0].node_id))
 			->spec->availability = PB__AVAILABILITY__ACTIVE;
-		client_propose(leader, tx, client_on_write_done, &unused_expectation);
+		client_propose(leader, tx, client_on_write_done, &ignored_outcome);
 		store_tx_free(tx);
 	}
 	resume_schedule(w);

@@ -119,7 +119,7 @@ void check_task_may_start(void *arg, uint64_t task_id)
 	if (t != NULL && task_has_ended(t))
 		world_fail(w, "a task was started after it had ended", task_id, a->node_id);
 	for (int i = 0; w->calm && t != NULL && i < N_AGENTS; i++)
-		if (!w->agents[i].network_stuck &&
+		if (!w->agents[i].is_network_stuck &&
 		    views_task_readiness_is(&w->agents[i], s, t, true))
 			world_fail(w, "a node sends connections to a task that is starting",
 				   task_id, w->agents[i].node_id);
@@ -398,7 +398,7 @@ static void check_tasks_reachable(struct world *w, const struct store *s)
 		    w->sim.now_ms < running_since + PROPAGATION_MS)
 			continue;
 		for (int i = 0; i < N_AGENTS; i++)
-			if (!w->agents[i].network_stuck &&
+			if (!w->agents[i].is_network_stuck &&
 			    views_task_readiness_is(&w->agents[i], s, t, false))
 				world_fail(w, "a node refuses connections to a running task", t->id,
 					   w->agents[i].node_id);

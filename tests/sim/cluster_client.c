@@ -333,7 +333,7 @@ void client_tick(struct world *w)
 	if (sw_rand_below(&w->sim.rand, 2000) == 0)
 		create_network(w, leader);
 	if (sw_rand_below(&w->sim.rand, 1000) == 0)
-		kinds_change_credentials(w, leader);
+		change_registry_credentials(w, leader);
 	if (sw_rand_below(&w->sim.rand, 300) != 0)
 		return;
 	if (w->n_services < MAX_SERVICES && sim_chance(&w->sim, 40))

@@ -84,7 +84,7 @@ void kinds_create_services(struct world *w, struct store_tx *tx, struct control 
 	w->dependent_service_id = ctl_create_service(c, tx, dependent, 0);
 }
 
-void kinds_change_credentials(struct world *w, struct manager *leader)
+void change_registry_credentials(struct world *w, struct manager *leader)
 {
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
 	static struct expected_service unused_expectation;
@@ -108,7 +108,7 @@ void kinds_change_credentials(struct world *w, struct manager *leader)
 	store_tx_free(tx);
 }
 
-void kinds_note_credentials(struct agent *a, const Pb__Assignments *assignments)
+void record_received_credentials(struct agent *a, const Pb__Assignments *assignments)
 {
 	for (size_t i = 0; i < assignments->n_registries; i++)
 		a->credentials_version =
@@ -117,7 +117,7 @@ void kinds_note_credentials(struct agent *a, const Pb__Assignments *assignments)
 				: 0;
 }
 
-void kinds_check_pull(void *arg, const char *image, const char *auth)
+void check_pull_credentials(void *arg, const char *image, const char *auth)
 {
 	const struct agent *a = arg;
 

@@ -63,7 +63,7 @@ void nodes_replace_one(struct world *w, struct manager *leader)
 	const Pb__Node *n = store_node(leader->store, a->node_id);
 	struct store_tx *tx;
 
-	if (!a->down || a->next_node_id != 0 || n == NULL ||
+	if (!a->is_down || a->next_node_id != 0 || n == NULL ||
 	    n->state != PB__NODE_STATE__NODE_DOWN ||
 	    n->raft_id != 0) /* a manager would have to be demoted first */
 		return;

@@ -41,7 +41,7 @@ static void install_manager_release(struct manager *m, uint32_t level)
 
 static void install_agent_release(struct agent *a, uint32_t level)
 {
-	if (a->level != level && !a->down)
+	if (a->level != level && !a->is_down)
 		agent_kill(a, sw_rand_below(&a->world->sim.rand, 1000));
 	a->level = level;
 }

@@ -53,27 +53,27 @@ static void inject_fault(struct world *w)
 		memset(w->net.blocked, 0, sizeof w->net.blocked);
 		break;
 	case 5:
-		if (!a->down)
+		if (!a->is_down)
 			agent_crash_host(a);
 		break;
 	case 6: /* boots the host, unless it is being replaced */
-		a->down = a->next_node_id != 0;
+		a->is_down = a->next_node_id != 0;
 		break;
 	case 7: /* cuts an agent off from all managers */
-		a->cut_off = true;
+		a->is_cut_off = true;
 		break;
 	case 8: /* stops a node from applying network changes */
-		a->network_stuck = true;
+		a->is_network_stuck = true;
 		break;
 	case 9:
-		a->network_stuck = false;
+		a->is_network_stuck = false;
 		break;
 	case 10:
-		if (!a->down)
+		if (!a->is_down)
 			agent_kill(a, sw_rand_below(&w->sim.rand, MAX_AGENT_DOWNTIME_MS));
 		break;
 	default:
-		a->cut_off = false;
+		a->is_cut_off = false;
 	}
 }
 

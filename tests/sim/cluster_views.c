@@ -95,7 +95,7 @@ bool views_apply_due(struct agent *a)
 		struct pending_view *p = sw_list_entry(l, struct pending_view, link);
 		struct omap_iter it = omap_begin(&p->endpoints);
 
-		if (p->due_ms > a->world->sim.now_ms || a->network_stuck)
+		if (p->due_ms > a->world->sim.now_ms || a->is_network_stuck)
 			break;
 		if (p->is_snapshot)
 			drop_network_endpoints(a, p->network_id);
@@ -155,7 +155,7 @@ bool views_task_readiness_is(const struct agent *a, const struct store *s, const
 	const struct endpoint_state *e =
 		omap_get(&a->endpoints, omap_pair(t->id, PB__NETWORK_ID__NETWORK_INGRESS));
 
-	return !a->down &&
+	return !a->is_down &&
 	       ((e != NULL && e->ready == ready) ||
 		(has_endpoint_with_readiness(a, t->id, ready) && runs_potential_client(a, s, t)));
 }

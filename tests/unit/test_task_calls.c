@@ -283,7 +283,8 @@ static void do_read_stdin(char *args)
 
 	/* Wait for the input, since a terminal does not deliver it immediately. */
 	poll(&(struct pollfd){stdio_fds[STDIO_IN], POLLIN, 0}, 1, -1);
-	for ((void)args; (n = read(stdio_fds[STDIO_IN], text, sizeof text)) > 0; script_settle())
+	for ((void)args; (n = read(stdio_fds[STDIO_IN], text, sizeof text)) > 0;
+	     script_run_until_idle())
 		total += n;
 	script_print("read %zd bytes%s", total, n == 0 ? " and the end of input" : "");
 }
@@ -330,7 +331,7 @@ static void do_end_fake_tar(char *args)
 	if (!sw_streq(args, "killed"))
 		SW_ASSERT(write(fake_tar_socket, args, 1) == 1);
 	while (waitid(P_PID, (id_t)fake_tar_pid, &(siginfo_t){0}, WEXITED | WNOWAIT) == 0)
-		script_settle();
+		script_run_until_idle();
 	sw_close_fd(&fake_tar_socket);
 }
 
