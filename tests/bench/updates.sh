@@ -12,7 +12,8 @@
 #   on NODE COMMAND...          runs the command on the node
 #   within SECONDS COMMAND...   retries the command until it succeeds
 #   is TEXT COMMAND...          succeeds if the command prints exactly TEXT
-#   runs NODE SERVICE COUNT     succeeds if NODE reports that the service has COUNT running tasks
+#   has_running_tasks NODE SERVICE COUNT
+#                               succeeds if NODE reports that the service has COUNT running tasks
 set -uo pipefail
 LAB=${LAB:-bupd}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
@@ -99,7 +100,7 @@ for scenario in "3 stop-first" "1 start-first"; do
 	# shellcheck disable=SC2086
 	print_stack_file $scenario >"$work/s.yml"
 	ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null || bad "the deploy failed"
-	within 10 runs n1 s_web "${scenario% *}"
+	within 10 has_running_tasks n1 s_web "${scenario% *}"
 	start_clients
 	start_ms=$(now_ms)
 	for ((i = 1; i <= updates; i++)); do

@@ -30,7 +30,7 @@ for round in 1 2 3; do
 	check "the agent exits promptly" within 1 has_exited "$pid"
 	"$lab" kill n2 agent
 	"$lab" start n2 >/dev/null 2>&1
-	check "all tasks run" within 20 runs n1 "burst$round" 20
+	check "all tasks run" within 20 has_running_tasks n1 "burst$round" 20
 	check "no task was reported as failed" is "" failed_tasks "burst$round"
 	ctl n1 service rm "burst$round" >/dev/null
 done
@@ -38,7 +38,7 @@ done
 echo "== a shim is killed"
 ctl n1 service create -q -d --stop-grace-period 100ms --name data --mount type=volume,source=data,target=/data --restart-delay 100ms \
 	--constraint node.hostname==n2 busybox sh -c 'trap "" TERM; while :; do date >>/data/log; sleep 0.05; done' >/dev/null
-check "a task with a volume runs" within 15 runs n1 data 1
+check "a task with a volume runs" within 15 has_running_tasks n1 data 1
 task=$(task_id_of data) old_pid=$(container_pid n2 "$(task_id_of data)")
 kill -9 "$(cat "$state_root/n2/containers/containers/$task/shim.pid")"
 replacement_is_running() {
@@ -68,7 +68,7 @@ check "the tasks report what they are waiting for" within 10 says 'preparing.*mo
 	ctl n1 service ps hung --no-trunc --format '{{.CurrentState}} {{.Error}}'
 ctl n1 service create -q -d --stop-grace-period 100ms --name other --constraint node.hostname==n2 \
 	busybox sleep 100000 >/dev/null
-check "other tasks start in the meantime" within 5 runs n1 other 1
+check "other tasks start in the meantime" within 5 has_running_tasks n1 other 1
 on n2 umount /etc/resolv.conf
 ctl n1 service rm hung other >/dev/null
 
@@ -80,7 +80,7 @@ DOCKER
 check "the image is built" sh -c "'$lab' ctl n2 image build -q -t many - <'$work/Dockerfile'"
 ctl n1 service create -q -d --stop-grace-period 100ms --name shortlived --constraint node.hostname==n2 \
 	busybox sleep 100000 >/dev/null
-check "a task runs" within 10 runs n1 shortlived 1
+check "a task runs" within 10 has_running_tasks n1 shortlived 1
 ctl n2 image prune -a --build-cache >"$work/prune.log" 2>&1 &
 prune_pid=$!
 ctl n1 service scale shortlived=0 >/dev/null
@@ -92,7 +92,7 @@ check "the node was never marked as down" not says 'node down' ctl n1 events --s
 echo "== a container that can't be removed yet"
 ctl n1 service create -q -d --stop-grace-period 100ms --name pinned --constraint node.hostname==n2 \
 	busybox sleep 100000 >/dev/null
-check "a task runs" within 10 runs n1 pinned 1
+check "a task runs" within 10 has_running_tasks n1 pinned 1
 container_dir=$state_root/n2/containers/containers/$(task_id_of pinned)
 # A mount inside the container's folder prevents its removal.
 on n2 mkdir "$container_dir/log/pinned"

@@ -69,8 +69,8 @@ YML
 echo "== listing and inspecting"
 check "swarmctl deploys a stack" ctl n1 stack deploy -d -c "$work/stack.yml" shop
 check "the visualizer's calls work while tasks are starting" says '^4 ' python_client visualizer
-check "the stack's web service runs" within 120 runs n1 shop_web 2
-check "its data service runs" within 120 runs n1 shop_data 1
+check "the stack's web service runs" within 120 has_running_tasks n1 shop_web 2
+check "its data service runs" within 120 has_running_tasks n1 shop_data 1
 # Run these checks with /usr/bin/docker. If $DOCKER or the PATH selects a different docker CLI, repeat them with it.
 selected_docker=$docker
 for docker in $(printf '%s\n' /usr/bin/docker "$selected_docker" | uniq); do

@@ -112,8 +112,8 @@ done
 
 echo "== deploying the shop"
 check "Docker's CLI deploys the unmodified stack file" docker_cli stack deploy -c "$shop_dir/docker-stack.yml" atsea
-for s in reverse_proxy database visualizer; do check "$s runs" within 60 runs n1 atsea_$s 1; done
-check "appserver has two running tasks" within 60 runs n1 atsea_appserver 2
+for s in reverse_proxy database visualizer; do check "$s runs" within 60 has_running_tasks n1 atsea_$s 1; done
+check "appserver has two running tasks" within 60 has_running_tasks n1 atsea_appserver 2
 for n in n1 n2 n3; do
 	check "HTTPS on $n lists the products from the database" within 30 lists_products $n
 	check "HTTP on $n redirects to HTTPS" says "301 moved" outside_cluster curl -sI "http://192.168.77.${n#n}/"
@@ -134,10 +134,10 @@ check "swarmctl stack plan shows no changes for the same stack file" \
 	says "no changes" ctl n1 stack plan -c "$shop_dir/docker-stack.yml" atsea
 
 echo "== the payment gateway"
-check "the gateway does not run, because no node meets its constraint" runs n1 atsea_payment_gateway 0
+check "the gateway does not run, because no node meets its constraint" has_running_tasks n1 atsea_payment_gateway 0
 check "swarmctl explain names the missing node label" says "pcidss" ctl n1 explain atsea_payment_gateway
 check "a worker is labelled" ctl n1 node update --label-add pcidss=yes n2
-check "the gateway runs" within 30 runs n1 atsea_payment_gateway 1
+check "the gateway runs" within 30 has_running_tasks n1 atsea_payment_gateway 1
 check "it runs on the labelled worker" is n2 nodes_of atsea_payment_gateway
 token_digest=$(sha256sum <"$work/token" | cut -c 1-16)
 check "the gateway has its secret, and the application can reach it" \
@@ -163,14 +163,14 @@ check "an update to the broken image is rolled back" \
 	says "rolled back|rollback" ctl n1 service update --image $image_org/atsea_app:broken atsea_appserver
 check "the previous image is back" within 60 is "$image_before" image_of atsea_appserver
 check "the shop keeps working" lists_products n1
-check "two application tasks run" within 60 runs n1 atsea_appserver 2
+check "two application tasks run" within 60 has_running_tasks n1 atsea_appserver 2
 
 echo "== a worker dies"
 "$lab" kill n3 all
 check "the node is marked as down" within 15 node_is n3 down
 check "the application's tasks move to the remaining worker" within 30 is n2 nodes_of atsea_appserver
-check "two application tasks run" within 30 runs n1 atsea_appserver 2
-check "the database runs" within 60 runs n1 atsea_database 1
+check "two application tasks run" within 30 has_running_tasks n1 atsea_appserver 2
+check "the database runs" within 60 has_running_tasks n1 atsea_database 1
 check "the shop answers again on the manager" within 60 lists_products n1
 check "the shop answers on the remaining worker" within 30 lists_products n2
 "$lab" start n3

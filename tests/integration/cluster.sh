@@ -21,7 +21,7 @@ YML
 start_lab 5 3
 check "there are five nodes" is 5 sh -c "'$lab' ctl n1 node ls -q | wc -l"
 check "stack deploy converges" ctl n2 stack deploy -c "$work/stack.yml" shop
-check "20 replicas run" within 10 runs n1 shop_web 20
+check "20 replicas run" within 10 has_running_tasks n1 shop_web 20
 check "redeploying the same file changes nothing" says "no changes" ctl n1 stack deploy -c "$work/stack.yml" shop
 check "the logs include every task" within 10 is 20 sh -c "'$lab' ctl n1 service logs shop_web 2>&1 | grep -c 'started on'"
 
@@ -31,7 +31,7 @@ check "20 containers run" is 20 count_containers
 for n in n1 n4 n5; do "$lab" kill $n agent; done
 for n in n1 n4 n5; do "$lab" start $n; done
 check "the nodes are ready again" within 15 node_is n5 ready
-check "all tasks run" within 10 runs n1 shop_web 20
+check "all tasks run" within 10 has_running_tasks n1 shop_web 20
 check "every container has kept its pid" is "$(cat "$work/before")" containers
 check "the logs still include every task" \
 	within 10 is 20 sh -c "'$lab' ctl n1 service logs shop_web 2>&1 | grep -c 'started on'"
@@ -45,15 +45,17 @@ echo "     after $((SECONDS - cut_at)) s"
 "$lab" heal
 check "the worker is ready again" within 15 node_is n4 ready
 check "no duplicate containers remain" within 15 is 20 count_containers
-check "all tasks run" within 10 runs n1 shop_web 20
+check "all tasks run" within 10 has_running_tasks n1 shop_web 20
 
 echo "== draining and pausing nodes"
 check "a node is drained" ctl n1 node update --availability drain n5
 check "a drained node runs nothing" within 20 is 0 count_containers n5
-check "all tasks run elsewhere" within 20 runs n1 shop_web 20
+check "all tasks run elsewhere" within 20 has_running_tasks n1 shop_web 20
 check "another node is paused" ctl n1 node update --availability pause n4
+n_on_paused_node=$(count_containers n4)
 check "the service is scaled up" ctl n1 service scale shop_web=24
-check "no new task starts on a paused node" not says "^n[45]\$" sh -c "'$lab' ctl n1 service ps shop_web --format '{{.Node}}' --filter desired-state=running | tail -n 4"
+check "no new task starts on a paused node" is "$n_on_paused_node" count_containers n4
+check "no new task starts on a drained node" is 0 count_containers n5
 check "the service is scaled down" ctl n1 service scale shop_web=20
 for n in n4 n5; do ctl n1 node update --availability active $n >/dev/null; done
 
@@ -103,14 +105,14 @@ check "no write was delayed for long by a failover" test "$slowest_ms" -le "$(sc
 within 15 ctl n1 node ls >/dev/null
 ctl n1 secret ls --format '{{.Name}}' | sort >"$work/stored"
 check "no acknowledged write is lost" is "" sh -c "cut -d' ' -f1 '$work/acked' | sort | comm -23 - '$work/stored'"
-check "all tasks run" within 15 runs n1 shop_web 20
+check "all tasks run" within 15 has_running_tasks n1 shop_web 20
 check "there are as many containers as tasks" within 15 is 20 count_containers
 
 echo "== everything is killed"
 for n in n1 n2 n3 n4 n5; do "$lab" kill $n all; done
 check "nothing runs" within 10 is 0 count_containers
 for n in n1 n2 n3 n4 n5; do "$lab" start $n; done
-check "everything is running again" within 40 runs n1 shop_web 20
+check "everything is running again" within 40 has_running_tasks n1 shop_web 20
 check "there are as many containers as tasks" within 15 is 20 count_containers
 check "acknowledged writes have survived" within 10 is "" \
 	sh -c "'$lab' ctl n1 secret ls --format '{{.Name}}' | sort >'$work/stored'
@@ -143,7 +145,7 @@ check "the node joins again" ctl n5 join --token "$(ctl n1 join-token -q worker)
 check "the node is ready" within 15 node_is n5 ready
 check "a node is removed by force" ctl n1 node rm --force n4
 check "its containers are gone" within 15 is 0 count_containers n4
-check "all tasks run elsewhere" within 15 runs n1 shop_web 20
+check "all tasks run elsewhere" within 15 has_running_tasks n1 shop_web 20
 
 echo "== a manager is stopped while it is joining"
 cat >"$work/silent_server.py" <<'E' # accepts a connection, and never answers

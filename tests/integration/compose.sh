@@ -46,7 +46,7 @@ check "stack deploy finds compose.yaml without -c" \
 check "an unset variable is reported" grep 'compose.yaml:.*"NOBODY_SET_THIS" variable is not set' output
 check "a warning points out that each node has its own copy of a bind mount's source folder" \
 	grep 'compose.yaml:7:15: services.db.volumes\[0\]: this is a different folder on each node' output
-check "the web service runs" within 10 runs n1 app_web 1
+check "the web service runs" within 10 has_running_tasks n1 app_web 1
 for name in app-migrate:latest app/once:1 app/once:2; do
 	check "the image exists as $name" says "^$name\$" ctl n1 image ls --format '{{.Repository}}:{{.Tag}}'
 done
@@ -58,13 +58,13 @@ check "a changed job is deployed" deploy
 check "the job runs again" is "$(printf 'one\ntwo')" migrate_log
 check "the variables from env_file are set" is "two words two words" ctl n1 exec app_db sh -c 'echo $QUOTED $MORE'
 check "the bind mount's missing source folder was created" test -d "$work/app/data"
-check "the included service runs" within 10 runs n1 app_cache 1
+check "the included service runs" within 10 has_running_tasks n1 app_cache 1
 check "the included service's paths are relative to its own file" test -d "$work/app/infra/state"
 check "stack config prints an equivalent stack" says '^No changes' sh -c \
 	"'$lab' ctl n1 stack config | '$lab' ctl n1 stack deploy --build -c - app"
 check "a service with an inactive profile is not created" says 'no such' ctl n1 service ps app_debug
 check "a deploy with the profile succeeds" ctl n1 stack deploy --build --profile debug app
-check "the profile's service is created" within 10 runs n1 app_debug 1
+check "the profile's service is created" within 10 has_running_tasks n1 app_debug 1
 check "a deploy without the profile succeeds" deploy
 check "a deploy with --prune removes the profile's service" \
 	says 'Removing .*app_debug' ctl n1 stack deploy --build --prune app

@@ -43,13 +43,13 @@ check "the stack is deployed with outdated credentials" \
 check "the cluster has stored credentials for the registry" is "$registry" ctl n1 registry ls --format '{{.Name}}'
 check "the registry rejects the outdated credentials" \
 	within 15 says "401|unauthorized|authentication required" task_errors s_web
-check "nothing runs" runs n1 s_web 0
+check "nothing runs" has_running_tasks n1 s_web 0
 
 echo "== with credentials"
 check "login succeeds" login gordon $password
 check "config.json is readable only by its owner" is 600 stat -c %a "$DOCKER_CONFIG/config.json"
 check "the stack is deployed" ctl n1 stack deploy -d --with-registry-auth -c "$work/stack.yml" s
-check "the stack runs on every node" within 60 runs n1 s_web 2
+check "the stack runs on every node" within 60 has_running_tasks n1 s_web 2
 check "the cluster still has only one entry for the registry" is "$registry" ctl n1 registry ls --format '{{.Name}}'
 check "registry inspect does not show the password" \
 	not says "$(encoded_auth $password)" ctl n1 registry inspect $registry
@@ -59,7 +59,7 @@ check "no disk holds the password in plaintext" \
 "$lab" start n2
 ctl n2 image rm -f $registry/private/web >/dev/null 2>&1
 check "a restarted agent receives the credentials again" ctl n1 service update --force -q s_web
-check "the agent pulls the image" within 30 runs n1 s_web 2
+check "the agent pulls the image" within 30 has_running_tasks n1 s_web 2
 
 echo "== credential helpers"
 mkdir "$work/bin"

@@ -48,9 +48,9 @@ wait_pattern="its data .volume s_db. is on $data_node, which has been down since
 wait_pattern+=" To start with an empty volume elsewhere: swarmctl volume forget s_db"
 check "service ps shows what the task is waiting for" within 10 says "$wait_pattern" ctl n1 service ps --no-trunc s_db
 check "swarmctl explain gives the same reason" says "$wait_pattern" ctl n1 explain s_db
-check "a service whose volume is only a cache (x-cache) moves to another node" within 15 runs n1 s_scratch 1
+check "a service whose volume is only a cache (x-cache) moves to another node" within 15 has_running_tasks n1 s_scratch 1
 "$lab" start "$data_node"
-check "the database runs again when its node returns" within 30 runs n1 s_db 1
+check "the database runs again when its node returns" within 30 has_running_tasks n1 s_db 1
 check "the database runs on its original node" is "$data_node" task_node s_db
 check "the database has its old row and a new one" within 5 is 2 count_rows s_db
 
@@ -71,7 +71,7 @@ check "the node runs no containers" within 30 is 0 count_containers "$data_node"
 check "the task waits and reports why" within 30 says "is not accepting tasks .availability drain" \
 	ctl n1 service ps --no-trunc s_db
 ctl n1 node update --availability active "$data_node" >/dev/null 2>&1
-check "the task runs again once the node is active" within 30 runs n1 s_db 1
+check "the task runs again once the node is active" within 30 has_running_tasks n1 s_db 1
 check "the database has four rows" within 5 is 4 count_rows s_db
 
 echo "== giving up the data on a dead node"
@@ -81,7 +81,7 @@ check "the task waits, and its status suggests volume forget" \
 	within 10 says "swarmctl volume forget" ctl n1 service ps --no-trunc s_db
 check "node rm names the volumes in use" says "has volumes that are in use: s_db" ctl n1 node rm "$data_node"
 check "volume forget succeeds" ctl n1 volume forget s_db
-check "the database starts on another node" within 20 runs n1 s_db 1
+check "the database starts on another node" within 20 has_running_tasks n1 s_db 1
 check "its volume starts empty" within 5 is 1 count_rows s_db
 
 echo "== one volume per slot"

@@ -39,7 +39,7 @@ check "the large image is copied within the registry, to a name that no node kno
 	nsenter --net="/run/netns/swl-$LAB-reg" skopeo copy -q --src-tls-verify=false \
 	--dest-tls-verify=false "docker://$registry/disk/big:1" "docker://$registry/other/big:1"
 ctl n1 service create -q -d --name steady --constraint node.hostname==n2 small >/dev/null
-check "a service runs the small image" within 20 runs n1 steady 1
+check "a service runs the small image" within 20 has_running_tasks n1 steady 1
 
 echo "== operations that need more space than is free"
 check "a pull from another node fails" fails_for_lack_of_space ctl n2 image pull big:1
@@ -60,10 +60,10 @@ check "disk full: a push fails" fails_for_lack_of_space ctl n2 image push "$regi
 check "disk full: a pull fails" fails_for_lack_of_space ctl n2 image pull "$registry/other/big:1"
 check "disk full: an image can still be saved" sh -c "'$lab' ctl n2 image save small | tar -tO >/dev/null"
 check "disk full: images can still be listed" has_image small:latest
-check "the service keeps running" runs n1 steady 1
+check "the service keeps running" has_running_tasks n1 steady 1
 "$lab" kill n2 agent
 check "disk full: the agent can restart" "$lab" start n2
-check "the agent adopts the running task" within 10 runs n1 steady 1
+check "the agent adopts the running task" within 10 has_running_tasks n1 steady 1
 rm "$image_dir/filler"
 check "a push works once there is space" ctl n2 image push "$registry/disk/noise:1"
 ctl n2 image rm "$registry/disk/noise:1" >/dev/null

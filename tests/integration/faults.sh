@@ -15,7 +15,7 @@ registry_get() { nsenter --net="/run/netns/swl-$LAB-reg" curl -sf "http://$regis
 within 60 registry_get "" || exit 1
 
 ctl n1 service create -q --name steady --replicas 2 busybox sleep 100000 >/dev/null
-check "an unrelated service runs" within 10 runs n1 steady 2
+check "an unrelated service runs" within 10 has_running_tasks n1 steady 2
 
 # check_pull_error NAME IMAGE REASON [SECONDS]: creates a service with that image, checks that `service ps` and
 # `explain` show the reason, and removes the service.
@@ -92,8 +92,7 @@ check "a manifest that does not match its digest is refused" \
 check "nothing was written outside the layer" test ! -e /tmp/swarm-escaped
 ctl n1 image pull $registry/link:1 >/dev/null 2>&1
 check "a symlink can't escape the layer" test ! -e /tmp/swarm-escaped
-check "a pull waits for a slow registry" \
-	sh -c "'$lab' ctl n1 image pull $registry/slow:1 || '$lab' ctl n1 image pull $registry/slow:1"
+check "a pull waits for a slow registry" ctl n1 image pull $registry/slow:1
 
 check "a pull waits out a temporary rate limit" ctl n1 image pull $registry/manifest429:1
 check "a pull that hits a long rate limit says when to retry" \
@@ -126,7 +125,6 @@ ctl n1 service create -d --name nocmd busybox /no/such/command >/dev/null
 check "a missing command is reported" within 10 says "no such file|not found" ctl n1 service ps --no-trunc nocmd
 ctl n1 service create -d --name oops busybox sh -c 'exit 7' >/dev/null
 check "an exit code is reported" within 10 says "exit.*7" ctl n1 service ps --no-trunc --format '{{.Error}}' oops
-ctl n1 service create -d --name nouser --user nobodyhere busybox sleep 1 >/dev/null 2>&1
 cat >"$work/more.yml" <<YML
 services:
   nouser: { image: busybox, command: sleep 1000, user: nobodyhere }
@@ -168,11 +166,11 @@ ctl n1 stack rm more >/dev/null
 echo "== the runtime binary is missing"
 "$lab" kill n2 all
 SWARM_AGENT_OPTIONS="$SWARM_AGENT_OPTIONS --runtime $work/missing-runtime" "$lab" start n2 >/dev/null 2>&1
-check "the unrelated service moves to the other node" within 20 runs n1 steady 2
+check "the unrelated service moves to the other node" within 20 has_running_tasks n1 steady 2
 ctl n1 service create -d --name late --constraint node.hostname==n2 busybox sleep 100000 >/dev/null
 check "swarmctl explain names the missing runtime" within 10 says "missing-runtime" ctl n1 explain late
 ln -s "$(command -v crun)" "$work/missing-runtime"
-check "the runtime is found once it is installed" within 20 runs n1 late 1
+check "the runtime is found once it is installed" within 20 has_running_tasks n1 late 1
 
 # These checks are for the pulls of "stall" and "silent", which were started at the beginning of the test.
 check "a stalled blob is requested again" wait $stall_pid
@@ -181,6 +179,6 @@ check "a pull times out if the registry never answers" \
 	within 60 says "too slow|time" ctl n1 service ps --no-trunc silent
 
 echo "== other work continues"
-check "the unrelated service still runs" within 10 runs n1 steady 2
-check "no process has crashed" not says "assert|sanitizer|signal" cat "$run"/n1/agent.log
+check "the unrelated service still runs" within 10 has_running_tasks n1 steady 2
+check "no process has crashed" not says "assert|sanitizer|signal" cat "$run"/n*/agent.log
 finish

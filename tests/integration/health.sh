@@ -73,7 +73,7 @@ networks:
   net:
 YML
 check "the stack is deployed" ctl n1 stack deploy -d -c "$work/stack.yml" h
-check "the client runs" within 20 runs n1 h_client 1
+check "the client runs" within 20 has_running_tasks n1 h_client 1
 check "db is in the state 'starting'" within 10 says '^starting .*\(starting\).*no file' task_states h_db
 check "swarmctl explain shows why db is not running yet" \
 	says "waiting for its first successful health check" ctl n1 explain h_db
@@ -82,7 +82,7 @@ check "DNS does not return db's address" is 0 count_addresses db h_client
 within 10 touch_in_container h_db /ok
 check "db runs once its health check succeeds" within 10 says '^running .*\(healthy\)' task_states h_db
 check "the failure message is cleared" not says 'no file' task_states h_db
-check "app runs" within 10 runs n1 h_app 1
+check "app runs" within 10 has_running_tasks n1 h_app 1
 check "DNS now returns db's address" within 5 is 1 count_addresses db h_client
 check "inspect shows the task as healthy" \
 	says '"health": *"healthy"' sh -c "'$lab' ctl n1 task inspect $(task_ids h_db)"
@@ -125,7 +125,7 @@ check "the timeout is reported as the reason" within 15 says 'unhealthy: no resu
 check "a service is created with a health check that will hang later" \
 	ctl n1 service create -d --name slow --stop-grace-period 1s \
 	--health-cmd 'test -e /hang && sleep 12347; true' --health-interval 1s --health-start-interval 200ms --health-timeout 1s --health-retries 99 busybox sleep 100000
-check "the task is healthy at first" within 10 runs n1 slow 1
+check "the task is healthy at first" within 10 has_running_tasks n1 slow 1
 touch_in_container slow /hang
 check "then its health check hangs" within 10 says 'no result within 1.0 s' task_states slow
 rm "$(container_root slow)/hang"
@@ -185,7 +185,7 @@ for order in start-first stop-first; do
 	check "the error message blames the health check" says "unhealthy|health check failed" cat "$work/output"
 	touch "$work/stop"
 	wait $watcher_pid
-	check "four tasks run" within 20 runs n1 w_web 4
+	check "four tasks run" within 20 has_running_tasks n1 w_web 4
 	[ $order = start-first ] && minimum=4 || minimum=2
 	check "at least $minimum tasks ran throughout" is 0 sh -c "awk '\$1 < $minimum' '$work/counts' | wc -l"
 done

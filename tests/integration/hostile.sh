@@ -160,7 +160,7 @@ openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -su
 	-keyout "$work/key" -out "$work/impostor.pem" 2>/dev/null
 cat "$work/key" >>"$work/impostor.pem"
 "$lab" start n4
-check "n4 has left the cluster" within 15 says 'not in a cluster|agent|inactive' ctl n4 info
+check "n4 has left the cluster" within 15 says '^Swarm: inactive' ctl n4 info
 start_attack "$lab" exec n5 "${hostile_py[@]}" impostor "$(node_ip 5):7777" "$work/n1/ca.pem" "$work/impostor.pem"
 check "joining through an impostor is refused" says 'not in the cluster|added' ctl n4 join --skip-check managers --token "$(ctl n1 join-token -q manager)" --advertise-addr "$(node_ip 4)" "$(node_ip 5):7777"
 check "the impostor never sees the token" not grep SWMTKN "$work/attack"

@@ -314,7 +314,7 @@ check "two services publish ports that the client is already sending to" bash -c
 		--publish published=9800,target=9000,protocol=udp,mode=host busybox sleep 100000 &&
 	ctl n1 service create --name late2 $create_options \
 		--publish published=9801,target=9000,protocol=udp busybox sleep 100000"
-within 10 runs n1 late1 1 && within 10 runs n1 late2 1
+within 10 has_running_tasks n1 late1 1 && within 10 has_running_tasks n1 late2 1
 check_udp_reply() { # TITLE SERVER-NAME PORT
 	check "$1" within 5 bash -c \
 		"ask_from_outside udp 192.168.77.3 $3 42000 | grep -q '^$2 $client_ip 42000 ' &&

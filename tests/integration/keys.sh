@@ -172,7 +172,7 @@ check "an invalid x-interface is refused" \
 services:
   a: { image: busybox, ports: [ { target: 80, published: 80, x-interface: "eth 0" } ] }
 YML
-check "running services are unaffected" runs n1 k_web 1
+check "running services are unaffected" has_running_tasks n1 k_web 1
 
 echo "== concurrent requests for one port"
 for i in $(seq 8); do
@@ -205,7 +205,7 @@ status=0
 ctl n1 run -e WORD=seven busybox sh -c '[ "$WORD" = seven ] && exit 7' >/dev/null 2>&1 || status=$?
 check "swarmctl run passes on the task's exit status" is 7 echo $status
 check "a named task starts in the background" ctl n1 run -d --name tool --network a_open busybox sleep 100000
-check "the named task runs" within 10 runs n1 tool 1
+check "the named task runs" within 10 has_running_tasks n1 tool 1
 check "other tasks can resolve the task's name" within 5 ctl n1 exec a_web nslookup tool
 check "exec works in the task" is here ctl n1 exec tool echo here
 check "service rm removes the task" ctl n1 service rm tool

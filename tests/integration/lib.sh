@@ -121,7 +121,7 @@ on() { "$lab" exec "$@"; } # NODE COMMAND...: runs the command in the node's nam
 count_running() { # NODE SERVICE: asks the node how many of the service's tasks are running in the cluster
 	ctl "$1" service ps "$2" --filter desired-state=running --format '{{.CurrentState}}' 2>/dev/null | grep -ci '^running'
 }
-runs() { is "$3" count_running "$1" "$2"; } # NODE SERVICE COUNT: succeeds if that many tasks are running
+has_running_tasks() { is "$3" count_running "$1" "$2"; } # NODE SERVICE COUNT: succeeds if that many tasks are running
 # `leader`, `node_state` and `node_is` ask n1, unless an extra argument names another node.
 leader() { ctl "${1:-n1}" node ls --format '{{.Hostname}} {{.ManagerStatus}}' 2>/dev/null | awk '$2 == "Leader" { print $1 }'; }
 node_state() { ctl "${2:-n1}" node ls --format '{{.Hostname}} {{.Status}}' | awk -v n="$1" '$1 == n { print tolower($2) }'; }

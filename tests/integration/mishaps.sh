@@ -40,7 +40,7 @@ check "one task is updated" within 20 prints_at_least 1 count_updated
 check "the service keeps answering" within 10 port_answers_on n1
 check "the node is marked as down" within 15 node_is n3 down
 check "the update completes" within 60 says "completed" update_state
-check "six tasks run" within 20 runs n1 m_web 6
+check "six tasks run" within 20 has_running_tasks n1 m_web 6
 check "all six are updated" within 10 is 6 count_updated
 check "no task is on the dead node" not says n3 nodes_of m_web
 check "the service answers on n1" within 5 port_answers_on n1
@@ -78,7 +78,7 @@ check "swarmctl explain shows what the service is waiting for" \
 	within 10 says 'node.hostname==n3|not available' ctl n1 explain pinned
 check "other services still answer" port_answers_on n1
 "$lab" heal
-check "the service recovers when its node returns" within 30 runs n1 pinned 2
+check "the service recovers when its node returns" within 30 has_running_tasks n1 pinned 2
 check "no task is duplicated" \
 	within 20 is 2 sh -c "'$lab' ctl n1 service ps pinned -q --filter desired-state=running | wc -l"
 ctl n1 service rm pinned >/dev/null
@@ -145,8 +145,8 @@ create_slow_to_stop() { # NAME SECONDS OPTION...: the task exits only when it is
 check "a network is created" ctl n1 network create -d overlay backend
 check "a service that is slow to stop is created" create_slow_to_stop slow 1000 --publish 8085:80 --network backend
 check "another service that is slow to stop is created" create_slow_to_stop stuck 1000
-check "the first service runs" within 10 runs n1 slow 1
-check "the second service runs too" within 10 runs n1 stuck 1
+check "the first service runs" within 10 has_running_tasks n1 slow 1
+check "the second service runs too" within 10 has_running_tasks n1 stuck 1
 slow_pid=$(containers | awk -v id="$(ctl n1 service ps slow -q --no-trunc)" '$1 == id { print $2 }')
 ctl n1 service rm stuck >/dev/null 2>&1 &
 background_pids+=($!)
@@ -163,8 +163,8 @@ check "the new service answers on that port" within 4 fetch_port n2 8085
 check "the old service is still being removed" says "being removed" ctl n1 explain slow
 kill -9 "$slow_pid"
 check "the old service's name can be reused once its task is gone" create_slow_to_stop slow 1 --network backend
-check "the service that took the port runs" within 20 runs n1 successor 1
-check "the service that reuses the name runs" within 10 runs n1 slow 1
+check "the service that took the port runs" within 20 has_running_tasks n1 successor 1
+check "the service that reuses the name runs" within 10 has_running_tasks n1 slow 1
 ctl n1 service rm slow >/dev/null 2>&1 &
 background_pids+=($!)
 check "a network can be removed once its last service is gone" within 20 ctl n1 network rm backend

@@ -53,6 +53,6 @@ for round in $(seq "${ROUNDS:-1}"); do
 	check "every container kept running" is "$(cat "$work/before")" surviving_containers
 	check "n2 and n3 are promoted" ctl n1 node promote n2 n3
 	check "there are three managers again" within 30 is 3 count_managers
-	check "five tasks run" within 40 runs n1 shop_web 5
+	check "five tasks run" within 40 has_running_tasks n1 shop_web 5
 done
 finish

@@ -61,7 +61,7 @@ check "the join token is restored" is "$token" ctl n1 join-token -q worker
 check "only the secret from before the backup is restored" is key ctl n1 secret ls --format '{{.Name}}'
 check "the first worker finds the new manager" within 30 node_is n3 ready
 check "the second worker finds the new manager too" within 30 node_is n4 ready
-check "the workers' tasks run" within 10 runs n1 shop_web 2
+check "the workers' tasks run" within 10 has_running_tasks n1 shop_web 2
 check "the containers are the same" is "$containers_before" eval 'containers n3; containers n4'
 check "no decrypted data is left behind" is "" find "$run/n1" "/var/lib/swarm-lab/$LAB/n1" -name restore
 check "the restored cluster accepts changes" ctl n1 service scale shop_web=3

@@ -21,7 +21,7 @@ create_service() { # NAME OPTION...
 	shift
 	ctl n1 service create -d --name "$name" "$@" busybox sleep 100000
 }
-wait_running() { within 20 runs n1 "$1" "$2"; } # SERVICE REPLICAS
+wait_running() { within 20 has_running_tasks n1 "$1" "$2"; } # SERVICE REPLICAS
 node_count_is() { [ "$(nodes_of "$1" | wc -l)" = "$2" ] || { nodes_of "$1"; return 1; }; } # SERVICE COUNT
 count_tasks() { ctl n1 service ps "$1" -q | wc -l; }
 force_update() { ctl n1 service update --force "$1" >/dev/null; }

@@ -45,7 +45,7 @@ start_lab 3 3
 echo "== stack deploy and stack plan"
 write_stack busybox one hello
 check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" shop
-check "four tasks run" within 10 runs n1 shop_web 4
+check "four tasks run" within 10 has_running_tasks n1 shop_web 4
 web_tasks=$(task_ids shop_web) db_tasks=$(task_ids shop_db)
 check "the plan for the same file shows no changes" says "no changes" ctl n1 stack plan -c "$work/stack.yml" shop
 write_stack busybox one goodbye
@@ -59,7 +59,7 @@ check "all tasks are new" not says "$(head -n 1 <<<"$web_tasks")" task_ids shop_
 check "the tasks of db are unchanged" is "$db_tasks" task_ids shop_db
 check "the new tasks print the new greeting" within 10 says goodbye ctl n1 service logs shop_web
 check "service update succeeds" ctl n1 service update --env-add A=1 --label-add team=a --update-order stop-first shop_web
-check "four tasks run" within 10 runs n1 shop_web 4
+check "four tasks run" within 10 has_running_tasks n1 shop_web 4
 check "the service has the variable" says '"A=1"' ctl n1 service inspect shop_web
 check "a rollback can't be combined with other changes" says "rollback can't be combined with --env-add" ctl n1 service update --rollback --env-add B=1 shop_web
 check "service rollback succeeds" ctl n1 service rollback shop_web
@@ -91,13 +91,13 @@ write_stack nosuchimage one hello
 check "deploy rolls back automatically and exits with status 6" \
 	is 6 exit_status_of ctl n1 stack deploy -c "$work/stack.yml" shop
 check "the output gives the reason" says "nosuchimage" cat "$work/output"
-check "four tasks run" within 20 runs n1 shop_web 4
+check "four tasks run" within 20 has_running_tasks n1 shop_web 4
 check "the failed update left the old tasks running" is "$web_tasks" task_ids shop_web
 check "an update is paused if the new tasks fail" \
 	is 5 exit_status_of ctl n1 service update --update-failure-action pause --update-monitor 1m --args "false" shop_web
 check "swarmctl explain gives the reason" says "update paused: . of 4 new tasks failed" ctl n1 explain shop_web
 check "the paused update is rolled back" ctl n1 service rollback shop_web
-check "four tasks run" within 20 runs n1 shop_web 4
+check "four tasks run" within 20 has_running_tasks n1 shop_web 4
 
 echo "== generations and secrets"
 write_stack busybox two goodbye
@@ -117,7 +117,7 @@ check "a secret that is too large is refused" \
 	sh -c "head -c 512000 /dev/zero | '$lab' ctl n1 secret create big -"
 
 echo "== drain"
-check "web is stable" within 20 runs n1 shop_web 4
+check "web is stable" within 20 has_running_tasks n1 shop_web 4
 (while [ ! -e "$work/drained" ]; do count_running n1 shop_web; sleep 0.1; done) >"$work/counts" &
 watcher_pid=$!
 check "a drain with --wait completes" ctl n1 node update --availability drain --wait n3
@@ -125,7 +125,7 @@ touch "$work/drained"
 wait $watcher_pid
 check "at least four tasks ran throughout" is 0 sh -c "awk '\$1 < 4' '$work/counts' | wc -l"
 check "n3 runs nothing" is 0 count_containers n3
-check "four tasks run" within 10 runs n1 shop_web 4
+check "four tasks run" within 10 has_running_tasks n1 shop_web 4
 ctl n1 node update --availability active n3 >/dev/null
 
 echo "== dependencies"
@@ -145,10 +145,10 @@ YML
 check "the stack is deployed" ctl n1 stack deploy -d -c "$work/order.yml" order
 check "swarmctl explain says what the application is waiting for" \
 	within 2 says "waiting for service order_init to complete successfully" ctl n1 explain order_app
-check "the job runs" within 15 runs n1 order_init 1
-check "the application does not run yet" runs n1 order_app 0
+check "the job runs" within 15 has_running_tasks n1 order_init 1
+check "the application does not run yet" has_running_tasks n1 order_app 0
 ctl n1 exec order_init touch /tmp/done
-check "the application runs once the job has completed" within 15 runs n1 order_app 1
+check "the application runs once the job has completed" within 15 has_running_tasks n1 order_app 1
 sed -i 's/^  init:/  init:\n    depends_on: [app]/' "$work/order.yml"
 check "a dependency cycle is refused" says "circular depends_on" ctl n1 stack deploy -c "$work/order.yml" order
 
@@ -187,7 +187,7 @@ check "the one-off service is removed" within 10 not says "_run_" ctl n1 service
 echo "== redeploying during a removal"
 write_stack busybox one hello
 check "a deploy right after stack rm succeeds" sh -c "'$lab' ctl n1 stack rm -d shop && '$lab' ctl n1 stack deploy -c '$work/stack.yml' shop"
-check "four tasks run" within 20 runs n1 shop_web 4
+check "four tasks run" within 20 has_running_tasks n1 shop_web 4
 check "stack rm waits for the removal" ctl n1 stack rm shop
 check "the stack is gone" not says shop ctl n1 stack ls
 finish

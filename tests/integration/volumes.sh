@@ -85,7 +85,7 @@ create_link_to_root() {
 check "a task that uses the volume creates the link" create_link_to_root
 ctl n1 service create -q -d --name attacker --constraint node.hostname==n2 \
 	--mount type=volume,source=s_mem,target=/x,volume-subpath=escape busybox sleep 100000 >/dev/null
-check "a task mounts the link as a subpath" within 10 runs n1 attacker 1
+check "a task mounts the link as a subpath" within 10 has_running_tasks n1 attacker 1
 check "the task sees the volume" is shared read_file attacker /x/f
 check "the task does not see the host" not read_file attacker /x/etc/passwd
 ctl n1 service rm attacker >/dev/null
@@ -164,7 +164,7 @@ cat >"$work/bad.yml" <<'YML'
 services: { web: { image: busybox, volumes: [ "nowhere:/x" ] } }
 YML
 check "an undefined volume is refused" says 'undefined volume "nowhere"' ctl n1 stack deploy -c "$work/bad.yml" b
-check "the stack's tasks still run" runs n1 s_web 1
+check "the stack's tasks still run" has_running_tasks n1 s_web 1
 
 echo "== removing volumes"
 ctl n1 service rm conflicting no_device bad_option bad_fs no_source no_subpath nfs cifs >/dev/null

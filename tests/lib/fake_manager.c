@@ -549,7 +549,7 @@ struct fake_manager *fake_manager_start(const char *dir)
 	fake->pid = pid;
 	close(ready_pipe[1]);
 	if (read(ready_pipe[0], &c, 1) != 1)
-		fake_manager_stop(fake);
+		fake_manager_stop(take_ptr(&fake));
 	close(ready_pipe[0]);
 	return fake;
 }
