@@ -42,9 +42,10 @@ void ns_return(int original_ns_fd);
 
 /**
  * Turns the folder that holds the namespace mounts into a private mount point. Each container's
- * parent process (its shim) has its own mount namespace. New mounts in a private folder are not
- * copied to those namespaces, and a shim can unmount the existing ones with one call. This is only
- * an optimization, so failures are ignored. A folder that is not empty is left as it is.
+ * parent process (its shim) has its own mount namespace. Mounts that are later added to a private
+ * folder are not copied into the shims' namespaces, and a shim can remove the mounts that it
+ * inherited with one call. This is only an optimization, so failures are ignored. A folder that is
+ * not empty is left as it is.
  */
 void ns_isolate_folder(const char *folder);
 /** Undoes ns_isolate_folder: unmounts the folder and all mounts in it. Ignores failures. */

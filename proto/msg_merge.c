@@ -1,6 +1,6 @@
 /*
- * Three-way merge of messages. A client receives one message (`shown`) and returns an edited copy
- * (`sent`). The merge applies those edits to the original (`stored`).
+ * Three-way merge of messages. A client is shown a version (`shown`) of a stored message
+ * (`stored`), and sends back an edited copy (`sent`). The merge applies the edits to `stored`.
  */
 #include "proto/msg_merge.h"
 

@@ -82,7 +82,7 @@ struct candidate {
 	const Pb__Service *service;
 	const Pb__PortConfig *port;
 	bool has_running_task, should_have_task;
-	bool within_limit;
+	bool within_probe_budget;
 };
 
 /* Whether `host_ip` is a single address, as opposed to empty or a wildcard. */
@@ -125,9 +125,9 @@ static bool is_ipv6_only(const struct candidate *c)
 	return sw_streq(c->port->host_ip, "::");
 }
 
-static bool is_over_limit(const struct candidate *c)
+static bool exceeds_probe_budget(const struct candidate *c)
 {
-	return !c->within_limit;
+	return !c->within_probe_budget;
 }
 
 /* The reasons not to probe a port. The first one that applies is reported. */
@@ -142,8 +142,8 @@ static const struct skip_reason {
 	{is_sctp, "not probed: SCTP probes are not supported", false},
 	{is_bound_to_interface, "not probed: it is published on one interface only", false},
 	{is_ipv6_only, "not probed: it is published on IPv6 addresses only", false},
-	{is_over_limit, "not probed: too many ports for one check; specify which services to check",
-	 true},
+	{exceeds_probe_budget,
+	 "not probed: too many ports for one check; specify which services to check", true},
 };
 
 static const struct skip_reason *find_skip_reason(const struct candidate *c)
@@ -247,7 +247,7 @@ static void plan_add_service(struct plan *p, const Pb__Service *s)
 	scan_tasks(p, &c);
 	for (size_t i = 0; i < s->n_ports && p->reply->n_ports <= PORTS_MAX; i++) {
 		c.port = s->ports[i];
-		c.within_limit = p->ports_left > 0;
+		c.within_probe_budget = p->ports_left > 0;
 		plan_add_port(p, &c);
 	}
 }

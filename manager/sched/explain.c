@@ -78,7 +78,7 @@ void explain_constraints(const struct group *g, const struct node_info *n, struc
 		if (actual != NULL && *actual != 0)
 			sw_buf_addf(b, ", but the node's value is %.80s", actual);
 		else
-			sw_buf_adds(b, ", but the node has no such value");
+			sw_buf_adds(b, ", but it is not set on this node");
 		constraint_fini(&c);
 	}
 }

@@ -462,7 +462,7 @@ static void rebalancing_ignores_full_nodes(void **state)
  * Reports the given status for the first running task of the new revision, and lets the leader
  * process the report.
  */
-static void report_new_task_status(struct world *w, Pb__TaskState state, uint32_t restarts)
+static void report_status_of_new_task(struct world *w, Pb__TaskState state, uint32_t restarts)
 {
 	struct store_iter it = {0};
 	const Pb__Task *t = store_next_service_task(w->store, web_id(w), &it);
@@ -499,7 +499,7 @@ static void an_update_fails_if_the_container_of_a_new_task_is_restarted(void **s
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run_until_v2_task_count(w, 1);
-	report_new_task_status(w, PB__TASK_STATE__TASK_RUNNING, 1);
+	report_status_of_new_task(w, PB__TASK_STATE__TASK_RUNNING, 1);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_PAUSED);
 	world_free(w);
 }
@@ -514,7 +514,7 @@ static void an_update_continues_at_exactly_the_max_failure_ratio(void **state)
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	SET_UPDATE_FIELD(w, max_failure_ratio, 0.25F);
 	run_until_v2_task_count(w, 1);
-	report_new_task_status(w, PB__TASK_STATE__TASK_FAILED, 0);
+	report_status_of_new_task(w, PB__TASK_STATE__TASK_FAILED, 0);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
 	run_for_ms(w, 10000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
@@ -532,7 +532,7 @@ static void an_update_can_still_fail_after_its_last_task_has_started(void **stat
 	run_until_v2_task_count(w, 3);
 	run_for_ms(w, 50);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
-	report_new_task_status(w, PB__TASK_STATE__TASK_FAILED, 0);
+	report_status_of_new_task(w, PB__TASK_STATE__TASK_FAILED, 0);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_PAUSED);
 	world_free(w);
 }
