@@ -93,7 +93,10 @@ static void an_agent_that_is_ahead_of_its_manager_waits(void **state)
 	expect_auth_sent(f, PULLING_NODE, "two");
 }
 
-/* After its host boots, an agent has no state, so only the leader knows what is up to date. */
+/*
+ * An agent that has just started has no state, so its manager must ask the leader which index is
+ * current.
+ */
 static void an_agent_without_state_waits_for_the_leader(void **state)
 {
 	struct fixture *f = *state;
