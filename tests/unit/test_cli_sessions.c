@@ -33,8 +33,8 @@ static pid_t child_pid;
 
 /*
  * Starts a command. `answers` holds the fake manager's canned responses (see lib/fake_manager.h).
- * The manager logs the requests that it receives in `canned.requests`. The fake cluster always
- * contains one task, whose ID starts with "1task1".
+ * The manager appends each request to `canned.requests`. The fake cluster always contains one
+ * task, whose ID starts with "1task1".
  */
 static void start_command(const char *line, const char *answers)
 {
