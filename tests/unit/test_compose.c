@@ -4,8 +4,8 @@
  * Loads the stack files in the folder SW_CASES (see cases.h), and compares two things with what
  * Docker's CLI produces for the same files: the output of `stack config`, and the objects that a
  * deployment would create. `deviations` lists the cases that differ on purpose, with their reasons;
- * the test fails if one of them stops differing. The check_* functions return a description of what
- * went wrong, which the caller frees, or NULL on success.
+ * the test fails if one of them stops differing. The check_* functions return NULL on success, or a
+ * description of the failure, which the caller frees.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -636,8 +636,8 @@ static void normalize_service(json_t *s)
 }
 
 /*
- * Drops the default network's name, and the network itself if it has no other settings, since it
- * exists without being declared.
+ * Drops the default network's name. If the network has no other settings, its entry is dropped too,
+ * because the default network exists without being declared.
  */
 static void drop_default_network(json_t *config)
 {

@@ -233,7 +233,7 @@ static void pruning_removes_the_least_recently_used_content(void **state)
 	bld_context_free(c);
 }
 
-/* A context's "tree" is a copy of the context on disk. Its files are hard links into the pool. */
+/* A context's "tree" is an on-disk copy of the context. Its files are hard links into the pool. */
 static void the_tree_is_built_from_the_pool_only_once(void **state)
 {
 	sw_autofree char *dir = sw_asprintf("%s/tree", pool_dir),
