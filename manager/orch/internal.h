@@ -1,7 +1,8 @@
 /*
  * Shared by the files of orch/. A pass is one round of the leader's decisions, which produces one
  * transaction. A slot is one replica of a service, filled by successive tasks. A revision is one
- * version of a service's task spec. A family is a group of revisions that differ only in placement.
+ * version of a service's task spec. A family is a group of revisions that differ only in placement
+ * or pull policy.
  */
 #pragma once
 

@@ -1,6 +1,6 @@
 /*
- * Removes a service's unused revisions (versions of its task spec) and its old tasks. A task is
- * removed when it exceeds the history limit, or when it is marked for removal and has ended.
+ * Removes a service's unused revisions (versions of its task spec) and its old tasks. A task that
+ * has ended is removed if it is marked for removal, or if its slot's history is over the limit.
  */
 #include "manager/orch/internal.h"
 

@@ -89,7 +89,7 @@ static void remove_slots(struct service_view *v, size_t n_excess)
 /*
  * New slots get the lowest free numbers; the number of a slot that is being removed counts as free.
  * If an old task is still stopping in such a slot, the agent waits for that task to end, and then
- * gives its volumes and its name to the new task. Relies on v->slots being sorted by number.
+ * gives the old task's volumes and name to the new one. Relies on v->slots being sorted by number.
  */
 static void add_slots(struct service_view *v, uint64_t n_missing)
 {

@@ -1,7 +1,7 @@
 /*
  * Builds a struct service_view: one service with its tasks, grouped by slot (replica). Also
  * classifies, creates and stops those tasks. Each task has a revision, which is a version of the
- * service's task spec. Revisions that differ only in placement form a family.
+ * service's task spec. Revisions that differ only in placement or pull policy form a family.
  */
 #include "manager/orch/internal.h"
 

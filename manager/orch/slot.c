@@ -7,7 +7,7 @@
  * A slot should have one live task that is current: the task has the service's current revision
  * (version of the task spec), and may stay on its node. A task that has an old revision or must
  * move is outdated, and update.c decides when to replace it. Revisions that differ only in
- * placement form a family, and are treated as one revision here.
+ * placement or pull policy form a family, and are treated as one revision here.
  */
 #include "manager/orch/internal.h"
 
@@ -124,7 +124,8 @@ bool slot_uses_start_first(const struct service_view *v, const struct slot *s)
 static void promote_in_order(struct service_view *v, const struct slot *s, const Pb__Task *t)
 {
 	/*
-	 * update.c also needs this timer: it does not stop the outdated task until not_before_ms.
+	 * The timer is also needed because update.c waits until not_before_ms to stop the outdated
+	 * task.
 	 */
 	if (t->not_before_ms > v->now_ms)
 		view_wake_at(v, t->not_before_ms);

@@ -10,8 +10,8 @@
  *	failed  its current task failed within the monitor period, or did not start in time
  *
  * A "current" task has the new revision and may stay on its node. Any other task is "outdated", or
- * "old" for short. Revisions that differ only in placement form a family, and are treated as one
- * revision here.
+ * "old" for short. Revisions that differ only in placement or pull policy form a family, and are
+ * treated as one revision here.
  *
  * Parallelism limits how many slots are updated at once. With start-first, the old task is
  * stopped once the new one is running. With stop-first, it is stopped once the new one is prepared
@@ -210,9 +210,9 @@ static bool is_on_drained_node(const struct service_view *v, const Pb__Task *t)
 
 /*
  * With start-first, the old task stops once the new one is running. With stop-first, it stops once
- * the new one is prepared. If the new task can't be placed, the old one stops only if the order is
- * stop-first (it may be in the way) or if the constraints exclude its node. However, an old task on
- * a draining node keeps running in both of those cases.
+ * the new one is prepared. If the new task can't be placed, an old task on a draining node keeps
+ * running. On any other node, the old task then stops only if the order is stop-first (the old task
+ * may be in the way) or if the constraints exclude that node.
  */
 static bool should_stop_old(const struct service_view *v, const struct slot *s, const Pb__Task *old,
 			    const Pb__Task *current)
