@@ -3,8 +3,8 @@
  * this manager. The state comes from this manager's log (after a permanent loss of quorum) or from
  * a backup.
  *
- * After a loss of quorum, the operator requests a recovery. The manager writes a marker file, which
- * lists the unreachable managers, to its state folder and exits. On its next start, the manager
+ * After a loss of quorum, the operator requests a recovery. The manager lists the unreachable
+ * managers in a marker file in its state folder, and then exits. On its next start, the manager
  * creates the group and then removes the marker. If it crashes between these two steps, the
  * recovery is repeated, which is safe because no other manager has joined yet.
  */
