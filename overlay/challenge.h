@@ -1,8 +1,8 @@
 /**
  * Provokes a TCP client into sending a packet on a connection that it believes to be open, so that
  * we can answer with a valid reset. We send the client a packet that the connection can't accept (a
- * second SYN-ACK), and its kernel replies with an ACK that reveals the current sequence numbers
- * (RFC 5961, "challenge ACK"). Our packet does not affect the kernel's connection tracking.
+ * second SYN-ACK), and the client's kernel replies with an ACK that reveals the current sequence
+ * numbers (RFC 5961, "challenge ACK"). Our packet does not affect this host's connection tracking.
  */
 #pragma once
 

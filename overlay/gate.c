@@ -142,8 +142,8 @@ static int compare_peers(const void *a, const void *b)
 }
 
 /**
- * Records that the connections to and from a node that is down or removed are stale, so that
- * clients get a prompt reset.
+ * Called for a node that is down or removed. Marks the connections to and from that node as stale,
+ * so that clients get a prompt reset.
  */
 static void record_stale_node_flows(struct gate *g, uint32_t number)
 {
@@ -158,8 +158,8 @@ static void record_stale_node_flows(struct gate *g, uint32_t number)
 
 /**
  * Updates the list of other nodes' gates. Returns true if the list or this node's number has
- * changed. If another node has this host's address, it is skipped: that node is left over from
- * before the host was reinstalled, and no longer has a gate.
+ * changed. Skips any other node that has this host's address: such a node is left over from before
+ * the host was reinstalled, and no longer has a gate.
  */
 static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id)
 {

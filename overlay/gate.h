@@ -54,7 +54,7 @@ uint32_t gate_node_number(const struct gate *g);
 const struct plan_peer *gate_peers(const struct gate *g, size_t *ret_n);
 /** Returns the number of the current generation. It starts at 0 and increases with each change. */
 uint64_t gate_generation(const struct gate *g);
-/** Returns the last generation in which the layout (the ports or the nodes) changed. */
+/** Returns the last generation in which the ports, the nodes or the open services changed. */
 uint64_t gate_layout_generation(const struct gate *g);
 
 /**

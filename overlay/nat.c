@@ -226,8 +226,8 @@ static void append_drop_rules(const struct plan_host *host, enum addr_family f, 
  * Only connections to a published port may enter the gate. The client's source address is normally
  * preserved. It is replaced if it is a loopback address or the address of a local container (ours
  * or another program's), because replies to such an address would not return through this host. Our
- * source NAT must run before Docker's. Otherwise, Docker would give its containers' packets the
- * address of the host's interface to the gate, which is the same on every node.
+ * source NAT must run before Docker's. Otherwise, Docker would masquerade its containers' packets
+ * with the address of the host's gate interface, and that address is the same on every node.
  */
 static void append_forward_and_snat_chains(const struct plan_host *host, enum addr_family f,
 					   struct sw_buf *out)

@@ -86,7 +86,7 @@ const char *net_firewall_error(const struct net *n);
 /** The number of networks whose last change is waiting to be applied, or has failed. */
 unsigned net_count_unapplied_networks(const struct net *n);
 
-/** Applies a view from the manager, which is either a snapshot or a delta. `v` is copied. */
+/** Applies a view (either a snapshot or a delta) from the manager. `v` is copied. */
 void net_apply_view(struct net *n, const Pb__NetworkView *v);
 /** Call this when no task on this node uses the network any more. */
 void net_forget_network(struct net *n, uint64_t network_id);

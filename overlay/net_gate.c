@@ -134,8 +134,9 @@ void gate_remove_saved(const struct net *n)
 
 /*
  * The gate's generation is a counter that increases with each change to its rules. Its layout
- * generation increases only when the ports or nodes change. `nft_generation` is the kernel's own
- * count of nftables changes, and `version` is the version of the view.
+ * generation increases only when the ports or nodes change, or when a service starts or stops
+ * accepting connections. `nft_generation` is the kernel's own count of nftables changes, and
+ * `version` is the version of the view.
  */
 void order_add_gate(struct net *n, struct sync_order *order)
 {
