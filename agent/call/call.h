@@ -23,18 +23,18 @@ struct call_env {
 	const uint64_t *node_id; /* 0 while this node is in no cluster */
 };
 
-/* Called by managers. */
+/* Called by managers. All but net_check_on_call also serve programs on this host. */
 void logs_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void usage_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void volumes_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void net_check_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
-/* Called by operators, through a manager. */
+/* Called by operators, through a manager. Exec and copy also serve programs on this host. */
 void exec_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void forward_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void copy_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
-/* Called by programs on this host. */
+/* Called only by programs on this host. */
 void container_list_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void container_action_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void attach_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

@@ -155,7 +155,10 @@ static int resize_terminal(struct tasks *tasks, const Pb__ContainerActRequest *r
 		       : ACTION_COMPLETE;
 }
 
-/* Returns an error, ACTION_COMPLETE, or 0 if the action must wait for `a->awaited_event`. */
+/*
+ * Returns 0 if the action must wait for `a->awaited_event`, ACTION_COMPLETE if it is already done,
+ * or an error code.
+ */
 static int action_begin(struct action *a, const Pb__ContainerActRequest *request,
 			const Pb__Container *c, struct sw_error *err)
 {

@@ -6,7 +6,7 @@
  *
  * At most one chunk of data is buffered: if the stream is full, we stop reading the command's
  * output, and if the command stops reading its input, we pause the stream. When the caller
- * disconnects, the command gets SIGHUP and then SIGKILL.
+ * disconnects, the command gets SIGHUP and then SIGKILL, unless it is detached.
  */
 #include "agent/call/stdio.h"
 

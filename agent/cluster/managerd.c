@@ -190,8 +190,8 @@ char *managerd_address(const struct identity *id)
 }
 
 /*
- * Builds the manager's command line, except for --join and --disk-key. A running manager is
- * restarted if it was started with different values for these arguments.
+ * Builds the manager's base arguments: its whole command line except for --join and --disk-key. A
+ * running manager is restarted if it was started with different base arguments.
  */
 static char **build_base_arguments(const struct managerd *m)
 {

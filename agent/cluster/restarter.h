@@ -18,6 +18,6 @@ struct restarter *restarter_new(uv_loop_t *loop, const struct session *session,
 				struct managerd *managerd);
 /**
  * If the manager is outdated (it may be from the previous release), starts asking the leader for
- * permission to restart it. Call this after starting the manager.
+ * permission to restart the manager. Call this after starting the manager.
  */
 void restarter_schedule_if_outdated(struct restarter *r);
