@@ -249,10 +249,7 @@ static void local_on_volume_remove(struct rpc_stream *s, const ProtobufCMessage 
 	answer_in_own_thread(((const struct local_env *)arg)->loop, arg, s, m, remove_volume);
 }
 
-/*
- * Defines a method for local clients. Despite its name, RPC_NOT_ROUTED only means that the call is
- * not forwarded to the leader.
- */
+/* Defines a method for local clients. */
 #define METHOD(name, request, reply, kind, handler)                                                \
 	{                                                                                          \
 		"/swarm.v1.Local/" name, &pb__##request##__descriptor, &pb__##reply##__descriptor, \

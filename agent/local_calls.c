@@ -2,10 +2,7 @@
 #include "agent/call/call.h"
 #include "agent/local.h"
 
-/*
- * Defines a method for local clients. Despite its name, RPC_NOT_ROUTED only means that the call is
- * not forwarded to the leader.
- */
+/* Defines a method for local clients. */
 #define METHOD(name, request, reply, kind, handler)                                                \
 	{                                                                                          \
 		"/swarm.v1.Local/" name, &pb__##request##__descriptor, &pb__##reply##__descriptor, \

@@ -20,12 +20,7 @@ enum { MAX_CONNECTIONS = 512 };
 /* The roster is the list of managers and revoked certificates. */
 enum { MAX_ROSTER_BYTES = 4 << 20 };
 
-/*
- * In the tables below, RPC_NOT_ROUTED only means that a call is not forwarded to the leader.
- *
- * The handlers in this first table share images with other nodes. Their argument is the struct
- * peers.
- */
+/* These handlers share images with other nodes. Their argument is the struct peers. */
 static const struct rpc_method peer_methods[] = {
 	{"/swarm.v1.Peer/Image", &pb__peer_image_request__descriptor, &pb__peer_image__descriptor,
 	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_NOT_ROUTED, peers_on_image_call},

@@ -2,9 +2,9 @@
  * The agent's TLS server, which handles calls from managers and from other agents. This module
  * defines the server's methods and who may call them.
  *
- * The server checks callers against the roster, a list of managers and revoked certificates that it
- * receives from the managers. The roster is saved to disk, so that it survives a restart. A single
- * server lasts for the life of the program.
+ * The server checks callers against the roster, which lists the managers and the revoked
+ * certificates. The roster comes from a manager and is saved to disk, so that it survives a
+ * restart. A single server lasts for the life of the program.
  */
 #pragma once
 

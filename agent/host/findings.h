@@ -31,7 +31,7 @@ struct host_probed_manager {      /* a manager of the cluster being joined */
  */
 struct host_facts {
 	bool is_member;             /* already in a cluster: skip the port and address checks */
-	char **missing_features;    /* networking features that the kernel lacks */
+	char **missing_features;    /* required features that the kernel lacks */
 	char **missing_controllers; /* cgroup controllers that are missing */
 	char *encryption_error;     /* why this host can't encrypt networks */
 	struct host_port_status ports[HOST_PORT_COUNT];

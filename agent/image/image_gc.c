@@ -11,11 +11,11 @@
  *
  * The watermark is a configured limit on disk usage. If usage of the file system that holds the
  * images exceeds the watermark, the collector frees space until usage is HEADROOM_PERCENT below the
- * watermark. It first empties the build cache, except for cache folders in use, and then removes
- * images, oldest first. An image is kept if a container uses it, or if the current or previous
- * revision of a service refers to it. A tagged image that was built or loaded in the cluster is
- * removed only if another node keeps a copy. Only the managers know about revisions and copies, so
- * no image is removed unless a manager can be reached.
+ * watermark. It first removes all leftovers and empties the build cache, except for cache folders
+ * in use. Then it removes images, oldest first. An image is kept if a container uses it, or if the
+ * current or previous revision of a service refers to it. A tagged image that was built or loaded
+ * in the cluster is removed only if another node keeps a copy. Only the managers know about
+ * revisions and copies, so no image is removed unless a manager can be reached.
  */
 #include "agent/image/image_gc.h"
 
