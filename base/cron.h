@@ -38,7 +38,7 @@ enum { SW_CRON_TEXT_SIZE = 256 }; /* the maximum size of an expression, includin
 int sw_cron_parse(const char *s, struct sw_cron *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Returns the first due time after `after_s`; both are in seconds since 1970. The expression is
- * evaluated in the time zone `z`, or in UTC if `z` is NULL. Returns INT64_MAX if it is not due
- * within ten years, for example if the expression names 30 February.
+ * evaluated in the time zone `z`, or in UTC if `z` is NULL. Returns INT64_MAX if the expression is
+ * not due within ten years, for example because it names 30 February.
  */
 int64_t sw_cron_next(const struct sw_cron *c, const struct sw_zone *z, int64_t after_s);

@@ -63,7 +63,7 @@ enum sw_follow_links { SW_FOLLOW_ALL, SW_FOLLOW_EXCEPT_LAST, SW_FOLLOW_NONE };
 
 /**
  * Opens a regular file in an untrusted tree, read-only and with O_NONBLOCK. Symbolic links can't
- * lead outside the folder `root_fd`. Other kinds of file are never opened, because merely opening a
+ * lead outside the folder `root_fd`. Only regular files are ever opened, because merely opening a
  * device can affect the host. Returns a descriptor, or -1 with errno set (to ENXIO if the file is
  * not a regular file).
  */

@@ -73,7 +73,7 @@ static void send_status(void *arg)
 
 /*
  * Tells the network layer whether the task accepts connections. Returns true if the task accepts
- * them, but the published ports do not forward to it yet. In that case, send_status is called as
+ * them but the published ports do not forward to it yet. In that case, send_status is called as
  * soon as forwarding begins.
  */
 static bool set_accepting(struct task *t, bool accepting)

@@ -47,7 +47,7 @@ struct task {
 	bool has_egress;       /* it may reach addresses outside its networks */
 	bool removed;          /* it is no longer assigned to this node, and must be cleaned up */
 	bool stop_requested;   /* it is being stopped because task_should_stop is true */
-	bool stopped_manually; /* tasks_stop_container was called since it last started */
+	bool stopped_manually; /* tasks_stop_container was called since the task started */
 	bool desired_running;  /* standalone only: the user wants it to be running */
 	bool busy;             /* an operation is in progress, so task_advance does nothing */
 	bool awaits_slot;      /* it is waiting for the task that it replaces to stop */
@@ -152,8 +152,8 @@ void probes_end(struct probes *p, struct task *t);
 enum { STALL_CHECK_INTERVAL_MS = 1000, STALL_CHECKS_BEFORE_REPORT = 4 };
 /**
  * Returns the reason why a task is stuck in `step`, or NULL if there is nothing to report.
- * `activity` is the current operation on its container, or NULL; `status_message` is its status
- * message. The caller frees the result.
+ * `activity` is the current operation on its container, or NULL; `status_message` is the task's
+ * status message. The caller frees the result.
  */
 char *format_wait_reason(enum task_step step, const char *activity, const char *status_message);
 
@@ -195,7 +195,7 @@ bool tasks_network_is_internal(const struct tasks *tasks, uint64_t id);
  * status has changed.
  */
 void tasks_save_if_needed(struct tasks *tasks, struct task *t);
-/** Removes the task and its record, and frees it. */
+/** Deletes the task's record, then removes and frees the task. */
 void tasks_delete_task(struct tasks *tasks, struct task *t);
 struct probes *tasks_probes(const struct tasks *tasks);
 /** Writes the task's record to disk, if it has changed. */

@@ -388,8 +388,8 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 	if (t->revision == NULL)
 		t->revision = msg_clone_of(Pb__Revision, revision);
 	/*
-	 * Save the request to stop. Then, even if the agent crashes, the task is not started again,
-	 * and its replacement still waits for it to stop.
+	 * Save the request to stop. That way, even if the agent crashes, the task is not started
+	 * again, and its replacement still waits for it to stop.
 	 */
 	if (t->step > STEP_IDLE && t->step < STEP_ENDED &&
 	    task->desired > PB__TASK_STATE__TASK_RUNNING)
