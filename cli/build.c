@@ -22,8 +22,8 @@ struct missing_file {
 
 /*
  * The state of one call to the builder. The client sends the start message, followed by a file list
- * for each build context. The builder replies with the files that it is missing. The client sends
- * those files, and then receives progress events until the build ends.
+ * for each build context. The builder replies with a list of the files that it lacks. The client
+ * sends those files, and then receives progress events until the build ends.
  */
 struct exchange {
 	struct client *client;
