@@ -172,7 +172,7 @@ int cmd_stack_rollback(struct cli *cli, struct sw_error *err)
 		print_changes(cli, r);
 	stack_id = r->stack_id;
 	msg_free(&r->base);
-	/* To the services, restoring an older generation is an ordinary update. */
+	/* For each service, a stack rollback is an ordinary update. */
 	return plan_only || cli_flag_is_on(cli, "detach")
 		       ? 0
 		       : wait_until_converged(cli, stack_id, 0 /* all services */,

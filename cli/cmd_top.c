@@ -23,7 +23,7 @@ struct row {
 	double cpu_percent; /* 100 = one CPU fully used; negative if not known yet */
 };
 
-/* Returns the task's usage, or NULL. Sets *ret_time_ns to the time when its node measured it. */
+/* Returns the task's usage, or NULL. Sets *ret_time_ns to the time of the measurement. */
 static const Pb__TaskUsage *find_task_usage(const Pb__UsageReply *r, uint64_t task_id,
 					    uint64_t node_id, uint64_t *ret_time_ns)
 {

@@ -222,7 +222,7 @@ int cmd_volume_inspect(struct cli *cli, struct sw_error *err)
 
 /*
  * Tells the managers to stop waiting for the unreachable nodes that hold a volume's data. The tasks
- * that use the volume can then start elsewhere with an empty one.
+ * that use the volume can then start elsewhere with an empty volume.
  */
 static int forget_volume(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {

@@ -37,9 +37,9 @@ int cli_client(struct cli *cli, struct client **ret, struct sw_error *err)
 	cli->client_options.context = cli_context(cli);
 	rc = cli->client != NULL ? 0 : client_new(&cli->client_options, &cli->client, err);
 	/*
-	 * Here, SW_ENOTFOUND means that the selected context does not exist. We change the code,
-	 * because commands take SW_ENOTFOUND to mean that a cluster object is missing, and some of
-	 * them treat that as success.
+	 * Here, SW_ENOTFOUND means that the selected context does not exist. We return a different
+	 * error, because commands take SW_ENOTFOUND to mean that a cluster object is missing, and
+	 * some of them treat that as success.
 	 */
 	if (rc == SW_ENOTFOUND)
 		rc = err->code = SW_EPRECOND;

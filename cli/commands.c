@@ -13,7 +13,7 @@
 	{                                                                                   \
 		"format", 0, "FORMAT", "Format output as table, json or with a Go template" \
 	}
-/* In commands without --filter, -f is short for --format. */
+/* In `inspect` and similar commands, -f is short for --format rather than --filter. */
 #define INSPECT_FORMAT                                                                 \
 	{                                                                              \
 		"format", 'f', "FORMAT", "Format output as json or with a Go template" \
