@@ -366,7 +366,7 @@ void sandbox_record_result(struct net *n, struct sync_sandbox *result)
 
 	/*
 	 * Ignore the result if its sandbox has been removed. A sandbox that is still waiting has
-	 * not been part of any order, so it must be a replacement for the removed one.
+	 * not been part of any order, so the result is for an earlier sandbox of the same task.
 	 */
 	if (sandbox == NULL || sandbox->state == SANDBOX_WAITING) {
 		sw_close_fd(&result->resolver_fd);

@@ -76,9 +76,9 @@ static void set_sysctls(const char *folder, const char *const (*settings)[2], si
 }
 
 /**
- * If `enable_ipv6` is false, IPv6 is disabled, since its neighbour discovery packets would just be
- * dropped. Otherwise our interfaces have only the addresses that we assign, and router
- * advertisements and duplicate address detection are turned off.
+ * If `enable_ipv6` is false, IPv6 is disabled, to avoid sending neighbour discovery packets that
+ * would just be dropped. Otherwise our interfaces have only the addresses that we assign, and
+ * router advertisements and duplicate address detection are turned off.
  */
 static void configure_ipv6(bool enable_ipv6)
 {

@@ -34,7 +34,7 @@ enum {
 	PLAN_NET_VXLAN_INDEX = 1000001,  /* a network's vxlan0 */
 	PLAN_GATE_VXLAN_INDEX = 1000000, /* the gate's vx */
 	PLAN_ETH_INDEX = 2,              /* eth0; eth1 and the others follow */
-	/* Base indexes of the branches and of their links to gw0. */
+	/* Base indexes of the branches, and of the veth pairs that connect them to gw0. */
 	PLAN_BRANCH_INDEX = 900000,
 	PLAN_BRANCH_LINK_INDEX = 800000,
 	/* A bridge has at most 1,023 ports, and gw0 also needs one port for each branch. */

@@ -8,8 +8,8 @@
  *	               other gates
  *
  * The sandboxes' egress traffic leaves through the gate, and connections to published ports enter
- * through it: on up0 if this host accepted them, or on vx if another node did. In both cases the
- * client's source address is preserved (docs/protocols/ingress.md).
+ * through it: on up0 if the client connected to this host, or on vx if it connected to another
+ * node. In both cases the client's source address is preserved (docs/protocols/ingress.md).
  *
  * When a packet leaves on vx, its fwmark (not its IP address) determines which gate it goes to. All
  * such packets take the same route, whose next hop does not exist. An nftables rule then rewrites
@@ -238,8 +238,8 @@ void plan_gate_diff(const struct plan_host *h, const struct plan_state *actual, 
 		return;
 	/*
 	 * The gate gets its own mesh address, distinct from the node's identity address. ICMP
-	 * errors that originate here use the mesh address as their source, so that no other node
-	 * mistakes that source for one of its own addresses.
+	 * errors that originate here need this unique source address, because the gate's other
+	 * addresses are the same on every node.
 	 */
 	plan_ensure_addr(p, PLAN_OUTER, vxlan_kept ? actual : &empty_state, PLAN_GATE_VXLAN_INDEX,
 			 plan_mesh_address(h->node_number), 32, h->has_ipv6);

@@ -49,7 +49,7 @@ struct sync_lb_update { /* an update of a sandbox's load-balancing rules */
 	size_t n_flow_filters, cap_flow_filters;
 	/* for each of the sandbox's networks, the version number of its new rules (lb.h); owned */
 	uint64_t *lb_generations;
-	uint32_t nft_generation; /* result: its value after this update */
+	uint32_t nft_generation; /* result: the nftables generation after this update */
 	struct sw_error err;
 };
 
@@ -62,7 +62,7 @@ struct sync_wireguard { /* the WireGuard interface, if a network needs it */
 
 struct sync_gate {      /* an update of the gate's rules for published ports */
 	char *commands; /* nftables commands, or NULL if there are none; owned */
-	/* commands to try before `commands`; they reuse the rules of the agent's previous run */
+	/* tried first, to reuse the rules of the agent's previous run; `commands` is the fallback */
 	char *takeover_commands; /* owned; may be NULL */
 	struct flow_filter *flow_filters;
 	size_t n_flow_filters, cap_flow_filters;
@@ -116,8 +116,8 @@ struct sync_order {
 	bool is_teardown;          /* the order also removes the gate and the host's rules */
 	struct sw_error err;       /* result of the changes on the host */
 	/*
-	 * Results of checking the host's rules: whether the host has iptables-legacy rules, and why
-	 * a firewall may block our traffic.
+	 * Results of checking the host's rules: whether the host has iptables-legacy rules, and any
+	 * error from opening its firewall to our traffic.
 	 */
 	bool has_legacy_iptables;
 	struct sw_error firewall_err;

@@ -56,8 +56,8 @@ void view_format_task_name(const Pb__Endpoint *e, char *out, size_t size)
 }
 
 /**
- * Whether the host name can serve as a DNS name for this task alone. The service's name and aliases
- * can't, because they stand for all of the service's tasks.
+ * Whether the host name can serve as a DNS name for this task alone. It can't if it equals the
+ * service's name or an alias, because those stand for all of the service's tasks.
  */
 static bool is_task_specific_hostname(const Pb__Endpoint *e, const char *hostname)
 {
