@@ -67,8 +67,8 @@ static bool is_device_allowed(const char *path, char *const *allowed, size_t n)
 		const char *pattern = sw_skip_prefix(allowed[i], "devices=");
 
 		/*
-		 * A wildcard could match "..", which would lead outside the allowed folder. Such
-		 * paths are therefore refused.
+		 * A path that contains ".." never matches, because a wildcard could otherwise lead
+		 * outside the allowed folder.
 		 */
 		if (pattern != NULL && strstr(path, "/..") == NULL &&
 		    fnmatch(pattern, path, FNM_PATHNAME) == 0)

@@ -84,7 +84,7 @@ void http_connection_abort(struct http_connection *c);
 
 struct http_request *http_request_new(struct http_connection *c);
 /**
- * Detaches the request from its connection and calls on_end. The request is then freed, unless it
- * has no on_end callback and the handler has yet to respond.
+ * Detaches the request from its connection and calls on_end. The request is then freed. If there is
+ * no on_end callback, freeing waits until the handler has responded.
  */
 void http_request_end(struct http_request *r);

@@ -64,8 +64,8 @@ static void request_free(struct http_request *r)
 }
 
 /*
- * Without an on_end callback, the handler can't be told that the request has ended. If it has yet
- * to respond, the request is marked as abandoned, and is freed when the handler does respond.
+ * Without an on_end callback, the handler can't be told that the request has ended. If the handler
+ * has yet to respond, the request is marked as abandoned, and is freed when the response comes.
  */
 void http_request_end(struct http_request *r)
 {

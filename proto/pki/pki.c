@@ -300,7 +300,7 @@ int pki_new_key_and_csr(char **ret_key, char **ret_csr, struct sw_error *err)
 
 /*
  * Returns the public key in a certificate request (CSR), after checking that the sender has the
- * private key. The result is owned by *ret_req.
+ * private key. The returned key is owned by *ret_req.
  */
 static EVP_PKEY *verified_csr_key(const char *csr, X509_REQ **ret_req, struct sw_error *err)
 {

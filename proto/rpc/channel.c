@@ -163,8 +163,8 @@ struct dns_lookup {
 };
 
 /*
- * A hostname may resolve to several hosts, some of which are down. This function picks a random
- * address among those in the same address family as the first result.
+ * A hostname may resolve to several hosts, some of which may be down, so this function picks an
+ * address at random. It considers only the address family of the first result.
  */
 static const struct sockaddr *choose_address(struct rpc_channel *c, const struct addrinfo *results)
 {

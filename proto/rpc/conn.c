@@ -1,10 +1,11 @@
 /*
  * One connection: libuv stream <-> TLS over memory BIOs <-> nghttp2.
  *
- * In:  uv read -> conn_receive -> SSL_read -> nghttp2_session_mem_recv. Out: conn_flush, once per
- * loop iteration. Frames are gathered into TLS records of 16 KB, and the records are sent in a
- * single write. Output pauses once RPC_QUEUE_BYTES bytes are unsent. Meanwhile
- *      the streams' own queues fill up, and their senders are told to wait.
+ * In:  uv read -> conn_receive -> SSL_read -> nghttp2_session_mem_recv.
+ *
+ * Out: conn_flush runs once per loop iteration. It gathers frames into TLS records of 16 KB, and
+ * sends the records in a single write. Output pauses once RPC_QUEUE_BYTES bytes are unsent.
+ * Meanwhile the streams' own queues fill up, and their senders are told to wait.
  */
 #include "base/assert.h"
 #include "base/mem.h"
