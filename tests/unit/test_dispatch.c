@@ -2,9 +2,8 @@
 // with: lib/msg_text.c
 /*
  * Tests the dispatcher's session with one agent, over a real connection. The dispatcher is the part
- * of a manager that sends agents their tasks (assignments). It also sends reports to the leader,
- * which carry the agents' heartbeats and task statuses. The tests also cover size limits and the
- * end of the session.
+ * of a manager that sends agents their tasks (assignments). It also reports the agents' heartbeats
+ * and task statuses to the leader. The tests also cover size limits and the end of the session.
  *
  * To trigger new assignments, a test changes the registry credentials that the agent's task needs.
  * The credentials consist of one repeated letter. Each change uses a different letter, so that the

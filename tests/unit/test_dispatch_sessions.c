@@ -420,8 +420,8 @@ static void a_revocation_is_not_listed_once_it_has_expired(void **state)
 }
 
 /*
- * A revision is a version of a service's task spec. An agent drops a revision when none of its
- * tasks uses it.
+ * A revision is a version of a service's task spec. An agent drops any revision that is no longer
+ * used by a task on its node.
  */
 static void a_dropped_revision_is_sent_again_when_a_task_needs_it(void **state)
 {

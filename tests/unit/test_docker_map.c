@@ -14,7 +14,7 @@
 #include "tests/lib/msg_text.h"
 #include "tests/unit/cases.h"
 
-/* A view gives a conversion its related objects and output options. This one has neither. */
+/* A view holds the related objects and output options for a conversion. This one has neither. */
 static const struct docker_view empty_view;
 static struct sw_error err;
 

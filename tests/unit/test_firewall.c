@@ -88,7 +88,7 @@ static void only_chains_that_drop_packets_by_default_get_a_jump(void **state)
 	expect_no_change("-P FORWARD ACCEPT\n-N a\n-A FORWARD -j a\n-A a -j a\n"); /* a cycle */
 }
 
-/* The administrator's rules come first, so that we never let through traffic that they block. */
+/* The administrator's rules come first, so that ours never accept traffic that theirs block. */
 static void blocking_rules_come_before_ours(void **state)
 {
 	(void)state;
@@ -149,7 +149,7 @@ static void our_rules_are_rewritten_only_when_necessary(void **state)
 
 /*
  * Like any other client, our containers can reach Docker's containers only through published ports.
- * A "foreign" bridge is one that connects another program's containers, such as docker0.
+ * A "foreign" bridge, such as docker0, connects another program's containers.
  */
 static void docker_containers_are_reachable_only_through_published_ports(void **state)
 {

@@ -316,7 +316,6 @@ static void a_new_node_number_rebuilds_the_gate(void **state)
 }
 
 /*
- *
  * If a host is reinstalled, or leaves the cluster and rejoins it, its old node can remain in the
  * view. The old node's ID may be lower or higher than the new node's.
  */
@@ -346,7 +345,6 @@ static void an_old_node_with_our_address_is_ignored(void **state)
 }
 
 /*
- *
  * A restarted agent takes over an existing table only if the table has the expected structure. A
  * hash of the structure is stored in the name of an empty chain ("as_HASH"). A takeover begins by
  * flushing that chain, so the takeover fails if the hash is different.
@@ -376,7 +374,6 @@ static void existing_rules_are_taken_over_only_if_their_structure_matches(void *
 }
 
 /*
- *
  * If an update of the gate fails, the next update creates all rules again, and also ends the
  * connections that the failed update should have ended.
  */

@@ -115,8 +115,7 @@ static bool array_contains(const json_t *array, const char *s)
 
 /*
  * Cases marked legacy_walker describe Docker's legacy builder, and are skipped. We follow BuildKit
- * instead: we enter an excluded folder even if the only "!" pattern that may match files in it
- * contains a wildcard.
+ * instead, where even a "!" pattern with a wildcard can re-include files in an excluded folder.
  */
 static void ignored_files_are_left_out_of_the_context(void **state)
 {

@@ -75,7 +75,7 @@ static char *make_image_id(uint64_t number, char letter)
 	return sw_asprintf("sha256:%016llx%s", (unsigned long long)number, rest);
 }
 
-/* Returns an entry for a report, saying that the node has this image. `name` may be NULL. */
+/* Returns a report entry that says that the node has this image. `name` may be NULL. */
 static Pb__ImageChange *make_change(uint64_t number, char letter, const char *name,
 				    const char *digest)
 {
@@ -90,8 +90,8 @@ static Pb__ImageChange *make_change(uint64_t number, char letter, const char *na
 }
 
 /*
- * Sends a report from the node, containing one change. A `full` report replaces the node's list of
- * images; any other report only updates it.
+ * Makes the node send a report with one change. A `full` report replaces the node's list of images;
+ * any other report only updates it.
  */
 static int send_report(struct world *w, uint64_t node_id, bool full, Pb__ImageChange *owned_change)
 {

@@ -94,7 +94,7 @@ static void a_job_fails_when_its_retries_are_used_up(void **state)
 	world_free(w);
 }
 
-/* A task is abandoned and replaced because its node is lost, but it later completes after all. */
+/* A node is lost, so its task is replaced. Later, the original task completes after all. */
 static void a_late_completion_counts_and_survives_history_trimming(void **state)
 {
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 2, 0);

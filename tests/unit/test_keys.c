@@ -507,9 +507,7 @@ static void check_key_reaches_runtime(void *arg, const char *path, const struct 
 		assert_int_equal(load_stack_file(text, &results[i]), 0);
 		revisions[i].task = results[i].spec->services[0]->task;
 	}
-	/*
-	 * If the key does not change the task's spec, only the managers use it, so it is skipped.
-	 */
+	/* Skip keys that do not change the task's spec, because only the managers use them. */
 	if (!msg_equal(&revisions[0].base, &revisions[1].base)) {
 		sw_autostrv char **first_bundle = bundle_describe(&revisions[0]),
 				 **second_bundle = bundle_describe(&revisions[1]);

@@ -478,8 +478,8 @@ static void a_paused_leader_marks_no_node_as_down_when_it_resumes(void **state)
 }
 
 /*
- * The grace period is how long a node may be silent before it is marked as down. If the node's host
- * refuses a connection, the host must still be up.
+ * The grace period is how long a node may be silent before it is marked as down. A refused
+ * connection proves that the node's host is still up.
  */
 static void a_refused_connection_restarts_the_grace_period(void **state)
 {

@@ -379,7 +379,7 @@ const char *rt_id(const struct rt_container *c)
 
 const char *rt_image_id(const struct rt_container *c)
 {
-	assert_int_not_equal(c->state, RT_CREATING); /* the real runtime has no ID yet */
+	assert_int_not_equal(c->state, RT_CREATING); /* the image ID is not known yet */
 	return "sha256:1";
 }
 

@@ -467,7 +467,7 @@ static void a_stop_or_a_start_waits_for_a_wipe_to_finish(void **state)
 	assert_int_equal(f->n_stops, 0);
 	assert_false(has_run_file(f, "manager.pid"));
 	run_until_stopped(f);
-	assert_true(has_run_file(f, "manager.pid")); /* the start was not delayed */
+	assert_true(has_run_file(f, "manager.pid")); /* started right after the wipe */
 	run_until_started(f, 1);
 	managerd_restart(f->managerd);
 	run_until_started(f, 2);

@@ -1,8 +1,8 @@
 // links: overlay
 /*
  * Tests a host's networks against the real kernel, in a private network namespace. Needs root. A
- * "view" is what the host is told about a network. A "sandbox" is a task's network namespace. In
- * these tests, a task is only a sandbox, which stands in for a container.
+ * "view" is what the host is told about a network. A "sandbox" is a task's network namespace. These
+ * tests run no containers: each task is just a sandbox.
  */
 #include "base/clock.h"
 #include "base/fs.h"
