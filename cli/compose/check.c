@@ -1,6 +1,6 @@
 /*
  * Checks a stack file's YAML tree against the schema. A schema_key describes one key, and gives its
- * type as an ST_* constant. A schema_level lists the keys of one kind of mapping, such as a
+ * type as a TYPE_* constant. A schema_level lists the keys of one kind of mapping, such as a
  * service.
  *
  * Each function that returns a node returns the normalized value, or NULL after reporting an error.

@@ -86,7 +86,7 @@ struct compose_result {
 	size_t n_object_positions;
 	/*
 	 * A NULL-terminated list of the positions of bind mounts whose source is a relative path.
-	 * The caller warns about them, because such a path names a different folder on each node.
+	 * The caller warns about them, because the folder may exist only on this host.
 	 */
 	char **relative_binds;
 };

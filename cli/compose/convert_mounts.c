@@ -72,9 +72,9 @@ static void convert_mount_options(struct convert *c, Pb__Mount *m, const struct 
 }
 
 /*
- * Records the position of a bind mount whose source is a relative path. A node that lacks the
- * source folder creates an empty one. That matters only if the cluster has several nodes, so the
- * caller of compose_load decides whether to warn the user.
+ * Records the position of a bind mount whose source is a relative path. A cluster node that lacks
+ * the source folder creates an empty one. That matters only if the cluster has several nodes, so
+ * the caller of compose_load decides whether to warn the user.
  */
 static void record_relative_bind(struct load *l, const struct yaml_node *source,
 				 const struct compose_path *path)

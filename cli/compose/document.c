@@ -64,7 +64,7 @@ static bool read_version(struct load *l, const struct yaml_node *root, unsigned 
 
 /*
  * Turns the old form `external: {name: x}` into `name: x`. normalize_external has already replaced
- * the mapping with a scalar "true", but left the mapping's pairs attached to it.
+ * the mapping with a scalar "true", but left the mapping's pairs attached to that scalar.
  */
 static void move_external_name(struct load *l, struct yaml_node *object, const char *kind,
 			       const char *key)

@@ -37,9 +37,9 @@ static char *find_first_existing_file(struct load *l, const char *folder,
 }
 
 /*
- * Returns the files listed in COMPOSE_FILE or, if it is not set, the nearest file with a default
- * name and its override file. `cwd_scope` holds the variables from the environment and from the
- * current folder's .env.
+ * Returns the files listed in COMPOSE_FILE. If that variable is not set, returns the nearest file
+ * that has a default name, followed by its override file if there is one. `cwd_scope` holds the
+ * variables from the environment and from the current folder's .env.
  */
 char **find_default_stack_files(const struct scope *cwd_scope)
 {

@@ -102,7 +102,7 @@ static void append_ports(struct check *c, struct yaml_node *list, const char *te
 			port = port_to_long_form(c, ports[i], item);
 		}
 		/*
-		 * The list may have as many items as a mapping. Allow one more, so that
+		 * The list has the same size limit as a mapping. Allow one extra item, so that
 		 * check_list_length reports the error.
 		 */
 		if (list->n <= YAML_MAP_MAX)
