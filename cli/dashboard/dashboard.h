@@ -20,7 +20,7 @@ struct dashboard_config {
 	size_t n_methods;
 	/**
 	 * Opens a channel to a manager; each new value of `attempt` selects the next manager.
-	 * *ret_name receives the manager's name, for display. The caller closes the channel and
+	 * *ret_name receives the manager's name, for display. The dashboard closes the channel and
 	 * frees the name.
 	 */
 	struct rpc_channel *(*connect)(void *arg, size_t attempt, char **ret_name);

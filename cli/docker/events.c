@@ -83,8 +83,8 @@ static void free_buffered_events(struct request *r)
 
 /*
  * Sends the headers, if not yet sent, and the buffered events. Ends the response if the `until`
- * time has passed. The headers must not be sent any earlier, because once a client has them, it
- * assumes that it will receive all further events.
+ * time has passed. The headers are normally held back until the streams have caught up, because a
+ * client that has received them assumes that it will not miss any further events.
  */
 static void flush_events(struct request *r)
 {
@@ -149,7 +149,7 @@ static void events_on_message(struct request *r, const ProtobufCMessage *m)
 }
 
 /*
- * Called when either stream ends. Ends the response if it was the agent's stream, or if a size
+ * Called when either stream ends. Ends the response if the agent's stream has ended, or if a size
  * limit was exceeded. Otherwise events_on_tick will reopen the manager's stream.
  */
 static void events_on_end(struct request *r, const struct sw_error *status)
