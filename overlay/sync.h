@@ -62,7 +62,7 @@ struct sync_wireguard { /* the WireGuard interface, if a network needs it */
 
 struct sync_gate {      /* an update of the gate's rules for published ports */
 	char *commands; /* nftables commands, or NULL if there are none; owned */
-	/* tried first, to reuse the rules of the agent's previous run; `commands` is the fallback */
+	/* reuses the rules of the agent's previous run; if that fails, `commands` is run */
 	char *takeover_commands; /* owned; may be NULL */
 	struct flow_filter *flow_filters;
 	size_t n_flow_filters, cap_flow_filters;

@@ -6,7 +6,7 @@
  *
  * A call that only the leader may handle is forwarded once its request is complete and there is a
  * leader. If the leader is lost, the call is forwarded again, provided that it is idempotent or
- * that the leader definitely did not start processing it:
+ * that the old leader definitely did not start processing it:
  *
  *	waiting -> forwarded -> answered -> finished
  *	   ^            |

@@ -62,7 +62,7 @@ struct hub {
 	struct sw_timer timer;    /* fires at the earliest of the `deadlines` */
 	uint64_t timer_due_ms;    /* when `timer` fires, on uv_now's clock; 0 = not set */
 	struct omap deadlines;    /* (time, serial) -> stream */
-	uint64_t deadline_serial; /* the last serial used; serials keep those keys unique */
+	uint64_t deadline_serial; /* the last serial used; keeps the keys of `deadlines` unique */
 	struct sw_list ready;     /* streams with events to deliver */
 	struct sw_list dirty;     /* connections with data to send */
 	size_t n_streams;
@@ -117,7 +117,7 @@ struct conn {
 	struct sw_closer closer;
 	SSL *ssl; /* NULL on unix sockets */
 	struct rpc_tls *tls;
-	/* The version of `tls` (which changes on renewal) that the peer was verified with. */
+	/* tls->version at the time the peer was last verified; a renewal changes the version. */
 	unsigned tls_config_version;
 	BIO *in;                   /* from the wire; owned by ssl */
 	BIO *out;                  /* to the wire; owned by ssl if there is one */

@@ -219,9 +219,10 @@ void rpc_server_leader_changed(struct rpc_server *s);
 void rpc_server_set_serving(struct rpc_server *s, bool serving); /* for health checks */
 /**
  * Call this when a node or an operator has been removed, a role has changed, or a root certificate
- * is no longer trusted. `admit` is called again for every connection. Refused connections are
- * closed, and the peer sees SW_EREVOKED; calls that the new role does not allow are ended. A peer
- * whose root certificate is no longer trusted is disconnected after a minute.
+ * is no longer trusted. `admit` is called again for every connection. If it refuses a peer, the
+ * connection is closed and the peer sees SW_EREVOKED. If it lowers a peer's role, calls that the
+ * new role does not allow are ended. A peer whose root certificate is no longer trusted is
+ * disconnected after a minute.
  */
 void rpc_server_recheck_admission(struct rpc_server *s);
 /**
@@ -250,8 +251,8 @@ struct rpc_channel_options {
 	bool fail_fast;
 	/**
 	 * With `allow_any_node`, the server may be any node in the cluster, not just a manager.
-	 * With `node_id`, it must be that node, so that messages for one node never reach another
-	 * node that has taken over its address.
+	 * With `node_id`, it must be the node with that ID, so that messages never reach a
+	 * different node that has taken over the address.
 	 */
 	bool allow_any_node;
 	uint64_t node_id;

@@ -5,10 +5,10 @@
  *	   |           |           |               ^
  *	   +-----------+-----------+--> ABORTED ---+
  *
- * WAITING: a client's stream has no connection yet, or a server has not examined the request yet.
- * CLOSED: nghttp2 has seen the last frame. Pending messages are still delivered. ABORTED:
- * cancelled, past its deadline, or disconnected. Pending messages are dropped. NOTIFIED: on_end was
- * called. The stream is freed now, or after a later rpc_stream_finish.
+ * - WAITING: a client's stream has no connection yet, or a server has not examined the request yet.
+ * - CLOSED: nghttp2 has seen the last frame. Pending messages are still delivered.
+ * - ABORTED: cancelled, past its deadline, or disconnected. Pending messages are dropped.
+ * - NOTIFIED: on_end was called. The stream is freed now, or after a later rpc_stream_finish.
  *
  * A server's stream goes straight from WAITING to CLOSED if it is refused before
  * stream_deliver_events has run for it.
@@ -458,8 +458,8 @@ void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n)
 
 /*
  * Credits received bytes to the stream's flow-control window, so that the peer can send more. The
- * bytes that are still in s->in are credited only if `include_buffered` is true. It is false while
- * the stream is paused, which holds the sender back.
+ * bytes that are still in s->in are credited only if `include_buffered` is true. While the stream
+ * is paused, those bytes are not credited, which holds the sender back.
  */
 static void replenish_window(struct rpc_stream *s, bool include_buffered)
 {

@@ -3,12 +3,12 @@
  * backed by a folder in `caches_dir`. The folder is named after a hash of the cache's ID.
  *
  * A step holds a shared or exclusive flock on its folder, depending on the mount's `sharing`
- * option; removing a folder requires an exclusive lock. If the holder is killed, the kernel
- * releases its lock. A folder may be removed after a step has opened it but before the step has
- * locked it. So once the step holds the lock, it checks that the folder is still at its path. A
- * folder is renamed before it is emptied, so that a new step gets either the whole folder or a new
- * one, never a partly deleted one. If a process is killed while emptying a renamed folder, the next
- * bld_caches_prune deletes the rest.
+ * option; removing a folder requires an exclusive lock. If the process that holds a lock is killed,
+ * the kernel releases the lock. A folder may be removed after a step has opened it but before the
+ * step has locked it. So once the step holds the lock, it checks that the folder is still at its
+ * path. A folder is renamed before it is emptied, so that a new step gets either the whole folder
+ * or a new one, never a partly deleted one. If a process is killed while emptying a renamed folder,
+ * the next bld_caches_prune deletes the rest.
  */
 #include "runtime/builder/caches.h"
 
