@@ -97,8 +97,8 @@ static int digest_in_root(struct step *s, const struct bld_root *root, const cha
 
 /*
  * A build context is uploaded with the digests of its files, so bld_context_digest doesn't need to
- * read them. That function returns SW_EUNSUPP if a path passes through a symbolic link. In that
- * case, and for layers, the files are read and hashed here.
+ * read the files. That function returns SW_EUNSUPP if a path passes through a symbolic link. In
+ * that case, and for layers, the files are read and hashed here.
  */
 int source_digest(struct step *s, const struct source *src, const char *pattern,
 		  const struct bld_ignore *exclude, char hex[65])
