@@ -1,6 +1,6 @@
 /**
  * Gives access to the input, output and terminal of a container's first process. Access goes
- * through its parent, a helper process called the shim. These functions work only for standalone
+ * through that process's parent, a helper called the shim. These functions work only for standalone
  * containers (`docker run`), and never block.
  */
 #pragma once

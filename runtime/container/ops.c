@@ -6,8 +6,8 @@
  * One queue is for jobs that run the OCI runtime. Its limit is proportional to the number of
  * processors, because these jobs are mostly CPU-bound and more parallelism only adds latency. The
  * other queue is for mounting volumes and deleting files, which can block for minutes if a file
- * server or a disk is slow. It is separate so that one unresponsive file server can't delay the
- * start of other containers.
+ * server or a disk is slow. The queues are separate so that one unresponsive file server can't
+ * delay the start of other containers.
  */
 #include "runtime/container/container_internal.h"
 

@@ -357,8 +357,8 @@ static bool signal_process(const struct rt_process *p, int sig)
 		return false;
 	/*
 	 * Signal the whole process group, unless the runtime's exec command is the group's leader.
-	 * `pgid` may differ from `pid`, because crun makes an intermediate process the group's
-	 * leader.
+	 * `pgid` may differ from `pid`, because under crun the group's leader is an intermediate
+	 * process.
 	 */
 	if (pgid > 1 && pgid != p->exec_command.pid)
 		(void)kill((pid_t)-pgid, sig);

@@ -148,7 +148,7 @@ int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *
 
 /*
  * The cgroup's path is stored in a file of its own, to avoid rewriting container.json: file systems
- * such as ext4 flush a file to disk when it replaces an existing one.
+ * such as ext4 flush a new file to disk when it is renamed over an existing one.
  */
 int rt_record_save_cgroup(const char *dir, const char *cgroup, struct sw_error *err)
 {
