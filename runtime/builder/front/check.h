@@ -8,8 +8,8 @@
 #include "runtime/builder/front/program.h"
 
 /**
- * Runs the checks and appends their warnings to `w`. Skips the rules that the directive `#
- * check=skip=…` lists.
+ * Runs the checks and appends their warnings to `w`. Skips the rules that are listed in
+ * `# check=skip=…`.
  */
 void bld_run_checks(const struct bld_file *f, const struct bld_program *p, struct bld_warnings *w);
 /** Whether the Dockerfile has `# check=error=true`, which turns warnings into errors. */
