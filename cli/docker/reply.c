@@ -13,7 +13,9 @@
 enum { FRAME_STDOUT = 1, FRAME_STDERR, FRAME_ERROR };
 enum { MULTIPLEXED_API_MINOR = 42 }; /* API 1.42 added a content type for framed output */
 enum { ITEMS_PER_BATCH = 1000 };     /* list items written before yielding to other clients */
-/* A client that stops reading a list response for this long is disconnected, to free its memory. */
+/*
+ * If a client stops reading a list for this long, we disconnect it so that the list can be freed.
+ */
 enum { STALL_TIMEOUT_MS = 60000 };
 
 /* ---- non-streamed responses ---- */

@@ -7,15 +7,16 @@
  * When the answer arrives, the handler runs again from the top, and every `ask` that it made before
  * returns its stored answer, so no call is made twice.
  *
- *	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name_in_path);
+ * 	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name_in_path);
  *
- *	if (n != NULL)
- *		reply_json(r, 200, docker_node_json(n, &r->view));
+ * 	if (n != NULL)
+ * 		reply_json(r, 200, docker_node_json(n, &r->view));
  *
  * For this to work, a handler must make the same calls in the same order on every run. Apart from
  * these calls, it must have no side effects before its last `ask`. While a request is waiting, and
- * after it has failed, every `ask` returns NULL and every reply_* function does nothing, so a
- * single check after several calls is enough. To report an error, a handler sets r->err.
+ * after it has failed, every `ask` returns NULL, so a single check after several calls is enough.
+ * In those states, reply_json, reply_empty and reply_list do nothing. To report an error, a handler
+ * sets r->err.
  */
 #pragma once
 
