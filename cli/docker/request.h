@@ -7,10 +7,10 @@
  * When the answer arrives, the handler runs again from the top, and every `ask` that it made before
  * returns its stored answer, so no call is made twice.
  *
- * 	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name_in_path);
+ *	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name_in_path);
  *
- * 	if (n != NULL)
- * 		reply_json(r, 200, docker_node_json(n, &r->view));
+ *	if (n != NULL)
+ *		reply_json(r, 200, docker_node_json(n, &r->view));
  *
  * For this to work, a handler must make the same calls in the same order on every run. Apart from
  * these calls, it must have no side effects before its last `ask`. While a request is waiting, and
