@@ -122,7 +122,7 @@ void rt_read_usage(pid_t pid, struct rt_usage *ret)
 }
 
 /*
- * The fake volume store lists one volume, "data". It is used by the first container and by a
+ * The fake volume store lists one volume, "data", which is used by the first container and by a
  * container that belongs to no task. An unused volume, "old", is not listed but can be removed.
  */
 int vol_list(struct vol_store *s, char ***ret, struct sw_error *err)
