@@ -456,8 +456,8 @@ static X509 *decode_certificate(const char *pem)
 }
 
 /*
- * The role is stored in the OU field. It is ambiguous if there are two such fields, or if it
- * contains a NUL byte.
+ * The role is stored in the OU field. The role is ambiguous if there are two OU fields, or if the
+ * field contains a NUL byte.
  */
 static void an_ambiguous_role_is_refused(void **state)
 {

@@ -12,8 +12,8 @@
  *     sandbox            a container's namespace
  *
  * In the transcripts in data/plan (see lib/transcript.h), a line that names an object plans its
- * steps, prints them and applies them. After that, planning again must find nothing to do. The
- * other commands are:
+ * steps, prints them and applies them. Any steps that a second round needs are printed after
+ * "then:". A third round must find nothing to do. The other commands are:
  *
  *     set mtu 1400       changes the desired state (see set_field)
  *     peers 2 5          declares that the other nodes are node 2 and node 5
@@ -377,7 +377,7 @@ static void set_field(const char *text)
 
 /*
  * For each number N in `text`, adds a node at 10.0.0.N, a task on it at 10.9.0.N, and the node's
- * gate, whose address plan_identity_address derives from N.
+ * gate at plan_identity_address(N).
  */
 static void set_peers(const char *text)
 {

@@ -728,7 +728,7 @@ static void a_non_leader_refuses_requests_and_limits_its_request_queue(void **st
 	expect_answer(&answer, SW_ENOTLEADER);
 	cons_add_member(fixture.member, 2, "m2", request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
-	for (int i = 0; i < 8192; i++) /* fills the queue (MAX_IN_FLIGHT) */
+	for (int i = 0; i < 8192; i++) /* fills the queue (MAX_UNANSWERED_REQUESTS) */
 		cons_barrier(fixture.member, NULL, NULL);
 	cons_barrier(fixture.member, request_on_answer, &barrier_answer);
 	cons_propose(fixture.member, NULL, 0, request_on_answer, &answer);
