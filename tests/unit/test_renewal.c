@@ -542,8 +542,8 @@ static void a_failed_renewal_is_retried_with_another_manager(void **state)
 }
 
 /*
- * Answers the pending request with the node's current certificate, but leaves the job that saves it
- * unfinished.
+ * Answers the pending request with the node's current certificate, but does not finish the job that
+ * saves the certificate.
  */
 static void reissue_certificate(void)
 {

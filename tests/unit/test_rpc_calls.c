@@ -223,7 +223,7 @@ static void extreme_header_values_are_converted_correctly(void **state)
 	(void)state;
 	assert_string_equal(truncated, "a%4");
 	assert_string_equal(with_nul, "a%00b");
-	/* The first three letters of a name do not match any code. */
+	/* A prefix of a code's name does not match that code. */
 	assert_int_equal(error_code_by_name(sw_code_name(SW_ENOTFOUND), 3), 0);
 	for (size_t i = 0; i < SW_COUNT(timeouts); i++) {
 		timeout_format(timeouts[i].ms, text);
