@@ -128,7 +128,7 @@ static int rebuild_and_remove(struct sw_error *err)
 	return rc;
 }
 
-/* Each archive consists of the entry in one row, followed by an empty file called "last". */
+/* Each row gives the first entry of an archive. An empty file called "last" follows it. */
 static void archives_that_cannot_be_rebuilt_are_recognized(void **state)
 {
 	static const struct {
