@@ -310,7 +310,7 @@ static void populating_copies_large_files_keeps_timestamps_and_reports_failures(
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 
-/* A shell command that the sendfile override below runs once, while a file is being copied. */
+/* The sendfile override below runs this shell command once, while a file is being copied. */
 static const char *mid_copy_command;
 
 ssize_t sendfile(int out_fd, int in_fd, off_t *offset, size_t n)
