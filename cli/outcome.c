@@ -81,7 +81,7 @@ struct outcome_tally outcome_count_tasks(const struct outcome_input *input, cons
 
 	/*
 	 * During an update, only tasks of the current revision count. Afterward, older tasks count
-	 * too: if an update left a task running, only its placement rules had changed.
+	 * too, because an update that changes only the placement rules may leave them running.
 	 */
 	bool is_updating = service_is_updating(s);
 

@@ -22,8 +22,8 @@ int resolve_parse_policy(const char *text, enum resolve_policy *ret,
 /**
  * Adds a digest to each image that has none. If a service is in `deployed_services` and its image
  * tag is unchanged, it keeps its digest, unless a lookup shows that the tag now points to another
- * image. If an image can't be resolved, a warning is printed, and the nodes pull the image by its
- * tag.
+ * image. If an image can't be resolved, a warning is printed; unless the service already has a
+ * digest for that tag, the nodes then pull the image by its tag.
  */
 int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 		   const struct objects *deployed_services, enum resolve_policy policy,

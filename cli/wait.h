@@ -11,8 +11,9 @@ int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error 
  * either `stack_id` or `service_id`, and 0 for the other. Set `rollback_requested` if the user
  * asked for a rollback, so that a completed rollback counts as success.
  *
- * Returns 0 once the services have converged, or SW_ETIMEOUT on a timeout. If an update or a job
- * fails, sets the command's exit status and returns SW_EPRECOND.
+ * Returns 0 once the services have converged, or SW_ETIMEOUT on a timeout. Returns SW_EPRECOND if a
+ * service, an update or a job fails. A paused or rolled-back update also sets the command's exit
+ * status.
  *
  * Progress is redrawn in place on a terminal, printed line by line elsewhere, and suppressed by
  * --quiet. After a failure or a timeout, the function explains why tasks are not running.
