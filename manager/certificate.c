@@ -96,7 +96,7 @@ static void root_search_on_entry(void *arg, uint64_t index, const uint8_t *data,
 /*
  * After a restart, no entries are applied until there is a leader, so the cluster's row may exist
  * only in an unapplied entry of the Raft log. The entry need not be committed, because the row is
- * used only if this node already trusts its root CA. The caller frees the result.
+ * used only if it holds a root CA that this node already trusts. The caller frees the result.
  */
 static Pb__Cluster *find_cluster_with_trusted_root(const struct manager *m, const char *ca_pem)
 {

@@ -57,9 +57,9 @@ static int admit_operator(const struct store *store, const struct rpc_peer *peer
 
 /*
  * Checks a peer that presents a manager's certificate. A demoted peer is treated as a worker.
- * However, if this manager was offline or has only just joined, its state may be older than the
- * certificate. In that case the peer is marked as unconfirmed. We still accept Raft messages from
- * an unconfirmed peer, because its vote may be needed to elect a leader.
+ * However, our own state may be older than the certificate, if we were offline or have only just
+ * joined. In that case the peer is marked as unconfirmed. We still accept Raft messages from an
+ * unconfirmed peer, because its vote may be needed to elect a leader.
  */
 static void admit_manager(const struct store *store, struct rpc_peer *peer)
 {

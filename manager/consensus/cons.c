@@ -67,7 +67,7 @@ struct cons {
 	char address[128];
 	struct cons_core *core;
 	struct cons_disk *disk;
-	struct seal *seal; /* the key that decrypts outgoing snapshots, on the loop's thread */
+	struct seal *seal; /* used on the loop's thread to decrypt snapshots for sending */
 	struct sw_closer closer;
 	struct sw_timer timer;
 	struct sw_later next_turn; /* schedules run_turn */
@@ -365,7 +365,7 @@ static void handle_events(struct cons *c)
 /*
  * Moves the pending proposals (or, if `move_proposals` is false, the pending readers) to
  * `in_flight`, which stays sorted by index. Proposals get consecutive indexes from `index` on;
- * readers all get `index`. If `rc` is an error, they fail with it.
+ * readers all get `index`. If `rc` is an error, the requests fail with that error instead.
  */
 static void move_pending(struct cons *c, bool move_proposals, uint64_t index, uint64_t term, int rc)
 {

@@ -139,8 +139,8 @@ void cons_membership_revoked(struct cons *c);
 /**
  * Proposes an entry; the data is copied. All proposals made in one turn of the event loop are sent
  * as one batch. cb is called exactly once, on a later turn: with 0 and the index once the entry has
- * been applied here, with SW_ENOTLEADER if the entry was definitely not accepted, or with
- * SW_EUNKNOWN if leadership was lost and the entry may or may not be committed.
+ * been applied here, with SW_ENOTLEADER, SW_EUNAVAIL or SW_ETOOBIG if the entry was definitely not
+ * accepted, or with SW_EUNKNOWN if leadership was lost and the entry may or may not be committed.
  */
 void cons_propose(struct cons *c, const uint8_t *p, size_t n,
 		  void (*cb)(void *arg, int status, uint64_t index), void *arg);

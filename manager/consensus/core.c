@@ -627,9 +627,9 @@ static void record_contact(struct cons_core *c, uint64_t sender_id)
 }
 
 /*
- * Answers a vote request from a removed member with CONS_FRAME_REMOVED, and returns true if it did.
- * A removed member keeps asking for votes until it is notified. Only a leader that has applied an
- * entry of its own term can be sure that the sender is not a member.
+ * Answers a vote request from a removed member with CONS_FRAME_REMOVED. Returns false for any other
+ * frame. A removed member keeps asking for votes until it is notified. Only a leader that has
+ * applied an entry of its own term can be sure that the sender is not a member.
  */
 static bool notify_if_removed(struct cons_core *c, uint64_t sender_id, const char *address,
 			      const struct cons_frame *f)
@@ -685,8 +685,8 @@ void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t sender_id, co
 		return;
 	}
 	/*
-	 * We are the only leader in this term, so a frame that only a leader can send is either
-	 * forged or an echo of our own.
+	 * A term has only one leader. If we are that leader, an append or snapshot frame of this
+	 * term is either forged or an echo of our own.
 	 */
 	if ((f.type == CONS_FRAME_APPEND || f.type == CONS_FRAME_SNAPSHOT) &&
 	    f.term == raft_current_term(&c->raft) && raft_state(&c->raft) == RAFT_LEADER) {
