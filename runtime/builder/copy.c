@@ -114,21 +114,29 @@ static int copy_data(const struct bld_copy_options *o, int in, int out, const ch
 	}
 }
 
-/* Copies the user.* attributes and file capabilities, ignoring failures. */
-static void copy_xattrs(int in, int out)
+typedef void xattr_fn(const char *name, const void *value, size_t len, void *arg);
+
+/* Visits the extended attributes that a copy preserves: user.* and the file capabilities. */
+static void visit_xattrs(int fd, xattr_fn *visit, void *arg)
 {
 	char names[4096], value[4096];
-	ssize_t n = flistxattr(in, names, sizeof names);
+	ssize_t n = flistxattr(fd, names, sizeof names);
 
 	for (char *name = names; n > 0 && name < names + n; name += strlen(name) + 1) {
 		ssize_t len;
 
 		if (sw_skip_prefix(name, "user.") == NULL && !sw_streq(name, "security.capability"))
 			continue;
-		len = fgetxattr(in, name, value, sizeof value);
+		len = fgetxattr(fd, name, value, sizeof value);
 		if (len >= 0)
-			(void)!fsetxattr(out, name, value, (size_t)len, 0);
+			visit(name, value, (size_t)len, arg);
 	}
+}
+
+/* `arg` points to the destination's file descriptor. Failures are ignored. */
+static void copy_xattr(const char *name, const void *value, size_t len, void *arg)
+{
+	(void)!fsetxattr(*(int *)arg, name, value, len, 0);
 }
 
 /*
@@ -178,7 +186,7 @@ static int copy_data_and_attrs(const struct bld_copy_options *o, int in, int out
 	if (fstat(in, &st) < 0 ||
 	    fchown(out, o->set_owner ? o->uid : st.st_uid, o->set_owner ? o->gid : st.st_gid) < 0)
 		return sw_fail_sys(err, errno, "chown %s", name);
-	copy_xattrs(in, out);
+	visit_xattrs(in, copy_xattr, &out);
 	return 0;
 }
 
@@ -493,10 +501,19 @@ static void hash_number(struct sw_sha256 *h, uint64_t v)
 	sw_sha256_add(h, &v, sizeof v);
 }
 
-static int hash_data(struct sw_sha256 *h, int fd, struct sw_error *err)
+static void hash_xattr(const char *name, const void *value, size_t len, void *arg)
+{
+	sw_sha256_add(arg, name, strlen(name) + 1);
+	hash_number(arg, len);
+	sw_sha256_add(arg, value, len);
+}
+
+/* Hashes a regular file's extended attributes and content. */
+static int hash_file(struct sw_sha256 *h, int fd, struct sw_error *err)
 {
 	char block[BLOCK_BYTES];
 
+	visit_xattrs(fd, hash_xattr, h);
 	for (;;) {
 		ssize_t n = read(fd, block, sizeof block);
 
@@ -538,7 +555,7 @@ static int hash_entry(struct sw_sha256 *h, int dir_fd, const char *name, const c
 		return 0;
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
 	sw_autoclose int in = open(fd_path, O_RDONLY | O_CLOEXEC);
-	return in < 0 ? sw_fail_sys(err, errno, "open %s", rel_path) : hash_data(h, in, err);
+	return in < 0 ? sw_fail_sys(err, errno, "open %s", rel_path) : hash_file(h, in, err);
 }
 
 static int hash_folder_contents(struct sw_sha256 *h, int dir_fd, const char *rel_path,
@@ -582,7 +599,7 @@ int bld_copy_digest(const struct bld_root *from, const char *source,
 		sw_autoclose int in =
 			S_ISREG(st.st_mode) ? open(fd_path, O_RDONLY | O_CLOEXEC) : -1;
 		if (in >= 0)
-			rc = hash_data(h, in, err);
+			rc = hash_file(h, in, err);
 		else
 			rc = S_ISREG(st.st_mode) ? sw_fail_sys(err, errno, "open %s", source) : 0;
 	}

@@ -312,6 +312,24 @@ static void a_digest_covers_everything_except_timestamps(void **state)
 	assert_int_equal(bld_copy_digest(&src_root, "none", NULL, after[0], &err), SW_ENOTFOUND);
 }
 
+static void a_digest_covers_file_capabilities(void **state)
+{
+	static const char *const paths[] = {"d/file", "."};
+	char capability[20] = {0, 0, 0, 2}; /* format version 2 */
+	char before[SW_SHA256_HEX_SIZE], after[SW_SHA256_HEX_SIZE];
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(paths); i++) {
+		assert_int_equal(bld_copy_digest(&src_root, paths[i], NULL, before, &err), 0);
+		capability[4]++; /* the set of permitted capabilities */
+		if (setxattr("from/d/file", "security.capability", capability, sizeof capability,
+			     0) < 0)
+			skip();
+		assert_int_equal(bld_copy_digest(&src_root, paths[i], NULL, after, &err), 0);
+		assert_string_not_equal(before, after);
+	}
+}
+
 static void symlinks_cannot_escape_a_root_and_descriptors_are_not_leaked(void **state)
 {
 	sw_autoclose int fd = -1;
@@ -392,6 +410,7 @@ int main(void)
 		TEST(the_depth_of_folders_is_limited),
 		TEST(wildcard_matches_are_sorted_and_relative),
 		TEST(a_digest_covers_everything_except_timestamps),
+		TEST(a_digest_covers_file_capabilities),
 		TEST(symlinks_cannot_escape_a_root_and_descriptors_are_not_leaked),
 		TEST(a_closed_overlay_mount_leaves_nothing_behind),
 		TEST(leftover_mounts_are_removed_but_their_parent_folder_is_kept),
