@@ -379,26 +379,42 @@ static void hash_folder_contents(struct sw_sha256 *hash, const struct bld_contex
 	}
 }
 
+static bool matches_symlink(const struct bld_context *c, const char *pattern)
+{
+	struct bld_glob *glob = NULL;
+	struct sw_error ignored;
+	bool found = false;
+
+	if (!bld_glob_has_wildcard(pattern)) {
+		const struct entry *e = find_entry(c, pattern);
+
+		return e != NULL && S_ISLNK(e->mode);
+	}
+	if (bld_glob_new(pattern, false, &glob, &ignored) < 0)
+		return false;
+	for (size_t i = 0; !found && i < c->n_entries; i++)
+		found = S_ISLNK(c->entries[i].mode) && bld_glob_match(glob, c->entries[i].path);
+	bld_glob_free(glob);
+	return found;
+}
+
 /*
- * Whether the path or one of its parents is a symbolic link. Resolving such a path requires the
- * tree on disk.
+ * Whether the path or one of its parents is a symbolic link. The path may contain wildcards.
+ * Resolving such a path requires the tree on disk.
  */
 static bool passes_through_symlink(const struct bld_context *c, const char *path)
 {
 	sw_autofree char *prefix = sw_strdup(path);
 
 	for (char *s = prefix; *s != 0; s++) {
-		const struct entry *e;
-
 		if (s[1] != '/' && s[1] != 0)
 			continue;
 		char saved = s[1];
 
 		s[1] = 0;
-		e = find_entry(c, prefix);
-		s[1] = saved;
-		if (e != NULL && S_ISLNK(e->mode))
+		if (matches_symlink(c, prefix))
 			return true;
+		s[1] = saved;
 	}
 	return false;
 }
@@ -435,9 +451,6 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 			if (!bld_glob_match(glob, e->path))
 				continue;
 			n_matches++;
-			if (S_ISLNK(e->mode))
-				rc = sw_fail(err, SW_EUNSUPP,
-					     "the path passes through a symbolic link");
 			hash_entry(hash, e, e->path);
 			if (S_ISDIR(e->mode))
 				hash_folder_contents(hash, c, e->path, exclude);

@@ -486,7 +486,8 @@ static void a_path_that_names_or_crosses_a_symlink_has_no_digest(void **state)
 		int rc;
 	} rows[] = {{"d/link", SW_EUNSUPP},   {"d/link/f", SW_EUNSUPP}, {"d/l*", SW_EUNSUPP},
 		    {"d/link.txt", 0},        {"d/*.txt", 0},           {"d", 0},
-		    {"d/none", SW_ENOTFOUND}, {"d/n*", SW_ENOTFOUND}};
+		    {"d/none", SW_ENOTFOUND}, {"d/n*", SW_ENOTFOUND},   {"d/lin?/f", SW_EUNSUPP},
+		    {"*/link/f", SW_EUNSUPP}};
 	struct bld_context *c = bld_context_new(pool_dir);
 	char hex[SW_SHA256_HEX_SIZE];
 	struct sw_error err;
