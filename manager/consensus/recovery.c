@@ -2,10 +2,9 @@
  * Creates a new Raft group from one member of a group that has lost its quorum.
  *
  * The new group begins with a snapshot of everything in that member's log, at an index and a term
- * that the old group never reached. An agent rejects a manager whose state is older than the state
- * that the agent has already seen, so the high index lets agents accept the new group at once. If a
- * member of the old group comes back, it finds a higher term and a newer configuration, and steps
- * down.
+ * that the old group never reached. The high index lets agents accept the new group at once,
+ * because they reject any state that is older than what they have already seen. If a member of the
+ * old group comes back, it finds a higher term and a newer configuration, and steps down.
  */
 #include "manager/consensus/cons.h"
 

@@ -25,7 +25,7 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 	struct cons_frame_entry *frame_entries =
 		a->n_entries > 0 ? sw_new_n(struct cons_frame_entry, a->n_entries) : NULL;
 
-	/* S12: an entry that leaves only one voter is not sent until it is on our own disk. */
+	/* S12: a change from two voters to one is not sent until it is on our own disk. */
 	if (c->delayed_send_from != 0 && last_index >= c->delayed_send_from)
 		last_index =
 			prev_index >= c->delayed_send_from ? prev_index : c->delayed_send_from - 1;
@@ -196,8 +196,8 @@ static void append_held_entries(struct cons_core *c, uint64_t from_index)
 	} else if (raft_state(&c->raft) != RAFT_LEADER) {
 		/*
 		 * S12: we lost leadership while our write of a membership change was delayed. The
-		 * new leader's log includes the change, so it is safe to write now. If the change
-		 * has just been overwritten instead, this writes its replacement.
+		 * new leader has either kept the change or just overwritten it, so it is now safe
+		 * to write whatever the log holds.
 		 */
 		uint64_t delayed_from = c->delayed_write_from;
 

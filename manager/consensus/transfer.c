@@ -260,8 +260,8 @@ static void incoming_deliver(struct cons_core *c, uint64_t sender_id, const char
 	core_step(c, &ev);
 	/*
 	 * If libraft accepted the snapshot, it is now being installed, or is being held until the
-	 * term is written. In that case, we must free the message's configuration and data.
-	 * Otherwise, libraft has already freed them.
+	 * term is written. We must then free the message's configuration and data. If libraft
+	 * refused the snapshot, it has already freed them.
 	 */
 	if (c->installing_snapshot ||
 	    (c->stalled && (c->held_update.flags & (RAFT_UPDATE_SNAPSHOT)) != 0)) {

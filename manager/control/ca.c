@@ -9,9 +9,9 @@
 #include <string.h>
 
 /*
- * A cross-certificate is a copy of the new CA's certificate, cross-signed by the former CA. It lets
- * nodes that trust only the former CA accept the new one. A node that was offline for more than
- * MAX_CROSS_CERTS rotations has to join again.
+ * A cross-certificate is a copy of the new CA's certificate, cross-signed by the former CA. With
+ * it, a node can accept the new CA even if it trusts only the former one. A node that was offline
+ * for more than MAX_CROSS_CERTS rotations has to join again.
  */
 enum { MAX_CROSS_CERTS = 3 };
 

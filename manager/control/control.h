@@ -2,9 +2,9 @@
  * The control API (proto/control.proto), which operators use to manage the cluster. It validates
  * requests, turns them into transactions, and sends the replies.
  *
- * There is one source file for each kind of object. Its functions do no I/O: they turn a request
- * and the current state into a transaction or an error. writes.c proposes the transactions to Raft.
- * After a conflict, the transaction is built again on the new state.
+ * There is one source file for each kind of object. The functions in those files do no I/O: they
+ * turn a request and the current state into a transaction or an error. writes.c proposes the
+ * transactions to Raft. After a conflict, the transaction is built again on the new state.
  */
 #pragma once
 

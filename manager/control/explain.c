@@ -75,8 +75,8 @@ static Pb__ExplainRefusal *find_or_add_refusal(Pb__ExplainTask *task,
 }
 
 /*
- * Adds a rejected node to the refusal with the same reason. Every node is counted, but only the
- * first NODES_PER_REASON are listed.
+ * Adds a rejected node to the group (refusal) of nodes that were rejected for the same reason.
+ * Every node is counted, but only the first NODES_PER_REASON are listed.
  */
 static void add_rejected_node(void *arg, const struct sched_node_result *result)
 {
@@ -243,8 +243,8 @@ static struct omap_key slot_key(const Pb__Task *t)
 
 /*
  * Whether to list task `t`. `running_task` is the task that is running in the same slot, or NULL. A
- * failed task is listed only if its slot has no running task, or if it was meant to replace
- * `running_task`. Other failures can be seen with `service ps`.
+ * failed task is listed only if its slot has no running task, or if the failed task was meant to
+ * replace `running_task`. Other failures can be seen with `service ps`.
  */
 static bool needs_explaining(const Pb__Service *s, const Pb__Task *t, const Pb__Task *running_task)
 {

@@ -1,9 +1,9 @@
 /*
  * Creates, updates and removes secrets and configs, which are collectively called files. The two
- * are alike except for their type and their size limit, so the code casts both to Pb__Secret. The
- * content of an object never changes. Storing new content under an existing name creates a new
- * object; running tasks still refer to the old one. The old object is retired: it is renamed to
- * NAME~ID, and is removed once nothing uses it (manager/orch/stacks.c).
+ * messages have the same layout, so the code casts both to Pb__Secret. The content of an object
+ * never changes. Storing new content under an existing name creates a new object; running tasks
+ * still refer to the old one. The old object is retired: it is renamed to NAME~ID, and is removed
+ * once nothing uses it (manager/orch/stacks.c).
  */
 #include "manager/control/internal.h"
 

@@ -132,7 +132,7 @@ static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64
 	const Pb__Image *old = store_tx_get(tx, PB__KIND__KIND_IMAGE, id);
 	Pb__Image *image;
 
-	/* Two IDs will not share their first 64 bits by chance, so the new one must be forged. */
+	/* If two different IDs share their first 64 bits, the new one must be forged. */
 	if (old != NULL && !sw_streq(old->image_id, change->image_id))
 		return;
 	if (change->removed) { /* the node has removed the image */
@@ -244,8 +244,9 @@ static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *
 }
 
 /*
- * Assigns the reported names. A full report never takes a name away from another image: it comes
- * from a node that has just started, and the name may have been reassigned while the node was down.
+ * Assigns the reported names. A full report never takes a name away from another image, because
+ * such a report comes from a node that has just started, and the name may have been reassigned
+ * while the node was down.
  */
 static void apply_names(struct store_tx *tx, const Pb__ImageReport *r)
 {
@@ -433,8 +434,8 @@ static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage 
 
 /*
  * Whether another node is responsible for keeping the image. That duty falls to the first ready
- * node in the image's list. A caller that has not reported the image yet counts as last in the
- * list.
+ * node in the image's list. A caller that has not reported the image yet is treated as the last
+ * node in that list.
  */
 static bool is_kept_elsewhere(const struct store *s, const Pb__Image *image, uint64_t caller_id)
 {

@@ -1,6 +1,7 @@
 /*
- * The method table of the control API, which says who may call each method. Operators and root on
- * the manager's own host (RPC_ROLE_LOCAL) may call every method. Viewers are read-only operators.
+ * The method table of the control API, which says who may call each method. Operators may call
+ * every method, and so may root on the manager's own host (RPC_ROLE_LOCAL). Viewers are read-only
+ * operators.
  */
 #include "manager/control/internal.h"
 
