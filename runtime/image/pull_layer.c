@@ -1,7 +1,8 @@
 /*
  * Fetches one layer from other nodes ("peers") or the registry, falling back from one to the other.
  * The layer is hashed, decompressed and unpacked as it arrives. The received bytes are also kept on
- * disk as a "part" (part.h), so that the next attempt can resume from any source.
+ * disk as a "part" (part.h), so that the next attempt can resume the download, even from a
+ * different peer.
  */
 #include "base/clock.h"
 #include "base/mem.h"
