@@ -350,10 +350,10 @@ static int collect_unused_layers(struct img_store *s, struct sw_strmap *ret, str
 }
 
 /*
- * Moves the layers that no image or build step uses to the trash: renames their folders and adds
- * the new paths to *trash, for empty_trash to delete. Skips layers that are held, are listed in
- * `keep`, or were added after `before_ms`. Database rows are deleted first, so a crash can leave
- * only orphaned folders, which img_db_remove_leftovers removes.
+ * Discards the layers that no image or build step uses: renames their folders, and adds the new
+ * paths to *trash for empty_trash to delete. Skips layers that are held, are listed in `keep`, or
+ * were added after `before_ms`. Database rows are deleted first, so a crash can leave only orphaned
+ * folders, which img_db_remove_leftovers removes.
  */
 static int trash_unused_layers(struct img_store *s, int64_t before_ms, const struct sw_strmap *keep,
 			       char ***trash, struct sw_error *err)

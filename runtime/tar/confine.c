@@ -142,7 +142,7 @@ static int allow_non_executable_memory(scmp_filter_ctx filter)
 
 /*
  * System calls that are not allowed fail with ENOSYS, as on an older kernel, so that the C library
- * falls back to older ones.
+ * falls back to older system calls.
  */
 static int install_seccomp_filter(struct sw_error *err)
 {

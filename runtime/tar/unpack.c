@@ -5,7 +5,7 @@
  *
  * Whiteouts (OCI image-spec, layer.md): ".wh.NAME" hides NAME in the layers below. It is converted
  * to overlayfs's form of a whiteout, a character device with the number 0:0. ".wh..wh..opq" hides
- * all of its folder's contents in those layers, so the folder is marked as opaque.
+ * all of its folder's contents in the layers below, so the folder is marked as opaque.
  */
 #include "runtime/tar/tar.h"
 

@@ -167,7 +167,7 @@ static int mount_volume(const struct mount_args *args, const char *path, const c
 		/* The message omits the options, because they may contain a password. */
 		return sw_fail_sys(err, errno, "mount %s as type %s", args->device,
 				   is_bind ? "bind" : args->type);
-	/* The kernel ignores flags such as "ro" when it creates a bind mount, so remount it. */
+	/* A new bind mount ignores flags such as "ro", so apply them with a remount. */
 	if (is_bind && (args->flags & ~(unsigned long)(MS_BIND | MS_REC)) != 0 &&
 	    mount(NULL, path, NULL, (args->flags & ~(unsigned long)MS_REC) | MS_REMOUNT, NULL) <
 		    0) {

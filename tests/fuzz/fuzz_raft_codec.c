@@ -1,6 +1,6 @@
 // links: consensus
 /*
- * Fuzzes Raft frames from another manager. Decoding must terminate. Encoding a decoded frame again
+ * Fuzzes Raft frames from another manager. Decoding must terminate. Re-encoding a decoded frame
  * must preserve its size, type and term.
  */
 #include "base/assert.h"
