@@ -14,8 +14,8 @@
 /** Returns the registry's address, "127.0.0.1:PORT". */
 const char *registry_start(void);
 /**
- * Makes the registry hang up after sending `after_bytes` bytes of the next blob response that is
- * longer than that.
+ * Makes the registry hang up once, after sending `after_bytes` bytes of a blob response. Responses
+ * that fit in `after_bytes` are not affected.
  */
 void registry_cut_off_next_blob(int64_t after_bytes);
 /** Counts the requests with this method whose path contains `substring`. */

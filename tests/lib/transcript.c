@@ -40,7 +40,9 @@ static char *replay(const char *text, const struct transcript_ops *ops)
 	struct transcript t = {.out = SW_BUF_INIT(MAX_TEXT)};
 
 	while (*text != 0) {
-		/* Indented lines continue these two commands. After any other, they are results. */
+		/*
+		 * Indented lines are results, except after these two commands, which they continue.
+		 */
 		bool is_multiline = sw_skip_prefix(text, "object ") != NULL ||
 				    sw_skip_prefix(text, "answer ") != NULL;
 		struct sw_buf command = SW_BUF_INIT(MAX_TEXT);
@@ -67,7 +69,7 @@ static void show_difference(const char *path, const char *actual)
 	sw_autofree char *command = sw_asprintf("diff -U2 '%s' %s", path, actual_path);
 	int fd = mkstemp(actual_path);
 
-	/* The command still ends with the template. Replace it with the name that mkstemp chose. */
+	/* Replace the template at the end of the command with the name that mkstemp chose. */
 	memcpy(command + strlen(command) - strlen(actual_path), actual_path, strlen(actual_path));
 	(void)sw_write_all(fd, actual, strlen(actual));
 	close(fd);
