@@ -104,8 +104,8 @@ static void attach(struct agent *a)
 }
 
 /*
- * Stands in for manager/hosts.c: tells the leader that the host is up but refuses connections to
- * the agent's port.
+ * Stands in for manager/hosts.c: tells the leader that the host is up, but that connections to the
+ * agent's port are refused.
  */
 static void report_refused_connection(const struct agent *a)
 {

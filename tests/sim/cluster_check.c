@@ -70,7 +70,7 @@ static bool assignments_include_task(const Pb__Assignments *assignments, uint64_
 
 /*
  * A manager that lags behind does not know about the newest tasks. Even so, its snapshot of the
- * assignments must not make a node drop them.
+ * assignments must not make a node drop those tasks.
  */
 void check_assignment_snapshot(const struct agent *a, const Pb__Assignments *assignments)
 {
@@ -87,8 +87,8 @@ void check_assignment_snapshot(const struct agent *a, const Pb__Assignments *ass
 }
 
 /*
- * Checks that the agent has accepted each task. An agent rejects a task if it lacks the task's
- * revision. That is a risk because managers send each revision only once
+ * Checks that the agent has accepted each task. An agent rejects a task whose revision it does not
+ * have. A revision could be missing because managers send each revision only once
  * (manager/dispatch/assign.c).
  */
 void check_tasks_accepted(const struct agent *a, const Pb__Assignments *assignments)

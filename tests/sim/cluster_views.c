@@ -146,7 +146,7 @@ static bool has_endpoint_with_readiness(const struct agent *a, uint64_t task_id,
 
 /*
  * Whether the node has an endpoint for the task, and that endpoint's readiness equals `ready`. An
- * endpoint counts only if it is on the ingress network or a local container may connect to the
+ * endpoint counts only if it is on the ingress network, or if a local container may connect to the
  * task.
  */
 bool views_task_readiness_is(const struct agent *a, const struct store *s, const Pb__Task *t,

@@ -2,7 +2,8 @@
  * Simulated versions of the image, network, container and record functions that the agent calls.
  *
  * A container's process is called its "program". Each *_on_due function runs after a simulated
- * delay. If the simulation ends first, it is called with `is_due` set to false, only to clean up.
+ * delay. If the simulation ends first, the function is called with `is_due` set to false, only to
+ * clean up.
  */
 #include "tests/sim/sim_host.h"
 

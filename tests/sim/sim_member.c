@@ -156,9 +156,9 @@ static void disk_on_written(void *arg, uint64_t seq)
 }
 
 /*
- * Encodes a configuration of voters as libraft does. It starts with a version byte and a 64-bit
- * count. Each member then has a 64-bit ID, an address ("m0", "m1", ...) and a role. The result is
- * padded to a multiple of 8 bytes.
+ * Encodes a configuration of voters as libraft does. The encoding starts with a version byte and a
+ * 64-bit count. Each member then has a 64-bit ID, an address ("m0", "m1", ...) and a role. The
+ * result is padded to a multiple of 8 bytes.
  */
 static size_t encode_configuration(int n_members, uint8_t out[128])
 {
