@@ -1,7 +1,7 @@
 /*
  * A node is late if its heartbeats are overdue. For each late node, this file finds out whether the
  * whole host is down or only its agent. A host that refuses connections to the agent's port is up,
- * and its containers keep running; the leader gives such an agent time to restart.
+ * and its containers keep running; the leader gives its agent time to restart.
  */
 #include "manager/internal.h"
 

@@ -1,6 +1,6 @@
 /*
  * Handles the loss of quorum among the managers: reports which managers are lost, and recovers
- * without them. Unreachable managers count as lost only when the others have no quorum.
+ * without them. Unreachable managers count as lost only when the reachable ones have no quorum.
  */
 #include "manager/control/internal.h"
 

@@ -4,8 +4,8 @@
  * later.
  *
  * A local image is one that was built or loaded in the cluster. If it was never pushed, it takes
- * precedence over an image of the same name in a registry, which anyone could have published. The
- * reply includes a warning if both exist.
+ * precedence over a registry's image of the same name, because anyone could have published that
+ * one. The reply includes a warning if both exist.
  */
 #include "manager/control/internal.h"
 
@@ -174,7 +174,10 @@ static void resolve_image(struct resolve_call *r, size_t index)
 		set_result(r, index, NULL, &err);
 		return;
 	}
-	/* Unless the registry is unresponsive, the agent on our own node contacts it for us. */
+	/*
+	 * Our own node's agent contacts the registry, unless it has already failed to get an
+	 * answer.
+	 */
 	if (sw_strmap_get(&r->unresponsive_hosts, host) != NULL)
 		sw_fail(&err, SW_EUNAVAIL, "registry %s did not answer", host);
 	else if ((channel = control_agent_channel(r->control, r->control->env.self_node_id,

@@ -1,6 +1,6 @@
 /*
- * Creates, updates, scales and removes services. A revision is an immutable copy of a service's
- * task spec and ports, from which tasks are created. Revisions that differ only in placement or
+ * Creates, updates, scales and removes services. Tasks are created from a revision, which is an
+ * immutable copy of a service's task spec and ports. Revisions that differ only in placement or
  * pull policy form a family.
  */
 #include "manager/control/internal.h"

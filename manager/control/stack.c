@@ -482,7 +482,7 @@ int ctl_build_stack_apply_tx(struct control *c, struct store_tx *tx, const Proto
 
 /*
  * A rollback deploys the spec of an earlier generation as a new generation. It removes the objects
- * that were added in the meantime.
+ * that were added after the earlier one.
  */
 int ctl_build_stack_rollback_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 				ProtobufCMessage *reply, struct sw_error *err)

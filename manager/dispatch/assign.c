@@ -162,7 +162,7 @@ static Pb__TaskState desired_state_for_agent(const Pb__Task *t)
 
 /*
  * The agent needs an update when a task is assigned or removed, or when its desired state changes.
- * All other changes originate from the agent itself.
+ * It already knows about all other changes, because it reported them.
  */
 static bool agent_needs_update(const Pb__Task *old, const Pb__Task *updated)
 {
@@ -354,8 +354,8 @@ static void flush_registries(struct session *s, Pb__Assignments *m)
 
 /*
  * A revision is a version of a service's task spec. The agent keeps a revision, with its secrets
- * and configs, as long as a task on the node uses it. The session counts those tasks too, and sends
- * the revision only with the first of them.
+ * and configs, as long as any task on the node uses it. The session counts the tasks that use each
+ * revision, and sends the revision only with the first of them.
  */
 static void revision_ref(struct session *s, Pb__Assignments *m, uint64_t id)
 {

@@ -54,7 +54,7 @@ struct assign {
 	/* (network, service): services with a virtual IP or a published port */
 	struct omap services;
 	struct omap member_counts; /* (network, node) -> number of members on that node */
-	bool ingress_enabled; /* set once any port is published; all sessions then use ingress */
+	bool ingress_enabled; /* set once an ingress port exists; all sessions then use ingress */
 	void (*on_wake)(void *arg, uint64_t node_id);
 	void *arg;
 };

@@ -435,8 +435,8 @@ static void check_lagging_sessions(struct dispatch *d)
 /*
  * Ends the sessions if this manager can't reach a leader, so that the agents try other managers,
  * which may still be in contact with a leader. Even the local agent's session is ended: if the
- * other managers have rotated the CA meanwhile, this manager can't rejoin them until its agent has
- * asked one of them for a new certificate.
+ * other managers have rotated the CA meanwhile, this manager can't rejoin them until the local
+ * agent has asked one of them for a new certificate.
  */
 static void end_sessions_if_isolated(struct dispatch *d)
 {

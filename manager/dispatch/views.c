@@ -338,9 +338,8 @@ void views_rebuild_indexes(struct assign *a)
 /* ---- messages ---- */
 
 /*
- * Accepts only the canonical form of an address, and returns 0 for any other. The leader compares
- * addresses as strings to find duplicates, so it would miss one that is written in another
- * notation.
+ * Returns 0 unless the address is written in canonical form. The leader compares addresses as
+ * strings to find duplicates, so it would miss one that is written in another notation.
  */
 static uint32_t parse_ipv4(const char *s)
 {

@@ -21,8 +21,8 @@
 #include <stdio.h>
 
 /*
- * The leader works in passes, each of which produces one transaction. A pass changes at most this
- * many rows (stored objects). That many rows fill about a quarter of the largest Raft entry, so the
+ * The leader works in passes, each of which produces one transaction. A pass changes at most
+ * MAX_ROWS rows (stored objects). They fill about a quarter of the largest Raft entry, so the
  * transaction is quick to write and read.
  */
 enum { MAX_ROWS = 2000 };
@@ -32,8 +32,9 @@ enum { MAX_ROWS = 2000 };
  */
 enum { MAX_BATCH_DELAY_MS = 250 };
 /*
- * Whenever a service changes, a pass reads all of its tasks. That is costly for a large service, so
- * its reports are batched while it starts. The delay grows in proportion to the number of replicas.
+ * Whenever a service changes, a pass reads all of the service's tasks. That is costly for a large
+ * service, so reports about its tasks are batched while they start. The delay grows in proportion
+ * to the number of replicas.
  */
 enum { LARGE_SERVICE_REPLICAS = 200, REPLICAS_PER_MS_OF_DELAY = 10 };
 /* After a pass fails, the leader pauses, because an immediate retry would most likely fail too. */
