@@ -101,6 +101,11 @@ static bool has_no_running_task(const struct candidate *c)
 	return !c->has_running_task;
 }
 
+static bool is_ephemeral_host_port(const struct candidate *c)
+{
+	return c->port->published == 0 && c->port->mode != PB__PUBLISH_MODE__PUBLISH_INGRESS;
+}
+
 static bool is_unassigned(const struct candidate *c)
 {
 	return c->port->published == 0;
@@ -138,6 +143,7 @@ static const struct skip_reason {
 } skip_reasons[] = {
 	{lacks_expected_task, "no running task", true},
 	{has_no_running_task, "no running task, and none is desired", false},
+	{is_ephemeral_host_port, "not probed: each task has its own port (see service ps)", false},
 	{is_unassigned, "not probed: no port has been assigned yet", true},
 	{is_sctp, "not probed: SCTP probes are not supported", false},
 	{is_bound_to_interface, "not probed: it is published on one interface only", false},

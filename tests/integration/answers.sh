@@ -92,6 +92,7 @@ check "each service gets its own ephemeral port" \
 	test "$(host_port one)" -ge 32768 -a "$(host_port two)" -ge 32768 -a "$(host_port one)" != "$(host_port two)"
 check "the task answers on that port" says 404 on n1 curl -s "http://192.168.77.3:$(host_port two)/"
 check "the host's port 80 is free" not on n1 curl -s --max-time 2 "http://192.168.77.3/"
+check "net check does not count such a port as a failure" ctl n1 net check two
 
 echo "== logs of a task that never stops writing"
 check "the service is created" ctl n1 service create --name chatty busybox yes
