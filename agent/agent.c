@@ -6,7 +6,7 @@
 #include "agent/cluster/autolock.h"
 #include "agent/cluster/describe.h"
 #include "agent/cluster/egress.h"
-#include "agent/cluster/renew.h"
+#include "agent/cluster/renewer.h"
 #include "agent/cluster/restarter.h"
 #include "agent/docker_socket.h"
 #include "agent/join.h"
@@ -253,7 +253,7 @@ static int start_node(void *arg, struct sw_error *err)
 	restarter_schedule_if_outdated(a->restarter);
 	peers_schedule_full_report(a->peers);
 	server_start(a->server);
-	renew_start(a->renewer);
+	renewer_start(a->renewer);
 	sw_info("node started", SW_ID("node", a->identity.node_id),
 		SW_STR("role", is_manager ? "manager" : "worker"),
 		SW_STR("address", a->identity.address));
@@ -367,7 +367,7 @@ static void tear_down_node(struct agent *a, bool permanent, void (*cb)(void *arg
 	a->identity.leaving = true;
 	t = sw_new(struct teardown);
 	*t = (struct teardown){a, permanent, cb, arg};
-	renew_stop(a->renewer);
+	renewer_stop(a->renewer);
 	session_stop(a->session);
 	tasks_remove_all(a->tasks, agent_on_tasks_removed, t);
 }
@@ -429,7 +429,7 @@ static void agent_on_roster(void *arg, const Pb__Roster *roster, const Pb__Autol
 
 	if (!server_set_roster(a->server, roster))
 		return;
-	renew_set_roots(a->renewer, &roster->root_certs);
+	renewer_set_roots(a->renewer, &roster->root_certs);
 	if (autolock != NULL)
 		autolock_apply_setting(a->autolock, autolock);
 }
@@ -446,12 +446,12 @@ static void agent_on_roots_changed(void *arg)
 
 static void agent_on_cert_rejected(void *arg)
 {
-	renew_on_cert_rejected(((struct agent *)arg)->renewer);
+	renewer_on_cert_rejected(((struct agent *)arg)->renewer);
 }
 
 static void agent_on_role(void *arg, Pb__NodeRole role)
 {
-	renew_set_role(((struct agent *)arg)->renewer, role);
+	renewer_set_role(((struct agent *)arg)->renewer, role);
 }
 
 static void log_node_removal(void *arg)
@@ -510,7 +510,7 @@ static void create_cluster_modules(struct agent *a)
 	a->managerd = managerd_new(&managerd_env);
 	a->restarter = restarter_new(a->loop, a->session, a->managerd);
 
-	const struct renew_env renew_env = {
+	const struct renewer_env renewer_env = {
 		.loop = a->loop,
 		.rand = &a->rand,
 		.identity = &a->identity,
@@ -524,7 +524,7 @@ static void create_cluster_modules(struct agent *a)
 		.on_roots_changed = agent_on_roots_changed,
 		.arg = a,
 	};
-	a->renewer = renew_new(&renew_env);
+	a->renewer = renewer_new(&renewer_env);
 }
 
 /* ---- the modules in image/ ---- */

@@ -6,15 +6,15 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-/* ---- sw_closer: counts an object's open handles, and reports when it can be freed ---- */
+/* ---- sw_refcount: counts an object's open handles, and reports when it can be freed ---- */
 
-void sw_closer_hold(struct sw_closer *c)
+void sw_refcount_acquire(struct sw_refcount *c)
 {
 	if (c != NULL)
 		c->n_open++;
 }
 
-void sw_closer_drop(struct sw_closer *c)
+void sw_refcount_release(struct sw_refcount *c)
 {
 	if (c == NULL)
 		return;
@@ -23,7 +23,7 @@ void sw_closer_drop(struct sw_closer *c)
 		c->cb(c);
 }
 
-void sw_closer_close(struct sw_closer *c, void (*cb)(struct sw_closer *))
+void sw_refcount_when_zero(struct sw_refcount *c, void (*cb)(struct sw_refcount *))
 {
 	SW_ASSERT(!c->closing);
 	c->closing = true;
@@ -45,16 +45,16 @@ static void timer_on_close(uv_handle_t *uv)
 {
 	struct sw_timer *t = container_of((uv_timer_t *)uv, struct sw_timer, uv);
 
-	sw_closer_drop(t->closer);
+	sw_refcount_release(t->refcount);
 }
 
-void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_closer *closer,
+void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_refcount *refcount,
 		   void (*cb)(struct sw_timer *))
 {
 	SW_ASSERT(uv_timer_init(loop, &t->uv) == 0);
 	t->cb = cb;
-	t->closer = closer;
-	sw_closer_hold(closer);
+	t->refcount = refcount;
+	sw_refcount_acquire(refcount);
 }
 
 void sw_timer_set(struct sw_timer *t, uint64_t delay_ms)
@@ -82,11 +82,11 @@ void sw_timer_close(struct sw_timer *t)
 	uv_close((uv_handle_t *)&t->uv, timer_on_close);
 }
 
-/* ---- sw_later: a callback deferred to the end of the loop iteration ---- */
+/* ---- sw_deferred: a callback deferred to the end of the loop iteration ---- */
 
-static void later_on_check(uv_check_t *check)
+static void deferred_on_check(uv_check_t *check)
 {
-	struct sw_later *l = container_of(check, struct sw_later, check);
+	struct sw_deferred *l = container_of(check, struct sw_deferred, check);
 
 	if (!l->scheduled)
 		return;
@@ -97,50 +97,50 @@ static void later_on_check(uv_check_t *check)
 }
 
 /* This does nothing. The idle handle is active only to keep the loop from blocking. */
-static void later_on_idle(uv_idle_t *idle)
+static void deferred_on_idle(uv_idle_t *idle)
 {
 	(void)idle;
 }
 
-static void later_on_check_closed(uv_handle_t *uv)
+static void deferred_on_check_closed(uv_handle_t *uv)
 {
-	struct sw_later *l = container_of((uv_check_t *)uv, struct sw_later, check);
+	struct sw_deferred *l = container_of((uv_check_t *)uv, struct sw_deferred, check);
 
-	sw_closer_drop(l->closer);
+	sw_refcount_release(l->refcount);
 }
 
-static void later_on_idle_closed(uv_handle_t *uv)
+static void deferred_on_idle_closed(uv_handle_t *uv)
 {
-	struct sw_later *l = container_of((uv_idle_t *)uv, struct sw_later, idle);
+	struct sw_deferred *l = container_of((uv_idle_t *)uv, struct sw_deferred, idle);
 
-	sw_closer_drop(l->closer);
+	sw_refcount_release(l->refcount);
 }
 
-void sw_later_init(struct sw_later *l, uv_loop_t *loop, struct sw_closer *closer,
-		   void (*cb)(struct sw_later *))
+void sw_deferred_init(struct sw_deferred *l, uv_loop_t *loop, struct sw_refcount *refcount,
+		      void (*cb)(struct sw_deferred *))
 {
 	SW_ASSERT(uv_check_init(loop, &l->check) == 0);
 	SW_ASSERT(uv_idle_init(loop, &l->idle) == 0);
 	l->cb = cb;
-	l->closer = closer;
+	l->refcount = refcount;
 	l->scheduled = false;
-	sw_closer_hold(closer); /* once for each handle */
-	sw_closer_hold(closer);
+	sw_refcount_acquire(refcount); /* once for each handle */
+	sw_refcount_acquire(refcount);
 }
 
-void sw_later_schedule(struct sw_later *l)
+void sw_deferred_schedule(struct sw_deferred *l)
 {
 	if (l->scheduled)
 		return;
 	l->scheduled = true;
-	uv_idle_start(&l->idle, later_on_idle);
-	uv_check_start(&l->check, later_on_check);
+	uv_idle_start(&l->idle, deferred_on_idle);
+	uv_check_start(&l->check, deferred_on_check);
 }
 
-void sw_later_close(struct sw_later *l)
+void sw_deferred_close(struct sw_deferred *l)
 {
-	uv_close((uv_handle_t *)&l->check, later_on_check_closed);
-	uv_close((uv_handle_t *)&l->idle, later_on_idle_closed);
+	uv_close((uv_handle_t *)&l->check, deferred_on_check_closed);
+	uv_close((uv_handle_t *)&l->idle, deferred_on_idle_closed);
 }
 
 /* ---- sw_job: work that runs on another thread ---- */
@@ -155,20 +155,20 @@ static void run_pooled_job(uv_work_t *uv)
 static void job_on_done(uv_work_t *uv, int status)
 {
 	struct sw_job *j = container_of(uv, struct sw_job, uv);
-	struct sw_closer *closer = j->closer;
+	struct sw_refcount *refcount = j->refcount;
 
 	(void)status; /* always 0, because we never call uv_cancel */
 	j->done(j);
-	sw_closer_drop(closer);
+	sw_refcount_release(refcount);
 }
 
-void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
+void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_refcount *refcount,
 		  void (*work)(struct sw_job *), void (*done)(struct sw_job *))
 {
 	j->work = work;
 	j->done = done;
-	j->closer = closer;
-	sw_closer_hold(closer);
+	j->refcount = refcount;
+	sw_refcount_acquire(refcount);
 	SW_ASSERT(uv_queue_work(loop, &j->uv, run_pooled_job, job_on_done) == 0);
 }
 
@@ -183,10 +183,10 @@ static void run_dedicated_job(void *arg)
 static void job_on_async_closed(uv_handle_t *h)
 {
 	struct sw_job *j = container_of((uv_async_t *)h, struct sw_job, thread_ended);
-	struct sw_closer *closer = j->closer;
+	struct sw_refcount *refcount = j->refcount;
 
 	j->done(j);
-	sw_closer_drop(closer);
+	sw_refcount_release(refcount);
 }
 
 static void job_on_thread_ended(uv_async_t *h)
@@ -197,13 +197,13 @@ static void job_on_thread_ended(uv_async_t *h)
 	uv_close((uv_handle_t *)h, job_on_async_closed);
 }
 
-void sw_job_start_dedicated(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
+void sw_job_start_dedicated(struct sw_job *j, uv_loop_t *loop, struct sw_refcount *refcount,
 			    void (*work)(struct sw_job *), void (*done)(struct sw_job *))
 {
 	j->work = work;
 	j->done = done;
-	j->closer = closer;
-	sw_closer_hold(closer);
+	j->refcount = refcount;
+	sw_refcount_acquire(refcount);
 	SW_ASSERT(uv_async_init(loop, &j->thread_ended, job_on_thread_ended) == 0);
 	SW_ASSERT(uv_thread_create(&j->thread, run_dedicated_job, j) == 0);
 }

@@ -3,8 +3,8 @@
  * the end of the current loop iteration, and jobs that run on another thread.
  *
  * Each of these structs is embedded in the object that owns it. A timer's or job's callback never
- * runs inside the call that started it. After sw_timer_close or sw_later_close, the struct must
- * stay valid until the next loop iteration. Use a struct sw_closer to learn when the owner can be
+ * runs inside the call that started it. After sw_timer_close or sw_deferred_close, the struct must
+ * stay valid until the next loop iteration. Use a struct sw_refcount to learn when the owner can be
  * freed.
  */
 #pragma once
@@ -15,29 +15,32 @@
 
 /**
  * Counts an object's open handles, and reports when the object can be freed. The callback fires
- * exactly once, when sw_closer_close has been called and the count is zero.
+ * exactly once, when sw_refcount_when_zero has been called and the count is zero.
  */
-struct sw_closer {
+struct sw_refcount {
 	unsigned n_open;
 	bool closing;
-	void (*cb)(struct sw_closer *);
+	void (*cb)(struct sw_refcount *);
 };
 
 /** These increment and decrement the count. Both do nothing if `c` is NULL. */
-void sw_closer_hold(struct sw_closer *c);
-void sw_closer_drop(struct sw_closer *c);
-/** Requests closing. If the count is already zero, the callback fires inside this call. */
-void sw_closer_close(struct sw_closer *c, void (*cb)(struct sw_closer *));
+void sw_refcount_acquire(struct sw_refcount *c);
+void sw_refcount_release(struct sw_refcount *c);
+/**
+ * Requests a callback when the count reaches zero. If the count is already zero, the callback fires
+ * inside this call.
+ */
+void sw_refcount_when_zero(struct sw_refcount *c, void (*cb)(struct sw_refcount *));
 
 /** One-shot timer. Setting it again replaces the earlier deadline. */
 struct sw_timer {
 	uv_timer_t uv;
 	void (*cb)(struct sw_timer *);
-	struct sw_closer *closer;
+	struct sw_refcount *refcount;
 };
 
-/** `closer`, if not NULL, counts the timer as an open handle until the timer has been closed. */
-void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_closer *closer,
+/** `refcount`, if not NULL, counts the timer as an open handle until the timer has been closed. */
+void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_refcount *refcount,
 		   void (*cb)(struct sw_timer *));
 void sw_timer_set(struct sw_timer *t, uint64_t delay_ms);
 void sw_timer_stop(struct sw_timer *t);
@@ -48,18 +51,18 @@ void sw_timer_close(struct sw_timer *t);
  * A deferred callback. It runs at the end of the loop iteration in which it was scheduled, and only
  * once, even if it was scheduled several times.
  */
-struct sw_later {
+struct sw_deferred {
 	uv_check_t check;
 	uv_idle_t idle; /* keeps the loop from blocking while a call is pending */
-	void (*cb)(struct sw_later *);
-	struct sw_closer *closer;
+	void (*cb)(struct sw_deferred *);
+	struct sw_refcount *refcount;
 	bool scheduled;
 };
 
-void sw_later_init(struct sw_later *l, uv_loop_t *loop, struct sw_closer *closer,
-		   void (*cb)(struct sw_later *));
-void sw_later_schedule(struct sw_later *l);
-void sw_later_close(struct sw_later *l);
+void sw_deferred_init(struct sw_deferred *l, uv_loop_t *loop, struct sw_refcount *refcount,
+		      void (*cb)(struct sw_deferred *));
+void sw_deferred_schedule(struct sw_deferred *l);
+void sw_deferred_close(struct sw_deferred *l);
 
 /**
  * A job that may block. `work` runs in libuv's thread pool, and must not touch data that the loop
@@ -75,10 +78,10 @@ struct sw_job {
 	};
 	void (*work)(struct sw_job *);
 	void (*done)(struct sw_job *);
-	struct sw_closer *closer;
+	struct sw_refcount *refcount;
 };
 
-void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
+void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_refcount *refcount,
 		  void (*work)(struct sw_job *), void (*done)(struct sw_job *));
 
 /**
@@ -86,7 +89,7 @@ void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
  * server, because the shared pool has only four threads. The caller must limit how many such jobs
  * run at once.
  */
-void sw_job_start_dedicated(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
+void sw_job_start_dedicated(struct sw_job *j, uv_loop_t *loop, struct sw_refcount *refcount,
 			    void (*work)(struct sw_job *), void (*done)(struct sw_job *));
 
 /** Like sw_fail_sys, but for a libuv status code. */

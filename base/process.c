@@ -124,14 +124,14 @@ static void child_on_close(uv_handle_t *h)
 {
 	struct sw_child *c = container_of((uv_poll_t *)h, struct sw_child, poll);
 	void (*on_end)(struct sw_child *, int) = c->on_end;
-	struct sw_closer *closer = c->closer;
+	struct sw_refcount *refcount = c->refcount;
 	int status;
 
 	(void)reap_child(c->pid, 0, &status); /* does not wait: the process has ended */
 	sw_close_fd(&c->pidfd);
 	c->on_end = NULL;
 	on_end(c, status);
-	sw_closer_drop(closer);
+	sw_refcount_release(refcount);
 }
 
 /* A pidfd is readable when its process has ended. */
@@ -141,17 +141,17 @@ static void child_on_readable(uv_poll_t *h, int status, int events)
 	uv_close((uv_handle_t *)h, child_on_close);
 }
 
-bool sw_child_watch(struct sw_child *c, uv_loop_t *loop, struct sw_closer *closer, pid_t pid,
+bool sw_child_watch(struct sw_child *c, uv_loop_t *loop, struct sw_refcount *refcount, pid_t pid,
 		    void (*on_end)(struct sw_child *c, int status))
 {
 	int fd = pid > 0 ? (int)syscall(SYS_pidfd_open, pid, 0) : -1;
 
 	if (fd < 0)
 		return false;
-	*c = (struct sw_child){.pid = pid, .pidfd = fd, .closer = closer, .on_end = on_end};
+	*c = (struct sw_child){.pid = pid, .pidfd = fd, .refcount = refcount, .on_end = on_end};
 	SW_ASSERT(uv_poll_init(loop, &c->poll, fd) == 0);
 	SW_ASSERT(uv_poll_start(&c->poll, UV_READABLE, child_on_readable) == 0);
-	sw_closer_hold(closer);
+	sw_refcount_acquire(refcount);
 	return true;
 }
 

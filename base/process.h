@@ -51,7 +51,7 @@ struct sw_child {
 	pid_t pid;
 	int pidfd; /* -1 once the process has exited */
 	uv_poll_t poll;
-	struct sw_closer *closer;
+	struct sw_refcount *refcount;
 	void (*on_end)(struct sw_child *c, int status);
 };
 
@@ -59,9 +59,9 @@ struct sw_child {
  * Calls on_end when the process exits. `status` is the value that sw_child_wait would return, or -1
  * if the process is not our child (for example, if an earlier run of this program started it). Once
  * on_end is called, `c` may be freed, or reused for another process. Returns false if there is no
- * such process. `closer`, if not NULL, counts `c` as an open handle until on_end has returned.
+ * such process. `refcount`, if not NULL, counts `c` as an open handle until on_end has returned.
  */
-bool sw_child_watch(struct sw_child *c, uv_loop_t *loop, struct sw_closer *closer, pid_t pid,
+bool sw_child_watch(struct sw_child *c, uv_loop_t *loop, struct sw_refcount *refcount, pid_t pid,
 		    void (*on_end)(struct sw_child *c, int status)) SW_MUST_CHECK;
 bool sw_child_is_watched(const struct sw_child *c);
 

@@ -455,7 +455,7 @@ int cmd_image_history(struct cli *cli, struct sw_error *err)
 		json_object_set_new(row, "Size", json_string(size));
 	}
 	if (rc == 0)
-		rc = cmd_print_rows(cli, rows,
+		rc = cli_print_rows(cli, rows,
 				    "table {{.ID}}\t{{.Created}}\t{{.CreatedBy}}\t{{.Size}}\t"
 				    "{{.Comment}}",
 				    headers, err);

@@ -45,10 +45,10 @@ static int read_rotation_result(struct cli *cli, const Pb__Cluster *cluster,
 				struct rotation_result *ret, struct sw_error *err)
 {
 	sw_auto(objects) struct objects nodes = {0}, operators = {0};
-	int rc = cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err);
+	int rc = cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
 
 	if (rc == 0)
-		rc = cmd_list(cli, PB__KIND__KIND_OPERATOR, &operators, err);
+		rc = cli_fetch_all(cli, PB__KIND__KIND_OPERATOR, &operators, err);
 	for (size_t i = 0; rc == 0 && i < nodes.n; i++) {
 		const Pb__Node *node = (const Pb__Node *)nodes.items[i];
 

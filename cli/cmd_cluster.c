@@ -121,7 +121,7 @@ int cmd_init(struct cli *cli, struct sw_error *err)
 			     ? prepare_restore(cli, &request, err)
 			     : read_network_options(cli, &request, err);
 	if (rc == 0)
-		rc = cmd_call(cli, METHOD_ClusterInit, &request.base, &r, err);
+		rc = cli_call_rpc(cli, METHOD_ClusterInit, &request.base, &r, err);
 	if (request.backup_metadata.data != NULL)
 		restore_clean_up(cli);
 	init_request_fini(&request);
@@ -153,7 +153,7 @@ int cmd_join(struct cli *cli, struct sw_error *err)
 	request.n_managers = cli->n_args;
 	rc = host_preflight_check(cli, cli->args, cli->n_args, err);
 	if (rc == 0)
-		rc = cmd_call(cli, METHOD_ClusterJoin, &request.base, &r, err);
+		rc = cli_call_rpc(cli, METHOD_ClusterJoin, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
 	printf("This node joined a swarm as a %s.\n",
@@ -170,7 +170,7 @@ int cmd_rejoin(struct cli *cli, struct sw_error *err)
 
 	request.managers = cli->args;
 	request.n_managers = cli->n_args;
-	rc = cmd_call(cli, METHOD_ClusterRejoin, &request.base, &r, err);
+	rc = cli_call_rpc(cli, METHOD_ClusterRejoin, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
 	printf("This node will look for its managers at the given addresses. "
@@ -190,7 +190,7 @@ int cmd_join_token(struct cli *cli, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL, "expected worker or manager, not \"%s\"", role);
 	request.role = sw_streq(role, "manager") ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
 	request.rotate = cli_flag_is_on(cli, "rotate");
-	rc = cmd_call(cli, METHOD_JoinTokenGet, &request.base, &r, err);
+	rc = cli_call_rpc(cli, METHOD_JoinTokenGet, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
 	if (cli_flag_is_on(cli, "quiet")) {
@@ -223,7 +223,7 @@ static int fail_if_last_manager(struct cli *cli, struct client *c, struct sw_err
 	if (rc == 0 && node_info->role == PB__NODE_ROLE__MANAGER &&
 	    client_call(c, METHOD_ClusterGet, &request.base, &cluster, &ignored_err) == 0 &&
 	    cluster->n_managers == 1 &&
-	    cmd_list(cli, PB__KIND__KIND_SERVICE, &services, &ignored_err) == 0)
+	    cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &services, &ignored_err) == 0)
 		rc = sw_fail(
 			err, SW_EPRECOND,
 			"this is the last manager. Removing it erases all current state of the "
@@ -260,7 +260,7 @@ int cmd_info(struct cli *cli, struct sw_error *err)
 
 	if (cli_option_value(cli, "format") != NULL)
 		return cmd_info_formatted(cli, err);
-	rc = cmd_call(cli, METHOD_Info, &request.base, &r, err);
+	rc = cli_call_rpc(cli, METHOD_Info, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
 	printf("Swarm: %s\n", r->locked ? "locked" : r->in_cluster ? "active" : "inactive");
@@ -312,7 +312,7 @@ int cmd_explain(struct cli *cli, struct sw_error *err)
 	int rc;
 
 	request.ref = cli->args[0];
-	rc = cmd_call(cli, METHOD_Explain, &request.base, &r, err);
+	rc = cli_call_rpc(cli, METHOD_Explain, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
 	for (size_t i = 0; i < r->n_lines; i++)

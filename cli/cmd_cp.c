@@ -203,7 +203,7 @@ static int copy_files(struct cp *c, const char *task_ref, char *remote_path, str
 	Pb__TaskLocation location = PB__TASK_LOCATION__INIT;
 	struct sw_error ignored_err;
 	struct rpc_channel *channel;
-	int rc = cmd_find_task_and_connect(c->cli, task_ref, &location, &channel, &c->loop, err);
+	int rc = cli_find_task_and_connect(c->cli, task_ref, &location, &channel, &c->loop, err);
 
 	if (rc != 0)
 		return rc;

@@ -41,7 +41,7 @@ static json_t *event_to_row(const struct event_watcher *watcher, const Pb__Event
 
 	return json_pack("{sssssssssssssssI}", "Time", sw_time_rfc3339(e->created_ms, time_text),
 			 "Type", e->kind, "Action", e->action, "ID",
-			 cmd_format_id(watcher->cli, e->object_id, id), "Name", e->name, "Message",
+			 cli_format_id(watcher->cli, e->object_id, id), "Name", e->name, "Message",
 			 e->message, "By", e->actor, "TimeMs", (json_int_t)e->created_ms);
 }
 

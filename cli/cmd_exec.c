@@ -230,7 +230,7 @@ int cmd_exec(struct cli *cli, struct sw_error *err)
 	int rc = read_exec_options(&e, err);
 
 	if (rc == 0)
-		rc = cmd_find_task_and_connect(cli, cli->args[0], &location, &channel, &e.loop,
+		rc = cli_find_task_and_connect(cli, cli->args[0], &location, &channel, &e.loop,
 					       err);
 	if (rc != 0)
 		return rc;

@@ -28,7 +28,7 @@ struct listener {
 };
 
 /* An accepted connection. `relay` does the I/O on its socket, and `stream` leads to the task. */
-struct conn {
+struct forwarded_conn {
 	struct sw_list link;
 	struct forwarder *forwarder;
 	struct rpc_stream *stream; /* NULL when the call has ended */
@@ -52,7 +52,7 @@ struct forwarder {
 
 static bool socket_on_data(struct relay *r, const void *p, size_t n)
 {
-	struct conn *c = container_of(r, struct conn, relay);
+	struct forwarded_conn *c = container_of(r, struct forwarded_conn, relay);
 	Pb__ForwardRequest m = PB__FORWARD_REQUEST__INIT;
 
 	m.part_case = PB__FORWARD_REQUEST__PART_DATA;
@@ -62,7 +62,7 @@ static bool socket_on_data(struct relay *r, const void *p, size_t n)
 
 static void socket_on_eof(struct relay *r, int sys_errno)
 {
-	struct conn *c = container_of(r, struct conn, relay);
+	struct forwarded_conn *c = container_of(r, struct forwarded_conn, relay);
 
 	if (c->stream != NULL && sys_errno == 0)
 		rpc_stream_half_close(c->stream);
@@ -72,7 +72,7 @@ static void socket_on_eof(struct relay *r, int sys_errno)
 
 static void socket_on_drained(struct relay *r)
 {
-	struct conn *c = container_of(r, struct conn, relay);
+	struct forwarded_conn *c = container_of(r, struct forwarded_conn, relay);
 
 	if (c->stream != NULL)
 		rpc_stream_pause(c->stream, false);
@@ -82,7 +82,7 @@ static void socket_on_drained(struct relay *r)
 
 static void socket_on_closed(struct relay *r)
 {
-	struct conn *c = container_of(r, struct conn, relay);
+	struct forwarded_conn *c = container_of(r, struct forwarded_conn, relay);
 
 	sw_list_remove(&c->link);
 	free(c);
@@ -91,7 +91,7 @@ static void socket_on_closed(struct relay *r)
 static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	const Pb__ForwardReply *m = (const Pb__ForwardReply *)msg;
-	struct conn *c = arg;
+	struct forwarded_conn *c = arg;
 
 	if (m->data.len > 0 && !relay_write(&c->relay, m->data.data, m->data.len))
 		rpc_stream_pause(s, true);
@@ -102,12 +102,12 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *msg,
 static void stream_on_writable(struct rpc_stream *s, void *arg)
 {
 	(void)s;
-	relay_resume(&((struct conn *)arg)->relay);
+	relay_resume(&((struct forwarded_conn *)arg)->relay);
 }
 
 static void stream_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
-	struct conn *c = arg;
+	struct forwarded_conn *c = arg;
 
 	(void)s;
 	c->stream = NULL;
@@ -126,7 +126,7 @@ static void open_conn(struct forwarder *f, unsigned task_port, int fd)
 						  .on_end = stream_on_end};
 	Pb__ForwardRequest request = PB__FORWARD_REQUEST__INIT;
 	Pb__ForwardStart start = PB__FORWARD_START__INIT;
-	struct conn *c = sw_new(struct conn);
+	struct forwarded_conn *c = sw_new(struct forwarded_conn);
 	struct sw_error err;
 
 	c->forwarder = f;
@@ -242,7 +242,7 @@ static int run_forwarder(struct forwarder *f, struct sw_error *err)
 	for (size_t i = 0, n_open = f->n_open_polls; i < n_open; i++)
 		uv_close((uv_handle_t *)&f->listeners[i].poll, listener_on_closed);
 	sw_list_each_safe (item, &f->conns) {
-		struct conn *c = sw_list_entry(item, struct conn, link);
+		struct forwarded_conn *c = sw_list_entry(item, struct forwarded_conn, link);
 
 		if (c->stream != NULL)
 			rpc_stream_cancel(c->stream);
@@ -272,7 +272,7 @@ int cmd_port_forward(struct cli *cli, struct sw_error *err)
 			rc = parse_mapping(cli->args[i + 1], &f.listeners[i], err);
 	}
 	if (rc == 0)
-		rc = cmd_find_task_and_connect(cli, cli->args[0], &f.location, &f.channel, &f.loop,
+		rc = cli_find_task_and_connect(cli, cli->args[0], &f.location, &f.channel, &f.loop,
 					       err);
 	if (rc == 0)
 		rc = run_forwarder(&f, err);

@@ -88,7 +88,7 @@ int cmd_host_check(struct cli *cli, struct sw_error *err)
 						      "Details", f->text));
 	}
 	if (rc == 0)
-		rc = cmd_print_rows(cli, rows, "table {{.Item}}\t{{.Result}}\t{{.Details}}", NULL,
+		rc = cli_print_rows(cli, rows, "table {{.Item}}\t{{.Result}}\t{{.Details}}", NULL,
 				    err);
 	json_decref(rows);
 	return rc != 0 ? rc : fail_if_checks_failed(r, err);
@@ -159,7 +159,7 @@ int cmd_host_stop(struct cli *cli, struct sw_error *err)
 {
 	Pb__Empty request = PB__EMPTY__INIT;
 	sw_automsg Pb__LeaveReply *r = NULL;
-	int rc = cmd_call(cli, METHOD_HostStop, &request.base, &r, err);
+	int rc = cli_call_rpc(cli, METHOD_HostStop, &request.base, &r, err);
 
 	if (rc == 0)
 		printf("Node stopped. "

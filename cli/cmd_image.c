@@ -124,7 +124,7 @@ int cmd_image_ls(struct cli *cli, struct sw_error *err)
 				json_array_append_new(rows, image_row(cli, image, image->names[k]));
 	}
 	if (rc == 0)
-		rc = cmd_print_rows(cli, rows,
+		rc = cli_print_rows(cli, rows,
 				    "table {{.Repository}}\t{{.Tag}}\t{{.ID}}\t{{.CreatedSince}}\t"
 				    "{{.Size}}",
 				    headers, err);
@@ -268,5 +268,5 @@ static int remove_image(struct cli *cli, size_t i, void *ctx, struct sw_error *e
 
 int cmd_image_rm(struct cli *cli, struct sw_error *err)
 {
-	return cmd_for_each_arg(cli, remove_image, NULL, err);
+	return cli_for_each_arg(cli, remove_image, NULL, err);
 }

@@ -54,18 +54,18 @@ static int load_related_objects(struct inspection *inspection, Pb__Kind kind, st
 	int rc = 0;
 
 	if (kind == PB__KIND__KIND_NODE && inspection->cluster == NULL)
-		rc = cmd_call(inspection->cli, METHOD_ClusterGet, &request.base,
-			      &inspection->cluster, err);
+		rc = cli_call_rpc(inspection->cli, METHOD_ClusterGet, &request.base,
+				  &inspection->cluster, err);
 	inspection->view.cluster = inspection->cluster;
 	if ((kind == PB__KIND__KIND_SERVICE || kind == PB__KIND__KIND_TASK) &&
 	    !inspection->networks_loaded)
 		inspection->networks_loaded =
-			(rc = cmd_list(inspection->cli, PB__KIND__KIND_NETWORK,
-				       &inspection->view.networks, err)) == 0;
+			(rc = cli_fetch_all(inspection->cli, PB__KIND__KIND_NETWORK,
+					    &inspection->view.networks, err)) == 0;
 	if (rc == 0 && kind == PB__KIND__KIND_TASK && !inspection->revisions_loaded)
 		inspection->revisions_loaded =
-			(rc = cmd_list(inspection->cli, PB__KIND__KIND_REVISION,
-				       &inspection->view.revisions, err)) == 0;
+			(rc = cli_fetch_all(inspection->cli, PB__KIND__KIND_REVISION,
+					    &inspection->view.revisions, err)) == 0;
 	return rc;
 }
 
@@ -225,7 +225,7 @@ static int inspect_argument(struct cli *cli, size_t i, void *ctx, struct sw_erro
 
 	if (rc != 0)
 		return rc;
-	if (cmd_has_template(cli))
+	if (cli_has_template(cli))
 		return render_template(cli_option_value(cli, "format"), &f, &inspection->text, err);
 	if (cli_flag_is_on(cli, "pretty")) {
 		sw_buf_adds(&inspection->text, inspection->text.len > 0 ? "\n" : "");
@@ -248,10 +248,10 @@ int cmd_inspect(struct cli *cli, struct sw_error *err)
 	if (cli_flag_is_on(cli, "pretty") && cli_option_value(cli, "format") != NULL)
 		return sw_fail(err, SW_EINVAL,
 			       "--format is incompatible with human friendly format");
-	rc = cmd_for_each_arg(cli, inspect_argument, &inspection, err);
+	rc = cli_for_each_arg(cli, inspect_argument, &inspection, err);
 	fwrite(sw_buf_str(&inspection.text), 1, inspection.text.len, stdout);
 	if (json_array_size(results) > 0)
-		(void)!cmd_print_inspect_output(cli, results, err);
+		(void)!cli_print_inspect_output(cli, results, err);
 	sw_buf_fini(&inspection.text);
 	objects_fini(&inspection.view.networks);
 	objects_fini(&inspection.view.revisions);
@@ -277,7 +277,7 @@ static int get_host_info(struct cli *cli, Pb__InfoReply **ret, struct sw_error *
 	Pb__InfoRequest request = PB__INFO_REQUEST__INIT;
 
 	request.detailed = true; /* ask for the host's details too */
-	return cmd_call(cli, METHOD_Info, &request.base, ret, err);
+	return cli_call_rpc(cli, METHOD_Info, &request.base, ret, err);
 }
 
 int cmd_info_formatted(struct cli *cli, struct sw_error *err)
@@ -292,15 +292,15 @@ int cmd_info_formatted(struct cli *cli, struct sw_error *err)
 	json_t *info;
 
 	if (rc != 0 ||
-	    (rc = cmd_call(cli, METHOD_ImageList, &list_request.base, &images, err)) != 0)
+	    (rc = cli_call_rpc(cli, METHOD_ImageList, &list_request.base, &images, err)) != 0)
 		return rc;
 	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER &&
-	    (rc = cmd_call(cli, METHOD_ClusterGet, &empty.base, &cluster, err)) == 0)
-		rc = cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err);
+	    (rc = cli_call_rpc(cli, METHOD_ClusterGet, &empty.base, &cluster, err)) == 0)
+		rc = cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
 	info = docker_info_json(host, images->n_images, nodes.n,
 				&(struct docker_view){.cluster = cluster, .include_unset = true});
 	if (rc != 0)
-		map_set_text(info, "Swarm.Error", err->msg);
+		set_text_at_path(info, "Swarm.Error", err->msg);
 	return print_formatted(cli, info, err);
 }
 
@@ -315,6 +315,6 @@ int cmd_version_formatted(struct cli *cli, struct sw_error *err)
 	version = json_pack("{s{ss}so}", "Client", "Version", SW_VERSION, "Server",
 			    docker_version_json(host));
 	/* Docker's JSON says ApiVersion, but its templates say APIVersion. */
-	map_set_text(version, "Server.APIVersion", DOCKER_API_VERSION);
+	set_text_at_path(version, "Server.APIVersion", DOCKER_API_VERSION);
 	return print_formatted(cli, version, err);
 }

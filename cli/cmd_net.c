@@ -35,7 +35,7 @@ struct probe {
 };
 
 /* The totals for one port's probes. */
-struct tally {
+struct probe_counts {
 	size_t n_passed, n_failed;
 	size_t n_inapplicable;  /* probes of an address that the target node does not have */
 	size_t n_inconclusive;  /* UDP probes that got neither a reply nor a refusal */
@@ -148,7 +148,8 @@ static void add_probe_row(struct report *r, const struct probe *p)
 }
 
 /* Adds a row such as "ok on 3 nodes, slowest 0.62 ms". */
-static void add_summary_row(struct report *r, const Pb__NetCheckPort *port, const struct tally *t)
+static void add_summary_row(struct report *r, const Pb__NetCheckPort *port,
+			    const struct probe_counts *t)
 {
 	const char *plural = t->n_nodes_reached == 1 ? "" : "s";
 	sw_autofree char *text =
@@ -161,9 +162,9 @@ static void add_summary_row(struct report *r, const Pb__NetCheckPort *port, cons
 }
 
 /* `probes` must be sorted by target node. */
-static struct tally count_outcomes(const struct probe *probes, size_t n)
+static struct probe_counts count_outcomes(const struct probe *probes, size_t n)
 {
-	struct tally t = {0};
+	struct probe_counts t = {0};
 	const Pb__NetCheckNode *previous_target = NULL;
 
 	for (size_t i = 0; i < n; i++) {
@@ -187,7 +188,7 @@ static void add_port_rows(struct report *r, const Pb__NetCheckPort *port,
 			  const struct probe *probes, size_t n)
 {
 	bool show_all = cli_flag_is_on(r->cli, "all");
-	struct tally t = count_outcomes(probes, n);
+	struct probe_counts t = count_outcomes(probes, n);
 
 	r->n_tried_probes += t.n_passed + t.n_failed;
 	r->n_failed_probes += t.n_failed;
@@ -282,7 +283,7 @@ int cmd_net_check(struct cli *cli, struct sw_error *err)
 		rc = client_call(c, METHOD_NetCheck, &request.base, &reply, err);
 	if (rc == 0) {
 		add_all_rows(&r, reply);
-		rc = cmd_print_rows(
+		rc = cli_print_rows(
 			cli, r.rows,
 			"table {{.Service}}\t{{.Port}}\t{{.From}}\t{{.To}}\t{{.Result}}", NULL,
 			err);

@@ -73,7 +73,7 @@ static json_t *node_row(const struct cli *cli, const Pb__ClusterReply *cluster, 
 	 * With --format or --quiet, the full ID is shown, because scripts compare it with the
 	 * output of `swarmctl info`.
 	 */
-	shown_id = sw_asprintf("%s%s", as_table ? cmd_format_id(cli, n->id, id) : sw_id(n->id).s,
+	shown_id = sw_asprintf("%s%s", as_table ? cli_format_id(cli, n->id, id) : sw_id(n->id).s,
 			       is_self && as_table ? " *" : "");
 	return json_pack(
 		"{sssssbssssssssssssso}", "ID", shown_id, "Hostname",
@@ -107,7 +107,7 @@ int cmd_node_ls(struct cli *cli, struct sw_error *err)
 
 	if (rc == 0 &&
 	    (rc = client_call(c, METHOD_ClusterGet, &request.base, &cluster_reply, err)) == 0)
-		rc = cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err);
+		rc = cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
 	if (nodes.n > 0)
 		qsort(nodes.items, nodes.n, sizeof *nodes.items, by_hostname);
 	for (size_t i = 0; rc == 0 && i < nodes.n; i++) {
@@ -119,7 +119,7 @@ int cmd_node_ls(struct cli *cli, struct sw_error *err)
 		json_object_set_new(row, "TLSStatus",
 				    json_string(has_current_ca ? "Ready" : "Needs Rotation"));
 		json_object_set_new(row, "LabelMap",
-				    cmd_labels_to_json(n->spec->labels, n->spec->n_labels));
+				    cli_labels_to_json(n->spec->labels, n->spec->n_labels));
 		/* --filter can match these fields, but they are never printed. */
 		json_object_set_new(
 			row, "FilterOnly",
@@ -127,7 +127,7 @@ int cmd_node_ls(struct cli *cli, struct sw_error *err)
 		json_array_append_new(rows, row);
 	}
 	if (rc == 0)
-		rc = cmd_print_rows(cli, rows,
+		rc = cli_print_rows(cli, rows,
 				    "table {{.ID}}\t{{.Hostname}}\t{{.Status}}\t{{.Availability}}\t"
 				    "{{.ManagerStatus}}\t{{.EngineVersion}}",
 				    NULL, err);
@@ -144,13 +144,13 @@ int cmd_node_ps(struct cli *cli, struct sw_error *err)
 		sw_automsg Pb__Node *n = NULL;
 
 		if (host_get_node(cli, cli->n_args > 0 ? cli->args[i] : "self", &n, err) != 0 ||
-		    cmd_list_filtered(cli, PB__KIND__KIND_TASK, 0 /* any stack */,
-				      0 /* any service */, n->id, &node_tasks, err) != 0)
+		    cli_fetch_filtered(cli, PB__KIND__KIND_TASK, 0 /* any stack */,
+				       0 /* any service */, n->id, &node_tasks, err) != 0)
 			return err->code;
 		for (size_t k = 0; k < node_tasks.n; k++)
 			msg_add(&tasks.items, &tasks.n, take_ptr(&node_tasks.items[k]));
 	}
-	return cmd_print_tasks(cli, &tasks, err);
+	return cli_print_tasks(cli, &tasks, err);
 }
 
 static int apply_label_options(struct cli *cli, Pb__NodeSpec *spec, struct sw_error *err)
@@ -269,15 +269,15 @@ static int warn_about_volumes_on_node(struct cli *cli, const char *ref, struct s
 	if (rc == 0)
 		rc = client_get(c, PB__KIND__KIND_NODE, ref, &n, err);
 	if (rc == 0)
-		rc = cmd_list(cli, PB__KIND__KIND_VOLUME_COPY, &volume_copies, err);
+		rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME_COPY, &volume_copies, err);
 	if (rc == 0)
-		rc = cmd_list(cli, PB__KIND__KIND_SERVICE, &services, err);
+		rc = cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &services, err);
 	for (size_t i = 0; rc == 0 && i < volume_copies.n; i++) {
 		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)volume_copies.items[i];
 		bool is_used = false;
 
 		for (size_t k = 0; k < copy->n_users; k++)
-			is_used |= cmd_find_by_id(&services, copy->users[k]->service_id) != NULL;
+			is_used |= cli_find_by_id(&services, copy->users[k]->service_id) != NULL;
 		if (is_used && copy->node_id == n->id)
 			cli_warn("%s has its data (volume %s) on this node, "
 				 "and will wait until the node is active again",
@@ -315,7 +315,7 @@ static int promote_node(struct cli *cli, size_t i, void *ctx, struct sw_error *e
 
 int cmd_node_promote(struct cli *cli, struct sw_error *err)
 {
-	return cmd_for_each_arg(cli, promote_node, NULL, err);
+	return cli_for_each_arg(cli, promote_node, NULL, err);
 }
 
 static int demote_node(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
@@ -330,7 +330,7 @@ static int demote_node(struct cli *cli, size_t i, void *ctx, struct sw_error *er
 
 int cmd_node_demote(struct cli *cli, struct sw_error *err)
 {
-	return cmd_for_each_arg(cli, demote_node, NULL, err);
+	return cli_for_each_arg(cli, demote_node, NULL, err);
 }
 
 int cmd_rebalance(struct cli *cli, struct sw_error *err)
@@ -374,5 +374,5 @@ static int remove_node(struct cli *cli, size_t i, void *ctx, struct sw_error *er
 
 int cmd_node_rm(struct cli *cli, struct sw_error *err)
 {
-	return cmd_for_each_arg(cli, remove_node, NULL, err);
+	return cli_for_each_arg(cli, remove_node, NULL, err);
 }

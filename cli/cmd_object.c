@@ -83,16 +83,16 @@ static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCM
 	case PB__KIND__KIND_NETWORK:
 		name = as_network->spec->name;
 		driver = as_network->spec->driver[0] != 0 ? as_network->spec->driver : "overlay";
-		labels = cmd_labels_to_json(as_network->spec->labels, as_network->spec->n_labels);
+		labels = cli_labels_to_json(as_network->spec->labels, as_network->spec->n_labels);
 		break;
 	case PB__KIND__KIND_SECRET:
 		name = ((const Pb__Secret *)object)->spec->name;
-		labels = cmd_labels_to_json(((const Pb__Secret *)object)->spec->labels,
+		labels = cli_labels_to_json(((const Pb__Secret *)object)->spec->labels,
 					    ((const Pb__Secret *)object)->spec->n_labels);
 		break;
 	case PB__KIND__KIND_CONFIG:
 		name = ((const Pb__Config *)object)->spec->name;
-		labels = cmd_labels_to_json(((const Pb__Config *)object)->spec->labels,
+		labels = cli_labels_to_json(((const Pb__Config *)object)->spec->labels,
 					    ((const Pb__Config *)object)->spec->n_labels);
 		break;
 	case PB__KIND__KIND_OPERATOR:
@@ -105,8 +105,8 @@ static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCM
 	human_ago(as_network->updated_ms, sw_wall_ms(), updated_ago);
 	row = json_pack("{ssssssssssss}", "ID",
 			kind == PB__KIND__KIND_NETWORK
-				? cmd_format_id(cli, as_network->id, id)
-				: cmd_format_id_full_if_quiet(cli, as_network->id, id),
+				? cli_format_id(cli, as_network->id, id)
+				: cli_format_id_full_if_quiet(cli, as_network->id, id),
 			"Name", name, "Driver", driver, "Scope",
 			sw_streq(driver, "bridge") ? "local" : "swarm", "CreatedAt", created_ago,
 			"UpdatedAt", updated_ago);
@@ -139,7 +139,7 @@ int cmd_object_ls(struct cli *cli, struct sw_error *err)
 {
 	const struct object_kind *k = command_kind(cli);
 	sw_auto(objects) struct objects objects = {0};
-	int rc = cmd_list(cli, k->pb_kind, &objects, err);
+	int rc = cli_fetch_all(cli, k->pb_kind, &objects, err);
 	json_t **sorted_rows = sw_new_n(json_t *, objects.n);
 	json_t *rows;
 
@@ -150,7 +150,7 @@ int cmd_object_ls(struct cli *cli, struct sw_error *err)
 	rows = to_json_array(sorted_rows, objects.n);
 	free(sorted_rows);
 	if (rc == 0)
-		rc = cmd_print_rows(cli, rows, k->ls_format, k->headers, err);
+		rc = cli_print_rows(cli, rows, k->ls_format, k->headers, err);
 	json_decref(rows);
 	return rc;
 }
@@ -203,7 +203,7 @@ static int await_object_removal(struct cli *cli, size_t i, void *ctx, struct sw_
 int cmd_object_rm(struct cli *cli, struct sw_error *err)
 {
 	struct removal r = {.kind = command_kind(cli), .ids = sw_new_n(uint64_t, cli->n_args)};
-	int rc = cmd_begin_all_then_await(cli, remove_object, await_object_removal, &r, err);
+	int rc = cli_begin_all_then_await(cli, remove_object, await_object_removal, &r, err);
 
 	free(r.ids);
 	return rc;

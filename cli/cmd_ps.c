@@ -53,29 +53,30 @@ static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *im
 		c, get_image_cached(cli, c, image_cache), sw_wall_ms(), &(struct docker_view){0});
 	sw_autofree char *name = container_name(c), *image = image_display_name(container_image(c));
 	sw_autofree char *ports =
-		cmd_format_ports(c->revision->ports, container_is_up(c) ? c->revision->n_ports : 0,
+		cli_format_ports(c->revision->ports, container_is_up(c) ? c->revision->n_ports : 0,
 				 c->assignment->task);
 	bool no_trunc = cli_flag_is_on(cli, "no-trunc");
-	sw_autofree char *command = quote_command(map_text_at(summary, "Command"), no_trunc);
+	sw_autofree char *command = quote_command(text_at_path(summary, "Command"), no_trunc);
 	json_t *row = json_object();
 	char created_ago[48];
 
-	map_set(row, "ID",
-		json_sprintf("%.*s", no_trunc ? -1 : SHORT_ID_LEN, map_text_at(summary, "Id")));
-	map_set_text(row, "Image", no_trunc ? container_image(c) : image);
-	map_set_text(row, "Command", command);
-	map_set_text(row, "RunningFor",
-		     human_ago(c->assignment->task->created_ms, sw_wall_ms(), created_ago));
-	map_set_text(row, "State", map_text_at(summary, "State"));
-	map_set_text(row, "Status", map_text_at(summary, "Status"));
-	map_set_text(row, "Ports", ports);
-	map_set_text(row, "Names", name);
+	set_at_path(
+		row, "ID",
+		json_sprintf("%.*s", no_trunc ? -1 : SHORT_ID_LEN, text_at_path(summary, "Id")));
+	set_text_at_path(row, "Image", no_trunc ? container_image(c) : image);
+	set_text_at_path(row, "Command", command);
+	set_text_at_path(row, "RunningFor",
+			 human_ago(c->assignment->task->created_ms, sw_wall_ms(), created_ago));
+	set_text_at_path(row, "State", text_at_path(summary, "State"));
+	set_text_at_path(row, "Status", text_at_path(summary, "Status"));
+	set_text_at_path(row, "Ports", ports);
+	set_text_at_path(row, "Names", name);
 	/* These last two fields are there for --filter to match against. */
-	map_set(row, "LabelMap", json_incref(map_json_at(summary, "Labels")));
-	map_set(row, "FilterOnly",
-		json_pack("{s[s]ssssss}", "Name", name, "ID", map_text_at(summary, "Id"), "Status",
-			  map_text_at(summary, "State"), "Health",
-			  map_text_at(summary, "Health.Status")));
+	set_at_path(row, "LabelMap", json_incref(json_at_path(summary, "Labels")));
+	set_at_path(row, "FilterOnly",
+		    json_pack("{s[s]ssssss}", "Name", name, "ID", text_at_path(summary, "Id"),
+			      "Status", text_at_path(summary, "State"), "Health",
+			      text_at_path(summary, "Health.Status")));
 	return row;
 }
 
@@ -97,7 +98,7 @@ int cmd_ps(struct cli *cli, struct sw_error *err)
 		if (include_stopped || container_is_up(reply->containers[i]))
 			json_array_append_new(
 				rows, container_row(cli, reply->containers[i], image_cache));
-	return cmd_print_rows(cli, rows,
+	return cli_print_rows(cli, rows,
 			      "table {{.ID}}\t{{.Image}}\t{{.Command}}\t{{.RunningFor}}\t"
 			      "{{.Status}}\t{{.Ports}}\t{{.Names}}",
 			      headers, err);

@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 /* The state of one `run` or `stack run` command. */
-struct run {
+struct one_off_run {
 	struct cli *cli;
 	struct client *client;
 	uint64_t job_id;     /* the job's service ID */
@@ -32,7 +32,7 @@ struct run {
 
 /* ---- the task ---- */
 
-static bool task_reached_awaited_state(const struct run *r)
+static bool task_reached_awaited_state(const struct one_off_run *r)
 {
 	if (r->task == NULL)
 		return false;
@@ -42,7 +42,7 @@ static bool task_reached_awaited_state(const struct run *r)
 
 static void run_on_event(const ProtobufCMessage *m, void *arg)
 {
-	struct run *r = arg;
+	struct one_off_run *r = arg;
 	const Pb__WatchEvent *e = (const Pb__WatchEvent *)m;
 
 	if (e->kind == PB__KIND__KIND_TASK && e->action == PB__WATCH_EVENT__ACTION__PUT) {
@@ -60,13 +60,13 @@ static void run_on_event(const ProtobufCMessage *m, void *arg)
 
 static void run_on_interrupt(void *arg)
 {
-	struct run *r = arg;
+	struct one_off_run *r = arg;
 
 	r->interrupted = true;
 	client_stop(r->client);
 }
 
-static int wait_for_task(struct run *r, bool wait_for_exit, struct sw_error *err)
+static int wait_for_task(struct one_off_run *r, bool wait_for_exit, struct sw_error *err)
 {
 	const struct client_stream_ops ops = {.on_message = run_on_event,
 					      .on_interrupt = run_on_interrupt};
@@ -108,7 +108,7 @@ static void run_on_log_line(const ProtobufCMessage *m, void *arg)
 	fflush(out);
 }
 
-static int follow_output(struct run *r, struct sw_error *err)
+static int follow_output(struct one_off_run *r, struct sw_error *err)
 {
 	const struct client_stream_ops ops = {.on_message = run_on_log_line,
 					      .on_interrupt = run_on_interrupt};
@@ -125,7 +125,7 @@ static int follow_output(struct run *r, struct sw_error *err)
 
 /* ---- the command ---- */
 
-static int send_run_request(struct run *r, const Pb__ServiceRunRequest *request,
+static int send_run_request(struct one_off_run *r, const Pb__ServiceRunRequest *request,
 			    struct sw_error *err)
 {
 	Pb__IdReply *reply = NULL;
@@ -155,7 +155,7 @@ static int parse_env_options(const struct cli *cli, Pb__ServiceRunRequest *reque
 	return rc != 0 ? sw_wrap(err, "--env") : 0;
 }
 
-static int start_from_service(struct run *r, struct sw_error *err)
+static int start_from_service(struct one_off_run *r, struct sw_error *err)
 {
 	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
 	struct cli *cli = r->cli;
@@ -173,7 +173,7 @@ static int start_from_service(struct run *r, struct sw_error *err)
 	return rc;
 }
 
-static int start_from_image(struct run *r, struct sw_error *err)
+static int start_from_image(struct one_off_run *r, struct sw_error *err)
 {
 	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
 	const char *name = cli_option_value(r->cli, "name");
@@ -197,7 +197,7 @@ static int start_from_image(struct run *r, struct sw_error *err)
 	return rc;
 }
 
-static int remove_job(struct run *r, struct sw_error *err)
+static int remove_job(struct one_off_run *r, struct sw_error *err)
 {
 	Pb__Ref request = PB__REF__INIT;
 	sw_automsg Pb__IdReply *reply = NULL;
@@ -213,7 +213,7 @@ static int remove_job(struct run *r, struct sw_error *err)
  * Sets the command's exit status to the task's exit code, or to 1 if the task failed but has no
  * exit code.
  */
-static int set_exit_status(struct run *r, struct sw_error *err)
+static int set_exit_status(struct one_off_run *r, struct sw_error *err)
 {
 	const Pb__Task *t = r->task;
 
@@ -231,10 +231,10 @@ static int set_exit_status(struct run *r, struct sw_error *err)
 					   task_state_of(t->state)->name, t->message);
 }
 
-static int run_one_off(struct cli *cli, int (*start)(struct run *r, struct sw_error *err),
+static int run_one_off(struct cli *cli, int (*start)(struct one_off_run *r, struct sw_error *err),
 		       struct sw_error *err)
 {
-	struct run r = {.cli = cli};
+	struct one_off_run r = {.cli = cli};
 	struct sw_error remove_err;
 	int rc = cli_client(cli, &r.client, err);
 

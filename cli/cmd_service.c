@@ -46,8 +46,8 @@ static char *format_replicas(const Pb__Service *s, const struct objects *tasks)
 	const Pb__Placement *p = s->spec->task->placement;
 	uint64_t n_running, n_desired, n_completed, n_total;
 
-	cmd_count_tasks(s, tasks, &n_running, &n_desired);
-	if (cmd_count_completed_tasks(s, tasks, &n_completed, &n_total))
+	cli_count_tasks(s, tasks, &n_running, &n_desired);
+	if (cli_count_completed_tasks(s, tasks, &n_completed, &n_total))
 		return sw_asprintf("%llu/%llu (%llu/%llu completed)", (unsigned long long)n_running,
 				   (unsigned long long)n_desired, (unsigned long long)n_completed,
 				   (unsigned long long)n_total);
@@ -62,29 +62,29 @@ static char *format_replicas(const Pb__Service *s, const struct objects *tasks)
 static json_t *service_row(const struct cli *cli, const Pb__Service *s, const struct objects *tasks)
 {
 	const Pb__ContainerSpec *c = s->spec->task->container;
-	sw_autofree char *ports = cmd_format_ports(s->ports, s->n_ports, NULL);
+	sw_autofree char *ports = cli_format_ports(s->ports, s->n_ports, NULL);
 	sw_autofree char *image = image_display_name(c->image);
 	sw_autofree char *replicas = format_replicas(s, tasks);
 	char id[16];
 	json_t *row;
 
-	row = json_pack("{ssssssssssss}", "ID", cmd_format_id(cli, s->id, id), "Name",
+	row = json_pack("{ssssssssssss}", "ID", cli_format_id(cli, s->id, id), "Name",
 			s->spec->name, "Mode", mode_name(s), "Replicas", replicas, "Image", image,
 			"Ports", ports);
 	/*
 	 * These two fields are never printed. They let --filter match the labels and the full ID.
 	 */
 	json_object_set_new(row, "LabelMap",
-			    cmd_labels_to_json(s->spec->labels, s->spec->n_labels));
+			    cli_labels_to_json(s->spec->labels, s->spec->n_labels));
 	json_object_set_new(row, "FilterOnly", json_pack("{ss}", "ID", sw_id(s->id).s));
 	return row;
 }
 
-int cmd_print_services(struct cli *cli, const struct objects *services, struct sw_error *err)
+int cli_print_services(struct cli *cli, const struct objects *services, struct sw_error *err)
 {
 	sw_auto(objects) struct objects tasks = {0};
 	sw_autojson json_t *rows = json_array();
-	int rc = cmd_list(cli, PB__KIND__KIND_TASK, &tasks, err);
+	int rc = cli_fetch_all(cli, PB__KIND__KIND_TASK, &tasks, err);
 
 	if (services->n > 0)
 		qsort(services->items, services->n, sizeof *services->items, by_service_name);
@@ -92,7 +92,7 @@ int cmd_print_services(struct cli *cli, const struct objects *services, struct s
 		json_array_append_new(
 			rows, service_row(cli, (const Pb__Service *)services->items[i], &tasks));
 	if (rc == 0)
-		rc = cmd_print_rows(cli, rows,
+		rc = cli_print_rows(cli, rows,
 				    "table {{.ID}}\t{{.Name}}\t{{.Mode}}\t{{.Replicas}}\t"
 				    "{{.Image}}\t{{.Ports}}",
 				    NULL, err);
@@ -102,10 +102,10 @@ int cmd_print_services(struct cli *cli, const struct objects *services, struct s
 int cmd_service_ls(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(objects) struct objects services = {0};
-	int rc = cmd_list(cli, PB__KIND__KIND_SERVICE, &services, err);
+	int rc = cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &services, err);
 
 	if (rc == 0)
-		rc = cmd_print_services(cli, &services, err);
+		rc = cli_print_services(cli, &services, err);
 	return rc;
 }
 
@@ -130,8 +130,8 @@ int cmd_service_ps(struct cli *cli, struct sw_error *err)
 
 		rc = get_service(cli, cli->args[i], &s, err);
 		if (rc == 0)
-			rc = cmd_list_filtered(cli, PB__KIND__KIND_TASK, 0 /* any stack */, s->id,
-					       0 /* any node */, &service_tasks, err);
+			rc = cli_fetch_filtered(cli, PB__KIND__KIND_TASK, 0 /* any stack */, s->id,
+						0 /* any node */, &service_tasks, err);
 		tasks.items =
 			sw_realloc(tasks.items, (tasks.n + service_tasks.n) * sizeof *tasks.items);
 		for (size_t k = 0; k < service_tasks.n; k++)
@@ -140,7 +140,7 @@ int cmd_service_ps(struct cli *cli, struct sw_error *err)
 		msg_free(s != NULL ? &s->base : NULL);
 	}
 	if (rc == 0)
-		rc = cmd_print_tasks(cli, &tasks, err);
+		rc = cli_print_tasks(cli, &tasks, err);
 	return rc;
 }
 
@@ -169,7 +169,7 @@ static int apply_mode_option(struct cli *cli, Pb__ServiceSpec *s, struct sw_erro
 static int fill_new_spec(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	const char *name = cli_option_value(cli, "name");
-	sw_autofree char *generated_name = name == NULL ? cmd_generate_name(cli->args[0]) : NULL;
+	sw_autofree char *generated_name = name == NULL ? cli_generate_name(cli->args[0]) : NULL;
 	int rc = apply_mode_option(cli, s, err);
 
 	msg_set_str(&s->name, name != NULL ? name : generated_name);
@@ -249,7 +249,7 @@ static int scale_service(struct cli *cli, size_t i, void *ids, struct sw_error *
 int cmd_service_scale(struct cli *cli, struct sw_error *err)
 {
 	uint64_t *ids = sw_new_n(uint64_t, cli->n_args);
-	int rc = cmd_for_each_arg(cli, scale_service, ids, err);
+	int rc = cli_for_each_arg(cli, scale_service, ids, err);
 
 	for (size_t i = 0; rc == 0 && !cli_flag_is_on(cli, "detach") && i < cli->n_args; i++)
 		rc = wait_until_converged(cli, 0 /* no stack */, ids[i], false /* not a rollback */,
@@ -402,7 +402,7 @@ static void print_prefix(const struct log_printer *l, const Pb__LogLine *line, F
 	char id[16];
 	sw_autofree char *text = sw_asprintf(
 		"%s%s%s@%s", line->task, with_id ? "." : "",
-		with_id ? cmd_format_id(l->cli, line->task_id, id) : "",
+		with_id ? cli_format_id(l->cli, line->task_id, id) : "",
 		cli_flag_is_on(l->cli, "no-resolve") ? sw_id(line->node_id).s : line->node);
 
 	fprintf(out, "%-40s | ", text);

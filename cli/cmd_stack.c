@@ -263,10 +263,10 @@ int cmd_stack_ls(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(objects) struct objects stacks = {0}, services = {0};
 	sw_autojson json_t *rows = json_array();
-	int rc = cmd_list(cli, PB__KIND__KIND_STACK, &stacks, err);
+	int rc = cli_fetch_all(cli, PB__KIND__KIND_STACK, &stacks, err);
 
 	if (rc == 0)
-		rc = cmd_list(cli, PB__KIND__KIND_SERVICE, &services, err);
+		rc = cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &services, err);
 	if (stacks.n > 0)
 		qsort(stacks.items, stacks.n, sizeof *stacks.items, by_stack_name);
 	for (size_t i = 0; rc == 0 && i < stacks.n; i++) {
@@ -278,11 +278,11 @@ int cmd_stack_ls(struct cli *cli, struct sw_error *err)
 			n_services += ((const Pb__Service *)services.items[k])->stack_id == s->id;
 		snprintf(n_services_text, sizeof n_services_text, "%zu", n_services);
 		json_array_append_new(rows,
-				      json_pack("{ssssss}", "ID", cmd_format_id(cli, s->id, id),
+				      json_pack("{ssssss}", "ID", cli_format_id(cli, s->id, id),
 						"Name", s->name, "Services", n_services_text));
 	}
 	if (rc == 0)
-		rc = cmd_print_rows(cli, rows, "table {{.Name}}\t{{.Services}}", NULL, err);
+		rc = cli_print_rows(cli, rows, "table {{.Name}}\t{{.Services}}", NULL, err);
 	return rc;
 }
 
@@ -325,8 +325,8 @@ int cmd_stack_history(struct cli *cli, struct sw_error *err)
 	int rc = get_stack(cli, cli->args[0], &s, err);
 
 	if (rc == 0)
-		rc = cmd_list_filtered(cli, PB__KIND__KIND_STACK_GENERATION, s->id,
-				       0 /* any service */, 0 /* any node */, &generations, err);
+		rc = cli_fetch_filtered(cli, PB__KIND__KIND_STACK_GENERATION, s->id,
+					0 /* any service */, 0 /* any node */, &generations, err);
 	if (generations.n > 0)
 		qsort(generations.items, generations.n, sizeof *generations.items,
 		      by_generation_descending);
@@ -334,7 +334,7 @@ int cmd_stack_history(struct cli *cli, struct sw_error *err)
 		json_array_append_new(
 			rows, generation_row((const Pb__StackGeneration *)generations.items[i], s));
 	if (rc == 0)
-		rc = cmd_print_rows(cli, rows,
+		rc = cli_print_rows(cli, rows,
 				    "table {{.ID}}\t{{.Services}}\t{{.Created}}\t{{.Note}}",
 				    headers, err);
 	return rc;
@@ -347,10 +347,10 @@ int cmd_stack_ps(struct cli *cli, struct sw_error *err)
 	int rc = get_stack(cli, cli->args[0], &s, err);
 
 	if (rc == 0)
-		rc = cmd_list_filtered(cli, PB__KIND__KIND_TASK, s->id, 0 /* any service */,
-				       0 /* any node */, &tasks, err);
+		rc = cli_fetch_filtered(cli, PB__KIND__KIND_TASK, s->id, 0 /* any service */,
+					0 /* any node */, &tasks, err);
 	if (rc == 0)
-		rc = cmd_print_tasks(cli, &tasks, err);
+		rc = cli_print_tasks(cli, &tasks, err);
 	return rc;
 }
 
@@ -365,10 +365,10 @@ int cmd_stack_services(struct cli *cli, struct sw_error *err)
 		return 0;
 	}
 	if (rc == 0)
-		rc = cmd_list_filtered(cli, PB__KIND__KIND_SERVICE, s->id, 0 /* any service */,
-				       0 /* any node */, &services, err);
+		rc = cli_fetch_filtered(cli, PB__KIND__KIND_SERVICE, s->id, 0 /* any service */,
+					0 /* any node */, &services, err);
 	if (rc == 0)
-		rc = cmd_print_services(cli, &services, err);
+		rc = cli_print_services(cli, &services, err);
 	return rc;
 }
 
@@ -414,5 +414,5 @@ int cmd_stack_rm(struct cli *cli, struct sw_error *err)
 {
 	sw_autofree uint64_t *ids = sw_new_n(uint64_t, cli->n_args);
 
-	return cmd_begin_all_then_await(cli, remove_stack, await_stack_removal, ids, err);
+	return cli_begin_all_then_await(cli, remove_stack, await_stack_removal, ids, err);
 }

@@ -135,11 +135,11 @@ static json_t *task_row(const struct cli *cli, const struct named_task *named_ta
 	sw_autofree char *image = image_text(cli, revision);
 	sw_autofree char *ports =
 		revision != NULL && named_task->task->state == PB__TASK_STATE__TASK_RUNNING
-			? cmd_format_ports(revision->ports, revision->n_ports, named_task->task)
+			? cli_format_ports(revision->ports, revision->n_ports, named_task->task)
 			: sw_strdup("");
 
 	return json_pack("{sssssssssssssssssss{ssssss}}", "ID",
-			 cmd_format_id_full_if_quiet(cli, named_task->task->id, id), "Name", name,
+			 cli_format_id_full_if_quiet(cli, named_task->task->id, id), "Name", name,
 			 "Image", image, "Node", node_text, "DesiredState", desired_state,
 			 "CurrentState", current_state, "Error", error, "Ports", ports, "Health",
 			 health_text(named_task->task), "FilterOnly", "ID",
@@ -147,7 +147,7 @@ static json_t *task_row(const struct cli *cli, const struct named_task *named_ta
 			 node_id.s);
 }
 
-int cmd_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_error *err)
+int cli_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_error *err)
 {
 	sw_auto(objects) struct objects services = {0}, revisions = {0}, nodes = {0};
 	struct named_task *sorted_tasks = sw_new_n(struct named_task, tasks->n + 1);
@@ -156,14 +156,14 @@ int cmd_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_erro
 	size_t n = 0;
 	int rc;
 
-	if ((rc = cmd_list(cli, PB__KIND__KIND_SERVICE, &services, err)) == 0 &&
-	    (rc = cmd_list(cli, PB__KIND__KIND_REVISION, &revisions, err)) == 0)
-		rc = cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err);
+	if ((rc = cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &services, err)) == 0 &&
+	    (rc = cli_fetch_all(cli, PB__KIND__KIND_REVISION, &revisions, err)) == 0)
+		rc = cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
 	for (size_t i = 0; rc == 0 && i < tasks->n; i++) {
 		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
 
 		sorted_tasks[n++] = (struct named_task){
-			t, task_name(t, cmd_find_by_id(&services, t->service_id))};
+			t, task_name(t, cli_find_by_id(&services, t->service_id))};
 	}
 	qsort(sorted_tasks, n, sizeof *sorted_tasks, by_name_then_newest);
 	for (size_t i = 0; i < n; i++) {
@@ -172,11 +172,11 @@ int cmd_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_erro
 				    sw_streq(sorted_tasks[i].name, sorted_tasks[i - 1].name);
 
 		json_array_append_new(rows, task_row(cli, &sorted_tasks[i], was_replaced,
-						     cmd_find_by_id(&revisions, t->revision_id),
-						     cmd_find_by_id(&nodes, t->node_id)));
+						     cli_find_by_id(&revisions, t->revision_id),
+						     cli_find_by_id(&nodes, t->node_id)));
 	}
 	if (rc == 0)
-		rc = cmd_print_rows(cli, rows,
+		rc = cli_print_rows(cli, rows,
 				    "table {{.ID}}\t{{.Name}}\t{{.Image}}\t{{.Node}}\t"
 				    "{{.DesiredState}}\t{{.CurrentState}}\t{{.Error}}\t{{.Ports}}",
 				    NULL, err);

@@ -132,7 +132,7 @@ static json_t *row_to_json(const struct cli *cli, const struct row *r)
 				      human_size(r->task->bytes_sent, sent))
 			: sw_strdup("host network");
 
-	return json_pack("{sssssssssssssssi}", "ID", cmd_format_id(cli, r->task->task_id, id),
+	return json_pack("{sssssssssssssssi}", "ID", cli_format_id(cli, r->task->task_id, id),
 			 "Name", r->task->name, "Node", r->node->node, "CPUPerc", cpu, "MemUsage",
 			 memory, "MemPerc", memory_percent, "NetIO", net, "PIDs",
 			 (int)r->task->processes);
@@ -171,7 +171,7 @@ static int print_usage_table(struct cli *cli, const Pb__UsageReply *previous_rea
 		qsort_r(rows, n, sizeof *rows, compare_rows, (void *)sort_by);
 	for (size_t i = 0; i < n; i++)
 		json_array_append_new(json_rows, row_to_json(cli, &rows[i]));
-	rc = cmd_print_rows(cli, json_rows,
+	rc = cli_print_rows(cli, json_rows,
 			    "table {{.Name}}\t{{.Node}}\t{{.CPUPerc}}\t{{.MemUsage}}\t{{.MemPerc}}"
 			    "\t{{.NetIO}}\t{{.PIDs}}",
 			    headers, err);

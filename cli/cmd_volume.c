@@ -93,7 +93,7 @@ static json_t *volume_row(const char *name, const struct volume *v)
 			  join_with_commas(v->nodes), "UsedBy", join_with_commas(v->tasks));
 
 	json_object_set_new(row, "LabelMap",
-			    v->spec != NULL ? cmd_labels_to_json(v->spec->labels, v->spec->n_labels)
+			    v->spec != NULL ? cli_labels_to_json(v->spec->labels, v->spec->n_labels)
 					    : json_object());
 	return row;
 }
@@ -106,7 +106,7 @@ int cmd_volume_ls(struct cli *cli, struct sw_error *err)
 	struct sw_strmap volumes = {0};
 	sw_automsg Pb__UsageReply *r = NULL;
 	json_t *rows = json_array();
-	int rc = cmd_list(cli, PB__KIND__KIND_VOLUME, &declared_volumes, err);
+	int rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME, &declared_volumes, err);
 
 	for (size_t i = 0; rc == 0 && i < declared_volumes.n; i++) {
 		const Pb__Volume *v = (const Pb__Volume *)declared_volumes.items[i];
@@ -121,7 +121,7 @@ int cmd_volume_ls(struct cli *cli, struct sw_error *err)
 		json_array_append_new(rows,
 				      volume_row(volumes.entries[i].key, volumes.entries[i].value));
 	if (rc == 0)
-		rc = cmd_print_rows(cli, rows,
+		rc = cli_print_rows(cli, rows,
 				    "table {{.Driver}}\t{{.Name}}\t{{.Nodes}}\t{{.UsedBy}}",
 				    headers, err);
 	json_decref(rows);
@@ -183,9 +183,9 @@ static json_t *describe_volume(const char *name, const struct objects *declared_
 	}
 	object = json_pack(
 		"{ss, ss, ss, so, so}", "Name", name, "Driver", "local", "Scope", "local", "Labels",
-		spec != NULL ? cmd_labels_to_json(spec->labels, spec->n_labels) : json_object(),
+		spec != NULL ? cli_labels_to_json(spec->labels, spec->n_labels) : json_object(),
 		"Options",
-		spec != NULL ? cmd_labels_to_json(spec->driver_opts, spec->n_driver_opts)
+		spec != NULL ? cli_labels_to_json(spec->driver_opts, spec->n_driver_opts)
 			     : json_object());
 	json_object_set(object, "Mountpoint",
 			json_object_get(json_array_get(nodes, 0), "Mountpoint"));
@@ -198,10 +198,10 @@ int cmd_volume_inspect(struct cli *cli, struct sw_error *err)
 	sw_auto(objects) struct objects declared_volumes = {0}, volume_copies = {0};
 	sw_automsg Pb__UsageReply *r = NULL;
 	sw_autojson json_t *results = json_array();
-	int rc = cmd_list(cli, PB__KIND__KIND_VOLUME, &declared_volumes, err);
+	int rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME, &declared_volumes, err);
 
 	if (rc == 0)
-		rc = cmd_list(cli, PB__KIND__KIND_VOLUME_COPY, &volume_copies, err);
+		rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME_COPY, &volume_copies, err);
 	if (rc == 0)
 		rc = send_volumes_request(cli, NULL, &r, err);
 	for (size_t i = 0; rc == 0 && i < cli->n_args; i++) {
@@ -214,7 +214,7 @@ int cmd_volume_inspect(struct cli *cli, struct sw_error *err)
 			json_array_append_new(results, object);
 	}
 	if (rc == 0)
-		rc = cmd_print_inspect_output(cli, results, err);
+		rc = cli_print_inspect_output(cli, results, err);
 	return rc;
 }
 
@@ -242,7 +242,7 @@ static int forget_volume(struct cli *cli, size_t i, void *ctx, struct sw_error *
 
 int cmd_volume_forget(struct cli *cli, struct sw_error *err)
 {
-	return cmd_for_each_arg(cli, forget_volume, NULL, err);
+	return cli_for_each_arg(cli, forget_volume, NULL, err);
 }
 
 /* ---- rm ---- */
@@ -339,7 +339,7 @@ int cmd_volume_rm(struct cli *cli, struct sw_error *err)
 		client_backoff_sleep(&backoff);
 	}
 	if (rc == 0)
-		rc = cmd_for_each_arg(cli, remove_volume, listing, err);
+		rc = cli_for_each_arg(cli, remove_volume, listing, err);
 	return rc;
 }
 

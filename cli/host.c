@@ -16,7 +16,7 @@ int host_list_containers(struct cli *cli, const char *ref, Pb__ContainersReply *
 	int rc;
 
 	req.ref = (char *)ref;
-	if ((rc = cmd_call(cli, METHOD_Containers, &req.base, &all, err)) != 0)
+	if ((rc = cli_call_rpc(cli, METHOD_Containers, &req.base, &all, err)) != 0)
 		return rc;
 	if (*ref != 0 && all->n_containers != 1)
 		return sw_fail(err, SW_ENOTFOUND, "No such container: %s", ref);
@@ -24,7 +24,7 @@ int host_list_containers(struct cli *cli, const char *ref, Pb__ContainersReply *
 		sw_automsg Pb__ContainersReply *page = NULL;
 
 		req.after_id = all->containers[all->n_containers - 1]->assignment->task->id;
-		if ((rc = cmd_call(cli, METHOD_Containers, &req.base, &page, err)) != 0)
+		if ((rc = cli_call_rpc(cli, METHOD_Containers, &req.base, &page, err)) != 0)
 			return rc;
 		for (size_t i = 0; i < page->n_containers; i++)
 			msg_add(&all->containers, &all->n_containers, page->containers[i]);
@@ -45,7 +45,7 @@ int host_get_image(struct cli *cli, const char *ref, json_t **ret, struct sw_err
 	int rc;
 
 	req.ref = (char *)ref;
-	if ((rc = cmd_call(cli, METHOD_ImageInspect, &req.base, &reply, err)) == 0)
+	if ((rc = cli_call_rpc(cli, METHOD_ImageInspect, &req.base, &reply, err)) == 0)
 		*ret = docker_image_json(reply->json);
 	return rc;
 }

@@ -12,21 +12,21 @@
 
 enum { MAX_OUTPUT_BYTES = 256 << 20, SHORT_ID_LEN = 12, MAX_FILTERS = 64 };
 
-char *cmd_format_id(const struct cli *cli, uint64_t id, char out[16])
+char *cli_format_id(const struct cli *cli, uint64_t id, char out[16])
 {
 	snprintf(out, 16, "%.*s", cli_flag_is_on(cli, "no-trunc") ? SW_ID_LEN : SHORT_ID_LEN,
 		 sw_id(id).s);
 	return out;
 }
 
-char *cmd_format_id_full_if_quiet(const struct cli *cli, uint64_t id, char out[16])
+char *cli_format_id_full_if_quiet(const struct cli *cli, uint64_t id, char out[16])
 {
 	return cli_flag_is_on(cli, "quiet") ? strcpy(out, sw_id(id).s)
-					    : cmd_format_id(cli, id, out);
+					    : cli_format_id(cli, id, out);
 }
 
-int cmd_call(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, void *ret,
-	     struct sw_error *err)
+int cli_call_rpc(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, void *ret,
+		 struct sw_error *err)
 {
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
@@ -63,7 +63,7 @@ static int filter_rows(struct cli *cli, json_t *rows, struct sw_error *err)
 	return 0;
 }
 
-int cmd_print_rows(struct cli *cli, json_t *rows, const char *default_format,
+int cli_print_rows(struct cli *cli, json_t *rows, const char *default_format,
 		   const char *const *headers, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(MAX_OUTPUT_BYTES);
@@ -86,7 +86,7 @@ int cmd_print_rows(struct cli *cli, json_t *rows, const char *default_format,
 	return rc;
 }
 
-int cmd_for_each_arg(struct cli *cli, cmd_arg_fn *handle_arg, void *ctx, struct sw_error *err)
+int cli_for_each_arg(struct cli *cli, cli_arg_fn *handle_arg, void *ctx, struct sw_error *err)
 {
 	int rc = 0;
 
@@ -105,12 +105,12 @@ int cmd_for_each_arg(struct cli *cli, cmd_arg_fn *handle_arg, void *ctx, struct 
 	return rc;
 }
 
-int cmd_begin_all_then_await(struct cli *cli, cmd_arg_fn *begin, cmd_arg_fn *await, void *ctx,
+int cli_begin_all_then_await(struct cli *cli, cli_arg_fn *begin, cli_arg_fn *await, void *ctx,
 			     struct sw_error *err)
 {
 	struct sw_error await_err;
-	int rc = cmd_for_each_arg(cli, begin, ctx, err);
-	int await_rc = cmd_for_each_arg(cli, await, ctx, &await_err);
+	int rc = cli_for_each_arg(cli, begin, ctx, err);
+	int await_rc = cli_for_each_arg(cli, await, ctx, &await_err);
 
 	if (await_rc == 0)
 		return rc;
@@ -120,19 +120,19 @@ int cmd_begin_all_then_await(struct cli *cli, cmd_arg_fn *begin, cmd_arg_fn *awa
 	return await_rc;
 }
 
-bool cmd_has_template(const struct cli *cli)
+bool cli_has_template(const struct cli *cli)
 {
 	const char *format = cli_option_value(cli, "format");
 
 	return format != NULL && !sw_streq(format, "json");
 }
 
-int cmd_print_inspect_output(struct cli *cli, const json_t *objects, struct sw_error *err)
+int cli_print_inspect_output(struct cli *cli, const json_t *objects, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(MAX_OUTPUT_BYTES);
 	int rc = 0;
 
-	if (!cmd_has_template(cli)) {
+	if (!cli_has_template(cli)) {
 		json_dumpf(objects, stdout, JSON_INDENT(4) | JSON_REAL_PRECISION(15));
 		putchar('\n');
 	} else if ((rc = table_render(objects, cli_option_value(cli, "format"), "", NULL, &out,
@@ -142,8 +142,8 @@ int cmd_print_inspect_output(struct cli *cli, const json_t *objects, struct sw_e
 	return rc;
 }
 
-int cmd_list_filtered(struct cli *cli, Pb__Kind kind, uint64_t stack_id, uint64_t service_id,
-		      uint64_t node_id, struct objects *ret, struct sw_error *err)
+int cli_fetch_filtered(struct cli *cli, Pb__Kind kind, uint64_t stack_id, uint64_t service_id,
+		       uint64_t node_id, struct objects *ret, struct sw_error *err)
 {
 	Pb__ListRequest req = PB__LIST_REQUEST__INIT;
 	struct client *c;
@@ -156,9 +156,9 @@ int cmd_list_filtered(struct cli *cli, Pb__Kind kind, uint64_t stack_id, uint64_
 	return rc != 0 ? rc : client_list(c, &req, ret, err);
 }
 
-int cmd_list(struct cli *cli, Pb__Kind kind, struct objects *ret, struct sw_error *err)
+int cli_fetch_all(struct cli *cli, Pb__Kind kind, struct objects *ret, struct sw_error *err)
 {
-	return cmd_list_filtered(cli, kind, 0, 0, 0, ret, err);
+	return cli_fetch_filtered(cli, kind, 0, 0, 0, ret, err);
 }
 
 /* Every kind of object begins with its ID (proto/types.proto), so this cast works for any kind. */
@@ -167,7 +167,7 @@ static uint64_t id_of(const ProtobufCMessage *m)
 	return ((const Pb__Node *)m)->id;
 }
 
-void *cmd_find_by_id(const struct objects *list, uint64_t id)
+void *cli_find_by_id(const struct objects *list, uint64_t id)
 {
 	size_t lo = 0, hi = list->n;
 
@@ -182,7 +182,7 @@ void *cmd_find_by_id(const struct objects *list, uint64_t id)
 	return lo < list->n && id_of(list->items[lo]) == id ? list->items[lo] : NULL;
 }
 
-json_t *cmd_labels_to_json(Pb__KeyValue *const *kv, size_t n)
+json_t *cli_labels_to_json(Pb__KeyValue *const *kv, size_t n)
 {
 	json_t *labels = json_object();
 
@@ -191,7 +191,7 @@ json_t *cmd_labels_to_json(Pb__KeyValue *const *kv, size_t n)
 	return labels;
 }
 
-char *cmd_format_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t)
+char *cli_format_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t)
 {
 	static const char *const protocols[] = {"tcp", "udp", "sctp"};
 	struct sw_buf b = SW_BUF_INIT(1 << 16);
@@ -228,7 +228,7 @@ static uint64_t count_live_tasks(const Pb__Service *s, const struct objects *tas
 	return n;
 }
 
-void cmd_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t *ret_running,
+void cli_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t *ret_running,
 		     uint64_t *ret_desired)
 {
 	uint64_t running = 0, desired = 0;
@@ -254,7 +254,7 @@ void cmd_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t
 	}
 }
 
-bool cmd_count_completed_tasks(const Pb__Service *s, const struct objects *tasks,
+bool cli_count_completed_tasks(const Pb__Service *s, const struct objects *tasks,
 			       uint64_t *ret_completed, uint64_t *ret_total)
 {
 	const Pb__JobRun *run = s->job != NULL && s->job->n_history > 0
@@ -280,7 +280,7 @@ bool cmd_count_completed_tasks(const Pb__Service *s, const struct objects *tasks
 	return true;
 }
 
-char *cmd_generate_name(const char *image)
+char *cli_generate_name(const char *image)
 {
 	const char *slash = strrchr(image, '/'), *base = slash != NULL ? slash + 1 : image;
 	size_t len = strcspn(base, ":@");

@@ -224,10 +224,10 @@ void pretty_print(const char *type, const json_t *object, struct sw_buf *out)
 				       : sw_streq(type, "node")  ? node_lines
 								 : secret_or_config_lines;
 	     line->label != NULL; line++) {
-		const json_t *value = map_json_at(object, line->path);
+		const json_t *value = json_at_path(object, line->path);
 
 		if (json_is_number(value) || json_is_boolean(value) ||
-		    map_is_set(object, line->path))
+		    is_set_at_path(object, line->path))
 			append_line(line, value, out);
 	}
 }

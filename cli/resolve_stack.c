@@ -18,7 +18,8 @@ static int warn_about_relative_binds(struct cli *cli, const struct compose_resul
 				     struct sw_error *err)
 {
 	sw_auto(objects) struct objects nodes = {0};
-	int rc = loaded_stack->relative_binds ? cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err) : 0;
+	int rc = loaded_stack->relative_binds ? cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err)
+					      : 0;
 
 	for (char **position = loaded_stack->relative_binds; nodes.n > 1 && *position != NULL;
 	     position++)
@@ -39,8 +40,8 @@ int resolve_images_for_stack(struct cli *cli, const struct compose_result *loade
 	if (rc == 0)
 		rc = client_get(c, PB__KIND__KIND_STACK, loaded_stack->spec->name, &stack, err);
 	if (rc == 0)
-		rc = cmd_list_filtered(cli, PB__KIND__KIND_SERVICE, stack->id, 0 /* any service */,
-				       0 /* any node */, &deployed_services, err);
+		rc = cli_fetch_filtered(cli, PB__KIND__KIND_SERVICE, stack->id, 0 /* any service */,
+					0 /* any node */, &deployed_services, err);
 	else if (rc == SW_ENOTFOUND)
 		rc = 0;
 	if (rc == 0)

@@ -29,7 +29,7 @@ static void apply_reports(struct manager *m, const Pb__StatusBatch *batch)
 			leader_record_status(m->leader, r->node_id, r->statuses[k]);
 	}
 	if (leader_has_work(m->leader))
-		sw_later_schedule(&m->next_pass);
+		sw_deferred_schedule(&m->next_pass);
 	else if (leader_has_held_reports(m->leader))
 		manager_arm_pass_timer(m);
 }

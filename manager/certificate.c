@@ -188,5 +188,5 @@ static void certificate_on_timer(struct sw_timer *t)
 
 void certificate_init(struct manager *m)
 {
-	sw_timer_init(&m->cert_timer, m->loop, &m->closer, certificate_on_timer);
+	sw_timer_init(&m->cert_timer, m->loop, &m->refcount, certificate_on_timer);
 }

@@ -20,21 +20,21 @@ struct probe {
 	uv_tcp_t tcp;
 	uv_connect_t connect;
 	struct sw_timer timeout;
-	struct sw_closer closer; /* waits for `tcp` and `timeout` to close */
+	struct sw_refcount refcount; /* waits for `tcp` and `timeout` to close */
 };
 
-static void probe_on_closed(struct sw_closer *closer)
+static void probe_on_closed(struct sw_refcount *refcount)
 {
-	struct probe *p = container_of(closer, struct probe, closer);
-	struct sw_closer *manager_closer = &p->manager->closer;
+	struct probe *p = container_of(refcount, struct probe, refcount);
+	struct sw_refcount *manager_refcount = &p->manager->refcount;
 
 	free(p);
-	sw_closer_drop(manager_closer);
+	sw_refcount_release(manager_refcount);
 }
 
 static void tcp_on_closed(uv_handle_t *h)
 {
-	sw_closer_drop(&container_of((uv_tcp_t *)h, struct probe, tcp)->closer);
+	sw_refcount_release(&container_of((uv_tcp_t *)h, struct probe, tcp)->refcount);
 }
 
 static void probe_close(struct probe *p)
@@ -44,7 +44,7 @@ static void probe_close(struct probe *p)
 	sw_list_remove(&p->link);
 	sw_timer_close(&p->timeout);
 	uv_close((uv_handle_t *)&p->tcp, tcp_on_closed);
-	sw_closer_close(&p->closer, probe_on_closed);
+	sw_refcount_when_zero(&p->refcount, probe_on_closed);
 }
 
 static void probe_on_connect(uv_connect_t *c, int status)
@@ -88,10 +88,10 @@ static void probe_host(struct manager *m, uint64_t node_id)
 	p->manager = m;
 	p->node_id = node_id;
 	sw_list_append(&m->probes, &p->link);
-	sw_closer_hold(&m->closer);
+	sw_refcount_acquire(&m->refcount);
 	uv_tcp_init(m->loop, &p->tcp);
-	sw_closer_hold(&p->closer);
-	sw_timer_init(&p->timeout, m->loop, &p->closer, probe_on_timeout);
+	sw_refcount_acquire(&p->refcount);
+	sw_timer_init(&p->timeout, m->loop, &p->refcount, probe_on_timeout);
 	sw_timer_set(&p->timeout, CONNECT_TIMEOUT_MS);
 	if (uv_tcp_connect(&p->connect, &p->tcp, (struct sockaddr *)&address, probe_on_connect) !=
 	    0)
@@ -101,7 +101,7 @@ static void probe_host(struct manager *m, uint64_t node_id)
 void hosts_probe_late_nodes(struct manager *m)
 {
 	uint64_t late[LATE_NODES_MAX];
-	size_t n = m->closer.closing ? 0 : leader_late_nodes(m->leader, late, LATE_NODES_MAX);
+	size_t n = m->refcount.closing ? 0 : leader_late_nodes(m->leader, late, LATE_NODES_MAX);
 
 	for (size_t i = 0; i < n; i++)
 		probe_host(m, late[i]);

@@ -13,7 +13,7 @@
 #include "manager/ca/ca.h"
 #include "manager/consensus/cons.h"
 #include "manager/control/control.h"
-#include "manager/dispatch/dispatch.h"
+#include "manager/dispatch/dispatcher.h"
 #include "manager/leader/restart_turns.h"
 #include "manager/manager.h"
 #include "manager/monitor/cluster_metrics.h"
@@ -49,7 +49,7 @@ struct deferred {
 struct manager {
 	uv_loop_t *loop;
 	struct manager_options options;
-	struct sw_closer closer; /* a reference count that delays freeing this struct */
+	struct sw_refcount refcount; /* delays freeing this struct */
 	struct rpc_tls *tls;
 	struct pki_cert_info cert; /* the certificate in use */
 	struct sw_timer cert_timer;
@@ -60,7 +60,7 @@ struct manager {
 	struct cons *cons;
 	struct leader *leader;
 	struct control *control;
-	struct dispatch *dispatch;
+	struct dispatcher *dispatcher;
 	struct ca *ca;
 	struct rpc_server *server;
 	struct webhooks *webhooks;
@@ -68,10 +68,10 @@ struct manager {
 	struct sw_histogram proposal_latency;   /* covers only our own proposals */
 
 	struct store_watcher watcher;
-	struct sw_later next_pass;      /* runs the leader's next pass */
-	struct sw_later members_update; /* handles a change to the Raft configuration */
-	struct sw_timer pass_timer;     /* fires when the leader's next pass is due */
-	struct sw_later run_deferred;   /* runs the callbacks in `deferred` */
+	struct sw_deferred next_pass;      /* runs the leader's next pass */
+	struct sw_deferred members_update; /* handles a change to the Raft configuration */
+	struct sw_timer pass_timer;        /* fires when the leader's next pass is due */
+	struct sw_deferred run_deferred;   /* runs the callbacks in `deferred` */
 	struct sw_list deferred;
 	/* (Raft index, 0) -> struct sw_error: our own entries that the store refused to apply */
 	struct omap apply_errors;

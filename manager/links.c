@@ -45,7 +45,7 @@ static void outbound_on_end(struct rpc_stream *s, const struct sw_error *status,
 
 	(void)s;
 	l->stream = NULL;
-	if (status->code == SW_EREVOKED && !l->manager->closer.closing)
+	if (status->code == SW_EREVOKED && !l->manager->refcount.closing)
 		cons_membership_revoked(l->manager->cons);
 }
 
@@ -72,7 +72,7 @@ static void link_on_state(struct rpc_channel *c, bool up, const struct sw_error 
 	struct link *l = arg;
 
 	(void)c;
-	if (!up && reason->code != SW_ECANCELED && !l->manager->closer.closing &&
+	if (!up && reason->code != SW_ECANCELED && !l->manager->refcount.closing &&
 	    l->manager->cons != NULL)
 		cons_peer_lost(l->manager->cons, l->raft_id);
 }
@@ -119,13 +119,13 @@ static void link_on_closed(void *arg)
 	if (--l->n_closing > 0)
 		return;
 	free(l);
-	sw_closer_drop(&m->closer);
+	sw_refcount_release(&m->refcount);
 }
 
 static void link_remove(struct link *l)
 {
 	omap_remove(&l->manager->links, omap_id(l->raft_id));
-	sw_closer_hold(&l->manager->closer);
+	sw_refcount_acquire(&l->manager->refcount);
 	l->n_closing = 2;
 	rpc_channel_close(l->call_channel, link_on_closed, l);
 	rpc_channel_close(l->channel, link_on_closed, l);
@@ -145,7 +145,7 @@ bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t 
 	Pb__RaftFrame frame = PB__RAFT_FRAME__INIT;
 
 	/* There is no link yet if the member appears only in an uncommitted configuration. */
-	if (l == NULL && !m->closer.closing && !sw_is_empty(address))
+	if (l == NULL && !m->refcount.closing && !sw_is_empty(address))
 		l = link_add(m, raft_id, address);
 	if (l == NULL || !rpc_channel_is_up(l->channel))
 		return false;
@@ -167,7 +167,7 @@ static void link_move(struct link *l, const char *address)
 	moved = link_add(l->manager, l->raft_id, address);
 	snprintf(moved->configured_address, sizeof moved->configured_address, "%s",
 		 l->configured_address);
-	sw_later_schedule(&l->manager->members_update); /* agents need the address, too */
+	sw_deferred_schedule(&l->manager->members_update); /* agents need the address, too */
 }
 
 /*
@@ -312,7 +312,7 @@ static void inbound_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 
 	if (refuse_former_member(in->manager, s))
 		return;
-	if (in->manager->closer.closing)
+	if (in->manager->refcount.closing)
 		return;
 	if (in->raft_id == 0) { /* the first frame identifies the sender */
 		if ((frame->receiver_id != 0 && frame->receiver_id != in->manager->raft_id) ||
@@ -345,7 +345,7 @@ static void inbound_on_end(struct rpc_stream *s, const struct sw_error *status, 
 	struct inbound *in = arg;
 
 	(void)s;
-	if (in->raft_id != 0 && status->code != SW_ECANCELED && !in->manager->closer.closing)
+	if (in->raft_id != 0 && status->code != SW_ECANCELED && !in->manager->refcount.closing)
 		cons_peer_lost(in->manager->cons, in->raft_id);
 	free(in);
 }

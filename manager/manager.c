@@ -26,7 +26,7 @@ enum { LONG_LEADERLESS_MS = 5000 };
 
 /* ---- deferred callbacks ---- */
 
-static void manager_on_run_deferred(struct sw_later *l)
+static void manager_on_run_deferred(struct sw_deferred *l)
 {
 	struct manager *m = container_of(l, struct manager, run_deferred);
 
@@ -44,7 +44,7 @@ void manager_defer(struct manager *m, void (*cb)(void *arg, int rc), void *arg, 
 
 	*d = (struct deferred){.cb = cb, .arg = arg, .rc = rc};
 	sw_list_append(&m->deferred, &d->link);
-	sw_later_schedule(&m->run_deferred);
+	sw_deferred_schedule(&m->run_deferred);
 }
 
 /* ---- proposals ---- */
@@ -141,15 +141,15 @@ int64_t manager_wall_ms(void *arg)
 
 static void schedule_pass_if_needed(struct manager *m)
 {
-	if (leader_has_work(m->leader) && !m->closer.closing)
-		sw_later_schedule(&m->next_pass);
+	if (leader_has_work(m->leader) && !m->refcount.closing)
+		sw_deferred_schedule(&m->next_pass);
 }
 
 void manager_arm_pass_timer(struct manager *m)
 {
 	uint64_t delay_ms = leader_ms_until_due(m->leader, sw_wall_ms(), sw_mono_ms());
 
-	if (m->closer.closing)
+	if (m->refcount.closing)
 		return;
 	if (delay_ms == UINT64_MAX)
 		sw_timer_stop(&m->pass_timer);
@@ -186,7 +186,7 @@ static void run_pass(struct manager *m)
 	store_tx_free(tx);
 }
 
-static void manager_on_pass(struct sw_later *l)
+static void manager_on_pass(struct sw_deferred *l)
 {
 	run_pass(container_of(l, struct manager, next_pass));
 }
@@ -346,14 +346,14 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 		m->leaderless_since_ms = sw_mono_ms();
 	m->is_leader = is_leader;
 	webhooks_set_is_leader(m->webhooks, is_leader);
-	if (m->closer.closing)
+	if (m->refcount.closing)
 		return;
 	if (m->server != NULL)
 		rpc_server_leader_changed(m->server);
 	if (leader_id != 0)
 		batches_on_leader_changed(m);
-	if (m->dispatch != NULL && leader_id != 0)
-		dispatch_resend_reports(m->dispatch);
+	if (m->dispatcher != NULL && leader_id != 0)
+		dispatcher_resend_reports(m->dispatcher);
 	if (is_leader) {
 		maybe_bootstrap(m);
 		membership_reconcile(m);
@@ -365,15 +365,15 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
  * If several Raft configurations are applied together (after a restart, for example), this runs
  * only once, because only the latest configuration matters.
  */
-static void manager_on_members_update(struct sw_later *l)
+static void manager_on_members_update(struct sw_deferred *l)
 {
 	struct manager *m = container_of(l, struct manager, members_update);
 
-	if (m->closer.closing || m->cons == NULL)
+	if (m->refcount.closing || m->cons == NULL)
 		return;
 	links_update(m);
-	if (m->dispatch != NULL)
-		dispatch_managers_changed(m->dispatch);
+	if (m->dispatcher != NULL)
+		dispatcher_managers_changed(m->dispatcher);
 	membership_reconcile(m);
 }
 
@@ -381,8 +381,8 @@ static void fsm_on_members_changed(void *arg)
 {
 	struct manager *m = arg;
 
-	if (!m->closer.closing)
-		sw_later_schedule(&m->members_update);
+	if (!m->refcount.closing)
+		sw_deferred_schedule(&m->members_update);
 }
 
 static void fsm_on_fatal(void *arg, const struct sw_error *reason)
@@ -401,7 +401,7 @@ void manager_fatal(struct manager *m, const struct sw_error *reason)
 
 static void recheck_admission(struct manager *m)
 {
-	if (m->server != NULL && !m->closer.closing)
+	if (m->server != NULL && !m->refcount.closing)
 		rpc_server_recheck_admission(m->server);
 }
 
@@ -414,7 +414,7 @@ static void manager_on_store_change(void *arg, const struct store_change *c, uin
 	if (m->is_leader)
 		cluster_metrics_count_change(&m->cluster_metrics, c);
 	if (c->kind == PB__KIND__KIND_NODE && c->new != NULL &&
-	    ((const Pb__Node *)c->new)->raft_id != 0 && !m->closer.closing)
+	    ((const Pb__Node *)c->new)->raft_id != 0 && !m->refcount.closing)
 		membership_reconcile(m);
 	if (access_is_affected_by(c))
 		recheck_admission(m);
@@ -559,7 +559,7 @@ static void create_components(struct manager *m)
 		.tls = m->tls,
 		.arg = m,
 	};
-	const struct dispatch_env dispatch_env = {
+	const struct dispatcher_env dispatcher_env = {
 		.store = m->store,
 		.loop = m->loop,
 		.report = batches_send,
@@ -574,16 +574,16 @@ static void create_components(struct manager *m)
 	};
 
 	m->control = control_new(&control_env);
-	m->dispatch = dispatch_new(&dispatch_env);
+	m->dispatcher = dispatcher_new(&dispatcher_env);
 	m->ca = ca_new(&ca_env);
-	m->webhooks = webhooks_new(m->loop, &m->closer, m->store, &proposer);
+	m->webhooks = webhooks_new(m->loop, &m->refcount, m->store, &proposer);
 }
 
 static int open_server(struct manager *m, struct sw_error *err)
 {
 	const struct rpc_table tables[] = {
 		{control_methods, m->control},
-		{dispatch_methods, m->dispatch},
+		{dispatcher_methods, m->dispatcher},
 		{ca_methods, m->ca},
 		{raft_methods, m},
 		{restart_methods, m},
@@ -623,10 +623,10 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 	m->store = store_new();
 	m->leader = leader_new(m->store, sw_rand_seed());
 	leader_set_time_zone_source(m->leader, zones_get, m);
-	sw_later_init(&m->next_pass, loop, &m->closer, manager_on_pass);
-	sw_later_init(&m->run_deferred, loop, &m->closer, manager_on_run_deferred);
-	sw_later_init(&m->members_update, loop, &m->closer, manager_on_members_update);
-	sw_timer_init(&m->pass_timer, loop, &m->closer, manager_on_pass_timer);
+	sw_deferred_init(&m->next_pass, loop, &m->refcount, manager_on_pass);
+	sw_deferred_init(&m->run_deferred, loop, &m->refcount, manager_on_run_deferred);
+	sw_deferred_init(&m->members_update, loop, &m->refcount, manager_on_members_update);
+	sw_timer_init(&m->pass_timer, loop, &m->refcount, manager_on_pass_timer);
 	m->watcher = (struct store_watcher){
 		.on_change = manager_on_store_change, .on_reset = manager_on_store_reset, .arg = m};
 	store_watch(m->store, &m->watcher);
@@ -655,9 +655,9 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
  * manager_close closes the RPC server first, followed by the agents' sessions (dispatch), the
  * operators' API (control), and finally Raft (cons).
  */
-static void manager_on_all_closed(struct sw_closer *c)
+static void manager_on_all_closed(struct sw_refcount *c)
 {
-	struct manager *m = container_of(c, struct manager, closer);
+	struct manager *m = container_of(c, struct manager, refcount);
 	void (*cb)(void *) = m->close_cb;
 	void *arg = m->close_arg;
 	struct omap_iter it = omap_begin(&m->apply_errors);
@@ -684,12 +684,12 @@ static void cons_on_closed(void *arg)
 
 	manager_on_run_deferred(&m->run_deferred);
 	store_unwatch(m->store, &m->watcher);
-	sw_later_close(&m->next_pass);
-	sw_later_close(&m->run_deferred);
-	sw_later_close(&m->members_update);
+	sw_deferred_close(&m->next_pass);
+	sw_deferred_close(&m->run_deferred);
+	sw_deferred_close(&m->members_update);
 	sw_timer_close(&m->pass_timer);
 	sw_timer_close(&m->cert_timer);
-	sw_closer_close(&m->closer, manager_on_all_closed);
+	sw_refcount_when_zero(&m->refcount, manager_on_all_closed);
 }
 
 static void control_on_closed(void *arg)
@@ -701,11 +701,11 @@ static void control_on_closed(void *arg)
 	cons_close(m->cons, cons_on_closed, m);
 }
 
-static void dispatch_on_closed(void *arg)
+static void dispatcher_on_closed(void *arg)
 {
 	struct manager *m = arg;
 
-	m->dispatch = NULL; /* fsm_on_leader_changed may still run, and checks for NULL */
+	m->dispatcher = NULL; /* fsm_on_leader_changed may still run, and checks for NULL */
 	control_free(m->control, control_on_closed, m);
 }
 
@@ -714,7 +714,7 @@ static void server_on_closed(void *arg)
 	struct manager *m = arg;
 
 	m->server = NULL;
-	dispatch_close(m->dispatch, dispatch_on_closed, m);
+	dispatcher_close(m->dispatcher, dispatcher_on_closed, m);
 }
 
 void manager_close(struct manager *m, void (*cb)(void *), void *arg)

@@ -239,14 +239,14 @@ static void schedule_join_retry(struct manager *m)
 
 static void join_on_channel_closed(void *arg)
 {
-	sw_closer_drop(&((struct manager *)arg)->closer);
+	sw_refcount_release(&((struct manager *)arg)->refcount);
 }
 
 static void drop_join_channel(struct manager *m)
 {
 	if (m->join_channel == NULL)
 		return;
-	sw_closer_hold(&m->closer);
+	sw_refcount_acquire(&m->refcount);
 	rpc_channel_close(m->join_channel, join_on_channel_closed, m);
 	m->join_channel = NULL;
 }
@@ -301,9 +301,9 @@ static void removal_on_timer(struct sw_timer *t);
 void membership_init(struct manager *m)
 {
 	m->join_backoff = (struct sw_backoff){.first_ms = 200, .max_ms = 5000};
-	sw_timer_init(&m->join_timer, m->loop, &m->closer, join_on_timer);
+	sw_timer_init(&m->join_timer, m->loop, &m->refcount, join_on_timer);
 	m->removal_backoff = (struct sw_backoff){.first_ms = 100, .max_ms = 5000};
-	sw_timer_init(&m->removal_timer, m->loop, &m->closer, removal_on_timer);
+	sw_timer_init(&m->removal_timer, m->loop, &m->refcount, removal_on_timer);
 }
 
 void membership_close(struct manager *m)

@@ -1,11 +1,11 @@
 /*
- * Appliers are the threads that change the kernel's network state. The event loop sends them work
- * orders (struct sync_order), each of which is a batch of changes. The appliers share a file
- * descriptor table of their own, which the rest of the process does not use.
+ * Appliers are the threads that change the kernel's network state. The event loop sends them
+ * changes in batches (struct sync_batch). The appliers share a file descriptor table of their own,
+ * which the rest of the process does not use.
  *
  * They need a separate table because libnftables calls select(), which aborts the process if a
  * descriptor is above 1023. An agent has thousands of descriptors, whereas the appliers' table
- * holds only a few dozen. Pointers to orders pass through a socket in both directions. Descriptors
+ * holds only a few dozen. Pointers to batches pass through a socket in both directions. Descriptors
  * that an applier opens for the loop are sent through the same socket (SCM_RIGHTS). As a further
  * benefit of the separate table, the agent's child processes can't inherit descriptors that a
  * library opened in an applier.
@@ -29,18 +29,18 @@ struct applier {
 	/* the two ends of the socket pair; `thread_fd` is a descriptor in the appliers' table */
 	int loop_fd, thread_fd;
 	struct sync_context context;
-	void (*on_done)(void *arg, struct sync_order *order);
+	void (*on_done)(void *arg, struct sync_batch *batch);
 	void (*on_stopped)(void *arg);
 	void *arg;
 };
 
 /**
- * A reply from an applier to the event loop. An order may open a DNS resolver socket in each
+ * A reply from an applier to the event loop. A batch may open a DNS resolver socket in each
  * container's sandbox (network namespace). The applier sends one reply for each such socket, with
- * the descriptor attached, and then a final reply to report that the order is finished.
+ * the descriptor attached, and then a final reply to report that the batch is finished.
  */
 struct applier_reply {
-	struct sync_order *order;
+	struct sync_batch *batch;
 	struct sync_sandbox *sandbox; /* the resolver socket's sandbox; NULL in the final reply */
 };
 
@@ -51,18 +51,18 @@ union fd_cmsg {
 };
 
 /*
- * Orders pass between threads through a socket. C's memory model does not treat socket reads and
+ * Batches pass between threads through a socket. C's memory model does not treat socket reads and
  * writes as synchronization, so these two functions add the necessary memory barriers.
  */
-static void order_release_barrier(struct sync_order *order)
+static void order_release_barrier(struct sync_batch *batch)
 {
-	atomic_fetch_add_explicit(&order->n_handovers, 1, memory_order_release);
+	atomic_fetch_add_explicit(&batch->n_handovers, 1, memory_order_release);
 }
 
-static struct sync_order *order_acquire_barrier(struct sync_order *order)
+static struct sync_batch *order_acquire_barrier(struct sync_batch *batch)
 {
-	(void)atomic_load_explicit(&order->n_handovers, memory_order_acquire);
-	return order;
+	(void)atomic_load_explicit(&batch->n_handovers, memory_order_acquire);
+	return batch;
 }
 
 #ifdef __SANITIZE_THREAD__
@@ -90,7 +90,7 @@ static void send_reply(const struct applier *applier, struct applier_reply reply
 					  .cmsg_type = SCM_RIGHTS}};
 	struct msghdr msg = {.msg_iov = &iov, .msg_iovlen = 1};
 
-	order_release_barrier(reply.order);
+	order_release_barrier(reply.batch);
 	if (fd >= 0) {
 		memcpy(CMSG_DATA(&fd_cmsg.head), &fd, sizeof fd);
 		msg.msg_control = fd_cmsg.buffer;
@@ -100,37 +100,37 @@ static void send_reply(const struct applier *applier, struct applier_reply reply
 		SW_ASSERT(errno == EINTR);
 }
 
-static void send_replies(const struct applier *a, struct sync_order *order)
+static void send_replies(const struct applier *a, struct sync_batch *batch)
 {
-	for (size_t i = 0; i < order->n_sandboxes; i++) {
-		sw_autoclose int fd = order->sandboxes[i].resolver_fd;
+	for (size_t i = 0; i < batch->n_sandboxes; i++) {
+		sw_autoclose int fd = batch->sandboxes[i].resolver_fd;
 
-		order->sandboxes[i].resolver_fd = -1;
+		batch->sandboxes[i].resolver_fd = -1;
 		if (fd >= 0)
-			send_reply(a, (struct applier_reply){order, &order->sandboxes[i]}, fd);
+			send_reply(a, (struct applier_reply){batch, &batch->sandboxes[i]}, fd);
 	}
-	send_reply(a, (struct applier_reply){order, NULL}, -1);
+	send_reply(a, (struct applier_reply){batch, NULL}, -1);
 }
 
-/** Returns NULL when there are no more orders. */
-static struct sync_order *next_order(const struct applier *a)
+/** Returns NULL when there are no more batches. */
+static struct sync_batch *next_batch(const struct applier *a)
 {
-	struct sync_order *order = NULL;
+	struct sync_batch *batch = NULL;
 	ssize_t n;
 
 	do
-		n = read(a->thread_fd, &order, sizeof order);
+		n = read(a->thread_fd, &batch, sizeof batch);
 	while (n < 0 && errno == EINTR);
-	return n == sizeof order ? order_acquire_barrier(order) : NULL;
+	return n == sizeof batch ? order_acquire_barrier(batch) : NULL;
 }
 
 static void applier_run(void *arg)
 {
 	struct applier *a = arg;
 
-	for (struct sync_order *order; (order = next_order(a)) != NULL;) {
-		sync_run(&a->context, order);
-		send_replies(a, order);
+	for (struct sync_batch *batch; (batch = next_batch(a)) != NULL;) {
+		sync_run(&a->context, batch);
+		send_replies(a, batch);
 	}
 	sync_context_fini(&a->context);
 	close(a->thread_fd);
@@ -214,15 +214,15 @@ static void applier_on_reply(uv_poll_t *poll, int status, int events)
 	(void)events;
 	SW_ASSERT(status == 0);
 	fd = receive_reply(applier, &reply);
-	order_acquire_barrier(reply.order);
+	order_acquire_barrier(reply.batch);
 	if (reply.sandbox != NULL)
 		reply.sandbox->resolver_fd = fd;
 	else
-		applier->on_done(applier->arg, reply.order);
+		applier->on_done(applier->arg, reply.batch);
 }
 
 int appliers_start(uv_loop_t *loop,
-		   void (*const on_done[APPLIER_COUNT])(void *arg, struct sync_order *order),
+		   void (*const on_done[APPLIER_COUNT])(void *arg, struct sync_batch *batch),
 		   void *arg, struct applier *ret[APPLIER_COUNT], struct sw_error *err)
 {
 	struct startup startup = {.appliers = ret, .err = err};
@@ -252,10 +252,10 @@ int appliers_start(uv_loop_t *loop,
 	return startup.result;
 }
 
-void applier_submit(struct applier *a, struct sync_order *owned_order)
+void applier_submit(struct applier *a, struct sync_batch *owned_batch)
 {
-	order_release_barrier(owned_order);
-	SW_ASSERT(write(a->loop_fd, &owned_order, sizeof owned_order) == sizeof owned_order);
+	order_release_barrier(owned_batch);
+	SW_ASSERT(write(a->loop_fd, &owned_batch, sizeof owned_batch) == sizeof owned_batch);
 }
 
 static void applier_on_close(uv_handle_t *h)

@@ -29,7 +29,7 @@ enum {
 
 struct dns_server {
 	uv_loop_t *loop;
-	struct sw_closer *closer; /* a reference count that the owner waits on at shutdown */
+	struct sw_refcount *refcount; /* a reference count that the owner waits on at shutdown */
 	char **upstreams;
 	dns_views_fn *get_views; /* NULL after dns_server_close */
 	void *arg;
@@ -117,13 +117,13 @@ static void refresh_upstreams(struct dns_server *server)
 	server->upstreams = read_resolv_conf();
 }
 
-struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_closer *closer, char *const *upstreams,
-				  dns_views_fn *get_views, void *arg)
+struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_refcount *refcount,
+				  char *const *upstreams, dns_views_fn *get_views, void *arg)
 {
 	struct dns_server *server = sw_new(struct dns_server);
 
 	server->loop = loop;
-	server->closer = closer;
+	server->refcount = refcount;
 	server->get_views = get_views;
 	server->arg = arg;
 	sw_list_init(&server->deferred_queries);
@@ -132,19 +132,19 @@ struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_closer *closer, cha
 		server->upstreams = sw_strv_add(server->upstreams, *upstreams);
 	server->uses_resolv_conf = server->upstreams == NULL;
 	refresh_upstreams(server);
-	sw_closer_hold(closer);
+	sw_refcount_acquire(refcount);
 	return server;
 }
 
 static void server_free_if_unused(struct dns_server *server)
 {
-	struct sw_closer *closer = server->closer;
+	struct sw_refcount *refcount = server->refcount;
 
 	if (server->get_views != NULL || server->n_in_flight > 0 || server->n_sandboxes > 0)
 		return;
 	sw_strv_free(server->upstreams);
 	free(server);
-	sw_closer_drop(closer);
+	sw_refcount_release(refcount);
 }
 
 void dns_server_close(struct dns_server *server)

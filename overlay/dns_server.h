@@ -19,12 +19,12 @@ struct dns_sandbox;
 typedef size_t dns_views_fn(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 
 /**
- * `upstreams` is NULL-terminated, or NULL to use the servers in /etc/resolv.conf. `closer` is a
+ * `upstreams` is NULL-terminated, or NULL to use the servers in /etc/resolv.conf. `refcount` is a
  * reference count that lets the caller wait until the server has finished closing: the server
  * releases its reference when it is freed.
  */
-struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_closer *closer, char *const *upstreams,
-				  dns_views_fn *get_views, void *arg);
+struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_refcount *refcount,
+				  char *const *upstreams, dns_views_fn *get_views, void *arg);
 /** Retries the deferred queries. Call it once a second, and whenever addresses become reachable. */
 void dns_server_retry_deferred(struct dns_server *server);
 /** Call this after every dns_sandbox of the server has been closed. */

@@ -1,7 +1,7 @@
 /*
- * The event loop's side of networking: stores the desired state, sends orders (batches of work) one
+ * The event loop's side of networking: stores the desired state, sends batches of changes one
  * at a time to an applier (a thread that configures the kernel), and reports the results. Every
- * change sets a dirty flag and schedules a deferred callback; an order includes everything that is
+ * change sets a dirty flag and schedules a deferred callback; a batch includes everything that is
  * dirty at that point. Every 30 s, everything is marked dirty, so that drift is repaired.
  *
  * A sandbox is a container's network namespace, and a view is the managers' description of a
@@ -45,11 +45,11 @@ struct network *network_get_or_add(struct net *n, uint64_t id)
 	return network;
 }
 
-void net_schedule_order(struct net *n)
+void net_schedule_batch(struct net *n)
 {
 	n->dirty = true;
 	if (!n->closing)
-		sw_later_schedule(&n->deferred_work);
+		sw_deferred_schedule(&n->deferred_work);
 }
 
 void net_mark_all_dirty(struct net *n)
@@ -64,7 +64,7 @@ void net_mark_all_dirty(struct net *n)
 	it = omap_begin(&n->networks);
 	while ((network = omap_next(&it)) != NULL)
 		network->dirty = true;
-	net_schedule_order(n);
+	net_schedule_batch(n);
 }
 
 /* ---- removals ---- */
@@ -126,54 +126,54 @@ void net_queue_namespace_removal(struct net *n, char *owned_path, uint64_t id,
 				      .offset_or_vni = offset_or_vni,
 				      .is_sandbox = is_sandbox};
 	track_removal(n, &n->queued_removals[n->n_queued_removals++], 1);
-	net_schedule_order(n);
+	net_schedule_batch(n);
 }
 
-/** Returns the cleanup order that is waiting to be submitted, creating it if necessary. */
-static struct sync_order *get_cleanup_order(struct net *n)
+/** Returns the cleanup batch that is waiting to be submitted, creating it if necessary. */
+static struct sync_batch *get_cleanup_batch(struct net *n)
 {
-	if (n->cleanup_order == NULL) {
-		n->cleanup_order = sync_order_new(n->run_dir, n->name_prefix);
-		n->cleanup_order->is_cleanup = true;
+	if (n->cleanup_batch == NULL) {
+		n->cleanup_batch = sync_batch_new(n->run_dir, n->name_prefix);
+		n->cleanup_batch->is_cleanup = true;
 	}
-	return n->cleanup_order;
+	return n->cleanup_batch;
 }
 
-static void order_add_removals(struct sync_order *order, struct sync_removal *owned_removals,
+static void batch_add_removals(struct sync_batch *batch, struct sync_removal *owned_removals,
 			       size_t count)
 {
 	for (size_t i = 0; i < count; i++) {
-		sw_grow(order->removals, order->cap_removals, order->n_removals + 1);
-		order->removals[order->n_removals++] = owned_removals[i];
+		sw_grow(batch->removals, batch->cap_removals, batch->n_removals + 1);
+		batch->removals[batch->n_removals++] = owned_removals[i];
 	}
 	free(owned_removals);
 }
 
 /**
- * Queues the cleanup that follows a finished order: removing the namespaces that no rule refers to
- * any more, and closing the sockets that the order no longer needs.
+ * Queues the cleanup that follows a finished batch: removing the namespaces that no rule refers to
+ * any more, and closing the sockets that the batch no longer needs.
  */
-static void queue_cleanup(struct net *n, const struct sync_order *order)
+static void queue_cleanup(struct net *n, const struct sync_batch *batch)
 {
 	size_t count = n->n_current_removals;
 
 	n->n_current_removals = 0;
 	if (count > 0)
-		order_add_removals(get_cleanup_order(n), take_ptr(&n->current_removals), count);
-	for (size_t i = 0; i < order->to_close.n; i++) {
-		struct sync_close_list *list = &get_cleanup_order(n)->to_close;
+		batch_add_removals(get_cleanup_batch(n), take_ptr(&n->current_removals), count);
+	for (size_t i = 0; i < batch->to_close.n; i++) {
+		struct sync_close_list *list = &get_cleanup_batch(n)->to_close;
 
 		sw_grow(list->fds, list->cap, list->n + 1);
-		list->fds[list->n++] = order->to_close.fds[i];
+		list->fds[list->n++] = batch->to_close.fds[i];
 	}
 }
 
 static void start_cleanup(struct net *n)
 {
-	if (n->cleanup_running || n->cleanup_order == NULL || n->closing)
+	if (n->cleanup_running || n->cleanup_batch == NULL || n->closing)
 		return;
 	n->cleanup_running = true;
-	applier_submit(n->appliers[APPLIER_REMOVE], take_ptr(&n->cleanup_order));
+	applier_submit(n->appliers[APPLIER_REMOVE], take_ptr(&n->cleanup_batch));
 }
 
 /**
@@ -182,12 +182,12 @@ static void start_cleanup(struct net *n)
  */
 static void report_creation_failures(struct sw_list *failures)
 {
-	struct sw_list *l, batch;
+	struct sw_list *l, ready;
 
-	sw_list_init(&batch);
+	sw_list_init(&ready);
 	while ((l = sw_list_pop(failures)) != NULL)
-		sw_list_append(&batch, l);
-	while ((l = sw_list_pop(&batch)) != NULL) {
+		sw_list_append(&ready, l);
+	while ((l = sw_list_pop(&ready)) != NULL) {
 		struct creation_failure *failure = sw_list_entry(l, struct creation_failure, link);
 
 		if (failure->on_created != NULL)
@@ -196,49 +196,49 @@ static void report_creation_failures(struct sw_list *failures)
 	}
 }
 
-/* ---- orders ---- */
+/* ---- batches ---- */
 
-static void maybe_submit_order(struct net *n)
+static void maybe_submit_batch(struct net *n)
 {
-	struct sync_order *order;
+	struct sync_batch *batch;
 
-	if (n->order_running || n->closing || !n->dirty)
+	if (n->batch_running || n->closing || !n->dirty)
 		return;
 	/*
 	 * Wait until the caller has declared what to keep (net_sandbox_adopt,
-	 * net_remove_leftovers). Submitting an order sooner would remove the ports that the agent
+	 * net_remove_leftovers). Submitting a batch sooner would remove the ports that the agent
 	 * published before it restarted.
 	 */
 	if (!n->leftovers_removed && n->n_queued_removals == 0 && omap_count(&n->networks) == 0 &&
 	    omap_count(&n->sandboxes) == 0)
 		return;
 	n->dirty = false;
-	order = sync_order_new(n->run_dir, n->name_prefix);
-	order->host = n->host;
-	order->verify_host = n->verify_host;
+	batch = sync_batch_new(n->run_dir, n->name_prefix);
+	batch->host = n->host;
+	batch->verify_host = n->verify_host;
 	n->verify_host = false;
-	n->order_started_ms = sw_mono_ms();
-	order_add_networks(n, order);
-	order_add_sandboxes(n, order);
-	if (order->update_all_sandboxes) {
-		/* This order deletes the rules that refer to the namespaces queued for removal. */
+	n->batch_started_ms = sw_mono_ms();
+	batch_add_networks(n, batch);
+	batch_add_sandboxes(n, batch);
+	if (batch->update_all_sandboxes) {
+		/* This batch deletes the rules that refer to the namespaces queued for removal. */
 		n->current_removals = take_ptr(&n->queued_removals);
 		n->n_current_removals = n->n_queued_removals;
 		n->n_queued_removals = n->cap_queued_removals = 0;
 	}
-	order_add_gate(n, order);
-	order_add_wireguard(n, order);
-	attach_gate_callbacks_to_order(n);
-	n->order_running = true;
-	applier_submit(n->appliers[APPLIER_CREATE], order);
+	batch_add_gate(n, batch);
+	batch_add_wireguard(n, batch);
+	attach_gate_callbacks_to_batch(n);
+	n->batch_running = true;
+	applier_submit(n->appliers[APPLIER_CREATE], batch);
 }
 
-static void net_on_deferred_work(struct sw_later *l)
+static void net_on_deferred_work(struct sw_deferred *l)
 {
 	struct net *n = container_of(l, struct net, deferred_work);
 
 	report_creation_failures(&n->creation_failures);
-	maybe_submit_order(n);
+	maybe_submit_batch(n);
 }
 
 static void notify_applied(const struct net *n, struct network *network, uint64_t version,
@@ -259,12 +259,12 @@ static void notify_applied(const struct net *n, struct network *network, uint64_
  * Records the result for each network. A version of a network counts as applied only once every
  * sandbox has been updated to that version.
  */
-static void record_network_results(struct net *n, const struct sync_order *order)
+static void record_network_results(struct net *n, const struct sync_batch *batch)
 {
 	struct omap_iter it = omap_begin(&n->networks);
 
-	for (size_t i = 0; i < order->n_networks; i++) {
-		const struct sync_network *result = &order->networks[i];
+	for (size_t i = 0; i < batch->n_networks; i++) {
+		const struct sync_network *result = &batch->networks[i];
 		struct network *network = network_get(n, result->plan.id);
 
 		if (network != NULL && result->err.code != 0)
@@ -273,7 +273,7 @@ static void record_network_results(struct net *n, const struct sync_order *order
 			network->partly_applied_version = result->version;
 	}
 	for (struct network *network;
-	     order->update_all_sandboxes && (network = omap_next(&it)) != NULL;
+	     batch->update_all_sandboxes && (network = omap_next(&it)) != NULL;
 	     network->sandbox_update_failed = false)
 		if (network->partly_applied_version != 0 && !network->sandbox_update_failed)
 			notify_applied(n, network, network->partly_applied_version, NULL);
@@ -296,84 +296,84 @@ const char *net_firewall_error(const struct net *n)
 	return n->firewall_error;
 }
 
-/** Stores the order's firewall error, and logs it unless it is the same as the previous one. */
-static void record_firewall_result(struct net *n, const struct sync_order *order)
+/** Stores the batch's firewall error, and logs it unless it is the same as the previous one. */
+static void record_firewall_result(struct net *n, const struct sync_batch *batch)
 {
-	const char *reason = order->firewall_err.code != 0 ? order->firewall_err.msg : "";
+	const char *reason = batch->firewall_err.code != 0 ? batch->firewall_err.msg : "";
 
-	if (!order->verify_host || order->err.code != 0)
+	if (!batch->verify_host || batch->err.code != 0)
 		return;
-	n->has_legacy_iptables = order->has_legacy_iptables;
+	n->has_legacy_iptables = batch->has_legacy_iptables;
 	if (*reason != 0 && !sw_streq(reason, n->firewall_error))
 		sw_warn("the host's firewall may block container traffic",
-			SW_ERR(&order->firewall_err));
+			SW_ERR(&batch->firewall_err));
 	free(n->firewall_error);
 	n->firewall_error = sw_strdup(reason);
 }
 
 static void continue_closing(struct net *n);
 
-static void net_on_order_done(void *arg, struct sync_order *order)
+static void net_on_batch_done(void *arg, struct sync_batch *batch)
 {
 	struct net *n = arg;
 
-	n->order_running = false;
-	if (order->err.code != 0) {
-		sw_warn("failed to configure the host's network", SW_ERR(&order->err));
+	n->batch_running = false;
+	if (batch->err.code != 0) {
+		sw_warn("failed to configure the host's network", SW_ERR(&batch->err));
 		n->verify_host = true;
 	}
-	queue_cleanup(n, order);
-	order->to_close.n = 0;
+	queue_cleanup(n, batch);
+	batch->to_close.n = 0;
 	/*
-	 * Wait twice as long as this order took before updating all sandboxes again, so that such
+	 * Wait twice as long as this batch took before updating all sandboxes again, so that such
 	 * updates use at most a third of the applier's time.
 	 */
-	if (order->update_all_sandboxes)
+	if (batch->update_all_sandboxes)
 		n->update_all_not_before_ms =
-			sw_mono_ms() + 2 * (sw_mono_ms() - n->order_started_ms);
-	net_lb_record_results(n, order);
-	record_network_results(n, order);
-	gate_record_result(n, order);
-	record_firewall_result(n, order);
-	for (size_t i = 0; i < order->n_sandboxes; i++)
-		sandbox_record_result(n, &order->sandboxes[i]);
-	sync_order_free(order);
+			sw_mono_ms() + 2 * (sw_mono_ms() - n->batch_started_ms);
+	net_lb_record_results(n, batch);
+	record_network_results(n, batch);
+	gate_record_result(n, batch);
+	record_firewall_result(n, batch);
+	for (size_t i = 0; i < batch->n_sandboxes; i++)
+		sandbox_record_result(n, &batch->sandboxes[i]);
+	sync_batch_free(batch);
 	if (n->closing) {
 		continue_closing(n);
 		return;
 	}
 	run_gate_callbacks(n);
 	start_cleanup(n);
-	maybe_submit_order(n);
+	maybe_submit_batch(n);
 }
 
 /*
- * Sandboxes that were waiting for this order's removals are still marked dirty, so the next order
+ * Sandboxes that were waiting for this batch's removals are still marked dirty, so the next batch
  * includes them.
  */
-static void net_on_cleanup_done(void *arg, struct sync_order *order)
+static void net_on_cleanup_done(void *arg, struct sync_batch *batch)
 {
 	struct net *n = arg;
 
 	n->cleanup_running = false;
-	if (order->err.code != 0)
-		sw_warn("failed to clean up the host's network configuration", SW_ERR(&order->err));
-	for (size_t i = 0; i < order->n_removals; i++) {
-		const struct sync_removal *removal = &order->removals[i];
+	if (batch->err.code != 0)
+		sw_warn("failed to clean up the host's network configuration", SW_ERR(&batch->err));
+	for (size_t i = 0; i < batch->n_removals; i++) {
+		const struct sync_removal *removal = &batch->removals[i];
 
 		if (removal->is_sandbox && removal->offset_or_vni != 0)
 			omap_remove(&n->used_offsets, omap_id(removal->offset_or_vni));
 		track_removal(n, removal, -1);
 	}
-	bool had_removals = order->n_removals > 0;
-	sync_order_free(order);
+	bool had_removals = batch->n_removals > 0;
+	sync_batch_free(batch);
 	if (n->closing) {
 		continue_closing(n);
 		return;
 	}
 	start_cleanup(n);
 	if (had_removals)
-		net_schedule_order(n);
+		net_schedule_batch(n);
 }
 
 static void time_out_sandbox(struct net *n, struct sandbox *sandbox)
@@ -386,7 +386,7 @@ static void time_out_sandbox(struct net *n, struct sandbox *sandbox)
 		      "the managers did not send the task's networks within 30 s");
 	sw_list_append(&n->creation_failures, &failure->link);
 	sandbox_discard(n, sandbox);
-	net_schedule_order(n);
+	net_schedule_batch(n);
 }
 
 static void fail_overdue_sandboxes(struct net *n)
@@ -425,7 +425,7 @@ static void net_on_tick(struct sw_timer *t)
 	n->iptables_fingerprint = fingerprint;
 	n->verify_host = n->verify_host || rules_changed;
 	if (full_check_due || n->rules_need_retry || rules_changed)
-		net_schedule_order(n);
+		net_schedule_batch(n);
 	sw_timer_set(&n->tick_timer, sw_ms_to_next_period(TICK_MS));
 }
 
@@ -446,7 +446,7 @@ void net_apply_view(struct net *n, const Pb__NetworkView *v)
 		gate_update(n);
 	} else
 		lb_refresh(network->lb, network->view, sw_rand_u64(&n->rand));
-	net_schedule_order(n);
+	net_schedule_batch(n);
 }
 
 static void network_free(struct network *network)
@@ -489,7 +489,7 @@ void net_remove_leftovers(struct net *n)
 		it = omap_begin(&n->networks);
 	}
 	n->leftovers_removed = true;
-	net_schedule_order(n);
+	net_schedule_batch(n);
 }
 
 /* ---- lifecycle ---- */
@@ -514,10 +514,10 @@ static void net_free(struct net *n)
 {
 	omap_fini(&n->used_offsets);
 	omap_fini(&n->removal_counts);
-	omap_fini(&n->tasks_awaiting_next_order);
-	omap_fini(&n->tasks_awaiting_current_order);
-	if (n->cleanup_order != NULL)
-		sync_order_free(n->cleanup_order);
+	omap_fini(&n->tasks_awaiting_next_batch);
+	omap_fini(&n->tasks_awaiting_current_batch);
+	if (n->cleanup_batch != NULL)
+		sync_batch_free(n->cleanup_batch);
 	for (size_t i = 0; i < n->n_queued_removals; i++)
 		free(n->queued_removals[i].path);
 	free(n->queued_removals);
@@ -540,8 +540,8 @@ char *net_gate_interface_name(const char *prefix)
 static int net_setup(struct net *n, const struct net_options *options, struct sw_error *err)
 {
 	sw_autofree char *gate_interface = net_gate_interface_name(n->name_prefix);
-	void (*const on_done[APPLIER_COUNT])(void *, struct sync_order *) = {
-		[APPLIER_CREATE] = net_on_order_done,
+	void (*const on_done[APPLIER_COUNT])(void *, struct sync_batch *) = {
+		[APPLIER_CREATE] = net_on_batch_done,
 		[APPLIER_REMOVE] = net_on_cleanup_done,
 	};
 	sw_autofree char *folder = namespace_folder(n);
@@ -606,18 +606,18 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 		return rc;
 	}
 	sw_list_init(&n->creation_failures);
-	sw_later_init(&n->deferred_work, loop, &n->closer, net_on_deferred_work);
-	sw_timer_init(&n->tick_timer, loop, &n->closer, net_on_tick);
+	sw_deferred_init(&n->deferred_work, loop, &n->refcount, net_on_deferred_work);
+	sw_timer_init(&n->tick_timer, loop, &n->refcount, net_on_tick);
 	sw_timer_set(&n->tick_timer, TICK_MS);
-	n->dns = dns_server_new(loop, &n->closer, options->upstream_dns, sandbox_get_views, n);
+	n->dns = dns_server_new(loop, &n->refcount, options->upstream_dns, sandbox_get_views, n);
 	gate_load_saved(n);
 	*ret = n;
 	return 0;
 }
 
-static void net_on_closed(struct sw_closer *c)
+static void net_on_closed(struct sw_refcount *c)
 {
-	struct net *n = container_of(c, struct net, closer);
+	struct net *n = container_of(c, struct net, refcount);
 	void (*cb)(void *) = n->on_closed;
 	void *arg = n->closed_arg;
 	sw_autofree char *folder = namespace_folder(n);
@@ -633,21 +633,21 @@ static void net_on_applier_stopped(void *arg)
 {
 	struct net *n = arg;
 
-	sw_closer_drop(&n->closer);
+	sw_refcount_release(&n->refcount);
 }
 
 /**
- * Submits the order that removes everything: the networks and sandboxes, then the gate and the
+ * Submits the batch that removes everything: the networks and sandboxes, then the gate and the
  * host's rules.
  */
 static void submit_teardown(struct net *n)
 {
-	struct sync_order *order = take_ptr(&n->cleanup_order);
+	struct sync_batch *batch = take_ptr(&n->cleanup_batch);
 	struct omap_iter it = omap_begin(&n->sandboxes);
 	struct network *network;
 	struct sandbox *sandbox;
 
-	order = order != NULL ? order : sync_order_new(n->run_dir, n->name_prefix);
+	batch = batch != NULL ? batch : sync_batch_new(n->run_dir, n->name_prefix);
 	while ((sandbox = omap_next(&it)) != NULL)
 		net_queue_namespace_removal(n, sw_strdup(sandbox->path), sandbox->task_id,
 					    sandbox->offset,
@@ -659,18 +659,18 @@ static void submit_teardown(struct net *n)
 			network->view->network_id, 0, /* is_sandbox */ false);
 	gate_remove_saved(n);
 	wireguard_delete_key(n->run_dir);
-	order->host = n->host;
-	order->is_teardown = true;
-	order_add_removals(order, take_ptr(&n->queued_removals), n->n_queued_removals);
+	batch->host = n->host;
+	batch->is_teardown = true;
+	batch_add_removals(batch, take_ptr(&n->queued_removals), n->n_queued_removals);
 	n->n_queued_removals = n->cap_queued_removals = 0;
 	n->teardown_requested = false;
 	n->teardown_submitted = true;
-	n->order_running = true;
-	applier_submit(n->appliers[APPLIER_CREATE], order);
+	n->batch_running = true;
+	applier_submit(n->appliers[APPLIER_CREATE], batch);
 }
 
 /**
- * Completes the shutdown once no order is running. Called by net_close, and again whenever an order
+ * Completes the shutdown once no batch is running. Called by net_close, and again whenever a batch
  * finishes.
  */
 static void continue_closing(struct net *n)
@@ -678,7 +678,7 @@ static void continue_closing(struct net *n)
 	struct omap_iter it = omap_begin(&n->sandboxes);
 	struct sandbox *sandbox;
 
-	if (n->order_running || n->cleanup_running)
+	if (n->batch_running || n->cleanup_running)
 		return;
 	if (n->teardown_requested) {
 		submit_teardown(n);
@@ -696,13 +696,13 @@ static void continue_closing(struct net *n)
 	report_creation_failures(&n->creation_failures);
 	free_sandboxes_and_networks(n);
 	dns_server_close(n->dns);
-	sw_later_close(&n->deferred_work);
+	sw_deferred_close(&n->deferred_work);
 	sw_timer_close(&n->tick_timer);
-	sw_closer_hold(&n->closer);
+	sw_refcount_acquire(&n->refcount);
 	applier_stop(n->appliers[APPLIER_CREATE], net_on_applier_stopped);
-	sw_closer_hold(&n->closer);
+	sw_refcount_acquire(&n->refcount);
 	applier_stop(n->appliers[APPLIER_REMOVE], net_on_applier_stopped);
-	sw_closer_close(&n->closer, net_on_closed);
+	sw_refcount_when_zero(&n->refcount, net_on_closed);
 }
 
 void net_close(struct net *n, void (*cb)(void *), void *arg)

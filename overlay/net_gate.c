@@ -1,9 +1,9 @@
 /*
  * Keeps the gate (the namespace that routes published ports) in sync with the ingress network's
- * view (the managers' description of that network). The changes are added to an order, which is a
- * batch of work for the thread that configures the kernel. The lists of ports and nodes are saved
- * on tmpfs. Without this saved state, an agent that restarts while no manager is reachable would
- * remove the ports' rules from the kernel.
+ * view (the managers' description of that network). The changes are added to a batch for the thread
+ * that configures the kernel. The lists of ports and nodes are saved on tmpfs. Without this saved
+ * state, an agent that restarts while no manager is reachable would remove the ports' rules from
+ * the kernel.
  */
 #include "base/fs.h"
 #include "base/log.h"
@@ -50,7 +50,7 @@ void gate_update(struct net *n)
 	n->host.encrypted_vxlan_port = (uint16_t)(n->host.vxlan_port + 1);
 	n->verify_host = true;
 	ingress->dirty = true;
-	net_schedule_order(n);
+	net_schedule_batch(n);
 }
 
 bool gate_update_task(struct net *n, uint64_t task_id)
@@ -130,7 +130,7 @@ void gate_remove_saved(const struct net *n)
 	unlink(path);
 }
 
-/* ---- orders ---- */
+/* ---- batches ---- */
 
 /*
  * The gate's generation is a counter that increases with each change to its rules. Its layout
@@ -138,7 +138,7 @@ void gate_remove_saved(const struct net *n)
  * accepting connections. `nft_generation` is the kernel's own count of nftables changes, and
  * `version` is the version of the view.
  */
-void order_add_gate(struct net *n, struct sync_order *order)
+void batch_add_gate(struct net *n, struct sync_batch *batch)
 {
 	const struct network *ingress = find_ingress(n);
 	struct sw_buf commands = SW_BUF_INIT(BUFFER_SIZE_MAX),
@@ -147,54 +147,54 @@ void order_add_gate(struct net *n, struct sync_order *order)
 
 	if (n->host.node_number == 0)
 		return;
-	peers = gate_peers(n->gate, &order->host.n_peers);
-	order->host.peers = sw_memdup(peers, order->host.n_peers * sizeof *peers);
-	order->n_ingress_ports =
-		gate_ports(n->gate, n->gate_from_saved_state, &order->ingress_ports);
+	peers = gate_peers(n->gate, &batch->host.n_peers);
+	batch->host.peers = sw_memdup(peers, batch->host.n_peers * sizeof *peers);
+	batch->n_ingress_ports =
+		gate_ports(n->gate, n->gate_from_saved_state, &batch->ingress_ports);
 	if (n->gate_from_saved_state)
 		return; /* keep the existing rules, since the saved state has no tasks */
 	if (n->gate_saved_layout_generation != gate_layout_generation(n->gate)) {
 		gate_save(n);
 		n->gate_saved_layout_generation = gate_layout_generation(n->gate);
 	}
-	order->gate.nft_generation = n->gate_nft_generation;
-	order->gate.version = ingress != NULL ? ingress->view->version : 0;
-	order->gate.generation = gate_generation(n->gate);
-	if (order->gate.generation == n->gate_applied_generation)
+	batch->gate.nft_generation = n->gate_nft_generation;
+	batch->gate.version = ingress != NULL ? ingress->view->version : 0;
+	batch->gate.generation = gate_generation(n->gate);
+	if (batch->gate.generation == n->gate_applied_generation)
 		return;
 	gate_append_commands(n->gate, n->gate_applied_generation, &commands);
 	if (!n->gate_takeover_tried) { /* try to reuse the rules of the agent's previous run */
 		gate_append_takeover_commands(n->gate, &takeover_commands);
-		order->gate.takeover_commands = sw_buf_take(&takeover_commands);
+		batch->gate.takeover_commands = sw_buf_take(&takeover_commands);
 	}
-	gate_collect_stale_flows(n->gate, n->gate_applied_generation, &order->gate.flow_filters,
-				 &order->gate.n_flow_filters, &order->gate.cap_flow_filters);
-	order->gate.commands = commands.len > 0 ? sw_buf_take(&commands) : sw_strdup("");
+	gate_collect_stale_flows(n->gate, n->gate_applied_generation, &batch->gate.flow_filters,
+				 &batch->gate.n_flow_filters, &batch->gate.cap_flow_filters);
+	batch->gate.commands = commands.len > 0 ? sw_buf_take(&commands) : sw_strdup("");
 }
 
-void gate_record_result(struct net *n, const struct sync_order *order)
+void gate_record_result(struct net *n, const struct sync_batch *batch)
 {
-	const struct sw_error *err = order->gate.err.code != 0 ? &order->gate.err
-				     : order->err.code != 0    ? &order->err
+	const struct sw_error *err = batch->gate.err.code != 0 ? &batch->gate.err
+				     : batch->err.code != 0    ? &batch->err
 							       : NULL;
 
-	if (order->gate.version == 0)
+	if (batch->gate.version == 0)
 		return;
-	n->gate_takeover_tried = n->gate_takeover_tried || order->gate.takeover_commands != NULL;
-	if (order->gate.commands != NULL) {
-		n->gate_applied_generation = order->gate.err.code == 0 ? order->gate.generation : 0;
-		n->gate_nft_generation = order->gate.err.code == 0 ? order->gate.nft_generation : 0;
+	n->gate_takeover_tried = n->gate_takeover_tried || batch->gate.takeover_commands != NULL;
+	if (batch->gate.commands != NULL) {
+		n->gate_applied_generation = batch->gate.err.code == 0 ? batch->gate.generation : 0;
+		n->gate_nft_generation = batch->gate.err.code == 0 ? batch->gate.nft_generation : 0;
 		gate_trim_history(n->gate, n->gate_applied_generation);
 	}
-	if (order->gate.rules_changed_externally) {
+	if (batch->gate.rules_changed_externally) {
 		sw_info("rules in the gate were changed by another program");
 		n->gate_applied_generation = n->gate_nft_generation = 0;
-		net_schedule_order(n);
+		net_schedule_batch(n);
 	}
-	if (order->gate.err.code != 0)
+	if (batch->gate.err.code != 0)
 		n->rules_need_retry = true; /* retried on the next tick */
-	if (n->closing || (err == NULL && n->gate_reported_version == order->gate.version))
+	if (n->closing || (err == NULL && n->gate_reported_version == batch->gate.version))
 		return;
-	n->gate_reported_version = err == NULL ? order->gate.version : 0;
-	n->on_applied(n->arg, PB__NETWORK_ID__NETWORK_INGRESS, order->gate.version, err);
+	n->gate_reported_version = err == NULL ? batch->gate.version : 0;
+	n->on_applied(n->arg, PB__NETWORK_ID__NETWORK_INGRESS, batch->gate.version, err);
 }

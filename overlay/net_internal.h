@@ -1,5 +1,5 @@
 /**
- * The definition of struct net, private to net*.c. An order (struct sync_order) is a batch of work
+ * The definition of struct net, private to net*.c. A batch (struct sync_batch) is a set of changes
  * for an applier, a thread that configures the kernel. A view is the managers' description of a
  * network. The gate is the namespace that routes outbound traffic (egress) and published ports.
  */
@@ -21,7 +21,7 @@
 struct network {
 	struct lb *lb;     /* load-balancing rules */
 	struct view *view; /* empty for a leftover network, until its view arrives */
-	bool dirty;        /* must be included in the next order */
+	bool dirty;        /* must be included in the next batch */
 	bool is_leftover;  /* left by an earlier run, and not known to be needed yet */
 	/* a version applied to the network's namespace but not yet to all sandboxes; 0 = none */
 	uint64_t partly_applied_version;
@@ -31,8 +31,8 @@ struct network {
 
 enum sandbox_state {
 	SANDBOX_LEFTOVER, /* left by an earlier run, and not passed to net_sandbox_adopt yet */
-	SANDBOX_WAITING,  /* requested, but not part of an order yet */
-	SANDBOX_CREATING, /* part of the order in progress */
+	SANDBOX_WAITING,  /* requested, but not part of a batch yet */
+	SANDBOX_CREATING, /* part of the batch in progress */
 	SANDBOX_READY
 };
 
@@ -42,7 +42,7 @@ struct sandbox {
 	enum sandbox_state state;
 	uint32_t offset; /* position of its address in the egress subnet; 0 = none */
 	char *path;
-	bool dirty;                /* must be included in the next order */
+	bool dirty;                /* must be included in the next batch */
 	bool has_egress;           /* attached to the egress bridge in the gate */
 	Pb__TaskNetwork *networks; /* shallow copies of the networks in its spec */
 	/* for each network, the generation (version) of this sandbox's load-balancing rules */
@@ -77,7 +77,7 @@ struct creation_failure {
 
 struct net {
 	uv_loop_t *loop;
-	struct sw_closer closer;
+	struct sw_refcount refcount;
 	char *run_dir, *name_prefix;
 	uint64_t node_id;
 	uint32_t underlay_address, underlay_mtu; /* of the host interface that carries VXLAN */
@@ -114,31 +114,31 @@ struct net {
 	struct omap used_offsets;        /* the set of sandbox offsets in use */
 	/*
 	 * A namespace is removed in three stages. It first waits in `queued_removals`. It moves to
-	 * `current_removals` while an order deletes the rules that refer to it. Finally it is added
-	 * to `cleanup_order`, which deletes the namespace itself.
+	 * `current_removals` while a batch deletes the rules that refer to it. Finally it is added
+	 * to `cleanup_batch`, which deletes the namespace itself.
 	 */
 	struct sync_removal *queued_removals;
 	size_t n_queued_removals, cap_queued_removals;
 	struct sync_removal *current_removals;
 	size_t n_current_removals;
-	struct sync_order *cleanup_order; /* not submitted yet; may be NULL */
+	struct sync_batch *cleanup_batch; /* not submitted yet; may be NULL */
 	/* (ID or VNI, enum removal_kind) -> number of removals in progress */
 	struct omap removal_counts;
 	struct sw_list creation_failures; /* creation failures that have yet to be reported */
-	struct sw_later deferred_work;
+	struct sw_deferred deferred_work;
 	struct sw_timer tick_timer;
 	unsigned n_ticks;
 	struct sw_rand rand;
-	uint64_t order_started_ms; /* monotonic time at which the last order began */
+	uint64_t batch_started_ms; /* monotonic time at which the last batch began */
 	/* until this monotonic time, creating sandboxes takes priority over updating all of them */
 	uint64_t update_all_not_before_ms;
-	bool verify_host;       /* the next order must check the gate and the host's rules, too */
-	bool dirty;             /* a new order is needed */
+	bool verify_host;       /* the next batch must check the gate and the host's rules, too */
+	bool dirty;             /* a new batch is needed */
 	bool leftovers_removed; /* net_remove_leftovers has been called */
-	bool order_running, cleanup_running, closing, teardown_requested;
-	/* IDs of the tasks whose on_gate_updated callback is waiting for an order to finish */
-	struct omap tasks_awaiting_next_order, tasks_awaiting_current_order;
-	bool teardown_submitted; /* the order that removes everything has been submitted */
+	bool batch_running, cleanup_running, closing, teardown_requested;
+	/* IDs of the tasks whose on_gate_updated callback is waiting for a batch to finish */
+	struct omap tasks_awaiting_next_batch, tasks_awaiting_current_batch;
+	bool teardown_submitted; /* the batch that removes everything has been submitted */
 	bool rules_need_retry;   /* updating a sandbox or the gate failed; retry on the next tick */
 	struct applier *appliers[APPLIER_COUNT];
 	struct dns_server *dns;
@@ -161,14 +161,14 @@ bool sandbox_can_be_applied(const struct net *n, const struct sandbox *sandbox);
 /** The DNS resolver's callback (dns_views_fn). Stores the views of a task's networks in `ret`. */
 size_t sandbox_get_views(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 char *sandbox_path(const struct net *n, uint64_t task_id, uint32_t offset);
-/** Adds the sandbox's desired state to the order. */
-void order_add_sandbox(const struct net *n, const struct sandbox *sandbox,
-		       struct sync_order *order);
-/** Adds the sandbox's host-mode ports to the order. */
-void order_add_ports(const struct net *n, const struct sandbox *sandbox, struct sync_order *order);
-/** Attaches the pending on_gate_updated callbacks to the order that is being submitted. */
-void attach_gate_callbacks_to_order(struct net *n);
-/** Runs the on_gate_updated callbacks of the order that has just finished. */
+/** Adds the sandbox's desired state to the batch. */
+void batch_add_sandbox(const struct net *n, const struct sandbox *sandbox,
+		       struct sync_batch *batch);
+/** Adds the sandbox's host-mode ports to the batch. */
+void batch_add_ports(const struct net *n, const struct sandbox *sandbox, struct sync_batch *batch);
+/** Attaches the pending on_gate_updated callbacks to the batch that is being submitted. */
+void attach_gate_callbacks_to_batch(struct net *n);
+/** Runs the on_gate_updated callbacks of the batch that has just finished. */
 void run_gate_callbacks(struct net *n);
 void sandbox_record_result(struct net *n, struct sync_sandbox *result);
 
@@ -185,23 +185,23 @@ bool gate_update_task(struct net *n, uint64_t task_id);
  */
 void gate_load_saved(struct net *n);
 void gate_remove_saved(const struct net *n);
-void order_add_gate(struct net *n, struct sync_order *order);
-void gate_record_result(struct net *n, const struct sync_order *order);
+void batch_add_gate(struct net *n, struct sync_batch *batch);
+void gate_record_result(struct net *n, const struct sync_batch *batch);
 
 /* net_wireguard.c: the WireGuard interface */
 /** Loads or creates this host's key, or records why the host can't encrypt. */
 void wireguard_init_key(struct net *n);
-void order_add_wireguard(const struct net *n, struct sync_order *order);
+void batch_add_wireguard(const struct net *n, struct sync_batch *batch);
 /** This node's number in the ingress network according to the view, or 0 if it is not known. */
 uint32_t net_own_node_number(const struct net *n, const struct view *v);
 
 /* net_lb.c: virtual addresses in the sandboxes */
 /**
- * Adds to the order any load-balancing rules that the sandbox still lacks. Call this after
- * order_add_sandbox.
+ * Adds to the batch any load-balancing rules that the sandbox still lacks. Call this after
+ * batch_add_sandbox.
  */
-void order_add_lb(const struct net *n, const struct sandbox *sandbox, struct sync_order *order);
-void net_lb_record_results(struct net *n, struct sync_order *order);
+void batch_add_lb(const struct net *n, const struct sandbox *sandbox, struct sync_batch *batch);
+void net_lb_record_results(struct net *n, struct sync_batch *batch);
 /**
  * For each network, forgets the load-balancing changes that have already been applied to all of its
  * sandboxes.
@@ -238,8 +238,8 @@ bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind);
  * same VNI.
  */
 bool network_awaits_removal(const struct net *n, const struct network *network);
-/** Arranges for an order to be submitted soon. */
-void net_schedule_order(struct net *n);
+/** Arranges for a batch to be submitted soon. */
+void net_schedule_batch(struct net *n);
 /** Marks everything dirty, so that it is compared with the kernel again. */
 void net_mark_all_dirty(struct net *n);
 
@@ -254,10 +254,10 @@ void net_check_underlay(struct net *n, bool rescan_interfaces);
 /** The MTU of the network's interfaces. */
 uint32_t net_network_mtu(const struct net *n, const struct view *v);
 
-/* net_order.c */
-void order_add_networks(struct net *n, struct sync_order *order);
+/* net_batch.c */
+void batch_add_networks(struct net *n, struct sync_batch *batch);
 /**
- * Adds the dirty sandboxes to the order, and decides whether the order also updates the rules of
- * all sandboxes. Call this after order_add_networks.
+ * Adds the dirty sandboxes to the batch, and decides whether the batch also updates the rules of
+ * all sandboxes. Call this after batch_add_networks.
  */
-void order_add_sandboxes(struct net *n, struct sync_order *order);
+void batch_add_sandboxes(struct net *n, struct sync_batch *batch);

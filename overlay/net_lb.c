@@ -3,8 +3,8 @@
  * container's network namespace) holds a copy of the rules for each network that it is attached to.
  * Each version of those rules is called a generation. After a failure, the sandbox's generations
  * are reset to 0, so that the next attempt starts from scratch. A version of a network counts as
- * applied only when all its sandboxes on this host have been updated. The updates are added to an
- * order, which is a batch of work for the thread that configures the kernel.
+ * applied only when all its sandboxes on this host have been updated. The updates are added to a
+ * batch for the thread that configures the kernel.
  */
 #include "base/log.h"
 #include "base/mem.h"
@@ -13,7 +13,7 @@
 
 enum { COMMANDS_SIZE_MAX = 16 << 20 };
 
-void order_add_lb(const struct net *n, const struct sandbox *sandbox, struct sync_order *order)
+void batch_add_lb(const struct net *n, const struct sandbox *sandbox, struct sync_batch *batch)
 {
 	struct sw_buf commands = SW_BUF_INIT(COMMANDS_SIZE_MAX);
 	uint64_t *generations = sw_new_n(uint64_t, sandbox->n_networks + 1);
@@ -39,8 +39,8 @@ void order_add_lb(const struct net *n, const struct sandbox *sandbox, struct syn
 		free(filters);
 		return;
 	}
-	sw_grow(order->lb_updates, order->cap_lb_updates, order->n_lb_updates + 1);
-	order->lb_updates[order->n_lb_updates++] =
+	sw_grow(batch->lb_updates, batch->cap_lb_updates, batch->n_lb_updates + 1);
+	batch->lb_updates[batch->n_lb_updates++] =
 		(struct sync_lb_update){.task_id = sandbox->task_id,
 					.path = sw_strdup(sandbox->path),
 					.commands = sw_buf_take(&commands),
@@ -50,27 +50,27 @@ void order_add_lb(const struct net *n, const struct sandbox *sandbox, struct syn
 					.lb_generations = generations};
 }
 
-static void mark_update_failed(const struct net *n, struct sync_order *order, uint64_t network_id,
+static void mark_update_failed(const struct net *n, struct sync_batch *batch, uint64_t network_id,
 			       const struct sw_error *err)
 {
 	struct network *network = network_get(n, network_id);
 
 	if (network != NULL)
 		network->sandbox_update_failed = true;
-	for (size_t i = 0; i < order->n_networks; i++)
-		if (order->networks[i].plan.id == network_id && order->networks[i].err.code == 0)
-			order->networks[i].err = *err;
+	for (size_t i = 0; i < batch->n_networks; i++)
+		if (batch->networks[i].plan.id == network_id && batch->networks[i].err.code == 0)
+			batch->networks[i].err = *err;
 }
 
-void net_lb_record_results(struct net *n, struct sync_order *order)
+void net_lb_record_results(struct net *n, struct sync_batch *batch)
 {
 	n->rules_need_retry = false;
-	for (size_t i = 0; i < order->n_lb_updates; i++) {
-		const struct sync_lb_update *result = &order->lb_updates[i];
+	for (size_t i = 0; i < batch->n_lb_updates; i++) {
+		const struct sync_lb_update *result = &batch->lb_updates[i];
 		struct sandbox *sandbox = sandbox_get(n, result->task_id);
 
 		/*
-		 * Skip a sandbox that was removed, and perhaps requested again, while the order
+		 * Skip a sandbox that was removed, and perhaps requested again, while the batch
 		 * ran.
 		 */
 		if (sandbox == NULL || sandbox->state == SANDBOX_WAITING)
@@ -80,7 +80,7 @@ void net_lb_record_results(struct net *n, struct sync_order *order)
 			sandbox->lb_generations[k] =
 				result->err.code == 0 ? result->lb_generations[k] : 0;
 			if (result->err.code != 0)
-				mark_update_failed(n, order, sandbox->networks[k].network_id,
+				mark_update_failed(n, batch, sandbox->networks[k].network_id,
 						   &result->err);
 		}
 		if (result->err.code == 0)
@@ -97,7 +97,7 @@ void net_lb_handle_external_change(struct net *n, struct sandbox *sandbox)
 	for (size_t i = 0; i < sandbox->n_networks; i++)
 		sandbox->lb_generations[i] = 0;
 	sandbox->nft_generation = 0;
-	net_schedule_order(n);
+	net_schedule_batch(n);
 }
 
 void net_lb_trim_history(struct net *n)

@@ -1,8 +1,8 @@
 /*
  * Tracks sandboxes (the network namespaces of containers) on the event loop: handles requests to
- * create and remove sandboxes, adds the sandboxes to orders, and records the results. An order is a
- * batch of work for the thread that configures the kernel. A view is the managers' description of a
- * network, and the gate is the namespace that routes egress and published ports.
+ * create and remove sandboxes, adds the sandboxes to batches, and records the results. A batch is a
+ * set of changes for the thread that configures the kernel. A view is the managers' description of
+ * a network, and the gate is the namespace that routes egress and published ports.
  */
 #include "base/clock.h"
 #include "base/id.h"
@@ -61,7 +61,7 @@ static void fail_creation(struct net *n, struct sandbox *sandbox, const struct s
 	failure->err = *err;
 	sandbox->on_created = NULL;
 	sw_list_append(&n->creation_failures, &failure->link);
-	sw_later_schedule(&n->deferred_work);
+	sw_deferred_schedule(&n->deferred_work);
 }
 
 static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox_spec *spec)
@@ -176,7 +176,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox_spec *spec,
 	sandbox->dirty = true;
 	sandbox->deadline_ms = sw_mono_ms() + VIEW_WAIT_MS;
 	omap_set(&n->sandboxes, omap_id(sandbox->task_id), sandbox);
-	net_schedule_order(n);
+	net_schedule_batch(n);
 }
 
 /**
@@ -207,27 +207,27 @@ bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
 		return false;
 	sandbox->on_gate_updated = on_updated;
 	sandbox->gate_updated_arg = arg;
-	omap_set(&n->tasks_awaiting_next_order, omap_id(task_id), n);
+	omap_set(&n->tasks_awaiting_next_batch, omap_id(task_id), n);
 	return true;
 }
 
-void attach_gate_callbacks_to_order(struct net *n)
+void attach_gate_callbacks_to_batch(struct net *n)
 {
-	n->tasks_awaiting_current_order = n->tasks_awaiting_next_order;
-	n->tasks_awaiting_next_order = (struct omap){0};
+	n->tasks_awaiting_current_batch = n->tasks_awaiting_next_batch;
+	n->tasks_awaiting_next_batch = (struct omap){0};
 }
 
 void run_gate_callbacks(struct net *n)
 {
-	sw_auto(omap) struct omap waiting_tasks = n->tasks_awaiting_current_order;
+	sw_auto(omap) struct omap waiting_tasks = n->tasks_awaiting_current_batch;
 	struct omap_iter it = omap_begin(&waiting_tasks);
 
-	n->tasks_awaiting_current_order = (struct omap){0};
+	n->tasks_awaiting_current_batch = (struct omap){0};
 	while (omap_next(&it) != NULL) {
 		const struct sandbox *sandbox = sandbox_get(n, it.key.first);
 
 		if (sandbox != NULL && sandbox->on_gate_updated != NULL &&
-		    !omap_has(&n->tasks_awaiting_next_order, it.key))
+		    !omap_has(&n->tasks_awaiting_next_batch, it.key))
 			sandbox->on_gate_updated(sandbox->gate_updated_arg);
 	}
 }
@@ -248,7 +248,7 @@ void net_sandbox_remove(struct net *n, uint64_t task_id)
 	sandbox_discard(n, sandbox);
 	gate_forget_task(n->gate, task_id);
 	gate_update_task(n, task_id);
-	net_schedule_order(n);
+	net_schedule_batch(n);
 }
 
 const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *spec)
@@ -269,7 +269,7 @@ const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *spec
 	sandbox->state = SANDBOX_READY;
 	sandbox->dirty = true;
 	gate_update_task(n, sandbox->task_id);
-	net_schedule_order(n);
+	net_schedule_batch(n);
 	return sandbox->path;
 }
 
@@ -302,13 +302,13 @@ size_t sandbox_get_views(void *arg, uint64_t task_id, const struct view **ret, s
 	return count;
 }
 
-void order_add_sandbox(const struct net *n, const struct sandbox *sandbox, struct sync_order *order)
+void batch_add_sandbox(const struct net *n, const struct sandbox *sandbox, struct sync_batch *batch)
 {
 	struct sync_sandbox *item;
 	struct plan_interface *interface;
 
-	sw_grow(order->sandboxes, order->cap_sandboxes, order->n_sandboxes + 1);
-	item = &order->sandboxes[order->n_sandboxes++];
+	sw_grow(batch->sandboxes, batch->cap_sandboxes, batch->n_sandboxes + 1);
+	item = &batch->sandboxes[batch->n_sandboxes++];
 	*item = (struct sync_sandbox){.plan.task_id = sandbox->task_id,
 				      .path = sw_strdup(sandbox->path),
 				      .is_new = sandbox->state == SANDBOX_CREATING,
@@ -342,13 +342,13 @@ void order_add_sandbox(const struct net *n, const struct sandbox *sandbox, struc
 	item->plan.has_ipv6 = n->host.has_ipv6;
 }
 
-void order_add_ports(const struct net *n, const struct sandbox *sandbox, struct sync_order *order)
+void batch_add_ports(const struct net *n, const struct sandbox *sandbox, struct sync_batch *batch)
 {
 	for (size_t i = 0; sandbox->has_egress && i < sandbox->n_ports; i++) {
 		const struct net_port *p = &sandbox->ports[i];
 
-		sw_grow(order->ports, order->cap_ports, order->n_ports + 1);
-		order->ports[order->n_ports++] =
+		sw_grow(batch->ports, batch->cap_ports, batch->n_ports + 1);
+		batch->ports[batch->n_ports++] =
 			(struct nat_port){.task_id = sandbox->task_id,
 					  .protocol = p->protocol,
 					  .published = p->published,
@@ -366,7 +366,7 @@ void sandbox_record_result(struct net *n, struct sync_sandbox *result)
 
 	/*
 	 * Ignore the result if its sandbox has been removed. A sandbox that is still waiting has
-	 * not been part of any order, so the result is for an earlier sandbox of the same task.
+	 * not been part of any batch, so the result is for an earlier sandbox of the same task.
 	 */
 	if (sandbox == NULL || sandbox->state == SANDBOX_WAITING) {
 		sw_close_fd(&result->resolver_fd);
@@ -380,7 +380,7 @@ void sandbox_record_result(struct net *n, struct sync_sandbox *result)
 	sandbox->on_created = NULL;
 	if (sandbox->state == SANDBOX_CREATING && result->err.code != 0) {
 		sandbox_discard(n, sandbox);
-		net_schedule_order(n);
+		net_schedule_batch(n);
 		if (on_created != NULL)
 			on_created(arg, NULL, &result->err);
 		return;

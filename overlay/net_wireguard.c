@@ -1,6 +1,6 @@
 /*
  * Derives the peers of this host's WireGuard interface from the views (the managers' descriptions)
- * of encrypted networks. The configuration is added to an order, which is a batch of work for the
+ * of encrypted networks. The configuration is added to a batch for the
  * thread that configures the kernel.
  */
 #include "base/log.h"
@@ -62,7 +62,7 @@ static void add_peers(const struct net *n, const struct view *v, struct wireguar
 	}
 }
 
-void order_add_wireguard(const struct net *n, struct sync_order *order)
+void batch_add_wireguard(const struct net *n, struct sync_batch *batch)
 {
 	struct omap_iter it = omap_begin(&n->networks);
 	struct sw_buf config = SW_BUF_INIT(CONFIG_SIZE_MAX);
@@ -72,11 +72,11 @@ void order_add_wireguard(const struct net *n, struct sync_order *order)
 	for (const struct network *network; (network = omap_next(&it)) != NULL;) {
 		if (network->view->network == NULL || !view_is_encrypted(network->view))
 			continue;
-		order->wireguard.is_needed = true;
-		order->wireguard.node_number = net_own_node_number(n, network->view);
+		batch->wireguard.is_needed = true;
+		batch->wireguard.node_number = net_own_node_number(n, network->view);
 		add_peers(n, network->view, &peers, &n_peers, &cap_peers);
 	}
-	if (!order->wireguard.is_needed)
+	if (!batch->wireguard.is_needed)
 		return;
 	if (n_peers > 0)
 		qsort(peers, n_peers, sizeof *peers, compare_node_numbers);
@@ -84,13 +84,13 @@ void order_add_wireguard(const struct net *n, struct sync_order *order)
 		if (n_unique == 0 || peers[n_unique - 1].node_number != peers[i].node_number)
 			peers[n_unique++] = peers[i];
 	wireguard_append_config(&n->wireguard_key, peers, n_unique, &config);
-	order->wireguard.config = sw_buf_take(&config);
-	order->wireguard.mtu = n->smallest_mtu - WIREGUARD_OVERHEAD;
+	batch->wireguard.config = sw_buf_take(&config);
+	batch->wireguard.mtu = n->smallest_mtu - WIREGUARD_OVERHEAD;
 	if (n->wireguard_error != NULL)
-		(void)sw_fail(&order->wireguard.err, SW_EUNSUPP, "%s", n->wireguard_error);
-	else if (order->wireguard.node_number == 0)
-		(void)sw_fail(&order->wireguard.err, SW_EUNAVAIL,
+		(void)sw_fail(&batch->wireguard.err, SW_EUNSUPP, "%s", n->wireguard_error);
+	else if (batch->wireguard.node_number == 0)
+		(void)sw_fail(&batch->wireguard.err, SW_EUNAVAIL,
 			      "this node has not been assigned a WireGuard address yet");
-	order->wireguard.is_needed = order->wireguard.err.code == 0;
+	batch->wireguard.is_needed = batch->wireguard.err.code == 0;
 	free(peers);
 }

@@ -1,5 +1,5 @@
 /*
- * Executes orders (batches of network changes) on an applier, a thread that configures the kernel.
+ * Executes batches of network changes on an applier, a thread that configures the kernel.
  * A sandbox is a container's network namespace. The gate is the namespace that routes published
  * ports and outbound traffic (egress). An nftables generation is the kernel's count of the rule
  * changes in one namespace.
@@ -39,50 +39,50 @@ enum { DEFERRED_FD_MAX = 511 };
 enum { REMOVAL_BATCH_SIZE = 100 };
 enum { RESOLVER_ADDRESS = INADDR_LOOPBACK + 10 }; /* 127.0.0.11 */
 
-struct sync_order *sync_order_new(const char *run_dir, const char *name_prefix)
+struct sync_batch *sync_batch_new(const char *run_dir, const char *name_prefix)
 {
-	struct sync_order *order = sw_new(struct sync_order);
+	struct sync_batch *batch = sw_new(struct sync_batch);
 
-	order->run_dir = run_dir;
-	order->name_prefix = name_prefix;
-	return order;
+	batch->run_dir = run_dir;
+	batch->name_prefix = name_prefix;
+	return batch;
 }
 
-void sync_order_free(struct sync_order *order)
+void sync_batch_free(struct sync_batch *batch)
 {
-	for (size_t i = 0; i < order->n_networks; i++)
-		free(order->networks[i].plan.peers);
-	for (size_t i = 0; i < order->n_sandboxes; i++) {
-		free(order->sandboxes[i].plan.interfaces);
-		free(order->sandboxes[i].path);
+	for (size_t i = 0; i < batch->n_networks; i++)
+		free(batch->networks[i].plan.peers);
+	for (size_t i = 0; i < batch->n_sandboxes; i++) {
+		free(batch->sandboxes[i].plan.interfaces);
+		free(batch->sandboxes[i].path);
 	}
-	for (size_t i = 0; i < order->n_removals; i++)
-		free(order->removals[i].path);
-	for (size_t i = 0; i < order->n_lb_updates; i++) {
-		free(order->lb_updates[i].path);
-		free(order->lb_updates[i].commands);
-		free(order->lb_updates[i].flow_filters);
-		free(order->lb_updates[i].lb_generations);
+	for (size_t i = 0; i < batch->n_removals; i++)
+		free(batch->removals[i].path);
+	for (size_t i = 0; i < batch->n_lb_updates; i++) {
+		free(batch->lb_updates[i].path);
+		free(batch->lb_updates[i].commands);
+		free(batch->lb_updates[i].flow_filters);
+		free(batch->lb_updates[i].lb_generations);
 	}
-	free(order->lb_updates);
+	free(batch->lb_updates);
 	/*
 	 * The descriptors in to_close are not closed here. The applier threads have their own
 	 * descriptor table, so on this thread the same numbers refer to unrelated files.
 	 */
-	free(order->to_close.fds);
-	free(order->host.peers);
-	free(order->gate.commands);
-	free(order->gate.takeover_commands);
-	if (order->wireguard.config != NULL)
-		explicit_bzero(order->wireguard.config, strlen(order->wireguard.config));
-	free(order->wireguard.config);
-	free(order->gate.flow_filters);
-	free(order->ingress_ports);
-	free(order->networks);
-	free(order->sandboxes);
-	free(order->removals);
-	free(order->ports);
-	free(order);
+	free(batch->to_close.fds);
+	free(batch->host.peers);
+	free(batch->gate.commands);
+	free(batch->gate.takeover_commands);
+	if (batch->wireguard.config != NULL)
+		explicit_bzero(batch->wireguard.config, strlen(batch->wireguard.config));
+	free(batch->wireguard.config);
+	free(batch->gate.flow_filters);
+	free(batch->ingress_ports);
+	free(batch->networks);
+	free(batch->sandboxes);
+	free(batch->removals);
+	free(batch->ports);
+	free(batch);
 }
 
 char *sync_network_path(const char *run_dir, uint64_t network_id)
@@ -160,11 +160,11 @@ int execute_plan(struct sync_context *ctx, struct netns *outer, struct netns *in
 	return rc;
 }
 
-bool sandbox_creation_failed(const struct sync_order *order, uint64_t task_id)
+bool sandbox_creation_failed(const struct sync_batch *batch, uint64_t task_id)
 {
-	for (size_t i = 0; i < order->n_sandboxes; i++)
-		if (order->sandboxes[i].plan.task_id == task_id)
-			return order->sandboxes[i].is_new && order->sandboxes[i].err.code != 0;
+	for (size_t i = 0; i < batch->n_sandboxes; i++)
+		if (batch->sandboxes[i].plan.task_id == task_id)
+			return batch->sandboxes[i].is_new && batch->sandboxes[i].err.code != 0;
 	return false;
 }
 
@@ -189,7 +189,7 @@ static void close_namespaces(struct sync_context *ctx)
 }
 
 /** Returns a network's namespace. The pointer is valid until the next call. */
-static struct netns *get_namespace(struct sync_context *ctx, const struct sync_order *order,
+static struct netns *get_namespace(struct sync_context *ctx, const struct sync_batch *batch,
 				   uint64_t network_id, enum netns_mode mode, struct sw_error *err)
 {
 	struct netns *netns = find_cached_namespace(ctx, network_id),
@@ -198,7 +198,7 @@ static struct netns *get_namespace(struct sync_context *ctx, const struct sync_o
 
 	if (netns != NULL)
 		return netns;
-	path = sync_network_path(order->run_dir, network_id);
+	path = sync_network_path(batch->run_dir, network_id);
 	if (netns_open(ctx, &new_netns, path, mode, err) < 0) {
 		netns_fini(&new_netns);
 		return NULL;
@@ -209,10 +209,10 @@ static struct netns *get_namespace(struct sync_context *ctx, const struct sync_o
 	return &ctx->namespaces[ctx->n_namespaces++];
 }
 
-static int apply_network(struct sync_context *ctx, const struct sync_order *order,
+static int apply_network(struct sync_context *ctx, const struct sync_batch *batch,
 			 const struct plan_net *desired, struct sw_error *err)
 {
-	struct netns *netns = get_namespace(ctx, order, desired->id, NETNS_CREATE, err);
+	struct netns *netns = get_namespace(ctx, batch, desired->id, NETNS_CREATE, err);
 	struct plan plan = {0};
 	int rc = 0;
 
@@ -283,7 +283,7 @@ static int create_branch(struct sync_context *ctx, const struct plan_host *h, co
 	return rc;
 }
 
-static int apply_interfaces(struct sync_context *ctx, const struct sync_order *order,
+static int apply_interfaces(struct sync_context *ctx, const struct sync_batch *batch,
 			    const struct plan_sandbox *desired, struct netns *sandbox_ns,
 			    struct sw_error *err)
 {
@@ -294,7 +294,7 @@ static int apply_interfaces(struct sync_context *ctx, const struct sync_order *o
 	for (size_t i = 0; i < desired->n_interfaces && rc == 0; i++) {
 		uint64_t network_id = desired->interfaces[i].network_id;
 		struct netns *bridge_ns =
-			get_namespace(ctx, order, network_id, NETNS_OPEN_EXISTING, err);
+			get_namespace(ctx, batch, network_id, NETNS_OPEN_EXISTING, err);
 		struct plan_state outer_state = {0};
 		struct plan p = {0};
 
@@ -303,7 +303,7 @@ static int apply_interfaces(struct sync_context *ctx, const struct sync_order *o
 		rc = read_outer_links(bridge_ns, &desired->interfaces[i], &outer_state, err);
 		if (rc == 0 && network_id == 0 &&
 		    plan_find_link(&outer_state, desired->interfaces[i].bridge_name) == NULL) {
-			rc = create_branch(ctx, &order->host, desired->interfaces[i].bridge_name,
+			rc = create_branch(ctx, &batch->host, desired->interfaces[i].bridge_name,
 					   err);
 			if (rc == 0)
 				rc = read_outer_links(bridge_ns, &desired->interfaces[i],
@@ -365,15 +365,15 @@ bool rules_unchanged(struct sync_context *ctx, struct sync_close_list *to_close,
 	return current == 0 || current == generation;
 }
 
-static int apply_sandbox(struct sync_context *ctx, const struct sync_order *order,
+static int apply_sandbox(struct sync_context *ctx, const struct sync_batch *batch,
 			 struct sync_sandbox *sandbox, struct sw_error *err)
 {
 	struct netns netns = {.fd = -1};
 	int rc = 0;
 
-	for (size_t i = 0; sandbox->is_new && i < order->n_ports && rc == 0; i++)
-		if (order->ports[i].task_id == sandbox->plan.task_id)
-			rc = nat_probe_port(&order->ports[i], order->host.has_ipv6, err);
+	for (size_t i = 0; sandbox->is_new && i < batch->n_ports && rc == 0; i++)
+		if (batch->ports[i].task_id == sandbox->plan.task_id)
+			rc = nat_probe_port(&batch->ports[i], batch->host.has_ipv6, err);
 	if (rc == 0)
 		rc = netns_open(ctx, &netns, sandbox->path,
 				sandbox->plan.has_ipv6 ? NETNS_CREATE_WITH_IPV6 : NETNS_CREATE,
@@ -381,7 +381,7 @@ static int apply_sandbox(struct sync_context *ctx, const struct sync_order *orde
 	if (rc == 0 && !netns.is_new)
 		rc = netns_read_state(&netns, err);
 	if (rc == 0)
-		rc = apply_interfaces(ctx, order, &sandbox->plan, &netns, err);
+		rc = apply_interfaces(ctx, batch, &sandbox->plan, &netns, err);
 	if (rc == 0)
 		sandbox->rules_changed_externally =
 			!rules_unchanged(ctx, NULL, netns.fd, sandbox->nft_generation);
@@ -431,7 +431,7 @@ int run_nft(struct sync_close_list *to_close, const char *commands, struct sw_er
 	return rc;
 }
 
-static int apply_lb_update(struct sync_context *ctx, struct sync_order *order,
+static int apply_lb_update(struct sync_context *ctx, struct sync_batch *batch,
 			   struct sync_lb_update *update, struct sw_error *err)
 {
 	sw_autoclose int fd = -1;
@@ -443,8 +443,8 @@ static int apply_lb_update(struct sync_context *ctx, struct sync_order *order,
 	rc = ns_enter(fd, err);
 	if (rc < 0)
 		return rc;
-	rc = run_nft(&order->to_close, update->commands, err);
-	update->nft_generation = current_nft_generation(&order->to_close);
+	rc = run_nft(&batch->to_close, update->commands, err);
+	update->nft_generation = current_nft_generation(&batch->to_close);
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)
 		rc = flows_end(update->flow_filters, update->n_flow_filters, err);
@@ -486,19 +486,19 @@ static int remove_namespace(struct sync_context *ctx, const struct sync_removal 
  * with the sandbox or the network. For a sandbox, `offset_or_vni` is the position of its address in
  * the egress subnet, or 0 if it has no egress interface.
  */
-static void remove_egress_links(struct sync_context *ctx, const struct sync_order *order)
+static void remove_egress_links(struct sync_context *ctx, const struct sync_batch *batch)
 {
-	sw_autofree char *path = sync_gate_path(order->run_dir);
+	sw_autofree char *path = sync_gate_path(batch->run_dir);
 	struct netns gate = {.fd = -1};
 	struct plan plan = {0};
 	struct sw_error err;
 
-	for (size_t i = 0; i < order->n_removals; i++) {
-		if (!order->removals[i].is_sandbox || order->removals[i].offset_or_vni == 0)
+	for (size_t i = 0; i < batch->n_removals; i++) {
+		if (!batch->removals[i].is_sandbox || batch->removals[i].offset_or_vni == 0)
 			continue;
 		plan_egress_veth_name(
 			plan_add_step(&plan, PLAN_SELECT_LINK, PLAN_OUTER, NULL)->name,
-			order->name_prefix, order->removals[i].offset_or_vni);
+			batch->name_prefix, batch->removals[i].offset_or_vni);
 		if (plan.n % REMOVAL_BATCH_SIZE == 0)
 			plan_add_step(&plan, PLAN_DEL_SELECTED_LINKS, PLAN_OUTER, NULL);
 	}
@@ -512,78 +512,78 @@ static void remove_egress_links(struct sync_context *ctx, const struct sync_orde
 	plan_fini(&plan);
 }
 
-static void tear_down(struct sync_context *ctx, struct sync_order *order, struct sw_error *err)
+static void tear_down(struct sync_context *ctx, struct sync_batch *batch, struct sw_error *err)
 {
-	tear_down_wireguard(ctx, &order->host);
-	if (tear_down_gate(ctx, order, err) == 0 && tear_down_nat(ctx, order, err) == 0 &&
-	    apply_firewall(ctx, order, /* remove_all */ true, err) == 0)
+	tear_down_wireguard(ctx, &batch->host);
+	if (tear_down_gate(ctx, batch, err) == 0 && tear_down_nat(ctx, batch, err) == 0 &&
+	    apply_firewall(ctx, batch, /* remove_all */ true, err) == 0)
 		err->code = 0;
 }
 
 /** Removes either the namespaces of sandboxes or those of networks. */
-static void remove_namespaces(struct sync_context *ctx, struct sync_order *order, bool of_sandboxes)
+static void remove_namespaces(struct sync_context *ctx, struct sync_batch *batch, bool of_sandboxes)
 {
-	for (size_t i = 0; i < order->n_removals; i++)
-		if (order->removals[i].is_sandbox == of_sandboxes &&
-		    remove_namespace(ctx, &order->removals[i], &order->err) < 0)
+	for (size_t i = 0; i < batch->n_removals; i++)
+		if (batch->removals[i].is_sandbox == of_sandboxes &&
+		    remove_namespace(ctx, &batch->removals[i], &batch->err) < 0)
 			continue; /* the removal is retried when the agent restarts */
 }
 
 /* Removes networks first, because a new network may be waiting to reuse a VNI. */
-static void clean_up(struct sync_context *ctx, struct sync_order *order)
+static void clean_up(struct sync_context *ctx, struct sync_batch *batch)
 {
-	remove_namespaces(ctx, order, /* of_sandboxes */ false);
-	remove_egress_links(ctx, order);
-	remove_namespaces(ctx, order, /* of_sandboxes */ true);
-	for (size_t i = 0; i < order->to_close.n; i++)
-		close(order->to_close.fds[i]);
-	order->to_close.n = 0;
+	remove_namespaces(ctx, batch, /* of_sandboxes */ false);
+	remove_egress_links(ctx, batch);
+	remove_namespaces(ctx, batch, /* of_sandboxes */ true);
+	for (size_t i = 0; i < batch->to_close.n; i++)
+		close(batch->to_close.fds[i]);
+	batch->to_close.n = 0;
 }
 
-void sync_run(struct sync_context *ctx, struct sync_order *order)
+void sync_run(struct sync_context *ctx, struct sync_batch *batch)
 {
-	for (size_t i = 0; i < order->n_sandboxes; i++)
-		order->sandboxes[i].resolver_fd = -1;
-	if (order->is_cleanup || order->is_teardown) {
-		clean_up(ctx, order);
-		if (order->is_teardown)
-			tear_down(ctx, order, &order->err);
+	for (size_t i = 0; i < batch->n_sandboxes; i++)
+		batch->sandboxes[i].resolver_fd = -1;
+	if (batch->is_cleanup || batch->is_teardown) {
+		clean_up(ctx, batch);
+		if (batch->is_teardown)
+			tear_down(ctx, batch, &batch->err);
 		return;
 	}
-	if ((order->verify_host || ctx->gate.fd < 0) && apply_gate(ctx, order, &order->err) < 0)
-		sw_wrap(&order->err, "set up egress");
-	if (order->wireguard.is_needed &&
-	    apply_wireguard(ctx, &order->host, &order->wireguard, &order->wireguard.err) < 0)
-		sw_wrap(&order->wireguard.err, "set up encryption");
-	for (size_t i = 0; i < order->n_networks; i++)
-		if (order->networks[i].is_encrypted && order->wireguard.err.code != 0)
+	if ((batch->verify_host || ctx->gate.fd < 0) && apply_gate(ctx, batch, &batch->err) < 0)
+		sw_wrap(&batch->err, "set up egress");
+	if (batch->wireguard.is_needed &&
+	    apply_wireguard(ctx, &batch->host, &batch->wireguard, &batch->wireguard.err) < 0)
+		sw_wrap(&batch->wireguard.err, "set up encryption");
+	for (size_t i = 0; i < batch->n_networks; i++)
+		if (batch->networks[i].is_encrypted && batch->wireguard.err.code != 0)
 			/* never fall back to an unencrypted network */
-			order->networks[i].err = order->wireguard.err;
-		else if (apply_network(ctx, order, &order->networks[i].plan,
-				       &order->networks[i].err) < 0)
-			sw_wrap(&order->networks[i].err, "network %s",
-				sw_id(order->networks[i].plan.id).s);
-	for (size_t i = 0; i < order->n_sandboxes; i++) {
-		struct sync_sandbox *sandbox = &order->sandboxes[i];
+			batch->networks[i].err = batch->wireguard.err;
+		else if (apply_network(ctx, batch, &batch->networks[i].plan,
+				       &batch->networks[i].err) < 0)
+			sw_wrap(&batch->networks[i].err, "network %s",
+				sw_id(batch->networks[i].plan.id).s);
+	for (size_t i = 0; i < batch->n_sandboxes; i++) {
+		struct sync_sandbox *sandbox = &batch->sandboxes[i];
 
-		if (apply_sandbox(ctx, order, sandbox, &sandbox->err) < 0)
+		if (apply_sandbox(ctx, batch, sandbox, &sandbox->err) < 0)
 			sw_wrap(&sandbox->err, "sandbox of task %s",
 				sw_id(sandbox->plan.task_id).s);
 	}
-	for (size_t i = 0; i < order->n_lb_updates; i++) {
-		struct sync_lb_update *update = &order->lb_updates[i];
+	for (size_t i = 0; i < batch->n_lb_updates; i++) {
+		struct sync_lb_update *update = &batch->lb_updates[i];
 
-		if (!sandbox_creation_failed(order, update->task_id) &&
-		    apply_lb_update(ctx, order, update, &update->err) < 0)
+		if (!sandbox_creation_failed(batch, update->task_id) &&
+		    apply_lb_update(ctx, batch, update, &update->err) < 0)
 			sw_wrap(&update->err, "update the load balancer of task %s",
 				sw_id(update->task_id).s);
 	}
-	if (order->gate.commands != NULL && apply_gate_ports(ctx, order, &order->gate.err) < 0)
-		sw_wrap(&order->gate.err, "update the gate's rules for published ports");
-	if (apply_nat(ctx, order, &order->err) < 0)
-		sw_wrap(&order->err, "update the host's NAT rules");
-	else if (order->verify_host) /* net_firewall_error reports a firewall failure */
-		(void)!apply_firewall(ctx, order, /* remove_all */ false, &order->firewall_err);
+	if (batch->gate.commands != NULL && apply_gate_ports(ctx, batch, &batch->gate.err) < 0)
+		sw_wrap(&batch->gate.err, "update the gate's rules for published ports");
+	if (apply_nat(ctx, batch, &batch->err) < 0)
+		sw_wrap(&batch->err, "update the host's NAT rules");
+	else if (batch->verify_host) /* net_firewall_error reports a firewall failure */
+		(void)!apply_firewall(ctx, batch, /* remove_all */ false, &batch->firewall_err);
 	close_namespaces(ctx);
 }
 

@@ -1,7 +1,7 @@
 /**
- * An applier is a thread that changes the kernel's state, one order at a time.
+ * An applier is a thread that changes the kernel's state, one batch at a time.
  *
- * An order (struct sync_order) is a batch of work. It is plain data, which the applier owns while
+ * A batch of changes (struct sync_batch) is plain data, which the applier owns while
  * executing it and then hands back with its results filled in. Only appliers ever leave the host's
  * namespace.
  *
@@ -95,25 +95,25 @@ struct sync_close_list {
 };
 
 /** A batch of work for an applier, and its results. */
-struct sync_order {
-	struct plan_host host; /* the order owns host.peers */
+struct sync_batch {
+	struct plan_host host; /* the batch owns host.peers */
 	struct sync_gate gate;
 	struct sync_wireguard wireguard;
 	struct gate_port *ingress_ports; /* owned: ports published on every node */
 	size_t n_ingress_ports;
-	const char *run_dir, *name_prefix; /* these outlive the order */
+	const char *run_dir, *name_prefix; /* these outlive the batch */
 	struct sync_network *networks;
 	struct sync_sandbox *sandboxes;
-	struct sync_removal *removals;   /* what a cleanup or teardown order removes */
-	struct sync_close_list to_close; /* filled by normal orders, closed by cleanup orders */
+	struct sync_removal *removals;   /* what a cleanup or teardown batch removes */
+	struct sync_close_list to_close; /* filled by normal batches, closed by cleanup batches */
 	struct sync_lb_update *lb_updates;
-	struct nat_port *ports; /* ports of all sandboxes, even those not in this order */
+	struct nat_port *ports; /* ports of all sandboxes, even those not in this batch */
 	size_t n_networks, cap_networks, n_sandboxes, cap_sandboxes, n_lb_updates, cap_lb_updates,
 		n_removals, cap_removals, n_ports, cap_ports;
 	bool update_all_sandboxes; /* update the rules of every sandbox, not only the new ones */
 	bool verify_host;          /* check the gate and the host's rules */
-	bool is_cleanup;           /* the order only removes namespaces and closes sockets */
-	bool is_teardown;          /* the order also removes the gate and the host's rules */
+	bool is_cleanup;           /* the batch only removes namespaces and closes sockets */
+	bool is_teardown;          /* the batch also removes the gate and the host's rules */
 	struct sw_error err;       /* result of the changes on the host */
 	/*
 	 * Results of checking the host's rules: whether the host has iptables-legacy rules, and any
@@ -121,12 +121,12 @@ struct sync_order {
 	 */
 	bool has_legacy_iptables;
 	struct sw_error firewall_err;
-	/* incremented as a memory barrier whenever the order passes to another thread */
+	/* incremented as a memory barrier whenever the batch passes to another thread */
 	atomic_uint n_handovers;
 };
 
-struct sync_order *sync_order_new(const char *run_dir, const char *name_prefix);
-void sync_order_free(struct sync_order *order);
+struct sync_batch *sync_batch_new(const char *run_dir, const char *name_prefix);
+void sync_batch_free(struct sync_batch *batch);
 
 /** The mount point of a network's namespace, or of the gate. The caller frees the path. */
 char *sync_network_path(const char *run_dir, uint64_t network_id);
@@ -136,15 +136,15 @@ struct applier;
 enum { APPLIER_CREATE, APPLIER_REMOVE, APPLIER_COUNT };
 
 /**
- * Starts both appliers. `on_done[i]` is called on the loop with each order that applier i has
+ * Starts both appliers. `on_done[i]` is called on the loop with each batch that applier i has
  * finished.
  */
 int appliers_start(uv_loop_t *loop,
-		   void (*const on_done[APPLIER_COUNT])(void *arg, struct sync_order *order),
+		   void (*const on_done[APPLIER_COUNT])(void *arg, struct sync_batch *batch),
 		   void *arg, struct applier *ret[APPLIER_COUNT],
 		   struct sw_error *err) SW_MUST_CHECK;
-/** Takes ownership of the order. Call this only after `on_done` has run for the previous order. */
-void applier_submit(struct applier *a, struct sync_order *owned_order);
+/** Takes ownership of the batch. Call this only after `on_done` has run for the previous batch. */
+void applier_submit(struct applier *a, struct sync_batch *owned_batch);
 /**
  * Call this after the last `on_done`. `cb` is called on a later loop iteration, once the applier
  * has been freed.

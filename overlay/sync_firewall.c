@@ -156,13 +156,13 @@ static int allow_traffic_in_iptables(const struct ip_family *family,
 	return commands.len > 0 ? program_run(restore_argv, sw_buf_str(&commands), NULL, err) : 0;
 }
 
-int apply_firewall(struct sync_context *ctx, struct sync_order *order, bool remove_all,
+int apply_firewall(struct sync_context *ctx, struct sync_batch *batch, bool remove_all,
 		   struct sw_error *err)
 {
-	sw_autofree char *chain_name = firewall_chain_name(order->name_prefix);
-	sw_autofree char *own_table_name = sw_asprintf("%s_net", order->name_prefix);
+	sw_autofree char *chain_name = firewall_chain_name(batch->name_prefix);
+	sw_autofree char *own_table_name = sw_asprintf("%s_net", batch->name_prefix);
 	sw_autostrv char **foreign_bridges = firewall_foreign_bridges(&ctx->host.state);
-	const struct firewall_config config = {.gate_interface = order->host.gate_interface,
+	const struct firewall_config config = {.gate_interface = batch->host.gate_interface,
 					       .chain_name = chain_name,
 					       .foreign_bridges = foreign_bridges,
 					       .remove_all = remove_all};
@@ -173,7 +173,7 @@ int apply_firewall(struct sync_context *ctx, struct sync_order *order, bool remo
 			struct sw_error reason;
 			int family_rc = allow_traffic_in_iptables(&families[i], &config, &reason);
 
-			order->has_legacy_iptables = true;
+			batch->has_legacy_iptables = true;
 			if (family_rc < 0)
 				*err = reason;
 			rc = family_rc < 0 ? family_rc : rc;

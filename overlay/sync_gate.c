@@ -177,34 +177,34 @@ static int apply_host_link(struct sync_context *ctx, const struct plan_host *h,
 	return rc == 0 ? check_subnet_conflict(h, &ctx->host.state, err) : rc;
 }
 
-int apply_gate(struct sync_context *ctx, struct sync_order *order, struct sw_error *err)
+int apply_gate(struct sync_context *ctx, struct sync_batch *batch, struct sw_error *err)
 {
-	sw_autofree char *path = sync_gate_path(order->run_dir);
+	sw_autofree char *path = sync_gate_path(batch->run_dir);
 	int rc = 0;
 
 	if (ctx->gate.fd < 0)
 		rc = netns_open(ctx, &ctx->gate, path,
-				order->host.has_ipv6 ? NETNS_CREATE_WITH_IPV6 : NETNS_CREATE, err);
+				batch->host.has_ipv6 ? NETNS_CREATE_WITH_IPV6 : NETNS_CREATE, err);
 	if (rc == 0)
 		rc = netns_read_state(&ctx->gate, err);
 	if (rc == 0)
 		rc = netns_read_state(&ctx->host, err);
 	if (rc == 0)
-		rc = apply_gate_devices(ctx, &order->host, err);
+		rc = apply_gate_devices(ctx, &batch->host, err);
 	if (rc == 0)
-		rc = apply_host_link(ctx, &order->host, err);
+		rc = apply_host_link(ctx, &batch->host, err);
 	if (rc < 0) {
-		netns_fini(&ctx->gate); /* the next order reopens or recreates it */
+		netns_fini(&ctx->gate); /* the next batch reopens or recreates it */
 		return rc;
 	}
-	order->gate.rules_changed_externally =
-		!rules_unchanged(ctx, &order->to_close, ctx->gate.fd, order->gate.nft_generation);
+	batch->gate.rules_changed_externally =
+		!rules_unchanged(ctx, &batch->to_close, ctx->gate.fd, batch->gate.nft_generation);
 	return apply_gate_settings(ctx, err);
 }
 
-int apply_gate_ports(struct sync_context *ctx, struct sync_order *order, struct sw_error *err)
+int apply_gate_ports(struct sync_context *ctx, struct sync_batch *batch, struct sw_error *err)
 {
-	struct sync_gate *update = &order->gate;
+	struct sync_gate *update = &batch->gate;
 	int rc;
 
 	if (ctx->gate.fd < 0)
@@ -214,10 +214,10 @@ int apply_gate_ports(struct sync_context *ctx, struct sync_order *order, struct 
 		return rc;
 	/* First try to reuse the rules that the agent's previous run left behind. */
 	if (update->takeover_commands == NULL ||
-	    run_nft(&order->to_close, update->takeover_commands, NULL) < 0)
-		rc = run_nft(&order->to_close, update->commands, err);
+	    run_nft(&batch->to_close, update->takeover_commands, NULL) < 0)
+		rc = run_nft(&batch->to_close, update->commands, err);
 	/* Record the kernel's count of rule changes, to detect changes by other programs later. */
-	update->nft_generation = current_nft_generation(&order->to_close);
+	update->nft_generation = current_nft_generation(&batch->to_close);
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)
 		rc = flows_end(update->flow_filters, update->n_flow_filters, err);
@@ -225,9 +225,9 @@ int apply_gate_ports(struct sync_context *ctx, struct sync_order *order, struct 
 	return rc;
 }
 
-int tear_down_gate(struct sync_context *ctx, const struct sync_order *order, struct sw_error *err)
+int tear_down_gate(struct sync_context *ctx, const struct sync_batch *batch, struct sw_error *err)
 {
-	sw_autofree char *path = sync_gate_path(order->run_dir);
+	sw_autofree char *path = sync_gate_path(batch->run_dir);
 	struct plan_step step = {.op = PLAN_DEL_LINK};
 	struct plan p = {.steps = &step, .n = 1};
 	int rc;
@@ -240,7 +240,7 @@ int tear_down_gate(struct sync_context *ctx, const struct sync_order *order, str
 	if (ctx->gate.fd < 0 && netns_open(ctx, &ctx->gate, path, NETNS_OPEN_EXISTING, NULL) < 0)
 		return ns_remove(path, err);
 	rc = execute_plan(ctx, &ctx->gate, NULL, &p, err);
-	snprintf(step.name, sizeof step.name, "%s", order->host.gate_interface);
+	snprintf(step.name, sizeof step.name, "%s", batch->host.gate_interface);
 	if (rc == 0)
 		rc = execute_plan(ctx, &ctx->host, NULL, &p, err);
 	netns_fini(&ctx->gate);

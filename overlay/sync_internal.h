@@ -1,7 +1,7 @@
 /**
- * The state of an applier, a thread that executes orders (struct sync_order) to change the kernel's
- * network state. Private to sync*.c and applier.c. A sandbox is a container's network namespace.
- * The gate is the namespace that routes published ports and outbound traffic.
+ * The state of an applier, a thread that executes batches (struct sync_batch) to change the
+ * kernel's network state. Private to sync*.c and applier.c. A sandbox is a container's network
+ * namespace. The gate is the namespace that routes published ports and outbound traffic.
  */
 #pragma once
 
@@ -20,22 +20,22 @@ struct sync_context;
 
 /* sync_gate.c, sync_nat.c, sync_firewall.c and sync_wireguard.c */
 /** Creates or repairs the gate, including its interfaces and its link to the host. */
-int apply_gate(struct sync_context *ctx, struct sync_order *order,
+int apply_gate(struct sync_context *ctx, struct sync_batch *batch,
 	       struct sw_error *err) SW_MUST_CHECK;
 /** Loads the rules for published ports. Call it after the sandboxes have been created. */
-int apply_gate_ports(struct sync_context *ctx, struct sync_order *order,
+int apply_gate_ports(struct sync_context *ctx, struct sync_batch *batch,
 		     struct sw_error *err) SW_MUST_CHECK;
 /** Loads the host's nftables tables if they are out of date or another program has changed them. */
-int apply_nat(struct sync_context *ctx, struct sync_order *order,
+int apply_nat(struct sync_context *ctx, struct sync_batch *batch,
 	      struct sw_error *err) SW_MUST_CHECK;
-int tear_down_nat(struct sync_context *ctx, const struct sync_order *order,
+int tear_down_nat(struct sync_context *ctx, const struct sync_batch *batch,
 		  struct sw_error *err) SW_MUST_CHECK;
 void sync_context_fini_nat(struct sync_context *ctx);
 /**
  * Adds rules to other programs' firewalls to let our traffic through, or removes those rules if
  * `remove_all` is set. Call it after apply_nat.
  */
-int apply_firewall(struct sync_context *ctx, struct sync_order *order, bool remove_all,
+int apply_firewall(struct sync_context *ctx, struct sync_batch *batch, bool remove_all,
 		   struct sw_error *err) SW_MUST_CHECK;
 struct nft_ctx;
 /** Lists the nftables chains in this thread's namespace that drop forwarded packets by default. */
@@ -44,15 +44,15 @@ char **list_default_deny_chains(struct nft_ctx *nft);
 int apply_wireguard(struct sync_context *ctx, const struct plan_host *h,
 		    const struct sync_wireguard *wireguard, struct sw_error *err) SW_MUST_CHECK;
 void tear_down_wireguard(struct sync_context *ctx, const struct plan_host *h);
-int tear_down_gate(struct sync_context *ctx, const struct sync_order *order,
+int tear_down_gate(struct sync_context *ctx, const struct sync_batch *batch,
 		   struct sw_error *err) SW_MUST_CHECK;
 
 /* sync.c */
 /**
- * Whether the order failed to create the sandbox. A failed repair does not count, because that
+ * Whether the batch failed to create the sandbox. A failed repair does not count, because that
  * sandbox is still in use.
  */
-bool sandbox_creation_failed(const struct sync_order *order, uint64_t task_id);
+bool sandbox_creation_failed(const struct sync_batch *batch, uint64_t task_id);
 void netns_fini(struct netns *netns);
 /**
  * Reads the namespace's current state into `netns->state`. The cost grows with the number of
@@ -91,12 +91,12 @@ int run_nft(struct sync_close_list *to_close, const char *commands,
 
 enum { CACHED_NAMESPACES_MAX = 32 }; /* each namespace uses two file descriptors */
 
-/** What an applier thread keeps between orders. */
+/** What an applier thread keeps between batches. */
 struct sync_context {
 	int original_ns_fd; /* the namespace that the thread returns to, which is the host's */
 	struct netns host;
 	struct netns gate; /* opened when first needed */
-	/* the namespaces of networks; closed after each order */
+	/* the namespaces of networks; closed after each batch */
 	struct netns namespaces[CACHED_NAMESPACES_MAX];
 	size_t n_namespaces;
 	struct nft_ctx *nft;
@@ -111,5 +111,5 @@ struct sync_context {
 
 int sync_context_init(struct sync_context *ctx, struct sw_error *err) SW_MUST_CHECK;
 void sync_context_fini(struct sync_context *ctx);
-/** Executes the order, and stores the results in it. */
-void sync_run(struct sync_context *ctx, struct sync_order *order);
+/** Executes the batch, and stores the results in it. */
+void sync_run(struct sync_context *ctx, struct sync_batch *batch);

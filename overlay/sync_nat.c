@@ -1,6 +1,6 @@
 /*
  * Loads the host's NAT rules, and ends the UDP flows that the new rules would send elsewhere. This
- * code runs on an applier, a thread that executes orders (batches of network changes).
+ * code runs on an applier, a thread that executes batches of network changes.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -30,33 +30,33 @@ static int ensure_nft(struct sync_context *ctx, struct sw_error *err)
 }
 
 /** Whether the host's tables are still exactly as we loaded them. */
-static bool tables_unchanged(struct sync_context *ctx, const struct sync_order *order)
+static bool tables_unchanged(struct sync_context *ctx, const struct sync_batch *batch)
 {
 	sw_autofree char *current_listing = NULL;
 
 	return ctx->nat_listing != NULL &&
-	       nat_list_rules(ctx->nft, order->name_prefix, order->host.has_ipv6, &current_listing,
+	       nat_list_rules(ctx->nft, batch->name_prefix, batch->host.has_ipv6, &current_listing,
 			      NULL) == 0 &&
 	       sw_streq(current_listing, ctx->nat_listing);
 }
 
-static int remove_table(struct sync_context *ctx, const struct sync_order *order,
+static int remove_table(struct sync_context *ctx, const struct sync_batch *batch,
 			enum addr_family f, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf commands = SW_BUF_INIT(COMMANDS_SIZE_MAX);
 
-	nat_append_table_removal(order->name_prefix, f, &commands);
+	nat_append_table_removal(batch->name_prefix, f, &commands);
 	return nftables_run(ctx->nft, sw_buf_str(&commands), NULL, err);
 }
 
-static bool publishes_udp(const struct sync_order *order)
+static bool publishes_udp(const struct sync_batch *batch)
 {
 	bool has_udp = false;
 
-	for (size_t i = 0; i < order->n_ports; i++)
-		has_udp = has_udp || order->ports[i].protocol == PB__PROTOCOL__UDP;
-	for (size_t i = 0; i < order->n_ingress_ports; i++)
-		has_udp = has_udp || order->ingress_ports[i].protocol == PB__PROTOCOL__UDP;
+	for (size_t i = 0; i < batch->n_ports; i++)
+		has_udp = has_udp || batch->ports[i].protocol == PB__PROTOCOL__UDP;
+	for (size_t i = 0; i < batch->n_ingress_ports; i++)
+		has_udp = has_udp || batch->ingress_ports[i].protocol == PB__PROTOCOL__UDP;
 	return has_udp;
 }
 
@@ -64,15 +64,15 @@ static bool publishes_udp(const struct sync_order *order)
  * Ends the stale UDP flows, if the old or the new rules publish a UDP port. Call this after the
  * rules have changed.
  */
-static int end_stale_udp_flows(struct sync_context *ctx, const struct sync_order *order,
+static int end_stale_udp_flows(struct sync_context *ctx, const struct sync_batch *batch,
 			       struct sw_error *err)
 {
-	struct nat_mappings mappings = {.host = &order->host,
-					.ports = order->ports,
-					.ingress_ports = order->ingress_ports,
-					.n_ports = order->n_ports,
-					.n_ingress_ports = order->n_ingress_ports};
-	bool has_udp = publishes_udp(order);
+	struct nat_mappings mappings = {.host = &batch->host,
+					.ports = batch->ports,
+					.ingress_ports = batch->ingress_ports,
+					.n_ports = batch->n_ports,
+					.n_ingress_ports = batch->n_ingress_ports};
+	bool has_udp = publishes_udp(batch);
 	int rc = has_udp || !ctx->known_udp_free ? nat_end_stale_flows(&mappings, err) : 0;
 
 	ctx->known_udp_free = rc == 0 && !has_udp;
@@ -83,7 +83,7 @@ static int end_stale_udp_flows(struct sync_context *ctx, const struct sync_order
  * `base_commands` recreate the tables, and `port_commands` fill them. The tables are recreated only
  * if `base_commands` have changed or another program has modified the tables.
  */
-static int load_nat(struct sync_context *ctx, const struct sync_order *order,
+static int load_nat(struct sync_context *ctx, const struct sync_batch *batch,
 		    const struct sw_buf *base_commands, const struct sw_buf *port_commands,
 		    struct sw_error *err)
 {
@@ -93,20 +93,20 @@ static int load_nat(struct sync_context *ctx, const struct sync_order *order,
 	int rc;
 
 	if (!reload_all && sw_streq(ctx->nat_port_commands, sw_buf_str(port_commands)) &&
-	    (!order->verify_host || tables_unchanged(ctx, order)))
+	    (!batch->verify_host || tables_unchanged(ctx, batch)))
 		return 0;
-	reload_all = reload_all || !tables_unchanged(ctx, order);
-	if (reload_all && !order->host.has_ipv6)
-		remove_table(ctx, order, ADDR_IPV6, NULL); /* IPv6 may have been enabled earlier */
+	reload_all = reload_all || !tables_unchanged(ctx, batch);
+	if (reload_all && !batch->host.has_ipv6)
+		remove_table(ctx, batch, ADDR_IPV6, NULL); /* IPv6 may have been enabled earlier */
 	commands = sw_asprintf("%s%s", reload_all ? sw_buf_str(base_commands) : "",
 			       sw_buf_str(port_commands));
 	clear_nat_cache(ctx);
 	rc = nftables_run(ctx->nft, commands, NULL, err);
 	if (rc == 0)
-		rc = nat_list_rules(ctx->nft, order->name_prefix, order->host.has_ipv6,
+		rc = nat_list_rules(ctx->nft, batch->name_prefix, batch->host.has_ipv6,
 				    &ctx->nat_listing, err);
 	if (rc == 0)
-		rc = end_stale_udp_flows(ctx, order, err);
+		rc = end_stale_udp_flows(ctx, batch, err);
 	if (rc == 0) {
 		ctx->nat_base_commands = sw_strdup(sw_buf_str(base_commands));
 		ctx->nat_port_commands = sw_strdup(sw_buf_str(port_commands));
@@ -114,7 +114,7 @@ static int load_nat(struct sync_context *ctx, const struct sync_order *order,
 	return rc;
 }
 
-int apply_nat(struct sync_context *ctx, struct sync_order *order, struct sw_error *err)
+int apply_nat(struct sync_context *ctx, struct sync_batch *batch, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf base_commands = SW_BUF_INIT(COMMANDS_SIZE_MAX),
 				      port_commands = SW_BUF_INIT(COMMANDS_SIZE_MAX);
@@ -122,26 +122,26 @@ int apply_nat(struct sync_context *ctx, struct sync_order *order, struct sw_erro
 	size_t n_kept = 0;
 
 	/* Don't publish the ports of a container whose namespace (sandbox) could not be created. */
-	for (size_t i = 0; i < order->n_ports; i++)
-		if (!sandbox_creation_failed(order, order->ports[i].task_id))
-			order->ports[n_kept++] = order->ports[i];
-	order->n_ports = n_kept;
-	nat_append_base_tables(order->name_prefix, &order->host, &base_commands);
-	nat_append_ports(order->name_prefix, &order->host, order->ports, order->n_ports,
-			 order->ingress_ports, order->n_ingress_ports, &port_commands);
-	nat_append_foreign_subnets(order->name_prefix, &ctx->host.state, &port_commands);
+	for (size_t i = 0; i < batch->n_ports; i++)
+		if (!sandbox_creation_failed(batch, batch->ports[i].task_id))
+			batch->ports[n_kept++] = batch->ports[i];
+	batch->n_ports = n_kept;
+	nat_append_base_tables(batch->name_prefix, &batch->host, &base_commands);
+	nat_append_ports(batch->name_prefix, &batch->host, batch->ports, batch->n_ports,
+			 batch->ingress_ports, batch->n_ingress_ports, &port_commands);
+	nat_append_foreign_subnets(batch->name_prefix, &ctx->host.state, &port_commands);
 	if (rc == 0)
-		rc = load_nat(ctx, order, &base_commands, &port_commands, err);
+		rc = load_nat(ctx, batch, &base_commands, &port_commands, err);
 	return rc;
 }
 
-int tear_down_nat(struct sync_context *ctx, const struct sync_order *order, struct sw_error *err)
+int tear_down_nat(struct sync_context *ctx, const struct sync_batch *batch, struct sw_error *err)
 {
 	int rc = ensure_nft(ctx, err);
 
 	if (rc == 0) {
-		remove_table(ctx, order, ADDR_IPV6, NULL); /* may fail on a kernel without IPv6 */
-		rc = remove_table(ctx, order, ADDR_IPV4, err);
+		remove_table(ctx, batch, ADDR_IPV6, NULL); /* may fail on a kernel without IPv6 */
+		rc = remove_table(ctx, batch, ADDR_IPV4, err);
 	}
 	return rc;
 }

@@ -48,9 +48,9 @@ void call_fail_empty_stream(struct call *c)
 	call_finish(c, &err);
 }
 
-static void call_on_closed(struct sw_closer *closer)
+static void call_on_closed(struct sw_refcount *refcount)
 {
-	struct call *c = container_of(closer, struct call, closer);
+	struct call *c = container_of(refcount, struct call, refcount);
 
 	c->kind->n_open--;
 	free(c);
@@ -58,5 +58,5 @@ static void call_on_closed(struct sw_closer *closer)
 
 void call_close(struct call *c)
 {
-	sw_closer_close(&c->closer, call_on_closed);
+	sw_refcount_when_zero(&c->refcount, call_on_closed);
 }

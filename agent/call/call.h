@@ -56,8 +56,8 @@ struct call_kind {
 struct call {
 	const struct call_env *env;
 	struct call_kind *kind;
-	struct rpc_stream *stream; /* NULL once the stream has ended */
-	struct sw_closer closer;   /* counts the owner's open handles and jobs */
+	struct rpc_stream *stream;   /* NULL once the stream has ended */
+	struct sw_refcount refcount; /* counts the owner's open handles and jobs */
 };
 
 /**

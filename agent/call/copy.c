@@ -38,7 +38,7 @@ struct copy {
 /* Closes the call once both the caller and the child are gone. */
 static void copy_maybe_close(struct copy *c)
 {
-	if (c->call.stream != NULL || c->child_running || c->call.closer.closing)
+	if (c->call.stream != NULL || c->child_running || c->call.refcount.closing)
 		return;
 	stdio_close(&c->io);
 	call_close(&c->call);
@@ -95,7 +95,7 @@ static void exit_poll_on_close(uv_handle_t *h)
 	struct copy *c = container_of((uv_poll_t *)h, struct copy, exit_poll);
 
 	sw_close_fd(&c->pidfd);
-	sw_closer_drop(&c->call.closer);
+	sw_refcount_release(&c->call.refcount);
 }
 
 static void copy_on_child_exit(uv_poll_t *h, int status, int events)
@@ -117,7 +117,7 @@ static void watch_child(struct copy *c)
 	c->child_running = true;
 	c->pidfd = (int)syscall(SYS_pidfd_open, c->pid, 0);
 	SW_ASSERT(c->pidfd >= 0 && uv_poll_init(c->call.env->loop, &c->exit_poll, c->pidfd) == 0);
-	sw_closer_hold(&c->call.closer);
+	sw_refcount_acquire(&c->call.refcount);
 	uv_poll_start(&c->exit_poll, UV_READABLE, copy_on_child_exit);
 }
 

@@ -47,7 +47,7 @@ struct exec {
 /* Closes the call once both the caller and the process are gone. */
 static void exec_maybe_close(struct exec *e)
 {
-	if (e->call.stream != NULL || e->process != NULL || e->call.closer.closing)
+	if (e->call.stream != NULL || e->process != NULL || e->call.refcount.closing)
 		return;
 	stdio_close(&e->io);
 	sw_timer_close(&e->drain_timer);
@@ -337,5 +337,5 @@ void exec_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	e->io = (struct stdio){.call = &e->call, .ops = &io_ops};
 	pb__exec_reply__init(&e->exit_reply);
 	pb__terminal_size__init(&e->terminal_size);
-	sw_timer_init(&e->drain_timer, e->call.env->loop, &e->call.closer, exec_on_drain_timeout);
+	sw_timer_init(&e->drain_timer, e->call.env->loop, &e->call.refcount, exec_on_drain_timeout);
 }

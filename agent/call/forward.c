@@ -43,7 +43,7 @@ struct forward {
 
 static void forward_maybe_close(struct forward *f)
 {
-	if (f->call.stream != NULL || f->connecting || f->call.closer.closing)
+	if (f->call.stream != NULL || f->connecting || f->call.refcount.closing)
 		return;
 	if (f->connected)
 		relay_close(&f->relay);
@@ -144,7 +144,7 @@ static void relay_on_drained(struct relay *r)
 
 static void relay_on_closed(struct relay *r)
 {
-	sw_closer_drop(&container_of(r, struct forward, relay)->call.closer);
+	sw_refcount_release(&container_of(r, struct forward, relay)->call.refcount);
 }
 
 static void forward_on_connect_done(struct sw_job *job)
@@ -160,7 +160,7 @@ static void forward_on_connect_done(struct sw_job *job)
 		       &f->err) == 0) {
 		f->connected = true;
 		f->fd = -1;
-		sw_closer_hold(&f->call.closer);
+		sw_refcount_acquire(&f->call.refcount);
 		rpc_stream_pause(f->call.stream, false);
 		return;
 	}
@@ -194,7 +194,7 @@ static int forward_start(struct forward *f, const Pb__ForwardStart *start, struc
 		return rc;
 	f->connecting = true;
 	rpc_stream_pause(f->call.stream, true);
-	sw_job_start_dedicated(&f->job, f->call.env->loop, &f->call.closer, connect_in_thread,
+	sw_job_start_dedicated(&f->job, f->call.env->loop, &f->call.refcount, connect_in_thread,
 			       forward_on_connect_done);
 	return 0;
 }

@@ -25,7 +25,7 @@ struct task_log {
 /* The state of one Peer.Logs call. */
 struct subscription {
 	const struct call_env *env;
-	struct sw_closer closer;
+	struct sw_refcount refcount;
 	struct rpc_stream *stream;
 	Pb__TaskLogsRequest *request;
 	struct omap task_logs; /* struct task_log, by task ID */
@@ -37,9 +37,9 @@ struct subscription {
 
 static unsigned n_subscriptions;
 
-static void subscription_on_closed(struct sw_closer *closer)
+static void subscription_on_closed(struct sw_refcount *refcount)
 {
-	struct subscription *sub = container_of(closer, struct subscription, closer);
+	struct subscription *sub = container_of(refcount, struct subscription, refcount);
 
 	free(sub);
 	n_subscriptions--;
@@ -62,7 +62,7 @@ static void subscription_close(struct subscription *sub)
 	msg_free(sub->unsent_line != NULL ? &sub->unsent_line->base : NULL);
 	msg_free(&sub->request->base);
 	sw_timer_close(&sub->poll_timer);
-	sw_closer_close(&sub->closer, subscription_on_closed);
+	sw_refcount_when_zero(&sub->refcount, subscription_on_closed);
 }
 
 static void subscription_finish(struct subscription *sub)
@@ -265,7 +265,7 @@ void logs_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	sub->env = arg;
 	sub->stream = s;
 	sub->request = msg_clone_of(Pb__TaskLogsRequest, (const Pb__TaskLogsRequest *)m);
-	sw_timer_init(&sub->poll_timer, sub->env->loop, &sub->closer, logs_on_poll);
+	sw_timer_init(&sub->poll_timer, sub->env->loop, &sub->refcount, logs_on_poll);
 	rpc_stream_set_ops(s, &ops, sub);
 	send_lines(sub);
 }

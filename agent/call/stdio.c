@@ -38,7 +38,7 @@ static void file_on_closed(struct relay *r)
 	struct stdio_file *f = container_of(r, struct stdio_file, relay);
 
 	f->is_open = false;
-	sw_closer_drop(&f->owner->call->closer);
+	sw_refcount_release(&f->owner->call->refcount);
 }
 
 void stdio_open(struct stdio *io, enum stdio_channel channel, int owned_fd)
@@ -56,7 +56,7 @@ void stdio_open(struct stdio *io, enum stdio_channel channel, int owned_fd)
 	}
 	f->owner = io;
 	f->is_open = true;
-	sw_closer_hold(&io->call->closer);
+	sw_refcount_acquire(&io->call->refcount);
 }
 
 int stdio_make_pipes(struct stdio_pipes *p, const bool needs_pipe[STDIO_N_CHANNELS],

@@ -62,7 +62,7 @@ struct session {
 	struct omap statuses;           /* unsent Pb__TaskStatus, by task ID */
 	struct omap acks;               /* unsent struct network_ack, by network ID */
 	struct sw_timer retry_timer, heartbeat_timer;
-	struct sw_later deferred_flush;
+	struct sw_deferred deferred_flush;
 	struct sw_backoff backoff;
 	bool description_changed;    /* the host's description must be resent in a hello message */
 	struct sw_job save_job;      /* saves the managers' addresses to disk */
@@ -134,7 +134,7 @@ static bool send_updates(struct session *s, bool is_heartbeat)
 
 static bool send_hello(struct session *s);
 
-static void session_on_flush(struct sw_later *l)
+static void session_on_flush(struct sw_deferred *l)
 {
 	struct session *s = container_of(l, struct session, deferred_flush);
 
@@ -148,7 +148,7 @@ static void session_on_flush(struct sw_later *l)
 void session_send_description(struct session *s)
 {
 	s->description_changed = true;
-	sw_later_schedule(&s->deferred_flush);
+	sw_deferred_schedule(&s->deferred_flush);
 }
 
 static void session_on_heartbeat(struct sw_timer *t)
@@ -173,7 +173,7 @@ void session_send_status(struct session *s, const Pb__TaskStatus *status)
 		omap_set(&s->statuses, omap_id(status->task_id), msg_clone(&status->base));
 
 	msg_free(old != NULL ? &old->base : NULL);
-	sw_later_schedule(&s->deferred_flush);
+	sw_deferred_schedule(&s->deferred_flush);
 }
 
 void session_send_network_ack(struct session *s, uint64_t network_id, uint64_t version,
@@ -186,7 +186,7 @@ void session_send_network_ack(struct session *s, uint64_t network_id, uint64_t v
 	old = omap_set(&s->acks, omap_id(network_id), ack);
 	if (old != NULL)
 		network_ack_free(old);
-	sw_later_schedule(&s->deferred_flush);
+	sw_deferred_schedule(&s->deferred_flush);
 }
 
 /* ---- messages from the manager ---- */
@@ -283,7 +283,7 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 		sw_backoff_reset(&s->backoff);
 		sw_info("attached", SW_STR("manager", s->manager));
 		s->env.on_attached(s->env.arg);
-		sw_later_schedule(&s->deferred_flush); /* send any changes since the hello */
+		sw_deferred_schedule(&s->deferred_flush); /* send any changes since the hello */
 	}
 	if (m->removed) {
 		s->env.on_removed(s->env.arg);
@@ -448,7 +448,7 @@ struct session *session_new(const struct session_env *env)
 	s->backoff = (struct sw_backoff){.first_ms = BACKOFF_FIRST_MS, .max_ms = BACKOFF_MAX_MS};
 	sw_timer_init(&s->retry_timer, env->loop, NULL, session_on_retry);
 	sw_timer_init(&s->heartbeat_timer, env->loop, NULL, session_on_heartbeat);
-	sw_later_init(&s->deferred_flush, env->loop, NULL, session_on_flush);
+	sw_deferred_init(&s->deferred_flush, env->loop, NULL, session_on_flush);
 	return s;
 }
 

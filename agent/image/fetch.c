@@ -24,7 +24,7 @@ struct fetch { /* the state of one pull or load call */
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct sw_job job;
 	struct sw_timer progress_timer; /* sends a pull's progress at intervals */
-	struct sw_closer closer;        /* delays freeing this struct until the timer has closed */
+	struct sw_refcount refcount;    /* delays freeing this struct until the timer has closed */
 	char *import_as;  /* if set, the archive is a root file system to import under this name */
 	int archive_fd;   /* an unnamed temporary file for the archive being loaded */
 	bool receiving;   /* the archive is still arriving */
@@ -36,9 +36,9 @@ struct fetch { /* the state of one pull or load call */
 
 static unsigned n_loads;
 
-static void fetch_on_closed(struct sw_closer *closer)
+static void fetch_on_closed(struct sw_refcount *refcount)
 {
-	free(container_of(closer, struct fetch, closer));
+	free(container_of(refcount, struct fetch, refcount));
 }
 
 static void fetch_free(struct fetch *f)
@@ -52,7 +52,7 @@ static void fetch_free(struct fetch *f)
 	free(f->images);
 	free(f->import_as);
 	sw_strv_free(f->image_ids);
-	sw_closer_close(&f->closer, fetch_on_closed);
+	sw_refcount_when_zero(&f->refcount, fetch_on_closed);
 }
 
 static void fetch_finish(struct fetch *f)
@@ -146,7 +146,7 @@ void pull_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		fetch_finish(f);
 		return;
 	}
-	sw_timer_init(&f->progress_timer, env->loop, &f->closer, pull_on_progress_timer);
+	sw_timer_init(&f->progress_timer, env->loop, &f->refcount, pull_on_progress_timer);
 	if (request->progress)
 		sw_timer_set(&f->progress_timer, 0);
 }

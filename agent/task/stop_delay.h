@@ -40,7 +40,7 @@ bool stop_delay_needs_queue_length(const struct stop_delay *d, uint64_t now_ms,
 /**
  * Returns true if the signal should be sent now. `n_accepted` is the number of connections that the
  * task has had so far, and `queue_length` is the number waiting in its accept queues
- * (runtime/container/accept.h).
+ * (runtime/container/connections.h).
  */
 bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted,
 		     unsigned queue_length);

@@ -29,7 +29,7 @@
 #include "proto/image_name.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
-#include "runtime/container/accept.h"
+#include "runtime/container/connections.h"
 
 #include <stdio.h>
 
@@ -111,9 +111,10 @@ static void report_state(struct task *t, Pb__TaskState state, const char *messag
  */
 bool task_check_stall(struct task *t)
 {
-	const char *activity = turn_is_queued(&t->turn) ? "waiting for other containers to start"
-			       : t->container != NULL   ? rt_activity(t->container)
-							: NULL;
+	const char *activity = start_permit_is_queued(&t->permit)
+				       ? "waiting for other containers to start"
+			       : t->container != NULL ? rt_activity(t->container)
+						      : NULL;
 	sw_autofree char *reason = NULL;
 
 	t->n_checks_in_step = t->step == t->last_checked_step ? t->n_checks_in_step + 1 : 0;
@@ -122,12 +123,12 @@ bool task_check_stall(struct task *t)
 	    task_state_of(t->status.state)->live)
 		reason = format_wait_reason(t->step, activity, t->status.message);
 	/*
-	 * Only a few tasks may create containers at once (turns.h). Mounting can hang on a file
-	 * server, so a task that is still mounting its volumes gives up its turn to let others
-	 * proceed.
+	 * Only a few tasks may create containers at once (start_limiter.h). Mounting can hang on a
+	 * file server, so a task that is still mounting its volumes gives up its permit to let
+	 * others proceed.
 	 */
 	if (t->step == STEP_CREATING && t->container != NULL && rt_is_mounting(t->container))
-		tasks_end_turn(t->tasks, t);
+		tasks_release_permit(t->tasks, t);
 	if (reason != NULL)
 		report_state(t, t->status.state, reason);
 	return t->step == STEP_ENDED && t->cleanup_attempts > 0;
@@ -151,7 +152,7 @@ static void fail_task(struct task *t, const struct sw_error *err)
 {
 	bool had_process = t->step >= STEP_STARTING;
 
-	tasks_end_turn(t->tasks, t);
+	tasks_release_permit(t->tasks, t);
 	sw_warn("task failed", SW_ID("task", t->id), SW_ERR(err));
 	t->step = STEP_ENDED;
 	probes_end(tasks_probes(t->tasks), t);
@@ -546,7 +547,7 @@ static void task_on_started(struct rt_container *c, const struct sw_error *err, 
 
 	(void)c;
 	t->busy = false;
-	tasks_end_turn(t->tasks, t);
+	tasks_release_permit(t->tasks, t);
 	if (t->step != STEP_STARTING) {
 		task_advance(t); /* task_on_exit has already been called */
 		return;
@@ -792,7 +793,7 @@ void task_stop_when_idle(struct task *t)
  */
 static void advance_shutdown(struct task *t)
 {
-	tasks_end_turn(t->tasks, t);
+	tasks_release_permit(t->tasks, t);
 	switch (t->step) {
 	case STEP_RUNNING:
 		t->step = STEP_STOPPING;
@@ -834,15 +835,15 @@ static void advance_startup(struct task *t)
 		begin_image_lookup(t);
 		return;
 	case STEP_JOINING_NETWORKS:
-		if (tasks_take_turn(t->tasks, t))
+		if (tasks_acquire_permit(t->tasks, t))
 			begin_joining_networks(t);
 		return;
 	case STEP_CREATING:
 		if (tasks_must_wait_for_secrets(t->tasks, t->revision->task->container)) {
-			tasks_end_turn(t->tasks, t); /* don't hold up other tasks */
+			tasks_release_permit(t->tasks, t); /* don't hold up other tasks */
 			return;
 		}
-		if (!tasks_take_turn(t->tasks, t))
+		if (!tasks_acquire_permit(t->tasks, t))
 			return;
 		report_state(t, PB__TASK_STATE__TASK_PREPARING, "creating container");
 		begin_create(t);
@@ -856,7 +857,7 @@ static void advance_startup(struct task *t)
 		    !t->awaits_slot && !task_is_kept_stopped(t))
 			begin_start(t);
 		else
-			tasks_end_turn(t->tasks, t);
+			tasks_release_permit(t->tasks, t);
 		return;
 	default:
 		return;

@@ -8,9 +8,9 @@
 #pragma once
 
 #include "agent/task/health.h"
+#include "agent/task/start_limiter.h"
 #include "agent/task/stop_delay.h"
 #include "agent/task/tasks.h"
-#include "agent/task/turns.h"
 #include "proto/expand.h"
 #include "proto/local.pb-c.h"
 
@@ -58,7 +58,7 @@ struct task {
 	 */
 	uint64_t up_since_ms, restart_at_ms;
 	struct stop_delay stop_delay;
-	struct turn turn;              /* its turn to create a container (turns.h) */
+	struct start_permit permit;    /* its permit to create a container (start_limiter.h) */
 	uint32_t cleanup_attempts;     /* failed attempts to remove its container */
 	uint32_t consecutive_restarts; /* restarts without a stable run in between */
 	struct health health;
@@ -214,12 +214,12 @@ bool tasks_slot_is_taken(struct tasks *tasks, struct task *t);
 /** Wakes the tasks that are waiting for the slot of `t`. Call this when `t` has ended. */
 void tasks_release_slot(struct tasks *tasks, const struct task *t);
 /**
- * Asks for the task's turn to create its container (agent/task/turns.h). Returns true if the turn
- * is granted now. Otherwise, task_advance is called when the turn comes.
+ * Asks for the task's permit to create its container (agent/task/start_limiter.h). Returns true if
+ * the permit is granted now. Otherwise, task_advance is called when a permit is available.
  */
-bool tasks_take_turn(struct tasks *tasks, struct task *t);
-/** Gives up the task's turn, if it has one, so that another task can proceed. */
-void tasks_end_turn(struct tasks *tasks, struct task *t);
+bool tasks_acquire_permit(struct tasks *tasks, struct task *t);
+/** Gives up the task's permit, if it has one, so that another task can proceed. */
+void tasks_release_permit(struct tasks *tasks, struct task *t);
 
 /* container_files.c: generated files, labels and variables. The caller frees the results. */
 /** Returns the contents of /etc/hosts. */

@@ -21,24 +21,24 @@
 enum { DUE_BATCH_MAX = 16 };
 
 /*
- * A task may have to wait for a turn, because only a few containers are created at a time. It may
+ * A task may have to wait for a permit, because only a few containers are created at a time. It may
  * also have to wait for its slot (replica number), until the task that it replaces has stopped.
  */
 struct tasks {
 	struct tasks_env env;
-	struct turns turns;
+	struct start_limiter start_limiter;
 	bool slot_released; /* a task has ended, and another may be waiting for its slot */
 	bool has_snapshot;  /* a manager has sent a snapshot: the full list of assignments */
-	struct sw_later resume_waiters; /* deferred call to tasks_on_resume_waiters */
-	struct omap tasks;              /* task ID -> struct task */
-	struct omap revisions;          /* revision ID -> Pb__Revision */
-	struct omap registries;         /* registry ID -> Pb__Registry, with its credentials */
-	struct omap secrets;            /* secret ID -> Pb__Secret */
-	struct omap configs;            /* config ID -> Pb__Config */
-	struct omap networks;           /* set of IDs of the networks known to this node */
-	struct omap network_specs;      /* network ID -> Pb__Network */
-	struct sw_timer due_timer;      /* fires at the earliest next_due_ms of any task */
-	struct sw_timer stall_timer;    /* checks for tasks that are stuck in a step */
+	struct sw_deferred resume_waiters; /* deferred call to tasks_on_resume_waiters */
+	struct omap tasks;                 /* task ID -> struct task */
+	struct omap revisions;             /* revision ID -> Pb__Revision */
+	struct omap registries;            /* registry ID -> Pb__Registry, with its credentials */
+	struct omap secrets;               /* secret ID -> Pb__Secret */
+	struct omap configs;               /* config ID -> Pb__Config */
+	struct omap networks;              /* set of IDs of the networks known to this node */
+	struct omap network_specs;         /* network ID -> Pb__Network */
+	struct sw_timer due_timer;         /* fires at the earliest next_due_ms of any task */
+	struct sw_timer stall_timer;       /* checks for tasks that are stuck in a step */
 	struct probes *probes;
 	void (*on_all_removed)(void *);
 	void *all_removed_arg;
@@ -108,9 +108,9 @@ static void tasks_on_stall_check(struct sw_timer *timer)
 	sw_timer_set(timer, sw_ms_to_next_period(STALL_CHECK_INTERVAL_MS));
 }
 
-/* ---- waiting for a turn or a slot ---- */
+/* ---- waiting for a permit or a slot ---- */
 
-static void tasks_on_resume_waiters(struct sw_later *later)
+static void tasks_on_resume_waiters(struct sw_deferred *later)
 {
 	struct tasks *tasks = container_of(later, struct tasks, resume_waiters);
 	struct omap_iter it = omap_begin(&tasks->tasks);
@@ -119,19 +119,19 @@ static void tasks_on_resume_waiters(struct sw_later *later)
 		if (t->awaits_slot && !tasks_slot_is_taken(tasks, t))
 			task_advance(t);
 	tasks->slot_released = false;
-	for (struct turn *next; (next = turns_next(&tasks->turns)) != NULL;)
-		task_advance(container_of(next, struct task, turn));
+	for (struct start_permit *next; (next = start_limiter_next(&tasks->start_limiter)) != NULL;)
+		task_advance(container_of(next, struct task, permit));
 }
 
-bool tasks_take_turn(struct tasks *tasks, struct task *t)
+bool tasks_acquire_permit(struct tasks *tasks, struct task *t)
 {
-	return turns_take(&tasks->turns, &t->turn);
+	return start_limiter_acquire(&tasks->start_limiter, &t->permit);
 }
 
-void tasks_end_turn(struct tasks *tasks, struct task *t)
+void tasks_release_permit(struct tasks *tasks, struct task *t)
 {
-	if (turns_end(&tasks->turns, &t->turn))
-		sw_later_schedule(&tasks->resume_waiters);
+	if (start_limiter_release(&tasks->start_limiter, &t->permit))
+		sw_deferred_schedule(&tasks->resume_waiters);
 }
 
 bool tasks_slot_is_taken(struct tasks *tasks, struct task *t)
@@ -155,7 +155,7 @@ void tasks_release_slot(struct tasks *tasks, const struct task *t)
 	if (t->assignment->task->slot == 0)
 		return;
 	tasks->slot_released = true;
-	sw_later_schedule(&tasks->resume_waiters);
+	sw_deferred_schedule(&tasks->resume_waiters);
 }
 
 struct tasks *tasks_new(const struct tasks_env *env)
@@ -164,8 +164,8 @@ struct tasks *tasks_new(const struct tasks_env *env)
 
 	tasks->env = *env;
 	tasks->probes = probes_new(env->loop, env->rand);
-	turns_init(&tasks->turns, uv_available_parallelism());
-	sw_later_init(&tasks->resume_waiters, env->loop, NULL, tasks_on_resume_waiters);
+	start_limiter_init(&tasks->start_limiter, uv_available_parallelism());
+	sw_deferred_init(&tasks->resume_waiters, env->loop, NULL, tasks_on_resume_waiters);
 	sw_timer_init(&tasks->due_timer, env->loop, NULL, tasks_on_due);
 	sw_timer_init(&tasks->stall_timer, env->loop, NULL, tasks_on_stall_check);
 	sw_timer_set(&tasks->stall_timer, STALL_CHECK_INTERVAL_MS);
@@ -201,7 +201,7 @@ void tasks_save_if_needed(struct tasks *tasks, struct task *t)
 	 * agent to take over, and if a thousand arrive at once, saving them all would delay the
 	 * first container.
 	 */
-	bool queued = t->step == STEP_IDLE || turn_is_queued(&t->turn);
+	bool queued = t->step == STEP_IDLE || start_permit_is_queued(&t->permit);
 	/* Once a task is being removed, how it ended no longer matters. */
 	bool being_removed = t->assignment->task->desired == PB__TASK_STATE__TASK_REMOVE;
 

@@ -1,7 +1,7 @@
 /*
  * Reads each service's `build:` section for `stack deploy --build`: what to build, and what to name
- * the image. `struct load` holds the state of loading the stack files. Each file has a scope: its
- * variables, and the base folder for its relative paths.
+ * the image. `struct compose_loader` holds the state of loading the stack files. Each file has a
+ * scope: its variables, and the base folder for its relative paths.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -27,7 +27,7 @@ static bool is_known_build_key(const char *key)
  * Returns the mapping under `key` as NAME=value strings. A name that has no value is looked up in
  * the environment.
  */
-static char **read_pairs(struct load *l, const struct yaml_node *build, const char *key)
+static char **read_pairs(struct compose_loader *l, const struct yaml_node *build, const char *key)
 {
 	const struct yaml_node *map = yaml_get(build, key);
 	char **pairs = NULL;
@@ -45,7 +45,7 @@ static char **read_pairs(struct load *l, const struct yaml_node *build, const ch
 	return pairs;
 }
 
-static char **read_tags(struct load *l, const struct yaml_node *build,
+static char **read_tags(struct compose_loader *l, const struct yaml_node *build,
 			const struct compose_path *path)
 {
 	const struct yaml_node *list = yaml_get(build, "tags");
@@ -65,7 +65,7 @@ static char **read_tags(struct load *l, const struct yaml_node *build,
 	return tags;
 }
 
-char *load_build_context_path(const struct load *l, const struct yaml_node *context)
+char *loader_build_context_path(const struct compose_loader *l, const struct yaml_node *context)
 {
 	if (strstr(context->text, "://") != NULL)
 		return sw_strdup(context->text);
@@ -80,7 +80,7 @@ static char *copy_text_or_empty(const struct yaml_node *map, const char *key)
 }
 
 /* diag_report prints the key's path in front of each message. */
-static void warn_about_ignored_keys(struct load *l, const struct yaml_node *build,
+static void warn_about_ignored_keys(struct compose_loader *l, const struct yaml_node *build,
 				    const struct compose_path *path)
 {
 	for (size_t i = 0; i < build->n; i++) {
@@ -99,12 +99,12 @@ static void warn_about_ignored_keys(struct load *l, const struct yaml_node *buil
 	}
 }
 
-static void fill_build(struct load *l, const struct yaml_node *build,
+static void fill_build(struct compose_loader *l, const struct yaml_node *build,
 		       const struct compose_path *path, struct compose_build *b)
 {
 	const struct yaml_node *context = yaml_get(build, "context");
 
-	b->context = context != NULL ? load_build_context_path(l, context)
+	b->context = context != NULL ? loader_build_context_path(l, context)
 				     : scope_resolve_path(scope_of(l, build), ".");
 	b->dockerfile = copy_text_or_empty(build, "dockerfile");
 	b->dockerfile_inline = copy_text_or_empty(build, "dockerfile_inline");
@@ -117,7 +117,7 @@ static void fill_build(struct load *l, const struct yaml_node *build,
 	b->pull = convert_bool(build, "pull");
 }
 
-static void add_build(struct load *l, const char *stack_name, const char *service_name,
+static void add_build(struct compose_loader *l, const char *stack_name, const char *service_name,
 		      const struct yaml_node *service, struct compose_result *ret)
 {
 	const struct yaml_node *build = yaml_get(service, "build");
@@ -138,8 +138,8 @@ static void add_build(struct load *l, const char *stack_name, const char *servic
 	ret->builds[ret->n_builds++] = b;
 }
 
-void load_collect_builds(struct load *l, const char *stack_name, const struct yaml_node *root,
-			 struct compose_result *ret)
+void loader_collect_builds(struct compose_loader *l, const char *stack_name,
+			   const struct yaml_node *root, struct compose_result *ret)
 {
 	const struct yaml_node *services = yaml_get(root, "services");
 

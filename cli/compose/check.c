@@ -15,12 +15,12 @@
 #include <ctype.h>
 #include <stdio.h>
 
-static struct yaml_node *check_value(struct check *c, const struct schema_key *k,
+static struct yaml_node *check_value(struct schema_checker *c, const struct schema_key *k,
 				     struct yaml_node *n, const struct compose_path *path);
-static void check_mapping(struct check *c, const struct schema_level *level, struct yaml_node *map,
-			  const struct compose_path *path);
+static void check_mapping(struct schema_checker *c, const struct schema_level *level,
+			  struct yaml_node *map, const struct compose_path *path);
 
-static struct yaml_node *report_wrong_type(struct check *c, const struct yaml_node *n,
+static struct yaml_node *report_wrong_type(struct schema_checker *c, const struct yaml_node *n,
 					   const struct compose_path *path, const char *expected)
 {
 	if (n->kind == YAML_SCALAR && !yaml_is_null(n))
@@ -32,7 +32,7 @@ static struct yaml_node *report_wrong_type(struct check *c, const struct yaml_no
 	return NULL;
 }
 
-static void set_text(struct check *c, struct yaml_node *n, const char *text)
+static void set_text(struct schema_checker *c, struct yaml_node *n, const char *text)
 {
 	n->len = strlen(text);
 	n->text = yaml_pool_strndup(c->pool, text, n->len);
@@ -49,8 +49,8 @@ static bool is_fractional_bytes(const char *s)
 }
 
 /* Checks a scalar of one of the simple types. Numbers and booleans are normalized. */
-static struct yaml_node *check_scalar(struct check *c, enum schema_type type, struct yaml_node *n,
-				      const struct compose_path *path)
+static struct yaml_node *check_scalar(struct schema_checker *c, enum schema_type type,
+				      struct yaml_node *n, const struct compose_path *path)
 {
 	char text[64];
 	int64_t integer;
@@ -84,7 +84,7 @@ static struct yaml_node *check_scalar(struct check *c, enum schema_type type, st
 	return n;
 }
 
-static struct yaml_node *check_text_list(struct check *c, struct yaml_node *n,
+static struct yaml_node *check_text_list(struct schema_checker *c, struct yaml_node *n,
 					 const struct compose_path *path)
 {
 	struct yaml_node *list = n;
@@ -108,7 +108,7 @@ static struct yaml_node *check_text_list(struct check *c, struct yaml_node *n,
 	return list;
 }
 
-static struct yaml_node *check_command(struct check *c, struct yaml_node *n,
+static struct yaml_node *check_command(struct schema_checker *c, struct yaml_node *n,
 				       const struct compose_path *path)
 {
 	struct yaml_node *list;
@@ -135,7 +135,8 @@ static struct yaml_node *check_command(struct check *c, struct yaml_node *n,
  * Checks the value in a key-value pair, such as a label. Like Docker, it reformats numbers (1.50
  * becomes "1.5"), but leaves text, booleans and nulls unchanged.
  */
-static bool check_pair_value(struct check *c, struct yaml_node *n, const struct compose_path *path)
+static bool check_pair_value(struct schema_checker *c, struct yaml_node *n,
+			     const struct compose_path *path)
 {
 	char text[64];
 
@@ -159,8 +160,8 @@ static bool missing_value_stays_null(const struct schema_key *k)
 }
 
 /* Adds a list item of the form KEY=VALUE or KEY to `map`. */
-static void add_pair_from_item(struct check *c, const struct schema_key *k, struct yaml_node *map,
-			       struct yaml_node *item)
+static void add_pair_from_item(struct schema_checker *c, const struct schema_key *k,
+			       struct yaml_node *map, struct yaml_node *item)
 {
 	const char *eq = strchr(item->text, '=');
 	size_t key_len = eq ? (size_t)(eq - item->text) : item->len;
@@ -177,7 +178,7 @@ static void add_pair_from_item(struct check *c, const struct schema_key *k, stru
 	yaml_append_pair(c->pool, map, yaml_new_text(c->pool, key, item), value);
 }
 
-bool check_list_length(struct check *c, const struct yaml_node *list,
+bool check_list_length(struct schema_checker *c, const struct yaml_node *list,
 		       const struct compose_path *path)
 {
 	if (list->n > YAML_MAP_MAX)
@@ -186,7 +187,7 @@ bool check_list_length(struct check *c, const struct yaml_node *list,
 	return list->n <= YAML_MAP_MAX;
 }
 
-static struct yaml_node *check_pairs(struct check *c, const struct schema_key *k,
+static struct yaml_node *check_pairs(struct schema_checker *c, const struct schema_key *k,
 				     struct yaml_node *n, const struct compose_path *path)
 {
 	struct yaml_node *map = n;
@@ -230,7 +231,7 @@ static bool is_valid_name(const char *s)
 	return true;
 }
 
-static struct yaml_node *check_named_objects(struct check *c, const struct schema_key *k,
+static struct yaml_node *check_named_objects(struct schema_checker *c, const struct schema_key *k,
 					     struct yaml_node *n, const struct compose_path *path)
 {
 	bool requires_definition = sw_streq(k->name, "services");
@@ -272,7 +273,7 @@ static struct yaml_node *check_named_objects(struct check *c, const struct schem
 	return n;
 }
 
-static struct yaml_node *check_object_list(struct check *c, const struct schema_key *k,
+static struct yaml_node *check_object_list(struct schema_checker *c, const struct schema_key *k,
 					   struct yaml_node *n, const struct compose_path *path)
 {
 	size_t kept = 0;
@@ -293,7 +294,7 @@ static struct yaml_node *check_object_list(struct check *c, const struct schema_
 	return n;
 }
 
-static struct yaml_node *check_value(struct check *c, const struct schema_key *k,
+static struct yaml_node *check_value(struct schema_checker *c, const struct schema_key *k,
 				     struct yaml_node *n, const struct compose_path *path)
 {
 	bool has_override_tag = n->has_override_tag;
@@ -333,9 +334,9 @@ static struct yaml_node *check_value(struct check *c, const struct schema_key *k
  * for the file's version. `from_short_form` means that the key was generated from a short form,
  * such as the port "80:80". Generated keys are valid in any version.
  */
-static bool check_key(struct check *c, const struct schema_level *level, const struct schema_key *k,
-		      const struct yaml_pair *pair, bool from_short_form,
-		      const struct compose_path *path)
+static bool check_key(struct schema_checker *c, const struct schema_level *level,
+		      const struct schema_key *k, const struct yaml_pair *pair,
+		      bool from_short_form, const struct compose_path *path)
 {
 	const char *suggestion;
 
@@ -361,8 +362,9 @@ static bool check_key(struct check *c, const struct schema_level *level, const s
 	return true;
 }
 
-static bool check_entry(struct check *c, const struct schema_level *level, struct yaml_pair *pair,
-			bool from_short_form, const struct compose_path *path)
+static bool check_entry(struct schema_checker *c, const struct schema_level *level,
+			struct yaml_pair *pair, bool from_short_form,
+			const struct compose_path *path)
 {
 	const struct schema_key *k = schema_find(level, pair->key->text);
 	struct yaml_node *n;
@@ -384,8 +386,8 @@ static bool check_entry(struct check *c, const struct schema_level *level, struc
 	return true;
 }
 
-static void check_mapping(struct check *c, const struct schema_level *level, struct yaml_node *map,
-			  const struct compose_path *path)
+static void check_mapping(struct schema_checker *c, const struct schema_level *level,
+			  struct yaml_node *map, const struct compose_path *path)
 {
 	size_t kept = 0;
 
@@ -404,7 +406,7 @@ static void check_mapping(struct check *c, const struct schema_level *level, str
 				    level->keys[i].name);
 }
 
-void check_file(struct check *c, struct yaml_node *root)
+void check_file(struct schema_checker *c, struct yaml_node *root)
 {
 	check_mapping(c, &schema_top_level, root, NULL);
 }

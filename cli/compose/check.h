@@ -9,7 +9,7 @@
 #include "cli/compose/yaml.h"
 
 /** The context for checking one file. */
-struct check {
+struct schema_checker {
 	struct yaml_pool *pool;
 	struct diag *diag;
 	unsigned minor_version;       /* the x in the file's version, 3.x */
@@ -17,13 +17,13 @@ struct check {
 };
 
 /** Normalizes `root` (a mapping) in place. Reports errors and drops invalid values. */
-void check_file(struct check *c, struct yaml_node *root);
+void check_file(struct schema_checker *c, struct yaml_node *root);
 
 /*
- * These functions, defined in normal.c, expand short forms. Each returns the long form of `n`, or
- * NULL after reporting an error.
+ * These functions, defined in normalize.c, expand short forms. Each returns the long form of `n`,
+ * or NULL after reporting an error.
  */
-typedef struct yaml_node *schema_normalizer(struct check *c, struct yaml_node *n,
+typedef struct yaml_node *schema_normalizer(struct schema_checker *c, struct yaml_node *n,
 					    const struct compose_path *path);
 schema_normalizer normalize_health_test, normalize_env_file, normalize_extra_hosts,
 	normalize_name_list, normalize_ports, normalize_volumes, normalize_file_refs,
@@ -34,5 +34,5 @@ schema_normalizer normalize_health_test, normalize_env_file, normalize_extra_hos
  * Reports an error and returns false if the list has more items than a mapping may have
  * (YAML_MAP_MAX). Use it before converting a list to a mapping.
  */
-bool check_list_length(struct check *c, const struct yaml_node *list,
+bool check_list_length(struct schema_checker *c, const struct yaml_node *list,
 		       const struct compose_path *path);

@@ -3,7 +3,8 @@
  * schema. The tables below list the exceptions.
  *
  * A file that declares version 3.x is read under the rules of `docker stack deploy`, and other
- * files under Compose's rules. `struct load`, the state of the loader, records which rules apply.
+ * files under Compose's rules. `struct compose_loader`, the state of the loader, records which
+ * rules apply.
  */
 #include "base/buf.h"
 #include "base/mem.h"
@@ -52,11 +53,11 @@ static bool is_key_listed(const char *const *table, size_t n, const char *level,
 	return false;
 }
 
-static struct yaml_node *render_mapping(struct load *l, const struct schema_level *level,
+static struct yaml_node *render_mapping(struct compose_loader *l, const struct schema_level *level,
 					const struct yaml_node *map);
 
 /* Creates a scalar that is printed without quotes: a number or a boolean. */
-static struct yaml_node *unquoted_node(struct load *l, const char *text,
+static struct yaml_node *unquoted_node(struct compose_loader *l, const char *text,
 				       const struct yaml_node *origin)
 {
 	struct yaml_node *n = yaml_new_text(l->pool, text, origin);
@@ -65,7 +66,7 @@ static struct yaml_node *unquoted_node(struct load *l, const char *text,
 	return n;
 }
 
-static struct yaml_node *render_duration(struct load *l, const struct yaml_node *n)
+static struct yaml_node *render_duration(struct compose_loader *l, const struct yaml_node *n)
 {
 	int64_t ns = 0;
 	char text[40];
@@ -75,7 +76,7 @@ static struct yaml_node *render_duration(struct load *l, const struct yaml_node 
 	return yaml_new_text(l->pool, text, n);
 }
 
-static struct yaml_node *render_bytes(struct load *l, const char *level, const char *key,
+static struct yaml_node *render_bytes(struct compose_loader *l, const char *level, const char *key,
 				      struct yaml_node *n)
 {
 	int64_t bytes = 0;
@@ -89,15 +90,15 @@ static struct yaml_node *render_bytes(struct load *l, const char *level, const c
 }
 
 /* Compose prints a build context as an absolute path; `docker stack config` leaves it as it is. */
-static struct yaml_node *render_build_context(struct load *l, struct yaml_node *n)
+static struct yaml_node *render_build_context(struct compose_loader *l, struct yaml_node *n)
 {
 	sw_autofree char *absolute =
-		l->uses_stack_deploy_rules ? NULL : load_build_context_path(l, n);
+		l->uses_stack_deploy_rules ? NULL : loader_build_context_path(l, n);
 
 	return absolute ? yaml_new_text(l->pool, absolute, n) : n;
 }
 
-static struct yaml_node *render_path(struct load *l, const struct yaml_node *n)
+static struct yaml_node *render_path(struct compose_loader *l, const struct yaml_node *n)
 {
 	sw_autofree char *absolute = scope_resolve_path(scope_of(l, n), n->text);
 
@@ -105,7 +106,7 @@ static struct yaml_node *render_path(struct load *l, const struct yaml_node *n)
 }
 
 /* The schema does not describe x- keys, so YAML's rules decide the types of their values. */
-static struct yaml_node *render_untyped(struct load *l, const struct yaml_node *n)
+static struct yaml_node *render_untyped(struct compose_loader *l, const struct yaml_node *n)
 {
 	struct yaml_node *out = yaml_new(l->pool, n->kind, n);
 	char text[64];
@@ -130,7 +131,8 @@ static struct yaml_node *render_untyped(struct load *l, const struct yaml_node *
  * If the user wrote this mapping in a short form, returns that form. Returns NULL if the long form
  * should be printed.
  */
-static struct yaml_node *render_short_form(struct load *l, const struct schema_level *level,
+static struct yaml_node *render_short_form(struct compose_loader *l,
+					   const struct schema_level *level,
 					   const struct yaml_node *map)
 {
 	const char *soft = yaml_get_text(map, "soft");
@@ -159,7 +161,7 @@ static bool was_written_as_list(const struct yaml_node *depends_on)
 	return all_from_short_form;
 }
 
-static struct yaml_node *render_named_objects(struct load *l, const struct schema_key *k,
+static struct yaml_node *render_named_objects(struct compose_loader *l, const struct schema_key *k,
 					      const struct yaml_node *map)
 {
 	bool as_list = sw_streq(k->name, "depends_on") && was_written_as_list(map);
@@ -182,7 +184,7 @@ static struct yaml_node *render_named_objects(struct load *l, const struct schem
 	return out;
 }
 
-static struct yaml_node *render_list(struct load *l, const struct schema_key *k,
+static struct yaml_node *render_list(struct compose_loader *l, const struct schema_key *k,
 				     const struct yaml_node *list)
 {
 	struct yaml_node *out = yaml_new(l->pool, YAML_SEQ, list);
@@ -209,7 +211,7 @@ static bool may_default_to_true(const char *key)
 }
 
 /* Returns NULL if the key is redundant and should be omitted. */
-static struct yaml_node *render_value(struct load *l, const struct schema_level *level,
+static struct yaml_node *render_value(struct compose_loader *l, const struct schema_level *level,
 				      const struct schema_key *k, struct yaml_node *n,
 				      const struct yaml_node *parent)
 {
@@ -239,7 +241,7 @@ static struct yaml_node *render_value(struct load *l, const struct schema_level 
 	return n;
 }
 
-static struct yaml_node *render_mapping(struct load *l, const struct schema_level *level,
+static struct yaml_node *render_mapping(struct compose_loader *l, const struct schema_level *level,
 					const struct yaml_node *map)
 {
 	struct yaml_node *out = yaml_new(l->pool, YAML_MAP, map);
@@ -261,7 +263,7 @@ static struct yaml_node *render_mapping(struct load *l, const struct schema_leve
  * (STACK_NAME_PLACEHOLDER) stands in for it. That reference is left unescaped, so that it expands
  * at deploy time.
  */
-static struct yaml_node *escape_dollar_signs(struct load *l, struct yaml_node *n)
+static struct yaml_node *escape_dollar_signs(struct compose_loader *l, struct yaml_node *n)
 {
 	bool name_is_placeholder = sw_streq(l->stack_name, STACK_NAME_PLACEHOLDER);
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(2 * n->len + 1);
@@ -279,7 +281,7 @@ static struct yaml_node *escape_dollar_signs(struct load *l, struct yaml_node *n
 }
 
 /* Escapes the dollar signs in the tree, so that deploying the output yields the same values. */
-static struct yaml_node *escape_tree(struct load *l, struct yaml_node *n)
+static struct yaml_node *escape_tree(struct compose_loader *l, struct yaml_node *n)
 {
 	struct yaml_node *out;
 
@@ -293,7 +295,7 @@ static struct yaml_node *escape_tree(struct load *l, struct yaml_node *n)
 	return out;
 }
 
-struct yaml_node *render_config_tree(struct load *l, const struct yaml_node *root)
+struct yaml_node *render_config_tree(struct compose_loader *l, const struct yaml_node *root)
 {
 	struct yaml_node *out = render_mapping(l, &schema_top_level, root);
 	const char *version = yaml_get_text(root, "version");

@@ -9,7 +9,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-void *convert_clone_message(const void *initial)
+void *clone_initial_message(const void *initial)
 {
 	return msg_clone(initial);
 }
@@ -52,7 +52,7 @@ static int compare_by_key(const void *pa, const void *pb)
 	return strcmp((*a)->key, (*b)->key);
 }
 
-void convert_sort_pairs(Pb__KeyValue **pairs, size_t n)
+void sort_pairs_by_key(Pb__KeyValue **pairs, size_t n)
 {
 	if (n > 1)
 		qsort(pairs, n, sizeof *pairs, compare_by_key);
@@ -68,7 +68,7 @@ void convert_pairs(const struct yaml_node *map, const char *key, Pb__KeyValue **
 		msg_kv_set(pairs, n, node->pairs[i].key->text,
 			   yaml_is_null(value) ? "" : value->text);
 	}
-	convert_sort_pairs(*pairs, *n);
+	sort_pairs_by_key(*pairs, *n);
 }
 
 void convert_strings(const struct yaml_node *map, const char *key, char ***strings, size_t *n)
@@ -79,8 +79,8 @@ void convert_strings(const struct yaml_node *map, const char *key, char ***strin
 		msg_add_str(strings, n, list->items[i]->text);
 }
 
-void convert_report_error(struct convert *c, const struct yaml_node *node,
-			  const struct compose_path *path, const char *key, const char *fmt, ...)
+void converter_report_error(struct converter *c, const struct yaml_node *node,
+			    const struct compose_path *path, const char *key, const char *fmt, ...)
 {
 	struct compose_path key_path = {path, key, 0};
 	char message[1024];
@@ -89,10 +89,10 @@ void convert_report_error(struct convert *c, const struct yaml_node *node,
 	va_start(ap, fmt);
 	vsnprintf(message, sizeof message, fmt, ap);
 	va_end(ap);
-	diag_report(c->load->diag, DIAG_ERROR, node, key ? &key_path : path, "%s", message);
+	diag_report(c->loader->diag, DIAG_ERROR, node, key ? &key_path : path, "%s", message);
 }
 
-uint64_t convert_uint(struct convert *c, const struct yaml_node *map, const char *key,
+uint64_t convert_uint(struct converter *c, const struct yaml_node *map, const char *key,
 		      uint64_t fallback, uint64_t max, const struct compose_path *path)
 {
 	int64_t value;
@@ -102,12 +102,12 @@ uint64_t convert_uint(struct convert *c, const struct yaml_node *map, const char
 	value = convert_int(map, key, 0);
 	if (value >= 0 && (uint64_t)value <= max)
 		return (uint64_t)value;
-	convert_report_error(c, yaml_get(map, key), path, key, "must be from 0 to %llu, not %lld",
-			     (unsigned long long)max, (long long)value);
+	converter_report_error(c, yaml_get(map, key), path, key, "must be from 0 to %llu, not %lld",
+			       (unsigned long long)max, (long long)value);
 	return 0;
 }
 
-int convert_choice_index(struct convert *c, const struct yaml_node *map, const char *key,
+int convert_choice_index(struct converter *c, const struct yaml_node *map, const char *key,
 			 const char *const *names, const struct compose_path *path)
 {
 	const char *text = yaml_get_text(map, key);
@@ -122,25 +122,25 @@ int convert_choice_index(struct convert *c, const struct yaml_node *map, const c
 		}
 		sw_buf_addf(&choices, "%s%s", i ? ", " : "", names[i]);
 	}
-	convert_report_error(c, yaml_get(map, key), path, key, "\"%.60s\" is not one of %s", text,
-			     sw_buf_str(&choices));
+	converter_report_error(c, yaml_get(map, key), path, key, "\"%.60s\" is not one of %s", text,
+			       sw_buf_str(&choices));
 	sw_buf_fini(&choices);
 	return 0;
 }
 
-bool convert_is_external(const struct yaml_node *object)
+bool object_is_external(const struct yaml_node *object)
 {
 	return convert_bool(object, "external");
 }
 
-char *convert_full_name(struct convert *c, const struct yaml_node *object, const char *key)
+char *object_full_name(struct converter *c, const struct yaml_node *object, const char *key)
 {
 	const char *name = yaml_get_text(object, "name");
 
 	if (name && *name)
 		return sw_strdup(name);
-	return convert_is_external(object) ? sw_strdup(key)
-					   : sw_asprintf("%s_%s", c->stack_name, key);
+	return object_is_external(object) ? sw_strdup(key)
+					  : sw_asprintf("%s_%s", c->stack_name, key);
 }
 
 static int compare_by_name(const void *pa, const void *pb)
@@ -154,7 +154,7 @@ static int compare_by_name(const void *pa, const void *pb)
  * Records the services that must complete before others start: those listed in a `depends_on` with
  * `condition: service_completed_successfully`.
  */
-static void find_awaited_services(struct convert *c, const struct yaml_node *services)
+static void find_awaited_services(struct converter *c, const struct yaml_node *services)
 {
 	for (size_t i = 0; services && i < services->n; i++) {
 		const struct yaml_node *depends_on =
@@ -171,12 +171,13 @@ static void find_awaited_services(struct convert *c, const struct yaml_node *ser
 	}
 }
 
-Pb__StackSpec *convert_stack(struct load *l, const char *name, const struct yaml_node *root)
+Pb__StackSpec *convert_stack(struct compose_loader *l, const char *name,
+			     const struct yaml_node *root)
 {
-	struct convert c = {.load = l, .stack_name = name, .root = root};
+	struct converter c = {.loader = l, .stack_name = name, .root = root};
 	const struct yaml_node *services = yaml_get(root, "services");
 
-	c.spec = CONVERT_NEW(Pb__StackSpec, PB__STACK_SPEC__INIT);
+	c.spec = NEW_MESSAGE(Pb__StackSpec, PB__STACK_SPEC__INIT);
 	msg_set_str(&c.spec->name, name);
 	find_awaited_services(&c, services);
 	for (size_t i = 0; services && services->kind == YAML_MAP && i < services->n; i++)

@@ -8,8 +8,9 @@
 #include "cli/compose/load.h"
 
 /** The state of one conversion. */
-struct convert {
-	struct load *load; /* the loader's state, including its options and diagnostics */
+struct converter {
+	struct compose_loader
+		*loader; /* the loader's state, including its options and diagnostics */
 	const char *stack_name;
 	const struct yaml_node *root;
 	Pb__StackSpec *spec;
@@ -20,13 +21,13 @@ struct convert {
 };
 
 /** Allocates a protobuf message with the initial value `init`. */
-#define CONVERT_NEW(type, init)                           \
+#define NEW_MESSAGE(type, init)                           \
 	({                                                \
 		const type _initial = init;               \
-		(type *)convert_clone_message(&_initial); \
+		(type *)clone_initial_message(&_initial); \
 	})
-/** Returns a copy of the message `initial`. Use it through CONVERT_NEW. */
-void *convert_clone_message(const void *initial);
+/** Returns a copy of the message `initial`. Use it through NEW_MESSAGE. */
+void *clone_initial_message(const void *initial);
 
 /*
  * The next six functions read the value under `key` in `map`. The value's type has already been
@@ -42,54 +43,54 @@ void convert_strings(const struct yaml_node *map, const char *key, char ***strin
 /**
  * Like convert_int, but reports an error and returns 0 if the number is negative or above `max`.
  */
-uint64_t convert_uint(struct convert *c, const struct yaml_node *map, const char *key,
+uint64_t convert_uint(struct converter *c, const struct yaml_node *map, const char *key,
 		      uint64_t fallback, uint64_t max, const struct compose_path *path);
 /**
  * Looks up the value of `key` in `names` (NULL-terminated) and returns its index. Returns 0 if the
  * key is missing. If the value is not listed, reports an error and returns 0.
  */
-int convert_choice_index(struct convert *c, const struct yaml_node *map, const char *key,
+int convert_choice_index(struct converter *c, const struct yaml_node *map, const char *key,
 			 const char *const *names, const struct compose_path *path);
 /**
  * Reports an error at `node`. The message is prefixed with `path`, followed by `key` unless `key`
  * is NULL.
  */
-void convert_report_error(struct convert *c, const struct yaml_node *node,
-			  const struct compose_path *path, const char *key, const char *fmt, ...)
+void converter_report_error(struct converter *c, const struct yaml_node *node,
+			    const struct compose_path *path, const char *key, const char *fmt, ...)
 	__attribute__((format(printf, 5, 6)));
 
-void convert_sort_pairs(Pb__KeyValue **pairs, size_t n);
+void sort_pairs_by_key(Pb__KeyValue **pairs, size_t n);
 /**
  * Returns the full name of the network, volume, secret or config `object`, which is defined under
  * `key`. An explicit `name` takes precedence. Otherwise the result is `key`, prefixed with the
  * stack's name and an underscore unless the object is external. The caller frees the result.
  */
-char *convert_full_name(struct convert *c, const struct yaml_node *object, const char *key);
-bool convert_is_external(const struct yaml_node *object);
+char *object_full_name(struct converter *c, const struct yaml_node *object, const char *key);
+bool object_is_external(const struct yaml_node *object);
 
 /** Converts the service that is defined under `key`, and appends it to c->spec. */
-void convert_service(struct convert *c, const char *key, const struct yaml_node *service);
+void convert_service(struct converter *c, const char *key, const struct yaml_node *service);
 /**
  * Adds the aliases from `container_name` and `links`. Call it once all services have been
  * converted.
  */
-void convert_aliases(struct convert *c);
+void convert_aliases(struct converter *c);
 /**
  * Each of these functions converts one part of `service` into `out`. `path` locates the service in
  * the tree (services.NAME), for error messages.
  */
-void convert_container(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *service,
+void convert_container(struct converter *c, Pb__ContainerSpec *out, const struct yaml_node *service,
 		       const struct compose_path *path);
-void convert_mounts(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *service,
+void convert_mounts(struct converter *c, Pb__ContainerSpec *out, const struct yaml_node *service,
 		    const struct compose_path *path);
-void convert_deploy(struct convert *c, Pb__ServiceSpec *out, const struct yaml_node *service,
+void convert_deploy(struct converter *c, Pb__ServiceSpec *out, const struct yaml_node *service,
 		    const struct compose_path *path);
 /** Converts the top-level networks, volumes, secrets and configs. Call it after the services. */
-void convert_top_level_objects(struct convert *c);
+void convert_top_level_objects(struct converter *c);
 /**
  * These functions warn about values that have no effect, and report errors for unsupported ones.
  */
-void convert_check_service(struct convert *c, const struct yaml_node *service,
+void check_service_support(struct converter *c, const struct yaml_node *service,
 			   const struct compose_path *path);
-void convert_check_network(struct convert *c, const struct yaml_node *network,
+void check_network_support(struct converter *c, const struct yaml_node *network,
 			   const struct compose_path *path);

@@ -91,7 +91,7 @@ static void convert_environment(Pb__ContainerSpec *out, const struct yaml_node *
 		qsort(out->env, out->n_env, sizeof *out->env, compare_strings);
 }
 
-static void convert_healthcheck(struct convert *c, Pb__ContainerSpec *out,
+static void convert_healthcheck(struct converter *c, Pb__ContainerSpec *out,
 				const struct yaml_node *service, const struct compose_path *path)
 {
 	const struct yaml_node *node = yaml_get(service, "healthcheck"),
@@ -101,20 +101,20 @@ static void convert_healthcheck(struct convert *c, Pb__ContainerSpec *out,
 
 	if (node == NULL)
 		return;
-	health = CONVERT_NEW(Pb__Healthcheck, PB__HEALTHCHECK__INIT);
+	health = NEW_MESSAGE(Pb__Healthcheck, PB__HEALTHCHECK__INIT);
 	out->healthcheck = health;
 	convert_strings(node, "test", &health->test, &health->n_test);
 	if (convert_bool(node, "disable")) {
 		if (test && !(health->n_test == 1 && sw_streq(health->test[0], "NONE")))
-			convert_report_error(c, test, &key_path, "test",
-					     "can't be combined with disable: true");
+			converter_report_error(c, test, &key_path, "test",
+					       "can't be combined with disable: true");
 		else if (health->n_test == 0)
 			msg_add_str(&health->test, &health->n_test, "NONE");
 	} else if (health->n_test > 0 && !sw_streq(health->test[0], "NONE") &&
 		   !sw_streq(health->test[0], "CMD") && !sw_streq(health->test[0], "CMD-SHELL")) {
-		convert_report_error(c, test, &key_path, "test",
-				     "must begin with NONE, CMD or CMD-SHELL, not \"%.60s\"",
-				     health->test[0]);
+		converter_report_error(c, test, &key_path, "test",
+				       "must begin with NONE, CMD or CMD-SHELL, not \"%.60s\"",
+				       health->test[0]);
 	}
 	health->interval_ms = convert_duration_ms(node, "interval");
 	health->timeout_ms = convert_duration_ms(node, "timeout");
@@ -127,9 +127,9 @@ static void convert_healthcheck(struct convert *c, Pb__ContainerSpec *out,
  * Converts a service's references to secrets or configs; `kind` is "secrets" or "configs". The
  * default target is `target_prefix` followed by the source's name.
  */
-static void convert_file_refs(struct convert *c, const struct yaml_node *service, const char *kind,
-			      const char *target_prefix, Pb__FileRef ***out, size_t *n,
-			      const struct compose_path *path)
+static void convert_file_refs(struct converter *c, const struct yaml_node *service,
+			      const char *kind, const char *target_prefix, Pb__FileRef ***out,
+			      size_t *n, const struct compose_path *path)
 {
 	const struct yaml_node *list = yaml_get(service, kind),
 			       *definitions = yaml_get(c->root, kind);
@@ -150,18 +150,18 @@ static void convert_file_refs(struct convert *c, const struct yaml_node *service
 		if (definition == NULL) {
 			/* Say nothing if an error that was already reported may be the cause. */
 			if (!ref->had_errors && (definitions == NULL || !definitions->had_errors))
-				convert_report_error(c, ref, &item_path, NULL,
-						     "undefined %.*s \"%.60s\"; "
-						     "declare it under the top-level %s key",
-						     (int)strlen(kind) - 1 /* drop the "s" */, kind,
-						     source ? source : "", kind);
+				converter_report_error(c, ref, &item_path, NULL,
+						       "undefined %.*s \"%.60s\"; "
+						       "declare it under the top-level %s key",
+						       (int)strlen(kind) - 1 /* drop the "s" */,
+						       kind, source ? source : "", kind);
 			continue;
 		}
 		sw_strmap_set(used_names, source,
 			      (void *)c /* dummy value: the map is used as a set */);
-		name = convert_full_name(c, definition, source);
+		name = object_full_name(c, definition, source);
 		default_target = sw_asprintf("%s%s", target_prefix, source);
-		file = CONVERT_NEW(Pb__FileRef, PB__FILE_REF__INIT);
+		file = NEW_MESSAGE(Pb__FileRef, PB__FILE_REF__INIT);
 		msg_set_str(&file->name, name);
 		msg_set_str(&file->target, target && *target ? target : default_target);
 		msg_set_str(&file->uid, uid && *uid ? uid : "0");
@@ -179,7 +179,7 @@ static int compare_by_name(const void *pa, const void *pb)
 	return strcmp((*a)->name, (*b)->name);
 }
 
-static void convert_ulimits(struct convert *c, Pb__ContainerSpec *out,
+static void convert_ulimits(struct converter *c, Pb__ContainerSpec *out,
 			    const struct yaml_node *service, const struct compose_path *path)
 {
 	const struct yaml_node *map = yaml_get(service, "ulimits");
@@ -188,22 +188,22 @@ static void convert_ulimits(struct convert *c, Pb__ContainerSpec *out,
 	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
 		const struct yaml_node *limits = map->pairs[i].value;
 		struct compose_path item_path = {&key_path, map->pairs[i].key->text, 0};
-		Pb__Ulimit *u = CONVERT_NEW(Pb__Ulimit, PB__ULIMIT__INIT);
+		Pb__Ulimit *u = NEW_MESSAGE(Pb__Ulimit, PB__ULIMIT__INIT);
 
 		msg_set_str(&u->name, map->pairs[i].key->text);
 		u->soft = convert_int(limits, "soft", 0);
 		u->hard = convert_int(limits, "hard", 0);
 		/* -1 means unlimited. */
 		if (!limits->had_errors && u->hard != -1 && (u->soft == -1 || u->soft > u->hard))
-			convert_report_error(c, limits, &item_path, NULL,
-					     "the soft limit exceeds the hard limit");
+			converter_report_error(c, limits, &item_path, NULL,
+					       "the soft limit exceeds the hard limit");
 		msg_add(&out->ulimits, &out->n_ulimits, u);
 	}
 	if (out->n_ulimits > 1)
 		qsort(out->ulimits, out->n_ulimits, sizeof *out->ulimits, compare_by_name);
 }
 
-static void convert_devices(struct convert *c, Pb__ContainerSpec *out,
+static void convert_devices(struct converter *c, Pb__ContainerSpec *out,
 			    const struct yaml_node *service, const struct compose_path *path)
 {
 	const struct yaml_node *list = yaml_get(service, "devices");
@@ -215,13 +215,13 @@ static void convert_devices(struct convert *c, Pb__ContainerSpec *out,
 		Pb__Device *d;
 
 		if (spec_parse_device(list->items[i]->text, &d, &err))
-			convert_report_error(c, list->items[i], &item_path, NULL, "%s", err.msg);
+			converter_report_error(c, list->items[i], &item_path, NULL, "%s", err.msg);
 		else
 			msg_add(&out->devices, &out->n_devices, d);
 	}
 }
 
-static void convert_pull_policy(struct convert *c, Pb__ContainerSpec *out,
+static void convert_pull_policy(struct converter *c, Pb__ContainerSpec *out,
 				const struct yaml_node *service, const struct compose_path *path)
 {
 	static const char *const policies[] = {"missing", "always", "never", "if_not_present",
@@ -233,7 +233,7 @@ static void convert_pull_policy(struct convert *c, Pb__ContainerSpec *out,
 		msg_set_str(&out->pull_policy, policies[i == 3 ? 0 : i]);
 }
 
-void convert_container(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *service,
+void convert_container(struct converter *c, Pb__ContainerSpec *out, const struct yaml_node *service,
 		       const struct compose_path *path)
 {
 	const struct yaml_node *command = yaml_get(service, "command"),
@@ -247,7 +247,7 @@ void convert_container(struct convert *c, Pb__ContainerSpec *out, const struct y
 	convert_environment(out, service);
 	convert_pairs(service, "labels", &out->labels, &out->n_labels);
 	msg_kv_set(&out->labels, &out->n_labels, "com.docker.stack.namespace", c->stack_name);
-	convert_sort_pairs(out->labels, out->n_labels);
+	sort_pairs_by_key(out->labels, out->n_labels);
 	convert_pairs(service, "sysctls", &out->sysctls, &out->n_sysctls);
 	if (yaml_get_text(service, "stop_grace_period")) {
 		out->_stop_grace_case = PB__CONTAINER_SPEC___STOP_GRACE_STOP_GRACE_MS;
@@ -259,9 +259,9 @@ void convert_container(struct convert *c, Pb__ContainerSpec *out, const struct y
 	}
 	out->shm_size = convert_bytes(service, "shm_size");
 	if (oom_score_adj < -1000 || oom_score_adj > 1000)
-		convert_report_error(c, yaml_get(service, "oom_score_adj"), path, "oom_score_adj",
-				     "must be from -1000 to 1000, not %lld",
-				     (long long)oom_score_adj);
+		converter_report_error(c, yaml_get(service, "oom_score_adj"), path, "oom_score_adj",
+				       "must be from -1000 to 1000, not %lld",
+				       (long long)oom_score_adj);
 	else
 		out->oom_score_adj = (int32_t)oom_score_adj;
 	convert_healthcheck(c, out, service, path);

@@ -22,7 +22,7 @@ static const char *const endpoint_modes[] = {"vip", "dnsrr", NULL};
  * Whether the service should run only once. As in `docker compose up`, a service runs once by
  * default if another service waits for it to complete.
  */
-static bool runs_once(const struct convert *c, const struct yaml_node *service,
+static bool runs_once(const struct converter *c, const struct yaml_node *service,
 		      const char *service_key)
 {
 	const struct yaml_node *deploy = yaml_get(service, "deploy");
@@ -34,7 +34,7 @@ static bool runs_once(const struct convert *c, const struct yaml_node *service,
 	       (sw_is_empty(restart) || sw_streq(restart, "no"));
 }
 
-static void convert_mode(struct convert *c, Pb__ServiceSpec *out, const struct yaml_node *service,
+static void convert_mode(struct converter *c, Pb__ServiceSpec *out, const struct yaml_node *service,
 			 const struct yaml_node *deploy, const struct compose_path *deploy_path)
 {
 	/* The number of tasks comes from deploy.replicas, or else from the service's `scale`. */
@@ -48,9 +48,9 @@ static void convert_mode(struct convert *c, Pb__ServiceSpec *out, const struct y
 		out->mode = PB__SERVICE_MODE__REPLICATED_JOB;
 	if (deploy_has_replicas && yaml_get_text(service, "scale") != NULL &&
 	    !sw_streq(yaml_get_text(service, "scale"), yaml_get_text(deploy, "replicas")))
-		convert_report_error(c, yaml_get(service, "scale"), deploy_path->parent, "scale",
-				     "differs from deploy.replicas, which is %.20s",
-				     yaml_get_text(deploy, "replicas"));
+		converter_report_error(c, yaml_get(service, "scale"), deploy_path->parent, "scale",
+				       "differs from deploy.replicas, which is %.20s",
+				       yaml_get_text(deploy, "replicas"));
 	if (out->mode == PB__SERVICE_MODE__REPLICATED ||
 	    out->mode == PB__SERVICE_MODE__REPLICATED_JOB) {
 		out->replicas =
@@ -60,17 +60,17 @@ static void convert_mode(struct convert *c, Pb__ServiceSpec *out, const struct y
 			out->max_concurrent = convert_uint(c, deploy, "max_concurrent",
 							   out->replicas, TASKS_MAX, deploy_path);
 	} else if (yaml_get_text(replicas_parent, replicas_key)) {
-		convert_report_error(c, yaml_get(replicas_parent, replicas_key),
-				     deploy_has_replicas ? deploy_path : deploy_path->parent,
-				     replicas_key,
-				     "requires the mode to be replicated or replicated-job, not %s",
-				     modes[out->mode]);
+		converter_report_error(
+			c, yaml_get(replicas_parent, replicas_key),
+			deploy_has_replicas ? deploy_path : deploy_path->parent, replicas_key,
+			"requires the mode to be replicated or replicated-job, not %s",
+			modes[out->mode]);
 	}
 }
 
 /* Sets how many successful runs and how many failed runs are kept in the job's history. */
-static void convert_history(struct convert *c, Pb__Schedule *out, const struct yaml_node *schedule,
-			    const struct compose_path *path)
+static void convert_history(struct converter *c, Pb__Schedule *out,
+			    const struct yaml_node *schedule, const struct compose_path *path)
 {
 	const struct yaml_node *history = yaml_get(schedule, "history");
 	struct compose_path key_path = {path, "history", 0};
@@ -91,7 +91,7 @@ static void convert_history(struct convert *c, Pb__Schedule *out, const struct y
  * Converts deploy.schedule or its alternative, the service's `x-cron` key. The cron expression is
  * validated here, so that errors can point to its position in the file.
  */
-static Pb__Schedule *convert_schedule(struct convert *c, const struct yaml_node *parent,
+static Pb__Schedule *convert_schedule(struct converter *c, const struct yaml_node *parent,
 				      const char *key, const struct compose_path *path)
 {
 	static const char *const overlap_policies[] = {"allow", "forbid", "replace", NULL};
@@ -105,7 +105,7 @@ static Pb__Schedule *convert_schedule(struct convert *c, const struct yaml_node 
 
 	if (schedule == NULL)
 		return NULL;
-	out = CONVERT_NEW(Pb__Schedule, PB__SCHEDULE__INIT);
+	out = NEW_MESSAGE(Pb__Schedule, PB__SCHEDULE__INIT);
 	msg_set_str(&out->cron, cron ? cron : "");
 	msg_set_str(&out->timezone, zone ? zone : "");
 	out->overlap = (Pb__Overlap)convert_choice_index(c, schedule, "overlap", overlap_policies,
@@ -114,12 +114,12 @@ static Pb__Schedule *convert_schedule(struct convert *c, const struct yaml_node 
 	out->start_deadline_ms = convert_duration_ms(schedule, "start_deadline");
 	convert_history(c, out, schedule, &key_path);
 	if (cron && sw_cron_parse(cron, &parsed, &err) != 0)
-		convert_report_error(c, yaml_get(schedule, "cron"), &key_path, "cron", "%s",
-				     err.msg);
+		converter_report_error(c, yaml_get(schedule, "cron"), &key_path, "cron", "%s",
+				       err.msg);
 	return out;
 }
 
-static void convert_rebalance(struct convert *c, Pb__ServiceSpec *out,
+static void convert_rebalance(struct converter *c, Pb__ServiceSpec *out,
 			      const struct yaml_node *service, const struct yaml_node *deploy,
 			      const struct compose_path *deploy_path)
 {
@@ -133,7 +133,7 @@ static void convert_rebalance(struct convert *c, Pb__ServiceSpec *out,
 			c, service, "x-rebalance", rebalance_modes, deploy_path->parent);
 }
 
-static Pb__UpdateConfig *convert_update_config(struct convert *c, const struct yaml_node *deploy,
+static Pb__UpdateConfig *convert_update_config(struct converter *c, const struct yaml_node *deploy,
 					       const char *key, const struct compose_path *path)
 {
 	const struct yaml_node *config = yaml_get(deploy, key);
@@ -144,7 +144,7 @@ static Pb__UpdateConfig *convert_update_config(struct convert *c, const struct y
 
 	if (config == NULL)
 		return NULL;
-	out = CONVERT_NEW(Pb__UpdateConfig, PB__UPDATE_CONFIG__INIT);
+	out = NEW_MESSAGE(Pb__UpdateConfig, PB__UPDATE_CONFIG__INIT);
 	out->parallelism = convert_uint(c, config, "parallelism", 1, TASKS_MAX, &key_path);
 	out->delay_ms = convert_duration_ms(config, "delay");
 	out->failure_action = (Pb__FailureAction)convert_choice_index(c, config, "failure_action",
@@ -164,13 +164,14 @@ static Pb__UpdateConfig *convert_update_config(struct convert *c, const struct y
 	}
 	if (ratio && unit_parse_float(ratio, &out->max_failure_ratio) &&
 	    (out->max_failure_ratio < 0 || out->max_failure_ratio > 1))
-		convert_report_error(c, yaml_get(config, "max_failure_ratio"), &key_path,
-				     "max_failure_ratio", "must be from 0 to 1, not %.40s", ratio);
+		converter_report_error(c, yaml_get(config, "max_failure_ratio"), &key_path,
+				       "max_failure_ratio", "must be from 0 to 1, not %.40s",
+				       ratio);
 	if (sw_streq(key, "rollback_config") &&
 	    out->failure_action == PB__FAILURE_ACTION__FAILURE_ROLLBACK) {
 		struct compose_path action_path = {&key_path, "failure_action", 0};
 
-		diag_report(c->load->diag, DIAG_WARNING, yaml_get(config, "failure_action"),
+		diag_report(c->loader->diag, DIAG_WARNING, yaml_get(config, "failure_action"),
 			    &action_path,
 			    "is treated as pause, because a rollback can't be rolled back");
 		out->failure_action = PB__FAILURE_ACTION__FAILURE_PAUSE;
@@ -178,7 +179,7 @@ static Pb__UpdateConfig *convert_update_config(struct convert *c, const struct y
 	return out;
 }
 
-static uint64_t convert_cpus(struct convert *c, const struct yaml_node *map,
+static uint64_t convert_cpus(struct converter *c, const struct yaml_node *map,
 			     const struct compose_path *path)
 {
 	const char *text = yaml_get_text(map, "cpus");
@@ -188,12 +189,12 @@ static uint64_t convert_cpus(struct convert *c, const struct yaml_node *map,
 		return 0;
 	if (unit_parse_nano_cpus(text, &nano_cpus) && nano_cpus >= 0)
 		return (uint64_t)nano_cpus;
-	convert_report_error(c, yaml_get(map, "cpus"), path, "cpus",
-			     "must be a number of CPUs such as 0.5, not \"%.60s\"", text);
+	converter_report_error(c, yaml_get(map, "cpus"), path, "cpus",
+			       "must be a number of CPUs such as 0.5, not \"%.60s\"", text);
 	return 0;
 }
 
-static void convert_generic_resources(struct convert *c, Pb__Resources *out,
+static void convert_generic_resources(struct converter *c, Pb__Resources *out,
 				      const struct yaml_node *reservations,
 				      const struct compose_path *path)
 {
@@ -208,11 +209,11 @@ static void convert_generic_resources(struct convert *c, Pb__Resources *out,
 
 		if (kind == NULL) {
 			if (!list->items[i]->had_errors)
-				convert_report_error(c, list->items[i], &item_path, NULL,
-						     "kind is required");
+				converter_report_error(c, list->items[i], &item_path, NULL,
+						       "kind is required");
 			continue;
 		}
-		g = CONVERT_NEW(Pb__GenericResource, PB__GENERIC_RESOURCE__INIT);
+		g = NEW_MESSAGE(Pb__GenericResource, PB__GENERIC_RESOURCE__INIT);
 		msg_set_str(&g->kind, kind);
 		g->amount = convert_uint(c, spec, "value", 0, INT64_MAX, &item_path);
 		msg_add(&out->generic, &out->n_generic, g);
@@ -222,7 +223,7 @@ static void convert_generic_resources(struct convert *c, Pb__Resources *out,
 static Pb__Resources *ensure_resources(Pb__Resources **field)
 {
 	if (*field == NULL)
-		*field = CONVERT_NEW(Pb__Resources, PB__RESOURCES__INIT);
+		*field = NEW_MESSAGE(Pb__Resources, PB__RESOURCES__INIT);
 	return *field;
 }
 
@@ -231,20 +232,21 @@ static Pb__Resources *ensure_resources(Pb__Resources **field)
  * `deploy_key` is the equivalent key under deploy.resources, and `deploy_value` is its text, or
  * NULL. If both keys are set, their values must be equal.
  */
-static void apply_resource_key(struct convert *c, const struct yaml_node *service, const char *key,
-			       uint64_t value, const char *deploy_value, const char *deploy_key,
-			       uint64_t *field, const struct compose_path *path)
+static void apply_resource_key(struct converter *c, const struct yaml_node *service,
+			       const char *key, uint64_t value, const char *deploy_value,
+			       const char *deploy_key, uint64_t *field,
+			       const struct compose_path *path)
 {
 	if (deploy_value != NULL && *field != value)
-		convert_report_error(c, yaml_get(service, key), path, key,
-				     "differs from deploy.resources.%s, which is %.20s", deploy_key,
-				     deploy_value);
+		converter_report_error(c, yaml_get(service, key), path, key,
+				       "differs from deploy.resources.%s, which is %.20s",
+				       deploy_key, deploy_value);
 	*field = value;
 }
 
 /* Converts deploy.resources, and the equivalent keys directly under the service, such as `cpus`. */
-static void convert_resources(struct convert *c, Pb__TaskSpec *out, const struct yaml_node *service,
-			      const struct yaml_node *deploy,
+static void convert_resources(struct converter *c, Pb__TaskSpec *out,
+			      const struct yaml_node *service, const struct yaml_node *deploy,
 			      const struct compose_path *deploy_path)
 {
 	const struct yaml_node *resources = yaml_get(deploy, "resources");
@@ -282,11 +284,12 @@ static void convert_resources(struct convert *c, Pb__TaskSpec *out, const struct
 			&ensure_resources(&out->reservations)->memory, deploy_path->parent);
 }
 
-static Pb__RestartPolicy *convert_restart_policy(struct convert *c, const struct yaml_node *policy,
+static Pb__RestartPolicy *convert_restart_policy(struct converter *c,
+						 const struct yaml_node *policy,
 						 const struct compose_path *path)
 {
 	struct compose_path key_path = {path, "restart_policy", 0};
-	Pb__RestartPolicy *out = CONVERT_NEW(Pb__RestartPolicy, PB__RESTART_POLICY__INIT);
+	Pb__RestartPolicy *out = NEW_MESSAGE(Pb__RestartPolicy, PB__RESTART_POLICY__INIT);
 	int condition = convert_choice_index(c, policy, "condition", restart_conditions, &key_path);
 
 	/* "always" (index 3) is an alias of "any". */
@@ -302,7 +305,7 @@ static Pb__RestartPolicy *convert_restart_policy(struct convert *c, const struct
 }
 
 /* Converts `restart:`, which takes the same values as `docker run --restart`. */
-static Pb__RestartPolicy *convert_restart_key(struct convert *c, const struct yaml_node *service,
+static Pb__RestartPolicy *convert_restart_key(struct converter *c, const struct yaml_node *service,
 					      const struct compose_path *path)
 {
 	const char *policy = runs_once(c, service, path->key) ? "no"
@@ -313,7 +316,7 @@ static Pb__RestartPolicy *convert_restart_key(struct convert *c, const struct ya
 
 	if (policy == NULL || *policy == 0)
 		return NULL;
-	out = CONVERT_NEW(Pb__RestartPolicy, PB__RESTART_POLICY__INIT);
+	out = NEW_MESSAGE(Pb__RestartPolicy, PB__RESTART_POLICY__INIT);
 	suffix = sw_skip_prefix(policy, "on-failure");
 	if (sw_streq(policy, "no"))
 		out->condition = PB__RESTART_CONDITION__RESTART_NONE;
@@ -326,7 +329,7 @@ static Pb__RestartPolicy *convert_restart_key(struct convert *c, const struct ya
 	if (valid && suffix && *suffix == ':')
 		valid = sw_parse_u64(suffix + 1, INT64_MAX, &out->max_attempts);
 	if (!valid)
-		convert_report_error(
+		converter_report_error(
 			c, yaml_get(service, "restart"), path, "restart",
 			"\"%.60s\" is not one of no, always, unless-stopped, on-failure[:n]",
 			policy);
@@ -349,8 +352,8 @@ static bool is_valid_constraint(const char *text)
 	return false;
 }
 
-static void convert_placement(struct convert *c, Pb__TaskSpec *out, const struct yaml_node *deploy,
-			      const struct compose_path *path)
+static void convert_placement(struct converter *c, Pb__TaskSpec *out,
+			      const struct yaml_node *deploy, const struct compose_path *path)
 {
 	const struct yaml_node *placement = yaml_get(deploy, "placement"), *list;
 	struct compose_path key_path = {path, "placement", 0},
@@ -358,20 +361,20 @@ static void convert_placement(struct convert *c, Pb__TaskSpec *out, const struct
 
 	if (placement == NULL)
 		return;
-	out->placement = CONVERT_NEW(Pb__Placement, PB__PLACEMENT__INIT);
+	out->placement = NEW_MESSAGE(Pb__Placement, PB__PLACEMENT__INIT);
 	list = yaml_get(placement, "constraints");
 	for (size_t i = 0; list && i < list->n; i++) {
 		const char *text = list->items[i]->text;
 		struct compose_path item_path = {&constraints_path, NULL, i};
 
 		if (!is_valid_constraint(text))
-			convert_report_error(c, list->items[i], &item_path, NULL,
-					     "invalid constraint \"%.80s\"; "
-					     "expected a form such as node.role==worker, "
-					     "node.labels.disk!=hdd, node.labels.zone in (a, b), "
-					     "node.labels.zone notin (a, b), "
-					     "has node.labels.ssd or !has node.labels.ssd",
-					     text);
+			converter_report_error(c, list->items[i], &item_path, NULL,
+					       "invalid constraint \"%.80s\"; "
+					       "expected a form such as node.role==worker, "
+					       "node.labels.disk!=hdd, node.labels.zone in (a, b), "
+					       "node.labels.zone notin (a, b), "
+					       "has node.labels.ssd or !has node.labels.ssd",
+					       text);
 		else
 			msg_add_str(&out->placement->constraints, &out->placement->n_constraints,
 				    text);
@@ -387,7 +390,7 @@ static void convert_placement(struct convert *c, Pb__TaskSpec *out, const struct
 		convert_uint(c, placement, "max_replicas_per_node", 0, INT64_MAX, &key_path);
 }
 
-void convert_deploy(struct convert *c, Pb__ServiceSpec *out, const struct yaml_node *service,
+void convert_deploy(struct converter *c, Pb__ServiceSpec *out, const struct yaml_node *service,
 		    const struct compose_path *path)
 {
 	const struct yaml_node *deploy = yaml_get(service, "deploy"),

@@ -13,7 +13,7 @@ static const char *const mount_types[] = {"bind", "volume", "tmpfs", NULL};
  * Resolves a reference to a top-level volume. As in Docker, the volume's full name, driver and
  * labels are copied into the mount.
  */
-static void resolve_volume(struct convert *c, Pb__Mount *m, const struct yaml_node *entry,
+static void resolve_volume(struct converter *c, Pb__Mount *m, const struct yaml_node *entry,
 			   const struct compose_path *path)
 {
 	const struct yaml_node *volumes = yaml_get(c->root, "volumes");
@@ -26,27 +26,27 @@ static void resolve_volume(struct convert *c, Pb__Mount *m, const struct yaml_no
 		return;
 	if (volume == NULL) {
 		if (volumes == NULL || !volumes->had_errors)
-			convert_report_error(c, entry, path, NULL,
-					     "undefined volume \"%.60s\"; "
-					     "declare it under the top-level volumes key",
-					     m->source);
+			converter_report_error(c, entry, path, NULL,
+					       "undefined volume \"%.60s\"; "
+					       "declare it under the top-level volumes key",
+					       m->source);
 		return;
 	}
 	key = sw_strdup(m->source);
-	name = convert_full_name(c, volume, key);
+	name = object_full_name(c, volume, key);
 	msg_set_str(&m->source, name);
 	sw_strmap_set(&c->used_volumes, key, (void *)c /* dummy value */);
-	if (convert_is_external(volume))
+	if (object_is_external(volume))
 		return;
 	msg_set_str(&m->driver, driver ? driver : "");
 	m->cache = convert_bool(volume, "x-cache");
 	convert_pairs(volume, "driver_opts", &m->driver_opts, &m->n_driver_opts);
 	convert_pairs(volume, "labels", &m->labels, &m->n_labels);
 	msg_kv_set(&m->labels, &m->n_labels, "com.docker.stack.namespace", c->stack_name);
-	convert_sort_pairs(m->labels, m->n_labels);
+	sort_pairs_by_key(m->labels, m->n_labels);
 }
 
-static void convert_mount_options(struct convert *c, Pb__Mount *m, const struct yaml_node *entry,
+static void convert_mount_options(struct converter *c, Pb__Mount *m, const struct yaml_node *entry,
 				  const struct compose_path *path)
 {
 	const struct yaml_node *bind = yaml_get(entry, "bind"), *volume = yaml_get(entry, "volume");
@@ -62,7 +62,7 @@ static void convert_mount_options(struct convert *c, Pb__Mount *m, const struct 
 	 */
 	m->create_host_path = yaml_get(bind, "create_host_path")
 				      ? convert_bool(bind, "create_host_path")
-				      : !c->load->uses_stack_deploy_rules &&
+				      : !c->loader->uses_stack_deploy_rules &&
 						m->type == PB__MOUNT_TYPE__MOUNT_BIND;
 	m->no_copy = convert_bool(volume, "nocopy");
 	msg_set_str(&m->subpath, subpath ? subpath : "");
@@ -76,7 +76,7 @@ static void convert_mount_options(struct convert *c, Pb__Mount *m, const struct 
  * the source folder creates an empty one. That matters only if the cluster has several nodes, so
  * the caller of compose_load decides whether to warn the user.
  */
-static void record_relative_bind(struct load *l, const struct yaml_node *source,
+static void record_relative_bind(struct compose_loader *l, const struct yaml_node *source,
 				 const struct compose_path *path)
 {
 	sw_autofree char *position = diag_format_position(l->diag, source, path);
@@ -84,12 +84,12 @@ static void record_relative_bind(struct load *l, const struct yaml_node *source,
 	l->relative_binds = sw_strv_add(l->relative_binds, position);
 }
 
-static void convert_mount(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *entry,
-			  const struct compose_path *path)
+static void convert_mount(struct converter *c, Pb__ContainerSpec *out,
+			  const struct yaml_node *entry, const struct compose_path *path)
 {
 	const char *source = yaml_get_text(entry, "source"),
 		   *target = yaml_get_text(entry, "target");
-	Pb__Mount *m = CONVERT_NEW(Pb__Mount, PB__MOUNT__INIT);
+	Pb__Mount *m = NEW_MESSAGE(Pb__Mount, PB__MOUNT__INIT);
 	const char *problem;
 
 	msg_add(&out->mounts, &out->n_mounts, m);
@@ -100,16 +100,16 @@ static void convert_mount(struct convert *c, Pb__ContainerSpec *out, const struc
 	convert_mount_options(c, m, entry, path);
 	problem = entry->had_errors ? NULL : spec_mount_error(m);
 	if (problem) {
-		convert_report_error(c, entry, path, NULL, "%s", problem);
+		converter_report_error(c, entry, path, NULL, "%s", problem);
 		return;
 	}
 	if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME) {
 		resolve_volume(c, m, entry, path);
 	} else if (m->type == PB__MOUNT_TYPE__MOUNT_BIND && source) {
 		if (m->create_host_path && *source != '/' && *source != '~')
-			record_relative_bind(c->load, yaml_get(entry, "source"), path);
+			record_relative_bind(c->loader, yaml_get(entry, "source"), path);
 		sw_autofree char *absolute =
-			scope_resolve_path(scope_of(c->load, yaml_get(entry, "source")), source);
+			scope_resolve_path(scope_of(c->loader, yaml_get(entry, "source")), source);
 
 		msg_set_str(&m->source, absolute);
 	}
@@ -119,12 +119,12 @@ static void convert_mount(struct convert *c, Pb__ContainerSpec *out, const struc
  * Converts an entry such as "/run:size=64m,mode=1777". Only the options size, mode, ro and rw are
  * accepted.
  */
-static void convert_tmpfs(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *entry,
-			  const struct compose_path *path)
+static void convert_tmpfs(struct converter *c, Pb__ContainerSpec *out,
+			  const struct yaml_node *entry, const struct compose_path *path)
 {
 	sw_autofree char *text = sw_strdup(entry->text);
 	char *option_text = strchr(text, ':'), **options;
-	Pb__Mount *m = CONVERT_NEW(Pb__Mount, PB__MOUNT__INIT);
+	Pb__Mount *m = NEW_MESSAGE(Pb__Mount, PB__MOUNT__INIT);
 
 	if (option_text)
 		*option_text++ = 0;
@@ -147,15 +147,15 @@ static void convert_tmpfs(struct convert *c, Pb__ContainerSpec *out, const struc
 		}
 		m->read_only |= sw_streq(options[i], "ro");
 		if (!valid && !sw_streq(options[i], "ro") && !sw_streq(options[i], "rw"))
-			convert_report_error(c, entry, path, NULL,
-					     "invalid option \"%.60s\"; "
-					     "expected size=BYTES, mode=OCTAL, ro or rw",
-					     options[i]);
+			converter_report_error(c, entry, path, NULL,
+					       "invalid option \"%.60s\"; "
+					       "expected size=BYTES, mode=OCTAL, ro or rw",
+					       options[i]);
 	}
 	sw_strv_free(options);
 }
 
-void convert_mounts(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *service,
+void convert_mounts(struct converter *c, Pb__ContainerSpec *out, const struct yaml_node *service,
 		    const struct compose_path *path)
 {
 	const struct yaml_node *volumes = yaml_get(service, "volumes"),

@@ -10,7 +10,7 @@
 
 /* Records which service each DNS name refers to on each network. */
 struct name_table {
-	struct convert *conversion;
+	struct converter *conversion;
 	const struct yaml_node *services; /* in the same order as the spec's services */
 	struct sw_strmap owners;          /* "<network> <name>" -> the service that owns the name */
 };
@@ -29,9 +29,9 @@ static void claim_name(struct name_table *names, const struct yaml_pair *service
 	if (owner == service)
 		return;
 	if (owner != NULL) {
-		convert_report_error(names->conversion, origin, path, NULL,
-				     "\"%.60s\" already refers to service %s on the same network",
-				     name, owner->key->text);
+		converter_report_error(names->conversion, origin, path, NULL,
+				       "\"%.60s\" already refers to service %s on the same network",
+				       name, owner->key->text);
 		return;
 	}
 	sw_strmap_set(&names->owners, key, (void *)service);
@@ -71,8 +71,8 @@ static void add_link(struct name_table *names, size_t service_index, const struc
 
 	if (target == NULL) {
 		if (!names->services->had_errors)
-			convert_report_error(names->conversion, link, path, NULL,
-					     "undefined service \"%.60s\"", target_name);
+			converter_report_error(names->conversion, link, path, NULL,
+					       "undefined service \"%.60s\"", target_name);
 		return;
 	}
 	if (link->text[target_len] == 0 || link->text[target_len + 1] == 0)
@@ -84,7 +84,7 @@ static void add_link(struct name_table *names, size_t service_index, const struc
 				   link->text + target_len + 1, link, path);
 }
 
-void convert_aliases(struct convert *c)
+void convert_aliases(struct converter *c)
 {
 	struct name_table names = {.conversion = c, .services = yaml_get(c->root, "services")};
 	struct compose_path services_path = {NULL, "services", 0};

@@ -11,15 +11,15 @@ enum {
 	CONFIG_BYTES_LIMIT = 1024000,
 };
 
-static void convert_labels(struct convert *c, const struct yaml_node *object,
+static void convert_labels(struct converter *c, const struct yaml_node *object,
 			   Pb__KeyValue ***labels, size_t *n)
 {
 	convert_pairs(object, "labels", labels, n);
 	msg_kv_set(labels, n, STACK_LABEL, c->stack_name);
-	convert_sort_pairs(*labels, *n);
+	sort_pairs_by_key(*labels, *n);
 }
 
-static void convert_ipam(struct convert *c, Pb__NetworkSpec *out, const struct yaml_node *object,
+static void convert_ipam(struct converter *c, Pb__NetworkSpec *out, const struct yaml_node *object,
 			 const struct compose_path *path)
 {
 	const struct yaml_node *ipam = yaml_get(object, "ipam"), *list = yaml_get(ipam, "config");
@@ -27,7 +27,7 @@ static void convert_ipam(struct convert *c, Pb__NetworkSpec *out, const struct y
 	const char *driver = yaml_get_text(ipam, "driver");
 
 	if (driver && !sw_streq(driver, "default") && !sw_streq(driver, "overlay"))
-		diag_report(c->load->diag, DIAG_WARNING, yaml_get(ipam, "driver"), &ipam_path,
+		diag_report(c->loader->diag, DIAG_WARNING, yaml_get(ipam, "driver"), &ipam_path,
 			    "\"%.60s\" has no effect: only the default IPAM driver is supported",
 			    driver);
 	for (size_t i = 0; list && i < list->n; i++) {
@@ -38,30 +38,30 @@ static void convert_ipam(struct convert *c, Pb__NetworkSpec *out, const struct y
 		Pb__IpamConfig *ipam_config;
 
 		if ((subnet && strchr(subnet, ':')) || out->n_ipam > 0) {
-			diag_report(c->load->diag, DIAG_WARNING, list->items[i], &item_path,
+			diag_report(c->loader->diag, DIAG_WARNING, list->items[i], &item_path,
 				    "has no effect: a network has a single IPv4 subnet");
 			continue;
 		}
-		ipam_config = CONVERT_NEW(Pb__IpamConfig, PB__IPAM_CONFIG__INIT);
+		ipam_config = NEW_MESSAGE(Pb__IpamConfig, PB__IPAM_CONFIG__INIT);
 		msg_set_str(&ipam_config->subnet, subnet ? subnet : "");
 		msg_set_str(&ipam_config->gateway, gateway ? gateway : "");
 		msg_add(&out->ipam, &out->n_ipam, ipam_config);
 	}
 }
 
-static void convert_network(struct convert *c, const char *key, const struct yaml_node *object,
+static void convert_network(struct converter *c, const char *key, const struct yaml_node *object,
 			    const struct compose_path *path)
 {
-	sw_autofree char *name = convert_full_name(c, object, key);
+	sw_autofree char *name = object_full_name(c, object, key);
 	const char *driver = yaml_get_text(object, "driver");
 	Pb__NetworkSpec *out;
 
-	if (convert_is_external(object)) {
+	if (object_is_external(object)) {
 		msg_add_str(&c->spec->external_networks, &c->spec->n_external_networks, name);
 		return;
 	}
-	convert_check_network(c, object, path);
-	out = CONVERT_NEW(Pb__NetworkSpec, PB__NETWORK_SPEC__INIT);
+	check_network_support(c, object, path);
+	out = NEW_MESSAGE(Pb__NetworkSpec, PB__NETWORK_SPEC__INIT);
 	msg_set_str(&out->name, name);
 	msg_set_str(&out->driver, driver && *driver ? driver : "overlay");
 	convert_labels(c, object, &out->labels, &out->n_labels);
@@ -74,15 +74,15 @@ static void convert_network(struct convert *c, const char *key, const struct yam
 	msg_add(&c->spec->networks, &c->spec->n_networks, out);
 }
 
-static void convert_volume(struct convert *c, const char *key, const struct yaml_node *object)
+static void convert_volume(struct converter *c, const char *key, const struct yaml_node *object)
 {
-	sw_autofree char *name = convert_full_name(c, object, key);
+	sw_autofree char *name = object_full_name(c, object, key);
 	const char *driver = yaml_get_text(object, "driver");
 	Pb__VolumeSpec *out;
 
-	if (convert_is_external(object))
+	if (object_is_external(object))
 		return;
-	out = CONVERT_NEW(Pb__VolumeSpec, PB__VOLUME_SPEC__INIT);
+	out = NEW_MESSAGE(Pb__VolumeSpec, PB__VOLUME_SPEC__INIT);
 	msg_set_str(&out->name, name);
 	msg_set_str(&out->driver, driver ? driver : "");
 	convert_labels(c, object, &out->labels, &out->n_labels);
@@ -91,7 +91,7 @@ static void convert_volume(struct convert *c, const char *key, const struct yaml
 }
 
 /* Reads the data of a secret or config from its `file`, `content` or `environment`. */
-static bool read_data(struct convert *c, const struct yaml_node *object,
+static bool read_data(struct converter *c, const struct yaml_node *object,
 		      const struct compose_path *path, size_t limit_bytes, ProtobufCBinaryData *ret)
 {
 	const char *file = yaml_get_text(object, "file"),
@@ -104,26 +104,26 @@ static bool read_data(struct convert *c, const struct yaml_node *object,
 
 	if (!!file + !!content + !!variable != 1) {
 		if (!object->had_errors)
-			convert_report_error(c, object, path, NULL,
-					     "must have exactly one of the keys \"file\", "
-					     "\"content\" or \"environment\", "
-					     "unless it is external");
+			converter_report_error(c, object, path, NULL,
+					       "must have exactly one of the keys \"file\", "
+					       "\"content\" or \"environment\", "
+					       "unless it is external");
 		return false;
 	}
 	if (variable) {
-		content = scope_get(scope_of(c->load, yaml_get(object, "environment")), variable);
+		content = scope_get(scope_of(c->loader, yaml_get(object, "environment")), variable);
 		if (content == NULL) {
-			convert_report_error(c, yaml_get(object, "environment"), path,
-					     "environment", "the variable %.60s is not set",
-					     variable);
+			converter_report_error(c, yaml_get(object, "environment"), path,
+					       "environment", "the variable %.60s is not set",
+					       variable);
 			return false;
 		}
 	}
 	if (file) {
-		absolute = scope_resolve_path(scope_of(c->load, yaml_get(object, "file")), file);
-		if (load_read_file(c->load, absolute, limit_bytes, &data, &len, &err)) {
-			convert_report_error(c, yaml_get(object, "file"), path, "file", "%s",
-					     err.msg);
+		absolute = scope_resolve_path(scope_of(c->loader, yaml_get(object, "file")), file);
+		if (loader_read_file(c->loader, absolute, limit_bytes, &data, &len, &err)) {
+			converter_report_error(c, yaml_get(object, "file"), path, "file", "%s",
+					       err.msg);
 			return false;
 		}
 	} else {
@@ -131,9 +131,9 @@ static bool read_data(struct convert *c, const struct yaml_node *object,
 		len = strlen(data);
 	}
 	if (len == 0 || len >= limit_bytes) {
-		convert_report_error(c, object, path, NULL,
-				     "contains %zu bytes; the size must be from 1 to %zu bytes",
-				     len, limit_bytes - 1);
+		converter_report_error(c, object, path, NULL,
+				       "contains %zu bytes; the size must be from 1 to %zu bytes",
+				       len, limit_bytes - 1);
 		free(data);
 		return false;
 	}
@@ -141,25 +141,25 @@ static bool read_data(struct convert *c, const struct yaml_node *object,
 	return true;
 }
 
-static void convert_secret(struct convert *c, const char *key, const struct yaml_node *object,
+static void convert_secret(struct converter *c, const char *key, const struct yaml_node *object,
 			   const struct compose_path *path)
 {
-	sw_autofree char *name = convert_full_name(c, object, key);
+	sw_autofree char *name = object_full_name(c, object, key);
 	const char *template_driver = yaml_get_text(object, "template_driver");
 	Pb__SecretSpec *out;
 
-	if (convert_is_external(object)) {
+	if (object_is_external(object)) {
 		if (sw_strmap_has(&c->used_secrets, key))
 			msg_add_str(&c->spec->external_secrets, &c->spec->n_external_secrets, name);
 		return;
 	}
 	if (yaml_get(object, "driver")) {
-		convert_report_error(
+		converter_report_error(
 			c, yaml_get(object, "driver"), path, "driver",
 			"secret drivers are not supported; use file, content or environment");
 		return;
 	}
-	out = CONVERT_NEW(Pb__SecretSpec, PB__SECRET_SPEC__INIT);
+	out = NEW_MESSAGE(Pb__SecretSpec, PB__SECRET_SPEC__INIT);
 	msg_set_str(&out->name, name);
 	msg_set_str(&out->template_driver, template_driver ? template_driver : "");
 	convert_labels(c, object, &out->labels, &out->n_labels);
@@ -167,19 +167,19 @@ static void convert_secret(struct convert *c, const char *key, const struct yaml
 	msg_add(&c->spec->secrets, &c->spec->n_secrets, out);
 }
 
-static void convert_config(struct convert *c, const char *key, const struct yaml_node *object,
+static void convert_config(struct converter *c, const char *key, const struct yaml_node *object,
 			   const struct compose_path *path)
 {
-	sw_autofree char *name = convert_full_name(c, object, key);
+	sw_autofree char *name = object_full_name(c, object, key);
 	const char *template_driver = yaml_get_text(object, "template_driver");
 	Pb__ConfigSpec *out;
 
-	if (convert_is_external(object)) {
+	if (object_is_external(object)) {
 		if (sw_strmap_has(&c->used_configs, key))
 			msg_add_str(&c->spec->external_configs, &c->spec->n_external_configs, name);
 		return;
 	}
-	out = CONVERT_NEW(Pb__ConfigSpec, PB__CONFIG_SPEC__INIT);
+	out = NEW_MESSAGE(Pb__ConfigSpec, PB__CONFIG_SPEC__INIT);
 	msg_set_str(&out->name, name);
 	msg_set_str(&out->template_driver, template_driver ? template_driver : "");
 	convert_labels(c, object, &out->labels, &out->n_labels);
@@ -188,8 +188,8 @@ static void convert_config(struct convert *c, const char *key, const struct yaml
 }
 
 /* Converts every object of one kind, sorted by key. */
-static void convert_all_of_kind(struct convert *c, const char *kind,
-				void (*convert_object)(struct convert *c, const char *key,
+static void convert_all_of_kind(struct converter *c, const char *kind,
+				void (*convert_object)(struct converter *c, const char *key,
 						       const struct yaml_node *object,
 						       const struct compose_path *path))
 {
@@ -207,7 +207,7 @@ static void convert_all_of_kind(struct convert *c, const char *kind,
 	sw_strmap_fini(&sorted, NULL);
 }
 
-void convert_top_level_objects(struct convert *c)
+void convert_top_level_objects(struct converter *c)
 {
 	const struct yaml_node *networks = yaml_get(c->root, "networks");
 	const struct yaml_node *volumes = yaml_get(c->root, "volumes");

@@ -8,7 +8,7 @@
 
 #define IMAGE_LABEL "com.docker.stack.image"
 
-static void convert_image(struct convert *c, Pb__ServiceSpec *out, const char *service_key,
+static void convert_image(struct converter *c, Pb__ServiceSpec *out, const char *service_key,
 			  const struct yaml_node *service, const struct compose_path *path)
 {
 	sw_autofree char *default_image = sw_asprintf("%s-%s", c->stack_name, service_key);
@@ -16,27 +16,27 @@ static void convert_image(struct convert *c, Pb__ServiceSpec *out, const char *s
 	sw_autofree char *normalized = NULL;
 	struct sw_error err = {0};
 
-	if ((image == NULL || *image == 0) && c->load->options->build_images &&
+	if ((image == NULL || *image == 0) && c->loader->options->build_images &&
 	    yaml_get(service, "build") != NULL)
 		image = default_image;
 	if (image == NULL || *image == 0) {
 		if (!service->had_errors)
-			convert_report_error(c, service, path, NULL, "no image specified%s",
-					     yaml_get(service, "build") != NULL
-						     ? "; use --build to build one"
-						     : "");
+			converter_report_error(c, service, path, NULL, "no image specified%s",
+					       yaml_get(service, "build") != NULL
+						       ? "; use --build to build one"
+						       : "");
 		return;
 	}
 	if (spec_normalize_image(image, &normalized, &err)) {
-		convert_report_error(c, yaml_get(service, "image"), path, "image", "%s", err.msg);
+		converter_report_error(c, yaml_get(service, "image"), path, "image", "%s", err.msg);
 		return;
 	}
 	msg_set_str(&out->task->container->image, normalized);
 	msg_kv_set(&out->labels, &out->n_labels, IMAGE_LABEL, image);
 }
 
-static void convert_ports(struct convert *c, Pb__ServiceSpec *out, const struct yaml_node *service,
-			  const struct compose_path *path)
+static void convert_ports(struct converter *c, Pb__ServiceSpec *out,
+			  const struct yaml_node *service, const struct compose_path *path)
 {
 	const struct yaml_node *list = yaml_get(service, "ports");
 	struct compose_path key_path = {path, "ports", 0};
@@ -49,7 +49,7 @@ static void convert_ports(struct convert *c, Pb__ServiceSpec *out, const struct 
 			   *ip = yaml_get_text(entry, "host_ip"),
 			   *interface = yaml_get_text(entry, "x-interface");
 		struct compose_path item_path = {&key_path, NULL, i};
-		Pb__PortConfig *port = CONVERT_NEW(Pb__PortConfig, PB__PORT_CONFIG__INIT);
+		Pb__PortConfig *port = NEW_MESSAGE(Pb__PortConfig, PB__PORT_CONFIG__INIT);
 
 		port->target = (uint32_t)convert_uint(c, entry, "target", 0, 65535, &item_path);
 		port->published =
@@ -58,16 +58,17 @@ static void convert_ports(struct convert *c, Pb__ServiceSpec *out, const struct 
 		msg_set_str(&port->host_ip, ip ? ip : "");
 		msg_set_str(&port->interface, interface ? interface : "");
 		if (port->target == 0 && !entry->had_errors)
-			convert_report_error(c, entry, &item_path, NULL, "target is required");
+			converter_report_error(c, entry, &item_path, NULL, "target is required");
 		if (protocol && !spec_parse_protocol(protocol, &port->protocol))
-			convert_report_error(c, yaml_get(entry, "protocol"), &item_path, "protocol",
-					     "\"%.60s\" is not one of tcp, udp, sctp", protocol);
+			converter_report_error(c, yaml_get(entry, "protocol"), &item_path,
+					       "protocol", "\"%.60s\" is not one of tcp, udp, sctp",
+					       protocol);
 		if (mode && !spec_parse_publish_mode(mode, &port->mode))
-			convert_report_error(c, yaml_get(entry, "mode"), &item_path, "mode",
-					     "\"%.60s\" is not one of ingress, host", mode);
+			converter_report_error(c, yaml_get(entry, "mode"), &item_path, "mode",
+					       "\"%.60s\" is not one of ingress, host", mode);
 		if (out->endpoint_mode == PB__ENDPOINT_MODE__ENDPOINT_DNSRR &&
 		    port->mode == PB__PUBLISH_MODE__PUBLISH_INGRESS)
-			convert_report_error(
+			converter_report_error(
 				c, entry, &item_path, NULL,
 				"endpoint_mode dnsrr requires ports to be published in host mode");
 		msg_add(&out->ports, &out->n_ports, port);
@@ -84,7 +85,7 @@ static bool is_network_mode(const char *name)
  * Attaches the service to one network. `settings` holds the service's options for that network, and
  * may be NULL. Errors are reported at the YAML node `origin`.
  */
-static void attach_network(struct convert *c, Pb__ServiceSpec *out, const char *service_key,
+static void attach_network(struct converter *c, Pb__ServiceSpec *out, const char *service_key,
 			   const char *network_key, const struct yaml_node *settings,
 			   const struct yaml_node *origin, const struct compose_path *path)
 {
@@ -92,23 +93,23 @@ static void attach_network(struct convert *c, Pb__ServiceSpec *out, const char *
 	const struct yaml_node *network = yaml_get(networks, network_key);
 	const char *ipv4 = yaml_get_text(settings, "ipv4_address"),
 		   *ipv6 = yaml_get_text(settings, "ipv6_address");
-	sw_autofree char *name = convert_full_name(c, network, network_key);
+	sw_autofree char *name = object_full_name(c, network, network_key);
 	Pb__NetworkAttachment *attachment;
 
 	if (network == NULL && !sw_streq(network_key, "default")) {
 		if (networks == NULL || !networks->had_errors)
-			convert_report_error(c, origin, path, NULL,
-					     "undefined network \"%.60s\"; "
-					     "declare it under the top-level networks key",
-					     network_key);
+			converter_report_error(c, origin, path, NULL,
+					       "undefined network \"%.60s\"; "
+					       "declare it under the top-level networks key",
+					       network_key);
 		return;
 	}
-	if (convert_is_external(network) && is_network_mode(name)) {
+	if (object_is_external(network) && is_network_mode(name)) {
 		msg_set_str(&out->task->network_mode, name);
 		return;
 	}
 	sw_strmap_set(&c->used_networks, network_key, (void *)c /* dummy value */);
-	attachment = CONVERT_NEW(Pb__NetworkAttachment, PB__NETWORK_ATTACHMENT__INIT);
+	attachment = NEW_MESSAGE(Pb__NetworkAttachment, PB__NETWORK_ATTACHMENT__INIT);
 	msg_set_str(&attachment->name, name);
 	convert_strings(settings, "aliases", &attachment->aliases, &attachment->n_aliases);
 	msg_add_str(&attachment->aliases, &attachment->n_aliases, service_key);
@@ -126,7 +127,7 @@ static int compare_by_name(const void *pa, const void *pb)
 	return strcmp((*a)->name, (*b)->name);
 }
 
-static void convert_networks(struct convert *c, Pb__ServiceSpec *out, const char *service_key,
+static void convert_networks(struct converter *c, Pb__ServiceSpec *out, const char *service_key,
 			     const struct yaml_node *service, const struct compose_path *path)
 {
 	const struct yaml_node *map = yaml_get(service, "networks"),
@@ -134,9 +135,9 @@ static void convert_networks(struct convert *c, Pb__ServiceSpec *out, const char
 	struct compose_path key_path = {path, "networks", 0}, mode_path = {path, "network_mode", 0};
 
 	if (mode && map && map->n > 0 &&
-	    (is_network_mode(mode->text) || !c->load->uses_stack_deploy_rules))
-		convert_report_error(c, mode, &mode_path, NULL,
-				     "can't be combined with the networks key");
+	    (is_network_mode(mode->text) || !c->loader->uses_stack_deploy_rules))
+		converter_report_error(c, mode, &mode_path, NULL,
+				       "can't be combined with the networks key");
 	if (mode && is_network_mode(mode->text)) {
 		msg_set_str(&out->task->network_mode, mode->text);
 		return;
@@ -148,14 +149,14 @@ static void convert_networks(struct convert *c, Pb__ServiceSpec *out, const char
 	 */
 	if (mode &&
 	    (sw_skip_prefix(mode->text, "service:") || sw_skip_prefix(mode->text, "container:")))
-		convert_report_error(c, mode, &mode_path, NULL,
-				     "services can't share a network namespace; "
-				     "attach both services to one network, where they can reach "
-				     "each other by name");
+		converter_report_error(c, mode, &mode_path, NULL,
+				       "services can't share a network namespace; "
+				       "attach both services to one network, where they can reach "
+				       "each other by name");
 	else if (mode && !sw_streq(mode->text, "bridge") && !sw_streq(mode->text, "default"))
-		convert_report_error(c, mode, &mode_path, NULL,
-				     "expected host, none, bridge or default, not \"%.60s\"",
-				     mode->text);
+		converter_report_error(c, mode, &mode_path, NULL,
+				       "expected host, none, bridge or default, not \"%.60s\"",
+				       mode->text);
 	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
 		struct compose_path item_path = {&key_path, map->pairs[i].key->text, 0};
 
@@ -169,7 +170,7 @@ static void convert_networks(struct convert *c, Pb__ServiceSpec *out, const char
 		      compare_by_name);
 }
 
-static void convert_depends_on(struct convert *c, Pb__ServiceSpec *out, const char *service_key,
+static void convert_depends_on(struct converter *c, Pb__ServiceSpec *out, const char *service_key,
 			       const struct yaml_node *service, const struct compose_path *path)
 {
 	static const char *const conditions[] = {"service_started", "service_healthy",
@@ -187,18 +188,18 @@ static void convert_depends_on(struct convert *c, Pb__ServiceSpec *out, const ch
 			const char *required = yaml_get_text(map->pairs[i].value, "required");
 
 			if (required == NULL || !sw_streq(required, "false"))
-				diag_report(c->load->diag,
-					    c->load->uses_stack_deploy_rules ? DIAG_WARNING
-									     : DIAG_ERROR,
+				diag_report(c->loader->diag,
+					    c->loader->uses_stack_deploy_rules ? DIAG_WARNING
+									       : DIAG_ERROR,
 					    map->pairs[i].key, &item_path,
 					    "depends on undefined service \"%.60s\"",
 					    dependency_key);
 			continue;
 		}
 		if (sw_streq(dependency_key, service_key))
-			convert_report_error(c, map->pairs[i].key, &item_path, NULL,
-					     "a service can't depend on itself");
-		Pb__Dependency *dep = CONVERT_NEW(Pb__Dependency, PB__DEPENDENCY__INIT);
+			converter_report_error(c, map->pairs[i].key, &item_path, NULL,
+					       "a service can't depend on itself");
+		Pb__Dependency *dep = NEW_MESSAGE(Pb__Dependency, PB__DEPENDENCY__INIT);
 		dep->condition = (Pb__Condition)convert_choice_index(
 			c, map->pairs[i].value, "condition", conditions, &item_path);
 		msg_set_str(&dep->service, name);
@@ -213,14 +214,14 @@ static void convert_logging(Pb__TaskSpec *out, const struct yaml_node *service)
 
 	if (logging == NULL)
 		return;
-	out->log = CONVERT_NEW(Pb__LogDriver, PB__LOG_DRIVER__INIT);
+	out->log = NEW_MESSAGE(Pb__LogDriver, PB__LOG_DRIVER__INIT);
 	msg_set_str(&out->log->name, driver ? driver : "");
 	convert_pairs(logging, "options", &out->log->options, &out->log->n_options);
 }
 
 /* Restricts the service to nodes of one platform, such as "linux/arm64". */
-static void convert_platform(struct convert *c, Pb__TaskSpec *out, const struct yaml_node *service,
-			     const struct compose_path *path)
+static void convert_platform(struct converter *c, Pb__TaskSpec *out,
+			     const struct yaml_node *service, const struct compose_path *path)
 {
 	const char *text = yaml_get_text(service, "platform"),
 		   *slash = text ? strchr(text, '/') : NULL;
@@ -232,7 +233,7 @@ static void convert_platform(struct convert *c, Pb__TaskSpec *out, const struct 
 	if (sw_is_empty(text))
 		return;
 	if (sw_is_empty(os) || arch_len == 0) {
-		convert_report_error(
+		converter_report_error(
 			c, yaml_get(service, "platform"), path, "platform",
 			"\"%.60s\" is not a platform: expected OS/ARCHITECTURE, such as "
 			"linux/amd64",
@@ -240,33 +241,33 @@ static void convert_platform(struct convert *c, Pb__TaskSpec *out, const struct 
 		return;
 	}
 	if (out->placement == NULL)
-		out->placement = CONVERT_NEW(Pb__Placement, PB__PLACEMENT__INIT);
-	p = CONVERT_NEW(Pb__Platform, PB__PLATFORM__INIT);
+		out->placement = NEW_MESSAGE(Pb__Placement, PB__PLACEMENT__INIT);
+	p = NEW_MESSAGE(Pb__Platform, PB__PLATFORM__INIT);
 	msg_set_str(&p->os, os);
 	msg_set_str(&p->arch, arch);
 	msg_add(&out->placement->platforms, &out->placement->n_platforms, p);
 }
 
-void convert_service(struct convert *c, const char *service_key, const struct yaml_node *service)
+void convert_service(struct converter *c, const char *service_key, const struct yaml_node *service)
 {
 	struct compose_path services_path = {NULL, "services", 0},
 			    path = {&services_path, service_key, 0};
-	Pb__ServiceSpec *out = CONVERT_NEW(Pb__ServiceSpec, PB__SERVICE_SPEC__INIT);
+	Pb__ServiceSpec *out = NEW_MESSAGE(Pb__ServiceSpec, PB__SERVICE_SPEC__INIT);
 	sw_autofree char *name = sw_asprintf("%s_%s", c->stack_name, service_key);
 
-	out->task = CONVERT_NEW(Pb__TaskSpec, PB__TASK_SPEC__INIT);
-	out->task->container = CONVERT_NEW(Pb__ContainerSpec, PB__CONTAINER_SPEC__INIT);
+	out->task = NEW_MESSAGE(Pb__TaskSpec, PB__TASK_SPEC__INIT);
+	out->task->container = NEW_MESSAGE(Pb__ContainerSpec, PB__CONTAINER_SPEC__INIT);
 	msg_set_str(&out->name, name);
 	convert_deploy(c, out, service, &path);
 	convert_image(c, out, service_key, service, &path);
 	msg_kv_set(&out->labels, &out->n_labels, STACK_LABEL, c->stack_name);
-	convert_sort_pairs(out->labels, out->n_labels);
+	sort_pairs_by_key(out->labels, out->n_labels);
 	convert_container(c, out->task->container, service, &path);
 	convert_ports(c, out, service, &path);
 	convert_networks(c, out, service_key, service, &path);
 	convert_logging(out->task, service);
 	convert_platform(c, out->task, service, &path);
-	convert_check_service(c, service, &path);
+	check_service_support(c, service, &path);
 	convert_depends_on(c, out, service_key, service, &path);
 	msg_add(&c->spec->services, &c->spec->n_services, out);
 }

@@ -38,7 +38,8 @@ static bool is_version_3(const struct yaml_node *root)
  * If the first stack file declares version 3.x, all files are read under the rules of `docker stack
  * deploy`. Otherwise Compose's rules apply, and *ret_minor is always the latest minor version.
  */
-static bool read_version(struct load *l, const struct yaml_node *root, unsigned *ret_minor)
+static bool read_version(struct compose_loader *l, const struct yaml_node *root,
+			 unsigned *ret_minor)
 {
 	const struct yaml_node *version = yaml_get(root, "version");
 	struct compose_path path = {NULL, "version", 0};
@@ -66,7 +67,7 @@ static bool read_version(struct load *l, const struct yaml_node *root, unsigned 
  * Turns the old form `external: {name: x}` into `name: x`. normalize_external has already replaced
  * the mapping with a scalar "true", but left the mapping's pairs attached to that scalar.
  */
-static void move_external_name(struct load *l, struct yaml_node *object, const char *kind,
+static void move_external_name(struct compose_loader *l, struct yaml_node *object, const char *kind,
 			       const char *key)
 {
 	static const char *const conflicting_keys[] = {"driver", "driver_opts", "labels"};
@@ -99,7 +100,7 @@ static void move_external_name(struct load *l, struct yaml_node *object, const c
 				    conflicting_keys[i]);
 }
 
-static void move_external_names(struct load *l, struct yaml_node *root)
+static void move_external_names(struct compose_loader *l, struct yaml_node *root)
 {
 	static const char *const kinds[] = {"networks", "volumes", "secrets", "configs"};
 
@@ -112,7 +113,7 @@ static void move_external_names(struct load *l, struct yaml_node *root)
 	}
 }
 
-void resolve_all_environments(struct load *l, struct yaml_node *root)
+void resolve_all_environments(struct compose_loader *l, struct yaml_node *root)
 {
 	struct yaml_node *services = yaml_get(root, "services");
 	struct compose_path services_path = {NULL, "services", 0};
@@ -124,7 +125,7 @@ void resolve_all_environments(struct load *l, struct yaml_node *root)
 	}
 }
 
-struct yaml_node *document_expand(struct load *l, const struct yaml_node *raw)
+struct yaml_node *document_expand(struct compose_loader *l, const struct yaml_node *raw)
 {
 	const struct scope *scope = scope_of(l, raw);
 
@@ -132,11 +133,11 @@ struct yaml_node *document_expand(struct load *l, const struct yaml_node *raw)
 			   &l->n_values);
 }
 
-bool document_normalize(struct load *l, struct yaml_node *root)
+bool document_normalize(struct compose_loader *l, struct yaml_node *root)
 {
-	struct check check = {.pool = l->pool,
-			      .diag = l->diag,
-			      .uses_stack_deploy_rules = l->uses_stack_deploy_rules};
+	struct schema_checker check = {.pool = l->pool,
+				       .diag = l->diag,
+				       .uses_stack_deploy_rules = l->uses_stack_deploy_rules};
 
 	if (!read_version(l, root, &check.minor_version))
 		return false;
@@ -155,17 +156,17 @@ bool document_normalize(struct load *l, struct yaml_node *root)
  * Reports that a file can't be read. The error points at `referrer`, the node that names the file,
  * or at the file itself if `referrer` is NULL.
  */
-static void report_unreadable(struct load *l, const struct scope *scope, const char *path,
+static void report_unreadable(struct compose_loader *l, const struct scope *scope, const char *path,
 			      const struct yaml_node *referrer, const char *reason)
 {
 	if (referrer)
 		diag_report(l->diag, DIAG_ERROR, referrer, NULL, "%s", reason);
 	else
-		diag_report_at(l->diag, DIAG_ERROR, load_add_source(l, scope, path, "", 0), 0, 0,
+		diag_report_at(l->diag, DIAG_ERROR, loader_add_source(l, scope, path, "", 0), 0, 0,
 			       NULL, "%s", reason);
 }
 
-bool document_read(struct load *l, const struct scope *scope, const char *path,
+bool document_read(struct compose_loader *l, const struct scope *scope, const char *path,
 		   const struct yaml_node *referrer, struct yaml_node *docs)
 {
 	sw_autofree char *text = NULL;
@@ -181,11 +182,11 @@ bool document_read(struct load *l, const struct scope *scope, const char *path,
 			    "more than %d files are included or extended", LOAD_FILES_MAX);
 		return false;
 	}
-	if (load_read_file(l, path, YAML_BYTES_MAX, &text, &len, &err)) {
+	if (loader_read_file(l, path, YAML_BYTES_MAX, &text, &len, &err)) {
 		report_unreadable(l, scope, path, referrer, err.msg);
 		return false;
 	}
-	file = load_add_source(l, scope, path, text, len);
+	file = loader_add_source(l, scope, path, text, len);
 	reader = yaml_open(l->pool, l->diag, file, text, len);
 	while ((parsed_ok = yaml_next_document(reader, &root)) && root != NULL) {
 		if (root->kind != YAML_MAP) {

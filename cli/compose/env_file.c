@@ -12,7 +12,7 @@
 enum { ENV_FILE_BYTES_MAX = 1 << 20, ENV_FILE_LINES_MAX = 10000 };
 
 struct env_reader {
-	struct load *load;
+	struct compose_loader *loader;
 	/* The folder and variables of the stack file that refers to the current env file. */
 	const struct scope *scope;
 	const struct yaml_node *environment; /* the service's `environment`; may be NULL */
@@ -101,20 +101,20 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 
 	if (file == NULL)
 		return;
-	r->scope = scope_of(r->load, item);
+	r->scope = scope_of(r->loader, item);
 	absolute = scope_resolve_path(r->scope, file);
-	rc = load_read_file(r->load, absolute, ENV_FILE_BYTES_MAX, &text, &len, &err);
+	rc = loader_read_file(r->loader, absolute, ENV_FILE_BYTES_MAX, &text, &len, &err);
 	if (rc == SW_ENOTFOUND && required && sw_streq(required, "false"))
 		return;
 	if (rc == 0)
-		rc = r->load->uses_stack_deploy_rules || (format && sw_streq(format, "raw"))
+		rc = r->loader->uses_stack_deploy_rules || (format && sw_streq(format, "raw"))
 			     ? parse_raw(r, text, &error_pos, &err)
 			     : dotenv_parse(text, &env, &r->file_variables, &error_pos, &err);
 	if (rc && error_pos.line)
-		diag_report(r->load->diag, DIAG_ERROR, item, path, "%s:%u:%u: %s", file,
+		diag_report(r->loader->diag, DIAG_ERROR, item, path, "%s:%u:%u: %s", file,
 			    error_pos.line, error_pos.col, err.msg);
 	else if (rc)
-		diag_report(r->load->diag, DIAG_ERROR, item, path, "%s", err.msg);
+		diag_report(r->loader->diag, DIAG_ERROR, item, path, "%s", err.msg);
 }
 
 /*
@@ -125,20 +125,20 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 static struct yaml_node *resolve_value(const struct env_reader *r, const struct yaml_pair *pair)
 {
 	bool has_no_value = yaml_is_null(pair->value) ||
-			    (r->load->uses_stack_deploy_rules && *pair->value->text == 0);
+			    (r->loader->uses_stack_deploy_rules && *pair->value->text == 0);
 	const char *value =
-		has_no_value ? scope_get(scope_of(r->load, pair->value), pair->key->text) : NULL;
+		has_no_value ? scope_get(scope_of(r->loader, pair->value), pair->key->text) : NULL;
 
-	return value ? yaml_new_text(r->load->pool, value, pair->value) : pair->value;
+	return value ? yaml_new_text(r->loader->pool, value, pair->value) : pair->value;
 }
 
-void resolve_service_environment(struct load *l, struct yaml_node *service,
+void resolve_service_environment(struct compose_loader *l, struct yaml_node *service,
 				 const struct compose_path *path)
 {
 	struct yaml_node *files = yaml_get(service, "env_file"), *merged;
 	const struct yaml_node *environment = yaml_get(service, "environment");
 	bool environment_is_reset = environment != NULL && environment->has_reset_tag;
-	struct env_reader r = {.load = l, .environment = environment};
+	struct env_reader r = {.loader = l, .environment = environment};
 	struct compose_path key_path = {path, "env_file", 0};
 	struct sw_strmap all_variables = {0};
 	size_t n_values = 0;
@@ -168,7 +168,7 @@ void resolve_service_environment(struct load *l, struct yaml_node *service,
 	 * The variables count towards the limit on the stack's size (YAML_VALUES_MAX). `n_values`
 	 * is the total for all variables, so it is added only in the first iteration.
 	 */
-	for (size_t i = 0; load_add_to_value_count(l, n_values, merged) && i < all_variables.n;
+	for (size_t i = 0; loader_add_to_value_count(l, n_values, merged) && i < all_variables.n;
 	     i++, n_values = 0)
 		yaml_append_pair(l->pool, merged,
 				 yaml_new_text(l->pool, all_variables.entries[i].key,

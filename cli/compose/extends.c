@@ -32,7 +32,7 @@ struct extends_chain {
  * Returns the service `name` from `base_file`, merged with its base. If that fails, reports an
  * error at the YAML node `origin` and returns NULL.
  */
-static struct yaml_node *resolve_extends(struct load *l, struct base_file *base_file,
+static struct yaml_node *resolve_extends(struct compose_loader *l, struct base_file *base_file,
 					 const char *name, const struct yaml_node *origin,
 					 const struct extends_chain *parent);
 
@@ -42,12 +42,13 @@ static struct yaml_node *resolve_extends(struct load *l, struct base_file *base_
  * Loads a base file. `file` is the value of the key `extends.file`. A file is read only once for
  * each set of variables (each scope).
  */
-static struct base_file *load_base_file(struct load *l, const struct base_file *referring_file,
+static struct base_file *load_base_file(struct compose_loader *l,
+					const struct base_file *referring_file,
 					const struct yaml_node *file)
 {
 	const struct scope *variable_scope =
 		referring_file->path ? referring_file->variable_scope : scope_of(l, file);
-	sw_autofree char *path = load_resolve_file_path(l, file), *dir = NULL;
+	sw_autofree char *path = loader_resolve_file_path(l, file), *dir = NULL;
 	struct yaml_node *raw_docs = yaml_new(l->pool, YAML_SEQ, file);
 	struct base_file *base_file;
 
@@ -75,8 +76,8 @@ static struct base_file *load_base_file(struct load *l, const struct base_file *
 }
 
 /* Validates and returns the service `name`. Errors in the file's other services are ignored. */
-static struct yaml_node *validate_and_get_service(struct load *l, const struct yaml_node *root,
-						  const char *name)
+static struct yaml_node *validate_and_get_service(struct compose_loader *l,
+						  const struct yaml_node *root, const char *name)
 {
 	const struct yaml_pair *services = yaml_get_pair(root, "services");
 	const struct yaml_pair *service = services ? yaml_get_pair(services->value, name) : NULL;
@@ -92,8 +93,8 @@ static struct yaml_node *validate_and_get_service(struct load *l, const struct y
 	return yaml_get(yaml_get(trimmed_root, "services"), name);
 }
 
-static struct yaml_node *find_definition(struct load *l, const struct base_file *base_file,
-					 const char *name)
+static struct yaml_node *find_definition(struct compose_loader *l,
+					 const struct base_file *base_file, const char *name)
 {
 	struct yaml_node *found = NULL;
 
@@ -121,7 +122,7 @@ static size_t tree_value_count(const struct yaml_node *n)
 }
 
 /* Reports an error and returns true if the chain is circular or too long. */
-static bool report_if_chain_invalid(struct load *l, const struct extends_chain *chain,
+static bool report_if_chain_invalid(struct compose_loader *l, const struct extends_chain *chain,
 				    const struct yaml_node *origin)
 {
 	for (const struct extends_chain *parent = chain->parent; parent; parent = parent->parent)
@@ -140,7 +141,7 @@ static bool report_if_chain_invalid(struct load *l, const struct extends_chain *
  * Returns the service merged with its base. If the base is missing, reports an error and sets the
  * service's `had_errors` flag, which suppresses follow-up errors.
  */
-static struct yaml_node *extend_service(struct load *l, struct base_file *base_file,
+static struct yaml_node *extend_service(struct compose_loader *l, struct base_file *base_file,
 					struct yaml_node *service,
 					const struct extends_chain *chain)
 {
@@ -162,15 +163,15 @@ static struct yaml_node *extend_service(struct load *l, struct base_file *base_f
 	 * adds 0, just to test the limit: if it has already been exceeded, we skip counting the
 	 * values in the base.
 	 */
-	if (base && load_add_to_value_count(l, 0, extends) &&
-	    load_add_to_value_count(l, tree_value_count(base), extends))
+	if (base && loader_add_to_value_count(l, 0, extends) &&
+	    loader_add_to_value_count(l, tree_value_count(base), extends))
 		service = merge_services(l, base, service);
 	service->had_errors |= base == NULL;
 	yaml_remove(service, "extends");
 	return service;
 }
 
-static struct yaml_node *resolve_extends(struct load *l, struct base_file *base_file,
+static struct yaml_node *resolve_extends(struct compose_loader *l, struct base_file *base_file,
 					 const char *name, const struct yaml_node *origin,
 					 const struct extends_chain *parent)
 {
@@ -198,7 +199,7 @@ static struct yaml_node *resolve_extends(struct load *l, struct base_file *base_
 	return service;
 }
 
-void extends_apply(struct load *l, struct yaml_node *root)
+void extends_apply(struct compose_loader *l, struct yaml_node *root)
 {
 	struct yaml_node *services = yaml_get(root, "services");
 	struct base_file current_document = {.docs = yaml_new(l->pool, YAML_SEQ, root)};
@@ -221,7 +222,7 @@ void extends_apply(struct load *l, struct yaml_node *root)
 	sw_strmap_fini(&current_document.resolved, NULL);
 }
 
-void extends_free_files(struct load *l)
+void extends_free_files(struct compose_loader *l)
 {
 	for (struct base_file *base_file = l->base_files; base_file; base_file = base_file->next)
 		sw_strmap_fini(&base_file->resolved, NULL);

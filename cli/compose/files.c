@@ -11,20 +11,20 @@ static const char *const override_names[] = {"compose.override.yml", "compose.ov
 					     "docker-compose.override.yml",
 					     "docker-compose.override.yaml", NULL};
 
-static bool file_exists(struct load *l, const char *path)
+static bool file_exists(struct compose_loader *l, const char *path)
 {
 	sw_autofree char *text = NULL;
 	struct sw_error ignored;
 	size_t len;
 
-	return load_read_file(l, path, YAML_BYTES_MAX, &text, &len, &ignored) != SW_ENOTFOUND;
+	return loader_read_file(l, path, YAML_BYTES_MAX, &text, &len, &ignored) != SW_ENOTFOUND;
 }
 
 /*
  * Returns the path of the first candidate that exists in `folder`, or NULL. `folder` is a path
  * prefix, such as "" or "../".
  */
-static char *find_first_existing_file(struct load *l, const char *folder,
+static char *find_first_existing_file(struct compose_loader *l, const char *folder,
 				      const char *const *candidates)
 {
 	for (; *candidates != NULL; candidates++) {
@@ -50,13 +50,13 @@ char **find_default_stack_files(const struct scope *cwd_scope)
 	if (!sw_is_empty(compose_file))
 		return sw_strv_split(compose_file, sw_is_empty(separator) ? ':' : *separator);
 	for (int i = 0; i < SEARCH_DEPTH_MAX; i++) {
-		sw_autofree char *file = find_first_existing_file(cwd_scope->load, folder,
+		sw_autofree char *file = find_first_existing_file(cwd_scope->loader, folder,
 								  default_names),
 				 *parent = NULL;
 
 		if (file != NULL) {
 			sw_autofree char *override =
-				find_first_existing_file(cwd_scope->load, folder, override_names);
+				find_first_existing_file(cwd_scope->loader, folder, override_names);
 			char **files = sw_strv_add(NULL, file);
 
 			return override != NULL ? sw_strv_add(files, override) : files;

@@ -11,7 +11,8 @@
  * `project_directory` if given, and otherwise the folder of the project's first file. The including
  * file's variables take precedence over the project's own.
  */
-static struct scope *create_project_scope(struct load *l, const struct yaml_node *include_entry,
+static struct scope *create_project_scope(struct compose_loader *l,
+					  const struct yaml_node *include_entry,
 					  const char *first_path)
 {
 	const struct scope *outer = scope_of(l, include_entry);
@@ -33,8 +34,8 @@ static struct scope *create_project_scope(struct load *l, const struct yaml_node
 }
 
 /* Reports an error and returns false if the include is circular or too deep. */
-static bool check_include_chain(struct load *l, const struct yaml_node *path_node, const char *path,
-				const struct include_chain *include_chain)
+static bool check_include_chain(struct compose_loader *l, const struct yaml_node *path_node,
+				const char *path, const struct include_chain *include_chain)
 {
 	int depth = 0;
 
@@ -51,7 +52,7 @@ static bool check_include_chain(struct load *l, const struct yaml_node *path_nod
 	return depth <= LOAD_INCLUDE_MAX;
 }
 
-static struct yaml_node *load_included_project(struct load *l,
+static struct yaml_node *load_included_project(struct compose_loader *l,
 					       const struct yaml_node *include_entry,
 					       const struct include_chain *include_chain)
 {
@@ -61,7 +62,7 @@ static struct yaml_node *load_included_project(struct load *l,
 	bool valid = true;
 
 	for (size_t i = 0; path_nodes && i < path_nodes->n; i++) {
-		sw_autofree char *path = load_resolve_file_path(l, path_nodes->items[i]);
+		sw_autofree char *path = loader_resolve_file_path(l, path_nodes->items[i]);
 
 		valid &= path && check_include_chain(l, path_nodes->items[i], path, include_chain);
 		paths = sw_strv_add(paths, path ? path : "");
@@ -91,7 +92,7 @@ static bool nodes_equal(const struct yaml_node *a, const struct yaml_node *b)
  * Copies `map`, leaving out each object that is defined identically in `existing`. Merging two
  * identical definitions would duplicate the items in their lists.
  */
-static struct yaml_node *without_duplicates(struct load *l, const struct yaml_node *map,
+static struct yaml_node *without_duplicates(struct compose_loader *l, const struct yaml_node *map,
 					    const struct yaml_node *existing)
 {
 	struct yaml_node *out = yaml_new(l->pool, YAML_MAP, map);
@@ -111,7 +112,7 @@ static struct yaml_node *without_duplicates(struct load *l, const struct yaml_no
  * Returns the included project's objects, except those that the including file, `root`, defines
  * identically. The project's `name` and its x-* extension keys are left out.
  */
-static struct yaml_node *included_objects(struct load *l, const struct yaml_node *project,
+static struct yaml_node *included_objects(struct compose_loader *l, const struct yaml_node *project,
 					  const struct yaml_node *root)
 {
 	static const char *const kinds[] = {"services", "networks", "volumes", "secrets",
@@ -129,7 +130,7 @@ static struct yaml_node *included_objects(struct load *l, const struct yaml_node
 	return out;
 }
 
-struct yaml_node *include_apply(struct load *l, struct yaml_node *root,
+struct yaml_node *include_apply(struct compose_loader *l, struct yaml_node *root,
 				const struct include_chain *include_chain)
 {
 	const struct include_chain current = {include_chain, l->source_files[root->file].path};

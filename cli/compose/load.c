@@ -28,8 +28,8 @@ static int read_stdin(size_t max_bytes, char **ret, size_t *ret_len, struct sw_e
 	return 0;
 }
 
-int load_read_file(struct load *l, const char *path, size_t max_bytes, char **ret, size_t *ret_len,
-		   struct sw_error *err)
+int loader_read_file(struct compose_loader *l, const char *path, size_t max_bytes, char **ret,
+		     size_t *ret_len, struct sw_error *err)
 {
 	int rc;
 
@@ -47,7 +47,8 @@ int load_read_file(struct load *l, const char *path, size_t max_bytes, char **re
 	return rc;
 }
 
-bool load_add_to_value_count(struct load *l, size_t n_values, const struct yaml_node *origin)
+bool loader_add_to_value_count(struct compose_loader *l, size_t n_values,
+			       const struct yaml_node *origin)
 {
 	bool was_within_limit = l->n_values <= YAML_VALUES_MAX;
 
@@ -60,7 +61,7 @@ bool load_add_to_value_count(struct load *l, size_t n_values, const struct yaml_
 	return l->n_values <= YAML_VALUES_MAX;
 }
 
-char *load_resolve_file_path(struct load *l, const struct yaml_node *file)
+char *loader_resolve_file_path(struct compose_loader *l, const struct yaml_node *file)
 {
 	if (strstr(file->text, "://") == NULL && sw_skip_prefix(file->text, "git@") == NULL)
 		return scope_resolve_path(scope_of(l, file), file->text);
@@ -70,8 +71,8 @@ char *load_resolve_file_path(struct load *l, const struct yaml_node *file)
 	return NULL;
 }
 
-uint16_t load_add_source(struct load *l, const struct scope *scope, const char *path,
-			 const char *text, size_t len)
+uint16_t loader_add_source(struct compose_loader *l, const struct scope *scope, const char *path,
+			   const char *text, size_t len)
 {
 	sw_autofree char *absolute = scope_resolve_path(l->scopes[0], path);
 	const char *relative = sw_skip_prefix(path, l->scopes[0]->dir);
@@ -90,7 +91,8 @@ uint16_t load_add_source(struct load *l, const struct scope *scope, const char *
 
 /* ---- merging files ---- */
 
-static void check_same_version(struct load *l, const struct yaml_node *a, const struct yaml_node *b)
+static void check_same_version(struct compose_loader *l, const struct yaml_node *a,
+			       const struct yaml_node *b)
 {
 	const char *version_a = yaml_get_text(a, "version"),
 		   *version_b = yaml_get_text(b, "version");
@@ -105,7 +107,7 @@ static void check_same_version(struct load *l, const struct yaml_node *a, const 
  * Chooses a name for the stack when the user gave none. As in Compose, the name is
  * COMPOSE_PROJECT_NAME, or else the last `name:` in the files.
  */
-static void choose_stack_name(struct load *l, const struct scope *scope,
+static void choose_stack_name(struct compose_loader *l, const struct scope *scope,
 			      const struct yaml_node *docs)
 {
 	const char *chosen = scope_get(scope, "COMPOSE_PROJECT_NAME"), *raw_name = NULL;
@@ -128,8 +130,8 @@ static void choose_stack_name(struct load *l, const struct scope *scope,
 		l->stack_name = yaml_pool_strndup(l->pool, chosen, strlen(chosen));
 }
 
-struct yaml_node *load_files(struct load *l, const struct scope *scope, char *const *paths,
-			     const struct yaml_node *path_nodes,
+struct yaml_node *load_files(struct compose_loader *l, const struct scope *scope,
+			     char *const *paths, const struct yaml_node *path_nodes,
 			     const struct include_chain *include_chain)
 {
 	struct yaml_node *docs = yaml_new(l->pool, YAML_SEQ, NULL), *merged = NULL;
@@ -175,7 +177,7 @@ static char *project_folder(char *const *paths)
  * This differs from `docker stack deploy`, which ignores .env and therefore turns "app:${TAG}" into
  * "app:" if TAG is set only there (moby/moby#29133).
  */
-static struct yaml_node *load_project(struct load *l)
+static struct yaml_node *load_project(struct compose_loader *l)
 {
 	const struct compose_options *options = l->options;
 	sw_autofree char *cwd = getcwd(NULL, 0), *dir = NULL;
@@ -197,7 +199,7 @@ static struct yaml_node *load_project(struct load *l)
 		paths = find_default_stack_files(cwd_scope);
 	if (paths == NULL) {
 		diag_report_at(l->diag, DIAG_ERROR,
-			       load_add_source(l, cwd_scope, "compose.yaml", "", 0), 0, 0, NULL,
+			       loader_add_source(l, cwd_scope, "compose.yaml", "", 0), 0, 0, NULL,
 			       "not found in this folder or any parent folder; "
 			       "specify a stack file with -c");
 		return NULL;
@@ -216,12 +218,13 @@ static struct yaml_node *load_project(struct load *l)
 	return root;
 }
 
-static void produce_result(struct load *l, const struct yaml_node *root, struct compose_result *ret)
+static void produce_result(struct compose_loader *l, const struct yaml_node *root,
+			   struct compose_result *ret)
 {
 	if (!l->options->skip_spec && l->stack_name) {
-		load_collect_builds(l, l->stack_name, root, ret);
+		loader_collect_builds(l, l->stack_name, root, ret);
 		ret->spec = convert_stack(l, l->stack_name, root);
-		load_collect_positions(l, l->stack_name, root, ret);
+		loader_collect_positions(l, l->stack_name, root, ret);
 		ret->relative_binds = l->relative_binds;
 	} else if (!l->options->skip_spec) {
 		diag_report(l->diag, DIAG_ERROR, root, NULL,
@@ -238,10 +241,10 @@ static void produce_result(struct load *l, const struct yaml_node *root, struct 
 
 int compose_load(const struct compose_options *options, struct compose_result *ret)
 {
-	struct load l = {.options = options,
-			 .pool = yaml_pool_new(),
-			 .diag = diag_new(),
-			 .stack_name = options->name};
+	struct compose_loader l = {.options = options,
+				   .pool = yaml_pool_new(),
+				   .diag = diag_new(),
+				   .stack_name = options->name};
 	struct yaml_node *root;
 
 	*ret = (struct compose_result){0};

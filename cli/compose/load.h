@@ -27,7 +27,7 @@ struct source_file { /* a file that has been read */
 	const char *path; /* absolute */
 };
 
-struct load {
+struct compose_loader {
 	const struct compose_options *options;
 	struct yaml_pool *pool;
 	struct diag *diag;
@@ -54,25 +54,26 @@ struct load {
  * Reads a file through options->read, or else from disk ("-" is standard input). The caller frees
  * *ret.
  */
-int load_read_file(struct load *l, const char *path, size_t max_bytes, char **ret, size_t *ret_len,
-		   struct sw_error *err) SW_MUST_CHECK;
+int loader_read_file(struct compose_loader *l, const char *path, size_t max_bytes, char **ret,
+		     size_t *ret_len, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Adds `n_values` to the number of YAML values in all files. Returns false if that number exceeds
  * YAML_VALUES_MAX. The first time this happens, an error is reported at `origin`.
  */
-bool load_add_to_value_count(struct load *l, size_t n_values, const struct yaml_node *origin);
+bool loader_add_to_value_count(struct compose_loader *l, size_t n_values,
+			       const struct yaml_node *origin);
 /**
  * Registers a file, so that messages can quote it, and returns the file's number. The file's
  * relative paths and variables will be resolved in `scope`.
  */
-uint16_t load_add_source(struct load *l, const struct scope *scope, const char *path,
-			 const char *text, size_t len);
+uint16_t loader_add_source(struct compose_loader *l, const struct scope *scope, const char *path,
+			   const char *text, size_t len);
 
 /**
  * Resolves the text of `file` to the absolute path of a stack file, which the caller frees. Reports
  * an error and returns NULL if the node holds a URL or a Git address.
  */
-char *load_resolve_file_path(struct load *l, const struct yaml_node *file);
+char *loader_resolve_file_path(struct compose_loader *l, const struct yaml_node *file);
 
 /**
  * Finds the default stack files. Returns a NULL-terminated list, or NULL if there are none. Free it
@@ -85,12 +86,12 @@ char **find_default_stack_files(const struct scope *cwd_scope);
  * of `docker stack deploy`). Returns false if any document could not be read. `referrer` is the
  * node that names the file, or NULL.
  */
-bool document_read(struct load *l, const struct scope *scope, const char *path,
+bool document_read(struct compose_loader *l, const struct scope *scope, const char *path,
 		   const struct yaml_node *referrer, struct yaml_node *docs);
 /** Returns a new tree with aliases, `<<` and variables expanded, or NULL after an error. */
-struct yaml_node *document_expand(struct load *l, const struct yaml_node *raw);
+struct yaml_node *document_expand(struct compose_loader *l, const struct yaml_node *raw);
 /** Normalizes an expanded document. Returns false if it can't be processed further. */
-bool document_normalize(struct load *l, struct yaml_node *root);
+bool document_normalize(struct compose_loader *l, struct yaml_node *root);
 
 /** The chain of files that include the current one. */
 struct include_chain {
@@ -102,53 +103,56 @@ struct include_chain {
  * error. `paths` is NULL-terminated; `path_nodes` is the YAML list that the paths came from, or
  * NULL.
  */
-struct yaml_node *load_files(struct load *l, const struct scope *scope, char *const *paths,
-			     const struct yaml_node *path_nodes,
+struct yaml_node *load_files(struct compose_loader *l, const struct scope *scope,
+			     char *const *paths, const struct yaml_node *path_nodes,
 			     const struct include_chain *include_chain);
 /** Merges a normalized document with the files that it includes. */
-struct yaml_node *include_apply(struct load *l, struct yaml_node *root,
+struct yaml_node *include_apply(struct compose_loader *l, struct yaml_node *root,
 				const struct include_chain *include_chain);
 /** Merges the services of a normalized document with those that they extend. */
-void extends_apply(struct load *l, struct yaml_node *root);
+void extends_apply(struct compose_loader *l, struct yaml_node *root);
 /** Frees the files that were read for `extends`. */
-void extends_free_files(struct load *l);
+void extends_free_files(struct compose_loader *l);
 /** Removes services whose profiles are not active. */
-void profiles_apply(struct load *l, struct yaml_node *root, const struct scope *project_scope);
+void profiles_apply(struct compose_loader *l, struct yaml_node *root,
+		    const struct scope *project_scope);
 
 /**
  * These functions fill in `environment`, for one service or for all of them: they read the files
  * under `env_file`, and look up each variable that is listed without a value.
  */
-void resolve_service_environment(struct load *l, struct yaml_node *service,
+void resolve_service_environment(struct compose_loader *l, struct yaml_node *service,
 				 const struct compose_path *path);
-void resolve_all_environments(struct load *l, struct yaml_node *root);
+void resolve_all_environments(struct compose_loader *l, struct yaml_node *root);
 /**
  * These functions merge `override` on top of `base`. Both trees must be normalized. The result
  * shares nodes with them.
  */
-struct yaml_node *merge_files(struct load *l, struct yaml_node *base, struct yaml_node *override);
-struct yaml_node *merge_services(struct load *l, struct yaml_node *base,
+struct yaml_node *merge_files(struct compose_loader *l, struct yaml_node *base,
+			      struct yaml_node *override);
+struct yaml_node *merge_services(struct compose_loader *l, struct yaml_node *base,
 				 struct yaml_node *override);
 /** Removes duplicate list items and all keys tagged !reset. Call it after the last merge. */
-void merge_finalize(struct load *l, struct yaml_node *root);
+void merge_finalize(struct compose_loader *l, struct yaml_node *root);
 /** Adds every service's `build:` section to ret->builds. */
-void load_collect_builds(struct load *l, const char *stack_name, const struct yaml_node *root,
-			 struct compose_result *ret);
+void loader_collect_builds(struct compose_loader *l, const char *stack_name,
+			   const struct yaml_node *root, struct compose_result *ret);
 /** Resolves a build context to an absolute path or a URL, which the caller frees. */
-char *load_build_context_path(const struct load *l, const struct yaml_node *context);
+char *loader_build_context_path(const struct compose_loader *l, const struct yaml_node *context);
 /**
  * Adds the position of every service, network, volume, secret and config to ret->object_positions.
  */
-void load_collect_positions(struct load *l, const char *stack_name, const struct yaml_node *root,
-			    struct compose_result *ret);
+void loader_collect_positions(struct compose_loader *l, const char *stack_name,
+			      const struct yaml_node *root, struct compose_result *ret);
 /** Converts a merged tree to a StackSpec. The result is incomplete if errors were reported. */
-Pb__StackSpec *convert_stack(struct load *l, const char *name, const struct yaml_node *root);
+Pb__StackSpec *convert_stack(struct compose_loader *l, const char *name,
+			     const struct yaml_node *root);
 /**
  * Converts the merged tree to the format of `docker stack config`: durations and sizes are written
  * in a standard form, paths are absolute, empty and default values are omitted, and some short
  * forms are restored. Returns a new tree; `root` does not change.
  */
-struct yaml_node *render_config_tree(struct load *l, const struct yaml_node *root);
+struct yaml_node *render_config_tree(struct compose_loader *l, const struct yaml_node *root);
 /** These functions format a tree as text, which the caller frees. */
 char *format_as_yaml(const struct yaml_node *root);
 char *format_as_json(const struct yaml_node *root);

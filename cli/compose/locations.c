@@ -14,7 +14,7 @@ static const struct {
 	{"secrets", "secret"},   {"configs", "config"},
 };
 
-static void record_position(struct load *l, const char *section_key, const char *kind,
+static void record_position(struct compose_loader *l, const char *section_key, const char *kind,
 			    const char *name, const struct yaml_node *key_node,
 			    struct compose_object_position *ret)
 {
@@ -27,10 +27,10 @@ static void record_position(struct load *l, const char *section_key, const char 
 	};
 }
 
-void load_collect_positions(struct load *l, const char *stack_name, const struct yaml_node *root,
-			    struct compose_result *ret)
+void loader_collect_positions(struct compose_loader *l, const char *stack_name,
+			      const struct yaml_node *root, struct compose_result *ret)
 {
-	struct convert c = {.load = l, .stack_name = stack_name};
+	struct converter c = {.loader = l, .stack_name = stack_name};
 	size_t n = 0;
 
 	for (size_t k = 0; k < SW_COUNT(sections); k++) {
@@ -48,7 +48,7 @@ void load_collect_positions(struct load *l, const char *stack_name, const struct
 			 * Services (k == 0) can't have an explicit `name`, but other objects can.
 			 */
 			sw_autofree char *name =
-				convert_full_name(&c, k > 0 ? pair->value : NULL, pair->key->text);
+				object_full_name(&c, k > 0 ? pair->value : NULL, pair->key->text);
 
 			record_position(l, sections[k].key, sections[k].kind, name, pair->key,
 					&ret->object_positions[ret->n_object_positions++]);

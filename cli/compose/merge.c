@@ -189,7 +189,8 @@ static bool path_matches(const struct compose_path *path, const char *pattern)
 	return false;
 }
 
-static const struct merge_policy *find_policy(const struct load *l, const struct compose_path *path)
+static const struct merge_policy *find_policy(const struct compose_loader *l,
+					      const struct compose_path *path)
 {
 	for (size_t i = 0; i < SW_COUNT(merge_policies); i++)
 		if (merge_policies[i].applies_to !=
@@ -266,10 +267,10 @@ static struct yaml_node *merge_lists(struct yaml_pool *pool, const struct yaml_n
 	return result;
 }
 
-static struct yaml_node *merge_value(struct load *l, const struct compose_path *path,
+static struct yaml_node *merge_value(struct compose_loader *l, const struct compose_path *path,
 				     struct yaml_node *base, struct yaml_node *override);
 
-static struct yaml_node *merge_maps(struct load *l, const struct compose_path *path,
+static struct yaml_node *merge_maps(struct compose_loader *l, const struct compose_path *path,
 				    const struct yaml_node *base, const struct yaml_node *override)
 {
 	struct yaml_node *result = shallow_copy(l->pool, base);
@@ -294,7 +295,7 @@ static struct yaml_node *merge_maps(struct load *l, const struct compose_path *p
 	return result;
 }
 
-static struct yaml_node *merge_deep(struct load *l, const struct compose_path *path,
+static struct yaml_node *merge_deep(struct compose_loader *l, const struct compose_path *path,
 				    struct yaml_node *base, struct yaml_node *override)
 {
 	if (base->kind != override->kind || base->kind == YAML_SCALAR)
@@ -303,7 +304,7 @@ static struct yaml_node *merge_deep(struct load *l, const struct compose_path *p
 				      : merge_maps(l, path, base, override);
 }
 
-static struct yaml_node *merge_logging(struct load *l, const struct compose_path *path,
+static struct yaml_node *merge_logging(struct compose_loader *l, const struct compose_path *path,
 				       struct yaml_node *base, struct yaml_node *override)
 {
 	const char *base_driver = yaml_get_text(base, "driver"),
@@ -315,7 +316,7 @@ static struct yaml_node *merge_logging(struct load *l, const struct compose_path
 }
 
 /* Limits the total work, because malicious files could otherwise take hours to merge. */
-static bool exceeds_work_limit(struct load *l, const struct yaml_node *base,
+static bool exceeds_work_limit(struct compose_loader *l, const struct yaml_node *base,
 			       const struct yaml_node *override)
 {
 	bool already_exceeded = l->n_comparisons > LOAD_COMPARISONS_MAX;
@@ -343,7 +344,7 @@ static bool is_noop_override(const struct yaml_node *base, const struct yaml_nod
 		(base->kind == YAML_MAP && override->from_short_form && override->n == 0));
 }
 
-static struct yaml_node *merge_value(struct load *l, const struct compose_path *path,
+static struct yaml_node *merge_value(struct compose_loader *l, const struct compose_path *path,
 				     struct yaml_node *base, struct yaml_node *override)
 {
 	const struct merge_policy *policy = find_policy(l, path);
@@ -372,12 +373,14 @@ static struct yaml_node *merge_value(struct load *l, const struct compose_path *
 	return override;
 }
 
-struct yaml_node *merge_files(struct load *l, struct yaml_node *base, struct yaml_node *override)
+struct yaml_node *merge_files(struct compose_loader *l, struct yaml_node *base,
+			      struct yaml_node *override)
 {
 	return merge_maps(l, NULL, base, override);
 }
 
-struct yaml_node *merge_services(struct load *l, struct yaml_node *base, struct yaml_node *override)
+struct yaml_node *merge_services(struct compose_loader *l, struct yaml_node *base,
+				 struct yaml_node *override)
 {
 	/* The service's name is left empty, because the table's patterns match any name. */
 	const struct compose_path services_path = {NULL, "services", 0},
@@ -387,8 +390,8 @@ struct yaml_node *merge_services(struct load *l, struct yaml_node *base, struct 
 }
 
 /* Keeps one item per identity, at the position where that identity first appears. */
-static void deduplicate(struct load *l, const struct compose_path *path, struct yaml_node *list,
-			const struct merge_policy *policy)
+static void deduplicate(struct compose_loader *l, const struct compose_path *path,
+			struct yaml_node *list, const struct merge_policy *policy)
 {
 	/* identity -> address of the item in list->items */
 	struct sw_strmap item_by_identity = {0};
@@ -411,7 +414,8 @@ static void deduplicate(struct load *l, const struct compose_path *path, struct 
 	sw_strmap_fini(&item_by_identity, NULL);
 }
 
-static void finalize_value(struct load *l, const struct compose_path *path, struct yaml_node *n)
+static void finalize_value(struct compose_loader *l, const struct compose_path *path,
+			   struct yaml_node *n)
 {
 	const struct merge_policy *policy = n->kind == YAML_SEQ ? find_policy(l, path) : NULL;
 	size_t kept = 0;
@@ -437,7 +441,7 @@ static void finalize_value(struct load *l, const struct compose_path *path, stru
 	n->n = kept;
 }
 
-void merge_finalize(struct load *l, struct yaml_node *root)
+void merge_finalize(struct compose_loader *l, struct yaml_node *root)
 {
 	finalize_value(l, NULL, root);
 }

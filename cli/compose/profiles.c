@@ -42,7 +42,7 @@ static bool is_service_active(const struct yaml_node *service, char *const *acti
  * Checks that the required dependencies of an active service are active too. An optional dependency
  * that is inactive is dropped.
  */
-static void check_dependencies(struct load *l, const struct yaml_pair *service,
+static void check_dependencies(struct compose_loader *l, const struct yaml_pair *service,
 			       const struct yaml_node *inactive_services)
 {
 	struct yaml_node *depends_on = yaml_get(service->value, "depends_on");
@@ -71,7 +71,8 @@ static void check_dependencies(struct load *l, const struct yaml_pair *service,
 		depends_on->n = n_kept;
 }
 
-void profiles_apply(struct load *l, struct yaml_node *root, const struct scope *project_scope)
+void profiles_apply(struct compose_loader *l, struct yaml_node *root,
+		    const struct scope *project_scope)
 {
 	struct yaml_node *services = yaml_get(root, "services");
 	struct yaml_node *inactive_services = yaml_new(l->pool, YAML_MAP, root);

@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-struct check;
+struct schema_checker;
 struct compose_path;
 struct yaml_node;
 
@@ -54,7 +54,7 @@ struct schema_key {
 	 * Expands a short form, such as the port "80:80", before the type is checked. Returns NULL
 	 * on error.
 	 */
-	struct yaml_node *(*normalize)(struct check *c, struct yaml_node *n,
+	struct yaml_node *(*normalize)(struct schema_checker *c, struct yaml_node *n,
 				       const struct compose_path *path);
 	/* Appended to the warning or error. For an honoured key, it is only documentation. */
 	const char *note;

@@ -11,7 +11,7 @@ enum { DOTENV_BYTES_MAX = 1 << 20 };
 
 const char *scope_get(const struct scope *s, const char *name)
 {
-	const struct load *l = s->load;
+	const struct compose_loader *l = s->loader;
 	const char *value;
 
 	if (l->stack_name && sw_streq(name, "COMPOSE_PROJECT_NAME"))
@@ -29,11 +29,11 @@ static const char *scope_lookup(void *arg, const char *name)
 	return scope_get(arg, name);
 }
 
-struct scope *scope_new(struct load *l, const struct scope *outer, const char *dir)
+struct scope *scope_new(struct compose_loader *l, const struct scope *outer, const char *dir)
 {
 	struct scope *s = sw_new(struct scope);
 
-	s->load = l;
+	s->loader = l;
 	s->outer = outer;
 	s->dir = outer ? scope_resolve_path(outer, dir) : sw_strdup(dir);
 	s->env = (struct interpolate_env){
@@ -43,7 +43,7 @@ struct scope *scope_new(struct load *l, const struct scope *outer, const char *d
 	return s;
 }
 
-void scope_free_all(struct load *l)
+void scope_free_all(struct compose_loader *l)
 {
 	for (size_t i = 0; i < l->n_scopes; i++) {
 		sw_strmap_fini(&l->scopes[i]->vars, free);
@@ -54,7 +54,7 @@ void scope_free_all(struct load *l)
 	free(l->source_files);
 }
 
-const struct scope *scope_of(const struct load *l, const struct yaml_node *n)
+const struct scope *scope_of(const struct compose_loader *l, const struct yaml_node *n)
 {
 	return l->source_files[n->file].scope;
 }
@@ -66,20 +66,20 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
 	struct dotenv_position error_pos = {0};
 	struct sw_error err = {0};
 	size_t len = 0;
-	int rc = load_read_file(s->load, absolute, DOTENV_BYTES_MAX, &text, &len, &err);
+	int rc = loader_read_file(s->loader, absolute, DOTENV_BYTES_MAX, &text, &len, &err);
 
 	if (rc == SW_ENOTFOUND && !required)
 		return;
 	if (rc == 0)
 		rc = dotenv_parse(text, &s->env, &s->vars, &error_pos, &err);
 	if (rc && referrer && error_pos.line)
-		diag_report(s->load->diag, DIAG_ERROR, referrer, NULL, "%s:%u:%u: %s", path,
+		diag_report(s->loader->diag, DIAG_ERROR, referrer, NULL, "%s:%u:%u: %s", path,
 			    error_pos.line, error_pos.col, err.msg);
 	else if (rc && referrer)
-		diag_report(s->load->diag, DIAG_ERROR, referrer, NULL, "%s", err.msg);
+		diag_report(s->loader->diag, DIAG_ERROR, referrer, NULL, "%s", err.msg);
 	else if (rc) /* pass "" as the file's text, so that the error can't reveal a password */
-		diag_report_at(s->load->diag, DIAG_ERROR,
-			       load_add_source(s->load, s, absolute, "", 0), error_pos.line,
+		diag_report_at(s->loader->diag, DIAG_ERROR,
+			       loader_add_source(s->loader, s, absolute, "", 0), error_pos.line,
 			       error_pos.col, NULL, "%s", err.msg);
 }
 

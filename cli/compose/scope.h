@@ -8,11 +8,11 @@
 #include "base/strmap.h"
 #include "cli/compose/interpolate.h"
 
-struct load;
+struct compose_loader;
 struct yaml_node;
 
 struct scope {
-	struct load *load;
+	struct compose_loader *loader;
 	/*
 	 * The enclosing scope, or NULL. Its variables, and those in the process's environment, take
 	 * precedence over `vars`.
@@ -27,8 +27,8 @@ struct scope {
  * Creates a scope, which lives until scope_free_all is called. `dir` may be relative to the outer
  * scope's folder.
  */
-struct scope *scope_new(struct load *l, const struct scope *outer, const char *dir);
-void scope_free_all(struct load *l);
+struct scope *scope_new(struct compose_loader *l, const struct scope *outer, const char *dir);
+void scope_free_all(struct compose_loader *l);
 /**
  * Adds the variables from an env file. `path` is relative to the scope's folder. `referrer` is the
  * YAML node that names the file, or NULL. Reports an error if a required file does not exist.
@@ -42,7 +42,7 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
 void scope_read_dotenv(struct scope *s, const struct yaml_node *referrer);
 
 /** Returns the scope of the file that a YAML node comes from. */
-const struct scope *scope_of(const struct load *l, const struct yaml_node *n);
+const struct scope *scope_of(const struct compose_loader *l, const struct yaml_node *n);
 /** Returns the value of a variable, or NULL if it is not set. */
 const char *scope_get(const struct scope *s, const char *name);
 /** Resolves a path against the scope's folder, and expands "~". The caller frees the result. */

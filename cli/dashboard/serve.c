@@ -7,7 +7,7 @@
 #include "base/listen.h"
 #include "base/rand.h"
 #include "base/str.h"
-#include "cli/dashboard/allow.h"
+#include "cli/dashboard/access_control.h"
 #include "cli/dashboard/internal.h"
 #include "cli/dashboard/page_files.h"
 #include "cli/dashboard/websocket.h"

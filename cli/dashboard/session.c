@@ -6,7 +6,7 @@
 #include "base/list.h"
 #include "base/loop.h"
 #include "base/str.h"
-#include "cli/dashboard/allow.h"
+#include "cli/dashboard/access_control.h"
 #include "cli/dashboard/internal.h"
 #include "cli/dashboard/specs.h"
 #include "cli/dashboard/websocket.h"
@@ -29,7 +29,7 @@ enum {
 	CLOSE_WRONG_KEY = 4001,
 };
 
-struct session {
+struct browser_session {
 	struct dashboard *dashboard;
 	struct http_request *request; /* NULL once the connection has ended */
 	struct websocket *socket;
@@ -37,14 +37,14 @@ struct session {
 	struct sw_timer hello_timer;
 	struct sw_list calls;
 	size_t n_calls;
-	struct sw_closer closer; /* reference count: delays freeing until calls and jobs end */
-	bool paused;             /* the page is not reading fast enough */
+	struct sw_refcount refcount; /* reference count: delays freeing until calls and jobs end */
+	bool paused;                 /* the page is not reading fast enough */
 };
 
 /* A call that was forwarded to a manager. */
-struct call {
+struct browser_call {
 	struct sw_list link;
-	struct session *session;
+	struct browser_session *session;
 	json_int_t id;
 	struct rpc_stream *stream;
 	Pb__Kind list_kind; /* for List: the kind of object requested */
@@ -56,7 +56,7 @@ struct call {
  */
 struct load_job {
 	struct sw_job job;
-	struct session *session;
+	struct browser_session *session;
 	json_int_t id;
 	json_t *request, *reply;
 	struct sw_error status;
@@ -64,24 +64,25 @@ struct load_job {
 
 /* ---- to the page ---- */
 
-static void session_set_paused(struct session *s, bool paused)
+static void session_set_paused(struct browser_session *s, bool paused)
 {
 	s->paused = paused;
 	http_pause(s->request, paused);
 	sw_list_each (l, &s->calls)
-		rpc_stream_pause(sw_list_entry(l, struct call, link)->stream, paused);
+		rpc_stream_pause(sw_list_entry(l, struct browser_call, link)->stream, paused);
 }
 
 static void session_write(void *arg, const void *p, size_t n)
 {
-	struct session *s = arg;
+	struct browser_session *s = arg;
 
 	if (s->request != NULL && !http_write(s->request, p, n) && !s->paused)
 		session_set_paused(s, true);
 }
 
 /* Sends {"id": id, field: value} to the page. Takes ownership of `owned_value`. */
-static void session_send(struct session *s, json_int_t id, const char *field, json_t *owned_value)
+static void session_send(struct browser_session *s, json_int_t id, const char *field,
+			 json_t *owned_value)
 {
 	sw_autojson json_t *frame = json_pack("{sI so}", "id", id, field, owned_value);
 	sw_autofree char *text = json_dumps(frame, JSON_COMPACT);
@@ -90,7 +91,7 @@ static void session_send(struct session *s, json_int_t id, const char *field, js
 }
 
 /* Ends a call. If `owned_message` is not NULL, it is first sent to the page and freed. */
-static void session_end_call(struct session *s, json_int_t id, json_t *owned_message,
+static void session_end_call(struct browser_session *s, json_int_t id, json_t *owned_message,
 			     const struct sw_error *status)
 {
 	if (owned_message != NULL)
@@ -122,7 +123,7 @@ static void call_on_message(struct rpc_stream *stream, const ProtobufCMessage *m
 	const Pb__WatchEvent *event = (const Pb__WatchEvent *)m;
 	const Pb__ListReply *list = (const Pb__ListReply *)m;
 	json_t *message = msg_to_json(m);
-	struct call *c = arg;
+	struct browser_call *c = arg;
 
 	(void)stream;
 	if (m->descriptor == &pb__watch_event__descriptor)
@@ -135,13 +136,13 @@ static void call_on_message(struct rpc_stream *stream, const ProtobufCMessage *m
 
 static void call_on_end(struct rpc_stream *stream, const struct sw_error *status, void *arg)
 {
-	sw_autofree struct call *c = arg;
+	sw_autofree struct browser_call *c = arg;
 
 	(void)stream;
 	sw_list_remove(&c->link);
 	c->session->n_calls--;
 	session_end_call(c->session, c->id, NULL, status);
-	sw_closer_drop(&c->session->closer);
+	sw_refcount_release(&c->session->refcount);
 }
 
 static const struct rpc_method *find_method(const struct dashboard_config *config, const char *name)
@@ -152,14 +153,14 @@ static const struct rpc_method *find_method(const struct dashboard_config *confi
 	return NULL;
 }
 
-static int call_start(struct session *s, json_int_t id, const char *method_name,
+static int call_start(struct browser_session *s, json_int_t id, const char *method_name,
 		      const json_t *message, struct sw_error *err)
 {
 	static const struct rpc_stream_ops ops = {.on_message = call_on_message,
 						  .on_end = call_on_end};
 	const struct rpc_method *method = find_method(&s->dashboard->config, method_name);
 	sw_automsg ProtobufCMessage *request = NULL;
-	struct call *c;
+	struct browser_call *c;
 
 	if (method != NULL && (request = msg_from_json(method->in, message, err)) == NULL)
 		return err->code;
@@ -172,7 +173,7 @@ static int call_start(struct session *s, json_int_t id, const char *method_name,
 			       "this page is read-only: start swarmctl dashboard with --write");
 	if (s->n_calls == CALLS_MAX)
 		return sw_fail(err, SW_EFULL, "this page already has %d open calls", CALLS_MAX);
-	c = sw_new(struct call);
+	c = sw_new(struct browser_call);
 	c->session = s;
 	c->id = id;
 	if (method->in == &pb__list_request__descriptor)
@@ -181,7 +182,7 @@ static int call_start(struct session *s, json_int_t id, const char *method_name,
 			     &ops, c);
 	sw_list_append(&s->calls, &c->link);
 	s->n_calls++;
-	sw_closer_hold(&s->closer);
+	sw_refcount_acquire(&s->refcount);
 	if (s->paused)
 		rpc_stream_pause(c->stream, true);
 	if (rpc_stream_send(c->stream, request))
@@ -191,11 +192,11 @@ static int call_start(struct session *s, json_int_t id, const char *method_name,
 	return 0;
 }
 
-static void call_cancel(struct session *s, json_int_t id)
+static void call_cancel(struct browser_session *s, json_int_t id)
 {
 	sw_list_each (l, &s->calls)
-		if (sw_list_entry(l, struct call, link)->id == id)
-			rpc_stream_cancel(sw_list_entry(l, struct call, link)->stream);
+		if (sw_list_entry(l, struct browser_call, link)->id == id)
+			rpc_stream_cancel(sw_list_entry(l, struct browser_call, link)->stream);
 }
 
 /* ---- stack files ---- */
@@ -217,7 +218,7 @@ static void load_job_on_done(struct sw_job *job)
 	session_end_call(load->session, load->id, load->reply, &load->status);
 }
 
-static int load_job_start(struct session *s, json_int_t id, const json_t *message,
+static int load_job_start(struct browser_session *s, json_int_t id, const json_t *message,
 			  struct sw_error *err)
 {
 	struct load_job *load;
@@ -228,14 +229,14 @@ static int load_job_start(struct session *s, json_int_t id, const json_t *messag
 	s->dashboard->n_load_jobs++;
 	load = sw_new(struct load_job);
 	*load = (struct load_job){.session = s, .id = id, .request = json_deep_copy(message)};
-	sw_job_start_dedicated(&load->job, s->dashboard->config.loop, &s->closer, load_job_work,
+	sw_job_start_dedicated(&load->job, s->dashboard->config.loop, &s->refcount, load_job_work,
 			       load_job_on_done);
 	return 0;
 }
 
 /* ---- from the page ---- */
 
-static void session_handle_hello(struct session *s, const json_t *frame)
+static void session_handle_hello(struct browser_session *s, const json_t *frame)
 {
 	const char *key = json_string_value(json_object_get(frame, "key")) ?: "";
 	struct dashboard *d = s->dashboard;
@@ -267,7 +268,7 @@ static void session_on_text(void *arg, const char *text, size_t n)
 	const char *method_name = json_string_value(json_object_get(frame, "call"));
 	json_int_t id = json_integer_value(json_object_get(frame, "id"));
 	const json_t *message = json_object_get(frame, "message");
-	struct session *s = arg;
+	struct browser_session *s = arg;
 	struct sw_error err = {0};
 	int rc = 0;
 
@@ -291,7 +292,7 @@ static void session_on_text(void *arg, const char *text, size_t n)
 
 static void session_on_data(struct http_request *r, const void *p, size_t n, void *arg)
 {
-	if (!websocket_feed(((struct session *)arg)->socket, p, n))
+	if (!websocket_feed(((struct browser_session *)arg)->socket, p, n))
 		http_finish(r);
 }
 
@@ -309,12 +310,12 @@ static void session_on_writable(struct http_request *r, void *arg)
 
 static void session_on_hello_timeout(struct sw_timer *t)
 {
-	http_abort(container_of(t, struct session, hello_timer)->request);
+	http_abort(container_of(t, struct browser_session, hello_timer)->request);
 }
 
-static void session_free(struct sw_closer *closer)
+static void session_free(struct sw_refcount *refcount)
 {
-	struct session *s = container_of(closer, struct session, closer);
+	struct browser_session *s = container_of(refcount, struct browser_session, refcount);
 
 	websocket_free(s->socket);
 	free(s);
@@ -322,16 +323,16 @@ static void session_free(struct sw_closer *closer)
 
 static void session_on_disconnect(struct http_request *r, void *arg)
 {
-	struct session *s = arg;
+	struct browser_session *s = arg;
 
 	(void)r;
 	s->request = NULL;
 	sw_list_each (l, &s->calls)
-		rpc_stream_cancel(sw_list_entry(l, struct call, link)->stream);
+		rpc_stream_cancel(sw_list_entry(l, struct browser_call, link)->stream);
 	if (s->manager != NULL)
 		rpc_channel_close(s->manager, NULL, NULL);
 	sw_timer_close(&s->hello_timer);
-	sw_closer_close(&s->closer, session_free);
+	sw_refcount_when_zero(&s->refcount, session_free);
 }
 
 void session_start(struct dashboard *d, struct http_request *r)
@@ -343,13 +344,13 @@ void session_start(struct dashboard *d, struct http_request *r)
 		.on_writable = session_on_writable,
 		.on_end = session_on_disconnect,
 	};
-	struct session *s = sw_new(struct session);
+	struct browser_session *s = sw_new(struct browser_session);
 
 	s->dashboard = d;
 	s->request = r;
 	s->socket = websocket_new(&socket_ops, s, HELLO_BYTES_MAX);
 	sw_list_init(&s->calls);
-	sw_timer_init(&s->hello_timer, d->config.loop, &s->closer, session_on_hello_timeout);
+	sw_timer_init(&s->hello_timer, d->config.loop, &s->refcount, session_on_hello_timeout);
 	sw_timer_set(&s->hello_timer, HELLO_TIMEOUT_MS);
 	http_set_ops(r, &request_ops, s);
 }

@@ -1,9 +1,8 @@
 /*
  * `docker cp`: copies files to and from a container as a tar archive.
  *
- * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
- * the answer arrives, the request's handler runs again from the top, and this time gets the answer
- * (see request.h).
+ * The await_* functions start an RPC and return no result. When the answer arrives, the handler
+ * runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "cli/docker/find.h"
 
@@ -61,7 +60,7 @@ static json_t *prepare_copy_and_stat_path(struct request *r, struct copy_call *c
 	c->start.location = &c->container.location;
 	c->start.path = request_param(r, "path");
 	c->start.stat = true;
-	if ((reply = ask(r, c->method, &c->first_message)) == NULL)
+	if ((reply = await_rpc(r, c->method, &c->first_message)) == NULL)
 		return NULL;
 	c->start.stat = false;
 	line = sw_strndup(reply->data.len > 0 ? (const char *)reply->data.data : "",
@@ -72,9 +71,9 @@ static json_t *prepare_copy_and_stat_path(struct request *r, struct copy_call *c
 			r->name_in_path);
 		return NULL;
 	}
-	return json_pack("{sosIsIsoso}", "name", map_text_to_json(basename(path)), "size", size,
-			 "mode", to_go_file_mode(mode), "mtime", map_time_to_json(mtime_s * 1000),
-			 "linkTarget", map_text_to_json(line + link_target_offset));
+	return json_pack("{sosIsIsoso}", "name", text_to_json(basename(path)), "size", size, "mode",
+			 to_go_file_mode(mode), "mtime", time_to_json(mtime_s * 1000), "linkTarget",
+			 text_to_json(line + link_target_offset));
 }
 
 static void archive_get_on_message(struct request *r, const ProtobufCMessage *m)

@@ -23,10 +23,10 @@ enum { BUILDS_MAX = 8, DEFAULT_CPU_PERIOD_US = 100000, LINE_BYTES_MAX = 1 << 20 
 
 struct builder {
 	struct dockerd *dockerd;
-	struct request *request;    /* NULL once the client has disconnected */
-	struct sw_closer closer;    /* delays freeing until `job` is done */
-	struct relay relay;         /* the loop's end of the socket pair */
-	struct sw_buf partial_line; /* progress text that has no newline yet */
+	struct request *request;     /* NULL once the client has disconnected */
+	struct sw_refcount refcount; /* delays freeing until `job` is done */
+	struct relay relay;          /* the loop's end of the socket pair */
+	struct sw_buf partial_line;  /* progress text that has no newline yet */
 	struct sw_job job;
 	bool quiet;
 	/*
@@ -137,7 +137,7 @@ static void builder_on_job_done(struct sw_job *job)
 static void send_build_line(struct request *r, char *owned_text)
 {
 	reply_begin(r, REPLY_PROGRESS);
-	reply_line(r, json_pack("{so}", "stream", map_text_to_json(owned_text)));
+	reply_line(r, json_pack("{so}", "stream", text_to_json(owned_text)));
 	free(owned_text);
 }
 
@@ -196,9 +196,9 @@ static void relay_on_drained(struct relay *relay)
 	http_pause(container_of(relay, struct builder, relay)->request->http, false);
 }
 
-static void builder_free(struct sw_closer *closer)
+static void builder_free(struct sw_refcount *refcount)
 {
-	struct builder *b = container_of(closer, struct builder, closer);
+	struct builder *b = container_of(refcount, struct builder, refcount);
 
 	b->dockerd->n_builds--;
 	build_request_fini(&b->build);
@@ -210,7 +210,7 @@ static void builder_free(struct sw_closer *closer)
 
 static void relay_on_closed(struct relay *relay)
 {
-	sw_closer_close(&container_of(relay, struct builder, relay)->closer, builder_free);
+	sw_refcount_when_zero(&container_of(relay, struct builder, relay)->refcount, builder_free);
 }
 
 static void builder_on_body_data(struct request *r, const void *p, size_t n)
@@ -357,12 +357,12 @@ void builder_start(struct request *r)
 		sw_fail(&r->err, SW_EFULL, "%d builds are already running: try again later",
 			BUILDS_MAX);
 	if (!request_ok(r) || open_socket_pair(b, &r->err) != 0) {
-		sw_closer_close(&b->closer, builder_free);
+		sw_refcount_when_zero(&b->refcount, builder_free);
 		return;
 	}
 	r->state = b;
 	r->callbacks = &callbacks;
 	http_stream_body(r->http);
-	sw_job_start_dedicated(&b->job, b->dockerd->loop, &b->closer, builder_work,
+	sw_job_start_dedicated(&b->job, b->dockerd->loop, &b->refcount, builder_work,
 			       builder_on_job_done);
 }

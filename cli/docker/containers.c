@@ -1,9 +1,8 @@
 /*
  * Finds, lists and inspects containers for the Docker API.
  *
- * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
- * the answer arrives, the request's handler runs again from the top, and this time gets the answer
- * (see request.h).
+ * The await_* functions start an RPC and return no result. When the answer arrives, the handler
+ * runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "base/clock.h"
 #include "base/id.h"
@@ -18,15 +17,15 @@
  * Asks this node's agent for the container `ref` or, if `ref` is "", for one page of all its
  * containers.
  */
-static const Pb__ContainersReply *ask_containers(struct request *r, const char *ref,
-						 uint64_t after_task_id)
+static const Pb__ContainersReply *await_containers(struct request *r, const char *ref,
+						   uint64_t after_task_id)
 {
 	Pb__ContainersRequest message = PB__CONTAINERS_REQUEST__INIT;
 	const Pb__ContainersReply *page;
 
 	message.ref = (char *)ref;
 	message.after_id = after_task_id;
-	if ((page = ask(r, METHOD_Containers, &message)) != NULL)
+	if ((page = await_rpc(r, METHOD_Containers, &message)) != NULL)
 		r->view.networks =
 			(struct objects){(ProtobufCMessage **)page->networks, page->n_networks};
 	return page;
@@ -38,7 +37,7 @@ const Pb__Container **list_local_containers(struct request *r)
 	const Pb__ContainersReply *page;
 	size_t n = 0;
 
-	while ((page = ask_containers(r, "", n > 0 ? all[n - 1]->assignment->task->id : 0)) !=
+	while ((page = await_containers(r, "", n > 0 ? all[n - 1]->assignment->task->id : 0)) !=
 	       NULL) {
 		all = sw_realloc(all, (n + page->n_containers + 1) * sizeof *all);
 		for (size_t i = 0; i < page->n_containers; i++)
@@ -58,11 +57,11 @@ static const Pb__Task *find_task(struct request *r, const char *ref)
 	uint64_t task_id;
 
 	if (container_id_parse(ref, &task_id) || (dot != NULL && sw_id_parse(dot + 1, &task_id)))
-		return ask_is_manager(r) ? ask_object(r, PB__KIND__KIND_TASK, sw_id(task_id).s)
-					 : NULL;
-	if (!is_short_container_id(ref) || !ask_is_manager(r))
+		return await_is_manager(r) ? await_object(r, PB__KIND__KIND_TASK, sw_id(task_id).s)
+					   : NULL;
+	if (!is_short_container_id(ref) || !await_is_manager(r))
 		return NULL;
-	struct objects tasks = ask_list(r, PB__KIND__KIND_TASK, 0 /* any service */);
+	struct objects tasks = await_list(r, PB__KIND__KIND_TASK, 0 /* any service */);
 
 	for (size_t i = 0; i < tasks.n; i++)
 		if (container_id_has_prefix(((const Pb__Task *)tasks.items[i])->id, ref))
@@ -90,11 +89,11 @@ static void find_remote_container(struct request *r, struct found_container *ret
 
 	if (t == NULL)
 		return;
-	const Pb__Service *s = ask_object(r, PB__KIND__KIND_SERVICE, sw_id(t->service_id).s);
+	const Pb__Service *s = await_object(r, PB__KIND__KIND_SERVICE, sw_id(t->service_id).s);
 
 	ret->remote.revision =
-		(Pb__Revision *)ask_object(r, PB__KIND__KIND_REVISION, sw_id(t->revision_id).s);
-	r->view.networks = ask_list(r, PB__KIND__KIND_NETWORK, 0);
+		(Pb__Revision *)await_object(r, PB__KIND__KIND_REVISION, sw_id(t->revision_id).s);
+	r->view.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
 	if (!request_ok(r) || t->node_id == 0 || !service_is_visible(s))
 		return;
 	ret->assignment.task = (Pb__Task *)t;
@@ -114,7 +113,7 @@ static void find_remote_container(struct request *r, struct found_container *ret
 
 bool find_container(struct request *r, struct found_container *ret)
 {
-	const Pb__ContainersReply *page = ask_containers(r, r->name_in_path, 0);
+	const Pb__ContainersReply *page = await_containers(r, r->name_in_path, 0);
 
 	*ret = (struct found_container){.location = PB__TASK_LOCATION__INIT,
 					.is_local = page != NULL,
@@ -144,7 +143,7 @@ const Pb__Container *find_local_container(struct request *r)
 		return NULL;
 	if (found.is_local)
 		return found.info;
-	if ((node = ask_object(r, PB__KIND__KIND_NODE, sw_id(found.location.node_id).s)) != NULL)
+	if ((node = await_object(r, PB__KIND__KIND_NODE, sw_id(found.location.node_id).s)) != NULL)
 		sw_fail(&r->err, SW_EPRECOND, "container %s is on node %s: run this command there",
 			r->name_in_path,
 			node->description != NULL ? node->description->hostname
@@ -188,12 +187,12 @@ static bool filter_allows_either(const struct request *r, const char *key, const
 
 static bool passes_filters(const struct request *r, const Pb__Container *c, const json_t *summary)
 {
-	const char *name = json_string_value(json_array_get(map_json_at(summary, "Names"), 0)),
+	const char *name = json_string_value(json_array_get(json_at_path(summary, "Names"), 0)),
 		   *ancestor;
 	sw_autofree char *exit_code = sw_asprintf("%d", c->status->exit_code);
 	const Pb__TaskSpec *spec = c->revision->task;
 	bool matches_network = filters_allow(r->filters, "network", FILTER_EQUAL,
-					     map_text_at(summary, "HostConfig.NetworkMode"));
+					     text_at_path(summary, "HostConfig.NetworkMode"));
 	bool matches_volume = filters_value(r->filters, "volume", 0) == NULL;
 	bool matches_image = filters_allow(r->filters, "ancestor", FILTER_EQUAL, c->image_id);
 

@@ -44,24 +44,24 @@ static bool matches_actor(const struct request *r, const json_t *event)
 
 	for (size_t i = 0; i < SW_COUNT(types); i++)
 		if (filters_value(r->filters, types[i], 0) != NULL &&
-		    (!sw_streq(map_text_at(event, "Type"), types[i]) ||
+		    (!sw_streq(text_at_path(event, "Type"), types[i]) ||
 		     (!filters_allow(r->filters, types[i], FILTER_PREFIX,
-				     map_text_at(event, "Actor.ID")) &&
+				     text_at_path(event, "Actor.ID")) &&
 		      !filters_allow(r->filters, types[i], FILTER_PREFIX,
-				     map_text_at(event, "Actor.Attributes.name")))))
+				     text_at_path(event, "Actor.Attributes.name")))))
 			return false;
 	return true;
 }
 
 static bool matches_filters(const struct request *r, const json_t *event)
 {
-	const char *action = map_text_at(event, "Action"), *image;
+	const char *action = text_at_path(event, "Action"), *image;
 	/* Drop suffixes such as ": healthy". */
 	sw_autofree char *base_action = sw_strndup(action, strcspn(action, ":"));
 	bool matches_image = filters_value(r->filters, "image", 0) == NULL;
 
 	for (size_t i = 0; (image = filters_value(r->filters, "image", i)) != NULL; i++)
-		matches_image |= image_matches(map_text_at(event, "from"), image);
+		matches_image |= image_matches(text_at_path(event, "from"), image);
 	return matches_image && request_filters_match(r, event) && matches_actor(r, event) &&
 	       (filters_allow(r->filters, "event", FILTER_EQUAL, action) ||
 		filters_allow(r->filters, "event", FILTER_EQUAL, base_action));
@@ -194,7 +194,7 @@ void events_follow(struct request *r)
 	bool only_containers = filters_value(r->filters, "type", 1) == NULL &&
 			       sw_streq(filters_value(r->filters, "type", 0) ?: "", "container");
 
-	state.follow_cluster = ask_is_manager(r) && !only_containers;
+	state.follow_cluster = await_is_manager(r) && !only_containers;
 	if (!request_ok(r))
 		return;
 	message.include_past = *request_param(r, "since") != 0 || state.until_ms != 0;

@@ -79,7 +79,7 @@ static struct exec *find_exec(struct request *r)
 
 static void read_console_size(const json_t *json, Pb__TerminalSize *size)
 {
-	const json_t *pair = map_json_at(json, "ConsoleSize");
+	const json_t *pair = json_at_path(json, "ConsoleSize");
 
 	if (json_array_size(pair) != 2)
 		return;
@@ -127,7 +127,8 @@ void exec_create(struct request *r)
 	uint8_t id[32];
 	struct exec *e;
 
-	if (!find_container(r, &found) || map_read(&exec_config_map, r->body, start, &r->err) != 0)
+	if (!find_container(r, &found) ||
+	    map_from_json(&exec_config_map, r->body, start, &r->err) != 0)
 		return;
 	if (found.info->state != PB__CONTAINER_STATE__CONTAINER_RUNNING) {
 		sw_fail(&r->err, SW_EPRECOND, "container %s is not running", r->name_in_path);
@@ -139,8 +140,8 @@ void exec_create(struct request *r)
 	e->start = take_ptr(&start);
 	e->memory_bytes = sizeof *e + msg_heap_size(&e->start->base);
 	e->is_local = found.is_local;
-	e->attach_stdout = map_is_set(r->body, "AttachStdout");
-	e->attach_stderr = map_is_set(r->body, "AttachStderr");
+	e->attach_stdout = is_set_at_path(r->body, "AttachStdout");
+	e->attach_stderr = is_set_at_path(r->body, "AttachStderr");
 	e->exit_code = EXIT_CANNOT_RUN; /* until the real exit code arrives */
 	sw_rand_secret(id, sizeof id);
 	sw_hex(id, sizeof id, e->id);
@@ -163,12 +164,12 @@ void exec_inspect(struct request *r)
 			 container_id(e->start->location->task_id).s, "Running",
 			 e->running_request != NULL, "OpenStdin", e->start->input, "OpenStdout",
 			 e->attach_stdout, "OpenStderr", e->attach_stderr, "Pid", 0);
-	map_set(json, "ExitCode",
-		e->started && e->running_request == NULL ? json_integer(e->exit_code)
-							 : json_null());
-	map_set(json, "ProcessConfig",
-		json_pack("{sbsssoss}", "tty", e->start->tty, "entrypoint", e->start->command[0],
-			  "arguments", args, "user", e->start->user));
+	set_at_path(json, "ExitCode",
+		    e->started && e->running_request == NULL ? json_integer(e->exit_code)
+							     : json_null());
+	set_at_path(json, "ProcessConfig",
+		    json_pack("{sbsssoss}", "tty", e->start->tty, "entrypoint",
+			      e->start->command[0], "arguments", args, "user", e->start->user));
 	reply_json(r, 200, json);
 }
 
@@ -248,11 +249,11 @@ void exec_start(struct request *r)
 	e->running_request = r;
 	r->state = e;
 	read_console_size(r->body, e->start->size);
-	e->start->detach = map_is_set(r->body, "Detach");
+	e->start->detach = is_set_at_path(r->body, "Detach");
 	if (e->start->detach)
 		e->start->tty = e->start->input = e->attach_stdout = e->attach_stderr = false;
 	else
-		reply_hijack(r, map_is_set(r->body, "Tty"));
+		reply_hijack(r, is_set_at_path(r->body, "Tty"));
 	/* TaskExec goes to this node's agent; Exec reaches another node through a manager. */
 	open_exec_stream(r, &callbacks, e->is_local ? METHOD_TaskExec : METHOD_Exec, e->start);
 }

@@ -3,9 +3,8 @@
  * messages for the two have the same layout (see manager/control/files.c), so the handlers use the
  * secret types for both.
  *
- * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
- * the answer arrives, the request's handler runs again from the top, and this time gets the answer
- * (see request.h).
+ * The await_* functions start an RPC and return no result. When the answer arrives, the handler
+ * runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/request.h"
@@ -42,7 +41,7 @@ static json_t *make_file_item(struct request *r, size_t i, const void *arg)
 
 void files_list(struct request *r)
 {
-	struct objects all = ask_list(r, requested_kind(r)->object_kind, 0);
+	struct objects all = await_list(r, requested_kind(r)->object_kind, 0);
 
 	reply_list(r, all.n, make_file_item, &all, sizeof all);
 }
@@ -50,7 +49,7 @@ void files_list(struct request *r)
 void files_inspect(struct request *r)
 {
 	const ProtobufCMessage *object =
-		ask_object(r, requested_kind(r)->object_kind, r->name_in_path);
+		await_object(r, requested_kind(r)->object_kind, r->name_in_path);
 
 	if (object != NULL)
 		reply_json(r, 200, docker_object_json(object, &r->view));
@@ -64,7 +63,7 @@ void files_create(struct request *r)
 
 	req->spec = msg_new(kind->spec_type);
 	if (docker_read_spec(r->body, &req->spec->base, &r->err) == 0 &&
-	    (reply = ask(r, kind->create, req)) != NULL)
+	    (reply = await_rpc(r, kind->create, req)) != NULL)
 		reply_json(r, 201, json_pack("{ss}", "ID", sw_id(reply->id).s));
 }
 
@@ -77,7 +76,7 @@ void files_update(struct request *r)
 	const struct file_kind *kind = requested_kind(r);
 	sw_automsg Pb__SecretUpdateRequest *req = msg_new(cli_methods[kind->update].in);
 	uint64_t version = request_object_version(r);
-	const Pb__Secret *current = ask_object(r, kind->object_kind, r->name_in_path);
+	const Pb__Secret *current = await_object(r, kind->object_kind, r->name_in_path);
 
 	req->spec = msg_new(kind->spec_type);
 	if (current == NULL || docker_read_spec(r->body, &req->spec->base, &r->err) != 0)
@@ -89,12 +88,12 @@ void files_update(struct request *r)
 		sw_fail(&r->err, SW_EINVAL, "%s can't be renamed: create a new one",
 			current->spec->name);
 	msg_set_str(&req->ref, sw_id(current->id).s);
-	ask(r, kind->update, req);
+	await_rpc(r, kind->update, req);
 	reply_empty(r, 200);
 }
 
 void files_remove(struct request *r)
 {
-	ask_by_ref(r, requested_kind(r)->remove, r->name_in_path);
+	await_rpc_by_ref(r, requested_kind(r)->remove, r->name_in_path);
 	reply_empty(r, 204);
 }

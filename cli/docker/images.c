@@ -1,15 +1,14 @@
 /*
  * The /images endpoints of the Docker API, which operate on this host's images.
  *
- * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
- * the answer arrives, the request's handler runs again from the top, and this time gets the answer
- * (see request.h).
+ * The await_* functions start an RPC and return no result. When the answer arrives, the handler
+ * runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "cli/docker/find.h"
 #include "cli/human.h"
 #include "proto/image_name.h"
 
-static const void *ask_about_image(struct request *r, enum cli_method method, const char *name)
+static const void *await_about_image(struct request *r, enum cli_method method, const char *name)
 {
 	Pb__ImageRef req = PB__IMAGE_REF__INIT;
 	const void *reply;
@@ -17,8 +16,9 @@ static const void *ask_about_image(struct request *r, enum cli_method method, co
 	if (!request_ok(r))
 		return NULL;
 	req.ref = (char *)name;
-	reply = method == METHOD_ImageRemove ? ask_with_timeout(r, method, &req, 0 /* no timeout */)
-					     : ask(r, method, &req);
+	reply = method == METHOD_ImageRemove
+			? await_rpc_with_timeout(r, method, &req, 0 /* no timeout */)
+			: await_rpc(r, method, &req);
 	/*
 	 * Clients recognize a missing image by this exact message. An invalid name counts as
 	 * missing too, because `docker inspect` tries each of its arguments as an image name, even
@@ -32,7 +32,7 @@ static const void *ask_about_image(struct request *r, enum cli_method method, co
 
 json_t *find_image(struct request *r, const char *name)
 {
-	const Pb__ImageInspectReply *reply = ask_about_image(r, METHOD_ImageInspect, name);
+	const Pb__ImageInspectReply *reply = await_about_image(r, METHOD_ImageInspect, name);
 
 	return reply != NULL ? docker_image_json(reply->json) : NULL;
 }
@@ -41,7 +41,7 @@ const Pb__ImageListReply *list_local_images(struct request *r)
 {
 	Pb__ImageListRequest req = PB__IMAGE_LIST_REQUEST__INIT;
 
-	return ask(r, METHOD_ImageList, &req);
+	return await_rpc(r, METHOD_ImageList, &req);
 }
 
 char *image_with_tag(const struct request *r, const char *repository)
@@ -79,11 +79,11 @@ static json_t *make_image_item(struct request *r, size_t i, const void *arg)
 	sw_autojson json_t *summary =
 		docker_image_summary(((const Pb__ImageListReply *)arg)->images[i]);
 
-	if (!filters_allow_flag(r->filters, "dangling", !map_is_set(summary, "RepoTags")))
+	if (!filters_allow_flag(r->filters, "dangling", !is_set_at_path(summary, "RepoTags")))
 		return NULL;
 	if (filters_value(r->filters, "reference", 0) != NULL &&
-	    keep_matching_names(r, map_json_at(summary, "RepoTags")) +
-			    keep_matching_names(r, map_json_at(summary, "RepoDigests")) ==
+	    keep_matching_names(r, json_at_path(summary, "RepoTags")) +
+			    keep_matching_names(r, json_at_path(summary, "RepoDigests")) ==
 		    0)
 		return NULL;
 	return take_ptr(&summary);
@@ -94,8 +94,8 @@ void images_list(struct request *r)
 	const Pb__ImageListReply *all = list_local_images(r);
 
 	if (*request_param(r, "filter") != 0) /* sent by clients older than API 1.41 */
-		map_set(r->filters, "reference",
-			json_pack("[o]", map_text_to_json(request_param(r, "filter"))));
+		set_at_path(r->filters, "reference",
+			    json_pack("[o]", text_to_json(request_param(r, "filter"))));
 	if (all != NULL)
 		reply_list(r, all->n_images, make_image_item, all, sizeof *all);
 }
@@ -108,17 +108,17 @@ void images_inspect(struct request *r)
 void images_history(struct request *r)
 {
 	const Pb__ImageInspectReply *reply =
-		ask_about_image(r, METHOD_ImageHistory, r->name_in_path);
+		await_about_image(r, METHOD_ImageHistory, r->name_in_path);
 	json_t *list = reply != NULL ? json_loads(reply->json, 0, NULL) : NULL;
 
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		json_t *step = json_array_get(list, i);
 		int64_t created_ms = 0;
 
-		(void)!human_parse_time(map_text_at(step, "Created"), 0, &created_ms, NULL);
-		map_set(step, "Created", json_integer(created_ms / 1000));
-		map_set_text(step, "Id", i == 0 ? map_text_at(step, "ID") : "<missing>");
-		map_set(step, "Tags", json_null());
+		(void)!human_parse_time(text_at_path(step, "Created"), 0, &created_ms, NULL);
+		set_at_path(step, "Created", json_integer(created_ms / 1000));
+		set_text_at_path(step, "Id", i == 0 ? text_at_path(step, "ID") : "<missing>");
+		set_at_path(step, "Tags", json_null());
 		json_object_del(step, "ID");
 	}
 	reply_json(r, 200, list);
@@ -133,7 +133,7 @@ void images_tag(struct request *r)
 
 	req.source = r->name_in_path;
 	req.target = target;
-	ask(r, METHOD_ImageTag, &req);
+	await_rpc(r, METHOD_ImageTag, &req);
 	reply_empty(r, 201);
 }
 
@@ -143,7 +143,7 @@ void images_tag(struct request *r)
  */
 static bool remove_image(struct request *r, const char *name, json_t *report)
 {
-	const Pb__ImageRemoveReply *reply = ask_about_image(r, METHOD_ImageRemove, name);
+	const Pb__ImageRemoveReply *reply = await_about_image(r, METHOD_ImageRemove, name);
 
 	if (reply == NULL)
 		return false;
@@ -185,7 +185,7 @@ void images_prune(struct request *r)
 		sw_autojson json_t *summary = docker_image_summary(image);
 
 		if (image->created_ms < cutoff_ms && request_filters_match(r, summary) &&
-		    (include_tagged || !map_is_set(summary, "RepoTags")) &&
+		    (include_tagged || !is_set_at_path(summary, "RepoTags")) &&
 		    !is_image_in_use(image, containers) && remove_image(r, image->id, report))
 			reclaimed_bytes += image->size;
 		/* Skip an image that can't be removed, or is already gone. */
@@ -207,7 +207,8 @@ void images_prune_build_cache(struct request *r)
 	req.build_cache = true;
 	req.keep_bytes = (uint64_t)request_number(r, "keep-storage", 0);
 	req.before_ms = cutoff_ms != INT64_MAX ? cutoff_ms : 0;
-	if ((reply = ask_with_timeout(r, METHOD_ImagePrune, &req, 0 /* no timeout */)) != NULL)
+	if ((reply = await_rpc_with_timeout(r, METHOD_ImagePrune, &req, 0 /* no timeout */)) !=
+	    NULL)
 		reply_json(r, 200,
 			   json_pack("{s[]sI}", "CachesDeleted", "SpaceReclaimed",
 				     (json_int_t)reply->bytes));
@@ -227,7 +228,7 @@ static void load_on_message(struct request *r, const ProtobufCMessage *m)
 {
 	const Pb__ImageSummary *image = ((const Pb__ImageProgress *)m)->image;
 	sw_autojson json_t *summary = image != NULL ? docker_image_summary(image) : NULL;
-	const json_t *tags = map_json_at(summary, "RepoTags");
+	const json_t *tags = json_at_path(summary, "RepoTags");
 
 	if (image == NULL)
 		return;

@@ -1,9 +1,8 @@
 /*
  * The logs of services, tasks and containers.
  *
- * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
- * the answer arrives, the request's handler runs again from the top, and this time gets the answer
- * (see request.h).
+ * The await_* functions start an RPC and return no result. When the answer arrives, the handler
+ * runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "base/buf.h"
 #include "base/clock.h"
@@ -135,7 +134,7 @@ void logs_stream_service(struct request *r)
 
 void logs_stream_task(struct request *r)
 {
-	const Pb__Task *t = ask_object(r, PB__KIND__KIND_TASK, r->name_in_path);
+	const Pb__Task *t = await_object(r, PB__KIND__KIND_TASK, r->name_in_path);
 	const Pb__Service *s = t != NULL ? find_service(r, sw_id(t->service_id).s) : NULL;
 
 	if (s != NULL)

@@ -2,9 +2,8 @@
  * The /networks endpoints. A manager shows all the cluster's networks; a worker shows only the ones
  * in use on that node.
  *
- * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
- * the answer arrives, the request's handler runs again from the top, and this time gets the answer
- * (see request.h).
+ * The await_* functions start an RPC and return no result. When the answer arrives, the handler
+ * runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -13,7 +12,7 @@
 /* Returns the networks as a JSON object keyed by name. */
 static json_t *networks_by_name(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host_info(r, false /* with_description */);
+	const Pb__InfoReply *host = await_host_info(r, false /* with_description */);
 	Pb__ContainersRequest req = PB__CONTAINERS_REQUEST__INIT;
 	const Pb__ContainersReply *page;
 	struct objects list = {0};
@@ -23,8 +22,8 @@ static json_t *networks_by_name(struct request *r)
 		return NULL;
 	req.after_id = UINT64_MAX; /* skips all containers; only the networks are needed */
 	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER)
-		list = ask_list(r, PB__KIND__KIND_NETWORK, 0);
-	else if ((page = ask(r, METHOD_Containers, &req)) != NULL)
+		list = await_list(r, PB__KIND__KIND_NETWORK, 0);
+	else if ((page = await_rpc(r, METHOD_Containers, &req)) != NULL)
 		list = (struct objects){(ProtobufCMessage **)page->networks, page->n_networks};
 	all = docker_predefined_networks(host->in_cluster);
 	for (size_t i = 0; i < list.n; i++) {
@@ -39,7 +38,7 @@ static json_t *networks_by_name(struct request *r)
 /* A network's ID equals its name only if it is predefined, like "host" or "none". */
 static bool is_predefined(const json_t *network)
 {
-	return sw_streq(map_text_at(network, "Id"), map_text_at(network, "Name"));
+	return sw_streq(text_at_path(network, "Id"), text_at_path(network, "Name"));
 }
 
 static json_t *find_network(struct request *r)
@@ -55,7 +54,7 @@ static json_t *find_network(struct request *r)
 		return json_incref(found);
 	json_object_foreach (all, name, network) {
 		if (!is_predefined(network) &&
-		    sw_skip_prefix(map_text_at(network, "Id"), r->name_in_path) != NULL &&
+		    sw_skip_prefix(text_at_path(network, "Id"), r->name_in_path) != NULL &&
 		    n_matches++ == 0)
 			found = network;
 	}
@@ -104,7 +103,7 @@ void networks_create(struct request *r)
 	    json_object_get(predefined, req->spec->name) != NULL)
 		sw_fail(&r->err, SW_EDENIED, "%s is a pre-defined network and cannot be created",
 			req->spec->name);
-	if ((reply = ask(r, METHOD_NetworkCreate, req)) != NULL)
+	if ((reply = await_rpc(r, METHOD_NetworkCreate, req)) != NULL)
 		reply_json(r, 201,
 			   json_pack("{ssss}", "Id", sw_id(reply->id).s, "Warning",
 				     req->spec->enable_ipv6 ? "containers get IPv4 addresses only"
@@ -118,7 +117,7 @@ void networks_remove(struct request *r)
 	if (network != NULL && is_predefined(network))
 		sw_fail(&r->err, SW_EDENIED, "%s is a pre-defined network and cannot be removed",
 			r->name_in_path);
-	ask_by_ref(r, METHOD_NetworkRemove, map_text_at(network, "Id"));
+	await_rpc_by_ref(r, METHOD_NetworkRemove, text_at_path(network, "Id"));
 	reply_empty(r, 204);
 }
 
@@ -129,8 +128,8 @@ void networks_remove(struct request *r)
 void networks_prune(struct request *r)
 {
 	int64_t cutoff_ms = prune_cutoff_ms(r);
-	struct objects all =
-		ask_is_manager(r) ? ask_list(r, PB__KIND__KIND_NETWORK, 0) : (struct objects){0};
+	struct objects all = await_is_manager(r) ? await_list(r, PB__KIND__KIND_NETWORK, 0)
+						 : (struct objects){0};
 	json_t *deleted = json_array();
 
 	for (size_t i = 0; i < all.n && request_ok(r); i++) {
@@ -138,7 +137,7 @@ void networks_prune(struct request *r)
 		sw_autojson json_t *network = docker_network_json(n, &r->view);
 
 		if (!n->retired && n->created_ms < cutoff_ms && request_filters_match(r, network) &&
-		    ask_by_ref(r, METHOD_NetworkRemove, sw_id(n->id).s) != NULL)
+		    await_rpc_by_ref(r, METHOD_NetworkRemove, sw_id(n->id).s) != NULL)
 			json_array_append_new(deleted, json_string(n->spec->name));
 		request_ignore_error(r, SW_EPRECOND);
 		request_ignore_error(r, SW_ENOTFOUND);

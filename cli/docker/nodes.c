@@ -1,9 +1,8 @@
 /*
  * The /nodes endpoints.
  *
- * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
- * the answer arrives, the request's handler runs again from the top, and this time gets the answer
- * (see request.h).
+ * The await_* functions start an RPC and return no result. When the answer arrives, the handler
+ * runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "cli/docker/request.h"
 
@@ -19,17 +18,17 @@ static json_t *make_node_item(struct request *r, size_t i, const void *arg)
 
 void nodes_list(struct request *r)
 {
-	struct objects nodes = ask_list(r, PB__KIND__KIND_NODE, 0);
+	struct objects nodes = await_list(r, PB__KIND__KIND_NODE, 0);
 
-	r->view.cluster = ask_cluster(r);
+	r->view.cluster = await_cluster(r);
 	reply_list(r, nodes.n, make_node_item, &nodes, sizeof nodes);
 }
 
 void nodes_inspect(struct request *r)
 {
-	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name_in_path);
+	const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, r->name_in_path);
 
-	r->view.cluster = ask_cluster(r);
+	r->view.cluster = await_cluster(r);
 	if (request_ok(r))
 		reply_json(r, 200, docker_node_json(n, &r->view));
 }
@@ -37,7 +36,7 @@ void nodes_inspect(struct request *r)
 void nodes_update(struct request *r)
 {
 	sw_automsg Pb__NodeUpdateRequest *req = msg_new(&pb__node_update_request__descriptor);
-	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name_in_path);
+	const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, r->name_in_path);
 
 	if (n == NULL || docker_read_node(r->body, n->spec, &req->spec, &r->err) != 0)
 		return;
@@ -46,7 +45,7 @@ void nodes_update(struct request *r)
 		req->spec->drain_timeout_ms = 0;
 	msg_set_str(&req->ref, r->name_in_path);
 	req->version = request_object_version(r);
-	ask(r, METHOD_NodeUpdate, req);
+	await_rpc(r, METHOD_NodeUpdate, req);
 	reply_empty(r, 200);
 }
 
@@ -56,6 +55,6 @@ void nodes_remove(struct request *r)
 
 	req.ref = r->name_in_path;
 	req.force = request_flag(r, "force");
-	ask(r, METHOD_NodeRemove, &req);
+	await_rpc(r, METHOD_NodeRemove, &req);
 	reply_empty(r, 200);
 }

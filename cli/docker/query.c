@@ -34,7 +34,8 @@ static bool is_safe_pattern(const char *pattern)
 	return n_operators <= PATTERN_OPERATORS_MAX && strlen(pattern) <= PATTERN_LEN_MAX;
 }
 
-static int add_value(json_t *list, const struct filter *f, const char *value, struct sw_error *err)
+static int add_value(json_t *list, const struct query_filter *f, const char *value,
+		     struct sw_error *err)
 {
 	size_t max = f->match == FILTER_PATTERN ? PATTERNS_PER_KEY_MAX : VALUES_PER_KEY_MAX;
 
@@ -51,7 +52,8 @@ static int add_value(json_t *list, const struct filter *f, const char *value, st
 	return 0;
 }
 
-static int add_values(json_t *list, const struct filter *f, json_t *values, struct sw_error *err)
+static int add_values(json_t *list, const struct query_filter *f, json_t *values,
+		      struct sw_error *err)
 {
 	const char *value;
 	json_t *unused;
@@ -68,7 +70,7 @@ static int add_values(json_t *list, const struct filter *f, json_t *values, stru
 	return 0;
 }
 
-int filters_parse(const char *text, const struct filter *known_filters, json_t **ret,
+int filters_parse(const char *text, const struct query_filter *known_filters, json_t **ret,
 		  struct sw_error *err)
 {
 	sw_autojson json_t *input = sw_is_empty(text) ? json_object() : json_loads(text, 0, NULL);
@@ -81,7 +83,7 @@ int filters_parse(const char *text, const struct filter *known_filters, json_t *
 			err, SW_EINVAL,
 			"invalid filter: expected a JSON object, such as {\"name\":[\"web\"]}");
 	json_object_foreach (input, key, values) {
-		const struct filter *f = known_filters;
+		const struct query_filter *f = known_filters;
 
 		while (f->key != NULL && !sw_streq(f->key, key))
 			f++;
@@ -149,17 +151,17 @@ bool filters_allow_labels(const json_t *filters, const char *key, const json_t *
 	return true;
 }
 
-bool filters_allow_object(const json_t *filters, const struct filter *known_filters,
+bool filters_allow_object(const json_t *filters, const struct query_filter *known_filters,
 			  const json_t *object)
 {
-	for (const struct filter *f = known_filters; f->key != NULL; f++) {
+	for (const struct query_filter *f = known_filters; f->key != NULL; f++) {
 		if (f->json_path == NULL)
 			continue;
 		if (f->match == FILTER_LABEL
 			    ? !filters_allow_labels(filters, f->key,
-						    map_json_at(object, f->json_path))
+						    json_at_path(object, f->json_path))
 			    : !filters_allow(filters, f->key, f->match,
-					     map_text_at(object, f->json_path)))
+					     text_at_path(object, f->json_path)))
 			return false;
 	}
 	return true;
@@ -190,10 +192,11 @@ bool query_parse_time(const char *text, int64_t *ret_ms)
 
 int query_parse_credentials(const json_t *auth_config, char **ret, struct sw_error *err)
 {
-	sw_autofree char *pair = sw_asprintf("%s:%s", map_text_at(auth_config, "username"),
-					     map_text_at(auth_config, "password"));
+	sw_autofree char *pair = sw_asprintf("%s:%s", text_at_path(auth_config, "username"),
+					     text_at_path(auth_config, "password"));
 
-	if (map_is_set(auth_config, "identitytoken") || map_is_set(auth_config, "registrytoken"))
+	if (is_set_at_path(auth_config, "identitytoken") ||
+	    is_set_at_path(auth_config, "registrytoken"))
 		return sw_fail(err, SW_EUNSUPP,
 			       "identity tokens are not supported: "
 			       "log in with a username and a password or access token");

@@ -16,7 +16,7 @@ enum filter_match {
 	FILTER_LABEL,   /* KEY or KEY=VALUE; an object must have all the listed labels */
 };
 
-struct filter {
+struct query_filter {
 	const char *key;
 	/*
 	 * The path of the field to compare in each object, such as "Spec.Name". NULL if the handler
@@ -31,7 +31,7 @@ struct filter {
  * it, or {"key": ["value"]}. *ret always has the second form. `text` may be NULL. `known_filters`
  * lists the accepted keys, and ends with a zeroed entry.
  */
-int filters_parse(const char *text, const struct filter *known_filters, json_t **ret,
+int filters_parse(const char *text, const struct query_filter *known_filters, json_t **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
 /** The i-th value for a key, or NULL. */
 const char *filters_value(const json_t *filters, const char *key, size_t i);
@@ -45,7 +45,7 @@ bool filters_allow_flag(const json_t *filters, const char *key, bool value);
 /** Whether `labels`, a JSON object, matches all of the key's values (see FILTER_LABEL). */
 bool filters_allow_labels(const json_t *filters, const char *key, const json_t *labels);
 /** Whether the object passes all the filters in `known_filters` that have a JSON path. */
-bool filters_allow_object(const json_t *filters, const struct filter *known_filters,
+bool filters_allow_object(const json_t *filters, const struct query_filter *known_filters,
 			  const json_t *object);
 
 /** Parses a boolean as Docker does; NULL is false. */

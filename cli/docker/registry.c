@@ -1,9 +1,8 @@
 /*
  * Requests that involve a registry: login, pull, push, and resolving a tag to a digest.
  *
- * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
- * the answer arrives, the request's handler runs again from the top, and this time gets the answer
- * (see request.h).
+ * The await_* functions start an RPC and return no result. When the answer arrives, the handler
+ * runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "cli/docker/find.h"
 #include "proto/image_name.h"
@@ -14,14 +13,14 @@ static void check_login(struct request *r, char *host, char *auth)
 
 	req.host = host;
 	req.auth = auth;
-	ask(r, METHOD_RegistryCheck, &req);
+	await_rpc(r, METHOD_RegistryCheck, &req);
 }
 
 /* Only verifies the credentials; the client stores them itself. */
 void registry_login(struct request *r)
 {
 	sw_autofree char *host = image_host_from_registry_url(
-				 map_text_at(r->body, "serveraddress")),
+				 text_at_path(r->body, "serveraddress")),
 			 *auth = NULL;
 
 	if (query_parse_credentials(r->body, &auth, &r->err) == 0)
@@ -52,7 +51,7 @@ void registry_store_request_credentials(struct request *r, const char *image)
 	spec.name = host;
 	spec.auth = auth;
 	req.spec = &spec;
-	ask(r, METHOD_RegistrySet, &req);
+	await_rpc(r, METHOD_RegistrySet, &req);
 }
 
 /*
@@ -71,7 +70,7 @@ void registry_resolve(struct request *r)
 	image.auth = auth;
 	req.images = (Pb__ImageToResolve *[]){&image};
 	req.n_images = 1;
-	if ((reply = ask(r, METHOD_ImageResolve, &req)) == NULL)
+	if ((reply = await_rpc(r, METHOD_ImageResolve, &req)) == NULL)
 		return;
 	at_sign = reply->n_images == 1 ? strchr(reply->images[0]->pinned_name, '@') : NULL;
 	if (at_sign == NULL)
@@ -91,7 +90,7 @@ static void send_status_line(struct request *r, const char *prefix, const char *
 	sw_autofree char *text = sw_asprintf("%s%s", prefix, suffix);
 
 	reply_begin(r, REPLY_PROGRESS);
-	reply_line(r, json_pack("{so}", "status", map_text_to_json(text)));
+	reply_line(r, json_pack("{so}", "status", text_to_json(text)));
 }
 
 /*
@@ -138,7 +137,7 @@ static void pull_image(struct request *r)
 	req.reference = name;
 	req.auth = auth;
 	req.progress = true;
-	r->state = sw_strdup(map_text_at(previous, "Id"));
+	r->state = sw_strdup(text_at_path(previous, "Id"));
 	stream_open(r, &callbacks, METHOD_ImagePull, &req);
 }
 
@@ -146,7 +145,7 @@ void require_host_platform(struct request *r)
 {
 	const char *requested = request_param(r, "platform");
 	const Pb__InfoReply *host_info = *requested != 0 && !sw_streq(requested, "linux")
-						 ? ask_host_info(r, true /* with_description */)
+						 ? await_host_info(r, true /* with_description */)
 						 : NULL;
 
 	if (host_info != NULL && strstr(requested, host_info->description->platform->arch) == NULL)

@@ -155,7 +155,7 @@ void stream_send(struct request *r, const void *message)
  */
 static void require_manager(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host_info(r, false /* with_description */);
+	const Pb__InfoReply *host = await_host_info(r, false /* with_description */);
 
 	if (host == NULL)
 		return;
@@ -251,9 +251,9 @@ static void request_on_writable(struct http_request *http, void *arg)
 		r->callbacks->on_writable(r);
 }
 
-static void request_free(struct sw_closer *closer)
+static void request_free(struct sw_refcount *refcount)
 {
-	free(container_of(closer, struct request, closer));
+	free(container_of(refcount, struct request, refcount));
 }
 
 static void request_on_end(struct http_request *http, void *arg)
@@ -269,13 +269,13 @@ static void request_on_end(struct http_request *http, void *arg)
 	}
 	if (r->callbacks->on_close != NULL)
 		r->callbacks->on_close(r);
-	ask_free_all(r);
+	request_free_answers(r);
 	json_decref(r->body);
 	json_decref(r->filters);
 	free(r->state);
 	free(r->name_in_path);
 	sw_timer_close(&r->timer);
-	sw_closer_close(&r->closer, request_free);
+	sw_refcount_when_zero(&r->refcount, request_free);
 }
 
 void dockerd_serve(struct dockerd *d, struct http_request *http, bool read_only)
@@ -298,7 +298,7 @@ void dockerd_serve(struct dockerd *d, struct http_request *http, bool read_only)
 	r->route = match.route;
 	r->name_in_path = match.name;
 	r->api_minor = match.api_minor;
-	sw_timer_init(&r->timer, d->loop, &r->closer, request_on_timer);
+	sw_timer_init(&r->timer, d->loop, &r->refcount, request_on_timer);
 	http_set_ops(http, &ops, r);
 	if (rc == 0 && r->route->filters != NULL)
 		rc = filters_parse(http_query(http, "filters"), r->route->filters, &r->filters,

@@ -3,20 +3,20 @@
  *
  * Most handlers need several answers from the agent or the manager, each depending on the previous
  * one. Even so, handlers are written as sequential code. A handler makes each RPC with one of the
- * `ask` functions. The first time, `ask` starts the call and returns NULL, and the handler returns.
- * When the answer arrives, the handler runs again from the top, and every `ask` that it made before
- * returns its stored answer, so no call is made twice.
+ * await_* functions. The first time, the function starts the call and returns NULL, and the handler
+ * returns. When the answer arrives, the handler runs again from the top, and every await_* call
+ * that it made before returns its stored answer, so no call is made twice.
  *
- *	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name_in_path);
+ *  *	const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, r->name_in_path);
  *
- *	if (n != NULL)
- *		reply_json(r, 200, docker_node_json(n, &r->view));
+ *  *	if (n != NULL)
+ *  *		reply_json(r, 200, docker_node_json(n, &r->view));
  *
  * For this to work, a handler must make the same calls in the same order on every run. Apart from
- * these calls, it must have no side effects before its last `ask`. While a request is waiting, and
- * after it has failed, every `ask` returns NULL, so a single check after several calls is enough.
- * In those states, reply_json, reply_empty and reply_list do nothing. To report an error, a handler
- * sets r->err.
+ * these calls, it must have no side effects before its last await_* call. While a request is
+ * waiting, and after it has failed, every await_* call returns NULL, so a single check after
+ * several calls is enough. In those states, reply_json, reply_empty and reply_list do nothing. To
+ * report an error, a handler sets r->err.
  */
 #pragma once
 
@@ -91,13 +91,13 @@ struct request {
 	enum reply_format reply_format;
 	bool output_full; /* the output buffer is full because the client reads slowly */
 
-	/* Private to request.c, ask.c and reply.c. */
-	struct answer **answers;
+	/* Private to request.c, await.c and reply.c. */
+	struct rpc_answer **answers;
 	size_t n_answers, cap_answers;
 	size_t next_answer_index; /* in `answers`; reset whenever the handler runs again */
 	bool is_waiting;          /* an answer or a retry timer is pending */
 	bool finished;            /* the response has ended */
-	struct sw_closer closer;
+	struct sw_refcount refcount;
 };
 
 /* ---- request.c ---- */
@@ -144,44 +144,44 @@ void stream_open(struct request *r, const struct request_callbacks *callbacks,
  */
 void stream_send(struct request *r, const void *message);
 
-/* ---- ask.c ---- */
+/* ---- await.c ---- */
 
 /**
  * Makes an RPC and returns its answer, which lives as long as the request. If the answer is a
  * stream of messages, returns the last one.
  */
-const void *ask(struct request *r, enum cli_method method, const void *message);
+const void *await_rpc(struct request *r, enum cli_method method, const void *message);
 /**
- * Like ask, but the call times out after `timeout_ms`. A value of 0 lets the call run until the
- * client disconnects.
+ * Like await_rpc, but the call times out after `timeout_ms`. A value of 0 lets the call run until
+ * the client disconnects.
  */
-const void *ask_with_timeout(struct request *r, enum cli_method method, const void *message,
-			     uint64_t timeout_ms);
-/** Like ask, for the methods whose only argument is an object's name, ID or ID prefix. */
-const Pb__IdReply *ask_by_ref(struct request *r, enum cli_method method, const char *ref);
+const void *await_rpc_with_timeout(struct request *r, enum cli_method method, const void *message,
+				   uint64_t timeout_ms);
+/** Like await_rpc, for the methods whose only argument is an object's name, ID or ID prefix. */
+const Pb__IdReply *await_rpc_by_ref(struct request *r, enum cli_method method, const char *ref);
 /** Discards the last answer, so that the next run repeats its call. */
-void ask_discard_last(struct request *r);
+void request_discard_last_answer(struct request *r);
 /** Discards the last answer, and runs the handler again after `delay_ms`. */
-void ask_retry_in(struct request *r, uint64_t delay_ms);
+void request_retry_in(struct request *r, uint64_t delay_ms);
 /**
- * Like ask_retry_in, but the delay grows over time. If the request arrived more than two minutes
- * ago, it fails with the message "timed out waiting for <awaited>".
+ * Like request_retry_in, but the delay grows over time. If the request arrived more than two
+ * minutes ago, it fails with the message "timed out waiting for <awaited>".
  */
-void ask_poll_for(struct request *r, const char *awaited);
+void request_poll_for(struct request *r, const char *awaited);
 
 /**
  * Returns all objects of a kind or, if `service_id` is not 0, those of that service. In the cases
- * where `ask` would return NULL, the list is empty.
+ * where await_* call would return NULL, the list is empty.
  */
-struct objects ask_list(struct request *r, Pb__Kind kind, uint64_t service_id);
-const void *ask_object(struct request *r, Pb__Kind kind, const char *ref);
-const Pb__ClusterReply *ask_cluster(struct request *r);
+struct objects await_list(struct request *r, Pb__Kind kind, uint64_t service_id);
+const void *await_object(struct request *r, Pb__Kind kind, const char *ref);
+const Pb__ClusterReply *await_cluster(struct request *r);
 /** Asks the agent about this node. `with_description` adds details such as its platform. */
-const Pb__InfoReply *ask_host_info(struct request *r, bool with_description);
+const Pb__InfoReply *await_host_info(struct request *r, bool with_description);
 /** Whether this node is a manager. */
-bool ask_is_manager(struct request *r);
+bool await_is_manager(struct request *r);
 /** Cancels the call in progress, and frees the answers. */
-void ask_free_all(struct request *r);
+void request_free_answers(struct request *r);
 
 /* ---- reply.c ---- */
 

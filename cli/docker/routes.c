@@ -13,7 +13,7 @@ enum { OLDEST_API_MINOR = 24, NEWEST_API_MINOR = 47 };
  * Each filter is {key, JSON path, match type}. A filter without a JSON path is applied by the
  * route's handler.
  */
-static const struct filter node_filters[] = {
+static const struct query_filter node_filters[] = {
 	{"id", "ID", FILTER_PREFIX},
 	{"name", "Description.Hostname", FILTER_PREFIX},
 	{"label", "Description.Engine.Labels", FILTER_LABEL},
@@ -22,19 +22,19 @@ static const struct filter node_filters[] = {
 	{"membership"},
 	{0},
 };
-static const struct filter service_filters[] = {{"id"},   {"name"},    {"label"},
-						{"mode"}, {"runtime"}, {0}};
-static const struct filter task_filters[] = {{"id"},          {"name"},    {"label"},
-					     {"service"},     {"node"},    {"desired-state"},
-					     {"_up-to-date"}, {"runtime"}, {0}};
-static const struct filter secret_config_filters[] = {
+static const struct query_filter service_filters[] = {{"id"},   {"name"},    {"label"},
+						      {"mode"}, {"runtime"}, {0}};
+static const struct query_filter task_filters[] = {{"id"},          {"name"},    {"label"},
+						   {"service"},     {"node"},    {"desired-state"},
+						   {"_up-to-date"}, {"runtime"}, {0}};
+static const struct query_filter secret_config_filters[] = {
 	{"id", "ID", FILTER_PREFIX},
 	{"name", "Spec.Name", FILTER_PREFIX},
 	{"names", "Spec.Name"},
 	{"label", "Spec.Labels", FILTER_LABEL},
 	{0},
 };
-static const struct filter network_filters[] = {
+static const struct query_filter network_filters[] = {
 	{"id", "Id", FILTER_PREFIX},
 	{"name", "Name", FILTER_PATTERN},
 	{"label", "Labels", FILTER_LABEL},
@@ -43,16 +43,16 @@ static const struct filter network_filters[] = {
 	{"type"},
 	{0},
 };
-static const struct filter volume_filters[] = {
+static const struct query_filter volume_filters[] = {
 	{"name", "Name", FILTER_PATTERN},
 	{"label", "Labels", FILTER_LABEL},
 	{"driver", "Driver"},
 	{"dangling"},
 	{0},
 };
-static const struct filter image_filters[] = {
+static const struct query_filter image_filters[] = {
 	{"label", "Labels", FILTER_LABEL}, {"reference"}, {"dangling"}, {0}};
-static const struct filter container_filters[] = {
+static const struct query_filter container_filters[] = {
 	{"id", "Id", FILTER_PREFIX},
 	{"name", NULL, FILTER_PATTERN},
 	{"label", "Labels", FILTER_LABEL},
@@ -65,7 +65,7 @@ static const struct filter container_filters[] = {
 	{"volume"},
 	{0},
 };
-static const struct filter event_filters[] = {
+static const struct query_filter event_filters[] = {
 	{"type", "Type"},
 	{"scope", "scope"},
 	{"label", "Actor.Attributes", FILTER_LABEL},
@@ -80,11 +80,12 @@ static const struct filter event_filters[] = {
 	{"config"},
 	{0},
 };
-static const struct filter prune_filters[] = {{"label", "Labels", FILTER_LABEL}, {"until"}, {0}};
-static const struct filter image_prune_filters[] = {
+static const struct query_filter prune_filters[] = {
+	{"label", "Labels", FILTER_LABEL}, {"until"}, {0}};
+static const struct query_filter image_prune_filters[] = {
 	{"label", "Labels", FILTER_LABEL}, {"until"}, {"dangling"}, {0}};
-static const struct filter build_prune_filters[] = {{"until"}, {0}};
-static const struct filter volume_prune_filters[] = {
+static const struct query_filter build_prune_filters[] = {{"until"}, {0}};
+static const struct query_filter volume_prune_filters[] = {
 	{"label", "Labels", FILTER_LABEL}, {"all"}, {0}};
 
 #define MANAGER_ONLY_WITH_BODY (ROUTE_MANAGER_ONLY | ROUTE_JSON_BODY)

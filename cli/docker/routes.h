@@ -18,7 +18,7 @@ struct route {
 	const char *path;   /* the wildcard "*" matches a name, which may contain slashes */
 	route_handler *handle;
 	unsigned flags;
-	const struct filter *filters;
+	const struct query_filter *filters;
 	const char *refusal_hint; /* set for unsupported routes; says what to do instead */
 };
 

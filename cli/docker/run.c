@@ -3,9 +3,8 @@
  * stored as a service with one task on this node (StandaloneContainer in proto/types.proto). The
  * managers create and remove the container, and the agent starts and stops it.
  *
- * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
- * the answer arrives, the request's handler runs again from the top, and this time gets the answer
- * (see request.h).
+ * The await_* functions start an RPC and return no result. When the answer arrives, the handler
+ * runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -37,17 +36,17 @@ static void report_create_error(struct request *r, const char *reason)
  */
 static const Pb__Task *await_container_creation(struct request *r, uint64_t service_id)
 {
-	struct objects tasks = ask_list(r, PB__KIND__KIND_TASK, service_id);
+	struct objects tasks = await_list(r, PB__KIND__KIND_TASK, service_id);
 	const Pb__Task *t = tasks.n > 0 ? (const Pb__Task *)tasks.items[0] : NULL;
 
 	if (!request_ok(r))
 		return NULL;
 	if (t != NULL &&
 	    (task_has_ended(t) || (t->state == PB__TASK_STATE__TASK_PENDING && *t->message != 0))) {
-		if (ask_by_ref(r, METHOD_ServiceRemove, sw_id(service_id).s) != NULL)
+		if (await_rpc_by_ref(r, METHOD_ServiceRemove, sw_id(service_id).s) != NULL)
 			report_create_error(r, t->message);
 	} else if (t == NULL || t->state < PB__TASK_STATE__TASK_READY) {
-		ask_poll_for(
+		request_poll_for(
 			r,
 			"the container to be created: find its service with swarmctl service ls, "
 			"then run swarmctl explain");
@@ -59,10 +58,10 @@ void containers_create(struct request *r)
 {
 	sw_automsg Pb__ServiceRunRequest *req = msg_new(&pb__service_run_request__descriptor);
 	const char *requested_name = request_param(r, "name"),
-		   *image_name = map_text_at(r->body, "Image");
+		   *image_name = text_at_path(r->body, "Image");
 	sw_autofree char *name = *requested_name != 0
 					 ? sw_strdup(requested_name + (*requested_name == '/'))
-					 : cmd_generate_name(image_name);
+					 : cli_generate_name(image_name);
 	sw_autojson json_t *warnings = json_array(), *image = NULL;
 	const Pb__InfoReply *host;
 	const Pb__IdReply *run_reply;
@@ -76,18 +75,18 @@ void containers_create(struct request *r)
 	 * the new one. Since we don't support renaming, we fail now, before the old container is
 	 * lost.
 	 */
-	if (json_object_get(map_json_at(r->body, "Labels"), "com.docker.compose.replace") != NULL)
+	if (json_object_get(json_at_path(r->body, "Labels"), "com.docker.compose.replace") != NULL)
 		sw_fail(&r->err, SW_EUNSUPP,
 			"replacing a container is not supported: "
 			"run docker compose down, then docker compose up");
 	require_host_platform(r);
 	image = find_image(r, image_name); /* a 404 makes the client pull the image */
-	if ((host = ask_host_info(r, false /* with_description */)) == NULL ||
+	if ((host = await_host_info(r, false /* with_description */)) == NULL ||
 	    docker_read_container(
 		    r->body, &(struct docker_create_context){name, image, host->node_id, warnings},
 		    &req->spec, &r->err) != 0)
 		return;
-	run_reply = ask(r, METHOD_ServiceRun, req);
+	run_reply = await_rpc(r, METHOD_ServiceRun, req);
 	if (r->err.code == SW_EEXIST)
 		sw_wrap(&r->err,
 			"Conflict. The container name \"/%s\" "
@@ -124,7 +123,7 @@ static void act_on_container(struct request *r, Pb__ContainerVerb verb)
 	 */
 	req.grace_ms =
 		*request_param(r, "t") == 0 ? -1 : 1000 * (grace_s >= 0 ? grace_s : INT32_MAX);
-	ask_with_timeout(r, METHOD_ContainerAct, &req, 0 /* no timeout */);
+	await_rpc_with_timeout(r, METHOD_ContainerAct, &req, 0 /* no timeout */);
 	/* SW_EEXIST means that the container is already in the requested state. */
 	reply_empty(r, request_ignore_error(r, SW_EEXIST) ? 304 : 204);
 }
@@ -158,7 +157,7 @@ void containers_resize(struct request *r)
 	size.rows = (uint32_t)request_number(r, "h", 0);
 	size.columns = (uint32_t)request_number(r, "w", 0);
 	req.size = &size;
-	ask(r, METHOD_ContainerAct, &req);
+	await_rpc(r, METHOD_ContainerAct, &req);
 	reply_empty(r, 200);
 }
 
@@ -181,7 +180,7 @@ static void wait_on_end(struct request *r, const struct sw_error *status)
 {
 	if (r->reply_format != REPLY_NOT_STARTED && status->code != 0)
 		reply_line(r, json_pack("{sis{so}}", "StatusCode", -1, "Error", "Message",
-					map_text_to_json(status->msg)));
+					text_to_json(status->msg)));
 	reply_end(r, r->reply_format == REPLY_NOT_STARTED ? status : NULL);
 }
 
@@ -218,7 +217,7 @@ static void act_unless_stopped_or_gone(struct request *r, const Pb__Container *c
 
 	if (!request_ok(r))
 		return;
-	ask_with_timeout(r, METHOD_ContainerAct, &req, 0 /* no timeout */);
+	await_rpc_with_timeout(r, METHOD_ContainerAct, &req, 0 /* no timeout */);
 	request_ignore_error(r, SW_EPRECOND);
 	request_ignore_error(r, SW_ENOTFOUND);
 }
@@ -231,17 +230,17 @@ static void remove_standalone(struct request *r, const Pb__Container *c)
 {
 	struct sw_id_text service_id = sw_id(c->assignment->task->service_id);
 
-	if (!ask_is_manager(r) && request_ok(r))
+	if (!await_is_manager(r) && request_ok(r))
 		sw_fail(&r->err, SW_EUNAVAIL,
 			"This node is not a swarm manager. To remove the container, "
 			"run this on a manager: swarmctl service rm %s",
 			c->assignment->service_name);
-	ask_by_ref(r, METHOD_ServiceRemove, service_id.s);
+	await_rpc_by_ref(r, METHOD_ServiceRemove, service_id.s);
 	request_ignore_error(r, SW_ENOTFOUND);
 	act_unless_stopped_or_gone(r, c, PB__CONTAINER_VERB__VERB_KILL);
 	act_unless_stopped_or_gone(r, c, PB__CONTAINER_VERB__VERB_WAIT_REMOVED);
-	if (ask_object(r, PB__KIND__KIND_SERVICE, service_id.s) != NULL)
-		ask_poll_for(r, "the container to be removed");
+	if (await_object(r, PB__KIND__KIND_SERVICE, service_id.s) != NULL)
+		request_poll_for(r, "the container to be removed");
 	request_ignore_error(r, SW_ENOTFOUND);
 }
 
@@ -279,7 +278,7 @@ void containers_prune(struct request *r)
 	for (size_t i = 0; request_ok(r) && all[i] != NULL; i++) {
 		const Pb__TaskSpec *spec = all[i]->revision->task;
 		sw_autojson json_t *labels =
-			cmd_labels_to_json(spec->container->labels, spec->container->n_labels);
+			cli_labels_to_json(spec->container->labels, spec->container->n_labels);
 
 		if (spec->standalone == NULL || container_is_up(all[i]) ||
 		    all[i]->assignment->task->created_ms >= cutoff_ms ||

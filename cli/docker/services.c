@@ -3,9 +3,8 @@
  * endpoints must be cheap: a client polls them five times a second while it waits for a service to
  * converge.
  *
- * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
- * the answer arrives, the request's handler runs again from the top, and this time gets the answer
- * (see request.h).
+ * The await_* functions start an RPC and return no result. When the answer arrives, the handler
+ * runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -20,7 +19,7 @@ bool service_is_visible(const Pb__Service *s)
 
 const Pb__Service *find_service(struct request *r, const char *ref)
 {
-	const Pb__Service *s = ask_object(r, PB__KIND__KIND_SERVICE, ref);
+	const Pb__Service *s = await_object(r, PB__KIND__KIND_SERVICE, ref);
 
 	if (r->err.code == SW_ENOTFOUND || (s != NULL && !service_is_visible(s)))
 		sw_fail(&r->err, SW_ENOTFOUND, "service %s not found", ref);
@@ -40,7 +39,7 @@ static bool passes_common_filters(const struct request *r, const Pb__Service *s,
 {
 	sw_autojson json_t *labels =
 		filters_value(r->filters, "label", 0) != NULL
-			? cmd_labels_to_json(s->spec->labels, s->spec->n_labels)
+			? cli_labels_to_json(s->spec->labels, s->spec->n_labels)
 			: NULL;
 
 	return filters_allow_labels(r->filters, "label", labels) &&
@@ -84,8 +83,8 @@ static json_t *service_status_json(const Pb__Service *s, const struct objects *t
 	       task_service_id(tasks->items[first + service_tasks.n]) == s->id;
 	     service_tasks.n++)
 		service_tasks.items = tasks->items + first;
-	cmd_count_tasks(s, &service_tasks, &n_running, &n_desired);
-	cmd_count_completed_tasks(s, &service_tasks, &n_completed, &n_total);
+	cli_count_tasks(s, &service_tasks, &n_running, &n_desired);
+	cli_count_completed_tasks(s, &service_tasks, &n_completed, &n_total);
 	return json_pack("{sIsIsI}", "RunningTasks", (json_int_t)n_running, "DesiredTasks",
 			 (json_int_t)n_desired, "CompletedTasks", (json_int_t)n_completed);
 }
@@ -104,17 +103,17 @@ static json_t *make_service_item(struct request *r, size_t i, const void *arg)
 		return NULL;
 	j = docker_service_json(s, &r->view);
 	if (request_flag(r, "status"))
-		map_set(j, "ServiceStatus", service_status_json(s, &lists->tasks));
+		set_at_path(j, "ServiceStatus", service_status_json(s, &lists->tasks));
 	return j;
 }
 
 void services_list(struct request *r)
 {
-	struct object_lists lists = {.services = ask_list(r, PB__KIND__KIND_SERVICE, 0)};
+	struct object_lists lists = {.services = await_list(r, PB__KIND__KIND_SERVICE, 0)};
 
-	r->view.networks = ask_list(r, PB__KIND__KIND_NETWORK, 0);
+	r->view.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
 	if (request_flag(r, "status"))
-		lists.tasks = ask_list(r, PB__KIND__KIND_TASK, 0);
+		lists.tasks = await_list(r, PB__KIND__KIND_TASK, 0);
 	if (lists.tasks.n > 1)
 		qsort(lists.tasks.items, lists.tasks.n, sizeof *lists.tasks.items,
 		      compare_by_service);
@@ -125,7 +124,7 @@ void services_inspect(struct request *r)
 {
 	const Pb__Service *s = find_service(r, r->name_in_path);
 
-	r->view.networks = ask_list(r, PB__KIND__KIND_NETWORK, 0);
+	r->view.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
 	if (request_ok(r))
 		reply_json(r, 200, docker_service_json(s, &r->view));
 }
@@ -138,7 +137,7 @@ static void reply_id_and_warnings(struct request *r, int status, const Pb__IdRep
 		return;
 	warnings = json_array();
 	for (size_t i = 0; i < reply->n_warnings; i++)
-		json_array_append_new(warnings, map_text_to_json(reply->warnings[i]));
+		json_array_append_new(warnings, text_to_json(reply->warnings[i]));
 	reply_json(r, status, json_pack("{ssso}", "ID", sw_id(reply->id).s, "Warnings", warnings));
 }
 
@@ -149,9 +148,9 @@ void services_create(struct request *r)
 	if (docker_read_service(r->body, NULL, &r->view, &req->spec, &r->err) != 0)
 		return;
 	if (*req->spec->name == 0)
-		req->spec->name = cmd_generate_name(req->spec->task->container->image);
+		req->spec->name = cli_generate_name(req->spec->task->container->image);
 	registry_store_request_credentials(r, req->spec->task->container->image);
-	reply_id_and_warnings(r, 201, ask(r, METHOD_ServiceCreate, req));
+	reply_id_and_warnings(r, 201, await_rpc(r, METHOD_ServiceCreate, req));
 }
 
 void services_update(struct request *r)
@@ -161,14 +160,14 @@ void services_update(struct request *r)
 
 	req->version = request_object_version(r);
 	req->rollback = sw_streq(request_param(r, "rollback"), "previous");
-	r->view.networks = ask_list(r, PB__KIND__KIND_NETWORK, 0);
+	r->view.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
 	if (!request_ok(r))
 		return;
 	req->id = s->id;
 	if (!req->rollback &&
 	    docker_read_service(r->body, s->spec, &r->view, &req->spec, &r->err) == 0)
 		registry_store_request_credentials(r, req->spec->task->container->image);
-	reply_id_and_warnings(r, 200, ask(r, METHOD_ServiceUpdate, req));
+	reply_id_and_warnings(r, 200, await_rpc(r, METHOD_ServiceUpdate, req));
 }
 
 void services_remove(struct request *r)
@@ -176,7 +175,7 @@ void services_remove(struct request *r)
 	const Pb__Service *s = find_service(r, r->name_in_path);
 
 	if (s != NULL)
-		ask_by_ref(r, METHOD_ServiceRemove, sw_id(s->id).s);
+		await_rpc_by_ref(r, METHOD_ServiceRemove, sw_id(s->id).s);
 	reply_empty(r, 200);
 }
 
@@ -205,7 +204,7 @@ static bool matches_ref_filter(const struct request *r, const char *key, uint64_
  */
 static uint64_t revision_family_id(const struct request *r, uint64_t revision_id)
 {
-	const Pb__Revision *found = cmd_find_by_id(&r->view.revisions, revision_id);
+	const Pb__Revision *found = cli_find_by_id(&r->view.revisions, revision_id);
 
 	return found != NULL && found->family_id != 0 ? found->family_id : revision_id;
 }
@@ -214,8 +213,8 @@ static json_t *make_task_item(struct request *r, size_t i, const void *arg)
 {
 	const struct object_lists *lists = arg;
 	const Pb__Task *t = (const Pb__Task *)lists->tasks.items[i];
-	const Pb__Service *s = cmd_find_by_id(&lists->services, t->service_id);
-	const Pb__Node *n = cmd_find_by_id(&lists->nodes, t->node_id);
+	const Pb__Service *s = cli_find_by_id(&lists->services, t->service_id);
+	const Pb__Node *n = cli_find_by_id(&lists->nodes, t->node_id);
 	sw_autofree char *name = NULL;
 
 	/*
@@ -223,7 +222,7 @@ static json_t *make_task_item(struct request *r, size_t i, const void *arg)
 	 * and later disappears, `docker stack rm --detach=false` hangs.
 	 */
 	if (s == NULL || s->spec->task->standalone != NULL || (s->removing && task_has_ended(t)) ||
-	    cmd_find_by_id(&r->view.revisions, t->revision_id) == NULL)
+	    cli_find_by_id(&r->view.revisions, t->revision_id) == NULL)
 		return NULL;
 	name = t->slot != 0 ? sw_asprintf("%s.%u.%s", s->spec->name, t->slot, sw_id(t->id).s)
 			    : sw_asprintf("%s.%s.%s", s->spec->name, sw_id(t->node_id).s,
@@ -256,22 +255,22 @@ void tasks_list(struct request *r)
 	/* If the filter names exactly one service, the manager does the filtering. */
 	uint64_t service_id = n_refs == 1 && s != NULL ? s->id : 0;
 
-	lists.tasks = ask_list(r, PB__KIND__KIND_TASK, service_id);
-	lists.services = ask_list(r, PB__KIND__KIND_SERVICE, service_id);
-	r->view.revisions = ask_list(r, PB__KIND__KIND_REVISION, service_id);
-	r->view.networks = ask_list(r, PB__KIND__KIND_NETWORK, 0);
+	lists.tasks = await_list(r, PB__KIND__KIND_TASK, service_id);
+	lists.services = await_list(r, PB__KIND__KIND_SERVICE, service_id);
+	r->view.revisions = await_list(r, PB__KIND__KIND_REVISION, service_id);
+	r->view.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
 	if (filters_value(r->filters, "node", 0) != NULL)
-		lists.nodes = ask_list(r, PB__KIND__KIND_NODE, 0);
+		lists.nodes = await_list(r, PB__KIND__KIND_NODE, 0);
 	reply_list(r, lists.tasks.n, make_task_item, &lists, sizeof lists);
 }
 
 void tasks_inspect(struct request *r)
 {
-	const Pb__Task *t = ask_object(r, PB__KIND__KIND_TASK, r->name_in_path);
+	const Pb__Task *t = await_object(r, PB__KIND__KIND_TASK, r->name_in_path);
 
 	if (t == NULL)
 		return;
-	r->view.revisions = ask_list(r, PB__KIND__KIND_REVISION, t->service_id);
-	r->view.networks = ask_list(r, PB__KIND__KIND_NETWORK, 0);
+	r->view.revisions = await_list(r, PB__KIND__KIND_REVISION, t->service_id);
+	r->view.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
 	reply_json(r, 200, docker_task_json(t, &r->view));
 }

@@ -1,9 +1,8 @@
 /*
  * `docker stats` and `docker top`, for the containers of this node.
  *
- * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
- * the answer arrives, the request's handler runs again from the top, and this time gets the answer
- * (see request.h).
+ * The await_* functions start an RPC and return no result. When the answer arrives, the handler
+ * runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -58,24 +57,27 @@ static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usag
 	json_t *j = json_pack("{ssss+}", "id", container_id(c->assignment->task->id).s, "name", "/",
 			      name);
 
-	map_set(j, "read", map_time_to_json(now.wall_ms));
-	map_set(j, "preread", map_time_to_json(previous->wall_ms));
-	map_set(j, "cpu_stats", cpu_stats(&now));
-	map_set(j, "precpu_stats", cpu_stats(previous));
-	map_set(j, "memory_stats",
-		json_pack("{sIsIs{}}", "usage", (json_int_t)usage->memory, "limit",
-			  (json_int_t)(usage->memory_limit ?: node_usage->memory), "stats"));
-	map_set(j, "pids_stats.current", json_integer(usage->processes));
-	map_set(j, "blkio_stats.io_service_bytes_recursive", json_array());
+	set_at_path(j, "read", time_to_json(now.wall_ms));
+	set_at_path(j, "preread", time_to_json(previous->wall_ms));
+	set_at_path(j, "cpu_stats", cpu_stats(&now));
+	set_at_path(j, "precpu_stats", cpu_stats(previous));
+	set_at_path(j, "memory_stats",
+		    json_pack("{sIsIs{}}", "usage", (json_int_t)usage->memory, "limit",
+			      (json_int_t)(usage->memory_limit ?: node_usage->memory), "stats"));
+	set_at_path(j, "pids_stats.current", json_integer(usage->processes));
+	set_at_path(j, "blkio_stats.io_service_bytes_recursive", json_array());
 	if (usage->own_network) /* false if the container uses the host's network */
-		map_set(j, "networks.eth0",
-			json_pack("{sIsI}", "rx_bytes", (json_int_t)usage->bytes_received,
-				  "tx_bytes", (json_int_t)usage->bytes_sent));
+		set_at_path(j, "networks.eth0",
+			    json_pack("{sIsI}", "rx_bytes", (json_int_t)usage->bytes_received,
+				      "tx_bytes", (json_int_t)usage->bytes_sent));
 	*previous = now;
 	return j;
 }
 
-/* Runs once per sample; ask_retry_in schedules the next run. r->state holds the previous sample. */
+/*
+ * Runs once per sample; request_retry_in schedules the next run. r->state holds the previous
+ * sample.
+ */
 void stats_send_usage(struct request *r)
 {
 	const Pb__Container *c = find_local_container(r);
@@ -86,7 +88,7 @@ void stats_send_usage(struct request *r)
 	const Pb__NodeUsage *node_usage;
 
 	req.task_id = c != NULL ? c->assignment->task->id : 0;
-	if ((node_usage = ask(r, METHOD_TaskUsage, &req)) == NULL)
+	if ((node_usage = await_rpc(r, METHOD_TaskUsage, &req)) == NULL)
 		return;
 	if (is_first_sample)
 		r->state = sw_new(struct sample);
@@ -103,7 +105,7 @@ void stats_send_usage(struct request *r)
 	if (is_streaming && node_usage->n_tasks == 0)
 		reply_end(r, NULL);
 	else
-		ask_retry_in(r, SAMPLE_INTERVAL_MS);
+		request_retry_in(r, SAMPLE_INTERVAL_MS);
 }
 
 /* ---- top ---- */
@@ -143,7 +145,7 @@ static json_t *process_row(const char *pid)
 	return json_pack("[osooo]", json_sprintf("%u", st.st_uid), pid, json_sprintf("%lu", ppid),
 			 json_sprintf("%02lu:%02lu:%02lu", cpu_seconds / 3600,
 				      cpu_seconds / 60 % 60, cpu_seconds % 60),
-			 map_text_to_json(command));
+			 text_to_json(command));
 }
 
 /*

@@ -2,9 +2,8 @@
  * The /swarm endpoints: create, join, leave or unlock a cluster (a "swarm" to Docker), and change
  * its settings.
  *
- * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
- * the answer arrives, the request's handler runs again from the top, and this time gets the answer
- * (see request.h).
+ * The await_* functions start an RPC and return no result. When the answer arrives, the handler
+ * runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/request.h"
@@ -14,47 +13,47 @@
 enum { MEMBERSHIP_TIMEOUT_MS = 120000 }; /* for creating, joining or leaving a cluster */
 
 /* Returns "" on the read-only socket, whose clients must not see join tokens. */
-static const char *ask_join_token(struct request *r, Pb__NodeRole role, bool rotate)
+static const char *await_join_token(struct request *r, Pb__NodeRole role, bool rotate)
 {
 	Pb__JoinTokenRequest req = PB__JOIN_TOKEN_REQUEST__INIT;
 	const Pb__JoinTokenReply *reply;
 
 	req.role = role;
 	req.rotate = rotate;
-	reply = r->read_only ? NULL : ask(r, METHOD_JoinTokenGet, &req);
+	reply = r->read_only ? NULL : await_rpc(r, METHOD_JoinTokenGet, &req);
 	return reply != NULL ? reply->token : "";
 }
 
 void swarm_inspect(struct request *r)
 {
-	const Pb__ClusterReply *c = ask_cluster(r);
-	const char *worker_token = ask_join_token(r, PB__NODE_ROLE__WORKER, false /* rotate */);
-	const char *manager_token = ask_join_token(r, PB__NODE_ROLE__MANAGER, false /* rotate */);
+	const Pb__ClusterReply *c = await_cluster(r);
+	const char *worker_token = await_join_token(r, PB__NODE_ROLE__WORKER, false /* rotate */);
+	const char *manager_token = await_join_token(r, PB__NODE_ROLE__MANAGER, false /* rotate */);
 	json_t *j;
 
 	if (!request_ok(r))
 		return;
 	j = docker_cluster_json(c->cluster, &r->view);
-	map_set(j, "JoinTokens",
-		json_pack("{ssss}", "Worker", worker_token, "Manager", manager_token));
+	set_at_path(j, "JoinTokens",
+		    json_pack("{ssss}", "Worker", worker_token, "Manager", manager_token));
 	reply_json(r, 200, j);
 }
 
-static const char *ask_unlock_key(struct request *r, bool rotate)
+static const char *await_unlock_key(struct request *r, bool rotate)
 {
 	Pb__UnlockKeyRequest req = PB__UNLOCK_KEY_REQUEST__INIT;
 	const Pb__UnlockKeyReply *reply;
 
 	req.rotate = rotate;
-	reply = ask(r, METHOD_UnlockKeyGet, &req);
+	reply = await_rpc(r, METHOD_UnlockKeyGet, &req);
 	return reply != NULL ? reply->key : "";
 }
 
 void swarm_get_unlock_key(struct request *r)
 {
-	const Pb__ClusterReply *c = ask_cluster(r);
+	const Pb__ClusterReply *c = await_cluster(r);
 	const char *key =
-		c != NULL && c->cluster->autolock ? ask_unlock_key(r, false /* rotate */) : "";
+		c != NULL && c->cluster->autolock ? await_unlock_key(r, false /* rotate */) : "";
 
 	if (request_ok(r))
 		reply_json(r, 200, json_pack("{ss}", "UnlockKey", key));
@@ -64,16 +63,16 @@ void swarm_unlock(struct request *r)
 {
 	Pb__UnlockRequest req = PB__UNLOCK_REQUEST__INIT;
 
-	req.key = (char *)(json_string_value(map_json_at(r->body, "UnlockKey")) ?: "");
-	ask(r, METHOD_ClusterUnlock, &req);
+	req.key = (char *)(json_string_value(json_at_path(r->body, "UnlockKey")) ?: "");
+	await_rpc(r, METHOD_ClusterUnlock, &req);
 	reply_empty(r, 200);
 }
 
 /*
  * Applies Docker's `spec` to the settings in `stored`, which must come from the handler's most
- * recent `ask`. The managers may change the cluster object at any time, which makes the update fail
- * with a conflict. In that case this function frees `stored` and makes the handler run again, to
- * reread the settings.
+ * recent await_* call. The managers may change the cluster object at any time, which makes the
+ * update fail with a conflict. In that case this function frees `stored` and makes the handler run
+ * again, to reread the settings.
  */
 static void change_settings(struct request *r, const json_t *spec, const Pb__Cluster *stored)
 {
@@ -87,17 +86,17 @@ static void change_settings(struct request *r, const json_t *spec, const Pb__Clu
 			"no unlock key is set: "
 			"turn autolock on with docker swarm update --autolock");
 	if (!msg_equal(&req->cluster->base, &stored->base))
-		ask(r, METHOD_ClusterUpdate, req);
+		await_rpc(r, METHOD_ClusterUpdate, req);
 	if (request_ignore_error(r, SW_ECONFLICT)) {
-		ask_discard_last(r);
-		ask_poll_for(r, "other changes to the swarm to finish");
+		request_discard_last_answer(r);
+		request_poll_for(r, "other changes to the swarm to finish");
 	}
 }
 
 void swarm_update(struct request *r)
 {
 	uint64_t version = request_object_version(r);
-	const Pb__ClusterReply *current = ask_cluster(r);
+	const Pb__ClusterReply *current = await_cluster(r);
 	Pb__Empty empty = PB__EMPTY__INIT;
 
 	if (current == NULL)
@@ -114,14 +113,14 @@ void swarm_update(struct request *r)
 	if (!request_ok(r)) /* after a conflict, `current` has been freed */
 		return;
 	if (request_flag(r, "rotateWorkerToken"))
-		ask_join_token(r, PB__NODE_ROLE__WORKER, true /* rotate */);
+		await_join_token(r, PB__NODE_ROLE__WORKER, true /* rotate */);
 	if (request_flag(r, "rotateManagerToken"))
-		ask_join_token(r, PB__NODE_ROLE__MANAGER, true /* rotate */);
+		await_join_token(r, PB__NODE_ROLE__MANAGER, true /* rotate */);
 	if (request_flag(r, "rotateManagerUnlockKey"))
-		ask_unlock_key(r, true /* rotate */);
-	if (json_integer_value(map_json_at(r->body, "CAConfig.ForceRotate")) >
+		await_unlock_key(r, true /* rotate */);
+	if (json_integer_value(json_at_path(r->body, "CAConfig.ForceRotate")) >
 	    current->cluster->ca_number) /* the number of CA rotations so far */
-		ask(r, METHOD_CaRotate, &empty);
+		await_rpc(r, METHOD_CaRotate, &empty);
 	reply_empty(r, 200);
 }
 
@@ -139,7 +138,7 @@ static void clear_default_listen_address(char **listen)
 /* Fails the request if the agent finds a problem that makes this host unfit for a cluster. */
 static void check_host(struct request *r, const Pb__HostCheckRequest *req)
 {
-	const Pb__HostCheckReply *reply = ask(r, METHOD_HostCheck, req);
+	const Pb__HostCheckReply *reply = await_rpc(r, METHOD_HostCheck, req);
 
 	for (size_t i = 0; request_ok(r) && i < reply->n_findings; i++)
 		if (reply->findings[i]->verdict == PB__HOST_VERDICT__HOST_REFUSED)
@@ -149,7 +148,7 @@ static void check_host(struct request *r, const Pb__HostCheckRequest *req)
 
 static void require_not_in_cluster(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host_info(r, false /* with_description */);
+	const Pb__InfoReply *host = await_host_info(r, false /* with_description */);
 
 	if (host != NULL && host->in_cluster)
 		sw_fail(&r->err, SW_EUNAVAIL,
@@ -185,14 +184,14 @@ static int check_settings(const json_t *spec, struct sw_error *err)
 void swarm_init(struct request *r)
 {
 	sw_automsg Pb__InitRequest *req = msg_new(&pb__init_request__descriptor);
-	sw_autojson json_t *spec = json_deep_copy(map_json_at(r->body, "Spec")) ?: json_object();
+	sw_autojson json_t *spec = json_deep_copy(json_at_path(r->body, "Spec")) ?: json_object();
 	Pb__HostCheckRequest check_req = PB__HOST_CHECK_REQUEST__INIT;
 	const Pb__ClusterReply *current;
 	const Pb__InitReply *reply;
 
-	if (map_is_set(r->body, "AutoLockManagers"))
-		map_set(spec, "EncryptionConfig.AutoLockManagers", json_true());
-	if (map_read(&init_request_map, r->body, req, &r->err) != 0 ||
+	if (is_set_at_path(r->body, "AutoLockManagers"))
+		set_at_path(spec, "EncryptionConfig.AutoLockManagers", json_true());
+	if (map_from_json(&init_request_map, r->body, req, &r->err) != 0 ||
 	    check_settings(spec, &r->err) != 0)
 		return;
 	clear_default_listen_address(&req->listen);
@@ -203,15 +202,15 @@ void swarm_init(struct request *r)
 	check_req.vxlan_port = req->vxlan_port;
 	require_not_in_cluster(r);
 	check_host(r, &check_req);
-	reply = ask_with_timeout(r, METHOD_ClusterInit, req, MEMBERSHIP_TIMEOUT_MS);
-	if ((current = ask_cluster(r)) == NULL)
+	reply = await_rpc_with_timeout(r, METHOD_ClusterInit, req, MEMBERSHIP_TIMEOUT_MS);
+	if ((current = await_cluster(r)) == NULL)
 		return;
 	change_settings(r, spec, current->cluster);
 	/* Wait until this node has a manager address, because Docker's CLI prints it next. */
-	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, sw_id(reply->node_id).s);
+	const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, sw_id(reply->node_id).s);
 
 	if (n != NULL && *n->manager_address == 0)
-		ask_poll_for(r, "the manager to start");
+		request_poll_for(r, "the manager to start");
 	reply_json(r, 200, json_string(sw_id(reply->node_id).s));
 }
 
@@ -230,10 +229,10 @@ void swarm_join(struct request *r)
 	sw_automsg Pb__JoinRequest *req = msg_new(&pb__join_request__descriptor);
 	Pb__HostCheckRequest check_req = PB__HOST_CHECK_REQUEST__INIT;
 
-	if (map_read(&join_request_map, r->body, req, &r->err) != 0)
+	if (map_from_json(&join_request_map, r->body, req, &r->err) != 0)
 		return;
-	if (map_is_set(r->body, "Availability") &&
-	    !sw_streq(map_text_at(r->body, "Availability"), "active"))
+	if (is_set_at_path(r->body, "Availability") &&
+	    !sw_streq(text_at_path(r->body, "Availability"), "active"))
 		sw_fail(&r->err, SW_EUNSUPP,
 			"a node always joins with availability \"active\": "
 			"change it afterwards with docker node update --availability");
@@ -244,13 +243,13 @@ void swarm_join(struct request *r)
 	check_req.n_managers = req->n_managers;
 	require_not_in_cluster(r);
 	check_host(r, &check_req);
-	ask_with_timeout(r, METHOD_ClusterJoin, req, MEMBERSHIP_TIMEOUT_MS);
+	await_rpc_with_timeout(r, METHOD_ClusterJoin, req, MEMBERSHIP_TIMEOUT_MS);
 	reply_empty(r, 200);
 }
 
 void swarm_leave(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host_info(r, false /* with_description */);
+	const Pb__InfoReply *host = await_host_info(r, false /* with_description */);
 	Pb__LeaveRequest req = PB__LEAVE_REQUEST__INIT;
 
 	req.force = request_flag(r, "force");
@@ -262,6 +261,6 @@ void swarm_leave(struct request *r)
 			"that is participating as a manager. Demote it first. "
 			"Removing the last manager erases all current state of the swarm. "
 			"Use `--force` to ignore this message.");
-	ask_with_timeout(r, METHOD_ClusterLeave, &req, MEMBERSHIP_TIMEOUT_MS);
+	await_rpc_with_timeout(r, METHOD_ClusterLeave, &req, MEMBERSHIP_TIMEOUT_MS);
 	reply_empty(r, 200);
 }

@@ -1,9 +1,8 @@
 /*
  * System requests: ping, version, info, disk usage and plugins.
  *
- * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
- * the answer arrives, the request's handler runs again from the top, and this time gets the answer
- * (see request.h).
+ * The await_* functions start an RPC and return no result. When the answer arrives, the handler
+ * runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "base/clock.h"
 #include "cli/docker/find.h"
@@ -11,7 +10,7 @@
 
 void system_ping(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host_info(r, false /* with_description */);
+	const Pb__InfoReply *host = await_host_info(r, false /* with_description */);
 
 	if (host == NULL)
 		return;
@@ -26,7 +25,7 @@ void system_ping(struct request *r)
 
 void system_version(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host_info(r, true /* with_description */);
+	const Pb__InfoReply *host = await_host_info(r, true /* with_description */);
 
 	if (host != NULL)
 		reply_json(r, 200, docker_version_json(host));
@@ -38,7 +37,7 @@ void system_version(struct request *r)
  */
 void system_info(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host_info(r, true /* with_description */);
+	const Pb__InfoReply *host = await_host_info(r, true /* with_description */);
 	const Pb__ImageListReply *images = list_local_images(r);
 	struct objects nodes = {0};
 	json_t *j;
@@ -46,13 +45,13 @@ void system_info(struct request *r)
 	if (!request_ok(r))
 		return;
 	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER) {
-		r->view.cluster = ask_cluster(r);
-		nodes = ask_list(r, PB__KIND__KIND_NODE, 0);
+		r->view.cluster = await_cluster(r);
+		nodes = await_list(r, PB__KIND__KIND_NODE, 0);
 	}
 	j = docker_info_json(host, images->n_images, nodes.n, &r->view);
-	map_set(j, "SystemTime", map_time_to_json(sw_wall_ms()));
+	set_at_path(j, "SystemTime", time_to_json(sw_wall_ms()));
 	if (request_ignore_error(r, 0 /* any error */))
-		map_set_text(j, "Swarm.Error", r->err.msg);
+		set_text_at_path(j, "Swarm.Error", r->err.msg);
 	reply_json(r, 200, j);
 }
 
@@ -64,8 +63,8 @@ static json_t *image_usage_json(const Pb__ImageSummary *image,
 
 	for (; *containers != NULL; containers++)
 		n_containers += sw_streq((*containers)->image_id, image->id);
-	map_set(j, "Containers", json_integer(n_containers));
-	map_set(j, "SharedSize", json_integer(0));
+	set_at_path(j, "Containers", json_integer(n_containers));
+	set_at_path(j, "SharedSize", json_integer(0));
 	return j;
 }
 
@@ -83,18 +82,18 @@ void system_df(struct request *r)
 		return;
 	j = json_pack("{s[]s[]s[]s[]}", "Images", "Containers", "Volumes", "BuildCache");
 	for (size_t i = 0; i < images->n_images; i++) {
-		json_array_append_new(map_json_at(j, "Images"),
+		json_array_append_new(json_at_path(j, "Images"),
 				      image_usage_json(images->images[i], containers));
 		total_bytes += (json_int_t)images->images[i]->size;
 	}
 	for (size_t i = 0; containers[i] != NULL; i++)
 		json_array_append_new(
-			map_json_at(j, "Containers"),
+			json_at_path(j, "Containers"),
 			docker_container_summary(containers[i], NULL, sw_wall_ms(), &r->view));
 	json_object_foreach (volumes, name, volume) {
-		json_array_append(map_json_at(j, "Volumes"), volume);
+		json_array_append(json_at_path(j, "Volumes"), volume);
 	}
-	map_set(j, "LayersSize", json_integer(total_bytes));
+	set_at_path(j, "LayersSize", json_integer(total_bytes));
 	reply_json(r, 200, j);
 }
 

@@ -1,23 +1,22 @@
 /*
  * The /volumes endpoints. As in Docker, they never delete data on another node.
  *
- * ask() and the ask_* functions make RPCs without blocking. At first they return no result. When
- * the answer arrives, the request's handler runs again from the top, and this time gets the answer
- * (see request.h).
+ * The await_* functions start an RPC and return no result. When the answer arrives, the handler
+ * runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
 
 /* Lists this node's volumes. If `name_to_remove` is not NULL, that volume is removed first. */
-static const Pb__NodeUsage *ask_local_volumes(struct request *r, const char *name_to_remove)
+static const Pb__NodeUsage *await_local_volumes(struct request *r, const char *name_to_remove)
 {
 	Pb__VolumesRequest req = PB__VOLUMES_REQUEST__INIT;
 
 	req.remove = (char **)&name_to_remove;
 	req.n_remove = name_to_remove != NULL;
 	return name_to_remove != NULL
-		       ? ask_with_timeout(r, METHOD_NodeVolumes, &req, 0 /* no timeout */)
-		       : ask(r, METHOD_NodeVolumes, &req);
+		       ? await_rpc_with_timeout(r, METHOD_NodeVolumes, &req, 0 /* no timeout */)
+		       : await_rpc(r, METHOD_NodeVolumes, &req);
 }
 
 static const Pb__VolumeUsage *find_volume_usage(const Pb__NodeUsage *node_usage, const char *name)
@@ -33,17 +32,17 @@ static void add_volume(json_t *all, const Pb__Volume *cluster_volume,
 {
 	json_t *j = docker_volume_json(cluster_volume, local_usage);
 
-	map_set(j, "UsageData",
-		json_pack("{sisI}", "Size", -1, "RefCount",
-			  (json_int_t)(local_usage != NULL ? local_usage->n_users : 0)));
-	json_object_set_new(all, map_text_at(j, "Name"), j);
+	set_at_path(j, "UsageData",
+		    json_pack("{sisI}", "Size", -1, "RefCount",
+			      (json_int_t)(local_usage != NULL ? local_usage->n_users : 0)));
+	json_object_set_new(all, text_at_path(j, "Name"), j);
 }
 
 json_t *list_all_volumes(struct request *r)
 {
 	struct objects cluster_volumes =
-		ask_is_manager(r) ? ask_list(r, PB__KIND__KIND_VOLUME, 0) : (struct objects){0};
-	const Pb__NodeUsage *node_usage = ask_local_volumes(r, NULL);
+		await_is_manager(r) ? await_list(r, PB__KIND__KIND_VOLUME, 0) : (struct objects){0};
+	const Pb__NodeUsage *node_usage = await_local_volumes(r, NULL);
 	json_t *all;
 
 	if (node_usage == NULL)
@@ -70,7 +69,7 @@ static json_t *find_volume(struct request *r, const char *name)
 
 static bool is_in_use(const json_t *volume)
 {
-	return map_is_set(volume, "UsageData.RefCount");
+	return is_set_at_path(volume, "UsageData.RefCount");
 }
 
 void volumes_list(struct request *r)
@@ -98,12 +97,12 @@ void volumes_create(struct request *r)
 	sw_automsg Pb__VolumeCreateRequest *req = msg_new(&pb__volume_create_request__descriptor);
 
 	/* A generated name is saved in the request body, so the handler's next run reuses it. */
-	if (map_json_at(r->body, "Name") == NULL ||
-	    (json_is_string(map_json_at(r->body, "Name")) && !map_is_set(r->body, "Name")))
-		map_set_text(r->body, "Name", sw_id(sw_rand_seed()).s);
+	if (json_at_path(r->body, "Name") == NULL ||
+	    (json_is_string(json_at_path(r->body, "Name")) && !is_set_at_path(r->body, "Name")))
+		set_text_at_path(r->body, "Name", sw_id(sw_rand_seed()).s);
 	req->spec = msg_new(&pb__volume_spec__descriptor);
 	if (docker_read_spec(r->body, &req->spec->base, &r->err) == 0)
-		ask(r, METHOD_VolumeCreate, req);
+		await_rpc(r, METHOD_VolumeCreate, req);
 	request_ignore_error(r, SW_EEXIST);
 	reply_json(r, 201, find_volume(r, req->spec->name));
 }
@@ -115,7 +114,7 @@ void volumes_create(struct request *r)
  */
 static void remove_from_cluster(struct request *r, const char *name, uint64_t this_node_id)
 {
-	struct objects copies = ask_list(r, PB__KIND__KIND_VOLUME_COPY, 0);
+	struct objects copies = await_list(r, PB__KIND__KIND_VOLUME_COPY, 0);
 
 	for (size_t i = 0; i < copies.n; i++) {
 		const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)copies.items[i];
@@ -126,14 +125,14 @@ static void remove_from_cluster(struct request *r, const char *name, uint64_t th
 				"use swarmctl volume rm to delete it from every node",
 				name);
 	}
-	ask_by_ref(r, METHOD_VolumeRemove, name);
+	await_rpc_by_ref(r, METHOD_VolumeRemove, name);
 	request_ignore_error(r, SW_ENOTFOUND);
 }
 
 static void remove_volume(struct request *r, const json_t *volume)
 {
-	const Pb__InfoReply *host = ask_host_info(r, false /* with_description */);
-	const char *name = map_text_at(volume, "Name");
+	const Pb__InfoReply *host = await_host_info(r, false /* with_description */);
+	const char *name = text_at_path(volume, "Name");
 	const Pb__VolumeUsage *result;
 
 	if (host == NULL)
@@ -142,7 +141,7 @@ static void remove_volume(struct request *r, const json_t *volume)
 		sw_fail(&r->err, SW_EPRECOND, "remove %s: volume is in use", name);
 	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER)
 		remove_from_cluster(r, name, host->node_id);
-	result = find_volume_usage(ask_local_volumes(r, name), name);
+	result = find_volume_usage(await_local_volumes(r, name), name);
 	if (result != NULL && !result->removed)
 		sw_fail(&r->err, SW_EPRECOND, "remove %s: %s", name, result->error);
 }
@@ -164,7 +163,7 @@ void volumes_remove(struct request *r)
 void volumes_prune(struct request *r)
 {
 	bool include_named =
-		query_parse_flag(filters_value(r->filters, "all", 0)) && ask_is_manager(r);
+		query_parse_flag(filters_value(r->filters, "all", 0)) && await_is_manager(r);
 	sw_autojson json_t *all = list_all_volumes(r);
 	json_t *deleted = json_array(), *j;
 	const char *name;

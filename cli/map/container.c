@@ -1,7 +1,7 @@
 /*
  * Builds the JSON for a task's container: the complete object that `docker inspect` shows, and the
  * summary that `docker ps` shows. The map_* functions (map.h) get and set JSON values by path, and
- * map_write converts a protobuf message to JSON.
+ * map_to_json converts a protobuf message to JSON.
  */
 #include "proto/container.h"
 #include "base/id.h"
@@ -34,25 +34,25 @@ static void inherit_image_config(json_t *config, const Pb__ContainerSpec *c,
 {
 	static const char *const inherited_keys[] = {"User", "WorkingDir", "StopSignal",
 						     "Healthcheck", "Volumes"};
-	const json_t *env = map_json_at(image_config, "Env");
+	const json_t *env = json_at_path(image_config, "Env");
 
 	for (size_t i = 0; i < SW_COUNT(inherited_keys); i++)
-		if (!map_is_set(config, inherited_keys[i]) &&
-		    map_is_set(image_config, inherited_keys[i]))
+		if (!is_set_at_path(config, inherited_keys[i]) &&
+		    is_set_at_path(image_config, inherited_keys[i]))
 			json_object_set(config, inherited_keys[i],
-					map_json_at(image_config, inherited_keys[i]));
+					json_at_path(image_config, inherited_keys[i]));
 	if (!c->entrypoint_set)
 		json_object_set(config, "Entrypoint",
-				map_json_at(image_config, "Entrypoint") ?: json_null());
+				json_at_path(image_config, "Entrypoint") ?: json_null());
 	if (!c->entrypoint_set && !c->command_set)
-		json_object_set(config, "Cmd", map_json_at(image_config, "Cmd") ?: json_null());
+		json_object_set(config, "Cmd", json_at_path(image_config, "Cmd") ?: json_null());
 	for (size_t i = 0; i < json_array_size(env); i++)
 		if (!has_env_variable(c, json_string_value(json_array_get(env, i)) ?: ""))
-			json_array_append(map_json_at(config, "Env"), json_array_get(env, i));
-	json_object_update_missing(map_json_at(config, "Labels"),
-				   map_json_at(image_config, "Labels"));
-	json_object_update_missing(map_json_at(config, "ExposedPorts"),
-				   map_json_at(image_config, "ExposedPorts"));
+			json_array_append(json_at_path(config, "Env"), json_array_get(env, i));
+	json_object_update_missing(json_at_path(config, "Labels"),
+				   json_at_path(image_config, "Labels"));
+	json_object_update_missing(json_at_path(config, "ExposedPorts"),
+				   json_at_path(image_config, "ExposedPorts"));
 }
 
 static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
@@ -60,36 +60,37 @@ static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 	const Pb__TaskSpec *spec = c->revision->task;
 	sw_automsg Pb__ContainerSpec *label_holder = msg_new(&pb__container_spec__descriptor);
 	json_t *config =
-		map_write(&container_config_map, spec->container, &(struct docker_view){0});
+		map_to_json(&container_config_map, spec->container, &(struct docker_view){0});
 
-	map_set(j, "HostConfig", json_incref(map_json_at(config, "HostConfig")));
+	set_at_path(j, "HostConfig", json_incref(json_at_path(config, "HostConfig")));
 	json_object_del(config, "HostConfig");
 	container_add_labels(c, &label_holder->labels, &label_holder->n_labels);
-	map_set(config, "Labels", cmd_labels_to_json(label_holder->labels, label_holder->n_labels));
-	map_set_text(config, "Image", container_image(c));
+	set_at_path(config, "Labels",
+		    cli_labels_to_json(label_holder->labels, label_holder->n_labels));
+	set_text_at_path(config, "Image", container_image(c));
 	if (*spec->container->hostname == 0)
-		map_set(config, "Hostname",
-			json_sprintf("%.12s", sw_id(c->assignment->task->id).s));
-	map_set(config, "AttachStdin", json_boolean(spec->container->stdin_open));
-	map_set(config, "AttachStdout", json_true());
-	map_set(config, "AttachStderr", json_true());
-	map_set(config, "StdinOnce",
-		json_boolean(spec->standalone != NULL && spec->standalone->stdin_once));
-	map_set(config, "ExposedPorts", json_object());
-	map_set(config, "Volumes", json_null());
-	inherit_image_config(config, spec->container, map_json_at(image, "Config"));
-	map_set(j, "Config", config);
+		set_at_path(config, "Hostname",
+			    json_sprintf("%.12s", sw_id(c->assignment->task->id).s));
+	set_at_path(config, "AttachStdin", json_boolean(spec->container->stdin_open));
+	set_at_path(config, "AttachStdout", json_true());
+	set_at_path(config, "AttachStderr", json_true());
+	set_at_path(config, "StdinOnce",
+		    json_boolean(spec->standalone != NULL && spec->standalone->stdin_once));
+	set_at_path(config, "ExposedPorts", json_object());
+	set_at_path(config, "Volumes", json_null());
+	inherit_image_config(config, spec->container, json_at_path(image, "Config"));
+	set_at_path(j, "Config", config);
 }
 
 static void write_path_and_args(json_t *j)
 {
 	json_t *args = json_array();
 
-	json_array_extend(args, map_json_at(j, "Config.Entrypoint"));
-	json_array_extend(args, map_json_at(j, "Config.Cmd"));
-	map_set_text(j, "Path", json_string_value(json_array_get(args, 0)) ?: "");
+	json_array_extend(args, json_at_path(j, "Config.Entrypoint"));
+	json_array_extend(args, json_at_path(j, "Config.Cmd"));
+	set_text_at_path(j, "Path", json_string_value(json_array_get(args, 0)) ?: "");
 	json_array_remove(args, 0);
-	map_set(j, "Args", args);
+	set_at_path(j, "Args", args);
 }
 
 static void write_host_config(json_t *host_config, const Pb__TaskSpec *spec)
@@ -99,23 +100,24 @@ static void write_host_config(json_t *host_config, const Pb__TaskSpec *spec)
 	const Pb__RestartPolicy *restart = spec->standalone != NULL ? spec->restart : NULL;
 
 	json_object_update_new(host_config,
-			       map_write(&container_limits_map, spec->limits ?: &unlimited,
-					 &(struct docker_view){0}));
-	map_set_text(host_config, "NetworkMode",
-		     *spec->network_mode != 0 ? spec->network_mode
-		     : spec->n_networks > 0   ? spec->networks[0]->name
-					      : "bridge");
-	map_set_text(host_config, "RestartPolicy.Name",
-		     restart != NULL ? docker_enum_name(policies, restart->condition) : "no");
-	map_set(host_config, "RestartPolicy.MaximumRetryCount",
-		json_integer(restart != NULL ? (json_int_t)restart->max_attempts : 0));
-	map_set(host_config, "AutoRemove",
-		json_boolean(spec->standalone != NULL && spec->standalone->auto_remove));
-	map_set_text(host_config, "LogConfig.Type",
-		     spec->log != NULL && sw_streq(spec->log->name, "none") ? "none" : "json-file");
-	map_set(host_config, "LogConfig.Config",
-		spec->log != NULL ? cmd_labels_to_json(spec->log->options, spec->log->n_options)
-				  : json_object());
+			       map_to_json(&container_limits_map, spec->limits ?: &unlimited,
+					   &(struct docker_view){0}));
+	set_text_at_path(host_config, "NetworkMode",
+			 *spec->network_mode != 0 ? spec->network_mode
+			 : spec->n_networks > 0   ? spec->networks[0]->name
+						  : "bridge");
+	set_text_at_path(host_config, "RestartPolicy.Name",
+			 restart != NULL ? docker_enum_name(policies, restart->condition) : "no");
+	set_at_path(host_config, "RestartPolicy.MaximumRetryCount",
+		    json_integer(restart != NULL ? (json_int_t)restart->max_attempts : 0));
+	set_at_path(host_config, "AutoRemove",
+		    json_boolean(spec->standalone != NULL && spec->standalone->auto_remove));
+	set_text_at_path(host_config, "LogConfig.Type",
+			 spec->log != NULL && sw_streq(spec->log->name, "none") ? "none"
+										: "json-file");
+	set_at_path(host_config, "LogConfig.Config",
+		    spec->log != NULL ? cli_labels_to_json(spec->log->options, spec->log->n_options)
+				      : json_object());
 }
 
 static json_t *mounts_json(const Pb__ContainerSpec *c)
@@ -156,7 +158,7 @@ static void add_binding(json_t *ports, const char *key, const char *address, uin
  */
 static void write_ports(json_t *j, const Pb__Container *c)
 {
-	json_t *exposed_ports = map_json_at(j, "Config.ExposedPorts"),
+	json_t *exposed_ports = json_at_path(j, "Config.ExposedPorts"),
 	       *requested_ports = json_object(), *bound_ports = json_object(), *unused_value;
 	const char *name;
 
@@ -177,8 +179,8 @@ static void write_ports(json_t *j, const Pb__Container *c)
 	}
 	if (c->state != PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		json_object_clear(bound_ports);
-	map_set(j, "HostConfig.PortBindings", requested_ports);
-	map_set(j, "NetworkSettings.Ports", bound_ports);
+	set_at_path(j, "HostConfig.PortBindings", requested_ports);
+	set_at_path(j, "NetworkSettings.Ports", bound_ports);
 }
 
 static json_t *empty_endpoint_json(const char *network_id)
@@ -190,15 +192,15 @@ static json_t *empty_endpoint_json(const char *network_id)
 static json_t *endpoint_json(const Pb__NetworkAttachment *attachment, const Pb__Task *t,
 			     const struct docker_view *view)
 {
-	const Pb__Network *n = cmd_find_by_id(&view->networks, attachment->network_id);
+	const Pb__Network *n = cli_find_by_id(&view->networks, attachment->network_id);
 	json_t *j = empty_endpoint_json(sw_id(attachment->network_id).s), *aliases = json_array();
 
 	for (size_t i = 0; n != NULL && i < t->n_networks; i++) {
 		if (t->networks[i]->network_id != n->id)
 			continue;
-		map_set(j, "IPAddress", map_address(t->networks[i]->address, 0));
-		map_set(j, "IPPrefixLen", json_integer(n->prefix_len));
-		map_set(j, "Gateway", map_address(n->gateway, 0));
+		set_at_path(j, "IPAddress", address_to_json(t->networks[i]->address, 0));
+		set_at_path(j, "IPPrefixLen", json_integer(n->prefix_len));
+		set_at_path(j, "Gateway", address_to_json(n->gateway, 0));
 	}
 	for (size_t i = 0; i < attachment->n_aliases; i++)
 		json_array_append_new(aliases, json_string(attachment->aliases[i]));
@@ -207,7 +209,7 @@ static json_t *endpoint_json(const Pb__NetworkAttachment *attachment, const Pb__
 	 * missing, docker-compose disconnects the container in order to add the alias.
 	 */
 	json_array_append_new(aliases, json_sprintf("%.12s", container_id(t->id).s));
-	map_set(j, "Aliases", aliases);
+	set_at_path(j, "Aliases", aliases);
 	return j;
 }
 
@@ -235,18 +237,19 @@ static json_t *state_json(const Pb__Container *c, const struct docker_view *view
 			      "Running", running || restarting, "Paused", false, "Restarting",
 			      restarting, "OOMKilled", c->oom_killed, "Dead", false);
 
-	map_set(j, "Pid", json_integer(c->pid));
-	map_set(j, "ExitCode", json_integer(running ? 0 : c->status->exit_code));
-	map_set_text(j, "Error", task_state_of(c->status->state)->failed ? c->status->message : "");
-	map_set(j, "StartedAt", map_time_to_json(c->started_ms));
-	map_set(j, "FinishedAt", map_time_to_json(c->finished_ms));
+	set_at_path(j, "Pid", json_integer(c->pid));
+	set_at_path(j, "ExitCode", json_integer(running ? 0 : c->status->exit_code));
+	set_text_at_path(j, "Error",
+			 task_state_of(c->status->state)->failed ? c->status->message : "");
+	set_at_path(j, "StartedAt", time_to_json(c->started_ms));
+	set_at_path(j, "FinishedAt", time_to_json(c->finished_ms));
 	if (c->status->health != PB__TASK_HEALTH__HEALTH_NONE)
-		map_set(j, "Health",
-			json_pack("{sssIs[]}", "Status",
-				  docker_enum_name(health_names, c->status->health),
-				  "FailingStreak", (json_int_t)c->failing_streak, "Log"));
+		set_at_path(j, "Health",
+			    json_pack("{sssIs[]}", "Status",
+				      docker_enum_name(health_names, c->status->health),
+				      "FailingStreak", (json_int_t)c->failing_streak, "Log"));
 	else
-		map_set_absent(j, "Health", view);
+		set_absent_at_path(j, "Health", view);
 	return j;
 }
 
@@ -256,22 +259,22 @@ json_t *docker_container_json(const Pb__Container *c, const json_t *image,
 	sw_autofree char *name = container_name(c);
 	json_t *j = json_object();
 
-	map_set_text(j, "Id", container_id(c->assignment->task->id).s);
-	map_set(j, "Name", json_sprintf("/%s", name));
-	map_set(j, "Created", map_time_to_json(c->assignment->task->created_ms));
-	map_set(j, "State", state_json(c, view));
-	map_set_text(j, "Image", c->image_id);
-	map_set(j, "RestartCount", json_integer(c->status->restarts));
-	map_set_text(j, "Driver", "overlay2");
-	map_set_text(j, "Platform", "linux");
-	map_set_text(j, "LogPath", ""); /* our log files are not in Docker's format */
+	set_text_at_path(j, "Id", container_id(c->assignment->task->id).s);
+	set_at_path(j, "Name", json_sprintf("/%s", name));
+	set_at_path(j, "Created", time_to_json(c->assignment->task->created_ms));
+	set_at_path(j, "State", state_json(c, view));
+	set_text_at_path(j, "Image", c->image_id);
+	set_at_path(j, "RestartCount", json_integer(c->status->restarts));
+	set_text_at_path(j, "Driver", "overlay2");
+	set_text_at_path(j, "Platform", "linux");
+	set_text_at_path(j, "LogPath", ""); /* our log files are not in Docker's format */
 	write_config(j, c, image);
 	write_path_and_args(j);
-	write_host_config(map_json_at(j, "HostConfig"), c->revision->task);
-	map_set(j, "Mounts", mounts_json(c->revision->task->container));
+	write_host_config(json_at_path(j, "HostConfig"), c->revision->task);
+	set_at_path(j, "Mounts", mounts_json(c->revision->task->container));
 	write_ports(j, c);
-	map_set_text(j, "NetworkSettings.IPAddress", "");
-	map_set(j, "NetworkSettings.Networks", networks_json(c, view));
+	set_text_at_path(j, "NetworkSettings.IPAddress", "");
+	set_at_path(j, "NetworkSettings.Networks", networks_json(c, view));
 	return j;
 }
 
@@ -305,15 +308,15 @@ static json_t *status_text(const Pb__Container *c, int64_t now_ms)
 static json_t *command_text(const json_t *complete_json)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(64 * 1024);
-	const json_t *args = map_json_at(complete_json, "Args");
+	const json_t *args = json_at_path(complete_json, "Args");
 
-	sw_buf_adds(&text, map_text_at(complete_json, "Path"));
+	sw_buf_adds(&text, text_at_path(complete_json, "Path"));
 	for (size_t i = 0; i < json_array_size(args); i++) {
 		const char *arg = json_string_value(json_array_get(args, i)) ?: "";
 
 		sw_buf_addf(&text, strchr(arg, ' ') != NULL ? " '%s'" : " %s", arg);
 	}
-	return map_text_to_json(sw_buf_str(&text));
+	return text_to_json(sw_buf_str(&text));
 }
 
 static json_t *port_summaries_json(json_t *ports)
@@ -331,9 +334,9 @@ static json_t *port_summaries_json(json_t *ports)
 			const json_t *b = json_array_get(bindings, i);
 
 			json_array_append_new(
-				list, json_pack("{sssisiss}", "IP", map_text_at(b, "HostIp"),
+				list, json_pack("{sssisiss}", "IP", text_at_path(b, "HostIp"),
 						"PrivatePort", atoi(key), "PublicPort",
-						atoi(map_text_at(b, "HostPort")), "Type", type));
+						atoi(text_at_path(b, "HostPort")), "Type", type));
 		}
 	}
 	return list;
@@ -357,15 +360,15 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 	json_t *j = json_object();
 
 	for (size_t i = 0; i < SW_COUNT(copied_fields); i++)
-		map_set(j, copied_fields[i][0],
-			json_incref(map_json_at(complete_json, copied_fields[i][1])));
-	map_set(j, "Names", json_pack("[s]", map_text_at(complete_json, "Name")));
-	map_set(j, "Command", command_text(complete_json));
-	map_set(j, "Created", json_integer(c->assignment->task->created_ms / 1000));
-	map_set(j, "Ports",
-		port_summaries_json(map_json_at(complete_json, "NetworkSettings.Ports")));
-	map_set(j, "Status", status_text(c, now_ms));
-	map_set_text(j, "Health.Status", docker_enum_name(health_names, c->status->health));
+		set_at_path(j, copied_fields[i][0],
+			    json_incref(json_at_path(complete_json, copied_fields[i][1])));
+	set_at_path(j, "Names", json_pack("[s]", text_at_path(complete_json, "Name")));
+	set_at_path(j, "Command", command_text(complete_json));
+	set_at_path(j, "Created", json_integer(c->assignment->task->created_ms / 1000));
+	set_at_path(j, "Ports",
+		    port_summaries_json(json_at_path(complete_json, "NetworkSettings.Ports")));
+	set_at_path(j, "Status", status_text(c, now_ms));
+	set_text_at_path(j, "Health.Status", docker_enum_name(health_names, c->status->health));
 	return j;
 }
 
@@ -374,15 +377,15 @@ void docker_network_add_container(json_t *network, const Pb__Container *c,
 {
 	sw_autojson json_t *endpoints = networks_json(c, view);
 	sw_autofree char *name = container_name(c);
-	const json_t *endpoint = json_object_get(endpoints, map_text_at(network, "Name"));
+	const json_t *endpoint = json_object_get(endpoints, text_at_path(network, "Name"));
 	json_t *address;
 
 	if (endpoint == NULL || c->state != PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		return;
-	address = map_is_set(endpoint, "IPAddress")
-			  ? json_sprintf("%s/%lld", map_text_at(endpoint, "IPAddress"),
-					 json_integer_value(map_json_at(endpoint, "IPPrefixLen")))
+	address = is_set_at_path(endpoint, "IPAddress")
+			  ? json_sprintf("%s/%lld", text_at_path(endpoint, "IPAddress"),
+					 json_integer_value(json_at_path(endpoint, "IPPrefixLen")))
 			  : json_string("");
-	map_set(map_json_at(network, "Containers"), container_id(c->assignment->task->id).s,
-		json_pack("{ssso}", "Name", name, "IPv4Address", address));
+	set_at_path(json_at_path(network, "Containers"), container_id(c->assignment->task->id).s,
+		    json_pack("{ssso}", "Name", name, "IPv4Address", address));
 }

@@ -42,19 +42,19 @@ static json_t *get_member(const json_t *j, const char *name, size_t name_len)
 	return NULL;
 }
 
-json_t *map_json_at(const json_t *j, const char *path)
+json_t *json_at_path(const json_t *j, const char *path)
 {
 	size_t n = strcspn(path, ".");
 	json_t *value = get_member(j, path, n);
 
 	if (path[n] != 0)
-		return map_json_at(value, path + n + 1);
+		return json_at_path(value, path + n + 1);
 	return json_is_null(value) ? NULL : value;
 }
 
-const char *map_text_at(const json_t *j, const char *path)
+const char *text_at_path(const json_t *j, const char *path)
 {
-	return json_string_value(map_json_at(j, path)) ?: "";
+	return json_string_value(json_at_path(j, path)) ?: "";
 }
 
 static bool is_set(const json_t *value)
@@ -64,9 +64,9 @@ static bool is_set(const json_t *value)
 	       json_object_size(value) > 0;
 }
 
-bool map_is_set(const json_t *j, const char *path)
+bool is_set_at_path(const json_t *j, const char *path)
 {
-	return is_set(map_json_at(j, path));
+	return is_set(json_at_path(j, path));
 }
 
 static int fail_wrong_type(const json_t *found, json_type expected, struct sw_error *err)
@@ -92,16 +92,16 @@ static int check_parents(const json_t *j, const char *path, struct sw_error *err
 	return path[n] != 0 ? check_parents(get_member(j, path, n), path + n + 1, err) : 0;
 }
 
-int map_check_type(const json_t *j, const char *path, json_type type, struct sw_error *err)
+int check_type_at_path(const json_t *j, const char *path, json_type type, struct sw_error *err)
 {
-	const json_t *value = map_json_at(j, path);
+	const json_t *value = json_at_path(j, path);
 	int rc = value != NULL && json_typeof(value) != type ? fail_wrong_type(value, type, err)
 							     : check_parents(j, path, err);
 
 	return rc != 0 ? sw_wrap(err, "%s", path) : 0;
 }
 
-void map_set(json_t *j, const char *path, json_t *owned_value)
+void set_at_path(json_t *j, const char *path, json_t *owned_value)
 {
 	size_t n = strcspn(path, ".");
 
@@ -111,21 +111,21 @@ void map_set(json_t *j, const char *path, json_t *owned_value)
 	}
 	if (!json_is_object(json_object_getn(j, path, n)))
 		json_object_setn_new_nocheck(j, path, n, json_object());
-	map_set(json_object_getn(j, path, n), path + n + 1, owned_value);
+	set_at_path(json_object_getn(j, path, n), path + n + 1, owned_value);
 }
 
-void map_set_text(json_t *j, const char *path, const char *text)
+void set_text_at_path(json_t *j, const char *path, const char *text)
 {
-	map_set(j, path, map_text_to_json(text));
+	set_at_path(j, path, text_to_json(text));
 }
 
-void map_set_absent(json_t *j, const char *path, const struct docker_view *view)
+void set_absent_at_path(json_t *j, const char *path, const struct docker_view *view)
 {
 	if (view->include_unset)
-		map_set(j, path, json_null());
+		set_at_path(j, path, json_null());
 }
 
-json_t *map_text_to_json(const char *text)
+json_t *text_to_json(const char *text)
 {
 	json_t *j = json_string(text);
 	sw_autofree char *ascii = NULL;
@@ -139,14 +139,14 @@ json_t *map_text_to_json(const char *text)
 	return json_string(ascii);
 }
 
-json_t *map_time_to_json(int64_t ms)
+json_t *time_to_json(int64_t ms)
 {
 	char text[32];
 
 	return json_string(ms != 0 ? sw_time_rfc3339(ms, text) : "0001-01-01T00:00:00Z");
 }
 
-json_t *map_address(uint32_t address, unsigned prefix_len)
+json_t *address_to_json(uint32_t address, unsigned prefix_len)
 {
 	return json_sprintf("%u.%u.%u.%u%s%.0u", address >> 24, address >> 16 & 255,
 			    address >> 8 & 255, address & 255, prefix_len != 0 ? "/" : "",
@@ -199,10 +199,10 @@ static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescri
 	switch (f->type) {
 	case PROTOBUF_C_TYPE_MESSAGE:
 		return FIELD_AT(void *, p, 0) != NULL
-			       ? map_write(row->map, FIELD_AT(void *, p, 0), view)
+			       ? map_to_json(row->map, FIELD_AT(void *, p, 0), view)
 			       : json_null();
 	case PROTOBUF_C_TYPE_STRING:
-		return map_text_to_json(FIELD_AT(char *, p, 0));
+		return text_to_json(FIELD_AT(char *, p, 0));
 	case PROTOBUF_C_TYPE_BYTES:
 		return write_bytes(p);
 	case PROTOBUF_C_TYPE_ENUM:
@@ -221,7 +221,7 @@ static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescri
 		if (!sw_ends_with(f->name, "_ms"))
 			return json_integer(FIELD_AT(int64_t, p, 0));
 		return FIELD_AT(int64_t, p, 0) != 0 || (row->flags & MAP_ALWAYS_WRITE) != 0
-			       ? map_time_to_json(FIELD_AT(int64_t, p, 0))
+			       ? time_to_json(FIELD_AT(int64_t, p, 0))
 			       : json_null();
 	case PROTOBUF_C_TYPE_UINT32:
 		return json_integer(FIELD_AT(uint32_t, p, 0));
@@ -233,7 +233,7 @@ static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescri
 static json_t *write_list(const struct map_row *row, const ProtobufCFieldDescriptor *f,
 			  const void *list, size_t n, const struct docker_view *view)
 {
-	json_t *j = is_key_value_list(f) ? cmd_labels_to_json(list, n) : json_array();
+	json_t *j = is_key_value_list(f) ? cli_labels_to_json(list, n) : json_array();
 
 	for (size_t i = 0; !is_key_value_list(f) && i < n; i++)
 		json_array_append_new(
@@ -253,14 +253,14 @@ static void write_row(json_t *j, const struct map_row *row, const ProtobufCMessa
 		size_t n = FIELD_AT(size_t, m, f->quantifier_offset);
 
 		if (n > 0 || write_if_empty)
-			map_set(j, row->json_path,
-				write_list(row, f, FIELD_AT(void *, m, f->offset), n, view));
+			set_at_path(j, row->json_path,
+				    write_list(row, f, FIELD_AT(void *, m, f->offset), n, view));
 	} else if (is_optional(f) && FIELD_AT(uint32_t, m, f->quantifier_offset) != f->id) {
-		map_set_absent(j, row->json_path, view);
+		set_absent_at_path(j, row->json_path, view);
 	} else {
 		value = write_value(row, f, (const char *)m + f->offset, view);
 		if (write_if_empty || is_optional(f) || is_set(value) || json_is_object(value))
-			map_set(j, row->json_path, value);
+			set_at_path(j, row->json_path, value);
 		else
 			json_decref(value);
 	}
@@ -275,7 +275,7 @@ static bool has_row(const struct map *map, const char *field)
 	return false;
 }
 
-json_t *map_write(const struct map *map, const void *message, const struct docker_view *view)
+json_t *map_to_json(const struct map *map, const void *message, const struct docker_view *view)
 {
 	const ProtobufCMessage *m = message;
 	json_t *j = json_object();
@@ -292,13 +292,13 @@ json_t *map_write(const struct map *map, const void *message, const struct docke
 	return j;
 }
 
-json_t *map_write_list(const struct map *map, const void *messages, size_t n,
-		       const struct docker_view *view)
+json_t *map_list_to_json(const struct map *map, const void *messages, size_t n,
+			 const struct docker_view *view)
 {
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < n; i++)
-		json_array_append_new(list, map_write(map, ((void *const *)messages)[i], view));
+		json_array_append_new(list, map_to_json(map, ((void *const *)messages)[i], view));
 	return list;
 }
 
@@ -372,7 +372,7 @@ static int read_message(const struct map_row *row, const ProtobufCFieldDescripto
 
 	if (*p == NULL)
 		*p = msg_new(f->descriptor);
-	rc = map_read(row->map, j, *p, err);
+	rc = map_from_json(row->map, j, *p, err);
 	if (rc == 0 && !keep_empty && protobuf_c_message_get_packed_size(*p) == 0)
 		msg_free(take_ptr(p));
 	return rc;
@@ -456,7 +456,7 @@ static int read_list(const struct map_row *row, const ProtobufCFieldDescriptor *
 static int read_row(const struct map_row *row, const json_t *j, ProtobufCMessage *m,
 		    struct sw_error *err)
 {
-	const json_t *value = map_json_at(j, row->json_path);
+	const json_t *value = json_at_path(j, row->json_path);
 	const ProtobufCFieldDescriptor *f;
 
 	if (value == NULL)
@@ -476,7 +476,7 @@ static int read_row(const struct map_row *row, const json_t *j, ProtobufCMessage
 	return read_value(row, f, value, (char *)m + f->offset, err);
 }
 
-int map_read(const struct map *map, const json_t *j, void *message, struct sw_error *err)
+int map_from_json(const struct map *map, const json_t *j, void *message, struct sw_error *err)
 {
 	if (!json_is_object(j))
 		return fail_wrong_type(j, JSON_OBJECT, err);
@@ -492,12 +492,12 @@ int map_update(const struct map *map, const json_t *j, const void *stored, void 
 	       struct sw_error *err)
 {
 	const ProtobufCMessageDescriptor *d = ((const ProtobufCMessage *)stored)->descriptor;
-	sw_autojson json_t *stored_json = map_write(map, stored, &(struct docker_view){0});
+	sw_autojson json_t *stored_json = map_to_json(map, stored, &(struct docker_view){0});
 	sw_automsg ProtobufCMessage *before = msg_new(d), *after = msg_new(d);
-	int rc = map_read(map, j, after, err);
+	int rc = map_from_json(map, j, after, err);
 
 	if (rc == 0)
-		rc = map_read(map, stored_json, before, err);
+		rc = map_from_json(map, stored_json, before, err);
 	*(void **)ret = rc == 0 ? msg_merge(stored, before, after) : NULL;
 	return rc;
 }

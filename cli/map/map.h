@@ -6,7 +6,7 @@
  *
  * The field's type decides how its value is written: an ID as text, a time as RFC 3339, a duration
  * in nanoseconds, bytes in base64, and a list of KeyValue as an object. Like Go's JSON decoder,
- * map_read matches names case-insensitively, and ignores nulls and unknown names.
+ * map_from_json matches names case-insensitively, and ignores nulls and unknown names.
  */
 #pragma once
 
@@ -45,16 +45,16 @@ struct map {
 	{"CreatedAt", "created_ms", MAP_ALWAYS_WRITE}, {"UpdatedAt", "updated_ms", MAP_ALWAYS_WRITE}
 /* clang-format on */
 
-json_t *map_write(const struct map *map, const void *message, const struct docker_view *view);
-/** Like map_write, for an array of `n` pointers to messages. */
-json_t *map_write_list(const struct map *map, const void *messages, size_t n,
-		       const struct docker_view *view);
+json_t *map_to_json(const struct map *map, const void *message, const struct docker_view *view);
+/** Like map_to_json, for an array of `n` pointers to messages. */
+json_t *map_list_to_json(const struct map *map, const void *messages, size_t n,
+			 const struct docker_view *view);
 /**
  * Sets the fields that are present in `j`, and appends to lists. After an error, the message may be
  * partly filled in, but is safe to free.
  */
-int map_read(const struct map *map, const json_t *j, void *message,
-	     struct sw_error *err) SW_MUST_CHECK;
+int map_from_json(const struct map *map, const json_t *j, void *message,
+		  struct sw_error *err) SW_MUST_CHECK;
 /**
  * Sets *ret to a copy of `stored` with a Docker client's changes applied. The changes are the
  * differences between `j` and the JSON form of `stored`. Fields that have no JSON equivalent keep
@@ -66,30 +66,30 @@ int map_update(const struct map *map, const json_t *j, const void *stored, void 
 /* ---- JSON values, addressed by a path such as "Spec.Labels" ---- */
 
 /** Returns NULL if the value is absent or null. */
-json_t *map_json_at(const json_t *j, const char *path);
+json_t *json_at_path(const json_t *j, const char *path);
 /** Returns "" if the value is not a string. */
-const char *map_text_at(const json_t *j, const char *path);
+const char *text_at_path(const json_t *j, const char *path);
 /** Whether the value is present and is neither false, zero nor empty. */
-bool map_is_set(const json_t *j, const char *path);
+bool is_set_at_path(const json_t *j, const char *path);
 /** Fails with SW_EINVAL if the value is present but is not of type `type`. */
-int map_check_type(const json_t *j, const char *path, json_type type,
-		   struct sw_error *err) SW_MUST_CHECK;
+int check_type_at_path(const json_t *j, const char *path, json_type type,
+		       struct sw_error *err) SW_MUST_CHECK;
 /** Sets the value, creating any missing parent objects. */
-void map_set(json_t *j, const char *path, json_t *owned_value);
-void map_set_text(json_t *j, const char *path, const char *text);
+void set_at_path(json_t *j, const char *path, json_t *owned_value);
+void set_text_at_path(json_t *j, const char *path, const char *text);
 /**
  * Marks a value as absent: writes null if view->include_unset is set, and otherwise does nothing.
  */
-void map_set_absent(json_t *j, const char *path, const struct docker_view *view);
+void set_absent_at_path(json_t *j, const char *path, const struct docker_view *view);
 
 /**
  * Makes a JSON string. If the text is not valid UTF-8, its non-ASCII bytes become question marks.
  */
-json_t *map_text_to_json(const char *text);
+json_t *text_to_json(const char *text);
 /** Formats a time as RFC 3339. 0 becomes Go's zero time, 0001-01-01T00:00:00Z. */
-json_t *map_time_to_json(int64_t ms);
+json_t *time_to_json(int64_t ms);
 /** Formats an address such as "10.0.1.7/24". A prefix length of 0 is omitted. */
-json_t *map_address(uint32_t address, unsigned prefix_len);
+json_t *address_to_json(uint32_t address, unsigned prefix_len);
 
 /* Tables that several files use. */
 extern const struct map task_spec_map, port_map, mount_map, healthcheck_map, ulimit_map,

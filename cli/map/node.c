@@ -52,10 +52,10 @@ static void write_description(json_t *j, const void *message, const struct docke
 			json_array_append_new(list, json_pack("{sssO}", "Type", type, "Name",
 							      json_array_get(names, i)));
 	}
-	map_set_text(j, "Platform.Architecture", p != NULL ? kernel_arch(p->arch) : "");
-	map_set_text(j, "Platform.OS", p != NULL ? p->os : "");
-	map_set_text(j, "Engine.EngineVersion", DOCKER_ENGINE_VERSION);
-	map_set(j, "Engine.Plugins", list);
+	set_text_at_path(j, "Platform.Architecture", p != NULL ? kernel_arch(p->arch) : "");
+	set_text_at_path(j, "Platform.OS", p != NULL ? p->os : "");
+	set_text_at_path(j, "Engine.EngineVersion", DOCKER_ENGINE_VERSION);
+	set_at_path(j, "Engine.Plugins", list);
 }
 
 static const struct map_row description_rows[] = {
@@ -87,17 +87,17 @@ static void write_node(json_t *j, const void *message, const struct docker_view 
 	const Pb__Node *n = message;
 	const Pb__Cluster *c = view->cluster != NULL ? view->cluster->cluster : NULL;
 
-	map_set_text(j, "Status.Addr",
-		     n->description != NULL ? n->description->address : "0.0.0.0");
+	set_text_at_path(j, "Status.Addr",
+			 n->description != NULL ? n->description->address : "0.0.0.0");
 	/* During a CA rotation, a node's certificate may still come from the former CA. */
 	if (c != NULL && !view->with_extensions)
-		map_set(j, "Description.TLSInfo",
-			tls_info(n->ca_number == c->ca_number ? &c->ca_cert : &c->former_ca));
+		set_at_path(j, "Description.TLSInfo",
+			    tls_info(n->ca_number == c->ca_number ? &c->ca_cert : &c->former_ca));
 	/* A node with a Raft ID is a member of the managers' Raft group. */
 	if (n->raft_id != 0 || (n->spec != NULL && n->spec->role == PB__NODE_ROLE__MANAGER))
-		map_set(j, "ManagerStatus", manager_status(n, view->cluster));
+		set_at_path(j, "ManagerStatus", manager_status(n, view->cluster));
 	else
-		map_set_absent(j, "ManagerStatus", view);
+		set_absent_at_path(j, "ManagerStatus", view);
 }
 
 static const struct map_row node_rows[] = {
@@ -114,7 +114,7 @@ static const struct map node_map = {node_rows, write_node};
 
 json_t *docker_node_json(const Pb__Node *n, const struct docker_view *view)
 {
-	return map_write(&node_map, n, view);
+	return map_to_json(&node_map, n, view);
 }
 
 int docker_read_node(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec **ret,
@@ -122,7 +122,7 @@ int docker_read_node(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec *
 {
 	*ret = NULL;
 	/* A missing field would get its default value, so omitting Role would demote a manager. */
-	if (!map_is_set(j, "Role") || !map_is_set(j, "Availability"))
+	if (!is_set_at_path(j, "Role") || !is_set_at_path(j, "Availability"))
 		return sw_fail(
 			err, SW_EINVAL,
 			"expected the node's complete spec, including Role and Availability");
@@ -150,14 +150,14 @@ static const struct map cluster_spec_map = {cluster_spec_rows};
 static void write_cluster(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__Cluster *c = message;
-	json_t *spec = map_write(&cluster_spec_map, c,
-				 &(struct docker_view){.include_unset = view->include_unset});
+	json_t *spec = map_to_json(&cluster_spec_map, c,
+				   &(struct docker_view){.include_unset = view->include_unset});
 
 	json_object_update_missing_new(spec, json_pack("{sss{}s{}s{}}", "Name", "default", "Labels",
 						       "Raft", "TaskDefaults"));
-	map_set(j, "Spec", spec);
-	map_set(j, "TLSInfo", tls_info(&c->ca_cert));
-	map_set(j, "RootRotationInProgress", json_boolean(c->former_ca.len > 0));
+	set_at_path(j, "Spec", spec);
+	set_at_path(j, "TLSInfo", tls_info(&c->ca_cert));
+	set_at_path(j, "RootRotationInProgress", json_boolean(c->former_ca.len > 0));
 }
 
 static const struct map_row cluster_rows[] = {
@@ -171,12 +171,12 @@ static const struct map cluster_map = {cluster_rows, write_cluster};
 
 json_t *docker_cluster_json(const Pb__Cluster *c, const struct docker_view *view)
 {
-	return map_write(&cluster_map, c, view);
+	return map_to_json(&cluster_map, c, view);
 }
 
 int docker_read_cluster(const json_t *j, Pb__Cluster *c, struct sw_error *err)
 {
-	return map_read(&cluster_spec_map, j, c, err);
+	return map_from_json(&cluster_spec_map, j, c, err);
 }
 
 /* ---- this host ---- */
@@ -211,15 +211,15 @@ json_t *docker_version_json(const Pb__InfoReply *host)
 			  "KernelVersion", desc->kernel, "GitCommit", "", "GoVersion", "");
 	json_t *j = json_copy(details);
 
-	map_set_text(details, "Experimental", "false");
-	map_set_text(details, "BuildTime", "");
-	map_set_text(j, "Version", DOCKER_ENGINE_VERSION);
-	map_set(j, "Platform.Name", json_sprintf("swarm %s", host->version));
-	map_set(j, "Components",
-		json_pack("[{ssssso}{ssss}{ssss}]", "Name", "Engine", "Version",
-			  DOCKER_ENGINE_VERSION, "Details", details, "Name", "swarm", "Version",
-			  host->version, "Name", runtime, "Version",
-			  runtime_version != NULL ? runtime_version + 1 : ""));
+	set_text_at_path(details, "Experimental", "false");
+	set_text_at_path(details, "BuildTime", "");
+	set_text_at_path(j, "Version", DOCKER_ENGINE_VERSION);
+	set_at_path(j, "Platform.Name", json_sprintf("swarm %s", host->version));
+	set_at_path(j, "Components",
+		    json_pack("[{ssssso}{ssss}{ssss}]", "Name", "Engine", "Version",
+			      DOCKER_ENGINE_VERSION, "Details", details, "Name", "swarm", "Version",
+			      host->version, "Name", runtime, "Version",
+			      runtime_version != NULL ? runtime_version + 1 : ""));
 	return j;
 }
 
@@ -246,20 +246,21 @@ static json_t *swarm_info(const Pb__InfoReply *host, size_t n_nodes, const struc
 {
 	json_t *j = json_object();
 
-	map_set_text(j, "NodeID", host->in_cluster ? sw_id(host->node_id).s : "");
-	map_set_text(j, "NodeAddr", host_description(host)->address);
-	map_set_text(j, "LocalNodeState", docker_node_state(host));
-	map_set(j, "ControlAvailable",
-		json_boolean(host->in_cluster && host->role == PB__NODE_ROLE__MANAGER));
-	map_set_text(j, "Error", "");
-	map_set(j, "RemoteManagers", remote_managers(host, view->cluster));
-	map_set(j, "Nodes", json_integer((json_int_t)n_nodes));
-	map_set(j, "Managers",
+	set_text_at_path(j, "NodeID", host->in_cluster ? sw_id(host->node_id).s : "");
+	set_text_at_path(j, "NodeAddr", host_description(host)->address);
+	set_text_at_path(j, "LocalNodeState", docker_node_state(host));
+	set_at_path(j, "ControlAvailable",
+		    json_boolean(host->in_cluster && host->role == PB__NODE_ROLE__MANAGER));
+	set_text_at_path(j, "Error", "");
+	set_at_path(j, "RemoteManagers", remote_managers(host, view->cluster));
+	set_at_path(j, "Nodes", json_integer((json_int_t)n_nodes));
+	set_at_path(
+		j, "Managers",
 		json_integer(view->cluster != NULL ? (json_int_t)view->cluster->n_managers : 0));
 	if (view->cluster != NULL && view->cluster->cluster != NULL)
-		map_set(j, "Cluster", docker_cluster_json(view->cluster->cluster, view));
+		set_at_path(j, "Cluster", docker_cluster_json(view->cluster->cluster, view));
 	else
-		map_set_absent(j, "Cluster", view);
+		set_absent_at_path(j, "Cluster", view);
 	return j;
 }
 
@@ -288,37 +289,39 @@ json_t *docker_info_json(const Pb__InfoReply *host, size_t n_images, size_t n_no
 	json_t *j = json_object(), *labels = json_array();
 
 	for (size_t i = 0; i < SW_COUNT(supported_features); i++)
-		map_set(j, supported_features[i], json_true());
+		set_at_path(j, supported_features[i], json_true());
 	for (size_t i = 0; i < SW_COUNT(constant_info_fields); i++)
-		map_set_text(j, constant_info_fields[i][0], constant_info_fields[i][1]);
+		set_text_at_path(j, constant_info_fields[i][0], constant_info_fields[i][1]);
 	for (size_t i = 0; i < desc->n_engine_labels; i++)
 		json_array_append_new(labels, json_sprintf("%s=%s", desc->engine_labels[i]->key,
 							   desc->engine_labels[i]->value));
-	map_set_text(j, "ID",
-		     sw_id(host->in_cluster ? host->node_id : sw_hash_str(desc->hostname)).s);
-	map_set_text(j, "Name", desc->hostname);
-	map_set(j, "Labels", labels);
-	map_set(j, "Containers", json_integer(host->containers));
-	map_set(j, "ContainersRunning", json_integer(host->running_tasks));
-	map_set(j, "ContainersPaused", json_integer(0));
-	map_set(j, "ContainersStopped",
-		json_integer((json_int_t)host->containers - host->running_tasks));
-	map_set(j, "Images", json_integer((json_int_t)n_images));
-	map_set(j, "NCPU",
+	set_text_at_path(j, "ID",
+			 sw_id(host->in_cluster ? host->node_id : sw_hash_str(desc->hostname)).s);
+	set_text_at_path(j, "Name", desc->hostname);
+	set_at_path(j, "Labels", labels);
+	set_at_path(j, "Containers", json_integer(host->containers));
+	set_at_path(j, "ContainersRunning", json_integer(host->running_tasks));
+	set_at_path(j, "ContainersPaused", json_integer(0));
+	set_at_path(j, "ContainersStopped",
+		    json_integer((json_int_t)host->containers - host->running_tasks));
+	set_at_path(j, "Images", json_integer((json_int_t)n_images));
+	set_at_path(
+		j, "NCPU",
 		json_integer((json_int_t)((desc->resources->nano_cpus + 999999999) / 1000000000)));
-	map_set(j, "MemTotal", json_integer((json_int_t)desc->resources->memory));
-	map_set_text(j, "Architecture", kernel_arch(desc->platform->arch));
-	map_set_text(j, "KernelVersion", desc->kernel);
-	map_set_text(j, "CgroupVersion", sw_streq(desc->cgroup, "v2") ? "2" : "1");
-	map_set(j, "DriverStatus", json_array());
-	map_set(j, "Plugins", plugins_json());
-	map_set(j, "Runtimes", json_pack("{s{ss}}", runtime, "path", runtime));
-	map_set_text(j, "DefaultRuntime", runtime);
-	map_set(j, "SecurityOptions", json_pack("[s]", "name=seccomp,profile=builtin"));
-	map_set(j, "RegistryConfig",
-		json_pack("{s{}s[]s[]}", "IndexConfigs", "InsecureRegistryCIDRs", "Mirrors"));
-	map_set(j, "Warnings",
-		*desc->problem != 0 ? json_pack("[s+]", "WARNING: ", desc->problem) : json_array());
-	map_set(j, "Swarm", swarm_info(host, n_nodes, view));
+	set_at_path(j, "MemTotal", json_integer((json_int_t)desc->resources->memory));
+	set_text_at_path(j, "Architecture", kernel_arch(desc->platform->arch));
+	set_text_at_path(j, "KernelVersion", desc->kernel);
+	set_text_at_path(j, "CgroupVersion", sw_streq(desc->cgroup, "v2") ? "2" : "1");
+	set_at_path(j, "DriverStatus", json_array());
+	set_at_path(j, "Plugins", plugins_json());
+	set_at_path(j, "Runtimes", json_pack("{s{ss}}", runtime, "path", runtime));
+	set_text_at_path(j, "DefaultRuntime", runtime);
+	set_at_path(j, "SecurityOptions", json_pack("[s]", "name=seccomp,profile=builtin"));
+	set_at_path(j, "RegistryConfig",
+		    json_pack("{s{}s[]s[]}", "IndexConfigs", "InsecureRegistryCIDRs", "Mirrors"));
+	set_at_path(j, "Warnings",
+		    *desc->problem != 0 ? json_pack("[s+]", "WARNING: ", desc->problem)
+					: json_array());
+	set_at_path(j, "Swarm", swarm_info(host, n_nodes, view));
 	return j;
 }

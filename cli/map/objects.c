@@ -65,19 +65,20 @@ static void write_network(json_t *j, const void *message, const struct docker_vi
 	const Pb__Network *n = message;
 	const char *driver = *n->spec->driver != 0 ? n->spec->driver : "overlay";
 
-	json_object_update_new(j, map_write(&network_spec_map, n->spec, view));
-	map_set_text(j, "Driver", driver);
-	map_set_text(j, "Scope", sw_streq(driver, "overlay") ? "swarm" : "local");
-	map_set(j, "EnableIPv4", json_true());
-	map_set_text(j, "IPAM.Driver", "default");
-	map_set(j, "IPAM.Options", json_object());
+	json_object_update_new(j, map_to_json(&network_spec_map, n->spec, view));
+	set_text_at_path(j, "Driver", driver);
+	set_text_at_path(j, "Scope", sw_streq(driver, "overlay") ? "swarm" : "local");
+	set_at_path(j, "EnableIPv4", json_true());
+	set_text_at_path(j, "IPAM.Driver", "default");
+	set_at_path(j, "IPAM.Options", json_object());
 	if (n->prefix_len != 0)
-		map_set(j, "IPAM.Config",
-			json_pack("[{soso}]", "Subnet", map_address(n->subnet, n->prefix_len),
-				  "Gateway", map_address(n->gateway, 0)));
-	map_set(j, "Containers", json_object());
+		set_at_path(j, "IPAM.Config",
+			    json_pack("[{soso}]", "Subnet",
+				      address_to_json(n->subnet, n->prefix_len), "Gateway",
+				      address_to_json(n->gateway, 0)));
+	set_at_path(j, "Containers", json_object());
 	if (view->include_unset) /* --format templates may use .ID, the field's name in Go */
-		map_set_text(j, "ID", sw_id(n->id).s);
+		set_text_at_path(j, "ID", sw_id(n->id).s);
 }
 
 static const struct map_row network_rows[] = {
@@ -93,7 +94,7 @@ static const struct map network_map = {network_rows, write_network};
 
 json_t *docker_network_json(const Pb__Network *n, const struct docker_view *view)
 {
-	return map_write(&network_map, n, view);
+	return map_to_json(&network_map, n, view);
 }
 
 json_t *docker_predefined_networks(bool in_cluster)
@@ -115,8 +116,8 @@ json_t *docker_predefined_networks(bool in_cluster)
 		if (spec.ingress && !in_cluster)
 			continue;
 		j = docker_network_json(&n, &(struct docker_view){0});
-		map_set_text(j, "Id", spec.name);
-		map_set(by_name, spec.name, j);
+		set_text_at_path(j, "Id", spec.name);
+		set_at_path(by_name, spec.name, j);
 	}
 	return by_name;
 }
@@ -161,19 +162,19 @@ json_t *docker_volume_json(const Pb__Volume *cluster_volume, const Pb__VolumeUsa
 			 local_usage != NULL ? local_usage->name : s->name, "Driver", "local",
 			 "Scope", "local", "Mountpoint",
 			 local_usage != NULL ? local_usage->mountpoint : "", "CreatedAt",
-			 map_time_to_json(cluster_volume != NULL ? cluster_volume->created_ms : 0),
-			 "Labels", cmd_labels_to_json(s->labels, s->n_labels), "Options",
-			 cmd_labels_to_json(s->driver_opts, s->n_driver_opts));
+			 time_to_json(cluster_volume != NULL ? cluster_volume->created_ms : 0),
+			 "Labels", cli_labels_to_json(s->labels, s->n_labels), "Options",
+			 cli_labels_to_json(s->driver_opts, s->n_driver_opts));
 }
 
 int docker_read_spec(const json_t *j, ProtobufCMessage *spec, struct sw_error *err)
 {
 	if (spec->descriptor == &pb__network_spec__descriptor)
-		return map_read(&network_spec_map, j, spec, err);
-	return map_read(spec->descriptor == &pb__volume_spec__descriptor
-				? &volume_spec_map
-				: &secret_or_config_spec_map,
-			j, spec, err);
+		return map_from_json(&network_spec_map, j, spec, err);
+	return map_from_json(spec->descriptor == &pb__volume_spec__descriptor
+				     ? &volume_spec_map
+				     : &secret_or_config_spec_map,
+			     j, spec, err);
 }
 
 json_t *docker_object_json(const ProtobufCMessage *o, const struct docker_view *view)
@@ -184,9 +185,9 @@ json_t *docker_object_json(const ProtobufCMessage *o, const struct docker_view *
 		return docker_task_json((const Pb__Task *)o, view);
 	if (o->descriptor == &pb__node__descriptor)
 		return docker_node_json((const Pb__Node *)o, view);
-	return map_write(o->descriptor == &pb__network__descriptor ? &network_map
-								   : &secret_or_config_map,
-			 o, view);
+	return map_to_json(o->descriptor == &pb__network__descriptor ? &network_map
+								     : &secret_or_config_map,
+			   o, view);
 }
 
 /* ---- images ---- */
@@ -196,7 +197,7 @@ static void add_image_name(json_t *j, const char *full_name)
 	sw_autofree char *name = image_familiar_name(full_name);
 
 	json_array_append_new(
-		map_json_at(j, image_is_pinned(full_name) ? "RepoDigests" : "RepoTags"),
+		json_at_path(j, image_is_pinned(full_name) ? "RepoDigests" : "RepoTags"),
 		json_string(name));
 }
 
@@ -212,8 +213,8 @@ json_t *docker_image_summary(const Pb__ImageSummary *s)
 	for (size_t i = 0; i < s->n_labels; i++) {
 		const char *label = s->labels[i], *key_end = strchrnul(label, '=');
 
-		json_object_setn_new(map_json_at(j, "Labels"), label, (size_t)(key_end - label),
-				     map_text_to_json(key_end + (*key_end != 0)));
+		json_object_setn_new(json_at_path(j, "Labels"), label, (size_t)(key_end - label),
+				     text_to_json(key_end + (*key_end != 0)));
 	}
 	return j;
 }
@@ -221,10 +222,10 @@ json_t *docker_image_summary(const Pb__ImageSummary *s)
 json_t *docker_image_json(const char *inspect_json)
 {
 	json_t *j = json_loads(inspect_json, 0, NULL);
-	sw_autojson json_t *names = json_incref(map_json_at(j, "RepoTags"));
+	sw_autojson json_t *names = json_incref(json_at_path(j, "RepoTags"));
 
-	map_set(j, "RepoTags", json_array());
-	map_set(j, "RepoDigests", json_array());
+	set_at_path(j, "RepoTags", json_array());
+	set_at_path(j, "RepoDigests", json_array());
 	for (size_t i = 0; i < json_array_size(names); i++)
 		add_image_name(j, json_string_value(json_array_get(names, i)) ?: "");
 	return j;
@@ -270,16 +271,16 @@ json_t *docker_event_json(const Pb__Event *e)
 	j = json_pack("{sssssssIsI}", "Type", e->kind, "Action", action, "scope",
 		      is_container ? "local" : "swarm", "time", (json_int_t)e->created_ms / 1000,
 		      "timeNano", (json_int_t)e->created_ms * 1000000);
-	map_set_text(j, "Actor.ID",
-		     is_container                  ? container_id(e->object_id).s
-		     : sw_streq(e->kind, "volume") ? e->name
-						   : sw_id(e->object_id).s);
-	map_set(j, "Actor.Attributes", cmd_labels_to_json(e->attributes, e->n_attributes));
-	map_set_text(j, "Actor.Attributes.name", e->name);
+	set_text_at_path(j, "Actor.ID",
+			 is_container                  ? container_id(e->object_id).s
+			 : sw_streq(e->kind, "volume") ? e->name
+						       : sw_id(e->object_id).s);
+	set_at_path(j, "Actor.Attributes", cli_labels_to_json(e->attributes, e->n_attributes));
+	set_text_at_path(j, "Actor.Attributes.name", e->name);
 	if (is_container) { /* for clients older than API 1.22 */
-		map_set_text(j, "status", action);
-		map_set_text(j, "id", map_text_at(j, "Actor.ID"));
-		map_set_text(j, "from", map_text_at(j, "Actor.Attributes.image"));
+		set_text_at_path(j, "status", action);
+		set_text_at_path(j, "id", text_at_path(j, "Actor.ID"));
+		set_text_at_path(j, "from", text_at_path(j, "Actor.Attributes.image"));
 	}
 	return j;
 }

@@ -78,16 +78,16 @@ static void write_spec(json_t *j, const void *message, const struct docker_view 
 
 	for (size_t i = 0; i < SW_COUNT(modes); i++) {
 		if (i != s->mode)
-			map_set_absent(j, modes[i].json_path, view);
+			set_absent_at_path(j, modes[i].json_path, view);
 		else if (view->include_unset && modes[i].map == &global_mode_map)
-			map_set_text(j, modes[i].json_path, "{}");
+			set_text_at_path(j, modes[i].json_path, "{}");
 		else
-			map_set(j, modes[i].json_path,
-				map_write(modes[i].map, s, &(struct docker_view){0}));
+			set_at_path(j, modes[i].json_path,
+				    map_to_json(modes[i].map, s, &(struct docker_view){0}));
 	}
 	if (s->mode == PB__SERVICE_MODE__REPLICATED_JOB && s->max_concurrent == 0)
-		map_set(j, "Mode.ReplicatedJob.MaxConcurrent",
-			json_integer((json_int_t)s->replicas));
+		set_at_path(j, "Mode.ReplicatedJob.MaxConcurrent",
+			    json_integer((json_int_t)s->replicas));
 }
 
 static int read_spec(const json_t *j, void *message, struct sw_error *err)
@@ -97,7 +97,7 @@ static int read_spec(const json_t *j, void *message, struct sw_error *err)
 
 	s->replicas = 1;
 	for (size_t i = 0; i < SW_COUNT(modes); i++) {
-		const json_t *mode = map_json_at(j, modes[i].json_path);
+		const json_t *mode = json_at_path(j, modes[i].json_path);
 
 		if (mode == NULL)
 			continue;
@@ -106,16 +106,16 @@ static int read_spec(const json_t *j, void *message, struct sw_error *err)
 		s->mode = (Pb__ServiceMode)i;
 		s->replicas = modes[i].map != &global_mode_map ? 1 : 0;
 		s->max_concurrent = modes[i].map == &replicated_job_map ? 1 : 0;
-		if (map_read(modes[i].map, mode, s, err) != 0)
+		if (map_from_json(modes[i].map, mode, s, err) != 0)
 			return sw_wrap(err, "%s", modes[i].json_path);
 		if (modes[i].map == &replicated_job_map &&
-		    map_json_at(mode, "TotalCompletions") == NULL)
+		    json_at_path(mode, "TotalCompletions") == NULL)
 			s->replicas = s->max_concurrent;
 	}
 	if (s->task == NULL || s->task->container == NULL || *s->task->container->image == 0)
 		return sw_fail(err, SW_EINVAL,
 			       "TaskTemplate.ContainerSpec: image reference must be provided");
-	return map_check_type(j, "Mode", JSON_OBJECT, err);
+	return check_type_at_path(j, "Mode", JSON_OBJECT, err);
 }
 
 static const struct map_row spec_rows[] = {
@@ -139,19 +139,20 @@ static const struct map spec_map = {spec_rows, write_spec, read_spec};
  */
 static void normalize_networks(json_t *j, const struct docker_view *view)
 {
-	json_t *task = map_json_at(j, "TaskTemplate"), *list;
+	json_t *task = json_at_path(j, "TaskTemplate"), *list;
 
-	if (!map_is_set(task, "Networks") && map_is_set(j, "Networks")) /* API 1.43 or older */
-		json_object_set(task, "Networks", map_json_at(j, "Networks"));
-	list = map_json_at(task, "Networks");
+	if (!is_set_at_path(task, "Networks") &&
+	    is_set_at_path(j, "Networks")) /* API 1.43 or older */
+		json_object_set(task, "Networks", json_at_path(j, "Networks"));
+	list = json_at_path(task, "Networks");
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		json_t *attachment = json_array_get(list, i);
 
 		for (size_t k = 0; k < view->networks.n; k++) {
 			const Pb__Network *n = (const Pb__Network *)view->networks.items[k];
 
-			if (sw_streq(n->spec->name, map_text_at(attachment, "Target")))
-				map_set_text(attachment, "Target", sw_id(n->id).s);
+			if (sw_streq(n->spec->name, text_at_path(attachment, "Target")))
+				set_text_at_path(attachment, "Target", sw_id(n->id).s);
 		}
 	}
 }
@@ -163,7 +164,7 @@ static void normalize_networks(json_t *j, const struct docker_view *view)
  */
 static void restore_default_parallelism(const json_t *j, const char *path, Pb__UpdateConfig *merged)
 {
-	if (merged != NULL && map_json_at(j, path) == NULL)
+	if (merged != NULL && json_at_path(j, path) == NULL)
 		merged->parallelism = 1;
 }
 
@@ -175,7 +176,7 @@ int docker_read_service(const json_t *body, const Pb__ServiceSpec *stored,
 	normalize_networks(j, view);
 	if (stored == NULL) {
 		*ret = msg_new(&pb__service_spec__descriptor);
-		return map_read(&spec_map, j, *ret, err);
+		return map_from_json(&spec_map, j, *ret, err);
 	}
 	if (map_update(&spec_map, j, stored, ret, err) != 0)
 		return err->code;
@@ -194,7 +195,7 @@ int docker_read_service(const json_t *body, const Pb__ServiceSpec *stored,
 static const Pb__Network *network_if_allocated(const Pb__TaskNetwork *attachment,
 					       const struct docker_view *view)
 {
-	const Pb__Network *n = cmd_find_by_id(&view->networks, attachment->network_id);
+	const Pb__Network *n = cli_find_by_id(&view->networks, attachment->network_id);
 
 	return n != NULL && n->prefix_len != 0 && attachment->address != 0 ? n : NULL;
 }
@@ -211,10 +212,10 @@ static void write_job_status(json_t *j, const Pb__Service *s)
 	bool is_run_pending = s->spec->schedule == NULL &&
 			      (last_run == NULL || last_run->revision_id != s->revision_id);
 
-	map_set(j, "JobStatus.JobIteration.Index",
-		json_integer((json_int_t)(s->job != NULL ? s->job->runs : 0) + is_run_pending));
-	map_set(j, "JobStatus.LastExecution",
-		map_time_to_json(last_run != NULL ? last_run->started_ms : 0));
+	set_at_path(j, "JobStatus.JobIteration.Index",
+		    json_integer((json_int_t)(s->job != NULL ? s->job->runs : 0) + is_run_pending));
+	set_at_path(j, "JobStatus.LastExecution",
+		    time_to_json(last_run != NULL ? last_run->started_ms : 0));
 }
 
 static void write_service(json_t *j, const void *message, const struct docker_view *view)
@@ -227,16 +228,17 @@ static void write_service(json_t *j, const void *message, const struct docker_vi
 
 		if (n != NULL)
 			json_array_append_new(
-				vips, json_pack("{ssso}", "NetworkID", sw_id(n->id).s, "Addr",
-						map_address(s->vips[i]->address, n->prefix_len)));
+				vips,
+				json_pack("{ssso}", "NetworkID", sw_id(n->id).s, "Addr",
+					  address_to_json(s->vips[i]->address, n->prefix_len)));
 	}
-	map_set(j, "Endpoint.Spec", json_incref(map_json_at(j, "Spec.EndpointSpec")));
-	map_set(j, "Endpoint.VirtualIPs", vips);
+	set_at_path(j, "Endpoint.Spec", json_incref(json_at_path(j, "Spec.EndpointSpec")));
+	set_at_path(j, "Endpoint.VirtualIPs", vips);
 	if (s->spec->mode == PB__SERVICE_MODE__REPLICATED_JOB ||
 	    s->spec->mode == PB__SERVICE_MODE__GLOBAL_JOB)
 		write_job_status(j, s);
 	else
-		map_set_absent(j, "JobStatus", view);
+		set_absent_at_path(j, "JobStatus", view);
 }
 
 static const struct map_row update_status_rows[] = {
@@ -262,7 +264,7 @@ static const struct map service_map = {service_rows, write_service};
 
 json_t *docker_service_json(const Pb__Service *s, const struct docker_view *view)
 {
-	return map_write(&service_map, s, view);
+	return map_to_json(&service_map, s, view);
 }
 
 /* ---- tasks ---- */
@@ -281,21 +283,21 @@ static void write_status(json_t *j, const Pb__Task *t, const struct docker_view 
 	bool has_error = task_state_of(t->state)->failed || t->restarting ||
 			 t->state == PB__TASK_STATE__TASK_PENDING;
 
-	map_set(j, "Status.Timestamp",
-		map_time_to_json(t->state_ms != 0 ? t->state_ms : t->created_ms));
-	map_set_text(j, "Status.State", state);
-	map_set_text(j, "Status.Message",
-		     *t->message != 0 && !has_error ? t->message
-		     : sw_streq(state, "running")   ? "started"
-						    : state);
+	set_at_path(j, "Status.Timestamp",
+		    time_to_json(t->state_ms != 0 ? t->state_ms : t->created_ms));
+	set_text_at_path(j, "Status.State", state);
+	set_text_at_path(j, "Status.Message",
+			 *t->message != 0 && !has_error ? t->message
+			 : sw_streq(state, "running")   ? "started"
+							: state);
 	if (view->include_unset || (has_error && *t->message != 0))
-		map_set_text(j, "Status.Err", has_error ? t->message : "");
+		set_text_at_path(j, "Status.Err", has_error ? t->message : "");
 	if (t->node_id != 0)
-		map_set(j, "Status.ContainerStatus",
-			json_pack("{sssIsi}", "ContainerID", container_id(t->id).s, "PID",
-				  (json_int_t)t->pid, "ExitCode", t->exit_code));
+		set_at_path(j, "Status.ContainerStatus",
+			    json_pack("{sssIsi}", "ContainerID", container_id(t->id).s, "PID",
+				      (json_int_t)t->pid, "ExitCode", t->exit_code));
 	else
-		map_set_absent(j, "Status.ContainerStatus", view);
+		set_absent_at_path(j, "Status.ContainerStatus", view);
 }
 
 static json_t *host_ports_json(const Pb__Task *t, const Pb__Revision *revision,
@@ -310,7 +312,7 @@ static json_t *host_ports_json(const Pb__Task *t, const Pb__Revision *revision,
 
 		port.published = task_host_port(t, &port, i);
 		if (port.mode == PB__PUBLISH_MODE__PUBLISH_HOST)
-			json_array_append_new(list, map_write(&port_map, &port, view));
+			json_array_append_new(list, map_to_json(&port_map, &port, view));
 	}
 	return list;
 }
@@ -327,9 +329,9 @@ static json_t *attachments_json(const Pb__Task *t, const struct docker_view *vie
 				list,
 				json_pack("{s{sss{ssso}}s[o]}", "Network", "ID", sw_id(n->id).s,
 					  "Spec", "Name", n->spec->name, "Labels",
-					  cmd_labels_to_json(n->spec->labels, n->spec->n_labels),
+					  cli_labels_to_json(n->spec->labels, n->spec->n_labels),
 					  "Addresses",
-					  map_address(t->networks[i]->address, n->prefix_len)));
+					  address_to_json(t->networks[i]->address, n->prefix_len)));
 	}
 	return list;
 }
@@ -337,19 +339,19 @@ static json_t *attachments_json(const Pb__Task *t, const struct docker_view *vie
 static void write_task(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__Task *t = message;
-	const Pb__Revision *revision = cmd_find_by_id(&view->revisions, t->revision_id);
+	const Pb__Revision *revision = cli_find_by_id(&view->revisions, t->revision_id);
 
-	map_set(j, "Labels", json_object());
-	map_set(j, "Spec",
-		revision != NULL && revision->task != NULL
-			? map_write(&task_spec_map, revision->task, view)
-			: json_pack("{s{}}", "ContainerSpec"));
+	set_at_path(j, "Labels", json_object());
+	set_at_path(j, "Spec",
+		    revision != NULL && revision->task != NULL
+			    ? map_to_json(&task_spec_map, revision->task, view)
+			    : json_pack("{s{}}", "ContainerSpec"));
 	if (t->job_run != 0 && t->slot != 0) /* Docker numbers a job's slots from 0 */
-		map_set(j, "Slot", json_integer(t->slot - 1));
+		set_at_path(j, "Slot", json_integer(t->slot - 1));
 	write_status(j, t, view);
-	map_set(j, "Status.PortStatus.Ports", host_ports_json(t, revision, view));
-	map_set_text(j, "DesiredState", task_state_of(t->desired)->name);
-	map_set(j, "NetworksAttachments", attachments_json(t, view));
+	set_at_path(j, "Status.PortStatus.Ports", host_ports_json(t, revision, view));
+	set_text_at_path(j, "DesiredState", task_state_of(t->desired)->name);
+	set_at_path(j, "NetworksAttachments", attachments_json(t, view));
 }
 
 static const struct map_row task_rows[] = {
@@ -373,5 +375,5 @@ static const struct map task_map = {task_rows, write_task};
 
 json_t *docker_task_json(const Pb__Task *t, const struct docker_view *view)
 {
-	return map_write(&task_map, t, view);
+	return map_to_json(&task_map, t, view);
 }

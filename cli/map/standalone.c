@@ -160,26 +160,26 @@ static const char *const ignored_fields[] = {"BlkioDeviceReadBps",
 static int check_fields(const json_t *j, json_t *warnings, struct sw_error *err)
 {
 	static const char *const namespaces[] = {"NetworkMode", "PidMode", "IpcMode"};
-	const json_t *host_config = map_json_at(j, "HostConfig");
+	const json_t *host_config = json_at_path(j, "HostConfig");
 
 	for (size_t i = 0; i < SW_COUNT(directly_read_fields); i++) {
-		const json_t *value = map_json_at(j, directly_read_fields[i].json_path);
+		const json_t *value = json_at_path(j, directly_read_fields[i].json_path);
 
-		if (map_check_type(j, directly_read_fields[i].json_path,
-				   directly_read_fields[i].type, err) != 0)
+		if (check_type_at_path(j, directly_read_fields[i].json_path,
+				       directly_read_fields[i].type, err) != 0)
 			return err->code;
 		if (json_array_size(value) + json_object_size(value) > LIST_ENTRIES_MAX)
 			return sw_fail(err, SW_EINVAL, "%s: expected at most %d entries",
 				       directly_read_fields[i].json_path, LIST_ENTRIES_MAX);
 	}
 	for (size_t i = 0; i < SW_COUNT(namespaces); i++)
-		if (sw_skip_prefix(map_text_at(host_config, namespaces[i]), "container:") != NULL)
+		if (sw_skip_prefix(text_at_path(host_config, namespaces[i]), "container:") != NULL)
 			return sw_fail(err, SW_EUNSUPP,
 				       "%s: containers can't share a namespace; use docker exec, "
 				       "or put them on the same network",
 				       namespaces[i]);
 	for (size_t i = 0; i < SW_COUNT(ignored_fields); i++)
-		if (map_is_set(host_config, ignored_fields[i]))
+		if (is_set_at_path(host_config, ignored_fields[i]))
 			json_array_append_new(warnings,
 					      json_sprintf("%s is not supported, and has no effect",
 							   ignored_fields[i]));
@@ -213,9 +213,9 @@ static int read_name(const char *name, Pb__ServiceSpec *s, struct sw_error *err)
 static int read_container_config(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	Pb__ContainerSpec *c = s->task->container;
-	const json_t *timeout = map_json_at(j, "StopTimeout");
+	const json_t *timeout = json_at_path(j, "StopTimeout");
 	json_int_t timeout_s = json_integer_value(timeout);
-	int rc = map_read(&container_config_map, j, c, err);
+	int rc = map_from_json(&container_config_map, j, c, err);
 
 	c->command_set = c->n_command > 0;
 	c->entrypoint_set = c->n_entrypoint > 0;
@@ -232,10 +232,10 @@ static int read_container_config(const json_t *j, Pb__ServiceSpec *s, struct sw_
 
 static int read_limits_and_logging(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	json_int_t cpu_quota_us = json_integer_value(map_json_at(j, "HostConfig.CpuQuota"));
-	json_int_t cpu_period_us = json_integer_value(map_json_at(j, "HostConfig.CpuPeriod"));
+	json_int_t cpu_quota_us = json_integer_value(json_at_path(j, "HostConfig.CpuQuota"));
+	json_int_t cpu_period_us = json_integer_value(json_at_path(j, "HostConfig.CpuPeriod"));
 	Pb__TaskSpec *t = s->task;
-	int rc = map_read(&task_map, j, t, err);
+	int rc = map_from_json(&task_map, j, t, err);
 
 	if (rc != 0 || cpu_quota_us <= 0 || cpu_quota_us > INT32_MAX)
 		return rc;
@@ -248,7 +248,7 @@ static int read_limits_and_logging(const json_t *j, Pb__ServiceSpec *s, struct s
 
 static int read_restart_policy(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	const char *name = map_text_at(j, "HostConfig.RestartPolicy.Name");
+	const char *name = text_at_path(j, "HostConfig.RestartPolicy.Name");
 	Pb__RestartPolicy *p = s->task->restart = msg_new(&pb__restart_policy__descriptor);
 
 	if (*name == 0 || sw_streq(name, "no"))
@@ -260,7 +260,7 @@ static int read_restart_policy(const json_t *j, Pb__ServiceSpec *s, struct sw_er
 			       "invalid restart policy: unknown policy '%.40s'; use one of 'no', "
 			       "'always', 'on-failure', or 'unless-stopped'",
 			       name);
-	return map_read(&restart_map, j, p, err);
+	return map_from_json(&restart_map, j, p, err);
 }
 
 /* ---- mounts ---- */
@@ -307,9 +307,9 @@ static int read_tmpfs_options(Pb__Mount *m, const char *text, struct sw_error *e
 
 static int read_mounts(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	json_t *binds = map_json_at(j, "HostConfig.Binds"),
-	       *tmpfs = map_json_at(j, "HostConfig.Tmpfs"),
-	       *anonymous_volumes = map_json_at(j, "Volumes"), *value;
+	json_t *binds = json_at_path(j, "HostConfig.Binds"),
+	       *tmpfs = json_at_path(j, "HostConfig.Tmpfs"),
+	       *anonymous_volumes = json_at_path(j, "Volumes"), *value;
 	Pb__ContainerSpec *c = s->task->container;
 	const char *target;
 	Pb__Mount *m;
@@ -351,16 +351,16 @@ static int add_network(Pb__ServiceSpec *s, const char *name, const json_t *setti
 		msg_add_str(&attachment->aliases, &attachment->n_aliases,
 			    s->task->standalone->name);
 	return settings != NULL && !json_is_null(settings)
-		       ? map_read(&endpoint_map, settings, attachment, err)
+		       ? map_from_json(&endpoint_map, settings, attachment, err)
 		       : 0;
 }
 
 static int read_networks(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	json_t *endpoints = map_json_at(j, "NetworkingConfig.EndpointsConfig"), *settings;
-	const char *name, *mode = map_text_at(j, "HostConfig.NetworkMode");
+	json_t *endpoints = json_at_path(j, "NetworkingConfig.EndpointsConfig"), *settings;
+	const char *name, *mode = text_at_path(j, "HostConfig.NetworkMode");
 
-	if (map_is_set(j, "NetworkDisabled"))
+	if (is_set_at_path(j, "NetworkDisabled"))
 		return add_network(s, "none", NULL, err);
 	json_object_foreach (endpoints, name, settings) {
 		if (add_network(s, name, settings, err) != 0)
@@ -376,13 +376,13 @@ static int read_networks(const json_t *j, Pb__ServiceSpec *s, struct sw_error *e
 static int add_port(Pb__ServiceSpec *s, const char *key, const json_t *binding,
 		    struct sw_error *err)
 {
-	const char *slash = strchrnul(key, '/'), *host_port = map_text_at(binding, "HostPort");
+	const char *slash = strchrnul(key, '/'), *host_port = text_at_path(binding, "HostPort");
 	sw_autofree char *target_text = sw_strndup(key, (size_t)(slash - key));
 	Pb__PortConfig *p = msg_new(&pb__port_config__descriptor);
 	uint64_t target, published = 0;
 
 	msg_add(&s->ports, &s->n_ports, p);
-	if (map_check_type(binding, "HostPort", JSON_STRING, err) != 0 ||
+	if (check_type_at_path(binding, "HostPort", JSON_STRING, err) != 0 ||
 	    s->n_ports > LIST_ENTRIES_MAX || !sw_parse_u64(target_text, 65535, &target) ||
 	    (*slash != 0 && !spec_parse_protocol(slash + 1, &p->protocol)) ||
 	    (*host_port != 0 && !sw_parse_u64(host_port, 65535, &published)))
@@ -393,7 +393,7 @@ static int add_port(Pb__ServiceSpec *s, const char *key, const json_t *binding,
 	p->mode = PB__PUBLISH_MODE__PUBLISH_HOST;
 	p->target = (uint32_t)target;
 	p->published = (uint32_t)published;
-	msg_set_str(&p->host_ip, map_text_at(binding, "HostIp"));
+	msg_set_str(&p->host_ip, text_at_path(binding, "HostIp"));
 	return 0;
 }
 
@@ -404,11 +404,11 @@ static int read_ports(const json_t *j, const json_t *image, Pb__ServiceSpec *s,
 	const char *key;
 	json_t *bindings;
 
-	if (map_is_set(j, "HostConfig.PublishAllPorts")) {
-		json_object_update(ports, map_json_at(image, "Config.ExposedPorts"));
-		json_object_update(ports, map_json_at(j, "ExposedPorts"));
+	if (is_set_at_path(j, "HostConfig.PublishAllPorts")) {
+		json_object_update(ports, json_at_path(image, "Config.ExposedPorts"));
+		json_object_update(ports, json_at_path(j, "ExposedPorts"));
 	}
-	json_object_update(ports, map_json_at(j, "HostConfig.PortBindings"));
+	json_object_update(ports, json_at_path(j, "HostConfig.PortBindings"));
 	json_object_foreach (ports, key, bindings) {
 		/* The loop runs at least once, so that a port without bindings is published too. */
 		for (size_t i = 0; i == 0 || i < json_array_size(bindings); i++)
@@ -435,9 +435,9 @@ int docker_read_container(const json_t *j, const struct docker_create_context *c
 	 * The image is pinned by ID, because the container's files depend on this exact image, and
 	 * the tag may point to a different image by the time the container restarts.
 	 */
-	msg_set_str(&t->container->image, map_text_at(context->image, "Id"));
+	msg_set_str(&t->container->image, text_at_path(context->image, "Id"));
 	msg_set_str(&t->container->pull_policy, "never");
-	if (map_read(&standalone_map, j, t->standalone, err) != 0 ||
+	if (map_from_json(&standalone_map, j, t->standalone, err) != 0 ||
 	    check_fields(j, context->warnings, err) != 0 || read_name(context->name, s, err) != 0 ||
 	    read_container_config(j, s, err) != 0 || read_limits_and_logging(j, s, err) != 0 ||
 	    read_restart_policy(j, s, err) != 0 || read_mounts(j, s, err) != 0 ||

@@ -68,7 +68,7 @@ static int read_config_ref(const json_t *j, void *message, struct sw_error *err)
 	Pb__FileRef *ref = message;
 	sw_autofree char *absolute_target = sw_asprintf("/%s", ref->target);
 
-	if (map_json_at(j, "Runtime") != NULL)
+	if (json_at_path(j, "Runtime") != NULL)
 		return sw_fail(
 			err, SW_EUNSUPP,
 			"config %s: Runtime is only for Windows credential specs; use File instead",
@@ -108,9 +108,9 @@ static void write_privilege(json_t *j, const char *security_opt)
 		*separator = sw_streq(separator + 1, "true") ? 0 : '=';
 	for (size_t i = 0; i < SW_COUNT(privileges); i++)
 		if (sw_streq(option, privileges[i].option))
-			map_set(j, privileges[i].json_path,
-				privileges[i].mode != NULL ? json_string(privileges[i].mode)
-							   : json_true());
+			set_at_path(j, privileges[i].json_path,
+				    privileges[i].mode != NULL ? json_string(privileges[i].mode)
+							       : json_true());
 }
 
 /*
@@ -126,10 +126,10 @@ static void write_container(json_t *j, const void *message, const struct docker_
 
 		if (colon != NULL)
 			json_array_set_new(
-				map_json_at(j, "Hosts"), i,
+				json_at_path(j, "Hosts"), i,
 				json_sprintf("%s %.*s", colon + 1, (int)(colon - host), host));
 	}
-	map_set_absent(j, "Privileges", view);
+	set_absent_at_path(j, "Privileges", view);
 	for (size_t i = 0; i < c->n_security_opt; i++)
 		write_privilege(j, c->security_opt[i]);
 }
@@ -167,8 +167,8 @@ static int read_container(const json_t *j, void *message, struct sw_error *err)
 		msg_set_str(&c->isolation, "");
 	for (size_t i = 0; i < SW_COUNT(privileges); i++)
 		if (privileges[i].mode != NULL
-			    ? sw_streq(map_text_at(j, privileges[i].json_path), privileges[i].mode)
-			    : map_is_set(j, privileges[i].json_path))
+			    ? sw_streq(text_at_path(j, privileges[i].json_path), privileges[i].mode)
+			    : is_set_at_path(j, privileges[i].json_path))
 			msg_add_str(&c->security_opt, &c->n_security_opt, privileges[i].option);
 	return read_hosts(c, err);
 }
@@ -249,27 +249,28 @@ static void write_placement(json_t *j, const void *message, const struct docker_
 	const Pb__Placement *p = message;
 
 	if (p->n_spread > 0 || view->include_unset)
-		map_set(j, "Preferences", json_array());
+		set_at_path(j, "Preferences", json_array());
 	for (size_t i = 0; i < p->n_spread; i++)
 		json_array_append_new(
-			map_json_at(j, "Preferences"),
+			json_at_path(j, "Preferences"),
 			json_pack("{s{ss}}", "Spread", "SpreadDescriptor", p->spread[i]));
 }
 
 static int read_placement(const json_t *j, void *message, struct sw_error *err)
 {
-	const json_t *list = map_json_at(j, "Preferences");
+	const json_t *list = json_at_path(j, "Preferences");
 	Pb__Placement *p = message;
 
 	for (size_t i = 0; i < json_array_size(list); i++) {
-		const char *label = map_text_at(json_array_get(list, i), "Spread.SpreadDescriptor");
+		const char *label =
+			text_at_path(json_array_get(list, i), "Spread.SpreadDescriptor");
 
 		if (*label == 0)
 			return sw_fail(err, SW_EINVAL,
 				       "Preferences: expected a Spread with a SpreadDescriptor");
 		msg_add_str(&p->spread, &p->n_spread, label);
 	}
-	return map_check_type(j, "Preferences", JSON_ARRAY, err);
+	return check_type_at_path(j, "Preferences", JSON_ARRAY, err);
 }
 
 static const struct map_row platform_rows[] = {
@@ -312,8 +313,8 @@ static const struct map log_driver_map = {log_driver_rows};
  */
 static int read_network_attachment(const json_t *j, void *message, struct sw_error *err)
 {
-	msg_set_str(&((Pb__NetworkAttachment *)message)->name, map_text_at(j, "Target"));
-	return map_check_type(j, "Target", JSON_STRING, err);
+	msg_set_str(&((Pb__NetworkAttachment *)message)->name, text_at_path(j, "Target"));
+	return check_type_at_path(j, "Target", JSON_STRING, err);
 }
 
 static const struct map_row network_attachment_rows[] = {
@@ -330,12 +331,12 @@ static void write_task_spec(json_t *j, const void *message, const struct docker_
 	const Pb__TaskSpec *t = message;
 
 	if (*t->network_mode != 0)
-		map_set(j, "Networks", json_pack("[{ss}]", "Target", t->network_mode));
+		set_at_path(j, "Networks", json_pack("[{ss}]", "Target", t->network_mode));
 	/* Clients read these two objects without checking that they exist. */
 	json_object_update_missing_new(j, json_pack("{s{}s{}}", "Resources", "Placement"));
-	map_set_text(j, "Runtime", "container");
+	set_text_at_path(j, "Runtime", "container");
 	if (view->with_extensions && (view->include_unset || *t->runtime != 0))
-		map_set_text(j, "OciRuntime", t->runtime);
+		set_text_at_path(j, "OciRuntime", t->runtime);
 }
 
 /* Docker lists "host" and "none" as networks, whereas we store them as the network mode. */

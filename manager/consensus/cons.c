@@ -31,7 +31,7 @@ typedef void (*done_cb)(void *arg, int status, uint64_t index);
  * (from cons_barrier, whose caller is waiting to read the state). The results of membership changes
  * are delivered through this struct too.
  */
-struct request {
+struct cons_request {
 	struct sw_list link;
 	struct cons_entry *entry; /* the proposed entry, or NULL for a reader */
 	uint64_t index, term;
@@ -50,7 +50,7 @@ enum event_kind {
 };
 
 /* A call that is queued until the next turn. */
-struct event {
+struct cons_event {
 	struct sw_list link;
 	enum event_kind kind;
 	uint64_t raft_id; /* the sender, or the member that the event is about */
@@ -68,10 +68,10 @@ struct cons {
 	struct cons_core *core;
 	struct cons_disk *disk;
 	struct seal *seal; /* used on the loop's thread to decrypt snapshots for sending */
-	struct sw_closer closer;
+	struct sw_refcount refcount;
 	struct sw_timer timer;
-	struct sw_later next_turn; /* schedules run_turn */
-	uv_async_t disk_signal;    /* signalled by the disk thread */
+	struct sw_deferred next_turn; /* schedules run_turn */
+	uv_async_t disk_signal;       /* signalled by the disk thread */
 	/* Requests move from `pending` (not yet submitted) to `in_flight` to `answered`. */
 	struct sw_list events, pending, in_flight, answered;
 	size_t n_unanswered;  /* requests in `pending` and `in_flight` */
@@ -165,7 +165,7 @@ static void io_snapshot_take(void *arg, const struct cons_snapshot_meta *m)
 	c->snapshot.size = 0;
 	c->snapshot.err = (struct sw_error){0};
 	c->snapshot.handle = c->options.fsm.snapshot_begin(c->options.fsm.arg);
-	sw_job_start(&c->snapshot.job, c->loop, &c->closer, snapshot_work, snapshot_on_done);
+	sw_job_start(&c->snapshot.job, c->loop, &c->refcount, snapshot_work, snapshot_on_done);
 }
 
 static void io_snapshot_discard(void *arg, uint64_t index)
@@ -216,7 +216,7 @@ static bool io_send(void *arg, uint64_t raft_id, const char *address, const uint
 	return c->options.transport.send(c->options.transport.arg, raft_id, address, p, n);
 }
 
-static void answer_request(struct cons *c, struct request *req, int status)
+static void answer_request(struct cons *c, struct cons_request *req, int status)
 {
 	sw_list_remove(&req->link);
 	req->status = status;
@@ -231,7 +231,8 @@ static void answer_request(struct cons *c, struct request *req, int status)
 static void answer_requests_up_to(struct cons *c, uint64_t index, uint64_t term)
 {
 	while (!sw_list_is_empty(&c->in_flight)) {
-		struct request *req = sw_list_entry(c->in_flight.next, struct request, link);
+		struct cons_request *req =
+			sw_list_entry(c->in_flight.next, struct cons_request, link);
 
 		if (req->index > index)
 			return;
@@ -275,12 +276,13 @@ static void io_on_members_changed(void *arg)
 static void io_on_membership_change_done(void *arg, int status, uint64_t index)
 {
 	struct cons *c = arg;
-	struct request *req;
+	struct cons_request *req;
 
 	if (c->membership_cb == NULL)
 		return;
-	req = sw_new(struct request);
-	*req = (struct request){.cb = c->membership_cb, .arg = c->membership_arg, .status = status};
+	req = sw_new(struct cons_request);
+	*req = (struct cons_request){
+		.cb = c->membership_cb, .arg = c->membership_arg, .status = status};
 	req->index = index;
 	c->membership_cb = NULL;
 	sw_list_append(&c->answered, &req->link);
@@ -318,13 +320,13 @@ static const struct cons_io io_callbacks = {
 
 static void queue_answer(struct cons *c, done_cb cb, void *arg, int status)
 {
-	struct request *req = sw_new(struct request);
+	struct cons_request *req = sw_new(struct cons_request);
 
-	*req = (struct request){.cb = cb, .arg = arg, .status = status};
+	*req = (struct cons_request){.cb = cb, .arg = arg, .status = status};
 	sw_list_append(&c->answered, &req->link);
 }
 
-static void start_membership_change(struct cons *c, struct event *e)
+static void start_membership_change(struct cons *c, struct cons_event *e)
 {
 	uint64_t now = sw_mono_ms();
 	int rc = e->kind == EV_ADD_MEMBER
@@ -344,7 +346,7 @@ static void handle_events(struct cons *c)
 	struct sw_list *l;
 
 	while (!c->had_fatal_error && (l = sw_list_pop(&c->events)) != NULL) {
-		struct event *e = sw_list_entry(l, struct event, link);
+		struct cons_event *e = sw_list_entry(l, struct cons_event, link);
 		uint64_t now = sw_mono_ms();
 
 		c->inbound_bytes -= e->n;
@@ -370,7 +372,7 @@ static void handle_events(struct cons *c)
 static void move_pending(struct cons *c, bool move_proposals, uint64_t index, uint64_t term, int rc)
 {
 	sw_list_each_safe (l, &c->pending) {
-		struct request *req = sw_list_entry(l, struct request, link);
+		struct cons_request *req = sw_list_entry(l, struct cons_request, link);
 
 		if ((req->entry != NULL) != move_proposals)
 			continue;
@@ -399,7 +401,7 @@ static void submit_pending(struct cons *c)
 	int rc;
 
 	sw_list_each (l, &c->pending) {
-		struct request *req = sw_list_entry(l, struct request, link);
+		struct cons_request *req = sw_list_entry(l, struct cons_request, link);
 
 		if (req->entry != NULL)
 			entries[n++] = req->entry;
@@ -424,7 +426,7 @@ static void deliver_answers(struct cons *c)
 	struct sw_list *l;
 
 	while ((l = sw_list_pop(&c->answered)) != NULL) {
-		struct request *req = sw_list_entry(l, struct request, link);
+		struct cons_request *req = sw_list_entry(l, struct cons_request, link);
 
 		if (req->cb != NULL)
 			req->cb(req->arg, req->status, req->status == 0 ? req->index : 0);
@@ -437,7 +439,7 @@ static void deliver_answers(struct cons *c)
 static void fail_requests(struct cons *c, struct sw_list *list, int status)
 {
 	while (!sw_list_is_empty(list))
-		answer_request(c, sw_list_entry(list->next, struct request, link), status);
+		answer_request(c, sw_list_entry(list->next, struct cons_request, link), status);
 }
 
 static void drop_events(struct cons *c)
@@ -445,7 +447,7 @@ static void drop_events(struct cons *c)
 	struct sw_list *l;
 
 	while ((l = sw_list_pop(&c->events)) != NULL) {
-		struct event *e = sw_list_entry(l, struct event, link);
+		struct cons_event *e = sw_list_entry(l, struct cons_event, link);
 
 		if (e->cb != NULL)
 			queue_answer(c, e->cb, e->arg, SW_ENOTLEADER);
@@ -515,7 +517,7 @@ static void cons_on_timer(struct sw_timer *t)
 	run_turn(container_of(t, struct cons, timer));
 }
 
-static void cons_on_turn_scheduled(struct sw_later *l)
+static void cons_on_turn_scheduled(struct sw_deferred *l)
 {
 	run_turn(container_of(l, struct cons, next_turn));
 }
@@ -574,12 +576,12 @@ static void async_on_closed(uv_handle_t *h)
 {
 	struct cons *c = container_of((uv_async_t *)h, struct cons, disk_signal);
 
-	sw_closer_drop(&c->closer);
+	sw_refcount_release(&c->refcount);
 }
 
-static void cons_on_closed(struct sw_closer *closer)
+static void cons_on_closed(struct sw_refcount *refcount)
 {
-	struct cons *c = container_of(closer, struct cons, closer);
+	struct cons *c = container_of(refcount, struct cons, refcount);
 
 	if (c->close_cb != NULL)
 		c->close_cb(c->close_arg);
@@ -599,9 +601,9 @@ static void teardown(struct cons *c)
 	}
 	seal_free(c->seal);
 	sw_timer_close(&c->timer);
-	sw_later_close(&c->next_turn);
+	sw_deferred_close(&c->next_turn);
 	uv_close((uv_handle_t *)&c->disk_signal, async_on_closed);
-	sw_closer_close(&c->closer, cons_on_closed);
+	sw_refcount_when_zero(&c->refcount, cons_on_closed);
 }
 
 int cons_open(uv_loop_t *loop, const struct cons_options *o, struct cons **ret,
@@ -617,10 +619,10 @@ int cons_open(uv_loop_t *loop, const struct cons_options *o, struct cons **ret,
 	sw_list_init(&c->pending);
 	sw_list_init(&c->in_flight);
 	sw_list_init(&c->answered);
-	sw_timer_init(&c->timer, loop, &c->closer, cons_on_timer);
-	sw_later_init(&c->next_turn, loop, &c->closer, cons_on_turn_scheduled);
+	sw_timer_init(&c->timer, loop, &c->refcount, cons_on_timer);
+	sw_deferred_init(&c->next_turn, loop, &c->refcount, cons_on_turn_scheduled);
 	SW_ASSERT(uv_async_init(loop, &c->disk_signal, cons_on_disk_signal) == 0);
-	sw_closer_hold(&c->closer);
+	sw_refcount_acquire(&c->refcount);
 	rc = open_core(c, err);
 	if (rc != 0) {
 		teardown(c);
@@ -637,15 +639,15 @@ void cons_close(struct cons *c, void (*cb)(void *), void *arg)
 	c->closing = true;
 	c->close_cb = cb;
 	c->close_arg = arg;
-	sw_later_schedule(&c->next_turn);
+	sw_deferred_schedule(&c->next_turn);
 }
 
 /* ---- requests and queries ---- */
 
-static struct event *event_push(struct cons *c, enum event_kind kind, uint64_t raft_id,
-				const char *address, const uint8_t *p, size_t n)
+static struct cons_event *event_push(struct cons *c, enum event_kind kind, uint64_t raft_id,
+				     const char *address, const uint8_t *p, size_t n)
 {
-	struct event *e = sw_alloc(sizeof *e + n);
+	struct cons_event *e = sw_alloc(sizeof *e + n);
 
 	e->kind = kind;
 	e->raft_id = raft_id;
@@ -656,7 +658,7 @@ static struct event *event_push(struct cons *c, enum event_kind kind, uint64_t r
 		memcpy(e->data, p, n);
 	c->inbound_bytes += n;
 	sw_list_append(&c->events, &e->link);
-	sw_later_schedule(&c->next_turn);
+	sw_deferred_schedule(&c->next_turn);
 	return e;
 }
 
@@ -684,18 +686,18 @@ void cons_membership_revoked(struct cons *c)
 
 static void request_push(struct cons *c, struct cons_entry *e, done_cb cb, void *arg)
 {
-	struct request *req = sw_new(struct request);
+	struct cons_request *req = sw_new(struct cons_request);
 
-	*req = (struct request){.entry = e, .cb = cb, .arg = arg};
+	*req = (struct cons_request){.entry = e, .cb = cb, .arg = arg};
 	sw_list_append(&c->pending, &req->link);
 	c->n_unanswered++;
-	sw_later_schedule(&c->next_turn);
+	sw_deferred_schedule(&c->next_turn);
 }
 
 static void refuse_request(struct cons *c, done_cb cb, void *arg, int status)
 {
 	queue_answer(c, cb, arg, status);
-	sw_later_schedule(&c->next_turn);
+	sw_deferred_schedule(&c->next_turn);
 }
 
 void cons_propose(struct cons *c, const uint8_t *p, size_t n, done_cb cb, void *arg)
@@ -719,7 +721,7 @@ void cons_barrier(struct cons *c, done_cb cb, void *arg)
 static void membership_change_push(struct cons *c, enum event_kind kind, uint64_t raft_id,
 				   const char *address, done_cb cb, void *arg)
 {
-	struct event *e;
+	struct cons_event *e;
 
 	if (c->closing || c->had_fatal_error) {
 		refuse_request(c, cb, arg, SW_ENOTLEADER);

@@ -184,7 +184,7 @@ void core_schedule_raft_restart(struct cons_core *c)
 	if (c->restarting)
 		return;
 	c->restarting = true;
-	transfer_stop_all(c);
+	snapshot_transfer_stop_all(c);
 	if (c->delayed_write_from != 0)
 		memlog_truncate_from(&c->log, c->delayed_write_from);
 	c->delayed_write_from = c->delayed_send_from = 0;
@@ -698,7 +698,7 @@ void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t sender_id, co
 	else if (f.type == CONS_FRAME_SNAPSHOT)
 		incoming_snapshot_on_chunk(c, sender_id, address, &f);
 	else if (f.type == CONS_FRAME_SNAPSHOT_ACK)
-		transfer_on_ack(c, sender_id, &f);
+		snapshot_transfer_on_ack(c, sender_id, &f);
 	else if (f.type == CONS_FRAME_REMOVED)
 		receive_removal_notice(c, &f);
 	else
@@ -845,7 +845,7 @@ void cons_core_free(struct cons_core *c)
 {
 	if (c == NULL)
 		return;
-	transfer_stop_all(c);
+	snapshot_transfer_stop_all(c);
 	if (c->started)
 		raft_close(&c->raft, NULL);
 	for (size_t i = 0; i < c->n_held_entries; i++)

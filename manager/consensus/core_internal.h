@@ -54,7 +54,7 @@ enum change_step {
 };
 
 /** The membership change in progress (members.c). */
-struct change {
+struct member_change {
 	enum change_kind kind;
 	enum change_step step;
 	uint64_t raft_id;
@@ -145,7 +145,7 @@ struct cons_core {
 	uint64_t failover_due_ms;
 	unsigned failover_tries;
 
-	struct change change;
+	struct member_change change;
 	struct transfer *transfers;
 	struct sw_buf frame_buf; /* for encoding outgoing frames */
 
@@ -225,19 +225,20 @@ void members_abort_change(struct cons_core *c);
 uint64_t members_next_tick(const struct cons_core *c);
 
 /* transfer.c */
-void transfer_begin(struct cons_core *c, uint64_t peer_id, const char *address, uint64_t index);
-void transfer_on_ack(struct cons_core *c, uint64_t sender_id, const struct cons_frame *f);
-void transfer_tick(struct cons_core *c);
-/** The time at which transfer_tick is next due, or UINT64_MAX. */
-uint64_t transfer_next_tick(const struct cons_core *c);
-void transfer_stop_all(struct cons_core *c);
+void snapshot_transfer_begin(struct cons_core *c, uint64_t peer_id, const char *address,
+			     uint64_t index);
+void snapshot_transfer_on_ack(struct cons_core *c, uint64_t sender_id, const struct cons_frame *f);
+void snapshot_transfer_tick(struct cons_core *c);
+/** The time at which snapshot_transfer_tick is next due, or UINT64_MAX. */
+uint64_t snapshot_transfer_next_tick(const struct cons_core *c);
+void snapshot_transfer_stop_all(struct cons_core *c);
 /**
  * If libraft believes that it is sending a snapshot to this peer, but the snapshot will never
  * arrive, this returns the snapshot's index. Otherwise it returns 0. Each loss is reported once.
  */
-uint64_t transfer_take_lost_index(struct cons_core *c, uint64_t peer_id);
+uint64_t snapshot_transfer_take_lost_index(struct cons_core *c, uint64_t peer_id);
 /** Records that the peer has all entries up to `index`. */
-void transfer_record_match(struct cons_core *c, uint64_t peer_id, uint64_t index);
+void snapshot_transfer_record_match(struct cons_core *c, uint64_t peer_id, uint64_t index);
 void incoming_snapshot_on_chunk(struct cons_core *c, uint64_t sender_id, const char *address,
 				const struct cons_frame *f);
 void incoming_snapshot_free(struct incoming_snapshot *in);

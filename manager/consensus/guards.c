@@ -103,10 +103,10 @@ void guard_report_lost_snapshot(struct cons_core *c, uint64_t sender_id, struct 
 	    !guard_enabled(c, CONS_S17))
 		return;
 	if (f->append_result.rejected_index == 0) {
-		transfer_record_match(c, sender_id, f->append_result.last_index);
+		snapshot_transfer_record_match(c, sender_id, f->append_result.last_index);
 		return;
 	}
-	lost_index = transfer_take_lost_index(c, sender_id);
+	lost_index = snapshot_transfer_take_lost_index(c, sender_id);
 	if (lost_index != 0)
 		f->append_result.rejected_index = lost_index;
 }

@@ -16,7 +16,7 @@ enum { MAX_MISSING_ENTRIES = 64 }; /* a member that lacks at most this many entr
 
 static void end_change(struct cons_core *c, int status, uint64_t index)
 {
-	c->change = (struct change){0};
+	c->change = (struct member_change){0};
 	c->io.on_membership_change_done(c->io.arg, status, index);
 }
 
@@ -194,7 +194,7 @@ static int request_change(struct cons_core *c, uint64_t now, enum change_kind ki
 		return SW_ENOTLEADER;
 	if (c->change.kind != CHANGE_NONE)
 		return SW_EPRECOND;
-	c->change = (struct change){
+	c->change = (struct member_change){
 		.kind = kind, .step = STEP_SUBMIT, .raft_id = id, .next_poll_ms = now};
 	c->change.deadline_ms = now + (kind == CHANGE_ADD ? ADD_TIMEOUT_MS : REMOVE_TIMEOUT_MS);
 	if (address != NULL)

@@ -68,7 +68,8 @@ static void send_message(struct cons_core *c, struct raft_message *m)
 		send_append(c, m);
 		return;
 	case RAFT_INSTALL_SNAPSHOT:
-		transfer_begin(c, m->server_id, m->server_address, m->install_snapshot.last_index);
+		snapshot_transfer_begin(c, m->server_id, m->server_address,
+					m->install_snapshot.last_index);
 		return;
 	case RAFT_APPEND_ENTRIES_RESULT:
 		f.type = CONS_FRAME_APPEND_RESULT;
@@ -234,7 +235,7 @@ static void handle_leadership_change(struct cons_core *c)
 	if (!is_leader) {
 		c->barrier_index = 0;
 		c->delayed_send_from = 0;
-		transfer_stop_all(c);
+		snapshot_transfer_stop_all(c);
 		return;
 	}
 	c->next_heartbeat_ms = c->now + c->options.heartbeat_ms;

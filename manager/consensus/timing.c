@@ -158,7 +158,7 @@ void cons_core_tick(struct cons_core *c, uint64_t now)
 	if (!c->stalled)
 		tick_removal_check(c);
 	if (c->started && !c->restarting && !c->stalled) {
-		transfer_tick(c);
+		snapshot_transfer_tick(c);
 		members_tick(c);
 	}
 	core_after_event(c);
@@ -193,7 +193,7 @@ uint64_t cons_core_next_tick(const struct cons_core *c)
 		next = c->delayed_write_deadline_ms;
 	if (is_excluded(c) && c->next_removal_check_ms < next)
 		next = c->next_removal_check_ms;
-	due = transfer_next_tick(c);
+	due = snapshot_transfer_next_tick(c);
 	next = due < next ? due : next;
 	due = members_next_tick(c);
 	return due < next ? due : next;

@@ -36,7 +36,7 @@ static struct snapshot_request *find_or_add_request(struct cons_core *c, uint64_
 	return free_slot;
 }
 
-static void transfer_free(struct cons_core *c, struct transfer *t)
+static void snapshot_transfer_free(struct cons_core *c, struct transfer *t)
 {
 	c->io.snapshot_close(c->io.arg, t->snapshot);
 	free(t);
@@ -46,7 +46,7 @@ static void transfer_free(struct cons_core *c, struct transfer *t)
  * Returns the list link that points to the peer's transfer. If the peer has no transfer, the link
  * points to NULL.
  */
-static struct transfer **transfer_find_link(struct cons_core *c, uint64_t peer_id)
+static struct transfer **snapshot_transfer_find_link(struct cons_core *c, uint64_t peer_id)
 {
 	struct transfer **link = &c->transfers;
 
@@ -56,7 +56,7 @@ static struct transfer **transfer_find_link(struct cons_core *c, uint64_t peer_i
 }
 
 /* Stops a transfer. The snapshot counts as lost unless the peer confirms it within `timeout_ms`. */
-static void transfer_stop(struct cons_core *c, struct transfer **link, uint64_t timeout_ms)
+static void snapshot_transfer_stop(struct cons_core *c, struct transfer **link, uint64_t timeout_ms)
 {
 	struct transfer *t = *link;
 	struct snapshot_request *req = find_or_add_request(c, t->peer_id);
@@ -64,13 +64,13 @@ static void transfer_stop(struct cons_core *c, struct transfer **link, uint64_t 
 	if (req != NULL)
 		req->deadline_ms = c->now + timeout_ms;
 	*link = t->next;
-	transfer_free(c, t);
+	snapshot_transfer_free(c, t);
 }
 
-void transfer_stop_all(struct cons_core *c)
+void snapshot_transfer_stop_all(struct cons_core *c)
 {
 	while (c->transfers != NULL)
-		transfer_stop(c, &c->transfers, 0);
+		snapshot_transfer_stop(c, &c->transfers, 0);
 	memset(c->snapshot_requests, 0, sizeof c->snapshot_requests);
 }
 
@@ -78,13 +78,13 @@ void transfer_stop_all(struct cons_core *c)
  * Returns the index of a requested snapshot that never reached the peer, or 0. Each loss is
  * reported once.
  */
-uint64_t transfer_take_lost_index(struct cons_core *c, uint64_t peer_id)
+uint64_t snapshot_transfer_take_lost_index(struct cons_core *c, uint64_t peer_id)
 {
 	struct snapshot_request *req = find_or_add_request(c, peer_id);
 	uint64_t index;
 
 	if (req == NULL || req->index == 0 || c->now < req->deadline_ms ||
-	    *transfer_find_link(c, peer_id) != NULL)
+	    *snapshot_transfer_find_link(c, peer_id) != NULL)
 		return 0;
 	index = req->index;
 	req->index = 0;
@@ -92,7 +92,7 @@ uint64_t transfer_take_lost_index(struct cons_core *c, uint64_t peer_id)
 }
 
 /* Records that the peer has all entries up to `index`, which may fulfill the snapshot request. */
-void transfer_record_match(struct cons_core *c, uint64_t peer_id, uint64_t index)
+void snapshot_transfer_record_match(struct cons_core *c, uint64_t peer_id, uint64_t index)
 {
 	struct snapshot_request *req = find_or_add_request(c, peer_id);
 
@@ -100,7 +100,7 @@ void transfer_record_match(struct cons_core *c, uint64_t peer_id, uint64_t index
 		req->index = 0;
 }
 
-static void transfer_send_chunk(struct cons_core *c, struct transfer *t)
+static void snapshot_transfer_send_chunk(struct cons_core *c, struct transfer *t)
 {
 	size_t chunk_len = t->size - t->offset < c->options.chunk_bytes
 				   ? (size_t)(t->size - t->offset)
@@ -110,7 +110,7 @@ static void transfer_send_chunk(struct cons_core *c, struct transfer *t)
 
 	t->sent_ms = c->now;
 	if (c->snapshot.index != t->index)
-		return; /* there is a newer snapshot, so transfer_tick will end this transfer */
+		return; /* there is a newer snapshot, so snapshot_transfer_tick will end this transfer */
 	if (chunk_len > 0 &&
 	    c->io.snapshot_read(c->io.arg, t->snapshot, t->offset, p, chunk_len) != chunk_len)
 		return;
@@ -126,9 +126,10 @@ static void transfer_send_chunk(struct cons_core *c, struct transfer *t)
 	core_send(c, t->peer_id, t->address, &f);
 }
 
-void transfer_begin(struct cons_core *c, uint64_t peer_id, const char *address, uint64_t index)
+void snapshot_transfer_begin(struct cons_core *c, uint64_t peer_id, const char *address,
+			     uint64_t index)
 {
-	struct transfer **link = transfer_find_link(c, peer_id);
+	struct transfer **link = snapshot_transfer_find_link(c, peer_id);
 	struct snapshot_request *req = find_or_add_request(c, peer_id);
 	struct transfer *t;
 
@@ -141,7 +142,7 @@ void transfer_begin(struct cons_core *c, uint64_t peer_id, const char *address, 
 	if (*link != NULL && guard_enabled(c, CONS_S9))
 		return;
 	if (*link != NULL)
-		transfer_stop(c, link, 0);
+		snapshot_transfer_stop(c, link, 0);
 	if (c->snapshot.index != index)
 		return;
 	t = sw_new(struct transfer);
@@ -156,18 +157,18 @@ void transfer_begin(struct cons_core *c, uint64_t peer_id, const char *address, 
 	}
 	t->next = c->transfers;
 	c->transfers = t;
-	transfer_send_chunk(c, t);
+	snapshot_transfer_send_chunk(c, t);
 }
 
-void transfer_on_ack(struct cons_core *c, uint64_t sender_id, const struct cons_frame *f)
+void snapshot_transfer_on_ack(struct cons_core *c, uint64_t sender_id, const struct cons_frame *f)
 {
-	struct transfer **link = transfer_find_link(c, sender_id);
+	struct transfer **link = snapshot_transfer_find_link(c, sender_id);
 	struct transfer *t = *link;
 
 	if (t == NULL || t->index != f->ack.index || f->term != raft_current_term(&c->raft))
 		return;
 	if (f->ack.received_bytes >= t->size) {
-		transfer_stop(c, link, CONFIRM_TIMEOUT_MS);
+		snapshot_transfer_stop(c, link, CONFIRM_TIMEOUT_MS);
 		return;
 	}
 	/*
@@ -179,10 +180,10 @@ void transfer_on_ack(struct cons_core *c, uint64_t sender_id, const struct cons_
 	if (f->ack.received_bytes == t->offset)
 		return;
 	t->offset = f->ack.received_bytes;
-	transfer_send_chunk(c, t);
+	snapshot_transfer_send_chunk(c, t);
 }
 
-void transfer_tick(struct cons_core *c)
+void snapshot_transfer_tick(struct cons_core *c)
 {
 	struct transfer **link = &c->transfers;
 
@@ -192,17 +193,17 @@ void transfer_tick(struct cons_core *c)
 		if (raft_state(&c->raft) != RAFT_LEADER || c->snapshot.index != t->index ||
 		    core_find_server(&c->raft.configuration, t->peer_id) == NULL ||
 		    c->now >= t->started_ms + c->options.install_timeout_ms) {
-			transfer_stop(c, link, 0);
+			snapshot_transfer_stop(c, link, 0);
 			continue;
 		}
 		if (c->now >= t->sent_ms + CHUNK_RETRY_MS) {
-			transfer_send_chunk(c, t);
+			snapshot_transfer_send_chunk(c, t);
 		}
 		link = &t->next;
 	}
 }
 
-uint64_t transfer_next_tick(const struct cons_core *c)
+uint64_t snapshot_transfer_next_tick(const struct cons_core *c)
 {
 	uint64_t next = UINT64_MAX;
 

@@ -14,7 +14,8 @@ struct node_call {
 /* Counts one pending call as finished. After the last one, sends the reply and frees `fanout`. */
 static void finish_node_call(struct ctl_fanout *fanout)
 {
-	struct sw_closer *closer = &fanout->control->closer; /* the control API's reference count */
+	struct sw_refcount *refcount =
+		&fanout->control->refcount; /* the control API's reference count */
 
 	if (--fanout->n_pending > 0)
 		return;
@@ -24,7 +25,7 @@ static void finish_node_call(struct ctl_fanout *fanout)
 	}
 	msg_free(fanout->reply);
 	free(fanout);
-	sw_closer_drop(closer);
+	sw_refcount_release(refcount);
 }
 
 static void fanout_on_node_reply(const ProtobufCMessage *m, const struct sw_error *status,
@@ -81,7 +82,7 @@ void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *f
 	fanout->control = c;
 	fanout->stream = s;
 	fanout->n_pending = 1; /* an extra count, held until all requests have been sent */
-	sw_closer_hold(&c->closer);
+	sw_refcount_acquire(&c->refcount);
 	rpc_stream_set_ops(s, &ops, fanout);
 	for (const struct store_object *node;
 	     (node = store_next(c->env.store, PB__KIND__KIND_NODE, &it)) != NULL;)

@@ -37,9 +37,9 @@ struct control *control_new(const struct control_env *env)
 	return c;
 }
 
-static void control_on_closed(struct sw_closer *closer)
+static void control_on_closed(struct sw_refcount *refcount)
 {
-	struct control *c = container_of(closer, struct control, closer);
+	struct control *c = container_of(refcount, struct control, refcount);
 	void (*cb)(void *) = c->on_closed;
 	void *arg = c->closed_arg;
 
@@ -57,7 +57,7 @@ void control_free(struct control *c, void (*cb)(void *), void *arg)
 	ctl_close_agent_channels(c);
 	ctl_writes_close(c);
 	ctl_logs_close(c);
-	sw_closer_close(&c->closer, control_on_closed);
+	sw_refcount_when_zero(&c->refcount, control_on_closed);
 }
 
 uint64_t ctl_new_id(struct control *c)

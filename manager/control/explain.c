@@ -38,7 +38,7 @@ static const char *node_name(const Pb__Node *n)
 
 /* ---- the nodes that can't run a task ---- */
 
-/* How close the node comes to having enough free CPU and memory. A higher score is closer. */
+/* How close the node comes to having enough free CPU and memory. A higher score is refcount. */
 static double fit_score(const Pb__Resources *requested, const Pb__ExplainNode *n)
 {
 	return sched_fit_score(requested, n->free_nano_cpus, n->free_memory);

@@ -579,7 +579,7 @@ static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	const Pb__Node *n = NULL;
 	struct sw_error err;
 
-	if (c->closer.closing)
+	if (c->refcount.closing)
 		sw_fail(&err, SW_EUNAVAIL, "this manager is stopping");
 	else if (r->part_case != PB__BUILD_REQUEST__PART_START)
 		sw_fail(&err, SW_EINVAL, "a build must begin with a start message");

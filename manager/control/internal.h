@@ -9,20 +9,20 @@
 struct control {
 	struct control_env env;
 	struct store_watcher store_watcher;
-	struct sw_closer closer; /* a reference count that delays freeing this struct */
-	struct sw_later deferred_write_retry; /* retries the waiting writes */
+	struct sw_refcount refcount;             /* delays freeing this struct */
+	struct sw_deferred deferred_write_retry; /* retries the waiting writes */
 	/* Fails a waiting write just before its deadline, so that the caller is told the reason. */
 	struct sw_timer write_deadline_timer;
 	/* Writes that are waiting for the state to change, or for other writes to finish. */
 	struct sw_list waiting_writes;
-	size_t n_writes_in_flight;             /* writes that have been proposed to Raft */
-	const void *exclusive_write;           /* the write that must run alone (exclusive.c) */
-	struct sw_list watch_streams;          /* open Watch streams */
-	struct sw_list overview_streams;       /* open Overview streams */
-	struct sw_list log_readers;            /* list of struct log_reader */
-	struct sw_later deferred_logs_refresh; /* opens log streams when tasks or nodes change */
-	struct sw_timer logs_retry_timer;      /* reopens broken log streams */
-	struct sw_strmap agent_channels;       /* "ADDRESS NODE_ID" -> struct rpc_channel */
+	size_t n_writes_in_flight;                /* writes that have been proposed to Raft */
+	const void *exclusive_write;              /* the write that must run alone (exclusive.c) */
+	struct sw_list watch_streams;             /* open Watch streams */
+	struct sw_list overview_streams;          /* open Overview streams */
+	struct sw_list log_readers;               /* list of struct log_reader */
+	struct sw_deferred deferred_logs_refresh; /* opens log streams when tasks or nodes change */
+	struct sw_timer logs_retry_timer;         /* reopens broken log streams */
+	struct sw_strmap agent_channels;          /* "ADDRESS NODE_ID" -> struct rpc_channel */
 	void (*on_closed)(void *);
 	void *closed_arg;
 };

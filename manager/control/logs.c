@@ -465,7 +465,7 @@ static void refresh_all_readers(struct control *c)
 		(void)refresh_sources(sw_list_entry(l, struct log_reader, link));
 }
 
-static void logs_on_refresh(struct sw_later *l)
+static void logs_on_refresh(struct sw_deferred *l)
 {
 	refresh_all_readers(container_of(l, struct control, deferred_logs_refresh));
 }
@@ -478,7 +478,7 @@ static void logs_on_retry(struct sw_timer *t)
 void ctl_logs_on_change(struct control *c)
 {
 	if (!sw_list_is_empty(&c->log_readers))
-		sw_later_schedule(&c->deferred_logs_refresh);
+		sw_deferred_schedule(&c->deferred_logs_refresh);
 }
 
 /* ---- the reader ---- */
@@ -523,7 +523,7 @@ void ctl_on_service_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	sw_list_init(&r->backlog);
 	sw_list_append(&c->log_readers, &r->link);
 	rpc_stream_set_ops(s, &ops, r);
-	if (c->closer.closing) {
+	if (c->refcount.closing) {
 		sw_fail(&err, SW_EUNAVAIL, "this manager is stopping");
 		reader_finish(r, &err);
 		return;
@@ -534,8 +534,8 @@ void ctl_on_service_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *
 void ctl_logs_init(struct control *c)
 {
 	sw_list_init(&c->log_readers);
-	sw_later_init(&c->deferred_logs_refresh, c->env.loop, &c->closer, logs_on_refresh);
-	sw_timer_init(&c->logs_retry_timer, c->env.loop, &c->closer, logs_on_retry);
+	sw_deferred_init(&c->deferred_logs_refresh, c->env.loop, &c->refcount, logs_on_refresh);
+	sw_timer_init(&c->logs_retry_timer, c->env.loop, &c->refcount, logs_on_retry);
 }
 
 void control_end_log_streams(struct control *c)
@@ -550,6 +550,6 @@ void control_end_log_streams(struct control *c)
 void ctl_logs_close(struct control *c)
 {
 	control_end_log_streams(c);
-	sw_later_close(&c->deferred_logs_refresh);
+	sw_deferred_close(&c->deferred_logs_refresh);
 	sw_timer_close(&c->logs_retry_timer);
 }

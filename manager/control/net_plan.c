@@ -15,7 +15,7 @@
 
 enum { NAMED_SERVICES_MAX = 1000, PORTS_MAX = 20000 };
 
-struct plan {
+struct net_check_plan {
 	const struct store *store;
 	Pb__NetCheckReply *reply;
 	const Pb__Node **nodes; /* in the order of reply->nodes */
@@ -32,7 +32,7 @@ static bool is_up(const Pb__Node *n)
 	       *n->description->address != 0;
 }
 
-static void plan_add_node(struct plan *p, const Pb__Node *n)
+static void plan_add_node(struct net_check_plan *p, const Pb__Node *n)
 {
 	Pb__NetCheckNode *node = sw_new(Pb__NetCheckNode);
 
@@ -44,7 +44,7 @@ static void plan_add_node(struct plan *p, const Pb__Node *n)
 }
 
 /* Forms a ring of the nodes that are up: the last node's successor is the first node. */
-static void link_nodes(struct plan *p)
+static void link_nodes(struct net_check_plan *p)
 {
 	size_t n = p->reply->n_nodes, last_index = n, next_index = n;
 
@@ -60,7 +60,7 @@ static void link_nodes(struct plan *p)
 }
 
 /* Returns the node's index, or n_nodes if it is not found. */
-static size_t find_node(const struct plan *p, uint64_t id)
+static size_t find_node(const struct net_check_plan *p, uint64_t id)
 {
 	size_t lo = 0, hi = p->reply->n_nodes;
 
@@ -164,7 +164,7 @@ static const struct skip_reason *find_skip_reason(const struct candidate *c)
 /* ---- probes ---- */
 
 /* Adds a probe of the most recently added port. A probe refers to its port and nodes by index. */
-static void plan_add_probe(struct plan *p, size_t from_index, size_t to_index)
+static void plan_add_probe(struct net_check_plan *p, size_t from_index, size_t to_index)
 {
 	Pb__NetCheckProbe *probe = sw_new(Pb__NetCheckProbe);
 
@@ -175,7 +175,7 @@ static void plan_add_probe(struct plan *p, size_t from_index, size_t to_index)
 		probe);
 }
 
-static void plan_probes_for_port(struct plan *p, const Pb__PortConfig *port)
+static void plan_probes_for_port(struct net_check_plan *p, const Pb__PortConfig *port)
 {
 	bool is_on_every_node = port->mode == PB__PUBLISH_MODE__PUBLISH_INGRESS;
 
@@ -196,7 +196,7 @@ static void plan_probes_for_port(struct plan *p, const Pb__PortConfig *port)
 	}
 }
 
-static void plan_add_port(struct plan *p, const struct candidate *c)
+static void plan_add_port(struct net_check_plan *p, const struct candidate *c)
 {
 	const struct skip_reason *reason = find_skip_reason(c);
 	Pb__NetCheckPort *port = sw_new(Pb__NetCheckPort);
@@ -219,7 +219,7 @@ static void plan_add_port(struct plan *p, const struct candidate *c)
 
 /* ---- services ---- */
 
-static void scan_tasks(struct plan *p, struct candidate *c)
+static void scan_tasks(struct net_check_plan *p, struct candidate *c)
 {
 	const Pb__ServiceSpec *spec = c->service->spec;
 	struct store_iter it = {0};
@@ -244,7 +244,7 @@ static void scan_tasks(struct plan *p, struct candidate *c)
 				      : spec->mode == PB__SERVICE_MODE__GLOBAL && any_desired;
 }
 
-static void plan_add_service(struct plan *p, const Pb__Service *s)
+static void plan_add_service(struct net_check_plan *p, const Pb__Service *s)
 {
 	struct candidate c = {.service = s};
 
@@ -258,7 +258,7 @@ static void plan_add_service(struct plan *p, const Pb__Service *s)
 	}
 }
 
-static void plan_add_all_services(struct plan *p)
+static void plan_add_all_services(struct net_check_plan *p)
 {
 	struct store_iter it = {0};
 
@@ -267,8 +267,8 @@ static void plan_add_all_services(struct plan *p)
 		plan_add_service(p, (const Pb__Service *)object);
 }
 
-static int plan_add_named_services(struct control *c, struct plan *p, const Pb__NetCheckRequest *r,
-				   struct sw_error *err)
+static int plan_add_named_services(struct control *c, struct net_check_plan *p,
+				   const Pb__NetCheckRequest *r, struct sw_error *err)
 {
 	const Pb__Service *s;
 	sw_auto(omap) struct omap seen = {0};
@@ -286,7 +286,7 @@ int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetC
 		       struct sw_error *err)
 {
 	size_t n = store_count(c->env.store, PB__KIND__KIND_NODE);
-	struct plan p = {.store = c->env.store, .reply = ret};
+	struct net_check_plan p = {.store = c->env.store, .reply = ret};
 	struct store_iter it = {0};
 	int rc = 0;
 

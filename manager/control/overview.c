@@ -32,13 +32,13 @@ struct reader {
 	Pb__QuorumReply *leader_reply;
 	uint64_t next_query_ms; /* earliest time (uv_now) to ask the leader again */
 	struct sw_timer timer;
-	struct sw_closer closer; /* a reference count that delays freeing this struct */
-	bool send_once;          /* the stream ends after the first summary */
+	struct sw_refcount refcount; /* delays freeing this struct */
+	bool send_once;              /* the stream ends after the first summary */
 };
 
-static void reader_on_closed(struct sw_closer *closer)
+static void reader_on_closed(struct sw_refcount *refcount)
 {
-	struct reader *r = container_of(closer, struct reader, closer);
+	struct reader *r = container_of(refcount, struct reader, refcount);
 
 	msg_free((ProtobufCMessage *)r->last_summary);
 	msg_free((ProtobufCMessage *)r->leader_reply);
@@ -50,7 +50,7 @@ static void reader_close(struct reader *r)
 	sw_list_remove(&r->link);
 	overview_free(r->overview);
 	sw_timer_close(&r->timer);
-	sw_closer_close(&r->closer, reader_on_closed);
+	sw_refcount_when_zero(&r->refcount, reader_on_closed);
 }
 
 static void reader_finish(struct reader *r, const struct sw_error *err)
@@ -68,11 +68,11 @@ static void reader_on_leader_reply(const ProtobufCMessage *reply, const struct s
 	(void)status;
 	msg_free((ProtobufCMessage *)r->leader_reply);
 	r->leader_reply = reply != NULL ? msg_clone(reply) : NULL;
-	if (!r->closer.closing) {
+	if (!r->refcount.closing) {
 		r->next_query_ms = uv_now(r->control->env.loop) + LEADER_QUERY_INTERVAL_MS;
 		sw_timer_set(&r->timer, 0);
 	}
-	sw_closer_drop(&r->closer);
+	sw_refcount_release(&r->refcount);
 }
 
 /*
@@ -91,7 +91,7 @@ static bool reader_query_leader(struct reader *r)
 	if (env->leader_channel == NULL || uv_now(env->loop) < r->next_query_ms ||
 	    (channel = env->leader_channel(env->arg, &ignored)) == NULL)
 		return false;
-	sw_closer_hold(&r->closer);
+	sw_refcount_acquire(&r->refcount);
 	rpc_unary(channel, &quorum_method, &request.base, LEADER_QUERY_TIMEOUT_MS,
 		  reader_on_leader_reply, r);
 	return true;
@@ -167,7 +167,7 @@ static int check_can_serve(struct control *c, struct sw_error *err)
 			       "this manager already serves %d dashboards: close one, or ask "
 			       "another manager",
 			       READERS_MAX);
-	if (c->closer.closing || store_cluster(c->env.store) == NULL)
+	if (c->refcount.closing || store_cluster(c->env.store) == NULL)
 		return sw_fail(err, SW_EUNAVAIL, "this manager is starting or stopping: try again");
 	return 0;
 }
@@ -191,7 +191,7 @@ void ctl_on_overview(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	r->overview = overview_new(c->env.store, request);
 	sw_list_append(&c->overview_streams, &r->link);
 	rpc_stream_set_ops(s, &ops, r);
-	sw_timer_init(&r->timer, c->env.loop, &r->closer, reader_on_timer);
+	sw_timer_init(&r->timer, c->env.loop, &r->refcount, reader_on_timer);
 	sw_timer_set(&r->timer, 0);
 }
 

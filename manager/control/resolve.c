@@ -201,7 +201,7 @@ static void resolve_image(struct resolve_call *r, size_t index)
 
 static void start_lookups_or_reply(struct resolve_call *r)
 {
-	struct sw_closer *closer = &r->control->closer;
+	struct sw_refcount *refcount = &r->control->refcount;
 
 	while (r->next_index < r->request->n_images && r->n_pending < LOOKUPS_MAX)
 		resolve_image(r, r->next_index++);
@@ -215,7 +215,7 @@ static void start_lookups_or_reply(struct resolve_call *r)
 	msg_free(&r->request->base);
 	msg_free(&r->reply->base);
 	free(r);
-	sw_closer_drop(closer);
+	sw_refcount_release(refcount);
 }
 
 static void resolve_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -250,7 +250,7 @@ void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void 
 		pb__resolved_image__init(result);
 		msg_add(&r->reply->images, &r->reply->n_images, result);
 	}
-	sw_closer_hold(&r->control->closer);
+	sw_refcount_acquire(&r->control->refcount);
 	rpc_stream_set_ops(s, &ops, r);
 	start_lookups_or_reply(r);
 }

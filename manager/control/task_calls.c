@@ -57,7 +57,7 @@ struct rpc_channel *control_agent_channel(struct control *c, uint64_t node_id, s
 {
 	const Pb__Node *n = store_node(c->env.store, node_id);
 
-	if (c->closer.closing)
+	if (c->refcount.closing)
 		sw_fail(err, SW_EUNAVAIL, "was not contacted: this manager is stopping");
 	else if (n == NULL)
 		sw_fail(err, SW_ENOTFOUND, "does not belong to this cluster");

@@ -42,8 +42,8 @@ static void release_exclusivity(struct write_op *op)
 
 	if (c->exclusive_write == op)
 		c->exclusive_write = NULL;
-	if (!sw_list_is_empty(&c->waiting_writes) && !c->closer.closing)
-		sw_later_schedule(&c->deferred_write_retry);
+	if (!sw_list_is_empty(&c->waiting_writes) && !c->refcount.closing)
+		sw_deferred_schedule(&c->deferred_write_retry);
 }
 
 static void op_free(struct write_op *op)
@@ -56,7 +56,7 @@ static void op_free(struct write_op *op)
 	free(op->actor);
 	msg_free(op->reply);
 	free(op);
-	sw_closer_drop(&c->closer);
+	sw_refcount_release(&c->refcount);
 }
 
 static void op_finish(struct write_op *op, const struct sw_error *err)
@@ -130,7 +130,7 @@ static void op_attempt(struct write_op *op)
 	bool is_exclusive;
 	int rc;
 
-	if (c->exclusive_write != NULL && c->exclusive_write != op && !c->closer.closing) {
+	if (c->exclusive_write != NULL && c->exclusive_write != op && !c->refcount.closing) {
 		sw_fail(&err, SW_EUNAVAIL, "another change must finish first");
 		op_wait(op, &err);
 		return;
@@ -150,7 +150,7 @@ static void op_attempt(struct write_op *op)
 	else if (c->exclusive_write == op)
 		release_exclusivity(op); /* the rebuilt transaction is not exclusive */
 	if ((rc == SW_EUNAVAIL || (is_exclusive && c->n_writes_in_flight > 0)) &&
-	    !c->closer.closing) {
+	    !c->refcount.closing) {
 		op->n_attempts--; /* waiting does not count as an attempt */
 		if (rc == 0)
 			sw_fail(&err, SW_EUNAVAIL, "other changes must finish first");
@@ -191,12 +191,12 @@ void ctl_start_write(struct control *c, struct rpc_stream *s, const ProtobufCMes
 	op->request = msg_clone(request);
 	op->actor = sw_strdup(
 		rpc_stream_peer(s)->role == RPC_ROLE_LOCAL ? "root" : rpc_stream_peer(s)->name);
-	sw_closer_hold(&c->closer);
+	sw_refcount_acquire(&c->refcount);
 	rpc_stream_set_ops(s, &op_stream_ops, op);
 	op_attempt(op);
 }
 
-static void retry_waiting_writes(struct sw_later *l)
+static void retry_waiting_writes(struct sw_deferred *l)
 {
 	struct control *c = container_of(l, struct control, deferred_write_retry);
 	struct sw_list to_retry;
@@ -215,8 +215,9 @@ static void retry_waiting_writes(struct sw_later *l)
 void ctl_writes_init(struct control *c)
 {
 	sw_list_init(&c->waiting_writes);
-	sw_later_init(&c->deferred_write_retry, c->env.loop, &c->closer, retry_waiting_writes);
-	sw_timer_init(&c->write_deadline_timer, c->env.loop, &c->closer, writes_on_deadline_timer);
+	sw_deferred_init(&c->deferred_write_retry, c->env.loop, &c->refcount, retry_waiting_writes);
+	sw_timer_init(&c->write_deadline_timer, c->env.loop, &c->refcount,
+		      writes_on_deadline_timer);
 }
 
 void ctl_writes_on_change(struct control *c, Pb__Kind kind)
@@ -224,8 +225,8 @@ void ctl_writes_on_change(struct control *c, Pb__Kind kind)
 	/* Tasks and events change often, and no write waits for them. */
 	if (kind == PB__KIND__KIND_TASK || kind == PB__KIND__KIND_EVENT)
 		return;
-	if (!sw_list_is_empty(&c->waiting_writes) && !c->closer.closing)
-		sw_later_schedule(&c->deferred_write_retry);
+	if (!sw_list_is_empty(&c->waiting_writes) && !c->refcount.closing)
+		sw_deferred_schedule(&c->deferred_write_retry);
 }
 
 void ctl_writes_close(struct control *c)
@@ -235,6 +236,6 @@ void ctl_writes_close(struct control *c)
 	sw_fail(&err, SW_ECANCELED, "this manager is stopping: try another manager");
 	for (struct sw_list *link; (link = sw_list_pop(&c->waiting_writes)) != NULL;)
 		op_finish(sw_list_entry(link, struct write_op, link), &err);
-	sw_later_close(&c->deferred_write_retry);
+	sw_deferred_close(&c->deferred_write_retry);
 	sw_timer_close(&c->write_deadline_timer);
 }

@@ -6,7 +6,7 @@
  * The ingress network is special in two ways: every session uses it, and its members are the tasks
  * of the services that publish a port on every node.
  */
-#include "manager/dispatch/assign_internal.h"
+#include "manager/dispatch/assigner_internal.h"
 
 #include "base/mem.h"
 #include "base/str.h"
@@ -43,11 +43,11 @@ void network_use_free(struct network_use *use)
 enum item_kind { ENDPOINT, SERVICE, PEER }; /* in the order of `sets` in mark_dirty */
 
 /** Marks one item of a network as changed in every session that uses the network. */
-static void mark_dirty(struct assign *a, uint64_t network_id, enum item_kind kind, uint64_t id)
+static void mark_dirty(struct assigner *a, uint64_t network_id, enum item_kind kind, uint64_t id)
 {
 	struct omap_iter it = omap_seek(&a->network_users, omap_pair(network_id, 0));
 
-	for (struct session *s; (s = omap_next_with_first(&it, network_id)) != NULL;) {
+	for (struct agent_session *s; (s = omap_next_with_first(&it, network_id)) != NULL;) {
 		struct network_use *use = omap_get(&s->networks, omap_id(network_id));
 		struct omap *const sets[] = {&use->dirty_endpoints, &use->dirty_services,
 					     &use->dirty_peers};
@@ -59,11 +59,11 @@ static void mark_dirty(struct assign *a, uint64_t network_id, enum item_kind kin
 	}
 }
 
-void views_on_network_changed(struct assign *a, uint64_t id)
+void views_on_network_changed(struct assigner *a, uint64_t id)
 {
 	struct omap_iter it = omap_seek(&a->network_users, omap_pair(id, 0));
 
-	for (struct session *s; (s = omap_next_with_first(&it, id)) != NULL;) {
+	for (struct agent_session *s; (s = omap_next_with_first(&it, id)) != NULL;) {
 		struct network_use *use = omap_get(&s->networks, omap_id(id));
 
 		network_use_mark_clean(use);
@@ -82,7 +82,7 @@ static bool has_ingress_port(Pb__PortConfig *const *ports, size_t n)
 	return false;
 }
 
-static bool publishes_ingress_port(const struct assign *a, const Pb__Task *t)
+static bool publishes_ingress_port(const struct assigner *a, const Pb__Task *t)
 {
 	const Pb__Revision *r = store_revision(a->store, t->revision_id);
 
@@ -90,8 +90,8 @@ static bool publishes_ingress_port(const struct assign *a, const Pb__Task *t)
 }
 
 /** Calls `visit` for every network that the task is a member of. */
-static void for_each_network(struct assign *a, const Pb__Task *t,
-			     void (*visit)(struct assign *a, uint64_t network_id,
+static void for_each_network(struct assigner *a, const Pb__Task *t,
+			     void (*visit)(struct assigner *a, uint64_t network_id,
 					   const Pb__Task *t))
 {
 	for (size_t i = 0; i < t->n_networks; i++)
@@ -100,7 +100,7 @@ static void for_each_network(struct assign *a, const Pb__Task *t,
 		visit(a, INGRESS, t);
 }
 
-static void index_member(struct assign *a, uint64_t network_id, const Pb__Task *t)
+static void index_member(struct assigner *a, uint64_t network_id, const Pb__Task *t)
 {
 	struct omap_key key = omap_pair(network_id, t->node_id);
 	uintptr_t n = (uintptr_t)omap_get(&a->member_counts, key);
@@ -112,7 +112,7 @@ static void index_member(struct assign *a, uint64_t network_id, const Pb__Task *
 		mark_dirty(a, network_id, PEER, t->node_id);
 }
 
-static void unindex_member(struct assign *a, uint64_t network_id, const Pb__Task *t)
+static void unindex_member(struct assigner *a, uint64_t network_id, const Pb__Task *t)
 {
 	struct omap_key key = omap_pair(network_id, t->node_id);
 	uintptr_t n = (uintptr_t)omap_get(&a->member_counts, key);
@@ -128,7 +128,7 @@ static void unindex_member(struct assign *a, uint64_t network_id, const Pb__Task
 		mark_dirty(a, network_id, PEER, t->node_id);
 }
 
-static void mark_endpoint_dirty(struct assign *a, uint64_t network_id, const Pb__Task *t)
+static void mark_endpoint_dirty(struct assigner *a, uint64_t network_id, const Pb__Task *t)
 {
 	mark_dirty(a, network_id, ENDPOINT, t->id);
 }
@@ -143,7 +143,7 @@ static bool same_endpoint(const Pb__Task *a, const Pb__Task *b)
 	       a->restarting == b->restarting;
 }
 
-void views_on_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task *updated)
+void views_on_task_changed(struct assigner *a, const Pb__Task *old, const Pb__Task *updated)
 {
 	if (same_endpoint(old, updated))
 		return;
@@ -185,7 +185,8 @@ static bool same_service_view(const Pb__Service *a, const Pb__Service *b)
 	return same_network_attachments(a, b);
 }
 
-static void index_service(struct assign *a, uint64_t network_id, uint64_t service_id, bool present)
+static void index_service(struct assigner *a, uint64_t network_id, uint64_t service_id,
+			  bool present)
 {
 	if (present)
 		omap_set(&a->services, omap_pair(network_id, service_id), a);
@@ -195,18 +196,19 @@ static void index_service(struct assign *a, uint64_t network_id, uint64_t servic
 }
 
 /** Makes every node use the ingress network from now on. */
-static void enable_ingress(struct assign *a)
+static void enable_ingress(struct assigner *a)
 {
 	struct omap_iter it = omap_begin(&a->sessions);
 
 	if (a->ingress_enabled)
 		return;
 	a->ingress_enabled = true;
-	for (struct session *s; (s = omap_next(&it)) != NULL;)
+	for (struct agent_session *s; (s = omap_next(&it)) != NULL;)
 		session_ref_network(s, INGRESS);
 }
 
-void views_on_service_changed(struct assign *a, const Pb__Service *old, const Pb__Service *updated)
+void views_on_service_changed(struct assigner *a, const Pb__Service *old,
+			      const Pb__Service *updated)
 {
 	if (same_service_view(old, updated))
 		return;
@@ -244,7 +246,7 @@ static uint32_t mtu_of(const Pb__Node *n)
 	return n != NULL && n->description != NULL ? n->description->mtu : 0;
 }
 
-static void mark_peer_dirty(struct assign *a, uint64_t node_id)
+static void mark_peer_dirty(struct assigner *a, uint64_t node_id)
 {
 	struct omap_iter counts = omap_begin(&a->member_counts);
 
@@ -280,7 +282,7 @@ static bool is_superseded(const struct store *s, const Pb__Node *n)
 	return false;
 }
 
-static void mark_same_address_peers_dirty(struct assign *a, const Pb__Node *n)
+static void mark_same_address_peers_dirty(struct assigner *a, const Pb__Node *n)
 {
 	struct store_iter it = {0};
 
@@ -290,7 +292,7 @@ static void mark_same_address_peers_dirty(struct assign *a, const Pb__Node *n)
 			mark_peer_dirty(a, other->id);
 }
 
-void views_on_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node *updated)
+void views_on_node_changed(struct assigner *a, const Pb__Node *old, const Pb__Node *updated)
 {
 	const Pb__Node *n = updated != NULL ? updated : old;
 	struct store_iter it = {0};
@@ -314,14 +316,14 @@ void views_on_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node
 
 /* ---- indexes ---- */
 
-void views_fini(struct assign *a)
+void views_fini(struct assigner *a)
 {
 	omap_fini(&a->members);
 	omap_fini(&a->services);
 	omap_fini(&a->member_counts);
 }
 
-void views_rebuild_indexes(struct assign *a)
+void views_rebuild_indexes(struct assigner *a)
 {
 	struct store_iter it = {0};
 	const struct store_object *object;
@@ -418,7 +420,7 @@ static void add_endpoint(const struct store *st, Pb__NetworkView *view, const Pb
 }
 
 /* This function and the next two either add an item to the view or list the item as removed. */
-static void view_update_endpoint(const struct assign *a, Pb__NetworkView *view, uint64_t task_id)
+static void view_update_endpoint(const struct assigner *a, Pb__NetworkView *view, uint64_t task_id)
 {
 	const Pb__Task *t = store_task(a->store, task_id);
 
@@ -428,7 +430,8 @@ static void view_update_endpoint(const struct assign *a, Pb__NetworkView *view, 
 		append_id(&view->removed_endpoints, &view->n_removed_endpoints, task_id);
 }
 
-static void view_update_service(const struct assign *a, Pb__NetworkView *view, uint64_t service_id)
+static void view_update_service(const struct assigner *a, Pb__NetworkView *view,
+				uint64_t service_id)
 {
 	const Pb__Service *s = store_service(a->store, service_id);
 	const Pb__NetworkAttachment *attachment;
@@ -455,7 +458,7 @@ static void view_update_service(const struct assign *a, Pb__NetworkView *view, u
 	msg_add(&view->services, &view->n_services, service_view);
 }
 
-static void view_update_peer(const struct assign *a, Pb__NetworkView *view, uint64_t node_id)
+static void view_update_peer(const struct assigner *a, Pb__NetworkView *view, uint64_t node_id)
 {
 	const Pb__Node *n = store_node(a->store, node_id);
 	bool on_network = view->network_id == INGRESS ||
@@ -478,7 +481,7 @@ static void view_update_peer(const struct assign *a, Pb__NetworkView *view, uint
 	msg_add(&view->peers, &view->n_peers, p);
 }
 
-static void add_full_view(const struct assign *a, Pb__NetworkView *view)
+static void add_full_view(const struct assigner *a, Pb__NetworkView *view)
 {
 	uint64_t id = view->network_id;
 	struct omap_iter it = omap_seek(&a->members, omap_pair(id, 0));
@@ -498,7 +501,7 @@ static void add_full_view(const struct assign *a, Pb__NetworkView *view)
 		view_update_peer(a, view, object->id);
 }
 
-static void add_changes(const struct assign *a, Pb__NetworkView *view,
+static void add_changes(const struct assigner *a, Pb__NetworkView *view,
 			const struct network_use *use)
 {
 	struct omap_iter it = omap_begin(&use->dirty_endpoints);
@@ -528,9 +531,9 @@ static Pb__Network *new_ingress_network(void)
 	return n;
 }
 
-Pb__NetworkView *build_network_view(struct session *s, uint64_t id, struct network_use *use)
+Pb__NetworkView *build_network_view(struct agent_session *s, uint64_t id, struct network_use *use)
 {
-	const struct assign *a = s->owner;
+	const struct assigner *a = s->owner;
 	const Pb__Cluster *c = store_cluster(a->store);
 	const Pb__Network *n = store_network(a->store, id);
 	Pb__NetworkView *view = sw_new(Pb__NetworkView);

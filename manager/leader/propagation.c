@@ -56,7 +56,7 @@ void propagation_free(struct propagation *prop)
 
 /* ---- current state ---- */
 
-/* Must match task_uses_networks in manager/dispatch/assign.c, which sends networks to agents. */
+/* Must match task_uses_networks in manager/dispatch/assigner.c, which sends networks to agents. */
 static bool uses_networks(const Pb__Task *t)
 {
 	return t->node_id != 0 && t->state >= PB__TASK_STATE__TASK_ASSIGNED && !task_has_ended(t);

@@ -31,7 +31,7 @@ struct sender {
 
 struct webhooks {
 	uv_loop_t *loop;
-	struct sw_closer *closer;
+	struct sw_refcount *refcount;
 	struct store *store;
 	struct proposer proposer;
 	struct store_watcher watcher;
@@ -169,7 +169,7 @@ static void sender_on_timer(struct sw_timer *t)
 	s->url = sw_strdup(hook->url);
 	s->err = (struct sw_error){0};
 	s->busy = true;
-	sw_job_start_dedicated(&s->job, s->owner->loop, s->owner->closer, send_post_in_thread,
+	sw_job_start_dedicated(&s->job, s->owner->loop, s->owner->refcount, send_post_in_thread,
 			       post_on_done);
 }
 
@@ -203,20 +203,20 @@ static void webhooks_on_change(void *arg, const struct store_change *c, uint64_t
 		wake_senders(arg);
 }
 
-struct webhooks *webhooks_new(uv_loop_t *loop, struct sw_closer *closer, struct store *store,
+struct webhooks *webhooks_new(uv_loop_t *loop, struct sw_refcount *refcount, struct store *store,
 			      const struct proposer *proposer)
 {
 	struct webhooks *w = sw_new(struct webhooks);
 
 	w->loop = loop;
-	w->closer = closer;
+	w->refcount = refcount;
 	w->store = store;
 	w->proposer = *proposer;
 	for (struct sender *s = w->senders; s < w->senders + CLUSTER_WEBHOOKS_MAX; s++) {
 		s->owner = w;
 		s->backoff = (struct sw_backoff){.first_ms = BATCH_DELAY_MS,
 						 .max_ms = MAX_RETRY_DELAY_MS};
-		sw_timer_init(&s->timer, loop, closer, sender_on_timer);
+		sw_timer_init(&s->timer, loop, refcount, sender_on_timer);
 	}
 	w->watcher = (struct store_watcher){
 		.on_change = webhooks_on_change, .on_reset = wake_senders, .arg = w};

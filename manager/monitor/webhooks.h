@@ -13,10 +13,10 @@
 struct webhooks;
 
 /**
- * `closer` is the caller's reference count. It does not finish closing until webhooks_close has
+ * `refcount` is the caller's reference count. It does not reach zero until webhooks_close has
  * been called and the last request has ended.
  */
-struct webhooks *webhooks_new(uv_loop_t *loop, struct sw_closer *closer, struct store *store,
+struct webhooks *webhooks_new(uv_loop_t *loop, struct sw_refcount *refcount, struct store *store,
 			      const struct proposer *proposer);
 void webhooks_set_is_leader(struct webhooks *w, bool is_leader);
 /** The number of webhooks whose last request failed. */
@@ -24,6 +24,6 @@ unsigned webhooks_count_failing(const struct webhooks *w);
 /** Cancels the requests in flight. No further changes to the store are proposed. */
 void webhooks_close(struct webhooks *w);
 /**
- * Call this after webhooks_close, once `closer` has finished closing and all proposals have ended.
+ * Call this after webhooks_close, once `refcount` has reached zero and all proposals have ended.
  */
 void webhooks_free(struct webhooks *w);

@@ -13,18 +13,18 @@
 enum { MIN_RUN_MS = 30 * 1000 }; /* younger tasks are not moved automatically */
 
 /* The service's load on one node. */
-struct load {
+struct node_load {
 	uint64_t node_id;
 	uint64_t n_tasks; /* the service's tasks that should be running and are not moving */
 	bool has_room;    /* the node can take another task (not counting planned moves) */
 };
 
 struct load_table {
-	struct load *loads;
+	struct node_load *loads;
 	size_t n_loads;
 };
 
-static struct load *find_load(struct load_table *table, uint64_t node_id)
+static struct node_load *find_load(struct load_table *table, uint64_t node_id)
 {
 	for (size_t i = 0; i < table->n_loads; i++)
 		if (table->loads[i].node_id == node_id)
@@ -38,18 +38,18 @@ static void measure_loads(struct load_table *table, const struct store *s,
 {
 	struct store_iter it = {0};
 
-	table->loads = sw_new_n(struct load, store_count(s, PB__KIND__KIND_NODE) + 1);
+	table->loads = sw_new_n(struct node_load, store_count(s, PB__KIND__KIND_NODE) + 1);
 	for (const struct store_object *object;
 	     (object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
 		if (p->is_node_eligible(r->task, (const Pb__Node *)object))
-			table->loads[table->n_loads++] = (struct load){
+			table->loads[table->n_loads++] = (struct node_load){
 				.node_id = object->id,
 				.has_room =
 					p->can_move_to(p->arg, svc->id, r->id, object->id, now_ms),
 			};
 	it = (struct store_iter){0};
 	for (const Pb__Task *t; (t = store_next_service_task(s, svc->id, &it)) != NULL;) {
-		struct load *l = find_load(table, t->node_id);
+		struct node_load *l = find_load(table, t->node_id);
 
 		if (l != NULL && task_counts_as_replica(t) && !t->moving)
 			l->n_tasks++;
@@ -60,12 +60,12 @@ static void measure_loads(struct load_table *table, const struct store *s,
  * Finds the fullest node, and the emptiest node that can take one more task. Ties go to the first
  * node.
  */
-static void find_extremes(const struct load_table *table, struct load **ret_fullest,
-			  struct load **ret_emptiest)
+static void find_extremes(const struct load_table *table, struct node_load **ret_fullest,
+			  struct node_load **ret_emptiest)
 {
 	*ret_fullest = *ret_emptiest = NULL;
 	for (size_t i = 0; i < table->n_loads; i++) {
-		struct load *l = &table->loads[i];
+		struct node_load *l = &table->loads[i];
 
 		if (*ret_fullest == NULL || l->n_tasks > (*ret_fullest)->n_tasks)
 			*ret_fullest = l;
@@ -118,7 +118,7 @@ size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 {
 	const Pb__Revision *r = store_revision(s, svc->revision_id);
 	struct load_table table = {0};
-	struct load *fullest, *emptiest;
+	struct node_load *fullest, *emptiest;
 	size_t n = 0;
 
 	if (svc->spec->mode != PB__SERVICE_MODE__REPLICATED || svc->removing || r == NULL ||

@@ -14,7 +14,7 @@
 
 enum { MAX_COMPLETED_KEPT = 10 };
 
-struct tally { /* numbers of slots in a run */
+struct slot_counts { /* numbers of slots in a run */
 	uint64_t completed, live, abandoned;
 	uint64_t examined; /* existing slots that were checked, whatever their state */
 };
@@ -83,7 +83,8 @@ static void stop_other_tasks(struct service_view *v, const struct slot *s,
  * A completed task of a job is never restarted: for jobs, the restart condition "any" means
  * "on-failure".
  */
-static void reconcile_run_slot(struct service_view *v, struct tally *tally, const struct slot *s)
+static void reconcile_run_slot(struct service_view *v, struct slot_counts *tally,
+			       const struct slot *s)
 {
 	const Pb__Task *live, *completed = find_completed(s);
 	int64_t not_before_ms;
@@ -119,7 +120,7 @@ static void reconcile_run_slot(struct service_view *v, struct tally *tally, cons
 	}
 }
 
-static void end_run(struct service_view *v, uint64_t run_number, const struct tally *tally,
+static void end_run(struct service_view *v, uint64_t run_number, const struct slot_counts *tally,
 		    Pb__JobState state)
 {
 	Pb__JobRun *run = job_edit_run(v, run_number);
@@ -133,14 +134,14 @@ static void end_run(struct service_view *v, uint64_t run_number, const struct ta
  * A run without live tasks would be mistaken for a finished one, so one task is created even if the
  * transaction is full.
  */
-static bool may_create_task(struct service_view *v, const struct tally *tally)
+static bool may_create_task(struct service_view *v, const struct slot_counts *tally)
 {
 	return tally->live == 0 || !view_is_tx_full(v);
 }
 
 /* New slots get higher numbers than all earlier ones. */
 static void add_slots(struct service_view *v, const struct run_view *rv, const Pb__JobRun *run,
-		      struct tally *tally)
+		      struct slot_counts *tally)
 {
 	uint64_t max_concurrent = v->service->spec->max_concurrent;
 	uint64_t n_started = run->deleted_tasks + tally->examined;
@@ -162,7 +163,7 @@ static void add_slots(struct service_view *v, const struct run_view *rv, const P
 
 /* If the run's total was lowered, removes the surplus slots that have not started yet. */
 static void remove_surplus_slots(struct service_view *v, const struct run_view *rv,
-				 const Pb__JobRun *run, const struct tally *tally)
+				 const Pb__JobRun *run, const struct slot_counts *tally)
 {
 	uint64_t remaining = run->total > tally->completed ? run->total - tally->completed : 0;
 	uint64_t excess = tally->live > remaining ? tally->live - remaining : 0;
@@ -181,7 +182,8 @@ static void remove_surplus_slots(struct service_view *v, const struct run_view *
  * Creates a task of a global job on each eligible node that has none, including nodes that join
  * during the run. The run does not wait for nodes that leave.
  */
-static void add_node_slots(struct service_view *v, const struct run_view *rv, struct tally *tally)
+static void add_node_slots(struct service_view *v, const struct run_view *rv,
+			   struct slot_counts *tally)
 {
 	struct store_iter it = {0};
 
@@ -243,7 +245,7 @@ static bool is_node_lost(const struct service_view *v, uint64_t node_id)
 static void reconcile_global(struct service_view *v, const Pb__JobRun *run,
 			     const struct run_view *rv)
 {
-	struct tally tally = {0};
+	struct slot_counts tally = {0};
 
 	for (size_t i = 0; i < rv->n_slots; i++) {
 		const struct slot *s = &rv->slots[i];
@@ -267,7 +269,7 @@ static void reconcile_global(struct service_view *v, const Pb__JobRun *run,
 static void reconcile_replicated(struct service_view *v, const Pb__JobRun *run,
 				 const struct run_view *rv)
 {
-	struct tally tally = {.completed = run->deleted_tasks};
+	struct slot_counts tally = {.completed = run->deleted_tasks};
 
 	for (size_t i = 0; i < rv->n_slots; i++)
 		reconcile_run_slot(v, &tally, &rv->slots[i]);

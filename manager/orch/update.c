@@ -30,7 +30,7 @@
 
 enum { DEFAULT_MONITOR_MS = 5000, DEFAULT_PROGRESS_TIMEOUT_MS = 10 * 60 * 1000 };
 
-struct tally {
+struct update_counts {
 	size_t old, busy, total, failed; /* numbers of slots; "new" ones count only in `total` */
 	int64_t last_start_ms;           /* start time of the newest running task */
 	const Pb__Task *failed_task;     /* NULL unless a task actually failed or restarted */
@@ -149,7 +149,8 @@ static int64_t running_since_ms(const Pb__Task *t)
 	return t->running_ms != 0 ? t->running_ms : t->state_ms;
 }
 
-static void tally_running(struct service_view *v, struct tally *tally, const Pb__Task *current)
+static void tally_running(struct service_view *v, struct update_counts *tally,
+			  const Pb__Task *current)
 {
 	int64_t delay_end_ms =
 		running_since_ms(current) + (int64_t)update_config(v->service)->delay_ms;
@@ -163,7 +164,7 @@ static void tally_running(struct service_view *v, struct tally *tally, const Pb_
 	}
 }
 
-static void tally_slot(struct service_view *v, struct tally *tally, const struct slot *s)
+static void tally_slot(struct service_view *v, struct update_counts *tally, const struct slot *s)
 {
 	const Pb__Task *current = slot_live_task(v, s, WANT_CURRENT),
 		       *old = slot_live_task(v, s, WANT_OUTDATED);
@@ -189,7 +190,7 @@ static void tally_slot(struct service_view *v, struct tally *tally, const struct
 	}
 }
 
-static void tally_slots(struct service_view *v, struct tally *tally)
+static void tally_slots(struct service_view *v, struct update_counts *tally)
 {
 	for (size_t i = 0; i < v->n_slots; i++)
 		tally_slot(v, tally, &v->slots[i]);
@@ -336,7 +337,7 @@ static const char *describe_failure(const Pb__Task *t)
 							: task_state_of(t->state)->name;
 }
 
-static void fail_update(struct service_view *v, const struct tally *tally)
+static void fail_update(struct service_view *v, const struct update_counts *tally)
 {
 	bool rollback = is_rolling_back(v->service);
 	sw_autofree char *reason = sw_asprintf("%zu of %zu new tasks failed: %.300s", tally->failed,
@@ -368,7 +369,7 @@ static void mark_leftovers_moving(struct service_view *v)
 	}
 }
 
-static void complete_update(struct service_view *v, const struct tally *tally)
+static void complete_update(struct service_view *v, const struct update_counts *tally)
 {
 	bool rollback = is_rolling_back(v->service);
 	Pb__UpdateStatus *u = edit_update_status(v);
@@ -389,7 +390,7 @@ static void complete_update(struct service_view *v, const struct tally *tally)
 void update_reconcile(struct service_view *v)
 {
 	const Pb__UpdateConfig *c = update_config(v->service);
-	struct tally tally = {0};
+	struct update_counts tally = {0};
 	size_t parallelism;
 
 	stop_replaced_tasks(v);

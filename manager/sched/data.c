@@ -147,7 +147,7 @@ struct home_search {
 	/* the best candidate so far */
 	enum affinity affinity;
 	int64_t used_ms; /* when the volume was last used there */
-	struct home *best;
+	struct home_node *best;
 };
 
 /* Makes the node the best candidate if it has a stronger affinity; ties go to the latest use. */
@@ -283,8 +283,9 @@ static void consider_stack(struct home_search *search, const char *volume)
 }
 
 /* `g` holds the task's service and revision (the version of the service's task spec). */
-bool sched_find_home(const struct sched *s, const struct store_tx *tx, const struct group *g,
-		     const Pb__Task *t, Pb__Task *const *placed, size_t n_placed, struct home *ret)
+bool sched_find_home(const struct sched *s, const struct store_tx *tx, const struct task_group *g,
+		     const Pb__Task *t, Pb__Task *const *placed, size_t n_placed,
+		     struct home_node *ret)
 {
 	struct home_search search = {.sched = s,
 				     .tx = tx,
@@ -296,7 +297,7 @@ bool sched_find_home(const struct sched *s, const struct store_tx *tx, const str
 				     .best = ret};
 	sw_autostrv char **names = NULL;
 
-	*ret = (struct home){0};
+	*ret = (struct home_node){0};
 	if (g->service != NULL && g->revision != NULL)
 		names = task_local_volumes(g->service, g->revision->task, t);
 	for (char **name = names; name != NULL && *name != NULL; name++) {
@@ -307,8 +308,8 @@ bool sched_find_home(const struct sched *s, const struct store_tx *tx, const str
 	return ret->node_id != 0;
 }
 
-bool sched_must_colocate(const struct sched *s, const struct store_tx *tx, const struct group *g,
-			 const Pb__Task *t)
+bool sched_must_colocate(const struct sched *s, const struct store_tx *tx,
+			 const struct task_group *g, const Pb__Task *t)
 {
 	struct home_search search = {.sched = s, .tx = tx, .service = g->service, .task = t};
 	sw_autostrv char **names = NULL;
@@ -331,7 +332,7 @@ char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *
 {
 	const Pb__Service *service = store_tx_get(tx, PB__KIND__KIND_SERVICE, service_id);
 	Pb__Task t = PB__TASK__INIT;
-	struct group g;
+	struct task_group g;
 	char *warning = NULL;
 
 	if (!spec_uses_local_volumes(service->spec->task))
@@ -340,7 +341,7 @@ char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *
 	t.revision_id = service->revision_id;
 	group_init(&g, s, tx, &t);
 	for (t.slot = 1; warning == NULL && t.slot <= service->spec->replicas; t.slot++) {
-		struct home home;
+		struct home_node home;
 		const struct node_info *n = sched_find_home(s, tx, &g, &t, NULL, 0, &home)
 						    ? node_info_get(s, home.node_id)
 						    : NULL;
@@ -375,7 +376,7 @@ static char *describe_node_problem(const struct node_info *n, int filter_index)
 			   (int)(strlen(reason) - strlen(strstr(reason, " %s") ?: "")), reason);
 }
 
-char *sched_home_wait_reason(const struct sched *s, const struct home *h, int filter_index)
+char *sched_home_wait_reason(const struct sched *s, const struct home_node *h, int filter_index)
 {
 	const struct node_info *n = node_info_get(s, h->node_id);
 	sw_autofree char *problem = describe_node_problem(n, filter_index);

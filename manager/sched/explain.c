@@ -14,7 +14,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-void explain_availability(const struct group *g, const struct node_info *n, struct sw_buf *b)
+void explain_availability(const struct task_group *g, const struct node_info *n, struct sw_buf *b)
 {
 	static const char *const states[] = {"in an unknown state", "ready", "down",
 					     "disconnected"};
@@ -35,7 +35,7 @@ static uint64_t saturating_sub(uint64_t a, uint64_t b)
 	return a > b ? a - b : 0;
 }
 
-void explain_resources(const struct group *g, const struct node_info *n, struct sw_buf *b)
+void explain_resources(const struct task_group *g, const struct node_info *n, struct sw_buf *b)
 {
 	const Pb__Resources *requested = g->revision->task->reservations;
 	const Pb__Resources *capacity =
@@ -59,7 +59,7 @@ void explain_resources(const struct group *g, const struct node_info *n, struct 
 			    requested->generic[i]->kind, requested->generic[i]->amount);
 }
 
-void explain_constraints(const struct group *g, const struct node_info *n, struct sw_buf *b)
+void explain_constraints(const struct task_group *g, const struct node_info *n, struct sw_buf *b)
 {
 	const Pb__Placement *p = g->revision->task->placement;
 
@@ -83,7 +83,7 @@ void explain_constraints(const struct group *g, const struct node_info *n, struc
 	}
 }
 
-void explain_privileges(const struct group *g, const struct node_info *n, struct sw_buf *b)
+void explain_privileges(const struct task_group *g, const struct node_info *n, struct sw_buf *b)
 {
 	const Pb__NodeDescription *d = n->node->description;
 	const char *missing_privilege =
@@ -92,7 +92,7 @@ void explain_privileges(const struct group *g, const struct node_info *n, struct
 	sw_buf_addf(b, "missing \"allow = %s\"", missing_privilege);
 }
 
-void explain_platform(const struct group *g, const struct node_info *n, struct sw_buf *b)
+void explain_platform(const struct task_group *g, const struct node_info *n, struct sw_buf *b)
 {
 	const Pb__Platform *actual = n->node->description->platform;
 
@@ -100,7 +100,7 @@ void explain_platform(const struct group *g, const struct node_info *n, struct s
 	sw_buf_addf(b, "the node is %s/%s", actual->os, actual->arch);
 }
 
-void explain_ports(const struct group *g, const struct node_info *n, struct sw_buf *b)
+void explain_ports(const struct task_group *g, const struct node_info *n, struct sw_buf *b)
 {
 	static const char *const protocols[] = {"tcp", "udp", "sctp"};
 
@@ -114,7 +114,7 @@ void explain_ports(const struct group *g, const struct node_info *n, struct sw_b
 	}
 }
 
-void explain_max_replicas(const struct group *g, const struct node_info *n, struct sw_buf *b)
+void explain_max_replicas(const struct task_group *g, const struct node_info *n, struct sw_buf *b)
 {
 	(void)n;
 	sw_buf_addf(b, "%" PRIu64, g->revision->task->placement->max_replicas_per_node);
@@ -124,7 +124,7 @@ void explain_max_replicas(const struct group *g, const struct node_info *n, stru
  * A filter's reason may end in " %s", a placeholder for the number of nodes. This function returns
  * the reason without it.
  */
-static char *reason_without_placeholder(const struct filter *f)
+static char *reason_without_placeholder(const struct sched_filter *f)
 {
 	const char *placeholder = strstr(f->reason, " %s");
 
@@ -136,12 +136,12 @@ static char *reason_without_placeholder(const struct filter *f)
  * Returns the filter to report for the node, or NULL if all pass. A lack of resources is reported
  * only if no other filter fails, because only then would freeing resources help.
  */
-static const struct filter *find_refusing_filter(const struct sched *s, const struct group *g,
-						 const struct node_info *n)
+static const struct sched_filter *
+find_refusing_filter(const struct sched *s, const struct task_group *g, const struct node_info *n)
 {
-	const struct filter *found = NULL;
+	const struct sched_filter *found = NULL;
 
-	for (const struct filter *f = sched_filters; f < sched_filters + sched_n_filters; f++)
+	for (const struct sched_filter *f = sched_filters; f < sched_filters + sched_n_filters; f++)
 		if ((found == NULL || found->add_detail == explain_resources) &&
 		    !f->accepts(s, g, n))
 			found = f;
@@ -164,15 +164,15 @@ void sched_explain(const struct sched *s, const Pb__Task *t,
 		   void (*on_result)(void *arg, const struct sched_node_result *result), void *arg)
 {
 	struct omap_iter it = omap_begin(&s->nodes);
-	struct home home;
-	struct group g;
+	struct home_node home;
+	struct task_group g;
 
 	group_init(&g, s, NULL, t);
 	sched_find_home(s, NULL, &g, t, NULL, 0, &home);
 	for (struct node_info *n; (n = omap_next(&it)) != NULL;) {
 		const Pb__Resources *capacity =
 			n->node->description != NULL ? n->node->description->resources : NULL;
-		const struct filter *f = find_refusing_filter(s, &g, n);
+		const struct sched_filter *f = find_refusing_filter(s, &g, n);
 		sw_autofree char *reason = f != NULL ? reason_without_placeholder(f) : NULL;
 		sw_auto(sw_buf) struct sw_buf detail = SW_BUF_INIT(512);
 		struct sched_node_result result = {.node = n->node, .reason = reason ?: "fits"};

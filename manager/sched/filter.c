@@ -18,12 +18,12 @@
  * Initializes the group that `t` belongs to. A group holds what the waiting tasks of one revision
  * (one version of a service's task spec) have in common.
  */
-void group_init(struct group *g, const struct sched *s, const struct store_tx *tx,
+void group_init(struct task_group *g, const struct sched *s, const struct store_tx *tx,
 		const Pb__Task *t)
 {
 	const Pb__Placement *p;
 
-	*g = (struct group){.service_id = t->service_id};
+	*g = (struct task_group){.service_id = t->service_id};
 	g->service = tx != NULL ? store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id)
 				: store_service(s->store, t->service_id);
 	g->revision = tx != NULL ? store_tx_get(tx, PB__KIND__KIND_REVISION, t->revision_id)
@@ -41,7 +41,7 @@ void group_init(struct group *g, const struct sched *s, const struct store_tx *t
 			g->n_constraints++;
 }
 
-void group_fini(struct group *g)
+void group_fini(struct task_group *g)
 {
 	for (size_t i = 0; i < g->n_constraints; i++)
 		constraint_fini(&g->constraints[i]);
@@ -55,14 +55,16 @@ static bool node_accepts_tasks(const Pb__Node *n)
 	       (n->spec == NULL || n->spec->availability == PB__AVAILABILITY__ACTIVE);
 }
 
-bool filter_availability_ok(const struct sched *s, const struct group *g, const struct node_info *n)
+bool filter_availability_ok(const struct sched *s, const struct task_group *g,
+			    const struct node_info *n)
 {
 	(void)s;
 	(void)g;
 	return node_accepts_tasks(n->node);
 }
 
-static bool resources_ok(const struct sched *s, const struct group *g, const struct node_info *n)
+static bool resources_ok(const struct sched *s, const struct task_group *g,
+			 const struct node_info *n)
 {
 	const Pb__Resources *requested =
 		g->revision != NULL ? g->revision->task->reservations : NULL;
@@ -93,7 +95,8 @@ static bool resources_ok(const struct sched *s, const struct group *g, const str
 	return true;
 }
 
-static bool constraints_ok(const struct sched *s, const struct group *g, const struct node_info *n)
+static bool constraints_ok(const struct sched *s, const struct task_group *g,
+			   const struct node_info *n)
 {
 	(void)s;
 	for (size_t i = 0; i < g->n_constraints; i++)
@@ -117,7 +120,8 @@ static bool platform_matches(const Pb__Platform *requested, const Pb__Platform *
 	       (requested_arch[0] == 0 || strcasecmp(requested_arch, actual_arch) == 0);
 }
 
-static bool platform_ok(const struct sched *s, const struct group *g, const struct node_info *n)
+static bool platform_ok(const struct sched *s, const struct task_group *g,
+			const struct node_info *n)
 {
 	const Pb__Placement *p = g->revision != NULL ? g->revision->task->placement : NULL;
 	const Pb__Platform *actual =
@@ -132,7 +136,7 @@ static bool platform_ok(const struct sched *s, const struct group *g, const stru
 	return false;
 }
 
-static bool ports_ok(const struct sched *s, const struct group *g, const struct node_info *n)
+static bool ports_ok(const struct sched *s, const struct task_group *g, const struct node_info *n)
 {
 	(void)s;
 	for (size_t i = 0; g->revision != NULL && i < g->revision->n_ports; i++) {
@@ -150,7 +154,8 @@ static bool ports_ok(const struct sched *s, const struct group *g, const struct 
  * The limit applies to the revision's whole family: all revisions that differ from it only in
  * placement or pull policy.
  */
-static bool max_replicas_ok(const struct sched *s, const struct group *g, const struct node_info *n)
+static bool max_replicas_ok(const struct sched *s, const struct task_group *g,
+			    const struct node_info *n)
 {
 	const Pb__Placement *p = g->revision != NULL ? g->revision->task->placement : NULL;
 
@@ -165,7 +170,8 @@ static bool is_encrypted(const Pb__Network *n)
 }
 
 /* There is no fallback to unencrypted traffic: the task waits for a node that can encrypt. */
-static bool encryption_ok(const struct sched *s, const struct group *g, const struct node_info *n)
+static bool encryption_ok(const struct sched *s, const struct task_group *g,
+			  const struct node_info *n)
 {
 	const Pb__NodeDescription *d = n->node->description;
 
@@ -179,7 +185,8 @@ static bool encryption_ok(const struct sched *s, const struct group *g, const st
 }
 
 /* Whether the node's administrator has allowed the privileges that the task needs. */
-static bool privileges_ok(const struct sched *s, const struct group *g, const struct node_info *n)
+static bool privileges_ok(const struct sched *s, const struct task_group *g,
+			  const struct node_info *n)
 {
 	const Pb__NodeDescription *d = n->node->description;
 
@@ -193,7 +200,7 @@ static bool privileges_ok(const struct sched *s, const struct group *g, const st
  * The columns are name, accepts, reason, starts_with_count and add_detail. In a reason, %s is
  * replaced with a phrase such as "on 2 nodes".
  */
-const struct filter sched_filters[] = {
+const struct sched_filter sched_filters[] = {
 	{"availability", filter_availability_ok, "not available for new tasks", true,
 	 explain_availability},
 	{"encryption", encryption_ok, "cannot encrypt the task's network: install wireguard-go",
@@ -239,7 +246,8 @@ const char *sched_reason_name(size_t reason)
 	return reason == REASON_VOLUME ? "volume" : "other";
 }
 
-int filter_first_refusal(const struct sched *s, const struct group *g, const struct node_info *n)
+int filter_first_refusal(const struct sched *s, const struct task_group *g,
+			 const struct node_info *n)
 {
 	for (size_t i = 0; i < sched_n_filters; i++)
 		if (!sched_filters[i].accepts(s, g, n))
@@ -247,13 +255,13 @@ int filter_first_refusal(const struct sched *s, const struct group *g, const str
 	return -1;
 }
 
-bool filter_constraints_exclude(const struct sched *s, const struct group *g,
+bool filter_constraints_exclude(const struct sched *s, const struct task_group *g,
 				const struct node_info *n)
 {
 	return !constraints_ok(s, g, n);
 }
 
-static void add_reason(struct sw_buf *b, const struct filter *f, unsigned n_nodes)
+static void add_reason(struct sw_buf *b, const struct sched_filter *f, unsigned n_nodes)
 {
 	const char *noun = n_nodes == 1 ? "node" : "nodes";
 	const char *placeholder = strstr(f->reason, "%s");

@@ -37,14 +37,14 @@ struct sched {
 	struct omap service_task_counts;
 	/* (family of revisions, node) -> number of tasks that should keep running */
 	struct omap family_task_counts;
-	struct omap failures; /* (revision, node) -> struct failures */
+	struct omap failures; /* (revision, node) -> struct recent_failures */
 	struct omap waiting;  /* (service, task) -> committed Pb__Task waiting to be placed */
 	/* the next pass must retry the waiting tasks, for example because resources were freed */
 	bool must_retry_waiting;
 };
 
 /* The failures of one revision's tasks on one node. */
-struct failures {
+struct recent_failures {
 	int64_t times_ms[FAULTY_MIN_FAILURES]; /* ring buffer of the latest failure times */
 	unsigned n_recorded;
 };
@@ -53,7 +53,7 @@ struct failures {
  * What the waiting tasks of one revision have in common. The tasks are alike, so filters and
  * ranking are computed once for the whole group.
  */
-struct group {
+struct task_group {
 	uint64_t service_id;
 	const Pb__Service *service; /* NULL if the service no longer exists */
 	const Pb__Revision *revision;
@@ -62,14 +62,15 @@ struct group {
 	bool binpack; /* the tasks are bin-packed rather than spread */
 };
 
-void group_init(struct group *g, const struct sched *s, const struct store_tx *tx,
+void group_init(struct task_group *g, const struct sched *s, const struct store_tx *tx,
 		const Pb__Task *t);
-void group_fini(struct group *g);
+void group_fini(struct task_group *g);
 
 /** A condition that a node must meet to be given a task. */
-struct filter {
+struct sched_filter {
 	const char *name; /* the label used in metrics */
-	bool (*accepts)(const struct sched *s, const struct group *g, const struct node_info *n);
+	bool (*accepts)(const struct sched *s, const struct task_group *g,
+			const struct node_info *n);
 	/**
 	 * The reason for a refusal. A trailing %s is replaced with a phrase such as "on 2 nodes".
 	 * If `starts_with_count` is set, there is no %s, and the count ("2 nodes") precedes the
@@ -81,26 +82,27 @@ struct filter {
 	 * Appends the figures or names that explain a refusal (see explain.c). NULL if the reason
 	 * needs no details.
 	 */
-	void (*add_detail)(const struct group *g, const struct node_info *n, struct sw_buf *b);
+	void (*add_detail)(const struct task_group *g, const struct node_info *n, struct sw_buf *b);
 };
-extern const struct filter sched_filters[];
+extern const struct sched_filter sched_filters[];
 extern const size_t sched_n_filters;
 
-void explain_availability(const struct group *g, const struct node_info *n, struct sw_buf *b);
-void explain_resources(const struct group *g, const struct node_info *n, struct sw_buf *b);
-void explain_constraints(const struct group *g, const struct node_info *n, struct sw_buf *b);
-void explain_privileges(const struct group *g, const struct node_info *n, struct sw_buf *b);
-void explain_platform(const struct group *g, const struct node_info *n, struct sw_buf *b);
-void explain_ports(const struct group *g, const struct node_info *n, struct sw_buf *b);
-void explain_max_replicas(const struct group *g, const struct node_info *n, struct sw_buf *b);
+void explain_availability(const struct task_group *g, const struct node_info *n, struct sw_buf *b);
+void explain_resources(const struct task_group *g, const struct node_info *n, struct sw_buf *b);
+void explain_constraints(const struct task_group *g, const struct node_info *n, struct sw_buf *b);
+void explain_privileges(const struct task_group *g, const struct node_info *n, struct sw_buf *b);
+void explain_platform(const struct task_group *g, const struct node_info *n, struct sw_buf *b);
+void explain_ports(const struct task_group *g, const struct node_info *n, struct sw_buf *b);
+void explain_max_replicas(const struct task_group *g, const struct node_info *n, struct sw_buf *b);
 
 /** The first filter: whether the node is up and accepts tasks. */
-bool filter_availability_ok(const struct sched *s, const struct group *g,
+bool filter_availability_ok(const struct sched *s, const struct task_group *g,
 			    const struct node_info *n);
 /** The index of the first filter that refuses the node, or -1. */
-int filter_first_refusal(const struct sched *s, const struct group *g, const struct node_info *n);
+int filter_first_refusal(const struct sched *s, const struct task_group *g,
+			 const struct node_info *n);
 /** Whether the service's placement constraints exclude the node. */
-bool filter_constraints_exclude(const struct sched *s, const struct group *g,
+bool filter_constraints_exclude(const struct sched *s, const struct task_group *g,
 				const struct node_info *n);
 /** Builds the message "no suitable node (…)" from the number of nodes that each filter refused. */
 char *filter_describe_refusals(const unsigned *refusal_counts);
@@ -128,7 +130,7 @@ void sched_account_task(struct sched *s, struct node_info *n, const Pb__Task *t,
 			const Pb__Revision *r, int sign);
 
 /** A task's home: the node that has the data of its local volumes (data.c). */
-struct home {
+struct home_node {
 	uint64_t node_id;
 	char *volume; /* the volume's name, which the caller frees */
 };
@@ -136,19 +138,20 @@ struct home {
  * Finds the node with the task's data; returns false if any node will do. `placed` lists the tasks
  * placed so far in this pass. `tx` may be NULL.
  */
-bool sched_find_home(const struct sched *s, const struct store_tx *tx, const struct group *g,
-		     const Pb__Task *t, Pb__Task *const *placed, size_t n_placed, struct home *ret);
+bool sched_find_home(const struct sched *s, const struct store_tx *tx, const struct task_group *g,
+		     const Pb__Task *t, Pb__Task *const *placed, size_t n_placed,
+		     struct home_node *ret);
 /**
  * Whether all of the service's tasks must be placed on one node, because they share a volume with
  * another service of the stack.
  */
-bool sched_must_colocate(const struct sched *s, const struct store_tx *tx, const struct group *g,
-			 const Pb__Task *t);
+bool sched_must_colocate(const struct sched *s, const struct store_tx *tx,
+			 const struct task_group *g, const Pb__Task *t);
 /**
  * Explains why the task is waiting for its home node, which sched_filters[filter_index] has
  * refused. The caller frees the result.
  */
-char *sched_home_wait_reason(const struct sched *s, const struct home *h, int filter_index);
+char *sched_home_wait_reason(const struct sched *s, const struct home_node *h, int filter_index);
 /** Picks the node's generic resources (such as GPUs) that the task will use (claims.c). */
 void sched_claim_generic_resources(const struct sched *s, struct node_info *n,
 				   const Pb__Revision *r, Pb__Task *const *placed, size_t n_placed,

@@ -40,7 +40,7 @@ static void sched_clear(struct sched *s)
 		free(n);
 	}
 	it = omap_begin(&s->failures);
-	for (struct failures *f; (f = omap_next(&it)) != NULL;)
+	for (struct recent_failures *f; (f = omap_next(&it)) != NULL;)
 		free(f);
 	omap_fini(&s->nodes);
 	omap_fini(&s->failures);
@@ -108,7 +108,7 @@ static void update_family_count(struct sched *s, const Pb__Task *before, const P
 bool sched_node_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t node_id,
 			  int64_t now_ms)
 {
-	const struct failures *f = omap_get(&s->failures, omap_pair(revision_id, node_id));
+	const struct recent_failures *f = omap_get(&s->failures, omap_pair(revision_id, node_id));
 	unsigned n_recent = 0;
 
 	for (unsigned i = 0; f != NULL && i < FAULTY_MIN_FAILURES && i < f->n_recorded; i++)
@@ -119,10 +119,10 @@ bool sched_node_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t 
 static void record_failure(struct sched *s, const Pb__Task *t)
 {
 	struct omap_key key = {t->revision_id, t->node_id};
-	struct failures *f = omap_get(&s->failures, key);
+	struct recent_failures *f = omap_get(&s->failures, key);
 
 	if (f == NULL) {
-		f = sw_new(struct failures);
+		f = sw_new(struct recent_failures);
 		omap_set(&s->failures, key, f);
 	}
 	f->times_ms[f->n_recorded++ % FAULTY_MIN_FAILURES] = t->state_ms;
@@ -261,7 +261,7 @@ static void forget_failures(struct sched *s, uint64_t revision_id)
 {
 	struct omap_iter it = omap_seek(&s->failures, omap_id(revision_id));
 
-	for (struct failures *f; (f = omap_next_with_first(&it, revision_id)) != NULL;) {
+	for (struct recent_failures *f; (f = omap_next_with_first(&it, revision_id)) != NULL;) {
 		omap_remove(&s->failures, it.key);
 		free(f);
 		it = omap_seek(&s->failures, omap_id(revision_id));

@@ -118,7 +118,7 @@ static const char *spread_key(const char *preference)
 	return key != NULL ? key : preference;
 }
 
-static void tree_add(struct branch *root, const struct group *g, const struct rank *r)
+static void tree_add(struct branch *root, const struct task_group *g, const struct rank *r)
 {
 	const Pb__Placement *p = g->revision != NULL ? g->revision->task->placement : NULL;
 	struct branch *b = root;
@@ -162,8 +162,8 @@ struct pass {
  * Places the task on the best node of the emptiest branch that has an available node. Returns the
  * node, or NULL if there is none. A node that is now full is removed from its heap.
  */
-static struct node_info *tree_place_task(struct pass *p, const struct group *g, struct branch *b,
-					 Pb__Task *t)
+static struct node_info *tree_place_task(struct pass *p, const struct task_group *g,
+					 struct branch *b, Pb__Task *t)
 {
 	struct branch *best = NULL;
 	struct node_info *n;
@@ -201,7 +201,8 @@ static struct node_info *tree_place_task(struct pass *p, const struct group *g, 
  * Builds the tree of nodes that pass all filters. `refusal_counts` receives the number of nodes
  * that each filter refused.
  */
-static struct branch *tree_build(struct pass *p, const struct group *g, unsigned *refusal_counts)
+static struct branch *tree_build(struct pass *p, const struct task_group *g,
+				 unsigned *refusal_counts)
 {
 	struct branch *root = sw_new(struct branch);
 	struct omap_iter it = omap_begin(&p->sched->nodes);
@@ -229,7 +230,7 @@ static struct branch *tree_build(struct pass *p, const struct group *g, unsigned
 	return root;
 }
 
-static void assign_task(struct pass *p, const struct group *g, Pb__Task *t)
+static void assign_task(struct pass *p, const struct task_group *g, Pb__Task *t)
 {
 	struct node_info *n = node_info_get(p->sched, t->node_id);
 
@@ -253,7 +254,8 @@ static void set_wait_reason(struct pass *p, uint64_t task_id, const char *reason
 	p->n_new_reasons++;
 }
 
-static void place_on_node(struct pass *p, const struct group *g, uint64_t task_id, uint64_t node_id)
+static void place_on_node(struct pass *p, const struct task_group *g, uint64_t task_id,
+			  uint64_t node_id)
 {
 	Pb__Task *t = store_tx_edit(p->tx, PB__KIND__KIND_TASK, task_id);
 
@@ -277,7 +279,7 @@ static void wait_for_home(struct pass *p, const Pb__Task *t, uint64_t unavailabl
 }
 
 /* Tasks of global services have a node from the start, so only the filters apply. */
-static void place_preassigned(struct pass *p, const struct group *g, const Pb__Task *t)
+static void place_preassigned(struct pass *p, const struct task_group *g, const Pb__Task *t)
 {
 	struct node_info *n = node_info_get(p->sched, t->node_id);
 	unsigned refusal_counts[SCHED_FILTERS_MAX] = {0};
@@ -298,9 +300,9 @@ static void place_preassigned(struct pass *p, const struct group *g, const Pb__T
  * false if the task may be placed anywhere. If a constraint excludes the home node, the constraint
  * wins, because an operator set it deliberately.
  */
-static bool place_at_home(struct pass *p, const struct group *g, const Pb__Task *t)
+static bool place_at_home(struct pass *p, const struct task_group *g, const Pb__Task *t)
 {
-	struct home home;
+	struct home_node home;
 	bool has_home = sched_find_home(p->sched, p->tx, g, t, p->placed, p->n_placed, &home);
 	struct node_info *n = has_home ? node_info_get(p->sched, home.node_id) : NULL;
 	int refusing_filter = n != NULL ? filter_first_refusal(p->sched, g, n) : -1;
@@ -327,7 +329,8 @@ static bool place_at_home(struct pass *p, const struct group *g, const Pb__Task 
  * node's resources. Moves the IDs of the remaining tasks to the front of `ids`, and returns how
  * many there are.
  */
-static size_t place_pinned_tasks(struct pass *p, const struct group *g, uint64_t *ids, size_t n)
+static size_t place_pinned_tasks(struct pass *p, const struct task_group *g, uint64_t *ids,
+				 size_t n)
 {
 	bool uses_local_data = g->revision != NULL && spec_uses_local_volumes(g->revision->task);
 	size_t n_unpinned = 0;
@@ -349,7 +352,7 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 	const Pb__Task *first = store_tx_get(p->tx, PB__KIND__KIND_TASK, ids[0]);
 	unsigned refusal_counts[SCHED_FILTERS_MAX] = {0};
 	struct branch *root = NULL;
-	struct group g;
+	struct task_group g;
 	bool colocate;
 
 	group_init(&g, p->sched, p->tx, first);
@@ -479,7 +482,7 @@ bool sched_can_move_to_node(void *sched, uint64_t service_id, uint64_t revision_
 	const struct sched *s = sched;
 	const Pb__Task t = {.service_id = service_id, .revision_id = revision_id};
 	const struct node_info *n = node_info_get(s, node_id);
-	struct group g;
+	struct task_group g;
 	bool fits;
 
 	if (n == NULL || sched_node_is_faulty(s, revision_id, node_id, now_ms))

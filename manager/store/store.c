@@ -165,13 +165,13 @@ static struct store_item *get_item(const struct store *s, Pb__Kind kind, uint64_
 /* ---- apply ---- */
 
 /* A decoded command: the old and the new object for each of its rows. */
-struct plan {
+struct apply_plan {
 	struct store_item **new; /* NULL if the object is removed */
 	struct store_item **old; /* NULL for a new object; the plan holds a reference to each */
 	size_t n;
 };
 
-static void plan_fini(struct plan *p)
+static void plan_fini(struct apply_plan *p)
 {
 	for (size_t i = 0; i < p->n; i++) {
 		store_item_unref(p->new[i]);
@@ -234,7 +234,7 @@ static int decode_row(const struct store *s, const Pb__Row *r, uint64_t index,
 }
 
 /* Whether the command removes or renames the object `id`, which currently has this name. */
-static bool command_releases_name(const Pb__Command *c, const struct plan *p, Pb__Kind kind,
+static bool command_releases_name(const Pb__Command *c, const struct apply_plan *p, Pb__Kind kind,
 				  uint64_t id, const char *name)
 {
 	for (size_t i = 0; i < c->n_rows; i++)
@@ -244,8 +244,9 @@ static bool command_releases_name(const Pb__Command *c, const struct plan *p, Pb
 	return false;
 }
 
-static int check_name_is_free(const struct store *s, const Pb__Command *c, const struct plan *p,
-			      const struct store_item *item, struct sw_error *err)
+static int check_name_is_free(const struct store *s, const Pb__Command *c,
+			      const struct apply_plan *p, const struct store_item *item,
+			      struct sw_error *err)
 {
 	const char *name = store_kinds[item->kind].name_of(item->object);
 	const struct store_object *other = store_find_by_name(s, item->kind, name);
@@ -256,8 +257,8 @@ static int check_name_is_free(const struct store *s, const Pb__Command *c, const
 	return sw_fail(err, SW_EEXIST, "%s %s already exists", store_kinds[item->kind].name, name);
 }
 
-static int check_row(const struct store *s, const Pb__Command *c, const struct plan *p, size_t i,
-		     struct sw_error *err)
+static int check_row(const struct store *s, const Pb__Command *c, const struct apply_plan *p,
+		     size_t i, struct sw_error *err)
 {
 	const Pb__Row *r = c->rows[i];
 	const struct store_item *old = p->old[i], *new = p->new[i];
@@ -274,8 +275,8 @@ static int check_row(const struct store *s, const Pb__Command *c, const struct p
 	return 0;
 }
 
-static int make_plan(const struct store *s, uint64_t index, const Pb__Command *c, struct plan *p,
-		     struct sw_error *err)
+static int make_plan(const struct store *s, uint64_t index, const Pb__Command *c,
+		     struct apply_plan *p, struct sw_error *err)
 {
 	p->new = sw_new_n(struct store_item *, c->n_rows);
 	p->old = sw_new_n(struct store_item *, c->n_rows);
@@ -299,7 +300,7 @@ static int make_plan(const struct store *s, uint64_t index, const Pb__Command *c
 	return 0;
 }
 
-static void notify_watchers(struct store *s, const struct plan *p, const Pb__Command *c,
+static void notify_watchers(struct store *s, const struct apply_plan *p, const Pb__Command *c,
 			    uint64_t index)
 {
 	for (size_t i = 0; i < p->n; i++) {
@@ -319,7 +320,7 @@ static void notify_watchers(struct store *s, const struct plan *p, const Pb__Com
 int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct sw_error *err)
 {
 	Pb__Command *c = msg_unpack(&pb__command__descriptor, p, n);
-	struct plan plan = {0};
+	struct apply_plan plan = {0};
 	int rc;
 
 	SW_ASSERT(index > s->index);

@@ -29,14 +29,14 @@ static size_t queued_bytes(const struct http_connection *c)
 void http_connection_abort(struct http_connection *c)
 {
 	c->must_close = true;
-	sw_later_schedule(&c->step);
+	sw_deferred_schedule(&c->step);
 }
 
 bool http_connection_send(struct http_connection *c, const void *p, size_t n)
 {
 	if (!c->must_close && !sw_buf_add(&c->out, p, n))
 		c->must_close = true;
-	sw_later_schedule(&c->step);
+	sw_deferred_schedule(&c->step);
 	return !c->must_close && queued_bytes(c) < OUT_HIGH_WATER_BYTES;
 }
 
@@ -190,7 +190,7 @@ static void connection_on_poll(uv_poll_t *poll, int status, int events)
 		c->must_close = true;
 	else if ((events & UV_READABLE) != 0 && c->in.len < IN_MAX_BYTES)
 		connection_read(c);
-	sw_later_schedule(&c->step);
+	sw_deferred_schedule(&c->step);
 }
 
 static void connection_on_timeout(struct sw_timer *t)
@@ -208,7 +208,7 @@ static void connection_on_timeout(struct sw_timer *t)
 		c->timed_out = true;
 		c->must_close |= c->request == NULL;
 	}
-	sw_later_schedule(&c->step);
+	sw_deferred_schedule(&c->step);
 }
 
 static void connection_update_poll_and_timeout(struct http_connection *c)
@@ -232,12 +232,12 @@ static void connection_update_poll_and_timeout(struct http_connection *c)
 
 static void connection_on_poll_closed(uv_handle_t *h)
 {
-	sw_closer_drop(&container_of(h, struct http_connection, poll)->closer);
+	sw_refcount_release(&container_of(h, struct http_connection, poll)->refcount);
 }
 
-static void connection_on_closed(struct sw_closer *closer)
+static void connection_on_closed(struct sw_refcount *refcount)
 {
-	struct http_connection *c = container_of(closer, struct http_connection, closer);
+	struct http_connection *c = container_of(refcount, struct http_connection, refcount);
 
 	close(c->fd);
 	sw_buf_fini(&c->in);
@@ -252,9 +252,9 @@ static void connection_close(struct http_connection *c)
 		http_request_end(c->request);
 	sw_list_remove(&c->link);
 	uv_close((uv_handle_t *)&c->poll, connection_on_poll_closed);
-	sw_later_close(&c->step);
+	sw_deferred_close(&c->step);
 	sw_timer_close(&c->timeout_timer);
-	sw_closer_close(&c->closer, connection_on_closed);
+	sw_refcount_when_zero(&c->refcount, connection_on_closed);
 }
 
 /*
@@ -273,7 +273,7 @@ static void connection_on_drained(struct http_connection *c)
 			r->ops->on_writable(r, r->arg);
 	} else if (c->in.len > 0) {
 		c->request = http_request_new(c);
-		sw_later_schedule(&c->step);
+		sw_deferred_schedule(&c->step);
 	} else if (c->eof) {
 		c->must_close = true;
 	} else if (c->no_more_requests && !c->write_shut_down) {
@@ -282,7 +282,7 @@ static void connection_on_drained(struct http_connection *c)
 	}
 }
 
-static void connection_on_step(struct sw_later *l)
+static void connection_on_step(struct sw_deferred *l)
 {
 	struct http_connection *c = container_of(l, struct http_connection, step);
 
@@ -311,9 +311,9 @@ void http_connection_open(struct http_server *s, int owned_fd, bool over_connect
 	c->in.max = IN_MAX_BYTES;
 	c->out.max = OUT_MAX_BYTES;
 	SW_ASSERT(uv_poll_init(s->loop, &c->poll, c->fd) == 0);
-	sw_closer_hold(&c->closer);
-	sw_later_init(&c->step, s->loop, &c->closer, connection_on_step);
-	sw_timer_init(&c->timeout_timer, s->loop, &c->closer, connection_on_timeout);
+	sw_refcount_acquire(&c->refcount);
+	sw_deferred_init(&c->step, s->loop, &c->refcount, connection_on_step);
+	sw_timer_init(&c->timeout_timer, s->loop, &c->refcount, connection_on_timeout);
 	sw_list_append(&s->connections, &c->link);
 	connection_update_poll_and_timeout(c);
 }

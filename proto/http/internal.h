@@ -17,7 +17,7 @@ struct http_server {
 	struct sw_timer accept_retry_timer; /* resumes listening after accept has failed */
 	struct sw_list connections;
 	unsigned n_connections;
-	struct sw_closer closer;
+	struct sw_refcount refcount;
 	void (*on_closed)(void *);
 	void *closed_arg;
 };
@@ -27,9 +27,10 @@ struct http_connection {
 	struct sw_list link;
 	int fd;
 	uv_poll_t poll;
-	struct sw_later step; /* defers connection_on_step, which invokes all request callbacks */
+	struct sw_deferred
+		step; /* defers connection_on_step, which invokes all request callbacks */
 	struct sw_timer timeout_timer;
-	struct sw_closer closer;
+	struct sw_refcount refcount;
 	struct sw_buf in, out;
 	size_t out_sent;              /* bytes at the start of `out` that have been written */
 	struct http_request *request; /* NULL between requests */

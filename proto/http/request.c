@@ -112,7 +112,7 @@ void http_set_ops(struct http_request *r, const struct http_request_ops *ops, vo
 static void request_schedule_step(struct http_request *r)
 {
 	if (r->connection != NULL)
-		sw_later_schedule(&r->connection->step);
+		sw_deferred_schedule(&r->connection->step);
 }
 
 static bool request_send(struct http_request *r, const void *p, size_t n)

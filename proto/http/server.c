@@ -14,7 +14,7 @@ enum {
 
 static void server_report_connection_count(struct http_server *s)
 {
-	if (s->options.on_connection_count != NULL && !s->closer.closing)
+	if (s->options.on_connection_count != NULL && !s->refcount.closing)
 		s->options.on_connection_count(s->n_connections, s->options.arg);
 }
 
@@ -22,7 +22,7 @@ void http_server_on_connection_closed(struct http_server *s)
 {
 	s->n_connections--;
 	server_report_connection_count(s);
-	sw_closer_drop(&s->closer);
+	sw_refcount_release(&s->refcount);
 }
 
 static void server_on_poll(uv_poll_t *poll, int status, int events)
@@ -30,7 +30,7 @@ static void server_on_poll(uv_poll_t *poll, int status, int events)
 	struct http_server *s = container_of(poll, struct http_server, poll);
 
 	(void)status, (void)events;
-	for (int i = 0; i < ACCEPT_BATCH_SIZE && !s->closer.closing; i++) {
+	for (int i = 0; i < ACCEPT_BATCH_SIZE && !s->refcount.closing; i++) {
 		sw_autoclose int fd = accept4(s->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 
 		if (fd < 0 && errno != EAGAIN) {
@@ -45,7 +45,7 @@ static void server_on_poll(uv_poll_t *poll, int status, int events)
 			return;
 		if (s->n_connections >= s->options.max_connections + EXCESS_CONNECTIONS_MAX)
 			continue;
-		sw_closer_hold(&s->closer);
+		sw_refcount_acquire(&s->refcount);
 		http_connection_open(s, take_fd(&fd),
 				     ++s->n_connections > s->options.max_connections);
 		server_report_connection_count(s);
@@ -68,7 +68,7 @@ struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_op
 	s->options.max_head_bytes = options->max_head_bytes ?: 64 << 10;
 	s->options.timeout_ms = options->timeout_ms ?: 60000;
 	sw_list_init(&s->connections);
-	sw_timer_init(&s->accept_retry_timer, loop, &s->closer, server_on_accept_retry);
+	sw_timer_init(&s->accept_retry_timer, loop, &s->refcount, server_on_accept_retry);
 	return s;
 }
 
@@ -77,18 +77,18 @@ void http_server_listen(struct http_server *s, int owned_fd)
 	SW_ASSERT(s->fd < 0);
 	s->fd = owned_fd;
 	SW_ASSERT(uv_poll_init(s->loop, &s->poll, s->fd) == 0);
-	sw_closer_hold(&s->closer);
+	sw_refcount_acquire(&s->refcount);
 	uv_poll_start(&s->poll, UV_READABLE, server_on_poll);
 }
 
 static void server_on_poll_closed(uv_handle_t *h)
 {
-	sw_closer_drop(&container_of(h, struct http_server, poll)->closer);
+	sw_refcount_release(&container_of(h, struct http_server, poll)->refcount);
 }
 
-static void server_on_closed(struct sw_closer *closer)
+static void server_on_closed(struct sw_refcount *refcount)
 {
-	struct http_server *s = container_of(closer, struct http_server, closer);
+	struct http_server *s = container_of(refcount, struct http_server, refcount);
 
 	if (s->on_closed != NULL)
 		s->on_closed(s->closed_arg);
@@ -105,5 +105,5 @@ void http_server_close(struct http_server *s, void (*cb)(void *), void *arg)
 	sw_timer_close(&s->accept_retry_timer);
 	sw_list_each (link, &s->connections)
 		http_connection_abort(sw_list_entry(link, struct http_connection, link));
-	sw_closer_close(&s->closer, server_on_closed);
+	sw_refcount_when_zero(&s->refcount, server_on_closed);
 }

@@ -25,7 +25,8 @@ enum {
 
 struct rpc_channel {
 	struct hub hub; /* runs callbacks and flushes output at the end of a loop iteration */
-	struct sw_closer closer; /* counts open handles, to tell when the channel can be freed */
+	struct sw_refcount
+		refcount; /* counts open handles, to tell when the channel can be freed */
 	struct rpc_channel_options options;
 	char *address;
 	struct sw_list conns, waiting; /* `waiting` holds the calls that have no connection yet */
@@ -192,7 +193,7 @@ static void dns_lookup_on_done(uv_getaddrinfo_t *uv, int status, struct addrinfo
 		connect_tcp(conn, choose_address(conn->channel, results));
 	}
 	uv_freeaddrinfo(results);
-	sw_closer_drop(&conn->closer);
+	sw_refcount_release(&conn->refcount);
 }
 
 /* Parses "host:port" or "[IPv6 address]:port". */
@@ -239,7 +240,7 @@ static void resolve_and_connect(struct conn *conn)
 	rc = uv_getaddrinfo(conn->hub->loop, &lookup->uv, dns_lookup_on_done, host, port_text,
 			    &hints);
 	if (rc == 0) {
-		sw_closer_hold(&conn->closer);
+		sw_refcount_acquire(&conn->refcount);
 		return;
 	}
 	free(lookup);
@@ -386,8 +387,8 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 	sw_list_init(&c->conns);
 	sw_list_init(&c->waiting);
 	sw_fail(&c->last_error, SW_EUNAVAIL, "not connected yet");
-	hub_init(&c->hub, loop, &c->closer, channel_after_hub_run);
-	sw_timer_init(&c->retry_timer, loop, &c->closer, channel_on_retry);
+	hub_init(&c->hub, loop, &c->refcount, channel_after_hub_run);
+	sw_timer_init(&c->retry_timer, loop, &c->refcount, channel_on_retry);
 	return c;
 }
 
@@ -408,9 +409,9 @@ const struct rpc_peer *rpc_channel_peer(const struct rpc_channel *c)
 	return c->current != NULL && c->current->ready ? &c->current->peer : NULL;
 }
 
-static void channel_on_closed(struct sw_closer *closer)
+static void channel_on_closed(struct sw_refcount *refcount)
 {
-	struct rpc_channel *c = container_of(closer, struct rpc_channel, closer);
+	struct rpc_channel *c = container_of(refcount, struct rpc_channel, refcount);
 	void (*cb)(void *) = c->close_cb;
 	void *arg = c->close_arg;
 
@@ -443,7 +444,7 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 		conn_fail(conn, &err);
 	}
 	sw_timer_stop(&c->retry_timer);
-	sw_closer_close(&c->closer, channel_on_closed);
+	sw_refcount_when_zero(&c->refcount, channel_on_closed);
 	hub_wake(&c->hub);
 }
 

@@ -28,9 +28,9 @@ static void conn_on_timer(struct sw_timer *t);
 
 /* ---- Lifecycle ---- */
 
-static void conn_on_all_closed(struct sw_closer *closer)
+static void conn_on_all_closed(struct sw_refcount *refcount)
 {
-	struct conn *c = container_of(closer, struct conn, closer);
+	struct conn *c = container_of(refcount, struct conn, refcount);
 
 	nghttp2_session_del(c->h2);
 	if (c->ssl != NULL)
@@ -48,7 +48,7 @@ static void conn_on_close(uv_handle_t *h)
 {
 	struct conn *c = h->data;
 
-	sw_closer_drop(&c->closer);
+	sw_refcount_release(&c->refcount);
 }
 
 struct conn *conn_new(struct hub *h, const struct conn_ops *ops)
@@ -60,7 +60,7 @@ struct conn *conn_new(struct hub *h, const struct conn_ops *ops)
 	c->peer = (struct rpc_peer){
 		.role = RPC_ROLE_NONE, .name = c->name, .address = c->address, .serial = c->serial};
 	sw_list_init(&c->streams);
-	sw_timer_init(&c->timer, h->loop, &c->closer, conn_on_timer);
+	sw_timer_init(&c->timer, h->loop, &c->refcount, conn_on_timer);
 	return c;
 }
 
@@ -81,10 +81,10 @@ void conn_fail(struct conn *c, const struct sw_error *reason)
 	c->ops->on_gone(c, c->rejection_error.code != 0 ? &c->rejection_error : reason);
 	sw_timer_close(&c->timer);
 	if (!c->has_no_socket && !uv_is_closing(&c->uv.handle)) {
-		sw_closer_hold(&c->closer);
+		sw_refcount_acquire(&c->refcount);
 		uv_close(&c->uv.handle, conn_on_close);
 	}
-	sw_closer_close(&c->closer, conn_on_all_closed);
+	sw_refcount_when_zero(&c->refcount, conn_on_all_closed);
 	hub_wake(c->hub);
 }
 

@@ -34,7 +34,7 @@ void hub_run(struct hub *h)
 	h->after_run(h);
 }
 
-static void hub_on_iteration_end(struct sw_later *later)
+static void hub_on_iteration_end(struct sw_deferred *later)
 {
 	hub_run(container_of(later, struct hub, later));
 }
@@ -86,28 +86,28 @@ void stream_set_deadline(struct rpc_stream *s, uint64_t deadline_ms)
 	}
 }
 
-void hub_init(struct hub *h, uv_loop_t *loop, struct sw_closer *closer,
+void hub_init(struct hub *h, uv_loop_t *loop, struct sw_refcount *refcount,
 	      void (*after_run)(struct hub *))
 {
 	h->loop = loop;
-	h->closer = closer;
+	h->refcount = refcount;
 	h->after_run = after_run;
 	sw_list_init(&h->ready);
 	sw_list_init(&h->dirty);
-	sw_later_init(&h->later, loop, closer, hub_on_iteration_end);
-	sw_timer_init(&h->timer, loop, closer, hub_on_timer);
+	sw_deferred_init(&h->later, loop, refcount, hub_on_iteration_end);
+	sw_timer_init(&h->timer, loop, refcount, hub_on_timer);
 	h->read_buf = sw_alloc(READ_BUF_BYTES);
 }
 
 void hub_wake(struct hub *h)
 {
-	sw_later_schedule(&h->later);
+	sw_deferred_schedule(&h->later);
 }
 
 void hub_close(struct hub *h)
 {
 	SW_ASSERT(h->n_streams == 0);
-	sw_later_close(&h->later);
+	sw_deferred_close(&h->later);
 	sw_timer_close(&h->timer);
 }
 

@@ -57,11 +57,11 @@ enum {
 
 struct hub {
 	uv_loop_t *loop;
-	struct sw_closer *closer; /* counts open handles for the server or channel */
-	struct sw_later later;    /* defers hub_run to the end of the loop iteration */
-	struct sw_timer timer;    /* fires at the earliest of the `deadlines` */
-	uint64_t timer_due_ms;    /* when `timer` fires, on uv_now's clock; 0 = not set */
-	struct omap deadlines;    /* (time, serial) -> stream */
+	struct sw_refcount *refcount; /* counts open handles for the server or channel */
+	struct sw_deferred later;     /* defers hub_run to the end of the loop iteration */
+	struct sw_timer timer;        /* fires at the earliest of the `deadlines` */
+	uint64_t timer_due_ms;        /* when `timer` fires, on uv_now's clock; 0 = not set */
+	struct omap deadlines;        /* (time, serial) -> stream */
 	uint64_t deadline_serial; /* the last serial used; keeps the keys of `deadlines` unique */
 	struct sw_list ready;     /* streams with events to deliver */
 	struct sw_list dirty;     /* connections with data to send */
@@ -70,14 +70,14 @@ struct hub {
 	char *read_buf;                  /* shared by all connections */
 };
 
-void hub_init(struct hub *h, uv_loop_t *loop, struct sw_closer *closer,
+void hub_init(struct hub *h, uv_loop_t *loop, struct sw_refcount *refcount,
 	      void (*after_run)(struct hub *));
 /** Schedules the hub to run at the end of the loop iteration. */
 void hub_wake(struct hub *h);
 /** Runs the hub at once. Outside hub.c, only tests call this. */
 void hub_run(struct hub *h);
 /**
- * Starts closing the hub; h->closer reports when that is done. No streams or connections may be
+ * Starts closing the hub; h->refcount reports when that is done. No streams or connections may be
  * left.
  */
 void hub_close(struct hub *h);
@@ -114,7 +114,7 @@ struct conn {
 	 * a server uses it to disconnect a peer that is anonymous or no longer trusted.
 	 */
 	struct sw_timer timer;
-	struct sw_closer closer;
+	struct sw_refcount refcount;
 	SSL *ssl; /* NULL on unix sockets */
 	struct rpc_tls *tls;
 	/* tls->version at the time the peer was last verified; a renewal changes the version. */
@@ -355,7 +355,7 @@ struct method_entry {
 
 struct rpc_server {
 	struct hub hub;
-	struct sw_closer closer;
+	struct sw_refcount refcount;
 	struct rpc_server_options options;
 	struct sw_strmap methods; /* path -> struct method_entry */
 	struct sw_list conns, listeners;

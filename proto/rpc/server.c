@@ -100,9 +100,9 @@ struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_optio
 	sw_list_init(&s->listeners);
 	sw_list_init(&s->watchers);
 	sw_list_init(&s->forwards);
-	hub_init(&s->hub, loop, &s->closer, server_after_hub_run);
-	sw_timer_init(&s->grace_timer, loop, &s->closer, server_on_grace_expired);
-	sw_timer_init(&s->leader_poll_timer, loop, &s->closer, server_on_leader_poll);
+	hub_init(&s->hub, loop, &s->refcount, server_after_hub_run);
+	sw_timer_init(&s->grace_timer, loop, &s->refcount, server_on_grace_expired);
+	sw_timer_init(&s->leader_poll_timer, loop, &s->refcount, server_on_leader_poll);
 	register_methods(s, health_methods, s);
 	for (const struct rpc_table *t = o->tables; t != NULL && t->methods != NULL; t++)
 		register_methods(s, t->methods, t->arg);
@@ -110,9 +110,9 @@ struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_optio
 	return s;
 }
 
-static void server_on_closed(struct sw_closer *closer)
+static void server_on_closed(struct sw_refcount *refcount)
 {
-	struct rpc_server *s = container_of(closer, struct rpc_server, closer);
+	struct rpc_server *s = container_of(refcount, struct rpc_server, refcount);
 	void (*cb)(void *) = s->close_cb;
 	void *arg = s->close_arg;
 
@@ -159,7 +159,7 @@ void rpc_server_close(struct rpc_server *s, uint64_t grace_ms, void (*cb)(void *
 		rpc_stream_finish(sw_list_entry(l, struct rpc_stream, watch_link), NULL);
 	forwards_abort_waiting(s);
 	sw_timer_set(&s->grace_timer, grace_ms);
-	sw_closer_close(&s->closer, server_on_closed);
+	sw_refcount_when_zero(&s->refcount, server_on_closed);
 	hub_wake(&s->hub);
 }
 

@@ -92,7 +92,7 @@ static void shim_on_end(struct sw_child *shim, int status)
 	struct rt_container *c = container_of(shim, struct rt_container, shim);
 
 	(void)status;
-	if (c->closer.closing)
+	if (c->refcount.closing)
 		return; /* the container was removed before the shim's exit was handled */
 	if (c->state == RT_REMOVING)
 		mark_exited(c);
@@ -104,7 +104,7 @@ static void watch_shim(struct rt_container *c)
 {
 	pid_t pid = rt_read_pid_file(c->dir, "shim.pid");
 
-	(void)!sw_child_watch(&c->shim, c->rt->loop, &c->closer, pid, shim_on_end);
+	(void)!sw_child_watch(&c->shim, c->rt->loop, &c->refcount, pid, shim_on_end);
 }
 
 static void track_first_process(struct rt_container *c, pid_t pid)
@@ -115,9 +115,9 @@ static void track_first_process(struct rt_container *c, pid_t pid)
 
 /* ---- operations ---- */
 
-static void container_on_closed(struct sw_closer *closer)
+static void container_on_closed(struct sw_refcount *refcount)
 {
-	struct rt_container *c = container_of(closer, struct rt_container, closer);
+	struct rt_container *c = container_of(refcount, struct rt_container, refcount);
 
 	sw_close_fd(&c->pid_fd);
 	rt_record_fini(&c->record);
@@ -133,7 +133,7 @@ static void forget_container(struct rt_container *c)
 	if (c->record.image_id != NULL)
 		img_store_unpin(c->rt->images, c->record.image_id);
 	sw_timer_close(&c->stop_timer);
-	sw_closer_close(&c->closer, container_on_closed);
+	sw_refcount_when_zero(&c->refcount, container_on_closed);
 }
 
 static void finish_create(struct rt_op *op)
@@ -204,7 +204,7 @@ static struct rt_container *container_new(struct rt *rt, const char *id)
 	c->files_dir = sw_asprintf("%s/%s", rt->files_dir, id);
 	c->log_path = sw_asprintf("%s/log/log", c->dir);
 	c->pid_fd = c->lock_fd = -1;
-	sw_timer_init(&c->stop_timer, rt->loop, &c->closer, container_on_stop_timer);
+	sw_timer_init(&c->stop_timer, rt->loop, &c->refcount, container_on_stop_timer);
 	sw_strmap_set(&rt->containers, id, c);
 	return c;
 }
@@ -443,7 +443,7 @@ static void mark_anonymous_volumes_used(struct rt *rt, char *const *volumes)
 	}
 }
 
-static void report_pending_exits(struct sw_later *later)
+static void report_pending_exits(struct sw_deferred *later)
 {
 	struct rt *rt = container_of(later, struct rt, exit_reporter);
 
@@ -490,7 +490,7 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	rt->volumes = volumes;
 	rt_op_queues_init(rt);
 	sw_list_init(&rt->processes);
-	sw_later_init(&rt->exit_reporter, loop, NULL, report_pending_exits);
+	sw_deferred_init(&rt->exit_reporter, loop, NULL, report_pending_exits);
 	rc = rt_kill_old_exec_processes(rt, err);
 	if (rc == 0)
 		rc = sw_mkdir_p(containers_dir, 0700, err);
@@ -513,7 +513,7 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 		take_over_container(rt, *id);
 	mark_anonymous_volumes_used(rt, volume_names);
 	sw_strv_free(ids);
-	sw_later_schedule(&rt->exit_reporter);
+	sw_deferred_schedule(&rt->exit_reporter);
 	*ret = rt;
 	return 0;
 }

@@ -5,8 +5,8 @@
 #include "base/process.h"
 #include "base/strmap.h"
 #include "runtime/container/container.h"
-#include "runtime/container/filter.h"
 #include "runtime/container/record.h"
+#include "runtime/container/seccomp_cache.h"
 
 /*
  * There are two queues of blocking operations: one for running the OCI runtime, and one for
@@ -40,9 +40,9 @@ struct rt {
 	struct rt_sealed_copy *sealed_runtime;
 	struct sw_strmap containers; /* ID -> struct rt_container */
 	struct rt_op_queue queues[RT_QUEUE_COUNT];
-	struct sw_list processes;      /* the exec'd commands (struct rt_process) */
-	unsigned n_processes;          /* length of that list */
-	struct sw_later exit_reporter; /* calls on_exit for the exits that rt_open found */
+	struct sw_list processes;         /* the exec'd commands (struct rt_process) */
+	unsigned n_processes;             /* length of that list */
+	struct sw_deferred exit_reporter; /* calls on_exit for the exits that rt_open found */
 };
 
 struct rt_container {
@@ -57,12 +57,12 @@ struct rt_container {
 	int pid_fd;           /* a pidfd for that process, or -1 */
 	int lock_fd;          /* a lock that is taken during creation and inherited by the shim */
 	struct sw_child shim; /* the parent of its first process */
-	struct sw_timer stop_timer; /* sends SIGKILL, or polls for leftover processes */
-	struct sw_closer closer;    /* frees the container once the handles above are closed */
-	bool is_killing_leftovers;  /* the shim has exited, but processes are still alive */
-	uint64_t poll_delay_ms;     /* delay until the next check for those processes */
-	const char *activity;       /* see rt_activity */
-	bool is_mounting;           /* see rt_is_mounting */
+	struct sw_timer stop_timer;  /* sends SIGKILL, or polls for leftover processes */
+	struct sw_refcount refcount; /* frees the container once the handles above are closed */
+	bool is_killing_leftovers;   /* the shim has exited, but processes are still alive */
+	uint64_t poll_delay_ms;      /* delay until the next check for those processes */
+	const char *activity;        /* see rt_activity */
+	bool is_mounting;            /* see rt_is_mounting */
 	void *ctx;
 };
 

@@ -50,7 +50,7 @@ struct rt_process {
 	uv_poll_t listen_poll, connection_poll;
 	bool is_listen_poll_open, is_connection_poll_open;
 	struct sw_timer stop_timer;
-	struct sw_closer closer;
+	struct sw_refcount refcount;
 	bool stop_signal_sent; /* the first SIGHUP or SIGKILL has been sent */
 	uint64_t grace_ms;     /* the delay between SIGHUP and SIGKILL */
 };
@@ -186,9 +186,9 @@ static int write_process_json(const struct rt_process *p, const struct rt_contai
 
 /* ---- after the process has exited ---- */
 
-static void process_on_closed(struct sw_closer *closer)
+static void process_on_closed(struct sw_refcount *refcount)
 {
-	struct rt_process *p = container_of(closer, struct rt_process, closer);
+	struct rt_process *p = container_of(refcount, struct rt_process, refcount);
 
 	sw_close_fd(&p->listen_fd);
 	sw_close_fd(&p->connection_fd);
@@ -198,7 +198,7 @@ static void process_on_closed(struct sw_closer *closer)
 
 static void poll_on_close(uv_handle_t *h)
 {
-	sw_closer_drop(h->data);
+	sw_refcount_release(h->data);
 }
 
 static void remove_dir(const struct rt_process *p)
@@ -220,7 +220,7 @@ static void process_close(struct rt_process *p)
 		uv_close((uv_handle_t *)&p->listen_poll, poll_on_close);
 	if (p->is_connection_poll_open)
 		uv_close((uv_handle_t *)&p->connection_poll, poll_on_close);
-	sw_closer_close(&p->closer, process_on_closed);
+	sw_refcount_when_zero(&p->refcount, process_on_closed);
 }
 
 static void read_exit_result(const struct rt_process *p, int status,
@@ -296,8 +296,8 @@ static void process_on_connection_readable(uv_poll_t *h, int status, int events)
 static void watch_fd(struct rt_process *p, uv_poll_t *h, int fd, uv_poll_cb cb)
 {
 	SW_ASSERT(uv_poll_init(p->rt->loop, h, fd) == 0);
-	h->data = &p->closer;
-	sw_closer_hold(&p->closer);
+	h->data = &p->refcount;
+	sw_refcount_acquire(&p->refcount);
 	uv_poll_start(h, UV_READABLE, cb);
 }
 
@@ -511,10 +511,11 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *spec,
 		process_free_unstarted(p);
 		return rc;
 	}
-	SW_ASSERT(sw_child_watch(&p->exec_command, rt->loop, &p->closer, pid, exec_command_on_end));
+	SW_ASSERT(
+		sw_child_watch(&p->exec_command, rt->loop, &p->refcount, pid, exec_command_on_end));
 	sw_list_append(&rt->processes, &p->link);
 	rt->n_processes++;
-	sw_timer_init(&p->stop_timer, rt->loop, &p->closer, process_on_stop_timer);
+	sw_timer_init(&p->stop_timer, rt->loop, &p->refcount, process_on_stop_timer);
 	if (spec->tty) {
 		p->is_listen_poll_open = true;
 		watch_fd(p, &p->listen_poll, p->listen_fd, process_on_connection);

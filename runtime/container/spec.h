@@ -7,7 +7,7 @@
 
 #include "base/error.h"
 #include "proto/types.pb-c.h"
-#include "runtime/container/filter.h"
+#include "runtime/container/seccomp_cache.h"
 #include "runtime/container/user.h"
 #include "runtime/image/manifest.h"
 

@@ -1,14 +1,14 @@
 /*
  * Fetches one layer from other nodes ("peers") or the registry, falling back from one to the other.
  * The layer is hashed, decompressed and unpacked as it arrives. The received bytes are also kept on
- * disk as a "part" (part.h), so that the next attempt can resume the download, even from a
+ * disk as a "part" (partial.h), so that the next attempt can resume the download, even from a
  * different peer.
  */
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/rand.h"
 #include "base/str.h"
-#include "runtime/image/part.h"
+#include "runtime/image/partial.h"
 #include "runtime/image/pull_internal.h"
 #include "runtime/image/retry.h"
 #include "runtime/image/unpack.h"
@@ -21,8 +21,8 @@ struct attempt { /* one attempt to fetch the layer from one source */
 	const struct img_descriptor *desc;
 	const char *peer, *diff_id;
 	struct img_unpack *unpack;
-	struct img_part *part; /* keeps the received bytes; may be NULL */
-	int64_t resume_offset; /* the size of the part when the attempt began */
+	struct img_partial *part; /* keeps the received bytes; may be NULL */
+	int64_t resume_offset;    /* the size of the part when the attempt began */
 };
 
 static char *const *peers_of(struct img_pull *pull)
@@ -113,7 +113,7 @@ static int download_sink(void *ctx, const void *p, size_t n, struct sw_error *er
 {
 	struct attempt *attempt = ctx;
 
-	img_part_add(attempt->part, p, n);
+	img_partial_add(attempt->part, p, n);
 	return img_unpack_add(attempt->unpack, p, n, err);
 }
 
@@ -125,9 +125,9 @@ static int resume_from_part(struct attempt *attempt, struct img_unpack *u, const
 			    int64_t size, struct sw_error *err)
 {
 	attempt->unpack = u;
-	attempt->part = img_part_open(img_store_dir(attempt->pull->puller->store), digest, size);
-	attempt->resume_offset = img_part_size(attempt->part);
-	return img_part_replay(attempt->part, replay_sink, attempt, err);
+	attempt->part = img_partial_open(img_store_dir(attempt->pull->puller->store), digest, size);
+	attempt->resume_offset = img_partial_size(attempt->part);
+	return img_partial_replay(attempt->part, replay_sink, attempt, err);
 }
 
 static int stream_from_registry(struct attempt *attempt, struct img_unpack *u, struct sw_error *err)
@@ -202,9 +202,9 @@ static int try_peer(struct peer_fetch *fetch, size_t peer_index, struct sw_error
 			.pull = fetch->pull, .diff_id = fetch->diff_id, .peer = peer};
 		int rc = unpack_and_store(fetch->pull, fetch->diff_id, NULL, stream_from_peer,
 					  &attempt, err);
-		int64_t part_size = img_part_size(attempt.part);
+		int64_t part_size = img_partial_size(attempt.part);
 
-		img_part_close(attempt.part, is_resumable(rc));
+		img_partial_close(attempt.part, is_resumable(rc));
 		if (rc == SW_ECORRUPT && attempt.resume_offset > 0) {
 			fetch->suspect_error = *err;
 			fetch->suspect = fetch->last_peer;
@@ -298,7 +298,7 @@ static int fetch_from_registry(struct img_pull *pull, struct img_registry *regis
 		int rc = unpack_and_store(pull, pull->config.diff_ids[layer], attempt.desc->digest,
 					  stream_from_registry, &attempt, err);
 
-		img_part_close(attempt.part, is_resumable(rc));
+		img_partial_close(attempt.part, is_resumable(rc));
 		/*
 		 * If a resumed download is corrupt, start over: the part may have been damaged, for
 		 * example by a power failure.

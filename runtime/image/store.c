@@ -14,7 +14,7 @@
 #include "base/rand.h"
 #include "base/str.h"
 #include "base/strmap.h"
-#include "runtime/image/part.h"
+#include "runtime/image/partial.h"
 #include "runtime/image/reference.h"
 #include "runtime/image/split.h"
 #include "runtime/image/store_db.h"
@@ -452,7 +452,7 @@ static int prune_unfinished_locked(struct img_store *s, int64_t before_ms, char 
 {
 	const struct sw_strmap none = {0};
 
-	img_parts_prune(s->dir, before_ms);
+	img_partials_prune(s->dir, before_ms);
 	return trash_unused_layers(s, before_ms, &none, trash, err);
 }
 

@@ -47,7 +47,7 @@ static void rotate(struct logfile *l)
  * Writes the buffered line. `tag` is 'F' for a full line, or 'P' for a partial one. If the disk is
  * full, lines are lost, but the container keeps running.
  */
-static void write_line(struct logfile *l, struct stream *s, char tag)
+static void write_line(struct logfile *l, struct output_stream *s, char tag)
 {
 	char buf[LINE_MAX_BYTES + 64];
 	struct timespec now;
@@ -73,7 +73,7 @@ static void write_line(struct logfile *l, struct stream *s, char tag)
 	s->line_len = 0;
 }
 
-void log_add(struct logfile *l, struct stream *s, const char *p, size_t n)
+void log_add(struct logfile *l, struct output_stream *s, const char *p, size_t n)
 {
 	while (n > 0) {
 		size_t space = LINE_MAX_BYTES - s->line_len;
@@ -98,7 +98,7 @@ void log_add(struct logfile *l, struct stream *s, const char *p, size_t n)
 	}
 }
 
-void log_flush(struct logfile *l, struct stream *s)
+void log_flush(struct logfile *l, struct output_stream *s)
 {
 	if (s->line_len > 0)
 		write_line(l, s, 'P');

@@ -59,7 +59,7 @@ struct shim {
 	struct attach_server attach;
 	int console_listener; /* the socket on which the runtime sends the terminal, or -1 */
 	struct logfile log;
-	struct stream out, err; /* the container's stdout and stderr */
+	struct output_stream out, err; /* the container's stdout and stderr */
 	int signal_fd;
 	pid_t create_pid;    /* the runtime's "create" process, or 0 once it has exited */
 	pid_t container_pid; /* 0 until created */
@@ -273,8 +273,8 @@ static int spawn_runtime_create(struct shim *s)
 		dup3(in[1], ATTACH_INPUT_FD, O_CLOEXEC);
 		close(in[1]);
 	}
-	s->out = (struct stream){.fd = out[0], .name = "stdout"};
-	s->err = (struct stream){.fd = err[0], .name = "stderr"};
+	s->out = (struct output_stream){.fd = out[0], .name = "stdout"};
+	s->err = (struct output_stream){.fd = err[0], .name = "stderr"};
 	s->create_pid = pid;
 	return 0;
 }
@@ -284,7 +284,7 @@ static int spawn_runtime_create(struct shim *s)
  * output comes from the runtime, and is saved in case an error must be reported. While clients are
  * attached, each read is limited to PIPE_BUF bytes, because their pipes may have no room for more.
  */
-static void read_stream(struct shim *s, struct stream *stream)
+static void read_stream(struct shim *s, struct output_stream *stream)
 {
 	char buf[LINE_MAX_BYTES];
 	ssize_t n = read(stream->fd, buf,

@@ -13,7 +13,7 @@ enum { PATH_BUF_SIZE = 4200 }; /* room for PATH_MAX bytes and a file name */
 
 enum { LINE_MAX_BYTES = 16384 };
 
-struct stream {           /* the container's standard output or standard error */
+struct output_stream {    /* the container's standard output or standard error */
 	int fd;           /* read end of the container's pipe, -1 after EOF */
 	const char *name; /* "stdout" or "stderr" */
 	size_t line_len;
@@ -29,9 +29,9 @@ struct logfile {
 
 void log_open(struct logfile *l);
 /** Appends output. Complete lines are written immediately, and the rest is buffered. */
-void log_add(struct logfile *l, struct stream *s, const char *p, size_t n);
+void log_add(struct logfile *l, struct output_stream *s, const char *p, size_t n);
 /** Writes the buffered line, even though it has no newline yet. */
-void log_flush(struct logfile *l, struct stream *s);
+void log_flush(struct logfile *l, struct output_stream *s);
 
 /* ---- console.c: the container's terminal (see docs/terminals.md in runc's repository) ---- */
 

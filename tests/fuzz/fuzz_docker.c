@@ -69,7 +69,7 @@ static json_t *mutated_body(char *lines)
 	for (char *rest, *line = strtok_r(lines, "\n", &rest); line != NULL;
 	     line = strtok_r(NULL, "\n", &rest)) {
 		sw_autojson json_t *value =
-			json_loads(line + 1, JSON_DECODE_ANY, NULL) ?: map_text_to_json(line + 1);
+			json_loads(line + 1, JSON_DECODE_ANY, NULL) ?: text_to_json(line + 1);
 
 		replace_nth(body, &(int){*line & 127}, value);
 	}
@@ -87,7 +87,7 @@ static void try_service(const json_t *body)
 		return;
 	sw_autojson json_t *rendered = docker_service_json(s, &view), *original = sample_body();
 
-	if (docker_read_service(map_json_at(rendered, "Spec"), s->spec, &view, &reparsed, &err) ==
+	if (docker_read_service(json_at_path(rendered, "Spec"), s->spec, &view, &reparsed, &err) ==
 	    0)
 		SW_ASSERT(msg_equal(&reparsed->base, &s->spec->base));
 	(void)!docker_read_service(original, s->spec, &view, &updated, &err);
@@ -110,7 +110,7 @@ static void try_other_objects(json_t *body, const char *name)
 
 static void try_as_path_filter_and_header(const char *text)
 {
-	static const struct filter known_filters[] = {{"name", "Name", FILTER_PATTERN}, {0}};
+	static const struct query_filter known_filters[] = {{"name", "Name", FILTER_PATTERN}, {0}};
 	sw_autofree char *auth = NULL, *filter_json = sw_asprintf("{\"name\":[\"%s\"]}", text);
 	sw_autojson json_t *raw_filters = NULL, *name_filters = NULL;
 	struct route_match m;
@@ -135,6 +135,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 	sw_autojson json_t *body = mutated_body(text);
 
 	try_service(body);
-	try_other_objects(body, map_text_at(body, "Name"));
+	try_other_objects(body, text_at_path(body, "Name"));
 	return 0;
 }

@@ -147,7 +147,7 @@ static void print_fields(const struct http_request *r, const json_t *j)
 	for (size_t i = 0; i < json_array_size(j); i++)
 		print_fields(r, json_array_get(j, i));
 	for (char *rest = fields; json_is_object(j) && *rest != 0;) {
-		sw_autofree char *text = json_dumps(map_json_at(j, transcript_word(&rest)),
+		sw_autofree char *text = json_dumps(json_at_path(j, transcript_word(&rest)),
 						    JSON_COMPACT | JSON_ENCODE_ANY);
 
 		sw_buf_addf(&b, " %s", text ?: "-");
@@ -162,8 +162,8 @@ static void print_body(const struct http_request *r, const char *p, size_t n)
 	sw_autojson json_t *j = json_loadb(p + comma_len, n - comma_len, 0, NULL);
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
-	if (*map_text_at(j, "Id") != 0)
-		snprintf(mock_http_last_id, sizeof mock_http_last_id, "%s", map_text_at(j, "Id"));
+	if (*text_at_path(j, "Id") != 0)
+		snprintf(mock_http_last_id, sizeof mock_http_last_id, "%s", text_at_path(j, "Id"));
 	if (r->selected_fields != NULL) {
 		print_fields(r, j);
 		return;

@@ -113,20 +113,20 @@ void mock_loop_advance_time(char *args)
 
 /* ---- base/loop.h ---- */
 
-/* A closer counts an object's open handles, and calls `cb` once the object can be freed. */
-void sw_closer_hold(struct sw_closer *c)
+/* A refcount counts an object's open handles, and calls `cb` once the object can be freed. */
+void sw_refcount_acquire(struct sw_refcount *c)
 {
 	c->n_open++;
 }
 
-void sw_closer_drop(struct sw_closer *c)
+void sw_refcount_release(struct sw_refcount *c)
 {
 	SW_ASSERT(c->n_open > 0);
 	if (--c->n_open == 0 && c->closing)
 		c->cb(c);
 }
 
-void sw_closer_close(struct sw_closer *c, void (*cb)(struct sw_closer *))
+void sw_refcount_when_zero(struct sw_refcount *c, void (*cb)(struct sw_refcount *))
 {
 	c->closing = true;
 	c->cb = cb;
@@ -134,9 +134,9 @@ void sw_closer_close(struct sw_closer *c, void (*cb)(struct sw_closer *))
 		cb(c);
 }
 
-static void on_handle_closed(void *closer)
+static void on_handle_closed(void *refcount)
 {
-	sw_closer_drop(closer);
+	sw_refcount_release(refcount);
 }
 
 static void timer_on_due(void *t)
@@ -144,11 +144,11 @@ static void timer_on_due(void *t)
 	((struct sw_timer *)t)->cb(t);
 }
 
-void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_closer *closer,
+void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_refcount *refcount,
 		   void (*cb)(struct sw_timer *))
 {
-	*t = (struct sw_timer){.cb = cb, .closer = closer};
-	sw_closer_hold(closer);
+	*t = (struct sw_timer){.cb = cb, .refcount = refcount};
+	sw_refcount_acquire(refcount);
 }
 
 void sw_timer_set(struct sw_timer *t, uint64_t delay_ms)
@@ -172,51 +172,51 @@ void sw_timer_close(struct sw_timer *t)
 {
 	sw_timer_stop(t);
 	t->cb = NULL;
-	mock_loop_defer(on_handle_closed, t->closer);
+	mock_loop_defer(on_handle_closed, t->refcount);
 }
 
-/* A struct sw_later is a deferred callback. It runs once, however often it was scheduled. */
+/* A struct sw_deferred is a deferred callback. It runs once, however often it was scheduled. */
 static void later_on_due(void *l)
 {
-	((struct sw_later *)l)->cb(l);
+	((struct sw_deferred *)l)->cb(l);
 }
 
-void sw_later_init(struct sw_later *l, uv_loop_t *loop, struct sw_closer *closer,
-		   void (*cb)(struct sw_later *))
+void sw_deferred_init(struct sw_deferred *l, uv_loop_t *loop, struct sw_refcount *refcount,
+		      void (*cb)(struct sw_deferred *))
 {
-	*l = (struct sw_later){.cb = cb, .closer = closer};
-	sw_closer_hold(closer);
+	*l = (struct sw_deferred){.cb = cb, .refcount = refcount};
+	sw_refcount_acquire(refcount);
 }
 
-void sw_later_schedule(struct sw_later *l)
+void sw_deferred_schedule(struct sw_deferred *l)
 {
 	SW_ASSERT(l->cb != NULL);
 	if (find_callback(later_on_due, l) == NULL)
 		mock_loop_defer(later_on_due, l);
 }
 
-void sw_later_close(struct sw_later *l)
+void sw_deferred_close(struct sw_deferred *l)
 {
 	callback_cancel(find_callback(later_on_due, l));
 	l->cb = NULL;
-	mock_loop_defer(on_handle_closed, l->closer);
+	mock_loop_defer(on_handle_closed, l->refcount);
 }
 
 static void job_on_due(void *arg)
 {
 	struct sw_job *j = arg;
-	struct sw_closer *closer = j->closer;
+	struct sw_refcount *refcount = j->refcount;
 
 	j->work(j);
 	j->done(j);
-	sw_closer_drop(closer);
+	sw_refcount_release(refcount);
 }
 
-void sw_job_start_dedicated(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
+void sw_job_start_dedicated(struct sw_job *j, uv_loop_t *loop, struct sw_refcount *refcount,
 			    void (*work)(struct sw_job *), void (*done)(struct sw_job *))
 {
-	*j = (struct sw_job){.work = work, .done = done, .closer = closer};
-	sw_closer_hold(closer);
+	*j = (struct sw_job){.work = work, .done = done, .refcount = refcount};
+	sw_refcount_acquire(refcount);
 	schedule(NEVER_DUE, job_on_due, j);
 	mock_print("a job starts");
 }

@@ -24,7 +24,7 @@
 #include "base/omap.h"
 #include "manager/consensus/core.h"
 #include "manager/control/internal.h"
-#include "manager/dispatch/assign.h"
+#include "manager/dispatch/assigner.h"
 #include "manager/leader/leader.h"
 #include "manager/overview/overview.h"
 #include "tests/sim/sim_host.h"
@@ -65,7 +65,7 @@ struct manager {
 	struct store *store;
 	struct store_watcher watcher;
 	struct leader *leader;
-	struct assign *assign; /* computes the assignments that it sends to its agents */
+	struct assigner *assigner; /* computes the assignments that it sends to its agents */
 	struct overview *overview;
 	struct sw_list proposals;
 	uint64_t next_pass_ms; /* when the leader's loop must run next */

@@ -1,6 +1,6 @@
 /*
  * Agents that run the real task code (agent/task) on simulated hosts. This file also simulates
- * their sessions, replacing agent/cluster/session.c and manager/dispatch/dispatch.c. Each task
+ * their sessions, replacing agent/cluster/session.c and manager/dispatch/dispatcher.c. Each task
  * status reaches the leader at once, and all statuses are sent again when the session or the leader
  * changes. Each period of leadership has a unique number, its epoch.
  *
@@ -15,7 +15,7 @@ static bool is_attached(const struct agent *a)
 	const struct manager *m =
 		a->manager_index >= 0 ? &a->world->managers[a->manager_index] : NULL;
 
-	return m != NULL && m->raft.core != NULL && assign_is_attached(m->assign, a->node_id);
+	return m != NULL && m->raft.core != NULL && assigner_is_attached(m->assigner, a->node_id);
 }
 
 /* Returns the leader, or NULL if the agent's manager can't reach it. */
@@ -51,13 +51,13 @@ static void send_report(struct agent *a)
 	if (leader == NULL)
 		return;
 	leader_record_heartbeat(leader->leader, a->node_id, a->world->sim.now_ms);
-	assign_set_leader_index(a->world->managers[a->manager_index].assign, a->node_id,
-				store_index(leader->store));
+	assigner_set_leader_index(a->world->managers[a->manager_index].assigner, a->node_id,
+				  store_index(leader->store));
 	if (!a->is_network_stuck)
 		leader_record_applied_index(
 			leader->leader, a->node_id,
-			assign_acked_index(a->world->managers[a->manager_index].assign,
-					   a->node_id));
+			assigner_acked_index(a->world->managers[a->manager_index].assigner,
+					     a->node_id));
 	if (a->synced_epoch == leader->epoch)
 		return;
 	a->synced_epoch = leader->epoch;
@@ -83,7 +83,7 @@ static void apply_assignments(struct agent *a, const Pb__Assignments *assignment
 static void detach(struct agent *a)
 {
 	if (is_attached(a))
-		assign_detach(a->world->managers[a->manager_index].assign, a->node_id);
+		assigner_detach(a->world->managers[a->manager_index].assigner, a->node_id);
 	a->manager_index = -1;
 	a->synced_epoch = 0;
 	views_drop(a, false);
@@ -98,8 +98,8 @@ static void attach(struct agent *a)
 	if (a->world->managers[manager_index].raft.core == NULL || a->is_cut_off)
 		return;
 	a->manager_index = manager_index;
-	assign_attach(a->world->managers[manager_index].assign, a->node_id,
-		      a->seen_version != 0 ? a->seen_version : ASSIGN_INDEX_UNKNOWN);
+	assigner_attach(a->world->managers[manager_index].assigner, a->node_id,
+			a->seen_version != 0 ? a->seen_version : ASSIGNER_INDEX_UNKNOWN);
 	send_report(a);
 }
 
@@ -133,8 +133,8 @@ void agent_tick(struct agent *a)
 	if (a->manager_index < 0 && now >= a->next_attach_ms)
 		attach(a);
 	while (a->manager_index >= 0 &&
-	       (assignments = assign_next_message(a->world->managers[a->manager_index].assign,
-						  a->node_id)) != NULL) {
+	       (assignments = assigner_next_message(a->world->managers[a->manager_index].assigner,
+						    a->node_id)) != NULL) {
 		apply_assignments(a, assignments);
 		msg_free(&assignments->base);
 	}

@@ -89,7 +89,7 @@ void check_assignment_snapshot(const struct agent *a, const Pb__Assignments *ass
 /*
  * Checks that the agent has accepted each task. An agent rejects a task whose revision it does not
  * have. A revision could be missing because managers send each revision only once
- * (manager/dispatch/assign.c).
+ * (manager/dispatch/assigner.c).
  */
 void check_tasks_accepted(const struct agent *a, const Pb__Assignments *assignments)
 {

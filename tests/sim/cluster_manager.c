@@ -126,7 +126,7 @@ void manager_boot(struct manager *m)
 	m->watcher = (struct store_watcher){.on_change = check_store_change, .arg = m};
 	store_watch(m->store, &m->watcher);
 	m->leader = leader_new(m->store, sw_rand_u64(&m->world->sim.rand));
-	m->assign = assign_new(m->store);
+	m->assigner = assigner_new(m->store);
 	m->overview = overview_new(m->store, &sim_overview_request);
 	m->is_leader = m->was_leader = false;
 	if (!sim_member_boot(&m->raft, options))
@@ -144,7 +144,7 @@ void manager_crash(struct manager *m)
 		free(p);
 	}
 	overview_free(m->overview);
-	assign_free(m->assign);
+	assigner_free(m->assigner);
 	leader_free(m->leader);
 	store_free(m->store);
 }

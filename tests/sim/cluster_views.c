@@ -102,8 +102,8 @@ bool views_apply_due(struct agent *a)
 		for (struct endpoint_state *e; (e = omap_next(&it)) != NULL;)
 			put_endpoint(&a->endpoints, it.key, e->ready);
 		if (a->manager_index >= 0)
-			assign_ack_view(a->world->managers[a->manager_index].assign, a->node_id,
-					p->network_id, p->version);
+			assigner_ack_view(a->world->managers[a->manager_index].assigner, a->node_id,
+					  p->network_id, p->version);
 		drop_pending_view(p);
 		applied_any = true;
 	}

@@ -13,7 +13,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
-#include "runtime/container/accept.h"
+#include "runtime/container/connections.h"
 #include "runtime/container/health.h"
 
 #include <stdio.h>

@@ -48,7 +48,7 @@ unsigned uv_available_parallelism(void)
 
 /* ---- the loop ---- */
 
-/* The pending callback of a timer, a deferred call (sw_later) or a job. */
+/* The pending callback of a timer, a deferred call (sw_deferred) or a job. */
 struct loop_event {
 	struct sim_process *process;
 	void (*fn)(void *owner);
@@ -97,12 +97,12 @@ struct sim_process *sim_process_of(uv_loop_t *loop)
 	return container_of(loop, struct sim_process, loop);
 }
 
-void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_closer *closer,
+void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_refcount *refcount,
 		   void (*cb)(struct sw_timer *))
 {
 	t->uv.loop = loop;
 	t->uv.data = NULL; /* a struct loop_event while the timer is set */
-	t->closer = closer;
+	t->refcount = refcount;
 	t->cb = cb;
 }
 
@@ -127,22 +127,22 @@ void sw_timer_set(struct sw_timer *t, uint64_t delay_ms)
 	t->uv.data = schedule_once(t->uv.loop, delay_ms > 0 ? delay_ms : 1, timer_on_fire, t);
 }
 
-void sw_later_init(struct sw_later *l, uv_loop_t *loop, struct sw_closer *closer,
-		   void (*cb)(struct sw_later *))
+void sw_deferred_init(struct sw_deferred *l, uv_loop_t *loop, struct sw_refcount *refcount,
+		      void (*cb)(struct sw_deferred *))
 {
-	*l = (struct sw_later){.cb = cb, .closer = closer};
+	*l = (struct sw_deferred){.cb = cb, .refcount = refcount};
 	l->check.loop = loop;
 }
 
 static void later_on_fire(void *owner)
 {
-	struct sw_later *l = owner;
+	struct sw_deferred *l = owner;
 
 	l->scheduled = false;
 	l->cb(l);
 }
 
-void sw_later_schedule(struct sw_later *l)
+void sw_deferred_schedule(struct sw_deferred *l)
 {
 	if (!l->scheduled)
 		(void)schedule_once(l->check.loop, 0, later_on_fire, l);
@@ -157,12 +157,12 @@ static void job_on_fire(void *owner)
 	j->done(j);
 }
 
-void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
+void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_refcount *refcount,
 		  void (*work)(struct sw_job *), void (*done)(struct sw_job *))
 {
 	j->work = work;
 	j->done = done;
-	j->closer = closer;
+	j->refcount = refcount;
 	(void)schedule_once(loop, sw_rand_below(&sim_process_of(loop)->sim->rand, MAX_JOB_MS),
 			    job_on_fire, j);
 }

@@ -39,7 +39,7 @@ struct credentials {
 struct world {
 	uv_loop_t loop;
 	struct sw_timer watchdog;
-	struct sw_closer closer;
+	struct sw_refcount refcount;
 	char *ca, *ca_key;
 	struct rpc_server *server, *second_server;
 	struct rpc_channel *channel;
@@ -110,7 +110,7 @@ static inline int setup(void **state)
 	struct sw_error err;
 
 	assert_int_equal(uv_loop_init(&w->loop), 0);
-	sw_timer_init(&w->watchdog, &w->loop, &w->closer, watchdog_on_timeout);
+	sw_timer_init(&w->watchdog, &w->loop, &w->refcount, watchdog_on_timeout);
 	sw_timer_set(&w->watchdog, TEST_TIMEOUT_MS);
 	uv_unref((uv_handle_t *)&w->watchdog.uv);
 	assert_int_equal(pki_new_root("cluster1", &w->ca, &w->ca_key, &err), 0);
@@ -118,7 +118,7 @@ static inline int setup(void **state)
 	return 0;
 }
 
-static inline void on_all_closed(struct sw_closer *c)
+static inline void on_all_closed(struct sw_refcount *c)
 {
 	(void)c;
 }
@@ -136,7 +136,7 @@ static inline int teardown(void **state)
 	if (w->second_server != NULL)
 		rpc_server_close(w->second_server, 0, NULL, NULL);
 	sw_timer_close(&w->watchdog);
-	sw_closer_close(&w->closer, on_all_closed);
+	sw_refcount_when_zero(&w->refcount, on_all_closed);
 	uv_run(&w->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&w->loop), 0);
 	free(w->ca);

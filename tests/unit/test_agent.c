@@ -10,7 +10,7 @@
 #include "agent/cluster/autolock.h"
 #include "agent/cluster/describe.h"
 #include "agent/cluster/egress.h"
-#include "agent/cluster/renew.h"
+#include "agent/cluster/renewer.h"
 #include "agent/cluster/restarter.h"
 #include "agent/docker_socket.h"
 #include "agent/local.h"
@@ -84,7 +84,7 @@ FAKE_PART(image_gc)
 FAKE_PART(managerd)
 FAKE_PART(metrics)
 FAKE_PART(peers)
-FAKE_PART_OF_TYPE(renew, renewer)
+FAKE_PART_OF_TYPE(renewer, renewer)
 FAKE_PART(server)
 FAKE_PART(session)
 FAKE_PART(tasks)
@@ -101,11 +101,11 @@ FAKE_RECORDING(managerd_start, struct managerd *m)
 FAKE_RECORDING(net_remove_leftovers, struct net *n)
 FAKE_RECORDING(peers_report_soon, struct peers *p)
 FAKE_RECORDING(peers_schedule_full_report, struct peers *p)
-FAKE_RECORDING(renew_on_cert_rejected, struct renewer *r)
-FAKE_RECORDING(renew_set_role, struct renewer *r, Pb__NodeRole role)
-FAKE_RECORDING(renew_set_roots, struct renewer *r, const ProtobufCBinaryData *roots)
-FAKE_RECORDING(renew_start, struct renewer *r)
-FAKE_RECORDING(renew_stop, struct renewer *r)
+FAKE_RECORDING(renewer_on_cert_rejected, struct renewer *r)
+FAKE_RECORDING(renewer_set_role, struct renewer *r, Pb__NodeRole role)
+FAKE_RECORDING(renewer_set_roots, struct renewer *r, const ProtobufCBinaryData *roots)
+FAKE_RECORDING(renewer_start, struct renewer *r)
+FAKE_RECORDING(renewer_stop, struct renewer *r)
 FAKE_RECORDING(rt_kill_exec_processes, struct rt *rt)
 FAKE_RECORDING(server_forget_cluster, struct server *s)
 FAKE_RECORDING(server_on_roots_changed, struct server *s)
@@ -382,7 +382,7 @@ static void do_print_settings(char *args)
 		     managerd.gid);
 	script_print("autolock: %s %s %s %u", autolock.identity_dir, autolock.manager_dir,
 		     autolock.run_dir, autolock.manager_gid);
-	script_print("renew: %s %u, session: %s", renew.identity_dir, renew.manager_gid,
+	script_print("renewer: %s %u, session: %s", renewer.identity_dir, renewer.manager_gid,
 		     session.identity_dir);
 	script_print("join: %s %s %s %s %s %u:%u", join->identity_dir, join->manager_dir,
 		     join->run_dir, join->advertise, join->listen, join->manager_uid,
@@ -418,7 +418,7 @@ static void do_check_wiring(char *args)
 		size_t n;
 	} rows[] = {
 		{&session,
-		 {renew.session, image_gc.session, peers.session, metrics.session,
+		 {renewer.session, image_gc.session, peers.session, metrics.session,
 		  local_env->session},
 		 5},
 		{&image_store, {image_gc.store, peers.store, images->store, tasks.images}, 4},
@@ -426,7 +426,7 @@ static void do_check_wiring(char *args)
 		{&tasks, {disk.tasks, calls->tasks, local_env->tasks}, 3},
 		{&puller, {images->puller, tasks.puller}, 2},
 		{&peers, {images->peers, server.peers}, 2},
-		{&managerd, {renew.managerd}, 1},
+		{&managerd, {renewer.managerd}, 1},
 		{&image_gc, {images->gc}, 1},
 		{&container_runtime, {tasks.rt}, 1},
 		{&event_history, {calls->event_history}, 1},
@@ -490,7 +490,7 @@ static void do_operator_request(char *args)
 
 static void do_report_removal(char *args)
 {
-	(sw_streq(args, "renew") ? renew.on_removed : session.on_removed)(*agent);
+	(sw_streq(args, "renewer") ? renewer.on_removed : session.on_removed)(*agent);
 }
 
 static void do_report_disk(char *args)
@@ -508,12 +508,12 @@ static void do_invoke_callbacks(char *args)
 	const struct sw_error broken = {.msg = "broken"};
 
 	SW_ASSERT(session.verify_manager(session.arg, NULL, NULL) == SW_EDENIED);
-	SW_ASSERT(renew.verify_manager(renew.arg, NULL, NULL) == SW_EDENIED);
+	SW_ASSERT(renewer.verify_manager(renewer.arg, NULL, NULL) == SW_EDENIED);
 	TRACE_CALL(session.on_attached(session.arg));
 	TRACE_CALL(session.on_assignments(session.arg, NULL));
 	TRACE_CALL(session.on_role(session.arg, PB__NODE_ROLE__MANAGER));
 	TRACE_CALL(session.on_cert_rejected(session.arg));
-	TRACE_CALL(renew.on_roots_changed(renew.arg));
+	TRACE_CALL(renewer.on_roots_changed(renewer.arg));
 	TRACE_CALL(autolock.on_key_available(autolock.arg));
 	TRACE_CALL(tasks.on_status(tasks.arg, NULL));
 	TRACE_CALL(tasks.on_pulled(tasks.arg));
@@ -579,7 +579,7 @@ static const struct transcript_command commands[] = {
 	{"state", do_print_state},
 	/* rejoin|join|stop|leave|unlock KEY: sends the request as an operator would */
 	{"operator", do_operator_request},
-	/* session|renew: makes the named part report that the node has been removed */
+	/* session|renewer: makes the named part report that the node has been removed */
 	{"removed", do_report_removal},
 	/* full|free: reports the state of the disk */
 	{"disk", do_report_disk},

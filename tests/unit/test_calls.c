@@ -201,7 +201,7 @@ static void add_service_with_task(struct group *g, struct store_tx *tx)
 static void run_with_heartbeat(struct group *g)
 {
 	leader_record_heartbeat(g->members[0].manager->leader, WORKER_ID, sw_mono_ms());
-	sw_later_schedule(&g->members[0].manager->next_pass);
+	sw_deferred_schedule(&g->members[0].manager->next_pass);
 	uv_run(&g->world->loop, UV_RUN_ONCE);
 }
 

@@ -43,7 +43,7 @@ static struct {
 	size_t bytes_in_transit; /* sent by the task, but not yet read by the client */
 } fixture;
 
-int cmd_find_task_and_connect(struct cli *cli, const char *task_ref, Pb__TaskLocation *ret,
+int cli_find_task_and_connect(struct cli *cli, const char *task_ref, Pb__TaskLocation *ret,
 			      struct rpc_channel **ret_channel, uv_loop_t **ret_loop,
 			      struct sw_error *err)
 {

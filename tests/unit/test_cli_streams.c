@@ -145,7 +145,7 @@ void rpc_stream_cancel(struct rpc_stream *s)
 	s->status.code = SW_ECANCELED;
 }
 
-int cmd_find_task_and_connect(struct cli *cli, const char *task_ref, Pb__TaskLocation *ret,
+int cli_find_task_and_connect(struct cli *cli, const char *task_ref, Pb__TaskLocation *ret,
 			      struct rpc_channel **ret_channel, uv_loop_t **ret_loop,
 			      struct sw_error *err)
 {

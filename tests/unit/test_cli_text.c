@@ -158,7 +158,7 @@ static void a_port_with_an_unknown_protocol_is_still_shown(void **state)
 	port.published = 8080;
 	port.target = 80;
 	port.protocol = (Pb__Protocol)3;
-	text = cmd_format_ports(ports, 1, NULL);
+	text = cli_format_ports(ports, 1, NULL);
 	assert_string_equal(text, "*:8080->80/?");
 }
 
@@ -178,11 +178,11 @@ static void a_job_counts_only_its_own_completed_tasks(void **state)
 	own_task.state = PB__TASK_STATE__TASK_COMPLETE;
 	other_task = own_task;
 	other_task.service_id = 6;
-	assert_true(cmd_count_completed_tasks(job, &tasks, &completed, &total));
+	assert_true(cli_count_completed_tasks(job, &tasks, &completed, &total));
 	assert_int_equal(completed, 1);
 	assert_int_equal(total, 3);
 	job->job->n_history = 0;
-	assert_true(cmd_count_completed_tasks(job, &tasks, &completed, &total));
+	assert_true(cli_count_completed_tasks(job, &tasks, &completed, &total));
 	job->job->n_history = 1; /* so that the history entry is freed */
 	assert_int_equal(completed, 0);
 }
@@ -190,7 +190,7 @@ static void a_job_counts_only_its_own_completed_tasks(void **state)
 static void a_generated_name_uses_at_most_40_characters_of_the_image_name(void **state)
 {
 	sw_autofree char *image = sw_asprintf("registry/%050d:1", 0),
-			 *name = cmd_generate_name(image);
+			 *name = cli_generate_name(image);
 
 	(void)state;
 	assert_int_equal(strcspn(name, "_"), 40);

@@ -31,7 +31,7 @@ static int fake_read_file(void *arg, const char *path, size_t max, char **ret, s
  * Loads `text`, starting from the counters in `loader`. Expects exactly one error, which contains
  * `message`, or no error if `message` is NULL.
  */
-static void expect_load(struct load loader, const char *text, const char *message)
+static void expect_load(struct compose_loader loader, const char *text, const char *message)
 {
 	const struct compose_options options = {.read = fake_read_file, .arg = (void *)text};
 	sw_autofree char *report = NULL;
@@ -55,9 +55,9 @@ static void expect_load(struct load loader, const char *text, const char *messag
 	scope_free_all(&loader);
 }
 
-static struct load loader_with_room_for_values(size_t n)
+static struct compose_loader loader_with_room_for_values(size_t n)
 {
-	return (struct load){.n_values = YAML_VALUES_MAX - n};
+	return (struct compose_loader){.n_values = YAML_VALUES_MAX - n};
 }
 
 static void inherited_values_are_counted_again_for_each_service(void **state)
@@ -99,8 +99,8 @@ static void no_more_files_are_read_once_the_total_size_exceeds_the_limit(void **
 	const size_t max_initial_bytes_read = LOAD_BYTES_MAX - strlen(text);
 
 	(void)state;
-	expect_load((struct load){.bytes_read = max_initial_bytes_read}, text, NULL);
-	expect_load((struct load){.bytes_read = max_initial_bytes_read + 1}, text,
+	expect_load((struct compose_loader){.bytes_read = max_initial_bytes_read}, text, NULL);
+	expect_load((struct compose_loader){.bytes_read = max_initial_bytes_read + 1}, text,
 		    "can't read /w/e: the files read so far already exceed 64 MB");
 }
 
@@ -111,11 +111,12 @@ static void the_number_of_comparisons_during_merging_is_limited(void **state)
 				   "b: {extends: a, dns: [z], cap_add: [z]}}";
 
 	(void)state;
-	expect_load((struct load){.n_comparisons = LOAD_COMPARISONS_MAX - 404}, text, NULL);
-	expect_load((struct load){.n_comparisons = LOAD_COMPARISONS_MAX - 403}, text,
+	expect_load((struct compose_loader){.n_comparisons = LOAD_COMPARISONS_MAX - 404}, text,
+		    NULL);
+	expect_load((struct compose_loader){.n_comparisons = LOAD_COMPARISONS_MAX - 403}, text,
 		    "too large to be merged: "
 		    "this list or mapping has size 1, and the one that it overrides has size 2");
-	expect_load((struct load){.n_comparisons = LOAD_COMPARISONS_MAX}, text,
+	expect_load((struct compose_loader){.n_comparisons = LOAD_COMPARISONS_MAX}, text,
 		    "too large to be merged");
 }
 
@@ -129,7 +130,7 @@ static void an_extends_chain_has_at_most_100_services(void **state)
 		for (int i = 1; i < length; i++)
 			sw_buf_addf(&text, "  s%d: {extends: s%d}\n", i, i + 1);
 		sw_buf_addf(&text, "  s%d: {}\n", length);
-		expect_load((struct load){0}, sw_buf_str(&text),
+		expect_load((struct compose_loader){0}, sw_buf_str(&text),
 			    length > 100 ? "the chain of extended services is longer than 100"
 					 : NULL);
 	}

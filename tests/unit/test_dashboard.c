@@ -4,7 +4,7 @@
  * stack files that the user uploads by dragging them onto the page.
  */
 #include "base/str.h"
-#include "cli/dashboard/allow.h"
+#include "cli/dashboard/access_control.h"
 #include "cli/dashboard/page_files.h"
 #include "cli/dashboard/specs.h"
 #include "cli/dashboard/websocket.h"

@@ -18,7 +18,7 @@
 #include "base/str.h"
 #include "base/zone.h"
 #include "manager/alloc/alloc.h"
-#include "manager/dispatch/assign.h"
+#include "manager/dispatch/assigner.h"
 #include "manager/leader/leader.h"
 #include "manager/sched/constraint.h"
 #include "manager/sched/sched.h"
@@ -44,7 +44,7 @@ static struct transcript *transcript_out; /* receives the output of the current 
 static struct {
 	struct store *store;
 	struct leader *leader;
-	struct assign *assigner; /* builds the messages to agents */
+	struct assigner *assigner; /* builds the messages to agents */
 	struct sw_rand rand;
 	struct sw_zone *zone;
 	struct omap silent_nodes;        /* IDs of the nodes that send no heartbeats */
@@ -680,7 +680,7 @@ static void session_on_wake(void *arg, uint64_t node_id)
 
 static void do_attach(char *args)
 {
-	assign_attach(fixture.assigner, parse_id(&args), 0);
+	assigner_attach(fixture.assigner, parse_id(&args), 0);
 }
 
 /* Prints `m` after applying `edit`, which removes the fields that are not of interest. */
@@ -732,13 +732,14 @@ static void do_send(char *args)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
-	for (uint64_t node_id = 0; (node_id = assign_next_node(fixture.assigner, node_id)) != 0;) {
+	for (uint64_t node_id = 0;
+	     (node_id = assigner_next_node(fixture.assigner, node_id)) != 0;) {
 		bool has_messages =
 			omap_remove(&fixture.nodes_with_messages, omap_id(node_id)) != NULL;
 
 		for (Pb__Assignments *m;
 		     has_messages &&
-		     (m = assign_next_message(fixture.assigner, node_id)) != NULL;) {
+		     (m = assigner_next_message(fixture.assigner, node_id)) != NULL;) {
 			format_assignments(m, &b);
 			msg_free(&m->base);
 			assert_false(b.overflow);
@@ -754,7 +755,7 @@ static void end_case(void)
 {
 	if (fixture.store == NULL)
 		return;
-	assign_free(fixture.assigner);
+	assigner_free(fixture.assigner);
 	leader_free(fixture.leader);
 	store_free(fixture.store);
 	if (fixture.zone != NULL)
@@ -775,8 +776,8 @@ static void do_begin_case(char *args)
 	fixture.store = store_new();
 	fixture.leader = leader_new(fixture.store, 1);
 	leader_set_time_zone_source(fixture.leader, find_zone, &fixture.zone);
-	fixture.assigner = assign_new(fixture.store);
-	assign_set_wake_callback(fixture.assigner, session_on_wake, &fixture.nodes_with_messages);
+	fixture.assigner = assigner_new(fixture.store);
+	assigner_set_wake_callback(fixture.assigner, session_on_wake, &fixture.nodes_with_messages);
 	sw_rand_init(&fixture.rand, 2);
 	tx = begin_tx();
 	c = edit_or_create(tx, PB__KIND__KIND_CLUSTER, 1);

@@ -14,7 +14,7 @@
 #include "base/id.h"
 #include "base/loop.h"
 #include "base/str.h"
-#include "manager/dispatch/dispatch.h"
+#include "manager/dispatch/dispatcher.h"
 #include "proto/pki/pki.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/assignment_world.h"
@@ -34,11 +34,11 @@ static const char node_id_text[] = "0000000000abc";
 
 struct fixture {
 	uv_loop_t loop;
-	struct sw_closer closer; /* waits for `timeout` and `answer_later` to close */
+	struct sw_refcount refcount; /* waits for `timeout` and `answer_later` to close */
 	struct sw_timer timeout;
-	struct sw_later answer_later; /* delivers the fake leader's answer to a report */
+	struct sw_deferred answer_later; /* delivers the fake leader's answer to a report */
 	struct store *store;
-	struct dispatch *dispatch;
+	struct dispatcher *dispatcher;
 	struct rpc_server *server;
 	struct rpc_channel *channel;
 	struct rpc_stream *stream;
@@ -72,7 +72,7 @@ static void test_on_timeout(struct sw_timer *t)
 	abort();
 }
 
-static void leader_on_answer_due(struct sw_later *l)
+static void leader_on_answer_due(struct sw_deferred *l)
 {
 	struct fixture *f = container_of(l, struct fixture, answer_later);
 
@@ -99,7 +99,7 @@ static void fake_report(void *arg, const Pb__StatusBatch *batch,
 	msg_text_put(&batch->base, &f->leader_log);
 	f->report_cb = cb;
 	f->report_arg = cb_arg;
-	sw_later_schedule(&f->answer_later);
+	sw_deferred_schedule(&f->answer_later);
 }
 
 static char **stub_manager_addresses(void *arg)
@@ -208,20 +208,20 @@ static const struct rpc_stream_ops agent_ops = {.on_message = agent_on_message,
 
 static void start_dispatcher(struct fixture *f)
 {
-	const struct dispatch_env env = {.store = f->store,
-					 .loop = &f->loop,
-					 .report = fake_report,
-					 .get_manager_addresses = stub_manager_addresses,
-					 .arg = f};
-	struct rpc_table tables[2] = {{dispatch_methods, NULL}, {0}};
+	const struct dispatcher_env env = {.store = f->store,
+					   .loop = &f->loop,
+					   .report = fake_report,
+					   .get_manager_addresses = stub_manager_addresses,
+					   .arg = f};
+	struct rpc_table tables[2] = {{dispatcher_methods, NULL}, {0}};
 	const struct rpc_server_options server_options = {.tables = tables};
 	struct rpc_channel_options channel_options = {0};
 	struct rpc_tls *tls = new_tls_context(f, PKI_OU_MANAGER);
 	sw_autofree char *address = NULL;
 	struct sw_error err;
 
-	f->dispatch = dispatch_new(&env);
-	tables[0].arg = f->dispatch;
+	f->dispatcher = dispatcher_new(&env);
+	tables[0].arg = f->dispatcher;
 	f->server = rpc_server_new(&f->loop, &server_options);
 	assert_int_equal(rpc_server_listen_tls(f->server, "127.0.0.1:0", tls, &err), 0);
 	rpc_tls_unref(tls);
@@ -242,7 +242,7 @@ static void open_session(struct fixture *f)
 	Pb__AgentHello hello = PB__AGENT_HELLO__INIT;
 
 	m.hello = &hello;
-	f->stream = rpc_call(f->channel, &dispatch_methods[0], 0, &agent_ops, f);
+	f->stream = rpc_call(f->channel, &dispatcher_methods[0], 0, &agent_ops, f);
 	assert_true(rpc_stream_send(f->stream, &m.base));
 	while (f->n_credentials_received == 0 || f->n_reports == 0)
 		uv_run(&f->loop, UV_RUN_ONCE);
@@ -264,9 +264,9 @@ static int setup(void **state)
 	assert_true(sw_id_parse(node_id_text, &f->node_id));
 	f->agent_log.max = f->leader_log.max = f->assignment_parts.max = 64 << 20;
 	assert_int_equal(uv_loop_init(&f->loop), 0);
-	sw_timer_init(&f->timeout, &f->loop, &f->closer, test_on_timeout);
+	sw_timer_init(&f->timeout, &f->loop, &f->refcount, test_on_timeout);
 	sw_timer_set(&f->timeout, TIMEOUT_MS);
-	sw_later_init(&f->answer_later, &f->loop, &f->closer, leader_on_answer_due);
+	sw_deferred_init(&f->answer_later, &f->loop, &f->refcount, leader_on_answer_due);
 	assert_int_equal(pki_new_root("cluster1", &f->ca_cert, &f->ca_key, &err), 0);
 	f->store = store_new();
 	tx = store_tx_new(f->store, 1);
@@ -281,12 +281,12 @@ static int setup(void **state)
 	return 0;
 }
 
-static void dispatch_on_closed(void *arg)
+static void dispatcher_on_closed(void *arg)
 {
-	((struct fixture *)arg)->dispatch = NULL;
+	((struct fixture *)arg)->dispatcher = NULL;
 }
 
-static void closer_on_closed(struct sw_closer *c)
+static void refcount_on_closed(struct sw_refcount *c)
 {
 	(void)c;
 }
@@ -295,14 +295,14 @@ static int teardown(void **state)
 {
 	struct fixture *f = *state;
 
-	dispatch_close(f->dispatch, dispatch_on_closed, f);
-	while (f->dispatch != NULL)
+	dispatcher_close(f->dispatcher, dispatcher_on_closed, f);
+	while (f->dispatcher != NULL)
 		uv_run(&f->loop, UV_RUN_ONCE);
 	rpc_channel_close(f->channel, NULL, NULL);
 	rpc_server_close(f->server, 0, NULL, NULL);
-	sw_later_close(&f->answer_later);
+	sw_deferred_close(&f->answer_later);
 	sw_timer_close(&f->timeout);
-	sw_closer_close(&f->closer, closer_on_closed);
+	sw_refcount_when_zero(&f->refcount, refcount_on_closed);
 	uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&f->loop), 0);
 	store_free(f->store);
@@ -353,7 +353,7 @@ static void a_change_of_managers_does_not_hold_up_assignments(void **state)
 {
 	struct fixture *f = *state;
 
-	dispatch_managers_changed(f->dispatch);
+	dispatcher_managers_changed(f->dispatcher);
 	store_credentials(f, 'b', 1);
 	while (f->credentials_letter != 'b')
 		uv_run(&f->loop, UV_RUN_ONCE);
@@ -587,7 +587,7 @@ static void changes_are_reported_again_after_a_failure_or_a_change_of_leader(voi
 	await_text(f, &f->leader_log, "renamed");
 	f->leader_unreachable = false;
 	flush_messages(f);
-	dispatch_resend_reports(f->dispatch);
+	dispatcher_resend_reports(f->dispatcher);
 	send_as_agent(f, "heartbeat: true");
 	await_text(f, &f->leader_log, "second");
 	assert_non_null(strstr(f->leader_log.data, "renamed"));
@@ -621,7 +621,7 @@ static void a_manager_that_cannot_reach_the_leader_disconnects_its_agents(void *
 static void open_new_session(struct fixture *f, const char *hello)
 {
 	f->session_ended = false;
-	f->stream = rpc_call(f->channel, &dispatch_methods[0], 0, &agent_ops, f);
+	f->stream = rpc_call(f->channel, &dispatcher_methods[0], 0, &agent_ops, f);
 	send_as_agent(f, hello);
 }
 

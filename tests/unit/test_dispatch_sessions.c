@@ -13,7 +13,7 @@
 #include "base/loop.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/dispatch/dispatch.h"
+#include "manager/dispatch/dispatcher.h"
 #include "manager/store/tx.h"
 #include "proto/msg.h"
 #include "tests/lib/msg_text.h"
@@ -47,7 +47,7 @@ static struct {
 	uv_timer_t *timer; /* the dispatcher's timer, or NULL if it is not running */
 	uv_timer_cb timer_cb;
 	struct store *store;
-	struct dispatch *dispatch;
+	struct dispatcher *dispatcher;
 	struct rpc_stream agents[3];   /* the streams of nodes 1, 2 and 3 */
 	const Pb__StatusBatch *report; /* NULL unless a report is in flight */
 	void (*report_cb)(void *arg, int rc, uint64_t index);
@@ -194,7 +194,7 @@ static void send_statuses(struct rpc_stream *s, uint64_t n)
 static void open_session(struct rpc_stream *s)
 {
 	s->end_code = STILL_OPEN;
-	dispatch_methods[0].handle(s, NULL, fixture.dispatch);
+	dispatcher_methods[0].handle(s, NULL, fixture.dispatcher);
 }
 
 static bool has_received(struct rpc_stream *s, const char *text)
@@ -211,7 +211,7 @@ static int setup(void **state)
 	assert_int_equal(uv_loop_init(&fixture.loop), 0);
 	fixture.store = store_new();
 	put_object(PB__KIND__KIND_CLUSTER, 1, "");
-	fixture.dispatch = dispatch_new(&(struct dispatch_env){
+	fixture.dispatcher = dispatcher_new(&(struct dispatcher_env){
 		fixture.store, &fixture.loop, fake_report, fake_manager_addresses, NULL});
 	for (uint64_t i = 0; i < SW_COUNT(fixture.agents); i++) {
 		fixture.agents[i] =
@@ -227,7 +227,7 @@ static int setup(void **state)
 	return 0;
 }
 
-static void dispatch_on_closed(void *arg)
+static void dispatcher_on_closed(void *arg)
 {
 	store_free(arg);
 }
@@ -235,8 +235,8 @@ static void dispatch_on_closed(void *arg)
 static int teardown(void **state)
 {
 	(void)state;
-	if (fixture.dispatch != NULL)
-		dispatch_close(fixture.dispatch, dispatch_on_closed, fixture.store);
+	if (fixture.dispatcher != NULL)
+		dispatcher_close(fixture.dispatcher, dispatcher_on_closed, fixture.store);
 	if (fixture.report != NULL)
 		answer_report(SW_ECANCELED);
 	uv_run(&fixture.loop, UV_RUN_DEFAULT);
@@ -254,7 +254,7 @@ static void a_new_agent_gets_its_snapshot_after_it_has_been_reported_to_the_lead
 	(void)state;
 	fake_now_ms += 5000; /* an idle manager sends an empty report every five seconds */
 	open_session(agent3);
-	dispatch_managers_changed(fixture.dispatch);
+	dispatcher_managers_changed(fixture.dispatcher);
 	send_as_agent(agent3, "heartbeat: true");
 	fire_timer_after(250);
 	assert_int_equal(agent3->received.len + fixture.report->n_nodes, 0);
@@ -286,7 +286,7 @@ static void an_agent_that_is_ahead_is_served_when_the_manager_has_caught_up(void
 static void every_agent_learns_of_all_managers_and_revocations(void **state)
 {
 	(void)state;
-	dispatch_managers_changed(fixture.dispatch);
+	dispatcher_managers_changed(fixture.dispatcher);
 	assert_true(has_received(agent2, "managers: \"m1\" managers: \"m2\""));
 	put_object(PB__KIND__KIND_NODE, 1, "spec { role: MANAGER }");
 	put_object(PB__KIND__KIND_NODE, 3, "raft_id: 7");
@@ -322,7 +322,7 @@ static void expect_sent_when_writable(const char *text)
 static void messages_that_a_full_stream_refused_are_sent_later(void **state)
 {
 	(void)state;
-	dispatch_managers_changed(fixture.dispatch);
+	dispatcher_managers_changed(fixture.dispatcher);
 	expect_sent_when_writable("m1");
 	put_object(PB__KIND__KIND_REVOCATION, 1, "");
 	expect_sent_when_writable("roster");
@@ -572,7 +572,7 @@ static void current_statuses_are_resent_after_a_failure_or_a_change_of_leader(vo
 	answer_report(0);
 	put_object(PB__KIND__KIND_TASK, 3, NULL);
 	run_loop_once();
-	dispatch_resend_reports(fixture.dispatch);
+	dispatcher_resend_reports(fixture.dispatcher);
 	send_statuses(agent1, 1); /* an unchanged status, which serves as a heartbeat */
 	send_statuses(agent2, 1);
 	run_loop_once();
@@ -606,7 +606,7 @@ static void a_stale_session_resends_only_task_states_newer_than_the_stored_ones(
 			      "statuses { task_id: 2 state: TASK_FAILED }");
 	answer_report(0);
 	put_object(PB__KIND__KIND_NODE, 1, "description { address: 10.0.0.2 }");
-	dispatch_resend_reports(fixture.dispatch);
+	dispatcher_resend_reports(fixture.dispatcher);
 	run_loop_once();
 	assert_null(fixture.report->nodes[0]->description);
 	assert_int_equal(fixture.report->nodes[0]->n_statuses, 1);
@@ -847,9 +847,9 @@ static void agents_are_brought_up_to_date_after_a_raft_snapshot(void **state)
 static void a_manager_that_is_stopping_refuses_agents(void **state)
 {
 	(void)state;
-	dispatch_close(fixture.dispatch, dispatch_on_closed, fixture.store);
+	dispatcher_close(fixture.dispatcher, dispatcher_on_closed, fixture.store);
 	open_session(agent3);
-	fixture.dispatch = NULL;
+	fixture.dispatcher = NULL;
 	assert_int_equal(agent1->end_code, SW_EUNAVAIL);
 	assert_int_equal(agent3->end_code, SW_EUNAVAIL);
 }

@@ -41,7 +41,7 @@ static size_t stub_get_views(void *arg, uint64_t task_id, const struct view **re
 	return 0;
 }
 
-static void closer_on_closed(struct sw_closer *c)
+static void refcount_on_closed(struct sw_refcount *c)
 {
 	(void)c;
 }
@@ -101,9 +101,9 @@ static void queries_are_forwarded_only_if_the_container_has_egress(void **state)
 	(void)state;
 	uv_loop_init(&loop);
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		struct sw_closer closer = {0};
+		struct sw_refcount refcount = {0};
 		struct dns_server *server =
-			dns_server_new(&loop, &closer, host_servers, stub_get_views, NULL);
+			dns_server_new(&loop, &refcount, host_servers, stub_get_views, NULL);
 		struct dns_sandbox *sandbox =
 			dns_sandbox_open(server, 1, open_udp("127.0.0.11", true), cases[i].servers,
 					 cases[i].has_egress);
@@ -125,7 +125,7 @@ static void queries_are_forwarded_only_if_the_container_has_egress(void **state)
 		assert_int_equal(answer[3] & 15, cases[i].rcode);
 		dns_sandbox_close(sandbox);
 		dns_server_close(server);
-		sw_closer_close(&closer, closer_on_closed);
+		sw_refcount_when_zero(&refcount, refcount_on_closed);
 		uv_run(&loop, UV_RUN_DEFAULT);
 	}
 	assert_int_equal(uv_loop_close(&loop), 0);
@@ -139,7 +139,7 @@ static char *const upstream_addresses[] = {"127.0.1.1", "127.0.1.2", "127.0.1.3"
 static const uint8_t dotless_query[] = {0, 9, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 1, 'a', 0, 0, 1, 0, 1};
 
 static struct {
-	struct sw_closer closer;
+	struct sw_refcount refcount;
 	struct dns_server *server;
 	struct dns_sandbox *sandbox;
 	int client, upstreams[4];
@@ -149,8 +149,9 @@ static void start_server(char *const *host_servers, char *const *container_serve
 {
 	loop_time_freeze();
 	uv_loop_init(&loop);
-	fixture.closer = (struct sw_closer){0};
-	fixture.server = dns_server_new(&loop, &fixture.closer, host_servers, stub_get_views, NULL);
+	fixture.refcount = (struct sw_refcount){0};
+	fixture.server =
+		dns_server_new(&loop, &fixture.refcount, host_servers, stub_get_views, NULL);
 	fixture.sandbox = dns_sandbox_open(fixture.server, 1, open_udp("127.0.1.11", true),
 					   container_servers, true);
 	fixture.client = open_udp("127.0.1.11", false);
@@ -163,7 +164,7 @@ static int teardown(void **state)
 	(void)state;
 	dns_sandbox_close(fixture.sandbox);
 	dns_server_close(fixture.server);
-	sw_closer_close(&fixture.closer, closer_on_closed);
+	sw_refcount_when_zero(&fixture.refcount, refcount_on_closed);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	close(fixture.client);
 	for (size_t i = 0; i < SW_COUNT(fixture.upstreams); i++)
@@ -349,7 +350,7 @@ static void a_flood_from_one_container_does_not_starve_another(void **state)
 {
 	char *silent_servers[] = {"127.0.5.1", NULL}, *working_servers[] = {"127.0.5.2", NULL};
 	sw_autoclose int silent_upstream = -1, upstream = -1, flooder = -1, client = -1;
-	struct sw_closer closer = {0};
+	struct sw_refcount refcount = {0};
 	struct dns_sandbox *sandboxes[2];
 	struct dns_server *server;
 	uint8_t answer[512];
@@ -358,7 +359,7 @@ static void a_flood_from_one_container_does_not_starve_another(void **state)
 	silent_upstream = open_udp(silent_servers[0], true);
 	upstream = open_udp(working_servers[0], true);
 	uv_loop_init(&loop);
-	server = dns_server_new(&loop, &closer, working_servers, stub_get_views, NULL);
+	server = dns_server_new(&loop, &refcount, working_servers, stub_get_views, NULL);
 	sandboxes[0] =
 		dns_sandbox_open(server, 1, open_udp("127.0.5.3", true), silent_servers, true);
 	sandboxes[1] = dns_sandbox_open(server, 2, open_udp("127.0.5.4", true), NULL, true);
@@ -377,7 +378,7 @@ static void a_flood_from_one_container_does_not_starve_another(void **state)
 	dns_sandbox_close(sandboxes[0]);
 	dns_sandbox_close(sandboxes[1]);
 	dns_server_close(server);
-	sw_closer_close(&closer, closer_on_closed);
+	sw_refcount_when_zero(&refcount, refcount_on_closed);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }

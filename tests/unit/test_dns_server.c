@@ -25,7 +25,7 @@
 
 static bool all_handles_closed;
 
-static void closer_on_closed(struct sw_closer *c)
+static void refcount_on_closed(struct sw_refcount *c)
 {
 	(void)c;
 	all_handles_closed = true;
@@ -47,14 +47,14 @@ static size_t stub_get_no_views(void *arg, uint64_t task_id, const struct view *
 static void the_server_outlives_its_sandboxes_at_shutdown(void **state)
 {
 	char *upstreams[] = {(char *)"192.0.2.1", NULL};
-	struct sw_closer closer = {0};
+	struct sw_refcount refcount = {0};
 	struct dns_sandbox *sandboxes[3];
 	struct dns_server *server;
 	uv_loop_t loop;
 
 	(void)state;
 	assert_int_equal(uv_loop_init(&loop), 0);
-	server = dns_server_new(&loop, &closer, upstreams, stub_get_no_views, NULL);
+	server = dns_server_new(&loop, &refcount, upstreams, stub_get_no_views, NULL);
 	for (size_t i = 0; i < SW_COUNT(sandboxes); i++) {
 		int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 
@@ -64,11 +64,11 @@ static void the_server_outlives_its_sandboxes_at_shutdown(void **state)
 	for (size_t i = 0; i < SW_COUNT(sandboxes); i++)
 		dns_sandbox_close(sandboxes[i]);
 	dns_server_close(server);
-	sw_closer_close(&closer, closer_on_closed);
+	sw_refcount_when_zero(&refcount, refcount_on_closed);
 	assert_false(all_handles_closed);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_true(all_handles_closed);
-	assert_int_equal(closer.n_open, 0);
+	assert_int_equal(refcount.n_open, 0);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
@@ -135,7 +135,7 @@ static void a_query_is_deferred_until_the_rules_are_applied_or_it_times_out(void
 
 	(void)state;
 	for (int apply_rules = 0; apply_rules < 2; apply_rules++) {
-		struct sw_closer closer = {0};
+		struct sw_refcount refcount = {0};
 		uint64_t start_ms = fake_now_ms;
 		struct dns_server *server;
 		struct dns_sandbox *sandbox;
@@ -144,7 +144,7 @@ static void a_query_is_deferred_until_the_rules_are_applied_or_it_times_out(void
 
 		create_view_with_web_task();
 		assert_int_equal(uv_loop_init(&loop), 0);
-		server = dns_server_new(&loop, &closer, upstreams, stub_get_one_view, NULL);
+		server = dns_server_new(&loop, &refcount, upstreams, stub_get_one_view, NULL);
 		assert_int_equal(
 			bind(server_fd, (const struct sockaddr *)&loopback, sizeof loopback), 0);
 		sandbox = dns_sandbox_open(server, 1, server_fd, NULL, true);
@@ -174,7 +174,7 @@ static void a_sandbox_can_have_at_most_512_deferred_queries(void **state)
 	const struct sockaddr_in loopback = {.sin_family = AF_INET,
 					     .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	int server_fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-	struct sw_closer closer = {0};
+	struct sw_refcount refcount = {0};
 	struct dns_server *server;
 	struct dns_sandbox *sandbox;
 	uv_loop_t loop;
@@ -182,7 +182,7 @@ static void a_sandbox_can_have_at_most_512_deferred_queries(void **state)
 	(void)state;
 	create_view_with_web_task();
 	assert_int_equal(uv_loop_init(&loop), 0);
-	server = dns_server_new(&loop, &closer, (char *[]){"192.0.2.1", NULL}, stub_get_one_view,
+	server = dns_server_new(&loop, &refcount, (char *[]){"192.0.2.1", NULL}, stub_get_one_view,
 				NULL);
 	assert_int_equal(bind(server_fd, (const struct sockaddr *)&loopback, sizeof loopback), 0);
 	sandbox = dns_sandbox_open(server, 1, server_fd, NULL, true);

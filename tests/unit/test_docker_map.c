@@ -46,7 +46,7 @@ static void *parse_message(const ProtobufCMessageDescriptor *descriptor, const c
 /* Checks the value at `path`, which is a dotted path such as "Spec.Name". */
 static void assert_json(const json_t *json, const char *path, const char *expected)
 {
-	sw_autofree char *actual = json_dumps(map_json_at(json, path) ?: json_null(),
+	sw_autofree char *actual = json_dumps(json_at_path(json, path) ?: json_null(),
 					      JSON_ENCODE_ANY | JSON_COMPACT),
 			 *expected_text = with_double_quotes(expected);
 
@@ -72,7 +72,7 @@ static json_t *spec_to_json(const Pb__ServiceSpec *spec)
 	s.spec = (Pb__ServiceSpec *)spec;
 	sw_autojson json_t *json = docker_service_json(&s, &empty_view);
 
-	return json_incref(map_json_at(json, "Spec"));
+	return json_incref(json_at_path(json, "Spec"));
 }
 
 /* ---- services ---- */
@@ -172,7 +172,7 @@ static void an_update_preserves_the_fields_that_docker_does_not_have(void **stat
 					   *merged = NULL;
 		sw_autojson json_t *json = spec_to_json(stored);
 
-		map_set(json, cases[i].path, parse_json(cases[i].value));
+		set_at_path(json, cases[i].path, parse_json(cases[i].value));
 		assert_int_equal(
 			docker_read_service(json, stored,
 					    &(struct docker_view){.networks = {&network, 1}},
@@ -333,7 +333,7 @@ static void a_list_may_have_up_to_10000_entries(void **state)
 
 		while (json_array_size(list) < 10000)
 			json_array_append(list, entry);
-		map_set(json, rows[i].path, list);
+		set_at_path(json, rows[i].path, list);
 		assert_int_equal(try_read_container("c", json), 0);
 		json_array_append(list, entry);
 		assert_int_equal(try_read_container("c", json), SW_EINVAL);
@@ -409,10 +409,10 @@ static void a_newer_api_version_is_treated_as_the_latest_supported_one(void **st
 
 static void all_label_values_must_match_but_one_value_is_enough_for_other_filters(void **state)
 {
-	static const struct filter known_filters[] = {{"name", "Name", FILTER_PATTERN},
-						      {"id", "Id", FILTER_PREFIX},
-						      {"label", "Labels", FILTER_LABEL},
-						      {0}};
+	static const struct query_filter known_filters[] = {{"name", "Name", FILTER_PATTERN},
+							    {"id", "Id", FILTER_PREFIX},
+							    {"label", "Labels", FILTER_LABEL},
+							    {0}};
 	static const struct {
 		const char *text;
 		int result; /* whether the object matches, or an error code */
@@ -569,7 +569,8 @@ static json_t *make_string_list(size_t n, size_t string_length)
 
 static void the_number_and_length_of_filter_values_are_limited(void **state)
 {
-	static const struct filter known_filters[] = {{"name", NULL, FILTER_PATTERN}, {"id"}, {0}};
+	static const struct query_filter known_filters[] = {
+		{"name", NULL, FILTER_PATTERN}, {"id"}, {0}};
 	static const struct {
 		const char *key;
 		size_t n_values, value_length;
@@ -600,7 +601,7 @@ static void the_error_for_an_overlong_list_states_the_limit(void **state)
 		sw_autojson json_t *json = json_object();
 		sw_automsg Pb__ServiceSpec *spec = NULL;
 
-		map_set(json, paths[i], make_string_list(10001, 1));
+		set_at_path(json, paths[i], make_string_list(10001, 1));
 		assert_int_equal(docker_read_container(json, &(struct docker_create_context){"c"},
 						       &spec, &err),
 				 SW_EINVAL);
@@ -611,7 +612,7 @@ static void the_error_for_an_overlong_list_states_the_limit(void **state)
 static void request_values_are_parsed_as_in_docker(void **state)
 {
 	sw_autojson json_t *header = query_decode_json_header("eyJhIjoiPz8_Pj4-In0"),
-			   *sanitized = map_text_to_json("a\x7f\x80\xff");
+			   *sanitized = text_to_json("a\x7f\x80\xff");
 	int64_t ms;
 
 	(void)state;

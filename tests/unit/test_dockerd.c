@@ -132,7 +132,7 @@ static void put_fields(struct transcript *t, const json_t *json, char **fields)
 		put_fields(t, json_array_get(json, i), fields);
 	for (; !json_is_array(json) && *fields != NULL; fields++) {
 		sw_autofree char *text =
-			json_dumps(map_json_at(json, *fields), JSON_COMPACT | JSON_ENCODE_ANY);
+			json_dumps(json_at_path(json, *fields), JSON_COMPACT | JSON_ENCODE_ANY);
 
 		sw_buf_addf(&b, "%s%s", b.len > 0 ? " " : "", text ?: "-");
 	}

@@ -20,8 +20,8 @@ static struct authority {
 	struct store *store;
 	struct ca *ca;
 	struct sw_rand rand;
-	struct sw_later deferred_cb; /* calls `cb` in the next loop iteration */
-	uint64_t log_index;          /* of the last transaction applied */
+	struct sw_deferred deferred_cb; /* calls `cb` in the next loop iteration */
+	uint64_t log_index;             /* of the last transaction applied */
 	void (*cb)(void *arg, int rc, const struct sw_error *err); /* from the last proposal */
 	void *cb_arg;
 	/* The remaining members describe the CA's last reply. */
@@ -49,10 +49,10 @@ static void propose(void *arg, const struct store_tx *tx,
 	apply_tx(tx);
 	authority.cb = cb;
 	authority.cb_arg = cb_arg;
-	sw_later_schedule(&authority.deferred_cb);
+	sw_deferred_schedule(&authority.deferred_cb);
 }
 
-static void proposal_on_applied(struct sw_later *l)
+static void proposal_on_applied(struct sw_deferred *l)
 {
 	(void)l;
 	authority.cb(authority.cb_arg, 0, NULL);
@@ -84,7 +84,7 @@ static int fixture_setup(void **state)
 	w = *state;
 	memset(&authority, 0, sizeof authority);
 	sw_rand_init(&authority.rand, 1);
-	sw_later_init(&authority.deferred_cb, &w->loop, &w->closer, proposal_on_applied);
+	sw_deferred_init(&authority.deferred_cb, &w->loop, &w->refcount, proposal_on_applied);
 	authority.store = store_new();
 	env.store = authority.store;
 	env.proposer = (struct proposer){propose, wall_ms, &authority.rand, NULL};
@@ -104,7 +104,7 @@ static int fixture_setup(void **state)
 
 static int fixture_teardown(void **state)
 {
-	sw_later_close(&authority.deferred_cb);
+	sw_deferred_close(&authority.deferred_cb);
 	teardown(state);
 	ca_free(authority.ca);
 	store_free(authority.store);

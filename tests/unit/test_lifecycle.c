@@ -16,7 +16,7 @@
 #include "base/str.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
-#include "runtime/container/accept.h"
+#include "runtime/container/connections.h"
 #include "tests/lib/msg_text.h"
 #include "tests/lib/transcript.h"
 #include "tests/sim/sim_loop.h"

@@ -21,7 +21,7 @@
 struct fixture {
 	char dir[40], path[60];
 	struct logfile log;
-	struct stream stream; /* the container's stdout or stderr */
+	struct output_stream stream; /* the container's stdout or stderr */
 };
 
 static int setup(void **state)

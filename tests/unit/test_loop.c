@@ -15,9 +15,9 @@
 enum { MAX_TIMER_CALLS = 100 };
 
 struct fixture {
-	struct sw_closer closer; /* waits for the two handles below to close */
+	struct sw_refcount refcount; /* waits for the two handles below to close */
 	struct sw_timer timer;
-	struct sw_later deferred_call;    /* runs at the end of a loop iteration */
+	struct sw_deferred deferred_call; /* runs at the end of a loop iteration */
 	unsigned n_calls;                 /* how often the callbacks have run */
 	unsigned n_calls_before_deferred; /* `n_calls` when the deferred callback ran */
 };
@@ -37,16 +37,16 @@ static void busy_timer_on_due(struct sw_timer *t)
 		sw_timer_set(t, 0);
 }
 
-static void deferred_call_on_run(struct sw_later *l)
+static void deferred_call_on_run(struct sw_deferred *l)
 {
 	struct fixture *f = container_of(l, struct fixture, deferred_call);
 
 	f->n_calls_before_deferred = f->n_calls;
 	sw_timer_close(&f->timer);
-	sw_later_close(&f->deferred_call);
+	sw_deferred_close(&f->deferred_call);
 }
 
-static void fixture_on_closed(struct sw_closer *c)
+static void fixture_on_closed(struct sw_refcount *c)
 {
 	(void)c;
 }
@@ -58,12 +58,12 @@ static void a_timer_that_is_always_due_does_not_block_the_loop(void **state)
 
 	(void)state;
 	assert_int_equal(uv_loop_init(&loop), 0);
-	sw_timer_init(&f.timer, &loop, &f.closer, busy_timer_on_due);
-	sw_later_init(&f.deferred_call, &loop, &f.closer, deferred_call_on_run);
+	sw_timer_init(&f.timer, &loop, &f.refcount, busy_timer_on_due);
+	sw_deferred_init(&f.deferred_call, &loop, &f.refcount, deferred_call_on_run);
 	sw_timer_set(&f.timer, 0);
-	sw_later_schedule(&f.deferred_call);
+	sw_deferred_schedule(&f.deferred_call);
 	uv_run(&loop, UV_RUN_DEFAULT);
-	sw_closer_close(&f.closer, fixture_on_closed);
+	sw_refcount_when_zero(&f.refcount, fixture_on_closed);
 	assert_int_equal(uv_loop_close(&loop), 0);
 	assert_in_range(f.n_calls_before_deferred, 0, 2);
 }
@@ -73,7 +73,7 @@ static void counting_timer_on_due(struct sw_timer *t)
 	container_of(t, struct fixture, timer)->n_calls++;
 }
 
-static void counting_deferred_call_on_run(struct sw_later *l)
+static void counting_deferred_call_on_run(struct sw_deferred *l)
 {
 	container_of(l, struct fixture, deferred_call)->n_calls++;
 }
@@ -87,7 +87,7 @@ static void callbacks_run_once_and_leave_the_loop_idle(void **state)
 	loop_time_freeze();
 	uv_loop_init(&loop);
 	sw_timer_init(&f.timer, &loop, NULL, counting_timer_on_due);
-	sw_later_init(&f.deferred_call, &loop, NULL, counting_deferred_call_on_run);
+	sw_deferred_init(&f.deferred_call, &loop, NULL, counting_deferred_call_on_run);
 	/*
 	 * Advance the clock without running the loop. The timer must not use the loop's cached
 	 * time.
@@ -100,13 +100,13 @@ static void callbacks_run_once_and_leave_the_loop_idle(void **state)
 	assert_int_equal(f.n_calls, 1);
 	sw_timer_set(&f.timer, 100);
 	sw_timer_stop(&f.timer);
-	sw_later_schedule(&f.deferred_call);
-	sw_later_schedule(&f.deferred_call);
+	sw_deferred_schedule(&f.deferred_call);
+	sw_deferred_schedule(&f.deferred_call);
 	loop_time_advance(&loop, 100);
 	assert_int_equal(f.n_calls, 2);
 	assert_false(uv_loop_alive(&loop));
 	sw_timer_close(&f.timer);
-	sw_later_close(&f.deferred_call);
+	sw_deferred_close(&f.deferred_call);
 	loop_time_resume();
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
@@ -114,7 +114,7 @@ static void callbacks_run_once_and_leave_the_loop_idle(void **state)
 
 /*
  * Counts three steps: a job's work function, its completion callback, and the closing of the job's
- * owner. The owner uses a struct sw_closer to wait for the job.
+ * owner. The owner uses a struct sw_refcount to wait for the job.
  */
 static unsigned n_steps_done;
 
@@ -124,7 +124,7 @@ static void job_on_step(struct sw_job *j)
 	n_steps_done++;
 }
 
-static void owner_on_closed(struct sw_closer *c)
+static void owner_on_closed(struct sw_refcount *c)
 {
 	(void)c;
 	assert_int_equal(n_steps_done++, 2);
@@ -134,15 +134,15 @@ static void an_owner_is_closed_only_after_its_job_has_finished(void **state)
 {
 	(void)state;
 	for (int use_own_thread = 0; use_own_thread <= 1; use_own_thread++) {
-		struct sw_closer closer = {0};
+		struct sw_refcount refcount = {0};
 		struct sw_job job = {0};
 		uv_loop_t loop;
 
 		n_steps_done = 0;
 		uv_loop_init(&loop);
-		(use_own_thread ? sw_job_start_dedicated : sw_job_start)(&job, &loop, &closer,
+		(use_own_thread ? sw_job_start_dedicated : sw_job_start)(&job, &loop, &refcount,
 									 job_on_step, job_on_step);
-		sw_closer_close(&closer, owner_on_closed);
+		sw_refcount_when_zero(&refcount, owner_on_closed);
 		uv_run(&loop, UV_RUN_DEFAULT);
 		assert_int_equal(n_steps_done, 3);
 		assert_int_equal(uv_loop_close(&loop), 0);

@@ -93,7 +93,7 @@ static void a_follower_forwards_agent_reports(void **state)
 	while (store_node(g->members[1].manager->store, WORKER_ID) == NULL)
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 	connect_to(g, 1, WORKER_ID, PKI_OU_WORKER);
-	s = rpc_call(g->world->channel, &dispatch_methods[0], 0, &ops, g);
+	s = rpc_call(g->world->channel, &dispatcher_methods[0], 0, &ops, g);
 	description.hostname = (char *)"n9";
 	description.address = (char *)"127.0.0.1";
 	hello.description = &description;

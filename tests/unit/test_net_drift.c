@@ -19,35 +19,35 @@
 enum { NETWORK_ID = 77, LOCAL_ADDR = 0x0a000001, TICKS_PER_MINUTE = 60 };
 
 /*
- * The agent hands "orders" (batches of network changes) to "applier" threads. Here those threads
- * are simulated, and each order completes at once.
+ * The agent hands batches of network changes to "applier" threads. Here those threads
+ * are simulated, and each batch completes at once.
  */
 static struct {
-	void (*on_order_done)(void *arg, struct sync_order *order);
+	void (*on_batch_done)(void *arg, struct sync_batch *batch);
 	void *arg;
-	struct sync_order *order; /* the pending order */
-	unsigned n_full_checks;   /* orders that verified both the host and the network */
-	unsigned n_orders;
+	struct sync_batch *batch; /* the pending batch */
+	unsigned n_full_checks;   /* batches that verified both the host and the network */
+	unsigned n_batches;
 	char dir[32];
 	uv_loop_t loop;
 } fixture;
 
 int appliers_start(uv_loop_t *loop,
-		   void (*const done[APPLIER_COUNT])(void *arg, struct sync_order *order),
+		   void (*const done[APPLIER_COUNT])(void *arg, struct sync_batch *batch),
 		   void *arg, struct applier *ret[APPLIER_COUNT], struct sw_error *err)
 {
 	(void)loop, (void)ret, (void)err;
-	fixture.on_order_done = done[APPLIER_CREATE];
+	fixture.on_batch_done = done[APPLIER_CREATE];
 	fixture.arg = arg;
 	return 0;
 }
 
-void applier_submit(struct applier *applier, struct sync_order *owned_order)
+void applier_submit(struct applier *applier, struct sync_batch *owned_batch)
 {
 	(void)applier;
-	fixture.order = owned_order;
-	fixture.n_orders++;
-	fixture.n_full_checks += owned_order->verify_host && owned_order->n_networks == 1;
+	fixture.batch = owned_batch;
+	fixture.n_batches++;
+	fixture.n_full_checks += owned_batch->verify_host && owned_batch->n_networks == 1;
 }
 
 void applier_stop(struct applier *applier, void (*cb)(void *arg))
@@ -62,16 +62,16 @@ static void net_on_applied(void *arg, uint64_t network_id, uint64_t version,
 	(void)arg, (void)network_id, (void)version, (void)err;
 }
 
-/* Runs the loop, and completes any orders that the agent submits. */
+/* Runs the loop, and completes any batches that the agent submits. */
 static void settle(uv_loop_t *loop)
 {
 	for (int i = 0; i < 5; i++) {
-		struct sync_order *order;
+		struct sync_batch *batch;
 
 		uv_run(loop, UV_RUN_NOWAIT);
-		order = take_ptr(&fixture.order);
-		if (order != NULL)
-			fixture.on_order_done(fixture.arg, order);
+		batch = take_ptr(&fixture.batch);
+		if (batch != NULL)
+			fixture.on_batch_done(fixture.arg, batch);
 	}
 }
 
@@ -107,7 +107,7 @@ static int setup(void **state)
 		fail_msg("%s", err.msg);
 	apply_network_view(n);
 	settle(&fixture.loop);
-	fixture.n_orders = fixture.n_full_checks = 0;
+	fixture.n_batches = fixture.n_full_checks = 0;
 	*state = n;
 	return 0;
 }
@@ -139,19 +139,19 @@ static void a_failed_load_balancer_update_is_retried_at_the_next_tick(void **sta
 
 	/*
 	 * Stop watching the test machine's firewall, because a change there would make the agent
-	 * submit an extra order.
+	 * submit an extra batch.
 	 */
 	sw_close_fd(&n->nft_generation_fd);
 	n->has_legacy_iptables = false;
 	tick(n);
-	fixture.n_orders = 0;
+	fixture.n_batches = 0;
 	tick(n);
-	assert_int_equal(fixture.n_orders, 0);
+	assert_int_equal(fixture.n_batches, 0);
 	n->rules_need_retry = true;
 	tick(n);
-	assert_int_equal(fixture.n_orders, 1);
+	assert_int_equal(fixture.n_batches, 1);
 	tick(n);
-	assert_int_equal(fixture.n_orders, 1);
+	assert_int_equal(fixture.n_batches, 1);
 }
 
 int main(void)

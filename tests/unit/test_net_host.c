@@ -6,12 +6,12 @@
  * /run, so the test needs root. This host is node 1; node N is at 10.0.0.N.
  *
  * A "sandbox" is a task's network namespace, and the "gate" is the namespace through which
- * published ports pass. A "view" is what the managers tell the host about a network. An "order" is
- * a batch of network changes, which an "applier" thread carries out.
+ * published ports pass. A "view" is what the managers tell the host about a network. An "applier"
+ * thread carries out network changes in batches.
  *
  * The test replaces the applier threads and the clock. After each transcript line, it completes
- * orders until none are left. In transcripts named kernel_*, the orders change the real kernel. In
- * the others, orders are simulated, and succeed unless the "fail" command makes them fail.
+ * batches until none are left. In transcripts named kernel_*, the batches change the real kernel.
+ * In the others, batches are simulated, and succeed unless the "fail" command makes them fail.
  *
  * Each command is described above its function, here or in lib/net_probe.h. A line of the form
  * "in NS COMMAND" runs a shell command in the network namespace NS.
@@ -46,8 +46,8 @@ enum { MAX_ITEMS = 4, TEXT_MAX = 1 << 20, MAX_ORDERS = 100 };
 
 struct applier {
 	struct sync_context sync_ctx;
-	void (*done)(void *arg, struct sync_order *order);
-	struct sync_order *order; /* the order in progress, or NULL */
+	void (*done)(void *arg, struct sync_batch *batch);
+	struct sync_batch *batch; /* the batch in progress, or NULL */
 };
 
 static struct fixture {
@@ -55,7 +55,7 @@ static struct fixture {
 	struct net *net;
 	struct applier appliers[APPLIER_COUNT];
 	struct sw_buf out;     /* the results of the current line */
-	bool use_kernel;       /* orders change the real kernel instead of being simulated */
+	bool use_kernel;       /* batches change the real kernel instead of being simulated */
 	uint64_t view_version; /* the last version that send_view generated */
 	/* the arguments of the commands "show", "fail" and "hold" */
 	char **shown_parts, **failing_parts, **paused_appliers;
@@ -69,7 +69,7 @@ static bool is_shown(const char *part)
 	return sw_strv_has(fixture.shown_parts, part);
 }
 
-/* ---- orders as text ---- */
+/* ---- batches as text ---- */
 
 static void print_peers(const struct plan_peer *peers, size_t n)
 {
@@ -78,12 +78,12 @@ static void print_peers(const struct plan_peer *peers, size_t n)
 	PRINT("\n");
 }
 
-static void print_host(const struct sync_order *order)
+static void print_host(const struct sync_batch *batch)
 {
-	const struct plan_host *h = &order->host;
+	const struct plan_host *h = &batch->host;
 
 	PRINT("host%s: %s/%u mtu %u of %u%s, number %u vni %u ports %u and %u",
-	      order->verify_host ? " (verify)" : "", IP_TEXT(h->gateway), h->prefix_len, h->mtu,
+	      batch->verify_host ? " (verify)" : "", IP_TEXT(h->gateway), h->prefix_len, h->mtu,
 	      h->underlay_mtu, h->has_ipv6 ? " ipv6" : "", h->node_number, h->vni, h->vxlan_port,
 	      h->encrypted_vxlan_port);
 	print_peers(h->peers, h->n_peers);
@@ -124,13 +124,13 @@ static void print_port(Pb__Protocol protocol, unsigned port, const struct addr_b
 	      destination);
 }
 
-static void print_ports(const struct sync_order *order)
+static void print_ports(const struct sync_batch *batch)
 {
-	for (size_t i = 0; i < order->n_ingress_ports; i++)
-		print_port(order->ingress_ports[i].protocol, order->ingress_ports[i].published,
-			   &order->ingress_ports[i].binding, "the gate");
-	for (size_t i = 0; i < order->n_ports; i++) {
-		const struct nat_port *p = &order->ports[i];
+	for (size_t i = 0; i < batch->n_ingress_ports; i++)
+		print_port(batch->ingress_ports[i].protocol, batch->ingress_ports[i].published,
+			   &batch->ingress_ports[i].binding, "the gate");
+	for (size_t i = 0; i < batch->n_ports; i++) {
+		const struct nat_port *p = &batch->ports[i];
 		sw_autofree char *destination =
 			sw_asprintf("%s:%u", IP_TEXT(p->address), p->target);
 
@@ -163,32 +163,32 @@ static void print_rule_update(const char *target, const char *text, const struct
 	}
 }
 
-static void print_order(const struct sync_order *order)
+static void print_batch(const struct sync_batch *batch)
 {
-	if (is_shown("host") && !order->is_cleanup && !order->is_teardown)
-		print_host(order);
-	if (is_shown("wireguard") && order->wireguard.is_needed)
-		PRINT("wireguard: number %u mtu %u\n%s", order->wireguard.node_number,
-		      order->wireguard.mtu, order->wireguard.config);
-	for (size_t i = 0; i < order->n_networks && is_shown("networks"); i++)
-		print_network(&order->networks[i]);
-	for (size_t i = 0; i < order->n_sandboxes && is_shown("sandboxes"); i++)
-		print_sandbox(&order->sandboxes[i]);
-	for (size_t i = 0; i < order->n_lb_updates; i++)
-		print_rule_update(sw_id(order->lb_updates[i].task_id).s,
-				  order->lb_updates[i].commands, order->lb_updates[i].flow_filters,
-				  order->lb_updates[i].n_flow_filters);
-	if (order->gate.takeover_commands != NULL && is_shown("updates"))
+	if (is_shown("host") && !batch->is_cleanup && !batch->is_teardown)
+		print_host(batch);
+	if (is_shown("wireguard") && batch->wireguard.is_needed)
+		PRINT("wireguard: number %u mtu %u\n%s", batch->wireguard.node_number,
+		      batch->wireguard.mtu, batch->wireguard.config);
+	for (size_t i = 0; i < batch->n_networks && is_shown("networks"); i++)
+		print_network(&batch->networks[i]);
+	for (size_t i = 0; i < batch->n_sandboxes && is_shown("sandboxes"); i++)
+		print_sandbox(&batch->sandboxes[i]);
+	for (size_t i = 0; i < batch->n_lb_updates; i++)
+		print_rule_update(sw_id(batch->lb_updates[i].task_id).s,
+				  batch->lb_updates[i].commands, batch->lb_updates[i].flow_filters,
+				  batch->lb_updates[i].n_flow_filters);
+	if (batch->gate.takeover_commands != NULL && is_shown("updates"))
 		PRINT("try to take over the gate\n");
-	if (order->gate.commands != NULL)
-		print_rule_update("gate", order->gate.commands, order->gate.flow_filters,
-				  order->gate.n_flow_filters);
+	if (batch->gate.commands != NULL)
+		print_rule_update("gate", batch->gate.commands, batch->gate.flow_filters,
+				  batch->gate.n_flow_filters);
 	if (is_shown("ports"))
-		print_ports(order);
-	for (size_t i = 0; i < order->n_removals && is_shown("removals"); i++)
-		PRINT("remove %s, %s %u\n", order->removals[i].path,
-		      order->removals[i].is_sandbox ? "offset" : "vni",
-		      order->removals[i].offset_or_vni);
+		print_ports(batch);
+	for (size_t i = 0; i < batch->n_removals && is_shown("removals"); i++)
+		PRINT("remove %s, %s %u\n", batch->removals[i].path,
+		      batch->removals[i].is_sandbox ? "offset" : "vni",
+		      batch->removals[i].offset_or_vni);
 }
 
 /* ---- replacements for the log and the applier threads ---- */
@@ -208,7 +208,7 @@ void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv
 }
 
 int appliers_start(uv_loop_t *loop,
-		   void (*const done[APPLIER_COUNT])(void *arg, struct sync_order *order),
+		   void (*const done[APPLIER_COUNT])(void *arg, struct sync_batch *batch),
 		   void *arg, struct applier *ret[APPLIER_COUNT], struct sw_error *err)
 {
 	(void)loop, (void)arg;
@@ -220,16 +220,16 @@ int appliers_start(uv_loop_t *loop,
 	return 0;
 }
 
-void applier_submit(struct applier *a, struct sync_order *owned_order)
+void applier_submit(struct applier *a, struct sync_batch *owned_batch)
 {
-	assert_null(a->order);
-	a->order = owned_order;
-	print_order(owned_order);
+	assert_null(a->batch);
+	a->batch = owned_batch;
+	print_batch(owned_batch);
 }
 
 void applier_stop(struct applier *a, void (*cb)(void *arg))
 {
-	assert_null(a->order);
+	assert_null(a->batch);
 	sync_context_fini(&a->sync_ctx);
 	cb(fixture.net);
 }
@@ -240,44 +240,44 @@ static void maybe_fail(const char *part, struct sw_error *err)
 		(void)sw_fail(err, SW_EIO, "%s failed", part);
 }
 
-static void simulate_order(struct sync_order *order)
+static void simulate_batch(struct sync_batch *batch)
 {
-	maybe_fail("host", &order->err);
-	if (order->verify_host)
-		maybe_fail("firewall", &order->firewall_err);
-	if (order->gate.commands != NULL)
-		maybe_fail("gate", &order->gate.err);
-	for (size_t i = 0; i < order->n_networks; i++)
-		maybe_fail("network", &order->networks[i].err);
-	for (size_t i = 0; i < order->n_lb_updates; i++)
-		maybe_fail("rules", &order->lb_updates[i].err);
-	for (size_t i = 0; i < order->n_sandboxes; i++) {
-		maybe_fail("sandbox", &order->sandboxes[i].err);
-		order->sandboxes[i].resolver_fd = -1;
+	maybe_fail("host", &batch->err);
+	if (batch->verify_host)
+		maybe_fail("firewall", &batch->firewall_err);
+	if (batch->gate.commands != NULL)
+		maybe_fail("gate", &batch->gate.err);
+	for (size_t i = 0; i < batch->n_networks; i++)
+		maybe_fail("network", &batch->networks[i].err);
+	for (size_t i = 0; i < batch->n_lb_updates; i++)
+		maybe_fail("rules", &batch->lb_updates[i].err);
+	for (size_t i = 0; i < batch->n_sandboxes; i++) {
+		maybe_fail("sandbox", &batch->sandboxes[i].err);
+		batch->sandboxes[i].resolver_fd = -1;
 	}
 }
 
-/* Completes the applier's order. Returns false if there is none, or if the applier is paused. */
-static bool complete_order(struct applier *a, const char *applier_name)
+/* Completes the applier's batch. Returns false if there is none, or if the applier is paused. */
+static bool complete_batch(struct applier *a, const char *applier_name)
 {
-	struct sync_order *order;
+	struct sync_batch *batch;
 
 	uv_run(&fixture.loop, UV_RUN_NOWAIT);
-	if (a->order == NULL || sw_strv_has(fixture.paused_appliers, applier_name))
+	if (a->batch == NULL || sw_strv_has(fixture.paused_appliers, applier_name))
 		return false;
-	order = take_ptr(&a->order);
+	batch = take_ptr(&a->batch);
 	if (fixture.use_kernel)
-		sync_run(&a->sync_ctx, order);
+		sync_run(&a->sync_ctx, batch);
 	else
-		simulate_order(order);
-	a->done(fixture.net, order);
+		simulate_batch(batch);
+	a->done(fixture.net, batch);
 	return true;
 }
 
-static void complete_orders(void)
+static void complete_batches(void)
 {
-	for (int i = 0; complete_order(&fixture.appliers[APPLIER_CREATE], "orders") ||
-			complete_order(&fixture.appliers[APPLIER_REMOVE], "removals");
+	for (int i = 0; complete_batch(&fixture.appliers[APPLIER_CREATE], "batches") ||
+			complete_batch(&fixture.appliers[APPLIER_REMOVE], "removals");
 	     i++)
 		assert_true(i < MAX_ORDERS);
 }
@@ -294,15 +294,15 @@ static void do_show(char *args)
 	set_words(&fixture.shown_parts, args);
 }
 
-/* PART...: selects the parts of simulated orders that fail from now on. */
+/* PART...: selects the parts of simulated batches that fail from now on. */
 static void do_fail(char *args)
 {
 	set_words(&fixture.failing_parts, args);
 }
 
 /*
- * orders|removals|nothing: pauses one applier, or neither. "removals" is the applier that removes
- * namespaces, and "orders" is the one that does everything else.
+ * batches|removals|nothing: pauses one applier, or neither. "removals" is the applier that removes
+ * namespaces, and "batches" is the one that does everything else.
  */
 static void do_hold(char *args)
 {
@@ -317,7 +317,7 @@ static void do_tick(char *args)
 		fixture.net->tick_timer.cb(&fixture.net->tick_timer);
 		assert_true(uv_is_active((uv_handle_t *)&fixture.net->tick_timer.uv));
 		uv_timer_stop(&fixture.net->tick_timer.uv);
-		complete_orders();
+		complete_batches();
 	}
 }
 
@@ -379,7 +379,7 @@ static void do_close(char *args)
 	(*args != 0 ? net_destroy : net_close)(fixture.net, net_on_closed, &fixture);
 	set_words(&fixture.paused_appliers, "");
 	while (fixture.net != NULL)
-		complete_orders();
+		complete_batches();
 }
 
 /* Removes what an earlier agent left behind, except for the sandboxes passed to "keep". */
@@ -640,7 +640,7 @@ static void run_line(struct transcript *t, const char *line)
 		probe_run_shell(copy + strlen("in "));
 	else
 		transcript_run(line, commands, SW_COUNT(commands));
-	complete_orders();
+	complete_batches();
 	result = sw_strdup(sw_buf_str(&fixture.out));
 	sw_buf_reset(&fixture.out);
 	/* IDs are shown without their leading zeros. */

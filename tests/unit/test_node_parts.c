@@ -299,10 +299,10 @@ int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_
 	return 0;
 }
 
-bool sw_child_watch(struct sw_child *c, uv_loop_t *loop, struct sw_closer *closer, pid_t pid,
+bool sw_child_watch(struct sw_child *c, uv_loop_t *loop, struct sw_refcount *refcount, pid_t pid,
 		    void (*on_end)(struct sw_child *c, int status))
 {
-	(void)loop, (void)closer, (void)pid;
+	(void)loop, (void)refcount, (void)pid;
 	dockerd_process = c;
 	c->on_end = on_end;
 	return true;

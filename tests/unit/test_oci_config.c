@@ -8,8 +8,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
-#include "runtime/container/filter.h"
 #include "runtime/container/profile.h"
+#include "runtime/container/seccomp_cache.h"
 #include "runtime/container/spec.h"
 #include "tests/lib/msg_text.h"
 
@@ -106,7 +106,7 @@ static const char docker_caps[] =
 	" \"CAP_NET_RAW\", \"CAP_SYS_CHROOT\", \"CAP_MKNOD\", \"CAP_AUDIT_WRITE\","
 	" \"CAP_SETFCAP\"]";
 
-/* The rules of the seccomp profile are tested in test_filter.c. */
+/* The rules of the seccomp profile are tested in test_seccomp_cache.c. */
 static void a_container_is_confined_as_in_docker(void **state)
 {
 	struct fixture f;

@@ -205,7 +205,7 @@ struct watched_child {
 
 struct fixture {
 	uv_loop_t loop;
-	struct sw_closer closer; /* counts the handles that are still open */
+	struct sw_refcount refcount; /* counts the handles that are still open */
 	struct watched_child watched[N_CHILDREN];
 	bool closed;
 };
@@ -218,15 +218,15 @@ static void child_on_exit(struct sw_child *c, int status)
 	watched->n_exits++;
 }
 
-static void fixture_on_closed(struct sw_closer *closer)
+static void fixture_on_closed(struct sw_refcount *refcount)
 {
-	container_of(closer, struct fixture, closer)->closed = true;
+	container_of(refcount, struct fixture, refcount)->closed = true;
 }
 
 /* Runs the loop until no handle is open, then frees the fixture. */
 static void fixture_free(struct fixture *f)
 {
-	sw_closer_close(&f->closer, fixture_on_closed);
+	sw_refcount_when_zero(&f->refcount, fixture_on_closed);
 	uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_true(f->closed);
 	assert_int_equal(waitpid(-1, NULL, WNOHANG), -1); /* every child has been reaped */
@@ -250,7 +250,7 @@ static void simultaneous_exits_are_each_reported_once(void **state)
 	for (int i = 0; i < N_CHILDREN; i++) {
 		sw_autofree char *script = sw_asprintf(i % 10 == 9 ? "kill -9 $$" : "exit %d", i);
 
-		assert_true(sw_child_watch(&f->watched[i].child, &f->loop, &f->closer,
+		assert_true(sw_child_watch(&f->watched[i].child, &f->loop, &f->refcount,
 					   spawn_script(script, NULL, 0), child_on_exit));
 	}
 	uv_run(&f->loop, UV_RUN_DEFAULT);
@@ -268,7 +268,7 @@ static void respawning_child_on_exit(struct sw_child *c, int status)
 
 	child_on_exit(c, status);
 	if (watched->n_exits < 3)
-		assert_true(sw_child_watch(c, c->poll.loop, c->closer,
+		assert_true(sw_child_watch(c, c->poll.loop, c->refcount,
 					   spawn_script("exit 5", NULL, 0),
 					   respawning_child_on_exit));
 }
@@ -279,7 +279,7 @@ static void the_exit_callback_may_watch_another_process(void **state)
 	struct watched_child *watched = &f->watched[0];
 
 	(void)state;
-	assert_true(sw_child_watch(&watched->child, &f->loop, &f->closer,
+	assert_true(sw_child_watch(&watched->child, &f->loop, &f->refcount,
 				   spawn_script("exit 4", NULL, 0), respawning_child_on_exit));
 	uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_equal(watched->n_exits, 3);
@@ -295,8 +295,9 @@ static void a_reaped_process_cannot_be_watched(void **state)
 	(void)state;
 	assert_int_equal(sw_child_wait(pid), 0);
 	assert_false(
-		sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, pid, child_on_exit));
-	assert_false(sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, 0, child_on_exit));
+		sw_child_watch(&f->watched[0].child, &f->loop, &f->refcount, pid, child_on_exit));
+	assert_false(
+		sw_child_watch(&f->watched[0].child, &f->loop, &f->refcount, 0, child_on_exit));
 	fixture_free(f);
 }
 
@@ -317,7 +318,7 @@ static void the_status_is_unknown_if_the_process_is_not_our_child(void **state)
 
 	(void)state;
 	read_output("sleep 60 >/dev/null 2>&1 3>&- & echo $! >&3", pid_text, sizeof pid_text);
-	assert_true(sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, atoi(pid_text),
+	assert_true(sw_child_watch(&f->watched[0].child, &f->loop, &f->refcount, atoi(pid_text),
 				   child_on_exit));
 	kill(atoi(pid_text), SIGKILL);
 	uv_run(&f->loop, UV_RUN_DEFAULT);
@@ -336,7 +337,8 @@ static void watching_a_process_group_leader_leaks_no_descriptors(void **state)
 	(void)state;
 	assert_int_equal(sw_spawn_in_new_group(argv, (const int[]){2}, 1, &pid, NULL), 0);
 	assert_int_equal(getsid(pid), getsid(0));
-	assert_true(sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, pid, child_on_exit));
+	assert_true(
+		sw_child_watch(&f->watched[0].child, &f->loop, &f->refcount, pid, child_on_exit));
 	pidfd = f->watched[0].child.pidfd;
 	assert_true(pidfd > STDERR_FILENO);
 	assert_int_equal(kill(-pid, SIGKILL), 0);

@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/image/pack.h"
-#include "runtime/image/part.h"
+#include "runtime/image/partial.h"
 #include "runtime/image/pull_internal.h"
 #include "runtime/image/store.h"
 
@@ -280,13 +280,13 @@ static void a_complete_part_is_verified_without_a_request(void **state)
 				.config.diff_ids = (char *[]){fixture.packed.diff_id, NULL},
 				.lock = PTHREAD_MUTEX_INITIALIZER,
 				.stop = true}; /* the first attempt is cancelled */
-	struct img_part *part =
-		img_part_open(img_store_dir(fixture.puller.store), layer.digest, layer.size);
+	struct img_partial *part =
+		img_partial_open(img_store_dir(fixture.puller.store), layer.digest, layer.size);
 	struct sw_error err;
 
 	(void)state;
-	img_part_add(part, fixture.layer.data, fixture.layer.len);
-	img_part_close(part, /* keep */ true);
+	img_partial_add(part, fixture.layer.data, fixture.layer.len);
+	img_partial_close(part, /* keep */ true);
 	assert_int_equal(img_pull_layer(&pull, FAKE_REGISTRY, 0, &err), SW_ECANCELED);
 	atomic_store(&pull.stop, false);
 	assert_int_equal(img_pull_layer(&pull, FAKE_REGISTRY, 0, &err), 0);

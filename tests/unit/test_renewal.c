@@ -10,7 +10,7 @@
  * The certificates in these tests are valid for 100 days, and fall due for renewal between day 50
  * and day 80.
  */
-#include "agent/cluster/renew.h"
+#include "agent/cluster/renewer.h"
 #include "agent/cluster/restarter.h"
 #include "base/fs.h"
 #include "base/loop.h"
@@ -64,10 +64,10 @@ time_t time(time_t *ret)
 	return sw_wall_ms() / 1000;
 }
 
-void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_closer *closer,
+void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_refcount *refcount,
 		   void (*cb)(struct sw_timer *))
 {
-	(void)loop, (void)closer;
+	(void)loop, (void)refcount;
 	t->cb = cb;
 }
 
@@ -83,10 +83,10 @@ void sw_timer_stop(struct sw_timer *t)
 	fixture.timer = NULL;
 }
 
-void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
+void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_refcount *refcount,
 		  void (*work)(struct sw_job *), void (*done)(struct sw_job *))
 {
-	(void)loop, (void)closer;
+	(void)loop, (void)refcount;
 	work(j);
 	j->done = done;
 	fixture.job = j;
@@ -296,15 +296,16 @@ static int setup(void **state)
 						  sw_strdup(fixture.ca), NULL),
 			 0);
 	fixture.identity.managers = sw_strv_add(NULL, "m:1");
-	fixture.renewer = renew_new(&(struct renew_env){.rand = &fixture.rand,
-							.identity = &fixture.identity,
-							.identity_dir = fixture.identity_dir,
-							.manager_gid = getgid(),
-							.tls = &tls,
-							.verify_manager = trust_any_manager,
-							.on_removed = node_on_removed,
-							.on_roots_changed = node_on_roots_changed});
-	renew_start(fixture.renewer);
+	fixture.renewer =
+		renewer_new(&(struct renewer_env){.rand = &fixture.rand,
+						  .identity = &fixture.identity,
+						  .identity_dir = fixture.identity_dir,
+						  .manager_gid = getgid(),
+						  .tls = &tls,
+						  .verify_manager = trust_any_manager,
+						  .on_removed = node_on_removed,
+						  .on_roots_changed = node_on_roots_changed});
+	renewer_start(fixture.renewer);
 	return 0;
 }
 
@@ -315,7 +316,7 @@ static int teardown(void **state)
 
 	(void)state;
 	kept_renewers[n] = fixture.renewer;
-	renew_stop(kept_renewers[n++]);
+	renewer_stop(kept_renewers[n++]);
 	identity_fini(&fixture.identity);
 	free(fixture.ca);
 	pki_free_secret(fixture.ca_key);
@@ -352,10 +353,10 @@ static void a_certificate_is_replaced_after_the_clock_jumps_either_way(void **st
 static void a_node_whose_certificate_is_rejected_renews_it_or_learns_of_its_removal(void **state)
 {
 	(void)state;
-	renew_on_cert_rejected(fixture.renewer);
-	renew_on_cert_rejected(fixture.renewer);
+	renewer_on_cert_rejected(fixture.renewer);
+	renewer_on_cert_rejected(fixture.renewer);
 	grant_request(WITH_OLD_CERTIFICATE);
-	renew_on_cert_rejected(fixture.renewer);
+	renewer_on_cert_rejected(fixture.renewer);
 	answer_call(NULL, SW_EREVOKED);
 	assert_int_equal(fixture.n_node_removals, 1);
 }
@@ -368,14 +369,14 @@ static void a_ca_rotation_renews_the_certificate_and_then_drops_the_old_root(voi
 	pki_free_secret(fixture.ca_key);
 	assert_int_equal(pki_new_root(cluster_id, &fixture.ca, &fixture.ca_key, NULL), 0);
 	both_roots = sw_asprintf("%s%s", fixture.ca, old_root);
-	renew_set_roots(fixture.renewer,
-			&(ProtobufCBinaryData){strlen(both_roots), (uint8_t *)both_roots});
+	renewer_set_roots(fixture.renewer,
+			  &(ProtobufCBinaryData){strlen(both_roots), (uint8_t *)both_roots});
 	assert_true(fixture.timer_delay_ms < 1000);
 	fire_timer();
 	grant_request(SAME_KEY);
 	assert_string_equal(fixture.identity.ca, both_roots);
-	renew_set_roots(fixture.renewer,
-			&(ProtobufCBinaryData){strlen(fixture.ca), (uint8_t *)fixture.ca});
+	renewer_set_roots(fixture.renewer,
+			  &(ProtobufCBinaryData){strlen(fixture.ca), (uint8_t *)fixture.ca});
 	assert_true(fixture.timer_delay_ms < 1000);
 	fire_timer();
 	assert_null(fixture.request);
@@ -413,7 +414,7 @@ static void retries_back_off_until_a_renewal_succeeds(void **state)
 
 	(void)state;
 	for (int round = 0; round < 2; round++) {
-		renew_on_cert_rejected(fixture.renewer);
+		renewer_on_cert_rejected(fixture.renewer);
 		for (size_t i = 0; i < SW_COUNT(delays_ms); i++) {
 			answer_call(NULL, SW_EUNAVAIL);
 			assert_in_range(fixture.timer_delay_ms, delays_ms[i] * 3 / 4,
@@ -429,7 +430,7 @@ static void an_overdue_renewal_starts_at_once(void **state)
 {
 	(void)state;
 	fake_now_ms += 81 * DAY_MS;
-	renew_start(fixture.renewer);
+	renewer_start(fixture.renewer);
 	assert_int_equal(fixture.timer_delay_ms, 0);
 	fire_timer();
 	grant_request(NEW_KEY);
@@ -440,7 +441,7 @@ static void a_rejected_certificate_is_renewed_once_a_manager_address_is_known(vo
 	char **managers = take_ptr(&fixture.identity.managers);
 
 	(void)state;
-	renew_on_cert_rejected(fixture.renewer);
+	renewer_on_cert_rejected(fixture.renewer);
 	assert_null(fixture.request);
 	fixture.identity.managers = managers;
 	fire_timer();
@@ -451,7 +452,7 @@ static void no_request_is_sent_while_the_private_key_is_damaged(void **state)
 {
 	(void)state;
 	fixture.identity.key[0] = '?';
-	renew_on_cert_rejected(fixture.renewer);
+	renewer_on_cert_rejected(fixture.renewer);
 	assert_null(fixture.request);
 	fixture.identity.key[0] = '-';
 	fire_timer();
@@ -464,14 +465,14 @@ static void a_change_of_roots_waits_for_the_write_in_progress(void **state)
 	struct sw_job *write_job;
 
 	(void)state;
-	renew_set_roots(fixture.renewer, &(ProtobufCBinaryData){strlen(roots), (uint8_t *)roots});
+	renewer_set_roots(fixture.renewer, &(ProtobufCBinaryData){strlen(roots), (uint8_t *)roots});
 	fixture.timer->cb(fixture.timer);
 	write_job = take_ptr(&fixture.job);
-	renew_set_roots(fixture.renewer, &(ProtobufCBinaryData){strlen(roots), (uint8_t *)roots});
+	renewer_set_roots(fixture.renewer, &(ProtobufCBinaryData){strlen(roots), (uint8_t *)roots});
 	fire_timer();
 	assert_int_equal(fixture.n_tls_installs, 0); /* only one write runs at a time */
-	renew_set_roots(fixture.renewer,
-			&(ProtobufCBinaryData){strlen(fixture.ca), (uint8_t *)fixture.ca});
+	renewer_set_roots(fixture.renewer,
+			  &(ProtobufCBinaryData){strlen(fixture.ca), (uint8_t *)fixture.ca});
 	write_job->done(write_job);
 	assert_string_equal(fixture.identity.ca, roots);
 	assert_true(fixture.timer_delay_ms < 1000);
@@ -486,7 +487,7 @@ static void a_renewal_starts_exactly_when_it_is_due(void **state)
 
 	(void)state;
 	fake_now_ms = (uint64_t)due_ms - 1234;
-	renew_start(fixture.renewer);
+	renewer_start(fixture.renewer);
 	assert_int_equal(fixture.timer_delay_ms, 1234);
 	fire_timer();
 	grant_request(NEW_KEY);
@@ -504,10 +505,10 @@ static void a_certificate_from_the_old_root_is_renewed_promptly(void **state)
 	/* The roots are current, but the certificate is not. */
 	free(fixture.identity.ca);
 	fixture.identity.ca = sw_strdup(both_roots);
-	renew_set_roots(fixture.renewer,
-			&(ProtobufCBinaryData){strlen(both_roots), (uint8_t *)both_roots});
+	renewer_set_roots(fixture.renewer,
+			  &(ProtobufCBinaryData){strlen(both_roots), (uint8_t *)both_roots});
 	assert_true(fixture.timer_delay_ms < 1000);
-	renew_start(fixture.renewer);
+	renewer_start(fixture.renewer);
 	assert_true(fixture.timer_delay_ms < 1000);
 }
 
@@ -527,7 +528,7 @@ static void a_failed_renewal_is_retried_with_another_manager(void **state)
 {
 	(void)state;
 	fixture.identity.fallbacks = sw_strv_add(NULL, "fallback:1");
-	renew_on_cert_rejected(fixture.renewer);
+	renewer_on_cert_rejected(fixture.renewer);
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
 	assert_string_equal(fixture.dialled_address, "fallback:1");
@@ -536,7 +537,7 @@ static void a_failed_renewal_is_retried_with_another_manager(void **state)
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
 	grant_request(WITH_OLD_CERTIFICATE);
-	renew_on_cert_rejected(fixture.renewer); /* a success clears the earlier failures */
+	renewer_on_cert_rejected(fixture.renewer); /* a success clears the earlier failures */
 	assert_string_equal(fixture.dialled_address, "m:1");
 	grant_request(WITH_OLD_CERTIFICATE);
 }
@@ -571,14 +572,14 @@ static void a_certificate_for_another_key_is_not_installed(void **state)
 static void a_renewal_does_not_restore_the_identity_of_a_node_that_left(void **state)
 {
 	(void)state;
-	renew_on_cert_rejected(fixture.renewer);
+	renewer_on_cert_rejected(fixture.renewer);
 	fixture.identity.leaving = true;
 	reissue_certificate();
 	assert_null(fixture.job);
 	fire_timer();
 	assert_null(fixture.request);
 	fixture.identity.leaving = false;
-	renew_on_cert_rejected(fixture.renewer);
+	renewer_on_cert_rejected(fixture.renewer);
 	reissue_certificate();
 	identity_fini(&fixture.identity);
 	finish_job();
@@ -589,7 +590,7 @@ static void a_renewal_does_not_restore_the_identity_of_a_node_that_left(void **s
 static void a_node_that_is_stopped_during_a_renewal_keeps_its_identity_on_disk(void **state)
 {
 	(void)state;
-	renew_on_cert_rejected(fixture.renewer);
+	renewer_on_cert_rejected(fixture.renewer);
 	reissue_certificate();
 	fixture.identity.leaving = true; /* the agent sets this when it stops */
 	finish_job();
@@ -600,17 +601,17 @@ static void a_node_that_is_stopped_during_a_renewal_keeps_its_identity_on_disk(v
 static void no_renewal_starts_if_nothing_has_changed(void **state)
 {
 	(void)state;
-	renew_on_cert_rejected(fixture.renewer);
+	renewer_on_cert_rejected(fixture.renewer);
 	answer_call(NULL, SW_EUNAVAIL);
-	renew_set_roots(fixture.renewer, &(ProtobufCBinaryData){5, (uint8_t *)"other"});
-	renew_stop(fixture.renewer); /* forgets the rejection and the new roots */
+	renewer_set_roots(fixture.renewer, &(ProtobufCBinaryData){5, (uint8_t *)"other"});
+	renewer_stop(fixture.renewer); /* forgets the rejection and the new roots */
 	assert_null(fixture.timer);
-	renew_start(fixture.renewer);
-	renew_set_role(fixture.renewer, PB__NODE_ROLE__MANAGER);
-	renew_set_roots(fixture.renewer, &(ProtobufCBinaryData){0, (uint8_t *)""});
+	renewer_start(fixture.renewer);
+	renewer_set_role(fixture.renewer, PB__NODE_ROLE__MANAGER);
+	renewer_set_roots(fixture.renewer, &(ProtobufCBinaryData){0, (uint8_t *)""});
 	fire_timer();
-	renew_set_roots(fixture.renewer,
-			&(ProtobufCBinaryData){strlen(fixture.ca), (uint8_t *)fixture.ca});
+	renewer_set_roots(fixture.renewer,
+			  &(ProtobufCBinaryData){strlen(fixture.ca), (uint8_t *)fixture.ca});
 	fire_timer();
 	assert_null(fixture.request);
 	assert_int_equal(fixture.n_tls_installs, 0);

@@ -7,7 +7,7 @@
  * A fake manager runs in the same process. Sessions are never freed, so each test uses its own
  * event loop.
  */
-#include "agent/cluster/renew.h"
+#include "agent/cluster/renewer.h"
 #include "agent/cluster/session.h"
 
 #include "tests/unit/rpc_world.h"
@@ -427,27 +427,27 @@ static void a_certificate_for_a_new_role_is_requested_until_it_is_issued(void **
 	struct node *node = node_new(*state, PKI_OU_MANAGER);
 	const struct managerd_env managerd_env = {.loop = &((struct world *)*state)->loop,
 						  .rand = &node->rand};
-	const struct renew_env env = {.loop = managerd_env.loop,
-				      .rand = &node->rand,
-				      .identity = &node->identity,
-				      .identity_dir = node->dir,
-				      .tls = &node->tls,
-				      .session = node->session,
-				      .managerd = managerd_new(&managerd_env),
-				      .on_roots_changed = node_on_roots_changed};
+	const struct renewer_env env = {.loop = managerd_env.loop,
+					.rand = &node->rand,
+					.identity = &node->identity,
+					.identity_dir = node->dir,
+					.tls = &node->tls,
+					.session = node->session,
+					.managerd = managerd_new(&managerd_env),
+					.on_roots_changed = node_on_roots_changed};
 	static struct renewer *renewer;
 
-	renewer = renew_new(&env);
+	renewer = renewer_new(&env);
 	session_start(node->session);
 	run_until(*state, &node->n_attaches, 1);
-	renew_start(renewer);
+	renewer_start(renewer);
 	node->manager.refusals_left = 2;
 	node->manager.role = PB__NODE_ROLE__WORKER;
-	renew_set_role(renewer, PB__NODE_ROLE__WORKER);
+	renewer_set_role(renewer, PB__NODE_ROLE__WORKER);
 	while (node->identity.role != PB__NODE_ROLE__WORKER)
 		uv_run(managerd_env.loop, UV_RUN_ONCE);
 	assert_int_equal(node->manager.n_certs_issued, 1);
-	renew_stop(renewer);
+	renewer_stop(renewer);
 	assert_int_equal(node_stop(node), 0);
 }
 

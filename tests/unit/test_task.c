@@ -15,7 +15,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/task_state.h"
-#include "runtime/container/accept.h"
+#include "runtime/container/connections.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -374,7 +374,7 @@ static void assign_tasks(const struct desired_task *desired_tasks, size_t n)
 	tasks_apply_assignments(fixture->tasks, &message);
 }
 
-static void assign(uint64_t task_id, uint32_t slot, Pb__TaskState desired)
+static void assigner(uint64_t task_id, uint32_t slot, Pb__TaskState desired)
 {
 	assign_tasks(&(struct desired_task){task_id, slot, desired}, 1);
 }
@@ -484,7 +484,7 @@ static int teardown(void **state)
 static struct rt_container *prepare_task(uint64_t task_id, uint32_t slot)
 {
 	fixture->has_image = true;
-	assign(task_id, slot, PB__TASK_STATE__TASK_RUNNING);
+	assigner(task_id, slot, PB__TASK_STATE__TASK_RUNNING);
 	expect_requests("join");
 	fixture->join_done(fixture->join_arg, "/ns", NULL);
 	expect_requests("create");
@@ -509,7 +509,7 @@ static void a_task_pulls_its_image_joins_its_networks_and_starts(void **state)
 	struct rt_container *c;
 
 	(void)state;
-	assign(5, 1, PB__TASK_STATE__TASK_RUNNING);
+	assigner(5, 1, PB__TASK_STATE__TASK_RUNNING);
 	expect_requests("pull");
 	fixture->pull_done(NULL, "sha256:1", NULL, fixture->pull_ctx);
 	expect_requests("join");
@@ -546,7 +546,7 @@ static void an_image_is_pulled_according_to_the_policy(void **state)
 		setup(state);
 		fixture->pull_policy = rows[i].pull_policy;
 		fixture->has_image = rows[i].has_image;
-		assign(5, 1, PB__TASK_STATE__TASK_RUNNING);
+		assigner(5, 1, PB__TASK_STATE__TASK_RUNNING);
 		if (rows[i].requests[0] != 0)
 			expect_requests(rows[i].requests);
 		else
@@ -563,9 +563,9 @@ static void an_image_is_pulled_according_to_the_policy(void **state)
 static void a_task_that_is_stopped_during_an_image_pull_gets_no_container(void **state)
 {
 	(void)state;
-	assign(5, 1, PB__TASK_STATE__TASK_RUNNING);
+	assigner(5, 1, PB__TASK_STATE__TASK_RUNNING);
 	expect_requests("pull");
-	assign(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
+	assigner(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
 	expect_no_requests();
 	fixture->pull_done(NULL, "sha256:1", NULL, fixture->pull_ctx);
 	expect_no_requests();
@@ -698,7 +698,7 @@ static void a_restart_in_place_waits_for_the_secrets(void **state)
 	expect_requests("join");
 	fixture->join_done(fixture->join_arg, "/ns", NULL);
 	expect_no_requests();
-	assign(5, 1, PB__TASK_STATE__TASK_RUNNING);
+	assigner(5, 1, PB__TASK_STATE__TASK_RUNNING);
 	expect_requests("create");
 	complete_request(fixture->containers, NULL);
 	expect_requests("start");
@@ -714,7 +714,7 @@ static void a_stop_waits_until_the_accept_queue_is_empty(void **state)
 	(void)run_task(5, 1);
 	fixture->n_accepted = 3;
 	fixture->n_queued = 1;
-	assign(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
+	assigner(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
 	expect_no_requests();
 	fixture->n_queued = 0;
 	expect_requests("stop");
@@ -724,7 +724,7 @@ static void a_task_that_had_no_connections_stops_at_once(void **state)
 {
 	(void)state;
 	(void)run_task(5, 1);
-	assign(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
+	assigner(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
 	assert_string_equal(fixture->requests, "stop");
 }
 
@@ -768,7 +768,7 @@ static void a_task_waits_for_its_predecessor_in_the_slot(void **state)
 
 		setup(state);
 		old_container = run_task(5, 1);
-		assign(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
+		assigner(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
 		expect_requests("stop");
 		new_container = prepare_task(6, rows[i].slot);
 		complete_request(new_container, NULL);
@@ -797,7 +797,7 @@ static void a_task_waits_for_a_predecessor_stopped_by_the_same_message(void **st
 
 		setup(state);
 		old_container = run_task(5, 1);
-		assign(new_task_id, 1, PB__TASK_STATE__TASK_READY);
+		assigner(new_task_id, 1, PB__TASK_STATE__TASK_READY);
 		expect_requests("join");
 		fixture->join_done(fixture->join_arg, "/ns", NULL);
 		expect_requests("create");

@@ -2,7 +2,7 @@
  * Keeps incomplete downloads in "part files" (parts for short), so that the downloads can be
  * resumed.
  */
-#include "runtime/image/part.h"
+#include "runtime/image/partial.h"
 
 #include "base/fs.h"
 #include "base/mem.h"
@@ -26,8 +26,8 @@ enum {
  */
 enum { FREE_SPACE_DIVISOR_KNOWN_SIZE = 4, FREE_SPACE_DIVISOR_UNKNOWN_SIZE = 8 };
 
-struct img_part {
-	int fd; /* holds a lock on the file until img_part_close */
+struct img_partial {
+	int fd; /* holds a lock on the file until img_partial_close */
 	char *path;
 	int64_t saved_bytes, max_bytes;
 	bool discarded; /* the file was deleted because a write failed or exceeded max_bytes */
@@ -41,14 +41,14 @@ static int64_t max_part_bytes(const char *store_dir, unsigned divisor)
 					   : 0;
 }
 
-struct img_part *img_part_open(const char *store_dir, const char *digest, int64_t size)
+struct img_partial *img_partial_open(const char *store_dir, const char *digest, int64_t size)
 {
 	const char *hex = sw_skip_prefix(digest, "sha256:");
 	sw_autofree char *dir = sw_asprintf("%s/part", store_dir);
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, hex != NULL ? hex : "");
 	sw_autoclose int fd = -1;
 	struct sw_error ignored;
-	struct img_part *p;
+	struct img_partial *p;
 	struct stat st;
 
 	if (size < 0)
@@ -63,7 +63,7 @@ struct img_part *img_part_open(const char *store_dir, const char *digest, int64_
 		return NULL;
 	if (st.st_size > size && ftruncate(fd, st.st_size = 0) < 0)
 		return NULL;
-	p = sw_new(struct img_part);
+	p = sw_new(struct img_partial);
 	p->fd = take_fd(&fd);
 	p->path = take_ptr(&path);
 	p->saved_bytes = st.st_size;
@@ -71,7 +71,7 @@ struct img_part *img_part_open(const char *store_dir, const char *digest, int64_
 	return p;
 }
 
-void img_part_close(struct img_part *p, bool keep)
+void img_partial_close(struct img_partial *p, bool keep)
 {
 	if (p == NULL)
 		return;
@@ -82,7 +82,7 @@ void img_part_close(struct img_part *p, bool keep)
 	free(p);
 }
 
-int img_part_replay(struct img_part *p, img_sink sink, void *ctx, struct sw_error *err)
+int img_partial_replay(struct img_partial *p, img_sink sink, void *ctx, struct sw_error *err)
 {
 	sw_autofree char *block = sw_alloc(BLOCK_BYTES);
 
@@ -102,7 +102,7 @@ int img_part_replay(struct img_part *p, img_sink sink, void *ctx, struct sw_erro
 	return 0;
 }
 
-static void discard_part(struct img_part *p)
+static void discard_part(struct img_partial *p)
 {
 	p->discarded = true;
 	unlink(p->path);
@@ -110,7 +110,7 @@ static void discard_part(struct img_part *p)
 		p->fd, 0); /* the disk may be full, and the layer being unpacked needs the space */
 }
 
-void img_part_add(struct img_part *p, const void *data, size_t n)
+void img_partial_add(struct img_partial *p, const void *data, size_t n)
 {
 	const char *cursor = data;
 
@@ -133,12 +133,12 @@ void img_part_add(struct img_part *p, const void *data, size_t n)
 	}
 }
 
-int64_t img_part_size(const struct img_part *p)
+int64_t img_partial_size(const struct img_partial *p)
 {
 	return p != NULL ? p->saved_bytes : 0;
 }
 
-void img_parts_prune(const char *store_dir, int64_t before_ms)
+void img_partials_prune(const char *store_dir, int64_t before_ms)
 {
 	sw_autofree char *dir = sw_asprintf("%s/part", store_dir);
 	DIR *d = opendir(dir);

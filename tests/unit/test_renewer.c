@@ -3,7 +3,7 @@
  * Tests how a node renews its certificate when its role changes. Two things are faked: the node's
  * manager process (swarm-managerd), and the node's session (its connection to the cluster).
  */
-#include "agent/cluster/renew.h"
+#include "agent/cluster/renewer.h"
 #include "base/fs.h"
 #include "tests/unit/rpc_world.h"
 
@@ -61,7 +61,7 @@ static void node_on_roots_changed(void *arg)
 static void assign_role(Pb__NodeRole role)
 {
 	node.assigned_role = role;
-	renew_set_role(node.renewer, role);
+	renewer_set_role(node.renewer, role);
 }
 
 /*
@@ -106,14 +106,15 @@ static void start_manager_node(struct world *w, const char *identity_dir)
 			 0);
 	node.tls = rpc_tls_new(node.identity.cert, node.identity.key, w->ca, &err);
 	sw_rand_init(&node.rand, 1);
-	node.renewer = renew_new(&(struct renew_env){.loop = &w->loop,
-						     .rand = &node.rand,
-						     .identity = &node.identity,
-						     .identity_dir = identity_dir,
-						     .manager_gid = getgid(),
-						     .tls = &node.tls,
-						     .on_roots_changed = node_on_roots_changed});
-	renew_start(node.renewer);
+	node.renewer =
+		renewer_new(&(struct renewer_env){.loop = &w->loop,
+						  .rand = &node.rand,
+						  .identity = &node.identity,
+						  .identity_dir = identity_dir,
+						  .manager_gid = getgid(),
+						  .tls = &node.tls,
+						  .on_roots_changed = node_on_roots_changed});
+	renewer_start(node.renewer);
 }
 
 /*
@@ -123,7 +124,7 @@ static void start_manager_node(struct world *w, const char *identity_dir)
  */
 static void a_promotion_during_a_renewal_takes_effect(void **state)
 {
-	char dir[] = "/tmp/test_renew.XXXXXX";
+	char dir[] = "/tmp/test_renewer.XXXXXX";
 	sw_autofree char *identity_dir = sw_asprintf("%s/identity", mkdtemp(dir));
 
 	start_manager_node(*state, identity_dir);

@@ -13,7 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct img_part;
+struct img_partial;
 
 /**
  * Opens or creates the part for a blob. Returns NULL if the blob is small, the disk is nearly full,
@@ -24,20 +24,20 @@ struct img_part;
  * is not known, as with a layer from another node; the part is then limited to a fraction of the
  * free disk space.
  */
-struct img_part *img_part_open(const char *store_dir, const char *digest, int64_t size);
+struct img_partial *img_partial_open(const char *store_dir, const char *digest, int64_t size);
 /** Closes the part, and deletes its file unless `keep` is set. */
-void img_part_close(struct img_part *p, bool keep);
+void img_partial_close(struct img_partial *p, bool keep);
 
 /** Passes the saved bytes to the sink. */
-int img_part_replay(struct img_part *p, img_sink sink, void *ctx,
-		    struct sw_error *err) SW_MUST_CHECK;
+int img_partial_replay(struct img_partial *p, img_sink sink, void *ctx,
+		       struct sw_error *err) SW_MUST_CHECK;
 /** Appends bytes. If they can't be written, the whole part is discarded. */
-void img_part_add(struct img_part *p, const void *data, size_t n);
+void img_partial_add(struct img_partial *p, const void *data, size_t n);
 
 /** Returns the number of saved bytes. */
-int64_t img_part_size(const struct img_part *p);
+int64_t img_partial_size(const struct img_partial *p);
 
 /**
  * Removes the parts that are not open and were last written before the wall-clock time `before_ms`.
  */
-void img_parts_prune(const char *store_dir, int64_t before_ms);
+void img_partials_prune(const char *store_dir, int64_t before_ms);

@@ -1,5 +1,5 @@
 /* Uses libseccomp to compile a seccomp profile (JSON) into a BPF program, and caches the result. */
-#include "runtime/container/filter.h"
+#include "runtime/container/seccomp_cache.h"
 
 #include "base/assert.h"
 #include "base/mem.h"

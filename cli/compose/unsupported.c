@@ -65,7 +65,7 @@ static bool is_one_of(const char *const *choices, size_t n, const char *text)
 
 #define IS_ONE_OF(choices, text) is_one_of(choices, SW_COUNT(choices), text)
 
-static void check_value_rules(struct convert *c, const struct yaml_node *service,
+static void check_value_rules(struct converter *c, const struct yaml_node *service,
 			      const struct compose_path *path)
 {
 	for (size_t i = 0; i < SW_COUNT(value_rules); i++) {
@@ -73,13 +73,13 @@ static void check_value_rules(struct convert *c, const struct yaml_node *service
 		struct compose_path key_path = {path, value_rules[i].key, 0};
 
 		if (value && !IS_ONE_OF(value_rules[i].supported, value))
-			diag_report(c->load->diag, value_rules[i].severity,
+			diag_report(c->loader->diag, value_rules[i].severity,
 				    yaml_get(service, value_rules[i].key), &key_path,
 				    "\"%.60s\": %s", value, value_rules[i].note);
 	}
 }
 
-static void check_security_options(struct convert *c, const struct yaml_node *service,
+static void check_security_options(struct converter *c, const struct yaml_node *service,
 				   const struct compose_path *path)
 {
 	const struct yaml_node *list = yaml_get(service, "security_opt");
@@ -89,7 +89,7 @@ static void check_security_options(struct convert *c, const struct yaml_node *se
 		struct compose_path item_path = {&key_path, NULL, i};
 
 		if (!IS_ONE_OF(supported_security_options, list->items[i]->text))
-			diag_report(c->load->diag, DIAG_ERROR, list->items[i], &item_path,
+			diag_report(c->loader->diag, DIAG_ERROR, list->items[i], &item_path,
 				    "expected no-new-privileges, seccomp=unconfined, "
 				    "apparmor=unconfined, label=disable or systempaths=unconfined. "
 				    "Custom profiles are not supported: containers use Docker's "
@@ -99,7 +99,7 @@ static void check_security_options(struct convert *c, const struct yaml_node *se
 }
 
 /* Warns about each option under `key` that is not in `supported`. */
-static void warn_unsupported_options(struct convert *c, const struct yaml_node *map,
+static void warn_unsupported_options(struct converter *c, const struct yaml_node *map,
 				     const char *key, const char *const *supported,
 				     size_t n_supported, const char *note,
 				     const struct compose_path *path)
@@ -112,7 +112,7 @@ static void warn_unsupported_options(struct convert *c, const struct yaml_node *
 		struct compose_path item_path = {&key_path, name->text, 0};
 
 		if (!is_one_of(supported, n_supported, name->text))
-			diag_report(c->load->diag, DIAG_WARNING, name, &item_path,
+			diag_report(c->loader->diag, DIAG_WARNING, name, &item_path,
 				    "has no effect: %s", note);
 	}
 }
@@ -127,7 +127,7 @@ bool spec_supports_log_option(const char *option)
 	return IS_ONE_OF(supported_log_options, option);
 }
 
-static void check_logging(struct convert *c, const struct yaml_node *service,
+static void check_logging(struct converter *c, const struct yaml_node *service,
 			  const struct compose_path *path)
 {
 	const struct yaml_node *log = yaml_get(service, "logging");
@@ -135,7 +135,7 @@ static void check_logging(struct convert *c, const struct yaml_node *service,
 	struct compose_path key_path = {path, "logging", 0}, driver_path = {&key_path, "driver", 0};
 
 	if (driver && !spec_supports_log_driver(driver))
-		diag_report(c->load->diag, DIAG_WARNING, yaml_get(log, "driver"), &driver_path,
+		diag_report(c->loader->diag, DIAG_WARNING, yaml_get(log, "driver"), &driver_path,
 			    "\"%.60s\" has no effect: "
 			    "logs stay on the node; read them with \"swarmctl service logs\"",
 			    driver);
@@ -145,7 +145,7 @@ static void check_logging(struct convert *c, const struct yaml_node *service,
 					 "only max-size and max-file are supported", &key_path);
 }
 
-void convert_check_service(struct convert *c, const struct yaml_node *service,
+void check_service_support(struct converter *c, const struct yaml_node *service,
 			   const struct compose_path *path)
 {
 	check_value_rules(c, service, path);
@@ -153,7 +153,7 @@ void convert_check_service(struct convert *c, const struct yaml_node *service,
 	check_logging(c, service, path);
 }
 
-static void check_mtu(struct convert *c, const struct yaml_node *network,
+static void check_mtu(struct converter *c, const struct yaml_node *network,
 		      const struct compose_path *path)
 {
 	const struct yaml_node *options = yaml_get(network, "driver_opts");
@@ -162,17 +162,18 @@ static void check_mtu(struct convert *c, const struct yaml_node *network,
 	int64_t value;
 
 	if (mtu && !sw_parse_i64(mtu, MTU_MIN, MTU_MAX, &value))
-		convert_report_error(c, yaml_get(options, MTU_OPTION), &key_path, MTU_OPTION,
-				     "must be from %d to %d, not \"%.60s\"", MTU_MIN, MTU_MAX, mtu);
+		converter_report_error(c, yaml_get(options, MTU_OPTION), &key_path, MTU_OPTION,
+				       "must be from %d to %d, not \"%.60s\"", MTU_MIN, MTU_MAX,
+				       mtu);
 }
 
-void convert_check_network(struct convert *c, const struct yaml_node *network,
+void check_network_support(struct converter *c, const struct yaml_node *network,
 			   const struct compose_path *path)
 {
 	const char *driver = yaml_get_text(network, "driver");
 
 	if (driver && !IS_ONE_OF(supported_network_drivers, driver))
-		convert_report_error(
+		converter_report_error(
 			c, yaml_get(network, "driver"), path, "driver",
 			"\"%.60s\" is not supported: "
 			"expected overlay, or bridge for a node-local network "

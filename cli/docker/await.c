@@ -24,7 +24,7 @@ enum {
 enum { READ_ONLY_CACHE_BYTES_MAX = 128 << 20 };
 
 /* One RPC made for a handler, and its cached outcome. */
-struct answer {
+struct rpc_answer {
 	struct request *request;
 	enum cli_method method;
 	struct rpc_stream *stream; /* NULL once it has ended */
@@ -37,9 +37,9 @@ struct answer {
 	size_t cap_objects;
 };
 
-void ask_discard_last(struct request *r)
+void request_discard_last_answer(struct request *r)
 {
-	struct answer *a = r->answers[--r->n_answers];
+	struct rpc_answer *a = r->answers[--r->n_answers];
 
 	if (a->stream != NULL) {
 		rpc_stream_set_ops(a->stream, NULL, NULL);
@@ -51,10 +51,10 @@ void ask_discard_last(struct request *r)
 	free(a);
 }
 
-void ask_free_all(struct request *r)
+void request_free_answers(struct request *r)
 {
 	while (r->n_answers > 0)
-		ask_discard_last(r);
+		request_discard_last_answer(r);
 	free(r->answers);
 }
 
@@ -63,24 +63,24 @@ static uint64_t request_age_ms(const struct request *r)
 	return uv_now(r->dockerd->loop) - r->start_ms;
 }
 
-void ask_retry_in(struct request *r, uint64_t delay_ms)
+void request_retry_in(struct request *r, uint64_t delay_ms)
 {
-	ask_discard_last(r);
+	request_discard_last_answer(r);
 	r->is_waiting = true;
 	sw_timer_set(&r->timer, delay_ms);
 }
 
-void ask_poll_for(struct request *r, const char *awaited)
+void request_poll_for(struct request *r, const char *awaited)
 {
 	uint64_t delay_ms = POLL_DELAY_MIN_MS + request_age_ms(r) / 8;
 
 	if (request_age_ms(r) > WRITE_TIMEOUT_MS)
 		sw_fail(&r->err, SW_ETIMEOUT, "timed out waiting for %s", awaited);
 	else
-		ask_retry_in(r, delay_ms < POLL_DELAY_MAX_MS ? delay_ms : POLL_DELAY_MAX_MS);
+		request_retry_in(r, delay_ms < POLL_DELAY_MAX_MS ? delay_ms : POLL_DELAY_MAX_MS);
 }
 
-static void answer_add_to_cache_size(struct answer *a, const ProtobufCMessage *m)
+static void answer_add_to_cache_size(struct rpc_answer *a, const ProtobufCMessage *m)
 {
 	size_t bytes = a->request->read_only ? msg_heap_size(m) : 0;
 
@@ -90,7 +90,7 @@ static void answer_add_to_cache_size(struct answer *a, const ProtobufCMessage *m
 
 static void answer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	struct answer *a = arg;
+	struct rpc_answer *a = arg;
 	size_t first_new = a->objects.n;
 
 	(void)s;
@@ -114,14 +114,14 @@ static void answer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 
 static void answer_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
-	struct answer *a = arg;
+	struct rpc_answer *a = arg;
 
 	(void)s;
 	a->stream = NULL;
 	if (a->status.code == 0)
 		a->status = *status;
 	if (client_may_retry(a->method, status) && request_age_ms(a->request) < READ_TIMEOUT_MS)
-		ask_retry_in(a->request, RETRY_DELAY_MS);
+		request_retry_in(a->request, RETRY_DELAY_MS);
 	else
 		request_run(a->request);
 }
@@ -131,7 +131,7 @@ static void begin_call(struct request *r, enum cli_method method, const void *me
 {
 	static const struct rpc_stream_ops ops = {.on_message = answer_on_message,
 						  .on_end = answer_on_end};
-	struct answer *a = sw_new(struct answer);
+	struct rpc_answer *a = sw_new(struct rpc_answer);
 
 	a->request = r;
 	a->method = method;
@@ -152,10 +152,10 @@ static void begin_call(struct request *r, enum cli_method method, const void *me
  * Returns the next cached answer, or NULL if its call failed. If the answer is not cached yet,
  * starts the call and returns NULL.
  */
-static const struct answer *get_answer(struct request *r, enum cli_method method,
-				       const void *message, uint64_t timeout_ms)
+static const struct rpc_answer *get_answer(struct request *r, enum cli_method method,
+					   const void *message, uint64_t timeout_ms)
 {
-	const struct answer *a;
+	const struct rpc_answer *a;
 
 	if (!request_ok(r))
 		return NULL;
@@ -171,33 +171,33 @@ static const struct answer *get_answer(struct request *r, enum cli_method method
 	return NULL;
 }
 
-const void *ask_with_timeout(struct request *r, enum cli_method method, const void *message,
-			     uint64_t timeout_ms)
+const void *await_rpc_with_timeout(struct request *r, enum cli_method method, const void *message,
+				   uint64_t timeout_ms)
 {
-	const struct answer *a = get_answer(r, method, message, timeout_ms);
+	const struct rpc_answer *a = get_answer(r, method, message, timeout_ms);
 
 	return a != NULL ? a->reply : NULL;
 }
 
-const void *ask(struct request *r, enum cli_method method, const void *message)
+const void *await_rpc(struct request *r, enum cli_method method, const void *message)
 {
-	return ask_with_timeout(r, method, message,
-				cli_methods[method].routing == RPC_LEADER ? WRITE_TIMEOUT_MS
-									  : READ_TIMEOUT_MS);
+	return await_rpc_with_timeout(r, method, message,
+				      cli_methods[method].routing == RPC_LEADER ? WRITE_TIMEOUT_MS
+										: READ_TIMEOUT_MS);
 }
 
-const Pb__IdReply *ask_by_ref(struct request *r, enum cli_method method, const char *ref)
+const Pb__IdReply *await_rpc_by_ref(struct request *r, enum cli_method method, const char *ref)
 {
 	Pb__Ref message = PB__REF__INIT;
 
 	message.ref = (char *)ref;
-	return ask(r, method, &message);
+	return await_rpc(r, method, &message);
 }
 
-struct objects ask_list(struct request *r, Pb__Kind kind, uint64_t service_id)
+struct objects await_list(struct request *r, Pb__Kind kind, uint64_t service_id)
 {
 	Pb__ListRequest message = PB__LIST_REQUEST__INIT;
-	const struct answer *a;
+	const struct rpc_answer *a;
 
 	message.kind = kind;
 	message.service_id = service_id;
@@ -205,10 +205,10 @@ struct objects ask_list(struct request *r, Pb__Kind kind, uint64_t service_id)
 	return a != NULL ? a->objects : (struct objects){0};
 }
 
-const void *ask_object(struct request *r, Pb__Kind kind, const char *ref)
+const void *await_object(struct request *r, Pb__Kind kind, const char *ref)
 {
 	Pb__ListRequest message = PB__LIST_REQUEST__INIT;
-	const struct answer *a;
+	const struct rpc_answer *a;
 
 	message.kind = kind;
 	message.ref = (char *)ref;
@@ -218,24 +218,24 @@ const void *ask_object(struct request *r, Pb__Kind kind, const char *ref)
 	return a != NULL && request_ok(r) ? a->objects.items[0] : NULL;
 }
 
-const Pb__ClusterReply *ask_cluster(struct request *r)
+const Pb__ClusterReply *await_cluster(struct request *r)
 {
 	Pb__Empty message = PB__EMPTY__INIT;
 
-	return ask(r, METHOD_ClusterGet, &message);
+	return await_rpc(r, METHOD_ClusterGet, &message);
 }
 
-const Pb__InfoReply *ask_host_info(struct request *r, bool with_description)
+const Pb__InfoReply *await_host_info(struct request *r, bool with_description)
 {
 	Pb__InfoRequest message = PB__INFO_REQUEST__INIT;
 
 	message.detailed = with_description;
-	return ask(r, METHOD_Info, &message);
+	return await_rpc(r, METHOD_Info, &message);
 }
 
-bool ask_is_manager(struct request *r)
+bool await_is_manager(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host_info(r, false /* with_description */);
+	const Pb__InfoReply *host = await_host_info(r, false /* with_description */);
 
 	return host != NULL && host->in_cluster && host->role == PB__NODE_ROLE__MANAGER;
 }

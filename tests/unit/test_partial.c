@@ -8,7 +8,7 @@
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "runtime/image/part.h"
+#include "runtime/image/partial.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -30,7 +30,7 @@ static char store_dir[64], part_path[200], blob[BLOB_SIZE];
 static int setup(void **state)
 {
 	(void)state;
-	snprintf(store_dir, sizeof store_dir, "/tmp/test_part.XXXXXX");
+	snprintf(store_dir, sizeof store_dir, "/tmp/test_partial.XXXXXX");
 	for (size_t i = 0; i < BLOB_SIZE; i++)
 		blob[i] = (char)(i * 7 + i / 256);
 	if (mkdtemp(store_dir) == NULL)
@@ -54,60 +54,60 @@ static int append_to_buf(void *ctx, const void *p, size_t n, struct sw_error *er
 
 static void a_reopened_part_continues_where_it_left_off(void **state)
 {
-	struct img_part *p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
+	struct img_partial *p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
 	struct sw_buf replayed = SW_BUF_INIT(BLOB_SIZE);
 	struct sw_error err;
 
 	(void)state;
 	assert_non_null(p);
-	assert_int_equal(img_part_size(p), 0);
-	img_part_add(p, blob, 1000);
-	img_part_add(p, blob + 1000, 700000);
-	img_part_close(p, /* keep */ true);
+	assert_int_equal(img_partial_size(p), 0);
+	img_partial_add(p, blob, 1000);
+	img_partial_add(p, blob + 1000, 700000);
+	img_partial_close(p, /* keep */ true);
 
-	p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
-	assert_int_equal(img_part_size(p), 701000);
-	img_part_add(p, blob + 701000, BLOB_SIZE - 701000);
-	assert_int_equal(img_part_replay(p, append_to_buf, &replayed, &err), 0);
+	p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
+	assert_int_equal(img_partial_size(p), 701000);
+	img_partial_add(p, blob + 701000, BLOB_SIZE - 701000);
+	assert_int_equal(img_partial_replay(p, append_to_buf, &replayed, &err), 0);
 	assert_int_equal(replayed.len, BLOB_SIZE);
 	assert_memory_equal(replayed.data, blob, BLOB_SIZE);
-	img_part_close(p, /* keep */ false);
+	img_partial_close(p, /* keep */ false);
 	assert_false(sw_path_exists(part_path));
 	sw_buf_fini(&replayed);
 }
 
 static void a_part_has_only_one_writer(void **state)
 {
-	struct img_part *p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
+	struct img_partial *p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
 
 	(void)state;
 	assert_non_null(p);
-	assert_null(img_part_open(store_dir, DIGEST, BLOB_SIZE));
-	img_parts_prune(store_dir, INT64_MAX); /* the part is in use, so it is kept */
+	assert_null(img_partial_open(store_dir, DIGEST, BLOB_SIZE));
+	img_partials_prune(store_dir, INT64_MAX); /* the part is in use, so it is kept */
 	assert_true(sw_path_exists(part_path));
-	img_part_close(p, /* keep */ false);
+	img_partial_close(p, /* keep */ false);
 }
 
 static void a_part_that_outgrows_its_blob_is_discarded(void **state)
 {
-	struct img_part *p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
+	struct img_partial *p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
 
 	(void)state;
-	img_part_add(p, blob, BLOB_SIZE);
-	img_part_add(p, blob, 1);
+	img_partial_add(p, blob, BLOB_SIZE);
+	img_partial_add(p, blob, 1);
 	assert_false(sw_path_exists(part_path));
-	img_part_add(p, blob, 1);
-	assert_int_equal(img_part_size(p), BLOB_SIZE);
-	img_part_close(p, /* keep */ true);
+	img_partial_add(p, blob, 1);
+	assert_int_equal(img_partial_size(p), BLOB_SIZE);
+	img_partial_close(p, /* keep */ true);
 	assert_false(sw_path_exists(part_path));
 
-	p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
-	img_part_add(p, blob, BLOB_SIZE);
-	img_part_close(p, /* keep */ true);
+	p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
+	img_partial_add(p, blob, BLOB_SIZE);
+	img_partial_close(p, /* keep */ true);
 	/* Another manifest declares a smaller size for the same blob. */
-	p = img_part_open(store_dir, DIGEST, BLOB_SIZE - 1);
-	assert_int_equal(img_part_size(p), 0);
-	img_part_close(p, /* keep */ false);
+	p = img_partial_open(store_dir, DIGEST, BLOB_SIZE - 1);
+	assert_int_equal(img_partial_size(p), 0);
+	img_partial_close(p, /* keep */ false);
 }
 
 /*
@@ -116,7 +116,7 @@ static void a_part_that_outgrows_its_blob_is_discarded(void **state)
  */
 static void a_part_is_discarded_after_a_failed_write(void **state)
 {
-	struct img_part *p = img_part_open(store_dir, DIGEST, 1 << 20), *new_part;
+	struct img_partial *p = img_partial_open(store_dir, DIGEST, 1 << 20), *new_part;
 	sw_autoclose int fd = open(part_path, O_RDONLY | O_CLOEXEC);
 	struct rlimit limit;
 
@@ -125,92 +125,92 @@ static void a_part_is_discarded_after_a_failed_write(void **state)
 	signal(SIGXFSZ, SIG_IGN);
 	assert_int_equal(getrlimit(RLIMIT_FSIZE, &limit), 0);
 	assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){100, limit.rlim_max}), 0);
-	img_part_add(p, blob, 200);
+	img_partial_add(p, blob, 200);
 	assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
 	assert_false(sw_path_exists(part_path));
-	new_part = img_part_open(store_dir, DIGEST, BLOB_SIZE);
-	img_part_add(p, blob, 1);
-	img_part_add(p, blob, BLOB_SIZE);
+	new_part = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
+	img_partial_add(p, blob, 1);
+	img_partial_add(p, blob, BLOB_SIZE);
 	assert_int_equal(lseek(fd, 0, SEEK_END), 0); /* the discarded file stays empty */
-	img_part_close(p, /* keep */ false);
+	img_partial_close(p, /* keep */ false);
 	assert_true(sw_path_exists(part_path));
-	img_part_close(new_part, /* keep */ false);
+	img_partial_close(new_part, /* keep */ false);
 }
 
 static void a_truncated_part_cannot_be_replayed(void **state)
 {
-	struct img_part *p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
+	struct img_partial *p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
 	sw_auto(sw_buf) struct sw_buf replayed = SW_BUF_INIT(BLOB_SIZE);
 	struct sw_error err;
 
 	(void)state;
-	img_part_add(p, blob, 10);
+	img_partial_add(p, blob, 10);
 	assert_int_equal(truncate(part_path, 5), 0);
 	errno = EINTR; /* a stale errno must not appear in the message */
-	assert_int_equal(img_part_replay(p, append_to_buf, &replayed, &err), SW_EIO);
+	assert_int_equal(img_partial_replay(p, append_to_buf, &replayed, &err), SW_EIO);
 	assert_non_null(strstr(err.msg, strerror(EIO)));
-	img_part_close(p, /* keep */ false);
+	img_partial_close(p, /* keep */ false);
 }
 
 static void a_complete_part_is_kept_and_an_oversized_one_is_emptied(void **state)
 {
-	struct img_part *p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
+	struct img_partial *p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
 
 	(void)state;
-	img_part_add(p, blob, BLOB_SIZE);
-	img_part_close(p, /* keep */ true);
-	p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
-	assert_int_equal(img_part_size(p), BLOB_SIZE);
-	img_part_close(p, /* keep */ true);
-	p = img_part_open(store_dir, DIGEST, BLOB_SIZE - 1);
+	img_partial_add(p, blob, BLOB_SIZE);
+	img_partial_close(p, /* keep */ true);
+	p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
+	assert_int_equal(img_partial_size(p), BLOB_SIZE);
+	img_partial_close(p, /* keep */ true);
+	p = img_partial_open(store_dir, DIGEST, BLOB_SIZE - 1);
 	assert_non_null(p);
-	assert_int_equal(img_part_size(p), 0);
-	img_part_close(p, /* keep */ false);
+	assert_int_equal(img_partial_size(p), 0);
+	img_partial_close(p, /* keep */ false);
 }
 
 static void a_blob_with_an_unsuitable_size_or_digest_gets_no_part(void **state)
 {
-	struct img_part *no_part = img_part_open(store_dir, DIGEST, 1000); /* too small */
+	struct img_partial *no_part = img_partial_open(store_dir, DIGEST, 1000); /* too small */
 	struct sw_buf replayed = SW_BUF_INIT(10);
 	struct sw_error err;
 
 	(void)state;
 	assert_null(no_part);
-	assert_null(img_part_open(store_dir, "sha512:00", BLOB_SIZE));
-	assert_null(img_part_open(store_dir, DIGEST, (1 << 20) - 1)); /* 1 MiB is the minimum */
-	assert_null(img_part_open(store_dir, DIGEST, INT64_MAX));     /* would fill the disk */
+	assert_null(img_partial_open(store_dir, "sha512:00", BLOB_SIZE));
+	assert_null(img_partial_open(store_dir, DIGEST, (1 << 20) - 1)); /* 1 MiB is the minimum */
+	assert_null(img_partial_open(store_dir, DIGEST, INT64_MAX));     /* would fill the disk */
 	/* The other functions accept a NULL part. */
-	img_part_add(no_part, blob, 10);
-	assert_int_equal(img_part_size(no_part), 0);
-	assert_int_equal(img_part_replay(no_part, append_to_buf, &replayed, &err), 0);
-	img_part_close(no_part, /* keep */ true);
+	img_partial_add(no_part, blob, 10);
+	assert_int_equal(img_partial_size(no_part), 0);
+	assert_int_equal(img_partial_replay(no_part, append_to_buf, &replayed, &err), 0);
+	img_partial_close(no_part, /* keep */ true);
 }
 
 static void a_blob_of_unknown_size_gets_a_part(void **state)
 {
-	struct img_part *p = img_part_open(store_dir, DIGEST, -1);
+	struct img_partial *p = img_partial_open(store_dir, DIGEST, -1);
 
 	(void)state;
 	assert_non_null(p);
-	img_part_add(p, blob, BLOB_SIZE);
-	img_part_add(p, blob, 10);
-	img_part_close(p, /* keep */ true);
-	p = img_part_open(store_dir, DIGEST, -1);
-	assert_int_equal(img_part_size(p), BLOB_SIZE + 10);
-	img_part_close(p, /* keep */ false);
+	img_partial_add(p, blob, BLOB_SIZE);
+	img_partial_add(p, blob, 10);
+	img_partial_close(p, /* keep */ true);
+	p = img_partial_open(store_dir, DIGEST, -1);
+	assert_int_equal(img_partial_size(p), BLOB_SIZE + 10);
+	img_partial_close(p, /* keep */ false);
 	assert_false(sw_path_exists(part_path));
 }
 
 static void old_parts_are_removed(void **state)
 {
-	struct img_part *p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
+	struct img_partial *p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
 
 	(void)state;
-	img_part_add(p, blob, 10);
-	img_part_close(p, /* keep */ true);
-	img_parts_prune(store_dir, sw_wall_ms() - 60000);
+	img_partial_add(p, blob, 10);
+	img_partial_close(p, /* keep */ true);
+	img_partials_prune(store_dir, sw_wall_ms() - 60000);
 	assert_true(sw_path_exists(part_path));
-	img_parts_prune(store_dir, sw_wall_ms() + 60000);
+	img_partials_prune(store_dir, sw_wall_ms() + 60000);
 	assert_false(sw_path_exists(part_path));
 }
 

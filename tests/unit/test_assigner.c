@@ -4,10 +4,10 @@
  * credentials and views. A view is what a node needs to know about a network. An agent must never
  * be sent older state than it already has, or credentials that it does not need.
  *
- * assign_attach starts a session. Its last argument is the Raft index of the newest state that the
- * agent has seen.
+ * assigner_attach starts a session. Its last argument is the Raft index of the newest state that
+ * the agent has seen.
  */
-#include "manager/dispatch/assign.h"
+#include "manager/dispatch/assigner.h"
 #include "tests/unit/assignment_world.h"
 
 #include <stdlib.h>
@@ -19,7 +19,7 @@ enum { TASK_STATE_STEP = 64 }; /* the difference between the values of successiv
 
 struct fixture {
 	struct store *store;
-	struct assign *assign;
+	struct assigner *assigner;
 	uint64_t index; /* the Raft index of the last commit */
 };
 
@@ -34,7 +34,7 @@ static int setup(void **state)
 	struct store_tx *tx;
 
 	f->store = store_new();
-	f->assign = assign_new(f->store);
+	f->assigner = assigner_new(f->store);
 	tx = store_tx_new(f->store, 1);
 	add_service_and_task(tx, PULLING_NODE);
 	commit(f, tx);
@@ -46,7 +46,7 @@ static int teardown(void **state)
 {
 	struct fixture *f = *state;
 
-	assign_free(f->assign);
+	assigner_free(f->assigner);
 	store_free(f->store);
 	free(f);
 	return 0;
@@ -64,7 +64,7 @@ static void log_in_to_registry(struct fixture *f, const char *auth)
  */
 static void expect_auth_sent(struct fixture *f, uint64_t node_id, const char *auth)
 {
-	Pb__Assignments *m = assign_next_message(f->assign, node_id);
+	Pb__Assignments *m = assigner_next_message(f->assigner, node_id);
 
 	if (m == NULL) {
 		assert_string_equal(auth, "-");
@@ -82,14 +82,14 @@ static void an_agent_that_is_ahead_of_its_manager_waits(void **state)
 {
 	struct fixture *f = *state;
 
-	assign_attach(f->assign, PULLING_NODE, f->index + 2);
-	assert_true(assign_is_behind(f->assign, PULLING_NODE));
+	assigner_attach(f->assigner, PULLING_NODE, f->index + 2);
+	assert_true(assigner_is_behind(f->assigner, PULLING_NODE));
 	expect_auth_sent(f, PULLING_NODE, "-");
 	log_in_to_registry(f, "one");
-	assert_true(assign_is_behind(f->assign, PULLING_NODE));
+	assert_true(assigner_is_behind(f->assigner, PULLING_NODE));
 	expect_auth_sent(f, PULLING_NODE, "-");
 	log_in_to_registry(f, "two");
-	assert_false(assign_is_behind(f->assign, PULLING_NODE));
+	assert_false(assigner_is_behind(f->assigner, PULLING_NODE));
 	expect_auth_sent(f, PULLING_NODE, "two");
 }
 
@@ -101,16 +101,16 @@ static void an_agent_without_state_waits_for_the_leader(void **state)
 {
 	struct fixture *f = *state;
 
-	assign_attach(f->assign, PULLING_NODE, ASSIGN_INDEX_UNKNOWN);
+	assigner_attach(f->assigner, PULLING_NODE, ASSIGNER_INDEX_UNKNOWN);
 	expect_auth_sent(f, PULLING_NODE, "-");
-	assign_set_leader_index(f->assign, PULLING_NODE, f->index + 1);
-	assert_true(assign_is_behind(f->assign, PULLING_NODE));
+	assigner_set_leader_index(f->assigner, PULLING_NODE, f->index + 1);
+	assert_true(assigner_is_behind(f->assigner, PULLING_NODE));
 	expect_auth_sent(f, PULLING_NODE, "-");
 	log_in_to_registry(f, "one");
 	expect_auth_sent(f, PULLING_NODE, "one");
 
 	/* A second answer from the leader changes nothing. */
-	assign_set_leader_index(f->assign, PULLING_NODE, f->index + 5);
+	assigner_set_leader_index(f->assigner, PULLING_NODE, f->index + 5);
 	log_in_to_registry(f, "two");
 	expect_auth_sent(f, PULLING_NODE, "two");
 }
@@ -119,8 +119,8 @@ static void an_agent_that_is_not_ahead_is_served_at_once(void **state)
 {
 	struct fixture *f = *state;
 
-	assign_attach(f->assign, PULLING_NODE, f->index);
-	assert_false(assign_is_behind(f->assign, PULLING_NODE));
+	assigner_attach(f->assigner, PULLING_NODE, f->index);
+	assert_false(assigner_is_behind(f->assigner, PULLING_NODE));
 	expect_auth_sent(f, PULLING_NODE, "");
 }
 
@@ -129,8 +129,8 @@ static void credentials_are_sent_only_to_nodes_that_pull_the_image(void **state)
 	struct fixture *f = *state;
 
 	log_in_to_registry(f, "one");
-	assign_attach(f->assign, PULLING_NODE, 0);
-	assign_attach(f->assign, OTHER_NODE, 0);
+	assigner_attach(f->assigner, PULLING_NODE, 0);
+	assigner_attach(f->assigner, OTHER_NODE, 0);
 	expect_auth_sent(f, PULLING_NODE, "one");
 	expect_auth_sent(f, OTHER_NODE, "");
 	log_in_to_registry(f, "two");
@@ -144,7 +144,7 @@ static void unneeded_credentials_are_withdrawn(void **state)
 	struct store_tx *tx;
 
 	log_in_to_registry(f, "one");
-	assign_attach(f->assign, PULLING_NODE, 0);
+	assigner_attach(f->assigner, PULLING_NODE, 0);
 	expect_auth_sent(f, PULLING_NODE, "one");
 	tx = store_tx_new(f->store, 1);
 	store_tx_remove(tx, PB__KIND__KIND_REGISTRY, REGISTRY_ID);
@@ -168,8 +168,8 @@ static void no_revision_is_sent_for_an_ended_task(void **state)
 	t->state = PB__TASK_STATE__TASK_FAILED;
 	t->desired = PB__TASK_STATE__TASK_SHUTDOWN;
 	commit(f, tx);
-	assign_attach(f->assign, PULLING_NODE, 0);
-	m = assign_next_message(f->assign, PULLING_NODE);
+	assigner_attach(f->assigner, PULLING_NODE, 0);
+	m = assigner_next_message(f->assigner, PULLING_NODE);
 	assert_int_equal(m->n_tasks, 1); /* so that the agent keeps the task's container */
 	assert_int_equal(m->n_revisions, 0);
 	msg_free(&m->base);
@@ -181,7 +181,7 @@ static void no_revision_is_sent_for_an_ended_task(void **state)
 	t->desired = PB__TASK_STATE__TASK_RUNNING;
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
 	commit(f, tx);
-	m = assign_next_message(f->assign, PULLING_NODE);
+	m = assigner_next_message(f->assigner, PULLING_NODE);
 	assert_int_equal(m->n_revisions, 1);
 	msg_free(&m->base);
 
@@ -189,7 +189,7 @@ static void no_revision_is_sent_for_an_ended_task(void **state)
 	tx = store_tx_new(f->store, 1);
 	store_tx_remove(tx, PB__KIND__KIND_TASK, TASK_ID);
 	commit(f, tx);
-	m = assign_next_message(f->assign, PULLING_NODE);
+	m = assigner_next_message(f->assigner, PULLING_NODE);
 	assert_int_equal(m->n_removed_tasks, 1);
 	msg_free(&m->base);
 	log_in_to_registry(f, "one");
@@ -217,7 +217,7 @@ static void a_network_that_is_still_used_is_not_removed(void **state)
 	t = store_tx_edit(tx, PB__KIND__KIND_TASK, TASK_ID);
 	msg_add(&t->networks, &t->n_networks, attachment);
 	commit(f, tx);
-	assign_attach(f->assign, PULLING_NODE, 0);
+	assigner_attach(f->assigner, PULLING_NODE, 0);
 	expect_auth_sent(f, PULLING_NODE, "");
 
 	tx = store_tx_new(f->store, 1);
@@ -229,7 +229,7 @@ static void a_network_that_is_still_used_is_not_removed(void **state)
 	tx = store_tx_new(f->store, 1);
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
 	commit(f, tx);
-	m = assign_next_message(f->assign, PULLING_NODE);
+	m = assigner_next_message(f->assigner, PULLING_NODE);
 	assert_int_equal(m->n_networks, 1);
 	assert_int_equal(m->n_removed_networks, 0);
 	msg_free(&m->base);
@@ -242,7 +242,7 @@ static void an_agent_is_not_sent_its_own_status_reports(void **state)
 	struct store_tx *tx;
 	Pb__Assignments *m;
 
-	assign_attach(f->assign, PULLING_NODE, 0);
+	assigner_attach(f->assigner, PULLING_NODE, 0);
 	expect_auth_sent(f, PULLING_NODE, "");
 	for (int i = PB__TASK_STATE__TASK_PREPARING; i <= PB__TASK_STATE__TASK_RUNNING;
 	     i += TASK_STATE_STEP) {
@@ -263,7 +263,7 @@ static void an_agent_is_not_sent_its_own_status_reports(void **state)
 	tx = store_tx_new(f->store, 1);
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK_ID))->may_stop = true;
 	commit(f, tx);
-	m = assign_next_message(f->assign, PULLING_NODE);
+	m = assigner_next_message(f->assigner, PULLING_NODE);
 	assert_int_equal(m->n_tasks, 1);
 	assert_int_equal(m->tasks[0]->task->desired, PB__TASK_STATE__TASK_SHUTDOWN);
 	msg_free(&m->base);
@@ -280,8 +280,8 @@ static void a_session_is_not_woken_again_until_it_has_sent_everything(void **sta
 	struct fixture *f = *state;
 	unsigned n_wakeups = 0;
 
-	assign_set_wake_callback(f->assign, count_wakeup, &n_wakeups);
-	assign_attach(f->assign, PULLING_NODE, 0);
+	assigner_set_wake_callback(f->assigner, count_wakeup, &n_wakeups);
+	assigner_attach(f->assigner, PULLING_NODE, 0);
 	expect_auth_sent(f, PULLING_NODE, "");
 	log_in_to_registry(f, "one");
 	expect_auth_sent(f, PULLING_NODE, "one");
@@ -295,10 +295,10 @@ static void a_node_without_a_session_is_ignored(void **state)
 {
 	struct fixture *f = *state;
 
-	assign_set_leader_index(f->assign, PULLING_NODE, f->index);
-	assign_ack_view(f->assign, PULLING_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
-	assert_false(assign_is_behind(f->assign, PULLING_NODE));
-	assert_int_equal(assign_acked_index(f->assign, PULLING_NODE), 0);
+	assigner_set_leader_index(f->assigner, PULLING_NODE, f->index);
+	assigner_ack_view(f->assigner, PULLING_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
+	assert_false(assigner_is_behind(f->assigner, PULLING_NODE));
+	assert_int_equal(assigner_acked_index(f->assigner, PULLING_NODE), 0);
 	expect_auth_sent(f, PULLING_NODE, "-");
 }
 
@@ -334,7 +334,7 @@ static void publish_port(struct store_tx *tx)
  */
 static uint64_t expect_single_peer(struct fixture *f, size_t n_removed)
 {
-	Pb__Assignments *m = assign_next_message(f->assign, OTHER_NODE);
+	Pb__Assignments *m = assigner_next_message(f->assigner, OTHER_NODE);
 	uint64_t id;
 
 	assert_non_null(m);
@@ -359,7 +359,7 @@ static void only_one_node_is_announced_for_an_address(void **state)
 	add_node(tx, THIRD_NODE, PB__NODE_STATE__NODE_DOWN);
 	publish_port(tx);
 	commit(f, tx);
-	assign_attach(f->assign, OTHER_NODE, 1);
+	assigner_attach(f->assigner, OTHER_NODE, 1);
 	assert_int_equal(expect_single_peer(f, 1), PULLING_NODE);
 	tx = store_tx_new(f->store, 2);
 	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, PULLING_NODE))->state =
@@ -393,11 +393,11 @@ static void add_two_nodes(struct fixture *f)
 	publish_port(tx);
 	commit(f, tx);
 	set_node_address(f, THIRD_NODE, "10.0.0.3");
-	assign_attach(f->assign, OTHER_NODE, 1);
-	m = assign_next_message(f->assign, OTHER_NODE);
+	assigner_attach(f->assigner, OTHER_NODE, 1);
+	m = assigner_next_message(f->assigner, OTHER_NODE);
 	assert_int_equal(m->networks[0]->n_peers, 2);
 	msg_free(&m->base);
-	assign_ack_view(f->assign, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
+	assigner_ack_view(f->assigner, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
 }
 
 /* Any node may soon run a task of a published service, or forward connections to such a task. */
@@ -421,19 +421,19 @@ static void views_are_built_from_existing_and_restored_state(void **state)
 	add_node(tx, PULLING_NODE, PB__NODE_STATE__NODE_READY);
 	publish_port(tx);
 	commit(f, tx);
-	assign_free(f->assign);
-	f->assign = assign_new(f->store);
-	assign_attach(f->assign, OTHER_NODE, 0);
+	assigner_free(f->assigner);
+	f->assigner = assigner_new(f->store);
+	assigner_attach(f->assigner, OTHER_NODE, 0);
 	assert_int_equal(expect_single_peer(f, 0), PULLING_NODE);
 
 	snapshot = store_snapshot_begin(f->store);
 	n = store_snapshot_read(snapshot, data, sizeof data);
 	store_snapshot_end(snapshot);
-	assign_free(f->assign);
+	assigner_free(f->assigner);
 	store_free(f->store);
 	f->store = store_new();
-	f->assign = assign_new(f->store);
-	assign_attach(f->assign, OTHER_NODE, 0);
+	f->assigner = assigner_new(f->store);
+	assigner_attach(f->assigner, OTHER_NODE, 0);
 	assert_int_equal(store_restore(f->store, data, n, NULL), 0);
 	assert_int_equal(expect_single_peer(f, 0), PULLING_NODE);
 }
@@ -453,10 +453,10 @@ static void ended_tasks_are_left_out_of_a_rebuilt_view(void **state)
 	t->state = PB__TASK_STATE__TASK_FAILED;
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
 	commit(f, tx);
-	assign_free(f->assign);
-	f->assign = assign_new(f->store);
-	assign_attach(f->assign, PULLING_NODE, 0);
-	m = assign_next_message(f->assign, PULLING_NODE);
+	assigner_free(f->assigner);
+	f->assigner = assigner_new(f->store);
+	assigner_attach(f->assigner, PULLING_NODE, 0);
+	m = assigner_next_message(f->assigner, PULLING_NODE);
 	assert_int_equal(m->networks[0]->n_endpoints, 1);
 	assert_int_equal(m->networks[0]->endpoints[0]->task_id, TASK_ID);
 }
@@ -475,7 +475,7 @@ static void a_noncanonical_address_is_not_announced(void **state)
 		Pb__Assignments *m;
 
 		set_node_address(f, THIRD_NODE, spellings[i]);
-		m = assign_next_message(f->assign, OTHER_NODE);
+		m = assigner_next_message(f->assigner, OTHER_NODE);
 		assert_int_equal(m->networks[0]->n_peers, 1);
 		assert_int_equal(m->networks[0]->peers[0]->address, 0);
 		msg_free(&m->base);
@@ -492,14 +492,14 @@ static void the_acked_index_advances_only_when_the_agent_acknowledges(void **sta
 	uint64_t index_before;
 
 	add_two_nodes(f);
-	assert_int_equal(assign_acked_index(f->assign, OTHER_NODE), f->index);
+	assert_int_equal(assigner_acked_index(f->assigner, OTHER_NODE), f->index);
 	index_before = f->index;
 	set_node_address(f, THIRD_NODE, "10.0.0.4");
-	assert_int_equal(assign_acked_index(f->assign, OTHER_NODE), index_before);
+	assert_int_equal(assigner_acked_index(f->assigner, OTHER_NODE), index_before);
 	expect_single_peer(f, 0);
-	assert_int_equal(assign_acked_index(f->assign, OTHER_NODE), index_before);
-	assign_ack_view(f->assign, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
-	assert_int_equal(assign_acked_index(f->assign, OTHER_NODE), f->index);
+	assert_int_equal(assigner_acked_index(f->assigner, OTHER_NODE), index_before);
+	assigner_ack_view(f->assigner, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
+	assert_int_equal(assigner_acked_index(f->assigner, OTHER_NODE), f->index);
 }
 
 static void a_late_acknowledgement_changes_nothing(void **state)
@@ -507,8 +507,8 @@ static void a_late_acknowledgement_changes_nothing(void **state)
 	struct fixture *f = *state;
 
 	add_two_nodes(f);
-	assign_ack_view(f->assign, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index - 1);
-	assert_int_equal(assign_acked_index(f->assign, OTHER_NODE), f->index);
+	assigner_ack_view(f->assigner, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index - 1);
+	assert_int_equal(assigner_acked_index(f->assigner, OTHER_NODE), f->index);
 }
 
 static void large_networks_are_sent_in_separate_messages(void **state)
@@ -532,9 +532,9 @@ static void large_networks_are_sent_in_separate_messages(void **state)
 		store_tx_create(tx, PB__KIND__KIND_TASK, t);
 	}
 	commit(f, tx);
-	assign_attach(f->assign, OTHER_NODE, 0);
+	assigner_attach(f->assigner, OTHER_NODE, 0);
 	for (uint64_t id = NETWORK; id <= SECOND_NETWORK; id++) {
-		sw_automsg Pb__Assignments *m = assign_next_message(f->assign, OTHER_NODE);
+		sw_automsg Pb__Assignments *m = assigner_next_message(f->assigner, OTHER_NODE);
 
 		assert_non_null(m);
 		assert_int_equal(m->n_networks, 1);

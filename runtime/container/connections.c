@@ -1,5 +1,5 @@
 /* Counts a container's incoming TCP connections by reading the files in /proc/PID/net. */
-#include "runtime/container/accept.h"
+#include "runtime/container/connections.h"
 
 #include "base/mem.h"
 

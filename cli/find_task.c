@@ -47,7 +47,7 @@ static const Pb__Service *find_service_in_ref(const struct objects *services, co
  */
 static bool matches_slot_or_node(const Pb__Task *t, const char *suffix, const struct objects *nodes)
 {
-	const Pb__Node *n = cmd_find_by_id(nodes, t->node_id);
+	const Pb__Node *n = cli_find_by_id(nodes, t->node_id);
 	uint64_t slot;
 
 	if (*suffix == 0)
@@ -79,11 +79,11 @@ static int find_task_in_service(struct cli *cli, const Pb__Service *s, const cha
 {
 	sw_auto(objects) struct objects tasks = {0}, nodes = {0};
 	const Pb__Task *best = NULL;
-	int rc = cmd_list_filtered(cli, PB__KIND__KIND_TASK, 0 /* any stack */, s->id,
-				   0 /* any node */, &tasks, err);
+	int rc = cli_fetch_filtered(cli, PB__KIND__KIND_TASK, 0 /* any stack */, s->id,
+				    0 /* any node */, &tasks, err);
 
 	if (rc == 0)
-		rc = cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err);
+		rc = cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
 	for (size_t i = 0; rc == 0 && i < tasks.n; i++) {
 		const Pb__Task *t = (const Pb__Task *)tasks.items[i];
 
@@ -122,7 +122,7 @@ static int find_task_by_id(struct client *c, const char *ref, Pb__TaskLocation *
 	return rc;
 }
 
-int cmd_find_task_and_connect(struct cli *cli, const char *ref, Pb__TaskLocation *ret,
+int cli_find_task_and_connect(struct cli *cli, const char *ref, Pb__TaskLocation *ret,
 			      struct rpc_channel **ret_channel, uv_loop_t **ret_loop,
 			      struct sw_error *err)
 {
@@ -134,7 +134,7 @@ int cmd_find_task_and_connect(struct cli *cli, const char *ref, Pb__TaskLocation
 	int rc = cli_client(cli, &c, err);
 
 	if (rc == 0)
-		rc = cmd_list(cli, PB__KIND__KIND_SERVICE, &services, err);
+		rc = cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &services, err);
 	if (rc != 0)
 		return rc;
 	s = find_service_in_ref(&services, ref, &suffix);

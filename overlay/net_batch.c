@@ -1,7 +1,6 @@
 /*
- * Adds networks and sandboxes (containers' network namespaces) to an order, which is a batch of
- * work for the applier, the thread that configures the kernel. A view is the managers' description
- * of a network.
+ * Adds networks and sandboxes (containers' network namespaces) to a batch for the applier, the
+ * thread that configures the kernel. A view is the managers' description of a network.
  */
 #include "base/clock.h"
 #include "base/mem.h"
@@ -10,10 +9,10 @@
 #include <stdlib.h>
 
 /*
- * Limits the size of one order, so that the first containers can start without waiting for all the
+ * Limits the size of one batch, so that the first containers can start without waiting for all the
  * others.
  */
-enum { SANDBOXES_PER_ORDER_MAX = 16 };
+enum { SANDBOXES_PER_BATCH_MAX = 16 };
 
 static int compare_peer_addresses(const void *a, const void *b)
 {
@@ -33,15 +32,15 @@ static uint32_t node_wireguard_address(const struct view *v, uint64_t node_id)
 		       : 0;
 }
 
-static void add_network(const struct net *n, const struct view *v, struct sync_order *order)
+static void add_network(const struct net *n, const struct view *v, struct sync_batch *batch)
 {
 	struct omap_iter it = omap_begin(&v->endpoints);
 	const Pb__Endpoint *e;
 	struct sync_network *item;
 	size_t n_unique = 0;
 
-	sw_grow(order->networks, order->cap_networks, order->n_networks + 1);
-	item = &order->networks[order->n_networks++];
+	sw_grow(batch->networks, batch->cap_networks, batch->n_networks + 1);
+	item = &batch->networks[batch->n_networks++];
 	*item = (struct sync_network){.version = v->version,
 				      .is_encrypted = view_is_encrypted(v),
 				      .plan = {.id = v->network_id,
@@ -72,7 +71,7 @@ static void add_network(const struct net *n, const struct view *v, struct sync_o
 	item->plan.n_peers = n_unique;
 }
 
-void order_add_networks(struct net *n, struct sync_order *order)
+void batch_add_networks(struct net *n, struct sync_batch *batch)
 {
 	struct omap_iter it = omap_begin(&n->networks);
 	struct network *network;
@@ -83,7 +82,7 @@ void order_add_networks(struct net *n, struct sync_order *order)
 			continue;
 		network->dirty = false;
 		if (view_needs_devices(network->view)) {
-			add_network(n, network->view, order);
+			add_network(n, network->view, batch);
 			continue;
 		}
 		/*
@@ -101,7 +100,7 @@ void order_add_networks(struct net *n, struct sync_order *order)
 }
 
 static void add_sandboxes_in_state(struct net *n, enum sandbox_state state,
-				   struct sync_order *order)
+				   struct sync_batch *batch)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 
@@ -109,14 +108,14 @@ static void add_sandboxes_in_state(struct net *n, enum sandbox_state state,
 		if (!sandbox->dirty || sandbox->state != state ||
 		    !sandbox_can_be_applied(n, sandbox))
 			continue;
-		if (order->n_sandboxes == SANDBOXES_PER_ORDER_MAX) {
-			n->dirty = true; /* the others follow in the next order */
+		if (batch->n_sandboxes == SANDBOXES_PER_BATCH_MAX) {
+			n->dirty = true; /* the others follow in the next batch */
 			return;
 		}
 		if (state == SANDBOX_WAITING)
 			sandbox->state = SANDBOX_CREATING;
 		sandbox->dirty = false;
-		order_add_sandbox(n, sandbox, order);
+		batch_add_sandbox(n, sandbox, batch);
 	}
 }
 
@@ -125,21 +124,21 @@ static void add_sandboxes_in_state(struct net *n, enum sandbox_state state,
  * networks. With hundreds of sandboxes, that takes longer than creating a new sandbox. These
  * updates are therefore limited to a third of the applier's time while new sandboxes are waiting.
  */
-void order_add_sandboxes(struct net *n, struct sync_order *order)
+void batch_add_sandboxes(struct net *n, struct sync_batch *batch)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 
 	/* New sandboxes go first, because their tasks are waiting to start. */
-	add_sandboxes_in_state(n, SANDBOX_WAITING, order);
-	order->update_all_sandboxes =
-		order->n_sandboxes == 0 || n->order_started_ms >= n->update_all_not_before_ms;
-	add_sandboxes_in_state(n, SANDBOX_READY, order);
-	n->dirty = n->dirty || !order->update_all_sandboxes;
+	add_sandboxes_in_state(n, SANDBOX_WAITING, batch);
+	batch->update_all_sandboxes =
+		batch->n_sandboxes == 0 || n->batch_started_ms >= n->update_all_not_before_ms;
+	add_sandboxes_in_state(n, SANDBOX_READY, batch);
+	n->dirty = n->dirty || !batch->update_all_sandboxes;
 	for (struct sandbox *sandbox; (sandbox = omap_next(&it)) != NULL;) {
 		if (sandbox->state != SANDBOX_CREATING && sandbox->state != SANDBOX_READY)
 			continue;
-		order_add_ports(n, sandbox, order);
-		if (order->update_all_sandboxes || sandbox->state == SANDBOX_CREATING)
-			order_add_lb(n, sandbox, order);
+		batch_add_ports(n, sandbox, batch);
+		if (batch->update_all_sandboxes || sandbox->state == SANDBOX_CREATING)
+			batch_add_lb(n, sandbox, batch);
 	}
 }

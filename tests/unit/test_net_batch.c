@@ -1,6 +1,6 @@
 // links: overlay
 /*
- * Tests the "orders" (batches of network changes) that the agent passes to its applier thread, and
+ * Tests the batches of network changes that the agent passes to its applier thread, and
  * what the agent does with the results.
  *
  * A "sandbox" is a task's network namespace, and the "gate" is the namespace through which
@@ -30,7 +30,7 @@ struct fixture {
 	struct net net;
 	struct network network;
 	struct view_fixture view_feed; /* holds the view, which the feed_* functions update */
-	struct sync_order *order;
+	struct sync_batch *batch;
 };
 
 /* Adds a ready task of service 1 to the view. Task N has the address 10.9.0.N. */
@@ -58,12 +58,12 @@ static void fixture_init(struct fixture *f)
 	f->network.view = f->view_feed.view;
 	f->network.dirty = true;
 	omap_set(&f->net.networks, omap_id(NETWORK_ID), &f->network);
-	f->order = sync_order_new("/run/x", "x");
+	f->batch = sync_batch_new("/run/x", "x");
 }
 
 static void fixture_fini(struct fixture *f)
 {
-	sync_order_free(f->order);
+	sync_batch_free(f->batch);
 	omap_fini(&f->net.networks);
 	omap_fini(&f->net.removal_counts);
 	view_free(f->view_feed.view);
@@ -79,11 +79,11 @@ static void tasks_of_this_host_are_not_peers(void **state)
 	feed_task(&f.view_feed, 1, LOCAL_ADDR);
 	feed_task(&f.view_feed, 2, REMOTE_ADDR);
 	feed_task(&f.view_feed, 3, LOCAL_ADDR);
-	order_add_networks(&f.net, f.order);
-	assert_int_equal(f.order->n_networks, 1);
-	assert_int_equal(f.order->networks[0].plan.n_peers, 1);
-	assert_int_equal(f.order->networks[0].plan.peers[0].address, 0x0a090002);
-	assert_int_equal(f.order->networks[0].plan.peers[0].node_address, REMOTE_ADDR);
+	batch_add_networks(&f.net, f.batch);
+	assert_int_equal(f.batch->n_networks, 1);
+	assert_int_equal(f.batch->networks[0].plan.n_peers, 1);
+	assert_int_equal(f.batch->networks[0].plan.peers[0].address, 0x0a090002);
+	assert_int_equal(f.batch->networks[0].plan.peers[0].node_address, REMOTE_ADDR);
 	fixture_fini(&f);
 }
 
@@ -108,11 +108,11 @@ static void a_network_waits_for_the_removal_of_one_with_the_same_vni_or_id(void 
 
 		fixture_init(&f);
 		omap_set(&f.net.removal_counts, key, (void *)1);
-		order_add_networks(&f.net, f.order);
-		assert_int_equal(f.order->n_networks, !rows[i].waits);
+		batch_add_networks(&f.net, f.batch);
+		assert_int_equal(f.batch->n_networks, !rows[i].waits);
 		omap_remove(&f.net.removal_counts, key);
-		order_add_networks(&f.net, f.order);
-		assert_int_equal(f.order->n_networks, 1);
+		batch_add_networks(&f.net, f.batch);
+		assert_int_equal(f.batch->n_networks, 1);
 		fixture_fini(&f);
 	}
 }
@@ -179,8 +179,8 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 	assert_false(sandbox_can_be_applied(&f.net, &sandbox));
 	assert_false(network_awaits_removal(&f.net, &without_view));
 	assert_int_equal(gate_get_local_address(&f.net, 1), 0); /* the task has no egress */
-	order_add_networks(&f.net, f.order);
-	assert_int_equal(f.order->n_networks, 1);
+	batch_add_networks(&f.net, f.batch);
+	assert_int_equal(f.batch->n_networks, 1);
 	assert_true(without_view.dirty);
 	without_view.dirty = false;
 	f.network.partly_applied_version = 1;
@@ -191,7 +191,7 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 	fixture_fini(&f);
 }
 
-static void an_order_includes_the_ports_and_rules_of_existing_sandboxes(void **state)
+static void a_batch_includes_the_ports_and_rules_of_existing_sandboxes(void **state)
 {
 	struct net_port port = {.published = 8080, .target = 80};
 	struct sandbox sandbox = {.task_id = 5,
@@ -208,49 +208,49 @@ static void an_order_includes_the_ports_and_rules_of_existing_sandboxes(void **s
 	f.net.name_prefix = "x";
 	f.net.update_all_not_before_ms = 1;
 	omap_set(&f.net.sandboxes, omap_id(5), &sandbox);
-	order_add_sandboxes(&f.net, f.order);
-	assert_true(f.order->update_all_sandboxes); /* no new sandbox is waiting */
-	assert_int_equal(f.order->n_ports, 0);
+	batch_add_sandboxes(&f.net, f.batch);
+	assert_true(f.batch->update_all_sandboxes); /* no new sandbox is waiting */
+	assert_int_equal(f.batch->n_ports, 0);
 	sandbox.state = SANDBOX_READY;
 	sandbox.dirty = true;
-	order_add_sandboxes(&f.net, f.order);
-	assert_int_equal(f.order->n_ports, 1);
-	assert_int_equal(f.order->ports[0].task_id, 5);
-	assert_int_equal(f.order->sandboxes[0].nft_generation, 9);
+	batch_add_sandboxes(&f.net, f.batch);
+	assert_int_equal(f.batch->n_ports, 1);
+	assert_int_equal(f.batch->ports[0].task_id, 5);
+	assert_int_equal(f.batch->sandboxes[0].nft_generation, 9);
 	sandbox.state = SANDBOX_WAITING;
 	sandbox.dirty = true;
-	order_add_sandboxes(&f.net, f.order);
-	assert_false(f.order->update_all_sandboxes);
-	assert_true(f.net.dirty); /* a later order will update all sandboxes */
-	assert_int_equal(f.order->n_ports, 2);
+	batch_add_sandboxes(&f.net, f.batch);
+	assert_false(f.batch->update_all_sandboxes);
+	assert_true(f.net.dirty); /* a later batch will update all sandboxes */
+	assert_int_equal(f.batch->n_ports, 2);
 	omap_fini(&f.net.sandboxes);
 	fixture_fini(&f);
 }
 
 /*
- * The applier thread has its own file descriptor table, and an order's descriptors belong to that
+ * The applier thread has its own file descriptor table, and a batch's descriptors belong to that
  * table. In the event loop's thread, the same numbers refer to other files.
  */
-static void freeing_an_order_closes_no_descriptors(void **state)
+static void freeing_an_batch_closes_no_descriptors(void **state)
 {
-	struct sync_order *order = sw_new(struct sync_order);
+	struct sync_batch *batch = sw_new(struct sync_batch);
 	int fd = dup(STDERR_FILENO);
 
 	(void)state;
-	sw_grow(order->to_close.fds, order->to_close.cap, 1);
-	order->to_close.fds[order->to_close.n++] = fd;
-	sync_order_free(order);
+	sw_grow(batch->to_close.fds, batch->to_close.cap, 1);
+	batch->to_close.fds[batch->to_close.n++] = fd;
+	sync_batch_free(batch);
 	assert_int_equal(close(fd), 0);
 }
 
-/* The number of sandboxes in one order is limited; the next order contains the rest. */
-static void many_sandboxes_are_created_in_several_orders(void **state)
+/* The number of sandboxes in one batch is limited; the next batch contains the rest. */
+static void many_sandboxes_are_created_in_several_batches(void **state)
 {
-	enum { N_SANDBOXES = 20, MAX_PER_ORDER = 16 };
+	enum { N_SANDBOXES = 20, MAX_PER_BATCH = 16 };
 	struct net net = {0};
 	struct sandbox sandboxes[N_SANDBOXES];
-	struct sync_order *first = sync_order_new("/run/x", "x"),
-			  *second = sync_order_new("/run/x", "x");
+	struct sync_batch *first = sync_batch_new("/run/x", "x"),
+			  *second = sync_batch_new("/run/x", "x");
 
 	(void)state;
 	for (uint64_t i = 0; i < N_SANDBOXES; i++) {
@@ -260,15 +260,15 @@ static void many_sandboxes_are_created_in_several_orders(void **state)
 						.path = (char *)"x"};
 		omap_set(&net.sandboxes, omap_id(i + 1), &sandboxes[i]);
 	}
-	order_add_sandboxes(&net, first);
-	assert_int_equal(first->n_sandboxes, MAX_PER_ORDER);
+	batch_add_sandboxes(&net, first);
+	assert_int_equal(first->n_sandboxes, MAX_PER_BATCH);
 	assert_true(net.dirty);
 	net.dirty = false;
-	order_add_sandboxes(&net, second);
-	assert_int_equal(second->n_sandboxes, N_SANDBOXES - MAX_PER_ORDER);
+	batch_add_sandboxes(&net, second);
+	assert_int_equal(second->n_sandboxes, N_SANDBOXES - MAX_PER_BATCH);
 	assert_false(net.dirty);
-	sync_order_free(first);
-	sync_order_free(second);
+	sync_batch_free(first);
+	sync_batch_free(second);
 	omap_fini(&net.sandboxes);
 }
 
@@ -292,16 +292,16 @@ static void only_other_hosts_become_wireguard_peers(void **state)
 	(void)state;
 	fixture_init(&f);
 	spec = f.view_feed.view->network->spec;
-	order_add_wireguard(&f.net, f.order);
-	assert_false(f.order->wireguard.is_needed); /* not for an unencrypted network */
+	batch_add_wireguard(&f.net, f.batch);
+	assert_false(f.batch->wireguard.is_needed); /* not for an unencrypted network */
 	msg_kv_set(&spec->driver_opts, &spec->n_driver_opts, "encrypted", "");
 	f.net.node_id = 1;
 	feed_node(&f.view_feed, 1, LOCAL_ADDR);
 	feed_node(&f.view_feed, 2, REMOTE_ADDR);
-	order_add_wireguard(&f.net, f.order);
-	assert_true(f.order->wireguard.is_needed);
-	assert_int_equal(f.order->wireguard.node_number, 1);
-	peer = strstr(f.order->wireguard.config, "[Peer]");
+	batch_add_wireguard(&f.net, f.batch);
+	assert_true(f.batch->wireguard.is_needed);
+	assert_int_equal(f.batch->wireguard.node_number, 1);
+	peer = strstr(f.batch->wireguard.config, "[Peer]");
 	assert_non_null(peer);
 	assert_non_null(strstr(peer, "10.0.0.2:"));
 	assert_null(strstr(peer + 1, "[Peer]"));
@@ -319,11 +319,11 @@ static void encryption_waits_for_node_numbers(void **state)
 	spec = f.view_feed.view->network->spec;
 	msg_kv_set(&spec->driver_opts, &spec->n_driver_opts, "encrypted", "");
 	feed_task(&f.view_feed, 2, REMOTE_ADDR);
-	order_add_networks(&f.net, f.order);
-	assert_int_equal(f.order->networks[0].plan.n_peers, 0);
-	order_add_wireguard(&f.net, f.order);
-	assert_false(f.order->wireguard.is_needed);
-	assert_int_equal(f.order->wireguard.err.code, SW_EUNAVAIL);
+	batch_add_networks(&f.net, f.batch);
+	assert_int_equal(f.batch->networks[0].plan.n_peers, 0);
+	batch_add_wireguard(&f.net, f.batch);
+	assert_false(f.batch->wireguard.is_needed);
+	assert_int_equal(f.batch->wireguard.err.code, SW_EUNAVAIL);
 	fixture_fini(&f);
 }
 
@@ -348,15 +348,15 @@ static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state
 	fixture_init(&f);
 	task_network.network_id = NETWORK_ID;
 	omap_set(&f.net.sandboxes, omap_id(1), &sandbox);
-	order_add_networks(&f.net, f.order);
+	batch_add_networks(&f.net, f.batch);
 	lb->task_id = 1;
 	lb->path = sw_strdup("x");
 	lb->lb_generations = sw_new_n(uint64_t, 1);
 	sw_fail(&lb->err, SW_EIO, "no rules");
-	f.order->lb_updates = lb;
-	f.order->n_lb_updates = f.order->cap_lb_updates = 1;
-	net_lb_record_results(&f.net, f.order);
-	assert_int_equal(f.order->networks[0].err.code, SW_EIO);
+	f.batch->lb_updates = lb;
+	f.batch->n_lb_updates = f.batch->cap_lb_updates = 1;
+	net_lb_record_results(&f.net, f.batch);
+	assert_int_equal(f.batch->networks[0].err.code, SW_EIO);
 	assert_true(f.network.sandbox_update_failed && f.net.rules_need_retry);
 	assert_int_equal(lb_generation, 0); /* 0 forces a reload of all rules */
 	omap_fini(&f.net.sandboxes);
@@ -410,25 +410,25 @@ static void feed_service(struct view_fixture *feed)
 }
 
 /*
- * Simulates an order that updates the sandbox's load-balancing rules and ends with `error_code` (0
+ * Simulates a batch that updates the sandbox's load-balancing rules and ends with `error_code` (0
  * for success). Returns whether the rules had to be written.
  */
 static bool update_lb_rules(struct fixture *f, struct sandbox *sandbox, int error_code)
 {
-	struct sync_order *order = sync_order_new("/run/x", "x");
+	struct sync_batch *batch = sync_batch_new("/run/x", "x");
 	bool rules_written;
 
-	order_add_lb(&f->net, sandbox, order);
-	rules_written = order->n_lb_updates > 0;
+	batch_add_lb(&f->net, sandbox, batch);
+	rules_written = batch->n_lb_updates > 0;
 	if (rules_written) {
-		order->lb_updates[0].err.code = error_code;
-		order->lb_updates[0].nft_generation = 7;
+		batch->lb_updates[0].err.code = error_code;
+		batch->lb_updates[0].nft_generation = 7;
 	}
-	net_lb_record_results(&f->net, order);
+	net_lb_record_results(&f->net, batch);
 	assert_int_equal(sandbox->nft_generation, error_code == 0 ? 7 : 0);
 	net_lb_trim_history(&f->net);
 	assert_int_equal(f->net.rules_need_retry, error_code != 0);
-	sync_order_free(order);
+	sync_batch_free(batch);
 	return rules_written;
 }
 
@@ -502,13 +502,13 @@ static void rule_history_is_kept_for_the_sandbox_that_is_furthest_behind(void **
 	feed_task_removal(&f.view_feed, 2);
 	lb_refresh(f.network.lb, f.view_feed.view, 0);
 	net_lb_trim_history(&f.net);
-	order_add_lb(&f.net, &sandboxes[0], f.order);
-	assert_null(strstr(f.order->lb_updates[0].commands, "delete table"));
-	assert_int_equal(f.order->lb_updates[0].n_flow_filters, 1);
-	assert_int_equal(f.order->lb_updates[0].flow_filters[0].backend, 0x0a090002);
+	batch_add_lb(&f.net, &sandboxes[0], f.batch);
+	assert_null(strstr(f.batch->lb_updates[0].commands, "delete table"));
+	assert_int_equal(f.batch->lb_updates[0].n_flow_filters, 1);
+	assert_int_equal(f.batch->lb_updates[0].flow_filters[0].backend, 0x0a090002);
 	lagging_generations[0] = 1; /* older than the history */
-	order_add_lb(&f.net, &sandboxes[0], f.order);
-	assert_non_null(strstr(f.order->lb_updates[1].commands, "delete table"));
+	batch_add_lb(&f.net, &sandboxes[0], f.batch);
+	assert_non_null(strstr(f.batch->lb_updates[1].commands, "delete table"));
 	omap_fini(&f.net.sandboxes);
 	lb_free(f.network.lb);
 	fixture_fini(&f);
@@ -535,7 +535,7 @@ static void fixture_init_with_gate(struct fixture *f, char *run_dir, int *report
 }
 
 /*
- * The first order tries to take over the rules that an earlier agent left in the gate. The nftables
+ * The first batch tries to take over the rules that an earlier agent left in the gate. The nftables
  * generation is a counter that reveals whether another program has changed the rules.
  */
 static void old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked(void **state)
@@ -557,19 +557,19 @@ static void old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked
 	(void)state;
 	fixture_init_with_gate(&f, "/nonexistent", &reported_result);
 	for (size_t i = 0; i < SW_COUNT(rounds); i++) {
-		struct sync_order *order = sync_order_new("/run/x", "x");
+		struct sync_batch *batch = sync_batch_new("/run/x", "x");
 
-		order_add_gate(&f.net, order);
-		assert_int_equal(order->gate.takeover_commands != NULL, rounds[i].tries_takeover);
-		assert_int_equal(order->gate.nft_generation, rounds[i].nft_generation);
-		order->gate.nft_generation = order->gate.commands != NULL ? 7 : 8;
-		order->gate.err.code = rounds[i].gate_error_code;
-		order->err.code = rounds[i].host_error_code;
+		batch_add_gate(&f.net, batch);
+		assert_int_equal(batch->gate.takeover_commands != NULL, rounds[i].tries_takeover);
+		assert_int_equal(batch->gate.nft_generation, rounds[i].nft_generation);
+		batch->gate.nft_generation = batch->gate.commands != NULL ? 7 : 8;
+		batch->gate.err.code = rounds[i].gate_error_code;
+		batch->err.code = rounds[i].host_error_code;
 		reported_result = 0;
-		gate_record_result(&f.net, order);
+		gate_record_result(&f.net, batch);
 		assert_int_equal(reported_result, rounds[i].reported_result);
 		assert_true(f.net.gate_takeover_tried);
-		sync_order_free(order);
+		sync_batch_free(batch);
 	}
 	gate_free(f.net.gate);
 	fixture_fini(&f);
@@ -577,24 +577,24 @@ static void old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked
 
 static void published_ports_are_saved_for_the_next_agent(void **state)
 {
-	char folder[] = "/tmp/net-order-XXXXXX";
+	char folder[] = "/tmp/net-batch-XXXXXX";
 	sw_autofree char *path = sw_asprintf("%s/ingress", mkdtemp(folder)), *data = NULL;
 	struct net next_agent = {.run_dir = folder, .closing = true};
-	struct sync_order *second_order = sync_order_new("/run/x", "x");
+	struct sync_batch *second_batch = sync_batch_new("/run/x", "x");
 	Pb__NetworkView *saved;
 	struct fixture f;
 	size_t size;
 
 	(void)state;
 	fixture_init_with_gate(&f, folder, NULL);
-	order_add_gate(&f.net, f.order);
+	batch_add_gate(&f.net, f.batch);
 	assert_int_equal(sw_read_file(path, 4096, &data, &size, NULL), 0);
 	saved = pb__network_view__unpack(NULL, size, (const uint8_t *)data);
 	assert_true(saved->snapshot && saved->network_id == NETWORK_ID);
 	assert_true(saved->n_services == 1 && saved->n_peers == 2);
 	pb__network_view__free_unpacked(saved, NULL);
 	gate_remove_saved(&f.net);
-	order_add_gate(&f.net, second_order); /* an unchanged view is not saved again */
+	batch_add_gate(&f.net, second_batch); /* an unchanged view is not saved again */
 	assert_int_equal(access(path, F_OK), -1);
 
 	assert_int_equal(sw_write_file_nosync(path, "\xff", 1, 0600, NULL), 0);
@@ -602,7 +602,7 @@ static void published_ports_are_saved_for_the_next_agent(void **state)
 	assert_false(next_agent.gate_from_saved_state);
 	gate_remove_saved(&next_agent);
 	assert_int_equal(rmdir(folder), 0);
-	sync_order_free(second_order);
+	sync_batch_free(second_batch);
 	gate_free(f.net.gate);
 	fixture_fini(&f);
 }
@@ -656,7 +656,7 @@ static void count_call(void *arg)
  * net_sandbox_set_accepting records that a task accepts connections. Its callback runs once the
  * gate has been updated.
  */
-static void a_gate_callback_waits_for_the_order_that_contains_its_change(void **state)
+static void a_gate_callback_waits_for_the_batch_that_contains_its_change(void **state)
 {
 	struct sandbox sandbox = {.task_id = 3, .state = SANDBOX_READY, .offset = 2};
 	int reported_result = 0, n_calls = 0;
@@ -670,19 +670,19 @@ static void a_gate_callback_waits_for_the_order_that_contains_its_change(void **
 		net_sandbox_set_accepting(&f.net, 3, true, count_call, &n_calls)); /* no sandbox */
 	omap_set(&f.net.sandboxes, omap_id(3), &sandbox);
 	assert_true(net_sandbox_set_accepting(&f.net, 3, true, count_call, &n_calls));
-	run_gate_callbacks(&f.net); /* completes an order that began before the change */
+	run_gate_callbacks(&f.net); /* completes a batch that began before the change */
 	assert_int_equal(n_calls, 0);
 
-	attach_gate_callbacks_to_order(&f.net);
+	attach_gate_callbacks_to_batch(&f.net);
 	assert_true(net_sandbox_set_accepting(&f.net, 3, true, count_call, &n_calls));
-	run_gate_callbacks(&f.net); /* the second change is not part of this order */
+	run_gate_callbacks(&f.net); /* the second change is not part of this batch */
 	assert_int_equal(n_calls, 0);
-	attach_gate_callbacks_to_order(&f.net);
+	attach_gate_callbacks_to_batch(&f.net);
 	run_gate_callbacks(&f.net);
 	assert_int_equal(n_calls, 1);
 
 	assert_true(net_sandbox_set_accepting(&f.net, 3, true, count_call, &n_calls));
-	attach_gate_callbacks_to_order(&f.net);
+	attach_gate_callbacks_to_batch(&f.net);
 	omap_remove(&f.net.sandboxes, omap_id(3));
 	run_gate_callbacks(&f.net); /* no callback: the task may have been freed */
 	assert_int_equal(n_calls, 1);
@@ -704,9 +704,9 @@ static void a_saved_ingress_view_reserves_ports_but_leaves_the_rules_alone(void 
 	feed_task_removal(&f.view_feed, 2);
 	gate_refresh(f.net.gate, f.view_feed.view, 1, 0);
 	f.net.gate_from_saved_state = true;
-	order_add_gate(&f.net, f.order);
-	assert_int_equal(f.order->n_ingress_ports, 1);
-	assert_null(f.order->gate.commands);
+	batch_add_gate(&f.net, f.batch);
+	assert_int_equal(f.batch->n_ingress_ports, 1);
+	assert_null(f.batch->gate.commands);
 	gate_free(f.net.gate);
 	fixture_fini(&f);
 }
@@ -727,20 +727,20 @@ static void a_failed_gate_update_is_retried_and_success_is_reported_once(void **
 	(void)state;
 	fixture_init_with_gate(&f, "/nonexistent", &reported_result);
 	for (size_t i = 0; i < SW_COUNT(rounds); i++) {
-		struct sync_order *order = sync_order_new("/run/x", "x");
+		struct sync_batch *batch = sync_batch_new("/run/x", "x");
 
-		order_add_gate(&f.net, order);
-		assert_int_equal(order->n_ingress_ports, 1);
-		assert_int_equal(order->gate.commands != NULL, rounds[i].rules_written);
-		order->gate.err.code = rounds[i].error_code;
+		batch_add_gate(&f.net, batch);
+		assert_int_equal(batch->n_ingress_ports, 1);
+		assert_int_equal(batch->gate.commands != NULL, rounds[i].rules_written);
+		batch->gate.err.code = rounds[i].error_code;
 		/* After an external change, gate_record_result would try to wake the loop. */
-		order->gate.rules_changed_externally = f.net.closing =
+		batch->gate.rules_changed_externally = f.net.closing =
 			rounds[i].rules_changed_externally;
 		reported_result = f.net.rules_need_retry = false;
-		gate_record_result(&f.net, order);
+		gate_record_result(&f.net, batch);
 		assert_int_equal(reported_result, rounds[i].reported_result);
 		assert_int_equal(f.net.rules_need_retry, rounds[i].error_code != 0);
-		sync_order_free(order);
+		sync_batch_free(batch);
 	}
 	gate_free(f.net.gate);
 	fixture_fini(&f);
@@ -774,9 +774,9 @@ int main(void)
 		cmocka_unit_test(a_network_waits_for_the_removal_of_one_with_the_same_vni_or_id),
 		cmocka_unit_test(egress_addresses_are_reused_as_late_as_possible),
 		cmocka_unit_test(a_sandbox_uses_only_networks_whose_views_have_arrived),
-		cmocka_unit_test(an_order_includes_the_ports_and_rules_of_existing_sandboxes),
-		cmocka_unit_test(many_sandboxes_are_created_in_several_orders),
-		cmocka_unit_test(freeing_an_order_closes_no_descriptors),
+		cmocka_unit_test(a_batch_includes_the_ports_and_rules_of_existing_sandboxes),
+		cmocka_unit_test(many_sandboxes_are_created_in_several_batches),
+		cmocka_unit_test(freeing_an_batch_closes_no_descriptors),
 		cmocka_unit_test(only_other_hosts_become_wireguard_peers),
 		cmocka_unit_test(encryption_waits_for_node_numbers),
 		cmocka_unit_test(a_network_does_not_count_as_applied_if_a_sandbox_failed),
@@ -787,7 +787,7 @@ int main(void)
 			old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked),
 		cmocka_unit_test(published_ports_are_saved_for_the_next_agent),
 		cmocka_unit_test(the_gate_forwards_to_a_local_task_only_while_its_sandbox_is_ready),
-		cmocka_unit_test(a_gate_callback_waits_for_the_order_that_contains_its_change),
+		cmocka_unit_test(a_gate_callback_waits_for_the_batch_that_contains_its_change),
 		cmocka_unit_test(a_saved_ingress_view_reserves_ports_but_leaves_the_rules_alone),
 		cmocka_unit_test(a_failed_gate_update_is_retried_and_success_is_reported_once),
 		cmocka_unit_test(a_service_missing_from_a_snapshot_loses_its_rules),

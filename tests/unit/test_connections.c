@@ -4,7 +4,7 @@
  * TCP counters.
  */
 #include "base/mem.h"
-#include "runtime/container/accept.h"
+#include "runtime/container/connections.h"
 
 #include <net/if.h>
 #include <netinet/in.h>

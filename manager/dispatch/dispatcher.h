@@ -1,20 +1,20 @@
 /**
  * Runs the agents' sessions on this manager, sending assignments (such as the tasks to run) and
- * receiving reports. assign.c decides what to send.
+ * receiving reports. assigner.c decides what to send.
  *
  * Each session remembers the last reported status of each task. When the leader changes,
- * dispatch_resend_reports sends these statuses to the new leader, so the agents need not repeat
+ * dispatcher_resend_reports sends these statuses to the new leader, so the agents need not repeat
  * them.
  */
 #pragma once
 
-#include "manager/dispatch/assign.h"
+#include "manager/dispatch/assigner.h"
 #include "proto/raft.pb-c.h"
 #include "proto/rpc/rpc.h"
 
-struct dispatch;
+struct dispatcher;
 
-struct dispatch_env {
+struct dispatcher_env {
 	struct store *store;
 	uv_loop_t *loop;
 	/**
@@ -32,12 +32,12 @@ struct dispatch_env {
 	void *arg;
 };
 
-struct dispatch *dispatch_new(const struct dispatch_env *env);
-void dispatch_close(struct dispatch *d, void (*cb)(void *), void *arg);
+struct dispatcher *dispatcher_new(const struct dispatcher_env *env);
+void dispatcher_close(struct dispatcher *d, void (*cb)(void *), void *arg);
 
 /** Sends all reports again. Call this when there is a new leader. */
-void dispatch_resend_reports(struct dispatch *d);
+void dispatcher_resend_reports(struct dispatcher *d);
 /** Tells the agents that the set of managers has changed. */
-void dispatch_managers_changed(struct dispatch *d);
+void dispatcher_managers_changed(struct dispatcher *d);
 
-extern const struct rpc_method dispatch_methods[]; /* the handlers take a struct dispatch */
+extern const struct rpc_method dispatcher_methods[]; /* the handlers take a struct dispatcher */

@@ -1,9 +1,9 @@
 /*
  * Keeps a session for each attached agent, and builds the messages that tell the agent which tasks
- * to run (assign.h). Anything that has yet to be sent to the agent is called dirty. views.c builds
- * the network views, which tell a node what it needs to know about each network.
+ * to run (assigner.h). Anything that has yet to be sent to the agent is called dirty. views.c
+ * builds the network views, which tell a node what it needs to know about each network.
  */
-#include "manager/dispatch/assign_internal.h"
+#include "manager/dispatch/assigner_internal.h"
 
 #include "base/assert.h"
 #include "base/id.h"
@@ -17,7 +17,7 @@ enum { MESSAGE_MAX_TASKS = 500, MESSAGE_MAX_ENDPOINTS = 5000 };
 
 /* ---- sessions ---- */
 
-void session_wake(struct session *s)
+void session_wake(struct agent_session *s)
 {
 	if (s->is_awake)
 		return;
@@ -26,12 +26,12 @@ void session_wake(struct session *s)
 		s->owner->on_wake(s->owner->arg, s->node_id);
 }
 
-static struct session *session_of(const struct assign *a, uint64_t node_id)
+static struct agent_session *session_of(const struct assigner *a, uint64_t node_id)
 {
 	return omap_get(&a->sessions, omap_id(node_id));
 }
 
-static void session_free(struct session *s)
+static void session_free(struct agent_session *s)
 {
 	struct omap_iter it = omap_begin(&s->networks);
 
@@ -59,7 +59,7 @@ bool task_uses_networks(const Pb__Task *t)
 	return is_assigned(t) && !task_has_ended(t);
 }
 
-void session_ref_network(struct session *s, uint64_t network_id)
+void session_ref_network(struct agent_session *s, uint64_t network_id)
 {
 	struct network_use *use = omap_get(&s->networks, omap_id(network_id));
 
@@ -74,7 +74,7 @@ void session_ref_network(struct session *s, uint64_t network_id)
 	use->n_tasks++;
 }
 
-void session_unref_network(struct session *s, uint64_t network_id)
+void session_unref_network(struct agent_session *s, uint64_t network_id)
 {
 	struct network_use *use = omap_get(&s->networks, omap_id(network_id));
 
@@ -86,25 +86,25 @@ void session_unref_network(struct session *s, uint64_t network_id)
 	network_use_free(use);
 }
 
-static void ref_networks(struct session *s, const Pb__Task *t)
+static void ref_networks(struct agent_session *s, const Pb__Task *t)
 {
 	for (size_t i = 0; i < t->n_networks; i++)
 		session_ref_network(s, t->networks[i]->network_id);
 }
 
-static void unref_networks(struct session *s, const Pb__Task *t)
+static void unref_networks(struct agent_session *s, const Pb__Task *t)
 {
 	for (size_t i = 0; i < t->n_networks; i++)
 		session_unref_network(s, t->networks[i]->network_id);
 }
 
-void assign_attach(struct assign *a, uint64_t node_id, uint64_t seen_index)
+void assigner_attach(struct assigner *a, uint64_t node_id, uint64_t seen_index)
 {
-	struct session *s;
+	struct agent_session *s;
 	struct store_iter it = {0};
 
-	assign_detach(a, node_id);
-	s = sw_new(struct session);
+	assigner_detach(a, node_id);
+	s = sw_new(struct agent_session);
 	s->owner = a;
 	s->node_id = node_id;
 	s->seen_index = seen_index;
@@ -122,23 +122,23 @@ void assign_attach(struct assign *a, uint64_t node_id, uint64_t seen_index)
 	session_wake(s);
 }
 
-void assign_detach(struct assign *a, uint64_t node_id)
+void assigner_detach(struct assigner *a, uint64_t node_id)
 {
-	struct session *s = omap_remove(&a->sessions, omap_id(node_id));
+	struct agent_session *s = omap_remove(&a->sessions, omap_id(node_id));
 
 	if (s != NULL)
 		session_free(s);
 }
 
-bool assign_is_attached(const struct assign *a, uint64_t node_id)
+bool assigner_is_attached(const struct assigner *a, uint64_t node_id)
 {
 	return session_of(a, node_id) != NULL;
 }
 
-uint64_t assign_next_node(const struct assign *a, uint64_t after)
+uint64_t assigner_next_node(const struct assigner *a, uint64_t after)
 {
 	struct omap_iter it = omap_seek(&a->sessions, omap_pair(after, 1));
-	const struct session *s = omap_next(&it);
+	const struct agent_session *s = omap_next(&it);
 
 	return s != NULL ? s->node_id : 0;
 }
@@ -170,10 +170,10 @@ static bool agent_needs_update(const Pb__Task *old, const Pb__Task *updated)
 	       desired_state_for_agent(old) != desired_state_for_agent(updated);
 }
 
-static void session_on_task_changed(struct assign *a, uint64_t node_id, const Pb__Task *old,
+static void session_on_task_changed(struct assigner *a, uint64_t node_id, const Pb__Task *old,
 				    const Pb__Task *updated)
 {
-	struct session *s = session_of(a, node_id);
+	struct agent_session *s = session_of(a, node_id);
 	bool used_networks = old != NULL && old->node_id == node_id && task_uses_networks(old);
 	bool uses_networks =
 		updated != NULL && updated->node_id == node_id && task_uses_networks(updated);
@@ -191,7 +191,8 @@ static void session_on_task_changed(struct assign *a, uint64_t node_id, const Pb
 	}
 }
 
-static void assign_on_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task *updated)
+static void assigner_on_task_changed(struct assigner *a, const Pb__Task *old,
+				     const Pb__Task *updated)
 {
 	if (old != NULL && old->node_id != 0 &&
 	    (updated == NULL || updated->node_id != old->node_id))
@@ -215,11 +216,11 @@ static bool pulls_from(const Pb__Revision *r, const char *host)
  * A registry's new credentials are sent to the nodes that pull images from that registry. If the
  * credentials are removed, all nodes are told.
  */
-static void assign_on_registry_changed(struct assign *a, uint64_t registry_id,
-				       const Pb__Registry *updated)
+static void assigner_on_registry_changed(struct assigner *a, uint64_t registry_id,
+					 const Pb__Registry *updated)
 {
-	for (uint64_t node_id = 0; (node_id = assign_next_node(a, node_id)) != 0;) {
-		struct session *s = session_of(a, node_id);
+	for (uint64_t node_id = 0; (node_id = assigner_next_node(a, node_id)) != 0;) {
+		struct agent_session *s = session_of(a, node_id);
 		struct omap_iter it = omap_begin(&s->revision_refs);
 		bool affected = updated == NULL;
 
@@ -233,14 +234,14 @@ static void assign_on_registry_changed(struct assign *a, uint64_t registry_id,
 	}
 }
 
-static void assign_on_change(void *arg, const struct store_change *c, uint64_t index)
+static void assigner_on_change(void *arg, const struct store_change *c, uint64_t index)
 {
-	struct assign *a = arg;
+	struct assigner *a = arg;
 
 	(void)index;
 	switch (c->kind) {
 	case PB__KIND__KIND_TASK:
-		assign_on_task_changed(a, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
+		assigner_on_task_changed(a, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 		return;
 	case PB__KIND__KIND_NODE:
 		views_on_node_changed(a, (const Pb__Node *)c->old, (const Pb__Node *)c->new);
@@ -250,7 +251,7 @@ static void assign_on_change(void *arg, const struct store_change *c, uint64_t i
 					 (const Pb__Service *)c->new);
 		return;
 	case PB__KIND__KIND_REGISTRY:
-		assign_on_registry_changed(a, c->id, (const Pb__Registry *)c->new);
+		assigner_on_registry_changed(a, c->id, (const Pb__Registry *)c->new);
 		return;
 	case PB__KIND__KIND_NETWORK:
 		if (c->new != NULL)
@@ -262,42 +263,42 @@ static void assign_on_change(void *arg, const struct store_change *c, uint64_t i
 }
 
 /* After the store has loaded a Raft snapshot, every session starts over. */
-static void assign_on_reset(void *arg)
+static void assigner_on_reset(void *arg)
 {
-	struct assign *a = arg;
+	struct assigner *a = arg;
 
 	views_rebuild_indexes(a);
-	for (uint64_t node_id = 0; (node_id = assign_next_node(a, node_id)) != 0;)
-		assign_attach(a, node_id, session_of(a, node_id)->seen_index);
+	for (uint64_t node_id = 0; (node_id = assigner_next_node(a, node_id)) != 0;)
+		assigner_attach(a, node_id, session_of(a, node_id)->seen_index);
 }
 
-struct assign *assign_new(struct store *s)
+struct assigner *assigner_new(struct store *s)
 {
-	struct assign *a = sw_new(struct assign);
+	struct assigner *a = sw_new(struct assigner);
 
 	a->store = s;
 	a->watcher = (struct store_watcher){
-		.on_change = assign_on_change, .on_reset = assign_on_reset, .arg = a};
+		.on_change = assigner_on_change, .on_reset = assigner_on_reset, .arg = a};
 	store_watch(s, &a->watcher);
 	views_rebuild_indexes(a);
 	return a;
 }
 
-void assign_free(struct assign *a)
+void assigner_free(struct assigner *a)
 {
 	if (a == NULL)
 		return;
 	store_unwatch(a->store, &a->watcher);
-	for (uint64_t node_id; (node_id = assign_next_node(a, 0)) != 0;)
-		assign_detach(a, node_id);
+	for (uint64_t node_id; (node_id = assigner_next_node(a, 0)) != 0;)
+		assigner_detach(a, node_id);
 	omap_fini(&a->sessions);
 	omap_fini(&a->network_users);
 	views_fini(a);
 	free(a);
 }
 
-void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint64_t node_id),
-			      void *arg)
+void assigner_set_wake_callback(struct assigner *a, void (*on_wake)(void *arg, uint64_t node_id),
+				void *arg)
 {
 	a->on_wake = on_wake;
 	a->arg = arg;
@@ -305,7 +306,7 @@ void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint6
 
 /* ---- messages ---- */
 
-static void add_secrets_and_configs(struct session *s, Pb__Assignments *m,
+static void add_secrets_and_configs(struct agent_session *s, Pb__Assignments *m,
 				    const Pb__ContainerSpec *c)
 {
 	const struct store *store = s->owner->store;
@@ -324,7 +325,7 @@ static void add_secrets_and_configs(struct session *s, Pb__Assignments *m,
 	}
 }
 
-static void mark_registries_dirty(struct session *s, const Pb__Revision *r)
+static void mark_registries_dirty(struct agent_session *s, const Pb__Revision *r)
 {
 	struct store_iter it = {0};
 
@@ -334,7 +335,7 @@ static void mark_registries_dirty(struct session *s, const Pb__Revision *r)
 			omap_set(&s->dirty_registries, omap_id(object->id), s);
 }
 
-static void flush_registries(struct session *s, Pb__Assignments *m)
+static void flush_registries(struct agent_session *s, Pb__Assignments *m)
 {
 	struct omap_iter it = omap_begin(&s->dirty_registries);
 
@@ -357,7 +358,7 @@ static void flush_registries(struct session *s, Pb__Assignments *m)
  * and configs, as long as any task on the node uses it. The session counts the tasks that use each
  * revision, and sends the revision only with the first of them.
  */
-static void revision_ref(struct session *s, Pb__Assignments *m, uint64_t id)
+static void revision_ref(struct agent_session *s, Pb__Assignments *m, uint64_t id)
 {
 	uintptr_t refs = (uintptr_t)omap_get(&s->revision_refs, omap_id(id));
 	const Pb__Revision *r = store_revision(s->owner->store, id);
@@ -370,7 +371,7 @@ static void revision_ref(struct session *s, Pb__Assignments *m, uint64_t id)
 	mark_registries_dirty(s, r);
 }
 
-static void revision_unref(struct session *s, uint64_t id)
+static void revision_unref(struct agent_session *s, uint64_t id)
 {
 	uintptr_t refs = (uintptr_t)omap_get(&s->revision_refs, omap_id(id));
 
@@ -385,7 +386,7 @@ static void revision_unref(struct session *s, uint64_t id)
  * task left on the node. A task that ended before it was first sent takes no reference to its
  * revision, because the agent does not keep revisions for such tasks.
  */
-static void add_task(struct session *s, Pb__Assignments *m, const Pb__Task *t)
+static void add_task(struct agent_session *s, Pb__Assignments *m, const Pb__Task *t)
 {
 	const struct store *store = s->owner->store;
 	const Pb__Service *service = store_service(store, t->service_id);
@@ -420,7 +421,7 @@ void append_id(uint64_t **ids, size_t *n, uint64_t id)
 	(*ids)[(*n)++] = id;
 }
 
-static void add_removed_task(struct session *s, Pb__Assignments *m, uint64_t id)
+static void add_removed_task(struct agent_session *s, Pb__Assignments *m, uint64_t id)
 {
 	void *revision_id = omap_remove(&s->sent_tasks, omap_id(id));
 
@@ -431,7 +432,7 @@ static void add_removed_task(struct session *s, Pb__Assignments *m, uint64_t id)
 	append_id(&m->removed_tasks, &m->n_removed_tasks, id);
 }
 
-static void flush_tasks(struct session *s, Pb__Assignments *m)
+static void flush_tasks(struct agent_session *s, Pb__Assignments *m)
 {
 	while (m->n_tasks + m->n_removed_tasks < MESSAGE_MAX_TASKS || s->needs_snapshot) {
 		struct omap_iter it = omap_begin(&s->dirty_tasks);
@@ -448,7 +449,7 @@ static void flush_tasks(struct session *s, Pb__Assignments *m)
 	}
 }
 
-static void flush_networks(struct session *s, Pb__Assignments *m)
+static void flush_networks(struct agent_session *s, Pb__Assignments *m)
 {
 	struct omap_iter it = omap_begin(&s->networks);
 	size_t n_endpoints = 0;
@@ -468,30 +469,30 @@ static void flush_networks(struct session *s, Pb__Assignments *m)
 	omap_fini(&s->networks_to_remove);
 }
 
-void assign_set_leader_index(struct assign *a, uint64_t node_id, uint64_t leader_index)
+void assigner_set_leader_index(struct assigner *a, uint64_t node_id, uint64_t leader_index)
 {
-	struct session *s = session_of(a, node_id);
+	struct agent_session *s = session_of(a, node_id);
 
-	if (s == NULL || s->seen_index != ASSIGN_INDEX_UNKNOWN)
+	if (s == NULL || s->seen_index != ASSIGNER_INDEX_UNKNOWN)
 		return;
 	s->seen_index = leader_index;
 	s->is_awake = false;
 	session_wake(s);
 }
 
-bool assign_is_behind(const struct assign *a, uint64_t node_id)
+bool assigner_is_behind(const struct assigner *a, uint64_t node_id)
 {
-	const struct session *s = session_of(a, node_id);
+	const struct agent_session *s = session_of(a, node_id);
 
 	return s != NULL && s->needs_snapshot && store_index(a->store) < s->seen_index;
 }
 
-Pb__Assignments *assign_next_message(struct assign *a, uint64_t node_id)
+Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id)
 {
-	struct session *s = session_of(a, node_id);
+	struct agent_session *s = session_of(a, node_id);
 	Pb__Assignments *m;
 
-	if (s == NULL || assign_is_behind(a, node_id))
+	if (s == NULL || assigner_is_behind(a, node_id))
 		return NULL;
 	m = sw_new(Pb__Assignments);
 	pb__assignments__init(m);
@@ -511,18 +512,18 @@ Pb__Assignments *assign_next_message(struct assign *a, uint64_t node_id)
 	return m;
 }
 
-void assign_ack_view(struct assign *a, uint64_t node_id, uint64_t network_id, uint64_t version)
+void assigner_ack_view(struct assigner *a, uint64_t node_id, uint64_t network_id, uint64_t version)
 {
-	struct session *s = session_of(a, node_id);
+	struct agent_session *s = session_of(a, node_id);
 	struct network_use *use = s != NULL ? omap_get(&s->networks, omap_id(network_id)) : NULL;
 
 	if (use != NULL && version > use->acked_version)
 		use->acked_version = version;
 }
 
-uint64_t assign_acked_index(const struct assign *a, uint64_t node_id)
+uint64_t assigner_acked_index(const struct assigner *a, uint64_t node_id)
 {
-	struct session *s = session_of(a, node_id);
+	struct agent_session *s = session_of(a, node_id);
 	uint64_t index = store_index(a->store);
 	struct omap_iter it;
 

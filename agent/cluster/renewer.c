@@ -1,4 +1,4 @@
-#include "agent/cluster/renew.h"
+#include "agent/cluster/renewer.h"
 
 #include "agent/cluster/manager_choice.h"
 #include "base/backoff.h"
@@ -27,7 +27,7 @@ static const struct rpc_method issue_method = {.path = "/swarm.v1.Ca/Issue",
 					       .kind = RPC_UNARY};
 
 struct renewer {
-	struct renew_env env;
+	struct renewer_env env;
 	struct sw_timer timer;
 	struct sw_backoff backoff;
 	/* Chooses which manager to contact when our certificate is expired or untrusted. */
@@ -61,7 +61,7 @@ static void renew_on_manager_stopped(void *arg)
  * its manager is stopped and the manager's state is deleted. After a later promotion, the manager
  * therefore joins Raft as a new member.
  */
-static void apply_role(const struct renew_env *env)
+static void apply_role(const struct renewer_env *env)
 {
 	if (env->identity->role == PB__NODE_ROLE__MANAGER) {
 		if (managerd_should_run(env->managerd))
@@ -116,7 +116,7 @@ static void renewal_on_written(struct sw_job *j)
 {
 	struct renewal *renewal = container_of(j, struct renewal, job);
 	struct renewer *owner = renewal->owner;
-	const struct renew_env *env = &owner->env;
+	const struct renewer_env *env = &owner->env;
 	bool roots_only = renewal->roots_only;
 
 	/* If the node left its cluster while the files were being written, remove them. */
@@ -170,7 +170,7 @@ static void renewal_on_certificate(const ProtobufCMessage *reply, const struct s
 {
 	const Pb__IssueReply *issued = (const Pb__IssueReply *)reply;
 	struct renewal *renewal = arg;
-	const struct renew_env *env = &renewal->owner->env;
+	const struct renewer_env *env = &renewal->owner->env;
 
 	if (!identity_in_cluster(env->identity)) {
 		renewal_free(renewal);
@@ -193,7 +193,7 @@ static void renewal_on_certificate(const ProtobufCMessage *reply, const struct s
  */
 static struct rpc_channel *open_anonymous_channel(struct renewal *renewal)
 {
-	const struct renew_env *env = &renewal->owner->env;
+	const struct renewer_env *env = &renewal->owner->env;
 	const char *manager =
 		manager_choice_next(&renewal->owner->manager_choice, env->identity->managers,
 				    env->identity->fallbacks, env->rand);
@@ -340,7 +340,7 @@ static void schedule_renewal(struct renewer *r)
  * The timer fires at least once a minute to check whether a renewal is due, because the wall clock
  * can jump and the host can be suspended. It also fires after a failure or a change of role.
  */
-static void renew_on_timer(struct sw_timer *t)
+static void renewer_on_timer(struct sw_timer *t)
 {
 	struct renewer *r = container_of(t, struct renewer, timer);
 
@@ -359,7 +359,7 @@ static void renew_on_timer(struct sw_timer *t)
  * The random delay spreads the load: all nodes learn of a root rotation at the same time, and each
  * new certificate adds an entry to the managers' Raft log.
  */
-void renew_set_roots(struct renewer *r, const ProtobufCBinaryData *roots)
+void renewer_set_roots(struct renewer *r, const ProtobufCBinaryData *roots)
 {
 	if (roots->len == 0)
 		return;
@@ -369,29 +369,29 @@ void renew_set_roots(struct renewer *r, const ProtobufCBinaryData *roots)
 		sw_timer_set(&r->timer, sw_rand_below(r->env.rand, ROOT_CHANGE_JITTER_MS));
 }
 
-void renew_on_cert_rejected(struct renewer *r)
+void renewer_on_cert_rejected(struct renewer *r)
 {
 	r->cert_rejected = true;
 	request_renewal(r);
 }
 
-struct renewer *renew_new(const struct renew_env *env)
+struct renewer *renewer_new(const struct renewer_env *env)
 {
 	struct renewer *r = sw_new(struct renewer);
 
 	r->env = *env;
 	r->backoff = (struct sw_backoff){.first_ms = BACKOFF_FIRST_MS, .max_ms = BACKOFF_MAX_MS};
-	sw_timer_init(&r->timer, env->loop, NULL, renew_on_timer);
+	sw_timer_init(&r->timer, env->loop, NULL, renewer_on_timer);
 	return r;
 }
 
-void renew_start(struct renewer *r)
+void renewer_start(struct renewer *r)
 {
 	r->should_be_manager = r->env.identity->role == PB__NODE_ROLE__MANAGER;
 	schedule_renewal(r);
 }
 
-void renew_set_role(struct renewer *r, Pb__NodeRole role)
+void renewer_set_role(struct renewer *r, Pb__NodeRole role)
 {
 	r->should_be_manager = role == PB__NODE_ROLE__MANAGER;
 	if (role == r->env.identity->role)
@@ -400,7 +400,7 @@ void renew_set_role(struct renewer *r, Pb__NodeRole role)
 	request_renewal(r);
 }
 
-void renew_stop(struct renewer *r)
+void renewer_stop(struct renewer *r)
 {
 	free(take_ptr(&r->roots)); /* another cluster will have different roots */
 	r->cert_rejected = false;

@@ -1,5 +1,5 @@
 /*
- * Shared by assign.c, which handles sessions and tasks, and views.c, which builds network views
+ * Shared by assigner.c, which handles sessions and tasks, and views.c, which builds network views
  * (what a node needs to know about a network).
  *
  * An omap's key is a pair of IDs, written as (first, second) below. A map with no "->" in its
@@ -8,7 +8,7 @@
 #pragma once
 
 #include "base/omap.h"
-#include "manager/dispatch/assign.h"
+#include "manager/dispatch/assigner.h"
 
 /* A session's use of one network, and the parts of the network's view that must be sent. */
 struct network_use {
@@ -22,12 +22,12 @@ struct network_use {
 };
 
 /* Tracks what has been sent to one agent, and what remains to be sent. */
-struct session {
-	struct assign *owner;
+struct agent_session {
+	struct assigner *owner;
 	uint64_t node_id;
 	uint64_t seen_index; /* no snapshot is sent until the store reaches this index */
 	bool needs_snapshot; /* the initial snapshot is still to be sent */
-	/* `on_wake` has been called, and assign_next_message has not returned NULL since then */
+	/* `on_wake` has been called, and assigner_next_message has not returned NULL since then */
 	bool is_awake;
 	struct omap dirty_tasks; /* (task, 0): tasks to be sent or removed */
 	/*
@@ -41,10 +41,10 @@ struct session {
 	struct omap networks_to_remove; /* (network, 0): networks to be removed */
 };
 
-struct assign {
+struct assigner {
 	struct store *store;
 	struct store_watcher watcher;
-	struct omap sessions;      /* (node, 0) -> struct session */
+	struct omap sessions;      /* (node, 0) -> struct agent_session */
 	struct omap network_users; /* (network, node) -> the session that uses the network */
 	/*
 	 * (network, task): the network's members, which are the tasks that have an address or a
@@ -59,27 +59,28 @@ struct assign {
 	void *arg;
 };
 
-/* assign.c */
+/* assigner.c */
 /** Calls `on_wake`, unless the session is already awake. */
-void session_wake(struct session *s);
-void session_ref_network(struct session *s, uint64_t network_id);
-void session_unref_network(struct session *s, uint64_t network_id);
+void session_wake(struct agent_session *s);
+void session_ref_network(struct agent_session *s, uint64_t network_id);
+void session_unref_network(struct agent_session *s, uint64_t network_id);
 /** Whether the task is assigned and has not ended, so that its node needs the task's networks. */
 bool task_uses_networks(const Pb__Task *t);
 void append_id(uint64_t **ids, size_t *n, uint64_t id);
 
 /* views.c */
 /** Rebuilds `members`, `services` and `member_counts` from the store. */
-void views_rebuild_indexes(struct assign *a);
-void views_fini(struct assign *a);
-void views_on_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task *updated);
-void views_on_service_changed(struct assign *a, const Pb__Service *old, const Pb__Service *updated);
-void views_on_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node *updated);
-void views_on_network_changed(struct assign *a, uint64_t id);
+void views_rebuild_indexes(struct assigner *a);
+void views_fini(struct assigner *a);
+void views_on_task_changed(struct assigner *a, const Pb__Task *old, const Pb__Task *updated);
+void views_on_service_changed(struct assigner *a, const Pb__Service *old,
+			      const Pb__Service *updated);
+void views_on_node_changed(struct assigner *a, const Pb__Node *old, const Pb__Node *updated);
+void views_on_network_changed(struct assigner *a, uint64_t id);
 bool network_use_is_dirty(const struct network_use *use);
 void network_use_free(struct network_use *use);
 /**
  * Builds the view of network `id` (whole, or only its changes) for the session's node, and marks
  * `use` as clean.
  */
-Pb__NetworkView *build_network_view(struct session *s, uint64_t id, struct network_use *use);
+Pb__NetworkView *build_network_view(struct agent_session *s, uint64_t id, struct network_use *use);

@@ -1,4 +1,4 @@
-#include "cli/dashboard/allow.h"
+#include "cli/dashboard/access_control.h"
 
 #include "base/mem.h"
 #include "base/str.h"

@@ -2,8 +2,8 @@
 /* Loads the compiled seccomp profile in a child process, and checks that it is enforced. */
 #include "base/mem.h"
 #include "base/str.h"
-#include "runtime/container/filter.h"
 #include "runtime/container/profile.h"
+#include "runtime/container/seccomp_cache.h"
 
 #include <errno.h>
 #include <linux/filter.h>

@@ -11,13 +11,15 @@
 
 #include <stdio.h>
 
-static void put_text(struct check *c, struct yaml_node *map, const char *key, const char *text)
+static void put_text(struct schema_checker *c, struct yaml_node *map, const char *key,
+		     const char *text)
 {
 	if (text && *text)
 		yaml_set(c->pool, map, key, yaml_new_text(c->pool, text, map));
 }
 
-static void put_number(struct check *c, struct yaml_node *map, const char *key, uint64_t value)
+static void put_number(struct schema_checker *c, struct yaml_node *map, const char *key,
+		       uint64_t value)
 {
 	char text[24];
 	struct yaml_node *n;
@@ -28,7 +30,7 @@ static void put_number(struct check *c, struct yaml_node *map, const char *key, 
 	yaml_set(c->pool, map, key, n);
 }
 
-static void put_true(struct check *c, struct yaml_node *map, const char *key)
+static void put_true(struct schema_checker *c, struct yaml_node *map, const char *key)
 {
 	struct yaml_node *n = yaml_new_text(c->pool, "true", map);
 
@@ -43,7 +45,7 @@ static bool is_non_null_scalar(const struct yaml_node *n)
 }
 
 /* Creates a mapping that replaces a short form. */
-static struct yaml_node *new_long_form_map(struct check *c, const struct yaml_node *origin)
+static struct yaml_node *new_long_form_map(struct schema_checker *c, const struct yaml_node *origin)
 {
 	struct yaml_node *map = yaml_new(c->pool, YAML_MAP, origin);
 
@@ -51,7 +53,8 @@ static struct yaml_node *new_long_form_map(struct check *c, const struct yaml_no
 	return map;
 }
 
-static bool expect_list(struct check *c, const struct yaml_node *n, const struct compose_path *path)
+static bool expect_list(struct schema_checker *c, const struct yaml_node *n,
+			const struct compose_path *path)
 {
 	if (n->kind == YAML_SEQ)
 		return true;
@@ -64,7 +67,7 @@ static bool expect_list(struct check *c, const struct yaml_node *n, const struct
 /* Indexed by Pb__PortConfig.protocol. */
 static const char *const protocols[] = {"tcp", "udp", "sctp"};
 
-static struct yaml_node *port_to_long_form(struct check *c, const Pb__PortConfig *p,
+static struct yaml_node *port_to_long_form(struct schema_checker *c, const Pb__PortConfig *p,
 					   const struct yaml_node *origin)
 {
 	struct yaml_node *map = new_long_form_map(c, origin);
@@ -79,7 +82,7 @@ static struct yaml_node *port_to_long_form(struct check *c, const Pb__PortConfig
 }
 
 /* Parses `text`, which may be a range of ports, and appends one mapping per port to `list`. */
-static void append_ports(struct check *c, struct yaml_node *list, const char *text,
+static void append_ports(struct schema_checker *c, struct yaml_node *list, const char *text,
 			 const struct yaml_node *item, const struct compose_path *path)
 {
 	struct sw_error err = {0};
@@ -119,7 +122,7 @@ static bool is_range(const struct yaml_node *port, const char *key)
 	return dash != NULL && dash > text;
 }
 
-struct yaml_node *normalize_ports(struct check *c, struct yaml_node *n,
+struct yaml_node *normalize_ports(struct schema_checker *c, struct yaml_node *n,
 				  const struct compose_path *path)
 {
 	struct yaml_node *list = yaml_new(c->pool, YAML_SEQ, n);
@@ -148,7 +151,7 @@ struct yaml_node *normalize_ports(struct check *c, struct yaml_node *n,
 
 /* ---- volumes ---- */
 
-static struct yaml_node *mount_to_long_form(struct check *c, const Pb__Mount *m,
+static struct yaml_node *mount_to_long_form(struct schema_checker *c, const Pb__Mount *m,
 					    const struct yaml_node *origin)
 {
 	struct yaml_node *map = new_long_form_map(c, origin), *options;
@@ -171,7 +174,7 @@ static struct yaml_node *mount_to_long_form(struct check *c, const Pb__Mount *m,
 	return map;
 }
 
-static void check_bind_source(struct check *c, struct yaml_node *map,
+static void check_bind_source(struct schema_checker *c, struct yaml_node *map,
 			      const struct compose_path *path)
 {
 	const char *type = yaml_get_text(map, "type"), *source = yaml_get_text(map, "source");
@@ -183,7 +186,7 @@ static void check_bind_source(struct check *c, struct yaml_node *map,
 	map->had_errors = true;
 }
 
-struct yaml_node *normalize_volumes(struct check *c, struct yaml_node *n,
+struct yaml_node *normalize_volumes(struct schema_checker *c, struct yaml_node *n,
 				    const struct compose_path *path)
 {
 	struct yaml_node *list = yaml_new(c->pool, YAML_SEQ, n);
@@ -211,7 +214,7 @@ struct yaml_node *normalize_volumes(struct check *c, struct yaml_node *n,
 /* ---- lists whose items may be abbreviated to one value ---- */
 
 /* Replaces each scalar in the list `n` with a mapping that holds it under `key`. */
-static struct yaml_node *wrap_items(struct check *c, struct yaml_node *n,
+static struct yaml_node *wrap_items(struct schema_checker *c, struct yaml_node *n,
 				    const struct compose_path *path, const char *key)
 {
 	struct yaml_node *list = yaml_new(c->pool, YAML_SEQ, n);
@@ -231,13 +234,13 @@ static struct yaml_node *wrap_items(struct check *c, struct yaml_node *n,
 }
 
 /* Normalizes a service's list of secrets or configs. */
-struct yaml_node *normalize_file_refs(struct check *c, struct yaml_node *n,
+struct yaml_node *normalize_file_refs(struct schema_checker *c, struct yaml_node *n,
 				      const struct compose_path *path)
 {
 	return wrap_items(c, n, path, "source");
 }
 
-struct yaml_node *normalize_env_file(struct check *c, struct yaml_node *n,
+struct yaml_node *normalize_env_file(struct schema_checker *c, struct yaml_node *n,
 				     const struct compose_path *path)
 {
 	struct yaml_node *list = n;
@@ -252,7 +255,7 @@ struct yaml_node *normalize_env_file(struct check *c, struct yaml_node *n,
 /* ---- lists of names ---- */
 
 /* Converts a list of names to a mapping with empty values. */
-struct yaml_node *normalize_name_list(struct check *c, struct yaml_node *n,
+struct yaml_node *normalize_name_list(struct schema_checker *c, struct yaml_node *n,
 				      const struct compose_path *path)
 {
 	struct yaml_node *map;
@@ -278,7 +281,7 @@ struct yaml_node *normalize_name_list(struct check *c, struct yaml_node *n,
 	return map;
 }
 
-struct yaml_node *normalize_depends_on(struct check *c, struct yaml_node *n,
+struct yaml_node *normalize_depends_on(struct schema_checker *c, struct yaml_node *n,
 				       const struct compose_path *path)
 {
 	struct yaml_node *map = normalize_name_list(c, n, path);
@@ -295,7 +298,7 @@ struct yaml_node *normalize_depends_on(struct check *c, struct yaml_node *n,
 /* ---- other keys ---- */
 
 /* `nproc: 65535` sets both the soft and the hard limit. */
-struct yaml_node *normalize_ulimits(struct check *c, struct yaml_node *n,
+struct yaml_node *normalize_ulimits(struct schema_checker *c, struct yaml_node *n,
 				    const struct compose_path *path)
 {
 	(void)path;
@@ -314,7 +317,7 @@ struct yaml_node *normalize_ulimits(struct check *c, struct yaml_node *n,
 }
 
 /* A plain string is short for ["CMD-SHELL", string]. */
-struct yaml_node *normalize_health_test(struct check *c, struct yaml_node *n,
+struct yaml_node *normalize_health_test(struct schema_checker *c, struct yaml_node *n,
 					const struct compose_path *path)
 {
 	struct yaml_node *list;
@@ -348,8 +351,8 @@ static char *without_brackets(const char *address)
 	return sw_strdup(address);
 }
 
-static void append_host(struct check *c, struct yaml_node *list, const char *name, size_t name_len,
-			const char *address, const struct yaml_node *origin)
+static void append_host(struct schema_checker *c, struct yaml_node *list, const char *name,
+			size_t name_len, const char *address, const struct yaml_node *origin)
 {
 	sw_autofree char *bare_address = without_brackets(address);
 	sw_autofree char *text = sw_asprintf("%.*s:%s", (int)name_len, name, bare_address);
@@ -365,7 +368,7 @@ static int compare_by_text(const void *pa, const void *pb)
 }
 
 /* Mappings have no order, so the result is sorted by name, as in Docker. */
-static struct yaml_node *hosts_from_map(struct check *c, const struct yaml_node *n,
+static struct yaml_node *hosts_from_map(struct schema_checker *c, const struct yaml_node *n,
 					const struct compose_path *path)
 {
 	struct yaml_node *list = yaml_new(c->pool, YAML_SEQ, n);
@@ -389,7 +392,7 @@ static struct yaml_node *hosts_from_map(struct check *c, const struct yaml_node 
 /*
  * Converts a mapping, or a list of "name=address" or "name:address", to a list of "name:address".
  */
-struct yaml_node *normalize_extra_hosts(struct check *c, struct yaml_node *n,
+struct yaml_node *normalize_extra_hosts(struct schema_checker *c, struct yaml_node *n,
 					const struct compose_path *path)
 {
 	struct yaml_node *list = yaml_new(c->pool, YAML_SEQ, n);
@@ -421,7 +424,7 @@ struct yaml_node *normalize_extra_hosts(struct check *c, struct yaml_node *n,
 }
 
 /* Converts Compose's long form, {source, target, permissions}, to "source:target:permissions". */
-struct yaml_node *normalize_devices(struct check *c, struct yaml_node *n,
+struct yaml_node *normalize_devices(struct schema_checker *c, struct yaml_node *n,
 				    const struct compose_path *path)
 {
 	(void)path;
@@ -445,7 +448,7 @@ struct yaml_node *normalize_devices(struct check *c, struct yaml_node *n,
  * `external: {name: x}` is the old form of `external: true` with `name: x`. This function replaces
  * the mapping with "true". Later, move_external_name (document.c) moves `name` up one level.
  */
-struct yaml_node *normalize_external(struct check *c, struct yaml_node *n,
+struct yaml_node *normalize_external(struct schema_checker *c, struct yaml_node *n,
 				     const struct compose_path *path)
 {
 	struct yaml_node *boolean;
@@ -461,7 +464,7 @@ struct yaml_node *normalize_external(struct check *c, struct yaml_node *n,
 	return boolean;
 }
 
-static struct yaml_node *wrap_in_map(struct check *c, struct yaml_node *n, const char *key)
+static struct yaml_node *wrap_in_map(struct schema_checker *c, struct yaml_node *n, const char *key)
 {
 	struct yaml_node *map;
 
@@ -472,21 +475,21 @@ static struct yaml_node *wrap_in_map(struct check *c, struct yaml_node *n, const
 	return map;
 }
 
-struct yaml_node *normalize_build(struct check *c, struct yaml_node *n,
+struct yaml_node *normalize_build(struct schema_checker *c, struct yaml_node *n,
 				  const struct compose_path *path)
 {
 	(void)path;
 	return wrap_in_map(c, n, "context");
 }
 
-struct yaml_node *normalize_extends(struct check *c, struct yaml_node *n,
+struct yaml_node *normalize_extends(struct schema_checker *c, struct yaml_node *n,
 				    const struct compose_path *path)
 {
 	(void)path;
 	return wrap_in_map(c, n, "service");
 }
 
-struct yaml_node *normalize_include(struct check *c, struct yaml_node *n,
+struct yaml_node *normalize_include(struct schema_checker *c, struct yaml_node *n,
 				    const struct compose_path *path)
 {
 	return wrap_items(c, n, path, "path");

@@ -3,7 +3,7 @@
  * sends the agent its assignments, such as the tasks to run. It collects the agent's heartbeats and
  * task statuses, which are forwarded to the leader in reports.
  */
-#include "manager/dispatch/dispatch.h"
+#include "manager/dispatch/dispatcher.h"
 
 #include "base/clock.h"
 #include "base/id.h"
@@ -49,8 +49,8 @@ struct status_entry { /* the latest status that the agent has sent for a task */
 	bool sent; /* the status has been sent to the current leader */
 };
 
-struct session {
-	struct dispatch *dispatch;
+struct session_stream {
+	struct dispatcher *dispatcher;
 	struct rpc_stream *stream;
 	uint64_t node_id;
 	uint64_t started_at_ms;    /* monotonic time */
@@ -69,13 +69,13 @@ struct session {
 	size_t packed_len, packed_offset;
 };
 
-struct dispatch {
-	struct dispatch_env env;
-	struct assign *assign;
-	struct omap sessions; /* (node, 0) -> struct session */
+struct dispatcher {
+	struct dispatcher_env env;
+	struct assigner *assigner;
+	struct omap sessions; /* (node, 0) -> struct session_stream */
 	struct store_watcher watcher;
-	struct sw_closer closer;
-	struct sw_later flush;           /* sends the pending statuses and assignments */
+	struct sw_refcount refcount;
+	struct sw_deferred flush;        /* sends the pending statuses and assignments */
 	struct sw_timer heartbeat_timer; /* forwards heartbeats to the leader */
 	bool is_reporting;               /* a report to the leader is in flight */
 	uint64_t reported_at_ms;         /* when the last report was sent */
@@ -89,14 +89,14 @@ struct dispatch {
 /* ---- messages to agents ---- */
 
 /* Sends the node's role, the managers' addresses and the heartbeat interval. */
-static bool send_role(struct session *s)
+static bool send_role(struct session_stream *s)
 {
-	const Pb__Node *n = store_node(s->dispatch->env.store, s->node_id);
+	const Pb__Node *n = store_node(s->dispatcher->env.store, s->node_id);
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
-	char **managers = s->dispatch->env.get_manager_addresses(s->dispatch->env.arg);
+	char **managers = s->dispatcher->env.get_manager_addresses(s->dispatcher->env.arg);
 	bool ok;
 
-	m.heartbeat_ms = cluster_heartbeat_ms(store_cluster(s->dispatch->env.store));
+	m.heartbeat_ms = cluster_heartbeat_ms(store_cluster(s->dispatcher->env.store));
 	m.node_id = s->node_id;
 	m.removed = n == NULL;
 	m.role_set = n != NULL;
@@ -116,9 +116,9 @@ static bool send_role(struct session *s)
  * Sends the roster: the managers' IDs, the root certificates and the revocations. Omits the
  * revocations of expired certificates, because such certificates are refused anyway.
  */
-static bool send_roster(const struct session *s)
+static bool send_roster(const struct session_stream *s)
 {
-	const struct store *st = s->dispatch->env.store;
+	const struct store *st = s->dispatcher->env.store;
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 	Pb__Roster roster = PB__ROSTER__INIT;
 	Pb__Autolock autolock = PB__AUTOLOCK__INIT;
@@ -161,7 +161,7 @@ static bool send_roster(const struct session *s)
 }
 
 /* Wipes the buffer before freeing it, because assignments may contain secrets. */
-static void wipe_packed_assignments(struct session *s)
+static void wipe_packed_assignments(struct session_stream *s)
 {
 	if (s->packed_assignments != NULL)
 		explicit_bzero(s->packed_assignments, s->packed_len);
@@ -171,7 +171,7 @@ static void wipe_packed_assignments(struct session *s)
 /*
  * Sends the next part of the assignments. The stream's queue must be empty, so that the part fits.
  */
-static void send_part(struct session *s)
+static void send_part(struct session_stream *s)
 {
 	size_t remaining = s->packed_len - s->packed_offset;
 	size_t n = remaining < PART_BYTES ? remaining : PART_BYTES;
@@ -188,15 +188,15 @@ static void send_part(struct session *s)
 
 /*
  * Sends one message at a time: changes that happen while a message is queued are merged into the
- * next one. assign_next_message must be called after each message, because dispatch_on_wake is not
- * called again until assign_next_message has returned NULL.
+ * next one. assigner_next_message must be called after each message, because dispatcher_on_wake is
+ * not called again until assigner_next_message has returned NULL.
  */
-static void send_assignments(struct session *s)
+static void send_assignments(struct session_stream *s)
 {
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 
 	if (rpc_stream_queued(s->stream) == 0 && s->packed_assignments == NULL) {
-		m.assignments = assign_next_message(s->dispatch->assign, s->node_id);
+		m.assignments = assigner_next_message(s->dispatcher->assigner, s->node_id);
 		if (m.assignments == NULL)
 			return;
 		if (protobuf_c_message_get_packed_size(&m.assignments->base) > PART_BYTES) {
@@ -207,7 +207,7 @@ static void send_assignments(struct session *s)
 			 * The changes in the unsent message would be lost, so the session restarts
 			 * with a snapshot.
 			 */
-			assign_attach(s->dispatch->assign, s->node_id, /* seen_index */ 0);
+			assigner_attach(s->dispatcher->assigner, s->node_id, /* seen_index */ 0);
 		}
 		msg_free(&m.assignments->base);
 	}
@@ -216,7 +216,7 @@ static void send_assignments(struct session *s)
 	rpc_stream_notify_when_empty(s->stream);
 }
 
-static void session_send_pending(struct session *s)
+static void session_send_pending(struct session_stream *s)
 {
 	if (!s->has_hello)
 		return;
@@ -233,13 +233,13 @@ static void session_send_pending(struct session *s)
 	send_assignments(s);
 }
 
-static void dispatch_on_wake(void *arg, uint64_t node_id)
+static void dispatcher_on_wake(void *arg, uint64_t node_id)
 {
-	struct dispatch *d = arg;
+	struct dispatcher *d = arg;
 
 	(void)node_id;
-	if (!d->closer.closing)
-		sw_later_schedule(&d->flush);
+	if (!d->refcount.closing)
+		sw_deferred_schedule(&d->flush);
 }
 
 /* ---- reports to the leader ---- */
@@ -259,15 +259,15 @@ static bool spend_budget(struct budget *b, const ProtobufCMessage *m)
 	return true;
 }
 
-static bool is_description_stored(const struct session *s)
+static bool is_description_stored(const struct session_stream *s)
 {
-	const Pb__Node *n = store_node(s->dispatch->env.store, s->node_id);
+	const Pb__Node *n = store_node(s->dispatcher->env.store, s->node_id);
 
 	return n != NULL && n->description != NULL &&
 	       msg_equal(&n->description->base, &s->description->base);
 }
 
-static Pb__NodeReport *build_node_report(struct session *s, struct budget *budget)
+static Pb__NodeReport *build_node_report(struct session_stream *s, struct budget *budget)
 {
 	Pb__NodeReport *r = sw_new(Pb__NodeReport);
 	struct omap_iter it = omap_begin(&s->statuses);
@@ -275,7 +275,7 @@ static Pb__NodeReport *build_node_report(struct session *s, struct budget *budge
 
 	pb__node_report__init(r);
 	r->node_id = s->node_id;
-	r->applied_index = assign_acked_index(s->dispatch->assign, s->node_id);
+	r->applied_index = assigner_acked_index(s->dispatcher->assigner, s->node_id);
 	/*
 	 * The description may have been lost in a change of leader, or overwritten by the node's
 	 * old session on another manager.
@@ -304,10 +304,10 @@ static Pb__NodeReport *build_node_report(struct session *s, struct budget *budge
 	return r;
 }
 
-static void requeue_failed_report(struct dispatch *d, const Pb__StatusBatch *b)
+static void requeue_failed_report(struct dispatcher *d, const Pb__StatusBatch *b)
 {
 	for (size_t i = 0; i < b->n_nodes; i++) {
-		struct session *s = omap_get(&d->sessions, omap_id(b->nodes[i]->node_id));
+		struct session_stream *s = omap_get(&d->sessions, omap_id(b->nodes[i]->node_id));
 
 		if (s == NULL)
 			continue;
@@ -324,9 +324,9 @@ static void requeue_failed_report(struct dispatch *d, const Pb__StatusBatch *b)
 	}
 }
 
-static void dispatch_on_reported(void *arg, int rc, uint64_t leader_index)
+static void dispatcher_on_reported(void *arg, int rc, uint64_t leader_index)
 {
-	struct dispatch *d = arg;
+	struct dispatcher *d = arg;
 	Pb__StatusBatch *b = take_ptr(&d->report_in_flight);
 	bool any_unsent_data = false;
 	struct omap_iter it = omap_begin(&d->sessions);
@@ -339,26 +339,26 @@ static void dispatch_on_reported(void *arg, int rc, uint64_t leader_index)
 	if (rc != 0)
 		requeue_failed_report(d, b);
 	msg_free(&b->base);
-	for (struct session *s; (s = omap_next(&it)) != NULL;) {
+	for (struct session_stream *s; (s = omap_next(&it)) != NULL;) {
 		any_unsent_data |= s->has_unsent_data;
 		if (s->in_report && rc == 0)
-			assign_set_leader_index(d->assign, s->node_id, leader_index);
+			assigner_set_leader_index(d->assigner, s->node_id, leader_index);
 		s->in_report = false;
 	}
 	/* Send any remaining data at once. After a failure, the heartbeat timer retries. */
-	if (any_unsent_data && rc == 0 && !d->closer.closing)
-		sw_later_schedule(&d->flush);
-	sw_closer_drop(&d->closer);
+	if (any_unsent_data && rc == 0 && !d->refcount.closing)
+		sw_deferred_schedule(&d->flush);
+	sw_refcount_release(&d->refcount);
 }
 
 /* Nodes take turns, so that a node with a constant backlog does not hold up the others. */
-static void add_node_reports(struct dispatch *d, Pb__StatusBatch *b, bool with_heartbeats)
+static void add_node_reports(struct dispatcher *d, Pb__StatusBatch *b, bool with_heartbeats)
 {
 	struct omap_iter it = omap_seek(&d->sessions, omap_id(d->first_node_id));
 	struct budget budget = {REPORT_MAX_ITEMS, REPORT_MAX_BYTES};
 
 	for (size_t n = omap_count(&d->sessions); n > 0; n--) {
-		struct session *s = omap_next(&it);
+		struct session_stream *s = omap_next(&it);
 		bool had_budget = budget.items > 0;
 
 		if (s == NULL) {
@@ -376,11 +376,11 @@ static void add_node_reports(struct dispatch *d, Pb__StatusBatch *b, bool with_h
 	}
 }
 
-static void send_report(struct dispatch *d, bool with_heartbeats)
+static void send_report(struct dispatcher *d, bool with_heartbeats)
 {
 	Pb__StatusBatch *b;
 
-	if (d->is_reporting || d->closer.closing)
+	if (d->is_reporting || d->refcount.closing)
 		return;
 	b = sw_new(Pb__StatusBatch);
 	pb__status_batch__init(b);
@@ -393,38 +393,38 @@ static void send_report(struct dispatch *d, bool with_heartbeats)
 	d->is_reporting = true;
 	d->reported_at_ms = sw_mono_ms();
 	d->report_in_flight = b;
-	sw_closer_hold(&d->closer);
-	d->env.report(d->env.arg, b, dispatch_on_reported, d);
+	sw_refcount_acquire(&d->refcount);
+	d->env.report(d->env.arg, b, dispatcher_on_reported, d);
 }
 
-static void dispatch_on_flush(struct sw_later *l)
+static void dispatcher_on_flush(struct sw_deferred *l)
 {
-	struct dispatch *d = container_of(l, struct dispatch, flush);
+	struct dispatcher *d = container_of(l, struct dispatcher, flush);
 	struct omap_iter it = omap_begin(&d->sessions);
 
-	for (struct session *s; (s = omap_next(&it)) != NULL;)
+	for (struct session_stream *s; (s = omap_next(&it)) != NULL;)
 		session_send_pending(s);
 	send_report(d, /* with_heartbeats */ false);
 }
 
-static void end_session(struct session *s, int code, const char *reason);
+static void end_session(struct session_stream *s, int code, const char *reason);
 
 /*
  * If this manager has restarted or is cut off from the others, its state may be older than what a
  * node has already received. The node's assignments are then held back. This function keeps trying
  * to send them, and ends the session if the manager has not caught up within MAX_BEHIND_MS.
  */
-static void check_lagging_sessions(struct dispatch *d)
+static void check_lagging_sessions(struct dispatcher *d)
 {
 	uint64_t now_ms = sw_mono_ms();
 
-	for (uint64_t node_id = 0; (node_id = assign_next_node(d->assign, node_id)) != 0;) {
-		struct session *s = omap_get(&d->sessions, omap_id(node_id));
+	for (uint64_t node_id = 0; (node_id = assigner_next_node(d->assigner, node_id)) != 0;) {
+		struct session_stream *s = omap_get(&d->sessions, omap_id(node_id));
 
-		if (!assign_is_behind(d->assign, node_id) || s == NULL)
+		if (!assigner_is_behind(d->assigner, node_id) || s == NULL)
 			continue;
 		if (now_ms - s->started_at_ms < MAX_BEHIND_MS)
-			sw_later_schedule(&d->flush);
+			sw_deferred_schedule(&d->flush);
 		else
 			end_session(s, SW_EUNAVAIL,
 				    "this manager is behind or has no leader: its state may be "
@@ -438,14 +438,14 @@ static void check_lagging_sessions(struct dispatch *d)
  * other managers have rotated the CA meanwhile, this manager can't rejoin them until the local
  * agent has asked one of them for a new certificate.
  */
-static void end_sessions_if_isolated(struct dispatch *d)
+static void end_sessions_if_isolated(struct dispatcher *d)
 {
 	uint64_t now_ms = sw_mono_ms();
 
 	if (d->failing_since_ms == 0 || now_ms - d->failing_since_ms < MAX_ISOLATED_MS)
 		return;
-	for (uint64_t node_id = 0; (node_id = assign_next_node(d->assign, node_id)) != 0;) {
-		struct session *s = omap_get(&d->sessions, omap_id(node_id));
+	for (uint64_t node_id = 0; (node_id = assigner_next_node(d->assigner, node_id)) != 0;) {
+		struct session_stream *s = omap_get(&d->sessions, omap_id(node_id));
 
 		if (s != NULL && now_ms - s->started_at_ms >= MAX_ISOLATED_MS)
 			end_session(s, SW_EUNAVAIL,
@@ -453,9 +453,9 @@ static void end_sessions_if_isolated(struct dispatch *d)
 	}
 }
 
-static void dispatch_on_heartbeat_timer(struct sw_timer *t)
+static void dispatcher_on_heartbeat_timer(struct sw_timer *t)
 {
-	struct dispatch *d = container_of(t, struct dispatch, heartbeat_timer);
+	struct dispatcher *d = container_of(t, struct dispatcher, heartbeat_timer);
 
 	send_report(d, /* with_heartbeats */ true);
 	check_lagging_sessions(d);
@@ -471,14 +471,14 @@ static void status_entry_free(struct status_entry *entry)
 	free(entry);
 }
 
-static void record_status(struct session *s, const Pb__TaskStatus *status)
+static void record_status(struct session_stream *s, const Pb__TaskStatus *status)
 {
 	struct status_entry *entry = omap_get(&s->statuses, omap_id(status->task_id));
 	Pb__TaskStatus *sanitized;
 
 	if (entry == NULL && omap_count(&s->statuses) >= MAX_STATUSES)
 		return;
-	sanitized = sanitize_status(s->dispatch->env.store, s->node_id, status);
+	sanitized = sanitize_status(s->dispatcher->env.store, s->node_id, status);
 	if (sanitized == NULL ||
 	    (entry != NULL && msg_equal(&entry->status->base, &sanitized->base))) {
 		msg_free(sanitized != NULL ? &sanitized->base : NULL);
@@ -495,7 +495,7 @@ static void record_status(struct session *s, const Pb__TaskStatus *status)
 	s->has_unsent_data = true;
 }
 
-static void handle_hello(struct session *s, const Pb__AgentHello *h)
+static void handle_hello(struct session_stream *s, const Pb__AgentHello *h)
 {
 	if (h->description != NULL) {
 		msg_free(s->description != NULL ? &s->description->base : NULL);
@@ -506,12 +506,12 @@ static void handle_hello(struct session *s, const Pb__AgentHello *h)
 	if (s->has_hello)
 		return;
 	s->has_hello = s->must_send_role = s->must_send_roster = true;
-	assign_attach(s->dispatch->assign, s->node_id,
-		      h->last_version != 0 ? h->last_version : ASSIGN_INDEX_UNKNOWN);
+	assigner_attach(s->dispatcher->assigner, s->node_id,
+			h->last_version != 0 ? h->last_version : ASSIGNER_INDEX_UNKNOWN);
 	sw_info("agent attached", SW_ID("node", s->node_id));
 }
 
-static void mark_statuses_unsent(struct session *s)
+static void mark_statuses_unsent(struct session_stream *s)
 {
 	struct omap_iter it = omap_begin(&s->statuses);
 
@@ -523,7 +523,7 @@ static void mark_statuses_unsent(struct session *s)
 
 static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage *m, void *arg)
 {
-	struct session *s = arg;
+	struct session_stream *s = arg;
 	const Pb__AgentMessage *message = (const Pb__AgentMessage *)m;
 	struct sw_error err;
 
@@ -531,7 +531,7 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 	if (message->hello != NULL && message->hello->description != NULL &&
 	    (sanitize_check_description(message->hello->description, &err) != 0 ||
 	     level_check_program_not_too_old(message->hello->description->level,
-					     store_cluster(s->dispatch->env.store), &err) != 0)) {
+					     store_cluster(s->dispatcher->env.store), &err) != 0)) {
 		end_session(s, err.code, err.msg);
 		return;
 	}
@@ -543,21 +543,21 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 	for (size_t i = 0; i < message->n_statuses; i++)
 		record_status(s, message->statuses[i]);
 	for (size_t i = 0; i < message->n_acks; i++)
-		assign_ack_view(s->dispatch->assign, s->node_id, message->acks[i]->network_id,
-				message->acks[i]->version);
+		assigner_ack_view(s->dispatcher->assigner, s->node_id, message->acks[i]->network_id,
+				  message->acks[i]->version);
 	/* The leader may be waiting for these acknowledgements before it lets a task stop. */
 	s->has_unsent_data = s->has_unsent_data || message->n_acks > 0;
-	sw_later_schedule(&s->dispatch->flush);
+	sw_deferred_schedule(&s->dispatcher->flush);
 }
 
-static void session_free(struct session *s)
+static void session_free(struct session_stream *s)
 {
-	struct dispatch *d = s->dispatch;
+	struct dispatcher *d = s->dispatcher;
 	struct omap_iter it = omap_begin(&s->statuses);
 
 	if (omap_get(&d->sessions, omap_id(s->node_id)) == s) {
 		omap_remove(&d->sessions, omap_id(s->node_id));
-		assign_detach(d->assign, s->node_id);
+		assigner_detach(d->assigner, s->node_id);
 	}
 	for (struct status_entry *entry; (entry = omap_next(&it)) != NULL;)
 		status_entry_free(entry);
@@ -569,7 +569,7 @@ static void session_free(struct session *s)
 
 static void session_on_end(struct rpc_stream *stream, const struct sw_error *status, void *arg)
 {
-	struct session *s = arg;
+	struct session_stream *s = arg;
 
 	(void)stream;
 	sw_info("agent detached", SW_ID("node", s->node_id), SW_ERR(status));
@@ -595,7 +595,7 @@ static const struct rpc_stream_ops session_ops = {
 	.on_end = session_on_end,
 };
 
-static void end_session(struct session *s, int code, const char *reason)
+static void end_session(struct session_stream *s, int code, const char *reason)
 {
 	struct sw_error err;
 
@@ -605,15 +605,15 @@ static void end_session(struct session *s, int code, const char *reason)
 	session_free(s);
 }
 
-static void dispatch_on_session(struct rpc_stream *stream, const ProtobufCMessage *m, void *arg)
+static void dispatcher_on_session(struct rpc_stream *stream, const ProtobufCMessage *m, void *arg)
 {
-	struct dispatch *d = arg;
+	struct dispatcher *d = arg;
 	uint64_t node_id = rpc_stream_peer(stream)->node_id;
-	struct session *s = omap_get(&d->sessions, omap_id(node_id));
+	struct session_stream *s = omap_get(&d->sessions, omap_id(node_id));
 	struct sw_error err;
 
 	(void)m;
-	if (d->closer.closing || store_cluster(d->env.store) == NULL) {
+	if (d->refcount.closing || store_cluster(d->env.store) == NULL) {
 		sw_fail(&err, SW_EUNAVAIL, "this manager is not ready: try another");
 		rpc_stream_finish(stream, &err);
 		return;
@@ -627,8 +627,8 @@ static void dispatch_on_session(struct rpc_stream *stream, const ProtobufCMessag
 	}
 	if (s != NULL)
 		end_session(s, SW_ECANCELED, "the agent has opened a newer session");
-	s = sw_new(struct session);
-	s->dispatch = d;
+	s = sw_new(struct session_stream);
+	s->dispatcher = d;
 	s->stream = stream;
 	s->node_id = node_id;
 	s->started_at_ms = sw_mono_ms();
@@ -636,38 +636,38 @@ static void dispatch_on_session(struct rpc_stream *stream, const ProtobufCMessag
 	rpc_stream_set_ops(stream, &session_ops, s);
 }
 
-const struct rpc_method dispatch_methods[] = {
+const struct rpc_method dispatcher_methods[] = {
 	{"/swarm.v1.Dispatch/Session", &pb__agent_message__descriptor,
 	 &pb__manager_message__descriptor, RPC_BIDI, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
-	 RPC_NOT_ROUTED, dispatch_on_session, AGENT_MESSAGE_MAX},
+	 RPC_NOT_ROUTED, dispatcher_on_session, AGENT_MESSAGE_MAX},
 	{0},
 };
 
 /* ---- changes in the cluster ---- */
 
-static void broadcast_role(struct dispatch *d)
+static void broadcast_role(struct dispatcher *d)
 {
 	struct omap_iter it = omap_begin(&d->sessions);
 
-	for (struct session *s; (s = omap_next(&it)) != NULL;)
+	for (struct session_stream *s; (s = omap_next(&it)) != NULL;)
 		s->must_send_role = true;
-	if (!d->closer.closing)
-		sw_later_schedule(&d->flush);
+	if (!d->refcount.closing)
+		sw_deferred_schedule(&d->flush);
 }
 
-static void broadcast_roster(struct dispatch *d)
+static void broadcast_roster(struct dispatcher *d)
 {
 	struct omap_iter it = omap_begin(&d->sessions);
 
-	for (struct session *s; (s = omap_next(&it)) != NULL;)
+	for (struct session_stream *s; (s = omap_next(&it)) != NULL;)
 		s->must_send_roster = true;
-	sw_later_schedule(&d->flush);
+	sw_deferred_schedule(&d->flush);
 }
 
-static void dispatch_on_change(void *arg, const struct store_change *c, uint64_t index)
+static void dispatcher_on_change(void *arg, const struct store_change *c, uint64_t index)
 {
-	struct dispatch *d = arg;
-	struct session *s;
+	struct dispatcher *d = arg;
+	struct session_stream *s;
 	struct status_entry *entry;
 
 	(void)index;
@@ -683,7 +683,7 @@ static void dispatch_on_change(void *arg, const struct store_change *c, uint64_t
 
 		if (updated == NULL || (old != NULL && access_role(old) != access_role(updated))) {
 			s->must_send_role = true;
-			sw_later_schedule(&d->flush);
+			sw_deferred_schedule(&d->flush);
 		}
 	}
 	if (c->kind == PB__KIND__KIND_TASK && c->new == NULL &&
@@ -693,13 +693,13 @@ static void dispatch_on_change(void *arg, const struct store_change *c, uint64_t
 }
 
 /* Loading a Raft snapshot may have changed roles, keys and revocations. */
-static void dispatch_on_reset(void *arg)
+static void dispatcher_on_reset(void *arg)
 {
 	broadcast_role(arg);
 	broadcast_roster(arg);
 }
 
-static bool advances_task_state(const struct dispatch *d, const Pb__TaskStatus *status)
+static bool advances_task_state(const struct dispatcher *d, const Pb__TaskStatus *status)
 {
 	const Pb__Task *t = store_task(d->env.store, status->task_id);
 
@@ -712,11 +712,11 @@ static bool advances_task_state(const struct dispatch *d, const Pb__TaskStatus *
  * backwards, so it is always safe to resend a status that is ahead of the stored state. The other
  * statuses are resent only after the agent's next message has shown that the session is alive.
  */
-void dispatch_resend_reports(struct dispatch *d)
+void dispatcher_resend_reports(struct dispatcher *d)
 {
 	struct omap_iter it = omap_begin(&d->sessions);
 
-	for (struct session *s; (s = omap_next(&it)) != NULL;) {
+	for (struct session_stream *s; (s = omap_next(&it)) != NULL;) {
 		struct omap_iter entries = omap_begin(&s->statuses);
 
 		s->has_unsent_data = s->heartbeat_pending = s->must_resend_statuses = true;
@@ -724,59 +724,59 @@ void dispatch_resend_reports(struct dispatch *d)
 			if (advances_task_state(d, entry->status))
 				entry->sent = false;
 	}
-	if (!d->closer.closing)
-		sw_later_schedule(&d->flush);
+	if (!d->refcount.closing)
+		sw_deferred_schedule(&d->flush);
 }
 
-void dispatch_managers_changed(struct dispatch *d)
+void dispatcher_managers_changed(struct dispatcher *d)
 {
 	broadcast_role(d);
 }
 
 /* ---- lifecycle ---- */
 
-struct dispatch *dispatch_new(const struct dispatch_env *env)
+struct dispatcher *dispatcher_new(const struct dispatcher_env *env)
 {
-	struct dispatch *d = sw_new(struct dispatch);
+	struct dispatcher *d = sw_new(struct dispatcher);
 
 	d->env = *env;
-	d->assign = assign_new(env->store);
-	assign_set_wake_callback(d->assign, dispatch_on_wake, d);
-	sw_later_init(&d->flush, env->loop, &d->closer, dispatch_on_flush);
-	sw_timer_init(&d->heartbeat_timer, env->loop, &d->closer, dispatch_on_heartbeat_timer);
+	d->assigner = assigner_new(env->store);
+	assigner_set_wake_callback(d->assigner, dispatcher_on_wake, d);
+	sw_deferred_init(&d->flush, env->loop, &d->refcount, dispatcher_on_flush);
+	sw_timer_init(&d->heartbeat_timer, env->loop, &d->refcount, dispatcher_on_heartbeat_timer);
 	sw_timer_set(&d->heartbeat_timer, HEARTBEAT_FORWARD_MS);
 	d->watcher = (struct store_watcher){
-		.on_change = dispatch_on_change, .on_reset = dispatch_on_reset, .arg = d};
+		.on_change = dispatcher_on_change, .on_reset = dispatcher_on_reset, .arg = d};
 	store_watch(env->store, &d->watcher);
 	return d;
 }
 
-static void dispatch_on_closed(struct sw_closer *closer)
+static void dispatcher_on_closed(struct sw_refcount *refcount)
 {
-	struct dispatch *d = container_of(closer, struct dispatch, closer);
+	struct dispatcher *d = container_of(refcount, struct dispatcher, refcount);
 	void (*cb)(void *) = d->on_closed;
 	void *arg = d->on_closed_arg;
 
 	omap_fini(&d->sessions);
-	assign_free(d->assign);
+	assigner_free(d->assigner);
 	free(d);
 	cb(arg);
 }
 
-void dispatch_close(struct dispatch *d, void (*cb)(void *), void *arg)
+void dispatcher_close(struct dispatcher *d, void (*cb)(void *), void *arg)
 {
 	d->on_closed = cb;
 	d->on_closed_arg = arg;
 	store_unwatch(d->env.store, &d->watcher);
 	for (;;) {
 		struct omap_iter it = omap_begin(&d->sessions);
-		struct session *s = omap_next(&it);
+		struct session_stream *s = omap_next(&it);
 
 		if (s == NULL)
 			break;
 		end_session(s, SW_EUNAVAIL, "this manager is stopping: attach to another");
 	}
-	sw_later_close(&d->flush);
+	sw_deferred_close(&d->flush);
 	sw_timer_close(&d->heartbeat_timer);
-	sw_closer_close(&d->closer, dispatch_on_closed);
+	sw_refcount_when_zero(&d->refcount, dispatcher_on_closed);
 }

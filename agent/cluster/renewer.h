@@ -16,7 +16,7 @@
 struct renewer;
 
 /** Everything referenced here must outlive the renewer. */
-struct renew_env {
+struct renewer_env {
 	uv_loop_t *loop;
 	struct sw_rand *rand;
 	struct identity *identity; /* updated with the new certificate */
@@ -37,20 +37,20 @@ struct renew_env {
 	void *arg;
 };
 
-struct renewer *renew_new(const struct renew_env *env);
+struct renewer *renewer_new(const struct renewer_env *env);
 /** Keeps the node's certificate valid from now on. Call this once the node has an identity. */
-void renew_start(struct renewer *r);
+void renewer_start(struct renewer *r);
 /** Requests a certificate for the role that the managers have assigned to this node. */
-void renew_set_role(struct renewer *r, Pb__NodeRole role);
+void renewer_set_role(struct renewer *r, Pb__NodeRole role);
 /**
  * Records the root certificates (PEM) that the managers trust. The first root is the one that signs
  * new certificates.
  */
-void renew_set_roots(struct renewer *r, const ProtobufCBinaryData *roots);
+void renewer_set_roots(struct renewer *r, const ProtobufCBinaryData *roots);
 /**
  * Requests a new certificate. Call this when a manager does not trust the root that signed our
  * certificate.
  */
-void renew_on_cert_rejected(struct renewer *r);
+void renewer_on_cert_rejected(struct renewer *r);
 /** Stops renewing. Call this when the node leaves its cluster or is stopped. */
-void renew_stop(struct renewer *r);
+void renewer_stop(struct renewer *r);

@@ -5,9 +5,9 @@
  *
  * An agent is attached while it has a session. The session's first message is a snapshot of all the
  * assignments; later messages contain only changes. This module does no I/O. When the store
- * changes, the module notes what each session has to send, and assign_next_message then builds the
- * message. Only the affected sessions are touched: a task is sent to its own node, and an endpoint
- * to the nodes that use its network.
+ * changes, the module notes what each session has to send, and assigner_next_message then builds
+ * the message. Only the affected sessions are touched: a task is sent to its own node, and an
+ * endpoint to the nodes that use its network.
  *
  * If a running task must stop, its agent is notified only after the leader has released the task
  * (allowed it to stop). The leader does that once no node sends new connections to the task
@@ -18,19 +18,19 @@
 #include "manager/store/store.h"
 #include "proto/dispatch.pb-c.h"
 
-struct assign; /* the sessions of all attached agents */
+struct assigner; /* the sessions of all attached agents */
 
-struct assign *assign_new(struct store *s);
-void assign_free(struct assign *a);
+struct assigner *assigner_new(struct store *s);
+void assigner_free(struct assigner *a);
 
 /**
  * Sets the callback that runs when a session has something to send. The callback does not run again
- * for that session until assign_next_message has returned NULL.
+ * for that session until assigner_next_message has returned NULL.
  */
-void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint64_t node_id),
-			      void *arg);
+void assigner_set_wake_callback(struct assigner *a, void (*on_wake)(void *arg, uint64_t node_id),
+				void *arg);
 
-#define ASSIGN_INDEX_UNKNOWN UINT64_MAX /* see assign_attach */
+#define ASSIGNER_INDEX_UNKNOWN UINT64_MAX /* see assigner_attach */
 /**
  * Starts a session for a node's agent, beginning with a snapshot. `seen_index` is the Raft index of
  * the newest state that the agent has received (Assignments.version). The agent is sent nothing
@@ -39,38 +39,38 @@ void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint6
  * have been released.
  *
  * An agent that does not know this index (because the agent has just started) passes
- * ASSIGN_INDEX_UNKNOWN. Such an agent is sent nothing until assign_set_leader_index has supplied
- * the leader's index.
+ * ASSIGNER_INDEX_UNKNOWN. Such an agent is sent nothing until assigner_set_leader_index has
+ * supplied the leader's index.
  */
-void assign_attach(struct assign *a, uint64_t node_id, uint64_t seen_index);
+void assigner_attach(struct assigner *a, uint64_t node_id, uint64_t seen_index);
 /**
  * Supplies the Raft index of the leader's store. The index must have been read after the session
  * began.
  */
-void assign_set_leader_index(struct assign *a, uint64_t node_id, uint64_t leader_index);
-/** Whether the session is waiting for the store to catch up, or for assign_set_leader_index. */
-bool assign_is_behind(const struct assign *a, uint64_t node_id);
-void assign_detach(struct assign *a, uint64_t node_id);
-bool assign_is_attached(const struct assign *a, uint64_t node_id);
+void assigner_set_leader_index(struct assigner *a, uint64_t node_id, uint64_t leader_index);
+/** Whether the session is waiting for the store to catch up, or for assigner_set_leader_index. */
+bool assigner_is_behind(const struct assigner *a, uint64_t node_id);
+void assigner_detach(struct assigner *a, uint64_t node_id);
+bool assigner_is_attached(const struct assigner *a, uint64_t node_id);
 /**
  * Iterates over the attached nodes in order of ID. Returns the first ID above `after`, or 0 at the
  * end.
  */
-uint64_t assign_next_node(const struct assign *a, uint64_t after);
+uint64_t assigner_next_node(const struct assigner *a, uint64_t after);
 
 /**
  * Returns the next message, or NULL if there is nothing to send. The caller frees the message with
  * msg_free. A message's size is limited, so keep calling this function until it returns NULL. Also
- * call it periodically while assign_is_behind is true, because `on_wake` does not run when the
+ * call it periodically while assigner_is_behind is true, because `on_wake` does not run when the
  * store catches up.
  */
-Pb__Assignments *assign_next_message(struct assign *a, uint64_t node_id);
+Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id);
 
 /** Records that the node has applied this version of the network's view to its kernel. */
-void assign_ack_view(struct assign *a, uint64_t node_id, uint64_t network_id, uint64_t version);
+void assigner_ack_view(struct assigner *a, uint64_t node_id, uint64_t network_id, uint64_t version);
 /**
  * Returns the Raft index up to which the node has acknowledged all its network views. If the node
  * has acknowledged everything, the result is the store's index. The node sends no new connections
  * to a task that was withdrawn from the views at or before the returned index.
  */
-uint64_t assign_acked_index(const struct assign *a, uint64_t node_id);
+uint64_t assigner_acked_index(const struct assigner *a, uint64_t node_id);

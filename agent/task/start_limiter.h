@@ -1,0 +1,43 @@
+/**
+ * Limits how many containers are created at once.
+ *
+ * A node may be assigned a thousand tasks at once. If all of them joined their networks before the
+ * first container was created, nothing would run for a long time, and they would all need open
+ * files and memory at the same time. So only a few tasks per CPU proceed at a time, and the others
+ * wait in order. A task needs a permit to proceed.
+ */
+#pragma once
+
+#include "base/list.h"
+
+#include <stdbool.h>
+
+struct start_limiter {
+	struct sw_list waiting;
+	unsigned n_granted, limit; /* how many permits are currently granted, and the maximum */
+};
+
+/** Each task embeds one of these. */
+struct start_permit {
+	struct sw_list link; /* in start_limiter.waiting while the permit is queued */
+	bool granted;
+};
+
+void start_limiter_init(struct start_limiter *t, unsigned n_cpus);
+/** Returns true if the permit is granted; otherwise queues it for start_limiter_next. */
+bool start_limiter_acquire(struct start_limiter *t, struct start_permit *permit);
+static inline bool start_permit_is_queued(const struct start_permit *permit)
+{
+	return sw_list_is_linked(&permit->link);
+}
+/**
+ * Releases a granted permit, or removes a queued one from the queue. Returns true if a waiting task
+ * may now proceed.
+ */
+bool start_limiter_release(struct start_limiter *t, struct start_permit *permit);
+/**
+ * If fewer than `limit` permits are granted, dequeues and returns the first waiting permit;
+ * otherwise returns NULL. The permit is not granted until its task calls start_limiter_acquire
+ * again.
+ */
+struct start_permit *start_limiter_next(struct start_limiter *t);
