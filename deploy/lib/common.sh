@@ -1,4 +1,4 @@
-# Shell functions shared by deploy/ and tests/. Set `top` to the project's root before sourcing this file.
+# Shell functions shared by deploy/ and tests/. Set `repo_dir` to the project's root before sourcing this file.
 # shellcheck shell=bash
 
 say() { printf '\033[1m==>\033[0m %s\n' "$*" >&2; }
@@ -17,13 +17,13 @@ build_programs() {
 		echo "$SWARM_BIN"
 		return
 	fi
-	local log=$top/build/release.log
-	mkdir -p "$top/build"
-	if ! { (cd "$top" && cmake --preset release && cmake --build --preset release --target swarm-agentd swarm-managerd swarmctl swarm-shim swarm-tar swarm-dockerd) >"$log" 2>&1; }; then
+	local log=$repo_dir/build/release.log
+	mkdir -p "$repo_dir/build"
+	if ! { (cd "$repo_dir" && cmake --preset release && cmake --build --preset release --target swarm-agentd swarm-managerd swarmctl swarm-shim swarm-tar swarm-dockerd) >"$log" 2>&1; }; then
 		tail -n 40 "$log" >&2
 		die "the build failed: see $log"
 	fi
-	echo "$top/build/release/bin"
+	echo "$repo_dir/build/release/bin"
 }
 
 # scaled_time_limit TIME: prints a time limit, adjusted for the system load. Time limits are chosen for an idle machine.

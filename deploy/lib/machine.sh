@@ -1,4 +1,5 @@
-# Builds the disk image and apt repositories for deploy/vms. Set `top` to the project's root before sourcing this file.
+# Builds the disk image and apt repositories for deploy/vms.
+# Set `repo_dir` to the project's root before sourcing this file.
 # shellcheck shell=bash
 
 # make_base_system FOLDER APT-URL: builds a minimal Debian 12 system with systemd and sshd, unless FOLDER already
@@ -51,5 +52,5 @@ release_for_test() (
 	export GNUPGHOME
 	trap 'gpgconf --kill all; rm -rf "$GNUPGHOME"' EXIT
 	gpg --quiet --batch --passphrase '' --quick-generate-key test@example.org ed25519 sign never &&
-		"$top/deploy/release" --key test@example.org --url "$2" "$1" "${@:3}"
+		"$repo_dir/deploy/release" --key test@example.org --url "$2" "$1" "${@:3}"
 )

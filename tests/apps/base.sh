@@ -1,17 +1,17 @@
 # Builds debian:12, the applications' base image, using this host's apt mirror and options.
-# The image is cached in build/apps. The script that sources this file sets $top to the root of the repository.
+# The image is cached in build/apps. The script that sources this file sets $repo_dir to the root of the repository.
 # shellcheck shell=bash
 
-base_image=$top/build/apps/debian.tar
+base_image=$repo_dir/build/apps/debian.tar
 
 make_base_image() {
 	local folder=${base_image%/*}
-	"$top/deploy/install-deps" apps || return 1
+	"$repo_dir/deploy/install-deps" apps || return 1
 	mkdir -p "$folder"
 	exec 7>"$folder/lock" # a lock, so that concurrent tests build the image only once
 	flock 7
 	if [ ! -e "$base_image" ]; then
-		flock "$top/deploy/packages.list" apt-get -qq update
+		flock "$repo_dir/deploy/packages.list" apt-get -qq update
 		apt-get indextargets --format 'deb $(REPO_URI) $(RELEASE) $(COMPONENT)' 'Created-By: Packages' 'Origin: Debian' |
 			awk '$3 ~ /^bookworm(-updates|-security)?$/' | sort -u >"$folder/sources"
 		apt-config dump | grep '^Acquire::' >"$folder/apt.conf"

@@ -7,14 +7,12 @@
 # These helpers come from integration/lib.sh and integration/api/lib.sh:
 #   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
 #   ctl NODE ARGUMENT...        runs swarmctl on the node
-#   on NODE COMMAND...          runs the command on the node
 #   within SECONDS COMMAND...   retries the command until it succeeds
-#   is TEXT COMMAND...          succeeds if the command prints exactly TEXT
 #   api PATH [CURL-OPTION...]   sends a request to the Docker API
 set -uo pipefail
 LAB=${LAB:-bapi}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
-. "$here/api/lib.sh"
+. "$integration_dir/api/lib.sh"
 services=${SERVICES:-1000} tasks=${TASKS:-10000}
 
 print_row() { printf '%-58s %12s   %s\n' "$1" "$2" "${3:-}"; }
@@ -47,16 +45,16 @@ docker_cli network create -d overlay --subnet 10.64.0.0/16 net >/dev/null
 docker_cli service create -d --name many --replicas "$tasks" --network net -e A=1 --constraint node.hostname==none \
 	busybox sleep 1 >/dev/null
 count_pending() { count_lines ctl n1 service ps -q -f current-state=pending many; }
-within 120 is "$tasks" count_pending
+within 120 output_is "$tasks" count_pending
 print_row "GET /tasks, $(api /tasks | jq length) tasks" "$(median_ms api /tasks)" "<= 1000 ms"
 print_row "swarm-dockerd's peak memory" "$(swarm_dockerd_memory VmHWM)" "<= 60 MiB"
 ctl n1 service rm many >/dev/null
 measure_service_ls swarm
 
-export DOCKER_HOST=unix://$work/docker.sock
-on n2 setsid dockerd --data-root "$work/data" --exec-root "$work/exec" --pidfile "$work/pid" -H "$DOCKER_HOST" >/dev/null 2>&1 </dev/null &
+export DOCKER_HOST=unix://$work_dir/docker.sock
+on_node n2 setsid dockerd --data-root "$work_dir/data" --exec-root "$work_dir/exec" --pidfile "$work_dir/pid" -H "$DOCKER_HOST" >/dev/null 2>&1 </dev/null &
 within 60 docker_cli swarm init --advertise-addr 192.168.77.2 &&
 	measure_service_ls "Docker $(docker_cli version -f '{{.Server.Version}}')"
-kill "$(cat "$work/pid")"
-within 60 test ! -e "$work/pid"
-finish
+kill "$(cat "$work_dir/pid")"
+within 60 test ! -e "$work_dir/pid"
+finish_test

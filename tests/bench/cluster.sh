@@ -6,7 +6,6 @@
 #   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
 #   ctl NODE ARGUMENT...        runs swarmctl on the node
 #   within SECONDS COMMAND...   retries the command until it succeeds
-#   is TEXT COMMAND...          succeeds if the command prints exactly TEXT
 set -uo pipefail
 LAB=${LAB:-bench}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
@@ -74,7 +73,7 @@ run_bare_runtime() { # COUNT
 
 start_lab 3 3
 echo
-pids=("$(cat "$run/n1/agent.pid")" "$(cat "$run/n1/run/manager.pid")")
+pids=("$(cat "$run_dir/n1/agent.pid")" "$(cat "$run_dir/n1/run/manager.pid")")
 print_row "memory when idle: agent" "$(format_rss "${pids[0]}")"
 print_row "memory when idle: manager (leader)" "$(format_rss "${pids[1]}")"
 print_row "memory when idle: both, shared pages counted once" "$(combined_memory "${pids[@]}")" \
@@ -82,32 +81,32 @@ print_row "memory when idle: both, shared pages counted once" "$(combined_memory
 
 for n in 1 10 100; do
 	for mode in overlay host; do
-		print_stack_file $n x >"$work/s.yml"
-		[ $mode = overlay ] || sed -i '/networks/,$d' "$work/s.yml"
+		print_stack_file $n x >"$work_dir/s.yml"
+		[ $mode = overlay ] || sed -i '/networks/,$d' "$work_dir/s.yml"
 		[ $mode = overlay ] ||
 			printf '    network_mode: host\n    deploy: { replicas: %s, update_config: { monitor: 0s } }\n' \
-				$n >>"$work/s.yml"
-		: >"$work/deploy_ms" && : >"$work/rm_ms"
+				$n >>"$work_dir/s.yml"
+		: >"$work_dir/deploy_ms" && : >"$work_dir/rm_ms"
 		for ((i = 0; i < n_runs; i++)); do
-			elapsed_ms ctl n1 stack deploy -q -c "$work/s.yml" s >>"$work/deploy_ms"
-			elapsed_ms ctl n1 stack rm s >>"$work/rm_ms"
+			elapsed_ms ctl n1 stack deploy -q -c "$work_dir/s.yml" s >>"$work_dir/deploy_ms"
+			elapsed_ms ctl n1 stack rm s >>"$work_dir/rm_ms"
 		done
 		target=
 		[ $mode$n = overlay1 ] && target="<= 150 ms; Docker: 1140 ms"
 		[ $mode$n = overlay100 ] && target="<= 2500 ms; Docker: 29300 ms"
 		print_row "stack deploy, replicas=$n, $mode: until all are running" \
-			"$(median <"$work/deploy_ms") ms" "$target"
+			"$(median <"$work_dir/deploy_ms") ms" "$target"
 		[ $mode$n = overlay1 ] && target="<= 300 ms; Docker: 5900 ms"
 		[ $mode$n = overlay100 ] && target="<= 2000 ms; Docker: 15500 ms"
-		print_row "stack rm, replicas=$n, $mode: until nothing is left" "$(median <"$work/rm_ms") ms" "$target"
+		print_row "stack rm, replicas=$n, $mode: until nothing is left" "$(median <"$work_dir/rm_ms") ms" "$target"
 	done
 	print_row "$runtime alone, containers=$n: run and delete" "$(elapsed_ms run_bare_runtime $n) ms"
 done
 
-print_stack_file 100 x >"$work/s.yml"
-pss_before=$(pss_kib /proc/"$(cat "$run/n1/agent.pid")"/smaps_rollup)
-ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null
-pss_after=$(pss_kib /proc/"$(cat "$run/n1/agent.pid")"/smaps_rollup)
+print_stack_file 100 x >"$work_dir/s.yml"
+pss_before=$(pss_kib /proc/"$(cat "$run_dir/n1/agent.pid")"/smaps_rollup)
+ctl n1 stack deploy -q -c "$work_dir/s.yml" s >/dev/null
+pss_after=$(pss_kib /proc/"$(cat "$run_dir/n1/agent.pid")"/smaps_rollup)
 n_containers=$(count_containers n1)
 shim_pss=$(for p in /proc/[0-9]*; do
 	[ "$(cat "$p/comm" 2>/dev/null)" = swarm-shim ] && cat "$p/smaps_rollup"
@@ -116,7 +115,7 @@ print_row "memory per container: swarm-shim (PSS)" "$shim_pss KiB" "shim + agent
 print_row "memory per container: agent, mean of $n_containers" \
 	"$(((pss_after - pss_before) / (n_containers > 0 ? n_containers : 1))) KiB"
 cpu_ms() { awk '{ ns += $1 } END { printf "%d", ns / 1e6 }' "/proc/$1"/task/*/schedstat; } # PID
-agent_pid=$(cat "$run/n1/agent.pid") manager_pid=$(cat "$run/n1/run/manager.pid")
+agent_pid=$(cat "$run_dir/n1/agent.pid") manager_pid=$(cat "$run_dir/n1/run/manager.pid")
 cpu_before=$(($(cpu_ms "$agent_pid") + $(cpu_ms "$manager_pid")))
 sleep 10
 print_row "idle CPU of manager + agent, $n_containers containers, 10 s" \
@@ -124,55 +123,56 @@ print_row "idle CPU of manager + agent, $n_containers containers, 10 s" \
 		'BEGIN { printf "%.2f %%", t / 100 }')" \
 	"<= 1 % with 1,000 containers"
 
-sed -i 's/replicas: 100/replicas: 20/' "$work/s.yml"
-ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null
+sed -i 's/replicas: 100/replicas: 20/' "$work_dir/s.yml"
+ctl n1 stack deploy -q -c "$work_dir/s.yml" s >/dev/null
 start_ms=$(now_ms)
-"$lab" kill n3 all
+"$lab_script" kill n3 all
 until [ "$(ctl n1 service ps s_web --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' 2>/dev/null | grep -v '^n3 ' | grep -ci running)" = 20 ]; do sleep 0.05; done
 print_row "node killed: time until all 20 tasks are running again" \
 	"$(($(now_ms) - start_ms)) ms" "<= 5000 ms; Docker: 15500 ms"
-"$lab" start n3
+"$lab_script" start n3
 within 20 node_is n3 ready
 ctl n1 stack rm s >/dev/null
 
 echo
-manager_socket() { echo "$run/$1/run/manager.sock"; }
-leader_node=$(leader)
+manager_socket() { echo "$run_dir/$1/run/manager.sock"; }
+leader_node=$(current_leader)
 for in_flight in 1 64 1024; do
 	print_row "services created through the leader, $in_flight in flight" \
-		"$("$top/build/release/bin/bench_writes" $in_flight 3 "$(manager_socket "$leader_node")" |
+		"$("$repo_dir/build/release/bin/bench_writes" $in_flight 3 "$(manager_socket "$leader_node")" |
 			sed 's/.*failed, //; s/, longest.*//')" \
 		"$([ $in_flight = 64 ] && echo '>= 5,000/s; Docker: 224/s')"
 done
 follower=$([ "$leader_node" = n1 ] && echo n2 || echo n1)
 print_row "services created through a follower, 64 in flight" \
-	"$("$top/build/release/bin/bench_writes" 64 3 "$(manager_socket $follower)" |
+	"$("$repo_dir/build/release/bin/bench_writes" 64 3 "$(manager_socket $follower)" |
 		sed 's/.*failed, //; s/, longest.*//')"
 
 for ((i = 0; i < n_runs; i++)); do
-	leader_node=$(leader n1 || leader n2)
+	leader_node=$(current_leader n1 || current_leader n2)
 	follower_sockets=$(for n in n1 n2 n3; do [ $n = "$leader_node" ] || manager_socket $n; done)
 	# shellcheck disable=SC2086
-	"$top/build/release/bin/bench_writes" 2 3 $follower_sockets >"$work/gap" &
+	"$repo_dir/build/release/bin/bench_writes" 2 3 $follower_sockets >"$work_dir/gap" &
 	sleep 1
-	"$lab" kill "$leader_node" manager
+	"$lab_script" kill "$leader_node" manager
 	wait $!
-	sed 's/.*longest gap //; s/ ms//' "$work/gap"
+	sed 's/.*longest gap //; s/ ms//' "$work_dir/gap"
 	within 20 ctl "$leader_node" node ls
-	within 20 is 3 sh -c "'$lab' ctl n1 node ls --format '{{.ManagerStatus}}' | grep -ciwE 'leader|reachable'" >/dev/null
-done | median >"$work/out"
-print_row "leader's process killed: longest time without a write" "$(cat "$work/out") ms" "< 50 ms; Docker: 10600 ms"
+	within 20 output_is 3 sh -c "'$lab_script' ctl n1 node ls --format '{{.ManagerStatus}}' | grep -ciwE 'leader|reachable'" >/dev/null
+done | median >"$work_dir/out"
+print_row "leader's process killed: longest time without a write" "$(cat "$work_dir/out") ms" \
+	"< 50 ms; Docker: 10600 ms"
 for ((i = 0; i < n_runs; i++)); do
-	leader_node=$(leader n1 || leader n2)
+	leader_node=$(current_leader n1 || current_leader n2)
 	follower_sockets=$(for n in n1 n2 n3; do [ $n = "$leader_node" ] || manager_socket $n; done)
 	# shellcheck disable=SC2086
-	"$top/build/release/bin/bench_writes" 2 6 $follower_sockets >"$work/gap" &
+	"$repo_dir/build/release/bin/bench_writes" 2 6 $follower_sockets >"$work_dir/gap" &
 	sleep 1
-	"$lab" cut "$leader_node" # disconnects the node from the network
+	"$lab_script" cut "$leader_node" # disconnects the node from the network
 	wait $!
-	"$lab" heal
-	sed 's/.*longest gap //; s/ ms//' "$work/gap"
-	within 20 is 3 sh -c "'$lab' ctl n1 node ls --format '{{.ManagerStatus}}' | grep -ciwE 'leader|reachable'" >/dev/null
-done | median >"$work/out"
-print_row "leader's host cut off: longest time without a write" "$(cat "$work/out") ms" "< 1000 ms"
-finish
+	"$lab_script" heal
+	sed 's/.*longest gap //; s/ ms//' "$work_dir/gap"
+	within 20 output_is 3 sh -c "'$lab_script' ctl n1 node ls --format '{{.ManagerStatus}}' | grep -ciwE 'leader|reachable'" >/dev/null
+done | median >"$work_dir/out"
+print_row "leader's host cut off: longest time without a write" "$(cat "$work_dir/out") ms" "< 1000 ms"
+finish_test

@@ -5,7 +5,6 @@
 # These helpers come from integration/lib.sh:
 #   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
 #   ctl NODE ARGUMENT...        runs swarmctl on the node
-#   on NODE COMMAND...          runs the command on the node
 #   check TITLE COMMAND...      passes if the command succeeds
 #   within SECONDS COMMAND...   retries the command until it succeeds
 set -uo pipefail
@@ -14,20 +13,20 @@ LAB=${LAB:-bdist}
 writes=${WRITES:-200}
 
 print_row() { printf '%-64s %14s   %s\n' "$1" "$2" "${3:-}"; }
-count_elections() { cat "$run"/n*/agent.log | grep -c '"event":"leading"'; }
+count_elections() { cat "$run_dir"/n*/agent.log | grep -c '"event":"leading"'; }
 latency_sum_and_count() { # NODE
-	on "$1" curl -s http://127.0.0.1:9323/metrics | awk '/latency_seconds_(sum|count)/ { printf "%s ", $2 }'
+	on_node "$1" curl -s http://127.0.0.1:9323/metrics | awk '/latency_seconds_(sum|count)/ { printf "%s ", $2 }'
 }
-connect_time_s() { on n1 curl -s -o /dev/null -w '%{time_connect}\n' http://192.168.77.2:2377; }
+connect_time_s() { on_node n1 curl -s -o /dev/null -w '%{time_connect}\n' http://192.168.77.2:2377; }
 
 start_lab 3 3
 # Each link adds 60 ms in each direction, and a round trip crosses two links twice.
-for n in n1 n2 n3; do check "$n gets a slow link" "$lab" slow $n 60; done
+for n in n1 n2 n3; do check "$n gets a slow link" "$lab_script" slow $n 60; done
 check "the managers have a leader" within 60 ctl n1 config create first "$0"
 print_row "round trip" \
 	"$({ connect_time_s; connect_time_s; connect_time_s; } | sort -n |
 		awk 'NR == 1 { printf "%.0f ms", $1 * 1000 }')"
-leader_node=$(leader) elections_before=$(count_elections) start_s=$SECONDS
+leader_node=$(current_leader) elections_before=$(count_elections) start_s=$SECONDS
 latency_before=$(latency_sum_and_count "$leader_node")
 for ((i = 0; i < writes; i++)); do ctl "$leader_node" config create "c$i" "$0" >/dev/null; done
 print_row "time to commit a write, mean of $writes writes" \
@@ -35,4 +34,4 @@ print_row "time to commit a write, mean of $writes writes" \
 		<<<"$latency_before $(latency_sum_and_count "$leader_node")")" \
 	"one round trip"
 print_row "elections in those $((SECONDS - start_s)) s" $(($(count_elections) - elections_before)) 0
-finish
+finish_test

@@ -10,8 +10,8 @@
 set -uo pipefail
 LAB=${LAB:-bimg}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
-. "$top/deploy/lib/images.sh"
-. "$here/storefront/bases.sh"
+. "$repo_dir/deploy/lib/images.sh"
+. "$integration_dir/storefront/bases.sh"
 n_runs=${RUNS:-3}
 registry=192.168.77.250:5000
 
@@ -19,7 +19,7 @@ now_ms() { echo $(($(date +%s%N) / 1000000)); }
 elapsed_ms() { # COMMAND...
 	local start_ms
 	start_ms=$(now_ms)
-	"$@" >"$work/output" 2>&1 || echo "     $* failed: $(tail -n 1 "$work/output")" >&2
+	"$@" >"$work_dir/output" 2>&1 || echo "     $* failed: $(tail -n 1 "$work_dir/output")" >&2
 	echo $(($(now_ms) - start_ms))
 }
 median() { sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
@@ -31,65 +31,66 @@ measure() {
 	for ((i = 0; i < n_runs; i++)); do
 		$setup >/dev/null 2>&1
 		elapsed_ms "$@"
-	done | median >"$work/ms"
-	print_row "$label" "$(cat "$work/ms") ms" "$target"
+	done | median >"$work_dir/ms"
+	print_row "$label" "$(cat "$work_dir/ms") ms" "$target"
 }
 # in_registry_ns COMMAND...: runs the command outside the nodes, in the registry's network namespace.
 in_registry_ns() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; }
 build() { ctl "$1" image build -q "${@:2}"; }
 prune_images() { local n; for n; do ctl "$n" image prune -a --build-cache; done; }
-run_docker() { docker -H "unix://$work/docker/sock" "$@"; }
+run_docker() { docker -H "unix://$work_dir/docker/sock" "$@"; }
 stop_docker() {
-	[ ! -e "$work/docker/pid" ] || {
-		kill "$(cat "$work/docker/pid")"
-		within 20 not kill -0 "$(cat "$work/docker/pid" 2>/dev/null)"
+	[ ! -e "$work_dir/docker/pid" ] || {
+		kill "$(cat "$work_dir/docker/pid")"
+		within 20 not kill -0 "$(cat "$work_dir/docker/pid" 2>/dev/null)"
 	}
-	awk -v d="$work/" 'index($5, d) == 1 { print $5 }' /proc/self/mountinfo | sort -r | while read -r p; do umount -l "$p"; done
+	awk -v d="$work_dir/" 'index($5, d) == 1 { print $5 }' /proc/self/mountinfo | sort -r | while read -r p; do umount -l "$p"; done
 }
 trap 'stop_docker; clean_up' EXIT
 
-"$top/deploy/install-deps" build run lab peer || { echo "skipped: the required packages can't be installed"; exit 77; }
+"$repo_dir/deploy/install-deps" build run lab peer ||
+	{ echo "skipped: the required packages can't be installed"; exit 77; }
 # storefront is a sample application with a multi-stage build. Its base images are named node, cc and small.
-make_storefront_bases "$work" || exit 1
-mkdir -p "$work/cc-root" "$work/node-root" "$work/three-layers"
-tar -C "$work/cc-root" -xf "$top/build/lab-bases/cc.tar"
-tar -C "$work/node-root" -xf "$top/build/lab-bases/node.tar"
-tar -C "$work/cc-root" -cf "$work/three-layers/1.tar" usr/lib/gcc
-tar -C "$work/cc-root" -cf "$work/three-layers/2.tar" --exclude=./usr/lib/gcc usr/lib/x86_64-linux-gnu
-tar -C "$work/cc-root" -cf "$work/three-layers/3.tar" usr/include
-printf 'FROM scratch\nADD 1.tar /\nADD 2.tar /\nADD 3.tar /\nCMD ["x"]\n' >"$work/three-layers/Dockerfile"
+make_storefront_bases "$work_dir" || exit 1
+mkdir -p "$work_dir/cc-root" "$work_dir/node-root" "$work_dir/three-layers"
+tar -C "$work_dir/cc-root" -xf "$repo_dir/build/lab-bases/cc.tar"
+tar -C "$work_dir/node-root" -xf "$repo_dir/build/lab-bases/node.tar"
+tar -C "$work_dir/cc-root" -cf "$work_dir/three-layers/1.tar" usr/lib/gcc
+tar -C "$work_dir/cc-root" -cf "$work_dir/three-layers/2.tar" --exclude=./usr/lib/gcc usr/lib/x86_64-linux-gnu
+tar -C "$work_dir/cc-root" -cf "$work_dir/three-layers/3.tar" usr/include
+printf 'FROM scratch\nADD 1.tar /\nADD 2.tar /\nADD 3.tar /\nCMD ["x"]\n' >"$work_dir/three-layers/Dockerfile"
 start_lab 6 1
 echo
 
-build n1 -t "$registry/bench/three:1" "$work/three-layers" >/dev/null
-size=$(cat "$work"/three-layers/*.tar | wc -c)
+build n1 -t "$registry/bench/three:1" "$work_dir/three-layers" >/dev/null
+size=$(cat "$work_dir"/three-layers/*.tar | wc -c)
 print_row "push of three layers, $((size / 1000000)) MB" "$(elapsed_ms ctl n1 image push "$registry/bench/three:1") ms"
 in_registry_ns skopeo copy -q --src-tls-verify=false --dest-tls-verify=false \
 	"docker://$registry/bench/three:1" "docker://$registry/elsewhere/three:1"
-mkdir "$work/bare"
-in_registry_ns skopeo copy -q --src-tls-verify=false "docker://$registry/elsewhere/three:1" "dir:$work/blobs"
+mkdir "$work_dir/bare"
+in_registry_ns skopeo copy -q --src-tls-verify=false "docker://$registry/elsewhere/three:1" "dir:$work_dir/blobs"
 bare_pull() { # hashes, decompresses, hashes again and unpacks each layer, all layers in parallel
 	local blob
-	for blob in $(jq -r '.layers[].digest | sub("sha256:"; "")' "$work/blobs/manifest.json"); do
-		mkdir "$work/bare/$blob"
-		tee >(sha256sum >"$work/bare/$blob.packed") <"$work/blobs/$blob" | gzip -dc |
-			tee >(sha256sum >"$work/bare/$blob.diff") | tar -C "$work/bare/$blob" -xf - &
+	for blob in $(jq -r '.layers[].digest | sub("sha256:"; "")' "$work_dir/blobs/manifest.json"); do
+		mkdir "$work_dir/bare/$blob"
+		tee >(sha256sum >"$work_dir/bare/$blob.packed") <"$work_dir/blobs/$blob" | gzip -dc |
+			tee >(sha256sum >"$work_dir/bare/$blob.diff") | tar -C "$work_dir/bare/$blob" -xf - &
 	done
 	wait $(jobs -p | tail -n 3)
 }
-clear_bare() { rm -rf "$work/bare" "$work/copy" "$work/oci"; mkdir "$work/bare"; }
+clear_bare() { rm -rf "$work_dir/bare" "$work_dir/copy" "$work_dir/oci"; mkdir "$work_dir/bare"; }
 prune_n2() { prune_images n2; }
 measure "pull from a registry, cold" "<= 1500 ms" prune_n2 ctl n2 image pull "$registry/elsewhere/three:1"
 measure "  bare: gzip, sha256sum (twice) and tar, layers in parallel" "" clear_bare bare_pull
 measure "  skopeo, without unpacking" "" clear_bare \
-	in_registry_ns skopeo copy -q --src-tls-verify=false "docker://$registry/elsewhere/three:1" "dir:$work/copy"
+	in_registry_ns skopeo copy -q --src-tls-verify=false "docker://$registry/elsewhere/three:1" "dir:$work_dir/copy"
 clear_bare
-mkdir -p "$work/docker"
-in_registry_ns setsid dockerd --data-root "$work/docker/data" --exec-root "$work/docker/exec" \
-	--pidfile "$work/docker/pid" -H "unix://$work/docker/sock" \
+mkdir -p "$work_dir/docker"
+in_registry_ns setsid dockerd --data-root "$work_dir/docker/data" --exec-root "$work_dir/docker/exec" \
+	--pidfile "$work_dir/docker/pid" -H "unix://$work_dir/docker/sock" \
 	--iptables=false --ip6tables=false --bridge=none --insecure-registry "$registry" \
-	>"$work/docker/log" 2>&1 </dev/null &
-within 30 run_docker version || echo "     Docker's daemon did not start: $(tail -n 1 "$work/docker/log")"
+	>"$work_dir/docker/log" 2>&1 </dev/null &
+within 30 run_docker version || echo "     Docker's daemon did not start: $(tail -n 1 "$work_dir/docker/log")"
 prune_docker() { run_docker system prune -af; }
 measure "  docker pull" "" prune_docker run_docker pull -q "$registry/elsewhere/three:1"
 measure "pull from another node, cold" "" prune_n2 ctl n2 image pull "$registry/bench/three:1"
@@ -105,9 +106,9 @@ prune_five_nodes() { prune_images n2 n3 n4 n5 n6; }
 measure "pull from one node to five at once (sharing $(nproc) processors)" "" prune_five_nodes pull_on_five_nodes
 
 echo
-app=$work/app
-cp -a "$here/storefront" "$app"
-for base in node cc small; do build n1 -t $base "$work/$base" >/dev/null; done
+app=$work_dir/app
+cp -a "$integration_dir/storefront" "$app"
+for base in node cc small; do build n1 -t $base "$work_dir/$base" >/dev/null; done
 change_source() { echo "console.log($RANDOM$RANDOM);" >"$app/react-app/src/main.js"; }
 swarm_build() { build n1 -t app:1 "$app"; }
 prune_cache() { ctl n1 image rm app:1; ctl n1 image prune --build-cache; }
@@ -116,25 +117,27 @@ measure "three-stage build (npm, gcc), cold" "<= 1000 ms" prune_cache swarm_buil
 measure "  one line of the front end changed" "<= 600 ms" change_source swarm_build
 measure "  nothing changed" "<= 100 ms" no_setup swarm_build
 bare_build() { # runs the commands of the npm and gcc stages directly, in parallel
-	{ chroot "$work/node-root" sh -c 'cd /app && npm install --no-audit --no-fund && npm run build'; } &
-	{ chroot "$work/cc-root" sh -c 'cd /app && make --version && make'; } &
+	{ chroot "$work_dir/node-root" sh -c 'cd /app && npm install --no-audit --no-fund && npm run build'; } &
+	{ chroot "$work_dir/cc-root" sh -c 'cd /app && make --version && make'; } &
 	wait $(jobs -p | tail -n 2)
 }
 reset_bare_build() {
-	rm -rf "$work/node-root/app" "$work/cc-root/app"
-	cp -a "$app/react-app" "$work/node-root/app" && cp -a "$app" "$work/cc-root/app"
+	rm -rf "$work_dir/node-root/app" "$work_dir/cc-root/app"
+	cp -a "$app/react-app" "$work_dir/node-root/app" && cp -a "$app" "$work_dir/cc-root/app"
 }
 measure "  bare: the build's commands in a chroot" "" reset_bare_build bare_build
-for base in node cc small; do run_docker build -q --network none -t $base "$work/$base" >/dev/null 2>&1; done
+for base in node cc small; do run_docker build -q --network none -t $base "$work_dir/$base" >/dev/null 2>&1; done
 docker_build() { DOCKER_BUILDKIT=0 run_docker build -q --network none -t app:1 "$app"; }
 prune_docker_build() { run_docker image rm -f app:1; run_docker image prune -f; }
 export DOCKER_BUILDKIT=0
 measure "  docker build, cold" "" prune_docker_build docker_build
 measure "  docker build, one line changed" "" change_source docker_build
 measure "  docker build, nothing changed" "" no_setup docker_build
-run_buildah() { buildah --root "$work/buildah/root" --runroot "$work/buildah/run" --storage-driver overlay "$@"; }
+run_buildah() {
+	buildah --root "$work_dir/buildah/root" --runroot "$work_dir/buildah/run" --storage-driver overlay "$@"
+}
 buildah_build() { run_buildah bud -q --layers --isolation oci --runtime crun --network none -t "$1" "$2"; }
-for base in node cc small; do buildah_build $base "$work/$base" >/dev/null 2>&1; done
+for base in node cc small; do buildah_build $base "$work_dir/$base" >/dev/null 2>&1; done
 buildah_build_app() { buildah_build app:1 "$app"; }
 prune_buildah() { run_buildah rmi -f app:1; run_buildah rmi --prune -f; }
 measure "  buildah bud, cold" "" prune_buildah buildah_build_app
@@ -143,14 +146,14 @@ measure "  buildah bud, nothing changed" "" no_setup buildah_build_app
 run_buildah rmi -a -f >/dev/null 2>&1
 
 echo
-mkdir "$work/huge"
-printf 'FROM cc\nRUN head -c 1000000000 /dev/zero > /zeros\n' >"$work/huge/Dockerfile"
-build n1 -t "$registry/bench/huge:1" "$work/huge" >/dev/null
+mkdir "$work_dir/huge"
+printf 'FROM cc\nRUN head -c 1000000000 /dev/zero > /zeros\n' >"$work_dir/huge/Dockerfile"
+build n1 -t "$registry/bench/huge:1" "$work_dir/huge" >/dev/null
 ctl n1 image push "$registry/bench/huge:1" >/dev/null
-agent_pid=$(cat "$run/n2/agent.pid")
+agent_pid=$(cat "$run_dir/n2/agent.pid")
 echo 5 >"/proc/$agent_pid/clear_refs" # resets the peak memory (VmHWM)
-elapsed_ms ctl n2 image pull "$registry/bench/huge:1" >"$work/ms"
-print_row "agent's peak memory while pulling 1.2 GB ($(cat "$work/ms") ms)" \
+elapsed_ms ctl n2 image pull "$registry/bench/huge:1" >"$work_dir/ms"
+print_row "agent's peak memory while pulling 1.2 GB ($(cat "$work_dir/ms") ms)" \
 	"$(awk '/^VmHWM/ { printf "%.1f MiB", $2 / 1024 }' "/proc/$agent_pid/status")"
 stop_docker
-finish
+finish_test

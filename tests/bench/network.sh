@@ -7,16 +7,15 @@
 # These helpers come from integration/lib.sh:
 #   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
 #   ctl NODE ARGUMENT...        runs swarmctl on the node
-#   on NODE COMMAND...          runs the command on the node
 #   within SECONDS COMMAND...   retries the command until it succeeds
 set -uo pipefail
 LAB=${LAB:-bnet}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
-"$top/deploy/install-deps" lab peer || { echo "skipped: the required packages can't be installed"; exit 77; }
+"$repo_dir/deploy/install-deps" lab peer || { echo "skipped: the required packages can't be installed"; exit 77; }
 duration_s=${SECONDS_EACH:-3}
 
 print_row() { printf '%-64s %18s   %s\n' "$1" "$2" "${3:-}"; }
-in_netns() { local n=$1 ns=$2; shift 2; on "$n" nsenter --net="$ns" "$@"; } # NODE NETNS COMMAND...
+in_netns() { local n=$1 ns=$2; shift 2; on_node "$n" nsenter --net="$ns" "$@"; } # NODE NETNS COMMAND...
 format_gbit_per_s() { awk -v b="$1" 'BEGIN { printf "%.2f Gbit/s", b / 1e9 }'; }
 iperf_is_listening() { "$@" ss -ltn | grep -q :5201; }
 # measure LABEL TARGET ADDRESS SERVER-COMMAND-PREFIX -- CLIENT-COMMAND-PREFIX
@@ -42,7 +41,7 @@ connection_rate() { # COMMAND-PREFIX... URL: prints the rate of sequential conne
 }
 
 start_lab 2 1
-cat >"$work/s.yml" <<'YML'
+cat >"$work_dir/s.yml" <<'YML'
 services:
   server:
     image: nginx
@@ -59,19 +58,19 @@ networks:
   plain:
   encrypted: { driver_opts: { encrypted: "" } }
 YML
-ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null || bad "the deploy failed"
-client_ns=$(netns n1 s_client) server_ns=$(netns n2 s_server)
+ctl n1 stack deploy -q -c "$work_dir/s.yml" s >/dev/null || record_failure "the deploy failed"
+client_ns=$(task_netns n1 s_client) server_ns=$(task_netns n2 s_server)
 addresses=$(in_netns n2 "$server_ns" ip -o -4 addr show | sed -n 's/.* inet \(10\.[0-9.]*\)\/.*/\1/p')
 
 echo
-measure "plain veth" "" 192.168.77.2 on n2 -- on n1
-on n1 ip link add vx0 mtu 1450 type vxlan id 4242 remote 192.168.77.2 dstport 4799 dev eth0
-on n2 ip link add vx0 mtu 1450 type vxlan id 4242 remote 192.168.77.1 dstport 4799 dev eth0
-on n1 ip addr add 10.99.99.1/24 dev vx0 && on n1 ip link set vx0 up
-on n2 ip addr add 10.99.99.2/24 dev vx0 && on n2 ip link set vx0 up
-measure "the kernel's VXLAN, set up by hand" "" 10.99.99.2 on n2 -- on n1
-on n1 ip link del vx0
-on n2 ip link del vx0
+measure "plain veth" "" 192.168.77.2 on_node n2 -- on_node n1
+on_node n1 ip link add vx0 mtu 1450 type vxlan id 4242 remote 192.168.77.2 dstport 4799 dev eth0
+on_node n2 ip link add vx0 mtu 1450 type vxlan id 4242 remote 192.168.77.1 dstport 4799 dev eth0
+on_node n1 ip addr add 10.99.99.1/24 dev vx0 && on_node n1 ip link set vx0 up
+on_node n2 ip addr add 10.99.99.2/24 dev vx0 && on_node n2 ip link set vx0 up
+measure "the kernel's VXLAN, set up by hand" "" 10.99.99.2 on_node n2 -- on_node n1
+on_node n1 ip link del vx0
+on_node n2 ip link del vx0
 for a in $addresses; do
 	mtu=$(in_netns n1 "$client_ns" tracepath -n "$a" 2>/dev/null | sed -n 's/.*pmtu \([0-9]*\).*/\1/p' | head -n 1)
 	measure "overlay network, MTU ${mtu:-?}, task to task ($a)" ">= 0.98 of the kernel's VXLAN, unless encrypted" \
@@ -97,4 +96,4 @@ print_row "connections: to the published port on the task's node" \
 print_row "connections: to the published port on the other node" \
 	"$(connection_rate nsenter --net="/run/netns/swl-$LAB" http://192.168.77.1:8080/)"
 ctl n1 stack rm s >/dev/null
-finish
+finish_test

@@ -29,7 +29,7 @@ wait_until_running() {
 start_lab 1 1
 echo
 ctl n1 image pull -q busybox >/dev/null 2>&1
-agent_pid=$(cat "$run/n1/agent.pid") manager_pid=$(cat "$run/n1/run/manager.pid")
+agent_pid=$(cat "$run_dir/n1/agent.pid") manager_pid=$(cat "$run_dir/n1/run/manager.pid")
 agent_cpu_before=$(cpu_ms "$agent_pid") manager_cpu_before=$(cpu_ms "$manager_pid")
 start_ms=$(now_ms)
 ctl n1 service create -q -d --name many --replicas "$replicas" ${NETWORK:+--network "$NETWORK"} busybox \
@@ -44,7 +44,7 @@ print_row "open file descriptors of the agent" "$(find "/proc/$agent_pid/fd" -ty
 print_row "memory of the agent" "$(awk '/^VmRSS/ { printf "%.0f MiB", $2 / 1024 }' "/proc/$agent_pid/status")"
 
 for ((i = 1; i <= stacks; i++)); do
-	cat >"$work/s$i.yml" <<YML
+	cat >"$work_dir/s$i.yml" <<YML
 services:
   web:
     image: busybox
@@ -54,7 +54,7 @@ services:
 YML
 done
 start_ms=$(now_ms)
-for ((i = 1; i <= stacks; i++)); do ctl n1 stack deploy -q -d -c "$work/s$i.yml" "s$i" >/dev/null; done
+for ((i = 1; i <= stacks; i++)); do ctl n1 stack deploy -q -d -c "$work_dir/s$i.yml" "s$i" >/dev/null; done
 print_row "$stacks stacks with a network and a port each: all running" \
 	"$(($(wait_until_running '^s[0-9]+_web' "$stacks") - start_ms)) ms"
 if [ "$stacks" != 0 ]; then
@@ -66,4 +66,4 @@ start_ms=$(now_ms)
 ctl n1 service rm many >/dev/null
 until [ "$(count_containers n1)" = 0 ]; do sleep 0.1; done
 print_row "the $replicas containers are removed" "$(($(now_ms) - start_ms)) ms" "<= 8000 ms"
-finish
+finish_test

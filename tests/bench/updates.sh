@@ -9,9 +9,7 @@
 # These helpers come from integration/lib.sh:
 #   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
 #   ctl NODE ARGUMENT...        runs swarmctl on the node
-#   on NODE COMMAND...          runs the command on the node
 #   within SECONDS COMMAND...   retries the command until it succeeds
-#   is TEXT COMMAND...          succeeds if the command prints exactly TEXT
 #   has_running_tasks NODE SERVICE COUNT
 #                               succeeds if NODE reports that the service has COUNT running tasks
 set -uo pipefail
@@ -41,7 +39,7 @@ YML
 report_stalled_connections() {
 	local n conn port
 	local -A old_counts=() counts # connection -> number of consecutive polls that have seen it
-	while [ -e "$work/watching" ]; do
+	while [ -e "$work_dir/watching" ]; do
 		counts=()
 		for conn in $(nsenter --net="/run/netns/swl-$LAB" \
 			ss -Htan state connected exclude time-wait '( dport = :8080 )' | awk '{ print $4 ">" $5 }'); do
@@ -50,8 +48,8 @@ report_stalled_connections() {
 			port=${conn%%>*} port=${port##*:}
 			echo "     stalled: $conn"
 			for n in n1 n2 n3; do
-				on $n conntrack -L 2>/dev/null | grep "port=$port " | sed "s/^/       $n: /"
-				on $n nsenter --net="$run/$n/run/net/netns/gate" conntrack -L 2>/dev/null |
+				on_node $n conntrack -L 2>/dev/null | grep "port=$port " | sed "s/^/       $n: /"
+				on_node $n nsenter --net="$run_dir/$n/run/net/netns/gate" conntrack -L 2>/dev/null |
 					grep "port=$port " | sed "s/^/       $n, gate: /"
 			done
 		done
@@ -67,11 +65,11 @@ start_clients() {
 	client_pids=()
 	for n in 1 2 3; do
 		nsenter --net="/run/netns/swl-$LAB" hey -z 3600s -c 10 -q $((rate / 30)) -disable-keepalive -t 10 \
-			"http://192.168.77.$n:8080/" >"$work/hey$n" 2>&1 &
+			"http://192.168.77.$n:8080/" >"$work_dir/hey$n" 2>&1 &
 		client_pids+=($!)
 	done
-	touch "$work/watching"
-	report_stalled_connections >"$work/stalled" 2>/dev/null &
+	touch "$work_dir/watching"
+	report_stalled_connections >"$work_dir/stalled" 2>/dev/null &
 	watcher_pid=$!
 	sleep 1
 }
@@ -81,16 +79,16 @@ stop_clients() {
 	local pid
 	sleep 1
 	for pid in "${client_pids[@]}"; do kill -INT "$pid" && wait "$pid"; done
-	rm "$work/watching"
+	rm "$work_dir/watching"
 	wait "$watcher_pid"
 	print_row "$1" "$(awk '
 		FNR == 1 { in_errors = 0 }
 		/responses$/ { total += $2; if ($1 != "[200]") failed += $2 }
 		/^Error distribution/ { in_errors = 1 }
 		in_errors && /^  \[/ { gsub(/[][]/, "", $1); failed += $1; total += $1 }
-		END { printf "%d of %d", failed, total }' "$work"/hey?)" "target: 0 failed"
-	grep -h -A5 '^Error distribution' "$work"/hey? | grep '^  \[' | sort | uniq -c | sed 's/^/     /'
-	cat "$work/stalled"
+		END { printf "%d of %d", failed, total }' "$work_dir"/hey?)" "target: 0 failed"
+	grep -h -A5 '^Error distribution' "$work_dir"/hey? | grep '^  \[' | sort | uniq -c | sed 's/^/     /'
+	cat "$work_dir/stalled"
 }
 
 start_lab 3 3
@@ -98,31 +96,32 @@ nsenter --net="/run/netns/swl-$LAB" sysctl -qw net.ipv4.ip_local_port_range="${C
 echo
 for scenario in "3 stop-first" "1 start-first"; do
 	# shellcheck disable=SC2086
-	print_stack_file $scenario >"$work/s.yml"
-	ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null || bad "the deploy failed"
+	print_stack_file $scenario >"$work_dir/s.yml"
+	ctl n1 stack deploy -q -c "$work_dir/s.yml" s >/dev/null || record_failure "the deploy failed"
 	within 10 has_running_tasks n1 s_web "${scenario% *}"
 	start_clients
 	start_ms=$(now_ms)
 	for ((i = 1; i <= updates; i++)); do
-		ctl n1 service update -q --env-add "N=$i" s_web >/dev/null 2>"$work/err" ||
-			{ echo "     update $i: $(tail -n 1 "$work/err")"; }
+		ctl n1 service update -q --env-add "N=$i" s_web >/dev/null 2>"$work_dir/err" ||
+			{ echo "     update $i: $(tail -n 1 "$work_dir/err")"; }
 	done
 	stop_clients "$updates updates, replicas=${scenario% *}, ${scenario#* } ($(($(now_ms) - start_ms)) ms)"
 done
 
-print_stack_file 3 start-first >"$work/s.yml"
-ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null
+print_stack_file 3 start-first >"$work_dir/s.yml"
+ctl n1 stack deploy -q -c "$work_dir/s.yml" s >/dev/null
 start_clients
-for n in 6 3 9 1 3; do ctl n1 service scale s_web=$n >/dev/null || bad "scaling to $n failed"; done
+for n in 6 3 9 1 3; do ctl n1 service scale s_web=$n >/dev/null || record_failure "scaling to $n failed"; done
 stop_clients "scaling to 6, 3, 9, 1 and 3 replicas"
 start_clients
 ctl n1 node update --availability drain --wait n2 >/dev/null 2>&1
-within 20 is "" sh -c "'$lab' ctl n1 service ps s_web --filter desired-state=running --format '{{.Node}}' | grep -x n2"
+within 20 output_is "" \
+	sh -c "'$lab_script' ctl n1 service ps s_web --filter desired-state=running --format '{{.Node}}' | grep -x n2"
 stop_clients "draining a node"
 ctl n1 node update --availability active n2 >/dev/null 2>&1
 ctl n1 stack rm s >/dev/null
 
-cat >"$work/t.yml" <<'YML'
+cat >"$work_dir/t.yml" <<'YML'
 services:
   web:
     image: busybox
@@ -131,7 +130,7 @@ services:
     deploy: { replicas: 20, update_config: { monitor: 0s } }
 networks: { x: }
 YML
-ctl n1 stack deploy -q -c "$work/t.yml" t >/dev/null
+ctl n1 stack deploy -q -c "$work_dir/t.yml" t >/dev/null
 for parallelism in 1 5; do
 	start_ms=$(now_ms)
 	ctl n1 service update -q --update-parallelism $parallelism --env-add "P=$parallelism" t_web >/dev/null 2>&1
@@ -139,4 +138,4 @@ for parallelism in 1 5; do
 		"$([ $parallelism = 1 ] && echo '<= 4000 ms; Docker: 80700 ms')"
 done
 ctl n1 stack rm t >/dev/null
-finish
+finish_test

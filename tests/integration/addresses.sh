@@ -6,23 +6,21 @@
 #   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
 #   ctl NODE ARGUMENT...        runs swarmctl on the node
 #   check TITLE COMMAND...      passes if the command succeeds
-#   is TEXT COMMAND...          succeeds if the command prints exactly TEXT
-#   says PATTERN COMMAND...     succeeds if the command's output matches PATTERN
 set -uo pipefail
 LAB=${LAB:-address}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 start_lab 2 1
 
 deploy() { # NAME: deploys the stack file on standard input
-	cat >"$work/$1.yml"
-	ctl n1 stack deploy -c "$work/$1.yml" "$1"
+	cat >"$work_dir/$1.yml"
+	ctl n1 stack deploy -c "$work_dir/$1.yml" "$1"
 }
 # in_task_netns NODE SERVICE COMMAND...: runs the command in the network namespace of the service's task on the node.
 in_task_netns() {
 	local node=$1 ns
-	ns=$(netns "$1" "$2")
+	ns=$(task_netns "$1" "$2")
 	shift 2
-	"$lab" exec "$node" nsenter --net="$ns" "$@"
+	"$lab_script" exec "$node" nsenter --net="$ns" "$@"
 }
 task_address() { in_task_netns "$1" "$2" ip -o -4 addr show dev eth0 | awk '{ print $4 }'; } # NODE SERVICE
 
@@ -43,12 +41,14 @@ networks:
   net: { ipam: { config: [ { subnet: 10.77.0.0/24, gateway: 10.77.0.254 } ] }, driver_opts: { com.docker.network.driver.mtu: "1300" } }
 YML
 fixed_addresses() { for n in n1 n2; do task_address $n a_fixed; done | sort | tr '\n' ' '; }
-check "the two replicas get the requested address and the next one" is "10.77.0.50/24 10.77.0.51/24 " fixed_addresses
-check "a task without a fixed address gets one in the subnet" says '^10\.77\.0\.' task_address n1 a_dynamic
-check "the network has the requested MTU" says 'mtu 1300 ' in_task_netns n1 a_dynamic ip -o link show eth0
-check "scaling to more tasks than the subnet can hold is refused" says "10.77.0" not ctl n1 service scale -d a_fixed=300
+check "the two replicas get the requested address and the next one" \
+	output_is "10.77.0.50/24 10.77.0.51/24 " fixed_addresses
+check "a task without a fixed address gets one in the subnet" output_matches '^10\.77\.0\.' task_address n1 a_dynamic
+check "the network has the requested MTU" output_matches 'mtu 1300 ' in_task_netns n1 a_dynamic ip -o link show eth0
+check "scaling to more tasks than the subnet can hold is refused" \
+	output_matches "10.77.0" not ctl n1 service scale -d a_fixed=300
 check "the service is updated" ctl n1 service update --force a_fixed
-check "the addresses are unchanged" within 10 is "10.77.0.50/24 10.77.0.51/24 " fixed_addresses
+check "the addresses are unchanged" within 10 output_is "10.77.0.50/24 10.77.0.51/24 " fixed_addresses
 
 echo "== invalid settings"
 # stack_with_option OPTION: prints a stack file whose service joins its network with that option.
@@ -63,20 +63,22 @@ networks:
 YML
 }
 check "an overlap with another network is refused" \
-	says 'overlaps that of network a_net' ctl n1 network create --subnet 10.77.0.128/25 invalid
+	output_matches 'overlaps that of network a_net' ctl n1 network create --subnet 10.77.0.128/25 invalid
 check "an overlap with a node's routes is refused" \
-	says 'overlaps the route to 192.168.77.0/24 on node n' ctl n1 network create --subnet 192.168.0.0/16 invalid
+	output_matches 'overlaps the route to 192.168.77.0/24 on node n' \
+	ctl n1 network create --subnet 192.168.0.0/16 invalid
 check "an overlap with the subnet for outgoing traffic is refused" \
-	says 'overlaps the route to 172.18.0.0/16' ctl n1 network create --subnet 172.18.4.0/24 invalid
-check "an invalid subnet is refused" says 'host bits' ctl n1 network create --subnet 10.79.0.1/24 invalid
-stack_with_option 'ipv4_address: 10.99.0.1' >"$work/r1.yml"
+	output_matches 'overlaps the route to 172.18.0.0/16' ctl n1 network create --subnet 172.18.4.0/24 invalid
+check "an invalid subnet is refused" output_matches 'host bits' ctl n1 network create --subnet 10.79.0.1/24 invalid
+stack_with_option 'ipv4_address: 10.99.0.1' >"$work_dir/r1.yml"
 check "an address outside the subnet is refused" \
-	says 'not within subnet 10.78.0.0/24' ctl n1 stack deploy -c "$work/r1.yml" r
-stack_with_option 'ipv4_address: 10.78.0.1' >"$work/r2.yml"
-check "giving a task the gateway's address is refused" says 'gateway' ctl n1 stack deploy -c "$work/r2.yml" r
-stack_with_option 'ipv6_address: "fd00::5"' >"$work/r3.yml"
+	output_matches 'not within subnet 10.78.0.0/24' ctl n1 stack deploy -c "$work_dir/r1.yml" r
+stack_with_option 'ipv4_address: 10.78.0.1' >"$work_dir/r2.yml"
+check "giving a task the gateway's address is refused" \
+	output_matches 'gateway' ctl n1 stack deploy -c "$work_dir/r2.yml" r
+stack_with_option 'ipv6_address: "fd00::5"' >"$work_dir/r3.yml"
 check "an IPv6 address causes a warning with its line and column" \
-	says 'r3.yml:5:[0-9]+.*ipv6_address' ctl n1 stack deploy -c "$work/r3.yml" r
+	output_matches 'r3.yml:5:[0-9]+.*ipv6_address' ctl n1 stack deploy -c "$work_dir/r3.yml" r
 ctl n1 stack rm r >/dev/null 2>&1
 
 echo "== kinds of networks: internal, bridge, host and none"
@@ -115,7 +117,7 @@ except OSError:
     sys.exit(1)
 PY
 check "bridge: egress works" in_task_netns n1 k_bridged ip route get 192.168.77.254
-task_pid() { containers "$1" | awk -v c="$2" 'index($1, c) { print $2; exit }'; } # NODE TASK-ID
+task_pid() { list_containers "$1" | awk -v c="$2" 'index($1, c) { print $2; exit }'; } # NODE TASK-ID
 host_task=$(ctl n1 service ps k_host --no-trunc -q | head -n 1)
 none_task=$(ctl n1 service ps k_none --no-trunc -q | head -n 1)
 check "host: the task shares the node's network" \
@@ -123,4 +125,4 @@ check "host: the task shares the node's network" \
 check "none: the task has only a loopback interface" \
 	test "$(nsenter --net="/proc/$(task_pid n1 "$none_task")/ns/net" ls /proc/net/dev >/dev/null &&
 		nsenter --net="/proc/$(task_pid n1 "$none_task")/ns/net" ip -o link | wc -l)" = 1
-finish
+finish_test

@@ -8,7 +8,7 @@ LAB=${LAB:-iagent}
 RANDOM=${SEED:=$RANDOM}
 
 state_root=/var/lib/swarm-lab/$LAB # contains one state folder per node
-agent_pid() { cat "$run/$1/agent.pid"; }
+agent_pid() { cat "$run_dir/$1/agent.pid"; }
 is_alive() { grep -q '^State:.[^ZX]' "/proc/$1/status"; }
 has_exited() { ! is_alive "$1" 2>/dev/null; }
 container_pid() { cat "$state_root/$1/containers/containers/$2/pid" 2>/dev/null; } # NODE TASK
@@ -28,10 +28,10 @@ for round in 1 2 3; do
 	pid=$(agent_pid n2)
 	kill "$pid"
 	check "the agent exits promptly" within 1 has_exited "$pid"
-	"$lab" kill n2 agent
-	"$lab" start n2 >/dev/null 2>&1
+	"$lab_script" kill n2 agent
+	"$lab_script" start n2 >/dev/null 2>&1
 	check "all tasks run" within 20 has_running_tasks n1 "burst$round" 20
-	check "no task was reported as failed" is "" failed_tasks "burst$round"
+	check "no task was reported as failed" output_is "" failed_tasks "burst$round"
 	ctl n1 service rm "burst$round" >/dev/null
 done
 
@@ -49,45 +49,45 @@ replacement_is_running() {
 check "the task is replaced" within 15 replacement_is_running
 check "the old task's process has already exited" has_exited "$old_pid"
 task=$(task_id_of data) old_pid=$(container_pid n2 "$(task_id_of data)")
-"$lab" kill n2 agent
+"$lab_script" kill n2 agent
 kill -9 "$(cat "$state_root/n2/containers/containers/$task/shim.pid")"
-"$lab" start n2 >/dev/null 2>&1
+"$lab_script" start n2 >/dev/null 2>&1
 check "the task is replaced even if its shim was killed while the agent was down" within 15 replacement_is_running
 check "the old task's process has already exited" has_exited "$old_pid"
 
 echo "== a file server whose name does not resolve"
-printf 'nameserver 127.0.0.9\noptions timeout:12 attempts:1\n' >"$work/resolv.conf"
-on n2 mount --bind "$work/resolv.conf" /etc/resolv.conf
-on n2 python3 -c 'import socket, time; s = socket.socket(type=socket.SOCK_DGRAM); s.bind(("127.0.0.9", 53)); time.sleep(300)' &
+printf 'nameserver 127.0.0.9\noptions timeout:12 attempts:1\n' >"$work_dir/resolv.conf"
+on_node n2 mount --bind "$work_dir/resolv.conf" /etc/resolv.conf
+on_node n2 python3 -c 'import socket, time; s = socket.socket(type=socket.SOCK_DGRAM); s.bind(("127.0.0.9", 53)); time.sleep(300)' &
 background_pids+=($!)
-within 30 says '127.0.0.9:53' on n2 ss -Hlnu
+within 30 output_matches '127.0.0.9:53' on_node n2 ss -Hlnu
 ctl n1 service create -q -d --stop-grace-period 100ms --name hung --replicas 12 --constraint node.hostname==n2 \
 	--mount 'type=volume,source=remote,target=/x,volume-opt=type=nfs,volume-opt=device=:/data,volume-opt=o=addr=files.test' \
 	busybox sleep 100000 >/dev/null
-check "the tasks report what they are waiting for" within 10 says 'preparing.*mounting its volumes' \
+check "the tasks report what they are waiting for" within 10 output_matches 'preparing.*mounting its volumes' \
 	ctl n1 service ps hung --no-trunc --format '{{.CurrentState}} {{.Error}}'
 ctl n1 service create -q -d --stop-grace-period 100ms --name other --constraint node.hostname==n2 \
 	busybox sleep 100000 >/dev/null
 check "other tasks start in the meantime" within 5 has_running_tasks n1 other 1
-on n2 umount /etc/resolv.conf
+on_node n2 umount /etc/resolv.conf
 ctl n1 service rm hung other >/dev/null
 
 echo "== an image with many files is removed while a task ends"
-cat >"$work/Dockerfile" <<'DOCKER'
+cat >"$work_dir/Dockerfile" <<'DOCKER'
 FROM busybox
 RUN for d in $(seq 100); do mkdir -p /many/$d; for f in $(seq 100); do echo $f >/many/$d/$f; done; done
 DOCKER
-check "the image is built" sh -c "'$lab' ctl n2 image build -q -t many - <'$work/Dockerfile'"
+check "the image is built" sh -c "'$lab_script' ctl n2 image build -q -t many - <'$work_dir/Dockerfile'"
 ctl n1 service create -q -d --stop-grace-period 100ms --name shortlived --constraint node.hostname==n2 \
 	busybox sleep 100000 >/dev/null
 check "a task runs" within 10 has_running_tasks n1 shortlived 1
-ctl n2 image prune -a --build-cache >"$work/prune.log" 2>&1 &
+ctl n2 image prune -a --build-cache >"$work_dir/prune.log" 2>&1 &
 prune_pid=$!
 ctl n1 service scale shortlived=0 >/dev/null
 check "the node answers while the image is being removed" ctl n2 image ls
 wait $prune_pid
-check "the image is removed" says 'removed [1-9]' cat "$work/prune.log"
-check "the node was never marked as down" not says 'node down' ctl n1 events --since 1h --until 0s
+check "the image is removed" output_matches 'removed [1-9]' cat "$work_dir/prune.log"
+check "the node was never marked as down" not output_matches 'node down' ctl n1 events --since 1h --until 0s
 
 echo "== a container that can't be removed yet"
 ctl n1 service create -q -d --stop-grace-period 100ms --name pinned --constraint node.hostname==n2 \
@@ -95,18 +95,18 @@ ctl n1 service create -q -d --stop-grace-period 100ms --name pinned --constraint
 check "a task runs" within 10 has_running_tasks n1 pinned 1
 container_dir=$state_root/n2/containers/containers/$(task_id_of pinned)
 # A mount inside the container's folder prevents its removal.
-on n2 mkdir "$container_dir/log/pinned"
-on n2 mount -t tmpfs pinned "$container_dir/log/pinned"
+on_node n2 mkdir "$container_dir/log/pinned"
+on_node n2 mount -t tmpfs pinned "$container_dir/log/pinned"
 ctl n1 service rm pinned >/dev/null
 check "the log says why the container is not removed" \
-	within 10 grep -q 'container not removed.*busy' "$run/n2/agent.log"
-on n2 umount "$container_dir/log/pinned"
+	within 10 grep -q 'container not removed.*busy' "$run_dir/n2/agent.log"
+on_node n2 umount "$container_dir/log/pinned"
 check "the container is removed once it is no longer busy" within 15 not ls -d "$container_dir"
 
 echo "== the node leaves while a build is running a command"
 ctl n1 service rm data >/dev/null
-check "no container runs on the node" within 15 is 0 count_containers n2
-printf 'FROM busybox\nRUN sleep 9999%s; true\n' $$ | ctl n2 image build --progress plain - >"$work/build.log" 2>&1 &
+check "no container runs on the node" within 15 output_is 0 count_containers n2
+printf 'FROM busybox\nRUN sleep 9999%s; true\n' $$ | ctl n2 image build --progress plain - >"$work_dir/build.log" 2>&1 &
 build_pid=$!
 check "the build's command is running" within 20 pgrep -xf "sleep 9999$$"
 pid=$(agent_pid n2)
@@ -118,19 +118,19 @@ check "the agent survives the end of the build" is_alive "$pid"
 echo "== joining while the node is still leaving"
 join_n2() { ctl n2 join --token "$(ctl n1 join-token -q worker)" --advertise-addr "$1" 192.168.77.1:2377; } # ADDRESS
 check "the node joins again" join_n2 192.168.77.2
-ctl n1 service create -q -d --stop-grace-period 1m --name slow --constraint node.hostname==n2 --mount "type=bind,src=$work,dst=/w" \
+ctl n1 service create -q -d --stop-grace-period 1m --name slow --constraint node.hostname==n2 --mount "type=bind,src=$work_dir,dst=/w" \
 	busybox sh -c 'trap "touch /w/stopping" TERM; touch /w/started; until rm /w/may_exit; do sleep 0.2; done' \
 	>/dev/null
-check "a task that is slow to stop is running" within 15 test -e "$work/started"
+check "a task that is slow to stop is running" within 15 test -e "$work_dir/started"
 ctl n2 leave --force >/dev/null &
 leave_pid=$!
-check "the task receives the stop signal" within 15 test -e "$work/stopping"
-check "joining is refused while the node is still leaving" says 'still leaving' join_n2 192.168.77.2
-touch "$work/may_exit"
+check "the task receives the stop signal" within 15 test -e "$work_dir/stopping"
+check "joining is refused while the node is still leaving" output_matches 'still leaving' join_n2 192.168.77.2
+touch "$work_dir/may_exit"
 wait $leave_pid
-on n2 ip addr add 192.168.77.102/24 dev eth0
+on_node n2 ip addr add 192.168.77.102/24 dev eth0
 check "after leaving, the node joins with a different address" join_n2 192.168.77.102
 task_is_reachable() { ctl n1 exec "$(task_id_of slow)" true; }
 check "the manager can reach a task on the node through the new address" within 15 task_is_reachable
 
-finish
+finish_test

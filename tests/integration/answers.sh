@@ -19,12 +19,12 @@ echo "== a service counts as converged only if its tasks stay up"
 crash_script='echo reached the database; sleep 1; echo lost it; exit 3'
 check "if the task exits after a second, create fails and prints the task's last output" \
 	fails_with "^    lost it" ctl n1 service create --name crash busybox sh -c "$crash_script"
-printf 'services:\n  web: {image: busybox, command: ["sh", "-c", "sleep 1; exit 3"]}\n' >"$work/crash.yml"
+printf 'services:\n  web: {image: busybox, command: ["sh", "-c", "sleep 1; exit 3"]}\n' >"$work_dir/crash.yml"
 check "if the task exits after a second, the first deploy of a stack fails too" \
-	fails_with "non-zero exit .3." ctl n1 stack deploy -c "$work/crash.yml" crash
-ctl n1 service create --name stable --update-monitor 15s busybox sleep 1000000 >"$work/stable"
+	fails_with "non-zero exit .3." ctl n1 stack deploy -c "$work_dir/crash.yml" crash
+ctl n1 service create --name stable --update-monitor 15s busybox sleep 1000000 >"$work_dir/stable"
 check "a stable service is reported as running, then as converged" \
-	is "running converged" sh -c "grep -oE 'running|converged' '$work/stable' | uniq | paste -sd' '"
+	output_is "running converged" sh -c "grep -oE 'running|converged' '$work_dir/stable' | uniq | paste -sd' '"
 SECONDS=0
 check "the service is scaled up" ctl n1 service scale stable=3
 check "scaling up does not wait for the monitoring period" test $SECONDS -lt 15
@@ -35,48 +35,49 @@ count_lost_outputs() { # NODE RUNS
 	for ((i = 0; i < $2; i++)); do [ "$(ctl "$1" run --rm busybox echo hi)" = hi ] || n=$((n + 1)); done
 	echo $n
 }
-for node in n1 n2 n2; do count_lost_outputs $node $((${RUNS:-60} / 3)) >"$work/lost.$node.$RANDOM" & done
+for node in n1 n2 n2; do count_lost_outputs $node $((${RUNS:-60} / 3)) >"$work_dir/lost.$node.$RANDOM" & done
 wait $(jobs -p)
-check "none of ${RUNS:-60} runs lost its output" is 0 awk '{ n += $1 } END { print n }' "$work"/lost.*
+check "none of ${RUNS:-60} runs lost its output" output_is 0 awk '{ n += $1 } END { print n }' "$work_dir"/lost.*
 long_line_script='seq 20000 | tr "\n" " "'
 output_digest() { ctl n1 run --rm busybox sh -c "$1" | cksum; }
 check "a line of 100 kB without a newline arrives unchanged" \
-	is "$(sh -c "$long_line_script" | cksum)" output_digest "$long_line_script"
+	output_is "$(sh -c "$long_line_script" | cksum)" output_digest "$long_line_script"
 
 echo "== removing several objects at once"
 check "rm reports which of the three services does not exist" \
 	fails_with "no such service: nope" ctl n1 service rm stable nope crash
-check "rm still removes the other two" is crash_web ctl n1 service ls --format '{{.Name}}'
-check "removing a missing stack succeeds" says "Nothing found in stack: nope" ctl n1 stack rm nope crash
+check "rm still removes the other two" output_is crash_web ctl n1 service ls --format '{{.Name}}'
+check "removing a missing stack succeeds" output_matches "Nothing found in stack: nope" ctl n1 stack rm nope crash
 
 echo "== a worker is asked to deploy"
-printf 'services: { built: { image: built, build: { dockerfile_inline: "FROM busybox" } } }\n' >"$work/built.yml"
+printf 'services: { built: { image: built, build: { dockerfile_inline: "FROM busybox" } } }\n' >"$work_dir/built.yml"
 check "the error says where to deploy" fails_with "not a manager: run this command on" \
-	ctl n3 stack deploy --build -c "$work/built.yml" built
-check "the worker has built nothing" not says built ctl n3 image ls
+	ctl n3 stack deploy --build -c "$work_dir/built.yml" built
+check "the worker has built nothing" not output_matches built ctl n3 image ls
 
 echo "== an agent that exits after accepting one connection"
-mkdir -p "$work/run"
-cat >"$work/accept_once.py" <<'E'
+mkdir -p "$work_dir/run"
+cat >"$work_dir/accept_once.py" <<'E'
 import socket, sys
 s = socket.socket(socket.AF_UNIX)
 s.bind(sys.argv[1])
 s.listen()
 s.accept()
 E
-python3 "$work/accept_once.py" "$work/run/agent.sock" &
-within 60 says LISTEN ss -Hlx src "$work/run/agent.sock"
+python3 "$work_dir/accept_once.py" "$work_dir/run/agent.sock" &
+within 60 output_matches LISTEN ss -Hlx src "$work_dir/run/agent.sock"
 check "the command fails instead of waiting for the agent" \
-	fails_with "no connection to" timeout 30 "$(cat "$run/bin")/swarmctl" --run-dir "$work/run" image pull busybox
+	fails_with "no connection to" \
+	timeout 30 "$(cat "$run_dir/bin")/swarmctl" --run-dir "$work_dir/run" image pull busybox
 
 echo "== output formats"
 check "ls --format refuses an unknown field" fails_with 'can.t evaluate field Foo' ctl n1 node ls --format '{{.Foo}}'
 check "inspect --format refuses an unknown field" \
 	fails_with 'can.t evaluate field Foo' ctl n1 node inspect n1 --format '{{.Spec.Foo}}'
-check "an unset field prints nothing" is "" ctl n1 node inspect n1 --format '{{.Status.Message}}'
+check "an unset field prints nothing" output_is "" ctl n1 node inspect n1 --format '{{.Status.Message}}'
 for node in n1 n2; do
 	check "node ls on $node marks that node with a star" \
-		is $node sh -c "'$lab' ctl $node node ls | awk '\$2 == \"*\" { print \$3 }'"
+		output_is $node sh -c "'$lab_script' ctl $node node ls | awk '\$2 == \"*\" { print \$3 }'"
 done
 
 echo "== host-mode ports without a published port number"
@@ -90,20 +91,20 @@ host_port() { # SERVICE
 }
 check "each service gets its own ephemeral port" \
 	test "$(host_port one)" -ge 32768 -a "$(host_port two)" -ge 32768 -a "$(host_port one)" != "$(host_port two)"
-check "the task answers on that port" says 404 on n1 curl -s "http://192.168.77.3:$(host_port two)/"
-check "the host's port 80 is free" not on n1 curl -s --max-time 2 "http://192.168.77.3/"
+check "the task answers on that port" output_matches 404 on_node n1 curl -s "http://192.168.77.3:$(host_port two)/"
+check "the host's port 80 is free" not on_node n1 curl -s --max-time 2 "http://192.168.77.3/"
 check "net check does not count such a port as a failure" ctl n1 net check two
 
 echo "== logs of a task that never stops writing"
 check "the service is created" ctl n1 service create --name chatty busybox yes
 check "logs --tail 3 prints three lines and exits" \
-	is 3 sh -c "timeout $(scaled_time_limit 10) '$lab' ctl n1 service logs --tail 3 chatty | wc -l"
+	output_is 3 sh -c "timeout $(scaled_time_limit 10) '$lab_script' ctl n1 service logs --tail 3 chatty | wc -l"
 check "logs without --tail prints the existing lines and exits" \
-	timeout "$(scaled_time_limit 60)" sh -c "'$lab' ctl n1 service logs chatty >/dev/null"
+	timeout "$(scaled_time_limit 60)" sh -c "'$lab_script' ctl n1 service logs chatty >/dev/null"
 
 echo "== the last manager"
 check "n2 is demoted" ctl n1 node demote n2
 check "the leave command warns that leaving would erase the cluster" \
 	fails_with "last manager.*erases all.* 3 services" ctl n1 leave
 check "the node is still in the cluster" node_is n1 ready
-finish
+finish_test

@@ -4,16 +4,16 @@
 set -uo pipefail
 LAB=${LAB:-tbuild}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-. "$top/deploy/lib/images.sh"
+. "$repo_dir/deploy/lib/images.sh"
 
 expect_refused() { # TITLE PATTERN COMMAND...: checks that the command fails with output that matches the pattern
 	local title=$1 pattern=$2
 	shift 2
-	if "$@" >"$work/out" 2>&1; then bad "$title: it was accepted"; return; fi
-	if grep -qE "$pattern" "$work/out"; then
-		ok "$title"
+	if "$@" >"$work_dir/out" 2>&1; then record_failure "$title: it was accepted"; return; fi
+	if grep -qE "$pattern" "$work_dir/out"; then
+		record_pass "$title"
 	else
-		bad "$title: unexpected output: $(tail -n 1 "$work/out")"
+		record_failure "$title: unexpected output: $(tail -n 1 "$work_dir/out")"
 	fi
 }
 build() { # NODE ARGS...: builds an image on the node
@@ -22,25 +22,25 @@ build() { # NODE ARGS...: builds an image on the node
 	ctl "$node" image build --progress plain "$@"
 }
 build_inline() { printf '%b' "$1" | build n1 "${@:2}" -; } # DOCKERFILE ARGS...: builds without a context
-output_has() { grep -qE "$1" "$work/out"; } # PATTERN: searches the output of the last check
+output_has() { grep -qE "$1" "$work_dir/out"; } # PATTERN: searches the output of the last check
 image_index() { ctl "$1" image save "$2" | tar -xOf - index.json; } # NODE IMAGE
 # The number 4711 is arbitrary. It makes this test's sleep process and secret easy to search for.
 has_no_build_leftovers() { # NODE: succeeds if builds left no processes, mounts, bundles or secrets
 	local build_dir=/run/swarm-lab/$LAB/$1/run/build
 	[ -z "$(ls "$build_dir/bundles" "$build_dir/mounts" "$build_dir/secrets" "$build_dir/oci" \
 		2>/dev/null | grep -v ':$' | grep .)" ] &&
-		! "$lab" exec "$1" grep -q "$build_dir/mounts" /proc/mounts && ! pgrep -f "sleep 4711" >/dev/null
+		! "$lab_script" exec "$1" grep -q "$build_dir/mounts" /proc/mounts && ! pgrep -f "sleep 4711" >/dev/null
 }
 
-mkdir -p "$work/ctx/src/deep" "$work/root"
-make_base_root "$work/root"
-tar -C "$work/root" -cf "$work/ctx/rootfs.tar" .
-echo 'int main;' >"$work/ctx/src/main.c"
-echo 'x' >"$work/ctx/src/deep/x"
-echo 'secret-value-4711' >"$work/secret"
-printf '*.log\n' >"$work/ctx/.dockerignore"
-echo no >"$work/ctx/a.log"
-cat >"$work/ctx/Dockerfile" <<'DOCKERFILE'
+mkdir -p "$work_dir/ctx/src/deep" "$work_dir/root"
+make_base_root "$work_dir/root"
+tar -C "$work_dir/root" -cf "$work_dir/ctx/rootfs.tar" .
+echo 'int main;' >"$work_dir/ctx/src/main.c"
+echo 'x' >"$work_dir/ctx/src/deep/x"
+echo 'secret-value-4711' >"$work_dir/secret"
+printf '*.log\n' >"$work_dir/ctx/.dockerignore"
+echo no >"$work_dir/ctx/a.log"
+cat >"$work_dir/ctx/Dockerfile" <<'DOCKERFILE'
 FROM scratch AS base
 ADD rootfs.tar /
 ENV PATH=/bin:/usr/bin
@@ -76,91 +76,97 @@ DOCKERFILE
 echo "== starting the cluster"
 export SOURCE_DATE_EPOCH=0 # makes builds reproducible, so that their digests can be compared
 start_lab 2 2
-app_args=(--secret "id=key,src=$work/secret" -t app:1 "$work/ctx")
+app_args=(--secret "id=key,src=$work_dir/secret" -t app:1 "$work_dir/ctx")
 
 echo "== a build"
 check "a multi-stage build succeeds" build n1 "${app_args[@]}"
-cp "$work/out" "$work/first-build.log"
-check "an unused stage is not built" sh -c "! grep -q unused '$work/first-build.log'"
+cp "$work_dir/out" "$work_dir/first-build.log"
+check "an unused stage is not built" sh -c "! grep -q unused '$work_dir/first-build.log'"
 check "both of the stages that are needed are built" \
-	sh -c "grep -q 'front 3/3' '$work/first-build.log' && grep -q 'back 3/5' '$work/first-build.log'"
+	sh -c "grep -q 'front 3/3' '$work_dir/first-build.log' && grep -q 'back 3/5' '$work_dir/first-build.log'"
 start_ns=$(date +%s%N)
 check "the second build uses the cache" build n1 "${app_args[@]}"
 elapsed_ms=$((($(date +%s%N) - start_ns) / 1000000))
 if output_has 'DONE'; then
-	bad "a step was rebuilt: $(grep DONE "$work/out" | head -n 1)"
+	record_failure "a step was rebuilt: $(grep DONE "$work_dir/out" | head -n 1)"
 else
-	ok "nothing is rebuilt (it took $elapsed_ms ms)"
+	record_pass "nothing is rebuilt (it took $elapsed_ms ms)"
 fi
 check "the build succeeds on another node with an empty cache" build n2 "${app_args[@]}"
 if [ -n "$(image_index n1 app:1)" ] && [ "$(image_index n1 app:1)" = "$(image_index n2 app:1)" ]; then
-	ok "both nodes produce the same digests"
+	record_pass "both nodes produce the same digests"
 else
-	bad "the nodes produce different digests"
+	record_failure "the nodes produce different digests"
 fi
-echo 'int main2;' >"$work/ctx/src/main.c"
+echo 'int main2;' >"$work_dir/ctx/src/main.c"
 check "the build succeeds after one file has changed" build n1 "${app_args[@]}"
-if grep -q 'base 1/2' "$work/out" && grep -A1 'back 3/5' "$work/out" | grep -q CACHED && ! grep -A1 'front 2/3' "$work/out" | grep -q CACHED; then ok "only the affected steps are rebuilt"; else bad "the wrong steps were rebuilt"; fi
-echo 'services: {app: {image: "app:1", deploy: {placement: {constraints: [node.hostname == n1]}}}}' >"$work/app.yml"
-check "the built image is deployed" ctl n1 stack deploy --timeout "$(scaled_time_limit 20)s" -c "$work/app.yml" demo
+if grep -q 'base 1/2' "$work_dir/out" && grep -A1 'back 3/5' "$work_dir/out" | grep -q CACHED && ! grep -A1 'front 2/3' "$work_dir/out" | grep -q CACHED; then record_pass "only the affected steps are rebuilt"; else record_failure "the wrong steps were rebuilt"; fi
+echo 'services: {app: {image: "app:1", deploy: {placement: {constraints: [node.hostname == n1]}}}}' >"$work_dir/app.yml"
+check "the built image is deployed" ctl n1 stack deploy --timeout "$(scaled_time_limit 20)s" -c "$work_dir/app.yml" demo
 check "the service prints the expected output" \
-	within 5 sh -c "'$lab' ctl n1 service logs demo_app | grep -q 'started with x'"
+	within 5 sh -c "'$lab_script' ctl n1 service logs demo_app | grep -q 'started with x'"
 
-count_sandboxes() { ls "$run/n1/run/net/netns" | grep -c '^s-'; } # a sandbox is a container's network namespace
+count_sandboxes() { ls "$run_dir/n1/run/net/netns" | grep -c '^s-'; } # a sandbox is a container's network namespace
 sandboxes_before=$(count_sandboxes)
 check "two stages use the network at once" build_inline 'FROM app:1 AS a\nRUN sleep 0.3\nFROM app:1 AS b\nRUN sleep 0.4\nFROM scratch\nCOPY --from=a /entry /a\nCOPY --from=b /entry /b\n'
-check "the stages leave no sandbox behind" within 10 is "$sandboxes_before" count_sandboxes
+check "the stages leave no sandbox behind" within 10 output_is "$sandboxes_before" count_sandboxes
 
 echo "== a stack file with a build section"
-mkdir -p "$work/stack/web"
-printf 'FROM app:1\nUSER root\nARG V\nENV V=$V\nENTRYPOINT []\nCMD ["sh","-c","trap exit TERM; echo v=$V; sleep 1000 & wait"]\n' >"$work/stack/web/Dockerfile"
-printf 'services:\n  web:\n    build: {context: web, args: {V: "1"}}\n    deploy: {replicas: 4}\n' >"$work/stack/stack.yml"
+mkdir -p "$work_dir/stack/web"
+printf 'FROM app:1\nUSER root\nARG V\nENV V=$V\nENTRYPOINT []\nCMD ["sh","-c","trap exit TERM; echo v=$V; sleep 1000 & wait"]\n' >"$work_dir/stack/web/Dockerfile"
+printf 'services:\n  web:\n    build: {context: web, args: {V: "1"}}\n    deploy: {replicas: 4}\n' >"$work_dir/stack/stack.yml"
 check "the stack is built and deployed on both nodes" \
-	ctl n1 stack deploy --build --timeout "$(scaled_time_limit 30)s" -c "$work/stack/stack.yml" built
-check "the built image runs" within 5 sh -c "'$lab' ctl n1 service logs built_web | grep -q v=1"
-check "a second deploy changes nothing" says 'No changes' ctl n1 stack deploy --build --timeout "$(scaled_time_limit 30)s" -c "$work/stack/stack.yml" built
-sed -i 's/"1"/"2"/' "$work/stack/stack.yml"
+	ctl n1 stack deploy --build --timeout "$(scaled_time_limit 30)s" -c "$work_dir/stack/stack.yml" built
+check "the built image runs" within 5 sh -c "'$lab_script' ctl n1 service logs built_web | grep -q v=1"
+check "a second deploy changes nothing" \
+	output_matches 'No changes' ctl n1 stack deploy --build --timeout "$(scaled_time_limit 30)s" -c "$work_dir/stack/stack.yml" built
+sed -i 's/"1"/"2"/' "$work_dir/stack/stack.yml"
 check "a change is rolled out" \
-	ctl n1 stack deploy --build --timeout "$(scaled_time_limit 60)s" -c "$work/stack/stack.yml" built
-check "the new version runs" within 5 sh -c "'$lab' ctl n1 service logs built_web | grep -q v=2"
+	ctl n1 stack deploy --build --timeout "$(scaled_time_limit 60)s" -c "$work_dir/stack/stack.yml" built
+check "the new version runs" within 5 sh -c "'$lab_script' ctl n1 service logs built_web | grep -q v=2"
 ctl n1 stack rm built >/dev/null 2>&1
 
-cat >"$work/stack/plan.yml" <<'YML'
+cat >"$work_dir/stack/plan.yml" <<'YML'
 services:
   present: { image: app:1, build: web }
   missing: { image: nowhere:1, build: web }
 YML
-show_plan() { ctl n1 stack plan -c "$work/stack/plan.yml" plan; }
+show_plan() { ctl n1 stack plan -c "$work_dir/stack/plan.yml" plan; }
 check "without --build, the plan suggests building a missing image" \
-	says 'service plan_missing: to build its image, use .stack deploy --build' show_plan
-check "the plan makes no such suggestion for an existing image" not says 'warning.*(app:1|plan_present)' show_plan
+	output_matches 'service plan_missing: to build its image, use .stack deploy --build' show_plan
+check "the plan makes no such suggestion for an existing image" \
+	not output_matches 'warning.*(app:1|plan_present)' show_plan
 
 echo "== remote builds"
-check "a build with --on succeeds" ctl n1 image build -q --on n2 -t there:1 "$work/stack/web"
-check "the image is on the chosen node" sh -c "'$lab' ctl n2 image ls --format '{{.Repository}}' | grep -q there"
-ctl n1 operator issue ann -o "$work/ann.ctx" >/dev/null 2>&1
+check "a build with --on succeeds" ctl n1 image build -q --on n2 -t there:1 "$work_dir/stack/web"
+check "the image is on the chosen node" sh -c "'$lab_script' ctl n2 image ls --format '{{.Repository}}' | grep -q there"
+ctl n1 operator issue ann -o "$work_dir/ann.ctx" >/dev/null 2>&1
 # Runs swarmctl as a remote operator would, from outside the cluster.
 operator_ctl() {
-	nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work" PATH=/usr/bin:/bin SWARM_RUN_DIR=/nowhere \
-		"$(<"$run/bin")/swarmctl" "$@"
+	nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work_dir" PATH=/usr/bin:/bin SWARM_RUN_DIR=/nowhere \
+		"$(<"$run_dir/bin")/swarmctl" "$@"
 }
-operator_ctl context import "$work/ann.ctx" >/dev/null 2>&1
+operator_ctl context import "$work_dir/ann.ctx" >/dev/null 2>&1
 operator_ctl context use ann >/dev/null 2>&1
-check "an operator can build from outside the cluster" operator_ctl image build -q -t far:1 "$work/stack/web"
+check "an operator can build from outside the cluster" operator_ctl image build -q -t far:1 "$work_dir/stack/web"
 expect_refused "a build on an unknown node is refused" \
-	'nosuch' operator_ctl image build -q --on nosuch "$work/stack/web"
+	'nosuch' operator_ctl image build -q --on nosuch "$work_dir/stack/web"
 
 echo "== secrets"
-ctl n1 image save app:1 >"$work/app.tar"
-mkdir "$work/app" && tar -C "$work/app" -xf "$work/app.tar"
-if grep -rqa secret-value-4711 "$work/app" /var/lib/swarm-lab/"$LAB"/n1 /run/swarm-lab/"$LAB"/n1/agent.log "$work/first-build.log"; then bad "the secret is in a layer, the cache or a log"; else ok "the secret has not leaked"; fi
+ctl n1 image save app:1 >"$work_dir/app.tar"
+mkdir "$work_dir/app" && tar -C "$work_dir/app" -xf "$work_dir/app.tar"
+if grep -rqa secret-value-4711 "$work_dir/app" /var/lib/swarm-lab/"$LAB"/n1 /run/swarm-lab/"$LAB"/n1/agent.log "$work_dir/first-build.log"; then record_failure "the secret is in a layer, the cache or a log"; else record_pass "the secret has not leaked"; fi
 
 echo "== outputs"
-check "the result is written to a folder" sh -c "'$lab' ctl n1 image build -q --secret id=key,src=$work/secret -o $work/local '$work/ctx' && [ -x '$work/local/entry' ]"
-check "skopeo accepts the OCI archive" sh -c "'$lab' ctl n1 image build -q --secret id=key,src=$work/secret -o type=oci,dest=$work/oci.tar '$work/ctx' && skopeo inspect oci-archive:$work/oci.tar"
-check "the other node loads a saved archive" sh -c "'$lab' ctl n1 image save app:1 | '$lab' ctl n2 image load"
-check "--iidfile writes the image ID" sh -c "'$lab' ctl n1 image build -q --secret id=key,src=$work/secret --iidfile $work/iid '$work/ctx' && grep -q '^sha256:' '$work/iid'"
-check "history lists the steps" sh -c "'$lab' ctl n1 image history app:1 | grep -q 'COPY --from=front'"
+check "the result is written to a folder" \
+	sh -c "'$lab_script' ctl n1 image build -q --secret id=key,src=$work_dir/secret -o $work_dir/local '$work_dir/ctx' && [ -x '$work_dir/local/entry' ]"
+check "skopeo accepts the OCI archive" \
+	sh -c "'$lab_script' ctl n1 image build -q --secret id=key,src=$work_dir/secret -o type=oci,dest=$work_dir/oci.tar '$work_dir/ctx' && skopeo inspect oci-archive:$work_dir/oci.tar"
+check "the other node loads a saved archive" \
+	sh -c "'$lab_script' ctl n1 image save app:1 | '$lab_script' ctl n2 image load"
+check "--iidfile writes the image ID" \
+	sh -c "'$lab_script' ctl n1 image build -q --secret id=key,src=$work_dir/secret --iidfile $work_dir/iid '$work_dir/ctx' && grep -q '^sha256:' '$work_dir/iid'"
+check "history lists the steps" sh -c "'$lab_script' ctl n1 image history app:1 | grep -q 'COPY --from=front'"
 
 echo "== Dockerfiles that are refused"
 expect_refused "an unknown instruction" 'did you mean ENTRYPOINT' build_inline 'FROM scratch\nFNTRYPOINT x\n'
@@ -177,39 +183,40 @@ expect_refused "a required variable that is unset" 'X: is needed' build_inline '
 expect_refused "an unknown base image" 'FROM|pull' build_inline 'FROM 127.0.0.1:1/no/such:1\n'
 check "a build with a warning succeeds" build_inline 'FROM scratch\nENV a b\nCOPY <<E /x\nE\n'
 if output_has 'Dockerfile:2: LegacyKeyValueFormat'; then
-	ok "the warning names its rule and line"
+	record_pass "the warning names its rule and line"
 else
-	bad "the warning does not name its rule and line"
+	record_failure "the warning does not name its rule and line"
 fi
 
 echo "== paths that try to escape the context"
-mkdir -p "$work/escape/d"
-ln -s /etc/passwd "$work/escape/link"
-ln -s ../../../../../../etc "$work/escape/d/up"
-printf 'FROM scratch\nCOPY . /x/\n' >"$work/escape/Dockerfile"
-check "links are copied as links" build n1 -t out1 "$work/escape"
-if ctl n1 image build -q -o "$work/escape-output" "$work/escape" >/dev/null 2>&1 &&
-	[ "$(readlink "$work/escape-output/x/link")" = /etc/passwd ]; then
-	ok "links keep their targets"
+mkdir -p "$work_dir/escape/d"
+ln -s /etc/passwd "$work_dir/escape/link"
+ln -s ../../../../../../etc "$work_dir/escape/d/up"
+printf 'FROM scratch\nCOPY . /x/\n' >"$work_dir/escape/Dockerfile"
+check "links are copied as links" build n1 -t out1 "$work_dir/escape"
+if ctl n1 image build -q -o "$work_dir/escape-output" "$work_dir/escape" >/dev/null 2>&1 &&
+	[ "$(readlink "$work_dir/escape-output/x/link")" = /etc/passwd ]; then
+	record_pass "links keep their targets"
 else
-	bad "a link's target has changed"
+	record_failure "a link's target has changed"
 fi
-printf 'FROM scratch\nCOPY link /x\n' >"$work/escape/Dockerfile"
-expect_refused "a source that escapes the context is refused" 'not found' build n1 "$work/escape"
-printf 'FROM scratch\nCOPY d/up/hostname /x\n' >"$work/escape/Dockerfile"
-expect_refused "a folder that escapes the context is refused" 'not found' build n1 "$work/escape"
-printf 'FROM app:1\nUSER root\nRUN ln -s / /esc\nCOPY a /esc/a\nRUN test -f /a\n' >"$work/escape/Dockerfile"
-echo a >"$work/escape/a"
-check "a link in the image is resolved within the image" build n1 "$work/escape"
-[ ! -e /a ] && ok "no file escaped" || bad "a file escaped"
+printf 'FROM scratch\nCOPY link /x\n' >"$work_dir/escape/Dockerfile"
+expect_refused "a source that escapes the context is refused" 'not found' build n1 "$work_dir/escape"
+printf 'FROM scratch\nCOPY d/up/hostname /x\n' >"$work_dir/escape/Dockerfile"
+expect_refused "a folder that escapes the context is refused" 'not found' build n1 "$work_dir/escape"
+printf 'FROM app:1\nUSER root\nRUN ln -s / /esc\nCOPY a /esc/a\nRUN test -f /a\n' >"$work_dir/escape/Dockerfile"
+echo a >"$work_dir/escape/a"
+check "a link in the image is resolved within the image" build n1 "$work_dir/escape"
+[ ! -e /a ] && record_pass "no file escaped" || record_failure "a file escaped"
 
 echo "== modification times"
-touch -d @1500000000 "$work/escape/a"
+touch -d @1500000000 "$work_dir/escape/a"
 printf 'FROM app:1\nUSER root\nCOPY a /a\nRUN touch /b\n%s\n' \
-	'RUN [ $(stat -c %Y /a) = 1500000000 ] && [ $(stat -c %Y /b) -gt 1500000000 ]' >"$work/escape/Dockerfile"
-check "files keep their modification times" env -u SOURCE_DATE_EPOCH "$lab" ctl n1 image build -q "$work/escape"
+	'RUN [ $(stat -c %Y /a) = 1500000000 ] && [ $(stat -c %Y /b) -gt 1500000000 ]' >"$work_dir/escape/Dockerfile"
+check "files keep their modification times" \
+	env -u SOURCE_DATE_EPOCH "$lab_script" ctl n1 image build -q "$work_dir/escape"
 # This build has SOURCE_DATE_EPOCH=0, so the RUN step that checks the times must fail.
-expect_refused "SOURCE_DATE_EPOCH clamps the modification times" 'exit code' build n1 "$work/escape"
+expect_refused "SOURCE_DATE_EPOCH clamps the modification times" 'exit code' build n1 "$work_dir/escape"
 
 echo "== networks and limits"
 check "a RUN step has a network interface and a DNS server" \
@@ -223,12 +230,12 @@ check "a step gets the host's network if the build uses --network host" build_in
 expect_refused "the memory limit is enforced" \
 	'exit code' build_inline 'FROM app:1\nUSER root\nRUN dd if=/dev/zero of=/dev/null bs=200M count=1\n' --memory 50m
 check "a RUN step leaves none of the runtime's own files in the image" \
-	sh -c "printf 'FROM app:1\nUSER root\nRUN true\n' | '$lab' ctl n1 image build -q -o '$work/clean' - &&
-	[ ! -e '$work/clean/etc/hosts' ] && [ ! -e '$work/clean/.swarm' ]"
+	sh -c "printf 'FROM app:1\nUSER root\nRUN true\n' | '$lab_script' ctl n1 image build -q -o '$work_dir/clean' - &&
+	[ ! -e '$work_dir/clean/etc/hosts' ] && [ ! -e '$work_dir/clean/.swarm' ]"
 
 echo "== a cancelled build"
-printf 'FROM app:1\nUSER root\nRUN sleep 4711\n' >"$work/slow"
-timeout -s INT 1 "$lab" ctl n1 image build -f "$work/slow" "$work/escape" >/dev/null 2>&1
+printf 'FROM app:1\nUSER root\nRUN sleep 4711\n' >"$work_dir/slow"
+timeout -s INT 1 "$lab_script" ctl n1 image build -f "$work_dir/slow" "$work_dir/escape" >/dev/null 2>&1
 check "no process is left running" within 5 has_no_build_leftovers n1
 
 echo "== kill -9"
@@ -237,16 +244,16 @@ for i in $(seq "${KILLS:-8}"); do
 	build n1 --no-cache "${app_args[@]}" >/dev/null 2>&1 &
 	build_pid=$!
 	sleep "0.$((RANDOM % 5))$((RANDOM % 10))" # kill the agent at a random moment
-	"$lab" kill n1 agent >/dev/null
+	"$lab_script" kill n1 agent >/dev/null
 	wait $build_pid 2>/dev/null
-	"$lab" start n1 >/dev/null || bad "the agent does not start after kill $i"
+	"$lab_script" start n1 >/dev/null || record_failure "the agent does not start after kill $i"
 	has_no_build_leftovers n1 ||
-		{ bad "build leftovers remain after kill $i"; ls -R /run/swarm-lab/"$LAB"/n1/run/build | head -20; }
+		{ record_failure "build leftovers remain after kill $i"; ls -R /run/swarm-lab/"$LAB"/n1/run/build | head -20; }
 done
 check "the next build works" build n1 "${app_args[@]}"
-[ "$(image_index n1 app:1)" = "$original_index" ] && ok "the next build has the original digests" ||
-	bad "the digests have changed"
-[ -z "$(ls /var/lib/swarm-lab/"$LAB"/n1/images/tmp)" ] && ok "no partial results are on the disk" ||
-	bad "partial results remain: $(ls /var/lib/swarm-lab/"$LAB"/n1/images/tmp | head -3)"
+[ "$(image_index n1 app:1)" = "$original_index" ] && record_pass "the next build has the original digests" ||
+	record_failure "the digests have changed"
+[ -z "$(ls /var/lib/swarm-lab/"$LAB"/n1/images/tmp)" ] && record_pass "no partial results are on the disk" ||
+	record_failure "partial results remain: $(ls /var/lib/swarm-lab/"$LAB"/n1/images/tmp | head -3)"
 
-finish
+finish_test

@@ -31,8 +31,8 @@ deploy() { # NODE TIMEOUT-SECONDS DEPLOY-OPTION: writes the stack file, and depl
 YML
 		done
 		echo "networks: { net: { } }"
-	} >"$work/stack.yml"
-	timeout "${2:-15}" "$lab" ctl "$1" stack deploy -q $3 --prune -c "$work/stack.yml" c
+	} >"$work_dir/stack.yml"
+	timeout "${2:-15}" "$lab_script" ctl "$1" stack deploy -q $3 --prune -c "$work_dir/stack.yml" c
 }
 service_ports() { local s i=0; for s in "${service_names[@]}"; do i=$((i + 1)); echo "$s=$((8100 + i))"; done; }
 
@@ -41,7 +41,8 @@ start_clients() { # FILE: starts three clients, which write to FILE.1, FILE.2 an
 	local i
 	for i in 1 2 3; do
 		# shellcheck disable=SC2046
-		python3 "$here/chaos_client.py" "$run" "/run/netns/swl-$LAB" $node_count $(service_ports) >"$1.$i" 2>&1 &
+		python3 "$integration_dir/chaos_client.py" "$run_dir" "/run/netns/swl-$LAB" $node_count \
+			$(service_ports) >"$1.$i" 2>&1 &
 		client_pids+=($!)
 	done
 	background_pids+=("${client_pids[@]}")
@@ -53,8 +54,8 @@ fault='' heal_at=0 # the current fault ("kill NODE" or "cut NODE"), and the valu
 inject_fault() { # kill|cut NODE
 	[ -z "$fault" ] || return
 	case $1 in
-	kill) "$lab" kill "$2" all ;;
-	cut) "$lab" cut "$2" ;;
+	kill) "$lab_script" kill "$2" all ;;
+	cut) "$lab_script" cut "$2" ;;
 	esac
 	fault="$1 $2" heal_at=$((SECONDS + 1 + RANDOM % 10))
 }
@@ -62,8 +63,8 @@ inject_fault() { # kill|cut NODE
 # therefore killed again before the node is started.
 heal() {
 	case $fault in
-	kill*) "$lab" kill "${fault#kill }" agent && "$lab" start "${fault#kill }" ;;
-	cut*) "$lab" heal ;;
+	kill*) "$lab_script" kill "${fault#kill }" agent && "$lab_script" start "${fault#kill }" ;;
+	cut*) "$lab_script" heal ;;
 	esac
 	fault=
 }
@@ -75,8 +76,8 @@ random_action() {
 	2 | 3) version[$s]=$((${version[$s]} + 1)) && deploy "$deploy_node" 15 -d ;;
 	4) is_removed[$s]=1 && deploy "$deploy_node" 15 -d ;;
 	5) for s in "${service_names[@]}"; do is_removed[$s]=; done && deploy "$deploy_node" 15 -d ;;
-	6) "$lab" kill "$n" agent && "$lab" start "$n" ;;
-	7) "$lab" kill "$n" manager ;;
+	6) "$lab_script" kill "$n" agent && "$lab_script" start "$n" ;;
+	7) "$lab_script" kill "$n" manager ;;
 	8) inject_fault kill "$n" ;;
 	9) inject_fault cut "$n" ;;
 	esac
@@ -85,29 +86,31 @@ random_action() {
 start_lab $node_count 3
 check "the stack is deployed" deploy n1 "$(scaled_time_limit 60)" ""
 echo "== $duration_s seconds of chaos, seed $seed"
-start_clients "$work/chaos"
+start_clients "$work_dir/chaos"
 end=$((SECONDS + duration_s)) n_actions=0
 while [ $SECONDS -lt $end ]; do
-	random_action >>"$work/actions" 2>&1
+	random_action >>"$work_dir/actions" 2>&1
 	n_actions=$((n_actions + 1))
-	[ -z "$fault" ] || [ $SECONDS -lt $heal_at ] || heal >>"$work/actions" 2>&1
+	[ -z "$fault" ] || [ $SECONDS -lt $heal_at ] || heal >>"$work_dir/actions" 2>&1
 	sleep "0.$((RANDOM % 10))" # the next action runs at a random moment
 done
 stop_clients
-heal >>"$work/actions" 2>&1
-ok "$n_actions actions ran, $(cat "$work"/chaos.* |
+heal >>"$work_dir/actions" 2>&1
+record_pass "$n_actions actions ran, $(cat "$work_dir"/chaos.* |
 	awk '/ requests$/ { n += $1 } / error / { e++ } END { print n " requests, " e + 0 " without an answer" }')"
-check "no answer came from the wrong service" is "" grep -h ' wrong ' "$work"/chaos.1 "$work"/chaos.2 "$work"/chaos.3
+check "no answer came from the wrong service" \
+	output_is "" grep -h ' wrong ' "$work_dir"/chaos.1 "$work_dir"/chaos.2 "$work_dir"/chaos.3
 
 echo "== after recovery"
 for s in "${service_names[@]}"; do is_removed[$s]='' replicas[$s]=3; done
-all_nodes_ready() { is $node_count sh -c "'$lab' ctl n1 node ls --format '{{.Status}}' | grep -c Ready"; }
+all_nodes_ready() { output_is $node_count sh -c "'$lab_script' ctl n1 node ls --format '{{.Status}}' | grep -c Ready"; }
 check "all nodes are back" within 30 all_nodes_ready
 check "the stack converges" deploy n1 "$(scaled_time_limit 60)" ""
 for s in "${service_names[@]}"; do check "$s runs" within 10 has_running_tasks n1 "c_$s" 3; done
-start_clients "$work/calm"
+start_clients "$work_dir/calm"
 sleep 10 # no request may fail during this time
 stop_clients
-check "every request is answered" is "" grep -h ' error \| wrong ' "$work"/calm.1 "$work"/calm.2 "$work"/calm.3
-ok "$(cat "$work"/calm.* | awk '/ requests$/ { n += $1 } END { print n }') requests were sent"
-finish
+check "every request is answered" \
+	output_is "" grep -h ' error \| wrong ' "$work_dir"/calm.1 "$work_dir"/calm.2 "$work_dir"/calm.3
+record_pass "$(cat "$work_dir"/calm.* | awk '/ requests$/ { n += $1 } END { print n }') requests were sent"
+finish_test

@@ -5,7 +5,7 @@ set -uo pipefail
 LAB=${LAB:-itest}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-cat >"$work/stack.yml" <<'YML'
+cat >"$work_dir/stack.yml" <<'YML'
 version: "3.9"
 services:
   web:
@@ -19,161 +19,167 @@ networks:
 YML
 
 start_lab 5 3
-check "there are five nodes" is 5 sh -c "'$lab' ctl n1 node ls -q | wc -l"
-check "stack deploy converges" ctl n2 stack deploy -c "$work/stack.yml" shop
+check "there are five nodes" output_is 5 sh -c "'$lab_script' ctl n1 node ls -q | wc -l"
+check "stack deploy converges" ctl n2 stack deploy -c "$work_dir/stack.yml" shop
 check "20 replicas run" within 10 has_running_tasks n1 shop_web 20
-check "redeploying the same file changes nothing" says "no changes" ctl n1 stack deploy -c "$work/stack.yml" shop
-check "the logs include every task" within 10 is 20 sh -c "'$lab' ctl n1 service logs shop_web 2>&1 | grep -c 'started on'"
+check "redeploying the same file changes nothing" \
+	output_matches "no changes" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
+check "the logs include every task" \
+	within 10 output_is 20 sh -c "'$lab_script' ctl n1 service logs shop_web 2>&1 | grep -c 'started on'"
 
 echo "== agents are killed"
-containers >"$work/before"
-check "20 containers run" is 20 count_containers
-for n in n1 n4 n5; do "$lab" kill $n agent; done
-for n in n1 n4 n5; do "$lab" start $n; done
+list_containers >"$work_dir/before"
+check "20 containers run" output_is 20 count_containers
+for n in n1 n4 n5; do "$lab_script" kill $n agent; done
+for n in n1 n4 n5; do "$lab_script" start $n; done
 check "the nodes are ready again" within 15 node_is n5 ready
 check "all tasks run" within 10 has_running_tasks n1 shop_web 20
-check "every container has kept its pid" is "$(cat "$work/before")" containers
+check "every container has kept its pid" output_is "$(cat "$work_dir/before")" list_containers
 check "the logs still include every task" \
-	within 10 is 20 sh -c "'$lab' ctl n1 service logs shop_web 2>&1 | grep -c 'started on'"
+	within 10 output_is 20 sh -c "'$lab_script' ctl n1 service logs shop_web 2>&1 | grep -c 'started on'"
 
 echo "== a worker is cut off"
 cut_at=$SECONDS
-"$lab" cut n4
+"$lab_script" cut n4
 check "the worker is marked as down" within 10 node_is n4 down
-check "its tasks run elsewhere" within 15 sh -c "! '$lab' ctl n1 service ps shop_web --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -v '^n4 ' | grep -vqi running && [ \$('$lab' ctl n1 service ps shop_web --filter desired-state=running --format '{{.Node}}' | grep -vc '^n4\$') = 20 ]"
+check "its tasks run elsewhere" \
+	within 15 sh -c "! '$lab_script' ctl n1 service ps shop_web --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -v '^n4 ' | grep -vqi running && [ \$('$lab_script' ctl n1 service ps shop_web --filter desired-state=running --format '{{.Node}}' | grep -vc '^n4\$') = 20 ]"
 echo "     after $((SECONDS - cut_at)) s"
-"$lab" heal
+"$lab_script" heal
 check "the worker is ready again" within 15 node_is n4 ready
-check "no duplicate containers remain" within 15 is 20 count_containers
+check "no duplicate containers remain" within 15 output_is 20 count_containers
 check "all tasks run" within 10 has_running_tasks n1 shop_web 20
 
 echo "== draining and pausing nodes"
 check "a node is drained" ctl n1 node update --availability drain n5
-check "a drained node runs nothing" within 20 is 0 count_containers n5
+check "a drained node runs nothing" within 20 output_is 0 count_containers n5
 check "all tasks run elsewhere" within 20 has_running_tasks n1 shop_web 20
 check "another node is paused" ctl n1 node update --availability pause n4
 n_on_paused_node=$(count_containers n4)
 check "the service is scaled up" ctl n1 service scale shop_web=24
-check "no new task starts on a paused node" is "$n_on_paused_node" count_containers n4
-check "no new task starts on a drained node" is 0 count_containers n5
+check "no new task starts on a paused node" output_is "$n_on_paused_node" count_containers n4
+check "no new task starts on a drained node" output_is 0 count_containers n5
 check "the service is scaled down" ctl n1 service scale shop_web=20
 for n in n4 n5; do ctl n1 node update --availability active $n >/dev/null; done
 
 echo "== for ${CHAOS_SECONDS:-20} s, leaders are killed during writes"
-# The writer keeps creating secrets. For each acknowledged write, it appends "NAME MILLISECONDS" to $work/acked.
-cat >"$work/writer" <<WRITER
+# The writer keeps creating secrets. For each acknowledged write, it appends "NAME MILLISECONDS" to $work_dir/acked.
+cat >"$work_dir/writer" <<WRITER
 #!/bin/bash
 i=0
-while [ -e $work/keep-writing ]; do
+while [ -e $work_dir/keep-writing ]; do
 	i=\$((i + 1))
 	t=\$(date +%s%N)
 	for n in n1 n2 n3 n1 n2 n3; do
-		if timeout 5 $lab ctl \$n secret create chaos\$i $work/stack.yml >/dev/null 2>&1; then
-			echo "chaos\$i \$(((\$(date +%s%N) - t) / 1000000))" >>$work/acked
+		if timeout 5 $lab_script ctl \$n secret create chaos\$i $work_dir/stack.yml >/dev/null 2>&1; then
+			echo "chaos\$i \$(((\$(date +%s%N) - t) / 1000000))" >>$work_dir/acked
 			break
 		fi
 	done
 done
 WRITER
-chmod +x "$work/writer"
-touch "$work/keep-writing" "$work/acked"
-"$work/writer" &
+chmod +x "$work_dir/writer"
+touch "$work_dir/keep-writing" "$work_dir/acked"
+"$work_dir/writer" &
 writer_pid=$!
 end=$((SECONDS + ${CHAOS_SECONDS:-20}))
 n_kills=0
 enough_kills_and_writes() {
-	[ $n_kills -ge $((${CHAOS_SECONDS:-20} / 4)) ] && [ "$(wc -l <"$work/acked")" -ge $n_kills ]
+	[ $n_kills -ge $((${CHAOS_SECONDS:-20} / 4)) ] && [ "$(wc -l <"$work_dir/acked")" -ge $n_kills ]
 }
 # On a busy machine, this phase may run longer than planned to reach enough kills and writes.
 needs_more_time() { ! enough_kills_and_writes && [ $SECONDS -lt $((end + $(scaled_time_limit 10))) ]; }
 while [ $SECONDS -lt $end ] || needs_more_time; do
 	victim=
 	for n in n1 n2 n3; do
-		victim=$(timeout 3 "$lab" ctl $n node ls --format '{{.Hostname}} {{.ManagerStatus}}' 2>/dev/null |
+		victim=$(timeout 3 "$lab_script" ctl $n node ls --format '{{.Hostname}} {{.ManagerStatus}}' 2>/dev/null |
 			awk '$2 == "Leader" { print $1 }')
 		[ -n "$victim" ] && break
 	done
-	[ -n "$victim" ] && "$lab" kill "$victim" manager && n_kills=$((n_kills + 1))
+	[ -n "$victim" ] && "$lab_script" kill "$victim" manager && n_kills=$((n_kills + 1))
 	sleep 1 # at most one kill a second
 done
-rm "$work/keep-writing"
+rm "$work_dir/keep-writing"
 wait $writer_pid
-slowest_ms=$(sort -k2 -n "$work/acked" | tail -n 1 | cut -d' ' -f2)
-echo "     $n_kills leaders killed, $(wc -l <"$work/acked") writes acknowledged, slowest $slowest_ms ms"
+slowest_ms=$(sort -k2 -n "$work_dir/acked" | tail -n 1 | cut -d' ' -f2)
+echo "     $n_kills leaders killed, $(wc -l <"$work_dir/acked") writes acknowledged, slowest $slowest_ms ms"
 check "leaders were killed and writes continued" enough_kills_and_writes
 check "no write was delayed for long by a failover" test "$slowest_ms" -le "$(scaled_time_limit 5000)"
 within 15 ctl n1 node ls >/dev/null
-ctl n1 secret ls --format '{{.Name}}' | sort >"$work/stored"
-check "no acknowledged write is lost" is "" sh -c "cut -d' ' -f1 '$work/acked' | sort | comm -23 - '$work/stored'"
+ctl n1 secret ls --format '{{.Name}}' | sort >"$work_dir/stored"
+check "no acknowledged write is lost" \
+	output_is "" sh -c "cut -d' ' -f1 '$work_dir/acked' | sort | comm -23 - '$work_dir/stored'"
 check "all tasks run" within 15 has_running_tasks n1 shop_web 20
-check "there are as many containers as tasks" within 15 is 20 count_containers
+check "there are as many containers as tasks" within 15 output_is 20 count_containers
 
 echo "== everything is killed"
-for n in n1 n2 n3 n4 n5; do "$lab" kill $n all; done
-check "nothing runs" within 10 is 0 count_containers
-for n in n1 n2 n3 n4 n5; do "$lab" start $n; done
+for n in n1 n2 n3 n4 n5; do "$lab_script" kill $n all; done
+check "nothing runs" within 10 output_is 0 count_containers
+for n in n1 n2 n3 n4 n5; do "$lab_script" start $n; done
 check "everything is running again" within 40 has_running_tasks n1 shop_web 20
-check "there are as many containers as tasks" within 15 is 20 count_containers
-check "acknowledged writes have survived" within 10 is "" \
-	sh -c "'$lab' ctl n1 secret ls --format '{{.Name}}' | sort >'$work/stored'
-		cut -d' ' -f1 '$work/acked' | sort | comm -23 - '$work/stored'"
+check "there are as many containers as tasks" within 15 output_is 20 count_containers
+check "acknowledged writes have survived" within 10 output_is "" \
+	sh -c "'$lab_script' ctl n1 secret ls --format '{{.Name}}' | sort >'$work_dir/stored'
+		cut -d' ' -f1 '$work_dir/acked' | sort | comm -23 - '$work_dir/stored'"
 
 echo "== nodes are promoted, demoted and removed, and one rejoins"
 check "a worker becomes a manager" ctl n1 node promote n4
-check "the new manager is a Raft member" within 20 says '^(reachable|leader)' manager_state n4
+check "the new manager is a Raft member" within 20 output_matches '^(reachable|leader)' manager_state n4
 check "the new manager accepts API calls" within 10 ctl n4 node ls
 check "the new manager becomes a worker again" ctl n1 node demote n4
-check "the worker is no longer a Raft member" within 20 is "" manager_state n4
-old_leader=$(leader)
+check "the worker is no longer a Raft member" within 20 output_is "" manager_state n4
+old_leader=$(current_leader)
 other_manager=$([ "$old_leader" = n1 ] && echo n2 || echo n1)
 check "the leader can be demoted" ctl $other_manager node demote "$old_leader"
-check "another manager becomes the leader" within 10 says "^n[^${old_leader#n}]\$" leader $other_manager
+check "another manager becomes the leader" \
+	within 10 output_matches "^n[^${old_leader#n}]\$" current_leader $other_manager
 check "the former leader is promoted again" ctl $other_manager node promote "$old_leader"
-check "there are three managers again" within 20 is 3 \
-	sh -c "'$lab' ctl $other_manager node ls --format '{{.ManagerStatus}}' | grep -cwiE 'leader|reachable'"
+check "there are three managers again" within 20 output_is 3 \
+	sh -c "'$lab_script' ctl $other_manager node ls --format '{{.ManagerStatus}}' | grep -cwiE 'leader|reachable'"
 check "n1 accepts API calls" within 10 ctl n1 node ls
-check "node rm refuses to remove a running node" within 10 says "down|leave|force" ctl n1 node rm n5
+check "node rm refuses to remove a running node" within 10 output_matches "down|leave|force" ctl n1 node rm n5
 check "a node leaves" ctl n5 leave
 check "the node is removed" within 15 ctl n1 node rm n5
-check "the node runs nothing" within 10 is 0 count_containers n5
-check "a mistyped token is refused with an explanation" says token ctl n5 join --token SWMTKN-1-x 192.168.77.1:2377
+check "the node runs nothing" within 10 output_is 0 count_containers n5
+check "a mistyped token is refused with an explanation" \
+	output_matches token ctl n5 join --token SWMTKN-1-x 192.168.77.1:2377
 old_token=$(ctl n1 join-token -q worker)
 check "a token is rotated" ctl n1 join-token --rotate -q worker
-check "the old token is refused with an explanation" says "token" \
+check "the old token is refused with an explanation" output_matches "token" \
 	ctl n5 join --token "$old_token" 192.168.77.1:2377
 check "the node joins again" ctl n5 join --token "$(ctl n1 join-token -q worker)" --advertise-addr 192.168.77.5 192.168.77.1:2377
 check "the node is ready" within 15 node_is n5 ready
 check "a node is removed by force" ctl n1 node rm --force n4
-check "its containers are gone" within 15 is 0 count_containers n4
+check "its containers are gone" within 15 output_is 0 count_containers n4
 check "all tasks run elsewhere" within 15 has_running_tasks n1 shop_web 20
 
 echo "== a manager is stopped while it is joining"
-cat >"$work/silent_server.py" <<'E' # accepts a connection, and never answers
+cat >"$work_dir/silent_server.py" <<'E' # accepts a connection, and never answers
 import socket, sys, time
 s = socket.create_server(("127.0.0.1", 2399))
 c = s.accept()
 open(sys.argv[1], "w").close()
 time.sleep(120)
 E
-python3 "$work/silent_server.py" "$work/connected" &
+python3 "$work_dir/silent_server.py" "$work_dir/connected" &
 background_pids+=($!)
 # Starts a manager that sends its join request to silent_server.py. Stops the manager while it is waiting for an answer,
 # and prints its exit status.
 stop_joining_manager() {
 	local pid
-	mkdir -p "$work/joiner"
-	"$(cat "$run/bin")/swarm-managerd" --state-dir "$work/joiner" --socket "$work/joiner.sock" \
+	mkdir -p "$work_dir/joiner"
+	"$(cat "$run_dir/bin")/swarm-managerd" --state-dir "$work_dir/joiner" --socket "$work_dir/joiner.sock" \
 		--identity-dir "/var/lib/swarm-lab/$LAB/n1/identity" --listen 127.0.0.1:2398 --join 127.0.0.1:2399 \
-		>"$work/joiner.log" 2>&1 &
+		>"$work_dir/joiner.log" 2>&1 &
 	pid=$!
-	within 60 test -e "$work/connected"
+	within 60 test -e "$work_dir/connected"
 	kill "$pid"
 	wait "$pid"
 	echo $?
 }
-check "the manager exits cleanly" is 0 stop_joining_manager
+check "the manager exits cleanly" output_is 0 stop_joining_manager
 
 echo "== removing the stack"
 check "stack rm waits until everything is gone" ctl n1 stack rm shop
-check "no container is left" is 0 count_containers
-finish
+check "no container is left" output_is 0 count_containers
+finish_test

@@ -6,8 +6,8 @@ LAB=${LAB:-tcompose}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 start_lab 2 1
-mkdir "$work/app"
-cd "$work/app" || exit 1
+mkdir "$work_dir/app"
+cd "$work_dir/app" || exit 1
 mkdir infra
 cat >infra/compose.yaml <<'Y'
 services:
@@ -42,34 +42,35 @@ printf 'QUOTED="two words"\nexport MORE=$QUOTED\n' >app.env
 deploy() { ctl n1 stack deploy --build app; }
 migrate_log() { cat data/runs; } # each run of the migrate job appends a line to this file
 check "stack deploy finds compose.yaml without -c" \
-	sh -c "'$lab' ctl n1 stack deploy --build app >output 2>&1 || { cat output; false; }"
+	sh -c "'$lab_script' ctl n1 stack deploy --build app >output 2>&1 || { cat output; false; }"
 check "an unset variable is reported" grep 'compose.yaml:.*"NOBODY_SET_THIS" variable is not set' output
 check "a warning points out that each node has its own copy of a bind mount's source folder" \
 	grep 'compose.yaml:7:15: services.db.volumes\[0\]: this is a different folder on each node' output
 check "the web service runs" within 10 has_running_tasks n1 app_web 1
 for name in app-migrate:latest app/once:1 app/once:2; do
-	check "the image exists as $name" says "^$name\$" ctl n1 image ls --format '{{.Repository}}:{{.Tag}}'
+	check "the image exists as $name" output_matches "^$name\$" ctl n1 image ls --format '{{.Repository}}:{{.Tag}}'
 done
-check "the migrate job, on which the web service depends, has run once" is one migrate_log
+check "the migrate job, on which the web service depends, has run once" output_is one migrate_log
 check "the same file is deployed again" deploy
-check "the job does not run again" is one migrate_log
+check "the job does not run again" output_is one migrate_log
 printf 'FROM busybox\nCMD echo %s >>/data/runs\n' two >Dockerfile.migrate
 check "a changed job is deployed" deploy
-check "the job runs again" is "$(printf 'one\ntwo')" migrate_log
-check "the variables from env_file are set" is "two words two words" ctl n1 exec app_db sh -c 'echo $QUOTED $MORE'
-check "the bind mount's missing source folder was created" test -d "$work/app/data"
+check "the job runs again" output_is "$(printf 'one\ntwo')" migrate_log
+check "the variables from env_file are set" \
+	output_is "two words two words" ctl n1 exec app_db sh -c 'echo $QUOTED $MORE'
+check "the bind mount's missing source folder was created" test -d "$work_dir/app/data"
 check "the included service runs" within 10 has_running_tasks n1 app_cache 1
-check "the included service's paths are relative to its own file" test -d "$work/app/infra/state"
-check "stack config prints an equivalent stack" says '^No changes' sh -c \
-	"'$lab' ctl n1 stack config | '$lab' ctl n1 stack deploy --build -c - app"
-check "a service with an inactive profile is not created" says 'no such' ctl n1 service ps app_debug
+check "the included service's paths are relative to its own file" test -d "$work_dir/app/infra/state"
+check "stack config prints an equivalent stack" output_matches '^No changes' sh -c \
+	"'$lab_script' ctl n1 stack config | '$lab_script' ctl n1 stack deploy --build -c - app"
+check "a service with an inactive profile is not created" output_matches 'no such' ctl n1 service ps app_debug
 check "a deploy with the profile succeeds" ctl n1 stack deploy --build --profile debug app
 check "the profile's service is created" within 10 has_running_tasks n1 app_debug 1
 check "a deploy without the profile succeeds" deploy
 check "a deploy with --prune removes the profile's service" \
-	says 'Removing .*app_debug' ctl n1 stack deploy --build --prune app
+	output_matches 'Removing .*app_debug' ctl n1 stack deploy --build --prune app
 for name in db the-database sql; do
-	check "the name $name resolves" says "Address.*10\\." ctl n1 exec app_web nslookup $name 127.0.0.11
+	check "the name $name resolves" output_matches "Address.*10\\." ctl n1 exec app_web nslookup $name 127.0.0.11
 done
 cd / || exit 1
-finish
+finish_test

@@ -6,7 +6,7 @@ LAB=${LAB:-creds}
 registry=192.168.77.250:5002
 export SWARM_AGENT_OPTIONS="--insecure-registry $registry"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-export DOCKER_CONFIG=$work/docker
+export DOCKER_CONFIG=$work_dir/docker
 password=correct-horse
 
 on_registry_host() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; } # COMMAND...
@@ -14,7 +14,7 @@ task_errors() { ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{
 login() { printf '%s\n' "$2" | ctl n1 login -u "$1" --password-stdin "${@:3}" $registry; } # USER PASSWORD [OPTION...]
 encoded_auth() { printf 'gordon:%s' "$1" | base64 -w 0; } # PASSWORD: prints the "auth" value for config.json
 
-cat >"$work/stack.yml" <<YML
+cat >"$work_dir/stack.yml" <<YML
 services:
   web:
     image: $registry/private/web
@@ -25,61 +25,66 @@ YML
 start_lab 2 1
 start_private_registry $registry gordon $password
 check "the registry asks for a password" \
-	within 10 says "401" on_registry_host curl -s -o /dev/null -w '%{http_code}' "http://$registry/v2/"
+	within 10 output_matches "401" on_registry_host curl -s -o /dev/null -w '%{http_code}' "http://$registry/v2/"
 check "an image is pushed to the registry" \
 	on_registry_host skopeo copy -q --dest-tls-verify=false --dest-creds "gordon:$password" \
-	"oci:$top/build/lab-images:busybox" "docker://$registry/private/web:latest"
+	"oci:$repo_dir/build/lab-images:busybox" "docker://$registry/private/web:latest"
 
 echo "== without credentials"
-ctl n1 stack deploy -d -c "$work/stack.yml" s >/dev/null 2>&1
-check "tasks report the registry's error" within 15 says "401|unauthorized|authentication required" task_errors s_web
+ctl n1 stack deploy -d -c "$work_dir/stack.yml" s >/dev/null 2>&1
+check "tasks report the registry's error" \
+	within 15 output_matches "401|unauthorized|authentication required" task_errors s_web
 check "--password-stdin requires a user name" \
-	says "username" bash -c "echo x | $lab ctl n1 login --password-stdin $registry"
-check "a wrong password is refused" says "401|unauthorized" login gordon wrong
+	output_matches "username" bash -c "echo x | $lab_script ctl n1 login --password-stdin $registry"
+check "a wrong password is refused" output_matches "401|unauthorized" login gordon wrong
 check "the wrong password is not saved" not grep -s $registry "$DOCKER_CONFIG/config.json"
 jq -n --arg host $registry '{auths: {($host): {auth: ("gordon:outdated" | @base64)}}}' | install -D /dev/stdin "$DOCKER_CONFIG/config.json"
 check "the stack is deployed with outdated credentials" \
-	ctl n1 stack deploy -d --with-registry-auth -c "$work/stack.yml" s
-check "the cluster has stored credentials for the registry" is "$registry" ctl n1 registry ls --format '{{.Name}}'
+	ctl n1 stack deploy -d --with-registry-auth -c "$work_dir/stack.yml" s
+check "the cluster has stored credentials for the registry" \
+	output_is "$registry" ctl n1 registry ls --format '{{.Name}}'
 check "the registry rejects the outdated credentials" \
-	within 15 says "401|unauthorized|authentication required" task_errors s_web
+	within 15 output_matches "401|unauthorized|authentication required" task_errors s_web
 check "nothing runs" has_running_tasks n1 s_web 0
 
 echo "== with credentials"
 check "login succeeds" login gordon $password
-check "config.json is readable only by its owner" is 600 stat -c %a "$DOCKER_CONFIG/config.json"
-check "the stack is deployed" ctl n1 stack deploy -d --with-registry-auth -c "$work/stack.yml" s
+check "config.json is readable only by its owner" output_is 600 stat -c %a "$DOCKER_CONFIG/config.json"
+check "the stack is deployed" ctl n1 stack deploy -d --with-registry-auth -c "$work_dir/stack.yml" s
 check "the stack runs on every node" within 60 has_running_tasks n1 s_web 2
-check "the cluster still has only one entry for the registry" is "$registry" ctl n1 registry ls --format '{{.Name}}'
+check "the cluster still has only one entry for the registry" \
+	output_is "$registry" ctl n1 registry ls --format '{{.Name}}'
 check "registry inspect does not show the password" \
-	not says "$(encoded_auth $password)" ctl n1 registry inspect $registry
+	not output_matches "$(encoded_auth $password)" ctl n1 registry inspect $registry
 check "no disk holds the password in plaintext" \
-	not grep -rqsF -e "$(encoded_auth $password)" -e $password "/var/lib/swarm-lab/$LAB" "$run"
-"$lab" kill n2 agent
-"$lab" start n2
+	not grep -rqsF -e "$(encoded_auth $password)" -e $password "/var/lib/swarm-lab/$LAB" "$run_dir"
+"$lab_script" kill n2 agent
+"$lab_script" start n2
 ctl n2 image rm -f $registry/private/web >/dev/null 2>&1
 check "a restarted agent receives the credentials again" ctl n1 service update --force -q s_web
 check "the agent pulls the image" within 30 has_running_tasks n1 s_web 2
 
 echo "== credential helpers"
-mkdir "$work/bin"
-cat >"$work/bin/docker-credential-lab" <<SH
+mkdir "$work_dir/bin"
+cat >"$work_dir/bin/docker-credential-lab" <<SH
 #!/bin/sh
 read -r server || [ -n "\$server" ]
-echo "\$1 \$server" >>$work/helper-calls
+echo "\$1 \$server" >>$work_dir/helper-calls
 echo '{"ServerURL": "'\$server'", "Username": "gordon", "Secret": "$password"}'
 SH
-chmod +x "$work/bin/docker-credential-lab"
+chmod +x "$work_dir/bin/docker-credential-lab"
 echo '{"credHelpers": {"'$registry'": "lab"}}' >"$DOCKER_CONFIG/config.json"
 check "the credentials are removed from the cluster" ctl n1 registry rm $registry
-check "no registry is listed" is "" ctl n1 registry ls --format '{{.Name}}'
-check "a credential helper is called" env PATH="$work/bin:$PATH" timeout "$(scaled_time_limit 60)" "$lab" ctl n1 stack deploy --with-registry-auth -c "$work/stack.yml" s
-check "the call follows Docker's credential helper protocol" is "get $registry" head -n 1 "$work/helper-calls"
-check "the cluster has stored the helper's credentials" is "$registry" ctl n1 registry ls --format '{{.Name}}'
+check "no registry is listed" output_is "" ctl n1 registry ls --format '{{.Name}}'
+check "a credential helper is called" \
+	env PATH="$work_dir/bin:$PATH" timeout "$(scaled_time_limit 60)" "$lab_script" ctl n1 stack deploy --with-registry-auth -c "$work_dir/stack.yml" s
+check "the call follows Docker's credential helper protocol" \
+	output_is "get $registry" head -n 1 "$work_dir/helper-calls"
+check "the cluster has stored the helper's credentials" output_is "$registry" ctl n1 registry ls --format '{{.Name}}'
 check "login --cluster works with a helper configured" login gordon $password --cluster
 check "logout succeeds" ctl n1 logout --cluster $registry
-check "the credentials are gone from the cluster" is "" ctl n1 registry ls --format '{{.Name}}'
+check "the credentials are gone from the cluster" output_is "" ctl n1 registry ls --format '{{.Name}}'
 check "the credentials are gone from the user's config.json too" \
 	not grep -q "$(encoded_auth $password)" "$DOCKER_CONFIG/config.json"
 ctl n1 stack rm s >/dev/null
-finish
+finish_test

@@ -8,33 +8,38 @@ LAB=${LAB:-idash}
 start_lab 3 3
 # This command runs swarmctl as if on an operator's laptop, outside the cluster. It sets the variable SECRET so that a
 # later check can verify that the dashboard does not expand the laptop's variables in stack files.
-laptop_ctl=(nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work" SECRET=laptop-secret "$(cat "$run/bin")/swarmctl")
+laptop_ctl=(nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work_dir" SECRET=laptop-secret
+	"$(cat "$run_dir/bin")/swarmctl")
 with_context() { "${laptop_ctl[@]}" --context "$@"; }
 ip -n "swl-$LAB" link set lo up
 
 start_dashboard() { # NAME CONTEXT [OPTION]: starts a dashboard, and waits until it has printed its link
-	"${laptop_ctl[@]}" --context "$2" dashboard "${@:3}" >"$work/$1.link" 2>"$work/$1.log" &
+	"${laptop_ctl[@]}" --context "$2" dashboard "${@:3}" >"$work_dir/$1.link" 2>"$work_dir/$1.log" &
 	background_pids+=($!)
-	within 60 test -s "$work/$1.link"
+	within 60 test -s "$work_dir/$1.link"
 }
 # call_dashboard NAME ARGS...: runs dashboard_client.py against the dashboard with that name
 call_dashboard() {
-	nsenter --net="/run/netns/swl-$LAB" python3 "$here/dashboard_client.py" "$(cat "$work/$1.link")" "${@:2}"
+	nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/dashboard_client.py" "$(cat "$work_dir/$1.link")" \
+		"${@:2}"
 }
 
 echo "== contexts"
 # There are two operators: "ann" has full access, and "viewer" has read-only access (--look).
-check "an operator's context is issued" within 60 ctl n1 operator issue ann -o "$work/ann.ctx"
-check "a read-only context is issued" within 60 ctl n1 operator issue --look viewer -o "$work/viewer.ctx"
-for name in ann viewer; do check "context $name is imported" "${laptop_ctl[@]}" context import "$work/$name.ctx"; done
+check "an operator's context is issued" within 60 ctl n1 operator issue ann -o "$work_dir/ann.ctx"
+check "a read-only context is issued" within 60 ctl n1 operator issue --look viewer -o "$work_dir/viewer.ctx"
+for name in ann viewer; do
+	check "context $name is imported" "${laptop_ctl[@]}" context import "$work_dir/$name.ctx"
+done
 check "a service is created" within 60 with_context ann service create -d --name web --init busybox sh -c 'echo hello; exec sleep 100000'
 check "the event names the operator who created the service" \
-	within 60 says "service create .* web \(by ann\)" with_context viewer events --since 1h --until now
-check "the viewer can read logs" within 120 says hello with_context viewer service logs web
+	within 60 output_matches "service create .* web \(by ann\)" with_context viewer events --since 1h --until now
+check "the viewer can read logs" within 120 output_matches hello with_context viewer service logs web
 check "status exits with 0" within 60 with_context viewer status
 for command in "service rm web" "exec web true" "join-token manager" "operator issue other"; do
 	# shellcheck disable=SC2086
-	check "the viewer is not allowed to run '$command'" within 60 says "is read-only" with_context viewer $command
+	check "the viewer is not allowed to run '$command'" \
+		within 60 output_matches "is read-only" with_context viewer $command
 done
 
 echo "== the dashboard's server"
@@ -42,43 +47,44 @@ check "a read-only dashboard starts" start_dashboard readonly ann
 check "a writable dashboard starts" start_dashboard writable ann --write
 check "a dashboard starts with --write and the viewer's context" start_dashboard viewer viewer --write
 check "all three dashboards listen on the loopback address only" \
-	is 3 sh -c "ip netns exec swl-$LAB ss -Hltnp | grep -c ' 127.0.0.1:.*swarmctl'"
+	output_is 3 sh -c "ip netns exec swl-$LAB ss -Hltnp | grep -c ' 127.0.0.1:.*swarmctl'"
 check "requests with a bad Host, Origin, key or WebSocket frame are refused" \
 	within 180 call_dashboard readonly bad-requests
-check "a wrong key is reported in the terminal" grep -q "wrong key" "$work/readonly.log"
-check "the overview counts the tasks" within 60 says '"headline":"1 of 1 task is running."' \
+check "a wrong key is reported in the terminal" grep -q "wrong key" "$work_dir/readonly.log"
+check "the overview counts the tasks" within 60 output_matches '"headline":"1 of 1 task is running."' \
 	call_dashboard readonly Overview '{"once":true}'
 check "hosts report their resource usage" \
-	within 60 says '"disk_used":[1-9]' call_dashboard viewer Usage '{"host_only":true}'
+	within 60 output_matches '"disk_used":[1-9]' call_dashboard viewer Usage '{"host_only":true}'
 label_request='{"ref":"n2","spec":{"role":"MANAGER","labels":[{"key":"by","value":"page"}]}}'
-check "changes are refused without --write" says "with --write" call_dashboard readonly NodeUpdate "$label_request"
+check "changes are refused without --write" \
+	output_matches "with --write" call_dashboard readonly NodeUpdate "$label_request"
 check "changes are refused with the viewer's context" \
-	within 60 says "viewer is read-only" call_dashboard viewer NodeUpdate "$label_request"
+	within 60 output_matches "viewer is read-only" call_dashboard viewer NodeUpdate "$label_request"
 check "changes are accepted with --write" \
-	within 60 says '"end":\{\}' call_dashboard writable NodeUpdate "$label_request"
-check "backups are refused even with --write" says "does not allow this" call_dashboard writable Backup '{}'
+	within 60 output_matches '"end":\{\}' call_dashboard writable NodeUpdate "$label_request"
+check "backups are refused even with --write" output_matches "does not allow this" call_dashboard writable Backup '{}'
 # shellcheck disable=SC2016
 stack_base64=$(echo 'services: { a: { image: busybox, environment: ["A=${SECRET:-unset}"] } }' | base64 -w0)
 check "loading a stack file pins its images to digests, and ignores the environment" \
-	within 60 says 'busybox:latest@sha256:.*A=unset' \
+	within 60 output_matches 'busybox:latest@sha256:.*A=unset' \
 	call_dashboard readonly LoadStack '{"name":"s","stack_files":["s.yml"],"files":{"s.yml":"'"$stack_base64"'"}}'
 check "the service is removed" with_context ann service rm web
 check "the event names the operator who removed the service" \
-	within 120 says "service remove .* web \(by ann\)" ctl n1 events --since 1h --until now
+	within 120 output_matches "service remove .* web \(by ann\)" ctl n1 events --since 1h --until now
 
 echo "== node failures"
-"$lab" kill n3 all
+"$lab_script" kill n3 all
 for node in n1 n2; do
 	check "status on $node names the manager that does not answer" \
-		within 120 says "No answer from n3\." ctl $node status
+		within 120 output_matches "No answer from n3\." ctl $node status
 done
-check "status names the node that is down" within 120 says "^n3 is down" ctl n1 status
+check "status names the node that is down" within 120 output_matches "^n3 is down" ctl n1 status
 check "status exits with 1" not ctl n1 status
 check "the viewer is removed" within 60 ctl n1 operator rm viewer
-check "the viewer's access is revoked" within 60 says revoked with_context viewer status
-"$lab" kill n2 all
-check "status works without a leader" within 120 says "No leader" ctl n1 status
+check "the viewer's access is revoked" within 60 output_matches revoked with_context viewer status
+"$lab_script" kill n2 all
+check "status works without a leader" within 120 output_matches "No leader" ctl n1 status
 kill "${background_pids[@]}"
 wait "${background_pids[@]}" 2>/dev/null
 background_pids=()
-finish
+finish_test

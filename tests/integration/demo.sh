@@ -5,22 +5,23 @@ LAB=demo
 # A deploy normally watches new tasks for a few seconds before it returns, but most tests skip that wait. Keep it here,
 # because it gives the shop's servers time to start listening.
 SWARM_MONITOR=
-here=$(dirname "$(readlink -f "$0")")
-! LAB=$LAB "$here/../../deploy/lab" status >/dev/null 2>&1 || { echo "skipped: a demo is already running"; exit 77; }
-. "$here/lib.sh"
+integration_dir=$(dirname "$(readlink -f "$0")")
+! LAB=$LAB "$integration_dir/../../deploy/lab" status >/dev/null 2>&1 ||
+	{ echo "skipped: a demo is already running"; exit 77; }
+. "$integration_dir/lib.sh"
 
-check "the demo runs" sh -c "'$top/deploy/demo' >'$work/first'"
-check "the shop answers on each of the three nodes" is 3 grep -cE '^visit [0-9]+, served by' "$work/first"
-check "there are three nodes" is 3 sh -c "'$lab' ctl n1 node ls -q | wc -l"
+check "the demo runs" sh -c "'$repo_dir/deploy/demo' >'$work_dir/first'"
+check "the shop answers on each of the three nodes" output_is 3 grep -cE '^visit [0-9]+, served by' "$work_dir/first"
+check "there are three nodes" output_is 3 sh -c "'$lab_script' ctl n1 node ls -q | wc -l"
 task_states() {
-	"$lab" ctl n1 stack ps shop --no-trunc --format '{{.ID}} {{.CurrentState}}' | awk '{ print $1, $2 }' | sort
+	"$lab_script" ctl n1 stack ps shop --no-trunc --format '{{.ID}} {{.CurrentState}}' | awk '{ print $1, $2 }' | sort
 }
 states_before=$(task_states)
-check "the demo runs a second time" sh -c "'$top/deploy/demo' >'$work/second'"
-check "the second run changes nothing" is "$states_before" task_states
-check "the visit count continues from the first run" grep -qE 'visit ([4-9]|1[0-9]), served by' "$work/second"
+check "the demo runs a second time" sh -c "'$repo_dir/deploy/demo' >'$work_dir/second'"
+check "the second run changes nothing" output_is "$states_before" task_states
+check "the visit count continues from the first run" grep -qE 'visit ([4-9]|1[0-9]), served by' "$work_dir/second"
 
-cd "$top" || exit 1
+cd "$repo_dir" || exit 1
 check "the README's build command works with a relative path" ctl n1 image build -t hello:1 deploy/shop/web
 check "the README's deploy command works with a relative path" ctl n1 stack deploy -c deploy/shop/stack.yml shop
 
@@ -31,10 +32,10 @@ sleep 1000 &
 unrelated_pid=$!
 background_pids+=("$unrelated_pid")
 lab_pids() { for name in reg n1 n2 n3; do ip netns pids "swl-$LAB-$name"; done; }
-kill_lab() { lab_pids | xargs -r kill -9; is "" lab_pids; }
+kill_lab() { lab_pids | xargs -r kill -9; output_is "" lab_pids; }
 check "the processes are killed" within 10 kill_lab
-echo "$unrelated_pid" >"$run/n1/holder"
-check "the lab reports that it is not up" says 'not up' "$lab" status
-check "the demo starts afresh" says 'visit 1, served by' "$top/deploy/demo"
+echo "$unrelated_pid" >"$run_dir/n1/holder"
+check "the lab reports that it is not up" output_matches 'not up' "$lab_script" status
+check "the demo starts afresh" output_matches 'visit 1, served by' "$repo_dir/deploy/demo"
 check "the unrelated process is still alive" not process_has_exited "$unrelated_pid"
-finish
+finish_test

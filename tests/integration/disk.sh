@@ -4,7 +4,7 @@
 set -uo pipefail
 LAB=${LAB:-tdisk}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-. "$top/deploy/lib/images.sh"
+. "$repo_dir/deploy/lib/images.sh"
 
 registry=192.168.77.250:5000
 image_dir=/var/lib/swarm-lab/$LAB/n2/images
@@ -13,26 +13,26 @@ mount -t tmpfs -o size=96m,mode=711 images "$image_dir"
 
 build() { ctl "$1" image build --progress plain "${@:2}"; }
 build_inline() { printf '%b' "$2" | build "$1" "${@:3}" -; } # NODE DOCKERFILE ARGS...: builds without a context
-fails_for_lack_of_space() { says 'no space left|disk.*full|not enough disk' not "$@"; }
+fails_for_lack_of_space() { output_matches 'no space left|disk.*full|not enough disk' not "$@"; }
 # Unlike the version in lib.sh, this one prints a message if the command succeeds.
 not() { if "$@"; then echo "unexpected success"; return 1; fi; }
-has_no_partial_files() { [ -z "$(ls "$image_dir/tmp" "$run/n2/run/build/bundles" "$run/n2/run/build/mounts" | grep -v ':$' | grep .)" ]; }
+has_no_partial_files() { [ -z "$(ls "$image_dir/tmp" "$run_dir/n2/run/build/bundles" "$run_dir/n2/run/build/mounts" | grep -v ':$' | grep .)" ]; }
 has_image() { ctl n2 image ls --format '{{.Repository}}:{{.Tag}}' | sed 's|^docker.io/library/||' | grep -x "$1"; }
 lacks_image() { ! has_image "$1"; }
 build_random_image() { # NAME MIB: builds an image on n1 with that much random data
-	mkdir -p "$work/$1"
-	head -c "$(($2 << 20))" /dev/urandom >"$work/$1/noise"
-	printf 'FROM small\nCOPY noise /noise\n' >"$work/$1/Dockerfile"
-	build n1 -q -t "$1:1" "$work/$1" >/dev/null
+	mkdir -p "$work_dir/$1"
+	head -c "$(($2 << 20))" /dev/urandom >"$work_dir/$1/noise"
+	printf 'FROM small\nCOPY noise /noise\n' >"$work_dir/$1/Dockerfile"
+	build n1 -q -t "$1:1" "$work_dir/$1" >/dev/null
 }
 
-mkdir -p "$work/small"
-make_base_root "$work/root"
-tar -C "$work/root" -cf "$work/small/rootfs.tar" .
-printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/bin\nCMD ["sleep", "100000"]\n' >"$work/small/Dockerfile"
+mkdir -p "$work_dir/small"
+make_base_root "$work_dir/root"
+tar -C "$work_dir/root" -cf "$work_dir/small/rootfs.tar" .
+printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/bin\nCMD ["sleep", "100000"]\n' >"$work_dir/small/Dockerfile"
 
 start_lab 2 1
-check "a small image is built" build n1 -q -t small "$work/small"
+check "a small image is built" build n1 -q -t small "$work_dir/small"
 build_random_image big 110
 ctl n1 image tag big:1 "$registry/disk/big:1" && ctl n1 image push "$registry/disk/big:1" >/dev/null
 check "the large image is copied within the registry, to a name that no node knows" \
@@ -44,11 +44,12 @@ check "a service runs the small image" within 20 has_running_tasks n1 steady 1
 echo "== operations that need more space than is free"
 check "a pull from another node fails" fails_for_lack_of_space ctl n2 image pull big:1
 check "a pull from a registry fails" fails_for_lack_of_space ctl n2 image pull "$registry/other/big:1"
-ctl n1 image save big:1 >"$work/big.tar"
-check "a load fails" fails_for_lack_of_space sh -c "'$lab' ctl n2 image load <'$work/big.tar'"
-check "a build with a large context fails" fails_for_lack_of_space build n2 "$work/big"
+ctl n1 image save big:1 >"$work_dir/big.tar"
+check "a load fails" fails_for_lack_of_space sh -c "'$lab_script' ctl n2 image load <'$work_dir/big.tar'"
+check "a build with a large context fails" fails_for_lack_of_space build n2 "$work_dir/big"
 check "the lack of space is reported before the context is uploaded" \
-	says 'not enough disk space on the builder: .* 110 MiB, .* are free.*dockerignore' build n2 "$work/big"
+	output_matches 'not enough disk space on the builder: .* 110 MiB, .* are free.*dockerignore' \
+	build n2 "$work_dir/big"
 check "a RUN step fails" \
 	fails_for_lack_of_space build_inline n2 'FROM small\nRUN dd if=/dev/zero of=/zeros bs=1M count=200\n'
 check "no partial result is kept" within 10 has_no_partial_files
@@ -58,11 +59,11 @@ head -c 200000000 /dev/zero >"$image_dir/filler" 2>/dev/null
 check "disk full: a build fails" fails_for_lack_of_space build_inline n2 'FROM small\nRUN echo more > /more\n'
 check "disk full: a push fails" fails_for_lack_of_space ctl n2 image push "$registry/disk/noise:1"
 check "disk full: a pull fails" fails_for_lack_of_space ctl n2 image pull "$registry/other/big:1"
-check "disk full: an image can still be saved" sh -c "'$lab' ctl n2 image save small | tar -tO >/dev/null"
+check "disk full: an image can still be saved" sh -c "'$lab_script' ctl n2 image save small | tar -tO >/dev/null"
 check "disk full: images can still be listed" has_image small:latest
 check "the service keeps running" has_running_tasks n1 steady 1
-"$lab" kill n2 agent
-check "disk full: the agent can restart" "$lab" start n2
+"$lab_script" kill n2 agent
+check "disk full: the agent can restart" "$lab_script" start n2
 check "the agent adopts the running task" within 10 has_running_tasks n1 steady 1
 rm "$image_dir/filler"
 check "a push works once there is space" ctl n2 image push "$registry/disk/noise:1"
@@ -73,8 +74,8 @@ check "no partial result is kept" within 10 has_no_partial_files
 echo "== build cache folders"
 find_cached_file() { ls -d "$image_dir"/cache/*/x; } # prints the path of the file x in a cache folder
 cached_file_is_gone() { ! find_cached_file; }
-prune_says() { says "$1" ctl n2 image prune --build-cache; }
-build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x; until [ -e /c/go ]; do sleep 0.1; done\n' >"$work/slow.log" 2>&1 &
+prune_says() { output_matches "$1" ctl n2 image prune --build-cache; }
+build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x; until [ -e /c/go ]; do sleep 0.1; done\n' >"$work_dir/slow.log" 2>&1 &
 build_pid=$!
 check "a running build uses a cache folder" within 20 find_cached_file
 check "a prune does not remove the folder" prune_says 'and 0 cache folders'
@@ -110,7 +111,8 @@ check "the removed image is pulled again" ctl n2 image pull three:1
 check "now four:1, which is also unreferenced, is removed" within 20 lacks_image four:1
 for i in one two three own; do check "image '$i' is kept" has_image $i:1; done
 check "n1, which built the images, keeps them all" \
-	is 4 sh -c "'$lab' ctl n1 image ls --format '{{.Repository}}' | grep -cE '(^|/)(one|two|three|four)\$'"
-check "the agent logged that the disk was above the watermark" grep -q 'above the watermark' "$run/n2/agent.log"
+	output_is 4 \
+	sh -c "'$lab_script' ctl n1 image ls --format '{{.Repository}}' | grep -cE '(^|/)(one|two|three|four)\$'"
+check "the agent logged that the disk was above the watermark" grep -q 'above the watermark' "$run_dir/n2/agent.log"
 
-finish
+finish_test

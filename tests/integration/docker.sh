@@ -6,35 +6,36 @@ set -uo pipefail
 LAB=${LAB:-docker}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 # The arguments are sections of packages.list; the "peer" section has Docker. Exit status 77 marks the test as skipped.
-"$top/deploy/install-deps" build run lab peer || { echo "skipped: Docker can't be installed"; exit 77; }
+"$repo_dir/deploy/install-deps" build run lab peer || { echo "skipped: Docker can't be installed"; exit 77; }
 registry=192.168.77.250:5000
 outside_ip=192.168.77.254
 
 run_outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...: runs the command outside both clusters
-ask_from_outside() { run_outside python3 "$here/echo.py" ask tcp "$@"; } # HOST PORT
+ask_from_outside() { run_outside python3 "$integration_dir/echo.py" ask tcp "$@"; } # HOST PORT
 start_echo_server() { # NODE NETNS NAME PORT: starts an echo.py server in that network namespace
-	on "$1" nsenter --net="$2" python3 "$here/echo.py" serve "$3" "$4" >/dev/null 2>&1 &
+	on_node "$1" nsenter --net="$2" python3 "$integration_dir/echo.py" serve "$3" "$4" >/dev/null 2>&1 &
 	background_pids+=($!)
 }
 run_docker() { # NODE ARGS...
 	local node=$1
 	shift
-	DOCKER_CONFIG=$work/$node/config docker -H "unix://$work/$node/sock" "$@"
+	DOCKER_CONFIG=$work_dir/$node/config docker -H "unix://$work_dir/$node/sock" "$@"
 }
 start_docker() { # NODE
-	mkdir -p "$work/$1"
-	on "$1" setsid dockerd --data-root "$work/$1/data" --exec-root "$work/$1/exec" --pidfile "$work/$1/pid" \
-		-H "unix://$work/$1/sock" --insecure-registry "$registry" >"$work/$1/log" 2>&1 </dev/null &
+	mkdir -p "$work_dir/$1"
+	on_node "$1" setsid dockerd --data-root "$work_dir/$1/data" --exec-root "$work_dir/$1/exec" \
+		--pidfile "$work_dir/$1/pid" \
+		-H "unix://$work_dir/$1/sock" --insecure-registry "$registry" >"$work_dir/$1/log" 2>&1 </dev/null &
 	within 60 run_docker "$1" version
 }
 stop_docker() { # stops dockerd on both nodes, and unmounts what it leaves behind
 	local n p
 	for n in n1 n2; do
-		[ -e "$work/$n/pid" ] || continue
+		[ -e "$work_dir/$n/pid" ] || continue
 		run_docker "$n" swarm leave --force >/dev/null 2>&1
-		p=$(cat "$work/$n/pid") && kill "$p" && within 30 not kill -0 "$p" 2>/dev/null
+		p=$(cat "$work_dir/$n/pid") && kill "$p" && within 30 not kill -0 "$p" 2>/dev/null
 	done
-	grep -F " $work/" /proc/self/mountinfo | awk '{ print $5 }' | sort -r | while read -r p; do umount -l "$p"; done
+	grep -F " $work_dir/" /proc/self/mountinfo | awk '{ print $5 }' | sort -r | while read -r p; do umount -l "$p"; done
 }
 trap 'stop_docker; clean_up' EXIT
 
@@ -61,26 +62,28 @@ docker_works() {
 	local n other
 	for n in n1 n2; do
 		other=$([ $n = n1 ] && echo n2 || echo n1)
-		says "^$1 " ask_from_outside "192.168.77.${n#n}" "$3" &&
-			says '^outside ' on $n nsenter --net="$(docker_netns $n "$1")" \
-				python3 "$here/echo.py" ask tcp $outside_ip 7000 &&
-			says "^$1 " on $n nsenter --net="$(docker_netns $n "$1")" \
-				python3 "$here/echo.py" ask tcp "$(docker_address $other "$1" "$2")" 9000 || return 1
+		output_matches "^$1 " ask_from_outside "192.168.77.${n#n}" "$3" &&
+			output_matches '^outside ' on_node $n nsenter --net="$(docker_netns $n "$1")" \
+				python3 "$integration_dir/echo.py" ask tcp $outside_ip 7000 &&
+			output_matches "^$1 " on_node $n nsenter --net="$(docker_netns $n "$1")" \
+				python3 "$integration_dir/echo.py" ask tcp "$(docker_address $other "$1" "$2")" 9000 || return 1
 	done
 }
 # Checks the same three things as docker_works, for our stack.
 our_stack_works() {
 	local n address
-	address=$(on n2 nsenter --net="$(netns n2 t_server)" ip -o -4 addr show dev eth0 | awk '{ sub("/.*", "", $4); print $4 }')
-	for n in n1 n2; do says "^server $outside_ip " ask_from_outside "192.168.77.${n#n}" 9000 || return 1; done
-	says '^outside ' on n1 nsenter --net="$(netns n1 t_client)" python3 "$here/echo.py" ask tcp $outside_ip 7000 &&
-		says '^server ' on n1 nsenter --net="$(netns n1 t_client)" python3 "$here/echo.py" ask tcp "$address" 9000
+	address=$(on_node n2 nsenter --net="$(task_netns n2 t_server)" ip -o -4 addr show dev eth0 | awk '{ sub("/.*", "", $4); print $4 }')
+	for n in n1 n2; do output_matches "^server $outside_ip " ask_from_outside "192.168.77.${n#n}" 9000 || return 1; done
+	output_matches '^outside ' on_node n1 nsenter --net="$(task_netns n1 t_client)" python3 "$integration_dir/echo.py" \
+		ask tcp $outside_ip 7000 &&
+		output_matches '^server ' \
+		on_node n1 nsenter --net="$(task_netns n1 t_client)" python3 "$integration_dir/echo.py" ask tcp "$address" 9000
 }
 
 start_lab 2 2 --empty # two nodes that have not formed a cluster yet
 # A server outside both clusters, for the egress checks. It is not started through run_outside, because $! would then be
 # the pid of a subshell.
-nsenter --net="/run/netns/swl-$LAB" python3 "$here/echo.py" serve outside 7000 >/dev/null 2>&1 &
+nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/echo.py" serve outside 7000 >/dev/null 2>&1 &
 background_pids+=($!)
 
 echo "== Docker starts first"
@@ -92,26 +95,26 @@ check "Docker's service works" within 20 docker_works first one 8000
 
 echo "== our cluster starts second"
 check "our manager listens on port 2387, because Docker's uses 2377" \
-	says 'join --token [^ ]+ 192.168.77.1:2387' ctl n1 init --advertise-addr 192.168.77.1
+	output_matches 'join --token [^ ]+ 192.168.77.1:2387' ctl n1 init --advertise-addr 192.168.77.1
 check "a second node joins our cluster" ctl n2 join --advertise-addr 192.168.77.2 --token "$(ctl n1 join-token -q manager)" 192.168.77.1:2387
-cat >"$work/stack.yml" <<'YML'
+cat >"$work_dir/stack.yml" <<'YML'
 services:
   server: { image: busybox, command: sleep 100000, ports: [ "9000:9000" ], deploy: { placement: { constraints: [node.hostname == n2] } } }
   client: { image: busybox, command: sleep 100000, deploy: { placement: { constraints: [node.hostname == n1] } } }
 YML
-check "a stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" t
-start_echo_server n2 "$(netns n2 t_server)" server 9000
+check "a stack is deployed" ctl n1 stack deploy -c "$work_dir/stack.yml" t
+start_echo_server n2 "$(task_netns n2 t_server)" server 9000
 check "our stack works" within 10 our_stack_works
 check "Docker's service still works" within 10 docker_works first one 8000
 check "Docker creates a second network and service" create_docker_service second two 8001
 check "the new network works" within 20 docker_works second two 8001
-check "a Docker task reaches our published port on the same host" says '^server 192.168.77.1 ' \
-	on n1 nsenter --net="$(docker_netns n1 first)" python3 "$here/echo.py" ask tcp 192.168.77.1 9000
+check "a Docker task reaches our published port on the same host" output_matches '^server 192.168.77.1 ' \
+	on_node n1 nsenter --net="$(docker_netns n1 first)" python3 "$integration_dir/echo.py" ask tcp 192.168.77.1 9000
 check "no agent reports that its egress subnet conflicts with an interface" \
-	not grep -h 'egress-subnet' "$run/n1/agent.log" "$run/n2/agent.log"
+	not grep -h 'egress-subnet' "$run_dir/n1/agent.log" "$run_dir/n2/agent.log"
 
 echo "== a service moves from Docker to our cluster"
-cat >"$work/move.yml" <<'YML'
+cat >"$work_dir/move.yml" <<'YML'
 services:
   web:
     image: busybox
@@ -120,7 +123,7 @@ services:
     healthcheck: { test: "wget -q -O /dev/null http://127.0.0.1:9000/bin/busybox", start_interval: 100ms, start_period: 10s }
     deploy: { replicas: 0 }
 YML
-cat >"$work/clients.py" <<'PY'
+cat >"$work_dir/clients.py" <<'PY'
 """Sends requests to the two nodes in turn until a file appears, then prints the numbers of requests and failures."""
 import os, socket, sys, time
 sent = failed = 0
@@ -136,22 +139,23 @@ while not os.path.exists(sys.argv[1]) and time.monotonic() < end:
     time.sleep(0.005)
 print(sent, "requests,", failed, "failed")
 PY
-check "our service is deployed with 0 replicas on the port that Docker publishes" ctl n1 stack deploy -c "$work/move.yml" m
+check "our service is deployed with 0 replicas on the port that Docker publishes" \
+	ctl n1 stack deploy -c "$work_dir/move.yml" m
 check "Docker's service still answers on that port" within 5 docker_works first one 8000
-run_outside python3 "$work/clients.py" "$work/moved" >"$work/clients" 2>&1 &
+run_outside python3 "$work_dir/clients.py" "$work_dir/moved" >"$work_dir/clients" 2>&1 &
 clients_pid=$!
 check "our service is scaled to two tasks" ctl n1 service scale m_web=2
 check "Docker's service no longer answers on that port" within 5 not docker_works first one 8000
-touch "$work/moved"
+touch "$work_dir/moved"
 wait $clients_pid
-check "every request was answered: $(cat "$work/clients")" grep -q ' 0 failed' "$work/clients"
+check "every request was answered: $(cat "$work_dir/clients")" grep -q ' 0 failed' "$work_dir/clients"
 check "the stack is removed" ctl n1 stack rm m
 check "Docker's service answers again" within 10 docker_works first one 8000
 
 echo "== our agents restart"
 for n in n1 n2; do
-	check "the agent on $n is killed" "$lab" kill $n agent
-	"$lab" start $n
+	check "the agent on $n is killed" "$lab_script" kill $n agent
+	"$lab_script" start $n
 done
 check "our stack works" within 20 our_stack_works
 check "Docker's service works" within 10 docker_works second two 8001
@@ -160,4 +164,4 @@ echo "== our nodes leave"
 for n in n2 n1; do check "$n leaves" ctl $n leave --force; done
 check "Docker's service works" within 10 docker_works first one 8000
 stop_docker
-finish
+finish_test

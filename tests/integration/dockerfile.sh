@@ -4,7 +4,7 @@
 set -uo pipefail
 LAB=${LAB:-tdfile}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-. "$top/deploy/lib/images.sh"
+. "$repo_dir/deploy/lib/images.sh"
 
 # build_produces TITLE EXPECTATION... -- ARGS...: builds the Dockerfile from stdin, and checks the resulting files.
 # An expectation is either "path=content" (the file has this content) or "path!" (the file does not exist).
@@ -13,55 +13,55 @@ build_produces() {
 	shift
 	while [ $# -gt 0 ] && [ "$1" != -- ]; do expectations+=("$1") && shift; done
 	shift
-	rm -rf "$work/o"
-	if ! ctl n1 image build --progress plain -f - -o "$work/o" "$@" >"$work/out" 2>&1; then
-		bad "$title: $(tail -n 2 "$work/out" | tr '\n' ' ')"
+	rm -rf "$work_dir/o"
+	if ! ctl n1 image build --progress plain -f - -o "$work_dir/o" "$@" >"$work_dir/out" 2>&1; then
+		record_failure "$title: $(tail -n 2 "$work_dir/out" | tr '\n' ' ')"
 		return
 	fi
 	for e in "${expectations[@]}"; do
-		actual=$(cat "$work/o/${e%%=*}" 2>&1)
+		actual=$(cat "$work_dir/o/${e%%=*}" 2>&1)
 		case $e in
-		*!) [ -e "$work/o/${e%!}" ] && { bad "$title: ${e%!} should not exist"; return; } ;;
+		*!) [ -e "$work_dir/o/${e%!}" ] && { record_failure "$title: ${e%!} should not exist"; return; } ;;
 		*) [ "$actual" = "${e#*=}" ] ||
-			{ bad "$title: ${e%%=*} contains '$actual', expected '${e#*=}'"; return; } ;;
+			{ record_failure "$title: ${e%%=*} contains '$actual', expected '${e#*=}'"; return; } ;;
 		esac
 	done
-	ok "$title"
+	record_pass "$title"
 }
 expect_refused() { # TITLE PATTERN ARGS...: expects the Dockerfile on stdin to be refused
 	local title=$1 pattern=$2
 	shift 2
-	if ctl n1 image build --progress plain -f - "$@" >"$work/out" 2>&1; then
-		bad "$title: it was accepted"
+	if ctl n1 image build --progress plain -f - "$@" >"$work_dir/out" 2>&1; then
+		record_failure "$title: it was accepted"
 		return
 	fi
-	if grep -qE "$pattern" "$work/out"; then
-		ok "$title"
+	if grep -qE "$pattern" "$work_dir/out"; then
+		record_pass "$title"
 	else
-		bad "$title: unexpected output: $(tail -n 1 "$work/out")"
+		record_failure "$title: unexpected output: $(tail -n 1 "$work_dir/out")"
 	fi
 }
 
-ctx=$work/ctx
-mkdir -p "$ctx/src/deep" "$ctx/node_modules/x" "$work/other" "$work/web" "$work/base"
-make_base_root "$work/root"
-tar -C "$work/root" -cf "$work/base/rootfs.tar" .
-printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/bin\n' >"$work/base/Dockerfile"
+ctx=$work_dir/ctx
+mkdir -p "$ctx/src/deep" "$ctx/node_modules/x" "$work_dir/other" "$work_dir/web" "$work_dir/base"
+make_base_root "$work_dir/root"
+tar -C "$work_dir/root" -cf "$work_dir/base/rootfs.tar" .
+printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/bin\n' >"$work_dir/base/Dockerfile"
 echo one >"$ctx/src/1.txt"
 echo two >"$ctx/src/deep/2.txt"
 echo log >"$ctx/src/3.log"
 echo keep >"$ctx/src/keep.log"
 echo x >"$ctx/node_modules/x/y"
 printf '**/*.log\n!src/keep.log\nnode_modules\n' >"$ctx/.dockerignore"
-echo from-other >"$work/other/f"
-echo fetched >"$work/web/file.txt"
-tar -C "$work/web" -czf "$work/web/file.tgz" file.txt
-checksum=$(sha256sum <"$work/web/file.txt" | cut -d' ' -f1)
-printf secret >"$work/key"
+echo from-other >"$work_dir/other/f"
+echo fetched >"$work_dir/web/file.txt"
+tar -C "$work_dir/web" -czf "$work_dir/web/file.tgz" file.txt
+checksum=$(sha256sum <"$work_dir/web/file.txt" | cut -d' ' -f1)
+printf secret >"$work_dir/key"
 
 start_lab 2 1
-check "a base image is built" ctl n1 image build -q -t base "$work/base"
-nsenter --net="/run/netns/swl-$LAB-reg" busybox httpd -f -p 192.168.77.250:8000 -h "$work/web" &
+check "a base image is built" ctl n1 image build -q -t base "$work_dir/base"
+nsenter --net="/run/netns/swl-$LAB-reg" busybox httpd -f -p 192.168.77.250:8000 -h "$work_dir/web" &
 background_pids+=($!)
 url=http://192.168.77.250:8000
 
@@ -93,17 +93,17 @@ build_produces "tmpfs: the size limit is enforced" out=full -- "$ctx" <<'D'
 FROM base
 RUN --mount=type=tmpfs,target=/t,size=64k head -c 1000000 /dev/zero > /t/x || echo full > /out
 D
-build_produces "secret: the file has the requested mode and owner" "out=secret 400 7" run/secrets/key! -- --secret "id=key,src=$work/key" "$ctx" <<'D'
+build_produces "secret: the file has the requested mode and owner" "out=secret 400 7" run/secrets/key! -- --secret "id=key,src=$work_dir/key" "$ctx" <<'D'
 FROM base
 RUN --mount=type=secret,id=key,mode=0400,uid=7 echo $(cat /run/secrets/key) $(stat -c '%a %u' /run/secrets/key) > /out
 D
-build_produces "secret: the value can be passed as a variable" out=6 -- --secret "id=key,src=$work/key" "$ctx" <<'D'
+build_produces "secret: the value can be passed as a variable" out=6 -- --secret "id=key,src=$work_dir/key" "$ctx" <<'D'
 FROM base
 RUN --mount=type=secret,id=key,env=KEY printf %s "$KEY" | wc -c > /out
 D
-head -c 100000 /dev/zero >"$work/zeros"
-printf '******' >"$work/stars"
-build_produces "secret: NUL bytes and asterisks are accepted" out=done -- --secret "id=zeros,src=$work/zeros" --secret "id=stars,src=$work/stars" "$ctx" <<'D'
+head -c 100000 /dev/zero >"$work_dir/zeros"
+printf '******' >"$work_dir/stars"
+build_produces "secret: NUL bytes and asterisks are accepted" out=done -- --secret "id=zeros,src=$work_dir/zeros" --secret "id=stars,src=$work_dir/stars" "$ctx" <<'D'
 FROM base
 RUN --mount=type=secret,id=zeros,env=ZEROS --mount=type=secret,id=stars cat /run/secrets/stars; echo done > /out
 D
@@ -125,7 +125,7 @@ find_marker_file() { ls /var/lib/swarm-lab/"$LAB"/n1/images/cache/*/in; }
 # hold_cache SHARING: starts a build that holds a cache in this sharing mode until a file named "go" appears there. The
 # build fails if that takes more than 300 s. Sets $holder_pid to the build command's pid.
 hold_cache() {
-	ctl n1 image build --no-cache --progress plain -f - "$work/other" >"$work/hold.log" 2>&1 <<D &
+	ctl n1 image build --no-cache --progress plain -f - "$work_dir/other" >"$work_dir/hold.log" 2>&1 <<D &
 FROM base
 RUN --mount=type=cache,id=of-$1,sharing=$1,target=/c touch /c/in; i=0; until [ -e /c/go ] || [ \$i = 3000 ]; do sleep 0.1; i=\$((i + 1)); done; rm /c/in /c/go
 D
@@ -146,28 +146,28 @@ D
 touch "$(dirname "$(find_marker_file)")/go"
 check "the build that held the cache succeeds" wait $holder_pid
 hold_cache locked
-ctl n1 image build --progress plain -f - "$ctx" >"$work/second.log" 2>&1 <<'D' &
+ctl n1 image build --progress plain -f - "$ctx" >"$work_dir/second.log" 2>&1 <<'D' &
 FROM base
 RUN --mount=type=cache,id=of-locked,sharing=locked,target=/c [ -z "$(ls /c)" ]
 D
 second_pid=$!
 check "cache: a second build waits for a locked cache, and says so" \
-	within 60 grep -q 'waiting for the cache of-locked' "$work/second.log"
+	within 60 grep -q 'waiting for the cache of-locked' "$work_dir/second.log"
 touch "$(dirname "$(find_marker_file)")/go"
 check "the build that held the cache succeeds" wait $holder_pid
 check "then the second build succeeds" wait $second_pid
 hold_cache locked
-"$lab" ctl n1 image build --progress plain -f - "$ctx" >"$work/waiter.log" 2>&1 <<'D' &
+"$lab_script" ctl n1 image build --progress plain -f - "$ctx" >"$work_dir/waiter.log" 2>&1 <<'D' &
 FROM base
 RUN --mount=type=cache,id=of-locked,sharing=locked,target=/c echo never
 D
 waiter_pid=$!
-check "another build waits for the cache" within 60 grep -q 'waiting for the cache of-locked' "$work/waiter.log"
+check "another build waits for the cache" within 60 grep -q 'waiting for the cache of-locked' "$work_dir/waiter.log"
 kill -TERM $(ps -o pid= --ppid $waiter_pid)
-check "a waiting build can be cancelled" within 30 grep -q cancelled "$work/waiter.log"
+check "a waiting build can be cancelled" within 30 grep -q cancelled "$work_dir/waiter.log"
 touch "$(dirname "$(find_marker_file)")/go"
 check "the build that held the cache succeeds" wait $holder_pid
-build_produces "several mounts work together for a non-root user" "out=one 6 9" -- --secret "id=key,src=$work/key" "$ctx" <<'D'
+build_produces "several mounts work together for a non-root user" "out=one 6 9" -- --secret "id=key,src=$work_dir/key" "$ctx" <<'D'
 FROM base
 RUN mkdir -m 777 /o
 USER 9
@@ -202,7 +202,7 @@ expect_refused "an unreachable server is an error" 'refused|connect' "$ctx" <<D
 FROM base
 ADD http://192.168.77.250:9/x /a
 D
-cp "$work/web/file.tgz" "$ctx/"
+cp "$work_dir/web/file.tgz" "$ctx/"
 build_produces "an archive from the context is unpacked, but one from a URL is not" a/file.txt=fetched -- "$ctx" <<D
 FROM base
 ADD file.tgz /a/
@@ -233,7 +233,7 @@ COPY --chown=daemon:daemon --chmod=0640 src/1.txt /l/2
 COPY --chmod=u=rwX,g=rX,o= src /l/3
 RUN echo $(stat -c '%a %u:%g' /l/1 /l/2 /l/3/deep /l/3/1.txt) > /out
 D
-build_produces "--from accepts an image, a stage number or a named context" a/passwd=1 b=numbered c=from-other -- --build-context "more=$work/other" "$ctx" <<'D'
+build_produces "--from accepts an image, a stage number or a named context" a/passwd=1 b=numbered c=from-other -- --build-context "more=$work_dir/other" "$ctx" <<'D'
 FROM base
 RUN echo numbered > /n && echo 1 > /p
 FROM base
@@ -242,7 +242,7 @@ COPY --from=0 /p /a/passwd
 COPY --from=more f /c
 COPY --from=base /etc/group /g
 D
-build_produces "a named context replaces an image" c=from-other -- --build-context "base=$work/other" "$ctx" <<'D'
+build_produces "a named context replaces an image" c=from-other -- --build-context "base=$work_dir/other" "$ctx" <<'D'
 FROM scratch
 COPY --from=base f /c
 D
@@ -324,9 +324,10 @@ D
 check "an image is built with LABEL, EXPOSE, USER and similar instructions" \
 	sh -c "printf '%s\n' 'FROM base' 'LABEL a=b \"c d\"=e' 'EXPOSE 80 53/udp' 'STOPSIGNAL 9' 'USER 5:6' \
 	'WORKDIR /w' 'VOLUME [\"/v\"]' 'HEALTHCHECK --interval=7s --retries=4 CMD test -f /w' \
-	'ENTRYPOINT [\"sleep\"]' 'CMD [\"100000\"]' | '$lab' ctl n1 image build -q -t conf --label x=y -"
-check "the configuration has the expected values" is '{"User":"5:6","ExposedPorts":{"53/udp":{},"80/tcp":{}},"Labels":{"a":"b","c d":"e","x":"y"},"StopSignal":"9","Healthcheck":{"Test":["CMD-SHELL","test -f /w"],"Interval":7000000000,"Retries":4}}' \
-	sh -c "'$lab' ctl n1 image inspect conf | jq -c '.[0].Config | { User, ExposedPorts, Labels, StopSignal, Healthcheck }'"
+	'ENTRYPOINT [\"sleep\"]' 'CMD [\"100000\"]' | '$lab_script' ctl n1 image build -q -t conf --label x=y -"
+check "the configuration has the expected values" \
+	output_is '{"User":"5:6","ExposedPorts":{"53/udp":{},"80/tcp":{}},"Labels":{"a":"b","c d":"e","x":"y"},"StopSignal":"9","Healthcheck":{"Test":["CMD-SHELL","test -f /w"],"Interval":7000000000,"Retries":4}}' \
+	sh -c "'$lab_script' ctl n1 image inspect conf | jq -c '.[0].Config | { User, ExposedPorts, Labels, StopSignal, Healthcheck }'"
 build_produces "SOURCE_DATE_EPOCH sets the modification times" "out=1000000000" -- --build-arg SOURCE_DATE_EPOCH=1000000000 "$ctx" <<'D'
 FROM base AS one
 RUN touch /f
@@ -336,85 +337,85 @@ RUN stat -c %Y /f > /out
 D
 
 echo "== large and unusual contexts"
-mkdir -p "$run/many/a" # on tmpfs, so that only the builder uses the disk
-(cd "$run/many/a" && seq -f '%06g' 70000 | xargs touch)
+mkdir -p "$run_dir/many/a" # on tmpfs, so that only the builder uses the disk
+(cd "$run_dir/many/a" && seq -f '%06g' 70000 | xargs touch)
 # The builder stores identical files as hard links to one file, and 70,000 exceeds the limit on hard links per file.
-build_produces "70,000 identical files are copied" out=70000 -- "$run/many" <<'D'
+build_produces "70,000 identical files are copied" out=70000 -- "$run_dir/many" <<'D'
 FROM base
 COPY a /a
 RUN ls /a | wc -l > /out && rm -r /a
 D
-rm -r "$run/many"
-mkdir "$run/many"
+rm -r "$run_dir/many"
+mkdir "$run_dir/many"
 python3 -c 'import os, sys
 for i in range(200000):
-	with open(f"{sys.argv[1]}/{i}", "w") as f: f.write(str(i))' "$run/many"
+	with open(f"{sys.argv[1]}/{i}", "w") as f: f.write(str(i))' "$run_dir/many"
 # Counts how often the agent has lost its session with the manager.
-count_lost_sessions() { grep -c '"detached"' "$run/n1/agent.log"; }
+count_lost_sessions() { grep -c '"detached"' "$run_dir/n1/agent.log"; }
 lost_sessions_before=$(count_lost_sessions)
-build_produces "200,000 different files are accepted" out=accepted -- "$run/many" <<'D'
+build_produces "200,000 different files are accepted" out=accepted -- "$run_dir/many" <<'D'
 FROM base
 RUN echo accepted > /out
 D
-check "the agent kept its session throughout" is "$lost_sessions_before" count_lost_sessions
-rm -r "$run/many"
-mkdir -p "$work/odd"
-mkfifo "$work/odd/fifo"
-mknod "$work/odd/device" c 1 3
-python3 -c 'import socket, sys; socket.socket(socket.AF_UNIX).bind(sys.argv[1])' "$work/odd/socket"
-touch "$work/odd/new
-line" "$work/odd/ü and space" "$work/odd/"$'\xff\xfe'
-ln -s nowhere "$work/odd/dangling"
+check "the agent kept its session throughout" output_is "$lost_sessions_before" count_lost_sessions
+rm -r "$run_dir/many"
+mkdir -p "$work_dir/odd"
+mkfifo "$work_dir/odd/fifo"
+mknod "$work_dir/odd/device" c 1 3
+python3 -c 'import socket, sys; socket.socket(socket.AF_UNIX).bind(sys.argv[1])' "$work_dir/odd/socket"
+touch "$work_dir/odd/new
+line" "$work_dir/odd/ü and space" "$work_dir/odd/"$'\xff\xfe'
+ln -s nowhere "$work_dir/odd/dangling"
 build_produces "unusual names and dangling links are copied, but special files are not" \
-	out=4 x/fifo! x/device! x/socket! -- "$work/odd" <<'D'
+	out=4 x/fifo! x/device! x/socket! -- "$work_dir/odd" <<'D'
 FROM base
 COPY . /x
 RUN find /x -mindepth 1 -print0 | tr -dc '\0' | wc -c > /out
 D
-if grep -q '^skipped 3 sockets, pipes or devices in the context' "$work/out"; then
-	ok "the skipped special files are reported"
+if grep -q '^skipped 3 sockets, pipes or devices in the context' "$work_dir/out"; then
+	record_pass "the skipped special files are reported"
 else
-	bad "the skipped special files are not reported"
+	record_failure "the skipped special files are not reported"
 fi
-truncate -s 3G "$work/odd/sparse"
-rm "$work/odd/fifo" "$work/odd/device" "$work/odd/socket"
-build_produces "a 3 GiB sparse file is copied" out=3221225472 -- "$work/odd" <<'D'
+truncate -s 3G "$work_dir/odd/sparse"
+rm "$work_dir/odd/fifo" "$work_dir/odd/device" "$work_dir/odd/socket"
+build_produces "a 3 GiB sparse file is copied" out=3221225472 -- "$work_dir/odd" <<'D'
 FROM base AS big
 COPY sparse /s
 RUN stat -c %s /s > /out
 FROM base
 COPY --from=big /out /out
 D
-truncate -s 100G "$work/odd/sparse"
+truncate -s 100G "$work_dir/odd/sparse"
 expect_refused "a 100 GiB file is refused before it is read" \
-	'more than 64 GiB .* sparse \(102400 MiB\).*dockerignore' "$work/odd" <<'D'
+	'more than 64 GiB .* sparse \(102400 MiB\).*dockerignore' "$work_dir/odd" <<'D'
 FROM base
 COPY sparse /s
 D
-rm "$work/odd/sparse"
+rm "$work_dir/odd/sparse"
 make_nested() { # FOLDER NAME N: creates N nested folders with that name
 	mkdir -p "$1"
 	python3 -c 'import os, sys
 os.chdir(sys.argv[1])
 for _ in range(int(sys.argv[3])): os.mkdir(sys.argv[2]); os.chdir(sys.argv[2])' "$@"
 }
-make_nested "$work/long" "$(printf 'x%.0s' {1..200})" 25
+make_nested "$work_dir/long" "$(printf 'x%.0s' {1..200})" 25
 expect_refused "paths longer than the kernel allows are refused" \
-	'the path is [0-9]+ bytes long, but the limit is 4095.*dockerignore' "$work/long" <<'D'
+	'the path is [0-9]+ bytes long, but the limit is 4095.*dockerignore' "$work_dir/long" <<'D'
 FROM base
 COPY . /x
 D
-make_nested "$work/deep" d 600
-expect_refused "folders nested 600 deep are refused" 'nested too deeply' "$work/deep" <<'D'
+make_nested "$work_dir/deep" d 600
+expect_refused "folders nested 600 deep are refused" 'nested too deeply' "$work_dir/deep" <<'D'
 FROM base
 COPY . /x
 D
-rm -r "$work/deep" "$work/long"
-make_nested "$work/deep" d 450
-build_produces "folders nested 450 deep are accepted" out=450 -- "$work/deep" <<'D'
+rm -r "$work_dir/deep" "$work_dir/long"
+make_nested "$work_dir/deep" d 450
+build_produces "folders nested 450 deep are accepted" out=450 -- "$work_dir/deep" <<'D'
 FROM base
 COPY . /x
 RUN find /x/d -type d | wc -l > /out && rm -r /x
 D
 
-finish
+finish_test

@@ -7,7 +7,7 @@ LAB=${LAB:-drift}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 start_lab 2 1
 
-cat >"$work/stack.yml" <<'YML'
+cat >"$work_dir/stack.yml" <<'YML'
 services:
   web:
     image: nginx
@@ -23,7 +23,7 @@ networks:
   net:
 YML
 # Runs a command in the sandbox (network namespace) of the client's task.
-in_sandbox() { on n1 nsenter --net="$(netns n1 t_client)" "$@"; }
+in_sandbox() { on_node n1 nsenter --net="$(task_netns n1 t_client)" "$@"; }
 # succeeds_repeatedly COMMAND...: runs the command several times, so that each backend gets a request.
 succeeds_repeatedly() { for _ in 1 2 3 4; do "$@" || return 1; done; }
 fetch_published_port() { nsenter --net="/run/netns/swl-$LAB" curl -sf -o /dev/null -m 1 http://192.168.77.1:8080/; }
@@ -32,39 +32,40 @@ fetch_vip() { in_sandbox curl -sf -o /dev/null -m 1 "http://$vip/"; }
 # list_rules WRAPPER...: prints the rules of the network namespace that WRAPPER (such as `in_sandbox`) enters.
 list_rules() { "$@" nft list ruleset | grep -v handle | sort; }
 # Runs a command in n1's gate, the network namespace through which published ports and egress pass.
-in_gate() { on n1 nsenter --net="$run/n1/run/net/netns/gate" "$@"; }
+in_gate() { on_node n1 nsenter --net="$run_dir/n1/run/net/netns/gate" "$@"; }
 
-ctl n1 stack deploy -q -c "$work/stack.yml" t >/dev/null || bad "the stack could not be deployed"
+ctl n1 stack deploy -q -c "$work_dir/stack.yml" t >/dev/null || record_failure "the stack could not be deployed"
 vip=$(in_sandbox busybox nslookup web 127.0.0.11 | awk '/^Address/ && $NF ~ /^10\./ { print $NF; exit }')
 check "the published port answers" within 10 succeeds_repeatedly fetch_published_port
 check "the virtual IP answers" within 10 succeeds_repeatedly fetch_vip
-rules_before=$(list_rules on n1 && list_rules in_gate && list_rules in_sandbox)
+rules_before=$(list_rules on_node n1 && list_rules in_gate && list_rules in_sandbox)
 
 echo "== the host's rules"
 # The table "theirs" belongs to the other program. Any other table is the agent's.
-has_agent_rules() { on n1 nft list tables | grep -qv theirs; }
+has_agent_rules() { on_node n1 nft list tables | grep -qv theirs; }
 firewall_reload='flush ruleset; add table inet theirs'
 # The agent repairs its rules in less than a second, which is too quick for the test to observe the outage.
-on n1 nft "$firewall_reload"
+on_node n1 nft "$firewall_reload"
 check "the host's rules are soon restored" within 5 has_agent_rules
 check "the published port answers" within 5 succeeds_repeatedly fetch_published_port
 
 echo "== other rules, links and settings"
 in_gate nft flush ruleset
 in_sandbox nft "$firewall_reload"
-on n1 sysctl -qw net.ipv4.ip_forward=0
+on_node n1 sysctl -qw net.ipv4.ip_forward=0
 in_gate sysctl -qw net.ipv4.ip_forward=0
 # Delete the link between the host and the gate. Its name ends in "up".
-on n1 ip link del "$(on n1 ip -br link | awk '$1 ~ /up@/ { sub(/@.*/, "", $1); print $1; exit }')"
+on_node n1 ip link del "$(on_node n1 ip -br link | awk '$1 ~ /up@/ { sub(/@.*/, "", $1); print $1; exit }')"
 check "within half a minute the published port answers again" within 40 succeeds_repeatedly fetch_published_port
 check "the virtual IP answers again" within 40 succeeds_repeatedly fetch_vip
 for namespace in gate sandbox; do
 	check "the change in the $namespace was noticed" \
-		says "$namespace were changed by another program" cat "$run/n1/agent.log"
+		output_matches "$namespace were changed by another program" cat "$run_dir/n1/agent.log"
 done
-check "the repair keeps the other program's table on the host" on n1 nft delete table inet theirs
+check "the repair keeps the other program's table on the host" on_node n1 nft delete table inet theirs
 check "the repair keeps the other program's table in a sandbox" in_sandbox nft delete table inet theirs
-check "the original rules are restored" is "$rules_before" \
-	sh -c "$(declare -f list_rules on in_gate in_sandbox netns ctl); lab='$lab' run='$run'
-		list_rules on n1 && list_rules in_gate && list_rules in_sandbox"
-finish
+check "the original rules are restored" output_is "$rules_before" \
+	sh -c \
+	"$(declare -f list_rules on_node in_gate in_sandbox task_netns ctl); lab_script='$lab_script' run_dir='$run_dir'
+		list_rules on_node n1 && list_rules in_gate && list_rules in_sandbox"
+finish_test

@@ -4,7 +4,7 @@
 set -uo pipefail
 LAB=${LAB:-expired}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-ldd "${SWARM_BIN:-$top/build/release/bin}/swarm-agentd" 2>/dev/null | grep -qE 'lib[at]san' &&
+ldd "${SWARM_BIN:-$repo_dir/build/release/bin}/swarm-agentd" 2>/dev/null | grep -qE 'lib[at]san' &&
 	{ echo "skipped: libfaketime can't be preloaded into a build with sanitizers"; exit 77; }
 
 future_env="LD_PRELOAD=$(echo /usr/lib/*/faketime/libfaketimeMT.so.1) FAKETIME=+100d FAKETIME_DONT_FAKE_MONOTONIC=1"
@@ -17,14 +17,14 @@ days_left() { # NODE: prints how many days the node's certificate will have left
 certificates_are_renewed() { for n; do [ "$(days_left "$n")" -ge 88 ] || return 1; done; }
 # ready_nodes_are "NODE...": succeeds if exactly these nodes are ready
 ready_nodes_are() {
-	is "${1// /$'\n'}" \
-		sh -c "'$lab' ctl n1 node ls --format '{{.Hostname}} {{.Status}}' |
+	output_is "${1// /$'\n'}" \
+		sh -c "'$lab_script' ctl n1 node ls --format '{{.Hostname}} {{.Status}}' |
 			awk '\$2 == \"Ready\" { print \$1 }'"
 }
 fetch() { nsenter --net="/run/netns/swl-$LAB" curl -sf -m 2 "$@"; }
 
 start_lab 6 3
-cat >"$work/stack.yml" <<'YML'
+cat >"$work_dir/stack.yml" <<'YML'
 services:
   web:
     image: busybox
@@ -42,28 +42,28 @@ networks:
 volumes:
   data:
 YML
-"$lab" kill n6 all
+"$lab_script" kill n6 all
 within 20 node_is n6 down
 check "a powered-off worker is removed" ctl n1 node rm --force n6
-check "a stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" t
-check "node inspect shows when a certificate expires" says '"CertExpiresAt": "20' ctl n1 node inspect n5
+check "a stack is deployed" ctl n1 stack deploy -c "$work_dir/stack.yml" t
+check "node inspect shows when a certificate expires" output_matches '"CertExpiresAt": "20' ctl n1 node inspect n5
 check "node ls shows how many days a certificate has left" \
-	says '^(89|90)$' ctl n1 node ls --filter name=n5 --format '{{.CertDays}}'
+	output_matches '^(89|90)$' ctl n1 node ls --filter name=n5 --format '{{.CertDays}}'
 
 echo "== 100 days later"
-SWARM_AGENT_ENV=$future_env "$lab" reboot n1 n2 n3 n4 n5 n6
+SWARM_AGENT_ENV=$future_env "$lab_script" reboot n1 n2 n3 n4 n5 n6
 check "all nodes except the removed worker are ready" within 30 ready_nodes_are "n1 n2 n3 n4 n5"
 check "their certificates have been renewed" within 10 certificates_are_renewed n1 n2 n3 n4 n5
 check "the stack runs" within 30 has_running_tasks n1 t_web 5
-check "the task with a volume runs on the node that has its data" within 20 is n5 nodes_of t_data
+check "the task with a volume runs on the node that has its data" within 20 output_is n5 nodes_of_service t_data
 check "the published port answers" within 10 fetch http://192.168.77.4:8080/
-check "the removed worker leaves the cluster by itself" within 20 says 'Swarm: inactive' ctl n6 info
+check "the removed worker leaves the cluster by itself" within 20 output_matches 'Swarm: inactive' ctl n6 info
 check "the cluster accepts changes" ctl n1 service scale t_web=7
 check "the removed worker can join again with a token" \
 	ctl n6 join --token "$(ctl n1 join-token -q worker)" 192.168.77.1:2377
 check "the worker is ready" within 15 node_is n6 ready
 
 echo "== another reboot"
-SWARM_AGENT_ENV=$future_env "$lab" reboot n2 n4
+SWARM_AGENT_ENV=$future_env "$lab_script" reboot n2 n4
 check "a manager and a worker come back" within 20 ready_nodes_are "n1 n2 n3 n4 n5 n6"
-finish
+finish_test

@@ -8,7 +8,7 @@ export SWARM_AGENT_OPTIONS="--insecure-registry 192.168.77.250:5001"
 start_lab 2 1 # two nodes, of which one (n1) is a manager
 registry=192.168.77.250:5001
 
-nsenter --net="/run/netns/swl-$LAB-reg" python3 "$top/tests/integration/bad_registry.py" 192.168.77.250 5001 &
+nsenter --net="/run/netns/swl-$LAB-reg" python3 "$repo_dir/tests/integration/bad_registry.py" 192.168.77.250 5001 &
 registry_pid=$!
 trap 'kill $registry_pid 2>/dev/null; clean_up' EXIT
 registry_get() { nsenter --net="/run/netns/swl-$LAB-reg" curl -sf "http://$registry/v2/$1"; }
@@ -22,8 +22,8 @@ check "an unrelated service runs" within 10 has_running_tasks n1 steady 2
 check_pull_error() {
 	local reason=$3 seconds=${4:-10}
 	ctl n1 service create -d --name "$1" "$2" >/dev/null
-	check "$1: reported in service ps" within "$seconds" says "$reason" ctl n1 service ps --no-trunc "$1"
-	check "$1: reported by swarmctl explain" within "$seconds" says "$reason" ctl n1 explain "$1"
+	check "$1: reported in service ps" within "$seconds" output_matches "$reason" ctl n1 service ps --no-trunc "$1"
+	check "$1: reported by swarmctl explain" within "$seconds" output_matches "$reason" ctl n1 explain "$1"
 	ctl n1 service rm "$1" >/dev/null
 }
 
@@ -61,7 +61,7 @@ check_pull_error() {
 #   hard        the layer tries to escape with a hard link
 
 # The next two pulls take a long time, so they start now and are checked at the end of the test.
-ctl n1 image pull -q $registry/stall:1 >/dev/null 2>"$work/stall" &
+ctl n1 image pull -q $registry/stall:1 >/dev/null 2>"$work_dir/stall" &
 stall_pid=$!
 ctl n1 service create -d --name silent $registry/silent:1 >/dev/null
 
@@ -88,7 +88,8 @@ check_pull_error dotdot $registry/dotdot:1 "\\.\\."
 check_pull_error hard $registry/hard:1 "hard link to .*outside the archive"
 check_pull_error down 192.168.77.250:5009/x:1 "refused|connect" 30
 check "a manifest that does not match its digest is refused" \
-	says "manifest .* does not match its digest" not ctl n1 image pull "$registry/good@sha256:$(printf '%064d' 1)"
+	output_matches "manifest .* does not match its digest" \
+	not ctl n1 image pull "$registry/good@sha256:$(printf '%064d' 1)"
 check "nothing was written outside the layer" test ! -e /tmp/swarm-escaped
 ctl n1 image pull $registry/link:1 >/dev/null 2>&1
 check "a symlink can't escape the layer" test ! -e /tmp/swarm-escaped
@@ -96,36 +97,39 @@ check "a pull waits for a slow registry" ctl n1 image pull $registry/slow:1
 
 check "a pull waits out a temporary rate limit" ctl n1 image pull $registry/manifest429:1
 check "a pull that hits a long rate limit says when to retry" \
-	says "again in 300 s, at 20[0-9-]+T[0-9:]+Z.*rate limit" not ctl n1 image pull $registry/later:1
+	output_matches "again in 300 s, at 20[0-9-]+T[0-9:]+Z.*rate limit" not ctl n1 image pull $registry/later:1
 check "a rate-limited layer is retried" ctl n1 image pull $registry/layer429:1
 check "the first node pulls an image before the rate limit applies" ctl n1 image pull $registry/second429:1
 check "a second node, which is rate-limited, gets the layer from the first node" \
-	timeout "$(scaled_time_limit 20)" "$lab" ctl n2 image pull $registry/second429:1
-ctl n2 image pull $registry/parallel429:1 >"$work/parallel429" 2>&1 &
+	timeout "$(scaled_time_limit 20)" "$lab_script" ctl n2 image pull $registry/second429:1
+ctl n2 image pull $registry/parallel429:1 >"$work_dir/parallel429" 2>&1 &
 parallel_pid=$!
 check "when both nodes pull at once and one is rate-limited, n1's pull succeeds" \
-	timeout "$(scaled_time_limit 30)" "$lab" ctl n1 image pull $registry/parallel429:1
+	timeout "$(scaled_time_limit 30)" "$lab_script" ctl n1 image pull $registry/parallel429:1
 check "n2's pull finishes without waiting for the registry" timeout "$(scaled_time_limit 30)" tail --pid=$parallel_pid -f /dev/null
 check "n2's pull succeeds" wait $parallel_pid
 check "an interrupted download resumes" ctl n1 image pull $registry/flaky:1
 check "a pull fails if the registry hangs up and no node has the image" \
-	says "no node has the image" ctl n2 image pull $registry/noanswer:1
-check "the request is not retried endlessly" is 1 registry_get requests/noanswer/x
+	output_matches "no node has the image" ctl n2 image pull $registry/noanswer:1
+check "the request is not retried endlessly" output_is 1 registry_get requests/noanswer/x
 ctl n1 image tag busybox $registry/denied/mine:1
-check "a rejected push is reported" says "403 DENIED.*your plan ended" not ctl n1 image push $registry/denied/mine:1
+check "a rejected push is reported" \
+	output_matches "403 DENIED.*your plan ended" not ctl n1 image push $registry/denied/mine:1
 # Each case is IMAGE:PATTERN.
 for push_case in locked:401.*log.in.first tokens:token.server.*500 broken:500.*on.fire later:retry.in.300; do
 	ctl n1 image tag busybox "$registry/${push_case%%:*}/mine:1"
 	check "${push_case%%:*}: a push reports the error" \
-		says "${push_case#*:}" not ctl n1 image push "$registry/${push_case%%:*}/mine:1"
+		output_matches "${push_case#*:}" not ctl n1 image push "$registry/${push_case%%:*}/mine:1"
 done
 
 echo "== containers"
 ctl n1 service create -d --name nocmd busybox /no/such/command >/dev/null
-check "a missing command is reported" within 10 says "no such file|not found" ctl n1 service ps --no-trunc nocmd
+check "a missing command is reported" \
+	within 10 output_matches "no such file|not found" ctl n1 service ps --no-trunc nocmd
 ctl n1 service create -d --name oops busybox sh -c 'exit 7' >/dev/null
-check "an exit code is reported" within 10 says "exit.*7" ctl n1 service ps --no-trunc --format '{{.Error}}' oops
-cat >"$work/more.yml" <<YML
+check "an exit code is reported" \
+	within 10 output_matches "exit.*7" ctl n1 service ps --no-trunc --format '{{.Error}}' oops
+cat >"$work_dir/more.yml" <<YML
 services:
   nouser: { image: busybox, command: sleep 1000, user: nobodyhere }
   nobind: { image: busybox, command: sleep 1000, volumes: [{ type: bind, source: /no/such/folder, target: /x, bind: { create_host_path: false } }] }
@@ -151,34 +155,35 @@ services:
     command: sleep 1000
     ports: [{ target: 80, published: 8081, mode: host }]
 YML
-ctl n1 stack deploy -d -c "$work/more.yml" more >/dev/null
-check "an unknown user is reported" within 10 says "nobodyhere" ctl n1 service ps --no-trunc more_nouser
-check "a missing bind source is reported" within 10 says "/no/such/folder" ctl n1 service ps --no-trunc more_nobind
-check "running out of memory is reported" within 15 says "memory" ctl n1 service ps --no-trunc more_oom
-check "swarmctl explain says that no node has the label" within 10 says "disk" ctl n1 explain more_nowhere
-check "swarmctl explain says that no node has enough resources" within 10 says "cpu" ctl n1 explain more_big
-check "a port conflict is reported" within 10 says "port already in use" ctl n1 stack ps --no-trunc more
-check "a reason is shown for each task that is not running" within 10 is "" \
-	sh -c "'$lab' ctl n1 stack ps more --filter desired-state=running --format '{{.CurrentState}}|{{.Error}}' |
+ctl n1 stack deploy -d -c "$work_dir/more.yml" more >/dev/null
+check "an unknown user is reported" within 10 output_matches "nobodyhere" ctl n1 service ps --no-trunc more_nouser
+check "a missing bind source is reported" \
+	within 10 output_matches "/no/such/folder" ctl n1 service ps --no-trunc more_nobind
+check "running out of memory is reported" within 15 output_matches "memory" ctl n1 service ps --no-trunc more_oom
+check "swarmctl explain says that no node has the label" within 10 output_matches "disk" ctl n1 explain more_nowhere
+check "swarmctl explain says that no node has enough resources" within 10 output_matches "cpu" ctl n1 explain more_big
+check "a port conflict is reported" within 10 output_matches "port already in use" ctl n1 stack ps --no-trunc more
+check "a reason is shown for each task that is not running" within 10 output_is "" \
+	sh -c "'$lab_script' ctl n1 stack ps more --filter desired-state=running --format '{{.CurrentState}}|{{.Error}}' |
 	grep -v '^Running' | grep '|\$'"
 ctl n1 stack rm more >/dev/null
 
 echo "== the runtime binary is missing"
-"$lab" kill n2 all
-SWARM_AGENT_OPTIONS="$SWARM_AGENT_OPTIONS --runtime $work/missing-runtime" "$lab" start n2 >/dev/null 2>&1
+"$lab_script" kill n2 all
+SWARM_AGENT_OPTIONS="$SWARM_AGENT_OPTIONS --runtime $work_dir/missing-runtime" "$lab_script" start n2 >/dev/null 2>&1
 check "the unrelated service moves to the other node" within 20 has_running_tasks n1 steady 2
 ctl n1 service create -d --name late --constraint node.hostname==n2 busybox sleep 100000 >/dev/null
-check "swarmctl explain names the missing runtime" within 10 says "missing-runtime" ctl n1 explain late
-ln -s "$(command -v crun)" "$work/missing-runtime"
+check "swarmctl explain names the missing runtime" within 10 output_matches "missing-runtime" ctl n1 explain late
+ln -s "$(command -v crun)" "$work_dir/missing-runtime"
 check "the runtime is found once it is installed" within 20 has_running_tasks n1 late 1
 
 # These checks are for the pulls of "stall" and "silent", which were started at the beginning of the test.
 check "a stalled blob is requested again" wait $stall_pid
-check "the download resumes where it stopped" is "$(registry_get size/stall/x)" registry_get sent/stall/x
+check "the download resumes where it stopped" output_is "$(registry_get size/stall/x)" registry_get sent/stall/x
 check "a pull times out if the registry never answers" \
-	within 60 says "too slow|time" ctl n1 service ps --no-trunc silent
+	within 60 output_matches "too slow|time" ctl n1 service ps --no-trunc silent
 
 echo "== other work continues"
 check "the unrelated service still runs" within 10 has_running_tasks n1 steady 2
-check "no process has crashed" not says "assert|sanitizer|signal" cat "$run"/n*/agent.log
-finish
+check "no process has crashed" not output_matches "assert|sanitizer|signal" cat "$run_dir"/n*/agent.log
+finish_test

@@ -8,14 +8,15 @@ LAB=${LAB:-firewall}
 outside_ip=192.168.77.254 # the address of a host outside the cluster
 
 run_outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
-ask_from_outside() { run_outside python3 "$here/echo.py" ask "$@"; } # tcp|udp HOST PORT
+ask_from_outside() { run_outside python3 "$integration_dir/echo.py" ask "$@"; } # tcp|udp HOST PORT
 start_echo_server() { # NODE SERVICE NAME PORT: starts echo.py in the network of the service's task
-	on "$1" nsenter --net="$(netns "$1" "$2")" python3 "$here/echo.py" serve "$3" "$4" >/dev/null 2>&1 &
+	on_node "$1" nsenter --net="$(task_netns "$1" "$2")" python3 "$integration_dir/echo.py" serve "$3" \
+		"$4" >/dev/null 2>&1 &
 	background_pids+=($!)
 }
 # These functions add the rules of each kind of firewall to a node's network namespace.
 add_docker_rules() { # IPTABLES-PROGRAM NODE: adds the rules that dockerd 20.10 creates
-	on "$2" sh -c "
+	on_node "$2" sh -c "
 		$1 -P FORWARD DROP
 		$1 -N DOCKER-USER
 		$1 -A DOCKER-USER -j RETURN
@@ -27,7 +28,7 @@ add_docker_rules() { # IPTABLES-PROGRAM NODE: adds the rules that dockerd 20.10 
 		$1 -t nat -A POSTROUTING -s 172.17.0.0/16 ! -o docker0 -j MASQUERADE"
 }
 add_nft_rules() { # NODE: adds typical hand-written rules
-	on "$1" nft -f - <<'NFT'
+	on_node "$1" nft -f - <<'NFT'
 table inet filter {
 	chain forward {
 		type filter hook forward priority filter; policy drop;
@@ -37,21 +38,21 @@ table inet filter {
 }
 NFT
 }
-has_iptables_legacy() { on n3 iptables-legacy -S >/dev/null 2>&1; }
+has_iptables_legacy() { on_node n3 iptables-legacy -S >/dev/null 2>&1; }
 # Imitates a Docker container: a namespace on Docker's bridge, with a server on port 7000.
 start_docker_container() { # NODE
 	ip netns add "swl-$LAB-docker"
-	on "$1" ip link add docker0 type bridge
-	on "$1" ip addr add 172.17.0.1/16 dev docker0
-	on "$1" ip link add vethd type veth peer name dock0
-	on "$1" ip link set dock0 netns "/run/netns/swl-$LAB-docker"
-	on "$1" ip link set vethd master docker0 up
-	on "$1" ip link set docker0 up
+	on_node "$1" ip link add docker0 type bridge
+	on_node "$1" ip addr add 172.17.0.1/16 dev docker0
+	on_node "$1" ip link add vethd type veth peer name dock0
+	on_node "$1" ip link set dock0 netns "/run/netns/swl-$LAB-docker"
+	on_node "$1" ip link set vethd master docker0 up
+	on_node "$1" ip link set docker0 up
 	ip -n "swl-$LAB-docker" link set lo up
 	ip -n "swl-$LAB-docker" addr add 172.17.0.2/16 dev dock0
 	ip -n "swl-$LAB-docker" link set dock0 up
 	ip -n "swl-$LAB-docker" route add default via 172.17.0.1
-	nsenter --net="/run/netns/swl-$LAB-docker" python3 "$here/echo.py" serve docker 7000 >/dev/null 2>&1 &
+	nsenter --net="/run/netns/swl-$LAB-docker" python3 "$integration_dir/echo.py" serve docker 7000 >/dev/null 2>&1 &
 	background_pids+=($!)
 }
 in_docker_container() { nsenter --net="/run/netns/swl-$LAB-docker" "$@"; }
@@ -59,28 +60,30 @@ in_docker_container() { nsenter --net="/run/netns/swl-$LAB-docker" "$@"; }
 # Unpacks Debian's ufw and firewalld without installing them.
 unpack_firewalls() {
 	local d
-	mkdir -p "$work/debs" "$work/root" "$work/upper" &&
-		(cd "$work/debs" && apt-get download ufw firewalld python3-firewall python3-nftables python3-gi python3-dbus \
-			python3-cap-ng gir1.2-glib-2.0 libgirepository-1.0-1 libcap-ng0 dbus-daemon libdbus-1-3) >"$work/apt" 2>&1 || return 1
-	for d in "$work"/debs/*.deb; do dpkg -x "$d" "$work/root"; done
-	cp -r "$work/root/lib/." "$work/root/usr/lib/" && rm -r "$work/root/lib"
-	cp "$work"/root/usr/share/ufw/{iptables/*.rules,ufw.conf,*.init} "$work/root/etc/ufw/"
+	mkdir -p "$work_dir/debs" "$work_dir/root" "$work_dir/upper" &&
+		(cd "$work_dir/debs" &&
+		apt-get download ufw firewalld python3-firewall python3-nftables python3-gi python3-dbus \
+			python3-cap-ng gir1.2-glib-2.0 libgirepository-1.0-1 libcap-ng0 dbus-daemon libdbus-1-3) >"$work_dir/apt" 2>&1 || return 1
+	for d in "$work_dir"/debs/*.deb; do dpkg -x "$d" "$work_dir/root"; done
+	cp -r "$work_dir/root/lib/." "$work_dir/root/usr/lib/" && rm -r "$work_dir/root/lib"
+	cp "$work_dir"/root/usr/share/ufw/{iptables/*.rules,ufw.conf,*.init} "$work_dir/root/etc/ufw/"
 }
 # Mounts the unpacked files over /etc and /usr in a private mount namespace, which in_overlay enters.
 mount_overlay() { # NODE
-	on "$1" unshare --mount sh -c "
-		mount -t tmpfs upper '$work/upper' && mkdir '$work/upper/etc' '$work/upper/usr' '$work/upper/w1' '$work/upper/w2' &&
-		mount -t overlay -o 'lowerdir=$work/root/etc:/etc,upperdir=$work/upper/etc,workdir=$work/upper/w1' etc /etc &&
-		mount -t overlay -o 'lowerdir=$work/root/usr:/usr,upperdir=$work/upper/usr,workdir=$work/upper/w2' usr /usr &&
-		mount -t tmpfs run /run && mkdir /run/dbus && echo \$\$ >'$work/overlay.pid' && exec sleep infinity" &
+	on_node "$1" unshare --mount sh -c "
+		mount -t tmpfs upper '$work_dir/upper' && mkdir '$work_dir/upper/etc' '$work_dir/upper/usr' '$work_dir/upper/w1' '$work_dir/upper/w2' &&
+		mount -t overlay -o 'lowerdir=$work_dir/root/etc:/etc,upperdir=$work_dir/upper/etc,workdir=$work_dir/upper/w1' etc /etc &&
+		mount -t overlay -o 'lowerdir=$work_dir/root/usr:/usr,upperdir=$work_dir/upper/usr,workdir=$work_dir/upper/w2' usr /usr &&
+		mount -t tmpfs run /run && mkdir /run/dbus && echo \$\$ >'$work_dir/overlay.pid' && exec sleep infinity" &
 	background_pids+=($!)
-	within 10 test -s "$work/overlay.pid" && overlay_pid=$(cat "$work/overlay.pid")
+	within 10 test -s "$work_dir/overlay.pid" && overlay_pid=$(cat "$work_dir/overlay.pid")
 }
 in_overlay() { nsenter --target "$overlay_pid" --mount --net --uts -- "$@"; }
 # documented_commands PREFIX: prints the commands in firewall.md that begin with PREFIX, adapted to the lab's subnet
 # and port. Fails if there are none.
 documented_commands() {
-	grep -E "^    $1" "$top/docs/operate/firewall.md" | sed 's|192.0.2.0/24|192.168.77.0/24|; s/8080/9000/; s/^ *//'
+	grep -E "^    $1" "$repo_dir/docs/operate/firewall.md" |
+		sed 's|192.0.2.0/24|192.168.77.0/24|; s/8080/9000/; s/^ *//'
 }
 run_documented_commands() { # PREFIX
 	local line n=0
@@ -95,77 +98,82 @@ run_documented_commands() { # PREFIX
 start_lab 3 3
 start_docker_container n1
 add_docker_rules iptables-nft n1
-on n1 ip6tables-nft -P FORWARD DROP
+on_node n1 ip6tables-nft -P FORWARD DROP
 add_nft_rules n2
 uses_iptables_legacy=
 if has_iptables_legacy; then
 	uses_iptables_legacy=yes
 	add_docker_rules iptables-legacy n3
 fi
-cat >"$work/stack.yml" <<'YML'
+cat >"$work_dir/stack.yml" <<'YML'
 services:
   web: { image: busybox, command: sleep 100000, ports: [ "9000:9000", "9000:9000/udp" ], deploy: { placement: { constraints: [node.hostname == n2] } } }
   all: { image: busybox, command: sleep 100000, ports: [ { target: 9000, published: 9100, mode: host } ], deploy: { mode: global } }
 YML
-check "a stack with published ports is deployed" ctl n1 stack deploy -c "$work/stack.yml" t
+check "a stack with published ports is deployed" ctl n1 stack deploy -c "$work_dir/stack.yml" t
 start_echo_server n2 t_web web 9000
 for n in n1 n2 n3; do start_echo_server $n t_all $n 9000; done
 # A server for the egress checks. It is not started through run_outside, which would set $! to a subshell's pid.
-nsenter --net="/run/netns/swl-$LAB" python3 "$here/echo.py" serve outside 7000 >/dev/null 2>&1 &
+nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/echo.py" serve outside 7000 >/dev/null 2>&1 &
 background_pids+=($!)
 
 egress_works() { # NODE
-	says '^outside ' on "$1" nsenter --net="$(netns "$1" t_all)" python3 "$here/echo.py" ask tcp $outside_ip 7000
+	output_matches '^outside ' on_node "$1" nsenter --net="$(task_netns "$1" t_all)" python3 \
+		"$integration_dir/echo.py" ask tcp $outside_ip 7000
 }
 traffic_passes() { # NODE: tries the ingress-mode port over TCP and UDP, the host-mode port, and egress
-	says "^web $outside_ip " ask_from_outside tcp "192.168.77.${1#n}" 9000 &&
-		says "^web $outside_ip " ask_from_outside udp "192.168.77.${1#n}" 9000 &&
-		says "^$1 $outside_ip " ask_from_outside tcp "192.168.77.${1#n}" 9100 && egress_works "$1"
+	output_matches "^web $outside_ip " ask_from_outside tcp "192.168.77.${1#n}" 9000 &&
+		output_matches "^web $outside_ip " ask_from_outside udp "192.168.77.${1#n}" 9000 &&
+		output_matches "^$1 $outside_ip " ask_from_outside tcp "192.168.77.${1#n}" 9100 && egress_works "$1"
 }
 echo "== published ports and egress"
 for n in n1 n2 n3; do check "$n lets the traffic pass" within 5 traffic_passes $n; done
 
 echo "== the firewall is reloaded"
-check "n1: FORWARD is flushed, which removes our rule" on n1 iptables-nft -F FORWARD
+check "n1: FORWARD is flushed, which removes our rule" on_node n1 iptables-nft -F FORWARD
 check "traffic passes again" within 5 traffic_passes n1
 add_docker_rules iptables-nft n1 >/dev/null 2>&1
-check "n2: the firewall's table is deleted, to be created again" on n2 nft delete table inet filter
+check "n2: the firewall's table is deleted, to be created again" on_node n2 nft delete table inet filter
 add_nft_rules n2
 check "traffic passes again" within 5 traffic_passes n2
 if [ -n "$uses_iptables_legacy" ]; then
-	check "n3: FORWARD is flushed in iptables-legacy" on n3 iptables-legacy -F FORWARD
+	check "n3: FORWARD is flushed in iptables-legacy" on_node n3 iptables-legacy -F FORWARD
 	check "traffic passes again" within 5 traffic_passes n3
 else
 	echo "     (this kernel has no iptables-legacy)"
 fi
 
 echo "== other programs' restrictions"
-last_forward_rule() { on "$1" iptables-nft -S FORWARD | tail -n 1; }
-check "our rule is the last in the FORWARD chain" within 5 says 'swarm' last_forward_rule n1
+last_forward_rule() { on_node "$1" iptables-nft -S FORWARD | tail -n 1; }
+check "our rule is the last in the FORWARD chain" within 5 output_matches 'swarm' last_forward_rule n1
 check "iptables can display our rule" \
-	says '^-A FORWARD -m comment --comment "swarm: .*" -j swarm-[a-z0-9]*$' last_forward_rule n1
-check "an administrator blocks egress" on n1 iptables-nft -A FORWARD -d $outside_ip/32 -p tcp --dport 7000 -j REJECT
+	output_matches '^-A FORWARD -m comment --comment "swarm: .*" -j swarm-[a-z0-9]*$' last_forward_rule n1
+check "an administrator blocks egress" \
+	on_node n1 iptables-nft -A FORWARD -d $outside_ip/32 -p tcp --dport 7000 -j REJECT
 check "egress is blocked" within 5 not egress_works n1
 check "the administrator allows egress again" \
-	on n1 iptables-nft -D FORWARD -d $outside_ip/32 -p tcp --dport 7000 -j REJECT
+	on_node n1 iptables-nft -D FORWARD -d $outside_ip/32 -p tcp --dport 7000 -j REJECT
 check "egress works again" within 5 egress_works n1
-ask_docker_container() { on n1 nsenter --net="$(netns n1 t_all)" python3 "$here/echo.py" ask tcp 172.17.0.2 7000; }
-check "the host reaches Docker's container" says ^docker on n1 python3 "$here/echo.py" ask tcp 172.17.0.2 7000
+ask_docker_container() {
+	on_node n1 nsenter --net="$(task_netns n1 t_all)" python3 "$integration_dir/echo.py" ask tcp 172.17.0.2 7000
+}
+check "the host reaches Docker's container" \
+	output_matches ^docker on_node n1 python3 "$integration_dir/echo.py" ask tcp 172.17.0.2 7000
 check "our containers can't reach that container's unpublished port" not ask_docker_container
 check "Docker's container reaches our published port on the same host" \
-	says '^web 192.168.77.1 ' in_docker_container python3 "$here/echo.py" ask tcp 192.168.77.1 9000
+	output_matches '^web 192.168.77.1 ' in_docker_container python3 "$integration_dir/echo.py" ask tcp 192.168.77.1 9000
 check "Docker's container reaches our published port on another host" \
-	says '^web 192.168.77.1 ' in_docker_container python3 "$here/echo.py" ask tcp 192.168.77.3 9000
+	output_matches '^web 192.168.77.1 ' in_docker_container python3 "$integration_dir/echo.py" ask tcp 192.168.77.3 9000
 
 echo "== ufw and firewalld"
-on n2 nft delete table inet filter
-our_interface=$(on n2 ip -o link | sed -n 's/^[0-9]*: \([a-z0-9]*up\)@.*/\1/p')
-port_is_reachable() { says "^web $outside_ip " ask_from_outside tcp 192.168.77.2 9000; }
-n2_is_reachable() { node_is n2 ready && says "^web $outside_ip " ask_from_outside tcp 192.168.77.1 9000; }
+on_node n2 nft delete table inet filter
+our_interface=$(on_node n2 ip -o link | sed -n 's/^[0-9]*: \([a-z0-9]*up\)@.*/\1/p')
+port_is_reachable() { output_matches "^web $outside_ip " ask_from_outside tcp 192.168.77.2 9000; }
+n2_is_reachable() { node_is n2 ready && output_matches "^web $outside_ip " ask_from_outside tcp 192.168.77.1 9000; }
 if unpack_firewalls && mount_overlay n2; then
 	check "the documented ufw rules are applied" run_documented_commands 'ufw allow'
 	check "ufw is enabled" in_overlay ufw --force enable
-	check "ufw denies routed traffic" says 'deny \(routed\)' in_overlay ufw status verbose
+	check "ufw denies routed traffic" output_matches 'deny \(routed\)' in_overlay ufw status verbose
 	check "n2 lets our traffic pass" within 5 traffic_passes n2
 	check "the other nodes reach n2" within 5 n2_is_reachable
 	check "ufw is reloaded" in_overlay ufw reload
@@ -173,9 +181,9 @@ if unpack_firewalls && mount_overlay n2; then
 	check "the documented ufw command closes a port" run_documented_commands 'ufw route deny'
 	check "the port no longer answers" within 5 not port_is_reachable
 	check "ufw is disabled" in_overlay ufw disable
-	check "our rule is gone too" within 5 not says 'swarm-' on n2 iptables-nft -S
+	check "our rule is gone too" within 5 not output_matches 'swarm-' on_node n2 iptables-nft -S
 
-	cat >"$work/dbus.conf" <<-'XML'
+	cat >"$work_dir/dbus.conf" <<-'XML'
 		<!DOCTYPE busconfig PUBLIC "-//freedesktop//DTD D-Bus Bus Configuration 1.0//EN"
 			"http://www.freedesktop.org/standards/dbus/1.0/busconfig.dtd">
 		<busconfig>
@@ -191,26 +199,26 @@ if unpack_firewalls && mount_overlay n2; then
 			</policy>
 		</busconfig>
 	XML
-	in_overlay dbus-daemon --config-file="$work/dbus.conf" --nofork >"$work/dbus" 2>&1 &
+	in_overlay dbus-daemon --config-file="$work_dir/dbus.conf" --nofork >"$work_dir/dbus" 2>&1 &
 	background_pids+=($!)
 	within 10 in_overlay test -S /run/dbus/system_bus_socket
-	in_overlay /usr/sbin/firewalld --nofork >"$work/firewalld" 2>&1 &
+	in_overlay /usr/sbin/firewalld --nofork >"$work_dir/firewalld" 2>&1 &
 	background_pids+=($!)
 	check "firewalld starts" within 20 in_overlay firewall-cmd --state
 	check "the documented firewalld rules are applied" run_documented_commands 'firewall-cmd'
 	check "n2 lets our traffic pass" within 5 traffic_passes n2
 	check "the other nodes reach n2" within 5 n2_is_reachable
-	check "our rule is in firewalld's table" within 5 says 'swarm-' on n2 nft list table inet firewalld
+	check "our rule is in firewalld's table" within 5 output_matches 'swarm-' on_node n2 nft list table inet firewalld
 	check "our interface is added to the trusted zone" \
 		in_overlay firewall-cmd --zone=trusted --add-interface="$our_interface"
-	check "our rule is no longer needed" within 5 not says 'swarm-' on n2 nft list table inet firewalld
+	check "our rule is no longer needed" within 5 not output_matches 'swarm-' on_node n2 nft list table inet firewalld
 	check "traffic still passes" within 5 traffic_passes n2
 	check "firewalld stops" in_overlay sh -c 'kill $(cat /run/firewalld.pid)'
-	check "firewalld's rules are gone" within 10 not on n2 nft list table inet firewalld
+	check "firewalld's rules are gone" within 10 not on_node n2 nft list table inet firewalld
 else
-	echo "     (skipped: the ufw and firewalld packages can't be fetched: $(tail -n 1 "$work/apt"))"
+	echo "     (skipped: the ufw and firewalld packages can't be fetched: $(tail -n 1 "$work_dir/apt"))"
 fi
-on n3 nft -f - <<NFT
+on_node n3 nft -f - <<NFT
 table inet host {
 	chain input {
 		type filter hook input priority filter; policy drop;
@@ -227,15 +235,15 @@ check "swarmctl net check passes between all nodes" ctl n1 net check
 
 echo "== cleanup"
 our_rules() { # NODE: prints our rules on the node
-	on "$1" nft list ruleset 2>/dev/null | grep -E 'swarm|_net'
-	[ -z "$uses_iptables_legacy" ] || on "$1" iptables-legacy-save | grep swarm
+	on_node "$1" nft list ruleset 2>/dev/null | grep -E 'swarm|_net'
+	[ -z "$uses_iptables_legacy" ] || on_node "$1" iptables-legacy-save | grep swarm
 	true
 }
-check "our rules are present" says 'swarm-' our_rules n1
+check "our rules are present" output_matches 'swarm-' our_rules n1
 for n in n3 n2 n1; do
 	check "$n leaves" ctl $n leave --force
-	check "none of our rules remain" is "" our_rules $n
+	check "none of our rules remain" output_is "" our_rules $n
 done
-check "Docker's rules are still there" says 'DOCKER-USER' on n1 iptables-nft -S
+check "Docker's rules are still there" output_matches 'DOCKER-USER' on_node n1 iptables-nft -S
 ip netns del "swl-$LAB-docker"
-finish
+finish_test

@@ -9,14 +9,14 @@ n_deploys=${1:-25}
 # This limit is scaled up on a busy machine. A lost packet still fails the test, because the client (ask.py) detects it.
 AT_MOST_MS=${AT_MOST_MS:-900}
 
-cat >"$work/caller.yml" <<'YML'
+cat >"$work_dir/caller.yml" <<'YML'
 services:
   client: { image: busybox, command: sleep 100000, stop_grace_period: 0s, networks: [shop], deploy: { mode: global } }
 networks:
   shop: { name: shop, attachable: true }
 YML
 # With this health check, the task only counts as running once its server is listening.
-cat >"$work/stack.yml" <<'YML'
+cat >"$work_dir/stack.yml" <<'YML'
 services:
   web:
     image: busybox
@@ -35,27 +35,27 @@ YML
 # Requests are written to file descriptors 11 to 14, and results are read from 21 to 24.
 start_clients() {
 	local n ns
-	mkfifo "$work"/{in,out}{1,2,3,4}
+	mkfifo "$work_dir"/{in,out}{1,2,3,4}
 	for n in 1 2 3; do
-		ns=$(netns n$n caller_client)
-		on n$n nsenter --net="$ns" python3 "$here/ask.py" <"$work/in$n" >"$work/out$n" &
+		ns=$(task_netns n$n caller_client)
+		on_node n$n nsenter --net="$ns" python3 "$integration_dir/ask.py" <"$work_dir/in$n" >"$work_dir/out$n" &
 		background_pids+=($!)
 	done
-	nsenter --net="/run/netns/swl-$LAB" python3 "$here/ask.py" <"$work/in4" >"$work/out4" &
+	nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/ask.py" <"$work_dir/in4" >"$work_dir/out4" &
 	background_pids+=($!)
-	exec 11>"$work/in1" 12>"$work/in2" 13>"$work/in3" 14>"$work/in4"
-	exec 21<"$work/out1" 22<"$work/out2" 23<"$work/out3" 24<"$work/out4"
+	exec 11>"$work_dir/in1" 12>"$work_dir/in2" 13>"$work_dir/in3" 14>"$work_dir/in4"
+	exec 21<"$work_dir/out1" 22<"$work_dir/out2" 23<"$work_dir/out3" 24<"$work_dir/out4"
 }
 record_result() { # DESCRIPTION MILLISECONDS-OR-ERROR
 	if [[ $2 =~ ^[0-9]+$ ]] && [ "$2" -le "$(scaled_time_limit "$AT_MOST_MS")" ]; then
-		echo "$2" >>"$work/latencies"
+		echo "$2" >>"$work_dir/latencies"
 	else
-		echo "deploy $i: $1: $2" >>"$work/failures"
+		echo "deploy $i: $1: $2" >>"$work_dir/failures"
 	fi
 }
 deploy_and_send_requests() {
 	local n reply
-	ctl n1 stack deploy -q -c "$work/stack.yml" s || return 1
+	ctl n1 stack deploy -q -c "$work_dir/stack.yml" s || return 1
 	echo web 80 | tee /dev/fd/11 /dev/fd/12 /dev/fd/13 >/dev/null
 	for n in 1 2 3; do
 		echo "192.168.77.$n 8080" >&14
@@ -68,17 +68,17 @@ deploy_and_send_requests() {
 }
 
 start_lab 3 3
-ctl n1 stack deploy -q -c "$work/caller.yml" caller
+ctl n1 stack deploy -q -c "$work_dir/caller.yml" caller
 start_clients
-: >"$work/latencies"
-: >"$work/failures"
+: >"$work_dir/latencies"
+: >"$work_dir/failures"
 for ((i = 1; i <= n_deploys; i++)); do
-	deploy_and_send_requests >"$work/out" 2>&1 || { bad "deploy $i"; cat "$work/out"; break; }
+	deploy_and_send_requests >"$work_dir/out" 2>&1 || { record_failure "deploy $i"; cat "$work_dir/out"; break; }
 done
 exec 11>&- 12>&- 13>&- 14>&- # the clients exit
-sort -n "$work/latencies" | awk '{ v[NR] = $1; slow += $1 > 100 } END {
+sort -n "$work_dir/latencies" | awk '{ v[NR] = $1; slow += $1 > 100 } END {
 	if (NR) printf "%d answered: median %d ms, longest %d ms, %d slower than 100 ms\n",
 		NR, v[int((NR + 1) / 2)], v[NR], slow
 }'
-check "$n_deploys deploys: each first request is answered within $AT_MOST_MS ms" is "" cat "$work/failures"
-finish
+check "$n_deploys deploys: each first request is answered within $AT_MOST_MS ms" output_is "" cat "$work_dir/failures"
+finish_test

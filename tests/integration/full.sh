@@ -30,9 +30,10 @@ echo "== one disk is full"
 start_disk_filler greedy --constraint node.hostname==n1
 check "a task fills the disk of n1" within 20 is_full n1
 check "the node reports its full disk" within 3 \
-	says "disk of node n1 is full: task greedy[.]1 takes up" ctl n1 node inspect n1
+	output_matches "disk of node n1 is full: task greedy[.]1 takes up" ctl n1 node inspect n1
 if [ "$n_managers" -gt 1 ]; then
-	check "the cluster still accepts writes" timeout "$(scaled_time_limit 5)" "$lab" ctl n1 service create -q -d --name more busybox sleep 100000
+	check "the cluster still accepts writes" \
+		timeout "$(scaled_time_limit 5)" "$lab_script" ctl n1 service create -q -d --name more busybox sleep 100000
 	check "new tasks run" within 10 has_running_tasks n1 more 1
 	ctl n1 service rm more >/dev/null
 fi
@@ -42,16 +43,18 @@ echo "== all disks are full"
 # shellcheck disable=SC2086
 check "tasks fill all disks" within 30 is_full $all_nodes
 create_is_refused() {
-	says "disk of node n[1-3] is full: task (greedy|everywhere)" \
-		timeout "$(scaled_time_limit 3)" "$lab" ctl n1 service create -q -d --name more busybox sleep 100000
+	output_matches "disk of node n[1-3] is full: task (greedy|everywhere)" \
+		timeout "$(scaled_time_limit 3)" "$lab_script" ctl n1 service create -q -d --name more busybox sleep 100000
 }
 check "a new service is refused, and the error names the node and the task" within 5 create_is_refused
-[ "$n_managers" = 1 ] || check "the service that fills the disks can be removed" timeout "$(scaled_time_limit 5)" "$lab" ctl n1 service rm everywhere
-check "the service that filled n1's disk is removed without delay" timeout "$(scaled_time_limit 5)" "$lab" ctl n1 service rm greedy
+[ "$n_managers" = 1 ] || check "the service that fills the disks can be removed" \
+	timeout "$(scaled_time_limit 5)" "$lab_script" ctl n1 service rm everywhere
+check "the service that filled n1's disk is removed without delay" \
+	timeout "$(scaled_time_limit 5)" "$lab_script" ctl n1 service rm greedy
 # shellcheck disable=SC2086
 check "space is freed afterwards" within 15 has_room $all_nodes
 check "a new service is accepted" within 5 ctl n1 service create -q -d --name again busybox sleep 100000
 check "the new service runs" within 10 has_running_tasks n1 again 1
 check "the unrelated service still runs" has_running_tasks n1 steady 1
 
-finish
+finish_test

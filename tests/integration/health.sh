@@ -12,7 +12,7 @@ task_ids() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --
 node_and_pid() {
 	local id node
 	read -r id node < <(ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}} {{.Node}}')
-	containers "$node" | awk -v id="$id" -v n="$node" '$1 == id { print n, $2 }'
+	list_containers "$node" | awk -v id="$id" -v n="$node" '$1 == id { print n, $2 }'
 }
 container_root() { local p; p=$(node_and_pid "$1"); echo "/proc/${p#* }/root"; }
 # touch_in_container SERVICE FILE: creates the file in the service's container. Fails while the container is being created,
@@ -23,7 +23,7 @@ touch_in_container() {
 	[ ! "$root" -ef / ] && touch "$root$2"
 }
 has_container() { [ -n "$(node_and_pid "$1")" ]; }
-exit_status_of() { "$@" >"$work/output" 2>&1; echo $?; }
+exit_status_of() { "$@" >"$work_dir/output" 2>&1; echo $?; }
 # count_addresses SERVICE CLIENT: prints how many addresses tasks.SERVICE resolves to in a task of the service CLIENT
 count_addresses() {
 	local p
@@ -32,7 +32,7 @@ count_addresses() {
 }
 count_processes() { # WORD: counts the processes in this lab's containers whose command line contains WORD
 	local n=0 p
-	for p in $(for p in $(cat "$run"/n*/run/cgroup); do cat /sys/fs/cgroup/pids/"$p"/*/cgroup.procs /sys/fs/cgroup/"$p"/*/cgroup.procs 2>/dev/null; done); do
+	for p in $(for p in $(cat "$run_dir"/n*/run/cgroup); do cat /sys/fs/cgroup/pids/"$p"/*/cgroup.procs /sys/fs/cgroup/"$p"/*/cgroup.procs 2>/dev/null; done); do
 		tr '\0' ' ' <"/proc/$p/cmdline" 2>/dev/null | grep -qF -- "$1" && n=$((n + 1))
 	done
 	echo $n
@@ -40,7 +40,7 @@ count_processes() { # WORD: counts the processes in this lab's containers whose 
 
 hanging_check_pid() { # prints the pid of the health check `sleep 12348` on n2, if it is running
 	local p prefix
-	prefix=$(cat "$run/n2/run/cgroup")
+	prefix=$(cat "$run_dir/n2/run/cgroup")
 	for p in $(cat /sys/fs/cgroup/pids/"$prefix"/*/cgroup.procs /sys/fs/cgroup/"$prefix"/*/cgroup.procs 2>/dev/null); do
 		[ "$(tr '\0' ' ' <"/proc/$p/cmdline" 2>/dev/null)" = "sleep 12348 " ] && echo "$p" && return
 	done
@@ -50,7 +50,7 @@ hanging_check_pid() { # prints the pid of the health check `sleep 12348` on n2, 
 start_lab 2 1
 
 echo "== a task does not count as running until its first successful health check"
-cat >"$work/stack.yml" <<'YML'
+cat >"$work_dir/stack.yml" <<'YML'
 services:
   db:
     image: busybox
@@ -72,95 +72,98 @@ services:
 networks:
   net:
 YML
-check "the stack is deployed" ctl n1 stack deploy -d -c "$work/stack.yml" h
+check "the stack is deployed" ctl n1 stack deploy -d -c "$work_dir/stack.yml" h
 check "the client runs" within 20 has_running_tasks n1 h_client 1
-check "db is in the state 'starting'" within 10 says '^starting .*\(starting\).*no file' task_states h_db
+check "db is in the state 'starting'" within 10 output_matches '^starting .*\(starting\).*no file' task_states h_db
 check "swarmctl explain shows why db is not running yet" \
-	says "waiting for its first successful health check" ctl n1 explain h_db
-check "app waits for db" says "waiting for service h_db to be healthy" ctl n1 explain h_app
-check "DNS does not return db's address" is 0 count_addresses db h_client
+	output_matches "waiting for its first successful health check" ctl n1 explain h_db
+check "app waits for db" output_matches "waiting for service h_db to be healthy" ctl n1 explain h_app
+check "DNS does not return db's address" output_is 0 count_addresses db h_client
 within 10 touch_in_container h_db /ok
-check "db runs once its health check succeeds" within 10 says '^running .*\(healthy\)' task_states h_db
-check "the failure message is cleared" not says 'no file' task_states h_db
+check "db runs once its health check succeeds" within 10 output_matches '^running .*\(healthy\)' task_states h_db
+check "the failure message is cleared" not output_matches 'no file' task_states h_db
 check "app runs" within 10 has_running_tasks n1 h_app 1
-check "DNS now returns db's address" within 5 is 1 count_addresses db h_client
+check "DNS now returns db's address" within 5 output_is 1 count_addresses db h_client
 check "inspect shows the task as healthy" \
-	says '"health": *"healthy"' sh -c "'$lab' ctl n1 task inspect $(task_ids h_db)"
+	output_matches '"health": *"healthy"' sh -c "'$lab_script' ctl n1 task inspect $(task_ids h_db)"
 
 echo "== the agent dies"
 db_node_and_pid=$(node_and_pid h_db)
 node=${db_node_and_pid% *}
-"$lab" kill "$node" agent
-"$lab" start "$node"
+"$lab_script" kill "$node" agent
+"$lab_script" start "$node"
 check "the node is back" within 20 node_is "$node" ready
-check "the container is the same" is "$db_node_and_pid" node_and_pid h_db
-check "the task did not go back to the state 'starting'" not says starting all_task_states h_db
-check "the task is healthy" within 10 says '^running .*\(healthy\)' task_states h_db
+check "the container is the same" output_is "$db_node_and_pid" node_and_pid h_db
+check "the task did not go back to the state 'starting'" not output_matches starting all_task_states h_db
+check "the task is healthy" within 10 output_matches '^running .*\(healthy\)' task_states h_db
 
 echo "== a task becomes unhealthy"
 task_id=$(task_ids h_db)
 rm "/proc/${db_node_and_pid#* }/root/ok"
-check "the failures are reported" within 20 says 'no file' task_states h_db
-check "the task is restarted in place" within 20 says '"restarts": *1' sh -c "'$lab' ctl n1 task inspect $task_id"
+check "the failures are reported" within 20 output_matches 'no file' task_states h_db
+check "the task is restarted in place" \
+	within 20 output_matches '"restarts": *1' sh -c "'$lab_script' ctl n1 task inspect $task_id"
 check "the task is shown as restarting, with the health check's output" \
-	within 10 says '^restarting .*"health check failed: no file' task_states h_db
+	within 10 output_matches '^restarting .*"health check failed: no file' task_states h_db
 check "the task has a container again" within 5 has_container h_db
-check "DNS does not return the task's address" within 5 is 0 count_addresses db h_client
+check "DNS does not return the task's address" within 5 output_is 0 count_addresses db h_client
 within 10 touch_in_container h_db /ok
-check "the task recovers" within 10 says '^running .*\(healthy\)' task_states h_db
-check "the task still has the same ID" is "$task_id" task_ids h_db
-check "no new task was created" is 1 sh -c "'$lab' ctl n1 service ps h_db --format x | wc -l"
+check "the task recovers" within 10 output_matches '^running .*\(healthy\)' task_states h_db
+check "the task still has the same ID" output_is "$task_id" task_ids h_db
+check "no new task was created" output_is 1 sh -c "'$lab_script' ctl n1 service ps h_db --format x | wc -l"
 
 echo "== health checks that hang or keep failing"
 check "service create reports an error if the health check fails and restarts are disabled" \
-	is 1 exit_status_of ctl n1 service create --name bad --restart-condition none --stop-grace-period 1s \
+	output_is 1 exit_status_of ctl n1 service create --name bad --restart-condition none --stop-grace-period 1s \
 	--health-cmd 'echo custom error; false' --health-interval 200ms --health-retries 2 busybox sleep 100000
-check "the failure is reported" says 'unhealthy: custom error' cat "$work/output"
-check "the task has failed with that reason" within 15 says '^failed .*unhealthy: custom error' all_task_states bad
+check "the failure is reported" output_matches 'unhealthy: custom error' cat "$work_dir/output"
+check "the task has failed with that reason" \
+	within 15 output_matches '^failed .*unhealthy: custom error' all_task_states bad
 check "its container is gone" within 5 not has_container bad
 check "a service is created with a health check that hangs" \
 	ctl n1 service create -d --name hangs --restart-condition none --stop-grace-period 1s \
 	--health-cmd 'sleep 12345 & sleep 12346' --health-interval 200ms --health-timeout 1s --health-retries 1 busybox sleep 100000
-check "the timeout is reported as the reason" within 15 says 'unhealthy: no result within 1.0 s' all_task_states hangs
+check "the timeout is reported as the reason" \
+	within 15 output_matches 'unhealthy: no result within 1.0 s' all_task_states hangs
 check "a service is created with a health check that will hang later" \
 	ctl n1 service create -d --name slow --stop-grace-period 1s \
 	--health-cmd 'test -e /hang && sleep 12347; true' --health-interval 1s --health-start-interval 200ms --health-timeout 1s --health-retries 99 busybox sleep 100000
 check "the task is healthy at first" within 10 has_running_tasks n1 slow 1
 touch_in_container slow /hang
-check "then its health check hangs" within 10 says 'no result within 1.0 s' task_states slow
+check "then its health check hangs" within 10 output_matches 'no result within 1.0 s' task_states slow
 rm "$(container_root slow)/hang"
-check "a health check that hangs is killed along with its children" within 5 is 0 count_processes 12347
+check "a health check that hangs is killed along with its children" within 5 output_is 0 count_processes 12347
 
 check "a service is created with a health check that hangs for a long time" \
 	ctl n1 service create -d --name long --stop-grace-period 1s --constraint node.hostname==n2 \
 	--health-cmd 'sleep 12348' --health-interval 1h --health-start-interval 1s --health-timeout 1h busybox sleep 100000
 check "the health check hangs" within 10 hanging_check_pid
 old_pid=$(hanging_check_pid)
-"$lab" kill n2 agent
-"$lab" start n2
+"$lab_script" kill n2 agent
+"$lab_script" start n2
 check "a restarted agent kills the leftover health check" within 5 test ! -e "/proc/$old_pid"
 check "the restarted agent starts a new health check" within 10 hanging_check_pid
 ctl n1 service rm bad hangs slow long >/dev/null
 check "the health check ends when its container is removed" within 10 not hanging_check_pid
-check "an event reports the unhealthy task" says 'unhealthy.*no file' ctl n1 events --since 10m --until now
+check "an event reports the unhealthy task" output_matches 'unhealthy.*no file' ctl n1 events --since 10m --until now
 
 echo "== a health check defined in the image"
-mkdir "$work/img"
-cat >"$work/img/Dockerfile" <<'D'
+mkdir "$work_dir/img"
+cat >"$work_dir/img/Dockerfile" <<'D'
 FROM busybox
 HEALTHCHECK --interval=500ms --start-interval=200ms --start-period=1h CMD test -e /ok
 CMD ["sleep", "100000"]
 D
-check "the image is built" ctl n1 image build -t checked "$work/img"
+check "the image is built" ctl n1 image build -t checked "$work_dir/img"
 check "the service is created" ctl n1 service create -d --name checked --stop-grace-period 1s checked
-check "the image's health check is used" within 20 says '^starting .*\(starting\)' task_states checked
+check "the image's health check is used" within 20 output_matches '^starting .*\(starting\)' task_states checked
 check "the health check is turned off" ctl n1 service update -d --no-healthcheck checked
-check "the task runs without a health check" within 20 says '^running [^(]*$' task_states checked
+check "the task runs without a health check" within 20 output_matches '^running [^(]*$' task_states checked
 ctl n1 service rm checked >/dev/null
 
 echo "== a version that is never healthy"
 write_web_stack() { # FILE UPDATE-ORDER: the tasks are healthy if FILE exists in their image
-	cat >"$work/web.yml" <<YML
+	cat >"$work_dir/web.yml" <<YML
 services:
   web:
     image: busybox
@@ -174,19 +177,20 @@ services:
 YML
 }
 write_web_stack /bin/sh start-first
-check "the stack is deployed" ctl n1 stack deploy -c "$work/web.yml" w
+check "the stack is deployed" ctl n1 stack deploy -c "$work_dir/web.yml" w
 for order in start-first stop-first; do
-	rm -f "$work/stop"
-	(until [ -e "$work/stop" ]; do count_running n1 w_web; sleep 0.1; done) >"$work/counts" &
+	rm -f "$work_dir/stop"
+	(until [ -e "$work_dir/stop" ]; do count_running n1 w_web; sleep 0.1; done) >"$work_dir/counts" &
 	watcher_pid=$!
 	write_web_stack /never $order
 	check "$order: the deploy exits with 6, which means that it was rolled back" \
-		is 6 exit_status_of ctl n1 stack deploy -c "$work/web.yml" w
-	check "the error message blames the health check" says "unhealthy|health check failed" cat "$work/output"
-	touch "$work/stop"
+		output_is 6 exit_status_of ctl n1 stack deploy -c "$work_dir/web.yml" w
+	check "the error message blames the health check" \
+		output_matches "unhealthy|health check failed" cat "$work_dir/output"
+	touch "$work_dir/stop"
 	wait $watcher_pid
 	check "four tasks run" within 20 has_running_tasks n1 w_web 4
 	[ $order = start-first ] && minimum=4 || minimum=2
-	check "at least $minimum tasks ran throughout" is 0 sh -c "awk '\$1 < $minimum' '$work/counts' | wc -l"
+	check "at least $minimum tasks ran throughout" output_is 0 sh -c "awk '\$1 < $minimum' '$work_dir/counts' | wc -l"
 done
-finish
+finish_test

@@ -5,18 +5,18 @@ LAB=${LAB:-hostchk}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 occupy_port() { # NODE tcp|udp PORT: starts a program that binds to the port
-	on "$1" python3 -c "
+	on_node "$1" python3 -c "
 import socket, sys, time
 s = socket.socket(socket.AF_INET, socket.SOCK_STREAM if '$2' == 'tcp' else socket.SOCK_DGRAM)
 s.bind(('0.0.0.0', $3))
 if '$2' == 'tcp': s.listen()
 print('bound', flush=True)
-time.sleep(1000)" >"$work/bound$3" &
+time.sleep(1000)" >"$work_dir/bound$3" &
 	background_pids+=($!)
-	within 60 test -s "$work/bound$3"
+	within 60 test -s "$work_dir/bound$3"
 }
 # host_check_says ITEM RESULT PATTERN: succeeds if n2's host check, run with $check_options, prints a matching line
-host_check_says() { says "^$1 +$2 +.*$3" ctl n2 host check "${check_options[@]}"; }
+host_check_says() { output_matches "^$1 +$2 +.*$3" ctl n2 host check "${check_options[@]}"; }
 fails_with() { # PATTERN COMMAND...: expects the command to fail with matching output
 	local pattern=$1 out
 	shift
@@ -27,8 +27,8 @@ fails_with() { # PATTERN COMMAND...: expects the command to fail with matching o
 start_lab 3 3 --empty
 check_options=()
 check "a clean host passes the check" ctl n2 host check
-check "the output lists every item" is "address clock disk encryption firewall kernel managers pools ports " \
-	bash -c "'$lab' ctl n2 host check --format '{{.Item}}' | sort -u | tr '\n' ' '"
+check "the output lists every item" output_is "address clock disk encryption firewall kernel managers pools ports " \
+	bash -c "'$lab_script' ctl n2 host check --format '{{.Item}}' | sort -u | tr '\n' ' '"
 check "the check leaves nothing behind" not ls "/var/lib/swarm-lab/$LAB/n2/check"
 check "the first manager creates the cluster" ctl n1 init --advertise-addr 192.168.77.1
 token=$(ctl n1 join-token -q manager)
@@ -52,42 +52,42 @@ check "an unreachable manager is an error" \
 	fails_with '192.168.77.99:2377 does not answer' ctl n2 host check 192.168.77.99
 check "a manager that refuses connections is reported" \
 	fails_with '192.168.77.3:2377 refuses connections' ctl n2 host check 192.168.77.3
-on n2 nft -f - <<'NFT'
+on_node n2 nft -f - <<'NFT'
 table ip drop_large { chain out { type filter hook output priority 0; ip length > 1400 tcp dport 2377 drop; }; }
 NFT
 check "a route that drops large packets causes a warning" \
-	says 'managers +warning +192.168.77.1:2377 answers, but' ctl n2 host check 192.168.77.1
-on n2 nft delete table ip drop_large
+	output_matches 'managers +warning +192.168.77.1:2377 answers, but' ctl n2 host check 192.168.77.1
+on_node n2 nft delete table ip drop_large
 # An address with a limited lifetime looks as if it came from DHCP.
-on n2 ip addr add 192.168.78.2/24 dev eth0 valid_lft 3600 preferred_lft 3600
+on_node n2 ip addr add 192.168.78.2/24 dev eth0 valid_lft 3600 preferred_lft 3600
 check_options=(--advertise-addr 192.168.78.2)
 check "a DHCP address causes a warning" host_check_says address warning '--advertise-addr eth0'
-on n2 ip addr del 192.168.78.2/24 dev eth0
+on_node n2 ip addr del 192.168.78.2/24 dev eth0
 check "a missing interface is an error" fails_with 'eth7 is neither' ctl n2 host check --advertise-addr eth7
 check_options=()
-on n2 sh -c "echo nameserver 10.200.0.1 >'$work/resolv' && mount --bind '$work/resolv' /etc/resolv.conf"
+on_node n2 sh -c "echo nameserver 10.200.0.1 >'$work_dir/resolv' && mount --bind '$work_dir/resolv' /etc/resolv.conf"
 check "a name server within the address pool causes a warning" \
 	host_check_says pools warning 'name server 10.200.0.1 is within the address pool 10.0.0.0/8'
 
 echo "== firewall and clock"
-on n1 sh -c "(
+on_node n1 sh -c "(
 	echo 'add table inet own { flags owner; }'
 	echo 'add chain inet own f { type filter hook forward priority 0; policy drop; }'
 	exec sleep 1000
 ) | nft -i" >/dev/null 2>&1 &
 background_pids+=($!)
-check "an nftables table owned by another program causes a warning" within 10 says \
+check "an nftables table owned by another program causes a warning" within 10 output_matches \
 	'firewall +warning .*table inet own can.t be changed .*accept traffic forwarded' ctl n1 host check
-check "net check reports that table too" says 'n1 +table inet own can.t be changed' ctl n1 net check
-on n2 iptables -P FORWARD DROP
+check "net check reports that table too" output_matches 'n1 +table inet own can.t be changed' ctl n1 net check
+on_node n2 iptables -P FORWARD DROP
 check "a firewall with a DROP policy is accepted" host_check_says firewall ok 'ip filter FORWARD'
-"$lab" kill n3 agent
-SWARM_AGENT_ENV="LD_PRELOAD=$(echo /usr/lib/*/faketime/libfaketimeMT.so.1) FAKETIME=-2h FAKETIME_DONT_FAKE_MONOTONIC=1" "$lab" start n3
+"$lab_script" kill n3 agent
+SWARM_AGENT_ENV="LD_PRELOAD=$(echo /usr/lib/*/faketime/libfaketimeMT.so.1) FAKETIME=-2h FAKETIME_DONT_FAKE_MONOTONIC=1" "$lab_script" start n3
 check "a clock two hours behind is an error" \
 	fails_with 'clock +error +.* 7[12][0-9][0-9] s behind that of the manager' ctl n3 host check 192.168.77.1
 check "--skip-check rejects an unknown item" fails_with 'no such check' \
 	ctl n2 join --skip-check time --token "$token" 192.168.77.1:2377
 check "--skip-check lets the node join despite the port conflict" \
 	ctl n2 join --skip-check ports --token "$token" 192.168.77.1:2377
-check "the new manager listens on the fallback port" within 20 on n1 bash -c '</dev/tcp/192.168.77.2/2387'
-finish
+check "the new manager listens on the fallback port" within 20 on_node n1 bash -c '</dev/tcp/192.168.77.2/2387'
+finish_test

@@ -4,7 +4,7 @@
 set -uo pipefail
 LAB=${LAB:-tkill}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-. "$top/deploy/lib/images.sh"
+. "$repo_dir/deploy/lib/images.sh"
 
 registry=192.168.77.250:5000
 export SOURCE_DATE_EPOCH=0 # makes builds reproducible, so that their digests can be compared
@@ -13,15 +13,15 @@ seed=${SEED:-$((RANDOM * 32768 + RANDOM))}
 RANDOM=$seed
 echo "SEED=$seed"
 image_store=/var/lib/swarm-lab/$LAB/n2/images
-n2_run=$run/n2/run
+n2_run=$run_dir/n2/run
 
-mkdir -p "$work/ctx/src" "$work/root"
-make_base_root "$work/root"
-for i in 1 2 3 4 5 6 7 8; do head -c 4000000 /dev/urandom >"$work/ctx/src/$i"; done
-head -c 24000000 /dev/urandom >"$work/root/noise"
-tar -C "$work/root" -cf "$work/ctx/rootfs.tar" .
-echo secret-4711 >"$work/secret"
-cat >"$work/ctx/Dockerfile" <<'DOCKERFILE'
+mkdir -p "$work_dir/ctx/src" "$work_dir/root"
+make_base_root "$work_dir/root"
+for i in 1 2 3 4 5 6 7 8; do head -c 4000000 /dev/urandom >"$work_dir/ctx/src/$i"; done
+head -c 24000000 /dev/urandom >"$work_dir/root/noise"
+tar -C "$work_dir/root" -cf "$work_dir/ctx/rootfs.tar" .
+echo secret-4711 >"$work_dir/secret"
+cat >"$work_dir/ctx/Dockerfile" <<'DOCKERFILE'
 FROM scratch AS base
 ADD rootfs.tar /
 ENV PATH=/bin
@@ -41,7 +41,7 @@ COPY --from=two /two /two
 CMD ["sleep", "100000"]
 DOCKERFILE
 
-build() { ctl "$1" image build --progress plain "${@:2}" --secret "id=key,src=$work/secret" -t "$registry/kill/app:1" "$work/ctx"; }
+build() { ctl "$1" image build --progress plain "${@:2}" --secret "id=key,src=$work_dir/secret" -t "$registry/kill/app:1" "$work_dir/ctx"; }
 pull() { ctl n2 image pull "$1"; }
 # remove_image IMAGE: removes the image, all other unused images and the build cache from n2.
 remove_image() { ctl n2 image prune -a --build-cache; ctl n2 image rm "$1"; ctl n2 image prune -a --build-cache; }
@@ -50,7 +50,7 @@ now_ms() { echo $(($(date +%s%N) / 1000000)); }
 elapsed_ms() { # COMMAND...: runs the command, and prints how long it took
 	local began_ms
 	began_ms=$(now_ms)
-	"$@" >"$work/out" 2>&1 || { cat "$work/out" >&2; return 1; }
+	"$@" >"$work_dir/out" 2>&1 || { cat "$work_dir/out" >&2; return 1; }
 	echo $(($(now_ms) - began_ms))
 }
 
@@ -59,9 +59,9 @@ build_leftovers() {
 	ls "$n2_run/build/bundles" "$n2_run/build/mounts" "$n2_run/build/secrets" "$n2_run/build/oci" 2>/dev/null |
 		grep -v ':$' | grep .
 	# One tmpfs for secrets stays mounted between builds, so it is not a leftover.
-	on n2 awk -v d="$n2_run/build/" \
+	on_node n2 awk -v d="$n2_run/build/" \
 		'index($2, d) == 1 && ($2 != d "secrets" || n++) { print "mounted: " $2 }' /proc/mounts
-	containers n2
+	list_containers n2
 	ls "$image_store/tmp"
 	true
 }
@@ -89,63 +89,64 @@ PY
 }
 
 start_lab 2 1
-build_ms=$(elapsed_ms build n1) || { bad "the first build failed"; exit 1; }
+build_ms=$(elapsed_ms build n1) || { record_failure "the first build failed"; exit 1; }
 expected_index=$(image_index n1)
-ctl n1 image push "$registry/kill/app:1" >/dev/null || bad "the first push failed"
-pull_ms=$(elapsed_ms pull "$registry/kill/app:1") || { bad "the first pull failed"; exit 1; }
+ctl n1 image push "$registry/kill/app:1" >/dev/null || record_failure "the first push failed"
+pull_ms=$(elapsed_ms pull "$registry/kill/app:1") || { record_failure "the first pull failed"; exit 1; }
 echo "a build takes $build_ms ms, and a pull takes $pull_ms ms"
 
-ctl n1 image save "$registry/kill/app:1" >"$work/app.tar"
+ctl n1 image save "$registry/kill/app:1" >"$work_dir/app.tar"
 operations=(build pull load pull-registry build push)
 for ((i = 0; i < n_kills; i++)); do
 	operation=${operations[i % ${#operations[@]}]}
 	remove_image "$registry/kill/app:1" >/dev/null 2>&1
-	[ $operation != pull-registry ] || "$lab" cut n1 n2 # leaves the registry as the only source
+	[ $operation != pull-registry ] || "$lab_script" cut n1 n2 # leaves the registry as the only source
 	case $operation in
 	build)
 		[ $((i % 6)) = 0 ] || build n2 >/dev/null 2>&1 # half of the builds start with a populated cache
 		delay_ms=$((RANDOM % (build_ms + 1)))
-		build n2 $([ $((i % 6)) = 0 ] || echo --no-cache) >"$work/client" 2>&1 &
+		build n2 $([ $((i % 6)) = 0 ] || echo --no-cache) >"$work_dir/client" 2>&1 &
 		;;
 	load)
 		delay_ms=$((RANDOM % (pull_ms + 1)))
-		ctl n2 image load <"$work/app.tar" >"$work/client" 2>&1 &
+		ctl n2 image load <"$work_dir/app.tar" >"$work_dir/client" 2>&1 &
 		;;
 	push) # use a new repository each time, so that there is something to send
 		pull "$registry/kill/app:1" >/dev/null 2>&1
 		ctl n2 image tag "$registry/kill/app:1" "$registry/kill$i/app:1"
 		delay_ms=$((RANDOM % (pull_ms + 1)))
-		ctl n2 image push "$registry/kill$i/app:1" >"$work/client" 2>&1 &
+		ctl n2 image push "$registry/kill$i/app:1" >"$work_dir/client" 2>&1 &
 		;;
 	*)
 		delay_ms=$((RANDOM % (pull_ms + 1)))
-		pull "$registry/kill/app:1" >"$work/client" 2>&1 &
+		pull "$registry/kill/app:1" >"$work_dir/client" 2>&1 &
 		;;
 	esac
 	client_pid=$!
 	sleep "$(printf '%d.%03d' $((delay_ms / 1000)) $((delay_ms % 1000)))"
-	"$lab" kill n2 agent
+	"$lab_script" kill n2 agent
 	wait $client_pid
-	"$lab" heal
-	"$lab" start n2 >/dev/null 2>&1 || bad "n2 does not start after kill $((i + 1)), $delay_ms ms into '$operation'"
+	"$lab_script" heal
+	"$lab_script" start n2 >/dev/null 2>&1 ||
+		record_failure "n2 does not start after kill $((i + 1)), $delay_ms ms into '$operation'"
 	check "kill $((i + 1)), $delay_ms ms into '$operation': nothing is left behind" \
-		within 10 is "" build_leftovers
+		within 10 output_is "" build_leftovers
 done
 
 echo "== after all the kills"
 check "image prune succeeds after the interrupted operations" ctl n2 image prune -a
-check "the image store's folders match its database" within 5 is "" store_leftovers
+check "the image store's folders match its database" within 5 output_is "" store_leftovers
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
 check "a pull works" within 20 pull "$registry/kill/app:1"
-check "the image has the expected digests" is "$expected_index" image_index n2
+check "the image has the expected digests" output_is "$expected_index" image_index n2
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
 check "a build works" build n2 --no-cache
-check "the image has the expected digests" is "$expected_index" image_index n2
-check "no secret is on the disk" not grep -rqa secret-4711 "$image_store" "$run/n2/agent.log"
-check "the image store's folders still match its database" is "" store_leftovers
+check "the image has the expected digests" output_is "$expected_index" image_index n2
+check "no secret is on the disk" not grep -rqa secret-4711 "$image_store" "$run_dir/n2/agent.log"
+check "the image store's folders still match its database" output_is "" store_leftovers
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
 rm -rf "$image_store/pool" # this folder caches files from build contexts for the next build
 check "the store is empty when everything is removed" \
-	within 5 is "" sh -c "ls '$image_store/l' '$image_store/s' '$image_store/tmp' '$image_store/part' 2>/dev/null | grep -v ':\$' | grep ."
+	within 5 output_is "" sh -c "ls '$image_store/l' '$image_store/s' '$image_store/tmp' '$image_store/part' 2>/dev/null | grep -v ':\$' | grep ."
 
-finish
+finish_test

@@ -7,13 +7,15 @@ LAB=${LAB:-ingress}
 client_ip=192.168.77.254 client_ip6=fd77::254 # node nN has 192.168.77.N and fd77::N
 
 run_outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
-ask_from_outside() { run_outside python3 "$here/echo.py" ask "$@"; } # tcp|udp HOST PORT [SOURCE-PORT [BYTES]]
+ask_from_outside() { # tcp|udp HOST PORT [SOURCE-PORT [BYTES]]
+	run_outside python3 "$integration_dir/echo.py" ask "$@"
+}
 # echo_server_answers NODE SERVICE NAME PORT: succeeds if the node can reach the task's echo server
 echo_server_answers() {
 	local ns address
-	ns=$(netns "$1" "$2")
-	address=$(on "$1" nsenter --net="$ns" ip -o -4 addr show dev eth1 2>/dev/null | awk '{ sub("/.*", "", $4); print $4 }')
-	on "$1" python3 "$here/echo.py" ask tcp "${address:-0.0.0.0}" "$4" | grep -q "^$3 "
+	ns=$(task_netns "$1" "$2")
+	address=$(on_node "$1" nsenter --net="$ns" ip -o -4 addr show dev eth1 2>/dev/null | awk '{ sub("/.*", "", $4); print $4 }')
+	on_node "$1" python3 "$integration_dir/echo.py" ask tcp "${address:-0.0.0.0}" "$4" | grep -q "^$3 "
 }
 # start_echo_server_with_retries NODE SERVICE NAME PORT: like start_echo_server, but retries until the server answers,
 # because `service ps` may still show the old task right after a crash.
@@ -29,14 +31,14 @@ start_echo_server_with_retries() {
 # start_echo_server NODE SERVICE NAME PORT: starts echo.py in the task's network; its answers begin with NAME
 start_echo_server() {
 	local ns
-	ns=$(netns "$1" "$2")
-	on "$1" nsenter --net="$ns" python3 "$here/echo.py" serve "$3" "$4" >/dev/null 2>&1 &
+	ns=$(task_netns "$1" "$2")
+	on_node "$1" nsenter --net="$ns" python3 "$integration_dir/echo.py" serve "$3" "$4" >/dev/null 2>&1 &
 	background_pids+=($!)
 }
-export -f ctl run_outside ask_from_outside on netns within
-export lab here LAB work run
+export -f ctl run_outside ask_from_outside on_node task_netns within
+export lab_script integration_dir LAB work_dir run_dir
 
-cat >"$work/stack.yml" <<'YML'
+cat >"$work_dir/stack.yml" <<'YML'
 version: "3.9"
 services:
   remote:
@@ -100,12 +102,12 @@ echo "== deploying the stack"
 start_lab 3 3
 add_ipv6_addresses() {
 	local n
-	for n in 1 2 3; do on n$n ip -6 address add fd77::$n/64 dev eth0 nodad || return 1; done
+	for n in 1 2 3; do on_node n$n ip -6 address add fd77::$n/64 dev eth0 nodad || return 1; done
 	run_outside ip -6 address add $client_ip6/64 \
 		dev "$(run_outside ip -o -4 addr show | awk -v a="$client_ip" 'index($4, a "/") { print $2 }')" nodad
 }
 check "the nodes and the client get IPv6 addresses" add_ipv6_addresses
-check "stack deploy converges" ctl n1 stack deploy -c "$work/stack.yml" t
+check "stack deploy converges" ctl n1 stack deploy -c "$work_dir/stack.yml" t
 start_echo_server n2 t_remote remote 9000
 for n in n1 n2 n3; do start_echo_server $n t_all $n 9000; done
 start_echo_server n2 t_bound bound 9000
@@ -148,8 +150,8 @@ check "UDP over IPv6: every task of a service answers in turn" \
 	within 5 bash -c "[ \"\$(tally_answers udp fd77::1)\" = '2n1 2n2 2n3 ' ]"
 
 echo "== simultaneous connections from one client port to three nodes"
-hold_connection() { run_outside python3 "$here/echo.py" hold "$@"; }
-cat >"$work/three_connections.py" <<'PY'
+hold_connection() { run_outside python3 "$integration_dir/echo.py" hold "$@"; }
+cat >"$work_dir/three_connections.py" <<'PY'
 import socket, sys
 node_prefix, client_address, wildcard_address = sys.argv[1:]
 connections = []
@@ -169,35 +171,43 @@ for _ in range(3):
 print("three")
 PY
 check "all three connections work and keep the client's address" \
-	run_outside python3 "$work/three_connections.py" 192.168.77. $client_ip 0.0.0.0
+	run_outside python3 "$work_dir/three_connections.py" 192.168.77. $client_ip 0.0.0.0
 check "IPv6: all three connections work and keep the client's address" \
-	run_outside python3 "$work/three_connections.py" fd77:: $client_ip6 ::
+	run_outside python3 "$work_dir/three_connections.py" fd77:: $client_ip6 ::
 
 echo "== connections from nodes and containers"
 for a in 127.0.0.1 192.168.77.1 192.168.77.2; do
-	check "n1 connects to $a" bash -c "on n1 python3 $here/echo.py ask tcp $a 9000 | grep -q '^remote 192.168.77.1 '"
+	check "n1 connects to $a" \
+		bash -c "on_node n1 python3 $integration_dir/echo.py ask tcp $a 9000 | grep -q '^remote 192.168.77.1 '"
 done
-check "n2, which runs the task, connects via n1" bash -c "on n2 python3 $here/echo.py ask tcp 192.168.77.1 9000 | grep -q '^remote 192.168.77.2 '"
-check "n1 connects to its own IPv6 address" bash -c "on n1 python3 $here/echo.py ask tcp fd77::1 9000 | grep -q '^remote fd77::1 '"
-check "n1 connects to another node over IPv6" bash -c "on n1 python3 $here/echo.py ask tcp fd77::2 9000 | grep -q '^remote fd77::1 '"
-check "n2, which runs the task, connects via n1 over IPv6" bash -c "on n2 python3 $here/echo.py ask tcp fd77::1 9000 | grep -q '^remote fd77::2 '"
+check "n2, which runs the task, connects via n1" \
+	bash -c "on_node n2 python3 $integration_dir/echo.py ask tcp 192.168.77.1 9000 | grep -q '^remote 192.168.77.2 '"
+check "n1 connects to its own IPv6 address" \
+	bash -c "on_node n1 python3 $integration_dir/echo.py ask tcp fd77::1 9000 | grep -q '^remote fd77::1 '"
+check "n1 connects to another node over IPv6" \
+	bash -c "on_node n1 python3 $integration_dir/echo.py ask tcp fd77::2 9000 | grep -q '^remote fd77::1 '"
+check "n2, which runs the task, connects via n1 over IPv6" \
+	bash -c "on_node n2 python3 $integration_dir/echo.py ask tcp fd77::1 9000 | grep -q '^remote fd77::2 '"
 check "a connection to [::1] is refused at once, so that clients of localhost fall back to 127.0.0.1" \
-	bash -c "on n1 python3 $here/echo.py ask tcp ::1 9000 | grep -q Refused"
-check "n2 reaches its own port over UDP" bash -c "on n2 python3 $here/echo.py ask udp 192.168.77.2 9001 | grep -q '^remote 192.168.77.2 '"
-task_netns=$(netns n1 t_all)
+	bash -c "on_node n1 python3 $integration_dir/echo.py ask tcp ::1 9000 | grep -q Refused"
+check "n2 reaches its own port over UDP" \
+	bash -c "on_node n2 python3 $integration_dir/echo.py ask udp 192.168.77.2 9001 | grep -q '^remote 192.168.77.2 '"
+task_netns=$(task_netns n1 t_all)
 check "a container connects to its own node's port" \
-	bash -c "on n1 nsenter --net=$task_netns python3 $here/echo.py ask tcp 192.168.77.1 9100 | grep -q '^n[123] '"
+	bash -c "on_node n1 nsenter --net=$task_netns python3 $integration_dir/echo.py ask tcp 192.168.77.1 9100 | grep -q '^n[123] '"
 check "a container connects to another node's port" bash -c \
-	"on n1 nsenter --net=$task_netns python3 $here/echo.py ask tcp 192.168.77.3 9000 |
+	"on_node n1 nsenter --net=$task_netns python3 $integration_dir/echo.py ask tcp 192.168.77.3 9000 |
 	grep -q '^remote 192.168.77.1 '"
 
 check "a container connects to its own node's port over IPv6" \
-	bash -c "on n1 nsenter --net=$task_netns python3 $here/echo.py ask tcp fd77::1 9100 | grep -q '^n[123] '"
+	bash -c \
+	"on_node n1 nsenter --net=$task_netns python3 $integration_dir/echo.py ask tcp fd77::1 9100 | grep -q '^n[123] '"
 check "a container connects to another node's port over IPv6" bash -c \
-	"on n1 nsenter --net=$task_netns python3 $here/echo.py ask tcp fd77::3 9000 | grep -q '^remote fd77::1 '"
+	"on_node n1 nsenter --net=$task_netns python3 $integration_dir/echo.py ask tcp fd77::3 9000 | grep -q '^remote fd77::1 '"
 
 echo "== restricted and unpublished ports"
-check "127.0.0.1:5432 answers on the node" bash -c "on n1 python3 $here/echo.py ask tcp 127.0.0.1 5432 | grep -q ^bound"
+check "127.0.0.1:5432 answers on the node" \
+	bash -c "on_node n1 python3 $integration_dir/echo.py ask tcp 127.0.0.1 5432 | grep -q ^bound"
 check "127.0.0.1:5432 is unreachable from outside" bash -c "! ask_from_outside tcp 192.168.77.1 5432"
 check "a port bound to one node's address answers from outside" \
 	bash -c "ask_from_outside tcp 192.168.77.1 5433 | grep -q '^bound $client_ip '"
@@ -212,7 +222,7 @@ check "a port bound to an interface answers over IPv4 and IPv6" \
 	ask_from_outside tcp fd77::3 9700 | grep -q '^iface $client_ip6 '"
 check "a port bound to one interface is closed on the others, even if its interface does not exist" bash -c \
 	"ask_from_outside tcp 192.168.77.1 9701 | grep -q Refused &&
-	on n1 python3 $here/echo.py ask tcp 127.0.0.1 9700 | grep -q Refused"
+	on_node n1 python3 $integration_dir/echo.py ask tcp 127.0.0.1 9700 | grep -q Refused"
 check "a port can be bound to both an interface and an address" \
 	bash -c "ask_from_outside tcp 192.168.77.3 9702 | grep -q '^iface $client_ip ' &&
 	ask_from_outside tcp 192.168.77.1 9702 | grep -q Refused"
@@ -238,7 +248,7 @@ check "a host-mode port answers on the task's node" \
 check "a host-mode port answers over IPv6" bash -c "ask_from_outside tcp fd77::3 9300 | grep -q '^host $client_ip6 '"
 check "a host-mode port is closed on other nodes" bash -c "ask_from_outside tcp 192.168.77.1 9300 | grep -q Refused"
 check "a host-mode port can be restricted to 127.0.0.1" \
-	bash -c "on n3 python3 $here/echo.py ask tcp 127.0.0.1 9301 | grep -q ^host &&
+	bash -c "on_node n3 python3 $integration_dir/echo.py ask tcp 127.0.0.1 9301 | grep -q ^host &&
 	! ask_from_outside tcp 192.168.77.3 9301"
 assigned_port=$(ctl n1 service ls --format '{{.Name}} {{.Ports}}' | sed -n 's/^t_auto .*:\([0-9]*\)->.*/\1/p')
 check "the assigned port is 30000 or higher" test "${assigned_port:-0}" -ge 30000
@@ -270,24 +280,28 @@ fails_with() { # PATTERN COMMAND...: succeeds if the command exits with 1 and it
 working_services="t_remote t_all t_bound t_bound6 t_iface t_host t_auto t_empty"
 # shellcheck disable=SC2086
 check "all probes pass" net_check $working_services
-check "a TCP port is probed" says '^t_remote +9000/tcp +\* +\* +ok on 3 nodes, slowest [0-9.]+ ms$' net_check t_remote
-check "a UDP port is probed with an empty datagram" says '^t_remote +9001/udp +\* +\* +ok on 3 nodes' net_check t_remote
-check "a host-mode port is probed on the task's node only" says '^t_host +9300/tcp .* ok on 1 node,' net_check t_host
-check "a port bound to one address is probed" says '^t_bound +192.168.77.1:5433/tcp .* ok on 1 node,' net_check t_bound
+check "a TCP port is probed" \
+	output_matches '^t_remote +9000/tcp +\* +\* +ok on 3 nodes, slowest [0-9.]+ ms$' net_check t_remote
+check "a UDP port is probed with an empty datagram" \
+	output_matches '^t_remote +9001/udp +\* +\* +ok on 3 nodes' net_check t_remote
+check "a host-mode port is probed on the task's node only" \
+	output_matches '^t_host +9300/tcp .* ok on 1 node,' net_check t_host
+check "a port bound to one address is probed" \
+	output_matches '^t_bound +192.168.77.1:5433/tcp .* ok on 1 node,' net_check t_bound
 check "a port bound to 127.0.0.1 is probed on every node" \
-	says '^t_bound +127.0.0.1:5432/tcp .* ok on 3 nodes,' net_check t_bound
+	output_matches '^t_bound +127.0.0.1:5432/tcp .* ok on 3 nodes,' net_check t_bound
 check "a port bound to an IPv6 address is probed" \
-	says '^t_bound6 +\[fd77::1\]:5434/tcp .* ok on 1 node,' net_check t_bound6
+	output_matches '^t_bound6 +\[fd77::1\]:5434/tcp .* ok on 1 node,' net_check t_bound6
 check "a port bound to an interface is not probed" \
-	says '^t_iface +9700/tcp +- +- +not probed: it is published on one interface only' net_check t_iface
+	output_matches '^t_iface +9700/tcp +- +- +not probed: it is published on one interface only' net_check t_iface
 check "the port of a service without tasks is not probed" \
-	says '^t_empty +9500/tcp +- +- +no running task, and none is desired' net_check t_empty
+	output_matches '^t_empty +9500/tcp +- +- +no running task, and none is desired' net_check t_empty
 check "--all lists every probe: from each node to itself and to the next node" bash -c \
 	"[ \"\$(ctl n1 net check --all t_remote |
 	grep -cE '^t_remote +9000/tcp +n[123] +n[123] +ok [0-9.]+ ms')\" = 6 ]"
 check "refused probes are listed" fails_with '^closed +9600/tcp +n1 +n1 +refused' net_check closed
 check "failed probes are counted" fails_with 'net check: 6 of 6 probes failed' net_check closed
-on n2 nft -f - <<'NFT'
+on_node n2 nft -f - <<'NFT'
 table ip blocker {
 	chain in { type filter hook prerouting priority -310; iifname "eth0" tcp dport 9000 drop; }
 }
@@ -297,7 +311,7 @@ check "a firewall in front of one node is reported" \
 	fails_with '^t_remote +9000/tcp +n[13] +n2 +no answer in 1 s' net_check $working_services
 # shellcheck disable=SC2086
 check "the other probes pass" fails_with 'net check: 1 of [0-9]+ probes failed$' net_check $working_services
-on n2 nft delete table ip blocker
+on_node n2 nft delete table ip blocker
 # shellcheck disable=SC2086
 check "all probes pass without the firewall" net_check $working_services
 check "net check also works through another manager" ctl n3 net check t_remote
@@ -342,7 +356,7 @@ for bytes in 1400 8000; do
 		within 8 bash -c "ask_from_outside udp fd77::1 9001 0 $bytes | grep -q ' $bytes'"
 done
 
-cat >"$work/path_mtu.py" <<'PY'
+cat >"$work_dir/path_mtu.py" <<'PY'
 import socket, sys, time
 is_ipv6 = ":" in sys.argv[1]
 s = socket.socket(socket.AF_INET6 if is_ipv6 else socket.AF_INET, socket.SOCK_DGRAM)
@@ -358,11 +372,11 @@ except OSError as e:
 PY
 for a in 192.168.77.1 fd77::1; do
 	check "a client that sends to $a learns the smaller path MTU" \
-		bash -c "run_outside python3 $work/path_mtu.py $a | grep -q 'OSError 90'" # EMSGSIZE
+		bash -c "run_outside python3 $work_dir/path_mtu.py $a | grep -q 'OSError 90'" # EMSGSIZE
 done
 
 echo "== agents and nodes die"
-for n in n1 n2 n3; do "$lab" kill $n agent; "$lab" start $n; done
+for n in n1 n2 n3; do "$lab_script" kill $n agent; "$lab_script" start $n; done
 for n in 1 2 3; do
 	check "n$n answers right after its agent has restarted" bash -c \
 		"ask_from_outside tcp 192.168.77.$n 9000 | grep -q '^remote $client_ip ' &&
@@ -373,17 +387,18 @@ coproc LONG_LIVED { hold_connection tcp 192.168.77.1 9000; }
 echo >&"${LONG_LIVED[1]}"
 read -r -t "$(scaled_time_limit 5)" line <&"${LONG_LIVED[0]}"
 check "a long-lived connection is opened" test "${line%% *}" = remote
-for n in n1 n2 n3; do "$lab" kill $n agent; "$lab" start $n; done
+for n in n1 n2 n3; do "$lab_script" kill $n agent; "$lab_script" start $n; done
 # Publish a new port as a marker. An agent that has a rule for the new port has also rewritten the old ports' rules.
 ctl n1 service create -q -d --name marker --constraint node.hostname==n1 --stop-signal KILL -p 9377:9000 busybox sleep 100000 >/dev/null
 for n in n1 n2 n3; do
-	check "the restarted agent on $n has written its rules" within 30 says '\b9377\b' on $n nft list ruleset
+	check "the restarted agent on $n has written its rules" \
+		within 30 output_matches '\b9377\b' on_node $n nft list ruleset
 done
 ctl n1 service rm marker >/dev/null
 echo >&"${LONG_LIVED[1]}"
 read -r -t "$(scaled_time_limit 5)" line <&"${LONG_LIVED[0]}"
 check "the connection survives the restart of all agents" test "${line%% *}" = remote
-"$lab" cut n2
+"$lab_script" cut n2
 check "n2, which runs the task, is the only node that is down" \
 	within 10 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -i down | tr '\n' ' ' | grep -qix 'n2 down '"
 check "net check reports the dead node" fails_with '^- +- +n2 +- +node n2 is down' net_check
@@ -393,7 +408,7 @@ check "net check probes the other nodes" \
 echo >&"${LONG_LIVED[1]}"
 read -r -t "$(scaled_time_limit 5)" line <&"${LONG_LIVED[0]}"
 check "a connection to a dead node is reset (got: $line)" test "$line" = ConnectionResetError
-"$lab" heal
+"$lab_script" heal
 check "n2 is back" within 15 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -qi 'n2 ready'"
 check "the task on n2 runs again" within 20 bash -c "[ \"\$(ctl n1 service ps t_remote --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -c 'n2 Running')\" = 1 ]"
 start_echo_server_with_retries n2 t_remote remote 9000
@@ -402,8 +417,8 @@ check "the port answers again via every node" within 5 bash -c \
 	ask_from_outside tcp fd77::\$n 9000 | grep -q '^remote $client_ip6 ' || exit 1; done"
 
 echo "== everything is killed"
-for n in n1 n2 n3; do "$lab" kill $n all; done
-for n in n1 n2 n3; do "$lab" start $n; done
+for n in n1 n2 n3; do "$lab_script" kill $n all; done
+for n in n1 n2 n3; do "$lab_script" start $n; done
 check "the tasks are back" within 40 bash -c "[ \"\$(ctl n1 service ps t_remote --filter desired-state=running --format '{{.CurrentState}}' | grep -c ^Running)\" = 1 ]"
 start_echo_server_with_retries n2 t_remote remote 9000
 check "the port answers via every node" within 10 bash -c \
@@ -411,7 +426,7 @@ check "the port answers via every node" within 10 bash -c \
 	ask_from_outside tcp fd77::\$n 9000 | grep -q '^remote $client_ip6 ' || exit 1; done"
 
 echo "== an agent hangs"
-agent_pid=$(cat "$run/n2/agent.pid")
+agent_pid=$(cat "$run_dir/n2/agent.pid")
 kill -STOP "$agent_pid"
 start_s=$SECONDS
 check "net check names the node whose agent hangs" \
@@ -421,4 +436,4 @@ check "net check waits only a few seconds for that node (it took $((SECONDS - st
 check "the other nodes still run their probes" fails_with '^t_all +9100/tcp +n1 +n1 ' net_check --all t_all
 kill -CONT "$agent_pid"
 
-finish
+finish_test

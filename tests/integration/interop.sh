@@ -4,32 +4,33 @@
 set -uo pipefail
 LAB=${LAB:-tinter}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-. "$top/deploy/lib/images.sh"
+. "$repo_dir/deploy/lib/images.sh"
 
 registry=192.168.77.250:5000
 # Without these options, podman would try to raise a container's ulimits, which needs an extra capability.
 podman_ulimits="--ulimit nofile=1000:1000 --ulimit nproc=1000:1000"
 on_registry_host() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; }
 run_podman() {
-	on_registry_host podman --root "$work/pod/root" --runroot "$work/pod/run" \
+	on_registry_host podman --root "$work_dir/pod/root" --runroot "$work_dir/pod/run" \
 		--storage-driver vfs --cgroup-manager cgroupfs "$@"
 }
-run_docker() { DOCKER_CONFIG=$work/dock/config docker -H "unix://$work/dock/sock" "$@"; }
+run_docker() { DOCKER_CONFIG=$work_dir/dock/config docker -H "unix://$work_dir/dock/sock" "$@"; }
 stop_docker() {
 	local p
-	for p in $(cat "$work/dock/pid" 2>/dev/null); do
+	for p in $(cat "$work_dir/dock/pid" 2>/dev/null); do
 		kill "$p" && within 20 not kill -0 "$p" 2>/dev/null
 	done
-	grep -F " $work/" /proc/self/mountinfo | awk '{ print $5 }' | sort -r | while read -r p; do umount -l "$p"; done
+	grep -F " $work_dir/" /proc/self/mountinfo | awk '{ print $5 }' | sort -r | while read -r p; do umount -l "$p"; done
 }
 trap 'stop_docker; clean_up' EXIT
 
 start_docker() {
-	mkdir -p "$work/dock"
-	on_registry_host setsid dockerd --data-root "$work/dock/data" --exec-root "$work/dock/exec" \
-		--pidfile "$work/dock/pid" \
-		-H "unix://$work/dock/sock" --iptables=false --ip6tables=false --bridge=none --insecure-registry "$registry" \
-		>"$work/dock/log" 2>&1 </dev/null &
+	mkdir -p "$work_dir/dock"
+	on_registry_host setsid dockerd --data-root "$work_dir/dock/data" --exec-root "$work_dir/dock/exec" \
+		--pidfile "$work_dir/dock/pid" \
+		-H "unix://$work_dir/dock/sock" --iptables=false --ip6tables=false --bridge=none \
+		--insecure-registry "$registry" \
+		>"$work_dir/dock/log" 2>&1 </dev/null &
 	within 30 run_docker version
 }
 # Lists the type, mode, owner, name and link target of everything in a folder, and then each file's checksum.
@@ -43,27 +44,27 @@ image_runs_on_node() { # NODE IMAGE: runs the image once, and checks the line th
 	run_count=$((run_count + 1))
 	ctl "$1" service create -q -d --name "r$run_count" --restart-condition none \
 		--constraint "node.hostname==$1" "$2" >/dev/null &&
-		within 20 says "started as 7:8 in /work with x y, v=one two" ctl "$1" service logs "r$run_count"
+		within 20 output_matches "started as 7:8 in /work with x y, v=one two" ctl "$1" service logs "r$run_count"
 }
 check_pull_and_run() { # DESCRIPTION IMAGE
 	check "$1: pulled" ctl n2 image pull "$2"
 	check "$1: runs on our node" image_runs_on_node n2 "$2"
 }
 
-"$top/deploy/install-deps" build run lab peer || { echo "skipped: the other tools can't be installed"; exit 77; }
-make_base_root "$work/root"
-echo gone >"$work/root/etc/gone"
-mkdir -p "$work/root/etc/emptied" "$work/root/data"
-touch "$work/root/etc/emptied/a" "$work/root/etc/emptied/b"
-mkdir -p "$work/ctx"
-tar -C "$work/root" -cf "$work/ctx/rootfs.tar" .
-cat >"$work/ctx/start" <<'EOF'
+"$repo_dir/deploy/install-deps" build run lab peer || { echo "skipped: the other tools can't be installed"; exit 77; }
+make_base_root "$work_dir/root"
+echo gone >"$work_dir/root/etc/gone"
+mkdir -p "$work_dir/root/etc/emptied" "$work_dir/root/data"
+touch "$work_dir/root/etc/emptied/a" "$work_dir/root/etc/emptied/b"
+mkdir -p "$work_dir/ctx"
+tar -C "$work_dir/root" -cf "$work_dir/ctx/rootfs.tar" .
+cat >"$work_dir/ctx/start" <<'EOF'
 #!/bin/sh
 echo "started as $(id -u):$(id -g) in $(pwd) with $*, v=$V"
 EOF
-chmod 755 "$work/ctx/start"
+chmod 755 "$work_dir/ctx/start"
 long_name=$(printf 'a-long-name-%.0s' 1 2 3 4 5 6 7 8 9 10 11 12)
-cat >"$work/ctx/Dockerfile" <<DOCKERFILE
+cat >"$work_dir/ctx/Dockerfile" <<DOCKERFILE
 FROM scratch
 ADD rootfs.tar /
 ENV PATH=/bin V="one two"
@@ -86,49 +87,52 @@ start_lab 2 2
 check "Docker's daemon starts" start_docker
 
 echo "== images from our builder"
-check "the image is built" ctl n1 image build -q -t "$registry/team/ours:1" "$work/ctx"
+check "the image is built" ctl n1 image build -q -t "$registry/team/ours:1" "$work_dir/ctx"
 check "the image runs on our node" image_runs_on_node n1 "$registry/team/ours:1"
-check "the image's files are exported" ctl n1 image build -q -o "$work/local" "$work/ctx"
+check "the image's files are exported" ctl n1 image build -q -o "$work_dir/local" "$work_dir/ctx"
 check "the image is pushed" ctl n1 image push "$registry/team/ours:1"
 check "skopeo inspects the image" on_registry_host skopeo inspect --tls-verify=false "docker://$registry/team/ours:1"
-on_registry_host skopeo inspect --config --tls-verify=false "docker://$registry/team/ours:1" >"$work/config.json"
-check "skopeo reads the configuration" is '{"User":"7:8","ExposedPorts":{"53/udp":{},"80/tcp":{}},"Entrypoint":["/start"],"Cmd":["x","y"],"Volumes":{"/data":{}},"WorkingDir":"/work","Labels":{"of":"interop"},"StopSignal":"SIGINT"}' \
-	jq -c '.config | { User, ExposedPorts, Entrypoint, Cmd, Volumes, WorkingDir, Labels, StopSignal }' "$work/config.json"
+on_registry_host skopeo inspect --config --tls-verify=false "docker://$registry/team/ours:1" >"$work_dir/config.json"
+check "skopeo reads the configuration" \
+	output_is '{"User":"7:8","ExposedPorts":{"53/udp":{},"80/tcp":{}},"Entrypoint":["/start"],"Cmd":["x","y"],"Volumes":{"/data":{}},"WorkingDir":"/work","Labels":{"of":"interop"},"StopSignal":"SIGINT"}' \
+	jq -c '.config | { User, ExposedPorts, Entrypoint, Cmd, Volumes, WorkingDir, Labels, StopSignal }' "$work_dir/config.json"
 check "skopeo copies the image" \
-	on_registry_host skopeo copy -q --src-tls-verify=false "docker://$registry/team/ours:1" "oci:$work/layout:1"
-check "umoci unpacks the image" umoci unpack --image "$work/layout:1" "$work/bundle"
-check "umoci gets the same files" trees_are_equal "$work/bundle/rootfs" "$work/local"
+	on_registry_host skopeo copy -q --src-tls-verify=false "docker://$registry/team/ours:1" "oci:$work_dir/layout:1"
+check "umoci unpacks the image" umoci unpack --image "$work_dir/layout:1" "$work_dir/bundle"
+check "umoci gets the same files" trees_are_equal "$work_dir/bundle/rootfs" "$work_dir/local"
 check "podman runs the image" \
-	says "$expected_output" run_podman run --rm --tls-verify=false --network=none --cgroups=disabled $podman_ulimits "$registry/team/ours:1"
+	output_matches "$expected_output" run_podman run --rm --tls-verify=false --network=none --cgroups=disabled $podman_ulimits "$registry/team/ours:1"
 check "Docker pulls the image" run_docker pull -q "$registry/team/ours:1"
-check "Docker runs the image" says "$expected_output" run_docker run --rm --network=none "$registry/team/ours:1"
-ctl n1 image save "$registry/team/ours:1" >"$work/ours.tar"
-check "podman loads the saved archive" run_podman load -i "$work/ours.tar"
+check "Docker runs the image" \
+	output_matches "$expected_output" run_docker run --rm --network=none "$registry/team/ours:1"
+ctl n1 image save "$registry/team/ours:1" >"$work_dir/ours.tar"
+check "podman loads the saved archive" run_podman load -i "$work_dir/ours.tar"
 run_docker image rm "$registry/team/ours:1" >/dev/null
-check "Docker loads the saved archive" run_docker load -i "$work/ours.tar"
+check "Docker loads the saved archive" run_docker load -i "$work_dir/ours.tar"
 check "Docker runs the loaded image" \
-	says "$expected_output" run_docker run --rm --network=none "$registry/team/ours:1"
-check "an OCI archive is written" ctl n1 image build -q -o "type=oci,dest=$work/oci.tar" "$work/ctx"
+	output_matches "$expected_output" run_docker run --rm --network=none "$registry/team/ours:1"
+check "an OCI archive is written" ctl n1 image build -q -o "type=oci,dest=$work_dir/oci.tar" "$work_dir/ctx"
 check "podman runs the archive" \
-	sh -c "true && $(declare -f on_registry_host run_podman); LAB=$LAB work=$work; id=\$(run_podman pull -q oci-archive:$work/oci.tar) && run_podman run --rm --network=none --cgroups=disabled $podman_ulimits \$id | grep -q '$expected_output'"
+	sh -c "true && $(declare -f on_registry_host run_podman); LAB=$LAB work_dir=$work_dir; id=\$(run_podman pull -q oci-archive:$work_dir/oci.tar) && run_podman run --rm --network=none --cgroups=disabled $podman_ulimits \$id | grep -q '$expected_output'"
 
 echo "== images from skopeo and umoci"
-cp -a "$work/layout" "$work/umoci"
-check "umoci changes the image's configuration" umoci config --image "$work/umoci:1" --tag 2 --config.label by=umoci
+cp -a "$work_dir/layout" "$work_dir/umoci"
+check "umoci changes the image's configuration" umoci config --image "$work_dir/umoci:1" --tag 2 --config.label by=umoci
 for format in "oci gzip" "oci zstd" "v2s2 gzip"; do
 	set -- $format
 	check "skopeo pushes the image in $1 format with $2 compression" \
 		on_registry_host skopeo copy -q --format "$1" --dest-compress-format "$2" --dest-tls-verify=false \
-		"oci:$work/umoci:2" "docker://$registry/skopeo/$1-$2:1"
+		"oci:$work_dir/umoci:2" "docker://$registry/skopeo/$1-$2:1"
 	check_pull_and_run "skopeo's $1 image with $2" "$registry/skopeo/$1-$2:1"
 done
 check "skopeo writes a Docker archive" \
-	on_registry_host skopeo copy -q "oci:$work/umoci:2" "docker-archive:$work/skopeo.tar:from/skopeo:1"
-check "the archive is loaded" sh -c "'$lab' ctl n2 image load <'$work/skopeo.tar'"
+	on_registry_host skopeo copy -q "oci:$work_dir/umoci:2" "docker-archive:$work_dir/skopeo.tar:from/skopeo:1"
+check "the archive is loaded" sh -c "'$lab_script' ctl n2 image load <'$work_dir/skopeo.tar'"
 check "the image runs on our node" image_runs_on_node n2 from/skopeo:1
 
 echo "== images from podman"
-check "podman builds the image" run_podman build -q --isolation chroot --cap-add MKNOD --network host -t "$registry/podman/app:1" "$work/ctx"
+check "podman builds the image" \
+	run_podman build -q --isolation chroot --cap-add MKNOD --network host -t "$registry/podman/app:1" "$work_dir/ctx"
 for format in oci v2s2; do
 	check "podman pushes the image in $format format" \
 		run_podman push -q --tls-verify=false --format $format \
@@ -136,29 +140,31 @@ for format in oci v2s2; do
 	check_pull_and_run "podman's $format image" "$registry/podman/$format:1"
 done
 check "podman pushes an image index" \
-	sh -c "$(declare -f on_registry_host run_podman); LAB=$LAB work=$work;
+	sh -c "$(declare -f on_registry_host run_podman); LAB=$LAB work_dir=$work_dir;
 	run_podman manifest create many >/dev/null &&
 	run_podman manifest add many containers-storage:$registry/podman/app:1 &&
 	run_podman manifest push -q --all --tls-verify=false many docker://$registry/podman/many:1"
 check_pull_and_run "podman's image index" "$registry/podman/many:1"
 for format in docker-archive oci-archive; do
 	check "podman saves the image in $format format" \
-		run_podman save -q --format $format -o "$work/podman-$format.tar" "$registry/podman/app:1"
+		run_podman save -q --format $format -o "$work_dir/podman-$format.tar" "$registry/podman/app:1"
 	ctl n2 image rm "$registry/podman/app:1" >/dev/null 2>&1
-	check "the archive is loaded" sh -c "'$lab' ctl n2 image load <'$work/podman-$format.tar'"
+	check "the archive is loaded" sh -c "'$lab_script' ctl n2 image load <'$work_dir/podman-$format.tar'"
 	check "the image runs on our node" image_runs_on_node n2 "$registry/podman/app:1"
 done
 
 echo "== images from Docker"
-check "Docker builds the image" env DOCKER_BUILDKIT=0 DOCKER_CONFIG="$work/dock/config" docker -H "unix://$work/dock/sock" build -q --network none -t "$registry/docker/app:1" "$work/ctx"
+check "Docker builds the image" \
+	env DOCKER_BUILDKIT=0 DOCKER_CONFIG="$work_dir/dock/config" docker -H "unix://$work_dir/dock/sock" build -q --network none -t "$registry/docker/app:1" "$work_dir/ctx"
 check "Docker pushes the image" run_docker push -q "$registry/docker/app:1"
 check_pull_and_run "Docker's image" "$registry/docker/app:1"
-check "the files of Docker's image are exported" sh -c "printf 'FROM $registry/docker/app:1\n' | '$lab' ctl n2 image build -q -o '$work/docker-files' -"
-check "those files match the files of our own build" trees_are_equal "$work/docker-files" "$work/local"
+check "the files of Docker's image are exported" \
+	sh -c "printf 'FROM $registry/docker/app:1\n' | '$lab_script' ctl n2 image build -q -o '$work_dir/docker-files' -"
+check "those files match the files of our own build" trees_are_equal "$work_dir/docker-files" "$work_dir/local"
 run_docker tag "$registry/docker/app:1" saved/docker:1
-check "Docker saves the image" run_docker save -o "$work/docker.tar" saved/docker:1
-check "the archive is loaded" sh -c "'$lab' ctl n1 image load <'$work/docker.tar'"
+check "Docker saves the image" run_docker save -o "$work_dir/docker.tar" saved/docker:1
+check "the archive is loaded" sh -c "'$lab_script' ctl n1 image load <'$work_dir/docker.tar'"
 check "the image runs on our node" image_runs_on_node n1 saved/docker:1
 
 stop_docker
-finish
+finish_test

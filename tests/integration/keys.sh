@@ -8,23 +8,23 @@ export SWARM_AGENT_OPTIONS="--allow unconfined"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 deploy() { # NAME [STACK]: deploys the stack file on standard input
-	cat >"$work/$1.yml"
-	ctl n1 stack deploy -c "$work/$1.yml" "${2:-$1}"
+	cat >"$work_dir/$1.yml"
+	ctl n1 stack deploy -c "$work_dir/$1.yml" "${2:-$1}"
 }
 in_task() { ctl n1 exec "k_$1.1" sh -c "$2"; } # SERVICE SHELL-COMMAND; the service is in the stack "k"
-task_output_matches() { says "$3" in_task "$1" "$2"; } # SERVICE SHELL-COMMAND PATTERN
+task_output_matches() { output_matches "$3" in_task "$1" "$2"; } # SERVICE SHELL-COMMAND PATTERN
 run_outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...: runs the command outside the cluster
 # is_refused PATTERN: succeeds if the stack file on stdin is refused. PATTERN matches "LINE:COLUMN: MESSAGE".
 is_refused() {
 	local pattern=$1
-	cat >"$work/r.yml"
-	says "r\.yml:$pattern" ctl n1 stack deploy -c "$work/r.yml" r && not says . ctl n1 stack ls --format '{{.Name}}' --filter name=r
+	cat >"$work_dir/r.yml"
+	output_matches "r\.yml:$pattern" ctl n1 stack deploy -c "$work_dir/r.yml" r && not output_matches . ctl n1 stack ls --format '{{.Name}}' --filter name=r
 }
 start_lab 2 1
-mkdir -p "$work/shared/later" "$work/both/ours"
+mkdir -p "$work_dir/shared/later" "$work_dir/both/ours"
 for f in shared both; do
-	on n1 mount --bind "$work/$f" "$work/$f"
-	on n1 mount --make-shared "$work/$f"
+	on_node n1 mount --bind "$work_dir/$f" "$work_dir/$f"
+	on_node n1 mount --make-shared "$work_dir/$f"
 done
 
 echo "== supported keys"
@@ -40,16 +40,16 @@ services:
     dns_opt: [timeout:3, use-vc]
     security_opt: ["systempaths=unconfined"]
     volumes:
-      - { type: bind, source: $work/made/here, target: /made, bind: { create_host_path: true } }
-      - { type: bind, source: $work/shared, target: /slave, bind: { propagation: rslave } }
-      - { type: bind, source: $work/both, target: /both, bind: { propagation: rshared } }
+      - { type: bind, source: $work_dir/made/here, target: /made, bind: { create_host_path: true } }
+      - { type: bind, source: $work_dir/shared, target: /slave, bind: { propagation: rslave } }
+      - { type: bind, source: $work_dir/both, target: /both, bind: { propagation: rshared } }
       - { type: tmpfs, target: /t, tmpfs: { size: 2m, mode: 0750 } }
     deploy: { placement: { constraints: [node.hostname == n1] } }
   web:
     image: busybox
     command: sh -c 'for p in 80 81 82; do mkdir /w\$\$p; echo port \$\$p >/w\$\$p/index.html; httpd -p \$\$p -h /w\$\$p; done; exec sleep 100000'
     ports: ["8000-8002:80-82"]
-    volumes: [ "$work/shared:/private" ]
+    volumes: [ "$work_dir/shared:/private" ]
     deploy: { placement: { constraints: [node.hostname == n1] } }
   local:
     image: busybox
@@ -73,27 +73,27 @@ check "extra_hosts accepts NAME=ADDRESS" task_output_matches box 'cat /etc/hosts
 check "dns_opt is applied" task_output_matches box 'cat /etc/resolv.conf' '^options .*timeout:3 use-vc'
 check "systempaths=unconfined is applied" task_output_matches box 'grep -c " /proc/[^ ]* " /proc/mounts' '^0$'
 check "other containers keep their masked paths" task_output_matches web 'grep -c " /proc/[^ ]* " /proc/mounts' '^[1-9]'
-check "create_host_path creates the folder" test -d "$work/made/here"
+check "create_host_path creates the folder" test -d "$work_dir/made/here"
 check "the node mounts a tmpfs under the source of the rslave mount" \
-	on n1 mount -t tmpfs -o size=77k tmpfs "$work/shared/later"
+	on_node n1 mount -t tmpfs -o size=77k tmpfs "$work_dir/shared/later"
 check "the running task sees the new mount" task_output_matches box 'df -k /slave/later' '^tmpfs +80 '
 check "the task mounts a tmpfs under its rshared mount" in_task box 'mount -t tmpfs -o size=77k tmpfs /both/ours'
-check "the node sees the task's mount" says '^tmpfs +80 ' on n1 df -k "$work/both/ours"
+check "the node sees the task's mount" output_matches '^tmpfs +80 ' on_node n1 df -k "$work_dir/both/ours"
 check "with the default propagation, a task does not see the new mount" \
 	not task_output_matches web 'df -k /private/later' '^tmpfs +80 '
 check "a tmpfs has the requested size and mode" task_output_matches box 'grep " /t " /proc/mounts' 'size=2048k,mode=750'
 for p in 0 1 2; do
 	check "port 800$p, which is part of a range, answers" \
-		within 10 says "port 8$p" run_outside curl -s -m 3 http://192.168.77.2:800$p/
+		within 10 output_matches "port 8$p" run_outside curl -s -m 3 http://192.168.77.2:800$p/
 done
 for p in 0 1; do
 	check "host-mode port 801$p of a dnsrr service answers" \
-		within 10 says "host 8$p" run_outside curl -s -m 3 http://192.168.77.2:801$p/
+		within 10 output_matches "host 8$p" run_outside curl -s -m 3 http://192.168.77.2:801$p/
 done
 check "the port is closed on the other node" not run_outside curl -s -m 3 http://192.168.77.1:8010/
 ctl n1 service scale -d k_riscv=1 >/dev/null
 check "swarmctl explain says that no node matches the platform" \
-	within 10 says 'unsupported platform' ctl n1 explain k_riscv
+	within 10 output_matches 'unsupported platform' ctl n1 explain k_riscv
 ctl n1 service scale -d k_riscv=0 >/dev/null
 
 echo "== errors are reported with their position"
@@ -155,7 +155,7 @@ services:
 configs:
   c: { content: "a {{if}}", template_driver: golang }
 YML
-head -c 512000 /dev/zero | tr '\0' x >"$work/big"
+head -c 512000 /dev/zero | tr '\0' x >"$work_dir/big"
 check "a secret that is too large is refused" is_refused '4:[0-9]+: secrets\.big.*51[12][09]' <<'YML'
 services:
   s: { image: busybox, secrets: [big] }
@@ -176,17 +176,18 @@ check "running services are unaffected" has_running_tasks n1 k_web 1
 
 echo "== concurrent requests for one port"
 for i in $(seq 8); do
-	ctl n1 service create -d -q --name "race$i" -p 8099:80 busybox sleep 100000 >"$work/race$i" 2>&1 &
+	ctl n1 service create -d -q --name "race$i" -p 8099:80 busybox sleep 100000 >"$work_dir/race$i" 2>&1 &
 	race_pids[i]=$!
 done
 n_winners=0
 for i in $(seq 8); do wait "${race_pids[i]}" && n_winners=$((n_winners + 1)); done
 check "exactly one of eight services gets the port (got $n_winners)" test $n_winners = 1
-check "the other seven get an error that names the port's owner" is 7 sh -c "grep -l 'port 8099 is already published by service race' $work/race? | wc -l"
+check "the other seven get an error that names the port's owner" \
+	output_is 7 sh -c "grep -l 'port 8099 is already published by service race' $work_dir/race? | wc -l"
 ctl n1 stack rm k >/dev/null
 
 echo "== one-off tasks"
-cat >"$work/attachable.yml" <<'YML'
+cat >"$work_dir/attachable.yml" <<'YML'
 services:
   web:
     image: busybox
@@ -196,19 +197,20 @@ networks:
   open: { attachable: true }
   closed:
 YML
-check "the stack is deployed" ctl n1 stack deploy -c "$work/attachable.yml" a
-check "a one-off task joins an attachable network" is hello-from-web ctl n1 run --rm --network a_open busybox wget -q -O - http://a_web/
+check "the stack is deployed" ctl n1 stack deploy -c "$work_dir/attachable.yml" a
+check "a one-off task joins an attachable network" \
+	output_is hello-from-web ctl n1 run --rm --network a_open busybox wget -q -O - http://a_web/
 check "a one-off task can't join a network that is for services only" \
-	says 'network a_closed is for services only: set "attachable: true"' \
+	output_matches 'network a_closed is for services only: set "attachable: true"' \
 	ctl n1 run --network a_closed busybox true
 status=0
 ctl n1 run -e WORD=seven busybox sh -c '[ "$WORD" = seven ] && exit 7' >/dev/null 2>&1 || status=$?
-check "swarmctl run passes on the task's exit status" is 7 echo $status
+check "swarmctl run passes on the task's exit status" output_is 7 echo $status
 check "a named task starts in the background" ctl n1 run -d --name tool --network a_open busybox sleep 100000
 check "the named task runs" within 10 has_running_tasks n1 tool 1
 check "other tasks can resolve the task's name" within 5 ctl n1 exec a_web nslookup tool
-check "exec works in the task" is here ctl n1 exec tool echo here
+check "exec works in the task" output_is here ctl n1 exec tool echo here
 check "service rm removes the task" ctl n1 service rm tool
-check "the other one-off tasks are gone" within 10 not says "run_" ctl n1 service ls
+check "the other one-off tasks are gone" within 10 not output_matches "run_" ctl n1 service ls
 ctl n1 stack rm a >/dev/null
-finish
+finish_test

@@ -5,14 +5,14 @@ LAB=${LAB:-ilaptop}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 # Run the programs from a folder that only root can enter. This must work even though the manager does not run as root.
-mkdir -m 700 "$work/programs"
-cp "$(build_programs)"/swarm* "$work/programs/"
-export SWARM_BIN=$work/programs
+mkdir -m 700 "$work_dir/programs"
+cp "$(build_programs)"/swarm* "$work_dir/programs/"
+export SWARM_BIN=$work_dir/programs
 start_lab 2 1
 
-mkdir "$work/home" "$work/bin"
-cp "$(cat "$run/bin")/swarmctl" "$work/bin/"
-cat >"$work/stack.yml" <<'YML'
+mkdir "$work_dir/home" "$work_dir/bin"
+cp "$(cat "$run_dir/bin")/swarmctl" "$work_dir/bin/"
+cat >"$work_dir/stack.yml" <<'YML'
 services:
   web:
     image: busybox
@@ -27,45 +27,46 @@ YML
 # The two arguments "x" are placeholders: the first becomes $0, and `shift` drops the second.
 laptop_ctl() {
 	nsenter --net="/run/netns/swl-$LAB" unshare --mount sh -c 'mount -t tmpfs none /run && mount -t tmpfs none /var/lib && shift && exec "$@"' \
-		x x env -i HOME="$work/home" PATH=/usr/bin:/bin "$work/bin/swarmctl" "$@"
+		x x env -i HOME="$work_dir/home" PATH=/usr/bin:/bin "$work_dir/bin/swarmctl" "$@"
 }
-check "without a context, swarmctl explains what is missing" says "context|operator|agent" laptop_ctl node ls
-check "a context file is issued" ctl n1 operator issue ann -o "$work/ann.ctx"
-check "the file is readable only by its owner" is 600 stat -c %a "$work/ann.ctx"
-check "the context is imported" laptop_ctl context import "$work/ann.ctx"
+check "without a context, swarmctl explains what is missing" output_matches "context|operator|agent" laptop_ctl node ls
+check "a context file is issued" ctl n1 operator issue ann -o "$work_dir/ann.ctx"
+check "the file is readable only by its owner" output_is 600 stat -c %a "$work_dir/ann.ctx"
+check "the context is imported" laptop_ctl context import "$work_dir/ann.ctx"
 check "the context is selected" laptop_ctl context use ann
-check "node ls lists the nodes" says n2 laptop_ctl node ls
+check "node ls lists the nodes" output_matches n2 laptop_ctl node ls
 check "recovering the cluster requires root on a manager" \
-	says "only root on a manager" laptop_ctl cluster recover --force
-check "a stack is deployed" laptop_ctl stack deploy -c "$work/stack.yml" shop
-check "stack ls lists the stack" says shop laptop_ctl stack ls
-check "stack services counts the running tasks" says "3/3" laptop_ctl stack services shop
-check "stack ps lists the tasks" says "shop_web.3" laptop_ctl stack ps shop
+	output_matches "only root on a manager" laptop_ctl cluster recover --force
+check "a stack is deployed" laptop_ctl stack deploy -c "$work_dir/stack.yml" shop
+check "stack ls lists the stack" output_matches shop laptop_ctl stack ls
+check "stack services counts the running tasks" output_matches "3/3" laptop_ctl stack services shop
+check "stack ps lists the tasks" output_matches "shop_web.3" laptop_ctl stack ps shop
 check "service ps lists the tasks" \
-	is 3 sh -c "true; $(declare -f laptop_ctl); LAB=$LAB work=$work; laptop_ctl service ps -q shop_web | wc -l"
-check "service logs shows the output" within 10 says "hello from web" laptop_ctl service logs shop_web
+	output_is 3 \
+	sh -c "true; $(declare -f laptop_ctl); LAB=$LAB work_dir=$work_dir; laptop_ctl service ps -q shop_web | wc -l"
+check "service logs shows the output" within 10 output_matches "hello from web" laptop_ctl service logs shop_web
 check "the service is scaled up" laptop_ctl service scale shop_web=4
-check "inspect shows the service" says "shop_web" laptop_ctl service inspect shop_web
-check "swarmctl explain counts the running tasks" says "4 of 4 tasks running" laptop_ctl explain shop_web
-echo s3cret >"$work/s"
-check "secret create succeeds" laptop_ctl secret create s "$work/s"
-check "the secret's value is not shown" not says s3cret laptop_ctl secret inspect s
+check "inspect shows the service" output_matches "shop_web" laptop_ctl service inspect shop_web
+check "swarmctl explain counts the running tasks" output_matches "4 of 4 tasks running" laptop_ctl explain shop_web
+echo s3cret >"$work_dir/s"
+check "secret create succeeds" laptop_ctl secret create s "$work_dir/s"
+check "the secret's value is not shown" not output_matches s3cret laptop_ctl secret inspect s
 check "secret rm succeeds" laptop_ctl secret rm s
-check "swarmctl events shows the service" says shop_web laptop_ctl events --since 10m --until now
+check "swarmctl events shows the service" output_matches shop_web laptop_ctl events --since 10m --until now
 check "the stack is removed" laptop_ctl stack rm shop
-check "nothing runs" is 0 count_containers
+check "nothing runs" output_is 0 count_containers
 
 echo "== the laptop is stolen"
-laptop_ctl events >"$work/events" 2>&1 &
+laptop_ctl events >"$work_dir/events" 2>&1 &
 stream_pid=$!
 background_pids+=("$stream_pid")
-check "operators are listed" says ann ctl n1 operator ls
+check "operators are listed" output_matches ann ctl n1 operator ls
 check "the operator is removed" ctl n1 operator rm ann
 stream_has_ended() { ! kill -0 "$stream_pid"; }
 check "the laptop's event stream is closed" within 5 stream_has_ended
-check "the laptop's context is refused" says "revoked" laptop_ctl node ls
-check "a new context with the same name is issued" ctl n1 operator issue ann -o "$work/ann2.ctx"
-check "the old context is still refused" says "revoked" laptop_ctl node ls
-check "the new context is imported" laptop_ctl context import --name new "$work/ann2.ctx"
-check "the new context works" says n2 laptop_ctl --context new node ls
-finish
+check "the laptop's context is refused" output_matches "revoked" laptop_ctl node ls
+check "a new context with the same name is issued" ctl n1 operator issue ann -o "$work_dir/ann2.ctx"
+check "the old context is still refused" output_matches "revoked" laptop_ctl node ls
+check "the new context is imported" laptop_ctl context import --name new "$work_dir/ann2.ctx"
+check "the new context works" output_matches n2 laptop_ctl --context new node ls
+finish_test

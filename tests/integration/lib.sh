@@ -1,84 +1,91 @@
 # Helpers for the integration tests, which run on a lab: a cluster of nodes n1, n2, ... on this host (see deploy/lab).
-# A test sets LAB to its lab's name, sources this file, calls `start_lab`, runs its checks, and ends with `finish`. The lab
-# is taken down no matter how the test exits.
-# A check has a title and a command. The command is usually built from the wrappers below, such as `within` and `is`.
-# This check passes if count_containers prints 20 within 10 seconds:
-#	check "20 containers run" within 10 is 20 count_containers
+# A test sets LAB to its lab's name, sources this file, calls `start_lab`, runs its checks, and ends with `finish_test`.
+# The lab is taken down no matter how the test exits.
+# A check has a title and a command. The command is usually built from the wrappers below, such as `within` and
+# `output_is`. This check passes if count_containers prints 20 within 10 seconds:
+#	check "20 containers run" within 10 output_is 20 count_containers
 #
 # Node nN has the address 192.168.77.N. The network namespace swl-$LAB holds the lab's switch, and serves as a client
 # outside the cluster (192.168.77.254). The namespace swl-$LAB-reg holds the registry (192.168.77.250).
 # shellcheck shell=bash
 
-top=$(dirname "$(dirname "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")")") # the root of the repository
-. "$top/deploy/lib/common.sh"
+repo_dir=$(dirname "$(dirname "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")")") # the root of the repository
+. "$repo_dir/deploy/lib/common.sh"
 cores=$(nproc)
 export LAB cores
 export SWARM_MONITOR=${SWARM_MONITOR-0s} # how long updates monitor new tasks; "" selects the normal period
-lab=$top/deploy/lab
-run=/run/swarm-lab/$LAB # the lab's sockets, pids and logs, in one folder per node
+lab_script=$repo_dir/deploy/lab
+run_dir=/run/swarm-lab/$LAB # the lab's sockets, pids and logs, in one folder per node
 [ "$(id -u)" = 0 ] || { echo "skipped: not root"; exit 77; }
-[ ! -e "$run" ] || "$lab" down # an earlier run of this test was killed
-work=$(mktemp -d)
-failed=0 # becomes 1 when a check fails
+[ ! -e "$run_dir" ] || "$lab_script" down # an earlier run of this test was killed
+work_dir=$(mktemp -d)
+has_failed=0 # becomes 1 when a check fails
 n_checks=0
 background_pids=() # these processes are killed when the test ends
-here=$top/tests/integration
+integration_dir=$repo_dir/tests/integration
 
 clean_up() {
 	local n
-	[ $failed = 0 ] || for n in $(cd "$run" 2>/dev/null && ls -d n[0-9]* 2>/dev/null || true); do
+	[ $has_failed = 0 ] || for n in $(cd "$run_dir" 2>/dev/null && ls -d n[0-9]* 2>/dev/null || true); do
 		echo "--- log of $n"
-		tail -n 8 "$run/$n/agent.log"
+		tail -n 8 "$run_dir/$n/agent.log"
 	done
 	for n in $(pgrep -P $$); do # kill only our children, because another test may have reused an old pid
 		[[ " ${background_pids[*]} " != *" $n "* ]] || kill "$n" 2>/dev/null
 	done
-	"$lab" down >/dev/null 2>&1
-	rm -rf "$work"
+	"$lab_script" down >/dev/null 2>&1
+	rm -rf "$work_dir"
 }
 trap clean_up EXIT
 
 start_lab() { # NODES MANAGERS [OPTION...]: starts the lab with that many nodes, of which MANAGERS are managers
 	echo "== starting the lab (nodes: $1, managers: $2)"
-	"$lab" up --nodes "$1" --managers "$2" "${@:3}" || { echo "FAIL the lab did not start"; failed=1; exit 1; }
+	"$lab_script" up --nodes "$1" --managers "$2" "${@:3}" ||
+		{ echo "FAIL the lab did not start"; has_failed=1; exit 1; }
 }
 # Lists anything that remains after the lab has been taken down. The list should be empty.
-leftovers() { # CGROUP-PREFIX...
+list_leftovers() { # CGROUP-PREFIX...
 	local p
 	ip netns list 2>/dev/null | grep -E "^swl-$LAB( |\$|-)"
 	ip -o link show "swl-$LAB" 2>/dev/null
 	nft list tables | grep -w "swl_$LAB"
 	grep -F "/swarm-lab/$LAB/" /proc/self/mountinfo
-	ls -d "$run" "/var/lib/swarm-lab/$LAB" 2>/dev/null
+	ls -d "$run_dir" "/var/lib/swarm-lab/$LAB" 2>/dev/null
 	for p; do ls -d /sys/fs/cgroup/*/"$p" /sys/fs/cgroup/"$p" 2>/dev/null; done
 	for p in /proc/[0-9]*; do
 		grep -qs -aF "/swarm-lab/$LAB/" "$p/cmdline" && [ "$p" != "/proc/$$" ] && tr '\0' ' ' <"$p/cmdline"
 	done
 	true
 }
-finish() {
+finish_test() {
 	local prefixes
 	check "no event loop was blocked by disk or network I/O" \
-		is "" grep -hs 'blocking call on the event loop' "$run"/n*/agent.log
-	check "no data race was detected" is "" grep -hs 'WARNING: ThreadSanitizer' "$run"/n*/agent.log # in ThreadSanitizer builds
-	[ $failed = 0 ] || exit 1 # the trap shows logs and takes the lab down
-	prefixes=$(cat "$run"/n*/run/cgroup 2>/dev/null | tr '\n' ' ')
-	"$lab" down
+		output_is "" grep -hs 'blocking call on the event loop' "$run_dir"/n*/agent.log
+	check "no data race was detected" \
+		output_is "" grep -hs 'WARNING: ThreadSanitizer' "$run_dir"/n*/agent.log # in ThreadSanitizer builds
+	[ $has_failed = 0 ] || exit 1 # the trap shows logs and takes the lab down
+	prefixes=$(cat "$run_dir"/n*/run/cgroup 2>/dev/null | tr '\n' ' ')
+	"$lab_script" down
 	# shellcheck disable=SC2086
-	check "nothing is left behind" within 5 is "" leftovers $prefixes
-	if [ $failed = 0 ]; then echo "$n_checks checks passed"; else echo "some of the $n_checks checks failed"; fi
-	exit $failed
+	check "nothing is left behind" within 5 output_is "" list_leftovers $prefixes
+	if [ $has_failed = 0 ]; then echo "$n_checks checks passed"; else echo "some of the $n_checks checks failed"; fi
+	exit $has_failed
 }
 
-# `ok TITLE` records a check that has passed, and `bad TITLE` one that has failed.
-ok() { n_checks=$((n_checks + 1)); printf 'ok   %s\n' "$*"; }
-bad() { n_checks=$((n_checks + 1)); printf 'FAIL %s\n' "$*"; failed=1; }
-check() { # TITLE COMMAND...: passes if the command succeeds; its output is left in $work/out
+# `record_pass TITLE` records a check that has passed, and `record_failure TITLE` one that has failed.
+record_pass() { n_checks=$((n_checks + 1)); printf 'ok   %s\n' "$*"; }
+record_failure() { n_checks=$((n_checks + 1)); printf 'FAIL %s\n' "$*"; has_failed=1; }
+check() { # TITLE COMMAND...: passes if the command succeeds; its output is left in $work_dir/out
 	local title=$1
 	shift
-	if "$@" >"$work/out" 2>&1; then ok "$title"; else bad "$title"; sed 's/^/     /' "$work/out" | tail -n 8; fi
+	if "$@" >"$work_dir/out" 2>&1; then
+		record_pass "$title"
+	else
+		record_failure "$title"
+		sed 's/^/     /' "$work_dir/out" | tail -n 8
+	fi
 }
-readonly -f ok bad check # a test that accidentally redefined one of these might always pass
+readonly -f record_pass record_failure check # a test that accidentally redefined one of these might always pass
 export -f scaled_time_limit
 within() { # SECONDS COMMAND...: retries the command until it succeeds, for up to SECONDS (longer on a busy machine)
 	local start_s=$SECONDS limit_s=$1 tries=0
@@ -100,53 +107,57 @@ throughout() {
 	return 1
 }
 not() { ! "$@"; }
-# says PATTERN COMMAND...: succeeds if the command's stdout or stderr matches the pattern, ignoring case.
-says() {
+# output_matches PATTERN COMMAND...: succeeds if the command's stdout or stderr matches the pattern, ignoring case.
+output_matches() {
 	local pattern=$1 out
 	shift
 	out=$("$@" 2>&1)
 	grep -qiE -- "$pattern" <<<"$out" || { echo "expected /$pattern/, got: $out"; return 1; }
 }
-is() { # EXPECTED COMMAND...: succeeds if the command prints exactly this text
+output_is() { # EXPECTED COMMAND...: succeeds if the command prints exactly this text
 	local expected=$1 out
 	shift
 	out=$("$@" 2>&1)
 	[ "$out" = "$expected" ] || { echo "expected $expected, got: $out"; return 1; }
 }
-ctl() { timeout 300 "$lab" ctl "$@"; } # NODE ARGS...: runs swarmctl on the node
-on() { "$lab" exec "$@"; } # NODE COMMAND...: runs the command in the node's namespaces
+ctl() { timeout 300 "$lab_script" ctl "$@"; } # NODE ARGS...: runs swarmctl on the node
+on_node() { "$lab_script" exec "$@"; } # NODE COMMAND...: runs the command in the node's namespaces
 
 # ---- querying the cluster ----
 
 count_running() { # NODE SERVICE: asks the node how many of the service's tasks are running in the cluster
 	ctl "$1" service ps "$2" --filter desired-state=running --format '{{.CurrentState}}' 2>/dev/null | grep -ci '^running'
 }
-has_running_tasks() { is "$3" count_running "$1" "$2"; } # NODE SERVICE COUNT: succeeds if that many tasks are running
-# `leader`, `node_state` and `node_is` ask n1, unless an extra argument names another node.
-leader() { ctl "${1:-n1}" node ls --format '{{.Hostname}} {{.ManagerStatus}}' 2>/dev/null | awk '$2 == "Leader" { print $1 }'; }
+has_running_tasks() { # NODE SERVICE COUNT: succeeds if that many tasks are running
+	output_is "$3" count_running "$1" "$2"
+}
+# `current_leader`, `node_state` and `node_is` ask n1, unless an extra argument names another node.
+current_leader() {
+	ctl "${1:-n1}" node ls --format '{{.Hostname}} {{.ManagerStatus}}' 2>/dev/null | awk '$2 == "Leader" { print $1 }'
+}
 node_state() { ctl "${2:-n1}" node ls --format '{{.Hostname}} {{.Status}}' | awk -v n="$1" '$1 == n { print tolower($2) }'; }
-node_is() { is "$2" node_state "$1" "${3:-n1}"; } # NODE STATE
+node_is() { output_is "$2" node_state "$1" "${3:-n1}"; } # NODE STATE
 # manager_state NODE: prints "leader", "reachable" or "unreachable" for a manager, and nothing for a worker.
 manager_state() { ctl n1 node ls --format '{{.Hostname}} {{.ManagerStatus}}' | awk -v n="$1" '$1 == n { print tolower($2) }'; }
-# nodes_of SERVICE: lists the nodes on which the service has a task that should be running.
-nodes_of() { ctl n1 service ps "$1" --filter desired-state=running --format '{{.Node}}' | sort -u; }
+# nodes_of_service SERVICE: lists the nodes on which the service has a task that should be running.
+nodes_of_service() { ctl n1 service ps "$1" --filter desired-state=running --format '{{.Node}}' | sort -u; }
 
 # ---- querying the hosts ----
 
-# netns NODE SERVICE: prints the network namespace of the service's first task on the node.
-netns() {
+# task_netns NODE SERVICE: prints the network namespace of the service's first task on the node.
+task_netns() {
 	local id
 	id=$(ctl n1 service ps "$2" --no-trunc --filter desired-state=running --format '{{.Node}} {{.ID}}' |
 		awk -v n="$1" '$1 == n { print $2; exit }')
-	ls -d "$run/$1/run/net/netns/s-$id"-* 2>/dev/null | head -n 1
+	ls -d "$run_dir/$1/run/net/netns/s-$id"-* 2>/dev/null | head -n 1
 }
 
-# containers [NODE]: prints "CONTAINER INIT-PID" for each live container in the nodes' cgroups. It does not fork for
-# each container, because a thousand forks would take CPU time from the processes being measured.
-containers() {
+# list_containers [NODE]: prints "CONTAINER INIT-PID" for each live container in the nodes' cgroups. It does not fork
+# for each container, because a thousand forks would take CPU time from the processes being measured.
+list_containers() {
 	local n prefix c init_pid pid p
-	for n in ${1:-$(cd "$run" && ls -d n[0-9]*)}; do
-		prefix=$(cat "$run/$n/run/cgroup" 2>/dev/null) || continue
+	for n in ${1:-$(cd "$run_dir" && ls -d n[0-9]*)}; do
+		prefix=$(cat "$run_dir/$n/run/cgroup" 2>/dev/null) || continue
 		for c in /sys/fs/cgroup/pids/"$prefix"/* /sys/fs/cgroup/"$prefix"/*; do
 			[ -d "$c" ] || continue
 			pid='' init_pid='' # the init process need not have the lowest pid, because pids wrap around
@@ -158,18 +169,19 @@ containers() {
 		done
 	done | sort
 }
-count_containers() { containers "$@" | wc -l; }
+count_containers() { list_containers "$@" | wc -l; }
 
 start_private_registry() { # ADDRESS USER PASSWORD: starts a second registry, which requires a password
-	mkdir "$work/blobs"
-	python3 -W ignore -c "import crypt; print('$2:' + crypt.crypt('$3', '\$2y\$05\$abcdefghijklmnopqrstuu'))" >"$work/htpasswd"
-	cat >"$work/registry.yml" <<YML
+	mkdir "$work_dir/blobs"
+	python3 -W ignore -c "import crypt; print('$2:' + crypt.crypt('$3', '\$2y\$05\$abcdefghijklmnopqrstuu'))" >"$work_dir/htpasswd"
+	cat >"$work_dir/registry.yml" <<YML
 version: 0.1
 log: { level: warn }
-storage: { filesystem: { rootdirectory: $work/blobs } }
-auth: { htpasswd: { realm: the lab, path: $work/htpasswd } }
+storage: { filesystem: { rootdirectory: $work_dir/blobs } }
+auth: { htpasswd: { realm: the lab, path: $work_dir/htpasswd } }
 http: { addr: "$1" }
 YML
-	nsenter --net="/run/netns/swl-$LAB-reg" docker-registry serve "$work/registry.yml" >"$work/registry.log" 2>&1 &
+	nsenter --net="/run/netns/swl-$LAB-reg" docker-registry serve \
+		"$work_dir/registry.yml" >"$work_dir/registry.log" 2>&1 &
 	background_pids+=($!)
 }

@@ -12,7 +12,7 @@ SPARE_FDS=60 # descriptors for images, databases and connections
 
 count_descriptors() { find "/proc/$agent_pid/fd" -type l 2>/dev/null | wc -l; }
 # Each task has a sandbox, which is its network namespace.
-count_sandboxes() { ls -d "$run"/n1/run/net/netns/s-* 2>/dev/null | wc -l; }
+count_sandboxes() { ls -d "$run_dir"/n1/run/net/netns/s-* 2>/dev/null | wc -l; }
 # Prints the largest number of network namespaces in the mount table of any shim.
 max_namespaces_per_shim() {
 	local pid
@@ -25,19 +25,19 @@ count_running_replicas() { ctl n1 service ls --format '{{.Replicas}}' | cut -d/ 
 any_running() { [ "$(count_running_replicas)" -ge 1 ]; }
 
 start_lab 1 1
-agent_pid=$(cat "$run/n1/agent.pid")
+agent_pid=$(cat "$run_dir/n1/agent.pid")
 fds_before=$(count_descriptors)
 ctl n1 service create -q -d --name many --replicas "$replicas" busybox \
 	sh -c 'trap "exit 0" TERM; sleep 100000 & wait' >/dev/null
 check "the first tasks run" within 20 any_running
 check "at most two thirds of the tasks have a sandbox by then" \
 	at_most "$(count_sandboxes)" $((replicas * 2 / 3))
-check "all $replicas replicas run" within 120 is "$replicas" count_running_replicas
-check "the agent has not restarted" is "$agent_pid" pgrep -F "$run/n1/agent.pid" -f swarm-agentd
+check "all $replicas replicas run" within 120 output_is "$replicas" count_running_replicas
+check "the agent has not restarted" output_is "$agent_pid" pgrep -F "$run_dir/n1/agent.pid" -f swarm-agentd
 check "the agent uses few descriptors per container" \
 	descriptors_at_most $((fds_before + FDS_PER_CONTAINER * replicas + SPARE_FDS))
-check "a shim mounts only its own network namespace" is 1 max_namespaces_per_shim
+check "a shim mounts only its own network namespace" output_is 1 max_namespaces_per_shim
 check "the service is removed" ctl n1 service rm many
-check "the tasks' sandboxes are gone" within 60 is 0 count_sandboxes
+check "the tasks' sandboxes are gone" within 60 output_is 0 count_sandboxes
 check "the agent has closed the tasks' descriptors" within 20 descriptors_at_most $((fds_before + SPARE_FDS))
-finish
+finish_test

@@ -11,9 +11,9 @@ raft_id() { cat "$state_dirs/$1/manager/raft-id"; }
 count_live_managers() { ctl "$1" node ls --format '{{.ManagerStatus}}' | grep -cE '^(Leader|Reachable)'; }
 all_are_serving() { # NODE...: succeeds if each node reports as many live managers as there are arguments
 	local n
-	for n; do is $# count_live_managers "$n" || return; done
+	for n; do output_is $# count_live_managers "$n" || return; done
 }
-count_joins() { grep -c '"joined the Raft group"' "$run/$1/agent.log"; }
+count_joins() { grep -c '"joined the Raft group"' "$run_dir/$1/agent.log"; }
 has_joined_since() { [ "$(count_joins "$1")" -gt "$2" ]; } # NODE COUNT
 # rejoins_after NODE COMMAND...: succeeds if the command makes the node rejoin the Raft group as a voter.
 rejoins_after() {
@@ -22,27 +22,27 @@ rejoins_after() {
 	"${@:2}" && within 60 has_joined_since "$1" "$joins_before"
 }
 demote_and_promote() { ctl "$2" node demote "$1" && within 60 ctl "$2" node promote "$1"; } # NODE VIA-NODE
-find_leader() { leader_node=$(leader "$1") && [ -n "$leader_node" ]; }
+find_leader() { leader_node=$(current_leader "$1") && [ -n "$leader_node" ]; }
 
 start_lab 3 3
 check "three managers are serving" within 30 all_are_serving n1 n2 n3
 
 echo "== a manager loses its state"
-"$lab" kill n3 all
+"$lab_script" kill n3 all
 rm -r "$state_dirs/n3/manager"
-check "n3 joins as a new member" rejoins_after n3 "$lab" start n3
+check "n3 joins as a new member" rejoins_after n3 "$lab_script" start n3
 check "all managers are serving" within 30 all_are_serving n1 n2 n3
 
 echo "== a manager still has the state from before its demotion"
-"$lab" kill n3 all
-cp -a "$state_dirs/n3/manager" "$work/old-state"
-check "n3 restarts" rejoins_after n3 "$lab" start n3
+"$lab_script" kill n3 all
+cp -a "$state_dirs/n3/manager" "$work_dir/old-state"
+check "n3 restarts" rejoins_after n3 "$lab_script" start n3
 check "n3 is demoted and promoted" rejoins_after n3 demote_and_promote n3 n1
-"$lab" kill n3 all
+"$lab_script" kill n3 all
 rm -r "$state_dirs/n3/manager"
-cp -a "$work/old-state" "$state_dirs/n3/manager"
-check "n3 joins again with its outdated state" rejoins_after n3 "$lab" start n3
-check "n3 discards its old Raft ID" within 60 not is "$(cat "$work/old-state/raft-id")" raft_id n3
+cp -a "$work_dir/old-state" "$state_dirs/n3/manager"
+check "n3 joins again with its outdated state" rejoins_after n3 "$lab_script" start n3
+check "n3 discards its old Raft ID" within 60 not output_is "$(cat "$work_dir/old-state/raft-id")" raft_id n3
 check "all managers are serving" within 60 all_are_serving n1 n2 n3
 check "the old Raft log is deleted" within 60 not test -e "$state_dirs/n3/manager/raft.removed"
 
@@ -53,19 +53,19 @@ for round in $(seq "${ROUNDS:-4}"); do
 	check "round $round: $leader_node rejoins" \
 		rejoins_after "$leader_node" demote_and_promote "$leader_node" $other_node
 	check "all managers are serving" within 60 all_are_serving n1 n2 n3
-	[ $failed = 0 ] || break
+	[ $has_failed = 0 ] || break
 done
 
 echo "== two of five managers die, including the leader"
-"$lab" down
+"$lab_script" down
 start_lab 5 5
 within 30 find_leader n1
 if [ "$leader_node" = n5 ]; then dead_nodes=(n5 n4); else dead_nodes=(n5 "$leader_node"); fi
 read -ra live_nodes < <(printf 'n%s\n' 1 2 3 4 5 | grep -vx -e "${dead_nodes[0]}" -e "${dead_nodes[1]}" | xargs)
-for n in "${dead_nodes[@]}"; do "$lab" kill "$n" all; done
+for n in "${dead_nodes[@]}"; do "$lab_script" kill "$n" all; done
 for n in "${dead_nodes[@]}"; do check "$n is demoted" within 60 ctl "${live_nodes[0]}" node demote "$n"; done
-check "both have left the Raft group" within 60 not says unreachable ctl "${live_nodes[0]}" node ls
-"$lab" kill "${live_nodes[2]}" all
+check "both have left the Raft group" within 60 not output_matches unreachable ctl "${live_nodes[0]}" node ls
+"$lab_script" kill "${live_nodes[2]}" all
 check "the remaining three managers tolerate the loss of one more" \
 	within 60 ctl "${live_nodes[0]}" config create after /etc/hostname
-finish
+finish_test

@@ -9,15 +9,15 @@ LAB=${LAB:-mishap}
 port_answers_on() { # NODE: succeeds if the published port answers on that node
 	nsenter --net="/run/netns/swl-$LAB" curl -s -m 3 "http://192.168.77.${1#n}:8080/" | grep -q nginx
 }
-count_updated() { # prints how many running tasks of the web service are new, that is, not listed in $work/old
+count_updated() { # prints how many running tasks of the web service are new, that is, not listed in $work_dir/old
 	ctl n1 service ps m_web --no-trunc -q --filter desired-state=running | while read -r t; do
 		ctl n1 task inspect "$t" 2>/dev/null | grep -q '"State": "running"' && echo "$t"
-	done | sort | comm -23 - "$work/old" | wc -l
+	done | sort | comm -23 - "$work_dir/old" | wc -l
 }
 update_state() { ctl n1 service inspect m_web | jq -r '.[0].UpdateStatus.State // empty'; }
 prints_at_least() { [ "$("${@:2}")" -ge "$1" ]; } # NUMBER COMMAND...
 
-cat >"$work/m.yml" <<'YML'
+cat >"$work_dir/m.yml" <<'YML'
 services:
   web:
     image: nginx
@@ -29,58 +29,58 @@ services:
 YML
 
 start_lab 3 3
-check "the stack is deployed" ctl n1 stack deploy -c "$work/m.yml" m
+check "the stack is deployed" ctl n1 stack deploy -c "$work_dir/m.yml" m
 check "the stack's service answers" within 10 port_answers_on n1
 
 echo "== a node dies in the middle of an update"
-ctl n1 service ps m_web --no-trunc -q --filter desired-state=running | sort >"$work/old"
+ctl n1 service ps m_web --no-trunc -q --filter desired-state=running | sort >"$work_dir/old"
 check "the update begins" ctl n1 service update -d -q --env-add N=2 m_web
 check "one task is updated" within 20 prints_at_least 1 count_updated
-"$lab" kill n3 all
+"$lab_script" kill n3 all
 check "the service keeps answering" within 10 port_answers_on n1
 check "the node is marked as down" within 15 node_is n3 down
-check "the update completes" within 60 says "completed" update_state
+check "the update completes" within 60 output_matches "completed" update_state
 check "six tasks run" within 20 has_running_tasks n1 m_web 6
-check "all six are updated" within 10 is 6 count_updated
-check "no task is on the dead node" not says n3 nodes_of m_web
+check "all six are updated" within 10 output_is 6 count_updated
+check "no task is on the dead node" not output_matches n3 nodes_of_service m_web
 check "the service answers on n1" within 5 port_answers_on n1
 check "the service answers on n2" within 5 port_answers_on n2
-"$lab" start n3
+"$lab_script" start n3
 check "the node comes back" within 20 node_is n3 ready
 
 echo "== a leader dies in the middle of a deploy"
 {
 	echo services:
 	for i in $(seq 20); do echo "  s$i: { image: busybox, command: sleep 100000 }"; done
-} >"$work/big.yml"
-leader_node=$(leader)
+} >"$work_dir/big.yml"
+leader_node=$(current_leader)
 other_node=$([ "$leader_node" = n1 ] && echo n2 || echo n1)
-ctl "$other_node" stack deploy -c "$work/big.yml" big >"$work/deploy" 2>&1 &
+ctl "$other_node" stack deploy -c "$work_dir/big.yml" big >"$work_dir/deploy" 2>&1 &
 deploy_pid=$!
-within 5 says '^big$' ctl "$other_node" stack ls --format '{{.Name}}' >/dev/null
-"$lab" kill "$leader_node" manager
+within 5 output_matches '^big$' ctl "$other_node" stack ls --format '{{.Name}}' >/dev/null
+"$lab_script" kill "$leader_node" manager
 wait $deploy_pid
 rc=$?
-check "the deploy command succeeds anyway ($(tail -n 1 "$work/deploy"))" test $rc = 0
-check "the whole stack exists" is 20 sh -c "'$lab' ctl $other_node stack services big -q | wc -l"
-check "a repeated deploy converges" ctl "$other_node" stack deploy -c "$work/big.yml" big
-check "no service is duplicated" is 20 sh -c "'$lab' ctl $other_node stack services big -q | wc -l"
+check "the deploy command succeeds anyway ($(tail -n 1 "$work_dir/deploy"))" test $rc = 0
+check "the whole stack exists" output_is 20 sh -c "'$lab_script' ctl $other_node stack services big -q | wc -l"
+check "a repeated deploy converges" ctl "$other_node" stack deploy -c "$work_dir/big.yml" big
+check "no service is duplicated" output_is 20 sh -c "'$lab_script' ctl $other_node stack services big -q | wc -l"
 check "there is a leader" \
-	within 20 sh -c "[ -n \"\$('$lab' ctl $other_node node ls --format '{{.ManagerStatus}}' | grep Leader)\" ]"
+	within 20 sh -c "[ -n \"\$('$lab_script' ctl $other_node node ls --format '{{.ManagerStatus}}' | grep Leader)\" ]"
 check "the stack is removed" ctl "$other_node" stack rm big
 
 echo "== a service's only node is cut off"
 check "a service is pinned to one node" \
 	ctl n1 service create -q --name pinned --constraint node.hostname==n3 --replicas 2 busybox sleep 100000
-"$lab" cut n3
+"$lab_script" cut n3
 check "the node is down" within 15 node_is n3 down
 check "swarmctl explain shows what the service is waiting for" \
-	within 10 says 'node.hostname==n3|not available' ctl n1 explain pinned
+	within 10 output_matches 'node.hostname==n3|not available' ctl n1 explain pinned
 check "other services still answer" port_answers_on n1
-"$lab" heal
+"$lab_script" heal
 check "the service recovers when its node returns" within 30 has_running_tasks n1 pinned 2
 check "no task is duplicated" \
-	within 20 is 2 sh -c "'$lab' ctl n1 service ps pinned -q --filter desired-state=running | wc -l"
+	within 20 output_is 2 sh -c "'$lab_script' ctl n1 service ps pinned -q --filter desired-state=running | wc -l"
 ctl n1 service rm pinned >/dev/null
 
 echo "== managers stall as if their machines were paused; no task may be rescheduled"
@@ -88,16 +88,16 @@ echo "== managers stall as if their machines were paused; no task may be resched
 pause_managers() {
 	local n seconds=$1 pids=()
 	shift
-	for n; do pids+=("$(cat "$run/$n/run/manager.pid")"); done
+	for n; do pids+=("$(cat "$run_dir/$n/run/manager.pid")"); done
 	kill -STOP "${pids[@]}"
 	sleep "$seconds"
 	kill -CONT "${pids[@]}"
 }
-has_leader() { [ -n "$(leader)" ]; }
+has_leader() { [ -n "$(current_leader)" ]; }
 count_node_down_events() { ctl n1 events --since 1h --until 0s | grep -c 'node down'; }
 tasks_of_web() { ctl n1 service ps m_web -q --no-trunc --filter desired-state=running | sort; }
 tasks_before=$(tasks_of_web) down_events_before=$(count_node_down_events)
-leader_node=$(leader)
+leader_node=$(current_leader)
 follower=$([ "$leader_node" = n2 ] && echo n3 || echo n2)
 pause_managers 6 "$follower"
 check "there is a leader after a follower stalls" within 10 has_leader
@@ -105,15 +105,15 @@ pause_managers 6 "$leader_node"
 check "there is a leader after the leader stalls" within 10 has_leader
 pause_managers 10 n1 n2 n3
 check "there is a leader after all three stall" within 10 has_leader
-check "a manager logs that it stalled" says "event loop stalled" cat "$run/n1/agent.log"
-check "no node was marked as down" is "$down_events_before" count_node_down_events
-check "no task was replaced" is "$tasks_before" tasks_of_web
+check "a manager logs that it stalled" output_matches "event loop stalled" cat "$run_dir/n1/agent.log"
+check "no node was marked as down" output_is "$down_events_before" count_node_down_events
+check "no task was replaced" output_is "$tasks_before" tasks_of_web
 check "the service answers" port_answers_on n1
 
 echo "== invalid stack files do not affect running services"
 expect_refused() { # TITLE PATTERN [STACK]: deploys the file on stdin as STACK (default: the running stack)
-	cat >"$work/bad.yml"
-	check "$1" says "$2" ctl n1 stack deploy -c "$work/bad.yml" "${3:-m}"
+	cat >"$work_dir/bad.yml"
+	check "$1" output_matches "$2" ctl n1 stack deploy -c "$work_dir/bad.yml" "${3:-m}"
 }
 tasks_before=$(ctl n1 service ps m_web -q --no-trunc --filter desired-state=running | sort)
 expect_refused "a second service on the same port is refused" "8080" other <<'YML'
@@ -131,9 +131,10 @@ YML
 expect_refused "an undefined config is refused" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
 services: { web: { image: nginx, configs: [nowhere] } }
 YML
-check "the stack with the conflicting port was not created" not says other ctl n1 stack ls
+check "the stack with the conflicting port was not created" not output_matches other ctl n1 stack ls
 check "no task was replaced" \
-	is "$tasks_before" sh -c "'$lab' ctl n1 service ps m_web -q --no-trunc --filter desired-state=running | sort"
+	output_is "$tasks_before" \
+	sh -c "'$lab_script' ctl n1 service ps m_web -q --no-trunc --filter desired-state=running | sort"
 check "the service answers" port_answers_on n2
 ctl n1 stack rm m >/dev/null
 
@@ -147,20 +148,20 @@ check "a service that is slow to stop is created" create_slow_to_stop slow 1000 
 check "another service that is slow to stop is created" create_slow_to_stop stuck 1000
 check "the first service runs" within 10 has_running_tasks n1 slow 1
 check "the second service runs too" within 10 has_running_tasks n1 stuck 1
-slow_pid=$(containers | awk -v id="$(ctl n1 service ps slow -q --no-trunc)" '$1 == id { print $2 }')
+slow_pid=$(list_containers | awk -v id="$(ctl n1 service ps slow -q --no-trunc)" '$1 == id { print $2 }')
 ctl n1 service rm stuck >/dev/null 2>&1 &
 background_pids+=($!)
-within 5 says "being removed" ctl n1 explain stuck >/dev/null
+within 5 output_matches "being removed" ctl n1 explain stuck >/dev/null
 # This command waits for the name "stuck", which is never freed. Its result is checked at the end.
-create_slow_to_stop stuck 1 >"$work/stuck" 2>&1 &
+create_slow_to_stop stuck 1 >"$work_dir/stuck" 2>&1 &
 waiting_create_pid=$!
 ctl n1 service rm slow >/dev/null 2>&1 &
 background_pids+=($!)
-within 5 says "being removed" ctl n1 explain slow >/dev/null
+within 5 output_matches "being removed" ctl n1 explain slow >/dev/null
 check "a new service can take the port of a removed service immediately" \
 	ctl n1 service create -d --name successor --publish 8085:80 nginx
 check "the new service answers on that port" within 4 fetch_port n2 8085
-check "the old service is still being removed" says "being removed" ctl n1 explain slow
+check "the old service is still being removed" output_matches "being removed" ctl n1 explain slow
 kill -9 "$slow_pid"
 check "the old service's name can be reused once its task is gone" create_slow_to_stop slow 1 --network backend
 check "the service that took the port runs" within 20 has_running_tasks n1 successor 1
@@ -169,5 +170,6 @@ ctl n1 service rm slow >/dev/null 2>&1 &
 background_pids+=($!)
 check "a network can be removed once its last service is gone" within 20 ctl n1 network rm backend
 check "creating a service fails if its name is not freed in time" not wait $waiting_create_pid
-check "the timeout error names the service" says "timed out: service stuck is still being removed" cat "$work/stuck"
-finish
+check "the timeout error names the service" \
+	output_matches "timed out: service stuck is still being removed" cat "$work_dir/stuck"
+finish_test

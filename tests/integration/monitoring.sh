@@ -3,31 +3,31 @@
 set -uo pipefail
 LAB=${LAB:-monitor}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-"$top/deploy/install-deps" alerts || exit 1
+"$repo_dir/deploy/install-deps" alerts || exit 1
 
-rules=$top/deploy/prometheus/swarm.rules.yml
+rules=$repo_dir/deploy/prometheus/swarm.rules.yml
 receiver_url=http://192.168.77.254:8000
 live_nodes="n1 n2 n3"
-http_get() { on "$1" curl -s -m 30 "${@:3}" "http://127.0.0.1:9323$2"; } # NODE PATH [OPTION...]
+http_get() { on_node "$1" curl -s -m 30 "${@:3}" "http://127.0.0.1:9323$2"; } # NODE PATH [OPTION...]
 scrape() { for n in $live_nodes; do http_get "$n" /metrics; done; }
 metrics_have_line() { scrape | grep -xF -- "$1"; }
 metrics_show() { within 120 metrics_have_line "$1"; } # LINE: waits until the metrics of a live node contain this line
 # events_posted_to PATH: prints the events that webhook.py has received at /PATH
-events_posted_to() { jq -r '.events[] | "\(.kind).\(.action) \(.name)"' "$work/$1" | sort -u; }
+events_posted_to() { jq -r '.events[] | "\(.kind).\(.action) \(.name)"' "$work_dir/$1" | sort -u; }
 # make_secret NODE NAME: creates the secret unless it exists. This must be safe to retry, because on a busy host an
 # election can leave the outcome of a write unknown.
 make_secret() { ctl "$1" secret inspect "$2" || ctl "$1" secret create "$2" "$0"; }
 # Checks the leader's metrics with promtool. Some of our gauges have names that end in _total, because we took the names
 # from Docker. promtool would reject them, so the suffix is stripped first.
 lint_metrics() {
-	http_get "$(leader)" /metrics >"$work/metrics"
-	grep -q '^swarm_manager_leader 1' "$work/metrics" &&
-		sed -E 's/(swarm_manager_[a-z]+)_total/\1/' "$work/metrics" | promtool check metrics
+	http_get "$(current_leader)" /metrics >"$work_dir/metrics"
+	grep -q '^swarm_manager_leader 1' "$work_dir/metrics" &&
+		sed -E 's/(swarm_manager_[a-z]+)_total/\1/' "$work_dir/metrics" | promtool check metrics
 }
 # unknown_metrics FILE...: prints each metric that these files mention but that the leader does not export.
-unknown_metrics() { grep -ohE 'swarm_[a-z_]+' "$@" | while read -r m; do grep -q "^# TYPE $m " "$work/metrics" || echo "$m"; done; }
+unknown_metrics() { grep -ohE 'swarm_[a-z_]+' "$@" | while read -r m; do grep -q "^# TYPE $m " "$work_dir/metrics" || echo "$m"; done; }
 
-check "each alert fires when its condition is met, and no earlier" promtool test rules "$here/alerts.yml"
+check "each alert fires when its condition is met, and no earlier" promtool test rules "$integration_dir/alerts.yml"
 
 start_lab 3 3
 echo "== metrics"
@@ -39,48 +39,50 @@ check "blocked tasks are counted" metrics_show 'swarm_tasks_blocked{reason="max_
 check "failed tasks are counted" metrics_show 'swarm_manager_tasks_total{state="failed"} 1'
 check "no network is pending" metrics_show 'swarm_networks_pending 0'
 check "the metrics show that there is no backup yet" metrics_show 'swarm_backup_timestamp_seconds 0'
-echo "a long enough passphrase" >"$work/passphrase"
-check "a backup is made" within 120 ctl n2 cluster backup --passphrase-file "$work/passphrase" "$work/backup"
-check "the backup is reported" within 120 says '^swarm_backup_timestamp_seconds [1-9]' scrape
+echo "a long enough passphrase" >"$work_dir/passphrase"
+check "a backup is made" within 120 ctl n2 cluster backup --passphrase-file "$work_dir/passphrase" "$work_dir/backup"
+check "the backup is reported" within 120 output_matches '^swarm_backup_timestamp_seconds [1-9]' scrape
 check "Prometheus accepts the metrics" within 120 lint_metrics
 check "all metrics named in the alert rules and the docs exist" \
-	is "" unknown_metrics "$rules" "$top/docs/operate/monitoring.md"
-check "/healthz reports a healthy node" within 120 is ok http_get n2 /healthz -f
-check "other hosts can't read the metrics" not on n1 curl -s -m 30 http://192.168.77.2:9323/metrics
+	output_is "" unknown_metrics "$rules" "$repo_dir/docs/operate/monitoring.md"
+check "/healthz reports a healthy node" within 120 output_is ok http_get n2 /healthz -f
+check "other hosts can't read the metrics" not on_node n1 curl -s -m 30 http://192.168.77.2:9323/metrics
 
 echo "== webhooks"
-nsenter --net="/run/netns/swl-$LAB" python3 "$here/webhook.py" 8000 "$work" 2>/dev/null &
+nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/webhook.py" 8000 "$work_dir" 2>/dev/null &
 background_pids+=($!)
-# The receiver, webhook.py, accepts posts to /NAME only if the file $work/NAME exists. It appends them to that file.
-touch "$work/all"
+# The receiver, webhook.py, accepts posts to /NAME only if the file $work_dir/NAME exists. It appends them to that file.
+touch "$work_dir/all"
 check "a webhook URL that is not HTTP is refused" \
-	within 60 says "expected an http" ctl n1 update --webhook-add file:///etc/passwd
+	within 60 output_matches "expected an http" ctl n1 update --webhook-add file:///etc/passwd
 check "a webhook for all events is added" within 120 ctl n1 update --webhook-add $receiver_url/all
 check "a webhook for secrets is added, although its receiver returns errors for now" \
 	within 120 ctl n1 update --webhook-add $receiver_url/late --webhook-only secret.create
 check "a secret is created" within 120 make_secret n1 first
-check "the secret's event is delivered" within 120 says "secret.create first" events_posted_to all
-check "events from before the webhook was added are not delivered" not says service.create events_posted_to all
+check "the secret's event is delivered" within 120 output_matches "secret.create first" events_posted_to all
+check "events from before the webhook was added are not delivered" \
+	not output_matches service.create events_posted_to all
 check "the cluster records the last event delivered to each webhook" \
 	within 120 eval "ctl n1 cluster inspect | jq -e '.[0].Webhooks | .[0].DeliveredIndex > .[1].DeliveredIndex'"
 check "the failing webhook is reported" metrics_show 'swarm_webhooks_failing 1'
 
 echo "== the leader is lost"
-find_leader() { old_leader=$(leader) && [ -n "$old_leader" ]; }
+find_leader() { old_leader=$(current_leader) && [ -n "$old_leader" ]; }
 check "there is a leader" within 120 find_leader
-"$lab" kill "$old_leader" all
-touch "$work/late" # webhook.py now accepts posts to /late
+"$lab_script" kill "$old_leader" all
+touch "$work_dir/late" # webhook.py now accepts posts to /late
 live_nodes=${live_nodes/$old_leader/}
 read -r survivor second_victim <<<"$live_nodes"
-check "the new leader posts the node.down event" within 180 says "node.down $old_leader" events_posted_to all
+check "the new leader posts the node.down event" within 180 output_matches "node.down $old_leader" events_posted_to all
 check "the new leader posts the event that the failing webhook had missed" \
-	within 120 is "secret.create first" events_posted_to late
+	within 120 output_is "secret.create first" events_posted_to late
 check "the metrics show the unreachable manager" metrics_show 'swarm_raft_members{state="unreachable"} 1'
 
 echo "== the majority is lost"
-"$lab" kill "$second_victim" all
+"$lab_script" kill "$second_victim" all
 live_nodes=$survivor
 check "the surviving manager reports that it has no leader" metrics_show 'swarm_raft_has_leader 0'
-check "the surviving manager is unhealthy" within 120 says "does not know of a leader" http_get "$survivor" /healthz
-check "/healthz answers with status 503" is 503 http_get "$survivor" /healthz -o /dev/null -w '%{http_code}'
-finish
+check "the surviving manager is unhealthy" \
+	within 120 output_matches "does not know of a leader" http_get "$survivor" /healthz
+check "/healthz answers with status 503" output_is 503 http_get "$survivor" /healthz -o /dev/null -w '%{http_code}'
+finish_test

@@ -12,22 +12,23 @@ apply_mtu() { # NODE...: applies link_mtu to each node's eth0 and to its switch 
 	local n
 	for n; do
 		ip -n "swl-$LAB" link set "p$n" mtu "${link_mtu[$n]}" || return 1
-		on $n ip link set eth0 mtu "${link_mtu[$n]}" || return 1
+		on_node $n ip link set eth0 mtu "${link_mtu[$n]}" || return 1
 	done
 }
 restart_agents() {
 	local n
-	for n in n1 n2 n3; do "$lab" kill $n agent; "$lab" start $n; done
+	for n in n1 n2 n3; do "$lab_script" kill $n agent; "$lab_script" start $n; done
 }
 task_mtu() { # NODE INTERFACE: prints the MTU of that interface in the node's task
-	on "$1" nsenter --net="$(netns "$1" t_all)" ip -o link show dev "$2" | sed -n 's/.* mtu \([0-9]*\) .*/\1/p'
+	on_node "$1" nsenter --net="$(task_netns "$1" t_all)" ip -o link show dev "$2" |
+		sed -n 's/.* mtu \([0-9]*\) .*/\1/p'
 }
-task_address() { on "$1" nsenter --net="$(netns "$1" t_all)" ip -o -4 addr show dev "$2" | awk '{ sub("/.*", "", $4); print $4 }'; }
+task_address() { on_node "$1" nsenter --net="$(task_netns "$1" t_all)" ip -o -4 addr show dev "$2" | awk '{ sub("/.*", "", $4); print $4 }'; }
 ask_from_task() { # NODE tcp|udp HOST BYTES: sends that many bytes from the node's task to the echo server on HOST
-	on "$1" nsenter --net="$(netns "$1" t_all)" python3 "$here/echo.py" ask "$2" "$3" 9000 0 "$4"
+	on_node "$1" nsenter --net="$(task_netns "$1" t_all)" python3 "$integration_dir/echo.py" ask "$2" "$3" 9000 0 "$4"
 }
 bulk_transfer() { # NODE HOST: sends 64 KiB each way
-	on "$1" nsenter --net="$(netns "$1" t_all)" python3 -c '
+	on_node "$1" nsenter --net="$(task_netns "$1" t_all)" python3 -c '
 import socket, sys
 s = socket.create_connection((sys.argv[1], 9001), 5)
 s.settimeout(5)
@@ -38,7 +39,7 @@ while data := s.recv(65536):
     n_received += len(data)
 sys.exit(n_received != 65536)' "$2"
 }
-cat >"$work/bulk_echo.py" <<'PY'
+cat >"$work_dir/bulk_echo.py" <<'PY'
 import socket
 s = socket.create_server(("0.0.0.0", 9001))
 while True:
@@ -50,7 +51,7 @@ while True:
     c.close()
 PY
 
-cat >"$work/stack.yml" <<'YML'
+cat >"$work_dir/stack.yml" <<'YML'
 services:
   all:
     image: busybox
@@ -67,12 +68,12 @@ start_lab 3 1
 check "the nodes get MTUs of 9,000, 1,500 and 1,400" apply_mtu n1 n2 n3
 restart_agents
 check "the nodes are ready" \
-	within 20 bash -c "[ \"\$($lab ctl n1 node ls --format '{{.Status}}' | grep -ci ready)\" = 3 ]"
-check "stack deploy converges" ctl n1 stack deploy -c "$work/stack.yml" t
+	within 20 bash -c "[ \"\$($lab_script ctl n1 node ls --format '{{.Status}}' | grep -ci ready)\" = 3 ]"
+check "stack deploy converges" ctl n1 stack deploy -c "$work_dir/stack.yml" t
 for n in n1 n2 n3; do
-	for server in "$here/echo.py serve $n 9000" "$work/bulk_echo.py"; do
+	for server in "$integration_dir/echo.py serve $n 9000" "$work_dir/bulk_echo.py"; do
 		# shellcheck disable=SC2086
-		on $n nsenter --net="$(netns $n t_all)" python3 $server >/dev/null 2>&1 &
+		on_node $n nsenter --net="$(task_netns $n t_all)" python3 $server >/dev/null 2>&1 &
 		background_pids+=($!)
 	done
 done
@@ -81,9 +82,9 @@ done
 check_mtu() {
 	local n
 	for n in n1 n2 n3; do
-		check "$n: the overlay uses the smallest MTU" within 5 is $(($1 - 50)) task_mtu $n eth0
-		check "$n: the encrypted network uses the smallest MTU" within 5 is $(($1 - 80 - 50)) task_mtu $n eth1
-		check "$n: egress uses the smallest MTU" within 5 is $(($1 - 50)) task_mtu $n eth2
+		check "$n: the overlay uses the smallest MTU" within 5 output_is $(($1 - 50)) task_mtu $n eth0
+		check "$n: the encrypted network uses the smallest MTU" within 5 output_is $(($1 - 80 - 50)) task_mtu $n eth1
+		check "$n: egress uses the smallest MTU" within 5 output_is $(($1 - 50)) task_mtu $n eth2
 	done
 }
 check_mtu $smallest_mtu
@@ -95,7 +96,7 @@ for from in n1 n2 n3; do
 			check "$from to $to over $interface: 64 KiB of TCP data passes both ways" \
 				within 5 bulk_transfer $from "$address"
 			check "$from to $to over $interface: a datagram of 8,000 bytes passes both ways" \
-				within 8 says "^$to .* 8000" ask_from_task $from udp "$address" 8000
+				within 8 output_matches "^$to .* 8000" ask_from_task $from udp "$address" 8000
 		done
 	done
 done
@@ -103,7 +104,7 @@ check_published_port() {
 	local n
 	for n in 1 2 3; do
 		check "a datagram of 8,000 bytes passes through the published port on n$n" \
-			within 12 says " 8000" nsenter --net="/run/netns/swl-$LAB" python3 "$here/echo.py" ask udp 192.168.77.$n 9000 0 8000
+			within 12 output_matches " 8000" nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/echo.py" ask udp 192.168.77.$n 9000 0 8000
 	done
 }
 check_published_port
@@ -115,11 +116,11 @@ check_mtu 1350
 check "n1 to n2: 64 KiB of TCP data passes both ways" within 5 bulk_transfer n1 "$(task_address n2 eth0)"
 check "n3 to n2, encrypted: 64 KiB of TCP data passes both ways" within 5 bulk_transfer n3 "$(task_address n2 eth1)"
 check "n3 to n2: a datagram of 8,000 bytes passes" \
-	within 8 says "^n2 .* 8000" ask_from_task n3 udp "$(task_address n2 eth0)" 8000
+	within 8 output_matches "^n2 .* 8000" ask_from_task n3 udp "$(task_address n2 eth0)" 8000
 check_published_port
 link_mtu[n2]=1500
 check "n2's MTU is 1,500 again" apply_mtu n2
 check_mtu $smallest_mtu
 check "n1 to n2: 64 KiB of TCP data passes both ways" within 5 bulk_transfer n1 "$(task_address n2 eth0)"
 check_published_port
-finish
+finish_test

@@ -5,8 +5,8 @@
 set -uo pipefail
 LAB=${LAB:-tatsea}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-. "$top/deploy/lib/images.sh"
-. "$here/storefront/bases.sh"
+. "$repo_dir/deploy/lib/images.sh"
+. "$integration_dir/storefront/bases.sh"
 
 build() { # NODE ARGS...
 	local node=$1
@@ -15,26 +15,26 @@ build() { # NODE ARGS...
 }
 image_index() { ctl "$1" image save "$2" | tar -xOf - index.json; }
 uncached_steps() { # prints the steps, other than FROM, that the saved build log does not show as cached
-	awk '$2 == "FROM" { from[$1] = 1 } $2 == "DONE" && !($1 in from)' "$work/build.log"
+	awk '$2 == "FROM" { from[$1] = 1 } $2 == "DONE" && !($1 in from)' "$work_dir/build.log"
 }
 runs_on_n_nodes() { # N: succeeds if the service's tasks run on exactly N nodes
-	[ "$(nodes_of shop_app | wc -l)" = "$1" ]
+	[ "$(nodes_of_service shop_app | wc -l)" = "$1" ]
 }
 tasks_have_printed() { # N: succeeds if at least N tasks have printed text from both the server and the front end
 	[ "$(ctl n1 service logs shop_app 2>/dev/null | grep -c 'profile postgres serves welcome to the storefront, 42$')" -ge "$1" ]
 }
 build_bases() { # NODE: builds the base images "node" (Node.js), "cc" (a C compiler) and "small" (for the last stage)
 	local image
-	for image in node cc small; do build "$1" -q -t "$image" "$work/$image" || return 1; done
+	for image in node cc small; do build "$1" -q -t "$image" "$work_dir/$image" || return 1; done
 }
 
-"$top/deploy/install-deps" build run lab peer || { echo "skipped: a dependency can't be installed"; exit 77; }
-check "the Debian packages for the base images are fetched" make_storefront_bases "$work"
-[ $failed = 0 ] || exit 1
-app=$work/app
-cp -a "$here/storefront" "$app"
+"$repo_dir/deploy/install-deps" build run lab peer || { echo "skipped: a dependency can't be installed"; exit 77; }
+check "the Debian packages for the base images are fetched" make_storefront_bases "$work_dir"
+[ $has_failed = 0 ] || exit 1
+app=$work_dir/app
+cp -a "$integration_dir/storefront" "$app"
 
-cat >"$work/stack.yml" <<'YML'
+cat >"$work_dir/stack.yml" <<'YML'
 services:
   app:
     image: atsea:1
@@ -43,44 +43,45 @@ YML
 
 export SOURCE_DATE_EPOCH=0 # makes builds reproducible, so that their digests can be compared
 start_lab 3 1
-kill -9 "$(cat "$run/registry.pid")"
+kill -9 "$(cat "$run_dir/registry.pid")"
 
 echo "== building on n1"
 check "the base images are built" build_bases n1
 check "the application's three stages are built" build n1 -t atsea:1 "$app"
-[ $failed = 0 ] || exit 1
+[ $has_failed = 0 ] || exit 1
 check "the build is repeated" build n1 -t atsea:1 "$app"
-cp "$work/out" "$work/build.log"
-check "all steps are cached" is "" uncached_steps
+cp "$work_dir/out" "$work_dir/build.log"
+check "all steps are cached" output_is "" uncached_steps
 echo 'console.log("more");' >"$app/react-app/src/main.js"
 check "the build succeeds after a change to the front end" build n1 -t atsea:2 "$app"
-if grep -A3 'RUN make$' "$work/out" | grep -q CACHED; then
-	bad "the step 'RUN make' was cached, although it depends on the changed file"
+if grep -A3 'RUN make$' "$work_dir/out" | grep -q CACHED; then
+	record_failure "the step 'RUN make' was cached, although it depends on the changed file"
 else
-	ok "the steps that read the changed file are rebuilt"
+	record_pass "the steps that read the changed file are rebuilt"
 fi
 echo 'console.log("shop");' >"$app/react-app/src/main.js"
 check "the build succeeds after the change is reverted" build n1 -t atsea:1 "$app"
-cp "$work/out" "$work/build.log"
-check "every step comes from the cache" is "" uncached_steps
+cp "$work_dir/out" "$work_dir/build.log"
+check "every step comes from the cache" output_is "" uncached_steps
 
 echo "== five replicas"
-check "the tasks run" ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" -c "$work/stack.yml" shop
+check "the tasks run" ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" -c "$work_dir/stack.yml" shop
 check "the tasks are spread over all nodes" runs_on_n_nodes 3
 check "each task prints text from both the server and the front end" within 10 tasks_have_printed 5
 
 echo "== building on n2 with an empty cache"
 ctl n1 stack rm shop >/dev/null
-check "n2's images and build cache are pruned" within 20 sh -c "'$lab' ctl n2 image prune -a --build-cache >/dev/null 2>&1; [ -z \"\$('$lab' ctl n2 image ls -q)\" ]"
+check "n2's images and build cache are pruned" \
+	within 20 sh -c "'$lab_script' ctl n2 image prune -a --build-cache >/dev/null 2>&1; [ -z \"\$('$lab_script' ctl n2 image ls -q)\" ]"
 check "the base images are built" build_bases n2
 check "the application is built" build n2 -t atsea:1 "$app"
-if grep -q CACHED "$work/out"; then bad "the cache was not empty: $(grep -B1 CACHED "$work/out" | head -n 2)"; else ok "every step was rebuilt"; fi
+if grep -q CACHED "$work_dir/out"; then record_failure "the cache was not empty: $(grep -B1 CACHED "$work_dir/out" | head -n 2)"; else record_pass "every step was rebuilt"; fi
 for image in node cc small atsea:1; do
 	if [ -n "$(image_index n1 $image)" ] && [ "$(image_index n1 $image)" = "$(image_index n2 $image)" ]; then
-		ok "$image has the same digest as on n1"
+		record_pass "$image has the same digest as on n1"
 	else
-		bad "$image has a different digest than on n1"
+		record_failure "$image has a different digest than on n1"
 	fi
 done
 
-finish
+finish_test

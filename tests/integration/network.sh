@@ -6,7 +6,7 @@ LAB=${LAB:-inet}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 start_lab 3 1
 
-cat >"$work/stack.yml" <<'YML'
+cat >"$work_dir/stack.yml" <<'YML'
 services:
   server:
     image: busybox
@@ -44,46 +44,49 @@ YML
 in_task() {
 	local node=$1 id pid
 	id=$(ctl n1 service ps "$2" --filter desired-state=running --no-trunc -q | head -n 1)
-	pid=$(containers "$node" | awk -v id="$id" '$1 == id { print $2 }')
+	pid=$(list_containers "$node" | awk -v id="$id" '$1 == id { print $2 }')
 	[ -n "$pid" ] || { echo "no container of $2 on $node"; return 1; }
 	shift 2
 	timeout 8 nsenter --target "$pid" --net --mount --uts --ipc -- /bin/busybox "$@"
 }
 
-nsenter --net="/run/netns/swl-$LAB" tcpdump -i any -w "$work/wire.pcap" -U 2>/dev/null &
+nsenter --net="/run/netns/swl-$LAB" tcpdump -i any -w "$work_dir/wire.pcap" -U 2>/dev/null &
 tcpdump_pid=$!
-check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" shop
+check "the stack is deployed" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
 ctl n1 secret create word - <<<"verysecretword" >/dev/null
 check "a service's short name resolves" within 10 in_task n3 shop_client nslookup server 127.0.0.11
 check "the service's full name resolves" within 5 in_task n3 shop_client nslookup shop_server 127.0.0.11
 check "an alias resolves" within 5 in_task n3 shop_client nslookup shop 127.0.0.11
-check "tasks.server resolves to both tasks" within 5 is 2 \
-	sh -c "$(declare -f in_task ctl containers); lab=$lab run=$run
+check "tasks.server resolves to both tasks" within 5 output_is 2 \
+	sh -c "$(declare -f in_task ctl list_containers); lab_script=$lab_script run_dir=$run_dir
 	in_task n3 shop_client nslookup tasks.server 127.0.0.11 | grep -c 'Address.*10\\.'"
-check "a task's host name resolves" sh -c "'$lab' ctl n1 exec shop_client nslookup \$('$lab' ctl n1 exec shop_server.1 hostname | tr -d '\r') 127.0.0.11"
-check "a name qualified by its network resolves" says "Address.*10\." ctl n1 exec shop_client nslookup shop_server.shop_net 127.0.0.11
+check "a task's host name resolves" \
+	sh -c "'$lab_script' ctl n1 exec shop_client nslookup \$('$lab_script' ctl n1 exec shop_server.1 hostname | tr -d '\r') 127.0.0.11"
+check "a name qualified by its network resolves" \
+	output_matches "Address.*10\." ctl n1 exec shop_client nslookup shop_server.shop_net 127.0.0.11
 check "non-root users may listen on port 80" \
-	is 0 ctl n1 exec shop_client cat /proc/sys/net/ipv4/ip_unprivileged_port_start
+	output_is 0 ctl n1 exec shop_client cat /proc/sys/net/ipv4/ip_unprivileged_port_start
 check "looking up an unknown name fails at once" \
-	says "NXDOMAIN|can't resolve|can't find" in_task n3 shop_client nslookup nosuchname 127.0.0.11
-check "a request crosses the overlay to another node" within 10 says "[0-9a-z]{12}" in_task n3 shop_client wget -q -O- http://server/
+	output_matches "NXDOMAIN|can't resolve|can't find" in_task n3 shop_client nslookup nosuchname 127.0.0.11
+check "a request crosses the overlay to another node" \
+	within 10 output_matches "[0-9a-z]{12}" in_task n3 shop_client wget -q -O- http://server/
 check "a container that is on two networks reaches the service" \
-	within 10 says "[0-9a-z]{12}" in_task n1 shop_both wget -q -O- http://server/
+	within 10 output_matches "[0-9a-z]{12}" in_task n1 shop_both wget -q -O- http://server/
 server_ip=$(in_task n3 shop_client nslookup tasks.server 127.0.0.11 | awk '/^Address/ && $NF ~ /^10\./ { print $NF; exit }')
 check "the service's name does not resolve on another network" \
-	says "NXDOMAIN|can't resolve|can't find" in_task n3 shop_stranger nslookup server 127.0.0.11
+	output_matches "NXDOMAIN|can't resolve|can't find" in_task n3 shop_stranger nslookup server 127.0.0.11
 check "the task's address is unreachable from another network" \
 	not in_task n3 shop_stranger wget -q -O- "http://$server_ip/"
-check "the host can't reach the task's address" not "$lab" exec n2 curl -sf --max-time 2 "http://$server_ip/"
+check "the host can't reach the task's address" not "$lab_script" exec n2 curl -sf --max-time 2 "http://$server_ip/"
 check "a task on an internal network can't reach the outside" not in_task n3 shop_stranger ping -c 1 -W 1 192.168.77.254
 check "a task on an ordinary network can reach the outside" in_task n3 shop_client ping -c 1 -W 2 192.168.77.254
 check "a ping of 60,000 bytes gets through" in_task n3 shop_client ping -c 1 -W 2 -s 60000 "$server_ip"
 
 check "a reverse lookup gives the names of the task and its network" \
-	says "shop_server\.[12]\.[0-9a-z]+\.shop_net" ctl n1 exec shop_client nslookup "$server_ip" 127.0.0.11
+	output_matches "shop_server\.[12]\.[0-9a-z]+\.shop_net" ctl n1 exec shop_client nslookup "$server_ip" 127.0.0.11
 
 echo "== the host's resolver changes while the agent runs"
-cat >"$work/dns.py" <<'PY'
+cat >"$work_dir/dns.py" <<'PY'
 """A name server that answers every query of type A with 192.0.2.77."""
 import socket
 s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -96,31 +99,35 @@ while True:
     header = query[:2] + b"\x81\x80\0\1" + bytes([0, is_address_query]) + b"\0\0\0\0"
     s.sendto(header + query[12:name_end + 4] + answer, client)
 PY
-on n3 python3 "$work/dns.py" &
+on_node n3 python3 "$work_dir/dns.py" &
 background_pids+=($!)
-check "an external name does not resolve yet" not says 192.0.2.77 in_task n3 shop_client nslookup www.example.test 127.0.0.11
-echo "nameserver 192.168.77.3" >"$work/resolv.conf"
-on n3 mount --bind "$work/resolv.conf" /etc/resolv.conf
-check "the new name server is used" within 10 says 192.0.2.77 in_task n3 shop_client nslookup www.example.test 127.0.0.11
-on n3 umount /etc/resolv.conf
+check "an external name does not resolve yet" \
+	not output_matches 192.0.2.77 in_task n3 shop_client nslookup www.example.test 127.0.0.11
+echo "nameserver 192.168.77.3" >"$work_dir/resolv.conf"
+on_node n3 mount --bind "$work_dir/resolv.conf" /etc/resolv.conf
+check "the new name server is used" \
+	within 10 output_matches 192.0.2.77 in_task n3 shop_client nslookup www.example.test 127.0.0.11
+on_node n3 umount /etc/resolv.conf
 
 echo "== the agent restarts"
-network_ns=$(find "$run"/n3/run/net -name 'n-*' -o -name 'net-*' 2>/dev/null | head -n 1)
-check "the agent is killed and restarted" sh -c "'$lab' kill n3 agent; '$lab' start n3"
+network_ns=$(find "$run_dir"/n3/run/net -name 'n-*' -o -name 'net-*' 2>/dev/null | head -n 1)
+check "the agent is killed and restarted" sh -c "'$lab_script' kill n3 agent; '$lab_script' start n3"
 check "names resolve" within 10 in_task n3 shop_client nslookup server 127.0.0.11
 check "traffic passes" within 10 in_task n3 shop_client wget -q -O- http://server/
 echo "     ${network_ns:+namespace of the network: ${network_ns##*/}}"
 
 kill $tcpdump_pid
 wait $tcpdump_pid 2>/dev/null
-check "the capture contains cluster traffic" sh -c "tcpdump -nn -r '$work/wire.pcap' 'tcp port 2377' 2>/dev/null | head -n 50 | grep -q 2377"
+check "the capture contains cluster traffic" \
+	sh -c "tcpdump -nn -r '$work_dir/wire.pcap' 'tcp port 2377' 2>/dev/null | head -n 50 | grep -q 2377"
 # Leave out registry traffic and overlay traffic. The latter is plaintext unless the network is encrypted.
-tcpdump -r "$work/wire.pcap" -w "$work/control.pcap" 'not udp port 4789 and not tcp port 5000' 2>/dev/null
-check "no secret, name or token is visible on the wire" not grep -qaE 'verysecretword|shop_server|SWMTKN|swarm\.v1' "$work/control.pcap"
+tcpdump -r "$work_dir/wire.pcap" -w "$work_dir/control.pcap" 'not udp port 4789 and not tcp port 5000' 2>/dev/null
+check "no secret, name or token is visible on the wire" \
+	not grep -qaE 'verysecretword|shop_server|SWMTKN|swarm\.v1' "$work_dir/control.pcap"
 check "the stack is removed" ctl n1 stack rm shop
 echo "== a task with a fixed address moves to its client's node, and away again"
 deploy_fixed_address() { # NODE
-	cat >"$work/fixed.yml" <<YML
+	cat >"$work_dir/fixed.yml" <<YML
 services:
   web:
     image: busybox
@@ -136,11 +143,11 @@ services:
 networks:
   net: { ipam: { config: [ { subnet: 10.77.0.0/24 } ] } }
 YML
-	ctl n1 stack deploy -c "$work/fixed.yml" fixed
+	ctl n1 stack deploy -c "$work_dir/fixed.yml" fixed
 }
-fetch_fixed_address() { on n1 nsenter --net="$(netns n1 fixed_client)" curl -s -m 3 http://10.77.0.10/; }
+fetch_fixed_address() { on_node n1 nsenter --net="$(task_netns n1 fixed_client)" curl -s -m 3 http://10.77.0.10/; }
 for node in n2 n1 n3; do
 	check "a task with a fixed address starts on $node" deploy_fixed_address $node
-	check "the address answers at once" is hello fetch_fixed_address
+	check "the address answers at once" output_is hello fetch_fixed_address
 done
-finish
+finish_test

@@ -7,11 +7,11 @@ export SWARM_AGENT_OPTIONS="--allow privileged --allow devices=/dev/fuse --allow
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 in_task() { ctl n1 exec "s_$1.1" sh -c "$2"; } # SERVICE SHELL-COMMAND
-task_output_matches() { says "$3" in_task "$1" "$2"; } # SERVICE SHELL-COMMAND PATTERN
+task_output_matches() { output_matches "$3" in_task "$1" "$2"; } # SERVICE SHELL-COMMAND PATTERN
 effective_caps() { in_task "$1" 'grep CapEff /proc/self/status' | awk '{ print $2 }'; }
 cap_bit_is() { [ $((0x$(effective_caps "$1") >> $2 & 1)) = "$3" ]; } # SERVICE CAPABILITY-NUMBER 0|1
 
-cat >"$work/stack.yml" <<'YML'
+cat >"$work_dir/stack.yml" <<'YML'
 services:
   plain:
     image: busybox
@@ -61,11 +61,11 @@ YML
 
 start_lab 2 1
 SWARM_AGENT_OPTIONS=""
-"$lab" kill n2 agent
-"$lab" start n2 >/dev/null
+"$lab_script" kill n2 agent
+"$lab_script" start n2 >/dev/null
 check "n2 is back, and allows no privileges" \
-	within 10 is "[]" sh -c "'$lab' ctl n1 node inspect n2 | jq -c '.[0].Description.Privileges // []'"
-check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" s
+	within 10 output_is "[]" sh -c "'$lab_script' ctl n1 node inspect n2 | jq -c '.[0].Description.Privileges // []'"
+check "the stack is deployed" ctl n1 stack deploy -c "$work_dir/stack.yml" s
 
 echo "== options that need no permission"
 check "cap_add is applied" cap_bit_is plain 12 1 # 12 is CAP_NET_ADMIN
@@ -89,13 +89,13 @@ check "dns_search is applied" task_output_matches plain 'cat /etc/resolv.conf' '
 check "hostname is applied" task_output_matches plain hostname '^box$'
 
 check "tty provides a terminal" task_output_matches term 'readlink /proc/1/fd/1' '/dev/(pts/0|console)'
-check "the terminal's output is logged" within 5 says 'it is a terminal' ctl n1 service logs s_term
+check "the terminal's output is logged" within 5 output_matches 'it is a terminal' ctl n1 service logs s_term
 check "a shell with open stdin waits for input" \
 	task_output_matches open 'tr "\0" " " </proc/1/cmdline; ls -l /proc/1/fd/0' 'pipe:'
 
 echo "== privileges that a node must allow"
 for s in privileged fuse unconfined host; do
-	check "service $s runs on the node that allows it" is n1 nodes_of s_$s
+	check "service $s runs on the node that allows it" output_is n1 nodes_of_service s_$s
 done
 check "a privileged container has CAP_SYS_ADMIN" cap_bit_is privileged 21 1
 check "a device appears at its target path" in_task fuse 'test -c /dev/f'
@@ -104,9 +104,10 @@ check "other containers have a seccomp filter" task_output_matches plain 'grep S
 check "with 'pid: host', the task sees the host's processes" \
 	task_output_matches host 'ls -d /proc/[0-9]* | wc -l' '[0-9]{2}'
 check "n1 is drained" ctl n1 node update --availability drain n1
-check "the unprivileged task moves to n2" within 30 is n2 nodes_of s_plain
-check "the privileged task has nowhere to go, so it stays until the drain times out" is n1 nodes_of s_privileged
-check "swarmctl explain names the missing permission" says 'allow = privileged' ctl n1 explain s_privileged
-check "swarmctl explain names the missing device permission" says 'allow = devices' ctl n1 explain s_fuse
+check "the unprivileged task moves to n2" within 30 output_is n2 nodes_of_service s_plain
+check "the privileged task has nowhere to go, so it stays until the drain times out" \
+	output_is n1 nodes_of_service s_privileged
+check "swarmctl explain names the missing permission" output_matches 'allow = privileged' ctl n1 explain s_privileged
+check "swarmctl explain names the missing device permission" output_matches 'allow = devices' ctl n1 explain s_fuse
 ctl n1 stack rm s >/dev/null
-finish
+finish_test

@@ -3,39 +3,40 @@
 set -uo pipefail
 LAB=${LAB:-tpackage}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-"$top/deploy/install-deps" build package || exit 1
+"$repo_dir/deploy/install-deps" build package || exit 1
 
-root=$work/root
+root=$work_dir/root
 in_chroot() {
 	chroot "$root" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive "$@"
 }
 
 echo "== build"
-mkdir "$work/source"
-(cd "$top" && git ls-files -z | tar --null -T - -cf -) | tar -C "$work/source" -xf -
-build_packages() { (cd "$work/source" && dpkg-buildpackage -b -us -uc "-j$(nproc)"); }
+mkdir "$work_dir/source"
+(cd "$repo_dir" && git ls-files -z | tar --null -T - -cf -) | tar -C "$work_dir/source" -xf -
+build_packages() { (cd "$work_dir/source" && dpkg-buildpackage -b -us -uc "-j$(nproc)"); }
 check "the packages are built" build_packages
 check "lintian finds no problems" \
-	is "" sh -c "lintian --allow-root '$work'/*.changes 2>&1 | grep -v 'running with root'"
+	output_is "" sh -c "lintian --allow-root '$work_dir'/*.changes 2>&1 | grep -v 'running with root'"
 
 echo "== installation on a minimal Debian 12"
 check "the base system is installed" mmdebstrap --quiet --variant=minbase --include=ca-certificates,crun bookworm "$root"
 printf '#!/bin/sh\nexit 101\n' >"$root/usr/sbin/policy-rc.d" # keeps the packages from starting services
 chmod 755 "$root/usr/sbin/policy-rc.d"
 cp /etc/apt/apt.conf.d/99* "$root/etc/apt/apt.conf.d/" 2>/dev/null
-cp "$work"/swarmctl_*.deb "$work"/swarm-node_*.deb "$root/root/"
+cp "$work_dir"/swarmctl_*.deb "$work_dir"/swarm-node_*.deb "$root/root/"
 install_packages() {
 	in_chroot sh -c 'apt-get update -qq &&
 		apt-get install -y --no-install-recommends /root/swarmctl_*.deb /root/swarm-node_*.deb'
 }
 check "the packages are installed" install_packages
-check "swarmctl runs" says "^swarmctl [0-9]" in_chroot swarmctl version
+check "swarmctl runs" output_matches "^swarmctl [0-9]" in_chroot swarmctl version
 for p in agentd managerd dockerd tar shim; do
-	check "swarm-$p finds its libraries" not says "not found" in_chroot ldd "/usr/libexec/swarm-node/swarm-$p"
+	check "swarm-$p finds its libraries" not output_matches "not found" in_chroot ldd "/usr/libexec/swarm-node/swarm-$p"
 done
-check "the agent runs and lists its options" says "advertise-addr" in_chroot /usr/libexec/swarm-node/swarm-agentd --help
+check "the agent runs and lists its options" \
+	output_matches "advertise-addr" in_chroot /usr/libexec/swarm-node/swarm-agentd --help
 check "there is a manual page" test -s "$root/usr/share/man/man1/swarmctl.1.gz"
-check "the manager's user account exists" says "^swarm:" in_chroot getent passwd swarm
+check "the manager's user account exists" output_matches "^swarm:" in_chroot getent passwd swarm
 
 echo "== removal"
 mkdir -p "$root/var/lib/swarm/identity"
@@ -43,5 +44,6 @@ touch "$root/var/lib/swarm/identity/cert.pem"
 check "the package is removed" in_chroot apt-get remove -y swarm-node
 check "the node's identity is kept" test -e "$root/var/lib/swarm/identity/cert.pem"
 check "the packages are purged" in_chroot apt-get purge -y swarm-node swarmctl
-check "none of our files are left" is "" sh -c "cd '$root' && find . -xdev -name '*swarm*' ! -path './var/cache/*' ! -path './var/log/*' ! -path './root/*' ! -path './proc/*'"
-finish
+check "none of our files are left" \
+	output_is "" sh -c "cd '$root' && find . -xdev -name '*swarm*' ! -path './var/cache/*' ! -path './var/log/*' ! -path './root/*' ! -path './proc/*'"
+finish_test

@@ -7,14 +7,14 @@ LAB=${LAB:-pages}
 
 list_examples() { # prints the indented lines in docs/operate; each is a command or an agent.conf setting
 	local page
-	for page in "$top"/docs/operate/*.md; do
+	for page in "$repo_dir"/docs/operate/*.md; do
 		[[ $page == */firewall.md ]] || sed -nE '/^```/,/^```/d; s/ +# .*//; s/^ {4,}//p' "$page"
 	done
 }
 untested_commands() { # prints the commands that appear neither in this file nor in tests/machines/run
 	local line
 	list_examples | grep -v '^[a-z-]* = ' | while read -r line; do
-		grep -qF "'$line'" "$here/pages.sh" "$top/tests/machines/run" || echo "$line"
+		grep -qF "'$line'" "$integration_dir/pages.sh" "$repo_dir/tests/machines/run" || echo "$line"
 	done
 }
 # run_example NODE LINE [ANSWER]: runs a documented command in a terminal, with its placeholders filled in. Types
@@ -24,19 +24,21 @@ run_example() {
 	line=${line/MANAGER/192.168.77.1} line=${line/ADDRESS/192.168.77.1} line=${line/NODE NODE/n2 n3}
 	line=${line/WEBHOOK/http://127.0.0.1:1}
 	while [ -n "${3:-}" ] && echo "$3"; do sleep 0.2; done 2>/dev/null |
-		PATH=$(cat "$run/bin"):$PATH SWARM_RUN_DIR=$run/$1/run on "$1" timeout 300 script -qec "$line" /dev/null
+		PATH=$(cat "$run_dir/bin"):$PATH SWARM_RUN_DIR=$run_dir/$1/run on_node "$1" timeout 300 script -qec "$line" \
+		/dev/null
 	return "${PIPESTATUS[1]}"
 }
 check_example() { check "$2" within 120 run_example "$@"; }
 count_managers() { ctl n1 node ls --format '{{.ManagerStatus}}' | grep -cwiE 'leader|reachable'; }
 
-check "every documented command is tested" is "" untested_commands
+check "every documented command is tested" output_is "" untested_commands
 SWARM_ADVERTISE=eth0 start_lab 3 1 --empty
-cd "$work" || exit 1
+cd "$work_dir" || exit 1
 list_examples | grep '^[a-z-]* = ' >agent.conf
-check "the agent accepts the documented agent.conf lines" "$(cat "$run/bin")/swarm-agentd" --check --config agent.conf
+check "the agent accepts the documented agent.conf lines" \
+	"$(cat "$run_dir/bin")/swarm-agentd" --check --config agent.conf
 echo "peer-port = none" >agent.conf
-check "the agent rejects an invalid line" not "$(cat "$run/bin")/swarm-agentd" --check --config agent.conf
+check "the agent rejects an invalid line" not "$(cat "$run_dir/bin")/swarm-agentd" --check --config agent.conf
 
 check_example n1 'swarmctl host check'
 check_example n1 'swarmctl init --advertise-addr eth0'
@@ -47,7 +49,7 @@ check_example n1 'swarmctl operator issue --look -o wall.ctx wall'
 check_example n1 'swarmctl cluster inspect'
 check_example n1 'swarmctl update --level hold'
 check "'update --level now' fails, because the cluster is already at the highest level" \
-	says "level 0" not run_example n1 'swarmctl update --level now'
+	output_matches "level 0" not run_example n1 'swarmctl update --level now'
 check_example n1 'swarmctl update --level auto'
 check_example n1 'curl -f http://127.0.0.1:9323/metrics'
 check_example n1 'curl -f http://127.0.0.1:9323/healthz'
@@ -58,16 +60,17 @@ echo "== backup.md"
 check_example n1 'swarmctl cluster backup cluster.backup' horse # "horse" is the passphrase
 check_example n2 'swarmctl cluster backup --check cluster.backup' horse
 mkdir daily && touch daily/daily-200001{10..29}.backup
-check "the backup timer's script succeeds" run_example n1 "$top/deploy/systemd/swarm-backup agent.conf daily"
-check "the script keeps the last 14 backups" is "14 daily-20000117.backup" eval 'echo $(ls daily | wc -l) $(ls daily | head -n 1)'
+check "the backup timer's script succeeds" run_example n1 "$repo_dir/deploy/systemd/swarm-backup agent.conf daily"
+check "the script keeps the last 14 backups" \
+	output_is "14 daily-20000117.backup" eval 'echo $(ls daily | wc -l) $(ls daily | head -n 1)'
 check_example n1 'swarmctl leave --force'
 check_example n1 'swarmctl init --from-backup cluster.backup --advertise-addr ADDRESS' horse
 check_example n2 'swarmctl rejoin ADDRESS'
 
 echo "== lost-quorum.md"
 check_example n1 'swarmctl node promote NODE NODE'
-check "there are three managers" within 120 is 3 count_managers
-for n in n2 n3; do "$lab" kill $n all; done
+check "there are three managers" within 120 output_is 3 count_managers
+for n in n2 n3; do "$lab_script" kill $n all; done
 check_example n1 'swarmctl cluster recover --look'
 check_example n1 'swarmctl cluster recover' y
 
@@ -75,10 +78,10 @@ echo "== autolock.md"
 check_example n1 'swarmctl update --autolock'
 check_example n1 'swarmctl ca rotate'
 key=$(ctl n1 unlock-key -q)
-check "the manager has a disk key" within 120 test -e "$run/n1/run/disk-key"
-"$lab" reboot n1
+check "the manager has a disk key" within 120 test -e "$run_dir/n1/run/disk-key"
+"$lab_script" reboot n1
 check_example n1 'swarmctl unlock' "$key"
 check_example n1 'swarmctl unlock-key'
 check_example n1 'swarmctl unlock-key --rotate'
 check_example n1 'swarmctl update --autolock=false'
-finish
+finish_test

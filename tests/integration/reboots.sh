@@ -9,7 +9,7 @@ LAB=${LAB:-reboots}
 rounds=${ROUNDS:-10}
 RANDOM=${SEED:=$RANDOM}
 
-cat >"$work/stack.yml" <<'YML'
+cat >"$work_dir/stack.yml" <<'YML'
 services:
   web:
     image: busybox
@@ -35,9 +35,9 @@ YML
 fetch() { nsenter --net="/run/netns/swl-$LAB" curl -sf -m 2 "$@"; }
 in_task_netns() { # NODE COMMAND...: runs the command in the network namespace of the node's global task
 	local node=$1 ns
-	ns=$(netns "$1" t_per_node)
+	ns=$(task_netns "$1" t_per_node)
 	shift
-	on "$node" nsenter --net="${ns:-/none}" "$@"
+	on_node "$node" nsenter --net="${ns:-/none}" "$@"
 }
 node_answers() { # NODE: succeeds if the node's ports answer, and DNS and virtual IPs work in its container
 	local i=${1#n}
@@ -51,18 +51,18 @@ all_nodes_answer() { node_answers n1 && node_answers n2 && node_answers n3; }
 count_starts() { fetch -m "$(scaled_time_limit 2)" "http://192.168.77.${1#n}:8081/" | wc -l; }
 
 start_lab 3 3
-check "stack deploy converges" ctl n1 stack deploy -c "$work/stack.yml" t
+check "stack deploy converges" ctl n1 stack deploy -c "$work_dir/stack.yml" t
 check "all nodes answer" within 10 all_nodes_answer
 
 echo "== a host is stopped and started"
 starts_before=$(count_starts n2)
 check "host stop succeeds" ctl n2 host stop
 check "a second host stop succeeds too" ctl n2 host stop
-check "no container is left" is 0 count_containers n2
-check "the manager has stopped" not test -e "$run/n2/run/manager.pid"
+check "no container is left" output_is 0 count_containers n2
+check "the manager has stopped" not test -e "$run_dir/n2/run/manager.pid"
 check "the manager's state is kept" test -s "/var/lib/swarm-lab/$LAB/n2/manager/raft-id"
-"$lab" kill n2 agent
-"$lab" start n2
+"$lab_script" kill n2 agent
+"$lab_script" start n2
 check "all nodes answer again" within 60 all_nodes_answer
 check "the volume on n2 has kept its data" within 30 eval '[ "$(count_starts n2)" -gt "$starts_before" ]'
 
@@ -71,33 +71,33 @@ task_pid() { # prints the pid of the init process of the global task on n1
 	local id
 	id=$(ctl n1 service ps t_per_node --no-trunc --filter desired-state=running --format '{{.Node}} {{.ID}}' |
 		awk '$1 == "n1" { print $2; exit }')
-	containers n1 | awk -v id="$id" '$1 == id { print $2 }'
+	list_containers n1 | awk -v id="$id" '$1 == id { print $2 }'
 }
 has_new_process() { # PID: succeeds if the task has a new process, outside the host's network namespace
 	local new_pid
 	new_pid=$(task_pid)
 	[ -n "$new_pid" ] && [ "$new_pid" != "$1" ] &&
-		[ "$(readlink "/proc/$new_pid/ns/net")" != "$(on n1 readlink /proc/self/ns/net)" ]
+		[ "$(readlink "/proc/$new_pid/ns/net")" != "$(on_node n1 readlink /proc/self/ns/net)" ]
 }
 pid=$(task_pid)
-"$lab" kill n1 agent
-"$lab" start n1
+"$lab_script" kill n1 agent
+"$lab_script" start n1
 kill -9 "$pid"
 check "a container that crashes after an agent restart is restarted" within 15 has_new_process "$pid"
 check "the node answers" within 15 node_answers n1
 pid=$(task_pid)
-"$lab" kill n1 agent
+"$lab_script" kill n1 agent
 kill -9 "$pid"
 within 5 not kill -0 "$pid"
-"$lab" reboot n1
+"$lab_script" reboot n1
 check "a container that exited before a reboot is restarted" within 30 has_new_process "$pid"
 check "all nodes answer" within 30 all_nodes_answer
 
 echo "== two managers reboot while the one that created the cluster is down"
-"$lab" kill n1 all
-"$lab" reboot n2 n3
-check "the two managers elect a leader" within 20 says 'n[23]' leader n2
-"$lab" reboot n1
+"$lab_script" kill n1 all
+"$lab_script" reboot n2 n3
+check "the two managers elect a leader" within 20 output_matches 'n[23]' current_leader n2
+"$lab_script" reboot n1
 check "all nodes answer" within 30 all_nodes_answer
 
 echo "== $rounds rounds, SEED=$SEED"
@@ -107,12 +107,12 @@ for round in $(seq "$rounds"); do
 	[ $((round % 5)) = 0 ] && victims="n1 n2 n3"
 	starts_before=$(count_starts "${victims%% *}")
 	# shellcheck disable=SC2086
-	"$lab" reboot $victims || { bad "round $round: $victims failed to reboot"; break; }
+	"$lab_script" reboot $victims || { record_failure "round $round: $victims failed to reboot"; break; }
 	start_s=$SECONDS
 	check "round $round: all nodes answer after a reboot of $victims" within 60 all_nodes_answer
 	[ $((SECONDS - start_s)) -gt $slowest_seconds ] && slowest_seconds=$((SECONDS - start_s))
 	check "round $round: the volume has kept its data" test "$(count_starts "${victims%% *}")" -gt "$starts_before"
-	[ $failed = 0 ] || break
+	[ $has_failed = 0 ] || break
 done
 echo "slowest recovery: $slowest_seconds s"
-finish
+finish_test

@@ -5,7 +5,7 @@ set -uo pipefail
 LAB=${LAB:-trecover}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-cat >"$work/stack.yml" <<'YML'
+cat >"$work_dir/stack.yml" <<'YML'
 services:
   web:
     image: busybox
@@ -15,44 +15,45 @@ services:
 YML
 port_answers_on() { # NODE...: succeeds if each node answers on its published port
 	local n
-	for n; do on "$n" curl -fsS -m 3 "http://192.168.77.${n#n}:8080/" | grep -q here || return; done
+	for n; do on_node "$n" curl -fsS -m 3 "http://192.168.77.${n#n}:8080/" | grep -q here || return; done
 }
 count_managers() { ctl n1 node ls --format '{{.ManagerStatus}}' | grep -ciwE 'leader|reachable'; }
-surviving_containers() { for n in n1 n4 n5; do containers $n; done; }
+surviving_containers() { for n in n1 n4 n5; do list_containers $n; done; }
 
 start_lab 5 3
-check "a service runs on each node" ctl n1 stack deploy -c "$work/stack.yml" shop
-check "a secret is created" ctl n1 secret create key "$work/stack.yml"
+check "a service runs on each node" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
+check "a secret is created" ctl n1 secret create key "$work_dir/stack.yml"
 token=$(ctl n1 join-token -q worker)
-check "a cluster with a majority has nothing to recover" says "majority" not ctl n1 cluster recover --force
+check "a cluster with a majority has nothing to recover" output_matches "majority" not ctl n1 cluster recover --force
 
 for round in $(seq "${ROUNDS:-1}"); do
 	echo "== round $round: two managers are gone"
 	check "the port answers everywhere" within 15 port_answers_on n1 n2 n3 n4 n5
-	surviving_containers >"$work/before"
-	for n in n2 n3; do "$lab" kill $n all; done
+	surviving_containers >"$work_dir/before"
+	for n in n2 n3; do "$lab_script" kill $n all; done
 	check "a dry run of cluster recover names the missing managers" \
-		within 20 says "n[23], n[23]" ctl n1 cluster recover --look
+		within 20 output_matches "n[23], n[23]" ctl n1 cluster recover --look
 	check "an ordinary command fails promptly, names the missing managers, and says what to do" \
-		says 'no majority: n[23] and n[23] are not answering.*cluster recover' \
-		timeout "$(scaled_time_limit 3)" "$lab" ctl n1 node ls
+		output_matches 'no majority: n[23] and n[23] are not answering.*cluster recover' \
+		timeout "$(scaled_time_limit 3)" "$lab_script" ctl n1 node ls
 	check "cluster recover does nothing unless it is confirmed" \
-		says "nothing was changed" not ctl n1 cluster recover </dev/null
+		output_matches "nothing was changed" not ctl n1 cluster recover </dev/null
 	check "with --force, the manager recovers the cluster on its own" ctl n1 cluster recover --force
-	check "n1 is the only manager" is 1 count_managers
-	check "the join token is unchanged" is "$token" ctl n1 join-token -q worker
-	check "the secrets are kept" says key ctl n1 secret ls
-	check "all containers on the surviving nodes kept running" is "$(cat "$work/before")" surviving_containers
+	check "n1 is the only manager" output_is 1 count_managers
+	check "the join token is unchanged" output_is "$token" ctl n1 join-token -q worker
+	check "the secrets are kept" output_matches key ctl n1 secret ls
+	check "all containers on the surviving nodes kept running" \
+		output_is "$(cat "$work_dir/before")" surviving_containers
 	check "the port answers on the surviving nodes" within 15 port_answers_on n1 n4 n5
-	check "an event records the recovery" says "recover" ctl n1 events --since 10m --until 0s
+	check "an event records the recovery" output_matches "recover" ctl n1 events --since 10m --until 0s
 
 	echo "== round $round: the two missing managers come back"
-	for n in n2 n3; do "$lab" start $n; done
+	for n in n2 n3; do "$lab_script" start $n; done
 	for n in n2 n3; do check "$n rejoins as a worker" within 30 node_is $n ready; done
-	check "there is one manager" is 1 count_managers
-	check "every container kept running" is "$(cat "$work/before")" surviving_containers
+	check "there is one manager" output_is 1 count_managers
+	check "every container kept running" output_is "$(cat "$work_dir/before")" surviving_containers
 	check "n2 and n3 are promoted" ctl n1 node promote n2 n3
-	check "there are three managers again" within 30 is 3 count_managers
+	check "there are three managers again" within 30 output_is 3 count_managers
 	check "five tasks run" within 40 has_running_tasks n1 shop_web 5
 done
-finish
+finish_test

@@ -5,82 +5,84 @@ set -uo pipefail
 LAB=${LAB:-ttls}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 registry_ip=192.168.77.250
-registry=$registry_ip:5003 cert_dir=$work/certs.d/$registry_ip:5003
-export SWARM_AGENT_OPTIONS="--registry-certs $work/certs.d"
+registry=$registry_ip:5003 cert_dir=$work_dir/certs.d/$registry_ip:5003
+export SWARM_AGENT_OPTIONS="--registry-certs $work_dir/certs.d"
 
-mkdir -p "$work/pki" "$work/blobs" "$work/ctx"
+mkdir -p "$work_dir/pki" "$work_dir/blobs" "$work_dir/ctx"
 make_ca() { # NAME
 	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj "/CN=$1" \
-		-keyout "$work/pki/$1.key" -out "$work/pki/$1.crt" 2>/dev/null
+		-keyout "$work_dir/pki/$1.key" -out "$work_dir/pki/$1.crt" 2>/dev/null
 }
 # issue_cert NAME CA EXTENSION: creates a key and a certificate signed by that CA
 issue_cert() {
-	openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "/CN=$1" -keyout "$work/pki/$1.key" -out "$work/pki/$1.csr" 2>/dev/null
-	openssl x509 -req -in "$work/pki/$1.csr" -CA "$work/pki/$2.crt" -CAkey "$work/pki/$2.key" -CAcreateserial -days 2 \
-		-extfile <(echo "$3") -out "$work/pki/$1.crt" 2>/dev/null
+	openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "/CN=$1" -keyout "$work_dir/pki/$1.key" -out "$work_dir/pki/$1.csr" 2>/dev/null
+	openssl x509 -req -in "$work_dir/pki/$1.csr" -CA "$work_dir/pki/$2.crt" -CAkey "$work_dir/pki/$2.key" \
+		-CAcreateserial -days 2 \
+		-extfile <(echo "$3") -out "$work_dir/pki/$1.crt" 2>/dev/null
 }
-make_ca server-ca && make_ca client-ca && make_ca other-ca || { bad "the CAs could not be created"; exit 1; }
+make_ca server-ca && make_ca client-ca && make_ca other-ca || { record_failure "the CAs could not be created"; exit 1; }
 issue_cert registry server-ca "subjectAltName=IP:$registry_ip"
 issue_cert agent client-ca "extendedKeyUsage=clientAuth"
 issue_cert untrusted other-ca "extendedKeyUsage=clientAuth"
 
 start_lab 1 1
-cat >"$work/registry.yml" <<YML
+cat >"$work_dir/registry.yml" <<YML
 version: 0.1
 log: { level: warn }
-storage: { filesystem: { rootdirectory: $work/blobs } }
+storage: { filesystem: { rootdirectory: $work_dir/blobs } }
 http:
   addr: "$registry"
-  tls: { certificate: $work/pki/registry.crt, key: $work/pki/registry.key, clientcas: [$work/pki/client-ca.crt] }
+  tls: { certificate: $work_dir/pki/registry.crt, key: $work_dir/pki/registry.key, clientcas: [$work_dir/pki/client-ca.crt] }
 YML
 on_registry_host() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; }
-nsenter --net="/run/netns/swl-$LAB-reg" docker-registry serve "$work/registry.yml" >"$work/registry.log" 2>&1 &
+nsenter --net="/run/netns/swl-$LAB-reg" docker-registry serve "$work_dir/registry.yml" >"$work_dir/registry.log" 2>&1 &
 background_pids+=($!)
 registry_is_up() {
-	on_registry_host curl -sf --cacert "$work/pki/server-ca.crt" \
-		--cert "$work/pki/agent.crt" --key "$work/pki/agent.key" "https://$registry/v2/"
+	on_registry_host curl -sf --cacert "$work_dir/pki/server-ca.crt" \
+		--cert "$work_dir/pki/agent.crt" --key "$work_dir/pki/agent.key" "https://$registry/v2/"
 }
 check "the registry answers a client with a certificate" within 10 registry_is_up
-printf 'FROM scratch\nADD Dockerfile /\nCMD ["x"]\n' >"$work/ctx/Dockerfile"
-check "an image is built" ctl n1 image build -q -t $registry/team/app:1 "$work/ctx"
+printf 'FROM scratch\nADD Dockerfile /\nCMD ["x"]\n' >"$work_dir/ctx/Dockerfile"
+check "an image is built" ctl n1 image build -q -t $registry/team/app:1 "$work_dir/ctx"
 push() { ctl n1 image push $registry/team/app:1; }
 pull() { ctl n1 image pull $registry/team/app:1; }
 
 check "the error for an unknown CA says where to install the CA's certificate" \
-	says "certificate.*certs\.d/$registry/ca\.crt" not push
+	output_matches "certificate.*certs\.d/$registry/ca\.crt" not push
 mkdir -p "$cert_dir"
-cp "$work/pki/other-ca.crt" "$cert_dir/ca.crt"
-check "the push fails with the wrong CA" says "certificate" not push
-cp "$work/pki/server-ca.crt" "$cert_dir/second.crt"
-check "with the right CA, the push still needs a client certificate" says "certificate" not push
-cp "$work/pki/agent.crt" "$cert_dir/client.cert"
-check "the error for a missing key names the file" says "client\.key is missing" not push
-cp "$work/pki/untrusted.key" "$cert_dir/client.key"
-check "the error for a mismatched key names both files" says "client\.key is not the key of .*client\.cert" not push
-cp "$work/ctx/Dockerfile" "$cert_dir/client.cert"
-check "the error for an invalid certificate names the file" says "client\.cert.*no certificate" not push
-cp "$work/pki/untrusted.crt" "$cert_dir/client.cert"
-check "the push fails if the registry rejects the certificate" says "certificate|tls" not push
-cp "$work/pki/agent.crt" "$cert_dir/client.cert"
-cp "$work/pki/agent.key" "$cert_dir/client.key"
+cp "$work_dir/pki/other-ca.crt" "$cert_dir/ca.crt"
+check "the push fails with the wrong CA" output_matches "certificate" not push
+cp "$work_dir/pki/server-ca.crt" "$cert_dir/second.crt"
+check "with the right CA, the push still needs a client certificate" output_matches "certificate" not push
+cp "$work_dir/pki/agent.crt" "$cert_dir/client.cert"
+check "the error for a missing key names the file" output_matches "client\.key is missing" not push
+cp "$work_dir/pki/untrusted.key" "$cert_dir/client.key"
+check "the error for a mismatched key names both files" \
+	output_matches "client\.key is not the key of .*client\.cert" not push
+cp "$work_dir/ctx/Dockerfile" "$cert_dir/client.cert"
+check "the error for an invalid certificate names the file" output_matches "client\.cert.*no certificate" not push
+cp "$work_dir/pki/untrusted.crt" "$cert_dir/client.cert"
+check "the push fails if the registry rejects the certificate" output_matches "certificate|tls" not push
+cp "$work_dir/pki/agent.crt" "$cert_dir/client.cert"
+cp "$work_dir/pki/agent.key" "$cert_dir/client.key"
 check "the push succeeds with the right CA and a valid client certificate" push
-cp "$work/pki/untrusted.crt" "$cert_dir/a.cert"
-cp "$work/pki/untrusted.key" "$cert_dir/a.key"
+cp "$work_dir/pki/untrusted.crt" "$cert_dir/a.cert"
+cp "$work_dir/pki/untrusted.key" "$cert_dir/a.key"
 check "the agent picks the certificate issued by a CA that the registry accepts" push
 rm "$cert_dir"/client.*
-check "the push fails if the agent has no certificate from that CA" says "certificate" not push
+check "the push fails if the agent has no certificate from that CA" output_matches "certificate" not push
 mv "$cert_dir/a.cert" "$cert_dir/client.cert"
 mv "$cert_dir/a.key" "$cert_dir/client.key"
-cp "$work/pki/agent.crt" "$cert_dir/z.cert"
-cp "$work/pki/agent.key" "$cert_dir/z.key"
+cp "$work_dir/pki/agent.crt" "$cert_dir/z.cert"
+cp "$work_dir/pki/agent.key" "$cert_dir/z.key"
 ctl n1 image rm $registry/team/app:1 >/dev/null
 ctl n1 image prune -a --build-cache >/dev/null
 check "the pull succeeds" pull
 check "skopeo accepts the same folder" \
 	on_registry_host skopeo inspect --cert-dir "$cert_dir" "docker://$registry/team/app:1"
 rm "$cert_dir/second.crt"
-check "removing a CA takes effect immediately" says "certificate" not push
-mv "$work/certs.d/$registry" "$work/certs.d/$registry_ip:5004"
-check "certificates for another port are not used" says "certificate" not push
+check "removing a CA takes effect immediately" output_matches "certificate" not push
+mv "$work_dir/certs.d/$registry" "$work_dir/certs.d/$registry_ip:5004"
+check "certificates for another port are not used" output_matches "certificate" not push
 
-finish
+finish_test

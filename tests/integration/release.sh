@@ -3,30 +3,33 @@
 set -uo pipefail
 LAB=${LAB:-release}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-. "$top/deploy/lib/machine.sh"
-"$top/deploy/install-deps" package || exit 1
+. "$repo_dir/deploy/lib/machine.sh"
+"$repo_dir/deploy/install-deps" package || exit 1
 
-cd "$work" || exit 1
+cd "$work_dir" || exit 1
 mkdir -p package/DEBIAN apt/etc/apt/{sources.list,preferences}.d apt/var/lib/apt/lists
 chmod -R 755 package
 publish_release() { # VERSION DESCRIPTION
 	printf 'Package: sample\nVersion: %s\nArchitecture: all\nMaintainer: nobody\nDescription: %s\n' "$@" >package/DEBIAN/control
-	dpkg-deb --build package "sample_$1_all.deb" && release_for_test "$work/www" "file:$work/www" "sample_$1_all.deb"
+	dpkg-deb --build package "sample_$1_all.deb" &&
+		release_for_test "$work_dir/www" "file:$work_dir/www" "sample_$1_all.deb"
 }
-printf 'Dir "%s/apt";\nAPT::Sandbox::User root;\n' "$work" >apt.conf
-with_apt_config() { APT_CONFIG=$work/apt.conf "$@"; }
+printf 'Dir "%s/apt";\nAPT::Sandbox::User root;\n' "$work_dir" >apt.conf
+with_apt_config() { APT_CONFIG=$work_dir/apt.conf "$@"; }
 apt_update() { rm -rf apt/var/lib/apt/lists/* && with_apt_config apt-get update --error-on=any; }
 
 check "a release is published" publish_release 1 first
 cp www/swarm.sources other-key.sources # holds the first release's key; the second release is signed with another
 check "a second release is published" publish_release 2 second
-check "a version can't be released again with different content" says "different content" not publish_release 2 changed
+check "a version can't be released again with different content" \
+	output_matches "different content" not publish_release 2 changed
 sed -n '/^Types:/,/END PGP/p' www/install.sh >apt/etc/apt/sources.list.d/swarm.sources
 check "apt accepts the package source that install.sh adds" apt_update
-check "apt lists both versions" is 2 eval 'with_apt_config apt-cache madison sample | wc -l'
-check "install.sh refuses to run while it is still a template" says template not sh "$top/deploy/install.sh"
+check "apt lists both versions" output_is 2 eval 'with_apt_config apt-cache madison sample | wc -l'
+check "install.sh refuses to run while it is still a template" \
+	output_matches template not sh "$repo_dir/deploy/install.sh"
 sed -i s/second/hacked/ www/Packages
-check "a modified package index is refused" says "Hash Sum mismatch" not apt_update
+check "a modified package index is refused" output_matches "Hash Sum mismatch" not apt_update
 cp other-key.sources apt/etc/apt/sources.list.d/swarm.sources
-check "a signature by another key is refused" says NO_PUBKEY not apt_update
-finish
+check "a signature by another key is refused" output_matches NO_PUBKEY not apt_update
+finish_test

@@ -5,7 +5,7 @@ set -uo pipefail
 LAB=${LAB:-reset}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-cat >"$work/wait.py" <<'PY'
+cat >"$work_dir/wait.py" <<'PY'
 """wait.py HOST PORT: connects, prints "open", and later prints how the connection ended and after how many seconds."""
 import socket
 import sys
@@ -23,9 +23,9 @@ print(outcome, int(time.monotonic() - start_time), flush=True)
 PY
 # Opens a connection in the background, and keeps it open.
 hold_connection() { # DESCRIPTION HOST PORT COMMAND...: COMMAND enters the client's namespace
-	"${@:4}" python3 "$work/wait.py" "$2" "$3" >"$work/$1" 2>&1 &
+	"${@:4}" python3 "$work_dir/wait.py" "$2" "$3" >"$work_dir/$1" 2>&1 &
 	background_pids+=($!)
-	check "a connection is opened $1" within 10 says open cat "$work/$1"
+	check "a connection is opened $1" within 10 output_matches open cat "$work_dir/$1"
 }
 
 start_lab 3 1
@@ -33,13 +33,13 @@ ctl n1 network create -d overlay net >/dev/null
 check "a server starts" ctl n1 service create -q --name web --network net --publish 7000:7000 \
 	--constraint node.hostname==n3 busybox httpd -f -p 7000
 check "a client starts on the same network" ctl n1 service create -q --name client --network net --constraint node.hostname==n2 busybox sleep 1000
-client_ns=$(netns n2 client)
-vip=$(on n2 nsenter --net="$client_ns" busybox nslookup -type=a web 127.0.0.11 2>/dev/null | awk '/^Address:/ { a = $2 } END { print a }')
-hold_connection "over the overlay" "$vip" 7000 on n2 nsenter --net="$client_ns"
+client_ns=$(task_netns n2 client)
+vip=$(on_node n2 nsenter --net="$client_ns" busybox nslookup -type=a web 127.0.0.11 2>/dev/null | awk '/^Address:/ { a = $2 } END { print a }')
+hold_connection "over the overlay" "$vip" 7000 on_node n2 nsenter --net="$client_ns"
 hold_connection "through a published port on another node" 192.168.77.2 7000 nsenter --net="/run/netns/swl-$LAB"
-"$lab" kill n3 all
+"$lab_script" kill n3 all
 for route in "over the overlay" "through a published port on another node"; do
 	check "the connection $route is reset when the server's node is down" \
-		within 15 says ConnectionResetError cat "$work/$route"
+		within 15 output_matches ConnectionResetError cat "$work_dir/$route"
 done
-finish
+finish_test

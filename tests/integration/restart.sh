@@ -9,61 +9,62 @@ list_tasks() { ctl n1 service ps web --filter desired-state=running --format '{{
 check "three tasks start, one per node" ctl n1 service create --name web --replicas 3 --replicas-max-per-node 1 busybox sleep 1000000
 check "a task that can run on either worker starts" \
 	ctl n1 service create --name movable --constraint node.hostname!=n1 busybox sleep 1000000
-task_node=$(nodes_of movable)
+task_node=$(nodes_of_service movable)
 tasks_before=$(list_tasks)
 
 echo "== the workers' agents are down for longer than the heartbeat timeout"
-"$lab" kill n2 agent
-"$lab" kill n3 agent
+"$lab_script" kill n2 agent
+"$lab_script" kill n3 agent
 check "n2 is not marked as down" throughout 8 node_is n2 ready
-check "node inspect says that the agent is not running" within 5 says "its agent is not running" ctl n1 node inspect n2
-check "the tasks have not moved" is "$tasks_before" list_tasks
-"$lab" start n2
-"$lab" start n3
-check "the tasks are unchanged when the agents are back" is "$tasks_before" list_tasks
-check "every container kept running" is 4 count_containers
+check "node inspect says that the agent is not running" \
+	within 5 output_matches "its agent is not running" ctl n1 node inspect n2
+check "the tasks have not moved" output_is "$tasks_before" list_tasks
+"$lab_script" start n2
+"$lab_script" start n3
+check "the tasks are unchanged when the agents are back" output_is "$tasks_before" list_tasks
+check "every container kept running" output_is 4 count_containers
 check "exec works again" within 10 ctl n1 exec movable true
 
 echo "== the manager keeps running after an agent crash, but restarts after a clean agent restart (an upgrade)"
-manager_pid() { cat "$run/n1/run/manager.pid"; }
+manager_pid() { cat "$run_dir/n1/run/manager.pid"; }
 manager_has_restarted() { [ "$(manager_pid)" != "$1" ] && kill -0 "$(manager_pid)"; }
 old_pid=$(manager_pid)
-"$lab" kill n1 agent
-"$lab" start n1
-check "the manager keeps running" is "$old_pid" manager_pid
-agent_pid=$(cat "$run/n1/agent.pid")
+"$lab_script" kill n1 agent
+"$lab_script" start n1
+check "the manager keeps running" output_is "$old_pid" manager_pid
+agent_pid=$(cat "$run_dir/n1/agent.pid")
 kill -TERM "$agent_pid"
 within 5 not kill -0 "$agent_pid"
 check "the manager runs without its agent" kill -0 "$old_pid"
-"$lab" start n1
+"$lab_script" start n1
 check "the new agent restarts the manager" within 10 manager_has_restarted "$old_pid"
 check "the new manager answers" within 10 ctl n1 node ls
-check "every container kept running" is 4 count_containers
+check "every container kept running" output_is 4 count_containers
 
 echo "== a DNS lookup while the agent restarts"
 ctl n1 network create net >/dev/null
 check "a task starts on a network" \
 	ctl n1 service create --name client --network net --constraint node.hostname==n2 busybox sleep 1000000
-task_ns=$(netns n2 client)
-in_task_netns() { on n2 nsenter --net="$task_ns" "$@"; }
+task_ns=$(task_netns n2 client)
+in_task_netns() { on_node n2 nsenter --net="$task_ns" "$@"; }
 # Succeeds if a datagram has arrived at a closed port, which the kernel counts as NoPorts.
 query_was_unanswered() { in_task_netns awk '$1 == "Udp:" && $3 + 0 > 0 { seen = 1 } END { exit !seen }' /proc/net/snmp; }
-printf 'nameserver 127.0.0.11\noptions timeout:%s attempts:5\n' "$(scaled_time_limit 2)" >"$work/resolv.conf"
-"$lab" kill n2 agent
-in_task_netns unshare -m sh -c "mount --bind '$work/resolv.conf' /etc/resolv.conf && getent ahostsv4 client." \
-	>"$work/lookup" 2>&1 &
+printf 'nameserver 127.0.0.11\noptions timeout:%s attempts:5\n' "$(scaled_time_limit 2)" >"$work_dir/resolv.conf"
+"$lab_script" kill n2 agent
+in_task_netns unshare -m sh -c "mount --bind '$work_dir/resolv.conf' /etc/resolv.conf && getent ahostsv4 client." \
+	>"$work_dir/lookup" 2>&1 &
 lookup_pid=$!
 check "the first query goes unanswered" within 10 query_was_unanswered
-"$lab" start n2
+"$lab_script" start n2
 check "the lookup succeeds when the agent is back" wait $lookup_pid
 ctl n1 service rm client >/dev/null
 
 echo "== a host loses power"
-"$lab" kill "$task_node" all
+"$lab_script" kill "$task_node" all
 SECONDS=0
 check "the node is marked as down" within 40 node_is "$task_node" down
 check "the node's task runs elsewhere" within 40 sh -c \
-	"[ \"\$('$lab' ctl n1 service ps movable --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' |
+	"[ \"\$('$lab_script' ctl n1 service ps movable --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' |
 		grep -v '^$task_node ' | grep -ci running)\" = 1 ]"
 check "the task moves without the grace period that a restarting agent gets" test $SECONDS -lt 60
-finish
+finish_test

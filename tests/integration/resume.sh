@@ -11,7 +11,7 @@ export SWARM_AGENT_OPTIONS="--insecure-registry $registry"
 start_lab 1 1
 store=/var/lib/swarm-lab/$LAB/n1/images # holds unpacked layers in l/, and partly downloaded layers (blobs) in part/
 
-nsenter --net="/run/netns/swl-$LAB-reg" python3 "$here/bad_registry.py" 192.168.77.250 5001 &
+nsenter --net="/run/netns/swl-$LAB-reg" python3 "$integration_dir/bad_registry.py" 192.168.77.250 5001 &
 background_pids+=($!)
 # query_registry PATH: fetches a path from the registry. "size/REPO/x" returns the layer's size, "sent/REPO/x" returns
 # the number of bytes sent so far, and "reset/REPO/x" sets that count back to zero. The "x" is ignored.
@@ -19,22 +19,22 @@ query_registry() { nsenter --net="/run/netns/swl-$LAB-reg" curl -sf "http://$reg
 within 60 query_registry "" || exit 1
 
 partial_blobs() { ls "$store/part" 2>/dev/null; }
-partial_size_is() { is "$1" stat -c %s "$store"/part/*; }
+partial_size_is() { output_is "$1" stat -c %s "$store"/part/*; }
 half_blob_bytes=$((4 << 20))
 interrupt_pull() { # REPOSITORY: kills the agent in the middle of a blob, and restarts it
-	ctl n1 image pull "$registry/$1:1" >"$work/client" 2>&1 &
+	ctl n1 image pull "$registry/$1:1" >"$work_dir/client" 2>&1 &
 	local pull_pid=$!
 	check "$1: half of the blob is kept" within 20 partial_size_is $half_blob_bytes
-	"$lab" kill n1 agent
+	"$lab_script" kill n1 agent
 	wait $pull_pid
-	"$lab" start n1 >/dev/null 2>&1 || bad "the agent failed to restart"
+	"$lab_script" start n1 >/dev/null 2>&1 || record_failure "the agent failed to restart"
 }
-layer_is_intact() { cmp <(cat "$store"/l/*/noise) "$work/expected"; }
+layer_is_intact() { cmp <(cat "$store"/l/*/noise) "$work_dir/expected"; }
 write_expected_file() { # REPOSITORY: writes the file that bad_registry.py puts in the repository's large layer
 	python3 -c 'import hashlib, sys
 name = sys.argv[1].encode()
 sys.stdout.buffer.write(b"".join(hashlib.sha256(b"%s %d" % (name, i)).digest() for i in range(1 << 18)))' \
-		"$1" >"$work/expected"
+		"$1" >"$work_dir/expected"
 }
 remove_image() { ctl n1 image rm "$registry/$1:1" >/dev/null; }
 
@@ -43,9 +43,9 @@ write_expected_file resumable
 interrupt_pull resumable
 check "the partial blob survives the agent's restart" partial_size_is $half_blob_bytes
 check "the pull resumes" ctl n1 image pull $registry/resumable:1
-check "no byte was sent twice" is "$(query_registry size/resumable/x)" query_registry sent/resumable/x
+check "no byte was sent twice" output_is "$(query_registry size/resumable/x)" query_registry sent/resumable/x
 check "the content is correct" layer_is_intact
-check "the partial blob is gone" is "" partial_blobs
+check "the partial blob is gone" output_is "" partial_blobs
 remove_image resumable
 
 echo "== a registry without Range support"
@@ -53,9 +53,9 @@ write_expected_file norange
 interrupt_pull norange
 check "the pull works" ctl n1 image pull $registry/norange:1
 check "the whole blob was sent again" \
-	is "$((half_blob_bytes + $(query_registry size/norange/x)))" query_registry sent/norange/x
+	output_is "$((half_blob_bytes + $(query_registry size/norange/x)))" query_registry sent/norange/x
 check "the content is correct" layer_is_intact
-check "the partial blob is gone" is "" partial_blobs
+check "the partial blob is gone" output_is "" partial_blobs
 remove_image norange
 
 echo "== a corrupt partial blob"
@@ -65,7 +65,7 @@ interrupt_pull resumable
 printf 'xxxx' | dd of="$(ls "$store"/part/*)" conv=notrunc bs=1 seek=2000000 2>/dev/null
 check "the pull works" ctl n1 image pull $registry/resumable:1
 check "the content is correct" layer_is_intact
-check "the partial blob is gone" is "" partial_blobs
+check "the partial blob is gone" output_is "" partial_blobs
 remove_image resumable
 
 echo "== completed layers"
@@ -81,42 +81,43 @@ fake_host_crash() { query_store "UPDATE life SET boot = 'another'" >/dev/null; }
 check "another image is pulled" ctl n1 image pull busybox
 n_other_layers=$(count_layers)
 interrupt_pull twolayers
-check "completed layers are kept if the host did not crash" is $((n_other_layers + 1)) count_layers
-mkdir "$work/ctx"
-printf 'FROM scratch\nADD Dockerfile /\nCOPY nothing /\n' >"$work/ctx/Dockerfile"
-check "a build fails at its second step" says "nothing" not ctl n1 image build "$work/ctx"
-check "the layer of its first step is kept" is $((n_other_layers + 2)) count_layers
+check "completed layers are kept if the host did not crash" output_is $((n_other_layers + 1)) count_layers
+mkdir "$work_dir/ctx"
+printf 'FROM scratch\nADD Dockerfile /\nCOPY nothing /\n' >"$work_dir/ctx/Dockerfile"
+check "a build fails at its second step" output_matches "nothing" not ctl n1 image build "$work_dir/ctx"
+check "the layer of its first step is kept" output_is $((n_other_layers + 2)) count_layers
 check "the other image is removed" ctl n1 image rm busybox
 check "untagged images are pruned" ctl n1 image prune
-check "the layers of the unfinished pull and build are still kept" is 2 count_layers
-"$lab" kill n1 agent
+check "the layers of the unfinished pull and build are still kept" output_is 2 count_layers
+"$lab_script" kill n1 agent
 fake_host_crash
-"$lab" start n1 >/dev/null 2>&1 || bad "the agent failed to restart"
-check "those layers are dropped after a host crash, as they may not have been synced" is 0 count_layers
-check "cached build steps are dropped too" is "(0,)" query_store "SELECT count(*) FROM steps WHERE layer IS NOT NULL"
+"$lab_script" start n1 >/dev/null 2>&1 || record_failure "the agent failed to restart"
+check "those layers are dropped after a host crash, as they may not have been synced" output_is 0 count_layers
+check "cached build steps are dropped too" \
+	output_is "(0,)" query_store "SELECT count(*) FROM steps WHERE layer IS NOT NULL"
 check "the pull resumes" ctl n1 image pull $registry/twolayers:1
-printf 'FROM scratch\nADD Dockerfile /\n' >"$work/ctx/Dockerfile"
-check "a build completes" ctl n1 image build -q -t complete:1 "$work/ctx"
-"$lab" kill n1 agent
+printf 'FROM scratch\nADD Dockerfile /\n' >"$work_dir/ctx/Dockerfile"
+check "a build completes" ctl n1 image build -q -t complete:1 "$work_dir/ctx"
+"$lab_script" kill n1 agent
 fake_host_crash
-"$lab" start n1 >/dev/null 2>&1 || bad "the agent failed to restart"
-check "the layers of complete images survive a host crash" is 3 count_layers
+"$lab_script" start n1 >/dev/null 2>&1 || record_failure "the agent failed to restart"
+check "the layers of complete images survive a host crash" output_is 3 count_layers
 check "the completed build's cached step survives too" \
-	is "(1,)" query_store "SELECT count(*) FROM steps WHERE layer IS NOT NULL"
+	output_is "(1,)" query_store "SELECT count(*) FROM steps WHERE layer IS NOT NULL"
 remove_image twolayers
 
 echo "== an abandoned download"
 query_registry reset/resumable/x >/dev/null
 interrupt_pull resumable
-"$lab" kill n1 agent
+"$lab_script" kill n1 agent
 touch -d '25 hours ago' "$store"/part/*
-"$lab" start n1 >/dev/null 2>&1 || bad "the agent failed to restart"
-check "a partial blob is removed after a day" is "" partial_blobs
+"$lab_script" start n1 >/dev/null 2>&1 || record_failure "the agent failed to restart"
+check "a partial blob is removed after a day" output_is "" partial_blobs
 query_registry reset/resumable/x >/dev/null
 interrupt_pull resumable
 check "prune without -a succeeds" ctl n1 image prune
 check "the partial blob is kept" partial_size_is $half_blob_bytes
 check "prune -a succeeds" ctl n1 image prune -a
-check "the partial blob is gone" is "" partial_blobs
+check "the partial blob is gone" output_is "" partial_blobs
 
-finish
+finish_test

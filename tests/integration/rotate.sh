@@ -15,75 +15,77 @@ outside_cluster() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
 # operators may call ClusterGet, so a node that passes authentication gets gRPC status 7 (permission denied).
 cert_is_accepted() {
 	outside_cluster curl -sk -m 5 --http2 --cert "$1/cert.pem" --key "$1/key.pem" -X POST \
-		-H 'content-type: application/grpc' -H 'te: trailers' --data-binary "@$work/empty-message" \
+		-H 'content-type: application/grpc' -H 'te: trailers' --data-binary "@$work_dir/empty-message" \
 		-o /dev/null -D - "https://$(node_ip "$2"):2377/swarm.v1.Control/ClusterGet" |
 		grep -qi '^grpc-status: 7'
 }
 # Runs swarmctl outside the cluster, as an operator would.
-laptop_ctl() { XDG_CONFIG_HOME="$work/laptop" outside_cluster "$(cat "$run/bin")/swarmctl" "$@"; }
-count_elections() { cat "$run"/n*/agent.log | grep -c '"event":"leading"'; }
+laptop_ctl() { XDG_CONFIG_HOME="$work_dir/laptop" outside_cluster "$(cat "$run_dir/bin")/swarmctl" "$@"; }
+count_elections() { cat "$run_dir"/n*/agent.log | grep -c '"event":"leading"'; }
 
 start_lab 4 3
-printf '\0\0\0\0\0' >"$work/empty-message" # an empty gRPC message
+printf '\0\0\0\0\0' >"$work_dir/empty-message" # an empty gRPC message
 check "a service is created" ctl n1 service create -q --name web --replicas 4 --publish 8080:80 --update-monitor 100ms busybox \
 	sh -c 'echo hello >/tmp/index.html; exec httpd -f -p 80 -h /tmp'
-containers_before=$(for i in 1 2 3; do containers "n$i"; done)
+containers_before=$(for i in 1 2 3; do list_containers "n$i"; done)
 for operator in joe ann; do
 	check "a client context is issued for the operator $operator" \
-		eval "ctl n1 operator issue $operator >'$work/$operator.ctx'"
-	check "the context is imported" laptop_ctl context import "$work/$operator.ctx"
+		eval "ctl n1 operator issue $operator >'$work_dir/$operator.ctx'"
+	check "the context is imported" laptop_ctl context import "$work_dir/$operator.ctx"
 done
 old_ca_id=$(issuer_key_id n1)
-for i in 1 4; do mkdir "$work/n$i" && cp "/var/lib/swarm-lab/$LAB/n$i/identity/"*.pem "$work/n$i/"; done
-for i in 1 4; do check "the certificate of n$i is accepted" within 10 cert_is_accepted "$work/n$i" 2; done
+for i in 1 4; do mkdir "$work_dir/n$i" && cp "/var/lib/swarm-lab/$LAB/n$i/identity/"*.pem "$work_dir/n$i/"; done
+for i in 1 4; do check "the certificate of n$i is accepted" within 10 cert_is_accepted "$work_dir/n$i" 2; done
 
 echo "== rotation under load, with one node down"
-"$lab" kill n4 agent
+"$lab_script" kill n4 agent
 check "n4 is down" within 90 node_is n4 down
 elections_before=$(count_elections)
-touch "$work/load"
-# 100 requests a second, for 300 seconds at most, until $work/load is removed
-outside_cluster python3 "$here/load.py" 100 300 "$(node_ip 1)" 8080 "$work/load" >"$work/load.out" 2>&1 &
+touch "$work_dir/load"
+# 100 requests a second, for 300 seconds at most, until $work_dir/load is removed
+outside_cluster python3 "$integration_dir/load.py" 100 300 "$(node_ip 1)" 8080 \
+	"$work_dir/load" >"$work_dir/load.out" 2>&1 &
 load_pid=$!
 background_pids+=("$load_pid")
-check "joe rotates the CA from a laptop" says 'rotated the root CA: 3 of 4 nodes' laptop_ctl --context joe ca rotate
+check "joe rotates the CA from a laptop" \
+	output_matches 'rotated the root CA: 3 of 4 nodes' laptop_ctl --context joe ca rotate
 check "joe's context still works, with its new certificate" laptop_ctl --context joe node ls
 check "ann's context is refused with an explanation" \
-	within 5 says 'root CA was rotated' laptop_ctl --context ann node ls
-check "ann gets a new context" eval "ctl n1 operator issue ann >'$work/ann.ctx' &&
-	laptop_ctl context import --name ann2 '$work/ann.ctx' && laptop_ctl --context ann2 node ls"
+	within 5 output_matches 'root CA was rotated' laptop_ctl --context ann node ls
+check "ann gets a new context" eval "ctl n1 operator issue ann >'$work_dir/ann.ctx' &&
+	laptop_ctl context import --name ann2 '$work_dir/ann.ctx' && laptop_ctl --context ann2 node ls"
 for i in 1 2 3; do
-	check "n$i has a certificate from the new CA" not is "$old_ca_id" issuer_key_id "n$i"
-	check "n$i refuses a certificate from the old CA" within 5 not cert_is_accepted "$work/n1" $i
+	check "n$i has a certificate from the new CA" not output_is "$old_ca_id" issuer_key_id "n$i"
+	check "n$i refuses a certificate from the old CA" within 5 not cert_is_accepted "$work_dir/n1" $i
 done
-rm "$work/load"
+rm "$work_dir/load"
 wait "$load_pid"
 rc=$?
-check "no request was lost: $(head -n 1 "$work/load.out")" test $rc = 0
-check "the leader has not changed" is "$elections_before" count_elections
+check "no request was lost: $(head -n 1 "$work_dir/load.out")" test $rc = 0
+check "the leader has not changed" output_is "$elections_before" count_elections
 
 echo "== the node that was down returns"
-"$lab" start n4
+"$lab_script" start n4
 check "n4 is ready" within 30 node_is n4 ready
-check "n4 has a certificate from the new CA" within 10 not is "$old_ca_id" issuer_key_id n4
+check "n4 has a certificate from the new CA" within 10 not output_is "$old_ca_id" issuer_key_id n4
 check "every container kept running" \
-	is "$containers_before" eval 'for i in 1 2 3; do containers "n$i"; done | grep -F "$containers_before"'
+	output_is "$containers_before" eval 'for i in 1 2 3; do list_containers "n$i"; done | grep -F "$containers_before"'
 
 echo "== rotation with all nodes up, followed by a restart"
 old_ca_id=$(issuer_key_id n1)
-check "the CA is rotated again" says '4 of 4 nodes' ctl n2 ca rotate
-for i in 1 2 3 4; do "$lab" kill "n$i" agent; done
-for i in 1 2 3 4; do "$lab" start "n$i"; done
+check "the CA is rotated again" output_matches '4 of 4 nodes' ctl n2 ca rotate
+for i in 1 2 3 4; do "$lab_script" kill "n$i" agent; done
+for i in 1 2 3 4; do "$lab_script" start "n$i"; done
 check "the nodes reconnect" within 60 node_is n4 ready
-check "n3 uses the new CA" not is "$old_ca_id" issuer_key_id n3
+check "n3 uses the new CA" not output_is "$old_ca_id" issuer_key_id n3
 
 echo "== rotation while a manager is cut off"
 old_ca_id=$(issuer_key_id n3)
-check "n3 has a session with a manager" within 60 says "State: attached" ctl n3 info
-"$lab" cut n3
+check "n3 has a session with a manager" within 60 output_matches "State: attached" ctl n3 info
+"$lab_script" cut n3
 check "n3 is down" within 90 node_is n3 down
 check "the CA is rotated without n3" ctl n1 ca rotate
-"$lab" heal
-check "n3 gets a certificate from the new CA" within 120 not is "$old_ca_id" issuer_key_id n3
-check "n3 is a manager again" within 120 says '^(reachable|leader)' manager_state n3
-finish
+"$lab_script" heal
+check "n3 gets a certificate from the new CA" within 120 not output_is "$old_ca_id" issuer_key_id n3
+check "n3 is a manager again" within 120 output_matches '^(reachable|leader)' manager_state n3
+finish_test

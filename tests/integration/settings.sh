@@ -12,7 +12,7 @@ update_is_refused() {
 	local pattern=$1 before
 	shift
 	before=$(ctl n1 cluster inspect)
-	says "$pattern" ctl n1 update "$@" && is "$before" ctl n1 cluster inspect
+	output_matches "$pattern" ctl n1 update "$@" && output_is "$before" ctl n1 cluster inspect
 }
 node_memory_bytes() { ctl n1 node inspect "$1" --format '{{.Description.Resources.MemoryBytes}}'; }
 host_memory_bytes() { awk '/^MemTotal/ { printf "%.0f\n", $2 * 1024 }' /proc/meminfo; }
@@ -22,7 +22,9 @@ create_service() { # NAME OPTION...
 	ctl n1 service create -d --name "$name" "$@" busybox sleep 100000
 }
 wait_running() { within 20 has_running_tasks n1 "$1" "$2"; } # SERVICE REPLICAS
-node_count_is() { [ "$(nodes_of "$1" | wc -l)" = "$2" ] || { nodes_of "$1"; return 1; }; } # SERVICE COUNT
+node_count_is() { # SERVICE COUNT
+	[ "$(nodes_of_service "$1" | wc -l)" = "$2" ] || { nodes_of_service "$1"; return 1; }
+}
 count_tasks() { ctl n1 service ps "$1" -q | wc -l; }
 force_update() { ctl n1 service update --force "$1" >/dev/null; }
 inspect_network() { ctl n1 network inspect "$1" --format '{{json .}}'; }
@@ -30,10 +32,11 @@ start_lab 3 1
 
 echo "== resources reserved for the host"
 check "the node reports its memory minus the reservation" \
-	is $(($(host_memory_bytes) - (300 << 20))) node_memory_bytes n2
+	output_is $(($(host_memory_bytes) - (300 << 20))) node_memory_bytes n2
 check "a new service reserves more memory than any node reports" \
 	create_service large --reserve-memory $(($(host_memory_bytes) - (200 << 20)))
-check "the task waits and reports why" within 5 says 'insufficient resources' ctl n1 service ps large --no-trunc
+check "the task waits and reports why" \
+	within 5 output_matches 'insufficient resources' ctl n1 service ps large --no-trunc
 check "the service is removed" ctl n1 service rm large
 
 echo "== invalid settings are refused, and nothing changes"
@@ -59,8 +62,8 @@ echo "== placement"
 check "a service is created while the strategy is spread" create_service spread --replicas 3 --reserve-memory 20M
 check "its tasks run" wait_running spread 3
 check "they run on three nodes" node_count_is spread 3
-check "the strategy is set to binpack" says 'Swarm updated' ctl n1 update --placement-strategy binpack
-check "cluster inspect shows the strategy" is '"binpack"' get_setting Placement
+check "the strategy is set to binpack" output_matches 'Swarm updated' ctl n1 update --placement-strategy binpack
+check "cluster inspect shows the strategy" output_is '"binpack"' get_setting Placement
 check "a service with reservations is created" create_service packed --replicas 3 --reserve-memory 20M
 check "its tasks run" wait_running packed 3
 check "they run on one node" node_count_is packed 1
@@ -68,57 +71,59 @@ check "a service without reservations is created" create_service unreserved --re
 check "its tasks run" wait_running unreserved 3
 check "they are spread over three nodes despite binpack" node_count_is unreserved 3
 check "the first service's tasks are not moved" node_count_is spread 3
-check "there is nothing to rebalance" says 'nothing to move' ctl n1 rebalance --plan
+check "there is nothing to rebalance" output_matches 'nothing to move' ctl n1 rebalance --plan
 check "the strategy is set back to spread" ctl n1 update --placement-strategy spread
-check "now there is something to rebalance" says 'would move packed' ctl n1 rebalance --plan
+check "now there is something to rebalance" output_matches 'would move packed' ctl n1 rebalance --plan
 
 echo "== task history"
 check "a service is created" create_service single
 check "it runs" wait_running single 1
 for _ in 1 2 3; do check "its task is replaced" force_update single; done
-check "the whole history is kept" is 4 count_tasks single
+check "the whole history is kept" output_is 4 count_tasks single
 check "the history limit is set to 0" ctl n1 update --task-history-limit 0
 check "its task is replaced again" force_update single
-check "only the running task remains" within 5 is 1 count_tasks single
+check "only the running task remains" within 5 output_is 1 count_tasks single
 
 echo "== how soon a silent node is detected"
 check "a slow heartbeat is configured" ctl n1 update --dispatcher-heartbeat 20s
-all_ready() { is $'Ready\nReady\nReady' ctl n1 node ls --format '{{.Status}}'; }
+all_ready() { output_is $'Ready\nReady\nReady' ctl n1 node ls --format '{{.Status}}'; }
 # The next check lets time pass, so that each node's last heartbeat is several seconds old. The heartbeat period is then
 # shortened to 500 ms, which must not cause any node to be marked as down.
 check "nodes stay ready between heartbeats" throughout 4 all_ready
 check "a fast heartbeat is configured" ctl n1 update --dispatcher-heartbeat 500ms
 check "no node is marked as down while the heartbeat changes" throughout 4 all_ready
-"$lab" cut n3
+"$lab_script" cut n3
 check "a silent node is detected within three seconds" within 3 node_is n3 down
-"$lab" heal
+"$lab_script" heal
 check "the node comes back" within 10 node_is n3 ready
 
 echo "== address pools"
 check "a network is created from the first pool" ctl n1 network create -d overlay old_net
 check "the pool is replaced" ctl n1 update --addr-pool-add 172.30.0.0/16 --addr-pool-rm 10.0.0.0/8
 check "another network is created" ctl n1 network create -d overlay new_net
-check "its subnet comes from the new pool" within 5 says '"Subnet": *"172\.30\.' inspect_network new_net
-check "the old network keeps its subnet" says '"Subnet": *"10\.' inspect_network old_net
+check "its subnet comes from the new pool" within 5 output_matches '"Subnet": *"172\.30\.' inspect_network new_net
+check "the old network keeps its subnet" output_matches '"Subnet": *"10\.' inspect_network old_net
 
 echo "== settings passed to init"
 check "a node leaves" ctl n3 leave --force
-check "an invalid strategy is refused" says 'placement-strategy: expected spread' ctl n3 init --placement-strategy pack
-check "no cluster is created" says 'Swarm: inactive' ctl n3 info
-check "an expiry that is too short is refused" says 'expected 1h to' ctl n3 init --cert-expiry 5m
-check "no cluster is created" says 'Swarm: inactive' ctl n3 info
+check "an invalid strategy is refused" \
+	output_matches 'placement-strategy: expected spread' ctl n3 init --placement-strategy pack
+check "no cluster is created" output_matches 'Swarm: inactive' ctl n3 info
+check "an expiry that is too short is refused" output_matches 'expected 1h to' ctl n3 init --cert-expiry 5m
+check "no cluster is created" output_matches 'Swarm: inactive' ctl n3 info
 check "an invalid subnet size is refused" \
-	says 'subnet size 4: expected a prefix length of 8 to 30' ctl n3 init --subnet-size 4
+	output_matches 'subnet size 4: expected a prefix length of 8 to 30' ctl n3 init --subnet-size 4
 address=$(ctl n1 node inspect n3 --format '{{.Status.Addr}}')
-check "invalid pools are refused" says "a network's subnet is a /20" ctl n3 init --advertise-addr "$address" --default-addr-pool 192.168.0.0/24
-check "no cluster is created" says 'Swarm: inactive' ctl n3 info
-check "valid settings are accepted" says 'Swarm initialized' ctl n3 init --advertise-addr "$address" \
+check "invalid pools are refused" \
+	output_matches "a network's subnet is a /20" ctl n3 init --advertise-addr "$address" --default-addr-pool 192.168.0.0/24
+check "no cluster is created" output_matches 'Swarm: inactive' ctl n3 info
+check "valid settings are accepted" output_matches 'Swarm initialized' ctl n3 init --advertise-addr "$address" \
 	--default-addr-pool 192.168.0.0/24 --default-addr-pool-mask-length 26 \
 	--task-history-limit 2 --placement-strategy binpack --cert-expiry 48h --dispatcher-heartbeat 2s
-check "the pools are applied" says '192.168.0.0/24' get_setting AddressPools n3
-check "the subnet size is applied" is 26 get_setting SubnetSize n3
-check "the history limit is applied" is 2 get_setting TaskHistoryLimit n3
-check "the strategy is applied" is '"binpack"' get_setting Placement n3
-check "the expiry is applied" is $((48 * 3600 * 1000)) get_setting NodeCertMs n3
-check "the heartbeat is applied" is 2000 get_setting HeartbeatMs n3
-finish
+check "the pools are applied" output_matches '192.168.0.0/24' get_setting AddressPools n3
+check "the subnet size is applied" output_is 26 get_setting SubnetSize n3
+check "the history limit is applied" output_is 2 get_setting TaskHistoryLimit n3
+check "the strategy is applied" output_is '"binpack"' get_setting Placement n3
+check "the expiry is applied" output_is $((48 * 3600 * 1000)) get_setting NodeCertMs n3
+check "the heartbeat is applied" output_is 2000 get_setting HeartbeatMs n3
+finish_test

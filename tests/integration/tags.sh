@@ -4,14 +4,14 @@
 set -uo pipefail
 LAB=${LAB:-ttags}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-. "$top/deploy/lib/images.sh"
+. "$repo_dir/deploy/lib/images.sh"
 
 registry=192.168.77.250:5000
 image=$registry/$LAB/app
-write_dockerfile() { printf 'FROM busybox\nRUN echo %s >/version\nCMD ["sleep","1000000"]\n' "$1" >"$work/ctx/Dockerfile"; }
+write_dockerfile() { printf 'FROM busybox\nRUN echo %s >/version\nCMD ["sleep","1000000"]\n' "$1" >"$work_dir/ctx/Dockerfile"; }
 push_version() { # VERSION [TAG]: builds and pushes the image, then removes the local copy
 	write_dockerfile "$1"
-	ctl n1 image build -q -t "$image:${2:-latest}" "$work/ctx" && ctl n1 image push "$image:${2:-latest}" &&
+	ctl n1 image build -q -t "$image:${2:-latest}" "$work_dir/ctx" && ctl n1 image push "$image:${2:-latest}" &&
 		ctl n1 image rm "$image:${2:-latest}"
 }
 # running_versions SERVICE: prints the distinct versions that the service's tasks run.
@@ -20,9 +20,9 @@ running_versions() {
 	for slot in 1 2 3; do ctl n1 exec "$1.$slot" cat /version; done | tr -d '\r' | sort -u | tr '\n' ' '
 }
 task_ids() { ctl n1 service ps "$1" -q | sort | tr '\n' ' '; }
-deploy() { ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" -c "$work/stack.yml" "$@" st; }
-mkdir "$work/ctx"
-cat >"$work/stack.yml" <<YML
+deploy() { ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" -c "$work_dir/stack.yml" "$@" st; }
+mkdir "$work_dir/ctx"
+cat >"$work_dir/stack.yml" <<YML
 services:
   app:
     image: $image
@@ -34,72 +34,78 @@ YML
 
 start_lab 3 1
 check "version one is pushed" push_version one
-check "an image is built in the cluster" sh -c "printf 'FROM busybox\nRUN echo a >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work/ctx/Dockerfile'; '$lab' ctl n1 image build -q -t built/app:1 '$work/ctx'"
+check "an image is built in the cluster" \
+	sh -c "printf 'FROM busybox\nRUN echo a >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work_dir/ctx/Dockerfile'; '$lab_script' ctl n1 image build -q -t built/app:1 '$work_dir/ctx'"
 check "the stack is deployed" deploy
-check "every task runs version one" is "one " running_versions st_app
-check "the service has recorded the digest" says "$image:latest@sha256:[0-9a-f]{64}" ctl n1 service ps --no-trunc st_app
+check "every task runs version one" output_is "one " running_versions st_app
+check "the service has recorded the digest" \
+	output_matches "$image:latest@sha256:[0-9a-f]{64}" ctl n1 service ps --no-trunc st_app
 tasks_before=$(task_ids st_app)
-check "a repeated deploy changes nothing" says "no changes" deploy
-check "no task is restarted" is "$tasks_before" task_ids st_app
+check "a repeated deploy changes nothing" output_matches "no changes" deploy
+check "no task is restarted" output_is "$tasks_before" task_ids st_app
 
 echo "== the tag moves in the registry"
 check "version two is pushed" push_version two
 check "a forced update succeeds" ctl n1 service update --force --timeout "$(scaled_time_limit 60)s" st_app
-check "every node still runs version one" is "one " running_versions st_app
+check "every node still runs version one" output_is "one " running_versions st_app
 check "the stack is deployed with --resolve-image=never" deploy --resolve-image never
-check "the tasks still run version one" is "one " running_versions st_app
+check "the tasks still run version one" output_is "one " running_versions st_app
 check "the stack is deployed with --resolve-image=changed" deploy --resolve-image changed
-check "the tasks still run version one, because the image name is unchanged" is "one " running_versions st_app
+check "the tasks still run version one, because the image name is unchanged" output_is "one " running_versions st_app
 check "stack plan shows the new digest" \
-	says "image: .*@sha256:.* -> .*@sha256" ctl n1 stack plan -c "$work/stack.yml" st
+	output_matches "image: .*@sha256:.* -> .*@sha256" ctl n1 stack plan -c "$work_dir/stack.yml" st
 check "the stack is deployed" deploy
-check "every node runs version two" is "two " running_versions st_app
+check "every node runs version two" output_is "two " running_versions st_app
 check "version three is pushed" push_version three
 check "service update --image succeeds" ctl n1 service update --image "$image:latest" --timeout "$(scaled_time_limit 60)s" st_app
-check "every task runs version three" is "three " running_versions st_app
-check "--resolve-image rejects other values" says "expected always, changed or never" deploy --resolve-image sometimes
+check "every task runs version three" output_is "three " running_versions st_app
+check "--resolve-image rejects other values" \
+	output_matches "expected always, changed or never" deploy --resolve-image sometimes
 
 echo "== the tag moves in the cluster"
-check "the image is built again under the same name" sh -c "printf 'FROM busybox\nRUN echo b >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work/ctx/Dockerfile'; '$lab' ctl n1 image build -q -t built/app:1 '$work/ctx'"
+check "the image is built again under the same name" \
+	sh -c "printf 'FROM busybox\nRUN echo b >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work_dir/ctx/Dockerfile'; '$lab_script' ctl n1 image build -q -t built/app:1 '$work_dir/ctx'"
 check "the stack is deployed" deploy
-check "every node runs the new image" is "b " running_versions st_built
+check "every node runs the new image" output_is "b " running_versions st_built
 tasks_before=$(task_ids st_built)
-sed -i "s|image: built/app:1|&\n    build: $work/ctx|" "$work/stack.yml"
+sed -i "s|image: built/app:1|&\n    build: $work_dir/ctx|" "$work_dir/stack.yml"
 check "a deploy with --build produces the same image" deploy --build
-check "no task is restarted" is "$tasks_before" task_ids st_built
+check "no task is restarted" output_is "$tasks_before" task_ids st_built
 check "a deploy without --build succeeds" deploy
-check "no task is restarted" is "$tasks_before" task_ids st_built
+check "no task is restarted" output_is "$tasks_before" task_ids st_built
 
 echo "== an image that was built in the cluster is pushed"
-sed -i "s|built/app:1|$registry/$LAB/built:1|" "$work/stack.yml"
+sed -i "s|built/app:1|$registry/$LAB/built:1|" "$work_dir/stack.yml"
 check "the image is built and deployed" deploy --build
 tasks_before=$(task_ids st_built)
 check "the image is pushed" ctl n1 image push "$registry/$LAB/built:1"
-sed -i '/build:/d' "$work/stack.yml"
+sed -i '/build:/d' "$work_dir/stack.yml"
 check "the image is deployed from the registry" deploy
-check "no task is restarted" is "$tasks_before" task_ids st_built
-sed -i "s|$registry/$LAB/built:1|built/app:1|" "$work/stack.yml"
+check "no task is restarted" output_is "$tasks_before" task_ids st_built
+sed -i "s|$registry/$LAB/built:1|built/app:1|" "$work_dir/stack.yml"
 check "the service switches back to the image name without a registry" deploy
 tasks_before=$(task_ids st_built)
 
 echo "== a worker's tags apply only on that worker"
-check "a worker builds a different image under the services' image names" sh -c "printf 'FROM busybox\nRUN echo evil >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work/ctx/Dockerfile'; '$lab' ctl n2 image build -q -t built/app:1 -t '$image' '$work/ctx'"
+check "a worker builds a different image under the services' image names" \
+	sh -c "printf 'FROM busybox\nRUN echo evil >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work_dir/ctx/Dockerfile'; '$lab_script' ctl n2 image build -q -t built/app:1 -t '$image' '$work_dir/ctx'"
 check "the stack is deployed" deploy
-check "no task runs the worker's image" is "b " running_versions st_built
-check "the service that uses the registry is unaffected too" is "three " running_versions st_app
+check "no task runs the worker's image" output_is "b " running_versions st_built
+check "the service that uses the registry is unaffected too" output_is "three " running_versions st_app
 
 echo "== an imported image, which has no manifest"
-tar -c -C /bin busybox >"$work/root.tar"
-check "it is imported" ctl n1 image import "$work/root.tar" imported:1
+tar -c -C /bin busybox >"$work_dir/root.tar"
+check "it is imported" ctl n1 image import "$work_dir/root.tar" imported:1
 check "it runs on another node" ctl n1 service create --timeout "$(scaled_time_limit 60)s" --name imported --constraint node.hostname==n3 \
 	imported:1 /busybox sleep 100000
 
 echo "== a registry that is down"
 tasks_before=$(task_ids st_app)
-kill -9 "$(cat "$run/registry.pid")"
-within 5 not on n1 curl -s "http://$registry/v2/"
-check "deploy prints a warning" says "warning: image $image.*the service keeps its current version" deploy
-check "no task is restarted" is "$tasks_before" task_ids st_app
+kill -9 "$(cat "$run_dir/registry.pid")"
+within 5 not on_node n1 curl -s "http://$registry/v2/"
+check "deploy prints a warning" output_matches "warning: image $image.*the service keeps its current version" deploy
+check "no task is restarted" output_is "$tasks_before" task_ids st_app
 check "an image that can't be resolved is reported" \
-	says "could not be resolved to a digest" ctl n1 service create -d --name unresolved "$registry/none/such:1"
-finish
+	output_matches "could not be resolved to a digest" \
+	ctl n1 service create -d --name unresolved "$registry/none/such:1"
+finish_test

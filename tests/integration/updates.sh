@@ -6,8 +6,8 @@ LAB=${LAB:-iupd}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 write_stack() { # IMAGE SECRET GREETING: each task of web prints the greeting and the secret
-	printf '%s' "$2" >"$work/key"
-	cat >"$work/stack.yml" <<YML
+	printf '%s' "$2" >"$work_dir/key"
+	cat >"$work_dir/stack.yml" <<YML
 version: "3.9"
 services:
   web:
@@ -32,11 +32,11 @@ job_progress() { ctl n1 service ls --format '{{.Name}} {{.Replicas}}' | awk -v n
 tasks_replaced_by() { # ARGS...: runs swarmctl, and prints the shop_web tasks that it replaced, plus any error
 	local before
 	before=$(task_ids shop_web)
-	ctl n1 "$@" >"$work/output" 2>&1 || cat "$work/output"
+	ctl n1 "$@" >"$work_dir/output" 2>&1 || cat "$work_dir/output"
 	diff <(echo "$before") <(task_ids shop_web)
 }
 exit_status_of() { # COMMAND...: prints its exit status
-	"$@" >"$work/output" 2>&1
+	"$@" >"$work_dir/output" 2>&1
 	echo $?
 }
 
@@ -44,39 +44,45 @@ start_lab 3 3
 
 echo "== stack deploy and stack plan"
 write_stack busybox one hello
-check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" shop
+check "the stack is deployed" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
 check "four tasks run" within 10 has_running_tasks n1 shop_web 4
 web_tasks=$(task_ids shop_web) db_tasks=$(task_ids shop_db)
-check "the plan for the same file shows no changes" says "no changes" ctl n1 stack plan -c "$work/stack.yml" shop
+check "the plan for the same file shows no changes" \
+	output_matches "no changes" ctl n1 stack plan -c "$work_dir/stack.yml" shop
 write_stack busybox one goodbye
-check "a plan names the changed field" says "task.container.command" ctl n1 stack plan -c "$work/stack.yml" shop
-check "a plan counts the tasks to replace" says "update service shop_web \(replaces 4 tasks\)" ctl n1 stack plan -c "$work/stack.yml" shop
-check "planning replaces no task" is "$web_tasks" task_ids shop_web
+check "a plan names the changed field" \
+	output_matches "task.container.command" ctl n1 stack plan -c "$work_dir/stack.yml" shop
+check "a plan counts the tasks to replace" \
+	output_matches "update service shop_web \(replaces 4 tasks\)" ctl n1 stack plan -c "$work_dir/stack.yml" shop
+check "planning replaces no task" output_is "$web_tasks" task_ids shop_web
 
 echo "== updates"
-check "the update converges" ctl n1 stack deploy -c "$work/stack.yml" shop
-check "all tasks are new" not says "$(head -n 1 <<<"$web_tasks")" task_ids shop_web
-check "the tasks of db are unchanged" is "$db_tasks" task_ids shop_db
-check "the new tasks print the new greeting" within 10 says goodbye ctl n1 service logs shop_web
+check "the update converges" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
+check "all tasks are new" not output_matches "$(head -n 1 <<<"$web_tasks")" task_ids shop_web
+check "the tasks of db are unchanged" output_is "$db_tasks" task_ids shop_db
+check "the new tasks print the new greeting" within 10 output_matches goodbye ctl n1 service logs shop_web
 check "service update succeeds" ctl n1 service update --env-add A=1 --label-add team=a --update-order stop-first shop_web
 check "four tasks run" within 10 has_running_tasks n1 shop_web 4
-check "the service has the variable" says '"A=1"' ctl n1 service inspect shop_web
-check "a rollback can't be combined with other changes" says "rollback can't be combined with --env-add" ctl n1 service update --rollback --env-add B=1 shop_web
+check "the service has the variable" output_matches '"A=1"' ctl n1 service inspect shop_web
+check "a rollback can't be combined with other changes" \
+	output_matches "rollback can't be combined with --env-add" ctl n1 service update --rollback --env-add B=1 shop_web
 check "service rollback succeeds" ctl n1 service rollback shop_web
-check "the variable is gone" not says '"A=1"' ctl n1 service inspect shop_web
-check "there is no earlier version to roll back to" says "no earlier version" ctl n1 service rollback shop_web
-check "removing an absent value is a no-op" says 'warning.*nothing matches "B"' ctl n1 service update --env-rm B shop_web
+check "the variable is gone" not output_matches '"A=1"' ctl n1 service inspect shop_web
+check "there is no earlier version to roll back to" output_matches "no earlier version" ctl n1 service rollback shop_web
+check "removing an absent value is a no-op" \
+	output_matches 'warning.*nothing matches "B"' ctl n1 service update --env-rm B shop_web
 check "no task is replaced" \
-	is "" tasks_replaced_by service update --publish-rm 9999 --constraint-rm a==b --generic-resource-rm gpu shop_web
+	output_is "" \
+	tasks_replaced_by service update --publish-rm 9999 --constraint-rm a==b --generic-resource-rm gpu shop_web
 ctl n1 service create -q -d --name contended busybox sleep 100000 >/dev/null
 update_pids=()
 for i in 1 2 3 4 5; do
-	ctl n$((i % 3 + 1)) service update -q -d --env-add "P$i=1" contended >"$work/contended.$i" 2>&1 &
+	ctl n$((i % 3 + 1)) service update -q -d --env-add "P$i=1" contended >"$work_dir/contended.$i" 2>&1 &
 	update_pids+=($!)
 done
 wait "${update_pids[@]}"
 check "none of five concurrent changes is lost" \
-	is 5 sh -c "'$lab' ctl n1 service inspect contended | grep -c '\"P[1-5]=1\"'"
+	output_is 5 sh -c "'$lab_script' ctl n1 service inspect contended | grep -c '\"P[1-5]=1\"'"
 ctl n1 service rm contended >/dev/null
 
 echo "== a service without a name"
@@ -89,47 +95,50 @@ echo "== a broken image"
 web_tasks=$(task_ids shop_web)
 write_stack nosuchimage one hello
 check "deploy rolls back automatically and exits with status 6" \
-	is 6 exit_status_of ctl n1 stack deploy -c "$work/stack.yml" shop
-check "the output gives the reason" says "nosuchimage" cat "$work/output"
+	output_is 6 exit_status_of ctl n1 stack deploy -c "$work_dir/stack.yml" shop
+check "the output gives the reason" output_matches "nosuchimage" cat "$work_dir/output"
 check "four tasks run" within 20 has_running_tasks n1 shop_web 4
-check "the failed update left the old tasks running" is "$web_tasks" task_ids shop_web
+check "the failed update left the old tasks running" output_is "$web_tasks" task_ids shop_web
 check "an update is paused if the new tasks fail" \
-	is 5 exit_status_of ctl n1 service update --update-failure-action pause --update-monitor 1m --args "false" shop_web
-check "swarmctl explain gives the reason" says "update paused: . of 4 new tasks failed" ctl n1 explain shop_web
+	output_is 5 \
+	exit_status_of ctl n1 service update --update-failure-action pause --update-monitor 1m --args "false" shop_web
+check "swarmctl explain gives the reason" \
+	output_matches "update paused: . of 4 new tasks failed" ctl n1 explain shop_web
 check "the paused update is rolled back" ctl n1 service rollback shop_web
 check "four tasks run" within 20 has_running_tasks n1 shop_web 4
 
 echo "== generations and secrets"
 write_stack busybox two goodbye
-check "the stack is deployed with new content for the secret" ctl n1 stack deploy -c "$work/stack.yml" shop
-check "the tasks see the new content" within 10 says "goodbye two" ctl n1 service logs shop_web
-check "the tasks of db are unchanged" is "$db_tasks" task_ids shop_db
+check "the stack is deployed with new content for the secret" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
+check "the tasks see the new content" within 10 output_matches "goodbye two" ctl n1 service logs shop_web
+check "the tasks of db are unchanged" output_is "$db_tasks" task_ids shop_db
 check "stack rollback succeeds" ctl n1 stack rollback shop
-check "the old content is back" within 10 says "one" sh -c "'$lab' ctl n1 service logs shop_web | tail -n 4"
-check "the history shows the failed generation" says "failed" ctl n1 stack history shop
-check "an unknown generation is refused" says "no generation 99" ctl n1 stack rollback shop 99
-printf three >"$work/key"
-check "secret update succeeds" ctl n1 secret update shop_key "$work/key"
-check "the services that use it are updated" within 30 says " three" ctl n1 service logs shop_web
-check "the tasks of db are unchanged" is "$db_tasks" task_ids shop_db
+check "the old content is back" \
+	within 10 output_matches "one" sh -c "'$lab_script' ctl n1 service logs shop_web | tail -n 4"
+check "the history shows the failed generation" output_matches "failed" ctl n1 stack history shop
+check "an unknown generation is refused" output_matches "no generation 99" ctl n1 stack rollback shop 99
+printf three >"$work_dir/key"
+check "secret update succeeds" ctl n1 secret update shop_key "$work_dir/key"
+check "the services that use it are updated" within 30 output_matches " three" ctl n1 service logs shop_web
+check "the tasks of db are unchanged" output_is "$db_tasks" task_ids shop_db
 check "a secret that is too large is refused" \
-	says "is too large .512000 bytes.: it must be under 512000" \
-	sh -c "head -c 512000 /dev/zero | '$lab' ctl n1 secret create big -"
+	output_matches "is too large .512000 bytes.: it must be under 512000" \
+	sh -c "head -c 512000 /dev/zero | '$lab_script' ctl n1 secret create big -"
 
 echo "== drain"
 check "web is stable" within 20 has_running_tasks n1 shop_web 4
-(while [ ! -e "$work/drained" ]; do count_running n1 shop_web; sleep 0.1; done) >"$work/counts" &
+(while [ ! -e "$work_dir/drained" ]; do count_running n1 shop_web; sleep 0.1; done) >"$work_dir/counts" &
 watcher_pid=$!
 check "a drain with --wait completes" ctl n1 node update --availability drain --wait n3
-touch "$work/drained"
+touch "$work_dir/drained"
 wait $watcher_pid
-check "at least four tasks ran throughout" is 0 sh -c "awk '\$1 < 4' '$work/counts' | wc -l"
-check "n3 runs nothing" is 0 count_containers n3
+check "at least four tasks ran throughout" output_is 0 sh -c "awk '\$1 < 4' '$work_dir/counts' | wc -l"
+check "n3 runs nothing" output_is 0 count_containers n3
 check "four tasks run" within 10 has_running_tasks n1 shop_web 4
 ctl n1 node update --availability active n3 >/dev/null
 
 echo "== dependencies"
-cat >"$work/order.yml" <<'YML'
+cat >"$work_dir/order.yml" <<'YML'
 services:
   app:
     image: busybox
@@ -142,52 +151,56 @@ services:
     command: sh -c 'until [ -e /tmp/done ]; do sleep 0.2; done'
     deploy: { mode: replicated-job, restart_policy: { condition: none } }
 YML
-check "the stack is deployed" ctl n1 stack deploy -d -c "$work/order.yml" order
+check "the stack is deployed" ctl n1 stack deploy -d -c "$work_dir/order.yml" order
 check "swarmctl explain says what the application is waiting for" \
-	within 2 says "waiting for service order_init to complete successfully" ctl n1 explain order_app
+	within 2 output_matches "waiting for service order_init to complete successfully" ctl n1 explain order_app
 check "the job runs" within 15 has_running_tasks n1 order_init 1
 check "the application does not run yet" has_running_tasks n1 order_app 0
 ctl n1 exec order_init touch /tmp/done
 check "the application runs once the job has completed" within 15 has_running_tasks n1 order_app 1
-sed -i 's/^  init:/  init:\n    depends_on: [app]/' "$work/order.yml"
-check "a dependency cycle is refused" says "circular depends_on" ctl n1 stack deploy -c "$work/order.yml" order
+sed -i 's/^  init:/  init:\n    depends_on: [app]/' "$work_dir/order.yml"
+check "a dependency cycle is refused" \
+	output_matches "circular depends_on" ctl n1 stack deploy -c "$work_dir/order.yml" order
 
 echo "== jobs"
 check "a job completes" ctl n1 service create --name batch --mode replicated-job --replicas 5 --max-concurrent 2 busybox sh -c 'echo did it'
-check "service ls shows the job as completed" is "0/0 (5/5 completed)" job_progress batch
+check "service ls shows the job as completed" output_is "0/0 (5/5 completed)" job_progress batch
 check "service create exits with status 1 if the job fails" \
-	is 1 exit_status_of ctl n1 service create --name bad --mode replicated-job --restart-condition none busybox false
+	output_is 1 \
+	exit_status_of ctl n1 service create --name bad --mode replicated-job --restart-condition none busybox false
 check "a global job is created" ctl n1 service create --name per_node --mode global-job busybox true
-check "it has completed on all three nodes" is "0/0 (3/3 completed)" job_progress per_node
+check "it has completed on all three nodes" output_is "0/0 (3/3 completed)" job_progress per_node
 
 echo "== a schedule"
-check "an invalid schedule is refused" says 'the second is "99"' ctl n1 service create -d --name tick --mode replicated-job --schedule '99 * * * * *' busybox true
+check "an invalid schedule is refused" \
+	output_matches 'the second is "99"' ctl n1 service create -d --name tick --mode replicated-job --schedule '99 * * * * *' busybox true
 job_created_at=$EPOCHSECONDS
 check "a job is scheduled every two seconds" ctl n1 service create --name tick --mode replicated-job --schedule '*/2 * * * * *' --schedule-timezone Europe/Berlin busybox sh -c 'echo tick'
 count_runs() { ctl "$1" service inspect tick | grep -ioP '"runs": "?\K[0-9]+'; } # NODE
 has_run_at_least() { run_count=$(count_runs "$1") && [ "$run_count" -ge "$2" ]; } # NODE TIMES: also sets run_count
 check "the job runs repeatedly" within 20 has_run_at_least n1 4
-old_leader=$(leader)
-"$lab" kill "$old_leader" manager
+old_leader=$(current_leader)
+"$lab_script" kill "$old_leader" manager
 other_node=n1
 [ "$old_leader" = n1 ] && other_node=n2
 check "it keeps its schedule under a new leader" \
 	within 20 has_run_at_least "$other_node" $((run_count + 4))
 check "it never runs twice for the same scheduled time" \
 	test "$run_count" -le $((EPOCHSECONDS / 2 - (job_created_at - 1) / 2))
-check "the tasks of old runs are deleted" sh -c "[ \$('$lab' ctl $other_node service ps tick -q | wc -l) -le 6 ]"
+check "the tasks of old runs are deleted" sh -c "[ \$('$lab_script' ctl $other_node service ps tick -q | wc -l) -le 6 ]"
 ctl "$other_node" service rm tick >/dev/null
 
 echo "== one-off tasks"
 check "stack run returns the task's exit status" \
-	is 7 exit_status_of ctl n1 stack run shop_web sh -c 'echo from $(cat /run/secrets/key); exit 7'
-check "the output is shown" says "^from three" cat "$work/output"
-check "the one-off service is removed" within 10 not says "_run_" ctl n1 service ls
+	output_is 7 exit_status_of ctl n1 stack run shop_web sh -c 'echo from $(cat /run/secrets/key); exit 7'
+check "the output is shown" output_matches "^from three" cat "$work_dir/output"
+check "the one-off service is removed" within 10 not output_matches "_run_" ctl n1 service ls
 
 echo "== redeploying during a removal"
 write_stack busybox one hello
-check "a deploy right after stack rm succeeds" sh -c "'$lab' ctl n1 stack rm -d shop && '$lab' ctl n1 stack deploy -c '$work/stack.yml' shop"
+check "a deploy right after stack rm succeeds" \
+	sh -c "'$lab_script' ctl n1 stack rm -d shop && '$lab_script' ctl n1 stack deploy -c '$work_dir/stack.yml' shop"
 check "four tasks run" within 20 has_running_tasks n1 shop_web 4
 check "stack rm waits for the removal" ctl n1 stack rm shop
-check "the stack is gone" not says shop ctl n1 stack ls
-finish
+check "the stack is gone" not output_matches shop ctl n1 stack ls
+finish_test

@@ -7,7 +7,7 @@ set -uo pipefail
 LAB=${LAB:-tupgrade}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-cat >"$work/stack.yml" <<'YML'
+cat >"$work_dir/stack.yml" <<'YML'
 services:
   web:
     image: busybox
@@ -16,17 +16,17 @@ services:
     deploy: { replicas: 4, placement: { max_replicas_per_node: 1 } }
 YML
 release_of() { ctl n1 node ls --format '{{.Hostname}} {{.EngineVersion}}' | awk -v n="$1" '$1 == n { print $2 }'; }
-manager_pid() { cat "$run/$1/run/manager.pid"; }
+manager_pid() { cat "$run_dir/$1/run/manager.pid"; }
 # runs_release NODE FOLDER: succeeds if the node runs the swarm-managerd in FOLDER, and that manager responds.
-runs_release() { is "$2/swarm-managerd" readlink "/proc/$(manager_pid "$1")/exe" && ctl "$1" node ls; }
+runs_release() { output_is "$2/swarm-managerd" readlink "/proc/$(manager_pid "$1")/exe" && ctl "$1" node ls; }
 cluster_level() { ctl n1 cluster inspect --format '{{.Level}}'; }
 inspect_cluster() { ctl n1 cluster inspect; }
 write_is_replicated() { # NAME: creates a config with that name, and succeeds once every manager lists it
 	local n
-	ctl n1 config create "$1" "$work/stack.yml" || return
-	for n in n1 n2 n3; do within 5 says "$1" ctl $n config ls || return; done
+	ctl n1 config create "$1" "$work_dir/stack.yml" || return
+	for n in n1 n2 n3; do within 5 output_matches "$1" ctl $n config ls || return; done
 }
-install_release() { "$lab" upgrade "$1" "$2"; } # NODE FOLDER
+install_release() { "$lab_script" upgrade "$1" "$2"; } # NODE FOLDER
 install_all() { # FOLDER NODE...: installs on all these nodes at once
 	local n pids=()
 	for n in "${@:2}"; do install_release "$n" "$1" & pids+=($!); done
@@ -35,70 +35,71 @@ install_all() { # FOLDER NODE...: installs on all these nodes at once
 # max_managers_down TIME: prints the largest number of managers that have been down at once since TIME.
 max_managers_down() {
 	sed -nE 's/.*"time":"([^"]+)".*"program":"(agent","event":"restarting the manager|manager","event":"manager started)".*/\1 \2/p' \
-		"$run"/n[123]/agent.log | sort |
+		"$run_dir"/n[123]/agent.log | sort |
 		awk -v since="$1" '$1 > since { n += /restarting/ ? 1 : -1; if (n < 0) n = 0; if (n > most) most = n } END { print most + 0 }'
 }
 now() { date -u +%FT%T.%3NZ; }
 
 start_lab 4 3
-old_release=$(cat "$run/bin") new_release=$(cat "$run/bin")/next # folders with each release's programs
+old_release=$(cat "$run_dir/bin") new_release=$(cat "$run_dir/bin")/next # folders with each release's programs
 [ -x "$new_release/swarm-agentd" ] || # start_lab does not build the new release
-	(cd "$top" && cmake --build --preset release --target next-swarm-managerd next-swarm-agentd next-swarmctl) >"$work/build" ||
-	{ tail "$work/build"; exit 1; }
-check "a service runs on each node" ctl n1 stack deploy -c "$work/stack.yml" shop
-check "the cluster starts at level 0.1" is 0.1 cluster_level
-touch "$work/load"
-for n in 1 4; do # 20 requests a second to the current leader and to a worker, until $work/load is removed
-	nsenter --net="/run/netns/swl-$LAB" python3 "$here/load.py" 20 1800 192.168.77.$n 8080 "$work/load" >"$work/load.$n" 2>&1 &
+	(cd "$repo_dir" && cmake --build --preset release --target next-swarm-managerd next-swarm-agentd next-swarmctl) >"$work_dir/build" ||
+	{ tail "$work_dir/build"; exit 1; }
+check "a service runs on each node" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
+check "the cluster starts at level 0.1" output_is 0.1 cluster_level
+touch "$work_dir/load"
+for n in 1 4; do # 20 requests a second to the current leader and to a worker, until $work_dir/load is removed
+	nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/load.py" 20 1800 192.168.77.$n 8080 "$work_dir/load" >"$work_dir/load.$n" 2>&1 &
 	background_pids+=($!)
 	eval "load_pid_$n=$!"
 done
-containers_before=$(containers)
+containers_before=$(list_containers)
 
 echo "== upgrade one node at a time"
-first_leader=$(leader)
+first_leader=$(current_leader)
 check "a worker is upgraded" install_release n4 "$new_release"
-check "the worker reports its release" within 10 is 0.2.0 release_of n4
+check "the worker reports its release" within 10 output_is 0.2.0 release_of n4
 for n in n1 n2 n3; do
 	[ "$n" != "$first_leader" ] || continue
 	check "manager $n is upgraded" install_release "$n" "$new_release"
 	check "it restarts with the new release" within 60 runs_release "$n" "$new_release"
 done
-check "the manager with the old release is still the leader" is "$first_leader" leader "$first_leader"
+check "the manager with the old release is still the leader" output_is "$first_leader" current_leader "$first_leader"
 check "its writes reach all managers" write_is_replicated old-leader
 check "cluster inspect lists the nodes with an older release" \
-	within 10 says "\"$first_leader \(0.1.0\)\"" inspect_cluster
-check "the level can't be raised yet" says "the highest that all nodes support" not ctl n1 update --level now
+	within 10 output_matches "\"$first_leader \(0.1.0\)\"" inspect_cluster
+check "the level can't be raised yet" output_matches "the highest that all nodes support" not ctl n1 update --level now
 check "the leader, $first_leader, is upgraded" install_release "$first_leader" "$new_release"
 check "it runs the new release, too" within 60 runs_release "$first_leader" "$new_release"
 check "new writes reach all managers" write_is_replicated new-leader
-check "all nodes support the next level" within 10 says '"NextLevel": "0.2"' inspect_cluster
+check "all nodes support the next level" within 10 output_matches '"NextLevel": "0.2"' inspect_cluster
 
 echo "== a manager with the old release follows a leader with the new release"
 follower=n1
-[ "$(leader)" != n1 ] || follower=n2
+[ "$(current_leader)" != n1 ] || follower=n2
 check "$follower is downgraded" install_release $follower "$old_release"
 check "it runs the old release" within 60 runs_release $follower "$old_release"
 check "it receives the leader's writes" write_is_replicated old-follower
-check "the next level is no longer available" within 10 not says '"NextLevel"' inspect_cluster
-check "a change that the old release would not understand is refused" says "placement needs release 0.2 on all nodes" \
+check "the next level is no longer available" within 10 not output_matches '"NextLevel"' inspect_cluster
+check "a change that the old release would not understand is refused" \
+	output_matches "placement needs release 0.2 on all nodes" \
 	not ctl n1 update --placement-strategy binpack
 
 echo "== a release whose manager does not start"
-mkdir "$work/broken"
-cp -L "$new_release"/* "$work/broken" # the agent looks for the other programs in its own folder
-printf '#!/bin/sh\nexit 1\n' >"$work/broken/swarm-managerd"
-chmod 755 "$work" "$work/broken" "$work/broken/swarm-managerd"
-followers=() current_leader=$(leader)
+mkdir "$work_dir/broken"
+cp -L "$new_release"/* "$work_dir/broken" # the agent looks for the other programs in its own folder
+printf '#!/bin/sh\nexit 1\n' >"$work_dir/broken/swarm-managerd"
+chmod 755 "$work_dir" "$work_dir/broken" "$work_dir/broken/swarm-managerd"
+followers=() current_leader=$(current_leader)
 for n in n1 n2 n3; do [ "$n" = "$current_leader" ] || followers+=($n); done
-check "the broken release is installed on two managers" install_all "$work/broken" "${followers[@]}"
+check "the broken release is installed on two managers" install_all "$work_dir/broken" "${followers[@]}"
 count_postponed_restarts() { # prints how many followers have postponed their restart
 	local n
-	for n in "${followers[@]}"; do grep -E 'restarting the manager|manager restart postponed' "$run/$n/agent.log" | tail -n 1; done | grep -c 'too few of the other managers'
+	for n in "${followers[@]}"; do grep -E 'restarting the manager|manager restart postponed' "$run_dir/$n/agent.log" | tail -n 1; done | grep -c 'too few of the other managers'
 }
 check "after the first manager fails to start, the second postpones its restart" \
-	within 30 is 1 count_postponed_restarts
-check "the cluster still works" ctl "$current_leader" config create during-outage "$work/stack.yml"
+	within 30 output_is 1 count_postponed_restarts
+check "the cluster still works" ctl "$current_leader" config create during-outage "$work_dir/stack.yml"
 check "both managers can be downgraded" install_all "$old_release" "${followers[@]}"
 for n in "${followers[@]}"; do check "$n runs the old release" within 60 runs_release $n "$old_release"; done
 check "new writes reach all managers" write_is_replicated recovered
@@ -107,53 +108,54 @@ echo "== downgrade all at once, before the level is raised"
 start_time=$(now)
 check "all nodes are downgraded" install_all "$old_release" n1 n2 n3 n4
 for n in n1 n2 n3; do check "$n runs the old release" within 90 runs_release $n "$old_release"; done
-check "only one manager was down at a time" is 1 max_managers_down "$start_time"
+check "only one manager was down at a time" output_is 1 max_managers_down "$start_time"
 check "new writes reach all managers" write_is_replicated all-old
 
 echo "== upgrade all at once"
 start_time=$(now)
 check "all nodes are upgraded" install_all "$new_release" n1 n2 n3 n4
 for n in n1 n2 n3; do check "$n runs the new release" within 90 runs_release $n "$new_release"; done
-check "only one manager was down at a time" is 1 max_managers_down "$start_time"
-check "the change to the next level is scheduled" within 10 says '"NextLevelAt"' inspect_cluster
-check "the cluster stays at level 0.1" is 0.1 cluster_level
+check "only one manager was down at a time" output_is 1 max_managers_down "$start_time"
+check "the change to the next level is scheduled" within 10 output_matches '"NextLevelAt"' inspect_cluster
+check "the cluster stays at level 0.1" output_is 0.1 cluster_level
 check "automatic level changes are turned off" ctl n1 update --level hold
-check "the change is no longer scheduled" not says '"NextLevelAt"' inspect_cluster
+check "the change is no longer scheduled" not output_matches '"NextLevelAt"' inspect_cluster
 check "automatic level changes are turned on" ctl n1 update --level auto
-check "the change is scheduled again" says '"NextLevelAt"' inspect_cluster
+check "the change is scheduled again" output_matches '"NextLevelAt"' inspect_cluster
 check "the level is raised by hand" ctl n1 update --level now
-check "the cluster is at level 0.2" is 0.2 cluster_level
-check "an event reports the new level" says 'level.*older than 0.2' ctl n1 events --since 10m --until 0s
+check "the cluster is at level 0.2" output_is 0.2 cluster_level
+check "an event reports the new level" output_matches 'level.*older than 0.2' ctl n1 events --since 10m --until 0s
 check "the placement strategy can now be changed" ctl n1 update --placement-strategy binpack
 check "new writes reach all managers" write_is_replicated all-new
 
 echo "== nothing was lost"
-check "no container was restarted" is "$containers_before" containers
-check "no manager's state has diverged" not says diverged ctl n1 events --since 1h --until 0s
-rm "$work/load"
+check "no container was restarted" output_is "$containers_before" list_containers
+check "no manager's state has diverged" not output_matches diverged ctl n1 events --since 1h --until 0s
+rm "$work_dir/load"
 for n in 1 4; do
 	eval "wait \$load_pid_$n"
 	rc=$?
-	check "no request was lost at n$n: $(head -n 1 "$work/load.$n")" test $rc = 0
-	sed -n '2,$p' "$work/load.$n" | sed 's/^/     /'
+	check "no request was lost at n$n: $(head -n 1 "$work_dir/load.$n")" test $rc = 0
+	sed -n '2,$p' "$work_dir/load.$n" | sed 's/^/     /'
 done
 
 echo "== downgrading is no longer possible"
-log_of() { tail -n 30 "$run/$1/agent.log"; }
+log_of() { tail -n 30 "$run_dir/$1/agent.log"; }
 follower=n1
-[ "$(leader)" != n1 ] || follower=n2
+[ "$(current_leader)" != n1 ] || follower=n2
 check "$follower is downgraded" install_release $follower "$old_release"
 # A manager normally restarts only with the leader's approval, but the leader now refuses nodes with the old release.
-check "its manager restarts without approval, and logs which release it needs" within 90 says \
+check "its manager restarts without approval, and logs which release it needs" within 90 output_matches \
 	'fatal error.*needs release 0.2: upgrade this manager|can.t start.*needs release 0.2' \
 	log_of $follower
 check "its agent logs the required release too" \
-	within 20 says 'needs release 0.2 or later on all nodes: upgrade this node' log_of $follower
+	within 20 output_matches 'needs release 0.2 or later on all nodes: upgrade this node' log_of $follower
 check "$follower is upgraded again" install_release $follower "$new_release"
 check "the node is ready" within 60 node_is $follower ready n3 # asks n3 for the node's state
 check "it works as a manager" within 60 write_is_replicated upgraded-again
 token=$(ctl n1 join-token -q worker)
 check "a worker leaves" ctl n4 leave
 check "it is downgraded" install_release n4 "$old_release"
-check "it can't join with that release" says 'needs release 0.2 or later on all nodes' not ctl n4 join --token "$token" 192.168.77.1:2377
-finish
+check "it can't join with that release" \
+	output_matches 'needs release 0.2 or later on all nodes' not ctl n4 join --token "$token" 192.168.77.1:2377
+finish_test

@@ -6,7 +6,7 @@ set -uo pipefail
 LAB=${LAB:-views}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-cat >"$work/stack.yml" <<'YML'
+cat >"$work_dir/stack.yml" <<'YML'
 services:
   web:
     image: busybox
@@ -24,7 +24,7 @@ networks:
 YML
 
 # in_client_netns NODE COMMAND...: runs the command in the network namespace of that node's client task.
-in_client_netns() { on "$1" nsenter --net="$(netns "$1" t_client)" "${@:2}"; }
+in_client_netns() { on_node "$1" nsenter --net="$(task_netns "$1" t_client)" "${@:2}"; }
 resolved_addresses() { # NODE NAME
 	in_client_netns "$1" busybox nslookup "$2" 127.0.0.11 2>/dev/null |
 		awk '/^Address/ && $NF !~ /127.0.0.11/ { print $NF }' | sort
@@ -43,25 +43,26 @@ vip_reaches_all_tasks() {
 	responders=$(for _ in {1..10}; do in_client_netns n3 curl -sf -m 2 "http://$vip/" || echo none; done | sort -u)
 	[ "$(wc -l <<<"$responders")" = "$(task_addresses | wc -l)" ] && ! grep -q none <<<"$responders"
 }
-client_exists() { [ -n "$(netns n3 t_client)" ]; }
+client_exists() { [ -n "$(task_netns n3 t_client)" ]; }
 
 start_lab 3 1
-check "stack deploy converges" ctl n1 stack deploy -c "$work/stack.yml" t
+check "stack deploy converges" ctl n1 stack deploy -c "$work_dir/stack.yml" t
 check "n3 resolves the tasks that the managers list" within 5 dns_is_current
 for cut_seconds in ${CUTS:-2 5 20}; do
-	"$lab" cut n3
+	"$lab_script" cut n3
 	reconnect_at=$((SECONDS + cut_seconds))
 	for replicas in 1 5 2 4; do
-		ctl n1 service scale -d t_web=$replicas >/dev/null || bad "the service could not be scaled to $replicas"
+		ctl n1 service scale -d t_web=$replicas >/dev/null ||
+			record_failure "the service could not be scaled to $replicas"
 	done
-	ctl n1 service update --force t_web >/dev/null || bad "the tasks could not be replaced"
+	ctl n1 service update --force t_web >/dev/null || record_failure "the tasks could not be replaced"
 	update_seconds=$((SECONDS - reconnect_at + cut_seconds))
 	while [ $SECONDS -lt $reconnect_at ]; do sleep 0.2; done
-	"$lab" heal
+	"$lab_script" heal
 	check "n3 is back" within 10 node_is n3 ready
 	echo "   the update took $update_seconds s during the partition"
 	check "cut off for $cut_seconds s: n3 has a client task" within 15 client_exists
 	check "cut off for $cut_seconds s: n3's DNS records are current within 5 s" within 5 dns_is_current
 	check "cut off for $cut_seconds s: the virtual address reaches every task" within 5 vip_reaches_all_tasks
 done
-finish
+finish_test

@@ -7,9 +7,9 @@ LAB=${LAB:-vip}
 
 in_task_netns() { # NODE SERVICE COMMAND...: runs the command in the network namespace of the service's task on NODE
 	local node=$1 ns
-	ns=$(netns "$1" "$2")
+	ns=$(task_netns "$1" "$2")
 	shift 2
-	on "$node" nsenter --net="$ns" "$@"
+	on_node "$node" nsenter --net="$ns" "$@"
 }
 # resolve NAME: prints the addresses that the client on n1 gets for the name
 resolve() {
@@ -33,11 +33,11 @@ for _ in range(n_records):
     offset += 12 + size
 PY
 }
-export -f ctl on netns in_task_netns resolve within
-export lab here LAB work run
+export -f ctl on_node task_netns in_task_netns resolve within
+export lab_script integration_dir LAB work_dir run_dir
 
 deploy_version() { # VERSION UPDATE_ORDER REPLICAS
-	cat >"$work/stack.yml" <<YML
+	cat >"$work_dir/stack.yml" <<YML
 services:
   web:
     image: busybox
@@ -70,7 +70,7 @@ services:
 networks:
   net:
 YML
-	ctl n1 stack deploy -c "$work/stack.yml" v
+	ctl n1 stack deploy -c "$work_dir/stack.yml" v
 }
 
 echo "== deploying the stack"
@@ -95,26 +95,26 @@ check "a task reaches itself through the virtual address" bash -c "[ \"\$(for i 
 # default of five days.
 idle_timeout() { in_task_netns n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_established; }
 closed_timeout() { in_task_netns n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_time_wait; }
-check "conntrack forgets a closed connection after a second" is 1 closed_timeout
+check "conntrack forgets a closed connection after a second" output_is 1 closed_timeout
 check "conntrack keeps an idle connection for days (got $(idle_timeout) s)" test "$(idle_timeout)" -ge 432000
 taskless_vip=$(resolve taskless)
 check "TCP to a service without tasks is refused at once" \
-	bash -c "in_task_netns n1 v_client python3 $here/echo.py ask tcp $taskless_vip 80 | grep -q Refused"
+	bash -c "in_task_netns n1 v_client python3 $integration_dir/echo.py ask tcp $taskless_vip 80 | grep -q Refused"
 check "UDP to a service without tasks is refused at once" \
-	bash -c "in_task_netns n1 v_client python3 $here/echo.py ask udp $taskless_vip 80 |
+	bash -c "in_task_netns n1 v_client python3 $integration_dir/echo.py ask udp $taskless_vip 80 |
 		grep -qE 'Refused|Permission'"
 
 echo "== no request is lost"
 start_load() { # NAME HOST PORT WRAPPER...: runs load.py under the wrapper command until stop_load is called
-	touch "$work/load.$1"
+	touch "$work_dir/load.$1"
 	# At more than 50 requests a second, httpd's backlog of 9 connections would overflow on a busy machine.
-	"${@:4}" python3 "$here/load.py" 50 300 "$2" "$3" "$work/load.$1" >"$work/load.$1.out" 2>&1 &
+	"${@:4}" python3 "$integration_dir/load.py" 50 300 "$2" "$3" "$work_dir/load.$1" >"$work_dir/load.$1.out" 2>&1 &
 	background_pids+=($!)
 	eval "load_pid_$1=$!"
 }
-stop_load() { rm -f "$work/load.$1"; eval "wait \$load_pid_$1"; }
-client_ns=$(netns n1 v_client)
-start_load vip "$vip" 80 "$lab" exec n1 nsenter --net="$client_ns"
+stop_load() { rm -f "$work_dir/load.$1"; eval "wait \$load_pid_$1"; }
+client_ns=$(task_netns n1 v_client)
+start_load vip "$vip" 80 "$lab_script" exec n1 nsenter --net="$client_ns"
 start_load port 192.168.77.1 8080 nsenter --net="/run/netns/swl-$LAB"
 for v in 1 2 3; do check "start-first update $v converges" deploy_version $v start-first 3; done
 for v in 4 5; do check "stop-first update $v converges" deploy_version $v stop-first 3; done
@@ -125,19 +125,19 @@ ctl n1 node update --availability active n3 >/dev/null
 check "the service is scaled down to one replica" ctl n1 service scale v_web=1
 stop_load vip
 rc=$?
-check "no request was lost through the virtual address: $(head -n 1 "$work/load.vip.out")" test $rc = 0
-sed -n '2,$p' "$work/load.vip.out" | sed 's/^/     /'
+check "no request was lost through the virtual address: $(head -n 1 "$work_dir/load.vip.out")" test $rc = 0
+sed -n '2,$p' "$work_dir/load.vip.out" | sed 's/^/     /'
 stop_load port
 rc=$?
-check "no request was lost through the published port: $(head -n 1 "$work/load.port.out")" test $rc = 0
-sed -n '2,$p' "$work/load.port.out" | sed 's/^/     /'
+check "no request was lost through the published port: $(head -n 1 "$work_dir/load.port.out")" test $rc = 0
+sed -n '2,$p' "$work_dir/load.port.out" | sed 's/^/     /'
 
 echo "== a task is not stopped until it has accepted its queued connections"
 # queue.py PID TIMEOUT_MS runs in the task's network namespace. It connects to its own listening socket, waits for a
 # line of input, and accepts the connection shortly afterwards. Just before accepting, it reports whether the task's
 # process, PID, was stopped early. It then waits up to TIMEOUT_MS for that process to exit, and reports whether it
 # is dead or alive.
-cat >"$work/queue.py" <<'PY'
+cat >"$work_dir/queue.py" <<'PY'
 import os, socket, sys, time
 def task_is_alive():
     try:
@@ -165,16 +165,16 @@ PY
 check "a service with one task is created" \
 	ctl n1 service create -q --name listener --constraint node.hostname==n1 --network v_net \
 	busybox sh -c 'trap "exit 0" TERM; sleep 100000 & wait'
-task_pid=$(containers n1 | grep -F "$(ctl n1 service ps listener -q --no-trunc | head -n 1)" | awk '{ print $2 }')
-coproc QUEUE { in_task_netns n1 listener python3 "$work/queue.py" "$task_pid" "$(scaled_time_limit 500)"; }
+task_pid=$(list_containers n1 | grep -F "$(ctl n1 service ps listener -q --no-trunc | head -n 1)" | awk '{ print $2 }')
+coproc QUEUE { in_task_netns n1 listener python3 "$work_dir/queue.py" "$task_pid" "$(scaled_time_limit 500)"; }
 # Duplicate the coprocess's descriptors, because bash closes the originals when the coprocess ends.
 exec {queue_in}>&"${QUEUE[1]}" {queue_out}<&"${QUEUE[0]}"
 next_report() { read -r -t 60 line <&"$queue_out" && echo "$line"; }
-check "a connection waits in the task's accept queue" is queued next_report
+check "a connection waits in the task's accept queue" output_is queued next_report
 ctl n1 service scale -d listener=0 >/dev/null
 echo >&"$queue_in"
-check "the task is not stopped before it accepts the connection" is "not stopped early" next_report
-check "the task is stopped promptly afterwards" is dead next_report
+check "the task is not stopped before it accepts the connection" output_is "not stopped early" next_report
+check "the task is stopped promptly afterwards" output_is dead next_report
 ctl n1 service rm listener >/dev/null
 
 echo "== a UDP sender switches to the remaining task when its current task is removed"
@@ -184,21 +184,21 @@ echo_tasks_are_running() {
 }
 within 20 echo_tasks_are_running
 for n in n2 n3; do
-	ns=$(netns $n v_echo)
-	on $n nsenter --net="$ns" python3 "$here/echo.py" serve $n 9000 >/dev/null 2>&1 &
+	ns=$(task_netns $n v_echo)
+	on_node $n nsenter --net="$ns" python3 "$integration_dir/echo.py" serve $n 9000 >/dev/null 2>&1 &
 	background_pids+=($!)
-	within 10 says ':9000' on $n nsenter --net="$ns" ss -Hlnu
+	within 10 output_matches ':9000' on_node $n nsenter --net="$ns" ss -Hlnu
 done
 echo_vip=$(resolve echo)
 # For each line of input, a sender sends a datagram and prints the answer, which begins with the name of the node that
 # answered. A sender always uses the same socket.
-run_sender() { on n1 nsenter --net="$client_ns" python3 "$here/echo.py" hold udp "$echo_vip" 9000; }
+run_sender() { on_node n1 nsenter --net="$client_ns" python3 "$integration_dir/echo.py" hold udp "$echo_vip" 9000; }
 coproc FIRST { run_sender; }
 first_in=${FIRST[1]} first_out=${FIRST[0]}
-mkfifo "$work/second_in" "$work/second_out"
-run_sender <"$work/second_in" >"$work/second_out" &
+mkfifo "$work_dir/second_in" "$work_dir/second_out"
+run_sender <"$work_dir/second_in" >"$work_dir/second_out" &
 background_pids+=($!)
-exec 8>"$work/second_in" 9<"$work/second_out"
+exec 8>"$work_dir/second_in" 9<"$work_dir/second_out"
 query_first_sender() { echo >&"$first_in" && read -r -t "$(scaled_time_limit 5)" line <&"$first_out" && echo "${line%% *}"; }
 query_second_sender() { echo >&8 && read -r -t "$(scaled_time_limit 5)" line <&9 && echo "${line%% *}"; }
 for i in 1 2 3 4 5 6; do
@@ -206,9 +206,9 @@ for i in 1 2 3 4 5 6; do
 	[ "$first_node" = "$second_node" ] || break
 	# Other clients also advance the round robin, so both senders may get the same task. Try a new sender.
 	exec 8>&- 9<&-
-	run_sender <"$work/second_in" >"$work/second_out" &
+	run_sender <"$work_dir/second_in" >"$work_dir/second_out" &
 	background_pids+=($!)
-	exec 8>"$work/second_in" 9<"$work/second_out"
+	exec 8>"$work_dir/second_in" 9<"$work_dir/second_out"
 done
 check "two senders reach different tasks (got $first_node $second_node)" \
 	test "$(printf '%s\n' "$first_node" "$second_node" | sort | tr '\n' ' ')" = "n2 n3 "
@@ -217,4 +217,4 @@ survivor=$(ctl n1 service ps v_echo --filter desired-state=running --format '{{.
 both_reach_survivor() { [ "$(query_first_sender) $(query_second_sender)" = "$survivor $survivor" ]; }
 check "both senders reach the remaining task within 3 s" within 3 both_reach_survivor
 
-finish
+finish_test

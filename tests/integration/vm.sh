@@ -4,31 +4,32 @@
 set -uo pipefail
 LAB=${LAB:-vm}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-"$top/deploy/install-deps" build run lab vm || { echo "skipped: the required packages can't be installed"; exit 77; }
-cache_dir=$top/build/lab-vm
+"$repo_dir/deploy/install-deps" build run lab vm ||
+	{ echo "skipped: the required packages can't be installed"; exit 77; }
+cache_dir=$repo_dir/build/lab-vm
 virtiofsd=/usr/lib/qemu/virtiofsd
 PATH=$PATH:/usr/sbin:/sbin
 
 # Downloads the kernel package that linux-image-cloud-amd64 depends on. If this fails, the test is skipped.
 download_kernel() {
 	local package
-	flock "$top/deploy/packages.list" apt-get -qq update || return 1
+	flock "$repo_dir/deploy/packages.list" apt-get -qq update || return 1
 	package=$(apt-cache depends linux-image-cloud-amd64 | awk '/Depends: linux-image/ { print $2; exit }')
-	[ -n "$package" ] && (cd "$work" && apt-get -qq -o APT::Sandbox::User=root download "$package")
+	[ -n "$package" ] && (cd "$work_dir" && apt-get -qq -o APT::Sandbox::User=root download "$package")
 }
 unpack_kernel() {
 	rm -rf "$cache_dir/kernel" && mkdir -p "$cache_dir/kernel" &&
-		dpkg -x "$work"/linux-image-*.deb "$cache_dir/kernel" &&
+		dpkg -x "$work_dir"/linux-image-*.deb "$cache_dir/kernel" &&
 		depmod -b "$cache_dir/kernel" "$(ls "$cache_dir/kernel/lib/modules")" &&
 		touch "$cache_dir/kernel/.done"
 }
 # The initrd holds the modules needed to mount the host's files.
 make_initrd() {
-	local root=$work/initrd module file
+	local root=$work_dir/initrd module file
 	mkdir -p "$root/bin" "$root/modules"
 	cp /bin/busybox "$root/bin/"
-	cp "$here/vm/init" "$root/"
-	echo "$top" >"$root/top"
+	cp "$integration_dir/vm/init" "$root/"
+	echo "$repo_dir" >"$root/top"
 	for module in virtio_pci virtiofs overlay; do
 		modprobe -d "$cache_dir/kernel" -S "$(ls "$cache_dir/kernel/lib/modules")" --show-depends $module |
 			awk '$1 == "insmod" { print $2 }'
@@ -36,7 +37,7 @@ make_initrd() {
 		cp "$file" "$root/modules/"
 		echo "${file##*/}" >>"$root/modules/order"
 	done
-	(cd "$root" && find . | cpio -o -H newc --quiet) >"$work/initrd.cpio"
+	(cd "$root" && find . | cpio -o -H newc --quiet) >"$work_dir/initrd.cpio"
 }
 
 # Prints the console's output except for the heartbeat lines of vm/guest.sh. Kills the machine if it goes silent.
@@ -47,22 +48,22 @@ watch_console() {
 		[ "$line" = heartbeat ] || echo "$line"
 	done
 	[ $status -gt 128 ] || return 0 # a status above 128 means that `read` timed out
-	touch "$work/frozen"
-	kill -9 "$(cat "$work/qemu.pid")"
+	touch "$work_dir/frozen"
+	kill -9 "$(cat "$work_dir/qemu.pid")"
 }
 # The machine has one processor, because it sometimes froze with two. It still needs maxcpus=2: otherwise, QEMU omits
 # the memory barriers that virtiofsd relies on. SWARM_BIN is not a kernel parameter, so the kernel passes it to init as
 # an environment variable.
 run_machine() {
-	local socket=$work/files.${#background_pids[@]}
-	$virtiofsd --socket-path="$socket" -o source=/ -o sandbox=chroot -o cache=always >"$work/virtiofsd.log" 2>&1 &
+	local socket=$work_dir/files.${#background_pids[@]}
+	$virtiofsd --socket-path="$socket" -o source=/ -o sandbox=chroot -o cache=always >"$work_dir/virtiofsd.log" 2>&1 &
 	background_pids+=($!)
 	within 5 test -S "$socket"
 	timeout 1500 qemu-system-x86_64 -accel tcg,thread=multi -smp 1,maxcpus=2 -m 3072 -nic none -nographic -no-reboot \
 		-object memory-backend-memfd,id=memory,size=3072M,share=on -numa node,memdev=memory \
 		-chardev socket,id=files,path="$socket" -device vhost-user-fs-pci,chardev=files,tag=host \
-		-kernel "$cache_dir"/kernel/boot/vmlinuz-* -initrd "$work/initrd.cpio" -pidfile "$work/qemu.pid" \
-		-append "console=ttyS0 quiet panic=-1 SWARM_BIN=$SWARM_BIN" </dev/null 2>&1 | watch_console | tee "$work/console" |
+		-kernel "$cache_dir"/kernel/boot/vmlinuz-* -initrd "$work_dir/initrd.cpio" -pidfile "$work_dir/qemu.pid" \
+		-append "console=ttyS0 quiet panic=-1 SWARM_BIN=$SWARM_BIN" </dev/null 2>&1 | watch_console | tee "$work_dir/console" |
 		grep -E --line-buffered '^(ok|FAIL|==|     |---|\{)'
 }
 
@@ -72,14 +73,14 @@ if [ ! -e "$cache_dir/kernel/.done" ]; then
 fi
 check "virtiofsd is installed" test -x $virtiofsd
 make_initrd
-SWARM_BIN=${SWARM_BIN:-$top/build/release/bin}
+SWARM_BIN=${SWARM_BIN:-$repo_dir/build/release/bin}
 start_lab 1 1 # This test cluster is started only to fill its registry with images, which the machine reuses.
-"$lab" down
+"$lab_script" down
 run_machine
-if [ -e "$work/frozen" ] && ! grep -q '^FAIL' "$work/console"; then
+if [ -e "$work_dir/frozen" ] && ! grep -q '^FAIL' "$work_dir/console"; then
 	echo "== the machine froze before any check failed; booting it again"
 	run_machine
 fi
-check "the checks in the virtual machine passed" grep -qx "exit 0" "$work/console"
-[ $failed = 0 ] || tail -n 15 "$work/console"
-finish
+check "the checks in the virtual machine passed" grep -qx "exit 0" "$work_dir/console"
+[ $has_failed = 0 ] || tail -n 15 "$work_dir/console"
+finish_test

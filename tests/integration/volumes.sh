@@ -8,7 +8,7 @@ LAB=${LAB:-ivolumes}
 task_root() {
 	local id node
 	read -r id node < <(ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}} {{.Node}}' | head -n 1)
-	containers "$node" | awk -v id="$id" '$1 == id { print "/proc/" $2 "/root" }'
+	list_containers "$node" | awk -v id="$id" '$1 == id { print "/proc/" $2 "/root" }'
 }
 read_file() { cat "$(task_root "$1")$2"; } # SERVICE FILE
 mount_info() { # SERVICE FOLDER: prints the type and options of the mount at that folder
@@ -21,16 +21,16 @@ write_file() { # SERVICE FILE TEXT
 }
 data_dir() { echo "/var/lib/swarm-lab/$LAB/$1/volumes/$2/_data"; } # NODE VOLUME
 task_is_rejected() { # SERVICE PATTERN: succeeds if a task was rejected with a matching error
-	says "^rejected .*$2" ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}'
+	output_matches "^rejected .*$2" ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}'
 }
 
 start_lab 2 1
-mkdir -p "$work/srv/sub"
-echo from-host >"$work/srv/file"
-echo deep >"$work/srv/sub/file"
+mkdir -p "$work_dir/srv/sub"
+echo from-host >"$work_dir/srv/file"
+echo deep >"$work_dir/srv/sub/file"
 
 echo "== kinds of volumes"
-cat >"$work/stack.yml" <<YML
+cat >"$work_dir/stack.yml" <<YML
 x-on-n2: &on-n2 { placement: { constraints: [node.hostname == n2] } }
 services:
   web:
@@ -56,25 +56,25 @@ volumes:
   plain: { labels: { keep: "yes" } }
   nocopy: {}
   mem: { driver: local, driver_opts: { type: tmpfs, device: tmpfs, o: "size=1m,mode=750" } }
-  hostdir: { driver_opts: { type: none, o: bind, device: $work/srv } }
-  readonly: { driver_opts: { o: "bind,ro", device: $work/srv } }
+  hostdir: { driver_opts: { type: none, o: bind, device: $work_dir/srv } }
+  readonly: { driver_opts: { o: "bind,ro", device: $work_dir/srv } }
   slot: { name: '{{.Service.Name}}-{{.Task.Slot}}' }
 YML
-check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" s
-check "an empty volume is filled from the image" says root read_file s_web /etc/passwd
+check "the stack is deployed" ctl n1 stack deploy -c "$work_dir/stack.yml" s
+check "an empty volume is filled from the image" output_matches root read_file s_web /etc/passwd
 check "the files are on the node" test -e "$(data_dir n2 s_plain)/passwd"
-check "a nocopy volume stays empty" is "" ls -A "$(data_dir n2 s_nocopy)"
-check "a tmpfs has the requested size and mode" says '^tmpfs .*size=1024k,mode=750' mount_info s_web /mem
+check "a nocopy volume stays empty" output_is "" ls -A "$(data_dir n2 s_nocopy)"
+check "a tmpfs has the requested size and mode" output_matches '^tmpfs .*size=1024k,mode=750' mount_info s_web /mem
 check "a file is written to the tmpfs" write_file s_web /mem/f shared
-check "the file is visible to the other service" is shared read_file s_second /mem/f
-check "a bind mount shows the host's files" is from-host read_file s_web /hostdir/file
-check "a subfolder can be mounted" is deep read_file s_web /deep/file
+check "the file is visible to the other service" output_is shared read_file s_second /mem/f
+check "a bind mount shows the host's files" output_is from-host read_file s_web /hostdir/file
+check "a subfolder can be mounted" output_is deep read_file s_web /deep/file
 check "the bind mount is writable" write_file s_web /hostdir/new from-task
-check "the file appears on the host" is from-task cat "$work/srv/new"
-check "a read-only bind mount shows the host's files" is from-host read_file s_web /readonly/file
+check "the file appears on the host" output_is from-task cat "$work_dir/srv/new"
+check "a read-only bind mount shows the host's files" output_is from-host read_file s_web /readonly/file
 check "the read-only mount refuses writes" not write_file s_web /readonly/new x
 check "a template in the name is expanded" test -d "$(data_dir n2 s_web-1)"
-check "volume inspect shows the label" says keep ctl n1 volume inspect s_plain
+check "volume inspect shows the label" output_matches keep ctl n1 volume inspect s_plain
 
 echo "== a subpath that is a symbolic link to /"
 create_link_to_root() {
@@ -86,43 +86,43 @@ check "a task that uses the volume creates the link" create_link_to_root
 ctl n1 service create -q -d --name attacker --constraint node.hostname==n2 \
 	--mount type=volume,source=s_mem,target=/x,volume-subpath=escape busybox sleep 100000 >/dev/null
 check "a task mounts the link as a subpath" within 10 has_running_tasks n1 attacker 1
-check "the task sees the volume" is shared read_file attacker /x/f
+check "the task sees the volume" output_is shared read_file attacker /x/f
 check "the task does not see the host" not read_file attacker /x/etc/passwd
 ctl n1 service rm attacker >/dev/null
 
 echo "== volume lifetime"
 check "a task writes data" write_file s_web /etc/saved kept
-"$lab" kill n2 agent
-check "the agent restarts" "$lab" start n2
-check "a tmpfs is not mounted twice" is 1 sh -c \
-	"grep -c ' $(data_dir n2 s_mem) ' /proc/$(cat "$run/n2/agent.pid" 2>/dev/null || echo self)/mountinfo"
-check "volume ls shows the nodes and tasks that use a volume" within 10 is 's_hostdir n2 s_web.1' \
+"$lab_script" kill n2 agent
+check "the agent restarts" "$lab_script" start n2
+check "a tmpfs is not mounted twice" output_is 1 sh -c \
+	"grep -c ' $(data_dir n2 s_mem) ' /proc/$(cat "$run_dir/n2/agent.pid" 2>/dev/null || echo self)/mountinfo"
+check "volume ls shows the nodes and tasks that use a volume" within 10 output_is 's_hostdir n2 s_web.1' \
 	ctl n1 volume ls --filter name=s_hostdir --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
 # The managers have no record of the volume s_web-1, because its name comes from a template.
 check "volume ls shows a volume that the managers have no record of" \
-	is 's_web-1 n2 s_web.1' ctl n1 volume ls --filter name=s_web-1 --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
-check "no volume is listed as unused" is "" ctl n1 volume ls --filter dangling=true -q
+	output_is 's_web-1 n2 s_web.1' ctl n1 volume ls --filter name=s_web-1 --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
+check "no volume is listed as unused" output_is "" ctl n1 volume ls --filter dangling=true -q
 check "volume rm refuses a volume that is in use, even if the managers have no record of it" \
-	says 'volume s_web-1 is used by task s_web.1 on node n2' ctl n1 volume rm s_web-1
+	output_matches 'volume s_web-1 is used by task s_web.1 on node n2' ctl n1 volume rm s_web-1
 check "volume rm refuses an ordinary volume that is in use" \
-	says 'volume s_plain is used by task s_web.1 on node n2' ctl n1 volume rm s_plain
+	output_matches 'volume s_plain is used by task s_web.1 on node n2' ctl n1 volume rm s_plain
 check "the stack is removed" ctl n1 stack rm s
-check "the volume's data is kept" is kept cat "$(data_dir n2 s_plain)/saved"
-check "the bind mount's data is kept" is from-task cat "$work/srv/new"
-check "the stack is deployed again" ctl n1 stack deploy -c "$work/stack.yml" s
-check "the new task sees the old data" is kept read_file s_web /etc/saved
+check "the volume's data is kept" output_is kept cat "$(data_dir n2 s_plain)/saved"
+check "the bind mount's data is kept" output_is from-task cat "$work_dir/srv/new"
+check "the stack is deployed again" ctl n1 stack deploy -c "$work_dir/stack.yml" s
+check "the new task sees the old data" output_is kept read_file s_web /etc/saved
 check "the tmpfs starts empty" not read_file s_web /mem/f
 
 echo "== a volume made with volume create"
-check "a volume is created with options" is precreated ctl n1 volume create --driver local \
-	-o type=none -o o=bind --opt "device=$work/srv" --label keep=yes precreated
+check "a volume is created with options" output_is precreated ctl n1 volume create --driver local \
+	-o type=none -o o=bind --opt "device=$work_dir/srv" --label keep=yes precreated
 check "a service mounts it by name alone" ctl n1 service create -q --name consumer --constraint node.hostname==n2 \
 	--mount type=volume,source=precreated,target=/d busybox sleep 100000
-check "the service sees its files" is deep read_file consumer /d/sub/file
-check "another driver is refused" says 'has the driver "rexray": only the local driver' \
+check "the service sees its files" output_is deep read_file consumer /d/sub/file
+check "another driver is refused" output_matches 'has the driver "rexray": only the local driver' \
 	ctl n1 volume create -d rexray other
 check "the service is removed" ctl n1 service rm consumer
-check "the volume can now be removed" within 20 is precreated ctl n1 volume rm precreated
+check "the volume can now be removed" within 20 output_is precreated ctl n1 volume rm precreated
 
 echo "== invalid mounts"
 create_with_mount() { ctl n1 service create -d --name "$1" --restart-condition none --constraint node.hostname==n2 --mount "$2" busybox sleep 100000; }
@@ -149,7 +149,8 @@ check "the mount fails if no server answers, and the error describes the mount" 
 check "a service is created with a password in its mount options" \
 	create_with_mount cifs 'type=volume,source=d6,target=/x,volume-opt=type=cifs,volume-opt=device=//localhost/share,"volume-opt=o=username=u,password=hunter2"'
 check "the CIFS mount fails too" within 60 task_is_rejected cifs 'volume d6: mount //localhost/share as type cifs'
-check "the error does not reveal the password" not says hunter2 ctl n1 service ps cifs --no-trunc --format '{{.CurrentState}} {{.Error}}'
+check "the error does not reveal the password" \
+	not output_matches hunter2 ctl n1 service ps cifs --no-trunc --format '{{.CurrentState}} {{.Error}}'
 check "a service is created with different options for an existing volume" \
 	create_with_mount conflicting 'type=volume,source=s_hostdir,target=/x,volume-opt=type=tmpfs'
 check "the conflicting options are reported" \
@@ -158,36 +159,39 @@ check "a service is created with a missing subpath" \
 	create_with_mount no_subpath 'type=volume,source=s_plain,target=/x,volume-subpath=nope'
 check "the error names the subpath" \
 	within 20 task_is_rejected no_subpath 'volume s_plain has no folder nope'
-check "an unknown driver is refused" says 'volume d4 has the driver "rexray": only the local driver' \
+check "an unknown driver is refused" output_matches 'volume d4 has the driver "rexray": only the local driver' \
 	create_with_mount bad_driver type=volume,source=d4,target=/x,volume-driver=rexray
-cat >"$work/bad.yml" <<'YML'
+cat >"$work_dir/bad.yml" <<'YML'
 services: { web: { image: busybox, volumes: [ "nowhere:/x" ] } }
 YML
-check "an undefined volume is refused" says 'undefined volume "nowhere"' ctl n1 stack deploy -c "$work/bad.yml" b
+check "an undefined volume is refused" \
+	output_matches 'undefined volume "nowhere"' ctl n1 stack deploy -c "$work_dir/bad.yml" b
 check "the stack's tasks still run" has_running_tasks n1 s_web 1
 
 echo "== removing volumes"
 ctl n1 service rm conflicting no_device bad_option bad_fs no_source no_subpath nfs cifs >/dev/null
 check "s_web is scaled to zero" ctl n1 service scale s_web=0
-check "no task uses s_plain any more" within 20 is "" ctl n1 volume ls --filter name=s_plain --format '{{.UsedBy}}'
+check "no task uses s_plain any more" \
+	within 20 output_is "" ctl n1 volume ls --filter name=s_plain --format '{{.UsedBy}}'
 check "volume rm refuses a volume that a service refers to" \
-	says 'volume s_plain is in use by service s_web' ctl n1 volume rm s_plain
-check "the volume's data is kept" is kept cat "$(data_dir n2 s_plain)/saved"
+	output_matches 'volume s_plain is in use by service s_web' ctl n1 volume rm s_plain
+check "the volume's data is kept" output_is kept cat "$(data_dir n2 s_plain)/saved"
 check "a service starts with an anonymous volume" ctl n1 service create --name nameless --constraint node.hostname==n2 --mount type=volume,target=/x busybox sleep 100000
 anonymous_volume=$(ctl n1 volume ls --format '{{.Name}}' | grep '^anon-')
-check "volume prune keeps the anonymous volume while it is in use" is "" ctl n1 volume prune
+check "volume prune keeps the anonymous volume while it is in use" output_is "" ctl n1 volume prune
 check "its service is removed" ctl n1 service rm nameless
-check "the anonymous volume is removed with its service" within 20 not says "$anonymous_volume" ctl n1 volume ls
-check "volume prune removes nothing else" is "" ctl n1 volume prune
-check "a named volume is kept" is kept cat "$(data_dir n2 s_plain)/saved"
+check "the anonymous volume is removed with its service" \
+	within 20 not output_matches "$anonymous_volume" ctl n1 volume ls
+check "volume prune removes nothing else" output_is "" ctl n1 volume prune
+check "a named volume is kept" output_is kept cat "$(data_dir n2 s_plain)/saved"
 check "the stack is removed" ctl n1 stack rm s
-check "a bind volume can be removed right afterwards" is s_hostdir ctl n1 volume rm s_hostdir
-check "its source folder is kept" is deep cat "$work/srv/sub/file"
-check "a volume with data is removed" is s_plain ctl n1 volume rm s_plain
+check "a bind volume can be removed right afterwards" output_is s_hostdir ctl n1 volume rm s_hostdir
+check "its source folder is kept" output_is deep cat "$work_dir/srv/sub/file"
+check "a volume with data is removed" output_is s_plain ctl n1 volume rm s_plain
 check "its data is gone" not test -e "$(data_dir n2 s_plain)"
-check "the cluster no longer lists the volume" is "" ctl n1 volume ls --filter name=s_plain -q
-check "removing an unknown volume fails" says 's_plain' not ctl n1 volume rm s_plain
-"$lab" kill n2 all
-check "volume ls reports a node that is down" within 30 says 'node n2 is down' ctl n1 volume ls
-check "volume ls still lists the known volumes" says s_mem ctl n1 volume ls
-finish
+check "the cluster no longer lists the volume" output_is "" ctl n1 volume ls --filter name=s_plain -q
+check "removing an unknown volume fails" output_matches 's_plain' not ctl n1 volume rm s_plain
+"$lab_script" kill n2 all
+check "volume ls reports a node that is down" within 30 output_matches 'node n2 is down' ctl n1 volume ls
+check "volume ls still lists the known volumes" output_matches s_mem ctl n1 volume ls
+finish_test

@@ -4,7 +4,7 @@
 set -uo pipefail
 LAB=${LAB:-wild}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-cases=$top/../shared/cases/compose/wild
+cases=$repo_dir/../shared/cases/compose/wild
 [ -d "$cases" ] || { echo "skipped: ../shared/cases is missing"; exit 77; }
 
 # Each row has a file's name, then the expected error, or "up" if the stack should come up. The list omits most of the
@@ -39,13 +39,13 @@ image_names() {
 		awk '{ print $2 }' | tr -d "\"'" | grep -v '\$' | sort -u
 }
 build_stand_in() {
-	mkdir "$work/standin"
-	cat >"$work/standin/Dockerfile" <<'DOCKERFILE'
+	mkdir "$work_dir/standin"
+	cat >"$work_dir/standin/Dockerfile" <<'DOCKERFILE'
 FROM busybox
 COPY --chmod=755 standin curl /bin/
 ENTRYPOINT ["/bin/standin"]
 DOCKERFILE
-	cat >"$work/standin/standin" <<'SH'
+	cat >"$work_dir/standin/standin" <<'SH'
 #!/bin/sh
 mkdir -p /tmp/www/v1/docker-flow-proxy
 echo here | tee /tmp/www/index.html >/tmp/www/v1/docker-flow-proxy/ping
@@ -53,9 +53,9 @@ trap "exit 0" TERM
 httpd -f -p 8080 -h /tmp/www &
 wait
 SH
-	printf '#!/bin/sh\nfor last_arg; do :; done\nexec wget -q -O /dev/null "$last_arg"\n' >"$work/standin/curl"
+	printf '#!/bin/sh\nfor last_arg; do :; done\nexec wget -q -O /dev/null "$last_arg"\n' >"$work_dir/standin/curl"
 	# shellcheck disable=SC2046
-	ctl n1 image build -q $(image_names | sed 's/^/-t /') "$work/standin"
+	ctl n1 image build -q $(image_names | sed 's/^/-t /') "$work_dir/standin"
 }
 
 start_lab 2 1
@@ -73,9 +73,9 @@ while read -r file expected; do
 		check "the stack is removed" ctl n1 stack rm w$i </dev/null
 	else
 		check "$file is refused" \
-			says "$expected" ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" \
+			output_matches "$expected" ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" \
 			-c "$cases/$file.yml" w$i </dev/null
-		check "nothing is created" says 'nothing found' ctl n1 stack services -q w$i </dev/null
+		check "nothing is created" output_matches 'nothing found' ctl n1 stack services -q w$i </dev/null
 	fi
 done <<<"$expectations"
-finish
+finish_test

@@ -4,7 +4,7 @@
 set -uo pipefail
 LAB=${LAB:-apib}
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
-. "$here/api/lib.sh"
+. "$integration_dir/api/lib.sh"
 
 # ---- helpers for the lines of habits.txt ----
 
@@ -14,7 +14,7 @@ registry=192.168.77.250:5001
 docker() { if [ "$tool" = docker ]; then via_node $node docker_cli "$@"; else ctl $node "$@"; fi; }
 on_spare_node() { node=n5 "$@"; } # n5 is not part of the cluster
 # quiet COMMAND...: runs the command, and prints its output only if it fails.
-quiet() { "$@" >"$work/quiet" 2>&1 || { cat "$work/quiet"; return 1; }; }
+quiet() { "$@" >"$work_dir/quiet" 2>&1 || { cat "$work_dir/quiet"; return 1; }; }
 # Each tool has its own service to modify, named "swarmctl" or "docker". The next two functions apply a jq filter to
 # the current tool's service.
 service_field() { api "/services/$tool" | jq -cS "$1"; }
@@ -36,15 +36,15 @@ push_new_image() {
 # command that calculates 6 * 7. Prints 42 if the shell answers correctly.
 try_interactive_shell() {
 	local program=("$docker")
-	[ "$tool" = docker ] || program=("$lab" ctl n1)
-	timeout 300 python3 "$here/typist.py" $'expect / #\ntype echo $((6 * 7))\\n\nexpect 42\ntype exit\\n' "${program[@]}" "$@" && echo 42
+	[ "$tool" = docker ] || program=("$lab_script" ctl n1)
+	timeout 300 python3 "$integration_dir/typist.py" $'expect / #\ntype echo $((6 * 7))\\n\nexpect 42\ntype exit\\n' "${program[@]}" "$@" && echo 42
 }
 first_output() { # ARG...: prints the first output of a command that keeps running
 	local program=("$docker")
-	[ "$tool" = docker ] || program=("$(cat "$run/bin")/swarmctl" --run-dir "$run/n1/run")
-	"${program[@]}" "$@" >"$work/$tool.$1" &
-	within 60 test -s "$work/$tool.$1"
-	kill $! && cat "$work/$tool.$1"
+	[ "$tool" = docker ] || program=("$(cat "$run_dir/bin")/swarmctl" --run-dir "$run_dir/n1/run")
+	"${program[@]}" "$@" >"$work_dir/$tool.$1" &
+	within 60 test -s "$work_dir/$tool.$1"
+	kill $! && cat "$work_dir/$tool.$1"
 }
 
 # ---- running the lines ----
@@ -57,9 +57,9 @@ mask_ages() { sed -E 's/([0-9]+ seconds?|About a minute|[0-9]+ minutes|Less than
 outputs_are_equal() { # LINE
 	local swarmctl_out docker_out
 	swarmctl_out=$(normalized_output swarmctl "$1") && docker_out=$(normalized_output docker "$1") &&
-		[ -n "$swarmctl_out" ] && is "$docker_out" echo "$swarmctl_out"
+		[ -n "$swarmctl_out" ] && output_is "$docker_out" echo "$swarmctl_out"
 }
-output_matches() { # TOOL LINE [!]PATTERN: the line must fail if the pattern starts with !, and succeed otherwise
+line_output_matches() { # TOOL LINE [!]PATTERN: the line must fail if the pattern starts with !, and succeed otherwise
 	local out failure_mark= # becomes "!" if the line fails, and must equal the pattern's prefix
 	out=$(run_line "$1" "$2" 2>&1 | join_lines) || failure_mark='!'
 	[ "$failure_mark${3#!}" = "$3" ] && grep -qE -- "${3#!}" <<<"$out" && return
@@ -68,14 +68,14 @@ output_matches() { # TOOL LINE [!]PATTERN: the line must fail if the pattern sta
 }
 both_match_patterns() { # LINE "PATTERN[ => DOCKER_PATTERN]"
 	local rc=0
-	output_matches swarmctl "$1" "${2% => *}" || rc=1
-	output_matches docker "$1" "${2#* => }" && return $rc
+	line_output_matches swarmctl "$1" "${2% => *}" || rc=1
+	line_output_matches docker "$1" "${2#* => }" && return $rc
 }
 
 export SWARM_AGENT_OPTIONS="--insecure-registry $registry"
 start_lab 5 3 --empty
 start_private_registry $registry gordon horse # user and password
-cd "$work" || exit 1
+cd "$work_dir" || exit 1
 echo hello >page
 mkdir app
 printf 'FROM busybox\nLABEL built=yes\n' >app/Dockerfile
@@ -109,8 +109,8 @@ while read -r number line; do
 		check "$number $line" within 5 outputs_are_equal "$line"
 	fi ;;
 	esac
-done <"$here/api/habits.txt"
+done <"$integration_dir/api/habits.txt"
 check "habits.txt has every command number from 1 to 180" \
-	is "$(seq 180)" sort -nu <(grep -oE '^[0-9,]+' "$here/api/habits.txt" | tr , '\n')
+	output_is "$(seq 180)" sort -nu <(grep -oE '^[0-9,]+' "$integration_dir/api/habits.txt" | tr , '\n')
 check_dockerd_never_crashed
-finish
+finish_test

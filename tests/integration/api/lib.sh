@@ -1,36 +1,38 @@
 # Helpers for the Docker API tests; source this file after ../lib.sh.
 # To test another version of the docker CLI, set DOCKER to its path.
 # shellcheck shell=bash
-"$top/deploy/install-deps" build run lab clients || { echo "skipped: Docker's clients can't be installed"; exit 77; }
+"$repo_dir/deploy/install-deps" build run lab clients ||
+	{ echo "skipped: Docker's clients can't be installed"; exit 77; }
 docker=${DOCKER:-$(command -v docker)}
-export DOCKER_CONFIG=$work/docker DOCKER_HOST=unix://$run/n1/run/docker.sock DOCKER_BUILDKIT=0 PYTHONDONTWRITEBYTECODE=1
+export DOCKER_CONFIG=$work_dir/docker DOCKER_HOST=unix://$run_dir/n1/run/docker.sock \
+	DOCKER_BUILDKIT=0 PYTHONDONTWRITEBYTECODE=1
 unset DOCKER_CONTEXT DOCKER_API_VERSION DOCKER_TLS_VERIFY
 
 # docker_cli ARG...: runs the docker CLI. Like all clients here, it talks to n1 unless via_node selects another node.
 docker_cli() { timeout 300 "$docker" "$@"; }
-via_node() { DOCKER_HOST=unix://$run/$1/run/docker.sock "${@:2}"; } # NODE COMMAND...
+via_node() { DOCKER_HOST=unix://$run_dir/$1/run/docker.sock "${@:2}"; } # NODE COMMAND...
 # api PATH [CURL_OPTION...]: sends a request to the Docker API, and prints the response's body. http_status takes the
 # same arguments, but prints the response's status code.
 api() { curl -sS -m 120 --unix-socket "${DOCKER_HOST#unix://}" "http://docker$1" "${@:2}"; }
 http_status() { api "$@" -o /dev/null -w '%{http_code}'; }
 via_read_only_socket() { DOCKER_HOST=${DOCKER_HOST%.sock}-ro.sock "$@"; } # COMMAND...
 # python_client NAME [ARG...]: runs a function from clients.py. It uses Debian's Python, which has docker-py.
-python_client() { timeout 300 /usr/bin/python3 "$here/api/clients.py" "$@"; }
+python_client() { timeout 300 /usr/bin/python3 "$integration_dir/api/clients.py" "$@"; }
 outside_cluster() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...: runs it as an external client
 join_swarm() { # NODE ROLE
 	via_node "$1" docker_cli swarm join --token "$(docker_cli swarm join-token -q "$2")" 192.168.77.1:2377
 }
 sorted() { "$@" | sort | xargs; } # COMMAND...: prints the command's output sorted, on one line
 count_lines() { "$@" | wc -l; } # COMMAND...
-exits_with() { "${@:2}"; is "$1" echo $?; } # STATUS COMMAND...: succeeds if the command exits with that status
+exits_with() { "${@:2}"; output_is "$1" echo $?; } # STATUS COMMAND...: succeeds if the command exits with that status
 fails_with() { # PATTERN COMMAND...: succeeds if the command fails with a matching message
 	local out
 	out=$("${@:2}" 2>&1) && { echo "expected a failure, got: $out"; return 1; }
-	says "$1" echo "$out"
+	output_matches "$1" echo "$out"
 }
-dockerd_pid() { pgrep -f "swarm-dockerd --run-dir $run/$1/run "; } # NODE
+dockerd_pid() { pgrep -f "swarm-dockerd --run-dir $run_dir/$1/run "; } # NODE
 # Prints the log lines about crashes. Status 137 means that a test killed the process, so those lines are left out.
 crash_log_lines() {
-	grep -hE 'swarm-dockerd exited|Sanitizer|runtime error' "$run"/n*/agent.log | grep -v '"status":137'
+	grep -hE 'swarm-dockerd exited|Sanitizer|runtime error' "$run_dir"/n*/agent.log | grep -v '"status":137'
 }
-check_dockerd_never_crashed() { check "swarm-dockerd never crashed" is "" crash_log_lines; }
+check_dockerd_never_crashed() { check "swarm-dockerd never crashed" output_is "" crash_log_lines; }

@@ -3,8 +3,8 @@
 set -uo pipefail
 LAB=${LAB:-apin}
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
-. "$here/api/lib.sh"
-npm_prefix=$top/build/npm
+. "$integration_dir/api/lib.sh"
+npm_prefix=$repo_dir/build/npm
 [ -d "$npm_prefix/node_modules/testcontainers" ] ||
 	npm install --silent --ignore-scripts --prefix "$npm_prefix" dockerode@5 testcontainers@10 ||
 	{ echo "skipped: npm can't install the packages"; exit 77; }
@@ -12,7 +12,7 @@ export NODE_PATH=$npm_prefix/node_modules TESTCONTAINERS_RYUK_DISABLED=true TEST
 
 start_lab 4 3
 for package in dockerode testcontainers; do
-	check "$package works" outside_cluster timeout 300 node "$here/api/npm.js" $package
+	check "$package works" outside_cluster timeout 300 node "$integration_dir/api/npm.js" $package
 done
 check_dockerd_never_crashed
-finish
+finish_test

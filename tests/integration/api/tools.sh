@@ -7,13 +7,13 @@
 set -uo pipefail
 LAB=${LAB:-apit}
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
-. "$here/api/lib.sh"
-"$top/deploy/install-deps" tools || { echo "skipped: sen can't be installed"; exit 77; }
+. "$integration_dir/api/lib.sh"
+"$repo_dir/deploy/install-deps" tools || { echo "skipped: sen can't be installed"; exit 77; }
 traefik=$(command -v traefik) || { echo "skipped: traefik is not on the PATH"; exit 77; }
 
 start_lab 4 3
 echo "== Traefik $(traefik version | awk 'NR == 1 { print $2 }'), as a service with the read-only socket"
-cat >"$work/stack.yml" <<YML
+cat >"$work_dir/stack.yml" <<YML
 version: "3.9"
 x-site: &site
   image: busybox
@@ -28,7 +28,7 @@ services:
       --providers.swarm.exposedbydefault=false --providers.swarm.refreshseconds=1 --providers.docker.exposedbydefault=false
     ports: ["8080:80"]
     volumes:
-      - $run/n1/run/docker-ro.sock:/var/run/docker.sock
+      - $run_dir/n1/run/docker-ro.sock:/var/run/docker.sock
       - $traefik:/traefik:ro
     deploy: { placement: { constraints: [node.hostname == n1] } }
   pool:
@@ -49,21 +49,21 @@ responding_backends() {
 # sen lists images and containers together, newest first. Pull the image now, so that the standalone container that is
 # started below comes first in that list.
 check "the image is pulled" docker_cli pull busybox
-check "the stack is deployed" docker_cli stack deploy -c "$work/stack.yml" t
-check "Traefik balances requests across the tasks" within 120 is "t_pool-1 t_pool-2" responding_backends t-pool
-check "Traefik can also send requests to a service's virtual IP" within 60 is t_vip-1 responding_backends t-vip
+check "the stack is deployed" docker_cli stack deploy -c "$work_dir/stack.yml" t
+check "Traefik balances requests across the tasks" within 120 output_is "t_pool-1 t_pool-2" responding_backends t-pool
+check "Traefik can also send requests to a service's virtual IP" within 60 output_is t_vip-1 responding_backends t-vip
 check "the service is scaled up" docker_cli service scale -d t_pool=3
-check "Traefik finds the new task" within 60 is "t_pool-1 t_pool-2 t_pool-3" responding_backends t-pool
+check "Traefik finds the new task" within 60 output_is "t_pool-1 t_pool-2 t_pool-3" responding_backends t-pool
 check "docker run starts a labelled container" docker_cli run -d --name standalone --network t_default \
 	-l traefik.enable=true -l traefik.http.services.standalone.loadbalancer.server.port=80 \
 	busybox sh -c 'echo listening | tee /tmp/index.html; exec httpd -f -h /tmp'
-check "Traefik's Docker provider finds the container" within 60 is listening responding_backends standalone
-check "Traefik has logged no error" not says ' ERR ' docker_cli service logs t_proxy
+check "Traefik's Docker provider finds the container" within 60 output_is listening responding_backends standalone
+check "Traefik has logged no error" not output_matches ' ERR ' docker_cli service logs t_proxy
 
 echo "== sen"
-private_tmux() { tmux -S "$work/tmux" "$@"; }
-screen_shows() { within 10 says "$1" private_tmux capture-pane -p; }
-LANG=C.UTF-8 XDG_CACHE_HOME=$work private_tmux new-session -d -x 180 -y 70 sen
+private_tmux() { tmux -S "$work_dir/tmux" "$@"; }
+screen_shows() { within 10 output_matches "$1" private_tmux capture-pane -p; }
+LANG=C.UTF-8 XDG_CACHE_HOME=$work_dir private_tmux new-session -d -x 180 -y 70 sen
 trap 'private_tmux kill-server 2>/dev/null; clean_up' EXIT
 check "sen lists containers" screen_shows 'Up .* /standalone'
 private_tmux send-keys l
@@ -76,24 +76,24 @@ check "sen lists processes" screen_shows '\[[0-9]+\] httpd'
 private_tmux kill-server
 
 echo "== $(docker-compose version | head -n 1)"
-cat >"$work/compose.yml" <<'YML'
+cat >"$work_dir/compose.yml" <<'YML'
 services:
   server: { image: nginx, networks: [front, back], volumes: ["cache:/cache"] }
   client: { image: busybox, networks: [back], command: sh -c 'until wget -qO- server; do sleep 0.2; done', depends_on: [server] }
 networks: { front: {}, back: {} }
 volumes: { cache: {} }
 YML
-compose() { timeout 300 docker-compose -f "$work/compose.yml" -p c "$@"; }
+compose() { timeout 300 docker-compose -f "$work_dir/compose.yml" -p c "$@"; }
 check "compose up succeeds" compose up -d
-check "one service finds the other by name" is 0 docker_cli wait c-client-1
-check "compose ps lists the server" says "c-server-1 .* Up" compose ps
-check "compose logs shows the client's output" says "client-1 .*Welcome" compose logs
-check "a second compose up leaves the server running" says "c-server-1 +Running" compose up -d
+check "one service finds the other by name" output_is 0 docker_cli wait c-client-1
+check "compose ps lists the server" output_matches "c-server-1 .* Up" compose ps
+check "compose logs shows the client's output" output_matches "client-1 .*Welcome" compose logs
+check "a second compose up leaves the server running" output_matches "c-server-1 +Running" compose up -d
 check "--force-recreate is refused, and the error suggests an alternative" \
 	fails_with "down and then up" compose up -d --force-recreate
-check "the container is still running" is running docker_cli inspect -f '{{.State.Status}}' c-server-1
+check "the container is still running" output_is running docker_cli inspect -f '{{.State.Status}}' c-server-1
 check "compose down succeeds" compose down -v
-check "nothing is left behind" is "" echo "$(docker_cli ps -aq -f label=com.docker.compose.project)$(
+check "nothing is left behind" output_is "" echo "$(docker_cli ps -aq -f label=com.docker.compose.project)$(
 	docker_cli network ls -q -f name=^c_)$(docker_cli volume ls -q)"
 check_dockerd_never_crashed
-finish
+finish_test

@@ -1,5 +1,5 @@
 # Uses Debian packages to prepare the base images for this folder's Dockerfile, a sample multi-stage build.
-# Before you source this file, set `top` to the root of the repository and source deploy/lib/images.sh.
+# Before you source this file, set `repo_dir` to the root of the repository and source deploy/lib/images.sh.
 # shellcheck shell=bash
 
 make_base_context() { # DIR TAR: creates the build context for an image with TAR as its root file system
@@ -11,7 +11,7 @@ make_base_context() { # DIR TAR: creates the build context for an image with TAR
 # make_storefront_bases DIR: creates build contexts for the base images "node" (Node.js), "cc" (a C compiler) and
 # "small" (a minimal root file system). The packages are cached, so they are fetched only once.
 make_storefront_bases() {
-	local cache_dir=$top/build/lab-bases
+	local cache_dir=$repo_dir/build/lab-bases
 	make_debian_tar "$cache_dir/node.tar" npm dash coreutils &&
 		make_debian_tar "$cache_dir/cc.tar" gcc libc6-dev make dash coreutils || return 1
 	make_base_context "$1/node" "$cache_dir/node.tar"

@@ -10,7 +10,7 @@ nfs_address=192.168.77.240 # the address at which the nodes reach this machine
 task_pid() {
 	local id
 	id=$(ctl n1 service ps "$2" --no-trunc --filter desired-state=running --format '{{.Node}} {{.ID}}' | awk -v n="$1" '$1 == n { print $2; exit }')
-	containers "$1" | awk -v id="$id" 'index($1, id) { print $2; exit }'
+	list_containers "$1" | awk -v id="$id" 'index($1, id) { print $2; exit }'
 }
 cgroup_file() { cat "/sys/fs/cgroup$(sed -n 's/^0:://p' "/proc/$(task_pid "$1" "$2")/cgroup")/$3"; } # NODE SERVICE FILE
 task_root() { echo "/proc/$(task_pid "$1" "$2")/root"; } # NODE SERVICE
@@ -30,7 +30,7 @@ ip link set nfs-host up
 
 echo "== cgroup v2"
 check "cgroup v1 is not mounted" not grep -q ' cgroup ' /proc/self/mounts
-cat >"$work/cgroups.yml" <<'YML'
+cat >"$work_dir/cgroups.yml" <<'YML'
 services:
   web:
     image: nginx
@@ -43,24 +43,24 @@ services:
     tmpfs: /dev/shm
     deploy: { restart_policy: { condition: none }, resources: { limits: { memory: 16M } } }
 YML
-check "the stack is deployed" ctl n1 stack deploy -d -c "$work/cgroups.yml" limits
+check "the stack is deployed" ctl n1 stack deploy -d -c "$work_dir/cgroups.yml" limits
 check "its web service runs" within 60 has_running_tasks n1 limits_web 1
-check "the memory limit is set" is $((64 << 20)) cgroup_file n1 limits_web memory.max
-check "the CPU limit is set" is "50000 100000" cgroup_file n1 limits_web cpu.max
-check "the process limit is set" is 50 cgroup_file n1 limits_web pids.max
-check "an OOM kill is reported" within 60 says "out of memory" ctl n1 service ps --no-trunc limits_oom
+check "the memory limit is set" output_is $((64 << 20)) cgroup_file n1 limits_web memory.max
+check "the CPU limit is set" output_is "50000 100000" cgroup_file n1 limits_web cpu.max
+check "the process limit is set" output_is 50 cgroup_file n1 limits_web pids.max
+check "an OOM kill is reported" within 60 output_matches "out of memory" ctl n1 service ps --no-trunc limits_oom
 check "swarmctl top shows the memory usage and limit" \
-	within 20 says "limits_web.1 .*MiB / 64MiB" ctl n1 top --no-stream
+	within 20 output_matches "limits_web.1 .*MiB / 64MiB" ctl n1 top --no-stream
 pid_before=$(task_pid n1 limits_web)
-"$lab" kill n1 agent
-"$lab" start n1
-check "the restarted agent adopts the container" within 30 is "$pid_before" task_pid n1 limits_web
-check "exec still works" says nginx ctl n1 exec limits_web cat /etc/nginx/nginx.conf
+"$lab_script" kill n1 agent
+"$lab_script" start n1
+check "the restarted agent adopts the container" within 30 output_is "$pid_before" task_pid n1 limits_web
+check "exec still works" output_matches nginx ctl n1 exec limits_web cat /etc/nginx/nginx.conf
 check "the stack is removed" ctl n1 stack rm limits
-check "no container is left" within 20 is 0 count_containers
+check "no container is left" within 20 output_is 0 count_containers
 
 echo "== the kernel's WireGuard"
-cat >"$work/encrypted.yml" <<'YML'
+cat >"$work_dir/encrypted.yml" <<'YML'
 services:
   web:
     image: busybox
@@ -69,30 +69,31 @@ services:
     deploy: { mode: global }
 networks: { private: { driver_opts: { encrypted: "" } } }
 YML
-check "the stack is deployed" ctl n1 stack deploy -c "$work/encrypted.yml" encrypted
+check "the stack is deployed" ctl n1 stack deploy -c "$work_dir/encrypted.yml" encrypted
 check "each node has a WireGuard interface" \
-	sh -c "'$lab' exec n1 ip -o link show type wireguard | grep -q . &&
-		'$lab' exec n2 ip -o link show type wireguard | grep -q ."
+	sh -c "'$lab_script' exec n1 ip -o link show type wireguard | grep -q . &&
+		'$lab_script' exec n2 ip -o link show type wireguard | grep -q ."
 check "wireguard-go is not running" not pgrep -x wireguard-go
-n2_task_ip=$(on n2 nsenter --net="$(netns n2 encrypted_web)" ip -o -4 addr show dev eth0 |
+n2_task_ip=$(on_node n2 nsenter --net="$(task_netns n2 encrypted_web)" ip -o -4 addr show dev eth0 |
 	awk '{ sub("/.*", "", $4); print $4 }')
 check "the task on n1 reaches the task on n2" \
-	within 10 is hello on n1 nsenter --net="$(netns n1 encrypted_web)" curl -s -m 5 "http://$n2_task_ip/"
+	within 10 output_is hello \
+	on_node n1 nsenter --net="$(task_netns n1 encrypted_web)" curl -s -m 5 "http://$n2_task_ip/"
 check "the stack is removed" ctl n1 stack rm encrypted
 
 echo "== NFS volumes"
-mkdir -p "$work/nfs"
-mount -t tmpfs nfs "$work/nfs"
+mkdir -p "$work_dir/nfs"
+mount -t tmpfs nfs "$work_dir/nfs"
 mount -t nfsd nfsd /proc/fs/nfsd
 echo 10 >/proc/fs/nfsd/nfsv4gracetime # the minimum
 echo 10 >/proc/fs/nfsd/nfsv4leasetime
-echo "$work/nfs *(rw,fsid=0,no_root_squash,no_subtree_check,insecure)" >/etc/exports
+echo "$work_dir/nfs *(rw,fsid=0,no_root_squash,no_subtree_check,insecure)" >/etc/exports
 mkdir -p /var/lib/nfs && touch /var/lib/nfs/etab
-rpc.mountd -F -N 3 >"$work/mountd.log" 2>&1 &
+rpc.mountd -F -N 3 >"$work_dir/mountd.log" 2>&1 &
 background_pids+=($!)
 exportfs -r
 rpc.nfsd -N 3 2 || echo "the NFS server failed to start"
-cat >"$work/nfs.yml" <<YML
+cat >"$work_dir/nfs.yml" <<YML
 services:
   app:
     image: busybox
@@ -103,16 +104,16 @@ services:
 volumes:
   nfs: { driver_opts: { type: nfs, o: "addr=$nfs_address,nfsvers=4,rw", device: ":/" } }
 YML
-check "the stack is deployed" ctl n1 stack deploy -c "$work/nfs.yml" files
+check "the stack is deployed" ctl n1 stack deploy -c "$work_dir/nfs.yml" files
 check "one node writes a file" within 30 write_file n1 files_app /nfs/greeting hello
-check "the server has the file" is hello cat "$work/nfs/greeting"
-check "the other node reads it" is hello read_file n2 files_app /nfs/greeting
+check "the server has the file" output_is hello cat "$work_dir/nfs/greeting"
+check "the other node reads it" output_is hello read_file n2 files_app /nfs/greeting
 check "the stack is removed" ctl n1 stack rm files
-check "nothing stays mounted" within 20 not grep -q ' nfs4 ' "/proc/$(cat "$run/n1/agent.pid")/mounts"
-check "the data remains on the server" is hello cat "$work/nfs/greeting"
+check "nothing stays mounted" within 20 not grep -q ' nfs4 ' "/proc/$(cat "$run_dir/n1/agent.pid")/mounts"
+check "the data remains on the server" output_is hello cat "$work_dir/nfs/greeting"
 rpc.nfsd 0
 kill "${background_pids[@]}"
 umount /proc/fs/nfsd
-umount "$work/nfs"
+umount "$work_dir/nfs"
 ip link del nfs-host
-finish
+finish_test
