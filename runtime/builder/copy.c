@@ -35,7 +35,7 @@ static int compare_names(const void *a, const void *b)
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-/* Lists the names in a folder, in sorted order. */
+/* Lists the names in a folder, in sorted order. Fails if the folder has too many entries. */
 static int list_names(int fd, char ***ret, struct sw_error *err)
 {
 	int dir_fd = openat(fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -45,9 +45,17 @@ static int list_names(int fd, char ***ret, struct sw_error *err)
 
 	if (d == NULL)
 		return sw_fail_sys(err, errno, "read a folder");
-	for (struct dirent *e; (e = readdir(d)) != NULL && n < FOLDER_ENTRIES_MAX;) {
+	for (struct dirent *e; (e = readdir(d)) != NULL;) {
 		if (sw_streq(e->d_name, ".") || sw_streq(e->d_name, ".."))
 			continue;
+		if (n == FOLDER_ENTRIES_MAX) {
+			closedir(d);
+			sw_strv_free(names);
+			return sw_fail(
+				err, SW_ETOOBIG,
+				"a folder has more than %d entries: split it into smaller folders",
+				FOLDER_ENTRIES_MAX);
+		}
 		sw_grow(names, cap, n + 2);
 		names[n++] = sw_strdup(e->d_name);
 		names[n] = NULL;
@@ -451,47 +459,53 @@ int bld_copy_bytes(const struct bld_copy_options *o, const void *p, size_t n, mo
  * Appends to *found each path below `dir` that matches `parts`, the remaining components of a
  * pattern.
  */
-static void collect_matches(const struct bld_root *from, char **parts, const char *dir,
-			    char ***found)
+static int collect_matches(const struct bld_root *from, char **parts, const char *dir,
+			   char ***found, struct sw_error *err)
 {
 	sw_autoclose int fd = bld_root_openat(from, dir, O_PATH | O_DIRECTORY);
 	struct bld_glob *glob = NULL;
 	struct sw_error ignored;
 	char **names = NULL;
+	int rc;
 
 	if (fd < 0 || bld_glob_new(*parts, false, &glob, &ignored) < 0)
-		return;
-	if (list_names(fd, &names, &ignored) == 0) {
-		for (char **name = names; name != NULL && *name != NULL; name++) {
-			sw_autofree char *path = join_path(dir, *name);
+		return 0;
+	rc = list_names(fd, &names, err);
+	for (char **name = names; rc == 0 && name != NULL && *name != NULL; name++) {
+		sw_autofree char *path = join_path(dir, *name);
 
-			if (!bld_glob_match(glob, *name))
-				continue;
-			if (parts[1] == NULL)
-				*found = sw_strv_add(*found, path);
-			else
-				collect_matches(from, parts + 1, path, found);
-		}
+		if (!bld_glob_match(glob, *name))
+			continue;
+		if (parts[1] == NULL)
+			*found = sw_strv_add(*found, path);
+		else
+			rc = collect_matches(from, parts + 1, path, found, err);
 	}
 	sw_strv_free(names);
 	bld_glob_free(glob);
+	return rc;
 }
 
-char **bld_copy_find_matches(const struct bld_root *from, const char *pattern)
+int bld_copy_find_matches(const struct bld_root *from, const char *pattern, char ***ret,
+			  struct sw_error *err)
 {
 	sw_autofree char *rooted = sw_asprintf("/%s", pattern);
 	sw_autofree char *clean = bld_path_clean(rooted);
-	char **found = NULL, **parts;
+	sw_autostrv char **found = NULL, **parts = NULL;
 	struct stat st;
+	int rc = 0;
 
-	if (!bld_glob_has_wildcard(clean))
-		return bld_root_stat(from, clean, &st)
-			       ? sw_strv_add(NULL, clean[1] != 0 ? clean + 1 : ".")
-			       : NULL;
-	parts = sw_strv_split(clean + 1, '/');
-	collect_matches(from, parts, "", &found);
-	sw_strv_free(parts);
-	return found;
+	if (bld_glob_has_wildcard(clean)) {
+		parts = sw_strv_split(clean + 1, '/');
+		rc = collect_matches(from, parts, "", &found, err);
+	} else if (bld_root_stat(from, clean, &st)) {
+		found = sw_strv_add(NULL, clean[1] != 0 ? clean + 1 : ".");
+	}
+	if (rc == 0 && found == NULL)
+		rc = sw_fail(err, SW_ENOTFOUND, "\"%s\": not found", pattern);
+	if (rc == 0)
+		*ret = take_ptr(&found);
+	return rc;
 }
 
 /* ---- digests ---- */

@@ -77,9 +77,9 @@ int source_open(struct step *s, const struct source *src, bool writable, struct 
 static int digest_in_root(struct step *s, const struct bld_root *root, const char *pattern,
 			  const struct bld_ignore *exclude, char hex[65])
 {
-	char **matches = bld_copy_find_matches(root, pattern);
+	char **matches = NULL;
 	struct sw_buf listing = SW_BUF_INIT(STEP_KEY_INPUT_MAX_BYTES);
-	int rc = matches != NULL ? 0 : sw_fail(s->err, SW_ENOTFOUND, "\"%s\": not found", pattern);
+	int rc = bld_copy_find_matches(root, pattern, &matches, s->err);
 
 	for (char **path = matches; rc == 0 && path != NULL && *path != NULL; path++) {
 		char digest[65];

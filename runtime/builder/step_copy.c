@@ -371,10 +371,9 @@ static int copy_all_matches(struct step *s, struct copy_instr *c,
 
 	for (char **pattern = c->patterns; rc == 0 && pattern != NULL && *pattern != NULL;
 	     pattern++) {
-		char **matches = bld_copy_find_matches(options->from, *pattern);
+		char **matches = NULL;
 
-		if (matches == NULL)
-			rc = sw_fail(s->err, SW_ENOTFOUND, "\"%s\": not found", *pattern);
+		rc = bld_copy_find_matches(options->from, *pattern, &matches, s->err);
 		if (sw_strv_len(matches) > 1 && !sw_ends_with(c->dest, "/"))
 			rc = sw_fail(s->err, SW_EINVAL,
 				     "\"%s\" matches %zu files: the destination must end with a /",

@@ -1,4 +1,5 @@
 // links: build
+// wraps: readdir
 /*
  * Tests the root file systems of build steps, and how files are copied between them. Each test runs
  * in a separate tmpfs.
@@ -9,6 +10,7 @@
 #include "base/str.h"
 #include "runtime/builder/copy.h"
 
+#include <dirent.h>
 #include <fcntl.h>
 #include <sched.h>
 #include <setjmp.h>
@@ -22,12 +24,26 @@
 enum {
 	MTIME_MAX = 5000, /* later modification times are clamped to this value */
 	DEPTH_MAX = 500,  /* the deepest nesting of folders that can be copied */
+	FOLDER_ENTRIES_MAX = 4 << 20,
 };
 
 static char test_dir[64];
 static struct bld_root src_root, dest_root;
 static struct bld_copy_options copy_options;
 static struct sw_error err;
+static size_t n_fake_entries; /* how many entries readdir invents before it returns real ones */
+
+__typeof__(readdir) __real_readdir, __wrap_readdir;
+
+struct dirent *__wrap_readdir(DIR *dir)
+{
+	static struct dirent fake_entry = {.d_name = "fake"};
+
+	if (n_fake_entries == 0)
+		return __real_readdir(dir);
+	n_fake_entries--;
+	return &fake_entry;
+}
 
 static void set_attributes(const char *path, uid_t uid, gid_t gid, time_t mtime)
 {
@@ -260,6 +276,20 @@ static void the_depth_of_folders_is_limited(void **state)
 	assert_int_equal(bld_copy_path(&copy_options, ".", "/", &err), SW_ETOOBIG);
 }
 
+/* The folder "from" has one real entry, which takes it over the limit. */
+static void a_folder_with_too_many_entries_is_an_error(void **state)
+{
+	char hex[65], **found = NULL;
+
+	(void)state;
+	n_fake_entries = FOLDER_ENTRIES_MAX;
+	assert_failed(bld_copy_path(&copy_options, ".", "/", &err), "more than 4194304 entries");
+	n_fake_entries = FOLDER_ENTRIES_MAX;
+	assert_int_equal(bld_copy_digest(&src_root, ".", NULL, hex, &err), SW_ETOOBIG);
+	n_fake_entries = FOLDER_ENTRIES_MAX;
+	assert_int_equal(bld_copy_find_matches(&src_root, "d*", &found, &err), SW_ETOOBIG);
+}
+
 static void wildcard_matches_are_sorted_and_relative(void **state)
 {
 	/* Each case is a pattern and the paths that it matches. */
@@ -273,8 +303,10 @@ static void wildcard_matches_are_sorted_and_relative(void **state)
 	(void)state;
 	write_file("from/d/more", "");
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		char **found = bld_copy_find_matches(&src_root, cases[i][0]), joined[64] = "";
+		char **found = NULL, joined[64] = "";
 
+		assert_int_equal(bld_copy_find_matches(&src_root, cases[i][0], &found, &err),
+				 *cases[i][1] != 0 ? 0 : SW_ENOTFOUND);
 		for (size_t k = 0; k < sw_strv_len(found); k++)
 			strcat(strcat(joined, found[k]), " ");
 		assert_string_equal(joined, cases[i][1]);
@@ -408,6 +440,7 @@ int main(void)
 		TEST(a_copy_fails_if_an_entry_cannot_be_created),
 		TEST(a_copy_can_be_cancelled),
 		TEST(the_depth_of_folders_is_limited),
+		TEST(a_folder_with_too_many_entries_is_an_error),
 		TEST(wildcard_matches_are_sorted_and_relative),
 		TEST(a_digest_covers_everything_except_timestamps),
 		TEST(a_digest_covers_file_capabilities),
