@@ -226,9 +226,17 @@ static int find_image_id(struct img_store *s, const char *name, char **ret_id, c
 	}
 	if (hex == NULL)
 		hex = name;
-	if (strlen(hex) >= 6 && strspn(hex, "0123456789abcdef") == strlen(hex) &&
-	    img_db_find_by_id_prefix(s->db, hex, ret_id, err) == 0)
-		return 0;
+	if (strlen(hex) >= 6 && strspn(hex, "0123456789abcdef") == strlen(hex)) {
+		int rc = img_db_find_by_id_prefix(s->db, hex, ret_id, err);
+
+		if (rc == 0)
+			return 0;
+		if (rc == SW_EINVAL)
+			return sw_fail(err, SW_EINVAL,
+				       "image ID %s is ambiguous: several images have this prefix; "
+				       "use more digits of the ID",
+				       hex);
+	}
 	return sw_fail(err, SW_ENOTFOUND, "no image %s on this node", name);
 }
 

@@ -39,7 +39,10 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 void img_store_close(struct img_store *s);
 const char *img_store_dir(const struct img_store *s);
 
-/** Finds an image by reference or by ID ("sha256:…", or a prefix of at least 6 hex digits). */
+/**
+ * Finds an image by reference or by ID ("sha256:…", or a prefix of at least 6 hex digits). Returns
+ * SW_EINVAL if several images have the prefix.
+ */
 int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**

@@ -138,9 +138,10 @@ static int query_one_image_id(struct img_db *db, sqlite3_stmt *stmt, char **ret,
 	char **rows = NULL;
 	int rc = query_strings(db, stmt, &rows, err);
 
-	if (rc == 0 && sw_strv_len(rows) != 1)
-		rc = sw_fail(err, SW_ENOTFOUND, "%s",
-			     rows == NULL ? "no such image" : "the image ID is ambiguous");
+	if (rc == 0 && rows == NULL)
+		rc = sw_fail(err, SW_ENOTFOUND, "no such image");
+	if (rc == 0 && sw_strv_len(rows) > 1)
+		rc = sw_fail(err, SW_EINVAL, "the image ID is ambiguous");
 	if (rc == 0)
 		*ret = sw_strdup(rows[0]);
 	sw_strv_free(rows);

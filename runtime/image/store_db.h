@@ -28,6 +28,7 @@ uint64_t img_db_total_layer_bytes(struct img_db *db);
 
 int img_db_find_by_name(struct img_db *db, const char *full_name, char **ret_id,
 			struct sw_error *err);
+/** Returns SW_EINVAL if several images have the prefix. */
 int img_db_find_by_id_prefix(struct img_db *db, const char *hex, char **ret_id,
 			     struct sw_error *err);
 int img_db_list_image_ids(struct img_db *db, char ***ret, struct sw_error *err);
