@@ -330,9 +330,14 @@ void host_facts_read(const struct host_query *query, struct host_facts *ret)
 	SW_WARN_IF_ON_LOOP();
 	struct collector collector = {query, ret};
 	uv_thread_t thread;
+	int rc;
 
 	for (size_t i = 0; i < query->request->n_address_pools; i++)
 		ret->pools = sw_strv_add(ret->pools, query->request->address_pools[i]);
-	if (uv_thread_create(&thread, read_all_facts, &collector) == 0)
+	rc = uv_thread_create(&thread, read_all_facts, &collector);
+	if (rc == 0)
 		uv_thread_join(&thread);
+	else
+		ret->read_error =
+			sw_asprintf("the agent can't start a thread (%s)", uv_strerror(rc));
 }

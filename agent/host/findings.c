@@ -39,6 +39,7 @@ void host_facts_fini(struct host_facts *facts)
 	free(facts->dhcp_interface);
 	free(facts->overlayfs_error);
 	free(facts->routes);
+	free(facts->read_error);
 }
 
 /* ---- findings ---- */
@@ -270,6 +271,12 @@ static const struct checklist_item checklist[] = {
 
 void host_evaluate_facts(const struct host_facts *facts, Pb__HostCheckReply *ret)
 {
+	if (facts->read_error != NULL) {
+		add_finding(ret, &(struct checklist_item){.name = "host"},
+			    PB__HOST_VERDICT__HOST_REFUSED,
+			    "this host could not be checked: %s; try again", facts->read_error);
+		return;
+	}
 	for (const struct checklist_item *item = checklist; item < checklist + SW_COUNT(checklist);
 	     item++) {
 		size_t n_before = ret->n_findings;

@@ -50,6 +50,7 @@ struct host_facts {
 	size_t n_routes;
 	struct host_probed_manager *managers;
 	size_t n_managers;
+	char *read_error; /* why the facts could not be read */
 };
 
 void host_facts_fini(struct host_facts *facts);
@@ -57,5 +58,6 @@ void host_facts_fini(struct host_facts *facts);
 /**
  * Checks each aspect of the host (kernel, ports, clock and so on), and adds at least one finding
  * per aspect to `ret`. A finding is a verdict with an explanation. Does no I/O.
+ * If the facts could not be read, adds only one finding, which refuses the host.
  */
 void host_evaluate_facts(const struct host_facts *facts, Pb__HostCheckReply *ret);

@@ -1,6 +1,7 @@
 // links: agent_host
 // with: lib/msg_text.c
 // runs: swarm-agentd
+// wraps: uv_thread_create
 /*
  * Tests which facts an agent collects about its host, and how the agent applies its options. The
  * tests run in their own network and mount namespaces.
@@ -35,6 +36,7 @@
 enum { TIMEOUT_S = 120 };
 
 static char temp_dir[] = "/tmp/test_host_facts.XXXXXX";
+static bool thread_creation_fails;
 
 /* ---- stand-ins for kernel features ---- */
 
@@ -54,6 +56,13 @@ int adjtimex(struct timex *t)
 {
 	(void)t;
 	return TIME_ERROR;
+}
+
+__typeof__(uv_thread_create) __real_uv_thread_create, __wrap_uv_thread_create;
+
+int __wrap_uv_thread_create(uv_thread_t *thread, uv_thread_cb run, void *arg)
+{
+	return thread_creation_fails ? UV_EAGAIN : __real_uv_thread_create(thread, run, arg);
 }
 
 uint32_t net_underlay_mtu(const struct net *net)
@@ -233,6 +242,19 @@ static void a_host_can_be_checked_without_any_address_options(void **state)
 	assert_int_equal(facts.ports[HOST_PORT_MANAGER].number, 2377);
 	assert_non_null(strstr(facts.address_error, "several addresses"));
 	host_facts_fini(&facts);
+}
+
+static void a_host_whose_facts_cannot_be_read_does_not_pass_the_check(void **state)
+{
+	sw_automsg Pb__HostCheckReply *reply = msg_new(&pb__host_check_reply__descriptor);
+
+	(void)state;
+	thread_creation_fails = true;
+	host_evaluate_facts(read_facts("", false), reply);
+	thread_creation_fails = false;
+	assert_int_equal(reply->findings[0]->verdict, PB__HOST_VERDICT__HOST_REFUSED);
+	assert_non_null(strstr(reply->findings[0]->text, "can't start a thread"));
+	assert_int_equal(reply->n_findings, 1);
 }
 
 /* The address of eth1 has a limited lifetime (see setup), so it looks like a DHCP address. */
@@ -520,6 +542,7 @@ int main(void)
 		cmocka_unit_test(
 			overlayfs_is_reported_as_missing_only_if_the_kernel_does_not_list_it),
 		cmocka_unit_test(a_host_can_be_checked_without_any_address_options),
+		cmocka_unit_test(a_host_whose_facts_cannot_be_read_does_not_pass_the_check),
 		cmocka_unit_test(
 			advertising_a_dhcp_address_is_reported_but_naming_its_interface_is_not),
 		cmocka_unit_test(kernel_and_dns_and_disk_facts_are_collected),
