@@ -24,7 +24,13 @@
 #include <unistd.h>
 #include <uv.h>
 
-enum { MAX_FILE_BYTES = 4 << 20, MANAGER_PORT = 2377, VXLAN_PORT = 4789, TCP_STATE_LISTEN = 10 };
+enum {
+	MAX_FILE_BYTES = 4 << 20,
+	MANAGER_PORT = 2377,
+	FALLBACK_MANAGER_PORT = 2387,
+	VXLAN_PORT = 4789,
+	TCP_STATE_LISTEN = 10
+};
 
 /* ---- ports ---- */
 
@@ -132,6 +138,8 @@ static void read_port_owners(const struct host_query *query, struct host_facts *
 	facts->user_chose_manager_port = listen != NULL;
 	read_port_owner(&facts->ports[HOST_PORT_MANAGER],
 			host_address_port(listen != NULL ? listen : "", MANAGER_PORT), false,
+			"the kernel");
+	read_port_owner(&facts->ports[HOST_PORT_MANAGER_FALLBACK], FALLBACK_MANAGER_PORT, false,
 			"the kernel");
 	read_port_owner(&facts->ports[HOST_PORT_PEER], query->peer_port, false, "the kernel");
 	/* The kernel shares this port between VXLAN devices, such as Docker's and ours. */

@@ -103,12 +103,17 @@ static void check_listen_ports(const struct host_facts *facts, const struct chec
 			       Pb__HostCheckReply *reply)
 {
 	const struct host_port_status *ports = facts->ports;
+	const struct host_port_status *fallback = &ports[HOST_PORT_MANAGER_FALLBACK];
 	const char *program;
 
 	if ((program = ports[HOST_PORT_MANAGER].used_by) != NULL && facts->user_chose_manager_port)
 		REFUSE("%u/tcp is in use by %s; choose another port with --listen-addr "
 		       "0.0.0.0:PORT",
 		       ports[HOST_PORT_MANAGER].number, program);
+	else if (program != NULL && fallback->used_by != NULL)
+		WARN("%u/tcp is in use by %s, and %u/tcp by %s; to run a manager on this host, "
+		     "choose another port with --listen-addr 0.0.0.0:PORT",
+		     ports[HOST_PORT_MANAGER].number, program, fallback->number, fallback->used_by);
 	else if (program != NULL)
 		WARN("%u/tcp is in use by %s; this host's manager will listen on 2387 instead",
 		     ports[HOST_PORT_MANAGER].number, program);

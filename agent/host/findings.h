@@ -8,7 +8,8 @@
 
 enum host_port_kind {
 	HOST_PORT_MANAGER,
-	HOST_PORT_PEER, /* the agent's port for calls from other nodes */
+	HOST_PORT_MANAGER_FALLBACK, /* used if the default manager port is taken */
+	HOST_PORT_PEER,             /* the agent's port for calls from other nodes */
 	HOST_PORT_VXLAN,
 	HOST_PORT_WIREGUARD,
 	HOST_PORT_COUNT

@@ -119,7 +119,8 @@ static int bind_port(int type, uint16_t port)
 static void ports_in_use_by_other_programs_are_found(void **state)
 {
 	const int fds[] = {bind_port(SOCK_STREAM, 2000), bind_port(SOCK_STREAM, 2001),
-			   bind_port(SOCK_DGRAM, 4789), bind_port(SOCK_DGRAM, WIREGUARD_PORT)};
+			   bind_port(SOCK_DGRAM, 4789), bind_port(SOCK_DGRAM, WIREGUARD_PORT),
+			   bind_port(SOCK_STREAM, 2387)};
 	const struct host_facts *facts;
 	pid_t child;
 

@@ -108,6 +108,19 @@ static void ports_in_use_are_reported(void **state)
 	expect_finding(&f, "ports", WARNING, "encrypted");
 }
 
+/* Both ports being taken is only a warning, because a worker needs neither. */
+static void the_fallback_port_is_promised_only_if_it_is_free(void **state)
+{
+	struct host_facts f = good_host();
+
+	(void)state;
+	f.ports[HOST_PORT_MANAGER_FALLBACK] = (struct host_port_status){2387, (char *)"nginx"};
+	expect_finding(&f, "ports", OK, "");
+	f.ports[HOST_PORT_MANAGER] = (struct host_port_status){2377, (char *)"dockerd"};
+	expect_finding(&f, "ports", WARNING,
+		       "2377/tcp is in use by dockerd, and 2387/tcp by nginx; to run a manager");
+}
+
 static void chains_that_drop_packets_are_listed(void **state)
 {
 	struct host_facts f = good_host();
@@ -238,6 +251,7 @@ int main(void)
 		cmocka_unit_test(a_good_host_has_no_problems),
 		cmocka_unit_test(missing_kernel_features_and_tools_are_reported),
 		cmocka_unit_test(ports_in_use_are_reported),
+		cmocka_unit_test(the_fallback_port_is_promised_only_if_it_is_free),
 		cmocka_unit_test(chains_that_drop_packets_are_listed),
 		cmocka_unit_test(clock_differences_are_judged_by_their_size),
 		cmocka_unit_test(one_reachable_manager_is_enough),
