@@ -26,8 +26,10 @@ struct cons_disk {
 	struct disk_job *batch;        /* jobs being written */
 	struct disk_job *finished;     /* written jobs, to be freed on the event loop's thread */
 	uint64_t durable_seq;
-	bool stopping, failing;
+	bool stopping, failing; /* `failing` and `failure` describe the last write of a batch */
 	struct sw_error failure;
+	bool term_failing; /* the last write of the term and vote failed */
+	struct sw_error term_failure;
 	void (*notify)(void *);
 	void *arg;
 };
@@ -189,13 +191,11 @@ bool cons_disk_set_term(struct cons_disk *d, uint64_t term, uint64_t vote)
 	pthread_mutex_lock(&d->db_lock);
 	rc = disk_db_set_term(d->db, term, vote, &err);
 	pthread_mutex_unlock(&d->db_lock);
-	if (rc == 0)
-		return true;
 	pthread_mutex_lock(&d->lock);
-	d->failing = true;
-	d->failure = err;
+	d->term_failing = rc != 0;
+	d->term_failure = err;
 	pthread_mutex_unlock(&d->lock);
-	return false;
+	return rc == 0;
 }
 
 uint64_t cons_disk_durable_seq(struct cons_disk *d)
@@ -217,9 +217,9 @@ bool cons_disk_get_error(struct cons_disk *d, struct sw_error *ret)
 	bool failing;
 
 	pthread_mutex_lock(&d->lock);
-	failing = d->failing;
+	failing = d->failing || d->term_failing;
 	if (failing)
-		*ret = d->failure;
+		*ret = d->failing ? d->failure : d->term_failure;
 	pthread_mutex_unlock(&d->lock);
 	return failing;
 }

@@ -315,6 +315,31 @@ static void a_failing_disk_cannot_record_a_vote_but_can_still_be_closed(void **s
 	close_all();
 }
 
+static void a_successful_term_write_clears_the_error_of_a_failed_one(void **state)
+{
+	(void)state;
+	reopen_and_expect_log(1, "");
+	sync_fails = true;
+	assert_false(cons_disk_set_term(fixture.disk, 7, 2));
+	sync_fails = false;
+	assert_true(cons_disk_set_term(fixture.disk, 7, 2));
+	assert_false(cons_disk_get_error(fixture.disk, &fixture.err));
+}
+
+/* The queued write keeps failing, because a folder has the name of the snapshot's file. */
+static void a_successful_term_write_does_not_hide_a_failing_queued_write(void **state)
+{
+	(void)state;
+	reopen_and_expect_log(1, "");
+	assert_int_equal(mkdir("raft/snap-00000000000000000010", 0700), 0);
+	queue_snapshot(/* from_leader */ true);
+	while (!cons_disk_get_error(fixture.disk, &fixture.err))
+		usleep(1000);
+	assert_true(cons_disk_set_term(fixture.disk, 7, 2));
+	assert_true(cons_disk_get_error(fixture.disk, &fixture.err));
+	assert_non_null(strstr(fixture.err.msg, "snap-"));
+}
+
 static void a_snapshot_that_cannot_be_written_does_not_replace_the_log(void **state)
 {
 	(void)state;
@@ -924,6 +949,11 @@ int main(void)
 			teardown),
 		cmocka_unit_test_setup_teardown(
 			a_failing_disk_cannot_record_a_vote_but_can_still_be_closed, setup,
+			teardown),
+		cmocka_unit_test_setup_teardown(
+			a_successful_term_write_clears_the_error_of_a_failed_one, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_successful_term_write_does_not_hide_a_failing_queued_write, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
 			a_snapshot_that_cannot_be_written_does_not_replace_the_log, setup,
