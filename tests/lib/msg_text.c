@@ -183,11 +183,13 @@ static char *read_word(const char **cursor)
 
 	if (*p == '"') {
 		for (p++; *p != '"'; p++) {
+			bool is_escaped = *p == '\\';
+
+			if (is_escaped)
+				p++;
 			if (*p == 0)
 				syntax_error("unterminated string", *cursor);
-			if (*p == '\\')
-				p++;
-			sw_buf_addc(&b, p[-1] == '\\' && *p == 'n' ? '\n' : *p);
+			sw_buf_addc(&b, is_escaped && *p == 'n' ? '\n' : *p);
 		}
 		p++;
 	} else {

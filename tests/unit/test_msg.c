@@ -169,6 +169,15 @@ static void a_merge_keeps_fields_that_the_client_cannot_see(void **state)
 	}
 }
 
+static void an_escaped_backslash_in_text_form_does_not_start_another_escape(void **state)
+{
+	sw_automsg Pb__ImageRef *m =
+		msg_text_read(&pb__image_ref__descriptor, "ref: \"a\\\\nb\\nc\\\\\\nd\\\"\"");
+
+	(void)state;
+	assert_string_equal(m->ref, "a\\nb\nc\\\nd\"");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -180,6 +189,7 @@ int main(void)
 		cmocka_unit_test(empty_values_use_no_heap_memory_but_list_items_do),
 		cmocka_unit_test(the_later_of_two_duplicate_keys_wins),
 		cmocka_unit_test(a_merge_keeps_fields_that_the_client_cannot_see),
+		cmocka_unit_test(an_escaped_backslash_in_text_form_does_not_start_another_escape),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
