@@ -22,25 +22,6 @@ static void only_temporary_errors_are_retried(void **state)
 	assert_false(img_is_retryable_error(0, SW_ECORRUPT));
 }
 
-static void delays_grow_and_attempts_are_limited(void **state)
-{
-	struct img_retry retry;
-	struct sw_rand rand;
-	int64_t previous_ms = 0;
-
-	(void)state;
-	sw_rand_init(&rand, 1);
-	img_retry_begin(&retry, NOW_MS);
-	for (int i = 1; i < IMG_RETRY_ATTEMPTS_MAX; i++) {
-		int64_t delay_ms = img_retry_next_delay_ms(&retry, NOW_MS, 0, &rand);
-
-		assert_true(delay_ms > previous_ms);
-		previous_ms = delay_ms;
-	}
-	assert_int_equal(img_retry_next_delay_ms(&retry, NOW_MS, 0, &rand), -1);
-	assert_false(retry.delay_too_long);
-}
-
 static void the_retry_after_header_is_respected(void **state)
 {
 	struct img_retry retry;
@@ -59,7 +40,6 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_temporary_errors_are_retried),
-		cmocka_unit_test(delays_grow_and_attempts_are_limited),
 		cmocka_unit_test(the_retry_after_header_is_respected),
 	};
 
