@@ -25,8 +25,6 @@
 #include <unistd.h>
 
 enum {
-	MANAGER_PORT = 2377,
-	FALLBACK_MANAGER_PORT = 2387,
 	CALL_TIMEOUT_MS = 10000,
 	TOKEN_CALL_TIMEOUT_MS = 2000,
 	STARTUP_TIMEOUT_MS = 30000, /* how long `init` waits for the new manager */

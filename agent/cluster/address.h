@@ -5,6 +5,11 @@
 
 #include <stdbool.h>
 
+enum {
+	MANAGER_PORT = 2377,
+	FALLBACK_MANAGER_PORT = 2387, /* used if another program has MANAGER_PORT */
+};
+
 /**
  * Converts "10.0.0.1", "10.0.0.1:2377" or an interface name to an address and a port. If `text` is
  * NULL or empty, the result is this host's address; in that case, the host must have exactly one

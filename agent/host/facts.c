@@ -24,13 +24,7 @@
 #include <unistd.h>
 #include <uv.h>
 
-enum {
-	MAX_FILE_BYTES = 4 << 20,
-	MANAGER_PORT = 2377,
-	FALLBACK_MANAGER_PORT = 2387,
-	VXLAN_PORT = 4789,
-	TCP_STATE_LISTEN = 10
-};
+enum { MAX_FILE_BYTES = 4 << 20, VXLAN_PORT = 4789, TCP_STATE_LISTEN = 10 };
 
 /* ---- ports ---- */
 

@@ -115,8 +115,8 @@ static void check_listen_ports(const struct host_facts *facts, const struct chec
 		     "choose another port with --listen-addr 0.0.0.0:PORT",
 		     ports[HOST_PORT_MANAGER].number, program, fallback->number, fallback->used_by);
 	else if (program != NULL)
-		WARN("%u/tcp is in use by %s; this host's manager will listen on 2387 instead",
-		     ports[HOST_PORT_MANAGER].number, program);
+		WARN("%u/tcp is in use by %s; this host's manager will listen on %u instead",
+		     ports[HOST_PORT_MANAGER].number, program, fallback->number);
 	if ((program = ports[HOST_PORT_PEER].used_by) != NULL)
 		REFUSE("%u/tcp is in use by %s; set peer-port in agent.conf to another port",
 		       ports[HOST_PORT_PEER].number, program);

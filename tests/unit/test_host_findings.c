@@ -26,7 +26,9 @@ enum {
 /* A host on which everything works. */
 static struct host_facts good_host(void)
 {
-	return (struct host_facts){.state_dir = "/var/lib/swarm", .free_bytes = 100ULL << 30};
+	return (struct host_facts){.state_dir = "/var/lib/swarm",
+				   .free_bytes = 100ULL << 30,
+				   .ports[HOST_PORT_MANAGER_FALLBACK].number = 2387};
 }
 
 /**
