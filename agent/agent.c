@@ -90,7 +90,7 @@ static void init_names_and_paths(struct agent *a)
 
 	/* The prefix begins with a letter, as nftables requires. */
 	a->interface_prefix =
-		sw_asprintf("%c%s", (char)('a' + hash % 26), sw_id(hash / 26).s + SW_ID_LEN - 4);
+		sw_asprintf("%c%s", (char)('a' + hash % 26), sw_id(hash / 26).text + SW_ID_LEN - 4);
 	a->cgroup_parent = sw_asprintf("/swarm-%s", a->interface_prefix);
 	a->identity_dir = sw_asprintf("%s/identity", a->options.state_dir);
 	a->records_dir = sw_asprintf("%s/tasks", a->options.state_dir);

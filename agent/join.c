@@ -281,8 +281,8 @@ static int bootstrap_cluster(struct enrollment *enrollment, const Pb__ManagerBoo
 
 	enrollment->node_id = sw_id_new(enrollment->env->rand);
 	if (rc == 0)
-		rc = pki_sign(enrollment->ca, ca_key, csr, sw_id(enrollment->node_id).s,
-			      PKI_OU_MANAGER, sw_id(bootstrap->cluster_id).s,
+		rc = pki_sign(enrollment->ca, ca_key, csr, sw_id(enrollment->node_id).text,
+			      PKI_OU_MANAGER, sw_id(bootstrap->cluster_id).text,
 			      FIRST_CERT_LIFETIME_MS, &cert, err);
 	if (rc == 0)
 		rc = write_bootstrap(enrollment, bootstrap, err);
@@ -303,7 +303,7 @@ static int create_cluster(struct enrollment *enrollment, const Pb__InitRequest *
 	int rc;
 
 	bootstrap.cluster_id = sw_id_new(enrollment->env->rand);
-	rc = pki_new_root(sw_id(bootstrap.cluster_id).s, &enrollment->ca, &ca_key, err);
+	rc = pki_new_root(sw_id(bootstrap.cluster_id).text, &enrollment->ca, &ca_key, err);
 	if (rc != 0)
 		return rc;
 	bootstrap.ca_key = (ProtobufCBinaryData){strlen(ca_key), (uint8_t *)ca_key};

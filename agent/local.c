@@ -145,7 +145,7 @@ static void local_on_leave(struct rpc_stream *s, const ProtobufCMessage *m, void
 			  "this node is a manager: demote it first (swarmctl node demote "
 			  "%s), or use --force, after which the cluster will list this node as an "
 			  "unreachable manager",
-			  sw_id(env->identity->node_id).s);
+			  sw_id(env->identity->node_id).text);
 		return;
 	}
 	call = sw_new(struct leave_call);

@@ -57,7 +57,7 @@ static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out
 		out, "swarm_build_info", "gauge",
 		"The agent's release, and the newest state format (level) it supports.");
 	sw_metric_add(m, 1, "version", program_version, "level",
-		      level_text(highest_supported_level).s, NULL);
+		      level_text(highest_supported_level).text, NULL);
 	sw_metric_gauge(out, "swarm_node_manager", "Whether this node is a manager.",
 			is_manager(env));
 	sw_metric_gauge(out, "swarm_node_locked",

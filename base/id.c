@@ -27,7 +27,7 @@ struct sw_id_text sw_id(uint64_t id)
 	struct sw_id_text t = {{0}};
 
 	for (int i = SW_ID_LEN - 1; i >= 0; i--) {
-		t.s[i] = digits[id % 36];
+		t.text[i] = digits[id % 36];
 		id /= 36;
 	}
 	return t;

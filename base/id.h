@@ -17,13 +17,13 @@
 enum { SW_ID_LEN = 13, SW_ID_SIZE = SW_ID_LEN + 1 };
 
 struct sw_id_text {
-	char s[SW_ID_SIZE];
+	char text[SW_ID_SIZE];
 };
 
 uint64_t sw_id_new(struct sw_rand *r); /* never 0 */
 /**
  * Formats an ID. The text is returned by value, so it can be used in an argument list:
- * sw_id(task->id).s
+ * sw_id(task->id).text
  */
 struct sw_id_text sw_id(uint64_t id);
 /** Parses a complete ID, not a prefix. Refuses the ID 0. */

@@ -57,17 +57,17 @@ static void add_value(struct sw_buf *b, const struct sw_kv *kv, bool as_json)
 {
 	switch (kv->kind) {
 	case SW_KV_INT:
-		sw_buf_addf(b, "%" PRId64, kv->i);
+		sw_buf_addf(b, "%" PRId64, kv->number);
 		return;
 	case SW_KV_ID:
-		sw_buf_addf(b, as_json ? "\"%s\"" : "%s", sw_id((uint64_t)kv->i).s);
+		sw_buf_addf(b, as_json ? "\"%s\"" : "%s", sw_id((uint64_t)kv->number).text);
 		return;
 	default:
-		if (as_json || kv->s == NULL || strpbrk(kv->s, " \"\n=") != NULL || *kv->s == 0 ||
-		    b->len + strlen(kv->s) > TRUNCATE_AT_BYTES)
-			add_quoted(b, kv->s != NULL ? kv->s : "");
+		if (as_json || kv->text == NULL || strpbrk(kv->text, " \"\n=") != NULL ||
+		    *kv->text == 0 || b->len + strlen(kv->text) > TRUNCATE_AT_BYTES)
+			add_quoted(b, kv->text != NULL ? kv->text : "");
 		else
-			sw_buf_adds(b, kv->s);
+			sw_buf_adds(b, kv->text);
 	}
 }
 

@@ -17,13 +17,13 @@ enum sw_log_level { SW_LOG_DEBUG, SW_LOG_INFO, SW_LOG_WARN, SW_LOG_ERROR };
 struct sw_kv { /* a key=value pair */
 	const char *key;
 	enum { SW_KV_END, SW_KV_STR, SW_KV_INT, SW_KV_ID } kind;
-	const char *s; /* the value, if `kind` is SW_KV_STR */
-	int64_t i;     /* the value, if `kind` is SW_KV_INT or SW_KV_ID */
+	const char *text; /* the value, if `kind` is SW_KV_STR */
+	int64_t number;   /* the value, if `kind` is SW_KV_INT or SW_KV_ID */
 };
 
-#define SW_STR(k, v) ((struct sw_kv){.key = (k), .kind = SW_KV_STR, .s = (v)})
-#define SW_INT(k, v) ((struct sw_kv){.key = (k), .kind = SW_KV_INT, .i = (int64_t)(v)})
-#define SW_ID(k, v)  ((struct sw_kv){.key = (k), .kind = SW_KV_ID, .i = (int64_t)(v)})
+#define SW_STR(k, v) ((struct sw_kv){.key = (k), .kind = SW_KV_STR, .text = (v)})
+#define SW_INT(k, v) ((struct sw_kv){.key = (k), .kind = SW_KV_INT, .number = (int64_t)(v)})
+#define SW_ID(k, v)  ((struct sw_kv){.key = (k), .kind = SW_KV_ID, .number = (int64_t)(v)})
 /** Logs the message of `e`, a struct sw_error pointer, under the key "error". */
 #define SW_ERR(e) SW_STR("error", (e)->msg)
 

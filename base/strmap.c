@@ -7,7 +7,7 @@
 /* Returns the index of `key`, or the index at which it would be inserted. */
 static size_t find_index(const struct sw_strmap *m, const char *key, bool *ret_found)
 {
-	size_t lo = 0, hi = m->n;
+	size_t lo = 0, hi = m->n_entries;
 
 	*ret_found = false;
 	while (lo < hi) {
@@ -28,7 +28,7 @@ static size_t find_index(const struct sw_strmap *m, const char *key, bool *ret_f
 
 void sw_strmap_fini(struct sw_strmap *m, void (*free_value)(void *))
 {
-	for (size_t i = 0; i < m->n; i++) {
+	for (size_t i = 0; i < m->n_entries; i++) {
 		free(m->entries[i].key);
 		if (free_value != NULL)
 			free_value(m->entries[i].value);
@@ -48,10 +48,10 @@ void *sw_strmap_set(struct sw_strmap *m, const char *key, void *value)
 		m->entries[i].value = value;
 		return old;
 	}
-	sw_grow(m->entries, m->cap, m->n + 1);
-	memmove(&m->entries[i + 1], &m->entries[i], (m->n - i) * sizeof *m->entries);
+	sw_grow(m->entries, m->cap, m->n_entries + 1);
+	memmove(&m->entries[i + 1], &m->entries[i], (m->n_entries - i) * sizeof *m->entries);
 	m->entries[i] = (struct sw_strmap_entry){sw_strdup(key), value};
-	m->n++;
+	m->n_entries++;
 	return NULL;
 }
 
@@ -81,7 +81,7 @@ void *sw_strmap_remove(struct sw_strmap *m, const char *key)
 		return NULL;
 	old = m->entries[i].value;
 	free(m->entries[i].key);
-	memmove(&m->entries[i], &m->entries[i + 1], (m->n - i - 1) * sizeof *m->entries);
-	m->n--;
+	memmove(&m->entries[i], &m->entries[i + 1], (m->n_entries - i - 1) * sizeof *m->entries);
+	m->n_entries--;
 	return old;
 }

@@ -10,11 +10,12 @@ struct sw_strmap_entry {
 };
 
 /**
- * A zeroed struct is empty and usable. Entries are sorted by strcmp; iterate over entries[0..n).
+ * A zeroed struct is empty and usable. Entries are sorted by strcmp; iterate over
+ * entries[0..n_entries).
  */
 struct sw_strmap {
 	struct sw_strmap_entry *entries;
-	size_t n, cap;
+	size_t n_entries, cap;
 };
 
 /** Frees the map, and calls `free_value` (unless it is NULL) on each value. */

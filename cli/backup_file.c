@@ -216,7 +216,7 @@ char *backup_describe(const struct backup *b)
 			counts[i] += row != NULL && row->kind == counted_kinds[i].kind;
 		msg_free(row != NULL ? &row->base : NULL);
 	}
-	sw_buf_addf(&text, "Cluster %s, saved %s by release %s:", sw_id(b->header->cluster_id).s,
+	sw_buf_addf(&text, "Cluster %s, saved %s by release %s:", sw_id(b->header->cluster_id).text,
 		    human_ago(b->header->saved_ms, sw_wall_ms(), ago), b->header->version);
 	for (size_t i = 0; i < SW_COUNT(counted_kinds); i++)
 		sw_buf_addf(&text, "%s %zu %s%s", i == 0 ? "" : ",", counts[i],

@@ -173,7 +173,7 @@ static int next_entry_batch(struct exchange *ex, ProtobufCMessage **ret)
 
 	message->context = (uint32_t)ex->context_index;
 	message->n_entries = 0;
-	for (; ex->entry_index < files->n && message->n_entries < ENTRIES_PER_BATCH;
+	for (; ex->entry_index < files->n_items && message->n_entries < ENTRIES_PER_BATCH;
 	     ex->entry_index++) {
 		const struct build_file *file = &files->items[ex->entry_index];
 		Pb__BuildEntry *entry = &ex->batch[message->n_entries];
@@ -191,7 +191,7 @@ static int next_entry_batch(struct exchange *ex, ProtobufCMessage **ret)
 		ex->batch_ptrs[message->n_entries++] = entry;
 	}
 	message->entries = ex->batch_ptrs;
-	if (ex->entry_index == files->n) {
+	if (ex->entry_index == files->n_items) {
 		ex->entry_index = 0;
 		ex->context_index++;
 	}
@@ -264,7 +264,7 @@ static void queue_missing_files(struct exchange *ex, const Pb__MissingFiles *mis
 {
 	for (size_t k = 0; k < missing->n_indexes; k++) {
 		if (missing->context >= ex->build->start->n_contexts ||
-		    missing->indexes[k] >= ex->build->files[missing->context].n)
+		    missing->indexes[k] >= ex->build->files[missing->context].n_items)
 			continue;
 		sw_grow(ex->missing, ex->cap_missing, ex->n_missing + 1);
 		ex->missing[ex->n_missing++] =

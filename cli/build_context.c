@@ -60,7 +60,7 @@ static int check_limits(struct walk *w, const char *rel_path, const struct stat 
 			       "%.100s…: the path is %zu bytes long, but the limit is %d; "
 			       "use .dockerignore to exclude its folder",
 			       rel_path, strlen(rel_path), BLD_CONTEXT_PATH_MAX);
-	if (w->files->n == BLD_CONTEXT_ENTRIES_MAX)
+	if (w->files->n_items == BLD_CONTEXT_ENTRIES_MAX)
 		return sw_fail(w->err, SW_ETOOBIG,
 			       "more than %d files in the context: "
 			       "use .dockerignore to exclude what the build does not need",
@@ -127,8 +127,8 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 		free(file.link_target);
 		return rc;
 	}
-	sw_grow(w->files->items, w->files->cap, w->files->n + 1);
-	w->files->items[w->files->n++] = file;
+	sw_grow(w->files->items, w->files->cap, w->files->n_items + 1);
+	w->files->items[w->files->n_items++] = file;
 	return 0;
 }
 
@@ -177,15 +177,15 @@ int build_files_read(const char *root, const struct bld_ignore *ignore, struct b
 		build_files_fini(&f);
 		return rc;
 	}
-	if (f.n > 1)
-		qsort(f.items, f.n, sizeof *f.items, compare_paths);
+	if (f.n_items > 1)
+		qsort(f.items, f.n_items, sizeof *f.items, compare_paths);
 	*ret = f;
 	return 0;
 }
 
 void build_files_fini(struct build_files *f)
 {
-	for (size_t k = 0; k < f->n; k++) {
+	for (size_t k = 0; k < f->n_items; k++) {
 		free(f->items[k].path);
 		free(f->items[k].link_target);
 	}

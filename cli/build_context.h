@@ -20,7 +20,7 @@ struct build_file {
 struct build_files {
 	int root_fd; /* the context's root folder, or 0 until it is opened */
 	struct build_file *items;
-	size_t n, cap;
+	size_t n_items, cap;
 	uint64_t total_size; /* total size of the regular files */
 	size_t n_skipped;    /* number of sockets, pipes and devices, which can't be sent */
 	char *first_skipped; /* the path of the first of them, or NULL */

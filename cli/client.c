@@ -593,12 +593,12 @@ bool objects_add_page(struct objects *o, size_t *cap, const ProtobufCMessageDesc
 		ProtobufCMessage *object =
 			msg_unpack(descriptor, page->objects[i].data, page->objects[i].len);
 
-		if (object == NULL || o->n >= MAX_LISTED_OBJECTS) {
+		if (object == NULL || o->n_items >= MAX_LISTED_OBJECTS) {
 			msg_free(object);
 			return false;
 		}
-		sw_grow(o->items, *cap, o->n + 1);
-		o->items[o->n++] = object;
+		sw_grow(o->items, *cap, o->n_items + 1);
+		o->items[o->n_items++] = object;
 	}
 	return true;
 }
@@ -614,7 +614,7 @@ static void collect_page(const ProtobufCMessage *m, void *arg)
 
 void objects_fini(struct objects *o)
 {
-	for (size_t i = 0; i < o->n; i++)
+	for (size_t i = 0; i < o->n_items; i++)
 		msg_free(o->items[i]);
 	free(o->items);
 	*o = (struct objects){0};
@@ -657,12 +657,12 @@ int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret, stru
 	request.kind = kind;
 	request.ref = (char *)ref;
 	rc = client_list(c, &request, &o, err);
-	if (rc == 0 && o.n != 1)
+	if (rc == 0 && o.n_items != 1)
 		rc = sw_fail(err, SW_ENOTFOUND, "not found: %s", ref);
 	if (rc == 0) {
 		*(ProtobufCMessage **)ret = o.items[0];
 		o.items[0] = NULL;
-		o.n = 0;
+		o.n_items = 0;
 	}
 	objects_fini(&o);
 	return rc;

@@ -88,7 +88,7 @@ struct rpc_channel *client_new_channel(struct client *c, size_t attempt, char **
 /** A list of objects of one kind, in the order of their IDs. */
 struct objects {
 	ProtobufCMessage **items;
-	size_t n;
+	size_t n_items;
 };
 /** Fetches the objects that match `request`. Free *ret with objects_fini. */
 int client_list(struct client *c, const Pb__ListRequest *request, struct objects *ret,

@@ -49,7 +49,7 @@ static int read_rotation_result(struct cli *cli, const Pb__Cluster *cluster,
 
 	if (rc == 0)
 		rc = cli_fetch_all(cli, PB__KIND__KIND_OPERATOR, &operators, err);
-	for (size_t i = 0; rc == 0 && i < nodes.n; i++) {
+	for (size_t i = 0; rc == 0 && i < nodes.n_items; i++) {
 		const Pb__Node *node = (const Pb__Node *)nodes.items[i];
 
 		ret->n_nodes++;
@@ -58,9 +58,9 @@ static int read_rotation_result(struct cli *cli, const Pb__Cluster *cluster,
 		else if (node->state != PB__NODE_STATE__NODE_READY)
 			append_name(&ret->down_nodes, node->description != NULL
 							      ? node->description->hostname
-							      : sw_id(node->id).s);
+							      : sw_id(node->id).text);
 	}
-	for (size_t i = 0; rc == 0 && i < operators.n; i++)
+	for (size_t i = 0; rc == 0 && i < operators.n_items; i++)
 		if (((const Pb__Operator *)operators.items[i])->ca_number != cluster->ca_number)
 			append_name(&ret->stale_operators,
 				    ((const Pb__Operator *)operators.items[i])->name);

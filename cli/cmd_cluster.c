@@ -99,7 +99,7 @@ static void print_init_result(const Pb__InitReply *r)
 	       "    swarmctl join --token %s %s\n\n"
 	       "To add a manager to this swarm, run 'swarmctl join-token manager' and follow the "
 	       "instructions.\n",
-	       sw_id(r->node_id).s, r->worker_token, r->address);
+	       sw_id(r->node_id).text, r->worker_token, r->address);
 }
 
 int cmd_init(struct cli *cli, struct sw_error *err)
@@ -229,7 +229,7 @@ static int fail_if_last_manager(struct cli *cli, struct client *c, struct sw_err
 			"this is the last manager. Removing it erases all current state of the "
 			"swarm: %zu service%s, and all secrets and configs. "
 			"Use `--force` to leave anyway",
-			services.n, services.n == 1 ? "" : "s");
+			services.n_items, services.n_items == 1 ? "" : "s");
 	return rc;
 }
 
@@ -265,7 +265,7 @@ int cmd_info(struct cli *cli, struct sw_error *err)
 		return rc;
 	printf("Swarm: %s\n", r->locked ? "locked" : r->in_cluster ? "active" : "inactive");
 	if (r->in_cluster)
-		printf(" NodeID: %s\n Is Manager: %s\n Attached to: %s\n", sw_id(r->node_id).s,
+		printf(" NodeID: %s\n Is Manager: %s\n Attached to: %s\n", sw_id(r->node_id).text,
 		       r->role == PB__NODE_ROLE__MANAGER ? "true" : "false",
 		       r->manager[0] != 0 ? r->manager : "no manager");
 	printf("State: %s\nContainers running: %u\nVersion: %s\n", r->state, r->running_tasks,

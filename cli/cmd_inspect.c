@@ -297,7 +297,7 @@ int cmd_info_formatted(struct cli *cli, struct sw_error *err)
 	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER &&
 	    (rc = cli_call_rpc(cli, METHOD_ClusterGet, &empty.base, &cluster, err)) == 0)
 		rc = cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
-	info = docker_info_json(host, images->n_images, nodes.n,
+	info = docker_info_json(host, images->n_images, nodes.n_items,
 				&(struct docker_view){.cluster = cluster, .include_unset = true});
 	if (rc != 0)
 		set_text_at_path(info, "Swarm.Error", err->msg);

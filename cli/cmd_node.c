@@ -73,7 +73,7 @@ static json_t *node_row(const struct cli *cli, const Pb__ClusterReply *cluster, 
 	 * With --format or --quiet, the full ID is shown, because scripts compare it with the
 	 * output of `swarmctl info`.
 	 */
-	shown_id = sw_asprintf("%s%s", as_table ? cli_format_id(cli, n->id, id) : sw_id(n->id).s,
+	shown_id = sw_asprintf("%s%s", as_table ? cli_format_id(cli, n->id, id) : sw_id(n->id).text,
 			       is_self && as_table ? " *" : "");
 	return json_pack(
 		"{sssssbssssssssssssso}", "ID", shown_id, "Hostname",
@@ -108,9 +108,9 @@ int cmd_node_ls(struct cli *cli, struct sw_error *err)
 	if (rc == 0 &&
 	    (rc = client_call(c, METHOD_ClusterGet, &request.base, &cluster_reply, err)) == 0)
 		rc = cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
-	if (nodes.n > 0)
-		qsort(nodes.items, nodes.n, sizeof *nodes.items, by_hostname);
-	for (size_t i = 0; rc == 0 && i < nodes.n; i++) {
+	if (nodes.n_items > 0)
+		qsort(nodes.items, nodes.n_items, sizeof *nodes.items, by_hostname);
+	for (size_t i = 0; rc == 0 && i < nodes.n_items; i++) {
 		const Pb__Node *n = (const Pb__Node *)nodes.items[i];
 		json_t *row = node_row(cli, cluster_reply, local_id, n);
 		bool has_current_ca = cluster_reply->cluster == NULL ||
@@ -123,7 +123,7 @@ int cmd_node_ls(struct cli *cli, struct sw_error *err)
 		/* --filter can match these fields, but they are never printed. */
 		json_object_set_new(
 			row, "FilterOnly",
-			json_pack("{ssss}", "ID", sw_id(n->id).s, "Membership", "accepted"));
+			json_pack("{ssss}", "ID", sw_id(n->id).text, "Membership", "accepted"));
 		json_array_append_new(rows, row);
 	}
 	if (rc == 0)
@@ -147,8 +147,8 @@ int cmd_node_ps(struct cli *cli, struct sw_error *err)
 		    cli_fetch_filtered(cli, PB__KIND__KIND_TASK, 0 /* any stack */,
 				       0 /* any service */, n->id, &node_tasks, err) != 0)
 			return err->code;
-		for (size_t k = 0; k < node_tasks.n; k++)
-			msg_add(&tasks.items, &tasks.n, take_ptr(&node_tasks.items[k]));
+		for (size_t k = 0; k < node_tasks.n_items; k++)
+			msg_add(&tasks.items, &tasks.n_items, take_ptr(&node_tasks.items[k]));
 	}
 	return cli_print_tasks(cli, &tasks, err);
 }
@@ -272,7 +272,7 @@ static int warn_about_volumes_on_node(struct cli *cli, const char *ref, struct s
 		rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME_COPY, &volume_copies, err);
 	if (rc == 0)
 		rc = cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &services, err);
-	for (size_t i = 0; rc == 0 && i < volume_copies.n; i++) {
+	for (size_t i = 0; rc == 0 && i < volume_copies.n_items; i++) {
 		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)volume_copies.items[i];
 		bool is_used = false;
 

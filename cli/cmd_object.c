@@ -140,14 +140,14 @@ int cmd_object_ls(struct cli *cli, struct sw_error *err)
 	const struct object_kind *k = command_kind(cli);
 	sw_auto(objects) struct objects objects = {0};
 	int rc = cli_fetch_all(cli, k->pb_kind, &objects, err);
-	json_t **sorted_rows = sw_new_n(json_t *, objects.n);
+	json_t **sorted_rows = sw_new_n(json_t *, objects.n_items);
 	json_t *rows;
 
-	for (size_t i = 0; i < objects.n; i++)
+	for (size_t i = 0; i < objects.n_items; i++)
 		sorted_rows[i] = object_row(cli, k->pb_kind, objects.items[i]);
-	if (objects.n > 0)
-		qsort(sorted_rows, objects.n, sizeof *sorted_rows, by_row_name);
-	rows = to_json_array(sorted_rows, objects.n);
+	if (objects.n_items > 0)
+		qsort(sorted_rows, objects.n_items, sizeof *sorted_rows, by_row_name);
+	rows = to_json_array(sorted_rows, objects.n_items);
 	free(sorted_rows);
 	if (rc == 0)
 		rc = cli_print_rows(cli, rows, k->ls_format, k->headers, err);
@@ -241,7 +241,7 @@ static int create_object(struct cli *cli, const struct object_kind *k,
 		rc = client_call(c, k->create_method, request, &r, err);
 	if (rc != 0)
 		return rc;
-	printf("%s\n", k->pb_kind == PB__KIND__KIND_VOLUME ? cli->args[0] : sw_id(r->id).s);
+	printf("%s\n", k->pb_kind == PB__KIND__KIND_VOLUME ? cli->args[0] : sw_id(r->id).text);
 	msg_free(&r->base);
 	return 0;
 }
@@ -351,7 +351,7 @@ static int update_secret_or_config(struct cli *cli, const struct object_kind *k,
 		rc = client_call(c, is_secret ? METHOD_SecretUpdate : METHOD_ConfigUpdate,
 				 is_secret ? &secret_request.base : &config_request.base, &r, err);
 	if (rc == 0)
-		printf("%s\n", sw_id(r->id).s);
+		printf("%s\n", sw_id(r->id).text);
 	return rc;
 }
 

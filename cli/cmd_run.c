@@ -115,7 +115,7 @@ static int follow_output(struct one_off_run *r, struct sw_error *err)
 	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
 	struct sw_id_text id = sw_id(r->task->id);
 
-	request.ref = id.s;
+	request.ref = id.text;
 	request.follow = true;
 	request.until_end = true;
 	request.tail = -1;                 /* all lines */
@@ -204,7 +204,7 @@ static int remove_job(struct one_off_run *r, struct sw_error *err)
 	struct sw_id_text id = sw_id(r->job_id);
 	int rc;
 
-	request.ref = id.s;
+	request.ref = id.text;
 	rc = client_call(r->client, METHOD_ServiceRemove, &request.base, &reply, err);
 	return rc == SW_ENOTFOUND ? 0 : rc;
 }
@@ -243,7 +243,7 @@ static int run_one_off(struct cli *cli, int (*start)(struct one_off_run *r, stru
 	if (rc != 0)
 		return rc;
 	if (cli_flag_is_on(cli, "detach")) {
-		printf("%s\n", sw_id(r.job_id).s);
+		printf("%s\n", sw_id(r.job_id).text);
 		return 0;
 	}
 	rc = wait_for_task(&r, false, err); /* until it starts */
@@ -257,7 +257,7 @@ static int run_one_off(struct cli *cli, int (*start)(struct one_off_run *r, stru
 		fprintf(stderr,
 			"swarmctl: could not remove the one-off service %s "
 			"(it will be kept for an hour): %s\n",
-			sw_id(r.job_id).s, remove_err.msg);
+			sw_id(r.job_id).text, remove_err.msg);
 	msg_free(r.task != NULL ? &r.task->base : NULL);
 	return rc;
 }

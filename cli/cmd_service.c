@@ -76,7 +76,7 @@ static json_t *service_row(const struct cli *cli, const Pb__Service *s, const st
 	 */
 	json_object_set_new(row, "LabelMap",
 			    cli_labels_to_json(s->spec->labels, s->spec->n_labels));
-	json_object_set_new(row, "FilterOnly", json_pack("{ss}", "ID", sw_id(s->id).s));
+	json_object_set_new(row, "FilterOnly", json_pack("{ss}", "ID", sw_id(s->id).text));
 	return row;
 }
 
@@ -86,9 +86,9 @@ int cli_print_services(struct cli *cli, const struct objects *services, struct s
 	sw_autojson json_t *rows = json_array();
 	int rc = cli_fetch_all(cli, PB__KIND__KIND_TASK, &tasks, err);
 
-	if (services->n > 0)
-		qsort(services->items, services->n, sizeof *services->items, by_service_name);
-	for (size_t i = 0; rc == 0 && i < services->n; i++)
+	if (services->n_items > 0)
+		qsort(services->items, services->n_items, sizeof *services->items, by_service_name);
+	for (size_t i = 0; rc == 0 && i < services->n_items; i++)
 		json_array_append_new(
 			rows, service_row(cli, (const Pb__Service *)services->items[i], &tasks));
 	if (rc == 0)
@@ -132,10 +132,10 @@ int cmd_service_ps(struct cli *cli, struct sw_error *err)
 		if (rc == 0)
 			rc = cli_fetch_filtered(cli, PB__KIND__KIND_TASK, 0 /* any stack */, s->id,
 						0 /* any node */, &service_tasks, err);
-		tasks.items =
-			sw_realloc(tasks.items, (tasks.n + service_tasks.n) * sizeof *tasks.items);
-		for (size_t k = 0; k < service_tasks.n; k++)
-			tasks.items[tasks.n++] = service_tasks.items[k];
+		tasks.items = sw_realloc(tasks.items, (tasks.n_items + service_tasks.n_items) *
+							      sizeof *tasks.items);
+		for (size_t k = 0; k < service_tasks.n_items; k++)
+			tasks.items[tasks.n_items++] = service_tasks.items[k];
 		free(service_tasks.items);
 		msg_free(s != NULL ? &s->base : NULL);
 	}
@@ -209,7 +209,7 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 		return rc;
 	id = r->id;
 	print_warnings(r);
-	printf("%s\n", sw_id(id).s);
+	printf("%s\n", sw_id(id).text);
 	fflush(stdout);
 	msg_free(&r->base);
 	return cli_flag_is_on(cli, "detach")
@@ -403,7 +403,7 @@ static void print_prefix(const struct log_printer *l, const Pb__LogLine *line, F
 	sw_autofree char *text = sw_asprintf(
 		"%s%s%s@%s", line->task, with_id ? "." : "",
 		with_id ? cli_format_id(l->cli, line->task_id, id) : "",
-		cli_flag_is_on(l->cli, "no-resolve") ? sw_id(line->node_id).s : line->node);
+		cli_flag_is_on(l->cli, "no-resolve") ? sw_id(line->node_id).text : line->node);
 
 	fprintf(out, "%-40s | ", text);
 }
@@ -475,7 +475,7 @@ int cmd_service_logs(struct cli *cli, struct sw_error *err)
 
 	if (!request.is_stack && host_find_container_task(cli, request.ref, &task_id)) {
 		task_id_text = sw_id(task_id);
-		request.ref = task_id_text.s;
+		request.ref = task_id_text.text;
 		l.is_container = true;
 	}
 

@@ -108,7 +108,7 @@ static int set_level(Pb__Cluster *c, const char *value, struct sw_error *err)
 		return sw_fail(err, SW_EPRECOND,
 			       "the cluster is at level %s, the highest that all nodes support: "
 			       "run swarmctl cluster inspect to see which nodes need an upgrade",
-			       level_text(level_of_cluster(c)).s);
+			       level_text(level_of_cluster(c)).text);
 	if (sw_streq(value, "now"))
 		c->level = c->next_level;
 	else if (sw_streq(value, "hold") || sw_streq(value, "auto"))

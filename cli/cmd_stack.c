@@ -267,14 +267,14 @@ int cmd_stack_ls(struct cli *cli, struct sw_error *err)
 
 	if (rc == 0)
 		rc = cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &services, err);
-	if (stacks.n > 0)
-		qsort(stacks.items, stacks.n, sizeof *stacks.items, by_stack_name);
-	for (size_t i = 0; rc == 0 && i < stacks.n; i++) {
+	if (stacks.n_items > 0)
+		qsort(stacks.items, stacks.n_items, sizeof *stacks.items, by_stack_name);
+	for (size_t i = 0; rc == 0 && i < stacks.n_items; i++) {
 		const Pb__Stack *s = (const Pb__Stack *)stacks.items[i];
 		char n_services_text[24], id[16];
 		size_t n_services = 0;
 
-		for (size_t k = 0; k < services.n; k++)
+		for (size_t k = 0; k < services.n_items; k++)
 			n_services += ((const Pb__Service *)services.items[k])->stack_id == s->id;
 		snprintf(n_services_text, sizeof n_services_text, "%zu", n_services);
 		json_array_append_new(rows,
@@ -327,10 +327,10 @@ int cmd_stack_history(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = cli_fetch_filtered(cli, PB__KIND__KIND_STACK_GENERATION, s->id,
 					0 /* any service */, 0 /* any node */, &generations, err);
-	if (generations.n > 0)
-		qsort(generations.items, generations.n, sizeof *generations.items,
+	if (generations.n_items > 0)
+		qsort(generations.items, generations.n_items, sizeof *generations.items,
 		      by_generation_descending);
-	for (size_t i = 0; rc == 0 && i < generations.n; i++)
+	for (size_t i = 0; rc == 0 && i < generations.n_items; i++)
 		json_array_append_new(
 			rows, generation_row((const Pb__StackGeneration *)generations.items[i], s));
 	if (rc == 0)

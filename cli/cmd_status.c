@@ -46,7 +46,7 @@ static void print_problem(struct client *c, const Pb__Problem *problem, int64_t 
 	print_line("\n", problem->title);
 	for (size_t i = 0; i < problem->n_details; i++)
 		print_line("  ", problem->details[i]);
-	logs_request.ref = task_id.s;
+	logs_request.ref = task_id.text;
 	logs_request.tail = 1;
 	if (problem->task_id != 0)
 		(void)!client_stream(c, METHOD_ServiceLogs, &logs_request.base, &ops, NULL,

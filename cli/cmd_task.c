@@ -25,7 +25,7 @@ static char *task_name(const Pb__Task *t, const Pb__Service *s)
 	const char *name = s != NULL ? s->spec->name : "?";
 
 	return t->slot != 0 ? sw_asprintf("%s.%u", name, t->slot)
-			    : sw_asprintf("%s.%s", name, sw_id(t->node_id).s);
+			    : sw_asprintf("%s.%s", name, sw_id(t->node_id).text);
 }
 
 struct named_task {
@@ -129,7 +129,7 @@ static json_t *task_row(const struct cli *cli, const struct named_task *named_ta
 	const char *node_text =
 		node != NULL && node->description != NULL && !cli_flag_is_on(cli, "no-resolve")
 			? node->description->hostname
-		: named_task->task->node_id != 0 ? node_id.s
+		: named_task->task->node_id != 0 ? node_id.text
 						 : "";
 
 	sw_autofree char *image = image_text(cli, revision);
@@ -143,14 +143,14 @@ static json_t *task_row(const struct cli *cli, const struct named_task *named_ta
 			 "Image", image, "Node", node_text, "DesiredState", desired_state,
 			 "CurrentState", current_state, "Error", error, "Ports", ports, "Health",
 			 health_text(named_task->task), "FilterOnly", "ID",
-			 sw_id(named_task->task->id).s, "Name", named_task->name, "Node",
-			 node_id.s);
+			 sw_id(named_task->task->id).text, "Name", named_task->name, "Node",
+			 node_id.text);
 }
 
 int cli_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_error *err)
 {
 	sw_auto(objects) struct objects services = {0}, revisions = {0}, nodes = {0};
-	struct named_task *sorted_tasks = sw_new_n(struct named_task, tasks->n + 1);
+	struct named_task *sorted_tasks = sw_new_n(struct named_task, tasks->n_items + 1);
 	sw_autojson json_t *rows = json_array();
 	bool is_table = sw_skip_prefix(cli_option_value(cli, "format") ?: "table", "table") != NULL;
 	size_t n = 0;
@@ -159,7 +159,7 @@ int cli_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_erro
 	if ((rc = cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &services, err)) == 0 &&
 	    (rc = cli_fetch_all(cli, PB__KIND__KIND_REVISION, &revisions, err)) == 0)
 		rc = cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
-	for (size_t i = 0; rc == 0 && i < tasks->n; i++) {
+	for (size_t i = 0; rc == 0 && i < tasks->n_items; i++) {
 		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
 
 		sorted_tasks[n++] = (struct named_task){

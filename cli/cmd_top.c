@@ -59,7 +59,7 @@ static bool matches_task(const char *ref, const Pb__NodeUsage *n, const Pb__Task
 	const char *name_after_ref = sw_skip_prefix(t->name, ref);
 
 	return sw_streq(n->node, ref) || sw_streq(t->name, ref) ||
-	       sw_skip_prefix(sw_id(t->task_id).s, ref) != NULL ||
+	       sw_skip_prefix(sw_id(t->task_id).text, ref) != NULL ||
 	       (name_after_ref != NULL &&
 		(*name_after_ref == '_' || name_after_ref == strchr(t->name, '.')));
 }

@@ -108,7 +108,7 @@ int cmd_volume_ls(struct cli *cli, struct sw_error *err)
 	json_t *rows = json_array();
 	int rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME, &declared_volumes, err);
 
-	for (size_t i = 0; rc == 0 && i < declared_volumes.n; i++) {
+	for (size_t i = 0; rc == 0 && i < declared_volumes.n_items; i++) {
 		const Pb__Volume *v = (const Pb__Volume *)declared_volumes.items[i];
 
 		find_or_add_volume(&volumes, v->spec->name)->spec = v->spec;
@@ -117,7 +117,7 @@ int cmd_volume_ls(struct cli *cli, struct sw_error *err)
 		rc = send_volumes_request(cli, NULL, &r, err);
 	if (rc == 0)
 		collect_volumes(&volumes, r);
-	for (size_t i = 0; i < volumes.n; i++)
+	for (size_t i = 0; i < volumes.n_entries; i++)
 		json_array_append_new(rows,
 				      volume_row(volumes.entries[i].key, volumes.entries[i].value));
 	if (rc == 0)
@@ -145,7 +145,7 @@ static json_t *describe_volume_on_node(const Pb__NodeUsage *n, const Pb__VolumeU
 		json_array_append_new(users, json_string(u->users[i]));
 	object = json_pack("{ss, ss, so}", "Node", n->node, "Mountpoint", u->mountpoint, "UsedBy",
 			   users);
-	for (size_t i = 0; i < volume_copies->n; i++) {
+	for (size_t i = 0; i < volume_copies->n_items; i++) {
 		const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)volume_copies->items[i];
 
 		if (c->node_id != n->node_id || !sw_streq(c->name, u->name))
@@ -167,7 +167,7 @@ static json_t *describe_volume(const char *name, const struct objects *declared_
 	const Pb__VolumeSpec *spec = NULL;
 	json_t *nodes = json_array(), *object;
 
-	for (size_t i = 0; i < declared_volumes->n; i++)
+	for (size_t i = 0; i < declared_volumes->n_items; i++)
 		if (sw_streq(((const Pb__Volume *)declared_volumes->items[i])->spec->name, name))
 			spec = ((const Pb__Volume *)declared_volumes->items[i])->spec;
 	for (size_t i = 0; i < r->n_nodes; i++)
@@ -355,7 +355,7 @@ int cmd_volume_prune(struct cli *cli, struct sw_error *err)
 
 	if (rc == 0)
 		collect_volumes(&volumes, listing);
-	for (size_t i = 0; i < volumes.n; i++)
+	for (size_t i = 0; i < volumes.n_entries; i++)
 		if (sw_skip_prefix(volumes.entries[i].key, "anon-") != NULL &&
 		    ((struct volume *)volumes.entries[i].value)->tasks == NULL)
 			unused_names = sw_strv_add(unused_names, volumes.entries[i].key);

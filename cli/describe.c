@@ -104,7 +104,7 @@ static json_t *describe_value(const ProtobufCFieldDescriptor *f, const void *p, 
 			       : NULL;
 	case PROTOBUF_C_TYPE_FIXED64:
 		number = *(const uint64_t *)p;
-		return number != 0 ? json_string(sw_id(number).s) : NULL;
+		return number != 0 ? json_string(sw_id(number).text) : NULL;
 	case PROTOBUF_C_TYPE_INT64:
 		number = (uint64_t) * (const int64_t *)p;
 		if (number != 0 && sw_ends_with(f->name, "_ms"))
@@ -129,7 +129,7 @@ static json_t *describe_value(const ProtobufCFieldDescriptor *f, const void *p, 
 	case PROTOBUF_C_TYPE_UINT32:
 		number = *(const uint32_t *)p;
 		if (sw_ends_with(f->name, "level") && number != 0)
-			return json_string(level_text((uint32_t)number).s);
+			return json_string(level_text((uint32_t)number).text);
 		return number != 0 ? json_integer((json_int_t)number) : NULL;
 	default:
 		return *(const int32_t *)p != 0 ? json_integer(*(const int32_t *)p) : NULL;

@@ -29,7 +29,7 @@ static const Pb__Service *find_service_in_ref(const struct objects *services, co
 	const Pb__Service *best = NULL;
 	const char *rest;
 
-	for (size_t i = 0; i < services->n; i++) {
+	for (size_t i = 0; i < services->n_items; i++) {
 		const Pb__Service *s = (const Pb__Service *)services->items[i];
 
 		if (has_service_prefix(s, ref, &rest) &&
@@ -54,7 +54,7 @@ static bool matches_slot_or_node(const Pb__Task *t, const char *suffix, const st
 		return true;
 	if (t->slot != 0)
 		return sw_parse_u64(suffix, UINT32_MAX, &slot) && slot == t->slot;
-	return sw_skip_prefix(sw_id(t->node_id).s, suffix) != NULL ||
+	return sw_skip_prefix(sw_id(t->node_id).text, suffix) != NULL ||
 	       (n != NULL && n->description != NULL && sw_streq(n->description->hostname, suffix));
 }
 
@@ -84,7 +84,7 @@ static int find_task_in_service(struct cli *cli, const Pb__Service *s, const cha
 
 	if (rc == 0)
 		rc = cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
-	for (size_t i = 0; rc == 0 && i < tasks.n; i++) {
+	for (size_t i = 0; rc == 0 && i < tasks.n_items; i++) {
 		const Pb__Task *t = (const Pb__Task *)tasks.items[i];
 
 		if (t->node_id != 0 && matches_slot_or_node(t, suffix, &nodes) &&
@@ -139,7 +139,7 @@ int cli_find_task_and_connect(struct cli *cli, const char *ref, Pb__TaskLocation
 		return rc;
 	s = find_service_in_ref(&services, ref, &suffix);
 	if (host_find_container_task(cli, ref, &task_id))
-		rc = find_task_by_id(c, sw_id(task_id).s, ret, err);
+		rc = find_task_by_id(c, sw_id(task_id).text, ret, err);
 	else
 		rc = s != NULL ? find_task_in_service(cli, s, suffix, ret, err)
 			       : find_task_by_id(c, ref, ret, err);

@@ -61,7 +61,7 @@ int host_get_node(struct cli *cli, const char *ref, Pb__Node **ret, struct sw_er
 		rc = client_call(c, METHOD_Info, &req.base, &info, err);
 	return rc != 0 ? rc
 		       : client_get(c, PB__KIND__KIND_NODE,
-				    info != NULL ? sw_id(info->node_id).s : ref, ret, err);
+				    info != NULL ? sw_id(info->node_id).text : ref, ret, err);
 }
 
 bool host_find_container_task(struct cli *cli, const char *ref, uint64_t *ret_task_id)

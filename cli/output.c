@@ -15,13 +15,13 @@ enum { MAX_OUTPUT_BYTES = 256 << 20, SHORT_ID_LEN = 12, MAX_FILTERS = 64 };
 char *cli_format_id(const struct cli *cli, uint64_t id, char out[16])
 {
 	snprintf(out, 16, "%.*s", cli_flag_is_on(cli, "no-trunc") ? SW_ID_LEN : SHORT_ID_LEN,
-		 sw_id(id).s);
+		 sw_id(id).text);
 	return out;
 }
 
 char *cli_format_id_full_if_quiet(const struct cli *cli, uint64_t id, char out[16])
 {
-	return cli_flag_is_on(cli, "quiet") ? strcpy(out, sw_id(id).s)
+	return cli_flag_is_on(cli, "quiet") ? strcpy(out, sw_id(id).text)
 					    : cli_format_id(cli, id, out);
 }
 
@@ -169,7 +169,7 @@ static uint64_t id_of(const ProtobufCMessage *m)
 
 void *cli_find_by_id(const struct objects *list, uint64_t id)
 {
-	size_t lo = 0, hi = list->n;
+	size_t lo = 0, hi = list->n_items;
 
 	while (lo < hi) {
 		size_t mid = lo + (hi - lo) / 2;
@@ -179,7 +179,7 @@ void *cli_find_by_id(const struct objects *list, uint64_t id)
 		else
 			hi = mid;
 	}
-	return lo < list->n && id_of(list->items[lo]) == id ? list->items[lo] : NULL;
+	return lo < list->n_items && id_of(list->items[lo]) == id ? list->items[lo] : NULL;
 }
 
 json_t *cli_labels_to_json(Pb__KeyValue *const *kv, size_t n)
@@ -220,7 +220,7 @@ static uint64_t count_live_tasks(const Pb__Service *s, const struct objects *tas
 {
 	uint64_t n = 0;
 
-	for (size_t i = 0; i < tasks->n; i++) {
+	for (size_t i = 0; i < tasks->n_items; i++) {
 		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
 
 		n += t->service_id == s->id && task_counts_as_replica(t);
@@ -233,7 +233,7 @@ void cli_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t
 {
 	uint64_t running = 0, desired = 0;
 
-	for (size_t i = 0; i < tasks->n; i++) {
+	for (size_t i = 0; i < tasks->n_items; i++) {
 		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
 
 		if (t->service_id != s->id || t->desired > PB__TASK_STATE__TASK_RUNNING)
@@ -265,7 +265,7 @@ bool cli_count_completed_tasks(const Pb__Service *s, const struct objects *tasks
 	if (s->spec->mode != PB__SERVICE_MODE__REPLICATED_JOB &&
 	    s->spec->mode != PB__SERVICE_MODE__GLOBAL_JOB)
 		return false;
-	for (size_t i = 0; i < tasks->n; i++) {
+	for (size_t i = 0; i < tasks->n_items; i++) {
 		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
 
 		if (run == NULL || t->service_id != s->id || t->job_run != run->number)
@@ -285,7 +285,7 @@ char *cli_generate_name(const char *image)
 	const char *slash = strrchr(image, '/'), *base = slash != NULL ? slash + 1 : image;
 	size_t len = strcspn(base, ":@");
 	char *name = sw_asprintf("%.*s_%.6s", len < 40 ? (int)len : 40, base,
-				 sw_id(sw_rand_seed()).s + 7);
+				 sw_id(sw_rand_seed()).text + 7);
 
 	for (char *c = name; *c != 0; c++)
 		if (*c == '.')

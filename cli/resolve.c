@@ -32,7 +32,7 @@ int resolve_parse_policy(const char *text, enum resolve_policy *ret, struct sw_e
 static const char *find_deployed_image(const struct objects *deployed_services,
 				       const Pb__ServiceSpec *spec)
 {
-	for (size_t i = 0; i < deployed_services->n; i++) {
+	for (size_t i = 0; i < deployed_services->n_items; i++) {
 		const Pb__ServiceSpec *s = ((const Pb__Service *)deployed_services->items[i])->spec;
 		const char *image = s->task->container->image;
 
@@ -78,7 +78,7 @@ static int request_digests(struct cli *cli, const struct sw_strmap *image_names,
 	int rc = cli_client(cli, &c, err);
 
 	pb__image_resolve_request__init(req);
-	for (size_t i = 0; i < image_names->n; i++) {
+	for (size_t i = 0; i < image_names->n_entries; i++) {
 		Pb__ImageToResolve *image = sw_new(Pb__ImageToResolve);
 		sw_autofree char *auth = registry_auth_for_image(image_names->entries[i].key);
 
@@ -90,10 +90,10 @@ static int request_digests(struct cli *cli, const struct sw_strmap *image_names,
 	if (rc == 0)
 		rc = client_call(c, METHOD_ImageResolve, &req->base, ret, err);
 	msg_free(&req->base);
-	if (rc == 0 && (*ret)->n_images != image_names->n)
+	if (rc == 0 && (*ret)->n_images != image_names->n_entries)
 		rc = sw_fail(err, SW_ECORRUPT,
 			     "the manager returned the wrong number of images (%zu, not %zu)",
-			     (*ret)->n_images, image_names->n);
+			     (*ret)->n_images, image_names->n_entries);
 	return rc;
 }
 
@@ -148,9 +148,9 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 		else if (deployed_image != NULL)
 			msg_set_str(image, deployed_image);
 	}
-	if (image_names.n > 0)
+	if (image_names.n_entries > 0)
 		rc = request_digests(cli, &image_names, &reply, err);
-	for (size_t k = 0; rc == 0 && reply != NULL && k < image_names.n; k++)
+	for (size_t k = 0; rc == 0 && reply != NULL && k < image_names.n_entries; k++)
 		for (size_t i = 0; i < n; i++) {
 			char **image = &specs[i]->task->container->image;
 

@@ -21,7 +21,7 @@ static int warn_about_relative_binds(struct cli *cli, const struct compose_resul
 	int rc = loaded_stack->relative_binds ? cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err)
 					      : 0;
 
-	for (char **position = loaded_stack->relative_binds; nodes.n > 1 && *position != NULL;
+	for (char **position = loaded_stack->relative_binds; nodes.n_items > 1 && *position != NULL;
 	     position++)
 		cli_warn("%s: this is a different folder on each node; "
 			 "to give every node the same files, use a config",

@@ -246,7 +246,7 @@ static void print_log_tails(struct wait *w)
 		if (t == NULL || t->running_ms == 0)
 			continue;
 		id = sw_id(t->id);
-		req.ref = id.s;
+		req.ref = id.text;
 		req.tail = LOG_TAIL_LINES;
 		fprintf(stderr, "Last output of %s.%u:\n", s->spec->name, t->slot);
 		(void)!client_stream(w->client, METHOD_ServiceLogs, &req.base, &ops, w, &ignored);

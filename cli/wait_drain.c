@@ -125,7 +125,7 @@ static void print_remaining_tasks(const struct drain_wait *d)
 
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;)
 		if (!task_has_ended(t))
-			fprintf(stderr, "task %s: %s, desired state %s\n", sw_id(t->id).s,
+			fprintf(stderr, "task %s: %s, desired state %s\n", sw_id(t->id).text,
 				task_state_of(t->state)->name, task_state_of(t->desired)->name);
 }
 

@@ -105,7 +105,7 @@ static Pb__Cluster *find_cluster_with_trusted_root(const struct manager *m, cons
 
 	if (c != NULL && root_search_matches(&search, c))
 		return msg_clone_of(Pb__Cluster, c);
-	cons_for_each_unapplied(m->cons, root_search_on_entry, &search);
+	consensus_for_each_unapplied(m->consensus, root_search_on_entry, &search);
 	return search.cluster;
 }
 
@@ -147,7 +147,7 @@ int certificate_load(struct manager *m, struct sw_error *err)
 	 * A failure to extend the certificate is not fatal. If the root CA's key is not available
 	 * here (on a new manager, for example), the agent gets a certificate from another manager.
 	 */
-	if (rc == 0 && m->cons != NULL && !pki_is_valid_at(&m->cert, sw_wall_ms()) &&
+	if (rc == 0 && m->consensus != NULL && !pki_is_valid_at(&m->cert, sw_wall_ms()) &&
 	    extend_certificate(m, ca_pem, &cert, &extend_err) != 0)
 		sw_warn("certificate has expired", SW_ERR(&extend_err));
 	if (rc == 0 && m->tls == NULL) {
@@ -167,7 +167,7 @@ void certificate_encrypt_raft_key(struct manager *m)
 	SW_ALLOW_BLOCKING(); /* writes one small file, and only if it is not encrypted yet */
 	struct sw_error err;
 
-	if (cons_encrypt_key_file(m->cons, &err) != 0)
+	if (consensus_encrypt_key_file(m->consensus, &err) != 0)
 		sw_err("can't encrypt the Raft log's key, will retry", SW_ERR(&err));
 }
 

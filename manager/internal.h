@@ -11,7 +11,7 @@
 #include "base/metrics.h"
 #include "base/strmap.h"
 #include "manager/ca/ca.h"
-#include "manager/consensus/cons.h"
+#include "manager/consensus/consensus.h"
 #include "manager/control/control.h"
 #include "manager/dispatch/dispatcher.h"
 #include "manager/leader/restart_turns.h"
@@ -57,7 +57,7 @@ struct manager {
 	struct sw_rand rand;
 
 	struct store *store;
-	struct cons *cons;
+	struct consensus *consensus;
 	struct leader *leader;
 	struct control *control;
 	struct dispatcher *dispatcher;
@@ -139,8 +139,8 @@ void links_close(struct manager *m);
 bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
 			  const char *address);
 /** Returns the member's current address. */
-const char *links_address(const struct manager *m, const struct cons_member *member);
-/** Implements cons_transport.send. */
+const char *links_address(const struct manager *m, const struct consensus_member *member);
+/** Implements consensus_transport.send. */
 bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t *p, size_t n);
 /**
  * Returns the link to the leader, or NULL if we are the leader. If there is no leader, returns NULL

@@ -46,7 +46,7 @@ static void outbound_on_end(struct rpc_stream *s, const struct sw_error *status,
 	(void)s;
 	l->stream = NULL;
 	if (status->code == SW_EREVOKED && !l->manager->refcount.closing)
-		cons_membership_revoked(l->manager->cons);
+		consensus_membership_revoked(l->manager->consensus);
 }
 
 static const struct rpc_stream_ops outbound_ops = {.on_end = outbound_on_end};
@@ -73,8 +73,8 @@ static void link_on_state(struct rpc_channel *c, bool up, const struct sw_error 
 
 	(void)c;
 	if (!up && reason->code != SW_ECANCELED && !l->manager->refcount.closing &&
-	    l->manager->cons != NULL)
-		cons_peer_lost(l->manager->cons, l->raft_id);
+	    l->manager->consensus != NULL)
+		consensus_peer_lost(l->manager->consensus, l->raft_id);
 }
 
 /*
@@ -131,7 +131,7 @@ static void link_remove(struct link *l)
 	rpc_channel_close(l->channel, link_on_closed, l);
 }
 
-const char *links_address(const struct manager *m, const struct cons_member *member)
+const char *links_address(const struct manager *m, const struct consensus_member *member)
 {
 	const struct link *l = find_link(m, member->raft_id);
 
@@ -175,7 +175,7 @@ static void link_move(struct link *l, const char *address)
  * have changed still lists this member's old address. The old address must not override one that
  * the member has announced in the meantime.
  */
-static void apply_configured_address(struct manager *m, const struct cons_member *member,
+static void apply_configured_address(struct manager *m, const struct consensus_member *member,
 				     uint64_t conf_index)
 {
 	struct link *l = find_link(m, member->raft_id);
@@ -192,9 +192,9 @@ static void apply_configured_address(struct manager *m, const struct cons_member
 
 void links_update(struct manager *m)
 {
-	struct cons_member members[MAX_MEMBERS];
-	size_t n = cons_members(m->cons, members, MAX_MEMBERS);
-	uint64_t conf_index = cons_members_index(m->cons);
+	struct consensus_member members[MAX_MEMBERS];
+	size_t n = consensus_members(m->consensus, members, MAX_MEMBERS);
+	uint64_t conf_index = consensus_members_index(m->consensus);
 	sw_auto(omap) struct omap obsolete = {0};
 	struct omap_iter it = omap_begin(&m->links);
 
@@ -217,7 +217,7 @@ void links_update(struct manager *m)
 struct link *links_find_leader(const struct manager *m, struct sw_error *err)
 {
 	const char *address;
-	uint64_t leader_id = cons_leader_id(m->cons, &address);
+	uint64_t leader_id = consensus_leader_id(m->consensus, &address);
 	struct link *l = leader_id != 0 ? find_link(m, leader_id) : NULL;
 
 	if (m->is_leader)
@@ -272,7 +272,7 @@ static void apply_announced_address(struct manager *m, uint64_t raft_id, const c
 		link_add(m, raft_id, address);
 	else
 		link_move(l, address);
-	cons_last_entry(m->cons, &term, &find_link(m, raft_id)->index_at_announcement);
+	consensus_last_entry(m->consensus, &term, &find_link(m, raft_id)->index_at_announcement);
 }
 
 bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
@@ -300,7 +300,7 @@ static bool refuse_former_member(const struct manager *m, struct rpc_stream *s)
 	if (rpc_stream_peer(s)->role == RPC_ROLE_MANAGER)
 		return false;
 	sw_fail(&err, m->is_leader ? SW_EREVOKED : SW_EDENIED, "node %s is not a manager",
-		sw_id(rpc_stream_peer(s)->node_id).s);
+		sw_id(rpc_stream_peer(s)->node_id).text);
 	rpc_stream_finish(s, &err);
 	return true;
 }
@@ -332,8 +332,8 @@ static void inbound_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 	 * configuration yet, or has been removed and must be told so.
 	 */
 	apply_announced_address(in->manager, in->raft_id, in->address);
-	cons_receive(in->manager->cons, in->raft_id, in->address, frame->message.data,
-		     frame->message.len);
+	consensus_receive(in->manager->consensus, in->raft_id, in->address, frame->message.data,
+			  frame->message.len);
 }
 
 /*
@@ -346,7 +346,7 @@ static void inbound_on_end(struct rpc_stream *s, const struct sw_error *status, 
 
 	(void)s;
 	if (in->raft_id != 0 && status->code != SW_ECANCELED && !in->manager->refcount.closing)
-		cons_peer_lost(in->manager->cons, in->raft_id);
+		consensus_peer_lost(in->manager->consensus, in->raft_id);
 	free(in);
 }
 

@@ -67,7 +67,7 @@ static void explain_proposal_failure(const struct proposal *p, int rc, struct sw
 		sw_fail(err, rc,
 			"the change is too large (%zu bytes; the limit is %d): split it into "
 			"smaller changes",
-			p->size, CONS_MAX_ENTRY_BYTES);
+			p->size, CONSENSUS_MAX_ENTRY_BYTES);
 		return;
 	case SW_EUNKNOWN:
 		sw_fail(err, rc,
@@ -125,10 +125,10 @@ void manager_propose(void *arg, const struct store_tx *tx,
 	p->arg = cb_arg;
 	p->started_ns = uv_hrtime();
 	p->size = store_tx_pack(tx, &bytes);
-	if (p->size > CONS_MAX_ENTRY_BYTES)
+	if (p->size > CONSENSUS_MAX_ENTRY_BYTES)
 		manager_defer(m, proposal_on_too_big, p, SW_ETOOBIG);
 	else
-		cons_propose(m->cons, bytes, p->size, proposal_on_result, p);
+		consensus_propose(m->consensus, bytes, p->size, proposal_on_result, p);
 }
 
 int64_t manager_wall_ms(void *arg)
@@ -279,7 +279,7 @@ static void fsm_apply(void *arg, uint64_t index, const uint8_t *data, size_t n)
 
 	if (rc == SW_EUNSUPP)
 		manager_fatal(m, &err);
-	if (rc == 0 || !cons_is_leader(m->cons))
+	if (rc == 0 || !consensus_is_leader(m->consensus))
 		return;
 	/* Keeps the error for proposal_on_result. If the map is full, drops the oldest error. */
 	if (omap_count(&m->apply_errors) >= MAX_APPLY_ERRORS) {
@@ -369,7 +369,7 @@ static void manager_on_members_update(struct sw_deferred *l)
 {
 	struct manager *m = container_of(l, struct manager, members_update);
 
-	if (m->refcount.closing || m->cons == NULL)
+	if (m->refcount.closing || m->consensus == NULL)
 		return;
 	links_update(m);
 	if (m->dispatcher != NULL)
@@ -448,7 +448,7 @@ static int create_group(struct manager *m, const char *raft_dir, struct sw_error
 	if (rc == 0 && m->bootstrap->term != 0) /* `term` is set only when restoring a backup */
 		rc = recovery_restore_backup(m, temp_dir, err);
 	else if (rc == 0)
-		rc = cons_bootstrap(temp_dir, m->raft_id, m->options.advertise, err);
+		rc = consensus_bootstrap(temp_dir, m->raft_id, m->options.advertise, err);
 	return rc == 0 ? sw_rename(temp_dir, raft_dir, err) : rc;
 }
 
@@ -486,7 +486,7 @@ static int load_bootstrap(struct manager *m, struct sw_error *err)
 static int open_consensus(struct manager *m, struct sw_error *err)
 {
 	sw_autofree char *dir = sw_asprintf("%s/raft", m->options.state_dir);
-	const struct cons_options options = {
+	const struct consensus_options options = {
 		.dir = dir,
 		.raft_id = m->raft_id,
 		.address = m->options.advertise,
@@ -505,7 +505,7 @@ static int open_consensus(struct manager *m, struct sw_error *err)
 
 	int rc = recovery_run_if_scheduled(m, dir, err);
 
-	return rc == 0 ? cons_open(m->loop, &options, &m->cons, err) : rc;
+	return rc == 0 ? consensus_open(m->loop, &options, &m->consensus, err) : rc;
 }
 
 static int admit_caller(void *arg, struct rpc_peer *peer, struct sw_error *err)
@@ -533,12 +533,12 @@ static void read_barrier(void *arg, void (*cb)(void *cb_arg, int rc), void *cb_a
 	struct barrier *b = sw_new(struct barrier);
 
 	*b = (struct barrier){cb, cb_arg};
-	cons_barrier(((struct manager *)arg)->cons, barrier_on_done, b);
+	consensus_barrier(((struct manager *)arg)->consensus, barrier_on_done, b);
 }
 
 static void get_last_entry(void *arg, uint64_t *ret_term, uint64_t *ret_index)
 {
-	cons_last_entry(((struct manager *)arg)->cons, ret_term, ret_index);
+	consensus_last_entry(((struct manager *)arg)->consensus, ret_term, ret_index);
 }
 
 static void create_components(struct manager *m)
@@ -653,7 +653,7 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 /*
  * The remaining functions shut the manager down, and appear in reverse order of execution.
  * manager_close closes the RPC server first, followed by the agents' sessions (dispatch), the
- * operators' API (control), and finally Raft (cons).
+ * operators' API (control), and finally Raft (consensus).
  */
 static void manager_on_all_closed(struct sw_refcount *c)
 {
@@ -678,7 +678,7 @@ static void manager_on_all_closed(struct sw_refcount *c)
 	cb(arg);
 }
 
-static void cons_on_closed(void *arg)
+static void consensus_on_closed(void *arg)
 {
 	struct manager *m = arg;
 
@@ -698,7 +698,7 @@ static void control_on_closed(void *arg)
 
 	links_close(m);
 	membership_close(m);
-	cons_close(m->cons, cons_on_closed, m);
+	consensus_close(m->consensus, consensus_on_closed, m);
 }
 
 static void dispatcher_on_closed(void *arg)
@@ -721,8 +721,8 @@ void manager_close(struct manager *m, void (*cb)(void *), void *arg)
 {
 	m->close_cb = cb;
 	m->close_arg = arg;
-	if (cons_is_leader(m->cons))
-		cons_transfer_leadership(m->cons);
+	if (consensus_is_leader(m->consensus))
+		consensus_transfer_leadership(m->consensus);
 	control_end_log_streams(m->control);
 	control_end_overview_streams(m->control);
 	hosts_close(m);

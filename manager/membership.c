@@ -109,7 +109,8 @@ static void join_on_new_member_recorded(void *arg, int rc, const struct sw_error
 	if (rc != 0)
 		join_finish(j, err);
 	else
-		cons_add_member(j->manager->cons, j->raft_id, j->address, join_on_added, j);
+		consensus_add_member(j->manager->consensus, j->raft_id, j->address, join_on_added,
+				     j);
 }
 
 static void join_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -122,15 +123,15 @@ static void join_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 static const struct rpc_stream_ops join_ops = {.on_end = join_on_end};
 
 /* Returns the member with that Raft ID, or a zeroed struct if there is none. */
-static struct cons_member find_member(const struct manager *m, uint64_t raft_id)
+static struct consensus_member find_member(const struct manager *m, uint64_t raft_id)
 {
-	struct cons_member members[MAX_MEMBERS];
-	size_t n = cons_members(m->cons, members, MAX_MEMBERS);
+	struct consensus_member members[MAX_MEMBERS];
+	size_t n = consensus_members(m->consensus, members, MAX_MEMBERS);
 
 	for (size_t i = 0; i < n; i++)
 		if (members[i].raft_id == raft_id)
 			return members[i];
-	return (struct cons_member){0};
+	return (struct consensus_member){0};
 }
 
 static bool is_member(const struct manager *m, uint64_t raft_id)
@@ -179,7 +180,7 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	const Pb__RaftJoinRequest *req = (const Pb__RaftJoinRequest *)msg;
 	uint64_t node_id = rpc_stream_peer(s)->node_id;
 	const Pb__Node *n = store_node(m->store, node_id);
-	struct cons_member member = find_member(m, req->raft_id);
+	struct consensus_member member = find_member(m, req->raft_id);
 	struct sw_error err;
 	struct join *j;
 
@@ -216,7 +217,7 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	}
 	j->has_moved = member.voter;
 	if (j->has_moved)
-		cons_add_member(m->cons, j->raft_id, j->address, join_on_added, j);
+		consensus_add_member(m->consensus, j->raft_id, j->address, join_on_added, j);
 	else
 		record_member(j, join_on_new_member_recorded);
 }
@@ -368,8 +369,8 @@ static void clear_membership(struct manager *m, const Pb__Node *n)
 /* Returns the Raft ID of an orphan (a member that belongs to no node), or 0. */
 static uint64_t find_orphan(const struct manager *m)
 {
-	struct cons_member members[MAX_MEMBERS];
-	size_t n = cons_members(m->cons, members, MAX_MEMBERS);
+	struct consensus_member members[MAX_MEMBERS];
+	size_t n = consensus_members(m->consensus, members, MAX_MEMBERS);
 
 	for (size_t i = 0; i < n; i++)
 		if (!members[i].self && membership_node_id(m, members[i].raft_id) == 0)
@@ -404,7 +405,7 @@ void membership_reconcile(struct manager *m)
 	}
 	if (id_to_remove != 0) {
 		m->removing_member = true;
-		cons_remove_member(m->cons, id_to_remove, removal_on_raft_result, m);
+		consensus_remove_member(m->consensus, id_to_remove, removal_on_raft_result, m);
 	}
 }
 
@@ -413,8 +414,8 @@ void membership_reconcile(struct manager *m)
 char **membership_addresses(void *arg)
 {
 	struct manager *m = arg;
-	struct cons_member members[MAX_MEMBERS];
-	size_t n = cons_members(m->cons, members, MAX_MEMBERS);
+	struct consensus_member members[MAX_MEMBERS];
+	size_t n = consensus_members(m->consensus, members, MAX_MEMBERS);
 	char **addresses = NULL;
 
 	for (size_t i = 0; i < n; i++)
@@ -437,8 +438,8 @@ uint64_t membership_node_id(const struct manager *m, uint64_t raft_id)
 size_t membership_status(void *arg, Pb__ManagerStatus *out, size_t cap)
 {
 	struct manager *m = arg;
-	struct cons_member members[MAX_MEMBERS];
-	size_t n = cons_members(m->cons, members, MAX_MEMBERS);
+	struct consensus_member members[MAX_MEMBERS];
+	size_t n = consensus_members(m->consensus, members, MAX_MEMBERS);
 	static char addresses[MAX_MEMBERS][128];
 
 	for (size_t i = 0; i < n && i < cap; i++) {

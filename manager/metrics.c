@@ -8,20 +8,20 @@ enum { MAX_METRICS_BYTES = 15 << 20 };
 
 static void write_own_metrics(const struct manager *m, struct sw_buf *out)
 {
-	uint64_t term, last_index, applied_index = cons_applied_index(m->cons);
+	uint64_t term, last_index, applied_index = consensus_applied_index(m->consensus);
 	const char *leader_address;
 
-	cons_last_entry(m->cons, &term, &last_index);
+	consensus_last_entry(m->consensus, &term, &last_index);
 	sw_metric_gauge(out, "swarm_manager_leader", "Whether this manager is the leader.",
 			m->is_leader);
 	sw_metric_gauge(out, "swarm_raft_has_leader", "Whether this manager knows of a leader.",
-			cons_leader_id(m->cons, &leader_address) != 0);
+			consensus_leader_id(m->consensus, &leader_address) != 0);
 	sw_metric_gauge(out, "swarm_raft_behind_entries",
 			"Entries in this manager's log that it has not applied yet.",
 			last_index > applied_index ? (double)(last_index - applied_index) : 0);
 	sw_metric_gauge(out, "swarm_raft_disk_trouble",
 			"Whether writes to the Raft log are failing.",
-			cons_has_disk_error(m->cons));
+			consensus_has_disk_error(m->consensus));
 	sw_histogram_write(&m->proposal_latency, out, "swarm_raft_transaction_latency_seconds",
 			   "Time from proposing a change to applying it.");
 }
@@ -32,8 +32,8 @@ static void write_own_metrics(const struct manager *m, struct sw_buf *out)
  */
 static void write_cluster_metrics(const struct manager *m, struct sw_buf *out)
 {
-	struct cons_member members[MAX_MEMBERS];
-	size_t n = cons_members(m->cons, members, MAX_MEMBERS);
+	struct consensus_member members[MAX_MEMBERS];
+	size_t n = consensus_members(m->consensus, members, MAX_MEMBERS);
 	unsigned n_voters = 0, n_reachable = 0, n_diverged = 0;
 	struct sw_metric metric;
 
@@ -61,9 +61,9 @@ static void metrics_on_call(struct rpc_stream *s, const ProtobufCMessage *msg, v
 	struct sw_error err;
 	const char *leader_address;
 
-	if (cons_has_disk_error(m->cons))
+	if (consensus_has_disk_error(m->consensus))
 		reply.unhealthy_reason = (char *)"the manager can't write its Raft log";
-	else if (cons_leader_id(m->cons, &leader_address) == 0)
+	else if (consensus_leader_id(m->consensus, &leader_address) == 0)
 		reply.unhealthy_reason = (char *)"the manager does not know of a leader";
 	if (!((const Pb__MetricsRequest *)msg)->health_only) {
 		write_own_metrics(m, &text);

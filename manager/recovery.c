@@ -112,7 +112,7 @@ static void recovery_on_new_group(void *arg, uint64_t index)
 		 * state.
 		 */
 		edited->manager_cert_signed_ms = store_tx_now(tx);
-		if (r->lost_ids != NULL && strstr(r->lost_ids, sw_id(object->id).s) == NULL)
+		if (r->lost_ids != NULL && strstr(r->lost_ids, sw_id(object->id).text) == NULL)
 			continue;
 		/* A lost node is marked as down, so that its tasks are replaced at once. */
 		edited->state = PB__NODE_STATE__NODE_DOWN;
@@ -147,7 +147,7 @@ int recovery_schedule(void *arg, struct sw_error *err)
 
 	for (size_t i = 0; i < n; i++)
 		if (!managers[i].reachable)
-			sw_buf_addf(&lost_ids, "%s\n", sw_id(managers[i].node_id).s);
+			sw_buf_addf(&lost_ids, "%s\n", sw_id(managers[i].node_id).text);
 	rc = sw_write_file(path, lost_ids.data, lost_ids.len, 0600, err);
 	sw_buf_fini(&lost_ids);
 	if (rc == 0)
@@ -170,20 +170,20 @@ static int remove_marker(const char *path, struct sw_error *err)
 }
 
 /* Returns the state machine through which the consensus layer reads and updates r->store. */
-static struct cons_fsm recovery_fsm(struct recovery *r)
+static struct consensus_fsm recovery_fsm(struct recovery *r)
 {
-	return (struct cons_fsm){.apply = recovery_apply,
-				 .snapshot_begin = recovery_snapshot_begin,
-				 .snapshot_next = recovery_snapshot_next,
-				 .snapshot_end = recovery_snapshot_end,
-				 .restore = recovery_restore_snapshot,
-				 .arg = r};
+	return (struct consensus_fsm){.apply = recovery_apply,
+				      .snapshot_begin = recovery_snapshot_begin,
+				      .snapshot_next = recovery_snapshot_next,
+				      .snapshot_end = recovery_snapshot_end,
+				      .restore = recovery_restore_snapshot,
+				      .arg = r};
 }
 
 int recovery_run_if_scheduled(struct manager *m, const char *raft_dir, struct sw_error *err)
 {
 	struct recovery r = {.manager = m};
-	const struct cons_fsm fsm = recovery_fsm(&r);
+	const struct consensus_fsm fsm = recovery_fsm(&r);
 	sw_autofree char *path = marker_path(m);
 	sw_autofree char *marker = NULL;
 	size_t n = 0;
@@ -193,8 +193,8 @@ int recovery_run_if_scheduled(struct manager *m, const char *raft_dir, struct sw
 		return 0;
 	r.lost_ids = marker;
 	r.store = store_new();
-	rc = cons_recover(raft_dir, m->raft_id, m->options.advertise, &fsm, recovery_on_new_group,
-			  err);
+	rc = consensus_recover(raft_dir, m->raft_id, m->options.advertise, &fsm,
+			       recovery_on_new_group, err);
 	store_free(r.store);
 	if (rc == 0)
 		rc = remove_marker(path, err);
@@ -217,7 +217,7 @@ static char *backup_path(const struct manager *m)
 int recovery_restore_backup(struct manager *m, const char *raft_dir, struct sw_error *err)
 {
 	struct recovery r = {.manager = m, .store = store_new()};
-	const struct cons_fsm fsm = recovery_fsm(&r);
+	const struct consensus_fsm fsm = recovery_fsm(&r);
 	sw_autofree char *path = backup_path(m);
 	char *state = NULL;
 	size_t n = 0;
@@ -226,9 +226,9 @@ int recovery_restore_backup(struct manager *m, const char *raft_dir, struct sw_e
 	if (rc == 0)
 		rc = store_restore(r.store, state, n, err);
 	if (rc == 0)
-		rc = cons_create_group(raft_dir, m->raft_id, m->options.advertise,
-				       store_index(r.store), m->bootstrap->term, &fsm,
-				       recovery_on_new_group, err);
+		rc = consensus_create_group(raft_dir, m->raft_id, m->options.advertise,
+					    store_index(r.store), m->bootstrap->term, &fsm,
+					    recovery_on_new_group, err);
 	if (state != NULL)
 		explicit_bzero(state, n);
 	free(state);

@@ -39,9 +39,9 @@ struct addr_text addr_text(enum addr_family family, uint32_t address)
 	struct addr_text t;
 
 	if (family == ADDR_IPV4)
-		inet_ntop(AF_INET, &ipv4, t.s, sizeof t.s);
+		inet_ntop(AF_INET, &ipv4, t.text, sizeof t.text);
 	else
-		inet_ntop(AF_INET6, &ipv6, t.s, sizeof t.s);
+		inet_ntop(AF_INET6, &ipv6, t.text, sizeof t.text);
 	return t;
 }
 
@@ -104,9 +104,9 @@ struct addr_text addr_bind_text(const struct addr_bind *b)
 	struct addr_text t;
 
 	if (IN6_IS_ADDR_V4MAPPED(&b->address))
-		inet_ntop(AF_INET, b->address.s6_addr + 12, t.s, sizeof t.s);
+		inet_ntop(AF_INET, b->address.s6_addr + 12, t.text, sizeof t.text);
 	else
-		inet_ntop(AF_INET6, &b->address, t.s, sizeof t.s);
+		inet_ntop(AF_INET6, &b->address, t.text, sizeof t.text);
 	return t;
 }
 

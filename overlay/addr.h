@@ -19,7 +19,7 @@ enum { ADDR_IPV6_PREFIX_BITS = 96 }; /* the bits that precede the embedded IPv4 
 enum addr_family { ADDR_IPV4, ADDR_IPV6, ADDR_N_FAMILIES };
 
 struct addr_text {
-	char s[INET6_ADDRSTRLEN];
+	char text[INET6_ADDRSTRLEN];
 };
 
 /** Formats `address` (IPv4, in host byte order) or, for ADDR_IPV6, its IPv6 counterpart. */

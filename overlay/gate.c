@@ -68,7 +68,7 @@ uint32_t gate_node_number(const struct gate *g)
 	return g->node_number;
 }
 
-const struct plan_peer *gate_peers(const struct gate *g, size_t *ret_n)
+const struct remote_endpoint *gate_peers(const struct gate *g, size_t *ret_n)
 {
 	*ret_n = g->n_peers;
 	return g->peers;
@@ -128,15 +128,15 @@ static void record_removal(struct gate *g, struct gate_removal removal)
  * A node's address in the ingress network, called its identity address, is a fixed base address
  * plus the node's number.
  */
-uint32_t gate_peer_number(const struct plan_peer *p)
+uint32_t gate_peer_number(const struct remote_endpoint *p)
 {
 	return p->address - plan_identity_address(0);
 }
 
 static int compare_peers(const void *a, const void *b)
 {
-	uint32_t x = ((const struct plan_peer *)a)->address;
-	uint32_t y = ((const struct plan_peer *)b)->address;
+	uint32_t x = ((const struct remote_endpoint *)a)->address;
+	uint32_t y = ((const struct remote_endpoint *)b)->address;
 
 	return (x > y) - (x < y);
 }
@@ -165,7 +165,7 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 {
 	const Pb__NodePeer *self = omap_get(&v->peers, omap_id(self_id));
 	struct omap_iter it = omap_begin(&v->peers);
-	struct plan_peer *peers = sw_new_n(struct plan_peer, omap_count(&v->peers) + 1);
+	struct remote_endpoint *peers = sw_new_n(struct remote_endpoint, omap_count(&v->peers) + 1);
 	size_t n = 0;
 	bool unchanged;
 	uint32_t number = self != NULL ? self->number : 0;
@@ -178,7 +178,7 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 			record_stale_node_flows(g, p->number);
 		else
 			omap_remove(&g->down_nodes, omap_id(p->number));
-		peers[n++] = (struct plan_peer){plan_identity_address(p->number), p->address};
+		peers[n++] = (struct remote_endpoint){plan_identity_address(p->number), p->address};
 	}
 	qsort(peers, n, sizeof *peers, compare_peers);
 	unchanged = g->node_number == number && n == g->n_peers &&

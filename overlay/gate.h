@@ -51,7 +51,7 @@ void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t rou
 /** Returns this node's number, or 0 if it has none yet. */
 uint32_t gate_node_number(const struct gate *g);
 /** Returns the sorted list of other nodes' gates, which is valid until the next refresh. */
-const struct plan_peer *gate_peers(const struct gate *g, size_t *ret_n);
+const struct remote_endpoint *gate_peers(const struct gate *g, size_t *ret_n);
 /** Returns the number of the current generation. It starts at 0 and increases with each change. */
 uint64_t gate_generation(const struct gate *g);
 /** Returns the last generation in which the ports, the nodes or the open services changed. */

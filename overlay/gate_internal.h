@@ -51,11 +51,11 @@ struct gate {
 	uint32_t (*get_local_address)(void *arg, uint64_t task_id);
 	void *arg;
 	uint64_t generation;
-	uint64_t layout_generation;  /* the last generation in which ports or nodes changed */
-	uint64_t nodes_generation;   /* the last generation in which nodes changed */
-	uint64_t rebuild_generation; /* the last generation that required new tables */
-	uint32_t node_number;        /* this node's number in the ingress network; 0 = none yet */
-	struct plan_peer *peers;     /* the other nodes' gates, sorted by address */
+	uint64_t layout_generation;    /* the last generation in which ports or nodes changed */
+	uint64_t nodes_generation;     /* the last generation in which nodes changed */
+	uint64_t rebuild_generation;   /* the last generation that required new tables */
+	uint32_t node_number;          /* this node's number in the ingress network; 0 = none yet */
+	struct remote_endpoint *peers; /* the other nodes' gates, sorted by address */
 	size_t n_peers, cap_peers;
 	struct omap services;        /* service ID -> struct gate_service */
 	struct omap down_nodes;      /* numbers of the nodes that are down or removed */
@@ -67,5 +67,5 @@ struct gate {
 };
 
 /* Returns the number of the node that the peer gate belongs to. */
-uint32_t gate_peer_number(const struct plan_peer *p);
+uint32_t gate_peer_number(const struct remote_endpoint *p);
 bool gate_publishes(const struct gate_service *s, Pb__Protocol protocol, uint16_t published);

@@ -67,11 +67,11 @@ static void append_dnat_rules(const struct gate_service *s, const struct gate_po
 		sw_buf_addf(out, "%snumgen inc mod %zu map { ", prefix, s->n_backends);
 		for (size_t i = 0; i < s->n_backends; i++)
 			sw_buf_addf(out, "%s%zu : %s", i > 0 ? ", " : "", i,
-				    addr_text(family, s->backends[i]).s);
+				    addr_text(family, s->backends[i]).text);
 		sw_buf_addf(out, " } : %u\n", port->target);
 	}
 	sw_buf_addf(out, family == ADDR_IPV6 ? "%s[%s]:%u\n" : "%s%s:%u\n", prefix,
-		    addr_text(family, s->backends[s->n_backends - 1]).s, port->target);
+		    addr_text(family, s->backends[s->n_backends - 1]).text, port->target);
 }
 
 /* Rewrites the port's chain l_PROTO_PORT, which sends the connection to a local task (DNAT). */
@@ -250,8 +250,8 @@ static uint64_t append_tables(const struct gate *g, struct sw_buf *out)
 	sw_buf_addf(out,
 		    "add element inet gate identity { %s }\n"
 		    "add element inet gate identity6 { %s }\n",
-		    addr_text(ADDR_IPV4, plan_identity_address(g->node_number)).s,
-		    addr_text(ADDR_IPV6, plan_identity_address(g->node_number)).s);
+		    addr_text(ADDR_IPV4, plan_identity_address(g->node_number)).text,
+		    addr_text(ADDR_IPV6, plan_identity_address(g->node_number)).text);
 	return sw_hash_str(sw_buf_str(out) + start);
 }
 

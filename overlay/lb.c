@@ -252,10 +252,10 @@ static void append_backends(const struct lb *lb, const struct service *s, struct
 		sw_buf_addf(out,
 			    "add rule ip lb_%s s_%s meta l4proto tcp reject with tcp reset\n"
 			    "add rule ip lb_%s s_%s reject with icmp type port-unreachable\n",
-			    network_id.s, service_id.s, network_id.s, service_id.s);
+			    network_id.text, service_id.text, network_id.text, service_id.text);
 		return;
 	}
-	sw_buf_addf(out, "add rule ip lb_%s s_%s dnat to ", network_id.s, service_id.s);
+	sw_buf_addf(out, "add rule ip lb_%s s_%s dnat to ", network_id.text, service_id.text);
 	if (n_accepting > 1)
 		sw_buf_addf(out, "numgen inc mod %zu map { ", n_accepting);
 	for (size_t i = 0; i < s->n_backends; i++) {
@@ -265,14 +265,14 @@ static void append_backends(const struct lb *lb, const struct service *s, struct
 			sw_buf_addf(out, "%s%zu : ", n_written > 0 ? ", " : "",
 				    (n_written + s->round_robin_offset) % n_accepting);
 		last_backend = s->backends[i].address;
-		sw_buf_adds(out, ip_text(last_backend).s);
+		sw_buf_adds(out, ip_text(last_backend).text);
 		n_written++;
 	}
 	sw_buf_adds(out, n_accepting > 1 ? " }\n" : "\n");
 	/* A fallback for packets that arrive while the map is being replaced; see gate_text.c. */
 	if (n_accepting > 1)
-		sw_buf_addf(out, "add rule ip lb_%s s_%s dnat to %s\n", network_id.s, service_id.s,
-			    ip_text(last_backend).s);
+		sw_buf_addf(out, "add rule ip lb_%s s_%s dnat to %s\n", network_id.text,
+			    service_id.text, ip_text(last_backend).text);
 }
 
 /*
@@ -303,16 +303,17 @@ static void append_service(const struct lb *lb, const struct service *s, struct 
 	sw_buf_addf(out,
 		    "add chain ip lb_%s s_%s\n"
 		    "flush chain ip lb_%s s_%s\n",
-		    network_id.s, service_id.s, network_id.s, service_id.s);
+		    network_id.text, service_id.text, network_id.text, service_id.text);
 	if (!s->removed)
 		append_backends(lb, s, out);
-	sw_buf_addf(out, "add element ip lb_%s vips { %s : jump s_%s }\n", network_id.s,
-		    ip_text(s->vip).s, service_id.s);
+	sw_buf_addf(out, "add element ip lb_%s vips { %s : jump s_%s }\n", network_id.text,
+		    ip_text(s->vip).text, service_id.text);
 	if (s->removed)
 		sw_buf_addf(out,
 			    "delete element ip lb_%s vips { %s }\n"
 			    "delete chain ip lb_%s s_%s\n",
-			    network_id.s, ip_text(s->vip).s, network_id.s, service_id.s);
+			    network_id.text, ip_text(s->vip).text, network_id.text,
+			    service_id.text);
 }
 
 void lb_append_commands(const struct lb *lb, uint64_t since, struct sw_buf *out)
@@ -330,7 +331,7 @@ void lb_append_commands(const struct lb *lb, uint64_t since, struct sw_buf *out)
 			    "%s\n}\n"
 			    "chain resolver { type filter hook output priority 0;\n"
 			    "%s\n}\n}\n",
-			    network_id.s, network_id.s, network_id.s, dispatch_rule,
+			    network_id.text, network_id.text, network_id.text, dispatch_rule,
 			    silence_resolver_rule);
 	}
 	/* Removals come first, because a new service may reuse a removed service's VIP. */

@@ -50,11 +50,13 @@ static void append_host_port_rule(const struct nat_port *p, enum addr_family f,
 	if (p->binding.interface[0] != 0)
 		sw_buf_addf(out, "iifname \"%s\" ", p->binding.interface);
 	if (addr_bind_is_specific(&p->binding))
-		sw_buf_addf(out, "%s daddr %s ", families[f].name, addr_bind_text(&p->binding).s);
-	sw_buf_addf(
-		out,
-		f == ADDR_IPV6 ? "%s dport %u dnat to [%s]:%u\n" : "%s dport %u dnat to %s:%u\n",
-		protocols[p->protocol].name, p->published, addr_text(f, p->address).s, p->target);
+		sw_buf_addf(out, "%s daddr %s ", families[f].name,
+			    addr_bind_text(&p->binding).text);
+	sw_buf_addf(out,
+		    f == ADDR_IPV6 ? "%s dport %u dnat to [%s]:%u\n"
+				   : "%s dport %u dnat to %s:%u\n",
+		    protocols[p->protocol].name, p->published, addr_text(f, p->address).text,
+		    p->target);
 }
 
 /*
@@ -87,7 +89,7 @@ static void append_set_element(const struct gate_port *port, const struct bindin
 	if (kind->has_interface)
 		sw_buf_addf(out, "\"%s\" . ", port->binding.interface);
 	if (kind->has_address)
-		sw_buf_addf(out, "%s . ", addr_bind_text(&port->binding).s);
+		sw_buf_addf(out, "%s . ", addr_bind_text(&port->binding).text);
 	sw_buf_addf(out, "%s . %u", protocols[port->protocol].name, port->published);
 }
 
@@ -135,7 +137,7 @@ static void append_ingress_rules(const char *name_prefix, const struct plan_host
 			    families[f].name, name_prefix, kind->has_interface ? "iifname . " : "",
 			    kind->has_address ? families[f].name : "",
 			    kind->has_address ? " daddr . " : "", kind->set_name,
-			    addr_text(f, plan_identity_address(host->node_number)).s);
+			    addr_text(f, plan_identity_address(host->node_number)).text);
 }
 
 /*
@@ -191,9 +193,10 @@ static void append_drop_rules(const struct plan_host *host, enum addr_family f, 
 		    "iifname != { \"lo\", \"%s\", \"%s\" } %s daddr %s/%u drop\n"
 		    "iifname \"%s\" %s daddr %s/%u drop\n",
 		    host->gate_interface, host->wireguard_interface, families[f].name,
-		    addr_text(f, plan_identity_address(0)).s,
+		    addr_text(f, plan_identity_address(0)).text,
 		    PLAN_IDENTITY_PREFIX_LEN + extra_prefix_bits, host->gate_interface,
-		    families[f].name, addr_text(f, plan_mesh_address(0)).s, 16 + extra_prefix_bits);
+		    families[f].name, addr_text(f, plan_mesh_address(0)).text,
+		    16 + extra_prefix_bits);
 	if (host->agent_port != 0)
 		sw_buf_addf(out,
 			    "iifname \"%s\" tcp dport %u tcp flags & (syn | ack) == syn drop\n",
@@ -236,7 +239,7 @@ static void append_forward_and_snat_chains(const struct plan_host *host, enum ad
 	struct addr_text host_address = addr_text(f, host->underlay_address);
 	char subnet_text[INET6_ADDRSTRLEN + 4];
 
-	snprintf(subnet_text, sizeof subnet_text, "%s/%u", addr_text(f, subnet).s,
+	snprintf(subnet_text, sizeof subnet_text, "%s/%u", addr_text(f, subnet).text,
 		 host->prefix_len + (f == ADDR_IPV6 ? (unsigned)ADDR_IPV6_PREFIX_BITS : 0));
 	sw_buf_addf(out,
 		    "chain forward { type filter hook forward priority filter;\n"
@@ -247,12 +250,12 @@ static void append_forward_and_snat_chains(const struct plan_host *host, enum ad
 		sw_buf_addf(out,
 			    "oifname \"%s\" ip saddr 127.0.0.0/8 snat to %s\n"
 			    "oifname \"%s\" ip saddr @others snat to %s\n",
-			    host->gate_interface, host_address.s, host->gate_interface,
-			    host_address.s);
+			    host->gate_interface, host_address.text, host->gate_interface,
+			    host_address.text);
 	sw_buf_addf(out,
 		    "oifname \"%s\" %s saddr %s snat to %s\n"
 		    "%s saddr %s masquerade\n}\n",
-		    host->gate_interface, families[f].name, subnet_text, host_address.s,
+		    host->gate_interface, families[f].name, subnet_text, host_address.text,
 		    families[f].name, subnet_text);
 }
 
@@ -304,7 +307,7 @@ void nat_append_foreign_subnets(const char *name_prefix, const struct plan_state
 		if (*separator == '{')
 			sw_buf_addf(out, "add element ip %s_net others ", name_prefix);
 		sw_buf_addf(out, "%s%s/%u", separator,
-			    addr_text(ADDR_IPV4, a->address & cidr_mask(a->prefix_len)).s,
+			    addr_text(ADDR_IPV4, a->address & cidr_mask(a->prefix_len)).text,
 			    a->prefix_len);
 		separator = ", ";
 	}

@@ -160,11 +160,11 @@ static void queue_cleanup(struct net *n, const struct sync_batch *batch)
 	n->n_current_removals = 0;
 	if (count > 0)
 		batch_add_removals(get_cleanup_batch(n), take_ptr(&n->current_removals), count);
-	for (size_t i = 0; i < batch->to_close.n; i++) {
+	for (size_t i = 0; i < batch->to_close.n_fds; i++) {
 		struct sync_close_list *list = &get_cleanup_batch(n)->to_close;
 
-		sw_grow(list->fds, list->cap, list->n + 1);
-		list->fds[list->n++] = batch->to_close.fds[i];
+		sw_grow(list->fds, list->cap, list->n_fds + 1);
+		list->fds[list->n_fds++] = batch->to_close.fds[i];
 	}
 }
 
@@ -323,7 +323,7 @@ static void net_on_batch_done(void *arg, struct sync_batch *batch)
 		n->verify_host = true;
 	}
 	queue_cleanup(n, batch);
-	batch->to_close.n = 0;
+	batch->to_close.n_fds = 0;
 	/*
 	 * Wait twice as long as this batch took before updating all sandboxes again, so that such
 	 * updates use at most a third of the applier's time.

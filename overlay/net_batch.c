@@ -16,8 +16,8 @@ enum { SANDBOXES_PER_BATCH_MAX = 16 };
 
 static int compare_peer_addresses(const void *a, const void *b)
 {
-	uint32_t x = ((const struct plan_peer *)a)->address;
-	uint32_t y = ((const struct plan_peer *)b)->address;
+	uint32_t x = ((const struct remote_endpoint *)a)->address;
+	uint32_t y = ((const struct remote_endpoint *)b)->address;
 
 	return (x > y) - (x < y);
 }
@@ -53,14 +53,14 @@ static void add_network(const struct net *n, const struct view *v, struct sync_b
 		item->plan.local_address = wireguard_address(net_own_node_number(n, v));
 		item->plan.port = n->host.encrypted_vxlan_port;
 	}
-	item->plan.peers = sw_new_n(struct plan_peer, omap_count(&v->endpoints) + 1);
+	item->plan.peers = sw_new_n(struct remote_endpoint, omap_count(&v->endpoints) + 1);
 	while ((e = omap_next(&it)) != NULL) {
 		uint32_t node_address = item->is_encrypted ? node_wireguard_address(v, e->node_id)
 							   : e->node_address;
 
 		if (e->address != 0 && node_address != 0 && e->node_address != n->underlay_address)
 			item->plan.peers[item->plan.n_peers++] =
-				(struct plan_peer){e->address, node_address};
+				(struct remote_endpoint){e->address, node_address};
 	}
 	qsort(item->plan.peers, item->plan.n_peers, sizeof *item->plan.peers,
 	      compare_peer_addresses);
@@ -106,7 +106,7 @@ static void add_sandboxes_in_state(struct net *n, enum sandbox_state state,
 
 	for (struct sandbox *sandbox; (sandbox = omap_next(&it)) != NULL;) {
 		if (!sandbox->dirty || sandbox->state != state ||
-		    !sandbox_can_be_applied(n, sandbox))
+		    !sandbox_is_ready_to_configure(n, sandbox))
 			continue;
 		if (batch->n_sandboxes == SANDBOXES_PER_BATCH_MAX) {
 			n->dirty = true; /* the others follow in the next batch */

@@ -143,7 +143,7 @@ void batch_add_gate(struct net *n, struct sync_batch *batch)
 	const struct network *ingress = find_ingress(n);
 	struct sw_buf commands = SW_BUF_INIT(BUFFER_SIZE_MAX),
 		      takeover_commands = SW_BUF_INIT(BUFFER_SIZE_MAX);
-	const struct plan_peer *peers;
+	const struct remote_endpoint *peers;
 
 	if (n->host.node_number == 0)
 		return;

@@ -157,7 +157,7 @@ void sandbox_discard(struct net *n, struct sandbox *sandbox);
 /**
  * Whether the views of the sandbox's networks have arrived, and no conflicting removal is pending.
  */
-bool sandbox_can_be_applied(const struct net *n, const struct sandbox *sandbox);
+bool sandbox_is_ready_to_configure(const struct net *n, const struct sandbox *sandbox);
 /** The DNS resolver's callback (dns_views_fn). Stores the views of a task's networks in `ret`. */
 size_t sandbox_get_views(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 char *sandbox_path(const struct net *n, uint64_t task_id, uint32_t offset);

@@ -24,7 +24,7 @@ struct sandbox *sandbox_get(const struct net *n, uint64_t task_id)
 
 char *sandbox_path(const struct net *n, uint64_t task_id, uint32_t offset)
 {
-	return sw_asprintf("%s/netns/s-%s-%u", n->run_dir, sw_id(task_id).s, offset);
+	return sw_asprintf("%s/netns/s-%s-%u", n->run_dir, sw_id(task_id).text, offset);
 }
 
 void sandbox_free(struct net *n, struct sandbox *sandbox)
@@ -138,7 +138,7 @@ static int check_port_conflicts(struct net *n, const struct net_sandbox_spec *sp
 						       "host port %u is already published by task "
 						       "%s on this node",
 						       spec->ports[k].published,
-						       sw_id(sandbox->task_id).s);
+						       sw_id(sandbox->task_id).text);
 	return 0;
 }
 
@@ -157,7 +157,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox_spec *spec,
 	}
 	if (sandbox != NULL)
 		rc = sw_fail(&err, SW_EEXIST, "task %s already has a sandbox",
-			     sw_id(spec->task_id).s);
+			     sw_id(spec->task_id).text);
 	sandbox = sw_new(struct sandbox);
 	sandbox->on_created = on_created;
 	sandbox->created_arg = arg;
@@ -273,7 +273,7 @@ const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *spec
 	return sandbox->path;
 }
 
-bool sandbox_can_be_applied(const struct net *n, const struct sandbox *sandbox)
+bool sandbox_is_ready_to_configure(const struct net *n, const struct sandbox *sandbox)
 {
 	if (net_is_removing(n, sandbox->task_id, REMOVAL_SANDBOX))
 		return false;
@@ -327,7 +327,7 @@ void batch_add_sandbox(const struct net *n, const struct sandbox *sandbox, struc
 			(uint8_t)(v->network->prefix_len <= 32 ? v->network->prefix_len : 32);
 		interface->mtu = net_network_mtu(n, v);
 		snprintf(interface->outer_name, sizeof interface->outer_name, "v%s",
-			 sw_id(sandbox->task_id).s);
+			 sw_id(sandbox->task_id).text);
 		snprintf(interface->bridge_name, sizeof interface->bridge_name, "br0");
 	}
 	if (!sandbox->has_egress)

@@ -31,7 +31,7 @@ void plan_fini(struct plan *p)
 
 bool plan_invalidates_state(const struct plan *p)
 {
-	for (size_t i = 0; i < p->n; i++)
+	for (size_t i = 0; i < p->n_steps; i++)
 		if (p->steps[i].op != PLAN_PUT_ROUTE && p->steps[i].op != PLAN_PUT_MARK_RULE &&
 		    p->steps[i].op != PLAN_PUT_BLOCK_RULE && p->steps[i].op != PLAN_PUT_NEIGH)
 			return true;
@@ -118,8 +118,8 @@ struct plan_step *plan_add_step(struct plan *p, enum plan_op op, enum plan_side 
 {
 	struct plan_step *s;
 
-	sw_grow(p->steps, p->cap, p->n + 1);
-	s = &p->steps[p->n++];
+	sw_grow(p->steps, p->cap, p->n_steps + 1);
+	s = &p->steps[p->n_steps++];
 	*s = (struct plan_step){.op = op, .side = side};
 	if (name != NULL)
 		snprintf(s->name, sizeof s->name, "%s", name);
@@ -261,7 +261,7 @@ static void add_neigh_step(struct plan *p, enum plan_op op, uint32_t address)
  * Our MAC addresses (plan_mac_from_ipv4) sort in the same order as their IP addresses, so the peers
  * and the actual entries can be compared in a single scan.
  */
-static void diff_sorted_fdb(const struct plan_peer *peers, size_t n_peers, const char *device,
+static void diff_sorted_fdb(const struct remote_endpoint *peers, size_t n_peers, const char *device,
 			    const struct plan_fdb *actual, size_t n_actual, struct plan *p)
 {
 	static const uint8_t our_mac_prefix[2] = {0x02, 0x42};
@@ -290,7 +290,7 @@ static void diff_sorted_fdb(const struct plan_peer *peers, size_t n_peers, const
 	}
 }
 
-void plan_fdb_diff(const struct plan_peer *peers, size_t n, const char *device,
+void plan_fdb_diff(const struct remote_endpoint *peers, size_t n, const char *device,
 		   const struct plan_state *actual, bool device_kept, struct plan *p)
 {
 	struct plan_fdb *fdb = sw_memdup(actual->fdb, actual->n_fdb * sizeof *fdb);
@@ -412,7 +412,7 @@ void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct plan_sta
 	bool links_changed = false;
 	struct plan_step *s;
 
-	for (size_t i = 0; i < p->n; i++)
+	for (size_t i = 0; i < p->n_steps; i++)
 		links_changed = links_changed || p->steps[i].op == PLAN_ADD_VETH ||
 				(p->steps[i].op == PLAN_SET_LINK && p->steps[i].side == PLAN_INNER);
 	if (lo == NULL || !lo->up)

@@ -108,7 +108,7 @@ bool plan_is_foreign_bridge(const struct plan_state *host_state, int index);
 
 /* ---- desired state ---- */
 
-struct plan_peer {                      /* an endpoint on another node */
+struct remote_endpoint {                /* an endpoint on another node */
 	uint32_t address, node_address; /* IPv4 addresses of the endpoint and of its host */
 };
 
@@ -118,7 +118,7 @@ struct plan_net {
 	bool has_vxlan;
 	uint32_t vni, local_address, mtu;
 	uint16_t port;
-	struct plan_peer *peers; /* sorted by address, without duplicates */
+	struct remote_endpoint *peers; /* sorted by address, without duplicates */
 	size_t n_peers;
 };
 
@@ -158,7 +158,7 @@ struct plan_host {
 	/*
 	 * The other nodes' gates, sorted by `address`, which is the node's plan_identity_address.
 	 */
-	struct plan_peer *peers;
+	struct remote_endpoint *peers;
 	size_t n_peers;
 };
 
@@ -237,7 +237,7 @@ struct plan_step {
 
 struct plan {
 	struct plan_step *steps;
-	size_t n, cap;
+	size_t n_steps, cap;
 };
 
 void plan_fini(struct plan *p);
@@ -265,7 +265,7 @@ void plan_ensure_addr(struct plan *p, enum plan_side side, const struct plan_sta
  * Plans the forwarding entries of a VXLAN device. `device_kept` is false if the device is being
  * recreated.
  */
-void plan_fdb_diff(const struct plan_peer *peers, size_t n, const char *device,
+void plan_fdb_diff(const struct remote_endpoint *peers, size_t n, const char *device,
 		   const struct plan_state *actual, bool device_kept, struct plan *p);
 
 /**

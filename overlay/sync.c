@@ -87,7 +87,7 @@ void sync_batch_free(struct sync_batch *batch)
 
 char *sync_network_path(const char *run_dir, uint64_t network_id)
 {
-	return sw_asprintf("%s/netns/n-%s", run_dir, sw_id(network_id).s);
+	return sw_asprintf("%s/netns/n-%s", run_dir, sw_id(network_id).text);
 }
 
 char *sync_gate_path(const char *run_dir)
@@ -139,7 +139,7 @@ int execute_plan(struct sync_context *ctx, struct netns *outer, struct netns *in
 	struct rtnetlink *previous = NULL;
 	int rc = 0;
 
-	for (size_t i = 0; i < p->n && rc == 0; i++) {
+	for (size_t i = 0; i < p->n_steps && rc == 0; i++) {
 		const struct plan_step *s = &p->steps[i];
 		bool is_inner = s->side == PLAN_INNER || s->op == PLAN_ADD_VETH;
 		struct rtnetlink *rtnl = s->op == PLAN_ADD_VXLAN ? ctx->host.rtnl
@@ -313,7 +313,7 @@ static int apply_interfaces(struct sync_context *ctx, const struct sync_batch *b
 			plan_interface_diff(desired, i, &sandbox_ns->state, &outer_state, &p);
 			rc = execute_plan(ctx, bridge_ns, sandbox_ns, &p, err);
 		}
-		changed = changed || p.n > 0;
+		changed = changed || p.n_steps > 0;
 		plan_fini(&p);
 		plan_state_fini(&outer_state);
 	}
@@ -337,8 +337,8 @@ static void defer_close(struct sync_close_list *to_close, int fd)
 		close(fd);
 		return;
 	}
-	sw_grow(to_close->fds, to_close->cap, to_close->n + 1);
-	to_close->fds[to_close->n++] = fd;
+	sw_grow(to_close->fds, to_close->cap, to_close->n_fds + 1);
+	to_close->fds[to_close->n_fds++] = fd;
 }
 
 uint32_t current_nft_generation(struct sync_close_list *to_close)
@@ -471,7 +471,7 @@ static int remove_namespace(struct sync_context *ctx, const struct sync_removal 
 			if (netns.state.links[i].kind != PLAN_OTHER_KIND)
 				plan_add_step(&plan, PLAN_SELECT_LINK, PLAN_OUTER,
 					      netns.state.links[i].name);
-		if (plan.n > 0)
+		if (plan.n_steps > 0)
 			plan_add_step(&plan, PLAN_DEL_SELECTED_LINKS, PLAN_OUTER, NULL);
 		if (execute_plan(ctx, &netns, NULL, &plan, err) < 0)
 			err = NULL; /* keep the first error; the mount is removed anyway */
@@ -499,12 +499,12 @@ static void remove_egress_links(struct sync_context *ctx, const struct sync_batc
 		plan_egress_veth_name(
 			plan_add_step(&plan, PLAN_SELECT_LINK, PLAN_OUTER, NULL)->name,
 			batch->name_prefix, batch->removals[i].offset_or_vni);
-		if (plan.n % REMOVAL_BATCH_SIZE == 0)
+		if (plan.n_steps % REMOVAL_BATCH_SIZE == 0)
 			plan_add_step(&plan, PLAN_DEL_SELECTED_LINKS, PLAN_OUTER, NULL);
 	}
-	if (plan.n > 0)
+	if (plan.n_steps > 0)
 		plan_add_step(&plan, PLAN_DEL_SELECTED_LINKS, PLAN_OUTER, NULL);
-	if (plan.n > 0 && netns_open(ctx, &gate, path, NETNS_OPEN_EXISTING, NULL) == 0 &&
+	if (plan.n_steps > 0 && netns_open(ctx, &gate, path, NETNS_OPEN_EXISTING, NULL) == 0 &&
 	    execute_plan(ctx, &gate, NULL, &plan, &err) < 0)
 		sw_warn("failed to remove the egress interfaces in one batch",
 			SW_ERR(&err)); /* remove_namespace will remove them instead */
@@ -535,9 +535,9 @@ static void clean_up(struct sync_context *ctx, struct sync_batch *batch)
 	remove_namespaces(ctx, batch, /* of_sandboxes */ false);
 	remove_egress_links(ctx, batch);
 	remove_namespaces(ctx, batch, /* of_sandboxes */ true);
-	for (size_t i = 0; i < batch->to_close.n; i++)
+	for (size_t i = 0; i < batch->to_close.n_fds; i++)
 		close(batch->to_close.fds[i]);
-	batch->to_close.n = 0;
+	batch->to_close.n_fds = 0;
 }
 
 void sync_run(struct sync_context *ctx, struct sync_batch *batch)
@@ -562,13 +562,13 @@ void sync_run(struct sync_context *ctx, struct sync_batch *batch)
 		else if (apply_network(ctx, batch, &batch->networks[i].plan,
 				       &batch->networks[i].err) < 0)
 			sw_wrap(&batch->networks[i].err, "network %s",
-				sw_id(batch->networks[i].plan.id).s);
+				sw_id(batch->networks[i].plan.id).text);
 	for (size_t i = 0; i < batch->n_sandboxes; i++) {
 		struct sync_sandbox *sandbox = &batch->sandboxes[i];
 
 		if (apply_sandbox(ctx, batch, sandbox, &sandbox->err) < 0)
 			sw_wrap(&sandbox->err, "sandbox of task %s",
-				sw_id(sandbox->plan.task_id).s);
+				sw_id(sandbox->plan.task_id).text);
 	}
 	for (size_t i = 0; i < batch->n_lb_updates; i++) {
 		struct sync_lb_update *update = &batch->lb_updates[i];
@@ -576,7 +576,7 @@ void sync_run(struct sync_context *ctx, struct sync_batch *batch)
 		if (!sandbox_creation_failed(batch, update->task_id) &&
 		    apply_lb_update(ctx, batch, update, &update->err) < 0)
 			sw_wrap(&update->err, "update the load balancer of task %s",
-				sw_id(update->task_id).s);
+				sw_id(update->task_id).text);
 	}
 	if (batch->gate.commands != NULL && apply_gate_ports(ctx, batch, &batch->gate.err) < 0)
 		sw_wrap(&batch->gate.err, "update the gate's rules for published ports");

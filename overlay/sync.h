@@ -91,7 +91,7 @@ struct sync_removal {
  */
 struct sync_close_list {
 	int *fds; /* owned */
-	size_t n, cap;
+	size_t n_fds, cap;
 };
 
 /** A batch of work for an applier, and its results. */

@@ -144,7 +144,7 @@ static int check_subnet_conflict(const struct plan_host *h, const struct plan_st
 		       "interface %s has an address in the containers' subnet %s/%u; set "
 		       "egress-subnet in agent.conf to a different subnet",
 		       conflicting_interface,
-		       addr_text(ADDR_IPV4, h->gateway & cidr_mask(h->prefix_len)).s,
+		       addr_text(ADDR_IPV4, h->gateway & cidr_mask(h->prefix_len)).text,
 		       h->prefix_len);
 }
 
@@ -229,7 +229,7 @@ int tear_down_gate(struct sync_context *ctx, const struct sync_batch *batch, str
 {
 	sw_autofree char *path = sync_gate_path(batch->run_dir);
 	struct plan_step step = {.op = PLAN_DEL_LINK};
-	struct plan p = {.steps = &step, .n = 1};
+	struct plan p = {.steps = &step, .n_steps = 1};
 	int rc;
 
 	/*

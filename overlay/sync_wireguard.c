@@ -13,7 +13,7 @@
 static int create_interface(struct sync_context *ctx, const char *name, struct sw_error *err)
 {
 	struct plan_step step = {.op = PLAN_ADD_WIREGUARD};
-	struct plan p = {.steps = &step, .n = 1};
+	struct plan p = {.steps = &step, .n_steps = 1};
 	struct sw_error ignored_err = {0};
 
 	snprintf(step.name, sizeof step.name, "%s", name);
@@ -68,7 +68,7 @@ int apply_wireguard(struct sync_context *ctx, const struct plan_host *h,
 void tear_down_wireguard(struct sync_context *ctx, const struct plan_host *h)
 {
 	struct plan_step step = {.op = PLAN_DEL_LINK};
-	struct plan p = {.steps = &step, .n = 1};
+	struct plan p = {.steps = &step, .n_steps = 1};
 	struct sw_error err;
 
 	/* wireguard-go exits when its interface is deleted. */

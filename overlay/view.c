@@ -44,7 +44,7 @@ static void format_slot(const Pb__Endpoint *e, char out[SW_ID_SIZE])
 	if (e->slot != 0)
 		snprintf(out, SW_ID_SIZE, "%u", e->slot);
 	else
-		snprintf(out, SW_ID_SIZE, "%s", sw_id(e->node_id).s);
+		snprintf(out, SW_ID_SIZE, "%s", sw_id(e->node_id).text);
 }
 
 void view_format_task_name(const Pb__Endpoint *e, char *out, size_t size)
@@ -52,7 +52,7 @@ void view_format_task_name(const Pb__Endpoint *e, char *out, size_t size)
 	char slot[SW_ID_SIZE];
 
 	format_slot(e, slot);
-	snprintf(out, size, "%s.%s.%s", e->service, slot, sw_id(e->task_id).s);
+	snprintf(out, size, "%s.%s.%s", e->service, slot, sw_id(e->task_id).text);
 }
 
 /**
@@ -99,7 +99,7 @@ static bool visit_names(const Pb__Endpoint *e, bool with_service_names,
 	 * containers. By default, it is the first 12 characters of the task's ID.
 	 */
 	if (e->hostname[0] == 0) {
-		snprintf(name, sizeof name, "%.12s", sw_id(e->task_id).s);
+		snprintf(name, sizeof name, "%.12s", sw_id(e->task_id).text);
 		return visit(arg, name);
 	}
 	return is_task_specific_hostname(e, e->hostname) ? visit(arg, e->hostname) : true;

@@ -20,13 +20,13 @@ struct container_id container_id(uint64_t task_id)
 	sw_sha256_of(&big_endian_id, sizeof big_endian_id, digest);
 	/* The container ID is the task ID, padded with bytes from the task ID's hash. */
 	memcpy(digest, &big_endian_id, sizeof big_endian_id);
-	sw_hex(digest, sizeof digest, id.s);
+	sw_hex(digest, sizeof digest, id.text);
 	return id;
 }
 
 bool container_id_has_prefix(uint64_t task_id, const char *prefix)
 {
-	return *prefix != 0 && sw_skip_prefix(container_id(task_id).s, prefix) != NULL;
+	return *prefix != 0 && sw_skip_prefix(container_id(task_id).text, prefix) != NULL;
 }
 
 bool container_id_parse(const char *id, uint64_t *ret_task_id)
@@ -83,10 +83,10 @@ void container_add_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***labe
 	sw_autofree char *name = task_name(a);
 
 	msg_kv_set(labels, n, "com.docker.swarm.task", "");
-	msg_kv_set(labels, n, "com.docker.swarm.task.id", sw_id(a->task->id).s);
+	msg_kv_set(labels, n, "com.docker.swarm.task.id", sw_id(a->task->id).text);
 	msg_kv_set(labels, n, "com.docker.swarm.task.name", name);
-	msg_kv_set(labels, n, "com.docker.swarm.node.id", sw_id(a->task->node_id).s);
-	msg_kv_set(labels, n, "com.docker.swarm.service.id", sw_id(a->task->service_id).s);
+	msg_kv_set(labels, n, "com.docker.swarm.node.id", sw_id(a->task->node_id).text);
+	msg_kv_set(labels, n, "com.docker.swarm.service.id", sw_id(a->task->service_id).text);
 	msg_kv_set(labels, n, "com.docker.swarm.service.name", a->service_name);
 }
 

@@ -12,7 +12,7 @@
  * container in the cluster from its ID alone.
  */
 struct container_id {
-	char s[65];
+	char text[65];
 };
 struct container_id container_id(uint64_t task_id);
 /** Whether the ID of the task's container begins with `prefix`. An empty prefix never matches. */

@@ -21,9 +21,9 @@ char *expand_task_name(const struct expand_values *values)
 {
 	if (values->slot != 0)
 		return sw_asprintf("%s.%u.%s", values->service_name, values->slot,
-				   sw_id(values->task_id).s);
-	return sw_asprintf("%s.%s.%s", values->service_name, sw_id(values->node_id).s,
-			   sw_id(values->task_id).s);
+				   sw_id(values->task_id).text);
+	return sw_asprintf("%s.%s.%s", values->service_name, sw_id(values->node_id).text,
+			   sw_id(values->task_id).text);
 }
 
 json_t *template_data_new(const struct expand_values *values)
@@ -43,13 +43,13 @@ json_t *template_data_new(const struct expand_values *values)
 					    json_string_nocheck(values->service_labels[i]->value));
 	name = expand_task_name(values);
 	slot = values->slot != 0 ? sw_asprintf("%u", values->slot)
-				 : sw_strdup(sw_id(values->node_id).s);
+				 : sw_strdup(sw_id(values->node_id).text);
 	return json_pack("{s:{s:s, s:s, s:o}, s:{s:s, s:s, s:{s:s, s:s}}, s:{s:s, s:s, s:s}}",
-			 "Service", "ID", sw_id(values->service_id).s, "Name", values->service_name,
-			 "Labels", labels, "Node", "ID", sw_id(values->node_id).s, "Hostname",
-			 values->node_hostname, "Platform", "OS", values->os, "Architecture",
-			 values->arch, "Task", "ID", sw_id(values->task_id).s, "Name", name, "Slot",
-			 slot);
+			 "Service", "ID", sw_id(values->service_id).text, "Name",
+			 values->service_name, "Labels", labels, "Node", "ID",
+			 sw_id(values->node_id).text, "Hostname", values->node_hostname, "Platform",
+			 "OS", values->os, "Architecture", values->arch, "Task", "ID",
+			 sw_id(values->task_id).text, "Name", name, "Slot", slot);
 }
 
 /* ---- containers ---- */

@@ -30,7 +30,7 @@ struct level_text level_text(uint32_t level)
 {
 	struct level_text t;
 
-	snprintf(t.s, sizeof t.s, "%u.%u", level >> 16, level & 0xffff);
+	snprintf(t.text, sizeof t.text, "%u.%u", level >> 16, level & 0xffff);
 	return t;
 }
 
@@ -63,7 +63,7 @@ int level_check_program_not_too_old(uint32_t program_level, const Pb__Cluster *c
 		return 0;
 	return sw_fail(err, SW_EPRECOND,
 		       "this cluster needs release %s or later on all nodes: upgrade this node",
-		       level_text(needed_level).s);
+		       level_text(needed_level).text);
 }
 
 int level_check_cluster_not_too_old(uint32_t lowest_level, const Pb__Cluster *cluster,
@@ -77,7 +77,7 @@ int level_check_cluster_not_too_old(uint32_t lowest_level, const Pb__Cluster *cl
 		       "this release can't lead a cluster at level %s: "
 		       "install release %s on all nodes first, "
 		       "then run \"swarmctl update --level now\"",
-		       level_text(level).s, level_text(lowest_level).s);
+		       level_text(level).text, level_text(lowest_level).text);
 }
 
 /* ---- searching a message for fields that need a higher level ---- */

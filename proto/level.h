@@ -32,7 +32,7 @@ extern const struct level_change level_changes[];
 
 /** A level as text, such as "0.2". */
 struct level_text {
-	char s[12];
+	char text[12];
 };
 struct level_text level_text(uint32_t level);
 

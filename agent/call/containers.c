@@ -40,7 +40,7 @@ static int add_matching_container(const struct tasks *tasks, const char *ref,
 		}
 		if (container_id_has_prefix(task_id, ref) ||
 		    (strlen(ref) == DEFAULT_HOSTNAME_LEN &&
-		     sw_skip_prefix(sw_id(task_id).s, ref) != NULL)) {
+		     sw_skip_prefix(sw_id(task_id).text, ref) != NULL)) {
 			found = c;
 			n_matches++;
 		}

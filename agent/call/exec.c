@@ -173,7 +173,7 @@ static void process_on_end(const struct rt_process_result *result, void *ctx)
 		snprintf(e->reason, sizeof e->reason, "%s", result->reason);
 	else if (result->started && task_has_stopped(e))
 		snprintf(e->reason, sizeof e->reason, "task %s ended on node %s",
-			 sw_id(e->task_id).s, e->call.env->hostname);
+			 sw_id(e->task_id).text, e->call.env->hostname);
 	e->exit_reply.reason = e->reason;
 	sw_timer_set(&e->drain_timer, DRAIN_TIMEOUT_MS);
 	maybe_send_exit(e);

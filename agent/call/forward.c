@@ -88,7 +88,8 @@ static void connect_in_thread(struct sw_job *job)
 			return;
 	}
 	sw_fail_sys(&f->err, errno == EINPROGRESS ? ETIMEDOUT : errno,
-		    "failed to connect to 127.0.0.1:%u in task %s", f->port, sw_id(f->task_id).s);
+		    "failed to connect to 127.0.0.1:%u in task %s", f->port,
+		    sw_id(f->task_id).text);
 	f->err.code = SW_EPRECOND; /* the task is at fault, not the node */
 	sw_close_fd(&f->fd);
 }
@@ -130,7 +131,7 @@ static void relay_on_eof(struct relay *r, int errnum)
 		return;
 	}
 	sw_fail_sys(&err, errnum, "the connection to port %u of task %s was lost", f->port,
-		    sw_id(f->task_id).s);
+		    sw_id(f->task_id).text);
 	forward_finish(f, &err);
 }
 

@@ -29,7 +29,6 @@
 #include <unistd.h>
 
 enum {
-	MANAGER_PORT = 2377,
 	BACKOFF_FIRST_MS = 200,
 	BACKOFF_MAX_MS = 1000,
 	STABLE_UPTIME_MS = 1000, /* the back-off is reset if the manager ran for this long */

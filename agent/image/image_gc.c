@@ -108,7 +108,7 @@ static bool must_keep(const struct image_gc *gc, const struct img_image *image)
 	for (char **name = image->names; name != NULL && *name != NULL; name++)
 		if (sw_strmap_has(&gc->needed_images, *name))
 			return true;
-	for (size_t i = 0; i < gc->needed_images.n; i++) {
+	for (size_t i = 0; i < gc->needed_images.n_entries; i++) {
 		const char *at_sign = strchr(gc->needed_images.entries[i].key, '@');
 
 		if (at_sign != NULL && sw_streq(at_sign + 1, image->digest))

@@ -97,7 +97,8 @@ static void fill_report(struct peers *p, Pb__ImageReport *r)
 		msg_add(&r->images, &r->n_images, new_image_change(image));
 	}
 	for (size_t i = 0;
-	     !r->full && i < p->reported_images.n && r->n_images < CHANGES_PER_REPORT_MAX; i++) {
+	     !r->full && i < p->reported_images.n_entries && r->n_images < CHANGES_PER_REPORT_MAX;
+	     i++) {
 		Pb__ImageChange *change;
 
 		if (is_in_image_list(p, p->reported_images.entries[i].key))

@@ -16,7 +16,7 @@ static struct task *lookup_task(const struct tasks *tasks, uint64_t task_id, str
 
 	if (t != NULL && t->id == task_id)
 		return t;
-	sw_fail(err, SW_ENOTFOUND, "No such container: %s", sw_id(task_id).s);
+	sw_fail(err, SW_ENOTFOUND, "No such container: %s", sw_id(task_id).text);
 	return NULL;
 }
 

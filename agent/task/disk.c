@@ -113,7 +113,7 @@ static void search_in_thread(struct sw_job *j)
 	struct sw_error ignored;
 
 	d->deadline_ms = sw_mono_ms() + SEARCH_TIMEOUT_MS;
-	for (size_t i = 0; i < d->task_names.n; i++) {
+	for (size_t i = 0; i < d->task_names.n_entries; i++) {
 		/* the container's writable layer and its log */
 		static const char *const subfolders[] = {"upper", "log"};
 

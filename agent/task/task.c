@@ -400,14 +400,14 @@ static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_e
 	for (size_t i = 0; t->env->on_docker_mount != NULL && i < container_spec->n_mounts; i++)
 		if (mount_is_docker_socket(container_spec->mounts[i]))
 			t->env->on_docker_mount(t->env->arg, container_spec->mounts[i]);
-	snprintf(short_id, sizeof short_id, "%.12s", id.s);
+	snprintf(short_id, sizeof short_id, "%.12s", id.text);
 	const char *hostname =
 		container_spec->hostname[0] != 0 ? container_spec->hostname : short_id;
 	sw_autofree char *hosts = task_hosts_file(t, hostname);
 	sw_autofree char *resolv_conf = task_resolv_conf(t);
 	char **labels = task_labels(t), **env = task_resource_env(t);
 	const struct rt_spec spec = {
-		.id = id.s,
+		.id = id.text,
 		.image = image_of(t),
 		.task = task_spec,
 		.hostname = hostname,

@@ -241,7 +241,7 @@ static void restore_task_from_record(void *arg, Pb__TaskRecord *owned_record)
 	t->started_wall_ms = owned_record->started_ms;
 	owned_record->assignment = NULL;
 	owned_record->revision = NULL;
-	task_take_over(t, rt_find(tasks->env.rt, sw_id(t->id).s), owned_record);
+	task_take_over(t, rt_find(tasks->env.rt, sw_id(t->id).text), owned_record);
 	msg_free(&owned_record->base);
 	omap_set(&tasks->tasks, omap_id(t->id), t);
 	if (t->step >= STEP_CREATED && t->step <= STEP_STOPPING && *tasks->env.net != NULL &&
@@ -641,15 +641,16 @@ struct rt_container *tasks_running_container(const struct tasks *tasks, uint64_t
 	const struct task *t = omap_get(&tasks->tasks, omap_id(task_id));
 
 	if (t == NULL)
-		sw_fail(err, SW_ENOTFOUND, "task %s is not on node %s", sw_id(task_id).s,
+		sw_fail(err, SW_ENOTFOUND, "task %s is not on node %s", sw_id(task_id).text,
 			tasks->env.hostname);
 	else if (t->step == STEP_AWAITING_RESTART)
-		sw_fail(err, SW_EPRECOND, "task %s is waiting to be restarted", sw_id(task_id).s);
+		sw_fail(err, SW_EPRECOND, "task %s is waiting to be restarted",
+			sw_id(task_id).text);
 	else if (t->step > STEP_RUNNING)
 		sw_fail(err, SW_EPRECOND, "task %s has ended, or is being stopped",
-			sw_id(task_id).s);
+			sw_id(task_id).text);
 	else if (t->step < STEP_RUNNING || rt_state_of(t->container) != RT_RUNNING)
-		sw_fail(err, SW_EPRECOND, "task %s is not running yet", sw_id(task_id).s);
+		sw_fail(err, SW_EPRECOND, "task %s is not running yet", sw_id(task_id).text);
 	else
 		return t->container;
 	return NULL;

@@ -32,7 +32,7 @@ static char **read_pairs(struct compose_loader *l, const struct yaml_node *build
 	const struct yaml_node *map = yaml_get(build, key);
 	char **pairs = NULL;
 
-	for (size_t i = 0; map != NULL && i < map->n; i++) {
+	for (size_t i = 0; map != NULL && i < map->n_children; i++) {
 		const struct yaml_node *node = map->pairs[i].value;
 		const char *name = map->pairs[i].key->text;
 		const char *value =
@@ -52,7 +52,7 @@ static char **read_tags(struct compose_loader *l, const struct yaml_node *build,
 	struct compose_path key_path = {path, "tags", 0};
 	char **tags = NULL;
 
-	for (size_t i = 0; list != NULL && i < list->n; i++) {
+	for (size_t i = 0; list != NULL && i < list->n_children; i++) {
 		struct compose_path item_path = {&key_path, NULL, i};
 		sw_autofree char *normalized = NULL;
 		struct sw_error err = {0};
@@ -83,7 +83,7 @@ static char *copy_text_or_empty(const struct yaml_node *map, const char *key)
 static void warn_about_ignored_keys(struct compose_loader *l, const struct yaml_node *build,
 				    const struct compose_path *path)
 {
-	for (size_t i = 0; i < build->n; i++) {
+	for (size_t i = 0; i < build->n_children; i++) {
 		const struct yaml_node *key = build->pairs[i].key;
 		struct compose_path key_path = {path, key->text, 0};
 
@@ -143,7 +143,7 @@ void loader_collect_builds(struct compose_loader *l, const char *stack_name,
 {
 	const struct yaml_node *services = yaml_get(root, "services");
 
-	for (size_t i = 0; services != NULL && i < services->n; i++) {
+	for (size_t i = 0; services != NULL && i < services->n_children; i++) {
 		const struct yaml_node *build = yaml_get(services->pairs[i].value, "build");
 
 		if (build != NULL && !yaml_is_null(build))

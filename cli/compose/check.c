@@ -97,14 +97,14 @@ static struct yaml_node *check_text_list(struct schema_checker *c, struct yaml_n
 	}
 	if (list->kind != YAML_SEQ)
 		return report_wrong_type(c, n, path, schema_type_text(TYPE_TEXT_LIST));
-	for (size_t i = 0; i < list->n; i++) {
+	for (size_t i = 0; i < list->n_children; i++) {
 		struct compose_path child_path = {path, NULL, i};
 		struct yaml_node *item = check_scalar(c, TYPE_TEXT, list->items[i], &child_path);
 
 		if (item)
 			list->items[kept++] = item;
 	}
-	list->n = kept;
+	list->n_children = kept;
 	return list;
 }
 
@@ -181,10 +181,10 @@ static void add_pair_from_item(struct schema_checker *c, const struct schema_key
 bool check_list_length(struct schema_checker *c, const struct yaml_node *list,
 		       const struct compose_path *path)
 {
-	if (list->n > YAML_MAP_MAX)
+	if (list->n_children > YAML_MAP_MAX)
 		diag_report(c->diag, DIAG_ERROR, list, path, "has more than %d items",
 			    YAML_MAP_MAX);
-	return list->n <= YAML_MAP_MAX;
+	return list->n_children <= YAML_MAP_MAX;
 }
 
 static struct yaml_node *check_pairs(struct schema_checker *c, const struct schema_key *k,
@@ -198,7 +198,7 @@ static struct yaml_node *check_pairs(struct schema_checker *c, const struct sche
 		map->has_override_tag = n->has_override_tag;
 		if (!check_list_length(c, n, path))
 			return NULL;
-		for (size_t i = 0; i < n->n; i++) {
+		for (size_t i = 0; i < n->n_children; i++) {
 			struct compose_path child_path = {path, NULL, i};
 
 			if (check_scalar(c, TYPE_TEXT, n->items[i], &child_path))
@@ -208,7 +208,7 @@ static struct yaml_node *check_pairs(struct schema_checker *c, const struct sche
 	}
 	if (n->kind != YAML_MAP)
 		return report_wrong_type(c, n, path, schema_type_text(TYPE_PAIRS));
-	for (size_t i = 0; i < map->n; i++) {
+	for (size_t i = 0; i < map->n_children; i++) {
 		struct compose_path child_path = {path, map->pairs[i].key->text, 0};
 
 		if (!check_pair_value(c, map->pairs[i].value, &child_path))
@@ -217,7 +217,7 @@ static struct yaml_node *check_pairs(struct schema_checker *c, const struct sche
 			set_text(c, map->pairs[i].value, "");
 		map->pairs[kept++] = map->pairs[i];
 	}
-	map->n = kept;
+	map->n_children = kept;
 	return map;
 }
 
@@ -239,7 +239,7 @@ static struct yaml_node *check_named_objects(struct schema_checker *c, const str
 
 	if (n->kind != YAML_MAP)
 		return report_wrong_type(c, n, path, schema_type_text(TYPE_NAMED));
-	for (size_t i = 0; i < n->n; i++) {
+	for (size_t i = 0; i < n->n_children; i++) {
 		struct yaml_pair *pair = &n->pairs[i];
 		struct compose_path child_path = {path, pair->key->text, 0};
 
@@ -268,8 +268,8 @@ static struct yaml_node *check_named_objects(struct schema_checker *c, const str
 		check_mapping(c, k->sublevel, pair->value, &child_path);
 		n->pairs[kept++] = *pair;
 	}
-	n->had_errors |= kept < n->n;
-	n->n = kept;
+	n->had_errors |= kept < n->n_children;
+	n->n_children = kept;
 	return n;
 }
 
@@ -280,7 +280,7 @@ static struct yaml_node *check_object_list(struct schema_checker *c, const struc
 
 	if (n->kind != YAML_SEQ)
 		return report_wrong_type(c, n, path, schema_type_text(TYPE_LIST));
-	for (size_t i = 0; i < n->n; i++) {
+	for (size_t i = 0; i < n->n_children; i++) {
 		struct compose_path child_path = {path, NULL, i};
 
 		if (n->items[i]->kind != YAML_MAP) {
@@ -290,7 +290,7 @@ static struct yaml_node *check_object_list(struct schema_checker *c, const struc
 		check_mapping(c, k->sublevel, n->items[i], &child_path);
 		n->items[kept++] = n->items[i];
 	}
-	n->n = kept;
+	n->n_children = kept;
 	return n;
 }
 
@@ -391,7 +391,7 @@ static void check_mapping(struct schema_checker *c, const struct schema_level *l
 {
 	size_t kept = 0;
 
-	for (size_t i = 0; i < map->n; i++) {
+	for (size_t i = 0; i < map->n_children; i++) {
 		struct compose_path child_path = {path, map->pairs[i].key->text, 0};
 
 		if (check_entry(c, level, &map->pairs[i], map->from_short_form, &child_path))
@@ -399,7 +399,7 @@ static void check_mapping(struct schema_checker *c, const struct schema_level *l
 		else
 			map->had_errors = true;
 	}
-	map->n = kept;
+	map->n_children = kept;
 	for (size_t i = 0; i < level->n_keys && !map->had_errors; i++)
 		if (level->keys[i].required && yaml_get(map, level->keys[i].name) == NULL)
 			diag_report(c->diag, DIAG_ERROR, map, path, "%s is required",

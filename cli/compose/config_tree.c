@@ -118,7 +118,7 @@ static struct yaml_node *render_untyped(struct compose_loader *l, const struct y
 		return unquoted_node(l, boolean ? "true" : "false", n);
 	if (n->kind == YAML_SCALAR)
 		*out = *n;
-	for (size_t i = 0; n->kind != YAML_SCALAR && i < n->n; i++)
+	for (size_t i = 0; n->kind != YAML_SCALAR && i < n->n_children; i++)
 		if (n->kind == YAML_SEQ)
 			yaml_append_item(l->pool, out, render_untyped(l, n->items[i]));
 		else
@@ -143,7 +143,7 @@ static struct yaml_node *render_short_form(struct compose_loader *l,
 		return unquoted_node(l, soft, map);
 	if (sw_streq(level->name, "env_file[]"))
 		return yaml_get(map, "path");
-	if (sw_streq(level->name, "networks of a service") && map->n == 0) {
+	if (sw_streq(level->name, "networks of a service") && map->n_children == 0) {
 		struct yaml_node *null = yaml_new_text(l->pool, "null", map);
 
 		null->quoted = false;
@@ -156,7 +156,7 @@ static bool was_written_as_list(const struct yaml_node *depends_on)
 {
 	bool all_from_short_form = depends_on->kind == YAML_MAP;
 
-	for (size_t i = 0; all_from_short_form && i < depends_on->n; i++)
+	for (size_t i = 0; all_from_short_form && i < depends_on->n_children; i++)
 		all_from_short_form = depends_on->pairs[i].value->from_short_form;
 	return all_from_short_form;
 }
@@ -167,7 +167,7 @@ static struct yaml_node *render_named_objects(struct compose_loader *l, const st
 	bool as_list = sw_streq(k->name, "depends_on") && was_written_as_list(map);
 	struct yaml_node *out = yaml_new(l->pool, as_list ? YAML_SEQ : YAML_MAP, map);
 
-	for (size_t i = 0; map->kind == YAML_MAP && i < map->n; i++) {
+	for (size_t i = 0; map->kind == YAML_MAP && i < map->n_children; i++) {
 		struct yaml_node *key = map->pairs[i].key, *value;
 
 		if (as_list) {
@@ -189,7 +189,7 @@ static struct yaml_node *render_list(struct compose_loader *l, const struct sche
 {
 	struct yaml_node *out = yaml_new(l->pool, YAML_SEQ, list);
 
-	for (size_t i = 0; i < list->n; i++) {
+	for (size_t i = 0; i < list->n_children; i++) {
 		struct yaml_node *item = render_short_form(l, k->sublevel, list->items[i]);
 		const char *type;
 
@@ -221,7 +221,7 @@ static struct yaml_node *render_value(struct compose_loader *l, const struct sch
 	if (IS_LISTED(omitted_once_resolved, level->name, k->name) && !l->uses_stack_deploy_rules)
 		return NULL;
 	if (k->type == TYPE_NAMED)
-		return n->n == 0 ? NULL : render_named_objects(l, k, n);
+		return n->n_children == 0 ? NULL : render_named_objects(l, k, n);
 	if (k->type == TYPE_LIST && n->kind == YAML_SEQ)
 		return render_list(l, k, n);
 	if (k->type == TYPE_OBJECT)
@@ -246,7 +246,7 @@ static struct yaml_node *render_mapping(struct compose_loader *l, const struct s
 {
 	struct yaml_node *out = yaml_new(l->pool, YAML_MAP, map);
 
-	for (size_t i = 0; i < map->n; i++) {
+	for (size_t i = 0; i < map->n_children; i++) {
 		const struct yaml_pair *pair = &map->pairs[i];
 		const struct schema_key *k = schema_find(level, pair->key->text);
 		struct yaml_node *value = k ? render_value(l, level, k, pair->value, map)
@@ -288,9 +288,9 @@ static struct yaml_node *escape_tree(struct compose_loader *l, struct yaml_node 
 	if (n->kind == YAML_SCALAR)
 		return escape_dollar_signs(l, n);
 	out = yaml_new(l->pool, n->kind, n);
-	for (size_t i = 0; n->kind == YAML_SEQ && i < n->n; i++)
+	for (size_t i = 0; n->kind == YAML_SEQ && i < n->n_children; i++)
 		yaml_append_item(l->pool, out, escape_tree(l, n->items[i]));
-	for (size_t i = 0; n->kind == YAML_MAP && i < n->n; i++)
+	for (size_t i = 0; n->kind == YAML_MAP && i < n->n_children; i++)
 		yaml_append_pair(l->pool, out, n->pairs[i].key, escape_tree(l, n->pairs[i].value));
 	return out;
 }

@@ -62,7 +62,7 @@ void convert_pairs(const struct yaml_node *map, const char *key, Pb__KeyValue **
 {
 	const struct yaml_node *node = yaml_get(map, key);
 
-	for (size_t i = 0; node && node->kind == YAML_MAP && i < node->n; i++) {
+	for (size_t i = 0; node && node->kind == YAML_MAP && i < node->n_children; i++) {
 		const struct yaml_node *value = node->pairs[i].value;
 
 		msg_kv_set(pairs, n, node->pairs[i].key->text,
@@ -75,7 +75,7 @@ void convert_strings(const struct yaml_node *map, const char *key, char ***strin
 {
 	const struct yaml_node *list = yaml_get(map, key);
 
-	for (size_t i = 0; list && list->kind == YAML_SEQ && i < list->n; i++)
+	for (size_t i = 0; list && list->kind == YAML_SEQ && i < list->n_children; i++)
 		msg_add_str(strings, n, list->items[i]->text);
 }
 
@@ -156,11 +156,11 @@ static int compare_by_name(const void *pa, const void *pb)
  */
 static void find_awaited_services(struct converter *c, const struct yaml_node *services)
 {
-	for (size_t i = 0; services && i < services->n; i++) {
+	for (size_t i = 0; services && i < services->n_children; i++) {
 		const struct yaml_node *depends_on =
 			yaml_get(services->pairs[i].value, "depends_on");
 
-		for (size_t k = 0; depends_on && k < depends_on->n; k++) {
+		for (size_t k = 0; depends_on && k < depends_on->n_children; k++) {
 			const char *condition =
 				yaml_get_text(depends_on->pairs[k].value, "condition");
 
@@ -180,7 +180,7 @@ Pb__StackSpec *convert_stack(struct compose_loader *l, const char *name,
 	c.spec = NEW_MESSAGE(Pb__StackSpec, PB__STACK_SPEC__INIT);
 	msg_set_str(&c.spec->name, name);
 	find_awaited_services(&c, services);
-	for (size_t i = 0; services && services->kind == YAML_MAP && i < services->n; i++)
+	for (size_t i = 0; services && services->kind == YAML_MAP && i < services->n_children; i++)
 		convert_service(&c, services->pairs[i].key->text, services->pairs[i].value);
 	/*
 	 * Compose turns `container_name` and `links` into aliases; `docker stack deploy` doesn't.

@@ -78,7 +78,7 @@ static void convert_environment(Pb__ContainerSpec *out, const struct yaml_node *
 {
 	const struct yaml_node *map = yaml_get(service, "environment");
 
-	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
+	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n_children; i++) {
 		const struct yaml_node *value = map->pairs[i].value;
 		bool name_only = yaml_is_null(value);
 		sw_autofree char *variable =
@@ -137,7 +137,7 @@ static void convert_file_refs(struct converter *c, const struct yaml_node *servi
 		sw_streq(kind, "secrets") ? &c->used_secrets : &c->used_configs;
 	struct compose_path key_path = {path, kind, 0};
 
-	for (size_t i = 0; list && i < list->n; i++) {
+	for (size_t i = 0; list && i < list->n_children; i++) {
 		const struct yaml_node *ref = list->items[i], *definition;
 		const char *source = yaml_get_text(ref, "source"),
 			   *target = yaml_get_text(ref, "target");
@@ -185,7 +185,7 @@ static void convert_ulimits(struct converter *c, Pb__ContainerSpec *out,
 	const struct yaml_node *map = yaml_get(service, "ulimits");
 	struct compose_path key_path = {path, "ulimits", 0};
 
-	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
+	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n_children; i++) {
 		const struct yaml_node *limits = map->pairs[i].value;
 		struct compose_path item_path = {&key_path, map->pairs[i].key->text, 0};
 		Pb__Ulimit *u = NEW_MESSAGE(Pb__Ulimit, PB__ULIMIT__INIT);
@@ -209,7 +209,7 @@ static void convert_devices(struct converter *c, Pb__ContainerSpec *out,
 	const struct yaml_node *list = yaml_get(service, "devices");
 	struct compose_path key_path = {path, "devices", 0};
 
-	for (size_t i = 0; list && i < list->n; i++) {
+	for (size_t i = 0; list && i < list->n_children; i++) {
 		struct compose_path item_path = {&key_path, NULL, i};
 		struct sw_error err = {0};
 		Pb__Device *d;

@@ -201,7 +201,7 @@ static void convert_generic_resources(struct converter *c, Pb__Resources *out,
 	const struct yaml_node *list = yaml_get(reservations, "generic_resources");
 	struct compose_path key_path = {path, "generic_resources", 0};
 
-	for (size_t i = 0; list && i < list->n; i++) {
+	for (size_t i = 0; list && i < list->n_children; i++) {
 		const struct yaml_node *spec = yaml_get(list->items[i], "discrete_resource_spec");
 		const char *kind = yaml_get_text(spec, "kind");
 		struct compose_path item_path = {&key_path, NULL, i};
@@ -363,7 +363,7 @@ static void convert_placement(struct converter *c, Pb__TaskSpec *out,
 		return;
 	out->placement = NEW_MESSAGE(Pb__Placement, PB__PLACEMENT__INIT);
 	list = yaml_get(placement, "constraints");
-	for (size_t i = 0; list && i < list->n; i++) {
+	for (size_t i = 0; list && i < list->n_children; i++) {
 		const char *text = list->items[i]->text;
 		struct compose_path item_path = {&constraints_path, NULL, i};
 
@@ -380,7 +380,7 @@ static void convert_placement(struct converter *c, Pb__TaskSpec *out,
 				    text);
 	}
 	list = yaml_get(placement, "preferences");
-	for (size_t i = 0; list && i < list->n; i++) {
+	for (size_t i = 0; list && i < list->n_children; i++) {
 		const char *spread = yaml_get_text(list->items[i], "spread");
 
 		if (spread)

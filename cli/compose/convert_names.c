@@ -105,7 +105,7 @@ void convert_aliases(struct converter *c)
 				    links_path = {&path, "links", 0};
 
 		add_container_name(&names, i, &path);
-		for (size_t k = 0; links && k < links->n; k++) {
+		for (size_t k = 0; links && k < links->n_children; k++) {
 			struct compose_path item_path = {&links_path, NULL, k};
 
 			add_link(&names, i, links->items[k], &item_path);

@@ -30,7 +30,7 @@ static void convert_ipam(struct converter *c, Pb__NetworkSpec *out, const struct
 		diag_report(c->loader->diag, DIAG_WARNING, yaml_get(ipam, "driver"), &ipam_path,
 			    "\"%.60s\" has no effect: only the default IPAM driver is supported",
 			    driver);
-	for (size_t i = 0; list && i < list->n; i++) {
+	for (size_t i = 0; list && i < list->n_children; i++) {
 		const char *subnet = yaml_get_text(list->items[i], "subnet");
 		const char *gateway = yaml_get_text(list->items[i], "gateway");
 		struct compose_path config_path = {&ipam_path, "config", 0},
@@ -197,9 +197,9 @@ static void convert_all_of_kind(struct converter *c, const char *kind,
 	struct compose_path kind_path = {NULL, kind, 0};
 	struct sw_strmap sorted = {0};
 
-	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++)
+	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n_children; i++)
 		sw_strmap_set(&sorted, map->pairs[i].key->text, map->pairs[i].value);
-	for (size_t i = 0; i < sorted.n; i++) {
+	for (size_t i = 0; i < sorted.n_entries; i++) {
 		struct compose_path key_path = {&kind_path, sorted.entries[i].key, 0};
 
 		convert_object(c, sorted.entries[i].key, sorted.entries[i].value, &key_path);
@@ -217,13 +217,13 @@ void convert_top_level_objects(struct converter *c)
 	 * Networks and volumes are created only if a service uses them; secrets and configs are
 	 * always created.
 	 */
-	for (size_t i = 0; i < c->used_networks.n; i++) {
+	for (size_t i = 0; i < c->used_networks.n_entries; i++) {
 		const char *key = c->used_networks.entries[i].key;
 		struct compose_path key_path = {&networks_path, key, 0};
 
 		convert_network(c, key, yaml_get(networks, key), &key_path);
 	}
-	for (size_t i = 0; i < c->used_volumes.n; i++)
+	for (size_t i = 0; i < c->used_volumes.n_entries; i++)
 		convert_volume(c, c->used_volumes.entries[i].key,
 			       yaml_get(volumes, c->used_volumes.entries[i].key));
 	convert_all_of_kind(c, "secrets", convert_secret);

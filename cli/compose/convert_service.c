@@ -41,7 +41,7 @@ static void convert_ports(struct converter *c, Pb__ServiceSpec *out,
 	const struct yaml_node *list = yaml_get(service, "ports");
 	struct compose_path key_path = {path, "ports", 0};
 
-	for (size_t i = 0; list && i < list->n; i++) {
+	for (size_t i = 0; list && i < list->n_children; i++) {
 		const struct yaml_node *entry = list->items[i];
 		const char *protocol = yaml_get_text(entry, "protocol"),
 			   *mode = yaml_get_text(entry, "mode");
@@ -134,7 +134,7 @@ static void convert_networks(struct converter *c, Pb__ServiceSpec *out, const ch
 			       *mode = yaml_get(service, "network_mode");
 	struct compose_path key_path = {path, "networks", 0}, mode_path = {path, "network_mode", 0};
 
-	if (mode && map && map->n > 0 &&
+	if (mode && map && map->n_children > 0 &&
 	    (is_network_mode(mode->text) || !c->loader->uses_stack_deploy_rules))
 		converter_report_error(c, mode, &mode_path, NULL,
 				       "can't be combined with the networks key");
@@ -157,13 +157,13 @@ static void convert_networks(struct converter *c, Pb__ServiceSpec *out, const ch
 		converter_report_error(c, mode, &mode_path, NULL,
 				       "expected host, none, bridge or default, not \"%.60s\"",
 				       mode->text);
-	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
+	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n_children; i++) {
 		struct compose_path item_path = {&key_path, map->pairs[i].key->text, 0};
 
 		attach_network(c, out, service_key, map->pairs[i].key->text, map->pairs[i].value,
 			       map->pairs[i].key, &item_path);
 	}
-	if (map == NULL || map->n == 0)
+	if (map == NULL || map->n_children == 0)
 		attach_network(c, out, service_key, "default", NULL, service, &key_path);
 	if (out->task->n_networks > 1)
 		qsort(out->task->networks, out->task->n_networks, sizeof *out->task->networks,
@@ -179,7 +179,7 @@ static void convert_depends_on(struct converter *c, Pb__ServiceSpec *out, const 
 	const struct yaml_node *services = yaml_get(c->root, "services");
 	struct compose_path key_path = {path, "depends_on", 0};
 
-	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
+	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n_children; i++) {
 		const char *dependency_key = map->pairs[i].key->text;
 		struct compose_path item_path = {&key_path, dependency_key, 0};
 		sw_autofree char *name = sw_asprintf("%s_%s", c->stack_name, dependency_key);

@@ -76,13 +76,13 @@ static void move_external_name(struct compose_loader *l, struct yaml_node *objec
 
 	if (external == NULL || external->kind != YAML_SCALAR)
 		return;
-	for (size_t i = 0; i < external->n; i++)
+	for (size_t i = 0; i < external->n_children; i++)
 		if (sw_streq(external->pairs[i].key->text, "name"))
 			name = external->pairs[i].value;
 		else
 			diag_report(l->diag, DIAG_ERROR, external->pairs[i].key, &path,
 				    "the only key allowed under \"external\" is \"name\"");
-	external->n = 0;
+	external->n_children = 0;
 	if (name && yaml_get(object, "name")) {
 		diag_report(l->diag, DIAG_ERROR, name, &path,
 			    "external.name and name conflict; only use name");
@@ -107,7 +107,7 @@ static void move_external_names(struct compose_loader *l, struct yaml_node *root
 	for (size_t k = 0; k < SW_COUNT(kinds); k++) {
 		struct yaml_node *map = yaml_get(root, kinds[k]);
 
-		for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++)
+		for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n_children; i++)
 			move_external_name(l, map->pairs[i].value, kinds[k],
 					   map->pairs[i].key->text);
 	}
@@ -118,7 +118,8 @@ void resolve_all_environments(struct compose_loader *l, struct yaml_node *root)
 	struct yaml_node *services = yaml_get(root, "services");
 	struct compose_path services_path = {NULL, "services", 0};
 
-	for (size_t i = 0; services && services->kind == YAML_MAP && i < services->n; i++) {
+	for (size_t i = 0; services && services->kind == YAML_MAP && i < services->n_children;
+	     i++) {
 		struct compose_path path = {&services_path, services->pairs[i].key->text, 0};
 
 		resolve_service_environment(l, services->pairs[i].value, &path);
@@ -173,7 +174,7 @@ bool document_read(struct compose_loader *l, const struct scope *scope, const ch
 	struct sw_error err = {0};
 	struct yaml_reader *reader;
 	struct yaml_node *root = NULL;
-	size_t len = 0, n_docs_before = docs->n;
+	size_t len = 0, n_docs_before = docs->n_children;
 	uint16_t file;
 	bool parsed_ok;
 
@@ -206,7 +207,7 @@ bool document_read(struct compose_loader *l, const struct scope *scope, const ch
 		}
 	}
 	yaml_close(reader);
-	if (parsed_ok && docs->n == n_docs_before)
+	if (parsed_ok && docs->n_children == n_docs_before)
 		diag_report_at(l->diag, DIAG_ERROR, file, 0, 0, NULL, "the file is empty");
-	return parsed_ok && docs->n > n_docs_before;
+	return parsed_ok && docs->n_children > n_docs_before;
 }

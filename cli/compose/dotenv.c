@@ -138,7 +138,7 @@ static int parse_line(struct parser *parser)
 	if (*name == 0 || (*parser->pos != '=' && *parser->pos != 0 && *parser->pos != '\n' &&
 			   *parser->pos != '#'))
 		return fail_at(parser, start, "expected NAME=VALUE");
-	if (parser->variables->n >= VARIABLES_MAX)
+	if (parser->variables->n_entries >= VARIABLES_MAX)
 		return fail_at(parser, start, "more than 10000 variables");
 	if (*parser->pos != '=') {
 		value = sw_strdup(parser->env->getenv(parser->env->arg, name));

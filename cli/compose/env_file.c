@@ -146,20 +146,20 @@ void resolve_service_environment(struct compose_loader *l, struct yaml_node *ser
 	if ((files == NULL || files->has_reset_tag) &&
 	    (environment == NULL || environment_is_reset))
 		return;
-	for (size_t i = 0; files && files->kind == YAML_SEQ && i < files->n; i++) {
+	for (size_t i = 0; files && files->kind == YAML_SEQ && i < files->n_children; i++) {
 		struct compose_path item_path = {&key_path, NULL, i};
 
 		read_env_file(&r, files->items[i], &item_path);
 	}
-	for (size_t i = 0; i < r.file_variables.n; i++)
+	for (size_t i = 0; i < r.file_variables.n_entries; i++)
 		sw_strmap_set(&all_variables, r.file_variables.entries[i].key,
 			      yaml_new_text(l->pool, r.file_variables.entries[i].value, files));
 	for (size_t i = 0; environment && !environment_is_reset && environment->kind == YAML_MAP &&
-			   i < environment->n;
+			   i < environment->n_children;
 	     i++)
 		sw_strmap_set(&all_variables, environment->pairs[i].key->text,
 			      resolve_value(&r, &environment->pairs[i]));
-	for (size_t i = 0; i < all_variables.n; i++)
+	for (size_t i = 0; i < all_variables.n_entries; i++)
 		n_values += yaml_value_count(all_variables.entries[i].value);
 	merged = yaml_new(l->pool, YAML_MAP, environment ? environment : files);
 	merged->has_override_tag =
@@ -168,7 +168,8 @@ void resolve_service_environment(struct compose_loader *l, struct yaml_node *ser
 	 * The variables count towards the limit on the stack's size (YAML_VALUES_MAX). `n_values`
 	 * is the total for all variables, so it is added only in the first iteration.
 	 */
-	for (size_t i = 0; loader_add_to_value_count(l, n_values, merged) && i < all_variables.n;
+	for (size_t i = 0;
+	     loader_add_to_value_count(l, n_values, merged) && i < all_variables.n_entries;
 	     i++, n_values = 0)
 		yaml_append_pair(l->pool, merged,
 				 yaml_new_text(l->pool, all_variables.entries[i].key,

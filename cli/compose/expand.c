@@ -64,7 +64,7 @@ static struct yaml_node *copy_seq(struct expansion *e, const struct yaml_node *n
 
 	copy->has_reset_tag = n->has_reset_tag;
 	copy->has_override_tag = n->has_override_tag;
-	for (size_t i = 0; i < n->n && !e->too_large; i++) {
+	for (size_t i = 0; i < n->n_children && !e->too_large; i++) {
 		struct compose_path child_path = {path, NULL, i};
 
 		yaml_append_item(e->pool, copy, copy_node(e, n->items[i], &child_path));
@@ -89,7 +89,7 @@ static void apply_merge_key(struct expansion *e, struct merge_state *m,
 static void add_missing_pairs(struct expansion *e, struct merge_state *m,
 			      const struct yaml_node *source)
 {
-	for (size_t i = 0; i < source->n && !e->too_large; i++) {
+	for (size_t i = 0; i < source->n_children && !e->too_large; i++) {
 		const struct yaml_pair *pair = &source->pairs[i];
 		struct compose_path child_path = {m->path, pair->key->text, 0};
 
@@ -101,7 +101,7 @@ static void add_missing_pairs(struct expansion *e, struct merge_state *m,
 		yaml_append_pair(e->pool, m->map, pair->key,
 				 copy_node(e, pair->value, &child_path));
 	}
-	for (size_t i = 0; i < source->n && !e->too_large; i++)
+	for (size_t i = 0; i < source->n_children && !e->too_large; i++)
 		if (!source->pairs[i].key->quoted && sw_streq(source->pairs[i].key->text, "<<"))
 			apply_merge_key(e, m, source->pairs[i].value);
 }
@@ -117,7 +117,7 @@ static void apply_merge_key(struct expansion *e, struct merge_state *m,
 	} else if (source->kind == YAML_MAP) {
 		add_missing_pairs(e, m, source);
 	} else if (source->kind == YAML_SEQ) {
-		for (size_t i = 0; i < source->n && !e->too_large; i++)
+		for (size_t i = 0; i < source->n_children && !e->too_large; i++)
 			apply_merge_key(e, m, source->items[i]);
 	} else {
 		diag_report(e->diag, DIAG_ERROR, source, m->path,

@@ -65,13 +65,13 @@ static struct base_file *load_base_file(struct compose_loader *l,
 	base_file->docs = yaml_new(l->pool, YAML_SEQ, file);
 	l->base_files = base_file;
 	document_read(l, scope_new(l, variable_scope, dir), path, file, raw_docs);
-	for (size_t i = 0; i < raw_docs->n; i++) {
+	for (size_t i = 0; i < raw_docs->n_children; i++) {
 		struct yaml_node *root = document_expand(l, raw_docs->items[i]);
 
 		if (root)
 			yaml_append_item(l->pool, base_file->docs, root);
 	}
-	base_file->docs->had_errors = base_file->docs->n == 0;
+	base_file->docs->had_errors = base_file->docs->n_children == 0;
 	return base_file;
 }
 
@@ -98,7 +98,7 @@ static struct yaml_node *find_definition(struct compose_loader *l,
 {
 	struct yaml_node *found = NULL;
 
-	for (size_t i = 0; i < base_file->docs->n; i++) {
+	for (size_t i = 0; i < base_file->docs->n_children; i++) {
 		struct yaml_node *service =
 			base_file->path
 				? validate_and_get_service(l, base_file->docs->items[i], name)
@@ -116,7 +116,7 @@ static size_t tree_value_count(const struct yaml_node *n)
 {
 	size_t sum = yaml_value_count(n);
 
-	for (size_t i = 0; n->kind != YAML_SCALAR && i < n->n; i++)
+	for (size_t i = 0; n->kind != YAML_SCALAR && i < n->n_children; i++)
 		sum += tree_value_count(n->kind == YAML_SEQ ? n->items[i] : n->pairs[i].value);
 	return sum;
 }
@@ -208,7 +208,7 @@ void extends_apply(struct compose_loader *l, struct yaml_node *root)
 		return;
 	yaml_append_item(l->pool, current_document.docs, services);
 	current_document.docs->had_errors = services->had_errors || root->had_errors;
-	for (size_t i = 0; i < services->n; i++) {
+	for (size_t i = 0; i < services->n_children; i++) {
 		struct yaml_pair *pair = &services->pairs[i];
 		struct yaml_node *service =
 			pair->value->kind == YAML_MAP && yaml_get(pair->value, "extends")
@@ -222,7 +222,7 @@ void extends_apply(struct compose_loader *l, struct yaml_node *root)
 	sw_strmap_fini(&current_document.resolved, NULL);
 }
 
-void extends_free_files(struct compose_loader *l)
+void loader_free_extended_files(struct compose_loader *l)
 {
 	for (struct base_file *base_file = l->base_files; base_file; base_file = base_file->next)
 		sw_strmap_fini(&base_file->resolved, NULL);

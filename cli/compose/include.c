@@ -24,7 +24,7 @@ static struct scope *create_project_scope(struct compose_loader *l,
 
 	if (env_files == NULL)
 		scope_read_dotenv(s, include_entry);
-	for (size_t i = 0; env_files && i < env_files->n; i++) {
+	for (size_t i = 0; env_files && i < env_files->n_children; i++) {
 		sw_autofree char *path = scope_resolve_path(outer, env_files->items[i]->text);
 
 		if (!sw_streq(path, "/dev/null")) /* /dev/null means no variables */
@@ -61,7 +61,7 @@ static struct yaml_node *load_included_project(struct compose_loader *l,
 	sw_autostrv char **paths = NULL;
 	bool valid = true;
 
-	for (size_t i = 0; path_nodes && i < path_nodes->n; i++) {
+	for (size_t i = 0; path_nodes && i < path_nodes->n_children; i++) {
 		sw_autofree char *path = loader_resolve_file_path(l, path_nodes->items[i]);
 
 		valid &= path && check_include_chain(l, path_nodes->items[i], path, include_chain);
@@ -78,11 +78,12 @@ static struct yaml_node *load_included_project(struct compose_loader *l,
 
 static bool nodes_equal(const struct yaml_node *a, const struct yaml_node *b)
 {
-	bool equal = a->kind == b->kind && a->n == b->n && sw_streq(a->text, b->text);
+	bool equal =
+		a->kind == b->kind && a->n_children == b->n_children && sw_streq(a->text, b->text);
 
-	for (size_t i = 0; equal && a->kind == YAML_SEQ && i < a->n; i++)
+	for (size_t i = 0; equal && a->kind == YAML_SEQ && i < a->n_children; i++)
 		equal = nodes_equal(a->items[i], b->items[i]);
-	for (size_t i = 0; equal && a->kind == YAML_MAP && i < a->n; i++)
+	for (size_t i = 0; equal && a->kind == YAML_MAP && i < a->n_children; i++)
 		equal = sw_streq(a->pairs[i].key->text, b->pairs[i].key->text) &&
 			nodes_equal(a->pairs[i].value, b->pairs[i].value);
 	return equal;
@@ -97,7 +98,7 @@ static struct yaml_node *without_duplicates(struct compose_loader *l, const stru
 {
 	struct yaml_node *out = yaml_new(l->pool, YAML_MAP, map);
 
-	for (size_t i = 0; map->kind == YAML_MAP && i < map->n; i++) {
+	for (size_t i = 0; map->kind == YAML_MAP && i < map->n_children; i++) {
 		const struct yaml_node *existing_object =
 			yaml_get(existing, map->pairs[i].key->text);
 
@@ -137,7 +138,7 @@ struct yaml_node *include_apply(struct compose_loader *l, struct yaml_node *root
 	const struct yaml_node *list = yaml_get(root, "include");
 
 	yaml_remove(root, "include");
-	for (size_t i = 0; list && i < list->n; i++) {
+	for (size_t i = 0; list && i < list->n_children; i++) {
 		struct yaml_node *project = load_included_project(l, list->items[i], &current);
 
 		if (project)

@@ -114,7 +114,7 @@ static void choose_stack_name(struct compose_loader *l, const struct scope *scop
 	sw_autofree char *expanded_name = NULL;
 	struct sw_error ignored; /* the error is reported later, when the file is expanded */
 
-	for (size_t i = 0; i < docs->n; i++)
+	for (size_t i = 0; i < docs->n_children; i++)
 		if (yaml_get_text(docs->items[i], "name"))
 			raw_name = yaml_get_text(docs->items[i], "name");
 	if (sw_is_empty(chosen) && raw_name &&
@@ -142,7 +142,7 @@ struct yaml_node *load_files(struct compose_loader *l, const struct scope *scope
 					 path_nodes ? path_nodes->items[i] : NULL, docs);
 	if (l->stack_name == NULL)
 		choose_stack_name(l, scope, docs);
-	for (size_t i = 0; i < docs->n; i++) {
+	for (size_t i = 0; i < docs->n_children; i++) {
 		struct yaml_node *root = document_expand(l, docs->items[i]);
 
 		if (root == NULL || !document_normalize(l, root)) {
@@ -258,7 +258,7 @@ int compose_load(const struct compose_options *options, struct compose_result *r
 		msg_free(&ret->spec->base);
 		ret->spec = NULL;
 	}
-	extends_free_files(&l);
+	loader_free_extended_files(&l);
 	diag_free(l.diag);
 	yaml_pool_free(l.pool);
 	scope_free_all(&l);

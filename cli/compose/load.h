@@ -112,7 +112,7 @@ struct yaml_node *include_apply(struct compose_loader *l, struct yaml_node *root
 /** Merges the services of a normalized document with those that they extend. */
 void extends_apply(struct compose_loader *l, struct yaml_node *root);
 /** Frees the files that were read for `extends`. */
-void extends_free_files(struct compose_loader *l);
+void loader_free_extended_files(struct compose_loader *l);
 /** Removes services whose profiles are not active. */
 void profiles_apply(struct compose_loader *l, struct yaml_node *root,
 		    const struct scope *project_scope);

@@ -36,13 +36,13 @@ void loader_collect_positions(struct compose_loader *l, const char *stack_name,
 	for (size_t k = 0; k < SW_COUNT(sections); k++) {
 		const struct yaml_node *map = yaml_get(root, sections[k].key);
 
-		n += map && map->kind == YAML_MAP ? map->n : 0;
+		n += map && map->kind == YAML_MAP ? map->n_children : 0;
 	}
 	ret->object_positions = sw_new_n(struct compose_object_position, n + 1);
 	for (size_t k = 0; k < SW_COUNT(sections); k++) {
 		const struct yaml_node *map = yaml_get(root, sections[k].key);
 
-		for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
+		for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n_children; i++) {
 			const struct yaml_pair *pair = &map->pairs[i];
 			/*
 			 * Services (k == 0) can't have an explicit `name`, but other objects can.

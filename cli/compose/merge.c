@@ -204,7 +204,7 @@ static struct yaml_node *shallow_copy(struct yaml_pool *pool, const struct yaml_
 {
 	struct yaml_node *result = yaml_new(pool, n->kind, n);
 
-	for (size_t i = 0; i < n->n; i++)
+	for (size_t i = 0; i < n->n_children; i++)
 		if (n->kind == YAML_SEQ)
 			yaml_append_item(pool, result, n->items[i]);
 		else
@@ -222,12 +222,12 @@ static struct yaml_node *merge_by_identity(struct yaml_pool *pool, const struct 
 	/* identity -> address of the item in base->items */
 	struct sw_strmap item_by_identity = {0};
 
-	for (size_t i = base->n; i-- > 0;) {
+	for (size_t i = base->n_children; i-- > 0;) {
 		sw_autofree char *identity = policy->identity(result->items[i]);
 
 		sw_strmap_set(&item_by_identity, identity, &base->items[i]);
 	}
-	for (size_t i = 0; i < override->n; i++) {
+	for (size_t i = 0; i < override->n_children; i++) {
 		sw_autofree char *identity = policy->identity(override->items[i]);
 		struct yaml_node **slot = sw_strmap_get(&item_by_identity, identity);
 
@@ -236,8 +236,8 @@ static struct yaml_node *merge_by_identity(struct yaml_pool *pool, const struct 
 		else
 			yaml_append_item(pool, result, override->items[i]);
 	}
-	if (result->n > 1)
-		qsort(result->items, result->n, sizeof *result->items, policy->compare);
+	if (result->n_children > 1)
+		qsort(result->items, result->n_children, sizeof *result->items, policy->compare);
 	sw_strmap_fini(&item_by_identity, NULL);
 	return result;
 }
@@ -261,8 +261,8 @@ static struct yaml_node *merge_lists(struct yaml_pool *pool, const struct yaml_n
 {
 	struct yaml_node *result = shallow_copy(pool, base);
 
-	for (size_t i = 0; i < override->n; i++)
-		if (!contains_scalar(base, base->n, override->items[i]))
+	for (size_t i = 0; i < override->n_children; i++)
+		if (!contains_scalar(base, base->n_children, override->items[i]))
 			yaml_append_item(pool, result, override->items[i]);
 	return result;
 }
@@ -276,7 +276,7 @@ static struct yaml_node *merge_maps(struct compose_loader *l, const struct compo
 	struct yaml_node *result = shallow_copy(l->pool, base);
 
 	result->had_errors |= override->had_errors;
-	for (size_t i = 0; i < override->n; i++) {
+	for (size_t i = 0; i < override->n_children; i++) {
 		struct yaml_pair *pair = &override->pairs[i], *old;
 		struct compose_path child_path = {path, pair->key->text, 0};
 
@@ -322,13 +322,13 @@ static bool exceeds_work_limit(struct compose_loader *l, const struct yaml_node 
 	bool already_exceeded = l->n_comparisons > LOAD_COMPARISONS_MAX;
 
 	/* Copying one item of `base` counts as 100 comparisons. */
-	l->n_comparisons += base->n * (override->n + 100);
+	l->n_comparisons += base->n_children * (override->n_children + 100);
 	if (!already_exceeded && l->n_comparisons > LOAD_COMPARISONS_MAX)
 		diag_report(l->diag, DIAG_ERROR, override, NULL,
 			    "the files are too large to be merged: "
 			    "this list or mapping has size %zu, "
 			    "and the one that it overrides has size %zu",
-			    override->n, base->n);
+			    override->n_children, base->n_children);
 	return l->n_comparisons > LOAD_COMPARISONS_MAX;
 }
 
@@ -341,7 +341,7 @@ static bool is_noop_override(const struct yaml_node *base, const struct yaml_nod
 {
 	return base->kind != YAML_SCALAR &&
 	       (yaml_is_null(override) ||
-		(base->kind == YAML_MAP && override->from_short_form && override->n == 0));
+		(base->kind == YAML_MAP && override->from_short_form && override->n_children == 0));
 }
 
 static struct yaml_node *merge_value(struct compose_loader *l, const struct compose_path *path,
@@ -397,7 +397,7 @@ static void deduplicate(struct compose_loader *l, const struct compose_path *pat
 	struct sw_strmap item_by_identity = {0};
 	size_t kept = 0;
 
-	for (size_t i = 0; i < list->n; i++) {
+	for (size_t i = 0; i < list->n_children; i++) {
 		struct yaml_node *item = list->items[i], **slot;
 		sw_autofree char *identity = policy->identity(item);
 
@@ -410,7 +410,7 @@ static void deduplicate(struct compose_loader *l, const struct compose_path *pat
 								  : item;
 		}
 	}
-	list->n = kept;
+	list->n_children = kept;
 	sw_strmap_fini(&item_by_identity, NULL);
 }
 
@@ -421,7 +421,7 @@ static void finalize_value(struct compose_loader *l, const struct compose_path *
 	size_t kept = 0;
 
 	n->has_override_tag = false;
-	for (size_t i = 0; n->kind == YAML_SEQ && i < n->n; i++) {
+	for (size_t i = 0; n->kind == YAML_SEQ && i < n->n_children; i++) {
 		struct compose_path child_path = {path, NULL, i};
 
 		finalize_value(l, &child_path, n->items[i]);
@@ -430,7 +430,7 @@ static void finalize_value(struct compose_loader *l, const struct compose_path *
 		deduplicate(l, path, n, policy);
 	if (n->kind != YAML_MAP)
 		return;
-	for (size_t i = 0; i < n->n; i++) {
+	for (size_t i = 0; i < n->n_children; i++) {
 		struct compose_path child_path = {path, n->pairs[i].key->text, 0};
 
 		if (n->pairs[i].value->has_reset_tag)
@@ -438,7 +438,7 @@ static void finalize_value(struct compose_loader *l, const struct compose_path *
 		finalize_value(l, &child_path, n->pairs[i].value);
 		n->pairs[kept++] = n->pairs[i];
 	}
-	n->n = kept;
+	n->n_children = kept;
 }
 
 void merge_finalize(struct compose_loader *l, struct yaml_node *root)

@@ -96,7 +96,7 @@ static void append_ports(struct schema_checker *c, struct yaml_node *list, const
 
 		if (item->kind == YAML_MAP) { /* long form: copy it for each port */
 			port = yaml_new(c->pool, YAML_MAP, item);
-			for (size_t k = 0; k < item->n; k++)
+			for (size_t k = 0; k < item->n_children; k++)
 				yaml_append_pair(c->pool, port, item->pairs[k].key,
 						 item->pairs[k].value);
 			put_number(c, port, "target", ports[i]->target);
@@ -108,7 +108,7 @@ static void append_ports(struct schema_checker *c, struct yaml_node *list, const
 		 * The list has the same size limit as a mapping. Allow one extra item, so that
 		 * check_list_length reports the error.
 		 */
-		if (list->n <= YAML_MAP_MAX)
+		if (list->n_children <= YAML_MAP_MAX)
 			yaml_append_item(c->pool, list, port);
 		msg_free(&ports[i]->base);
 	}
@@ -129,7 +129,7 @@ struct yaml_node *normalize_ports(struct schema_checker *c, struct yaml_node *n,
 
 	if (!expect_list(c, n, path))
 		return NULL;
-	for (size_t i = 0; i < n->n; i++) {
+	for (size_t i = 0; i < n->n_children; i++) {
 		struct compose_path item_path = {path, NULL, i};
 		struct yaml_node *item = n->items[i];
 		sw_autofree char *range = NULL;
@@ -193,7 +193,7 @@ struct yaml_node *normalize_volumes(struct schema_checker *c, struct yaml_node *
 
 	if (!expect_list(c, n, path))
 		return NULL;
-	for (size_t i = 0; i < n->n; i++) {
+	for (size_t i = 0; i < n->n_children; i++) {
 		struct compose_path item_path = {path, NULL, i};
 		struct sw_error err = {0};
 		Pb__Mount *m = NULL;
@@ -221,7 +221,7 @@ static struct yaml_node *wrap_items(struct schema_checker *c, struct yaml_node *
 
 	if (!expect_list(c, n, path))
 		return NULL;
-	for (size_t i = 0; i < n->n; i++) {
+	for (size_t i = 0; i < n->n_children; i++) {
 		struct yaml_node *item = n->items[i];
 
 		if (is_non_null_scalar(item)) {
@@ -265,7 +265,7 @@ struct yaml_node *normalize_name_list(struct schema_checker *c, struct yaml_node
 	if (!check_list_length(c, n, path))
 		return NULL;
 	map = yaml_new(c->pool, YAML_MAP, n);
-	for (size_t i = 0; i < n->n; i++) {
+	for (size_t i = 0; i < n->n_children; i++) {
 		struct compose_path item_path = {path, NULL, i};
 		struct yaml_node *item = n->items[i];
 
@@ -288,7 +288,7 @@ struct yaml_node *normalize_depends_on(struct schema_checker *c, struct yaml_nod
 
 	if (n->kind != YAML_SEQ)
 		return n;
-	for (size_t i = 0; map && i < map->n; i++) {
+	for (size_t i = 0; map && i < map->n_children; i++) {
 		map->pairs[i].value = new_long_form_map(c, map->pairs[i].key);
 		put_text(c, map->pairs[i].value, "condition", "service_started");
 	}
@@ -302,7 +302,7 @@ struct yaml_node *normalize_ulimits(struct schema_checker *c, struct yaml_node *
 				    const struct compose_path *path)
 {
 	(void)path;
-	for (size_t i = 0; n->kind == YAML_MAP && i < n->n; i++) {
+	for (size_t i = 0; n->kind == YAML_MAP && i < n->n_children; i++) {
 		struct yaml_node *value = n->pairs[i].value, *map, *copy;
 
 		if (!is_non_null_scalar(value))
@@ -330,7 +330,7 @@ struct yaml_node *normalize_health_test(struct schema_checker *c, struct yaml_no
 	}
 	if (!expect_list(c, n, path))
 		return NULL;
-	for (size_t i = 0; i < n->n; i++) {
+	for (size_t i = 0; i < n->n_children; i++) {
 		struct compose_path item_path = {path, NULL, i};
 
 		if (n->items[i]->kind == YAML_SCALAR)
@@ -373,7 +373,7 @@ static struct yaml_node *hosts_from_map(struct schema_checker *c, const struct y
 {
 	struct yaml_node *list = yaml_new(c->pool, YAML_SEQ, n);
 
-	for (size_t i = 0; i < n->n; i++) {
+	for (size_t i = 0; i < n->n_children; i++) {
 		const struct yaml_pair *pair = &n->pairs[i];
 		struct compose_path item_path = {path, pair->key->text, 0};
 
@@ -384,8 +384,8 @@ static struct yaml_node *hosts_from_map(struct schema_checker *c, const struct y
 			diag_report(c->diag, DIAG_ERROR, pair->value, &item_path,
 				    "must be an address, not %s", yaml_kind_name(pair->value));
 	}
-	if (list->n > 1)
-		qsort(list->items, list->n, sizeof *list->items, compare_by_text);
+	if (list->n_children > 1)
+		qsort(list->items, list->n_children, sizeof *list->items, compare_by_text);
 	return list;
 }
 
@@ -401,7 +401,7 @@ struct yaml_node *normalize_extra_hosts(struct schema_checker *c, struct yaml_no
 		return hosts_from_map(c, n, path);
 	if (!expect_list(c, n, path))
 		return NULL;
-	for (size_t i = 0; i < n->n; i++) {
+	for (size_t i = 0; i < n->n_children; i++) {
 		struct compose_path item_path = {path, NULL, i};
 		const struct yaml_node *item = n->items[i];
 		const char *sep;
@@ -428,7 +428,7 @@ struct yaml_node *normalize_devices(struct schema_checker *c, struct yaml_node *
 				    const struct compose_path *path)
 {
 	(void)path;
-	for (size_t i = 0; n->kind == YAML_SEQ && i < n->n; i++) {
+	for (size_t i = 0; n->kind == YAML_SEQ && i < n->n_children; i++) {
 		struct yaml_node *item = n->items[i];
 		const char *source = yaml_get_text(item, "source");
 		const char *target = yaml_get_text(item, "target");
@@ -460,7 +460,7 @@ struct yaml_node *normalize_external(struct schema_checker *c, struct yaml_node 
 	boolean->print_unquoted = true;
 	/* Attach the mapping's pairs to the scalar, so that move_external_name can find them. */
 	boolean->pairs = n->pairs;
-	boolean->n = n->n;
+	boolean->n_children = n->n_children;
 	return boolean;
 }
 

@@ -25,7 +25,7 @@ static json_t *to_json(const struct yaml_node *n)
 		return json_string(n->text);
 	}
 	json = n->kind == YAML_SEQ ? json_array() : json_object();
-	for (size_t i = 0; i < n->n; i++)
+	for (size_t i = 0; i < n->n_children; i++)
 		if (n->kind == YAML_SEQ)
 			json_array_append_new(json, to_json(n->items[i]));
 		else
@@ -97,10 +97,11 @@ static void append_node(struct sw_buf *b, const struct yaml_node *n, int indent,
 
 static void append_pairs(struct sw_buf *b, const struct yaml_node *n, int indent, bool after_dash)
 {
-	sw_autofree struct yaml_pair *sorted = sw_memdup(n->pairs, n->n * sizeof *n->pairs);
+	sw_autofree struct yaml_pair *sorted =
+		sw_memdup(n->pairs, n->n_children * sizeof *n->pairs);
 
-	qsort(sorted, n->n, sizeof *sorted, compare_pair_keys);
-	for (size_t i = 0; i < n->n; i++) {
+	qsort(sorted, n->n_children, sizeof *sorted, compare_pair_keys);
+	for (size_t i = 0; i < n->n_children; i++) {
 		if (i > 0 || !after_dash)
 			sw_buf_addf(b, "%*s", indent, "");
 		append_scalar(b, NULL, sorted[i].key->text);
@@ -118,14 +119,14 @@ static void append_node(struct sw_buf *b, const struct yaml_node *n, int indent,
 		sw_buf_addc(b, ' ');
 		append_scalar(b, n, n->text);
 		sw_buf_addc(b, '\n');
-	} else if (n->n == 0) {
+	} else if (n->n_children == 0) {
 		sw_buf_adds(b, n->kind == YAML_SEQ ? " []\n" : " {}\n");
 	} else if (n->kind == YAML_MAP) {
 		sw_buf_addc(b, after_dash ? ' ' : '\n');
 		append_pairs(b, n, indent, after_dash);
 	} else {
 		sw_buf_addc(b, '\n');
-		for (size_t i = 0; i < n->n; i++) {
+		for (size_t i = 0; i < n->n_children; i++) {
 			sw_buf_addf(b, "%*s-", indent, "");
 			append_node(b, n->items[i], indent + 2, true);
 		}
@@ -136,7 +137,7 @@ char *format_as_yaml(const struct yaml_node *root)
 {
 	struct sw_buf b = SW_BUF_INIT(OUTPUT_BYTES_MAX);
 
-	if (root->n > 0)
+	if (root->n_children > 0)
 		append_pairs(&b, root, 0, false);
 	return b.len ? sw_buf_take(&b) : sw_strdup("{}\n");
 }

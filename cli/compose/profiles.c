@@ -30,9 +30,9 @@ static bool is_service_active(const struct yaml_node *service, char *const *acti
 {
 	const struct yaml_node *profiles = yaml_get(service, "profiles");
 
-	if (profiles == NULL || profiles->n == 0 || sw_strv_has(active_profiles, "*"))
+	if (profiles == NULL || profiles->n_children == 0 || sw_strv_has(active_profiles, "*"))
 		return true;
-	for (size_t i = 0; i < profiles->n; i++)
+	for (size_t i = 0; i < profiles->n_children; i++)
 		if (sw_strv_has(active_profiles, profiles->items[i]->text))
 			return true;
 	return false;
@@ -51,7 +51,7 @@ static void check_dependencies(struct compose_loader *l, const struct yaml_pair 
 			    depends_on_path = {&service_path, "depends_on", 0};
 	size_t n_kept = 0;
 
-	for (size_t i = 0; depends_on && i < depends_on->n; i++) {
+	for (size_t i = 0; depends_on && i < depends_on->n_children; i++) {
 		const char *name = depends_on->pairs[i].key->text;
 		const struct yaml_node *dependency = yaml_get(inactive_services, name);
 		const char *required = yaml_get_text(depends_on->pairs[i].value, "required");
@@ -68,7 +68,7 @@ static void check_dependencies(struct compose_loader *l, const struct yaml_pair 
 			    yaml_get(dependency, "profiles")->items[0]->text);
 	}
 	if (depends_on)
-		depends_on->n = n_kept;
+		depends_on->n_children = n_kept;
 }
 
 void profiles_apply(struct compose_loader *l, struct yaml_node *root,
@@ -85,13 +85,13 @@ void profiles_apply(struct compose_loader *l, struct yaml_node *root,
 		active_profiles = sw_strv_add(active_profiles, l->options->profiles[i]);
 	if (active_profiles == NULL)
 		active_profiles = split_profiles(scope_get(project_scope, "COMPOSE_PROFILES"));
-	for (size_t i = 0; i < services->n; i++)
+	for (size_t i = 0; i < services->n_children; i++)
 		if (is_service_active(services->pairs[i].value, active_profiles))
 			services->pairs[n_kept++] = services->pairs[i];
 		else
 			yaml_append_pair(l->pool, inactive_services, services->pairs[i].key,
 					 services->pairs[i].value);
-	services->n = n_kept;
+	services->n_children = n_kept;
 	for (size_t i = 0; i < n_kept; i++)
 		check_dependencies(l, &services->pairs[i], inactive_services);
 	sw_strv_free(active_profiles);

@@ -85,7 +85,7 @@ static void check_security_options(struct converter *c, const struct yaml_node *
 	const struct yaml_node *list = yaml_get(service, "security_opt");
 	struct compose_path key_path = {path, "security_opt", 0};
 
-	for (size_t i = 0; list && i < list->n; i++) {
+	for (size_t i = 0; list && i < list->n_children; i++) {
 		struct compose_path item_path = {&key_path, NULL, i};
 
 		if (!IS_ONE_OF(supported_security_options, list->items[i]->text))
@@ -107,7 +107,7 @@ static void warn_unsupported_options(struct converter *c, const struct yaml_node
 	const struct yaml_node *options = yaml_get(map, key);
 	struct compose_path key_path = {path, key, 0};
 
-	for (size_t i = 0; options && options->kind == YAML_MAP && i < options->n; i++) {
+	for (size_t i = 0; options && options->kind == YAML_MAP && i < options->n_children; i++) {
 		const struct yaml_node *name = options->pairs[i].key;
 		struct compose_path item_path = {&key_path, name->text, 0};
 

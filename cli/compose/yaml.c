@@ -107,22 +107,24 @@ static void *grow_array(struct yaml_pool *p, void *old, size_t n, size_t *cap, s
 
 void yaml_append_item(struct yaml_pool *p, struct yaml_node *seq, struct yaml_node *item)
 {
-	seq->items = grow_array(p, seq->items, seq->n, &seq->cap, sizeof(struct yaml_node *));
-	seq->items[seq->n++] = item;
+	seq->items =
+		grow_array(p, seq->items, seq->n_children, &seq->cap, sizeof(struct yaml_node *));
+	seq->items[seq->n_children++] = item;
 }
 
 void yaml_append_pair(struct yaml_pool *p, struct yaml_node *map, struct yaml_node *key,
 		      struct yaml_node *value)
 {
-	map->pairs = grow_array(p, map->pairs, map->n, &map->cap, sizeof(struct yaml_pair));
-	map->pairs[map->n++] = (struct yaml_pair){key, value};
+	map->pairs =
+		grow_array(p, map->pairs, map->n_children, &map->cap, sizeof(struct yaml_pair));
+	map->pairs[map->n_children++] = (struct yaml_pair){key, value};
 }
 
 struct yaml_pair *yaml_get_pair(const struct yaml_node *map, const char *key)
 {
 	if (map == NULL || map->kind != YAML_MAP)
 		return NULL;
-	for (size_t i = 0; i < map->n; i++)
+	for (size_t i = 0; i < map->n_children; i++)
 		if (sw_streq(map->pairs[i].key->text, key))
 			return &map->pairs[i];
 	return NULL;
@@ -158,8 +160,8 @@ void yaml_remove(struct yaml_node *map, const char *key)
 
 	if (pair == NULL)
 		return;
-	memmove(pair, pair + 1, (size_t)(map->pairs + map->n - (pair + 1)) * sizeof *pair);
-	map->n--;
+	memmove(pair, pair + 1, (size_t)(map->pairs + map->n_children - (pair + 1)) * sizeof *pair);
+	map->n_children--;
 }
 
 bool yaml_is_null(const struct yaml_node *n)
@@ -285,7 +287,7 @@ static void attach_node(struct yaml_reader *r, struct yaml_node *n, const yaml_e
 		*key = NULL;
 	} else if (n->kind != YAML_SCALAR) {
 		fail_at(r, &e->start_mark, "the key of a mapping must be a single value");
-	} else if (parent->n >= YAML_MAP_MAX) {
+	} else if (parent->n_children >= YAML_MAP_MAX) {
 		fail_at(r, &e->start_mark, "a mapping may have at most 10000 keys");
 	} else {
 		*key = n;
@@ -320,13 +322,13 @@ static void check_duplicates(struct yaml_reader *r, const struct yaml_node *map)
 {
 	sw_autofree const struct yaml_pair **sorted = NULL;
 
-	if (map->n < 2)
+	if (map->n_children < 2)
 		return;
-	sorted = sw_new_n(const struct yaml_pair *, map->n);
-	for (size_t i = 0; i < map->n; i++)
+	sorted = sw_new_n(const struct yaml_pair *, map->n_children);
+	for (size_t i = 0; i < map->n_children; i++)
 		sorted[i] = &map->pairs[i];
-	qsort(sorted, map->n, sizeof *sorted, compare_pair_keys);
-	for (size_t i = 1; i < map->n; i++) {
+	qsort(sorted, map->n_children, sizeof *sorted, compare_pair_keys);
+	for (size_t i = 1; i < map->n_children; i++) {
 		const struct yaml_node *first = sorted[i - 1]->key, *second = sorted[i]->key;
 
 		if (!sw_streq(first->text, second->text))

@@ -91,7 +91,7 @@ static void answer_add_to_cache_size(struct rpc_answer *a, const ProtobufCMessag
 static void answer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct rpc_answer *a = arg;
-	size_t first_new = a->objects.n;
+	size_t first_new = a->objects.n_items;
 
 	(void)s;
 	if (a->status.code != 0)
@@ -108,7 +108,7 @@ static void answer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 				     (const Pb__ListReply *)m)) {
 		sw_fail(&a->status, SW_ECORRUPT, "the manager's list can't be decoded");
 	}
-	for (size_t i = first_new; i < a->objects.n; i++)
+	for (size_t i = first_new; i < a->objects.n_items; i++)
 		answer_add_to_cache_size(a, a->objects.items[i]);
 }
 
@@ -213,7 +213,7 @@ const void *await_object(struct request *r, Pb__Kind kind, const char *ref)
 	message.kind = kind;
 	message.ref = (char *)ref;
 	a = get_answer(r, METHOD_List, &message, READ_TIMEOUT_MS);
-	if (a != NULL && (*ref == 0 || a->objects.n != 1))
+	if (a != NULL && (*ref == 0 || a->objects.n_items != 1))
 		sw_fail(&r->err, SW_ENOTFOUND, "not found: %s", ref);
 	return a != NULL && request_ok(r) ? a->objects.items[0] : NULL;
 }

@@ -57,13 +57,14 @@ static const Pb__Task *find_task(struct request *r, const char *ref)
 	uint64_t task_id;
 
 	if (container_id_parse(ref, &task_id) || (dot != NULL && sw_id_parse(dot + 1, &task_id)))
-		return await_is_manager(r) ? await_object(r, PB__KIND__KIND_TASK, sw_id(task_id).s)
-					   : NULL;
+		return await_is_manager(r)
+			       ? await_object(r, PB__KIND__KIND_TASK, sw_id(task_id).text)
+			       : NULL;
 	if (!is_short_container_id(ref) || !await_is_manager(r))
 		return NULL;
 	struct objects tasks = await_list(r, PB__KIND__KIND_TASK, 0 /* any service */);
 
-	for (size_t i = 0; i < tasks.n; i++)
+	for (size_t i = 0; i < tasks.n_items; i++)
 		if (container_id_has_prefix(((const Pb__Task *)tasks.items[i])->id, ref))
 			return (const Pb__Task *)tasks.items[i];
 	return NULL;
@@ -89,10 +90,10 @@ static void find_remote_container(struct request *r, struct found_container *ret
 
 	if (t == NULL)
 		return;
-	const Pb__Service *s = await_object(r, PB__KIND__KIND_SERVICE, sw_id(t->service_id).s);
+	const Pb__Service *s = await_object(r, PB__KIND__KIND_SERVICE, sw_id(t->service_id).text);
 
-	ret->remote.revision =
-		(Pb__Revision *)await_object(r, PB__KIND__KIND_REVISION, sw_id(t->revision_id).s);
+	ret->remote.revision = (Pb__Revision *)await_object(r, PB__KIND__KIND_REVISION,
+							    sw_id(t->revision_id).text);
 	r->view.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
 	if (!request_ok(r) || t->node_id == 0 || !service_is_visible(s))
 		return;
@@ -143,11 +144,12 @@ const Pb__Container *find_local_container(struct request *r)
 		return NULL;
 	if (found.is_local)
 		return found.info;
-	if ((node = await_object(r, PB__KIND__KIND_NODE, sw_id(found.location.node_id).s)) != NULL)
+	if ((node = await_object(r, PB__KIND__KIND_NODE, sw_id(found.location.node_id).text)) !=
+	    NULL)
 		sw_fail(&r->err, SW_EPRECOND, "container %s is on node %s: run this command there",
 			r->name_in_path,
 			node->description != NULL ? node->description->hostname
-						  : sw_id(node->id).s);
+						  : sw_id(node->id).text);
 	return NULL;
 }
 
@@ -198,7 +200,7 @@ static bool passes_filters(const struct request *r, const Pb__Container *c, cons
 
 	for (size_t i = 0; i < spec->n_networks; i++)
 		matches_network |= filter_allows_either(r, "network", spec->networks[i]->name,
-							sw_id(spec->networks[i]->network_id).s);
+							sw_id(spec->networks[i]->network_id).text);
 	for (size_t i = 0; i < spec->container->n_mounts; i++)
 		matches_volume |=
 			filter_allows_either(r, "volume", spec->container->mounts[i]->source,

@@ -161,7 +161,7 @@ void exec_inspect(struct request *r)
 	for (size_t i = 1; i < e->start->n_command; i++)
 		json_array_append_new(args, json_string(e->start->command[i]));
 	json = json_pack("{sssssbsbsbsbsi}", "ID", e->id, "ContainerID",
-			 container_id(e->start->location->task_id).s, "Running",
+			 container_id(e->start->location->task_id).text, "Running",
 			 e->running_request != NULL, "OpenStdin", e->start->input, "OpenStdout",
 			 e->attach_stdout, "OpenStderr", e->attach_stderr, "Pid", 0);
 	set_at_path(json, "ExitCode",

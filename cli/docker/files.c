@@ -43,7 +43,7 @@ void files_list(struct request *r)
 {
 	struct objects all = await_list(r, requested_kind(r)->object_kind, 0);
 
-	reply_list(r, all.n, make_file_item, &all, sizeof all);
+	reply_list(r, all.n_items, make_file_item, &all, sizeof all);
 }
 
 void files_inspect(struct request *r)
@@ -64,7 +64,7 @@ void files_create(struct request *r)
 	req->spec = msg_new(kind->spec_type);
 	if (docker_read_spec(r->body, &req->spec->base, &r->err) == 0 &&
 	    (reply = await_rpc(r, kind->create, req)) != NULL)
-		reply_json(r, 201, json_pack("{ss}", "ID", sw_id(reply->id).s));
+		reply_json(r, 201, json_pack("{ss}", "ID", sw_id(reply->id).text));
 }
 
 /*
@@ -87,7 +87,7 @@ void files_update(struct request *r)
 	else if (*req->spec->name != 0 && !sw_streq(req->spec->name, current->spec->name))
 		sw_fail(&r->err, SW_EINVAL, "%s can't be renamed: create a new one",
 			current->spec->name);
-	msg_set_str(&req->ref, sw_id(current->id).s);
+	msg_set_str(&req->ref, sw_id(current->id).text);
 	await_rpc(r, kind->update, req);
 	reply_empty(r, 200);
 }

@@ -45,8 +45,8 @@ static void logs_on_line(struct request *r, const ProtobufCMessage *m)
 		sw_buf_addf(&b,
 			    "com.docker.swarm.node.id=%s,com.docker.swarm.service.id=%s,"
 			    "com.docker.swarm.task.id=%s ",
-			    sw_id(line->node_id).s, sw_id(options->service_id).s,
-			    sw_id(line->task_id).s);
+			    sw_id(line->node_id).text, sw_id(options->service_id).text,
+			    sw_id(line->task_id).text);
 	if (line->line.len > 0)
 		sw_buf_add(&b, line->line.data, line->line.len);
 	if (!line->partial || options->service_id != 0)
@@ -102,7 +102,7 @@ static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_ve
 	struct sw_id_text ref = sw_id(id);
 	Pb__LogsRequest req = PB__LOGS_REQUEST__INIT;
 
-	req.ref = ref.s;
+	req.ref = ref.text;
 	req.min_index = seen_version;
 	req.follow = follow;
 	req.until_end = until_task_ends;
@@ -135,7 +135,7 @@ void logs_stream_service(struct request *r)
 void logs_stream_task(struct request *r)
 {
 	const Pb__Task *t = await_object(r, PB__KIND__KIND_TASK, r->name_in_path);
-	const Pb__Service *s = t != NULL ? find_service(r, sw_id(t->service_id).s) : NULL;
+	const Pb__Service *s = t != NULL ? find_service(r, sw_id(t->service_id).text) : NULL;
 
 	if (s != NULL)
 		send_service_logs(r, s, t->id, t->version);

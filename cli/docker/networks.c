@@ -26,7 +26,7 @@ static json_t *networks_by_name(struct request *r)
 	else if ((page = await_rpc(r, METHOD_Containers, &req)) != NULL)
 		list = (struct objects){(ProtobufCMessage **)page->networks, page->n_networks};
 	all = docker_predefined_networks(host->in_cluster);
-	for (size_t i = 0; i < list.n; i++) {
+	for (size_t i = 0; i < list.n_items; i++) {
 		const Pb__Network *n = (const Pb__Network *)list.items[i];
 
 		if (!n->retired) /* "retired" means no longer part of its stack */
@@ -105,7 +105,7 @@ void networks_create(struct request *r)
 			req->spec->name);
 	if ((reply = await_rpc(r, METHOD_NetworkCreate, req)) != NULL)
 		reply_json(r, 201,
-			   json_pack("{ssss}", "Id", sw_id(reply->id).s, "Warning",
+			   json_pack("{ssss}", "Id", sw_id(reply->id).text, "Warning",
 				     req->spec->enable_ipv6 ? "containers get IPv4 addresses only"
 							    : ""));
 }
@@ -132,12 +132,12 @@ void networks_prune(struct request *r)
 						 : (struct objects){0};
 	json_t *deleted = json_array();
 
-	for (size_t i = 0; i < all.n && request_ok(r); i++) {
+	for (size_t i = 0; i < all.n_items && request_ok(r); i++) {
 		const Pb__Network *n = (const Pb__Network *)all.items[i];
 		sw_autojson json_t *network = docker_network_json(n, &r->view);
 
 		if (!n->retired && n->created_ms < cutoff_ms && request_filters_match(r, network) &&
-		    await_rpc_by_ref(r, METHOD_NetworkRemove, sw_id(n->id).s) != NULL)
+		    await_rpc_by_ref(r, METHOD_NetworkRemove, sw_id(n->id).text) != NULL)
 			json_array_append_new(deleted, json_string(n->spec->name));
 		request_ignore_error(r, SW_EPRECOND);
 		request_ignore_error(r, SW_ENOTFOUND);

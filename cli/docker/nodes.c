@@ -21,7 +21,7 @@ void nodes_list(struct request *r)
 	struct objects nodes = await_list(r, PB__KIND__KIND_NODE, 0);
 
 	r->view.cluster = await_cluster(r);
-	reply_list(r, nodes.n, make_node_item, &nodes, sizeof nodes);
+	reply_list(r, nodes.n_items, make_node_item, &nodes, sizeof nodes);
 }
 
 void nodes_inspect(struct request *r)

@@ -37,13 +37,13 @@ static void report_create_error(struct request *r, const char *reason)
 static const Pb__Task *await_container_creation(struct request *r, uint64_t service_id)
 {
 	struct objects tasks = await_list(r, PB__KIND__KIND_TASK, service_id);
-	const Pb__Task *t = tasks.n > 0 ? (const Pb__Task *)tasks.items[0] : NULL;
+	const Pb__Task *t = tasks.n_items > 0 ? (const Pb__Task *)tasks.items[0] : NULL;
 
 	if (!request_ok(r))
 		return NULL;
 	if (t != NULL &&
 	    (task_has_ended(t) || (t->state == PB__TASK_STATE__TASK_PENDING && *t->message != 0))) {
-		if (await_rpc_by_ref(r, METHOD_ServiceRemove, sw_id(service_id).s) != NULL)
+		if (await_rpc_by_ref(r, METHOD_ServiceRemove, sw_id(service_id).text) != NULL)
 			report_create_error(r, t->message);
 	} else if (t == NULL || t->state < PB__TASK_STATE__TASK_READY) {
 		request_poll_for(
@@ -95,8 +95,9 @@ void containers_create(struct request *r)
 	else if (r->err.code == SW_ENOTFOUND) /* no such network; a 404 would trigger a pull */
 		r->err.code = SW_EINVAL;
 	if (run_reply != NULL && (t = await_container_creation(r, run_reply->id)) != NULL)
-		reply_json(r, 201,
-			   json_pack("{sssO}", "Id", container_id(t->id).s, "Warnings", warnings));
+		reply_json(
+			r, 201,
+			json_pack("{sssO}", "Id", container_id(t->id).text, "Warnings", warnings));
 }
 
 /* ---- start and stop ---- */
@@ -235,11 +236,11 @@ static void remove_standalone(struct request *r, const Pb__Container *c)
 			"This node is not a swarm manager. To remove the container, "
 			"run this on a manager: swarmctl service rm %s",
 			c->assignment->service_name);
-	await_rpc_by_ref(r, METHOD_ServiceRemove, service_id.s);
+	await_rpc_by_ref(r, METHOD_ServiceRemove, service_id.text);
 	request_ignore_error(r, SW_ENOTFOUND);
 	act_unless_stopped_or_gone(r, c, PB__CONTAINER_VERB__VERB_KILL);
 	act_unless_stopped_or_gone(r, c, PB__CONTAINER_VERB__VERB_WAIT_REMOVED);
-	if (await_object(r, PB__KIND__KIND_SERVICE, service_id.s) != NULL)
+	if (await_object(r, PB__KIND__KIND_SERVICE, service_id.text) != NULL)
 		request_poll_for(r, "the container to be removed");
 	request_ignore_error(r, SW_ENOTFOUND);
 }
@@ -286,7 +287,7 @@ void containers_prune(struct request *r)
 			continue;
 		remove_standalone(r, all[i]);
 		json_array_append_new(deleted,
-				      json_string(container_id(all[i]->assignment->task->id).s));
+				      json_string(container_id(all[i]->assignment->task->id).text));
 	}
 	reply_json(r, 200, json_pack("{sosi}", "ContainersDeleted", deleted, "SpaceReclaimed", 0));
 }

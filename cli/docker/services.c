@@ -43,7 +43,7 @@ static bool passes_common_filters(const struct request *r, const Pb__Service *s,
 			: NULL;
 
 	return filters_allow_labels(r->filters, "label", labels) &&
-	       filters_allow(r->filters, "id", FILTER_PREFIX, sw_id(id).s) &&
+	       filters_allow(r->filters, "id", FILTER_PREFIX, sw_id(id).text) &&
 	       filters_allow(r->filters, "name", FILTER_PREFIX, name) &&
 	       filters_allow(r->filters, "runtime", FILTER_EQUAL, "container");
 }
@@ -71,7 +71,7 @@ static json_t *service_status_json(const Pb__Service *s, const struct objects *t
 	size_t first = 0;
 
 	/* A binary search finds the service's first task. */
-	for (size_t end = tasks->n; first < end;) {
+	for (size_t end = tasks->n_items; first < end;) {
 		size_t middle = first + (end - first) / 2;
 
 		if (task_service_id(tasks->items[middle]) < s->id)
@@ -79,9 +79,9 @@ static json_t *service_status_json(const Pb__Service *s, const struct objects *t
 		else
 			end = middle;
 	}
-	for (; first + service_tasks.n < tasks->n &&
-	       task_service_id(tasks->items[first + service_tasks.n]) == s->id;
-	     service_tasks.n++)
+	for (; first + service_tasks.n_items < tasks->n_items &&
+	       task_service_id(tasks->items[first + service_tasks.n_items]) == s->id;
+	     service_tasks.n_items++)
 		service_tasks.items = tasks->items + first;
 	cli_count_tasks(s, &service_tasks, &n_running, &n_desired);
 	cli_count_completed_tasks(s, &service_tasks, &n_completed, &n_total);
@@ -114,10 +114,10 @@ void services_list(struct request *r)
 	r->view.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
 	if (request_flag(r, "status"))
 		lists.tasks = await_list(r, PB__KIND__KIND_TASK, 0);
-	if (lists.tasks.n > 1)
-		qsort(lists.tasks.items, lists.tasks.n, sizeof *lists.tasks.items,
+	if (lists.tasks.n_items > 1)
+		qsort(lists.tasks.items, lists.tasks.n_items, sizeof *lists.tasks.items,
 		      compare_by_service);
-	reply_list(r, lists.services.n, make_service_item, &lists, sizeof lists);
+	reply_list(r, lists.services.n_items, make_service_item, &lists, sizeof lists);
 }
 
 void services_inspect(struct request *r)
@@ -138,7 +138,8 @@ static void reply_id_and_warnings(struct request *r, int status, const Pb__IdRep
 	warnings = json_array();
 	for (size_t i = 0; i < reply->n_warnings; i++)
 		json_array_append_new(warnings, text_to_json(reply->warnings[i]));
-	reply_json(r, status, json_pack("{ssso}", "ID", sw_id(reply->id).s, "Warnings", warnings));
+	reply_json(r, status,
+		   json_pack("{ssso}", "ID", sw_id(reply->id).text, "Warnings", warnings));
 }
 
 void services_create(struct request *r)
@@ -175,7 +176,7 @@ void services_remove(struct request *r)
 	const Pb__Service *s = find_service(r, r->name_in_path);
 
 	if (s != NULL)
-		await_rpc_by_ref(r, METHOD_ServiceRemove, sw_id(s->id).s);
+		await_rpc_by_ref(r, METHOD_ServiceRemove, sw_id(s->id).text);
 	reply_empty(r, 200);
 }
 
@@ -193,7 +194,7 @@ static bool matches_ref_filter(const struct request *r, const char *key, uint64_
 
 	for (const char *ref; (ref = filters_value(r->filters, key, i)) != NULL; i++)
 		if (sw_streq(ref, name) ||
-		    (strlen(ref) >= SHORT_ID_LEN && sw_skip_prefix(sw_id(id).s, ref) != NULL))
+		    (strlen(ref) >= SHORT_ID_LEN && sw_skip_prefix(sw_id(id).text, ref) != NULL))
 			return true;
 	return i == 0;
 }
@@ -224,12 +225,13 @@ static json_t *make_task_item(struct request *r, size_t i, const void *arg)
 	if (s == NULL || s->spec->task->standalone != NULL || (s->removing && task_has_ended(t)) ||
 	    cli_find_by_id(&r->view.revisions, t->revision_id) == NULL)
 		return NULL;
-	name = t->slot != 0 ? sw_asprintf("%s.%u.%s", s->spec->name, t->slot, sw_id(t->id).s)
-			    : sw_asprintf("%s.%s.%s", s->spec->name, sw_id(t->node_id).s,
-					  sw_id(t->id).s);
+	name = t->slot != 0 ? sw_asprintf("%s.%u.%s", s->spec->name, t->slot, sw_id(t->id).text)
+			    : sw_asprintf("%s.%s.%s", s->spec->name, sw_id(t->node_id).text,
+					  sw_id(t->id).text);
 	/* If only one service is listed, it is already known to match the `service` filter. */
 	if (!passes_common_filters(r, s, t->id, name) ||
-	    (lists->services.n > 1 && !matches_ref_filter(r, "service", s->id, s->spec->name)) ||
+	    (lists->services.n_items > 1 &&
+	     !matches_ref_filter(r, "service", s->id, s->spec->name)) ||
 	    !matches_ref_filter(r, "node", t->node_id,
 				n != NULL && n->description != NULL ? n->description->hostname
 								    : "") ||
@@ -261,7 +263,7 @@ void tasks_list(struct request *r)
 	r->view.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
 	if (filters_value(r->filters, "node", 0) != NULL)
 		lists.nodes = await_list(r, PB__KIND__KIND_NODE, 0);
-	reply_list(r, lists.tasks.n, make_task_item, &lists, sizeof lists);
+	reply_list(r, lists.tasks.n_items, make_task_item, &lists, sizeof lists);
 }
 
 void tasks_inspect(struct request *r)

@@ -54,8 +54,8 @@ static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usag
 	const Pb__TaskUsage *usage = node_usage->n_tasks > 0 ? node_usage->tasks[0] : &no_usage;
 	const struct sample now = {sw_wall_ms(), node_usage->time_ns, usage->cpu_ns};
 	sw_autofree char *name = container_name(c);
-	json_t *j = json_pack("{ssss+}", "id", container_id(c->assignment->task->id).s, "name", "/",
-			      name);
+	json_t *j = json_pack("{ssss+}", "id", container_id(c->assignment->task->id).text, "name",
+			      "/", name);
 
 	set_at_path(j, "read", time_to_json(now.wall_ms));
 	set_at_path(j, "preread", time_to_json(previous->wall_ms));

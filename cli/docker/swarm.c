@@ -207,11 +207,11 @@ void swarm_init(struct request *r)
 		return;
 	change_settings(r, spec, current->cluster);
 	/* Wait until this node has a manager address, because Docker's CLI prints it next. */
-	const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, sw_id(reply->node_id).s);
+	const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, sw_id(reply->node_id).text);
 
 	if (n != NULL && *n->manager_address == 0)
 		request_poll_for(r, "the manager to start");
-	reply_json(r, 200, json_string(sw_id(reply->node_id).s));
+	reply_json(r, 200, json_string(sw_id(reply->node_id).text));
 }
 
 static const struct map_row join_request_rows[] = {

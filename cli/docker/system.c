@@ -48,7 +48,7 @@ void system_info(struct request *r)
 		r->view.cluster = await_cluster(r);
 		nodes = await_list(r, PB__KIND__KIND_NODE, 0);
 	}
-	j = docker_info_json(host, images->n_images, nodes.n, &r->view);
+	j = docker_info_json(host, images->n_images, nodes.n_items, &r->view);
 	set_at_path(j, "SystemTime", time_to_json(sw_wall_ms()));
 	if (request_ignore_error(r, 0 /* any error */))
 		set_text_at_path(j, "Swarm.Error", r->err.msg);

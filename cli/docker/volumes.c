@@ -50,7 +50,7 @@ json_t *list_all_volumes(struct request *r)
 	all = json_object();
 	for (size_t i = 0; i < node_usage->n_volumes; i++)
 		add_volume(all, NULL, node_usage->volumes[i]);
-	for (size_t i = 0; i < cluster_volumes.n; i++) {
+	for (size_t i = 0; i < cluster_volumes.n_items; i++) {
 		const Pb__Volume *volume = (const Pb__Volume *)cluster_volumes.items[i];
 
 		add_volume(all, volume, find_volume_usage(node_usage, volume->spec->name));
@@ -99,7 +99,7 @@ void volumes_create(struct request *r)
 	/* A generated name is saved in the request body, so the handler's next run reuses it. */
 	if (json_at_path(r->body, "Name") == NULL ||
 	    (json_is_string(json_at_path(r->body, "Name")) && !is_set_at_path(r->body, "Name")))
-		set_text_at_path(r->body, "Name", sw_id(sw_rand_seed()).s);
+		set_text_at_path(r->body, "Name", sw_id(sw_rand_seed()).text);
 	req->spec = msg_new(&pb__volume_spec__descriptor);
 	if (docker_read_spec(r->body, &req->spec->base, &r->err) == 0)
 		await_rpc(r, METHOD_VolumeCreate, req);
@@ -116,7 +116,7 @@ static void remove_from_cluster(struct request *r, const char *name, uint64_t th
 {
 	struct objects copies = await_list(r, PB__KIND__KIND_VOLUME_COPY, 0);
 
-	for (size_t i = 0; i < copies.n; i++) {
+	for (size_t i = 0; i < copies.n_items; i++) {
 		const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)copies.items[i];
 
 		if (sw_streq(c->name, name) && c->node_id != this_node_id)

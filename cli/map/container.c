@@ -70,7 +70,7 @@ static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 	set_text_at_path(config, "Image", container_image(c));
 	if (*spec->container->hostname == 0)
 		set_at_path(config, "Hostname",
-			    json_sprintf("%.12s", sw_id(c->assignment->task->id).s));
+			    json_sprintf("%.12s", sw_id(c->assignment->task->id).text));
 	set_at_path(config, "AttachStdin", json_boolean(spec->container->stdin_open));
 	set_at_path(config, "AttachStdout", json_true());
 	set_at_path(config, "AttachStderr", json_true());
@@ -193,7 +193,8 @@ static json_t *endpoint_json(const Pb__NetworkAttachment *attachment, const Pb__
 			     const struct docker_view *view)
 {
 	const Pb__Network *n = cli_find_by_id(&view->networks, attachment->network_id);
-	json_t *j = empty_endpoint_json(sw_id(attachment->network_id).s), *aliases = json_array();
+	json_t *j = empty_endpoint_json(sw_id(attachment->network_id).text),
+	       *aliases = json_array();
 
 	for (size_t i = 0; n != NULL && i < t->n_networks; i++) {
 		if (t->networks[i]->network_id != n->id)
@@ -208,7 +209,7 @@ static json_t *endpoint_json(const Pb__NetworkAttachment *attachment, const Pb__
 	 * docker-compose expects the container's short ID among the aliases. If that alias is
 	 * missing, docker-compose disconnects the container in order to add the alias.
 	 */
-	json_array_append_new(aliases, json_sprintf("%.12s", container_id(t->id).s));
+	json_array_append_new(aliases, json_sprintf("%.12s", container_id(t->id).text));
 	set_at_path(j, "Aliases", aliases);
 	return j;
 }
@@ -259,7 +260,7 @@ json_t *docker_container_json(const Pb__Container *c, const json_t *image,
 	sw_autofree char *name = container_name(c);
 	json_t *j = json_object();
 
-	set_text_at_path(j, "Id", container_id(c->assignment->task->id).s);
+	set_text_at_path(j, "Id", container_id(c->assignment->task->id).text);
 	set_at_path(j, "Name", json_sprintf("/%s", name));
 	set_at_path(j, "Created", time_to_json(c->assignment->task->created_ms));
 	set_at_path(j, "State", state_json(c, view));
@@ -386,6 +387,6 @@ void docker_network_add_container(json_t *network, const Pb__Container *c,
 			  ? json_sprintf("%s/%lld", text_at_path(endpoint, "IPAddress"),
 					 json_integer_value(json_at_path(endpoint, "IPPrefixLen")))
 			  : json_string("");
-	set_at_path(json_at_path(network, "Containers"), container_id(c->assignment->task->id).s,
+	set_at_path(json_at_path(network, "Containers"), container_id(c->assignment->task->id).text,
 		    json_pack("{ssso}", "Name", name, "IPv4Address", address));
 }

@@ -212,8 +212,8 @@ static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescri
 	case PROTOBUF_C_TYPE_DOUBLE:
 		return json_real(FIELD_AT(double, p, 0));
 	case PROTOBUF_C_TYPE_FIXED64:
-		return json_string(FIELD_AT(uint64_t, p, 0) != 0 ? sw_id(FIELD_AT(uint64_t, p, 0)).s
-								 : "");
+		return json_string(
+			FIELD_AT(uint64_t, p, 0) != 0 ? sw_id(FIELD_AT(uint64_t, p, 0)).text : "");
 	case PROTOBUF_C_TYPE_UINT64:
 		return scaled_integer_json(FIELD_AT(uint64_t, p, 0),
 					   sw_ends_with(f->name, "_ms") ? NS_PER_MS : 1);

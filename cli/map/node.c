@@ -229,7 +229,7 @@ static json_t *remote_managers(const Pb__InfoReply *host, const Pb__ClusterReply
 
 	for (size_t i = 0; c != NULL && i < c->n_managers; i++)
 		json_array_append_new(list, json_pack("{ssss}", "NodeID",
-						      sw_id(c->managers[i]->node_id).s, "Addr",
+						      sw_id(c->managers[i]->node_id).text, "Addr",
 						      c->managers[i]->address));
 	for (size_t i = 0; c == NULL && i < host->n_managers; i++)
 		json_array_append_new(list,
@@ -246,7 +246,7 @@ static json_t *swarm_info(const Pb__InfoReply *host, size_t n_nodes, const struc
 {
 	json_t *j = json_object();
 
-	set_text_at_path(j, "NodeID", host->in_cluster ? sw_id(host->node_id).s : "");
+	set_text_at_path(j, "NodeID", host->in_cluster ? sw_id(host->node_id).text : "");
 	set_text_at_path(j, "NodeAddr", host_description(host)->address);
 	set_text_at_path(j, "LocalNodeState", docker_node_state(host));
 	set_at_path(j, "ControlAvailable",
@@ -295,8 +295,9 @@ json_t *docker_info_json(const Pb__InfoReply *host, size_t n_images, size_t n_no
 	for (size_t i = 0; i < desc->n_engine_labels; i++)
 		json_array_append_new(labels, json_sprintf("%s=%s", desc->engine_labels[i]->key,
 							   desc->engine_labels[i]->value));
-	set_text_at_path(j, "ID",
-			 sw_id(host->in_cluster ? host->node_id : sw_hash_str(desc->hostname)).s);
+	set_text_at_path(
+		j, "ID",
+		sw_id(host->in_cluster ? host->node_id : sw_hash_str(desc->hostname)).text);
 	set_text_at_path(j, "Name", desc->hostname);
 	set_at_path(j, "Labels", labels);
 	set_at_path(j, "Containers", json_integer(host->containers));

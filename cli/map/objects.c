@@ -78,7 +78,7 @@ static void write_network(json_t *j, const void *message, const struct docker_vi
 				      address_to_json(n->gateway, 0)));
 	set_at_path(j, "Containers", json_object());
 	if (view->include_unset) /* --format templates may use .ID, the field's name in Go */
-		set_text_at_path(j, "ID", sw_id(n->id).s);
+		set_text_at_path(j, "ID", sw_id(n->id).text);
 }
 
 static const struct map_row network_rows[] = {
@@ -272,9 +272,9 @@ json_t *docker_event_json(const Pb__Event *e)
 		      is_container ? "local" : "swarm", "time", (json_int_t)e->created_ms / 1000,
 		      "timeNano", (json_int_t)e->created_ms * 1000000);
 	set_text_at_path(j, "Actor.ID",
-			 is_container                  ? container_id(e->object_id).s
+			 is_container                  ? container_id(e->object_id).text
 			 : sw_streq(e->kind, "volume") ? e->name
-						       : sw_id(e->object_id).s);
+						       : sw_id(e->object_id).text);
 	set_at_path(j, "Actor.Attributes", cli_labels_to_json(e->attributes, e->n_attributes));
 	set_text_at_path(j, "Actor.Attributes.name", e->name);
 	if (is_container) { /* for clients older than API 1.22 */

@@ -148,11 +148,11 @@ static void normalize_networks(json_t *j, const struct docker_view *view)
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		json_t *attachment = json_array_get(list, i);
 
-		for (size_t k = 0; k < view->networks.n; k++) {
+		for (size_t k = 0; k < view->networks.n_items; k++) {
 			const Pb__Network *n = (const Pb__Network *)view->networks.items[k];
 
 			if (sw_streq(n->spec->name, text_at_path(attachment, "Target")))
-				set_text_at_path(attachment, "Target", sw_id(n->id).s);
+				set_text_at_path(attachment, "Target", sw_id(n->id).text);
 		}
 	}
 }
@@ -229,7 +229,7 @@ static void write_service(json_t *j, const void *message, const struct docker_vi
 		if (n != NULL)
 			json_array_append_new(
 				vips,
-				json_pack("{ssso}", "NetworkID", sw_id(n->id).s, "Addr",
+				json_pack("{ssso}", "NetworkID", sw_id(n->id).text, "Addr",
 					  address_to_json(s->vips[i]->address, n->prefix_len)));
 	}
 	set_at_path(j, "Endpoint.Spec", json_incref(json_at_path(j, "Spec.EndpointSpec")));
@@ -294,7 +294,7 @@ static void write_status(json_t *j, const Pb__Task *t, const struct docker_view 
 		set_text_at_path(j, "Status.Err", has_error ? t->message : "");
 	if (t->node_id != 0)
 		set_at_path(j, "Status.ContainerStatus",
-			    json_pack("{sssIsi}", "ContainerID", container_id(t->id).s, "PID",
+			    json_pack("{sssIsi}", "ContainerID", container_id(t->id).text, "PID",
 				      (json_int_t)t->pid, "ExitCode", t->exit_code));
 	else
 		set_absent_at_path(j, "Status.ContainerStatus", view);
@@ -327,7 +327,7 @@ static json_t *attachments_json(const Pb__Task *t, const struct docker_view *vie
 		if (n != NULL)
 			json_array_append_new(
 				list,
-				json_pack("{s{sss{ssso}}s[o]}", "Network", "ID", sw_id(n->id).s,
+				json_pack("{s{sss{ssso}}s[o]}", "Network", "ID", sw_id(n->id).text,
 					  "Spec", "Name", n->spec->name, "Labels",
 					  cli_labels_to_json(n->spec->labels, n->spec->n_labels),
 					  "Addresses",

@@ -281,7 +281,7 @@ static uint32_t allocate_task_address(struct allocator *a, const Pb__Network *n,
 		(void)sw_fail(err, SW_EEXIST,
 			      "address %s of network %s, which this slot needs, is still in use by "
 			      "another task",
-			      allocator_format_ip(address).s, n->spec->name);
+			      allocator_format_ip(address).text, n->spec->name);
 		return 0;
 	}
 	address = address_map_allocate_any(map);

@@ -71,7 +71,7 @@ void address_map_set_claimed(struct address_map *map, uint32_t address, bool cla
 
 /** An IPv4 address in dotted notation. */
 struct allocator_ip_text {
-	char s[16];
+	char text[16];
 };
 struct allocator_ip_text allocator_format_ip(uint32_t address);
 

@@ -517,7 +517,7 @@ int allocator_check_conflicts(Pb__ServiceSpec *const *specs, size_t n, struct sw
 			 NULL)
 			rc = sw_fail(err, SW_EINVAL,
 				     "service %s: address %s is already requested by service %s",
-				     specs[i]->name, allocator_format_ip(port_or_address).s,
+				     specs[i]->name, allocator_format_ip(port_or_address).text,
 				     other->name);
 	}
 	return rc;

@@ -194,7 +194,7 @@ static int check_subnet(const struct allocator *a, const struct store_tx *tx, co
 		return sw_fail(err, SW_EPRECOND,
 			       "network %s: subnet %s overlaps the route to %s/%u on node %s: "
 			       "choose another subnet",
-			       name, cidr, allocator_format_ip(route).s, route_prefix_len,
+			       name, cidr, allocator_format_ip(route).text, route_prefix_len,
 			       node->description->hostname);
 	return 0;
 }
@@ -346,9 +346,9 @@ uint32_t address_map_allocate_any(struct address_map *map)
 
 struct allocator_ip_text allocator_format_ip(uint32_t address)
 {
-	struct allocator_ip_text text;
+	struct allocator_ip_text result;
 
-	snprintf(text.s, sizeof text.s, "%u.%u.%u.%u", address >> 24, address >> 16 & 255,
+	snprintf(result.text, sizeof result.text, "%u.%u.%u.%u", address >> 24, address >> 16 & 255,
 		 address >> 8 & 255, address & 255);
-	return text;
+	return result;
 }

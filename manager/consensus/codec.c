@@ -7,8 +7,8 @@
 enum {
 	FRAME_VERSION = 1,
 	ENTRY_HEADER_BYTES = 13, /* term, type and length */
-	FLAG_DISRUPT_LEADER = 1, /* in CONS_FRAME_VOTE */
-	FLAG_GRANTED = 1,        /* in CONS_FRAME_VOTE_RESULT */
+	FLAG_DISRUPT_LEADER = 1, /* in CONSENSUS_FRAME_VOTE */
+	FLAG_GRANTED = 1,        /* in CONSENSUS_FRAME_VOTE_RESULT */
 	FLAG_PRE_VOTE = 2,       /* in both */
 	CONF_FORMAT = 1,         /* the first byte of a configuration that libraft has encoded */
 	CONF_ROLE_MAX = 2,       /* libraft's roles are standby (0), voter (1) and spare (2) */
@@ -30,7 +30,7 @@ static void put_uint(struct sw_buf *b, uint64_t value, size_t n_bytes)
 	sw_buf_add(b, encoded, n_bytes);
 }
 
-static void put_append_body(const struct cons_frame *f, struct sw_buf *b)
+static void put_append_body(const struct consensus_frame *f, struct sw_buf *b)
 {
 	put_uint(b, f->append.prev_index, 8);
 	put_uint(b, f->append.prev_term, 8);
@@ -39,13 +39,13 @@ static void put_append_body(const struct cons_frame *f, struct sw_buf *b)
 	for (uint32_t i = 0; i < f->append.n_entries; i++) {
 		put_uint(b, f->append.entries[i].term, 8);
 		put_uint(b, f->append.entries[i].type, 1);
-		put_uint(b, f->append.entries[i].n, 4);
+		put_uint(b, f->append.entries[i].len, 4);
 	}
 	for (uint32_t i = 0; i < f->append.n_entries; i++)
-		sw_buf_add(b, f->append.entries[i].p, f->append.entries[i].n);
+		sw_buf_add(b, f->append.entries[i].data, f->append.entries[i].len);
 }
 
-static void put_snapshot_chunk(const struct cons_frame *f, struct sw_buf *b)
+static void put_snapshot_chunk(const struct consensus_frame *f, struct sw_buf *b)
 {
 	put_uint(b, f->snapshot.index, 8);
 	put_uint(b, f->snapshot.last_term, 8);
@@ -53,27 +53,27 @@ static void put_snapshot_chunk(const struct cons_frame *f, struct sw_buf *b)
 	put_uint(b, f->snapshot.total_bytes, 8);
 	put_uint(b, f->snapshot.offset, 8);
 	put_uint(b, f->snapshot.conf_len, 4);
-	put_uint(b, f->snapshot.n, 4);
+	put_uint(b, f->snapshot.len, 4);
 	sw_buf_add(b, f->snapshot.conf, f->snapshot.conf_len);
-	sw_buf_add(b, f->snapshot.p, f->snapshot.n);
+	sw_buf_add(b, f->snapshot.data, f->snapshot.len);
 }
 
-void cons_frame_encode(const struct cons_frame *f, struct sw_buf *b)
+void consensus_frame_encode(const struct consensus_frame *f, struct sw_buf *b)
 {
 	sw_buf_reset(b);
 	put_uint(b, FRAME_VERSION, 1);
 	put_uint(b, f->type, 1);
 	put_uint(b, f->term, 8);
 	switch (f->type) {
-	case CONS_FRAME_APPEND:
+	case CONSENSUS_FRAME_APPEND:
 		put_append_body(f, b);
 		break;
-	case CONS_FRAME_APPEND_RESULT:
+	case CONSENSUS_FRAME_APPEND_RESULT:
 		put_uint(b, f->append_result.rejected_index, 8);
 		put_uint(b, f->append_result.last_index, 8);
 		put_uint(b, f->append_result.features, 2);
 		break;
-	case CONS_FRAME_VOTE:
+	case CONSENSUS_FRAME_VOTE:
 		put_uint(b, f->vote.candidate_id, 8);
 		put_uint(b, f->vote.last_index, 8);
 		put_uint(b, f->vote.last_term, 8);
@@ -82,25 +82,25 @@ void cons_frame_encode(const struct cons_frame *f, struct sw_buf *b)
 				 (f->vote.pre_vote ? FLAG_PRE_VOTE : 0u),
 			 1);
 		break;
-	case CONS_FRAME_VOTE_RESULT:
+	case CONSENSUS_FRAME_VOTE_RESULT:
 		put_uint(b,
 			 (f->vote_result.granted ? FLAG_GRANTED : 0u) |
 				 (f->vote_result.pre_vote ? FLAG_PRE_VOTE : 0u),
 			 1);
 		put_uint(b, f->vote_result.features, 2);
 		break;
-	case CONS_FRAME_SNAPSHOT:
+	case CONSENSUS_FRAME_SNAPSHOT:
 		put_snapshot_chunk(f, b);
 		break;
-	case CONS_FRAME_TIMEOUT_NOW:
+	case CONSENSUS_FRAME_TIMEOUT_NOW:
 		put_uint(b, f->timeout_now.last_index, 8);
 		put_uint(b, f->timeout_now.last_term, 8);
 		break;
-	case CONS_FRAME_SNAPSHOT_ACK:
+	case CONSENSUS_FRAME_SNAPSHOT_ACK:
 		put_uint(b, f->ack.index, 8);
 		put_uint(b, f->ack.received_bytes, 8);
 		break;
-	case CONS_FRAME_REMOVED:
+	case CONSENSUS_FRAME_REMOVED:
 		put_uint(b, f->removed.conf_index, 8);
 		break;
 	}
@@ -155,16 +155,16 @@ static const uint8_t *get_bytes(struct reader *r, size_t n)
  * member's 8-byte ID, NUL-terminated address and role byte. The result is padded with zeros to a
  * multiple of 8 bytes.
  */
-bool cons_conf_is_valid(const uint8_t *p, size_t n)
+bool consensus_conf_is_valid(const uint8_t *p, size_t n)
 {
 	struct reader r = {.p = p, .remaining = n};
-	uint64_t ids[CONS_MAX_MEMBERS];
+	uint64_t ids[CONSENSUS_MAX_MEMBERS];
 	uint64_t count;
 
-	if (n > CONS_MAX_CONF_BYTES || get_uint(&r, 1) != CONF_FORMAT)
+	if (n > CONSENSUS_MAX_CONF_BYTES || get_uint(&r, 1) != CONF_FORMAT)
 		return false;
 	count = get_uint(&r, 8);
-	if (r.malformed || count > CONS_MAX_MEMBERS)
+	if (r.malformed || count > CONSENSUS_MAX_MEMBERS)
 		return false;
 	for (uint64_t i = 0; i < count; i++) {
 		const uint8_t *nul;
@@ -176,7 +176,7 @@ bool cons_conf_is_valid(const uint8_t *p, size_t n)
 			if (ids[j] == ids[i])
 				return false;
 		nul = memchr(r.p, 0, r.remaining);
-		if (nul == NULL || nul == r.p || nul - r.p > CONS_MAX_ADDRESS_LEN)
+		if (nul == NULL || nul == r.p || nul - r.p > CONSENSUS_MAX_ADDRESS_LEN)
 			return false;
 		get_bytes(&r, (size_t)(nul - r.p) + 1);
 		if (get_uint(&r, 1) > CONF_ROLE_MAX || r.malformed)
@@ -185,16 +185,18 @@ bool cons_conf_is_valid(const uint8_t *p, size_t n)
 	return r.remaining < 8;
 }
 
-static bool is_valid_entry(const struct cons_frame_entry *e, uint64_t min_term, uint64_t max_term)
+static bool is_valid_entry(const struct consensus_frame_entry *e, uint64_t min_term,
+			   uint64_t max_term)
 {
-	if (e->type < CONS_COMMAND || e->type > CONS_CONF_CHANGE)
+	if (e->type < CONSENSUS_COMMAND || e->type > CONSENSUS_CONF_CHANGE)
 		return false;
-	if (e->n > CONS_MAX_ENTRY_BYTES || e->term < min_term || e->term > max_term || e->term == 0)
+	if (e->len > CONSENSUS_MAX_ENTRY_BYTES || e->term < min_term || e->term > max_term ||
+	    e->term == 0)
 		return false;
-	return e->type != CONS_CONF_CHANGE || cons_conf_is_valid(e->p, e->n);
+	return e->type != CONSENSUS_CONF_CHANGE || consensus_conf_is_valid(e->data, e->len);
 }
 
-static void get_append_body(struct reader *r, struct cons_frame *f)
+static void get_append_body(struct reader *r, struct consensus_frame *f)
 {
 	uint64_t prev_term;
 
@@ -207,24 +209,24 @@ static void get_append_body(struct reader *r, struct cons_frame *f)
 		r->malformed = true;
 	if (r->malformed || f->append.n_entries == 0)
 		return;
-	f->append.entries = sw_new_n(struct cons_frame_entry, f->append.n_entries);
+	f->append.entries = sw_new_n(struct consensus_frame_entry, f->append.n_entries);
 	for (uint32_t i = 0; i < f->append.n_entries; i++) {
 		f->append.entries[i].term = get_uint(r, 8);
 		f->append.entries[i].type = (uint8_t)get_uint(r, 1);
-		f->append.entries[i].n = (uint32_t)get_uint(r, 4);
+		f->append.entries[i].len = (uint32_t)get_uint(r, 4);
 	}
 	prev_term = f->append.prev_term;
 	for (uint32_t i = 0; i < f->append.n_entries && !r->malformed; i++) {
-		struct cons_frame_entry *e = &f->append.entries[i];
+		struct consensus_frame_entry *e = &f->append.entries[i];
 
-		e->p = get_bytes(r, e->n);
-		if (e->p == NULL || !is_valid_entry(e, prev_term, f->term))
+		e->data = get_bytes(r, e->len);
+		if (e->data == NULL || !is_valid_entry(e, prev_term, f->term))
 			r->malformed = true;
 		prev_term = e->term;
 	}
 }
 
-static void get_snapshot_chunk(struct reader *r, struct cons_frame *f)
+static void get_snapshot_chunk(struct reader *r, struct consensus_frame *f)
 {
 	f->snapshot.index = get_index_or_term(r);
 	f->snapshot.last_term = get_index_or_term(r);
@@ -232,33 +234,33 @@ static void get_snapshot_chunk(struct reader *r, struct cons_frame *f)
 	f->snapshot.total_bytes = get_uint(r, 8);
 	f->snapshot.offset = get_uint(r, 8);
 	f->snapshot.conf_len = (uint32_t)get_uint(r, 4);
-	f->snapshot.n = (uint32_t)get_uint(r, 4);
+	f->snapshot.len = (uint32_t)get_uint(r, 4);
 	f->snapshot.conf = get_bytes(r, f->snapshot.conf_len);
-	f->snapshot.p = get_bytes(r, f->snapshot.n);
+	f->snapshot.data = get_bytes(r, f->snapshot.len);
 	if (r->malformed || f->snapshot.index == 0 || f->snapshot.last_term == 0 ||
 	    f->snapshot.last_term > f->term || f->snapshot.conf_index == 0 ||
 	    f->snapshot.conf_index > f->snapshot.index ||
-	    f->snapshot.total_bytes > CONS_MAX_SNAPSHOT_BYTES ||
+	    f->snapshot.total_bytes > CONSENSUS_MAX_SNAPSHOT_BYTES ||
 	    f->snapshot.offset > f->snapshot.total_bytes ||
-	    f->snapshot.n > f->snapshot.total_bytes - f->snapshot.offset ||
-	    !cons_conf_is_valid(f->snapshot.conf, f->snapshot.conf_len))
+	    f->snapshot.len > f->snapshot.total_bytes - f->snapshot.offset ||
+	    !consensus_conf_is_valid(f->snapshot.conf, f->snapshot.conf_len))
 		r->malformed = true;
 }
 
-static void get_body(struct reader *r, struct cons_frame *f)
+static void get_body(struct reader *r, struct consensus_frame *f)
 {
 	uint64_t flags;
 
 	switch (f->type) {
-	case CONS_FRAME_APPEND:
+	case CONSENSUS_FRAME_APPEND:
 		get_append_body(r, f);
 		return;
-	case CONS_FRAME_APPEND_RESULT:
+	case CONSENSUS_FRAME_APPEND_RESULT:
 		f->append_result.rejected_index = get_index_or_term(r);
 		f->append_result.last_index = get_index_or_term(r);
 		f->append_result.features = (uint16_t)get_uint(r, 2);
 		return;
-	case CONS_FRAME_VOTE:
+	case CONSENSUS_FRAME_VOTE:
 		f->vote.candidate_id = get_uint(r, 8);
 		f->vote.last_index = get_index_or_term(r);
 		f->vote.last_term = get_index_or_term(r);
@@ -266,37 +268,38 @@ static void get_body(struct reader *r, struct cons_frame *f)
 		f->vote.disrupt_leader = (flags & FLAG_DISRUPT_LEADER) != 0;
 		f->vote.pre_vote = (flags & FLAG_PRE_VOTE) != 0;
 		return;
-	case CONS_FRAME_VOTE_RESULT:
+	case CONSENSUS_FRAME_VOTE_RESULT:
 		flags = get_uint(r, 1);
 		f->vote_result.granted = (flags & FLAG_GRANTED) != 0;
 		f->vote_result.pre_vote = (flags & FLAG_PRE_VOTE) != 0;
 		f->vote_result.features = (uint16_t)get_uint(r, 2);
 		return;
-	case CONS_FRAME_SNAPSHOT:
+	case CONSENSUS_FRAME_SNAPSHOT:
 		get_snapshot_chunk(r, f);
 		return;
-	case CONS_FRAME_TIMEOUT_NOW:
+	case CONSENSUS_FRAME_TIMEOUT_NOW:
 		f->timeout_now.last_index = get_index_or_term(r);
 		f->timeout_now.last_term = get_index_or_term(r);
 		return;
-	case CONS_FRAME_SNAPSHOT_ACK:
+	case CONSENSUS_FRAME_SNAPSHOT_ACK:
 		f->ack.index = get_index_or_term(r);
 		f->ack.received_bytes = get_uint(r, 8);
 		return;
-	case CONS_FRAME_REMOVED:
+	case CONSENSUS_FRAME_REMOVED:
 		f->removed.conf_index = get_index_or_term(r);
 		return;
 	}
 	r->malformed = true;
 }
 
-int cons_frame_decode(const uint8_t *p, size_t n, struct cons_frame *ret, struct sw_error *err)
+int consensus_frame_decode(const uint8_t *p, size_t n, struct consensus_frame *ret,
+			   struct sw_error *err)
 {
 	struct reader r = {.p = p, .remaining = n};
-	struct cons_frame f = {0};
+	struct consensus_frame f = {0};
 	uint64_t version = get_uint(&r, 1);
 
-	f.type = (enum cons_frame_type)get_uint(&r, 1);
+	f.type = (enum consensus_frame_type)get_uint(&r, 1);
 	f.term = get_index_or_term(&r);
 	if (!r.malformed && version != FRAME_VERSION)
 		return sw_fail(err, SW_EUNSUPP,
@@ -308,7 +311,7 @@ int cons_frame_decode(const uint8_t *p, size_t n, struct cons_frame *ret, struct
 	else
 		r.malformed = true;
 	if (r.malformed || r.remaining != 0) {
-		cons_frame_fini(&f);
+		consensus_frame_fini(&f);
 		return sw_fail(err, SW_EINVAL, "malformed Raft frame (type %d, length %zu)",
 			       (int)f.type, n);
 	}
@@ -316,9 +319,9 @@ int cons_frame_decode(const uint8_t *p, size_t n, struct cons_frame *ret, struct
 	return 0;
 }
 
-void cons_frame_fini(struct cons_frame *f)
+void consensus_frame_fini(struct consensus_frame *f)
 {
-	if (f->type == CONS_FRAME_APPEND) {
+	if (f->type == CONSENSUS_FRAME_APPEND) {
 		free(f->append.entries);
 		f->append.entries = NULL;
 	}

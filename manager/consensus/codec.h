@@ -2,7 +2,7 @@
  * Encodes and decodes the frames that Raft members exchange (docs/protocols/raft.md). Decoding
  * trusts nothing: every length is checked before memory is allocated. The decoder also checks entry
  * types, the order of terms and the format of configurations, because libraft checks these only
- * with assertions, which Debian's build disables. The prefix `cons` stands for consensus.
+ * with assertions, which Debian's build disables.
  */
 #pragma once
 
@@ -10,66 +10,67 @@
 #include "manager/consensus/core.h"
 
 enum {
-	CONS_TARGET_FRAME_BYTES = 1024 * 1024, /* entries are added to a frame up to this size */
-	CONS_MAX_FRAME_BYTES = 2 * CONS_TARGET_FRAME_BYTES,
-	CONS_MAX_CONF_BYTES = 64 * 1024, /* for an encoded configuration (list of members) */
-	CONS_MAX_MEMBERS = 64,
-	CONS_MAX_ADDRESS_LEN = 127,
+	CONSENSUS_TARGET_FRAME_BYTES =
+		1024 * 1024, /* entries are added to a frame up to this size */
+	CONSENSUS_MAX_FRAME_BYTES = 2 * CONSENSUS_TARGET_FRAME_BYTES,
+	CONSENSUS_MAX_CONF_BYTES = 64 * 1024, /* for an encoded configuration (list of members) */
+	CONSENSUS_MAX_MEMBERS = 64,
+	CONSENSUS_MAX_ADDRESS_LEN = 127,
 };
-#define CONS_MAX_SNAPSHOT_BYTES ((uint64_t)1 << 30)
+#define CONSENSUS_MAX_SNAPSHOT_BYTES ((uint64_t)1 << 30)
 
-enum cons_frame_type {
-	CONS_FRAME_APPEND = 1,
-	CONS_FRAME_APPEND_RESULT,
-	CONS_FRAME_VOTE,
-	CONS_FRAME_VOTE_RESULT,
-	CONS_FRAME_SNAPSHOT,
-	CONS_FRAME_TIMEOUT_NOW,
-	CONS_FRAME_SNAPSHOT_ACK,
-	CONS_FRAME_REMOVED, /* sent by a leader: "you are no longer a member" */
+enum consensus_frame_type {
+	CONSENSUS_FRAME_APPEND = 1,
+	CONSENSUS_FRAME_APPEND_RESULT,
+	CONSENSUS_FRAME_VOTE,
+	CONSENSUS_FRAME_VOTE_RESULT,
+	CONSENSUS_FRAME_SNAPSHOT,
+	CONSENSUS_FRAME_TIMEOUT_NOW,
+	CONSENSUS_FRAME_SNAPSHOT_ACK,
+	CONSENSUS_FRAME_REMOVED, /* sent by a leader: "you are no longer a member" */
 };
 
-/** A log entry within a frame. `p` points to the entry's `n` bytes in the frame's data. */
-struct cons_frame_entry {
+/** A log entry within a frame. `data` points into the frame's bytes. */
+struct consensus_frame_entry {
 	uint64_t term;
-	const uint8_t *p;
-	uint32_t n;
+	const uint8_t *data;
+	uint32_t len;
 	uint8_t type;
 };
 
-struct cons_frame {
-	enum cons_frame_type type;
+struct consensus_frame {
+	enum consensus_frame_type type;
 	uint64_t term;
 	union {
-		struct cons_append {
+		struct consensus_append {
 			uint64_t prev_index, prev_term, commit_index;
-			struct cons_frame_entry *entries; /* freed by cons_frame_fini */
+			struct consensus_frame_entry *entries; /* freed by consensus_frame_fini */
 			uint32_t n_entries;
 		} append;
-		struct cons_append_result {
+		struct consensus_append_result {
 			uint64_t rejected_index; /* 0 on success */
 			uint64_t last_index;     /* the follower's last index */
 			uint16_t features;       /* libraft's feature flags */
 		} append_result;
-		struct cons_vote {
+		struct consensus_vote {
 			uint64_t candidate_id, last_index, last_term;
 			bool disrupt_leader; /* asks for a vote even if there is a leader */
 			bool pre_vote;
 		} vote;
-		struct cons_vote_result {
+		struct consensus_vote_result {
 			bool granted, pre_vote;
 			uint16_t features; /* libraft's feature flags */
 		} vote_result;
-		struct cons_snapshot_chunk {
+		struct consensus_snapshot_chunk {
 			uint64_t index, last_term, conf_index;
 			uint64_t total_bytes, offset; /* the snapshot's size; this chunk's start */
-			const uint8_t *conf, *p;      /* the configuration, and this chunk's data */
-			uint32_t conf_len, n;         /* their lengths in bytes */
+			const uint8_t *conf, *data;   /* the configuration, and this chunk's data */
+			uint32_t conf_len, len;       /* their lengths in bytes */
 		} snapshot;
-		struct cons_timeout_now {
+		struct consensus_timeout_now {
 			uint64_t last_index, last_term;
 		} timeout_now;
-		struct cons_snapshot_ack {
+		struct consensus_snapshot_ack {
 			uint64_t index;
 			uint64_t received_bytes; /* the total so far */
 		} ack;
@@ -80,11 +81,11 @@ struct cons_frame {
 };
 
 /** Encodes the frame, replacing the content of `out`. */
-void cons_frame_encode(const struct cons_frame *f, struct sw_buf *out);
+void consensus_frame_encode(const struct consensus_frame *f, struct sw_buf *out);
 /** Decodes a frame. The result points into `p`. After a failure there is nothing to free. */
-int cons_frame_decode(const uint8_t *p, size_t n, struct cons_frame *ret,
-		      struct sw_error *err) SW_MUST_CHECK;
-void cons_frame_fini(struct cons_frame *f);
+int consensus_frame_decode(const uint8_t *p, size_t n, struct consensus_frame *ret,
+			   struct sw_error *err) SW_MUST_CHECK;
+void consensus_frame_fini(struct consensus_frame *f);
 
 /** Whether libraft can safely decode this configuration. */
-bool cons_conf_is_valid(const uint8_t *p, size_t n);
+bool consensus_conf_is_valid(const uint8_t *p, size_t n);

@@ -20,7 +20,7 @@
 
 enum { MAX_INFLIGHT_ENTRIES = 4096 };
 
-void core_fatal(struct cons_core *c, int code, const char *fmt, ...)
+void core_fatal(struct consensus_core *c, int code, const char *fmt, ...)
 {
 	struct sw_error err = {.code = code};
 	va_list ap;
@@ -51,7 +51,7 @@ unsigned core_count_voters(const struct raft_configuration *conf)
 	return n;
 }
 
-bool core_is_sole_voter(struct cons_core *c)
+bool core_is_sole_voter(struct consensus_core *c)
 {
 	const struct raft_server *s = core_find_server(&c->raft.configuration, c->options.raft_id);
 
@@ -63,20 +63,21 @@ bool core_decode_conf(const uint8_t *p, size_t n, struct raft_configuration *ret
 	struct raft_buffer buf = {.base = (void *)(uintptr_t)p, .len = n};
 
 	raft_configuration_init(ret);
-	return cons_conf_is_valid(p, n) && raft_configuration_decode(&buf, ret) == 0;
+	return consensus_conf_is_valid(p, n) && raft_configuration_decode(&buf, ret) == 0;
 }
 
-bool core_send(struct cons_core *c, uint64_t id, const char *address, const struct cons_frame *f)
+bool core_send(struct consensus_core *c, uint64_t id, const char *address,
+	       const struct consensus_frame *f)
 {
 	if (id == 0 || id == c->options.raft_id)
 		return false; /* S15: never send to ID 0 or to ourselves */
-	cons_frame_encode(f, &c->frame_buf);
+	consensus_frame_encode(f, &c->frame_buf);
 	SW_ASSERT(!c->frame_buf.overflow);
 	return c->io.send(c->io.arg, id, address, (const uint8_t *)c->frame_buf.data,
 			  c->frame_buf.len);
 }
 
-uint64_t core_queue_disk_op(struct cons_core *c, enum op_kind kind, uint64_t last_index)
+uint64_t core_queue_disk_op(struct consensus_core *c, enum op_kind kind, uint64_t last_index)
 {
 	sw_grow(c->ops, c->cap_ops, c->n_ops + 1);
 	c->ops[c->n_ops++] =
@@ -86,21 +87,21 @@ uint64_t core_queue_disk_op(struct cons_core *c, enum op_kind kind, uint64_t las
 
 /* ---- starting ---- */
 
-static void fill_start_entries(struct cons_core *c, struct raft_entry *entries)
+static void fill_start_entries(struct consensus_core *c, struct raft_entry *entries)
 {
-	for (size_t i = 0; i < c->log.n; i++) {
-		struct cons_entry *e = memlog_get(&c->log, c->log.first_index + i);
+	for (size_t i = 0; i < c->log.n_entries; i++) {
+		struct consensus_entry *e = memlog_get(&c->log, c->log.first_index + i);
 
 		entries[i].term = e->term;
 		entries[i].type = e->type;
 		entries[i].buf.base = e->data;
-		entries[i].buf.len = e->n;
+		entries[i].buf.len = e->len;
 		entries[i].batch = e;
 	}
 }
 
 /* Whether we are the only voter in the newest configuration in the snapshot or log. */
-static bool is_sole_voter_in_log(struct cons_core *c)
+static bool is_sole_voter_in_log(struct consensus_core *c)
 {
 	const uint8_t *p = c->snapshot.conf;
 	size_t n = c->snapshot.conf_len;
@@ -108,12 +109,12 @@ static bool is_sole_voter_in_log(struct cons_core *c)
 	const struct raft_server *self;
 	bool is_sole_voter;
 
-	for (uint64_t i = c->log.first_index; i < c->log.first_index + c->log.n; i++) {
-		struct cons_entry *e = memlog_get(&c->log, i);
+	for (uint64_t i = c->log.first_index; i < c->log.first_index + c->log.n_entries; i++) {
+		struct consensus_entry *e = memlog_get(&c->log, i);
 
-		if (e->type == CONS_CONF_CHANGE && i > c->snapshot.conf_index) {
+		if (e->type == CONSENSUS_CONF_CHANGE && i > c->snapshot.conf_index) {
 			p = e->data;
-			n = e->n;
+			n = e->len;
 		}
 	}
 	if (p == NULL || !core_decode_conf(p, n, &conf))
@@ -124,7 +125,7 @@ static bool is_sole_voter_in_log(struct cons_core *c)
 	return is_sole_voter;
 }
 
-static void start_raft(struct cons_core *c)
+static void start_raft(struct consensus_core *c)
 {
 	struct raft_event ev = {.type = RAFT_START};
 	struct raft_snapshot_metadata meta = {0};
@@ -134,7 +135,7 @@ static void start_raft(struct cons_core *c)
 	 * S5: libraft would let a sole voter lead again in its old term, so we begin a new term
 	 * first.
 	 */
-	if (is_sole_voter_in_log(c) && guard_enabled(c, CONS_S5)) {
+	if (is_sole_voter_in_log(c) && guard_enabled(c, CONSENSUS_S5)) {
 		if (!c->io.set_term(c->io.arg, c->term + 1, c->options.raft_id))
 			return; /* retried on the next tick */
 		c->term++;
@@ -162,15 +163,15 @@ static void start_raft(struct cons_core *c)
 					   &meta.configuration));
 		ev.start.metadata = &meta;
 	}
-	if (c->log.n > 0) {
-		entries = sw_new_n(struct raft_entry, c->log.n);
+	if (c->log.n_entries > 0) {
+		entries = sw_new_n(struct raft_entry, c->log.n_entries);
 		fill_start_entries(c, entries);
 	}
 	ev.start.term = c->term;
 	ev.start.voted_for = c->vote;
 	ev.start.start_index = c->log.first_index;
 	ev.start.entries = entries;
-	ev.start.n_entries = (unsigned)c->log.n;
+	ev.start.n_entries = (unsigned)c->log.n_entries;
 	core_step(c, &ev);
 	free(entries);
 }
@@ -179,7 +180,7 @@ static void start_raft(struct cons_core *c)
  * Schedules a restart of libraft, which takes place when all queued disk writes have finished.
  * Until then, nothing is sent or received.
  */
-void core_schedule_raft_restart(struct cons_core *c)
+void core_schedule_raft_restart(struct consensus_core *c)
 {
 	if (c->restarting)
 		return;
@@ -195,7 +196,7 @@ void core_schedule_raft_restart(struct cons_core *c)
 	}
 }
 
-static void restart_if_disk_idle(struct cons_core *c)
+static void restart_if_disk_idle(struct consensus_core *c)
 {
 	if (!c->restarting || c->n_ops > 0 || c->stalled || c->committing_snapshot)
 		return;
@@ -210,20 +211,20 @@ static void restart_if_disk_idle(struct cons_core *c)
 /* ---- after each event ---- */
 
 /* Notifies libraft of the configuration changes that have been committed and applied. */
-static void report_applied_confs(struct cons_core *c)
+static void report_applied_confs(struct consensus_core *c)
 {
 	uint64_t commit_index = raft_commit_index(&c->raft);
 	uint64_t last_index = commit_index < c->applied_index ? commit_index : c->applied_index;
 
 	while (c->reported_conf_index < last_index && !c->failed && !c->stalled &&
 	       !c->installing_snapshot) {
-		const struct cons_entry *e = memlog_get(&c->log, ++c->reported_conf_index);
+		const struct consensus_entry *e = memlog_get(&c->log, ++c->reported_conf_index);
 		struct raft_event ev = {.type = RAFT_CONFIGURATION};
 
-		if (e == NULL || e->type != CONS_CONF_CHANGE)
+		if (e == NULL || e->type != CONSENSUS_CONF_CHANGE)
 			continue;
 		ev.configuration.index = c->reported_conf_index;
-		if (!core_decode_conf(e->data, e->n, &ev.configuration.conf)) {
+		if (!core_decode_conf(e->data, e->len, &ev.configuration.conf)) {
 			core_fatal(c, SW_ECORRUPT, "the configuration in entry %llu is damaged",
 				   (unsigned long long)c->reported_conf_index);
 			return;
@@ -232,7 +233,7 @@ static void report_applied_confs(struct cons_core *c)
 	}
 }
 
-static bool conf_has_member(const struct cons_snapshot_meta *meta, uint64_t id)
+static bool conf_has_member(const struct consensus_snapshot_meta *meta, uint64_t id)
 {
 	struct raft_configuration conf;
 	bool found;
@@ -244,36 +245,36 @@ static bool conf_has_member(const struct cons_snapshot_meta *meta, uint64_t id)
 	return found;
 }
 
-void core_fail_as_removed(struct cons_core *c)
+void core_fail_as_removed(struct consensus_core *c)
 {
 	core_fatal(c, SW_EREVOKED, "this manager was removed from the cluster");
 }
 
-static void apply_entry(struct cons_core *c, struct cons_entry *e)
+static void apply_entry(struct consensus_core *c, struct consensus_entry *e)
 {
 	uint64_t index = ++c->applied_index;
-	bool was_in_conf = e->type == CONS_CONF_CHANGE &&
+	bool was_in_conf = e->type == CONSENSUS_CONF_CHANGE &&
 			   conf_has_member(&c->applied_conf, c->options.raft_id);
 
-	c->bytes_since_snapshot += e->n;
-	if (e->type == CONS_CONF_CHANGE) {
+	c->bytes_since_snapshot += e->len;
+	if (e->type == CONSENSUS_CONF_CHANGE) {
 		free(c->applied_conf.conf);
-		c->applied_conf.conf = sw_memdup(e->data, e->n);
-		c->applied_conf.conf_len = e->n;
+		c->applied_conf.conf = sw_memdup(e->data, e->len);
+		c->applied_conf.conf_len = e->len;
 		c->applied_conf.conf_index = index;
 	}
 	c->io.apply(c->io.arg, index, e);
-	if (e->type == CONS_CONF_CHANGE)
+	if (e->type == CONSENSUS_CONF_CHANGE)
 		c->io.on_members_changed(c->io.arg);
 	members_on_applied(c, index);
 	if (was_in_conf && !conf_has_member(&c->applied_conf, c->options.raft_id))
 		core_fail_as_removed(c);
 }
 
-static void apply_committed(struct cons_core *c)
+static void apply_committed(struct consensus_core *c)
 {
 	while (!c->failed && !c->stalled && !c->installing_snapshot && !c->restarting) {
-		struct cons_entry *e;
+		struct consensus_entry *e;
 
 		report_applied_confs(c);
 		if (c->applied_index >= c->commit_index || c->stalled || c->installing_snapshot)
@@ -281,9 +282,9 @@ static void apply_committed(struct cons_core *c)
 		e = memlog_get(&c->log, c->applied_index + 1);
 		if (e == NULL)
 			break;
-		cons_entry_ref(e);
+		consensus_entry_ref(e);
 		apply_entry(c, e);
-		cons_entry_unref(e);
+		consensus_entry_unref(e);
 	}
 }
 
@@ -292,20 +293,20 @@ static void apply_committed(struct cons_core *c)
  * snapshot. That keeps the cost per entry independent of the cluster's size. A snapshot is taken
  * earlier if the log reaches its size limit.
  */
-static bool is_snapshot_due(const struct cons_core *c)
+static bool is_snapshot_due(const struct consensus_core *c)
 {
 	return c->bytes_since_snapshot >= c->options.snapshot_after_bytes ||
 	       (c->applied_index >= c->snapshot.index + c->options.snapshot_after_entries &&
 		c->bytes_since_snapshot >= c->last_snapshot_size);
 }
 
-static void maybe_snapshot(struct cons_core *c)
+static void maybe_snapshot(struct consensus_core *c)
 {
 	if (c->taking_snapshot || c->committing_snapshot || c->installing_snapshot ||
 	    c->restarting || c->applied_conf.conf == NULL || !is_snapshot_due(c) ||
 	    memlog_term(&c->log, c->applied_index) == 0)
 		return;
-	cons_snapshot_meta_copy(&c->new_snapshot, &c->applied_conf);
+	consensus_snapshot_meta_copy(&c->new_snapshot, &c->applied_conf);
 	c->new_snapshot.index = c->applied_index;
 	c->new_snapshot.term = memlog_term(&c->log, c->applied_index);
 	c->new_snapshot_log_bytes = c->bytes_since_snapshot;
@@ -313,10 +314,10 @@ static void maybe_snapshot(struct cons_core *c)
 	c->io.snapshot_take(c->io.arg, &c->new_snapshot);
 }
 
-static void notify_leader_change(struct cons_core *c)
+static void notify_leader_change(struct consensus_core *c)
 {
-	bool is_leader = cons_core_is_leader(c);
-	uint64_t leader_id = cons_core_leader_id(c, NULL);
+	bool is_leader = consensus_core_is_leader(c);
+	uint64_t leader_id = consensus_core_leader_id(c, NULL);
 
 	if (is_leader == c->notified_is_leader && leader_id == c->notified_leader_id)
 		return;
@@ -326,7 +327,7 @@ static void notify_leader_change(struct cons_core *c)
 }
 
 /* Runs after each event. Does nothing if the core has failed or is stalled. */
-void core_after_event(struct cons_core *c)
+void core_after_event(struct consensus_core *c)
 {
 	if (c->failed || c->stalled)
 		return;
@@ -364,14 +365,14 @@ void core_after_event(struct cons_core *c)
 
 /* ---- events ---- */
 
-static void report_entries_written(struct cons_core *c, uint64_t last_index)
+static void report_entries_written(struct consensus_core *c, uint64_t last_index)
 {
 	struct raft_event ev = {.type = RAFT_PERSISTED_ENTRIES};
 
 	if (c->restarting || c->installing_snapshot)
 		return;
 	/* S4: after the log is truncated, a completed write may have nothing new to report. */
-	if (guard_enabled(c, CONS_S4) && last_index <= c->durable_index)
+	if (guard_enabled(c, CONSENSUS_S4) && last_index <= c->durable_index)
 		return;
 	c->durable_index = last_index;
 	if (c->delayed_send_from != 0 && c->durable_index >= c->delayed_send_from)
@@ -380,14 +381,14 @@ static void report_entries_written(struct cons_core *c, uint64_t last_index)
 	core_step(c, &ev);
 }
 
-static void finish_snapshot_commit(struct cons_core *c)
+static void finish_snapshot_commit(struct consensus_core *c)
 {
 	struct raft_event ev = {.type = RAFT_SNAPSHOT};
 
 	c->committing_snapshot = false;
-	cons_snapshot_meta_fini(&c->snapshot);
+	consensus_snapshot_meta_fini(&c->snapshot);
 	c->snapshot = c->new_snapshot;
-	c->new_snapshot = (struct cons_snapshot_meta){0};
+	c->new_snapshot = (struct consensus_snapshot_meta){0};
 	memlog_compact_below(&c->log, c->snapshot.index - c->n_entries_to_keep + 1);
 	c->log.snapshot_index = c->snapshot.index;
 	c->log.snapshot_term = c->snapshot.term;
@@ -403,7 +404,7 @@ static void finish_snapshot_commit(struct cons_core *c)
 	core_step(c, &ev);
 }
 
-static void finish_snapshot_install(struct cons_core *c)
+static void finish_snapshot_install(struct consensus_core *c)
 {
 	struct raft_event ev = {.type = RAFT_PERSISTED_SNAPSHOT};
 	struct incoming_snapshot *incoming = c->incoming;
@@ -416,8 +417,8 @@ static void finish_snapshot_install(struct cons_core *c)
 			   (unsigned long long)incoming->meta.index, err.msg);
 		return;
 	}
-	cons_snapshot_meta_copy(&c->snapshot, &incoming->meta);
-	cons_snapshot_meta_copy(&c->applied_conf, &incoming->meta);
+	consensus_snapshot_meta_copy(&c->snapshot, &incoming->meta);
+	consensus_snapshot_meta_copy(&c->applied_conf, &incoming->meta);
 	c->applied_index = incoming->meta.index;
 	c->bytes_since_snapshot = 0;
 	c->reported_conf_index = incoming->meta.index;
@@ -440,7 +441,7 @@ static void finish_snapshot_install(struct cons_core *c)
 	core_step(c, &ev);
 }
 
-void core_finish_disk_ops(struct cons_core *c)
+void core_finish_disk_ops(struct consensus_core *c)
 {
 	while (c->n_ops > 0 && c->ops[0].seq <= c->durable_seq && !c->stalled && !c->failed) {
 		struct disk_op op = c->ops[0];
@@ -462,7 +463,7 @@ void core_finish_disk_ops(struct cons_core *c)
 	}
 }
 
-void cons_core_writes_durable(struct cons_core *c, uint64_t now, uint64_t seq)
+void consensus_core_writes_durable(struct consensus_core *c, uint64_t now, uint64_t seq)
 {
 	c->now = now;
 	if (seq > c->durable_seq)
@@ -473,7 +474,7 @@ void cons_core_writes_durable(struct cons_core *c, uint64_t now, uint64_t seq)
 	core_after_event(c);
 }
 
-void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t size)
+void consensus_core_snapshot_taken(struct consensus_core *c, uint64_t now, bool ok, size_t size)
 {
 	c->now = now;
 	c->taking_snapshot = false;
@@ -485,7 +486,7 @@ void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t
 	 */
 	if (!ok || c->installing_snapshot || c->snapshot.index >= c->new_snapshot.index) {
 		c->io.snapshot_discard(c->io.arg, c->new_snapshot.index);
-		cons_snapshot_meta_fini(&c->new_snapshot);
+		consensus_snapshot_meta_fini(&c->new_snapshot);
 	} else {
 		c->n_entries_to_keep = memlog_count_within_limits(&c->log, c->new_snapshot.index,
 								  c->options.snapshot_keep_entries,
@@ -500,10 +501,10 @@ void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t
 	core_after_event(c);
 }
 
-static void receive_append(struct cons_core *c, uint64_t sender_id, const char *address,
-			   struct cons_frame *f)
+static void receive_append(struct consensus_core *c, uint64_t sender_id, const char *address,
+			   struct consensus_frame *f)
 {
-	struct cons_frame_entry *frame_entries = f->append.entries;
+	struct consensus_frame_entry *frame_entries = f->append.entries;
 	uint32_t remaining;
 
 	if (!guard_trim_append(c, f))
@@ -523,8 +524,8 @@ static void receive_append(struct cons_core *c, uint64_t sender_id, const char *
 		for (uint32_t i = 0; i < n; i++) {
 			entries[i].term = frame_entries[i].term;
 			entries[i].type = frame_entries[i].type;
-			entries[i].buf.base = (void *)(uintptr_t)frame_entries[i].p;
-			entries[i].buf.len = frame_entries[i].n;
+			entries[i].buf.base = (void *)(uintptr_t)frame_entries[i].data;
+			entries[i].buf.len = frame_entries[i].len;
 			entries[i].batch = dummy_batch;
 		}
 		m.server_id = sender_id;
@@ -550,14 +551,14 @@ static void receive_append(struct cons_core *c, uint64_t sender_id, const char *
 }
 
 /* Passes a frame that carries no log data (a vote, a result or TimeoutNow) to libraft. */
-static void receive_control_frame(struct cons_core *c, uint64_t sender_id, const char *address,
-				  struct cons_frame *f)
+static void receive_control_frame(struct consensus_core *c, uint64_t sender_id, const char *address,
+				  struct consensus_frame *f)
 {
 	struct raft_message m = {.server_id = sender_id, .server_address = address};
 	struct raft_event ev = {.type = RAFT_RECEIVE};
 
 	switch (f->type) {
-	case CONS_FRAME_APPEND_RESULT:
+	case CONSENSUS_FRAME_APPEND_RESULT:
 		guard_report_lost_snapshot(c, sender_id, f);
 		guard_rewrite_stale_rejection(c, sender_id, f);
 		m.type = RAFT_APPEND_ENTRIES_RESULT;
@@ -567,7 +568,7 @@ static void receive_control_frame(struct cons_core *c, uint64_t sender_id, const
 		m.append_entries_result.last_log_index = f->append_result.last_index;
 		m.append_entries_result.features = f->append_result.features;
 		break;
-	case CONS_FRAME_VOTE:
+	case CONSENSUS_FRAME_VOTE:
 		m.type = RAFT_REQUEST_VOTE;
 		m.request_vote.version = 2;
 		m.request_vote.term = f->term;
@@ -578,12 +579,12 @@ static void receive_control_frame(struct cons_core *c, uint64_t sender_id, const
 		m.request_vote.disrupt_leader = f->vote.disrupt_leader;
 		m.request_vote.pre_vote = f->vote.pre_vote;
 		break;
-	case CONS_FRAME_VOTE_RESULT:
+	case CONSENSUS_FRAME_VOTE_RESULT:
 		/*
 		 * S14: only a candidate handles vote results. In any other state, libraft would
 		 * read the wrong field of a union.
 		 */
-		if (raft_state(&c->raft) != RAFT_CANDIDATE && guard_enabled(c, CONS_S14))
+		if (raft_state(&c->raft) != RAFT_CANDIDATE && guard_enabled(c, CONSENSUS_S14))
 			return;
 		m.type = RAFT_REQUEST_VOTE_RESULT;
 		m.request_vote_result.version = 2;
@@ -592,9 +593,9 @@ static void receive_control_frame(struct cons_core *c, uint64_t sender_id, const
 		m.request_vote_result.pre_vote = f->vote_result.pre_vote;
 		m.request_vote_result.features = f->vote_result.features;
 		break;
-	case CONS_FRAME_TIMEOUT_NOW:
+	case CONSENSUS_FRAME_TIMEOUT_NOW:
 		/* S5: a sole voter must not be re-elected this way (see start_raft). */
-		if (core_is_sole_voter(c) && guard_enabled(c, CONS_S5))
+		if (core_is_sole_voter(c) && guard_enabled(c, CONSENSUS_S5))
 			return;
 		m.type = RAFT_TIMEOUT_NOW;
 		m.timeout_now.version = 1;
@@ -610,11 +611,11 @@ static void receive_control_frame(struct cons_core *c, uint64_t sender_id, const
 }
 
 /* Records that we have just heard from the sender. A new sender reuses the oldest slot. */
-static void record_contact(struct cons_core *c, uint64_t sender_id)
+static void record_contact(struct consensus_core *c, uint64_t sender_id)
 {
 	size_t slot = 0;
 
-	for (size_t i = 0; i < CONS_MAX_MEMBERS; i++) {
+	for (size_t i = 0; i < CONSENSUS_MAX_MEMBERS; i++) {
 		if (c->contacts[i].id == sender_id) {
 			slot = i;
 			break;
@@ -627,17 +628,17 @@ static void record_contact(struct cons_core *c, uint64_t sender_id)
 }
 
 /*
- * Answers a vote request from a removed member with CONS_FRAME_REMOVED. Returns false for any other
- * frame. A removed member keeps asking for votes until it is notified. Only a leader that has
+ * Answers a vote request from a removed member with CONSENSUS_FRAME_REMOVED. Returns false for any
+ * other frame. A removed member keeps asking for votes until it is notified. Only a leader that has
  * applied an entry of its own term can be sure that the sender is not a member.
  */
-static bool notify_if_removed(struct cons_core *c, uint64_t sender_id, const char *address,
-			      const struct cons_frame *f)
+static bool notify_if_removed(struct consensus_core *c, uint64_t sender_id, const char *address,
+			      const struct consensus_frame *f)
 {
-	struct cons_frame notice = {.type = CONS_FRAME_REMOVED,
-				    .term = raft_current_term(&c->raft)};
+	struct consensus_frame notice = {.type = CONSENSUS_FRAME_REMOVED,
+					 .term = raft_current_term(&c->raft)};
 
-	if (f->type != CONS_FRAME_VOTE || !cons_core_is_leader(c) ||
+	if (f->type != CONSENSUS_FRAME_VOTE || !consensus_core_is_leader(c) ||
 	    c->raft.configuration_uncommitted_index != 0 ||
 	    core_find_server(&c->raft.configuration, sender_id) != NULL)
 		return false;
@@ -652,7 +653,7 @@ static bool notify_if_removed(struct cons_core *c, uint64_t sender_id, const cha
  * again. Being a voter also proves membership, because a member is promoted only after its addition
  * is committed.
  */
-static bool was_member(const struct cons_core *c)
+static bool was_member(const struct consensus_core *c)
 {
 	const struct raft_server *self =
 		core_find_server(&c->raft.configuration, c->options.raft_id);
@@ -661,55 +662,55 @@ static bool was_member(const struct cons_core *c)
 	       (self != NULL && self->role == RAFT_VOTER);
 }
 
-static void receive_removal_notice(struct cons_core *c, const struct cons_frame *f)
+static void receive_removal_notice(struct consensus_core *c, const struct consensus_frame *f)
 {
 	if (f->removed.conf_index > c->applied_conf.conf_index && was_member(c))
 		core_fail_as_removed(c);
 }
 
-void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t sender_id, const char *address,
-		       const uint8_t *p, size_t n)
+void consensus_core_receive(struct consensus_core *c, uint64_t now, uint64_t sender_id,
+			    const char *address, const uint8_t *p, size_t n)
 {
-	struct cons_frame f;
+	struct consensus_frame f;
 
 	c->now = now;
 	if (c->failed || c->stalled || c->restarting || !c->started || sender_id == 0 ||
 	    sender_id == c->options.raft_id)
 		return;
-	if (cons_frame_decode(p, n, &f, NULL) != 0)
+	if (consensus_frame_decode(p, n, &f, NULL) != 0)
 		return;
 	record_contact(c, sender_id);
 	if (guard_reject_stale_term(c, sender_id, address, &f) ||
 	    notify_if_removed(c, sender_id, address, &f)) {
-		cons_frame_fini(&f);
+		consensus_frame_fini(&f);
 		return;
 	}
 	/*
 	 * A term has only one leader. If we are that leader, an append or snapshot frame of this
 	 * term is either forged or an echo of our own.
 	 */
-	if ((f.type == CONS_FRAME_APPEND || f.type == CONS_FRAME_SNAPSHOT) &&
+	if ((f.type == CONSENSUS_FRAME_APPEND || f.type == CONSENSUS_FRAME_SNAPSHOT) &&
 	    f.term == raft_current_term(&c->raft) && raft_state(&c->raft) == RAFT_LEADER) {
-		cons_frame_fini(&f);
+		consensus_frame_fini(&f);
 		return;
 	}
-	if (f.type == CONS_FRAME_APPEND)
+	if (f.type == CONSENSUS_FRAME_APPEND)
 		receive_append(c, sender_id, address, &f);
-	else if (f.type == CONS_FRAME_SNAPSHOT)
+	else if (f.type == CONSENSUS_FRAME_SNAPSHOT)
 		incoming_snapshot_on_chunk(c, sender_id, address, &f);
-	else if (f.type == CONS_FRAME_SNAPSHOT_ACK)
+	else if (f.type == CONSENSUS_FRAME_SNAPSHOT_ACK)
 		snapshot_transfer_on_ack(c, sender_id, &f);
-	else if (f.type == CONS_FRAME_REMOVED)
+	else if (f.type == CONSENSUS_FRAME_REMOVED)
 		receive_removal_notice(c, &f);
 	else
 		receive_control_frame(c, sender_id, address, &f);
-	cons_frame_fini(&f);
+	consensus_frame_fini(&f);
 	core_after_event(c);
 }
 
 /* ---- proposals ---- */
 
-static int submit_entries(struct cons_core *c, struct cons_entry **entries, size_t n,
+static int submit_entries(struct consensus_core *c, struct consensus_entry **entries, size_t n,
 			  uint64_t *ret_first_index)
 {
 	struct raft_event ev = {.type = RAFT_SUBMIT};
@@ -726,7 +727,7 @@ static int submit_entries(struct cons_core *c, struct cons_entry **entries, size
 		raft_entries[i].term = term;
 		raft_entries[i].type = entries[i]->type;
 		raft_entries[i].buf.base = entries[i]->data;
-		raft_entries[i].buf.len = entries[i]->n;
+		raft_entries[i].buf.len = entries[i]->len;
 		raft_entries[i].batch = entries[i];
 	}
 	ev.submit.entries = raft_entries;
@@ -742,17 +743,18 @@ static int submit_entries(struct cons_core *c, struct cons_entry **entries, size
 	return 0;
 }
 
-int core_submit(struct cons_core *c, uint8_t type, const void *p, size_t n, uint64_t *ret_index)
+int core_submit(struct consensus_core *c, uint8_t type, const void *p, size_t n,
+		uint64_t *ret_index)
 {
-	struct cons_entry *e = cons_entry_new(0, type, p, n);
+	struct consensus_entry *e = consensus_entry_new(0, type, p, n);
 	int rc = submit_entries(c, &e, 1, ret_index);
 
-	cons_entry_unref(e);
+	consensus_entry_unref(e);
 	return rc;
 }
 
-int cons_core_propose(struct cons_core *c, uint64_t now, struct cons_entry **entries, size_t n,
-		      uint64_t *ret_first_index, uint64_t *ret_term)
+int consensus_core_propose(struct consensus_core *c, uint64_t now, struct consensus_entry **entries,
+			   size_t n, uint64_t *ret_first_index, uint64_t *ret_term)
 {
 	int rc;
 
@@ -768,7 +770,7 @@ int cons_core_propose(struct cons_core *c, uint64_t now, struct cons_entry **ent
 	return rc;
 }
 
-int cons_core_transfer_leadership(struct cons_core *c, uint64_t now, uint64_t voter_id)
+int consensus_core_transfer_leadership(struct consensus_core *c, uint64_t now, uint64_t voter_id)
 {
 	struct raft_event ev = {.type = RAFT_TRANSFER};
 
@@ -785,7 +787,7 @@ int cons_core_transfer_leadership(struct cons_core *c, uint64_t now, uint64_t vo
 
 /* ---- lifecycle ---- */
 
-static void set_default_options(struct cons_core_options *o)
+static void set_default_options(struct consensus_core_options *o)
 {
 	o->heartbeat_ms = o->heartbeat_ms > 0 ? o->heartbeat_ms : 100;
 	o->election_timeout_ms = o->election_timeout_ms > 0 ? o->election_timeout_ms : 400;
@@ -798,50 +800,50 @@ static void set_default_options(struct cons_core_options *o)
 	o->chunk_bytes = o->chunk_bytes > 0 ? o->chunk_bytes : 512 * 1024;
 }
 
-int cons_core_new(const struct cons_core_options *o, const struct cons_io *io,
-		  struct cons_disk_state *disk, uint64_t now, struct cons_core **ret,
-		  struct sw_error *err)
+int consensus_core_new(const struct consensus_core_options *o, const struct consensus_io *io,
+		       struct consensus_disk_state *disk, uint64_t now, struct consensus_core **ret,
+		       struct sw_error *err)
 {
-	struct cons_core *c;
+	struct consensus_core *c;
 
 	if (disk->n_entries > 0 && disk->first_index == 1 && disk->snapshot.index == 0 &&
-	    disk->entries[0]->type != CONS_CONF_CHANGE)
+	    disk->entries[0]->type != CONSENSUS_CONF_CHANGE)
 		return sw_fail(
 			err, SW_ECORRUPT,
 			"the log is damaged (its first entry is not a configuration): remove "
 			"this manager's data folder and rejoin the cluster as a new manager");
-	c = sw_new(struct cons_core);
+	c = sw_new(struct consensus_core);
 	c->options = *o;
 	set_default_options(&c->options);
 	strncpy(c->address, o->address, sizeof c->address - 1);
 	c->options.address = c->address;
 	c->io = *io;
 	c->now = now;
-	c->frame_buf.max = CONS_MAX_FRAME_BYTES + CONS_MAX_CONF_BYTES;
+	c->frame_buf.max = CONSENSUS_MAX_FRAME_BYTES + CONSENSUS_MAX_CONF_BYTES;
 	sw_rand_init(&c->rand, o->seed);
 	c->term = disk->term;
 	c->vote = disk->vote;
 	c->snapshot = disk->snapshot;
-	disk->snapshot = (struct cons_snapshot_meta){0};
+	disk->snapshot = (struct consensus_snapshot_meta){0};
 	if (c->snapshot.index > 0)
-		cons_snapshot_meta_copy(&c->applied_conf, &c->snapshot);
+		consensus_snapshot_meta_copy(&c->applied_conf, &c->snapshot);
 	c->applied_index = c->commit_index = c->snapshot.index;
 	memlog_reset(&c->log, c->snapshot.index, c->snapshot.term);
 	if (disk->n_entries > 0)
 		c->log.first_index = disk->first_index;
 	for (size_t i = 0; i < disk->n_entries; i++)
-		memlog_append(&c->log, cons_entry_ref(disk->entries[i]));
-	cons_disk_state_fini(disk);
+		memlog_append(&c->log, consensus_entry_ref(disk->entries[i]));
+	consensus_disk_state_fini(disk);
 	/*
 	 * Setting `restarting` makes the first tick start libraft. By then, the caller is ready for
-	 * the cons_io callbacks.
+	 * the consensus_io callbacks.
 	 */
 	c->restarting = true;
 	*ret = c;
 	return 0;
 }
 
-void cons_core_free(struct cons_core *c)
+void consensus_core_free(struct consensus_core *c)
 {
 	if (c == NULL)
 		return;
@@ -849,13 +851,13 @@ void cons_core_free(struct cons_core *c)
 	if (c->started)
 		raft_close(&c->raft, NULL);
 	for (size_t i = 0; i < c->n_held_entries; i++)
-		cons_entry_unref(c->held_entries[i]);
+		consensus_entry_unref(c->held_entries[i]);
 	free(c->held_entries);
 	sw_strv_free(c->held_addresses);
 	incoming_snapshot_free(c->incoming);
-	cons_snapshot_meta_fini(&c->snapshot);
-	cons_snapshot_meta_fini(&c->applied_conf);
-	cons_snapshot_meta_fini(&c->new_snapshot);
+	consensus_snapshot_meta_fini(&c->snapshot);
+	consensus_snapshot_meta_fini(&c->applied_conf);
+	consensus_snapshot_meta_fini(&c->new_snapshot);
 	memlog_fini(&c->log);
 	sw_buf_fini(&c->frame_buf);
 	free(c->ops);

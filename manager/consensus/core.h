@@ -1,69 +1,75 @@
 /**
  * The core is the part of a Raft member that does no I/O. It wraps raft_step in guards, which work
  * around libraft's flaws (guards.c). The core has no clock, loop, disk or network of its own. The
- * time is passed in as `now` (monotonic milliseconds), and all I/O goes through `struct cons_io`.
- * cons.c runs a single instance, and tests/sim runs many at once on virtual time.
+ * time is passed in as `now` (monotonic milliseconds), and all I/O goes through `struct
+ * consensus_io`. consensus.c runs a single instance, and tests/sim runs many at once on virtual
+ * time.
  *
- * No function of struct cons_io may call back into the core; the core's owner reports the results
- * later. After each call into the core, use cons_core_next_tick to find out when cons_core_tick is
- * next due.
+ * No function of struct consensus_io may call back into the core; the core's owner reports the
+ * results later. After each call into the core, use consensus_core_next_tick to find out when
+ * consensus_core_tick is next due.
  */
 #pragma once
 
 #include "base/error.h"
-#include "manager/consensus/cons.h"
+#include "manager/consensus/consensus.h"
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 /** A command for the state machine, an empty entry, or a new configuration (list of members). */
-enum cons_entry_type { CONS_COMMAND = 1, CONS_BARRIER = 2, CONS_CONF_CHANGE = 3 };
+enum consensus_entry_type {
+	CONSENSUS_COMMAND = 1,
+	CONSENSUS_BARRIER = 2,
+	CONSENSUS_CONF_CHANGE = 3
+};
 
 /**
  * A log entry, shared by the log in memory and pending writes. It is reference-counted and not
  * thread-safe.
  */
-struct cons_entry {
+struct consensus_entry {
 	uint64_t term;
 	uint32_t refs;
-	uint32_t n;   /* bytes in `data` */
-	uint8_t type; /* enum cons_entry_type */
+	uint32_t len; /* bytes in `data` */
+	uint8_t type; /* enum consensus_entry_type */
 	uint8_t data[];
 };
 
-struct cons_entry *cons_entry_new(uint64_t term, uint8_t type, const void *p, size_t n);
-struct cons_entry *cons_entry_ref(struct cons_entry *e);
-void cons_entry_unref(struct cons_entry *e);
+struct consensus_entry *consensus_entry_new(uint64_t term, uint8_t type, const void *p, size_t n);
+struct consensus_entry *consensus_entry_ref(struct consensus_entry *e);
+void consensus_entry_unref(struct consensus_entry *e);
 
 /**
  * A snapshot's metadata: the index and term of its last entry, and the members at that point.
  * `conf` is an encoded configuration (codec.h) and is owned by the struct.
  */
-struct cons_snapshot_meta {
+struct consensus_snapshot_meta {
 	uint64_t index, term, conf_index;
 	uint8_t *conf;
 	size_t conf_len;
 };
 
-void cons_snapshot_meta_fini(struct cons_snapshot_meta *m);
-void cons_snapshot_meta_copy(struct cons_snapshot_meta *to, const struct cons_snapshot_meta *from);
+void consensus_snapshot_meta_fini(struct consensus_snapshot_meta *m);
+void consensus_snapshot_meta_copy(struct consensus_snapshot_meta *to,
+				  const struct consensus_snapshot_meta *from);
 
 /**
  * The content of a Raft folder. `snapshot.index` is 0 if there is no snapshot. There is no gap
  * between the snapshot and the first entry.
  */
-struct cons_disk_state {
+struct consensus_disk_state {
 	uint64_t term, vote; /* `vote` is the ID of the member that we voted for, or 0 */
-	struct cons_snapshot_meta snapshot;
+	struct consensus_snapshot_meta snapshot;
 	uint64_t first_index;
-	struct cons_entry **entries;
+	struct consensus_entry **entries;
 	size_t n_entries;
 };
 
-void cons_disk_state_fini(struct cons_disk_state *s);
+void consensus_disk_state_fini(struct consensus_disk_state *s);
 
-struct cons_io {
+struct consensus_io {
 	/**
 	 * Returns true once the term and vote are durable. If the write fails, it returns false,
 	 * and the core suspends all other work until a retry succeeds.
@@ -73,32 +79,32 @@ struct cons_io {
 	/*
 	 * The next three functions add an operation to the disk queue, a single FIFO. `seq` numbers
 	 * the operations. The owner passes the `seq` of the latest durable operation to
-	 * cons_core_writes_durable.
+	 * consensus_core_writes_durable.
 	 */
 	/**
 	 * Deletes the entries from `from_index` onward, then appends `entries`. The array belongs
 	 * to the caller, so take a reference to each entry that you keep.
 	 */
 	void (*write)(void *arg, uint64_t seq, uint64_t from_index,
-		      struct cons_entry *const *entries, size_t n);
+		      struct consensus_entry *const *entries, size_t n);
 	/**
 	 * Makes a finished snapshot the current one and deletes the entries below
 	 * `first_kept_index`, atomically.
 	 */
-	void (*snapshot_commit)(void *arg, uint64_t seq, const struct cons_snapshot_meta *m,
+	void (*snapshot_commit)(void *arg, uint64_t seq, const struct consensus_snapshot_meta *m,
 				uint64_t first_kept_index);
 	/**
 	 * Stores a received snapshot, makes it current, and deletes every entry. `p` stays valid
 	 * until the operation is durable.
 	 */
-	void (*snapshot_install)(void *arg, uint64_t seq, const struct cons_snapshot_meta *m,
+	void (*snapshot_install)(void *arg, uint64_t seq, const struct consensus_snapshot_meta *m,
 				 const uint8_t *p, size_t n);
 
 	/**
 	 * Writes the current state of the state machine to a snapshot file, bypassing the disk
-	 * queue. The result is reported to cons_core_snapshot_taken.
+	 * queue. The result is reported to consensus_core_snapshot_taken.
 	 */
-	void (*snapshot_take)(void *arg, const struct cons_snapshot_meta *m);
+	void (*snapshot_take)(void *arg, const struct consensus_snapshot_meta *m);
 	/** Deletes a finished snapshot that is already out of date. */
 	void (*snapshot_discard)(void *arg, uint64_t index);
 	/** Deletes the snapshots older than `index`, which are no longer needed. */
@@ -117,7 +123,7 @@ struct cons_io {
 	bool (*send)(void *arg, uint64_t raft_id, const char *address, const uint8_t *p, size_t n);
 
 	/** Called for every committed entry, of every type, in order. */
-	void (*apply)(void *arg, uint64_t index, const struct cons_entry *e);
+	void (*apply)(void *arg, uint64_t index, const struct consensus_entry *e);
 	/** Replaces the state machine's state with this snapshot. */
 	int (*restore)(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err);
 	/**
@@ -125,14 +131,14 @@ struct cons_io {
 	 */
 	void (*on_leader_changed)(void *arg, bool is_leader, uint64_t leader_id);
 	void (*on_members_changed)(void *arg);
-	/** Reports the result of cons_core_add_member or cons_core_remove_member. */
+	/** Reports the result of consensus_core_add_member or consensus_core_remove_member. */
 	void (*on_membership_change_done)(void *arg, int status, uint64_t index);
-	/** After this, only cons_core_free may be called. */
+	/** After this, only consensus_core_free may be called. */
 	void (*on_fatal)(void *arg, const struct sw_error *reason);
 	void *arg;
 };
 
-struct cons_core_options {
+struct consensus_core_options {
 	uint64_t raft_id;
 	const char *address;
 	uint64_t seed;
@@ -150,32 +156,32 @@ struct cons_core_options {
 	size_t chunk_bytes; /* bytes of a snapshot in one frame; 0 selects 512 KiB */
 };
 
-struct cons_core;
+struct consensus_core;
 
 /**
  * Takes ownership of the contents of `disk`, which is empty afterwards. The state machine must
  * already have loaded the snapshot.
  */
-int cons_core_new(const struct cons_core_options *o, const struct cons_io *io,
-		  struct cons_disk_state *disk, uint64_t now, struct cons_core **ret,
-		  struct sw_error *err) SW_MUST_CHECK;
-void cons_core_free(struct cons_core *c);
+int consensus_core_new(const struct consensus_core_options *o, const struct consensus_io *io,
+		       struct consensus_disk_state *disk, uint64_t now, struct consensus_core **ret,
+		       struct sw_error *err) SW_MUST_CHECK;
+void consensus_core_free(struct consensus_core *c);
 
-void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t sender_id, const char *address,
-		       const uint8_t *p, size_t n);
+void consensus_core_receive(struct consensus_core *c, uint64_t now, uint64_t sender_id,
+			    const char *address, const uint8_t *p, size_t n);
 /** Reports that everything in the disk queue up to `seq` is durable. */
-void cons_core_writes_durable(struct cons_core *c, uint64_t now, uint64_t seq);
+void consensus_core_writes_durable(struct consensus_core *c, uint64_t now, uint64_t seq);
 /**
- * Reports the result of cons_io.snapshot_take. `size` is the number of bytes of state in the
+ * Reports the result of consensus_io.snapshot_take. `size` is the number of bytes of state in the
  * snapshot.
  */
-void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t size);
-void cons_core_tick(struct cons_core *c, uint64_t now);
-/** The time at which cons_core_tick is next due, or UINT64_MAX. */
-uint64_t cons_core_next_tick(const struct cons_core *c);
-void cons_core_peer_lost(struct cons_core *c, uint64_t now, uint64_t id);
-/** Reports that the leader no longer considers us a member. This leads to cons_io.on_fatal. */
-void cons_core_membership_revoked(struct cons_core *c, uint64_t now);
+void consensus_core_snapshot_taken(struct consensus_core *c, uint64_t now, bool ok, size_t size);
+void consensus_core_tick(struct consensus_core *c, uint64_t now);
+/** The time at which consensus_core_tick is next due, or UINT64_MAX. */
+uint64_t consensus_core_next_tick(const struct consensus_core *c);
+void consensus_core_peer_lost(struct consensus_core *c, uint64_t now, uint64_t id);
+/** Reports that the leader no longer considers us a member. This leads to consensus_io.on_fatal. */
+void consensus_core_membership_revoked(struct consensus_core *c, uint64_t now);
 
 /**
  * Proposes n entries (commands or barriers) as one batch. They get consecutive indexes starting at
@@ -183,57 +189,59 @@ void cons_core_membership_revoked(struct cons_core *c, uint64_t now);
  * SW_ENOTLEADER if this member is not the leader, or SW_EUNAVAIL while the term or vote can't be
  * written.
  */
-int cons_core_propose(struct cons_core *c, uint64_t now, struct cons_entry **entries, size_t n,
-		      uint64_t *ret_first_index, uint64_t *ret_term);
+int consensus_core_propose(struct consensus_core *c, uint64_t now, struct consensus_entry **entries,
+			   size_t n, uint64_t *ret_first_index, uint64_t *ret_term);
 
 /**
  * These two functions add or remove a member. They return 0 if the change has started;
  * on_membership_change_done then reports its result. They return SW_EPRECOND while another change
  * is in progress.
  */
-int cons_core_add_member(struct cons_core *c, uint64_t now, uint64_t id, const char *address);
-int cons_core_remove_member(struct cons_core *c, uint64_t now, uint64_t id);
+int consensus_core_add_member(struct consensus_core *c, uint64_t now, uint64_t id,
+			      const char *address);
+int consensus_core_remove_member(struct consensus_core *c, uint64_t now, uint64_t id);
 /** Transfers leadership to this voter, or to the most suitable one if `voter_id` is 0. */
-int cons_core_transfer_leadership(struct cons_core *c, uint64_t now, uint64_t voter_id);
+int consensus_core_transfer_leadership(struct consensus_core *c, uint64_t now, uint64_t voter_id);
 
 /** Whether this member has been elected and has applied the first entry of its term. */
-bool cons_core_is_leader(const struct cons_core *c);
+bool consensus_core_is_leader(const struct consensus_core *c);
 /** Whether this member has been elected, even if it has not yet applied its term's first entry. */
-bool cons_core_is_elected(const struct cons_core *c);
-uint64_t cons_core_leader_id(const struct cons_core *c, const char **ret_address);
-uint64_t cons_core_term(const struct cons_core *c);
-uint64_t cons_core_applied_index(const struct cons_core *c);
-uint64_t cons_core_commit_index(const struct cons_core *c);
-uint64_t cons_core_last_index(const struct cons_core *c);
-uint64_t cons_core_last_term(const struct cons_core *c);
+bool consensus_core_is_elected(const struct consensus_core *c);
+uint64_t consensus_core_leader_id(const struct consensus_core *c, const char **ret_address);
+uint64_t consensus_core_term(const struct consensus_core *c);
+uint64_t consensus_core_applied_index(const struct consensus_core *c);
+uint64_t consensus_core_commit_index(const struct consensus_core *c);
+uint64_t consensus_core_last_index(const struct consensus_core *c);
+uint64_t consensus_core_last_term(const struct consensus_core *c);
 /** Returns the entry at `index`, or NULL if it is not in the log. */
-const struct cons_entry *cons_core_entry(const struct cons_core *c, uint64_t index);
-uint64_t cons_core_snapshot_index(const struct cons_core *c);
-bool cons_core_has_failed(const struct cons_core *c);
-size_t cons_core_members(const struct cons_core *c, struct cons_member *out, size_t cap);
-uint64_t cons_core_applied_conf_index(const struct cons_core *c);
+const struct consensus_entry *consensus_core_entry(const struct consensus_core *c, uint64_t index);
+uint64_t consensus_core_snapshot_index(const struct consensus_core *c);
+bool consensus_core_has_failed(const struct consensus_core *c);
+size_t consensus_core_members(const struct consensus_core *c, struct consensus_member *out,
+			      size_t cap);
+uint64_t consensus_core_applied_conf_index(const struct consensus_core *c);
 
 /** Encodes a new group's configuration, which has a single voter. The caller frees the result. */
-uint8_t *cons_core_initial_conf(uint64_t id, const char *address, size_t *ret_n);
+uint8_t *consensus_core_initial_conf(uint64_t id, const char *address, size_t *ret_n);
 
 /*
- * Bits for cons_core_disable_guards, which only tests use. Each bit is named after a guard's number
- * (S1, S2 and so on; see guards.c).
+ * Bits for consensus_core_disable_guards, which only tests use. Each bit is named after a guard's
+ * number (S1, S2 and so on; see guards.c).
  */
 enum {
-	CONS_S1 = 1 << 1,
-	CONS_S2 = 1 << 2,
-	CONS_S3 = 1 << 3,
-	CONS_S4 = 1 << 4,
-	CONS_S5 = 1 << 5,
-	CONS_S6 = 1 << 6,
-	CONS_S7_BARRIER = 1 << 7,
-	CONS_S7_VOTERS = 1 << 8,
-	CONS_S9 = 1 << 10,
-	CONS_S12 = 1 << 12,
-	CONS_S13 = 1 << 13,
-	CONS_S14 = 1 << 14,
-	CONS_S16 = 1 << 16,
-	CONS_S17 = 1 << 17,
+	CONSENSUS_S1 = 1 << 1,
+	CONSENSUS_S2 = 1 << 2,
+	CONSENSUS_S3 = 1 << 3,
+	CONSENSUS_S4 = 1 << 4,
+	CONSENSUS_S5 = 1 << 5,
+	CONSENSUS_S6 = 1 << 6,
+	CONSENSUS_S7_BARRIER = 1 << 7,
+	CONSENSUS_S7_VOTERS = 1 << 8,
+	CONSENSUS_S9 = 1 << 10,
+	CONSENSUS_S12 = 1 << 12,
+	CONSENSUS_S13 = 1 << 13,
+	CONSENSUS_S14 = 1 << 14,
+	CONSENSUS_S16 = 1 << 16,
+	CONSENSUS_S17 = 1 << 17,
 };
-void cons_core_disable_guards(struct cons_core *c, uint32_t mask);
+void consensus_core_disable_guards(struct consensus_core *c, uint32_t mask);

@@ -39,7 +39,7 @@ struct transfer {
 /** A snapshot being received. */
 struct incoming_snapshot {
 	uint64_t leader_id, term; /* ID and term of the leader that sends it */
-	struct cons_snapshot_meta meta;
+	struct consensus_snapshot_meta meta;
 	uint8_t *data;
 	size_t len, cap, total_bytes; /* bytes received, allocated and expected */
 };
@@ -63,13 +63,13 @@ struct member_change {
 	uint64_t deadline_ms, next_poll_ms;
 };
 
-struct cons_core {
+struct consensus_core {
 	struct raft raft;
 	bool started; /* libraft has been started */
-	struct cons_core_options options;
+	struct consensus_core_options options;
 	char address[128];
-	struct cons_io io;
-	uint32_t disabled_guards; /* CONS_S1 and so on */
+	struct consensus_io io;
+	uint32_t disabled_guards; /* CONSENSUS_S1 and so on */
 	uint64_t now;
 	struct sw_rand rand;
 
@@ -81,9 +81,9 @@ struct cons_core {
 	uint64_t reported_conf_index;
 	uint64_t durable_index; /* the last index reported to libraft as durable */
 	/* the current snapshot; its index is 0 if there is none */
-	struct cons_snapshot_meta snapshot;
+	struct consensus_snapshot_meta snapshot;
 	/* the last applied configuration; `index` and `term` are unused */
-	struct cons_snapshot_meta applied_conf;
+	struct consensus_snapshot_meta applied_conf;
 
 	struct disk_op *ops; /* in order of seq */
 	size_t n_ops, cap_ops;
@@ -96,7 +96,7 @@ struct cons_core {
 	 */
 	bool stalled;
 	struct raft_update held_update;
-	struct cons_entry **held_entries;
+	struct consensus_entry **held_entries;
 	size_t n_held_entries;
 	char **held_addresses;
 
@@ -109,7 +109,7 @@ struct cons_core {
 	size_t new_snapshot_log_bytes; /* how many of those bytes `new_snapshot` covers */
 	size_t last_snapshot_size;     /* size of the last snapshot that this process took */
 	uint64_t n_entries_to_keep; /* how many of the entries in `new_snapshot` stay in the log */
-	struct cons_snapshot_meta new_snapshot; /* the snapshot being taken or committed */
+	struct consensus_snapshot_meta new_snapshot; /* the snapshot being taken or committed */
 
 	/*
 	 * S12: when the group grows from one voter to two, we delay writing the change to our own
@@ -125,13 +125,13 @@ struct cons_core {
 	uint64_t delayed_send_from;
 
 	bool is_elected; /* libraft's state was RAFT_LEADER after the last step */
-	/* what was last reported to cons_io.on_leader_changed */
+	/* what was last reported to consensus_io.on_leader_changed */
 	bool notified_is_leader;
 	uint64_t notified_leader_id;
 	uint64_t barrier_index; /* index of the barrier entry of our term, or 0 */
 	uint64_t n_submitted;   /* number of entries being submitted to libraft, or 0 */
-	struct cons_entry **submitted;
-	const struct cons_frame *current_append; /* the AppendEntries frame being processed */
+	struct consensus_entry **submitted;
+	const struct consensus_frame *current_append; /* the AppendEntries frame being processed */
 
 	uint64_t next_heartbeat_ms;
 	uint64_t next_election_ms; /* no election before this time */
@@ -156,15 +156,15 @@ struct cons_core {
 	 */
 	struct snapshot_request {
 		uint64_t peer_id, index, deadline_ms;
-	} snapshot_requests[CONS_MAX_MEMBERS];
+	} snapshot_requests[CONSENSUS_MAX_MEMBERS];
 
 	/* When each member was last heard from, for core_is_reachable. */
 	struct {
 		uint64_t id, time_ms;
-	} contacts[CONS_MAX_MEMBERS];
+	} contacts[CONSENSUS_MAX_MEMBERS];
 };
 
-static inline bool guard_enabled(const struct cons_core *c, uint32_t bit)
+static inline bool guard_enabled(const struct consensus_core *c, uint32_t bit)
 {
 	return (c->disabled_guards & bit) == 0;
 }
@@ -173,72 +173,77 @@ static inline bool guard_enabled(const struct cons_core *c, uint32_t bit)
  * Runs after each event: applies entries, takes snapshots, reports leader changes, and restarts
  * libraft if necessary.
  */
-void core_after_event(struct cons_core *c);
-void core_fatal(struct cons_core *c, int code, const char *fmt, ...)
+void core_after_event(struct consensus_core *c);
+void core_fatal(struct consensus_core *c, int code, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
-void core_fail_as_removed(struct cons_core *c);
-bool core_send(struct cons_core *c, uint64_t id, const char *address, const struct cons_frame *f);
+void core_fail_as_removed(struct consensus_core *c);
+bool core_send(struct consensus_core *c, uint64_t id, const char *address,
+	       const struct consensus_frame *f);
 /** Submits one internal entry: a barrier or a configuration change. */
-int core_submit(struct cons_core *c, uint8_t type, const void *p, size_t n, uint64_t *ret_index);
+int core_submit(struct consensus_core *c, uint8_t type, const void *p, size_t n,
+		uint64_t *ret_index);
 bool core_decode_conf(const uint8_t *p, size_t n, struct raft_configuration *ret);
-/** Records an operation that is about to be passed to cons_io, and returns its `seq`. */
-uint64_t core_queue_disk_op(struct cons_core *c, enum op_kind kind, uint64_t last_index);
-void core_schedule_raft_restart(struct cons_core *c);
-bool core_is_sole_voter(struct cons_core *c);
+/** Records an operation that is about to be passed to consensus_io, and returns its `seq`. */
+uint64_t core_queue_disk_op(struct consensus_core *c, enum op_kind kind, uint64_t last_index);
+void core_schedule_raft_restart(struct consensus_core *c);
+bool core_is_sole_voter(struct consensus_core *c);
 const struct raft_server *core_find_server(const struct raft_configuration *conf, uint64_t id);
 unsigned core_count_voters(const struct raft_configuration *conf);
 /** Whether a frame from this member has arrived within two election timeouts. */
-bool core_is_reachable(const struct cons_core *c, uint64_t id);
+bool core_is_reachable(const struct consensus_core *c, uint64_t id);
 
 /** Handles the disk operations that have become durable, in order. */
-void core_finish_disk_ops(struct cons_core *c);
+void core_finish_disk_ops(struct consensus_core *c);
 
 /* step.c */
 /**
  * Passes the event to libraft and carries out the resulting update. Returns libraft's error code.
  */
-int core_step(struct cons_core *c, struct raft_event *ev);
+int core_step(struct consensus_core *c, struct raft_event *ev);
 /**
  * Retries a step that could not write the term and vote. Returns false if the write fails again.
  */
-bool step_resume(struct cons_core *c);
+bool step_resume(struct consensus_core *c);
 /** Queues a write of the entries from `from_index` onward. */
-void step_queue_write(struct cons_core *c, uint64_t from_index);
+void step_queue_write(struct consensus_core *c, uint64_t from_index);
 
 /* guards.c, where each of these functions is explained */
-bool guard_reject_stale_term(struct cons_core *c, uint64_t sender_id, const char *address,
-			     const struct cons_frame *f);
-bool guard_trim_append(struct cons_core *c, struct cons_frame *f);
-uint32_t guard_max_batch_length(const struct cons_core *c, const struct cons_frame_entry *entries,
-				uint32_t n);
-void guard_truncate_writes(struct cons_core *c, uint64_t from_index);
-void guard_report_lost_snapshot(struct cons_core *c, uint64_t sender_id, struct cons_frame *f);
-void guard_rewrite_stale_rejection(struct cons_core *c, uint64_t sender_id, struct cons_frame *f);
-void guard_correct_outgoing(struct cons_core *c, struct raft_message *m);
-bool guard_is_change_allowed(struct cons_core *c, uint64_t member_id, bool is_address_change);
+bool guard_reject_stale_term(struct consensus_core *c, uint64_t sender_id, const char *address,
+			     const struct consensus_frame *f);
+bool guard_trim_append(struct consensus_core *c, struct consensus_frame *f);
+uint32_t guard_max_batch_length(const struct consensus_core *c,
+				const struct consensus_frame_entry *entries, uint32_t n);
+void guard_truncate_writes(struct consensus_core *c, uint64_t from_index);
+void guard_report_lost_snapshot(struct consensus_core *c, uint64_t sender_id,
+				struct consensus_frame *f);
+void guard_rewrite_stale_rejection(struct consensus_core *c, uint64_t sender_id,
+				   struct consensus_frame *f);
+void guard_correct_outgoing(struct consensus_core *c, struct raft_message *m);
+bool guard_is_change_allowed(struct consensus_core *c, uint64_t member_id, bool is_address_change);
 
 /* members.c */
-void members_tick(struct cons_core *c);
-void members_on_applied(struct cons_core *c, uint64_t index);
-void members_abort_change(struct cons_core *c);
+void members_tick(struct consensus_core *c);
+void members_on_applied(struct consensus_core *c, uint64_t index);
+void members_abort_change(struct consensus_core *c);
 /** The time at which members_tick is next due, or UINT64_MAX. */
-uint64_t members_next_tick(const struct cons_core *c);
+uint64_t members_next_tick(const struct consensus_core *c);
 
 /* transfer.c */
-void snapshot_transfer_begin(struct cons_core *c, uint64_t peer_id, const char *address,
+void snapshot_transfer_begin(struct consensus_core *c, uint64_t peer_id, const char *address,
 			     uint64_t index);
-void snapshot_transfer_on_ack(struct cons_core *c, uint64_t sender_id, const struct cons_frame *f);
-void snapshot_transfer_tick(struct cons_core *c);
+void snapshot_transfer_on_ack(struct consensus_core *c, uint64_t sender_id,
+			      const struct consensus_frame *f);
+void snapshot_transfer_tick(struct consensus_core *c);
 /** The time at which snapshot_transfer_tick is next due, or UINT64_MAX. */
-uint64_t snapshot_transfer_next_tick(const struct cons_core *c);
-void snapshot_transfer_stop_all(struct cons_core *c);
+uint64_t snapshot_transfer_next_tick(const struct consensus_core *c);
+void snapshot_transfer_stop_all(struct consensus_core *c);
 /**
  * If libraft believes that it is sending a snapshot to this peer, but the snapshot will never
  * arrive, this returns the snapshot's index. Otherwise it returns 0. Each loss is reported once.
  */
-uint64_t snapshot_transfer_take_lost_index(struct cons_core *c, uint64_t peer_id);
+uint64_t snapshot_transfer_take_lost_index(struct consensus_core *c, uint64_t peer_id);
 /** Records that the peer has all entries up to `index`. */
-void snapshot_transfer_record_match(struct cons_core *c, uint64_t peer_id, uint64_t index);
-void incoming_snapshot_on_chunk(struct cons_core *c, uint64_t sender_id, const char *address,
-				const struct cons_frame *f);
+void snapshot_transfer_record_match(struct consensus_core *c, uint64_t peer_id, uint64_t index);
+void incoming_snapshot_on_chunk(struct consensus_core *c, uint64_t sender_id, const char *address,
+				const struct consensus_frame *f);
 void incoming_snapshot_free(struct incoming_snapshot *in);

@@ -16,7 +16,7 @@
 
 enum { RETRY_MS = 250, MAX_BATCH_BYTES = 8 * 1024 * 1024 };
 
-struct cons_disk {
+struct consensus_disk {
 	struct disk_db *db;
 	pthread_mutex_t db_lock; /* protects `db`, which both threads use */
 	pthread_mutex_t lock;    /* protects the fields below */
@@ -37,9 +37,9 @@ struct cons_disk {
 static void job_free(struct disk_job *j)
 {
 	for (size_t i = 0; i < j->n_entries; i++)
-		cons_entry_unref(j->entries[i]);
+		consensus_entry_unref(j->entries[i]);
 	free(j->entries);
-	cons_snapshot_meta_fini(&j->meta);
+	consensus_snapshot_meta_fini(&j->meta);
 	free(j);
 }
 
@@ -57,7 +57,7 @@ static void job_free_all(struct disk_job *j)
  * Detaches up to MAX_BATCH_BYTES of jobs from the front of the queue, so that jobs added later
  * can't join the batch while it is being written. Call it with the lock held.
  */
-static struct disk_job *batch_dequeue(struct cons_disk *d)
+static struct disk_job *batch_dequeue(struct consensus_disk *d)
 {
 	struct disk_job *first = d->head, *last = NULL;
 	size_t bytes = 0;
@@ -65,7 +65,7 @@ static struct disk_job *batch_dequeue(struct cons_disk *d)
 	while (d->head != NULL && bytes < MAX_BATCH_BYTES) {
 		last = d->head;
 		for (size_t i = 0; i < last->n_entries; i++)
-			bytes += last->entries[i]->n;
+			bytes += last->entries[i]->len;
 		d->head = last->next;
 	}
 	if (last != NULL)
@@ -75,7 +75,7 @@ static struct disk_job *batch_dequeue(struct cons_disk *d)
 	return first;
 }
 
-static void wait_before_retry(struct cons_disk *d)
+static void wait_before_retry(struct consensus_disk *d)
 {
 	struct timespec until;
 
@@ -87,7 +87,7 @@ static void wait_before_retry(struct cons_disk *d)
 }
 
 /* Marks the batch as durable. Call it with the lock held. */
-static void batch_mark_durable(struct cons_disk *d)
+static void batch_mark_durable(struct consensus_disk *d)
 {
 	while (d->batch != NULL) {
 		struct disk_job *j = d->batch;
@@ -101,7 +101,7 @@ static void batch_mark_durable(struct cons_disk *d)
 
 static void *disk_thread(void *arg)
 {
-	struct cons_disk *d = arg;
+	struct consensus_disk *d = arg;
 
 	pthread_mutex_lock(&d->lock);
 	for (;;) {
@@ -134,7 +134,7 @@ static void *disk_thread(void *arg)
 	return NULL;
 }
 
-static void push_job(struct cons_disk *d, struct disk_job *j)
+static void push_job(struct consensus_disk *d, struct disk_job *j)
 {
 	pthread_mutex_lock(&d->lock);
 	*d->tail = j;
@@ -143,8 +143,8 @@ static void push_job(struct cons_disk *d, struct disk_job *j)
 	pthread_mutex_unlock(&d->lock);
 }
 
-void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from_index,
-		     struct cons_entry *const *entries, size_t n)
+void consensus_disk_write(struct consensus_disk *d, uint64_t seq, uint64_t from_index,
+			  struct consensus_entry *const *entries, size_t n)
 {
 	struct disk_job *j = sw_new(struct disk_job);
 
@@ -152,26 +152,28 @@ void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from_index,
 	j->seq = seq;
 	j->from_index = from_index;
 	j->n_entries = n;
-	j->entries = sw_new_n(struct cons_entry *, n > 0 ? n : 1);
+	j->entries = sw_new_n(struct consensus_entry *, n > 0 ? n : 1);
 	for (size_t i = 0; i < n; i++)
-		j->entries[i] = cons_entry_ref(entries[i]);
+		j->entries[i] = consensus_entry_ref(entries[i]);
 	push_job(d, j);
 }
 
-void cons_disk_snapshot_commit(struct cons_disk *d, uint64_t seq,
-			       const struct cons_snapshot_meta *m, uint64_t first_kept_index)
+void consensus_disk_snapshot_commit(struct consensus_disk *d, uint64_t seq,
+				    const struct consensus_snapshot_meta *m,
+				    uint64_t first_kept_index)
 {
 	struct disk_job *j = sw_new(struct disk_job);
 
 	j->kind = DISK_COMMIT_SNAPSHOT;
 	j->seq = seq;
 	j->from_index = first_kept_index;
-	cons_snapshot_meta_copy(&j->meta, m);
+	consensus_snapshot_meta_copy(&j->meta, m);
 	push_job(d, j);
 }
 
-void cons_disk_snapshot_install(struct cons_disk *d, uint64_t seq,
-				const struct cons_snapshot_meta *m, const uint8_t *p, size_t n)
+void consensus_disk_snapshot_install(struct consensus_disk *d, uint64_t seq,
+				     const struct consensus_snapshot_meta *m, const uint8_t *p,
+				     size_t n)
 {
 	struct disk_job *j = sw_new(struct disk_job);
 
@@ -179,11 +181,11 @@ void cons_disk_snapshot_install(struct cons_disk *d, uint64_t seq,
 	j->seq = seq;
 	j->snapshot_data = p;
 	j->snapshot_len = n;
-	cons_snapshot_meta_copy(&j->meta, m);
+	consensus_snapshot_meta_copy(&j->meta, m);
 	push_job(d, j);
 }
 
-bool cons_disk_set_term(struct cons_disk *d, uint64_t term, uint64_t vote)
+bool consensus_disk_set_term(struct consensus_disk *d, uint64_t term, uint64_t vote)
 {
 	struct sw_error err = {0};
 	int rc;
@@ -198,7 +200,7 @@ bool cons_disk_set_term(struct cons_disk *d, uint64_t term, uint64_t vote)
 	return rc == 0;
 }
 
-uint64_t cons_disk_durable_seq(struct cons_disk *d)
+uint64_t consensus_disk_durable_seq(struct consensus_disk *d)
 {
 	struct disk_job *finished;
 	uint64_t seq;
@@ -212,7 +214,7 @@ uint64_t cons_disk_durable_seq(struct cons_disk *d)
 	return seq;
 }
 
-bool cons_disk_get_error(struct cons_disk *d, struct sw_error *ret)
+bool consensus_disk_get_error(struct consensus_disk *d, struct sw_error *ret)
 {
 	bool failing;
 
@@ -224,17 +226,17 @@ bool cons_disk_get_error(struct cons_disk *d, struct sw_error *ret)
 	return failing;
 }
 
-const char *cons_disk_dir(const struct cons_disk *d)
+const char *consensus_disk_dir(const struct consensus_disk *d)
 {
 	return disk_db_dir(d->db);
 }
 
-int cons_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *), void *arg,
-		   struct cons_disk **ret, struct cons_disk_state *ret_state,
-		   uint8_t **ret_snapshot, size_t *ret_snapshot_len, struct sw_error *err)
+int consensus_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *), void *arg,
+			struct consensus_disk **ret, struct consensus_disk_state *ret_state,
+			uint8_t **ret_snapshot, size_t *ret_snapshot_len, struct sw_error *err)
 {
 	struct disk_db *db = NULL;
-	struct cons_disk *d;
+	struct consensus_disk *d;
 	int rc = disk_db_open(dir, raft_id, &db, err);
 
 	if (rc == 0)
@@ -243,7 +245,7 @@ int cons_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *), vo
 		disk_db_close(db);
 		return rc;
 	}
-	d = sw_new(struct cons_disk);
+	d = sw_new(struct consensus_disk);
 	d->db = db;
 	d->tail = &d->head;
 	d->notify = notify;
@@ -256,14 +258,14 @@ int cons_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *), vo
 	return 0;
 }
 
-void cons_disk_close(struct cons_disk *d)
+void consensus_disk_close(struct consensus_disk *d)
 {
 	pthread_mutex_lock(&d->lock);
 	d->stopping = true;
 	pthread_cond_signal(&d->wakeup);
 	pthread_mutex_unlock(&d->lock);
 	pthread_join(d->thread, NULL);
-	cons_disk_durable_seq(d); /* frees the finished jobs */
+	consensus_disk_durable_seq(d); /* frees the finished jobs */
 	job_free_all(d->batch);
 	job_free_all(d->head);
 	disk_db_close(d->db);

@@ -5,53 +5,55 @@
  *
  * Writes are queued, each with a sequence number, `seq`. One worker thread processes the queue in
  * order, batching the waiting operations into one transaction. A failed transaction is retried
- * until it succeeds, and its operations don't count as durable until then. cons_disk_get_error
+ * until it succeeds, and its operations don't count as durable until then. consensus_disk_get_error
  * gives the reason for the failure.
  */
 #pragma once
 
 #include "manager/consensus/core.h"
 
-struct cons_disk;
+struct consensus_disk;
 
 /** Creates the folder of a Raft group's first member. Fails if the folder is already in use. */
-int cons_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
-			struct sw_error *err) SW_MUST_CHECK;
+int consensus_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
+			     struct sw_error *err) SW_MUST_CHECK;
 /**
  * Loads and verifies the folder's contents. The caller frees *ret_snapshot, which is NULL if there
  * is no snapshot. A missing or empty folder is initialized for a new member. `notify` is called on
  * the worker thread whenever a batch has become durable.
  */
-int cons_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *), void *arg,
-		   struct cons_disk **ret, struct cons_disk_state *ret_state,
-		   uint8_t **ret_snapshot, size_t *ret_snapshot_len,
-		   struct sw_error *err) SW_MUST_CHECK;
+int consensus_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *), void *arg,
+			struct consensus_disk **ret, struct consensus_disk_state *ret_state,
+			uint8_t **ret_snapshot, size_t *ret_snapshot_len,
+			struct sw_error *err) SW_MUST_CHECK;
 /** Finishes the queued writes, then stops. A failing write is retried at most once. */
-void cons_disk_close(struct cons_disk *d);
+void consensus_disk_close(struct consensus_disk *d);
 
 /** Bypasses the queue, and blocks until the term and vote are durable. Returns false on failure. */
-bool cons_disk_set_term(struct cons_disk *d, uint64_t term, uint64_t vote);
+bool consensus_disk_set_term(struct consensus_disk *d, uint64_t term, uint64_t vote);
 /** Queues a write that replaces the entries from `from_index` onward. */
-void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from_index,
-		     struct cons_entry *const *entries, size_t n);
+void consensus_disk_write(struct consensus_disk *d, uint64_t seq, uint64_t from_index,
+			  struct consensus_entry *const *entries, size_t n);
 /**
  * Queues an operation that makes this snapshot current and deletes the entries below
  * `first_kept_index`.
  */
-void cons_disk_snapshot_commit(struct cons_disk *d, uint64_t seq,
-			       const struct cons_snapshot_meta *m, uint64_t first_kept_index);
+void consensus_disk_snapshot_commit(struct consensus_disk *d, uint64_t seq,
+				    const struct consensus_snapshot_meta *m,
+				    uint64_t first_kept_index);
 /**
  * Queues an operation that stores a received snapshot, makes it current, and deletes every entry.
- * `p` must stay valid until cons_disk_durable_seq reaches `seq`.
+ * `p` must stay valid until consensus_disk_durable_seq reaches `seq`.
  */
-void cons_disk_snapshot_install(struct cons_disk *d, uint64_t seq,
-				const struct cons_snapshot_meta *m, const uint8_t *p, size_t n);
+void consensus_disk_snapshot_install(struct consensus_disk *d, uint64_t seq,
+				     const struct consensus_snapshot_meta *m, const uint8_t *p,
+				     size_t n);
 /**
  * Returns the highest durable `seq`. Call it on the event loop's thread, because it also releases
  * the entries of finished writes.
  */
-uint64_t cons_disk_durable_seq(struct cons_disk *d);
+uint64_t consensus_disk_durable_seq(struct consensus_disk *d);
 /** Returns true, and stores the reason in *ret, if writes are currently failing. */
-bool cons_disk_get_error(struct cons_disk *d, struct sw_error *ret);
+bool consensus_disk_get_error(struct consensus_disk *d, struct sw_error *ret);
 
-const char *cons_disk_dir(const struct cons_disk *d);
+const char *consensus_disk_dir(const struct consensus_disk *d);

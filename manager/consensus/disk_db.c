@@ -229,7 +229,7 @@ static int put_term(struct disk_db *d, uint64_t term, uint64_t vote, struct sw_e
 	return put_state_row(d, RECORD_TERM, buf, sizeof buf, err);
 }
 
-static int put_snapshot_meta(struct disk_db *d, const struct cons_snapshot_meta *m,
+static int put_snapshot_meta(struct disk_db *d, const struct consensus_snapshot_meta *m,
 			     struct sw_error *err)
 {
 	sw_autofree uint8_t *buf = sw_alloc(META_HEADER_BYTES + m->conf_len);
@@ -241,11 +241,11 @@ static int put_snapshot_meta(struct disk_db *d, const struct cons_snapshot_meta 
 	return put_state_row(d, RECORD_SNAPSHOT_META, buf, META_HEADER_BYTES + m->conf_len, err);
 }
 
-static int put_entry(struct disk_db *d, uint64_t index, const struct cons_entry *e,
+static int put_entry(struct disk_db *d, uint64_t index, const struct consensus_entry *e,
 		     struct sw_error *err)
 {
 	struct seal_record_id record_id = {RECORD_ENTRY, index, e->term * 4 + e->type};
-	size_t n = seal_to_buffer(d, record_id, e->data, e->n);
+	size_t n = seal_to_buffer(d, record_id, e->data, e->len);
 
 	sqlite3_bind_int64(d->queries[Q_INSERT_ENTRY], 1, (sqlite3_int64)index);
 	sqlite3_bind_int64(d->queries[Q_INSERT_ENTRY], 2, (sqlite3_int64)(e->term * 4 + e->type));
@@ -543,7 +543,8 @@ static int load_state_row(struct disk_db *d, int kind, uint8_t **ret, size_t *re
 	return rc;
 }
 
-static int load_snapshot_meta(struct disk_db *d, struct cons_snapshot_meta *m, struct sw_error *err)
+static int load_snapshot_meta(struct disk_db *d, struct consensus_snapshot_meta *m,
+			      struct sw_error *err)
 {
 	sw_autofree uint8_t *p = NULL;
 	size_t n = 0;
@@ -552,7 +553,7 @@ static int load_snapshot_meta(struct disk_db *d, struct cons_snapshot_meta *m, s
 	if (rc != 0 || p == NULL)
 		return rc;
 	if (n < META_HEADER_BYTES ||
-	    !cons_conf_is_valid(p + META_HEADER_BYTES, n - META_HEADER_BYTES))
+	    !consensus_conf_is_valid(p + META_HEADER_BYTES, n - META_HEADER_BYTES))
 		return sw_fail(err, SW_ECORRUPT,
 			       "%s/raft.db has damaged snapshot metadata: " REJOIN_ADVICE, d->dir);
 	m->index = get_le64(p);
@@ -563,7 +564,7 @@ static int load_snapshot_meta(struct disk_db *d, struct cons_snapshot_meta *m, s
 	return 0;
 }
 
-static int load_entry(struct disk_db *d, sqlite3_stmt *s, struct cons_disk_state *state,
+static int load_entry(struct disk_db *d, sqlite3_stmt *s, struct consensus_disk_state *state,
 		      size_t *cap, struct sw_error *err)
 {
 	uint64_t index = (uint64_t)sqlite3_column_int64(s, 0);
@@ -571,7 +572,7 @@ static int load_entry(struct disk_db *d, sqlite3_stmt *s, struct cons_disk_state
 	const uint8_t *p = sqlite3_column_blob(s, 2);
 	size_t n = (size_t)sqlite3_column_bytes(s, 2);
 	struct seal_record_id record_id = {RECORD_ENTRY, index, term_and_type};
-	struct cons_entry *e;
+	struct consensus_entry *e;
 
 	if (state->n_entries == 0)
 		state->first_index = index;
@@ -581,7 +582,7 @@ static int load_entry(struct disk_db *d, sqlite3_stmt *s, struct cons_disk_state
 			       d->dir,
 			       (unsigned long long)(state->first_index + state->n_entries - 1),
 			       (unsigned long long)index);
-	if (n < SEAL_OVERHEAD || n > CONS_MAX_ENTRY_BYTES + SEAL_OVERHEAD)
+	if (n < SEAL_OVERHEAD || n > CONSENSUS_MAX_ENTRY_BYTES + SEAL_OVERHEAD)
 		return sw_fail(err, SW_ECORRUPT,
 			       "entry %llu in %s/raft.db is damaged: " REJOIN_ADVICE,
 			       (unsigned long long)index, d->dir);
@@ -589,10 +590,10 @@ static int load_entry(struct disk_db *d, sqlite3_stmt *s, struct cons_disk_state
 	e->refs = 1;
 	e->term = term_and_type / 4;
 	e->type = (uint8_t)(term_and_type % 4);
-	e->n = (uint32_t)(n - SEAL_OVERHEAD);
+	e->len = (uint32_t)(n - SEAL_OVERHEAD);
 	if (e->type == 0 || !seal_decrypt(d->seal, record_id, p, n, e->data) ||
-	    (e->type == CONS_CONF_CHANGE && !cons_conf_is_valid(e->data, e->n))) {
-		cons_entry_unref(e);
+	    (e->type == CONSENSUS_CONF_CHANGE && !consensus_conf_is_valid(e->data, e->len))) {
+		consensus_entry_unref(e);
 		return sw_fail(err, SW_ECORRUPT,
 			       "entry %llu in %s/raft.db is damaged: " REJOIN_ADVICE,
 			       (unsigned long long)index, d->dir);
@@ -602,7 +603,7 @@ static int load_entry(struct disk_db *d, sqlite3_stmt *s, struct cons_disk_state
 	return 0;
 }
 
-static int load_entries(struct disk_db *d, struct cons_disk_state *state, struct sw_error *err)
+static int load_entries(struct disk_db *d, struct consensus_disk_state *state, struct sw_error *err)
 {
 	sqlite3_stmt *s = NULL;
 	size_t cap = 0;
@@ -624,7 +625,7 @@ static int load_entries(struct disk_db *d, struct cons_disk_state *state, struct
  * Checks that there is no gap between the snapshot and the log. Without a snapshot, the log must
  * begin at index 1.
  */
-static int check_no_gap(const struct disk_db *d, struct cons_disk_state *state,
+static int check_no_gap(const struct disk_db *d, struct consensus_disk_state *state,
 			struct sw_error *err)
 {
 	uint64_t snapshot_index = state->snapshot.index;
@@ -645,10 +646,10 @@ static int check_no_gap(const struct disk_db *d, struct cons_disk_state *state,
 	return 0;
 }
 
-int disk_db_load(struct disk_db *d, struct cons_disk_state *ret, uint8_t **ret_snapshot,
+int disk_db_load(struct disk_db *d, struct consensus_disk_state *ret, uint8_t **ret_snapshot,
 		 size_t *ret_snapshot_len, struct sw_error *err)
 {
-	struct cons_disk_state state = {0};
+	struct consensus_disk_state state = {0};
 	sw_autofree uint8_t *term_record = NULL;
 	uint8_t *snapshot = NULL;
 	size_t term_record_len = 0;
@@ -667,10 +668,10 @@ int disk_db_load(struct disk_db *d, struct cons_disk_state *ret, uint8_t **ret_s
 	if (rc == 0)
 		rc = check_no_gap(d, &state, err);
 	if (rc == 0 && state.snapshot.index > 0)
-		rc = snapshot_load(d->dir, d->seal, state.snapshot.index, CONS_MAX_SNAPSHOT_BYTES,
-				   &snapshot, ret_snapshot_len, err);
+		rc = snapshot_load(d->dir, d->seal, state.snapshot.index,
+				   CONSENSUS_MAX_SNAPSHOT_BYTES, &snapshot, ret_snapshot_len, err);
 	if (rc != 0) {
-		cons_disk_state_fini(&state);
+		consensus_disk_state_fini(&state);
 		return rc;
 	}
 	snapshot_remove_below(d->dir, state.snapshot.index);
@@ -679,12 +680,12 @@ int disk_db_load(struct disk_db *d, struct cons_disk_state *ret, uint8_t **ret_s
 	return 0;
 }
 
-int cons_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
-			struct sw_error *err)
+int consensus_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
+			     struct sw_error *err)
 {
 	struct disk_db *d = NULL;
 	struct disk_job job = {.kind = DISK_WRITE, .from_index = 1, .n_entries = 1};
-	struct cons_entry *entry;
+	struct consensus_entry *entry;
 	sw_autofree uint8_t *conf = NULL;
 	size_t conf_len = 0;
 	char path[PATH_MAX];
@@ -697,19 +698,19 @@ int cons_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 	rc = sw_mkdir_p(dir, 0700, err);
 	if (rc != 0)
 		return rc;
-	conf = cons_core_initial_conf(raft_id, address, &conf_len);
+	conf = consensus_core_initial_conf(raft_id, address, &conf_len);
 	if (conf == NULL)
 		return sw_fail(err, SW_EINVAL, "invalid Raft member (ID %llu, address \"%s\")",
 			       (unsigned long long)raft_id, address);
 	rc = disk_db_open(dir, raft_id, &d, err);
 	if (rc != 0)
 		return rc;
-	entry = cons_entry_new(1, CONS_CONF_CHANGE, conf, conf_len);
+	entry = consensus_entry_new(1, CONSENSUS_CONF_CHANGE, conf, conf_len);
 	job.entries = &entry;
 	rc = disk_db_write_batch(d, &job, err);
 	if (rc == 0)
 		rc = disk_db_set_term(d, 1, 0, err);
-	cons_entry_unref(entry);
+	consensus_entry_unref(entry);
 	disk_db_close(d);
 	return rc;
 }

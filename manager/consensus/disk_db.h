@@ -14,10 +14,10 @@ struct disk_job {
 	uint64_t seq;
 	/* the first index to overwrite (DISK_WRITE) or to keep (DISK_COMMIT_SNAPSHOT) */
 	uint64_t from_index;
-	struct cons_entry **entries; /* the job holds a reference to each entry */
+	struct consensus_entry **entries; /* the job holds a reference to each entry */
 	size_t n_entries;
-	struct cons_snapshot_meta meta; /* of the snapshot to commit or install */
-	const uint8_t *snapshot_data;   /* for DISK_INSTALL_SNAPSHOT; not owned */
+	struct consensus_snapshot_meta meta; /* of the snapshot to commit or install */
+	const uint8_t *snapshot_data;        /* for DISK_INSTALL_SNAPSHOT; not owned */
 	size_t snapshot_len;
 };
 
@@ -27,7 +27,7 @@ int disk_db_open(const char *dir, uint64_t raft_id, struct disk_db **ret,
 		 struct sw_error *err) SW_MUST_CHECK;
 void disk_db_close(struct disk_db *db);
 const char *disk_db_dir(const struct disk_db *db);
-int disk_db_load(struct disk_db *db, struct cons_disk_state *ret, uint8_t **ret_snapshot,
+int disk_db_load(struct disk_db *db, struct consensus_disk_state *ret, uint8_t **ret_snapshot,
 		 size_t *ret_snapshot_len, struct sw_error *err) SW_MUST_CHECK;
 /** Executes the list of jobs that begins at `first`, in one transaction. */
 int disk_db_write_batch(struct disk_db *db, struct disk_job *first,

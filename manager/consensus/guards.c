@@ -12,17 +12,17 @@
  * could mistake libraft's answer for a success. Instead, we answer with a rejection that carries
  * our term. Returns true if the message was handled here.
  */
-bool guard_reject_stale_term(struct cons_core *c, uint64_t sender_id, const char *address,
-			     const struct cons_frame *f)
+bool guard_reject_stale_term(struct consensus_core *c, uint64_t sender_id, const char *address,
+			     const struct consensus_frame *f)
 {
 	uint64_t prev_index =
-		f->type == CONS_FRAME_APPEND ? f->append.prev_index : f->snapshot.index;
+		f->type == CONSENSUS_FRAME_APPEND ? f->append.prev_index : f->snapshot.index;
 	uint64_t term = raft_current_term(&c->raft);
-	struct cons_frame answer = {.type = CONS_FRAME_APPEND_RESULT, .term = term};
+	struct consensus_frame answer = {.type = CONSENSUS_FRAME_APPEND_RESULT, .term = term};
 
-	if (f->type != CONS_FRAME_APPEND && f->type != CONS_FRAME_SNAPSHOT)
+	if (f->type != CONSENSUS_FRAME_APPEND && f->type != CONSENSUS_FRAME_SNAPSHOT)
 		return false;
-	if (f->term >= term || !guard_enabled(c, CONS_S1))
+	if (f->term >= term || !guard_enabled(c, CONSENSUS_S1))
 		return false;
 	answer.append_result.rejected_index = prev_index > 0 ? prev_index : 1;
 	answer.append_result.last_index = answer.append_result.rejected_index - 1;
@@ -35,12 +35,12 @@ bool guard_reject_stale_term(struct cons_core *c, uint64_t sender_id, const char
  * AppendEntries that starts below the commit index is trimmed to start there. Returns false if the
  * frame must be dropped.
  */
-bool guard_trim_append(struct cons_core *c, struct cons_frame *f)
+bool guard_trim_append(struct consensus_core *c, struct consensus_frame *f)
 {
 	uint64_t n_skipped, commit_index = c->commit_index;
 
 	if (c->installing_snapshot || f->append.prev_index >= commit_index ||
-	    !guard_enabled(c, CONS_S2))
+	    !guard_enabled(c, CONSENSUS_S2))
 		return true;
 	if (memlog_term(&c->log, commit_index) == 0)
 		return false;
@@ -61,13 +61,13 @@ bool guard_trim_append(struct cons_core *c, struct cons_frame *f)
  * a configuration change has the index of the batch's first entry, so a change must come first in
  * its batch.
  */
-uint32_t guard_max_batch_length(const struct cons_core *c, const struct cons_frame_entry *entries,
-				uint32_t n)
+uint32_t guard_max_batch_length(const struct consensus_core *c,
+				const struct consensus_frame_entry *entries, uint32_t n)
 {
-	if (!guard_enabled(c, CONS_S3))
+	if (!guard_enabled(c, CONSENSUS_S3))
 		return n;
 	for (uint32_t i = 1; i < n; i++)
-		if (entries[i].type == CONS_CONF_CHANGE)
+		if (entries[i].type == CONSENSUS_CONF_CHANGE)
 			return i;
 	return n;
 }
@@ -77,9 +77,9 @@ uint32_t guard_max_batch_length(const struct cons_core *c, const struct cons_fra
  * them, but only the entries before `from_index` will be reported as written. libraft tracks
  * written entries by index alone, and would otherwise acknowledge entries that are not durable.
  */
-void guard_truncate_writes(struct cons_core *c, uint64_t from_index)
+void guard_truncate_writes(struct consensus_core *c, uint64_t from_index)
 {
-	if (!guard_enabled(c, CONS_S4))
+	if (!guard_enabled(c, CONSENSUS_S4))
 		return;
 	for (size_t i = 0; i < c->n_ops; i++)
 		if (c->ops[i].kind == OP_WRITE && c->ops[i].last_index >= from_index)
@@ -95,12 +95,13 @@ void guard_truncate_writes(struct cons_core *c, uint64_t from_index)
  * nothing is sent until install_snapshot_timeout. To avoid that wait, the next rejection is
  * rewritten to name the lost snapshot.
  */
-void guard_report_lost_snapshot(struct cons_core *c, uint64_t sender_id, struct cons_frame *f)
+void guard_report_lost_snapshot(struct consensus_core *c, uint64_t sender_id,
+				struct consensus_frame *f)
 {
 	uint64_t lost_index;
 
 	if (raft_state(&c->raft) != RAFT_LEADER || f->term != raft_current_term(&c->raft) ||
-	    !guard_enabled(c, CONS_S17))
+	    !guard_enabled(c, CONSENSUS_S17))
 		return;
 	if (f->append_result.rejected_index == 0) {
 		snapshot_transfer_record_match(c, sender_id, f->append_result.last_index);
@@ -115,12 +116,13 @@ void guard_report_lost_snapshot(struct cons_core *c, uint64_t sender_id, struct 
  * S13: if a follower rejects entries that are known to match, the rejection must be late or a
  * duplicate, so it is rewritten as a success.
  */
-void guard_rewrite_stale_rejection(struct cons_core *c, uint64_t sender_id, struct cons_frame *f)
+void guard_rewrite_stale_rejection(struct consensus_core *c, uint64_t sender_id,
+				   struct consensus_frame *f)
 {
 	raft_index match_index = 0;
 
 	if (f->append_result.rejected_index == 0 || raft_state(&c->raft) != RAFT_LEADER ||
-	    f->term != raft_current_term(&c->raft) || !guard_enabled(c, CONS_S13))
+	    f->term != raft_current_term(&c->raft) || !guard_enabled(c, CONSENSUS_S13))
 		return;
 	if (core_find_server(&c->raft.configuration, sender_id) == NULL ||
 	    raft_match_index(&c->raft, sender_id, &match_index) != 0)
@@ -137,11 +139,13 @@ void guard_rewrite_stale_rejection(struct cons_core *c, uint64_t sender_id, stru
  * report a lower last index, so that the leader skips back over the whole term in one round trip.
  * The reported index is never below our commit index.
  */
-static void guard_add_conflict_hint(const struct cons_core *c, struct raft_append_entries_result *r)
+static void guard_add_conflict_hint(const struct consensus_core *c,
+				    struct raft_append_entries_result *r)
 {
 	uint64_t index = r->rejected, term;
 
-	if (r->rejected == 0 || r->last_log_index != r->rejected - 1 || !guard_enabled(c, CONS_S16))
+	if (r->rejected == 0 || r->last_log_index != r->rejected - 1 ||
+	    !guard_enabled(c, CONSENSUS_S16))
 		return;
 	term = memlog_term(&c->log, index);
 	if (term == 0)
@@ -154,7 +158,7 @@ static void guard_add_conflict_hint(const struct cons_core *c, struct raft_appen
 }
 
 /* Corrects a message from libraft before it is sent (S6, S16). */
-void guard_correct_outgoing(struct cons_core *c, struct raft_message *m)
+void guard_correct_outgoing(struct consensus_core *c, struct raft_message *m)
 {
 	struct raft_request_vote_result *vote = &m->request_vote_result;
 
@@ -163,7 +167,7 @@ void guard_correct_outgoing(struct cons_core *c, struct raft_message *m)
 	 * lower term may never learn the current term.
 	 */
 	if (m->type == RAFT_REQUEST_VOTE_RESULT && vote->pre_vote && !vote->vote_granted &&
-	    vote->term < raft_current_term(&c->raft) && guard_enabled(c, CONS_S6))
+	    vote->term < raft_current_term(&c->raft) && guard_enabled(c, CONSENSUS_S6))
 		vote->term = raft_current_term(&c->raft);
 	if (m->type == RAFT_APPEND_ENTRIES_RESULT)
 		guard_add_conflict_hint(c, &m->append_entries_result);
@@ -174,7 +178,7 @@ void guard_correct_outgoing(struct cons_core *c, struct raft_message *m)
  * latest configuration. *ret_n_behind counts the voters that have not. Neither count includes
  * `member_id`, the member being changed.
  */
-static unsigned count_up_to_date_voters(struct cons_core *c, uint64_t member_id,
+static unsigned count_up_to_date_voters(struct consensus_core *c, uint64_t member_id,
 					unsigned *ret_n_behind)
 {
 	const struct raft_configuration *conf = &c->raft.configuration;
@@ -207,17 +211,17 @@ static unsigned count_up_to_date_voters(struct cons_core *c, uint64_t member_id,
  * date, since they can elect a leader by themselves; otherwise two dead members would block each
  * other's removal.
  */
-bool guard_is_change_allowed(struct cons_core *c, uint64_t member_id, bool is_address_change)
+bool guard_is_change_allowed(struct consensus_core *c, uint64_t member_id, bool is_address_change)
 {
 	unsigned n_up_to_date, n_behind;
 
 	if (raft_state(&c->raft) != RAFT_LEADER || raft_transferee(&c->raft) != 0 ||
 	    c->raft.configuration_uncommitted_index != 0)
 		return false;
-	if (guard_enabled(c, CONS_S7_BARRIER) &&
+	if (guard_enabled(c, CONSENSUS_S7_BARRIER) &&
 	    (c->barrier_index == 0 || c->applied_index < c->barrier_index))
 		return false;
-	if (is_address_change || !guard_enabled(c, CONS_S7_VOTERS))
+	if (is_address_change || !guard_enabled(c, CONSENSUS_S7_VOTERS))
 		return true;
 	n_up_to_date = count_up_to_date_voters(c, member_id, &n_behind);
 	if (c->change.kind == CHANGE_REMOVE && !core_is_reachable(c, member_id))

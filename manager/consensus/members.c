@@ -14,7 +14,7 @@ enum { ROLE_REMOVED = -1 }; /* used in place of a libraft role, to remove the me
 enum { POLL_MS = 20, ADD_TIMEOUT_MS = 60000, REMOVE_TIMEOUT_MS = 10000 };
 enum { MAX_MISSING_ENTRIES = 64 }; /* a member that lacks at most this many entries has caught up */
 
-static void end_change(struct cons_core *c, int status, uint64_t index)
+static void end_change(struct consensus_core *c, int status, uint64_t index)
 {
 	c->change = (struct member_change){0};
 	c->io.on_membership_change_done(c->io.arg, status, index);
@@ -25,7 +25,7 @@ static void end_change(struct cons_core *c, int status, uint64_t index)
  * so if a new member has taken over the address, `s` gets a placeholder. The placeholder remains
  * until `s` reports its new address.
  */
-static const char *address_to_record(const struct cons_core *c, const struct raft_server *s,
+static const char *address_to_record(const struct consensus_core *c, const struct raft_server *s,
 				     char buf[64])
 {
 	if (c->change.kind != CHANGE_ADD || strcmp(s->address, c->change.address) != 0)
@@ -37,7 +37,7 @@ static const char *address_to_record(const struct cons_core *c, const struct raf
 /*
  * Submits a configuration in which the member being changed has `role`, which may be ROLE_REMOVED.
  */
-static int submit_change(struct cons_core *c, int role)
+static int submit_change(struct consensus_core *c, int role)
 {
 	const struct raft_configuration *old_conf = &c->raft.configuration;
 	struct raft_configuration conf;
@@ -64,7 +64,7 @@ static int submit_change(struct cons_core *c, int role)
 	raft_configuration_close(&conf);
 	if (rc != 0)
 		return rc == RAFT_DUPLICATEADDRESS ? SW_EEXIST : SW_EINTERNAL;
-	rc = core_submit(c, CONS_CONF_CHANGE, buf.base, buf.len, &c->change.conf_index);
+	rc = core_submit(c, CONSENSUS_CONF_CHANGE, buf.base, buf.len, &c->change.conf_index);
 	raft_free(buf.base);
 	return rc;
 }
@@ -73,7 +73,7 @@ static int submit_change(struct cons_core *c, int role)
  * Submits the change if guard S7 allows it; otherwise a later tick tries again. A permanent error
  * ends the change.
  */
-static void try_submit_change(struct cons_core *c, int role, enum change_step next_step)
+static void try_submit_change(struct consensus_core *c, int role, enum change_step next_step)
 {
 	const struct raft_server *s = core_find_server(&c->raft.configuration, c->change.raft_id);
 	int rc;
@@ -92,7 +92,7 @@ static void try_submit_change(struct cons_core *c, int role, enum change_step ne
  * Whether the member lacks at most MAX_MISSING_ENTRIES entries, which it can fetch quickly. Always
  * false unless we are the leader.
  */
-static bool is_caught_up(const struct cons_core *c, uint64_t id)
+static bool is_caught_up(const struct consensus_core *c, uint64_t id)
 {
 	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* libraft only reads it here */
 	raft_index match_index = 0;
@@ -106,7 +106,7 @@ static bool is_caught_up(const struct cons_core *c, uint64_t id)
  * If the standby were already up to date, that mechanism would wait for the next entry, which may
  * never come.
  */
-static void promote_if_caught_up(struct cons_core *c)
+static void promote_if_caught_up(struct consensus_core *c)
 {
 	const struct raft_server *s = core_find_server(&c->raft.configuration, c->change.raft_id);
 
@@ -120,7 +120,7 @@ static void promote_if_caught_up(struct cons_core *c)
 	try_submit_change(c, RAFT_VOTER, STEP_AWAIT_PROMOTION);
 }
 
-static void begin_change(struct cons_core *c)
+static void begin_change(struct consensus_core *c)
 {
 	const struct raft_server *s = core_find_server(&c->raft.configuration, c->change.raft_id);
 
@@ -139,7 +139,7 @@ static void begin_change(struct cons_core *c)
 		c->change.step = STEP_CATCH_UP; /* an earlier attempt made it a standby */
 }
 
-void members_tick(struct cons_core *c)
+void members_tick(struct consensus_core *c)
 {
 	if (c->change.kind == CHANGE_NONE || raft_state(&c->raft) != RAFT_LEADER ||
 	    c->now < c->change.next_poll_ms)
@@ -159,7 +159,7 @@ void members_tick(struct cons_core *c)
 	}
 }
 
-void members_on_applied(struct cons_core *c, uint64_t index)
+void members_on_applied(struct consensus_core *c, uint64_t index)
 {
 	if (c->change.kind == CHANGE_NONE || c->change.conf_index != index || index == 0)
 		return;
@@ -171,7 +171,7 @@ void members_on_applied(struct cons_core *c, uint64_t index)
 	}
 }
 
-void members_abort_change(struct cons_core *c)
+void members_abort_change(struct consensus_core *c)
 {
 	bool may_still_commit =
 		c->change.step == STEP_AWAIT_APPLY || c->change.step == STEP_AWAIT_PROMOTION;
@@ -180,13 +180,13 @@ void members_abort_change(struct cons_core *c)
 		end_change(c, may_still_commit ? SW_EUNKNOWN : SW_ENOTLEADER, 0);
 }
 
-uint64_t members_next_tick(const struct cons_core *c)
+uint64_t members_next_tick(const struct consensus_core *c)
 {
 	return c->change.kind != CHANGE_NONE ? c->change.next_poll_ms : UINT64_MAX;
 }
 
-static int request_change(struct cons_core *c, uint64_t now, enum change_kind kind, uint64_t id,
-			  const char *address)
+static int request_change(struct consensus_core *c, uint64_t now, enum change_kind kind,
+			  uint64_t id, const char *address)
 {
 	c->now = now;
 	if (c->failed || c->stalled || c->restarting || !c->started ||
@@ -202,12 +202,13 @@ static int request_change(struct cons_core *c, uint64_t now, enum change_kind ki
 	return 0;
 }
 
-int cons_core_add_member(struct cons_core *c, uint64_t now, uint64_t id, const char *address)
+int consensus_core_add_member(struct consensus_core *c, uint64_t now, uint64_t id,
+			      const char *address)
 {
-	if (id == 0 || address[0] == 0 || strlen(address) > CONS_MAX_ADDRESS_LEN)
+	if (id == 0 || address[0] == 0 || strlen(address) > CONSENSUS_MAX_ADDRESS_LEN)
 		return SW_EINVAL;
 	if (c->started && core_find_server(&c->raft.configuration, id) == NULL &&
-	    c->raft.configuration.n >= CONS_MAX_MEMBERS)
+	    c->raft.configuration.n >= CONSENSUS_MAX_MEMBERS)
 		return SW_EFULL;
 	return request_change(c, now, CHANGE_ADD, id, address);
 }
@@ -216,12 +217,12 @@ int cons_core_add_member(struct cons_core *c, uint64_t now, uint64_t id, const c
  * A leader never removes itself: it transfers leadership, so that the next leader can do the
  * removal.
  */
-int cons_core_remove_member(struct cons_core *c, uint64_t now, uint64_t id)
+int consensus_core_remove_member(struct consensus_core *c, uint64_t now, uint64_t id)
 {
 	if (id == c->options.raft_id && c->started && raft_state(&c->raft) == RAFT_LEADER) {
 		if (core_count_voters(&c->raft.configuration) == 1)
 			return SW_EPRECOND;
-		cons_core_transfer_leadership(c, now, 0); /* 0: to any suitable voter */
+		consensus_core_transfer_leadership(c, now, 0); /* 0: to any suitable voter */
 		return SW_ENOTLEADER;
 	}
 	/*
@@ -236,18 +237,18 @@ int cons_core_remove_member(struct cons_core *c, uint64_t now, uint64_t id)
 
 /* ---- queries ---- */
 
-bool cons_core_is_elected(const struct cons_core *c)
+bool consensus_core_is_elected(const struct consensus_core *c)
 {
 	return c->started && !c->failed && !c->restarting && !c->stalled && c->is_elected;
 }
 
-bool cons_core_is_leader(const struct cons_core *c)
+bool consensus_core_is_leader(const struct consensus_core *c)
 {
-	return cons_core_is_elected(c) && c->barrier_index != 0 &&
+	return consensus_core_is_elected(c) && c->barrier_index != 0 &&
 	       c->applied_index >= c->barrier_index;
 }
 
-uint64_t cons_core_leader_id(const struct cons_core *c, const char **ret_address)
+uint64_t consensus_core_leader_id(const struct consensus_core *c, const char **ret_address)
 {
 	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* raft_leader only reads */
 	const char *address = NULL;
@@ -260,63 +261,63 @@ uint64_t cons_core_leader_id(const struct cons_core *c, const char **ret_address
 	return id;
 }
 
-uint64_t cons_core_term(const struct cons_core *c)
+uint64_t consensus_core_term(const struct consensus_core *c)
 {
 	return c->started ? raft_current_term(&c->raft) : c->term;
 }
 
-uint64_t cons_core_applied_index(const struct cons_core *c)
+uint64_t consensus_core_applied_index(const struct consensus_core *c)
 {
 	return c->applied_index;
 }
 
-uint64_t cons_core_commit_index(const struct cons_core *c)
+uint64_t consensus_core_commit_index(const struct consensus_core *c)
 {
 	return c->commit_index;
 }
 
-uint64_t cons_core_last_index(const struct cons_core *c)
+uint64_t consensus_core_last_index(const struct consensus_core *c)
 {
 	return memlog_last_index(&c->log);
 }
 
-uint64_t cons_core_last_term(const struct cons_core *c)
+uint64_t consensus_core_last_term(const struct consensus_core *c)
 {
 	return memlog_term(&c->log, memlog_last_index(&c->log));
 }
 
-const struct cons_entry *cons_core_entry(const struct cons_core *c, uint64_t index)
+const struct consensus_entry *consensus_core_entry(const struct consensus_core *c, uint64_t index)
 {
 	return memlog_get(&c->log, index);
 }
 
-uint64_t cons_core_snapshot_index(const struct cons_core *c)
+uint64_t consensus_core_snapshot_index(const struct consensus_core *c)
 {
 	return c->snapshot.index;
 }
 
-bool cons_core_has_failed(const struct cons_core *c)
+bool consensus_core_has_failed(const struct consensus_core *c)
 {
 	return c->failed;
 }
 
-bool core_is_reachable(const struct cons_core *c, uint64_t id)
+bool core_is_reachable(const struct consensus_core *c, uint64_t id)
 {
-	for (size_t i = 0; i < CONS_MAX_MEMBERS; i++)
+	for (size_t i = 0; i < CONSENSUS_MAX_MEMBERS; i++)
 		if (c->contacts[i].id == id)
 			return c->now < c->contacts[i].time_ms + 2 * c->options.election_timeout_ms;
 	return false;
 }
 
-uint64_t cons_core_applied_conf_index(const struct cons_core *c)
+uint64_t consensus_core_applied_conf_index(const struct consensus_core *c)
 {
 	return c->applied_conf.conf_index;
 }
 
-static void fill_member(const struct cons_core *c, const struct raft_server *s, uint64_t leader_id,
-			struct cons_member *m)
+static void fill_member(const struct consensus_core *c, const struct raft_server *s,
+			uint64_t leader_id, struct consensus_member *m)
 {
-	*m = (struct cons_member){.raft_id = s->id, .voter = s->role == RAFT_VOTER};
+	*m = (struct consensus_member){.raft_id = s->id, .voter = s->role == RAFT_VOTER};
 	strncpy(m->address, s->address, sizeof m->address - 1);
 	m->self = s->id == c->options.raft_id;
 	m->leader = s->id == leader_id;
@@ -324,9 +325,10 @@ static void fill_member(const struct cons_core *c, const struct raft_server *s, 
 	m->caught_up = m->self || (c->started && is_caught_up(c, s->id));
 }
 
-size_t cons_core_members(const struct cons_core *c, struct cons_member *out, size_t cap)
+size_t consensus_core_members(const struct consensus_core *c, struct consensus_member *out,
+			      size_t cap)
 {
-	uint64_t leader_id = cons_core_leader_id(c, NULL);
+	uint64_t leader_id = consensus_core_leader_id(c, NULL);
 	struct raft_configuration conf;
 	size_t n = 0;
 
@@ -349,7 +351,7 @@ size_t cons_core_members(const struct cons_core *c, struct cons_member *out, siz
 	return n;
 }
 
-uint8_t *cons_core_initial_conf(uint64_t id, const char *address, size_t *ret_n)
+uint8_t *consensus_core_initial_conf(uint64_t id, const char *address, size_t *ret_n)
 {
 	struct raft_configuration conf;
 	struct raft_buffer buf = {0};
@@ -366,7 +368,7 @@ uint8_t *cons_core_initial_conf(uint64_t id, const char *address, size_t *ret_n)
 	return p;
 }
 
-void cons_core_disable_guards(struct cons_core *c, uint32_t mask)
+void consensus_core_disable_guards(struct consensus_core *c, uint32_t mask)
 {
 	c->disabled_guards = mask;
 }

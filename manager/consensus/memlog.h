@@ -7,20 +7,20 @@
 #include "manager/consensus/core.h"
 
 struct memlog {
-	struct cons_entry **entries; /* a ring buffer */
-	size_t cap, head, n;         /* `head` is the slot of the oldest entry */
-	size_t bytes;                /* total size of the entries */
-	uint64_t first_index;        /* the log index of the oldest entry */
+	struct consensus_entry **entries; /* a ring buffer */
+	size_t cap, head, n_entries;      /* `head` is the slot of the oldest entry */
+	size_t bytes;                     /* total size of the entries */
+	uint64_t first_index;             /* the log index of the oldest entry */
 	uint64_t snapshot_index, snapshot_term;
 };
 
 void memlog_fini(struct memlog *l);
 static inline uint64_t memlog_last_index(const struct memlog *l)
 {
-	return l->first_index + l->n - 1;
+	return l->first_index + l->n_entries - 1;
 }
 /** Returns NULL if the entry is not in the log. */
-struct cons_entry *memlog_get(const struct memlog *l, uint64_t index);
+struct consensus_entry *memlog_get(const struct memlog *l, uint64_t index);
 /** Returns the term of the entry at `index`, or 0 if it is not known. */
 uint64_t memlog_term(const struct memlog *l, uint64_t index);
 /**
@@ -30,7 +30,7 @@ uint64_t memlog_term(const struct memlog *l, uint64_t index);
 uint64_t memlog_count_within_limits(const struct memlog *l, uint64_t index, uint64_t max_entries,
 				    size_t max_bytes);
 /** Takes over the caller's reference to `e`. */
-void memlog_append(struct memlog *l, struct cons_entry *e);
+void memlog_append(struct memlog *l, struct consensus_entry *e);
 /** Deletes entries >= index. */
 void memlog_truncate_from(struct memlog *l, uint64_t index);
 /** Deletes entries < index. */

@@ -6,7 +6,7 @@
  * because they reject any state that is older than what they have already seen. If a member of the
  * old group comes back, it finds a higher term and a newer configuration, and steps down.
  */
-#include "manager/consensus/cons.h"
+#include "manager/consensus/consensus.h"
 
 #include "base/buf.h"
 #include "base/fs.h"
@@ -23,7 +23,7 @@ enum { CHUNK_BYTES = 1 << 20 };
  * Restores the snapshot and applies the whole log, including entries that the old group may never
  * have committed.
  */
-static int replay_log(const struct cons_fsm *fsm, const struct cons_disk_state *state,
+static int replay_log(const struct consensus_fsm *fsm, const struct consensus_disk_state *state,
 		      const uint8_t *snapshot, size_t snapshot_len, struct sw_error *err)
 {
 	int rc = state->snapshot.index > 0 ? fsm->restore(fsm->arg, state->snapshot.index, snapshot,
@@ -31,15 +31,16 @@ static int replay_log(const struct cons_fsm *fsm, const struct cons_disk_state *
 					   : 0;
 
 	for (size_t i = 0; i < state->n_entries && rc == 0; i++) {
-		const struct cons_entry *e = state->entries[i];
+		const struct consensus_entry *e = state->entries[i];
 
-		if (state->first_index + i > state->snapshot.index && e->type == CONS_COMMAND)
-			fsm->apply(fsm->arg, state->first_index + i, e->data, e->n);
+		if (state->first_index + i > state->snapshot.index && e->type == CONSENSUS_COMMAND)
+			fsm->apply(fsm->arg, state->first_index + i, e->data, e->len);
 	}
 	return rc;
 }
 
-static int serialize_snapshot(const struct cons_fsm *fsm, struct sw_buf *out, struct sw_error *err)
+static int serialize_snapshot(const struct consensus_fsm *fsm, struct sw_buf *out,
+			      struct sw_error *err)
 {
 	void *cursor = fsm->snapshot_begin(fsm->arg);
 	void *chunk;
@@ -51,15 +52,16 @@ static int serialize_snapshot(const struct cons_fsm *fsm, struct sw_buf *out, st
 	fsm->snapshot_end(cursor);
 	return chunk != NULL ? 0
 			     : sw_fail(err, SW_ETOOBIG, "the cluster's state exceeds %llu MiB",
-				       (unsigned long long)(CONS_MAX_SNAPSHOT_BYTES >> 20));
+				       (unsigned long long)(CONSENSUS_MAX_SNAPSHOT_BYTES >> 20));
 }
 
 /*
  * Writes the new term, and then the snapshot. If the process dies between the two writes, this
  * manager remains a member of the old group. Its term is then unusually high, which does no harm.
  */
-static int write_group(struct disk_db *db, uint64_t term, const struct cons_snapshot_meta *meta,
-		       const struct sw_buf *snapshot, struct sw_error *err)
+static int write_group(struct disk_db *db, uint64_t term,
+		       const struct consensus_snapshot_meta *meta, const struct sw_buf *snapshot,
+		       struct sw_error *err)
 {
 	struct disk_job job = {.kind = DISK_INSTALL_SNAPSHOT,
 			       .meta = *meta,
@@ -74,19 +76,19 @@ struct new_group {
 	uint64_t raft_id;
 	const char *address;
 	uint64_t old_index, old_term; /* the old group's last index and term */
-	const struct cons_fsm *fsm;
+	const struct consensus_fsm *fsm;
 	void (*on_new_group)(void *arg, uint64_t index);
 };
 
 static int create_group(struct disk_db *db, const struct new_group *g, struct sw_error *err)
 {
-	struct sw_buf snapshot = SW_BUF_INIT(CONS_MAX_SNAPSHOT_BYTES + CHUNK_BYTES);
-	struct cons_snapshot_meta meta = {0};
+	struct sw_buf snapshot = SW_BUF_INIT(CONSENSUS_MAX_SNAPSHOT_BYTES + CHUNK_BYTES);
+	struct consensus_snapshot_meta meta = {0};
 	int rc;
 
 	meta.index = meta.conf_index = g->old_index + INDEX_JUMP;
 	meta.term = g->old_term + TERM_JUMP;
-	meta.conf = cons_core_initial_conf(g->raft_id, g->address, &meta.conf_len);
+	meta.conf = consensus_core_initial_conf(g->raft_id, g->address, &meta.conf_len);
 	if (meta.conf == NULL)
 		return sw_fail(err, SW_EINVAL, "invalid Raft member (ID %llu, address \"%s\")",
 			       (unsigned long long)g->raft_id, g->address);
@@ -94,17 +96,18 @@ static int create_group(struct disk_db *db, const struct new_group *g, struct sw
 	rc = serialize_snapshot(g->fsm, &snapshot, err);
 	if (rc == 0)
 		rc = write_group(db, meta.term, &meta, &snapshot, err);
-	cons_snapshot_meta_fini(&meta);
+	consensus_snapshot_meta_fini(&meta);
 	sw_buf_fini(&snapshot);
 	return rc;
 }
 
-int cons_recover(const char *dir, uint64_t raft_id, const char *address, const struct cons_fsm *fsm,
-		 void (*on_new_group)(void *arg, uint64_t index), struct sw_error *err)
+int consensus_recover(const char *dir, uint64_t raft_id, const char *address,
+		      const struct consensus_fsm *fsm,
+		      void (*on_new_group)(void *arg, uint64_t index), struct sw_error *err)
 {
 	struct new_group g = {
 		.raft_id = raft_id, .address = address, .fsm = fsm, .on_new_group = on_new_group};
-	struct cons_disk_state old_state = {0};
+	struct consensus_disk_state old_state = {0};
 	uint8_t *snapshot = NULL;
 	struct disk_db *db = NULL;
 	size_t snapshot_len = 0;
@@ -123,14 +126,14 @@ int cons_recover(const char *dir, uint64_t raft_id, const char *address, const s
 		rc = create_group(db, &g, err);
 	}
 	free(snapshot);
-	cons_disk_state_fini(&old_state);
+	consensus_disk_state_fini(&old_state);
 	disk_db_close(db);
 	return rc;
 }
 
-int cons_create_group(const char *dir, uint64_t raft_id, const char *address, uint64_t index,
-		      uint64_t term, const struct cons_fsm *fsm,
-		      void (*on_new_group)(void *arg, uint64_t index), struct sw_error *err)
+int consensus_create_group(const char *dir, uint64_t raft_id, const char *address, uint64_t index,
+			   uint64_t term, const struct consensus_fsm *fsm,
+			   void (*on_new_group)(void *arg, uint64_t index), struct sw_error *err)
 {
 	struct new_group g = {raft_id, address, index, term, fsm, on_new_group};
 	struct disk_db *db = NULL;

@@ -14,16 +14,16 @@
 enum { MAX_WRITE_DELAY_MS = 2000 }; /* S12: how long a write may wait for a new voter's ack */
 
 /*
- * Sends the message's entries in one or more frames, aiming for at most CONS_TARGET_FRAME_BYTES in
- * each.
+ * Sends the message's entries in one or more frames, aiming for at most
+ * CONSENSUS_TARGET_FRAME_BYTES in each.
  */
-static void send_append(struct cons_core *c, const struct raft_message *m)
+static void send_append(struct consensus_core *c, const struct raft_message *m)
 {
 	const struct raft_append_entries *a = &m->append_entries;
-	struct cons_frame f = {.type = CONS_FRAME_APPEND, .term = a->term};
+	struct consensus_frame f = {.type = CONSENSUS_FRAME_APPEND, .term = a->term};
 	uint64_t prev_index = a->prev_log_index, last_index = prev_index + a->n_entries;
-	struct cons_frame_entry *frame_entries =
-		a->n_entries > 0 ? sw_new_n(struct cons_frame_entry, a->n_entries) : NULL;
+	struct consensus_frame_entry *frame_entries =
+		a->n_entries > 0 ? sw_new_n(struct consensus_frame_entry, a->n_entries) : NULL;
 
 	/* S12: a change from two voters to one is not sent until it is on our own disk. */
 	if (c->delayed_send_from != 0 && last_index >= c->delayed_send_from)
@@ -38,16 +38,16 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 
 		f.append.n_entries = 0;
 		while (prev_index + f.append.n_entries < last_index &&
-		       bytes < CONS_TARGET_FRAME_BYTES) {
-			const struct cons_entry *e =
+		       bytes < CONSENSUS_TARGET_FRAME_BYTES) {
+			const struct consensus_entry *e =
 				memlog_get(&c->log, prev_index + f.append.n_entries + 1);
 
-			if (e == NULL ||
-			    (f.append.n_entries > 0 && bytes + e->n > CONS_TARGET_FRAME_BYTES))
+			if (e == NULL || (f.append.n_entries > 0 &&
+					  bytes + e->len > CONSENSUS_TARGET_FRAME_BYTES))
 				break;
 			frame_entries[f.append.n_entries++] =
-				(struct cons_frame_entry){e->term, e->data, e->n, e->type};
-			bytes += e->n + 16u; /* allow for the entry's header */
+				(struct consensus_frame_entry){e->term, e->data, e->len, e->type};
+			bytes += e->len + 16u; /* allow for the entry's header */
 		}
 		if (!core_send(c, m->server_id, m->server_address, &f) || f.append.n_entries == 0)
 			break;
@@ -58,9 +58,9 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 	free(frame_entries);
 }
 
-static void send_message(struct cons_core *c, struct raft_message *m)
+static void send_message(struct consensus_core *c, struct raft_message *m)
 {
-	struct cons_frame f = {0};
+	struct consensus_frame f = {0};
 
 	guard_correct_outgoing(c, m);
 	switch (m->type) {
@@ -72,14 +72,14 @@ static void send_message(struct cons_core *c, struct raft_message *m)
 					m->install_snapshot.last_index);
 		return;
 	case RAFT_APPEND_ENTRIES_RESULT:
-		f.type = CONS_FRAME_APPEND_RESULT;
+		f.type = CONSENSUS_FRAME_APPEND_RESULT;
 		f.term = m->append_entries_result.term;
 		f.append_result.rejected_index = m->append_entries_result.rejected;
 		f.append_result.last_index = m->append_entries_result.last_log_index;
 		f.append_result.features = m->append_entries_result.features;
 		break;
 	case RAFT_REQUEST_VOTE:
-		f.type = CONS_FRAME_VOTE;
+		f.type = CONSENSUS_FRAME_VOTE;
 		f.term = m->request_vote.term;
 		f.vote.candidate_id = m->request_vote.candidate_id;
 		f.vote.last_index = m->request_vote.last_log_index;
@@ -88,14 +88,14 @@ static void send_message(struct cons_core *c, struct raft_message *m)
 		f.vote.pre_vote = m->request_vote.pre_vote;
 		break;
 	case RAFT_REQUEST_VOTE_RESULT:
-		f.type = CONS_FRAME_VOTE_RESULT;
+		f.type = CONSENSUS_FRAME_VOTE_RESULT;
 		f.term = m->request_vote_result.term;
 		f.vote_result.granted = m->request_vote_result.vote_granted;
 		f.vote_result.pre_vote = m->request_vote_result.pre_vote;
 		f.vote_result.features = m->request_vote_result.features;
 		break;
 	case RAFT_TIMEOUT_NOW:
-		f.type = CONS_FRAME_TIMEOUT_NOW;
+		f.type = CONSENSUS_FRAME_TIMEOUT_NOW;
 		f.term = m->timeout_now.term;
 		f.timeout_now.last_index = m->timeout_now.last_log_index;
 		f.timeout_now.last_term = m->timeout_now.last_log_term;
@@ -111,7 +111,7 @@ static void send_message(struct cons_core *c, struct raft_message *m)
  * caller. This must happen right away, because the entries point into the received frame, which
  * does not outlive the step. The update itself may be applied later (see stall).
  */
-static void hold_entries(struct cons_core *c, struct raft_update *u)
+static void hold_entries(struct consensus_core *c, struct raft_update *u)
 {
 	unsigned n = u->entries.n;
 
@@ -119,16 +119,16 @@ static void hold_entries(struct cons_core *c, struct raft_update *u)
 	c->n_held_entries = 0;
 	if ((u->flags & (RAFT_UPDATE_ENTRIES)) == 0)
 		return;
-	c->held_entries = sw_new_n(struct cons_entry *, n);
+	c->held_entries = sw_new_n(struct consensus_entry *, n);
 	c->n_held_entries = n;
 	for (unsigned i = 0; i < n; i++) {
 		const struct raft_entry *e = &u->entries.batch[i];
 
 		if (c->n_submitted > 0)
-			c->held_entries[i] = cons_entry_ref(c->submitted[i]);
+			c->held_entries[i] = consensus_entry_ref(c->submitted[i]);
 		else
-			c->held_entries[i] =
-				cons_entry_new(e->term, (uint8_t)e->type, e->buf.base, e->buf.len);
+			c->held_entries[i] = consensus_entry_new(e->term, (uint8_t)e->type,
+								 e->buf.base, e->buf.len);
 	}
 	if (c->n_submitted == 0)
 		raft_free(u->entries.batch[0].batch); /* allocated by receive_append or libraft */
@@ -140,15 +140,16 @@ static void hold_entries(struct cons_core *c, struct raft_update *u)
  * could become leader if we crashed while holding the only copy. In the second case, we delay
  * sending the change until we have written it.
  */
-static void delay_if_voter_count_changes(struct cons_core *c, uint64_t index,
-					 const struct cons_entry *e)
+static void delay_if_voter_count_changes(struct consensus_core *c, uint64_t index,
+					 const struct consensus_entry *e)
 {
 	struct raft_configuration conf;
 	unsigned n_old_voters = 0, n_new_voters;
 
-	if (e->type != CONS_CONF_CHANGE || c->n_submitted == 0 || !guard_enabled(c, CONS_S12))
+	if (e->type != CONSENSUS_CONF_CHANGE || c->n_submitted == 0 ||
+	    !guard_enabled(c, CONSENSUS_S12))
 		return;
-	if (!core_decode_conf(e->data, e->n, &conf))
+	if (!core_decode_conf(e->data, e->len, &conf))
 		return;
 	n_new_voters = core_count_voters(&conf);
 	if (c->change.kind != CHANGE_NONE)
@@ -164,11 +165,11 @@ static void delay_if_voter_count_changes(struct cons_core *c, uint64_t index,
 	raft_configuration_close(&conf);
 }
 
-void step_queue_write(struct cons_core *c, uint64_t from_index)
+void step_queue_write(struct consensus_core *c, uint64_t from_index)
 {
 	uint64_t last_index = memlog_last_index(&c->log);
 	size_t n = (size_t)(last_index + 1 - from_index);
-	struct cons_entry **entries = sw_new_n(struct cons_entry *, n > 0 ? n : 1);
+	struct consensus_entry **entries = sw_new_n(struct consensus_entry *, n > 0 ? n : 1);
 
 	for (size_t i = 0; i < n; i++)
 		entries[i] = memlog_get(&c->log, from_index + i);
@@ -177,7 +178,7 @@ void step_queue_write(struct cons_core *c, uint64_t from_index)
 	free(entries);
 }
 
-static void append_held_entries(struct cons_core *c, uint64_t from_index)
+static void append_held_entries(struct consensus_core *c, uint64_t from_index)
 {
 	memlog_truncate_from(&c->log, from_index);
 	SW_ASSERT(from_index == memlog_last_index(&c->log) + 1);
@@ -186,7 +187,7 @@ static void append_held_entries(struct cons_core *c, uint64_t from_index)
 	for (size_t i = 0; i < c->n_held_entries; i++) {
 		memlog_append(&c->log, c->held_entries[i]);
 		delay_if_voter_count_changes(c, from_index + i, c->held_entries[i]);
-		if (c->held_entries[i]->type == CONS_BARRIER && c->n_submitted == 0 &&
+		if (c->held_entries[i]->type == CONSENSUS_BARRIER && c->n_submitted == 0 &&
 		    c->current_append == NULL && raft_state(&c->raft) == RAFT_LEADER)
 			c->barrier_index = from_index + i;
 	}
@@ -207,7 +208,7 @@ static void append_held_entries(struct cons_core *c, uint64_t from_index)
 	}
 }
 
-static void install_snapshot(struct cons_core *c)
+static void install_snapshot(struct consensus_core *c)
 {
 	struct incoming_snapshot *incoming = c->incoming;
 
@@ -223,7 +224,7 @@ static void install_snapshot(struct cons_core *c)
 }
 
 /* Handles the gain or loss of leadership, if there was one. */
-static void handle_leadership_change(struct cons_core *c)
+static void handle_leadership_change(struct consensus_core *c)
 {
 	bool is_leader = raft_state(&c->raft) == RAFT_LEADER;
 	uint64_t index;
@@ -240,11 +241,11 @@ static void handle_leadership_change(struct cons_core *c)
 	}
 	c->next_heartbeat_ms = c->now + c->options.heartbeat_ms;
 	/* S7: submit a barrier (the first entry of our term), unless libraft has done so itself. */
-	if (c->barrier_index == 0 && guard_enabled(c, CONS_S7_BARRIER)) {
+	if (c->barrier_index == 0 && guard_enabled(c, CONSENSUS_S7_BARRIER)) {
 		static const uint8_t barrier_payload[8];
 
-		if (core_submit(c, CONS_BARRIER, barrier_payload, sizeof barrier_payload, &index) ==
-		    0)
+		if (core_submit(c, CONSENSUS_BARRIER, barrier_payload, sizeof barrier_payload,
+				&index) == 0)
 			c->barrier_index = index;
 	}
 }
@@ -254,7 +255,7 @@ static void handle_leadership_change(struct cons_core *c)
  * their agents until then. So once every entry is committed, the leader sends its next heartbeat
  * early. It waits a moment first, in case a new entry arrives and makes the heartbeat unnecessary.
  */
-static void announce_commit(struct cons_core *c)
+static void announce_commit(struct consensus_core *c)
 {
 	enum { ANNOUNCE_DELAY_MS = 3 };
 
@@ -263,7 +264,7 @@ static void announce_commit(struct cons_core *c)
 		c->next_heartbeat_ms = c->now + ANNOUNCE_DELAY_MS;
 }
 
-static void apply_update(struct cons_core *c)
+static void apply_update(struct consensus_core *c)
 {
 	struct raft_update u = c->held_update;
 
@@ -287,7 +288,7 @@ static void apply_update(struct cons_core *c)
 	handle_leadership_change(c);
 }
 
-static bool write_term(struct cons_core *c)
+static bool write_term(struct consensus_core *c)
 {
 	uint64_t term = raft_current_term(&c->raft), vote = raft_voted_for(&c->raft);
 
@@ -303,7 +304,7 @@ static bool write_term(struct cons_core *c)
  * addresses are copied, because a reply's destination points into the received message, which does
  * not outlive the step.
  */
-static void stall(struct cons_core *c)
+static void stall(struct consensus_core *c)
 {
 	unsigned n = (c->held_update.flags & (RAFT_UPDATE_MESSAGES)) != 0
 			     ? c->held_update.messages.n
@@ -318,7 +319,7 @@ static void stall(struct cons_core *c)
 	}
 }
 
-int core_step(struct cons_core *c, struct raft_event *ev)
+int core_step(struct consensus_core *c, struct raft_event *ev)
 {
 	struct raft_update u = {0};
 	int rc;
@@ -350,7 +351,7 @@ int core_step(struct cons_core *c, struct raft_event *ev)
 	return 0;
 }
 
-bool step_resume(struct cons_core *c)
+bool step_resume(struct consensus_core *c)
 {
 	sw_autostrv char **addresses = NULL;
 

@@ -19,7 +19,7 @@ enum {
 	MAX_FAILOVER_TRIES = 4,
 };
 
-static void deliver_timeout(struct cons_core *c)
+static void deliver_timeout(struct consensus_core *c)
 {
 	struct raft_event ev = {.type = RAFT_TIMEOUT};
 
@@ -31,7 +31,7 @@ static void deliver_timeout(struct cons_core *c)
  * leader may have been starved as well. In that case, this function postpones the election by one
  * heartbeat interval and returns true. It does so at most once each time the leader falls silent.
  */
-static bool postpone_if_starved(struct cons_core *c)
+static bool postpone_if_starved(struct consensus_core *c)
 {
 	if (c->now < raft_timeout(&c->raft) + STARVATION_THRESHOLD_MS ||
 	    c->postponed_timer_start_ms == c->raft.election_timer_start)
@@ -41,7 +41,7 @@ static bool postpone_if_starved(struct cons_core *c)
 	return true;
 }
 
-static void tick_election(struct cons_core *c)
+static void tick_election(struct consensus_core *c)
 {
 	if (c->now < raft_timeout(&c->raft) || c->now < c->next_election_ms ||
 	    raft_role(&c->raft) != RAFT_VOTER || postpone_if_starved(c))
@@ -51,7 +51,7 @@ static void tick_election(struct cons_core *c)
 	 * Guard S5 (see guards.c): libraft would let a sole voter lead again in its old term.
 	 * Restarting libraft begins a new term.
 	 */
-	if (core_is_sole_voter(c) && guard_enabled(c, CONS_S5))
+	if (core_is_sole_voter(c) && guard_enabled(c, CONSENSUS_S5))
 		core_schedule_raft_restart(c);
 	else
 		deliver_timeout(c);
@@ -62,7 +62,7 @@ static void tick_election(struct cons_core *c)
  * leader sends us anything, and we are not allowed to campaign. A new member, which has no
  * configuration yet, does not count as excluded.
  */
-static bool is_excluded(const struct cons_core *c)
+static bool is_excluded(const struct consensus_core *c)
 {
 	return c->started && !c->failed && !c->restarting && c->raft.configuration.n > 0 &&
 	       core_find_server(&c->raft.configuration, c->options.raft_id) == NULL;
@@ -73,9 +73,10 @@ static bool is_excluded(const struct cons_core *c)
  * does not change anyone's term, and the leader notifies us if we are no longer a member
  * (notify_if_removed in core.c).
  */
-static void tick_removal_check(struct cons_core *c)
+static void tick_removal_check(struct consensus_core *c)
 {
-	struct cons_frame f = {.type = CONS_FRAME_VOTE, .term = raft_current_term(&c->raft)};
+	struct consensus_frame f = {.type = CONSENSUS_FRAME_VOTE,
+				    .term = raft_current_term(&c->raft)};
 
 	if (!is_excluded(c) || c->now < c->next_removal_check_ms)
 		return;
@@ -89,7 +90,7 @@ static void tick_removal_check(struct cons_core *c)
 			  c->raft.configuration.servers[i].address, &f);
 }
 
-void cons_core_membership_revoked(struct cons_core *c, uint64_t now)
+void consensus_core_membership_revoked(struct consensus_core *c, uint64_t now)
 {
 	c->now = now;
 	if (!c->failed)
@@ -100,7 +101,7 @@ void cons_core_membership_revoked(struct cons_core *c, uint64_t now)
  * Quick fail-over: the connection to the leader broke, so campaign without waiting for the election
  * timeout.
  */
-static void tick_failover(struct cons_core *c)
+static void tick_failover(struct consensus_core *c)
 {
 	bool is_leaderless_follower = raft_state(&c->raft) == RAFT_FOLLOWER &&
 				      c->raft.follower_state.current_leader.id == 0;
@@ -126,7 +127,7 @@ static void tick_failover(struct cons_core *c)
  * A leader steps down when no majority has answered for an election timeout. A leader that is
  * starved of CPU time sends nothing, so the timeout is extended by the time that was lost.
  */
-static void extend_contact_deadline(struct cons_core *c)
+static void extend_contact_deadline(struct consensus_core *c)
 {
 	uint64_t late_ms = c->now - c->next_heartbeat_ms;
 
@@ -134,7 +135,7 @@ static void extend_contact_deadline(struct cons_core *c)
 		c->raft.election_timer_start += late_ms;
 }
 
-void cons_core_tick(struct cons_core *c, uint64_t now)
+void consensus_core_tick(struct consensus_core *c, uint64_t now)
 {
 	c->now = now;
 	if (c->failed)
@@ -168,7 +169,7 @@ void cons_core_tick(struct cons_core *c, uint64_t now)
  * On a non-voter, libraft's timeout is always overdue. We ignore it, because a non-voter never
  * campaigns.
  */
-static uint64_t next_election_due(const struct cons_core *c)
+static uint64_t next_election_due(const struct consensus_core *c)
 {
 	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* raft_role only reads */
 	uint64_t due = raft_timeout(&c->raft);
@@ -178,7 +179,7 @@ static uint64_t next_election_due(const struct cons_core *c)
 	return due > c->next_election_ms ? due : c->next_election_ms;
 }
 
-uint64_t cons_core_next_tick(const struct cons_core *c)
+uint64_t consensus_core_next_tick(const struct consensus_core *c)
 {
 	uint64_t next, due;
 
@@ -199,7 +200,7 @@ uint64_t cons_core_next_tick(const struct cons_core *c)
 	return due < next ? due : next;
 }
 
-void cons_core_peer_lost(struct cons_core *c, uint64_t now, uint64_t id)
+void consensus_core_peer_lost(struct consensus_core *c, uint64_t now, uint64_t id)
 {
 	const struct raft_configuration *conf = &c->raft.configuration;
 	uint64_t n_earlier_voters = 0;

@@ -18,11 +18,11 @@ enum {
  * Returns the record of the snapshot that libraft last asked us to send to this peer, or NULL if
  * there is no room for a new record.
  */
-static struct snapshot_request *find_or_add_request(struct cons_core *c, uint64_t peer_id)
+static struct snapshot_request *find_or_add_request(struct consensus_core *c, uint64_t peer_id)
 {
 	struct snapshot_request *free_slot = NULL;
 
-	for (size_t i = 0; i < CONS_MAX_MEMBERS; i++) {
+	for (size_t i = 0; i < CONSENSUS_MAX_MEMBERS; i++) {
 		if (c->snapshot_requests[i].peer_id == peer_id)
 			return &c->snapshot_requests[i];
 		/* The slots of removed members are reused. */
@@ -36,7 +36,7 @@ static struct snapshot_request *find_or_add_request(struct cons_core *c, uint64_
 	return free_slot;
 }
 
-static void snapshot_transfer_free(struct cons_core *c, struct transfer *t)
+static void snapshot_transfer_free(struct consensus_core *c, struct transfer *t)
 {
 	c->io.snapshot_close(c->io.arg, t->snapshot);
 	free(t);
@@ -46,7 +46,7 @@ static void snapshot_transfer_free(struct cons_core *c, struct transfer *t)
  * Returns the list link that points to the peer's transfer. If the peer has no transfer, the link
  * points to NULL.
  */
-static struct transfer **snapshot_transfer_find_link(struct cons_core *c, uint64_t peer_id)
+static struct transfer **snapshot_transfer_find_link(struct consensus_core *c, uint64_t peer_id)
 {
 	struct transfer **link = &c->transfers;
 
@@ -56,7 +56,8 @@ static struct transfer **snapshot_transfer_find_link(struct cons_core *c, uint64
 }
 
 /* Stops a transfer. The snapshot counts as lost unless the peer confirms it within `timeout_ms`. */
-static void snapshot_transfer_stop(struct cons_core *c, struct transfer **link, uint64_t timeout_ms)
+static void snapshot_transfer_stop(struct consensus_core *c, struct transfer **link,
+				   uint64_t timeout_ms)
 {
 	struct transfer *t = *link;
 	struct snapshot_request *req = find_or_add_request(c, t->peer_id);
@@ -67,7 +68,7 @@ static void snapshot_transfer_stop(struct cons_core *c, struct transfer **link, 
 	snapshot_transfer_free(c, t);
 }
 
-void snapshot_transfer_stop_all(struct cons_core *c)
+void snapshot_transfer_stop_all(struct consensus_core *c)
 {
 	while (c->transfers != NULL)
 		snapshot_transfer_stop(c, &c->transfers, 0);
@@ -78,7 +79,7 @@ void snapshot_transfer_stop_all(struct cons_core *c)
  * Returns the index of a requested snapshot that never reached the peer, or 0. Each loss is
  * reported once.
  */
-uint64_t snapshot_transfer_take_lost_index(struct cons_core *c, uint64_t peer_id)
+uint64_t snapshot_transfer_take_lost_index(struct consensus_core *c, uint64_t peer_id)
 {
 	struct snapshot_request *req = find_or_add_request(c, peer_id);
 	uint64_t index;
@@ -92,7 +93,7 @@ uint64_t snapshot_transfer_take_lost_index(struct cons_core *c, uint64_t peer_id
 }
 
 /* Records that the peer has all entries up to `index`, which may fulfill the snapshot request. */
-void snapshot_transfer_record_match(struct cons_core *c, uint64_t peer_id, uint64_t index)
+void snapshot_transfer_record_match(struct consensus_core *c, uint64_t peer_id, uint64_t index)
 {
 	struct snapshot_request *req = find_or_add_request(c, peer_id);
 
@@ -100,12 +101,13 @@ void snapshot_transfer_record_match(struct cons_core *c, uint64_t peer_id, uint6
 		req->index = 0;
 }
 
-static void snapshot_transfer_send_chunk(struct cons_core *c, struct transfer *t)
+static void snapshot_transfer_send_chunk(struct consensus_core *c, struct transfer *t)
 {
 	size_t chunk_len = t->size - t->offset < c->options.chunk_bytes
 				   ? (size_t)(t->size - t->offset)
 				   : c->options.chunk_bytes;
-	struct cons_frame f = {.type = CONS_FRAME_SNAPSHOT, .term = raft_current_term(&c->raft)};
+	struct consensus_frame f = {.type = CONSENSUS_FRAME_SNAPSHOT,
+				    .term = raft_current_term(&c->raft)};
 	sw_autofree uint8_t *p = sw_alloc(chunk_len + 1);
 
 	t->sent_ms = c->now;
@@ -121,12 +123,12 @@ static void snapshot_transfer_send_chunk(struct cons_core *c, struct transfer *t
 	f.snapshot.conf_len = (uint32_t)c->snapshot.conf_len;
 	f.snapshot.total_bytes = t->size;
 	f.snapshot.offset = t->offset;
-	f.snapshot.p = p;
-	f.snapshot.n = (uint32_t)chunk_len;
+	f.snapshot.data = p;
+	f.snapshot.len = (uint32_t)chunk_len;
 	core_send(c, t->peer_id, t->address, &f);
 }
 
-void snapshot_transfer_begin(struct cons_core *c, uint64_t peer_id, const char *address,
+void snapshot_transfer_begin(struct consensus_core *c, uint64_t peer_id, const char *address,
 			     uint64_t index)
 {
 	struct transfer **link = snapshot_transfer_find_link(c, peer_id);
@@ -139,7 +141,7 @@ void snapshot_transfer_begin(struct cons_core *c, uint64_t peer_id, const char *
 	 * S9: libraft repeats its request whenever the peer rejects a heartbeat during the
 	 * transfer. The transfer must not start over.
 	 */
-	if (*link != NULL && guard_enabled(c, CONS_S9))
+	if (*link != NULL && guard_enabled(c, CONSENSUS_S9))
 		return;
 	if (*link != NULL)
 		snapshot_transfer_stop(c, link, 0);
@@ -160,7 +162,8 @@ void snapshot_transfer_begin(struct cons_core *c, uint64_t peer_id, const char *
 	snapshot_transfer_send_chunk(c, t);
 }
 
-void snapshot_transfer_on_ack(struct cons_core *c, uint64_t sender_id, const struct cons_frame *f)
+void snapshot_transfer_on_ack(struct consensus_core *c, uint64_t sender_id,
+			      const struct consensus_frame *f)
 {
 	struct transfer **link = snapshot_transfer_find_link(c, sender_id);
 	struct transfer *t = *link;
@@ -183,7 +186,7 @@ void snapshot_transfer_on_ack(struct cons_core *c, uint64_t sender_id, const str
 	snapshot_transfer_send_chunk(c, t);
 }
 
-void snapshot_transfer_tick(struct cons_core *c)
+void snapshot_transfer_tick(struct consensus_core *c)
 {
 	struct transfer **link = &c->transfers;
 
@@ -203,7 +206,7 @@ void snapshot_transfer_tick(struct cons_core *c)
 	}
 }
 
-uint64_t snapshot_transfer_next_tick(const struct cons_core *c)
+uint64_t snapshot_transfer_next_tick(const struct consensus_core *c)
 {
 	uint64_t next = UINT64_MAX;
 
@@ -217,12 +220,13 @@ void incoming_snapshot_free(struct incoming_snapshot *incoming)
 {
 	if (incoming == NULL)
 		return;
-	cons_snapshot_meta_fini(&incoming->meta);
+	consensus_snapshot_meta_fini(&incoming->meta);
 	free(incoming->data);
 	free(incoming);
 }
 
-static void incoming_begin(struct cons_core *c, uint64_t sender_id, const struct cons_frame *f)
+static void incoming_begin(struct consensus_core *c, uint64_t sender_id,
+			   const struct consensus_frame *f)
 {
 	struct incoming_snapshot *incoming = sw_new(struct incoming_snapshot);
 
@@ -239,7 +243,7 @@ static void incoming_begin(struct cons_core *c, uint64_t sender_id, const struct
 }
 
 /* Passes the complete snapshot to libraft as an InstallSnapshot message. */
-static void incoming_deliver(struct cons_core *c, uint64_t sender_id, const char *address)
+static void incoming_deliver(struct consensus_core *c, uint64_t sender_id, const char *address)
 {
 	struct incoming_snapshot *incoming = c->incoming;
 	struct raft_message m = {.type = RAFT_INSTALL_SNAPSHOT};
@@ -275,10 +279,10 @@ static void incoming_deliver(struct cons_core *c, uint64_t sender_id, const char
 	}
 }
 
-void incoming_snapshot_on_chunk(struct cons_core *c, uint64_t sender_id, const char *address,
-				const struct cons_frame *f)
+void incoming_snapshot_on_chunk(struct consensus_core *c, uint64_t sender_id, const char *address,
+				const struct consensus_frame *f)
 {
-	struct cons_frame ack = {.type = CONS_FRAME_SNAPSHOT_ACK, .term = f->term};
+	struct consensus_frame ack = {.type = CONSENSUS_FRAME_SNAPSHOT_ACK, .term = f->term};
 	struct incoming_snapshot *incoming = c->incoming;
 
 	/*
@@ -304,10 +308,10 @@ void incoming_snapshot_on_chunk(struct cons_core *c, uint64_t sender_id, const c
 		incoming_begin(c, sender_id, f);
 		incoming = c->incoming;
 	}
-	if (f->snapshot.offset == incoming->len && f->snapshot.n > 0) {
-		sw_grow(incoming->data, incoming->cap, incoming->len + f->snapshot.n);
-		memcpy(incoming->data + incoming->len, f->snapshot.p, f->snapshot.n);
-		incoming->len += f->snapshot.n;
+	if (f->snapshot.offset == incoming->len && f->snapshot.len > 0) {
+		sw_grow(incoming->data, incoming->cap, incoming->len + f->snapshot.len);
+		memcpy(incoming->data + incoming->len, f->snapshot.data, f->snapshot.len);
+		incoming->len += f->snapshot.len;
 	}
 	ack.ack.index = f->snapshot.index;
 	ack.ack.received_bytes = incoming->len;

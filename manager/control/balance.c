@@ -21,7 +21,7 @@ static void rebalance_service(struct control *c, struct store_tx *tx, const Pb__
 		const struct store_object *node =
 			(const struct store_object *)store_node(c->env.store, t->node_id);
 		sw_autofree char *line =
-			sw_asprintf("%s.%u (%s) from %s", s->spec->name, t->slot, sw_id(t->id).s,
+			sw_asprintf("%s.%u (%s) from %s", s->spec->name, t->slot, sw_id(t->id).text,
 				    node != NULL ? store_name_of(PB__KIND__KIND_NODE, node) : "?");
 
 		msg_add_str(&reply->moves, &reply->n_moves, line);

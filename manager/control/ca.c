@@ -92,7 +92,7 @@ int ctl_build_ca_rotate_tx(struct control *c, struct store_tx *tx, const Protobu
 	if (old == NULL)
 		return sw_fail(err, SW_EUNAVAIL, "the cluster is not initialized yet");
 	if ((rc = check_rotation_complete(c->env.store, old, err)) != 0 ||
-	    (rc = pki_new_root(sw_id(old->id).s, &cert, &key, err)) != 0)
+	    (rc = pki_new_root(sw_id(old->id).text, &cert, &key, err)) != 0)
 		return rc;
 	former_cert = copy_as_string(&old->ca_cert);
 	former_key = copy_as_string(&old->ca_key);

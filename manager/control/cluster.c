@@ -150,7 +150,7 @@ int ctl_build_cluster_update_tx(struct control *c, struct store_tx *tx, const Pr
 	    (requested->level == 0 || requested->level != old->next_level))
 		return sw_fail(err, SW_EPRECOND,
 			       "the cluster can't move to level %s now: not all nodes support it",
-			       level_text(requested->level).s);
+			       level_text(requested->level).text);
 	if ((rc = check_settings(requested, err)) != 0 ||
 	    (rc = check_read_only_fields(old, requested, &unchanged, err)) != 0)
 		return rc;

@@ -203,7 +203,7 @@ static void add_task_lines(const struct store *store, Pb__ExplainReply *reply,
 {
 	const Pb__Task *t = store_task(store, explanation->location->task_id);
 
-	add_line(reply, "task %s of service %s, slot %u: %s, desired state %s", sw_id(t->id).s,
+	add_line(reply, "task %s of service %s, slot %u: %s, desired state %s", sw_id(t->id).text,
 		 service_name(store, t), t->slot, task_state_of(t->state)->name,
 		 task_state_of(t->desired)->name);
 	if (explanation->message[0] != 0)

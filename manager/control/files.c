@@ -70,7 +70,7 @@ static uint64_t create_file_object(struct control *c, struct store_tx *tx, Pb__K
 void ctl_retire_secret_or_config(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 {
 	Pb__Secret *s = store_tx_edit(tx, kind, id);
-	sw_autofree char *name = sw_asprintf("%s~%s", s->spec->name, sw_id(id).s);
+	sw_autofree char *name = sw_asprintf("%s~%s", s->spec->name, sw_id(id).text);
 
 	msg_set_str(&s->spec->name, name);
 }

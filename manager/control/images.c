@@ -476,11 +476,11 @@ static void images_on_keep_query(struct rpc_stream *s, const ProtobufCMessage *m
 	     (object = store_next(c->env.store, PB__KIND__KIND_IMAGE, &it)) != NULL;)
 		if (is_kept_elsewhere(c->env.store, (const Pb__Image *)object, caller_id))
 			sw_strmap_set(&deletable, ((const Pb__Image *)object)->image_id, c);
-	r.images = sw_new_n(char *, needed.n + 1);
-	for (; r.n_images < needed.n; r.n_images++)
+	r.images = sw_new_n(char *, needed.n_entries + 1);
+	for (; r.n_images < needed.n_entries; r.n_images++)
 		r.images[r.n_images] = needed.entries[r.n_images].key;
-	r.deletable = sw_new_n(char *, deletable.n + 1);
-	for (; r.n_deletable < deletable.n; r.n_deletable++)
+	r.deletable = sw_new_n(char *, deletable.n_entries + 1);
+	for (; r.n_deletable < deletable.n_entries; r.n_deletable++)
 		r.deletable[r.n_deletable] = deletable.entries[r.n_deletable].key;
 	rpc_stream_reply(s, &r.base);
 	free(r.images);
@@ -544,7 +544,7 @@ struct rpc_channel *ctl_get_or_open_channel(struct control *c, const Pb__Node *n
 {
 	sw_autofree char *address =
 		sw_asprintf("%s:%u", n->description->address, n->description->peer_port);
-	sw_autofree char *key = sw_asprintf("%s %s", address, sw_id(n->id).s);
+	sw_autofree char *key = sw_asprintf("%s %s", address, sw_id(n->id).text);
 	struct rpc_channel *ch = sw_strmap_get(&c->agent_channels, key);
 	const struct rpc_channel_options options = {.address = address,
 						    .tls = c->env.tls,
@@ -562,7 +562,7 @@ struct rpc_channel *ctl_get_or_open_channel(struct control *c, const Pb__Node *n
 
 void ctl_close_agent_channels(struct control *c)
 {
-	for (size_t i = 0; i < c->agent_channels.n; i++)
+	for (size_t i = 0; i < c->agent_channels.n_entries; i++)
 		rpc_channel_close(c->agent_channels.entries[i].value, NULL, NULL);
 	sw_strmap_fini(&c->agent_channels, NULL);
 	c->agent_channels = (struct sw_strmap){0};

@@ -45,7 +45,7 @@ int ctl_build_node_update_tx(struct control *c, struct store_tx *tx, const Proto
 	if (!ctl_has_seen_spec(r->version, old->spec_version, old->version))
 		return sw_fail(err, SW_ECONFLICT,
 			       "node %s has changed since it was read: read it again",
-			       sw_id(old->id).s);
+			       sw_id(old->id).text);
 	if (r->spec->role == PB__NODE_ROLE__WORKER && old->raft_id != 0 &&
 	    old->spec->role == PB__NODE_ROLE__MANAGER && count_managers(c->env.store) <= 1)
 		return sw_fail(err, SW_EPRECOND,
@@ -80,7 +80,7 @@ static void revoke_certificate(struct control *c, struct store_tx *tx, uint64_t 
 
 	pb__revocation__init(revocation);
 	revocation->id = ctl_new_id(c);
-	msg_set_str(&revocation->subject, sw_id(node_id).s);
+	msg_set_str(&revocation->subject, sw_id(node_id).text);
 	revocation->expires_ms =
 		store_tx_now(tx) +
 		(int64_t)(cluster != NULL ? ctl_longest_cert_lifetime_ms(cluster) : 0);
@@ -239,8 +239,8 @@ int ctl_build_operator_issue_tx(struct control *c, struct store_tx *tx, const Pr
 	sw_autofree char *ca_cert = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
 	char *ca_key = sw_strndup((char *)cluster->ca_key.data, cluster->ca_key.len);
 	rc = pki_sign(ca_cert, ca_key, csr, r->name, r->read_only ? PKI_OU_VIEWER : PKI_OU_OPERATOR,
-		      sw_id(cluster->id).s, (int64_t)OPERATOR_CERT_DAYS * 24 * 3600 * 1000, &cert,
-		      err);
+		      sw_id(cluster->id).text, (int64_t)OPERATOR_CERT_DAYS * 24 * 3600 * 1000,
+		      &cert, err);
 	pki_free_secret(ca_key);
 	if (rc != 0)
 		return rc;

@@ -547,7 +547,7 @@ int ctl_build_service_update_tx(struct control *c, struct store_tx *tx, const Pr
 	int rc;
 
 	if (old == NULL || old->removing)
-		return sw_fail(err, SW_ENOTFOUND, "no such service: %s", sw_id(r->id).s);
+		return sw_fail(err, SW_ENOTFOUND, "no such service: %s", sw_id(r->id).text);
 	if (!ctl_has_seen_spec(r->version, old->spec_version, old->version))
 		return sw_fail(err, SW_ECONFLICT,
 			       "service %s has changed since it was read: read it again",

@@ -78,9 +78,10 @@ static struct sw_error node_error_for_task(const struct control *c,
 	const Pb__Node *n = store_node(c->env.store, location->node_id);
 	struct sw_error err;
 
-	sw_fail(&err, reason->code, "task %s is on node %s, which %s", sw_id(location->task_id).s,
+	sw_fail(&err, reason->code, "task %s is on node %s, which %s",
+		sw_id(location->task_id).text,
 		n != NULL && n->description != NULL ? n->description->hostname
-						    : sw_id(location->node_id).s,
+						    : sw_id(location->node_id).text,
 		reason->msg);
 	return err;
 }

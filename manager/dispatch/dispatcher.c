@@ -621,7 +621,7 @@ static void dispatcher_on_session(struct rpc_stream *stream, const ProtobufCMess
 	/* A follower that is behind may not know about a new node yet. The agent will retry. */
 	if (node_id == 0 || store_node(d->env.store, node_id) == NULL) {
 		sw_fail(&err, SW_ENOTFOUND, "node %s does not belong to this cluster",
-			sw_id(node_id).s);
+			sw_id(node_id).text);
 		rpc_stream_finish(stream, &err);
 		return;
 	}

@@ -312,7 +312,7 @@ static void mark_address_conflict(struct store_tx *tx, const Pb__Node *n, uint64
 	snprintf(
 		reason, sizeof reason,
 		"its address %.64s belongs to node %s, which is up: give this node another address",
-		n->description->address, sw_id(owner_id).s);
+		n->description->address, sw_id(owner_id).text);
 	if (!sw_streq(n->message, reason))
 		set_node_state(tx, n->id, PB__NODE_STATE__NODE_DOWN, reason);
 }

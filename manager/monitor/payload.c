@@ -39,9 +39,9 @@ static json_t *to_json_string_lossy(const char *s)
 
 static json_t *event_to_json(const Pb__Event *e)
 {
-	return json_pack("{s:s, s:I, s:s, s:s, s:s, s:o, s:o}", "id", sw_id(e->id).s, "time_ms",
+	return json_pack("{s:s, s:I, s:s, s:s, s:s, s:o, s:o}", "id", sw_id(e->id).text, "time_ms",
 			 (json_int_t)e->created_ms, "kind", e->kind, "action", e->action, "object",
-			 e->object_id != 0 ? sw_id(e->object_id).s : "", "name",
+			 e->object_id != 0 ? sw_id(e->object_id).text : "", "name",
 			 to_json_string_lossy(e->name), "message",
 			 to_json_string_lossy(e->message));
 }

@@ -115,7 +115,7 @@ static void sort_nodes(struct overview *o)
 
 		axis_add(&o->nodes, object->id,
 			 by_zone ? zone_of(o, (const Pb__Node *)object) ?: "" : stem,
-			 name[0] != 0 ? name : id.s);
+			 name[0] != 0 ? name : id.text);
 	}
 	axis_sort(&o->nodes);
 	tally_drop_removed_nodes(&o->tally);

@@ -24,22 +24,22 @@ enum {
 };
 
 struct number_text {
-	char s[32];
+	char text[32];
 };
 
 /* Formats a number with thousands separators, as in "12,345". */
 static struct number_text format_number(uint64_t n)
 {
-	struct number_text text = {0};
+	struct number_text result = {0};
 	char digits[24];
 	int length = snprintf(digits, sizeof digits, "%" PRIu64, n);
 
 	for (int i = 0, position = 0; i < length; i++) {
 		if (i > 0 && (length - i) % 3 == 0)
-			text.s[position++] = ',';
-		text.s[position++] = digits[i];
+			result.text[position++] = ',';
+		result.text[position++] = digits[i];
 	}
-	return text;
+	return result;
 }
 
 static const char *task_is_or_tasks_are(uint64_t n)
@@ -114,8 +114,8 @@ static Pb__Problem *insert_service_problem(struct reply_builder *b, const Pb__Se
 
 static void problem_add_running_count(Pb__Problem *problem, const struct service_verdict *v)
 {
-	problem_add_detail(problem, "%s of %s %s running.", format_number(v->running).s,
-			   format_number(v->desired).s, task_is_or_tasks_are(v->desired));
+	problem_add_detail(problem, "%s of %s %s running.", format_number(v->running).text,
+			   format_number(v->desired).text, task_is_or_tasks_are(v->desired));
 }
 
 /* Returns the task's ID, or 0 if `t` is NULL or was rejected and therefore has no logs. */
@@ -213,8 +213,8 @@ static void add_problem_for_waiting_tasks(struct reply_builder *b, const struct 
 {
 	const char *near_miss = describe_near_miss(b, v->waiting_task);
 	sw_autofree char *phrase =
-		sw_asprintf("has no suitable node for %s task%s", format_number(v->total.waiting).s,
-			    v->total.waiting == 1 ? "" : "s");
+		sw_asprintf("has no suitable node for %s task%s",
+			    format_number(v->total.waiting).text, v->total.waiting == 1 ? "" : "s");
 	Pb__Problem *problem =
 		insert_service_problem(b, v->service,
 				       v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
@@ -285,7 +285,7 @@ static void problem_add_lost_tasks(Pb__Problem *problem, const struct tally *tal
 		}
 	if (lost > 0)
 		problem_add_detail(problem, "Tasks replaced on other nodes: %s of %s.",
-				   format_number(replaced).s, format_number(lost).s);
+				   format_number(replaced).text, format_number(lost).text);
 }
 
 /* Adds a single problem for all nodes that satisfy `is_affected`, if there are any. */
@@ -312,7 +312,7 @@ static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const 
 	Pb__Problem *problem = insert_problem(
 		b, PB__PROBLEM_KIND__PROBLEM_NODE, node_is_down(n) ? n->state_ms : 0,
 		count == 1 ? sw_asprintf("%s %s", first->name, singular_phrase)
-			   : sw_asprintf("%s nodes %s", format_number(count).s, plural_phrase));
+			   : sw_asprintf("%s nodes %s", format_number(count).text, plural_phrase));
 
 	problem->node_id = n->id;
 	problem->name = sw_strdup(first->name);
@@ -320,7 +320,7 @@ static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const 
 	 * The command uses the ID, because a node chooses its own hostname, which may not be safe
 	 * to paste into a shell.
 	 */
-	problem->command = count == 1 ? sw_asprintf("swarmctl explain %s", sw_id(n->id).s)
+	problem->command = count == 1 ? sw_asprintf("swarmctl explain %s", sw_id(n->id).text)
 				      : sw_strdup("swarmctl node ls");
 	if (count > 1)
 		problem_add_detail(problem, "%s%s", sw_buf_str(&names),
@@ -384,7 +384,7 @@ static char *format_headline(uint32_t n_problems)
 	struct number_text digits = format_number(n_problems);
 
 	return sw_asprintf("%s %s attention.",
-			   n_problems < SW_COUNT(words) ? words[n_problems] : digits.s,
+			   n_problems < SW_COUNT(words) ? words[n_problems] : digits.text,
 			   n_problems == 1 ? "thing needs" : "things need");
 }
 
@@ -402,9 +402,9 @@ static char *summarize_tasks(const struct reply_builder *b)
 	if (desired == 0)
 		return sw_strdup("Nothing is running.");
 	if (running == desired && desired > 1)
-		return sw_asprintf("All %s tasks are running.", format_number(desired).s);
-	return sw_asprintf("%s of %s %s running.", format_number(running).s,
-			   format_number(desired).s, task_is_or_tasks_are(desired));
+		return sw_asprintf("All %s tasks are running.", format_number(desired).text);
+	return sw_asprintf("%s of %s %s running.", format_number(running).text,
+			   format_number(desired).text, task_is_or_tasks_are(desired));
 }
 
 static char *summarize_nodes(const struct store *s)
@@ -415,7 +415,7 @@ static char *summarize_nodes(const struct store *s)
 	for (const struct store_object *object;
 	     (object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
 		ready += ((const Pb__Node *)object)->state == PB__NODE_STATE__NODE_READY;
-	return sw_asprintf("%s of %s %s up.", format_number(ready).s, format_number(total).s,
+	return sw_asprintf("%s of %s %s up.", format_number(ready).text, format_number(total).text,
 			   total == 1 ? "node is" : "nodes are");
 }
 

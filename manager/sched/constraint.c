@@ -195,7 +195,7 @@ const char *constraint_node_value(const char *key, const Pb__Node *n, char buf[6
 
 	switch (key_kind_of(key, &label)) {
 	case KEY_ID:
-		memcpy(buf, id.s, sizeof id.s);
+		memcpy(buf, id.text, sizeof id.text);
 		return buf;
 	case KEY_HOSTNAME:
 		return d != NULL ? d->hostname : "";

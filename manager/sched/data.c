@@ -346,7 +346,7 @@ char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *
 						    ? node_info_get(s, home.node_id)
 						    : NULL;
 
-		if (n != NULL && filter_constraints_exclude(s, &g, n))
+		if (n != NULL && is_excluded_by_constraints(s, &g, n))
 			warning = sw_asprintf(
 				"service %s: its placement constraints exclude %s, which has "
 				"its data (volume %s), so it will start with an empty volume "

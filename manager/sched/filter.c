@@ -255,7 +255,7 @@ int filter_first_refusal(const struct sched *s, const struct task_group *g,
 	return -1;
 }
 
-bool filter_constraints_exclude(const struct sched *s, const struct task_group *g,
+bool is_excluded_by_constraints(const struct sched *s, const struct task_group *g,
 				const struct node_info *n)
 {
 	return !constraints_ok(s, g, n);

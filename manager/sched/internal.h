@@ -102,7 +102,7 @@ bool filter_availability_ok(const struct sched *s, const struct task_group *g,
 int filter_first_refusal(const struct sched *s, const struct task_group *g,
 			 const struct node_info *n);
 /** Whether the service's placement constraints exclude the node. */
-bool filter_constraints_exclude(const struct sched *s, const struct task_group *g,
+bool is_excluded_by_constraints(const struct sched *s, const struct task_group *g,
 				const struct node_info *n);
 /** Builds the message "no suitable node (…)" from the number of nodes that each filter refused. */
 char *filter_describe_refusals(const unsigned *refusal_counts);

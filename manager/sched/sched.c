@@ -307,7 +307,7 @@ static bool place_at_home(struct pass *p, const struct task_group *g, const Pb__
 	struct node_info *n = has_home ? node_info_get(p->sched, home.node_id) : NULL;
 	int refusing_filter = n != NULL ? filter_first_refusal(p->sched, g, n) : -1;
 
-	if (n != NULL && filter_constraints_exclude(p->sched, g, n)) {
+	if (n != NULL && is_excluded_by_constraints(p->sched, g, n)) {
 		n = NULL;
 	} else if (n != NULL && refusing_filter < 0) {
 		place_on_node(p, g, t->id, home.node_id);

@@ -107,7 +107,7 @@ static void draft_cluster_update(const struct store_object *old, const struct st
 		return;
 	draft->action = "level";
 	snprintf(draft->message_buf, sizeof draft->message_buf,
-		 "releases older than %s can no longer be used", level_text(after->level).s);
+		 "releases older than %s can no longer be used", level_text(after->level).text);
 }
 
 /*

@@ -188,7 +188,7 @@ int store_check_level(const struct store *s, uint32_t level, const char *subject
 	if (level <= s->supported_level)
 		return 0;
 	return sw_fail(err, SW_EUNSUPP, "%s needs release %s: upgrade this manager", subject,
-		       level_text(level).s);
+		       level_text(level).text);
 }
 
 static int check_entry_level(const struct store *s, uint32_t level, uint64_t index,
@@ -224,7 +224,7 @@ static int decode_row(const struct store *s, const Pb__Row *r, uint64_t index,
 	object = msg_unpack(store_kinds[r->kind].descriptor, r->object.data, r->object.len);
 	if (object == NULL)
 		return sw_fail(err, SW_ECORRUPT, "the row for %s %s can't be decoded",
-			       store_kinds[r->kind].name, sw_id(r->id).s);
+			       store_kinds[r->kind].name, sw_id(r->id).text);
 	object->id = r->id;
 	object->version = index;
 	*ret = store_item_new(r->kind, object);
@@ -265,11 +265,11 @@ static int check_row(const struct store *s, const Pb__Command *c, const struct a
 	const char *kind = store_kinds[r->kind].name;
 
 	if (old == NULL && r->expected_version != 0)
-		return sw_fail(err, SW_ECONFLICT, "%s %s was removed", kind, sw_id(r->id).s);
+		return sw_fail(err, SW_ECONFLICT, "%s %s was removed", kind, sw_id(r->id).text);
 	if (old != NULL && old->object->version != r->expected_version)
 		return sw_fail(err, SW_ECONFLICT,
 			       "%s %s has changed: expected version %" PRIu64 ", found %" PRIu64,
-			       kind, sw_id(r->id).s, r->expected_version, old->object->version);
+			       kind, sw_id(r->id).text, r->expected_version, old->object->version);
 	if (new != NULL && store_kinds[r->kind].name_of != NULL)
 		return check_name_is_free(s, c, p, new, err);
 	return 0;
@@ -421,7 +421,7 @@ static int find_node_by_name(const struct store *s, const char *ref,
 		if (found != NULL)
 			return sw_fail(err, SW_EINVAL,
 				       "node %s is ambiguous: %s and %s have this name; use an ID",
-				       ref, sw_id(found->id).s, sw_id(object->id).s);
+				       ref, sw_id(found->id).text, sw_id(object->id).text);
 		found = object;
 	}
 	*ret = found;
@@ -458,8 +458,8 @@ int store_find_by_id_or_name(const struct store *s, Pb__Kind kind, const char *r
 		return sw_fail(err, SW_ENOTFOUND, "no such %s: %s", kind_name, ref);
 	if (second != NULL && second->object->id <= max_id)
 		return sw_fail(err, SW_EINVAL, "%s %s is ambiguous: %s and %s have this prefix",
-			       kind_name, ref, sw_id(first->object->id).s,
-			       sw_id(second->object->id).s);
+			       kind_name, ref, sw_id(first->object->id).text,
+			       sw_id(second->object->id).text);
 	found = first->object;
 out:
 	*ret = found;

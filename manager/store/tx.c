@@ -198,7 +198,7 @@ int store_tx_check_level(const struct store_tx *tx, struct sw_error *err)
 				unsupported->message->short_name,
 				unsupported->field != NULL ? "." : "",
 				unsupported->field != NULL ? unsupported->field : "",
-				level_text(unsupported->min_level).s, level_text(level).s);
+				level_text(unsupported->min_level).text, level_text(level).text);
 	}
 	return 0;
 }

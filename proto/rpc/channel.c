@@ -141,7 +141,7 @@ static void conn_on_connect(uv_connect_t *req, int status)
 		return;
 	conn->allow_any_node = c->options.allow_any_node;
 	if (c->options.node_id != 0)
-		memcpy(conn->expected_node, sw_id(c->options.node_id).s,
+		memcpy(conn->expected_node, sw_id(c->options.node_id).text,
 		       sizeof conn->expected_node);
 	rpc_tls_prepare(c->options.tls, conn);
 	conn_handshake(conn);

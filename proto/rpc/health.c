@@ -20,7 +20,7 @@ static bool is_known_service(const struct rpc_server *s, const char *service)
 
 	if (n == 0)
 		return true;
-	for (size_t i = 0; i < s->methods.n; i++) {
+	for (size_t i = 0; i < s->methods.n_entries; i++) {
 		const char *path = s->methods.entries[i].key;
 
 		if (strncmp(path + 1, service, n) == 0 && path[n + 1] == '/')

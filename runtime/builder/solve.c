@@ -135,11 +135,11 @@ static int build_target_stage(struct build *b, char **ret_id, struct sw_error *e
 		*err = b->err;
 		rc = err->code;
 	}
-	if (rc == 0 && bld_warnings_are_errors(&b->file) && b->warnings.n > 0)
+	if (rc == 0 && bld_warnings_are_errors(&b->file) && b->warnings.n_items > 0)
 		rc = sw_fail(err, SW_EINVAL,
 			     "the Dockerfile treats warnings as errors (check=error=true); "
 			     "warnings found: %zu",
-			     b->warnings.n);
+			     b->warnings.n_items);
 	return rc == 0 ? store_image(b, &b->stages[target], ret_id, err) : rc;
 }
 
@@ -187,7 +187,7 @@ static void build_fini(struct build *b)
 
 static void emit_warnings(struct build *b)
 {
-	for (size_t k = 0; k < b->warnings.n; k++) {
+	for (size_t k = 0; k < b->warnings.n_items; k++) {
 		const struct bld_warning *w = &b->warnings.items[k];
 		sw_autofree char *text = sw_asprintf("%s: %s", w->rule, w->text);
 		sw_autofree char *diagnostic = bld_format_diagnostic(

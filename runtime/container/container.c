@@ -314,7 +314,7 @@ struct rt_container *rt_find(struct rt *rt, const char *id)
 
 struct rt_container *rt_next(struct rt *rt, struct rt_container *after)
 {
-	for (size_t i = 0; i < rt->containers.n; i++)
+	for (size_t i = 0; i < rt->containers.n_entries; i++)
 		if (after == NULL || strcmp(rt->containers.entries[i].key, after->record.id) > 0)
 			return rt->containers.entries[i].value;
 	return NULL;

@@ -200,7 +200,7 @@ char *rt_seccomp_cache_get(struct rt_seccomp_cache *cache, const json_t *profile
 	program = sw_strdup(sw_strmap_get(&cache->programs, key));
 	if (program == NULL) {
 		program = compile_profile(profile);
-		if (program != NULL && cache->programs.n < CACHED_PROFILES_MAX)
+		if (program != NULL && cache->programs.n_entries < CACHED_PROFILES_MAX)
 			sw_strmap_set(&cache->programs, key, sw_strdup(program));
 	}
 	uv_mutex_unlock(&cache->lock);

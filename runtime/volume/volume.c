@@ -204,7 +204,7 @@ static const char *volume_name_of_use(const char *use)
 
 static const char *find_use(const struct vol_store *s, const char *name)
 {
-	for (size_t i = 0; i < s->uses.n; i++)
+	for (size_t i = 0; i < s->uses.n_entries; i++)
 		if (sw_streq(volume_name_of_use(s->uses.entries[i].key), name))
 			return s->uses.entries[i].key;
 	return NULL;
@@ -289,7 +289,7 @@ void vol_release(struct vol_store *s, const char *container_id)
 
 	SW_WARN_IF_ON_LOOP();
 	pthread_mutex_lock(&s->lock);
-	for (size_t i = s->uses.n; i-- > 0;)
+	for (size_t i = s->uses.n_entries; i-- > 0;)
 		if (strncmp(s->uses.entries[i].key, container_id, id_len) == 0 &&
 		    s->uses.entries[i].key[id_len] == '\t') {
 			sw_autofree char *use = sw_strdup(s->uses.entries[i].key);
@@ -461,7 +461,7 @@ char **vol_list_containers(struct vol_store *s, const char *name)
 	char **container_ids = NULL;
 
 	pthread_mutex_lock(&s->lock);
-	for (size_t i = 0; i < s->uses.n; i++) {
+	for (size_t i = 0; i < s->uses.n_entries; i++) {
 		const char *use = s->uses.entries[i].key;
 		sw_autofree char *container_id = sw_strndup(use, strcspn(use, "\t"));
 

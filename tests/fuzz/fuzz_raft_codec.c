@@ -11,16 +11,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
 	struct sw_buf out = SW_BUF_INIT(8 * 1024 * 1024);
-	struct cons_frame frame, round_tripped;
+	struct consensus_frame frame, round_tripped;
 
-	if (cons_frame_decode(p, n, &frame, NULL) != 0)
+	if (consensus_frame_decode(p, n, &frame, NULL) != 0)
 		return 0;
-	cons_frame_encode(&frame, &out);
+	consensus_frame_encode(&frame, &out);
 	SW_ASSERT(out.len == n);
-	SW_ASSERT(cons_frame_decode((uint8_t *)out.data, out.len, &round_tripped, NULL) == 0);
+	SW_ASSERT(consensus_frame_decode((uint8_t *)out.data, out.len, &round_tripped, NULL) == 0);
 	SW_ASSERT(round_tripped.type == frame.type && round_tripped.term == frame.term);
-	cons_frame_fini(&round_tripped);
-	cons_frame_fini(&frame);
+	consensus_frame_fini(&round_tripped);
+	consensus_frame_fini(&frame);
 	sw_buf_fini(&out);
 	return 0;
 }

@@ -65,7 +65,7 @@ static const char *get_text_field(const ProtobufCMessage *object, const char *pa
 /* `ref` is an ID prefix, a name or a hostname. An empty `ref` matches every object. */
 static bool matches_ref(const ProtobufCMessage *object, const char *ref)
 {
-	return *ref == 0 || sw_skip_prefix(sw_id(get_id_field(object, "id")).s, ref) != NULL ||
+	return *ref == 0 || sw_skip_prefix(sw_id(get_id_field(object, "id")).text, ref) != NULL ||
 	       sw_streq(get_text_field(object, "spec", "name"), ref) ||
 	       sw_streq(get_text_field(object, NULL, "name"), ref) ||
 	       sw_streq(get_text_field(object, "description", "hostname"), ref);

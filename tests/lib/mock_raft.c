@@ -8,7 +8,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/consensus/cons.h"
+#include "manager/consensus/consensus.h"
 #include "tests/lib/mock.h"
 #include "tests/lib/transcript.h"
 
@@ -29,9 +29,9 @@ struct request {
 };
 
 /* The consensus layer's state. `options.fsm` holds the callbacks of the manager's state machine. */
-static struct cons {
-	struct cons_options options;
-	struct cons_member members[8];
+static struct consensus {
+	struct consensus_options options;
+	struct consensus_member members[8];
 	size_t n_members;
 	uint64_t applied_index;
 	uint64_t members_index, leader_id;
@@ -44,7 +44,7 @@ static uint64_t snapshot_index;
 
 /* ---- snapshots ---- */
 
-static void save_snapshot(const struct cons_fsm *fsm, uint64_t index)
+static void save_snapshot(const struct consensus_fsm *fsm, uint64_t index)
 {
 	static uint8_t part[256 << 10];
 	void *snapshot = fsm->snapshot_begin(fsm->arg);
@@ -56,7 +56,7 @@ static void save_snapshot(const struct cons_fsm *fsm, uint64_t index)
 	snapshot_index = index;
 }
 
-static void load_snapshot(const struct cons_fsm *fsm)
+static void load_snapshot(const struct consensus_fsm *fsm)
 {
 	SW_ASSERT(fsm->restore(fsm->arg, snapshot_index, (uint8_t *)mock_raft_last_snapshot.data,
 			       mock_raft_last_snapshot.len, NULL) == 0);
@@ -74,25 +74,27 @@ void mock_raft_install_snapshot(char *args)
 
 /* ---- lifecycle ---- */
 
-int cons_bootstrap(const char *dir, uint64_t raft_id, const char *address, struct sw_error *err)
+int consensus_bootstrap(const char *dir, uint64_t raft_id, const char *address,
+			struct sw_error *err)
 {
 	mock_print("raft: start a new group as %" PRIu64 " at %s in %s", raft_id, address, dir);
 	SW_ASSERT(!sw_path_exists(dir));
 	return sw_mkdir_p(dir, 0700, err);
 }
 
-int cons_create_group(const char *dir, uint64_t raft_id, const char *address, uint64_t index,
-		      uint64_t term, const struct cons_fsm *fsm,
-		      void (*on_new_group)(void *arg, uint64_t index), struct sw_error *err)
+int consensus_create_group(const char *dir, uint64_t raft_id, const char *address, uint64_t index,
+			   uint64_t term, const struct consensus_fsm *fsm,
+			   void (*on_new_group)(void *arg, uint64_t index), struct sw_error *err)
 {
 	mock_print("raft: continue from entry %" PRIu64 " of term %" PRIu64, index, term);
 	on_new_group(fsm->arg, index + 1);
 	save_snapshot(fsm, index + 1);
-	return cons_bootstrap(dir, raft_id, address, err);
+	return consensus_bootstrap(dir, raft_id, address, err);
 }
 
-int cons_recover(const char *dir, uint64_t raft_id, const char *address, const struct cons_fsm *fsm,
-		 void (*on_new_group)(void *arg, uint64_t index), struct sw_error *err)
+int consensus_recover(const char *dir, uint64_t raft_id, const char *address,
+		      const struct consensus_fsm *fsm,
+		      void (*on_new_group)(void *arg, uint64_t index), struct sw_error *err)
 {
 	mock_print("raft: recover as %" PRIu64 " at %s", raft_id, address);
 	load_snapshot(fsm);
@@ -101,11 +103,11 @@ int cons_recover(const char *dir, uint64_t raft_id, const char *address, const s
 	return 0;
 }
 
-int cons_open(uv_loop_t *loop, const struct cons_options *options, struct cons **ret,
-	      struct sw_error *err)
+int consensus_open(uv_loop_t *loop, const struct consensus_options *options, struct consensus **ret,
+		   struct sw_error *err)
 {
 	mock_print("raft: start as %" PRIu64 " at %s", options->raft_id, options->address);
-	raft = (struct cons){.options = *options};
+	raft = (struct consensus){.options = *options};
 	sw_list_init(&raft.pending);
 	if (mock_raft_last_snapshot.len > 0) {
 		load_snapshot(&options->fsm);
@@ -115,13 +117,13 @@ int cons_open(uv_loop_t *loop, const struct cons_options *options, struct cons *
 	return 0;
 }
 
-void cons_close(struct cons *c, void (*cb)(void *), void *arg)
+void consensus_close(struct consensus *c, void (*cb)(void *), void *arg)
 {
 	mock_raft_fail_pending_requests();
 	mock_loop_defer(cb, arg);
 }
 
-int cons_encrypt_key_file(struct cons *c, struct sw_error *err)
+int consensus_encrypt_key_file(struct consensus *c, struct sw_error *err)
 {
 	mock_print("raft: encrypt the key file");
 	return 0;
@@ -176,7 +178,7 @@ static void finish_oldest_request(int status)
 	mock_loop_defer(request_on_due, r);
 }
 
-void cons_propose(struct cons *c, const uint8_t *p, size_t n, request_cb cb, void *arg)
+void consensus_propose(struct consensus *c, const uint8_t *p, size_t n, request_cb cb, void *arg)
 {
 	struct request *r = request_new(c->holding_requests, cb, arg);
 
@@ -186,7 +188,7 @@ void cons_propose(struct cons *c, const uint8_t *p, size_t n, request_cb cb, voi
 	r->size = n;
 }
 
-void cons_barrier(struct cons *c, request_cb cb, void *arg)
+void consensus_barrier(struct consensus *c, request_cb cb, void *arg)
 {
 	mock_print("raft: barrier");
 	request_new(c->holding_requests, cb, arg);
@@ -208,12 +210,12 @@ void mock_raft_fail_pending_requests(void)
 		finish_oldest_request(SW_EUNKNOWN);
 }
 
-uint64_t cons_applied_index(const struct cons *c)
+uint64_t consensus_applied_index(const struct consensus *c)
 {
 	return c->applied_index;
 }
 
-void cons_last_entry(const struct cons *c, uint64_t *ret_term, uint64_t *ret_index)
+void consensus_last_entry(const struct consensus *c, uint64_t *ret_term, uint64_t *ret_index)
 {
 	*ret_term = RAFT_TERM;
 	*ret_index = c->applied_index;
@@ -221,13 +223,14 @@ void cons_last_entry(const struct cons *c, uint64_t *ret_term, uint64_t *ret_ind
 		++*ret_index;
 }
 
-void cons_for_each_unapplied(const struct cons *c,
-			     void (*each)(void *arg, uint64_t index, const uint8_t *data, size_t n),
-			     void *arg)
+void consensus_for_each_unapplied(const struct consensus *c,
+				  void (*each)(void *arg, uint64_t index, const uint8_t *data,
+					       size_t n),
+				  void *arg)
 {
 }
 
-bool cons_has_disk_error(const struct cons *c)
+bool consensus_has_disk_error(const struct consensus *c)
 {
 	return c->has_disk_error;
 }
@@ -248,7 +251,7 @@ void mock_raft_set_members(char *args)
 {
 	raft.n_members = raft.leader_id = 0;
 	for (const char *word; *(word = transcript_word(&args)) != 0;) {
-		struct cons_member *m = &raft.members[raft.n_members++];
+		struct consensus_member *m = &raft.members[raft.n_members++];
 
 		m->raft_id = strtoull(word, NULL, 10);
 		m->self = m->raft_id == raft.options.raft_id;
@@ -267,21 +270,21 @@ void mock_raft_set_members(char *args)
 
 void mock_raft_announce_role(char *args)
 {
-	raft.options.fsm.on_leader_changed(raft.options.fsm.arg, cons_is_leader(&raft),
+	raft.options.fsm.on_leader_changed(raft.options.fsm.arg, consensus_is_leader(&raft),
 					   raft.leader_id);
 }
 
-bool cons_is_leader(const struct cons *c)
+bool consensus_is_leader(const struct consensus *c)
 {
 	return c->leader_id == c->options.raft_id;
 }
 
-uint64_t cons_leader_id(const struct cons *c, const char **ret_address)
+uint64_t consensus_leader_id(const struct consensus *c, const char **ret_address)
 {
 	return c->leader_id;
 }
 
-size_t cons_members(const struct cons *c, struct cons_member *out, size_t cap)
+size_t consensus_members(const struct consensus *c, struct consensus_member *out, size_t cap)
 {
 	SW_ASSERT(c->n_members <= cap);
 	memcpy(out, c->members, c->n_members * sizeof *out);
@@ -289,48 +292,49 @@ size_t cons_members(const struct cons *c, struct cons_member *out, size_t cap)
 }
 
 /* Returns the log index of the latest membership change. */
-uint64_t cons_members_index(const struct cons *c)
+uint64_t consensus_members_index(const struct consensus *c)
 {
 	return c->members_index;
 }
 
-void cons_add_member(struct cons *c, uint64_t raft_id, const char *address, request_cb cb,
-		     void *arg)
+void consensus_add_member(struct consensus *c, uint64_t raft_id, const char *address, request_cb cb,
+			  void *arg)
 {
 	mock_print("raft: add %" PRIu64 " at %s", raft_id, address);
 	request_new(true, cb, arg);
 }
 
-void cons_remove_member(struct cons *c, uint64_t raft_id, request_cb cb, void *arg)
+void consensus_remove_member(struct consensus *c, uint64_t raft_id, request_cb cb, void *arg)
 {
 	mock_print("raft: remove %" PRIu64, raft_id);
 	request_new(true, cb, arg);
 }
 
-void cons_transfer_leadership(struct cons *c)
+void consensus_transfer_leadership(struct consensus *c)
 {
 	mock_print("raft: transfer leadership");
 }
 
-void cons_receive(struct cons *c, uint64_t from_id, const char *address, const uint8_t *p, size_t n)
+void consensus_receive(struct consensus *c, uint64_t from_id, const char *address, const uint8_t *p,
+		       size_t n)
 {
 	mock_print("raft: receive \"%.*s\" from %" PRIu64 " at %s", (int)n, (const char *)p,
 		   from_id, address);
 }
 
-void cons_peer_lost(struct cons *c, uint64_t raft_id)
+void consensus_peer_lost(struct consensus *c, uint64_t raft_id)
 {
 	mock_print("raft: peer %" PRIu64 " is lost", raft_id);
 }
 
-void cons_membership_revoked(struct cons *c)
+void consensus_membership_revoked(struct consensus *c)
 {
 	mock_print("raft: we are no longer a member");
 }
 
 void mock_raft_send_frame(char *args)
 {
-	const struct cons_transport *t = &raft.options.transport;
+	const struct consensus_transport *t = &raft.options.transport;
 	uint64_t raft_id = strtoull(transcript_word(&args), NULL, 10);
 
 	if (!t->send(t->arg, raft_id, args, (const uint8_t *)"ping", 4))

@@ -238,7 +238,7 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 	snprintf(c->address, sizeof c->address, "%s", o->address);
 	sw_list_append(&channels, &c->link);
 	mock_print("connect to %s, which must be %s%s", c->address,
-		   o->node_id != 0 ? sw_id(o->node_id).s : "a manager",
+		   o->node_id != 0 ? sw_id(o->node_id).text : "a manager",
 		   o->fail_fast ? " (fail fast)" : "");
 	return c;
 }
@@ -347,7 +347,7 @@ void mock_rpc_set_caller(char *args)
 			server.caller.role = 1 << i;
 	server.caller.node_id = *node != 0 ? msg_text_id(node) : 0;
 	server.caller_name = sw_id(server.caller.node_id);
-	server.caller.name = server.caller_name.s;
+	server.caller.name = server.caller_name.text;
 	server.is_forwarded = sw_streq(args, "forwarded");
 }
 

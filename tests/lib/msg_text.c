@@ -83,7 +83,7 @@ static void put_value(const ProtobufCFieldDescriptor *f, const void *p, struct s
 		sw_buf_addf(out, "%g", *(const double *)p);
 		break;
 	case PROTOBUF_C_TYPE_FIXED64:
-		sw_buf_adds(out, sw_id(*(const uint64_t *)p).s);
+		sw_buf_adds(out, sw_id(*(const uint64_t *)p).text);
 		break;
 	default:
 		if (type_size(f->type) == 8)

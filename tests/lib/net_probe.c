@@ -54,7 +54,7 @@ static void enter_namespace(const char *name)
 	if (sw_streq(name, "host"))
 		return;
 	pattern = sw_asprintf("/run/netns/*%s*",
-			      sw_streq(name, "gate") ? name : sw_id(msg_text_id(name)).s);
+			      sw_streq(name, "gate") ? name : sw_id(msg_text_id(name)).text);
 	assert_int_equal(glob(pattern, 0, NULL, &found), 0);
 	assert_int_equal(ns_open(found.gl_pathv[0], &fd, NULL), 0);
 	assert_int_equal(ns_enter(fd, NULL), 0);
@@ -118,12 +118,12 @@ static char *link_text(const struct plan_state *s, const struct plan_link *l)
 			sw_buf_addf(&b, " on %s", s->links[i].name);
 	if (l->kind == PLAN_VXLAN)
 		sw_buf_addf(&b, " vni %u from %s:%u", l->vni,
-			    addr_text(ADDR_IPV4, l->local_address).s, l->port);
+			    addr_text(ADDR_IPV4, l->local_address).text, l->port);
 	for (size_t i = 0; i < s->n_addrs; i++) {
 		const struct plan_addr *a = &s->addrs[i];
 
 		if (a->index == l->index)
-			sw_buf_addf(&b, " %s/%u%s", addr_text(a->family, a->address).s,
+			sw_buf_addf(&b, " %s/%u%s", addr_text(a->family, a->address).text,
 				    a->prefix_len +
 					    (a->family == ADDR_IPV6 ? ADDR_IPV6_PREFIX_BITS : 0),
 				    a->leased ? " leased" : "");
@@ -147,14 +147,14 @@ void probe_list_links(char *args)
 	put_sorted_lines();
 	for (size_t i = 0; i < s.n_fdb; i++)
 		add_line(sw_asprintf("MAC :%02x is at %s", s.fdb[i].mac[5],
-				     addr_text(ADDR_IPV4, s.fdb[i].node_address).s));
+				     addr_text(ADDR_IPV4, s.fdb[i].node_address).text));
 	for (size_t i = 0; i < s.n_neighs; i++)
 		add_line(sw_asprintf("%s has MAC :%02x",
-				     addr_text(ADDR_IPV4, s.neighs[i].address).s,
+				     addr_text(ADDR_IPV4, s.neighs[i].address).text,
 				     s.neighs[i].mac[5]));
 	for (enum addr_family f = 0; f < ADDR_N_FAMILIES; f++)
 		if (s.gateways[f] != 0)
-			add_line(sw_asprintf("default via %s", addr_text(f, s.gateways[f]).s));
+			add_line(sw_asprintf("default via %s", addr_text(f, s.gateways[f]).text));
 	put_sorted_lines();
 	plan_state_fini(&s);
 	rtnetlink_close(rtnl);

@@ -64,7 +64,7 @@ static void record_failure(void *arg, const char *message, uint64_t task_id)
 
 	if (w->failure[0] == 0)
 		snprintf(w->failure, sizeof w->failure, "%s (task %s) at %llu ms", message,
-			 sw_id(task_id).s, (unsigned long long)w->sim.now_ms);
+			 sw_id(task_id).text, (unsigned long long)w->sim.now_ms);
 }
 
 /* ---- the agent's reports and actions ---- */

@@ -306,7 +306,7 @@ bool is_secret_in_use(const struct store *store, uint64_t secret_id);
 void check_store_change(void *arg, const struct store_change *c, uint64_t index);
 void check_store(struct manager *m);
 /** A follower's indexes must match its store. */
-void check_indexes(struct manager *m);
+void check_store_indexes(struct manager *m);
 /** The incrementally updated overview must match the store. */
 void check_overview(struct manager *m);
 extern const Pb__OverviewRequest sim_overview_request;

@@ -428,7 +428,7 @@ void check_final_state(struct world *w)
 	check_tasks_reachable(w, leader->store);
 	for (int i = 0; i < N_MANAGERS; i++)
 		if (w->managers[i].raft.core != NULL && !w->managers[i].is_leader)
-			check_indexes(&w->managers[i]);
+			check_store_indexes(&w->managers[i]);
 	files_check_final_state(leader);
 	stacks_check_final_state(leader);
 	data_check_final_state(leader);

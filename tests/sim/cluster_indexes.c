@@ -102,7 +102,7 @@ static const char *find_sched_difference(const struct sched *a, const struct sch
 	return same_keys(&a->waiting, &b->waiting) ? NULL : "pending tasks";
 }
 
-void check_indexes(struct manager *m)
+void check_store_indexes(struct manager *m)
 {
 	struct allocator *alloc = allocator_new(m->store);
 	struct sched *sched = sched_new(m->store);

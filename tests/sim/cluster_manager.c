@@ -32,15 +32,15 @@ static void answer_proposal_at(struct manager *m, uint64_t index, uint64_t term,
 	}
 }
 
-static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
+static void apply_entry(void *arg, uint64_t index, const struct consensus_entry *e)
 {
 	struct manager *m = arg;
 	struct world *w = m->world;
 	uint64_t digest;
 	int rc = 0;
 
-	if (e->type == CONS_COMMAND)
-		rc = store_apply(m->store, index, e->data, e->n, NULL);
+	if (e->type == CONSENSUS_COMMAND)
+		rc = store_apply(m->store, index, e->data, e->len, NULL);
 	if (rc == SW_ECORRUPT)
 		world_fail(w, "a log entry cannot be decoded", index, 0);
 	if (rc == SW_EUNSUPP)
@@ -56,7 +56,7 @@ static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
 		world_fail(w, "managers have different states at the same index", index,
 			   (uint64_t)m->net_index);
 	if (!m->is_leader && index % 64 == 0)
-		check_indexes(m);
+		check_store_indexes(m);
 	/*
 	 * An error in the overview (the dashboard's counts) does not go away, so it is enough to
 	 * check now and then, on one manager at a time.
@@ -114,11 +114,11 @@ void manager_init(struct manager *m, struct world *w, int net_index)
 
 void manager_boot(struct manager *m)
 {
-	const struct cons_core_options options = {.seed = sw_rand_u64(&m->world->sim.rand),
-						  .install_timeout_ms = 3000,
-						  .snapshot_after_entries = 300,
-						  .snapshot_keep_entries = 100,
-						  .chunk_bytes = 4096};
+	const struct consensus_core_options options = {.seed = sw_rand_u64(&m->world->sim.rand),
+						       .install_timeout_ms = 3000,
+						       .snapshot_after_entries = 300,
+						       .snapshot_keep_entries = 100,
+						       .chunk_bytes = 4096};
 
 	m->store = store_new();
 	/* The level is the newest version of the data format that this manager supports. */
@@ -153,15 +153,15 @@ bool manager_propose(struct manager *m, const struct store_tx *tx, void (*done)(
 		     void *arg)
 {
 	uint64_t index, term;
-	struct cons_entry *e;
+	struct consensus_entry *e;
 	struct pending_proposal *p;
 	uint8_t *bytes;
 	size_t n = store_tx_pack(tx, &bytes);
 	int rc;
 
-	e = cons_entry_new(0, CONS_COMMAND, bytes, n);
-	rc = cons_core_propose(m->raft.core, m->world->sim.now_ms, &e, 1, &index, &term);
-	cons_entry_unref(e);
+	e = consensus_entry_new(0, CONSENSUS_COMMAND, bytes, n);
+	rc = consensus_core_propose(m->raft.core, m->world->sim.now_ms, &e, 1, &index, &term);
+	consensus_entry_unref(e);
 	free(bytes);
 	if (rc != 0)
 		return false;
@@ -213,7 +213,7 @@ void manager_tick(struct manager *m)
 	sim_member_tick(&m->raft);
 	if (m->is_leader && !m->was_leader) {
 		leader_begin(m->leader, now);
-		m->epoch = ++m->world->last_epoch; /* identifies this period as leader */
+		m->epoch = ++m->world->last_epoch; /* identifies this period of leadership */
 	} else if (!m->is_leader && m->was_leader) {
 		end_leadership(m);
 	}

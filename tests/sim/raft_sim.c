@@ -9,7 +9,8 @@
  * and `members-inorder`, where members also join and leave. Each new member gets a fresh
  * `net_index`, so a removed member never returns under its old ID.
  *
- * MASK is a bitmask of the core's guards (safety checks) to disable (see cons_core_disable_guards).
+ * MASK is a bitmask of the core's guards (safety checks) to disable (see
+ * consensus_core_disable_guards).
  */
 #include "base/list.h"
 #include "base/mem.h"
@@ -74,7 +75,7 @@ static uint8_t *take_snapshot(void *arg, size_t *ret_n)
 	return sw_memdup(&node->digest, sizeof node->digest);
 }
 
-static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
+static void apply_entry(void *arg, uint64_t index, const struct consensus_entry *e)
 {
 	struct node *node = arg;
 	struct cluster *cluster = node->cluster;
@@ -84,7 +85,7 @@ static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
 			       node->applied_index);
 	node->applied_index = index;
 	node->digest = (node->digest * 31 + e->term) * 31 + e->type;
-	for (size_t i = 0; i < e->n; i++)
+	for (size_t i = 0; i < e->len; i++)
 		node->digest = (node->digest ^ e->data[i]) * 0x100000001b3u;
 	if (index >= MAX_COMPARED_INDEX)
 		return;
@@ -148,9 +149,9 @@ static void check_one_leader_per_term(void *arg)
 	struct node *node = arg;
 	uint64_t term;
 
-	if (node->raft.core == NULL || !cons_core_is_elected(node->raft.core))
+	if (node->raft.core == NULL || !consensus_core_is_elected(node->raft.core))
 		return;
-	term = cons_core_term(node->raft.core);
+	term = consensus_core_term(node->raft.core);
 	if (term >= MAX_TERM)
 		return;
 	if (node->cluster->leader_ids[term] != 0 &&
@@ -167,7 +168,7 @@ static const struct sim_member_ops member_ops = {take_snapshot,      apply_entry
 
 static void boot_node(struct node *node)
 {
-	const struct cons_core_options options = {
+	const struct consensus_core_options options = {
 		.seed = sw_rand_u64(&node->cluster->sim.rand),
 		.install_timeout_ms = 600000,
 		.snapshot_after_entries = 60,
@@ -179,7 +180,7 @@ static void boot_node(struct node *node)
 
 	node->digest = node->applied_index = 0;
 	if (sim_member_boot(&node->raft, options))
-		cons_core_disable_guards(node->raft.core, node->cluster->disabled_guards);
+		consensus_core_disable_guards(node->raft.core, node->cluster->disabled_guards);
 	else
 		record_failure(node->cluster, "the consensus core refused to start",
 			       (uint64_t)node->net_index, 0);
@@ -195,13 +196,14 @@ static void propose_random_entry(struct cluster *cluster)
 	for (int i = 0; i < cluster->n_nodes; i++) {
 		struct node *node = &cluster->nodes[i];
 		uint64_t value = sw_rand_u64(&cluster->sim.rand), first_index, term;
-		struct cons_entry *e;
+		struct consensus_entry *e;
 
-		if (node->raft.core == NULL || !cons_core_is_elected(node->raft.core))
+		if (node->raft.core == NULL || !consensus_core_is_elected(node->raft.core))
 			continue;
-		e = cons_entry_new(0, CONS_COMMAND, &value, sizeof value);
-		cons_core_propose(node->raft.core, cluster->sim.now_ms, &e, 1, &first_index, &term);
-		cons_entry_unref(e);
+		e = consensus_entry_new(0, CONSENSUS_COMMAND, &value, sizeof value);
+		consensus_core_propose(node->raft.core, cluster->sim.now_ms, &e, 1, &first_index,
+				       &term);
+		consensus_entry_unref(e);
 	}
 }
 
@@ -259,11 +261,12 @@ static void request_member_change(struct cluster *cluster)
 		bool is_removal = target->membership == LEAVING;
 		uint64_t id = (uint64_t)target->net_index + 1;
 
-		if (node->raft.core == NULL || !cons_core_is_elected(node->raft.core))
+		if (node->raft.core == NULL || !consensus_core_is_elected(node->raft.core))
 			continue;
-		if ((is_removal ? cons_core_remove_member(node->raft.core, cluster->sim.now_ms, id)
-				: cons_core_add_member(node->raft.core, cluster->sim.now_ms, id,
-						       address)) != 0)
+		if ((is_removal ? consensus_core_remove_member(node->raft.core, cluster->sim.now_ms,
+							       id)
+				: consensus_core_add_member(node->raft.core, cluster->sim.now_ms,
+							    id, address)) != 0)
 			continue;
 		node->change.target_net_index = target->net_index;
 		node->change.is_removal = is_removal;
@@ -281,8 +284,8 @@ static void break_connections(struct cluster *cluster, int net_index)
 	for (int i = 0; i < cluster->n_nodes; i++)
 		if (i != net_index && cluster->nodes[i].raft.core != NULL &&
 		    sim_chance(&cluster->sim, 80))
-			cons_core_peer_lost(cluster->nodes[i].raft.core, cluster->sim.now_ms,
-					    (uint64_t)net_index + 1);
+			consensus_core_peer_lost(cluster->nodes[i].raft.core, cluster->sim.now_ms,
+						 (uint64_t)net_index + 1);
 }
 
 /* Causes or repairs one random fault. */
@@ -317,7 +320,7 @@ static void inject_fault(struct cluster *cluster)
 		break;
 	default:
 		if (node->raft.core != NULL)
-			cons_core_transfer_leadership(node->raft.core, cluster->sim.now_ms, 0);
+			consensus_core_transfer_leadership(node->raft.core, cluster->sim.now_ms, 0);
 	}
 }
 

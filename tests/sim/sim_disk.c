@@ -10,9 +10,10 @@ struct op { /* a queued write of log entries or of a snapshot */
 	struct sw_list link;
 	uint64_t seq;         /* the sequence number that is passed to `done` */
 	uint64_t first_index; /* the first log entry to write (for a snapshot: to keep) */
-	struct cons_entry **entries;
+	struct consensus_entry **entries;
 	size_t n_entries;
-	struct cons_snapshot_meta meta; /* snapshot metadata; meta.index is 0 for a log write */
+	struct consensus_snapshot_meta
+		meta; /* snapshot metadata; meta.index is 0 for a log write */
 	uint8_t *snapshot_data;
 	size_t snapshot_size;
 };
@@ -25,7 +26,7 @@ struct sim_disk {
 	uint64_t n_crashes; /* used to ignore completions from before the last crash */
 	uint64_t term, vote;
 	struct memlog log;
-	struct cons_snapshot_meta snapshot_meta;
+	struct consensus_snapshot_meta snapshot_meta;
 	uint8_t *snapshot_data;
 	size_t snapshot_size;
 	struct sw_list queue;
@@ -40,10 +41,10 @@ struct completion { /* the timer event that ends the current write */
 static void op_free(struct op *op)
 {
 	for (size_t i = 0; i < op->n_entries; i++)
-		cons_entry_unref(op->entries[i]);
+		consensus_entry_unref(op->entries[i]);
 	free(op->entries);
 	free(op->snapshot_data);
-	cons_snapshot_meta_fini(&op->meta);
+	consensus_snapshot_meta_fini(&op->meta);
 	free(op);
 }
 
@@ -52,10 +53,10 @@ static void op_apply(struct sim_disk *d, struct op *op)
 	if (op->meta.index == 0) {
 		memlog_truncate_from(&d->log, op->first_index);
 		for (size_t i = 0; i < op->n_entries; i++)
-			memlog_append(&d->log, cons_entry_ref(op->entries[i]));
+			memlog_append(&d->log, consensus_entry_ref(op->entries[i]));
 		return;
 	}
-	cons_snapshot_meta_copy(&d->snapshot_meta, &op->meta);
+	consensus_snapshot_meta_copy(&d->snapshot_meta, &op->meta);
 	free(d->snapshot_data);
 	d->snapshot_data = take_ptr(&op->snapshot_data);
 	d->snapshot_size = op->snapshot_size;
@@ -143,21 +144,22 @@ void sim_disk_free(struct sim_disk *d)
 {
 	sim_disk_crash(d);
 	memlog_fini(&d->log);
-	cons_snapshot_meta_fini(&d->snapshot_meta);
+	consensus_snapshot_meta_fini(&d->snapshot_meta);
 	free(d->snapshot_data);
 	free(d);
 }
 
-void sim_disk_load(const struct sim_disk *d, struct cons_disk_state *ret,
+void sim_disk_load(const struct sim_disk *d, struct consensus_disk_state *ret,
 		   const uint8_t **ret_snapshot, size_t *ret_size)
 {
-	*ret = (struct cons_disk_state){.term = d->term, .vote = d->vote, .n_entries = d->log.n};
+	*ret = (struct consensus_disk_state){
+		.term = d->term, .vote = d->vote, .n_entries = d->log.n_entries};
 	if (d->snapshot_meta.index > 0)
-		cons_snapshot_meta_copy(&ret->snapshot, &d->snapshot_meta);
+		consensus_snapshot_meta_copy(&ret->snapshot, &d->snapshot_meta);
 	ret->first_index = d->log.first_index;
-	ret->entries = sw_new_n(struct cons_entry *, d->log.n + 1);
-	for (size_t i = 0; i < d->log.n; i++)
-		ret->entries[i] = cons_entry_ref(memlog_get(&d->log, d->log.first_index + i));
+	ret->entries = sw_new_n(struct consensus_entry *, d->log.n_entries + 1);
+	for (size_t i = 0; i < d->log.n_entries; i++)
+		ret->entries[i] = consensus_entry_ref(memlog_get(&d->log, d->log.first_index + i));
 	*ret_snapshot = d->snapshot_data;
 	*ret_size = d->snapshot_size;
 }
@@ -172,23 +174,24 @@ bool sim_disk_set_term(struct sim_disk *d, uint64_t term, uint64_t vote)
 }
 
 void sim_disk_write(struct sim_disk *d, uint64_t seq, uint64_t first_index,
-		    struct cons_entry *const *entries, size_t n)
+		    struct consensus_entry *const *entries, size_t n)
 {
 	struct op *op = sw_new(struct op);
 
 	op->seq = seq;
 	op->first_index = first_index;
 	op->n_entries = n;
-	op->entries = sw_new_n(struct cons_entry *, n + 1);
+	op->entries = sw_new_n(struct consensus_entry *, n + 1);
 	for (size_t i = 0; i < n; i++) /* copy the entries, as a real disk would */
-		op->entries[i] = cons_entry_new(entries[i]->term, entries[i]->type,
-						entries[i]->data, entries[i]->n);
+		op->entries[i] = consensus_entry_new(entries[i]->term, entries[i]->type,
+						     entries[i]->data, entries[i]->len);
 	sw_list_append(&d->queue, &op->link);
 	start_next_op(d);
 }
 
-void sim_disk_write_snapshot(struct sim_disk *d, uint64_t seq, const struct cons_snapshot_meta *m,
-			     uint64_t first_kept_index, const uint8_t *p, size_t n)
+void sim_disk_write_snapshot(struct sim_disk *d, uint64_t seq,
+			     const struct consensus_snapshot_meta *m, uint64_t first_kept_index,
+			     const uint8_t *p, size_t n)
 {
 	struct op *op = sw_new(struct op);
 
@@ -196,7 +199,7 @@ void sim_disk_write_snapshot(struct sim_disk *d, uint64_t seq, const struct cons
 	op->first_index = first_kept_index;
 	op->snapshot_data = sw_memdup(p, n);
 	op->snapshot_size = n;
-	cons_snapshot_meta_copy(&op->meta, m);
+	consensus_snapshot_meta_copy(&op->meta, m);
 	sw_list_append(&d->queue, &op->link);
 	start_next_op(d);
 }

@@ -22,7 +22,7 @@ void sim_disk_crash(struct sim_disk *d);
 /**
  * Reads the stored state, as a member does when it boots. *ret_snapshot still belongs to the disk.
  */
-void sim_disk_load(const struct sim_disk *d, struct cons_disk_state *ret,
+void sim_disk_load(const struct sim_disk *d, struct consensus_disk_state *ret,
 		   const uint8_t **ret_snapshot, size_t *ret_size);
 
 /** Stores the term and vote immediately, bypassing the queue. Returns false if the write fails. */
@@ -32,10 +32,11 @@ bool sim_disk_set_term(struct sim_disk *d, uint64_t term, uint64_t vote);
  * `seq` is later passed to `done`.
  */
 void sim_disk_write(struct sim_disk *d, uint64_t seq, uint64_t first_index,
-		    struct cons_entry *const *entries, size_t n);
+		    struct consensus_entry *const *entries, size_t n);
 /**
  * Writes a snapshot, and deletes the log entries below `first_kept_index`. If `first_kept_index` is
  * 0, the snapshot came from the leader and replaces the whole log.
  */
-void sim_disk_write_snapshot(struct sim_disk *d, uint64_t seq, const struct cons_snapshot_meta *m,
-			     uint64_t first_kept_index, const uint8_t *p, size_t n);
+void sim_disk_write_snapshot(struct sim_disk *d, uint64_t seq,
+			     const struct consensus_snapshot_meta *m, uint64_t first_kept_index,
+			     const uint8_t *p, size_t n);

@@ -11,12 +11,13 @@ static bool io_set_term(void *arg, uint64_t term, uint64_t vote)
 	return sim_disk_set_term(((struct sim_member *)arg)->disk, term, vote);
 }
 
-static void io_write(void *arg, uint64_t seq, uint64_t from, struct cons_entry *const *e, size_t n)
+static void io_write(void *arg, uint64_t seq, uint64_t from, struct consensus_entry *const *e,
+		     size_t n)
 {
 	sim_disk_write(((struct sim_member *)arg)->disk, seq, from, e, n);
 }
 
-static void io_commit_snapshot(void *arg, uint64_t seq, const struct cons_snapshot_meta *meta,
+static void io_commit_snapshot(void *arg, uint64_t seq, const struct consensus_snapshot_meta *meta,
 			       uint64_t first_kept_index)
 {
 	struct sim_member *m = arg;
@@ -25,13 +26,13 @@ static void io_commit_snapshot(void *arg, uint64_t seq, const struct cons_snapsh
 				m->snapshot_size);
 }
 
-static void io_install_snapshot(void *arg, uint64_t seq, const struct cons_snapshot_meta *meta,
+static void io_install_snapshot(void *arg, uint64_t seq, const struct consensus_snapshot_meta *meta,
 				const uint8_t *p, size_t n)
 {
 	sim_disk_write_snapshot(((struct sim_member *)arg)->disk, seq, meta, 0, p, n);
 }
 
-static void io_take_snapshot(void *arg, const struct cons_snapshot_meta *meta)
+static void io_take_snapshot(void *arg, const struct consensus_snapshot_meta *meta)
 {
 	struct sim_member *m = arg;
 
@@ -57,7 +58,7 @@ static void *io_open_snapshot(void *arg, uint64_t index, uint64_t *size)
 {
 	struct sim_member *m = arg;
 	struct snapshot_reader *r = NULL;
-	struct cons_disk_state state;
+	struct consensus_disk_state state;
 	const uint8_t *p;
 	size_t n;
 
@@ -68,7 +69,7 @@ static void *io_open_snapshot(void *arg, uint64_t index, uint64_t *size)
 		memcpy(r->data, p, n);
 		*size = n;
 	}
-	cons_disk_state_fini(&state);
+	consensus_disk_state_fini(&state);
 	return r;
 }
 
@@ -97,7 +98,7 @@ static bool io_send(void *arg, uint64_t id, const char *address, const uint8_t *
 	return sim_net_send(m->net, m->net_index, (int)id - 1, p, n);
 }
 
-static void io_apply(void *arg, uint64_t index, const struct cons_entry *e)
+static void io_apply(void *arg, uint64_t index, const struct consensus_entry *e)
 {
 	struct sim_member *m = arg;
 
@@ -151,7 +152,7 @@ static void disk_on_written(void *arg, uint64_t seq)
 	struct sim_member *m = arg;
 
 	if (m->core != NULL)
-		cons_core_writes_durable(m->core, m->net->sim->now_ms, seq);
+		consensus_core_writes_durable(m->core, m->net->sim->now_ms, seq);
 	after_step(m);
 }
 
@@ -180,16 +181,16 @@ void sim_member_init(struct sim_member *m, struct sim_net *net, int net_index, i
 		     const struct sim_member_ops *ops, void *arg)
 {
 	uint8_t configuration[128];
-	struct cons_entry *entry;
+	struct consensus_entry *entry;
 
 	*m = (struct sim_member){.net = net, .net_index = net_index, .ops = ops, .arg = arg};
 	m->disk = sim_disk_new(net->sim, disk_on_written, m);
 	if (n_voters == 0)
 		return;
-	entry = cons_entry_new(1, CONS_CONF_CHANGE, configuration,
-			       encode_configuration(n_voters, configuration));
+	entry = consensus_entry_new(1, CONSENSUS_CONF_CHANGE, configuration,
+				    encode_configuration(n_voters, configuration));
 	sim_disk_write(m->disk, 0, 1, &entry, 1);
-	cons_entry_unref(entry);
+	consensus_entry_unref(entry);
 	sim_disk_set_term(m->disk, 1, 0);
 }
 
@@ -199,27 +200,27 @@ void sim_member_fini(struct sim_member *m)
 	free(m->snapshot);
 }
 
-bool sim_member_boot(struct sim_member *m, struct cons_core_options options)
+bool sim_member_boot(struct sim_member *m, struct consensus_core_options options)
 {
-	const struct cons_io io = {io_set_term,
-				   io_write,
-				   io_commit_snapshot,
-				   io_install_snapshot,
-				   io_take_snapshot,
-				   io_ignore_deletion,
-				   io_ignore_deletion,
-				   io_open_snapshot,
-				   io_read_snapshot,
-				   io_close_snapshot,
-				   io_send,
-				   io_apply,
-				   io_restore,
-				   io_on_leader_changed,
-				   io_on_members_changed,
-				   io_on_membership_change_done,
-				   io_on_fatal,
-				   m};
-	struct cons_disk_state state;
+	const struct consensus_io io = {io_set_term,
+					io_write,
+					io_commit_snapshot,
+					io_install_snapshot,
+					io_take_snapshot,
+					io_ignore_deletion,
+					io_ignore_deletion,
+					io_open_snapshot,
+					io_read_snapshot,
+					io_close_snapshot,
+					io_send,
+					io_apply,
+					io_restore,
+					io_on_leader_changed,
+					io_on_members_changed,
+					io_on_membership_change_done,
+					io_on_fatal,
+					m};
+	struct consensus_disk_state state;
 	const uint8_t *p;
 	size_t n;
 
@@ -229,12 +230,12 @@ bool sim_member_boot(struct sim_member *m, struct cons_core_options options)
 	sim_disk_load(m->disk, &state, &p, &n);
 	if (state.snapshot.index > 0)
 		m->ops->restore(m->arg, state.snapshot.index, p, n, NULL);
-	return cons_core_new(&options, &io, &state, m->net->sim->now_ms, &m->core, NULL) == 0;
+	return consensus_core_new(&options, &io, &state, m->net->sim->now_ms, &m->core, NULL) == 0;
 }
 
 void sim_member_crash(struct sim_member *m)
 {
-	cons_core_free(m->core);
+	consensus_core_free(m->core);
 	m->core = NULL;
 	sim_disk_crash(m->disk);
 }
@@ -249,10 +250,10 @@ void sim_member_tick(struct sim_member *m)
 		 * One snapshot in ten fails. The core waits longer after a large snapshot, so the
 		 * size is reported as 0 to keep snapshots frequent.
 		 */
-		cons_core_snapshot_taken(m->core, now, sim_chance(m->net->sim, 90), 0);
+		consensus_core_snapshot_taken(m->core, now, sim_chance(m->net->sim, 90), 0);
 	}
-	if (cons_core_next_tick(m->core) <= now)
-		cons_core_tick(m->core, now);
+	if (consensus_core_next_tick(m->core) <= now)
+		consensus_core_tick(m->core, now);
 	after_step(m);
 }
 
@@ -260,6 +261,7 @@ void sim_member_receive(struct sim_member *m, int from_net_index, const uint8_t 
 {
 	if (m->core == NULL)
 		return;
-	cons_core_receive(m->core, m->net->sim->now_ms, (uint64_t)from_net_index + 1, "m", p, n);
+	consensus_core_receive(m->core, m->net->sim->now_ms, (uint64_t)from_net_index + 1, "m", p,
+			       n);
 	after_step(m);
 }

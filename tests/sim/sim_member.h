@@ -12,7 +12,7 @@ struct sim_member_ops {
 	 * Returns the current state as a snapshot of *ret_n bytes. The member frees the snapshot.
 	 */
 	uint8_t *(*take_snapshot)(void *arg, size_t *ret_n);
-	void (*apply)(void *arg, uint64_t index, const struct cons_entry *e);
+	void (*apply)(void *arg, uint64_t index, const struct consensus_entry *e);
 	int (*restore)(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err);
 	void (*on_leader_changed)(void *arg, bool is_leader, uint64_t leader_id);
 	void (*on_fatal)(void *arg, const struct sw_error *reason);
@@ -24,8 +24,8 @@ struct sim_member_ops {
 
 struct sim_member {
 	struct sim_net *net;
-	int net_index;          /* the Raft ID is net_index + 1 */
-	struct cons_core *core; /* NULL while the member is down */
+	int net_index;               /* the Raft ID is net_index + 1 */
+	struct consensus_core *core; /* NULL while the member is down */
 	struct sim_disk *disk;
 	bool is_writing_snapshot;
 	uint8_t *snapshot;
@@ -45,7 +45,7 @@ void sim_member_fini(struct sim_member *m);
  * Starts the member from its disk, ignoring the ID and address in `options`. Returns false if the
  * core refuses to start.
  */
-bool sim_member_boot(struct sim_member *m, struct cons_core_options options);
+bool sim_member_boot(struct sim_member *m, struct consensus_core_options options);
 void sim_member_crash(struct sim_member *m);
 void sim_member_tick(struct sim_member *m);
 void sim_member_receive(struct sim_member *m, int from_net_index, const uint8_t *p, size_t n);

@@ -38,13 +38,13 @@ static inline void start_as_leader(const char *roles)
 {
 	start_core(1, 5, ENTRIES({1, roles}));
 	become_leader(2);
-	receive_ack(3, cons_core_last_index(w.core));
+	receive_ack(3, consensus_core_last_index(w.core));
 	clear_sent();
 }
 
-static inline struct cons_frame last_frame_sent(uint64_t to, enum cons_frame_type type)
+static inline struct consensus_frame last_frame_sent(uint64_t to, enum consensus_frame_type type)
 {
-	struct cons_frame f = {0};
+	struct consensus_frame f = {0};
 
 	assert_true(find_sent_frame(to, type, &f));
 	return f;
@@ -52,25 +52,25 @@ static inline struct cons_frame last_frame_sent(uint64_t to, enum cons_frame_typ
 
 static inline int try_propose(void)
 {
-	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, "c", 1);
+	struct consensus_entry *e = consensus_entry_new(0, CONSENSUS_COMMAND, "c", 1);
 	uint64_t first_index, term;
-	int rc = cons_core_propose(w.core, w.now_ms, &e, 1, &first_index, &term);
+	int rc = consensus_core_propose(w.core, w.now_ms, &e, 1, &first_index, &term);
 
-	cons_entry_unref(e);
+	consensus_entry_unref(e);
 	return rc;
 }
 
 static inline void expect_not_leader(int expected_proposal_status)
 {
-	assert_false(cons_core_is_elected(w.core) || cons_core_is_leader(w.core));
+	assert_false(consensus_core_is_elected(w.core) || consensus_core_is_leader(w.core));
 	assert_int_equal(try_propose(), expected_proposal_status);
-	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 2), SW_ENOTLEADER);
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, "m4"), SW_ENOTLEADER);
+	assert_int_equal(consensus_core_transfer_leadership(w.core, w.now_ms, 2), SW_ENOTLEADER);
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 4, "m4"), SW_ENOTLEADER);
 }
 
 static inline uint64_t ms_until_tick(void)
 {
-	return cons_core_next_tick(w.core) - w.now_ms;
+	return consensus_core_next_tick(w.core) - w.now_ms;
 }
 
 /*
@@ -80,9 +80,10 @@ static inline uint64_t ms_until_tick(void)
 static inline bool grants_vote(uint64_t candidate, uint64_t term, uint64_t last_index,
 			       uint64_t last_term)
 {
-	struct cons_frame f = {CONS_FRAME_VOTE, term, .vote = {99, last_index, last_term}};
+	struct consensus_frame f = {CONSENSUS_FRAME_VOTE, term,
+				    .vote = {99, last_index, last_term}};
 
 	clear_sent();
 	receive_frame(candidate, f);
-	return find_sent_frame(candidate, CONS_FRAME_VOTE_RESULT, &f) && f.vote_result.granted;
+	return find_sent_frame(candidate, CONSENSUS_FRAME_VOTE_RESULT, &f) && f.vote_result.granted;
 }

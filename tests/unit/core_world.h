@@ -18,7 +18,7 @@
 
 #include <cmocka.h>
 
-enum { MAX_SENT = 512, MAX_RAFT_CONF_SIZE = 16 + 12 * CONS_MAX_MEMBERS };
+enum { MAX_SENT = 512, MAX_RAFT_CONF_SIZE = 16 + 12 * CONSENSUS_MAX_MEMBERS };
 
 struct sent_frame {
 	uint64_t to;
@@ -28,7 +28,7 @@ struct sent_frame {
 };
 
 static struct core_world {
-	struct cons_core *core;
+	struct consensus_core *core;
 	uint64_t now_ms, id;              /* `id` is the core's Raft ID */
 	uint64_t term, vote;              /* as stored on disk */
 	uint64_t queued_seq, durable_seq; /* sequence numbers of disk operations */
@@ -52,7 +52,7 @@ static struct core_world {
 } w;
 
 /* The initial options and state of the next core that is started. */
-static struct cons_core_options initial_options;
+static struct consensus_core_options initial_options;
 static uint64_t initial_vote;
 static uint64_t initial_snapshot_overlap; /* how many log entries the snapshot also covers */
 
@@ -68,7 +68,7 @@ static bool fake_set_term(void *arg, uint64_t term, uint64_t vote)
 	return true;
 }
 
-static void fake_write(void *arg, uint64_t seq, uint64_t from, struct cons_entry *const *e,
+static void fake_write(void *arg, uint64_t seq, uint64_t from, struct consensus_entry *const *e,
 		       size_t n)
 {
 	(void)arg;
@@ -78,7 +78,7 @@ static void fake_write(void *arg, uint64_t seq, uint64_t from, struct cons_entry
 	w.last_written_index = from + n - 1;
 }
 
-static void fake_commit_snapshot(void *arg, uint64_t seq, const struct cons_snapshot_meta *m,
+static void fake_commit_snapshot(void *arg, uint64_t seq, const struct consensus_snapshot_meta *m,
 				 uint64_t first_kept_index)
 {
 	(void)arg;
@@ -87,7 +87,7 @@ static void fake_commit_snapshot(void *arg, uint64_t seq, const struct cons_snap
 	w.queued_seq = seq;
 }
 
-static void fake_install_snapshot(void *arg, uint64_t seq, const struct cons_snapshot_meta *m,
+static void fake_install_snapshot(void *arg, uint64_t seq, const struct consensus_snapshot_meta *m,
 				  const uint8_t *p, size_t n)
 {
 	(void)arg;
@@ -97,7 +97,7 @@ static void fake_install_snapshot(void *arg, uint64_t seq, const struct cons_sna
 	w.queued_seq = seq;
 }
 
-static void fake_take_snapshot(void *arg, const struct cons_snapshot_meta *m)
+static void fake_take_snapshot(void *arg, const struct consensus_snapshot_meta *m)
 {
 	(void)arg;
 	w.snapshot_taken_index = m->index;
@@ -150,7 +150,7 @@ static bool fake_send(void *arg, uint64_t id, const char *address, const uint8_t
 	return !w.send_fails;
 }
 
-static void fake_apply(void *arg, uint64_t index, const struct cons_entry *e)
+static void fake_apply(void *arg, uint64_t index, const struct consensus_entry *e)
 {
 	(void)arg;
 	(void)index;
@@ -207,7 +207,7 @@ static inline void complete_disk_writes(void)
 {
 	while (w.durable_seq < w.queued_seq) {
 		w.durable_seq = w.queued_seq;
-		cons_core_writes_durable(w.core, w.now_ms, w.queued_seq);
+		consensus_core_writes_durable(w.core, w.now_ms, w.queued_seq);
 	}
 }
 
@@ -223,19 +223,19 @@ static inline void advance_clock(uint64_t ms)
 {
 	for (uint64_t end = w.now_ms + ms; w.now_ms < end;) {
 		w.now_ms++;
-		if (cons_core_next_tick(w.core) <= w.now_ms)
-			cons_core_tick(w.core, w.now_ms);
+		if (consensus_core_next_tick(w.core) <= w.now_ms)
+			consensus_core_tick(w.core, w.now_ms);
 		complete_writes_unless_slow();
 	}
 }
 
-static inline void receive_frame(uint64_t from, struct cons_frame f)
+static inline void receive_frame(uint64_t from, struct consensus_frame f)
 {
-	struct sw_buf b = {.max = CONS_MAX_FRAME_BYTES};
+	struct sw_buf b = {.max = CONSENSUS_MAX_FRAME_BYTES};
 	char *address = sw_asprintf("m%d", (int)from);
 
-	cons_frame_encode(&f, &b);
-	cons_core_receive(w.core, w.now_ms, from, address, (const uint8_t *)b.data, b.len);
+	consensus_frame_encode(&f, &b);
+	consensus_core_receive(w.core, w.now_ms, from, address, (const uint8_t *)b.data, b.len);
 	free(address);
 	sw_buf_fini(&b);
 	complete_writes_unless_slow();
@@ -246,14 +246,15 @@ static inline void receive_frame(uint64_t from, struct cons_frame f)
  * recipient, or 0 for any peer. The frame's log entries have already been freed, so don't read them
  * through `ret`.
  */
-static inline bool find_sent_frame(uint64_t to, enum cons_frame_type type, struct cons_frame *ret)
+static inline bool find_sent_frame(uint64_t to, enum consensus_frame_type type,
+				   struct consensus_frame *ret)
 {
 	for (size_t i = w.n_sent; i > 0; i--) {
 		const struct sent_frame *s = &w.sent[i - 1];
-		struct cons_frame f;
+		struct consensus_frame f;
 
-		assert_int_equal(cons_frame_decode(s->data, s->len, &f, NULL), 0);
-		cons_frame_fini(&f);
+		assert_int_equal(consensus_frame_decode(s->data, s->len, &f, NULL), 0);
+		consensus_frame_fini(&f);
 		if (f.type != type || (to != 0 && s->to != to))
 			continue;
 		if (ret != NULL)
@@ -269,12 +270,13 @@ static inline bool entry_was_sent(uint64_t index)
 	bool found = false;
 
 	for (size_t i = 0; i < w.n_sent; i++) {
-		struct cons_frame f;
+		struct consensus_frame f;
 
-		assert_int_equal(cons_frame_decode(w.sent[i].data, w.sent[i].len, &f, NULL), 0);
-		found = found || (f.type == CONS_FRAME_APPEND && f.append.prev_index < index &&
+		assert_int_equal(consensus_frame_decode(w.sent[i].data, w.sent[i].len, &f, NULL),
+				 0);
+		found = found || (f.type == CONSENSUS_FRAME_APPEND && f.append.prev_index < index &&
 				  index <= f.append.prev_index + f.append.n_entries);
-		cons_frame_fini(&f);
+		consensus_frame_fini(&f);
 	}
 	return found;
 }
@@ -323,18 +325,18 @@ static inline void receive_append(uint64_t from, uint64_t term, uint64_t prev_in
 				  uint64_t prev_term, uint64_t commit_index,
 				  const struct test_entry *entries, size_t n)
 {
-	struct cons_frame f = {.type = CONS_FRAME_APPEND, .term = term};
+	struct consensus_frame f = {.type = CONSENSUS_FRAME_APPEND, .term = term};
 	uint8_t conf[8][MAX_RAFT_CONF_SIZE];
-	struct cons_frame_entry frame_entries[8];
+	struct consensus_frame_entry frame_entries[8];
 
 	assert_true(n <= 8);
 	for (size_t i = 0; i < n; i++)
-		frame_entries[i] = (struct cons_frame_entry){
+		frame_entries[i] = (struct consensus_frame_entry){
 			entries[i].term, conf[i],
 			entries[i].roles != NULL
 				? (uint32_t)encode_raft_conf(entries[i].roles, conf[i])
 				: 1,
-			entries[i].roles != NULL ? CONS_CONF_CHANGE : CONS_COMMAND};
+			entries[i].roles != NULL ? CONSENSUS_CONF_CHANGE : CONSENSUS_COMMAND};
 	f.append.prev_index = prev_index;
 	f.append.prev_term = prev_term;
 	f.append.commit_index = commit_index;
@@ -351,34 +353,35 @@ static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t
 					    const char *snapshot_roles,
 					    const struct test_entry *entries, size_t n)
 {
-	const struct cons_io io = {fake_set_term,
-				   fake_write,
-				   fake_commit_snapshot,
-				   fake_install_snapshot,
-				   fake_take_snapshot,
-				   fake_discard_snapshot,
-				   fake_delete_older_snapshots,
-				   fake_open_snapshot,
-				   fake_read_snapshot,
-				   fake_close_snapshot,
-				   fake_send,
-				   fake_apply,
-				   fake_restore,
-				   fake_on_leader_changed,
-				   fake_on_members_changed,
-				   fake_on_change_done,
-				   fake_on_fatal,
-				   NULL};
-	struct cons_core_options options = initial_options;
-	struct cons_disk_state disk = {.term = term,
-				       .vote = initial_vote,
-				       .first_index = snapshot_index + 1 - initial_snapshot_overlap,
-				       .n_entries = n};
+	const struct consensus_io io = {fake_set_term,
+					fake_write,
+					fake_commit_snapshot,
+					fake_install_snapshot,
+					fake_take_snapshot,
+					fake_discard_snapshot,
+					fake_delete_older_snapshots,
+					fake_open_snapshot,
+					fake_read_snapshot,
+					fake_close_snapshot,
+					fake_send,
+					fake_apply,
+					fake_restore,
+					fake_on_leader_changed,
+					fake_on_members_changed,
+					fake_on_change_done,
+					fake_on_fatal,
+					NULL};
+	struct consensus_core_options options = initial_options;
+	struct consensus_disk_state disk = {.term = term,
+					    .vote = initial_vote,
+					    .first_index =
+						    snapshot_index + 1 - initial_snapshot_overlap,
+					    .n_entries = n};
 	uint8_t conf[MAX_RAFT_CONF_SIZE];
 
 	options.raft_id = options.seed = id;
 	options.address = "me";
-	initial_options = (struct cons_core_options){0};
+	initial_options = (struct consensus_core_options){0};
 	initial_vote = initial_snapshot_overlap = 0;
 	memset(&w, 0, sizeof w);
 	w.now_ms = 1000;
@@ -386,19 +389,20 @@ static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t
 	w.term = term;
 	w.change_status = -1;
 	if (snapshot_index > 0) {
-		disk.snapshot = (struct cons_snapshot_meta){
+		disk.snapshot = (struct consensus_snapshot_meta){
 			.index = snapshot_index, .term = 1, .conf_index = 1};
 		disk.snapshot.conf_len = encode_raft_conf(snapshot_roles, conf);
 		disk.snapshot.conf = sw_memdup(conf, disk.snapshot.conf_len);
 	}
-	disk.entries = sw_new_n(struct cons_entry *, n + 1);
+	disk.entries = sw_new_n(struct consensus_entry *, n + 1);
 	for (size_t i = 0; i < n; i++)
-		disk.entries[i] = entries[i].roles != NULL
-					  ? cons_entry_new(entries[i].term, CONS_CONF_CHANGE, conf,
-							   encode_raft_conf(entries[i].roles, conf))
-					  : cons_entry_new(entries[i].term, CONS_COMMAND, "c", 1);
-	assert_int_equal(cons_core_new(&options, &io, &disk, w.now_ms, &w.core, NULL), 0);
-	cons_core_tick(w.core, w.now_ms);
+		disk.entries[i] =
+			entries[i].roles != NULL
+				? consensus_entry_new(entries[i].term, CONSENSUS_CONF_CHANGE, conf,
+						      encode_raft_conf(entries[i].roles, conf))
+				: consensus_entry_new(entries[i].term, CONSENSUS_COMMAND, "c", 1);
+	assert_int_equal(consensus_core_new(&options, &io, &disk, w.now_ms, &w.core, NULL), 0);
+	consensus_core_tick(w.core, w.now_ms);
 	complete_writes_unless_slow();
 }
 
@@ -411,7 +415,7 @@ static inline void start_core(uint64_t id, uint64_t term, const struct test_entr
 static inline int teardown(void **state)
 {
 	(void)state;
-	cons_core_free(w.core);
+	consensus_core_free(w.core);
 	clear_sent();
 	return 0;
 }
@@ -420,7 +424,8 @@ static inline int teardown(void **state)
 
 static inline void receive_ack(uint64_t from, uint64_t last_index)
 {
-	struct cons_frame f = {.type = CONS_FRAME_APPEND_RESULT, .term = cons_core_term(w.core)};
+	struct consensus_frame f = {.type = CONSENSUS_FRAME_APPEND_RESULT,
+				    .term = consensus_core_term(w.core)};
 
 	f.append_result.last_index = last_index;
 	receive_frame(from, f);
@@ -428,7 +433,8 @@ static inline void receive_ack(uint64_t from, uint64_t last_index)
 
 static inline void receive_rejection(uint64_t from, uint64_t rejected_index, uint64_t last_index)
 {
-	struct cons_frame f = {.type = CONS_FRAME_APPEND_RESULT, .term = cons_core_term(w.core)};
+	struct consensus_frame f = {.type = CONSENSUS_FRAME_APPEND_RESULT,
+				    .term = consensus_core_term(w.core)};
 
 	f.append_result.rejected_index = rejected_index;
 	f.append_result.last_index = last_index;
@@ -441,11 +447,11 @@ static inline void receive_rejection(uint64_t from, uint64_t rejected_index, uin
  */
 static inline void become_leader_with_votes(uint64_t voter, uint64_t second_voter)
 {
-	for (int i = 0; i < 5000 && !cons_core_is_elected(w.core); i++) {
-		struct cons_frame request, vote = {.type = CONS_FRAME_VOTE_RESULT};
+	for (int i = 0; i < 5000 && !consensus_core_is_elected(w.core); i++) {
+		struct consensus_frame request, vote = {.type = CONSENSUS_FRAME_VOTE_RESULT};
 
 		advance_clock(1);
-		if (!find_sent_frame(voter, CONS_FRAME_VOTE, &request))
+		if (!find_sent_frame(voter, CONSENSUS_FRAME_VOTE, &request))
 			continue;
 		clear_sent();
 		vote.term = request.term;
@@ -455,11 +461,11 @@ static inline void become_leader_with_votes(uint64_t voter, uint64_t second_vote
 		if (second_voter != 0)
 			receive_frame(second_voter, vote);
 	}
-	assert_true(cons_core_is_elected(w.core));
-	receive_ack(voter, cons_core_last_index(w.core));
+	assert_true(consensus_core_is_elected(w.core));
+	receive_ack(voter, consensus_core_last_index(w.core));
 	if (second_voter != 0)
-		receive_ack(second_voter, cons_core_last_index(w.core));
-	assert_true(cons_core_is_leader(w.core));
+		receive_ack(second_voter, consensus_core_last_index(w.core));
+	assert_true(consensus_core_is_leader(w.core));
 }
 
 /* In a group of two or three members, the vote of one peer is enough. */
@@ -476,7 +482,7 @@ static inline void advance_with_acks(uint64_t follower, uint64_t ms)
 {
 	for (uint64_t end = w.now_ms + ms; w.now_ms < end;) {
 		advance_clock(20);
-		receive_ack(follower, cons_core_last_index(w.core));
+		receive_ack(follower, consensus_core_last_index(w.core));
 	}
 }
 
@@ -485,9 +491,9 @@ static inline void advance_with_append_replies(uint64_t follower, uint64_t ms)
 {
 	for (uint64_t end = w.now_ms + ms; w.now_ms < end;) {
 		advance_clock(1);
-		if (find_sent_frame(follower, CONS_FRAME_APPEND, NULL)) {
+		if (find_sent_frame(follower, CONSENSUS_FRAME_APPEND, NULL)) {
 			clear_sent();
-			receive_ack(follower, cons_core_last_index(w.core));
+			receive_ack(follower, consensus_core_last_index(w.core));
 		}
 	}
 	clear_sent();
@@ -495,10 +501,10 @@ static inline void advance_with_append_replies(uint64_t follower, uint64_t ms)
 
 static inline void propose(void)
 {
-	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, "c", 1);
+	struct consensus_entry *e = consensus_entry_new(0, CONSENSUS_COMMAND, "c", 1);
 	uint64_t first_index, term;
 
-	assert_int_equal(cons_core_propose(w.core, w.now_ms, &e, 1, &first_index, &term), 0);
-	cons_entry_unref(e);
+	assert_int_equal(consensus_core_propose(w.core, w.now_ms, &e, 1, &first_index, &term), 0);
+	consensus_entry_unref(e);
 	complete_writes_unless_slow();
 }

@@ -35,7 +35,7 @@ enum sw_log_level sw_log_min_level(void)
 void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv *kv)
 {
 	if (level == SW_LOG_ERROR)
-		dprintf(1, "%s: %s=%s\n", event, kv->key, kv->s);
+		dprintf(1, "%s: %s=%s\n", event, kv->key, kv->text);
 }
 
 /* Prints a setting, unless it is NULL. The test program's own folder is shown as BIN/. */

@@ -39,7 +39,7 @@ static inline const char *test_cluster_id(void)
 	static struct sw_id_text id;
 
 	id = sw_id(CLUSTER_ID);
-	return id.s;
+	return id.text;
 }
 
 static inline void on_fatal(void *arg, const struct sw_error *reason)
@@ -71,7 +71,7 @@ static inline struct credentials make_node_credentials(const struct world *w, ui
 	struct sw_error err;
 
 	assert_int_equal(pki_new_key_and_csr(&creds.key, &csr, &err), 0);
-	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(node_id).s, ou, test_cluster_id(),
+	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(node_id).text, ou, test_cluster_id(),
 				  lifetime_ms, &creds.cert, &err),
 			 0);
 	return creds;
@@ -194,8 +194,9 @@ static inline void write_node(struct group *g, uint64_t id, Pb__NodeRole role)
 
 static inline size_t count_voters(const struct group *g)
 {
-	struct cons_member list[MAX_MEMBERS];
-	size_t n = cons_members(g->members[0].manager->cons, list, MAX_MEMBERS), voters = 0;
+	struct consensus_member list[MAX_MEMBERS];
+	size_t n = consensus_members(g->members[0].manager->consensus, list, MAX_MEMBERS),
+	       voters = 0;
 
 	for (size_t i = 0; i < n; i++)
 		voters += list[i].voter;

@@ -23,8 +23,8 @@ static void an_ipv6_address_embeds_the_ipv4_address(void **state)
 	struct in6_addr ipv6 = addr_to_ipv6(TASK_ADDRESS), other;
 
 	(void)state;
-	assert_string_equal(addr_text(ADDR_IPV4, TASK_ADDRESS).s, "172.18.0.5");
-	assert_string_equal(addr_text(ADDR_IPV6, TASK_ADDRESS).s, "fd6e:86b3:4c05::ac12:5");
+	assert_string_equal(addr_text(ADDR_IPV4, TASK_ADDRESS).text, "172.18.0.5");
+	assert_string_equal(addr_text(ADDR_IPV6, TASK_ADDRESS).text, "fd6e:86b3:4c05::ac12:5");
 	assert_int_equal(addr_from_ipv6(&ipv6), TASK_ADDRESS);
 	assert_int_equal(inet_pton(AF_INET6, "fd6e:86b3:4c05:1::ac12:5", &other), 1);
 	assert_int_equal(addr_from_ipv6(&other), 0);
@@ -56,7 +56,7 @@ static void a_bind_address_selects_its_address_families(void **state)
 		assert_int_equal(addr_bind_covers_family(&b, ADDR_IPV6), cases[i].ipv6);
 		assert_int_equal(addr_bind_is_specific(&b), cases[i].specific);
 		if (cases[i].specific)
-			assert_string_equal(addr_bind_text(&b).s, cases[i].text);
+			assert_string_equal(addr_bind_text(&b).text, cases[i].text);
 	}
 	assert_false(addr_bind_parse("localhost", "", &b));
 	assert_false(addr_bind_parse("[::1]", "", &b));
@@ -108,7 +108,7 @@ static size_t count_steps(const struct plan *plan, enum plan_op op, enum addr_fa
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < plan->n; i++)
+	for (size_t i = 0; i < plan->n_steps; i++)
 		n += plan->steps[i].op == op && plan->steps[i].family == family;
 	return n;
 }
@@ -144,7 +144,7 @@ static void a_sandbox_has_ipv6_only_for_outbound_traffic(void **state)
 	assert_int_equal(count_steps(&plan, PLAN_PUT_ADDR, ADDR_IPV6), 1);
 	assert_int_equal(count_steps(&plan, PLAN_PUT_GATEWAY, ADDR_IPV4), 1);
 	assert_int_equal(count_steps(&plan, PLAN_PUT_GATEWAY, ADDR_IPV6), 1);
-	assert_int_equal(plan.steps[plan.n - 1].index, PLAN_ETH_INDEX + 1);
+	assert_int_equal(plan.steps[plan.n_steps - 1].index, PLAN_ETH_INDEX + 1);
 	plan_fini(&plan);
 }
 
@@ -165,12 +165,12 @@ static void existing_addresses_are_not_added_again(void **state)
 	(void)state;
 	plan_sandbox_diff(&sandbox, &actual, &plan);
 	plan_ensure_addr(&plan, PLAN_INNER, &actual, PLAN_ETH_INDEX + 1, TASK_ADDRESS, 16, true);
-	assert_int_equal(plan.n, 0);
+	assert_int_equal(plan.n_steps, 0);
 	actual.gateways[ADDR_IPV6] = 0;
 	actual.n_addrs = 1;
 	plan_sandbox_diff(&sandbox, &actual, &plan);
 	plan_ensure_addr(&plan, PLAN_INNER, &actual, PLAN_ETH_INDEX + 1, TASK_ADDRESS, 16, true);
-	assert_int_equal(plan.n, 2);
+	assert_int_equal(plan.n_steps, 2);
 	assert_int_equal(plan.steps[0].family, ADDR_IPV6);
 	assert_int_equal(plan.steps[1].family, ADDR_IPV6);
 	plan_fini(&plan);
@@ -180,7 +180,7 @@ static size_t count_ipv6_steps(const struct plan *plan)
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < plan->n; i++)
+	for (size_t i = 0; i < plan->n_steps; i++)
 		n += plan->steps[i].family == ADDR_IPV6;
 	return n;
 }

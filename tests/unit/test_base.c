@@ -160,13 +160,13 @@ static void ids_survive_a_round_trip(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		struct sw_id_text text = sw_id(cases[i]);
+		struct sw_id_text result = sw_id(cases[i]);
 
-		assert_int_equal(strlen(text.s), SW_ID_LEN);
-		assert_true(sw_id_parse(text.s, &id));
+		assert_int_equal(strlen(result.text), SW_ID_LEN);
+		assert_true(sw_id_parse(result.text, &id));
 		assert_true(id == cases[i]);
-		text.s[5] = 0;
-		assert_true(sw_id_parse_prefix(text.s, &lo, &hi));
+		result.text[5] = 0;
+		assert_true(sw_id_parse_prefix(result.text, &lo, &hi));
 		assert_true(lo <= cases[i] && cases[i] <= hi);
 	}
 	assert_false(sw_id_parse("", &id));
@@ -191,7 +191,7 @@ static void strmap_is_sorted(void **state)
 	assert_ptr_equal(sw_strmap_remove(&m, "a"), &values[0]);
 	assert_false(sw_strmap_has(&m, "a"));
 	assert_null(sw_strmap_remove(&m, "a"));
-	assert_int_equal(m.n, 2);
+	assert_int_equal(m.n_entries, 2);
 	sw_strmap_fini(&m, NULL);
 }
 

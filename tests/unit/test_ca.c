@@ -96,7 +96,7 @@ static struct rpc_peer manager_peer(int64_t signed_at_ms)
 	id = sw_id(NODE_ID);
 	return (struct rpc_peer){.role = RPC_ROLE_MANAGER,
 				 .node_id = NODE_ID,
-				 .name = id.s,
+				 .name = id.text,
 				 .serial = "1",
 				 .issued_ms = signed_at_ms};
 }

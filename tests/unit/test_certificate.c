@@ -2,7 +2,7 @@
 /*
  * Tests how a manager loads its certificate. If the certificate has expired, the manager extends
  * its validity by signing a copy with the root CA's key. That key is stored in the Raft log. Raft
- * (the cons_* functions, short for "consensus") is simulated.
+ * (the consensus_* functions, short for "consensus") is simulated.
  */
 #include "base/clock.h"
 #include "tests/unit/manager_world.h"
@@ -13,9 +13,10 @@ static struct {
 	Pb__Command entry;    /* the only valid entry in the Raft log; not applied yet */
 } fixture;
 
-void cons_for_each_unapplied(const struct cons *c,
-			     void (*cb)(void *arg, uint64_t index, const uint8_t *data, size_t n),
-			     void *arg)
+void consensus_for_each_unapplied(const struct consensus *c,
+				  void (*cb)(void *arg, uint64_t index, const uint8_t *data,
+					     size_t n),
+				  void *arg)
 {
 	sw_autofree uint8_t *data = NULL;
 	size_t n = msg_pack(&fixture.entry.base, &data);
@@ -25,7 +26,7 @@ void cons_for_each_unapplied(const struct cons *c,
 	cb(arg, 2, data, n);
 }
 
-int cons_encrypt_key_file(struct cons *c, struct sw_error *err)
+int consensus_encrypt_key_file(struct consensus *c, struct sw_error *err)
 {
 	(void)c, (void)err;
 	return 0;
@@ -39,7 +40,7 @@ static int fixture_setup(void **state)
 	assert_non_null(mkdtemp(fixture.member.identity_dir));
 	fixture.manager.options.identity_dir = fixture.member.identity_dir;
 	fixture.manager.store = store_new();
-	fixture.manager.cons = (struct cons *)&fixture;
+	fixture.manager.consensus = (struct consensus *)&fixture;
 	return setup(state);
 }
 
@@ -102,7 +103,7 @@ static void a_certificate_is_not_extended_before_the_raft_log_is_open(void **sta
 
 	write_identity(w, &fixture.member, FIRST_MANAGER_ID, -DAY_MS / 2);
 	add_row(PB__KIND__KIND_CLUSTER, w->ca, w->ca_key, DAY_MS);
-	fixture.manager.cons = NULL;
+	fixture.manager.consensus = NULL;
 	assert_int_equal(certificate_load(&fixture.manager, &err), 0);
 	assert_false(pki_is_valid_at(&fixture.manager.cert, sw_wall_ms()));
 }

@@ -140,9 +140,9 @@ static void template_values_describe_the_task_its_service_and_its_node(void **st
 
 static void containers_have_the_same_labels_as_in_docker(void **state)
 {
-	sw_autofree char *id_label = sw_asprintf("com.docker.swarm.task.id=%s", sw_id(5).s);
+	sw_autofree char *id_label = sw_asprintf("com.docker.swarm.task.id=%s", sw_id(5).text);
 	sw_autofree char *name_label =
-		sw_asprintf("com.docker.swarm.task.name=web.2.%s", sw_id(5).s);
+		sw_asprintf("com.docker.swarm.task.name=web.2.%s", sw_id(5).text);
 	char **labels = task_labels(&fixture.task);
 
 	(void)state;

@@ -133,7 +133,7 @@ static void record_changes(const struct store_tx *tx)
 		       store_tx_next_edit(tx, kind, &it, &id, &updated)) {
 			const struct store_object *old = store_get(fixture.store, kind, id);
 			const char *kind_name = kind_value->name + strlen("KIND_");
-			sw_autofree char *label = sw_asprintf("%s %s", kind_name, sw_id(id).s);
+			sw_autofree char *label = sw_asprintf("%s %s", kind_name, sw_id(id).text);
 
 			if (updated == NULL) {
 				sw_buf_addf(&fixture.changes, "- %s\n", label);

@@ -22,7 +22,7 @@
 
 static void receive_removal_notice(uint64_t from, uint64_t term, uint64_t conf_index)
 {
-	struct cons_frame f = {.type = CONS_FRAME_REMOVED, .term = term};
+	struct consensus_frame f = {.type = CONSENSUS_FRAME_REMOVED, .term = term};
 
 	f.removed.conf_index = conf_index;
 	receive_frame(from, f);
@@ -43,13 +43,13 @@ static void a_new_member_is_not_mistaken_for_a_removed_one(void **state)
 	receive_append(2, 3, 2, 2, 2, ENTRIES({3, NULL}));
 	clear_sent();
 	advance_clock(1000);
-	assert_true(find_sent_frame(2, CONS_FRAME_VOTE, NULL));
+	assert_true(find_sent_frame(2, CONSENSUS_FRAME_VOTE, NULL));
 	receive_removal_notice(2, 3, 5);
 	assert_string_equal(w.fatal_error.msg, "");
-	assert_false(cons_core_has_failed(w.core));
+	assert_false(consensus_core_has_failed(w.core));
 	/* We can still be added. */
 	receive_append(2, 3, 3, 3, 4, ENTRIES({3, "VVVs"}));
-	assert_int_equal(cons_core_applied_index(w.core), 4);
+	assert_int_equal(consensus_core_applied_index(w.core), 4);
 }
 
 static void a_removed_member_is_notified(void **state)
@@ -64,15 +64,15 @@ static void a_removed_member_is_notified(void **state)
 /* ---- frames from peers ---- */
 
 /* Returns a frame with a whole snapshot in one chunk. The frame points into `conf`. */
-static struct cons_frame snapshot_frame(uint64_t term, uint64_t index,
-					uint8_t conf[MAX_RAFT_CONF_SIZE])
+static struct consensus_frame snapshot_frame(uint64_t term, uint64_t index,
+					     uint8_t conf[MAX_RAFT_CONF_SIZE])
 {
-	struct cons_frame f = {.type = CONS_FRAME_SNAPSHOT, .term = term};
+	struct consensus_frame f = {.type = CONSENSUS_FRAME_SNAPSHOT, .term = term};
 
 	f.snapshot.index = index;
 	f.snapshot.last_term = f.snapshot.conf_index = 1;
-	f.snapshot.total_bytes = f.snapshot.n = 4;
-	f.snapshot.p = (const uint8_t *)"four";
+	f.snapshot.total_bytes = f.snapshot.len = 4;
+	f.snapshot.data = (const uint8_t *)"four";
 	f.snapshot.conf_len = (uint32_t)encode_raft_conf("VVV", conf);
 	f.snapshot.conf = conf;
 	return f;
@@ -84,13 +84,13 @@ static struct cons_frame snapshot_frame(uint64_t term, uint64_t index,
  */
 static void a_snapshot_from_a_former_leader_is_rejected(void **state)
 {
-	struct cons_frame f;
+	struct consensus_frame f;
 	uint8_t conf[MAX_RAFT_CONF_SIZE];
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	receive_frame(2, snapshot_frame(4, 50, conf));
-	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONSENSUS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.term, 5);
 	assert_int_equal(f.append_result.rejected_index, 50);
 	assert_int_equal(f.append_result.last_index, 49);
@@ -99,15 +99,15 @@ static void a_snapshot_from_a_former_leader_is_rejected(void **state)
 /* S2: the leader may resend entries that we have already replaced with a snapshot. */
 static void an_append_may_begin_before_our_snapshot(void **state)
 {
-	struct cons_frame f;
+	struct consensus_frame f;
 
 	(void)state;
 	start_core_from_snapshot(1, 5, 50, "VVV", NULL, 0);
 	receive_append(2, 5, 48, 1, 52, ENTRIES({1, NULL}, {1, NULL}, {5, NULL}, {5, NULL}));
-	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONSENSUS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.rejected_index, 0);
 	assert_int_equal(f.append_result.last_index, 52);
-	assert_int_equal(cons_core_applied_index(w.core), 52);
+	assert_int_equal(consensus_core_applied_index(w.core), 52);
 }
 
 static void the_log_on_disk_may_overlap_the_snapshot(void **state)
@@ -115,33 +115,33 @@ static void the_log_on_disk_may_overlap_the_snapshot(void **state)
 	(void)state;
 	initial_snapshot_overlap = 2;
 	start_core_from_snapshot(1, 5, 50, "VVV", ENTRIES({1, NULL}, {1, NULL}, {5, NULL}));
-	assert_int_equal(cons_core_last_index(w.core), 51);
-	assert_int_equal(cons_core_applied_index(w.core), 50);
-	assert_null(cons_core_entry(w.core, 48));
-	assert_non_null(cons_core_entry(w.core, 49));
-	assert_null(cons_core_entry(w.core, 52));
+	assert_int_equal(consensus_core_last_index(w.core), 51);
+	assert_int_equal(consensus_core_applied_index(w.core), 50);
+	assert_null(consensus_core_entry(w.core, 48));
+	assert_non_null(consensus_core_entry(w.core, 49));
+	assert_null(consensus_core_entry(w.core, 52));
 }
 
 static void a_rejection_sent_to_a_former_leader_echoes_prev_index(void **state)
 {
-	struct cons_frame f;
+	struct consensus_frame f;
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	receive_append(2, 4, 7, 3, 1, NULL, 0);
-	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONSENSUS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.rejected_index, 7);
 	assert_string_equal(w.sent[0].address, "m2");
 }
 
 static void a_follower_with_a_short_log_reports_its_last_index(void **state)
 {
-	struct cons_frame f;
+	struct consensus_frame f;
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}, {4, NULL}, {4, NULL}));
 	receive_append(2, 5, 9, 5, 1, NULL, 0);
-	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONSENSUS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.rejected_index, 9);
 	assert_int_equal(f.append_result.last_index, 3);
 }
@@ -149,12 +149,12 @@ static void a_follower_with_a_short_log_reports_its_last_index(void **state)
 /* S1: the sender would take a rejected_index of 0 to mean success. */
 static void a_rejection_sent_to_a_former_leader_never_has_index_zero(void **state)
 {
-	struct cons_frame f;
+	struct consensus_frame f;
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	receive_append(2, 4, 0, 0, 0, ENTRIES({1, "VVV"}));
-	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONSENSUS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.term, 5);
 	assert_int_equal(f.append_result.rejected_index, 1);
 	assert_int_equal(f.append_result.last_index, 0);
@@ -166,7 +166,7 @@ static void a_rejection_sent_to_a_former_leader_never_has_index_zero(void **stat
  */
 static void an_entry_is_acknowledged_only_after_it_is_on_disk(void **state)
 {
-	struct cons_frame f;
+	struct consensus_frame f;
 	uint64_t first_write_seq;
 
 	(void)state;
@@ -177,11 +177,11 @@ static void an_entry_is_acknowledged_only_after_it_is_on_disk(void **state)
 	receive_append(3, 6, 1, 1, 1, ENTRIES({6, NULL}, {6, NULL}));
 	assert_true(w.queued_seq > first_write_seq);
 	clear_sent();
-	cons_core_writes_durable(w.core, w.now_ms, first_write_seq);
-	assert_false(find_sent_frame(3, CONS_FRAME_APPEND_RESULT, &f) &&
+	consensus_core_writes_durable(w.core, w.now_ms, first_write_seq);
+	assert_false(find_sent_frame(3, CONSENSUS_FRAME_APPEND_RESULT, &f) &&
 		     f.append_result.last_index > 1);
 	complete_disk_writes();
-	assert_true(find_sent_frame(3, CONS_FRAME_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(3, CONSENSUS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.last_index, 3);
 }
 
@@ -194,10 +194,10 @@ static void a_follower_that_becomes_the_sole_voter_begins_a_new_term(void **stat
 	start_core(1, 3, ENTRIES({1, "VV"}, {3, NULL}));
 	receive_append(2, 3, 2, 3, 2, ENTRIES({3, "V"}));
 	receive_append(2, 3, 3, 3, 3, NULL, 0);
-	assert_int_equal(cons_core_applied_index(w.core), 3);
+	assert_int_equal(consensus_core_applied_index(w.core), 3);
 	advance_clock(2000);
-	assert_true(cons_core_is_leader(w.core));
-	assert_int_equal(cons_core_term(w.core), 4);
+	assert_true(consensus_core_is_leader(w.core));
+	assert_int_equal(consensus_core_term(w.core), 4);
 	assert_int_equal(w.term, 4);
 	assert_int_equal(w.vote, 1);
 }
@@ -208,47 +208,48 @@ static void a_follower_that_becomes_the_sole_voter_begins_a_new_term(void **stat
  */
 static void a_refused_pre_vote_carries_our_term(void **state)
 {
-	struct cons_frame f = {.type = CONS_FRAME_VOTE, .term = 3};
+	struct consensus_frame f = {.type = CONSENSUS_FRAME_VOTE, .term = 3};
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	f.vote.last_index = f.vote.last_term = 1;
 	f.vote.pre_vote = true;
 	receive_frame(2, f);
-	assert_true(find_sent_frame(2, CONS_FRAME_VOTE_RESULT, &f));
+	assert_true(find_sent_frame(2, CONSENSUS_FRAME_VOTE_RESULT, &f));
 	assert_false(f.vote_result.granted);
 	assert_int_equal(f.term, 5);
 	assert_string_equal(w.sent[0].address, "m2");
 	/* If the request is for a later term, the reply carries that term instead. */
-	receive_frame(2, (struct cons_frame){CONS_FRAME_VOTE, 9, .vote.pre_vote = true});
-	assert_true(find_sent_frame(2, CONS_FRAME_VOTE_RESULT, &f));
+	receive_frame(2, (struct consensus_frame){CONSENSUS_FRAME_VOTE, 9, .vote.pre_vote = true});
+	assert_true(find_sent_frame(2, CONSENSUS_FRAME_VOTE_RESULT, &f));
 	assert_false(f.vote_result.granted);
 	assert_int_equal(f.term, 9);
 }
 
 static void a_log_must_begin_with_a_configuration(void **state)
 {
-	struct cons_disk_state disk = {.term = 1, .first_index = 1, .n_entries = 1};
-	const struct cons_core_options options = {.raft_id = 1, .address = "me"};
-	struct cons_core *core;
+	struct consensus_disk_state disk = {.term = 1, .first_index = 1, .n_entries = 1};
+	const struct consensus_core_options options = {.raft_id = 1, .address = "me"};
+	struct consensus_core *core;
 
 	(void)state;
 	memset(&w, 0, sizeof w);
-	disk.entries = sw_new(struct cons_entry *);
-	disk.entries[0] = cons_entry_new(1, CONS_COMMAND, "c", 1);
-	assert_int_equal(cons_core_new(&options, &(struct cons_io){0}, &disk, 0, &core, NULL),
-			 SW_ECORRUPT);
-	cons_disk_state_fini(&disk);
+	disk.entries = sw_new(struct consensus_entry *);
+	disk.entries[0] = consensus_entry_new(1, CONSENSUS_COMMAND, "c", 1);
+	assert_int_equal(
+		consensus_core_new(&options, &(struct consensus_io){0}, &disk, 0, &core, NULL),
+		SW_ECORRUPT);
+	consensus_disk_state_fini(&disk);
 }
 
 static void an_undecodable_frame_does_not_make_its_sender_reachable(void **state)
 {
-	struct cons_member members[3];
+	struct consensus_member members[3];
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
-	cons_core_receive(w.core, w.now_ms, 2, "m2", (const uint8_t *)"junk", 4);
-	assert_int_equal(cons_core_members(w.core, members, 3), 3);
+	consensus_core_receive(w.core, w.now_ms, 2, "m2", (const uint8_t *)"junk", 4);
+	assert_int_equal(consensus_core_members(w.core, members, 3), 3);
 	assert_false(members[1].reachable);
 }
 
@@ -262,7 +263,7 @@ static void a_sole_voter_starts_in_a_new_term(void **state)
 	start_core_from_snapshot(1, 5, 10, "V", ENTRIES({5, NULL}));
 	assert_true(w.is_leader);
 	assert_int_equal(w.term, 6);
-	assert_int_equal(cons_core_applied_conf_index(w.core), 1);
+	assert_int_equal(consensus_core_applied_conf_index(w.core), 1);
 	teardown(NULL);
 	start_core_from_snapshot(1, 5, 10, "V", ENTRIES({5, "-V"}));
 	assert_int_equal(w.term, 5);
@@ -277,10 +278,10 @@ static void one_snapshot_is_installed_at_a_time(void **state)
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	w.slow_disk = true;
 	receive_frame(2, snapshot_frame(5, 50, conf));
-	assert_true(find_sent_frame(2, CONS_FRAME_SNAPSHOT_ACK, NULL));
+	assert_true(find_sent_frame(2, CONSENSUS_FRAME_SNAPSHOT_ACK, NULL));
 	clear_sent();
 	receive_frame(2, snapshot_frame(5, 60, conf));
-	assert_false(find_sent_frame(2, CONS_FRAME_SNAPSHOT_ACK, NULL));
+	assert_false(find_sent_frame(2, CONSENSUS_FRAME_SNAPSHOT_ACK, NULL));
 	complete_disk_writes();
 	assert_int_equal(w.restored_index, 50);
 	receive_frame(2, snapshot_frame(5, 60, conf));
@@ -294,12 +295,12 @@ static void one_snapshot_is_installed_at_a_time(void **state)
  */
 static void a_late_vote_does_not_disturb_a_follower(void **state)
 {
-	struct cons_frame f = {.type = CONS_FRAME_VOTE_RESULT, .term = 9};
+	struct consensus_frame f = {.type = CONSENSUS_FRAME_VOTE_RESULT, .term = 9};
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	receive_frame(2, f);
-	assert_int_equal(cons_core_term(w.core), 5);
+	assert_int_equal(consensus_core_term(w.core), 5);
 }
 
 /*
@@ -312,7 +313,7 @@ static void no_frame_is_sent_to_member_zero(void **state)
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	w.slow_disk = true;
 	receive_append(2, 5, 1, 1, 1, ENTRIES({5, NULL}));
-	cons_core_peer_lost(w.core, w.now_ms, 2);
+	consensus_core_peer_lost(w.core, w.now_ms, 2);
 	complete_disk_writes();
 	for (size_t i = 0; i < w.n_sent; i++)
 		assert_int_not_equal(w.sent[i].to, 0);
@@ -325,22 +326,22 @@ static void a_lost_leader_is_replaced_at_once(void **state)
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
 	clear_sent();
-	cons_core_peer_lost(w.core, w.now_ms, 2);
+	consensus_core_peer_lost(w.core, w.now_ms, 2);
 	advance_clock(20);
-	assert_true(find_sent_frame(3, CONS_FRAME_VOTE, NULL));
+	assert_true(find_sent_frame(3, CONSENSUS_FRAME_VOTE, NULL));
 }
 
 /* S16: all entries of a conflicting term are skipped in one round trip, rather than one by one. */
 static void a_conflicting_term_is_skipped_in_one_step(void **state)
 {
-	struct cons_frame f;
+	struct consensus_frame f;
 
 	(void)state;
 	start_core(1, 5,
 		   ENTRIES({1, "VVV"}, {4, NULL}, {4, NULL}, {4, NULL}, {4, NULL}, {4, NULL},
 			   {4, NULL}, {4, NULL}));
 	receive_append(2, 6, 8, 5, 1, NULL, 0);
-	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONSENSUS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.rejected_index, 8);
 	assert_int_equal(f.append_result.last_index, 1);
 }
@@ -351,9 +352,9 @@ static void terms_never_decrease_in_a_log(void **state)
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	receive_append(2, 6, 1, 1, 1, ENTRIES({4, NULL}, {3, NULL}));
-	assert_int_equal(cons_core_last_index(w.core), 1);
+	assert_int_equal(consensus_core_last_index(w.core), 1);
 	receive_append(2, 6, 1, 1, 1, ENTRIES({3, NULL}, {4, NULL}));
-	assert_int_equal(cons_core_last_index(w.core), 3);
+	assert_int_equal(consensus_core_last_index(w.core), 3);
 }
 
 /* ---- the core as leader ---- */
@@ -368,13 +369,13 @@ static void membership_changes_wait_until_all_voters_are_up_to_date(void **state
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	become_leader(2);
-	last_index = cons_core_last_index(w.core);
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, "m4"), 0);
+	last_index = consensus_core_last_index(w.core);
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 4, "m4"), 0);
 	advance_with_acks(2, 300);
-	assert_int_equal(cons_core_last_index(w.core), last_index);
+	assert_int_equal(consensus_core_last_index(w.core), last_index);
 	receive_ack(3, last_index);
 	advance_with_acks(2, 50);
-	assert_int_equal(cons_core_last_index(w.core), last_index + 1);
+	assert_int_equal(consensus_core_last_index(w.core), last_index + 1);
 }
 
 /* Advances the clock while members 2 and 3 answer. */
@@ -382,7 +383,7 @@ static void advance_with_two_followers(uint64_t ms)
 {
 	for (uint64_t end_ms = w.now_ms + ms; w.now_ms < end_ms;) {
 		advance_with_acks(2, 20);
-		receive_ack(3, cons_core_last_index(w.core));
+		receive_ack(3, consensus_core_last_index(w.core));
 	}
 }
 
@@ -396,17 +397,17 @@ static void two_dead_voters_do_not_block_each_others_removal(void **state)
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVVVV"}));
 	become_leader_with_votes(2, 3);
-	last_index = cons_core_last_index(w.core);
-	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 5), 0);
+	last_index = consensus_core_last_index(w.core);
+	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 5), 0);
 	advance_with_two_followers(100);
-	assert_int_equal(cons_core_applied_index(w.core), last_index + 1);
+	assert_int_equal(consensus_core_applied_index(w.core), last_index + 1);
 	/* A live voter cannot be removed while another voter is dead. */
-	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
+	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 3), 0);
 	advance_with_two_followers(11000);
-	assert_int_equal(cons_core_last_index(w.core), last_index + 1);
-	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 4), 0);
+	assert_int_equal(consensus_core_last_index(w.core), last_index + 1);
+	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 4), 0);
 	advance_with_two_followers(100);
-	assert_int_equal(cons_core_applied_index(w.core), last_index + 2);
+	assert_int_equal(consensus_core_applied_index(w.core), last_index + 2);
 }
 
 /*
@@ -421,31 +422,32 @@ static void a_configuration_inside_a_batch_does_not_block_the_next_change(void *
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	receive_append(2, 5, 1, 1, 1, ENTRIES({5, NULL}, {5, "VVVs"}, {5, NULL}));
 	become_leader(2);
-	last_index = cons_core_last_index(w.core);
+	last_index = consensus_core_last_index(w.core);
 	receive_ack(3, last_index);
-	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 4), 0);
+	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 4), 0);
 	advance_with_acks(2, 100);
-	assert_int_equal(cons_core_last_index(w.core), last_index + 1);
+	assert_int_equal(consensus_core_last_index(w.core), last_index + 1);
 	assert_int_equal(w.change_status, 0);
 }
 
 static void the_number_of_members_is_bounded(void **state)
 {
-	char roles[CONS_MAX_MEMBERS + 1] = "";
+	char roles[CONSENSUS_MAX_MEMBERS + 1] = "";
 
 	(void)state;
-	for (size_t i = 0; i < CONS_MAX_MEMBERS - 1; i++)
+	for (size_t i = 0; i < CONSENSUS_MAX_MEMBERS - 1; i++)
 		strcat(roles, i < 3 ? "V" : "s");
 	start_core(1, 5, ENTRIES({1, roles}));
 	become_leader(2);
 	/* There is room for one more. */
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 100, "m"), 0);
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 100, "m"), 0);
 	teardown(NULL);
 	strcat(roles, "s");
 	start_core(1, 5, ENTRIES({1, roles}));
 	become_leader(2);
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 100, "m"), SW_EFULL);
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 5, "m5"), 0); /* already a member */
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 100, "m"), SW_EFULL);
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 5, "m5"),
+			 0); /* already a member */
 }
 
 /* S7: a leader never removes itself from the cluster; it hands over leadership first. */
@@ -456,12 +458,12 @@ static void a_leader_hands_over_before_it_leaves(void **state)
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	become_leader(2);
-	receive_ack(3, cons_core_last_index(w.core));
-	last_index = cons_core_last_index(w.core);
-	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 1), SW_ENOTLEADER);
+	receive_ack(3, consensus_core_last_index(w.core));
+	last_index = consensus_core_last_index(w.core);
+	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 1), SW_ENOTLEADER);
 	advance_with_acks(2, 100);
-	assert_true(find_sent_frame(0, CONS_FRAME_TIMEOUT_NOW, NULL));
-	assert_int_equal(cons_core_last_index(w.core), last_index);
+	assert_true(find_sent_frame(0, CONSENSUS_FRAME_TIMEOUT_NOW, NULL));
+	assert_int_equal(consensus_core_last_index(w.core), last_index);
 }
 
 /*
@@ -487,7 +489,7 @@ static void only_one_snapshot_is_sent_at_a_time(void **state)
 /* S17: the follower receives the whole snapshot, but restarts before it can report success. */
 static void a_snapshot_that_was_lost_is_sent_again(void **state)
 {
-	struct cons_frame f = {.type = CONS_FRAME_SNAPSHOT_ACK};
+	struct consensus_frame f = {.type = CONSENSUS_FRAME_SNAPSHOT_ACK};
 
 	(void)state;
 	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
@@ -496,16 +498,16 @@ static void a_snapshot_that_was_lost_is_sent_again(void **state)
 	receive_rejection(3, 101, 0);
 	advance_with_acks(2, 100);
 	assert_int_equal(w.n_snapshots_opened, 1);
-	f.term = cons_core_term(w.core);
+	f.term = consensus_core_term(w.core);
 	f.ack.index = 100;
 	f.ack.received_bytes = 10;
 	receive_frame(3, f);
 	/* A successful result from an earlier term says nothing about this transfer. */
-	f = (struct cons_frame){.type = CONS_FRAME_APPEND_RESULT, .term = 5};
+	f = (struct consensus_frame){.type = CONSENSUS_FRAME_APPEND_RESULT, .term = 5};
 	f.append_result.last_index = 100;
 	receive_frame(3, f);
 	for (int i = 0; i < 30; i++) {
-		receive_rejection(3, cons_core_last_index(w.core), 0);
+		receive_rejection(3, consensus_core_last_index(w.core), 0);
 		advance_with_acks(2, 100);
 	}
 	assert_int_equal(w.n_snapshots_opened, 2);
@@ -514,7 +516,7 @@ static void a_snapshot_that_was_lost_is_sent_again(void **state)
 /* S11: a peer must not be considered unreachable just because we sent it nothing for a while. */
 static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 {
-	struct cons_frame f;
+	struct consensus_frame f;
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VV"}));
@@ -522,7 +524,7 @@ static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 	for (uint64_t idle_ms = 10; idle_ms < 400; idle_ms += 10) {
 		advance_with_append_replies(2, idle_ms);
 		propose();
-		assert_true(find_sent_frame(2, CONS_FRAME_APPEND, &f));
+		assert_true(find_sent_frame(2, CONSENSUS_FRAME_APPEND, &f));
 		assert_int_equal(f.append.n_entries, 1);
 	}
 }
@@ -539,13 +541,13 @@ static void a_second_voter_writes_its_promotion_before_the_leader_does(void **st
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "V"}));
 	advance_clock(50);
-	assert_true(cons_core_is_leader(w.core));
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
+	assert_true(consensus_core_is_leader(w.core));
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
 	advance_clock(50);
-	last_index = cons_core_last_index(w.core);
+	last_index = consensus_core_last_index(w.core);
 	receive_ack(2, last_index);
 	advance_clock(50);
-	assert_int_equal(cons_core_last_index(w.core), last_index + 1);
+	assert_int_equal(consensus_core_last_index(w.core), last_index + 1);
 	assert_int_equal(w.last_written_index, last_index);
 	receive_ack(2, last_index + 1);
 	assert_int_equal(w.last_written_index, last_index + 1);
@@ -564,10 +566,10 @@ static void a_delayed_promotion_is_written_when_the_second_voter_takes_over(void
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "V"}));
 	advance_clock(50);
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
 	advance_clock(50);
-	last_index = cons_core_last_index(w.core);
-	term = cons_core_term(w.core);
+	last_index = consensus_core_last_index(w.core);
+	term = consensus_core_term(w.core);
 	receive_ack(2, last_index);
 	advance_clock(50);
 	assert_int_equal(w.last_written_index, last_index);
@@ -585,13 +587,13 @@ static void the_remaining_voter_writes_a_removal_before_sending_it(void **state)
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVs"}));
 	become_leader(2);
-	last_index = cons_core_last_index(w.core);
+	last_index = consensus_core_last_index(w.core);
 	receive_ack(3, last_index);
-	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 2), 0);
+	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 2), 0);
 	w.slow_disk = true;
 	clear_sent();
 	advance_clock(100);
-	assert_int_equal(cons_core_last_index(w.core), last_index + 1);
+	assert_int_equal(consensus_core_last_index(w.core), last_index + 1);
 	propose();
 	advance_clock(100);
 	assert_false(entry_was_sent(last_index + 1) || entry_was_sent(last_index + 2));
@@ -603,13 +605,13 @@ static void the_remaining_voter_writes_a_removal_before_sending_it(void **state)
 /* S13: a delayed or duplicated rejection may date from before the follower caught up. */
 static void a_late_rejection_does_not_stop_replication(void **state)
 {
-	struct cons_frame f;
+	struct consensus_frame f;
 	uint64_t last_index;
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}, {5, NULL}, {5, NULL}));
 	become_leader(2);
-	last_index = cons_core_last_index(w.core);
+	last_index = consensus_core_last_index(w.core);
 	receive_ack(3, last_index);
 	/* Member 3 stops answering, so we send it new entries only along with heartbeats. */
 	advance_with_acks(2, 1000);
@@ -617,7 +619,7 @@ static void a_late_rejection_does_not_stop_replication(void **state)
 	propose();
 	clear_sent();
 	advance_with_acks(2, 200);
-	assert_true(find_sent_frame(3, CONS_FRAME_APPEND, &f));
+	assert_true(find_sent_frame(3, CONSENSUS_FRAME_APPEND, &f));
 	assert_int_equal(f.append.prev_index, last_index);
 	assert_int_equal(f.append.n_entries, 1);
 }
@@ -625,21 +627,21 @@ static void a_late_rejection_does_not_stop_replication(void **state)
 /* S16: our entries from earlier terms may still match the leader's log. */
 static void only_the_conflicting_term_is_skipped(void **state)
 {
-	struct cons_frame f;
+	struct consensus_frame f;
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}, {2, NULL}, {2, NULL}, {4, NULL}, {4, NULL}));
 	receive_append(2, 6, 5, 5, 1, NULL, 0);
-	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONSENSUS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.last_index, 3);
 	/* Committed entries are never skipped. */
 	receive_append(2, 6, 2, 2, 2, NULL, 0);
 	receive_append(2, 6, 3, 3, 2, NULL, 0);
-	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONSENSUS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.last_index, 2);
 	receive_append(2, 6, 4, 4, 4, NULL, 0);
 	receive_append(2, 6, 5, 5, 4, NULL, 0);
-	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONSENSUS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.last_index, 4);
 }
 

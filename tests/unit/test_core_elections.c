@@ -41,7 +41,7 @@ static void nothing_is_sent_until_the_vote_is_on_disk(void **state)
 	assert_int_equal(w.n_sent, 0);
 	w.term_write_fails = false;
 	advance_clock(100);
-	assert_true(last_frame_sent(2, CONS_FRAME_VOTE_RESULT).vote_result.granted);
+	assert_true(last_frame_sent(2, CONSENSUS_FRAME_VOTE_RESULT).vote_result.granted);
 	assert_int_equal(w.vote, 2);
 }
 
@@ -55,20 +55,21 @@ static void a_leader_that_cannot_write_a_new_term_suspends_all_work(void **state
 	receive_append(2, 7, 3, 6, 3, NULL, 0);
 	clear_sent();
 	expect_not_leader(SW_EUNAVAIL);
-	assert_int_equal(cons_core_term(w.core), 7);
+	assert_int_equal(consensus_core_term(w.core), 7);
 	complete_disk_writes();
-	cons_core_peer_lost(w.core, w.now_ms, 2);
+	consensus_core_peer_lost(w.core, w.now_ms, 2);
 	assert_int_equal(ms_until_tick(), 100);
 	advance_clock(1000);
 	assert_int_equal(w.n_sent, 0);
-	assert_int_equal(cons_core_applied_index(w.core), 2);
+	assert_int_equal(consensus_core_applied_index(w.core), 2);
 	w.term_write_fails = false;
-	cons_core_tick(w.core, w.now_ms);
+	consensus_core_tick(w.core, w.now_ms);
 	assert_int_equal(w.term, 7);
 	assert_int_equal(w.leader_id, 2);
-	assert_int_equal(last_frame_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 3);
+	assert_int_equal(last_frame_sent(2, CONSENSUS_FRAME_APPEND_RESULT).append_result.last_index,
+			 3);
 	receive_append(2, 7, 3, 6, 3, NULL, 0);
-	assert_int_equal(cons_core_applied_index(w.core), 3);
+	assert_int_equal(consensus_core_applied_index(w.core), 3);
 }
 
 static void entries_are_not_written_until_the_new_term_is_on_disk(void **state)
@@ -77,12 +78,13 @@ static void entries_are_not_written_until_the_new_term_is_on_disk(void **state)
 	start_as_follower();
 	w.term_write_fails = true;
 	receive_append(3, 6, 1, 1, 1, ENTRIES({6, NULL}, {6, "VVVs"}));
-	cons_core_tick(w.core, w.now_ms);
+	consensus_core_tick(w.core, w.now_ms);
 	assert_int_equal(w.n_written, 0);
 	w.term_write_fails = false;
-	cons_core_tick(w.core, w.now_ms);
+	consensus_core_tick(w.core, w.now_ms);
 	complete_disk_writes();
-	assert_int_equal(last_frame_sent(3, CONS_FRAME_APPEND_RESULT).append_result.last_index, 2);
+	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_APPEND_RESULT).append_result.last_index,
+			 2);
 }
 
 static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
@@ -92,15 +94,15 @@ static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
 	receive_append(2, 5, 1, 1, 1, ENTRIES({5, "V"}));
 	w.term_write_fails = true;
 	advance_clock(2000);
-	cons_core_tick(w.core, w.now_ms);
+	consensus_core_tick(w.core, w.now_ms);
 	expect_not_leader(SW_ENOTLEADER);
-	assert_int_equal(cons_core_leader_id(w.core, NULL), 0);
-	assert_int_equal(cons_core_term(w.core), 5);
+	assert_int_equal(consensus_core_leader_id(w.core, NULL), 0);
+	assert_int_equal(consensus_core_term(w.core), 5);
 	assert_int_equal(ms_until_tick(), 100);
 	assert_false(grants_vote(2, 9, 9, 9));
 	assert_int_equal(w.n_sent, 0);
 	w.term_write_fails = false;
-	cons_core_tick(w.core, w.now_ms);
+	consensus_core_tick(w.core, w.now_ms);
 	complete_disk_writes();
 	assert_true(w.is_leader);
 	assert_int_equal(w.term, 6);
@@ -116,17 +118,18 @@ static void a_sole_voter_restarts_libraft_only_after_its_writes_are_durable(void
 	start_core(1, 5, ENTRIES({1, "VV"}));
 	w.slow_disk = true;
 	receive_append(2, 5, 1, 1, 1, ENTRIES({5, "V"}));
-	receive_frame(2, (struct cons_frame){CONS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {2, 5}});
+	receive_frame(
+		2, (struct consensus_frame){CONSENSUS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {2, 5}});
 	assert_int_equal(w.leader_id, 2);
 	advance_clock(2000);
 	clear_sent();
 	receive_append(2, 5, 2, 5, 2, ENTRIES({5, NULL}));
-	cons_core_tick(w.core, w.now_ms);
+	consensus_core_tick(w.core, w.now_ms);
 	expect_not_leader(SW_ENOTLEADER);
 	assert_int_equal(ms_until_tick(), 100);
 	assert_int_equal(w.leader_id, 0);
 	assert_int_equal(w.term, 5);
-	assert_int_equal(cons_core_last_index(w.core), 2);
+	assert_int_equal(consensus_core_last_index(w.core), 2);
 	complete_disk_writes();
 	assert_int_equal(w.n_sent, 0);
 	assert_true(w.is_leader);
@@ -135,14 +138,14 @@ static void a_sole_voter_restarts_libraft_only_after_its_writes_are_durable(void
 
 static void a_partitioned_member_does_not_raise_its_term(void **state)
 {
-	struct cons_frame f;
+	struct consensus_frame f;
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}, {4, NULL}));
 	advance_clock(399);
 	assert_int_equal(w.n_sent, 0);
 	advance_clock(3000);
-	f = last_frame_sent(3, CONS_FRAME_VOTE);
+	f = last_frame_sent(3, CONSENSUS_FRAME_VOTE);
 	assert_true(f.vote.pre_vote);
 	assert_int_equal(f.vote.candidate_id, 1);
 	assert_int_equal(f.vote.last_index, 2);
@@ -156,35 +159,36 @@ static void a_follower_with_a_live_leader_votes_only_during_a_handover(void **st
 	(void)state;
 	start_as_follower();
 	assert_false(grants_vote(3, 6, 1, 1));
-	receive_frame(3, (struct cons_frame){CONS_FRAME_VOTE, 6,
-					     .vote = {3, 1, 1, .disrupt_leader = true}});
-	assert_true(last_frame_sent(3, CONS_FRAME_VOTE_RESULT).vote_result.granted);
+	receive_frame(3, (struct consensus_frame){CONSENSUS_FRAME_VOTE, 6,
+						  .vote = {3, 1, 1, .disrupt_leader = true}});
+	assert_true(last_frame_sent(3, CONSENSUS_FRAME_VOTE_RESULT).vote_result.granted);
 }
 
 static void the_chosen_successor_campaigns_at_once(void **state)
 {
 	(void)state;
 	start_as_follower();
-	receive_frame(2, (struct cons_frame){CONS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
-	assert_true(last_frame_sent(3, CONS_FRAME_VOTE).vote.disrupt_leader);
+	receive_frame(
+		2, (struct consensus_frame){CONSENSUS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
+	assert_true(last_frame_sent(3, CONSENSUS_FRAME_VOTE).vote.disrupt_leader);
 }
 
 static void a_handover_goes_to_the_named_voter_and_blocks_new_entries(void **state)
 {
-	struct cons_frame f;
+	struct consensus_frame f;
 
 	(void)state;
 	start_as_leader("VVV");
-	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 9), SW_EPRECOND);
-	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 3), 0);
-	f = last_frame_sent(3, CONS_FRAME_TIMEOUT_NOW);
+	assert_int_equal(consensus_core_transfer_leadership(w.core, w.now_ms, 9), SW_EPRECOND);
+	assert_int_equal(consensus_core_transfer_leadership(w.core, w.now_ms, 3), 0);
+	f = last_frame_sent(3, CONSENSUS_FRAME_TIMEOUT_NOW);
 	assert_int_equal(f.term, 6);
 	assert_int_equal(f.timeout_now.last_index, 2);
 	assert_int_equal(f.timeout_now.last_term, 6);
 	assert_int_equal(try_propose(), SW_ENOTLEADER);
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, "m4"), 0);
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 4, "m4"), 0);
 	advance_clock(50);
-	assert_int_equal(cons_core_last_index(w.core), 2);
+	assert_int_equal(consensus_core_last_index(w.core), 2);
 	receive_append(3, 7, 2, 6, 2, NULL, 0);
 	assert_int_equal(w.change_status, SW_ENOTLEADER);
 	expect_not_leader(SW_ENOTLEADER);
@@ -195,11 +199,11 @@ static void heartbeat_and_election_timers_use_the_configured_intervals(void **st
 {
 	(void)state;
 	initial_options =
-		(struct cons_core_options){.heartbeat_ms = 70, .election_timeout_ms = 3000};
+		(struct consensus_core_options){.heartbeat_ms = 70, .election_timeout_ms = 3000};
 	start_as_follower();
 	assert_in_range(ms_until_tick(), 3000, 6000);
 	w.now_ms += ms_until_tick() - 1;
-	cons_core_tick(w.core, w.now_ms);
+	consensus_core_tick(w.core, w.now_ms);
 	assert_int_equal(w.n_sent, 0);
 	advance_clock(1);
 	assert_int_equal(w.n_sent, 2);
@@ -208,10 +212,10 @@ static void heartbeat_and_election_timers_use_the_configured_intervals(void **st
 	advance_clock(ms_until_tick());
 	assert_int_equal(ms_until_tick(), 70);
 	clear_sent();
-	cons_core_tick(w.core, w.now_ms += 69);
+	consensus_core_tick(w.core, w.now_ms += 69);
 	assert_int_equal(w.n_sent, 0);
 	advance_clock(1);
-	assert_true(find_sent_frame(2, CONS_FRAME_APPEND, NULL));
+	assert_true(find_sent_frame(2, CONSENSUS_FRAME_APPEND, NULL));
 	assert_int_equal(ms_until_tick(), 70);
 }
 
@@ -234,16 +238,16 @@ static void a_standby_never_campaigns(void **state)
 	(void)state;
 	start_core(2, 5, ENTRIES({1, "Vs"}));
 	receive_append(1, 5, 1, 1, 1, NULL, 0);
-	assert_int_equal(cons_core_leader_id(w.core, &address), 1);
+	assert_int_equal(consensus_core_leader_id(w.core, &address), 1);
 	assert_string_equal(address, "m1");
 	clear_sent();
-	cons_core_peer_lost(w.core, w.now_ms, 1);
+	consensus_core_peer_lost(w.core, w.now_ms, 1);
 	advance_clock(100);
-	cons_core_tick(w.core, w.now_ms += 5000);
-	assert_int_equal(cons_core_next_tick(w.core), UINT64_MAX);
+	consensus_core_tick(w.core, w.now_ms += 5000);
+	assert_int_equal(consensus_core_next_tick(w.core), UINT64_MAX);
 	assert_int_equal(w.n_sent, 0);
 	assert_int_equal(w.term, 5);
-	assert_int_equal(cons_core_leader_id(w.core, &address), 0);
+	assert_int_equal(consensus_core_leader_id(w.core, &address), 0);
 	assert_string_equal(address, "");
 }
 
@@ -253,7 +257,7 @@ static void a_standby_is_skipped_when_followers_take_turns_to_campaign(void **st
 	(void)state;
 	start_core(3, 5, ENTRIES({1, "sVVV"}));
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
-	cons_core_peer_lost(w.core, w.now_ms += 50, 2);
+	consensus_core_peer_lost(w.core, w.now_ms += 50, 2);
 	assert_int_equal(ms_until_tick(), 5);
 }
 
@@ -264,8 +268,8 @@ static void an_election_is_postponed_if_its_timer_fires_twenty_milliseconds_late
 		if (late_ms > 19)
 			teardown(NULL);
 		start_as_follower();
-		cons_core_tick(w.core, w.now_ms += ms_until_tick() + late_ms);
-		cons_core_tick(w.core, w.now_ms);
+		consensus_core_tick(w.core, w.now_ms += ms_until_tick() + late_ms);
+		consensus_core_tick(w.core, w.now_ms);
 		assert_int_equal(w.n_sent, late_ms == 20 ? 0 : 2);
 	}
 	assert_int_equal(ms_until_tick(), 100);
@@ -281,9 +285,9 @@ static void followers_take_turns_to_replace_a_lost_leader(void **state)
 	(void)state;
 	start_core(3, 5, ENTRIES({1, "VVV"}));
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
-	cons_core_peer_lost(w.core, w.now_ms, 1);
+	consensus_core_peer_lost(w.core, w.now_ms, 1);
 	assert_int_equal(w.leader_id, 2);
-	cons_core_peer_lost(w.core, w.now_ms, 2);
+	consensus_core_peer_lost(w.core, w.now_ms, 2);
 	assert_int_equal(w.leader_id, 0);
 	clear_sent();
 	advance_clock(34);
@@ -294,10 +298,10 @@ static void followers_take_turns_to_replace_a_lost_leader(void **state)
 	assert_int_equal(w.n_sent, 4 * 2);
 	/* If the leader is lost again, there are another four attempts. */
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
-	cons_core_peer_lost(w.core, w.now_ms, 2);
+	consensus_core_peer_lost(w.core, w.now_ms, 2);
 	clear_sent();
 	advance_clock(34);
-	cons_core_tick(w.core, w.now_ms);
+	consensus_core_tick(w.core, w.now_ms);
 	assert_int_equal(w.n_sent, 0);
 	advance_clock(351);
 	assert_int_equal(w.n_sent, 4 * 2);
@@ -307,10 +311,10 @@ static void a_leader_that_reconnects_is_not_replaced(void **state)
 {
 	(void)state;
 	start_as_follower();
-	cons_core_peer_lost(w.core, w.now_ms, 2);
+	consensus_core_peer_lost(w.core, w.now_ms, 2);
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
 	advance_clock(300);
-	assert_false(find_sent_frame(0, CONS_FRAME_VOTE, NULL));
+	assert_false(find_sent_frame(0, CONSENSUS_FRAME_VOTE, NULL));
 }
 
 static void a_stalled_follower_postpones_the_election_only_once(void **state)
@@ -321,7 +325,7 @@ static void a_stalled_follower_postpones_the_election_only_once(void **state)
 	advance_clock(99);
 	assert_int_equal(w.n_sent, 0);
 	advance_clock(2);
-	assert_true(find_sent_frame(0, CONS_FRAME_VOTE, NULL));
+	assert_true(find_sent_frame(0, CONSENSUS_FRAME_VOTE, NULL));
 }
 
 static void a_leader_steps_down_if_peers_are_silent_but_not_if_it_stalls(void **state)
@@ -343,10 +347,11 @@ static void leadership_is_announced_exactly_once_after_the_barrier_is_committed(
 
 	(void)state;
 	start_as_follower();
-	receive_frame(2, (struct cons_frame){CONS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
-	receive_frame(2,
-		      (struct cons_frame){CONS_FRAME_VOTE_RESULT, 6, .vote_result.granted = true});
-	assert_true(cons_core_is_elected(w.core));
+	receive_frame(
+		2, (struct consensus_frame){CONSENSUS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
+	receive_frame(2, (struct consensus_frame){CONSENSUS_FRAME_VOTE_RESULT, 6,
+						  .vote_result.granted = true});
+	assert_true(consensus_core_is_elected(w.core));
 	assert_false(w.is_leader);
 	n_callbacks_before = w.n_leader_changed_calls;
 	advance_with_acks(2, 200);

@@ -12,18 +12,18 @@
  */
 #include "tests/unit/core_roles.h"
 
-static struct cons_member get_member(size_t id)
+static struct consensus_member get_member(size_t id)
 {
-	struct cons_member members[4];
+	struct consensus_member members[4];
 
-	assert_true(cons_core_members(w.core, members, 4) >= id);
+	assert_true(consensus_core_members(w.core, members, 4) >= id);
 	assert_int_equal(members[id - 1].raft_id, id);
 	return members[id - 1];
 }
 
 static void the_member_list_shows_which_members_are_reachable_and_caught_up(void **state)
 {
-	struct cons_member first_member;
+	struct consensus_member first_member;
 
 	(void)state;
 	start_as_leader("VVVs");
@@ -37,28 +37,29 @@ static void the_member_list_shows_which_members_are_reachable_and_caught_up(void
 	advance_with_append_replies(2, 900);
 	assert_true(get_member(2).reachable && get_member(2).caught_up);
 	assert_false(get_member(3).reachable || get_member(3).caught_up);
-	assert_int_equal(cons_core_members(w.core, &first_member, 1), 1);
+	assert_int_equal(consensus_core_members(w.core, &first_member, 1), 1);
 }
 
 static void invalid_and_redundant_membership_changes_add_no_log_entry(void **state)
 {
-	char long_address[CONS_MAX_ADDRESS_LEN + 2] = "";
+	char long_address[CONSENSUS_MAX_ADDRESS_LEN + 2] = "";
 
 	(void)state;
 	start_as_leader("VVV");
-	memset(long_address, 'a', CONS_MAX_ADDRESS_LEN + 1);
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 0, "m"), SW_EINVAL);
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, ""), SW_EINVAL);
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, long_address), SW_EINVAL);
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, long_address + 1), SW_EPRECOND);
-	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), SW_EPRECOND);
+	memset(long_address, 'a', CONSENSUS_MAX_ADDRESS_LEN + 1);
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 0, "m"), SW_EINVAL);
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 4, ""), SW_EINVAL);
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 4, long_address), SW_EINVAL);
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 4, long_address + 1),
+			 SW_EPRECOND);
+	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 3), SW_EPRECOND);
 	advance_clock(1);
 	assert_int_equal(w.change_status, 0);
-	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 9), 0);
+	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 9), 0);
 	advance_clock(1);
 	assert_int_equal(w.change_status, SW_ENOTFOUND);
-	assert_int_equal(cons_core_last_index(w.core), 2);
+	assert_int_equal(consensus_core_last_index(w.core), 2);
 }
 
 /*
@@ -73,9 +74,9 @@ static void the_caught_up_and_reachable_flags_tolerate_a_limited_lag(void **stat
 		propose();
 	assert_true(get_member(3).caught_up);
 	advance_with_append_replies(2, 799);
-	cons_core_tick(w.core, w.now_ms);
+	consensus_core_tick(w.core, w.now_ms);
 	assert_true(get_member(3).reachable);
-	cons_core_tick(w.core, ++w.now_ms);
+	consensus_core_tick(w.core, ++w.now_ms);
 	assert_false(get_member(3).reachable);
 	receive_ack(3, 2);
 	assert_true(get_member(2).reachable && get_member(3).reachable);
@@ -83,15 +84,15 @@ static void the_caught_up_and_reachable_flags_tolerate_a_limited_lag(void **stat
 
 static void uncommitted_members_are_listed_only_while_there_is_no_leader(void **state)
 {
-	struct cons_member members[4];
+	struct consensus_member members[4];
 
 	(void)state;
 	start_as_follower();
 	receive_append(2, 5, 1, 1, 1, ENTRIES({5, "VVVs"}));
-	assert_int_equal(cons_core_members(w.core, members, 4), 3);
+	assert_int_equal(consensus_core_members(w.core, members, 4), 3);
 	assert_true(members[0].caught_up);
 	assert_false(members[1].caught_up);
-	cons_core_peer_lost(w.core, w.now_ms, 2);
+	consensus_core_peer_lost(w.core, w.now_ms, 2);
 	assert_string_equal(get_member(4).address, "m4");
 }
 
@@ -103,14 +104,14 @@ static void followers_learn_of_a_commit_without_waiting_for_the_heartbeat_interv
 	start_as_leader("VVV");
 	advance_clock(10);
 	assert_int_equal(try_propose(), 0);
-	index = cons_core_last_index(w.core);
+	index = consensus_core_last_index(w.core);
 	complete_disk_writes();
 	receive_ack(2, index);
 	receive_ack(3, index);
 	clear_sent();
 	advance_clock(3);
-	assert_int_equal(last_frame_sent(2, CONS_FRAME_APPEND).append.commit_index, index);
-	assert_int_equal(last_frame_sent(3, CONS_FRAME_APPEND).append.commit_index, index);
+	assert_int_equal(last_frame_sent(2, CONSENSUS_FRAME_APPEND).append.commit_index, index);
+	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_APPEND).append.commit_index, index);
 	assert_int_equal(ms_until_tick(), 100);
 }
 
@@ -121,9 +122,9 @@ static void a_blocked_removal_is_retried_and_times_out_after_ten_seconds(void **
 	become_leader(2);
 	/* Get past the extra heartbeat that announces the leader's first commit. */
 	advance_clock(ms_until_tick());
-	assert_int_equal(cons_core_remove_member(w.core, ++w.now_ms, 2), 0);
+	assert_int_equal(consensus_core_remove_member(w.core, ++w.now_ms, 2), 0);
 	assert_int_equal(ms_until_tick(), 0);
-	cons_core_tick(w.core, w.now_ms);
+	consensus_core_tick(w.core, w.now_ms);
 	assert_int_equal(ms_until_tick(), 20);
 	advance_with_append_replies(2, 9999);
 	assert_int_equal(w.change_status, -1);
@@ -139,8 +140,8 @@ static void a_membership_change_whose_write_hangs_has_an_unknown_outcome(void **
 			teardown(NULL);
 		start_as_leader("VVs");
 		w.slow_disk = true;
-		assert_int_equal(is_addition ? cons_core_add_member(w.core, w.now_ms, 3, "m3")
-					     : cons_core_remove_member(w.core, w.now_ms, 3),
+		assert_int_equal(is_addition ? consensus_core_add_member(w.core, w.now_ms, 3, "m3")
+					     : consensus_core_remove_member(w.core, w.now_ms, 3),
 				 0);
 		for (int i = 0; i < 601 && w.change_status == -1; i++) {
 			advance_clock(100);
@@ -159,12 +160,12 @@ static void a_promotion_waits_for_the_voters_but_not_for_other_standbys(void **s
 	become_leader(2);
 	receive_ack(4, 2);
 	receive_ack(3, 1);
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, "m4"), 0);
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 4, "m4"), 0);
 	advance_clock(10);
-	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 5), SW_EPRECOND);
+	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 5), SW_EPRECOND);
 	advance_clock(50);
-	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 4), SW_EPRECOND);
-	assert_int_equal(cons_core_last_index(w.core), 2);
+	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 4), SW_EPRECOND);
+	assert_int_equal(consensus_core_last_index(w.core), 2);
 	receive_ack(3, 2);
 	advance_clock(20);
 	receive_ack(2, 3);
@@ -172,9 +173,9 @@ static void a_promotion_waits_for_the_voters_but_not_for_other_standbys(void **s
 	assert_int_equal(w.change_status, 0);
 	assert_true(get_member(4).voter);
 	/* The next change waits until every voter has received the promotion. */
-	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
+	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 3), 0);
 	advance_clock(40);
-	assert_int_equal(cons_core_last_index(w.core), 3);
+	assert_int_equal(consensus_core_last_index(w.core), 3);
 	receive_ack(4, 3);
 	advance_clock(20);
 	assert_true(entry_was_sent(4));
@@ -186,22 +187,23 @@ static void a_membership_change_waits_for_the_barrier(void **state)
 {
 	(void)state;
 	start_as_follower();
-	receive_frame(2, (struct cons_frame){CONS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
-	receive_frame(2,
-		      (struct cons_frame){CONS_FRAME_VOTE_RESULT, 6, .vote_result.granted = true});
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "moved"), 0);
+	receive_frame(
+		2, (struct consensus_frame){CONSENSUS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
+	receive_frame(2, (struct consensus_frame){CONSENSUS_FRAME_VOTE_RESULT, 6,
+						  .vote_result.granted = true});
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 2, "moved"), 0);
 	advance_clock(50);
-	assert_int_equal(cons_core_last_index(w.core), 2);
+	assert_int_equal(consensus_core_last_index(w.core), 2);
 	assert_false(grants_vote(4, 9, 1, 1));
-	assert_false(find_sent_frame(4, CONS_FRAME_REMOVED, NULL));
+	assert_false(find_sent_frame(4, CONSENSUS_FRAME_REMOVED, NULL));
 	receive_ack(2, 2);
 	advance_clock(20);
-	assert_int_equal(cons_core_last_index(w.core), 3);
+	assert_int_equal(consensus_core_last_index(w.core), 3);
 	/*
 	 * Non-member 4 still gets no removal notice, because the new configuration is uncommitted.
 	 */
 	assert_false(grants_vote(4, 9, 1, 1));
-	assert_false(find_sent_frame(4, CONS_FRAME_REMOVED, NULL));
+	assert_false(find_sent_frame(4, CONSENSUS_FRAME_REMOVED, NULL));
 }
 
 static void a_membership_change_ends_only_when_its_own_entry_is_applied(void **state)
@@ -209,7 +211,7 @@ static void a_membership_change_ends_only_when_its_own_entry_is_applied(void **s
 	(void)state;
 	start_as_leader("VVV");
 	propose();
-	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
+	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 3), 0);
 	advance_clock(1);
 	receive_ack(2, 3);
 	assert_int_equal(w.change_status, -1);
@@ -224,7 +226,7 @@ static void a_live_voter_that_lags_does_not_block_its_own_removal(void **state)
 	become_leader(2);
 	receive_ack(3, 1);
 	w.slow_disk = true;
-	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
+	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 3), 0);
 	advance_clock(1);
 	assert_true(entry_was_sent(3));
 }
@@ -233,7 +235,7 @@ static void an_added_standby_is_promoted_without_delay(void **state)
 {
 	(void)state;
 	start_as_leader("VV");
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 3, "m3"), 0);
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 3, "m3"), 0);
 	advance_clock(1);
 	receive_ack(3, 3);
 	receive_ack(2, 3);
@@ -245,7 +247,7 @@ static void an_address_change_in_a_two_member_group_is_written_at_once(void **st
 {
 	(void)state;
 	start_as_leader("VV");
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "moved"), 0);
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 2, "moved"), 0);
 	advance_clock(1);
 	assert_int_equal(w.last_written_index, 3);
 	assert_true(entry_was_sent(3));
@@ -260,9 +262,9 @@ static void begin_promotion(void)
 {
 	start_core(1, 5, ENTRIES({1, "Vs"}));
 	receive_ack(2, 2);
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms += 7, 2, "m2"), 0);
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms += 7, 2, "m2"), 0);
 	advance_clock(21);
-	assert_int_equal(cons_core_last_index(w.core), 3);
+	assert_int_equal(consensus_core_last_index(w.core), 3);
 	assert_int_equal(w.last_written_index, 2);
 }
 
@@ -271,7 +273,7 @@ static void a_delayed_promotion_is_abandoned_after_two_seconds(void **state)
 	(void)state;
 	initial_options.election_timeout_ms = 5000;
 	begin_promotion();
-	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 2), SW_ENOTLEADER);
+	assert_int_equal(consensus_core_transfer_leadership(w.core, w.now_ms, 2), SW_ENOTLEADER);
 	advance_clock(1999);
 	assert_int_equal(w.change_status, -1);
 	advance_clock(1);
@@ -284,7 +286,8 @@ static void a_delayed_promotion_is_abandoned_when_leadership_is_lost(void **stat
 {
 	(void)state;
 	begin_promotion();
-	receive_frame(2, (struct cons_frame){CONS_FRAME_APPEND_RESULT, 8, .append_result = {3, 2}});
+	receive_frame(2, (struct consensus_frame){CONSENSUS_FRAME_APPEND_RESULT, 8,
+						  .append_result = {3, 2}});
 	assert_int_equal(w.change_status, SW_EUNKNOWN);
 	assert_int_equal(w.term, 9);
 	assert_true(w.is_leader);
@@ -296,7 +299,7 @@ static void a_delayed_promotion_can_be_overwritten_by_the_next_leader(void **sta
 	begin_promotion();
 	receive_append(2, 7, 2, 6, 2, ENTRIES({7, NULL}));
 	assert_int_equal(w.last_written_index, 3);
-	assert_int_equal(cons_core_last_term(w.core), 7);
+	assert_int_equal(consensus_core_last_term(w.core), 7);
 	assert_int_equal(w.leader_id, 2);
 }
 
@@ -304,15 +307,15 @@ static void a_standby_that_never_catches_up_is_not_promoted_and_can_be_removed(v
 {
 	(void)state;
 	start_as_leader("VV");
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 3, "m3"), 0);
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 3, "m3"), 0);
 	advance_with_append_replies(2, 59999);
 	assert_int_equal(w.change_status, -1);
 	advance_with_append_replies(2, 101);
 	assert_int_equal(w.change_status, SW_ETIMEOUT);
 	assert_false(get_member(3).voter);
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 3, "m3"), 0);
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 3, "m3"), 0);
 	advance_with_append_replies(2, 100);
-	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
+	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 3), 0);
 	assert_int_equal(w.change_status, SW_ECANCELED);
 	advance_with_append_replies(2, 200);
 	assert_int_equal(w.change_status, 0);
@@ -323,23 +326,23 @@ static void a_silent_voter_can_be_removed_and_does_not_block_a_change_of_address
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	become_leader(2);
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "m3"), 0);
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 2, "m3"), 0);
 	advance_with_append_replies(2, 200);
 	assert_string_equal(get_member(3).address, "moved-3.invalid:1");
 	assert_string_equal(get_member(1).address, "m1");
-	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
+	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 3), 0);
 	advance_with_append_replies(2, 200);
-	assert_int_equal(cons_core_applied_conf_index(w.core), 4);
+	assert_int_equal(consensus_core_applied_conf_index(w.core), 4);
 }
 
 static void a_submitted_removal_has_an_unknown_outcome_if_leadership_is_lost(void **state)
 {
 	(void)state;
 	start_as_leader("VVV");
-	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
+	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 3), 0);
 	advance_clock(1500);
 	assert_int_equal(w.change_status, SW_EUNKNOWN);
-	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), SW_ENOTLEADER);
+	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 3), SW_ENOTLEADER);
 }
 
 static void a_sole_voter_regains_leadership_if_a_standby_fails_during_promotion(void **state)
@@ -347,9 +350,9 @@ static void a_sole_voter_regains_leadership_if_a_standby_fails_during_promotion(
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "Vs"}));
 	advance_clock(50);
-	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 1), SW_EPRECOND);
-	receive_ack(2, cons_core_last_index(w.core));
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
+	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 1), SW_EPRECOND);
+	receive_ack(2, consensus_core_last_index(w.core));
+	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
 	advance_clock(3000);
 	assert_int_equal(w.change_status, SW_EUNKNOWN);
 	assert_true(w.is_leader);
@@ -361,13 +364,13 @@ static void only_a_non_member_receives_a_removal_notice(void **state)
 	(void)state;
 	start_as_leader("VVV");
 	assert_false(grants_vote(3, 6, 1, 1));
-	assert_false(find_sent_frame(3, CONS_FRAME_REMOVED, NULL));
+	assert_false(find_sent_frame(3, CONSENSUS_FRAME_REMOVED, NULL));
 	receive_ack(4, 1);
 	assert_int_equal(w.n_sent, 1);
 	clear_sent();
 	assert_false(grants_vote(4, 9, 1, 1));
 	assert_int_equal(w.n_sent, 1);
-	assert_int_equal(last_frame_sent(4, CONS_FRAME_REMOVED).removed.conf_index, 1);
+	assert_int_equal(last_frame_sent(4, CONSENSUS_FRAME_REMOVED).removed.conf_index, 1);
 }
 
 /*
@@ -376,18 +379,18 @@ static void only_a_non_member_receives_a_removal_notice(void **state)
  */
 static void an_unlisted_member_checks_for_its_removal_once_per_election_timeout(void **state)
 {
-	struct cons_frame f;
+	struct consensus_frame f;
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}, {4, "-VV"}));
 	advance_clock(1);
-	f = last_frame_sent(3, CONS_FRAME_VOTE);
+	f = last_frame_sent(3, CONSENSUS_FRAME_VOTE);
 	assert_true(f.vote.pre_vote);
 	assert_int_equal(f.vote.candidate_id, 1);
 	assert_int_equal(f.vote.last_index, 2);
 	assert_int_equal(f.vote.last_term, 4);
 	clear_sent();
-	cons_core_tick(w.core, w.now_ms += 399);
+	consensus_core_tick(w.core, w.now_ms += 399);
 	assert_int_equal(w.n_sent, 0);
 	advance_clock(1);
 	assert_int_equal(w.n_sent, 2);
@@ -397,12 +400,12 @@ static void a_standby_accepts_a_removal_notice_only_if_its_addition_was_committe
 {
 	(void)state;
 	start_core(3, 5, NULL, 0);
-	assert_int_equal(cons_core_next_tick(w.core), UINT64_MAX);
+	assert_int_equal(consensus_core_next_tick(w.core), UINT64_MAX);
 	receive_append(2, 5, 0, 0, 0, ENTRIES({1, "VV"}, {5, "VVs"}));
-	receive_frame(2, (struct cons_frame){CONS_FRAME_REMOVED, 5, .removed = {9}});
+	receive_frame(2, (struct consensus_frame){CONSENSUS_FRAME_REMOVED, 5, .removed = {9}});
 	assert_int_equal(w.fatal_error.code, 0);
 	receive_append(2, 5, 2, 5, 2, NULL, 0);
-	receive_frame(2, (struct cons_frame){CONS_FRAME_REMOVED, 5, .removed = {9}});
+	receive_frame(2, (struct consensus_frame){CONSENSUS_FRAME_REMOVED, 5, .removed = {9}});
 	assert_int_equal(w.fatal_error.code, SW_EREVOKED);
 }
 
@@ -410,7 +413,7 @@ static void a_member_ignores_a_stale_removal_notice_but_stops_once_removed(void 
 {
 	(void)state;
 	start_as_follower();
-	receive_frame(2, (struct cons_frame){CONS_FRAME_REMOVED, 5, .removed = {1}});
+	receive_frame(2, (struct consensus_frame){CONSENSUS_FRAME_REMOVED, 5, .removed = {1}});
 	receive_append(2, 5, 1, 1, 1, ENTRIES({5, "-VV"}));
 	assert_int_equal(w.fatal_error.code, 0);
 	receive_append(2, 5, 2, 5, 2, NULL, 0);

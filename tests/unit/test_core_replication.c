@@ -14,25 +14,26 @@
 static void propose_large_entries(void)
 {
 	sw_autofree void *data = sw_alloc(400000);
-	struct cons_entry *entries[3];
+	struct consensus_entry *entries[3];
 	uint64_t first_index, term;
 
 	for (size_t i = 0; i < 3; i++)
-		entries[i] = cons_entry_new(0, CONS_COMMAND, data, 400000);
-	assert_int_equal(cons_core_propose(w.core, w.now_ms, entries, 3, &first_index, &term), 0);
+		entries[i] = consensus_entry_new(0, CONSENSUS_COMMAND, data, 400000);
+	assert_int_equal(consensus_core_propose(w.core, w.now_ms, entries, 3, &first_index, &term),
+			 0);
 	for (size_t i = 0; i < 3; i++)
-		cons_entry_unref(entries[i]);
+		consensus_entry_unref(entries[i]);
 }
 
 static void large_batches_are_split_into_frames(void **state)
 {
-	struct cons_frame f;
+	struct consensus_frame f;
 
 	(void)state;
 	start_as_leader("VVV");
 	propose_large_entries();
 	assert_int_equal(w.n_sent, 2 * 2);
-	f = last_frame_sent(2, CONS_FRAME_APPEND);
+	f = last_frame_sent(2, CONSENSUS_FRAME_APPEND);
 	assert_int_equal(f.append.prev_index, 4);
 	assert_int_equal(f.append.prev_term, 6);
 	assert_int_equal(f.append.n_entries, 1);
@@ -41,7 +42,7 @@ static void large_batches_are_split_into_frames(void **state)
 
 static void each_frame_of_a_batch_has_the_correct_previous_term(void **state)
 {
-	struct cons_frame f;
+	struct consensus_frame f;
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
@@ -49,7 +50,7 @@ static void each_frame_of_a_batch_has_the_correct_previous_term(void **state)
 	propose_large_entries();
 	clear_sent();
 	receive_ack(3, 1);
-	f = last_frame_sent(3, CONS_FRAME_APPEND);
+	f = last_frame_sent(3, CONSENSUS_FRAME_APPEND);
 	assert_int_equal(f.append.prev_index, 4);
 	assert_int_equal(f.append.prev_term, 6);
 }
@@ -61,8 +62,8 @@ static void a_leader_that_is_elected_again_writes_a_new_barrier(void **state)
 	start_as_leader("VVV");
 	receive_append(2, 7, 2, 6, 2, NULL, 0);
 	become_leader(2);
-	assert_int_equal(cons_core_last_index(w.core), 3);
-	assert_int_equal(cons_core_last_term(w.core), 8);
+	assert_int_equal(consensus_core_last_index(w.core), 3);
+	assert_int_equal(consensus_core_last_term(w.core), 8);
 }
 
 static void a_late_rejection_of_acknowledged_entries_is_ignored(void **state)
@@ -73,23 +74,24 @@ static void a_late_rejection_of_acknowledged_entries_is_ignored(void **state)
 	receive_rejection(3, 2, 9);
 	receive_rejection(3, 3, 1);
 	receive_rejection(9, 3, 1);
-	assert_int_equal(cons_core_commit_index(w.core), 2);
+	assert_int_equal(consensus_core_commit_index(w.core), 2);
 	clear_sent();
 	propose();
-	assert_int_equal(last_frame_sent(3, CONS_FRAME_APPEND).append.prev_index, 3);
+	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_APPEND).append.prev_index, 3);
 }
 
 static void a_maximum_size_entry_is_stored_without_copying_and_can_be_sent(void **state)
 {
-	sw_autofree void *data = sw_alloc(CONS_MAX_ENTRY_BYTES);
-	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, data, CONS_MAX_ENTRY_BYTES);
+	sw_autofree void *data = sw_alloc(CONSENSUS_MAX_ENTRY_BYTES);
+	struct consensus_entry *e =
+		consensus_entry_new(0, CONSENSUS_COMMAND, data, CONSENSUS_MAX_ENTRY_BYTES);
 	uint64_t first_index, term;
 
 	(void)state;
 	start_as_leader("VVV");
-	assert_int_equal(cons_core_propose(w.core, w.now_ms, &e, 1, &first_index, &term), 0);
-	assert_ptr_equal(cons_core_entry(w.core, first_index), e);
-	cons_entry_unref(e);
+	assert_int_equal(consensus_core_propose(w.core, w.now_ms, &e, 1, &first_index, &term), 0);
+	assert_ptr_equal(consensus_core_entry(w.core, first_index), e);
+	consensus_entry_unref(e);
 	assert_true(entry_was_sent(first_index));
 }
 
@@ -101,11 +103,13 @@ static void only_durable_entries_are_acknowledged(void **state)
 	for (uint64_t prev_index = 1; prev_index <= 3; prev_index++)
 		receive_append(2, 5, prev_index, prev_index > 1 ? 5 : 1, 1, ENTRIES({5, NULL}));
 	clear_sent();
-	cons_core_writes_durable(w.core, w.now_ms, w.queued_seq - 1);
+	consensus_core_writes_durable(w.core, w.now_ms, w.queued_seq - 1);
 	assert_int_equal(w.n_sent, 1);
-	assert_int_equal(last_frame_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 3);
+	assert_int_equal(last_frame_sent(2, CONSENSUS_FRAME_APPEND_RESULT).append_result.last_index,
+			 3);
 	complete_disk_writes();
-	assert_int_equal(last_frame_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 4);
+	assert_int_equal(last_frame_sent(2, CONSENSUS_FRAME_APPEND_RESULT).append_result.last_index,
+			 4);
 	/*
 	 * A replacement entry gets its own acknowledgement, even though an entry at its index was
 	 * already written.
@@ -113,11 +117,12 @@ static void only_durable_entries_are_acknowledged(void **state)
 	receive_append(3, 6, 3, 5, 1, ENTRIES({6, NULL}));
 	clear_sent();
 	complete_disk_writes();
-	assert_int_equal(last_frame_sent(3, CONS_FRAME_APPEND_RESULT).append_result.last_index, 4);
+	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_APPEND_RESULT).append_result.last_index,
+			 4);
 	receive_append(3, 6, 4, 6, 1, ENTRIES({6, NULL}));
 	receive_append(2, 7, 4, 6, 1, ENTRIES({7, NULL}));
 	clear_sent();
-	cons_core_writes_durable(w.core, w.now_ms, w.queued_seq - 1);
+	consensus_core_writes_durable(w.core, w.now_ms, w.queued_seq - 1);
 	assert_int_equal(w.n_sent, 0);
 }
 
@@ -136,10 +141,11 @@ static void committed_entries_that_are_sent_again_are_skipped(void **state)
 	start_core(1, 5, ENTRIES({1, "VVV"}, {2, NULL}, {3, NULL}));
 	receive_append(2, 5, 3, 3, 3, NULL, 0);
 	receive_append(2, 5, 1, 1, 3, ENTRIES({2, NULL}));
-	assert_int_equal(last_frame_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 3);
+	assert_int_equal(last_frame_sent(2, CONSENSUS_FRAME_APPEND_RESULT).append_result.last_index,
+			 3);
 	receive_append(2, 5, 1, 1, 3, ENTRIES({2, NULL}, {3, NULL}, {5, NULL}));
-	assert_int_equal(cons_core_last_index(w.core), 4);
-	assert_int_equal(cons_core_last_term(w.core), 5);
+	assert_int_equal(consensus_core_last_index(w.core), 4);
+	assert_int_equal(consensus_core_last_term(w.core), 5);
 	assert_int_equal(w.n_members_changed_calls, 1);
 }
 
@@ -159,15 +165,15 @@ static void a_member_that_has_stopped_does_nothing(void **state)
 	w.slow_disk = true;
 	propose();
 	receive_ack(2, 3);
-	cons_core_membership_revoked(w.core, w.now_ms);
+	consensus_core_membership_revoked(w.core, w.now_ms);
 	clear_sent();
 	expect_not_leader(SW_ENOTLEADER);
 	complete_disk_writes();
 	receive_append(2, 7, 3, 6, 3, NULL, 0);
-	cons_core_tick(w.core, w.now_ms += 100);
-	assert_int_equal(cons_core_next_tick(w.core), UINT64_MAX);
+	consensus_core_tick(w.core, w.now_ms += 100);
+	assert_int_equal(consensus_core_next_tick(w.core), UINT64_MAX);
 	assert_int_equal(w.n_sent, 0);
-	assert_int_equal(cons_core_commit_index(w.core), 2);
+	assert_int_equal(consensus_core_commit_index(w.core), 2);
 }
 
 static void the_rest_of_a_batch_is_not_sent_after_a_send_fails(void **state)
@@ -190,18 +196,18 @@ static void frames_from_impossible_senders_are_ignored(void **state)
 	receive_append(0, 9, 2, 6, 2, ENTRIES({9, NULL}));
 	receive_append(1, 9, 2, 6, 2, ENTRIES({9, NULL}));
 	receive_append(2, 6, 2, 6, 2, ENTRIES({6, NULL}));
-	receive_frame(2, (struct cons_frame){CONS_FRAME_SNAPSHOT, 6,
-					     .snapshot = {.index = 50,
-							  .last_term = 4,
-							  .conf_index = 7,
-							  .total_bytes = 4,
-							  .conf = conf,
-							  .p = conf,
-							  .conf_len = conf_len,
-							  .n = 2}});
+	receive_frame(2, (struct consensus_frame){CONSENSUS_FRAME_SNAPSHOT, 6,
+						  .snapshot = {.index = 50,
+							       .last_term = 4,
+							       .conf_index = 7,
+							       .total_bytes = 4,
+							       .conf = conf,
+							       .data = conf,
+							       .conf_len = conf_len,
+							       .len = 2}});
 	assert_int_equal(w.n_sent, 0);
 	assert_true(w.is_leader);
-	assert_int_equal(cons_core_last_index(w.core), 2);
+	assert_int_equal(consensus_core_last_index(w.core), 2);
 }
 
 int main(void)

@@ -13,8 +13,8 @@
 static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 {
 	(void)state;
-	initial_options =
-		(struct cons_core_options){.snapshot_after_entries = 4, .snapshot_keep_entries = 2};
+	initial_options = (struct consensus_core_options){.snapshot_after_entries = 4,
+							  .snapshot_keep_entries = 2};
 	start_as_leader("VVV");
 	propose();
 	receive_ack(2, 3);
@@ -24,31 +24,31 @@ static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 	assert_int_equal(w.snapshot_taken_index, 4);
 	assert_int_equal(w.snapshot_taken_term, 6);
 	w.snapshot_taken_index = 0;
-	cons_core_snapshot_taken(w.core, w.now_ms, /* ok */ false, /* size */ 0);
+	consensus_core_snapshot_taken(w.core, w.now_ms, /* ok */ false, /* size */ 0);
 	assert_int_equal(w.discarded_snapshot_index, 4);
 	assert_int_equal(w.first_kept_entry_index, 0);
 	assert_int_equal(w.snapshot_taken_index, 4);
-	cons_core_snapshot_taken(w.core, w.now_ms, /* ok */ true, /* size */ 1);
+	consensus_core_snapshot_taken(w.core, w.now_ms, /* ok */ true, /* size */ 1);
 	assert_int_equal(w.first_kept_entry_index, 3);
 	assert_int_equal(w.oldest_kept_snapshot_index, 0);
 	complete_disk_writes();
 	assert_int_equal(w.oldest_kept_snapshot_index, 4);
-	assert_null(cons_core_entry(w.core, 2));
-	assert_non_null(cons_core_entry(w.core, 3));
+	assert_null(consensus_core_entry(w.core, 2));
+	assert_non_null(consensus_core_entry(w.core, 3));
 }
 
 /* Sends the core a one-byte entry from the leader (member 2), and then commits the entry. */
 static void commit_entry(void)
 {
-	uint64_t last_index = cons_core_last_index(w.core);
+	uint64_t last_index = consensus_core_last_index(w.core);
 
-	receive_append(2, 5, last_index, cons_core_last_term(w.core), last_index,
+	receive_append(2, 5, last_index, consensus_core_last_term(w.core), last_index,
 		       ENTRIES({5, NULL}));
 	receive_append(2, 5, last_index + 1, 5, last_index + 1, NULL, 0);
 }
 
 /* Starts from a snapshot at index 10, and commits `n_entries` more entries. */
-static void start_follower_with_snapshot(struct cons_core_options options, unsigned n_entries)
+static void start_follower_with_snapshot(struct consensus_core_options options, unsigned n_entries)
 {
 	initial_options = options;
 	start_core_from_snapshot(1, 5, 10, "VVV", NULL, 0);
@@ -59,10 +59,11 @@ static void start_follower_with_snapshot(struct cons_core_options options, unsig
 static void size_limits_decide_when_to_snapshot_and_how_many_entries_to_keep(void **state)
 {
 	(void)state;
-	start_follower_with_snapshot(
-		(struct cons_core_options){.snapshot_after_bytes = 3, .snapshot_keep_bytes = 2}, 4);
+	start_follower_with_snapshot((struct consensus_core_options){.snapshot_after_bytes = 3,
+								     .snapshot_keep_bytes = 2},
+				     4);
 	assert_int_equal(w.snapshot_taken_index, 13);
-	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
+	consensus_core_snapshot_taken(w.core, w.now_ms, true, 1);
 	assert_int_equal(w.first_kept_entry_index, 12);
 	commit_entry();
 	assert_int_equal(w.snapshot_taken_index, 13);
@@ -73,8 +74,9 @@ static void size_limits_decide_when_to_snapshot_and_how_many_entries_to_keep(voi
 static void no_snapshot_is_taken_until_the_log_is_as_large_as_the_last_snapshot(void **state)
 {
 	(void)state;
-	start_follower_with_snapshot((struct cons_core_options){.snapshot_after_entries = 2}, 2);
-	cons_core_snapshot_taken(w.core, w.now_ms, /* ok */ true, /* size */ 3);
+	start_follower_with_snapshot((struct consensus_core_options){.snapshot_after_entries = 2},
+				     2);
+	consensus_core_snapshot_taken(w.core, w.now_ms, /* ok */ true, /* size */ 3);
 	assert_int_equal(w.first_kept_entry_index, 11);
 	commit_entry();
 	commit_entry();
@@ -85,13 +87,13 @@ static void no_snapshot_is_taken_until_the_log_is_as_large_as_the_last_snapshot(
 
 static void a_leader_sends_its_newest_snapshot_in_place_of_compacted_entries(void **state)
 {
-	struct cons_frame f;
+	struct consensus_frame f;
 
 	(void)state;
-	start_follower_with_snapshot(
-		(struct cons_core_options){.snapshot_after_entries = 4, .snapshot_keep_entries = 2},
-		4);
-	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
+	start_follower_with_snapshot((struct consensus_core_options){.snapshot_after_entries = 4,
+								     .snapshot_keep_entries = 2},
+				     4);
+	consensus_core_snapshot_taken(w.core, w.now_ms, true, 1);
 	complete_disk_writes();
 	become_leader(2);
 	receive_rejection(3, 14, 13);
@@ -99,11 +101,11 @@ static void a_leader_sends_its_newest_snapshot_in_place_of_compacted_entries(voi
 	assert_int_equal(w.n_snapshots_opened, 0);
 	receive_rejection(3, 13, 10);
 	advance_with_acks(2, 100);
-	f = last_frame_sent(3, CONS_FRAME_SNAPSHOT);
+	f = last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT);
 	assert_int_equal(f.snapshot.index, 14);
 	assert_int_equal(f.snapshot.last_term, 5);
 	assert_int_equal(f.snapshot.conf_index, 1);
-	assert_int_equal(f.snapshot.n, 10);
+	assert_int_equal(f.snapshot.len, 10);
 }
 
 /*
@@ -116,17 +118,17 @@ static uint64_t receive_chunk(uint64_t index, uint64_t offset, const char *bytes
 	uint32_t conf_len = (uint32_t)encode_raft_conf("VVVs", conf);
 
 	clear_sent();
-	receive_frame(2, (struct cons_frame){CONS_FRAME_SNAPSHOT, 5,
-					     .snapshot = {.index = index,
-							  .last_term = 4,
-							  .conf_index = 7,
-							  .total_bytes = 4,
-							  .offset = offset,
-							  .conf = conf,
-							  .p = (const uint8_t *)bytes,
-							  .conf_len = conf_len,
-							  .n = 2}});
-	return last_frame_sent(2, CONS_FRAME_SNAPSHOT_ACK).ack.received_bytes;
+	receive_frame(2, (struct consensus_frame){CONSENSUS_FRAME_SNAPSHOT, 5,
+						  .snapshot = {.index = index,
+							       .last_term = 4,
+							       .conf_index = 7,
+							       .total_bytes = 4,
+							       .offset = offset,
+							       .conf = conf,
+							       .data = (const uint8_t *)bytes,
+							       .conf_len = conf_len,
+							       .len = 2}});
+	return last_frame_sent(2, CONSENSUS_FRAME_SNAPSHOT_ACK).ack.received_bytes;
 }
 
 static void chunks_are_assembled_in_order_and_only_from_one_snapshot(void **state)
@@ -141,10 +143,10 @@ static void chunks_are_assembled_in_order_and_only_from_one_snapshot(void **stat
 	assert_string_equal(w.restored_state, "abcd");
 	assert_int_equal(w.oldest_kept_snapshot_index, 50);
 	assert_int_equal(w.n_members_changed_calls, 2);
-	assert_int_equal(cons_core_applied_index(w.core), 50);
-	assert_int_equal(cons_core_commit_index(w.core), 50);
-	assert_int_equal(cons_core_last_term(w.core), 4);
-	assert_int_equal(cons_core_applied_conf_index(w.core), 7);
+	assert_int_equal(consensus_core_applied_index(w.core), 50);
+	assert_int_equal(consensus_core_commit_index(w.core), 50);
+	assert_int_equal(consensus_core_last_term(w.core), 4);
+	assert_int_equal(consensus_core_applied_conf_index(w.core), 7);
 	assert_int_equal(receive_chunk(50, 0, "ab"), 4);
 }
 
@@ -155,26 +157,26 @@ static void a_superseded_snapshot_is_discarded(void **state)
 	start_as_follower();
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
-	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
+	consensus_core_snapshot_taken(w.core, w.now_ms, true, 1);
 	complete_disk_writes();
 	assert_int_equal(w.discarded_snapshot_index, 1);
-	assert_int_equal(cons_core_snapshot_index(w.core), 50);
+	assert_int_equal(consensus_core_snapshot_index(w.core), 50);
 }
 
 static void a_member_can_lead_right_after_installing_a_snapshot(void **state)
 {
-	struct cons_frame f;
+	struct consensus_frame f;
 
 	(void)state;
 	start_as_follower();
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
 	advance_clock(800);
-	f = last_frame_sent(3, CONS_FRAME_VOTE);
+	f = last_frame_sent(3, CONSENSUS_FRAME_VOTE);
 	assert_int_equal(f.vote.last_index, 50);
 	assert_int_equal(f.vote.last_term, 4);
 	become_leader(2);
-	assert_int_equal(cons_core_applied_index(w.core), 51);
+	assert_int_equal(consensus_core_applied_index(w.core), 51);
 }
 
 static void a_snapshot_is_not_installed_if_the_log_already_covers_it(void **state)
@@ -190,19 +192,20 @@ static void a_snapshot_is_not_installed_if_the_log_already_covers_it(void **stat
 static void nothing_is_applied_or_compacted_while_installing_a_snapshot(void **state)
 {
 	(void)state;
-	start_follower_with_snapshot((struct cons_core_options){.snapshot_after_bytes = 2}, 2);
+	start_follower_with_snapshot((struct consensus_core_options){.snapshot_after_bytes = 2}, 2);
 	w.slow_disk = true;
 	receive_append(2, 5, 12, 5, 12, ENTRIES({5, NULL}));
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
 	clear_sent();
 	w.snapshot_taken_index = 0;
-	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
+	consensus_core_snapshot_taken(w.core, w.now_ms, true, 1);
 	assert_int_equal(w.discarded_snapshot_index, 12);
-	cons_core_writes_durable(w.core, w.now_ms, w.queued_seq - 1);
+	consensus_core_writes_durable(w.core, w.now_ms, w.queued_seq - 1);
 	assert_int_equal(w.n_sent, 0);
 	complete_disk_writes();
-	assert_int_equal(last_frame_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 50);
+	assert_int_equal(last_frame_sent(2, CONSENSUS_FRAME_APPEND_RESULT).append_result.last_index,
+			 50);
 	commit_entry();
 	complete_disk_writes();
 	assert_int_equal(w.snapshot_taken_index, 0);
@@ -211,24 +214,25 @@ static void nothing_is_applied_or_compacted_while_installing_a_snapshot(void **s
 static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **state)
 {
 	uint8_t conf[MAX_RAFT_CONF_SIZE];
-	struct cons_frame f = {CONS_FRAME_SNAPSHOT, 5,
-			       .snapshot = {.index = 50,
-					    .last_term = 4,
-					    .conf_index = 7,
-					    .total_bytes = 4,
-					    .conf = conf,
-					    .p = conf,
-					    .n = 2}};
+	struct consensus_frame f = {CONSENSUS_FRAME_SNAPSHOT, 5,
+				    .snapshot = {.index = 50,
+						 .last_term = 4,
+						 .conf_index = 7,
+						 .total_bytes = 4,
+						 .conf = conf,
+						 .data = conf,
+						 .len = 2}};
 
 	(void)state;
 	f.snapshot.conf_len = (uint32_t)encode_raft_conf("VVV", conf);
-	start_follower_with_snapshot((struct cons_core_options){.snapshot_after_entries = 1}, 1);
+	start_follower_with_snapshot((struct consensus_core_options){.snapshot_after_entries = 1},
+				     1);
 	w.slow_disk = true;
 	w.snapshot_taken_index = 0;
-	cons_core_snapshot_taken(w.core, w.now_ms, true, 0);
+	consensus_core_snapshot_taken(w.core, w.now_ms, true, 0);
 	assert_int_equal(w.snapshot_taken_index, 0);
 	receive_frame(2, f);
-	assert_false(find_sent_frame(2, CONS_FRAME_SNAPSHOT_ACK, NULL));
+	assert_false(find_sent_frame(2, CONSENSUS_FRAME_SNAPSHOT_ACK, NULL));
 }
 
 static void a_snapshot_transfer_restarts_if_its_sender_term_or_size_changes(void **state)
@@ -242,20 +246,20 @@ static void a_snapshot_transfer_restarts_if_its_sender_term_or_size_changes(void
 	(void)state;
 	start_as_follower();
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct cons_frame f = {CONS_FRAME_SNAPSHOT, rows[i].term,
-				       .snapshot = {.index = 50,
-						    .last_term = 4,
-						    .conf_index = 7,
-						    .total_bytes = rows[i].total_bytes,
-						    .offset = 2,
-						    .conf = conf,
-						    .p = conf,
-						    .conf_len = conf_len,
-						    .n = 2}};
+		struct consensus_frame f = {CONSENSUS_FRAME_SNAPSHOT, rows[i].term,
+					    .snapshot = {.index = 50,
+							 .last_term = 4,
+							 .conf_index = 7,
+							 .total_bytes = rows[i].total_bytes,
+							 .offset = 2,
+							 .conf = conf,
+							 .data = conf,
+							 .conf_len = conf_len,
+							 .len = 2}};
 
 		assert_int_equal(receive_chunk(50, 0, "ab"), 2);
 		receive_frame(rows[i].from, f);
-		f = last_frame_sent(rows[i].from, CONS_FRAME_SNAPSHOT_ACK);
+		f = last_frame_sent(rows[i].from, CONSENSUS_FRAME_SNAPSHOT_ACK);
 		assert_int_equal(f.ack.index, 50);
 		assert_int_equal(f.ack.received_bytes, 0);
 	}
@@ -270,12 +274,12 @@ static void a_snapshot_is_not_installed_until_the_new_term_is_on_disk(void **sta
 	receive_chunk(50, 2, "cd");
 	assert_int_equal(w.restored_index, 0);
 	w.term_write_fails = false;
-	cons_core_tick(w.core, w.now_ms);
+	consensus_core_tick(w.core, w.now_ms);
 	complete_disk_writes();
 	assert_string_equal(w.restored_state, "abcd");
 	assert_int_equal(w.leader_id, 2);
 	receive_chunk(40, 0, "ab");
-	assert_int_equal(last_frame_sent(2, CONS_FRAME_SNAPSHOT_ACK).ack.index, 40);
+	assert_int_equal(last_frame_sent(2, CONSENSUS_FRAME_SNAPSHOT_ACK).ack.index, 40);
 }
 
 static void a_snapshot_that_cannot_be_restored_stops_the_member(void **state)
@@ -286,8 +290,8 @@ static void a_snapshot_that_cannot_be_restored_stops_the_member(void **state)
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
 	assert_int_equal(w.fatal_error.code, SW_ECORRUPT);
-	assert_int_equal(cons_core_applied_index(w.core), 1);
-	assert_int_equal(cons_core_leader_id(w.core, NULL), 0);
+	assert_int_equal(consensus_core_applied_index(w.core), 1);
+	assert_int_equal(consensus_core_leader_id(w.core, NULL), 0);
 }
 
 /*
@@ -296,7 +300,8 @@ static void a_snapshot_that_cannot_be_restored_stops_the_member(void **state)
  */
 static void begin_snapshot_transfer(void)
 {
-	initial_options = (struct cons_core_options){.chunk_bytes = 4, .install_timeout_ms = 3000};
+	initial_options =
+		(struct consensus_core_options){.chunk_bytes = 4, .install_timeout_ms = 3000};
 	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
 	become_leader(2);
 	advance_with_acks(2, 40);
@@ -309,9 +314,9 @@ static void begin_snapshot_transfer(void)
 static bool ack_triggers_chunk(uint64_t term, uint64_t index, uint64_t received_bytes)
 {
 	clear_sent();
-	receive_frame(3, (struct cons_frame){CONS_FRAME_SNAPSHOT_ACK, term,
-					     .ack = {index, received_bytes}});
-	return find_sent_frame(3, CONS_FRAME_SNAPSHOT, NULL);
+	receive_frame(3, (struct consensus_frame){CONSENSUS_FRAME_SNAPSHOT_ACK, term,
+						  .ack = {index, received_bytes}});
+	return find_sent_frame(3, CONSENSUS_FRAME_SNAPSHOT, NULL);
 }
 
 static void each_chunk_is_resent_until_it_is_acknowledged(void **state)
@@ -324,10 +329,10 @@ static void each_chunk_is_resent_until_it_is_acknowledged(void **state)
 	assert_false(ack_triggers_chunk(6, 100, 4));
 	assert_false(ack_triggers_chunk(6, 100, 0));
 	advance_with_acks(2, 400);
-	assert_memory_equal(last_frame_sent(3, CONS_FRAME_SNAPSHOT).snapshot.p, "4567", 4);
+	assert_memory_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.data, "4567", 4);
 	assert_true(ack_triggers_chunk(6, 100, 8));
-	assert_int_equal(last_frame_sent(3, CONS_FRAME_SNAPSHOT).snapshot.n, 2);
-	assert_int_equal(last_frame_sent(3, CONS_FRAME_SNAPSHOT).snapshot.total_bytes, 10);
+	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.len, 2);
+	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.total_bytes, 10);
 	assert_false(ack_triggers_chunk(6, 100, 10));
 	assert_int_equal(w.n_snapshots_closed, 1);
 }
@@ -339,12 +344,12 @@ static void a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over(void 
 	advance_clock(7);
 	assert_true(ack_triggers_chunk(6, 100, 4));
 	assert_string_equal(w.sent[0].address, "m3");
-	assert_int_equal(last_frame_sent(3, CONS_FRAME_SNAPSHOT).snapshot.offset, 4);
-	assert_int_equal(last_frame_sent(3, CONS_FRAME_SNAPSHOT).snapshot.n, 4);
+	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.offset, 4);
+	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.len, 4);
 	clear_sent();
 	advance_with_acks(2, 380);
 	advance_clock(19);
-	assert_false(find_sent_frame(3, CONS_FRAME_SNAPSHOT, NULL));
+	assert_false(find_sent_frame(3, CONSENSUS_FRAME_SNAPSHOT, NULL));
 	assert_int_equal(ms_until_tick(), 1);
 	assert_false(ack_triggers_chunk(6, 100, 0));
 	w.now_ms++;
@@ -358,7 +363,7 @@ static void a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over(void 
 /* Member 3 rejects a heartbeat, because it has not yet installed the snapshot. */
 static void receive_heartbeat_rejection(void)
 {
-	receive_rejection(3, cons_core_last_index(w.core), 0);
+	receive_rejection(3, consensus_core_last_index(w.core), 0);
 	advance_with_acks(2, 100);
 }
 
@@ -374,10 +379,10 @@ static void a_delivered_snapshot_is_not_resent_while_it_is_being_installed(void 
 	clear_sent();
 	receive_heartbeat_rejection();
 	assert_int_equal(w.n_snapshots_opened, 2);
-	assert_false(find_sent_frame(3, CONS_FRAME_SNAPSHOT, NULL));
+	assert_false(find_sent_frame(3, CONSENSUS_FRAME_SNAPSHOT, NULL));
 	w.snapshot_open_fails = false;
 	receive_heartbeat_rejection();
-	assert_true(find_sent_frame(3, CONS_FRAME_SNAPSHOT, NULL));
+	assert_true(find_sent_frame(3, CONSENSUS_FRAME_SNAPSHOT, NULL));
 }
 
 static void two_members_receive_a_snapshot_at_the_same_time(void **state)
@@ -391,20 +396,20 @@ static void two_members_receive_a_snapshot_at_the_same_time(void **state)
 	receive_rejection(4, 101, 0);
 	advance_with_acks(2, 100);
 	assert_int_equal(w.n_snapshots_opened, 2);
-	assert_true(find_sent_frame(3, CONS_FRAME_SNAPSHOT, NULL) &&
-		    find_sent_frame(4, CONS_FRAME_SNAPSHOT, NULL));
+	assert_true(find_sent_frame(3, CONSENSUS_FRAME_SNAPSHOT, NULL) &&
+		    find_sent_frame(4, CONSENSUS_FRAME_SNAPSHOT, NULL));
 	assert_true(ack_triggers_chunk(6, 100, 4));
-	assert_false(find_sent_frame(4, CONS_FRAME_SNAPSHOT, NULL));
+	assert_false(find_sent_frame(4, CONSENSUS_FRAME_SNAPSHOT, NULL));
 	advance_with_acks(2, 400);
-	assert_int_equal(last_frame_sent(3, CONS_FRAME_SNAPSHOT).snapshot.offset, 4);
-	assert_int_equal(last_frame_sent(4, CONS_FRAME_SNAPSHOT).snapshot.offset, 0);
+	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.offset, 4);
+	assert_int_equal(last_frame_sent(4, CONSENSUS_FRAME_SNAPSHOT).snapshot.offset, 0);
 }
 
 static void a_transfer_ends_when_its_receiver_is_removed(void **state)
 {
 	(void)state;
 	begin_snapshot_transfer();
-	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
+	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 3), 0);
 	advance_with_acks(2, 1200);
 	assert_int_equal(w.change_status, 0);
 	assert_int_equal(w.n_snapshots_closed, 1);
@@ -413,19 +418,19 @@ static void a_transfer_ends_when_its_receiver_is_removed(void **state)
 static void a_newer_snapshot_ends_the_transfer_of_the_old_one(void **state)
 {
 	(void)state;
-	initial_options = (struct cons_core_options){
+	initial_options = (struct consensus_core_options){
 		.chunk_bytes = 4, .snapshot_after_entries = 2, .snapshot_keep_entries = 1};
 	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
 	become_leader(2);
 	receive_rejection(3, 101, 0);
 	advance_with_acks(2, 100);
-	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
+	consensus_core_snapshot_taken(w.core, w.now_ms, true, 1);
 	complete_disk_writes();
 	assert_false(ack_triggers_chunk(6, 100, 4));
 	advance_with_acks(2, 100);
 	assert_int_equal(w.n_snapshots_closed, 1);
 	receive_heartbeat_rejection();
-	assert_int_equal(last_frame_sent(3, CONS_FRAME_SNAPSHOT).snapshot.index, 102);
+	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.index, 102);
 }
 
 static void a_transfer_ends_at_its_deadline(void **state)

@@ -183,12 +183,12 @@ static void format_change(Pb__Kind kind, const struct store_object *old,
 	sw_buf_addf(out, "%c %s", old != NULL ? '~' : '+',
 		    enum_short_name(&pb__kind__descriptor, kind));
 	if (kind != PB__KIND__KIND_EVENT)
-		sw_buf_addf(out, " %s", sw_id(updated->id).s);
+		sw_buf_addf(out, " %s", sw_id(updated->id).text);
 	if (t != NULL && (old == NULL || ((const Pb__Task *)old)->state != t->state))
 		assert_int_equal(t->state_ms, fixture.now_ms);
 	if (t != NULL && old == NULL) {
-		sw_buf_addf(out, " %s %u %s %s/%s", sw_id(t->revision_id).s, t->slot,
-			    sw_id(t->node_id).s,
+		sw_buf_addf(out, " %s %u %s %s/%s", sw_id(t->revision_id).text, t->slot,
+			    sw_id(t->node_id).text,
 			    enum_short_name(&pb__task_state__descriptor, t->state),
 			    enum_short_name(&pb__task_state__descriptor, t->desired));
 		msg_text_edit(after, "-service_id -revision_id -slot -node_id -state -desired");
@@ -212,7 +212,7 @@ static void show_changes(struct store *owned_before, bool with_time)
 			if (store_get(fixture.store, kind, object->id) == NULL)
 				sw_buf_addf(&b, "- %s %s\n",
 					    enum_short_name(&pb__kind__descriptor, kind),
-					    sw_id(object->id).s);
+					    sw_id(object->id).text);
 		for (struct store_iter it = {0};
 		     (object = store_next(fixture.store, kind, &it)) != NULL;)
 			format_change(kind, store_get(owned_before, kind, object->id), object, &b);
@@ -434,7 +434,7 @@ static void do_show_moves(char *args)
 				     (int64_t)fixture.now_ms, ids, SW_COUNT(ids));
 
 	for (size_t i = 0; i < n; i++)
-		show(sw_id(ids[i]).s);
+		show(sw_id(ids[i]).text);
 }
 
 static void do_enable_events(char *args)
@@ -508,14 +508,14 @@ static void do_find(char *args)
 	struct sw_error err;
 
 	show(store_find_by_id_or_name(fixture.store, kind, args, &object, &err) == 0
-		     ? sw_id(object->id).s
+		     ? sw_id(object->id).text
 		     : err.msg);
 }
 
 static void show_node_verdict(void *arg, const struct sched_node_result *result)
 {
 	(void)arg;
-	show_and_free(sw_asprintf("%s: %s [%s]", sw_id(result->node->id).s, result->reason,
+	show_and_free(sw_asprintf("%s: %s [%s]", sw_id(result->node->id).text, result->reason,
 				  result->detail));
 	if (result->requested != NULL)
 		show_and_free(sw_asprintf("  fit %.2f",
@@ -545,7 +545,7 @@ static void do_match(char *args)
 	for (struct store_iter it = {0};
 	     (node = store_next(fixture.store, PB__KIND__KIND_NODE, &it)) != NULL;)
 		if (constraint_matches_node(&c, (const Pb__Node *)node))
-			sw_buf_addf(&b, " %s", sw_id(node->id).s);
+			sw_buf_addf(&b, " %s", sw_id(node->id).text);
 	show(sw_buf_str(&b));
 	constraint_fini(&c);
 }
@@ -614,7 +614,7 @@ static void do_show_late_nodes(char *args)
 	size_t n = leader_late_nodes(fixture.leader, ids, (size_t)atoi(args));
 
 	for (size_t i = 0; i < n; i++)
-		show(sw_id(ids[i]).s);
+		show(sw_id(ids[i]).text);
 }
 
 /* ---- agents ---- */
@@ -702,16 +702,16 @@ static void format_assignments(Pb__Assignments *m, struct sw_buf *b)
 	for (size_t i = 0; i < m->n_tasks; i++) {
 		const Pb__Task *t = m->tasks[i]->task;
 
-		sw_buf_addf(b, "task %s ", sw_id(t->id).s);
+		sw_buf_addf(b, "task %s ", sw_id(t->id).text);
 		format_message(enum_short_name(&pb__task_state__descriptor, t->desired),
 			       m->tasks[i], "-task", b);
 	}
 	for (size_t i = 0; i < m->n_revisions; i++)
-		sw_buf_addf(b, "revision %s\n", sw_id(m->revisions[i]->id).s);
+		sw_buf_addf(b, "revision %s\n", sw_id(m->revisions[i]->id).text);
 	for (size_t i = 0; i < m->n_secrets; i++)
-		sw_buf_addf(b, "secret %s\n", sw_id(m->secrets[i]->id).s);
+		sw_buf_addf(b, "secret %s\n", sw_id(m->secrets[i]->id).text);
 	for (size_t i = 0; i < m->n_configs; i++)
-		sw_buf_addf(b, "config %s\n", sw_id(m->configs[i]->id).s);
+		sw_buf_addf(b, "config %s\n", sw_id(m->configs[i]->id).text);
 	for (size_t i = 0; i < m->n_registries; i++)
 		format_message("registry", m->registries[i], "-version -created_ms -updated_ms", b);
 	for (size_t i = 0; i < m->n_networks; i++) {

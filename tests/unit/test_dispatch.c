@@ -573,9 +573,9 @@ static void changes_are_reported_again_after_a_failure_or_a_change_of_leader(voi
 {
 	struct fixture *f = *state;
 	sw_autofree char *first_status = sw_asprintf("statuses { task_id: %s message: first }",
-						     sw_id(TASK_ID).s),
+						     sw_id(TASK_ID).text),
 			 *second_status = sw_asprintf("statuses { task_id: %s message: second }",
-						      sw_id(TASK_ID).s);
+						      sw_id(TASK_ID).text);
 
 	send_as_agent(f, first_status);
 	await_text(f, &f->leader_log, "first");

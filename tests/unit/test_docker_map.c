@@ -270,10 +270,10 @@ static void a_container_id_maps_back_to_its_task(void **state)
 	uint64_t task_id;
 
 	(void)state;
-	assert_true(container_id_parse(id.s, &task_id));
+	assert_true(container_id_parse(id.text, &task_id));
 	assert_int_equal(task_id, 0x123);
-	id.s[63] ^= 1;
-	assert_false(container_id_parse(id.s, &task_id));
+	id.text[63] ^= 1;
+	assert_false(container_id_parse(id.text, &task_id));
 	assert_false(container_id_parse("000000000000012", &task_id));
 }
 

@@ -653,7 +653,7 @@ static void run_instruction_case(const json_t *test_case)
 											      : 0);
 		assert_stages_equal(string_field(test_case, "name"), &p,
 				    json_object_get(test_case, "stages"));
-		assert_int_equal(f.warnings.n, json_array_size(warnings));
+		assert_int_equal(f.warnings.n_items, json_array_size(warnings));
 		json_array_foreach (warnings, k, warning)
 			assert_string_equal(f.warnings.items[k].text, json_string_value(warning));
 	}
@@ -779,7 +779,7 @@ static void the_file_size_and_the_number_of_warnings_are_limited(void **state)
 	assert_int_equal(bld_file_parse(text, BLD_FILE_MAX_BYTES, &f, NULL, NULL), 0);
 	for (int i = 0; i < 1001; i++)
 		bld_warn(&f.warnings, f.nodes[0].pos, "Rule", "text");
-	assert_int_equal(f.warnings.n, 1000);
+	assert_int_equal(f.warnings.n_items, 1000);
 	bld_file_fini(&f);
 }
 
@@ -917,7 +917,7 @@ static void heredoc_text_and_options_are_parsed(void **state)
 
 static bool has_warning(const struct bld_warnings *warnings, const char *rule, int line)
 {
-	for (size_t i = 0; i < warnings->n; i++)
+	for (size_t i = 0; i < warnings->n_items; i++)
 		if (sw_streq(warnings->items[i].rule, rule) && warnings->items[i].pos.line == line)
 			return true;
 	return false;
@@ -998,7 +998,7 @@ static void clean_files_pass_the_checks_but_inconsistent_casing_does_not(void **
 	collect_warnings(
 		"# check=skipped=x; skip=StageNameCasing , FromAsCasing;skip=x\nFROM a as B\n",
 		&warnings);
-	assert_int_equal(warnings.n, 0);
+	assert_int_equal(warnings.n_items, 0);
 	collect_warnings("from a\nrun b\nRUN c\n", &warnings);
 	assert_true(sw_ends_with(warnings.items[0].text, "majority (lowercase)"));
 	bld_warnings_fini(&warnings);

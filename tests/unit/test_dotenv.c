@@ -60,8 +60,8 @@ static void every_kind_of_line_is_parsed(void **state)
 
 	(void)state;
 	assert_int_equal(dotenv_parse(text, &env, &variables, &position, &err), 0);
-	assert_int_equal(variables.n, SW_COUNT(expected));
-	for (size_t i = 0; i < variables.n; i++) {
+	assert_int_equal(variables.n_entries, SW_COUNT(expected));
+	for (size_t i = 0; i < variables.n_entries; i++) {
 		assert_string_equal(variables.entries[i].key, expected[i][0]);
 		assert_string_equal(variables.entries[i].value, expected[i][1]);
 	}
@@ -82,7 +82,7 @@ static void the_last_line_needs_no_newline(void **state)
 		struct sw_error err;
 
 		assert_int_equal(dotenv_parse(rows[i][0], &env, &variables, &position, &err), 0);
-		assert_int_equal(variables.n, 1);
+		assert_int_equal(variables.n_entries, 1);
 		assert_string_equal(sw_strmap_get(&variables, "HOST"), rows[i][1]);
 		sw_strmap_fini(&variables, free);
 	}

@@ -46,8 +46,9 @@ static void each_placeholder_expands_to_its_value(void **state)
 {
 	Pb__ContainerSpec *c = make_container_spec();
 	json_t *template_data = template_data_new(&placeholder_values);
-	sw_autofree char *task_id = sw_strdup(sw_id(2).s), *service_id = sw_strdup(sw_id(1).s);
-	sw_autofree char *node_id = sw_strdup(sw_id(3).s);
+	sw_autofree char *task_id = sw_strdup(sw_id(2).text),
+			 *service_id = sw_strdup(sw_id(1).text);
+	sw_autofree char *node_id = sw_strdup(sw_id(3).text);
 	sw_autofree char *expected =
 		sw_asprintf("A=%s shop_web front|%s shop_web.4.%s 4|%s n1 linux x86_64", service_id,
 			    task_id, task_id, node_id);
@@ -79,7 +80,7 @@ static void the_slot_of_a_global_task_is_its_node_id(void **state)
 {
 	struct expand_values global_values = placeholder_values;
 	Pb__ContainerSpec *c = make_container_spec();
-	sw_autofree char *expected = sw_strdup(sw_id(3).s);
+	sw_autofree char *expected = sw_strdup(sw_id(3).text);
 	struct sw_error err = {0};
 	json_t *template_data;
 

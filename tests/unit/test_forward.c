@@ -354,13 +354,13 @@ static void the_leader_sees_the_deadline_identity_and_disconnection_of_the_calle
 	UNTIL(w->held_stream != NULL);
 	assert_int_equal(rpc_stream_deadline(w->held_stream), uv_now(&w->loop) + 7000);
 	assert_int_equal(rpc_stream_peer(w->held_stream)->role, RPC_ROLE_WORKER);
-	assert_string_equal(sw_id(rpc_stream_peer(w->held_stream)->node_id).s, "0000000000abc");
+	assert_string_equal(sw_id(rpc_stream_peer(w->held_stream)->node_id).text, "0000000000abc");
 	assert_string_equal(rpc_stream_peer(w->held_stream)->address,
 			    w->held_stream->conn->address);
 	rpc_channel_close(take_ptr(&w->channel), NULL, NULL);
 	UNTIL(w->held_stream == NULL && w->second_server->n_forwards == 0);
 	assert_int_equal(w->second_server->buffered_request_bytes, 0);
-	assert_int_equal(w->second_server->call_counts.n, 0);
+	assert_int_equal(w->second_server->call_counts.n_entries, 0);
 }
 
 static void a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near(void **state)

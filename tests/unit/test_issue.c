@@ -129,7 +129,7 @@ static void issue_on_reply(const ProtobufCMessage *m, const struct sw_error *sta
 	authority.cert_info = s;
 	authority.role = r->role;
 	authority.node_id = r->node_id;
-	assert_string_equal(s.cn, sw_id(authority.node_id).s);
+	assert_string_equal(s.cn, sw_id(authority.node_id).text);
 }
 
 /*
@@ -459,7 +459,7 @@ static void an_operator_whose_name_is_a_node_id_gets_no_node_certificate(void **
 		struct credentials operator_creds;
 
 		assert_int_equal(pki_new_key_and_csr(&operator_creds.key, &csr, NULL), 0);
-		assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(NODE_ID).s, user_roles[i],
+		assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(NODE_ID).text, user_roles[i],
 					  "cluster1", DAY_MS, &operator_creds.cert, NULL),
 				 0);
 		assert_int_equal(request_renewal(w, operator_creds.cert, operator_creds.key),

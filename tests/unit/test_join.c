@@ -77,7 +77,7 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 		rpc_stream_finish(s, &f->ca_error);
 		return;
 	}
-	assert_int_equal(pki_sign(f->world->ca, f->world->ca_key, csr, sw_id(NODE_ID).s,
+	assert_int_equal(pki_sign(f->world->ca, f->world->ca_key, csr, sw_id(NODE_ID).text,
 				  PKI_OU_WORKER, cluster_id_text, DAY_MS, &cert, &err),
 			 0);
 	r.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};

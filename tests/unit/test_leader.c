@@ -415,7 +415,7 @@ static void the_address_of_a_live_node_cannot_be_claimed(void **state)
 	run_for_ms(w, 100);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_READY);
 	assert_int_equal(store_node(w->store, 1)->state, PB__NODE_STATE__NODE_DOWN);
-	assert_non_null(strstr(store_node(w->store, 1)->message, owner_id.s));
+	assert_non_null(strstr(store_node(w->store, 1)->message, owner_id.text));
 	/* The original owner falls silent, as if its host had been reinstalled. */
 	w->node_is_silent[2] = true;
 	run_for_ms(w, 6000);

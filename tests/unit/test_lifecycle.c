@@ -93,7 +93,7 @@ static void print_result(const struct rt_container *c, const char *text)
 	sw_buf_addf(&line_results, "%s%s", line_results.len > 0 ? " " : "", text);
 	if (c != NULL && c != &host.containers[msg_text_id("a")])
 		sw_buf_addf(&line_results, "@%c",
-			    sw_id((uint64_t)(c - host.containers)).s[SW_ID_LEN - 1]);
+			    sw_id((uint64_t)(c - host.containers)).text[SW_ID_LEN - 1]);
 }
 
 /* ---- asynchronous operations ---- */
@@ -374,7 +374,7 @@ const struct rt_health *rt_health_check(const struct rt_container *c)
 
 const char *rt_id(const struct rt_container *c)
 {
-	return c->id.s;
+	return c->id.text;
 }
 
 const char *rt_image_id(const struct rt_container *c)
@@ -693,8 +693,8 @@ static void do_list(char *args)
 
 static void do_rename_record(char *args)
 {
-	sw_autofree char *from = sw_asprintf("%s/%s", records_dir, sw_id(msg_text_id("a")).s),
-			 *to = sw_asprintf("%s/%s", records_dir, sw_id(msg_text_id(args)).s);
+	sw_autofree char *from = sw_asprintf("%s/%s", records_dir, sw_id(msg_text_id("a")).text),
+			 *to = sw_asprintf("%s/%s", records_dir, sw_id(msg_text_id(args)).text);
 
 	assert_int_equal(rename(from, to), 0);
 }

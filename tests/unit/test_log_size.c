@@ -25,7 +25,7 @@ static uint8_t *take_snapshot(void *arg, size_t *ret_n)
 	return sw_alloc(1);
 }
 
-static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
+static void apply_entry(void *arg, uint64_t index, const struct consensus_entry *e)
 {
 	(void)e;
 	*(uint64_t *)arg = index;
@@ -59,7 +59,7 @@ static void advance_one_ms(struct sim *s)
 }
 
 static void run_until(struct sim *s, struct sim_member *m,
-		      bool (*condition)(const struct cons_core *c))
+		      bool (*condition)(const struct consensus_core *c))
 {
 	while (!condition(m->core)) {
 		advance_one_ms(s);
@@ -67,12 +67,12 @@ static void run_until(struct sim *s, struct sim_member *m,
 	}
 }
 
-static bool is_leader(const struct cons_core *c)
+static bool is_leader(const struct consensus_core *c)
 {
-	return cons_core_is_leader(c);
+	return consensus_core_is_leader(c);
 }
 
-static bool is_caught_up(const struct cons_core *c)
+static bool is_caught_up(const struct consensus_core *c)
 {
 	return c->applied_index == memlog_last_index(&c->log);
 }
@@ -81,11 +81,11 @@ static bool is_caught_up(const struct cons_core *c)
 static void propose(struct sim *s, struct sim_member *m)
 {
 	sw_autofree uint8_t *payload = sw_alloc(MIB);
-	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, payload, MIB);
+	struct consensus_entry *e = consensus_entry_new(0, CONSENSUS_COMMAND, payload, MIB);
 	uint64_t first_index, term;
 
-	assert_int_equal(cons_core_propose(m->core, s->now_ms, &e, 1, &first_index, &term), 0);
-	cons_entry_unref(e);
+	assert_int_equal(consensus_core_propose(m->core, s->now_ms, &e, 1, &first_index, &term), 0);
+	consensus_entry_unref(e);
 	run_until(s, m, is_caught_up);
 }
 
@@ -104,7 +104,7 @@ static void the_size_of_the_log_is_bounded(void **state)
 	sim_member_init(&m, &net, /* net_index */ 0, /* n_voters */ 1, &ops, &applied_index);
 	for (unsigned ms = 0; ms < 50; ms++) /* lets the initial configuration reach the disk */
 		advance_one_ms(&s);
-	assert_true(sim_member_boot(&m, (struct cons_core_options){.seed = 1}));
+	assert_true(sim_member_boot(&m, (struct consensus_core_options){.seed = 1}));
 	run_until(&s, &m, is_leader);
 	for (unsigned i = 0; i < N_ENTRIES; i++) {
 		propose(&s, &m);

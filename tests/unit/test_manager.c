@@ -114,12 +114,13 @@ static void a_follower_forwards_agent_reports(void **state)
 static bool is_known_everywhere(const struct group *g, const struct member *m)
 {
 	for (size_t i = 0; i < N_MANAGERS; i++) {
-		struct cons_member list[MAX_MEMBERS];
-		size_t n = cons_members(g->members[i].manager->cons, list, MAX_MEMBERS), k = 0;
+		struct consensus_member list[MAX_MEMBERS];
+		size_t n = consensus_members(g->members[i].manager->consensus, list, MAX_MEMBERS),
+		       k = 0;
 
 		while (k < n && !sw_streq(list[k].address, m->address))
 			k++;
-		if (k == n || cons_leader_id(g->members[i].manager->cons, NULL) == 0)
+		if (k == n || consensus_leader_id(g->members[i].manager->consensus, NULL) == 0)
 			return false;
 	}
 	return true;
@@ -237,7 +238,7 @@ static void a_recovery_demotes_the_other_managers_and_marks_lost_ones_as_down(vo
 	stop_all_managers(g);
 	g->members[1].manager = g->members[2].manager = NULL;
 	/* The marker file requests a recovery, and lists the lost managers. */
-	write_file(g->members[0].dir, "recover", sw_id(FIRST_MANAGER_ID + 1).s, SW_ID_LEN);
+	write_file(g->members[0].dir, "recover", sw_id(FIRST_MANAGER_ID + 1).text, SW_ID_LEN);
 	start_manager(g, 0);
 	while (!g->members[0].manager->is_leader)
 		uv_run(&g->world->loop, UV_RUN_ONCE);

@@ -178,13 +178,13 @@ static void store_on_change(void *arg, const struct store_change *c, uint64_t in
 		sw_buf_addf(&text, "+ %s", kind);
 		print_object(sw_buf_str(&text), c->new);
 	} else if (c->new == NULL) {
-		mock_print("- %s %s", kind, sw_id(c->id).s);
+		mock_print("- %s %s", kind, sw_id(c->id).text);
 	} else {
 		sw_automsg struct store_object *changed = msg_clone(&c->new->base);
 
 		changed->version = c->old->version;
 		changed->updated_ms = c->old->updated_ms;
-		sw_buf_addf(&text, "~ %s %s", kind, sw_id(c->id).s);
+		sw_buf_addf(&text, "~ %s %s", kind, sw_id(c->id).text);
 		msg_text_put_edit(&c->old->base, &changed->base, &text);
 		mock_print("%s", sw_buf_str(&text));
 	}
@@ -222,7 +222,7 @@ void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv
 
 	for (; kv->key != NULL; kv++)
 		if (kv->kind == SW_KV_STR)
-			sw_buf_addf(&text, ": %s", kv->s);
+			sw_buf_addf(&text, ": %s", kv->text);
 	mock_print("log: %s%s", event, sw_buf_str(&text));
 }
 

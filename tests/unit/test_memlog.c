@@ -18,7 +18,7 @@ static struct memlog make_log(void)
 	struct memlog l = {.first_index = 1};
 
 	for (uint64_t i = 1; i <= N_ENTRIES; i++)
-		memlog_append(&l, cons_entry_new(i, 0, data, ENTRY_SIZE));
+		memlog_append(&l, consensus_entry_new(i, 0, data, ENTRY_SIZE));
 	return l;
 }
 
@@ -51,7 +51,7 @@ static void entries_keep_their_indexes_when_the_log_is_trimmed(void **state)
 	assert_int_equal(memlog_last_index(&l), 149);
 	assert_int_equal(l.bytes, 50 * ENTRY_SIZE);
 	for (uint64_t i = 150; i <= 300; i++)
-		memlog_append(&l, cons_entry_new(i + 1, 0, "x", 1));
+		memlog_append(&l, consensus_entry_new(i + 1, 0, "x", 1));
 	assert_int_equal(memlog_term(&l, 149), 149);
 	assert_int_equal(memlog_term(&l, 300), 301);
 	assert_null(memlog_get(&l, 301));

@@ -176,7 +176,7 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 	assert_ptr_equal(views[0], f.view_feed.view);
 	assert_int_equal(sandbox_get_views(&f.net, 2, views, 3), 0);
 	sandbox.n_networks = 1;
-	assert_false(sandbox_can_be_applied(&f.net, &sandbox));
+	assert_false(sandbox_is_ready_to_configure(&f.net, &sandbox));
 	assert_false(network_awaits_removal(&f.net, &without_view));
 	assert_int_equal(gate_get_local_address(&f.net, 1), 0); /* the task has no egress */
 	batch_add_networks(&f.net, f.batch);
@@ -238,7 +238,7 @@ static void freeing_an_batch_closes_no_descriptors(void **state)
 
 	(void)state;
 	sw_grow(batch->to_close.fds, batch->to_close.cap, 1);
-	batch->to_close.fds[batch->to_close.n++] = fd;
+	batch->to_close.fds[batch->to_close.n_fds++] = fd;
 	sync_batch_free(batch);
 	assert_int_equal(close(fd), 0);
 }

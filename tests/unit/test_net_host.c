@@ -62,7 +62,7 @@ static struct fixture {
 } fixture;
 
 #define PRINT(...) sw_buf_addf(&fixture.out, __VA_ARGS__)
-#define IP_TEXT(a) addr_text(ADDR_IPV4, a).s
+#define IP_TEXT(a) addr_text(ADDR_IPV4, a).text
 
 static bool is_shown(const char *part)
 {
@@ -71,7 +71,7 @@ static bool is_shown(const char *part)
 
 /* ---- batches as text ---- */
 
-static void print_peers(const struct plan_peer *peers, size_t n)
+static void print_peers(const struct remote_endpoint *peers, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		PRINT(", %s at %s", IP_TEXT(peers[i].address), IP_TEXT(peers[i].node_address));
@@ -93,7 +93,7 @@ static void print_network(const struct sync_network *network)
 {
 	const struct plan_net *p = &network->plan;
 
-	PRINT("network %s: mtu %u%s", sw_id(p->id).s, p->mtu,
+	PRINT("network %s: mtu %u%s", sw_id(p->id).text, p->mtu,
 	      network->is_encrypted ? " encrypted" : "");
 	if (p->has_vxlan)
 		PRINT(" vni %u from %s:%u", p->vni, IP_TEXT(p->local_address), p->port);
@@ -102,7 +102,7 @@ static void print_network(const struct sync_network *network)
 
 static void print_sandbox(const struct sync_sandbox *sandbox)
 {
-	PRINT("%s %s", sandbox->is_new ? "create" : "check", sw_id(sandbox->plan.task_id).s);
+	PRINT("%s %s", sandbox->is_new ? "create" : "check", sw_id(sandbox->plan.task_id).text);
 	for (const struct plan_interface *interface = sandbox->plan.interfaces;
 	     interface < sandbox->plan.interfaces + sandbox->plan.n_interfaces; interface++)
 		PRINT(", %s/%u mtu %u as %s on %s", IP_TEXT(interface->address),
@@ -119,7 +119,7 @@ static void print_port(Pb__Protocol protocol, unsigned port, const struct addr_b
 	static const char *const names[] = {"tcp", "udp", "sctp"};
 
 	PRINT("publish %s%s%s:%u/%s to %s\n",
-	      binding->any_address ? "*" : addr_bind_text(binding).s,
+	      binding->any_address ? "*" : addr_bind_text(binding).text,
 	      *binding->interface != 0 ? "%" : "", binding->interface, port, names[protocol],
 	      destination);
 }
@@ -175,7 +175,7 @@ static void print_batch(const struct sync_batch *batch)
 	for (size_t i = 0; i < batch->n_sandboxes && is_shown("sandboxes"); i++)
 		print_sandbox(&batch->sandboxes[i]);
 	for (size_t i = 0; i < batch->n_lb_updates; i++)
-		print_rule_update(sw_id(batch->lb_updates[i].task_id).s,
+		print_rule_update(sw_id(batch->lb_updates[i].task_id).text,
 				  batch->lb_updates[i].commands, batch->lb_updates[i].flow_filters,
 				  batch->lb_updates[i].n_flow_filters);
 	if (batch->gate.takeover_commands != NULL && is_shown("updates"))
@@ -203,7 +203,7 @@ void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv
 	PRINT("%s: %s", level == SW_LOG_INFO ? "info" : "warning", event);
 	for (; kv->key != NULL; kv++)
 		if (kv->kind == SW_KV_STR)
-			PRINT(": %.*s", (int)strcspn(kv->s, "\n"), kv->s);
+			PRINT(": %.*s", (int)strcspn(kv->text, "\n"), kv->text);
 	PRINT("\n");
 }
 
@@ -330,7 +330,7 @@ static void net_on_applied(void *arg, uint64_t network_id, uint64_t version,
 	if (err != NULL || is_shown("applied"))
 		PRINT("version %u of %s: %s\n", (unsigned)version,
 		      network_id == PB__NETWORK_ID__NETWORK_INGRESS ? "ingress"
-								    : sw_id(network_id).s,
+								    : sw_id(network_id).text,
 		      err != NULL ? err->msg : "applied");
 }
 

@@ -246,8 +246,8 @@ static void the_reply_waits_until_the_action_has_taken_effect(void **state)
 	};
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autofree char *request = sw_asprintf("task_id: %s verb: %s",
-							sw_id(rows[i].task_id).s, rows[i].request);
+		sw_autofree char *request = sw_asprintf(
+			"task_id: %s verb: %s", sw_id(rows[i].task_id).text, rows[i].request);
 		Pb__TaskStatus *status = containers[rows[i].task_id - 1]->status;
 
 		status->exit_code = 0;

@@ -36,7 +36,7 @@ static int update_node(struct world *w, uint64_t id, Pb__NodeRole role,
 
 	spec.role = role;
 	spec.availability = availability;
-	r.ref = ref.s;
+	r.ref = ref.text;
 	r.spec = &spec;
 	return handle_request(w, ctl_build_node_update_tx, &r, &reply);
 }
@@ -52,7 +52,7 @@ static int remove_node(struct world *w, uint64_t id, bool force)
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	struct sw_id_text ref = sw_id(id);
 
-	r.ref = ref.s;
+	r.ref = ref.text;
 	r.force = force;
 	return handle_request(w, ctl_build_node_remove_tx, &r, &reply);
 }

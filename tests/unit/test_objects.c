@@ -162,7 +162,7 @@ static void a_container_id_begins_with_its_task_id(void **state)
 	uint64_t task_id;
 
 	(void)state;
-	assert_true(container_id_parse(container_id(7).s, &task_id) && task_id == 7);
+	assert_true(container_id_parse(container_id(7).text, &task_id) && task_id == 7);
 	assert_true(container_id_parse("0000000000000102", &task_id) && task_id == 0x102);
 	assert_false(container_id_parse("0000000000000102ffff", &task_id));
 	assert_false(container_id_parse("000000000000010", &task_id) ||

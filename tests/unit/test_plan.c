@@ -29,8 +29,9 @@ enum { ADDR_A = 0x0a090001, ADDR_B, ADDR_C, NODE = 0x0a000001, OTHER_NODE };
  * `expected`, each digit is the last byte of an address: "+1" adds the entry for ADDR_A, "-2"
  * removes the one for ADDR_B, and "?2" makes the bridge forget the MAC address of ADDR_B.
  */
-static void expect_steps(const struct plan_peer *desired, size_t n_desired,
-			 const struct plan_peer *existing, size_t n_existing, const char *expected)
+static void expect_steps(const struct remote_endpoint *desired, size_t n_desired,
+			 const struct remote_endpoint *existing, size_t n_existing,
+			 const char *expected)
 {
 	struct plan_fdb fdb[4] = {0};
 	const struct plan_state actual = {.fdb = fdb, .n_fdb = n_existing};
@@ -42,7 +43,7 @@ static void expect_steps(const struct plan_peer *desired, size_t n_desired,
 		fdb[i].node_address = existing[i].node_address;
 	}
 	plan_fdb_diff(desired, n_desired, "vxlan0", &actual, true, &p);
-	for (size_t i = 0; i < p.n; i++) {
+	for (size_t i = 0; i < p.n_steps; i++) {
 		const struct plan_step *s = &p.steps[i];
 		const char step[] = {s->op == PLAN_PUT_FDB   ? '+'
 				     : s->op == PLAN_DEL_FDB ? '-'
@@ -59,9 +60,9 @@ static void expect_steps(const struct plan_peer *desired, size_t n_desired,
 
 static void only_entries_that_differ_are_changed(void **state)
 {
-	const struct plan_peer a_and_b[] = {{ADDR_A, NODE}, {ADDR_B, NODE}},
-			       b_moved[] = {{ADDR_A, NODE}, {ADDR_B, OTHER_NODE}},
-			       b_and_c[] = {{ADDR_B, NODE}, {ADDR_C, NODE}};
+	const struct remote_endpoint a_and_b[] = {{ADDR_A, NODE}, {ADDR_B, NODE}},
+				     b_moved[] = {{ADDR_A, NODE}, {ADDR_B, OTHER_NODE}},
+				     b_and_c[] = {{ADDR_B, NODE}, {ADDR_C, NODE}};
 
 	(void)state;
 	expect_steps(a_and_b, 2, a_and_b, 2, "");
@@ -111,8 +112,8 @@ static void only_a_container_bridge_counts_as_foreign(void **state)
 
 static void the_order_of_entries_does_not_matter(void **state)
 {
-	struct plan_peer peers[] = {{ADDR_A, NODE}, {ADDR_B, NODE}},
-			 reversed[] = {{ADDR_B, NODE}, {ADDR_A, NODE}};
+	struct remote_endpoint peers[] = {{ADDR_A, NODE}, {ADDR_B, NODE}},
+			       reversed[] = {{ADDR_B, NODE}, {ADDR_A, NODE}};
 	struct plan_link net_links[] = {
 		{.name = "br0", .kind = PLAN_BRIDGE, .index = PLAN_BRIDGE_INDEX, .up = true},
 		{.name = "vxlan0",
@@ -132,7 +133,8 @@ static void the_order_of_entries_does_not_matter(void **state)
 	plan_mac_from_ipv4(ADDR_A, neighs[1].mac);
 	neighs[0].mac[0] = 6; /* a wrong MAC address */
 	plan_net_diff(&desired, &actual, &p);
-	assert_int_equal(p.n, 3); /* add two forwarding entries, and correct the neighbour entry */
+	assert_int_equal(p.n_steps,
+			 3); /* add two forwarding entries, and correct the neighbour entry */
 	assert_int_equal(p.steps[2].op, PLAN_PUT_NEIGH);
 	assert_int_equal(p.steps[2].address, ADDR_B);
 	plan_fini(&p);
@@ -140,7 +142,7 @@ static void the_order_of_entries_does_not_matter(void **state)
 
 static bool has_step(const struct plan *p, enum plan_op op, const char *name)
 {
-	for (size_t i = 0; i < p->n; i++)
+	for (size_t i = 0; i < p->n_steps; i++)
 		if (p->steps[i].op == op && strcmp(p->steps[i].name, name) == 0)
 			return true;
 	return false;
@@ -209,9 +211,9 @@ static void an_address_on_another_link_does_not_count(void **state)
 
 	(void)state;
 	plan_ensure_addr(&p, PLAN_OUTER, &docker_host, 3, 0xac120001, 16, false);
-	assert_int_equal(p.n, 0);
+	assert_int_equal(p.n_steps, 0);
 	plan_ensure_addr(&p, PLAN_OUTER, &docker_host, 5, 0xac120001, 16, false);
-	assert_int_equal(p.n, 1);
+	assert_int_equal(p.n_steps, 1);
 	plan_fini(&p);
 }
 
@@ -259,7 +261,7 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 		assert_true(has_step(&p, PLAN_DEL_LINK, "eth0") &&
 			    has_step(&p, PLAN_ADD_VETH, "va"));
 		assert_true(has_step(&p, PLAN_PUT_ADDR, ""));
-		for (size_t k = 0; k < p.n; k++)
+		for (size_t k = 0; k < p.n_steps; k++)
 			if (p.steps[k].side == PLAN_OUTER)
 				assert_int_equal(p.steps[k].network_id, 77);
 		plan_fini(&p);
@@ -283,7 +285,7 @@ static void foreign_routes_are_left_alone(void **state)
 			    "docker_gwbridge");
 	assert_null(plan_conflicting_interface(&without_conflict, &docker_host));
 	plan_host_link_diff(&without_conflict, &docker_host, &gate, &p);
-	for (size_t i = 0; i < p.n; i++)
+	for (size_t i = 0; i < p.n_steps; i++)
 		if (p.steps[i].op == PLAN_PUT_ROUTE && p.steps[i].side == PLAN_OUTER) {
 			assert_true(p.steps[i].keep_existing);
 			n_routes++;

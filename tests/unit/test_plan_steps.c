@@ -45,7 +45,8 @@ static struct {
 	struct plan_net desired_net;
 	struct plan_sandbox desired_sandbox;
 	struct plan_interface interfaces[2];
-	struct plan_peer peer_gates[MAX_PEERS], peer_tasks[MAX_PEERS]; /* on the other nodes */
+	struct remote_endpoint peer_gates[MAX_PEERS],
+		peer_tasks[MAX_PEERS]; /* on the other nodes */
 	int last_ifindex;
 } fixture;
 
@@ -233,7 +234,7 @@ static void append_address(struct sw_buf *b, const struct plan_step *step, const
 			   uint32_t address)
 {
 	if (address != 0)
-		sw_buf_addf(b, " %s%s", label, addr_text(step->family, address).s);
+		sw_buf_addf(b, " %s%s", label, addr_text(step->family, address).text);
 }
 
 static void append_step(struct sw_buf *b, const struct plan_step *step)
@@ -304,7 +305,7 @@ static void plan_and_apply(struct transcript *t, const char *object)
 	struct plan_state *outer, *inner;
 
 	plan_object(object, &p, &outer, &inner);
-	for (size_t i = 0; i < p.n; i++) {
+	for (size_t i = 0; i < p.n_steps; i++) {
 		append_step(&b, &p.steps[i]);
 		apply_step(&p.steps[i], outer, inner);
 	}
@@ -314,7 +315,7 @@ static void plan_and_apply(struct transcript *t, const char *object)
 	 * its address only then. plan_invalidates_state is false for the steps that every plan
 	 * repeats (routes, rules and neighbours), so those are not printed.
 	 */
-	for (size_t i = 0; i < remaining.n; i++) {
+	for (size_t i = 0; i < remaining.n_steps; i++) {
 		struct plan single_step = {&remaining.steps[i], 1, 1};
 
 		if (plan_invalidates_state(&single_step)) {
@@ -386,10 +387,10 @@ static void set_peers(const char *text)
 
 	for (uint32_t number; n < MAX_PEERS && (number = (uint32_t)strtoul(text, &end, 10)) != 0;
 	     text = end, n++) {
-		fixture.peer_gates[n] =
-			(struct plan_peer){plan_identity_address(number), 0x0a000000 + number};
+		fixture.peer_gates[n] = (struct remote_endpoint){plan_identity_address(number),
+								 0x0a000000 + number};
 		fixture.peer_tasks[n] =
-			(struct plan_peer){0x0a090000 + number, 0x0a000000 + number};
+			(struct remote_endpoint){0x0a090000 + number, 0x0a000000 + number};
 	}
 	fixture.desired_host.n_peers = fixture.desired_net.n_peers = n;
 }

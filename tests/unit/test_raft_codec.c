@@ -9,29 +9,29 @@
  * An append frame in term 5 with one entry and a commit index of 7. The arguments are the previous
  * entry's index and term, and then the new entry's term, data, size and type.
  */
-#define APPEND(prev_index, prev_term, ...)                          \
-	{                                                           \
-		CONS_FRAME_APPEND, 5, .append = {                   \
-			prev_index,                                 \
-			prev_term,                                  \
-			7,                                          \
-			(struct cons_frame_entry[]){{__VA_ARGS__}}, \
-			1                                           \
-		}                                                   \
+#define APPEND(prev_index, prev_term, ...)                               \
+	{                                                                \
+		CONSENSUS_FRAME_APPEND, 5, .append = {                   \
+			prev_index,                                      \
+			prev_term,                                       \
+			7,                                               \
+			(struct consensus_frame_entry[]){{__VA_ARGS__}}, \
+			1                                                \
+		}                                                        \
 	}
 /*
  * A snapshot frame in term 5 with a two-byte chunk. The arguments are the snapshot's index and
  * term, the configuration's index, the snapshot's total size, and the chunk's offset.
  */
-#define SNAPSHOT(...)                                 \
-	{                                             \
-		CONS_FRAME_SNAPSHOT, 5, .snapshot = { \
-			__VA_ARGS__,                  \
-			one_voter,                    \
-			zeros,                        \
-			sizeof one_voter,             \
-			2                             \
-		}                                     \
+#define SNAPSHOT(...)                                      \
+	{                                                  \
+		CONSENSUS_FRAME_SNAPSHOT, 5, .snapshot = { \
+			__VA_ARGS__,                       \
+			one_voter,                         \
+			zeros,                             \
+			sizeof one_voter,                  \
+			2                                  \
+		}                                          \
 	}
 
 /*
@@ -39,7 +39,7 @@
  * with ID 1 and the address "m".
  */
 static const uint8_t one_voter[24] = {1, 1, [9] = 1, [17] = 'm', 0, 1};
-static uint8_t zeros[CONS_MAX_ENTRY_BYTES + 1];
+static uint8_t zeros[CONSENSUS_MAX_ENTRY_BYTES + 1];
 
 /*
  * Decodes a frame and returns the status. If the frame is valid, checks that re-encoding it yields
@@ -47,15 +47,15 @@ static uint8_t zeros[CONS_MAX_ENTRY_BYTES + 1];
  */
 static int round_trip(const void *p, size_t n)
 {
-	sw_auto(sw_buf) struct sw_buf encoded = SW_BUF_INIT(CONS_MAX_FRAME_BYTES);
+	sw_auto(sw_buf) struct sw_buf encoded = SW_BUF_INIT(CONSENSUS_MAX_FRAME_BYTES);
 	sw_autofree uint8_t *exact_size_copy = sw_memdup(p, n);
-	struct cons_frame f;
-	int rc = cons_frame_decode(exact_size_copy, n, &f, NULL);
+	struct consensus_frame f;
+	int rc = consensus_frame_decode(exact_size_copy, n, &f, NULL);
 
 	if (rc != 0)
 		return rc;
-	cons_frame_encode(&f, &encoded);
-	cons_frame_fini(&f);
+	consensus_frame_encode(&f, &encoded);
+	consensus_frame_fini(&f);
 	assert_int_equal(encoded.len, n);
 	assert_memory_equal(encoded.data, p, n);
 	return 0;
@@ -63,26 +63,26 @@ static int round_trip(const void *p, size_t n)
 
 static void only_complete_frames_of_our_version_are_accepted(void **state)
 {
-	const struct cons_frame frames[] = {
-		APPEND(3, 2, 5, zeros, 3, CONS_COMMAND),
-		APPEND(0, 0, 1, one_voter, sizeof one_voter, CONS_CONF_CHANGE),
+	const struct consensus_frame frames[] = {
+		APPEND(3, 2, 5, zeros, 3, CONSENSUS_COMMAND),
+		APPEND(0, 0, 1, one_voter, sizeof one_voter, CONSENSUS_CONF_CHANGE),
 		SNAPSHOT(9, 5, 9, 6, 4),
-		SNAPSHOT(1ULL << 62, 5, 9, CONS_MAX_SNAPSHOT_BYTES, 4),
-		{CONS_FRAME_SNAPSHOT, 5, .snapshot = {9, 5, 9, 6, 6, one_voter, zeros, 24, 0}},
-		{CONS_FRAME_APPEND_RESULT, 5, .append_result = {1ULL << 40, 2, 3}},
-		{CONS_FRAME_VOTE, 5, .vote = {UINT64_MAX, 2, 3, .disrupt_leader = true}},
-		{CONS_FRAME_VOTE, 5, .vote = {1, 2, 3, .pre_vote = true}},
-		{CONS_FRAME_VOTE_RESULT, 5, .vote_result = {true, false, 3}},
-		{CONS_FRAME_VOTE_RESULT, 5, .vote_result = {false, true, 3}},
-		{CONS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {1, 2}},
-		{CONS_FRAME_SNAPSHOT_ACK, 5, .ack = {1, 2}},
-		{CONS_FRAME_REMOVED, 5, .removed = {1}},
+		SNAPSHOT(1ULL << 62, 5, 9, CONSENSUS_MAX_SNAPSHOT_BYTES, 4),
+		{CONSENSUS_FRAME_SNAPSHOT, 5, .snapshot = {9, 5, 9, 6, 6, one_voter, zeros, 24, 0}},
+		{CONSENSUS_FRAME_APPEND_RESULT, 5, .append_result = {1ULL << 40, 2, 3}},
+		{CONSENSUS_FRAME_VOTE, 5, .vote = {UINT64_MAX, 2, 3, .disrupt_leader = true}},
+		{CONSENSUS_FRAME_VOTE, 5, .vote = {1, 2, 3, .pre_vote = true}},
+		{CONSENSUS_FRAME_VOTE_RESULT, 5, .vote_result = {true, false, 3}},
+		{CONSENSUS_FRAME_VOTE_RESULT, 5, .vote_result = {false, true, 3}},
+		{CONSENSUS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {1, 2}},
+		{CONSENSUS_FRAME_SNAPSHOT_ACK, 5, .ack = {1, 2}},
+		{CONSENSUS_FRAME_REMOVED, 5, .removed = {1}},
 	};
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(CONS_MAX_FRAME_BYTES);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(CONSENSUS_MAX_FRAME_BYTES);
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(frames); i++) {
-		cons_frame_encode(&frames[i], &b);
+		consensus_frame_encode(&frames[i], &b);
 		sw_buf_addc(&b, 0);
 		/* The frame is invalid if it is cut short or has an extra byte. */
 		for (size_t n = 1; n <= b.len; n++)
@@ -94,19 +94,20 @@ static void only_complete_frames_of_our_version_are_accepted(void **state)
 
 static void an_entry_of_the_maximum_size_is_accepted(void **state)
 {
-	const struct cons_frame frame = APPEND(3, 2, 5, zeros, CONS_MAX_ENTRY_BYTES, CONS_COMMAND);
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(CONS_MAX_FRAME_BYTES);
+	const struct consensus_frame frame =
+		APPEND(3, 2, 5, zeros, CONSENSUS_MAX_ENTRY_BYTES, CONSENSUS_COMMAND);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(CONSENSUS_MAX_FRAME_BYTES);
 
 	(void)state;
-	cons_frame_encode(&frame, &b);
+	consensus_frame_encode(&frame, &b);
 	assert_int_equal(round_trip(b.data, b.len), 0);
 }
 
 /* A header has 10 bytes: the version, the frame type and an 8-byte term. */
 static void a_header_that_has_no_term_or_is_cut_short_is_malformed(void **state)
 {
-	const uint8_t without_term[10] = {1, CONS_FRAME_REMOVED},
-		      short_header[9] = {2, CONS_FRAME_REMOVED, 5};
+	const uint8_t without_term[10] = {1, CONSENSUS_FRAME_REMOVED},
+		      short_header[9] = {2, CONSENSUS_FRAME_REMOVED, 5};
 
 	(void)state;
 	assert_int_equal(round_trip(without_term, sizeof without_term), SW_EINVAL);
@@ -115,37 +116,37 @@ static void a_header_that_has_no_term_or_is_cut_short_is_malformed(void **state)
 
 static void impossible_frames_are_refused(void **state)
 {
-	const struct cons_frame frames[] = {
-		{.type = CONS_FRAME_REMOVED + 1, .term = 5}, /* an unknown type */
-		{.type = CONS_FRAME_REMOVED, .term = 0},
-		{.type = CONS_FRAME_REMOVED, .term = UINT64_MAX},
-		APPEND(UINT64_MAX, 2, 5, zeros, 1, CONS_COMMAND),
-		APPEND(0, 2, 5, zeros, 1, CONS_COMMAND), /* a previous term without an index */
-		APPEND(3, 0, 5, zeros, 1, CONS_COMMAND), /* a previous index without a term */
-		APPEND(0, 0, 0, zeros, 1, CONS_COMMAND), /* an entry without a term */
-		APPEND(3, 2, 1, zeros, 1, CONS_COMMAND), /* terms that decrease */
-		APPEND(3, 2, 6, zeros, 1, CONS_COMMAND), /* an entry from a future term */
-		APPEND(3, 2, 5, zeros, 1, 0),            /* an unknown entry type */
-		APPEND(3, 2, 5, zeros, 1, CONS_CONF_CHANGE + 1),
-		APPEND(3, 2, 5, zeros, 24, CONS_CONF_CHANGE), /* an invalid configuration */
-		APPEND(3, 2, 5, zeros, sizeof zeros, CONS_COMMAND),
+	const struct consensus_frame frames[] = {
+		{.type = CONSENSUS_FRAME_REMOVED + 1, .term = 5}, /* an unknown type */
+		{.type = CONSENSUS_FRAME_REMOVED, .term = 0},
+		{.type = CONSENSUS_FRAME_REMOVED, .term = UINT64_MAX},
+		APPEND(UINT64_MAX, 2, 5, zeros, 1, CONSENSUS_COMMAND),
+		APPEND(0, 2, 5, zeros, 1, CONSENSUS_COMMAND), /* a previous term without an index */
+		APPEND(3, 0, 5, zeros, 1, CONSENSUS_COMMAND), /* a previous index without a term */
+		APPEND(0, 0, 0, zeros, 1, CONSENSUS_COMMAND), /* an entry without a term */
+		APPEND(3, 2, 1, zeros, 1, CONSENSUS_COMMAND), /* terms that decrease */
+		APPEND(3, 2, 6, zeros, 1, CONSENSUS_COMMAND), /* an entry from a future term */
+		APPEND(3, 2, 5, zeros, 1, 0),                 /* an unknown entry type */
+		APPEND(3, 2, 5, zeros, 1, CONSENSUS_CONF_CHANGE + 1),
+		APPEND(3, 2, 5, zeros, 24, CONSENSUS_CONF_CHANGE), /* an invalid configuration */
+		APPEND(3, 2, 5, zeros, sizeof zeros, CONSENSUS_COMMAND),
 		SNAPSHOT((1ULL << 62) + 1, 5, 9, 6, 4),
 		SNAPSHOT(9, 0, 9, 6, 4),
 		SNAPSHOT(9, 6, 9, 6, 4), /* a snapshot from a future term */
 		SNAPSHOT(9, 5, 0, 6, 4),
 		SNAPSHOT(9, 5, 10, 6, 4), /* a configuration newer than the snapshot */
-		SNAPSHOT(9, 5, 9, CONS_MAX_SNAPSHOT_BYTES + 1, 4),
+		SNAPSHOT(9, 5, 9, CONSENSUS_MAX_SNAPSHOT_BYTES + 1, 4),
 		SNAPSHOT(9, 5, 9, 6, 5), /* a chunk that extends past the end */
 		SNAPSHOT(9, 5, 9, 6, 7),
-		{CONS_FRAME_SNAPSHOT, 5, .snapshot = {9, 5, 9, 6, 4, zeros, zeros, 24, 2}},
+		{CONSENSUS_FRAME_SNAPSHOT, 5, .snapshot = {9, 5, 9, 6, 4, zeros, zeros, 24, 2}},
 	};
 	/* Byte 37 is the most significant byte of the entry count. */
-	const uint8_t billions_of_entries[] = {1, CONS_FRAME_APPEND, 5, [37] = 0xff};
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(CONS_MAX_FRAME_BYTES);
+	const uint8_t billions_of_entries[] = {1, CONSENSUS_FRAME_APPEND, 5, [37] = 0xff};
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(CONSENSUS_MAX_FRAME_BYTES);
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(frames); i++) {
-		cons_frame_encode(&frames[i], &b);
+		consensus_frame_encode(&frames[i], &b);
 		if (round_trip(b.data, b.len) != SW_EINVAL)
 			fail_msg("frame %zu was accepted", i);
 	}
@@ -166,31 +167,31 @@ static void damaged_configurations_are_refused(void **state)
 		{32, 3}, /* an unknown role */
 	};
 	uint8_t conf[2 * MAX_RAFT_CONF_SIZE] = {0};
-	char roles[CONS_MAX_MEMBERS + 2] = "";
+	char roles[CONSENSUS_MAX_MEMBERS + 2] = "";
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(corruptions); i++) {
 		size_t n = encode_raft_conf("VV", conf);
 
-		assert_true(cons_conf_is_valid(conf, n));
+		assert_true(consensus_conf_is_valid(conf, n));
 		conf[corruptions[i].offset] = corruptions[i].value;
-		assert_false(cons_conf_is_valid(conf, n));
+		assert_false(consensus_conf_is_valid(conf, n));
 	}
 	/* Try addresses of every length. The first member's address begins at offset 17. */
-	for (size_t n = 0; n <= CONS_MAX_ADDRESS_LEN + 1; n++) {
+	for (size_t n = 0; n <= CONSENSUS_MAX_ADDRESS_LEN + 1; n++) {
 		encode_raft_conf("V", conf);
 		memset(conf + 17, 0, 4);
 		memset(conf + 17, 'a', n);
-		assert_int_equal(cons_conf_is_valid(conf, 19 + n),
-				 n > 0 && n <= CONS_MAX_ADDRESS_LEN);
+		assert_int_equal(consensus_conf_is_valid(conf, 19 + n),
+				 n > 0 && n <= CONSENSUS_MAX_ADDRESS_LEN);
 	}
 	for (size_t n = 0; n <= 20; n++) /* one_voter is 20 bytes plus padding */
-		assert_int_equal(cons_conf_is_valid(one_voter, n), n == 20);
+		assert_int_equal(consensus_conf_is_valid(one_voter, n), n == 20);
 	memcpy(conf, one_voter, sizeof one_voter);
 	conf[19] = 2; /* the largest valid role number (a spare) */
-	assert_true(cons_conf_is_valid(conf, sizeof one_voter));
-	memset(roles, 'V', CONS_MAX_MEMBERS + 1);
-	assert_false(cons_conf_is_valid(conf, encode_raft_conf(roles, conf)));
+	assert_true(consensus_conf_is_valid(conf, sizeof one_voter));
+	memset(roles, 'V', CONSENSUS_MAX_MEMBERS + 1);
+	assert_false(consensus_conf_is_valid(conf, encode_raft_conf(roles, conf)));
 }
 
 int main(void)

@@ -1,7 +1,7 @@
 // links: consensus
 /*
  * Tests a Raft member's data folder: what survives a restart, which damage is detected, and how
- * failures are reported to callers. The prefix "cons" stands for "consensus".
+ * failures are reported to callers.
  *
  * Each test runs in a temporary working directory, in which the data folder is "raft". The folder
  * holds the database ("raft.db"), the encryption key ("key"), a file that counts the committed
@@ -41,9 +41,9 @@ static atomic_bool sync_fails;
 static struct {
 	char dir[40];
 	uv_loop_t loop;
-	struct cons *member;
-	struct cons_disk *disk;
-	struct cons_disk_state loaded; /* reopen() sets this and `snapshot` */
+	struct consensus *member;
+	struct consensus_disk *disk;
+	struct consensus_disk_state loaded; /* reopen() sets this and `snapshot` */
 	uint8_t *snapshot;
 	size_t snapshot_size;
 	struct sw_error err;
@@ -77,19 +77,19 @@ static void count_call(void *arg)
 static void close_all(void)
 {
 	if (fixture.disk != NULL)
-		cons_disk_close(take_ptr(&fixture.disk));
+		consensus_disk_close(take_ptr(&fixture.disk));
 	if (fixture.member != NULL)
-		cons_close(take_ptr(&fixture.member), NULL, NULL);
+		consensus_close(take_ptr(&fixture.member), NULL, NULL);
 	uv_run(&fixture.loop, UV_RUN_DEFAULT);
-	cons_disk_state_fini(&fixture.loaded);
+	consensus_disk_state_fini(&fixture.loaded);
 	free(take_ptr(&fixture.snapshot));
 }
 
 static int reopen(void)
 {
 	close_all();
-	return cons_disk_open("raft", 1, do_nothing, NULL, &fixture.disk, &fixture.loaded,
-			      &fixture.snapshot, &fixture.snapshot_size, &fixture.err);
+	return consensus_disk_open("raft", 1, do_nothing, NULL, &fixture.disk, &fixture.loaded,
+				   &fixture.snapshot, &fixture.snapshot_size, &fixture.err);
 }
 
 static int setup(void **state)
@@ -111,19 +111,19 @@ static int teardown(void **state)
 
 /*
  * Queues a write of one log entry for each letter, all in term 3. Each queued write has a sequence
- * number, which cons_disk_durable_seq returns once the write is durable. Here that number is
+ * number, which consensus_disk_durable_seq returns once the write is durable. Here that number is
  * `first_index`.
  */
 static void append_entries(uint64_t first_index, const char *letters)
 {
-	struct cons_entry *entries[8] = {0};
+	struct consensus_entry *entries[8] = {0};
 	size_t n = strlen(letters);
 
 	for (size_t i = 0; i < n; i++)
-		entries[i] = cons_entry_new(3, CONS_COMMAND, letters + i, 1);
-	cons_disk_write(fixture.disk, first_index, first_index, entries, n);
+		entries[i] = consensus_entry_new(3, CONSENSUS_COMMAND, letters + i, 1);
+	consensus_disk_write(fixture.disk, first_index, first_index, entries, n);
 	for (size_t i = 0; i < n; i++)
-		cons_entry_unref(entries[i]);
+		consensus_entry_unref(entries[i]);
 }
 
 /*
@@ -132,14 +132,14 @@ static void append_entries(uint64_t first_index, const char *letters)
  */
 static void queue_snapshot(bool from_leader)
 {
-	struct cons_snapshot_meta meta = {.index = 10, .term = 3, .conf_index = 2};
+	struct consensus_snapshot_meta meta = {.index = 10, .term = 3, .conf_index = 2};
 
-	meta.conf = cons_core_initial_conf(1, "m1", &meta.conf_len);
+	meta.conf = consensus_core_initial_conf(1, "m1", &meta.conf_len);
 	if (from_leader)
-		cons_disk_snapshot_install(fixture.disk, 10, &meta, (const uint8_t *)"S", 1);
+		consensus_disk_snapshot_install(fixture.disk, 10, &meta, (const uint8_t *)"S", 1);
 	else
-		cons_disk_snapshot_commit(fixture.disk, 10, &meta, 9);
-	cons_snapshot_meta_fini(&meta);
+		consensus_disk_snapshot_commit(fixture.disk, 10, &meta, 9);
+	consensus_snapshot_meta_fini(&meta);
 }
 
 /*
@@ -170,7 +170,7 @@ static void the_term_the_vote_and_a_truncation_survive_a_restart(void **state)
 {
 	(void)state;
 	reopen_and_expect_log(1, "");
-	assert_true(cons_disk_set_term(fixture.disk, 7, UINT64_MAX - 1));
+	assert_true(consensus_disk_set_term(fixture.disk, 7, UINT64_MAX - 1));
 	append_entries(1, "abcd");
 	append_entries(2, "x");
 	reopen_and_expect_log(1, "ax");
@@ -189,8 +189,8 @@ static void a_received_snapshot_replaces_the_log_and_a_local_one_trims_it(void *
 	assert_false(sw_path_exists("raft/snap-9.tmp"));
 	assert_int_equal(fixture.loaded.snapshot.term, 3);
 	assert_int_equal(fixture.loaded.snapshot.conf_index, 2);
-	assert_true(
-		cons_conf_is_valid(fixture.loaded.snapshot.conf, fixture.loaded.snapshot.conf_len));
+	assert_true(consensus_conf_is_valid(fixture.loaded.snapshot.conf,
+					    fixture.loaded.snapshot.conf_len));
 	append_entries(7, "abcde");
 	queue_snapshot(/* from_leader */ false);
 	reopen_and_expect_log(9, "cde");
@@ -223,19 +223,19 @@ static void space_is_reserved_for_the_log(void **state)
 
 static void a_large_received_snapshot_is_written_completely(void **state)
 {
-	struct cons_snapshot_meta meta = {.index = 10, .term = 3, .conf_index = 2};
+	struct consensus_snapshot_meta meta = {.index = 10, .term = 3, .conf_index = 2};
 	sw_autofree uint8_t *data = sw_alloc(MIB + 1);
 	uint64_t deadline_ms = sw_mono_ms() + 60000;
 
 	(void)state;
 	reopen_and_expect_log(1, "");
 	data[MIB] = 'z';
-	meta.conf = cons_core_initial_conf(1, "m1", &meta.conf_len);
-	cons_disk_snapshot_install(fixture.disk, /* seq */ 4, &meta, data, MIB + 1);
-	cons_snapshot_meta_fini(&meta);
-	while (cons_disk_durable_seq(fixture.disk) != 4 && sw_mono_ms() < deadline_ms)
+	meta.conf = consensus_core_initial_conf(1, "m1", &meta.conf_len);
+	consensus_disk_snapshot_install(fixture.disk, /* seq */ 4, &meta, data, MIB + 1);
+	consensus_snapshot_meta_fini(&meta);
+	while (consensus_disk_durable_seq(fixture.disk) != 4 && sw_mono_ms() < deadline_ms)
 		usleep(1000);
-	assert_int_equal(cons_disk_durable_seq(fixture.disk), 4);
+	assert_int_equal(consensus_disk_durable_seq(fixture.disk), 4);
 	reopen_and_expect_log(11, "");
 	assert_int_equal(fixture.snapshot_size, MIB + 1);
 	assert_memory_equal(fixture.snapshot, data, MIB + 1);
@@ -291,15 +291,15 @@ static void a_write_is_retried_and_is_not_durable_until_its_sync_succeeds(void *
 	reopen_and_expect_log(1, "");
 	sync_fails = true;
 	append_entries(1, "a");
-	while (!cons_disk_get_error(fixture.disk, &fixture.err))
+	while (!consensus_disk_get_error(fixture.disk, &fixture.err))
 		usleep(1000);
 	assert_non_null(strstr(fixture.err.msg, "raft.db"));
-	assert_int_equal(cons_disk_durable_seq(fixture.disk), 0);
+	assert_int_equal(consensus_disk_durable_seq(fixture.disk), 0);
 	sync_fails = false;
 	append_entries(2, "b");
-	while (cons_disk_durable_seq(fixture.disk) != 2)
+	while (consensus_disk_durable_seq(fixture.disk) != 2)
 		usleep(1000);
-	assert_false(cons_disk_get_error(fixture.disk, &fixture.err));
+	assert_false(consensus_disk_get_error(fixture.disk, &fixture.err));
 	reopen_and_expect_log(1, "ab");
 }
 
@@ -308,8 +308,8 @@ static void a_failing_disk_cannot_record_a_vote_but_can_still_be_closed(void **s
 	(void)state;
 	reopen_and_expect_log(1, "");
 	sync_fails = true;
-	assert_false(cons_disk_set_term(fixture.disk, 7, 2));
-	assert_true(cons_disk_get_error(fixture.disk, &fixture.err));
+	assert_false(consensus_disk_set_term(fixture.disk, 7, 2));
+	assert_true(consensus_disk_get_error(fixture.disk, &fixture.err));
 	assert_non_null(strstr(fixture.err.msg, "raft.db"));
 	append_entries(1, "a");
 	close_all();
@@ -320,10 +320,10 @@ static void a_successful_term_write_clears_the_error_of_a_failed_one(void **stat
 	(void)state;
 	reopen_and_expect_log(1, "");
 	sync_fails = true;
-	assert_false(cons_disk_set_term(fixture.disk, 7, 2));
+	assert_false(consensus_disk_set_term(fixture.disk, 7, 2));
 	sync_fails = false;
-	assert_true(cons_disk_set_term(fixture.disk, 7, 2));
-	assert_false(cons_disk_get_error(fixture.disk, &fixture.err));
+	assert_true(consensus_disk_set_term(fixture.disk, 7, 2));
+	assert_false(consensus_disk_get_error(fixture.disk, &fixture.err));
 }
 
 /* The queued write keeps failing, because a folder has the name of the snapshot's file. */
@@ -333,10 +333,10 @@ static void a_successful_term_write_does_not_hide_a_failing_queued_write(void **
 	reopen_and_expect_log(1, "");
 	assert_int_equal(mkdir("raft/snap-00000000000000000010", 0700), 0);
 	queue_snapshot(/* from_leader */ true);
-	while (!cons_disk_get_error(fixture.disk, &fixture.err))
+	while (!consensus_disk_get_error(fixture.disk, &fixture.err))
 		usleep(1000);
-	assert_true(cons_disk_set_term(fixture.disk, 7, 2));
-	assert_true(cons_disk_get_error(fixture.disk, &fixture.err));
+	assert_true(consensus_disk_set_term(fixture.disk, 7, 2));
+	assert_true(consensus_disk_get_error(fixture.disk, &fixture.err));
 	assert_non_null(strstr(fixture.err.msg, "snap-"));
 }
 
@@ -423,7 +423,7 @@ static void a_read_error_is_not_mistaken_for_a_missing_row(void **state)
 
 static void a_failed_statement_rolls_back_its_transaction(void **state)
 {
-	struct cons_entry *entry = cons_entry_new(3, CONS_COMMAND, "x", 1);
+	struct consensus_entry *entry = consensus_entry_new(3, CONSENSUS_COMMAND, "x", 1);
 	struct disk_job job = {
 		.kind = DISK_WRITE, .from_index = 12, .entries = &entry, .n_entries = 1};
 	struct disk_db *db;
@@ -437,7 +437,7 @@ static void a_failed_statement_rolls_back_its_transaction(void **state)
 	assert_non_null(strstr(fixture.err.msg, "no entry"));
 	assert_int_equal(disk_db_set_term(db, 7, 0, NULL), 0);
 	disk_db_close(db);
-	cons_entry_unref(entry);
+	consensus_entry_unref(entry);
 	reopen_and_expect_log(11, "abc");
 }
 
@@ -460,7 +460,7 @@ static void a_damaged_snapshot_header_and_an_oversized_key_file_are_refused(void
 static void a_bootstrap_begins_in_term_one(void **state)
 {
 	(void)state;
-	assert_int_equal(cons_bootstrap("raft", 1, "m1", NULL), 0);
+	assert_int_equal(consensus_bootstrap("raft", 1, "m1", NULL), 0);
 	assert_int_equal(reopen(), 0);
 	assert_int_equal(fixture.loaded.term, 1);
 	assert_int_equal(fixture.loaded.n_entries, 1);
@@ -634,13 +634,13 @@ static bool drop_frame(void *arg, uint64_t id, const char *address, const uint8_
 	return false;
 }
 
-static const struct cons_options options = {.transport.send = drop_frame,
-					    .dir = "raft",
-					    .raft_id = 1,
-					    .address = "m1",
-					    .fsm = {fsm_apply, fsm_begin_snapshot,
-						    fsm_read_snapshot, do_nothing, fsm_restore,
-						    .on_fatal = fsm_on_fatal}};
+static const struct consensus_options options = {.transport.send = drop_frame,
+						 .dir = "raft",
+						 .raft_id = 1,
+						 .address = "m1",
+						 .fsm = {fsm_apply, fsm_begin_snapshot,
+							 fsm_read_snapshot, do_nothing, fsm_restore,
+							 .on_fatal = fsm_on_fatal}};
 
 /* Runs the loop until the request is answered, checks the status, and resets *answer to PENDING. */
 static void expect_answer(int *answer, int status)
@@ -654,9 +654,9 @@ static void expect_answer(int *answer, int status)
 
 static void start_leader(void)
 {
-	assert_int_equal(cons_bootstrap("raft", 1, "m1", NULL), 0);
-	assert_int_equal(cons_open(&fixture.loop, &options, &fixture.member, NULL), 0);
-	while (!cons_is_leader(fixture.member))
+	assert_int_equal(consensus_bootstrap("raft", 1, "m1", NULL), 0);
+	assert_int_equal(consensus_open(&fixture.loop, &options, &fixture.member, NULL), 0);
+	while (!consensus_is_leader(fixture.member))
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 }
 
@@ -681,35 +681,36 @@ static void recovery_applies_each_entry_once_and_raises_the_index_and_term(void 
 	reopen_and_expect_log(1, "");
 	queue_snapshot(/* from_leader */ true);
 	append_entries(9, "abcd");
-	assert_true(cons_disk_set_term(fixture.disk, 7, 0));
+	assert_true(consensus_disk_set_term(fixture.disk, 7, 0));
 	close_all();
-	assert_int_equal(cons_recover("raft", 1, "m1", &options.fsm, recovery_on_new_group, NULL),
-			 0);
+	assert_int_equal(
+		consensus_recover("raft", 1, "m1", &options.fsm, recovery_on_new_group, NULL), 0);
 	expect_new_group(12, 7, "Scd!");
 }
 
 static void a_group_can_be_created_only_in_a_new_folder(void **state)
 {
 	(void)state;
-	assert_int_equal(cons_create_group("raft", 1, "m1", 50, 7, &options.fsm,
-					   recovery_on_new_group, NULL),
+	assert_int_equal(consensus_create_group("raft", 1, "m1", 50, 7, &options.fsm,
+						recovery_on_new_group, NULL),
 			 0);
-	assert_int_equal(cons_create_group("raft", 1, "m1", 60, 8, &options.fsm,
-					   recovery_on_new_group, NULL),
+	assert_int_equal(consensus_create_group("raft", 1, "m1", 60, 8, &options.fsm,
+						recovery_on_new_group, NULL),
 			 SW_EEXIST);
 	expect_new_group(50, 7, "!");
 }
 
 static void creating_a_group_calls_snapshot_end_once(void **state)
 {
-	struct cons_fsm fsm = options.fsm;
+	struct consensus_fsm fsm = options.fsm;
 	unsigned n_calls = 0;
 
 	(void)state;
 	fsm.arg = &n_calls;
 	fsm.snapshot_end = count_call;
 	assert_int_equal(
-		cons_create_group("raft", 1, "m1", 50, 7, &fsm, recovery_on_new_group, NULL), 0);
+		consensus_create_group("raft", 1, "m1", 50, 7, &fsm, recovery_on_new_group, NULL),
+		0);
 	assert_int_equal(n_calls, 1);
 }
 
@@ -718,26 +719,28 @@ static void startup_and_recovery_fail_if_the_state_machine_refuses_the_snapshot(
 	(void)state;
 	create_populated_folder();
 	strcpy(fixture.fsm_state, "x");
-	assert_int_equal(cons_open(&fixture.loop, &options, &fixture.member, NULL), SW_EUNSUPP);
-	assert_int_equal(cons_recover("raft", 1, "m1", &options.fsm, recovery_on_new_group, NULL),
+	assert_int_equal(consensus_open(&fixture.loop, &options, &fixture.member, NULL),
 			 SW_EUNSUPP);
+	assert_int_equal(
+		consensus_recover("raft", 1, "m1", &options.fsm, recovery_on_new_group, NULL),
+		SW_EUNSUPP);
 }
 
 /* A barrier is an empty log entry that is answered once all earlier entries have been applied. */
 static void entry_size_is_limited_and_a_barrier_waits_for_earlier_writes(void **state)
 {
-	sw_autofree uint8_t *large_entry = sw_alloc(CONS_MAX_ENTRY_BYTES + 1);
+	sw_autofree uint8_t *large_entry = sw_alloc(CONSENSUS_MAX_ENTRY_BYTES + 1);
 	int answer = PENDING;
 
 	(void)state;
 	start_leader();
 	*large_entry = 'a';
-	cons_propose(fixture.member, large_entry, CONS_MAX_ENTRY_BYTES + 1, request_on_answer,
-		     &answer);
+	consensus_propose(fixture.member, large_entry, CONSENSUS_MAX_ENTRY_BYTES + 1,
+			  request_on_answer, &answer);
 	expect_answer(&answer, SW_ETOOBIG);
-	cons_propose(fixture.member, large_entry, CONS_MAX_ENTRY_BYTES, NULL, NULL);
-	cons_propose(fixture.member, (const uint8_t *)"b", 1, NULL, NULL);
-	cons_barrier(fixture.member, request_on_answer, &answer);
+	consensus_propose(fixture.member, large_entry, CONSENSUS_MAX_ENTRY_BYTES, NULL, NULL);
+	consensus_propose(fixture.member, (const uint8_t *)"b", 1, NULL, NULL);
+	consensus_barrier(fixture.member, request_on_answer, &answer);
 	expect_answer(&answer, 0);
 	assert_string_equal(fixture.fsm_state, "ab");
 	assert_int_equal(reopen(), 0);
@@ -748,18 +751,18 @@ static void a_non_leader_refuses_requests_and_limits_its_request_queue(void **st
 	int answer = PENDING, barrier_answer = PENDING;
 
 	(void)state;
-	assert_int_equal(cons_open(&fixture.loop, &options, &fixture.member, NULL), 0);
-	cons_barrier(fixture.member, request_on_answer, &answer);
+	assert_int_equal(consensus_open(&fixture.loop, &options, &fixture.member, NULL), 0);
+	consensus_barrier(fixture.member, request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
-	cons_add_member(fixture.member, 2, "m2", request_on_answer, &answer);
+	consensus_add_member(fixture.member, 2, "m2", request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
 	for (int i = 0; i < 8192; i++) /* fills the queue (MAX_UNANSWERED_REQUESTS) */
-		cons_barrier(fixture.member, NULL, NULL);
-	cons_barrier(fixture.member, request_on_answer, &barrier_answer);
-	cons_propose(fixture.member, NULL, 0, request_on_answer, &answer);
+		consensus_barrier(fixture.member, NULL, NULL);
+	consensus_barrier(fixture.member, request_on_answer, &barrier_answer);
+	consensus_propose(fixture.member, NULL, 0, request_on_answer, &answer);
 	expect_answer(&answer, SW_EUNAVAIL);
 	assert_int_equal(barrier_answer, SW_EUNAVAIL);
-	assert_int_equal(cons_count_in_flight(fixture.member), 0);
+	assert_int_equal(consensus_count_in_flight(fixture.member), 0);
 }
 
 static void closing_answers_every_request(void **state)
@@ -769,14 +772,15 @@ static void closing_answers_every_request(void **state)
 	(void)state;
 	start_leader();
 	sync_fails = true;
-	cons_propose(fixture.member, (const uint8_t *)"a", 1, request_on_answer, &submitted_answer);
-	while (!cons_has_disk_error(fixture.member))
+	consensus_propose(fixture.member, (const uint8_t *)"a", 1, request_on_answer,
+			  &submitted_answer);
+	while (!consensus_has_disk_error(fixture.member))
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	assert_string_equal(fixture.fsm_state, "");
-	cons_for_each_unapplied(fixture.member, fsm_apply, NULL);
+	consensus_for_each_unapplied(fixture.member, fsm_apply, NULL);
 	assert_string_equal(fixture.fsm_state, "a");
-	cons_propose(fixture.member, NULL, 0, request_on_answer, &queued_answer);
-	cons_remove_member(fixture.member, 2, request_on_answer, &membership_answer);
+	consensus_propose(fixture.member, NULL, 0, request_on_answer, &queued_answer);
+	consensus_remove_member(fixture.member, 2, request_on_answer, &membership_answer);
 	close_all();
 	assert_int_equal(submitted_answer, SW_EUNKNOWN);
 	assert_int_equal(queued_answer, SW_ENOTLEADER);
@@ -785,10 +789,11 @@ static void closing_answers_every_request(void **state)
 
 static void receive_heartbeat(uint64_t sender_id, uint64_t term)
 {
-	struct sw_buf b = {.max = CONS_MAX_FRAME_BYTES};
+	struct sw_buf b = {.max = CONSENSUS_MAX_FRAME_BYTES};
 
-	cons_frame_encode(&(struct cons_frame){.type = CONS_FRAME_APPEND, .term = term}, &b);
-	cons_receive(fixture.member, sender_id, "peer", (const uint8_t *)b.data, b.len);
+	consensus_frame_encode(
+		&(struct consensus_frame){.type = CONSENSUS_FRAME_APPEND, .term = term}, &b);
+	consensus_receive(fixture.member, sender_id, "peer", (const uint8_t *)b.data, b.len);
 	sw_buf_fini(&b);
 }
 
@@ -797,9 +802,9 @@ static uint64_t drain_queue_and_get_leader(void)
 {
 	int answer = PENDING;
 
-	cons_barrier(fixture.member, request_on_answer, &answer);
+	consensus_barrier(fixture.member, request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
-	return cons_leader_id(fixture.member, NULL);
+	return consensus_leader_id(fixture.member, NULL);
 }
 
 static void a_follower_limits_queued_frames_and_forgets_a_lost_leader(void **state)
@@ -807,19 +812,19 @@ static void a_follower_limits_queued_frames_and_forgets_a_lost_leader(void **sta
 	sw_autofree uint8_t *junk = sw_alloc(4 * MIB);
 
 	(void)state;
-	assert_int_equal(cons_open(&fixture.loop, &options, &fixture.member, NULL), 0);
+	assert_int_equal(consensus_open(&fixture.loop, &options, &fixture.member, NULL), 0);
 	assert_int_equal(drain_queue_and_get_leader(), 0);
 	/* The queue is full at 64 MiB, so the heartbeat is dropped. */
 	for (int i = 0; i < 64; i++)
-		cons_receive(fixture.member, 2, "peer", junk, MIB);
+		consensus_receive(fixture.member, 2, "peer", junk, MIB);
 	receive_heartbeat(2, 5);
 	assert_int_equal(drain_queue_and_get_leader(), 0);
 	/* Oversized frames take no room in the queue. */
 	for (int i = 0; i < 16; i++)
-		cons_receive(fixture.member, 2, "peer", junk, 4 * MIB);
+		consensus_receive(fixture.member, 2, "peer", junk, 4 * MIB);
 	receive_heartbeat(2, 5);
 	assert_int_equal(drain_queue_and_get_leader(), 2);
-	cons_peer_lost(fixture.member, 2);
+	consensus_peer_lost(fixture.member, 2);
 	assert_int_equal(drain_queue_and_get_leader(), 0);
 }
 
@@ -830,8 +835,8 @@ static void a_proposal_has_an_unknown_outcome_if_the_leader_is_deposed(void **st
 	(void)state;
 	start_leader();
 	sync_fails = true;
-	cons_propose(fixture.member, (const uint8_t *)"a", 1, request_on_answer, &answer);
-	while (!cons_has_disk_error(fixture.member))
+	consensus_propose(fixture.member, (const uint8_t *)"a", 1, request_on_answer, &answer);
+	while (!consensus_has_disk_error(fixture.member))
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	receive_heartbeat(2, 9);
 	expect_answer(&answer, SW_EUNKNOWN);
@@ -844,8 +849,8 @@ static void closing_leaves_the_outcome_of_a_membership_change_unknown(void **sta
 
 	(void)state;
 	start_leader();
-	cons_add_member(fixture.member, 2, "m2", request_on_answer, &membership_answer);
-	cons_barrier(fixture.member, request_on_answer, &barrier_answer);
+	consensus_add_member(fixture.member, 2, "m2", request_on_answer, &membership_answer);
+	consensus_barrier(fixture.member, request_on_answer, &barrier_answer);
 	expect_answer(&barrier_answer, 0);
 	close_all();
 	assert_int_equal(membership_answer, SW_EUNKNOWN);
@@ -863,12 +868,14 @@ static void each_proposal_gets_its_own_index_but_barriers_share_an_index(void **
 
 	(void)state;
 	start_leader();
-	last_applied = cons_applied_index(fixture.member);
-	cons_barrier(fixture.member, save_index_on_answer, &indexes[0]);
-	cons_propose(fixture.member, (const uint8_t *)"a", 1, save_index_on_answer, &indexes[1]);
-	cons_propose(fixture.member, (const uint8_t *)"b", 1, save_index_on_answer, &indexes[2]);
-	cons_barrier(fixture.member, save_index_on_answer, &indexes[3]);
-	while (cons_count_in_flight(fixture.member) > 0)
+	last_applied = consensus_applied_index(fixture.member);
+	consensus_barrier(fixture.member, save_index_on_answer, &indexes[0]);
+	consensus_propose(fixture.member, (const uint8_t *)"a", 1, save_index_on_answer,
+			  &indexes[1]);
+	consensus_propose(fixture.member, (const uint8_t *)"b", 1, save_index_on_answer,
+			  &indexes[2]);
+	consensus_barrier(fixture.member, save_index_on_answer, &indexes[3]);
+	while (consensus_count_in_flight(fixture.member) > 0)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	assert_int_equal(indexes[1], last_applied + 1);
 	assert_int_equal(indexes[2], last_applied + 2);
@@ -878,25 +885,26 @@ static void each_proposal_gets_its_own_index_but_barriers_share_an_index(void **
 
 static void a_large_log_is_replaced_by_a_snapshot(void **state)
 {
-	struct cons_options counting_options = options;
+	struct consensus_options counting_options = options;
 	static unsigned n_calls;
 	int answer = PENDING;
 
 	(void)state;
 	counting_options.fsm.arg = &n_calls;
 	counting_options.fsm.on_members_changed = counting_options.fsm.snapshot_end = count_call;
-	assert_int_equal(cons_bootstrap("raft", 1, "m1", NULL), 0);
-	assert_int_equal(cons_open(&fixture.loop, &counting_options, &fixture.member, NULL), 0);
-	while (!cons_is_leader(fixture.member))
+	assert_int_equal(consensus_bootstrap("raft", 1, "m1", NULL), 0);
+	assert_int_equal(consensus_open(&fixture.loop, &counting_options, &fixture.member, NULL),
+			 0);
+	while (!consensus_is_leader(fixture.member))
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	assert_int_equal(n_calls, 1); /* on_members_changed has been called */
 	/* A stand-in for an old snapshot. Its removal shows that a new one has been taken. */
 	assert_int_equal(link("raft/mark", "raft/snap-00000000000000000001"), 0);
-	cons_propose(fixture.member, (const uint8_t *)"a", 1, NULL, NULL);
+	consensus_propose(fixture.member, (const uint8_t *)"a", 1, NULL, NULL);
 	/* By default, a snapshot is due after 8192 entries, and the last 4096 stay in the log. */
 	for (int i = 0; i < 8189; i++)
-		cons_propose(fixture.member, (const uint8_t *)"", 0, NULL, NULL);
-	cons_barrier(fixture.member, request_on_answer, &answer);
+		consensus_propose(fixture.member, (const uint8_t *)"", 0, NULL, NULL);
+	consensus_barrier(fixture.member, request_on_answer, &answer);
 	expect_answer(&answer, 0);
 	for (uint64_t deadline_ms = sw_mono_ms() + 60000;
 	     sw_path_exists("raft/snap-00000000000000000001");) {
@@ -916,14 +924,14 @@ static void a_member_stops_when_its_membership_is_revoked(void **state)
 
 	(void)state;
 	start_leader();
-	cons_add_member(fixture.member, 2, "m2", request_on_answer, &membership_answer);
-	cons_membership_revoked(fixture.member);
-	cons_barrier(fixture.member, request_on_answer, &answer);
+	consensus_add_member(fixture.member, 2, "m2", request_on_answer, &membership_answer);
+	consensus_membership_revoked(fixture.member);
+	consensus_barrier(fixture.member, request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
 	assert_int_equal(fixture.err.code, SW_EREVOKED);
 	assert_int_equal(membership_answer, SW_EUNKNOWN);
-	assert_false(cons_is_leader(fixture.member));
-	cons_add_member(fixture.member, 2, "m2", request_on_answer, &answer);
+	assert_false(consensus_is_leader(fixture.member));
+	consensus_add_member(fixture.member, 2, "m2", request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
 }
 

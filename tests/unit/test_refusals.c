@@ -289,7 +289,7 @@ static void only_nodes_that_are_up_delay_the_next_ca_rotation(void **state)
 		Pb__IdReply reply = PB__ID_REPLY__INIT;
 		char *cert, *key;
 
-		assert_int_equal(pki_new_root(sw_id(1).s, &cert, &key, NULL), 0);
+		assert_int_equal(pki_new_root(sw_id(1).text, &cert, &key, NULL), 0);
 		c->ca_cert = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
 		c->ca_key = (ProtobufCBinaryData){strlen(key), (uint8_t *)key};
 		n->state = node_is_up ? PB__NODE_STATE__NODE_READY : PB__NODE_STATE__NODE_DOWN;

@@ -77,7 +77,7 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	sw_autofree char *csr = sw_strndup((char *)request->csr.data, request->csr.len),
 			 *cert = NULL;
 
-	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(node.identity.node_id).s, ou,
+	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(node.identity.node_id).text, ou,
 				  cluster_id, DAY_MS, &cert, NULL),
 			 0);
 	reply_with_text(s, cert);

@@ -111,7 +111,7 @@ static void manager_on_cert_request(struct rpc_stream *s, const ProtobufCMessage
 	}
 	sw_autofree char *csr = sw_strndup((char *)request->csr.data, request->csr.len);
 	assert_int_equal(
-		pki_sign(manager->world->ca, manager->world->ca_key, csr, sw_id(NODE_ID).s,
+		pki_sign(manager->world->ca, manager->world->ca_key, csr, sw_id(NODE_ID).text,
 			 manager->role == PB__NODE_ROLE__MANAGER ? PKI_OU_MANAGER : PKI_OU_WORKER,
 			 cluster_id, DAY_MS, &cert, &err),
 		0);

@@ -207,7 +207,7 @@ static void the_revocation_of_a_removed_node_lasts_as_long_as_its_certificate(vo
 	set_one_hour_cert_lifetime(c);
 	assert_int_equal(write_settings(w, c), 0);
 	msg_free(&c->base);
-	request.ref = (char *)sw_id(99).s;
+	request.ref = (char *)sw_id(99).text;
 	assert_int_equal(handle_request(w, ctl_build_node_remove_tx, &request, &reply), 0);
 	const Pb__Revocation *r =
 		(const Pb__Revocation *)store_next(w->store, PB__KIND__KIND_REVOCATION, &it);

@@ -136,12 +136,14 @@ static void a_reference_is_an_id_a_name_or_an_unambiguous_id_prefix(void **state
 
 	(void)state;
 	assert_int_equal(
-		store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, id_text.s, &object, &err), 0);
+		store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, id_text.text, &object, &err),
+		0);
 	assert_int_equal(store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, "web", &object, &err),
 			 0);
-	id_text.s[4] = 0;
+	id_text.text[4] = 0;
 	assert_int_equal(
-		store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, id_text.s, &object, &err), 0);
+		store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, id_text.text, &object, &err),
+		0);
 	assert_int_equal(store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, "zz", &object, &err),
 			 SW_ENOTFOUND);
 	assert_string_equal(err.msg, "no such service: zz");
@@ -150,7 +152,7 @@ static void a_reference_is_an_id_a_name_or_an_unambiguous_id_prefix(void **state
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, new_service(0x1234567890abcdeeULL, "b"));
 	assert_int_equal(commit(s, tx), 0);
 	assert_int_equal(
-		store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, id_text.s, &object, &err),
+		store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, id_text.text, &object, &err),
 		SW_EINVAL);
 	store_free(s);
 }
@@ -167,13 +169,13 @@ static void a_lookup_finds_the_highest_id_with_a_prefix_and_prefers_ids_to_names
 		store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, "000000000001", &object, NULL),
 		0);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE,
-			new_service(HIGHEST_ID - 1, sw_id(HIGHEST_ID).s));
+			new_service(HIGHEST_ID - 1, sw_id(HIGHEST_ID).text));
 	store_tx_create(tx, PB__KIND__KIND_TASK, new_task(HIGHEST_ID, HIGHEST_ID, 0));
 	assert_int_equal(commit(s, tx), 0);
 	assert_int_equal(
 		store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, "000000000001", &object, NULL),
 		SW_EINVAL);
-	assert_int_equal(store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, sw_id(HIGHEST_ID).s,
+	assert_int_equal(store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, sw_id(HIGHEST_ID).text,
 						  &object, NULL),
 			 0);
 	assert_int_equal(object->id, HIGHEST_ID);

@@ -516,7 +516,7 @@ static void a_task_pulls_its_image_joins_its_networks_and_starts(void **state)
 	fixture->join_done(fixture->join_arg, "/ns", NULL);
 	expect_requests("create");
 	c = fixture->containers;
-	assert_string_equal(c->id, sw_id(5).s);
+	assert_string_equal(c->id, sw_id(5).text);
 	assert_int_equal(tasks_count_running(fixture->tasks), 0);
 	complete_request(c, NULL);
 	expect_requests("start");
@@ -734,7 +734,7 @@ static void a_task_that_had_no_connections_stops_at_once(void **state)
  */
 static void a_failed_container_removal_is_retried(void **state)
 {
-	sw_autofree char *task_file_path = sw_asprintf("%s/%s", fixture->dir, sw_id(5).s);
+	sw_autofree char *task_file_path = sw_asprintf("%s/%s", fixture->dir, sw_id(5).text);
 	struct rt_container *c = run_task(5, 1);
 	struct sw_error err;
 

@@ -146,7 +146,7 @@ static void a_file_has_at_most_100000_values(void **state)
 			 *over_limit = repeat(at_limit, 1, "- []\n");
 
 	(void)state;
-	assert_int_equal(read_valid_yaml(at_limit)->n, 99999);
+	assert_int_equal(read_valid_yaml(at_limit)->n_children, 99999);
 	assert_refused(over_limit, "f:100000:3: the file has more than 100000 values; split it");
 }
 

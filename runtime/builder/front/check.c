@@ -322,7 +322,7 @@ void bld_run_checks(const struct bld_file *f, const struct bld_program *p, struc
 {
 	struct checker c = {f, p, w};
 
-	for (size_t i = 0; i < f->warnings.n; i++)
+	for (size_t i = 0; i < f->warnings.n_items; i++)
 		WARN(&c, f->warnings.items[i].pos, f->warnings.items[i].rule, "%s",
 		     f->warnings.items[i].text);
 	check_casing(&c);

@@ -33,7 +33,7 @@ struct parser {
 
 void bld_warnings_fini(struct bld_warnings *w)
 {
-	for (size_t i = 0; i < w->n; i++)
+	for (size_t i = 0; i < w->n_items; i++)
 		free(w->items[i].text);
 	free(w->items);
 	*w = (struct bld_warnings){0};
@@ -44,13 +44,13 @@ void bld_warn(struct bld_warnings *w, struct bld_pos pos, const char *rule, cons
 	char text[600];
 	va_list ap;
 
-	if (w->n >= WARNINGS_MAX)
+	if (w->n_items >= WARNINGS_MAX)
 		return;
 	va_start(ap, fmt);
 	vsnprintf(text, sizeof text, fmt, ap);
 	va_end(ap);
-	sw_grow(w->items, w->cap, w->n + 1);
-	w->items[w->n++] = (struct bld_warning){pos, rule, sw_strdup(text)};
+	sw_grow(w->items, w->cap, w->n_items + 1);
+	w->items[w->n_items++] = (struct bld_warning){pos, rule, sw_strdup(text)};
 }
 
 void bld_node_fini(struct bld_node *node)

@@ -58,7 +58,7 @@ struct bld_warning {
 
 struct bld_warnings {
 	struct bld_warning *items;
-	size_t n, cap;
+	size_t n_items, cap;
 };
 
 void bld_warnings_fini(struct bld_warnings *w);

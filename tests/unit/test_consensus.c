@@ -1,6 +1,6 @@
 // links: consensus
 /*
- * Tests the consensus module (`cons`): replication, membership, damaged storage and recovery. The
+ * Tests the consensus module: replication, membership, damaged storage and recovery. The
  * Raft members use the real libraft, SQLite and event loop, but they all run in this process and
  * exchange their messages (frames) in memory.
  */
@@ -9,7 +9,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/consensus/cons.h"
+#include "manager/consensus/consensus.h"
 
 #include <fcntl.h>
 #include <setjmp.h>
@@ -34,7 +34,7 @@ struct fsm_state {
 };
 
 struct member {
-	struct cons *cons;
+	struct consensus *consensus;
 	struct fsm_state fsm_state;
 	char dir[200];
 	bool partitioned; /* no frame is sent or received */
@@ -140,8 +140,8 @@ static void deliver(uint64_t from, uint64_t to, const uint8_t *p, size_t n)
 	char address[32];
 
 	snprintf(address, sizeof address, "m%d:1", (int)from);
-	if (members[to].cons != NULL)
-		cons_receive(members[to].cons, from, address, p, n);
+	if (members[to].consensus != NULL)
+		consensus_receive(members[to].consensus, from, address, p, n);
 }
 
 static void queue_on_input(uv_poll_t *p, int status, int events)
@@ -187,7 +187,7 @@ static bool member_send(void *arg, uint64_t to, const char *address, const uint8
 	struct frame *f;
 
 	(void)address;
-	if (to > MAX_MEMBERS || members[to].cons == NULL || members[to].partitioned ||
+	if (to > MAX_MEMBERS || members[to].consensus == NULL || members[to].partitioned ||
 	    m->partitioned)
 		return false;
 	if (queue.fd == 0) {
@@ -208,23 +208,23 @@ static int try_start_member(int id, struct sw_error *err)
 {
 	struct member *m = &members[id];
 	char address[32];
-	struct cons_options options = {
+	struct consensus_options options = {
 		.dir = m->dir, .raft_id = (uint64_t)id, .seed = (uint64_t)id};
 
 	snprintf(address, sizeof address, "m%d:1", id);
 	options.address = address;
-	options.fsm = (struct cons_fsm){.apply = fsm_apply,
-					.snapshot_begin = fsm_snapshot_begin,
-					.snapshot_next = fsm_snapshot_next,
-					.snapshot_end = fsm_snapshot_end,
-					.restore = fsm_restore,
-					.on_fatal = member_on_fatal,
-					.arg = m};
-	options.transport = (struct cons_transport){.send = member_send, .arg = m};
+	options.fsm = (struct consensus_fsm){.apply = fsm_apply,
+					     .snapshot_begin = fsm_snapshot_begin,
+					     .snapshot_next = fsm_snapshot_next,
+					     .snapshot_end = fsm_snapshot_end,
+					     .restore = fsm_restore,
+					     .on_fatal = member_on_fatal,
+					     .arg = m};
+	options.transport = (struct consensus_transport){.send = member_send, .arg = m};
 	m->fsm_state = (struct fsm_state){0};
 	m->partitioned = m->had_fatal_error = false;
 	m->n_restores = 0;
-	return cons_open(&loop, &options, &m->cons, err);
+	return consensus_open(&loop, &options, &m->consensus, err);
 }
 
 static void start_member(int id)
@@ -243,15 +243,15 @@ static void member_on_closed(void *arg)
 static void stop_member(int id)
 {
 	bool closed = false;
-	struct cons *c = members[id].cons;
+	struct consensus *c = members[id].consensus;
 
-	members[id].cons = NULL;
-	cons_close(c, member_on_closed, &closed);
+	members[id].consensus = NULL;
+	consensus_close(c, member_on_closed, &closed);
 	while (!closed)
 		uv_run(&loop, UV_RUN_ONCE);
 	for (int i = 1; i <= MAX_MEMBERS; i++)
-		if (members[i].cons != NULL)
-			cons_peer_lost(members[i].cons, (uint64_t)id);
+		if (members[i].consensus != NULL)
+			consensus_peer_lost(members[i].consensus, (uint64_t)id);
 }
 
 /* The timer only wakes the loop, so that run_until checks its condition regularly. */
@@ -279,8 +279,8 @@ static bool run_until(bool (*cond)(void *), void *arg)
 static int find_leader(void)
 {
 	for (int i = 1; i <= MAX_MEMBERS; i++)
-		if (members[i].cons != NULL && !members[i].partitioned &&
-		    cons_is_leader(members[i].cons))
+		if (members[i].consensus != NULL && !members[i].partitioned &&
+		    consensus_is_leader(members[i].consensus))
 			return i;
 	return 0;
 }
@@ -326,7 +326,8 @@ static void propose(int id, int n, size_t size)
 
 		for (; n_sent < n && n_sent < batch_start + 500; n_sent++) {
 			memset(p, n_sent, size);
-			cons_propose(members[id].cons, p, size, request_on_done, &answers);
+			consensus_propose(members[id].consensus, p, size, request_on_done,
+					  &answers);
 		}
 		answers.n_expected = n_sent;
 		assert_true(run_until(all_answered, &answers));
@@ -341,7 +342,7 @@ static bool all_have_converged(void *arg)
 	struct fsm_state *expected = arg;
 
 	for (int i = 1; i <= MAX_MEMBERS; i++)
-		if (members[i].cons != NULL && !members[i].partitioned &&
+		if (members[i].consensus != NULL && !members[i].partitioned &&
 		    memcmp(&members[i].fsm_state, expected, sizeof *expected) != 0)
 			return false;
 	return true;
@@ -354,7 +355,8 @@ static void add_member(int leader, int id)
 
 	snprintf(address, sizeof address, "m%d:1", id);
 	start_member(id);
-	cons_add_member(members[leader].cons, (uint64_t)id, address, request_on_done, &answers);
+	consensus_add_member(members[leader].consensus, (uint64_t)id, address, request_on_done,
+			     &answers);
 	assert_true(run_until(all_answered, &answers));
 	assert_int_equal(answers.last_status, 0);
 }
@@ -362,7 +364,7 @@ static void add_member(int leader, int id)
 static int setup(void **state)
 {
 	(void)state;
-	strcpy(base_dir, "/tmp/sw-cons-XXXXXX");
+	strcpy(base_dir, "/tmp/sw-raft-XXXXXX");
 	assert_non_null(mkdtemp(base_dir));
 	memset(members, 0, sizeof members);
 	for (int i = 1; i <= MAX_MEMBERS; i++)
@@ -375,7 +377,7 @@ static int teardown(void **state)
 	queue_close();
 	(void)state;
 	for (int i = 1; i <= MAX_MEMBERS; i++)
-		if (members[i].cons != NULL)
+		if (members[i].consensus != NULL)
 			stop_member(i);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
@@ -386,7 +388,7 @@ static void start_first_member(void)
 {
 	struct sw_error err = {0};
 
-	assert_int_equal(cons_bootstrap(members[1].dir, 1, "m1:1", &err), 0);
+	assert_int_equal(consensus_bootstrap(members[1].dir, 1, "m1:1", &err), 0);
 	start_member(1);
 	assert_true(run_until(has_leader, NULL));
 }
@@ -396,13 +398,13 @@ static void a_second_bootstrap_is_refused(void **state)
 	struct sw_error err = {0};
 
 	(void)state;
-	assert_int_equal(cons_bootstrap(members[1].dir, 1, "m1:1", &err), 0);
-	assert_int_equal(cons_bootstrap(members[1].dir, 1, "m1:1", &err), SW_EEXIST);
+	assert_int_equal(consensus_bootstrap(members[1].dir, 1, "m1:1", &err), 0);
+	assert_int_equal(consensus_bootstrap(members[1].dir, 1, "m1:1", &err), SW_EEXIST);
 	assert_non_null(strstr(err.msg, "in use"));
 	/* A member's folder counts as in use even while the member is waiting to join. */
 	start_member(2);
 	stop_member(2);
-	assert_int_equal(cons_bootstrap(members[2].dir, 2, "m2:1", &err), SW_EEXIST);
+	assert_int_equal(consensus_bootstrap(members[2].dir, 2, "m2:1", &err), SW_EEXIST);
 }
 
 /* After SIGKILL, the restarted member has every entry that was acknowledged. */
@@ -443,7 +445,7 @@ static void expect_start_refused(int code, const char *text)
 	struct sw_error err = {0};
 
 	assert_int_equal(try_start_member(1, &err), code);
-	members[1].cons = NULL;
+	members[1].consensus = NULL;
 	uv_run(&loop, UV_RUN_DEFAULT);
 	if (strstr(err.msg, text) == NULL)
 		fail_msg("\"%s\" does not contain \"%s\"", err.msg, text);
@@ -486,7 +488,7 @@ static void a_database_with_a_flipped_bit_is_refused(void **state)
 
 		flip_bits("raft.db", offset, 0x40);
 		if (try_start_member(1, &err) != 0) {
-			members[1].cons = NULL;
+			members[1].consensus = NULL;
 			assert_true(err.msg[0] != 0);
 			n_refused++;
 		} else {
@@ -540,7 +542,7 @@ static void a_member_does_not_start_if_its_database_is_missing(void **state)
 	snprintf(path, sizeof path, "%s/raft.db", members[1].dir);
 	assert_int_equal(unlink(path), 0);
 	expect_start_refused(SW_ECORRUPT, "missing");
-	assert_int_equal(cons_bootstrap(members[1].dir, 1, "m1:1", &err), SW_ECORRUPT);
+	assert_int_equal(consensus_bootstrap(members[1].dir, 1, "m1:1", &err), SW_ECORRUPT);
 }
 
 /*
@@ -570,7 +572,7 @@ static void three_members_replicate_and_replace_their_leader(void **state)
 	add_member(1, 3);
 	propose(1, 500, 100);
 	assert_true(run_until(all_have_converged, &members[1].fsm_state));
-	cons_barrier(members[1].cons, request_on_done, &answers);
+	consensus_barrier(members[1].consensus, request_on_done, &answers);
 	assert_true(run_until(all_answered, &answers));
 	assert_int_equal(answers.last_status, 0);
 
@@ -589,15 +591,16 @@ static void three_members_replicate_and_replace_their_leader(void **state)
 
 	answers = (struct answer_tally){.n_expected = 1};
 	old_leader = find_leader();
-	cons_remove_member(members[old_leader].cons, (uint64_t)(old_leader % 3 + 1),
-			   request_on_done, &answers);
+	consensus_remove_member(members[old_leader].consensus, (uint64_t)(old_leader % 3 + 1),
+				request_on_done, &answers);
 	assert_true(run_until(all_answered, &answers));
 	assert_int_equal(answers.last_status, 0);
 	propose(old_leader, 10, 10);
 	{
-		struct cons_member member_list[8];
+		struct consensus_member member_list[8];
 
-		assert_int_equal(cons_members(members[old_leader].cons, member_list, 8), 2);
+		assert_int_equal(consensus_members(members[old_leader].consensus, member_list, 8),
+				 2);
 	}
 }
 
@@ -646,9 +649,10 @@ static void a_replaced_proposal_is_not_reported_as_committed(void **state)
 	propose(1, 10, 10);
 	assert_true(run_until(all_have_converged, &members[1].fsm_state));
 	members[1].partitioned = true;
-	cons_propose(members[1].cons, (const uint8_t *)"lost", 4, request_on_done, &answers);
-	cons_peer_lost(members[2].cons, 1);
-	cons_peer_lost(members[3].cons, 1);
+	consensus_propose(members[1].consensus, (const uint8_t *)"lost", 4, request_on_done,
+			  &answers);
+	consensus_peer_lost(members[2].consensus, 1);
+	consensus_peer_lost(members[3].consensus, 1);
 	assert_true(run_until(has_leader, NULL));
 	propose(find_leader(), 10, 10);
 	members[1].partitioned = false;
@@ -665,7 +669,7 @@ static bool try_leadership_transfer(void *arg)
 {
 	(void)arg;
 	if (find_leader() == 1)
-		cons_transfer_leadership(members[1].cons);
+		consensus_transfer_leadership(members[1].consensus);
 	return find_leader() == 2;
 }
 
@@ -681,8 +685,8 @@ static void set_member_address(int id, const char *address)
 {
 	struct answer_tally answers = {.n_expected = 1};
 
-	cons_add_member(members[find_leader()].cons, (uint64_t)id, address, request_on_done,
-			&answers);
+	consensus_add_member(members[find_leader()].consensus, (uint64_t)id, address,
+			     request_on_done, &answers);
 	assert_true(run_until(all_answered, &answers));
 	assert_int_equal(answers.last_status, 0);
 }
@@ -690,8 +694,8 @@ static void set_member_address(int id, const char *address)
 /* Returns the address of member `id` as the leader knows it. There must be three members. */
 static const char *address_of(int id, char buf[128])
 {
-	struct cons_member member_list[8];
-	size_t n = cons_members(members[find_leader()].cons, member_list, 8);
+	struct consensus_member member_list[8];
+	size_t n = consensus_members(members[find_leader()].consensus, member_list, 8);
 
 	assert_int_equal(n, 3);
 	for (size_t i = 0; i < n; i++)
@@ -725,9 +729,9 @@ static void members_can_change_their_addresses(void **state)
 
 static bool has_three_members(void *arg)
 {
-	struct cons_member member_list[8];
+	struct consensus_member member_list[8];
 
-	return cons_members(arg, member_list, 8) == 3;
+	return consensus_members(arg, member_list, 8) == 3;
 }
 
 /*
@@ -745,7 +749,7 @@ static void the_members_are_known_before_there_is_a_leader(void **state)
 	for (int i = 1; i <= 3; i++)
 		stop_member(i);
 	start_member(2);
-	assert_true(run_until(has_three_members, members[2].cons));
+	assert_true(run_until(has_three_members, members[2].consensus));
 }
 
 static bool has_had_fatal_error(void *arg)
@@ -762,7 +766,7 @@ static void a_removed_member_gets_a_fatal_error(void **state)
 	add_member(1, 2);
 	add_member(1, 3);
 	members[3].partitioned = true;
-	cons_remove_member(members[1].cons, 3, request_on_done, &answers);
+	consensus_remove_member(members[1].consensus, 3, request_on_done, &answers);
 	assert_true(run_until(all_answered, &answers));
 	assert_int_equal(answers.last_status, 0);
 	members[3].partitioned = false;
@@ -812,17 +816,17 @@ static void recovery_on_new_group(void *arg, uint64_t index)
 static int recover_member(int id, struct sw_error *err)
 {
 	struct member *m = &members[id];
-	const struct cons_fsm fsm = {.apply = fsm_apply,
-				     .snapshot_begin = fsm_snapshot_begin,
-				     .snapshot_next = fsm_snapshot_next,
-				     .snapshot_end = fsm_snapshot_end,
-				     .restore = fsm_restore,
-				     .arg = m};
+	const struct consensus_fsm fsm = {.apply = fsm_apply,
+					  .snapshot_begin = fsm_snapshot_begin,
+					  .snapshot_next = fsm_snapshot_next,
+					  .snapshot_end = fsm_snapshot_end,
+					  .restore = fsm_restore,
+					  .arg = m};
 	char address[32];
 
 	m->fsm_state = (struct fsm_state){0};
 	snprintf(address, sizeof address, "m%d:1", id);
-	return cons_recover(m->dir, (uint64_t)id, address, &fsm, recovery_on_new_group, err);
+	return consensus_recover(m->dir, (uint64_t)id, address, &fsm, recovery_on_new_group, err);
 }
 
 static bool only_members_1_and_2_had_fatal_errors(void *arg)

@@ -5,7 +5,7 @@
  * runs the callbacks that are due. As a result, no callback ever fires inside the call that queued
  * its work.
  */
-#include "manager/consensus/cons.h"
+#include "manager/consensus/consensus.h"
 
 #include "base/assert.h"
 #include "base/clock.h"
@@ -27,13 +27,13 @@ enum { MAX_UNANSWERED_REQUESTS = 8192, MAX_INBOUND_BYTES = 64 * 1024 * 1024 };
 typedef void (*done_cb)(void *arg, int status, uint64_t index);
 
 /*
- * A request whose callback has not run yet. It is either a proposal (from cons_propose) or a reader
- * (from cons_barrier, whose caller is waiting to read the state). The results of membership changes
- * are delivered through this struct too.
+ * A request whose callback has not run yet. It is either a proposal (from consensus_propose) or a
+ * reader (from consensus_barrier, whose caller is waiting to read the state). The results of
+ * membership changes are delivered through this struct too.
  */
-struct cons_request {
+struct consensus_request {
 	struct sw_list link;
-	struct cons_entry *entry; /* the proposed entry, or NULL for a reader */
+	struct consensus_entry *entry; /* the proposed entry, or NULL for a reader */
 	uint64_t index, term;
 	int status;
 	done_cb cb;
@@ -50,7 +50,7 @@ enum event_kind {
 };
 
 /* A call that is queued until the next turn. */
-struct cons_event {
+struct consensus_event {
 	struct sw_list link;
 	enum event_kind kind;
 	uint64_t raft_id; /* the sender, or the member that the event is about */
@@ -61,12 +61,12 @@ struct cons_event {
 	uint8_t data[]; /* EV_FRAME: the frame's n bytes */
 };
 
-struct cons {
+struct consensus {
 	uv_loop_t *loop;
-	struct cons_options options;
+	struct consensus_options options;
 	char address[128];
-	struct cons_core *core;
-	struct cons_disk *disk;
+	struct consensus_core *core;
+	struct consensus_disk *disk;
 	struct seal *seal; /* used on the loop's thread to decrypt snapshots for sending */
 	struct sw_refcount refcount;
 	struct sw_timer timer;
@@ -84,7 +84,7 @@ struct cons {
 	struct {
 		struct sw_job job;
 		bool running, succeeded;
-		void *handle; /* the result of cons_fsm.snapshot_begin */
+		void *handle; /* the result of consensus_fsm.snapshot_begin */
 		uint64_t index;
 		size_t size;
 		struct sw_error err;
@@ -95,31 +95,31 @@ struct cons {
 
 static bool io_set_term(void *arg, uint64_t term, uint64_t vote)
 {
-	return cons_disk_set_term(((struct cons *)arg)->disk, term, vote);
+	return consensus_disk_set_term(((struct consensus *)arg)->disk, term, vote);
 }
 
 /* Queues disk operation number `seq`, which replaces the log's entries from `from_index` on. */
 static void io_write(void *arg, uint64_t seq, uint64_t from_index,
-		     struct cons_entry *const *entries, size_t n)
+		     struct consensus_entry *const *entries, size_t n)
 {
-	cons_disk_write(((struct cons *)arg)->disk, seq, from_index, entries, n);
+	consensus_disk_write(((struct consensus *)arg)->disk, seq, from_index, entries, n);
 }
 
-static void io_snapshot_commit(void *arg, uint64_t seq, const struct cons_snapshot_meta *m,
+static void io_snapshot_commit(void *arg, uint64_t seq, const struct consensus_snapshot_meta *m,
 			       uint64_t first_kept_index)
 {
-	cons_disk_snapshot_commit(((struct cons *)arg)->disk, seq, m, first_kept_index);
+	consensus_disk_snapshot_commit(((struct consensus *)arg)->disk, seq, m, first_kept_index);
 }
 
-static void io_snapshot_install(void *arg, uint64_t seq, const struct cons_snapshot_meta *m,
+static void io_snapshot_install(void *arg, uint64_t seq, const struct consensus_snapshot_meta *m,
 				const uint8_t *p, size_t n)
 {
-	cons_disk_snapshot_install(((struct cons *)arg)->disk, seq, m, p, n);
+	consensus_disk_snapshot_install(((struct consensus *)arg)->disk, seq, m, p, n);
 }
 
 static size_t read_snapshot_from_fsm(void *arg, uint8_t *buf, size_t cap)
 {
-	struct cons *c = arg;
+	struct consensus *c = arg;
 	size_t n = c->options.fsm.snapshot_next(c->snapshot.handle, buf, cap);
 
 	c->snapshot.size += n;
@@ -128,36 +128,36 @@ static size_t read_snapshot_from_fsm(void *arg, uint8_t *buf, size_t cap)
 
 static void snapshot_work(struct sw_job *j)
 {
-	struct cons *c = container_of(j, struct cons, snapshot.job);
+	struct consensus *c = container_of(j, struct consensus, snapshot.job);
 	struct seal *seal = NULL;
 	char key_path[PATH_MAX];
 
-	snprintf(key_path, sizeof key_path, "%s/key", cons_disk_dir(c->disk));
+	snprintf(key_path, sizeof key_path, "%s/key", consensus_disk_dir(c->disk));
 	c->snapshot.succeeded = seal_load(key_path, false, &seal, &c->snapshot.err) == 0 &&
-				snapshot_write(cons_disk_dir(c->disk), seal, c->snapshot.index,
+				snapshot_write(consensus_disk_dir(c->disk), seal, c->snapshot.index,
 					       read_snapshot_from_fsm, c, &c->snapshot.err) == 0;
 	seal_free(seal);
 }
 
-static void run_turn(struct cons *c);
+static void run_turn(struct consensus *c);
 
 static void snapshot_on_done(struct sw_job *j)
 {
-	struct cons *c = container_of(j, struct cons, snapshot.job);
+	struct consensus *c = container_of(j, struct consensus, snapshot.job);
 
 	c->options.fsm.snapshot_end(c->snapshot.handle);
 	c->snapshot.running = false;
 	if (!c->snapshot.succeeded)
 		sw_warn("can't write a snapshot, will retry", SW_ERR(&c->snapshot.err));
 	if (!c->closing && !c->had_fatal_error)
-		cons_core_snapshot_taken(c->core, sw_mono_ms(), c->snapshot.succeeded,
-					 c->snapshot.size);
+		consensus_core_snapshot_taken(c->core, sw_mono_ms(), c->snapshot.succeeded,
+					      c->snapshot.size);
 	run_turn(c);
 }
 
-static void io_snapshot_take(void *arg, const struct cons_snapshot_meta *m)
+static void io_snapshot_take(void *arg, const struct consensus_snapshot_meta *m)
 {
-	struct cons *c = arg;
+	struct consensus *c = arg;
 
 	SW_ASSERT(!c->snapshot.running);
 	c->snapshot.running = true;
@@ -170,21 +170,21 @@ static void io_snapshot_take(void *arg, const struct cons_snapshot_meta *m)
 
 static void io_snapshot_discard(void *arg, uint64_t index)
 {
-	snapshot_remove(cons_disk_dir(((struct cons *)arg)->disk), index);
+	snapshot_remove(consensus_disk_dir(((struct consensus *)arg)->disk), index);
 }
 
 static void io_snapshot_delete_older(void *arg, uint64_t index)
 {
-	snapshot_remove_below(cons_disk_dir(((struct cons *)arg)->disk), index);
+	snapshot_remove_below(consensus_disk_dir(((struct consensus *)arg)->disk), index);
 }
 
 static void *io_snapshot_open(void *arg, uint64_t index, uint64_t *ret_size)
 {
-	struct cons *c = arg;
+	struct consensus *c = arg;
 	struct snapshot_file *f = NULL;
 	struct sw_error err = {0};
 
-	if (snapshot_open(cons_disk_dir(c->disk), c->seal, index, &f, &err) != 0) {
+	if (snapshot_open(consensus_disk_dir(c->disk), c->seal, index, &f, &err) != 0) {
 		sw_err("can't send the snapshot", SW_ERR(&err));
 		return NULL;
 	}
@@ -211,12 +211,12 @@ static void io_snapshot_close(void *arg, void *snapshot)
 
 static bool io_send(void *arg, uint64_t raft_id, const char *address, const uint8_t *p, size_t n)
 {
-	struct cons *c = arg;
+	struct consensus *c = arg;
 
 	return c->options.transport.send(c->options.transport.arg, raft_id, address, p, n);
 }
 
-static void answer_request(struct cons *c, struct cons_request *req, int status)
+static void answer_request(struct consensus *c, struct consensus_request *req, int status)
 {
 	sw_list_remove(&req->link);
 	req->status = status;
@@ -228,11 +228,11 @@ static void answer_request(struct cons *c, struct cons_request *req, int status)
  * A proposal succeeds when an entry with the proposal's index and term is applied. If the applied
  * entry has a different term, the outcome is unknown.
  */
-static void answer_requests_up_to(struct cons *c, uint64_t index, uint64_t term)
+static void answer_requests_up_to(struct consensus *c, uint64_t index, uint64_t term)
 {
 	while (!sw_list_is_empty(&c->in_flight)) {
-		struct cons_request *req =
-			sw_list_entry(c->in_flight.next, struct cons_request, link);
+		struct consensus_request *req =
+			sw_list_entry(c->in_flight.next, struct consensus_request, link);
 
 		if (req->index > index)
 			return;
@@ -240,18 +240,18 @@ static void answer_requests_up_to(struct cons *c, uint64_t index, uint64_t term)
 	}
 }
 
-static void io_apply(void *arg, uint64_t index, const struct cons_entry *e)
+static void io_apply(void *arg, uint64_t index, const struct consensus_entry *e)
 {
-	struct cons *c = arg;
+	struct consensus *c = arg;
 
-	if (e->type == CONS_COMMAND)
-		c->options.fsm.apply(c->options.fsm.arg, index, e->data, e->n);
+	if (e->type == CONSENSUS_COMMAND)
+		c->options.fsm.apply(c->options.fsm.arg, index, e->data, e->len);
 	answer_requests_up_to(c, index, e->term);
 }
 
 static int io_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err)
 {
-	struct cons *c = arg;
+	struct consensus *c = arg;
 
 	answer_requests_up_to(c, index, 0); /* no entry has term 0, so the outcomes are unknown */
 	return c->options.fsm.restore(c->options.fsm.arg, index, p, n, err);
@@ -259,7 +259,7 @@ static int io_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, str
 
 static void io_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 {
-	struct cons *c = arg;
+	struct consensus *c = arg;
 
 	if (c->options.fsm.on_leader_changed != NULL)
 		c->options.fsm.on_leader_changed(c->options.fsm.arg, is_leader, leader_id);
@@ -267,7 +267,7 @@ static void io_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 
 static void io_on_members_changed(void *arg)
 {
-	struct cons *c = arg;
+	struct consensus *c = arg;
 
 	if (c->options.fsm.on_members_changed != NULL)
 		c->options.fsm.on_members_changed(c->options.fsm.arg);
@@ -275,13 +275,13 @@ static void io_on_members_changed(void *arg)
 
 static void io_on_membership_change_done(void *arg, int status, uint64_t index)
 {
-	struct cons *c = arg;
-	struct cons_request *req;
+	struct consensus *c = arg;
+	struct consensus_request *req;
 
 	if (c->membership_cb == NULL)
 		return;
-	req = sw_new(struct cons_request);
-	*req = (struct cons_request){
+	req = sw_new(struct consensus_request);
+	*req = (struct consensus_request){
 		.cb = c->membership_cb, .arg = c->membership_arg, .status = status};
 	req->index = index;
 	c->membership_cb = NULL;
@@ -290,13 +290,13 @@ static void io_on_membership_change_done(void *arg, int status, uint64_t index)
 
 static void io_on_fatal(void *arg, const struct sw_error *reason)
 {
-	struct cons *c = arg;
+	struct consensus *c = arg;
 
 	c->had_fatal_error = true;
 	c->options.fsm.on_fatal(c->options.fsm.arg, reason);
 }
 
-static const struct cons_io io_callbacks = {
+static const struct consensus_io io_callbacks = {
 	.set_term = io_set_term,
 	.write = io_write,
 	.snapshot_commit = io_snapshot_commit,
@@ -318,20 +318,20 @@ static const struct cons_io io_callbacks = {
 
 /* ---- one turn of the event loop ---- */
 
-static void queue_answer(struct cons *c, done_cb cb, void *arg, int status)
+static void queue_answer(struct consensus *c, done_cb cb, void *arg, int status)
 {
-	struct cons_request *req = sw_new(struct cons_request);
+	struct consensus_request *req = sw_new(struct consensus_request);
 
-	*req = (struct cons_request){.cb = cb, .arg = arg, .status = status};
+	*req = (struct consensus_request){.cb = cb, .arg = arg, .status = status};
 	sw_list_append(&c->answered, &req->link);
 }
 
-static void start_membership_change(struct cons *c, struct cons_event *e)
+static void start_membership_change(struct consensus *c, struct consensus_event *e)
 {
 	uint64_t now = sw_mono_ms();
 	int rc = e->kind == EV_ADD_MEMBER
-			 ? cons_core_add_member(c->core, now, e->raft_id, e->address)
-			 : cons_core_remove_member(c->core, now, e->raft_id);
+			 ? consensus_core_add_member(c->core, now, e->raft_id, e->address)
+			 : consensus_core_remove_member(c->core, now, e->raft_id);
 
 	if (rc != 0) {
 		queue_answer(c, e->cb, e->arg, rc);
@@ -341,23 +341,23 @@ static void start_membership_change(struct cons *c, struct cons_event *e)
 	c->membership_arg = e->arg;
 }
 
-static void handle_events(struct cons *c)
+static void handle_events(struct consensus *c)
 {
 	struct sw_list *l;
 
 	while (!c->had_fatal_error && (l = sw_list_pop(&c->events)) != NULL) {
-		struct cons_event *e = sw_list_entry(l, struct cons_event, link);
+		struct consensus_event *e = sw_list_entry(l, struct consensus_event, link);
 		uint64_t now = sw_mono_ms();
 
 		c->inbound_bytes -= e->n;
 		if (e->kind == EV_FRAME)
-			cons_core_receive(c->core, now, e->raft_id, e->address, e->data, e->n);
+			consensus_core_receive(c->core, now, e->raft_id, e->address, e->data, e->n);
 		else if (e->kind == EV_PEER_LOST)
-			cons_core_peer_lost(c->core, now, e->raft_id);
+			consensus_core_peer_lost(c->core, now, e->raft_id);
 		else if (e->kind == EV_MEMBERSHIP_REVOKED)
-			cons_core_membership_revoked(c->core, now);
+			consensus_core_membership_revoked(c->core, now);
 		else if (e->kind == EV_TRANSFER_LEADERSHIP)
-			cons_core_transfer_leadership(c->core, now, 0 /* any voter */);
+			consensus_core_transfer_leadership(c->core, now, 0 /* any voter */);
 		else
 			start_membership_change(c, e);
 		free(e);
@@ -369,10 +369,11 @@ static void handle_events(struct cons *c)
  * `in_flight`, which stays sorted by index. Proposals get consecutive indexes from `index` on;
  * readers all get `index`. If `rc` is an error, the requests fail with that error instead.
  */
-static void move_pending(struct cons *c, bool move_proposals, uint64_t index, uint64_t term, int rc)
+static void move_pending(struct consensus *c, bool move_proposals, uint64_t index, uint64_t term,
+			 int rc)
 {
 	sw_list_each_safe (l, &c->pending) {
-		struct cons_request *req = sw_list_entry(l, struct cons_request, link);
+		struct consensus_request *req = sw_list_entry(l, struct consensus_request, link);
 
 		if ((req->entry != NULL) != move_proposals)
 			continue;
@@ -381,7 +382,7 @@ static void move_pending(struct cons *c, bool move_proposals, uint64_t index, ui
 		req->index = move_proposals ? index++ : index;
 		sw_list_append(&c->in_flight, &req->link);
 		if (req->entry != NULL)
-			cons_entry_unref(take_ptr(&req->entry));
+			consensus_entry_unref(take_ptr(&req->entry));
 		if (rc != 0)
 			answer_request(c, req, rc);
 	}
@@ -391,63 +392,64 @@ static void move_pending(struct cons *c, bool move_proposals, uint64_t index, ui
  * Submits all of this turn's proposals in one batch. If readers are waiting, one barrier (an empty
  * entry) is appended for all of them.
  */
-static void submit_pending(struct cons *c)
+static void submit_pending(struct consensus *c)
 {
 	static const uint8_t barrier_payload[8];
-	struct cons_entry **entries = sw_new_n(struct cons_entry *, c->n_unanswered + 1);
-	struct cons_entry *barrier = NULL;
+	struct consensus_entry **entries = sw_new_n(struct consensus_entry *, c->n_unanswered + 1);
+	struct consensus_entry *barrier = NULL;
 	uint64_t first_index = 0, term = 0;
 	size_t n = 0;
 	int rc;
 
 	sw_list_each (l, &c->pending) {
-		struct cons_request *req = sw_list_entry(l, struct cons_request, link);
+		struct consensus_request *req = sw_list_entry(l, struct consensus_request, link);
 
 		if (req->entry != NULL)
 			entries[n++] = req->entry;
 		else if (barrier == NULL)
-			barrier = cons_entry_new(0, CONS_BARRIER, barrier_payload,
-						 sizeof barrier_payload);
+			barrier = consensus_entry_new(0, CONSENSUS_BARRIER, barrier_payload,
+						      sizeof barrier_payload);
 	}
 	if (barrier != NULL)
 		entries[n++] = barrier;
-	rc = cons_core_is_elected(c->core) ? 0 : SW_ENOTLEADER;
+	rc = consensus_core_is_elected(c->core) ? 0 : SW_ENOTLEADER;
 	if (rc == 0)
-		rc = cons_core_propose(c->core, sw_mono_ms(), entries, n, &first_index, &term);
+		rc = consensus_core_propose(c->core, sw_mono_ms(), entries, n, &first_index, &term);
 	move_pending(c, true, first_index, term, rc);          /* the proposals */
 	move_pending(c, false, first_index + n - 1, term, rc); /* the readers */
 	if (barrier != NULL)
-		cons_entry_unref(barrier);
+		consensus_entry_unref(barrier);
 	free(entries);
 }
 
-static void deliver_answers(struct cons *c)
+static void deliver_answers(struct consensus *c)
 {
 	struct sw_list *l;
 
 	while ((l = sw_list_pop(&c->answered)) != NULL) {
-		struct cons_request *req = sw_list_entry(l, struct cons_request, link);
+		struct consensus_request *req = sw_list_entry(l, struct consensus_request, link);
 
 		if (req->cb != NULL)
 			req->cb(req->arg, req->status, req->status == 0 ? req->index : 0);
 		if (req->entry != NULL)
-			cons_entry_unref(req->entry);
+			consensus_entry_unref(req->entry);
 		free(req);
 	}
 }
 
-static void fail_requests(struct cons *c, struct sw_list *list, int status)
+static void fail_requests(struct consensus *c, struct sw_list *list, int status)
 {
 	while (!sw_list_is_empty(list))
-		answer_request(c, sw_list_entry(list->next, struct cons_request, link), status);
+		answer_request(c, sw_list_entry(list->next, struct consensus_request, link),
+			       status);
 }
 
-static void drop_events(struct cons *c)
+static void drop_events(struct consensus *c)
 {
 	struct sw_list *l;
 
 	while ((l = sw_list_pop(&c->events)) != NULL) {
-		struct cons_event *e = sw_list_entry(l, struct cons_event, link);
+		struct consensus_event *e = sw_list_entry(l, struct consensus_event, link);
 
 		if (e->cb != NULL)
 			queue_answer(c, e->cb, e->arg, SW_ENOTLEADER);
@@ -455,10 +457,10 @@ static void drop_events(struct cons *c)
 	}
 }
 
-static void log_disk_health(struct cons *c)
+static void log_disk_health(struct consensus *c)
 {
 	struct sw_error reason = {0};
-	bool disk_failing = cons_disk_get_error(c->disk, &reason);
+	bool disk_failing = consensus_disk_get_error(c->disk, &reason);
 
 	if (disk_failing && !c->disk_failing)
 		sw_err("can't write the Raft log, retrying", SW_ERR(&reason));
@@ -467,9 +469,9 @@ static void log_disk_health(struct cons *c)
 	c->disk_failing = disk_failing;
 }
 
-static void arm_timer(struct cons *c)
+static void arm_timer(struct consensus *c)
 {
-	uint64_t now_ms = sw_mono_ms(), next_tick_ms = cons_core_next_tick(c->core);
+	uint64_t now_ms = sw_mono_ms(), next_tick_ms = consensus_core_next_tick(c->core);
 
 	if (next_tick_ms == UINT64_MAX)
 		sw_timer_stop(&c->timer);
@@ -477,27 +479,28 @@ static void arm_timer(struct cons *c)
 		sw_timer_set(&c->timer, next_tick_ms > now_ms ? next_tick_ms - now_ms : 0);
 }
 
-static void teardown(struct cons *c);
+static void teardown(struct consensus *c);
 
-static void run_turn(struct cons *c)
+static void run_turn(struct consensus *c)
 {
 	if (c->in_turn || c->torn_down)
 		return;
 	c->in_turn = true;
 	if (!c->closing && !c->had_fatal_error) {
-		cons_core_writes_durable(c->core, sw_mono_ms(), cons_disk_durable_seq(c->disk));
+		consensus_core_writes_durable(c->core, sw_mono_ms(),
+					      consensus_disk_durable_seq(c->disk));
 		handle_events(c);
 	}
 	if (!c->closing && !c->had_fatal_error && !sw_list_is_empty(&c->pending))
 		submit_pending(c);
-	if (!c->closing && !c->had_fatal_error && cons_core_next_tick(c->core) <= sw_mono_ms())
-		cons_core_tick(c->core, sw_mono_ms());
+	if (!c->closing && !c->had_fatal_error && consensus_core_next_tick(c->core) <= sw_mono_ms())
+		consensus_core_tick(c->core, sw_mono_ms());
 	if (c->closing || c->had_fatal_error) {
 		fail_requests(c, &c->pending, SW_ENOTLEADER);
 		fail_requests(c, &c->in_flight, SW_EUNKNOWN);
 		io_on_membership_change_done(c, SW_EUNKNOWN, 0);
 		drop_events(c);
-	} else if (!cons_core_is_elected(c->core)) {
+	} else if (!consensus_core_is_elected(c->core)) {
 		fail_requests(c, &c->in_flight, SW_EUNKNOWN);
 	}
 	deliver_answers(c);
@@ -512,50 +515,51 @@ static void run_turn(struct cons *c)
 	}
 }
 
-static void cons_on_timer(struct sw_timer *t)
+static void consensus_on_timer(struct sw_timer *t)
 {
-	run_turn(container_of(t, struct cons, timer));
+	run_turn(container_of(t, struct consensus, timer));
 }
 
-static void cons_on_turn_scheduled(struct sw_deferred *l)
+static void consensus_on_turn_scheduled(struct sw_deferred *l)
 {
-	run_turn(container_of(l, struct cons, next_turn));
+	run_turn(container_of(l, struct consensus, next_turn));
 }
 
-static void cons_on_disk_signal(uv_async_t *a)
+static void consensus_on_disk_signal(uv_async_t *a)
 {
-	run_turn(container_of(a, struct cons, disk_signal));
+	run_turn(container_of(a, struct consensus, disk_signal));
 }
 
 /* Runs on the disk thread. */
-static void cons_on_writes_durable(void *arg)
+static void consensus_on_writes_durable(void *arg)
 {
-	uv_async_send(&((struct cons *)arg)->disk_signal);
+	uv_async_send(&((struct consensus *)arg)->disk_signal);
 }
 
 /* ---- lifecycle ---- */
 
-int cons_bootstrap(const char *dir, uint64_t raft_id, const char *address, struct sw_error *err)
+int consensus_bootstrap(const char *dir, uint64_t raft_id, const char *address,
+			struct sw_error *err)
 {
-	return cons_disk_bootstrap(dir, raft_id, address, err);
+	return consensus_disk_bootstrap(dir, raft_id, address, err);
 }
 
-static int open_core(struct cons *c, struct sw_error *err)
+static int open_core(struct consensus *c, struct sw_error *err)
 {
-	struct cons_core_options o = {.raft_id = c->options.raft_id,
-				      .address = c->address,
-				      .seed = c->options.seed,
-				      .heartbeat_ms = c->options.heartbeat_ms,
-				      .election_timeout_ms = c->options.election_timeout_ms};
-	struct cons_disk_state state = {0};
-	struct cons_io io = io_callbacks;
+	struct consensus_core_options o = {.raft_id = c->options.raft_id,
+					   .address = c->address,
+					   .seed = c->options.seed,
+					   .heartbeat_ms = c->options.heartbeat_ms,
+					   .election_timeout_ms = c->options.election_timeout_ms};
+	struct consensus_disk_state state = {0};
+	struct consensus_io io = io_callbacks;
 	uint8_t *snapshot = NULL;
 	char key_path[PATH_MAX];
 	size_t snapshot_len = 0;
 	int rc;
 
-	rc = cons_disk_open(c->options.dir, c->options.raft_id, cons_on_writes_durable, c, &c->disk,
-			    &state, &snapshot, &snapshot_len, err);
+	rc = consensus_disk_open(c->options.dir, c->options.raft_id, consensus_on_writes_durable, c,
+				 &c->disk, &state, &snapshot, &snapshot_len, err);
 	if (rc != 0)
 		return rc;
 	snprintf(key_path, sizeof key_path, "%s/key", c->options.dir);
@@ -566,29 +570,29 @@ static int open_core(struct cons *c, struct sw_error *err)
 	free(snapshot);
 	io.arg = c;
 	if (rc == 0)
-		rc = cons_core_new(&o, &io, &state, sw_mono_ms(), &c->core, err);
+		rc = consensus_core_new(&o, &io, &state, sw_mono_ms(), &c->core, err);
 	if (rc != 0)
-		cons_disk_state_fini(&state);
+		consensus_disk_state_fini(&state);
 	return rc;
 }
 
 static void async_on_closed(uv_handle_t *h)
 {
-	struct cons *c = container_of((uv_async_t *)h, struct cons, disk_signal);
+	struct consensus *c = container_of((uv_async_t *)h, struct consensus, disk_signal);
 
 	sw_refcount_release(&c->refcount);
 }
 
-static void cons_on_closed(struct sw_refcount *refcount)
+static void consensus_on_closed(struct sw_refcount *refcount)
 {
-	struct cons *c = container_of(refcount, struct cons, refcount);
+	struct consensus *c = container_of(refcount, struct consensus, refcount);
 
 	if (c->close_cb != NULL)
 		c->close_cb(c->close_arg);
 	free(c);
 }
 
-static void teardown(struct cons *c)
+static void teardown(struct consensus *c)
 {
 	c->torn_down = true;
 	if (c->disk != NULL) {
@@ -596,20 +600,20 @@ static void teardown(struct cons *c)
 		 * The disk is closed first, because it may be writing a received snapshot that the
 		 * core owns.
 		 */
-		cons_disk_close(c->disk);
-		cons_core_free(c->core);
+		consensus_disk_close(c->disk);
+		consensus_core_free(c->core);
 	}
 	seal_free(c->seal);
 	sw_timer_close(&c->timer);
 	sw_deferred_close(&c->next_turn);
 	uv_close((uv_handle_t *)&c->disk_signal, async_on_closed);
-	sw_refcount_when_zero(&c->refcount, cons_on_closed);
+	sw_refcount_when_zero(&c->refcount, consensus_on_closed);
 }
 
-int cons_open(uv_loop_t *loop, const struct cons_options *o, struct cons **ret,
-	      struct sw_error *err)
+int consensus_open(uv_loop_t *loop, const struct consensus_options *o, struct consensus **ret,
+		   struct sw_error *err)
 {
-	struct cons *c = sw_new(struct cons);
+	struct consensus *c = sw_new(struct consensus);
 	int rc;
 
 	c->loop = loop;
@@ -619,9 +623,9 @@ int cons_open(uv_loop_t *loop, const struct cons_options *o, struct cons **ret,
 	sw_list_init(&c->pending);
 	sw_list_init(&c->in_flight);
 	sw_list_init(&c->answered);
-	sw_timer_init(&c->timer, loop, &c->refcount, cons_on_timer);
-	sw_deferred_init(&c->next_turn, loop, &c->refcount, cons_on_turn_scheduled);
-	SW_ASSERT(uv_async_init(loop, &c->disk_signal, cons_on_disk_signal) == 0);
+	sw_timer_init(&c->timer, loop, &c->refcount, consensus_on_timer);
+	sw_deferred_init(&c->next_turn, loop, &c->refcount, consensus_on_turn_scheduled);
+	SW_ASSERT(uv_async_init(loop, &c->disk_signal, consensus_on_disk_signal) == 0);
 	sw_refcount_acquire(&c->refcount);
 	rc = open_core(c, err);
 	if (rc != 0) {
@@ -633,7 +637,7 @@ int cons_open(uv_loop_t *loop, const struct cons_options *o, struct cons **ret,
 	return 0;
 }
 
-void cons_close(struct cons *c, void (*cb)(void *), void *arg)
+void consensus_close(struct consensus *c, void (*cb)(void *), void *arg)
 {
 	SW_ASSERT(!c->closing);
 	c->closing = true;
@@ -644,10 +648,11 @@ void cons_close(struct cons *c, void (*cb)(void *), void *arg)
 
 /* ---- requests and queries ---- */
 
-static struct cons_event *event_push(struct cons *c, enum event_kind kind, uint64_t raft_id,
-				     const char *address, const uint8_t *p, size_t n)
+static struct consensus_event *event_push(struct consensus *c, enum event_kind kind,
+					  uint64_t raft_id, const char *address, const uint8_t *p,
+					  size_t n)
 {
-	struct cons_event *e = sw_alloc(sizeof *e + n);
+	struct consensus_event *e = sw_alloc(sizeof *e + n);
 
 	e->kind = kind;
 	e->raft_id = raft_id;
@@ -662,55 +667,56 @@ static struct cons_event *event_push(struct cons *c, enum event_kind kind, uint6
 	return e;
 }
 
-void cons_receive(struct cons *c, uint64_t sender_id, const char *address, const uint8_t *p,
-		  size_t n)
+void consensus_receive(struct consensus *c, uint64_t sender_id, const char *address,
+		       const uint8_t *p, size_t n)
 {
 	/* Dropping a frame is safe, because the peer resends it. */
-	if (c->closing || c->had_fatal_error || n > CONS_MAX_FRAME_BYTES + CONS_MAX_CONF_BYTES ||
+	if (c->closing || c->had_fatal_error ||
+	    n > CONSENSUS_MAX_FRAME_BYTES + CONSENSUS_MAX_CONF_BYTES ||
 	    c->inbound_bytes + n > MAX_INBOUND_BYTES)
 		return;
 	event_push(c, EV_FRAME, sender_id, address, p, n);
 }
 
-void cons_peer_lost(struct cons *c, uint64_t raft_id)
+void consensus_peer_lost(struct consensus *c, uint64_t raft_id)
 {
 	if (!c->closing && !c->had_fatal_error)
 		event_push(c, EV_PEER_LOST, raft_id, NULL, NULL, 0);
 }
 
-void cons_membership_revoked(struct cons *c)
+void consensus_membership_revoked(struct consensus *c)
 {
 	if (!c->closing && !c->had_fatal_error)
 		event_push(c, EV_MEMBERSHIP_REVOKED, 0, NULL, NULL, 0);
 }
 
-static void request_push(struct cons *c, struct cons_entry *e, done_cb cb, void *arg)
+static void request_push(struct consensus *c, struct consensus_entry *e, done_cb cb, void *arg)
 {
-	struct cons_request *req = sw_new(struct cons_request);
+	struct consensus_request *req = sw_new(struct consensus_request);
 
-	*req = (struct cons_request){.entry = e, .cb = cb, .arg = arg};
+	*req = (struct consensus_request){.entry = e, .cb = cb, .arg = arg};
 	sw_list_append(&c->pending, &req->link);
 	c->n_unanswered++;
 	sw_deferred_schedule(&c->next_turn);
 }
 
-static void refuse_request(struct cons *c, done_cb cb, void *arg, int status)
+static void refuse_request(struct consensus *c, done_cb cb, void *arg, int status)
 {
 	queue_answer(c, cb, arg, status);
 	sw_deferred_schedule(&c->next_turn);
 }
 
-void cons_propose(struct cons *c, const uint8_t *p, size_t n, done_cb cb, void *arg)
+void consensus_propose(struct consensus *c, const uint8_t *p, size_t n, done_cb cb, void *arg)
 {
-	if (n > CONS_MAX_ENTRY_BYTES)
+	if (n > CONSENSUS_MAX_ENTRY_BYTES)
 		refuse_request(c, cb, arg, SW_ETOOBIG);
 	else if (c->n_unanswered >= MAX_UNANSWERED_REQUESTS)
 		refuse_request(c, cb, arg, SW_EUNAVAIL);
 	else
-		request_push(c, cons_entry_new(0, CONS_COMMAND, p, n), cb, arg);
+		request_push(c, consensus_entry_new(0, CONSENSUS_COMMAND, p, n), cb, arg);
 }
 
-void cons_barrier(struct cons *c, done_cb cb, void *arg)
+void consensus_barrier(struct consensus *c, done_cb cb, void *arg)
 {
 	if (c->n_unanswered >= MAX_UNANSWERED_REQUESTS)
 		refuse_request(c, cb, arg, SW_EUNAVAIL);
@@ -718,10 +724,10 @@ void cons_barrier(struct cons *c, done_cb cb, void *arg)
 		request_push(c, NULL, cb, arg);
 }
 
-static void membership_change_push(struct cons *c, enum event_kind kind, uint64_t raft_id,
+static void membership_change_push(struct consensus *c, enum event_kind kind, uint64_t raft_id,
 				   const char *address, done_cb cb, void *arg)
 {
-	struct cons_event *e;
+	struct consensus_event *e;
 
 	if (c->closing || c->had_fatal_error) {
 		refuse_request(c, cb, arg, SW_ENOTLEADER);
@@ -732,80 +738,81 @@ static void membership_change_push(struct cons *c, enum event_kind kind, uint64_
 	e->arg = arg;
 }
 
-void cons_add_member(struct cons *c, uint64_t raft_id, const char *address, done_cb cb, void *arg)
+void consensus_add_member(struct consensus *c, uint64_t raft_id, const char *address, done_cb cb,
+			  void *arg)
 {
 	membership_change_push(c, EV_ADD_MEMBER, raft_id, address, cb, arg);
 }
 
-void cons_remove_member(struct cons *c, uint64_t raft_id, done_cb cb, void *arg)
+void consensus_remove_member(struct consensus *c, uint64_t raft_id, done_cb cb, void *arg)
 {
 	membership_change_push(c, EV_REMOVE_MEMBER, raft_id, NULL, cb, arg);
 }
 
-void cons_transfer_leadership(struct cons *c)
+void consensus_transfer_leadership(struct consensus *c)
 {
 	if (!c->closing && !c->had_fatal_error)
 		event_push(c, EV_TRANSFER_LEADERSHIP, 0, NULL, NULL, 0);
 }
 
-bool cons_is_leader(const struct cons *c)
+bool consensus_is_leader(const struct consensus *c)
 {
-	return !c->had_fatal_error && cons_core_is_leader(c->core);
+	return !c->had_fatal_error && consensus_core_is_leader(c->core);
 }
 
-uint64_t cons_leader_id(const struct cons *c, const char **ret_address)
+uint64_t consensus_leader_id(const struct consensus *c, const char **ret_address)
 {
-	return cons_core_leader_id(c->core, ret_address);
+	return consensus_core_leader_id(c->core, ret_address);
 }
 
-int cons_encrypt_key_file(struct cons *c, struct sw_error *err)
+int consensus_encrypt_key_file(struct consensus *c, struct sw_error *err)
 {
-	sw_autofree char *path = sw_asprintf("%s/key", cons_disk_dir(c->disk));
+	sw_autofree char *path = sw_asprintf("%s/key", consensus_disk_dir(c->disk));
 
 	return keyfile_encrypt(path, 0600, err);
 }
 
-bool cons_has_disk_error(const struct cons *c)
+bool consensus_has_disk_error(const struct consensus *c)
 {
 	return c->disk_failing;
 }
 
-uint64_t cons_applied_index(const struct cons *c)
+uint64_t consensus_applied_index(const struct consensus *c)
 {
-	return cons_core_applied_index(c->core);
+	return consensus_core_applied_index(c->core);
 }
 
-void cons_for_each_unapplied(const struct cons *c,
-			     void (*on_entry)(void *arg, uint64_t index, const uint8_t *data,
-					      size_t n),
-			     void *arg)
+void consensus_for_each_unapplied(const struct consensus *c,
+				  void (*on_entry)(void *arg, uint64_t index, const uint8_t *data,
+						   size_t n),
+				  void *arg)
 {
-	for (uint64_t i = cons_core_applied_index(c->core) + 1; i <= cons_core_last_index(c->core);
-	     i++) {
-		const struct cons_entry *e = cons_core_entry(c->core, i);
+	for (uint64_t i = consensus_core_applied_index(c->core) + 1;
+	     i <= consensus_core_last_index(c->core); i++) {
+		const struct consensus_entry *e = consensus_core_entry(c->core, i);
 
-		if (e != NULL && e->type == CONS_COMMAND)
-			on_entry(arg, i, e->data, e->n);
+		if (e != NULL && e->type == CONSENSUS_COMMAND)
+			on_entry(arg, i, e->data, e->len);
 	}
 }
 
-void cons_last_entry(const struct cons *c, uint64_t *ret_term, uint64_t *ret_index)
+void consensus_last_entry(const struct consensus *c, uint64_t *ret_term, uint64_t *ret_index)
 {
-	*ret_index = cons_core_last_index(c->core);
-	*ret_term = cons_core_last_term(c->core);
+	*ret_index = consensus_core_last_index(c->core);
+	*ret_term = consensus_core_last_term(c->core);
 }
 
-size_t cons_count_in_flight(const struct cons *c)
+size_t consensus_count_in_flight(const struct consensus *c)
 {
 	return c->n_unanswered;
 }
 
-uint64_t cons_members_index(const struct cons *c)
+uint64_t consensus_members_index(const struct consensus *c)
 {
-	return cons_core_applied_conf_index(c->core);
+	return consensus_core_applied_conf_index(c->core);
 }
 
-size_t cons_members(const struct cons *c, struct cons_member *out, size_t cap)
+size_t consensus_members(const struct consensus *c, struct consensus_member *out, size_t cap)
 {
-	return cons_core_members(c->core, out, cap);
+	return consensus_core_members(c->core, out, cap);
 }

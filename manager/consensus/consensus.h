@@ -1,11 +1,11 @@
 /**
- * A `struct cons` (for "consensus") is one member of the cluster's Raft group. It drives libraft
+ * A `struct consensus` is one member of the cluster's Raft group. It drives libraft
  * through raft_step and works around libraft's flaws. It keeps the log in SQLite, and sends Raft
  * messages (frames) through a transport that the caller provides. No code outside this folder
  * includes raft.h.
  *
- * `cons` does not interpret proposals: they are opaque bytes, and the state machine gets them back
- * in the same order on every member. A `cons` may be used only on the loop's thread; it writes to
+ * This module does not interpret proposals: they are opaque bytes, and the state machine gets them
+ * back in the same order on every member. It may be used only on the loop's thread; it writes to
  * disk on a separate thread.
  */
 #pragma once
@@ -17,11 +17,11 @@
 #include <stdint.h>
 #include <uv.h>
 
-enum { CONS_MAX_ENTRY_BYTES = 1024 * 1024 }; /* maximum size of a proposal in bytes */
+enum { CONSENSUS_MAX_ENTRY_BYTES = 1024 * 1024 }; /* maximum size of a proposal in bytes */
 
-struct cons;
+struct consensus;
 
-struct cons_member {
+struct consensus_member {
 	uint64_t raft_id;
 	char address[128]; /* host:port */
 	bool voter;
@@ -33,10 +33,10 @@ struct cons_member {
 
 /**
  * The replicated state machine. All of its functions except `snapshot_next` are called on the
- * loop's thread. They are never called from inside a cons_* function, except for the functions that
- * open, create or recover a member.
+ * loop's thread. They are never called from inside a consensus_* function, except for the functions
+ * that open, create or recover a member.
  */
-struct cons_fsm {
+struct consensus_fsm {
 	/** Applies the committed entry `index`. Must not fail. */
 	void (*apply)(void *arg, uint64_t index, const uint8_t *data, size_t n);
 	/**
@@ -66,7 +66,7 @@ struct cons_fsm {
 };
 
 /** Sends frames to other members. The transport must also authenticate incoming frames. */
-struct cons_transport {
+struct consensus_transport {
 	/**
 	 * Queues `n` bytes for a member. Returns false if the member is not connected or its queue
 	 * is full (the bytes are then resent later).
@@ -75,66 +75,67 @@ struct cons_transport {
 	void *arg;
 };
 
-struct cons_options {
+struct consensus_options {
 	const char *dir; /* holds the log, snapshots and key; created with mode 0700 */
 	uint64_t raft_id;
 	const char *address; /* this member's address */
 	/* the heartbeat interval and election timeout; 0 selects the defaults, 100 and 400 */
 	uint64_t heartbeat_ms, election_timeout_ms;
-	struct cons_fsm fsm;
-	struct cons_transport transport;
+	struct consensus_fsm fsm;
+	struct consensus_transport transport;
 	uint64_t seed; /* for the random election timeouts */
 };
 
 /** Creates the first member of a new group. Fails if the folder is already in use. */
-int cons_bootstrap(const char *dir, uint64_t raft_id, const char *address,
-		   struct sw_error *err) SW_MUST_CHECK;
+int consensus_bootstrap(const char *dir, uint64_t raft_id, const char *address,
+			struct sw_error *err) SW_MUST_CHECK;
 /**
  * Creates the first member of a new group from another group's state. `index` and `term` identify
  * the last entry that the state includes. Fails if the folder already exists. `on_new_group` works
- * as in cons_recover.
+ * as in consensus_recover.
  */
-int cons_create_group(const char *dir, uint64_t raft_id, const char *address, uint64_t index,
-		      uint64_t term, const struct cons_fsm *fsm,
-		      void (*on_new_group)(void *arg, uint64_t index),
-		      struct sw_error *err) SW_MUST_CHECK;
+int consensus_create_group(const char *dir, uint64_t raft_id, const char *address, uint64_t index,
+			   uint64_t term, const struct consensus_fsm *fsm,
+			   void (*on_new_group)(void *arg, uint64_t index),
+			   struct sw_error *err) SW_MUST_CHECK;
 /**
  * Creates a new group from one member of a group that has lost its quorum (recovery.c). The
  * member's folder must not be in use by any process. The state machine receives every entry in the
  * member's log, committed or not. Then `on_new_group` is called with the new group's first index,
  * and may modify the state.
  */
-int cons_recover(const char *dir, uint64_t raft_id, const char *address, const struct cons_fsm *fsm,
-		 void (*on_new_group)(void *arg, uint64_t index),
-		 struct sw_error *err) SW_MUST_CHECK;
+int consensus_recover(const char *dir, uint64_t raft_id, const char *address,
+		      const struct consensus_fsm *fsm,
+		      void (*on_new_group)(void *arg, uint64_t index),
+		      struct sw_error *err) SW_MUST_CHECK;
 /**
  * Loads the state from disk, restores the snapshot and starts the member. If the folder is empty,
  * the member waits to be added to a group.
  */
-int cons_open(uv_loop_t *loop, const struct cons_options *o, struct cons **ret,
-	      struct sw_error *err) SW_MUST_CHECK;
+int consensus_open(uv_loop_t *loop, const struct consensus_options *o, struct consensus **ret,
+		   struct sw_error *err) SW_MUST_CHECK;
 /**
  * Finishes the queued disk writes, then stops. cb is called on a later turn of the event loop,
  * after which `c` is freed.
  */
-void cons_close(struct cons *c, void (*cb)(void *), void *arg);
+void consensus_close(struct consensus *c, void (*cb)(void *), void *arg);
 
 /**
  * Encrypts the file that holds the log's encryption key, if autolock (encryption of key files) has
  * been turned on; see proto/pki/keyfile.h. May block.
  */
-int cons_encrypt_key_file(struct cons *c, struct sw_error *err) SW_MUST_CHECK;
+int consensus_encrypt_key_file(struct consensus *c, struct sw_error *err) SW_MUST_CHECK;
 
 /** Receives a frame from another member. The transport must have authenticated `sender_id`. */
-void cons_receive(struct cons *c, uint64_t sender_id, const char *address, const uint8_t *p,
-		  size_t n);
+void consensus_receive(struct consensus *c, uint64_t sender_id, const char *address,
+		       const uint8_t *p, size_t n);
 /**
  * Reports that the connection to a member broke. If that member was the leader, a quick fail-over
  * follows: the voters start an election without waiting for the timeout (timing.c).
  */
-void cons_peer_lost(struct cons *c, uint64_t raft_id);
+void consensus_peer_lost(struct consensus *c, uint64_t raft_id);
 /** Reports that the leader no longer considers us a member. This leads to `on_fatal`. */
-void cons_membership_revoked(struct cons *c);
+void consensus_membership_revoked(struct consensus *c);
 
 /**
  * Proposes an entry; the data is copied. All proposals made in one turn of the event loop are sent
@@ -142,60 +143,61 @@ void cons_membership_revoked(struct cons *c);
  * been applied here, with SW_ENOTLEADER, SW_EUNAVAIL or SW_ETOOBIG if the entry was definitely not
  * accepted, or with SW_EUNKNOWN if leadership was lost and the entry may or may not be committed.
  */
-void cons_propose(struct cons *c, const uint8_t *p, size_t n,
-		  void (*cb)(void *arg, int status, uint64_t index), void *arg);
+void consensus_propose(struct consensus *c, const uint8_t *p, size_t n,
+		       void (*cb)(void *arg, int status, uint64_t index), void *arg);
 /**
  * Provides linearizable reads on the leader: cb is called when everything acknowledged before this
  * call has been applied here. This costs an empty log entry (a barrier), which concurrent callers
  * share.
  */
-void cons_barrier(struct cons *c, void (*cb)(void *arg, int status, uint64_t index), void *arg);
+void consensus_barrier(struct consensus *c, void (*cb)(void *arg, int status, uint64_t index),
+		       void *arg);
 
-bool cons_is_leader(const struct cons *c);
+bool consensus_is_leader(const struct consensus *c);
 /** Returns the leader's Raft ID, or 0 and an empty address if no leader is known. */
-uint64_t cons_leader_id(const struct cons *c, const char **ret_address);
-uint64_t cons_applied_index(const struct cons *c);
+uint64_t consensus_leader_id(const struct consensus *c, const char **ret_address);
+uint64_t consensus_applied_index(const struct consensus *c);
 /** Whether writes to the log are currently failing. */
-bool cons_has_disk_error(const struct cons *c);
+bool consensus_has_disk_error(const struct consensus *c);
 /**
  * Calls `on_entry` for each proposed entry in the log that has not been applied, in order. These
  * entries may or may not be committed.
  */
-void cons_for_each_unapplied(const struct cons *c,
-			     void (*on_entry)(void *arg, uint64_t index, const uint8_t *data,
-					      size_t n),
-			     void *arg);
+void consensus_for_each_unapplied(const struct consensus *c,
+				  void (*on_entry)(void *arg, uint64_t index, const uint8_t *data,
+						   size_t n),
+				  void *arg);
 /**
  * Gets the term and index of the log's last entry, committed or not. When members are compared, the
  * one with the highest term is the most up to date; the index breaks ties.
  */
-void cons_last_entry(const struct cons *c, uint64_t *ret_term, uint64_t *ret_index);
+void consensus_last_entry(const struct consensus *c, uint64_t *ret_term, uint64_t *ret_index);
 /**
  * The number of proposals in flight. Callers should stop proposing while it exceeds a few hundred.
  */
-size_t cons_count_in_flight(const struct cons *c);
+size_t consensus_count_in_flight(const struct consensus *c);
 
 /**
  * Fills `out` with the members of the last applied configuration and returns how many there are.
  * While there is no leader, the newest configuration is used instead, even if it has not been
  * applied.
  */
-size_t cons_members(const struct cons *c, struct cons_member *out, size_t cap);
+size_t consensus_members(const struct consensus *c, struct consensus_member *out, size_t cap);
 /** The index of the last applied configuration. */
-uint64_t cons_members_index(const struct cons *c);
+uint64_t consensus_members_index(const struct consensus *c);
 /**
  * Adds the member as a standby (without a vote), lets it catch up and then makes it a voter. If the
  * member is already a voter, only its address is changed. Only the leader can add or remove
  * members, and only one at a time: the call fails with SW_EPRECOND if another change is in
- * progress. cb is called in the same way as by cons_propose.
+ * progress. cb is called in the same way as by consensus_propose.
  */
-void cons_add_member(struct cons *c, uint64_t raft_id, const char *address,
-		     void (*cb)(void *arg, int status, uint64_t index), void *arg);
+void consensus_add_member(struct consensus *c, uint64_t raft_id, const char *address,
+			  void (*cb)(void *arg, int status, uint64_t index), void *arg);
 /**
  * Removes a member. If the leader is asked to remove itself, it transfers leadership, and the call
  * fails with SW_ENOTLEADER. The caller must repeat the request on the new leader.
  */
-void cons_remove_member(struct cons *c, uint64_t raft_id,
-			void (*cb)(void *arg, int status, uint64_t index), void *arg);
+void consensus_remove_member(struct consensus *c, uint64_t raft_id,
+			     void (*cb)(void *arg, int status, uint64_t index), void *arg);
 /** Transfers leadership to the most suitable other voter. */
-void cons_transfer_leadership(struct cons *c);
+void consensus_transfer_leadership(struct consensus *c);
