@@ -53,8 +53,8 @@ struct agent {
 	struct autolock *autolock;
 	/* the modules in task/ */
 	struct vol_store *volumes;
-	struct rt *rt;   /* creates and runs containers */
-	struct oci *oci; /* finds the OCI runtime program, such as crun */
+	struct rt *rt;          /* creates and runs containers */
+	struct oci_finder *oci; /* finds the OCI runtime program, such as crun */
 	struct tasks *tasks;
 	struct disk *disk;
 	/* the modules in image/ */
@@ -89,8 +89,8 @@ static void init_names_and_paths(struct agent *a)
 	const char *configured = a->options.hostname;
 
 	/* The prefix begins with a letter, as nftables requires. */
-	a->interface_prefix =
-		sw_asprintf("%c%s", (char)('a' + hash % 26), sw_id(hash / 26).text + SW_ID_LEN - 4);
+	a->interface_prefix = sw_asprintf("%c%s", (char)('a' + hash % 26),
+					  sw_id_format(hash / 26).text + SW_ID_LEN - 4);
 	a->cgroup_parent = sw_asprintf("/swarm-%s", a->interface_prefix);
 	a->identity_dir = sw_asprintf("%s/identity", a->options.state_dir);
 	a->records_dir = sw_asprintf("%s/tasks", a->options.state_dir);
@@ -393,7 +393,7 @@ static Pb__NodeDescription *build_node_description(void *arg)
 {
 	const struct agent *a = arg;
 	const char *disk_error = disk_problem(a->disk);
-	const struct describe_input input = {
+	const struct node_description_input input = {
 		.hostname = a->options.hostname,
 		.address = a->identity.address,
 		.runtime = oci_version(a->oci),
@@ -439,9 +439,9 @@ static void reload_manager(void *arg)
 	managerd_reload(((struct agent *)arg)->managerd);
 }
 
-static void agent_on_roots_changed(void *arg)
+static void agent_on_root_certs_changed(void *arg)
 {
-	server_on_roots_changed(((struct agent *)arg)->server);
+	server_on_root_certs_changed(((struct agent *)arg)->server);
 }
 
 static void agent_on_cert_rejected(void *arg)
@@ -474,7 +474,7 @@ static void create_cluster_modules(struct agent *a)
 		.identity_dir = a->identity_dir,
 		.tls = &a->tls,
 		.verify_manager = verify_manager,
-		.describe = build_node_description,
+		.describe_host = build_node_description,
 		.on_attached = agent_on_session_attached,
 		.on_assignments = agent_on_assignments,
 		.on_roster = agent_on_roster,
@@ -521,7 +521,7 @@ static void create_cluster_modules(struct agent *a)
 		.managerd = a->managerd,
 		.verify_manager = verify_manager,
 		.on_removed = agent_on_node_removed,
-		.on_roots_changed = agent_on_roots_changed,
+		.on_root_certs_changed = agent_on_root_certs_changed,
 		.arg = a,
 	};
 	a->renewer = renewer_new(&renewer_env);
@@ -632,7 +632,7 @@ static int open_stores_and_runtime(struct agent *a, struct sw_error *err)
 		sw_err("no OCI runtime", SW_STR("error", oci_problem(a->oci)));
 	build_remove_leftovers(a->options.run_dir, a->options.runtime);
 	if ((rc = img_store_open(images_dir, &a->images, err)) != 0 ||
-	    (rc = vol_open(volumes_dir, &a->volumes, err)) != 0)
+	    (rc = vol_store_open(volumes_dir, &a->volumes, err)) != 0)
 		return rc;
 	configure_registries(a);
 	create_image_modules(a);
@@ -718,8 +718,8 @@ static void create_server(struct agent *a)
 		.port = a->options.peer_port,
 		.tls = &a->tls,
 		.peers = a->peers,
-		.calls = &a->call_env,
-		.images = &a->images_env,
+		.call_env = &a->call_env,
+		.images_env = &a->images_env,
 	};
 
 	a->call_env = (struct call_env){
@@ -779,8 +779,8 @@ static int open_local_socket(struct agent *a, struct sw_error *err)
 		.loop = a->loop,
 		.identity = &a->identity,
 		.net = &a->net,
-		.advertise = a->options.advertise,
-		.listen = a->options.listen,
+		.advertise_addr = a->options.advertise,
+		.listen_addr = a->options.listen,
 		.state_dir = a->options.state_dir,
 		.peer_port = a->options.peer_port,
 	};
@@ -792,7 +792,7 @@ static int open_local_socket(struct agent *a, struct sw_error *err)
 		.volumes = a->volumes,
 		.join = &a->join_env,
 		.host_check = &a->host_check_env,
-		.describe = build_node_description,
+		.describe_host = build_node_description,
 		.rejoin = rejoin,
 		.unlock = resume_node,
 		.leave = leave_cluster,

@@ -63,7 +63,7 @@ static void dockerd_on_exit(struct sw_child *c, int status)
 
 static void start_dockerd(struct docker_socket *d)
 {
-	sw_autofree char *program = sw_sibling_path("swarm-dockerd");
+	sw_autofree char *program = sw_path_beside_executable("swarm-dockerd");
 	char *argv[] = {program,
 			"--run-dir",
 			(char *)d->options->run_dir,

@@ -115,8 +115,8 @@ static void read_facts_in_thread(struct sw_job *job)
 	struct host_check *check = container_of(job, struct host_check, job);
 	const struct host_query query = {
 		.request = check->request,
-		.advertise = check->env->advertise,
-		.listen = check->env->listen,
+		.advertise = check->env->advertise_addr,
+		.listen = check->env->listen_addr,
 		.state_dir = check->env->state_dir,
 		.peer_port = check->env->peer_port,
 	};
@@ -142,17 +142,17 @@ static void host_check_on_facts_read(struct sw_job *job)
 	contact_next_manager(check);
 }
 
-void host_check_start(const struct host_check_env *env, struct rpc_stream *s,
+void host_check_start(const struct host_check_env *env, struct rpc_stream *stream,
 		      const Pb__HostCheckRequest *request)
 {
 	static const struct rpc_stream_ops ops = {.on_end = host_check_on_stream_end};
 	struct host_check *check = sw_new(struct host_check);
 
 	check->env = env;
-	check->stream = s;
+	check->stream = stream;
 	check->request = msg_clone_of(Pb__HostCheckRequest, request);
 	check->facts.is_member = identity_in_cluster(env->identity);
-	rpc_stream_set_ops(s, &ops, check);
+	rpc_stream_set_ops(stream, &ops, check);
 	sw_job_start_dedicated(&check->job, env->loop, NULL, read_facts_in_thread,
 			       host_check_on_facts_read);
 }

@@ -16,12 +16,12 @@
 struct host_check_env {
 	uv_loop_t *loop;
 	const struct identity *identity;
-	struct net *const *net;         /* *net is NULL while this node is not in a cluster */
-	const char *advertise, *listen; /* addresses from agent.conf; may be NULL */
+	struct net *const *net; /* *net is NULL while this node is not in a cluster */
+	const char *advertise_addr, *listen_addr; /* from agent.conf; may be NULL */
 	const char *state_dir;
 	unsigned peer_port; /* the agent's port for calls from other nodes */
 };
 
-/** Handles the call, and replies on the stream when all checks have finished. */
-void host_check_start(const struct host_check_env *env, struct rpc_stream *s,
+/** Starts the checks, and sends the reply on `stream` when they have all finished. */
+void host_check_start(const struct host_check_env *env, struct rpc_stream *stream,
 		      const Pb__HostCheckRequest *request);

@@ -1,6 +1,6 @@
 /*
- * Both `init` and `join` finish by writing an identity to disk and calling the `start_node`
- * callback of struct join_env.
+ * Implements `init` and `join`. Both write the node's identity (its key and certificates) to disk,
+ * and then call the `start_node` callback of struct join_env.
  */
 #include "agent/join.h"
 
@@ -33,16 +33,16 @@ enum {
 static const int64_t FIRST_CERT_LIFETIME_MS = 90LL * 24 * 3600 * 1000;
 
 const struct rpc_method root_cert_method = {.path = "/swarm.v1.Ca/Root",
-					    .in = &pb__root_request__descriptor,
-					    .out = &pb__root_reply__descriptor,
+					    .request_type = &pb__root_request__descriptor,
+					    .reply_type = &pb__root_reply__descriptor,
 					    .kind = RPC_UNARY};
-static const struct rpc_method issue_method = {.path = "/swarm.v1.Ca/Issue",
-					       .in = &pb__issue_request__descriptor,
-					       .out = &pb__issue_reply__descriptor,
-					       .kind = RPC_UNARY};
+static const struct rpc_method issue_cert_method = {.path = "/swarm.v1.Ca/Issue",
+						    .request_type = &pb__issue_request__descriptor,
+						    .reply_type = &pb__issue_reply__descriptor,
+						    .kind = RPC_UNARY};
 static const struct rpc_method token_method = {.path = "/swarm.v1.Control/JoinTokenGet",
-					       .in = &pb__join_token_request__descriptor,
-					       .out = &pb__join_token_reply__descriptor,
+					       .request_type = &pb__join_token_request__descriptor,
+					       .reply_type = &pb__join_token_reply__descriptor,
 					       .kind = RPC_UNARY};
 
 /* ---- shared by init and join ---- */
@@ -143,7 +143,7 @@ static int check_not_in_cluster(const struct join_env *env, struct sw_error *err
 	return env->identity->cert == NULL ? 0 : sw_fail(err, SW_EPRECOND, "%s", reason);
 }
 
-/* Docker's own manager may already be using the default port; if so, the fallback port is used. */
+/* Returns the fallback port if the default port is taken, for example by Docker Swarm. */
 static unsigned choose_port(void)
 {
 	return host_port_is_free(MANAGER_PORT) || !host_port_is_free(FALLBACK_MANAGER_PORT)
@@ -232,7 +232,7 @@ static int write_manager_file(const struct join_env *env, const char *name, cons
 }
 
 /* Moves the backup's contents (already decrypted by swarmctl) to the manager's state folder. */
-static int hand_over_backup(const struct join_env *env, struct sw_error *err)
+static int move_backup_to_manager_dir(const struct join_env *env, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/restore", env->run_dir);
 	char *backup = NULL;
@@ -263,7 +263,7 @@ static int write_bootstrap(const struct enrollment *enrollment,
 	/* State left over from an earlier cluster would make the manager rejoin that cluster. */
 	if ((rc = sw_remove_tree(env->manager_dir, err)) != 0 ||
 	    (rc = sw_mkdir_p(env->manager_dir, 0700, err)) != 0 ||
-	    (bootstrap->term != 0 && (rc = hand_over_backup(env, err)) != 0))
+	    (bootstrap->term != 0 && (rc = move_backup_to_manager_dir(env, err)) != 0))
 		return rc;
 	n = msg_pack(&bootstrap->base, &bytes);
 	rc = write_manager_file(env, "bootstrap", bytes, n, err);
@@ -281,8 +281,8 @@ static int bootstrap_cluster(struct enrollment *enrollment, const Pb__ManagerBoo
 
 	enrollment->node_id = sw_id_new(enrollment->env->rand);
 	if (rc == 0)
-		rc = pki_sign(enrollment->ca, ca_key, csr, sw_id(enrollment->node_id).text,
-			      PKI_OU_MANAGER, sw_id(bootstrap->cluster_id).text,
+		rc = pki_sign(enrollment->ca, ca_key, csr, sw_id_format(enrollment->node_id).text,
+			      PKI_OU_MANAGER, sw_id_format(bootstrap->cluster_id).text,
 			      FIRST_CERT_LIFETIME_MS, &cert, err);
 	if (rc == 0)
 		rc = write_bootstrap(enrollment, bootstrap, err);
@@ -303,7 +303,7 @@ static int create_cluster(struct enrollment *enrollment, const Pb__InitRequest *
 	int rc;
 
 	bootstrap.cluster_id = sw_id_new(enrollment->env->rand);
-	rc = pki_new_root(sw_id(bootstrap.cluster_id).text, &enrollment->ca, &ca_key, err);
+	rc = pki_new_root(sw_id_format(bootstrap.cluster_id).text, &enrollment->ca, &ca_key, err);
 	if (rc != 0)
 		return rc;
 	bootstrap.ca_key = (ProtobufCBinaryData){strlen(ca_key), (uint8_t *)ca_key};
@@ -389,7 +389,7 @@ static void init_on_poll(struct sw_timer *t)
 	request_token(container_of(t, struct enrollment, poll_timer));
 }
 
-void join_init_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__InitRequest *r)
+void init_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__InitRequest *r)
 {
 	SW_ALLOW_BLOCKING(); /* safe: the node is not sending heartbeats yet */
 	struct enrollment *enrollment = enrollment_new(env, s, init_on_poll);
@@ -482,10 +482,10 @@ static void request_certificate(struct enrollment *enrollment)
 		.tls = enrollment->tls};
 	enrollment->channel = rpc_channel_new(enrollment->env->loop, &o);
 	request.token = enrollment->token;
-	request.level =
-		highest_supported_level; /* the newest data format that this release supports */
+	/* A level is a version of the cluster's data format. */
+	request.level = highest_supported_level;
 	request.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
-	rpc_unary(enrollment->channel, &issue_method, &request.base, CALL_TIMEOUT_MS,
+	rpc_unary(enrollment->channel, &issue_cert_method, &request.base, CALL_TIMEOUT_MS,
 		  join_on_certificate, enrollment);
 }
 
@@ -536,7 +536,7 @@ static void contact_current_manager(struct enrollment *enrollment)
 	const struct rpc_channel_options o = {
 		.address = enrollment->managers[enrollment->current_manager],
 		.tls = enrollment->tls,
-		/* Keep trying the last manager in the list, which may still be starting. */
+		/* Keep trying if this is the last manager, because it may still be starting. */
 		.fail_fast = enrollment->managers[enrollment->current_manager + 1] != NULL};
 	enrollment->channel = rpc_channel_new(enrollment->env->loop, &o);
 	rpc_unary(enrollment->channel, &root_cert_method, &request.base, CALL_TIMEOUT_MS,

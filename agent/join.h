@@ -33,5 +33,5 @@ extern const struct rpc_method root_cert_method;
  * The handlers for `init` and `join`. The reply or error is sent on `s`, possibly after the handler
  * has returned.
  */
-void join_init_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__InitRequest *r);
+void init_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__InitRequest *r);
 void join_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__JoinRequest *r);

@@ -31,7 +31,7 @@ static void fail_call(struct rpc_stream *s, int code, const char *fmt, ...)
 
 static void local_on_init(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	join_init_cluster(((const struct local_env *)arg)->join, s, (const Pb__InitRequest *)m);
+	init_cluster(((const struct local_env *)arg)->join, s, (const Pb__InitRequest *)m);
 }
 
 static void local_on_join(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -145,7 +145,7 @@ static void local_on_leave(struct rpc_stream *s, const ProtobufCMessage *m, void
 			  "this node is a manager: demote it first (swarmctl node demote "
 			  "%s), or use --force, after which the cluster will list this node as an "
 			  "unreachable manager",
-			  sw_id(env->identity->node_id).text);
+			  sw_id_format(env->identity->node_id).text);
 		return;
 	}
 	call = sw_new(struct leave_call);
@@ -187,7 +187,7 @@ static void local_on_info(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	sw_automsg Pb__NodeDescription *description = NULL;
 
 	if (((const Pb__InfoRequest *)m)->detailed) {
-		r.description = description = env->describe(env->arg);
+		r.description = description = env->describe_host(env->arg);
 		r.managers = env->identity->managers;
 		r.n_managers = sw_strv_len(env->identity->managers);
 		r.containers = (uint32_t)tasks_count(env->tasks);
@@ -273,8 +273,9 @@ const struct rpc_method local_methods[] = {
 
 const struct rpc_method local_image_methods[] = {
 	METHOD("ImageList", image_list_request, image_list_reply, RPC_UNARY, images_on_list),
-	METHOD("ImagePull", image_pull_request, image_progress, RPC_SERVER_STREAM, pull_on_call),
-	METHOD("ImageLoad", image_load_request, image_progress, RPC_BIDI, load_on_call),
+	METHOD("ImagePull", image_pull_request, image_progress, RPC_SERVER_STREAM,
+	       image_pull_on_call),
+	METHOD("ImageLoad", image_load_request, image_progress, RPC_BIDI, image_load_on_call),
 	METHOD("ImageInspect", image_ref, image_inspect_reply, RPC_UNARY, images_on_inspect),
 	METHOD("ImageRemove", image_ref, image_remove_reply, RPC_UNARY, images_on_remove),
 	METHOD("ImageBuild", build_request, build_event, RPC_BIDI, build_on_call),

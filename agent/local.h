@@ -6,7 +6,7 @@
 #include "agent/join.h"
 #include "agent/task/tasks.h"
 
-/** Everything referenced here must outlive the RPC server on that socket. */
+/** Everything referenced here must outlive the local RPC server. */
 struct local_env {
 	uv_loop_t *loop;
 	const struct identity *identity;
@@ -16,9 +16,10 @@ struct local_env {
 	const struct join_env *join;
 	const struct host_check_env *host_check;
 	/** Returns a description of this host. The caller frees the result. */
-	Pb__NodeDescription *(*describe)(void *arg);
+	Pb__NodeDescription *(*describe_host)(void *arg);
 	/**
-	 * Helps the node find its cluster again, by adding these addresses to its list of managers.
+	 * Adds the addresses in `managers` to the node's list of managers, so that the node can
+	 * find its cluster again.
 	 */
 	int (*rejoin)(void *arg, char *const *managers, struct sw_error *err);
 	/**
@@ -32,14 +33,14 @@ struct local_env {
 	 */
 	void (*leave)(void *arg, void (*cb)(void *cb_arg), void *cb_arg);
 	/**
-	 * Like `leave`, but the identity and the manager's state stay on disk, so that the node
-	 * resumes when the agent restarts.
+	 * Like `leave`, but keeps the node's identity and any manager state on disk. The node
+	 * returns to its cluster when the agent restarts.
 	 */
 	void (*stop)(void *arg, void (*cb)(void *cb_arg), void *cb_arg);
 	void *arg;
 };
 
-/* The comment beside each table gives the type that its handlers' `arg` points to. */
+/* In each table, the handlers' `arg` points to the struct named on the right. */
 extern const struct rpc_method local_methods[];       /* struct local_env */
 extern const struct rpc_method local_image_methods[]; /* struct images_env */
 extern const struct rpc_method local_task_methods[];  /* struct call_env */

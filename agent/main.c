@@ -75,7 +75,7 @@ static int check_privileges(char *const *list, struct sw_error *err)
 	int rc = 0;
 
 	for (; rc == 0 && list != NULL && *list != NULL; list++)
-		rc = grant_check_name(*list, err);
+		rc = grant_validate(*list, err);
 	return rc;
 }
 
@@ -243,8 +243,9 @@ int main(int argc, char **argv)
 		.managers = managers,
 		.listen = listen,
 		.runtime = runtime,
-		.shim = shim != NULL ? shim : sw_sibling_path("swarm-shim"),
-		.managerd = managerd != NULL ? managerd : sw_sibling_path("swarm-managerd"),
+		.shim = shim != NULL ? shim : sw_path_beside_executable("swarm-shim"),
+		.managerd =
+			managerd != NULL ? managerd : sw_path_beside_executable("swarm-managerd"),
 		.manager_user = manager_user,
 		.hostname = hostname,
 		.egress_subnet = egress_subnet,

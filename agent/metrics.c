@@ -21,8 +21,8 @@ enum { CALL_TIMEOUT_MS = 5000, LISTEN_RETRY_MS = 10000 };
 enum { DETACHED_GRACE_MS = 30000 };
 
 static const struct rpc_method metrics_method = {.path = "/swarm.v1.Dispatch/Metrics",
-						 .in = &pb__metrics_request__descriptor,
-						 .out = &pb__metrics_reply__descriptor};
+						 .request_type = &pb__metrics_request__descriptor,
+						 .reply_type = &pb__metrics_reply__descriptor};
 
 struct metrics {
 	struct metrics_env env;
@@ -85,13 +85,13 @@ static void write_health_problems(const struct metrics_env *env,
 				  const Pb__MetricsReply *manager_reply, struct sw_buf *out)
 {
 	if (env->identity->locked)
-		sw_buf_adds(out, "this node is locked\n");
+		sw_buf_add_str(out, "this node is locked\n");
 	else if (!identity_in_cluster(env->identity))
-		sw_buf_adds(out, "this node is not in a cluster\n");
+		sw_buf_add_str(out, "this node is not in a cluster\n");
 	else if (!session_was_attached_within(env->session, DETACHED_GRACE_MS))
-		sw_buf_adds(out, "this node can't reach a manager\n");
+		sw_buf_add_str(out, "this node can't reach a manager\n");
 	if (manager_reply == NULL && is_manager(env))
-		sw_buf_adds(out, "the manager on this node does not answer\n");
+		sw_buf_add_str(out, "the manager on this node does not answer\n");
 	if (manager_reply != NULL && !sw_is_empty(manager_reply->unhealthy_reason))
 		sw_buf_addf(out, "%s\n", manager_reply->unhealthy_reason);
 }
@@ -117,7 +117,7 @@ static void reply_to_scrape(const struct metrics_env *env, struct http_request *
 	}
 	write_node_metrics(env, &text);
 	if (manager_reply != NULL)
-		sw_buf_adds(&text, manager_reply->text);
+		sw_buf_add_str(&text, manager_reply->text);
 	else if (is_manager(env)) /* the manager is down: report no leader, to trigger an alert */
 		sw_metric_gauge(&text, "swarm_raft_has_leader",
 				"Whether this manager knows of a leader.", 0);

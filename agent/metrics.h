@@ -1,6 +1,6 @@
 /**
- * Serves /metrics and /healthz over HTTP, for this node and its manager
- * (docs/operate/monitoring.md).
+ * Serves /metrics and /healthz over HTTP. Both cover this node's agent and, on a manager node, the
+ * manager too (docs/operate/monitoring.md).
  */
 #pragma once
 
@@ -10,10 +10,10 @@
 
 struct metrics;
 
-/** Everything referenced here must outlive the struct metrics. */
+/** Everything that these fields point to must outlive the server. */
 struct metrics_env {
 	uv_loop_t *loop;
-	const char *address; /* address or interface, with an optional port, or "off" */
+	const char *address; /* where to listen: ADDRESS[:PORT], INTERFACE[:PORT] or "off" */
 	const char *state_dir, *run_dir;
 	const struct identity *identity;
 	const struct session *session;

@@ -158,7 +158,7 @@ bool server_set_roster(struct server *s, const Pb__Roster *roster)
 	return true;
 }
 
-void server_on_roots_changed(struct server *s)
+void server_on_root_certs_changed(struct server *s)
 {
 	if (s->rpc != NULL)
 		rpc_server_recheck_admission(s->rpc);
@@ -167,8 +167,8 @@ void server_on_roots_changed(struct server *s)
 void server_start(struct server *s)
 {
 	const struct rpc_table tables[] = {{peer_methods, s->env.peers},
-					   {task_methods, (void *)s->env.calls},
-					   {image_methods, (void *)s->env.images},
+					   {task_methods, (void *)s->env.call_env},
+					   {image_methods, (void *)s->env.images_env},
 					   {0}};
 	const struct rpc_server_options o = {
 		.tables = tables,

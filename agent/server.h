@@ -21,10 +21,10 @@ struct server_env {
 	const char *identity_dir;
 	unsigned port; /* 0 disables the server */
 	struct rpc_tls *const *tls;
-	/* passed to the handlers */
+	/* The remaining members are passed to the method handlers. */
 	struct peers *peers;
-	const struct call_env *calls; /* for calls about tasks, such as logs and exec */
-	const struct images_env *images;
+	const struct call_env *call_env; /* for calls about tasks, such as logs and exec */
+	const struct images_env *images_env;
 };
 
 struct server *server_new(const struct server_env *env);
@@ -40,7 +40,7 @@ bool server_set_roster(struct server *s, const Pb__Roster *roster);
 /**
  * Rechecks the peers of all open connections. Call this when the root certificates have changed.
  */
-void server_on_roots_changed(struct server *s);
+void server_on_root_certs_changed(struct server *s);
 /** Returns 0 if task assignments may be accepted from this manager (see trust_check_manager). */
 int server_verify_manager(const struct server *s, const struct rpc_peer *manager,
 			  struct sw_error *err) SW_MUST_CHECK;

@@ -43,12 +43,12 @@ bool sw_buf_add(struct sw_buf *b, const void *p, size_t n)
 	return true;
 }
 
-bool sw_buf_adds(struct sw_buf *b, const char *s)
+bool sw_buf_add_str(struct sw_buf *b, const char *s)
 {
 	return sw_buf_add(b, s, strlen(s));
 }
 
-bool sw_buf_addc(struct sw_buf *b, char c)
+bool sw_buf_add_char(struct sw_buf *b, char c)
 {
 	return sw_buf_add(b, &c, 1);
 }

@@ -25,8 +25,8 @@ void sw_buf_reset(struct sw_buf *b);
 /** Returns false and appends nothing if the limit would be exceeded. */
 bool sw_buf_add(struct sw_buf *b, const void *p, size_t n);
 /** These work like sw_buf_add, but append a string, a character or formatted text. */
-bool sw_buf_adds(struct sw_buf *b, const char *s);
-bool sw_buf_addc(struct sw_buf *b, char c);
+bool sw_buf_add_str(struct sw_buf *b, const char *s);
+bool sw_buf_add_char(struct sw_buf *b, char c);
 bool sw_buf_addf(struct sw_buf *b, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /**
  * Reserves `n` bytes at the end of the content and returns their address, or NULL if that would

@@ -41,12 +41,12 @@ bool cidr_overlaps(uint32_t a, unsigned a_prefix_len, uint32_t b, unsigned b_pre
 	return (a & mask) == (b & mask);
 }
 
-int cidr_check_pools(char *const *pools, size_t n, unsigned subnet_size, struct sw_error *err)
+int cidr_check_pools(char *const *pools, size_t n, unsigned subnet_prefix_len, struct sw_error *err)
 {
-	if (subnet_size < PREFIX_LEN_MIN || subnet_size > PREFIX_LEN_MAX)
+	if (subnet_prefix_len < PREFIX_LEN_MIN || subnet_prefix_len > PREFIX_LEN_MAX)
 		return sw_fail(err, SW_EINVAL,
-			       "subnet size %u: expected a prefix length of %d to %d", subnet_size,
-			       PREFIX_LEN_MIN, PREFIX_LEN_MAX);
+			       "subnet size %u: expected a prefix length of %d to %d",
+			       subnet_prefix_len, PREFIX_LEN_MIN, PREFIX_LEN_MAX);
 	for (size_t i = 0; i < n; i++) {
 		uint32_t pool, other;
 		unsigned pool_prefix_len, other_prefix_len;
@@ -54,12 +54,12 @@ int cidr_check_pools(char *const *pools, size_t n, unsigned subnet_size, struct 
 
 		if (rc != 0)
 			return sw_wrap(err, "address pool");
-		if (pool_prefix_len > subnet_size)
+		if (pool_prefix_len > subnet_prefix_len)
 			return sw_fail(err, SW_EINVAL,
-				       "address pool %s is too small, because a network's "
-				       "subnet is a /%u; make the pool larger or the subnets "
+				       "address pool %s is too small to hold "
+				       "a /%u subnet; make the pool larger or the subnets "
 				       "smaller (swarmctl init --subnet-size)",
-				       pools[i], subnet_size);
+				       pools[i], subnet_prefix_len);
 		for (size_t k = 0; k < i; k++)
 			if (cidr_parse(pools[k], &other, &other_prefix_len, NULL) == 0 &&
 			    cidr_overlaps(pool, pool_prefix_len, other, other_prefix_len))

@@ -23,7 +23,7 @@ bool cidr_overlaps(uint32_t a, unsigned a_prefix_len, uint32_t b, unsigned b_pre
 
 /**
  * Checks the address pools from which networks get their subnets. Each pool must have room for a
- * subnet whose prefix length is `subnet_size`, and no two pools may overlap.
+ * subnet with the given prefix length, and no two pools may overlap.
  */
-int cidr_check_pools(char *const *pools, size_t n, unsigned subnet_size,
+int cidr_check_pools(char *const *pools, size_t n, unsigned subnet_prefix_len,
 		     struct sw_error *err) SW_MUST_CHECK;

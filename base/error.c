@@ -28,7 +28,7 @@ static const struct code_info *find_code(int code)
 	return &code_table[i];
 }
 
-static int code_of_errno(int errnum)
+static int code_from_errno(int errnum)
 {
 	switch (errnum) {
 	case ENOENT:
@@ -77,7 +77,7 @@ int sw_fail(struct sw_error *err, int code, const char *fmt, ...)
 
 int sw_fail_sys(struct sw_error *err, int errnum, const char *fmt, ...)
 {
-	int code = code_of_errno(errnum);
+	int code = code_from_errno(errnum);
 	va_list ap;
 	size_t n;
 

@@ -21,7 +21,7 @@ uint64_t sw_id_new(struct sw_rand *r)
 	return id;
 }
 
-struct sw_id_text sw_id(uint64_t id)
+struct sw_id_text sw_id_format(uint64_t id)
 {
 	static const char digits[] = "0123456789abcdefghijklmnopqrstuvwxyz";
 	struct sw_id_text t = {{0}};

@@ -23,9 +23,9 @@ struct sw_id_text {
 uint64_t sw_id_new(struct sw_rand *r); /* never 0 */
 /**
  * Formats an ID. The text is returned by value, so it can be used in an argument list:
- * sw_id(task->id).text
+ * sw_id_format(task->id).text
  */
-struct sw_id_text sw_id(uint64_t id);
+struct sw_id_text sw_id_format(uint64_t id);
 /** Parses a complete ID, not a prefix. Refuses the ID 0. */
 bool sw_id_parse(const char *s, uint64_t *ret_id);
 /** Parses a prefix of 1 to 13 digits. The IDs that match it are in the range [*ret_lo, *ret_hi]. */

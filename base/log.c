@@ -37,20 +37,20 @@ enum sw_log_level sw_log_min_level(void)
 
 static void add_quoted(struct sw_buf *b, const char *s)
 {
-	sw_buf_addc(b, '"');
+	sw_buf_add_char(b, '"');
 	for (; *s != 0 && b->len < TRUNCATE_AT_BYTES; s++) {
 		unsigned char c = (unsigned char)*s;
 
 		if (c == '"' || c == '\\')
 			sw_buf_addf(b, "\\%c", c);
 		else if (c == '\n')
-			sw_buf_adds(b, "\\n");
+			sw_buf_add_str(b, "\\n");
 		else if (c < 32)
 			sw_buf_addf(b, "\\u%04x", c);
 		else
-			sw_buf_addc(b, (char)c);
+			sw_buf_add_char(b, (char)c);
 	}
-	sw_buf_adds(b, *s != 0 ? "...\"" : "\"");
+	sw_buf_add_str(b, *s != 0 ? "...\"" : "\"");
 }
 
 static void add_value(struct sw_buf *b, const struct sw_kv *kv, bool as_json)
@@ -60,14 +60,14 @@ static void add_value(struct sw_buf *b, const struct sw_kv *kv, bool as_json)
 		sw_buf_addf(b, "%" PRId64, kv->number);
 		return;
 	case SW_KV_ID:
-		sw_buf_addf(b, as_json ? "\"%s\"" : "%s", sw_id((uint64_t)kv->number).text);
+		sw_buf_addf(b, as_json ? "\"%s\"" : "%s", sw_id_format((uint64_t)kv->number).text);
 		return;
 	default:
 		if (as_json || kv->text == NULL || strpbrk(kv->text, " \"\n=") != NULL ||
 		    *kv->text == 0 || b->len + strlen(kv->text) > TRUNCATE_AT_BYTES)
 			add_quoted(b, kv->text != NULL ? kv->text : "");
 		else
-			sw_buf_adds(b, kv->text);
+			sw_buf_add_str(b, kv->text);
 	}
 }
 
@@ -89,7 +89,7 @@ void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv
 		sw_buf_addf(&b, config.is_text ? " %s=" : ",\"%s\":", kv->key);
 		add_value(&b, kv, !config.is_text);
 	}
-	sw_buf_adds(&b, config.is_text ? "\n" : "}\n");
+	sw_buf_add_str(&b, config.is_text ? "\n" : "}\n");
 	if (write(STDERR_FILENO, b.data, b.len) < 0) {
 		/* There is nowhere to report a failure. */
 	}

@@ -8,28 +8,28 @@
 
 /* ---- sw_refcount: counts an object's open handles, and reports when it can be freed ---- */
 
-void sw_refcount_acquire(struct sw_refcount *c)
+void sw_refcount_acquire(struct sw_refcount *refcount)
 {
-	if (c != NULL)
-		c->n_open++;
+	if (refcount != NULL)
+		refcount->n_open++;
 }
 
-void sw_refcount_release(struct sw_refcount *c)
+void sw_refcount_release(struct sw_refcount *refcount)
 {
-	if (c == NULL)
+	if (refcount == NULL)
 		return;
-	SW_ASSERT(c->n_open > 0);
-	if (--c->n_open == 0 && c->closing)
-		c->cb(c);
+	SW_ASSERT(refcount->n_open > 0);
+	if (--refcount->n_open == 0 && refcount->closing)
+		refcount->cb(refcount);
 }
 
-void sw_refcount_when_zero(struct sw_refcount *c, void (*cb)(struct sw_refcount *))
+void sw_refcount_call_when_zero(struct sw_refcount *refcount, void (*cb)(struct sw_refcount *))
 {
-	SW_ASSERT(!c->closing);
-	c->closing = true;
-	c->cb = cb;
-	if (c->n_open == 0)
-		cb(c);
+	SW_ASSERT(!refcount->closing);
+	refcount->closing = true;
+	refcount->cb = cb;
+	if (refcount->n_open == 0)
+		cb(refcount);
 }
 
 /* ---- sw_timer: a one-shot timer ---- */
@@ -86,14 +86,14 @@ void sw_timer_close(struct sw_timer *t)
 
 static void deferred_on_check(uv_check_t *check)
 {
-	struct sw_deferred *l = container_of(check, struct sw_deferred, check);
+	struct sw_deferred *d = container_of(check, struct sw_deferred, check);
 
-	if (!l->scheduled)
+	if (!d->scheduled)
 		return;
-	l->scheduled = false;
-	uv_idle_stop(&l->idle);
-	uv_check_stop(&l->check);
-	l->cb(l);
+	d->scheduled = false;
+	uv_idle_stop(&d->idle);
+	uv_check_stop(&d->check);
+	d->cb(d);
 }
 
 /* This does nothing. The idle handle is active only to keep the loop from blocking. */
@@ -102,45 +102,45 @@ static void deferred_on_idle(uv_idle_t *idle)
 	(void)idle;
 }
 
-static void deferred_on_check_closed(uv_handle_t *uv)
+static void check_handle_on_close(uv_handle_t *uv)
 {
-	struct sw_deferred *l = container_of((uv_check_t *)uv, struct sw_deferred, check);
+	struct sw_deferred *d = container_of((uv_check_t *)uv, struct sw_deferred, check);
 
-	sw_refcount_release(l->refcount);
+	sw_refcount_release(d->refcount);
 }
 
-static void deferred_on_idle_closed(uv_handle_t *uv)
+static void idle_handle_on_close(uv_handle_t *uv)
 {
-	struct sw_deferred *l = container_of((uv_idle_t *)uv, struct sw_deferred, idle);
+	struct sw_deferred *d = container_of((uv_idle_t *)uv, struct sw_deferred, idle);
 
-	sw_refcount_release(l->refcount);
+	sw_refcount_release(d->refcount);
 }
 
-void sw_deferred_init(struct sw_deferred *l, uv_loop_t *loop, struct sw_refcount *refcount,
+void sw_deferred_init(struct sw_deferred *d, uv_loop_t *loop, struct sw_refcount *refcount,
 		      void (*cb)(struct sw_deferred *))
 {
-	SW_ASSERT(uv_check_init(loop, &l->check) == 0);
-	SW_ASSERT(uv_idle_init(loop, &l->idle) == 0);
-	l->cb = cb;
-	l->refcount = refcount;
-	l->scheduled = false;
+	SW_ASSERT(uv_check_init(loop, &d->check) == 0);
+	SW_ASSERT(uv_idle_init(loop, &d->idle) == 0);
+	d->cb = cb;
+	d->refcount = refcount;
+	d->scheduled = false;
 	sw_refcount_acquire(refcount); /* once for each handle */
 	sw_refcount_acquire(refcount);
 }
 
-void sw_deferred_schedule(struct sw_deferred *l)
+void sw_deferred_schedule(struct sw_deferred *d)
 {
-	if (l->scheduled)
+	if (d->scheduled)
 		return;
-	l->scheduled = true;
-	uv_idle_start(&l->idle, deferred_on_idle);
-	uv_check_start(&l->check, deferred_on_check);
+	d->scheduled = true;
+	uv_idle_start(&d->idle, deferred_on_idle);
+	uv_check_start(&d->check, deferred_on_check);
 }
 
-void sw_deferred_close(struct sw_deferred *l)
+void sw_deferred_close(struct sw_deferred *d)
 {
-	uv_close((uv_handle_t *)&l->check, deferred_on_check_closed);
-	uv_close((uv_handle_t *)&l->idle, deferred_on_idle_closed);
+	uv_close((uv_handle_t *)&d->check, check_handle_on_close);
+	uv_close((uv_handle_t *)&d->idle, idle_handle_on_close);
 }
 
 /* ---- sw_job: work that runs on another thread ---- */

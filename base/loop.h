@@ -2,8 +2,8 @@
  * Wraps the libuv features that we use, other than streams: one-shot timers, callbacks deferred to
  * the end of the current loop iteration, and jobs that run on another thread.
  *
- * Each of these structs is embedded in the object that owns it. A timer's or job's callback never
- * runs inside the call that started it. After sw_timer_close or sw_deferred_close, the struct must
+ * Each of these structs is embedded in the object that owns it. Setting a timer or starting a job
+ * never runs its callback synchronously. After sw_timer_close or sw_deferred_close, the struct must
  * stay valid until the next loop iteration. Use a struct sw_refcount to learn when the owner can be
  * freed.
  */
@@ -14,23 +14,23 @@
 #include <uv.h>
 
 /**
- * Counts an object's open handles, and reports when the object can be freed. The callback fires
- * exactly once, when sw_refcount_when_zero has been called and the count is zero.
+ * Counts an object's open handles, and reports when the object can be freed. The owner registers
+ * a callback with sw_refcount_call_when_zero. The callback fires exactly once.
  */
 struct sw_refcount {
 	unsigned n_open;
-	bool closing;
+	bool closing; /* true once the owner has called sw_refcount_call_when_zero */
 	void (*cb)(struct sw_refcount *);
 };
 
-/** These increment and decrement the count. Both do nothing if `c` is NULL. */
-void sw_refcount_acquire(struct sw_refcount *c);
-void sw_refcount_release(struct sw_refcount *c);
+/** These functions increment and decrement the count. They do nothing if `refcount` is NULL. */
+void sw_refcount_acquire(struct sw_refcount *refcount);
+void sw_refcount_release(struct sw_refcount *refcount);
 /**
  * Requests a callback when the count reaches zero. If the count is already zero, the callback fires
  * inside this call.
  */
-void sw_refcount_when_zero(struct sw_refcount *c, void (*cb)(struct sw_refcount *));
+void sw_refcount_call_when_zero(struct sw_refcount *refcount, void (*cb)(struct sw_refcount *));
 
 /** One-shot timer. Setting it again replaces the earlier deadline. */
 struct sw_timer {
@@ -59,14 +59,14 @@ struct sw_deferred {
 	bool scheduled;
 };
 
-void sw_deferred_init(struct sw_deferred *l, uv_loop_t *loop, struct sw_refcount *refcount,
+void sw_deferred_init(struct sw_deferred *d, uv_loop_t *loop, struct sw_refcount *refcount,
 		      void (*cb)(struct sw_deferred *));
-void sw_deferred_schedule(struct sw_deferred *l);
-void sw_deferred_close(struct sw_deferred *l);
+void sw_deferred_schedule(struct sw_deferred *d);
+void sw_deferred_close(struct sw_deferred *d);
 
 /**
- * A job that may block. `work` runs in libuv's thread pool, and must not touch data that the loop
- * uses in the meantime. `done` then runs on the loop.
+ * A job that may block. `work` runs in libuv's thread pool, and `done` then runs on the loop. The
+ * loop keeps running during `work`, so `work` must not touch data that the loop is using.
  */
 struct sw_job {
 	union {

@@ -19,13 +19,13 @@ struct sw_metric sw_metric_begin(struct sw_buf *out, const char *name, const cha
 
 static void add_quoted(struct sw_buf *out, const char *s)
 {
-	sw_buf_addc(out, '"');
+	sw_buf_add_char(out, '"');
 	for (; *s != 0; s++) {
 		if (*s == '"' || *s == '\\' || *s == '\n')
-			sw_buf_addc(out, '\\');
+			sw_buf_add_char(out, '\\');
 		sw_buf_add(out, *s == '\n' ? "n" : s, 1);
 	}
-	sw_buf_addc(out, '"');
+	sw_buf_add_char(out, '"');
 }
 
 void sw_metric_add(struct sw_metric m, double value, ...)
@@ -33,7 +33,7 @@ void sw_metric_add(struct sw_metric m, double value, ...)
 	size_t n_labels = 0;
 	va_list ap;
 
-	sw_buf_adds(m.out, m.name);
+	sw_buf_add_str(m.out, m.name);
 	va_start(ap, value);
 	for (const char *label; (label = va_arg(ap, const char *)) != NULL; n_labels++) {
 		sw_buf_addf(m.out, "%c%s=", n_labels == 0 ? '{' : ',', label);

@@ -225,7 +225,7 @@ void *omap_next(struct omap_iter *it)
 	return NULL;
 }
 
-void *omap_next_with_first(struct omap_iter *it, uint64_t first)
+void *omap_next_with_prefix(struct omap_iter *it, uint64_t first)
 {
 	void *v = omap_next(it);
 

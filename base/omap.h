@@ -72,7 +72,7 @@ void omap_resume(struct omap_iter *it);
 /** Returns the next value, or NULL at the end. */
 void *omap_next(struct omap_iter *it);
 /**
- * Iterates over the entries whose key.first equals `first`. Works like omap_next, but returns NULL
- * if the next entry has a different key.first.
+ * Iterates over the entries whose key prefix (key.first) equals `first`. Works like omap_next, but
+ * returns NULL if the next entry has a different prefix.
  */
-void *omap_next_with_first(struct omap_iter *it, uint64_t first);
+void *omap_next_with_prefix(struct omap_iter *it, uint64_t first);

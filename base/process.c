@@ -180,7 +180,7 @@ char *sw_find_program(const char *name)
 	return found;
 }
 
-char *sw_sibling_path(const char *name)
+char *sw_path_beside_executable(const char *name)
 {
 	char exe_path[4096];
 	ssize_t n = readlink("/proc/self/exe", exe_path, sizeof exe_path - 1);

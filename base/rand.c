@@ -58,7 +58,7 @@ uint64_t sw_rand_range(struct sw_rand *r, uint64_t lo, uint64_t hi)
 	return lo + sw_rand_below(r, hi - lo + 1);
 }
 
-void sw_rand_secret(void *p, size_t n)
+void sw_rand_secure_bytes(void *p, size_t n)
 {
 	char *out = p;
 
@@ -77,6 +77,6 @@ uint64_t sw_rand_seed(void)
 {
 	uint64_t x;
 
-	sw_rand_secret(&x, sizeof x);
+	sw_rand_secure_bytes(&x, sizeof x);
 	return x;
 }

@@ -23,6 +23,6 @@ uint64_t sw_rand_range(struct sw_rand *r, uint64_t lo, uint64_t hi);
  * Fills `p` with random bytes from the kernel, for keys, tokens and seeds. Aborts if the kernel
  * can't supply them.
  */
-void sw_rand_secret(void *p, size_t n);
+void sw_rand_secure_bytes(void *p, size_t n);
 /** Returns a random number from the kernel, to use as the seed for sw_rand_init. */
 uint64_t sw_rand_seed(void);

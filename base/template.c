@@ -246,7 +246,7 @@ static int eval_string(struct eval *e, json_t **ret)
 			c = *++e->p;
 			c = c == 'n' ? '\n' : c == 't' ? '\t' : c == 'r' ? '\r' : c;
 		}
-		sw_buf_addc(&b, c);
+		sw_buf_add_char(&b, c);
 	}
 	if (*e->p == quote) {
 		e->p++;

@@ -36,30 +36,30 @@ void template_format(const json_t *v, struct sw_buf *b, unsigned depth)
 	size_t i;
 
 	if (depth > TEMPLATE_MAX_DEPTH || v == NULL || json_is_null(v)) {
-		sw_buf_adds(b, "<no value>");
+		sw_buf_add_str(b, "<no value>");
 	} else if (json_is_string(v)) {
 		sw_buf_add(b, json_string_value(v), json_string_length(v));
 	} else if (json_is_array(v)) {
-		sw_buf_addc(b, '[');
+		sw_buf_add_char(b, '[');
 		json_array_foreach (v, i, element) {
-			sw_buf_adds(b, i > 0 ? " " : "");
+			sw_buf_add_str(b, i > 0 ? " " : "");
 			template_format(element, b, depth + 1);
 		}
-		sw_buf_addc(b, ']');
+		sw_buf_add_char(b, ']');
 	} else if (json_is_object(v)) {
 		bool first = true;
 
-		sw_buf_adds(b, "map[");
+		sw_buf_add_str(b, "map[");
 		json_object_foreach ((json_t *)v, key, element) {
 			sw_buf_addf(b, "%s%s:", first ? "" : " ", key);
 			template_format(element, b, depth + 1);
 			first = false;
 		}
-		sw_buf_addc(b, ']');
+		sw_buf_add_char(b, ']');
 	} else {
 		sw_autofree char *s = dump_json(v);
 
-		sw_buf_adds(b, s);
+		sw_buf_add_str(b, s);
 	}
 }
 
@@ -122,10 +122,10 @@ static json_t *fn_println(json_t *const *args, size_t n)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_STRING_BYTES);
 
 	for (size_t i = 0; i < n; i++) {
-		sw_buf_adds(&b, i > 0 ? " " : "");
+		sw_buf_add_str(&b, i > 0 ? " " : "");
 		template_format(args[i], &b, 0);
 	}
-	sw_buf_addc(&b, '\n');
+	sw_buf_add_char(&b, '\n');
 	return template_new_string(sw_buf_str(&b), b.len);
 }
 
@@ -137,7 +137,7 @@ static json_t *fn_print(json_t *const *args, size_t n)
 		bool needs_space =
 			i > 0 && !json_is_string(args[i]) && !json_is_string(args[i - 1]);
 
-		sw_buf_adds(&b, needs_space ? " " : "");
+		sw_buf_add_str(&b, needs_space ? " " : "");
 		template_format(args[i], &b, 0);
 	}
 	return template_new_string(sw_buf_str(&b), b.len);
@@ -160,7 +160,7 @@ static const char *format_conversion(const char *p, const json_t *v, struct sw_b
 	sw_autofree char *text = NULL, *formatted = NULL;
 
 	if (len + width_digits > 6 || precision_len > 4 || p[verb_index] == 0) {
-		sw_buf_adds(b, "%!(BADFORMAT)");
+		sw_buf_add_str(b, "%!(BADFORMAT)");
 		return p + verb_index;
 	}
 	len = verb_index;
@@ -180,7 +180,7 @@ static const char *format_conversion(const char *p, const json_t *v, struct sw_b
 		text = value_text(v);
 		formatted = sw_asprintf(c_format, text);
 	}
-	sw_buf_adds(b, formatted != NULL ? formatted : "");
+	sw_buf_add_str(b, formatted != NULL ? formatted : "");
 	return p + verb_index + 1;
 }
 
@@ -192,9 +192,9 @@ static json_t *fn_printf(json_t *const *args, size_t n)
 
 	for (const char *p = format; *p != 0;) {
 		if (*p != '%') {
-			sw_buf_addc(&b, *p++);
+			sw_buf_add_char(&b, *p++);
 		} else if (p[1] == '%') {
-			sw_buf_addc(&b, '%');
+			sw_buf_add_char(&b, '%');
 			p += 2;
 		} else {
 			p = format_conversion(p, next_arg < n ? args[next_arg] : NULL, &b);

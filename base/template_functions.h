@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-/* The maximum nesting depth, and the maximum number of arguments to a function. */
+/* Limits on how deeply templates and values can nest, and on a function's argument count. */
 enum { TEMPLATE_MAX_DEPTH = 16, TEMPLATE_MAX_ARGS = 8 };
 enum { TEMPLATE_MAX_STRING_BYTES = 1 << 20 }; /* the maximum length of a string value */
 
@@ -25,7 +25,7 @@ const struct template_function *template_find_function(const char *name);
 /** As in Go, everything is true except false, zero, null and empty values. */
 bool template_is_true(const json_t *v);
 /**
- * Appends `v` as Go's %v prints it: strings without quotes, maps as map[k:v], lists as [a b].
+ * Appends `v` in Go's %v format: strings without quotes, maps as map[k:v], lists as [a b].
  * `depth` is for recursion: pass 0.
  */
 void template_format(const json_t *v, struct sw_buf *b, unsigned depth);

@@ -356,13 +356,13 @@ static bool parse_word(const char **s, struct sw_buf *b)
 		char c = **s;
 
 		if (c == '\\' && quote != '\'' && (*s)[1]) {
-			sw_buf_addc(b, *++*s);
+			sw_buf_add_char(b, *++*s);
 		} else if (quote ? c == quote : (c == '"' || c == '\'')) {
 			quote = quote ? 0 : c;
 		} else if (!quote && strchr(word_separators, c)) {
 			break;
 		} else {
-			sw_buf_addc(b, c);
+			sw_buf_add_char(b, c);
 		}
 	}
 	return quote == 0;

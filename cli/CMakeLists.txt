@@ -7,6 +7,6 @@ if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/main.c)
 	target_sources(sw_cli PRIVATE ${map_sources})
 	sw_library(dockerd DIR docker DEPS cli http)
 	sw_program(swarm-dockerd docker/main.c dockerd)
-	set(SW_INSTALL_DIR bin) # users run swarmctl directly, so it goes in bin; the default is under libexec
+	set(SW_INSTALL_DIR bin) # users run swarmctl directly, so it goes in bin; other programs go under libexec
 	sw_program(swarmctl main.c cli)
 endif()

@@ -47,7 +47,7 @@ static const uint8_t *read_block(const uint8_t **p, const uint8_t *end, size_t *
 	return data;
 }
 
-void backup_put_bootstrap(struct sw_buf *content, const void *p, size_t n)
+void backup_append_bootstrap(struct sw_buf *content, const void *p, size_t n)
 {
 	put_length(content, n);
 	sw_buf_add(content, p, n);
@@ -85,7 +85,7 @@ int backup_write(const char *path, const char *passphrase, const Pb__BackupHeade
 	size_t header_size;
 	int rc;
 
-	sw_rand_secret(salt, sizeof salt);
+	sw_rand_secure_bytes(salt, sizeof salt);
 	stored_header.format = FORMAT_VERSION;
 	stored_header.salt = (ProtobufCBinaryData){sizeof salt, salt};
 	header_size = msg_pack(&stored_header.base, &packed_header);
@@ -216,8 +216,9 @@ char *backup_describe(const struct backup *b)
 			counts[i] += row != NULL && row->kind == counted_kinds[i].kind;
 		msg_free(row != NULL ? &row->base : NULL);
 	}
-	sw_buf_addf(&text, "Cluster %s, saved %s by release %s:", sw_id(b->header->cluster_id).text,
-		    human_ago(b->header->saved_ms, sw_wall_ms(), ago), b->header->version);
+	sw_buf_addf(&text,
+		    "Cluster %s, saved %s by release %s:", sw_id_format(b->header->cluster_id).text,
+		    human_time_ago(b->header->saved_ms, sw_wall_ms(), ago), b->header->version);
 	for (size_t i = 0; i < SW_COUNT(counted_kinds); i++)
 		sw_buf_addf(&text, "%s %zu %s%s", i == 0 ? "" : ",", counts[i],
 			    counted_kinds[i].name, counts[i] == 1 ? "" : "s");

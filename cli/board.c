@@ -141,7 +141,7 @@ static size_t choose_rows_to_show(const struct board_row *rows, size_t n, size_t
 
 	for (int settled = 0; settled <= 1; settled++)
 		for (size_t i = 0; i < n && count < max_rows; i++)
-			if (rows[i].settled == (settled == 1)) {
+			if (rows[i].converged == (settled == 1)) {
 				is_shown[i] = true;
 				count++;
 			}
@@ -157,7 +157,7 @@ static void summarize_hidden(struct sw_buf *b, const struct board_row *rows, siz
 
 	for (size_t i = 0; i < n; i++) {
 		n_hidden += !is_shown[i];
-		n_settled += !is_shown[i] && rows[i].settled;
+		n_settled += !is_shown[i] && rows[i].converged;
 	}
 	if (n_settled == n_hidden)
 		snprintf(text, sizeof text, "… and %zu more (settled)", n_hidden);

@@ -21,7 +21,7 @@ struct board_row {
 	uint64_t running, desired; /* numbers of tasks */
 	const char *state;
 	const char *reason; /* may be empty */
-	bool settled;       /* the service has converged; such rows are hidden first */
+	bool converged;     /* such rows count as "settled", and are hidden first */
 };
 
 /** Appends the text, replacing control characters and invalid UTF-8 with "?". */

@@ -307,7 +307,7 @@ static void build_on_tick(void *arg)
 {
 	struct exchange *ex = arg;
 
-	if (!ex->observer->on_tick(ex->observer->arg))
+	if (!ex->observer->should_continue(ex->observer->arg))
 		build_on_interrupt(ex);
 }
 
@@ -434,7 +434,7 @@ static void progress_on_step(const Pb__BuildStepEvent *s, void *arg)
 	build_progress_on_event(arg, s);
 }
 
-static bool progress_on_tick(void *arg)
+static bool tick_progress_and_continue(void *arg)
 {
 	build_progress_tick(arg);
 	return true;
@@ -443,10 +443,10 @@ static bool progress_on_tick(void *arg)
 int build_run(struct cli *cli, struct build_request *b, Pb__ImageSummary **ret,
 	      struct sw_error *err)
 {
-	struct build_observer observer = {progress_on_step, progress_on_tick,
+	struct build_observer observer = {progress_on_step, tick_progress_and_continue,
 					  .interruptible = true};
 	struct client *client;
-	int rc = cli_client(cli, &client, err);
+	int rc = cli_get_client(cli, &client, err);
 
 	if (rc != 0)
 		return rc;

@@ -53,7 +53,7 @@ struct build_observer {
 	/** Called for each event in a build step, such as its start or a line of output. */
 	void (*on_step)(const Pb__BuildStepEvent *s, void *arg);
 	/** Called frequently. Returning false cancels the build. */
-	bool (*on_tick)(void *arg);
+	bool (*should_continue)(void *arg);
 	void *arg;
 	bool interruptible; /* if true, Ctrl-C and SIGTERM cancel the build */
 };

@@ -153,7 +153,7 @@ static void draw_progress(struct build_progress *p)
 		first_shown = p->n - (size_t)rows / 2;
 	for (size_t k = first_shown; k < p->n && n_lines < rows - 2; k++)
 		draw_step(&b, &n_lines, columns, &p->steps[k]);
-	sw_buf_adds(&b, "\x1b[J"); /* erases the rest of the screen */
+	sw_buf_add_str(&b, "\x1b[J"); /* erases the rest of the screen */
 	fputs(sw_buf_str(&b), stderr);
 	sw_buf_fini(&b);
 	p->n_drawn_lines = n_lines;
@@ -176,7 +176,7 @@ void build_progress_on_event(struct build_progress *p, const Pb__BuildStepEvent 
 		return;
 	}
 	if (event->kind == PB__BUILD_STEP_KIND__BUILD_STEP_WARNING) {
-		sw_buf_adds(&p->warnings, event->text);
+		sw_buf_add_str(&p->warnings, event->text);
 		return;
 	}
 	step = find_or_add_step(p, event);

@@ -145,7 +145,7 @@ static int connect_agent(struct client *c, struct sw_error *err)
 	if (c->is_remote)
 		return sw_fail(err, SW_EPRECOND,
 			       "this command acts on a single host: "
-			       "run it on that host, without a context");
+			       "run it on that host, without a remote context");
 	rc = open_unix_channel(c, path, true /* fail_fast */, &c->agent, err);
 	if (rc == 0)
 		return 0;
@@ -326,8 +326,8 @@ static void client_on_quorum_reply(const ProtobufCMessage *reply, const struct s
 	c->quorum_warned = true;
 	for (size_t i = 0; i < r->n_lost_managers; i++) {
 		if (i > 0)
-			sw_buf_adds(&names, i + 1 < r->n_lost_managers ? ", " : " and ");
-		sw_buf_adds(&names, r->lost_managers[i]);
+			sw_buf_add_str(&names, i + 1 < r->n_lost_managers ? ", " : " and ");
+		sw_buf_add_str(&names, r->lost_managers[i]);
 	}
 	cli_warn("the managers have no majority: %s %s not answering. "
 		 "To continue without %s, run: swarmctl cluster recover",
@@ -581,13 +581,13 @@ const ProtobufCMessageDescriptor *client_kind_descriptor(Pb__Kind kind)
 
 struct page_collector {
 	const ProtobufCMessageDescriptor *descriptor;
-	struct objects objects;
+	struct object_list objects;
 	size_t cap;
 	bool decode_failed;
 };
 
-bool objects_add_page(struct objects *o, size_t *cap, const ProtobufCMessageDescriptor *descriptor,
-		      const Pb__ListReply *page)
+bool object_list_add_page(struct object_list *o, size_t *cap,
+			  const ProtobufCMessageDescriptor *descriptor, const Pb__ListReply *page)
 {
 	for (size_t i = 0; i < page->n_objects; i++) {
 		ProtobufCMessage *object =
@@ -608,19 +608,19 @@ static void collect_page(const ProtobufCMessage *m, void *arg)
 	struct page_collector *collector = arg;
 
 	collector->decode_failed |=
-		!objects_add_page(&collector->objects, &collector->cap, collector->descriptor,
-				  (const Pb__ListReply *)m);
+		!object_list_add_page(&collector->objects, &collector->cap, collector->descriptor,
+				      (const Pb__ListReply *)m);
 }
 
-void objects_fini(struct objects *o)
+void object_list_fini(struct object_list *o)
 {
 	for (size_t i = 0; i < o->n_items; i++)
 		msg_free(o->items[i]);
 	free(o->items);
-	*o = (struct objects){0};
+	*o = (struct object_list){0};
 }
 
-int client_list(struct client *c, const Pb__ListRequest *request, struct objects *ret,
+int client_list(struct client *c, const Pb__ListRequest *request, struct object_list *ret,
 		struct sw_error *err)
 {
 	static const struct client_stream_ops ops = {.on_message = collect_page,
@@ -630,7 +630,7 @@ int client_list(struct client *c, const Pb__ListRequest *request, struct objects
 	int rc;
 
 	do {
-		objects_fini(&collector.objects);
+		object_list_fini(&collector.objects);
 		collector.cap = 0;
 		collector.decode_failed = false;
 		rc = client_stream(c, METHOD_List, &request->base, &ops, &collector, err);
@@ -642,14 +642,14 @@ int client_list(struct client *c, const Pb__ListRequest *request, struct objects
 	if (rc == 0)
 		*ret = collector.objects;
 	else
-		objects_fini(&collector.objects);
+		object_list_fini(&collector.objects);
 	return rc;
 }
 
 int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret, struct sw_error *err)
 {
 	Pb__ListRequest request = PB__LIST_REQUEST__INIT;
-	struct objects o = {0};
+	struct object_list o = {0};
 	int rc;
 
 	if (ref[0] == 0)
@@ -664,6 +664,6 @@ int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret, stru
 		o.items[0] = NULL;
 		o.n_items = 0;
 	}
-	objects_fini(&o);
+	object_list_fini(&o);
 	return rc;
 }

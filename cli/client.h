@@ -86,12 +86,12 @@ int client_connect_manager(struct client *c, struct rpc_channel **ret, uv_loop_t
 struct rpc_channel *client_new_channel(struct client *c, size_t attempt, char **ret_name);
 
 /** A list of objects of one kind, in the order of their IDs. */
-struct objects {
+struct object_list {
 	ProtobufCMessage **items;
 	size_t n_items;
 };
-/** Fetches the objects that match `request`. Free *ret with objects_fini. */
-int client_list(struct client *c, const Pb__ListRequest *request, struct objects *ret,
+/** Fetches the objects that match `request`. Free *ret with object_list_fini. */
+int client_list(struct client *c, const Pb__ListRequest *request, struct object_list *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 /**
  * Fetches the object whose name or ID is `ref`. `ret` is the address of a pointer that receives the
@@ -99,12 +99,12 @@ int client_list(struct client *c, const Pb__ListRequest *request, struct objects
  */
 int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret,
 	       struct sw_error *err) SW_MUST_CHECK;
-void objects_fini(struct objects *o);
+void object_list_fini(struct object_list *o);
 /**
  * Appends the objects in one page of a listing to `o`, whose allocated capacity is *cap. Returns
  * false if an object can't be decoded or the list grows too long.
  */
-bool objects_add_page(struct objects *o, size_t *cap, const ProtobufCMessageDescriptor *descriptor,
-		      const Pb__ListReply *page);
+bool object_list_add_page(struct object_list *o, size_t *cap,
+			  const ProtobufCMessageDescriptor *descriptor, const Pb__ListReply *page);
 /** Returns the message descriptor for `kind`, or NULL if that kind is never listed. */
 const ProtobufCMessageDescriptor *client_kind_descriptor(Pb__Kind kind);

@@ -15,14 +15,14 @@ cmd_handler cmd_unlock;
 cmd_handler cmd_unlock_key;
 cmd_handler cmd_cluster_backup;
 cmd_handler cmd_cluster_recover;
-cmd_handler cmd_ca; /* shows the root CA's certificate, or rotates the CA */
+cmd_handler cmd_ca; /* shows the root certificate; with --rotate, calls cmd_ca_rotate */
 cmd_handler cmd_ca_rotate;
 cmd_handler cmd_cluster_update;
 cmd_handler cmd_cluster_inspect;
 cmd_handler cmd_info;
 cmd_handler cmd_version;
 cmd_handler cmd_completion;
-cmd_handler cmd_manual; /* prints the manual page */
+cmd_handler cmd_man_page;
 cmd_handler cmd_explain;
 cmd_handler cmd_host_check;
 cmd_handler cmd_host_stop;
@@ -75,7 +75,7 @@ cmd_handler cmd_volume_ls;
 cmd_handler cmd_volume_rm;
 cmd_handler cmd_volume_prune;
 cmd_handler cmd_volume_inspect;
-cmd_handler cmd_volume_forget;
+cmd_handler cmd_volume_forget; /* gives up on data that is on an unreachable node */
 cmd_handler cmd_exec;
 cmd_handler cmd_cp;
 cmd_handler cmd_port_forward;
@@ -86,7 +86,7 @@ cmd_handler cmd_status;
 cmd_handler cmd_dashboard;
 cmd_handler cmd_login;
 cmd_handler cmd_logout;
-cmd_handler cmd_operator_issue;
+cmd_handler cmd_operator_issue_cert;
 cmd_handler cmd_context_ls;
 cmd_handler cmd_context_use;
 cmd_handler cmd_context_import;

@@ -33,7 +33,7 @@ static void backup_on_part(const ProtobufCMessage *m, void *arg)
 			d->header.saved_ms = bootstrap->saved_ms;
 			msg_free(&bootstrap->base);
 		}
-		backup_put_bootstrap(&d->content, p->metadata.data, p->metadata.len);
+		backup_append_bootstrap(&d->content, p->metadata.data, p->metadata.len);
 	}
 	sw_buf_add(&d->content, p->data.data, p->data.len);
 }
@@ -45,7 +45,7 @@ static int save_backup(struct cli *cli, const char *path, const char *passphrase
 	struct download d = {.content = SW_BUF_INIT(CLUSTER_BACKUP_STATE_BYTES_MAX)};
 	Pb__BackupRequest request = PB__BACKUP_REQUEST__INIT;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	pb__backup_header__init(&d.header);
 	d.header.version = (char *)SW_VERSION;
@@ -63,8 +63,7 @@ static int save_backup(struct cli *cli, const char *path, const char *passphrase
 }
 
 /*
- * Tells the managers that a backup was made, because they export the time of the last backup as a
- * metric.
+ * Tells the managers that a backup was made. They export the time of the last backup as a metric.
  */
 static void record_backup_time(struct cli *cli)
 {
@@ -88,7 +87,7 @@ int cmd_cluster_backup(struct cli *cli, struct sw_error *err)
 
 	if (rc == 0 && !check_only)
 		rc = save_backup(cli, path, passphrase, err);
-	/* A new backup is read back, to verify that it can be restored. */
+	/* Read the file even if we just wrote it, to verify that it can be restored. */
 	if (rc == 0)
 		rc = backup_read(path, passphrase, &b, err);
 	passphrase_free(passphrase);

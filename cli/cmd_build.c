@@ -294,7 +294,7 @@ static int push_image(struct cli *cli, const char *name, bool quiet, struct sw_e
 	Pb__ImagePushRequest request = PB__IMAGE_PUSH_REQUEST__INIT;
 	sw_autofree char *auth = registry_auth_for_image(name);
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	request.reference = (char *)name;
 	if (auth != NULL)
@@ -365,7 +365,7 @@ int cmd_image_tag(struct cli *cli, struct sw_error *err)
 	Pb__ImageTagRequest request = PB__IMAGE_TAG_REQUEST__INIT;
 	sw_automsg Pb__ImageTagReply *r = NULL;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	request.source = cli->args[0];
 	request.target = cli->args[1];
@@ -400,7 +400,7 @@ int cmd_image_save(struct cli *cli, struct sw_error *err)
 		   *format = cli_option_value(cli, "format");
 	struct archive_writer w = {.fd = -1};
 	struct stat st;
-	int rc = cli_client(cli, &w.client, err);
+	int rc = cli_get_client(cli, &w.client, err);
 
 	if (rc != 0)
 		return rc;
@@ -436,7 +436,7 @@ int cmd_image_history(struct cli *cli, struct sw_error *err)
 	json_t *rows = NULL, *row;
 	struct client *c;
 	size_t i;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	request.ref = cli->args[0];
 	if (rc == 0)
@@ -469,7 +469,7 @@ int cmd_image_prune(struct cli *cli, struct sw_error *err)
 	sw_automsg Pb__ImagePruneReply *r = NULL;
 	struct client *c;
 	char size[32];
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	request.all = cli_flag_is_on(cli, "all");
 	request.build_cache = cli_flag_is_on(cli, "build-cache");

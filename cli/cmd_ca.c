@@ -44,7 +44,7 @@ static void append_name(struct sw_buf *list, const char *s)
 static int read_rotation_result(struct cli *cli, const Pb__Cluster *cluster,
 				struct rotation_result *ret, struct sw_error *err)
 {
-	sw_auto(objects) struct objects nodes = {0}, operators = {0};
+	sw_auto(object_list) struct object_list nodes = {0}, operators = {0};
 	int rc = cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
 
 	if (rc == 0)
@@ -58,7 +58,7 @@ static int read_rotation_result(struct cli *cli, const Pb__Cluster *cluster,
 		else if (node->state != PB__NODE_STATE__NODE_READY)
 			append_name(&ret->down_nodes, node->description != NULL
 							      ? node->description->hostname
-							      : sw_id(node->id).text);
+							      : sw_id_format(node->id).text);
 	}
 	for (size_t i = 0; rc == 0 && i < operators.n_items; i++)
 		if (((const Pb__Operator *)operators.items[i])->ca_number != cluster->ca_number)
@@ -165,7 +165,7 @@ int cmd_ca_rotate(struct cli *cli, struct sw_error *err)
 	int rc = wait_parse_timeout(cli, &timeout_ms, err);
 
 	if (rc == 0)
-		rc = cli_client(cli, &c, err);
+		rc = cli_get_client(cli, &c, err);
 	if (rc == 0)
 		rc = client_call(c, METHOD_CaRotate, &request.base, &r, err);
 	if (rc == 0 && !cli_flag_is_on(cli, "detach"))
@@ -184,7 +184,7 @@ int cmd_ca(struct cli *cli, struct sw_error *err)
 
 	if (cli_flag_is_on(cli, "rotate"))
 		return cmd_ca_rotate(cli, err);
-	rc = cli_client(cli, &c, err);
+	rc = cli_get_client(cli, &c, err);
 	if (rc == 0)
 		rc = read_cluster(c, &r, err);
 	if (rc == 0)

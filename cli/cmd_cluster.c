@@ -99,7 +99,7 @@ static void print_init_result(const Pb__InitReply *r)
 	       "    swarmctl join --token %s %s\n\n"
 	       "To add a manager to this swarm, run 'swarmctl join-token manager' and follow the "
 	       "instructions.\n",
-	       sw_id(r->node_id).text, r->worker_token, r->address);
+	       sw_id_format(r->node_id).text, r->worker_token, r->address);
 }
 
 int cmd_init(struct cli *cli, struct sw_error *err)
@@ -216,7 +216,7 @@ static int fail_if_last_manager(struct cli *cli, struct client *c, struct sw_err
 	sw_automsg Pb__InfoReply *node_info = NULL;
 	Pb__Empty request = PB__EMPTY__INIT;
 	sw_automsg Pb__ClusterReply *cluster = NULL;
-	sw_auto(objects) struct objects services = {0};
+	sw_auto(object_list) struct object_list services = {0};
 	struct sw_error ignored_err;
 	int rc = client_call(c, METHOD_Info, &info_request.base, &node_info, err);
 
@@ -238,7 +238,7 @@ int cmd_leave(struct cli *cli, struct sw_error *err)
 	Pb__LeaveRequest request = PB__LEAVE_REQUEST__INIT;
 	Pb__LeaveReply *r = NULL;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	request.force = cli_flag_is_on(cli, "force");
 	if (rc == 0 && !request.force)
@@ -265,7 +265,8 @@ int cmd_info(struct cli *cli, struct sw_error *err)
 		return rc;
 	printf("Swarm: %s\n", r->locked ? "locked" : r->in_cluster ? "active" : "inactive");
 	if (r->in_cluster)
-		printf(" NodeID: %s\n Is Manager: %s\n Attached to: %s\n", sw_id(r->node_id).text,
+		printf(" NodeID: %s\n Is Manager: %s\n Attached to: %s\n",
+		       sw_id_format(r->node_id).text,
 		       r->role == PB__NODE_ROLE__MANAGER ? "true" : "false",
 		       r->manager[0] != 0 ? r->manager : "no manager");
 	printf("State: %s\nContainers running: %u\nVersion: %s\n", r->state, r->running_tasks,
@@ -282,13 +283,13 @@ int cmd_version(struct cli *cli, struct sw_error *err)
 	return 0;
 }
 
-int cmd_manual(struct cli *cli, struct sw_error *err)
+int cmd_man_page(struct cli *cli, struct sw_error *err)
 {
 	struct sw_buf page = SW_BUF_INIT(1 << 20);
 
 	(void)cli;
 	(void)err;
-	cli_manual(&page);
+	cli_append_man_page(&page);
 	fputs(sw_buf_str(&page), stdout);
 	sw_buf_fini(&page);
 	return 0;

@@ -32,11 +32,11 @@ static int write_context(struct cli *cli, const char *text, struct sw_error *err
 	return sw_write_file(path, text, strlen(text), 0600, err);
 }
 
-int cmd_operator_issue(struct cli *cli, struct sw_error *err)
+int cmd_operator_issue_cert(struct cli *cli, struct sw_error *err)
 {
 	struct context ctx = {0};
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	if (rc == 0)
 		/* With --look, the operator gets read-only access. */
@@ -100,7 +100,7 @@ int cmd_context_import(struct cli *cli, struct sw_error *err)
 
 static int compare_names(const void *a, const void *b)
 {
-	return human_natural_compare(*(char *const *)a, *(char *const *)b);
+	return human_compare_names(*(char *const *)a, *(char *const *)b);
 }
 
 static char **list_context_names(void)

@@ -55,7 +55,7 @@ static int check_access(struct cli *cli, uv_loop_t **ret_loop, struct sw_error *
 	Pb__Empty request = PB__EMPTY__INIT;
 	struct rpc_channel *unused_channel;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	if (rc == 0)
 		rc = client_call(c, METHOD_Quorum, &request.base, &reply, err);

@@ -59,7 +59,7 @@ static bool matches_filters(const struct event_watcher *watcher, json_t *row, co
 
 	json_object_set_new(row, "FilterOnly",
 			    json_pack("{ss, ss, s{ss}}", "Event", e->action, e->kind, e->name,
-				      "FilterOnly", e->kind, sw_id(e->object_id).text));
+				      "FilterOnly", e->kind, sw_id_format(e->object_id).text));
 	matches = filter_row_matches(row, watcher->filters, watcher->n_filters);
 	json_object_del(row, "FilterOnly");
 	return matches;
@@ -138,7 +138,7 @@ static void events_on_message(const ProtobufCMessage *m, void *arg)
 	/* Add Docker's fields too, so that templates such as {{.Actor.Attributes.name}} work. */
 	json_object_update_missing_new(row, docker_event_json(e)
 						    ?: json_pack("{s{sss{ss}}}", "Actor", "ID",
-								 sw_id(e->object_id).text,
+								 sw_id_format(e->object_id).text,
 								 "Attributes", "name", e->name));
 	if (e->created_ms >= watcher->since_ms && e->created_ms <= watcher->until_ms &&
 	    matches_filters(watcher, row, e) && print_row(watcher, row, e, &watcher->err) != 0)
@@ -182,7 +182,7 @@ int cmd_events(struct cli *cli, struct sw_error *err)
 	request.n_kinds = 1;
 	request.snapshot = since != NULL || until != NULL; /* include past events */
 	if (rc == 0)
-		rc = cli_client(cli, &watcher.client, err);
+		rc = cli_get_client(cli, &watcher.client, err);
 	if (rc == 0)
 		rc = client_stream(watcher.client, METHOD_Watch, &request.base, &ops, &watcher,
 				   err);

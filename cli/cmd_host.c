@@ -33,7 +33,7 @@ static int run_host_check(struct cli *cli, char **managers, size_t n_managers,
 	uint64_t port = 0;
 	const char *pool;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	request.advertise = option_or_empty(cli, "advertise-addr");
 	request.listen = option_or_empty(cli, "listen-addr");

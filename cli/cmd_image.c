@@ -94,7 +94,7 @@ static json_t *image_row(const struct cli *cli, const Pb__ImageSummary *image, c
 			 "Tag", name[repo_len] == ':' ? name + repo_len + 1 : "<none>", "ID", id,
 			 "Digest", image->digest, "CreatedSince",
 			 image->created_ms > 0
-				 ? human_ago(image->created_ms, sw_wall_ms(), created_ago)
+				 ? human_time_ago(image->created_ms, sw_wall_ms(), created_ago)
 				 : "N/A",
 			 "Size", human_size(image->size, size), "FilterOnly", "Reference",
 			 matching_reference_pattern(cli, name), "Dangling",
@@ -109,7 +109,7 @@ int cmd_image_ls(struct cli *cli, struct sw_error *err)
 	sw_automsg Pb__ImageListReply *r = NULL;
 	sw_autojson json_t *rows = json_array();
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	if (rc == 0)
 		rc = client_call(c, METHOD_ImageList, &request.base, &r, err);
@@ -187,7 +187,7 @@ static int send_archive(struct cli *cli, const char *path, const char *import_as
 	bool is_stdin = sw_is_empty(path) || sw_streq(path, "-");
 	struct client *c;
 	struct archive_upload *upload;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 	sw_autoclose int fd = -1;
 
 	if (rc != 0)
@@ -240,7 +240,7 @@ int cmd_image_pull(struct cli *cli, struct sw_error *err)
 	Pb__ImagePullRequest request = PB__IMAGE_PULL_REQUEST__INIT;
 	sw_autofree char *auth = registry_auth_for_image(cli->args[0]);
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	request.reference = cli->args[0];
 	if (auth != NULL)
@@ -253,7 +253,7 @@ static int remove_image(struct cli *cli, size_t i, void *ctx, struct sw_error *e
 	Pb__ImageRef request = PB__IMAGE_REF__INIT;
 	sw_automsg Pb__ImageRemoveReply *r = NULL;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	(void)ctx;
 	request.ref = cli->args[i];

@@ -92,7 +92,7 @@ static int find_cluster_object(struct inspection *inspection, Pb__Kind kind, con
 {
 	sw_automsg ProtobufCMessage *object = NULL;
 	struct client *c;
-	int rc = cli_client(inspection->cli, &c, err);
+	int rc = cli_get_client(inspection->cli, &c, err);
 
 	if (rc == 0)
 		rc = kind == PB__KIND__KIND_NODE
@@ -228,7 +228,7 @@ static int inspect_argument(struct cli *cli, size_t i, void *ctx, struct sw_erro
 	if (cli_has_template(cli))
 		return render_template(cli_option_value(cli, "format"), &f, &inspection->text, err);
 	if (cli_flag_is_on(cli, "pretty")) {
-		sw_buf_adds(&inspection->text, inspection->text.len > 0 ? "\n" : "");
+		sw_buf_add_str(&inspection->text, inspection->text.len > 0 ? "\n" : "");
 		pretty_print(first_word, f.compact, &inspection->text);
 	} else {
 		json_array_append(inspection->results, f.compact);
@@ -253,8 +253,8 @@ int cmd_inspect(struct cli *cli, struct sw_error *err)
 	if (json_array_size(results) > 0)
 		(void)!cli_print_inspect_output(cli, results, err);
 	sw_buf_fini(&inspection.text);
-	objects_fini(&inspection.view.networks);
-	objects_fini(&inspection.view.revisions);
+	object_list_fini(&inspection.view.networks);
+	object_list_fini(&inspection.view.revisions);
 	msg_free((ProtobufCMessage *)inspection.cluster);
 	return rc;
 }
@@ -287,7 +287,7 @@ int cmd_info_formatted(struct cli *cli, struct sw_error *err)
 	sw_automsg Pb__InfoReply *host = NULL;
 	sw_automsg Pb__ImageListReply *images = NULL;
 	sw_automsg Pb__ClusterReply *cluster = NULL;
-	sw_auto(objects) struct objects nodes = {0};
+	sw_auto(object_list) struct object_list nodes = {0};
 	int rc = get_host_info(cli, &host, err);
 	json_t *info;
 

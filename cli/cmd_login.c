@@ -64,7 +64,7 @@ static int verify_credentials(struct cli *cli, char *registry, char *encoded_cre
 	Pb__RegistryCheckRequest request = PB__REGISTRY_CHECK_REQUEST__INIT;
 	sw_automsg Pb__Empty *reply = NULL;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	request.host = registry;
 	request.auth = encoded_credentials;
@@ -111,7 +111,7 @@ int cmd_logout(struct cli *cli, struct sw_error *err)
 	int rc = registry_auth_save(registry, NULL, err); /* NULL removes the credentials */
 
 	if (rc == 0 && cli_flag_is_on(cli, "cluster"))
-		rc = cli_client(cli, &c, err);
+		rc = cli_get_client(cli, &c, err);
 	if (rc == 0 && cli_flag_is_on(cli, "cluster")) {
 		request.ref = registry;
 		rc = client_call(c, METHOD_RegistryRemove, &request.base, &r, err);

@@ -56,7 +56,7 @@ struct report {
 
 static int compare_ports(const Pb__NetCheckPort *a, const Pb__NetCheckPort *b)
 {
-	int c = human_natural_compare(a->service, b->service);
+	int c = human_compare_names(a->service, b->service);
 
 	if (c == 0)
 		c = a->port < b->port ? -1 : a->port > b->port;
@@ -78,8 +78,8 @@ static int by_port_and_node(const void *a, const void *b)
 	int c = compare_ports(x->port, y->port);
 
 	if (c == 0)
-		c = human_natural_compare(x->to->name, y->to->name);
-	return c != 0 ? c : human_natural_compare(x->from->name, y->from->name);
+		c = human_compare_names(x->to->name, y->to->name);
+	return c != 0 ? c : human_compare_names(x->from->name, y->from->name);
 }
 
 static const struct outcome_info *outcome_of(const Pb__ProbeResult *r)
@@ -275,7 +275,7 @@ int cmd_net_check(struct cli *cli, struct sw_error *err)
 	struct report r = {.cli = cli, .rows = json_array()};
 	sw_automsg Pb__NetCheckReply *reply = NULL;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	request.services = cli->args;
 	request.n_services = cli->n_args;

@@ -47,7 +47,7 @@ static uint64_t local_node_id(struct cli *cli)
 	struct sw_error ignored_err;
 	uint64_t id = 0;
 
-	if (!cli_is_remote(cli) && cli_client(cli, &c, &ignored_err) == 0 &&
+	if (!cli_is_remote(cli) && cli_get_client(cli, &c, &ignored_err) == 0 &&
 	    client_call(c, METHOD_Info, &request.base, &r, &ignored_err) == 0)
 		id = r->node_id;
 	return id;
@@ -73,7 +73,8 @@ static json_t *node_row(const struct cli *cli, const Pb__ClusterReply *cluster, 
 	 * With --format or --quiet, the full ID is shown, because scripts compare it with the
 	 * output of `swarmctl info`.
 	 */
-	shown_id = sw_asprintf("%s%s", as_table ? cli_format_id(cli, n->id, id) : sw_id(n->id).text,
+	shown_id = sw_asprintf("%s%s",
+			       as_table ? cli_format_id(cli, n->id, id) : sw_id_format(n->id).text,
 			       is_self && as_table ? " *" : "");
 	return json_pack(
 		"{sssssbssssssssssssso}", "ID", shown_id, "Hostname",
@@ -91,18 +92,18 @@ static int by_hostname(const void *a, const void *b)
 {
 	const Pb__Node *x = *(Pb__Node *const *)a, *y = *(Pb__Node *const *)b;
 
-	return human_natural_compare(x->description != NULL ? x->description->hostname : "",
-				     y->description != NULL ? y->description->hostname : "");
+	return human_compare_names(x->description != NULL ? x->description->hostname : "",
+				   y->description != NULL ? y->description->hostname : "");
 }
 
 int cmd_node_ls(struct cli *cli, struct sw_error *err)
 {
 	Pb__Empty request = PB__EMPTY__INIT;
 	sw_automsg Pb__ClusterReply *cluster_reply = NULL;
-	sw_auto(objects) struct objects nodes = {0};
+	sw_auto(object_list) struct object_list nodes = {0};
 	sw_autojson json_t *rows = json_array();
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 	uint64_t local_id = rc == 0 ? local_node_id(cli) : 0;
 
 	if (rc == 0 &&
@@ -121,9 +122,9 @@ int cmd_node_ls(struct cli *cli, struct sw_error *err)
 		json_object_set_new(row, "LabelMap",
 				    cli_labels_to_json(n->spec->labels, n->spec->n_labels));
 		/* --filter can match these fields, but they are never printed. */
-		json_object_set_new(
-			row, "FilterOnly",
-			json_pack("{ssss}", "ID", sw_id(n->id).text, "Membership", "accepted"));
+		json_object_set_new(row, "FilterOnly",
+				    json_pack("{ssss}", "ID", sw_id_format(n->id).text,
+					      "Membership", "accepted"));
 		json_array_append_new(rows, row);
 	}
 	if (rc == 0)
@@ -136,11 +137,11 @@ int cmd_node_ls(struct cli *cli, struct sw_error *err)
 
 int cmd_node_ps(struct cli *cli, struct sw_error *err)
 {
-	sw_auto(objects) struct objects tasks = {0};
+	sw_auto(object_list) struct object_list tasks = {0};
 
 	/* Without arguments, the loop runs once, for this host's node. */
 	for (size_t i = 0; i == 0 || i < cli->n_args; i++) {
-		sw_auto(objects) struct objects node_tasks = {0};
+		sw_auto(object_list) struct object_list node_tasks = {0};
 		sw_automsg Pb__Node *n = NULL;
 
 		if (host_get_node(cli, cli->n_args > 0 ? cli->args[i] : "self", &n, err) != 0 ||
@@ -222,7 +223,7 @@ static int update_node(struct cli *cli, const char *ref, const char *role, struc
 	sw_automsg Pb__IdReply *r = NULL;
 	sw_automsg Pb__Node *n = NULL;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	if (rc == 0)
 		rc = client_get(c, PB__KIND__KIND_NODE, ref, &n, err);
@@ -261,10 +262,10 @@ static int update_node_with_retry(struct cli *cli, const char *ref, const char *
  */
 static int warn_about_volumes_on_node(struct cli *cli, const char *ref, struct sw_error *err)
 {
-	sw_auto(objects) struct objects volume_copies = {0}, services = {0};
+	sw_auto(object_list) struct object_list volume_copies = {0}, services = {0};
 	struct client *c;
 	sw_automsg Pb__Node *n = NULL;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	if (rc == 0)
 		rc = client_get(c, PB__KIND__KIND_NODE, ref, &n, err);
@@ -338,7 +339,7 @@ int cmd_rebalance(struct cli *cli, struct sw_error *err)
 	Pb__RebalanceRequest request = PB__REBALANCE_REQUEST__INIT;
 	Pb__RebalanceReply *r = NULL;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	if (cli->n_args == 1)
 		request.service = cli->args[0];
@@ -360,7 +361,7 @@ static int remove_node(struct cli *cli, size_t i, void *ctx, struct sw_error *er
 	Pb__NodeRemoveRequest request = PB__NODE_REMOVE_REQUEST__INIT;
 	sw_automsg Pb__IdReply *r = NULL;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	(void)ctx;
 	request.ref = cli->args[i];

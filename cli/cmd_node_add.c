@@ -29,13 +29,13 @@ enum {
 /* Appends a space and `word`, quoted for the shell. */
 static void append_quoted(struct sw_buf *script, const char *word)
 {
-	sw_buf_adds(script, " '");
+	sw_buf_add_str(script, " '");
 	for (; *word != 0; word++)
 		if (*word == '\'')
-			sw_buf_adds(script, "'\\''");
+			sw_buf_add_str(script, "'\\''");
 		else
-			sw_buf_addc(script, *word);
-	sw_buf_addc(script, '\'');
+			sw_buf_add_char(script, *word);
+	sw_buf_add_char(script, '\'');
 }
 
 /*
@@ -53,17 +53,18 @@ static int append_install_commands(const struct cli *cli, struct sw_buf *script,
 		path = APT_SOURCES_PATH;
 	if (path != NULL && sw_read_file(path, MAX_APT_SOURCES_BYTES, &apt_sources, NULL, err) != 0)
 		return err->code;
-	sw_buf_adds(script,
-		    "if ! dpkg-query -s swarm-node 2>/dev/null | grep -q 'ok installed$'; then\n");
+	sw_buf_add_str(
+		script,
+		"if ! dpkg-query -s swarm-node 2>/dev/null | grep -q 'ok installed$'; then\n");
 	if (apt_sources != NULL) {
-		sw_buf_adds(script, "printf %s");
+		sw_buf_add_str(script, "printf %s");
 		append_quoted(script, apt_sources);
-		sw_buf_adds(script, " >" APT_SOURCES_PATH "\n");
+		sw_buf_add_str(script, " >" APT_SOURCES_PATH "\n");
 	}
-	sw_buf_adds(script, "apt-get -q update\n"
-			    "DEBIAN_FRONTEND=noninteractive apt-get -q -y -o "
-			    "DPkg::Lock::Timeout=300 install swarm-node\n"
-			    "fi\n");
+	sw_buf_add_str(script, "apt-get -q update\n"
+			       "DEBIAN_FRONTEND=noninteractive apt-get -q -y -o "
+			       "DPkg::Lock::Timeout=300 install swarm-node\n"
+			       "fi\n");
 	return 0;
 }
 
@@ -81,10 +82,10 @@ static int append_join_command(struct cli *cli, struct sw_buf *script, struct sw
 	else if (role != NULL && !sw_streq(role, "worker"))
 		return sw_fail(err, SW_EINVAL, "--role: expected worker or manager, not \"%s\"",
 			       role);
-	if ((rc = cli_client(cli, &c, err)) != 0 ||
+	if ((rc = cli_get_client(cli, &c, err)) != 0 ||
 	    (rc = client_call(c, METHOD_JoinTokenGet, &request.base, &r, err)) != 0)
 		return rc;
-	sw_buf_adds(script, "swarmctl join --token");
+	sw_buf_add_str(script, "swarmctl join --token");
 	append_quoted(script, r->token);
 	for (size_t i = 0; i < SW_COUNT(forwarded_options); i++) {
 		for (size_t k = 0;
@@ -143,11 +144,11 @@ int cmd_node_add(struct cli *cli, struct sw_error *err)
 	 * The braces make the shell read the whole script first, so that no command can consume the
 	 * rest of the script from standard input.
 	 */
-	sw_buf_adds(&script, "{\nset -e\n");
+	sw_buf_add_str(&script, "{\nset -e\n");
 	if ((rc = append_install_commands(cli, &script, err)) != 0 ||
 	    (rc = append_join_command(cli, &script, err)) != 0)
 		return rc;
-	sw_buf_adds(&script, "\n} </dev/null\n");
+	sw_buf_add_str(&script, "\n} </dev/null\n");
 	for (size_t i = 0; rc == 0 && i < cli->n_args; i++)
 		rc = run_over_ssh(cli, cli->args[i], &script, err);
 	return rc;

@@ -101,8 +101,8 @@ static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCM
 	default:
 		name = ((const Pb__Registry *)object)->spec->name;
 	}
-	human_ago(as_network->created_ms, sw_wall_ms(), created_ago);
-	human_ago(as_network->updated_ms, sw_wall_ms(), updated_ago);
+	human_time_ago(as_network->created_ms, sw_wall_ms(), created_ago);
+	human_time_ago(as_network->updated_ms, sw_wall_ms(), updated_ago);
 	row = json_pack("{ssssssssssss}", "ID",
 			kind == PB__KIND__KIND_NETWORK
 				? cli_format_id(cli, as_network->id, id)
@@ -121,9 +121,8 @@ static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCM
 
 static int by_row_name(const void *a, const void *b)
 {
-	return human_natural_compare(
-		json_string_value(json_object_get(*(json_t *const *)a, "Name")),
-		json_string_value(json_object_get(*(json_t *const *)b, "Name")));
+	return human_compare_names(json_string_value(json_object_get(*(json_t *const *)a, "Name")),
+				   json_string_value(json_object_get(*(json_t *const *)b, "Name")));
 }
 
 static json_t *to_json_array(json_t *const *items, size_t n)
@@ -138,7 +137,7 @@ static json_t *to_json_array(json_t *const *items, size_t n)
 int cmd_object_ls(struct cli *cli, struct sw_error *err)
 {
 	const struct object_kind *k = command_kind(cli);
-	sw_auto(objects) struct objects objects = {0};
+	sw_auto(object_list) struct object_list objects = {0};
 	int rc = cli_fetch_all(cli, k->pb_kind, &objects, err);
 	json_t **sorted_rows = sw_new_n(json_t *, objects.n_items);
 	json_t *rows;
@@ -169,7 +168,7 @@ static int remove_object(struct cli *cli, size_t i, void *ctx, struct sw_error *
 	Pb__Ref request = PB__REF__INIT;
 	Pb__IdReply *reply = NULL;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	request.ref = cli->args[i];
 	if (rc == 0)
@@ -235,13 +234,14 @@ static int create_object(struct cli *cli, const struct object_kind *k,
 {
 	Pb__IdReply *r = NULL;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	if (rc == 0)
 		rc = client_call(c, k->create_method, request, &r, err);
 	if (rc != 0)
 		return rc;
-	printf("%s\n", k->pb_kind == PB__KIND__KIND_VOLUME ? cli->args[0] : sw_id(r->id).text);
+	printf("%s\n",
+	       k->pb_kind == PB__KIND__KIND_VOLUME ? cli->args[0] : sw_id_format(r->id).text);
 	msg_free(&r->base);
 	return 0;
 }
@@ -342,7 +342,7 @@ static int update_secret_or_config(struct cli *cli, const struct object_kind *k,
 	bool is_secret = k->pb_kind == PB__KIND__KIND_SECRET;
 	sw_automsg Pb__IdReply *r = NULL;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	secret_request.ref = config_request.ref = cli->args[0];
 	secret_request.spec = s;
@@ -351,7 +351,7 @@ static int update_secret_or_config(struct cli *cli, const struct object_kind *k,
 		rc = client_call(c, is_secret ? METHOD_SecretUpdate : METHOD_ConfigUpdate,
 				 is_secret ? &secret_request.base : &config_request.base, &r, err);
 	if (rc == 0)
-		printf("%s\n", sw_id(r->id).text);
+		printf("%s\n", sw_id_format(r->id).text);
 	return rc;
 }
 
@@ -377,7 +377,7 @@ int cmd_secret_or_config_update(struct cli *cli, struct sw_error *err)
 	struct client *c;
 	char *data = NULL;
 	size_t len = 0;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	if (rc == 0)
 		rc = client_get(c, k->pb_kind, cli->args[0], &object, err);

@@ -60,23 +60,24 @@ static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *im
 	json_t *row = json_object();
 	char created_ago[48];
 
-	set_at_path(
+	set_json_at_path(
 		row, "ID",
 		json_sprintf("%.*s", no_trunc ? -1 : SHORT_ID_LEN, text_at_path(summary, "Id")));
 	set_text_at_path(row, "Image", no_trunc ? container_image(c) : image);
 	set_text_at_path(row, "Command", command);
-	set_text_at_path(row, "RunningFor",
-			 human_ago(c->assignment->task->created_ms, sw_wall_ms(), created_ago));
+	set_text_at_path(
+		row, "RunningFor",
+		human_time_ago(c->assignment->task->created_ms, sw_wall_ms(), created_ago));
 	set_text_at_path(row, "State", text_at_path(summary, "State"));
 	set_text_at_path(row, "Status", text_at_path(summary, "Status"));
 	set_text_at_path(row, "Ports", ports);
 	set_text_at_path(row, "Names", name);
 	/* These last two fields are there for --filter to match against. */
-	set_at_path(row, "LabelMap", json_incref(json_at_path(summary, "Labels")));
-	set_at_path(row, "FilterOnly",
-		    json_pack("{s[s]ssssss}", "Name", name, "ID", text_at_path(summary, "Id"),
-			      "Status", text_at_path(summary, "State"), "Health",
-			      text_at_path(summary, "Health.Status")));
+	set_json_at_path(row, "LabelMap", json_incref(json_at_path(summary, "Labels")));
+	set_json_at_path(row, "FilterOnly",
+			 json_pack("{s[s]ssssss}", "Name", name, "ID", text_at_path(summary, "Id"),
+				   "Status", text_at_path(summary, "State"), "Health",
+				   text_at_path(summary, "Health.Status")));
 	return row;
 }
 

@@ -16,11 +16,11 @@ static char *format_lost_managers(const Pb__RecoverReply *r)
 	char *names = sw_strdup("");
 
 	for (size_t i = 0; i < r->n_lost_managers; i++) {
-		char *extended_names =
+		char *joined =
 			sw_asprintf("%s%s%s", names, i == 0 ? "" : ", ", r->lost_managers[i]);
 
 		free(names);
-		names = extended_names;
+		names = joined;
 	}
 	return names;
 }
@@ -68,7 +68,7 @@ int cmd_cluster_recover(struct cli *cli, struct sw_error *err)
 	sw_automsg Pb__RecoverReply *preview = NULL, *final_reply = NULL;
 	sw_autofree char *lost_managers = NULL;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	request.dry_run = true; /* first find out what the recovery would do */
 	if (rc == 0)
@@ -76,7 +76,7 @@ int cmd_cluster_recover(struct cli *cli, struct sw_error *err)
 	if (rc != 0)
 		return rc;
 	lost_managers = format_lost_managers(preview);
-	/* --look only shows how recent this manager's Raft log is. */
+	/* With --look, show how recent this manager's Raft log is, and change nothing. */
 	if (cli_flag_is_on(cli, "look")) {
 		printf("Last log entry: %" PRIu64 " (term %" PRIu64 ")\nNot answering: %s\n\n"
 		       "Run the recovery on the manager with the highest term. If the terms "

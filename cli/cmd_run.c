@@ -113,7 +113,7 @@ static int follow_output(struct one_off_run *r, struct sw_error *err)
 	const struct client_stream_ops ops = {.on_message = run_on_log_line,
 					      .on_interrupt = run_on_interrupt};
 	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
-	struct sw_id_text id = sw_id(r->task->id);
+	struct sw_id_text id = sw_id_format(r->task->id);
 
 	request.ref = id.text;
 	request.follow = true;
@@ -201,7 +201,7 @@ static int remove_job(struct one_off_run *r, struct sw_error *err)
 {
 	Pb__Ref request = PB__REF__INIT;
 	sw_automsg Pb__IdReply *reply = NULL;
-	struct sw_id_text id = sw_id(r->job_id);
+	struct sw_id_text id = sw_id_format(r->job_id);
 	int rc;
 
 	request.ref = id.text;
@@ -228,7 +228,7 @@ static int set_exit_status(struct one_off_run *r, struct sw_error *err)
 	r->cli->exit_status = t->exit_code != 0 ? t->exit_code & 255 : EXIT_FAILED;
 	return t->exit_code != 0 ? 0
 				 : sw_fail(err, SW_EPRECOND, "the task ended in state %s: %s",
-					   task_state_of(t->state)->name, t->message);
+					   task_state_info(t->state)->name, t->message);
 }
 
 static int run_one_off(struct cli *cli, int (*start)(struct one_off_run *r, struct sw_error *err),
@@ -236,14 +236,14 @@ static int run_one_off(struct cli *cli, int (*start)(struct one_off_run *r, stru
 {
 	struct one_off_run r = {.cli = cli};
 	struct sw_error remove_err;
-	int rc = cli_client(cli, &r.client, err);
+	int rc = cli_get_client(cli, &r.client, err);
 
 	if (rc == 0)
 		rc = start(&r, err);
 	if (rc != 0)
 		return rc;
 	if (cli_flag_is_on(cli, "detach")) {
-		printf("%s\n", sw_id(r.job_id).text);
+		printf("%s\n", sw_id_format(r.job_id).text);
 		return 0;
 	}
 	rc = wait_for_task(&r, false, err); /* until it starts */
@@ -257,7 +257,7 @@ static int run_one_off(struct cli *cli, int (*start)(struct one_off_run *r, stru
 		fprintf(stderr,
 			"swarmctl: could not remove the one-off service %s "
 			"(it will be kept for an hour): %s\n",
-			sw_id(r.job_id).text, remove_err.msg);
+			sw_id_format(r.job_id).text, remove_err.msg);
 	msg_free(r.task != NULL ? &r.task->base : NULL);
 	return rc;
 }

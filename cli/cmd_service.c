@@ -36,12 +36,12 @@ static const char *mode_name(const Pb__Service *s)
 
 static int by_service_name(const void *a, const void *b)
 {
-	return human_natural_compare((*(Pb__Service *const *)a)->spec->name,
-				     (*(Pb__Service *const *)b)->spec->name);
+	return human_compare_names((*(Pb__Service *const *)a)->spec->name,
+				   (*(Pb__Service *const *)b)->spec->name);
 }
 
 /* Returns text such as "2/3 (max 1 per node)", or "1/2 (3/10 completed)" for a job. */
-static char *format_replicas(const Pb__Service *s, const struct objects *tasks)
+static char *format_replicas(const Pb__Service *s, const struct object_list *tasks)
 {
 	const Pb__Placement *p = s->spec->task->placement;
 	uint64_t n_running, n_desired, n_completed, n_total;
@@ -59,7 +59,8 @@ static char *format_replicas(const Pb__Service *s, const struct objects *tasks)
 			   (unsigned long long)n_desired);
 }
 
-static json_t *service_row(const struct cli *cli, const Pb__Service *s, const struct objects *tasks)
+static json_t *service_row(const struct cli *cli, const Pb__Service *s,
+			   const struct object_list *tasks)
 {
 	const Pb__ContainerSpec *c = s->spec->task->container;
 	sw_autofree char *ports = cli_format_ports(s->ports, s->n_ports, NULL);
@@ -76,13 +77,13 @@ static json_t *service_row(const struct cli *cli, const Pb__Service *s, const st
 	 */
 	json_object_set_new(row, "LabelMap",
 			    cli_labels_to_json(s->spec->labels, s->spec->n_labels));
-	json_object_set_new(row, "FilterOnly", json_pack("{ss}", "ID", sw_id(s->id).text));
+	json_object_set_new(row, "FilterOnly", json_pack("{ss}", "ID", sw_id_format(s->id).text));
 	return row;
 }
 
-int cli_print_services(struct cli *cli, const struct objects *services, struct sw_error *err)
+int cli_print_services(struct cli *cli, const struct object_list *services, struct sw_error *err)
 {
-	sw_auto(objects) struct objects tasks = {0};
+	sw_auto(object_list) struct object_list tasks = {0};
 	sw_autojson json_t *rows = json_array();
 	int rc = cli_fetch_all(cli, PB__KIND__KIND_TASK, &tasks, err);
 
@@ -101,7 +102,7 @@ int cli_print_services(struct cli *cli, const struct objects *services, struct s
 
 int cmd_service_ls(struct cli *cli, struct sw_error *err)
 {
-	sw_auto(objects) struct objects services = {0};
+	sw_auto(object_list) struct object_list services = {0};
 	int rc = cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &services, err);
 
 	if (rc == 0)
@@ -114,18 +115,18 @@ int cmd_service_ls(struct cli *cli, struct sw_error *err)
 static int get_service(struct cli *cli, const char *ref, Pb__Service **ret, struct sw_error *err)
 {
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	return rc != 0 ? rc : client_get(c, PB__KIND__KIND_SERVICE, ref, ret, err);
 }
 
 int cmd_service_ps(struct cli *cli, struct sw_error *err)
 {
-	sw_auto(objects) struct objects tasks = {0};
+	sw_auto(object_list) struct object_list tasks = {0};
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < cli->n_args; i++) {
-		struct objects service_tasks = {0};
+		struct object_list service_tasks = {0};
 		Pb__Service *s = NULL;
 
 		rc = get_service(cli, cli->args[i], &s, err);
@@ -195,7 +196,7 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 	int rc = fill_new_spec(cli, spec, err);
 
 	if (rc == 0)
-		rc = cli_client(cli, &c, err);
+		rc = cli_get_client(cli, &c, err);
 	request.spec = spec;
 	if (rc == 0)
 		rc = resolve_service_image(cli, spec, err);
@@ -209,7 +210,7 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 		return rc;
 	id = r->id;
 	print_warnings(r);
-	printf("%s\n", sw_id(id).text);
+	printf("%s\n", sw_id_format(id).text);
 	fflush(stdout);
 	msg_free(&r->base);
 	return cli_flag_is_on(cli, "detach")
@@ -234,7 +235,7 @@ static int scale_service(struct cli *cli, size_t i, void *ids, struct sw_error *
 	if (equals == NULL || !sw_parse_u64(equals + 1, MAX_REPLICAS, &request.replicas))
 		return sw_fail(err, SW_EINVAL, "\"%s\": expected SERVICE=REPLICAS", arg);
 	request.ref = ref;
-	rc = cli_client(cli, &c, err);
+	rc = cli_get_client(cli, &c, err);
 	if (rc == 0)
 		rc = client_call(c, METHOD_ServiceScale, &request.base, &r, err);
 	if (rc != 0)
@@ -313,7 +314,7 @@ static int try_update(struct cli *cli, bool is_rollback, uint64_t *ret_id, struc
 	int rc = get_service(cli, cli->args[0], &s, err);
 
 	if (rc == 0)
-		rc = cli_client(cli, &c, err);
+		rc = cli_get_client(cli, &c, err);
 	if (rc == 0 && !is_rollback)
 		rc = apply_update_options(cli, s->spec, err);
 	if (rc == 0 && !is_rollback && cli_option_value(cli, "image") != NULL)
@@ -400,10 +401,11 @@ static void print_prefix(const struct log_printer *l, const Pb__LogLine *line, F
 {
 	bool with_id = !cli_flag_is_on(l->cli, "no-task-ids");
 	char id[16];
-	sw_autofree char *text = sw_asprintf(
-		"%s%s%s@%s", line->task, with_id ? "." : "",
-		with_id ? cli_format_id(l->cli, line->task_id, id) : "",
-		cli_flag_is_on(l->cli, "no-resolve") ? sw_id(line->node_id).text : line->node);
+	sw_autofree char *text =
+		sw_asprintf("%s%s%s@%s", line->task, with_id ? "." : "",
+			    with_id ? cli_format_id(l->cli, line->task_id, id) : "",
+			    cli_flag_is_on(l->cli, "no-resolve") ? sw_id_format(line->node_id).text
+								 : line->node);
 
 	fprintf(out, "%-40s | ", text);
 }
@@ -474,13 +476,13 @@ int cmd_service_logs(struct cli *cli, struct sw_error *err)
 	int rc = fill_logs_request(cli, &request, err);
 
 	if (!request.is_stack && host_find_container_task(cli, request.ref, &task_id)) {
-		task_id_text = sw_id(task_id);
+		task_id_text = sw_id_format(task_id);
 		request.ref = task_id_text.text;
 		l.is_container = true;
 	}
 
 	if (rc == 0)
-		rc = cli_client(cli, &l.client, err);
+		rc = cli_get_client(cli, &l.client, err);
 	if (rc == 0)
 		rc = client_stream(l.client, METHOD_ServiceLogs, &request.base, &ops, &l, err);
 	end_partial_line(&l);

@@ -207,7 +207,7 @@ static int get_cluster(struct cli *cli, struct client **ret_client, Pb__ClusterR
 		       struct sw_error *err)
 {
 	Pb__Empty request = PB__EMPTY__INIT;
-	int rc = cli_client(cli, ret_client, err);
+	int rc = cli_get_client(cli, ret_client, err);
 
 	if (rc == 0)
 		rc = client_call(*ret_client, METHOD_ClusterGet, &request.base, ret, err);

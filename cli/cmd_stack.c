@@ -1,6 +1,6 @@
 /*
- * The `stack` subcommands deploy, plan, rollback, history, ls, ps, services, rm and config. Each
- * deployed version of a stack is called a generation.
+ * Implements the subcommands of `stack`: deploy, plan, rollback, history, ls, ps, services, rm and
+ * config. Each deployed version of a stack is called a generation.
  */
 #include "cli/cmd.h"
 
@@ -128,11 +128,11 @@ int cmd_stack_plan(struct cli *cli, struct sw_error *err)
 	int rc = load_stack(cli, &options, &stack_file, err);
 
 	if (rc == 0)
-		rc = resolve_parse_policy(cli_option_value(cli, "resolve-image"), &policy, err);
+		rc = resolve_policy_from_text(cli_option_value(cli, "resolve-image"), &policy, err);
 	if (rc == 0)
 		rc = resolve_images_for_stack(cli, &stack_file, policy, err);
 	if (rc == 0)
-		rc = cli_client(cli, &c, err);
+		rc = cli_get_client(cli, &c, err);
 	if (rc == 0) {
 		request.spec = stack_file.spec;
 		request.prune = cli_flag_is_on(cli, "prune");
@@ -153,7 +153,7 @@ int cmd_stack_rollback(struct cli *cli, struct sw_error *err)
 	bool plan_only = cli_flag_is_on(cli, "plan");
 	struct client *c;
 	uint64_t stack_id;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	request.ref = cli->args[0];
 	request.dry_run = plan_only;
@@ -172,7 +172,7 @@ int cmd_stack_rollback(struct cli *cli, struct sw_error *err)
 		print_changes(cli, r);
 	stack_id = r->stack_id;
 	msg_free(&r->base);
-	/* For each service, a stack rollback is an ordinary update. */
+	/* A stack rollback is carried out as ordinary service updates, not service rollbacks. */
 	return plan_only || cli_flag_is_on(cli, "detach")
 		       ? 0
 		       : wait_until_converged(cli, stack_id, 0 /* all services */,
@@ -203,9 +203,9 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	int rc = load_stack(cli, &options, &stack_file, err);
 
 	if (rc == 0)
-		rc = resolve_parse_policy(cli_option_value(cli, "resolve-image"), &policy, err);
+		rc = resolve_policy_from_text(cli_option_value(cli, "resolve-image"), &policy, err);
 	if (rc == 0)
-		rc = cli_client(cli, &c, err);
+		rc = cli_get_client(cli, &c, err);
 	/* Connect now, so that we don't build images only to find that no manager is reachable. */
 	if (rc == 0)
 		rc = client_connect_manager(c, &unused_channel, &unused_loop, err);
@@ -237,7 +237,7 @@ int cmd_stack_config(struct cli *cli, struct sw_error *err)
 	const char *format = cli_option_value(cli, "format");
 	struct compose_options options = {
 		.no_interpolation = cli_flag_is_on(cli, "skip-interpolation"),
-		.skip_spec = true,
+		.skip_stack_spec = true,
 		.config_format =
 			format != NULL && sw_streq(format, "json") ? COMPOSE_JSON : COMPOSE_YAML,
 	};
@@ -255,13 +255,12 @@ int cmd_stack_config(struct cli *cli, struct sw_error *err)
 
 static int by_stack_name(const void *a, const void *b)
 {
-	return human_natural_compare((*(Pb__Stack *const *)a)->name,
-				     (*(Pb__Stack *const *)b)->name);
+	return human_compare_names((*(Pb__Stack *const *)a)->name, (*(Pb__Stack *const *)b)->name);
 }
 
 int cmd_stack_ls(struct cli *cli, struct sw_error *err)
 {
-	sw_auto(objects) struct objects stacks = {0}, services = {0};
+	sw_auto(object_list) struct object_list stacks = {0}, services = {0};
 	sw_autojson json_t *rows = json_array();
 	int rc = cli_fetch_all(cli, PB__KIND__KIND_STACK, &stacks, err);
 
@@ -289,7 +288,7 @@ int cmd_stack_ls(struct cli *cli, struct sw_error *err)
 static int get_stack(struct cli *cli, const char *ref, Pb__Stack **ret, struct sw_error *err)
 {
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	return rc != 0 ? rc : client_get(c, PB__KIND__KIND_STACK, ref, ret, err);
 }
@@ -311,15 +310,15 @@ static json_t *generation_row(const Pb__StackGeneration *g, const Pb__Stack *s)
 		 (unsigned long long)g->generation);
 	snprintf(n_services_text, sizeof n_services_text, "%zu", g->spec->n_services);
 	return json_pack("{ssssssss}", "ID", generation_text, "Services", n_services_text,
-			 "Created", human_ago(g->created_ms, sw_wall_ms(), created_ago), "Note",
-			 note);
+			 "Created", human_time_ago(g->created_ms, sw_wall_ms(), created_ago),
+			 "Note", note);
 }
 
 int cmd_stack_history(struct cli *cli, struct sw_error *err)
 {
 	/* The ID field is shown under the header GENERATION. */
 	static const char *const headers[] = {"ID", "GENERATION", NULL};
-	sw_auto(objects) struct objects generations = {0};
+	sw_auto(object_list) struct object_list generations = {0};
 	sw_autojson json_t *rows = json_array();
 	sw_automsg Pb__Stack *s = NULL;
 	int rc = get_stack(cli, cli->args[0], &s, err);
@@ -342,7 +341,7 @@ int cmd_stack_history(struct cli *cli, struct sw_error *err)
 
 int cmd_stack_ps(struct cli *cli, struct sw_error *err)
 {
-	sw_auto(objects) struct objects tasks = {0};
+	sw_auto(object_list) struct object_list tasks = {0};
 	sw_automsg Pb__Stack *s = NULL;
 	int rc = get_stack(cli, cli->args[0], &s, err);
 
@@ -356,7 +355,7 @@ int cmd_stack_ps(struct cli *cli, struct sw_error *err)
 
 int cmd_stack_services(struct cli *cli, struct sw_error *err)
 {
-	sw_auto(objects) struct objects services = {0};
+	sw_auto(object_list) struct object_list services = {0};
 	sw_automsg Pb__Stack *s = NULL;
 	int rc = get_stack(cli, cli->args[0], &s, err);
 
@@ -382,13 +381,13 @@ static int remove_stack(struct cli *cli, size_t i, void *ctx, struct sw_error *e
 	struct client *c;
 	int rc = get_stack(cli, ref, &s, err);
 
-	if (rc == SW_ENOTFOUND) { /* as in Docker: a missing stack counts as removed */
+	if (rc == SW_ENOTFOUND) { /* as in Docker, a missing stack counts as removed */
 		fprintf(stderr, "Nothing found in stack: %s\n", ref);
 		return 0;
 	}
 	request.ref = (char *)ref;
 	if (rc == 0)
-		rc = cli_client(cli, &c, err);
+		rc = cli_get_client(cli, &c, err);
 	if (rc == 0)
 		rc = client_call(c, METHOD_StackRemove, &request.base, &r, err);
 	if (rc == 0) {

@@ -39,7 +39,7 @@ static void print_problem(struct client *c, const Pb__Problem *problem, int64_t 
 	static const struct client_stream_ops ops = {.on_message = status_on_log_line,
 						     .timeout_ms = LOGS_TIMEOUT_MS};
 	Pb__LogsRequest logs_request = PB__LOGS_REQUEST__INIT;
-	struct sw_id_text task_id = sw_id(problem->task_id);
+	struct sw_id_text task_id = sw_id_format(problem->task_id);
 	struct sw_error ignored_err;
 	char ago_text[48];
 
@@ -52,7 +52,7 @@ static void print_problem(struct client *c, const Pb__Problem *problem, int64_t 
 		(void)!client_stream(c, METHOD_ServiceLogs, &logs_request.base, &ops, NULL,
 				     &ignored_err);
 	if (problem->since_ms != 0)
-		print_line("  Since: ", human_ago(problem->since_ms, now_ms, ago_text));
+		print_line("  Since: ", human_time_ago(problem->since_ms, now_ms, ago_text));
 	if (problem->command[0] != 0)
 		print_line("  Next step: ", problem->command);
 }
@@ -62,7 +62,7 @@ int cmd_status(struct cli *cli, struct sw_error *err)
 	Pb__OverviewRequest request = PB__OVERVIEW_REQUEST__INIT;
 	sw_automsg Pb__OverviewReply *r = NULL;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	request.once = true; /* ask for a single reply, not a stream of updates */
 	if (rc == 0)

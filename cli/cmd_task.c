@@ -25,7 +25,7 @@ static char *task_name(const Pb__Task *t, const Pb__Service *s)
 	const char *name = s != NULL ? s->spec->name : "?";
 
 	return t->slot != 0 ? sw_asprintf("%s.%u", name, t->slot)
-			    : sw_asprintf("%s.%s", name, sw_id(t->node_id).text);
+			    : sw_asprintf("%s.%s", name, sw_id_format(t->node_id).text);
 }
 
 struct named_task {
@@ -36,7 +36,7 @@ struct named_task {
 static int by_name_then_newest(const void *a, const void *b)
 {
 	const struct named_task *x = a, *y = b;
-	int order = human_natural_compare(x->name, y->name);
+	int order = human_compare_names(x->name, y->name);
 
 	if (order != 0)
 		return order;
@@ -102,12 +102,12 @@ static const char *health_text(const Pb__Task *t)
 static char *state_text(const Pb__Task *t)
 {
 	sw_autofree char *state =
-		capitalize(t->restarting ? "restarting" : task_state_of(t->state)->name);
+		capitalize(t->restarting ? "restarting" : task_state_info(t->state)->name);
 	const char *health = health_text(t);
 	int64_t since_ms = t->state_ms != 0 ? t->state_ms : t->created_ms;
 	char ago_text[48];
 
-	return sw_asprintf("%s %s%s%s%s", state, human_ago(since_ms, sw_wall_ms(), ago_text),
+	return sw_asprintf("%s %s%s%s%s", state, human_time_ago(since_ms, sw_wall_ms(), ago_text),
 			   health[0] != 0 ? " (" : "", health, health[0] != 0 ? ")" : "");
 }
 
@@ -122,10 +122,10 @@ static json_t *task_row(const struct cli *cli, const struct named_task *named_ta
 	char id[16];
 	sw_autofree char *name = sw_asprintf("%s%s", was_replaced ? " \\_ " : "", named_task->name);
 	sw_autofree char *desired_state =
-		capitalize(task_state_of(named_task->task->desired)->name);
+		capitalize(task_state_info(named_task->task->desired)->name);
 	sw_autofree char *current_state = state_text(named_task->task);
 	sw_autofree char *error = error_text(cli, named_task->task);
-	struct sw_id_text node_id = sw_id(named_task->task->node_id);
+	struct sw_id_text node_id = sw_id_format(named_task->task->node_id);
 	const char *node_text =
 		node != NULL && node->description != NULL && !cli_flag_is_on(cli, "no-resolve")
 			? node->description->hostname
@@ -143,13 +143,13 @@ static json_t *task_row(const struct cli *cli, const struct named_task *named_ta
 			 "Image", image, "Node", node_text, "DesiredState", desired_state,
 			 "CurrentState", current_state, "Error", error, "Ports", ports, "Health",
 			 health_text(named_task->task), "FilterOnly", "ID",
-			 sw_id(named_task->task->id).text, "Name", named_task->name, "Node",
+			 sw_id_format(named_task->task->id).text, "Name", named_task->name, "Node",
 			 node_id.text);
 }
 
-int cli_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_error *err)
+int cli_print_tasks(struct cli *cli, const struct object_list *tasks, struct sw_error *err)
 {
-	sw_auto(objects) struct objects services = {0}, revisions = {0}, nodes = {0};
+	sw_auto(object_list) struct object_list services = {0}, revisions = {0}, nodes = {0};
 	struct named_task *sorted_tasks = sw_new_n(struct named_task, tasks->n_items + 1);
 	sw_autojson json_t *rows = json_array();
 	bool is_table = sw_skip_prefix(cli_option_value(cli, "format") ?: "table", "table") != NULL;

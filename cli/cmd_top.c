@@ -59,7 +59,7 @@ static bool matches_task(const char *ref, const Pb__NodeUsage *n, const Pb__Task
 	const char *name_after_ref = sw_skip_prefix(t->name, ref);
 
 	return sw_streq(n->node, ref) || sw_streq(t->name, ref) ||
-	       sw_skip_prefix(sw_id(t->task_id).text, ref) != NULL ||
+	       sw_skip_prefix(sw_id_format(t->task_id).text, ref) != NULL ||
 	       (name_after_ref != NULL &&
 		(*name_after_ref == '_' || name_after_ref == strchr(t->name, '.')));
 }
@@ -110,7 +110,7 @@ static int compare_rows(const void *a, const void *b, void *arg)
 
 	if (!sw_streq(sort_by, "name") && (key_x < key_y || key_y < key_x))
 		return key_x < key_y ? 1 : -1;
-	return human_natural_compare(x->task->name, y->task->name);
+	return human_compare_names(x->task->name, y->task->name);
 }
 
 /* ---- printing ---- */
@@ -213,7 +213,7 @@ int cmd_top(struct cli *cli, struct sw_error *err)
 	int rc = parse_top_options(cli, &interval_ms, err);
 
 	if (rc == 0)
-		rc = cli_client(cli, &c, err);
+		rc = cli_get_client(cli, &c, err);
 	if (rc == 0)
 		rc = client_call(c, METHOD_Usage, &request.base, &previous_reading, err);
 	for (size_t i = 0; rc == 0 && i < cli->n_args; i++)

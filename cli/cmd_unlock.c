@@ -20,7 +20,7 @@ int cmd_unlock(struct cli *cli, struct sw_error *err)
 	struct client *c;
 	int rc;
 
-	if ((rc = cli_client(cli, &c, err)) != 0 ||
+	if ((rc = cli_get_client(cli, &c, err)) != 0 ||
 	    (rc = client_call(c, METHOD_Info, &info_request.base, &info, err)) != 0)
 		return rc;
 	if (!info->locked)
@@ -43,7 +43,7 @@ int cmd_unlock_key(struct cli *cli, struct sw_error *err)
 	int rc;
 
 	request.rotate = cli_flag_is_on(cli, "rotate");
-	if ((rc = cli_client(cli, &c, err)) != 0 ||
+	if ((rc = cli_get_client(cli, &c, err)) != 0 ||
 	    (rc = client_call(c, METHOD_UnlockKeyGet, &request.base, &r, err)) != 0)
 		return rc;
 	if (cli_flag_is_on(cli, "quiet")) {

@@ -48,13 +48,13 @@ static int send_volumes_request(struct cli *cli, char **to_remove, Pb__UsageRepl
 {
 	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	request.remove = to_remove;
 	request.n_remove = sw_strv_len(to_remove);
 	if (rc == 0)
 		rc = client_call(c, METHOD_Volumes, &request.base, ret, err);
-	/* Report the nodes that failed. Each error is worded to follow "node NAME". */
+	/* Report the nodes that failed. "node NAME" plus the error text forms a sentence. */
 	for (size_t i = 0; rc == 0 && i < (*ret)->n_nodes; i++)
 		if (*(*ret)->nodes[i]->error != 0)
 			fprintf(stderr, "node %s %s\n", (*ret)->nodes[i]->node,
@@ -102,7 +102,7 @@ int cmd_volume_ls(struct cli *cli, struct sw_error *err)
 {
 	/* The Name field is shown under the header VOLUME NAME. */
 	static const char *const headers[] = {"Name", "VOLUME NAME", NULL};
-	sw_auto(objects) struct objects declared_volumes = {0};
+	sw_auto(object_list) struct object_list declared_volumes = {0};
 	struct sw_strmap volumes = {0};
 	sw_automsg Pb__UsageReply *r = NULL;
 	json_t *rows = json_array();
@@ -136,7 +136,7 @@ int cmd_volume_ls(struct cli *cli, struct sw_error *err)
  * each volume was last used on each node.
  */
 static json_t *describe_volume_on_node(const Pb__NodeUsage *n, const Pb__VolumeUsage *u,
-				       const struct objects *volume_copies)
+				       const struct object_list *volume_copies)
 {
 	json_t *users = json_array(), *object;
 	char timestamp[32];
@@ -161,8 +161,8 @@ static json_t *describe_volume_on_node(const Pb__NodeUsage *n, const Pb__VolumeU
  * Returns the fields of `docker volume inspect`, plus a list of the nodes that have the volume.
  * Returns NULL if there is no such volume. "Mountpoint" is taken from the first node.
  */
-static json_t *describe_volume(const char *name, const struct objects *declared_volumes,
-			       const Pb__UsageReply *r, const struct objects *volume_copies)
+static json_t *describe_volume(const char *name, const struct object_list *declared_volumes,
+			       const Pb__UsageReply *r, const struct object_list *volume_copies)
 {
 	const Pb__VolumeSpec *spec = NULL;
 	json_t *nodes = json_array(), *object;
@@ -195,7 +195,7 @@ static json_t *describe_volume(const char *name, const struct objects *declared_
 
 int cmd_volume_inspect(struct cli *cli, struct sw_error *err)
 {
-	sw_auto(objects) struct objects declared_volumes = {0}, volume_copies = {0};
+	sw_auto(object_list) struct object_list declared_volumes = {0}, volume_copies = {0};
 	sw_automsg Pb__UsageReply *r = NULL;
 	sw_autojson json_t *results = json_array();
 	int rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME, &declared_volumes, err);
@@ -229,7 +229,7 @@ static int forget_volume(struct cli *cli, size_t i, void *ctx, struct sw_error *
 	Pb__Ref request = PB__REF__INIT;
 	sw_automsg Pb__IdReply *r = NULL;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	(void)ctx;
 	request.ref = cli->args[i];
@@ -291,7 +291,7 @@ static int remove_volume(struct cli *cli, size_t i, void *listing, struct sw_err
 
 	request.ref = name;
 	if (rc == 0)
-		rc = cli_client(cli, &c, err);
+		rc = cli_get_client(cli, &c, err);
 	if (rc == 0)
 		rc = client_call(c, METHOD_VolumeRemove, &request.base, &reply, err);
 	if (rc == SW_ENOTFOUND && found_on_node)
@@ -322,9 +322,9 @@ static bool is_any_volume_being_released(const struct cli *cli, const Pb__UsageR
 }
 
 /*
- * Waits for the volumes to be released, and then removes them. A volume may still be in use just
- * after `stack rm`, which returns as soon as the tasks have stopped: the nodes remove the tasks'
- * containers a moment later.
+ * Waits for the volumes to be released, and then removes them. The wait is needed because
+ * `stack rm` returns as soon as the tasks have stopped. Their volumes remain in use until the nodes
+ * remove the containers a moment later.
  */
 int cmd_volume_rm(struct cli *cli, struct sw_error *err)
 {

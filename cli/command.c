@@ -27,7 +27,7 @@ const char *cli_context(struct cli *cli)
 	return cli->saved_context;
 }
 
-int cli_client(struct cli *cli, struct client **ret, struct sw_error *err)
+int cli_get_client(struct cli *cli, struct client **ret, struct sw_error *err)
 {
 	const char *run_dir = cli_option_value(cli, "run-dir");
 	int rc;
@@ -53,7 +53,7 @@ bool cli_is_remote(struct cli *cli)
 	struct client *unused_client;
 	struct sw_error ignored_err;
 
-	return cli_client(cli, &unused_client, &ignored_err) == 0 &&
+	return cli_get_client(cli, &unused_client, &ignored_err) == 0 &&
 	       !sw_is_empty(cli->client_options.context);
 }
 
@@ -159,8 +159,8 @@ static int show_help_or_reject_command(int argc, char **argv)
 		const struct command *c =
 			argc > 1 ? cli_find_command(argc - 1, argv + 1, &n_words) : NULL;
 
-		if (c != NULL || argc < 2 || !cli_help_group(argv[1], &out))
-			cli_help(c, &out);
+		if (c != NULL || argc < 2 || !cli_append_group_help(argv[1], &out))
+			cli_append_help(c, &out);
 		write_and_free(&out, stdout);
 		return 0;
 	}
@@ -168,7 +168,7 @@ static int show_help_or_reject_command(int argc, char **argv)
 		sw_fail(&err, SW_EINVAL, "this Docker command is not supported: %s", advice);
 		return report_usage_error(&err, NULL);
 	}
-	if (cli_help_group(argv[0], &out)) {
+	if (cli_append_group_help(argv[0], &out)) {
 		bool wants_help =
 			argc > 1 && (sw_streq(argv[1], "--help") || sw_streq(argv[1], "-h"));
 
@@ -203,8 +203,8 @@ int cli_main(int argc, char **argv)
 	 * it as a global option.
 	 */
 	n_leading_args = argc > 0 && sw_streq(argv[argc - 1], "--version")
-				 ? cli_count_leading_options(argc - 1, argv)
-				 : cli_count_leading_options(argc, argv);
+				 ? cli_count_args_before_command(argc - 1, argv)
+				 : cli_count_args_before_command(argc, argv);
 	if (cli_parse(&cli, NULL, n_leading_args, argv, &err) != 0) {
 		cli_fini(&cli);
 		return report_usage_error(&err, NULL);
@@ -222,7 +222,7 @@ int cli_main(int argc, char **argv)
 		return report_usage_error(&err, command);
 	}
 	if (cli_flag_is_on(&cli, "help")) {
-		cli_help(command, &out);
+		cli_append_help(command, &out);
 		write_and_free(&out, stdout);
 		cli_fini(&cli);
 		return 0;

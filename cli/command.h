@@ -1,6 +1,6 @@
 /**
  * Parses and runs swarmctl's command line. A single table of commands drives parsing, help and
- * completion. Each command is implemented by a function called its handler.
+ * completion. Each command is implemented by a handler function.
  */
 #pragma once
 
@@ -49,7 +49,7 @@ struct command {
 	const struct cli_option *options; /* terminated by an empty entry; may be NULL */
 	int (*run)(struct cli *cli, struct sw_error *err); /* the handler */
 	size_t min_args, max_args; /* limits on the number of positional arguments */
-	bool stop_at_first_arg;    /* options end at the first positional argument */
+	bool stop_at_first_arg;    /* stop parsing options at the first positional argument */
 };
 
 /** An option from the command line. `name` is its long form; a bare flag has the value "true". */
@@ -64,8 +64,8 @@ struct cli {
 	size_t n_options, cap_options;
 	char **args; /* the positional arguments */
 	size_t n_args;
-	struct client_options client_options; /* how to reach the cluster; set by cli_client */
-	struct client *client;                /* created by cli_client */
+	struct client_options client_options; /* how to reach the cluster; set by cli_get_client */
+	struct client *client;                /* created by cli_get_client */
 	char *saved_context;                  /* the name saved by `context use`; see cli_context */
 	int exit_status;                      /* if not 0, overrides the default exit status */
 };
@@ -92,19 +92,19 @@ void cli_warn(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 void cli_redirect_warnings(FILE *stream);
 /**
  * Returns the name of the context selected by --context, SWARM_CONTEXT or `context use`. A context
- * holds the addresses and credentials for a remote cluster. The name "" means that this host is
- * used instead.
+ * holds the addresses and credentials for a remote cluster. Returns "" if no context is selected,
+ * in which case swarmctl talks to the daemons on this host.
  */
 const char *cli_context(struct cli *cli);
 /** Returns the client, which `cli` owns. The first call creates it, without connecting. */
-int cli_client(struct cli *cli, struct client **ret, struct sw_error *err) SW_MUST_CHECK;
+int cli_get_client(struct cli *cli, struct client **ret, struct sw_error *err) SW_MUST_CHECK;
 
 /** Whether a context is selected. If so, calls go to its managers, not to this host's daemons. */
 bool cli_is_remote(struct cli *cli);
 
 /* ---- parse.c ---- */
 /** Counts the arguments that precede the command name: global options and their values. */
-int cli_count_leading_options(int argc, char **argv);
+int cli_count_args_before_command(int argc, char **argv);
 /**
  * If the arguments begin with the space-separated `words`, such as "service ls", returns how many
  * words there are. Otherwise returns 0.
@@ -125,14 +125,14 @@ void cli_fini(struct cli *cli);
 
 /* ---- help.c ---- */
 /** Appends the help for a command, or the general help if `c` is NULL. */
-void cli_help(const struct command *c, struct sw_buf *out);
+void cli_append_help(const struct command *c, struct sw_buf *out);
 /**
  * Appends a list of the commands that begin with `group`, such as "node". Returns false if there
  * are none.
  */
-bool cli_help_group(const char *group, struct sw_buf *out);
+bool cli_append_group_help(const char *group, struct sw_buf *out);
 /** Appends the manual page in troff format. */
-void cli_manual(struct sw_buf *out);
+void cli_append_man_page(struct sw_buf *out);
 /** Returns the completion script for `shell`, or NULL if the shell is not supported. */
 const char *cli_completion_script(const char *shell);
 /** Appends the completion candidates for the last word, one per line. */

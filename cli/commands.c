@@ -654,7 +654,7 @@ const struct command cli_commands[] = {
 
 	{"operator issue", "[OPTIONS] NAME",
 	 "Create a context (a credentials file) for a remote user", operator_issue_options,
-	 cmd_operator_issue, 1, 1, false},
+	 cmd_operator_issue_cert, 1, 1, false},
 	{"operator ls", "[OPTIONS]", "List the operators (remote users) with valid contexts",
 	 LS_OPTIONS, cmd_object_ls, 0, 0, false},
 	{"operator rm", "OPERATOR...", "Revoke an operator's context", NULL, cmd_object_rm, 1,
@@ -669,7 +669,7 @@ const struct command cli_commands[] = {
 	{"context rm", "NAME...", "Remove one or more contexts", NULL, cmd_context_rm, 1, NO_LIMIT,
 	 false},
 
-	{"manual", "", "Print the manual page", NULL, cmd_manual, 0, 0, false},
+	{"manual", "", "Print the manual page", NULL, cmd_man_page, 0, 0, false},
 	{"completion", "bash|zsh|fish", "Print a completion script", NULL, cmd_completion, 1, 1,
 	 false},
 	{"version", "[OPTIONS]", "Print the version", OPTIONS(INSPECT_FORMAT), cmd_version, 0, 0,

@@ -27,18 +27,18 @@ static char *json_field_name(const char *field)
 		    (sw_ends_with(field, "created_ms") || sw_ends_with(field, "updated_ms") ||
 		     sw_ends_with(field, "expires_ms") || sw_ends_with(field, "state_ms") ||
 		     sw_ends_with(field, "level_ms") || sw_streq(field, "backup_ms"))) {
-			sw_buf_adds(&b, "At");
+			sw_buf_add_str(&b, "At");
 			break;
 		}
 		if (word_start && sw_streq(p, "id")) {
-			sw_buf_adds(&b, "ID");
+			sw_buf_add_str(&b, "ID");
 			break;
 		}
 		if (*p == '_') {
 			word_start = true;
 			continue;
 		}
-		sw_buf_addc(&b, word_start ? (char)toupper((unsigned char)*p) : *p);
+		sw_buf_add_char(&b, word_start ? (char)toupper((unsigned char)*p) : *p);
 		word_start = false;
 	}
 	return sw_buf_take(&b);
@@ -64,7 +64,7 @@ static json_t *describe_enum(const ProtobufCEnumDescriptor *d, int value)
 		}
 	}
 	for (; *s != 0; s++)
-		sw_buf_addc(&b, (char)tolower((unsigned char)*s));
+		sw_buf_add_char(&b, (char)tolower((unsigned char)*s));
 	json = json_string(sw_buf_str(&b));
 	sw_buf_fini(&b);
 	return json;
@@ -104,7 +104,7 @@ static json_t *describe_value(const ProtobufCFieldDescriptor *f, const void *p, 
 			       : NULL;
 	case PROTOBUF_C_TYPE_FIXED64:
 		number = *(const uint64_t *)p;
-		return number != 0 ? json_string(sw_id(number).text) : NULL;
+		return number != 0 ? json_string(sw_id_format(number).text) : NULL;
 	case PROTOBUF_C_TYPE_INT64:
 		number = (uint64_t) * (const int64_t *)p;
 		if (number != 0 && sw_ends_with(f->name, "_ms"))

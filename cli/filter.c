@@ -1,8 +1,8 @@
 /*
  * Filters are matched against the rows that are about to be printed, which are JSON objects. A
  * filter has the form KEY=PATTERN. A string field matches if it starts with the pattern. To get a
- * substring match instead, a command wraps the string in a one-element array. Fields that can be
- * matched but are not printed go in a nested object named FilterOnly.
+ * substring match instead, the code that builds the row wraps the field's value in a one-element
+ * array. Fields that can be matched but are not printed go in a nested object named FilterOnly.
  */
 #include "cli/filter.h"
 
@@ -112,16 +112,16 @@ bool filter_key_is_known(const json_t *row, const char *filter)
 }
 
 /* Appends a field's name as a filter key: "DesiredState" becomes "desired-state". */
-static void add_key(struct sw_buf *b, const char *field)
+static void append_as_key(struct sw_buf *b, const char *field)
 {
 	for (const char *c = field; *c != 0; c++) {
 		if (c > field && isupper((unsigned char)*c) && islower((unsigned char)c[-1]))
-			sw_buf_addc(b, '-');
-		sw_buf_addc(b, (char)tolower((unsigned char)*c));
+			sw_buf_add_char(b, '-');
+		sw_buf_add_char(b, (char)tolower((unsigned char)*c));
 	}
 }
 
-char *filter_valid_keys(const json_t *row)
+char *filter_list_keys(const json_t *row)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_KEY_LIST_BYTES);
 	const char *field;
@@ -131,8 +131,8 @@ char *filter_valid_keys(const json_t *row)
 		if (sw_streq(field, "Labels") || sw_streq(field, "FilterOnly"))
 			continue;
 		if (b.len > 0)
-			sw_buf_adds(&b, ", ");
-		add_key(&b, sw_streq(field, "LabelMap") ? "Label" : field);
+			sw_buf_add_str(&b, ", ");
+		append_as_key(&b, sw_streq(field, "LabelMap") ? "Label" : field);
 	}
 	return sw_buf_take(&b);
 }

@@ -23,8 +23,8 @@ static bool has_service_prefix(const Pb__Service *s, const char *ref, const char
 }
 
 /* The longest matching name wins, because both "shop" and "shop.web" may be services. */
-static const Pb__Service *find_service_in_ref(const struct objects *services, const char *ref,
-					      const char **ret_suffix)
+static const Pb__Service *find_referenced_service(const struct object_list *services,
+						  const char *ref, const char **ret_suffix)
 {
 	const Pb__Service *best = NULL;
 	const char *rest;
@@ -45,7 +45,8 @@ static const Pb__Service *find_service_in_ref(const struct objects *services, co
  * `suffix` is the part after "SERVICE.": a slot, a node ID prefix or a hostname. An empty suffix
  * matches any task.
  */
-static bool matches_slot_or_node(const Pb__Task *t, const char *suffix, const struct objects *nodes)
+static bool matches_slot_or_node(const Pb__Task *t, const char *suffix,
+				 const struct object_list *nodes)
 {
 	const Pb__Node *n = cli_find_by_id(nodes, t->node_id);
 	uint64_t slot;
@@ -54,7 +55,7 @@ static bool matches_slot_or_node(const Pb__Task *t, const char *suffix, const st
 		return true;
 	if (t->slot != 0)
 		return sw_parse_u64(suffix, UINT32_MAX, &slot) && slot == t->slot;
-	return sw_skip_prefix(sw_id(t->node_id).text, suffix) != NULL ||
+	return sw_skip_prefix(sw_id_format(t->node_id).text, suffix) != NULL ||
 	       (n != NULL && n->description != NULL && sw_streq(n->description->hostname, suffix));
 }
 
@@ -77,7 +78,7 @@ static bool is_preferred(const Pb__Task *a, const Pb__Task *b)
 static int find_task_in_service(struct cli *cli, const Pb__Service *s, const char *suffix,
 				Pb__TaskLocation *ret, struct sw_error *err)
 {
-	sw_auto(objects) struct objects tasks = {0}, nodes = {0};
+	sw_auto(object_list) struct object_list tasks = {0}, nodes = {0};
 	const Pb__Task *best = NULL;
 	int rc = cli_fetch_filtered(cli, PB__KIND__KIND_TASK, 0 /* any stack */, s->id,
 				    0 /* any node */, &tasks, err);
@@ -117,7 +118,7 @@ static int find_task_by_id(struct client *c, const char *ref, Pb__TaskLocation *
 	ret->node_id = t->node_id;
 	if (t->node_id == 0)
 		rc = sw_fail(err, SW_EPRECOND, "task %s is not assigned to a node: its state is %s",
-			     ref, task_state_of(t->state)->name);
+			     ref, task_state_info(t->state)->name);
 	msg_free(&t->base);
 	return rc;
 }
@@ -126,23 +127,23 @@ int cli_find_task_and_connect(struct cli *cli, const char *ref, Pb__TaskLocation
 			      struct rpc_channel **ret_channel, uv_loop_t **ret_loop,
 			      struct sw_error *err)
 {
-	struct objects services = {0};
+	struct object_list services = {0};
 	const Pb__Service *s;
 	struct client *c;
 	const char *suffix = "";
 	uint64_t task_id;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	if (rc == 0)
 		rc = cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &services, err);
 	if (rc != 0)
 		return rc;
-	s = find_service_in_ref(&services, ref, &suffix);
+	s = find_referenced_service(&services, ref, &suffix);
 	if (host_find_container_task(cli, ref, &task_id))
-		rc = find_task_by_id(c, sw_id(task_id).text, ret, err);
+		rc = find_task_by_id(c, sw_id_format(task_id).text, ret, err);
 	else
 		rc = s != NULL ? find_task_in_service(cli, s, suffix, ret, err)
 			       : find_task_by_id(c, ref, ret, err);
-	objects_fini(&services);
+	object_list_fini(&services);
 	return rc != 0 ? rc : client_connect_manager(c, ret_channel, ret_loop, err);
 }

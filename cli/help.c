@@ -92,7 +92,7 @@ static bool is_in_group(const struct command *c)
 }
 
 /* Writes the help for command `c`, or the main help if `c` is NULL. */
-void cli_help(const struct command *c, struct sw_buf *out)
+void cli_append_help(const struct command *c, struct sw_buf *out)
 {
 	size_t width = max_option_width(cli_global_options,
 					max_option_width(c != NULL ? c->options : NULL, 0));
@@ -104,22 +104,22 @@ void cli_help(const struct command *c, struct sw_buf *out)
 		add_options_help(cli_global_options, width, out);
 		return;
 	}
-	sw_buf_adds(out, "Usage: swarmctl [OPTIONS] COMMAND\n\nManagement Commands:\n");
+	sw_buf_add_str(out, "Usage: swarmctl [OPTIONS] COMMAND\n\nManagement Commands:\n");
 	for (size_t i = 0; i < SW_COUNT(groups); i++)
 		sw_buf_addf(out, "  %-20s %s\n", groups[i].name, groups[i].summary);
-	sw_buf_adds(out, "\nCommands:\n");
+	sw_buf_add_str(out, "\nCommands:\n");
 	for (c = cli_commands; c->name != NULL; c++)
 		if (!is_in_group(c))
 			sw_buf_addf(out, "  %-20s %s\n", c->name, c->summary);
-	sw_buf_adds(out, "\nOptions:\n");
+	sw_buf_add_str(out, "\nOptions:\n");
 	add_options_help(cli_global_options, width, out);
-	sw_buf_adds(out, "\nExit status:\n");
+	sw_buf_add_str(out, "\nExit status:\n");
 	for (const struct cli_exit_status *e = cli_exit_statuses; e->meaning != NULL; e++)
 		sw_buf_addf(out, "  %-4d %s\n", e->status, e->meaning);
-	sw_buf_adds(out, "\nRun 'swarmctl COMMAND --help' for more information on a command.\n");
+	sw_buf_add_str(out, "\nRun 'swarmctl COMMAND --help' for more information on a command.\n");
 }
 
-bool cli_help_group(const char *group, struct sw_buf *out)
+bool cli_append_group_help(const char *group, struct sw_buf *out)
 {
 	bool found = false;
 

@@ -55,13 +55,14 @@ int host_get_node(struct cli *cli, const char *ref, Pb__Node **ret, struct sw_er
 	Pb__InfoRequest req = PB__INFO_REQUEST__INIT;
 	sw_automsg Pb__InfoReply *info = NULL;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	if (rc == 0 && sw_streq(ref, "self"))
 		rc = client_call(c, METHOD_Info, &req.base, &info, err);
 	return rc != 0 ? rc
 		       : client_get(c, PB__KIND__KIND_NODE,
-				    info != NULL ? sw_id(info->node_id).text : ref, ret, err);
+				    info != NULL ? sw_id_format(info->node_id).text : ref, ret,
+				    err);
 }
 
 bool host_find_container_task(struct cli *cli, const char *ref, uint64_t *ret_task_id)

@@ -56,7 +56,7 @@ char *human_duration(int64_t seconds, char out[32])
 	return out;
 }
 
-char *human_ago(int64_t then_ms, int64_t now_ms, char out[48])
+char *human_time_ago(int64_t then_ms, int64_t now_ms, char out[48])
 {
 	char text[32];
 
@@ -101,7 +101,7 @@ static size_t count_digits(const char *s)
 	return n;
 }
 
-int human_natural_compare(const char *a, const char *b)
+int human_compare_names(const char *a, const char *b)
 {
 	while (*a != 0 && *b != 0) {
 		size_t a_digits, b_digits;

@@ -9,7 +9,7 @@
 /** Writes text such as "3 minutes" or "About an hour" to `out`, and returns `out`. */
 char *human_duration(int64_t seconds, char out[32]);
 /** Formats an age, such as "2 hours ago". */
-char *human_ago(int64_t then_ms, int64_t now_ms, char out[48]);
+char *human_time_ago(int64_t then_ms, int64_t now_ms, char out[48]);
 /**
  * Formats a size in powers of 1000 with three significant digits ("13.3kB"), as `docker images`
  * does.
@@ -21,7 +21,7 @@ char *human_size(uint64_t bytes, char out[32]);
  */
 char *human_binary_size(uint64_t bytes, char out[32]);
 /** Compares in natural order, so that service-2 comes before service-10. */
-int human_natural_compare(const char *a, const char *b);
+int human_compare_names(const char *a, const char *b);
 /**
  * Parses a point in time: "now", a duration ("10m" means ten minutes ago), seconds since 1970, or a
  * date with an optional time and zone. Without a zone, local time is assumed.

@@ -7,10 +7,11 @@
 #include "proto/methods.h"
 
 /* All methods of the Control service. */
-#define CONTROL_METHODS(X) CONTROL_WRITES(X) CONTROL_READS(X) CONTROL_NODE_CALLS(X)
+#define CONTROL_METHODS(X) CONTROL_WRITES(X) CONTROL_READS(X) CONTROL_CALLS_TO_NODES(X)
 
 /*
  * All methods of the Local service. The columns are: name, request type, reply type, kind of call.
+ * ContainerAct performs an action, such as stop or kill, on one container.
  */
 #define LOCAL_METHODS(X)                                                               \
 	X(ClusterInit, init_request, init_reply, RPC_UNARY)                            \

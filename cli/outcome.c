@@ -18,7 +18,8 @@ enum {
  * tally.running counts those instead. The count includes completed tasks that have since been
  * deleted (run->deleted_tasks).
  */
-static struct outcome_tally count_job_tasks(const struct outcome_input *input, const Pb__Service *s)
+static struct outcome_tally count_job_tasks(const struct observed_state *input,
+					    const Pb__Service *s)
 {
 	const Pb__JobRun *run = service_last_run(s);
 	struct outcome_tally tally = {.desired = s->spec->replicas};
@@ -42,7 +43,7 @@ static struct outcome_tally count_job_tasks(const struct outcome_input *input, c
 	return tally;
 }
 
-static int64_t monitor_period_ms(const struct outcome_input *input, const Pb__Service *s)
+static int64_t monitor_period_ms(const struct observed_state *input, const Pb__Service *s)
 {
 	const Pb__UpdateConfig *c = s->spec->update;
 
@@ -62,7 +63,7 @@ static bool is_up(const Pb__Task *t)
  * Whether a task of the current revision had already been up for the monitor period when we began
  * watching the service. If so, the service's other tasks need not wait out that period.
  */
-static bool has_proved_stable(const struct outcome_input *input, const Pb__Service *s)
+static bool has_proved_stable(const struct observed_state *input, const Pb__Service *s)
 {
 	struct omap_iter it = omap_begin(&input->tasks);
 
@@ -73,7 +74,7 @@ static bool has_proved_stable(const struct outcome_input *input, const Pb__Servi
 	return false;
 }
 
-struct outcome_tally outcome_count_tasks(const struct outcome_input *input, const Pb__Service *s)
+struct outcome_tally outcome_count_tasks(const struct observed_state *input, const Pb__Service *s)
 {
 	struct outcome_tally tally = {0};
 	struct omap_iter it = omap_begin(&input->tasks);
@@ -111,7 +112,7 @@ struct outcome_tally outcome_count_tasks(const struct outcome_input *input, cons
 	return tally;
 }
 
-bool outcome_has_converged(const struct outcome_input *input, const Pb__Service *s)
+bool outcome_has_converged(const struct observed_state *input, const Pb__Service *s)
 {
 	struct outcome_tally tally = outcome_count_tasks(input, s);
 
@@ -124,7 +125,7 @@ bool outcome_has_converged(const struct outcome_input *input, const Pb__Service 
 	       !service_is_updating(s);
 }
 
-bool outcome_was_rolled_back(const struct outcome_input *input, const Pb__Service *s)
+bool outcome_was_rolled_back(const struct observed_state *input, const Pb__Service *s)
 {
 	return !input->rollback_requested && s->update != NULL &&
 	       s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED;
@@ -134,7 +135,7 @@ bool outcome_was_rolled_back(const struct outcome_input *input, const Pb__Servic
  * Whether the service is stuck: it has failed tasks that its restart policy will not replace, and
  * no other tasks are starting.
  */
-static bool is_stuck(const struct outcome_input *input, const Pb__Service *s)
+static bool is_stuck(const struct observed_state *input, const Pb__Service *s)
 {
 	const Pb__RestartPolicy *p = s->spec->task != NULL ? s->spec->task->restart : NULL;
 	struct omap_iter it = omap_begin(&input->tasks);
@@ -146,7 +147,7 @@ static bool is_stuck(const struct outcome_input *input, const Pb__Service *s)
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;) {
 		if (t->service_id != s->id)
 			continue;
-		n_failed += t->revision_id == s->revision_id && task_state_of(t->state)->failed;
+		n_failed += t->revision_id == s->revision_id && task_state_info(t->state)->failed;
 		n_starting += task_counts_as_replica(t) && t->state != PB__TASK_STATE__TASK_RUNNING;
 	}
 	return n_failed > 0 && n_starting == 0 &&
@@ -154,7 +155,7 @@ static bool is_stuck(const struct outcome_input *input, const Pb__Service *s)
 	       !outcome_has_converged(input, s) && !service_is_updating(s);
 }
 
-const Pb__Task *outcome_find_crashing_task(const struct outcome_input *input, const Pb__Service *s)
+const Pb__Task *outcome_find_crashing_task(const struct observed_state *input, const Pb__Service *s)
 {
 	struct omap_iter it = omap_begin(&input->tasks);
 	int64_t monitor_ms = monitor_period_ms(input, s);
@@ -169,7 +170,7 @@ const Pb__Task *outcome_find_crashing_task(const struct outcome_input *input, co
 	return NULL;
 }
 
-bool outcome_has_failed(const struct outcome_input *input, const Pb__Service *s)
+bool outcome_has_failed(const struct observed_state *input, const Pb__Service *s)
 {
 	return service_update_is_paused(s) || outcome_was_rolled_back(input, s) ||
 	       is_stuck(input, s) || outcome_find_crashing_task(input, s) != NULL ||
@@ -177,7 +178,7 @@ bool outcome_has_failed(const struct outcome_input *input, const Pb__Service *s)
 		s->spec->schedule == NULL);
 }
 
-const char *outcome_state_text(const struct outcome_input *input, const Pb__Service *s)
+const char *outcome_state_text(const struct observed_state *input, const Pb__Service *s)
 {
 	struct outcome_tally tally = outcome_count_tasks(input, s);
 	const struct service_progress progress = {

@@ -10,7 +10,7 @@
 #include "proto/types.pb-c.h"
 
 /** The latest known state of the services that are being watched. */
-struct outcome_input {
+struct observed_state {
 	struct omap services, tasks; /* Pb__Service and Pb__Task messages, keyed by ID */
 	/* The current time and the time when we began watching, both by the managers' clock. */
 	int64_t now_ms, watch_start_ms;
@@ -31,12 +31,13 @@ struct outcome_tally {
 	const Pb__Task *problem_task; /* the task that most recently failed or was held up */
 };
 
-struct outcome_tally outcome_count_tasks(const struct outcome_input *input, const Pb__Service *s);
-bool outcome_has_converged(const struct outcome_input *input, const Pb__Service *s);
-bool outcome_has_failed(const struct outcome_input *input, const Pb__Service *s);
+struct outcome_tally outcome_count_tasks(const struct observed_state *input, const Pb__Service *s);
+bool outcome_has_converged(const struct observed_state *input, const Pb__Service *s);
+bool outcome_has_failed(const struct observed_state *input, const Pb__Service *s);
 /** Whether the update was rolled back automatically, rather than at the user's request. */
-bool outcome_was_rolled_back(const struct outcome_input *input, const Pb__Service *s);
+bool outcome_was_rolled_back(const struct observed_state *input, const Pb__Service *s);
 /** Returns a task that is in a crash loop, or NULL. */
-const Pb__Task *outcome_find_crashing_task(const struct outcome_input *input, const Pb__Service *s);
+const Pb__Task *outcome_find_crashing_task(const struct observed_state *input,
+					   const Pb__Service *s);
 /** Returns a short description of the service's state, for display. */
-const char *outcome_state_text(const struct outcome_input *input, const Pb__Service *s);
+const char *outcome_state_text(const struct observed_state *input, const Pb__Service *s);

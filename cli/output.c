@@ -15,13 +15,13 @@ enum { MAX_OUTPUT_BYTES = 256 << 20, SHORT_ID_LEN = 12, MAX_FILTERS = 64 };
 char *cli_format_id(const struct cli *cli, uint64_t id, char out[16])
 {
 	snprintf(out, 16, "%.*s", cli_flag_is_on(cli, "no-trunc") ? SW_ID_LEN : SHORT_ID_LEN,
-		 sw_id(id).text);
+		 sw_id_format(id).text);
 	return out;
 }
 
 char *cli_format_id_full_if_quiet(const struct cli *cli, uint64_t id, char out[16])
 {
-	return cli_flag_is_on(cli, "quiet") ? strcpy(out, sw_id(id).text)
+	return cli_flag_is_on(cli, "quiet") ? strcpy(out, sw_id_format(id).text)
 					    : cli_format_id(cli, id, out);
 }
 
@@ -29,14 +29,14 @@ int cli_call_rpc(struct cli *cli, enum cli_method m, const ProtobufCMessage *req
 		 struct sw_error *err)
 {
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	return rc != 0 ? rc : client_call(c, m, req, ret, err);
 }
 
 static int fail_unknown_filter(const json_t *row, const char *filter, struct sw_error *err)
 {
-	sw_autofree char *keys = filter_valid_keys(row);
+	sw_autofree char *keys = filter_list_keys(row);
 
 	return sw_fail(err, SW_EINVAL, "unknown filter \"%.*s\"; available: %s",
 		       (int)strcspn(filter, "="), filter, keys);
@@ -143,11 +143,11 @@ int cli_print_inspect_output(struct cli *cli, const json_t *objects, struct sw_e
 }
 
 int cli_fetch_filtered(struct cli *cli, Pb__Kind kind, uint64_t stack_id, uint64_t service_id,
-		       uint64_t node_id, struct objects *ret, struct sw_error *err)
+		       uint64_t node_id, struct object_list *ret, struct sw_error *err)
 {
 	Pb__ListRequest req = PB__LIST_REQUEST__INIT;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	req.kind = kind;
 	req.stack_id = stack_id;
@@ -156,7 +156,7 @@ int cli_fetch_filtered(struct cli *cli, Pb__Kind kind, uint64_t stack_id, uint64
 	return rc != 0 ? rc : client_list(c, &req, ret, err);
 }
 
-int cli_fetch_all(struct cli *cli, Pb__Kind kind, struct objects *ret, struct sw_error *err)
+int cli_fetch_all(struct cli *cli, Pb__Kind kind, struct object_list *ret, struct sw_error *err)
 {
 	return cli_fetch_filtered(cli, kind, 0, 0, 0, ret, err);
 }
@@ -167,7 +167,7 @@ static uint64_t id_of(const ProtobufCMessage *m)
 	return ((const Pb__Node *)m)->id;
 }
 
-void *cli_find_by_id(const struct objects *list, uint64_t id)
+void *cli_find_by_id(const struct object_list *list, uint64_t id)
 {
 	size_t lo = 0, hi = list->n_items;
 
@@ -216,7 +216,7 @@ char *cli_format_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t
 }
 
 /* Counts the service's tasks that are meant to run and have not ended. */
-static uint64_t count_live_tasks(const Pb__Service *s, const struct objects *tasks)
+static uint64_t count_live_tasks(const Pb__Service *s, const struct object_list *tasks)
 {
 	uint64_t n = 0;
 
@@ -228,7 +228,7 @@ static uint64_t count_live_tasks(const Pb__Service *s, const struct objects *tas
 	return n;
 }
 
-void cli_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t *ret_running,
+void cli_count_tasks(const Pb__Service *s, const struct object_list *tasks, uint64_t *ret_running,
 		     uint64_t *ret_desired)
 {
 	uint64_t running = 0, desired = 0;
@@ -254,7 +254,7 @@ void cli_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t
 	}
 }
 
-bool cli_count_completed_tasks(const Pb__Service *s, const struct objects *tasks,
+bool cli_count_completed_tasks(const Pb__Service *s, const struct object_list *tasks,
 			       uint64_t *ret_completed, uint64_t *ret_total)
 {
 	const Pb__JobRun *run = s->job != NULL && s->job->n_history > 0
@@ -285,7 +285,7 @@ char *cli_generate_name(const char *image)
 	const char *slash = strrchr(image, '/'), *base = slash != NULL ? slash + 1 : image;
 	size_t len = strcspn(base, ":@");
 	char *name = sw_asprintf("%.*s_%.6s", len < 40 ? (int)len : 40, base,
-				 sw_id(sw_rand_seed()).text + 7);
+				 sw_id_format(sw_rand_seed()).text + 7);
 
 	for (char *c = name; *c != 0; c++)
 		if (*c == '.')

@@ -45,13 +45,14 @@ bool cli_has_template(const struct cli *cli);
 int cli_print_inspect_output(struct cli *cli, const json_t *objects,
 			     struct sw_error *err) SW_MUST_CHECK;
 /** Fetches all objects of a kind. */
-int cli_fetch_all(struct cli *cli, Pb__Kind kind, struct objects *ret,
+int cli_fetch_all(struct cli *cli, Pb__Kind kind, struct object_list *ret,
 		  struct sw_error *err) SW_MUST_CHECK;
 /** Like cli_fetch_all, but limited to a stack, service or node. An ID of 0 disables that filter. */
 int cli_fetch_filtered(struct cli *cli, Pb__Kind kind, uint64_t stack_id, uint64_t service_id,
-		       uint64_t node_id, struct objects *ret, struct sw_error *err) SW_MUST_CHECK;
+		       uint64_t node_id, struct object_list *ret,
+		       struct sw_error *err) SW_MUST_CHECK;
 /** Returns the object with this ID, or NULL. The list must be sorted by ID. */
-void *cli_find_by_id(const struct objects *list, uint64_t id);
+void *cli_find_by_id(const struct object_list *list, uint64_t id);
 /** Converts labels to a JSON object. */
 json_t *cli_labels_to_json(Pb__KeyValue *const *kv, size_t n);
 /**
@@ -60,13 +61,13 @@ json_t *cli_labels_to_json(Pb__KeyValue *const *kv, size_t n);
  */
 char *cli_format_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t);
 /** Counts a service's running and desired tasks. */
-void cli_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t *ret_running,
+void cli_count_tasks(const Pb__Service *s, const struct object_list *tasks, uint64_t *ret_running,
 		     uint64_t *ret_desired);
 /**
  * Reports how many tasks of a job's last run have completed, and how many must complete in total.
  * Returns false if the service is not a job.
  */
-bool cli_count_completed_tasks(const Pb__Service *s, const struct objects *tasks,
+bool cli_count_completed_tasks(const Pb__Service *s, const struct object_list *tasks,
 			       uint64_t *ret_completed, uint64_t *ret_total);
 /**
  * Finds the task that `ref` refers to: an ID or ID prefix, SERVICE.SLOT, SERVICE.NODE for a global
@@ -78,10 +79,10 @@ int cli_find_task_and_connect(struct cli *cli, const char *ref, struct Pb__TaskL
 			      struct rpc_channel **ret_channel, uv_loop_t **ret_loop,
 			      struct sw_error *err) SW_MUST_CHECK;
 /** Prints tasks for `service ps`, `stack ps` and `node ps`. */
-int cli_print_tasks(struct cli *cli, const struct objects *tasks,
+int cli_print_tasks(struct cli *cli, const struct object_list *tasks,
 		    struct sw_error *err) SW_MUST_CHECK;
 /** Sorts the services by name, and prints them as `service ls` does. */
-int cli_print_services(struct cli *cli, const struct objects *services,
+int cli_print_services(struct cli *cli, const struct object_list *services,
 		       struct sw_error *err) SW_MUST_CHECK;
 /** Generates a name from the image's name and a random suffix. The caller frees the result. */
 char *cli_generate_name(const char *image);

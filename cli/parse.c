@@ -214,7 +214,7 @@ bool cli_flag_is_on(const struct cli *cli, const char *name)
 	return value != NULL && !sw_streq(value, "false");
 }
 
-int cli_count_leading_options(int argc, char **argv)
+int cli_count_args_before_command(int argc, char **argv)
 {
 	int i = 0;
 

@@ -155,7 +155,7 @@ static void append_inline(const char *name, const json_t *value, struct sw_buf *
 		sw_buf_addf(out, sw_streq(name, "Mode") ? "%#llo" : "%lld",
 			    json_integer_value(value));
 	else
-		sw_buf_adds(out, json_string_value(value) ?: json_is_true(value) ? "Yes" : "No");
+		sw_buf_add_str(out, json_string_value(value) ?: json_is_true(value) ? "Yes" : "No");
 }
 
 /* Appends each element of an array, or each member of an object, on its own line. */
@@ -165,11 +165,11 @@ static void append_entries(const json_t *value, struct sw_buf *out)
 	json_t *member;
 
 	for (size_t i = 0; i < json_array_size(value); i++) {
-		sw_buf_adds(out, "\n -");
+		sw_buf_add_str(out, "\n -");
 		append_inline("", json_array_get(value, i), out);
 	}
 	json_object_foreach ((json_t *)value, key, member) {
-		sw_buf_adds(out, "\n -");
+		sw_buf_add_str(out, "\n -");
 		append_inline(key, member, out);
 	}
 }
@@ -202,20 +202,20 @@ static void append_line(const struct line *line, const json_t *value, struct sw_
 	size_t data_len = 0;
 
 	if (line->format == HEADING) {
-		sw_buf_adds(out, label);
+		sw_buf_add_str(out, label);
 	} else if (line->format == BASE64) {
 		data = sw_unbase64(json_string_value(value), &data_len);
 		sw_buf_addf(out, "%s\n", label);
 		sw_buf_add(out, data, data_len);
 	} else if (line->format == PLAIN &&
 		   (json_is_object(value) || json_is_object(json_array_get(value, 0)))) {
-		sw_buf_adds(out, label);
+		sw_buf_add_str(out, label);
 		append_entries(value, out);
 	} else {
 		sw_buf_addf(out, "%-*s", VALUE_COLUMN, label);
 		append_value(line->format, value, out);
 	}
-	sw_buf_addc(out, '\n');
+	sw_buf_add_char(out, '\n');
 }
 
 void pretty_print(const char *type, const json_t *object, struct sw_buf *out)

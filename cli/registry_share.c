@@ -19,7 +19,7 @@ int registry_share_credentials(struct cli *cli, const char *host, struct sw_erro
 
 	if (auth == NULL)
 		return 0;
-	rc = cli_client(cli, &c, err);
+	rc = cli_get_client(cli, &c, err);
 	if (rc != 0)
 		return rc;
 	spec.name = (char *)host;

@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-int resolve_parse_policy(const char *text, enum resolve_policy *ret, struct sw_error *err)
+int resolve_policy_from_text(const char *text, enum resolve_policy *ret, struct sw_error *err)
 {
 	static const char *const policy_names[] = {"always", "changed", "never"};
 
@@ -29,7 +29,7 @@ int resolve_parse_policy(const char *text, enum resolve_policy *ret, struct sw_e
  * Finds the deployed service with the same name as `spec`. Returns that service's image if the
  * image is pinned to a digest and has the same tag as the image in `spec`. Otherwise returns NULL.
  */
-static const char *find_deployed_image(const struct objects *deployed_services,
+static const char *find_deployed_image(const struct object_list *deployed_services,
 				       const Pb__ServiceSpec *spec)
 {
 	for (size_t i = 0; i < deployed_services->n_items; i++) {
@@ -75,7 +75,7 @@ static int request_digests(struct cli *cli, const struct sw_strmap *image_names,
 {
 	Pb__ImageResolveRequest *req = sw_new(Pb__ImageResolveRequest);
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	pb__image_resolve_request__init(req);
 	for (size_t i = 0; i < image_names->n_entries; i++) {
@@ -132,7 +132,7 @@ static bool needs_lookup(const char *image, const char *deployed_image, enum res
 }
 
 int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
-		   const struct objects *deployed_services, enum resolve_policy policy,
+		   const struct object_list *deployed_services, enum resolve_policy policy,
 		   struct sw_error *err)
 {
 	struct sw_strmap image_names = {0};
@@ -166,7 +166,7 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 
 int resolve_service_image(struct cli *cli, Pb__ServiceSpec *spec, struct sw_error *err)
 {
-	static const struct objects no_services;
+	static const struct object_list no_services;
 
 	return resolve_images(
 		cli, &spec, 1, &no_services,

@@ -16,19 +16,20 @@ enum resolve_policy {
 };
 
 /** Parses "always", "changed" or "never"; NULL means always. */
-int resolve_parse_policy(const char *text, enum resolve_policy *ret,
-			 struct sw_error *err) SW_MUST_CHECK;
+int resolve_policy_from_text(const char *text, enum resolve_policy *ret,
+			     struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Adds a digest to each image that has none. If a service is in `deployed_services` and its image
- * tag is unchanged, it keeps its digest, unless a lookup shows that the tag now points to another
- * image. If an image can't be resolved, a warning is printed; unless the service already has a
- * digest for that tag, the nodes then pull the image by its tag.
+ * Adds a digest to each image that has none. A service in `deployed_services` keeps its current
+ * digest as long as its tag is the same and no lookup shows that the tag points to another image.
+ *
+ * Prints a warning for each image that can't be resolved. If that leaves a service without a
+ * digest, the nodes will pull its image by tag.
  */
 int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
-		   const struct objects *deployed_services, enum resolve_policy policy,
+		   const struct object_list *deployed_services, enum resolve_policy policy,
 		   struct sw_error *err) SW_MUST_CHECK;
-/** Like resolve_images, for a new service or a changed image; respects `--no-resolve-image`. */
+/** Adds a digest to the image of a single service, unless `--no-resolve-image` was given. */
 int resolve_service_image(struct cli *cli, Pb__ServiceSpec *spec,
 			  struct sw_error *err) SW_MUST_CHECK;
 /**

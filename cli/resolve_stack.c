@@ -17,7 +17,7 @@
 static int warn_about_relative_binds(struct cli *cli, const struct compose_result *loaded_stack,
 				     struct sw_error *err)
 {
-	sw_auto(objects) struct objects nodes = {0};
+	sw_auto(object_list) struct object_list nodes = {0};
 	int rc = loaded_stack->relative_binds ? cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err)
 					      : 0;
 
@@ -32,10 +32,10 @@ static int warn_about_relative_binds(struct cli *cli, const struct compose_resul
 int resolve_images_for_stack(struct cli *cli, const struct compose_result *loaded_stack,
 			     enum resolve_policy policy, struct sw_error *err)
 {
-	sw_auto(objects) struct objects deployed_services = {0};
+	sw_auto(object_list) struct object_list deployed_services = {0};
 	sw_automsg Pb__Stack *stack = NULL;
 	struct client *c;
-	int rc = cli_client(cli, &c, err);
+	int rc = cli_get_client(cli, &c, err);
 
 	if (rc == 0)
 		rc = client_get(c, PB__KIND__KIND_STACK, loaded_stack->spec->name, &stack, err);

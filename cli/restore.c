@@ -115,7 +115,7 @@ int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryDat
 	if (cli_is_remote(cli))
 		return sw_fail(err, SW_EPRECOND,
 			       "a cluster must be restored on the new manager's host, "
-			       "without a context");
+			       "without a remote context");
 	path = state_file_path(cli);
 	rc = passphrase_read(cli, false /* confirm */, &passphrase, err);
 	if (rc == 0)

@@ -423,7 +423,8 @@ static bool network_matches(const ProtobufCMessage *m, const char *value)
 	const Pb__NetworkAttachment *network = (const Pb__NetworkAttachment *)m;
 
 	return sw_streq(network->name, value) ||
-	       (network->network_id != 0 && sw_streq(sw_id(network->network_id).text, value));
+	       (network->network_id != 0 &&
+		sw_streq(sw_id_format(network->network_id).text, value));
 }
 
 static Pb__NetworkAttachment *find_network(const Pb__TaskSpec *t, const char *value)

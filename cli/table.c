@@ -57,13 +57,13 @@ static void align_columns(const char *text, struct sw_buf *out)
 			if (p[cell_len] == '\t' && column < MAX_COLUMNS)
 				for (size_t width = text_width(p, cell_len); width < widths[column];
 				     width++)
-					sw_buf_addc(out, ' ');
+					sw_buf_add_char(out, ' ');
 			p += cell_len;
 			if (*p != '\t')
 				break;
 			p++;
 		}
-		sw_buf_addc(out, '\n');
+		sw_buf_add_char(out, '\n');
 		if (*p == 0)
 			break;
 	}
@@ -79,8 +79,8 @@ static char *column_header(const char *field, size_t field_len, const char *cons
 	for (size_t i = 0; i < field_len; i++) {
 		if (i > 0 && isupper((unsigned char)field[i]) &&
 		    islower((unsigned char)field[i - 1]))
-			sw_buf_addc(&b, ' ');
-		sw_buf_addc(&b, (char)toupper((unsigned char)field[i]));
+			sw_buf_add_char(&b, ' ');
+		sw_buf_add_char(&b, (char)toupper((unsigned char)field[i]));
 	}
 	return sw_buf_take(&b);
 }
@@ -111,9 +111,9 @@ static int render_line(const char *format, const json_t *row, struct sw_buf *b,
 {
 	int rc = template_render(format, row, b, err);
 
-	return rc != 0                ? rc
-	       : sw_buf_addc(b, '\n') ? 0
-				      : sw_fail(err, SW_ETOOBIG, "the output is too large");
+	return rc != 0                    ? rc
+	       : sw_buf_add_char(b, '\n') ? 0
+					  : sw_fail(err, SW_ETOOBIG, "the output is too large");
 }
 
 /* Expands the escapes \t and \n, which a shell passes on literally. */

@@ -41,7 +41,7 @@ struct wait {
 	Pb__Kind removal_kind;
 	uint64_t removal_id;
 	uint64_t deadline_ms;             /* on the monotonic clock */
-	struct outcome_input observed;    /* the latest known services and tasks */
+	struct observed_state observed;   /* the latest known services and tasks */
 	int64_t clock_offset_ms;          /* the managers' clock minus ours */
 	bool still_exists;                /* the object being removed still exists */
 	bool paused, rolled_back, failed; /* each is set if at least one service is in that state */
@@ -120,14 +120,14 @@ static struct board_row progress_row(const struct wait *w, const Pb__Service *s)
 				  .reason = tally.problem_task != NULL && !converged
 						    ? tally.problem_task->message
 						    : "",
-				  .settled = converged};
+				  .converged = converged};
 }
 
 static int compare_by_name(const void *pa, const void *pb)
 {
 	const struct board_row *a = pa, *b = pb;
 
-	return human_natural_compare(a->name, b->name);
+	return human_compare_names(a->name, b->name);
 }
 
 /*
@@ -202,11 +202,11 @@ static void print_why_not_converged(const struct wait *w)
 			    (t->restarting || t->state != PB__TASK_STATE__TASK_RUNNING) &&
 			    t != tally.problem_task)
 				fprintf(stderr, "%s.%u: %s: %s\n", s->spec->name, t->slot,
-					task_state_of(t->state)->name,
+					task_state_info(t->state)->name,
 					t->message[0] != 0 ? t->message : "no reason given yet");
 		if (tally.problem_task != NULL && !outcome_has_converged(&w->observed, s))
 			fprintf(stderr, "%s.%u: %s: %s\n", s->spec->name, tally.problem_task->slot,
-				task_state_of(tally.problem_task->state)->name,
+				task_state_info(tally.problem_task->state)->name,
 				tally.problem_task->message);
 	}
 }
@@ -237,15 +237,15 @@ static void print_log_tails(struct wait *w)
 		struct sw_error ignored;
 
 		/*
-		 * Prefer the task with the most recent problem, provided that it has run
-		 * (running_ms is the time when it first ran) and has no health check.
+		 * Prefer the task with the most recent problem, unless it has a health check or has
+		 * never run. `running_ms` is 0 until a task first runs.
 		 */
 		if (problem_task != NULL && problem_task->running_ms != 0 &&
 		    problem_task->health == PB__TASK_HEALTH__HEALTH_NONE)
 			t = problem_task;
 		if (t == NULL || t->running_ms == 0)
 			continue;
-		id = sw_id(t->id);
+		id = sw_id_format(t->id);
 		req.ref = id.text;
 		req.tail = LOG_TAIL_LINES;
 		fprintf(stderr, "Last output of %s.%u:\n", s->spec->name, t->slot);
@@ -266,7 +266,7 @@ static void apply_event(struct omap *objects, const ProtobufCMessageDescriptor *
 				: omap_remove(objects, omap_id(event->id)));
 }
 
-static void on_snapshot_complete(struct wait *w, int64_t manager_now_ms)
+static void watch_on_snapshot_complete(struct wait *w, int64_t manager_now_ms)
 {
 	w->snapshot_complete = true;
 	w->clock_offset_ms = manager_now_ms - sw_wall_ms();
@@ -274,14 +274,14 @@ static void on_snapshot_complete(struct wait *w, int64_t manager_now_ms)
 		w->observed.watch_start_ms = manager_now_ms;
 }
 
-static void on_watch_event(const ProtobufCMessage *m, void *arg)
+static void watch_on_event(const ProtobufCMessage *m, void *arg)
 {
 	struct wait *w = arg;
 	const Pb__WatchEvent *event = (const Pb__WatchEvent *)m;
 
 	w->needs_redraw = true;
 	if (event->action == PB__WATCH_EVENT__ACTION__SYNC)
-		on_snapshot_complete(w, event->time_ms);
+		watch_on_snapshot_complete(w, event->time_ms);
 	else if (event->kind == PB__KIND__KIND_SERVICE)
 		apply_event(&w->observed.services, &pb__service__descriptor, event);
 	else if (event->kind == PB__KIND__KIND_TASK)
@@ -299,7 +299,7 @@ static void on_watch_event(const ProtobufCMessage *m, void *arg)
 	}
 }
 
-static void on_tick(void *arg)
+static void watch_on_tick(void *arg)
 {
 	struct wait *w = arg;
 
@@ -314,7 +314,7 @@ static void on_tick(void *arg)
 	}
 }
 
-static void on_interrupt(void *arg)
+static void watch_on_interrupt(void *arg)
 {
 	struct wait *w = arg;
 
@@ -337,10 +337,10 @@ static void clear_objects(struct omap *objects)
  */
 static int run_watch(struct wait *w, const Pb__WatchRequest *req, struct sw_error *err)
 {
-	const struct client_stream_ops ops = {.on_message = on_watch_event,
-					      .on_tick = on_tick,
+	const struct client_stream_ops ops = {.on_message = watch_on_event,
+					      .on_tick = watch_on_tick,
 					      .tick_ms = TICK_MS,
-					      .on_interrupt = on_interrupt};
+					      .on_interrupt = watch_on_interrupt};
 	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 1000};
 	int rc;
 
@@ -374,7 +374,7 @@ static int wait_init(struct wait *w, struct cli *cli, struct sw_error *err)
 	w->deadline_ms = sw_mono_ms() + timeout_ms;
 	w->is_terminal = isatty(STDOUT_FILENO) == 1;
 	w->quiet = cli_flag_is_on(cli, "quiet");
-	return rc != 0 ? rc : cli_client(cli, &w->client, err);
+	return rc != 0 ? rc : cli_get_client(cli, &w->client, err);
 }
 
 /* Converts an unsuccessful wait into an error, and sets the matching exit status. */

@@ -125,8 +125,8 @@ static void print_remaining_tasks(const struct drain_wait *d)
 
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;)
 		if (!task_has_ended(t))
-			fprintf(stderr, "task %s: %s, desired state %s\n", sw_id(t->id).text,
-				task_state_of(t->state)->name, task_state_of(t->desired)->name);
+			fprintf(stderr, "task %s: %s, desired state %s\n", sw_id_format(t->id).text,
+				task_state_info(t->state)->name, task_state_info(t->desired)->name);
 }
 
 int wait_until_drained(struct cli *cli, const char *node_ref, struct sw_error *err)
@@ -139,7 +139,7 @@ int wait_until_drained(struct cli *cli, const char *node_ref, struct sw_error *e
 	int rc = wait_parse_timeout(cli, &timeout_ms, err);
 
 	if (rc == 0)
-		rc = cli_client(cli, &d.client, err);
+		rc = cli_get_client(cli, &d.client, err);
 	if (rc == 0)
 		rc = client_get(d.client, PB__KIND__KIND_NODE, node_ref, &node, err);
 	if (rc != 0)

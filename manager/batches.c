@@ -56,16 +56,16 @@ void batches_on_status_request(struct rpc_stream *s, const ProtobufCMessage *msg
 struct pending_batch {
 	struct manager *manager;
 	/* Set to NULL when the batch is abandoned. */
-	void (*cb)(void *arg, int rc, uint64_t leader_index);
+	void (*cb)(void *arg, int rc, uint64_t leader_raft_index);
 	void *arg;
 };
 
-static void batch_finish(struct pending_batch *p, int rc, uint64_t leader_index)
+static void batch_finish(struct pending_batch *p, int rc, uint64_t leader_raft_index)
 {
 	if (p->manager->pending_batch == p)
 		p->manager->pending_batch = NULL;
 	if (p->cb != NULL)
-		p->cb(p->arg, rc, leader_index);
+		p->cb(p->arg, rc, leader_raft_index);
 	free(p);
 }
 
@@ -101,11 +101,11 @@ void batches_on_leader_changed(struct manager *m)
 }
 
 void batches_send(void *arg, const Pb__StatusBatch *batch,
-		  void (*cb)(void *cb_arg, int rc, uint64_t leader_index), void *cb_arg)
+		  void (*cb)(void *cb_arg, int rc, uint64_t leader_raft_index), void *cb_arg)
 {
 	struct manager *m = arg;
 	struct sw_error err = {0};
-	const struct link *leader_link = links_find_leader(m, &err);
+	const struct member_link *leader_link = links_find_leader(m, &err);
 	struct pending_batch *p = sw_new(struct pending_batch);
 	Pb__StatusBatch with_digest = *batch;
 

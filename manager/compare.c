@@ -34,7 +34,8 @@ static void report_divergence(struct manager *m, uint64_t node_id, uint64_t inde
 	       SW_INT("entry", index));
 	events_add(tx, &m->rand,
 		   &(struct event){"node", "diverged", node_id,
-				   n != NULL ? store_name_of(PB__KIND__KIND_NODE, n) : "", reason});
+				   n != NULL ? store_object_name(PB__KIND__KIND_NODE, n) : "",
+				   reason});
 	manager_propose(m, tx, divergence_on_recorded, m);
 	store_tx_free(tx);
 }

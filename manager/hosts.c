@@ -20,7 +20,7 @@ struct probe {
 	uv_tcp_t tcp;
 	uv_connect_t connect;
 	struct sw_timer timeout;
-	struct sw_refcount refcount; /* waits for `tcp` and `timeout` to close */
+	struct sw_refcount refcount; /* drops to zero once `tcp` and `timeout` are closed */
 };
 
 static void probe_on_closed(struct sw_refcount *refcount)
@@ -44,7 +44,7 @@ static void probe_close(struct probe *p)
 	sw_list_remove(&p->link);
 	sw_timer_close(&p->timeout);
 	uv_close((uv_handle_t *)&p->tcp, tcp_on_closed);
-	sw_refcount_when_zero(&p->refcount, probe_on_closed);
+	sw_refcount_call_when_zero(&p->refcount, probe_on_closed);
 }
 
 static void probe_on_connect(uv_connect_t *c, int status)
@@ -100,11 +100,13 @@ static void probe_host(struct manager *m, uint64_t node_id)
 
 void hosts_probe_late_nodes(struct manager *m)
 {
-	uint64_t late[LATE_NODES_MAX];
-	size_t n = m->refcount.closing ? 0 : leader_late_nodes(m->leader, late, LATE_NODES_MAX);
+	uint64_t late_node_ids[LATE_NODES_MAX];
+	size_t n = m->refcount.closing
+			   ? 0
+			   : leader_list_late_nodes(m->leader, late_node_ids, LATE_NODES_MAX);
 
 	for (size_t i = 0; i < n; i++)
-		probe_host(m, late[i]);
+		probe_host(m, late_node_ids[i]);
 }
 
 void hosts_close(struct manager *m)

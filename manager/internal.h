@@ -1,7 +1,7 @@
 /*
- * The state and functions that the files of swarm-managerd share. A "member" is a manager in the
- * Raft group, and a "link" is our pair of connections to another member. The leader makes its
- * decisions in "passes", each of which produces at most one transaction.
+ * State and functions shared by swarm-managerd's source files. A "member" is a manager in the Raft
+ * group, and a "link" is our pair of connections to another member. The leader makes its decisions
+ * in "passes", each of which produces at most one transaction.
  */
 #pragma once
 
@@ -24,7 +24,7 @@
 enum { MAX_MEMBERS = 16, MAX_ADDRESS_BYTES = 128 };
 
 /** The connections to another member. */
-struct link {
+struct member_link {
 	struct manager *manager;
 	uint64_t raft_id;
 	char address[MAX_ADDRESS_BYTES];
@@ -39,7 +39,7 @@ struct link {
 };
 
 /** A callback that runs at the end of this iteration of the event loop. */
-struct deferred {
+struct deferred_callback {
 	struct sw_list link;
 	void (*cb)(void *arg, int rc);
 	void *arg;
@@ -68,33 +68,33 @@ struct manager {
 	struct sw_histogram proposal_latency;   /* covers only our own proposals */
 
 	struct store_watcher watcher;
-	struct sw_deferred next_pass;      /* runs the leader's next pass */
-	struct sw_deferred members_update; /* handles a change to the Raft configuration */
-	struct sw_timer pass_timer;        /* fires when the leader's next pass is due */
-	struct sw_deferred run_deferred;   /* runs the callbacks in `deferred` */
-	struct sw_list deferred;
-	/* (Raft index, 0) -> struct sw_error: our own entries that the store refused to apply */
+	struct sw_deferred next_pass;       /* runs the leader's next pass */
+	struct sw_deferred members_update;  /* handles a change to the Raft configuration */
+	struct sw_timer pass_timer;         /* fires when the leader's next pass is due */
+	struct sw_deferred callback_runner; /* runs `deferred_callbacks` */
+	struct sw_list deferred_callbacks;
+	/* Raft index -> struct sw_error: our own entries that the store refused to apply */
 	struct omap apply_errors;
 	bool is_leader, bootstrapping;
 	uint64_t leaderless_since_ms;    /* monotonic time at which the leader was lost, or 0 */
 	bool was_leaderless_for_long;    /* the latest period without a leader was long */
 	Pb__ManagerBootstrap *bootstrap; /* settings of a cluster yet to be created, or NULL */
 
-	struct omap links;                   /* (Raft ID, 0) -> struct link */
+	struct omap links;                   /* Raft ID -> struct member_link */
 	struct pending_batch *pending_batch; /* reports in flight to the leader, or NULL */
 	struct rpc_channel *join_channel;
-	size_t join_address_index; /* selects the manager in options.join to ask next */
+	size_t join_address_index; /* selects the manager in options.join_addresses to ask next */
 	struct sw_timer join_timer;
 	struct sw_timer removal_timer; /* when to retry removing a member */
 	struct sw_backoff removal_backoff;
 	struct sw_backoff join_backoff;
-	bool joining, removing_member, membership_closed;
+	bool joining, removing_member, membership_shutting_down;
 
 	/* leader only: decides which manager may restart next after an upgrade */
 	struct restart_turns restart_turns;
-	struct omap diverged_nodes; /* (node ID, 0): managers whose state differs from ours */
+	struct omap diverged_nodes; /* node IDs of managers whose state differs from ours */
 	struct sw_list probes;      /* probes of hosts that miss heartbeats */
-	struct sw_strmap zones;     /* name -> struct sw_zone */
+	struct sw_strmap zones;     /* time zone name -> struct sw_zone */
 	void (*close_cb)(void *);
 	void *close_arg;
 };
@@ -139,14 +139,14 @@ void links_close(struct manager *m);
 bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
 			  const char *address);
 /** Returns the member's current address. */
-const char *links_address(const struct manager *m, const struct consensus_member *member);
+const char *links_member_address(const struct manager *m, const struct consensus_member *member);
 /** Implements consensus_transport.send. */
 bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t *p, size_t n);
 /**
  * Returns the link to the leader, or NULL if we are the leader. If there is no leader, returns NULL
  * and sets *err.
  */
-struct link *links_find_leader(const struct manager *m, struct sw_error *err);
+struct member_link *links_find_leader(const struct manager *m, struct sw_error *err);
 /** Like links_find_leader, but returns the channel for calls to the leader. */
 struct rpc_channel *links_leader_channel(void *arg, struct sw_error *err);
 
@@ -154,7 +154,7 @@ struct rpc_channel *links_leader_channel(void *arg, struct sw_error *err);
 void membership_init(struct manager *m);
 void membership_close(struct manager *m);
 void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg);
-/** Asks the managers in options.join for membership, and retries until it is granted. */
+/** Asks the managers in options.join_addresses for membership, and retries until it is granted. */
 void membership_join(struct manager *m);
 /**
  * Removes members whose node is no longer a manager. May be called at any time; does nothing unless
@@ -176,8 +176,8 @@ size_t membership_status(void *arg, Pb__ManagerStatus *out, size_t cap);
  * Schedules a recovery from the loss of quorum, and shuts the program down cleanly. On its next
  * start, this manager creates a new Raft group in which it is the only member.
  */
-int recovery_schedule(void *arg, struct sw_error *err);
-/** Carries out the recovery at startup, if recovery_schedule has requested one. */
+int recovery_schedule_for_next_start(void *arg, struct sw_error *err);
+/** Carries out the recovery at startup, if recovery_schedule_for_next_start has requested one. */
 int recovery_run_if_scheduled(struct manager *m, const char *raft_dir, struct sw_error *err);
 /**
  * Creates the Raft group in `raft_dir` from the backup that `swarmctl init` has put into the state

@@ -32,7 +32,7 @@ const struct rpc_method raft_methods[] = {
 	{0},
 };
 
-static struct link *find_link(const struct manager *m, uint64_t raft_id)
+static struct member_link *find_link(const struct manager *m, uint64_t raft_id)
 {
 	return omap_get(&m->links, omap_id(raft_id));
 }
@@ -41,7 +41,7 @@ static struct link *find_link(const struct manager *m, uint64_t raft_id)
 
 static void outbound_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
-	struct link *l = arg;
+	struct member_link *l = arg;
 
 	(void)s;
 	l->stream = NULL;
@@ -52,14 +52,14 @@ static void outbound_on_end(struct rpc_stream *s, const struct sw_error *status,
 static const struct rpc_stream_ops outbound_ops = {.on_end = outbound_on_end};
 
 /* Opens the outgoing stream and sends its first frame, which identifies us. */
-static bool open_stream(struct link *l)
+static bool open_stream(struct member_link *l)
 {
 	Pb__RaftFrame hello = PB__RAFT_FRAME__INIT;
 	struct rpc_stream *s =
 		rpc_call(l->channel, &raft_methods[RAFT_STREAM], 0, &outbound_ops, l);
 
 	hello.raft_id = l->manager->raft_id;
-	hello.address = (char *)l->manager->options.advertise;
+	hello.address = (char *)l->manager->options.advertise_address;
 	hello.receiver_id = l->raft_id;
 	l->stream = s;
 	return rpc_stream_send(s, &hello.base);
@@ -69,7 +69,7 @@ static bool open_stream(struct link *l)
 
 static void link_on_state(struct rpc_channel *c, bool up, const struct sw_error *reason, void *arg)
 {
-	struct link *l = arg;
+	struct member_link *l = arg;
 
 	(void)c;
 	if (!up && reason->code != SW_ECANCELED && !l->manager->refcount.closing &&
@@ -83,12 +83,12 @@ static void link_on_state(struct rpc_channel *c, bool up, const struct sw_error 
  */
 static int admit_link_peer(void *arg, struct rpc_peer *peer, struct sw_error *err)
 {
-	return ca_admit(((struct link *)arg)->manager->ca, peer, err);
+	return ca_admit(((struct member_link *)arg)->manager->ca, peer, err);
 }
 
-static struct link *link_add(struct manager *m, uint64_t raft_id, const char *address)
+static struct member_link *link_add(struct manager *m, uint64_t raft_id, const char *address)
 {
-	struct link *l = sw_new(struct link);
+	struct member_link *l = sw_new(struct member_link);
 	struct rpc_channel_options options = {
 		.address = address,
 		.tls = m->tls,
@@ -113,7 +113,7 @@ static struct link *link_add(struct manager *m, uint64_t raft_id, const char *ad
 
 static void link_on_closed(void *arg)
 {
-	struct link *l = arg;
+	struct member_link *l = arg;
 	struct manager *m = l->manager;
 
 	if (--l->n_closing > 0)
@@ -122,7 +122,7 @@ static void link_on_closed(void *arg)
 	sw_refcount_release(&m->refcount);
 }
 
-static void link_remove(struct link *l)
+static void link_remove(struct member_link *l)
 {
 	omap_remove(&l->manager->links, omap_id(l->raft_id));
 	sw_refcount_acquire(&l->manager->refcount);
@@ -131,9 +131,9 @@ static void link_remove(struct link *l)
 	rpc_channel_close(l->channel, link_on_closed, l);
 }
 
-const char *links_address(const struct manager *m, const struct consensus_member *member)
+const char *links_member_address(const struct manager *m, const struct consensus_member *member)
 {
-	const struct link *l = find_link(m, member->raft_id);
+	const struct member_link *l = find_link(m, member->raft_id);
 
 	return l != NULL ? l->address : member->address;
 }
@@ -141,7 +141,7 @@ const char *links_address(const struct manager *m, const struct consensus_member
 bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t *p, size_t n)
 {
 	struct manager *m = arg;
-	struct link *l = find_link(m, raft_id);
+	struct member_link *l = find_link(m, raft_id);
 	Pb__RaftFrame frame = PB__RAFT_FRAME__INIT;
 
 	/* There is no link yet if the member appears only in an uncommitted configuration. */
@@ -156,9 +156,9 @@ bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t 
 }
 
 /* Replaces the link with a new one if the address has changed. */
-static void link_move(struct link *l, const char *address)
+static void link_move(struct member_link *l, const char *address)
 {
-	struct link *moved;
+	struct member_link *moved;
 
 	if (sw_streq(l->address, address))
 		return;
@@ -178,7 +178,7 @@ static void link_move(struct link *l, const char *address)
 static void apply_configured_address(struct manager *m, const struct consensus_member *member,
 				     uint64_t conf_index)
 {
-	struct link *l = find_link(m, member->raft_id);
+	struct member_link *l = find_link(m, member->raft_id);
 	bool changed;
 
 	if (l == NULL)
@@ -198,7 +198,7 @@ void links_update(struct manager *m)
 	sw_auto(omap) struct omap obsolete = {0};
 	struct omap_iter it = omap_begin(&m->links);
 
-	for (struct link *l; (l = omap_next(&it)) != NULL;)
+	for (struct member_link *l; (l = omap_next(&it)) != NULL;)
 		omap_set(&obsolete, it.key, l);
 	for (size_t i = 0; i < n; i++) {
 		omap_remove(&obsolete, omap_id(members[i].raft_id));
@@ -210,15 +210,15 @@ void links_update(struct manager *m)
 	 * links to the managers that have sent it frames.
 	 */
 	it = omap_begin(&obsolete);
-	for (struct link *l; n > 0 && (l = omap_next(&it)) != NULL;)
+	for (struct member_link *l; n > 0 && (l = omap_next(&it)) != NULL;)
 		link_remove(l);
 }
 
-struct link *links_find_leader(const struct manager *m, struct sw_error *err)
+struct member_link *links_find_leader(const struct manager *m, struct sw_error *err)
 {
 	const char *address;
 	uint64_t leader_id = consensus_leader_id(m->consensus, &address);
-	struct link *l = leader_id != 0 ? find_link(m, leader_id) : NULL;
+	struct member_link *l = leader_id != 0 ? find_link(m, leader_id) : NULL;
 
 	if (m->is_leader)
 		return NULL;
@@ -231,7 +231,7 @@ struct link *links_find_leader(const struct manager *m, struct sw_error *err)
 
 struct rpc_channel *links_leader_channel(void *arg, struct sw_error *err)
 {
-	const struct link *l = links_find_leader(arg, err);
+	const struct member_link *l = links_find_leader(arg, err);
 
 	return l != NULL ? l->call_channel : NULL;
 }
@@ -265,7 +265,7 @@ static bool is_raft_id_of_node(const struct manager *m, uint64_t node_id, uint64
 /* Switches to the address that the member itself has announced. */
 static void apply_announced_address(struct manager *m, uint64_t raft_id, const char *address)
 {
-	struct link *l = find_link(m, raft_id);
+	struct member_link *l = find_link(m, raft_id);
 	uint64_t term;
 
 	if (l == NULL)
@@ -300,7 +300,7 @@ static bool refuse_former_member(const struct manager *m, struct rpc_stream *s)
 	if (rpc_stream_peer(s)->role == RPC_ROLE_MANAGER)
 		return false;
 	sw_fail(&err, m->is_leader ? SW_EREVOKED : SW_EDENIED, "node %s is not a manager",
-		sw_id(rpc_stream_peer(s)->node_id).text);
+		sw_id_format(rpc_stream_peer(s)->node_id).text);
 	rpc_stream_finish(s, &err);
 	return true;
 }
@@ -371,7 +371,7 @@ void links_close(struct manager *m)
 {
 	for (;;) {
 		struct omap_iter it = omap_begin(&m->links);
-		struct link *l = omap_next(&it);
+		struct member_link *l = omap_next(&it);
 
 		if (l == NULL)
 			return;

@@ -130,10 +130,10 @@ int main(int argc, char **argv)
 	keyfile_init(disk_key_path);
 	manager_options.state_dir = state_dir;
 	manager_options.identity_dir = identity_dir;
-	manager_options.socket = socket_path;
-	manager_options.listen = listen;
-	manager_options.advertise = advertise != NULL ? advertise : listen;
-	manager_options.join = join;
+	manager_options.socket_path = socket_path;
+	manager_options.listen_address = listen;
+	manager_options.advertise_address = advertise != NULL ? advertise : listen;
+	manager_options.join_addresses = join;
 	uv_loop_init(&program.loop);
 	if (manager_new(&program.loop, &manager_options, &program.manager, &err) != 0) {
 		sw_err("manager can't start", SW_ERR(&err));
@@ -143,8 +143,9 @@ int main(int argc, char **argv)
 	install_signal(&program, &program.sigint, SIGINT, main_on_stop_signal);
 	install_signal(&program, &program.sighup, SIGHUP, main_on_sighup);
 	mask_sighup(SIG_UNBLOCK);
-	sw_info("manager started", SW_STR("listen", manager_options.listen),
-		SW_STR("advertise", manager_options.advertise), SW_STR("version", SW_VERSION));
+	sw_info("manager started", SW_STR("listen", manager_options.listen_address),
+		SW_STR("advertise", manager_options.advertise_address),
+		SW_STR("version", SW_VERSION));
 	sw_stall_detector_start(&program.stall_detector, &program.loop);
 	(void)sw_mark_loop_thread(true);
 	uv_run(&program.loop, UV_RUN_DEFAULT);

@@ -26,12 +26,12 @@ enum { LONG_LEADERLESS_MS = 5000 };
 
 /* ---- deferred callbacks ---- */
 
-static void manager_on_run_deferred(struct sw_deferred *l)
+static void callback_runner_on_run(struct sw_deferred *l)
 {
-	struct manager *m = container_of(l, struct manager, run_deferred);
+	struct manager *m = container_of(l, struct manager, callback_runner);
 
-	for (struct sw_list *link; (link = sw_list_pop(&m->deferred)) != NULL;) {
-		struct deferred *d = sw_list_entry(link, struct deferred, link);
+	for (struct sw_list *link; (link = sw_list_pop(&m->deferred_callbacks)) != NULL;) {
+		struct deferred_callback *d = sw_list_entry(link, struct deferred_callback, link);
 
 		d->cb(d->arg, d->rc);
 		free(d);
@@ -40,11 +40,11 @@ static void manager_on_run_deferred(struct sw_deferred *l)
 
 void manager_defer(struct manager *m, void (*cb)(void *arg, int rc), void *arg, int rc)
 {
-	struct deferred *d = sw_new(struct deferred);
+	struct deferred_callback *d = sw_new(struct deferred_callback);
 
-	*d = (struct deferred){.cb = cb, .arg = arg, .rc = rc};
-	sw_list_append(&m->deferred, &d->link);
-	sw_deferred_schedule(&m->run_deferred);
+	*d = (struct deferred_callback){.cb = cb, .arg = arg, .rc = rc};
+	sw_list_append(&m->deferred_callbacks, &d->link);
+	sw_deferred_schedule(&m->callback_runner);
 }
 
 /* ---- proposals ---- */
@@ -254,7 +254,7 @@ static void maybe_bootstrap(struct manager *m)
 		.cert = m->cert,
 		.ca_cert = ca_cert,
 		.ca_key = ca_key,
-		.manager_address = m->options.advertise,
+		.manager_address = m->options.advertise_address,
 		.address_pools = pools,
 		.subnet_size = m->bootstrap->subnet_size,
 		.vxlan_port = m->bootstrap->vxlan_port,
@@ -331,13 +331,13 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 							 store_cluster(m->store), &err) != 0)
 		manager_fatal(m, &err);
 	if (is_leader && !m->is_leader) {
-		leader_begin(m->leader, sw_mono_ms());
+		leader_begin_term(m->leader, sw_mono_ms());
 		restart_turns_on_elected(&m->restart_turns, sw_mono_ms());
 		forget_diverged_managers(m);
 		if (m->was_leaderless_for_long)
 			leader_allow_reconnect_time(m->leader);
 	} else if (!is_leader && m->is_leader) {
-		leader_end(m->leader);
+		leader_end_term(m->leader);
 		cluster_metrics_fini(&m->cluster_metrics);
 	}
 	if (leader_id != 0)
@@ -412,7 +412,7 @@ static void manager_on_store_change(void *arg, const struct store_change *c, uin
 	(void)index;
 	schedule_pass_if_needed(m);
 	if (m->is_leader)
-		cluster_metrics_count_change(&m->cluster_metrics, c);
+		cluster_metrics_on_change(&m->cluster_metrics, c);
 	if (c->kind == PB__KIND__KIND_NODE && c->new != NULL &&
 	    ((const Pb__Node *)c->new)->raft_id != 0 && !m->refcount.closing)
 		membership_reconcile(m);
@@ -448,7 +448,7 @@ static int create_group(struct manager *m, const char *raft_dir, struct sw_error
 	if (rc == 0 && m->bootstrap->term != 0) /* `term` is set only when restoring a backup */
 		rc = recovery_restore_backup(m, temp_dir, err);
 	else if (rc == 0)
-		rc = consensus_bootstrap(temp_dir, m->raft_id, m->options.advertise, err);
+		rc = consensus_bootstrap(temp_dir, m->raft_id, m->options.advertise_address, err);
 	return rc == 0 ? sw_rename(temp_dir, raft_dir, err) : rc;
 }
 
@@ -489,7 +489,7 @@ static int open_consensus(struct manager *m, struct sw_error *err)
 	const struct consensus_options options = {
 		.dir = dir,
 		.raft_id = m->raft_id,
-		.address = m->options.advertise,
+		.address = m->options.advertise_address,
 		.fsm = {.apply = fsm_apply,
 			.snapshot_begin = fsm_snapshot_begin,
 			.snapshot_next = fsm_snapshot_next,
@@ -551,7 +551,7 @@ static void create_components(struct manager *m)
 		.list_managers = membership_status,
 		.leader_channel = links_leader_channel,
 		.get_last_entry = get_last_entry,
-		.recover = recovery_schedule,
+		.recover = recovery_schedule_for_next_start,
 		.read_barrier = read_barrier,
 		.find_zone = zones_get,
 		.self_node_id = m->node_id,
@@ -562,7 +562,7 @@ static void create_components(struct manager *m)
 	const struct dispatcher_env dispatcher_env = {
 		.store = m->store,
 		.loop = m->loop,
-		.report = batches_send,
+		.send_reports = batches_send,
 		.get_manager_addresses = membership_addresses,
 		.arg = m,
 	};
@@ -602,9 +602,9 @@ static int open_server(struct manager *m, struct sw_error *err)
 	int rc;
 
 	m->server = rpc_server_new(m->loop, &options);
-	rc = rpc_server_listen_tls(m->server, m->options.listen, m->tls, err);
+	rc = rpc_server_listen_tls(m->server, m->options.listen_address, m->tls, err);
 	if (rc == 0)
-		rc = rpc_server_listen_unix(m->server, m->options.socket, 0660, err);
+		rc = rpc_server_listen_unix(m->server, m->options.socket_path, 0660, err);
 	return rc;
 }
 
@@ -618,13 +618,13 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 	m->options = *options;
 	m->leaderless_since_ms = sw_mono_ms();
 	sw_rand_init(&m->rand, sw_rand_seed());
-	sw_list_init(&m->deferred);
+	sw_list_init(&m->deferred_callbacks);
 	sw_list_init(&m->probes);
 	m->store = store_new();
 	m->leader = leader_new(m->store, sw_rand_seed());
 	leader_set_time_zone_source(m->leader, zones_get, m);
 	sw_deferred_init(&m->next_pass, loop, &m->refcount, manager_on_pass);
-	sw_deferred_init(&m->run_deferred, loop, &m->refcount, manager_on_run_deferred);
+	sw_deferred_init(&m->callback_runner, loop, &m->refcount, callback_runner_on_run);
 	sw_deferred_init(&m->members_update, loop, &m->refcount, manager_on_members_update);
 	sw_timer_init(&m->pass_timer, loop, &m->refcount, manager_on_pass_timer);
 	m->watcher = (struct store_watcher){
@@ -682,14 +682,14 @@ static void consensus_on_closed(void *arg)
 {
 	struct manager *m = arg;
 
-	manager_on_run_deferred(&m->run_deferred);
+	callback_runner_on_run(&m->callback_runner);
 	store_unwatch(m->store, &m->watcher);
 	sw_deferred_close(&m->next_pass);
-	sw_deferred_close(&m->run_deferred);
+	sw_deferred_close(&m->callback_runner);
 	sw_deferred_close(&m->members_update);
 	sw_timer_close(&m->pass_timer);
 	sw_timer_close(&m->cert_timer);
-	sw_refcount_when_zero(&m->refcount, manager_on_all_closed);
+	sw_refcount_call_when_zero(&m->refcount, manager_on_all_closed);
 }
 
 static void control_on_closed(void *arg)

@@ -11,12 +11,12 @@
 struct manager;
 
 struct manager_options {
-	const char *state_dir;    /* contains raft/, raft-id and bootstrap */
-	const char *identity_dir; /* contains this node's cert.pem, key.pem and ca.pem */
-	const char *socket;       /* Unix socket for local operators */
-	const char *listen;       /* address:port */
-	const char *advertise;    /* address:port at which others reach us */
-	char *const *join;        /* NULL-terminated array of manager addresses to join through */
+	const char *state_dir;         /* contains raft/, raft-id and bootstrap */
+	const char *identity_dir;      /* contains this node's cert.pem, key.pem and ca.pem */
+	const char *socket_path;       /* Unix socket for local operators */
+	const char *listen_address;    /* address:port */
+	const char *advertise_address; /* address:port at which others reach us */
+	char *const *join_addresses;   /* managers to join through; NULL-terminated */
 	/**
 	 * Called when the manager can't continue or has been removed from the Raft group. The
 	 * process should exit.

@@ -1,14 +1,15 @@
 /*
- * Maintains the members of the Raft group and their addresses. Every manager asks to join when it
- * starts. A new manager becomes a member. For an existing member, the leader records the current
- * address and the highest cluster level (version of the data format; see proto/level.h) that the
- * member supports. The request may go to any manager, which records the caller's address and
- * forwards the call to the leader, if there is one. A node that should no longer be a manager is
- * removed from the group.
+ * Keeps track of the members of the Raft group and their addresses.
  *
- * Each node has a row (a record) in the store, and these rows are the desired state. A member whose
- * Raft ID appears in no row is an orphan, and is removed. A manager that has lost its state
- * therefore joins with a new Raft ID, and the member with its old ID is removed.
+ * Every manager sends a join request when it starts. It may send the request to any manager, which
+ * notes the caller's address and forwards the request to the leader, if there is one. The leader
+ * adds the caller to the group, unless it is already a member. The leader also stores the caller's
+ * address and the highest cluster level that the caller supports. A cluster level is a version of
+ * the data format (see proto/level.h).
+ *
+ * The node objects in the store determine who should be a member. A demoted node is removed from
+ * the group. So is an orphan: a member whose Raft ID is not in any node object. For example, a
+ * manager that has lost its state rejoins with a new Raft ID, so the old member becomes an orphan.
  */
 #include "manager/internal.h"
 
@@ -26,7 +27,7 @@ enum { JOIN_TIMEOUT_MS = 30000, NEXT_MANAGER_DELAY_MS = 100 };
 
 static const char *membership_failure_text(int rc)
 {
-	return rc == SW_ETIMEOUT   ? "timed out; membership changes wait for unreachable managers, "
+	return rc == SW_ETIMEOUT   ? "timed out; unreachable managers block membership changes, "
 				     "so start or demote them first"
 	       : rc == SW_EPRECOND ? "another membership change is in progress"
 				   : sw_code_text(rc);
@@ -58,7 +59,7 @@ static void join_finish(struct join *j, const struct sw_error *err)
 	free(j);
 }
 
-/* Records the caller's Raft ID, level and address in its node's row. */
+/* Records the caller's Raft ID, level and address in its node object. */
 static void record_member(struct join *j, void (*cb)(void *arg, int rc, const struct sw_error *err))
 {
 	struct manager *m = j->manager;
@@ -73,8 +74,8 @@ static void record_member(struct join *j, void (*cb)(void *arg, int rc, const st
 	store_tx_free(tx);
 }
 
-/* The row of an existing member has been updated, which completes the request. */
-static void join_on_row_updated(void *arg, int rc, const struct sw_error *err)
+/* An existing member's node object has been updated, which completes the request. */
+static void join_on_node_updated(void *arg, int rc, const struct sw_error *err)
 {
 	join_finish(arg, rc != 0 ? err : NULL);
 }
@@ -93,13 +94,13 @@ static void join_on_added(void *arg, int rc, uint64_t index)
 	}
 	sw_info(j->has_moved ? "member has moved" : "member added", SW_STR("address", j->address));
 	if (j->has_moved && store_node(j->manager->store, j->node_id) != NULL)
-		record_member(j, join_on_row_updated);
+		record_member(j, join_on_node_updated);
 	else
 		join_finish(j, NULL);
 }
 
 /*
- * A new member is added to the group only after it has been recorded in its node's row; otherwise
+ * A new member is added to the group only after it has been recorded in its node object; otherwise
  * membership_reconcile would remove it as an orphan.
  */
 static void join_on_new_member_recorded(void *arg, int rc, const struct sw_error *err)
@@ -113,16 +114,16 @@ static void join_on_new_member_recorded(void *arg, int rc, const struct sw_error
 				     j);
 }
 
-static void join_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void join_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s;
 	(void)status;
 	((struct join *)arg)->stream = NULL;
 }
 
-static const struct rpc_stream_ops join_ops = {.on_end = join_on_end};
+static const struct rpc_stream_ops join_ops = {.on_end = join_on_stream_end};
 
-/* Returns the member with that Raft ID, or a zeroed struct if there is none. */
+/* Returns the member with the given Raft ID, or a zeroed struct if there is none. */
 static struct consensus_member find_member(const struct manager *m, uint64_t raft_id)
 {
 	struct consensus_member members[MAX_MEMBERS];
@@ -157,8 +158,8 @@ static int check_join(const struct manager *m, const Pb__Node *n, const Pb__Raft
 }
 
 /*
- * A call is forwarded only once; otherwise it could loop between two managers that disagree about
- * who the leader is.
+ * A call is forwarded at most once; otherwise it could loop between two managers that disagree
+ * about who the leader is.
  */
 static void forward_to_leader(struct manager *m, struct rpc_stream *s, const ProtobufCMessage *msg)
 {
@@ -200,9 +201,9 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	j->raft_id = req->raft_id;
 	j->level = req->level;
 	snprintf(j->address, sizeof j->address, "%s", req->address);
-	/* The caller is up, so another manager may now restart. */
-	restart_turns_finish(&m->restart_turns, node_id);
-	/* A member whose Raft ID is not in its node's row must join like a new one. */
+	/* Managers take turns to restart. The caller is running again, so its turn is over. */
+	restart_turns_end_turn(&m->restart_turns, node_id);
+	/* A member whose Raft ID is not in its node object is treated as a new member. */
 	member.voter &= n->raft_id == req->raft_id;
 	if (member.voter && sw_streq(member.address, req->address) &&
 	    sw_streq(n->manager_address, req->address) && n->manager_level == req->level) {
@@ -212,7 +213,7 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	(void)links_record_address(m, node_id, req->raft_id, req->address);
 	rpc_stream_set_ops(s, &join_ops, j);
 	if (member.voter && sw_streq(member.address, req->address)) {
-		record_member(j, join_on_row_updated);
+		record_member(j, join_on_node_updated);
 		return;
 	}
 	j->has_moved = member.voter;
@@ -230,9 +231,9 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
  */
 static void schedule_join_retry(struct manager *m)
 {
-	bool end_of_round = m->join_address_index % sw_strv_len(m->options.join) == 0;
+	bool end_of_round = m->join_address_index % sw_strv_len(m->options.join_addresses) == 0;
 
-	if (!m->membership_closed)
+	if (!m->membership_shutting_down)
 		sw_timer_set(&m->join_timer, end_of_round
 						     ? sw_backoff_next(&m->join_backoff, &m->rand)
 						     : NEXT_MANAGER_DELAY_MS);
@@ -257,7 +258,7 @@ static void join_on_reply(const ProtobufCMessage *reply, const struct sw_error *
 	struct manager *m = arg;
 
 	m->joining = false;
-	if (m->membership_closed)
+	if (m->membership_shutting_down)
 		return;
 	drop_join_channel(m);
 	if (reply != NULL) {
@@ -277,18 +278,18 @@ static void join_on_timer(struct sw_timer *t)
 
 void membership_join(struct manager *m)
 {
-	size_t n = sw_strv_len(m->options.join);
+	size_t n = sw_strv_len(m->options.join_addresses);
 	Pb__RaftJoinRequest req = PB__RAFT_JOIN_REQUEST__INIT;
 
 	if (n == 0 || m->joining)
 		return;
 	/* Each attempt goes to the next manager in the list. */
 	const struct rpc_channel_options options = {
-		.address = m->options.join[m->join_address_index++ % n],
+		.address = m->options.join_addresses[m->join_address_index++ % n],
 		.tls = m->tls,
 		.connect_timeout_ms = 1000,
 		.fail_fast = true};
-	req.address = (char *)m->options.advertise;
+	req.address = (char *)m->options.advertise_address;
 	req.raft_id = m->raft_id;
 	req.level = highest_supported_level;
 	m->joining = true;
@@ -309,7 +310,7 @@ void membership_init(struct manager *m)
 
 void membership_close(struct manager *m)
 {
-	m->membership_closed = true;
+	m->membership_shutting_down = true;
 	drop_join_channel(m);
 	sw_timer_close(&m->join_timer);
 	sw_timer_close(&m->removal_timer);
@@ -322,7 +323,7 @@ static void removal_on_done(void *arg, int rc, const struct sw_error *err)
 	struct manager *m = arg;
 
 	m->removing_member = false;
-	if (m->membership_closed)
+	if (m->membership_shutting_down)
 		return;
 	if (rc == 0) {
 		sw_backoff_reset(&m->removal_backoff);
@@ -349,7 +350,7 @@ static void removal_on_timer(struct sw_timer *t)
 	membership_reconcile(container_of(t, struct manager, removal_timer));
 }
 
-/* Clears the Raft ID and address in the row of a node that has left the group. */
+/* Clears the Raft ID and address of a node that has left the group. */
 static void clear_membership(struct manager *m, const Pb__Node *n)
 {
 	struct store_tx *tx = store_tx_new(m->store, sw_wall_ms());
@@ -383,7 +384,7 @@ void membership_reconcile(struct manager *m)
 	struct store_iter it = {0};
 	uint64_t id_to_remove;
 
-	if (!m->is_leader || m->removing_member || m->membership_closed)
+	if (!m->is_leader || m->removing_member || m->membership_shutting_down)
 		return;
 	id_to_remove = find_orphan(m);
 	for (const struct store_object *object;
@@ -419,8 +420,9 @@ char **membership_addresses(void *arg)
 	char **addresses = NULL;
 
 	for (size_t i = 0; i < n; i++)
-		addresses = sw_strv_add(addresses, members[i].self ? m->options.advertise
-								   : links_address(m, &members[i]));
+		addresses = sw_strv_add(addresses, members[i].self
+							   ? m->options.advertise_address
+							   : links_member_address(m, &members[i]));
 	return addresses;
 }
 

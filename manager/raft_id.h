@@ -1,8 +1,9 @@
 /*
- * A manager's Raft ID, which is stored beside its Raft log. A manager that is removed from the Raft
- * group retires its ID, and starts again with a new ID and an empty log. When a node is demoted,
- * its agent normally deletes the manager's state folder, and the ID with it. Retiring the ID is
- * still necessary, because the node may be promoted again before the folder is deleted.
+ * Stores a manager's Raft ID next to its Raft log. A manager that is removed from the Raft group
+ * retires its ID, and starts again with a new ID and an empty log.
+ *
+ * When a node is demoted, its agent deletes the manager's state folder, which contains the ID. That
+ * alone is not enough, because the node may be promoted again before the folder is deleted.
  */
 #pragma once
 

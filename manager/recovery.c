@@ -71,12 +71,12 @@ static int recovery_restore_snapshot(void *arg, uint64_t index, const uint8_t *d
 
 static void add_own_node(const struct manager *m, struct store_tx *tx)
 {
-	const Pb__Cluster *c = store_cluster(store_tx_store(tx));
+	const Pb__Cluster *c = store_cluster(store_tx_get_store(tx));
 	const struct ca_bootstrap params = {.node_id = m->node_id,
 					    .raft_id = m->raft_id,
 					    .cert = m->cert,
 					    .ca_number = c != NULL ? c->ca_number : 0,
-					    .manager_address = m->options.advertise};
+					    .manager_address = m->options.advertise_address};
 
 	ca_add_first_manager(tx, &params);
 }
@@ -112,7 +112,8 @@ static void recovery_on_new_group(void *arg, uint64_t index)
 		 * state.
 		 */
 		edited->manager_cert_signed_ms = store_tx_now(tx);
-		if (r->lost_ids != NULL && strstr(r->lost_ids, sw_id(object->id).text) == NULL)
+		if (r->lost_ids != NULL &&
+		    strstr(r->lost_ids, sw_id_format(object->id).text) == NULL)
 			continue;
 		/* A lost node is marked as down, so that its tasks are replaced at once. */
 		edited->state = PB__NODE_STATE__NODE_DOWN;
@@ -136,7 +137,7 @@ static char *marker_path(const struct manager *m)
 }
 
 /* Writes the marker and makes the manager exit. `arg` points to the manager. */
-int recovery_schedule(void *arg, struct sw_error *err)
+int recovery_schedule_for_next_start(void *arg, struct sw_error *err)
 {
 	SW_ALLOW_BLOCKING(); /* this is rare, and the file is small */
 	sw_autofree char *path = marker_path(arg);
@@ -147,7 +148,7 @@ int recovery_schedule(void *arg, struct sw_error *err)
 
 	for (size_t i = 0; i < n; i++)
 		if (!managers[i].reachable)
-			sw_buf_addf(&lost_ids, "%s\n", sw_id(managers[i].node_id).text);
+			sw_buf_addf(&lost_ids, "%s\n", sw_id_format(managers[i].node_id).text);
 	rc = sw_write_file(path, lost_ids.data, lost_ids.len, 0600, err);
 	sw_buf_fini(&lost_ids);
 	if (rc == 0)
@@ -193,7 +194,7 @@ int recovery_run_if_scheduled(struct manager *m, const char *raft_dir, struct sw
 		return 0;
 	r.lost_ids = marker;
 	r.store = store_new();
-	rc = consensus_recover(raft_dir, m->raft_id, m->options.advertise, &fsm,
+	rc = consensus_recover(raft_dir, m->raft_id, m->options.advertise_address, &fsm,
 			       recovery_on_new_group, err);
 	store_free(r.store);
 	if (rc == 0)
@@ -226,7 +227,7 @@ int recovery_restore_backup(struct manager *m, const char *raft_dir, struct sw_e
 	if (rc == 0)
 		rc = store_restore(r.store, state, n, err);
 	if (rc == 0)
-		rc = consensus_create_group(raft_dir, m->raft_id, m->options.advertise,
+		rc = consensus_create_group(raft_dir, m->raft_id, m->options.advertise_address,
 					    store_index(r.store), m->bootstrap->term, &fsm,
 					    recovery_on_new_group, err);
 	if (state != NULL)

@@ -64,11 +64,11 @@ uint32_t addr_embedded_ipv4(const struct in6_addr *a)
 
 /* ---- bindings: the address and interface on which a port is published ---- */
 
-bool addr_bind_parse(const char *address_text, const char *interface, struct addr_bind *ret)
+bool addr_binding_parse(const char *address_text, const char *interface, struct addr_binding *ret)
 {
 	struct in_addr ipv4;
 
-	*ret = (struct addr_bind){.any_address = sw_is_empty(address_text)};
+	*ret = (struct addr_binding){.any_address = sw_is_empty(address_text)};
 	if (!sw_is_empty(interface) && !sw_is_interface_name(interface))
 		return false;
 	if (!sw_is_empty(interface))
@@ -81,7 +81,7 @@ bool addr_bind_parse(const char *address_text, const char *interface, struct add
 	return true;
 }
 
-bool addr_bind_covers_family(const struct addr_bind *b, enum addr_family family)
+bool addr_binding_covers_family(const struct addr_binding *b, enum addr_family family)
 {
 	return b->any_address || IN6_IS_ADDR_V4MAPPED(&b->address) == (family == ADDR_IPV4);
 }
@@ -94,12 +94,12 @@ static bool is_unspecified(const struct in6_addr *a)
 				       : IN6_IS_ADDR_UNSPECIFIED(a);
 }
 
-bool addr_bind_is_specific(const struct addr_bind *b)
+bool addr_binding_is_specific(const struct addr_binding *b)
 {
 	return !b->any_address && !is_unspecified(&b->address);
 }
 
-struct addr_text addr_bind_text(const struct addr_bind *b)
+struct addr_text addr_binding_text(const struct addr_binding *b)
 {
 	struct addr_text t;
 
@@ -110,13 +110,13 @@ struct addr_text addr_bind_text(const struct addr_bind *b)
 	return t;
 }
 
-bool addr_bind_equal(const struct addr_bind *a, const struct addr_bind *b)
+bool addr_binding_equal(const struct addr_binding *a, const struct addr_binding *b)
 {
 	return a->any_address == b->any_address && IN6_ARE_ADDR_EQUAL(&a->address, &b->address) &&
 	       strcmp(a->interface, b->interface) == 0;
 }
 
-bool addr_bind_conflicts(const struct addr_bind *a, const struct addr_bind *b)
+bool addr_binding_conflicts(const struct addr_binding *a, const struct addr_binding *b)
 {
 	if (a->interface[0] != 0 && b->interface[0] != 0 && strcmp(a->interface, b->interface) != 0)
 		return false;

@@ -34,7 +34,7 @@ struct in6_addr addr_to_v4_mapped(uint32_t address);
 uint32_t addr_embedded_ipv4(const struct in6_addr *a);
 
 /** A binding: the address and interface on which a port is published. */
-struct addr_bind {
+struct addr_binding {
 	bool any_address; /* every IPv4 and IPv6 address; `address` is then unused */
 	/*
 	 * An IPv4 address is stored as ::ffff:a.b.c.d. The unspecified address (0.0.0.0 or ::)
@@ -48,12 +48,12 @@ struct addr_bind {
  * Parses a binding. An empty `address_text` means any address, and an empty `interface` means any
  * interface. Returns false if either is invalid.
  */
-bool addr_bind_parse(const char *address_text, const char *interface, struct addr_bind *ret);
-bool addr_bind_covers_family(const struct addr_bind *b, enum addr_family family);
+bool addr_binding_parse(const char *address_text, const char *interface, struct addr_binding *ret);
+bool addr_binding_covers_family(const struct addr_binding *b, enum addr_family family);
 /** Whether the binding is to a single address rather than to all addresses of a family. */
-bool addr_bind_is_specific(const struct addr_bind *b);
+bool addr_binding_is_specific(const struct addr_binding *b);
 /** The bound address as text. */
-struct addr_text addr_bind_text(const struct addr_bind *b);
-bool addr_bind_equal(const struct addr_bind *a, const struct addr_bind *b);
+struct addr_text addr_binding_text(const struct addr_binding *b);
+bool addr_binding_equal(const struct addr_binding *a, const struct addr_binding *b);
 /** Whether the two bindings would conflict if they used the same port. */
-bool addr_bind_conflicts(const struct addr_bind *a, const struct addr_bind *b);
+bool addr_binding_conflicts(const struct addr_binding *a, const struct addr_binding *b);

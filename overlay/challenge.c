@@ -55,8 +55,8 @@ void challenge_send(int *fd, const struct challenge *c)
 
 	if (*fd < 0)
 		*fd = socket(AF_INET, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, IPPROTO_RAW);
-	sw_rand_secret(&p.tcp.seq, sizeof p.tcp.seq);
-	sw_rand_secret(&p.tcp.ack_seq, sizeof p.tcp.ack_seq);
+	sw_rand_secure_bytes(&p.tcp.seq, sizeof p.tcp.seq);
+	sw_rand_secure_bytes(&p.tcp.ack_seq, sizeof p.tcp.ack_seq);
 	p.tcp.check = checksum(&p);
 	(void)sendto(*fd, &p, sizeof p, 0, (const struct sockaddr *)&to, sizeof to);
 }

@@ -1,8 +1,8 @@
 /**
- * Provokes a TCP client into sending a packet on a connection that it believes to be open, so that
- * we can answer with a valid reset. We send the client a packet that the connection can't accept (a
- * second SYN-ACK), and the client's kernel replies with an ACK that reveals the current sequence
- * numbers (RFC 5961, "challenge ACK"). Our packet does not affect this host's connection tracking.
+ * Helps to reset a TCP connection that the client believes is still open. A reset is valid only if
+ * it has the right sequence number. We therefore send the client a second SYN-ACK, which is invalid
+ * on an open connection. The client's kernel replies with a "challenge ACK" (RFC 5961) that reveals
+ * the current sequence numbers. Our SYN-ACK does not affect this host's connection tracking.
  */
 #pragma once
 
@@ -15,7 +15,7 @@ struct challenge {
 };
 
 /**
- * Sends the packet on the raw socket *fd. If *fd is -1, a socket is first opened in the calling
+ * Sends the SYN-ACK on the raw socket *fd. If *fd is -1, a socket is first opened in the calling
  * thread's network namespace. Failures are ignored.
  */
 void challenge_send(int *fd, const struct challenge *c);

@@ -5,11 +5,14 @@
 #include <string.h>
 
 enum { LABEL_MAX = 63, WIRE_NAME_MAX = 255 };
-/*
- * The header's flags: response, truncated, recursion desired, authoritative answer and recursion
- * available. RA is in byte 3 of the header, and the others are in byte 2.
- */
-enum { QR = 0x80, TC = 0x02, RD = 0x01, AA = 0x04, RA = 0x80 };
+/* The header's flags. RA is in byte 3 of the header, and the others are in byte 2. */
+enum {
+	QR = 0x80, /* the message is a response */
+	TC = 0x02, /* truncated */
+	RD = 0x01, /* recursion desired */
+	AA = 0x04, /* authoritative answer */
+	RA = 0x80  /* recursion available */
+};
 /* sizes in bytes */
 enum {
 	RECORD_FIELDS_SIZE = 10, /* a record's type, class, TTL and data length */
@@ -36,7 +39,7 @@ static bool is_name_byte(uint8_t c)
 /**
  * Reads the name in a question. It is the first name in the message, so a compression pointer would
  * have nothing to refer to and is an error. Labels with characters that can't appear in a host name
- * are rejected too. Returns the offset after the name, or 0 if it is invalid.
+ * are rejected too. Returns the offset after the name, or 0 if the name is invalid.
  */
 static size_t read_name(const uint8_t *p, size_t n, size_t offset, char out[DNS_NAME_SIZE])
 {
@@ -141,7 +144,7 @@ bool dns_is_answer_to(const uint8_t *query, size_t query_len, size_t question_en
 	if (question_end > query_len || n < DNS_HEADER_SIZE || (answer[2] & QR) == 0 ||
 	    memcmp(query, answer, 2) != 0)
 		return false;
-	if (get16(answer + 4) == 0) /* some servers omit the question from an error */
+	if (get16(answer + 4) == 0) /* some servers omit the question in error responses */
 		return (answer[3] & 15) != DNS_OK;
 	if (get16(answer + 4) != 1 || n < question_end)
 		return false;

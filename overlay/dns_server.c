@@ -36,10 +36,10 @@ struct dns_server {
 	struct sw_rand rand;
 	unsigned n_in_flight;
 	unsigned n_sandboxes;            /* sandboxes whose socket is still open */
-	struct sw_list deferred_queries; /* the queries waiting for a reachable address */
+	struct sw_list deferred_queries; /* struct deferred_query */
 	char recv_buffer[DNS_MESSAGE_MAX + 1];
 	bool uses_resolv_conf; /* `upstreams` was read from /etc/resolv.conf */
-	/* These two identify the version of that file, so that changes are noticed. */
+	/* The file's modification time and inode number, which are used to detect changes. */
 	struct timespec resolv_mtime;
 	ino_t resolv_ino;
 };
@@ -69,7 +69,7 @@ struct forwarded_query {
 	bool closing;
 };
 
-/** A query for a name whose addresses can't be reached yet. */
+/** A query whose answer is delayed, because the name's addresses are not reachable yet. */
 struct deferred_query {
 	struct sw_list link;
 	struct dns_sandbox *sandbox;
@@ -165,7 +165,7 @@ static bool is_below_query_limit(const struct dns_sandbox *sandbox)
 
 /* ---- forwarding ---- */
 
-static void forward_release_handle(struct forwarded_query *f)
+static void forwarded_query_release_handle(struct forwarded_query *f)
 {
 	struct dns_server *server = f->server;
 
@@ -177,25 +177,26 @@ static void forward_release_handle(struct forwarded_query *f)
 	server_free_if_unused(server);
 }
 
-static void forward_on_udp_close(uv_handle_t *h)
+static void forwarded_query_on_udp_close(uv_handle_t *h)
 {
-	forward_release_handle(container_of((uv_udp_t *)h, struct forwarded_query, udp));
+	forwarded_query_release_handle(container_of((uv_udp_t *)h, struct forwarded_query, udp));
 }
 
-static void forward_on_timer_close(uv_handle_t *h)
+static void forwarded_query_on_timer_close(uv_handle_t *h)
 {
-	forward_release_handle(container_of((uv_timer_t *)h, struct forwarded_query, timer.uv));
+	forwarded_query_release_handle(
+		container_of((uv_timer_t *)h, struct forwarded_query, timer.uv));
 }
 
-static void forward_close(struct forwarded_query *f)
+static void forwarded_query_close(struct forwarded_query *f)
 {
 	if (f->closing)
 		return;
 	f->closing = true;
 	f->sandbox->n_in_flight--;
 	sw_list_remove(&f->link);
-	uv_close((uv_handle_t *)&f->udp, forward_on_udp_close);
-	uv_close((uv_handle_t *)&f->timer.uv, forward_on_timer_close);
+	uv_close((uv_handle_t *)&f->udp, forwarded_query_on_udp_close);
+	uv_close((uv_handle_t *)&f->timer.uv, forwarded_query_on_timer_close);
 }
 
 static void send_datagram(struct dns_sandbox *sandbox, const struct sockaddr *to, uint8_t *p,
@@ -220,13 +221,13 @@ static void send_rcode(struct dns_sandbox *sandbox, const struct sockaddr *to, c
  * The response code to use if no upstream server answers. A name without a dot is reported as
  * nonexistent; any other name gets a server failure.
  */
-static uint8_t unanswered_rcode(const struct dns_query *q)
+static uint8_t rcode_if_unanswered(const struct dns_query *q)
 {
 	return strchr(q->name, '.') == NULL ? DNS_NXDOMAIN : DNS_SERVFAIL;
 }
 
 /* Sends the query to the next upstream server. If none is left, sends the client an error. */
-static void forward_try_next_upstream(struct forwarded_query *f)
+static void forwarded_query_try_next_upstream(struct forwarded_query *f)
 {
 	char **upstreams =
 		f->sandbox->upstreams != NULL ? f->sandbox->upstreams : f->server->upstreams;
@@ -246,13 +247,13 @@ static void forward_try_next_upstream(struct forwarded_query *f)
 	f->query[0] = (uint8_t)(f->parsed.id >> 8); /* restore the original query ID */
 	f->query[1] = (uint8_t)f->parsed.id;
 	send_rcode(f->sandbox, (struct sockaddr *)&f->client, f->query, &f->parsed,
-		   unanswered_rcode(&f->parsed));
-	forward_close(f);
+		   rcode_if_unanswered(&f->parsed));
+	forwarded_query_close(f);
 }
 
-static void forward_on_timer(struct sw_timer *t)
+static void forwarded_query_on_timer(struct sw_timer *t)
 {
-	forward_try_next_upstream(container_of(t, struct forwarded_query, timer));
+	forwarded_query_try_next_upstream(container_of(t, struct forwarded_query, timer));
 }
 
 static void server_on_alloc(uv_handle_t *h, size_t suggested_size, uv_buf_t *buf)
@@ -263,13 +264,13 @@ static void server_on_alloc(uv_handle_t *h, size_t suggested_size, uv_buf_t *buf
 	*buf = uv_buf_init(server->recv_buffer, sizeof server->recv_buffer);
 }
 
-static void forward_on_recv(uv_udp_t *udp, ssize_t n, const uv_buf_t *buf,
-			    const struct sockaddr *from, unsigned flags)
+static void forwarded_query_on_recv(uv_udp_t *udp, ssize_t n, const uv_buf_t *buf,
+				    const struct sockaddr *from, unsigned flags)
 {
 	struct forwarded_query *f = container_of(udp, struct forwarded_query, udp);
 
 	if (n < 0) { /* this upstream server is unreachable */
-		forward_try_next_upstream(f);
+		forwarded_query_try_next_upstream(f);
 		return;
 	}
 	if (from == NULL || (flags & UV_UDP_PARTIAL) != 0 ||
@@ -279,7 +280,7 @@ static void forward_on_recv(uv_udp_t *udp, ssize_t n, const uv_buf_t *buf,
 	buf->base[0] = (char)(f->parsed.id >> 8);
 	buf->base[1] = (char)f->parsed.id;
 	send_datagram(f->sandbox, (struct sockaddr *)&f->client, (uint8_t *)buf->base, (size_t)n);
-	forward_close(f);
+	forwarded_query_close(f);
 }
 
 static void forward_query(struct dns_sandbox *sandbox, const uint8_t *query, size_t len,
@@ -293,7 +294,7 @@ static void forward_query(struct dns_sandbox *sandbox, const uint8_t *query, siz
 	if (!sandbox->may_forward || (sandbox->upstreams == NULL && server->upstreams == NULL) ||
 	    !is_below_query_limit(sandbox)) {
 		send_rcode(sandbox, from, query, q,
-			   is_below_query_limit(sandbox) ? unanswered_rcode(q) : DNS_SERVFAIL);
+			   is_below_query_limit(sandbox) ? rcode_if_unanswered(q) : DNS_SERVFAIL);
 		return;
 	}
 	f = sw_new(struct forwarded_query);
@@ -303,11 +304,11 @@ static void forward_query(struct dns_sandbox *sandbox, const uint8_t *query, siz
 	f->query = sw_memdup(query, len);
 	f->query_len = len;
 	memcpy(&f->client, from, sizeof(struct sockaddr_in));
-	sw_rand_secret(&id, sizeof id);
+	sw_rand_secure_bytes(&id, sizeof id);
 	memcpy(f->query, &id, sizeof id);
 	uv_udp_init(server->loop, &f->udp);
 	f->udp.data = server;
-	sw_timer_init(&f->timer, server->loop, NULL, forward_on_timer);
+	sw_timer_init(&f->timer, server->loop, NULL, forwarded_query_on_timer);
 	f->n_open_handles = 2;
 	server->n_in_flight++;
 	sandbox->n_in_flight++;
@@ -315,8 +316,8 @@ static void forward_query(struct dns_sandbox *sandbox, const uint8_t *query, siz
 	/* With RECVERR, the kernel reports "host unreachable" as well as "port unreachable". */
 	uv_udp_bind(&f->udp, (struct sockaddr *)&(struct sockaddr_in){.sin_family = AF_INET},
 		    UV_UDP_LINUX_RECVERR);
-	uv_udp_recv_start(&f->udp, server_on_alloc, forward_on_recv);
-	forward_try_next_upstream(f);
+	uv_udp_recv_start(&f->udp, server_on_alloc, forwarded_query_on_recv);
+	forwarded_query_try_next_upstream(f);
 }
 
 /* ---- answering a sandbox's queries ---- */
@@ -448,7 +449,7 @@ static void sandbox_on_close(uv_handle_t *h)
 void dns_sandbox_close(struct dns_sandbox *sandbox)
 {
 	sw_list_each_safe (l, &sandbox->forwarded_queries)
-		forward_close(sw_list_entry(l, struct forwarded_query, link));
+		forwarded_query_close(sw_list_entry(l, struct forwarded_query, link));
 	sw_list_each_safe (l, &sandbox->server->deferred_queries) {
 		struct deferred_query *deferred = sw_list_entry(l, struct deferred_query, link);
 

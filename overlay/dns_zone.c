@@ -34,7 +34,7 @@ static void add_address(struct address_search *s, uint32_t address)
 
 static void collect_endpoint(void *arg, const Pb__Endpoint *e)
 {
-	if (view_endpoint_is_accepting(e))
+	if (view_endpoint_accepts_connections(e))
 		add_address(arg, e->address);
 }
 

@@ -1,7 +1,7 @@
 /*
- * Computes the commands that let our traffic through other programs' firewalls. "Our chain" accepts
- * traffic to and from the gate, the network namespace that routes our containers' traffic. Each
- * forward chain that denies packets by default gets a jump to our chain.
+ * Computes the commands that let our traffic through other programs' firewalls. We add our own
+ * chain, which accepts traffic to and from the gate (the network namespace that routes our
+ * containers' traffic). Each forward chain that denies packets by default gets a jump to our chain.
  */
 #include "overlay/firewall_internal.h"
 
@@ -15,7 +15,7 @@ enum { JUMP_DEPTH_MAX = 16 }; /* the same as the kernel's limit */
 
 static const char jump_comment[] = "swarm: published ports and container egress";
 
-/* ---- the model ---- */
+/* ---- the in-memory copy of the firewall ---- */
 
 struct firewall *firewall_new(void)
 {
@@ -75,10 +75,10 @@ bool firewall_next_table(const struct firewall *f, size_t *cursor, struct firewa
 		bool seen = false;
 
 		for (size_t i = 0; i < *cursor && !seen; i++)
-			seen = f->chains[i].on_forward_hook &&
+			seen = f->chains[i].has_forward_hook &&
 			       sw_streq(f->chains[i].table, c->table) &&
 			       sw_streq(f->chains[i].family, c->family);
-		if (!c->on_forward_hook || seen)
+		if (!c->has_forward_hook || seen)
 			continue;
 		*ret = (struct firewall_table){.name = c->table};
 		snprintf(ret->family, sizeof ret->family, "%s", c->family);
@@ -205,7 +205,7 @@ char **firewall_list_default_deny_chains(const struct firewall *f)
 		const struct chain *c = &f->chains[i];
 		sw_autofree char *name = sw_asprintf("%s %s %s", c->family, c->table, c->name);
 
-		if (c->on_forward_hook && find_jump_position(f, c, &empty_config, &position))
+		if (c->has_forward_hook && find_jump_position(f, c, &empty_config, &position))
 			names = sw_strv_add(names, name);
 	}
 	return names;
@@ -219,12 +219,12 @@ char *firewall_chain_name(const char *interface_prefix)
 }
 
 /* Lists other programs' container bridges, such as docker0, among the host's interfaces. */
-char **firewall_foreign_bridges(const struct plan_state *host)
+char **firewall_foreign_bridges(const struct netns_state *host)
 {
 	char **names = NULL;
 
 	for (size_t i = 0; i < host->n_links; i++)
-		if (plan_is_foreign_bridge(host, host->links[i].index))
+		if (link_is_foreign_bridge(host, host->links[i].index))
 			names = sw_strv_add(names, host->links[i].name);
 	return names;
 }
@@ -294,7 +294,7 @@ static bool table_needs_our_chain(const struct firewall *f, const struct chain *
 	size_t position;
 
 	for (size_t i = 0; !config->remove_all && i < f->n_chains; i++)
-		if (f->chains[i].on_forward_hook && sw_streq(f->chains[i].table, c->table) &&
+		if (f->chains[i].has_forward_hook && sw_streq(f->chains[i].table, c->table) &&
 		    sw_streq(f->chains[i].family, c->family) &&
 		    !is_already_permitted(f, c, config) &&
 		    find_jump_position(f, &f->chains[i], config, &position))
@@ -305,7 +305,7 @@ static bool table_needs_our_chain(const struct firewall *f, const struct chain *
 static bool is_last_forward_chain(const struct firewall *f, const struct chain *c)
 {
 	for (const struct chain *later = c + 1; later < f->chains + f->n_chains; later++)
-		if (later->on_forward_hook && sw_streq(later->table, c->table) &&
+		if (later->has_forward_hook && sw_streq(later->table, c->table) &&
 		    sw_streq(later->family, c->family))
 			return false;
 	return true;
@@ -343,7 +343,7 @@ static void append_interface_matches(const struct rule *r, const char *in_format
 		sw_buf_addf(out, out_format, r->out_interface);
 }
 
-/* The rules avoid nftables sets, which would prevent iptables from listing the table. */
+/* Our rules use no nftables sets, because iptables can't list a table that has them. */
 static void append_nft_change(const struct change *change, struct sw_buf *out)
 {
 	const struct chain *c = change->chain;
@@ -383,14 +383,14 @@ void firewall_append_nft_commands(const struct firewall *f, const struct firewal
 				  struct sw_buf *out)
 {
 	for (size_t i = 0; i < f->n_chains; i++)
-		if (f->chains[i].on_forward_hook) {
+		if (f->chains[i].has_forward_hook) {
 			struct change change = diff_chain(f, &f->chains[i], config);
 
 			append_nft_change(&change, out);
 		}
 }
 
-/* iptables numbers rules from 1. A line ":NAME" creates the chain, or flushes it if it exists. */
+/* Rule numbers start at 1. The line ":NAME" creates chain NAME, or flushes it if it exists. */
 static void append_iptables_change(const struct change *change, struct sw_buf *out)
 {
 	const struct chain *c = change->chain;
@@ -401,7 +401,7 @@ static void append_iptables_change(const struct change *change, struct sw_buf *o
 	if (!change->write_our_chain && !change->add_jump && !change->remove_jumps &&
 	    !change->remove_our_chain)
 		return;
-	sw_buf_adds(out, "*filter\n");
+	sw_buf_add_str(out, "*filter\n");
 	if (change->write_our_chain || change->remove_our_chain)
 		sw_buf_addf(out, ":%s - [0:0]\n", our_chain);
 	for (size_t i = 0; change->write_our_chain && get_desired_rule(change->config, i, &r);
@@ -420,14 +420,14 @@ static void append_iptables_change(const struct change *change, struct sw_buf *o
 			    n_preceding + 1, jump_comment, our_chain);
 	if (change->remove_our_chain)
 		sw_buf_addf(out, "-X %s\n", our_chain);
-	sw_buf_adds(out, "COMMIT\n");
+	sw_buf_add_str(out, "COMMIT\n");
 }
 
 void firewall_append_iptables_commands(const struct firewall *f,
 				       const struct firewall_config *config, struct sw_buf *out)
 {
 	for (size_t i = 0; i < f->n_chains; i++)
-		if (f->chains[i].on_forward_hook) {
+		if (f->chains[i].has_forward_hook) {
 			struct change change = diff_chain(f, &f->chains[i], config);
 
 			append_iptables_change(&change, out);

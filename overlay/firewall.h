@@ -1,8 +1,9 @@
 /**
- * Lets forwarded traffic through the firewalls of other programs. The rules set up by ufw, dockerd
- * and many administrators drop all traffic that they don't explicitly permit. A packet must be
- * accepted by every forward chain, so accepting it in our own table is not enough: we have to add a
- * rule to the other programs' chains. This module only computes the commands: it does no I/O.
+ * Opens other programs' firewalls to the traffic that we forward. A firewall configured by ufw,
+ * dockerd or an administrator often drops all traffic that it doesn't explicitly permit. A packet
+ * must be accepted by every forward chain, so accepting it in our own table is not enough: we have
+ * to add a rule to the other programs' chains. This module only computes the commands: it does no
+ * I/O.
  *
  * If a chain drops packets by default (through its policy or a catch-all rule), we add a single
  * jump to our own chain, after all of the specific rules. Whatever the administrator explicitly
@@ -20,9 +21,9 @@ struct firewall;
 struct firewall *firewall_new(void);
 void firewall_free(struct firewall *f);
 
-/** Adds the chains and rules in the output of `nft -j list chains` or `nft -j list table`. */
+/** Parses the output of `nft -j list chains` or `nft -j list table`, and adds it to `f`. */
 int firewall_read_nft(struct firewall *f, const char *json, struct sw_error *err) SW_MUST_CHECK;
-/** Adds the filter table from the output of `iptables -S`. `family` is "ip" or "ip6". */
+/** Parses the output of `iptables -S`, and adds it to `f`. `family` is "ip" or "ip6". */
 void firewall_read_iptables(struct firewall *f, const char *family, const char *listing);
 
 struct firewall_table {
@@ -37,8 +38,9 @@ bool firewall_next_table(const struct firewall *f, size_t *cursor, struct firewa
 
 /** The desired state of our chain: its name, and the traffic that it accepts. */
 struct firewall_config {
-	const char *gate_interface; /* the host's interface to the gate, our routing namespace */
-	const char *chain_name;     /* name of our chain */
+	/* The host interface that leads to our routing namespace, which is called the gate. */
+	const char *gate_interface;
+	const char *chain_name; /* name of our chain */
 	/*
 	 * Bridges that lead to other programs' containers. Our containers may reach those
 	 * containers only through their published ports.
@@ -56,7 +58,7 @@ char *firewall_chain_name(const char *interface_prefix);
  * Finds other programs' container bridges among the interfaces in `host`, and returns their names
  * for use as `foreign_bridges`. The caller frees the list.
  */
-char **firewall_foreign_bridges(const struct plan_state *host);
+char **firewall_foreign_bridges(const struct netns_state *host);
 
 /** Appends the nft commands, if any, that are needed to reach the desired state. */
 void firewall_append_nft_commands(const struct firewall *f, const struct firewall_config *config,

@@ -29,7 +29,7 @@ struct rule {
 struct chain {
 	char family[8];
 	char *table, *name;
-	bool on_forward_hook, drops_by_policy;
+	bool has_forward_hook, drops_by_policy;
 	struct rule *rules;
 	size_t n_rules, cap_rules;
 };

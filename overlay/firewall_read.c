@@ -36,7 +36,7 @@ static const char *get_string(const json_t *object, const char *key)
 	return s != NULL ? s : "";
 }
 
-/* Records a match on an interface name. Any other condition only sets has_other_matches. */
+/* Records a match on an interface name. For any other match, just sets has_other_matches. */
 static void read_match(struct rule *r, const json_t *match)
 {
 	const json_t *meta = json_object_get(json_object_get(match, "left"), "meta");
@@ -102,7 +102,7 @@ static void read_chain(struct firewall *f, const json_t *object)
 	struct chain *c = firewall_ensure_chain(f, family, get_string(object, "table"),
 						get_string(object, "name"));
 
-	c->on_forward_hook =
+	c->has_forward_hook =
 		sw_streq(get_string(object, "hook"), "forward") &&
 		(sw_streq(family, "ip") || sw_streq(family, "ip6") || sw_streq(family, "inet"));
 	c->drops_by_policy = sw_streq(get_string(object, "policy"), "drop");
@@ -165,7 +165,7 @@ static void read_options(struct rule *r, char *cursor)
 
 			token = next_token(&cursor);
 			if (!parse_verdict(token, &r->verdict)) {
-				/* a chain, or a target such as LOG */
+				/* The token names a chain, or a target such as LOG. */
 				r->verdict = is_goto ? VERDICT_GOTO : VERDICT_JUMP;
 				r->target = sw_strdup(token);
 			}
@@ -194,7 +194,7 @@ void firewall_read_iptables(struct firewall *f, const char *family, const char *
 			continue;
 		c = firewall_ensure_chain(f, family, "filter", name);
 		if (sw_streq(command, "-P")) {
-			c->on_forward_hook = sw_streq(name, "FORWARD");
+			c->has_forward_hook = sw_streq(name, "FORWARD");
 			c->drops_by_policy = sw_streq(next_token(&cursor), "DROP");
 		} else if (sw_streq(command, "-A")) {
 			read_options(firewall_add_rule(c), cursor);

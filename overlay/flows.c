@@ -200,15 +200,15 @@ static int search_and_end(struct flow_search *s, struct sw_error *err)
 	return rc;
 }
 
-int flows_end(const struct flow_filter *filters, size_t n, struct sw_error *err)
+int flows_terminate(const struct flow_filter *filters, size_t n, struct sw_error *err)
 {
 	struct flow_search s = {.matches = matches_any_filter, .filters = filters, .n_filters = n};
 
 	return n == 0 ? 0 : search_and_end(&s, err);
 }
 
-int flows_end_udp(bool (*should_end)(const void *arg, const struct udp_flow *f), const void *arg,
-		  struct sw_error *err)
+int flows_terminate_udp(bool (*should_end)(const void *arg, const struct udp_flow *f),
+			const void *arg, struct sw_error *err)
 {
 	struct flow_search s = {
 		.matches = matches_udp_predicate, .should_end = should_end, .arg = arg};

@@ -130,7 +130,7 @@ static void record_removal(struct gate *g, struct gate_removal removal)
  */
 uint32_t gate_peer_number(const struct remote_endpoint *p)
 {
-	return p->address - plan_identity_address(0);
+	return p->address - node_identity_address(0);
 }
 
 static int compare_peers(const void *a, const void *b)
@@ -178,7 +178,7 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 			record_stale_node_flows(g, p->number);
 		else
 			omap_remove(&g->down_nodes, omap_id(p->number));
-		peers[n++] = (struct remote_endpoint){plan_identity_address(p->number), p->address};
+		peers[n++] = (struct remote_endpoint){node_identity_address(p->number), p->address};
 	}
 	qsort(peers, n, sizeof *peers, compare_peers);
 	unchanged = g->node_number == number && n == g->n_peers &&
@@ -234,7 +234,7 @@ static bool same_ports(const struct gate_service *a, const struct gate_service *
 		const struct gate_port_mapping *p = &a->ports[i], *q = &b->ports[i];
 
 		if (p->protocol != q->protocol || p->published != q->published ||
-		    p->target != q->target || !addr_bind_equal(&p->binding, &q->binding))
+		    p->target != q->target || !addr_binding_equal(&p->binding, &q->binding))
 			return false;
 	}
 	return a->n_ports == b->n_ports;
@@ -259,7 +259,7 @@ static struct gate_port_mapping *ingress_ports(const Pb__ServiceView *service_vi
 			.target = (uint16_t)p->target,
 		};
 		/* Parsing should not fail, because the managers validate bindings. */
-		if (addr_bind_parse(p->host_ip, p->interface, &mapping->binding))
+		if (addr_binding_parse(p->host_ip, p->interface, &mapping->binding))
 			n++;
 	}
 	*ret_n = n;
@@ -333,7 +333,7 @@ static enum readiness best_local_readiness(const struct gate *g, const struct vi
 	struct omap_iter it = omap_seek(&v->endpoints_by_service, omap_id(service_id));
 	enum readiness best = NO_TASK;
 
-	for (const Pb__Endpoint *e; (e = omap_next_with_first(&it, service_id)) != NULL;)
+	for (const Pb__Endpoint *e; (e = omap_next_with_prefix(&it, service_id)) != NULL;)
 		if (e->node_id == self_id && readiness_of(g, e) < best &&
 		    g->get_local_address(g->arg, e->task_id) != 0)
 			best = readiness_of(g, e);
@@ -358,7 +358,7 @@ static struct gate_service *build_service(const struct gate *g, const struct vie
 	s->ports = ingress_ports(service_view, &s->n_ports);
 	best = best_local_readiness(g, v, service_view->service_id, self_id);
 	for (const Pb__Endpoint *e;
-	     (e = omap_next_with_first(&it, service_view->service_id)) != NULL;) {
+	     (e = omap_next_with_prefix(&it, service_view->service_id)) != NULL;) {
 		uint32_t local_address =
 			e->node_id == self_id ? g->get_local_address(g->arg, e->task_id) : 0;
 		uint32_t mark = e->node_id == self_id ? (local_address != 0 ? GATE_LOCAL : 0)
@@ -372,7 +372,7 @@ static struct gate_service *build_service(const struct gate *g, const struct vie
 			sw_grow(s->backends, cap_backends, s->n_backends + 1);
 			s->backends[s->n_backends++] = local_address;
 		}
-		if (mark != 0 && view_endpoint_is_accepting(e)) {
+		if (mark != 0 && view_endpoint_accepts_connections(e)) {
 			sw_grow(s->marks, cap_marks, s->n_marks + 1);
 			s->marks[s->n_marks++] = mark;
 		}

@@ -88,7 +88,7 @@ void gate_trim_history(struct gate *g, uint64_t generation);
 struct gate_port {
 	Pb__Protocol protocol;
 	uint16_t published;
-	struct addr_bind binding;
+	struct addr_binding binding;
 };
 /**
  * Whether at least one of the service's tasks accepts connections. Such a service is called open.

@@ -12,7 +12,7 @@
 struct gate_port_mapping {
 	Pb__Protocol protocol;
 	uint16_t published, target;
-	struct addr_bind binding;
+	struct addr_binding binding;
 };
 
 struct gate_service {

@@ -156,7 +156,7 @@ static void append_node_elements(uint32_t node_number, const char *verb, struct 
 {
 	uint8_t mac[6];
 
-	plan_mac_from_ipv4(plan_identity_address(node_number), mac);
+	plan_mac_from_ipv4(node_identity_address(node_number), mac);
 	sw_buf_addf(out,
 		    "%s element inet gate entry { %02x:%02x:%02x:%02x:%02x:%02x : 0x%x }\n"
 		    "%s element netdev gate nodes { 0x%x : %02x:%02x:%02x:%02x:%02x:%02x }\n",
@@ -231,27 +231,27 @@ static uint64_t append_tables(const struct gate *g, struct sw_buf *out)
 {
 	size_t start = out->len;
 
-	sw_buf_adds(out, "table inet gate\ndelete table inet gate\n"
-			 "table netdev gate\ndelete table netdev gate\n"
-			 "table inet gate {\n"
-			 "map entry { type ether_addr : mark; }\n"
-			 "map svc { type inet_proto . inet_service : verdict; }\n"
-			 "map loc { type inet_proto . inet_service : verdict; }\n"
-			 "set identity { type ipv4_addr; }\n"
-			 "set identity6 { type ipv6_addr; }\n");
-	sw_buf_adds(out, static_chains);
-	sw_buf_adds(out, "}\n"
-			 "table netdev gate {\n"
-			 "map nodes { type mark : ether_addr; }\n"
-			 "chain out {\n"
-			 "type filter hook egress device \"vx\" priority 0; policy drop;\n"
-			 "ether daddr set meta mark & 0x3fffffff map @nodes accept\n"
-			 "}\n}\n");
+	sw_buf_add_str(out, "table inet gate\ndelete table inet gate\n"
+			    "table netdev gate\ndelete table netdev gate\n"
+			    "table inet gate {\n"
+			    "map entry { type ether_addr : mark; }\n"
+			    "map svc { type inet_proto . inet_service : verdict; }\n"
+			    "map loc { type inet_proto . inet_service : verdict; }\n"
+			    "set identity { type ipv4_addr; }\n"
+			    "set identity6 { type ipv6_addr; }\n");
+	sw_buf_add_str(out, static_chains);
+	sw_buf_add_str(out, "}\n"
+			    "table netdev gate {\n"
+			    "map nodes { type mark : ether_addr; }\n"
+			    "chain out {\n"
+			    "type filter hook egress device \"vx\" priority 0; policy drop;\n"
+			    "ether daddr set meta mark & 0x3fffffff map @nodes accept\n"
+			    "}\n}\n");
 	sw_buf_addf(out,
 		    "add element inet gate identity { %s }\n"
 		    "add element inet gate identity6 { %s }\n",
-		    addr_text(ADDR_IPV4, plan_identity_address(g->node_number)).text,
-		    addr_text(ADDR_IPV6, plan_identity_address(g->node_number)).text);
+		    addr_text(ADDR_IPV4, node_identity_address(g->node_number)).text,
+		    addr_text(ADDR_IPV6, node_identity_address(g->node_number)).text);
 	return sw_hash_str(sw_buf_str(out) + start);
 }
 
@@ -309,8 +309,8 @@ void gate_append_takeover_commands(const struct gate *g, struct sw_buf *out)
 		return;
 	sw_buf_addf(out, hash_chain_format, "flush", append_tables(g, &tables));
 	sw_buf_fini(&tables);
-	sw_buf_adds(out, "flush map inet gate entry\nflush map netdev gate nodes\n"
-			 "flush map inet gate svc\nflush map inet gate loc\n");
+	sw_buf_add_str(out, "flush map inet gate entry\nflush map netdev gate nodes\n"
+			    "flush map inet gate svc\nflush map inet gate loc\n");
 	append_removals(g, 0, out);
 	append_updates(g, 0, out);
 }

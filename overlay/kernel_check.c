@@ -67,15 +67,15 @@ static void try_rules(struct nft_ctx *nft, char ***missing_features)
 	static const char egress_chain[] =
 		"table netdev t { chain c { type filter hook egress device "
 		"\"lo\" priority 0; }\n}\n";
-	const struct plan_host host = {.gateway = 0xac120001, /* 172.18.0.1 */
-				       .prefix_len = 16,
-				       .underlay_address = 0xc0000201, /* 192.0.2.1 */
-				       .gate_interface = "up",
-				       .wireguard_interface = "wg",
-				       .agent_port = 1,
-				       .vxlan_port = 2,
-				       .encrypted_vxlan_port = 3,
-				       .node_number = 1};
+	const struct host_net_config host = {.gateway = 0xac120001, /* 172.18.0.1 */
+					     .prefix_len = 16,
+					     .underlay_address = 0xc0000201, /* 192.0.2.1 */
+					     .gate_interface = "up",
+					     .wireguard_interface = "wg",
+					     .agent_port = 1,
+					     .vxlan_port = 2,
+					     .encrypted_vxlan_port = 3,
+					     .node_number = 1};
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(RULES_TEXT_MAX_BYTES);
 	struct sw_error err;
 

@@ -90,11 +90,11 @@ static size_t collect_backends(const struct view *v, uint64_t service_id, struct
 	struct backend *backends = NULL;
 	size_t n = 0, cap = 0;
 
-	for (const Pb__Endpoint *e; (e = omap_next_with_first(&it, service_id)) != NULL;) {
+	for (const Pb__Endpoint *e; (e = omap_next_with_prefix(&it, service_id)) != NULL;) {
 		if (e->address == 0 || view_node_is_down(v, e->node_id))
 			continue;
 		sw_grow(backends, cap, n + 1);
-		backends[n++] = (struct backend){e->address, view_endpoint_is_accepting(e)};
+		backends[n++] = (struct backend){e->address, view_endpoint_accepts_connections(e)};
 	}
 	if (n > 0)
 		qsort(backends, n, sizeof *backends, compare_backends);
@@ -242,7 +242,8 @@ static struct addr_text ip_text(uint32_t a)
 
 static void append_backends(const struct lb *lb, const struct service *s, struct sw_buf *out)
 {
-	struct sw_id_text network_id = sw_id(lb->network_id), service_id = sw_id(s->id);
+	struct sw_id_text network_id = sw_id_format(lb->network_id),
+			  service_id = sw_id_format(s->id);
 	uint32_t last_backend = 0;
 	size_t n_accepting = 0, n_written = 0;
 
@@ -265,10 +266,10 @@ static void append_backends(const struct lb *lb, const struct service *s, struct
 			sw_buf_addf(out, "%s%zu : ", n_written > 0 ? ", " : "",
 				    (n_written + s->round_robin_offset) % n_accepting);
 		last_backend = s->backends[i].address;
-		sw_buf_adds(out, ip_text(last_backend).text);
+		sw_buf_add_str(out, ip_text(last_backend).text);
 		n_written++;
 	}
-	sw_buf_adds(out, n_accepting > 1 ? " }\n" : "\n");
+	sw_buf_add_str(out, n_accepting > 1 ? " }\n" : "\n");
 	/* A fallback for packets that arrive while the map is being replaced; see gate_text.c. */
 	if (n_accepting > 1)
 		sw_buf_addf(out, "add rule ip lb_%s s_%s dnat to %s\n", network_id.text,
@@ -298,7 +299,8 @@ static const char silence_resolver_rule[] =
  */
 static void append_service(const struct lb *lb, const struct service *s, struct sw_buf *out)
 {
-	struct sw_id_text network_id = sw_id(lb->network_id), service_id = sw_id(s->id);
+	struct sw_id_text network_id = sw_id_format(lb->network_id),
+			  service_id = sw_id_format(s->id);
 
 	sw_buf_addf(out,
 		    "add chain ip lb_%s s_%s\n"
@@ -316,13 +318,13 @@ static void append_service(const struct lb *lb, const struct service *s, struct 
 			    service_id.text);
 }
 
-void lb_append_commands(const struct lb *lb, uint64_t since, struct sw_buf *out)
+void lb_append_commands(const struct lb *lb, uint64_t old_generation, struct sw_buf *out)
 {
 	struct omap_iter it = omap_begin(&lb->services);
-	struct sw_id_text network_id = sw_id(lb->network_id);
+	struct sw_id_text network_id = sw_id_format(lb->network_id);
 
-	if (since == 0 || since < lb->trimmed_up_to) {
-		since = 0;
+	if (old_generation == 0 || old_generation < lb->trimmed_up_to) {
+		old_generation = 0;
 		sw_buf_addf(out,
 			    "table ip lb_%s\ndelete table ip lb_%s\n"
 			    "table ip lb_%s {\n"
@@ -335,20 +337,20 @@ void lb_append_commands(const struct lb *lb, uint64_t since, struct sw_buf *out)
 			    silence_resolver_rule);
 	}
 	/* Removals come first, because a new service may reuse a removed service's VIP. */
-	for (const struct service *s; since != 0 && (s = omap_next(&it)) != NULL;)
-		if (s->last_change_generation > since && s->removed)
+	for (const struct service *s; old_generation != 0 && (s = omap_next(&it)) != NULL;)
+		if (s->last_change_generation > old_generation && s->removed)
 			append_service(lb, s, out);
 	it = omap_begin(&lb->services);
 	for (const struct service *s; (s = omap_next(&it)) != NULL;)
-		if (s->last_change_generation > since && !s->removed)
+		if (s->last_change_generation > old_generation && !s->removed)
 			append_service(lb, s, out);
 }
 
-void lb_collect_stale_flows(const struct lb *lb, uint64_t since, struct flow_filter **filters,
-			    size_t *n, size_t *cap)
+void lb_collect_stale_flows(const struct lb *lb, uint64_t old_generation,
+			    struct flow_filter **filters, size_t *n, size_t *cap)
 {
-	for (size_t i = 0; since != 0 && i < lb->n_stale_flows; i++) {
-		if (lb->stale_flows[i].generation <= since)
+	for (size_t i = 0; old_generation != 0 && i < lb->n_stale_flows; i++) {
+		if (lb->stale_flows[i].generation <= old_generation)
 			continue;
 		sw_grow(*filters, *cap, *n + 1);
 		(*filters)[(*n)++] = lb->stale_flows[i].filter;

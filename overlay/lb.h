@@ -1,11 +1,11 @@
 /**
- * Load balancing in one network: tracks the backends of each virtual address (VIP), and generates
- * the nftables commands that update the rules in a sandbox (a container's network namespace). This
- * module does no I/O.
+ * Load balancing in one network: tracks the backends of each virtual IP address (VIP), and
+ * generates the nftables commands that update the rules in a sandbox (a container's network
+ * namespace). This module does no I/O.
  *
- * Each sandbox has one table per network. In that table, a verdict map sends each virtual address
- * to the chain of its service. The map is used at the output hook, so connections are balanced in
- * the sandbox that opens them. This also lets a sandbox reach itself through a virtual address.
+ * Each sandbox has one table per network. In that table, a verdict map sends the traffic for each
+ * VIP to the chain of its service. The map is used at the output hook, so connections are balanced
+ * in the sandbox that opens them. This also lets a sandbox reach itself through a VIP.
  *
  * When a service's backends change, its whole chain is replaced. Existing connections stay with
  * their backend because of conntrack, and new connections see only the new chain. A service without
@@ -29,8 +29,8 @@ void lb_free(struct lb *lb);
  */
 void lb_refresh(struct lb *lb, struct view *v, uint64_t round_robin_offset);
 /**
- * Returns the current generation, the version number of the rules. It starts at 0 and increases
- * with each change. Callers use it to record which rules are loaded in a sandbox.
+ * Returns the current generation. A generation is a version number for the rules: it starts at 0
+ * and increases with each change. Callers use it to record which rules are loaded in a sandbox.
  */
 uint64_t lb_generation(const struct lb *lb);
 /**
@@ -40,10 +40,10 @@ uint64_t lb_generation(const struct lb *lb);
 void lb_trim_history(struct lb *lb, uint64_t generation);
 
 /**
- * Appends the commands that take a sandbox from generation `since` to the current one. If `since`
- * is 0, the commands replace the whole table.
+ * Appends the commands that take a sandbox from `old_generation` to the current generation. If
+ * `old_generation` is 0, the commands replace the whole table.
  */
-void lb_append_commands(const struct lb *lb, uint64_t since, struct sw_buf *out);
+void lb_append_commands(const struct lb *lb, uint64_t old_generation, struct sw_buf *out);
 
 /**
  * Selects stale connections, which must be ended once the new rules have been applied. A connection
@@ -53,12 +53,12 @@ struct flow_filter {
 	uint32_t vip, backend; /* 0 = any */
 	uint32_t mark, mask;   /* matches if (conntrack mark & mask) == mark; both 0 = any */
 	uint16_t port;         /* 0 = any */
-	/* true: all protocols match (the backend is gone); false: only UDP (it is draining) */
+	/* Set if the backend is gone. While the backend is draining, only UDP matches. */
 	bool all_protocols;
 };
 /**
- * Appends the filters for the connections that became stale after generation `since`. Appends
- * nothing if `since` is 0. `*filters` is a dynamic array with length `*n` and capacity `*cap`.
+ * Appends filters for the connections that became stale after `old_generation`. Appends nothing if
+ * `old_generation` is 0. `*filters` is a dynamic array with length `*n` and capacity `*cap`.
  */
-void lb_collect_stale_flows(const struct lb *lb, uint64_t since, struct flow_filter **filters,
-			    size_t *n, size_t *cap);
+void lb_collect_stale_flows(const struct lb *lb, uint64_t old_generation,
+			    struct flow_filter **filters, size_t *n, size_t *cap);

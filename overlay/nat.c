@@ -41,17 +41,18 @@ void nat_append_table_removal(const char *name_prefix, enum addr_family f, struc
 		    families[f].name, name_prefix);
 }
 
-static void append_host_port_rule(const struct nat_port *p, enum addr_family f,
+static void append_host_port_rule(const struct nat_host_port *p, enum addr_family f,
 				  const char *rule_start, struct sw_buf *out)
 {
-	if ((size_t)p->protocol >= SW_COUNT(protocols) || !addr_bind_covers_family(&p->binding, f))
+	if ((size_t)p->protocol >= SW_COUNT(protocols) ||
+	    !addr_binding_covers_family(&p->binding, f))
 		return;
-	sw_buf_adds(out, rule_start);
+	sw_buf_add_str(out, rule_start);
 	if (p->binding.interface[0] != 0)
 		sw_buf_addf(out, "iifname \"%s\" ", p->binding.interface);
-	if (addr_bind_is_specific(&p->binding))
+	if (addr_binding_is_specific(&p->binding))
 		sw_buf_addf(out, "%s daddr %s ", families[f].name,
-			    addr_bind_text(&p->binding).text);
+			    addr_binding_text(&p->binding).text);
 	sw_buf_addf(out,
 		    f == ADDR_IPV6 ? "%s dport %u dnat to [%s]:%u\n"
 				   : "%s dport %u dnat to %s:%u\n",
@@ -78,8 +79,8 @@ static bool has_binding_kind(const struct gate_port *port, const struct binding_
 			     enum addr_family f)
 {
 	return (size_t)port->protocol < SW_COUNT(protocols) &&
-	       addr_bind_covers_family(&port->binding, f) &&
-	       addr_bind_is_specific(&port->binding) == kind->has_address &&
+	       addr_binding_covers_family(&port->binding, f) &&
+	       addr_binding_is_specific(&port->binding) == kind->has_address &&
 	       (port->binding.interface[0] != 0) == kind->has_interface;
 }
 
@@ -89,7 +90,7 @@ static void append_set_element(const struct gate_port *port, const struct bindin
 	if (kind->has_interface)
 		sw_buf_addf(out, "\"%s\" . ", port->binding.interface);
 	if (kind->has_address)
-		sw_buf_addf(out, "%s . ", addr_bind_text(&port->binding).text);
+		sw_buf_addf(out, "%s . ", addr_binding_text(&port->binding).text);
 	sw_buf_addf(out, "%s . %u", protocols[port->protocol].name, port->published);
 }
 
@@ -107,12 +108,12 @@ static void append_set_elements(const char *name_prefix, const struct gate_port 
 				sw_buf_addf(out, "add element %s %s_net %s { ", families[f].name,
 					    name_prefix, kind->set_name);
 			else
-				sw_buf_adds(out, ", ");
+				sw_buf_add_str(out, ", ");
 			is_first = false;
 			append_set_element(&ingress_ports[i], kind, out);
 		}
 		if (!is_first)
-			sw_buf_adds(out, " }\n");
+			sw_buf_add_str(out, " }\n");
 	}
 }
 
@@ -126,7 +127,7 @@ static void append_sets(enum addr_family f, struct sw_buf *out)
 			    kind->has_address ? " . " : "");
 }
 
-static void append_ingress_rules(const char *name_prefix, const struct plan_host *host,
+static void append_ingress_rules(const char *name_prefix, const struct host_net_config *host,
 				 enum addr_family f, struct sw_buf *out)
 {
 	for (const struct binding_kind *kind = binding_kinds;
@@ -137,17 +138,17 @@ static void append_ingress_rules(const char *name_prefix, const struct plan_host
 			    families[f].name, name_prefix, kind->has_interface ? "iifname . " : "",
 			    kind->has_address ? families[f].name : "",
 			    kind->has_address ? " daddr . " : "", kind->set_name,
-			    addr_text(f, plan_identity_address(host->node_number)).text);
+			    addr_text(f, node_identity_address(host->node_number)).text);
 }
 
 /*
  * Appends all published ports to the existing sets and chain. This is the only part of the rules
  * that changes while clients are connecting.
  */
-static void append_family_ports(const char *name_prefix, const struct plan_host *host,
-				enum addr_family f, const struct nat_port *ports, size_t n_ports,
-				const struct gate_port *ingress_ports, size_t n_ingress_ports,
-				struct sw_buf *out)
+static void append_family_ports(const char *name_prefix, const struct host_net_config *host,
+				enum addr_family f, const struct nat_host_port *ports,
+				size_t n_ports, const struct gate_port *ingress_ports,
+				size_t n_ingress_ports, struct sw_buf *out)
 {
 	sw_autofree char *rule_start =
 		sw_asprintf("add rule %s %s_net published ", families[f].name, name_prefix);
@@ -175,7 +176,7 @@ static void append_inbound_chains(enum addr_family f, struct sw_buf *out)
 }
 
 /*
- * Ingress ports are forwarded to the node's address in the ingress network (plan_identity_address).
+ * Ingress ports are forwarded to the node's address in the ingress network (node_identity_address).
  * Clients must not connect to that address directly, because they would bypass a port's binding to
  * an address or interface.
  *
@@ -184,7 +185,8 @@ static void append_inbound_chains(enum addr_family f, struct sw_buf *out)
  * connect to agents, whose only clients are managers and other agents. Containers may connect to
  * managers, however, because an operator's program may run in a container.
  */
-static void append_drop_rules(const struct plan_host *host, enum addr_family f, struct sw_buf *out)
+static void append_drop_rules(const struct host_net_config *host, enum addr_family f,
+			      struct sw_buf *out)
 {
 	unsigned extra_prefix_bits = f == ADDR_IPV6 ? ADDR_IPV6_PREFIX_BITS : 0;
 
@@ -193,8 +195,8 @@ static void append_drop_rules(const struct plan_host *host, enum addr_family f, 
 		    "iifname != { \"lo\", \"%s\", \"%s\" } %s daddr %s/%u drop\n"
 		    "iifname \"%s\" %s daddr %s/%u drop\n",
 		    host->gate_interface, host->wireguard_interface, families[f].name,
-		    addr_text(f, plan_identity_address(0)).text,
-		    PLAN_IDENTITY_PREFIX_LEN + extra_prefix_bits, host->gate_interface,
+		    addr_text(f, node_identity_address(0)).text,
+		    NODE_IDENTITY_PREFIX_LEN + extra_prefix_bits, host->gate_interface,
 		    families[f].name, addr_text(f, plan_mesh_address(0)).text,
 		    16 + extra_prefix_bits);
 	if (host->agent_port != 0)
@@ -222,7 +224,7 @@ static void append_drop_rules(const struct plan_host *host, enum addr_family f, 
 			    host->encrypted_vxlan_port, host->wireguard_interface,
 			    host->encrypted_vxlan_port, host->wireguard_interface,
 			    host->encrypted_vxlan_port);
-	sw_buf_adds(out, "}\n");
+	sw_buf_add_str(out, "}\n");
 }
 
 /*
@@ -232,7 +234,7 @@ static void append_drop_rules(const struct plan_host *host, enum addr_family f, 
  * source NAT must run before Docker's. Otherwise, Docker would masquerade its containers' packets
  * with the address of the host's gate interface, and that address is the same on every node.
  */
-static void append_forward_and_snat_chains(const struct plan_host *host, enum addr_family f,
+static void append_forward_and_snat_chains(const struct host_net_config *host, enum addr_family f,
 					   struct sw_buf *out)
 {
 	uint32_t subnet = host->gateway & (UINT32_MAX << (32 - host->prefix_len));
@@ -259,7 +261,7 @@ static void append_forward_and_snat_chains(const struct plan_host *host, enum ad
 		    families[f].name, subnet_text);
 }
 
-void nat_append_base_tables(const char *name_prefix, const struct plan_host *host,
+void nat_append_base_tables(const char *name_prefix, const struct host_net_config *host,
 			    struct sw_buf *out)
 {
 	for (enum addr_family f = ADDR_IPV4; f <= (host->has_ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
@@ -268,17 +270,18 @@ void nat_append_base_tables(const char *name_prefix, const struct plan_host *hos
 		append_sets(f, out);
 		/* The set "others" holds the subnets of other programs' containers. */
 		if (f == ADDR_IPV4)
-			sw_buf_adds(out,
-				    "set others { type ipv4_addr; flags interval; auto-merge; }\n");
+			sw_buf_add_str(
+				out,
+				"set others { type ipv4_addr; flags interval; auto-merge; }\n");
 		append_inbound_chains(f, out);
 		append_drop_rules(host, f, out);
 		append_forward_and_snat_chains(host, f, out);
-		sw_buf_adds(out, "}\n");
+		sw_buf_add_str(out, "}\n");
 	}
 }
 
-void nat_append_ports(const char *name_prefix, const struct plan_host *host,
-		      const struct nat_port *ports, size_t n_ports,
+void nat_append_ports(const char *name_prefix, const struct host_net_config *host,
+		      const struct nat_host_port *ports, size_t n_ports,
 		      const struct gate_port *ingress_ports, size_t n_ingress_ports,
 		      struct sw_buf *out)
 {
@@ -293,16 +296,16 @@ void nat_append_ports(const char *name_prefix, const struct plan_host *host,
 	}
 }
 
-void nat_append_foreign_subnets(const char *name_prefix, const struct plan_state *host_state,
+void nat_append_foreign_subnets(const char *name_prefix, const struct netns_state *host_state,
 				struct sw_buf *out)
 {
 	const char *separator = "{ ";
 
 	sw_buf_addf(out, "flush set ip %s_net others\n", name_prefix);
 	for (size_t i = 0; i < host_state->n_addrs; i++) {
-		const struct plan_addr *a = &host_state->addrs[i];
+		const struct kernel_addr *a = &host_state->addrs[i];
 
-		if (a->family != ADDR_IPV4 || !plan_is_foreign_bridge(host_state, a->index))
+		if (a->family != ADDR_IPV4 || !link_is_foreign_bridge(host_state, a->index))
 			continue;
 		if (*separator == '{')
 			sw_buf_addf(out, "add element ip %s_net others ", name_prefix);
@@ -312,10 +315,10 @@ void nat_append_foreign_subnets(const char *name_prefix, const struct plan_state
 		separator = ", ";
 	}
 	if (*separator != '{')
-		sw_buf_adds(out, " }\n");
+		sw_buf_add_str(out, " }\n");
 }
 
-static int open_probe_socket(const struct nat_port *p, int domain, struct sw_error *err)
+static int open_probe_socket(const struct nat_host_port *p, int domain, struct sw_error *err)
 {
 	int fd = socket(domain, protocols[p->protocol].type | SOCK_CLOEXEC,
 			protocols[p->protocol].protocol);
@@ -339,7 +342,7 @@ static int open_probe_socket(const struct nat_port *p, int domain, struct sw_err
 	return fd;
 }
 
-static int probe_port(const struct nat_port *p, enum addr_family f, struct sw_error *err)
+static int probe_port(const struct nat_host_port *p, enum addr_family f, struct sw_error *err)
 {
 	struct sockaddr_in ipv4 = {.sin_family = AF_INET, .sin_port = htons(p->published)};
 	struct sockaddr_in6 ipv6 = {.sin6_family = AF_INET6,
@@ -364,7 +367,7 @@ static int probe_port(const struct nat_port *p, enum addr_family f, struct sw_er
 			   protocols[p->protocol].name);
 }
 
-int nat_probe_port(const struct nat_port *p, bool with_ipv6, struct sw_error *err)
+int nat_probe_port(const struct nat_host_port *p, bool with_ipv6, struct sw_error *err)
 {
 	int rc = 0;
 
@@ -373,7 +376,7 @@ int nat_probe_port(const struct nat_port *p, bool with_ipv6, struct sw_error *er
 			       p->published, (int)p->protocol);
 	for (enum addr_family f = ADDR_IPV4; f <= (with_ipv6 ? ADDR_IPV6 : ADDR_IPV4) && rc == 0;
 	     f++)
-		if (addr_bind_covers_family(&p->binding, f))
+		if (addr_binding_covers_family(&p->binding, f))
 			rc = probe_port(p, f, err);
 	/* If the kernel does not support SCTP, no program can be using the port. */
 	return rc < 0 && p->protocol == PB__PROTOCOL__SCTP && err->code != SW_EEXIST ? 0 : rc;

@@ -1,8 +1,8 @@
 /**
- * An agent's nftables tables on the host, one per address family. They masquerade outbound (egress)
- * traffic, forward published ports and drop forbidden traffic. The nat_append_* functions only
- * append nftables commands to `out`; nftables_run executes them. The tables' names begin with
- * `name_prefix`, as the agent's interface names do.
+ * The agent keeps one nftables table on the host for each address family. The tables masquerade
+ * outbound (egress) traffic, forward published ports and drop forbidden traffic. The nat_append_*
+ * functions only append nftables commands to `out`; nftables_run executes them. The names of the
+ * agent's tables and interfaces begin with `name_prefix`.
  */
 #pragma once
 
@@ -12,11 +12,11 @@
 #include "proto/types.pb-c.h"
 
 /** A port that one task publishes on this host only (a host port). */
-struct nat_port {
+struct nat_host_port {
 	uint64_t task_id;
 	Pb__Protocol protocol;
 	uint16_t published, target;
-	struct addr_bind binding;
+	struct addr_binding binding;
 	uint32_t address; /* the container's address in this host's egress subnet */
 };
 
@@ -24,22 +24,22 @@ struct nat_port {
  * Recreates the tables without any ports. Run these commands in the same transaction as the
  * commands from nat_append_ports, so that clients never see the empty tables.
  */
-void nat_append_base_tables(const char *name_prefix, const struct plan_host *host,
+void nat_append_base_tables(const char *name_prefix, const struct host_net_config *host,
 			    struct sw_buf *out);
 /**
  * Replaces all published ports in one atomic change. `ports` are published on this host only.
  * `ingress_ports` are published on every node, and are forwarded to the gate (our routing
  * namespace).
  */
-void nat_append_ports(const char *name_prefix, const struct plan_host *host,
-		      const struct nat_port *ports, size_t n_ports,
+void nat_append_ports(const char *name_prefix, const struct host_net_config *host,
+		      const struct nat_host_port *ports, size_t n_ports,
 		      const struct gate_port *ingress_ports, size_t n_ingress_ports,
 		      struct sw_buf *out);
 /** Replaces the set of subnets that other programs' containers use on this host. */
-void nat_append_foreign_subnets(const char *name_prefix, const struct plan_state *host_state,
+void nat_append_foreign_subnets(const char *name_prefix, const struct netns_state *host_state,
 				struct sw_buf *out);
-/** Removes the table for address family `f`, if it exists. */
-void nat_append_table_removal(const char *name_prefix, enum addr_family f, struct sw_buf *out);
+/** Removes the table for the given address family, if it exists. */
+void nat_append_table_removal(const char *name_prefix, enum addr_family family, struct sw_buf *out);
 struct nft_ctx;
 /** Returns the rules as nftables prints them. The caller frees *ret. */
 int nat_list_rules(struct nft_ctx *ctx, const char *name_prefix, bool with_ipv6, char **ret,
@@ -49,11 +49,12 @@ int nat_list_rules(struct nft_ctx *ctx, const char *name_prefix, bool with_ipv6,
  * Tries to bind the port in the calling thread's network namespace. If the port is already in use,
  * the error names the port and the protocol.
  */
-int nat_probe_port(const struct nat_port *p, bool with_ipv6, struct sw_error *err) SW_MUST_CHECK;
+int nat_probe_port(const struct nat_host_port *p, bool with_ipv6,
+		   struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Runs nftables commands in the calling thread's network namespace. Unless `ret_output` is NULL, it
- * receives their output, which the caller frees.
+ * Runs nftables commands in the calling thread's network namespace. Stores their output in
+ * *ret_output, which the caller frees. `ret_output` may be NULL.
  */
 int nftables_run(struct nft_ctx *ctx, const char *commands, char **ret_output,
 		 struct sw_error *err) SW_MUST_CHECK;

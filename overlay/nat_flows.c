@@ -62,8 +62,8 @@ bool nat_flow_is_stale(const struct nat_mappings *m, const struct udp_flow *f)
 	 * lead to this node's identity address (its address in the ingress network), and host ports
 	 * lead to a local task.
 	 */
-	if (is_in_subnet(receiver, plan_identity_address(0), PLAN_IDENTITY_PREFIX_LEN))
-		return receiver != plan_identity_address(m->host->node_number) ||
+	if (is_in_subnet(receiver, node_identity_address(0), NODE_IDENTITY_PREFIX_LEN))
+		return receiver != node_identity_address(m->host->node_number) ||
 		       !is_ingress_port(m, f->port);
 	return is_in_subnet(receiver, m->host->gateway, m->host->prefix_len) &&
 	       !task_publishes_port(m, f->port, receiver);
@@ -74,7 +74,7 @@ static bool should_end(const void *arg, const struct udp_flow *f)
 	return nat_flow_is_stale(arg, f);
 }
 
-/** Copies the interfaces' IP addresses to `out`, unless it is NULL. Returns how many there are. */
+/** Returns the number of IP addresses in `interfaces`. If `out` is not NULL, copies them to it. */
 static size_t copy_addresses(const struct ifaddrs *interfaces, struct in6_addr *out)
 {
 	size_t n = 0;
@@ -108,7 +108,7 @@ int nat_end_stale_flows(const struct nat_mappings *m, struct sw_error *err)
 	mappings.n_local_addresses = copy_addresses(interfaces, local_addresses);
 	mappings.local_addresses = local_addresses;
 	freeifaddrs(interfaces);
-	rc = flows_end_udp(should_end, &mappings, err);
+	rc = flows_terminate_udp(should_end, &mappings, err);
 	free(local_addresses);
 	return rc;
 }

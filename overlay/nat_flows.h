@@ -11,8 +11,8 @@
 #include "overlay/nat.h"
 
 struct nat_mappings { /* what the host's rules forward; the struct owns none of its pointers */
-	const struct plan_host *host;
-	const struct nat_port *ports;          /* ports of local tasks */
+	const struct host_net_config *host;
+	const struct nat_host_port *ports;     /* ports of local tasks */
 	const struct gate_port *ingress_ports; /* ports that are published on every node */
 	size_t n_ports, n_ingress_ports;
 	/* the host's own addresses; IPv4 addresses are stored as ::ffff:a.b.c.d */

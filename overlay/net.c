@@ -702,7 +702,7 @@ static void continue_closing(struct net *n)
 	applier_stop(n->appliers[APPLIER_CREATE], net_on_applier_stopped);
 	sw_refcount_acquire(&n->refcount);
 	applier_stop(n->appliers[APPLIER_REMOVE], net_on_applier_stopped);
-	sw_refcount_when_zero(&n->refcount, net_on_closed);
+	sw_refcount_call_when_zero(&n->refcount, net_on_closed);
 }
 
 void net_close(struct net *n, void (*cb)(void *), void *arg)

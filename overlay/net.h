@@ -96,7 +96,7 @@ void net_forget_network(struct net *n, uint64_t network_id);
 struct net_port {
 	Pb__Protocol protocol;
 	uint16_t target, published;
-	struct addr_bind binding;
+	struct addr_binding binding;
 };
 
 /** The desired state of a sandbox. */

@@ -81,7 +81,7 @@ void batch_add_networks(struct net *n, struct sync_batch *batch)
 		    network_awaits_removal(n, network))
 			continue;
 		network->dirty = false;
-		if (view_needs_devices(network->view)) {
+		if (view_needs_bridge(network->view)) {
 			add_network(n, network->view, batch);
 			continue;
 		}

@@ -84,7 +84,7 @@ bool is_ipv6_usable(uint32_t mtu)
 	       disable_ipv6_text[0] == '0';
 }
 
-int parse_egress_subnet(const char *text, struct plan_host *h, struct sw_error *err)
+int parse_egress_subnet(const char *text, struct host_net_config *h, struct sw_error *err)
 {
 	const char *slash = strchr(text, '/');
 	sw_autofree char *address = slash != NULL ? sw_strndup(text, (size_t)(slash - text)) : NULL;

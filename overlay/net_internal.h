@@ -87,7 +87,7 @@ struct net {
 	/* the smallest MTU of the cluster's underlays, which determines the MTU of all overlays */
 	uint32_t smallest_mtu;
 	uint64_t ignored_mtu_node_id; /* a node whose MTU is ignored as too small, or 0 */
-	struct plan_host host;        /* without the list of peers */
+	struct host_net_config host;  /* without the list of peers */
 	struct wireguard_key wireguard_key;
 	char *wireguard_error; /* why this host can't encrypt */
 	struct gate *gate;
@@ -219,7 +219,8 @@ int find_underlay_mtu(uint32_t address, char name[IF_NAMESIZE], uint32_t *ret,
 		      struct sw_error *err) SW_MUST_CHECK;
 /** Whether IPv6 is enabled here, and `mtu` is large enough for it. */
 bool is_ipv6_usable(uint32_t mtu);
-int parse_egress_subnet(const char *text, struct plan_host *h, struct sw_error *err) SW_MUST_CHECK;
+int parse_egress_subnet(const char *text, struct host_net_config *h,
+			struct sw_error *err) SW_MUST_CHECK;
 /** The folder in which namespaces are mounted. The caller frees the path. */
 char *namespace_folder(const struct net *n);
 /** Registers the networks and sandboxes whose namespaces were left by an earlier run. */

@@ -24,7 +24,7 @@ void batch_add_lb(const struct net *n, const struct sandbox *sandbox, struct syn
 		const struct network *network = network_get(n, sandbox->networks[i].network_id);
 
 		if (network == NULL || network->view->network == NULL ||
-		    !view_needs_devices(network->view))
+		    !view_needs_bridge(network->view))
 			continue;
 		generations[i] = lb_generation(network->lb);
 		if (generations[i] == sandbox->lb_generations[i])

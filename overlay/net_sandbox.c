@@ -24,7 +24,7 @@ struct sandbox *sandbox_get(const struct net *n, uint64_t task_id)
 
 char *sandbox_path(const struct net *n, uint64_t task_id, uint32_t offset)
 {
-	return sw_asprintf("%s/netns/s-%s-%u", n->run_dir, sw_id(task_id).text, offset);
+	return sw_asprintf("%s/netns/s-%s-%u", n->run_dir, sw_id_format(task_id).text, offset);
 }
 
 void sandbox_free(struct net *n, struct sandbox *sandbox)
@@ -113,7 +113,7 @@ static int allocate_offset(struct net *n, uint32_t *ret, struct sw_error *err)
 static bool ports_conflict(const struct net_port *a, const struct net_port *b)
 {
 	return a->protocol == b->protocol && a->published == b->published &&
-	       addr_bind_conflicts(&a->binding, &b->binding);
+	       addr_binding_conflicts(&a->binding, &b->binding);
 }
 
 /**
@@ -138,7 +138,7 @@ static int check_port_conflicts(struct net *n, const struct net_sandbox_spec *sp
 						       "host port %u is already published by task "
 						       "%s on this node",
 						       spec->ports[k].published,
-						       sw_id(sandbox->task_id).text);
+						       sw_id_format(sandbox->task_id).text);
 	return 0;
 }
 
@@ -157,7 +157,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox_spec *spec,
 	}
 	if (sandbox != NULL)
 		rc = sw_fail(&err, SW_EEXIST, "task %s already has a sandbox",
-			     sw_id(spec->task_id).text);
+			     sw_id_format(spec->task_id).text);
 	sandbox = sw_new(struct sandbox);
 	sandbox->on_created = on_created;
 	sandbox->created_arg = arg;
@@ -318,7 +318,7 @@ void batch_add_sandbox(const struct net *n, const struct sandbox *sandbox, struc
 	for (size_t i = 0; i < sandbox->n_networks; i++) {
 		const struct view *v = network_get(n, sandbox->networks[i].network_id)->view;
 
-		if (!view_needs_devices(v))
+		if (!view_needs_bridge(v))
 			continue;
 		interface = &item->plan.interfaces[item->plan.n_interfaces++];
 		interface->network_id = v->network_id;
@@ -327,7 +327,7 @@ void batch_add_sandbox(const struct net *n, const struct sandbox *sandbox, struc
 			(uint8_t)(v->network->prefix_len <= 32 ? v->network->prefix_len : 32);
 		interface->mtu = net_network_mtu(n, v);
 		snprintf(interface->outer_name, sizeof interface->outer_name, "v%s",
-			 sw_id(sandbox->task_id).text);
+			 sw_id_format(sandbox->task_id).text);
 		snprintf(interface->bridge_name, sizeof interface->bridge_name, "br0");
 	}
 	if (!sandbox->has_egress)
@@ -349,12 +349,12 @@ void batch_add_ports(const struct net *n, const struct sandbox *sandbox, struct 
 
 		sw_grow(batch->ports, batch->cap_ports, batch->n_ports + 1);
 		batch->ports[batch->n_ports++] =
-			(struct nat_port){.task_id = sandbox->task_id,
-					  .protocol = p->protocol,
-					  .published = p->published,
-					  .target = p->target,
-					  .binding = p->binding,
-					  .address = n->host.gateway - 1 + sandbox->offset};
+			(struct nat_host_port){.task_id = sandbox->task_id,
+					       .protocol = p->protocol,
+					       .published = p->published,
+					       .target = p->target,
+					       .binding = p->binding,
+					       .address = n->host.gateway - 1 + sandbox->offset};
 	}
 }
 

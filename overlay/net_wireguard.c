@@ -1,7 +1,7 @@
 /*
- * Derives the peers of this host's WireGuard interface from the views (the managers' descriptions)
- * of encrypted networks. The configuration is added to a batch for the
- * thread that configures the kernel.
+ * Builds the configuration of this host's WireGuard interface, and adds it to a batch of changes
+ * that another thread applies to the kernel. The peers come from the views of the encrypted
+ * networks. A view is the managers' description of one network.
  */
 #include "base/log.h"
 #include "base/mem.h"
@@ -72,11 +72,11 @@ void batch_add_wireguard(const struct net *n, struct sync_batch *batch)
 	for (const struct network *network; (network = omap_next(&it)) != NULL;) {
 		if (network->view->network == NULL || !view_is_encrypted(network->view))
 			continue;
-		batch->wireguard.is_needed = true;
+		batch->wireguard.should_configure = true;
 		batch->wireguard.node_number = net_own_node_number(n, network->view);
 		add_peers(n, network->view, &peers, &n_peers, &cap_peers);
 	}
-	if (!batch->wireguard.is_needed)
+	if (!batch->wireguard.should_configure)
 		return;
 	if (n_peers > 0)
 		qsort(peers, n_peers, sizeof *peers, compare_node_numbers);
@@ -91,6 +91,6 @@ void batch_add_wireguard(const struct net *n, struct sync_batch *batch)
 	else if (batch->wireguard.node_number == 0)
 		(void)sw_fail(&batch->wireguard.err, SW_EUNAVAIL,
 			      "this node has not been assigned a WireGuard address yet");
-	batch->wireguard.is_needed = batch->wireguard.err.code == 0;
+	batch->wireguard.should_configure = batch->wireguard.err.code == 0;
 	free(peers);
 }

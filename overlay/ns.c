@@ -29,7 +29,7 @@ int ns_enter(int fd, struct sw_error *err)
 	return 0;
 }
 
-void ns_return(int original_ns_fd)
+void ns_switch_back(int original_ns_fd)
 {
 	SW_ASSERT(setns(original_ns_fd, CLONE_NEWNET) == 0);
 }
@@ -60,7 +60,7 @@ void ns_set_sysctl(const char *path, const char *value)
 }
 
 /**
- * Like ns_set_sysctl, for several settings below one folder. The folder is opened only once,
+ * Like ns_set_sysctl, for several settings in the same folder. The folder is opened only once,
  * because opening it gets slower as the number of namespaces grows.
  */
 static void set_sysctls(const char *folder, const char *const (*settings)[2], size_t n)
@@ -76,9 +76,9 @@ static void set_sysctls(const char *folder, const char *const (*settings)[2], si
 }
 
 /**
- * If `enable_ipv6` is false, IPv6 is disabled, to avoid sending neighbour discovery packets that
- * would just be dropped. Otherwise our interfaces have only the addresses that we assign, and
- * router advertisements and duplicate address detection are turned off.
+ * Enables or disables IPv6. Disabling it avoids sending neighbour discovery packets that would just
+ * be dropped. When it is enabled, our interfaces have only the addresses that we assign. They
+ * ignore router advertisements and skip duplicate address detection.
  */
 static void configure_ipv6(bool enable_ipv6)
 {
@@ -100,9 +100,9 @@ void ns_shorten_conntrack_timeouts(void)
 {
 	/*
 	 * If a container exits before a client has acknowledged the final packet, the connection
-	 * stays in LAST_ACK, by default for half a minute. That is long enough for a busy client to
-	 * reuse the source port. We therefore shorten the LAST_ACK timeout as well as the timeouts
-	 * for closed connections.
+	 * stays in LAST_ACK for half a minute by default. During that time, a busy client may reuse
+	 * the source port and be routed to the container that has exited. We therefore shorten the
+	 * LAST_ACK timeout as well as the timeouts for closed connections.
 	 */
 	static const char *const settings[][2] = {
 		{"nf_conntrack_tcp_timeout_time_wait", "1"},
@@ -127,7 +127,7 @@ int ns_create(const char *path, int original_ns_fd, bool enable_ipv6, int *ret_f
 		configure_ipv6(enable_ipv6);
 		if (mount(OWN_NAMESPACE_PATH, path, NULL, MS_BIND, NULL) < 0)
 			rc = sw_fail_sys(err, errno, "mount a network namespace at %s", path);
-		ns_return(original_ns_fd);
+		ns_switch_back(original_ns_fd);
 	}
 	if (rc < 0) {
 		unlink(path);

@@ -3,7 +3,7 @@
  *
  * Entering a namespace affects the whole calling thread, so only helper threads may enter one,
  * never the event loop's thread. A thread first opens its original namespace with ns_open_current.
- * To switch back, it passes that descriptor, `original_ns_fd`, to ns_return.
+ * To switch back, it passes that descriptor, `original_ns_fd`, to ns_switch_back.
  */
 #pragma once
 
@@ -38,7 +38,7 @@ void ns_shorten_conntrack_timeouts(void);
  * Switches the thread back to its original namespace. Aborts on failure, because working in the
  * wrong namespace would be worse than crashing.
  */
-void ns_return(int original_ns_fd);
+void ns_switch_back(int original_ns_fd);
 
 /**
  * Turns the folder that holds the namespace mounts into a private mount point. Each container's

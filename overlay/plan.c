@@ -14,13 +14,13 @@
 #include <stdio.h>
 #include <string.h>
 
-void plan_state_fini(struct plan_state *s)
+void netns_state_fini(struct netns_state *s)
 {
 	free(s->links);
 	free(s->addrs);
 	free(s->neighs);
 	free(s->fdb);
-	*s = (struct plan_state){0};
+	*s = (struct netns_state){0};
 }
 
 void plan_fini(struct plan *p)
@@ -33,7 +33,7 @@ bool plan_invalidates_state(const struct plan *p)
 {
 	for (size_t i = 0; i < p->n_steps; i++)
 		if (p->steps[i].op != PLAN_PUT_ROUTE && p->steps[i].op != PLAN_PUT_MARK_RULE &&
-		    p->steps[i].op != PLAN_PUT_BLOCK_RULE && p->steps[i].op != PLAN_PUT_NEIGH)
+		    p->steps[i].op != PLAN_PUT_PROHIBIT_RULE && p->steps[i].op != PLAN_PUT_NEIGH)
 			return true;
 	return false;
 }
@@ -53,7 +53,7 @@ const char *plan_op_name(enum plan_op op)
 		[PLAN_PUT_GATEWAY] = "add default route",
 		[PLAN_PUT_ROUTE] = "add route",
 		[PLAN_PUT_MARK_RULE] = "add routing rule",
-		[PLAN_PUT_BLOCK_RULE] = "isolate containers",
+		[PLAN_PUT_PROHIBIT_RULE] = "isolate containers",
 		[PLAN_PUT_FDB] = "add forwarding entry",
 		[PLAN_DEL_FDB] = "remove forwarding entry",
 		[PLAN_FORGET_MAC] = "forget learned MAC address on",
@@ -86,7 +86,7 @@ void plan_egress_bridge_name(char name[PLAN_NAME_SIZE], uint32_t offset)
 	snprintf(name, PLAN_NAME_SIZE, "gw%u", offset / PLAN_SANDBOXES_PER_BRIDGE);
 }
 
-const struct plan_link *plan_find_link(const struct plan_state *s, const char *name)
+const struct kernel_link *plan_find_link(const struct netns_state *s, const char *name)
 {
 	for (size_t i = 0; i < s->n_links; i++)
 		if (strcmp(s->links[i].name, name) == 0)
@@ -94,17 +94,17 @@ const struct plan_link *plan_find_link(const struct plan_state *s, const char *n
 	return NULL;
 }
 
-bool plan_is_foreign_bridge(const struct plan_state *s, int index)
+bool link_is_foreign_bridge(const struct netns_state *s, int index)
 {
 	bool is_bridge = false;
 
 	for (size_t i = 0; i < s->n_links; i++) {
-		if (s->links[i].master == index && s->links[i].kind == PLAN_OTHER_KIND)
+		if (s->links[i].master == index && s->links[i].kind == LINK_KIND_OTHER)
 			return false;
-		is_bridge |= s->links[i].index == index && s->links[i].kind == PLAN_BRIDGE;
+		is_bridge |= s->links[i].index == index && s->links[i].kind == LINK_KIND_BRIDGE;
 	}
 	for (size_t i = 0; i < s->n_addrs; i++) {
-		const struct plan_addr *a = &s->addrs[i];
+		const struct kernel_addr *a = &s->addrs[i];
 
 		if (a->index == index && a->family == ADDR_IPV4 &&
 		    cidr_overlaps(a->address, a->prefix_len, s->gateways[ADDR_IPV4], 32))
@@ -126,7 +126,7 @@ struct plan_step *plan_add_step(struct plan *p, enum plan_op op, enum plan_side 
 	return s;
 }
 
-static bool has_addr(const struct plan_state *s, enum addr_family f, int index, uint32_t address,
+static bool has_addr(const struct netns_state *s, enum addr_family f, int index, uint32_t address,
 		     uint8_t prefix_len)
 {
 	for (size_t i = 0; i < s->n_addrs; i++)
@@ -136,7 +136,7 @@ static bool has_addr(const struct plan_state *s, enum addr_family f, int index, 
 	return false;
 }
 
-void plan_ensure_addr(struct plan *p, enum plan_side side, const struct plan_state *actual,
+void plan_ensure_addr(struct plan *p, enum plan_side side, const struct netns_state *actual,
 		      int index, uint32_t address, uint8_t prefix_len, bool with_ipv6)
 {
 	for (enum addr_family f = ADDR_IPV4; f <= (with_ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
@@ -152,12 +152,14 @@ void plan_ensure_addr(struct plan *p, enum plan_side side, const struct plan_sta
 	}
 }
 
-static void diff_bridge(const struct plan_net *net, const struct plan_state *actual, struct plan *p)
+static void diff_bridge(const struct plan_net *net, const struct netns_state *actual,
+			struct plan *p)
 {
-	const struct plan_link *bridge = plan_find_link(actual, "br0");
+	const struct kernel_link *bridge = plan_find_link(actual, "br0");
 	struct plan_step *s;
 
-	if (bridge != NULL && bridge->kind == PLAN_BRIDGE && bridge->index == PLAN_BRIDGE_INDEX) {
+	if (bridge != NULL && bridge->kind == LINK_KIND_BRIDGE &&
+	    bridge->index == PLAN_BRIDGE_INDEX) {
 		if (bridge->mtu != net->mtu || !bridge->up)
 			plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, "br0")->mtu = net->mtu;
 		return;
@@ -170,13 +172,13 @@ static void diff_bridge(const struct plan_net *net, const struct plan_state *act
 }
 
 /** Returns true if the existing device is kept, along with its forwarding and neighbour entries. */
-static bool diff_vxlan(const struct plan_net *net, const struct plan_state *actual, struct plan *p)
+static bool diff_vxlan(const struct plan_net *net, const struct netns_state *actual, struct plan *p)
 {
-	const struct plan_link *vxlan = plan_find_link(actual, "vxlan0");
-	const struct plan_link *bridge = plan_find_link(actual, "br0");
+	const struct kernel_link *vxlan = plan_find_link(actual, "vxlan0");
+	const struct kernel_link *bridge = plan_find_link(actual, "br0");
 	struct plan_step *s;
 
-	if (vxlan != NULL && net->has_vxlan && vxlan->kind == PLAN_VXLAN &&
+	if (vxlan != NULL && net->has_vxlan && vxlan->kind == LINK_KIND_VXLAN &&
 	    vxlan->vni == net->vni && vxlan->port == net->port &&
 	    vxlan->local_address == net->local_address && vxlan->index == PLAN_NET_VXLAN_INDEX) {
 		if (vxlan->mtu != net->mtu || !vxlan->up || vxlan->master != PLAN_BRIDGE_INDEX ||
@@ -210,13 +212,14 @@ static uint32_t ipv4_from_mac(const uint8_t mac[6])
 
 static int compare_fdb_macs(const void *a, const void *b)
 {
-	return memcmp(((const struct plan_fdb *)a)->mac, ((const struct plan_fdb *)b)->mac, 6);
+	return memcmp(((const struct kernel_fdb_entry *)a)->mac,
+		      ((const struct kernel_fdb_entry *)b)->mac, 6);
 }
 
 static int compare_neigh_addresses(const void *a, const void *b)
 {
-	uint32_t x = ((const struct plan_neigh *)a)->address;
-	uint32_t y = ((const struct plan_neigh *)b)->address;
+	uint32_t x = ((const struct kernel_neigh *)a)->address;
+	uint32_t y = ((const struct kernel_neigh *)b)->address;
 
 	return (x > y) - (x < y);
 }
@@ -262,7 +265,7 @@ static void add_neigh_step(struct plan *p, enum plan_op op, uint32_t address)
  * and the actual entries can be compared in a single scan.
  */
 static void diff_sorted_fdb(const struct remote_endpoint *peers, size_t n_peers, const char *device,
-			    const struct plan_fdb *actual, size_t n_actual, struct plan *p)
+			    const struct kernel_fdb_entry *actual, size_t n_actual, struct plan *p)
 {
 	static const uint8_t our_mac_prefix[2] = {0x02, 0x42};
 	size_t i = 0, j = 0;
@@ -291,9 +294,9 @@ static void diff_sorted_fdb(const struct remote_endpoint *peers, size_t n_peers,
 }
 
 void plan_fdb_diff(const struct remote_endpoint *peers, size_t n, const char *device,
-		   const struct plan_state *actual, bool device_kept, struct plan *p)
+		   const struct netns_state *actual, bool device_kept, struct plan *p)
 {
-	struct plan_fdb *fdb = sw_memdup(actual->fdb, actual->n_fdb * sizeof *fdb);
+	struct kernel_fdb_entry *fdb = sw_memdup(actual->fdb, actual->n_fdb * sizeof *fdb);
 
 	if (actual->n_fdb > 0)
 		qsort(fdb, actual->n_fdb, sizeof *fdb, compare_fdb_macs);
@@ -301,7 +304,7 @@ void plan_fdb_diff(const struct remote_endpoint *peers, size_t n, const char *de
 	free(fdb);
 }
 
-static void diff_sorted_neighs(const struct plan_net *net, const struct plan_neigh *actual,
+static void diff_sorted_neighs(const struct plan_net *net, const struct kernel_neigh *actual,
 			       size_t n_actual, struct plan *p)
 {
 	size_t i = 0, j = 0;
@@ -323,9 +326,9 @@ static void diff_sorted_neighs(const struct plan_net *net, const struct plan_nei
 	}
 }
 
-void plan_net_diff(const struct plan_net *desired, const struct plan_state *actual, struct plan *p)
+void plan_net_diff(const struct plan_net *desired, const struct netns_state *actual, struct plan *p)
 {
-	struct plan_neigh *neighs;
+	struct kernel_neigh *neighs;
 	bool device_kept;
 
 	diff_bridge(desired, actual, p);
@@ -341,16 +344,16 @@ void plan_net_diff(const struct plan_net *desired, const struct plan_state *actu
 }
 
 void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
-			 const struct plan_state *inner_state, const struct plan_state *outer_state,
-			 struct plan *p)
+			 const struct netns_state *inner_state,
+			 const struct netns_state *outer_state, struct plan *p)
 {
 	const struct plan_interface *desired = &sandbox->interfaces[i];
-	const struct plan_link *bridge = plan_find_link(outer_state, desired->bridge_name);
-	const struct plan_link *outer_link = plan_find_link(outer_state, desired->outer_name),
-			       *inner_link;
+	const struct kernel_link *bridge = plan_find_link(outer_state, desired->bridge_name);
+	const struct kernel_link *outer_link = plan_find_link(outer_state, desired->outer_name),
+				 *inner_link;
 	int index = PLAN_ETH_INDEX + (int)i, master = bridge != NULL ? bridge->index : 0;
 	bool isolated = desired->network_id == 0; /* network ID 0 means the egress interface */
-	static const struct plan_state empty_state;
+	static const struct netns_state empty_state;
 	char name[PLAN_NAME_SIZE];
 	uint8_t mac[6];
 	struct plan_step *s;
@@ -405,10 +408,10 @@ static int egress_ifindex(const struct plan_sandbox *sandbox)
 	return 0;
 }
 
-void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct plan_state *actual,
+void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct netns_state *actual,
 		       struct plan *p)
 {
-	const struct plan_link *lo = plan_find_link(actual, "lo");
+	const struct kernel_link *lo = plan_find_link(actual, "lo");
 	bool links_changed = false;
 	struct plan_step *s;
 

@@ -41,17 +41,17 @@ enum {
 	PLAN_SANDBOXES_PER_BRIDGE = 900,
 	PLAN_MESH_ROUTING_TABLE = 100, /* the routing table that leads to other nodes' gates */
 	/* prefix length of the subnet that contains all nodes' ingress and mesh addresses */
-	PLAN_IDENTITY_PREFIX_LEN = 15,
+	NODE_IDENTITY_PREFIX_LEN = 15,
 };
 
 /* ---- actual state ---- */
 
-enum plan_link_kind { PLAN_OTHER_KIND, PLAN_BRIDGE, PLAN_VXLAN, PLAN_VETH };
+enum kernel_link_kind { LINK_KIND_OTHER, LINK_KIND_BRIDGE, LINK_KIND_VXLAN, LINK_KIND_VETH };
 
 /** A network interface, which netlink calls a link. */
-struct plan_link {
+struct kernel_link {
 	char name[PLAN_NAME_SIZE];
-	enum plan_link_kind kind;
+	enum kernel_link_kind kind;
 	int index, master;
 	uint32_t mtu;
 	bool up, isolated;
@@ -64,7 +64,7 @@ struct plan_link {
  * An address of an interface. Our IPv6 addresses are derived from IPv4 ones (overlay/addr.h), and
  * are stored here in their IPv4 form. Other IPv6 addresses are not listed.
  */
-struct plan_addr {
+struct kernel_addr {
 	int index;
 	enum addr_family family;
 	uint32_t address;
@@ -73,13 +73,13 @@ struct plan_addr {
 };
 
 /** A neighbour (ARP) entry. */
-struct plan_neigh {
+struct kernel_neigh {
 	uint32_t address;
 	uint8_t mac[6];
 };
 
 /** A forwarding entry: frames for `mac` go to the node with this IPv4 address. */
-struct plan_fdb {
+struct kernel_fdb_entry {
 	uint8_t mac[6];
 	uint32_t node_address;
 };
@@ -88,23 +88,23 @@ struct plan_fdb {
  * The state of one namespace. `fdb` (forwarding entries) and `neighs` (neighbours) belong to its
  * VXLAN device.
  */
-struct plan_state {
-	struct plan_link *links;
-	struct plan_addr *addrs;
-	struct plan_neigh *neighs;
-	struct plan_fdb *fdb;
+struct netns_state {
+	struct kernel_link *links;
+	struct kernel_addr *addrs;
+	struct kernel_neigh *neighs;
+	struct kernel_fdb_entry *fdb;
 	size_t n_links, cap_links, n_addrs, cap_addrs, n_neighs, cap_neighs, n_fdb, cap_fdb;
 	uint32_t gateways[ADDR_N_FAMILIES]; /* next hops of the default routes, 0 = none */
 };
 
-void plan_state_fini(struct plan_state *s);
-const struct plan_link *plan_find_link(const struct plan_state *s, const char *name);
+void netns_state_fini(struct netns_state *s);
+const struct kernel_link *plan_find_link(const struct netns_state *s, const char *name);
 /**
  * Whether the interface is another program's bridge for containers, such as docker0. A bridge does
  * not count if it leads to other hosts, that is, if one of the host's own interfaces is attached to
  * it or it is on the same subnet as the host's gateway.
  */
-bool plan_is_foreign_bridge(const struct plan_state *host_state, int index);
+bool link_is_foreign_bridge(const struct netns_state *host_state, int index);
 
 /* ---- desired state ---- */
 
@@ -140,7 +140,7 @@ struct plan_sandbox {
 };
 
 /** The gate, and the host's end of the link into it. */
-struct plan_host {
+struct host_net_config {
 	uint32_t gateway;   /* address of gw0, the sandboxes' gateway; the same on every node */
 	uint8_t prefix_len; /* in bits */
 	uint32_t mtu;       /* of the gate's bridges and VXLAN device */
@@ -156,7 +156,7 @@ struct plan_host {
 	uint32_t vni;         /* VXLAN network identifier of the mesh */
 	uint16_t vxlan_port;
 	/*
-	 * The other nodes' gates, sorted by `address`, which is the node's plan_identity_address.
+	 * The other nodes' gates, sorted by `address`, which is the node's node_identity_address.
 	 */
 	struct remote_endpoint *peers;
 	size_t n_peers;
@@ -174,7 +174,7 @@ void plan_egress_bridge_name(char name[PLAN_NAME_SIZE], uint32_t offset);
  * A node's identity address: its address in the ingress network. It is routed into the node's gate,
  * but assigned to no interface.
  */
-uint32_t plan_identity_address(uint32_t node_number);
+uint32_t node_identity_address(uint32_t node_number);
 /**
  * The address of a node's gate in the mesh. It is the source of ICMP errors that originate in the
  * gate.
@@ -184,8 +184,8 @@ uint32_t plan_mesh_address(uint32_t node_number);
  * The addresses of the two ends of the link between host and gate. They lie in the last /30 of the
  * egress subnet.
  */
-uint32_t plan_host_end_address(const struct plan_host *h);
-uint32_t plan_gate_end_address(const struct plan_host *h);
+uint32_t plan_host_end_address(const struct host_net_config *h);
+uint32_t plan_gate_end_address(const struct host_net_config *h);
 
 /* ---- steps ---- */
 
@@ -200,9 +200,9 @@ enum plan_op {
 	PLAN_SET_LINK,      /* sets mtu, master and isolated, and brings the link up */
 	PLAN_PUT_ADDR,
 	PLAN_PUT_GATEWAY,
-	PLAN_PUT_ROUTE,      /* uses address, prefix_len, gateway, index and table */
-	PLAN_PUT_MARK_RULE,  /* packets with an fwmark are routed by `table` */
-	PLAN_PUT_BLOCK_RULE, /* packets arriving on the interface can't reach address/prefix_len */
+	PLAN_PUT_ROUTE,         /* uses address, prefix_len, gateway, index and table */
+	PLAN_PUT_MARK_RULE,     /* packets with an fwmark are routed by `table` */
+	PLAN_PUT_PROHIBIT_RULE, /* packets arriving on the interface can't reach address/prefix_len */
 	PLAN_PUT_FDB,
 	PLAN_DEL_FDB,
 	PLAN_FORGET_MAC, /* removes a MAC address that the bridge learned on this port */
@@ -259,43 +259,45 @@ struct plan_step *plan_add_step(struct plan *p, enum plan_op op, enum plan_side 
  * Plans to add the address unless it already exists. With `with_ipv6`, does the same for its IPv6
  * counterpart.
  */
-void plan_ensure_addr(struct plan *p, enum plan_side side, const struct plan_state *actual,
+void plan_ensure_addr(struct plan *p, enum plan_side side, const struct netns_state *actual,
 		      int index, uint32_t address, uint8_t prefix_len, bool with_ipv6);
 /**
  * Plans the forwarding entries of a VXLAN device. `device_kept` is false if the device is being
  * recreated.
  */
 void plan_fdb_diff(const struct remote_endpoint *peers, size_t n, const char *device,
-		   const struct plan_state *actual, bool device_kept, struct plan *p);
+		   const struct netns_state *actual, bool device_kept, struct plan *p);
 
 /**
  * Plans the steps within the gate (plan_gate.c). Routes and rules are always included, even if they
  * already exist.
  */
-void plan_gate_diff(const struct plan_host *desired, const struct plan_state *gate_state,
+void plan_gate_diff(const struct host_net_config *desired, const struct netns_state *gate_state,
 		    struct plan *p);
 /** Plans the branch called `name`, and its link to gw0. */
-void plan_branch_diff(const struct plan_host *desired, const char *name,
-		      const struct plan_state *gate_state, struct plan *p);
+void plan_branch_diff(const struct host_net_config *desired, const char *name,
+		      const struct netns_state *gate_state, struct plan *p);
 /**
  * Returns the name of a host interface, other than the link to the gate, that has an address in the
  * egress subnet and so would receive replies meant for the sandboxes. Returns NULL if there is
  * none.
  */
-const char *plan_conflicting_interface(const struct plan_host *desired,
-				       const struct plan_state *host_state);
+const char *plan_conflicting_interface(const struct host_net_config *desired,
+				       const struct netns_state *host_state);
 /** Plans the link between the host (PLAN_OUTER) and the gate (PLAN_INNER). */
-void plan_host_link_diff(const struct plan_host *desired, const struct plan_state *host_state,
-			 const struct plan_state *gate_state, struct plan *p);
+void plan_host_link_diff(const struct host_net_config *desired,
+			 const struct netns_state *host_state, const struct netns_state *gate_state,
+			 struct plan *p);
 /** Plans a network's bridge and VXLAN device, including the forwarding and neighbour entries. */
-void plan_net_diff(const struct plan_net *desired, const struct plan_state *actual, struct plan *p);
+void plan_net_diff(const struct plan_net *desired, const struct netns_state *actual,
+		   struct plan *p);
 /**
  * Plans interface `i` of the sandbox. `inner_state` is the state inside the sandbox, and
  * `outer_state` is the state of the bridge's namespace.
  */
 void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
-			 const struct plan_state *inner_state, const struct plan_state *outer_state,
-			 struct plan *p);
+			 const struct netns_state *inner_state,
+			 const struct netns_state *outer_state, struct plan *p);
 /** Plans the loopback interface and the default route, once the interfaces exist. */
-void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct plan_state *actual,
+void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct netns_state *actual,
 		       struct plan *p);

@@ -37,9 +37,9 @@ enum { IDENTITY_SUBNET = 0xc6120000, MESH_SUBNET = 0xc6130000 };
 enum { DUMMY_NEXT_HOP = 0xa9fe6501 };
 
 /* Stands in for the actual state when a device is recreated, since the new one has no addresses. */
-static const struct plan_state empty_state;
+static const struct netns_state empty_state;
 
-uint32_t plan_identity_address(uint32_t node_number)
+uint32_t node_identity_address(uint32_t node_number)
 {
 	return (uint32_t)IDENTITY_SUBNET | node_number;
 }
@@ -49,28 +49,28 @@ uint32_t plan_mesh_address(uint32_t node_number)
 	return (uint32_t)MESH_SUBNET | node_number;
 }
 
-static uint32_t last_subnet_address(const struct plan_host *h)
+static uint32_t last_subnet_address(const struct host_net_config *h)
 {
 	return h->gateway | ~(UINT32_MAX << (32 - h->prefix_len));
 }
 
-uint32_t plan_host_end_address(const struct plan_host *h)
+uint32_t plan_host_end_address(const struct host_net_config *h)
 {
 	return last_subnet_address(h) - 2;
 }
 
-uint32_t plan_gate_end_address(const struct plan_host *h)
+uint32_t plan_gate_end_address(const struct host_net_config *h)
 {
 	return last_subnet_address(h) - 1;
 }
 
-static void diff_gate_bridge(const struct plan_host *h, const struct plan_state *actual,
+static void diff_gate_bridge(const struct host_net_config *h, const struct netns_state *actual,
 			     struct plan *p)
 {
-	const struct plan_link *link = plan_find_link(actual, "gw0");
+	const struct kernel_link *link = plan_find_link(actual, "gw0");
 	struct plan_step *s;
 
-	if (link != NULL && (link->kind != PLAN_BRIDGE || link->index != PLAN_BRIDGE_INDEX)) {
+	if (link != NULL && (link->kind != LINK_KIND_BRIDGE || link->index != PLAN_BRIDGE_INDEX)) {
 		plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER, "gw0");
 		link = NULL;
 	}
@@ -87,15 +87,15 @@ static void diff_gate_bridge(const struct plan_host *h, const struct plan_state 
 }
 
 /** Returns true if the existing device is kept, along with its forwarding entries. */
-static bool diff_gate_vxlan(const struct plan_host *h, const struct plan_state *actual,
+static bool diff_gate_vxlan(const struct host_net_config *h, const struct netns_state *actual,
 			    struct plan *p)
 {
-	const struct plan_link *link = plan_find_link(actual, "vx");
+	const struct kernel_link *link = plan_find_link(actual, "vx");
 	uint8_t mac[6];
 	struct plan_step *s;
 
-	plan_mac_from_ipv4(plan_identity_address(h->node_number), mac);
-	if (link != NULL && h->node_number != 0 && link->kind == PLAN_VXLAN &&
+	plan_mac_from_ipv4(node_identity_address(h->node_number), mac);
+	if (link != NULL && h->node_number != 0 && link->kind == LINK_KIND_VXLAN &&
 	    link->vni == h->vni && link->port == h->vxlan_port &&
 	    link->local_address == h->underlay_address && link->index == PLAN_GATE_VXLAN_INDEX &&
 	    memcmp(link->mac, mac, 6) == 0) {
@@ -147,11 +147,11 @@ static unsigned branch_number(const char *name)
 }
 
 /** Plans the veth pair that links a branch to gw0. */
-static void diff_branch_link(const struct plan_host *h, unsigned branch,
-			     const struct plan_state *actual, struct plan *p)
+static void diff_branch_link(const struct host_net_config *h, unsigned branch,
+			     const struct netns_state *actual, struct plan *p)
 {
 	char gw0_end[PLAN_NAME_SIZE], branch_end[PLAN_NAME_SIZE];
-	const struct plan_link *link;
+	const struct kernel_link *link;
 	struct plan_step *s;
 
 	snprintf(gw0_end, sizeof gw0_end, "gu%u", branch);
@@ -180,10 +180,10 @@ static void diff_branch_link(const struct plan_host *h, unsigned branch,
  * The branch is attached to an isolated port of gw0, just as a sandbox is, so that sandboxes on
  * different branches can't reach each other through the gate.
  */
-void plan_branch_diff(const struct plan_host *h, const char *name, const struct plan_state *actual,
-		      struct plan *p)
+void plan_branch_diff(const struct host_net_config *h, const char *name,
+		      const struct netns_state *actual, struct plan *p)
 {
-	const struct plan_link *link = plan_find_link(actual, name);
+	const struct kernel_link *link = plan_find_link(actual, name);
 	unsigned branch = branch_number(name);
 	struct plan_step *s;
 
@@ -197,7 +197,7 @@ void plan_branch_diff(const struct plan_host *h, const char *name, const struct 
 	diff_branch_link(h, branch, actual, p);
 }
 
-static void diff_branches(const struct plan_host *h, const struct plan_state *actual,
+static void diff_branches(const struct host_net_config *h, const struct netns_state *actual,
 			  struct plan *p)
 {
 	for (size_t i = 0; i < actual->n_links; i++)
@@ -212,10 +212,10 @@ static void diff_branches(const struct plan_host *h, const struct plan_state *ac
  * with an fwmark takes priority over this rule, so ICMP errors that carry an fwmark are not
  * blocked.
  */
-static void add_isolation(const struct plan_host *h, struct plan *p)
+static void add_isolation(const struct host_net_config *h, struct plan *p)
 {
 	for (enum addr_family f = ADDR_IPV4; f <= (h->has_ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
-		struct plan_step *s = plan_add_step(p, PLAN_PUT_BLOCK_RULE, PLAN_OUTER, "gw0");
+		struct plan_step *s = plan_add_step(p, PLAN_PUT_PROHIBIT_RULE, PLAN_OUTER, "gw0");
 
 		s->family = f;
 		s->address = h->gateway & (UINT32_MAX << (32 - h->prefix_len));
@@ -223,9 +223,10 @@ static void add_isolation(const struct plan_host *h, struct plan *p)
 	}
 }
 
-void plan_gate_diff(const struct plan_host *h, const struct plan_state *actual, struct plan *p)
+void plan_gate_diff(const struct host_net_config *h, const struct netns_state *actual,
+		    struct plan *p)
 {
-	const struct plan_link *lo = plan_find_link(actual, "lo");
+	const struct kernel_link *lo = plan_find_link(actual, "lo");
 	bool vxlan_kept;
 
 	if (lo == NULL || !lo->up)
@@ -250,7 +251,7 @@ void plan_gate_diff(const struct plan_host *h, const struct plan_state *actual, 
 }
 
 /** With a prefix length of 0, adds the default route. */
-static void add_route(const struct plan_host *h, struct plan *p, enum plan_side side,
+static void add_route(const struct host_net_config *h, struct plan *p, enum plan_side side,
 		      uint32_t address, uint8_t prefix_len, uint32_t gateway)
 {
 	for (enum addr_family f = ADDR_IPV4; f <= (h->has_ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
@@ -264,11 +265,11 @@ static void add_route(const struct plan_host *h, struct plan *p, enum plan_side 
 	}
 }
 
-const char *plan_conflicting_interface(const struct plan_host *h,
-				       const struct plan_state *host_state)
+const char *plan_conflicting_interface(const struct host_net_config *h,
+				       const struct netns_state *host_state)
 {
 	for (size_t i = 0; i < host_state->n_addrs; i++) {
-		const struct plan_addr *a = &host_state->addrs[i];
+		const struct kernel_addr *a = &host_state->addrs[i];
 
 		if (a->family != ADDR_IPV4 ||
 		    !cidr_overlaps(a->address, a->prefix_len, h->gateway, h->prefix_len))
@@ -286,11 +287,11 @@ const char *plan_conflicting_interface(const struct plan_host *h,
  * interface index of the host's end, so a plan that creates the link can't also assign addresses.
  * The addresses are planned by a second call, once the link exists.
  */
-void plan_host_link_diff(const struct plan_host *h, const struct plan_state *host_state,
-			 const struct plan_state *gate_state, struct plan *p)
+void plan_host_link_diff(const struct host_net_config *h, const struct netns_state *host_state,
+			 const struct netns_state *gate_state, struct plan *p)
 {
-	const struct plan_link *host_end = plan_find_link(host_state, h->gate_interface),
-			       *gate_end = plan_find_link(gate_state, "up0");
+	const struct kernel_link *host_end = plan_find_link(host_state, h->gate_interface),
+				 *gate_end = plan_find_link(gate_state, "up0");
 	uint32_t subnet = h->gateway & (UINT32_MAX << (32 - h->prefix_len));
 	struct plan_step *s;
 
@@ -319,6 +320,6 @@ void plan_host_link_diff(const struct plan_host *h, const struct plan_state *hos
 	add_route(h, p, PLAN_INNER, 0, 0, plan_host_end_address(h));
 	add_route(h, p, PLAN_OUTER, subnet, h->prefix_len, plan_gate_end_address(h));
 	if (h->node_number != 0)
-		add_route(h, p, PLAN_OUTER, plan_identity_address(h->node_number), 32,
+		add_route(h, p, PLAN_OUTER, node_identity_address(h->node_number), 32,
 			  plan_gate_end_address(h));
 }

@@ -14,7 +14,7 @@
 
 enum { TIMEOUT_MS = 10000, POLL_MS = 50, STDERR_BYTES_MAX = 200, OUTPUT_BYTES_MAX = 16 << 20 };
 
-/* Waits for the program, but not for its children. After the timeout, kills the program. */
+/* Waits for the program, but not for its children. Kills the program if it times out. */
 static int wait_for_exit(pid_t pid, int stderr_fd, const char *name, struct sw_error *err)
 {
 	sw_autoclose int pidfd = (int)syscall(SYS_pidfd_open, pid, 0);

@@ -382,7 +382,7 @@ static struct nl_msg *step_message(const struct plan_step *s,
 		return route_message(s);
 	case PLAN_PUT_MARK_RULE:
 		return mark_rule_message(s);
-	case PLAN_PUT_BLOCK_RULE:
+	case PLAN_PUT_PROHIBIT_RULE:
 		return block_rule_message(s);
 	case PLAN_FORGET_MAC:
 		return forget_mac_message(s);
@@ -431,7 +431,7 @@ static bool is_benign_error(enum plan_op op, enum addr_family family, int error)
 			  op == PLAN_DEL_NEIGH || op == PLAN_FORGET_MAC;
 
 	bool may_exist =
-		op == PLAN_PUT_MARK_RULE || op == PLAN_PUT_BLOCK_RULE || op == PLAN_PUT_ROUTE;
+		op == PLAN_PUT_MARK_RULE || op == PLAN_PUT_PROHIBIT_RULE || op == PLAN_PUT_ROUTE;
 
 	return error == 0 || (may_exist && error == -EEXIST) ||
 	       (family == ADDR_IPV6 && error == -EACCES) ||
@@ -493,17 +493,17 @@ int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err)
 
 /* ---- reading ---- */
 
-static enum plan_link_kind parse_link_kind(const char *name)
+static enum kernel_link_kind parse_link_kind(const char *name)
 {
 	if (name == NULL)
-		return PLAN_OTHER_KIND;
-	return strcmp(name, "bridge") == 0  ? PLAN_BRIDGE
-	       : strcmp(name, "vxlan") == 0 ? PLAN_VXLAN
-	       : strcmp(name, "veth") == 0  ? PLAN_VETH
-					    : PLAN_OTHER_KIND;
+		return LINK_KIND_OTHER;
+	return strcmp(name, "bridge") == 0  ? LINK_KIND_BRIDGE
+	       : strcmp(name, "vxlan") == 0 ? LINK_KIND_VXLAN
+	       : strcmp(name, "veth") == 0  ? LINK_KIND_VETH
+					    : LINK_KIND_OTHER;
 }
 
-static void read_link_info(struct plan_link *link, struct nlattr *info)
+static void read_link_info(struct kernel_link *link, struct nlattr *info)
 {
 	struct nlattr *info_attrs[IFLA_INFO_MAX + 1], *vxlan_attrs[IFLA_VXLAN_MAX + 1],
 		*port_attrs[IFLA_BRPORT_MAX + 1];
@@ -518,7 +518,7 @@ static void read_link_info(struct plan_link *link, struct nlattr *info)
 		    0)
 		link->isolated = port_attrs[IFLA_BRPORT_ISOLATED] != NULL &&
 				 nla_get_u8(port_attrs[IFLA_BRPORT_ISOLATED]) != 0;
-	if (link->kind != PLAN_VXLAN || info_attrs[IFLA_INFO_DATA] == NULL ||
+	if (link->kind != LINK_KIND_VXLAN || info_attrs[IFLA_INFO_DATA] == NULL ||
 	    nla_parse_nested(vxlan_attrs, IFLA_VXLAN_MAX, info_attrs[IFLA_INFO_DATA], NULL) < 0)
 		return;
 	link->vni =
@@ -531,17 +531,17 @@ static void read_link_info(struct plan_link *link, struct nlattr *info)
 				      : 0;
 }
 
-static void read_link(struct plan_state *state, struct nlmsghdr *h)
+static void read_link(struct netns_state *state, struct nlmsghdr *h)
 {
 	struct ifinfomsg *m = nlmsg_data(h);
 	struct nlattr *attrs[IFLA_MAX + 1];
-	struct plan_link *link;
+	struct kernel_link *link;
 
 	if (nlmsg_parse(h, sizeof *m, attrs, IFLA_MAX, NULL) < 0 || attrs[IFLA_IFNAME] == NULL)
 		return;
 	sw_grow(state->links, state->cap_links, state->n_links + 1);
 	link = &state->links[state->n_links++];
-	*link = (struct plan_link){.index = m->ifi_index, .up = (m->ifi_flags & IFF_UP) != 0};
+	*link = (struct kernel_link){.index = m->ifi_index, .up = (m->ifi_flags & IFF_UP) != 0};
 	snprintf(link->name, sizeof link->name, "%s", (char *)nla_data(attrs[IFLA_IFNAME]));
 	link->master = attrs[IFLA_MASTER] != NULL ? (int)nla_get_u32(attrs[IFLA_MASTER]) : 0;
 	link->mtu = attrs[IFLA_MTU] != NULL ? nla_get_u32(attrs[IFLA_MTU]) : 0;
@@ -569,7 +569,7 @@ static bool parse_family(unsigned char af, enum addr_family *ret)
 }
 
 /* The kernel omits IFA_LOCAL for most IPv6 addresses, so IFA_ADDRESS is the fallback. */
-static void read_interface_address(struct plan_state *state, struct nlmsghdr *h)
+static void read_interface_address(struct netns_state *state, struct nlmsghdr *h)
 {
 	struct ifaddrmsg *m = nlmsg_data(h);
 	struct nlattr *attrs[IFA_MAX + 1];
@@ -582,7 +582,7 @@ static void read_interface_address(struct plan_state *state, struct nlmsghdr *h)
 	if (address == 0)
 		return;
 	sw_grow(state->addrs, state->cap_addrs, state->n_addrs + 1);
-	state->addrs[state->n_addrs++] = (struct plan_addr){
+	state->addrs[state->n_addrs++] = (struct kernel_addr){
 		.index = (int)m->ifa_index,
 		.family = f,
 		.address = address,
@@ -592,7 +592,7 @@ static void read_interface_address(struct plan_state *state, struct nlmsghdr *h)
 	};
 }
 
-static void read_default_route(struct plan_state *state, struct nlmsghdr *h)
+static void read_default_route(struct netns_state *state, struct nlmsghdr *h)
 {
 	struct rtmsg *m = nlmsg_data(h);
 	struct nlattr *attrs[RTA_MAX + 1];
@@ -605,7 +605,7 @@ static void read_default_route(struct plan_state *state, struct nlmsghdr *h)
 	state->gateways[f] = parse_ip_attribute(attrs[RTA_GATEWAY], f);
 }
 
-static void read_neigh(struct plan_state *state, struct nlmsghdr *h)
+static void read_neigh(struct netns_state *state, struct nlmsghdr *h)
 {
 	struct ndmsg *m = nlmsg_data(h);
 	struct nlattr *attrs[NDA_MAX + 1];
@@ -631,7 +631,7 @@ static void read_neigh(struct plan_state *state, struct nlmsghdr *h)
 struct dump {
 	uint16_t type;
 	uint8_t family;
-	void (*parse)(struct plan_state *state, struct nlmsghdr *h);
+	void (*parse)(struct netns_state *state, struct nlmsghdr *h);
 };
 
 static int request_dump(struct rtnetlink *rtnl, const struct dump *d, struct sw_error *err)
@@ -662,7 +662,7 @@ static int request_dump(struct rtnetlink *rtnl, const struct dump *d, struct sw_
 }
 
 /** Returns 1 if the kernel's data changed during the dump, which must then be repeated. */
-static int read_dump(struct rtnetlink *rtnl, const struct dump *d, struct plan_state *state,
+static int read_dump(struct rtnetlink *rtnl, const struct dump *d, struct netns_state *state,
 		     struct sw_error *err)
 {
 	uint32_t seq = rtnl->seq;
@@ -692,7 +692,7 @@ static int read_dump(struct rtnetlink *rtnl, const struct dump *d, struct plan_s
 	return rc;
 }
 
-int rtnetlink_read_state(struct rtnetlink *rtnl, struct plan_state *ret, struct sw_error *err)
+int rtnetlink_read_state(struct rtnetlink *rtnl, struct netns_state *ret, struct sw_error *err)
 {
 	static const struct dump dumps[] = {
 		{RTM_GETLINK, AF_UNSPEC, read_link},
@@ -701,17 +701,17 @@ int rtnetlink_read_state(struct rtnetlink *rtnl, struct plan_state *ret, struct 
 		{RTM_GETNEIGH, AF_BRIDGE, read_neigh},
 		{RTM_GETNEIGH, AF_INET, read_neigh},
 	};
-	struct plan_state state = {0};
+	struct netns_state state = {0};
 	int rc = 1;
 
 	for (int attempt = 0; rc == 1 && attempt < DUMP_ATTEMPTS_MAX; attempt++) {
-		plan_state_fini(&state);
+		netns_state_fini(&state);
 		rc = 0;
 		for (size_t i = 0; i < SW_COUNT(dumps) && rc == 0; i++)
 			rc = read_dump(rtnl, &dumps[i], &state, err);
 	}
 	if (rc != 0) {
-		plan_state_fini(&state);
+		netns_state_fini(&state);
 		return rc < 0 ? rc
 			      : sw_fail(err, SW_EUNAVAIL,
 					"the network state kept changing while it was being read");
@@ -720,7 +720,7 @@ int rtnetlink_read_state(struct rtnetlink *rtnl, struct plan_state *ret, struct 
 	return 0;
 }
 
-int rtnetlink_find_link(struct rtnetlink *rtnl, const char *name, struct plan_state *ret,
+int rtnetlink_find_link(struct rtnetlink *rtnl, const char *name, struct netns_state *ret,
 			struct sw_error *err)
 {
 	struct nl_msg *m = link_message(RTM_GETLINK, 0, 0, name, false);

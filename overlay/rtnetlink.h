@@ -21,14 +21,14 @@ void rtnetlink_close(struct rtnetlink *rtnl);
  * Reads the namespace's interfaces, addresses and default routes, and its VXLAN device's forwarding
  * and neighbour entries. The caller frees the contents of `ret`.
  */
-int rtnetlink_read_state(struct rtnetlink *rtnl, struct plan_state *ret,
+int rtnetlink_read_state(struct rtnetlink *rtnl, struct netns_state *ret,
 			 struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * If an interface with this name exists, appends it to `ret->links`. Unlike rtnetlink_read_state,
  * this does not get slower as the number of interfaces grows.
  */
-int rtnetlink_find_link(struct rtnetlink *rtnl, const char *name, struct plan_state *ret,
+int rtnetlink_find_link(struct rtnetlink *rtnl, const char *name, struct netns_state *ret,
 			struct sw_error *err) SW_MUST_CHECK;
 
 /** File descriptors of the namespaces that a step may need. */

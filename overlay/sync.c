@@ -87,7 +87,7 @@ void sync_batch_free(struct sync_batch *batch)
 
 char *sync_network_path(const char *run_dir, uint64_t network_id)
 {
-	return sw_asprintf("%s/netns/n-%s", run_dir, sw_id(network_id).text);
+	return sw_asprintf("%s/netns/n-%s", run_dir, sw_id_format(network_id).text);
 }
 
 char *sync_gate_path(const char *run_dir)
@@ -100,14 +100,14 @@ char *sync_gate_path(const char *run_dir)
 void netns_fini(struct netns *netns)
 {
 	rtnetlink_close(netns->rtnl);
-	plan_state_fini(&netns->state);
+	netns_state_fini(&netns->state);
 	sw_close_fd(&netns->fd);
 	*netns = (struct netns){.fd = -1};
 }
 
 int netns_read_state(struct netns *netns, struct sw_error *err)
 {
-	plan_state_fini(&netns->state);
+	netns_state_fini(&netns->state);
 	return rtnetlink_read_state(netns->rtnl, &netns->state, err);
 }
 
@@ -127,7 +127,7 @@ int netns_open(struct sync_context *ctx, struct netns *netns, const char *path,
 	if (rc < 0)
 		return rc;
 	rc = rtnetlink_open(&netns->rtnl, err);
-	ns_return(ctx->original_ns_fd);
+	ns_switch_back(ctx->original_ns_fd);
 	return rc;
 }
 
@@ -245,7 +245,7 @@ static int open_resolver_socket(struct sync_context *ctx, int ns_fd, int *ret_fd
 	fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0)
 		saved_errno = errno;
-	ns_return(ctx->original_ns_fd);
+	ns_switch_back(ctx->original_ns_fd);
 	if (fd < 0)
 		return sw_fail_sys(err, saved_errno, "open the resolver's socket");
 	if (bind(fd, (struct sockaddr *)&address, sizeof address) < 0)
@@ -259,7 +259,7 @@ static int open_resolver_socket(struct sync_context *ctx, int ns_fd, int *ret_fd
  * pair that is attached to it.
  */
 static int read_outer_links(const struct netns *bridge_ns, const struct plan_interface *interface,
-			    struct plan_state *ret, struct sw_error *err)
+			    struct netns_state *ret, struct sw_error *err)
 {
 	int rc = rtnetlink_find_link(bridge_ns->rtnl, interface->bridge_name, ret, err);
 
@@ -270,10 +270,10 @@ static int read_outer_links(const struct netns *bridge_ns, const struct plan_int
  * Adds a branch: an overflow bridge that is linked to the gate's main bridge. Each branch serves up
  * to PLAN_SANDBOXES_PER_BRIDGE sandboxes.
  */
-static int create_branch(struct sync_context *ctx, const struct plan_host *h, const char *name,
-			 struct sw_error *err)
+static int create_branch(struct sync_context *ctx, const struct host_net_config *h,
+			 const char *name, struct sw_error *err)
 {
-	static const struct plan_state empty_state;
+	static const struct netns_state empty_state;
 	struct plan p = {0};
 	int rc;
 
@@ -295,7 +295,7 @@ static int apply_interfaces(struct sync_context *ctx, const struct sync_batch *b
 		uint64_t network_id = desired->interfaces[i].network_id;
 		struct netns *bridge_ns =
 			get_namespace(ctx, batch, network_id, NETNS_OPEN_EXISTING, err);
-		struct plan_state outer_state = {0};
+		struct netns_state outer_state = {0};
 		struct plan p = {0};
 
 		if (bridge_ns == NULL)
@@ -315,7 +315,7 @@ static int apply_interfaces(struct sync_context *ctx, const struct sync_batch *b
 		}
 		changed = changed || p.n_steps > 0;
 		plan_fini(&p);
-		plan_state_fini(&outer_state);
+		netns_state_fini(&outer_state);
 	}
 	if (rc == 0 && changed && !sandbox_ns->is_new)
 		rc = netns_read_state(sandbox_ns, err);
@@ -361,7 +361,7 @@ bool rules_unchanged(struct sync_context *ctx, struct sync_close_list *to_close,
 	if (generation == 0 || ns_enter(ns_fd, NULL) < 0)
 		return true;
 	current = current_nft_generation(to_close);
-	ns_return(ctx->original_ns_fd);
+	ns_switch_back(ctx->original_ns_fd);
 	return current == 0 || current == generation;
 }
 
@@ -447,8 +447,8 @@ static int apply_lb_update(struct sync_context *ctx, struct sync_batch *batch,
 	update->nft_generation = current_nft_generation(&batch->to_close);
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)
-		rc = flows_end(update->flow_filters, update->n_flow_filters, err);
-	ns_return(ctx->original_ns_fd);
+		rc = flows_terminate(update->flow_filters, update->n_flow_filters, err);
+	ns_switch_back(ctx->original_ns_fd);
 	return rc;
 }
 
@@ -468,7 +468,7 @@ static int remove_namespace(struct sync_context *ctx, const struct sync_removal 
 	if (netns_open(ctx, &netns, removal->path, NETNS_OPEN_EXISTING, NULL) == 0 &&
 	    netns_read_state(&netns, NULL) == 0) {
 		for (size_t i = 0; i < netns.state.n_links; i++)
-			if (netns.state.links[i].kind != PLAN_OTHER_KIND)
+			if (netns.state.links[i].kind != LINK_KIND_OTHER)
 				plan_add_step(&plan, PLAN_SELECT_LINK, PLAN_OUTER,
 					      netns.state.links[i].name);
 		if (plan.n_steps > 0)
@@ -552,7 +552,7 @@ void sync_run(struct sync_context *ctx, struct sync_batch *batch)
 	}
 	if ((batch->verify_host || ctx->gate.fd < 0) && apply_gate(ctx, batch, &batch->err) < 0)
 		sw_wrap(&batch->err, "set up egress");
-	if (batch->wireguard.is_needed &&
+	if (batch->wireguard.should_configure &&
 	    apply_wireguard(ctx, &batch->host, &batch->wireguard, &batch->wireguard.err) < 0)
 		sw_wrap(&batch->wireguard.err, "set up encryption");
 	for (size_t i = 0; i < batch->n_networks; i++)
@@ -562,13 +562,13 @@ void sync_run(struct sync_context *ctx, struct sync_batch *batch)
 		else if (apply_network(ctx, batch, &batch->networks[i].plan,
 				       &batch->networks[i].err) < 0)
 			sw_wrap(&batch->networks[i].err, "network %s",
-				sw_id(batch->networks[i].plan.id).text);
+				sw_id_format(batch->networks[i].plan.id).text);
 	for (size_t i = 0; i < batch->n_sandboxes; i++) {
 		struct sync_sandbox *sandbox = &batch->sandboxes[i];
 
 		if (apply_sandbox(ctx, batch, sandbox, &sandbox->err) < 0)
 			sw_wrap(&sandbox->err, "sandbox of task %s",
-				sw_id(sandbox->plan.task_id).text);
+				sw_id_format(sandbox->plan.task_id).text);
 	}
 	for (size_t i = 0; i < batch->n_lb_updates; i++) {
 		struct sync_lb_update *update = &batch->lb_updates[i];
@@ -576,7 +576,7 @@ void sync_run(struct sync_context *ctx, struct sync_batch *batch)
 		if (!sandbox_creation_failed(batch, update->task_id) &&
 		    apply_lb_update(ctx, batch, update, &update->err) < 0)
 			sw_wrap(&update->err, "update the load balancer of task %s",
-				sw_id(update->task_id).text);
+				sw_id_format(update->task_id).text);
 	}
 	if (batch->gate.commands != NULL && apply_gate_ports(ctx, batch, &batch->gate.err) < 0)
 		sw_wrap(&batch->gate.err, "update the gate's rules for published ports");

@@ -54,7 +54,7 @@ struct sync_lb_update { /* an update of a sandbox's load-balancing rules */
 };
 
 struct sync_wireguard { /* the WireGuard interface, if a network needs it */
-	bool is_needed;
+	bool should_configure;
 	uint32_t node_number, mtu;
 	char *config; /* the configuration, including the private key; owned */
 	struct sw_error err;
@@ -96,7 +96,7 @@ struct sync_close_list {
 
 /** A batch of work for an applier, and its results. */
 struct sync_batch {
-	struct plan_host host; /* the batch owns host.peers */
+	struct host_net_config host; /* the batch owns host.peers */
 	struct sync_gate gate;
 	struct sync_wireguard wireguard;
 	struct gate_port *ingress_ports; /* owned: ports published on every node */
@@ -107,7 +107,7 @@ struct sync_batch {
 	struct sync_removal *removals;   /* what a cleanup or teardown batch removes */
 	struct sync_close_list to_close; /* filled by normal batches, closed by cleanup batches */
 	struct sync_lb_update *lb_updates;
-	struct nat_port *ports; /* ports of all sandboxes, even those not in this batch */
+	struct nat_host_port *ports; /* ports of all sandboxes, even those not in this batch */
 	size_t n_networks, cap_networks, n_sandboxes, cap_sandboxes, n_lb_updates, cap_lb_updates,
 		n_removals, cap_removals, n_ports, cap_ports;
 	bool update_all_sandboxes; /* update the rules of every sandbox, not only the new ones */

@@ -62,7 +62,7 @@ static int apply_gate_settings(struct sync_context *ctx, struct sw_error *err)
 	if (rc < 0)
 		return rc;
 	write_gate_settings();
-	ns_return(ctx->original_ns_fd);
+	ns_switch_back(ctx->original_ns_fd);
 	return 0;
 }
 
@@ -107,7 +107,7 @@ static void enable_ipv6_forwarding(void)
  * Call this before bringing up the host's end of the link to the gate, so that the link's addresses
  * are usable at once.
  */
-static void write_host_settings(const struct plan_host *h)
+static void write_host_settings(const struct host_net_config *h)
 {
 	set_interface_sysctl("ipv4", h->gate_interface, "route_localnet", "1");
 	ns_set_sysctl("/proc/sys/net/ipv4/ip_forward", "1");
@@ -119,7 +119,7 @@ static void write_host_settings(const struct plan_host *h)
 	enable_ipv6_forwarding();
 }
 
-static int apply_gate_devices(struct sync_context *ctx, const struct plan_host *h,
+static int apply_gate_devices(struct sync_context *ctx, const struct host_net_config *h,
 			      struct sw_error *err)
 {
 	struct plan p = {0};
@@ -133,8 +133,8 @@ static int apply_gate_devices(struct sync_context *ctx, const struct plan_host *
 	return rc;
 }
 
-static int check_subnet_conflict(const struct plan_host *h, const struct plan_state *host_state,
-				 struct sw_error *err)
+static int check_subnet_conflict(const struct host_net_config *h,
+				 const struct netns_state *host_state, struct sw_error *err)
 {
 	const char *conflicting_interface = plan_conflicting_interface(h, host_state);
 
@@ -152,7 +152,7 @@ static int check_subnet_conflict(const struct plan_host *h, const struct plan_st
  * Sets up the link between the host and the gate. A new link is set up in two rounds, because the
  * host's end has no interface index until it has been created.
  */
-static int apply_host_link(struct sync_context *ctx, const struct plan_host *h,
+static int apply_host_link(struct sync_context *ctx, const struct host_net_config *h,
 			   struct sw_error *err)
 {
 	int rc = 0;
@@ -220,8 +220,8 @@ int apply_gate_ports(struct sync_context *ctx, struct sync_batch *batch, struct 
 	update->nft_generation = current_nft_generation(&batch->to_close);
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)
-		rc = flows_end(update->flow_filters, update->n_flow_filters, err);
-	ns_return(ctx->original_ns_fd);
+		rc = flows_terminate(update->flow_filters, update->n_flow_filters, err);
+	ns_switch_back(ctx->original_ns_fd);
 	return rc;
 }
 

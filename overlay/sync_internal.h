@@ -13,7 +13,7 @@ struct netns {               /* an open network namespace */
 	int fd;
 	bool is_new; /* it has just been created, so it is empty */
 	struct rtnetlink *rtnl;
-	struct plan_state state;
+	struct netns_state state;
 };
 
 struct sync_context;
@@ -41,9 +41,9 @@ struct nft_ctx;
 /** Lists the nftables chains in this thread's namespace that drop forwarded packets by default. */
 char **list_default_deny_chains(struct nft_ctx *nft);
 /** Creates the WireGuard interface if necessary, and configures it. */
-int apply_wireguard(struct sync_context *ctx, const struct plan_host *h,
+int apply_wireguard(struct sync_context *ctx, const struct host_net_config *h,
 		    const struct sync_wireguard *wireguard, struct sw_error *err) SW_MUST_CHECK;
-void tear_down_wireguard(struct sync_context *ctx, const struct plan_host *h);
+void tear_down_wireguard(struct sync_context *ctx, const struct host_net_config *h);
 int tear_down_gate(struct sync_context *ctx, const struct sync_batch *batch,
 		   struct sw_error *err) SW_MUST_CHECK;
 

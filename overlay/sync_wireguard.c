@@ -22,10 +22,10 @@ static int create_interface(struct sync_context *ctx, const char *name, struct s
 	return wireguard_start_process(name, err);
 }
 
-static int set_address_and_mtu(struct sync_context *ctx, const struct plan_host *h,
+static int set_address_and_mtu(struct sync_context *ctx, const struct host_net_config *h,
 			       const struct sync_wireguard *wireguard, struct sw_error *err)
 {
-	const struct plan_link *link = plan_find_link(&ctx->host.state, h->wireguard_interface);
+	const struct kernel_link *link = plan_find_link(&ctx->host.state, h->wireguard_interface);
 	struct plan p = {0};
 	struct plan_step *s;
 	int rc;
@@ -43,7 +43,7 @@ static int set_address_and_mtu(struct sync_context *ctx, const struct plan_host 
 	return rc;
 }
 
-int apply_wireguard(struct sync_context *ctx, const struct plan_host *h,
+int apply_wireguard(struct sync_context *ctx, const struct host_net_config *h,
 		    const struct sync_wireguard *wireguard, struct sw_error *err)
 {
 	/* The lowest bit is always set, because a digest of 0 means "none". */
@@ -65,7 +65,7 @@ int apply_wireguard(struct sync_context *ctx, const struct plan_host *h,
 	return rc;
 }
 
-void tear_down_wireguard(struct sync_context *ctx, const struct plan_host *h)
+void tear_down_wireguard(struct sync_context *ctx, const struct host_net_config *h)
 {
 	struct plan_step step = {.op = PLAN_DEL_LINK};
 	struct plan p = {.steps = &step, .n_steps = 1};

@@ -44,7 +44,7 @@ static void format_slot(const Pb__Endpoint *e, char out[SW_ID_SIZE])
 	if (e->slot != 0)
 		snprintf(out, SW_ID_SIZE, "%u", e->slot);
 	else
-		snprintf(out, SW_ID_SIZE, "%s", sw_id(e->node_id).text);
+		snprintf(out, SW_ID_SIZE, "%s", sw_id_format(e->node_id).text);
 }
 
 void view_format_task_name(const Pb__Endpoint *e, char *out, size_t size)
@@ -52,7 +52,7 @@ void view_format_task_name(const Pb__Endpoint *e, char *out, size_t size)
 	char slot[SW_ID_SIZE];
 
 	format_slot(e, slot);
-	snprintf(out, size, "%s.%s.%s", e->service, slot, sw_id(e->task_id).text);
+	snprintf(out, size, "%s.%s.%s", e->service, slot, sw_id_format(e->task_id).text);
 }
 
 /**
@@ -99,7 +99,7 @@ static bool visit_names(const Pb__Endpoint *e, bool with_service_names,
 	 * containers. By default, it is the first 12 characters of the task's ID.
 	 */
 	if (e->hostname[0] == 0) {
-		snprintf(name, sizeof name, "%.12s", sw_id(e->task_id).text);
+		snprintf(name, sizeof name, "%.12s", sw_id_format(e->task_id).text);
 		return visit(arg, name);
 	}
 	return is_task_specific_hostname(e, e->hostname) ? visit(arg, e->hostname) : true;
@@ -253,7 +253,7 @@ static void remove_peer(struct view *v, uint64_t node_id)
 	msg_free(p != NULL ? &p->base : NULL);
 }
 
-static void mark_node_services_changed(struct view *v, uint64_t node_id)
+static void mark_services_changed_for_node(struct view *v, uint64_t node_id)
 {
 	struct omap_iter it = omap_begin(&v->endpoints);
 
@@ -265,7 +265,7 @@ static void mark_node_services_changed(struct view *v, uint64_t node_id)
 static void put_peer(struct view *v, const Pb__NodePeer *update)
 {
 	if (view_node_is_down(v, update->node_id) != update->down)
-		mark_node_services_changed(v, update->node_id);
+		mark_services_changed_for_node(v, update->node_id);
 	remove_peer(v, update->node_id);
 	omap_set(&v->peers, omap_id(update->node_id), msg_clone_of(Pb__NodePeer, update));
 }
@@ -353,7 +353,7 @@ bool view_is_overlay(const struct view *v)
 	return sw_is_empty(driver) || sw_streq(driver, "overlay");
 }
 
-bool view_needs_devices(const struct view *v)
+bool view_needs_bridge(const struct view *v)
 {
 	if (v->network == NULL)
 		return false;
@@ -378,19 +378,19 @@ uint32_t view_overlay_mtu(uint32_t underlay_mtu)
 }
 
 uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own_mtu,
-			   uint64_t *ret_ignored_node_id)
+			   uint64_t *ret_low_mtu_node_id)
 {
 	struct omap_iter it = omap_begin(&ingress->peers);
 	uint32_t mtu = own_mtu;
 
-	*ret_ignored_node_id = 0;
+	*ret_low_mtu_node_id = 0;
 	for (const Pb__NodePeer *p; (p = omap_next(&it)) != NULL;) {
 		if (p->down || p->mtu == 0 || p->mtu >= mtu)
 			continue;
 		if (p->mtu >= PEER_UNDERLAY_MTU_MIN)
 			mtu = p->mtu;
 		else
-			*ret_ignored_node_id = p->node_id;
+			*ret_low_mtu_node_id = p->node_id;
 	}
 	return mtu;
 }
@@ -424,13 +424,13 @@ size_t view_find_endpoints(const struct view *v, const char *name,
 	const Pb__Endpoint *e;
 	size_t n = 0;
 
-	while ((e = omap_next_with_first(&it, hash)) != NULL) {
+	while ((e = omap_next_with_prefix(&it, hash)) != NULL) {
 		const Pb__ServiceView *s = view_get_service(v, e->service_id);
 
 		/*
 		 * visit_names returns true if all of the endpoint's names differ from `name`. That
 		 * happens after a hash collision, or if `name` belongs to a service that has a
-		 * virtual address.
+		 * virtual IP.
 		 */
 		if (visit_names(e, s == NULL || s->vip == 0, name_differs, (void *)name))
 			continue;
@@ -440,7 +440,7 @@ size_t view_find_endpoints(const struct view *v, const char *name,
 	return n;
 }
 
-static bool has_service_name(const Pb__ServiceView *s, const char *name)
+static bool matches_name_or_alias(const Pb__ServiceView *s, const char *name)
 {
 	bool matches = strcasecmp(s->name, name) == 0;
 
@@ -457,8 +457,8 @@ size_t view_find_services(const struct view *v, const char *name,
 	const Pb__ServiceView *s;
 	size_t n = 0;
 
-	while ((s = omap_next_with_first(&it, hash)) != NULL) {
-		if (!has_service_name(s, name))
+	while ((s = omap_next_with_prefix(&it, hash)) != NULL) {
+		if (!matches_name_or_alias(s, name))
 			continue;
 		visit(arg, s);
 		n++;
@@ -475,10 +475,10 @@ const Pb__ServiceView *view_service_by_vip(const struct view *v, uint32_t addres
 {
 	struct omap_iter it = omap_seek(&v->services_by_vip, omap_id(address));
 
-	return address != 0 ? omap_next_with_first(&it, address) : NULL;
+	return address != 0 ? omap_next_with_prefix(&it, address) : NULL;
 }
 
-bool view_endpoint_is_accepting(const Pb__Endpoint *e)
+bool view_endpoint_accepts_connections(const Pb__Endpoint *e)
 {
 	return e->ready && !e->draining;
 }
@@ -487,5 +487,5 @@ const Pb__Endpoint *view_endpoint_by_address(const struct view *v, uint32_t addr
 {
 	struct omap_iter it = omap_seek(&v->endpoints_by_address, omap_id(address));
 
-	return omap_next_with_first(&it, address);
+	return omap_next_with_prefix(&it, address);
 }

@@ -54,7 +54,7 @@ bool view_address_is_reachable(const struct view *v, uint32_t address);
  * Whether the network needs its own bridge and interfaces: true for the drivers "overlay" and
  * "bridge", false for "host" and "none".
  */
-bool view_needs_devices(const struct view *v);
+bool view_needs_bridge(const struct view *v);
 bool view_is_overlay(const struct view *v);
 /** Whether the network's traffic between nodes is encrypted. */
 bool view_is_encrypted(const struct view *v);
@@ -66,11 +66,11 @@ uint32_t view_overlay_mtu(uint32_t underlay_mtu);
  * Returns the smallest underlay MTU in the cluster. `own_mtu` is this node's MTU; the others are
  * taken from the peers of the ingress network, which all nodes use. Ignores nodes that are down,
  * and nodes whose MTU is too small for IPv6 within VXLAN, because adopting such an MTU would
- * disable IPv6 in all containers of the cluster. `ret_ignored_node_id` receives the ID of a node
+ * disable IPv6 in all containers of the cluster. `ret_low_mtu_node_id` receives the ID of a node
  * whose MTU is too small, or 0.
  */
 uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own_mtu,
-			   uint64_t *ret_ignored_node_id);
+			   uint64_t *ret_low_mtu_node_id);
 /**
  * The MTU of the network's interfaces, which is derived from the underlay's MTU unless a driver
  * option sets it.
@@ -94,7 +94,7 @@ const Pb__ServiceView *view_service_by_vip(const struct view *v, uint32_t addres
 /** Whether the managers consider the node down. */
 bool view_node_is_down(const struct view *v, uint64_t node_id);
 /** Whether the endpoint accepts new connections. */
-bool view_endpoint_is_accepting(const Pb__Endpoint *e);
+bool view_endpoint_accepts_connections(const Pb__Endpoint *e);
 const Pb__Endpoint *view_endpoint_by_address(const struct view *v, uint32_t address);
 /** Writes "service.slot.task", as used in a PTR record. */
 void view_format_task_name(const Pb__Endpoint *e, char *out, size_t size);

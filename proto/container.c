@@ -58,10 +58,10 @@ int container_compare_newest_first(const void *a, const void *b)
 
 static char *task_name(const Pb__TaskAssignment *a)
 {
-	return expand_task_name(&(struct expand_values){.service_name = a->service_name,
-							.slot = a->task->slot,
-							.node_id = a->task->node_id,
-							.task_id = a->task->id});
+	return expand_task_name(&(struct template_inputs){.service_name = a->service_name,
+							  .slot = a->task->slot,
+							  .node_id = a->task->node_id,
+							  .task_id = a->task->id});
 }
 
 char *container_name(const Pb__Container *c)
@@ -83,10 +83,11 @@ void container_add_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***labe
 	sw_autofree char *name = task_name(a);
 
 	msg_kv_set(labels, n, "com.docker.swarm.task", "");
-	msg_kv_set(labels, n, "com.docker.swarm.task.id", sw_id(a->task->id).text);
+	msg_kv_set(labels, n, "com.docker.swarm.task.id", sw_id_format(a->task->id).text);
 	msg_kv_set(labels, n, "com.docker.swarm.task.name", name);
-	msg_kv_set(labels, n, "com.docker.swarm.node.id", sw_id(a->task->node_id).text);
-	msg_kv_set(labels, n, "com.docker.swarm.service.id", sw_id(a->task->service_id).text);
+	msg_kv_set(labels, n, "com.docker.swarm.node.id", sw_id_format(a->task->node_id).text);
+	msg_kv_set(labels, n, "com.docker.swarm.service.id",
+		   sw_id_format(a->task->service_id).text);
 	msg_kv_set(labels, n, "com.docker.swarm.service.name", a->service_name);
 }
 

@@ -38,12 +38,12 @@ int container_compare_newest_first(const void *a, const void *b);
  * `docker run`). The caller frees the result.
  */
 char *container_name(const Pb__Container *c);
-/** The container's image as the user named it. */
+/** Returns the image name that the user specified. */
 const char *container_image(const Pb__Container *c);
 /** Adds a task's com.docker.swarm.* labels to `labels`. */
 void container_add_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***labels, size_t *n);
 /** Adds all the container's labels to `labels`. */
 void container_add_labels(const Pb__Container *c, Pb__KeyValue ***labels, size_t *n);
 
-/** Whether this is a bind mount of a Docker API socket. Only the source's file name is checked. */
+/** Whether this is a bind mount of a Docker API socket, judging only by the source's basename. */
 bool mount_is_docker_socket(const Pb__Mount *m);

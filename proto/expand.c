@@ -17,16 +17,16 @@ enum {
 
 static const struct template_options check_only_options = {.check_only = true};
 
-char *expand_task_name(const struct expand_values *values)
+char *expand_task_name(const struct template_inputs *values)
 {
 	if (values->slot != 0)
 		return sw_asprintf("%s.%u.%s", values->service_name, values->slot,
-				   sw_id(values->task_id).text);
-	return sw_asprintf("%s.%s.%s", values->service_name, sw_id(values->node_id).text,
-			   sw_id(values->task_id).text);
+				   sw_id_format(values->task_id).text);
+	return sw_asprintf("%s.%s.%s", values->service_name, sw_id_format(values->node_id).text,
+			   sw_id_format(values->task_id).text);
 }
 
-json_t *template_data_new(const struct expand_values *values)
+json_t *template_data_new(const struct template_inputs *values)
 {
 	sw_autofree char *name = NULL, *slot = NULL;
 	json_t *labels;
@@ -43,13 +43,13 @@ json_t *template_data_new(const struct expand_values *values)
 					    json_string_nocheck(values->service_labels[i]->value));
 	name = expand_task_name(values);
 	slot = values->slot != 0 ? sw_asprintf("%u", values->slot)
-				 : sw_strdup(sw_id(values->node_id).text);
+				 : sw_strdup(sw_id_format(values->node_id).text);
 	return json_pack("{s:{s:s, s:s, s:o}, s:{s:s, s:s, s:{s:s, s:s}}, s:{s:s, s:s, s:s}}",
-			 "Service", "ID", sw_id(values->service_id).text, "Name",
+			 "Service", "ID", sw_id_format(values->service_id).text, "Name",
 			 values->service_name, "Labels", labels, "Node", "ID",
-			 sw_id(values->node_id).text, "Hostname", values->node_hostname, "Platform",
-			 "OS", values->os, "Architecture", values->arch, "Task", "ID",
-			 sw_id(values->task_id).text, "Name", name, "Slot", slot);
+			 sw_id_format(values->node_id).text, "Hostname", values->node_hostname,
+			 "Platform", "OS", values->os, "Architecture", values->arch, "Task", "ID",
+			 sw_id_format(values->task_id).text, "Name", name, "Slot", slot);
 }
 
 /* ---- containers ---- */
@@ -142,7 +142,7 @@ static int expand_fields(const struct expansion *e, Pb__ContainerSpec *c)
 	return rc;
 }
 
-int expand_container(Pb__ContainerSpec *c, const json_t *data, struct sw_error *err)
+int expand_container_templates(Pb__ContainerSpec *c, const json_t *data, struct sw_error *err)
 {
 	static const struct template_options options = {.check_only = false};
 	const struct expansion e = {&options, data, err};
@@ -162,11 +162,11 @@ int expand_text(const char *text, const json_t *data, char **ret, struct sw_erro
 	return rc;
 }
 
-int expand_check_container(const Pb__ContainerSpec *c, struct sw_error *err)
+int check_container_templates(const Pb__ContainerSpec *c, struct sw_error *err)
 {
 	json_t *empty_data = template_data_new(NULL);
 	const struct expansion e = {&check_only_options, empty_data, err};
-	int rc = expand_fields(&e, (Pb__ContainerSpec *)c); /* a check does not modify the spec */
+	int rc = expand_fields(&e, (Pb__ContainerSpec *)c); /* checking does not modify the spec */
 
 	json_decref(empty_data);
 	return rc;
@@ -182,8 +182,8 @@ static int fail_not_found(const char *kind, const char *key, struct sw_error *er
 }
 
 /*
- * In Docker, a template refers to a secret or config by its target path. We also accept the name of
- * the secret or config, but a matching target takes precedence.
+ * In Docker, a template refers to a secret or config by its target, which is its path in the
+ * container. We also accept its name, but a match on the target takes precedence.
  */
 static int lookup_secret_or_config(const struct expand_sources *sources, bool is_secret,
 				   const char *key, json_t **ret, struct sw_error *err)
@@ -264,7 +264,7 @@ int expand_content(const ProtobufCBinaryData *content, const struct expand_sourc
 	return 0;
 }
 
-int expand_check_content(const ProtobufCBinaryData *content, struct sw_error *err)
+int check_content_templates(const ProtobufCBinaryData *content, struct sw_error *err)
 {
 	const struct template_options options = {.check_only = true,
 						 .lookup_names = lookup_function_names};

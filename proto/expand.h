@@ -16,7 +16,7 @@
 #include <jansson.h>
 
 /** The values of the placeholders for one task. */
-struct expand_values {
+struct template_inputs {
 	uint64_t service_id, task_id, node_id;
 	const char *service_name, *node_hostname, *os, *arch;
 	Pb__KeyValue *const *service_labels;
@@ -28,20 +28,21 @@ struct expand_values {
  * Returns "SERVICE.SLOT.TASK", or "SERVICE.NODE.TASK" for a global service. The caller frees the
  * result.
  */
-char *expand_task_name(const struct expand_values *values);
+char *expand_task_name(const struct template_inputs *values);
 
 /**
  * Builds the JSON object in which placeholders are looked up: the `data` argument of the functions
  * below. If `values` is NULL, all the object's fields are empty. The caller owns the reference.
  */
-json_t *template_data_new(const struct expand_values *values);
+json_t *template_data_new(const struct template_inputs *values);
 /** Expands one string; the caller frees *ret. */
 int expand_text(const char *text, const json_t *data, char **ret,
 		struct sw_error *err) SW_MUST_CHECK;
 /** Expands the environment, the hostname, and each mount's source, target, labels and options. */
-int expand_container(Pb__ContainerSpec *c, const json_t *data, struct sw_error *err) SW_MUST_CHECK;
+int expand_container_templates(Pb__ContainerSpec *c, const json_t *data,
+			       struct sw_error *err) SW_MUST_CHECK;
 /** Checks the container's placeholders, as far as that is possible without their values. */
-int expand_check_container(const Pb__ContainerSpec *c, struct sw_error *err) SW_MUST_CHECK;
+int check_container_templates(const Pb__ContainerSpec *c, struct sw_error *err) SW_MUST_CHECK;
 
 /** The data that the template functions "env", "secret" and "config" read. */
 struct expand_sources {
@@ -59,5 +60,5 @@ struct expand_sources {
 int expand_content(const ProtobufCBinaryData *content, const struct expand_sources *sources,
 		   const json_t *data, char **ret, size_t *ret_len,
 		   struct sw_error *err) SW_MUST_CHECK;
-/** Like expand_check_container, for the content of a secret or config. */
-int expand_check_content(const ProtobufCBinaryData *content, struct sw_error *err) SW_MUST_CHECK;
+/** Like check_container_templates, for the content of a secret or config. */
+int check_content_templates(const ProtobufCBinaryData *content, struct sw_error *err) SW_MUST_CHECK;

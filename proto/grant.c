@@ -88,7 +88,7 @@ const char *grant_find_missing(const Pb__ContainerSpec *c, char *const *allowed,
 	return NULL;
 }
 
-int grant_check_name(const char *text, struct sw_error *err)
+int grant_validate(const char *text, struct sw_error *err)
 {
 	struct sw_buf known_names = SW_BUF_INIT(512);
 	bool is_known = sw_streq(text, devices_grant) || sw_skip_prefix(text, "devices=/") != NULL;

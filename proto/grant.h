@@ -4,7 +4,7 @@
  *
  *	privileged        all capabilities and devices
  *	devices[=GLOB]    the host's devices, or only those whose path matches GLOB
- *	pid-host, ipc-host, cgroupns-host, userns-host    sharing that namespace with the host
+ *	pid-host, ipc-host, cgroupns-host, userns-host    the host's namespace of that type
  *	unconfined        any security_opt that disables confinement
  *
  * Grants protect against accidents, not against a hostile stack file. As with Docker, anybody who
@@ -17,7 +17,7 @@
 #include "base/error.h"
 #include "proto/types.pb-c.h"
 
-/** The first grant that the container needs and that is not in `allowed`, or NULL. */
+/** Returns the first grant that the container needs but `allowed` lacks, or NULL. */
 const char *grant_find_missing(const Pb__ContainerSpec *c, char *const *allowed, size_t n);
 /** Rejects an unknown grant with an error that lists the known ones. */
-int grant_check_name(const char *text, struct sw_error *err) SW_MUST_CHECK;
+int grant_validate(const char *text, struct sw_error *err) SW_MUST_CHECK;

@@ -35,15 +35,15 @@ bool spec_uses_local_volumes(const Pb__TaskSpec *spec)
 static char *expand_volume_name(const char *source, const Pb__Service *service,
 				const Pb__Task *task)
 {
-	const struct expand_values values = {.service_id = task->service_id,
-					     .service_name = service->spec->name,
-					     .service_labels = service->spec->labels,
-					     .n_service_labels = service->spec->n_labels,
-					     .task_id = task->id,
-					     .node_hostname = "",
-					     .os = "",
-					     .arch = "",
-					     .slot = task->slot};
+	const struct template_inputs values = {.service_id = task->service_id,
+					       .service_name = service->spec->name,
+					       .service_labels = service->spec->labels,
+					       .n_service_labels = service->spec->n_labels,
+					       .task_id = task->id,
+					       .node_hostname = "",
+					       .os = "",
+					       .arch = "",
+					       .slot = task->slot};
 	struct sw_error ignored;
 	char *name = NULL;
 	json_t *data;
@@ -56,13 +56,13 @@ static char *expand_volume_name(const char *source, const Pb__Service *service,
 	return name;
 }
 
-/* A task's slot is its replica number. It is 0 for the tasks of a global service. */
 char **task_local_volumes(const Pb__Service *service, const Pb__TaskSpec *spec,
 			  const Pb__Task *task)
 {
 	const Pb__ContainerSpec *c = spec != NULL ? spec->container : NULL;
 	char **names = NULL;
 
+	/* The tasks of a global service have slot 0, and are skipped. */
 	for (size_t i = 0; c != NULL && service != NULL && task->slot != 0 && i < c->n_mounts;
 	     i++) {
 		sw_autofree char *name =

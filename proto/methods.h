@@ -66,7 +66,7 @@
 	X(ServiceLogs, service_logs, logs_request, log_line, RPC_SERVER_STREAM, RPC_NOT_ROUTED)
 
 /* These calls are answered by nodes. A manager forwards each call to one node or to all of them. */
-#define CONTROL_NODE_CALLS(X)                                                          \
+#define CONTROL_CALLS_TO_NODES(X)                                                      \
 	X(NodeBuild, node_build, build_request, build_event, RPC_BIDI, RPC_NOT_ROUTED) \
 	X(Exec, exec, exec_request, exec_reply, RPC_BIDI, RPC_NOT_ROUTED)              \
 	X(Copy, copy, copy_request, copy_reply, RPC_BIDI, RPC_NOT_ROUTED)              \

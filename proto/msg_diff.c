@@ -61,7 +61,9 @@ static void format_enum(const ProtobufCEnumDescriptor *d, int value, struct sw_b
 	const ProtobufCEnumValue *v = protobuf_c_enum_descriptor_get_value(d, value);
 
 	for (const char *p = v != NULL ? v->name : "?"; *p != 0; p++)
-		sw_buf_addc(out, *p == '_' ? '-' : *p >= 'A' && *p <= 'Z' ? (char)(*p + 32) : *p);
+		sw_buf_add_char(out, *p == '_'                ? '-'
+				     : *p >= 'A' && *p <= 'Z' ? (char)(*p + 32)
+							      : *p);
 }
 
 static void format_value(const ProtobufCFieldDescriptor *f, const void *p, struct sw_buf *out)
@@ -74,7 +76,7 @@ static void format_value(const ProtobufCFieldDescriptor *f, const void *p, struc
 		sw_buf_addf(out, "(%zu bytes)", ((const ProtobufCBinaryData *)p)->len);
 		return;
 	case PROTOBUF_C_TYPE_BOOL:
-		sw_buf_adds(out, *(const protobuf_c_boolean *)p ? "true" : "false");
+		sw_buf_add_str(out, *(const protobuf_c_boolean *)p ? "true" : "false");
 		return;
 	case PROTOBUF_C_TYPE_ENUM:
 		format_enum(f->descriptor, *(const int *)p, out);
@@ -152,7 +154,7 @@ static void format_message(const ProtobufCMessage *m, struct sw_buf *out)
 		format_value(f, field_pointer(m, f), out);
 		sep = ", ";
 	}
-	sw_buf_adds(out, sep[0] == '{' ? "{}" : "}");
+	sw_buf_add_str(out, sep[0] == '{' ? "{}" : "}");
 }
 
 static char *element_text(const ProtobufCFieldDescriptor *f, const void *elements, size_t i)

@@ -53,7 +53,8 @@ static json_t *value_to_json(const ProtobufCFieldDescriptor *f, const void *p)
 		return enum_value != NULL ? json_string(enum_value->name)
 					  : json_integer(*(const int *)p);
 	case PROTOBUF_C_TYPE_FIXED64:
-		return *as_unsigned != 0 ? json_string(sw_id(*as_unsigned).text) : json_string("");
+		return *as_unsigned != 0 ? json_string(sw_id_format(*as_unsigned).text)
+					 : json_string("");
 	case PROTOBUF_C_TYPE_UINT64:
 		return *as_unsigned <= MAX_SAFE_INTEGER ? json_integer(*as_signed)
 							: json_sprintf("%" PRIu64, *as_unsigned);

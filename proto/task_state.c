@@ -21,7 +21,7 @@ static const struct task_state states[] = {
 	{PB__TASK_STATE__TASK_ORPHANED, "orphaned", false, false, false, true},
 };
 
-const struct task_state *task_state_of(Pb__TaskState s)
+const struct task_state *task_state_info(Pb__TaskState s)
 {
 	const struct task_state *row = &states[0];
 

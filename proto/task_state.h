@@ -1,4 +1,4 @@
-/** A single table of the task states, in order, with the meaning of each. */
+/** Describes the task states, and provides helper functions that inspect a task. */
 #pragma once
 
 #include "proto/types.pb-c.h"
@@ -8,26 +8,26 @@
 
 struct task_state {
 	Pb__TaskState state;
-	const char *name;     /* as printed, lower case */
+	const char *name;     /* the lower-case name shown to users */
 	bool live;            /* not a final state; the container exists or will be created */
 	bool holds_resources; /* the task has resources reserved on its node */
 	bool started;         /* the task's program is known to have been started */
 	bool failed;          /* ended in a way that restart policies count as a failure */
 };
 
-/** Looks up a state, and never returns NULL. An unknown state maps to the nearest earlier one. */
-const struct task_state *task_state_of(Pb__TaskState s);
+/** Looks up a state. Never returns NULL: an unknown value maps to the next lower known state. */
+const struct task_state *task_state_info(Pb__TaskState s);
 
 /** Whether the task counts as a replica of its service: it is meant to run and has not ended. */
 static inline bool task_counts_as_replica(const Pb__Task *t)
 {
-	return t->desired <= PB__TASK_STATE__TASK_RUNNING && task_state_of(t->state)->live;
+	return t->desired <= PB__TASK_STATE__TASK_RUNNING && task_state_info(t->state)->live;
 }
 
 /** Whether the task is in a final state, so that it will never run again. */
 static inline bool task_has_ended(const Pb__Task *t)
 {
-	return !task_state_of(t->state)->live;
+	return !task_state_info(t->state)->live;
 }
 
 /**
@@ -55,13 +55,13 @@ static inline bool task_is_crash_looping(const Pb__Task *t)
  */
 static inline bool task_holds_resources(const Pb__Task *t)
 {
-	return t->node_id != 0 && task_state_of(t->state)->holds_resources;
+	return t->node_id != 0 && task_state_info(t->state)->holds_resources;
 }
 
 /**
- * Returns the port number that `p` uses on the host. `p` is published in host mode, and `i` is its
- * index in the task's list of ports. The result is the number set in the spec, or else the one
- * chosen when the task was placed. Returns 0 if none has been chosen yet.
+ * Returns the published port number of `p`, a host-mode port at index `i` in the task's list of
+ * ports. If the spec sets no number, a number is chosen when the task is placed. Until then, the
+ * result is 0.
  */
 static inline uint32_t task_host_port(const Pb__Task *t, const Pb__PortConfig *p, size_t i)
 {

@@ -52,7 +52,7 @@ static int connect_to_container(struct attach *a, const Pb__Container *c, struct
 {
 	static const bool needs_pipe[STDIO_N_CHANNELS] = {[STDIO_OUT] = true, [STDIO_ERR] = true};
 	const struct rt_container *container =
-		tasks_created_or_running_container(a->call.env->tasks, a->watch.task_id, err);
+		tasks_get_created_or_running_container(a->call.env->tasks, a->watch.task_id, err);
 	const Pb__TaskSpec *spec = c->revision->task;
 	bool stdin_once =
 		a->caller_sends_input && spec->standalone->stdin_once && !spec->container->tty;
@@ -135,7 +135,7 @@ static void attach_on_half_close(struct rpc_stream *s, void *arg)
 	a->input_ended = true;
 	stdio_end_input(&a->io);
 	if (a->watch.task_id == 0) {
-		call_fail_empty_stream(&a->call);
+		call_reject_missing_request(&a->call);
 		attach_close(a);
 	}
 }

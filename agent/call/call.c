@@ -1,4 +1,4 @@
-/* The lifecycle that long-running RPC calls share: creating, answering and freeing a call. */
+/* Common code for creating, answering and freeing long-running RPC calls. */
 #include "agent/call/call.h"
 
 #include "base/mem.h"
@@ -40,7 +40,7 @@ void call_reply(struct call *c, const ProtobufCMessage *m)
 	rpc_stream_reply(s, m);
 }
 
-void call_fail_empty_stream(struct call *c)
+void call_reject_missing_request(struct call *c)
 {
 	struct sw_error err;
 
@@ -58,5 +58,5 @@ static void call_on_closed(struct sw_refcount *refcount)
 
 void call_close(struct call *c)
 {
-	sw_refcount_when_zero(&c->refcount, call_on_closed);
+	sw_refcount_call_when_zero(&c->refcount, call_on_closed);
 }

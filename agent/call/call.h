@@ -72,7 +72,7 @@ void call_finish(struct call *c, const struct sw_error *err);
 /** Sends `m` as the reply, and ends the stream. */
 void call_reply(struct call *c, const ProtobufCMessage *m);
 /** Ends the stream with an error, because the caller closed its side without sending a request. */
-void call_fail_empty_stream(struct call *c);
+void call_reject_missing_request(struct call *c);
 /**
  * Frees the owner once its handles have closed and its jobs have finished. From now on, the owner
  * must not open handles or start jobs.

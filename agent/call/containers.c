@@ -40,7 +40,7 @@ static int add_matching_container(const struct tasks *tasks, const char *ref,
 		}
 		if (container_id_has_prefix(task_id, ref) ||
 		    (strlen(ref) == DEFAULT_HOSTNAME_LEN &&
-		     sw_skip_prefix(sw_id(task_id).text, ref) != NULL)) {
+		     sw_skip_prefix(sw_id_format(task_id).text, ref) != NULL)) {
 			found = c;
 			n_matches++;
 		}
@@ -144,7 +144,7 @@ static int resize_terminal(struct tasks *tasks, const Pb__ContainerActRequest *r
 			   struct sw_error *err)
 {
 	const struct rt_container *c =
-		tasks_created_or_running_container(tasks, request->task_id, err);
+		tasks_get_created_or_running_container(tasks, request->task_id, err);
 
 	if (c == NULL)
 		return err->code;

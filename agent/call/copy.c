@@ -1,8 +1,8 @@
 /*
- * Control.Copy: copies files into or out of a task's container as a tar stream. A child process,
- * swarm-tar (runtime/tar), does the work. The child is confined to the container's root directory,
- * so no path or link can lead outside the container. This file relays data between the child's
- * pipes and the caller's stream.
+ * Implements the Control.Copy RPC, which copies files into or out of a task's container as a tar
+ * stream. A child process, swarm-tar (runtime/tar), does the work. The child is confined to the
+ * container's root directory, so no path or link can lead outside the container. This file relays
+ * data between the child's pipes and the caller's stream.
  *
  * If the stream breaks, the child is killed. Files that were already written are kept.
  */
@@ -139,9 +139,9 @@ static const char *tar_subcommand(const Pb__CopyStart *start)
 static int copy_start(struct copy *c, const Pb__CopyStart *start, struct sw_error *err)
 {
 	const char *subcommand = tar_subcommand(start);
-	sw_autofree char *program = sw_sibling_path(TAR_PROGRAM);
+	sw_autofree char *program = sw_path_beside_executable(TAR_PROGRAM);
 	char *argv[] = {program, (char *)subcommand, start->path, NULL};
-	struct rt_container *container = tasks_created_or_running_container(
+	struct rt_container *container = tasks_get_created_or_running_container(
 		c->call.env->tasks, start->location->task_id, err);
 	const bool needs_pipe[STDIO_N_CHANNELS] = {
 		[STDIO_IN] = start->upload, [STDIO_OUT] = !start->upload, [STDIO_ERR] = true};
@@ -200,7 +200,7 @@ static void copy_on_half_close(struct rpc_stream *s, void *arg)
 
 	(void)s;
 	if (!c->got_first_message) {
-		call_fail_empty_stream(&c->call);
+		call_reject_missing_request(&c->call);
 		copy_maybe_close(c);
 	} else {
 		stdio_end_input(&c->io);

@@ -12,7 +12,7 @@ enum { HISTORY_MAX_BYTES = 64 * 1024 }; /* about 150 events */
 struct event_history {
 	const struct tasks *tasks;
 	struct sw_list entries; /* struct entry, oldest first */
-	/* A watch follows one task; a reader is an RPC call that follows all tasks. */
+	/* A watch receives the events of one task; a reader receives those of all tasks. */
 	struct sw_list watches, readers;
 	size_t n_bytes;
 };

@@ -152,7 +152,8 @@ static void process_on_terminal(int fd, void *ctx)
 static bool task_has_stopped(const struct exec *e)
 {
 	struct sw_error ignored;
-	struct rt_container *c = tasks_running_container(e->call.env->tasks, e->task_id, &ignored);
+	struct rt_container *c =
+		tasks_get_running_container(e->call.env->tasks, e->task_id, &ignored);
 	sw_autoclose int root_fd = -1;
 
 	return c == NULL || rt_container_open_root(c, &root_fd, &ignored) != 0;
@@ -173,7 +174,7 @@ static void process_on_end(const struct rt_process_result *result, void *ctx)
 		snprintf(e->reason, sizeof e->reason, "%s", result->reason);
 	else if (result->started && task_has_stopped(e))
 		snprintf(e->reason, sizeof e->reason, "task %s ended on node %s",
-			 sw_id(e->task_id).text, e->call.env->hostname);
+			 sw_id_format(e->task_id).text, e->call.env->hostname);
 	e->exit_reply.reason = e->reason;
 	sw_timer_set(&e->drain_timer, DRAIN_TIMEOUT_MS);
 	maybe_send_exit(e);
@@ -183,7 +184,7 @@ static void process_on_end(const struct rt_process_result *result, void *ctx)
 static int start_process(struct exec *e, const Pb__ExecStart *start, struct sw_error *err)
 {
 	static const struct rt_process_ops ops = {process_on_terminal, process_on_end};
-	struct rt_container *c = tasks_running_container(e->call.env->tasks, e->task_id, err);
+	struct rt_container *c = tasks_get_running_container(e->call.env->tasks, e->task_id, err);
 	sw_autofree char **argv = sw_new_n(char *, start->n_command + 1);
 	sw_autofree char **env = sw_new_n(char *, start->n_env + 1);
 	bool piped = !start->tty && !start->detach;
@@ -290,7 +291,7 @@ static void exec_on_half_close(struct rpc_stream *s, void *arg)
 
 	(void)s;
 	if (e->task_id == 0) {
-		call_fail_empty_stream(&e->call);
+		call_reject_missing_request(&e->call);
 		exec_maybe_close(e);
 	} else if (e->tty) {
 		write_input(e, &end_of_input, 1);

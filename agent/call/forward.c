@@ -79,7 +79,7 @@ static void connect_in_thread(struct sw_job *job)
 	if (ns_enter(f->netns_fd, &f->err) != 0)
 		return;
 	f->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	ns_return(host_netns);
+	ns_switch_back(host_netns);
 	if (f->fd >= 0) {
 		(void)setsockopt(f->fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
 		(void)setsockopt(f->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
@@ -89,7 +89,7 @@ static void connect_in_thread(struct sw_job *job)
 	}
 	sw_fail_sys(&f->err, errno == EINPROGRESS ? ETIMEDOUT : errno,
 		    "failed to connect to 127.0.0.1:%u in task %s", f->port,
-		    sw_id(f->task_id).text);
+		    sw_id_format(f->task_id).text);
 	f->err.code = SW_EPRECOND; /* the task is at fault, not the node */
 	sw_close_fd(&f->fd);
 }
@@ -131,7 +131,7 @@ static void relay_on_eof(struct relay *r, int errnum)
 		return;
 	}
 	sw_fail_sys(&err, errnum, "the connection to port %u of task %s was lost", f->port,
-		    sw_id(f->task_id).text);
+		    sw_id_format(f->task_id).text);
 	forward_finish(f, &err);
 }
 
@@ -187,7 +187,7 @@ static int forward_start(struct forward *f, const Pb__ForwardStart *start, struc
 			       "from 1 to 65535");
 	f->task_id = start->location->task_id;
 	f->port = start->port;
-	c = tasks_running_container(f->call.env->tasks, f->task_id, err);
+	c = tasks_get_running_container(f->call.env->tasks, f->task_id, err);
 	if (c == NULL)
 		return err->code;
 	rc = rt_container_open_netns(c, &f->netns_fd, err);
@@ -222,7 +222,7 @@ static void forward_on_half_close(struct rpc_stream *s, void *arg)
 	(void)s;
 	f->caller_closed = true;
 	if (f->task_id == 0) {
-		call_fail_empty_stream(&f->call);
+		call_reject_missing_request(&f->call);
 		forward_maybe_close(f);
 		return;
 	}

@@ -1,7 +1,7 @@
 /*
- * Peer.Logs: sends the logs of this node's tasks to the manager that collects them. The logs are
- * read no faster than the stream accepts them. If the request sets `follow`, a timer fires every
- * POLL_INTERVAL_MS to read new lines and to scan the node's containers for new tasks.
+ * Implements the Peer.Logs call, which sends the logs of this node's tasks to a manager. The logs
+ * are read no faster than the stream accepts them. If the request sets `follow`, a timer fires
+ * every POLL_INTERVAL_MS to read new lines and to scan the node's containers for new tasks.
  */
 #include "agent/call/call.h"
 
@@ -62,7 +62,7 @@ static void subscription_close(struct subscription *sub)
 	msg_free(sub->unsent_line != NULL ? &sub->unsent_line->base : NULL);
 	msg_free(&sub->request->base);
 	sw_timer_close(&sub->poll_timer);
-	sw_refcount_when_zero(&sub->refcount, subscription_on_closed);
+	sw_refcount_call_when_zero(&sub->refcount, subscription_on_closed);
 }
 
 static void subscription_finish(struct subscription *sub)
@@ -82,10 +82,10 @@ static bool contains_id(uint64_t id, const uint64_t *ids, size_t n)
 	return false;
 }
 
-static void track_container_log(const Pb__TaskAssignment *a, const struct rt_container *c,
-				void *arg)
+static void track_container_log(const Pb__TaskAssignment *assignment,
+				const struct rt_container *container, void *arg)
 {
-	uint64_t task_id = a->task->id, service_id = a->task->service_id;
+	uint64_t task_id = assignment->task->id, service_id = assignment->task->service_id;
 	struct subscription *sub = arg;
 	/* `tail` applies only to the first scan; the logs of tasks found later are sent in full. */
 	const struct log_options options = {.since_ns = sub->request->since_ms * 1000000,
@@ -102,8 +102,8 @@ static void track_container_log(const Pb__TaskAssignment *a, const struct rt_con
 	log = sw_new(struct task_log);
 	log->task_id = task_id;
 	log->last_seen_scan = sub->n_scans;
-	log->task_name = task_display_name(a);
-	log->reader = log_reader_open(rt_log_path(c), &options);
+	log->task_name = task_display_name(assignment);
+	log->reader = log_reader_open(rt_log_path(container), &options);
 	omap_set(&sub->task_logs, omap_id(task_id), log);
 }
 
@@ -148,7 +148,7 @@ static int read_next_line(struct subscription *sub, struct task_log *log)
 	 */
 	bool stop_at_eof =
 		!sub->request->follow ||
-		(sub->request->until_end && tasks_task_has_ended(sub->env->tasks, log->task_id));
+		(sub->request->until_end && tasks_is_task_finished(sub->env->tasks, log->task_id));
 	struct log_record record;
 	struct sw_error err;
 	int result = log->reader != NULL ? log_reader_next(log->reader, &record, &err) : LOG_END;
@@ -156,7 +156,7 @@ static int read_next_line(struct subscription *sub, struct task_log *log)
 	if (result == LOG_RECORD) {
 		sub->unsent_line = new_log_line(sub, log, &record);
 	} else if (result == LOG_END && log->last_seen_scan != sub->n_scans &&
-		   tasks_task_has_ended(sub->env->tasks, log->task_id)) {
+		   tasks_is_task_finished(sub->env->tasks, log->task_id)) {
 		/* The container was removed. Close its log, so that the disk space is freed. */
 		task_log_free(omap_remove(&sub->task_logs, omap_id(log->task_id)));
 	} else if (result < 0 || (result == LOG_END && stop_at_eof)) {
@@ -189,7 +189,7 @@ static void send_lines(struct subscription *sub)
 
 	if (sub->n_scans == 0 || sub->request->follow) {
 		sub->n_scans++;
-		tasks_each_container(sub->env->tasks, track_container_log, sub);
+		tasks_for_each_container(sub->env->tasks, track_container_log, sub);
 	}
 	while (flush_unsent_line(sub)) {
 		struct omap_iter it = omap_seek(&sub->task_logs, omap_id(sub->current_task_id));

@@ -93,9 +93,9 @@ void net_check_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 	struct net_check *check;
 	struct sw_error err;
 
-	if (request->n_targets > PROBE_TARGETS_MAX) {
+	if (request->n_targets > PROBE_TARGETS_PER_NODE_MAX) {
 		sw_fail(&err, SW_ETOOBIG, "too many ports to probe (%zu): the limit is %d",
-			request->n_targets, PROBE_TARGETS_MAX);
+			request->n_targets, PROBE_TARGETS_PER_NODE_MAX);
 		rpc_stream_finish(s, &err);
 		return;
 	}

@@ -1,7 +1,7 @@
 /*
  * Tests whether TCP and UDP ports can be reached. Each attempt to reach a port uses one
  * non-blocking socket, and lasts until poll reports a result or the attempt times out. At most
- * PROBE_CONCURRENT_MAX attempts run at once; when one ends, the next target is tried.
+ * PROBE_OPEN_SOCKETS_MAX attempts run at once; when one ends, the next target is tried.
  */
 #include "agent/call/port_probe.h"
 
@@ -20,7 +20,7 @@
 #include <sys/socket.h>
 
 static const struct transport {
-	int type;
+	int socket_type;
 	uint64_t timeout_ms;
 	Pb__ProbeOutcome timeout_outcome; /* the outcome if there is no answer */
 } transports[] = {
@@ -39,8 +39,8 @@ struct port_probe {
 	Pb__ProbeTarget *const *targets;
 	Pb__ProbeResult *const *results;
 	size_t n_targets;
-	size_t next_target;                            /* index of the next target to try */
-	struct attempt attempts[PROBE_CONCURRENT_MAX]; /* the attempts in progress */
+	size_t next_target;                              /* index of the next target to try */
+	struct attempt attempts[PROBE_OPEN_SOCKETS_MAX]; /* the attempts in progress */
 	size_t n_attempts;
 	uint64_t deadline_us;
 };
@@ -177,8 +177,8 @@ static void begin_attempt(struct port_probe *probe, size_t target_index)
 		result->outcome = PB__PROBE_OUTCOME__PROBE_NOT_LOCAL;
 		return;
 	}
-	fd = socket(addr.any.sa_family, transports[t->protocol].type | SOCK_CLOEXEC | SOCK_NONBLOCK,
-		    0);
+	fd = socket(addr.any.sa_family,
+		    transports[t->protocol].socket_type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	errnum = fd < 0 ? errno : send_probe(fd, t, &addr, size);
 	if (errnum != 0) {
 		set_result_from_errno(result, errnum);
@@ -227,7 +227,7 @@ static int poll_timeout_ms(const struct port_probe *probe)
 /* Returns false if probing was cancelled or poll failed. */
 static bool poll_attempts(struct port_probe *probe, int cancel_fd)
 {
-	struct pollfd fds[PROBE_CONCURRENT_MAX + 1];
+	struct pollfd fds[PROBE_OPEN_SOCKETS_MAX + 1];
 
 	for (size_t i = 0; i < probe->n_attempts; i++)
 		fds[i] =
@@ -253,7 +253,7 @@ void port_probe_run(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *res
 
 	probe.deadline_us = deadline_ms * 1000;
 	do
-		while (probe.next_target < n && probe.n_attempts < PROBE_CONCURRENT_MAX &&
+		while (probe.next_target < n && probe.n_attempts < PROBE_OPEN_SOCKETS_MAX &&
 		       sw_mono_us() < probe.deadline_us)
 			begin_attempt(&probe, probe.next_target++);
 	while (probe.n_attempts > 0 && sw_mono_us() < probe.deadline_us &&

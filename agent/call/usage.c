@@ -1,6 +1,6 @@
 /*
- * Peer.Usage: reports the resource usage of this host or of its tasks. The kernel's counters are
- * read on a thread.
+ * Implements the Peer.Usage RPC, which reports the resource usage of this host or of its tasks. The
+ * kernel's counters are read on a worker thread.
  */
 #include "agent/call/call.h"
 
@@ -18,7 +18,7 @@
 struct usage_call {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct sw_job job;
-	/* Disk usage is measured on this folder's file system. NULL if the request is for tasks. */
+	/* Selects the file system whose usage is reported. NULL when measuring tasks. */
 	const char *state_dir;
 	Pb__NodeUsage *reply;
 	pid_t *pids; /* the pid of each task in reply->tasks */
@@ -151,7 +151,7 @@ void usage_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	if (((const Pb__UsageRequest *)m)->host_only)
 		u->state_dir = env->state_dir;
 	else
-		tasks_each_container(env->tasks, add_task_to_reply, u);
+		tasks_for_each_container(env->tasks, add_task_to_reply, u);
 	rpc_stream_set_ops(s, &ops, u);
 	sw_job_start(&u->job, env->loop, NULL, measure_in_thread, usage_on_measured);
 }

@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-static bool is_usable(const struct ifaddrs *ifa)
+static bool is_usable_ipv4_address(const struct ifaddrs *ifa)
 {
 	return ifa->ifa_addr != NULL && ifa->ifa_addr->sa_family == AF_INET &&
 	       (ifa->ifa_flags & IFF_UP) != 0 && (ifa->ifa_flags & IFF_LOOPBACK) == 0;
@@ -26,7 +26,8 @@ static int find_interface_address(const char *name, char ret[64], struct sw_erro
 	for (struct ifaddrs *ifa = interfaces; ifa != NULL; ifa = ifa->ifa_next) {
 		const struct sockaddr_in *in = (const struct sockaddr_in *)ifa->ifa_addr;
 
-		if (!is_usable(ifa) || (name != NULL && !sw_streq(ifa->ifa_name, name)))
+		if (!is_usable_ipv4_address(ifa) ||
+		    (name != NULL && !sw_streq(ifa->ifa_name, name)))
 			continue;
 		if (n_found++ == 0)
 			inet_ntop(AF_INET, &in->sin_addr, ret, 64);
@@ -92,7 +93,7 @@ static bool host_has_address(const char *address)
 	if (inet_pton(AF_INET, address, &in) != 1 || getifaddrs(&interfaces) < 0)
 		return false;
 	for (struct ifaddrs *ifa = interfaces; ifa != NULL; ifa = ifa->ifa_next)
-		found |= is_usable(ifa) &&
+		found |= is_usable_ipv4_address(ifa) &&
 			 ((const struct sockaddr_in *)ifa->ifa_addr)->sin_addr.s_addr == in.s_addr;
 	freeifaddrs(interfaces);
 	return found;

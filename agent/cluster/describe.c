@@ -58,7 +58,7 @@ static void add_routes(Pb__NodeDescription *d)
 	sw_autofree struct egress_route *routes = egress_read_routes(&n);
 
 	for (size_t i = 0; i < n && d->n_routes < MAX_ROUTES; i++) {
-		struct in_addr in = {htonl(routes[i].address)};
+		struct in_addr destination = {htonl(routes[i].address)};
 		char text[EGRESS_CIDR_SIZE], address[INET_ADDRSTRLEN];
 		bool is_duplicate = false;
 
@@ -68,7 +68,7 @@ static void add_routes(Pb__NodeDescription *d)
 		 */
 		if ((routes[i].address & 0xfffe0000) == 0xc6120000 || routes[i].prefix_len == 32)
 			continue;
-		inet_ntop(AF_INET, &in, address, sizeof address);
+		inet_ntop(AF_INET, &destination, address, sizeof address);
 		snprintf(text, sizeof text, "%s/%u", address, routes[i].prefix_len);
 		for (size_t k = 0; k < d->n_routes && !is_duplicate; k++)
 			is_duplicate = sw_streq(d->routes[k], text);
@@ -113,7 +113,7 @@ uint64_t host_total_memory_bytes(void)
 	return sysinfo(&si) == 0 ? (uint64_t)si.totalram * si.mem_unit : 0;
 }
 
-Pb__NodeDescription *describe_node(const struct describe_input *input)
+Pb__NodeDescription *describe_node(const struct node_description_input *input)
 {
 	Pb__NodeDescription *description = sw_new(Pb__NodeDescription);
 	char *const *labels = input->labels, *const *generic_resources = input->generic_resources;

@@ -8,7 +8,7 @@
 #include "proto/types.pb-c.h"
 
 /** The facts that the agent supplies; the rest are read from the kernel. */
-struct describe_input {
+struct node_description_input {
 	const char *hostname; /* if NULL, the kernel's host name is used */
 	const char *address;  /* this host's advertised address */
 	const char *runtime;  /* the OCI runtime's name and version, or "" if there is no runtime */
@@ -24,7 +24,7 @@ struct describe_input {
 };
 
 /** Builds this node's description. The caller frees the result. */
-Pb__NodeDescription *describe_node(const struct describe_input *input);
+Pb__NodeDescription *describe_node(const struct node_description_input *input);
 /** The host's total capacity. A nano-CPU is a billionth of a CPU. */
 uint64_t host_total_nano_cpus(void);
 uint64_t host_total_memory_bytes(void);

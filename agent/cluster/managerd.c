@@ -69,9 +69,9 @@ static char *outdated_marker_path(const struct managerd *m)
 }
 
 /*
- * An outdated manager is one that must be restarted because of an upgrade. A marker file records
- * this. The file is deleted only when a new manager process starts, so the manager is still
- * restarted even if the upgraded agent is killed and has to start again.
+ * Creates a marker file to record that the manager is outdated: it must be restarted because of an
+ * upgrade. The file is deleted only when a new manager process starts, so the pending restart is
+ * not forgotten if the agent is killed in the meantime.
  */
 void managerd_mark_outdated(const struct managerd *m)
 {
@@ -99,7 +99,7 @@ static void managerd_on_wiped(struct sw_job *j);
 
 /*
  * Runs after the process has exited: deletes the manager's state if requested, calls `on_stopped`,
- * and restarts the manager if it should run.
+ * and restarts the manager if `should_run` is set.
  */
 static void handle_exit(struct managerd *m)
 {
@@ -237,8 +237,8 @@ static bool is_managerd(pid_t pid)
 }
 
 /*
- * Whether the process was started with the arguments that a new manager would get. They differ if,
- * for example, this host's address has changed. The program's path is ignored.
+ * Whether the process has the same base arguments that a new manager would get. A change of this
+ * host's address, for example, makes them differ. The program's path is ignored.
  */
 static bool has_current_arguments(const struct managerd *m, pid_t pid)
 {
@@ -306,8 +306,8 @@ static pid_t spawn_managerd(struct managerd *m, char **argv)
 {
 	const struct managerd_env *env = &m->env;
 	/*
-	 * The program is opened while we are still root, because the manager's user may have no
-	 * access to the folder that holds it (a home directory, for example).
+	 * The executable is opened while we are still root, because it may be in a directory that
+	 * the manager's user can't access, such as a home directory.
 	 */
 	sw_autoclose int program_fd = open(argv[0], O_PATH | O_CLOEXEC);
 	sigset_t no_signals;
@@ -409,7 +409,7 @@ void managerd_start(struct managerd *m)
 void managerd_restart(struct managerd *m)
 {
 	if (!m->should_run || m->stopping || m->pid == 0)
-		return; /* if the manager should run, it is about to be started anyway */
+		return; /* either no manager is wanted, or a new one will start soon anyway */
 	sw_info("restarting the manager", SW_INT("pid", m->pid));
 	m->stopping = true;
 	kill(m->pid, SIGTERM);

@@ -1,9 +1,10 @@
 /**
  * Runs swarm-managerd while the node's role is manager, and restarts it when it exits.
  *
- * The manager outlives the agent, and a restarted agent takes it over. A graceful stop of the agent
- * may be part of an upgrade, so after such a stop the manager is considered outdated and must be
- * restarted too (restarter.h). A single struct managerd lasts for the life of the program.
+ * The manager keeps running when the agent exits, and the next agent process adopts it. A graceful
+ * stop of the agent may be part of an upgrade, so after such a stop the manager is considered
+ * outdated and must be restarted too (restarter.h). A single struct managerd lasts for the life of
+ * the program.
  */
 #pragma once
 
@@ -28,8 +29,8 @@ struct managerd_env {
 
 struct managerd *managerd_new(const struct managerd_env *env);
 /**
- * Starts the manager. If one is already running, takes it over instead, and restarts it if its
- * command line is out of date.
+ * Starts the manager. If one is already running, adopts it instead, and restarts it if its command
+ * line is out of date.
  */
 void managerd_start(struct managerd *m);
 /**

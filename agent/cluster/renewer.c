@@ -21,10 +21,10 @@ enum {
 	ROOT_CHANGE_JITTER_MS = 500
 };
 
-static const struct rpc_method issue_method = {.path = "/swarm.v1.Ca/Issue",
-					       .in = &pb__issue_request__descriptor,
-					       .out = &pb__issue_reply__descriptor,
-					       .kind = RPC_UNARY};
+static const struct rpc_method issue_cert_method = {.path = "/swarm.v1.Ca/Issue",
+						    .request_type = &pb__issue_request__descriptor,
+						    .reply_type = &pb__issue_reply__descriptor,
+						    .kind = RPC_UNARY};
 
 struct renewer {
 	struct renewer_env env;
@@ -146,7 +146,7 @@ static void renewal_on_written(struct sw_job *j)
 	else
 		sw_info("certificate renewed", SW_INT("not_after_ms", env->identity->not_after_ms));
 	apply_role(env);
-	env->on_roots_changed(env->arg);
+	env->on_root_certs_changed(env->arg);
 	schedule_renewal(owner);
 }
 
@@ -277,7 +277,7 @@ static void request_renewal(struct renewer *r)
 	} else if (build_request(renewal, &request, &csr, &err) != 0) {
 		renewal_fail(renewal, "failed to create a certificate signing request", &err);
 	} else {
-		rpc_unary(channel, &issue_method, &request.base, CALL_TIMEOUT_MS,
+		rpc_unary(channel, &issue_cert_method, &request.base, CALL_TIMEOUT_MS,
 			  renewal_on_certificate, renewal);
 	}
 }

@@ -33,7 +33,7 @@ struct renewer_env {
 	 * Called after each update of `tls`. The root certificates may have changed, so the peers
 	 * of open connections should be verified again.
 	 */
-	void (*on_roots_changed)(void *arg);
+	void (*on_root_certs_changed)(void *arg);
 	void *arg;
 };
 

@@ -12,8 +12,8 @@ enum { RETRY_INTERVAL_MS = 1000, CALL_TIMEOUT_MS = 10000, MAX_WAIT_FOR_LEADER_MS
 
 /* Asks the leader whether it is this manager's turn to restart. */
 static const struct rpc_method turn_method = {.path = "/swarm.v1.Dispatch/Turn",
-					      .in = &pb__turn_request__descriptor,
-					      .out = &pb__turn_reply__descriptor,
+					      .request_type = &pb__turn_request__descriptor,
+					      .reply_type = &pb__turn_reply__descriptor,
 					      .kind = RPC_UNARY};
 
 struct restarter {

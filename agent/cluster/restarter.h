@@ -13,11 +13,11 @@
 
 struct restarter;
 
-/** `session` and `managerd` must outlive the restarter. */
+/** `managerd` controls the manager process. Both it and `session` must outlive the restarter. */
 struct restarter *restarter_new(uv_loop_t *loop, const struct session *session,
 				struct managerd *managerd);
 /**
- * If the manager is outdated (it may be from the previous release), starts asking the leader for
- * permission to restart the manager. Call this after starting the manager.
+ * Starts asking the leader for permission to restart if the manager is marked as outdated, which
+ * means that it may still be running the previous release. Call this after starting the manager.
  */
 void restarter_schedule_if_outdated(struct restarter *r);

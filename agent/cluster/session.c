@@ -31,8 +31,8 @@
 enum { BACKOFF_FIRST_MS = 100, BACKOFF_MAX_MS = 2000, STATUS_BATCH_MAX = 1000 };
 
 static const struct rpc_method session_method = {.path = "/swarm.v1.Dispatch/Session",
-						 .in = &pb__agent_message__descriptor,
-						 .out = &pb__manager_message__descriptor,
+						 .request_type = &pb__agent_message__descriptor,
+						 .reply_type = &pb__manager_message__descriptor,
 						 .kind = RPC_BIDI};
 
 /* The result of applying a network's configuration, waiting to be sent. */
@@ -359,7 +359,7 @@ static bool send_hello(struct session *s)
 	Pb__AgentHello hello = PB__AGENT_HELLO__INIT;
 	bool ok;
 
-	hello.description = s->env.describe(s->env.arg);
+	hello.description = s->env.describe_host(s->env.arg);
 	hello.last_version = s->seen_version;
 	m.hello = &hello;
 	m.heartbeat = true;

@@ -1,11 +1,11 @@
 /**
- * The stream on which this node receives assignments (the tasks to run) from a manager and sends
- * back task statuses. The stream is kept open while the node is in a cluster: if it breaks, another
- * manager is tried after a back-off. The session is "attached" from the manager's first answer
- * until the stream ends, and "detached" otherwise.
+ * The session is this node's stream to a manager. The node receives assignments (the tasks to run)
+ * and sends back task statuses. The stream is kept open while the node is in a cluster: if it
+ * breaks, another manager is tried after a back-off. The session is "attached" from the manager's
+ * first answer until the stream ends, and "detached" otherwise.
  *
  * A single instance lasts for the life of the program. Callbacks are called from the event loop,
- * except that session_start may also call `describe` directly.
+ * except that session_start may also call `describe_host` directly.
  */
 #pragma once
 
@@ -29,19 +29,19 @@ struct session_env {
 	/** Checks that a manager can be trusted, before assignments are accepted from it. */
 	int (*verify_manager)(void *arg, struct rpc_peer *manager, struct sw_error *err);
 	/** Returns a current description of this host, which the session frees. */
-	Pb__NodeDescription *(*describe)(void *arg);
+	Pb__NodeDescription *(*describe_host)(void *arg);
 	/**
 	 * Called when a manager first answers on a new stream. The callback must send the status of
 	 * every task again.
 	 */
 	void (*on_attached)(void *arg);
 	/** Delivers the assignments that a manager has sent. */
-	void (*on_assignments)(void *arg, const Pb__Assignments *m);
+	void (*on_assignments)(void *arg, const Pb__Assignments *assignments);
 	/**
 	 * Delivers the roster, which lists the managers and the revoked certificates. `autolock`
 	 * (may be NULL) is the autolock setting from the same version of the cluster's state.
 	 */
-	void (*on_roster)(void *arg, const Pb__Roster *m, const Pb__Autolock *autolock);
+	void (*on_roster)(void *arg, const Pb__Roster *roster, const Pb__Autolock *autolock);
 	/** Called with the role that the managers have assigned to this node. */
 	void (*on_role)(void *arg, Pb__NodeRole role);
 	/**
@@ -49,7 +49,7 @@ struct session_env {
 	 * session_stop.
 	 */
 	void (*on_removed)(void *arg);
-	/** Called when a manager does not trust the root that signed this node's certificate. */
+	/** Called when a manager does not trust the CA that signed this node's certificate. */
 	void (*on_cert_rejected)(void *arg);
 	void *arg;
 };

@@ -1,6 +1,6 @@
 /**
  * Decides who may connect to this agent, based on the roster that the managers send. The roster
- * says which nodes are currently managers, and which unexpired certificates have been revoked.
+ * says which nodes are currently managers, and which certificates were revoked before their expiry.
  */
 #pragma once
 
@@ -18,7 +18,7 @@ void trust_free(struct trust *t);
  */
 bool trust_set_roster(struct trust *t, const Pb__Roster *roster, struct rpc_server *server);
 /**
- * Checks whether assignments may be accepted from this manager. A node that is missing from the
+ * Checks whether assignments may be accepted from `manager`. A node that is missing from the
  * roster is accepted if its certificate is newer than the roster, because the node may have been
  * promoted in the meantime.
  */
@@ -27,9 +27,8 @@ int trust_check_manager(const struct trust *t, const struct rpc_peer *manager,
 /**
  * Decides whether `peer` may connect to the agent's server. Returns SW_EAUTH if the peer was
  * removed from the cluster. A demoted node that still has a manager's certificate is treated as a
- * worker, so that it can't forward other clients' calls as a manager can. Operators (the cluster's
- * users) are refused: their calls must go through a manager, because only managers have the list of
- * operators.
+ * worker, so it can no longer forward other clients' calls. Operators (the cluster's users) are
+ * refused: their calls must go through a manager, because only managers have the list of operators.
  */
 int trust_admit_peer(const struct trust *t, struct rpc_peer *peer,
 		     struct sw_error *err) SW_MUST_CHECK;

@@ -150,7 +150,7 @@ static void read_port_owners(const struct host_query *query, struct host_facts *
  */
 static char *find_dhcp_interface(uint32_t address)
 {
-	struct plan_state state = {0}; /* receives the host's interfaces and addresses */
+	struct netns_state state = {0}; /* receives the host's interfaces and addresses */
 	struct rtnetlink *rtnl;
 	char *name = NULL;
 
@@ -162,7 +162,7 @@ static char *find_dhcp_interface(uint32_t address)
 				if (state.addrs[i].address == address && state.addrs[i].leased &&
 				    state.links[k].index == state.addrs[i].index)
 					name = sw_strdup(state.links[k].name);
-	plan_state_fini(&state);
+	netns_state_fini(&state);
 	rtnetlink_close(rtnl);
 	return name;
 }
@@ -317,7 +317,7 @@ static void read_all_facts(void *arg)
 	if (wireguard_check_support(&err) != 0)
 		facts->encryption_error = sw_strdup(err.msg);
 	check_disk(query->state_dir, facts);
-	net_check_kernel(&facts->dropping_chains, &missing_features);
+	net_check_kernel(&facts->chains_that_drop_packets, &missing_features);
 	for (char **feature = missing_features; feature != NULL && *feature != NULL; feature++)
 		facts->missing_features = sw_strv_add(facts->missing_features, *feature);
 	sw_strv_free(missing_features);

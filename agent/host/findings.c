@@ -30,7 +30,7 @@ void host_facts_fini(struct host_facts *facts)
 	free(facts->managers);
 	sw_strv_free(facts->missing_features);
 	sw_strv_free(facts->missing_controllers);
-	sw_strv_free(facts->dropping_chains);
+	sw_strv_free(facts->chains_that_drop_packets);
 	sw_strv_free(facts->pools);
 	sw_strv_free(facts->resolvers);
 	free(facts->encryption_error);
@@ -134,7 +134,7 @@ static void check_firewall(const struct host_facts *facts, const struct checklis
 {
 	sw_autofree char *chains = sw_strdup("");
 
-	for (char *const *chain = facts->dropping_chains; chain != NULL && *chain != NULL;
+	for (char *const *chain = facts->chains_that_drop_packets; chain != NULL && *chain != NULL;
 	     chain++) {
 		char *extended = sw_asprintf("%s%s%s", chains, *chains != 0 ? ", " : "", *chain);
 

@@ -36,9 +36,9 @@ struct host_facts {
 	char **missing_controllers; /* cgroup controllers that are missing */
 	char *encryption_error;     /* why this host can't encrypt networks */
 	struct host_port_status ports[HOST_PORT_COUNT];
-	bool user_chose_manager_port; /* the manager's port was chosen by the user */
-	char **dropping_chains;       /* firewall chains that drop forwarded packets */
-	char *firewall_error;         /* why the firewall may block container traffic */
+	bool user_chose_manager_port;    /* the manager's port was chosen by the user */
+	char **chains_that_drop_packets; /* firewall chains that drop forwarded packets */
+	char *firewall_error;            /* why the firewall may block container traffic */
 	bool clock_unsynchronised;
 	char *address_error;   /* why this host has no address to advertise */
 	char *dhcp_interface;  /* interface name, if the advertised address comes from DHCP */

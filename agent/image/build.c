@@ -253,7 +253,7 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 				      .n_secrets = start->n_secrets,
 				      .network = start->network,
 				      .platform = start->platform,
-				      .epoch = start->keep_times ? IMG_KEEP_TIMES
+				      .epoch = start->keep_times ? IMG_KEEP_TIMESTAMPS
 								 : start->source_date_epoch,
 				      .memory = start->memory,
 				      .nano_cpus = start->nano_cpus};
@@ -411,7 +411,7 @@ static void ensure_sandbox(struct build_call *call, struct loop_request *r)
 	call->sandbox_waiters = r;
 	if (call->sandbox_id != 0)
 		return;
-	sw_rand_secret(&call->sandbox_id, sizeof call->sandbox_id);
+	sw_rand_secure_bytes(&call->sandbox_id, sizeof call->sandbox_id);
 	sandbox.task_id = call->sandbox_id;
 	net_sandbox_create(*call->env->net, &sandbox, build_on_sandbox_created, call);
 }

@@ -1,6 +1,6 @@
 /*
- * Handles the two calls on the agent's socket that fetch images: one pulls an image, and the other
- * loads images from an archive.
+ * Handles two RPCs on the agent's socket: one pulls an image, and the other loads images from an
+ * archive. This file uses "fetch" for either operation.
  */
 #include "agent/image/images.h"
 
@@ -34,7 +34,7 @@ struct fetch { /* the state of one pull or load call */
 	struct sw_error err;
 };
 
-static unsigned n_loads;
+static unsigned n_active_loads;
 
 static void fetch_on_closed(struct sw_refcount *refcount)
 {
@@ -45,14 +45,14 @@ static void fetch_free(struct fetch *f)
 {
 	if (f->archive_fd >= 0) {
 		close(f->archive_fd);
-		n_loads--;
+		n_active_loads--;
 	}
 	while (f->n_images > 0)
 		msg_free(&f->images[--f->n_images]->base);
 	free(f->images);
 	free(f->import_as);
 	sw_strv_free(f->image_ids);
-	sw_refcount_when_zero(&f->refcount, fetch_on_closed);
+	sw_refcount_call_when_zero(&f->refcount, fetch_on_closed);
 }
 
 static void fetch_finish(struct fetch *f)
@@ -81,7 +81,7 @@ static void fetch_on_stream_end(struct rpc_stream *s, const struct sw_error *sta
 		fetch_free(f);
 }
 
-/* Runs on a thread. */
+/* Runs on a worker thread. */
 static void summarize_images(struct fetch *f)
 {
 	for (char **id = f->image_ids; f->err.code == 0 && id != NULL && *id != NULL; id++) {
@@ -130,7 +130,7 @@ static void pull_on_progress_timer(struct sw_timer *t)
 	sw_timer_set(t, PROGRESS_INTERVAL_MS);
 }
 
-void pull_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+void image_pull_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_end = fetch_on_stream_end};
 	const Pb__ImagePullRequest *request = (const Pb__ImagePullRequest *)m;
@@ -206,7 +206,7 @@ static void load_on_half_close(struct rpc_stream *s, void *arg)
 	sw_job_start_dedicated(&f->job, f->env->loop, NULL, load_in_thread, load_on_done);
 }
 
-void load_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+void image_load_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_message = load_on_message,
 						  .on_half_close = load_on_half_close,
@@ -217,15 +217,16 @@ void load_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	int fd = -1;
 
 	(void)m;
-	if (n_loads >= LOADS_MAX)
-		sw_fail(&err, SW_EFULL, "already loading %u archives: try again later", n_loads);
+	if (n_active_loads >= LOADS_MAX)
+		sw_fail(&err, SW_EFULL, "already loading %u archives: try again later",
+			n_active_loads);
 	else if ((fd = open(env->state_dir, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600)) < 0)
 		sw_fail_sys(&err, errno, "cannot store the archive in %s", env->state_dir);
 	if (fd < 0) {
 		rpc_stream_finish(s, &err);
 		return;
 	}
-	n_loads++;
+	n_active_loads++;
 	f = sw_new(struct fetch);
 	f->env = env;
 	f->stream = s;

@@ -145,8 +145,8 @@ static void trim_build_cache(struct image_gc *gc, const struct cache_limits *lim
 	int64_t cutoff_ms = limits->age_ms != 0 ? sw_wall_ms() - limits->age_ms : INT64_MAX;
 	uint64_t freed_bytes = 0;
 
-	if (img_store_prune_steps(gc->env.store, cutoff_ms, limits->step_bytes,
-				  &gc->n_steps_removed, &gc->err) == 0 &&
+	if (img_store_prune_cached_steps(gc->env.store, cutoff_ms, limits->step_bytes,
+					 &gc->n_steps_removed, &gc->err) == 0 &&
 	    bld_pool_prune(contexts_dir, limits->context_bytes, &gc->err) == 0)
 		(void)!bld_caches_prune(caches_dir, cutoff_ms, limits->folder_bytes,
 					&gc->n_folders_removed, &freed_bytes, &gc->err);

@@ -182,8 +182,8 @@ static void prune_images(struct answer *a)
 	pb__image_prune_reply__init(r);
 	a->reply = &r->base;
 	if (request->build_cache) /* also prune the build cache */
-		rc = img_store_prune_steps(env_of(a)->store, request->before_ms,
-					   request->keep_bytes, &n_steps, &a->err);
+		rc = img_store_prune_cached_steps(env_of(a)->store, request->before_ms,
+						  request->keep_bytes, &n_steps, &a->err);
 	if (request->build_cache && rc == 0)
 		rc = bld_caches_prune(caches_dir, request->before_ms, request->keep_bytes,
 				      &n_folders, &folder_bytes, &a->err);

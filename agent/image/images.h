@@ -42,9 +42,9 @@ Pb__ImageSummary *images_get_summary(struct img_store *store, const char *id);
 
 /* fetch.c */
 /** Pulls an image. */
-void pull_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+void image_pull_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /** Loads images from an archive. */
-void load_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+void image_load_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* resolve.c */
 /** Asks an image's registry which digest the tag currently points to. */

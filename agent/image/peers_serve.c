@@ -19,8 +19,9 @@ static void read_image_metadata(struct answer *a)
 	size_t config_len, manifest_len;
 	Pb__PeerImage *r;
 
-	if (img_store_get_documents(((struct peers *)a->arg)->env.store, request->image_id, &config,
-				    &config_len, &manifest, &manifest_len, &a->err) != 0)
+	if (img_store_get_config_and_manifest(((struct peers *)a->arg)->env.store,
+					      request->image_id, &config, &config_len, &manifest,
+					      &manifest_len, &a->err) != 0)
 		return;
 	r = sw_new(Pb__PeerImage);
 	pb__peer_image__init(r);
@@ -31,10 +32,11 @@ static void read_image_metadata(struct answer *a)
 }
 
 /* Asks a manager whether a node may fetch an image. */
-static const struct rpc_method authorize_method = {.path = "/swarm.v1.Images/May",
-						   .in = &pb__image_access_request__descriptor,
-						   .out = &pb__image_access_reply__descriptor,
-						   .kind = RPC_UNARY};
+static const struct rpc_method authorize_method = {
+	.path = "/swarm.v1.Images/May",
+	.request_type = &pb__image_access_request__descriptor,
+	.reply_type = &pb__image_access_reply__descriptor,
+	.kind = RPC_UNARY};
 
 struct pending_request { /* a request that is waiting for a manager's permission */
 	struct peers *peers;

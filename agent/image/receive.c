@@ -9,8 +9,8 @@
 #include <sys/statvfs.h>
 
 enum {
-	FILES_PER_REQUEST = 4096, /* the most files that one message asks the client for */
-	/* the stream is paused while this many bytes are waiting to be written */
+	FILES_PER_REQUEST = 4096, /* the maximum number of files requested in one message */
+	/* the stream is paused while at least this many bytes are waiting to be written */
 	QUEUED_BYTES_MAX = 4 << 20,
 };
 
@@ -37,12 +37,12 @@ struct receiver {
 	struct bld_context **contexts;
 	struct missing_files *missing; /* one for each context */
 	size_t n_contexts, n_missing_files;
-	enum { RECEIVING_ENTRIES, FINDING_MISSING, REQUESTING_FILES, RECEIVING_FILES } phase;
+	enum { RECEIVING_ENTRIES, FINDING_MISSING_FILES, REQUESTING_FILES, RECEIVING_FILES } phase;
 	bool free_pending;                         /* receiver_free has been called */
 	bool client_finished;                      /* receiver_end_input has been called */
 	struct chunk *queued_chunks, **queue_tail; /* chunks for the next write job */
 	size_t queued_bytes;
-	/* in use by the job while it runs */
+	/* The remaining fields are for the job that finds missing files or writes chunks. */
 	struct sw_job job;
 	bool job_running;
 	atomic_bool stop_requested;
@@ -213,7 +213,7 @@ static int check_disk_space(const struct receiver *r, uint64_t bytes, struct sw_
 		       (unsigned long long)(bytes >> 20), (unsigned long long)(free_bytes >> 20));
 }
 
-static void find_missing_in_thread(struct sw_job *j)
+static void find_missing_files_in_thread(struct sw_job *j)
 {
 	struct receiver *r = container_of(j, struct receiver, job);
 	uint64_t total_bytes = 0;
@@ -232,7 +232,7 @@ static void find_missing_in_thread(struct sw_job *j)
 	(void)!check_disk_space(r, total_bytes, &r->err);
 }
 
-static void receiver_on_missing_found(struct sw_job *j)
+static void receiver_on_search_done(struct sw_job *j)
 {
 	struct receiver *r = container_of(j, struct receiver, job);
 
@@ -258,8 +258,8 @@ int receiver_add_entries(struct receiver *r, const Pb__BuildEntries *batch, stru
 				     entry->size, entry->mtime, hex, entry->target, err);
 	}
 	if (rc == 0 && batch->last) {
-		r->phase = FINDING_MISSING;
-		start_job(r, find_missing_in_thread, receiver_on_missing_found);
+		r->phase = FINDING_MISSING_FILES;
+		start_job(r, find_missing_files_in_thread, receiver_on_search_done);
 	}
 	return rc;
 }

@@ -5,7 +5,7 @@
  * entries or writing files, runs in jobs on worker threads. The stream is paused when the jobs fall
  * behind. The phases are:
  *
- *	RECEIVING_ENTRIES → FINDING_MISSING → REQUESTING_FILES → RECEIVING_FILES
+ *	RECEIVING_ENTRIES → FINDING_MISSING_FILES → REQUESTING_FILES → RECEIVING_FILES
  */
 #pragma once
 

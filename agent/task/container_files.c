@@ -29,9 +29,10 @@ char *task_hosts_file(const struct task *t, const char *hostname)
 	uint32_t ip =
 		task->n_networks > 0 ? task->networks[0]->address : 0x7f000101; /* 127.0.1.1 */
 
-	sw_buf_adds(&b, "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n"
-			"fe00::0\tip6-localnet\nff00::0\tip6-mcastprefix\nff02::1\tip6-allnodes\n"
-			"ff02::2\tip6-allrouters\n");
+	sw_buf_add_str(&b,
+		       "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n"
+		       "fe00::0\tip6-localnet\nff00::0\tip6-mcastprefix\nff02::1\tip6-allnodes\n"
+		       "ff02::2\tip6-allrouters\n");
 	sw_buf_addf(&b, "%u.%u.%u.%u\t", ip >> 24, ip >> 16 & 255, ip >> 8 & 255, ip & 255);
 	if (spec->domainname[0] != 0)
 		sw_buf_addf(&b, "%s.%s ", hostname, spec->domainname);
@@ -59,32 +60,32 @@ char *task_resolv_conf(const struct task *t)
 		return node_resolv_conf;
 	}
 	if (task_has_sandbox(t))
-		sw_buf_adds(&b, "nameserver 127.0.0.11\n");
+		sw_buf_add_str(&b, "nameserver 127.0.0.11\n");
 	for (size_t i = 0; !task_has_sandbox(t) && i < spec->n_dns; i++)
 		sw_buf_addf(&b, "nameserver %s\n", spec->dns[i]);
 	if (spec->n_dns_search > 0)
-		sw_buf_adds(&b, "search");
+		sw_buf_add_str(&b, "search");
 	for (size_t i = 0; i < spec->n_dns_search; i++)
 		sw_buf_addf(&b, " %s", spec->dns_search[i]);
-	sw_buf_adds(&b, spec->n_dns_search > 0 ? "\noptions ndots:0" : "options ndots:0");
+	sw_buf_add_str(&b, spec->n_dns_search > 0 ? "\noptions ndots:0" : "options ndots:0");
 	/*
 	 * The name server at 127.0.0.11 does not answer while the agent restarts. By default, glibc
 	 * would give up within seconds, so we raise the number of attempts.
 	 */
 	if (task_has_sandbox(t))
-		sw_buf_adds(&b, " attempts:5");
+		sw_buf_add_str(&b, " attempts:5");
 	for (size_t i = 0; i < spec->n_dns_options; i++)
 		sw_buf_addf(&b, " %s", spec->dns_options[i]);
-	sw_buf_addc(&b, '\n');
+	sw_buf_add_char(&b, '\n');
 	return sw_buf_take(&b);
 }
 
 /* Returns the values that replace template placeholders such as {{.Task.Slot}}. */
-struct expand_values task_template_values(const struct task *t)
+struct template_inputs task_template_values(const struct task *t)
 {
 	const Pb__Task *task = t->assignment->task;
 
-	return (struct expand_values){
+	return (struct template_inputs){
 		.service_id = task->service_id,
 		.task_id = task->id,
 		.node_id = task->node_id,
@@ -139,10 +140,10 @@ char **task_resource_env(const struct task *t)
 
 		if (!is_first_of_kind(task, i))
 			continue;
-		sw_buf_adds(&b, "DOCKER_RESOURCE_");
+		sw_buf_add_str(&b, "DOCKER_RESOURCE_");
 		for (const char *p = task->generic_resources[i]->kind; *p != 0; p++)
-			sw_buf_addc(&b, *p == '-' ? '_' : (char)toupper((unsigned char)*p));
-		sw_buf_addc(&b, '=');
+			sw_buf_add_char(&b, *p == '-' ? '_' : (char)toupper((unsigned char)*p));
+		sw_buf_add_char(&b, '=');
 		for (size_t k = i; k < task->n_generic_resources; k++) {
 			const Pb__GenericResource *resource = task->generic_resources[k];
 

@@ -16,7 +16,7 @@ static struct task *lookup_task(const struct tasks *tasks, uint64_t task_id, str
 
 	if (t != NULL && t->id == task_id)
 		return t;
-	sw_fail(err, SW_ENOTFOUND, "No such container: %s", sw_id(task_id).text);
+	sw_fail(err, SW_ENOTFOUND, "No such container: %s", sw_id_format(task_id).text);
 	return NULL;
 }
 
@@ -78,8 +78,8 @@ int tasks_describe(const struct tasks *tasks, uint64_t task_id, Pb__Container *r
 }
 
 /* Returns the task's container if it is running or waiting to be started, or else NULL. */
-struct rt_container *tasks_created_or_running_container(const struct tasks *tasks, uint64_t task_id,
-							struct sw_error *err)
+struct rt_container *tasks_get_created_or_running_container(const struct tasks *tasks,
+							    uint64_t task_id, struct sw_error *err)
 {
 	const struct task *t = lookup_task(tasks, task_id, NULL);
 
@@ -90,7 +90,7 @@ struct rt_container *tasks_created_or_running_container(const struct tasks *task
 			t->revision->task->standalone->name);
 		return NULL;
 	}
-	return tasks_running_container(tasks, task_id, err);
+	return tasks_get_running_container(tasks, task_id, err);
 }
 
 /*

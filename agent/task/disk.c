@@ -178,7 +178,7 @@ static void start_search(struct disk *d)
 	d->searching = true;
 	d->largest_consumer_bytes = 0;
 	free(take_ptr(&d->largest_consumer));
-	tasks_each_container(d->env.tasks, record_task_name, d);
+	tasks_for_each_container(d->env.tasks, record_task_name, d);
 	sw_job_start_dedicated(&d->job, d->env.loop, NULL, search_in_thread, disk_on_search_done);
 }
 

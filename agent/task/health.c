@@ -1,13 +1,13 @@
 #include "agent/task/health.h"
 
-static uint64_t probe_interval_ms(const struct health *h, const struct rt_health *check)
+static uint64_t probe_interval_ms(const struct health *h, const struct rt_health_config *check)
 {
 	return h->state == HEALTH_STARTING && check->start_interval_ms < check->interval_ms
 		       ? check->start_interval_ms
 		       : check->interval_ms;
 }
 
-struct health health_begin(const struct rt_health *check, uint64_t container_started_ms,
+struct health health_begin(const struct rt_health_config *check, uint64_t container_started_ms,
 			   uint64_t now_ms)
 {
 	struct health h = {
@@ -25,7 +25,7 @@ struct health health_resume(uint64_t now_ms, uint64_t delay_ms)
 	return (struct health){.state = HEALTH_HEALTHY, .next_probe_ms = now_ms + delay_ms};
 }
 
-bool health_record_probe(struct health *h, const struct rt_health *check, bool success,
+bool health_record_probe(struct health *h, const struct rt_health_config *check, bool success,
 			 uint64_t probe_began_ms, uint64_t now_ms)
 {
 	bool is_counted = success || h->state != HEALTH_STARTING ||

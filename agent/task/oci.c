@@ -8,7 +8,7 @@
 
 enum { RETRY_INTERVAL_MS = 5000 };
 
-struct oci {
+struct oci_finder {
 	uv_loop_t *loop;
 	const char *program;
 	void (*on_found)(void *arg);
@@ -22,7 +22,7 @@ struct oci {
 
 static void query_version_in_thread(struct sw_job *j)
 {
-	struct oci *oci = container_of(j, struct oci, version_job);
+	struct oci_finder *oci = container_of(j, struct oci_finder, version_job);
 	struct sw_error ignored;
 
 	if (rt_runtime_version(oci->program, oci->found_version, sizeof oci->found_version,
@@ -32,7 +32,7 @@ static void query_version_in_thread(struct sw_job *j)
 
 static void oci_on_version(struct sw_job *j)
 {
-	struct oci *oci = container_of(j, struct oci, version_job);
+	struct oci_finder *oci = container_of(j, struct oci_finder, version_job);
 
 	if (oci->found_version[0] == 0) {
 		sw_timer_set(&oci->timer, RETRY_INTERVAL_MS);
@@ -45,14 +45,15 @@ static void oci_on_version(struct sw_job *j)
 
 static void oci_on_timer(struct sw_timer *t)
 {
-	struct oci *oci = container_of(t, struct oci, timer);
+	struct oci_finder *oci = container_of(t, struct oci_finder, timer);
 
 	sw_job_start(&oci->version_job, oci->loop, NULL, query_version_in_thread, oci_on_version);
 }
 
-struct oci *oci_new(uv_loop_t *loop, const char *program, void (*on_found)(void *arg), void *arg)
+struct oci_finder *oci_new(uv_loop_t *loop, const char *program, void (*on_found)(void *arg),
+			   void *arg)
 {
-	struct oci *oci = sw_new(struct oci);
+	struct oci_finder *oci = sw_new(struct oci_finder);
 
 	oci->loop = loop;
 	oci->program = program;
@@ -68,12 +69,12 @@ struct oci *oci_new(uv_loop_t *loop, const char *program, void (*on_found)(void 
 	return oci;
 }
 
-const char *oci_version(const struct oci *oci)
+const char *oci_version(const struct oci_finder *oci)
 {
 	return oci->version;
 }
 
-const char *oci_problem(const struct oci *oci)
+const char *oci_problem(const struct oci_finder *oci)
 {
 	return oci->problem.code != 0 ? oci->problem.msg : NULL;
 }

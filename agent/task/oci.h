@@ -2,21 +2,22 @@
  * Finds this host's OCI runtime. If there is none, the search is repeated every few seconds, in
  * case one is installed later.
  *
- * The callback fires on the loop. A single instance lasts for the life of the program.
+ * A single instance lasts for the life of the program.
  */
 #pragma once
 
 #include <uv.h>
 
-struct oci;
+struct oci_finder;
 
 /**
- * Searches for the runtime once, and blocks until that search is done. `on_found` is called if a
- * later search finds the runtime. `program` is the name or path of the runtime's executable. The
- * string is not copied, so it must stay valid.
+ * Searches for the runtime once, and blocks until that search is done. `on_found` is called on the
+ * event loop if a later search finds the runtime. `program` is the name or path of the runtime's
+ * executable. The string is not copied, so it must stay valid.
  */
-struct oci *oci_new(uv_loop_t *loop, const char *program, void (*on_found)(void *arg), void *arg);
+struct oci_finder *oci_new(uv_loop_t *loop, const char *program, void (*on_found)(void *arg),
+			   void *arg);
 /** Returns the runtime's name and version, such as "crun 1.8.1", or "" if none has been found. */
-const char *oci_version(const struct oci *oci);
+const char *oci_version(const struct oci_finder *oci);
 /** Returns the reason why containers can't run here, or NULL if they can. */
-const char *oci_problem(const struct oci *oci);
+const char *oci_problem(const struct oci_finder *oci);

@@ -139,12 +139,12 @@ struct probes *probes_new(uv_loop_t *loop, struct sw_rand *rand)
 	return p;
 }
 
-void probes_begin(struct probes *p, struct task *t, bool was_healthy)
+void probes_start_for_task(struct probes *p, struct task *t, bool was_healthy)
 {
 	uint64_t now_ms = sw_mono_ms(), age_ms;
 	int64_t signed_age_ms = sw_wall_ms() - t->started_wall_ms;
 
-	t->health_check = rt_health_check(t->container);
+	t->health_check = rt_health_config_of(t->container);
 	if (t->health_check == NULL)
 		return;
 	age_ms = signed_age_ms > 0 ? (uint64_t)signed_age_ms : 0;
@@ -159,7 +159,7 @@ void probes_begin(struct probes *p, struct task *t, bool was_healthy)
 	arm_probe_timer(p);
 }
 
-void probes_end(struct probes *p, struct task *t)
+void probes_stop_for_task(struct probes *p, struct task *t)
 {
 	if (t->health_check == NULL)
 		return;

@@ -22,7 +22,8 @@ int records_create_dir(const char *dir, struct sw_error *err)
 int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest,
 		 struct sw_error *err)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", dir, sw_id(r->assignment->task->id).text);
+	sw_autofree char *path =
+		sw_asprintf("%s/%s", dir, sw_id_format(r->assignment->task->id).text);
 	sw_autofree uint8_t *packed = NULL;
 	size_t n = msg_pack(&r->base, &packed);
 	uint8_t digest[SW_SHA256_SIZE];
@@ -40,7 +41,7 @@ int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest
 
 void records_remove(const char *dir, uint64_t task_id)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", dir, sw_id(task_id).text);
+	sw_autofree char *path = sw_asprintf("%s/%s", dir, sw_id_format(task_id).text);
 
 	unlink(path);
 }

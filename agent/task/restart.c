@@ -60,7 +60,7 @@ static uint64_t restart_delay_ms(struct task *t, const Pb__RestartPolicy *p)
 	return delay_ms + sw_rand_below(t->env->rand, delay_ms / 10 + 1);
 }
 
-bool restart_try_schedule(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_ms)
+bool restart_schedule_if_allowed(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_ms)
 {
 	const Pb__RestartPolicy *p = policy_of(t);
 	uint64_t now_ms = sw_mono_ms();

@@ -34,16 +34,16 @@ static char *target_path(const Pb__FileRef *ref, bool is_secret)
 static const ProtobufCBinaryData *find_file_data(void *arg, const Pb__FileRef *ref, bool is_secret)
 {
 	struct tasks *tasks = arg;
-	const Pb__Secret *s = is_secret ? tasks_secret(tasks, ref->object_id) : NULL;
-	const Pb__Config *c = is_secret ? NULL : tasks_config(tasks, ref->object_id);
+	const Pb__Secret *s = is_secret ? tasks_find_secret(tasks, ref->object_id) : NULL;
+	const Pb__Config *c = is_secret ? NULL : tasks_find_config(tasks, ref->object_id);
 
 	return s != NULL ? &s->spec->data : c != NULL ? &c->spec->data : NULL;
 }
 
 static bool is_template(const struct tasks *tasks, const Pb__FileRef *ref, bool is_secret)
 {
-	const Pb__Secret *s = is_secret ? tasks_secret(tasks, ref->object_id) : NULL;
-	const Pb__Config *c = is_secret ? NULL : tasks_config(tasks, ref->object_id);
+	const Pb__Secret *s = is_secret ? tasks_find_secret(tasks, ref->object_id) : NULL;
+	const Pb__Config *c = is_secret ? NULL : tasks_find_config(tasks, ref->object_id);
 
 	return (s != NULL && s->spec->template_driver[0] != 0) ||
 	       (c != NULL && c->spec->template_driver[0] != 0);
@@ -52,7 +52,7 @@ static bool is_template(const struct tasks *tasks, const Pb__FileRef *ref, bool 
 struct file_context {
 	const struct tasks *tasks;
 	struct expand_sources sources; /* the secrets and configs that a template may include */
-	const json_t *values;          /* for the placeholders in templates */
+	const json_t *template_values; /* substituted for the placeholders */
 };
 
 static int load_content(const struct file_context *ctx, struct rt_file *file,
@@ -71,7 +71,7 @@ static int load_content(const struct file_context *ctx, struct rt_file *file,
 		file->size = data->len;
 		return 0;
 	}
-	rc = expand_content(data, &ctx->sources, ctx->values, &expanded, &file->size, err);
+	rc = expand_content(data, &ctx->sources, ctx->template_values, &expanded, &file->size, err);
 	if (rc != 0)
 		return sw_wrap(err, "%s %s", kind, ref->name);
 	file->data = expanded;
@@ -95,10 +95,12 @@ static int fill_file(const struct file_context *ctx, struct rt_file *file, const
 	return 0;
 }
 
-int task_load_files(const struct task *t, const Pb__ContainerSpec *spec, const json_t *values,
-		    struct rt_file **ret, size_t *ret_n, struct sw_error *err)
+int task_load_files(const struct task *t, const Pb__ContainerSpec *spec,
+		    const json_t *template_values, struct rt_file **ret, size_t *ret_n,
+		    struct sw_error *err)
 {
-	const struct file_context ctx = {t->tasks, {spec, find_file_data, t->tasks}, values};
+	const struct file_context ctx = {
+		t->tasks, {spec, find_file_data, t->tasks}, template_values};
 	struct rt_file *files = sw_new_n(struct rt_file, spec->n_secrets + spec->n_configs);
 	size_t n = 0;
 	int rc = 0;

@@ -2,8 +2,8 @@
 
 /*
  * Returns how long the task has gone without a new connection. `n_accepted` is the number of
- * connections so far. A late poll adds no more than two poll intervals to the idle time, because a
- * host that is busy enough to delay the poll also delays connections.
+ * connections so far. If a poll runs late, the host is busy, and connections may be delayed too.
+ * So each poll adds at most two poll intervals to the idle time.
  */
 static uint64_t idle_ms(const struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted)
 {

@@ -5,18 +5,18 @@
  *	     → (STOPPING) → ENDED
  *
  * A task waits in CREATED for as long as its desired state is READY. If its container exits and may
- * be restarted, the task waits in AWAITING_RESTART. From JOINING_NETWORKS on, most tasks have their
+ * be restarted, the task waits in AWAITING_RESTART. In JOINING_NETWORKS, most tasks get their
  * own network namespace, which is called a sandbox.
  *
- * If the task has a health check, it is reported to the managers as STARTING until a probe
- * succeeds, even though the container is running. An unhealthy container is stopped, and counts as
- * failed regardless of its exit status.
+ * A task with a health check is reported to the managers as STARTING until a probe (one run of the
+ * check) succeeds, even though the container is running. An unhealthy container is stopped, and
+ * counts as failed regardless of its exit status.
  *
  * task_advance compares the task's desired state with its current step, and begins the next step.
  * Each callback records its result and calls task_advance again. A failure ends the task, which is
  * reported as REJECTED if no process had been started yet, and FAILED otherwise. In ENDED, the
- * container is kept so that its log can be read. When the task is removed from the node, it moves
- * on to CLEANING and REMOVED.
+ * container is kept so that its log can be read. When the task is removed from the node, it goes
+ * through CLEANING to REMOVED.
  */
 #include "agent/task/task.h"
 
@@ -87,7 +87,7 @@ static bool set_accepting(struct task *t, bool accepting)
 
 /*
  * Updates the status and sends it to the managers. The state never moves backwards, so a task that
- * is being restarted stays RUNNING, and has the `restarting` flag set instead.
+ * is being restarted stays RUNNING. Its `restarting` flag shows the restart.
  */
 static void report_state(struct task *t, Pb__TaskState state, const char *message)
 {
@@ -109,7 +109,7 @@ static void report_state(struct task *t, Pb__TaskState state, const char *messag
  * If the task is stuck in one step, reports what it is waiting for. Returns true if the removal of
  * its container has failed and should be retried.
  */
-bool task_check_stall(struct task *t)
+bool task_check_for_stall(struct task *t)
 {
 	const char *activity = start_permit_is_queued(&t->permit)
 				       ? "waiting for other containers to start"
@@ -120,12 +120,12 @@ bool task_check_stall(struct task *t)
 	t->n_checks_in_step = t->step == t->last_checked_step ? t->n_checks_in_step + 1 : 0;
 	t->last_checked_step = t->step;
 	if (t->n_checks_in_step >= STALL_CHECKS_BEFORE_REPORT &&
-	    task_state_of(t->status.state)->live)
+	    task_state_info(t->status.state)->live)
 		reason = format_wait_reason(t->step, activity, t->status.message);
 	/*
-	 * Only a few tasks may create containers at once (start_limiter.h). Mounting can hang on a
-	 * file server, so a task that is still mounting its volumes gives up its permit to let
-	 * others proceed.
+	 * A task needs a permit to create its container, and there are only a few permits
+	 * (start_limiter.h). A mount can hang if a file server is down, so a task that is still
+	 * mounting its volumes releases its permit. Other tasks can then proceed.
 	 */
 	if (t->step == STEP_CREATING && t->container != NULL && rt_is_mounting(t->container))
 		tasks_release_permit(t->tasks, t);
@@ -155,7 +155,7 @@ static void fail_task(struct task *t, const struct sw_error *err)
 	tasks_release_permit(t->tasks, t);
 	sw_warn("task failed", SW_ID("task", t->id), SW_ERR(err));
 	t->step = STEP_ENDED;
-	probes_end(tasks_probes(t->tasks), t);
+	probes_stop_for_task(tasks_probes(t->tasks), t);
 	leave_networks(t);
 	report_state(t, had_process ? PB__TASK_STATE__TASK_FAILED : PB__TASK_STATE__TASK_REJECTED,
 		     err->msg);
@@ -202,7 +202,7 @@ static void look_up_image_in_thread(struct sw_job *j)
 	img_image_free(image);
 }
 
-static void task_on_image_lookup(struct sw_job *j)
+static void task_on_image_lookup_done(struct sw_job *j)
 {
 	struct image_lookup *lookup = container_of(j, struct image_lookup, job);
 	struct task *t = lookup->task;
@@ -269,7 +269,7 @@ static void begin_image_lookup(struct task *t)
 	lookup->task = t;
 	lookup->name = sw_strdup(image_of(t));
 	sw_job_start(&lookup->job, t->env->loop, NULL, look_up_image_in_thread,
-		     task_on_image_lookup);
+		     task_on_image_lookup_done);
 }
 
 /* ---- networks ---- */
@@ -304,7 +304,7 @@ static void task_on_networks_joined(void *arg, const char *netns, const struct s
 	task_advance(t);
 }
 
-bool task_fill_sandbox(struct task *t, struct net_sandbox_spec *ret)
+bool task_make_sandbox_spec(struct task *t, struct net_sandbox_spec *ret)
 {
 	const Pb__Revision *revision = t->revision;
 	struct net_port *ports = sw_new_n(struct net_port, revision->n_ports);
@@ -323,12 +323,12 @@ bool task_fill_sandbox(struct task *t, struct net_sandbox_spec *ret)
 		.n_dns_servers = revision->task->container->n_dns,
 	};
 	for (size_t i = 0; i < revision->n_ports; i++) {
-		struct addr_bind binding;
+		struct addr_binding binding;
 
 		/* The managers have already validated the address. */
 		if (revision->ports[i]->mode == PB__PUBLISH_MODE__PUBLISH_HOST &&
-		    addr_bind_parse(revision->ports[i]->host_ip, revision->ports[i]->interface,
-				    &binding))
+		    addr_binding_parse(revision->ports[i]->host_ip, revision->ports[i]->interface,
+				       &binding))
 			ports[ret->n_ports++] = (struct net_port){
 				.protocol = revision->ports[i]->protocol,
 				.target = (uint16_t)revision->ports[i]->target,
@@ -350,7 +350,7 @@ static void begin_joining_networks(struct task *t)
 	 */
 	if (t->status.restarts == 0 && t->started_wall_ms == 0)
 		t->has_egress = is_egress_allowed(t);
-	if (!task_fill_sandbox(t, &sandbox)) {
+	if (!task_make_sandbox_spec(t, &sandbox)) {
 		t->netns = sw_strdup(sw_streq(network_mode(t), "host") ? "" : "none");
 		t->step = STEP_CREATING;
 		task_advance(t);
@@ -381,19 +381,19 @@ static void task_on_created(struct rt_container *c, const struct sw_error *err, 
 }
 
 /*
- * `task_spec` must be a copy of the task's spec, because this function expands the template
- * placeholders in it.
+ * `task_spec` must be a copy of the task's spec, because this function modifies it by expanding
+ * template placeholders.
  */
 static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_error *err)
 {
-	const struct expand_values template_values = task_template_values(t);
+	const struct template_inputs template_values = task_template_values(t);
 	Pb__ContainerSpec *container_spec = task_spec->container;
-	struct sw_id_text id = sw_id(t->id);
+	struct sw_id_text id = sw_id_format(t->id);
 	json_t *template_data = template_data_new(&template_values);
 	struct rt_file *files = NULL;
 	size_t n_files = 0;
 	char short_id[13];
-	int rc = expand_container(container_spec, template_data, err);
+	int rc = expand_container_templates(container_spec, template_data, err);
 
 	if (rc == 0)
 		rc = task_load_files(t, container_spec, template_data, &files, &n_files, err);
@@ -429,7 +429,7 @@ static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_e
 	return rc;
 }
 
-static void begin_create(struct task *t)
+static void begin_container_creation(struct task *t)
 {
 	Pb__TaskSpec *task_spec = msg_clone_of(Pb__TaskSpec, t->revision->task);
 	struct sw_error err = {0};
@@ -460,7 +460,7 @@ static void begin_health_checks(struct task *t)
 	t->step = STEP_RUNNING;
 	t->up_since_ms = 0; /* set when the first probe succeeds */
 	t->status.health = PB__TASK_HEALTH__HEALTH_STARTING;
-	probes_begin(tasks_probes(t->tasks), t, false);
+	probes_start_for_task(tasks_probes(t->tasks), t, /* was_healthy */ false);
 	tasks_save_record(t->tasks, t);
 	/*
 	 * As in Docker, the health of a standalone container (one created by `docker run`) is only
@@ -489,9 +489,9 @@ static void mark_healthy(struct task *t)
  * Reports the task as unhealthy immediately, and begins to stop its container. task_on_exit is
  * called when the container has stopped.
  */
-static void stop_unhealthy(struct task *t, const char *probe_output)
+static void stop_unhealthy_container(struct task *t, const char *probe_output)
 {
-	probes_end(tasks_probes(t->tasks), t);
+	probes_stop_for_task(tasks_probes(t->tasks), t);
 	t->health_error = sw_asprintf("unhealthy: %s", probe_output);
 	t->status.health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
 	t->status.restarting = true;
@@ -510,7 +510,7 @@ void task_report_health(struct task *t, const char *probe_output)
 		if (t->status.health != PB__TASK_HEALTH__HEALTH_UNHEALTHY)
 			task_emit_event(t, TASK_EVENT_UNHEALTHY);
 		if (!task_is_standalone(t)) {
-			stop_unhealthy(t, probe_output);
+			stop_unhealthy_container(t, probe_output);
 			return;
 		}
 		t->status.health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
@@ -560,7 +560,7 @@ static void task_on_started(struct rt_container *c, const struct sw_error *err, 
 
 		sw_fail(&wrapped, err->code, "%s", message);
 		fail_task(t, &wrapped);
-	} else if (rt_health_check(t->container) != NULL) {
+	} else if (rt_health_config_of(t->container) != NULL) {
 		begin_health_checks(t);
 	} else {
 		t->step = STEP_RUNNING;
@@ -571,7 +571,7 @@ static void task_on_started(struct rt_container *c, const struct sw_error *err, 
 	task_advance(t);
 }
 
-static void begin_start(struct task *t)
+static void begin_container_start(struct task *t)
 {
 	struct sw_error err;
 
@@ -590,14 +590,14 @@ static void begin_start(struct task *t)
 /* ---- termination ---- */
 
 /*
- * Schedules a restart in place, in which the task keeps its files, log and addresses. The task is
- * reported as `restarting` until it runs again. Returns false if the task is not to be restarted.
+ * Schedules an in-place restart: the task keeps its files, log and addresses. The task is reported
+ * as `restarting` until it runs again. Returns false if the task must not be restarted.
  */
 static bool try_restart_in_place(struct task *t, const struct rt_exit *e, const char *reason)
 {
 	uint64_t delay_ms;
 
-	if (task_should_stop(t) || !restart_try_schedule(t, e, &delay_ms))
+	if (task_should_stop(t) || !restart_schedule_if_allowed(t, e, &delay_ms))
 		return false;
 	sw_autofree char *message =
 		sw_asprintf("restarting in %.1f s (restart count %u)%s%s", (double)delay_ms / 1000,
@@ -624,7 +624,7 @@ static bool try_restart_in_place(struct task *t, const struct rt_exit *e, const 
  * Keeps the task alive after its standalone container has exited, so that the container can be
  * started again. Returns false if the task must end instead.
  */
-static bool keep_exited_standalone(struct task *t)
+static bool keep_exited_standalone_container(struct task *t)
 {
 	if (!task_is_standalone(t) || task_should_stop(t) ||
 	    t->revision->task->standalone->auto_remove)
@@ -687,7 +687,7 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 	bool stop_requested = t->stop_requested, unhealthy = t->health_error != NULL;
 	struct rt_exit effective_exit = *e;
 
-	probes_end(tasks_probes(t->tasks), t);
+	probes_stop_for_task(tasks_probes(t->tasks), t);
 	t->status.exit_code = e->code;
 	emit_exit_events(t, e);
 	effective_exit.code = unhealthy && e->code == 0 ? 1 : e->code;
@@ -704,8 +704,8 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 		snprintf(reason, sizeof reason, "task: non-zero exit (%d)%s%s", e->code,
 			 e->reason[0] != 0 ? ": " : "", e->reason);
 	free(take_ptr(&t->health_error));
-	if (!stop_requested &&
-	    (try_restart_in_place(t, &effective_exit, reason) || keep_exited_standalone(t)))
+	if (!stop_requested && (try_restart_in_place(t, &effective_exit, reason) ||
+				keep_exited_standalone_container(t)))
 		return;
 	t->step = STEP_ENDED;
 	t->status.restarting = false;
@@ -728,7 +728,7 @@ static void end_cleanup(struct task *t, const struct sw_error *err)
 		sw_warn("container not removed", SW_ID("task", t->id), SW_ERR(err));
 	/*
 	 * The container's processes may be blocked on a file server that is temporarily down.
-	 * Return to STEP_ENDED, so that task_check_stall triggers another attempt.
+	 * Return to STEP_ENDED, so that task_check_for_stall triggers another attempt.
 	 */
 	if (err != NULL && !tasks_is_removing_all(t->tasks) &&
 	    ++t->cleanup_attempts < CLEANUP_ATTEMPTS_MAX) {
@@ -798,7 +798,7 @@ static void advance_shutdown(struct task *t)
 	case STEP_RUNNING:
 		t->step = STEP_STOPPING;
 		t->stop_requested = true;
-		probes_end(tasks_probes(t->tasks), t);
+		probes_stop_for_task(tasks_probes(t->tasks), t);
 		task_stop_when_idle(t);
 		tasks_rearm_timer(t->tasks);
 		return;
@@ -846,7 +846,7 @@ static void advance_startup(struct task *t)
 		if (!tasks_acquire_permit(t->tasks, t))
 			return;
 		report_state(t, PB__TASK_STATE__TASK_PREPARING, "creating container");
-		begin_create(t);
+		begin_container_creation(t);
 		return;
 	case STEP_CREATED:
 		report_state(t, PB__TASK_STATE__TASK_READY,
@@ -855,7 +855,7 @@ static void advance_startup(struct task *t)
 				     : "");
 		if (t->assignment->task->desired >= PB__TASK_STATE__TASK_RUNNING &&
 		    !t->awaits_slot && !task_is_kept_stopped(t))
-			begin_start(t);
+			begin_container_start(t);
 		else
 			tasks_release_permit(t->tasks, t);
 		return;
@@ -875,12 +875,13 @@ void task_advance(struct task *t)
 }
 
 /* Takes over a container that was running. If it has since exited, task_on_exit will be called. */
-static void take_over_running(struct task *t, struct rt_container *c, const Pb__TaskRecord *record)
+static void take_over_running_container(struct task *t, struct rt_container *c,
+					const Pb__TaskRecord *record)
 {
 	t->step = STEP_RUNNING;
 	t->status.state = PB__TASK_STATE__TASK_RUNNING;
 	t->status.pid = (uint32_t)rt_pid(c);
-	if (rt_health_check(c) == NULL)
+	if (rt_health_config_of(c) == NULL)
 		return;
 
 	t->status.health = record->healthy ? PB__TASK_HEALTH__HEALTH_HEALTHY
@@ -896,7 +897,7 @@ static void take_over_running(struct task *t, struct rt_container *c, const Pb__
 		msg_set_str(&t->status.message, t->health_error);
 		rt_stop(c, 0, -1); /* default signal and grace period */
 	} else if (rt_state_of(c) == RT_RUNNING) {
-		probes_begin(tasks_probes(t->tasks), t, record->healthy);
+		probes_start_for_task(tasks_probes(t->tasks), t, record->healthy);
 	}
 }
 
@@ -954,7 +955,7 @@ void task_take_over(struct task *t, struct rt_container *c, const Pb__TaskRecord
 	case RT_RUNNING:
 	case RT_STARTING:
 	case RT_EXITED: /* it exited while the agent was down; task_on_exit will be called */
-		take_over_running(t, c, record);
+		take_over_running_container(t, c, record);
 		return;
 	case RT_CREATED:
 		t->step = STEP_CREATED;

@@ -38,7 +38,7 @@ struct task {
 	Pb__Revision *revision;
 	Pb__TaskStatus status; /* status.message is freed with the task */
 	enum task_step step;
-	enum task_step last_checked_step; /* its step at the last task_check_stall */
+	enum task_step last_checked_step; /* its step at the last task_check_for_stall */
 	unsigned n_checks_in_step;        /* consecutive checks that found it in that step */
 	struct rt_container *container;
 	/* The path of its network namespace, or "" for the host's, or "none" for no network. */
@@ -62,13 +62,13 @@ struct task {
 	uint32_t cleanup_attempts;     /* failed attempts to remove its container */
 	uint32_t consecutive_restarts; /* restarts without a stable run in between */
 	struct health health;
-	const struct rt_health *health_check; /* NULL unless the container is being probed */
-	struct rt_exec *probe;                /* the running probe, or NULL */
-	uint64_t probe_at_ms;                 /* start of `probe`, or due time of the next probe */
-	bool probe_failing;                   /* the last probe failed */
-	int64_t started_wall_ms;              /* wall clock: when the container was last started */
-	uint64_t record_digest; /* digest of the last saved record, or 0 if none was saved */
-	char *health_error;     /* why it is being stopped as unhealthy, or NULL */
+	const struct rt_health_config *health_check; /* NULL unless the container is being probed */
+	struct rt_exec *probe;                       /* the running probe, or NULL */
+	uint64_t probe_at_ms;    /* start of `probe`, or due time of the next probe */
+	bool probe_failing;      /* the last probe failed */
+	int64_t started_wall_ms; /* wall clock: when the container was last started */
+	uint64_t record_digest;  /* digest of the last saved record, or 0 if none was saved */
+	char *health_error;      /* why it is being stopped as unhealthy, or NULL */
 };
 
 struct task *task_new(struct tasks *tasks, const struct tasks_env *env, uint64_t id);
@@ -86,7 +86,7 @@ void task_take_over(struct task *t, struct rt_container *c, const Pb__TaskRecord
  * waiting for. Returns true if an earlier attempt to remove the task's container failed; the caller
  * then calls task_advance to retry.
  */
-bool task_check_stall(struct task *t);
+bool task_check_for_stall(struct task *t);
 /** Restarts a task in STEP_AWAITING_RESTART whose restart delay has passed. */
 void task_restart(struct task *t);
 /**
@@ -103,7 +103,7 @@ void task_report_health(struct task *t, const char *probe_output);
  * Fills in the description of the task's sandbox (its own network namespace). Returns false if the
  * task uses the host's network or has no network. The caller frees ret->ports.
  */
-bool task_fill_sandbox(struct task *t, struct net_sandbox_spec *ret);
+bool task_make_sandbox_spec(struct task *t, struct net_sandbox_spec *ret);
 /** Whether the task has its own network namespace, on the cluster's networks. */
 static inline bool task_has_sandbox(const struct task *t)
 {
@@ -140,9 +140,9 @@ struct probes *probes_new(uv_loop_t *loop, struct sw_rand *rand);
  * Starts probing a running container. `was_healthy` says whether it was healthy before the agent
  * restarted.
  */
-void probes_begin(struct probes *p, struct task *t, bool was_healthy);
+void probes_start_for_task(struct probes *p, struct task *t, bool was_healthy);
 /** Stops probing, and cancels a running probe. */
-void probes_end(struct probes *p, struct task *t);
+void probes_stop_for_task(struct probes *p, struct task *t);
 
 /* wait_reason.c */
 /*
@@ -162,7 +162,7 @@ char *format_wait_reason(enum task_step step, const char *activity, const char *
  * Decides whether to restart the task's exited container in place, that is, without replacing the
  * task. If so, counts the restart, sets restart_at_ms and returns true.
  */
-bool restart_try_schedule(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_ms);
+bool restart_schedule_if_allowed(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_ms);
 /**
  * Returns the monotonic time at which the restart is due, or UINT64_MAX if no restart is pending.
  */
@@ -183,8 +183,8 @@ const char *tasks_registry_auth(const struct tasks *tasks, const char *image);
  * started. task_advance is called when they arrive.
  */
 bool tasks_must_wait_for_secrets(const struct tasks *tasks, const Pb__ContainerSpec *c);
-const Pb__Secret *tasks_secret(const struct tasks *tasks, uint64_t id);
-const Pb__Config *tasks_config(const struct tasks *tasks, uint64_t id);
+const Pb__Secret *tasks_find_secret(const struct tasks *tasks, uint64_t id);
+const Pb__Config *tasks_find_config(const struct tasks *tasks, uint64_t id);
 /**
  * Whether the network is internal, meaning that it gives its containers no outside access. Returns
  * false for an unknown network.
@@ -236,13 +236,14 @@ char **task_labels(const struct task *t);
  */
 char **task_resource_env(const struct task *t);
 /** Returns the values for template placeholders. The result points into the task. */
-struct expand_values task_template_values(const struct task *t);
+struct template_inputs task_template_values(const struct task *t);
 
 /* secret_files.c */
 /**
- * Returns the task's secrets and configs as files, with placeholders filled in from `values`. The
- * caller frees them with task_files_free, even after a failure.
+ * Returns the task's secrets and configs as files, with placeholders filled in from
+ * `template_values`. The caller frees the files with task_files_free, even after a failure.
  */
-int task_load_files(const struct task *t, const Pb__ContainerSpec *spec, const json_t *values,
-		    struct rt_file **ret, size_t *ret_n, struct sw_error *err);
+int task_load_files(const struct task *t, const Pb__ContainerSpec *spec,
+		    const json_t *template_values, struct rt_file **ret, size_t *ret_n,
+		    struct sw_error *err);
 void task_files_free(struct rt_file *files, size_t n);

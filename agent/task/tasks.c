@@ -99,7 +99,7 @@ static void tasks_on_stall_check(struct sw_timer *timer)
 	struct omap_iter it = omap_begin(&tasks->tasks);
 
 	for (struct task *t; (t = omap_next(&it)) != NULL;)
-		if (task_check_stall(t))
+		if (task_check_for_stall(t))
 			omap_set(&to_retry, it.key, t);
 	it = omap_begin(&to_retry);
 	for (struct task *t; (t = omap_next(&it)) != NULL;)
@@ -188,7 +188,7 @@ void tasks_save_record(struct tasks *tasks, struct task *t)
 	record.started_ms = t->started_wall_ms;
 	if (t->health_error != NULL)
 		record.health_error = t->health_error;
-	if (!task_state_of(t->status.state)->live)
+	if (!task_state_info(t->status.state)->live)
 		record.status = (Pb__TaskStatus *)&t->status;
 	if (records_save(tasks->env.records_dir, &record, &t->record_digest, &err) != 0)
 		sw_warn("failed to save a task record", SW_ID("task", t->id), SW_ERR(&err));
@@ -210,7 +210,7 @@ void tasks_save_if_needed(struct tasks *tasks, struct task *t)
 	 * spec and how it ended.
 	 */
 	if ((t->status.state <= PB__TASK_STATE__TASK_PREPARING && !queued) ||
-	    (!task_state_of(t->status.state)->live && !being_removed))
+	    (!task_state_info(t->status.state)->live && !being_removed))
 		tasks_save_record(tasks, t);
 }
 
@@ -241,11 +241,11 @@ static void restore_task_from_record(void *arg, Pb__TaskRecord *owned_record)
 	t->started_wall_ms = owned_record->started_ms;
 	owned_record->assignment = NULL;
 	owned_record->revision = NULL;
-	task_take_over(t, rt_find(tasks->env.rt, sw_id(t->id).text), owned_record);
+	task_take_over(t, rt_find(tasks->env.rt, sw_id_format(t->id).text), owned_record);
 	msg_free(&owned_record->base);
 	omap_set(&tasks->tasks, omap_id(t->id), t);
 	if (t->step >= STEP_CREATED && t->step <= STEP_STOPPING && *tasks->env.net != NULL &&
-	    task_fill_sandbox(t, &sandbox)) {
+	    task_make_sandbox_spec(t, &sandbox)) {
 		const char *netns = net_sandbox_adopt(*tasks->env.net, &sandbox);
 
 		t->holds_sandbox = netns != NULL;
@@ -559,12 +559,12 @@ bool tasks_must_wait_for_secrets(const struct tasks *tasks, const Pb__ContainerS
 	return !tasks->has_snapshot && c->n_secrets + c->n_configs > 0;
 }
 
-const Pb__Secret *tasks_secret(const struct tasks *tasks, uint64_t id)
+const Pb__Secret *tasks_find_secret(const struct tasks *tasks, uint64_t id)
 {
 	return omap_get(&tasks->secrets, omap_id(id));
 }
 
-const Pb__Config *tasks_config(const struct tasks *tasks, uint64_t id)
+const Pb__Config *tasks_find_config(const struct tasks *tasks, uint64_t id)
 {
 	return omap_get(&tasks->configs, omap_id(id));
 }
@@ -609,7 +609,7 @@ size_t tasks_count_running(const struct tasks *tasks)
 	return n;
 }
 
-bool tasks_task_has_ended(const struct tasks *tasks, uint64_t task_id)
+bool tasks_is_task_finished(const struct tasks *tasks, uint64_t task_id)
 {
 	const struct task *t = omap_get(&tasks->tasks, omap_id(task_id));
 
@@ -623,10 +623,10 @@ char *task_display_name(const Pb__TaskAssignment *a)
 				  : sw_strdup(a->service_name);
 }
 
-void tasks_each_container(const struct tasks *tasks,
-			  void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,
-				     void *arg),
-			  void *arg)
+void tasks_for_each_container(const struct tasks *tasks,
+			      void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,
+					 void *arg),
+			      void *arg)
 {
 	struct omap_iter it = omap_begin(&tasks->tasks);
 
@@ -635,22 +635,22 @@ void tasks_each_container(const struct tasks *tasks,
 			cb(t->assignment, t->container, arg);
 }
 
-struct rt_container *tasks_running_container(const struct tasks *tasks, uint64_t task_id,
-					     struct sw_error *err)
+struct rt_container *tasks_get_running_container(const struct tasks *tasks, uint64_t task_id,
+						 struct sw_error *err)
 {
 	const struct task *t = omap_get(&tasks->tasks, omap_id(task_id));
 
 	if (t == NULL)
-		sw_fail(err, SW_ENOTFOUND, "task %s is not on node %s", sw_id(task_id).text,
+		sw_fail(err, SW_ENOTFOUND, "task %s is not on node %s", sw_id_format(task_id).text,
 			tasks->env.hostname);
 	else if (t->step == STEP_AWAITING_RESTART)
 		sw_fail(err, SW_EPRECOND, "task %s is waiting to be restarted",
-			sw_id(task_id).text);
+			sw_id_format(task_id).text);
 	else if (t->step > STEP_RUNNING)
 		sw_fail(err, SW_EPRECOND, "task %s has ended, or is being stopped",
-			sw_id(task_id).text);
+			sw_id_format(task_id).text);
 	else if (t->step < STEP_RUNNING || rt_state_of(t->container) != RT_RUNNING)
-		sw_fail(err, SW_EPRECOND, "task %s is not running yet", sw_id(task_id).text);
+		sw_fail(err, SW_EPRECOND, "task %s is not running yet", sw_id_format(task_id).text);
 	else
 		return t->container;
 	return NULL;

@@ -89,17 +89,17 @@ size_t tasks_count_running(const struct tasks *tasks);
  * Whether the task has ended. Also returns true for an unknown task, and for a standalone container
  * (one that belongs to no service) that is stopped.
  */
-bool tasks_task_has_ended(const struct tasks *tasks, uint64_t task_id);
+bool tasks_is_task_finished(const struct tasks *tasks, uint64_t task_id);
 /** Returns the container of a running task. If there is none, returns NULL and sets `err`. */
-struct rt_container *tasks_running_container(const struct tasks *tasks, uint64_t task_id,
-					     struct sw_error *err);
+struct rt_container *tasks_get_running_container(const struct tasks *tasks, uint64_t task_id,
+						 struct sw_error *err);
 /** The task's display name, such as "web.1". The caller frees the result. */
 char *task_display_name(const Pb__TaskAssignment *a);
 /** Calls `cb` for every task that has a container, in order of task ID. */
-void tasks_each_container(const struct tasks *tasks,
-			  void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,
-				     void *arg),
-			  void *arg);
+void tasks_for_each_container(const struct tasks *tasks,
+			      void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,
+					 void *arg),
+			      void *arg);
 
 /* ---- containers.c: operations on single containers, for the Docker API ---- */
 
@@ -116,8 +116,8 @@ const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after_
  * Returns the task's container if it is running or waiting to be started. Otherwise returns NULL
  * and sets `err`.
  */
-struct rt_container *tasks_created_or_running_container(const struct tasks *tasks, uint64_t task_id,
-							struct sw_error *err);
+struct rt_container *tasks_get_created_or_running_container(const struct tasks *tasks,
+							    uint64_t task_id, struct sw_error *err);
 
 /*
  * Each function below only begins an operation, whose result is later reported as a task_event.

@@ -35,8 +35,9 @@ static char **read_pairs(struct compose_loader *l, const struct yaml_node *build
 	for (size_t i = 0; map != NULL && i < map->n_children; i++) {
 		const struct yaml_node *node = map->pairs[i].value;
 		const char *name = map->pairs[i].key->text;
-		const char *value =
-			yaml_is_null(node) ? scope_get(scope_of(l, node), name) : node->text;
+		const char *value = yaml_is_null(node)
+					    ? scope_get(scope_of_yaml_node(l, node), name)
+					    : node->text;
 		sw_autofree char *pair = value != NULL ? sw_asprintf("%s=%s", name, value) : NULL;
 
 		if (pair != NULL)
@@ -69,7 +70,7 @@ char *loader_build_context_path(const struct compose_loader *l, const struct yam
 {
 	if (strstr(context->text, "://") != NULL)
 		return sw_strdup(context->text);
-	return scope_resolve_path(scope_of(l, context), context->text);
+	return scope_resolve_path(scope_of_yaml_node(l, context), context->text);
 }
 
 static char *copy_text_or_empty(const struct yaml_node *map, const char *key)
@@ -105,7 +106,7 @@ static void fill_build(struct compose_loader *l, const struct yaml_node *build,
 	const struct yaml_node *context = yaml_get(build, "context");
 
 	b->context = context != NULL ? loader_build_context_path(l, context)
-				     : scope_resolve_path(scope_of(l, build), ".");
+				     : scope_resolve_path(scope_of_yaml_node(l, build), ".");
 	b->dockerfile = copy_text_or_empty(build, "dockerfile");
 	b->dockerfile_inline = copy_text_or_empty(build, "dockerfile_inline");
 	b->target = copy_text_or_empty(build, "target");

@@ -53,7 +53,7 @@ struct compose_options {
 	bool no_interpolation;    /* leave variables unexpanded */
 	bool build_images;        /* --build: read every setting in the `build:` sections */
 	/* Do not create a StackSpec, and do not read the data of configs and secrets. */
-	bool skip_spec;
+	bool skip_stack_spec;
 	/* The format of the merged file that `stack config` prints (compose_result.config). */
 	enum { COMPOSE_NO_CONFIG, COMPOSE_YAML, COMPOSE_JSON } config_format;
 };
@@ -75,7 +75,7 @@ struct compose_object_position { /* where a service, network, volume, secret or 
 };
 
 struct compose_result {
-	Pb__StackSpec *spec; /* NULL after any error, or if skip_spec is set */
+	Pb__StackSpec *spec; /* NULL after any error, or if skip_stack_spec is set */
 	char *config;        /* the merged file, if requested; NULL when there is any error */
 	char *diagnostics;   /* the formatted errors and warnings; never NULL */
 	size_t n_errors, n_warnings;

@@ -100,7 +100,7 @@ static struct yaml_node *render_build_context(struct compose_loader *l, struct y
 
 static struct yaml_node *render_path(struct compose_loader *l, const struct yaml_node *n)
 {
-	sw_autofree char *absolute = scope_resolve_path(scope_of(l, n), n->text);
+	sw_autofree char *absolute = scope_resolve_path(scope_of_yaml_node(l, n), n->text);
 
 	return yaml_new_text(l->pool, absolute, n);
 }
@@ -272,8 +272,8 @@ static struct yaml_node *escape_dollar_signs(struct compose_loader *l, struct ya
 	for (const char *p = n->text; *p; p++) {
 		if (*p == '$' &&
 		    !(name_is_placeholder && sw_skip_prefix(p, STACK_NAME_PLACEHOLDER)))
-			sw_buf_addc(&b, '$');
-		sw_buf_addc(&b, *p);
+			sw_buf_add_char(&b, '$');
+		sw_buf_add_char(&b, *p);
 	}
 	if (b.len > n->len)
 		out = yaml_new_text(l->pool, sw_buf_str(&b), n);

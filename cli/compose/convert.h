@@ -83,8 +83,8 @@ void convert_container(struct converter *c, Pb__ContainerSpec *out, const struct
 		       const struct compose_path *path);
 void convert_mounts(struct converter *c, Pb__ContainerSpec *out, const struct yaml_node *service,
 		    const struct compose_path *path);
-void convert_deploy(struct converter *c, Pb__ServiceSpec *out, const struct yaml_node *service,
-		    const struct compose_path *path);
+void convert_deploy_section(struct converter *c, Pb__ServiceSpec *out,
+			    const struct yaml_node *service, const struct compose_path *path);
 /** Converts the top-level networks, volumes, secrets and configs. Call it after the services. */
 void convert_top_level_objects(struct converter *c);
 /**

@@ -390,8 +390,8 @@ static void convert_placement(struct converter *c, Pb__TaskSpec *out,
 		convert_uint(c, placement, "max_replicas_per_node", 0, INT64_MAX, &key_path);
 }
 
-void convert_deploy(struct converter *c, Pb__ServiceSpec *out, const struct yaml_node *service,
-		    const struct compose_path *path)
+void convert_deploy_section(struct converter *c, Pb__ServiceSpec *out,
+			    const struct yaml_node *service, const struct compose_path *path)
 {
 	const struct yaml_node *deploy = yaml_get(service, "deploy"),
 			       *policy = yaml_get(deploy, "restart_policy");

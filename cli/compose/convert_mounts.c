@@ -98,7 +98,7 @@ static void convert_mount(struct converter *c, Pb__ContainerSpec *out,
 	msg_set_str(&m->target, target ? target : "");
 	m->read_only = convert_bool(entry, "read_only");
 	convert_mount_options(c, m, entry, path);
-	problem = entry->had_errors ? NULL : spec_mount_error(m);
+	problem = entry->had_errors ? NULL : spec_find_mount_error(m);
 	if (problem) {
 		converter_report_error(c, entry, path, NULL, "%s", problem);
 		return;
@@ -108,8 +108,8 @@ static void convert_mount(struct converter *c, Pb__ContainerSpec *out,
 	} else if (m->type == PB__MOUNT_TYPE__MOUNT_BIND && source) {
 		if (m->create_host_path && *source != '/' && *source != '~')
 			record_relative_bind(c->loader, yaml_get(entry, "source"), path);
-		sw_autofree char *absolute =
-			scope_resolve_path(scope_of(c->loader, yaml_get(entry, "source")), source);
+		sw_autofree char *absolute = scope_resolve_path(
+			scope_of_yaml_node(c->loader, yaml_get(entry, "source")), source);
 
 		msg_set_str(&m->source, absolute);
 	}

@@ -1,5 +1,5 @@
 /*
- * Gives each service its DNS aliases, as Compose does. They come from the service's
+ * Gives each service its DNS aliases, as Compose does. The aliases come from the service's
  * `container_name` and from the `links` of other services. A link alias applies only on the
  * networks that the two services share.
  */
@@ -10,7 +10,7 @@
 
 /* Records which service each DNS name refers to on each network. */
 struct name_table {
-	struct converter *conversion;
+	struct converter *converter;
 	const struct yaml_node *services; /* in the same order as the spec's services */
 	struct sw_strmap owners;          /* "<network> <name>" -> the service that owns the name */
 };
@@ -29,7 +29,7 @@ static void claim_name(struct name_table *names, const struct yaml_pair *service
 	if (owner == service)
 		return;
 	if (owner != NULL) {
-		converter_report_error(names->conversion, origin, path, NULL,
+		converter_report_error(names->converter, origin, path, NULL,
 				       "\"%.60s\" already refers to service %s on the same network",
 				       name, owner->key->text);
 		return;
@@ -52,7 +52,7 @@ static void add_container_name(struct name_table *names, size_t service_index,
 {
 	const struct yaml_pair *service = &names->services->pairs[service_index];
 	const struct yaml_node *name = yaml_get(service->value, "container_name");
-	const Pb__ServiceSpec *s = names->conversion->spec->services[service_index];
+	const Pb__ServiceSpec *s = names->converter->spec->services[service_index];
 	struct compose_path key_path = {path, "container_name", 0};
 
 	for (size_t k = 0; name && *name->text && k < s->task->n_networks; k++)
@@ -63,7 +63,7 @@ static void add_container_name(struct name_table *names, size_t service_index,
 static void add_link(struct name_table *names, size_t service_index, const struct yaml_node *link,
 		     const struct compose_path *path)
 {
-	const Pb__ServiceSpec *linking_spec = names->conversion->spec->services[service_index],
+	const Pb__ServiceSpec *linking_spec = names->converter->spec->services[service_index],
 			      *target_spec;
 	size_t target_len = strcspn(link->text, ":");
 	sw_autofree char *target_name = sw_strndup(link->text, target_len);
@@ -71,13 +71,13 @@ static void add_link(struct name_table *names, size_t service_index, const struc
 
 	if (target == NULL) {
 		if (!names->services->had_errors)
-			converter_report_error(names->conversion, link, path, NULL,
+			converter_report_error(names->converter, link, path, NULL,
 					       "undefined service \"%.60s\"", target_name);
 		return;
 	}
 	if (link->text[target_len] == 0 || link->text[target_len + 1] == 0)
 		return;
-	target_spec = names->conversion->spec->services[target - names->services->pairs];
+	target_spec = names->converter->spec->services[target - names->services->pairs];
 	for (size_t k = 0; k < target_spec->task->n_networks; k++)
 		if (find_attachment(linking_spec, target_spec->task->networks[k]->name))
 			claim_name(names, target, target_spec->task->networks[k],
@@ -86,7 +86,7 @@ static void add_link(struct name_table *names, size_t service_index, const struc
 
 void convert_aliases(struct converter *c)
 {
-	struct name_table names = {.conversion = c, .services = yaml_get(c->root, "services")};
+	struct name_table names = {.converter = c, .services = yaml_get(c->root, "services")};
 	struct compose_path services_path = {NULL, "services", 0};
 
 	/* Claim each service's own name first, so that no alias can take it. */

@@ -111,7 +111,8 @@ static bool read_data(struct converter *c, const struct yaml_node *object,
 		return false;
 	}
 	if (variable) {
-		content = scope_get(scope_of(c->loader, yaml_get(object, "environment")), variable);
+		content = scope_get(scope_of_yaml_node(c->loader, yaml_get(object, "environment")),
+				    variable);
 		if (content == NULL) {
 			converter_report_error(c, yaml_get(object, "environment"), path,
 					       "environment", "the variable %.60s is not set",
@@ -120,7 +121,8 @@ static bool read_data(struct converter *c, const struct yaml_node *object,
 		}
 	}
 	if (file) {
-		absolute = scope_resolve_path(scope_of(c->loader, yaml_get(object, "file")), file);
+		absolute = scope_resolve_path(
+			scope_of_yaml_node(c->loader, yaml_get(object, "file")), file);
 		if (loader_read_file(c->loader, absolute, limit_bytes, &data, &len, &err)) {
 			converter_report_error(c, yaml_get(object, "file"), path, "file", "%s",
 					       err.msg);

@@ -1,4 +1,7 @@
-/* Converts a service: its image, name, ports, networks and dependencies. */
+/*
+ * Converts a service from a Compose file to a service spec. This file handles the image, name,
+ * ports, networks and dependencies.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/convert.h"
@@ -120,9 +123,9 @@ static void attach_network(struct converter *c, Pb__ServiceSpec *out, const char
 	msg_add(&out->task->networks, &out->task->n_networks, attachment);
 }
 
-static int compare_by_name(const void *pa, const void *pb)
+static int compare_by_name(const void *left, const void *right)
 {
-	Pb__NetworkAttachment *const *a = pa, *const *b = pb;
+	Pb__NetworkAttachment *const *a = left, *const *b = right;
 
 	return strcmp((*a)->name, (*b)->name);
 }
@@ -258,7 +261,7 @@ void convert_service(struct converter *c, const char *service_key, const struct 
 	out->task = NEW_MESSAGE(Pb__TaskSpec, PB__TASK_SPEC__INIT);
 	out->task->container = NEW_MESSAGE(Pb__ContainerSpec, PB__CONTAINER_SPEC__INIT);
 	msg_set_str(&out->name, name);
-	convert_deploy(c, out, service, &path);
+	convert_deploy_section(c, out, service, &path);
 	convert_image(c, out, service_key, service, &path);
 	msg_kv_set(&out->labels, &out->n_labels, STACK_LABEL, c->stack_name);
 	sort_pairs_by_key(out->labels, out->n_labels);

@@ -111,7 +111,7 @@ static void add_diagnostic(struct diag *d, enum diag_severity severity, uint16_t
 	if (!d->last_message_stored)
 		return;
 	vsnprintf(text, sizeof text, fmt, ap);
-	sw_buf_adds(&b, text);
+	sw_buf_add_str(&b, text);
 	sw_grow(d->messages, d->cap_messages, d->n_messages + 1);
 	m = &d->messages[d->n_messages];
 	*m = (struct message){
@@ -201,7 +201,7 @@ static const char *find_line(const struct source *s, uint32_t line, size_t *ret_
 	return p;
 }
 
-/* Appends the source line, with '?' for unprintable characters, and a caret below column `col`. */
+/* Appends the source line and a caret below column `col`. Control characters are shown as '?'. */
 static void append_excerpt(struct sw_buf *b, const struct source *s, uint32_t line, uint32_t col)
 {
 	struct sw_buf caret_indent = SW_BUF_INIT(1024);
@@ -214,13 +214,13 @@ static void append_excerpt(struct sw_buf *b, const struct source *s, uint32_t li
 		return;
 	sw_buf_addf(b, "%5u | ", line);
 	for (size_t i = 0; i < len; i++) {
-		bool is_continuation = ((unsigned char)text[i] & 0xc0) == 0x80;
+		bool is_utf8_continuation = ((unsigned char)text[i] & 0xc0) == 0x80;
 		bool is_control =
 			((unsigned char)text[i] < 32 && text[i] != '\t') || text[i] == 127;
 
-		sw_buf_addc(b, is_control ? '?' : text[i]);
-		if (!is_continuation && column++ < col)
-			sw_buf_addc(&caret_indent, text[i] == '\t' ? '\t' : ' ');
+		sw_buf_add_char(b, is_control ? '?' : text[i]);
+		if (!is_utf8_continuation && column++ < col)
+			sw_buf_add_char(&caret_indent, text[i] == '\t' ? '\t' : ' ');
 	}
 	sw_buf_addf(b, "\n      | %s^\n", sw_buf_str(&caret_indent));
 	sw_buf_fini(&caret_indent);
@@ -248,7 +248,7 @@ static void render_message(struct sw_buf *b, const struct diag *d, const struct 
 {
 	append_position(b, d, m->file, m->line, m->col);
 	if (m->severity == DIAG_WARNING)
-		sw_buf_adds(b, "warning: ");
+		sw_buf_add_str(b, "warning: ");
 	if (*m->path)
 		sw_buf_addf(b, "%s: ", m->path);
 	sw_buf_addf(b, "%s\n", m->text);

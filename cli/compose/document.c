@@ -128,7 +128,7 @@ void resolve_all_environments(struct compose_loader *l, struct yaml_node *root)
 
 struct yaml_node *document_expand(struct compose_loader *l, const struct yaml_node *raw)
 {
-	const struct scope *scope = scope_of(l, raw);
+	const struct scope *scope = scope_of_yaml_node(l, raw);
 
 	return expand_tree(l->pool, l->diag, l->options->no_interpolation ? NULL : &scope->env, raw,
 			   &l->n_values);
@@ -197,9 +197,9 @@ bool document_read(struct compose_loader *l, const struct scope *scope, const ch
 			parsed_ok = false;
 			break;
 		}
-		if (!l->rules_decided)
+		if (!l->has_chosen_rules)
 			l->uses_stack_deploy_rules = is_version_3(root);
-		l->rules_decided = true;
+		l->has_chosen_rules = true;
 		yaml_append_item(l->pool, docs, root);
 		if (l->uses_stack_deploy_rules) {
 			yaml_warn_extra_document(reader);

@@ -81,13 +81,13 @@ static int parse_quoted(struct parser *parser, char quote, char **ret)
 			parser->pos++;
 			escape = strchr(escapes, *parser->pos);
 			if (*parser->pos == '$')
-				sw_buf_adds(&b, "$$"); /* expanded to a literal $ below */
+				sw_buf_add_str(&b, "$$"); /* expanded to a literal $ below */
 			else
-				sw_buf_addc(&b, escape != NULL && (escape - escapes) % 2 == 0
-							? escape[1]
-							: *parser->pos);
+				sw_buf_add_char(&b, escape != NULL && (escape - escapes) % 2 == 0
+							    ? escape[1]
+							    : *parser->pos);
 		} else {
-			sw_buf_addc(&b, *parser->pos);
+			sw_buf_add_char(&b, *parser->pos);
 		}
 	}
 	parser->pos++;

@@ -101,7 +101,7 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 
 	if (file == NULL)
 		return;
-	r->scope = scope_of(r->loader, item);
+	r->scope = scope_of_yaml_node(r->loader, item);
 	absolute = scope_resolve_path(r->scope, file);
 	rc = loader_read_file(r->loader, absolute, ENV_FILE_BYTES_MAX, &text, &len, &err);
 	if (rc == SW_ENOTFOUND && required && sw_streq(required, "false"))
@@ -126,8 +126,9 @@ static struct yaml_node *resolve_value(const struct env_reader *r, const struct 
 {
 	bool has_no_value = yaml_is_null(pair->value) ||
 			    (r->loader->uses_stack_deploy_rules && *pair->value->text == 0);
-	const char *value =
-		has_no_value ? scope_get(scope_of(r->loader, pair->value), pair->key->text) : NULL;
+	const char *value = has_no_value ? scope_get(scope_of_yaml_node(r->loader, pair->value),
+						     pair->key->text)
+					 : NULL;
 
 	return value ? yaml_new_text(r->loader->pool, value, pair->value) : pair->value;
 }

@@ -13,8 +13,9 @@ struct base_file {
 	const char *path;                   /* NULL for the current document */
 
 	/*
-	 * A list of the file's expanded documents. Their services are not validated until another
-	 * service extends them. For the current document, the only item is its `services` mapping.
+	 * A list of the file's YAML documents, with aliases and variables expanded. A service in
+	 * them is not validated until another service extends it. For the current document, the
+	 * list has just one item: the `services` mapping.
 	 */
 	struct yaml_node *docs;
 	struct sw_strmap resolved; /* name -> service, already merged with its base */
@@ -47,7 +48,7 @@ static struct base_file *load_base_file(struct compose_loader *l,
 					const struct yaml_node *file)
 {
 	const struct scope *variable_scope =
-		referring_file->path ? referring_file->variable_scope : scope_of(l, file);
+		referring_file->path ? referring_file->variable_scope : scope_of_yaml_node(l, file);
 	sw_autofree char *path = loader_resolve_file_path(l, file), *dir = NULL;
 	struct yaml_node *raw_docs = yaml_new(l->pool, YAML_SEQ, file);
 	struct base_file *base_file;
@@ -112,12 +113,12 @@ static struct yaml_node *find_definition(struct compose_loader *l,
 
 /* ---- extending a service ---- */
 
-static size_t tree_value_count(const struct yaml_node *n)
+static size_t count_values_in_tree(const struct yaml_node *n)
 {
 	size_t sum = yaml_value_count(n);
 
 	for (size_t i = 0; n->kind != YAML_SCALAR && i < n->n_children; i++)
-		sum += tree_value_count(n->kind == YAML_SEQ ? n->items[i] : n->pairs[i].value);
+		sum += count_values_in_tree(n->kind == YAML_SEQ ? n->items[i] : n->pairs[i].value);
 	return sum;
 }
 
@@ -131,10 +132,11 @@ static bool report_if_chain_invalid(struct compose_loader *l, const struct exten
 				    "circular extends: service %.60s extends itself", chain->name);
 			return true;
 		}
-	if (chain->length > LOAD_EXTENDS_MAX)
+	if (chain->length > LOAD_EXTENDS_DEPTH_MAX)
 		diag_report(l->diag, DIAG_ERROR, origin, NULL,
-			    "the chain of extended services is longer than %d", LOAD_EXTENDS_MAX);
-	return chain->length > LOAD_EXTENDS_MAX;
+			    "the chain of extended services is longer than %d",
+			    LOAD_EXTENDS_DEPTH_MAX);
+	return chain->length > LOAD_EXTENDS_DEPTH_MAX;
 }
 
 /*
@@ -159,12 +161,12 @@ static struct yaml_node *extend_service(struct compose_loader *l, struct base_fi
 	if (name && base_file)
 		base = resolve_extends(l, base_file, name->text, name, chain);
 	/*
-	 * The copy of the base counts towards the limit on the stack's size. The first call below
-	 * adds 0, just to test the limit: if it has already been exceeded, we skip counting the
-	 * values in the base.
+	 * Merging copies the base, and the copied values count towards YAML_VALUES_MAX. The first
+	 * call below adds 0, just to test that limit: if it has already been exceeded, we skip
+	 * counting the values in the base.
 	 */
 	if (base && loader_add_to_value_count(l, 0, extends) &&
-	    loader_add_to_value_count(l, tree_value_count(base), extends))
+	    loader_add_to_value_count(l, count_values_in_tree(base), extends))
 		service = merge_services(l, base, service);
 	service->had_errors |= base == NULL;
 	yaml_remove(service, "extends");
@@ -199,7 +201,7 @@ static struct yaml_node *resolve_extends(struct compose_loader *l, struct base_f
 	return service;
 }
 
-void extends_apply(struct compose_loader *l, struct yaml_node *root)
+void apply_extends(struct compose_loader *l, struct yaml_node *root)
 {
 	struct yaml_node *services = yaml_get(root, "services");
 	struct base_file current_document = {.docs = yaml_new(l->pool, YAML_SEQ, root)};
@@ -222,7 +224,7 @@ void extends_apply(struct compose_loader *l, struct yaml_node *root)
 	sw_strmap_fini(&current_document.resolved, NULL);
 }
 
-void loader_free_extended_files(struct compose_loader *l)
+void loader_free_base_files(struct compose_loader *l)
 {
 	for (struct base_file *base_file = l->base_files; base_file; base_file = base_file->next)
 		sw_strmap_fini(&base_file->resolved, NULL);

@@ -1,6 +1,7 @@
 /*
- * Implements `include`, which adds the objects of other Compose projects to the stack. Each project
- * has its own folder and variables. If names conflict, the including file takes precedence.
+ * Implements `include`, which adds objects (services, networks and so on) from other Compose
+ * projects to the stack. Each project has its own folder and variables. If names conflict, the
+ * including file takes precedence.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -15,7 +16,7 @@ static struct scope *create_project_scope(struct compose_loader *l,
 					  const struct yaml_node *include_entry,
 					  const char *first_path)
 {
-	const struct scope *outer = scope_of(l, include_entry);
+	const struct scope *outer = scope_of_yaml_node(l, include_entry);
 	const struct yaml_node *env_files = yaml_get(include_entry, "env_file");
 	const char *project_directory = yaml_get_text(include_entry, "project_directory");
 	sw_autofree char *dir =
@@ -46,10 +47,10 @@ static bool check_include_chain(struct compose_loader *l, const struct yaml_node
 				    path_node->text);
 			return false;
 		}
-	if (depth > LOAD_INCLUDE_MAX)
+	if (depth > LOAD_INCLUDE_DEPTH_MAX)
 		diag_report(l->diag, DIAG_ERROR, path_node, NULL,
-			    "includes are nested more than %d levels deep", LOAD_INCLUDE_MAX);
-	return depth <= LOAD_INCLUDE_MAX;
+			    "includes are nested more than %d levels deep", LOAD_INCLUDE_DEPTH_MAX);
+	return depth <= LOAD_INCLUDE_DEPTH_MAX;
 }
 
 static struct yaml_node *load_included_project(struct compose_loader *l,
@@ -76,16 +77,16 @@ static struct yaml_node *load_included_project(struct compose_loader *l,
 	return root;
 }
 
-static bool nodes_equal(const struct yaml_node *a, const struct yaml_node *b)
+static bool yaml_nodes_equal(const struct yaml_node *a, const struct yaml_node *b)
 {
 	bool equal =
 		a->kind == b->kind && a->n_children == b->n_children && sw_streq(a->text, b->text);
 
 	for (size_t i = 0; equal && a->kind == YAML_SEQ && i < a->n_children; i++)
-		equal = nodes_equal(a->items[i], b->items[i]);
+		equal = yaml_nodes_equal(a->items[i], b->items[i]);
 	for (size_t i = 0; equal && a->kind == YAML_MAP && i < a->n_children; i++)
 		equal = sw_streq(a->pairs[i].key->text, b->pairs[i].key->text) &&
-			nodes_equal(a->pairs[i].value, b->pairs[i].value);
+			yaml_nodes_equal(a->pairs[i].value, b->pairs[i].value);
 	return equal;
 }
 
@@ -102,7 +103,8 @@ static struct yaml_node *without_duplicates(struct compose_loader *l, const stru
 		const struct yaml_node *existing_object =
 			yaml_get(existing, map->pairs[i].key->text);
 
-		if (existing_object == NULL || !nodes_equal(existing_object, map->pairs[i].value))
+		if (existing_object == NULL ||
+		    !yaml_nodes_equal(existing_object, map->pairs[i].value))
 			yaml_append_pair(l->pool, out, map->pairs[i].key, map->pairs[i].value);
 	}
 	out->had_errors = map->had_errors;
@@ -131,8 +133,8 @@ static struct yaml_node *included_objects(struct compose_loader *l, const struct
 	return out;
 }
 
-struct yaml_node *include_apply(struct compose_loader *l, struct yaml_node *root,
-				const struct include_chain *include_chain)
+struct yaml_node *apply_includes(struct compose_loader *l, struct yaml_node *root,
+				 const struct include_chain *include_chain)
 {
 	const struct include_chain current = {include_chain, l->source_files[root->file].path};
 	const struct yaml_node *list = yaml_get(root, "include");

@@ -82,9 +82,9 @@ static int expand_operator(struct interpolation *state, const char *start, const
 		rc = sw_fail(err, SW_EINVAL, "required variable %.*s is missing a value%s%s",
 			     (int)name_len, name, word.len ? ": " : "", sw_buf_str(&word));
 	if (rc == 0 && op == '+')
-		sw_buf_adds(out, is_set ? sw_buf_str(&word) : "");
+		sw_buf_add_str(out, is_set ? sw_buf_str(&word) : "");
 	else if (rc == 0)
-		sw_buf_adds(out, is_set ? value : sw_buf_str(&word));
+		sw_buf_add_str(out, is_set ? value : sw_buf_str(&word));
 	sw_buf_fini(&word);
 	return rc;
 }
@@ -105,7 +105,7 @@ static int expand_variable(struct interpolation *state, const char **cursor, str
 		value = lookup_variable(state, name, name_len);
 		if (value == NULL && !state->in_unused_word)
 			record_unset(state, name, name_len);
-		sw_buf_adds(out, value ? value : "");
+		sw_buf_add_str(out, value ? value : "");
 		*cursor += has_brace;
 		return 0;
 	}
@@ -132,9 +132,9 @@ static int expand_string(struct interpolation *state, const char **cursor, bool 
 
 		if (**cursor != '$' ||
 		    (inside_braces && (*cursor)[1] != '$' && (*cursor)[1] != '{')) {
-			sw_buf_addc(out, *(*cursor)++);
+			sw_buf_add_char(out, *(*cursor)++);
 		} else if ((*cursor)[1] == '$') {
-			sw_buf_addc(out, '$');
+			sw_buf_add_char(out, '$');
 			*cursor += 2;
 		} else {
 			rc = expand_variable(state, cursor, out, err);

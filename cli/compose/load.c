@@ -64,7 +64,7 @@ bool loader_add_to_value_count(struct compose_loader *l, size_t n_values,
 char *loader_resolve_file_path(struct compose_loader *l, const struct yaml_node *file)
 {
 	if (strstr(file->text, "://") == NULL && sw_skip_prefix(file->text, "git@") == NULL)
-		return scope_resolve_path(scope_of(l, file), file->text);
+		return scope_resolve_path(scope_of_yaml_node(l, file), file->text);
 	diag_report(l->diag, DIAG_ERROR, file, NULL,
 		    "remote stack files are not supported; "
 		    "copy the file to this machine and use its path");
@@ -121,10 +121,10 @@ static void choose_stack_name(struct compose_loader *l, const struct scope *scop
 	    interpolate(raw_name, &scope->env, &expanded_name, &ignored) == 0)
 		chosen = expanded_name;
 	/*
-	 * The command `stack config` (which sets skip_spec) needs no stack name. It leaves
+	 * The command `stack config` (which sets skip_stack_spec) needs no stack name. It leaves
 	 * ${COMPOSE_PROJECT_NAME} in its output, to be expanded at deploy time.
 	 */
-	if (sw_is_empty(chosen) && l->options->skip_spec)
+	if (sw_is_empty(chosen) && l->options->skip_stack_spec)
 		chosen = STACK_NAME_PLACEHOLDER;
 	if (!sw_is_empty(chosen))
 		l->stack_name = yaml_pool_strndup(l->pool, chosen, strlen(chosen));
@@ -149,8 +149,8 @@ struct yaml_node *load_files(struct compose_loader *l, const struct scope *scope
 			failed = true;
 			continue;
 		}
-		root = include_apply(l, root, include_chain);
-		extends_apply(l, root);
+		root = apply_includes(l, root, include_chain);
+		apply_extends(l, root);
 		if (merged)
 			check_same_version(l, merged, root);
 		merged = merged ? merge_files(l, merged, root) : root;
@@ -212,7 +212,7 @@ static struct yaml_node *load_project(struct compose_loader *l)
 	root = load_files(l, project_scope, paths, NULL, NULL);
 	sw_strv_free(paths);
 	if (root)
-		profiles_apply(l, root, project_scope);
+		apply_profiles(l, root, project_scope);
 	if (root && !l->uses_stack_deploy_rules)
 		resolve_all_environments(l, root);
 	return root;
@@ -221,12 +221,12 @@ static struct yaml_node *load_project(struct compose_loader *l)
 static void produce_result(struct compose_loader *l, const struct yaml_node *root,
 			   struct compose_result *ret)
 {
-	if (!l->options->skip_spec && l->stack_name) {
+	if (!l->options->skip_stack_spec && l->stack_name) {
 		loader_collect_builds(l, l->stack_name, root, ret);
 		ret->spec = convert_stack(l, l->stack_name, root);
 		loader_collect_positions(l, l->stack_name, root, ret);
 		ret->relative_binds = l->relative_binds;
-	} else if (!l->options->skip_spec) {
+	} else if (!l->options->skip_stack_spec) {
 		diag_report(l->diag, DIAG_ERROR, root, NULL,
 			    "the stack has no name; "
 			    "pass one as an argument, or set \"name\" in the file");
@@ -258,7 +258,7 @@ int compose_load(const struct compose_options *options, struct compose_result *r
 		msg_free(&ret->spec->base);
 		ret->spec = NULL;
 	}
-	loader_free_extended_files(&l);
+	loader_free_base_files(&l);
 	diag_free(l.diag);
 	yaml_pool_free(l.pool);
 	scope_free_all(&l);

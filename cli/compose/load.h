@@ -1,8 +1,9 @@
 /**
- * State and functions shared by the steps of compose_load (see compose.h for the steps). Internal
- * to this folder. A tree is "normalized" once it has been checked and its short forms have been
- * replaced with long ones. A "scope" is the folder and the variables that apply to a file
- * (scope.h).
+ * State and functions shared by the steps of compose_load, which are listed in compose.h. This
+ * header is internal to this folder.
+ *
+ * A YAML tree is "normalized" once it has been checked and its short forms have been replaced with
+ * long ones. A "scope" holds the folder and the variables that apply to a file (scope.h).
  */
 #pragma once
 
@@ -16,8 +17,8 @@
 /* These limits protect against malicious stack files. */
 enum {
 	LOAD_FILES_MAX = 1000,
-	LOAD_INCLUDE_MAX = 32,            /* depth of nested includes */
-	LOAD_EXTENDS_MAX = 100,           /* length of a chain of extended services */
+	LOAD_INCLUDE_DEPTH_MAX = 32,      /* depth of nested includes */
+	LOAD_EXTENDS_DEPTH_MAX = 100,     /* length of a chain of extended services */
 	LOAD_BYTES_MAX = 64 << 20,        /* total size of all files */
 	LOAD_COMPARISONS_MAX = 500000000, /* comparisons while merging (a few seconds' work) */
 };
@@ -37,17 +38,17 @@ struct compose_loader {
 	size_t n_scopes, cap_scopes;
 	struct source_file *source_files; /* indexed by source file number */
 	size_t n_source_files, cap_source_files;
-	struct base_file *base_files; /* files that `extends` has read */
+	struct base_file *base_files; /* files that were read for `extends` */
 	size_t n_values;              /* number of YAML values so far, in all files */
 	size_t n_comparisons;         /* number of values compared while merging */
 	size_t bytes_read;            /* total size of the files read */
-	char **relative_binds;        /* positions of bind mounts with a relative source */
+	char **relative_binds;        /* where bind mounts with a relative source are declared */
 	/*
 	 * Set if the first file has version 3.x. The rules of `docker stack deploy` then apply
 	 * instead of Compose's.
 	 */
 	bool uses_stack_deploy_rules;
-	bool rules_decided; /* true once the first file has been parsed */
+	bool has_chosen_rules; /* true once the first file has been parsed */
 };
 
 /**
@@ -70,8 +71,8 @@ uint16_t loader_add_source(struct compose_loader *l, const struct scope *scope, 
 			   const char *text, size_t len);
 
 /**
- * Resolves the text of `file` to the absolute path of a stack file, which the caller frees. Reports
- * an error and returns NULL if the node holds a URL or a Git address.
+ * Returns the absolute path of the stack file that the YAML node `file` names. The caller frees the
+ * path. Reports an error and returns NULL if the node holds a URL or a Git address.
  */
 char *loader_resolve_file_path(struct compose_loader *l, const struct yaml_node *file);
 
@@ -82,9 +83,9 @@ char *loader_resolve_file_path(struct compose_loader *l, const struct yaml_node 
 char **find_default_stack_files(const struct scope *cwd_scope);
 
 /**
- * Reads a file and appends its YAML documents to `docs` (only the first document, under the rules
- * of `docker stack deploy`). Returns false if any document could not be read. `referrer` is the
- * node that names the file, or NULL.
+ * Reads a file and appends its YAML documents to `docs`. Under the rules of `docker stack deploy`,
+ * only the first document is used. Returns false if any document could not be read. `referrer` is
+ * the node that names the file, or NULL.
  */
 bool document_read(struct compose_loader *l, const struct scope *scope, const char *path,
 		   const struct yaml_node *referrer, struct yaml_node *docs);
@@ -93,7 +94,7 @@ struct yaml_node *document_expand(struct compose_loader *l, const struct yaml_no
 /** Normalizes an expanded document. Returns false if it can't be processed further. */
 bool document_normalize(struct compose_loader *l, struct yaml_node *root);
 
-/** The chain of files that include the current one. */
+/** The chain of files whose `include` sections led to the current file. */
 struct include_chain {
 	const struct include_chain *parent;
 	const char *path;
@@ -107,14 +108,14 @@ struct yaml_node *load_files(struct compose_loader *l, const struct scope *scope
 			     char *const *paths, const struct yaml_node *path_nodes,
 			     const struct include_chain *include_chain);
 /** Merges a normalized document with the files that it includes. */
-struct yaml_node *include_apply(struct compose_loader *l, struct yaml_node *root,
-				const struct include_chain *include_chain);
+struct yaml_node *apply_includes(struct compose_loader *l, struct yaml_node *root,
+				 const struct include_chain *include_chain);
 /** Merges the services of a normalized document with those that they extend. */
-void extends_apply(struct compose_loader *l, struct yaml_node *root);
+void apply_extends(struct compose_loader *l, struct yaml_node *root);
 /** Frees the files that were read for `extends`. */
-void loader_free_extended_files(struct compose_loader *l);
+void loader_free_base_files(struct compose_loader *l);
 /** Removes services whose profiles are not active. */
-void profiles_apply(struct compose_loader *l, struct yaml_node *root,
+void apply_profiles(struct compose_loader *l, struct yaml_node *root,
 		    const struct scope *project_scope);
 
 /**

@@ -71,17 +71,17 @@ static void append_scalar(struct sw_buf *b, const struct yaml_node *n, const cha
 	char *quoted;
 
 	if (n && yaml_is_null(n)) {
-		sw_buf_adds(b, "null");
+		sw_buf_add_str(b, "null");
 		return;
 	}
 	if ((n && n->print_unquoted) || is_safe_unquoted(text)) {
-		sw_buf_adds(b, text);
+		sw_buf_add_str(b, text);
 		return;
 	}
 	/* A JSON string is also a valid double-quoted YAML string. */
 	json = json_string(text);
 	quoted = json ? json_dumps(json, JSON_ENCODE_ANY) : NULL;
-	sw_buf_adds(b, quoted ? quoted : "\"\"");
+	sw_buf_add_str(b, quoted ? quoted : "\"\"");
 	free(quoted);
 	json_decref(json);
 }
@@ -105,7 +105,7 @@ static void append_pairs(struct sw_buf *b, const struct yaml_node *n, int indent
 		if (i > 0 || !after_dash)
 			sw_buf_addf(b, "%*s", indent, "");
 		append_scalar(b, NULL, sorted[i].key->text);
-		sw_buf_addc(b, ':');
+		sw_buf_add_char(b, ':');
 		append_node(b, sorted[i].value, indent + 2, false);
 	}
 }
@@ -116,16 +116,16 @@ static void append_pairs(struct sw_buf *b, const struct yaml_node *n, int indent
 static void append_node(struct sw_buf *b, const struct yaml_node *n, int indent, bool after_dash)
 {
 	if (n->kind == YAML_SCALAR) {
-		sw_buf_addc(b, ' ');
+		sw_buf_add_char(b, ' ');
 		append_scalar(b, n, n->text);
-		sw_buf_addc(b, '\n');
+		sw_buf_add_char(b, '\n');
 	} else if (n->n_children == 0) {
-		sw_buf_adds(b, n->kind == YAML_SEQ ? " []\n" : " {}\n");
+		sw_buf_add_str(b, n->kind == YAML_SEQ ? " []\n" : " {}\n");
 	} else if (n->kind == YAML_MAP) {
-		sw_buf_addc(b, after_dash ? ' ' : '\n');
+		sw_buf_add_char(b, after_dash ? ' ' : '\n');
 		append_pairs(b, n, indent, after_dash);
 	} else {
-		sw_buf_addc(b, '\n');
+		sw_buf_add_char(b, '\n');
 		for (size_t i = 0; i < n->n_children; i++) {
 			sw_buf_addf(b, "%*s-", indent, "");
 			append_node(b, n->items[i], indent + 2, true);

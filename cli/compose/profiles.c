@@ -71,7 +71,7 @@ static void check_dependencies(struct compose_loader *l, const struct yaml_pair 
 		depends_on->n_children = n_kept;
 }
 
-void profiles_apply(struct compose_loader *l, struct yaml_node *root,
+void apply_profiles(struct compose_loader *l, struct yaml_node *root,
 		    const struct scope *project_scope)
 {
 	struct yaml_node *services = yaml_get(root, "services");

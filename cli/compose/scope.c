@@ -54,7 +54,7 @@ void scope_free_all(struct compose_loader *l)
 	free(l->source_files);
 }
 
-const struct scope *scope_of(const struct compose_loader *l, const struct yaml_node *n)
+const struct scope *scope_of_yaml_node(const struct compose_loader *l, const struct yaml_node *n)
 {
 	return l->source_files[n->file].scope;
 }

@@ -42,7 +42,7 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
 void scope_read_dotenv(struct scope *s, const struct yaml_node *referrer);
 
 /** Returns the scope of the file that a YAML node comes from. */
-const struct scope *scope_of(const struct compose_loader *l, const struct yaml_node *n);
+const struct scope *scope_of_yaml_node(const struct compose_loader *l, const struct yaml_node *n);
 /** Returns the value of a variable, or NULL if it is not set. */
 const char *scope_get(const struct scope *s, const char *name);
 /** Resolves a path against the scope's folder, and expands "~". The caller frees the result. */

@@ -31,7 +31,7 @@ int spec_parse_mount(const char *s, Pb__Mount **ret, struct sw_error *err) SW_MU
  * Returns an error message if the mount is invalid, or NULL otherwise. For example, a mount is
  * invalid if it lacks a target, or has options that belong to another mount type.
  */
-const char *spec_mount_error(const Pb__Mount *m);
+const char *spec_find_mount_error(const Pb__Mount *m);
 
 /** Parses --secret and --config: "name" or source=…,target=…,uid=…,gid=…,mode=0444. */
 int spec_parse_file_ref(const char *s, Pb__FileRef **ret, struct sw_error *err) SW_MUST_CHECK;

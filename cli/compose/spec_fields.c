@@ -15,7 +15,7 @@ static int parse_field(const char **cursor, struct sw_buf *b, struct sw_error *e
 
 	if (*p != '"') {
 		for (; *p && *p != ','; p++)
-			sw_buf_addc(b, *p);
+			sw_buf_add_char(b, *p);
 		*cursor = p;
 		return 0;
 	}
@@ -24,7 +24,7 @@ static int parse_field(const char **cursor, struct sw_buf *b, struct sw_error *e
 			p++;
 		else if (*p == '"')
 			break;
-		sw_buf_addc(b, *p);
+		sw_buf_add_char(b, *p);
 	}
 	if (*p != '"' || (p[1] && p[1] != ','))
 		return sw_fail(err, SW_EINVAL, "mismatched quotes in \"%.100s\"", *cursor);
@@ -39,7 +39,7 @@ static bool has_surrounding_space(const char *s)
 	return n > 0 && (isspace((unsigned char)s[0]) || isspace((unsigned char)s[n - 1]));
 }
 
-static int emit_field(const char *field, spec_field_fn on_field, void *arg, struct sw_error *err)
+static int emit_field(const char *field, option_field_fn on_field, void *arg, struct sw_error *err)
 {
 	sw_autofree char *key = sw_strdup(field);
 	char *value = strchr(key, '=');
@@ -57,7 +57,7 @@ static int emit_field(const char *field, spec_field_fn on_field, void *arg, stru
 	return on_field(arg, key, value, err);
 }
 
-int for_each_option_field(const char *s, spec_field_fn on_field, void *arg, struct sw_error *err)
+int for_each_option_field(const char *s, option_field_fn on_field, void *arg, struct sw_error *err)
 {
 	for (;;) {
 		struct sw_buf b = SW_BUF_INIT(FIELD_BYTES_MAX);

@@ -22,7 +22,7 @@ static bool is_propagation_mode(const char *s)
 	return false;
 }
 
-const char *spec_mount_error(const Pb__Mount *m)
+const char *spec_find_mount_error(const Pb__Mount *m)
 {
 	bool has_bind_options = *m->propagation || m->create_host_path;
 	bool has_volume_options = m->no_copy || *m->subpath || *m->driver || m->n_driver_opts;
@@ -91,7 +91,7 @@ static bool is_bind_source(const char *s)
 	return isalpha((unsigned char)s[0]) && s[1] == ':' && (s[2] == '\\' || s[2] == '/');
 }
 
-static void parse_short_options(Pb__Mount *m, const char *options)
+static void parse_short_syntax_options(Pb__Mount *m, const char *options)
 {
 	char **list = sw_strv_split(options, ',');
 
@@ -131,7 +131,7 @@ int spec_parse_volume(const char *s, Pb__Mount **ret, struct sw_error *err)
 			m->type = PB__MOUNT_TYPE__MOUNT_BIND;
 	}
 	if (n > 2)
-		parse_short_options(m, parts[2]);
+		parse_short_syntax_options(m, parts[2]);
 	*ret = m;
 	return 0;
 }
@@ -283,7 +283,7 @@ int spec_parse_mount(const char *s, Pb__Mount **ret, struct sw_error *err)
 	if (rc == 0 && parser.has_tmpfs_options &&
 	    parser.mount->type != PB__MOUNT_TYPE__MOUNT_TMPFS)
 		rc = sw_fail(err, SW_EINVAL, "cannot mix 'tmpfs-*' options with this mount type");
-	problem = rc == 0 ? spec_mount_error(parser.mount) : NULL;
+	problem = rc == 0 ? spec_find_mount_error(parser.mount) : NULL;
 	if (problem)
 		rc = sw_fail(err, SW_EINVAL, "%s", problem);
 	if (rc) {

@@ -58,7 +58,7 @@ static bool is_dry_run_rollback(const void *request)
 static const struct {
 	const char *method;
 	enum access_policy default_policy;
-	/* An optional test for harmless requests, to which `default_policy` does not apply. */
+	/* Returns true for harmless requests, which bypass `default_policy`. May be NULL. */
 	bool (*is_always_allowed)(const void *request);
 } call_rules[] = {
 	{"Overview", ALLOW_ALWAYS},

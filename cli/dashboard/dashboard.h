@@ -19,16 +19,16 @@ struct dashboard_config {
 	const struct rpc_method *methods; /* the methods of the Control service */
 	size_t n_methods;
 	/**
-	 * Opens a channel to a manager; each new value of `attempt` selects the next manager.
-	 * *ret_name receives the manager's name, for display. The dashboard closes the channel and
-	 * frees the name.
+	 * Opens a channel to a manager, and stores the manager's display name in *ret_name. The
+	 * dashboard closes the channel and frees the name. Increasing `attempt` by one selects the
+	 * next manager.
 	 */
 	struct rpc_channel *(*connect)(void *arg, size_t attempt, char **ret_name);
 	/**
-	 * Pins the images of a loaded stack to their digests, and appends any warnings to
+	 * Pins the images in a parsed Compose stack to their digests, and appends any warnings to
 	 * `warnings`. Runs on a dedicated thread.
 	 */
-	int (*resolve_images)(void *arg, const struct compose_result *loaded,
+	int (*resolve_images)(void *arg, const struct compose_result *stack,
 			      struct sw_buf *warnings, struct sw_error *err);
 	void *arg;
 };

@@ -113,7 +113,7 @@ struct dashboard *dashboard_start(const struct dashboard_config *config, struct 
 	options.arg = d = sw_new(struct dashboard);
 	d->config = *config;
 	d->config.port = (unsigned)sw_socket_port(fd);
-	sw_rand_secret(key, sizeof key);
+	sw_rand_secure_bytes(key, sizeof key);
 	sw_hex(key, sizeof key, d->key);
 	http_server_listen(http_server_new(config->loop, &options), fd);
 	return d;

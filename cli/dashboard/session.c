@@ -162,7 +162,7 @@ static int call_start(struct browser_session *s, json_int_t id, const char *meth
 	sw_automsg ProtobufCMessage *request = NULL;
 	struct browser_call *c;
 
-	if (method != NULL && (request = msg_from_json(method->in, message, err)) == NULL)
+	if (method != NULL && (request = msg_from_json(method->request_type, message, err)) == NULL)
 		return err->code;
 	if (method == NULL || access_policy_for_call(method_name, request) == ALLOW_NEVER)
 		return sw_fail(err, SW_EDENIED, "the dashboard does not allow this %s call",
@@ -176,7 +176,7 @@ static int call_start(struct browser_session *s, json_int_t id, const char *meth
 	c = sw_new(struct browser_call);
 	c->session = s;
 	c->id = id;
-	if (method->in == &pb__list_request__descriptor)
+	if (method->request_type == &pb__list_request__descriptor)
 		c->list_kind = ((const Pb__ListRequest *)request)->kind;
 	c->stream = rpc_call(s->manager, method, method->kind == RPC_UNARY ? UNARY_TIMEOUT_MS : 0,
 			     &ops, c);
@@ -332,7 +332,7 @@ static void session_on_disconnect(struct http_request *r, void *arg)
 	if (s->manager != NULL)
 		rpc_channel_close(s->manager, NULL, NULL);
 	sw_timer_close(&s->hello_timer);
-	sw_refcount_when_zero(&s->refcount, session_free);
+	sw_refcount_call_when_zero(&s->refcount, session_free);
 }
 
 void session_start(struct dashboard *d, struct http_request *r)

@@ -60,8 +60,8 @@ static char *relative_to_upload_dir(const char *path)
 	if (sw_skip_prefix(path, UPLOAD_ROOT "/") == NULL)
 		return sw_strdup(path);
 	for (; strncmp(path, UPLOAD_DIR "/", common_len) != 0; common_len -= strlen("-/"))
-		sw_buf_adds(&name, "../");
-	sw_buf_adds(&name, path + common_len);
+		sw_buf_add_str(&name, "../");
+	sw_buf_add_str(&name, path + common_len);
 	return sw_buf_take(&name);
 }
 
@@ -142,7 +142,7 @@ json_t *specs_load_stack(const struct dashboard_config *config, const json_t *re
 	for (size_t i = 0; i < options.n_files; i++)
 		files[i] = json_string_value(json_array_get(stack_file_names, i)) ?: "";
 	rc = compose_load(&options, &loaded);
-	sw_buf_adds(&diagnostics, loaded.diagnostics);
+	sw_buf_add_str(&diagnostics, loaded.diagnostics);
 	if (rc == 0 && (check_self_contained(&loaded, err) != 0 ||
 			config->resolve_images(config->arg, &loaded, &diagnostics, err) != 0))
 		return NULL;

@@ -21,7 +21,7 @@ enum {
  * separate, read-only socket. Without a limit, each of their connections could keep a list of all
  * tasks in memory.
  */
-enum { READ_ONLY_CACHE_BYTES_MAX = 128 << 20 };
+enum { READ_ONLY_CLIENT_BYTES_MAX = 128 << 20 };
 
 /* One RPC made for a handler, and its cached outcome. */
 struct rpc_answer {
@@ -30,10 +30,10 @@ struct rpc_answer {
 	struct rpc_stream *stream; /* NULL once it has ended */
 	struct sw_error status;
 	ProtobufCMessage *reply;
-	size_t counted_bytes; /* how much this answer added to dockerd.read_only_cache_bytes */
+	size_t counted_bytes; /* how much this answer added to dockerd.read_only_client_bytes */
 	/* For METHOD_List. */
 	const ProtobufCMessageDescriptor *object_type;
-	struct objects objects;
+	struct object_list objects;
 	size_t cap_objects;
 };
 
@@ -45,9 +45,9 @@ void request_discard_last_answer(struct request *r)
 		rpc_stream_set_ops(a->stream, NULL, NULL);
 		rpc_stream_cancel(a->stream);
 	}
-	r->dockerd->read_only_cache_bytes -= a->counted_bytes;
+	r->dockerd->read_only_client_bytes -= a->counted_bytes;
 	msg_free(a->reply);
-	objects_fini(&a->objects);
+	object_list_fini(&a->objects);
 	free(a);
 }
 
@@ -85,7 +85,7 @@ static void answer_add_to_cache_size(struct rpc_answer *a, const ProtobufCMessag
 	size_t bytes = a->request->read_only ? msg_heap_size(m) : 0;
 
 	a->counted_bytes += bytes;
-	a->request->dockerd->read_only_cache_bytes += bytes;
+	a->request->dockerd->read_only_client_bytes += bytes;
 }
 
 static void answer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -97,15 +97,15 @@ static void answer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	if (a->status.code != 0)
 		return;
 	if (a->request->read_only &&
-	    a->request->dockerd->read_only_cache_bytes > READ_ONLY_CACHE_BYTES_MAX) {
+	    a->request->dockerd->read_only_client_bytes > READ_ONLY_CLIENT_BYTES_MAX) {
 		sw_fail(&a->status, SW_EFULL,
 			"too many large responses are in progress: try again later");
 	} else if (a->object_type == NULL) {
 		msg_free(a->reply);
 		a->reply = msg_clone(m);
 		answer_add_to_cache_size(a, m);
-	} else if (!objects_add_page(&a->objects, &a->cap_objects, a->object_type,
-				     (const Pb__ListReply *)m)) {
+	} else if (!object_list_add_page(&a->objects, &a->cap_objects, a->object_type,
+					 (const Pb__ListReply *)m)) {
 		sw_fail(&a->status, SW_ECORRUPT, "the manager's list can't be decoded");
 	}
 	for (size_t i = first_new; i < a->objects.n_items; i++)
@@ -135,7 +135,7 @@ static void begin_call(struct request *r, enum cli_method method, const void *me
 
 	a->request = r;
 	a->method = method;
-	a->reply = msg_new(cli_methods[method].out);
+	a->reply = msg_new(cli_methods[method].reply_type);
 	if (method == METHOD_List)
 		a->object_type = client_kind_descriptor(((const Pb__ListRequest *)message)->kind);
 	a->stream =
@@ -157,7 +157,7 @@ static const struct rpc_answer *get_answer(struct request *r, enum cli_method me
 {
 	const struct rpc_answer *a;
 
-	if (!request_ok(r))
+	if (!request_can_continue(r))
 		return NULL;
 	if (r->next_answer_index == r->n_answers) {
 		begin_call(r, method, message, timeout_ms);
@@ -194,7 +194,7 @@ const Pb__IdReply *await_rpc_by_ref(struct request *r, enum cli_method method, c
 	return await_rpc(r, method, &message);
 }
 
-struct objects await_list(struct request *r, Pb__Kind kind, uint64_t service_id)
+struct object_list await_list(struct request *r, Pb__Kind kind, uint64_t service_id)
 {
 	Pb__ListRequest message = PB__LIST_REQUEST__INIT;
 	const struct rpc_answer *a;
@@ -202,7 +202,7 @@ struct objects await_list(struct request *r, Pb__Kind kind, uint64_t service_id)
 	message.kind = kind;
 	message.service_id = service_id;
 	a = get_answer(r, METHOD_List, &message, READ_TIMEOUT_MS);
-	return a != NULL ? a->objects : (struct objects){0};
+	return a != NULL ? a->objects : (struct object_list){0};
 }
 
 const void *await_object(struct request *r, Pb__Kind kind, const char *ref)
@@ -215,7 +215,7 @@ const void *await_object(struct request *r, Pb__Kind kind, const char *ref)
 	a = get_answer(r, METHOD_List, &message, READ_TIMEOUT_MS);
 	if (a != NULL && (*ref == 0 || a->objects.n_items != 1))
 		sw_fail(&r->err, SW_ENOTFOUND, "not found: %s", ref);
-	return a != NULL && request_ok(r) ? a->objects.items[0] : NULL;
+	return a != NULL && request_can_continue(r) ? a->objects.items[0] : NULL;
 }
 
 const Pb__ClusterReply *await_cluster(struct request *r)

@@ -1,11 +1,11 @@
 /*
- * Handles POST /build, the protocol of Docker's classic builder: the client sends the build context
- * as a tar archive, and reads progress messages, one per line.
+ * Handles POST /build as Docker's classic builder does. The client sends the build context as a tar
+ * archive, and reads progress messages, one per line.
  *
- * A thread runs the helper program swarm-tar to unpack the archive into a folder, and then builds
- * the image in the same way as `swarmctl image build`. The event loop sends the archive to the
- * thread over a socket pair, and reads the thread's progress messages. Closing the loop's end of
- * the pair cancels the build.
+ * Each build has its own thread. The thread unpacks the archive into a folder with the helper
+ * program swarm-tar, and then builds the image in the same way as `swarmctl image build`. The event
+ * loop sends the archive to the thread over a socket pair, and reads the thread's progress
+ * messages. Closing the loop's end of the pair cancels the build.
  */
 #include "base/fs.h"
 #include "base/process.h"
@@ -44,7 +44,7 @@ struct builder {
 
 static int unpack_context(const struct builder *b, const char *dir, struct sw_error *err)
 {
-	sw_autofree char *program = sw_sibling_path(TAR_PROGRAM);
+	sw_autofree char *program = sw_path_beside_executable(TAR_PROGRAM);
 	char *argv[] = {program, "extract", "/", NULL}, stderr_text[400] = "", padding[4096];
 	sw_autoclose int stderr_fd = memfd_create("swarm-tar", MFD_CLOEXEC),
 			 dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -84,8 +84,9 @@ static bool is_docker_client_connected(void *arg)
 
 static int build_from_folder(struct builder *b, const char *dir, struct sw_error *err)
 {
-	const struct build_observer observer = {
-		.on_step = builder_on_step, .on_tick = is_docker_client_connected, .arg = b};
+	const struct build_observer observer = {.on_step = builder_on_step,
+						.should_continue = is_docker_client_connected,
+						.arg = b};
 	sw_autofree char *unresolved_path = sw_asprintf("%s/%s", dir, b->dockerfile);
 	sw_autofree char *dockerfile_path = realpath(unresolved_path, NULL),
 			 *real_dir = realpath(dir, NULL);
@@ -113,7 +114,7 @@ static int build_from_folder(struct builder *b, const char *dir, struct sw_error
 	return rc;
 }
 
-static void builder_work(struct sw_job *job)
+static void unpack_and_build(struct sw_job *job)
 {
 	struct builder *b = container_of(job, struct builder, job);
 	sw_autofree char *dir = sw_asprintf("%s/XXXXXX", b->dockerd->builds_dir);
@@ -145,7 +146,7 @@ static bool relay_on_data(struct relay *relay, const void *p, size_t n)
 {
 	struct builder *b = container_of(relay, struct builder, relay);
 
-	if (b->request->output_full)
+	if (b->request->output_is_full)
 		return false;
 	sw_buf_add(&b->partial_line, p, n);
 	for (const char *end;
@@ -210,7 +211,8 @@ static void builder_free(struct sw_refcount *refcount)
 
 static void relay_on_closed(struct relay *relay)
 {
-	sw_refcount_when_zero(&container_of(relay, struct builder, relay)->refcount, builder_free);
+	sw_refcount_call_when_zero(&container_of(relay, struct builder, relay)->refcount,
+				   builder_free);
 }
 
 static void builder_on_body_data(struct request *r, const void *p, size_t n)
@@ -243,7 +245,7 @@ static void builder_on_request_close(struct request *r)
  * Reads a query parameter that holds a JSON object, and appends the object's members to *list as
  * KEY=VALUE strings.
  */
-static void read_pairs_parameter(struct request *r, const char *parameter, char ***list, size_t *n)
+static void read_key_value_param(struct request *r, const char *parameter, char ***list, size_t *n)
 {
 	const char *text = request_param(r, parameter), *key;
 	sw_autojson json_t *pairs =
@@ -292,26 +294,26 @@ static void read_options(struct request *r, Pb__BuildStart *start)
 		{"squash", "use a multi-stage build"},
 		{"session", "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
 	};
-	int64_t memory_bytes = request_number(r, "memory", 0),
-		cpu_quota_us = request_number(r, "cpuquota", 0),
-		cpu_period_us = request_number(r, "cpuperiod", 0);
+	int64_t memory_bytes = request_int_param(r, "memory", 0),
+		cpu_quota_us = request_int_param(r, "cpuquota", 0),
+		cpu_period_us = request_int_param(r, "cpuperiod", 0);
 	const char *tag;
 
 	for (size_t i = 0; i < SW_COUNT(unsupported); i++)
-		if (request_flag(r, unsupported[i][0]))
+		if (request_bool_param(r, unsupported[i][0]))
 			sw_fail(&r->err, SW_EUNSUPP, "the build option \"%s\" is not supported: %s",
 				unsupported[i][0], unsupported[i][1]);
 	for (size_t i = 0; (tag = http_query_nth(r->http, "t", i)) != NULL; i++)
 		if (*tag != 0)
 			msg_add_str(&start->tags, &start->n_tags, tag);
-	read_pairs_parameter(r, "buildargs", &start->args, &start->n_args);
-	read_pairs_parameter(r, "labels", &start->labels, &start->n_labels);
+	read_key_value_param(r, "buildargs", &start->args, &start->n_args);
+	read_key_value_param(r, "labels", &start->labels, &start->n_labels);
 	msg_set_str(&start->target, request_param(r, "target"));
 	msg_set_str(&start->platform, request_param(r, "platform"));
 	if (!sw_streq(request_param(r, "networkmode"), "default"))
 		msg_set_str(&start->network, request_param(r, "networkmode"));
-	start->no_cache = request_flag(r, "nocache");
-	start->pull = request_flag(r, "pull");
+	start->no_cache = request_bool_param(r, "nocache");
+	start->pull = request_bool_param(r, "pull");
 	start->memory = memory_bytes > 0 ? (uint64_t)memory_bytes : 0;
 	if (cpu_quota_us > 0 && cpu_quota_us <= INT32_MAX)
 		start->nano_cpus =
@@ -348,7 +350,7 @@ void builder_start(struct request *r)
 	b->dockerd = r->dockerd;
 	b->request = r;
 	b->partial_line.max = LINE_BYTES_MAX;
-	b->quiet = request_flag(r, "q");
+	b->quiet = request_bool_param(r, "q");
 	b->dockerfile = sw_strdup(*dockerfile != 0 ? dockerfile : "Dockerfile");
 	b->build = build_request_new();
 	read_options(r, b->build.start);
@@ -356,13 +358,13 @@ void builder_start(struct request *r)
 	if (b->dockerd->n_builds++ >= BUILDS_MAX)
 		sw_fail(&r->err, SW_EFULL, "%d builds are already running: try again later",
 			BUILDS_MAX);
-	if (!request_ok(r) || open_socket_pair(b, &r->err) != 0) {
-		sw_refcount_when_zero(&b->refcount, builder_free);
+	if (!request_can_continue(r) || open_socket_pair(b, &r->err) != 0) {
+		sw_refcount_call_when_zero(&b->refcount, builder_free);
 		return;
 	}
 	r->state = b;
 	r->callbacks = &callbacks;
 	http_stream_body(r->http);
-	sw_job_start_dedicated(&b->job, b->dockerd->loop, &b->refcount, builder_work,
+	sw_job_start_dedicated(&b->job, b->dockerd->loop, &b->refcount, unpack_and_build,
 			       builder_on_job_done);
 }

@@ -26,8 +26,8 @@ static const Pb__ContainersReply *await_containers(struct request *r, const char
 	message.ref = (char *)ref;
 	message.after_id = after_task_id;
 	if ((page = await_rpc(r, METHOD_Containers, &message)) != NULL)
-		r->view.networks =
-			(struct objects){(ProtobufCMessage **)page->networks, page->n_networks};
+		r->json_context.networks =
+			(struct object_list){(ProtobufCMessage **)page->networks, page->n_networks};
 	return page;
 }
 
@@ -58,11 +58,11 @@ static const Pb__Task *find_task(struct request *r, const char *ref)
 
 	if (container_id_parse(ref, &task_id) || (dot != NULL && sw_id_parse(dot + 1, &task_id)))
 		return await_is_manager(r)
-			       ? await_object(r, PB__KIND__KIND_TASK, sw_id(task_id).text)
+			       ? await_object(r, PB__KIND__KIND_TASK, sw_id_format(task_id).text)
 			       : NULL;
 	if (!is_short_container_id(ref) || !await_is_manager(r))
 		return NULL;
-	struct objects tasks = await_list(r, PB__KIND__KIND_TASK, 0 /* any service */);
+	struct object_list tasks = await_list(r, PB__KIND__KIND_TASK, 0 /* any service */);
 
 	for (size_t i = 0; i < tasks.n_items; i++)
 		if (container_id_has_prefix(((const Pb__Task *)tasks.items[i])->id, ref))
@@ -90,12 +90,13 @@ static void find_remote_container(struct request *r, struct found_container *ret
 
 	if (t == NULL)
 		return;
-	const Pb__Service *s = await_object(r, PB__KIND__KIND_SERVICE, sw_id(t->service_id).text);
+	const Pb__Service *s =
+		await_object(r, PB__KIND__KIND_SERVICE, sw_id_format(t->service_id).text);
 
 	ret->remote.revision = (Pb__Revision *)await_object(r, PB__KIND__KIND_REVISION,
-							    sw_id(t->revision_id).text);
-	r->view.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
-	if (!request_ok(r) || t->node_id == 0 || !service_is_visible(s))
+							    sw_id_format(t->revision_id).text);
+	r->json_context.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
+	if (!request_can_continue(r) || t->node_id == 0 || !service_is_visible(s))
 		return;
 	ret->assignment.task = (Pb__Task *)t;
 	ret->assignment.service_name = s->spec->name;
@@ -126,7 +127,7 @@ bool find_container(struct request *r, struct found_container *ret)
 	else if (request_ignore_error(r, SW_ENOTFOUND))
 		find_remote_container(r, ret);
 	if (ret->info == NULL) {
-		if (request_ok(r) || r->err.code == SW_ENOTFOUND)
+		if (request_can_continue(r) || r->err.code == SW_ENOTFOUND)
 			sw_fail(&r->err, SW_ENOTFOUND, "No such container: %s", r->name_in_path);
 		return false;
 	}
@@ -144,12 +145,12 @@ const Pb__Container *find_local_container(struct request *r)
 		return NULL;
 	if (found.is_local)
 		return found.info;
-	if ((node = await_object(r, PB__KIND__KIND_NODE, sw_id(found.location.node_id).text)) !=
-	    NULL)
+	if ((node = await_object(r, PB__KIND__KIND_NODE,
+				 sw_id_format(found.location.node_id).text)) != NULL)
 		sw_fail(&r->err, SW_EPRECOND, "container %s is on node %s: run this command there",
 			r->name_in_path,
 			node->description != NULL ? node->description->hostname
-						  : sw_id(node->id).text);
+						  : sw_id_format(node->id).text);
 	return NULL;
 }
 
@@ -177,7 +178,7 @@ void containers_inspect(struct request *r)
 		reply_json(r, 200,
 			   docker_container_json(found.info,
 						 get_container_image(r, found.info, images),
-						 &r->view));
+						 &r->json_context));
 }
 
 static bool filter_allows_either(const struct request *r, const char *key, const char *a,
@@ -199,8 +200,9 @@ static bool passes_filters(const struct request *r, const Pb__Container *c, cons
 	bool matches_image = filters_allow(r->filters, "ancestor", FILTER_EQUAL, c->image_id);
 
 	for (size_t i = 0; i < spec->n_networks; i++)
-		matches_network |= filter_allows_either(r, "network", spec->networks[i]->name,
-							sw_id(spec->networks[i]->network_id).text);
+		matches_network |=
+			filter_allows_either(r, "network", spec->networks[i]->name,
+					     sw_id_format(spec->networks[i]->network_id).text);
 	for (size_t i = 0; i < spec->container->n_mounts; i++)
 		matches_volume |=
 			filter_allows_either(r, "volume", spec->container->mounts[i]->source,
@@ -218,17 +220,17 @@ static bool passes_filters(const struct request *r, const Pb__Container *c, cons
 
 void containers_list(struct request *r)
 {
-	int64_t limit = request_number(r, "limit", 0);
-	bool include_stopped = request_flag(r, "all") || limit > 0 ||
+	int64_t limit = request_int_param(r, "limit", 0);
+	bool include_stopped = request_bool_param(r, "all") || limit > 0 ||
 			       filters_value(r->filters, "status", 0) != NULL;
 	sw_autofree const Pb__Container **all = list_local_containers(r);
 	sw_autojson json_t *images = json_object();
 	json_t *list = json_array();
 
 	/* Fetch all the images first, so that the list is built only on the handler's last run. */
-	for (size_t i = 0; request_ok(r) && all[i] != NULL; i++)
+	for (size_t i = 0; request_can_continue(r) && all[i] != NULL; i++)
 		get_container_image(r, all[i], images);
-	for (size_t i = 0; request_ok(r) && all[i] != NULL &&
+	for (size_t i = 0; request_can_continue(r) && all[i] != NULL &&
 			   (limit <= 0 || json_array_size(list) < (size_t)limit);
 	     i++) {
 		sw_autojson json_t *summary = NULL;
@@ -236,7 +238,7 @@ void containers_list(struct request *r)
 		if (!include_stopped && !container_is_up(all[i]))
 			continue;
 		summary = docker_container_summary(all[i], get_container_image(r, all[i], images),
-						   sw_wall_ms(), &r->view);
+						   sw_wall_ms(), &r->json_context);
 		if (passes_filters(r, all[i], summary))
 			json_array_append(list, summary);
 	}

@@ -188,14 +188,14 @@ void events_follow(struct request *r)
 							   .on_end = events_on_end,
 							   .on_timer = events_on_tick,
 							   .on_close = free_buffered_events};
-	struct events_state state = {.since_ms = request_time(r, "since"),
-				     .until_ms = request_time(r, "until")};
+	struct events_state state = {.since_ms = request_time_param(r, "since"),
+				     .until_ms = request_time_param(r, "until")};
 	Pb__ContainerEventsRequest message = PB__CONTAINER_EVENTS_REQUEST__INIT;
 	bool only_containers = filters_value(r->filters, "type", 1) == NULL &&
 			       sw_streq(filters_value(r->filters, "type", 0) ?: "", "container");
 
 	state.follow_cluster = await_is_manager(r) && !only_containers;
-	if (!request_ok(r))
+	if (!request_can_continue(r))
 		return;
 	message.include_past = *request_param(r, "since") != 0 || state.until_ms != 0;
 	/*

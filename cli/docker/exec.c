@@ -143,7 +143,7 @@ void exec_create(struct request *r)
 	e->attach_stdout = is_set_at_path(r->body, "AttachStdout");
 	e->attach_stderr = is_set_at_path(r->body, "AttachStderr");
 	e->exit_code = EXIT_CANNOT_RUN; /* until the real exit code arrives */
-	sw_rand_secret(id, sizeof id);
+	sw_rand_secure_bytes(id, sizeof id);
 	sw_hex(id, sizeof id, e->id);
 	sw_list_append(&r->dockerd->execs, &e->link);
 	r->dockerd->exec_bytes += e->memory_bytes;
@@ -164,22 +164,23 @@ void exec_inspect(struct request *r)
 			 container_id(e->start->location->task_id).text, "Running",
 			 e->running_request != NULL, "OpenStdin", e->start->input, "OpenStdout",
 			 e->attach_stdout, "OpenStderr", e->attach_stderr, "Pid", 0);
-	set_at_path(json, "ExitCode",
-		    e->started && e->running_request == NULL ? json_integer(e->exit_code)
-							     : json_null());
-	set_at_path(json, "ProcessConfig",
-		    json_pack("{sbsssoss}", "tty", e->start->tty, "entrypoint",
-			      e->start->command[0], "arguments", args, "user", e->start->user));
+	set_json_at_path(json, "ExitCode",
+			 e->started && e->running_request == NULL ? json_integer(e->exit_code)
+								  : json_null());
+	set_json_at_path(json, "ProcessConfig",
+			 json_pack("{sbsssoss}", "tty", e->start->tty, "entrypoint",
+				   e->start->command[0], "arguments", args, "user",
+				   e->start->user));
 	reply_json(r, 200, json);
 }
 
 void exec_resize(struct request *r)
 {
 	struct exec *e = find_exec(r);
-	int64_t rows = request_number(r, "h", 0), columns = request_number(r, "w", 0);
+	int64_t rows = request_int_param(r, "h", 0), columns = request_int_param(r, "w", 0);
 	Pb__ExecRequest m = PB__EXEC_REQUEST__INIT;
 
-	if (!request_ok(r))
+	if (!request_can_continue(r))
 		return;
 	m.part_case = PB__EXEC_REQUEST__PART_SIZE;
 	m.size = e->start->size;
@@ -243,7 +244,7 @@ void exec_start(struct request *r)
 
 	if (e != NULL && e->started)
 		sw_fail(&r->err, SW_EPRECOND, "exec command %s has already been started", e->id);
-	if (!request_ok(r))
+	if (!request_can_continue(r))
 		return;
 	e->started = true;
 	e->running_request = r;
@@ -269,8 +270,8 @@ static void attach_on_message(struct request *r, const ProtobufCMessage *m)
 {
 	if (r->reply_format == REPLY_NOT_STARTED)
 		reply_hijack(r, *(const protobuf_c_boolean *)r->state);
-	send_output(r, (const Pb__ExecReply *)m, request_flag(r, "stdout"),
-		    request_flag(r, "stderr"));
+	send_output(r, (const Pb__ExecReply *)m, request_bool_param(r, "stdout"),
+		    request_bool_param(r, "stderr"));
 }
 
 void exec_attach(struct request *r)
@@ -283,14 +284,14 @@ void exec_attach(struct request *r)
 	if (!find_container(r, &found))
 		return;
 	const Pb__ContainerSpec *spec = found.info->revision->task->container;
-	bool replay_logs = request_flag(r, "logs") &&
+	bool replay_logs = request_bool_param(r, "logs") &&
 			   found.info->state != PB__CONTAINER_STATE__CONTAINER_CREATED;
 
 	start.location = &found.location;
-	start.input = request_flag(r, "stdin");
-	if (!request_flag(r, "stream") || (replay_logs && !start.input)) {
+	start.input = request_bool_param(r, "stdin");
+	if (!request_bool_param(r, "stream") || (replay_logs && !start.input)) {
 		reply_hijack(r, spec->tty);
-		logs_send(r, &found, request_flag(r, "stream"));
+		logs_send(r, &found, request_bool_param(r, "stream"));
 	} else if (find_local_container(r) != NULL) {
 		r->state = sw_memdup(&spec->tty, sizeof spec->tty);
 		open_exec_stream(r, &callbacks, METHOD_ContainerAttach, &start);

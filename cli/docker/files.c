@@ -1,10 +1,10 @@
 /*
  * The /secrets and /configs endpoints. In this code, a "file" is a secret or a config. The protobuf
  * messages for the two have the same layout (see manager/control/files.c), so the handlers use the
- * secret types for both.
+ * Pb__Secret message types for both.
  *
- * The await_* functions start an RPC and return no result. When the answer arrives, the handler
- * runs again from the top, and the same call then returns the answer (see request.h).
+ * At first, a call to an await_* function only starts an RPC. When the answer arrives, the handler
+ * runs again from the top, and this time the call returns the answer (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/request.h"
@@ -28,22 +28,23 @@ static const struct file_kind *requested_kind(const struct request *r)
 }
 
 /*
- * Returns the i-th secret or config as JSON. Skips old versions, which are named NAME~ID. An update
- * leaves the old version behind, and the managers remove it later.
+ * Returns the i-th secret or config as JSON. Returns NULL if it is an old version: an update leaves
+ * the old version behind under the name NAME~ID, and the managers remove it later.
  */
-static json_t *make_file_item(struct request *r, size_t i, const void *arg)
+static json_t *nth_file_to_json(struct request *r, size_t i, const void *arg)
 {
-	const Pb__Secret *secret = (const Pb__Secret *)((const struct objects *)arg)->items[i];
+	const Pb__Secret *secret = (const Pb__Secret *)((const struct object_list *)arg)->items[i];
 
-	return strchr(secret->spec->name, '~') == NULL ? docker_object_json(&secret->base, &r->view)
-						       : NULL;
+	return strchr(secret->spec->name, '~') == NULL
+		       ? docker_object_json(&secret->base, &r->json_context)
+		       : NULL;
 }
 
 void files_list(struct request *r)
 {
-	struct objects all = await_list(r, requested_kind(r)->object_kind, 0);
+	struct object_list all = await_list(r, requested_kind(r)->object_kind, 0);
 
-	reply_list(r, all.n_items, make_file_item, &all, sizeof all);
+	reply_list(r, all.n_items, nth_file_to_json, &all, sizeof all);
 }
 
 void files_inspect(struct request *r)
@@ -52,19 +53,19 @@ void files_inspect(struct request *r)
 		await_object(r, requested_kind(r)->object_kind, r->name_in_path);
 
 	if (object != NULL)
-		reply_json(r, 200, docker_object_json(object, &r->view));
+		reply_json(r, 200, docker_object_json(object, &r->json_context));
 }
 
 void files_create(struct request *r)
 {
 	const struct file_kind *kind = requested_kind(r);
-	sw_automsg Pb__SecretCreateRequest *req = msg_new(cli_methods[kind->create].in);
+	sw_automsg Pb__SecretCreateRequest *req = msg_new(cli_methods[kind->create].request_type);
 	const Pb__IdReply *reply;
 
 	req->spec = msg_new(kind->spec_type);
-	if (docker_read_spec(r->body, &req->spec->base, &r->err) == 0 &&
+	if (docker_parse_spec(r->body, &req->spec->base, &r->err) == 0 &&
 	    (reply = await_rpc(r, kind->create, req)) != NULL)
-		reply_json(r, 201, json_pack("{ss}", "ID", sw_id(reply->id).text));
+		reply_json(r, 201, json_pack("{ss}", "ID", sw_id_format(reply->id).text));
 }
 
 /*
@@ -74,12 +75,12 @@ void files_create(struct request *r)
 void files_update(struct request *r)
 {
 	const struct file_kind *kind = requested_kind(r);
-	sw_automsg Pb__SecretUpdateRequest *req = msg_new(cli_methods[kind->update].in);
-	uint64_t version = request_object_version(r);
+	sw_automsg Pb__SecretUpdateRequest *req = msg_new(cli_methods[kind->update].request_type);
+	uint64_t version = request_get_object_version(r);
 	const Pb__Secret *current = await_object(r, kind->object_kind, r->name_in_path);
 
 	req->spec = msg_new(kind->spec_type);
-	if (current == NULL || docker_read_spec(r->body, &req->spec->base, &r->err) != 0)
+	if (current == NULL || docker_parse_spec(r->body, &req->spec->base, &r->err) != 0)
 		return;
 	if (version != current->version)
 		sw_fail(&r->err, SW_ECONFLICT, "%s has changed since it was read",
@@ -87,7 +88,7 @@ void files_update(struct request *r)
 	else if (*req->spec->name != 0 && !sw_streq(req->spec->name, current->spec->name))
 		sw_fail(&r->err, SW_EINVAL, "%s can't be renamed: create a new one",
 			current->spec->name);
-	msg_set_str(&req->ref, sw_id(current->id).text);
+	msg_set_str(&req->ref, sw_id_format(current->id).text);
 	await_rpc(r, kind->update, req);
 	reply_empty(r, 200);
 }

@@ -34,14 +34,14 @@ struct found_container {
 
 /**
  * Finds the container named in the request path. On a manager, other nodes are searched too. Also
- * sets r->view.networks, which is needed to convert the container to JSON.
+ * sets r->json_context.networks, which is needed to convert the container to JSON.
  */
 bool find_container(struct request *r, struct found_container *ret);
 /** Like find_container, but fails for a container on another node. */
 const Pb__Container *find_local_container(struct request *r);
 /**
  * Returns this node's containers as a NULL-terminated array, newest first. The caller frees the
- * array. Sets r->view.networks, like find_container.
+ * array. Sets r->json_context.networks, like find_container.
  */
 const Pb__Container **list_local_containers(struct request *r);
 
@@ -67,7 +67,7 @@ json_t *list_all_volumes(struct request *r);
  * If the request has registry credentials, stores them in the cluster so that every node can pull
  * the image.
  */
-void registry_store_request_credentials(struct request *r, const char *image);
+void registry_save_credentials_from_request(struct request *r, const char *image);
 /** Fails the request if the query parameter `platform` is not this node's platform. */
 void require_host_platform(struct request *r);
 

@@ -13,7 +13,7 @@ static const void *await_about_image(struct request *r, enum cli_method method, 
 	Pb__ImageRef req = PB__IMAGE_REF__INIT;
 	const void *reply;
 
-	if (!request_ok(r))
+	if (!request_can_continue(r))
 		return NULL;
 	req.ref = (char *)name;
 	reply = method == METHOD_ImageRemove
@@ -94,8 +94,8 @@ void images_list(struct request *r)
 	const Pb__ImageListReply *all = list_local_images(r);
 
 	if (*request_param(r, "filter") != 0) /* sent by clients older than API 1.41 */
-		set_at_path(r->filters, "reference",
-			    json_pack("[o]", text_to_json(request_param(r, "filter"))));
+		set_json_at_path(r->filters, "reference",
+				 json_pack("[o]", text_to_json(request_param(r, "filter"))));
 	if (all != NULL)
 		reply_list(r, all->n_images, make_image_item, all, sizeof *all);
 }
@@ -116,9 +116,9 @@ void images_history(struct request *r)
 		int64_t created_ms = 0;
 
 		(void)!human_parse_time(text_at_path(step, "Created"), 0, &created_ms, NULL);
-		set_at_path(step, "Created", json_integer(created_ms / 1000));
+		set_json_at_path(step, "Created", json_integer(created_ms / 1000));
 		set_text_at_path(step, "Id", i == 0 ? text_at_path(step, "ID") : "<missing>");
-		set_at_path(step, "Tags", json_null());
+		set_json_at_path(step, "Tags", json_null());
 		json_object_del(step, "ID");
 	}
 	reply_json(r, 200, list);
@@ -180,7 +180,7 @@ void images_prune(struct request *r)
 	json_t *report = json_array();
 	uint64_t reclaimed_bytes = 0;
 
-	for (size_t i = 0; request_ok(r) && i < all->n_images; i++) {
+	for (size_t i = 0; request_can_continue(r) && i < all->n_images; i++) {
 		const Pb__ImageSummary *image = all->images[i];
 		sw_autojson json_t *summary = docker_image_summary(image);
 
@@ -205,7 +205,7 @@ void images_prune_build_cache(struct request *r)
 	const Pb__ImagePruneReply *reply;
 
 	req.build_cache = true;
-	req.keep_bytes = (uint64_t)request_number(r, "keep-storage", 0);
+	req.keep_bytes = (uint64_t)request_int_param(r, "keep-storage", 0);
 	req.before_ms = cutoff_ms != INT64_MAX ? cutoff_ms : 0;
 	if ((reply = await_rpc_with_timeout(r, METHOD_ImagePrune, &req, 0 /* no timeout */)) !=
 	    NULL)

@@ -45,12 +45,13 @@ static void logs_on_line(struct request *r, const ProtobufCMessage *m)
 		sw_buf_addf(&b,
 			    "com.docker.swarm.node.id=%s,com.docker.swarm.service.id=%s,"
 			    "com.docker.swarm.task.id=%s ",
-			    sw_id(line->node_id).text, sw_id(options->service_id).text,
-			    sw_id(line->task_id).text);
+			    sw_id_format(line->node_id).text,
+			    sw_id_format(options->service_id).text,
+			    sw_id_format(line->task_id).text);
 	if (line->line.len > 0)
 		sw_buf_add(&b, line->line.data, line->line.len);
 	if (!line->partial || options->service_id != 0)
-		sw_buf_addc(&b, '\n');
+		sw_buf_add_char(&b, '\n');
 	reply_output(r, line->is_stderr, b.data, b.len);
 }
 
@@ -71,16 +72,16 @@ static struct log_options *begin_logs(struct request *r, const Pb__TaskSpec *spe
 	struct log_options *options = r->state = sw_new(struct log_options);
 	int64_t remaining_ms;
 
-	options->since_ms = request_time(r, "since");
-	options->until_ms = request_time(r, "until");
+	options->since_ms = request_time_param(r, "since");
+	options->until_ms = request_time_param(r, "until");
 	options->tail =
-		sw_streq(request_param(r, "tail"), "all") ? -1 : request_number(r, "tail", -1);
-	options->with_stdout = request_flag(r, "stdout");
-	options->with_stderr = request_flag(r, "stderr");
-	options->timestamps = request_flag(r, "timestamps");
+		sw_streq(request_param(r, "tail"), "all") ? -1 : request_int_param(r, "tail", -1);
+	options->with_stdout = request_bool_param(r, "stdout");
+	options->with_stderr = request_bool_param(r, "stderr");
+	options->timestamps = request_bool_param(r, "timestamps");
 	if (!options->with_stdout && !options->with_stderr)
 		sw_fail(&r->err, SW_EINVAL, "Bad parameters: you must choose at least one stream");
-	if (!request_ok(r))
+	if (!request_can_continue(r))
 		return NULL;
 	remaining_ms = options->until_ms - sw_wall_ms();
 	*follow &= options->until_ms == 0 || remaining_ms > 0;
@@ -99,7 +100,7 @@ static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_ve
 				bool until_task_ends)
 {
 	const struct log_options *options = r->state;
-	struct sw_id_text ref = sw_id(id);
+	struct sw_id_text ref = sw_id_format(id);
 	Pb__LogsRequest req = PB__LOGS_REQUEST__INIT;
 
 	req.ref = ref.text;
@@ -115,12 +116,12 @@ static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_ve
 static void send_service_logs(struct request *r, const Pb__Service *s, uint64_t id,
 			      uint64_t seen_version)
 {
-	bool follow = request_flag(r, "follow");
+	bool follow = request_bool_param(r, "follow");
 	struct log_options *options = begin_logs(r, s->spec->task, &follow);
 
 	if (options == NULL)
 		return;
-	options->service_id = request_flag(r, "details") ? s->id : 0;
+	options->service_id = request_bool_param(r, "details") ? s->id : 0;
 	stream_from_manager(r, id, seen_version, follow, false /* until_task_ends */);
 }
 
@@ -135,7 +136,7 @@ void logs_stream_service(struct request *r)
 void logs_stream_task(struct request *r)
 {
 	const Pb__Task *t = await_object(r, PB__KIND__KIND_TASK, r->name_in_path);
-	const Pb__Service *s = t != NULL ? find_service(r, sw_id(t->service_id).text) : NULL;
+	const Pb__Service *s = t != NULL ? find_service(r, sw_id_format(t->service_id).text) : NULL;
 
 	if (s != NULL)
 		send_service_logs(r, s, t->id, t->version);
@@ -167,5 +168,5 @@ void logs_stream_container(struct request *r)
 	struct found_container found;
 
 	if (find_container(r, &found))
-		logs_send(r, &found, request_flag(r, "follow"));
+		logs_send(r, &found, request_bool_param(r, "follow"));
 }

@@ -15,7 +15,7 @@ static json_t *networks_by_name(struct request *r)
 	const Pb__InfoReply *host = await_host_info(r, false /* with_description */);
 	Pb__ContainersRequest req = PB__CONTAINERS_REQUEST__INIT;
 	const Pb__ContainersReply *page;
-	struct objects list = {0};
+	struct object_list list = {0};
 	json_t *all;
 
 	if (host == NULL)
@@ -24,13 +24,14 @@ static json_t *networks_by_name(struct request *r)
 	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER)
 		list = await_list(r, PB__KIND__KIND_NETWORK, 0);
 	else if ((page = await_rpc(r, METHOD_Containers, &req)) != NULL)
-		list = (struct objects){(ProtobufCMessage **)page->networks, page->n_networks};
+		list = (struct object_list){(ProtobufCMessage **)page->networks, page->n_networks};
 	all = docker_predefined_networks(host->in_cluster);
 	for (size_t i = 0; i < list.n_items; i++) {
 		const Pb__Network *n = (const Pb__Network *)list.items[i];
 
 		if (!n->retired) /* "retired" means no longer part of its stack */
-			json_object_set_new(all, n->spec->name, docker_network_json(n, &r->view));
+			json_object_set_new(all, n->spec->name,
+					    docker_network_json(n, &r->json_context));
 	}
 	return all;
 }
@@ -48,7 +49,7 @@ static json_t *find_network(struct request *r)
 	const char *name;
 	unsigned n_matches = 0;
 
-	if (!request_ok(r))
+	if (!request_can_continue(r))
 		return NULL;
 	if (found != NULL)
 		return json_incref(found);
@@ -87,8 +88,8 @@ void networks_inspect(struct request *r)
 	sw_autojson json_t *network = find_network(r);
 	sw_autofree const Pb__Container **containers = list_local_containers(r);
 
-	for (size_t i = 0; request_ok(r) && containers[i] != NULL; i++)
-		docker_network_add_container(network, containers[i], &r->view);
+	for (size_t i = 0; request_can_continue(r) && containers[i] != NULL; i++)
+		docker_network_add_container(network, containers[i], &r->json_context);
 	reply_json(r, 200, take_ptr(&network));
 }
 
@@ -99,13 +100,13 @@ void networks_create(struct request *r)
 	const Pb__IdReply *reply;
 
 	req->spec = msg_new(&pb__network_spec__descriptor);
-	if (docker_read_spec(r->body, &req->spec->base, &r->err) == 0 &&
+	if (docker_parse_spec(r->body, &req->spec->base, &r->err) == 0 &&
 	    json_object_get(predefined, req->spec->name) != NULL)
 		sw_fail(&r->err, SW_EDENIED, "%s is a pre-defined network and cannot be created",
 			req->spec->name);
 	if ((reply = await_rpc(r, METHOD_NetworkCreate, req)) != NULL)
 		reply_json(r, 201,
-			   json_pack("{ssss}", "Id", sw_id(reply->id).text, "Warning",
+			   json_pack("{ssss}", "Id", sw_id_format(reply->id).text, "Warning",
 				     req->spec->enable_ipv6 ? "containers get IPv4 addresses only"
 							    : ""));
 }
@@ -128,16 +129,16 @@ void networks_remove(struct request *r)
 void networks_prune(struct request *r)
 {
 	int64_t cutoff_ms = prune_cutoff_ms(r);
-	struct objects all = await_is_manager(r) ? await_list(r, PB__KIND__KIND_NETWORK, 0)
-						 : (struct objects){0};
+	struct object_list all = await_is_manager(r) ? await_list(r, PB__KIND__KIND_NETWORK, 0)
+						     : (struct object_list){0};
 	json_t *deleted = json_array();
 
-	for (size_t i = 0; i < all.n_items && request_ok(r); i++) {
+	for (size_t i = 0; i < all.n_items && request_can_continue(r); i++) {
 		const Pb__Network *n = (const Pb__Network *)all.items[i];
-		sw_autojson json_t *network = docker_network_json(n, &r->view);
+		sw_autojson json_t *network = docker_network_json(n, &r->json_context);
 
 		if (!n->retired && n->created_ms < cutoff_ms && request_filters_match(r, network) &&
-		    await_rpc_by_ref(r, METHOD_NetworkRemove, sw_id(n->id).text) != NULL)
+		    await_rpc_by_ref(r, METHOD_NetworkRemove, sw_id_format(n->id).text) != NULL)
 			json_array_append_new(deleted, json_string(n->spec->name));
 		request_ignore_error(r, SW_EPRECOND);
 		request_ignore_error(r, SW_ENOTFOUND);

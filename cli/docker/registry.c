@@ -33,9 +33,9 @@ void registry_login(struct request *r)
  * login per registry, so storing invalid credentials would break every service that pulls from that
  * registry.
  */
-void registry_store_request_credentials(struct request *r, const char *image)
+void registry_save_credentials_from_request(struct request *r, const char *image)
 {
-	sw_autofree char *auth = request_auth(r), *host = image_registry_host(image);
+	sw_autofree char *auth = request_get_credentials(r), *host = image_registry_host(image);
 	Pb__RegistrySetRequest req = PB__REGISTRY_SET_REQUEST__INIT;
 	Pb__RegistrySpec spec = PB__REGISTRY_SPEC__INIT;
 
@@ -60,7 +60,7 @@ void registry_store_request_credentials(struct request *r, const char *image)
  */
 void registry_resolve(struct request *r)
 {
-	sw_autofree char *auth = request_auth(r);
+	sw_autofree char *auth = request_get_credentials(r);
 	Pb__ImageResolveRequest req = PB__IMAGE_RESOLVE_REQUEST__INIT;
 	Pb__ImageToResolve image = PB__IMAGE_TO_RESOLVE__INIT;
 	const Pb__ImageResolveReply *reply;
@@ -126,13 +126,13 @@ static void pull_image(struct request *r)
 {
 	static const struct request_callbacks callbacks = {.on_message = pull_on_message};
 	sw_autofree char *name = image_with_tag(r, request_param(r, "fromImage")),
-			 *auth = request_auth(r);
+			 *auth = request_get_credentials(r);
 	sw_autojson json_t *previous = find_image(r, name);
 	Pb__ImagePullRequest req = PB__IMAGE_PULL_REQUEST__INIT;
 
 	request_ignore_error(r, SW_ENOTFOUND);
 	require_host_platform(r);
-	if (!request_ok(r))
+	if (!request_can_continue(r))
 		return;
 	req.reference = name;
 	req.auth = auth;
@@ -179,7 +179,8 @@ static void push_on_message(struct request *r, const ProtobufCMessage *m)
 void registry_push(struct request *r)
 {
 	static const struct request_callbacks callbacks = {.on_message = push_on_message};
-	sw_autofree char *name = image_with_tag(r, r->name_in_path), *auth = request_auth(r);
+	sw_autofree char *name = image_with_tag(r, r->name_in_path),
+			 *auth = request_get_credentials(r);
 	sw_autojson json_t *image = find_image(r, name);
 	Pb__ImagePushRequest req = PB__IMAGE_PUSH_REQUEST__INIT;
 

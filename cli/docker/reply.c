@@ -11,8 +11,10 @@
 
 /* The first byte of a frame's header in Docker's multiplexed output. */
 enum { FRAME_STDOUT = 1, FRAME_STDERR, FRAME_ERROR };
-enum { MULTIPLEXED_API_MINOR = 42 }; /* API 1.42 added a content type for framed output */
-enum { ITEMS_PER_BATCH = 1000 };     /* list items written before yielding to other clients */
+/* API 1.42 added a content type for multiplexed output. */
+enum { FIRST_API_MINOR_WITH_MULTIPLEXED_TYPE = 42 };
+/* A long list is written in batches, so that other clients can be served in between. */
+enum { ITEMS_PER_BATCH = 1000 };
 /*
  * If a client stops reading a list for this long, we disconnect it so that the list can be freed.
  */
@@ -43,7 +45,7 @@ void reply_json(struct request *r, int status, json_t *owned_json)
 {
 	sw_autofree char *text = encode_json(owned_json, r->read_only, "", "\n");
 
-	if (!request_ok(r))
+	if (!request_can_continue(r))
 		return;
 	r->finished = true;
 	http_reply(r->http, status, JSON_CONTENT_TYPE, text, strlen(text));
@@ -51,7 +53,7 @@ void reply_json(struct request *r, int status, json_t *owned_json)
 
 void reply_empty(struct request *r, int status)
 {
-	if (!request_ok(r))
+	if (!request_can_continue(r))
 		return;
 	r->finished = true;
 	http_reply(r->http, status, NULL, "", 0);
@@ -77,7 +79,8 @@ static int http_status_for(const struct request *r, int code)
 
 static const char *content_type(const struct request *r)
 {
-	if (r->reply_format == REPLY_FRAMES && r->api_minor >= MULTIPLEXED_API_MINOR)
+	if (r->reply_format == REPLY_FRAMES &&
+	    r->api_minor >= FIRST_API_MINOR_WITH_MULTIPLEXED_TYPE)
 		return "application/vnd.docker.multiplexed-stream";
 	if (r->reply_format == REPLY_FRAMES || r->reply_format == REPLY_TERMINAL)
 		return "application/vnd.docker.raw-stream";
@@ -104,7 +107,7 @@ void reply_hijack(struct request *r, bool tty)
 void reply_bytes(struct request *r, const void *p, size_t n)
 {
 	if (!r->finished)
-		r->output_full = !http_write(r->http, p, n);
+		r->output_is_full = !http_write(r->http, p, n);
 }
 
 /* Each line is sent as one HTTP chunk, because docker-py parses each chunk on its own. */
@@ -184,7 +187,8 @@ static void list_write_batch(struct request *r)
 {
 	struct list_writer *l = r->state;
 
-	for (int i = 0; i < ITEMS_PER_BATCH && l->next_index < l->n_items && !r->output_full; i++) {
+	for (int i = 0; i < ITEMS_PER_BATCH && l->next_index < l->n_items && !r->output_is_full;
+	     i++) {
 		sw_autojson json_t *j = l->make_item(r, l->next_index++, l->arg);
 		sw_autofree char *text = NULL;
 
@@ -197,13 +201,13 @@ static void list_write_batch(struct request *r)
 		reply_bytes(r, "]\n", 2);
 		reply_end(r, NULL);
 	} else {
-		sw_timer_set(&r->timer, r->output_full ? STALL_TIMEOUT_MS : 1);
+		sw_timer_set(&r->timer, r->output_is_full ? STALL_TIMEOUT_MS : 1);
 	}
 }
 
 static void list_on_timer(struct request *r)
 {
-	if (r->output_full)
+	if (r->output_is_full)
 		reply_end(r, &(struct sw_error){.code = SW_ETIMEOUT});
 	else
 		list_write_batch(r);
@@ -217,7 +221,7 @@ void reply_list(struct request *r, size_t n,
 							   .on_timer = list_on_timer};
 	struct list_writer *l;
 
-	if (!request_ok(r))
+	if (!request_can_continue(r))
 		return;
 	r->callbacks = &callbacks;
 	r->state = l = sw_alloc(sizeof *l + arg_size);

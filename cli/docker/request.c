@@ -32,20 +32,20 @@ char *request_param(const struct request *r, const char *name)
 	return (char *)(http_query(r->http, name) ?: "");
 }
 
-bool request_flag(const struct request *r, const char *name)
+bool request_bool_param(const struct request *r, const char *name)
 {
 	return query_parse_flag(request_param(r, name));
 }
 
 static void reject_parameter(struct request *r, const char *name, const char *expected)
 {
-	if (request_ok(r))
+	if (request_can_continue(r))
 		sw_fail(&r->err, SW_EINVAL,
 			"invalid value for \"%s\": expected %s, found \"%.40s\"", name, expected,
 			request_param(r, name));
 }
 
-int64_t request_number(struct request *r, const char *name, int64_t fallback)
+int64_t request_int_param(struct request *r, const char *name, int64_t fallback)
 {
 	const char *text = request_param(r, name);
 	int64_t n = fallback;
@@ -55,7 +55,7 @@ int64_t request_number(struct request *r, const char *name, int64_t fallback)
 	return n;
 }
 
-int64_t request_time(struct request *r, const char *name)
+int64_t request_time_param(struct request *r, const char *name)
 {
 	int64_t ms = 0;
 
@@ -64,20 +64,20 @@ int64_t request_time(struct request *r, const char *name)
 	return ms;
 }
 
-uint64_t request_object_version(struct request *r)
+uint64_t request_get_object_version(struct request *r)
 {
-	int64_t version = request_number(r, "version", 0);
+	int64_t version = request_int_param(r, "version", 0);
 
 	if (version <= 0)
 		reject_parameter(r, "version", "the Version.Index of the object");
 	return (uint64_t)version;
 }
 
-char *request_auth(struct request *r)
+char *request_get_credentials(struct request *r)
 {
 	char *auth = NULL;
 
-	if (!request_ok(r) ||
+	if (!request_can_continue(r) ||
 	    query_parse_registry_auth(http_header(r->http, "X-Registry-Auth"), &auth, &r->err) != 0)
 		return sw_strdup("");
 	return auth;
@@ -97,7 +97,7 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 
 	if (!r->finished && r->callbacks->on_message != NULL)
 		r->callbacks->on_message(r, m);
-	if (r->output_full)
+	if (r->output_is_full)
 		rpc_stream_pause(s, true);
 }
 
@@ -179,10 +179,10 @@ void request_run(struct request *r)
 	r->next_answer_index = 0;
 	r->is_waiting = false;
 	r->err.code = 0;
-	r->view = (struct docker_view){0};
+	r->json_context = (struct docker_view){0};
 	if ((r->route->flags & ROUTE_MANAGER_ONLY) != 0)
 		require_manager(r);
-	if (request_ok(r))
+	if (request_can_continue(r))
 		r->route->handle(r);
 	if (!r->is_waiting && r->err.code != 0)
 		reply_end(r, &r->err);
@@ -243,7 +243,7 @@ static void request_on_writable(struct http_request *http, void *arg)
 	struct request *r = arg;
 
 	(void)http;
-	r->output_full = false;
+	r->output_is_full = false;
 	for (int i = 0; i < REQUEST_STREAMS_MAX; i++)
 		if (r->streams[i] != NULL)
 			rpc_stream_pause(r->streams[i], false);
@@ -275,7 +275,7 @@ static void request_on_end(struct http_request *http, void *arg)
 	free(r->state);
 	free(r->name_in_path);
 	sw_timer_close(&r->timer);
-	sw_refcount_when_zero(&r->refcount, request_free);
+	sw_refcount_call_when_zero(&r->refcount, request_free);
 }
 
 void dockerd_serve(struct dockerd *d, struct http_request *http, bool read_only)

@@ -7,10 +7,10 @@
  * returns. When the answer arrives, the handler runs again from the top, and every await_* call
  * that it made before returns its stored answer, so no call is made twice.
  *
- *  *	const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, r->name_in_path);
+ *     const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, r->name_in_path);
  *
- *  *	if (n != NULL)
- *  *		reply_json(r, 200, docker_node_json(n, &r->view));
+ *     if (n != NULL)
+ *         reply_json(r, 200, docker_node_json(n, &r->json_context));
  *
  * For this to work, a handler must make the same calls in the same order on every run. Apart from
  * these calls, it must have no side effects before its last await_* call. While a request is
@@ -45,7 +45,7 @@ enum reply_format {
 
 /**
  * Callbacks for a request that continues after its handler's last run. Any of them may be NULL.
- * Only on_close is called after the response has ended.
+ * Once the response has ended, no callback other than on_close is called.
  */
 struct request_callbacks {
 	/** Called for each message that arrives on a stream from stream_open. */
@@ -81,7 +81,7 @@ struct request {
 	bool read_only;     /* arrived on the socket for read-only clients */
 	uint64_t start_ms;  /* when the request arrived, on the event loop's clock */
 	int64_t start_wall_ms;
-	struct docker_view view; /* related objects needed for conversions to and from JSON */
+	struct docker_view json_context; /* related objects needed to convert to and from JSON */
 	struct sw_error err;
 
 	const struct request_callbacks *callbacks;
@@ -89,7 +89,7 @@ struct request {
 	struct rpc_stream *streams[REQUEST_STREAMS_MAX];
 	struct sw_timer timer;
 	enum reply_format reply_format;
-	bool output_full; /* the output buffer is full because the client reads slowly */
+	bool output_is_full; /* the output buffer is full because the client reads slowly */
 
 	/* Private to request.c, await.c and reply.c. */
 	struct rpc_answer **answers;
@@ -106,7 +106,7 @@ struct request {
  * Whether the handler may continue: the request is not waiting, and has neither finished nor
  * failed.
  */
-static inline bool request_ok(const struct request *r)
+static inline bool request_can_continue(const struct request *r)
 {
 	return !r->is_waiting && !r->finished && r->err.code == 0;
 }
@@ -115,18 +115,18 @@ static inline bool request_ok(const struct request *r)
 bool request_ignore_error(struct request *r, int code);
 /** Returns a query parameter; "" if it is absent. */
 char *request_param(const struct request *r, const char *name);
-bool request_flag(const struct request *r, const char *name);
+bool request_bool_param(const struct request *r, const char *name);
 /** Returns a numeric query parameter. An invalid value fails the request. */
-int64_t request_number(struct request *r, const char *name, int64_t fallback);
-/** Like request_number, for a time. Returns milliseconds since 1970; 0 if it is absent. */
-int64_t request_time(struct request *r, const char *name);
+int64_t request_int_param(struct request *r, const char *name, int64_t fallback);
+/** Like request_int_param, for a time. Returns milliseconds since 1970; 0 if it is absent. */
+int64_t request_time_param(struct request *r, const char *name);
 /**
  * Returns the required parameter `version`: the version of the object that the client has read
  * and wants to update.
  */
-uint64_t request_object_version(struct request *r);
+uint64_t request_get_object_version(struct request *r);
 /** Returns the credentials in X-Registry-Auth, or "". The caller frees the result. */
-char *request_auth(struct request *r);
+char *request_get_credentials(struct request *r);
 /** Whether the object passes the route's filters. */
 bool request_filters_match(const struct request *r, const json_t *object);
 /** Runs the handler. */
@@ -170,10 +170,10 @@ void request_retry_in(struct request *r, uint64_t delay_ms);
 void request_poll_for(struct request *r, const char *awaited);
 
 /**
- * Returns all objects of a kind or, if `service_id` is not 0, those of that service. In the cases
- * where await_* call would return NULL, the list is empty.
+ * Returns all objects of a kind or, if `service_id` is not 0, those of that service. Where the
+ * other await_* functions would return NULL, this one returns an empty list.
  */
-struct objects await_list(struct request *r, Pb__Kind kind, uint64_t service_id);
+struct object_list await_list(struct request *r, Pb__Kind kind, uint64_t service_id);
 const void *await_object(struct request *r, Pb__Kind kind, const char *ref);
 const Pb__ClusterReply *await_cluster(struct request *r);
 /** Asks the agent about this node. `with_description` adds details such as its platform. */

@@ -180,7 +180,7 @@ static const struct route routes[] = {
 	{"GET", "/containers/*/json", containers_inspect},
 	{"GET", "/containers/*/logs", logs_stream_container},
 	{"GET", "/containers/*/stats", stats_send_usage, ROUTE_PRECONDITION_409},
-	{"GET", "/containers/*/top", stats_top, ROUTE_PRECONDITION_409},
+	{"GET", "/containers/*/top", stats_list_processes, ROUTE_PRECONDITION_409},
 	{"GET", "/containers/*/archive", archive_get, ROUTE_SENSITIVE | ROUTE_PRECONDITION_409},
 	{"PUT", "/containers/*/archive", archive_put, ROUTE_PRECONDITION_409},
 	{"POST", "/containers/create", containers_create, MANAGER_ONLY_WITH_BODY},
@@ -202,7 +202,8 @@ static const struct route routes[] = {
 	{"POST", "/containers/*/unpause",
 	 .refusal_hint = "use docker start, or docker kill --signal CONT"},
 	{"POST", "/containers/*/rename",
-	 .refusal_hint = "remove and recreate the container (with Compose, run down and then up)"},
+	 .refusal_hint =
+		 "remove and recreate the container (e.g. docker compose down and then up)"},
 	{"POST", "/containers/*/update",
 	 .refusal_hint = "use docker service update, or recreate the container"},
 	{NULL, "/containers/*/checkpoints",

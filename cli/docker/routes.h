@@ -54,4 +54,4 @@ route_handler containers_create, containers_start, containers_stop, containers_r
 	containers_kill, containers_resize, containers_wait, containers_remove, containers_prune;
 route_handler exec_create, exec_start, exec_resize, exec_inspect, exec_attach;
 route_handler archive_get, archive_put;
-route_handler stats_send_usage, stats_top;
+route_handler stats_send_usage, stats_list_processes;

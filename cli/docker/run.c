@@ -36,14 +36,15 @@ static void report_create_error(struct request *r, const char *reason)
  */
 static const Pb__Task *await_container_creation(struct request *r, uint64_t service_id)
 {
-	struct objects tasks = await_list(r, PB__KIND__KIND_TASK, service_id);
+	struct object_list tasks = await_list(r, PB__KIND__KIND_TASK, service_id);
 	const Pb__Task *t = tasks.n_items > 0 ? (const Pb__Task *)tasks.items[0] : NULL;
 
-	if (!request_ok(r))
+	if (!request_can_continue(r))
 		return NULL;
 	if (t != NULL &&
 	    (task_has_ended(t) || (t->state == PB__TASK_STATE__TASK_PENDING && *t->message != 0))) {
-		if (await_rpc_by_ref(r, METHOD_ServiceRemove, sw_id(service_id).text) != NULL)
+		if (await_rpc_by_ref(r, METHOD_ServiceRemove, sw_id_format(service_id).text) !=
+		    NULL)
 			report_create_error(r, t->message);
 	} else if (t == NULL || t->state < PB__TASK_STATE__TASK_READY) {
 		request_poll_for(
@@ -51,7 +52,7 @@ static const Pb__Task *await_container_creation(struct request *r, uint64_t serv
 			"the container to be created: find its service with swarmctl service ls, "
 			"then run swarmctl explain");
 	}
-	return request_ok(r) ? t : NULL;
+	return request_can_continue(r) ? t : NULL;
 }
 
 void containers_create(struct request *r)
@@ -82,7 +83,7 @@ void containers_create(struct request *r)
 	require_host_platform(r);
 	image = find_image(r, image_name); /* a 404 makes the client pull the image */
 	if ((host = await_host_info(r, false /* with_description */)) == NULL ||
-	    docker_read_container(
+	    docker_parse_container(
 		    r->body, &(struct docker_create_context){name, image, host->node_id, warnings},
 		    &req->spec, &r->err) != 0)
 		return;
@@ -115,7 +116,7 @@ static Pb__ContainerActRequest make_action_request(const Pb__Container *c, Pb__C
 static void act_on_container(struct request *r, Pb__ContainerVerb verb)
 {
 	Pb__ContainerActRequest req = make_action_request(find_local_container(r), verb);
-	int64_t grace_s = request_number(r, "t", 0);
+	int64_t grace_s = request_int_param(r, "t", 0);
 
 	req.signal = request_param(r, "signal");
 	/*
@@ -155,8 +156,8 @@ void containers_resize(struct request *r)
 		make_action_request(find_local_container(r), PB__CONTAINER_VERB__VERB_RESIZE);
 	Pb__TerminalSize size = PB__TERMINAL_SIZE__INIT;
 
-	size.rows = (uint32_t)request_number(r, "h", 0);
-	size.columns = (uint32_t)request_number(r, "w", 0);
+	size.rows = (uint32_t)request_int_param(r, "h", 0);
+	size.columns = (uint32_t)request_int_param(r, "w", 0);
 	req.size = &size;
 	await_rpc(r, METHOD_ContainerAct, &req);
 	reply_empty(r, 200);
@@ -201,7 +202,7 @@ void containers_wait(struct request *r)
 		sw_fail(&r->err, SW_EINVAL,
 			"invalid condition \"%.40s\": expected not-running, next-exit or removed",
 			condition);
-	if (request_ok(r))
+	if (request_can_continue(r))
 		stream_open(r, &callbacks, METHOD_ContainerAct, &req);
 }
 
@@ -216,7 +217,7 @@ static void act_unless_stopped_or_gone(struct request *r, const Pb__Container *c
 {
 	Pb__ContainerActRequest req = make_action_request(c, verb);
 
-	if (!request_ok(r))
+	if (!request_can_continue(r))
 		return;
 	await_rpc_with_timeout(r, METHOD_ContainerAct, &req, 0 /* no timeout */);
 	request_ignore_error(r, SW_EPRECOND);
@@ -229,9 +230,9 @@ static void act_unless_stopped_or_gone(struct request *r, const Pb__Container *c
  */
 static void remove_standalone(struct request *r, const Pb__Container *c)
 {
-	struct sw_id_text service_id = sw_id(c->assignment->task->service_id);
+	struct sw_id_text service_id = sw_id_format(c->assignment->task->service_id);
 
-	if (!await_is_manager(r) && request_ok(r))
+	if (!await_is_manager(r) && request_can_continue(r))
 		sw_fail(&r->err, SW_EUNAVAIL,
 			"This node is not a swarm manager. To remove the container, "
 			"run this on a manager: swarmctl service rm %s",
@@ -256,7 +257,7 @@ void containers_remove(struct request *r)
 			"cannot remove container \"%s\": it belongs to service %s. Use docker "
 			"service update --force to replace it; old tasks are removed automatically",
 			r->name_in_path, c->assignment->service_name);
-	else if (container_is_up(c) && !request_flag(r, "force"))
+	else if (container_is_up(c) && !request_bool_param(r, "force"))
 		sw_fail(&r->err, SW_EPRECOND,
 			"cannot remove container \"%s\": container is running: "
 			"stop the container before removing or force remove",
@@ -276,7 +277,7 @@ void containers_prune(struct request *r)
 	sw_autofree const Pb__Container **all = list_local_containers(r);
 	json_t *deleted = json_array();
 
-	for (size_t i = 0; request_ok(r) && all[i] != NULL; i++) {
+	for (size_t i = 0; request_can_continue(r) && all[i] != NULL; i++) {
 		const Pb__TaskSpec *spec = all[i]->revision->task;
 		sw_autojson json_t *labels =
 			cli_labels_to_json(spec->container->labels, spec->container->n_labels);

@@ -4,7 +4,7 @@
  * converge.
  *
  * The await_* functions start an RPC and return no result. When the answer arrives, the handler
- * runs again from the top, and the same call then returns the answer (see request.h).
+ * runs again from the top, and this time the await_* call returns the answer (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -23,16 +23,16 @@ const Pb__Service *find_service(struct request *r, const char *ref)
 
 	if (r->err.code == SW_ENOTFOUND || (s != NULL && !service_is_visible(s)))
 		sw_fail(&r->err, SW_ENOTFOUND, "service %s not found", ref);
-	return request_ok(r) ? s : NULL;
+	return request_can_continue(r) ? s : NULL;
 }
 
 struct object_lists {
-	struct objects services, tasks, nodes;
+	struct object_list services, tasks, nodes;
 };
 
 /*
- * Applies the filters that services and tasks share. For a task, the label filter tests the labels
- * of its service.
+ * Applies the filters that services and tasks share. For a task, the label filter is applied to the
+ * labels of its service.
  */
 static bool passes_common_filters(const struct request *r, const Pb__Service *s, uint64_t id,
 				  const char *name)
@@ -43,7 +43,7 @@ static bool passes_common_filters(const struct request *r, const Pb__Service *s,
 			: NULL;
 
 	return filters_allow_labels(r->filters, "label", labels) &&
-	       filters_allow(r->filters, "id", FILTER_PREFIX, sw_id(id).text) &&
+	       filters_allow(r->filters, "id", FILTER_PREFIX, sw_id_format(id).text) &&
 	       filters_allow(r->filters, "name", FILTER_PREFIX, name) &&
 	       filters_allow(r->filters, "runtime", FILTER_EQUAL, "container");
 }
@@ -64,10 +64,10 @@ static int compare_by_service(const void *a, const void *b)
 }
 
 /* Counts the service's tasks. `tasks` must be sorted by service ID. */
-static json_t *service_status_json(const Pb__Service *s, const struct objects *tasks)
+static json_t *service_status_json(const Pb__Service *s, const struct object_list *tasks)
 {
 	uint64_t n_running, n_desired, n_completed = 0, n_total;
-	struct objects service_tasks = {0};
+	struct object_list service_tasks = {0};
 	size_t first = 0;
 
 	/* A binary search finds the service's first task. */
@@ -101,9 +101,9 @@ static json_t *make_service_item(struct request *r, size_t i, const void *arg)
 	    !filters_allow(r->filters, "mode", FILTER_EQUAL,
 			   docker_enum_name(modes, s->spec->mode)))
 		return NULL;
-	j = docker_service_json(s, &r->view);
-	if (request_flag(r, "status"))
-		set_at_path(j, "ServiceStatus", service_status_json(s, &lists->tasks));
+	j = docker_service_json(s, &r->json_context);
+	if (request_bool_param(r, "status"))
+		set_json_at_path(j, "ServiceStatus", service_status_json(s, &lists->tasks));
 	return j;
 }
 
@@ -111,8 +111,8 @@ void services_list(struct request *r)
 {
 	struct object_lists lists = {.services = await_list(r, PB__KIND__KIND_SERVICE, 0)};
 
-	r->view.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
-	if (request_flag(r, "status"))
+	r->json_context.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
+	if (request_bool_param(r, "status"))
 		lists.tasks = await_list(r, PB__KIND__KIND_TASK, 0);
 	if (lists.tasks.n_items > 1)
 		qsort(lists.tasks.items, lists.tasks.n_items, sizeof *lists.tasks.items,
@@ -124,9 +124,9 @@ void services_inspect(struct request *r)
 {
 	const Pb__Service *s = find_service(r, r->name_in_path);
 
-	r->view.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
-	if (request_ok(r))
-		reply_json(r, 200, docker_service_json(s, &r->view));
+	r->json_context.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
+	if (request_can_continue(r))
+		reply_json(r, 200, docker_service_json(s, &r->json_context));
 }
 
 static void reply_id_and_warnings(struct request *r, int status, const Pb__IdReply *reply)
@@ -139,18 +139,18 @@ static void reply_id_and_warnings(struct request *r, int status, const Pb__IdRep
 	for (size_t i = 0; i < reply->n_warnings; i++)
 		json_array_append_new(warnings, text_to_json(reply->warnings[i]));
 	reply_json(r, status,
-		   json_pack("{ssso}", "ID", sw_id(reply->id).text, "Warnings", warnings));
+		   json_pack("{ssso}", "ID", sw_id_format(reply->id).text, "Warnings", warnings));
 }
 
 void services_create(struct request *r)
 {
 	sw_automsg Pb__ServiceCreateRequest *req = msg_new(&pb__service_create_request__descriptor);
 
-	if (docker_read_service(r->body, NULL, &r->view, &req->spec, &r->err) != 0)
+	if (docker_parse_service(r->body, NULL, &r->json_context, &req->spec, &r->err) != 0)
 		return;
 	if (*req->spec->name == 0)
 		req->spec->name = cli_generate_name(req->spec->task->container->image);
-	registry_store_request_credentials(r, req->spec->task->container->image);
+	registry_save_credentials_from_request(r, req->spec->task->container->image);
 	reply_id_and_warnings(r, 201, await_rpc(r, METHOD_ServiceCreate, req));
 }
 
@@ -159,15 +159,15 @@ void services_update(struct request *r)
 	sw_automsg Pb__ServiceUpdateRequest *req = msg_new(&pb__service_update_request__descriptor);
 	const Pb__Service *s = find_service(r, r->name_in_path);
 
-	req->version = request_object_version(r);
+	req->version = request_get_object_version(r);
 	req->rollback = sw_streq(request_param(r, "rollback"), "previous");
-	r->view.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
-	if (!request_ok(r))
+	r->json_context.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
+	if (!request_can_continue(r))
 		return;
 	req->id = s->id;
 	if (!req->rollback &&
-	    docker_read_service(r->body, s->spec, &r->view, &req->spec, &r->err) == 0)
-		registry_store_request_credentials(r, req->spec->task->container->image);
+	    docker_parse_service(r->body, s->spec, &r->json_context, &req->spec, &r->err) == 0)
+		registry_save_credentials_from_request(r, req->spec->task->container->image);
 	reply_id_and_warnings(r, 200, await_rpc(r, METHOD_ServiceUpdate, req));
 }
 
@@ -176,7 +176,7 @@ void services_remove(struct request *r)
 	const Pb__Service *s = find_service(r, r->name_in_path);
 
 	if (s != NULL)
-		await_rpc_by_ref(r, METHOD_ServiceRemove, sw_id(s->id).text);
+		await_rpc_by_ref(r, METHOD_ServiceRemove, sw_id_format(s->id).text);
 	reply_empty(r, 200);
 }
 
@@ -189,12 +189,12 @@ void services_remove(struct request *r)
 static bool matches_ref_filter(const struct request *r, const char *key, uint64_t id,
 			       const char *name)
 {
-	enum { SHORT_ID_LEN = 12 }; /* a shorter value could be a name, not an ID */
+	enum { SHORT_ID_LEN = 12 }; /* shorter values are matched only against the name */
 	size_t i = 0;
 
 	for (const char *ref; (ref = filters_value(r->filters, key, i)) != NULL; i++)
-		if (sw_streq(ref, name) ||
-		    (strlen(ref) >= SHORT_ID_LEN && sw_skip_prefix(sw_id(id).text, ref) != NULL))
+		if (sw_streq(ref, name) || (strlen(ref) >= SHORT_ID_LEN &&
+					    sw_skip_prefix(sw_id_format(id).text, ref) != NULL))
 			return true;
 	return i == 0;
 }
@@ -205,7 +205,7 @@ static bool matches_ref_filter(const struct request *r, const char *key, uint64_
  */
 static uint64_t revision_family_id(const struct request *r, uint64_t revision_id)
 {
-	const Pb__Revision *found = cli_find_by_id(&r->view.revisions, revision_id);
+	const Pb__Revision *found = cli_find_by_id(&r->json_context.revisions, revision_id);
 
 	return found != NULL && found->family_id != 0 ? found->family_id : revision_id;
 }
@@ -223,11 +223,12 @@ static json_t *make_task_item(struct request *r, size_t i, const void *arg)
 	 * and later disappears, `docker stack rm --detach=false` hangs.
 	 */
 	if (s == NULL || s->spec->task->standalone != NULL || (s->removing && task_has_ended(t)) ||
-	    cli_find_by_id(&r->view.revisions, t->revision_id) == NULL)
+	    cli_find_by_id(&r->json_context.revisions, t->revision_id) == NULL)
 		return NULL;
-	name = t->slot != 0 ? sw_asprintf("%s.%u.%s", s->spec->name, t->slot, sw_id(t->id).text)
-			    : sw_asprintf("%s.%s.%s", s->spec->name, sw_id(t->node_id).text,
-					  sw_id(t->id).text);
+	name = t->slot != 0
+		       ? sw_asprintf("%s.%u.%s", s->spec->name, t->slot, sw_id_format(t->id).text)
+		       : sw_asprintf("%s.%s.%s", s->spec->name, sw_id_format(t->node_id).text,
+				     sw_id_format(t->id).text);
 	/* If only one service is listed, it is already known to match the `service` filter. */
 	if (!passes_common_filters(r, s, t->id, name) ||
 	    (lists->services.n_items > 1 &&
@@ -236,12 +237,12 @@ static json_t *make_task_item(struct request *r, size_t i, const void *arg)
 				n != NULL && n->description != NULL ? n->description->hostname
 								    : "") ||
 	    !filters_allow(r->filters, "desired-state", FILTER_EQUAL,
-			   task_state_of(t->desired)->name) ||
+			   task_state_info(t->desired)->name) ||
 	    !filters_allow_flag(r->filters, "_up-to-date",
 				revision_family_id(r, t->revision_id) ==
 					revision_family_id(r, s->revision_id)))
 		return NULL;
-	return docker_task_json(t, &r->view);
+	return docker_task_json(t, &r->json_context);
 }
 
 void tasks_list(struct request *r)
@@ -250,8 +251,8 @@ void tasks_list(struct request *r)
 	struct object_lists lists = {0};
 	size_t n_refs = 0;
 
-	for (const char *ref;
-	     request_ok(r) && (ref = filters_value(r->filters, "service", n_refs)) != NULL;
+	for (const char *ref; request_can_continue(r) &&
+			      (ref = filters_value(r->filters, "service", n_refs)) != NULL;
 	     n_refs++)
 		s = find_service(r, ref);
 	/* If the filter names exactly one service, the manager does the filtering. */
@@ -259,8 +260,8 @@ void tasks_list(struct request *r)
 
 	lists.tasks = await_list(r, PB__KIND__KIND_TASK, service_id);
 	lists.services = await_list(r, PB__KIND__KIND_SERVICE, service_id);
-	r->view.revisions = await_list(r, PB__KIND__KIND_REVISION, service_id);
-	r->view.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
+	r->json_context.revisions = await_list(r, PB__KIND__KIND_REVISION, service_id);
+	r->json_context.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
 	if (filters_value(r->filters, "node", 0) != NULL)
 		lists.nodes = await_list(r, PB__KIND__KIND_NODE, 0);
 	reply_list(r, lists.tasks.n_items, make_task_item, &lists, sizeof lists);
@@ -272,7 +273,7 @@ void tasks_inspect(struct request *r)
 
 	if (t == NULL)
 		return;
-	r->view.revisions = await_list(r, PB__KIND__KIND_REVISION, t->service_id);
-	r->view.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
-	reply_json(r, 200, docker_task_json(t, &r->view));
+	r->json_context.revisions = await_list(r, PB__KIND__KIND_REVISION, t->service_id);
+	r->json_context.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
+	reply_json(r, 200, docker_task_json(t, &r->json_context));
 }

@@ -1,8 +1,8 @@
 /*
  * `docker stats` and `docker top`, for the containers of this node.
  *
- * The await_* functions start an RPC and return no result. When the answer arrives, the handler
- * runs again from the top, and the same call then returns the answer (see request.h).
+ * The first time a request handler calls await_rpc, it starts the RPC and gets NULL. When the
+ * answer arrives, the handler is run again, and this time await_rpc returns it (see request.h).
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -57,19 +57,20 @@ static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usag
 	json_t *j = json_pack("{ssss+}", "id", container_id(c->assignment->task->id).text, "name",
 			      "/", name);
 
-	set_at_path(j, "read", time_to_json(now.wall_ms));
-	set_at_path(j, "preread", time_to_json(previous->wall_ms));
-	set_at_path(j, "cpu_stats", cpu_stats(&now));
-	set_at_path(j, "precpu_stats", cpu_stats(previous));
-	set_at_path(j, "memory_stats",
-		    json_pack("{sIsIs{}}", "usage", (json_int_t)usage->memory, "limit",
-			      (json_int_t)(usage->memory_limit ?: node_usage->memory), "stats"));
-	set_at_path(j, "pids_stats.current", json_integer(usage->processes));
-	set_at_path(j, "blkio_stats.io_service_bytes_recursive", json_array());
+	set_json_at_path(j, "read", time_to_json(now.wall_ms));
+	set_json_at_path(j, "preread", time_to_json(previous->wall_ms));
+	set_json_at_path(j, "cpu_stats", cpu_stats(&now));
+	set_json_at_path(j, "precpu_stats", cpu_stats(previous));
+	set_json_at_path(j, "memory_stats",
+			 json_pack("{sIsIs{}}", "usage", (json_int_t)usage->memory, "limit",
+				   (json_int_t)(usage->memory_limit ?: node_usage->memory),
+				   "stats"));
+	set_json_at_path(j, "pids_stats.current", json_integer(usage->processes));
+	set_json_at_path(j, "blkio_stats.io_service_bytes_recursive", json_array());
 	if (usage->own_network) /* false if the container uses the host's network */
-		set_at_path(j, "networks.eth0",
-			    json_pack("{sIsI}", "rx_bytes", (json_int_t)usage->bytes_received,
-				      "tx_bytes", (json_int_t)usage->bytes_sent));
+		set_json_at_path(j, "networks.eth0",
+				 json_pack("{sIsI}", "rx_bytes", (json_int_t)usage->bytes_received,
+					   "tx_bytes", (json_int_t)usage->bytes_sent));
 	*previous = now;
 	return j;
 }
@@ -94,11 +95,11 @@ void stats_send_usage(struct request *r)
 		r->state = sw_new(struct sample);
 	j = stats_json(c, node_usage, r->state);
 	/* A non-streamed response needs two samples to show CPU usage, unless `one-shot` is set. */
-	if (!is_streaming && (!is_first_sample || request_flag(r, "one-shot"))) {
+	if (!is_streaming && (!is_first_sample || request_bool_param(r, "one-shot"))) {
 		reply_json(r, 200, take_ptr(&j));
 		return;
 	}
-	if (is_streaming && !r->output_full) {
+	if (is_streaming && !r->output_is_full) {
 		reply_begin(r, REPLY_JSON);
 		reply_line(r, take_ptr(&j));
 	}
@@ -150,10 +151,10 @@ static json_t *process_row(const char *pid)
 
 /*
  * Lists the processes that are in the same cgroups as the container's main process. The columns are
- * fixed, and `ps_args` only selects the last column's title. As in ps, the title is CMD for -ef
+ * always the same. `ps_args` affects only the title of the last column: as in ps, it is CMD for -ef
  * (the default) and COMMAND otherwise.
  */
-void stats_top(struct request *r)
+void stats_list_processes(struct request *r)
 {
 	const Pb__Container *c = find_local_container(r);
 	const char *args = request_param(r, "ps_args");

@@ -31,11 +31,11 @@ void swarm_inspect(struct request *r)
 	const char *manager_token = await_join_token(r, PB__NODE_ROLE__MANAGER, false /* rotate */);
 	json_t *j;
 
-	if (!request_ok(r))
+	if (!request_can_continue(r))
 		return;
-	j = docker_cluster_json(c->cluster, &r->view);
-	set_at_path(j, "JoinTokens",
-		    json_pack("{ssss}", "Worker", worker_token, "Manager", manager_token));
+	j = docker_cluster_json(c->cluster, &r->json_context);
+	set_json_at_path(j, "JoinTokens",
+			 json_pack("{ssss}", "Worker", worker_token, "Manager", manager_token));
 	reply_json(r, 200, j);
 }
 
@@ -55,7 +55,7 @@ void swarm_get_unlock_key(struct request *r)
 	const char *key =
 		c != NULL && c->cluster->autolock ? await_unlock_key(r, false /* rotate */) : "";
 
-	if (request_ok(r))
+	if (request_can_continue(r))
 		reply_json(r, 200, json_pack("{ss}", "UnlockKey", key));
 }
 
@@ -79,9 +79,9 @@ static void change_settings(struct request *r, const json_t *spec, const Pb__Clu
 	sw_automsg Pb__ClusterUpdateRequest *req = msg_new(&pb__cluster_update_request__descriptor);
 
 	req->cluster = msg_clone(&stored->base);
-	if (!request_ok(r) || docker_read_cluster(spec, req->cluster, &r->err) != 0)
+	if (!request_can_continue(r) || docker_parse_cluster(spec, req->cluster, &r->err) != 0)
 		return;
-	if (request_flag(r, "rotateManagerUnlockKey") && !req->cluster->autolock)
+	if (request_bool_param(r, "rotateManagerUnlockKey") && !req->cluster->autolock)
 		sw_fail(&r->err, SW_EPRECOND,
 			"no unlock key is set: "
 			"turn autolock on with docker swarm update --autolock");
@@ -95,7 +95,7 @@ static void change_settings(struct request *r, const json_t *spec, const Pb__Clu
 
 void swarm_update(struct request *r)
 {
-	uint64_t version = request_object_version(r);
+	uint64_t version = request_get_object_version(r);
 	const Pb__ClusterReply *current = await_cluster(r);
 	Pb__Empty empty = PB__EMPTY__INIT;
 
@@ -110,13 +110,13 @@ void swarm_update(struct request *r)
 		sw_fail(&r->err, SW_ECONFLICT,
 			"the swarm's settings have changed since they were read");
 	change_settings(r, r->body, current->cluster);
-	if (!request_ok(r)) /* after a conflict, `current` has been freed */
+	if (!request_can_continue(r)) /* after a conflict, `current` has been freed */
 		return;
-	if (request_flag(r, "rotateWorkerToken"))
+	if (request_bool_param(r, "rotateWorkerToken"))
 		await_join_token(r, PB__NODE_ROLE__WORKER, true /* rotate */);
-	if (request_flag(r, "rotateManagerToken"))
+	if (request_bool_param(r, "rotateManagerToken"))
 		await_join_token(r, PB__NODE_ROLE__MANAGER, true /* rotate */);
-	if (request_flag(r, "rotateManagerUnlockKey"))
+	if (request_bool_param(r, "rotateManagerUnlockKey"))
 		await_unlock_key(r, true /* rotate */);
 	if (json_integer_value(json_at_path(r->body, "CAConfig.ForceRotate")) >
 	    current->cluster->ca_number) /* the number of CA rotations so far */
@@ -140,7 +140,7 @@ static void check_host(struct request *r, const Pb__HostCheckRequest *req)
 {
 	const Pb__HostCheckReply *reply = await_rpc(r, METHOD_HostCheck, req);
 
-	for (size_t i = 0; request_ok(r) && i < reply->n_findings; i++)
+	for (size_t i = 0; request_can_continue(r) && i < reply->n_findings; i++)
 		if (reply->findings[i]->verdict == PB__HOST_VERDICT__HOST_REFUSED)
 			sw_fail(&r->err, SW_EPRECOND, "%s: %s (see swarmctl host check)",
 				reply->findings[i]->item, reply->findings[i]->text);
@@ -178,7 +178,7 @@ static int check_settings(const json_t *spec, struct sw_error *err)
 	sw_automsg Pb__Cluster *c = msg_new(&pb__cluster__descriptor);
 
 	cluster_set_defaults(c);
-	return docker_read_cluster(spec, c, err) != 0 ? err->code : cluster_check(c, err);
+	return docker_parse_cluster(spec, c, err) != 0 ? err->code : cluster_check(c, err);
 }
 
 void swarm_init(struct request *r)
@@ -190,7 +190,7 @@ void swarm_init(struct request *r)
 	const Pb__InitReply *reply;
 
 	if (is_set_at_path(r->body, "AutoLockManagers"))
-		set_at_path(spec, "EncryptionConfig.AutoLockManagers", json_true());
+		set_json_at_path(spec, "EncryptionConfig.AutoLockManagers", json_true());
 	if (map_from_json(&init_request_map, r->body, req, &r->err) != 0 ||
 	    check_settings(spec, &r->err) != 0)
 		return;
@@ -207,11 +207,11 @@ void swarm_init(struct request *r)
 		return;
 	change_settings(r, spec, current->cluster);
 	/* Wait until this node has a manager address, because Docker's CLI prints it next. */
-	const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, sw_id(reply->node_id).text);
+	const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, sw_id_format(reply->node_id).text);
 
 	if (n != NULL && *n->manager_address == 0)
 		request_poll_for(r, "the manager to start");
-	reply_json(r, 200, json_string(sw_id(reply->node_id).text));
+	reply_json(r, 200, json_string(sw_id_format(reply->node_id).text));
 }
 
 static const struct map_row join_request_rows[] = {
@@ -252,7 +252,7 @@ void swarm_leave(struct request *r)
 	const Pb__InfoReply *host = await_host_info(r, false /* with_description */);
 	Pb__LeaveRequest req = PB__LEAVE_REQUEST__INIT;
 
-	req.force = request_flag(r, "force");
+	req.force = request_bool_param(r, "force");
 	if (host != NULL && sw_streq(docker_node_state(host), "inactive"))
 		sw_fail(&r->err, SW_EUNAVAIL, "This node is not part of a swarm");
 	else if (host != NULL && host->role == PB__NODE_ROLE__MANAGER && !req.force)

@@ -39,17 +39,17 @@ void system_info(struct request *r)
 {
 	const Pb__InfoReply *host = await_host_info(r, true /* with_description */);
 	const Pb__ImageListReply *images = list_local_images(r);
-	struct objects nodes = {0};
+	struct object_list nodes = {0};
 	json_t *j;
 
-	if (!request_ok(r))
+	if (!request_can_continue(r))
 		return;
 	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER) {
-		r->view.cluster = await_cluster(r);
+		r->json_context.cluster = await_cluster(r);
 		nodes = await_list(r, PB__KIND__KIND_NODE, 0);
 	}
-	j = docker_info_json(host, images->n_images, nodes.n_items, &r->view);
-	set_at_path(j, "SystemTime", time_to_json(sw_wall_ms()));
+	j = docker_info_json(host, images->n_images, nodes.n_items, &r->json_context);
+	set_json_at_path(j, "SystemTime", time_to_json(sw_wall_ms()));
 	if (request_ignore_error(r, 0 /* any error */))
 		set_text_at_path(j, "Swarm.Error", r->err.msg);
 	reply_json(r, 200, j);
@@ -63,8 +63,8 @@ static json_t *image_usage_json(const Pb__ImageSummary *image,
 
 	for (; *containers != NULL; containers++)
 		n_containers += sw_streq((*containers)->image_id, image->id);
-	set_at_path(j, "Containers", json_integer(n_containers));
-	set_at_path(j, "SharedSize", json_integer(0));
+	set_json_at_path(j, "Containers", json_integer(n_containers));
+	set_json_at_path(j, "SharedSize", json_integer(0));
 	return j;
 }
 
@@ -78,7 +78,7 @@ void system_df(struct request *r)
 	json_t *j, *volume;
 	const char *name;
 
-	if (!request_ok(r))
+	if (!request_can_continue(r))
 		return;
 	j = json_pack("{s[]s[]s[]s[]}", "Images", "Containers", "Volumes", "BuildCache");
 	for (size_t i = 0; i < images->n_images; i++) {
@@ -87,13 +87,13 @@ void system_df(struct request *r)
 		total_bytes += (json_int_t)images->images[i]->size;
 	}
 	for (size_t i = 0; containers[i] != NULL; i++)
-		json_array_append_new(
-			json_at_path(j, "Containers"),
-			docker_container_summary(containers[i], NULL, sw_wall_ms(), &r->view));
+		json_array_append_new(json_at_path(j, "Containers"),
+				      docker_container_summary(containers[i], NULL, sw_wall_ms(),
+							       &r->json_context));
 	json_object_foreach (volumes, name, volume) {
 		json_array_append(json_at_path(j, "Volumes"), volume);
 	}
-	set_at_path(j, "LayersSize", json_integer(total_bytes));
+	set_json_at_path(j, "LayersSize", json_integer(total_bytes));
 	reply_json(r, 200, j);
 }
 
@@ -116,7 +116,7 @@ int64_t prune_cutoff_ms(struct request *r)
 	const char *text = filters_value(r->filters, "until", 0);
 	int64_t ms = INT64_MAX;
 
-	if (text != NULL && request_ok(r) &&
+	if (text != NULL && request_can_continue(r) &&
 	    human_parse_time(text, r->start_wall_ms, &ms, &r->err) != 0)
 		sw_wrap(&r->err, "invalid filter 'until'");
 	return ms;

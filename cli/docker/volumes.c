@@ -32,16 +32,17 @@ static void add_volume(json_t *all, const Pb__Volume *cluster_volume,
 {
 	json_t *j = docker_volume_json(cluster_volume, local_usage);
 
-	set_at_path(j, "UsageData",
-		    json_pack("{sisI}", "Size", -1, "RefCount",
-			      (json_int_t)(local_usage != NULL ? local_usage->n_users : 0)));
+	set_json_at_path(j, "UsageData",
+			 json_pack("{sisI}", "Size", -1, "RefCount",
+				   (json_int_t)(local_usage != NULL ? local_usage->n_users : 0)));
 	json_object_set_new(all, text_at_path(j, "Name"), j);
 }
 
 json_t *list_all_volumes(struct request *r)
 {
-	struct objects cluster_volumes =
-		await_is_manager(r) ? await_list(r, PB__KIND__KIND_VOLUME, 0) : (struct objects){0};
+	struct object_list cluster_volumes = await_is_manager(r)
+						     ? await_list(r, PB__KIND__KIND_VOLUME, 0)
+						     : (struct object_list){0};
 	const Pb__NodeUsage *node_usage = await_local_volumes(r, NULL);
 	json_t *all;
 
@@ -99,9 +100,9 @@ void volumes_create(struct request *r)
 	/* A generated name is saved in the request body, so the handler's next run reuses it. */
 	if (json_at_path(r->body, "Name") == NULL ||
 	    (json_is_string(json_at_path(r->body, "Name")) && !is_set_at_path(r->body, "Name")))
-		set_text_at_path(r->body, "Name", sw_id(sw_rand_seed()).text);
+		set_text_at_path(r->body, "Name", sw_id_format(sw_rand_seed()).text);
 	req->spec = msg_new(&pb__volume_spec__descriptor);
-	if (docker_read_spec(r->body, &req->spec->base, &r->err) == 0)
+	if (docker_parse_spec(r->body, &req->spec->base, &r->err) == 0)
 		await_rpc(r, METHOD_VolumeCreate, req);
 	request_ignore_error(r, SW_EEXIST);
 	reply_json(r, 201, find_volume(r, req->spec->name));
@@ -114,7 +115,7 @@ void volumes_create(struct request *r)
  */
 static void remove_from_cluster(struct request *r, const char *name, uint64_t this_node_id)
 {
-	struct objects copies = await_list(r, PB__KIND__KIND_VOLUME_COPY, 0);
+	struct object_list copies = await_list(r, PB__KIND__KIND_VOLUME_COPY, 0);
 
 	for (size_t i = 0; i < copies.n_items; i++) {
 		const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)copies.items[i];
@@ -151,7 +152,7 @@ void volumes_remove(struct request *r)
 	sw_autojson json_t *volume = find_volume(r, r->name_in_path);
 
 	remove_volume(r, volume);
-	if (request_flag(r, "force"))
+	if (request_bool_param(r, "force"))
 		request_ignore_error(r, SW_ENOTFOUND);
 	reply_empty(r, 204);
 }

@@ -62,24 +62,24 @@ static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 	json_t *config =
 		map_to_json(&container_config_map, spec->container, &(struct docker_view){0});
 
-	set_at_path(j, "HostConfig", json_incref(json_at_path(config, "HostConfig")));
+	set_json_at_path(j, "HostConfig", json_incref(json_at_path(config, "HostConfig")));
 	json_object_del(config, "HostConfig");
 	container_add_labels(c, &label_holder->labels, &label_holder->n_labels);
-	set_at_path(config, "Labels",
-		    cli_labels_to_json(label_holder->labels, label_holder->n_labels));
+	set_json_at_path(config, "Labels",
+			 cli_labels_to_json(label_holder->labels, label_holder->n_labels));
 	set_text_at_path(config, "Image", container_image(c));
 	if (*spec->container->hostname == 0)
-		set_at_path(config, "Hostname",
-			    json_sprintf("%.12s", sw_id(c->assignment->task->id).text));
-	set_at_path(config, "AttachStdin", json_boolean(spec->container->stdin_open));
-	set_at_path(config, "AttachStdout", json_true());
-	set_at_path(config, "AttachStderr", json_true());
-	set_at_path(config, "StdinOnce",
-		    json_boolean(spec->standalone != NULL && spec->standalone->stdin_once));
-	set_at_path(config, "ExposedPorts", json_object());
-	set_at_path(config, "Volumes", json_null());
+		set_json_at_path(config, "Hostname",
+				 json_sprintf("%.12s", sw_id_format(c->assignment->task->id).text));
+	set_json_at_path(config, "AttachStdin", json_boolean(spec->container->stdin_open));
+	set_json_at_path(config, "AttachStdout", json_true());
+	set_json_at_path(config, "AttachStderr", json_true());
+	set_json_at_path(config, "StdinOnce",
+			 json_boolean(spec->standalone != NULL && spec->standalone->stdin_once));
+	set_json_at_path(config, "ExposedPorts", json_object());
+	set_json_at_path(config, "Volumes", json_null());
 	inherit_image_config(config, spec->container, json_at_path(image, "Config"));
-	set_at_path(j, "Config", config);
+	set_json_at_path(j, "Config", config);
 }
 
 static void write_path_and_args(json_t *j)
@@ -90,7 +90,7 @@ static void write_path_and_args(json_t *j)
 	json_array_extend(args, json_at_path(j, "Config.Cmd"));
 	set_text_at_path(j, "Path", json_string_value(json_array_get(args, 0)) ?: "");
 	json_array_remove(args, 0);
-	set_at_path(j, "Args", args);
+	set_json_at_path(j, "Args", args);
 }
 
 static void write_host_config(json_t *host_config, const Pb__TaskSpec *spec)
@@ -108,16 +108,17 @@ static void write_host_config(json_t *host_config, const Pb__TaskSpec *spec)
 						  : "bridge");
 	set_text_at_path(host_config, "RestartPolicy.Name",
 			 restart != NULL ? docker_enum_name(policies, restart->condition) : "no");
-	set_at_path(host_config, "RestartPolicy.MaximumRetryCount",
-		    json_integer(restart != NULL ? (json_int_t)restart->max_attempts : 0));
-	set_at_path(host_config, "AutoRemove",
-		    json_boolean(spec->standalone != NULL && spec->standalone->auto_remove));
+	set_json_at_path(host_config, "RestartPolicy.MaximumRetryCount",
+			 json_integer(restart != NULL ? (json_int_t)restart->max_attempts : 0));
+	set_json_at_path(host_config, "AutoRemove",
+			 json_boolean(spec->standalone != NULL && spec->standalone->auto_remove));
 	set_text_at_path(host_config, "LogConfig.Type",
 			 spec->log != NULL && sw_streq(spec->log->name, "none") ? "none"
 										: "json-file");
-	set_at_path(host_config, "LogConfig.Config",
-		    spec->log != NULL ? cli_labels_to_json(spec->log->options, spec->log->n_options)
-				      : json_object());
+	set_json_at_path(host_config, "LogConfig.Config",
+			 spec->log != NULL
+				 ? cli_labels_to_json(spec->log->options, spec->log->n_options)
+				 : json_object());
 }
 
 static json_t *mounts_json(const Pb__ContainerSpec *c)
@@ -179,8 +180,8 @@ static void write_ports(json_t *j, const Pb__Container *c)
 	}
 	if (c->state != PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		json_object_clear(bound_ports);
-	set_at_path(j, "HostConfig.PortBindings", requested_ports);
-	set_at_path(j, "NetworkSettings.Ports", bound_ports);
+	set_json_at_path(j, "HostConfig.PortBindings", requested_ports);
+	set_json_at_path(j, "NetworkSettings.Ports", bound_ports);
 }
 
 static json_t *empty_endpoint_json(const char *network_id)
@@ -193,15 +194,15 @@ static json_t *endpoint_json(const Pb__NetworkAttachment *attachment, const Pb__
 			     const struct docker_view *view)
 {
 	const Pb__Network *n = cli_find_by_id(&view->networks, attachment->network_id);
-	json_t *j = empty_endpoint_json(sw_id(attachment->network_id).text),
+	json_t *j = empty_endpoint_json(sw_id_format(attachment->network_id).text),
 	       *aliases = json_array();
 
 	for (size_t i = 0; n != NULL && i < t->n_networks; i++) {
 		if (t->networks[i]->network_id != n->id)
 			continue;
-		set_at_path(j, "IPAddress", address_to_json(t->networks[i]->address, 0));
-		set_at_path(j, "IPPrefixLen", json_integer(n->prefix_len));
-		set_at_path(j, "Gateway", address_to_json(n->gateway, 0));
+		set_json_at_path(j, "IPAddress", address_to_json(t->networks[i]->address, 0));
+		set_json_at_path(j, "IPPrefixLen", json_integer(n->prefix_len));
+		set_json_at_path(j, "Gateway", address_to_json(n->gateway, 0));
 	}
 	for (size_t i = 0; i < attachment->n_aliases; i++)
 		json_array_append_new(aliases, json_string(attachment->aliases[i]));
@@ -210,7 +211,7 @@ static json_t *endpoint_json(const Pb__NetworkAttachment *attachment, const Pb__
 	 * missing, docker-compose disconnects the container in order to add the alias.
 	 */
 	json_array_append_new(aliases, json_sprintf("%.12s", container_id(t->id).text));
-	set_at_path(j, "Aliases", aliases);
+	set_json_at_path(j, "Aliases", aliases);
 	return j;
 }
 
@@ -238,17 +239,17 @@ static json_t *state_json(const Pb__Container *c, const struct docker_view *view
 			      "Running", running || restarting, "Paused", false, "Restarting",
 			      restarting, "OOMKilled", c->oom_killed, "Dead", false);
 
-	set_at_path(j, "Pid", json_integer(c->pid));
-	set_at_path(j, "ExitCode", json_integer(running ? 0 : c->status->exit_code));
+	set_json_at_path(j, "Pid", json_integer(c->pid));
+	set_json_at_path(j, "ExitCode", json_integer(running ? 0 : c->status->exit_code));
 	set_text_at_path(j, "Error",
-			 task_state_of(c->status->state)->failed ? c->status->message : "");
-	set_at_path(j, "StartedAt", time_to_json(c->started_ms));
-	set_at_path(j, "FinishedAt", time_to_json(c->finished_ms));
+			 task_state_info(c->status->state)->failed ? c->status->message : "");
+	set_json_at_path(j, "StartedAt", time_to_json(c->started_ms));
+	set_json_at_path(j, "FinishedAt", time_to_json(c->finished_ms));
 	if (c->status->health != PB__TASK_HEALTH__HEALTH_NONE)
-		set_at_path(j, "Health",
-			    json_pack("{sssIs[]}", "Status",
-				      docker_enum_name(health_names, c->status->health),
-				      "FailingStreak", (json_int_t)c->failing_streak, "Log"));
+		set_json_at_path(j, "Health",
+				 json_pack("{sssIs[]}", "Status",
+					   docker_enum_name(health_names, c->status->health),
+					   "FailingStreak", (json_int_t)c->failing_streak, "Log"));
 	else
 		set_absent_at_path(j, "Health", view);
 	return j;
@@ -261,21 +262,21 @@ json_t *docker_container_json(const Pb__Container *c, const json_t *image,
 	json_t *j = json_object();
 
 	set_text_at_path(j, "Id", container_id(c->assignment->task->id).text);
-	set_at_path(j, "Name", json_sprintf("/%s", name));
-	set_at_path(j, "Created", time_to_json(c->assignment->task->created_ms));
-	set_at_path(j, "State", state_json(c, view));
+	set_json_at_path(j, "Name", json_sprintf("/%s", name));
+	set_json_at_path(j, "Created", time_to_json(c->assignment->task->created_ms));
+	set_json_at_path(j, "State", state_json(c, view));
 	set_text_at_path(j, "Image", c->image_id);
-	set_at_path(j, "RestartCount", json_integer(c->status->restarts));
+	set_json_at_path(j, "RestartCount", json_integer(c->status->restarts));
 	set_text_at_path(j, "Driver", "overlay2");
 	set_text_at_path(j, "Platform", "linux");
 	set_text_at_path(j, "LogPath", ""); /* our log files are not in Docker's format */
 	write_config(j, c, image);
 	write_path_and_args(j);
 	write_host_config(json_at_path(j, "HostConfig"), c->revision->task);
-	set_at_path(j, "Mounts", mounts_json(c->revision->task->container));
+	set_json_at_path(j, "Mounts", mounts_json(c->revision->task->container));
 	write_ports(j, c);
 	set_text_at_path(j, "NetworkSettings.IPAddress", "");
-	set_at_path(j, "NetworkSettings.Networks", networks_json(c, view));
+	set_json_at_path(j, "NetworkSettings.Networks", networks_json(c, view));
 	return j;
 }
 
@@ -302,7 +303,7 @@ static json_t *status_text(const Pb__Container *c, int64_t now_ms)
 			"%s (%d) %s",
 			c->state == PB__CONTAINER_STATE__CONTAINER_EXITED ? "Exited" : "Restarting",
 			c->status->exit_code,
-			human_ago(c->finished_ms ?: c->status->time_ms, now_ms, time_text));
+			human_time_ago(c->finished_ms ?: c->status->time_ms, now_ms, time_text));
 	}
 }
 
@@ -311,7 +312,7 @@ static json_t *command_text(const json_t *complete_json)
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(64 * 1024);
 	const json_t *args = json_at_path(complete_json, "Args");
 
-	sw_buf_adds(&text, text_at_path(complete_json, "Path"));
+	sw_buf_add_str(&text, text_at_path(complete_json, "Path"));
 	for (size_t i = 0; i < json_array_size(args); i++) {
 		const char *arg = json_string_value(json_array_get(args, i)) ?: "";
 
@@ -361,14 +362,14 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 	json_t *j = json_object();
 
 	for (size_t i = 0; i < SW_COUNT(copied_fields); i++)
-		set_at_path(j, copied_fields[i][0],
-			    json_incref(json_at_path(complete_json, copied_fields[i][1])));
-	set_at_path(j, "Names", json_pack("[s]", text_at_path(complete_json, "Name")));
-	set_at_path(j, "Command", command_text(complete_json));
-	set_at_path(j, "Created", json_integer(c->assignment->task->created_ms / 1000));
-	set_at_path(j, "Ports",
-		    port_summaries_json(json_at_path(complete_json, "NetworkSettings.Ports")));
-	set_at_path(j, "Status", status_text(c, now_ms));
+		set_json_at_path(j, copied_fields[i][0],
+				 json_incref(json_at_path(complete_json, copied_fields[i][1])));
+	set_json_at_path(j, "Names", json_pack("[s]", text_at_path(complete_json, "Name")));
+	set_json_at_path(j, "Command", command_text(complete_json));
+	set_json_at_path(j, "Created", json_integer(c->assignment->task->created_ms / 1000));
+	set_json_at_path(j, "Ports",
+			 port_summaries_json(json_at_path(complete_json, "NetworkSettings.Ports")));
+	set_json_at_path(j, "Status", status_text(c, now_ms));
 	set_text_at_path(j, "Health.Status", docker_enum_name(health_names, c->status->health));
 	return j;
 }
@@ -387,6 +388,7 @@ void docker_network_add_container(json_t *network, const Pb__Container *c,
 			  ? json_sprintf("%s/%lld", text_at_path(endpoint, "IPAddress"),
 					 json_integer_value(json_at_path(endpoint, "IPPrefixLen")))
 			  : json_string("");
-	set_at_path(json_at_path(network, "Containers"), container_id(c->assignment->task->id).text,
-		    json_pack("{ssso}", "Name", name, "IPv4Address", address));
+	set_json_at_path(json_at_path(network, "Containers"),
+			 container_id(c->assignment->task->id).text,
+			 json_pack("{ssso}", "Name", name, "IPv4Address", address));
 }

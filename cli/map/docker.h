@@ -26,7 +26,7 @@
  * omitted.
  */
 struct docker_view {
-	struct objects networks, revisions; /* borrowed; sorted by ID */
+	struct object_list networks, revisions; /* borrowed; sorted by ID */
 	const Pb__ClusterReply *cluster;
 	bool with_extensions; /* also write our own fields, which Docker lacks */
 	/*
@@ -59,15 +59,15 @@ json_t *docker_event_json(const Pb__Event *e);
  * Converts Docker's ServiceSpec to ours. `stored` is the spec being updated, or NULL for a new
  * service. Fields that Docker lacks keep their stored values.
  */
-int docker_read_service(const json_t *j, const Pb__ServiceSpec *stored,
-			const struct docker_view *view, Pb__ServiceSpec **ret,
-			struct sw_error *err) SW_MUST_CHECK;
-int docker_read_node(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec **ret,
-		     struct sw_error *err) SW_MUST_CHECK;
+int docker_parse_service(const json_t *j, const Pb__ServiceSpec *stored,
+			 const struct docker_view *view, Pb__ServiceSpec **ret,
+			 struct sw_error *err) SW_MUST_CHECK;
+int docker_parse_node(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec **ret,
+		      struct sw_error *err) SW_MUST_CHECK;
 /** Fills a NetworkSpec, SecretSpec, ConfigSpec or VolumeSpec. */
-int docker_read_spec(const json_t *j, ProtobufCMessage *spec, struct sw_error *err) SW_MUST_CHECK;
+int docker_parse_spec(const json_t *j, ProtobufCMessage *spec, struct sw_error *err) SW_MUST_CHECK;
 /** Applies the settings in Docker's swarm spec. */
-int docker_read_cluster(const json_t *j, Pb__Cluster *cluster, struct sw_error *err) SW_MUST_CHECK;
+int docker_parse_cluster(const json_t *j, Pb__Cluster *cluster, struct sw_error *err) SW_MUST_CHECK;
 
 /* ---- this host ---- */
 
@@ -99,7 +99,7 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 void docker_network_add_container(json_t *network, const Pb__Container *c,
 				  const struct docker_view *view);
 
-/** What docker_read_container needs besides the request body. */
+/** What docker_parse_container needs besides the request body. */
 struct docker_create_context {
 	const char *name;
 	const json_t *image; /* from docker_image_json */
@@ -110,8 +110,8 @@ struct docker_create_context {
  * Converts the body of POST /containers/create to the spec of a service whose only task runs that
  * container on the node given by context->node_id.
  */
-int docker_read_container(const json_t *j, const struct docker_create_context *context,
-			  Pb__ServiceSpec **ret, struct sw_error *err) SW_MUST_CHECK;
+int docker_parse_container(const json_t *j, const struct docker_create_context *context,
+			   Pb__ServiceSpec **ret, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Removes sensitive data from `j` and everything nested in it: the values of environment variables,

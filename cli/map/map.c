@@ -101,7 +101,7 @@ int check_type_at_path(const json_t *j, const char *path, json_type type, struct
 	return rc != 0 ? sw_wrap(err, "%s", path) : 0;
 }
 
-void set_at_path(json_t *j, const char *path, json_t *owned_value)
+void set_json_at_path(json_t *j, const char *path, json_t *owned_value)
 {
 	size_t n = strcspn(path, ".");
 
@@ -111,18 +111,18 @@ void set_at_path(json_t *j, const char *path, json_t *owned_value)
 	}
 	if (!json_is_object(json_object_getn(j, path, n)))
 		json_object_setn_new_nocheck(j, path, n, json_object());
-	set_at_path(json_object_getn(j, path, n), path + n + 1, owned_value);
+	set_json_at_path(json_object_getn(j, path, n), path + n + 1, owned_value);
 }
 
 void set_text_at_path(json_t *j, const char *path, const char *text)
 {
-	set_at_path(j, path, text_to_json(text));
+	set_json_at_path(j, path, text_to_json(text));
 }
 
 void set_absent_at_path(json_t *j, const char *path, const struct docker_view *view)
 {
 	if (view->include_unset)
-		set_at_path(j, path, json_null());
+		set_json_at_path(j, path, json_null());
 }
 
 json_t *text_to_json(const char *text)
@@ -212,8 +212,9 @@ static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescri
 	case PROTOBUF_C_TYPE_DOUBLE:
 		return json_real(FIELD_AT(double, p, 0));
 	case PROTOBUF_C_TYPE_FIXED64:
-		return json_string(
-			FIELD_AT(uint64_t, p, 0) != 0 ? sw_id(FIELD_AT(uint64_t, p, 0)).text : "");
+		return json_string(FIELD_AT(uint64_t, p, 0) != 0
+					   ? sw_id_format(FIELD_AT(uint64_t, p, 0)).text
+					   : "");
 	case PROTOBUF_C_TYPE_UINT64:
 		return scaled_integer_json(FIELD_AT(uint64_t, p, 0),
 					   sw_ends_with(f->name, "_ms") ? NS_PER_MS : 1);
@@ -253,14 +254,15 @@ static void write_row(json_t *j, const struct map_row *row, const ProtobufCMessa
 		size_t n = FIELD_AT(size_t, m, f->quantifier_offset);
 
 		if (n > 0 || write_if_empty)
-			set_at_path(j, row->json_path,
-				    write_list(row, f, FIELD_AT(void *, m, f->offset), n, view));
+			set_json_at_path(
+				j, row->json_path,
+				write_list(row, f, FIELD_AT(void *, m, f->offset), n, view));
 	} else if (is_optional(f) && FIELD_AT(uint32_t, m, f->quantifier_offset) != f->id) {
 		set_absent_at_path(j, row->json_path, view);
 	} else {
 		value = write_value(row, f, (const char *)m + f->offset, view);
 		if (write_if_empty || is_optional(f) || is_set(value) || json_is_object(value))
-			set_at_path(j, row->json_path, value);
+			set_json_at_path(j, row->json_path, value);
 		else
 			json_decref(value);
 	}

@@ -75,7 +75,7 @@ bool is_set_at_path(const json_t *j, const char *path);
 int check_type_at_path(const json_t *j, const char *path, json_type type,
 		       struct sw_error *err) SW_MUST_CHECK;
 /** Sets the value, creating any missing parent objects. */
-void set_at_path(json_t *j, const char *path, json_t *owned_value);
+void set_json_at_path(json_t *j, const char *path, json_t *owned_value);
 void set_text_at_path(json_t *j, const char *path, const char *text);
 /**
  * Marks a value as absent: writes null if view->include_unset is set, and otherwise does nothing.

@@ -55,7 +55,7 @@ static void write_description(json_t *j, const void *message, const struct docke
 	set_text_at_path(j, "Platform.Architecture", p != NULL ? kernel_arch(p->arch) : "");
 	set_text_at_path(j, "Platform.OS", p != NULL ? p->os : "");
 	set_text_at_path(j, "Engine.EngineVersion", DOCKER_ENGINE_VERSION);
-	set_at_path(j, "Engine.Plugins", list);
+	set_json_at_path(j, "Engine.Plugins", list);
 }
 
 static const struct map_row description_rows[] = {
@@ -91,11 +91,12 @@ static void write_node(json_t *j, const void *message, const struct docker_view 
 			 n->description != NULL ? n->description->address : "0.0.0.0");
 	/* During a CA rotation, a node's certificate may still come from the former CA. */
 	if (c != NULL && !view->with_extensions)
-		set_at_path(j, "Description.TLSInfo",
-			    tls_info(n->ca_number == c->ca_number ? &c->ca_cert : &c->former_ca));
+		set_json_at_path(
+			j, "Description.TLSInfo",
+			tls_info(n->ca_number == c->ca_number ? &c->ca_cert : &c->former_ca));
 	/* A node with a Raft ID is a member of the managers' Raft group. */
 	if (n->raft_id != 0 || (n->spec != NULL && n->spec->role == PB__NODE_ROLE__MANAGER))
-		set_at_path(j, "ManagerStatus", manager_status(n, view->cluster));
+		set_json_at_path(j, "ManagerStatus", manager_status(n, view->cluster));
 	else
 		set_absent_at_path(j, "ManagerStatus", view);
 }
@@ -117,8 +118,8 @@ json_t *docker_node_json(const Pb__Node *n, const struct docker_view *view)
 	return map_to_json(&node_map, n, view);
 }
 
-int docker_read_node(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec **ret,
-		     struct sw_error *err)
+int docker_parse_node(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec **ret,
+		      struct sw_error *err)
 {
 	*ret = NULL;
 	/* A missing field would get its default value, so omitting Role would demote a manager. */
@@ -155,9 +156,9 @@ static void write_cluster(json_t *j, const void *message, const struct docker_vi
 
 	json_object_update_missing_new(spec, json_pack("{sss{}s{}s{}}", "Name", "default", "Labels",
 						       "Raft", "TaskDefaults"));
-	set_at_path(j, "Spec", spec);
-	set_at_path(j, "TLSInfo", tls_info(&c->ca_cert));
-	set_at_path(j, "RootRotationInProgress", json_boolean(c->former_ca.len > 0));
+	set_json_at_path(j, "Spec", spec);
+	set_json_at_path(j, "TLSInfo", tls_info(&c->ca_cert));
+	set_json_at_path(j, "RootRotationInProgress", json_boolean(c->former_ca.len > 0));
 }
 
 static const struct map_row cluster_rows[] = {
@@ -174,7 +175,7 @@ json_t *docker_cluster_json(const Pb__Cluster *c, const struct docker_view *view
 	return map_to_json(&cluster_map, c, view);
 }
 
-int docker_read_cluster(const json_t *j, Pb__Cluster *c, struct sw_error *err)
+int docker_parse_cluster(const json_t *j, Pb__Cluster *c, struct sw_error *err)
 {
 	return map_from_json(&cluster_spec_map, j, c, err);
 }
@@ -214,12 +215,12 @@ json_t *docker_version_json(const Pb__InfoReply *host)
 	set_text_at_path(details, "Experimental", "false");
 	set_text_at_path(details, "BuildTime", "");
 	set_text_at_path(j, "Version", DOCKER_ENGINE_VERSION);
-	set_at_path(j, "Platform.Name", json_sprintf("swarm %s", host->version));
-	set_at_path(j, "Components",
-		    json_pack("[{ssssso}{ssss}{ssss}]", "Name", "Engine", "Version",
-			      DOCKER_ENGINE_VERSION, "Details", details, "Name", "swarm", "Version",
-			      host->version, "Name", runtime, "Version",
-			      runtime_version != NULL ? runtime_version + 1 : ""));
+	set_json_at_path(j, "Platform.Name", json_sprintf("swarm %s", host->version));
+	set_json_at_path(j, "Components",
+			 json_pack("[{ssssso}{ssss}{ssss}]", "Name", "Engine", "Version",
+				   DOCKER_ENGINE_VERSION, "Details", details, "Name", "swarm",
+				   "Version", host->version, "Name", runtime, "Version",
+				   runtime_version != NULL ? runtime_version + 1 : ""));
 	return j;
 }
 
@@ -229,8 +230,8 @@ static json_t *remote_managers(const Pb__InfoReply *host, const Pb__ClusterReply
 
 	for (size_t i = 0; c != NULL && i < c->n_managers; i++)
 		json_array_append_new(list, json_pack("{ssss}", "NodeID",
-						      sw_id(c->managers[i]->node_id).text, "Addr",
-						      c->managers[i]->address));
+						      sw_id_format(c->managers[i]->node_id).text,
+						      "Addr", c->managers[i]->address));
 	for (size_t i = 0; c == NULL && i < host->n_managers; i++)
 		json_array_append_new(list,
 				      json_pack("{ssss}", "NodeID", "", "Addr", host->managers[i]));
@@ -246,19 +247,19 @@ static json_t *swarm_info(const Pb__InfoReply *host, size_t n_nodes, const struc
 {
 	json_t *j = json_object();
 
-	set_text_at_path(j, "NodeID", host->in_cluster ? sw_id(host->node_id).text : "");
+	set_text_at_path(j, "NodeID", host->in_cluster ? sw_id_format(host->node_id).text : "");
 	set_text_at_path(j, "NodeAddr", host_description(host)->address);
 	set_text_at_path(j, "LocalNodeState", docker_node_state(host));
-	set_at_path(j, "ControlAvailable",
-		    json_boolean(host->in_cluster && host->role == PB__NODE_ROLE__MANAGER));
+	set_json_at_path(j, "ControlAvailable",
+			 json_boolean(host->in_cluster && host->role == PB__NODE_ROLE__MANAGER));
 	set_text_at_path(j, "Error", "");
-	set_at_path(j, "RemoteManagers", remote_managers(host, view->cluster));
-	set_at_path(j, "Nodes", json_integer((json_int_t)n_nodes));
-	set_at_path(
+	set_json_at_path(j, "RemoteManagers", remote_managers(host, view->cluster));
+	set_json_at_path(j, "Nodes", json_integer((json_int_t)n_nodes));
+	set_json_at_path(
 		j, "Managers",
 		json_integer(view->cluster != NULL ? (json_int_t)view->cluster->n_managers : 0));
 	if (view->cluster != NULL && view->cluster->cluster != NULL)
-		set_at_path(j, "Cluster", docker_cluster_json(view->cluster->cluster, view));
+		set_json_at_path(j, "Cluster", docker_cluster_json(view->cluster->cluster, view));
 	else
 		set_absent_at_path(j, "Cluster", view);
 	return j;
@@ -289,7 +290,7 @@ json_t *docker_info_json(const Pb__InfoReply *host, size_t n_images, size_t n_no
 	json_t *j = json_object(), *labels = json_array();
 
 	for (size_t i = 0; i < SW_COUNT(supported_features); i++)
-		set_at_path(j, supported_features[i], json_true());
+		set_json_at_path(j, supported_features[i], json_true());
 	for (size_t i = 0; i < SW_COUNT(constant_info_fields); i++)
 		set_text_at_path(j, constant_info_fields[i][0], constant_info_fields[i][1]);
 	for (size_t i = 0; i < desc->n_engine_labels; i++)
@@ -297,32 +298,33 @@ json_t *docker_info_json(const Pb__InfoReply *host, size_t n_images, size_t n_no
 							   desc->engine_labels[i]->value));
 	set_text_at_path(
 		j, "ID",
-		sw_id(host->in_cluster ? host->node_id : sw_hash_str(desc->hostname)).text);
+		sw_id_format(host->in_cluster ? host->node_id : sw_hash_str(desc->hostname)).text);
 	set_text_at_path(j, "Name", desc->hostname);
-	set_at_path(j, "Labels", labels);
-	set_at_path(j, "Containers", json_integer(host->containers));
-	set_at_path(j, "ContainersRunning", json_integer(host->running_tasks));
-	set_at_path(j, "ContainersPaused", json_integer(0));
-	set_at_path(j, "ContainersStopped",
-		    json_integer((json_int_t)host->containers - host->running_tasks));
-	set_at_path(j, "Images", json_integer((json_int_t)n_images));
-	set_at_path(
+	set_json_at_path(j, "Labels", labels);
+	set_json_at_path(j, "Containers", json_integer(host->containers));
+	set_json_at_path(j, "ContainersRunning", json_integer(host->running_tasks));
+	set_json_at_path(j, "ContainersPaused", json_integer(0));
+	set_json_at_path(j, "ContainersStopped",
+			 json_integer((json_int_t)host->containers - host->running_tasks));
+	set_json_at_path(j, "Images", json_integer((json_int_t)n_images));
+	set_json_at_path(
 		j, "NCPU",
 		json_integer((json_int_t)((desc->resources->nano_cpus + 999999999) / 1000000000)));
-	set_at_path(j, "MemTotal", json_integer((json_int_t)desc->resources->memory));
+	set_json_at_path(j, "MemTotal", json_integer((json_int_t)desc->resources->memory));
 	set_text_at_path(j, "Architecture", kernel_arch(desc->platform->arch));
 	set_text_at_path(j, "KernelVersion", desc->kernel);
 	set_text_at_path(j, "CgroupVersion", sw_streq(desc->cgroup, "v2") ? "2" : "1");
-	set_at_path(j, "DriverStatus", json_array());
-	set_at_path(j, "Plugins", plugins_json());
-	set_at_path(j, "Runtimes", json_pack("{s{ss}}", runtime, "path", runtime));
+	set_json_at_path(j, "DriverStatus", json_array());
+	set_json_at_path(j, "Plugins", plugins_json());
+	set_json_at_path(j, "Runtimes", json_pack("{s{ss}}", runtime, "path", runtime));
 	set_text_at_path(j, "DefaultRuntime", runtime);
-	set_at_path(j, "SecurityOptions", json_pack("[s]", "name=seccomp,profile=builtin"));
-	set_at_path(j, "RegistryConfig",
-		    json_pack("{s{}s[]s[]}", "IndexConfigs", "InsecureRegistryCIDRs", "Mirrors"));
-	set_at_path(j, "Warnings",
-		    *desc->problem != 0 ? json_pack("[s+]", "WARNING: ", desc->problem)
-					: json_array());
-	set_at_path(j, "Swarm", swarm_info(host, n_nodes, view));
+	set_json_at_path(j, "SecurityOptions", json_pack("[s]", "name=seccomp,profile=builtin"));
+	set_json_at_path(
+		j, "RegistryConfig",
+		json_pack("{s{}s[]s[]}", "IndexConfigs", "InsecureRegistryCIDRs", "Mirrors"));
+	set_json_at_path(j, "Warnings",
+			 *desc->problem != 0 ? json_pack("[s+]", "WARNING: ", desc->problem)
+					     : json_array());
+	set_json_at_path(j, "Swarm", swarm_info(host, n_nodes, view));
 	return j;
 }

@@ -68,17 +68,17 @@ static void write_network(json_t *j, const void *message, const struct docker_vi
 	json_object_update_new(j, map_to_json(&network_spec_map, n->spec, view));
 	set_text_at_path(j, "Driver", driver);
 	set_text_at_path(j, "Scope", sw_streq(driver, "overlay") ? "swarm" : "local");
-	set_at_path(j, "EnableIPv4", json_true());
+	set_json_at_path(j, "EnableIPv4", json_true());
 	set_text_at_path(j, "IPAM.Driver", "default");
-	set_at_path(j, "IPAM.Options", json_object());
+	set_json_at_path(j, "IPAM.Options", json_object());
 	if (n->prefix_len != 0)
-		set_at_path(j, "IPAM.Config",
-			    json_pack("[{soso}]", "Subnet",
-				      address_to_json(n->subnet, n->prefix_len), "Gateway",
-				      address_to_json(n->gateway, 0)));
-	set_at_path(j, "Containers", json_object());
+		set_json_at_path(j, "IPAM.Config",
+				 json_pack("[{soso}]", "Subnet",
+					   address_to_json(n->subnet, n->prefix_len), "Gateway",
+					   address_to_json(n->gateway, 0)));
+	set_json_at_path(j, "Containers", json_object());
 	if (view->include_unset) /* --format templates may use .ID, the field's name in Go */
-		set_text_at_path(j, "ID", sw_id(n->id).text);
+		set_text_at_path(j, "ID", sw_id_format(n->id).text);
 }
 
 static const struct map_row network_rows[] = {
@@ -117,7 +117,7 @@ json_t *docker_predefined_networks(bool in_cluster)
 			continue;
 		j = docker_network_json(&n, &(struct docker_view){0});
 		set_text_at_path(j, "Id", spec.name);
-		set_at_path(by_name, spec.name, j);
+		set_json_at_path(by_name, spec.name, j);
 	}
 	return by_name;
 }
@@ -167,7 +167,7 @@ json_t *docker_volume_json(const Pb__Volume *cluster_volume, const Pb__VolumeUsa
 			 cli_labels_to_json(s->driver_opts, s->n_driver_opts));
 }
 
-int docker_read_spec(const json_t *j, ProtobufCMessage *spec, struct sw_error *err)
+int docker_parse_spec(const json_t *j, ProtobufCMessage *spec, struct sw_error *err)
 {
 	if (spec->descriptor == &pb__network_spec__descriptor)
 		return map_from_json(&network_spec_map, j, spec, err);
@@ -224,8 +224,8 @@ json_t *docker_image_json(const char *inspect_json)
 	json_t *j = json_loads(inspect_json, 0, NULL);
 	sw_autojson json_t *names = json_incref(json_at_path(j, "RepoTags"));
 
-	set_at_path(j, "RepoTags", json_array());
-	set_at_path(j, "RepoDigests", json_array());
+	set_json_at_path(j, "RepoTags", json_array());
+	set_json_at_path(j, "RepoDigests", json_array());
 	for (size_t i = 0; i < json_array_size(names); i++)
 		add_image_name(j, json_string_value(json_array_get(names, i)) ?: "");
 	return j;
@@ -274,8 +274,8 @@ json_t *docker_event_json(const Pb__Event *e)
 	set_text_at_path(j, "Actor.ID",
 			 is_container                  ? container_id(e->object_id).text
 			 : sw_streq(e->kind, "volume") ? e->name
-						       : sw_id(e->object_id).text);
-	set_at_path(j, "Actor.Attributes", cli_labels_to_json(e->attributes, e->n_attributes));
+						       : sw_id_format(e->object_id).text);
+	set_json_at_path(j, "Actor.Attributes", cli_labels_to_json(e->attributes, e->n_attributes));
 	set_text_at_path(j, "Actor.Attributes.name", e->name);
 	if (is_container) { /* for clients older than API 1.22 */
 		set_text_at_path(j, "status", action);

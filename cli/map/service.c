@@ -82,12 +82,12 @@ static void write_spec(json_t *j, const void *message, const struct docker_view 
 		else if (view->include_unset && modes[i].map == &global_mode_map)
 			set_text_at_path(j, modes[i].json_path, "{}");
 		else
-			set_at_path(j, modes[i].json_path,
-				    map_to_json(modes[i].map, s, &(struct docker_view){0}));
+			set_json_at_path(j, modes[i].json_path,
+					 map_to_json(modes[i].map, s, &(struct docker_view){0}));
 	}
 	if (s->mode == PB__SERVICE_MODE__REPLICATED_JOB && s->max_concurrent == 0)
-		set_at_path(j, "Mode.ReplicatedJob.MaxConcurrent",
-			    json_integer((json_int_t)s->replicas));
+		set_json_at_path(j, "Mode.ReplicatedJob.MaxConcurrent",
+				 json_integer((json_int_t)s->replicas));
 }
 
 static int read_spec(const json_t *j, void *message, struct sw_error *err)
@@ -152,7 +152,7 @@ static void normalize_networks(json_t *j, const struct docker_view *view)
 			const Pb__Network *n = (const Pb__Network *)view->networks.items[k];
 
 			if (sw_streq(n->spec->name, text_at_path(attachment, "Target")))
-				set_text_at_path(attachment, "Target", sw_id(n->id).text);
+				set_text_at_path(attachment, "Target", sw_id_format(n->id).text);
 		}
 	}
 }
@@ -168,8 +168,9 @@ static void restore_default_parallelism(const json_t *j, const char *path, Pb__U
 		merged->parallelism = 1;
 }
 
-int docker_read_service(const json_t *body, const Pb__ServiceSpec *stored,
-			const struct docker_view *view, Pb__ServiceSpec **ret, struct sw_error *err)
+int docker_parse_service(const json_t *body, const Pb__ServiceSpec *stored,
+			 const struct docker_view *view, Pb__ServiceSpec **ret,
+			 struct sw_error *err)
 {
 	sw_autojson json_t *j = json_deep_copy(body);
 
@@ -212,10 +213,11 @@ static void write_job_status(json_t *j, const Pb__Service *s)
 	bool is_run_pending = s->spec->schedule == NULL &&
 			      (last_run == NULL || last_run->revision_id != s->revision_id);
 
-	set_at_path(j, "JobStatus.JobIteration.Index",
-		    json_integer((json_int_t)(s->job != NULL ? s->job->runs : 0) + is_run_pending));
-	set_at_path(j, "JobStatus.LastExecution",
-		    time_to_json(last_run != NULL ? last_run->started_ms : 0));
+	set_json_at_path(
+		j, "JobStatus.JobIteration.Index",
+		json_integer((json_int_t)(s->job != NULL ? s->job->runs : 0) + is_run_pending));
+	set_json_at_path(j, "JobStatus.LastExecution",
+			 time_to_json(last_run != NULL ? last_run->started_ms : 0));
 }
 
 static void write_service(json_t *j, const void *message, const struct docker_view *view)
@@ -229,11 +231,11 @@ static void write_service(json_t *j, const void *message, const struct docker_vi
 		if (n != NULL)
 			json_array_append_new(
 				vips,
-				json_pack("{ssso}", "NetworkID", sw_id(n->id).text, "Addr",
+				json_pack("{ssso}", "NetworkID", sw_id_format(n->id).text, "Addr",
 					  address_to_json(s->vips[i]->address, n->prefix_len)));
 	}
-	set_at_path(j, "Endpoint.Spec", json_incref(json_at_path(j, "Spec.EndpointSpec")));
-	set_at_path(j, "Endpoint.VirtualIPs", vips);
+	set_json_at_path(j, "Endpoint.Spec", json_incref(json_at_path(j, "Spec.EndpointSpec")));
+	set_json_at_path(j, "Endpoint.VirtualIPs", vips);
 	if (s->spec->mode == PB__SERVICE_MODE__REPLICATED_JOB ||
 	    s->spec->mode == PB__SERVICE_MODE__GLOBAL_JOB)
 		write_job_status(j, s);
@@ -275,16 +277,16 @@ static void write_status(json_t *j, const Pb__Task *t, const struct docker_view 
 	 * Reverse proxies send requests to any task that is "running", so a task whose container is
 	 * down and awaiting a restart is reported as "starting".
 	 */
-	const char *state = t->restarting ? "starting" : task_state_of(t->state)->name;
+	const char *state = t->restarting ? "starting" : task_state_info(t->state)->name;
 	/*
 	 * Only real problems go in Status.Err, because Docker's CLI shows it instead of the
 	 * progress bar.
 	 */
-	bool has_error = task_state_of(t->state)->failed || t->restarting ||
+	bool has_error = task_state_info(t->state)->failed || t->restarting ||
 			 t->state == PB__TASK_STATE__TASK_PENDING;
 
-	set_at_path(j, "Status.Timestamp",
-		    time_to_json(t->state_ms != 0 ? t->state_ms : t->created_ms));
+	set_json_at_path(j, "Status.Timestamp",
+			 time_to_json(t->state_ms != 0 ? t->state_ms : t->created_ms));
 	set_text_at_path(j, "Status.State", state);
 	set_text_at_path(j, "Status.Message",
 			 *t->message != 0 && !has_error ? t->message
@@ -293,9 +295,9 @@ static void write_status(json_t *j, const Pb__Task *t, const struct docker_view 
 	if (view->include_unset || (has_error && *t->message != 0))
 		set_text_at_path(j, "Status.Err", has_error ? t->message : "");
 	if (t->node_id != 0)
-		set_at_path(j, "Status.ContainerStatus",
-			    json_pack("{sssIsi}", "ContainerID", container_id(t->id).text, "PID",
-				      (json_int_t)t->pid, "ExitCode", t->exit_code));
+		set_json_at_path(j, "Status.ContainerStatus",
+				 json_pack("{sssIsi}", "ContainerID", container_id(t->id).text,
+					   "PID", (json_int_t)t->pid, "ExitCode", t->exit_code));
 	else
 		set_absent_at_path(j, "Status.ContainerStatus", view);
 }
@@ -327,8 +329,9 @@ static json_t *attachments_json(const Pb__Task *t, const struct docker_view *vie
 		if (n != NULL)
 			json_array_append_new(
 				list,
-				json_pack("{s{sss{ssso}}s[o]}", "Network", "ID", sw_id(n->id).text,
-					  "Spec", "Name", n->spec->name, "Labels",
+				json_pack("{s{sss{ssso}}s[o]}", "Network", "ID",
+					  sw_id_format(n->id).text, "Spec", "Name", n->spec->name,
+					  "Labels",
 					  cli_labels_to_json(n->spec->labels, n->spec->n_labels),
 					  "Addresses",
 					  address_to_json(t->networks[i]->address, n->prefix_len)));
@@ -341,17 +344,17 @@ static void write_task(json_t *j, const void *message, const struct docker_view 
 	const Pb__Task *t = message;
 	const Pb__Revision *revision = cli_find_by_id(&view->revisions, t->revision_id);
 
-	set_at_path(j, "Labels", json_object());
-	set_at_path(j, "Spec",
-		    revision != NULL && revision->task != NULL
-			    ? map_to_json(&task_spec_map, revision->task, view)
-			    : json_pack("{s{}}", "ContainerSpec"));
+	set_json_at_path(j, "Labels", json_object());
+	set_json_at_path(j, "Spec",
+			 revision != NULL && revision->task != NULL
+				 ? map_to_json(&task_spec_map, revision->task, view)
+				 : json_pack("{s{}}", "ContainerSpec"));
 	if (t->job_run != 0 && t->slot != 0) /* Docker numbers a job's slots from 0 */
-		set_at_path(j, "Slot", json_integer(t->slot - 1));
+		set_json_at_path(j, "Slot", json_integer(t->slot - 1));
 	write_status(j, t, view);
-	set_at_path(j, "Status.PortStatus.Ports", host_ports_json(t, revision, view));
-	set_text_at_path(j, "DesiredState", task_state_of(t->desired)->name);
-	set_at_path(j, "NetworksAttachments", attachments_json(t, view));
+	set_json_at_path(j, "Status.PortStatus.Ports", host_ports_json(t, revision, view));
+	set_text_at_path(j, "DesiredState", task_state_info(t->desired)->name);
+	set_json_at_path(j, "NetworksAttachments", attachments_json(t, view));
 }
 
 static const struct map_row task_rows[] = {

@@ -206,7 +206,7 @@ static int read_name(const char *name, Pb__ServiceSpec *s, struct sw_error *err)
 	    isalnum((unsigned char)name[n - 1]))
 		msg_set_str(&s->name, name);
 	else
-		s->name = sw_asprintf("container_%s", sw_id(sw_hash_str(name)).text);
+		s->name = sw_asprintf("container_%s", sw_id_format(sw_hash_str(name)).text);
 	return 0;
 }
 
@@ -418,8 +418,8 @@ static int read_ports(const json_t *j, const json_t *image, Pb__ServiceSpec *s,
 	return 0;
 }
 
-int docker_read_container(const json_t *j, const struct docker_create_context *context,
-			  Pb__ServiceSpec **ret, struct sw_error *err)
+int docker_parse_container(const json_t *j, const struct docker_create_context *context,
+			   Pb__ServiceSpec **ret, struct sw_error *err)
 {
 	Pb__ServiceSpec *s = *ret = msg_new(&pb__service_spec__descriptor);
 	Pb__TaskSpec *t = s->task = msg_new(&pb__task_spec__descriptor);
@@ -429,7 +429,7 @@ int docker_read_container(const json_t *j, const struct docker_create_context *c
 	t->standalone = msg_new(&pb__standalone_container__descriptor);
 	t->placement = msg_new(&pb__placement__descriptor);
 	msg_add(&t->placement->constraints, &t->placement->n_constraints,
-		sw_asprintf("node.id==%s", sw_id(context->node_id).text));
+		sw_asprintf("node.id==%s", sw_id_format(context->node_id).text));
 	t->container = msg_new(&pb__container_spec__descriptor);
 	/*
 	 * The image is pinned by ID, because the container's files depend on this exact image, and

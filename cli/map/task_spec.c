@@ -108,9 +108,10 @@ static void write_privilege(json_t *j, const char *security_opt)
 		*separator = sw_streq(separator + 1, "true") ? 0 : '=';
 	for (size_t i = 0; i < SW_COUNT(privileges); i++)
 		if (sw_streq(option, privileges[i].option))
-			set_at_path(j, privileges[i].json_path,
-				    privileges[i].mode != NULL ? json_string(privileges[i].mode)
-							       : json_true());
+			set_json_at_path(j, privileges[i].json_path,
+					 privileges[i].mode != NULL
+						 ? json_string(privileges[i].mode)
+						 : json_true());
 }
 
 /*
@@ -249,7 +250,7 @@ static void write_placement(json_t *j, const void *message, const struct docker_
 	const Pb__Placement *p = message;
 
 	if (p->n_spread > 0 || view->include_unset)
-		set_at_path(j, "Preferences", json_array());
+		set_json_at_path(j, "Preferences", json_array());
 	for (size_t i = 0; i < p->n_spread; i++)
 		json_array_append_new(
 			json_at_path(j, "Preferences"),
@@ -331,7 +332,7 @@ static void write_task_spec(json_t *j, const void *message, const struct docker_
 	const Pb__TaskSpec *t = message;
 
 	if (*t->network_mode != 0)
-		set_at_path(j, "Networks", json_pack("[{ss}]", "Target", t->network_mode));
+		set_json_at_path(j, "Networks", json_pack("[{ss}]", "Target", t->network_mode));
 	/* Clients read these two objects without checking that they exist. */
 	json_object_update_missing_new(j, json_pack("{s{}s{}}", "Resources", "Placement"));
 	set_text_at_path(j, "Runtime", "container");

@@ -4,8 +4,8 @@
 say() { printf '\033[1m==>\033[0m %s\n' "$*" >&2; }
 die() { printf '%s: %s\n' "${0##*/}" "$*" >&2; exit 1; }
 
-# as_root ARGUMENT...: reruns the script with these arguments under sudo, unless the user is root.
-as_root() {
+# rerun_as_root ARGUMENT...: reruns the script with these arguments under sudo, unless the user is root.
+rerun_as_root() {
 	[ "$EUID" != 0 ] || return 0
 	command -v sudo >/dev/null || die "must be run as root"
 	exec sudo env ${LAB:+LAB="$LAB"} ${SWARM_BIN:+SWARM_BIN="$SWARM_BIN"} "$0" "$@"

@@ -13,8 +13,8 @@ copy_programs() {
 	done
 }
 
-# make_base_root ROOT: installs busybox with its applet links, and creates the standard users and folders.
-make_base_root() {
+# make_base_rootfs ROOT: installs busybox with its applet links, and creates the standard users and folders.
+make_base_rootfs() {
 	local root=$1 name
 	mkdir -p "$root"/{bin,etc,tmp,var/run,run,root,dev,proc,sys,usr/bin,usr/sbin,home}
 	chmod 1777 "$root/tmp"
@@ -40,10 +40,10 @@ make_image() {
 	rm -rf "$bundle"
 }
 
-# make_nginx_root ROOT: like make_base_root, but also adds nginx with a default site.
-make_nginx_root() {
+# make_nginx_rootfs ROOT: like make_base_rootfs, but also adds nginx with a default site.
+make_nginx_rootfs() {
 	local root=$1
-	make_base_root "$root"
+	make_base_rootfs "$root"
 	copy_programs "$root" /usr/sbin/nginx
 	mkdir -p "$root"/etc/nginx/conf.d "$root"/usr/share/nginx/html "$root"/var/{log/nginx,lib/nginx/body,cache/nginx,www}
 	cp /etc/nginx/mime.types "$root/etc/nginx/"
@@ -78,14 +78,14 @@ make_images() {
 	umoci init --layout "$layout"
 	work=$(mktemp -d)
 
-	make_base_root "$work/busybox"
+	make_base_rootfs "$work/busybox"
 	make_image "$layout" busybox "$work/busybox" --config.cmd sh --config.env PATH=/bin:/usr/bin:/sbin:/usr/sbin
 
-	make_nginx_root "$work/nginx"
+	make_nginx_rootfs "$work/nginx"
 	make_image "$layout" nginx "$work/nginx" --config.cmd nginx --config.cmd -g --config.cmd 'daemon off;' \
 		--config.env PATH=/bin:/usr/bin:/sbin:/usr/sbin --config.exposedports 80/tcp --config.stopsignal SIGQUIT
 
-	make_base_root "$work/redis"
+	make_base_rootfs "$work/redis"
 	copy_programs "$work/redis" /usr/bin/redis-server /usr/bin/redis-cli
 	mkdir -p "$work/redis/data"
 	chown 999:999 "$work/redis/data"

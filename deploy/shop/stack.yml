@@ -1,4 +1,4 @@
-# The demo's application: nginx in front, three small web servers, and Redis behind them.
+# The demo application: nginx forwards requests to three small web servers, which keep their data in Redis.
 # The web server's image is built from web/Dockerfile, by `swarmctl image build` or `swarmctl stack deploy --build`.
 # No registry is needed for that image.
 version: "3.9"

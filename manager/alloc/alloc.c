@@ -36,7 +36,7 @@ struct allocator *allocator_new(struct store *s)
 	struct allocator *a = sw_new(struct allocator);
 
 	a->store = s;
-	allocator_reset(a);
+	allocator_rebuild(a);
 	return a;
 }
 
@@ -81,8 +81,8 @@ static void allocator_task_changed(struct allocator *a, const Pb__Task *old, con
 }
 
 /*
- * Whether the user chose the network's subnet. Only then can services claim addresses in it, that
- * is, request fixed addresses for their tasks.
+ * Whether the user chose the network's subnet. Services can claim addresses only in such a subnet.
+ * A claim is a request for a fixed task address.
  */
 static bool has_explicit_subnet(const Pb__NetworkSpec *spec)
 {
@@ -130,8 +130,8 @@ static void allocator_node_changed(struct allocator *a, const Pb__Node *old, con
 		omap_remove(&a->node_numbers, omap_id(old->number));
 	if (old != NULL)
 		omap_remove(&a->waiting_nodes, omap_id(old->id));
-	subnet_track_routes(a, old, false);
-	subnet_track_routes(a, new, true);
+	allocator_track_node_routes(a, old, false);
+	allocator_track_node_routes(a, new, true);
 	if (new == NULL)
 		return;
 	if (new->number != 0)
@@ -164,7 +164,7 @@ void allocator_on_change(struct allocator *a, const struct store_change *c)
 	}
 }
 
-void allocator_reset(struct allocator *a)
+void allocator_rebuild(struct allocator *a)
 {
 	static const Pb__Kind ordered_kinds[] = {PB__KIND__KIND_NETWORK, PB__KIND__KIND_SERVICE,
 						 PB__KIND__KIND_TASK, PB__KIND__KIND_NODE};
@@ -183,10 +183,10 @@ void allocator_reset(struct allocator *a)
 		}
 	}
 	a->next_vni = VNI_FIRST;
-	allocator_retry(a);
+	allocator_schedule_retry(a);
 }
 
-void allocator_retry(struct allocator *a)
+void allocator_schedule_retry(struct allocator *a)
 {
 	a->should_retry_tasks = true;
 }
@@ -219,9 +219,9 @@ static void allocate_network(struct allocator *a, struct store_tx *tx, uint64_t 
 	ipam = current->spec->n_ipam > 0 ? current->spec->ipam[0] : NULL;
 	if (ipam != NULL && ipam->subnet[0] != 0) {
 		if (cidr_parse(ipam->subnet, &subnet, &prefix_len, NULL) != 0)
-			return; /* the API has already validated the subnet */
+			return; /* can't happen: the API has validated the subnet */
 	} else if (subnet_choose(a, tx, &subnet, &prefix_len, NULL) != 0) {
-		return; /* the tasks on this network will report the failure */
+		return; /* the error will appear in each waiting task's message */
 	}
 	n = store_tx_edit(tx, PB__KIND__KIND_NETWORK, id);
 	n->subnet = subnet;
@@ -296,11 +296,14 @@ static bool has_vip_if_needed(const Pb__Service *s, uint64_t network_id)
 	for (size_t i = 0; s != NULL && i < s->n_vips; i++)
 		if (s->vips[i]->network_id == network_id)
 			return true;
-	/* Tasks of an earlier revision may be on a network that the service has left. */
+	/* An older task may be on a network that the service no longer uses. */
 	return s == NULL || !allocator_needs_vip(s, network_id);
 }
 
-/* Gives the task an address in each of its networks. On failure, call release_addresses. */
+/*
+ * Gives the task an address in each of its networks. On failure, the caller must call
+ * release_addresses.
+ */
 static int allocate_addresses(struct allocator *a, const struct store_tx *tx,
 			      const Pb__TaskSpec *spec, Pb__Task *t, struct sw_error *err)
 {

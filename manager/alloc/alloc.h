@@ -1,9 +1,12 @@
 /**
- * The allocator assigns subnets and VXLAN IDs (VNIs) to networks, addresses to tasks, published
- * ports and virtual IPs to services, and numbers to nodes.
+ * The allocator hands out network resources:
+ * - Each network gets a subnet and a VXLAN ID (VNI).
+ * - Each service gets its published ports and virtual IPs.
+ * - Each task gets its addresses.
+ * - Each node gets a small number that identifies it in the ingress network.
  *
- * It does no I/O. The set of resources in use is derived from the stored objects (allocator_reset),
- * so nothing can leak: an address is free when no live task has it, and a subnet is free when no
+ * The allocator does no I/O. The set of resources in use is derived from the stored objects, so
+ * nothing can leak: an address is free when no live task has it, and a subnet is free when no
  * network has it.
  */
 #pragma once
@@ -20,19 +23,20 @@ void allocator_free(struct allocator *a);
  */
 void allocator_on_change(struct allocator *a, const struct store_change *c);
 /** Rebuilds the set of resources in use from the store. Call this after a failed commit. */
-void allocator_reset(struct allocator *a);
+void allocator_rebuild(struct allocator *a);
 /**
  * Makes the next allocator_run retry every pending allocation. A new leader needs this, because it
  * does not know what its predecessor tried.
  */
-void allocator_retry(struct allocator *a);
+void allocator_schedule_retry(struct allocator *a);
 
 /**
  * Allocates resources to the objects in the store and in `tx`: nodes get a number, networks get a
  * VNI and a subnet, services get their published ports and virtual IPs, and NEW tasks get their
  * addresses and become PENDING. If a task can't get its addresses, its `message` field says why.
- * Returns true if some tasks were left for the next call because `tx` already has more than twice
- * `max_rows` rows (changed objects).
+ *
+ * The remaining tasks are left for the next call once `tx` holds changes to more than
+ * 2 * `max_rows` objects. Returns true if that happened.
  */
 bool allocator_run(struct allocator *a, struct store_tx *tx, uint64_t max_rows);
 
@@ -49,7 +53,7 @@ int allocator_check_network(const struct allocator *a, const struct store_tx *tx
 int allocator_check_conflicts(Pb__ServiceSpec *const *specs, size_t n,
 			      struct sw_error *err) SW_MUST_CHECK;
 /**
- * Checks that a service's claims (the fixed addresses it requests) are available for its tasks.
+ * Checks that the fixed addresses that a service requests are available for its tasks.
  * `service_id` is 0 for a new service. The network names in `spec` must already be resolved to IDs.
  */
 int allocator_check_fixed_addresses(const struct allocator *a, const struct store_tx *tx,

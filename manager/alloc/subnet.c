@@ -66,7 +66,7 @@ static bool overlaps_subnet_assigned_in_tx(const struct store_tx *tx, uint32_t s
 
 /* ---- the nodes' routes ---- */
 
-void subnet_track_routes(struct allocator *a, const Pb__Node *n, bool present)
+void allocator_track_node_routes(struct allocator *a, const Pb__Node *n, bool present)
 {
 	uint32_t address;
 	unsigned prefix_len;

@@ -68,7 +68,7 @@ static void admit_manager(const struct store *store, struct rpc_peer *peer)
 	if (n != NULL && access_role(n) == PB__NODE_ROLE__MANAGER)
 		return;
 	if (n == NULL || peer->issued_ms > n->manager_cert_signed_ms)
-		peer->unconfirmed = true;
+		peer->is_unconfirmed_manager = true;
 	else
 		peer->role = RPC_ROLE_WORKER;
 }
@@ -275,9 +275,10 @@ static int sign_certificate(struct ca *c, const Pb__IssueRequest *req, uint64_t 
 	sw_autofree char *ca_cert = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
 	char *ca_key = sw_strndup((char *)cluster->ca_key.data, cluster->ca_key.len);
 	sw_autofree char *cert = NULL;
-	int rc = pki_sign(ca_cert, ca_key, csr, sw_id(node_id).text,
+	int rc = pki_sign(ca_cert, ca_key, csr, sw_id_format(node_id).text,
 			  role == PB__NODE_ROLE__MANAGER ? PKI_OU_MANAGER : PKI_OU_WORKER,
-			  sw_id(cluster->id).text, (int64_t)cluster->node_cert_ms, &cert, err);
+			  sw_id_format(cluster->id).text, (int64_t)cluster->node_cert_ms, &cert,
+			  err);
 
 	pki_free_secret(ca_key);
 	if (rc == 0)

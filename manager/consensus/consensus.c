@@ -487,8 +487,8 @@ static void run_turn(struct consensus *c)
 		return;
 	c->in_turn = true;
 	if (!c->closing && !c->had_fatal_error) {
-		consensus_core_writes_durable(c->core, sw_mono_ms(),
-					      consensus_disk_durable_seq(c->disk));
+		consensus_core_mark_durable(c->core, sw_mono_ms(),
+					    consensus_disk_durable_seq(c->disk));
 		handle_events(c);
 	}
 	if (!c->closing && !c->had_fatal_error && !sw_list_is_empty(&c->pending))
@@ -607,7 +607,7 @@ static void teardown(struct consensus *c)
 	sw_timer_close(&c->timer);
 	sw_deferred_close(&c->next_turn);
 	uv_close((uv_handle_t *)&c->disk_signal, async_on_closed);
-	sw_refcount_when_zero(&c->refcount, consensus_on_closed);
+	sw_refcount_call_when_zero(&c->refcount, consensus_on_closed);
 }
 
 int consensus_open(uv_loop_t *loop, const struct consensus_options *o, struct consensus **ret,

@@ -146,13 +146,14 @@ static void start_raft(struct consensus_core *c)
 	raft_set_pre_vote(&c->raft, true);
 	raft_set_election_timeout(&c->raft, (unsigned)c->options.election_timeout_ms);
 	raft_set_heartbeat_timeout(&c->raft, 1); /* S11: our own timer paces the heartbeats */
-	raft_set_install_snapshot_timeout(&c->raft, (unsigned)c->options.install_timeout_ms);
+	raft_set_install_snapshot_timeout(&c->raft,
+					  (unsigned)c->options.snapshot_transfer_timeout_ms);
 	raft_set_max_inflight_entries(&c->raft, MAX_INFLIGHT_ENTRIES);
 	c->started = true;
 	c->restarting = false;
 	c->is_elected = false;
 	c->barrier_index = 0;
-	c->delayed_write_from = c->delayed_send_from = 0;
+	c->delayed_write_index = c->delayed_send_index = 0;
 	c->reported_conf_index = c->snapshot.index;
 	c->durable_index = memlog_last_index(&c->log);
 	if (c->snapshot.index > 0) {
@@ -186,9 +187,9 @@ void core_schedule_raft_restart(struct consensus_core *c)
 		return;
 	c->restarting = true;
 	snapshot_transfer_stop_all(c);
-	if (c->delayed_write_from != 0)
-		memlog_truncate_from(&c->log, c->delayed_write_from);
-	c->delayed_write_from = c->delayed_send_from = 0;
+	if (c->delayed_write_index != 0)
+		memlog_truncate_from(&c->log, c->delayed_write_index);
+	c->delayed_write_index = c->delayed_send_index = 0;
 	members_abort_change(c);
 	if (!c->installing_snapshot) {
 		incoming_snapshot_free(c->incoming);
@@ -245,7 +246,7 @@ static bool conf_has_member(const struct consensus_snapshot_meta *meta, uint64_t
 	return found;
 }
 
-void core_fail_as_removed(struct consensus_core *c)
+void core_halt_after_removal(struct consensus_core *c)
 {
 	core_fatal(c, SW_EREVOKED, "this manager was removed from the cluster");
 }
@@ -268,7 +269,7 @@ static void apply_entry(struct consensus_core *c, struct consensus_entry *e)
 		c->io.on_members_changed(c->io.arg);
 	members_on_applied(c, index);
 	if (was_in_conf && !conf_has_member(&c->applied_conf, c->options.raft_id))
-		core_fail_as_removed(c);
+		core_halt_after_removal(c);
 }
 
 static void apply_committed(struct consensus_core *c)
@@ -335,17 +336,17 @@ void core_after_event(struct consensus_core *c)
 	 * S12: a leader that adds a second voter delays writing the change to its own disk
 	 * (step.c). If we lost leadership during that delay, we restart libraft.
 	 */
-	if (c->delayed_write_from != 0 && !c->restarting && raft_state(&c->raft) != RAFT_LEADER)
+	if (c->delayed_write_index != 0 && !c->restarting && raft_state(&c->raft) != RAFT_LEADER)
 		core_schedule_raft_restart(c);
 	/* S12: the delayed write proceeds once the new voter has received the change. */
-	if (c->delayed_write_from != 0 && !c->restarting) {
+	if (c->delayed_write_index != 0 && !c->restarting) {
 		raft_index match_index = 0;
 
 		if (raft_match_index(&c->raft, c->awaited_voter_id, &match_index) == 0 &&
-		    match_index >= c->delayed_write_from) {
-			uint64_t from_index = c->delayed_write_from;
+		    match_index >= c->delayed_write_index) {
+			uint64_t from_index = c->delayed_write_index;
 
-			c->delayed_write_from = 0;
+			c->delayed_write_index = 0;
 			step_queue_write(c, from_index);
 		} else if (c->now >= c->delayed_write_deadline_ms) {
 			core_schedule_raft_restart(c);
@@ -375,8 +376,8 @@ static void report_entries_written(struct consensus_core *c, uint64_t last_index
 	if (guard_enabled(c, CONSENSUS_S4) && last_index <= c->durable_index)
 		return;
 	c->durable_index = last_index;
-	if (c->delayed_send_from != 0 && c->durable_index >= c->delayed_send_from)
-		c->delayed_send_from = 0;
+	if (c->delayed_send_index != 0 && c->durable_index >= c->delayed_send_index)
+		c->delayed_send_index = 0;
 	ev.persisted_entries.index = last_index;
 	core_step(c, &ev);
 }
@@ -463,7 +464,7 @@ void core_finish_disk_ops(struct consensus_core *c)
 	}
 }
 
-void consensus_core_writes_durable(struct consensus_core *c, uint64_t now, uint64_t seq)
+void consensus_core_mark_durable(struct consensus_core *c, uint64_t now, uint64_t seq)
 {
 	c->now = now;
 	if (seq > c->durable_seq)
@@ -665,7 +666,7 @@ static bool was_member(const struct consensus_core *c)
 static void receive_removal_notice(struct consensus_core *c, const struct consensus_frame *f)
 {
 	if (f->removed.conf_index > c->applied_conf.conf_index && was_member(c))
-		core_fail_as_removed(c);
+		core_halt_after_removal(c);
 }
 
 void consensus_core_receive(struct consensus_core *c, uint64_t now, uint64_t sender_id,
@@ -776,7 +777,7 @@ int consensus_core_transfer_leadership(struct consensus_core *c, uint64_t now, u
 
 	c->now = now;
 	if (c->failed || c->stalled || c->restarting || !c->started ||
-	    raft_state(&c->raft) != RAFT_LEADER || c->delayed_write_from != 0)
+	    raft_state(&c->raft) != RAFT_LEADER || c->delayed_write_index != 0)
 		return SW_ENOTLEADER;
 	ev.transfer.server_id = voter_id;
 	if (core_step(c, &ev) != 0)
@@ -791,7 +792,8 @@ static void set_default_options(struct consensus_core_options *o)
 {
 	o->heartbeat_ms = o->heartbeat_ms > 0 ? o->heartbeat_ms : 100;
 	o->election_timeout_ms = o->election_timeout_ms > 0 ? o->election_timeout_ms : 400;
-	o->install_timeout_ms = o->install_timeout_ms > 0 ? o->install_timeout_ms : 60000;
+	o->snapshot_transfer_timeout_ms =
+		o->snapshot_transfer_timeout_ms > 0 ? o->snapshot_transfer_timeout_ms : 60000;
 	o->snapshot_after_entries =
 		o->snapshot_after_entries > 0 ? o->snapshot_after_entries : 8192;
 	o->snapshot_keep_entries = o->snapshot_keep_entries > 0 ? o->snapshot_keep_entries : 4096;

@@ -1,12 +1,12 @@
 /**
- * The core is the part of a Raft member that does no I/O. It wraps raft_step in guards, which work
- * around libraft's flaws (guards.c). The core has no clock, loop, disk or network of its own. The
- * time is passed in as `now` (monotonic milliseconds), and all I/O goes through `struct
- * consensus_io`. consensus.c runs a single instance, and tests/sim runs many at once on virtual
- * time.
+ * The core is the part of a Raft member that does no I/O. It calls libraft's raft_step, and works
+ * around libraft's flaws with checks called guards (guards.c). The core has no clock, loop, disk or
+ * network of its own. The time is passed in as `now` (monotonic milliseconds), and all I/O goes
+ * through `struct consensus_io`. consensus.c runs a single core, and tests/sim runs many at once on
+ * a simulated clock.
  *
- * No function of struct consensus_io may call back into the core; the core's owner reports the
- * results later. After each call into the core, use consensus_core_next_tick to find out when
+ * The functions in struct consensus_io must not call back into the core; the core's owner reports
+ * their results later. After each call into the core, use consensus_core_next_tick to find out when
  * consensus_core_tick is next due.
  */
 #pragma once
@@ -18,16 +18,15 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/** A command for the state machine, an empty entry, or a new configuration (list of members). */
 enum consensus_entry_type {
-	CONSENSUS_COMMAND = 1,
-	CONSENSUS_BARRIER = 2,
-	CONSENSUS_CONF_CHANGE = 3
+	CONSENSUS_COMMAND = 1,    /* a command for the state machine */
+	CONSENSUS_BARRIER = 2,    /* an empty entry */
+	CONSENSUS_CONF_CHANGE = 3 /* a new configuration (list of members) */
 };
 
 /**
- * A log entry, shared by the log in memory and pending writes. It is reference-counted and not
- * thread-safe.
+ * A log entry. It is reference-counted, because pending writes share it with the in-memory log. It
+ * is not thread-safe.
  */
 struct consensus_entry {
 	uint64_t term;
@@ -56,7 +55,7 @@ void consensus_snapshot_meta_copy(struct consensus_snapshot_meta *to,
 				  const struct consensus_snapshot_meta *from);
 
 /**
- * The content of a Raft folder. `snapshot.index` is 0 if there is no snapshot. There is no gap
+ * The Raft state stored on disk. `snapshot.index` is 0 if there is no snapshot. There is no gap
  * between the snapshot and the first entry.
  */
 struct consensus_disk_state {
@@ -79,7 +78,7 @@ struct consensus_io {
 	/*
 	 * The next three functions add an operation to the disk queue, a single FIFO. `seq` numbers
 	 * the operations. The owner passes the `seq` of the latest durable operation to
-	 * consensus_core_writes_durable.
+	 * consensus_core_mark_durable.
 	 */
 	/**
 	 * Deletes the entries from `from_index` onward, then appends `entries`. The array belongs
@@ -101,8 +100,8 @@ struct consensus_io {
 				 const uint8_t *p, size_t n);
 
 	/**
-	 * Writes the current state of the state machine to a snapshot file, bypassing the disk
-	 * queue. The result is reported to consensus_core_snapshot_taken.
+	 * Writes a snapshot of the state machine to a file, bypassing the disk queue. The
+	 * result is reported to consensus_core_snapshot_taken.
 	 */
 	void (*snapshot_take)(void *arg, const struct consensus_snapshot_meta *m);
 	/** Deletes a finished snapshot that is already out of date. */
@@ -144,12 +143,13 @@ struct consensus_core_options {
 	uint64_t seed;
 	uint64_t heartbeat_ms, election_timeout_ms;
 	/* a snapshot transfer that takes longer than this is restarted; 0 selects 60000 */
-	uint64_t install_timeout_ms;
+	uint64_t snapshot_transfer_timeout_ms;
 	/*
 	 * A snapshot is taken after this many entries or bytes, whichever comes first (by default
 	 * 8192 entries or 64 MiB). The entry limit applies only once the log is as large as the
-	 * previous snapshot. The `keep` fields limit how much of the log is kept afterwards (4096
-	 * entries or 16 MiB). Zeros select the defaults. The whole log is held in memory.
+	 * previous snapshot. The snapshot_keep_* fields limit how much of the log is kept
+	 * afterwards (by default 4096 entries or 16 MiB). A value of 0 selects the default. The
+	 * whole log is held in memory.
 	 */
 	uint64_t snapshot_after_entries, snapshot_keep_entries;
 	size_t snapshot_after_bytes, snapshot_keep_bytes;
@@ -170,7 +170,7 @@ void consensus_core_free(struct consensus_core *c);
 void consensus_core_receive(struct consensus_core *c, uint64_t now, uint64_t sender_id,
 			    const char *address, const uint8_t *p, size_t n);
 /** Reports that everything in the disk queue up to `seq` is durable. */
-void consensus_core_writes_durable(struct consensus_core *c, uint64_t now, uint64_t seq);
+void consensus_core_mark_durable(struct consensus_core *c, uint64_t now, uint64_t seq);
 /**
  * Reports the result of consensus_io.snapshot_take. `size` is the number of bytes of state in the
  * snapshot.
@@ -180,7 +180,7 @@ void consensus_core_tick(struct consensus_core *c, uint64_t now);
 /** The time at which consensus_core_tick is next due, or UINT64_MAX. */
 uint64_t consensus_core_next_tick(const struct consensus_core *c);
 void consensus_core_peer_lost(struct consensus_core *c, uint64_t now, uint64_t id);
-/** Reports that the leader no longer considers us a member. This leads to consensus_io.on_fatal. */
+/** Reports that the leader no longer considers us a member. The core then calls on_fatal. */
 void consensus_core_membership_revoked(struct consensus_core *c, uint64_t now);
 
 /**

@@ -115,14 +115,14 @@ struct consensus_core {
 	 * S12: when the group grows from one voter to two, we delay writing the change to our own
 	 * disk. This is the index of the first delayed entry, or 0.
 	 */
-	uint64_t delayed_write_from;
+	uint64_t delayed_write_index;
 	/*
 	 * The write waits until this new voter has the entry. If the deadline passes first, we
 	 * restart libraft.
 	 */
 	uint64_t awaited_voter_id, delayed_write_deadline_ms;
 	/* S12: entries from this index on are not sent until they are on our own disk. */
-	uint64_t delayed_send_from;
+	uint64_t delayed_send_index;
 
 	bool is_elected; /* libraft's state was RAFT_LEADER after the last step */
 	/* what was last reported to consensus_io.on_leader_changed */
@@ -176,7 +176,7 @@ static inline bool guard_enabled(const struct consensus_core *c, uint32_t bit)
 void core_after_event(struct consensus_core *c);
 void core_fatal(struct consensus_core *c, int code, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
-void core_fail_as_removed(struct consensus_core *c);
+void core_halt_after_removal(struct consensus_core *c);
 bool core_send(struct consensus_core *c, uint64_t id, const char *address,
 	       const struct consensus_frame *f);
 /** Submits one internal entry: a barrier or a configuration change. */
@@ -203,7 +203,7 @@ int core_step(struct consensus_core *c, struct raft_event *ev);
 /**
  * Retries a step that could not write the term and vote. Returns false if the write fails again.
  */
-bool step_resume(struct consensus_core *c);
+bool step_retry_stalled(struct consensus_core *c);
 /** Queues a write of the entries from `from_index` onward. */
 void step_queue_write(struct consensus_core *c, uint64_t from_index);
 

@@ -35,7 +35,7 @@ int seal_load(const char *path, bool create, struct seal **ret, struct sw_error 
 	int rc;
 
 	if (create && !sw_path_exists(path)) {
-		sw_rand_secret(new_key, sizeof new_key);
+		sw_rand_secure_bytes(new_key, sizeof new_key);
 		rc = keyfile_write(path, new_key, sizeof new_key, 0600, err);
 		OPENSSL_cleanse(new_key, sizeof new_key);
 		if (rc != 0)
@@ -52,7 +52,7 @@ int seal_load(const char *path, bool create, struct seal **ret, struct sw_error 
 	s = sw_new(struct seal);
 	memcpy(s->key, key_data, KEY_SIZE);
 	OPENSSL_cleanse(key_data, n);
-	sw_rand_secret(s->nonce_prefix, sizeof s->nonce_prefix);
+	sw_rand_secure_bytes(s->nonce_prefix, sizeof s->nonce_prefix);
 	s->encryptor = EVP_CIPHER_CTX_new();
 	s->decryptor = EVP_CIPHER_CTX_new();
 	SW_ASSERT(s->encryptor != NULL && s->decryptor != NULL);
@@ -89,7 +89,7 @@ void seal_encrypt(struct seal *s, struct seal_record_id record_id, const uint8_t
 	out[0] = FORMAT_VERSION;
 	out[1] = KEY_ID;
 	if (++s->nonce_counter == 0)
-		sw_rand_secret(s->nonce_prefix, sizeof s->nonce_prefix);
+		sw_rand_secure_bytes(s->nonce_prefix, sizeof s->nonce_prefix);
 	memcpy(out + NONCE_OFFSET, s->nonce_prefix, sizeof s->nonce_prefix);
 	memcpy(out + NONCE_OFFSET + sizeof s->nonce_prefix, &s->nonce_counter,
 	       sizeof s->nonce_counter);

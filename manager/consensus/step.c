@@ -26,9 +26,9 @@ static void send_append(struct consensus_core *c, const struct raft_message *m)
 		a->n_entries > 0 ? sw_new_n(struct consensus_frame_entry, a->n_entries) : NULL;
 
 	/* S12: a change from two voters to one is not sent until it is on our own disk. */
-	if (c->delayed_send_from != 0 && last_index >= c->delayed_send_from)
-		last_index =
-			prev_index >= c->delayed_send_from ? prev_index : c->delayed_send_from - 1;
+	if (c->delayed_send_index != 0 && last_index >= c->delayed_send_index)
+		last_index = prev_index >= c->delayed_send_index ? prev_index
+								 : c->delayed_send_index - 1;
 	f.append.prev_index = prev_index;
 	f.append.prev_term = a->prev_log_term;
 	f.append.commit_index = a->leader_commit;
@@ -156,11 +156,11 @@ static void delay_if_voter_count_changes(struct consensus_core *c, uint64_t inde
 		n_old_voters = n_new_voters + (c->change.kind == CHANGE_REMOVE) -
 			       (c->change.step == STEP_SUBMIT_PROMOTION);
 	if (n_new_voters == 2 && n_old_voters == 1) {
-		c->delayed_write_from = index;
+		c->delayed_write_index = index;
 		c->awaited_voter_id = c->change.raft_id;
 		c->delayed_write_deadline_ms = c->now + MAX_WRITE_DELAY_MS;
 	} else if (n_new_voters == 1 && n_old_voters == 2) {
-		c->delayed_send_from = index;
+		c->delayed_send_index = index;
 	}
 	raft_configuration_close(&conf);
 }
@@ -182,8 +182,9 @@ static void append_held_entries(struct consensus_core *c, uint64_t from_index)
 {
 	memlog_truncate_from(&c->log, from_index);
 	SW_ASSERT(from_index == memlog_last_index(&c->log) + 1);
-	if (c->delayed_send_from != 0 && from_index <= c->delayed_send_from && c->n_submitted == 0)
-		c->delayed_send_from = 0;
+	if (c->delayed_send_index != 0 && from_index <= c->delayed_send_index &&
+	    c->n_submitted == 0)
+		c->delayed_send_index = 0;
 	for (size_t i = 0; i < c->n_held_entries; i++) {
 		memlog_append(&c->log, c->held_entries[i]);
 		delay_if_voter_count_changes(c, from_index + i, c->held_entries[i]);
@@ -192,8 +193,8 @@ static void append_held_entries(struct consensus_core *c, uint64_t from_index)
 			c->barrier_index = from_index + i;
 	}
 	c->n_held_entries = 0;
-	if (c->delayed_write_from == 0 || from_index < c->delayed_write_from) {
-		c->delayed_write_from = 0;
+	if (c->delayed_write_index == 0 || from_index < c->delayed_write_index) {
+		c->delayed_write_index = 0;
 		step_queue_write(c, from_index);
 	} else if (raft_state(&c->raft) != RAFT_LEADER) {
 		/*
@@ -201,9 +202,9 @@ static void append_held_entries(struct consensus_core *c, uint64_t from_index)
 		 * new leader has either kept the change or just overwritten it, so it is now safe
 		 * to write whatever the log holds.
 		 */
-		uint64_t delayed_from = c->delayed_write_from;
+		uint64_t delayed_from = c->delayed_write_index;
 
-		c->delayed_write_from = 0;
+		c->delayed_write_index = 0;
 		step_queue_write(c, delayed_from);
 	}
 }
@@ -214,7 +215,7 @@ static void install_snapshot(struct consensus_core *c)
 
 	SW_ASSERT(incoming != NULL);
 	c->installing_snapshot = true;
-	c->delayed_write_from = c->delayed_send_from = 0;
+	c->delayed_write_index = c->delayed_send_index = 0;
 	for (size_t i = 0; i < c->n_ops; i++)
 		c->ops[i].superseded = c->ops[i].kind == OP_WRITE;
 	memlog_reset(&c->log, incoming->meta.index, incoming->meta.term);
@@ -235,7 +236,7 @@ static void handle_leadership_change(struct consensus_core *c)
 	c->failover_due_ms = 0;
 	if (!is_leader) {
 		c->barrier_index = 0;
-		c->delayed_send_from = 0;
+		c->delayed_send_index = 0;
 		snapshot_transfer_stop_all(c);
 		return;
 	}
@@ -351,7 +352,7 @@ int core_step(struct consensus_core *c, struct raft_event *ev)
 	return 0;
 }
 
-bool step_resume(struct consensus_core *c)
+bool step_retry_stalled(struct consensus_core *c)
 {
 	sw_autostrv char **addresses = NULL;
 

@@ -10,9 +10,9 @@
 #include "manager/consensus/core_internal.h"
 
 enum {
-	STALL_RETRY_MS = 100,         /* the time between attempts to write the term and vote */
+	STALL_RETRY_MS = 100,         /* how often we retry a failed write of the term or vote */
 	MIN_ELECTION_GAP_MS = 10,     /* the minimum time between election attempts */
-	STARVATION_THRESHOLD_MS = 20, /* a timer this late means that we lacked CPU time */
+	STARVATION_THRESHOLD_MS = 20, /* if a timer fires this late, we were starved of CPU time */
 	FAILOVER_BASE_MS = 5,         /* how long the first voter waits before it campaigns */
 	FAILOVER_STAGGER_MS = 30,     /* each voter waits this much longer than the previous one */
 	FAILOVER_RETRY_MS = 60,
@@ -94,7 +94,7 @@ void consensus_core_membership_revoked(struct consensus_core *c, uint64_t now)
 {
 	c->now = now;
 	if (!c->failed)
-		core_fail_as_removed(c);
+		core_halt_after_removal(c);
 }
 
 /*
@@ -105,13 +105,13 @@ static void tick_failover(struct consensus_core *c)
 {
 	bool is_leaderless_follower = raft_state(&c->raft) == RAFT_FOLLOWER &&
 				      c->raft.follower_state.current_leader.id == 0;
-	bool is_pre_candidate =
+	bool is_in_pre_vote =
 		raft_state(&c->raft) == RAFT_CANDIDATE && c->raft.candidate_state.in_pre_vote;
 
 	if (c->failover_due_ms == 0 || c->now < c->failover_due_ms)
 		return;
 	c->failover_due_ms = 0;
-	if ((!is_leaderless_follower && !is_pre_candidate) || core_is_sole_voter(c) ||
+	if ((!is_leaderless_follower && !is_in_pre_vote) || core_is_sole_voter(c) ||
 	    raft_role(&c->raft) != RAFT_VOTER)
 		return;
 	if (++c->failover_tries < MAX_FAILOVER_TRIES)
@@ -127,7 +127,7 @@ static void tick_failover(struct consensus_core *c)
  * A leader steps down when no majority has answered for an election timeout. A leader that is
  * starved of CPU time sends nothing, so the timeout is extended by the time that was lost.
  */
-static void extend_contact_deadline(struct consensus_core *c)
+static void extend_step_down_deadline(struct consensus_core *c)
 {
 	uint64_t late_ms = c->now - c->next_heartbeat_ms;
 
@@ -141,7 +141,7 @@ void consensus_core_tick(struct consensus_core *c, uint64_t now)
 	if (c->failed)
 		return;
 	if (c->stalled) {
-		if (!step_resume(c))
+		if (!step_retry_stalled(c))
 			return;
 		core_finish_disk_ops(c);
 	}
@@ -149,7 +149,7 @@ void consensus_core_tick(struct consensus_core *c, uint64_t now)
 		if (raft_state(&c->raft) != RAFT_LEADER) {
 			tick_election(c);
 		} else if (c->now >= c->next_heartbeat_ms) {
-			extend_contact_deadline(c);
+			extend_step_down_deadline(c);
 			c->next_heartbeat_ms = c->now + c->options.heartbeat_ms;
 			deliver_timeout(c);
 		}
@@ -190,7 +190,7 @@ uint64_t consensus_core_next_tick(const struct consensus_core *c)
 	next = c->is_elected ? c->next_heartbeat_ms : next_election_due(c);
 	if (c->failover_due_ms != 0 && c->failover_due_ms < next)
 		next = c->failover_due_ms;
-	if (c->delayed_write_from != 0 && c->delayed_write_deadline_ms < next)
+	if (c->delayed_write_index != 0 && c->delayed_write_deadline_ms < next)
 		next = c->delayed_write_deadline_ms;
 	if (is_excluded(c) && c->next_removal_check_ms < next)
 		next = c->next_removal_check_ms;

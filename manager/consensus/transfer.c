@@ -195,7 +195,7 @@ void snapshot_transfer_tick(struct consensus_core *c)
 
 		if (raft_state(&c->raft) != RAFT_LEADER || c->snapshot.index != t->index ||
 		    core_find_server(&c->raft.configuration, t->peer_id) == NULL ||
-		    c->now >= t->started_ms + c->options.install_timeout_ms) {
+		    c->now >= t->started_ms + c->options.snapshot_transfer_timeout_ms) {
 			snapshot_transfer_stop(c, link, 0);
 			continue;
 		}

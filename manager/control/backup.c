@@ -13,7 +13,7 @@ enum { PART_BYTES = 256 * 1024 };
 struct backup {
 	struct control *control;
 	struct rpc_stream *stream;       /* NULL once the caller has disconnected */
-	struct store_snapshot *snapshot; /* NULL until backup_on_barrier has run */
+	struct store_snapshot *snapshot; /* NULL until the Raft read barrier completes */
 	Pb__BackupPart part;             /* the next part to send */
 	uint8_t data[PART_BYTES];
 };
@@ -127,7 +127,7 @@ void ctl_on_backup(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	if (rpc_stream_peer(s)->role != RPC_ROLE_LOCAL || store_cluster(c->env.store) == NULL) {
 		sw_fail(&err, SW_EDENIED,
 			"only root on a manager's own host can make a backup: run this command "
-			"there, without a context");
+			"there, without a remote context");
 		rpc_stream_finish(s, &err);
 		return;
 	}

@@ -20,9 +20,9 @@ static void rebalance_service(struct control *c, struct store_tx *tx, const Pb__
 		const Pb__Task *t = store_task(c->env.store, task_ids[i]);
 		const struct store_object *node =
 			(const struct store_object *)store_node(c->env.store, t->node_id);
-		sw_autofree char *line =
-			sw_asprintf("%s.%u (%s) from %s", s->spec->name, t->slot, sw_id(t->id).text,
-				    node != NULL ? store_name_of(PB__KIND__KIND_NODE, node) : "?");
+		sw_autofree char *line = sw_asprintf(
+			"%s.%u (%s) from %s", s->spec->name, t->slot, sw_id_format(t->id).text,
+			node != NULL ? store_object_name(PB__KIND__KIND_NODE, node) : "?");
 
 		msg_add_str(&reply->moves, &reply->n_moves, line);
 		if (!dry_run)
@@ -30,7 +30,7 @@ static void rebalance_service(struct control *c, struct store_tx *tx, const Pb__
 	}
 }
 
-/* Builds the transaction that rebalances one service, or all services if the request names none. */
+/* Builds the transaction that rebalances the requested service, or all services by default. */
 int ctl_build_rebalance_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			   ProtobufCMessage *reply, struct sw_error *err)
 {

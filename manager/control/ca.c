@@ -74,7 +74,7 @@ static int check_rotation_complete(const struct store *s, const Pb__Cluster *c,
 		err, SW_EPRECOND,
 		"the last rotation is not complete: node %s does not have its new "
 		"certificate yet. If the certificate can't be renewed, stop that node's agent",
-		store_name_of(PB__KIND__KIND_NODE, (const struct store_object *)unrotated));
+		store_object_name(PB__KIND__KIND_NODE, (const struct store_object *)unrotated));
 }
 
 /* Builds the transaction that replaces the CA. */
@@ -92,7 +92,7 @@ int ctl_build_ca_rotate_tx(struct control *c, struct store_tx *tx, const Protobu
 	if (old == NULL)
 		return sw_fail(err, SW_EUNAVAIL, "the cluster is not initialized yet");
 	if ((rc = check_rotation_complete(c->env.store, old, err)) != 0 ||
-	    (rc = pki_new_root(sw_id(old->id).text, &cert, &key, err)) != 0)
+	    (rc = pki_new_root(sw_id_format(old->id).text, &cert, &key, err)) != 0)
 		return rc;
 	former_cert = copy_as_string(&old->ca_cert);
 	former_key = copy_as_string(&old->ca_key);

@@ -57,7 +57,7 @@ void control_free(struct control *c, void (*cb)(void *), void *arg)
 	ctl_close_agent_channels(c);
 	ctl_writes_close(c);
 	ctl_logs_close(c);
-	sw_refcount_when_zero(&c->refcount, control_on_closed);
+	sw_refcount_call_when_zero(&c->refcount, control_on_closed);
 }
 
 uint64_t ctl_new_id(struct control *c)

@@ -20,7 +20,8 @@ static bool is_removed_or_replaced(Pb__Kind kind, const struct store_object *old
 {
 	if (old == NULL)
 		return false;
-	if (edited == NULL || !sw_streq(store_name_of(kind, old), store_name_of(kind, edited)))
+	if (edited == NULL ||
+	    !sw_streq(store_object_name(kind, old), store_object_name(kind, edited)))
 		return true;
 	/*
 	 * A retired network has been dropped from its stack, and will be removed once it is unused.
@@ -59,7 +60,7 @@ static bool claims_subnet(const Pb__Network *old, const Pb__Network *edited)
 
 static bool claims_resources(const struct store_tx *tx)
 {
-	const struct store *s = store_tx_store(tx);
+	const struct store *s = store_tx_get_store(tx);
 	struct store_iter it = {0};
 	const struct store_object *edited;
 	uint64_t id;
@@ -97,7 +98,8 @@ bool ctl_is_exclusive(const struct store_tx *tx)
 		while (store_tx_next_edit(tx, referenced_kinds[k], &it, &id, &edited))
 			if (is_removed_or_replaced(
 				    referenced_kinds[k],
-				    store_get(store_tx_store(tx), referenced_kinds[k], id), edited))
+				    store_get(store_tx_get_store(tx), referenced_kinds[k], id),
+				    edited))
 				return true;
 	}
 	return claims_resources(tx);

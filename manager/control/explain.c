@@ -33,7 +33,8 @@ static void add_line(Pb__ExplainReply *reply, const char *fmt, ...)
 
 static const char *node_name(const Pb__Node *n)
 {
-	return n != NULL ? store_name_of(PB__KIND__KIND_NODE, (const struct store_object *)n) : "";
+	return n != NULL ? store_object_name(PB__KIND__KIND_NODE, (const struct store_object *)n)
+			 : "";
 }
 
 /* ---- the nodes that can't run a task ---- */
@@ -166,7 +167,7 @@ static Pb__ExplainTask *describe_task(const struct store *store, const Pb__Task 
 	explanation->message = sw_strdup(t->message);
 	explanation->waits_for = sw_strdup(wait_reason(store, t));
 	explanation->failing = t->restarting || t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY ||
-			       task_state_of(t->state)->failed;
+			       task_state_info(t->state)->failed;
 	return explanation;
 }
 
@@ -203,9 +204,9 @@ static void add_task_lines(const struct store *store, Pb__ExplainReply *reply,
 {
 	const Pb__Task *t = store_task(store, explanation->location->task_id);
 
-	add_line(reply, "task %s of service %s, slot %u: %s, desired state %s", sw_id(t->id).text,
-		 service_name(store, t), t->slot, task_state_of(t->state)->name,
-		 task_state_of(t->desired)->name);
+	add_line(reply, "task %s of service %s, slot %u: %s, desired state %s",
+		 sw_id_format(t->id).text, service_name(store, t), t->slot,
+		 task_state_info(t->state)->name, task_state_info(t->desired)->name);
 	if (explanation->message[0] != 0)
 		add_line(reply, "  %s", explanation->message);
 	if (explanation->waits_for[0] != 0)
@@ -250,7 +251,7 @@ static bool needs_explaining(const Pb__Service *s, const Pb__Task *t, const Pb__
 {
 	if (task_counts_as_replica(t))
 		return !is_running(t) || t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY;
-	return task_state_of(t->state)->failed &&
+	return task_state_info(t->state)->failed &&
 	       (running_task == NULL ||
 		(t->revision_id == s->revision_id && t->created_ms > running_task->created_ms));
 }

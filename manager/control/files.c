@@ -46,7 +46,7 @@ int ctl_check_secret_or_config(Pb__Kind kind, const ProtobufCMessage *spec, stru
 		return sw_fail(err, SW_EINVAL,
 			       "%s %s: unknown template driver \"%s\": expected golang", kind_name,
 			       s->name, s->template_driver);
-	if (s->template_driver[0] != 0 && (rc = expand_check_content(&s->data, err)) != 0)
+	if (s->template_driver[0] != 0 && (rc = check_content_templates(&s->data, err)) != 0)
 		return sw_wrap(err, "%s %s", kind_name, s->name);
 	return 0;
 }
@@ -70,7 +70,7 @@ static uint64_t create_file_object(struct control *c, struct store_tx *tx, Pb__K
 void ctl_retire_secret_or_config(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 {
 	Pb__Secret *s = store_tx_edit(tx, kind, id);
-	sw_autofree char *name = sw_asprintf("%s~%s", s->spec->name, sw_id(id).text);
+	sw_autofree char *name = sw_asprintf("%s~%s", s->spec->name, sw_id_format(id).text);
 
 	msg_set_str(&s->spec->name, name);
 }
@@ -214,13 +214,13 @@ int ctl_build_config_update_tx(struct control *c, struct store_tx *tx, const Pro
 int ctl_build_secret_remove_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			       ProtobufCMessage *reply, struct sw_error *err)
 {
-	return ctl_remove_unused(c, tx, PB__KIND__KIND_SECRET, ((const Pb__Ref *)m)->ref, reply,
-				 err);
+	return ctl_remove_object_if_unused(c, tx, PB__KIND__KIND_SECRET, ((const Pb__Ref *)m)->ref,
+					   reply, err);
 }
 
 int ctl_build_config_remove_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			       ProtobufCMessage *reply, struct sw_error *err)
 {
-	return ctl_remove_unused(c, tx, PB__KIND__KIND_CONFIG, ((const Pb__Ref *)m)->ref, reply,
-				 err);
+	return ctl_remove_object_if_unused(c, tx, PB__KIND__KIND_CONFIG, ((const Pb__Ref *)m)->ref,
+					   reply, err);
 }

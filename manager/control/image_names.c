@@ -40,7 +40,8 @@ static struct assignment *find_assignment(const struct image_names *batch, const
 	uint64_t hash = sw_hash_str(name);
 	struct omap_iter it = omap_seek(&batch->assignments, omap_id(hash));
 
-	for (struct assignment *assignment; (assignment = omap_next_with_first(&it, hash)) != NULL;)
+	for (struct assignment *assignment;
+	     (assignment = omap_next_with_prefix(&it, hash)) != NULL;)
 		if (sw_streq(assignment->name, name))
 			return assignment;
 	return NULL;
@@ -104,7 +105,7 @@ void image_names_apply(struct image_names *batch, struct store_tx *tx, bool keep
 	if (omap_count(&batch->assignments) == 0)
 		return;
 	for (const struct store_object *object;
-	     (object = store_next(store_tx_store(tx), PB__KIND__KIND_IMAGE, &it)) != NULL;) {
+	     (object = store_next(store_tx_get_store(tx), PB__KIND__KIND_IMAGE, &it)) != NULL;) {
 		const Pb__Image *image = store_tx_get(tx, PB__KIND__KIND_IMAGE, object->id);
 
 		if (image != NULL)

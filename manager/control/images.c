@@ -232,7 +232,7 @@ static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *
 	for (size_t i = 0; i < r->n_images; i++)
 		omap_set(&reported, omap_id(image_row_id(r->images[i]->image_id)), tx);
 	for (const struct store_object *object;
-	     (object = store_next(store_tx_store(tx), PB__KIND__KIND_IMAGE, &it)) != NULL;) {
+	     (object = store_next(store_tx_get_store(tx), PB__KIND__KIND_IMAGE, &it)) != NULL;) {
 		if (!is_on_node((const Pb__Image *)object, r->node_id))
 			continue;
 		if (r->full && !omap_has(&reported, omap_id(object->id)))
@@ -320,7 +320,8 @@ const struct rpc_method control_image_methods[] = {
 /* A node can report only on itself, whatever node ID its report contains. */
 static void images_on_report(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct ctl_write w = {&control_image_methods[0], ctl_build_image_report_tx};
+	static const struct ctl_write_method w = {&control_image_methods[0],
+						  ctl_build_image_report_tx};
 	Pb__ImageReport report = *(const Pb__ImageReport *)m;
 
 	report.node_id = rpc_stream_peer(s)->node_id;
@@ -544,7 +545,7 @@ struct rpc_channel *ctl_get_or_open_channel(struct control *c, const Pb__Node *n
 {
 	sw_autofree char *address =
 		sw_asprintf("%s:%u", n->description->address, n->description->peer_port);
-	sw_autofree char *key = sw_asprintf("%s %s", address, sw_id(n->id).text);
+	sw_autofree char *key = sw_asprintf("%s %s", address, sw_id_format(n->id).text);
 	struct rpc_channel *ch = sw_strmap_get(&c->agent_channels, key);
 	const struct rpc_channel_options options = {.address = address,
 						    .tls = c->env.tls,

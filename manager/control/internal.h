@@ -1,4 +1,4 @@
-/* The state of the control API (control.h), and the functions that its files share. */
+/* State and functions shared by the source files of the control API (control.h). */
 #pragma once
 
 #include "base/list.h"
@@ -11,7 +11,7 @@ struct control {
 	struct store_watcher store_watcher;
 	struct sw_refcount refcount;             /* delays freeing this struct */
 	struct sw_deferred deferred_write_retry; /* retries the waiting writes */
-	/* Fails a waiting write just before its deadline, so that the caller is told the reason. */
+	/* Rejects a waiting write just before its deadline, so that the caller learns why. */
 	struct sw_timer write_deadline_timer;
 	/* Writes that are waiting for the state to change, or for other writes to finish. */
 	struct sw_list waiting_writes;
@@ -31,7 +31,7 @@ struct control {
  * An RPC method that changes the state. Its `build` function fills a transaction, based on the
  * request and the current state.
  */
-struct ctl_write {
+struct ctl_write_method {
 	const struct rpc_method *method;
 	/**
 	 * If this returns 0, `tx` is proposed (or, if `tx` is empty, the reply is sent at once). If
@@ -45,7 +45,7 @@ struct ctl_write {
 
 /** Executes a write and replies on `s`. Copies the request. */
 void ctl_start_write(struct control *c, struct rpc_stream *s, const ProtobufCMessage *request,
-		     const struct ctl_write *w);
+		     const struct ctl_write_method *w);
 void ctl_writes_init(struct control *c);
 /** Retries the writes that may be waiting for an object of this kind to change. */
 void ctl_writes_on_change(struct control *c, Pb__Kind kind);
@@ -84,7 +84,7 @@ bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *im
 
 /* image_names.c */
 struct image_names;
-/** Creates a batch, which collects name assignments so that they can be applied together. */
+/** Creates a batch, which collects image names so that they can all be assigned at once. */
 struct image_names *image_names_new(void);
 void image_names_free(struct image_names *batch);
 /** Records that `name` should refer to the image. `name` must outlive `batch`. */
@@ -136,10 +136,10 @@ void ctl_on_net_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 
 /* net_plan.c: decides which node probes which port. Does no I/O. */
 /* Limits the total number of probes across all nodes, so that the results fit in one message. */
-enum { CTL_PROBES_MAX = 80000 };
+enum { CTL_TOTAL_PROBES_MAX = 80000 };
 /**
- * Adds the ports and nodes to an empty reply. Each node's probes are listed, but have no results
- * yet.
+ * Fills an empty reply with the ports and nodes to be checked. Each node's probes are listed, but
+ * have no results yet.
  */
 int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetCheckReply *ret,
 		       struct sw_error *err) SW_MUST_CHECK;
@@ -198,8 +198,9 @@ int ctl_check_service(const struct control *c, const Pb__ServiceSpec *spec,
  * Checks that no other service publishes the spec's ports. `service_id` is the service's ID, or 0
  * for a new service. Ports that `tx` removes from other services count as free.
  */
-int ctl_check_ports_free(const struct control *c, const struct store_tx *tx, uint64_t service_id,
-			 const Pb__ServiceSpec *s, struct sw_error *err) SW_MUST_CHECK;
+int ctl_check_ports_available(const struct control *c, const struct store_tx *tx,
+			      uint64_t service_id, const Pb__ServiceSpec *s,
+			      struct sw_error *err) SW_MUST_CHECK;
 int ctl_check_name(const char *kind_name, const char *name, struct sw_error *err) SW_MUST_CHECK;
 
 /* objects.c: networks, and helpers for all kinds of objects */
@@ -207,8 +208,9 @@ int ctl_check_network_name(const char *name, struct sw_error *err) SW_MUST_CHECK
 int ctl_check_name_available(const struct store_tx *tx, Pb__Kind kind, const char *name,
 			     struct sw_error *err) SW_MUST_CHECK;
 /** Removes a network, secret or config. Returns SW_EPRECOND if a service uses it. */
-int ctl_remove_unused(struct control *c, struct store_tx *tx, Pb__Kind kind, const char *ref,
-		      ProtobufCMessage *reply, struct sw_error *err) SW_MUST_CHECK;
+int ctl_remove_object_if_unused(struct control *c, struct store_tx *tx, Pb__Kind kind,
+				const char *ref, ProtobufCMessage *reply,
+				struct sw_error *err) SW_MUST_CHECK;
 
 /*
  * files.c: secrets and configs, which are collectively called files. `spec` is a SecretSpec or a
@@ -235,7 +237,7 @@ enum ctl_file_change ctl_put_secret_or_config(struct control *c, struct store_tx
  */
 void ctl_retire_secret_or_config(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 
-/* stack_label.c: an object that is created on its own can join a stack by naming it in a label. */
+/* stack_label.c: an object created outside a stack file can join a stack through a label. */
 /**
  * Finds the stack named in a new object's labels, creating it if necessary, and stores its ID in
  * *ret_id. The ID is 0 if the labels name no stack.
@@ -250,24 +252,25 @@ void ctl_remove_stack_if_empty(struct store_tx *tx, uint64_t stack_id);
 
 /* spelling.c */
 /**
- * Makes `new_spec` match `old_spec` wherever the two differ only in order or spelling, so that such
- * differences don't restart any tasks.
+ * Makes `new_spec` match `old_spec` wherever the two say the same thing in a different order or
+ * notation. Such differences then don't restart any tasks.
  */
-void ctl_keep_order_and_spelling(const Pb__ServiceSpec *old_spec, Pb__ServiceSpec *new_spec);
+void ctl_undo_cosmetic_changes(const Pb__ServiceSpec *old_spec, Pb__ServiceSpec *new_spec);
 
 /**
  * Whether a caller who read the object at `read_version` has seen its current spec. `version` is
  * the object's version now; `spec_version` is the version at which its spec last changed. A
  * `read_version` of 0 skips the check.
  */
-static inline bool ctl_has_seen_spec(uint64_t read_version, uint64_t spec_version, uint64_t version)
+static inline bool ctl_caller_has_seen_spec(uint64_t read_version, uint64_t spec_version,
+					    uint64_t version)
 {
 	return read_version == 0 || read_version == version ||
 	       (read_version >= spec_version && read_version < version);
 }
 
 /* plan.c: lists, in readable form, what the transaction would change. */
-void ctl_describe_plan(const struct store_tx *tx, Pb__StackApplyReply *reply);
+void ctl_describe_changes(const struct store_tx *tx, Pb__StackApplyReply *reply);
 
 /* generation.c: each deployed version of a stack is called a generation. */
 void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_id,
@@ -322,8 +325,8 @@ uint64_t ctl_create_service(struct control *c, struct store_tx *tx, Pb__ServiceS
 bool ctl_same_ports(Pb__PortConfig *const *a, size_t n_a, Pb__PortConfig *const *b, size_t n_b);
 
 /**
- * There is one of these functions for each method that writes (methods.c), named after the method:
- * ctl_build_image_name_tx serves ImageName, and so on. Each builds a transaction from a request.
+ * Each of these functions builds the transaction for one RPC method (see methods.c), and is named
+ * after that method. For example, ctl_build_node_remove_tx serves NodeRemove.
  */
 typedef int ctl_build_tx_fn(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			    ProtobufCMessage *reply, struct sw_error *err);

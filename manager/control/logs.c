@@ -27,8 +27,8 @@ enum {
 
 static const struct rpc_method logs_method = {
 	.path = "/swarm.v1.Peer/Logs",
-	.in = &pb__task_logs_request__descriptor,
-	.out = &pb__log_line__descriptor,
+	.request_type = &pb__task_logs_request__descriptor,
+	.reply_type = &pb__log_line__descriptor,
 	.kind = RPC_SERVER_STREAM,
 };
 

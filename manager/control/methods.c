@@ -72,8 +72,8 @@ const struct rpc_method control_methods[] = {
 #define X(name, snake_name, in_, out_, kind_, routing_)                                         \
 	static void on_##snake_name(struct rpc_stream *s, const ProtobufCMessage *m, void *arg) \
 	{                                                                                       \
-		static const struct ctl_write w = {&control_methods[WRITE_##snake_name],        \
-						   ctl_build_##snake_name##_tx};                \
+		static const struct ctl_write_method w = {&control_methods[WRITE_##snake_name], \
+							  ctl_build_##snake_name##_tx};         \
                                                                                                 \
 		ctl_start_write(arg, s, m, &w);                                                 \
 	}

@@ -18,8 +18,8 @@ enum { MARGIN_MS = 3000 };
 
 static const struct rpc_method probe_method = {
 	.path = "/swarm.v1.Peer/Probe",
-	.in = &pb__probe_request__descriptor,
-	.out = &pb__probe_reply__descriptor,
+	.request_type = &pb__probe_request__descriptor,
+	.reply_type = &pb__probe_reply__descriptor,
 	.kind = RPC_UNARY,
 };
 
@@ -48,7 +48,7 @@ static void record_probe_reply(struct ctl_fanout *fanout, size_t index, const Pr
 
 /*
  * Returns how long to wait for the agents: the time that the busiest node needs if all of its
- * probes time out, plus a margin. An agent runs up to PROBE_CONCURRENT_MAX probes at once.
+ * probes time out, plus a margin. An agent runs up to PROBE_OPEN_SOCKETS_MAX probes at once.
  */
 static uint64_t agent_timeout_ms(const Pb__NetCheckReply *plan)
 {
@@ -57,7 +57,7 @@ static uint64_t agent_timeout_ms(const Pb__NetCheckReply *plan)
 	for (size_t i = 0; i < plan->n_nodes; i++)
 		max_probes = plan->nodes[i]->n_probes > max_probes ? plan->nodes[i]->n_probes
 								   : max_probes;
-	return (max_probes + PROBE_CONCURRENT_MAX - 1) / PROBE_CONCURRENT_MAX *
+	return (max_probes + PROBE_OPEN_SOCKETS_MAX - 1) / PROBE_OPEN_SOCKETS_MAX *
 		       PROBE_TCP_TIMEOUT_MS +
 	       MARGIN_MS;
 }

@@ -1,8 +1,8 @@
 /*
- * Decides which node probes which published port: each node probes its own ports, and those of the
- * next node in ID order. In this way, every port on every node is probed both locally and over the
- * network. However large the cluster is, each node makes only two probes per port. Nodes that are
- * down are left out.
+ * Plans the probes for `swarmctl net check`. Each node probes its own published ports and those of
+ * the next node in ID order. In this way, every port on every node is probed both locally and over
+ * the network. However large the cluster is, each node makes only two probes per port. Nodes that
+ * are down are left out.
  */
 #include "manager/control/internal.h"
 
@@ -139,7 +139,7 @@ static bool exceeds_probe_budget(const struct candidate *c)
 static const struct skip_reason {
 	bool (*applies)(const struct candidate *c);
 	const char *text;
-	bool is_failure; /* the reason is a problem, not just a note */
+	bool is_failure; /* whether skipping the port makes the check fail */
 } skip_reasons[] = {
 	{lacks_expected_task, "no running task", true},
 	{has_no_running_task, "no running task, and none is desired", false},
@@ -175,7 +175,7 @@ static void plan_add_probe(struct net_check_plan *p, size_t from_index, size_t t
 		probe);
 }
 
-static void plan_probes_for_port(struct net_check_plan *p, const Pb__PortConfig *port)
+static void plan_add_port_probes(struct net_check_plan *p, const Pb__PortConfig *port)
 {
 	bool is_on_every_node = port->mode == PB__PUBLISH_MODE__PUBLISH_INGRESS;
 
@@ -214,7 +214,7 @@ static void plan_add_port(struct net_check_plan *p, const struct candidate *c)
 		return;
 	}
 	p->ports_left--;
-	plan_probes_for_port(p, c->port);
+	plan_add_port_probes(p, c->port);
 }
 
 /* ---- services ---- */
@@ -297,8 +297,9 @@ int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetC
 	p.nodes = sw_new_n(const Pb__Node *, n + 1);
 	p.successor = sw_new_n(size_t, n + 1);
 	p.has_task = sw_new_n(bool, n + 1);
-	p.ports_left = n * PROBE_TARGETS_MAX <= CTL_PROBES_MAX ? PROBE_TARGETS_MAX / 2
-							       : CTL_PROBES_MAX / n / 2;
+	p.ports_left = n * PROBE_TARGETS_PER_NODE_MAX <= CTL_TOTAL_PROBES_MAX
+			       ? PROBE_TARGETS_PER_NODE_MAX / 2
+			       : CTL_TOTAL_PROBES_MAX / n / 2;
 	for (const struct store_object *object;
 	     (object = store_next(p.store, PB__KIND__KIND_NODE, &it)) != NULL;)
 		plan_add_node(&p, (const Pb__Node *)object);

@@ -42,15 +42,15 @@ int ctl_build_node_update_tx(struct control *c, struct store_tx *tx, const Proto
 	((Pb__IdReply *)reply)->id = old->id;
 	if (r->spec == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no spec");
-	if (!ctl_has_seen_spec(r->version, old->spec_version, old->version))
+	if (!ctl_caller_has_seen_spec(r->version, old->spec_version, old->version))
 		return sw_fail(err, SW_ECONFLICT,
 			       "node %s has changed since it was read: read it again",
-			       sw_id(old->id).text);
+			       sw_id_format(old->id).text);
 	if (r->spec->role == PB__NODE_ROLE__WORKER && old->raft_id != 0 &&
 	    old->spec->role == PB__NODE_ROLE__MANAGER && count_managers(c->env.store) <= 1)
 		return sw_fail(err, SW_EPRECOND,
 			       "node %s is the last manager: promote another node first",
-			       store_name_of(PB__KIND__KIND_NODE, object));
+			       store_object_name(PB__KIND__KIND_NODE, object));
 	/*
 	 * `spec->role` is the desired role. The demotion is complete once the node has left the
 	 * Raft group and the role in its certificate (`role`) has changed.
@@ -58,7 +58,7 @@ int ctl_build_node_update_tx(struct control *c, struct store_tx *tx, const Proto
 	if (r->spec->role == PB__NODE_ROLE__MANAGER && old->spec->role == PB__NODE_ROLE__WORKER &&
 	    (old->raft_id != 0 || old->role == PB__NODE_ROLE__MANAGER))
 		return sw_fail(err, SW_EUNAVAIL, "node %s is still being demoted%s",
-			       store_name_of(PB__KIND__KIND_NODE, object),
+			       store_object_name(PB__KIND__KIND_NODE, object),
 			       old->state == PB__NODE_STATE__NODE_READY
 				       ? ": try again in a moment"
 				       : ", and it is down: start it first");
@@ -80,7 +80,7 @@ static void revoke_certificate(struct control *c, struct store_tx *tx, uint64_t 
 
 	pb__revocation__init(revocation);
 	revocation->id = ctl_new_id(c);
-	msg_set_str(&revocation->subject, sw_id(node_id).text);
+	msg_set_str(&revocation->subject, sw_id_format(node_id).text);
 	revocation->expires_ms =
 		store_tx_now(tx) +
 		(int64_t)(cluster != NULL ? ctl_longest_cert_lifetime_ms(cluster) : 0);
@@ -117,7 +117,7 @@ static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb
 		rc = sw_fail(err, SW_EPRECOND,
 			     "node %s has volumes that are in use: %s. If you remove it with "
 			     "--force, the services will start elsewhere with empty volumes",
-			     store_name_of(PB__KIND__KIND_NODE, (const struct store_object *)n),
+			     store_object_name(PB__KIND__KIND_NODE, (const struct store_object *)n),
 			     sw_buf_str(&in_use));
 	return rc;
 }
@@ -137,13 +137,13 @@ int ctl_build_node_remove_tx(struct control *c, struct store_tx *tx, const Proto
 	if (node->raft_id != 0)
 		return sw_fail(err, SW_EPRECOND,
 			       "node %s is a manager: demote it first (swarmctl node demote %s)",
-			       store_name_of(PB__KIND__KIND_NODE, object), r->ref);
+			       store_object_name(PB__KIND__KIND_NODE, object), r->ref);
 	if (node->state == PB__NODE_STATE__NODE_READY && !r->force)
 		return sw_fail(
 			err, SW_EPRECOND,
 			"node %s is still up: make it leave the cluster, stop its agent, or use "
 			"--force",
-			store_name_of(PB__KIND__KIND_NODE, object));
+			store_object_name(PB__KIND__KIND_NODE, object));
 	rc = remove_volume_copies(c, tx, node, r->force, err);
 	if (rc != 0)
 		return rc;
@@ -239,8 +239,8 @@ int ctl_build_operator_issue_tx(struct control *c, struct store_tx *tx, const Pr
 	sw_autofree char *ca_cert = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
 	char *ca_key = sw_strndup((char *)cluster->ca_key.data, cluster->ca_key.len);
 	rc = pki_sign(ca_cert, ca_key, csr, r->name, r->read_only ? PKI_OU_VIEWER : PKI_OU_OPERATOR,
-		      sw_id(cluster->id).text, (int64_t)OPERATOR_CERT_DAYS * 24 * 3600 * 1000,
-		      &cert, err);
+		      sw_id_format(cluster->id).text,
+		      (int64_t)OPERATOR_CERT_DAYS * 24 * 3600 * 1000, &cert, err);
 	pki_free_secret(ca_key);
 	if (rc != 0)
 		return rc;

@@ -58,8 +58,8 @@ static const Pb__Service *find_service_that_uses(const struct store *s, uint64_t
  * Removes an object that no service uses. If tasks that are shutting down still use it, the object
  * is only retired; orch/stacks.c removes it once they have stopped.
  */
-int ctl_remove_unused(struct control *c, struct store_tx *tx, Pb__Kind kind, const char *ref,
-		      ProtobufCMessage *reply, struct sw_error *err)
+int ctl_remove_object_if_unused(struct control *c, struct store_tx *tx, Pb__Kind kind,
+				const char *ref, ProtobufCMessage *reply, struct sw_error *err)
 {
 	const struct store_object *object;
 	const Pb__Service *service;
@@ -70,7 +70,7 @@ int ctl_remove_unused(struct control *c, struct store_tx *tx, Pb__Kind kind, con
 	service = find_service_that_uses(c->env.store, object->id);
 	if (service != NULL && !service->removing)
 		return sw_fail(err, SW_EPRECOND, "%s %s is in use by service %s",
-			       store_kinds[kind].name, store_name_of(kind, object),
+			       store_kinds[kind].name, store_object_name(kind, object),
 			       service->spec->name);
 	((Pb__IdReply *)reply)->id = object->id;
 	if (service == NULL)
@@ -119,8 +119,8 @@ int ctl_build_network_create_tx(struct control *c, struct store_tx *tx, const Pr
 int ctl_build_network_remove_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 				ProtobufCMessage *reply, struct sw_error *err)
 {
-	return ctl_remove_unused(c, tx, PB__KIND__KIND_NETWORK, ((const Pb__Ref *)m)->ref, reply,
-				 err);
+	return ctl_remove_object_if_unused(c, tx, PB__KIND__KIND_NETWORK, ((const Pb__Ref *)m)->ref,
+					   reply, err);
 }
 
 int ctl_build_volume_create_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
@@ -223,7 +223,7 @@ int ctl_build_volume_remove_tx(struct control *c, struct store_tx *tx, const Pro
 	const char *ref = ((const Pb__Ref *)m)->ref;
 	const struct store_object *object = NULL;
 	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_VOLUME, ref, &object, err);
-	const char *name = rc == 0 ? store_name_of(PB__KIND__KIND_VOLUME, object) : ref;
+	const char *name = rc == 0 ? store_object_name(PB__KIND__KIND_VOLUME, object) : ref;
 
 	if (rc == 0 || rc == SW_ENOTFOUND) {
 		int in_use_rc = ctl_check_volume_unmounted(c, name, err);

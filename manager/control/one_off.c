@@ -38,7 +38,8 @@ static Pb__ServiceSpec *derive_spec(const Pb__ServiceSpec *source, const Pb__Ser
 {
 	Pb__ServiceSpec *s = msg_clone_of(Pb__ServiceSpec, source);
 	Pb__ContainerSpec *c = s->task->container;
-	sw_autofree char *name = sw_asprintf("%.40s_run_%.6s", source->name, sw_id(id).text + 7);
+	sw_autofree char *name =
+		sw_asprintf("%.40s_run_%.6s", source->name, sw_id_format(id).text + 7);
 
 	msg_set_str(&s->name, name);
 	while (s->n_ports > 0)
@@ -63,7 +64,7 @@ static Pb__ServiceSpec *derive_spec(const Pb__ServiceSpec *source, const Pb__Ser
 static Pb__ServiceSpec *copy_with_default_name(const Pb__ServiceSpec *requested, uint64_t id)
 {
 	Pb__ServiceSpec *s = msg_clone_of(Pb__ServiceSpec, requested);
-	sw_autofree char *name = sw_asprintf("run_%.6s", sw_id(id).text + 7);
+	sw_autofree char *name = sw_asprintf("run_%.6s", sw_id_format(id).text + 7);
 
 	if (s->name[0] == 0)
 		msg_set_str(&s->name, name);

@@ -50,7 +50,7 @@ static void reader_close(struct reader *r)
 	sw_list_remove(&r->link);
 	overview_free(r->overview);
 	sw_timer_close(&r->timer);
-	sw_refcount_when_zero(&r->refcount, reader_on_closed);
+	sw_refcount_call_when_zero(&r->refcount, reader_on_closed);
 }
 
 static void reader_finish(struct reader *r, const struct sw_error *err)

@@ -64,7 +64,7 @@ static uint64_t count_affected_tasks(const struct store_tx *tx, const Pb__Servic
 	uint64_t n = 0;
 
 	for (const Pb__Task *t;
-	     (t = store_next_service_task(store_tx_store(tx), edited->id, &it)) != NULL;)
+	     (t = store_next_service_task(store_tx_get_store(tx), edited->id, &it)) != NULL;)
 		n += task_counts_as_replica(t) &&
 		     (edited->removing || would_be_replaced(tx, edited, t));
 	return n;
@@ -78,7 +78,7 @@ static void plan_services(const struct store_tx *tx, Pb__StackApplyReply *reply)
 
 	while (store_tx_next_edit(tx, PB__KIND__KIND_SERVICE, &it, &id, &object)) {
 		const Pb__Service *edited = (const Pb__Service *)object;
-		const Pb__Service *old = store_service(store_tx_store(tx), id);
+		const Pb__Service *old = store_service(store_tx_get_store(tx), id);
 		Pb__PlanItem *item;
 
 		if (edited == NULL)
@@ -111,10 +111,10 @@ static void plan_secrets_or_configs(const struct store_tx *tx, Pb__Kind kind,
 	uint64_t id;
 
 	while (store_tx_next_edit(tx, kind, &it, &id, &object)) {
-		const struct store_object *old = store_get(store_tx_store(tx), kind, id);
-		const char *name = object != NULL ? store_name_of(kind, object) : "";
+		const struct store_object *old = store_get(store_tx_get_store(tx), kind, id);
+		const char *name = object != NULL ? store_object_name(kind, object) : "";
 		const struct store_object *existing =
-			store_find_by_name(store_tx_store(tx), kind, name);
+			store_find_by_name(store_tx_get_store(tx), kind, name);
 		uint64_t successor_id;
 
 		if (object == NULL)
@@ -123,8 +123,9 @@ static void plan_secrets_or_configs(const struct store_tx *tx, Pb__Kind kind,
 			add_item(reply, kind, name, existing != NULL ? "replace" : "create");
 		else if (strchr(name, '~') == NULL)
 			add_item(reply, kind, name, "update");
-		else if (ctl_find_by_name(tx, kind, store_name_of(kind, old), &successor_id) != 0)
-			add_item(reply, kind, store_name_of(kind, old), "remove");
+		else if (ctl_find_by_name(tx, kind, store_object_name(kind, old), &successor_id) !=
+			 0)
+			add_item(reply, kind, store_object_name(kind, old), "remove");
 	}
 }
 
@@ -137,12 +138,12 @@ static void plan_networks_or_volumes(const struct store_tx *tx, Pb__Kind kind,
 
 	while (store_tx_next_edit(tx, kind, &it, &id, &object)) {
 		if (object != NULL)
-			add_item(reply, kind, store_name_of(kind, object),
+			add_item(reply, kind, store_object_name(kind, object),
 				 store_is_retired(kind, object) ? "remove" : "create");
 	}
 }
 
-void ctl_describe_plan(const struct store_tx *tx, Pb__StackApplyReply *reply)
+void ctl_describe_changes(const struct store_tx *tx, Pb__StackApplyReply *reply)
 {
 	plan_networks_or_volumes(tx, PB__KIND__KIND_NETWORK, reply);
 	plan_networks_or_volumes(tx, PB__KIND__KIND_VOLUME, reply);

@@ -76,7 +76,7 @@ struct store_object *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind ki
 static void add_outdated_nodes(const struct store *store, Pb__ClusterReply *r)
 {
 	struct store_iter it = {0};
-	uint32_t highest_level = upgrade_highest_level(store);
+	uint32_t highest_level = upgrade_get_highest_node_level(store);
 
 	for (const struct store_object *object;
 	     (object = store_next(store, PB__KIND__KIND_NODE, &it)) != NULL;) {

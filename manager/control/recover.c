@@ -17,7 +17,7 @@ static const char *manager_name(const struct control *c, const Pb__ManagerStatus
 }
 
 /*
- * Fills `ret_names` with the names of the lost managers, and returns their number. Returns 0 if
+ * Fills `ret_names` with the names of the lost managers, and returns the count. Returns 0 if
  * there is a leader or if the reachable managers form a majority.
  */
 static size_t find_lost_managers(const struct control *c, Pb__ManagerStatus managers[MANAGERS_MAX],
@@ -73,7 +73,7 @@ void ctl_on_recover(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	if (rpc_stream_peer(s)->role != RPC_ROLE_LOCAL)
 		rc = sw_fail(&err, SW_EDENIED,
 			     "only root on a manager's own host can recover the cluster: run this "
-			     "command there, without a context");
+			     "command there, without a remote context");
 	else if (r.n_lost_managers == 0)
 		rc = sw_fail(&err, SW_EPRECOND,
 			     "a majority of the managers are reachable, so there is nothing to "

@@ -24,8 +24,8 @@ enum {
 
 static const struct rpc_method resolve_method = {
 	.path = "/swarm.v1.Peer/Resolve",
-	.in = &pb__resolve_request__descriptor,
-	.out = &pb__resolve_reply__descriptor,
+	.request_type = &pb__resolve_request__descriptor,
+	.reply_type = &pb__resolve_reply__descriptor,
 	.kind = RPC_UNARY,
 };
 

@@ -1,7 +1,7 @@
 /*
  * Creates, updates, scales and removes services. Tasks are created from a revision, which is an
- * immutable copy of a service's task spec and ports. Revisions that differ only in placement or
- * pull policy form a family.
+ * immutable copy of a service's task spec and ports. A family is a group of revisions that differ
+ * only in their placement or pull policy.
  */
 #include "manager/control/internal.h"
 
@@ -18,12 +18,12 @@ int ctl_find_by_name(const struct store_tx *tx, Pb__Kind kind, const char *name,
 	uint64_t id;
 
 	while (store_tx_next_edit(tx, kind, &it, &id, &edited)) {
-		if (edited != NULL && sw_streq(store_name_of(kind, edited), name)) {
+		if (edited != NULL && sw_streq(store_object_name(kind, edited), name)) {
 			*ret_id = id;
 			return 0;
 		}
 	}
-	committed = store_find_by_name(store_tx_store(tx), kind, name);
+	committed = store_find_by_name(store_tx_get_store(tx), kind, name);
 	/*
 	 * The loop above found no edited object with this name. So if the transaction has touched
 	 * the committed object, the object must have been removed or renamed.
@@ -34,7 +34,7 @@ int ctl_find_by_name(const struct store_tx *tx, Pb__Kind kind, const char *name,
 	return 0;
 }
 
-/* Sets object_id in each reference to a secret or config. */
+/* Looks up each referenced secret or config by name, and stores its ID in the reference. */
 static int resolve_file_refs(const struct store_tx *tx, const char *service_name, Pb__Kind kind,
 			     Pb__FileRef **refs, size_t n, struct sw_error *err)
 {
@@ -266,8 +266,7 @@ static bool same_schedule(const Pb__ServiceSpec *a, const Pb__ServiceSpec *b)
 
 /*
  * If an update is unfinished and `spec` matches the previous revision, returns that revision;
- * otherwise returns NULL. Reusing the revision lets the tasks that have not been updated yet keep
- * running.
+ * otherwise returns NULL. If the revision is reused, the tasks that still use it can keep running.
  */
 static const Pb__Revision *find_revision_to_reuse(const struct store_tx *tx, const Pb__Service *s,
 						  const Pb__ServiceSpec *spec)
@@ -341,7 +340,7 @@ void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *ow
 		return;
 	}
 	old = store_tx_get(tx, PB__KIND__KIND_SERVICE, id);
-	ctl_keep_order_and_spelling(old->spec, owned_spec);
+	ctl_undo_cosmetic_changes(old->spec, owned_spec);
 	if (msg_equal(&old->spec->base, &owned_spec->base)) {
 		msg_free(&owned_spec->base);
 		*ret_change = CTL_SERVICE_UNCHANGED;
@@ -375,7 +374,7 @@ static size_t retarget_container_refs(Pb__ContainerSpec *c, Pb__Kind kind, const
 void ctl_update_dependent_services(struct control *c, struct store_tx *tx, Pb__Kind kind,
 				   uint64_t id)
 {
-	const char *name = store_name_of(kind, store_tx_get(tx, kind, id));
+	const char *name = store_object_name(kind, store_tx_get(tx, kind, id));
 	struct store_iter it = {0};
 
 	for (const struct store_object *object;
@@ -405,7 +404,7 @@ int ctl_check_mode_unchanged(const Pb__Service *old, const Pb__ServiceSpec *new_
 		new_spec->name);
 }
 
-/* ---- RPC methods (each builds a transaction) and their helpers ---- */
+/* ---- RPC methods that build a transaction, and their helpers ---- */
 
 int ctl_find_service(struct control *c, const char *ref, const Pb__Service **ret,
 		     struct sw_error *err)
@@ -457,7 +456,7 @@ int ctl_copy_checked_spec(struct control *c, struct store_tx *tx, uint64_t servi
 			      : ctl_check_service(c, spec, err);
 
 	if (rc == 0)
-		rc = ctl_check_ports_free(c, tx, service_id, spec, err);
+		rc = ctl_check_ports_available(c, tx, service_id, spec, err);
 	if (rc != 0)
 		return rc;
 	copy = msg_clone_of(Pb__ServiceSpec, spec);
@@ -518,7 +517,7 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 			       "service %s has no earlier version to roll back to; to undo a "
 			       "rollback, repeat the service update",
 			       old->spec->name);
-	if ((rc = ctl_check_ports_free(c, tx, old->id, old->prev_spec, err)) != 0 ||
+	if ((rc = ctl_check_ports_available(c, tx, old->id, old->prev_spec, err)) != 0 ||
 	    (rc = allocator_check_fixed_addresses(leader_get_allocator(c->env.leader), tx, old->id,
 						  old->prev_spec, err)) != 0)
 		return rc;
@@ -547,8 +546,8 @@ int ctl_build_service_update_tx(struct control *c, struct store_tx *tx, const Pr
 	int rc;
 
 	if (old == NULL || old->removing)
-		return sw_fail(err, SW_ENOTFOUND, "no such service: %s", sw_id(r->id).text);
-	if (!ctl_has_seen_spec(r->version, old->spec_version, old->version))
+		return sw_fail(err, SW_ENOTFOUND, "no such service: %s", sw_id_format(r->id).text);
+	if (!ctl_caller_has_seen_spec(r->version, old->spec_version, old->version))
 		return sw_fail(err, SW_ECONFLICT,
 			       "service %s has changed since it was read: read it again",
 			       old->spec->name);
@@ -570,7 +569,7 @@ int ctl_build_service_update_tx(struct control *c, struct store_tx *tx, const Pr
 		msg_free(&spec->base);
 		return rc;
 	}
-	ctl_keep_order_and_spelling(old->spec, spec);
+	ctl_undo_cosmetic_changes(old->spec, spec);
 	begin_update(c, tx, store_tx_edit(tx, PB__KIND__KIND_SERVICE, old->id), spec);
 	ctl_warn_of_stranded_data(c, tx, id_reply->id, &id_reply->warnings, &id_reply->n_warnings);
 	return 0;

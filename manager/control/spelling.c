@@ -1,7 +1,7 @@
 /*
- * Keeps the order and spelling of a service's old spec wherever the new spec is equivalent.
- * Docker's CLI sorts ports, secrets and configs, and rewrites net_admin as CAP_NET_ADMIN; swarmctl
- * keeps the stack file's order and spelling. Deploying the same file with both tools must not look
+ * Undoes changes to a service's spec that affect only order or spelling. Docker's CLI sorts ports,
+ * secrets and configs, and rewrites net_admin as CAP_NET_ADMIN, whereas swarmctl keeps the stack
+ * file's order and spelling. Deploying a file with one tool and then with the other must not look
  * like a change.
  */
 #include "manager/control/internal.h"
@@ -57,7 +57,7 @@ static void keep_capability_spelling(char *const *old_list, size_t n_old, char *
 	}
 }
 
-void ctl_keep_order_and_spelling(const Pb__ServiceSpec *old_spec, Pb__ServiceSpec *new_spec)
+void ctl_undo_cosmetic_changes(const Pb__ServiceSpec *old_spec, Pb__ServiceSpec *new_spec)
 {
 	const Pb__ContainerSpec *old_container = old_spec->task->container,
 				*new_container = new_spec->task->container;

@@ -179,7 +179,7 @@ static int check_ports_free(struct deployment *d, const Pb__ServiceSpec *spec, s
 
 	if (ctl_find_by_name(d->tx, PB__KIND__KIND_SERVICE, spec->name, &id) != 0)
 		return sw_fail(err, SW_EINTERNAL, "service %s was not created", spec->name);
-	return ctl_check_ports_free(d->control, d->tx, id, spec, err);
+	return ctl_check_ports_available(d->control, d->tx, id, spec, err);
 }
 
 static int check_external_objects(struct deployment *d, struct sw_error *err)
@@ -309,7 +309,7 @@ static void prune_objects(struct deployment *d, Pb__Kind kind)
 
 	for (const struct store_object *object;
 	     (object = store_next(d->control->env.store, kind, &it)) != NULL;) {
-		const char *name = store_name_of(kind, object);
+		const char *name = store_object_name(kind, object);
 		bool is_network = kind == PB__KIND__KIND_NETWORK;
 		uint64_t owner_id = is_network ? ((const Pb__Network *)object)->stack_id
 					       : ((const Pb__Secret *)object)->stack_id;
@@ -464,7 +464,7 @@ static int apply_or_plan(struct control *c, struct store_tx *tx, const Pb__Stack
 	draft_tx = store_tx_new(c->env.store, store_tx_now(tx));
 	rc = apply_stack(c, draft_tx, spec, prune, reply, err);
 	if (rc == 0)
-		ctl_describe_plan(draft_tx, reply);
+		ctl_describe_changes(draft_tx, reply);
 	store_tx_free(draft_tx);
 	return rc;
 }

@@ -39,7 +39,7 @@ static bool has_remaining_services(const struct store_tx *tx, uint64_t stack_id)
 	struct store_iter it = {0};
 
 	for (const Pb__Service *s;
-	     (s = store_next_stack_service(store_tx_store(tx), stack_id, &it)) != NULL;)
+	     (s = store_next_stack_service(store_tx_get_store(tx), stack_id, &it)) != NULL;)
 		if (!((const Pb__Service *)store_tx_get(tx, PB__KIND__KIND_SERVICE, s->id))
 			     ->removing)
 			return true;
@@ -51,7 +51,7 @@ static bool has_remaining_objects(const struct store_tx *tx, Pb__Kind kind, uint
 	struct store_iter it = {0};
 
 	for (const struct store_object *committed;
-	     (committed = store_next(store_tx_store(tx), kind, &it)) != NULL;) {
+	     (committed = store_next(store_tx_get_store(tx), kind, &it)) != NULL;) {
 		const struct store_object *object = store_tx_get(tx, kind, committed->id);
 
 		if (object != NULL && store_stack_id_of(kind, object) == stack_id &&

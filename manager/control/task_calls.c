@@ -79,9 +79,9 @@ static struct sw_error node_error_for_task(const struct control *c,
 	struct sw_error err;
 
 	sw_fail(&err, reason->code, "task %s is on node %s, which %s",
-		sw_id(location->task_id).text,
+		sw_id_format(location->task_id).text,
 		n != NULL && n->description != NULL ? n->description->hostname
-						    : sw_id(location->node_id).text,
+						    : sw_id_format(location->node_id).text,
 		reason->msg);
 	return err;
 }

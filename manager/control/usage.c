@@ -13,15 +13,15 @@ enum { QUERY_TIMEOUT_MS = 2000, REMOVE_TIMEOUT_MS = 20000 };
 
 static const struct rpc_method usage_method = {
 	.path = "/swarm.v1.Peer/Usage",
-	.in = &pb__usage_request__descriptor,
-	.out = &pb__node_usage__descriptor,
+	.request_type = &pb__usage_request__descriptor,
+	.reply_type = &pb__node_usage__descriptor,
 	.kind = RPC_UNARY,
 };
 
 static const struct rpc_method volumes_method = {
 	.path = "/swarm.v1.Peer/Volumes",
-	.in = &pb__volumes_request__descriptor,
-	.out = &pb__node_usage__descriptor,
+	.request_type = &pb__volumes_request__descriptor,
+	.reply_type = &pb__node_usage__descriptor,
 	.kind = RPC_UNARY,
 };
 

@@ -240,13 +240,13 @@ static int check_healthcheck(const char *service_name, const Pb__Healthcheck *h,
 
 static int check_placeholders(const Pb__ServiceSpec *s, struct sw_error *err)
 {
-	int rc = expand_check_container(s->task->container, err);
+	int rc = check_container_templates(s->task->container, err);
 
 	return rc != 0 ? sw_wrap(err, "service %s", s->name) : 0;
 }
 
-int ctl_check_ports_free(const struct control *c, const struct store_tx *tx, uint64_t service_id,
-			 const Pb__ServiceSpec *s, struct sw_error *err)
+int ctl_check_ports_available(const struct control *c, const struct store_tx *tx,
+			      uint64_t service_id, const Pb__ServiceSpec *s, struct sw_error *err)
 {
 	if (allocator_check_ports(leader_get_allocator(c->env.leader), tx, service_id, s->ports,
 				  s->n_ports, err) != 0)

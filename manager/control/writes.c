@@ -26,8 +26,8 @@ enum {
 struct write_op {
 	struct sw_list link; /* in control.waiting_writes while it waits */
 	struct control *control;
-	struct rpc_stream *stream;     /* NULL once the caller has disconnected */
-	const struct ctl_write *write; /* the method and its `build` function */
+	struct rpc_stream *stream;            /* NULL once the caller has disconnected */
+	const struct ctl_write_method *write; /* the method and its `build` function */
 	ProtobufCMessage *request, *reply;
 	char *actor; /* the caller's name, recorded in events */
 	unsigned n_attempts;
@@ -138,7 +138,7 @@ static void op_attempt(struct write_op *op)
 	tx = store_tx_new(c->env.store, c->env.proposer.wall_ms(c->env.proposer.arg));
 	op->n_attempts++;
 	msg_free(op->reply);
-	op->reply = msg_new(op->write->method->out);
+	op->reply = msg_new(op->write->method->reply_type);
 	rc = ctl_check_disk_space(c->env.store, op->write->method, &err);
 	if (rc == 0)
 		rc = op->write->build(c, tx, op->request, op->reply, &err);
@@ -181,7 +181,7 @@ static void op_on_end(struct rpc_stream *s, const struct sw_error *status, void 
 static const struct rpc_stream_ops op_stream_ops = {.on_end = op_on_end};
 
 void ctl_start_write(struct control *c, struct rpc_stream *s, const ProtobufCMessage *request,
-		     const struct ctl_write *w)
+		     const struct ctl_write_method *w)
 {
 	struct write_op *op = sw_new(struct write_op);
 

@@ -469,18 +469,19 @@ static void flush_networks(struct agent_session *s, Pb__Assignments *m)
 	omap_fini(&s->networks_to_remove);
 }
 
-void assigner_set_leader_index(struct assigner *a, uint64_t node_id, uint64_t leader_index)
+void assigner_set_leader_raft_index(struct assigner *a, uint64_t node_id,
+				    uint64_t leader_raft_index)
 {
 	struct agent_session *s = session_of(a, node_id);
 
 	if (s == NULL || s->seen_index != ASSIGNER_INDEX_UNKNOWN)
 		return;
-	s->seen_index = leader_index;
+	s->seen_index = leader_raft_index;
 	s->is_awake = false;
 	session_wake(s);
 }
 
-bool assigner_is_behind(const struct assigner *a, uint64_t node_id)
+bool assigner_session_is_behind(const struct assigner *a, uint64_t node_id)
 {
 	const struct agent_session *s = session_of(a, node_id);
 
@@ -492,7 +493,7 @@ Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id)
 	struct agent_session *s = session_of(a, node_id);
 	Pb__Assignments *m;
 
-	if (s == NULL || assigner_is_behind(a, node_id))
+	if (s == NULL || assigner_session_is_behind(a, node_id))
 		return NULL;
 	m = sw_new(Pb__Assignments);
 	pb__assignments__init(m);

@@ -5,9 +5,9 @@
  *
  * An agent is attached while it has a session. The session's first message is a snapshot of all the
  * assignments; later messages contain only changes. This module does no I/O. When the store
- * changes, the module notes what each session has to send, and assigner_next_message then builds
- * the message. Only the affected sessions are touched: a task is sent to its own node, and an
- * endpoint to the nodes that use its network.
+ * changes, the module records which updates each session needs, and assigner_next_message then
+ * builds the message. Only the affected sessions are touched: a task is sent to its own node, and
+ * an endpoint is sent to the nodes that use its network.
  *
  * If a running task must stop, its agent is notified only after the leader has released the task
  * (allowed it to stop). The leader does that once no node sends new connections to the task
@@ -39,7 +39,7 @@ void assigner_set_wake_callback(struct assigner *a, void (*on_wake)(void *arg, u
  * have been released.
  *
  * An agent that does not know this index (because the agent has just started) passes
- * ASSIGNER_INDEX_UNKNOWN. Such an agent is sent nothing until assigner_set_leader_index has
+ * ASSIGNER_INDEX_UNKNOWN. Such an agent is sent nothing until assigner_set_leader_raft_index has
  * supplied the leader's index.
  */
 void assigner_attach(struct assigner *a, uint64_t node_id, uint64_t seen_index);
@@ -47,9 +47,13 @@ void assigner_attach(struct assigner *a, uint64_t node_id, uint64_t seen_index);
  * Supplies the Raft index of the leader's store. The index must have been read after the session
  * began.
  */
-void assigner_set_leader_index(struct assigner *a, uint64_t node_id, uint64_t leader_index);
-/** Whether the session is waiting for the store to catch up, or for assigner_set_leader_index. */
-bool assigner_is_behind(const struct assigner *a, uint64_t node_id);
+void assigner_set_leader_raft_index(struct assigner *a, uint64_t node_id,
+				    uint64_t leader_raft_index);
+/**
+ * Whether the session is waiting for the store to catch up, or for
+ * assigner_set_leader_raft_index.
+ */
+bool assigner_session_is_behind(const struct assigner *a, uint64_t node_id);
 void assigner_detach(struct assigner *a, uint64_t node_id);
 bool assigner_is_attached(const struct assigner *a, uint64_t node_id);
 /**
@@ -61,8 +65,8 @@ uint64_t assigner_next_node(const struct assigner *a, uint64_t after);
 /**
  * Returns the next message, or NULL if there is nothing to send. The caller frees the message with
  * msg_free. A message's size is limited, so keep calling this function until it returns NULL. Also
- * call it periodically while assigner_is_behind is true, because `on_wake` does not run when the
- * store catches up.
+ * call it periodically while assigner_session_is_behind is true, because `on_wake` does not run
+ * when the store catches up.
  */
 Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id);
 

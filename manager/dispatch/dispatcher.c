@@ -324,7 +324,7 @@ static void requeue_failed_report(struct dispatcher *d, const Pb__StatusBatch *b
 	}
 }
 
-static void dispatcher_on_reported(void *arg, int rc, uint64_t leader_index)
+static void dispatcher_on_reported(void *arg, int rc, uint64_t leader_raft_index)
 {
 	struct dispatcher *d = arg;
 	Pb__StatusBatch *b = take_ptr(&d->report_in_flight);
@@ -342,7 +342,7 @@ static void dispatcher_on_reported(void *arg, int rc, uint64_t leader_index)
 	for (struct session_stream *s; (s = omap_next(&it)) != NULL;) {
 		any_unsent_data |= s->has_unsent_data;
 		if (s->in_report && rc == 0)
-			assigner_set_leader_index(d->assigner, s->node_id, leader_index);
+			assigner_set_leader_raft_index(d->assigner, s->node_id, leader_raft_index);
 		s->in_report = false;
 	}
 	/* Send any remaining data at once. After a failure, the heartbeat timer retries. */
@@ -394,7 +394,7 @@ static void send_report(struct dispatcher *d, bool with_heartbeats)
 	d->reported_at_ms = sw_mono_ms();
 	d->report_in_flight = b;
 	sw_refcount_acquire(&d->refcount);
-	d->env.report(d->env.arg, b, dispatcher_on_reported, d);
+	d->env.send_reports(d->env.arg, b, dispatcher_on_reported, d);
 }
 
 static void dispatcher_on_flush(struct sw_deferred *l)
@@ -421,7 +421,7 @@ static void check_lagging_sessions(struct dispatcher *d)
 	for (uint64_t node_id = 0; (node_id = assigner_next_node(d->assigner, node_id)) != 0;) {
 		struct session_stream *s = omap_get(&d->sessions, omap_id(node_id));
 
-		if (!assigner_is_behind(d->assigner, node_id) || s == NULL)
+		if (!assigner_session_is_behind(d->assigner, node_id) || s == NULL)
 			continue;
 		if (now_ms - s->started_at_ms < MAX_BEHIND_MS)
 			sw_deferred_schedule(&d->flush);
@@ -529,7 +529,7 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 
 	(void)stream;
 	if (message->hello != NULL && message->hello->description != NULL &&
-	    (sanitize_check_description(message->hello->description, &err) != 0 ||
+	    (check_description_limits(message->hello->description, &err) != 0 ||
 	     level_check_program_not_too_old(message->hello->description->level,
 					     store_cluster(s->dispatcher->env.store), &err) != 0)) {
 		end_session(s, err.code, err.msg);
@@ -621,7 +621,7 @@ static void dispatcher_on_session(struct rpc_stream *stream, const ProtobufCMess
 	/* A follower that is behind may not know about a new node yet. The agent will retry. */
 	if (node_id == 0 || store_node(d->env.store, node_id) == NULL) {
 		sw_fail(&err, SW_ENOTFOUND, "node %s does not belong to this cluster",
-			sw_id(node_id).text);
+			sw_id_format(node_id).text);
 		rpc_stream_finish(stream, &err);
 		return;
 	}
@@ -778,5 +778,5 @@ void dispatcher_close(struct dispatcher *d, void (*cb)(void *), void *arg)
 	}
 	sw_deferred_close(&d->flush);
 	sw_timer_close(&d->heartbeat_timer);
-	sw_refcount_when_zero(&d->refcount, dispatcher_on_closed);
+	sw_refcount_call_when_zero(&d->refcount, dispatcher_on_closed);
 }

@@ -19,11 +19,12 @@ struct dispatcher_env {
 	uv_loop_t *loop;
 	/**
 	 * Sends the sessions' reports to the leader. `cb` is called once, on a later turn of the
-	 * event loop, with either the Raft index of the leader's store or an error. After an error,
-	 * the reports are sent again. `report` is not called again until `cb` has run.
+	 * event loop, with either an error or the Raft index that the leader's store has reached.
+	 * After an error, the dispatcher retries. It never makes another call before `cb` has run.
 	 */
-	void (*report)(void *arg, const Pb__StatusBatch *b,
-		       void (*cb)(void *cb_arg, int rc, uint64_t leader_index), void *cb_arg);
+	void (*send_reports)(void *arg, const Pb__StatusBatch *b,
+			     void (*cb)(void *cb_arg, int rc, uint64_t leader_raft_index),
+			     void *cb_arg);
 	/**
 	 * Returns a NULL-terminated list of the managers' addresses (host:port), which the caller
 	 * frees.
@@ -40,4 +41,5 @@ void dispatcher_resend_reports(struct dispatcher *d);
 /** Tells the agents that the set of managers has changed. */
 void dispatcher_managers_changed(struct dispatcher *d);
 
-extern const struct rpc_method dispatcher_methods[]; /* the handlers take a struct dispatcher */
+/** Each handler expects a struct dispatcher as its context argument. */
+extern const struct rpc_method dispatcher_methods[];

@@ -18,7 +18,7 @@ Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 	return msg_clone_of(Pb__TaskStatus, &copy);
 }
 
-int sanitize_check_description(const Pb__NodeDescription *reported, struct sw_error *err)
+int check_description_limits(const Pb__NodeDescription *reported, struct sw_error *err)
 {
 	size_t size = protobuf_c_message_get_packed_size(&reported->base);
 

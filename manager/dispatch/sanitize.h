@@ -22,5 +22,5 @@ enum {
 Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 				const Pb__TaskStatus *reported);
 /** Returns SW_ETOOBIG if the description is too large, or has too many generic resources. */
-int sanitize_check_description(const Pb__NodeDescription *reported,
-			       struct sw_error *err) SW_MUST_CHECK;
+int check_description_limits(const Pb__NodeDescription *reported,
+			     struct sw_error *err) SW_MUST_CHECK;

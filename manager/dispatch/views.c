@@ -47,7 +47,7 @@ static void mark_dirty(struct assigner *a, uint64_t network_id, enum item_kind k
 {
 	struct omap_iter it = omap_seek(&a->network_users, omap_pair(network_id, 0));
 
-	for (struct agent_session *s; (s = omap_next_with_first(&it, network_id)) != NULL;) {
+	for (struct agent_session *s; (s = omap_next_with_prefix(&it, network_id)) != NULL;) {
 		struct network_use *use = omap_get(&s->networks, omap_id(network_id));
 		struct omap *const sets[] = {&use->dirty_endpoints, &use->dirty_services,
 					     &use->dirty_peers};
@@ -63,7 +63,7 @@ void views_on_network_changed(struct assigner *a, uint64_t id)
 {
 	struct omap_iter it = omap_seek(&a->network_users, omap_pair(id, 0));
 
-	for (struct agent_session *s; (s = omap_next_with_first(&it, id)) != NULL;) {
+	for (struct agent_session *s; (s = omap_next_with_prefix(&it, id)) != NULL;) {
 		struct network_use *use = omap_get(&s->networks, omap_id(id));
 
 		network_use_mark_clean(use);
@@ -372,14 +372,14 @@ static void add_hostname(Pb__Endpoint *e, const struct store *st, const Pb__Serv
 				       : "";
 	const Pb__Node *n = store_node(st, t->node_id);
 	const Pb__NodeDescription *d = n != NULL ? n->description : NULL;
-	const struct expand_values values = {.service_id = t->service_id,
-					     .service_name = svc != NULL ? svc->spec->name : "",
-					     .task_id = t->id,
-					     .node_id = t->node_id,
-					     .node_hostname = d != NULL ? d->hostname : "",
-					     .os = "",
-					     .arch = "",
-					     .slot = t->slot};
+	const struct template_inputs values = {.service_id = t->service_id,
+					       .service_name = svc != NULL ? svc->spec->name : "",
+					       .task_id = t->id,
+					       .node_id = t->node_id,
+					       .node_hostname = d != NULL ? d->hostname : "",
+					       .os = "",
+					       .arch = "",
+					       .slot = t->slot};
 	struct sw_error ignored;
 	char *expanded = NULL;
 	json_t *data;
@@ -488,13 +488,13 @@ static void add_full_view(const struct assigner *a, Pb__NetworkView *view)
 	struct store_iter nodes = {0};
 	const struct store_object *object;
 
-	while (omap_next_with_first(&it, id) != NULL)
+	while (omap_next_with_prefix(&it, id) != NULL)
 		view_update_endpoint(a, view, it.key.second);
 	it = omap_seek(&a->services, omap_pair(id, 0));
-	while (omap_next_with_first(&it, id) != NULL)
+	while (omap_next_with_prefix(&it, id) != NULL)
 		view_update_service(a, view, it.key.second);
 	it = omap_seek(&a->member_counts, omap_pair(id, 0));
-	while (id != INGRESS && omap_next_with_first(&it, id) != NULL)
+	while (id != INGRESS && omap_next_with_prefix(&it, id) != NULL)
 		view_update_peer(a, view, it.key.second);
 	while (id == INGRESS &&
 	       (object = store_next(a->store, PB__KIND__KIND_NODE, &nodes)) != NULL)

@@ -63,7 +63,7 @@ static void find_conflicts(struct addresses *a)
 		uint64_t hash = sw_hash_str(address_of(n));
 		struct omap_iter same_hash = omap_seek(&ready_nodes, omap_id(hash));
 
-		while ((other = omap_next_with_first(&same_hash, hash)) != NULL)
+		while ((other = omap_next_with_prefix(&same_hash, hash)) != NULL)
 			if (other != n && sw_streq(address_of(other), address_of(n)) &&
 			    has_older_claim(other, n))
 				omap_set(&a->conflicts, omap_id(n->id),

@@ -89,7 +89,7 @@ static void leader_on_change(void *arg, const struct store_change *c, uint64_t i
 static void rebuild_indexes(struct leader *l)
 {
 	sched_reset(l->sched);
-	allocator_reset(l->alloc);
+	allocator_rebuild(l->alloc);
 }
 
 /* Discards the state derived from a pass that was refused or whose outcome is unknown. */
@@ -180,7 +180,7 @@ void leader_free(struct leader *l)
 	free(l);
 }
 
-void leader_begin(struct leader *l, uint64_t mono_ms)
+void leader_begin_term(struct leader *l, uint64_t mono_ms)
 {
 	forget_reports_and_heartbeats(l);
 	l->is_leader = true;
@@ -192,17 +192,17 @@ void leader_begin(struct leader *l, uint64_t mono_ms)
 	sw_backoff_reset(&l->backoff);
 	liveness_start_tracking(l->liveness, mono_ms);
 	propagation_on_elected(l->propagation);
-	sched_retry_waiting(l->sched);
-	allocator_retry(l->alloc);
+	sched_retry_waiting_tasks(l->sched);
+	allocator_schedule_retry(l->alloc);
 	rescan_all(l);
 }
 
 void leader_allow_reconnect_time(struct leader *l)
 {
-	liveness_allow_reconnect_time(l->liveness);
+	liveness_allow_time_to_reconnect(l->liveness);
 }
 
-void leader_end(struct leader *l)
+void leader_end_term(struct leader *l)
 {
 	l->is_leader = false;
 	forget_reports_and_heartbeats(l);
@@ -266,9 +266,9 @@ void leader_record_heartbeat(struct leader *l, uint64_t node_id, uint64_t mono_m
 		l->needs_pass = true;
 }
 
-size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max)
+size_t leader_list_late_nodes(const struct leader *l, uint64_t *ret, size_t max)
 {
-	return l->is_leader ? liveness_late_nodes(l->liveness, ret, max) : 0;
+	return l->is_leader ? liveness_list_late_nodes(l->liveness, ret, max) : 0;
 }
 
 void leader_record_connection_refused(struct leader *l, uint64_t node_id, uint64_t mono_ms)
@@ -312,7 +312,7 @@ static void mark_address_conflict(struct store_tx *tx, const Pb__Node *n, uint64
 	snprintf(
 		reason, sizeof reason,
 		"its address %.64s belongs to node %s, which is up: give this node another address",
-		n->description->address, sw_id(owner_id).text);
+		n->description->address, sw_id_format(owner_id).text);
 	if (!sw_streq(n->message, reason))
 		set_node_state(tx, n->id, PB__NODE_STATE__NODE_DOWN, reason);
 }
@@ -385,11 +385,11 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 	tx = store_tx_new(l->store, wall_ms);
 	set_clock(l, mono_ms);
 	l->has_urgent_reports = !reports_apply(l->reports, tx, l->max_rows);
-	upgrade_update_level(tx);
+	upgrade_advance(tx);
 	if (!l->has_urgent_reports)
 		l->batch_due_ms = UINT64_MAX;
 	more_work = update_liveness_of_all_nodes(l, tx);
-	rotation_finish_if_ready(l->store, tx);
+	rotation_try_finish(l->store, tx);
 	more_work |= orch_run(l->orch, tx, &l->rand, l->max_rows);
 	propagation_run(l->propagation, tx, mono_ms, l->max_rows);
 	more_work |= allocator_run(l->alloc, tx, l->max_rows);
@@ -444,7 +444,7 @@ void leader_finish_pass(struct leader *l, int rc)
 	if (rc != 0) {
 		abandon_pass(l);
 		rescan_all(l);
-		l->has_urgent_reports |= reports_are_waiting(l->reports);
+		l->has_urgent_reports |= reports_are_pending(l->reports);
 	}
 	l->pass_in_flight = false;
 }
@@ -463,8 +463,9 @@ bool leader_has_held_reports(const struct leader *l)
 uint64_t leader_ms_until_due(const struct leader *l, int64_t wall_ms, uint64_t mono_ms)
 {
 	uint64_t propagation_remaining_ms = propagation_ms_until_due(l->propagation, mono_ms);
-	uint64_t soonest_ms = liveness_ms_until_due(l->liveness, mono_ms);
-	int64_t due_wall_ms = orch_next_due_ms(l->orch), upgrade_wall_ms = upgrade_due_ms(l->store);
+	uint64_t soonest_ms = liveness_ms_until_next_tick(l->liveness, mono_ms);
+	int64_t due_wall_ms = orch_next_due_ms(l->orch),
+		upgrade_wall_ms = upgrade_due_at_ms(l->store);
 
 	if (!l->is_leader || l->pass_in_flight)
 		return UINT64_MAX;

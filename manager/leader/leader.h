@@ -34,14 +34,14 @@ void leader_set_time_zone_source(struct leader *l,
  * Call this when this manager becomes the leader. All nodes are treated as if they had been heard
  * from at `mono_ms`.
  */
-void leader_begin(struct leader *l, uint64_t mono_ms);
+void leader_begin_term(struct leader *l, uint64_t mono_ms);
 /**
- * Gives the agents extra time to reconnect. Call this after leader_begin if there has been no
+ * Gives the agents extra time to reconnect. Call this after leader_begin_term if there has been no
  * leader for some time.
  */
 void leader_allow_reconnect_time(struct leader *l);
 /** Call this when this manager stops being the leader. */
-void leader_end(struct leader *l);
+void leader_end_term(struct leader *l);
 bool leader_is_leading(const struct leader *l);
 
 /**
@@ -51,7 +51,7 @@ bool leader_is_leading(const struct leader *l);
 void leader_record_status(struct leader *l, uint64_t node_id, const Pb__TaskStatus *s);
 void leader_record_heartbeat(struct leader *l, uint64_t node_id, uint64_t mono_ms);
 /** Fills `ret` with the IDs of the nodes whose heartbeats are overdue, and returns their number. */
-size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max);
+size_t leader_list_late_nodes(const struct leader *l, uint64_t *ret, size_t max);
 /** Records that the node's host is up, but nothing is listening on the agent's port. */
 void leader_record_connection_refused(struct leader *l, uint64_t node_id, uint64_t mono_ms);
 /**

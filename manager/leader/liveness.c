@@ -54,7 +54,8 @@ static uint64_t listening_time_at(const struct liveness *l, uint64_t mono_ms)
 {
 	uint64_t gap_ms = mono_ms > l->mono_ms ? mono_ms - l->mono_ms : 0;
 
-	return l->listening_ms + (gap_ms < LIVENESS_MAX_GAP_MS ? gap_ms : LIVENESS_MAX_GAP_MS);
+	return l->listening_ms +
+	       (gap_ms < LIVENESS_MAX_TICK_INTERVAL_MS ? gap_ms : LIVENESS_MAX_TICK_INTERVAL_MS);
 }
 
 /*
@@ -113,7 +114,7 @@ void liveness_start_tracking(struct liveness *l, uint64_t mono_ms)
 			reset_contact(l, object->id);
 }
 
-void liveness_allow_reconnect_time(struct liveness *l)
+void liveness_allow_time_to_reconnect(struct liveness *l)
 {
 	l->reconnect_deadline_ms = l->listening_ms + LIVENESS_RECONNECT_MS;
 }
@@ -205,7 +206,7 @@ bool liveness_is_node_alive(const struct liveness *l, uint64_t node_id)
 	return c != NULL && l->listening_ms < heartbeat_deadline(l, c);
 }
 
-size_t liveness_late_nodes(const struct liveness *l, uint64_t *ret, size_t max)
+size_t liveness_list_late_nodes(const struct liveness *l, uint64_t *ret, size_t max)
 {
 	struct omap_iter it = omap_begin(&l->contacts);
 	size_t n = 0;
@@ -217,10 +218,10 @@ size_t liveness_late_nodes(const struct liveness *l, uint64_t *ret, size_t max)
 	return n;
 }
 
-uint64_t liveness_ms_until_due(const struct liveness *l, uint64_t mono_ms)
+uint64_t liveness_ms_until_next_tick(const struct liveness *l, uint64_t mono_ms)
 {
 	struct omap_iter it = omap_begin(&l->contacts);
-	uint64_t now_ms = listening_time_at(l, mono_ms), soonest_ms = LIVENESS_MAX_GAP_MS;
+	uint64_t now_ms = listening_time_at(l, mono_ms), soonest_ms = LIVENESS_MAX_TICK_INTERVAL_MS;
 
 	if (omap_count(&l->contacts) == 0)
 		return UINT64_MAX;

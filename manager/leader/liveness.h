@@ -21,7 +21,7 @@ struct liveness;
 enum {
 	LIVENESS_GRACE_HEARTBEATS = 4, /* heartbeats that a node may miss */
 	/* a longer gap between liveness_set_time calls counts as a pause */
-	LIVENESS_MAX_GAP_MS = 500,
+	LIVENESS_MAX_TICK_INTERVAL_MS = 500,
 	/* how long a new leader waits for nodes while others are still reconnecting */
 	LIVENESS_NEW_LEADER_WAIT_MS = 60000,
 	LIVENESS_AGENT_RESTART_MS = 60000, /* enough for a package upgrade or a slow start */
@@ -41,17 +41,17 @@ void liveness_start_tracking(struct liveness *l, uint64_t mono_ms);
  * Gives agents LIVENESS_RECONNECT_MS to reconnect. Call this after liveness_start_tracking if there
  * has been no leader for some time.
  */
-void liveness_allow_reconnect_time(struct liveness *l);
+void liveness_allow_time_to_reconnect(struct liveness *l);
 /** Forgets all nodes. */
 void liveness_stop_tracking(struct liveness *l);
-/** Sets the current time; call at least every LIVENESS_MAX_GAP_MS. */
+/** Sets the current time; call at least every LIVENESS_MAX_TICK_INTERVAL_MS. */
 void liveness_set_time(struct liveness *l, uint64_t mono_ms);
 void liveness_record_heartbeat(struct liveness *l, uint64_t node_id);
 /**
  * Fills `ret` with the IDs of the ready nodes that have been silent for half the grace period, and
  * returns their number.
  */
-size_t liveness_late_nodes(const struct liveness *l, uint64_t *ret, size_t max);
+size_t liveness_list_late_nodes(const struct liveness *l, uint64_t *ret, size_t max);
 /** Records that the node's host refused a connection to its agent. */
 void liveness_record_refusal(struct liveness *l, uint64_t node_id);
 /** Whether a refusal has been recorded since the node's last heartbeat. */
@@ -64,4 +64,4 @@ bool liveness_is_node_alive(const struct liveness *l, uint64_t node_id);
  * Returns the time from `mono_ms` until the next call to liveness_set_time is due, which is no
  * later than the end of any ready node's grace period. Returns UINT64_MAX if there are no nodes.
  */
-uint64_t liveness_ms_until_due(const struct liveness *l, uint64_t mono_ms);
+uint64_t liveness_ms_until_next_tick(const struct liveness *l, uint64_t mono_ms);

@@ -193,7 +193,7 @@ static bool peers_have_applied(const struct propagation *prop, const struct stor
 		uint64_t network_id = t->networks[i]->network_id;
 		struct omap_iter it = omap_seek(&prop->task_counts, omap_id(network_id));
 
-		while (omap_next_with_first(&it, network_id) != NULL)
+		while (omap_next_with_prefix(&it, network_id) != NULL)
 			if (!has_applied(prop, tx, it.key.second, index))
 				return false;
 	}

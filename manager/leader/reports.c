@@ -106,7 +106,7 @@ static void apply_status(struct store_tx *tx, const struct report *report)
 	    s->health == old->health)
 		return;
 	t = store_tx_edit(tx, PB__KIND__KIND_TASK, s->task_id);
-	if (t->state < PB__TASK_STATE__TASK_STARTING && task_state_of(s->state)->started)
+	if (t->state < PB__TASK_STATE__TASK_STARTING && task_state_info(s->state)->started)
 		sched_record_data_location(tx, t);
 	if (s->state > t->state)
 		t->state_ms = store_tx_now(tx);
@@ -173,7 +173,7 @@ void reports_finish_pass(struct reports *r, bool committed)
 	r->in_flight = (struct omap){0};
 }
 
-bool reports_are_waiting(const struct reports *r)
+bool reports_are_pending(const struct reports *r)
 {
 	return omap_count(&r->waiting) > 0;
 }

@@ -1,8 +1,8 @@
 /**
  * Holds the agents' reports that are not in the store yet: the latest status of each task, and the
  * latest description of each node. The leader writes them in its next pass (a round of decisions
- * that produces one transaction). A report is kept until that pass is committed, because nobody
- * will send the report to this leader again.
+ * that produces one transaction). A report is kept until that pass is committed, because the
+ * agent will not send it to this leader again.
  */
 #pragma once
 
@@ -19,7 +19,7 @@ void reports_clear(struct reports *r);
 void reports_add_status(struct reports *r, uint64_t node_id, const Pb__TaskStatus *s);
 void reports_add_description(struct reports *r, uint64_t node_id, const Pb__NodeDescription *d);
 /**
- * Writes the waiting reports to `tx` until the transaction has `max_rows` rows (changed objects).
+ * Writes the pending reports to `tx`, and stops once `tx` holds changes to `max_rows` objects.
  * Returns false if some reports are left for the next pass.
  */
 bool reports_apply(struct reports *r, struct store_tx *tx, size_t max_rows);
@@ -29,4 +29,4 @@ bool reports_apply(struct reports *r, struct store_tx *tx, size_t max_rows);
  */
 void reports_finish_pass(struct reports *r, bool committed);
 /** Whether reports are waiting for a pass. */
-bool reports_are_waiting(const struct reports *r);
+bool reports_are_pending(const struct reports *r);

@@ -33,7 +33,7 @@ const char *restart_turns_request(struct restart_turns *t, const struct turn_req
 	return NULL;
 }
 
-void restart_turns_finish(struct restart_turns *t, uint64_t node_id)
+void restart_turns_end_turn(struct restart_turns *t, uint64_t node_id)
 {
 	if (t->node_id == node_id)
 		t->node_id = t->reserved_until_ms = 0;

@@ -39,4 +39,4 @@ void restart_turns_on_elected(struct restart_turns *t, uint64_t mono_ms);
 const char *restart_turns_request(struct restart_turns *t, const struct turn_request *r,
 				  uint64_t mono_ms);
 /** Ends the node's turn. Call this when its manager has started. */
-void restart_turns_finish(struct restart_turns *t, uint64_t node_id);
+void restart_turns_end_turn(struct restart_turns *t, uint64_t node_id);

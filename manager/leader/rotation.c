@@ -2,7 +2,10 @@
 
 #include "base/mem.h"
 
-/* Each certificate authority (CA) has a `ca_number`, which increases with every rotation. */
+/*
+ * The cluster's `ca_number` increases whenever its certificate authority (CA) is replaced. A node's
+ * `ca_number` identifies the CA that signed the node's certificate.
+ */
 static bool any_ready_node_uses_former_ca(const struct store *s, const Pb__Cluster *c)
 {
 	struct store_iter it = {0};
@@ -17,7 +20,7 @@ static bool any_ready_node_uses_former_ca(const struct store *s, const Pb__Clust
 	return false;
 }
 
-void rotation_finish_if_ready(const struct store *s, struct store_tx *tx)
+void rotation_try_finish(const struct store *s, struct store_tx *tx)
 {
 	const Pb__Cluster *c = store_cluster(s);
 	Pb__Cluster *edited;

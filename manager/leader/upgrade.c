@@ -13,7 +13,7 @@ static const Pb__Node *next_node_with_level(const struct store_tx *tx, struct st
 
 	do {
 		const struct store_object *object =
-			store_next(store_tx_store(tx), PB__KIND__KIND_NODE, it);
+			store_next(store_tx_get_store(tx), PB__KIND__KIND_NODE, it);
 
 		if (object == NULL)
 			return NULL;
@@ -34,14 +34,14 @@ static uint32_t attainable_level(const struct store_tx *tx, const Pb__Cluster *c
 	return lowest > level_of_cluster(c) ? lowest : 0;
 }
 
-void upgrade_update_level(struct store_tx *tx)
+void upgrade_advance(struct store_tx *tx)
 {
-	const Pb__Cluster *c = store_cluster(store_tx_store(tx));
+	const Pb__Cluster *c = store_cluster(store_tx_get_store(tx));
 	uint32_t next_level = c != NULL ? attainable_level(tx, c) : 0;
 	Pb__Cluster *edited;
 
-	if (c == NULL ||
-	    (next_level == c->next_level && store_tx_now(tx) < upgrade_due_ms(store_tx_store(tx))))
+	if (c == NULL || (next_level == c->next_level &&
+			  store_tx_now(tx) < upgrade_due_at_ms(store_tx_get_store(tx))))
 		return;
 	edited = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, c->id);
 	if (next_level == c->next_level) { /* the wait is over */
@@ -52,14 +52,14 @@ void upgrade_update_level(struct store_tx *tx)
 	edited->next_level_ms = next_level != 0 ? store_tx_now(tx) + UPGRADE_WAIT_MS : 0;
 }
 
-int64_t upgrade_due_ms(const struct store *s)
+int64_t upgrade_due_at_ms(const struct store *s)
 {
 	const Pb__Cluster *c = store_cluster(s);
 
 	return c == NULL || c->next_level == 0 || c->level_held ? INT64_MAX : c->next_level_ms;
 }
 
-uint32_t upgrade_highest_level(const struct store *s)
+uint32_t upgrade_get_highest_node_level(const struct store *s)
 {
 	struct store_iter it = {0};
 	uint32_t highest = 0;

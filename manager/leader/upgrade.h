@@ -17,11 +17,11 @@
  * Starts the wait once all nodes support a higher level, and raises the cluster's level when the
  * wait is over.
  */
-void upgrade_update_level(struct store_tx *tx);
+void upgrade_advance(struct store_tx *tx);
 /**
  * The wall-clock time in ms at which the wait ends, or INT64_MAX if there is no wait or an operator
  * has put the upgrade on hold.
  */
-int64_t upgrade_due_ms(const struct store *s);
+int64_t upgrade_due_at_ms(const struct store *s);
 /** The highest level that at least one node supports. */
-uint32_t upgrade_highest_level(const struct store *s);
+uint32_t upgrade_get_highest_node_level(const struct store *s);

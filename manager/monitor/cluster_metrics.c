@@ -28,7 +28,7 @@ static void count_failure(struct cluster_metrics *c, const Pb__Task *t, enum fai
 	counts[reason] += n;
 }
 
-void cluster_metrics_count_change(struct cluster_metrics *c, const struct store_change *change)
+void cluster_metrics_on_change(struct cluster_metrics *c, const struct store_change *change)
 {
 	const Pb__Task *old = (const Pb__Task *)change->old, *t = (const Pb__Task *)change->new;
 
@@ -38,7 +38,7 @@ void cluster_metrics_count_change(struct cluster_metrics *c, const struct store_
 		return;
 	if (t->restarts > old->restarts)
 		count_failure(c, t, RESTARTED, t->restarts - old->restarts);
-	if (task_state_of(t->state)->failed && !task_state_of(old->state)->failed)
+	if (task_state_info(t->state)->failed && !task_state_info(old->state)->failed)
 		count_failure(c, t, t->state == PB__TASK_STATE__TASK_REJECTED ? REJECTED : FAILED,
 			      1);
 }
@@ -69,14 +69,14 @@ static void write_tasks(const struct store *s, struct sw_buf *out)
 	     (object = store_next(s, PB__KIND__KIND_TASK, &it)) != NULL;) {
 		const Pb__Task *t = (const Pb__Task *)object;
 
-		counts[task_state_of(t->state)->state]++;
+		counts[task_state_info(t->state)->state]++;
 		if (task_counts_as_replica(t) && t->state <= PB__TASK_STATE__TASK_PENDING &&
 		    t->message[0] != 0)
 			blocked[sched_reason_of(t)]++;
 	}
 	m = sw_metric_begin(out, "swarm_manager_tasks_total", "gauge", "Tasks by state.");
 	for (unsigned i = 0; i < state_enum->n_values; i++) {
-		const struct task_state *state = task_state_of(state_enum->values[i].value);
+		const struct task_state *state = task_state_info(state_enum->values[i].value);
 
 		sw_metric_add(m, counts[state->state], "state", state->name, NULL);
 	}

@@ -6,13 +6,13 @@
 
 /** Counters that can't be derived from the current state. A zeroed struct is empty. */
 struct cluster_metrics {
-	struct omap failures; /* (service, 0) -> counts by reason */
+	struct omap failures; /* service ID -> array with one counter per failure reason */
 };
 
 /** Frees the counters and leaves `c` empty. */
 void cluster_metrics_fini(struct cluster_metrics *c);
 /** Updates the counters if the change shows that a task has failed or restarted. */
-void cluster_metrics_count_change(struct cluster_metrics *c, const struct store_change *change);
-/** Writes the metrics to `out`. Takes time in proportion to the number of tasks. */
+void cluster_metrics_on_change(struct cluster_metrics *c, const struct store_change *change);
+/** Writes the metrics to `out`. The running time is proportional to the number of tasks. */
 void cluster_metrics_write(const struct cluster_metrics *c, const struct store *s,
 			   struct sw_buf *out);

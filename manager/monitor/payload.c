@@ -39,9 +39,9 @@ static json_t *to_json_string_lossy(const char *s)
 
 static json_t *event_to_json(const Pb__Event *e)
 {
-	return json_pack("{s:s, s:I, s:s, s:s, s:s, s:o, s:o}", "id", sw_id(e->id).text, "time_ms",
-			 (json_int_t)e->created_ms, "kind", e->kind, "action", e->action, "object",
-			 e->object_id != 0 ? sw_id(e->object_id).text : "", "name",
+	return json_pack("{s:s, s:I, s:s, s:s, s:s, s:o, s:o}", "id", sw_id_format(e->id).text,
+			 "time_ms", (json_int_t)e->created_ms, "kind", e->kind, "action", e->action,
+			 "object", e->object_id != 0 ? sw_id_format(e->object_id).text : "", "name",
 			 to_json_string_lossy(e->name), "message",
 			 to_json_string_lossy(e->message));
 }
@@ -52,7 +52,7 @@ static bool add_line_if_it_fits(struct sw_buf *text, const Pb__Event *e)
 					     sw_is_empty(e->message) ? "" : ": ", e->message);
 
 	return text->len + strlen(line) <= PAYLOAD_MAX_TEXT_BYTES - LAST_LINE_BYTES &&
-	       sw_buf_adds(text, line);
+	       sw_buf_add_str(text, line);
 }
 
 char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret_index)

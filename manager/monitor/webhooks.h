@@ -13,17 +13,18 @@
 struct webhooks;
 
 /**
- * `refcount` is the caller's reference count. It does not reach zero until webhooks_close has
- * been called and the last request has ended.
+ * The caller owns `refcount`. The new object holds references on it until webhooks_close has been
+ * called and the last request has finished.
  */
 struct webhooks *webhooks_new(uv_loop_t *loop, struct sw_refcount *refcount, struct store *store,
 			      const struct proposer *proposer);
 void webhooks_set_is_leader(struct webhooks *w, bool is_leader);
 /** The number of webhooks whose last request failed. */
 unsigned webhooks_count_failing(const struct webhooks *w);
-/** Cancels the requests in flight. No further changes to the store are proposed. */
+/** Cancels the requests in flight, and stops proposing changes to the store. */
 void webhooks_close(struct webhooks *w);
 /**
- * Call this after webhooks_close, once `refcount` has reached zero and all proposals have ended.
+ * Call this after webhooks_close. First wait until `refcount` has reached zero and every change
+ * that `w` proposed has either been applied or failed.
  */
 void webhooks_free(struct webhooks *w);

@@ -165,7 +165,7 @@ void balance_reconcile(struct service_view *v)
 		const Pb__Task *t = store_tx_get(v->tx, PB__KIND__KIND_TASK, task_id);
 
 		if (t != NULL && task_counts_as_replica(t))
-			view_edit_task(v, t)->moving = true;
+			service_view_edit_task(v, t)->moving = true;
 	}
-	view_wake_at(v, due_ms);
+	service_view_wake_at(v, due_ms);
 }

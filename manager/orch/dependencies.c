@@ -96,7 +96,7 @@ static char *describe_unmet_condition(const struct service_view *v, const Pb__De
 static void set_blocked_reason(struct service_view *v, const char *reason)
 {
 	if (!sw_streq(v->service->blocked_reason, reason))
-		msg_set_str(&view_edit_service(v)->blocked_reason, reason);
+		msg_set_str(&service_view_edit_service(v)->blocked_reason, reason);
 }
 
 /* While `watching` is set, the service is reconciled whenever one of its dependencies changes. */
@@ -132,7 +132,7 @@ bool dependencies_check(struct service_view *v)
 	}
 	set_watching_dependencies(v, false);
 	set_blocked_reason(v, "");
-	view_edit_service(v)->dependencies_met = true;
+	service_view_edit_service(v)->dependencies_met = true;
 	return true;
 }
 
@@ -146,6 +146,6 @@ void dependencies_mark_dependents(struct orch *o, const Pb__Service *s,
 		return;
 	hash = dependents_key(s->spec->name, 0).first;
 	it = omap_seek(&o->dependents, omap_id(hash));
-	while (omap_next_with_first(&it, hash) != NULL)
+	while (omap_next_with_prefix(&it, hash) != NULL)
 		mark(o, it.key.second);
 }

@@ -47,11 +47,12 @@ static void reconcile_node(struct service_view *v, const Pb__Node *n, const stru
 			slot_reconcile(v, s);
 		else
 			for (size_t i = 0; i < s->n_tasks; i++)
-				view_stop_task(v, s->tasks[i], PB__TASK_STATE__TASK_SHUTDOWN);
+				service_view_stop_task(v, s->tasks[i],
+						       PB__TASK_STATE__TASK_SHUTDOWN);
 	}
 	if (eligible && (s == NULL || is_being_removed(s)))
-		view_create_task(v, n->id, /* not_before_ms */ 0, /* attempt */ 0,
-				 /* wait_for_old */ false);
+		service_view_create_task(v, n->id, /* not_before_ms */ 0, /* attempt */ 0,
+					 /* wait_for_old */ false);
 }
 
 void global_reconcile(struct service_view *v)
@@ -62,12 +63,12 @@ void global_reconcile(struct service_view *v)
 		return;
 	for (const struct store_object *object;
 	     (object = store_next(v->orch->store, PB__KIND__KIND_NODE, &it)) != NULL &&
-	     !view_is_tx_full(v);)
+	     !service_view_is_tx_full(v);)
 		reconcile_node(v, (const Pb__Node *)object, slot_of_node(v, object->id));
 	/* Remove the tasks on nodes that no longer exist. */
-	for (size_t i = 0; i < v->n_slots && !view_is_tx_full(v); i++)
+	for (size_t i = 0; i < v->n_slots && !service_view_is_tx_full(v); i++)
 		if (store_tx_get(v->tx, PB__KIND__KIND_NODE, v->slots[i].key) == NULL)
 			for (size_t k = 0; k < v->slots[i].n_tasks; k++)
-				view_stop_task(v, v->slots[i].tasks[k],
-					       PB__TASK_STATE__TASK_REMOVE);
+				service_view_stop_task(v, v->slots[i].tasks[k],
+						       PB__TASK_STATE__TASK_REMOVE);
 }

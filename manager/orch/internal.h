@@ -52,7 +52,7 @@ struct service_view {
 	size_t n_slots;
 };
 
-static inline void view_wake_at(struct service_view *v, int64_t time_ms)
+static inline void service_view_wake_at(struct service_view *v, int64_t time_ms)
 {
 	if (time_ms < v->due_ms)
 		v->due_ms = time_ms;
@@ -62,48 +62,50 @@ static inline void view_wake_at(struct service_view *v, int64_t time_ms)
  * Whether the transaction has reached the row limit of this pass. If so, also schedules the service
  * for the next pass, which does the remaining work.
  */
-static inline bool view_is_tx_full(struct service_view *v)
+static inline bool service_view_is_tx_full(struct service_view *v)
 {
 	if (store_tx_row_count(v->tx) < v->orch->max_rows)
 		return false;
-	view_wake_at(v, v->now_ms);
+	service_view_wake_at(v, v->now_ms);
 	return true;
 }
 
 /* service_view.c */
-void view_init(struct service_view *v, struct orch *o, struct store_tx *tx, struct sw_rand *rng,
-	       const Pb__Service *s);
-void view_fini(struct service_view *v);
+void service_view_init(struct service_view *v, struct orch *o, struct store_tx *tx,
+		       struct sw_rand *rng, const Pb__Service *s);
+void service_view_fini(struct service_view *v);
 /** Returns an editable copy of the task. The view uses that copy from then on. */
-Pb__Task *view_edit_task(struct service_view *v, const Pb__Task *t);
+Pb__Task *service_view_edit_task(struct service_view *v, const Pb__Task *t);
 /** Returns an editable copy of the service. The view uses that copy from then on. */
-Pb__Service *view_edit_service(struct service_view *v);
+Pb__Service *service_view_edit_service(struct service_view *v);
 /**
  * Whether the task's node is no longer available, because it has been removed, is down, or is past
  * its drain deadline.
  */
-bool view_is_node_lost(const struct service_view *v, const Pb__Task *t);
+bool service_view_is_node_lost(const struct service_view *v, const Pb__Task *t);
 /**
  * Whether the task must leave its node: the task is marked as moving, or the node is drained or
  * excluded by the placement constraints.
  */
-bool view_task_must_move(const struct service_view *v, const Pb__Task *t);
+bool service_view_task_must_move(const struct service_view *v, const Pb__Task *t);
 /** Whether the task's node is drained, or is excluded by the placement constraints. */
-bool view_is_node_excluded(const struct service_view *v, const Pb__Task *t);
+bool service_view_is_node_excluded(const struct service_view *v, const Pb__Task *t);
 /** Whether the task is meant to be running, has not ended, and is on an available node. */
-bool view_task_is_live(const struct service_view *v, const Pb__Task *t);
+bool service_view_task_is_live(const struct service_view *v, const Pb__Task *t);
 /** Whether the task has the service's current revision, or another of the same family. */
-bool view_task_in_current_family(const struct service_view *v, const Pb__Task *t);
-/** Like view_task_in_current_family, but the task must also be allowed to stay on its node. */
-bool view_task_is_current(const struct service_view *v, const Pb__Task *t);
+bool service_view_task_in_current_family(const struct service_view *v, const Pb__Task *t);
+/**
+ * Like service_view_task_in_current_family, but the task must also be allowed to stay on its node.
+ */
+bool service_view_task_is_current(const struct service_view *v, const Pb__Task *t);
 /**
  * Creates a task in the slot `key`. The task does not start before the wall-clock time
  * `not_before_ms`, which may be 0. `attempt` counts the slot's consecutive restarts. With
  * `wait_for_old`, the task waits for its predecessor: it is prepared, but does not start until
  * slot_promote is called.
  */
-Pb__Task *view_create_task(struct service_view *v, uint64_t key, int64_t not_before_ms,
-			   uint32_t attempt, bool wait_for_old);
+Pb__Task *service_view_create_task(struct service_view *v, uint64_t key, int64_t not_before_ms,
+				   uint32_t attempt, bool wait_for_old);
 /** Returns the ID of the revision's family, which is the ID of the family's first revision. */
 uint64_t revision_family_id(const Pb__Revision *r);
 /**
@@ -115,7 +117,7 @@ int64_t node_drain_deadline_ms(const Pb__Node *n);
  * Stops the task by setting its desired state to `desired`. States are ordered, and a task whose
  * desired state is already later than `desired` is left unchanged.
  */
-void view_stop_task(struct service_view *v, const Pb__Task *t, Pb__TaskState desired);
+void service_view_stop_task(struct service_view *v, const Pb__Task *t, Pb__TaskState desired);
 
 /* stacks.c */
 /** Removes the stack's unused objects. Uses only the view's `orch` and `tx` members. */
@@ -178,7 +180,7 @@ bool slot_uses_start_first(const struct service_view *v, const struct slot *s);
 enum { WANT_OUTDATED = false, WANT_CURRENT = true }; /* values of `want_current` below */
 /**
  * Returns the slot's live task with the most advanced state, or NULL. Considers only current tasks
- * (view_task_is_current) if `want_current` is set, and only outdated ones otherwise.
+ * (service_view_task_is_current) if `want_current` is set, and only outdated ones otherwise.
  */
 const Pb__Task *slot_live_task(const struct service_view *v, const struct slot *s,
 			       bool want_current);

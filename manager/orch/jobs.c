@@ -24,7 +24,7 @@ static const int64_t one_off_retention_ms = 3600 * 1000;
 
 static Pb__JobStatus *edit_job(struct service_view *v)
 {
-	Pb__Service *s = view_edit_service(v);
+	Pb__Service *s = service_view_edit_service(v);
 
 	if (s->job == NULL) {
 		s->job = sw_new(Pb__JobStatus);
@@ -220,7 +220,7 @@ static void follow_schedule(struct service_view *v)
 		edit_job(v)->next_ms = next_tick_ms(&cron, zone, v->now_ms);
 	else if (job->next_ms <= v->now_ms)
 		handle_tick(v, &cron, zone);
-	view_wake_at(v, v->service->job->next_ms);
+	service_view_wake_at(v, v->service->job->next_ms);
 }
 
 /* ---- history ---- */
@@ -272,9 +272,9 @@ static void expire_one_off(struct service_view *v)
 	if (!v->service->one_off || r == NULL || r->ended_ms == 0)
 		return;
 	if (v->now_ms >= r->ended_ms + one_off_retention_ms)
-		view_edit_service(v)->removing = true;
+		service_view_edit_service(v)->removing = true;
 	else
-		view_wake_at(v, r->ended_ms + one_off_retention_ms);
+		service_view_wake_at(v, r->ended_ms + one_off_retention_ms);
 }
 
 static bool is_in_history(const Pb__JobStatus *job, uint64_t run_number)
@@ -302,8 +302,8 @@ void job_reconcile(struct service_view *v)
 			run_stop(v, r->number, PB__TASK_STATE__TASK_SHUTDOWN);
 	}
 	trim_history(v);
-	for (size_t i = 0; i < v->n_tasks && !view_is_tx_full(v); i++)
+	for (size_t i = 0; i < v->n_tasks && !service_view_is_tx_full(v); i++)
 		if (!is_in_history(v->service->job, v->tasks[i]->job_run))
-			view_stop_task(v, v->tasks[i], PB__TASK_STATE__TASK_REMOVE);
+			service_view_stop_task(v, v->tasks[i], PB__TASK_STATE__TASK_REMOVE);
 	expire_one_off(v);
 }

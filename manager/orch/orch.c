@@ -186,8 +186,8 @@ static void standalone_reconcile(struct service_view *v)
 	const Pb__Task *t = v->n_tasks > 0 ? v->tasks[0] : NULL;
 
 	if (t == NULL) {
-		view_create_task(v, /* slot */ 1, /* not_before_ms */ 0, /* attempt */ 0,
-				 /* wait_for_old */ false);
+		service_view_create_task(v, /* slot */ 1, /* not_before_ms */ 0, /* attempt */ 0,
+					 /* wait_for_old */ false);
 		return;
 	}
 	bool exited = task_has_ended(t) && t->state != PB__TASK_STATE__TASK_REJECTED;
@@ -195,7 +195,7 @@ static void standalone_reconcile(struct service_view *v)
 		t->node_id != 0 && store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id) == NULL;
 
 	if (node_removed || (exited && v->service->spec->task->standalone->auto_remove))
-		view_edit_service(v)->removing = true;
+		service_view_edit_service(v)->removing = true;
 }
 
 static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t id)
@@ -205,7 +205,7 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 
 	if (s == NULL)
 		return;
-	view_init(&v, o, tx, rng, s);
+	service_view_init(&v, o, tx, rng, s);
 	if (s->removing) {
 		remove_service(&v);
 	} else if (s->spec->task != NULL && s->spec->task->standalone != NULL) {
@@ -224,7 +224,7 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 	}
 	if (v.due_ms != INT64_MAX)
 		omap_set(&o->timers, omap_pair((uint64_t)v.due_ms, id), o);
-	view_fini(&v);
+	service_view_fini(&v);
 }
 
 /*

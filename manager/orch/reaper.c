@@ -1,6 +1,6 @@
 /*
  * Removes a service's unused revisions (versions of its task spec) and its old tasks. A task that
- * has ended is removed if it is marked for removal, or if its slot's history is over the limit.
+ * has ended is removed if it is marked for removal, or if its slot has too many old tasks.
  */
 #include "manager/orch/internal.h"
 
@@ -8,8 +8,8 @@
 #include "proto/service_state.h"
 #include "proto/task_state.h"
 
-/* The number of dead tasks to keep in each slot (replica); negative if there is no limit. */
-static int64_t count_dead_tasks_to_keep(const struct service_view *v)
+/* The number of ended tasks to keep in each slot (replica); negative if there is no limit. */
+static int64_t count_ended_tasks_to_keep(const struct service_view *v)
 {
 	const Pb__Cluster *c = store_cluster(v->orch->store);
 	const Pb__RestartPolicy *p = v->revision != NULL && v->revision->task != NULL
@@ -23,7 +23,7 @@ static int64_t count_dead_tasks_to_keep(const struct service_view *v)
 		n_to_keep = (int64_t)p->max_attempts + 1;
 	/*
 	 * As in Docker, the cluster's limit includes the live task, so subtract one. During an
-	 * update, at least one dead task is kept, because update.c counts the failures.
+	 * update, at least one ended task is kept, because update.c counts the failures.
 	 */
 	n_to_keep = n_to_keep > 0 ? n_to_keep - 1 : n_to_keep;
 	return n_to_keep == 0 && service_is_updating(v->service) ? 1 : n_to_keep;
@@ -80,10 +80,10 @@ static void trim_slot(struct service_view *v, const struct slot *s, int64_t n_to
 		} else if (t->desired > PB__TASK_STATE__TASK_RUNNING && !task_has_ended(t) &&
 			   t->state < PB__TASK_STATE__TASK_ASSIGNED) {
 			/*
-			 * The task was stopped before it was placed, so there is no node that could
-			 * report its end.
+			 * The task was stopped before it was assigned, so no node will report that
+			 * it has ended.
 			 */
-			Pb__Task *edited = view_edit_task(v, t);
+			Pb__Task *edited = service_view_edit_task(v, t);
 
 			edited->state = PB__TASK_STATE__TASK_SHUTDOWN;
 			edited->state_ms = v->now_ms;
@@ -103,7 +103,7 @@ static bool is_revision_used(const struct service_view *v, uint64_t revision_id)
 
 void reaper_reconcile(struct service_view *v)
 {
-	int64_t n_to_keep = count_dead_tasks_to_keep(v);
+	int64_t n_to_keep = count_ended_tasks_to_keep(v);
 	struct store_iter it = {0};
 
 	/*
@@ -115,7 +115,7 @@ void reaper_reconcile(struct service_view *v)
 	     (r = store_next_revision(v->orch->store, v->service->id, &it)) != NULL;)
 		if (!is_revision_used(v, r->id))
 			store_tx_remove(v->tx, PB__KIND__KIND_REVISION, r->id);
-	for (size_t i = 0; i < v->n_slots && !view_is_tx_full(v); i++)
+	for (size_t i = 0; i < v->n_slots && !service_view_is_tx_full(v); i++)
 		trim_slot(v, &v->slots[i], n_to_keep);
 }
 
@@ -125,9 +125,9 @@ bool reaper_remove_all_tasks(struct service_view *v)
 	bool any_left = false;
 
 	for (size_t i = 0; i < v->n_tasks; i++) {
-		if (view_is_tx_full(v))
+		if (service_view_is_tx_full(v))
 			return false;
-		view_stop_task(v, v->tasks[i], PB__TASK_STATE__TASK_REMOVE);
+		service_view_stop_task(v, v->tasks[i], PB__TASK_STATE__TASK_REMOVE);
 		if (can_remove(v, v->tasks[i]))
 			remove_task(v, i);
 		else

@@ -62,7 +62,7 @@ static const Pb__Task *find_completed(const struct slot *s)
 static const Pb__Task *find_live(const struct service_view *v, const struct slot *s)
 {
 	for (size_t i = s->n_tasks; i-- > 0;)
-		if (view_task_is_live(v, s->tasks[i]))
+		if (service_view_task_is_live(v, s->tasks[i]))
 			return s->tasks[i];
 	return NULL;
 }
@@ -76,7 +76,7 @@ static void stop_other_tasks(struct service_view *v, const struct slot *s,
 {
 	for (size_t i = 0; i < s->n_tasks; i++)
 		if (s->tasks[i] != completed && task_counts_as_replica(s->tasks[i]))
-			view_stop_task(v, s->tasks[i], PB__TASK_STATE__TASK_SHUTDOWN);
+			service_view_stop_task(v, s->tasks[i], PB__TASK_STATE__TASK_SHUTDOWN);
 }
 
 /*
@@ -94,7 +94,7 @@ static void reconcile_run_slot(struct service_view *v, struct slot_counts *tally
 	if (completed != NULL) {
 		tally->completed++;
 		if (completed->desired < PB__TASK_STATE__TASK_COMPLETE)
-			view_stop_task(v, completed, PB__TASK_STATE__TASK_COMPLETE);
+			service_view_stop_task(v, completed, PB__TASK_STATE__TASK_COMPLETE);
 		stop_other_tasks(v, s, completed);
 		return;
 	}
@@ -111,10 +111,10 @@ static void reconcile_run_slot(struct service_view *v, struct slot_counts *tally
 		 */
 		if (s->tasks[s->n_tasks - 1]->state == PB__TASK_STATE__TASK_REJECTED &&
 		    not_before_ms > v->now_ms)
-			view_wake_at(v, not_before_ms);
-		else if (!view_is_tx_full(v))
-			view_create_task(v, s->key, not_before_ms, attempt,
-					 /* wait_for_old */ false);
+			service_view_wake_at(v, not_before_ms);
+		else if (!service_view_is_tx_full(v))
+			service_view_create_task(v, s->key, not_before_ms, attempt,
+						 /* wait_for_old */ false);
 	} else {
 		tally->abandoned++;
 	}
@@ -136,7 +136,7 @@ static void end_run(struct service_view *v, uint64_t run_number, const struct sl
  */
 static bool may_create_task(struct service_view *v, const struct slot_counts *tally)
 {
-	return tally->live == 0 || !view_is_tx_full(v);
+	return tally->live == 0 || !service_view_is_tx_full(v);
 }
 
 /* New slots get higher numbers than all earlier ones. */
@@ -154,8 +154,8 @@ static void add_slots(struct service_view *v, const struct run_view *rv, const P
 		max_concurrent = run->total;
 	while (n_started < run->total && tally->live < max_concurrent &&
 	       may_create_task(v, tally)) {
-		view_create_task(v, ++number, /* not_before_ms */ 0, /* attempt */ 0,
-				 /* wait_for_old */ false);
+		service_view_create_task(v, ++number, /* not_before_ms */ 0, /* attempt */ 0,
+					 /* wait_for_old */ false);
 		n_started++;
 		tally->live++;
 	}
@@ -173,7 +173,7 @@ static void remove_surplus_slots(struct service_view *v, const struct run_view *
 
 		if (live == NULL || live->state >= PB__TASK_STATE__TASK_STARTING)
 			continue;
-		view_stop_task(v, live, PB__TASK_STATE__TASK_REMOVE);
+		service_view_stop_task(v, live, PB__TASK_STATE__TASK_REMOVE);
 		excess--;
 	}
 }
@@ -198,8 +198,8 @@ static void add_node_slots(struct service_view *v, const struct run_view *rv,
 			continue;
 		if (!may_create_task(v, tally))
 			return;
-		view_create_task(v, object->id, /* not_before_ms */ 0, /* attempt */ 0,
-				 /* wait_for_old */ false);
+		service_view_create_task(v, object->id, /* not_before_ms */ 0, /* attempt */ 0,
+					 /* wait_for_old */ false);
 		tally->live++;
 	}
 }
@@ -231,7 +231,8 @@ static void trim_completed(struct service_view *v, const struct run_view *rv, ui
 	for (size_t i = 0; i < n - MAX_COMPLETED_KEPT; i++)
 		for (size_t k = 0; k < rv->n_tasks; k++)
 			if (rv->tasks[k]->slot == completed[i]->slot)
-				view_stop_task(v, rv->tasks[k], PB__TASK_STATE__TASK_REMOVE);
+				service_view_stop_task(v, rv->tasks[k],
+						       PB__TASK_STATE__TASK_REMOVE);
 	job_edit_run(v, run_number)->deleted_tasks += n - MAX_COMPLETED_KEPT;
 }
 
@@ -254,7 +255,8 @@ static void reconcile_global(struct service_view *v, const Pb__JobRun *run,
 		if (!completed && is_node_lost(v, s->key))
 			continue;
 		/* No successor is created if the node is drained or excluded by constraints. */
-		if (!completed && find_live(v, s) == NULL && view_is_node_excluded(v, s->tasks[0]))
+		if (!completed && find_live(v, s) == NULL &&
+		    service_view_is_node_excluded(v, s->tasks[0]))
 			slot_retire_dead_tasks(v, s);
 		else
 			reconcile_run_slot(v, &tally, s);
@@ -302,12 +304,12 @@ void run_reconcile(struct service_view *v, const Pb__JobRun *run)
  */
 void run_stop(struct service_view *v, uint64_t run_number, Pb__TaskState desired)
 {
-	for (size_t i = 0; i < v->n_tasks && !view_is_tx_full(v); i++) {
+	for (size_t i = 0; i < v->n_tasks && !service_view_is_tx_full(v); i++) {
 		const Pb__Task *t = v->tasks[i];
 
 		if (t->job_run != run_number || (t->state == PB__TASK_STATE__TASK_COMPLETE &&
 						 desired < PB__TASK_STATE__TASK_REMOVE))
 			continue;
-		view_stop_task(v, t, desired);
+		service_view_stop_task(v, t, desired);
 	}
 }

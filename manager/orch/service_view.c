@@ -68,8 +68,8 @@ static void load_tasks(struct service_view *v)
 	}
 }
 
-void view_init(struct service_view *v, struct orch *o, struct store_tx *tx, struct sw_rand *rng,
-	       const Pb__Service *s)
+void service_view_init(struct service_view *v, struct orch *o, struct store_tx *tx,
+		       struct sw_rand *rng, const Pb__Service *s)
 {
 	*v = (struct service_view){.orch = o,
 				   .tx = tx,
@@ -82,14 +82,14 @@ void view_init(struct service_view *v, struct orch *o, struct store_tx *tx, stru
 	load_tasks(v);
 }
 
-void view_fini(struct service_view *v)
+void service_view_fini(struct service_view *v)
 {
 	free(v->tasks);
 	free(v->slots);
 }
 
 /* The copy replaces the task in the view, so that later decisions see the edit. */
-Pb__Task *view_edit_task(struct service_view *v, const Pb__Task *t)
+Pb__Task *service_view_edit_task(struct service_view *v, const Pb__Task *t)
 {
 	Pb__Task *edited = store_tx_edit(v->tx, PB__KIND__KIND_TASK, t->id);
 	uint64_t key = slot_key(v->service, t);
@@ -109,7 +109,7 @@ Pb__Task *view_edit_task(struct service_view *v, const Pb__Task *t)
 	return edited;
 }
 
-Pb__Service *view_edit_service(struct service_view *v)
+Pb__Service *service_view_edit_service(struct service_view *v)
 {
 	Pb__Service *s = store_tx_edit(v->tx, PB__KIND__KIND_SERVICE, v->service->id);
 
@@ -144,7 +144,7 @@ static bool is_node_lost(const struct service_view *v, const Pb__Node *n)
 	       node_drain_deadline_ms(n) <= v->now_ms;
 }
 
-bool view_is_node_lost(const struct service_view *v, const Pb__Task *t)
+bool service_view_is_node_lost(const struct service_view *v, const Pb__Task *t)
 {
 	return t->node_id != 0 && is_node_lost(v, node_of_task(v, t));
 }
@@ -157,30 +157,30 @@ static bool is_task_excluded_from_node(const struct service_view *v, const Pb__T
 				       const Pb__Node *n)
 {
 	const Pb__Revision *r =
-		view_task_in_current_family(v, t)
+		service_view_task_in_current_family(v, t)
 			? v->revision
 			: store_tx_get(v->tx, PB__KIND__KIND_REVISION, t->revision_id);
 
 	return r != NULL && r->task != NULL && !v->orch->placement.may_stay(r->task, n);
 }
 
-bool view_is_node_excluded(const struct service_view *v, const Pb__Task *t)
+bool service_view_is_node_excluded(const struct service_view *v, const Pb__Task *t)
 {
 	const Pb__Node *n = node_of_task(v, t);
 
 	return n != NULL && is_task_excluded_from_node(v, t, n);
 }
 
-bool view_task_must_move(const struct service_view *v, const Pb__Task *t)
+bool service_view_task_must_move(const struct service_view *v, const Pb__Task *t)
 {
-	return t->node_id != 0 && (t->moving || view_is_node_excluded(v, t));
+	return t->node_id != 0 && (t->moving || service_view_is_node_excluded(v, t));
 }
 
 /*
  * A task that must move counts as live only if it is running, because one that has not started yet
  * can be replaced at no cost.
  */
-bool view_task_is_live(const struct service_view *v, const Pb__Task *t)
+bool service_view_task_is_live(const struct service_view *v, const Pb__Task *t)
 {
 	const Pb__Node *n;
 
@@ -193,7 +193,7 @@ bool view_task_is_live(const struct service_view *v, const Pb__Task *t)
 	       !(t->moving || is_task_excluded_from_node(v, t, n));
 }
 
-bool view_task_in_current_family(const struct service_view *v, const Pb__Task *t)
+bool service_view_task_in_current_family(const struct service_view *v, const Pb__Task *t)
 {
 	const Pb__Revision *r;
 
@@ -203,13 +203,13 @@ bool view_task_in_current_family(const struct service_view *v, const Pb__Task *t
 	return r != NULL && revision_family_id(r) == v->family_id;
 }
 
-bool view_task_is_current(const struct service_view *v, const Pb__Task *t)
+bool service_view_task_is_current(const struct service_view *v, const Pb__Task *t)
 {
-	return view_task_in_current_family(v, t) && !view_task_must_move(v, t);
+	return service_view_task_in_current_family(v, t) && !service_view_task_must_move(v, t);
 }
 
-Pb__Task *view_create_task(struct service_view *v, uint64_t key, int64_t not_before_ms,
-			   uint32_t attempt, bool wait_for_old)
+Pb__Task *service_view_create_task(struct service_view *v, uint64_t key, int64_t not_before_ms,
+				   uint32_t attempt, bool wait_for_old)
 {
 	Pb__Task *t = sw_new(Pb__Task);
 
@@ -228,12 +228,12 @@ Pb__Task *view_create_task(struct service_view *v, uint64_t key, int64_t not_bef
 	t->desired = not_before_ms > v->now_ms || wait_for_old ? PB__TASK_STATE__TASK_READY
 							       : PB__TASK_STATE__TASK_RUNNING;
 	if (not_before_ms > v->now_ms)
-		view_wake_at(v, not_before_ms);
+		service_view_wake_at(v, not_before_ms);
 	return store_tx_create(v->tx, PB__KIND__KIND_TASK, t);
 }
 
-void view_stop_task(struct service_view *v, const Pb__Task *t, Pb__TaskState desired)
+void service_view_stop_task(struct service_view *v, const Pb__Task *t, Pb__TaskState desired)
 {
 	if (t->desired < desired)
-		view_edit_task(v, t)->desired = desired;
+		service_view_edit_task(v, t)->desired = desired;
 }

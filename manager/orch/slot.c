@@ -23,7 +23,8 @@ const Pb__Task *slot_live_task(const struct service_view *v, const struct slot *
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (view_task_is_live(v, t) && view_task_is_current(v, t) == want_current &&
+		if (service_view_task_is_live(v, t) &&
+		    service_view_task_is_current(v, t) == want_current &&
 		    (best == NULL || t->state > best->state))
 			best = t;
 	}
@@ -39,7 +40,7 @@ static const Pb__Task *last_dead_task(const struct service_view *v, const struct
 	for (size_t i = s->n_tasks; i-- > 0;) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (view_task_in_current_family(v, t) && !view_task_is_live(v, t))
+		if (service_view_task_in_current_family(v, t) && !service_view_task_is_live(v, t))
 			return t->state == PB__TASK_STATE__TASK_SHUTDOWN ? NULL : t;
 	}
 	return NULL;
@@ -65,11 +66,11 @@ static bool is_stopping(struct service_view *v, const Pb__Task *t)
 	int64_t timeout_ms = stop_grace_ms(v, t) + STOP_MARGIN_MS;
 
 	if (t->desired <= PB__TASK_STATE__TASK_RUNNING || task_has_ended(t) || t->node_id == 0 ||
-	    view_is_node_lost(v, t))
+	    service_view_is_node_lost(v, t))
 		return false;
 	if (t->updated_ms + timeout_ms <= v->now_ms)
 		return false;
-	view_wake_at(v, t->updated_ms + timeout_ms);
+	service_view_wake_at(v, t->updated_ms + timeout_ms);
 	return true;
 }
 
@@ -87,12 +88,12 @@ void slot_retire_dead_tasks(struct service_view *v, const struct slot *s)
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (t->desired <= PB__TASK_STATE__TASK_RUNNING && !view_task_is_live(v, t))
-			view_stop_task(v, t, PB__TASK_STATE__TASK_SHUTDOWN);
+		if (t->desired <= PB__TASK_STATE__TASK_RUNNING && !service_view_task_is_live(v, t))
+			service_view_stop_task(v, t, PB__TASK_STATE__TASK_SHUTDOWN);
 		t = s->tasks[i];
 		if (t->node_id != 0 && !task_has_ended(t) &&
 		    store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id) == NULL) {
-			Pb__Task *edited = view_edit_task(v, t);
+			Pb__Task *edited = service_view_edit_task(v, t);
 
 			edited->state = PB__TASK_STATE__TASK_ORPHANED;
 			edited->state_ms = v->now_ms;
@@ -106,18 +107,18 @@ void slot_promote(struct service_view *v, const Pb__Task *t)
 	if (t->desired != PB__TASK_STATE__TASK_READY)
 		return;
 	if (t->not_before_ms > v->now_ms)
-		view_wake_at(v, t->not_before_ms);
+		service_view_wake_at(v, t->not_before_ms);
 	else
-		view_edit_task(v, t)->desired = PB__TASK_STATE__TASK_RUNNING;
+		service_view_edit_task(v, t)->desired = PB__TASK_STATE__TASK_RUNNING;
 }
 
 bool slot_uses_start_first(const struct service_view *v, const struct slot *s)
 {
 	const Pb__Task *outdated = slot_live_task(v, s, WANT_OUTDATED);
 
-	return update_uses_start_first(v) ||
-	       (outdated != NULL && outdated->moving && view_task_in_current_family(v, outdated) &&
-		!view_is_node_excluded(v, outdated));
+	return update_uses_start_first(v) || (outdated != NULL && outdated->moving &&
+					      service_view_task_in_current_family(v, outdated) &&
+					      !service_view_is_node_excluded(v, outdated));
 }
 
 /* If the update order is stop-first, the new task waits for the outdated one to end. */
@@ -128,7 +129,7 @@ static void promote_in_order(struct service_view *v, const struct slot *s, const
 	 * task.
 	 */
 	if (t->not_before_ms > v->now_ms)
-		view_wake_at(v, t->not_before_ms);
+		service_view_wake_at(v, t->not_before_ms);
 	if (t->desired == PB__TASK_STATE__TASK_READY && !slot_uses_start_first(v, s) &&
 	    (slot_live_task(v, s, WANT_OUTDATED) != NULL || has_stopping_task(v, s)))
 		return;
@@ -147,9 +148,9 @@ static void stop_duplicates(struct service_view *v, const struct slot *s, bool w
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (t != keep && view_task_is_live(v, t) &&
-		    view_task_is_current(v, t) == want_current)
-			view_stop_task(v, t, PB__TASK_STATE__TASK_SHUTDOWN);
+		if (t != keep && service_view_task_is_live(v, t) &&
+		    service_view_task_is_current(v, t) == want_current)
+			service_view_stop_task(v, t, PB__TASK_STATE__TASK_SHUTDOWN);
 	}
 }
 
@@ -200,10 +201,10 @@ void slot_reconcile(struct service_view *v, const struct slot *s)
 	 */
 	if (last_dead != NULL && last_dead->state == PB__TASK_STATE__TASK_REJECTED &&
 	    not_before_ms > v->now_ms) {
-		view_wake_at(v, not_before_ms);
+		service_view_wake_at(v, not_before_ms);
 		return;
 	}
-	view_create_task(v, s->key, not_before_ms, attempt,
-			 (outdated != NULL || has_stopping_task(v, s)) &&
-				 !slot_uses_start_first(v, s));
+	service_view_create_task(v, s->key, not_before_ms, attempt,
+				 (outdated != NULL || has_stopping_task(v, s)) &&
+					 !slot_uses_start_first(v, s));
 }

@@ -91,10 +91,10 @@ static const Pb__Task *find_failed_task(const struct service_view *v, const stru
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (!view_task_in_current_family(v, t) ||
+		if (!service_view_task_in_current_family(v, t) ||
 		    t->created_ms < v->service->update->started_ms)
 			continue;
-		if (task_state_of(t->state)->failed &&
+		if (task_state_info(t->state)->failed &&
 		    (t->running_ms == 0 || t->state_ms - t->running_ms <= monitor_ms))
 			return t;
 		if (t->restarts > 0)
@@ -114,12 +114,12 @@ static bool is_stuck(struct service_view *v, const struct slot *s)
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (!view_task_in_current_family(v, t) ||
+		if (!service_view_task_in_current_family(v, t) ||
 		    t->created_ms < v->service->update->started_ms)
 			continue;
 		if (t->created_ms + timeout_ms <= v->now_ms)
 			return true;
-		view_wake_at(v, t->created_ms + timeout_ms);
+		service_view_wake_at(v, t->created_ms + timeout_ms);
 		return false;
 	}
 	return false;
@@ -160,7 +160,7 @@ static void tally_running(struct service_view *v, struct update_counts *tally,
 	if (delay_end_ms > v->now_ms &&
 	    (v->service->update == NULL || current->created_ms >= v->service->update->started_ms)) {
 		tally->busy++;
-		view_wake_at(v, delay_end_ms);
+		service_view_wake_at(v, delay_end_ms);
 	}
 }
 
@@ -182,7 +182,7 @@ static void tally_slot(struct service_view *v, struct update_counts *tally, cons
 		tally->failed++;
 		tally->failed_task = failed != NULL ? failed : tally->failed_task;
 	} else if (current == NULL && old != NULL && !slot_is_restarting(v, s)) {
-		tally->old += updating || view_task_must_move(v, old);
+		tally->old += updating || service_view_task_must_move(v, old);
 	} else if (is_running) {
 		tally_running(v, tally, current);
 	} else {
@@ -224,20 +224,20 @@ static bool should_stop_old(const struct service_view *v, const struct slot *s, 
 		return true; /* the new task is running, or needs the old task's local data */
 	if (is_unschedulable(current))
 		return !is_on_drained_node(v, old) &&
-		       (!start_first || view_is_node_excluded(v, old));
+		       (!start_first || service_view_is_node_excluded(v, old));
 	return !start_first && current->not_before_ms <= v->now_ms &&
 	       current->state >= PB__TASK_STATE__TASK_READY;
 }
 
 static void stop_replaced_tasks(struct service_view *v)
 {
-	for (size_t i = 0; i < v->n_slots && !view_is_tx_full(v); i++) {
+	for (size_t i = 0; i < v->n_slots && !service_view_is_tx_full(v); i++) {
 		const Pb__Task *current = slot_live_task(v, &v->slots[i], WANT_CURRENT);
 		const Pb__Task *old = slot_live_task(v, &v->slots[i], WANT_OUTDATED);
 
 		if (current != NULL && old != NULL &&
 		    should_stop_old(v, &v->slots[i], old, current))
-			view_stop_task(v, old, PB__TASK_STATE__TASK_SHUTDOWN);
+			service_view_stop_task(v, old, PB__TASK_STATE__TASK_SHUTDOWN);
 	}
 }
 
@@ -246,29 +246,30 @@ static void start_replacements(struct service_view *v, size_t max_slots)
 {
 	bool updating = service_is_updating(v->service);
 
-	for (size_t i = 0; i < v->n_slots && max_slots > 0 && !view_is_tx_full(v); i++) {
+	for (size_t i = 0; i < v->n_slots && max_slots > 0 && !service_view_is_tx_full(v); i++) {
 		const struct slot *s = &v->slots[i];
 		const Pb__Task *old = slot_live_task(v, s, WANT_OUTDATED);
 
 		if (old == NULL || slot_live_task(v, s, WANT_CURRENT) != NULL ||
 		    is_node_ineligible(v, s) || slot_is_restarting(v, s) ||
-		    (!updating && !view_task_must_move(v, old)))
+		    (!updating && !service_view_task_must_move(v, old)))
 			continue;
 		bool wait_for_old = !slot_uses_start_first(v, s) && old->node_id != 0;
 		/* An old task that never ran is stopped at once. */
 		if (old->state < PB__TASK_STATE__TASK_RUNNING)
-			view_stop_task(v, old, PB__TASK_STATE__TASK_SHUTDOWN);
-		else if (view_task_in_current_family(v, old) && !old->moving)
+			service_view_stop_task(v, old, PB__TASK_STATE__TASK_SHUTDOWN);
+		else if (service_view_task_in_current_family(v, old) && !old->moving)
 			/* The move continues even if the node becomes eligible again. */
-			view_edit_task(v, old)->moving = true;
-		view_create_task(v, s->key, /* not_before_ms */ 0, /* attempt */ 0, wait_for_old);
+			service_view_edit_task(v, old)->moving = true;
+		service_view_create_task(v, s->key, /* not_before_ms */ 0, /* attempt */ 0,
+					 wait_for_old);
 		max_slots--;
 	}
 }
 
 /*
  * Schedules a check at the deadline of each node that is being drained. Until then, the node's
- * tasks wait for their turn to move; afterwards they count as lost (view_is_node_lost).
+ * tasks wait for their turn to move; afterwards they count as lost (service_view_is_node_lost).
  */
 static void wake_for_drains(struct service_view *v)
 {
@@ -279,7 +280,7 @@ static void wake_for_drains(struct service_view *v)
 			continue;
 		n = store_tx_get(v->tx, PB__KIND__KIND_NODE, v->tasks[i]->node_id);
 		if (n != NULL)
-			view_wake_at(v, node_drain_deadline_ms(n));
+			service_view_wake_at(v, node_drain_deadline_ms(n));
 	}
 }
 
@@ -334,7 +335,7 @@ static const char *describe_failure(const Pb__Task *t)
 	if (t->message[0] != 0)
 		return t->message;
 	return t->state == PB__TASK_STATE__TASK_RUNNING ? "a container had to be restarted"
-							: task_state_of(t->state)->name;
+							: task_state_info(t->state)->name;
 }
 
 static void fail_update(struct service_view *v, const struct update_counts *tally)
@@ -361,11 +362,11 @@ static void fail_update(struct service_view *v, const struct update_counts *tall
  */
 static void mark_leftovers_moving(struct service_view *v)
 {
-	for (size_t i = 0; i < v->n_slots && !view_is_tx_full(v); i++) {
+	for (size_t i = 0; i < v->n_slots && !service_view_is_tx_full(v); i++) {
 		const Pb__Task *old = slot_live_task(v, &v->slots[i], WANT_OUTDATED);
 
 		if (old != NULL && !old->moving)
-			view_edit_task(v, old)->moving = true;
+			service_view_edit_task(v, old)->moving = true;
 	}
 }
 
@@ -407,10 +408,10 @@ void update_reconcile(struct service_view *v)
 	if (!service_is_updating(v->service) || tally.old > 0 || tally.busy > 0)
 		return;
 	if (v->now_ms < tally.last_start_ms + monitor_period_ms(c)) {
-		view_wake_at(v, tally.last_start_ms + monitor_period_ms(c));
+		service_view_wake_at(v, tally.last_start_ms + monitor_period_ms(c));
 		return;
 	}
 	mark_leftovers_moving(v);
-	if (!view_is_tx_full(v))
+	if (!service_view_is_tx_full(v))
 		complete_update(v, &tally);
 }

@@ -114,7 +114,7 @@ static void count_revision_tasks(struct reply_builder *b, const struct service_v
 	struct omap_iter it = omap_seek(&b->overview->tally.cells, omap_id(revision->id));
 
 	for (const struct tally_cell *counts;
-	     (counts = omap_next_with_first(&it, revision->id)) != NULL;) {
+	     (counts = omap_next_with_prefix(&it, revision->id)) != NULL;) {
 		/*
 		 * `it.key.second` is the column's key. If the column shows a single node, the key
 		 * is that node's ID; otherwise `n` is NULL.

@@ -23,7 +23,7 @@ static const char *zone_of(const struct overview *o, const Pb__Node *n)
 static bool affects_axis_order(const struct overview *o, const struct store_change *c)
 {
 	if (c->old == NULL || c->new == NULL ||
-	    !sw_streq(store_name_of(c->kind, c->old), store_name_of(c->kind, c->new)))
+	    !sw_streq(store_object_name(c->kind, c->old), store_object_name(c->kind, c->new)))
 		return true;
 	if (c->kind == PB__KIND__KIND_SERVICE)
 		return ((const Pb__Service *)c->old)->stack_id !=
@@ -109,9 +109,9 @@ static void sort_nodes(struct overview *o)
 	axis_clear(&o->nodes);
 	for (struct store_iter it = {0};
 	     (object = store_next(o->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const char *name = store_name_of(PB__KIND__KIND_NODE, object);
+		const char *name = store_object_name(PB__KIND__KIND_NODE, object);
 		sw_autofree char *stem = hostname_stem(name);
-		struct sw_id_text id = sw_id(object->id);
+		struct sw_id_text id = sw_id_format(object->id);
 
 		axis_add(&o->nodes, object->id,
 			 by_zone ? zone_of(o, (const Pb__Node *)object) ?: "" : stem,

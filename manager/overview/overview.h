@@ -1,10 +1,10 @@
 /**
- * A struct overview follows the state of the cluster for one dashboard, and builds a series of
+ * An overview tracks the state of the cluster on behalf of one dashboard, and builds a series of
  * replies. Each reply is an OverviewReply (proto/overview.proto) with a grid of services and nodes
  * and a list of problems. This module does no I/O.
  *
- * The initial count of the tasks is spread over several calls; after that, the counts are updated
- * incrementally. The time to build a reply depends on the number of nodes, services and failed
+ * Counting the tasks for the first time may take several calls; after that, the counts are updated
+ * incrementally. The cost of building a reply depends on the number of nodes, services and failed
  * tasks, but not on the number of healthy tasks.
  */
 #pragma once
@@ -30,8 +30,8 @@ struct overview *overview_new(struct store *s, const Pb__OverviewRequest *reques
 void overview_free(struct overview *o);
 
 /**
- * Builds a complete reply, which the caller frees. Stops early and returns NULL once more than
- * `max_tasks` tasks have been counted; call the function again to continue.
+ * Builds a complete reply, which the caller frees. If the function has counted more than `max_tasks`
+ * tasks, it stops early and returns NULL; call it again to continue.
  */
 Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overview_context *context,
 					size_t max_tasks);

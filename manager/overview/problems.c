@@ -181,7 +181,7 @@ static void update_near_miss(void *arg, const struct sched_node_result *result)
 		return;
 	m->fit_score = fit_score;
 	snprintf(m->text, sizeof m->text, "The closest fit is %s, which is short of %s.",
-		 store_name_of(PB__KIND__KIND_NODE, (const struct store_object *)result->node),
+		 store_object_name(PB__KIND__KIND_NODE, (const struct store_object *)result->node),
 		 result->detail);
 }
 
@@ -320,7 +320,7 @@ static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const 
 	 * The command uses the ID, because a node chooses its own hostname, which may not be safe
 	 * to paste into a shell.
 	 */
-	problem->command = count == 1 ? sw_asprintf("swarmctl explain %s", sw_id(n->id).text)
+	problem->command = count == 1 ? sw_asprintf("swarmctl explain %s", sw_id_format(n->id).text)
 				      : sw_strdup("swarmctl node ls");
 	if (count > 1)
 		problem_add_detail(problem, "%s%s", sw_buf_str(&names),

@@ -63,7 +63,7 @@ static void tally_count_task(struct tally *t, const Pb__Task *task, int sign)
 	add_or_remove_task(&t->tasks_by_slot, slot_hash(task), task->id, sign);
 	if (class == TALLY_WAITING)
 		add_or_remove_task(&t->waiting_tasks, task->revision_id, task->id, sign);
-	if (class == TALLY_DEGRADED || task_state_of(task->state)->failed ||
+	if (class == TALLY_DEGRADED || task_state_info(task->state)->failed ||
 	    (class == TALLY_RUNNING && task_is_crash_looping(task)))
 		add_or_remove_task(&t->troubled_tasks, task->revision_id, task->id, sign);
 }
@@ -123,7 +123,7 @@ bool tally_is_superseded(const struct tally *t, const Pb__Task *task)
 	uint64_t slot = slot_hash(task);
 
 	for (struct omap_iter it = omap_seek(&t->tasks_by_slot, omap_id(slot));
-	     omap_next_with_first(&it, slot) != NULL;) {
+	     omap_next_with_prefix(&it, slot) != NULL;) {
 		const Pb__Task *other = store_task(t->store, it.key.second);
 
 		if (other->created_ms > task->created_ms &&

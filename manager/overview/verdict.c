@@ -78,7 +78,7 @@ static void verdict_add_revision(struct service_verdict *v, const struct tally *
 	struct omap_iter it = omap_seek(&tally->cells, omap_id(revision_id));
 
 	for (const struct tally_cell *cell;
-	     (cell = omap_next_with_first(&it, revision_id)) != NULL;) {
+	     (cell = omap_next_with_prefix(&it, revision_id)) != NULL;) {
 		verdict_add_counts_to_cell(v, revision_id, cell, &v->total);
 		for (int class = 0; class < TALLY_STOPPING; class ++)
 			v->desired += cell->tasks[class];
@@ -87,11 +87,11 @@ static void verdict_add_revision(struct service_verdict *v, const struct tally *
 	if (v->service->one_off || v->service->removing)
 		return;
 	for (it = omap_seek(&tally->troubled_tasks, omap_id(revision_id));
-	     omap_next_with_first(&it, revision_id) != NULL;)
+	     omap_next_with_prefix(&it, revision_id) != NULL;)
 		verdict_add_troubled_task(v, tally, store_task(tally->store, it.key.second),
 					  now_ms);
 	it = omap_seek(&tally->waiting_tasks, omap_id(revision_id));
-	if (omap_next_with_first(&it, revision_id) != NULL)
+	if (omap_next_with_prefix(&it, revision_id) != NULL)
 		v->waiting_task = store_task(tally->store, it.key.second);
 }
 

@@ -190,7 +190,7 @@ static const char *canonical_arch(const char *arch)
 const char *constraint_node_value(const char *key, const Pb__Node *n, char buf[64])
 {
 	const Pb__NodeDescription *d = n->description;
-	struct sw_id_text id = sw_id(n->id);
+	struct sw_id_text id = sw_id_format(n->id);
 	const char *label;
 
 	switch (key_kind_of(key, &label)) {

@@ -1,7 +1,7 @@
 /**
- * Placement constraints. Docker's forms are `key == value` and `key != value`; the extensions are
- * `key in (a, b)`, `key notin (a, b)`, `has key` and `!has key`. Values are compared ignoring case,
- * and wildcards are not supported.
+ * Placement constraints. Docker supports `key == value` and `key != value`. This project adds
+ * `key in (a, b)`, `key notin (a, b)`, `has key` and `!has key`. Values are case-insensitive, and
+ * wildcards are not supported.
  */
 #pragma once
 
@@ -34,8 +34,8 @@ int constraint_parse(const char *s, struct constraint *ret, struct sw_error *err
  */
 int constraint_check_key(const struct constraint *c, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Whether the node's value `actual` meets the constraint. `actual` is NULL if the node has no such
- * value.
+ * Whether `actual` meets the constraint. `actual` is a node's value for the constraint's key, or
+ * NULL if the node has none.
  */
 bool constraint_matches_value(const struct constraint *c, const char *actual);
 bool constraint_matches_node(const struct constraint *c, const Pb__Node *n);

@@ -2,17 +2,17 @@
  * Finds a task's home: the node that holds the task's named local volumes, and on which the task
  * must therefore run.
  *
- * The first rule that applies decides:
+ * The home is chosen by the first of these rules that applies:
  * 1. If the task's slot (replica number) has used the volume before, the task returns to the node
  *    where the slot last used it.
  * 2. If another service in the same stack uses the volume, the task is placed on that service's
  *    node, so that all tasks that share a volume stay together.
  * 3. If no service uses the volume now, the task is placed on the node where the volume was last
  *    used.
- * 4. Otherwise the task may run on any node, where an empty volume is created.
+ * 4. Otherwise the task may run on any node, and starts with an empty volume.
  *
- * If the chosen node can't take the task, the task waits, because a database that started with an
- * empty volume elsewhere would appear healthy despite its missing data.
+ * If the chosen node can't take the task, the task waits. Starting it elsewhere would be
+ * dangerous: a database with an empty volume looks healthy even though its data is missing.
  */
 #include "base/clock.h"
 #include "base/date.h"
@@ -37,7 +37,7 @@ static uint64_t volume_copy_id(const char *name, uint64_t node_id)
 }
 
 /* Returns the slot's index in c->users, or c->n_users if the slot does not use this copy. */
-static size_t find_user(const Pb__VolumeCopy *c, uint64_t service_id, uint32_t slot)
+static size_t find_slot_in_users(const Pb__VolumeCopy *c, uint64_t service_id, uint32_t slot)
 {
 	size_t i = 0;
 
@@ -49,7 +49,7 @@ static size_t find_user(const Pb__VolumeCopy *c, uint64_t service_id, uint32_t s
 
 static void drop_user(struct store_tx *tx, const Pb__VolumeCopy *c, const Pb__Task *t)
 {
-	size_t i = find_user(c, t->service_id, t->slot);
+	size_t i = find_slot_in_users(c, t->service_id, t->slot);
 	Pb__VolumeCopy *edited;
 
 	if (i == c->n_users)
@@ -78,7 +78,7 @@ static void add_user(struct store_tx *tx, const char *volume, const Pb__Service 
 	}
 	c->used_ms = store_tx_now(tx);
 	msg_set_str(&c->last_user, user_name);
-	if (find_user(c, t->service_id, t->slot) == c->n_users) {
+	if (find_slot_in_users(c, t->service_id, t->slot) == c->n_users) {
 		Pb__VolumeUser *u = sw_new(Pb__VolumeUser);
 
 		pb__volume_user__init(u);
@@ -97,14 +97,15 @@ static bool is_superseded(const struct store_tx *tx, const Pb__Task *t)
 	struct store_iter it = {0};
 
 	for (const Pb__Task *stored;
-	     (stored = store_next_service_task(store_tx_store(tx), t->service_id, &it)) != NULL;) {
+	     (stored = store_next_service_task(store_tx_get_store(tx), t->service_id, &it)) !=
+	     NULL;) {
 		const Pb__Task *other =
 			stored->slot == t->slot && stored->created_ms > t->created_ms
 				? store_tx_get(tx, PB__KIND__KIND_TASK, stored->id)
 				: NULL;
 
 		if (other != NULL &&
-		    (other->running_ms != 0 || task_state_of(other->state)->started))
+		    (other->running_ms != 0 || task_state_info(other->state)->started))
 			return true;
 	}
 	return false;
@@ -121,7 +122,7 @@ void sched_record_data_location(struct store_tx *tx, const Pb__Task *t)
 		struct store_iter it = {0};
 
 		for (const Pb__VolumeCopy *c;
-		     (c = store_next_volume_copy(store_tx_store(tx), *name, &it)) != NULL;)
+		     (c = store_next_volume_copy(store_tx_get_store(tx), *name, &it)) != NULL;)
 			if (c->node_id != t->node_id)
 				drop_user(tx, c, t);
 		add_user(tx, *name, s, t);
@@ -150,7 +151,10 @@ struct home_search {
 	struct home_node *best;
 };
 
-/* Makes the node the best candidate if it has a stronger affinity; ties go to the latest use. */
+/*
+ * Makes the node the best candidate if it has a stronger affinity. In a tie, the node that used the
+ * volume most recently wins.
+ */
 static void consider_node(struct home_search *search, enum affinity affinity, uint64_t node_id,
 			  int64_t used_ms, const char *volume)
 {
@@ -176,7 +180,7 @@ static void consider_copy(struct home_search *search, const Pb__VolumeCopy *c, c
 {
 	if (c == NULL || !sw_streq(c->name, volume))
 		return;
-	if (find_user(c, search->task->service_id, search->task->slot) < c->n_users)
+	if (find_slot_in_users(c, search->task->service_id, search->task->slot) < c->n_users)
 		consider_node(search, AFFINITY_OWN_COPY, c->node_id, c->used_ms, volume);
 	else if (!copy_is_in_use(search, c))
 		consider_node(search, AFFINITY_UNUSED_COPY, c->node_id, c->used_ms, volume);
@@ -217,10 +221,10 @@ static const Pb__Revision *revision_of(const struct home_search *search, uint64_
 }
 
 /*
- * Whether another service of the stack uses the volume too, in which case the volume should exist
- * on only one node. (An unshared volume has a separate copy on each node that runs one of the
- * service's tasks.) Returns false if the service has a limit on replicas per node, since its tasks
- * may then need several nodes.
+ * Whether another service in the stack also uses the volume. A shared volume should exist on only
+ * one node, whereas an unshared volume has a separate copy on every node where the service runs.
+ * Returns false if the service has a limit on replicas per node, since its tasks may then need
+ * several nodes.
  */
 static bool volume_is_shared(const struct home_search *search, const char *volume)
 {
@@ -282,7 +286,7 @@ static void consider_stack(struct home_search *search, const char *volume)
 	}
 }
 
-/* `g` holds the task's service and revision (the version of the service's task spec). */
+/* `g` supplies the task's service and the revision of the spec that the task runs. */
 bool sched_find_home(const struct sched *s, const struct store_tx *tx, const struct task_group *g,
 		     const Pb__Task *t, Pb__Task *const *placed, size_t n_placed,
 		     struct home_node *ret)
@@ -376,7 +380,8 @@ static char *describe_node_problem(const struct node_info *n, int filter_index)
 			   (int)(strlen(reason) - strlen(strstr(reason, " %s") ?: "")), reason);
 }
 
-char *sched_home_wait_reason(const struct sched *s, const struct home_node *h, int filter_index)
+char *sched_explain_wait_for_home(const struct sched *s, const struct home_node *h,
+				  int filter_index)
 {
 	const struct node_info *n = node_info_get(s, h->node_id);
 	sw_autofree char *problem = describe_node_problem(n, filter_index);

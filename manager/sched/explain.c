@@ -25,7 +25,7 @@ void explain_availability(const struct task_group *g, const struct node_info *n,
 	if (node->state != PB__NODE_STATE__NODE_READY)
 		sw_buf_addf(b, "it is %s", states[node->state % SW_COUNT(states)]);
 	else if (node->description != NULL && node->description->problem[0] != 0)
-		sw_buf_adds(b, node->description->problem);
+		sw_buf_add_str(b, node->description->problem);
 	else if (node->spec != NULL)
 		sw_buf_addf(b, "it is %s", availabilities[node->spec->availability % 3]);
 }
@@ -78,7 +78,7 @@ void explain_constraints(const struct task_group *g, const struct node_info *n, 
 		if (actual != NULL && *actual != 0)
 			sw_buf_addf(b, ", but the node's value is %.80s", actual);
 		else
-			sw_buf_adds(b, ", but it is not set on this node");
+			sw_buf_add_str(b, ", but it is not set on this node");
 		constraint_fini(&c);
 	}
 }

@@ -83,7 +83,7 @@ static bool resources_ok(const struct sched *s, const struct task_group *g,
 		return false;
 	for (size_t i = 0; i < requested->n_generic; i++) {
 		const char *kind = requested->generic[i]->kind;
-		uint64_t used = (uint64_t)(uintptr_t)omap_get(&n->reserved_generic,
+		uint64_t used = (uint64_t)(uintptr_t)omap_get(&n->reserved_generic_resources,
 							      omap_id(sw_hash_str(kind)));
 
 		if (used + requested->generic[i]->amount >
@@ -278,7 +278,7 @@ char *filter_describe_refusals(const unsigned *refusal_counts)
 	struct sw_buf b = SW_BUF_INIT(1024);
 	bool listed[SCHED_FILTERS_MAX] = {false};
 
-	sw_buf_adds(&b, "no suitable node");
+	sw_buf_add_str(&b, "no suitable node");
 	for (int n_listed = 0;; n_listed++) {
 		int most_common = -1;
 
@@ -288,11 +288,11 @@ char *filter_describe_refusals(const unsigned *refusal_counts)
 				most_common = (int)i;
 		if (most_common < 0) {
 			if (n_listed > 0)
-				sw_buf_addc(&b, ')');
+				sw_buf_add_char(&b, ')');
 			return sw_buf_take(&b);
 		}
 		listed[most_common] = true;
-		sw_buf_adds(&b, n_listed == 0 ? " (" : "; ");
+		sw_buf_add_str(&b, n_listed == 0 ? " (" : "; ");
 		add_reason(&b, &sched_filters[most_common], refusal_counts[most_common]);
 	}
 }

@@ -26,8 +26,8 @@ struct node_info {
 	const Pb__Node *node; /* owned by the store; set again whenever the node changes */
 	uint64_t n_tasks;     /* number of tasks on the node that have not ended */
 	uint64_t reserved_nano_cpus, reserved_memory; /* reserved by those tasks */
-	struct omap ports;            /* host-mode ports: (protocol << 16 | port, 0) -> count */
-	struct omap reserved_generic; /* generic resources: (hash of kind, 0) -> amount reserved */
+	struct omap ports; /* host-mode ports: (protocol << 16 | port, 0) -> count */
+	struct omap reserved_generic_resources; /* (hash of kind, 0) -> amount reserved */
 };
 
 struct sched {
@@ -40,7 +40,7 @@ struct sched {
 	struct omap failures; /* (revision, node) -> struct recent_failures */
 	struct omap waiting;  /* (service, task) -> committed Pb__Task waiting to be placed */
 	/* the next pass must retry the waiting tasks, for example because resources were freed */
-	bool must_retry_waiting;
+	bool must_retry_waiting_tasks;
 };
 
 /* The failures of one revision's tasks on one node. */
@@ -151,7 +151,8 @@ bool sched_must_colocate(const struct sched *s, const struct store_tx *tx,
  * Explains why the task is waiting for its home node, which sched_filters[filter_index] has
  * refused. The caller frees the result.
  */
-char *sched_home_wait_reason(const struct sched *s, const struct home_node *h, int filter_index);
+char *sched_explain_wait_for_home(const struct sched *s, const struct home_node *h,
+				  int filter_index);
 /** Picks the node's generic resources (such as GPUs) that the task will use (claims.c). */
 void sched_claim_generic_resources(const struct sched *s, struct node_info *n,
 				   const Pb__Revision *r, Pb__Task *const *placed, size_t n_placed,
@@ -166,4 +167,5 @@ void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t)
  * `family_task_counts`. At the end of the pass, sched_run undoes both changes by passing a `sign`
  * of -1, because the task is counted again when the transaction is applied.
  */
-void sched_account_placed_task(struct sched *s, const Pb__Task *t, const Pb__Revision *r, int sign);
+void sched_account_tentative_task(struct sched *s, const Pb__Task *t, const Pb__Revision *r,
+				  int sign);

@@ -1,4 +1,4 @@
-/* Follows the store's changes to track the resources in use on each node. */
+/* Tracks the resources in use on each node, and updates the totals when the store changes. */
 #include "manager/sched/internal.h"
 
 #include "base/assert.h"
@@ -9,7 +9,7 @@
 /* Linux's ephemeral port range, from which Docker also chooses host ports. */
 enum { EPHEMERAL_PORT_FIRST = 32768, EPHEMERAL_PORT_LAST = 60999 };
 
-/* Adjusts a counter that the map stores in place of a pointer. Removes the entry at zero. */
+/* Adjusts a counter that the map stores in place of a pointer. A count of zero is not stored. */
 static void adjust_count(struct omap *m, struct omap_key key, int64_t delta)
 {
 	intptr_t n = (intptr_t)omap_get(m, key) + (intptr_t)delta;
@@ -36,7 +36,7 @@ static void sched_clear(struct sched *s)
 
 	for (struct node_info *n; (n = omap_next(&it)) != NULL;) {
 		omap_fini(&n->ports);
-		omap_fini(&n->reserved_generic);
+		omap_fini(&n->reserved_generic_resources);
 		free(n);
 	}
 	it = omap_begin(&s->failures);
@@ -99,7 +99,7 @@ static void update_family_count(struct sched *s, const Pb__Task *before, const P
 		return;
 	if (was_counted) {
 		adjust_count(&s->family_task_counts, family_key(r, before->node_id), -1);
-		s->must_retry_waiting = true;
+		s->must_retry_waiting_tasks = true;
 	}
 	if (is_counted)
 		adjust_count(&s->family_task_counts, family_key(r, after->node_id), 1);
@@ -154,7 +154,7 @@ void sched_account_task(struct sched *s, struct node_info *n, const Pb__Task *t,
 		n->reserved_nano_cpus += requested->nano_cpus * (uint64_t)sign;
 		n->reserved_memory += requested->memory * (uint64_t)sign;
 		for (size_t i = 0; i < requested->n_generic; i++)
-			adjust_count(&n->reserved_generic,
+			adjust_count(&n->reserved_generic_resources,
 				     omap_id(sw_hash_str(requested->generic[i]->kind)),
 				     (int64_t)requested->generic[i]->amount * sign);
 	}
@@ -181,7 +181,8 @@ void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t)
 	}
 }
 
-void sched_account_placed_task(struct sched *s, const Pb__Task *t, const Pb__Revision *r, int sign)
+void sched_account_tentative_task(struct sched *s, const Pb__Task *t, const Pb__Revision *r,
+				  int sign)
 {
 	sched_account_task(s, node_info_get(s, t->node_id), t, r, sign);
 	if (r != NULL)
@@ -207,21 +208,21 @@ static void sched_on_task_changed(struct sched *s, const Pb__Task *before, const
 	if (held_resources && (!holds_resources || before->node_id != after->node_id)) {
 		sched_account_task(s, node_info_get(s, before->node_id), before,
 				   store_revision(s->store, before->revision_id), -1);
-		s->must_retry_waiting = true;
+		s->must_retry_waiting_tasks = true;
 		held_resources = false;
 	}
 	if (holds_resources && !held_resources)
 		sched_account_task(s, node_info_get(s, after->node_id), after,
 				   store_revision(s->store, after->revision_id), 1);
-	if (after != NULL && task_state_of(after->state)->failed && after->node_id != 0 &&
-	    (before == NULL || !task_state_of(before->state)->failed))
+	if (after != NULL && task_state_info(after->state)->failed && after->node_id != 0 &&
+	    (before == NULL || !task_state_info(before->state)->failed))
 		record_failure(s, after);
 
 	if (before != NULL && is_waiting(before))
 		omap_remove(&s->waiting, omap_pair(before->service_id, before->id));
 	if (after != NULL && is_waiting(after)) {
 		omap_set(&s->waiting, omap_pair(after->service_id, after->id), (void *)after);
-		s->must_retry_waiting |= before == NULL || !is_waiting(before);
+		s->must_retry_waiting_tasks |= before == NULL || !is_waiting(before);
 	}
 }
 
@@ -242,13 +243,13 @@ static void sched_on_node_changed(struct sched *s, const Pb__Node *before, const
 {
 	struct node_info *n = node_info_get(s, before != NULL ? before->id : after->id);
 
-	s->must_retry_waiting = true;
+	s->must_retry_waiting_tasks = true;
 	if (after == NULL) {
 		if (n == NULL)
 			return;
 		omap_remove(&s->nodes, omap_id(n->id));
 		omap_fini(&n->ports);
-		omap_fini(&n->reserved_generic);
+		omap_fini(&n->reserved_generic_resources);
 		free(n);
 	} else if (n == NULL) {
 		add_node(s, after);
@@ -261,7 +262,7 @@ static void forget_failures(struct sched *s, uint64_t revision_id)
 {
 	struct omap_iter it = omap_seek(&s->failures, omap_id(revision_id));
 
-	for (struct recent_failures *f; (f = omap_next_with_first(&it, revision_id)) != NULL;) {
+	for (struct recent_failures *f; (f = omap_next_with_prefix(&it, revision_id)) != NULL;) {
 		omap_remove(&s->failures, it.key);
 		free(f);
 		it = omap_seek(&s->failures, omap_id(revision_id));
@@ -283,10 +284,10 @@ void sched_on_change(struct sched *s, const struct store_change *c)
 		return;
 	case PB__KIND__KIND_VOLUME_COPY:
 		/*
-		 * Once a node's copy of a volume is forgotten, the tasks that were waiting for that
-		 * node can run elsewhere.
+		 * A task waits for the node that holds its volume. Once the record of that copy is
+		 * deleted, the task can run elsewhere.
 		 */
-		s->must_retry_waiting |= c->new == NULL;
+		s->must_retry_waiting_tasks |= c->new == NULL;
 		return;
 	default:
 		return;
@@ -305,10 +306,10 @@ void sched_reset(struct sched *s)
 	for (const struct store_object *object;
 	     (object = store_next(s->store, PB__KIND__KIND_TASK, &it)) != NULL;)
 		sched_on_task_changed(s, NULL, (const Pb__Task *)object);
-	sched_retry_waiting(s);
+	sched_retry_waiting_tasks(s);
 }
 
-void sched_retry_waiting(struct sched *s)
+void sched_retry_waiting_tasks(struct sched *s)
 {
-	s->must_retry_waiting = true;
+	s->must_retry_waiting_tasks = true;
 }

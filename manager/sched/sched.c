@@ -183,7 +183,7 @@ static struct node_info *tree_place_task(struct pass *p, const struct task_group
 	}
 	n = b->heap[0].info;
 	t->node_id = n->id;
-	sched_account_placed_task(p->sched, t, g->revision, 1);
+	sched_account_tentative_task(p->sched, t, g->revision, 1);
 	b->n_family_tasks++;
 	b->heap[0].n_family_tasks++;
 	b->heap[0].n_service_tasks++;
@@ -261,7 +261,7 @@ static void place_on_node(struct pass *p, const struct task_group *g, uint64_t t
 
 	t->node_id = node_id;
 	t->home_node_id = 0;
-	sched_account_placed_task(p->sched, t, g->revision, 1);
+	sched_account_tentative_task(p->sched, t, g->revision, 1);
 	assign_task(p, g, t);
 }
 
@@ -312,7 +312,8 @@ static bool place_at_home(struct pass *p, const struct task_group *g, const Pb__
 	} else if (n != NULL && refusing_filter < 0) {
 		place_on_node(p, g, t->id, home.node_id);
 	} else if (n != NULL) {
-		sw_autofree char *reason = sched_home_wait_reason(p->sched, &home, refusing_filter);
+		sw_autofree char *reason =
+			sched_explain_wait_for_home(p->sched, &home, refusing_filter);
 
 		wait_for_home(p, t,
 			      sched_filters[refusing_filter].accepts == filter_availability_ok
@@ -418,7 +419,7 @@ static bool is_waiting(const Pb__Task *t)
 
 /*
  * Returns the tasks to place, sorted by group. These are the waiting tasks in the transaction and,
- * if `must_retry_waiting` is set, the committed ones too.
+ * if `must_retry_waiting_tasks` is set, the committed ones too.
  */
 static struct waiting_task *collect_waiting_tasks(struct sched *s, struct store_tx *tx,
 						  size_t *ret_n)
@@ -438,7 +439,8 @@ static struct waiting_task *collect_waiting_tasks(struct sched *s, struct store_
 		sw_grow(waiting, cap, n + 1);
 		waiting[n++] = (struct waiting_task){t->service_id, t->revision_id, t->id};
 	}
-	for (const Pb__Task *t; s->must_retry_waiting && (t = omap_next(&committed_it)) != NULL;) {
+	for (const Pb__Task *t;
+	     s->must_retry_waiting_tasks && (t = omap_next(&committed_it)) != NULL;) {
 		if (store_tx_has_row(tx, PB__KIND__KIND_TASK, t->id) || !is_waiting(t))
 			continue;
 		sw_grow(waiting, cap, n + 1);
@@ -467,9 +469,9 @@ bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks)
 			ids[group_size++] = waiting[next++].id;
 		place_group(&p, ids, group_size);
 	}
-	s->must_retry_waiting = next < n; /* tasks that were not reached must be checked again */
+	s->must_retry_waiting_tasks = next < n; /* some tasks were not reached */
 	for (size_t i = 0; i < p.n_placed; i++)
-		sched_account_placed_task(
+		sched_account_tentative_task(
 			s, p.placed[i],
 			store_tx_get(tx, PB__KIND__KIND_REVISION, p.placed[i]->revision_id), -1);
 	free(p.placed);

@@ -34,7 +34,7 @@ void sched_reset(struct sched *s);
  * Makes the next sched_run retry every waiting task. A new leader needs this, because it does not
  * know what its predecessor tried.
  */
-void sched_retry_waiting(struct sched *s);
+void sched_retry_waiting_tasks(struct sched *s);
 
 /**
  * Tries to place every task that is PENDING and should run, whether it is already committed or was

@@ -89,7 +89,7 @@ static void draft_task_update(const struct store_object *old, const struct store
 {
 	const Pb__Task *before = (const Pb__Task *)old, *after = (const Pb__Task *)new;
 
-	if (before->state != after->state && task_state_of(after->state)->failed)
+	if (before->state != after->state && task_state_info(after->state)->failed)
 		draft->action = after->state == PB__TASK_STATE__TASK_REJECTED ? "reject" : "fail";
 	else if (before->health != after->health &&
 		 after->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY)
@@ -141,8 +141,8 @@ static const struct {
  */
 static const char *who_requested_removal(const struct store_tx *tx, uint64_t id)
 {
-	const Pb__Service *service = store_service(store_tx_store(tx), id);
-	const Pb__Stack *stack = store_stack(store_tx_store(tx), id);
+	const Pb__Service *service = store_service(store_tx_get_store(tx), id);
+	const Pb__Stack *stack = store_stack(store_tx_get_store(tx), id);
 
 	if (service != NULL && store_tx_get(tx, PB__KIND__KIND_SERVICE, id) == NULL)
 		return service->removed_by;
@@ -187,7 +187,7 @@ static char *event_object_name(const struct store_tx *tx, Pb__Kind kind,
 	const Pb__Service *s;
 
 	if (kind != PB__KIND__KIND_TASK)
-		return sw_strdup(store_name_of(kind, object));
+		return sw_strdup(store_object_name(kind, object));
 	s = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id);
 	return sw_asprintf("%s.%u", s != NULL ? s->spec->name : "?", t->slot);
 }
@@ -254,13 +254,13 @@ void events_set_actor(struct store_tx *tx, const char *actor)
 			msg_set_str(&((Pb__Stack *)object)->removed_by, actor);
 	for (struct store_iter it = {0};
 	     store_tx_next_edit(tx, PB__KIND__KIND_STACK_GENERATION, &it, &id, &object);)
-		if (object != NULL && store_stack_generation(store_tx_store(tx), id) == NULL)
+		if (object != NULL && store_stack_generation(store_tx_get_store(tx), id) == NULL)
 			msg_set_str(&((Pb__StackGeneration *)object)->actor, actor);
 }
 
 void events_trim(struct store_tx *tx)
 {
-	const struct store *store = store_tx_store(tx);
+	const struct store *store = store_tx_get_store(tx);
 	size_t n = store_count(store, PB__KIND__KIND_EVENT);
 	struct store_iter it = {0};
 	const struct store_object *object;

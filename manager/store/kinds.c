@@ -130,11 +130,11 @@ const struct store_kind store_kinds[STORE_KIND_COUNT] = {
 STORE_KINDS(X)
 #undef X
 
-const char *store_name_of(Pb__Kind kind, const struct store_object *object)
+const char *store_object_name(Pb__Kind kind, const struct store_object *object)
 {
 	/*
-	 * Host names are shown as the names of nodes, but they are not indexed, because two nodes
-	 * may share one.
+	 * A node's name is its hostname. Nodes are not indexed by name, because two nodes may have
+	 * the same hostname.
 	 */
 	if (kind == PB__KIND__KIND_NODE)
 		return node_name(object);
@@ -154,12 +154,13 @@ uint64_t store_stack_id_of(Pb__Kind kind, const struct store_object *object)
 }
 
 /*
- * A retired object is kept only as long as something uses it. A network has a flag for this. A
- * secret or config is retired when it is replaced, and is then renamed to NAME~ID
+ * A retired object is kept only as long as something uses it. A retired network has its `retired`
+ * flag set. A secret or config is retired when it is replaced, and is then renamed to NAME~ID
  * (control/files.c).
  */
 bool store_is_retired(Pb__Kind kind, const struct store_object *object)
 {
-	return kind == PB__KIND__KIND_NETWORK ? ((const Pb__Network *)object)->retired
-					      : strchr(store_name_of(kind, object), '~') != NULL;
+	return kind == PB__KIND__KIND_NETWORK
+		       ? ((const Pb__Network *)object)->retired
+		       : strchr(store_object_name(kind, object), '~') != NULL;
 }

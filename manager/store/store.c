@@ -224,7 +224,7 @@ static int decode_row(const struct store *s, const Pb__Row *r, uint64_t index,
 	object = msg_unpack(store_kinds[r->kind].descriptor, r->object.data, r->object.len);
 	if (object == NULL)
 		return sw_fail(err, SW_ECORRUPT, "the row for %s %s can't be decoded",
-			       store_kinds[r->kind].name, sw_id(r->id).text);
+			       store_kinds[r->kind].name, sw_id_format(r->id).text);
 	object->id = r->id;
 	object->version = index;
 	*ret = store_item_new(r->kind, object);
@@ -265,11 +265,13 @@ static int check_row(const struct store *s, const Pb__Command *c, const struct a
 	const char *kind = store_kinds[r->kind].name;
 
 	if (old == NULL && r->expected_version != 0)
-		return sw_fail(err, SW_ECONFLICT, "%s %s was removed", kind, sw_id(r->id).text);
+		return sw_fail(err, SW_ECONFLICT, "%s %s was removed", kind,
+			       sw_id_format(r->id).text);
 	if (old != NULL && old->object->version != r->expected_version)
 		return sw_fail(err, SW_ECONFLICT,
 			       "%s %s has changed: expected version %" PRIu64 ", found %" PRIu64,
-			       kind, sw_id(r->id).text, r->expected_version, old->object->version);
+			       kind, sw_id_format(r->id).text, r->expected_version,
+			       old->object->version);
 	if (new != NULL && store_kinds[r->kind].name_of != NULL)
 		return check_name_is_free(s, c, p, new, err);
 	return 0;
@@ -402,7 +404,7 @@ const struct store_object *store_find_by_name(const struct store *s, Pb__Kind ki
 	uint64_t hash = sw_hash_str(name);
 	struct omap_iter it = omap_seek(&s->tables[kind].by_name, omap_id(hash));
 
-	for (const struct store_item *item; (item = omap_next_with_first(&it, hash)) != NULL;)
+	for (const struct store_item *item; (item = omap_next_with_prefix(&it, hash)) != NULL;)
 		if (sw_streq(store_kinds[kind].name_of(item->object), name))
 			return item->object;
 	return NULL;
@@ -416,12 +418,13 @@ static int find_node_by_name(const struct store *s, const char *ref,
 
 	for (const struct store_object *object;
 	     (object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		if (!sw_streq(store_name_of(PB__KIND__KIND_NODE, object), ref))
+		if (!sw_streq(store_object_name(PB__KIND__KIND_NODE, object), ref))
 			continue;
 		if (found != NULL)
 			return sw_fail(err, SW_EINVAL,
 				       "node %s is ambiguous: %s and %s have this name; use an ID",
-				       ref, sw_id(found->id).text, sw_id(object->id).text);
+				       ref, sw_id_format(found->id).text,
+				       sw_id_format(object->id).text);
 		found = object;
 	}
 	*ret = found;
@@ -458,8 +461,8 @@ int store_find_by_id_or_name(const struct store *s, Pb__Kind kind, const char *r
 		return sw_fail(err, SW_ENOTFOUND, "no such %s: %s", kind_name, ref);
 	if (second != NULL && second->object->id <= max_id)
 		return sw_fail(err, SW_EINVAL, "%s %s is ambiguous: %s and %s have this prefix",
-			       kind_name, ref, sw_id(first->object->id).text,
-			       sw_id(second->object->id).text);
+			       kind_name, ref, sw_id_format(first->object->id).text,
+			       sw_id_format(second->object->id).text);
 	found = first->object;
 out:
 	*ret = found;
@@ -492,7 +495,7 @@ static const struct store_object *next_by_key(const struct store *s, Pb__Kind ki
 
 	if (it->n_calls++ == 0)
 		it->it = omap_seek(&s->tables[kind].by_key[index_number], omap_id(key));
-	item = omap_next_with_first(&it->it, key);
+	item = omap_next_with_prefix(&it->it, key);
 	return item != NULL ? item->object : NULL;
 }
 

@@ -135,7 +135,7 @@ int64_t store_tx_now(const struct store_tx *tx)
 	return tx->now_ms;
 }
 
-const struct store *store_tx_store(const struct store_tx *tx)
+const struct store *store_tx_get_store(const struct store_tx *tx)
 {
 	return tx->store;
 }
@@ -148,7 +148,7 @@ static const struct edit *next_edit(const struct store_tx *tx, Pb__Kind kind, st
 		omap_resume(&it->it); /* the caller may have added edits since the last call */
 	else
 		return NULL;
-	return omap_next_with_first(&it->it, kind);
+	return omap_next_with_prefix(&it->it, kind);
 }
 
 bool store_tx_next_edit(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,

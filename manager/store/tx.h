@@ -36,7 +36,7 @@ bool store_tx_is_empty(const struct store_tx *tx);
 size_t store_tx_row_count(const struct store_tx *tx);
 /** Returns the `now_ms` that was passed to store_tx_new. */
 int64_t store_tx_now(const struct store_tx *tx);
-const struct store *store_tx_store(const struct store_tx *tx);
+const struct store *store_tx_get_store(const struct store_tx *tx);
 
 /**
  * Iterates in ID order over the objects of one kind that the transaction creates, edits or removes.

@@ -254,7 +254,7 @@ static void connection_close(struct http_connection *c)
 	uv_close((uv_handle_t *)&c->poll, connection_on_poll_closed);
 	sw_deferred_close(&c->step);
 	sw_timer_close(&c->timeout_timer);
-	sw_refcount_when_zero(&c->refcount, connection_on_closed);
+	sw_refcount_call_when_zero(&c->refcount, connection_on_closed);
 }
 
 /*

@@ -65,7 +65,7 @@ static void request_free(struct http_request *r)
 
 /*
  * Without an on_end callback, the handler can't be told that the request has ended. If the handler
- * has yet to respond, the request is marked as abandoned, and is freed when the response comes.
+ * has yet to respond, the request is marked as abandoned, and is freed once the handler responds.
  */
 void http_request_end(struct http_request *r)
 {
@@ -109,6 +109,7 @@ void http_set_ops(struct http_request *r, const struct http_request_ops *ops, vo
 	r->arg = arg;
 }
 
+/* Schedules the next step of the connection's state machine (see connection.c). */
 static void request_schedule_step(struct http_request *r)
 {
 	if (r->connection != NULL)

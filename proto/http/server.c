@@ -105,5 +105,5 @@ void http_server_close(struct http_server *s, void (*cb)(void *), void *arg)
 	sw_timer_close(&s->accept_retry_timer);
 	sw_list_each (link, &s->connections)
 		http_connection_abort(sw_list_entry(link, struct http_connection, link));
-	sw_refcount_when_zero(&s->refcount, server_on_closed);
+	sw_refcount_call_when_zero(&s->refcount, server_on_closed);
 }

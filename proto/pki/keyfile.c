@@ -22,15 +22,15 @@
 
 /*
  * An encrypted file consists of a header (MAGIC and a salt) and the ciphertext, which is a single
- * chunk in the format of passphrase.h.
+ * chunk in the format that passphrase.h describes.
  */
 enum { MAGIC_SIZE = sizeof MAGIC - 1, SALT_SIZE = 16, HEADER_SIZE = MAGIC_SIZE + SALT_SIZE };
 enum { SECRET_SIZE = 32, MAX_FILE_SIZE = 64 * 1024 };
 
 static char disk_key_path[PATH_MAX];
 /*
- * Without this lock, a thread that is encrypting or decrypting a file could overwrite another
- * thread's new private key with the old one.
+ * Encrypting or decrypting a file reads it and then rewrites it. This lock keeps other threads from
+ * saving a new private key between those two steps, because that key would be overwritten.
  */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
@@ -52,21 +52,21 @@ char *keyfile_new_secret(void)
 	sw_auto(secret_buf) struct secret_buf random_bytes = {sw_alloc(SECRET_SIZE), SECRET_SIZE},
 					      text = {0};
 
-	sw_rand_secret(random_bytes.data, random_bytes.len);
+	sw_rand_secure_bytes(random_bytes.data, random_bytes.len);
 	text.data = sw_base64(random_bytes.data, random_bytes.len);
 	text.len = strcspn(text.data, "=");
 	return sw_asprintf("SWMKEY-1-%.*s", (int)text.len, text.data);
 }
 
-int keyfile_decode(const char *secret, const void *p, size_t n, char **ret, size_t *ret_n,
+int keyfile_decode(const char *secret, const void *data, size_t len, char **ret, size_t *ret_len,
 		   struct sw_error *err)
 {
-	sw_auto(secret_buf) struct secret_buf plaintext = {sw_alloc(n + 1), n};
-	const uint8_t *file = p;
+	sw_auto(secret_buf) struct secret_buf plaintext = {sw_alloc(len + 1), len};
+	const uint8_t *file = data;
 
-	if (n < MAGIC_SIZE || memcmp(file, MAGIC, MAGIC_SIZE) != 0) {
-		memcpy(plaintext.data, file, n);
-	} else if (n < HEADER_SIZE + PASSPHRASE_TAG_SIZE) {
+	if (len < MAGIC_SIZE || memcmp(file, MAGIC, MAGIC_SIZE) != 0) {
+		memcpy(plaintext.data, file, len);
+	} else if (len < HEADER_SIZE + PASSPHRASE_TAG_SIZE) {
 		return sw_fail(err, SW_ECORRUPT, "the file is truncated");
 	} else if (secret == NULL) {
 		return sw_fail(err, SW_EAUTH, "the file is encrypted: run swarmctl unlock");
@@ -75,21 +75,22 @@ int keyfile_decode(const char *secret, const void *p, size_t n, char **ret, size
 			passphrase_key_from_secret(secret, file + MAGIC_SIZE, SALT_SIZE);
 		bool decrypted;
 
-		plaintext.len = n - HEADER_SIZE - PASSPHRASE_TAG_SIZE;
-		decrypted = passphrase_decrypt(key, 0, true, file + HEADER_SIZE, plaintext.len,
+		plaintext.len = len - HEADER_SIZE - PASSPHRASE_TAG_SIZE;
+		decrypted = passphrase_decrypt(key, /* chunk_index */ 0, /* is_last */ true,
+					       file + HEADER_SIZE, plaintext.len,
 					       (uint8_t *)plaintext.data);
 		passphrase_key_free(key);
 		if (!decrypted)
 			return sw_fail(err, SW_EAUTH,
 				       "the file is damaged or was encrypted with another key");
 	}
-	if (ret_n != NULL)
-		*ret_n = plaintext.len;
+	if (ret_len != NULL)
+		*ret_len = plaintext.len;
 	*ret = take_ptr(&plaintext.data);
 	return 0;
 }
 
-int keyfile_read_with_secret(const char *secret, const char *path, char **ret, size_t *ret_n,
+int keyfile_read_with_secret(const char *secret, const char *path, char **ret, size_t *ret_len,
 			     struct sw_error *err)
 {
 	sw_auto(secret_buf) struct secret_buf file = {0};
@@ -97,7 +98,7 @@ int keyfile_read_with_secret(const char *secret, const char *path, char **ret, s
 
 	if (rc != 0)
 		return rc;
-	rc = keyfile_decode(secret, file.data, file.len, ret, ret_n, err);
+	rc = keyfile_decode(secret, file.data, file.len, ret, ret_len, err);
 	if (rc != 0 && err != NULL)
 		sw_wrap(err, "%s", path);
 	return rc;
@@ -117,7 +118,7 @@ static void wipe_unlinked_file(int fd)
 		(void)fdatasync(fd);
 }
 
-int keyfile_write_with_secret(const char *secret, const char *path, const void *p, size_t n,
+int keyfile_write_with_secret(const char *secret, const char *path, const void *data, size_t len,
 			      mode_t mode, struct sw_error *err)
 {
 	sw_autofree uint8_t *file = NULL;
@@ -126,15 +127,16 @@ int keyfile_write_with_secret(const char *secret, const char *path, const void *
 	int rc;
 
 	if (secret == NULL)
-		return sw_write_file(path, p, n, mode, err);
-	file = sw_alloc(HEADER_SIZE + n + PASSPHRASE_TAG_SIZE);
+		return sw_write_file(path, data, len, mode, err);
+	file = sw_alloc(HEADER_SIZE + len + PASSPHRASE_TAG_SIZE);
 	memcpy(file, MAGIC, MAGIC_SIZE);
-	sw_rand_secret(file + MAGIC_SIZE, SALT_SIZE);
+	sw_rand_secure_bytes(file + MAGIC_SIZE, SALT_SIZE);
 	key = passphrase_key_from_secret(secret, file + MAGIC_SIZE, SALT_SIZE);
-	passphrase_encrypt(key, 0, true, p, n, file + HEADER_SIZE);
+	passphrase_encrypt(key, /* chunk_index */ 0, /* is_last */ true, data, len,
+			   file + HEADER_SIZE);
 	passphrase_key_free(key);
 	old_fd = open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
-	rc = sw_write_file(path, file, HEADER_SIZE + n + PASSPHRASE_TAG_SIZE, mode, err);
+	rc = sw_write_file(path, file, HEADER_SIZE + len + PASSPHRASE_TAG_SIZE, mode, err);
 	if (rc == 0 && old_fd >= 0)
 		wipe_unlinked_file(old_fd);
 	return rc;
@@ -155,7 +157,7 @@ static int read_disk_key(struct secret_buf *ret, struct sw_error *err)
 	return sw_read_file(disk_key_path, MAX_FILE_SIZE, &ret->data, &ret->len, err);
 }
 
-int keyfile_read(const char *path, char **ret, size_t *ret_n, struct sw_error *err)
+int keyfile_read(const char *path, char **ret, size_t *ret_len, struct sw_error *err)
 {
 	sw_auto(secret_buf) struct secret_buf disk_key = {0};
 	int rc;
@@ -163,12 +165,12 @@ int keyfile_read(const char *path, char **ret, size_t *ret_n, struct sw_error *e
 	pthread_mutex_lock(&lock);
 	rc = read_disk_key(&disk_key, err);
 	if (rc == 0)
-		rc = keyfile_read_with_secret(disk_key.data, path, ret, ret_n, err);
+		rc = keyfile_read_with_secret(disk_key.data, path, ret, ret_len, err);
 	pthread_mutex_unlock(&lock);
 	return rc;
 }
 
-int keyfile_write(const char *path, const void *p, size_t n, mode_t mode, struct sw_error *err)
+int keyfile_write(const char *path, const void *data, size_t len, mode_t mode, struct sw_error *err)
 {
 	sw_auto(secret_buf) struct secret_buf disk_key = {0};
 	int rc;
@@ -176,7 +178,7 @@ int keyfile_write(const char *path, const void *p, size_t n, mode_t mode, struct
 	pthread_mutex_lock(&lock);
 	rc = read_disk_key(&disk_key, err);
 	if (rc == 0)
-		rc = keyfile_write_with_secret(disk_key.data, path, p, n, mode, err);
+		rc = keyfile_write_with_secret(disk_key.data, path, data, len, mode, err);
 	pthread_mutex_unlock(&lock);
 	return rc;
 }

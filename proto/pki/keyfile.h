@@ -2,9 +2,9 @@
  * Reads and writes files that hold private keys, with or without encryption
  * (docs/formats/key-file.md).
  *
- * A node that uses autolock (encryption of its keys at rest) keeps a secret, the *disk key*, in a
- * file on an in-memory file system (tmpfs). While that file exists, these functions use the disk
- * key to encrypt every file that they write. All the functions block, and any thread may call them.
+ * A node that uses autolock encrypts its private keys on disk. The secret that encrypts them is
+ * called the *disk key*, and is stored in a file on tmpfs. While that file exists, these functions
+ * encrypt every file that they write. All the functions block, and any thread may call them.
  */
 #pragma once
 
@@ -17,12 +17,12 @@
 void keyfile_init(const char *disk_key_path);
 
 /**
- * Returns the file's decrypted contents, NUL-terminated; the caller wipes and frees them. `ret_n`
- * may be NULL.
+ * Returns the file's decrypted contents, NUL-terminated; the caller wipes and frees them.
+ * `ret_len` may be NULL.
  */
-int keyfile_read(const char *path, char **ret, size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
+int keyfile_read(const char *path, char **ret, size_t *ret_len, struct sw_error *err) SW_MUST_CHECK;
 /** Replaces the file atomically. */
-int keyfile_write(const char *path, const void *p, size_t n, mode_t mode,
+int keyfile_write(const char *path, const void *data, size_t len, mode_t mode,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**
  * Encrypts a file that was written before there was a disk key. Does nothing if there is still no
@@ -43,11 +43,11 @@ int keyfile_disable_encryption(const char *path, mode_t mode, struct sw_error *e
  */
 char *keyfile_new_secret(void);
 /** Like keyfile_read. Returns SW_EAUTH if `secret` does not decrypt the file. */
-int keyfile_read_with_secret(const char *secret, const char *path, char **ret, size_t *ret_n,
+int keyfile_read_with_secret(const char *secret, const char *path, char **ret, size_t *ret_len,
 			     struct sw_error *err) SW_MUST_CHECK;
-/** Like keyfile_write. If `secret` is not NULL, the old file's contents are also wiped. */
-int keyfile_write_with_secret(const char *secret, const char *path, const void *p, size_t n,
+/** Like keyfile_write. If `secret` is not NULL, this also wipes the file that it replaces. */
+int keyfile_write_with_secret(const char *secret, const char *path, const void *data, size_t len,
 			      mode_t mode, struct sw_error *err) SW_MUST_CHECK;
 /** Like keyfile_read_with_secret, for file contents that are already in memory. Does no I/O. */
-int keyfile_decode(const char *secret, const void *p, size_t n, char **ret, size_t *ret_n,
+int keyfile_decode(const char *secret, const void *data, size_t len, char **ret, size_t *ret_len,
 		   struct sw_error *err) SW_MUST_CHECK;

@@ -75,7 +75,7 @@ static X509 *read_cert(const char *pem, struct sw_error *err)
 		return NULL;
 	x509 = PEM_read_bio_X509(bio, NULL, refuse_password, NULL);
 	if (x509 == NULL)
-		pki_fail_ssl(err, SW_EINVAL, "not a PEM certificate");
+		pki_openssl_error(err, SW_EINVAL, "not a PEM certificate");
 	return x509;
 }
 
@@ -88,7 +88,7 @@ static EVP_PKEY *read_key(const char *pem, struct sw_error *err)
 		return NULL;
 	pkey = PEM_read_bio_PrivateKey(bio, NULL, refuse_password, NULL);
 	if (pkey == NULL)
-		pki_fail_ssl(err, SW_EINVAL, "not a PEM private key");
+		pki_openssl_error(err, SW_EINVAL, "not a PEM private key");
 	return pkey;
 }
 
@@ -155,7 +155,7 @@ static bool set_random_serial(X509 *x509)
 	BIGNUM *bn;
 	bool ok;
 
-	sw_rand_secret(bytes, sizeof bytes);
+	sw_rand_secure_bytes(bytes, sizeof bytes);
 	/* Make the number positive, and give it a fixed length. */
 	bytes[0] = (uint8_t)((bytes[0] & 0x7f) | 0x40);
 	bn = BN_bin2bn(bytes, sizeof bytes, NULL);
@@ -228,13 +228,13 @@ int pki_new_root(const char *cluster_id, char **ret_cert, char **ret_key, struct
 	    X509_set_issuer_name(x509, X509_get_subject_name(x509)) != 1 ||
 	    X509_set_pubkey(x509, key) != 1 || !add_extensions(x509, x509, root_extensions) ||
 	    X509_sign(x509, key, EVP_sha256()) == 0)
-		return pki_fail_ssl(err, SW_EINTERNAL, "cannot create the root certificate");
+		return pki_openssl_error(err, SW_EINTERNAL, "cannot create the root certificate");
 	cert = cert_to_pem(x509);
 	key_pem = key_to_pem(key);
 	if (cert == NULL || key_pem == NULL) {
 		free(cert);
 		pki_free_secret(key_pem);
-		return pki_fail_ssl(err, SW_EINTERNAL, "cannot encode the root certificate");
+		return pki_openssl_error(err, SW_EINTERNAL, "cannot encode the root certificate");
 	}
 	*ret_cert = cert;
 	*ret_key = key_pem;
@@ -260,10 +260,11 @@ int pki_cross_sign(const char *new_ca_cert, const char *old_ca_cert, const char 
 	    X509_set_pubkey(x509, X509_get0_pubkey(new_root)) != 1 ||
 	    !add_extensions(x509, old_root, cross_signed_extensions) ||
 	    X509_sign(x509, key, EVP_sha256()) == 0)
-		return pki_fail_ssl(err, SW_EINTERNAL, "cannot sign the new root certificate");
+		return pki_openssl_error(err, SW_EINTERNAL, "cannot sign the new root certificate");
 	*ret_cert = cert_to_pem(x509);
-	return *ret_cert != NULL ? 0
-				 : pki_fail_ssl(err, SW_EINTERNAL, "cannot encode the certificate");
+	return *ret_cert != NULL
+		       ? 0
+		       : pki_openssl_error(err, SW_EINTERNAL, "cannot encode the certificate");
 }
 
 int pki_csr_for_key(const char *key, char **ret_csr, struct sw_error *err)
@@ -277,7 +278,7 @@ int pki_csr_for_key(const char *key, char **ret_csr, struct sw_error *err)
 	if (req == NULL || bio == NULL || X509_REQ_set_version(req, X509_REQ_VERSION_1) != 1 ||
 	    X509_REQ_set_pubkey(req, pkey) != 1 || X509_REQ_sign(req, pkey, EVP_sha256()) == 0 ||
 	    PEM_write_bio_X509_REQ(bio, req) != 1)
-		return pki_fail_ssl(err, SW_EINTERNAL, "cannot create a certificate request");
+		return pki_openssl_error(err, SW_EINTERNAL, "cannot create a certificate request");
 	*ret_csr = bio_text(bio);
 	return 0;
 }
@@ -289,7 +290,7 @@ int pki_new_key_and_csr(char **ret_key, char **ret_csr, struct sw_error *err)
 	int rc;
 
 	if (key_pem == NULL)
-		return pki_fail_ssl(err, SW_EINTERNAL, "cannot create a private key");
+		return pki_openssl_error(err, SW_EINTERNAL, "cannot create a private key");
 	rc = pki_csr_for_key(key_pem, ret_csr, err);
 	if (rc != 0)
 		pki_free_secret(key_pem);
@@ -311,16 +312,18 @@ static EVP_PKEY *verified_csr_key(const char *csr, X509_REQ **ret_req, struct sw
 		return NULL;
 	*ret_req = PEM_read_bio_X509_REQ(bio, NULL, refuse_password, NULL);
 	if (*ret_req == NULL) {
-		pki_fail_ssl(err, SW_EINVAL, "not a PEM certificate request");
+		pki_openssl_error(err, SW_EINVAL, "not a PEM certificate request");
 		return NULL;
 	}
 	pkey = X509_REQ_get0_pubkey(*ret_req);
 	if (pkey == NULL || !is_p256(pkey)) {
-		pki_fail_ssl(err, SW_EINVAL, "the certificate request's key is not ECDSA P-256");
+		pki_openssl_error(err, SW_EINVAL,
+				  "the certificate request's key is not ECDSA P-256");
 		return NULL;
 	}
 	if (X509_REQ_verify(*ret_req, pkey) != 1) {
-		pki_fail_ssl(err, SW_EDENIED, "the certificate request's signature is invalid");
+		pki_openssl_error(err, SW_EDENIED,
+				  "the certificate request's signature is invalid");
 		return NULL;
 	}
 	return pkey;
@@ -350,8 +353,8 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 	if (subject_key == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
 	if (X509_check_private_key(ca, key) != 1)
-		return pki_fail_ssl(err, SW_EINVAL,
-				    "the CA's key does not belong to its certificate");
+		return pki_openssl_error(err, SW_EINVAL,
+					 "the CA's key does not belong to its certificate");
 	if (not_after_s > unix_seconds(X509_get0_notAfter(ca)))
 		not_after_s = unix_seconds(X509_get0_notAfter(ca));
 	if (x509 == NULL || X509_set_version(x509, X509_VERSION_3) != 1 ||
@@ -360,10 +363,11 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 	    X509_set_issuer_name(x509, X509_get_subject_name(ca)) != 1 ||
 	    X509_set_pubkey(x509, subject_key) != 1 || !add_extensions(x509, ca, leaf_extensions) ||
 	    X509_sign(x509, key, EVP_sha256()) == 0)
-		return pki_fail_ssl(err, SW_EINTERNAL, "cannot sign a certificate for %s", cn);
+		return pki_openssl_error(err, SW_EINTERNAL, "cannot sign a certificate for %s", cn);
 	pem = cert_to_pem(x509);
 	if (pem == NULL)
-		return pki_fail_ssl(err, SW_EINTERNAL, "cannot encode the certificate for %s", cn);
+		return pki_openssl_error(err, SW_EINTERNAL, "cannot encode the certificate for %s",
+					 cn);
 	*ret_cert = pem;
 	return 0;
 }
@@ -410,7 +414,7 @@ int pki_cert_info_from_x509(const X509 *x509, struct pki_cert_info *ret, struct 
 	s.issued_ms = s.not_before_ms + HOUR_S * 1000;
 	s.not_after_ms = unix_seconds(X509_get0_notAfter(x509)) * 1000;
 	if (X509_pubkey_digest(x509, EVP_sha256(), s.key_digest, NULL) != 1)
-		return pki_fail_ssl(err, SW_EINVAL, "the certificate's key can't be read");
+		return pki_openssl_error(err, SW_EINVAL, "the certificate's key can't be read");
 	*ret = s;
 	return 0;
 }
@@ -436,8 +440,8 @@ int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_
 	if (x509 == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
 	if (X509_check_private_key(ca, key) != 1)
-		return pki_fail_ssl(err, SW_EINVAL,
-				    "the CA's key does not belong to its certificate");
+		return pki_openssl_error(err, SW_EINVAL,
+					 "the CA's key does not belong to its certificate");
 	/* Never shorten the validity period at either end, because our clock may be wrong. */
 	if (unix_seconds(X509_get0_notBefore(x509)) < not_before_s)
 		not_before_s = unix_seconds(X509_get0_notBefore(x509));
@@ -445,10 +449,12 @@ int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_
 		not_after_s = unix_seconds(X509_get0_notAfter(x509));
 	if (!set_random_serial(x509) || !set_validity(x509, not_before_s, not_after_s) ||
 	    X509_sign(x509, key, EVP_sha256()) == 0)
-		return pki_fail_ssl(err, SW_EINTERNAL, "cannot extend the certificate's validity");
+		return pki_openssl_error(err, SW_EINTERNAL,
+					 "cannot extend the certificate's validity");
 	*ret_cert = cert_to_pem(x509);
-	return *ret_cert != NULL ? 0
-				 : pki_fail_ssl(err, SW_EINTERNAL, "cannot encode the certificate");
+	return *ret_cert != NULL
+		       ? 0
+		       : pki_openssl_error(err, SW_EINTERNAL, "cannot encode the certificate");
 }
 
 static void free_cert_stack(STACK_OF(X509) * *p)
@@ -472,7 +478,7 @@ static STACK_OF(X509) * read_certs(const char *pem, struct sw_error *err)
 		}
 	}
 	if (sk_X509_num(certs) <= 0) {
-		pki_fail_ssl(err, SW_EINVAL, "not a PEM certificate");
+		pki_openssl_error(err, SW_EINVAL, "not a PEM certificate");
 		return NULL;
 	}
 	ERR_clear_error(); /* OpenSSL reports the end of the input as an error */
@@ -486,11 +492,11 @@ int pki_verify(X509_STORE *roots, X509 *x509, STACK_OF(X509) * chain, unsigned l
 	int rc = 0;
 
 	if (ctx == NULL || X509_STORE_CTX_init(ctx, roots, x509, chain) != 1) {
-		rc = pki_fail_ssl(err, SW_EINTERNAL, "cannot check a certificate");
+		rc = pki_openssl_error(err, SW_EINTERNAL, "cannot check a certificate");
 	} else {
 		X509_STORE_CTX_set_flags(ctx, flags);
 		if (X509_verify_cert(ctx) != 1)
-			rc = pki_fail_ssl(
+			rc = pki_openssl_error(
 				err, SW_EAUTH, "the certificate failed verification: %s",
 				X509_verify_cert_error_string(X509_STORE_CTX_get_error(ctx)));
 	}
@@ -523,8 +529,8 @@ static int check_certificate(const char *cert, const char *key, const char *ca, 
 		if (pkey == NULL)
 			return err != NULL ? err->code : SW_EINVAL;
 		if (X509_check_private_key(sk_X509_value(chain, 0), pkey) != 1)
-			return pki_fail_ssl(err, SW_EAUTH,
-					    "the key does not belong to the certificate");
+			return pki_openssl_error(err, SW_EAUTH,
+						 "the key does not belong to the certificate");
 	}
 	store = new_trust_store(roots);
 	rc = pki_verify(store, sk_X509_value(chain, 0), chain, flags, err);
@@ -564,8 +570,8 @@ int pki_check_csr(const char *csr, const char *cert, struct sw_error *err)
 	if (pkey == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
 	if (EVP_PKEY_eq(pkey, X509_get0_pubkey(x509)) != 1)
-		return pki_fail_ssl(err, SW_EAUTH,
-				    "the request was not signed with the certificate's key");
+		return pki_openssl_error(err, SW_EAUTH,
+					 "the request was not signed with the certificate's key");
 	return 0;
 }
 
@@ -578,7 +584,7 @@ int pki_root_digest(const char *ca_cert, char ret_digest[51], struct sw_error *e
 	if (x509 == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
 	if (X509_digest(x509, EVP_sha256(), sha256, &n) != 1 || n != sizeof sha256)
-		return pki_fail_ssl(err, SW_EINTERNAL, "cannot hash the root certificate");
+		return pki_openssl_error(err, SW_EINTERNAL, "cannot hash the root certificate");
 	pki_digest_to_base36(sha256, ret_digest);
 	return 0;
 }
@@ -593,7 +599,7 @@ int pki_check_received_root(const char *received, const char digest[51], char **
 	if (x509 == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
 	if (cert == NULL || pki_root_digest(cert, actual_digest, err) != 0)
-		return pki_fail_ssl(err, SW_EINTERNAL, "cannot read the root certificate");
+		return pki_openssl_error(err, SW_EINTERNAL, "cannot read the root certificate");
 	if (!sw_streq(actual_digest, digest))
 		return sw_fail(err, SW_EAUTH, "the root certificate does not match the join token");
 	if (!sw_streq(cert, received))

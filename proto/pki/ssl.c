@@ -5,7 +5,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-int pki_fail_ssl(struct sw_error *err, int code, const char *fmt, ...)
+int pki_openssl_error(struct sw_error *err, int code, const char *fmt, ...)
 {
 	unsigned long ssl_error = ERR_peek_error();
 	const char *reason = ssl_error != 0 ? ERR_reason_error_string(ssl_error) : NULL;

@@ -7,5 +7,5 @@
 #include "base/error.h"
 
 /** Sets `err` from `fmt` and the queue's oldest entry, and then empties the queue. */
-int pki_fail_ssl(struct sw_error *err, int code, const char *fmt, ...)
+int pki_openssl_error(struct sw_error *err, int code, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));

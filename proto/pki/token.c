@@ -54,7 +54,7 @@ char *pki_token_new_secret(void)
 	uint8_t byte;
 
 	for (size_t i = 0; i < SECRET_LEN;) {
-		sw_rand_secret(&byte, 1);
+		sw_rand_secure_bytes(&byte, 1);
 		/*
 		 * 252 is 7 * 36. Skipping 252 to 255 makes all digits equally likely.
 		 */

@@ -4,7 +4,7 @@
  * A connection is anonymous until it has presented a certificate. Anybody can open anonymous
  * connections, so their number is limited. When the limit is reached, the oldest anonymous
  * connection that has sent nothing is evicted. If there is no such connection, the oldest anonymous
- * one is evicted, since a legitimate handshake takes only milliseconds.
+ * one is evicted. It is unlikely to be legitimate, because a handshake takes only milliseconds.
  *
  * A certificate records the role that its owner had at the time of signing. The current role is
  * determined by the server's `admit` callback, which is called when a connection begins, and again
@@ -38,7 +38,7 @@ static bool is_same_host(const struct conn *a, const struct conn *b)
 	return n == address_host_length(b->address) && memcmp(a->address, b->address, n) == 0;
 }
 
-/* The older connection is evicted, unless it has sent data and the newer one has not. */
+/* Returns true unless the older connection has sent data and the newer one has not. */
 static bool prefer_evicting_older(const struct conn *older, const struct conn *newer)
 {
 	return !older->received_data || newer->received_data;
@@ -109,7 +109,7 @@ static int apply_admit_callback(struct conn *c, struct sw_error *err)
 	const struct rpc_server *s = c->server;
 
 	c->peer.role = c->cert_role;
-	c->peer.unconfirmed = false;
+	c->peer.is_unconfirmed_manager = false;
 	return s->options.admit != NULL ? s->options.admit(s->options.arg, &c->peer, err) : 0;
 }
 
@@ -147,9 +147,9 @@ static void abort_forbidden_streams(struct conn *c)
  */
 static void check_root_is_trusted(struct conn *c)
 {
-	if (c->has_untrusted_root || c->refused || rpc_tls_trusts_peer(c))
+	if (c->peer_root_is_untrusted || c->refused || rpc_tls_trusts_peer(c))
 		return;
-	c->has_untrusted_root = true;
+	c->peer_root_is_untrusted = true;
 	sw_timer_set(&c->timer, RPC_UNTRUSTED_ROOT_GRACE_MS);
 }
 
@@ -175,5 +175,5 @@ void admission_recheck_now(struct rpc_server *s)
 void rpc_server_recheck_admission(struct rpc_server *s)
 {
 	s->needs_admission_recheck = true;
-	hub_wake(&s->hub);
+	hub_wake(&s->hub); /* the recheck runs at the end of this event loop iteration */
 }

@@ -54,7 +54,7 @@ static void channel_on_conn_ready(struct conn *conn)
 	hub_wake(conn->hub);
 }
 
-int channel_admit(struct conn *conn, struct sw_error *err)
+int channel_admit_server(struct conn *conn, struct sw_error *err)
 {
 	const struct rpc_channel_options *o = &conn->channel->options;
 	enum rpc_role cert_role = conn->peer.role;
@@ -141,7 +141,7 @@ static void conn_on_connect(uv_connect_t *req, int status)
 		return;
 	conn->allow_any_node = c->options.allow_any_node;
 	if (c->options.node_id != 0)
-		memcpy(conn->expected_node, sw_id(c->options.node_id).text,
+		memcpy(conn->expected_node, sw_id_format(c->options.node_id).text,
 		       sizeof conn->expected_node);
 	rpc_tls_prepare(c->options.tls, conn);
 	conn_handshake(conn);
@@ -444,7 +444,7 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 		conn_fail(conn, &err);
 	}
 	sw_timer_stop(&c->retry_timer);
-	sw_refcount_when_zero(&c->refcount, channel_on_closed);
+	sw_refcount_call_when_zero(&c->refcount, channel_on_closed);
 	hub_wake(&c->hub);
 }
 

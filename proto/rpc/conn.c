@@ -1,11 +1,12 @@
 /*
- * One connection: libuv stream <-> TLS over memory BIOs <-> nghttp2.
+ * Implements one RPC connection. Its layers are: libuv stream <-> TLS (memory BIOs) <-> nghttp2.
+ * Each connection belongs to a "hub", which runs deferred work for one server or client channel.
  *
- * In:  uv read -> conn_receive -> SSL_read -> nghttp2_session_mem_recv.
+ * Input: uv read -> conn_receive -> SSL_read -> nghttp2_session_mem_recv.
  *
- * Out: conn_flush runs once per loop iteration. It gathers frames into TLS records of 16 KB, and
- * sends the records in a single write. Output pauses once RPC_QUEUE_BYTES bytes are unsent.
- * Meanwhile the streams' own queues fill up, and their senders are told to wait.
+ * Output: conn_flush runs once per loop iteration. It gathers frames into TLS records of 16 KB, and
+ * sends the records in a single write. Output pauses when RPC_QUEUE_BYTES bytes are waiting to be
+ * sent. The streams' own queues then fill up, and their senders are told to wait.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -28,7 +29,7 @@ static void conn_on_timer(struct sw_timer *t);
 
 /* ---- Lifecycle ---- */
 
-static void conn_on_all_closed(struct sw_refcount *refcount)
+static void conn_on_all_handles_closed(struct sw_refcount *refcount)
 {
 	struct conn *c = container_of(refcount, struct conn, refcount);
 
@@ -44,7 +45,7 @@ static void conn_on_all_closed(struct sw_refcount *refcount)
 	free(c);
 }
 
-static void conn_on_close(uv_handle_t *h)
+static void conn_on_socket_closed(uv_handle_t *h)
 {
 	struct conn *c = h->data;
 
@@ -82,9 +83,9 @@ void conn_fail(struct conn *c, const struct sw_error *reason)
 	sw_timer_close(&c->timer);
 	if (!c->has_no_socket && !uv_is_closing(&c->uv.handle)) {
 		sw_refcount_acquire(&c->refcount);
-		uv_close(&c->uv.handle, conn_on_close);
+		uv_close(&c->uv.handle, conn_on_socket_closed);
 	}
-	sw_refcount_when_zero(&c->refcount, conn_on_all_closed);
+	sw_refcount_call_when_zero(&c->refcount, conn_on_all_handles_closed);
 	hub_wake(c->hub);
 }
 
@@ -99,7 +100,7 @@ static void fail_with_ssl_error(struct conn *c, const char *operation)
 			"the other end does not trust our certificate, which is from another "
 			"cluster or was issued before the root CA was rotated");
 	} else {
-		pki_fail_ssl(&err, SW_EUNAVAIL, "%s", operation);
+		pki_openssl_error(&err, SW_EUNAVAIL, "%s", operation);
 	}
 	conn_fail(c, &err);
 }
@@ -377,7 +378,7 @@ void conn_handshake(struct conn *c)
 	if (rc != 1 || c->dead)
 		return;
 	if (rpc_tls_identify_peer(c, &err) != 0 ||
-	    (c->channel != NULL && channel_admit(c, &err) != 0)) {
+	    (c->channel != NULL && channel_admit_server(c, &err) != 0)) {
 		conn_fail(c, &err);
 		return;
 	}
@@ -455,7 +456,7 @@ static void conn_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 /* ---- Timers ---- */
 
 /*
- * Disconnects from a server whose certificate was signed by a root that we no longer trust. The
+ * Disconnects from a server whose certificate was signed by a root CA that we no longer trust. The
  * calls are cancelled first, so that the server sees a cancellation rather than a lost connection.
  */
 static void disconnect_from_untrusted_server(struct conn *c)
@@ -501,7 +502,7 @@ static void conn_on_timer(struct sw_timer *t)
 
 	if (c->ready && c->channel != NULL)
 		check_keepalive(c);
-	else if (c->ready && c->has_untrusted_root)
+	else if (c->ready && c->peer_root_is_untrusted)
 		fail_with_message(c, SW_EUNAVAIL,
 				  "the certificate was issued before the root CA was rotated");
 	else if (c->ready)

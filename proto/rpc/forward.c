@@ -44,7 +44,7 @@ struct rpc_peer *identify_original_caller(const struct rpc_stream *s)
 	size_t n;
 
 	if (s->conn == NULL || s->conn->peer.role != RPC_ROLE_MANAGER ||
-	    s->conn->peer.unconfirmed || role == NULL || caller == NULL ||
+	    s->conn->peer.is_unconfirmed_manager || role == NULL || caller == NULL ||
 	    rpc_stream_metadata(s, "swarm-forwarded") == NULL)
 		return NULL;
 	n = strlen(caller);
@@ -86,7 +86,7 @@ struct forward {
 	bool answered;                      /* a reply has arrived, so the call can't be retried */
 
 	/* The remaining members are for calls to the leader; `server` is NULL for other calls. */
-	struct sw_list link; /* in server->forwards */
+	struct sw_list link; /* in server->forwarded_calls */
 	struct rpc_server *server;
 	char *caller_key; /* the caller's key in server->call_counts */
 	struct rpc_channel *upstream_channel;
@@ -133,7 +133,7 @@ static void free_forward_if_done(struct forward *f)
 	if (f->server != NULL) {
 		adjust_call_count(f, -1);
 		free(f->caller_key);
-		f->server->n_forwards--;
+		f->server->n_forwarded_calls--;
 		f->server->buffered_request_bytes -= f->request_size;
 	}
 	free(f->request);
@@ -359,7 +359,7 @@ static void handle_locally(struct forward *f)
 	struct sw_error err;
 
 	if (f->request != NULL)
-		s->request = msg_unpack(s->method->in, f->request, f->request_size);
+		s->request = msg_unpack(s->method->request_type, f->request, f->request_size);
 	if (f->request != NULL && s->request == NULL) {
 		sw_fail(&err, SW_EINVAL, "%s: the message can't be decoded", s->method->path);
 		finish_forward(f, &err);
@@ -411,7 +411,7 @@ static int check_limits(struct forward *f, struct sw_error *err)
 {
 	size_t n = adjust_call_count(f, 1), max = max_calls(rpc_stream_peer(f->caller_stream));
 
-	if (f->server->n_forwards > MAX_FORWARDS)
+	if (f->server->n_forwarded_calls > MAX_FORWARDS)
 		return sw_fail(err, SW_EFULL, "already forwarding %d calls to the leader",
 			       MAX_FORWARDS);
 	if (n > max)
@@ -429,8 +429,8 @@ void forward_to_leader(struct rpc_stream *s)
 
 	f->server = s->server;
 	f->caller_key = make_caller_key(rpc_stream_peer(s));
-	f->server->n_forwards++;
-	sw_list_append(&s->server->forwards, &f->link);
+	f->server->n_forwarded_calls++;
+	sw_list_append(&s->server->forwarded_calls, &f->link);
 	if (check_limits(f, &err) != 0) {
 		finish_forward(f, &err);
 		return;
@@ -447,18 +447,18 @@ void forward_to_leader(struct rpc_stream *s)
 	recheck_leader(f);
 }
 
-void forwards_recheck_leader(struct rpc_server *s)
+void forwarding_recheck_leader(struct rpc_server *s)
 {
-	sw_list_each_safe (l, &s->forwards)
+	sw_list_each_safe (l, &s->forwarded_calls)
 		recheck_leader(sw_list_entry(l, struct forward, link));
 }
 
-void forwards_abort_waiting(struct rpc_server *s)
+void forwarding_abort_waiting_calls(struct rpc_server *s)
 {
 	struct sw_error err;
 
 	sw_fail(&err, SW_EUNAVAIL, "this manager is stopping: try another manager");
-	sw_list_each_safe (l, &s->forwards) {
+	sw_list_each_safe (l, &s->forwarded_calls) {
 		struct forward *f = sw_list_entry(l, struct forward, link);
 
 		if (f->upstream_stream == NULL && f->caller_stream != NULL)

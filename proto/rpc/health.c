@@ -107,16 +107,16 @@ void rpc_server_set_serving(struct rpc_server *s, bool serving)
 const struct rpc_method health_methods[] = {
 	{
 		.path = "/grpc.health.v1.Health/Check",
-		.in = &pb__health_check_request__descriptor,
-		.out = &pb__health_check_response__descriptor,
+		.request_type = &pb__health_check_request__descriptor,
+		.reply_type = &pb__health_check_response__descriptor,
 		.kind = RPC_UNARY,
 		.roles = ALL_ROLES,
 		.handle = handle_check,
 	},
 	{
 		.path = "/grpc.health.v1.Health/Watch",
-		.in = &pb__health_check_request__descriptor,
-		.out = &pb__health_check_response__descriptor,
+		.request_type = &pb__health_check_request__descriptor,
+		.reply_type = &pb__health_check_response__descriptor,
 		.kind = RPC_SERVER_STREAM,
 		.roles = ALL_ROLES,
 		.handle = handle_watch,

@@ -34,9 +34,9 @@ void hub_run(struct hub *h)
 	h->after_run(h);
 }
 
-static void hub_on_iteration_end(struct sw_deferred *later)
+static void hub_on_iteration_end(struct sw_deferred *deferred_run)
 {
-	hub_run(container_of(later, struct hub, later));
+	hub_run(container_of(deferred_run, struct hub, deferred_run));
 }
 
 static void hub_on_timer(struct sw_timer *t)
@@ -94,20 +94,20 @@ void hub_init(struct hub *h, uv_loop_t *loop, struct sw_refcount *refcount,
 	h->after_run = after_run;
 	sw_list_init(&h->ready);
 	sw_list_init(&h->dirty);
-	sw_deferred_init(&h->later, loop, refcount, hub_on_iteration_end);
+	sw_deferred_init(&h->deferred_run, loop, refcount, hub_on_iteration_end);
 	sw_timer_init(&h->timer, loop, refcount, hub_on_timer);
 	h->read_buf = sw_alloc(READ_BUF_BYTES);
 }
 
 void hub_wake(struct hub *h)
 {
-	sw_deferred_schedule(&h->later);
+	sw_deferred_schedule(&h->deferred_run);
 }
 
 void hub_close(struct hub *h)
 {
 	SW_ASSERT(h->n_streams == 0);
-	sw_deferred_close(&h->later);
+	sw_deferred_close(&h->deferred_run);
 	sw_timer_close(&h->timer);
 }
 

@@ -57,11 +57,11 @@ enum {
 
 struct hub {
 	uv_loop_t *loop;
-	struct sw_refcount *refcount; /* counts open handles for the server or channel */
-	struct sw_deferred later;     /* defers hub_run to the end of the loop iteration */
-	struct sw_timer timer;        /* fires at the earliest of the `deadlines` */
-	uint64_t timer_due_ms;        /* when `timer` fires, on uv_now's clock; 0 = not set */
-	struct omap deadlines;        /* (time, serial) -> stream */
+	struct sw_refcount *refcount;    /* counts open handles for the server or channel */
+	struct sw_deferred deferred_run; /* defers hub_run to the end of the loop iteration */
+	struct sw_timer timer;           /* fires at the earliest of the `deadlines` */
+	uint64_t timer_due_ms;           /* when `timer` fires, on uv_now's clock; 0 = not set */
+	struct omap deadlines;           /* (time, serial) -> stream */
 	uint64_t deadline_serial; /* the last serial used; keeps the keys of `deadlines` unique */
 	struct sw_list ready;     /* streams with events to deliver */
 	struct sw_list dirty;     /* connections with data to send */
@@ -117,14 +117,14 @@ struct conn {
 	struct sw_refcount refcount;
 	SSL *ssl; /* NULL on unix sockets */
 	struct rpc_tls *tls;
-	/* tls->version at the time the peer was last verified; a renewal changes the version. */
+	/* tls->version when the peer was last verified. Loading new certificates changes it. */
 	unsigned tls_config_version;
 	BIO *in;                   /* from the wire; owned by ssl */
 	BIO *out;                  /* to the wire; owned by ssl if there is one */
 	char expected_cluster[33]; /* cluster that the peer must belong to; "" = any */
 	char expected_node[14];    /* node ID that the peer must have; "" = any */
 	bool expect_manager;       /* client: the peer must be a manager */
-	bool allow_any_node;       /* client: the peer need not be a manager */
+	bool allow_any_node;       /* client: a channel option that turns `expect_manager` off */
 	bool is_unix;
 	bool has_no_socket;         /* output is discarded; for tests and the fuzzer */
 	bool handshake_done;        /* the TLS handshake, if any, has completed */
@@ -138,7 +138,7 @@ struct conn {
 	bool received_data;         /* the peer has sent something */
 	bool peer_distrusts_our_ca; /* client: the server does not trust our root CA */
 	/* server: the peer's root certificate is no longer trusted, and `timer` is running */
-	bool has_untrusted_root;
+	bool peer_root_is_untrusted;
 	nghttp2_session *h2;
 	size_t unwritten_bytes;    /* bytes given to uv_write and not yet written */
 	size_t unhandled_bytes;    /* bytes received but not yet handled */
@@ -229,8 +229,8 @@ enum phase {
 enum direction_state {
 	DIRECTION_SENDING,
 	/*
-	 * The last message is queued but not yet sent (local), or received but not yet handled
-	 * (remote).
+	 * For outgoing data, the last message is queued but not yet sent. For incoming data, it has
+	 * been received but not yet handled.
 	 */
 	DIRECTION_ENDING,
 	DIRECTION_ENDED,
@@ -341,8 +341,8 @@ int frame_next(const struct sw_buf *in, size_t *offset, size_t max_bytes, const 
 char *grpc_message_encode(const char *msg); /* percent-encodes the grpc-message header */
 char *grpc_message_decode(const char *p, size_t n);
 int error_code_by_name(const char *name, size_t n); /* returns 0 for an unknown name */
-bool timeout_parse(const char *p, size_t n, uint64_t *ret_ms);
-void timeout_format(uint64_t ms, char out[16]);
+bool grpc_timeout_parse(const char *p, size_t n, uint64_t *ret_ms);
+void grpc_timeout_format(uint64_t ms, char out[16]);
 void error_from_h2_code(uint32_t h2_error, struct sw_error *err);
 void error_from_http_status(int status, struct sw_error *err);
 
@@ -362,16 +362,16 @@ struct rpc_server {
 	struct sw_list watchers;  /* streams that watch the health service */
 	struct sw_list anonymous; /* connections without a certificate, oldest first */
 	unsigned n_anonymous;
-	bool needs_admission_recheck; /* call admission_recheck_now after the hub's next run */
-	struct sw_list forwards;      /* calls being forwarded to the leader */
-	uint64_t leader_wait_ms;      /* how long a call waits for a leader */
-	/* the length of `forwards`, and the total size of those calls' requests */
-	size_t n_forwards, buffered_request_bytes;
-	struct sw_strmap call_counts;      /* caller -> number of calls in `forwards` */
+	bool needs_admission_recheck;   /* call admission_recheck_now after the hub's next run */
+	struct sw_list forwarded_calls; /* calls being forwarded to the leader */
+	uint64_t leader_wait_ms;        /* how long a call waits for a leader */
+	/* the length of `forwarded_calls`, and the total size of those calls' requests */
+	size_t n_forwarded_calls, buffered_request_bytes;
+	struct sw_strmap call_counts;      /* caller -> number of calls in `forwarded_calls` */
 	struct sw_timer leader_poll_timer; /* retries the calls waiting for a leader */
 	size_t n_conns;
 	bool serving, closing, hub_closed;
-	struct sw_timer grace_timer;
+	struct sw_timer shutdown_grace_timer;
 	void (*close_cb)(void *);
 	void *close_arg;
 };
@@ -396,9 +396,9 @@ void health_notify_watchers(struct rpc_server *s);
  */
 void forward_to_leader(struct rpc_stream *s);
 /** Call this when the leader may have changed. */
-void forwards_recheck_leader(struct rpc_server *s);
+void forwarding_recheck_leader(struct rpc_server *s);
 /** Called when the server closes. Ends the calls that are waiting for a leader. */
-void forwards_abort_waiting(struct rpc_server *s);
+void forwarding_abort_waiting_calls(struct rpc_server *s);
 /**
  * The original caller of a call that a manager forwarded, or NULL if the call was not forwarded.
  */
@@ -417,7 +417,7 @@ struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *
 /**
  * After the handshake: asks the channel's `admit` callback whether to accept the server.
  */
-int channel_admit(struct conn *conn, struct sw_error *err) SW_MUST_CHECK;
+int channel_admit_server(struct conn *conn, struct sw_error *err) SW_MUST_CHECK;
 /** Call this when a stream ends while it is still waiting for a connection. */
 void channel_on_waiting_call_ended(struct rpc_channel *c);
 /** The reason for the last failure to connect. */

@@ -59,7 +59,7 @@ struct rpc_peer {
 	 * cluster's state does not list the node as a manager yet. Such a peer can't make calls on
 	 * behalf of others.
 	 */
-	bool unconfirmed;
+	bool is_unconfirmed_manager;
 };
 
 enum rpc_kind {
@@ -108,8 +108,8 @@ enum rpc_routing {
  * rpc_stream_finish, rpc_stream_reply or rpc_stream_cancel.
  */
 struct rpc_method {
-	const char *path;                           /* "/swarm.v1.Control/List" */
-	const ProtobufCMessageDescriptor *in, *out; /* the request and reply types */
+	const char *path; /* "/swarm.v1.Control/List" */
+	const ProtobufCMessageDescriptor *request_type, *reply_type;
 	enum rpc_kind kind;
 	unsigned roles; /* who may call it: a mask of enum rpc_role */
 	enum rpc_routing routing;

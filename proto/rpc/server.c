@@ -57,14 +57,14 @@ static void server_after_hub_run(struct hub *h)
 	    !sw_list_is_empty(&s->listeners))
 		return;
 	s->hub_closed = true;
-	sw_timer_close(&s->grace_timer);
+	sw_timer_close(&s->shutdown_grace_timer);
 	sw_timer_close(&s->leader_poll_timer);
 	hub_close(h);
 }
 
 static void server_on_grace_expired(struct sw_timer *t)
 {
-	struct rpc_server *s = container_of(t, struct rpc_server, grace_timer);
+	struct rpc_server *s = container_of(t, struct rpc_server, shutdown_grace_timer);
 	struct sw_error err;
 
 	sw_fail(&err, SW_EUNAVAIL, "the server has shut down");
@@ -75,12 +75,12 @@ static void server_on_grace_expired(struct sw_timer *t)
 
 static void server_on_leader_poll(struct sw_timer *t)
 {
-	forwards_recheck_leader(container_of(t, struct rpc_server, leader_poll_timer));
+	forwarding_recheck_leader(container_of(t, struct rpc_server, leader_poll_timer));
 }
 
 void rpc_server_leader_changed(struct rpc_server *s)
 {
-	if (!s->closing && !sw_list_is_empty(&s->forwards))
+	if (!s->closing && !sw_list_is_empty(&s->forwarded_calls))
 		sw_timer_set(&s->leader_poll_timer, 0);
 }
 
@@ -99,9 +99,9 @@ struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_optio
 	sw_list_init(&s->anonymous);
 	sw_list_init(&s->listeners);
 	sw_list_init(&s->watchers);
-	sw_list_init(&s->forwards);
+	sw_list_init(&s->forwarded_calls);
 	hub_init(&s->hub, loop, &s->refcount, server_after_hub_run);
-	sw_timer_init(&s->grace_timer, loop, &s->refcount, server_on_grace_expired);
+	sw_timer_init(&s->shutdown_grace_timer, loop, &s->refcount, server_on_grace_expired);
 	sw_timer_init(&s->leader_poll_timer, loop, &s->refcount, server_on_leader_poll);
 	register_methods(s, health_methods, s);
 	for (const struct rpc_table *t = o->tables; t != NULL && t->methods != NULL; t++)
@@ -157,9 +157,9 @@ void rpc_server_close(struct rpc_server *s, uint64_t grace_ms, void (*cb)(void *
 	/* End the health service's Watch calls, which would otherwise keep connections open. */
 	sw_list_each_safe (l, &s->watchers)
 		rpc_stream_finish(sw_list_entry(l, struct rpc_stream, watch_link), NULL);
-	forwards_abort_waiting(s);
-	sw_timer_set(&s->grace_timer, grace_ms);
-	sw_refcount_when_zero(&s->refcount, server_on_closed);
+	forwarding_abort_waiting_calls(s);
+	sw_timer_set(&s->shutdown_grace_timer, grace_ms);
+	sw_refcount_call_when_zero(&s->refcount, server_on_closed);
 	hub_wake(&s->hub);
 }
 

@@ -1,6 +1,6 @@
 /*
- * Encodes and parses the grpc-message and grpc-timeout headers, and maps HTTP and HTTP/2 errors to
- * our own error codes.
+ * Encodes and parses the grpc-message and grpc-timeout headers, and maps HTTP statuses and HTTP/2
+ * error codes to our own error codes.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -89,7 +89,7 @@ static const struct timeout_unit timeout_units[] = {
  * Parses grpc-timeout: at most 8 digits and a unit. The result is rounded up to a whole millisecond
  * and capped at RPC_MAX_TIMEOUT_MS.
  */
-bool timeout_parse(const char *p, size_t n, uint64_t *ret_ms)
+bool grpc_timeout_parse(const char *p, size_t n, uint64_t *ret_ms)
 {
 	char digits[9];
 	uint64_t value, ms;
@@ -113,7 +113,7 @@ bool timeout_parse(const char *p, size_t n, uint64_t *ret_ms)
 	return false;
 }
 
-void timeout_format(uint64_t ms, char out[16])
+void grpc_timeout_format(uint64_t ms, char out[16])
 {
 	if (ms <= 99999999)
 		snprintf(out, 16, "%" PRIu64 "m", ms);

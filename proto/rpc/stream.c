@@ -262,7 +262,7 @@ int stream_start_request(struct rpc_stream *s)
 	nv[n++] = HEADER("content-type", "application/grpc");
 	nv[n++] = HEADER("user-agent", "swarm/" SW_VERSION);
 	if (s->deadline_ms != 0) {
-		timeout_format(s->deadline_ms > now_ms ? s->deadline_ms - now_ms : 1, timeout);
+		grpc_timeout_format(s->deadline_ms > now_ms ? s->deadline_ms - now_ms : 1, timeout);
 		nv[n++] = HEADER("grpc-timeout", timeout);
 	}
 	if (s->on_behalf_of != NULL) {
@@ -505,7 +505,7 @@ static void handle_message(struct rpc_stream *s, const void *p, size_t n)
 		fail_call(s, &err);
 		return;
 	}
-	m = msg_unpack(s->server_side ? s->method->in : s->method->out, p, n);
+	m = msg_unpack(s->server_side ? s->method->request_type : s->method->reply_type, p, n);
 	if (m == NULL) {
 		sw_fail(&err, s->server_side ? SW_EINVAL : SW_EINTERNAL,
 			"%s: the message can't be decoded", s->method->path);
@@ -782,7 +782,7 @@ bool stream_receive_header(struct rpc_stream *s, const char *key, size_t key_len
 	else if (text_equals(key, key_len, "content-type"))
 		replace_string(&s->content_type, value, value_len);
 	else if (text_equals(key, key_len, "grpc-timeout"))
-		timeout_parse(value, value_len, &s->timeout_ms);
+		grpc_timeout_parse(value, value_len, &s->timeout_ms);
 	else if (text_equals(key, key_len, "grpc-status"))
 		s->grpc_status = parse_status_code(value, value_len);
 	else if (text_equals(key, key_len, "swarm-code"))

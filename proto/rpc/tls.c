@@ -49,7 +49,8 @@ static int load_cert_and_key(SSL_CTX *ctx, const char *cert_pem, const char *key
 	BIO_free(cert_bio);
 	BIO_free(key_bio);
 	if (!ok)
-		return pki_fail_ssl(err, SW_EINVAL, "cannot use the node's certificate and key");
+		return pki_openssl_error(err, SW_EINVAL,
+					 "cannot use the node's certificate and key");
 	ERR_clear_error(); /* OpenSSL reports the end of the input as an error */
 	return 0;
 }
@@ -70,7 +71,7 @@ static int load_trusted_roots(SSL_CTX *ctx, const char *ca_pem, struct sw_error 
 	}
 	BIO_free(bio);
 	if (!ok || n == 0)
-		return pki_fail_ssl(err, SW_EINVAL, "cannot use the CA certificate");
+		return pki_openssl_error(err, SW_EINVAL, "cannot use the CA certificate");
 	ERR_clear_error();
 	return 0;
 }
@@ -101,7 +102,7 @@ static SSL_CTX *new_base_context(struct sw_error *err)
 	    SSL_CTX_set_num_tickets(ctx, 0) != 1 ||
 	    SSL_CTX_set_alpn_protos(ctx, (const unsigned char *)"\x02h2", 3) != 0) {
 		SSL_CTX_free(ctx);
-		pki_fail_ssl(err, SW_EINTERNAL, "cannot set up TLS");
+		pki_openssl_error(err, SW_EINTERNAL, "cannot set up TLS");
 		return NULL;
 	}
 	SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);

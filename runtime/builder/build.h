@@ -15,12 +15,12 @@ struct stage;
 struct build {
 	const struct bld_host *host; /* the resources and callbacks that the node provides */
 	const struct bld_options *options;
-	struct bld_file file;           /* the parsed Dockerfile */
-	struct bld_program program;     /* its instructions, grouped into stages */
-	char **global_args;             /* the ARGs before the first FROM, as NAME=value */
-	char epoch_rfc3339[32];         /* from SOURCE_DATE_EPOCH, in RFC 3339 format, or "" */
-	char *mounts_dir, *secrets_dir; /* folders that hold mount points and secret files */
-	struct stage *stages;           /* one for each element of program.stages */
+	struct bld_dockerfile dockerfile; /* the parsed Dockerfile */
+	struct bld_program program;       /* its instructions, grouped into stages */
+	char **global_args;               /* the ARGs before the first FROM, as NAME=value */
+	char epoch_rfc3339[32];           /* from SOURCE_DATE_EPOCH, in RFC 3339 format, or "" */
+	char *mounts_dir, *secrets_dir;   /* folders that hold mount points and secret files */
+	struct stage *stages;             /* one for each element of program.stages */
 	pthread_mutex_t lock;
 	pthread_cond_t step_or_stage_ended;
 	unsigned n_free_step_slots; /* how many more steps may run concurrently */

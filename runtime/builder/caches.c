@@ -182,9 +182,9 @@ static int remove_folder(const char *caches_dir, const char *name, struct sw_err
 		return rc;
 	}
 	/*
-	 * Downgrade the lock for the slow deletion. A step that opened the folder just before the
-	 * rename can then get a shared lock, see that the folder has moved, and create a new one.
-	 * Another bld_caches_prune is still locked out, because it needs an exclusive lock.
+	 * Deleting is slow, so downgrade the lock first. A step that opened the folder just before
+	 * the rename can then get a shared lock, see that the folder has moved, and create a new
+	 * one. Another bld_caches_prune is still locked out, because it needs an exclusive lock.
 	 */
 	if (lock_folder(fd, LOCK_SH | LOCK_NB) == 0) {
 		rc = sw_remove_tree(trash_path, err);
@@ -194,8 +194,8 @@ static int remove_folder(const char *caches_dir, const char *name, struct sw_err
 	return rc;
 }
 
-int bld_caches_prune(const char *caches_dir, int64_t cutoff_ms, uint64_t keep_bytes, size_t *ret_n,
-		     uint64_t *ret_bytes, struct sw_error *err)
+int bld_caches_prune(const char *caches_dir, int64_t cutoff_ms, uint64_t keep_bytes,
+		     size_t *ret_count, uint64_t *ret_bytes, struct sw_error *err)
 {
 	struct folder *folders;
 	size_t n = list_folders(caches_dir, &folders);
@@ -215,7 +215,7 @@ int bld_caches_prune(const char *caches_dir, int64_t cutoff_ms, uint64_t keep_by
 		    (keep_bytes != UINT64_MAX && kept_bytes + bytes > keep_bytes))
 			remove_rc = remove_folder(caches_dir, folders[i].name, &folder_err);
 		if (remove_rc == 1) {
-			*ret_n += *folders[i].name != TRASH_PREFIX;
+			*ret_count += *folders[i].name != TRASH_PREFIX;
 			*ret_bytes += bytes;
 		} else {
 			kept_bytes += bytes;

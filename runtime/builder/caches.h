@@ -34,7 +34,7 @@ void bld_cache_close(int fd);
  * Removes folders that have not been used since the Unix time `cutoff_ms`. Then removes the least
  * recently used folders, until the rest take up at most `keep_bytes`. A folder that a step is using
  * is never removed. If a removal fails, the function continues with the other folders and reports
- * the first error. Adds the number and size of the removed folders to *ret_n and *ret_bytes.
+ * the first error. Adds the number and size of the removed folders to *ret_count and *ret_bytes.
  */
-int bld_caches_prune(const char *caches_dir, int64_t cutoff_ms, uint64_t keep_bytes, size_t *ret_n,
-		     uint64_t *ret_bytes, struct sw_error *err) SW_MUST_CHECK;
+int bld_caches_prune(const char *caches_dir, int64_t cutoff_ms, uint64_t keep_bytes,
+		     size_t *ret_count, uint64_t *ret_bytes, struct sw_error *err) SW_MUST_CHECK;

@@ -41,7 +41,7 @@ int bld_fetch(const char *url, size_t max_bytes, const atomic_bool *cancel, char
 			       *error_text != 0 ? error_text : lib->easy_strerror(result));
 	}
 	*ret_n = body.len;
-	sw_buf_addc(&body, 0);
+	sw_buf_add_char(&body, 0);
 	*ret = sw_buf_take(&body);
 	return 0;
 }

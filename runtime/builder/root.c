@@ -83,7 +83,7 @@ static int format_lower_dirs(struct img_store *store, char *const *layers, struc
 {
 	for (size_t i = sw_strv_len(layers); i-- > 0;) {
 		sw_autofree char *dir = NULL;
-		int rc = img_store_layer_info(store, layers[i], &dir, NULL, err);
+		int rc = img_store_get_layer_info(store, layers[i], &dir, NULL, err);
 
 		if (rc < 0)
 			return rc;
@@ -99,7 +99,7 @@ static char *make_mount_point(const char *mounts_dir, struct sw_error *err)
 	uint64_t random_id;
 	char *path;
 
-	sw_rand_secret(&random_id, sizeof random_id);
+	sw_rand_secure_bytes(&random_id, sizeof random_id);
 	path = sw_asprintf("%s/%016llx", mounts_dir, (unsigned long long)random_id);
 	if (mkdir(path, 0700) == 0)
 		return path;

@@ -91,7 +91,7 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 	struct rt_config_input input = {.id = r->id,
 					.hostname = "buildkitsandbox",
 					.task = &task,
-					.image = &empty_config,
+					.image_config = &empty_config,
 					.user = &user,
 					.rootfs = root->path,
 					.netns = netns,
@@ -99,7 +99,7 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 					.etc_dir = r->bundle_dir,
 					.has_hosts = true,
 					.has_resolv_conf = has_resolv_conf,
-					.shim = s->build->host->shim,
+					.shim_path = s->build->host->shim,
 					.env = r->env,
 					.mounts = r->binds,
 					.n_mounts = r->n_binds,
@@ -112,7 +112,7 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 
 	fill_task_spec(r, &task, &container, &limits, mounts, mount_ptrs);
 	if (rc == 0)
-		rc = rt_build_config_json(&input, &json, s->err);
+		rc = rt_generate_config_json(&input, &json, s->err);
 	if (rc == 0)
 		rc = write_bundle_file(r, "config.json", json, 0600);
 	rt_user_fini(&user);

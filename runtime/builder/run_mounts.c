@@ -511,7 +511,7 @@ static int bind_secret(struct run *r, const struct bld_root *root, const struct 
 	}
 	if (m->target == NULL)
 		return 0;
-	sw_rand_secret(&random_id, sizeof random_id);
+	sw_rand_secure_bytes(&random_id, sizeof random_id);
 	path = sw_asprintf("%s/%016llx", s->build->secrets_dir, (unsigned long long)random_id);
 	rc = sw_write_file_nosync(path, secret->data, secret->size,
 				  m->mode_given ? m->mode & 0777 : 0400, s->err);

@@ -46,7 +46,7 @@ static int format_manifest(struct build *b, const struct bld_image *image, const
 	     diff_id++) {
 		uint64_t size = 0;
 
-		rc = img_store_layer_info(b->host->store, *diff_id, NULL, &size, err);
+		rc = img_store_get_layer_info(b->host->store, *diff_id, NULL, &size, err);
 		json_array_append_new(layers,
 				      json_pack("{s:s, s:s, s:I}", "mediaType",
 						"application/vnd.oci.image.layer.v1.tar", "digest",
@@ -111,7 +111,7 @@ static int find_target_stage(const struct build *b, size_t *ret, struct sw_error
 	return 0;
 }
 
-static void join_stages(struct build *b)
+static void join_stage_threads(struct build *b)
 {
 	for (size_t k = 0; k < b->program.n_stages; k++) {
 		if (b->stages[k].has_thread)
@@ -130,12 +130,12 @@ static int build_target_stage(struct build *b, char **ret_id, struct sw_error *e
 		return rc;
 	stage_start(b, target);
 	rc = stage_wait(b, target, err);
-	join_stages(b);
+	join_stage_threads(b);
 	if (rc < 0 && b->failed) { /* report the first failure, not its consequences */
 		*err = b->err;
 		rc = err->code;
 	}
-	if (rc == 0 && bld_warnings_are_errors(&b->file) && b->warnings.n_items > 0)
+	if (rc == 0 && bld_warnings_are_errors(&b->dockerfile) && b->warnings.n_items > 0)
 		rc = sw_fail(err, SW_EINVAL,
 			     "the Dockerfile treats warnings as errors (check=error=true); "
 			     "warnings found: %zu",
@@ -149,7 +149,7 @@ static int create_dirs(struct build *b, struct sw_error *err)
 	uint64_t random_id;
 	int rc;
 
-	sw_rand_secret(&random_id, sizeof random_id);
+	sw_rand_secure_bytes(&random_id, sizeof random_id);
 	b->mounts_dir = sw_asprintf("%s/mounts", b->host->run_dir);
 	b->secrets_dir = sw_asprintf("%s/%016llx", secrets_root, (unsigned long long)random_id);
 	rc = sw_mkdir_p(b->mounts_dir, 0700, err);
@@ -180,7 +180,7 @@ static void build_fini(struct build *b)
 	sw_strv_free(b->global_args);
 	bld_warnings_fini(&b->warnings);
 	bld_program_fini(&b->program);
-	bld_file_fini(&b->file);
+	bld_dockerfile_fini(&b->dockerfile);
 	pthread_mutex_destroy(&b->lock);
 	pthread_cond_destroy(&b->step_or_stage_ended);
 }
@@ -226,18 +226,18 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 
 	pthread_mutex_init(&b.lock, NULL);
 	pthread_cond_init(&b.step_or_stage_ended, NULL);
-	if (options->epoch != IMG_KEEP_TIMES)
+	if (options->epoch != IMG_KEEP_TIMESTAMPS)
 		sw_time_rfc3339(options->epoch * 1000, b.epoch_rfc3339);
 	rc = create_dirs(&b, err);
 	if (rc == 0)
-		rc = bld_file_parse(options->dockerfile_text, options->dockerfile_len, &b.file,
-				    &b.err_pos, err);
+		rc = bld_dockerfile_parse(options->dockerfile_text, options->dockerfile_len,
+					  &b.dockerfile, &b.err_pos, err);
 	if (rc == 0)
-		rc = bld_program_from_file(&b.file, &b.program, &b.err_pos, err);
+		rc = bld_program_from_dockerfile(&b.dockerfile, &b.program, &b.err_pos, err);
 	if (rc == 0 && b.program.n_stages > STAGES_MAX)
 		rc = sw_fail(err, SW_ETOOBIG, "the Dockerfile has more than %d stages", STAGES_MAX);
 	if (rc == 0) {
-		bld_run_checks(&b.file, &b.program, &b.warnings);
+		bld_check_dockerfile(&b.dockerfile, &b.program, &b.warnings);
 		b.stages = sw_new_n(struct stage, b.program.n_stages);
 		for (size_t k = 0; k < b.program.n_stages; k++)
 			b.stages[k] = (struct stage){.build = &b, .index = k};

@@ -83,7 +83,7 @@ struct bld_options {
 	size_t n_secrets;
 	const char *network;  /* "default" (or ""), "none" or "host" */
 	const char *platform; /* "" means this machine's platform */
-	int64_t epoch;        /* SOURCE_DATE_EPOCH in seconds, or IMG_KEEP_TIMES if not given */
+	int64_t epoch;        /* SOURCE_DATE_EPOCH in seconds, or IMG_KEEP_TIMESTAMPS if unset */
 	/* Limits for each RUN, in bytes and in billionths of a CPU; 0 means no limit. */
 	uint64_t memory, nano_cpus;
 };

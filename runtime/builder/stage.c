@@ -66,8 +66,9 @@ int stage_resolve_global_args(struct build *b, struct sw_error *err)
 
 		for (char **arg = node->args; rc == 0 && *arg != NULL; arg++) {
 			struct scope scope = {b->global_args};
-			struct bld_shell_options shell = {
-				.escape = b->file.escape, .get_var = scope_get, .ctx = &scope};
+			struct bld_shell_options shell = {.escape = b->dockerfile.escape,
+							  .get_var = scope_get,
+							  .ctx = &scope};
 			sw_autofree char *name = sw_strndup(*arg, strcspn(*arg, "=")),
 					 *value = NULL;
 			const char *build_arg = bld_env_get(b->options->build_args, name);
@@ -91,7 +92,7 @@ static int expand_with_global_args(struct build *b, const char *text, char **ret
 {
 	struct scope scope = {b->global_args};
 	struct bld_shell_options shell = {
-		.escape = b->file.escape, .get_var = scope_get, .ctx = &scope};
+		.escape = b->dockerfile.escape, .get_var = scope_get, .ctx = &scope};
 
 	return bld_shell_expand(&shell, text, ret, err);
 }
@@ -152,8 +153,9 @@ int stage_load_image(struct step *s, const char *name, struct bld_image *ret)
 		pthread_mutex_lock(&b->lock);
 		b->pinned_images = sw_strv_add(b->pinned_images, image->id);
 		pthread_mutex_unlock(&b->lock);
-		rc = img_store_get_documents(b->host->store, image->id, &config, &config_len,
-					     &manifest, &manifest_len, s->err);
+		rc = img_store_get_config_and_manifest(b->host->store, image->id, &config,
+						       &config_len, &manifest, &manifest_len,
+						       s->err);
 	}
 	if (rc == 0)
 		rc = bld_image_init(ret, config, config_len, NULL, s->err);
@@ -332,10 +334,10 @@ static int run_onbuild_triggers(struct stage *stage, struct bld_image *image, st
 	int rc = 0;
 
 	for (char **trigger = triggers; rc == 0 && trigger != NULL && *trigger != NULL; trigger++) {
-		struct bld_file file;
+		struct bld_dockerfile file;
 		struct bld_instr instr;
 
-		rc = bld_file_parse(*trigger, strlen(*trigger), &file, NULL, err);
+		rc = bld_dockerfile_parse(*trigger, strlen(*trigger), &file, NULL, err);
 		if (rc < 0)
 			break;
 		for (size_t k = 0; rc == 0 && k < file.n_nodes; k++) {
@@ -348,7 +350,7 @@ static int run_onbuild_triggers(struct stage *stage, struct bld_image *image, st
 				rc = execute_as_step(stage, image, &instr, file.escape, k + 1,
 						     file.n_nodes, err);
 		}
-		bld_file_fini(&file);
+		bld_dockerfile_fini(&file);
 		if (rc < 0)
 			sw_wrap(err, "in the base image's ONBUILD trigger");
 	}
@@ -368,7 +370,7 @@ static int run_stage(struct stage *stage, struct bld_image *image)
 		rc = run_onbuild_triggers(stage, image, &err);
 	for (size_t k = 0; rc == 0 && k < parsed->n_instrs; k++) {
 		node = parsed->instrs[k].node;
-		rc = execute_as_step(stage, image, &parsed->instrs[k], b->file.escape, k + 1,
+		rc = execute_as_step(stage, image, &parsed->instrs[k], b->dockerfile.escape, k + 1,
 				     parsed->n_instrs, &err);
 	}
 	if (rc < 0)

@@ -43,7 +43,7 @@ void step_warn(struct step *s, const char *rule, const char *fmt, ...)
 	char text[500];
 	va_list ap;
 
-	if (bld_rule_is_skipped(&s->build->file, rule))
+	if (bld_rule_is_skipped(&s->build->dockerfile, rule))
 		return;
 	va_start(ap, fmt);
 	vsnprintf(text, sizeof text, fmt, ap);
@@ -187,7 +187,7 @@ static void set_created_time(struct step *s, const char *diff_id)
 	char text[32];
 
 	if (s->build->epoch_rfc3339[0] == 0 && diff_id != NULL &&
-	    img_store_layer_info(s->build->host->store, diff_id, &dir, NULL, &ignored) == 0 &&
+	    img_store_get_layer_info(s->build->host->store, diff_id, &dir, NULL, &ignored) == 0 &&
 	    stat(dir, &st) == 0)
 		json_object_set_new(s->image->doc, "created",
 				    json_string(sw_time_rfc3339(st.st_mtime * 1000, text)));

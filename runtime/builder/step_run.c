@@ -54,9 +54,9 @@ static void prepare_command(struct run *r)
 		return;
 	}
 	if (is_heredoc_only) {
-		sw_buf_adds(&command, node->heredocs[0].text);
+		sw_buf_add_str(&command, node->heredocs[0].text);
 	} else {
-		sw_buf_adds(&command, sw_strv_len(node->args) > 0 ? node->args[0] : "");
+		sw_buf_add_str(&command, sw_strv_len(node->args) > 0 ? node->args[0] : "");
 		for (size_t k = 0; k < node->n_heredocs; k++)
 			sw_buf_addf(&command, "\n%s%s", node->heredocs[k].text,
 				    node->heredocs[k].name);
@@ -297,7 +297,7 @@ static int run_in_root(struct step *s, struct bld_root *root, void *arg)
 	uint64_t random_id;
 	int rc;
 
-	sw_rand_secret(&random_id, sizeof random_id);
+	sw_rand_secure_bytes(&random_id, sizeof random_id);
 	r->id = sw_asprintf("b%016llx", (unsigned long long)random_id);
 	r->bundle_dir = sw_asprintf("%s/bundles/%s", s->build->host->run_dir, r->id);
 	rc = sw_mkdir_p(r->bundle_dir, 0700, s->err);
@@ -344,7 +344,7 @@ int step_run(struct step *s)
 
 		bld_env_set(&r.env, name, *proxy + strlen(name) + 1);
 	}
-	if (s->build->options->epoch > 0 && s->build->options->epoch != IMG_KEEP_TIMES &&
+	if (s->build->options->epoch > 0 && s->build->options->epoch != IMG_KEEP_TIMESTAMPS &&
 	    bld_env_get(r.env, "SOURCE_DATE_EPOCH") == NULL)
 		bld_env_set(&r.env, "SOURCE_DATE_EPOCH", epoch);
 	created_by = sw_asprintf("RUN %s", r.argv[sw_strv_len(r.argv) - 1]);

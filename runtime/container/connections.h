@@ -1,5 +1,6 @@
 /**
- * Counts a container's incoming TCP connections: those still waiting for accept(), and the total.
+ * Counts a container's incoming TCP connections: how many are waiting for accept(), and how many
+ * have arrived in total.
  */
 #pragma once
 

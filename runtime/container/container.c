@@ -133,7 +133,7 @@ static void forget_container(struct rt_container *c)
 	if (c->record.image_id != NULL)
 		img_store_unpin(c->rt->images, c->record.image_id);
 	sw_timer_close(&c->stop_timer);
-	sw_refcount_when_zero(&c->refcount, container_on_closed);
+	sw_refcount_call_when_zero(&c->refcount, container_on_closed);
 }
 
 static void finish_create(struct rt_op *op)
@@ -350,7 +350,7 @@ const char *rt_image_id(const struct rt_container *c)
 	return c->record.image_id;
 }
 
-const struct rt_health *rt_health_check(const struct rt_container *c)
+const struct rt_health_config *rt_health_config_of(const struct rt_container *c)
 {
 	return c->record.health.argv != NULL ? &c->record.health : NULL;
 }

@@ -18,7 +18,7 @@
 
 struct rt; /* the set of all containers on this node */
 struct rt_container;
-struct rt_health; /* health.h */
+struct rt_health_config; /* health.h */
 
 enum rt_state { RT_CREATING, RT_CREATED, RT_STARTING, RT_RUNNING, RT_EXITED, RT_REMOVING };
 
@@ -174,7 +174,7 @@ const char *rt_image_id(const struct rt_container *c);
  * The container's health check, merged from its spec and its image, or NULL if it has none. The
  * result is valid as long as `c` is.
  */
-const struct rt_health *rt_health_check(const struct rt_container *c);
+const struct rt_health_config *rt_health_config_of(const struct rt_container *c);
 const char *rt_label(const struct rt_container *c, const char *key); /* NULL if it is not set */
 void *rt_ctx(const struct rt_container *c);                          /* as set by rt_set_ctx */
 void rt_set_ctx(struct rt_container *c, void *ctx);

@@ -54,13 +54,13 @@ static char **build_command(char *const *test, size_t n, char *const *shell)
 	return append_words(append_words(NULL, shell, sw_strv_len(shell)), test + 1, n - 1);
 }
 
-struct rt_health rt_health_merge(const Pb__Healthcheck *spec, const struct img_config *image)
+struct rt_health_config rt_health_merge(const Pb__Healthcheck *spec, const struct img_config *image)
 {
 	static const Pb__Healthcheck empty_spec = {
 		.base = PROTOBUF_C_MESSAGE_INIT(&pb__healthcheck__descriptor),
 	};
 	const Pb__Healthcheck *task_check = spec != NULL ? spec : &empty_spec;
-	struct rt_health h = {
+	struct rt_health_config h = {
 		.interval_ms = choose_setting(task_check->interval_ms, image->health_interval_ms,
 					      DEFAULT_INTERVAL_MS),
 		.timeout_ms = choose_setting(task_check->timeout_ms, image->health_timeout_ms,
@@ -82,13 +82,13 @@ struct rt_health rt_health_merge(const Pb__Healthcheck *spec, const struct img_c
 	return h;
 }
 
-void rt_health_fini(struct rt_health *h)
+void rt_health_config_fini(struct rt_health_config *h)
 {
 	sw_strv_free(h->argv);
 	h->argv = NULL;
 }
 
-json_t *rt_health_to_json(const struct rt_health *h)
+json_t *rt_health_to_json(const struct rt_health_config *h)
 {
 	json_t *argv;
 
@@ -106,10 +106,10 @@ static uint64_t get_number(const json_t *object, const char *key)
 	return (uint64_t)json_integer_value(json_object_get(object, key));
 }
 
-struct rt_health rt_health_from_json(const json_t *object)
+struct rt_health_config rt_health_from_json(const json_t *object)
 {
 	const json_t *argv = json_object_get(object, "argv");
-	struct rt_health h = {
+	struct rt_health_config h = {
 		.interval_ms = get_number(object, "interval_ms"),
 		.timeout_ms = get_number(object, "timeout_ms"),
 		.start_period_ms = get_number(object, "start_period_ms"),

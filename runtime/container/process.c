@@ -220,7 +220,7 @@ static void process_close(struct rt_process *p)
 		uv_close((uv_handle_t *)&p->listen_poll, poll_on_close);
 	if (p->is_connection_poll_open)
 		uv_close((uv_handle_t *)&p->connection_poll, poll_on_close);
-	sw_refcount_when_zero(&p->refcount, process_on_closed);
+	sw_refcount_call_when_zero(&p->refcount, process_on_closed);
 }
 
 static void read_exit_result(const struct rt_process *p, int status,

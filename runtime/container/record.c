@@ -28,7 +28,7 @@ void rt_record_fini(struct rt_record *r)
 	sw_strv_free(r->volumes);
 	free(r->memory_cgroup);
 	free(r->boot_id);
-	rt_health_fini(&r->health);
+	rt_health_config_fini(&r->health);
 	*r = (struct rt_record){0};
 }
 

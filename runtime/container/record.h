@@ -23,7 +23,7 @@ struct rt_record {
 	bool has_shared_mounts; /* at least one mount has shared propagation */
 	int64_t log_max_size;   /* bytes per file */
 	int log_max_files;
-	struct rt_health health;
+	struct rt_health_config health;
 };
 
 void rt_record_fini(struct rt_record *r);

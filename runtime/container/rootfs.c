@@ -118,7 +118,7 @@ static int build_overlay_options(const struct rt_bundle_args *args, char **ret,
 {
 	struct sw_buf b = SW_BUF_INIT(MOUNT_OPTIONS_MAX_BYTES);
 
-	sw_buf_adds(&b, "index=off,metacopy=off,lowerdir=");
+	sw_buf_add_str(&b, "index=off,metacopy=off,lowerdir=");
 	for (size_t n = sw_strv_len(args->image->layer_dirs); n-- > 0;)
 		sw_buf_addf(&b, "%s%s", args->image->layer_dirs[n], n > 0 ? ":" : "");
 	if (args->image->layer_dirs == NULL)
@@ -412,7 +412,7 @@ static int write_runtime_config(const struct rt_bundle_args *args, const char *e
 	struct rt_config_input input = {.id = args->spec->id,
 					.hostname = hostname,
 					.task = args->spec->task,
-					.image = &args->image->config,
+					.image_config = &args->image->config,
 					.user = &user,
 					.rootfs = root_mount_point,
 					.netns = args->spec->netns,
@@ -420,7 +420,7 @@ static int write_runtime_config(const struct rt_bundle_args *args, const char *e
 					.etc_dir = etc_dir,
 					.has_hosts = args->spec->hosts != NULL,
 					.has_resolv_conf = args->spec->resolv_conf != NULL,
-					.shim = args->shim,
+					.shim_path = args->shim,
 					.env = args->spec->env,
 					.mounts = binds->items,
 					.n_mounts = binds->n,
@@ -433,7 +433,7 @@ static int write_runtime_config(const struct rt_bundle_args *args, const char *e
 	int rc = resolve_user(args, &user, err);
 
 	if (rc == 0)
-		rc = rt_build_config_json(&input, &json, err);
+		rc = rt_generate_config_json(&input, &json, err);
 	if (rc == 0)
 		rc = write_file_in(args->dir, "config.json", json, err);
 	rt_user_fini(&user);

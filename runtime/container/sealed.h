@@ -2,10 +2,10 @@
  * Keeps a sealed (unmodifiable) copy of the OCI runtime in memory. The copy is made once and then
  * reused.
  *
- * crun and runc run only from a file that no container can write to. Whenever they are started from
- * their installed file, they make a sealed copy and re-execute themselves from it. That doubles the
- * cost of their `start` and `exec` commands, and thus of every health check. Starting them from our
- * own copy avoids this.
+ * crun and runc must keep containers from overwriting the installed binary. Each time that binary
+ * is run, it therefore makes a sealed copy of itself and executes the copy. That doubles the cost
+ * of the `start` and `exec` commands, and thus of every health check. Running our own sealed copy
+ * avoids the extra cost.
  */
 #pragma once
 

@@ -143,7 +143,7 @@ static json_t *build_environment(const struct config_draft *d)
 	env_set(&env, hostname);
 	if (d->spec->tty)
 		env_set(&env, "TERM=xterm");
-	for (char **e = input->image->env; e != NULL && *e != NULL; e++)
+	for (char **e = input->image_config->env; e != NULL && *e != NULL; e++)
 		env_set(&env, *e);
 	for (size_t i = 0; i < d->spec->n_env; i++) {
 		if (strchr(d->spec->env[i], '=') != NULL)
@@ -187,13 +187,14 @@ static int build_args(const struct config_draft *d, json_t **ret, struct sw_erro
 		extend_array(args,
 			     sw_json_strings((const char *const *)c->entrypoint, c->n_entrypoint));
 	else
-		extend_array(args, sw_json_strings((const char *const *)d->input->image->entrypoint,
-						   sw_strv_len(d->input->image->entrypoint)));
+		extend_array(args, sw_json_strings(
+					   (const char *const *)d->input->image_config->entrypoint,
+					   sw_strv_len(d->input->image_config->entrypoint)));
 	if (sets_command)
 		extend_array(args, sw_json_strings((const char *const *)c->command, c->n_command));
 	else if (!sets_entrypoint)
-		extend_array(args, sw_json_strings((const char *const *)d->input->image->cmd,
-						   sw_strv_len(d->input->image->cmd)));
+		extend_array(args, sw_json_strings((const char *const *)d->input->image_config->cmd,
+						   sw_strv_len(d->input->image_config->cmd)));
 	if (json_array_size(args) == n_init_args) {
 		json_decref(args);
 		return sw_fail(err, SW_EINVAL,
@@ -275,7 +276,8 @@ static int build_process(const struct config_draft *d, const json_t *caps, json_
 			 struct sw_error *err)
 {
 	const struct rt_user *u = d->input->user;
-	const char *cwd = *d->spec->workdir != 0 ? d->spec->workdir : d->input->image->workdir;
+	const char *cwd =
+		*d->spec->workdir != 0 ? d->spec->workdir : d->input->image_config->workdir;
 	json_t *args = NULL, *groups = json_array(), *process;
 	bool is_root = u->uid == 0;
 	int rc = build_args(d, &args, err);
@@ -421,7 +423,7 @@ static void build_mounts(const struct config_draft *d)
 	if (d->input->has_resolv_conf)
 		add_etc_mount(d, "resolv.conf");
 	if (d->spec->_init_case == PB__CONTAINER_SPEC___INIT_INIT && d->spec->init)
-		add_bind(d, d->input->shim, INIT_PATH, true, NULL);
+		add_bind(d, d->input->shim_path, INIT_PATH, true, NULL);
 	add_requested_mounts(d);
 }
 
@@ -667,7 +669,7 @@ static void add_seccomp_annotation(const struct config_draft *d, json_t *config)
 				    json_pack("{s:s}", RT_SECCOMP_BPF_ANNOTATION, program));
 }
 
-int rt_build_config_json(const struct rt_config_input *input, char **ret, struct sw_error *err)
+int rt_generate_config_json(const struct rt_config_input *input, char **ret, struct sw_error *err)
 {
 	struct config_draft d = {
 		.input = input, .spec = input->task->container, .mounts = json_array()};

@@ -21,7 +21,7 @@ struct rt_mount { /* a bind mount of an existing path */
 struct rt_config_input {
 	const char *id, *hostname;
 	const struct Pb__TaskSpec *task;
-	const struct img_config *image; /* the image's configuration */
+	const struct img_config *image_config;
 	const struct rt_user *user;
 	/*
 	 * `rootfs` is the mount point of the root file system, and `cgroup` is the path of the
@@ -30,13 +30,13 @@ struct rt_config_input {
 	 */
 	const char *rootfs, *netns, *cgroup;
 	/*
-	 * The folder that contains the file "hostname", as well as "hosts" and "resolv.conf" if the
-	 * flags below are set.
+	 * The folder that contains the file "hostname". The two flags below say whether it also
+	 * contains "hosts" and "resolv.conf".
 	 */
 	const char *etc_dir;
 	bool has_hosts, has_resolv_conf;
-	const char *shim; /* path of the swarm-shim helper, which serves as the init process */
-	char *const *env; /* extra NAME=value pairs, which override all others; may be NULL */
+	const char *shim_path; /* the swarm-shim helper, which serves as the init process */
+	char *const *env;      /* extra NAME=value pairs, which override all others; may be NULL */
 	const struct rt_mount *mounts; /* the bind mounts; tmpfs mounts come from `task` */
 	size_t n_mounts;
 	bool has_cgroup_v2, has_swap;   /* properties of the host */
@@ -50,5 +50,5 @@ struct rt_config_input {
 };
 
 /** Generates config.json and stores its text in *ret, which the caller frees. */
-int rt_build_config_json(const struct rt_config_input *input, char **ret,
-			 struct sw_error *err) SW_MUST_CHECK;
+int rt_generate_config_json(const struct rt_config_input *input, char **ret,
+			    struct sw_error *err) SW_MUST_CHECK;

@@ -30,7 +30,7 @@ void rt_read_usage(pid_t pid, struct rt_usage *ret);
 void rt_usage_parse_net_dev(const char *text, uint64_t *ret_received_bytes,
 			    uint64_t *ret_sent_bytes);
 /**
- * Returns the number on the line "KEY NUMBER" of `text`, or 0 if there is no such line. Does no
- * I/O.
+ * Searches `text` for a line of the form "KEY NUMBER" and returns the number. Returns 0 if no line
+ * has the given key. Does no I/O.
  */
 uint64_t rt_usage_parse_field(const char *text, const char *key);

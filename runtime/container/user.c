@@ -54,7 +54,7 @@ static bool parse_id(const char *s, uint32_t *ret)
 struct lookup {
 	const char *name;
 	bool by_id;  /* match `id` instead of `name` */
-	uint32_t id; /* the ID to match; match_group also stores its result here */
+	uint32_t id; /* the user ID to match, or the group ID that match_group found */
 	bool found;
 	struct rt_user *user; /* filled in by match_passwd and add_if_member */
 	char *found_name;     /* the name in the matching passwd line */

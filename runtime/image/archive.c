@@ -1,6 +1,6 @@
 /*
  * Loads images from archives. An archive's files ("members") may appear in any order, so the
- * archive is first unpacked into a temporary folder of the image store. Members are opened with
+ * archive is first unpacked into a temporary folder in the image store. Members are opened with
  * that folder as the root, so that no symbolic link can lead out of it.
  */
 #include "runtime/image/archive.h"
@@ -20,7 +20,7 @@
 
 struct loader {
 	struct img_store *store;
-	int dir_fd;       /* folder of the unpacked archive */
+	int dir_fd;       /* the folder that holds the unpacked archive */
 	char **image_ids; /* the images loaded so far */
 };
 
@@ -211,8 +211,8 @@ static int load_manifest(struct loader *loader, const char *digest, const char *
 
 /*
  * Loads the image that `d` refers to. `d` describes either a manifest or the index of a
- * multi-platform image. Only one level of nesting is supported: that index's entry for this machine
- * must be a manifest.
+ * multi-platform image. In an index, the entry for this machine's platform must be a manifest, not
+ * another index.
  */
 static int load_index_entry(struct loader *loader, const struct img_descriptor *d, const char *name,
 			    struct sw_error *err)
@@ -363,7 +363,7 @@ int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err)
 	return 0;
 }
 
-static char *build_import_config(const char *diff_id)
+static char *make_imported_image_config(const char *diff_id)
 {
 	struct img_platform p = img_platform_host();
 	json_t *config =
@@ -395,7 +395,7 @@ int img_import(struct img_store *s, int fd, const char *name, char **ret_id, str
 		img_store_remove_tmp_dir(tmp_dir);
 		return sw_wrap(err, "image import");
 	}
-	config = build_import_config(unpacked.diff_id);
+	config = make_imported_image_config(unpacked.diff_id);
 	img_store_hold_layer(s, unpacked.diff_id);
 	rc = img_store_add_layer(s, unpacked.diff_id, tmp_dir, unpacked.size, err);
 	if (rc == 0)

@@ -8,9 +8,8 @@
 
 /**
  * Loads a `docker save` archive or an OCI archive (plain, gzip or zstd) from `fd`; the format is
- * detected from the content. If an image has several platforms, loads only the one for this
- * machine. *ret_ids receives a NULL-terminated list of the loaded images' IDs; the caller frees the
- * list.
+ * detected from the content. For a multi-platform image, only this machine's platform is loaded.
+ * `*ret_ids` receives a NULL-terminated list of the loaded images' IDs; the caller frees the list.
  */
 int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err) SW_MUST_CHECK;
 

@@ -48,12 +48,12 @@ static json_t *string_set_json(char *const *list)
 	return object;
 }
 
-static json_t *string_or_empty(const char *s)
+static json_t *string_json_or_empty(const char *s)
 {
 	return json_string(s != NULL ? s : "");
 }
 
-/* Durations are in nanoseconds, as in all of Docker's documents. Unset durations are omitted. */
+/* Durations are in nanoseconds, as in Docker's JSON output. Unset durations are omitted. */
 static json_t *health_json(const struct img_config *c)
 {
 	const struct {
@@ -79,12 +79,12 @@ static json_t *config_json(const struct img_config *c)
 {
 	json_t *object = json_object();
 
-	json_object_set_new(object, "User", string_or_empty(c->user));
+	json_object_set_new(object, "User", string_json_or_empty(c->user));
 	json_object_set_new(object, "ExposedPorts", string_set_json(c->ports));
 	json_object_set_new(object, "Env", string_array_json(c->env));
 	json_object_set_new(object, "Cmd", string_array_json_or_null(c->cmd));
 	json_object_set_new(object, "Volumes", string_set_json(c->volumes));
-	json_object_set_new(object, "WorkingDir", string_or_empty(c->workdir));
+	json_object_set_new(object, "WorkingDir", string_json_or_empty(c->workdir));
 	json_object_set_new(object, "Entrypoint", string_array_json_or_null(c->entrypoint));
 	json_object_set_new(object, "Labels", key_value_json(c->labels));
 	if (c->stop_signal != NULL)
@@ -105,12 +105,13 @@ char *img_image_json(const struct img_image *image)
 	if (image->digest != NULL && image->digest[0] != 0)
 		json_array_append_new(digests, json_string(image->digest));
 	json_object_set_new(object, "RepoDigests", digests);
-	json_object_set_new(object, "Created", string_or_empty(image->config.created));
+	json_object_set_new(object, "Created", string_json_or_empty(image->config.created));
 	json_object_set_new(object, "Added",
 			    json_string(sw_time_rfc3339(image->added_ms, time_buf)));
 	json_object_set_new(object, "Config", config_json(&image->config));
-	json_object_set_new(object, "Architecture", string_or_empty(image->config.platform.arch));
-	json_object_set_new(object, "Os", string_or_empty(image->config.platform.os));
+	json_object_set_new(object, "Architecture",
+			    string_json_or_empty(image->config.platform.arch));
+	json_object_set_new(object, "Os", string_json_or_empty(image->config.platform.os));
 	json_object_set_new(object, "Size", json_integer((json_int_t)image->size));
 	json_object_set_new(rootfs, "Type", json_string("layers"));
 	json_object_set_new(rootfs, "Layers", string_array_json(image->config.diff_ids));
@@ -129,8 +130,8 @@ int img_history_json(struct img_store *s, const char *name, char **ret, struct s
 	int rc = img_store_get(s, name, &image, err);
 
 	if (rc == 0)
-		rc = img_store_get_documents(s, image->id, &config, &config_len, &manifest,
-					     &manifest_len, err);
+		rc = img_store_get_config_and_manifest(s, image->id, &config, &config_len,
+						       &manifest, &manifest_len, err);
 	doc = rc == 0 ? json_loadb(config, config_len, 0, NULL) : NULL;
 	entries = json_object_get(doc, "history");
 	for (size_t i = 0; rc == 0 && i < json_array_size(entries); i++) {
@@ -143,7 +144,7 @@ int img_history_json(struct img_store *s, const char *name, char **ret, struct s
 		uint64_t size = 0;
 
 		if (!is_empty_layer && layer_index < sw_strv_len(diff_ids))
-			rc = img_store_layer_info(s, diff_ids[layer_index++], NULL, &size, err);
+			rc = img_store_get_layer_info(s, diff_ids[layer_index++], NULL, &size, err);
 		json_array_insert_new(history, 0,
 				      json_pack("{s:s, s:s, s:I, s:s}", "CreatedBy",
 						created_by != NULL ? created_by : "", "Created",

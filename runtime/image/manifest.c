@@ -1,7 +1,7 @@
 /*
  * Parses and validates an image's JSON documents (index, manifest and configuration), and chooses
- * the manifest for a platform. The documents refer to blobs and to each other through
- * "descriptors".
+ * the manifest for a platform. A "descriptor" is a reference to a blob or to another document: it
+ * gives the media type, digest and size.
  */
 #include "runtime/image/manifest.h"
 
@@ -14,7 +14,7 @@
 #include <sys/utsname.h>
 
 struct parse_ctx {
-	const char *err_prefix; /* begins each error message, such as "image manifest: layers[3]" */
+	const char *err_prefix; /* for example, "image manifest: layers[3]" */
 	struct sw_error *err;
 };
 
@@ -182,7 +182,7 @@ void img_config_fini(struct img_config *config)
 	*config = (struct img_config){0};
 }
 
-/* Checks for the form "type/subtype" of RFC 6838, in which each part has 1 to 127 characters. */
+/* A media type has the form "type/subtype", and each part has 1 to 127 characters (RFC 6838). */
 static bool is_valid_media_type(const char *s)
 {
 	for (int part = 0; part < 2; part++) {
@@ -292,7 +292,7 @@ static int parse_descriptor_fields(const struct parse_ctx *c, const json_t *obje
 	if (platform != NULL && !json_is_null(platform) &&
 	    parse_platform(c, platform, &d->platform) < 0)
 		return SW_EINVAL;
-	/* If both annotations are present, the second one wins. */
+	/* If both annotations below are present, the second one wins. */
 	if (get_str(c, annotations, "org.opencontainers.image.ref.name", &d->ref_name) < 0 ||
 	    get_str(c, annotations, "io.containerd.image.name", &d->ref_name) < 0)
 		return SW_EINVAL;
@@ -594,7 +594,7 @@ const struct img_descriptor *img_index_choose_manifest(const struct img_index *i
 			best = &index->manifests[i];
 		}
 	}
-	/* Accept a single manifest without a platform, which is common in OCI archives. */
+	/* OCI archives often have just one manifest, which names no platform. Accept it. */
 	if (best == NULL && index->n_manifests == 1 && index->manifests[0].platform.os == NULL)
 		best = &index->manifests[0];
 	return best;

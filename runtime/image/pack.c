@@ -318,8 +318,8 @@ static int pack_children(struct packer *packer, int fd)
 		if (S_ISSOCK(st.st_mode))
 			continue;
 		if (parent_len > 0)
-			sw_buf_addc(&packer->path, '/');
-		if (!sw_buf_adds(&packer->path, *name))
+			sw_buf_add_char(&packer->path, '/');
+		if (!sw_buf_add_str(&packer->path, *name))
 			rc = sw_fail(packer->err, SW_ETOOBIG, "a path is longer than %d bytes",
 				     PATH_MAX_BYTES);
 		else
@@ -369,7 +369,7 @@ int img_pack(const char *dir, int64_t max_mtime, const char *split_path, img_sin
 	if (rc == 0 && packer.split != NULL)
 		rc = img_split_end(take_ptr(&packer.split), err);
 	img_split_abort(packer.split);
-	if (max_mtime != IMG_KEEP_TIMES)
+	if (max_mtime != IMG_KEEP_TIMESTAMPS)
 		set_mtime(fd, ".", max_mtime);
 	sw_sha256_end(packer.hash, digest);
 	it = omap_begin(&packer.hard_links);

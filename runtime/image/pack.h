@@ -14,7 +14,7 @@ struct img_pack_result {
 	uint64_t n_entries; /* 0 if the folder is empty */
 };
 
-#define IMG_KEEP_TIMES INT64_MAX /* pass as img_pack's `max_mtime` to disable clamping */
+#define IMG_KEEP_TIMESTAMPS INT64_MAX /* pass as img_pack's `max_mtime` to disable clamping */
 
 /**
  * Packs `dir` into an archive, and passes the archive to `sink`, which may be NULL. This call

@@ -236,8 +236,9 @@ static char *find_other_repository(const struct img_image *image, const struct i
 static int push_blobs_and_manifest(struct push *p, const struct img_ref *ref, char **ret_digest)
 {
 	size_t n = sw_strv_len(p->image->config.diff_ids);
-	int rc = img_store_get_documents(p->store, p->image->id, &p->config, &p->config_len,
-					 &p->manifest, &p->manifest_len, p->err);
+	int rc = img_store_get_config_and_manifest(p->store, p->image->id, &p->config,
+						   &p->config_len, &p->manifest, &p->manifest_len,
+						   p->err);
 
 	if (rc == 0 && p->manifest != NULL)
 		rc = img_manifest_parse(p->manifest, p->manifest_len, &p->pulled_manifest, p->err);

@@ -19,8 +19,8 @@ int64_t img_retry_next_delay_ms(struct img_retry *r, uint64_t now_ms, int64_t re
 	uint64_t remaining_ms = r->deadline_ms > now_ms ? r->deadline_ms - now_ms : 0, delay_ms;
 
 	if (retry_after_s > 0) {
-		r->delay_too_long = (uint64_t)retry_after_s > remaining_ms / 1000;
-		return r->delay_too_long ? -1 : retry_after_s * 1000;
+		r->retry_after_too_long = (uint64_t)retry_after_s > remaining_ms / 1000;
+		return r->retry_after_too_long ? -1 : retry_after_s * 1000;
 	}
 	if (++r->failures >= IMG_RETRY_ATTEMPTS_MAX)
 		return -1;
@@ -28,11 +28,11 @@ int64_t img_retry_next_delay_ms(struct img_retry *r, uint64_t now_ms, int64_t re
 	return delay_ms <= remaining_ms ? (int64_t)delay_ms : -1;
 }
 
-bool img_is_retryable_error(long status, int error_code)
+bool img_is_retryable_error(long http_status, int error_code)
 {
-	if (status == 0)
+	if (http_status == 0)
 		return sw_code_is_retryable(error_code);
-	return status == 408 || status == 429 || status >= 500;
+	return http_status == 408 || http_status == 429 || http_status >= 500;
 }
 
 void img_sleep(uint64_t ms, const atomic_bool *cancel)

@@ -16,9 +16,9 @@ enum { IMG_RETRY_TIMEOUT_MS = 120000, IMG_RETRY_ATTEMPTS_MAX = 5 };
 
 struct img_retry { /* initialized by img_retry_begin */
 	struct sw_backoff backoff;
-	unsigned failures;    /* failed attempts without a Retry-After */
-	uint64_t deadline_ms; /* on the same clock as the `now_ms` arguments */
-	bool delay_too_long;  /* the Retry-After delay would end after the deadline */
+	unsigned failures;         /* failed attempts without a Retry-After */
+	uint64_t deadline_ms;      /* on the same clock as the `now_ms` arguments */
+	bool retry_after_too_long; /* the Retry-After delay would end after the deadline */
 };
 
 /**
@@ -33,9 +33,9 @@ void img_retry_begin(struct img_retry *r, uint64_t now_ms);
 int64_t img_retry_next_delay_ms(struct img_retry *r, uint64_t now_ms, int64_t retry_after_s,
 				struct sw_rand *rand);
 /**
- * Whether another attempt can help. `status` is the HTTP status, or 0 if there was no response; in
- * that case the answer depends on `error_code`.
+ * Whether another attempt can help. `http_status` is 0 if there was no response; in that case the
+ * answer depends on `error_code`.
  */
-bool img_is_retryable_error(long status, int error_code);
+bool img_is_retryable_error(long http_status, int error_code);
 /** Sleeps for `ms` milliseconds, or until *cancel is set. `cancel` may be NULL. */
 void img_sleep(uint64_t ms, const atomic_bool *cancel);

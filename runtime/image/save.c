@@ -61,7 +61,7 @@ static int put_layer(struct save *save, const char *diff_id, uint64_t *ret_size)
 {
 	sw_autofree char *path = blob_path(diff_id);
 	struct img_tar_entry e = {.path = path, .type = TYPE_FILE, .mode = 0644};
-	int rc = img_store_layer_info(save->store, diff_id, NULL, &e.size, save->err);
+	int rc = img_store_get_layer_info(save->store, diff_id, NULL, &e.size, save->err);
 
 	*ret_size = e.size;
 	if (rc < 0 || sw_strmap_has(&save->written_blobs, diff_id))
@@ -173,8 +173,9 @@ static int save_image(struct save *save, const char *ref)
 	if (rc == 0)
 		keep_requested_name(image, ref);
 	if (rc == 0)
-		rc = img_store_get_documents(save->store, image->id, &config, &config_len,
-					     &original_manifest, &original_manifest_len, save->err);
+		rc = img_store_get_config_and_manifest(save->store, image->id, &config, &config_len,
+						       &original_manifest, &original_manifest_len,
+						       save->err);
 	for (char **diff_id = rc == 0 ? image->config.diff_ids : NULL;
 	     rc == 0 && diff_id != NULL && *diff_id != NULL; diff_id++) {
 		sw_autofree char *path = blob_path(*diff_id);
@@ -254,10 +255,11 @@ int img_save_rootfs(struct img_store *s, const char *id, img_sink sink, void *ct
 		return rc;
 	n_layers = sw_strv_len(image->layer_dirs);
 	if (n_layers == 1) {
-		rc = img_pack(image->layer_dirs[0], IMG_KEEP_TIMES, NULL, sink, ctx, &ignored, err);
+		rc = img_pack(image->layer_dirs[0], IMG_KEEP_TIMESTAMPS, NULL, sink, ctx, &ignored,
+			      err);
 	} else {
 		rc = img_store_create_tmp_dir(s, &mount_point, err);
-		sw_buf_adds(&options, "lowerdir=");
+		sw_buf_add_str(&options, "lowerdir=");
 		for (size_t k = n_layers; k-- > 0;)
 			sw_buf_addf(&options, "%s%s", image->layer_dirs[k], k > 0 ? ":" : "");
 		if (rc == 0 && options.overflow)
@@ -267,7 +269,8 @@ int img_save_rootfs(struct img_store *s, const char *id, img_sink sink, void *ct
 		    mount("overlay", mount_point, "overlay", MS_RDONLY, sw_buf_str(&options)) < 0)
 			rc = sw_fail_sys(err, errno, "mount the image's layers");
 		else if (rc == 0)
-			rc = img_pack(mount_point, IMG_KEEP_TIMES, NULL, sink, ctx, &ignored, err);
+			rc = img_pack(mount_point, IMG_KEEP_TIMESTAMPS, NULL, sink, ctx, &ignored,
+				      err);
 		if (mount_point != NULL) {
 			umount2(mount_point, MNT_DETACH);
 			img_store_remove_tmp_dir(mount_point);

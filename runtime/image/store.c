@@ -545,7 +545,7 @@ int img_store_create_tmp_dir(struct img_store *s, char **ret_dir, struct sw_erro
 	uint64_t suffix;
 	sw_autofree char *dir = NULL;
 
-	sw_rand_secret(&suffix, sizeof suffix);
+	sw_rand_secure_bytes(&suffix, sizeof suffix);
 	dir = sw_asprintf("%s/tmp/%016llx", s->dir, (unsigned long long)suffix);
 	if (mkdir(dir, 0755) < 0)
 		return sw_fail_sys(err, errno, "create %s", dir);
@@ -614,8 +614,8 @@ int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tm
 	return rc == SW_EEXIST ? 0 : rc;
 }
 
-int img_store_layer_info(struct img_store *s, const char *diff_id, char **ret_dir,
-			 uint64_t *ret_size, struct sw_error *err)
+int img_store_get_layer_info(struct img_store *s, const char *diff_id, char **ret_dir,
+			     uint64_t *ret_size, struct sw_error *err)
 {
 	sw_autofree char *dir_name = NULL;
 	uint64_t size;
@@ -715,9 +715,9 @@ int img_store_add_image(struct img_store *s, const void *config, size_t config_l
 	return rc;
 }
 
-int img_store_get_documents(struct img_store *s, const char *id, char **ret_config,
-			    size_t *ret_config_len, char **ret_manifest, size_t *ret_manifest_len,
-			    struct sw_error *err)
+int img_store_get_config_and_manifest(struct img_store *s, const char *id, char **ret_config,
+				      size_t *ret_config_len, char **ret_manifest,
+				      size_t *ret_manifest_len, struct sw_error *err)
 {
 	int rc;
 
@@ -754,8 +754,8 @@ int img_store_add_step(struct img_store *s, const char *key, const char *diff_id
 	return rc;
 }
 
-int img_store_prune_steps(struct img_store *s, int64_t before_ms, uint64_t keep_bytes,
-			  size_t *ret_n, struct sw_error *err)
+int img_store_prune_cached_steps(struct img_store *s, int64_t before_ms, uint64_t keep_bytes,
+				 size_t *ret_n, struct sw_error *err)
 {
 	struct sw_strmap already_unused = {0};
 	char **trash = NULL;

@@ -128,8 +128,8 @@ int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tm
  * Returns the layer's folder, ready for an overlay mount, and the size of its archive. Either
  * output may be NULL. Call img_store_hold_layer first. The caller frees *ret_dir.
  */
-int img_store_layer_info(struct img_store *s, const char *diff_id, char **ret_dir,
-			 uint64_t *ret_size, struct sw_error *err) SW_MUST_CHECK;
+int img_store_get_layer_info(struct img_store *s, const char *diff_id, char **ret_dir,
+			     uint64_t *ret_size, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Streams the layer as its original uncompressed archive, and verifies it against `diff_id`. If
  * this returns 0, the sink received the right bytes.
@@ -149,9 +149,9 @@ int img_store_add_image(struct img_store *s, const void *config, size_t config_l
  * Returns the image's configuration and manifest, which the caller frees. *ret_manifest is NULL if
  * the image has no manifest.
  */
-int img_store_get_documents(struct img_store *s, const char *id, char **ret_config,
-			    size_t *ret_config_len, char **ret_manifest, size_t *ret_manifest_len,
-			    struct sw_error *err) SW_MUST_CHECK;
+int img_store_get_config_and_manifest(struct img_store *s, const char *id, char **ret_config,
+				      size_t *ret_config_len, char **ret_manifest,
+				      size_t *ret_manifest_len, struct sw_error *err) SW_MUST_CHECK;
 
 /* ---- the build cache: maps the cache key of a Dockerfile step to its layer ---- */
 
@@ -170,5 +170,5 @@ int img_store_add_step(struct img_store *s, const char *key, const char *diff_id
  * steps until the remaining steps' layers take up at most `keep_bytes`. *ret_n is the number of
  * evicted steps.
  */
-int img_store_prune_steps(struct img_store *s, int64_t before_ms, uint64_t keep_bytes,
-			  size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
+int img_store_prune_cached_steps(struct img_store *s, int64_t before_ms, uint64_t keep_bytes,
+				 size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;

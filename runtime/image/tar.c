@@ -55,7 +55,7 @@ static void add_pax_record(struct sw_buf *pax, const char *key, const void *valu
 		len++;
 	sw_buf_addf(pax, "%zu %s=", len, key);
 	sw_buf_add(pax, value, n);
-	sw_buf_addc(pax, '\n');
+	sw_buf_add_char(pax, '\n');
 }
 
 static void add_pax_number(struct sw_buf *pax, const char *key, uint64_t value)

@@ -145,7 +145,7 @@ static int start_child(struct img_unpack *u, const char *dir, enum tar_mode mode
 		       struct sw_error *err)
 {
 	sw_autoclose int dir_fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
-	sw_autofree char *program = sw_sibling_path(TAR_PROGRAM);
+	sw_autofree char *program = sw_path_beside_executable(TAR_PROGRAM);
 	char mode_text[4], max_bytes_text[24], max_entries_text[24];
 	char *argv[] = {program,        (char *)"unpack", mode_text,
 			max_bytes_text, max_entries_text, NULL};

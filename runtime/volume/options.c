@@ -37,9 +37,7 @@ static const struct mount_flag {
 	{"strictatime", MS_STRICTATIME, 0},
 };
 
-/*
- * The arguments for mount(2). Options that are not flags are passed to the file system in `data`.
- */
+/* The arguments for mount(2). `data` holds the mount options that are not in mount_flags. */
 struct mount_args {
 	const char *type, *device;
 	unsigned long flags;
@@ -112,7 +110,7 @@ static int resolve_host(const char *host, size_t host_len, struct sw_buf *out, s
 	(void)getnameinfo(found->ai_addr, found->ai_addrlen, address, sizeof address, NULL, 0,
 			  NI_NUMERICHOST);
 	freeaddrinfo(found);
-	sw_buf_adds(out, address);
+	sw_buf_add_str(out, address);
 	return 0;
 }
 
@@ -122,26 +120,26 @@ static int parse_mount_options(struct mount_args *args, const char *mount_option
 	bool is_cifs = sw_streq(args->type, "cifs") || sw_streq(args->type, "smb3"),
 	     has_server = false;
 	bool is_nfs = sw_streq(args->type, "nfs") || sw_streq(args->type, "nfs4");
-	char **options = sw_strv_split(mount_options, ',');
+	char **parts = sw_strv_split(mount_options, ',');
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && options != NULL && options[i] != NULL; i++) {
-		const char *server = sw_skip_prefix(options[i], "addr=");
+	for (size_t i = 0; rc == 0 && parts != NULL && parts[i] != NULL; i++) {
+		const char *server = sw_skip_prefix(parts[i], "addr=");
 
-		if (*options[i] == 0 || apply_flag(args, options[i]))
+		if (*parts[i] == 0 || apply_flag(args, parts[i]))
 			continue;
-		sw_buf_adds(&args->data, args->data.len > 0 ? "," : "");
-		has_server |= server != NULL || sw_skip_prefix(options[i], "ip=") != NULL;
+		sw_buf_add_str(&args->data, args->data.len > 0 ? "," : "");
+		has_server |= server != NULL || sw_skip_prefix(parts[i], "ip=") != NULL;
 		if (server != NULL && (is_nfs || is_cifs)) {
-			sw_buf_adds(&args->data, "addr=");
+			sw_buf_add_str(&args->data, "addr=");
 			rc = resolve_host(server, strlen(server), &args->data, err);
 		} else {
-			sw_buf_adds(&args->data, options[i]);
+			sw_buf_add_str(&args->data, parts[i]);
 		}
 	}
-	sw_strv_free(options);
+	sw_strv_free(parts);
 	if (rc == 0 && is_cifs && !has_server && sw_skip_prefix(args->device, "//") != NULL) {
-		sw_buf_adds(&args->data, args->data.len > 0 ? ",ip=" : "ip=");
+		sw_buf_add_str(&args->data, args->data.len > 0 ? ",ip=" : "ip=");
 		rc = resolve_host(args->device + 2, strcspn(args->device + 2, "/"), &args->data,
 				  err);
 	}

@@ -63,7 +63,7 @@ static void finish_removals(const char *dir)
 		closedir(d);
 }
 
-int vol_open(const char *dir, struct vol_store **ret, struct sw_error *err)
+int vol_store_open(const char *dir, struct vol_store **ret, struct sw_error *err)
 {
 	struct vol_store *s;
 	int rc = sw_mkdir_p(dir, 0700, err);
@@ -79,7 +79,7 @@ int vol_open(const char *dir, struct vol_store **ret, struct sw_error *err)
 	return 0;
 }
 
-void vol_close(struct vol_store *s)
+void vol_store_close(struct vol_store *s)
 {
 	if (s == NULL)
 		return;

@@ -1,6 +1,6 @@
 /**
  * Manages this node's volumes. A volume's files are in the folder `dir`/NAME/_data, where `dir` is
- * the folder passed to vol_open. The functions may block, and are thread-safe.
+ * the folder passed to vol_store_open. The functions may block, and are thread-safe.
  */
 #pragma once
 
@@ -10,8 +10,8 @@
 
 struct vol_store;
 
-int vol_open(const char *dir, struct vol_store **ret, struct sw_error *err) SW_MUST_CHECK;
-void vol_close(struct vol_store *s);
+int vol_store_open(const char *dir, struct vol_store **ret, struct sw_error *err) SW_MUST_CHECK;
+void vol_store_close(struct vol_store *s);
 
 /** Whether the name matches [a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}. */
 bool vol_name_is_valid(const char *name);

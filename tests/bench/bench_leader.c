@@ -1,7 +1,7 @@
 /*
- * Measures placements per second and memory per task in a simulated cluster. The time includes
- * running the leader's passes (rounds of decisions) and applying their transactions, but not Raft
- * or the disk.
+ * Measures how fast the leader places tasks in a simulated cluster, and how much memory each task
+ * uses. The benchmark times the leader's passes (rounds of decisions), including the transactions
+ * that they produce. It does not use Raft or the disk.
  *
  *	bench_leader [NODES [TASKS [SERVICES]]]
  */
@@ -53,14 +53,14 @@ static void create_cluster(struct bench *b, uint64_t n_nodes)
 	cluster_set_defaults(c);
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
 	for (uint64_t id = 1; id <= n_nodes; id++) {
-		Pb__Node *n = sw_new(Pb__Node);
+		Pb__Node *node = sw_new(Pb__Node);
 
-		pb__node__init(n);
-		n->id = id;
-		n->state = PB__NODE_STATE__NODE_READY;
-		n->spec = sw_new(Pb__NodeSpec);
-		pb__node_spec__init(n->spec);
-		store_tx_create(tx, PB__KIND__KIND_NODE, n);
+		pb__node__init(node);
+		node->id = id;
+		node->state = PB__NODE_STATE__NODE_READY;
+		node->spec = sw_new(Pb__NodeSpec);
+		pb__node_spec__init(node->spec);
+		store_tx_create(tx, PB__KIND__KIND_NODE, node);
 	}
 	commit(b, tx, NULL);
 }
@@ -102,7 +102,7 @@ int main(int argc, char **argv)
 
 	b.leader = leader_new(b.store, /* seed */ 1);
 	create_cluster(&b, n_nodes);
-	leader_begin(b.leader, 0);
+	leader_begin_term(b.leader, 0);
 	for (uint64_t i = 1; i <= n_services; i++)
 		add_service(&b, i, n_tasks / n_services);
 	heap_before = heap_bytes();
@@ -115,16 +115,16 @@ int main(int argc, char **argv)
 		n_passes++;
 	}
 	elapsed_us = sw_mono_us() - start_us;
-	printf("%llu nodes, %zu tasks of %llu services: %.2f s in %llu passes, %.0f placements/s; "
+	printf("%llu nodes, %zu tasks in %llu services: %.2f s in %llu passes, %.0f placements/s; "
 	       "%.2f s spent in store_apply; %.0f bytes per task\n",
 	       (unsigned long long)n_nodes, store_count(b.store, PB__KIND__KIND_TASK),
 	       (unsigned long long)n_services, (double)elapsed_us / 1e6,
 	       (unsigned long long)n_passes, (double)n_tasks * 1e6 / (double)elapsed_us,
 	       (double)apply_us / 1e6, (double)(heap_bytes() - heap_before) / (double)n_tasks);
 	/* Simulate an election: end the leader's term, and begin a new one. */
-	leader_end(b.leader);
+	leader_end_term(b.leader);
 	start_us = sw_mono_us();
-	leader_begin(b.leader, 1);
+	leader_begin_term(b.leader, 1);
 	tx = leader_compute_pass(b.leader, /* wall_ms */ 2000, /* mono_ms */ 1);
 	printf("a new leader finishes its first pass %.1f ms after its election\n",
 	       (double)(sw_mono_us() - start_us) / 1e3);

@@ -83,14 +83,14 @@ static void try_service(const json_t *body)
 	sw_automsg Pb__ServiceSpec *reparsed = NULL, *updated = NULL;
 	struct sw_error err;
 
-	if (docker_read_service(body, NULL, &view, &s->spec, &err) != 0)
+	if (docker_parse_service(body, NULL, &view, &s->spec, &err) != 0)
 		return;
 	sw_autojson json_t *rendered = docker_service_json(s, &view), *original = sample_body();
 
-	if (docker_read_service(json_at_path(rendered, "Spec"), s->spec, &view, &reparsed, &err) ==
+	if (docker_parse_service(json_at_path(rendered, "Spec"), s->spec, &view, &reparsed, &err) ==
 	    0)
 		SW_ASSERT(msg_equal(&reparsed->base, &s->spec->base));
-	(void)!docker_read_service(original, s->spec, &view, &updated, &err);
+	(void)!docker_parse_service(original, s->spec, &view, &updated, &err);
 }
 
 static void try_other_objects(json_t *body, const char *name)
@@ -101,10 +101,10 @@ static void try_other_objects(json_t *body, const char *name)
 	sw_autojson json_t *warnings = json_array();
 	struct sw_error err;
 
-	(void)!docker_read_spec(body, network, &err);
-	(void)!docker_read_spec(body, secret, &err);
-	(void)!docker_read_container(body, &(struct docker_create_context){name, NULL, 1, warnings},
-				     &container, &err);
+	(void)!docker_parse_spec(body, network, &err);
+	(void)!docker_parse_spec(body, secret, &err);
+	(void)!docker_parse_container(
+		body, &(struct docker_create_context){name, NULL, 1, warnings}, &container, &err);
 	docker_redact(body);
 }
 

@@ -9,21 +9,21 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
-	struct bld_file file = {0};
+	struct bld_dockerfile file = {0};
 	struct bld_program program = {0};
 	struct bld_warnings warnings = {0};
 	struct bld_pos pos = {0};
 	struct sw_error err;
-	int rc = bld_file_parse((const char *)p, n, &file, &pos, &err);
+	int rc = bld_dockerfile_parse((const char *)p, n, &file, &pos, &err);
 
 	if (rc == 0)
-		rc = bld_program_from_file(&file, &program, &pos, &err);
+		rc = bld_program_from_dockerfile(&file, &program, &pos, &err);
 	if (rc == 0)
-		bld_run_checks(&file, &program, &warnings);
+		bld_check_dockerfile(&file, &program, &warnings);
 	if (rc < 0)
 		free(bld_format_diagnostic("Dockerfile", (const char *)p, n, pos, err.msg));
 	bld_warnings_fini(&warnings);
 	bld_program_fini(&program);
-	bld_file_fini(&file);
+	bld_dockerfile_fini(&file);
 	return 0;
 }

@@ -30,9 +30,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 
 	if (n < 2)
 		return 0;
-	sw_buf_adds(&unsent, prefixes[data[0] % SW_COUNT(prefixes)]);
+	sw_buf_add_str(&unsent, prefixes[data[0] % SW_COUNT(prefixes)]);
 	sw_buf_add(&unsent, data + 2, n - 2);
-	sw_buf_adds(&unsent, " HTTP/1.1\r\n\r\n");
+	sw_buf_add_str(&unsent, " HTTP/1.1\r\n\r\n");
 	parser = http_parser_new(HEAD_MAX_BYTES);
 	while (result == HTTP_PARSED_HEAD || (result == HTTP_PARSED_INCOMPLETE && unsent.len > 0)) {
 		const struct http_head *head = http_parser_head(parser);

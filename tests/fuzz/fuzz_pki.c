@@ -18,17 +18,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 	sw_autofree char *text = sw_strndup((const char *)p, n);
 	struct sw_error err;
 	char *out = NULL, digest[51], secret[26];
-	struct pki_cert_info subject;
+	struct pki_cert_info info;
 
 	if (ca_cert == NULL && pki_new_root("fuzz", &ca_cert, &ca_key, &err) != 0)
 		abort();
-	if (pki_sign(ca_cert, ca_key, text, "n", PKI_OU_WORKER, "o", /* lifetime in ms */ 60000,
-		     &out, &err) == 0)
+	if (pki_sign(ca_cert, ca_key, text, /* common name */ "n", PKI_OU_WORKER,
+		     /* organization */ "o", /* lifetime in ms */ 60000, &out, &err) == 0)
 		free(out);
 	if (keyfile_decode("secret", p, n, &out, NULL, &err) == 0)
 		free(out);
 	(void)!pki_token_parse(text, digest, secret, &err);
-	(void)!pki_cert_info_from_pem(text, &subject, &err);
+	(void)!pki_cert_info_from_pem(text, &info, &err);
 	(void)!pki_check_cert(text, NULL, ca_cert, &err);
 	return 0;
 }

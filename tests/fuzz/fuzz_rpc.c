@@ -54,11 +54,11 @@ static void handle_bidi(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	rpc_stream_set_ops(s, &ops, arg);
 }
 
-#define METHOD_ROW(name, call_kind, fn)                                                            \
-	{                                                                                          \
-		.path = (name), .in = &pb__issue_request__descriptor,                              \
-		.out = &pb__issue_reply__descriptor, .kind = (call_kind), .roles = RPC_ROLE_LOCAL, \
-		.handle = (fn),                                                                    \
+#define METHOD_ROW(name, call_kind, fn)                                          \
+	{                                                                        \
+		.path = (name), .request_type = &pb__issue_request__descriptor,  \
+		.reply_type = &pb__issue_reply__descriptor, .kind = (call_kind), \
+		.roles = RPC_ROLE_LOCAL, .handle = (fn),                         \
 	}
 
 static const struct rpc_method methods[] = {

@@ -4,9 +4,9 @@
  * each entry's type, name, link target and size, and can overwrite bytes anywhere in the entry's
  * header. Checksums are computed here, since the fuzzer would never guess them.
  *
- * Every archive is used to write a "split file", which records how to rebuild the archive from its
+ * A "split file" is written for every archive. It records how to rebuild the archive from its
  * unpacked files. One archive in sixteen is also unpacked and rebuilt, and the result must equal
- * the original. (Unpacking needs root, and is too slow to do every time, as it starts a process.)
+ * the original. Unpacking needs root. It also starts a process, so it is too slow to do every time.
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -78,7 +78,7 @@ static void set_checksum(uint8_t *header)
 /* Writes an entry's header and content, and returns the number of bytes that they occupy. */
 static size_t add_entry(struct input *in, uint8_t *header)
 {
-	static const char types[] = "0012345567gxLKSA0V"; /* tar types; common ones repeat */
+	static const char types[] = "0012345567gxLKSA0V"; /* common types appear more than once */
 	uint8_t flags = next_byte(in);
 	size_t size;
 
@@ -117,8 +117,8 @@ static int hash_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 	return 0;
 }
 
-/* Rebuilds the archive from the files in `dir`. Its digest must match the original's, `diff_id`. */
-static void check_rebuild(const char *dir, const char *split_path, const char *diff_id)
+/* Rebuilds the archive from the files in `dir`, and checks that its digest is unchanged. */
+static void check_rebuild(const char *dir, const char *split_path, const char *original_digest)
 {
 	struct sw_sha256 *h = sw_sha256_new();
 	uint8_t sum[SW_SHA256_SIZE];
@@ -129,7 +129,7 @@ static void check_rebuild(const char *dir, const char *split_path, const char *d
 	sw_sha256_end(h, sum);
 	for (size_t i = 0; i < sizeof sum; i++)
 		snprintf(hex + 2 * i, 3, "%02x", sum[i]);
-	if (rc == 0 && !sw_streq(hex, diff_id + strlen("sha256:")))
+	if (rc == 0 && !sw_streq(hex, original_digest + strlen("sha256:")))
 		abort();
 	if (rc != 0 && rc != SW_EUNSUPP)
 		abort();

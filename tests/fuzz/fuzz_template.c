@@ -10,7 +10,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 
-static const ProtobufCBinaryData *stub_file_data(void *arg, const Pb__FileRef *ref, bool secret)
+static const ProtobufCBinaryData *stub_get_content(void *arg, const Pb__FileRef *ref, bool secret)
 {
 	(void)arg;
 	(void)ref;
@@ -23,16 +23,16 @@ static void try_as_config_content(const uint8_t *p, size_t n)
 	static const Pb__ContainerSpec container = {
 		.base = PROTOBUF_C_MESSAGE_INIT(&pb__container_spec__descriptor),
 	};
-	const struct expand_values values = {
+	const struct template_inputs values = {
 		.service_name = "web", .node_hostname = "n1", .os = "linux", .arch = "x86_64"};
-	const struct expand_sources sources = {&container, stub_file_data, NULL};
+	const struct expand_sources sources = {&container, stub_get_content, NULL};
 	const ProtobufCBinaryData in = {n, (uint8_t *)p};
 	json_t *data = template_data_new(&values);
 	struct sw_error err;
 	char *expanded;
 	size_t expanded_len;
 
-	(void)!expand_check_content(&in, &err);
+	(void)!check_content_templates(&in, &err);
 	if (expand_content(&in, &sources, data, &expanded, &expanded_len, &err) == 0)
 		free(expanded);
 	json_decref(data);

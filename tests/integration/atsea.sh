@@ -1,6 +1,6 @@
 #!/bin/bash
 # Deploys the unmodified docker-stack.yml of AtSea, Docker's sample shop, on 1 manager and 2 workers.
-# The images in atsea/ replace the original ones, and are built with `swarmctl image build` on one node.
+# The test does not pull the original images. It builds stand-ins from atsea/ on one node, with `swarmctl image build`.
 set -uo pipefail
 LAB=${LAB:-atsea}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -38,7 +38,7 @@ copy_pg_programs() {
 make_context() { # FOLDER: makes a build context from a copy of atsea/FOLDER and a base root file system
 	cp -r "$integration_dir/atsea/$1" "$work_dir/$1"
 	mkdir -p "$work_dir/$1/rootfs"
-	make_base_root "$work_dir/$1/rootfs"
+	make_base_rootfs "$work_dir/$1/rootfs"
 }
 pack_rootfs() {
 	tar -C "$work_dir/$1/rootfs" -cf "$work_dir/$1/rootfs.tar" .
@@ -48,7 +48,7 @@ make_all_contexts() {
 	local root
 	make_context proxy
 	root=$work_dir/proxy/rootfs
-	make_nginx_root "$root"
+	make_nginx_rootfs "$root"
 	echo 'nginx:x:101:101:nginx:/var/www:/bin/false' >>"$root/etc/passwd"
 	echo 'nginx:x:101:' >>"$root/etc/group"
 	cp "$shop_dir/reverse_proxy/nginx.conf" "$work_dir/proxy/"
@@ -90,15 +90,16 @@ check "PostgreSQL's packages are unpacked" unpack_postgresql
 start_lab 3 1
 make_all_contexts >"$work_dir/out" 2>&1 ||
 	{ cat "$work_dir/out"; record_failure "the build contexts could not be created"; exit 1; }
-image_org=dockersamples
-check "the proxy's image is built" build_image $image_org/atseasampleshopapp_reverse_proxy proxy
-check "the database image is built" build_image $image_org/atsea_db database
-check "the application image is built" build_image $image_org/atsea_app appserver
-check "the payment gateway image is built" build_image $image_org/atseasampleshopapp_payment_gateway gateway
-check "the visualizer image is built" build_image $image_org/visualizer:stable visualizer
+image_namespace=dockersamples
+check "the proxy's image is built" build_image $image_namespace/atseasampleshopapp_reverse_proxy proxy
+check "the database image is built" build_image $image_namespace/atsea_db database
+check "the application image is built" build_image $image_namespace/atsea_app appserver
+check "the payment gateway image is built" \
+	build_image $image_namespace/atseasampleshopapp_payment_gateway gateway
+check "the visualizer image is built" build_image $image_namespace/visualizer:stable visualizer
 mkdir "$work_dir/broken"
-printf 'FROM %s/atsea_app\nCMD ["false"]\n' $image_org >"$work_dir/broken/Dockerfile"
-check "a broken application image is built" build_image $image_org/atsea_app:broken broken
+printf 'FROM %s/atsea_app\nCMD ["false"]\n' $image_namespace >"$work_dir/broken/Dockerfile"
+check "a broken application image is built" build_image $image_namespace/atsea_app:broken broken
 
 echo "== secrets"
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=atseashop.com -days 2 -keyout "$work_dir/key" -out "$work_dir/cert" 2>/dev/null
@@ -144,7 +145,7 @@ check "it runs on the labelled worker" output_is n2 nodes_of_service atsea_payme
 token_digest=$(sha256sum <"$work_dir/token" | cut -c 1-16)
 check "the gateway has its secret, and the application can reach it" \
 	within 20 output_matches "token $token_digest" fetch_page n1 '?pay'
-fetch_gateway_from_n3() { # the gateway is on n2, so this request crosses between nodes
+fetch_gateway_from_n3() { # the gateway is on n2, so this request goes from one node to another
 	on_node n3 nsenter --net="$(task_netns n3 atsea_appserver)" curl -s -m 3 "http://$gateway_ip:8080/"
 }
 gateway_ip=$(on_node n2 nsenter --net="$(task_netns n2 atsea_payment_gateway)" ip -o -4 addr show dev eth0 |
@@ -155,14 +156,15 @@ within 5 test -s "$work_dir/pcap"
 check "the gateway is reachable from the application's task on n3" \
 	within 10 output_matches "token $token_digest" fetch_gateway_from_n3
 check "both application tasks answer through the proxy" output_is 2 count_answering_tasks n1
-check "a capture shows the traffic on the unencrypted network" within 5 grep -qa "served by" "$work_dir/pcap"
+check "a packet capture shows the traffic on the unencrypted network" within 5 grep -qa "served by" "$work_dir/pcap"
 check "the capture shows no plaintext from the payment network" not grep -qa "$token_digest" "$work_dir/pcap"
 check "no node stores the token on disk in plaintext" not grep -rqsF -f "$work_dir/token" "/var/lib/swarm-lab/$LAB"
 
 echo "== a broken application"
 image_before=$(image_of atsea_appserver)
 check "an update to the broken image is rolled back" \
-	output_matches "rolled back|rollback" ctl n1 service update --image $image_org/atsea_app:broken atsea_appserver
+	output_matches "rolled back|rollback" \
+	ctl n1 service update --image $image_namespace/atsea_app:broken atsea_appserver
 check "the previous image is back" within 60 output_is "$image_before" image_of atsea_appserver
 check "the shop keeps working" lists_products n1
 check "two application tasks run" within 60 has_running_tasks n1 atsea_appserver 2

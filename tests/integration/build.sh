@@ -33,7 +33,7 @@ has_no_build_leftovers() { # NODE: succeeds if builds left no processes, mounts,
 }
 
 mkdir -p "$work_dir/ctx/src/deep" "$work_dir/root"
-make_base_root "$work_dir/root"
+make_base_rootfs "$work_dir/root"
 tar -C "$work_dir/root" -cf "$work_dir/ctx/rootfs.tar" .
 echo 'int main;' >"$work_dir/ctx/src/main.c"
 echo 'x' >"$work_dir/ctx/src/deep/x"

@@ -87,7 +87,7 @@ n_kills=0
 enough_kills_and_writes() {
 	[ $n_kills -ge $((${CHAOS_SECONDS:-20} / 4)) ] && [ "$(wc -l <"$work_dir/acked")" -ge $n_kills ]
 }
-# On a busy machine, this phase may run longer than planned to reach enough kills and writes.
+# A busy machine may need extra time to complete enough kills and writes.
 needs_more_time() { ! enough_kills_and_writes && [ $SECONDS -lt $((end + $(scaled_time_limit 10))) ]; }
 while [ $SECONDS -lt $end ] || needs_more_time; do
 	victim=

@@ -1,6 +1,7 @@
 #!/bin/bash
-# Deploys a typical `docker compose` project. It has a .env file, container names, bind mounts of folders that don't
-# exist yet, two YAML documents in one file, a service that runs once, several image tags, an include and a profile.
+# Deploys a typical `docker compose` project. The project uses `include`, `profiles`, `container_name` and a .env file.
+# It also has two YAML documents in one file, bind mounts of folders that don't exist yet, a service that runs once,
+# and an image with several tags.
 set -uo pipefail
 LAB=${LAB:-tcompose}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -40,7 +41,7 @@ printf 'FROM busybox\nCMD echo %s >>/data/runs\n' one >Dockerfile.migrate
 echo 'TAG=latest # the newest' >.env
 printf 'QUOTED="two words"\nexport MORE=$QUOTED\n' >app.env
 deploy() { ctl n1 stack deploy --build app; }
-migrate_log() { cat data/runs; } # each run of the migrate job appends a line to this file
+print_job_runs() { cat data/runs; } # each run of the migrate job appends a line to this file
 check "stack deploy finds compose.yaml without -c" \
 	sh -c "'$lab_script' ctl n1 stack deploy --build app >output 2>&1 || { cat output; false; }"
 check "an unset variable is reported" grep 'compose.yaml:.*"NOBODY_SET_THIS" variable is not set' output
@@ -48,14 +49,14 @@ check "a warning points out that each node has its own copy of a bind mount's so
 	grep 'compose.yaml:7:15: services.db.volumes\[0\]: this is a different folder on each node' output
 check "the web service runs" within 10 has_running_tasks n1 app_web 1
 for name in app-migrate:latest app/once:1 app/once:2; do
-	check "the image exists as $name" output_matches "^$name\$" ctl n1 image ls --format '{{.Repository}}:{{.Tag}}'
+	check "the image $name was built" output_matches "^$name\$" ctl n1 image ls --format '{{.Repository}}:{{.Tag}}'
 done
-check "the migrate job, on which the web service depends, has run once" output_is one migrate_log
+check "the migrate job, on which the web service depends, has run once" output_is one print_job_runs
 check "the same file is deployed again" deploy
-check "the job does not run again" output_is one migrate_log
+check "the job does not run again" output_is one print_job_runs
 printf 'FROM busybox\nCMD echo %s >>/data/runs\n' two >Dockerfile.migrate
 check "a changed job is deployed" deploy
-check "the job runs again" output_is "$(printf 'one\ntwo')" migrate_log
+check "the job runs again" output_is "$(printf 'one\ntwo')" print_job_runs
 check "the variables from env_file are set" \
 	output_is "two words two words" ctl n1 exec app_db sh -c 'echo $QUOTED $MORE'
 check "the bind mount's missing source folder was created" test -d "$work_dir/app/data"

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Pulls, loads, builds and pushes images on n2, which has only 96 MiB of disk space for them. Checks the error messages
-# and the garbage collection.
+# Pulls, loads, builds and pushes images on n2, whose image store has only 96 MiB of disk space. Checks the error
+# messages and the garbage collection.
 set -uo pipefail
 LAB=${LAB:-tdisk}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -27,7 +27,7 @@ build_random_image() { # NAME MIB: builds an image on n1 with that much random d
 }
 
 mkdir -p "$work_dir/small"
-make_base_root "$work_dir/root"
+make_base_rootfs "$work_dir/root"
 tar -C "$work_dir/root" -cf "$work_dir/small/rootfs.tar" .
 printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/bin\nCMD ["sleep", "100000"]\n' >"$work_dir/small/Dockerfile"
 
@@ -35,7 +35,7 @@ start_lab 2 1
 check "a small image is built" build n1 -q -t small "$work_dir/small"
 build_random_image big 110
 ctl n1 image tag big:1 "$registry/disk/big:1" && ctl n1 image push "$registry/disk/big:1" >/dev/null
-check "the large image is copied within the registry, to a name that no node knows" \
+check "the large image is copied to a second name that exists only in the registry" \
 	nsenter --net="/run/netns/swl-$LAB-reg" skopeo copy -q --src-tls-verify=false \
 	--dest-tls-verify=false "docker://$registry/disk/big:1" "docker://$registry/other/big:1"
 ctl n1 service create -q -d --name steady --constraint node.hostname==n2 small >/dev/null
@@ -45,7 +45,7 @@ echo "== operations that need more space than is free"
 check "a pull from another node fails" fails_for_lack_of_space ctl n2 image pull big:1
 check "a pull from a registry fails" fails_for_lack_of_space ctl n2 image pull "$registry/other/big:1"
 ctl n1 image save big:1 >"$work_dir/big.tar"
-check "a load fails" fails_for_lack_of_space sh -c "'$lab_script' ctl n2 image load <'$work_dir/big.tar'"
+check "loading an archive fails" fails_for_lack_of_space sh -c "'$lab_script' ctl n2 image load <'$work_dir/big.tar'"
 check "a build with a large context fails" fails_for_lack_of_space build n2 "$work_dir/big"
 check "the lack of space is reported before the context is uploaded" \
 	output_matches 'not enough disk space on the builder: .* 110 MiB, .* are free.*dockerignore' \
@@ -93,7 +93,7 @@ ctl n2 image prune -a --build-cache >/dev/null
 rm -rf "$image_dir"/pool/* # the files kept from earlier build contexts
 for i in one two three four; do build_random_image $i 19; done
 ctl n1 service create -q -d --name kept --constraint node.hostname==n1 one:1 >/dev/null
-# A service refers to both its current and its previous image, which protects them from garbage collection.
+# Garbage collection keeps a service's current image and its previous one.
 check "a service is updated from one:1 to two:1" ctl n1 service update -d --image two:1 kept
 check "a build creates a cache folder" build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x\n'
 check "the cache folder is kept" find_cached_file
@@ -101,7 +101,7 @@ check "n2 builds an image that no other node has" \
 	build_inline n2 'FROM small\nRUN head -c 3000000 /dev/urandom > /noise\n' -t own:1
 for i in one two three; do check "there is room for image $i:1" ctl n2 image pull $i:1; done
 for i in one two three; do check "image $i:1 is present" has_image $i:1; done
-check "another pull uses more space" ctl n2 image pull four:1
+check "a fourth image is pulled, which crosses the watermark" ctl n2 image pull four:1
 check "three:1, the oldest unreferenced image, is removed" within 20 lacks_image three:1
 check "the cache folder is removed too" within 5 cached_file_is_gone
 for i in one two four small own; do

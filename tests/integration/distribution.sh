@@ -20,7 +20,7 @@ remove_image() { ctl "$1" image rm "$2" >/dev/null 2>&1; ctl "$1" image prune -a
 lacks_image() { ! ctl "$1" image ls --format '{{.Repository}}' | grep -q "$2"; }
 
 mkdir -p "$work_dir/ctx" "$work_dir/root"
-make_base_root "$work_dir/root"
+make_base_rootfs "$work_dir/root"
 dd if=/dev/urandom of="$work_dir/root/noise" bs=1M count=24 2>/dev/null
 tar -C "$work_dir/root" -cf "$work_dir/ctx/rootfs.tar" .
 printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/bin\nCOPY <<E /etc/made\nhere\nE\nCMD ["sleep","100000"]\n' >"$work_dir/ctx/Dockerfile"

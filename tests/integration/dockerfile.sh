@@ -44,7 +44,7 @@ expect_refused() { # TITLE PATTERN ARGS...: expects the Dockerfile on stdin to b
 
 ctx=$work_dir/ctx
 mkdir -p "$ctx/src/deep" "$ctx/node_modules/x" "$work_dir/other" "$work_dir/web" "$work_dir/base"
-make_base_root "$work_dir/root"
+make_base_rootfs "$work_dir/root"
 tar -C "$work_dir/root" -cf "$work_dir/base/rootfs.tar" .
 printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/bin\n' >"$work_dir/base/Dockerfile"
 echo one >"$ctx/src/1.txt"
@@ -66,7 +66,7 @@ background_pids+=($!)
 url=http://192.168.77.250:8000
 
 echo "== RUN --mount"
-build_produces "bind: the context can be read and stays out of the image" out=one d/1.txt! -- "$ctx" <<'D'
+build_produces "bind: the context is readable, but is not copied into the image" out=one d/1.txt! -- "$ctx" <<'D'
 FROM base
 RUN --mount=type=bind,source=src,target=/d cat /d/1.txt > /out; ! touch /d/1.txt
 D
@@ -119,11 +119,10 @@ build_produces "cache: one ID can be mounted at two paths" out=x -- "$ctx" <<'D'
 FROM base
 RUN --mount=type=cache,id=twice,sharing=locked,target=/c --mount=type=cache,id=twice,target=/d touch /c/x && ls /d > /out
 D
-# While hold_cache (below) holds a cache, the cache contains a marker file named "in". This function prints that file's
-# path, and fails if there is no such file.
+# Prints the path of the marker file, named "in", that hold_cache creates in a cache. Fails if there is no such file.
 find_marker_file() { ls /var/lib/swarm-lab/"$LAB"/n1/images/cache/*/in; }
-# hold_cache SHARING: starts a build that holds a cache in this sharing mode until a file named "go" appears there. The
-# build fails if that takes more than 300 s. Sets $holder_pid to the build command's pid.
+# hold_cache SHARING: starts a build that mounts a cache in the given sharing mode. The build holds the cache until a
+# file named "go" appears in it, and fails if that takes more than 300 s. Sets $holder_pid to the build command's pid.
 hold_cache() {
 	ctl n1 image build --no-cache --progress plain -f - "$work_dir/other" >"$work_dir/hold.log" 2>&1 <<D &
 FROM base
@@ -357,7 +356,7 @@ build_produces "200,000 different files are accepted" out=accepted -- "$run_dir/
 FROM base
 RUN echo accepted > /out
 D
-check "the agent kept its session throughout" output_is "$lost_sessions_before" count_lost_sessions
+check "the agent kept its session during the build" output_is "$lost_sessions_before" count_lost_sessions
 rm -r "$run_dir/many"
 mkdir -p "$work_dir/odd"
 mkfifo "$work_dir/odd/fifo"
@@ -393,25 +392,25 @@ FROM base
 COPY sparse /s
 D
 rm "$work_dir/odd/sparse"
-make_nested() { # FOLDER NAME N: creates N nested folders with that name
+make_nested_folders() { # FOLDER NAME N: creates N nested folders with that name
 	mkdir -p "$1"
 	python3 -c 'import os, sys
 os.chdir(sys.argv[1])
 for _ in range(int(sys.argv[3])): os.mkdir(sys.argv[2]); os.chdir(sys.argv[2])' "$@"
 }
-make_nested "$work_dir/long" "$(printf 'x%.0s' {1..200})" 25
+make_nested_folders "$work_dir/long" "$(printf 'x%.0s' {1..200})" 25
 expect_refused "paths longer than the kernel allows are refused" \
 	'the path is [0-9]+ bytes long, but the limit is 4095.*dockerignore' "$work_dir/long" <<'D'
 FROM base
 COPY . /x
 D
-make_nested "$work_dir/deep" d 600
+make_nested_folders "$work_dir/deep" d 600
 expect_refused "folders nested 600 deep are refused" 'nested too deeply' "$work_dir/deep" <<'D'
 FROM base
 COPY . /x
 D
 rm -r "$work_dir/deep" "$work_dir/long"
-make_nested "$work_dir/deep" d 450
+make_nested_folders "$work_dir/deep" d 450
 build_produces "folders nested 450 deep are accepted" out=450 -- "$work_dir/deep" <<'D'
 FROM base
 COPY . /x

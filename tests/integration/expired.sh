@@ -8,7 +8,7 @@ ldd "${SWARM_BIN:-$repo_dir/build/release/bin}/swarm-agentd" 2>/dev/null | grep 
 	{ echo "skipped: libfaketime can't be preloaded into a build with sanitizers"; exit 77; }
 
 future_env="LD_PRELOAD=$(echo /usr/lib/*/faketime/libfaketimeMT.so.1) FAKETIME=+100d FAKETIME_DONT_FAKE_MONOTONIC=1"
-days_left() { # NODE: prints how many days the node's certificate will have left 100 days from now
+days_left() { # NODE: prints the days until the node's certificate expires, according to the faked clock
 	local end
 	end=$(date -d "$(openssl x509 -noout -enddate -in "/var/lib/swarm-lab/$LAB/$1/identity/cert.pem" | cut -d= -f2)" +%s)
 	echo $(((end - $(date +%s)) / 86400 - 100))

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Tests hosts whose firewalls drop traffic by default, as set up by ufw, dockerd or an administrator. Published ports
+# Tests hosts where ufw, dockerd or an administrator has set the firewall to drop traffic by default. Published ports
 # and egress must still work, so the agent adds a rule ("our" rule) to the firewall's forward chain. Other programs'
 # rules and containers must be untouched. All of our rules must be gone once the node has left the cluster.
 set -uo pipefail
@@ -7,8 +7,8 @@ LAB=${LAB:-firewall}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 outside_ip=192.168.77.254 # the address of a host outside the cluster
 
-run_outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
-ask_from_outside() { run_outside python3 "$integration_dir/echo.py" ask "$@"; } # tcp|udp HOST PORT
+run_outside_cluster() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
+query_from_outside() { run_outside_cluster python3 "$integration_dir/echo.py" ask "$@"; } # tcp|udp HOST PORT
 start_echo_server() { # NODE SERVICE NAME PORT: starts echo.py in the network of the service's task
 	on_node "$1" nsenter --net="$(task_netns "$1" "$2")" python3 "$integration_dir/echo.py" serve "$3" \
 		"$4" >/dev/null 2>&1 &
@@ -68,17 +68,17 @@ unpack_firewalls() {
 	cp -r "$work_dir/root/lib/." "$work_dir/root/usr/lib/" && rm -r "$work_dir/root/lib"
 	cp "$work_dir"/root/usr/share/ufw/{iptables/*.rules,ufw.conf,*.init} "$work_dir/root/etc/ufw/"
 }
-# Mounts the unpacked files over /etc and /usr in a private mount namespace, which in_overlay enters.
-mount_overlay() { # NODE
+# Mounts the unpacked files over /etc and /usr in a private mount namespace, which in_firewall_ns enters.
+mount_firewall_files() { # NODE
 	on_node "$1" unshare --mount sh -c "
 		mount -t tmpfs upper '$work_dir/upper' && mkdir '$work_dir/upper/etc' '$work_dir/upper/usr' '$work_dir/upper/w1' '$work_dir/upper/w2' &&
 		mount -t overlay -o 'lowerdir=$work_dir/root/etc:/etc,upperdir=$work_dir/upper/etc,workdir=$work_dir/upper/w1' etc /etc &&
 		mount -t overlay -o 'lowerdir=$work_dir/root/usr:/usr,upperdir=$work_dir/upper/usr,workdir=$work_dir/upper/w2' usr /usr &&
 		mount -t tmpfs run /run && mkdir /run/dbus && echo \$\$ >'$work_dir/overlay.pid' && exec sleep infinity" &
 	background_pids+=($!)
-	within 10 test -s "$work_dir/overlay.pid" && overlay_pid=$(cat "$work_dir/overlay.pid")
+	within 10 test -s "$work_dir/overlay.pid" && firewall_ns_pid=$(cat "$work_dir/overlay.pid")
 }
-in_overlay() { nsenter --target "$overlay_pid" --mount --net --uts -- "$@"; }
+in_firewall_ns() { nsenter --target "$firewall_ns_pid" --mount --net --uts -- "$@"; }
 # documented_commands PREFIX: prints the commands in firewall.md that begin with PREFIX, adapted to the lab's subnet
 # and port. Fails if there are none.
 documented_commands() {
@@ -90,7 +90,7 @@ run_documented_commands() { # PREFIX
 	while read -r line; do
 		n=$((n + 1))
 		# shellcheck disable=SC2086
-		in_overlay $line || return 1
+		in_firewall_ns $line || return 1
 	done < <(documented_commands "$1")
 	[ $n -gt 0 ]
 }
@@ -113,7 +113,7 @@ YML
 check "a stack with published ports is deployed" ctl n1 stack deploy -c "$work_dir/stack.yml" t
 start_echo_server n2 t_web web 9000
 for n in n1 n2 n3; do start_echo_server $n t_all $n 9000; done
-# A server for the egress checks. It is not started through run_outside, which would set $! to a subshell's pid.
+# A server for the egress checks. With run_outside_cluster, $! would be a subshell's pid, so use nsenter directly.
 nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/echo.py" serve outside 7000 >/dev/null 2>&1 &
 background_pids+=($!)
 
@@ -122,9 +122,9 @@ egress_works() { # NODE
 		"$integration_dir/echo.py" ask tcp $outside_ip 7000
 }
 traffic_passes() { # NODE: tries the ingress-mode port over TCP and UDP, the host-mode port, and egress
-	output_matches "^web $outside_ip " ask_from_outside tcp "192.168.77.${1#n}" 9000 &&
-		output_matches "^web $outside_ip " ask_from_outside udp "192.168.77.${1#n}" 9000 &&
-		output_matches "^$1 $outside_ip " ask_from_outside tcp "192.168.77.${1#n}" 9100 && egress_works "$1"
+	output_matches "^web $outside_ip " query_from_outside tcp "192.168.77.${1#n}" 9000 &&
+		output_matches "^web $outside_ip " query_from_outside udp "192.168.77.${1#n}" 9000 &&
+		output_matches "^$1 $outside_ip " query_from_outside tcp "192.168.77.${1#n}" 9100 && egress_works "$1"
 }
 echo "== published ports and egress"
 for n in n1 n2 n3; do check "$n lets the traffic pass" within 5 traffic_passes $n; done
@@ -133,7 +133,7 @@ echo "== the firewall is reloaded"
 check "n1: FORWARD is flushed, which removes our rule" on_node n1 iptables-nft -F FORWARD
 check "traffic passes again" within 5 traffic_passes n1
 add_docker_rules iptables-nft n1 >/dev/null 2>&1
-check "n2: the firewall's table is deleted, to be created again" on_node n2 nft delete table inet filter
+check "n2: the firewall's table is deleted, which removes our rule" on_node n2 nft delete table inet filter
 add_nft_rules n2
 check "traffic passes again" within 5 traffic_passes n2
 if [ -n "$uses_iptables_legacy" ]; then
@@ -154,12 +154,12 @@ check "egress is blocked" within 5 not egress_works n1
 check "the administrator allows egress again" \
 	on_node n1 iptables-nft -D FORWARD -d $outside_ip/32 -p tcp --dport 7000 -j REJECT
 check "egress works again" within 5 egress_works n1
-ask_docker_container() {
+query_docker_container() {
 	on_node n1 nsenter --net="$(task_netns n1 t_all)" python3 "$integration_dir/echo.py" ask tcp 172.17.0.2 7000
 }
 check "the host reaches Docker's container" \
 	output_matches ^docker on_node n1 python3 "$integration_dir/echo.py" ask tcp 172.17.0.2 7000
-check "our containers can't reach that container's unpublished port" not ask_docker_container
+check "our containers can't reach that container's unpublished port" not query_docker_container
 check "Docker's container reaches our published port on the same host" \
 	output_matches '^web 192.168.77.1 ' in_docker_container python3 "$integration_dir/echo.py" ask tcp 192.168.77.1 9000
 check "Docker's container reaches our published port on another host" \
@@ -168,20 +168,20 @@ check "Docker's container reaches our published port on another host" \
 echo "== ufw and firewalld"
 on_node n2 nft delete table inet filter
 our_interface=$(on_node n2 ip -o link | sed -n 's/^[0-9]*: \([a-z0-9]*up\)@.*/\1/p')
-port_is_reachable() { output_matches "^web $outside_ip " ask_from_outside tcp 192.168.77.2 9000; }
-n2_is_reachable() { node_is n2 ready && output_matches "^web $outside_ip " ask_from_outside tcp 192.168.77.1 9000; }
-if unpack_firewalls && mount_overlay n2; then
+port_is_reachable() { output_matches "^web $outside_ip " query_from_outside tcp 192.168.77.2 9000; }
+n2_is_reachable() { node_is n2 ready && output_matches "^web $outside_ip " query_from_outside tcp 192.168.77.1 9000; }
+if unpack_firewalls && mount_firewall_files n2; then
 	check "the documented ufw rules are applied" run_documented_commands 'ufw allow'
-	check "ufw is enabled" in_overlay ufw --force enable
-	check "ufw denies routed traffic" output_matches 'deny \(routed\)' in_overlay ufw status verbose
+	check "ufw is enabled" in_firewall_ns ufw --force enable
+	check "ufw denies routed traffic" output_matches 'deny \(routed\)' in_firewall_ns ufw status verbose
 	check "n2 lets our traffic pass" within 5 traffic_passes n2
 	check "the other nodes reach n2" within 5 n2_is_reachable
-	check "ufw is reloaded" in_overlay ufw reload
+	check "ufw is reloaded" in_firewall_ns ufw reload
 	check "traffic still passes" within 5 traffic_passes n2
 	check "the documented ufw command closes a port" run_documented_commands 'ufw route deny'
 	check "the port no longer answers" within 5 not port_is_reachable
-	check "ufw is disabled" in_overlay ufw disable
-	check "our rule is gone too" within 5 not output_matches 'swarm-' on_node n2 iptables-nft -S
+	check "ufw is disabled" in_firewall_ns ufw disable
+	check "our rule is removed" within 5 not output_matches 'swarm-' on_node n2 iptables-nft -S
 
 	cat >"$work_dir/dbus.conf" <<-'XML'
 		<!DOCTYPE busconfig PUBLIC "-//freedesktop//DTD D-Bus Bus Configuration 1.0//EN"
@@ -199,21 +199,21 @@ if unpack_firewalls && mount_overlay n2; then
 			</policy>
 		</busconfig>
 	XML
-	in_overlay dbus-daemon --config-file="$work_dir/dbus.conf" --nofork >"$work_dir/dbus" 2>&1 &
+	in_firewall_ns dbus-daemon --config-file="$work_dir/dbus.conf" --nofork >"$work_dir/dbus" 2>&1 &
 	background_pids+=($!)
-	within 10 in_overlay test -S /run/dbus/system_bus_socket
-	in_overlay /usr/sbin/firewalld --nofork >"$work_dir/firewalld" 2>&1 &
+	within 10 in_firewall_ns test -S /run/dbus/system_bus_socket
+	in_firewall_ns /usr/sbin/firewalld --nofork >"$work_dir/firewalld" 2>&1 &
 	background_pids+=($!)
-	check "firewalld starts" within 20 in_overlay firewall-cmd --state
+	check "firewalld starts" within 20 in_firewall_ns firewall-cmd --state
 	check "the documented firewalld rules are applied" run_documented_commands 'firewall-cmd'
 	check "n2 lets our traffic pass" within 5 traffic_passes n2
 	check "the other nodes reach n2" within 5 n2_is_reachable
 	check "our rule is in firewalld's table" within 5 output_matches 'swarm-' on_node n2 nft list table inet firewalld
 	check "our interface is added to the trusted zone" \
-		in_overlay firewall-cmd --zone=trusted --add-interface="$our_interface"
+		in_firewall_ns firewall-cmd --zone=trusted --add-interface="$our_interface"
 	check "our rule is no longer needed" within 5 not output_matches 'swarm-' on_node n2 nft list table inet firewalld
 	check "traffic still passes" within 5 traffic_passes n2
-	check "firewalld stops" in_overlay sh -c 'kill $(cat /run/firewalld.pid)'
+	check "firewalld stops" in_firewall_ns sh -c 'kill $(cat /run/firewalld.pid)'
 	check "firewalld's rules are gone" within 10 not on_node n2 nft list table inet firewalld
 else
 	echo "     (skipped: the ufw and firewalld packages can't be fetched: $(tail -n 1 "$work_dir/apt"))"
@@ -231,7 +231,7 @@ NFT
 check "three nftables rules are documented" test "$(documented_commands 'ip saddr' | wc -l)" = 3
 # If the rules blocked n3's heartbeats, the node would be marked as down after 4 s.
 check "n3 stays ready with these rules" throughout 5 node_is n3 ready
-check "swarmctl net check passes between all nodes" ctl n1 net check
+check "swarmctl net check finds no problems" ctl n1 net check
 
 echo "== cleanup"
 our_rules() { # NODE: prints our rules on the node

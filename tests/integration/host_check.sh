@@ -15,8 +15,8 @@ time.sleep(1000)" >"$work_dir/bound$3" &
 	background_pids+=($!)
 	within 60 test -s "$work_dir/bound$3"
 }
-# host_check_says ITEM RESULT PATTERN: succeeds if n2's host check, run with $check_options, prints a matching line
-host_check_says() { output_matches "^$1 +$2 +.*$3" ctl n2 host check "${check_options[@]}"; }
+# host_check_says ITEM RESULT PATTERN: runs the host check on n2 with $host_check_args, and expects a matching line
+host_check_says() { output_matches "^$1 +$2 +.*$3" ctl n2 host check "${host_check_args[@]}"; }
 fails_with() { # PATTERN COMMAND...: expects the command to fail with matching output
 	local pattern=$1 out
 	shift
@@ -25,7 +25,7 @@ fails_with() { # PATTERN COMMAND...: expects the command to fail with matching o
 }
 
 start_lab 3 3 --empty
-check_options=()
+host_check_args=()
 check "a clean host passes the check" ctl n2 host check
 check "the output lists every item" output_is "address clock disk encryption firewall kernel managers pools ports " \
 	bash -c "'$lab_script' ctl n2 host check --format '{{.Item}}' | sort -u | tr '\n' ' '"
@@ -37,10 +37,10 @@ echo "== ports"
 check "a program occupies port 2377" occupy_port n2 tcp 2377
 check "the check warns that the fallback port will be used" \
 	host_check_says ports warning '2377/tcp is in use by python3.*2387'
-check_options=(--listen-addr 0.0.0.0:2377)
+host_check_args=(--listen-addr 0.0.0.0:2377)
 check "a port in use is an error if it was requested explicitly" \
-	fails_with '2377/tcp is in use by python3' ctl n2 host check "${check_options[@]}"
-check_options=()
+	fails_with '2377/tcp is in use by python3' ctl n2 host check "${host_check_args[@]}"
+host_check_args=()
 check "a program occupies port 4789" occupy_port n2 udp 4789
 check "the port conflict is an error" fails_with '4789/udp is in use by python3' ctl n2 host check
 check "the conflict makes join fail too" \
@@ -60,11 +60,11 @@ check "a route that drops large packets causes a warning" \
 on_node n2 nft delete table ip drop_large
 # An address with a limited lifetime looks as if it came from DHCP.
 on_node n2 ip addr add 192.168.78.2/24 dev eth0 valid_lft 3600 preferred_lft 3600
-check_options=(--advertise-addr 192.168.78.2)
+host_check_args=(--advertise-addr 192.168.78.2)
 check "a DHCP address causes a warning" host_check_says address warning '--advertise-addr eth0'
 on_node n2 ip addr del 192.168.78.2/24 dev eth0
 check "a missing interface is an error" fails_with 'eth7 is neither' ctl n2 host check --advertise-addr eth7
-check_options=()
+host_check_args=()
 on_node n2 sh -c "echo nameserver 10.200.0.1 >'$work_dir/resolv' && mount --bind '$work_dir/resolv' /etc/resolv.conf"
 check "a name server within the address pool causes a warning" \
 	host_check_says pools warning 'name server 10.200.0.1 is within the address pool 10.0.0.0/8'
@@ -80,7 +80,7 @@ check "an nftables table owned by another program causes a warning" within 10 ou
 	'firewall +warning .*table inet own can.t be changed .*accept traffic forwarded' ctl n1 host check
 check "net check reports that table too" output_matches 'n1 +table inet own can.t be changed' ctl n1 net check
 on_node n2 iptables -P FORWARD DROP
-check "a firewall with a DROP policy is accepted" host_check_says firewall ok 'ip filter FORWARD'
+check "a firewall with a DROP policy passes the check" host_check_says firewall ok 'ip filter FORWARD'
 "$lab_script" kill n3 agent
 SWARM_AGENT_ENV="LD_PRELOAD=$(echo /usr/lib/*/faketime/libfaketimeMT.so.1) FAKETIME=-2h FAKETIME_DONT_FAKE_MONOTONIC=1" "$lab_script" start n3
 check "a clock two hours behind is an error" \

@@ -16,7 +16,7 @@ image_store=/var/lib/swarm-lab/$LAB/n2/images
 n2_run=$run_dir/n2/run
 
 mkdir -p "$work_dir/ctx/src" "$work_dir/root"
-make_base_root "$work_dir/root"
+make_base_rootfs "$work_dir/root"
 for i in 1 2 3 4 5 6 7 8; do head -c 4000000 /dev/urandom >"$work_dir/ctx/src/$i"; done
 head -c 24000000 /dev/urandom >"$work_dir/root/noise"
 tar -C "$work_dir/root" -cf "$work_dir/ctx/rootfs.tar" .

@@ -52,7 +52,7 @@ check_pull_and_run() { # DESCRIPTION IMAGE
 }
 
 "$repo_dir/deploy/install-deps" build run lab peer || { echo "skipped: the other tools can't be installed"; exit 77; }
-make_base_root "$work_dir/root"
+make_base_rootfs "$work_dir/root"
 echo gone >"$work_dir/root/etc/gone"
 mkdir -p "$work_dir/root/etc/emptied" "$work_dir/root/data"
 touch "$work_dir/root/etc/emptied/a" "$work_dir/root/etc/emptied/b"

@@ -13,7 +13,7 @@ deploy() { # NAME [STACK]: deploys the stack file on standard input
 }
 in_task() { ctl n1 exec "k_$1.1" sh -c "$2"; } # SERVICE SHELL-COMMAND; the service is in the stack "k"
 task_output_matches() { output_matches "$3" in_task "$1" "$2"; } # SERVICE SHELL-COMMAND PATTERN
-run_outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...: runs the command outside the cluster
+run_outside_cluster() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...
 # is_refused PATTERN: succeeds if the stack file on stdin is refused. PATTERN matches "LINE:COLUMN: MESSAGE".
 is_refused() {
 	local pattern=$1
@@ -21,7 +21,7 @@ is_refused() {
 	output_matches "r\.yml:$pattern" ctl n1 stack deploy -c "$work_dir/r.yml" r && not output_matches . ctl n1 stack ls --format '{{.Name}}' --filter name=r
 }
 start_lab 2 1
-mkdir -p "$work_dir/shared/later" "$work_dir/both/ours"
+mkdir -p "$work_dir/shared/node-mount" "$work_dir/both/task-mount"
 for f in shared both; do
 	on_node n1 mount --bind "$work_dir/$f" "$work_dir/$f"
 	on_node n1 mount --make-shared "$work_dir/$f"
@@ -68,29 +68,29 @@ check "domainname is applied" task_output_matches box 'cat /proc/sys/kernel/doma
 check "the domain name is in the hosts file" task_output_matches box 'cat /etc/hosts' '[.0-9]+.box\.example\.test box$'
 check "host-gateway resolves to the node's address" \
 	task_output_matches box 'cat /etc/hosts' '^192\.168\.77\.1.host\.docker\.internal$'
-check "host-gateway answers" in_task box 'ping -c 1 -W 2 host.docker.internal'
+check "host-gateway answers a ping" in_task box 'ping -c 1 -W 2 host.docker.internal'
 check "extra_hosts accepts NAME=ADDRESS" task_output_matches box 'cat /etc/hosts' '^192\.0\.2\.1.there$'
 check "dns_opt is applied" task_output_matches box 'cat /etc/resolv.conf' '^options .*timeout:3 use-vc'
 check "systempaths=unconfined is applied" task_output_matches box 'grep -c " /proc/[^ ]* " /proc/mounts' '^0$'
 check "other containers keep their masked paths" task_output_matches web 'grep -c " /proc/[^ ]* " /proc/mounts' '^[1-9]'
 check "create_host_path creates the folder" test -d "$work_dir/made/here"
 check "the node mounts a tmpfs under the source of the rslave mount" \
-	on_node n1 mount -t tmpfs -o size=77k tmpfs "$work_dir/shared/later"
-check "the running task sees the new mount" task_output_matches box 'df -k /slave/later' '^tmpfs +80 '
-check "the task mounts a tmpfs under its rshared mount" in_task box 'mount -t tmpfs -o size=77k tmpfs /both/ours'
-check "the node sees the task's mount" output_matches '^tmpfs +80 ' on_node n1 df -k "$work_dir/both/ours"
+	on_node n1 mount -t tmpfs -o size=77k tmpfs "$work_dir/shared/node-mount"
+check "the running task sees the new mount" task_output_matches box 'df -k /slave/node-mount' '^tmpfs +80 '
+check "the task mounts a tmpfs under its rshared mount" in_task box 'mount -t tmpfs -o size=77k tmpfs /both/task-mount'
+check "the node sees the task's mount" output_matches '^tmpfs +80 ' on_node n1 df -k "$work_dir/both/task-mount"
 check "with the default propagation, a task does not see the new mount" \
-	not task_output_matches web 'df -k /private/later' '^tmpfs +80 '
+	not task_output_matches web 'df -k /private/node-mount' '^tmpfs +80 '
 check "a tmpfs has the requested size and mode" task_output_matches box 'grep " /t " /proc/mounts' 'size=2048k,mode=750'
 for p in 0 1 2; do
 	check "port 800$p, which is part of a range, answers" \
-		within 10 output_matches "port 8$p" run_outside curl -s -m 3 http://192.168.77.2:800$p/
+		within 10 output_matches "port 8$p" run_outside_cluster curl -s -m 3 http://192.168.77.2:800$p/
 done
 for p in 0 1; do
 	check "host-mode port 801$p of a dnsrr service answers" \
-		within 10 output_matches "host 8$p" run_outside curl -s -m 3 http://192.168.77.2:801$p/
+		within 10 output_matches "host 8$p" run_outside_cluster curl -s -m 3 http://192.168.77.2:801$p/
 done
-check "the port is closed on the other node" not run_outside curl -s -m 3 http://192.168.77.1:8010/
+check "the port is closed on the other node" not run_outside_cluster curl -s -m 3 http://192.168.77.1:8010/
 ctl n1 service scale -d k_riscv=1 >/dev/null
 check "swarmctl explain says that no node matches the platform" \
 	within 10 output_matches 'unsupported platform' ctl n1 explain k_riscv
@@ -205,7 +205,7 @@ check "a one-off task can't join a network that is for services only" \
 	ctl n1 run --network a_closed busybox true
 status=0
 ctl n1 run -e WORD=seven busybox sh -c '[ "$WORD" = seven ] && exit 7' >/dev/null 2>&1 || status=$?
-check "swarmctl run passes on the task's exit status" output_is 7 echo $status
+check "swarmctl run returns the task's exit status" output_is 7 echo $status
 check "a named task starts in the background" ctl n1 run -d --name tool --network a_open busybox sleep 100000
 check "the named task runs" within 10 has_running_tasks n1 tool 1
 check "other tasks can resolve the task's name" within 5 ctl n1 exec a_web nslookup tool

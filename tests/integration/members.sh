@@ -1,6 +1,6 @@
 #!/bin/bash
-# Tests changes to the membership of the managers' Raft group. A manager's Raft ID can differ from the one that the
-# group has on record, for example after the manager has lost its state. The cluster must then recover by itself.
+# Tests how managers join and leave the Raft group. The group's record of a manager's Raft ID can become outdated, for
+# example when the manager loses its state. The cluster must then recover by itself.
 # ROUNDS (default: 4) sets how many times the leader is demoted and promoted again.
 set -uo pipefail
 LAB=${LAB:-imembers}
@@ -67,5 +67,5 @@ for n in "${dead_nodes[@]}"; do check "$n is demoted" within 60 ctl "${live_node
 check "both have left the Raft group" within 60 not output_matches unreachable ctl "${live_nodes[0]}" node ls
 "$lab_script" kill "${live_nodes[2]}" all
 check "the remaining three managers tolerate the loss of one more" \
-	within 60 ctl "${live_nodes[0]}" config create after /etc/hostname
+	within 60 ctl "${live_nodes[0]}" config create test-config /etc/hostname
 finish_test

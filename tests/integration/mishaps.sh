@@ -9,7 +9,7 @@ LAB=${LAB:-mishap}
 port_answers_on() { # NODE: succeeds if the published port answers on that node
 	nsenter --net="/run/netns/swl-$LAB" curl -s -m 3 "http://192.168.77.${1#n}:8080/" | grep -q nginx
 }
-count_updated() { # prints how many running tasks of the web service are new, that is, not listed in $work_dir/old
+count_updated_tasks() { # prints how many running tasks of the web service are not listed in $work_dir/old
 	ctl n1 service ps m_web --no-trunc -q --filter desired-state=running | while read -r t; do
 		ctl n1 task inspect "$t" 2>/dev/null | grep -q '"State": "running"' && echo "$t"
 	done | sort | comm -23 - "$work_dir/old" | wc -l
@@ -35,13 +35,13 @@ check "the stack's service answers" within 10 port_answers_on n1
 echo "== a node dies in the middle of an update"
 ctl n1 service ps m_web --no-trunc -q --filter desired-state=running | sort >"$work_dir/old"
 check "the update begins" ctl n1 service update -d -q --env-add N=2 m_web
-check "one task is updated" within 20 prints_at_least 1 count_updated
+check "one task is updated" within 20 prints_at_least 1 count_updated_tasks
 "$lab_script" kill n3 all
 check "the service keeps answering" within 10 port_answers_on n1
 check "the node is marked as down" within 15 node_is n3 down
 check "the update completes" within 60 output_matches "completed" update_state
 check "six tasks run" within 20 has_running_tasks n1 m_web 6
-check "all six are updated" within 10 output_is 6 count_updated
+check "all six are updated" within 10 output_is 6 count_updated_tasks
 check "no task is on the dead node" not output_matches n3 nodes_of_service m_web
 check "the service answers on n1" within 5 port_answers_on n1
 check "the service answers on n2" within 5 port_answers_on n2
@@ -139,13 +139,14 @@ check "the service answers" port_answers_on n2
 ctl n1 stack rm m >/dev/null
 
 echo "== reusing names and ports during removal"
-fetch_port() { nsenter --net="/run/netns/swl-$LAB" curl -sf -m 1 -o /dev/null "http://192.168.77.${1#n}:$2/"; }
-create_slow_to_stop() { # NAME SECONDS OPTION...: the task exits only when it is killed
+probe_port() { nsenter --net="/run/netns/swl-$LAB" curl -sf -m 1 -o /dev/null "http://192.168.77.${1#n}:$2/"; }
+create_lingering_service() { # NAME SECONDS OPTION...: the task exits only when it is killed
 	ctl n1 service create -d --name "$1" --stop-grace-period "$2s" "${@:3}" busybox sh -c 'trap "" TERM; sleep 100000'
 }
 check "a network is created" ctl n1 network create -d overlay backend
-check "a service that is slow to stop is created" create_slow_to_stop slow 1000 --publish 8085:80 --network backend
-check "another service that is slow to stop is created" create_slow_to_stop stuck 1000
+check "a service that is slow to stop is created" \
+	create_lingering_service slow 1000 --publish 8085:80 --network backend
+check "another service that is slow to stop is created" create_lingering_service stuck 1000
 check "the first service runs" within 10 has_running_tasks n1 slow 1
 check "the second service runs too" within 10 has_running_tasks n1 stuck 1
 slow_pid=$(list_containers | awk -v id="$(ctl n1 service ps slow -q --no-trunc)" '$1 == id { print $2 }')
@@ -153,23 +154,23 @@ ctl n1 service rm stuck >/dev/null 2>&1 &
 background_pids+=($!)
 within 5 output_matches "being removed" ctl n1 explain stuck >/dev/null
 # This command waits for the name "stuck", which is never freed. Its result is checked at the end.
-create_slow_to_stop stuck 1 >"$work_dir/stuck" 2>&1 &
-waiting_create_pid=$!
+create_lingering_service stuck 1 >"$work_dir/stuck" 2>&1 &
+blocked_command_pid=$!
 ctl n1 service rm slow >/dev/null 2>&1 &
 background_pids+=($!)
 within 5 output_matches "being removed" ctl n1 explain slow >/dev/null
 check "a new service can take the port of a removed service immediately" \
 	ctl n1 service create -d --name successor --publish 8085:80 nginx
-check "the new service answers on that port" within 4 fetch_port n2 8085
+check "the new service answers on that port" within 4 probe_port n2 8085
 check "the old service is still being removed" output_matches "being removed" ctl n1 explain slow
 kill -9 "$slow_pid"
-check "the old service's name can be reused once its task is gone" create_slow_to_stop slow 1 --network backend
+check "the old service's name can be reused once its task is gone" create_lingering_service slow 1 --network backend
 check "the service that took the port runs" within 20 has_running_tasks n1 successor 1
 check "the service that reuses the name runs" within 10 has_running_tasks n1 slow 1
 ctl n1 service rm slow >/dev/null 2>&1 &
 background_pids+=($!)
 check "a network can be removed once its last service is gone" within 20 ctl n1 network rm backend
-check "creating a service fails if its name is not freed in time" not wait $waiting_create_pid
+check "creating a service fails if its name is not freed in time" not wait $blocked_command_pid
 check "the timeout error names the service" \
 	output_matches "timed out: service stuck is still being removed" cat "$work_dir/stuck"
 finish_test

@@ -11,7 +11,7 @@ live_nodes="n1 n2 n3"
 http_get() { on_node "$1" curl -s -m 30 "${@:3}" "http://127.0.0.1:9323$2"; } # NODE PATH [OPTION...]
 scrape() { for n in $live_nodes; do http_get "$n" /metrics; done; }
 metrics_have_line() { scrape | grep -xF -- "$1"; }
-metrics_show() { within 120 metrics_have_line "$1"; } # LINE: waits until the metrics of a live node contain this line
+wait_for_metric() { within 120 metrics_have_line "$1"; } # LINE: waits until a live node exports this line
 # events_posted_to PATH: prints the events that webhook.py has received at /PATH
 events_posted_to() { jq -r '.events[] | "\(.kind).\(.action) \(.name)"' "$work_dir/$1" | sort -u; }
 # make_secret NODE NAME: creates the secret unless it exists. This must be safe to retry, because on a busy host an
@@ -34,11 +34,11 @@ echo "== metrics"
 check "a service is created with more replicas than can be placed" \
 	ctl n1 service create -d --name web --replicas 4 --replicas-max-per-node 1 busybox sleep 100000
 check "a failing service is created" ctl n1 service create -d --name bad --restart-condition none busybox false
-check "replicas are counted" metrics_show 'swarm_service_replicas{service="web",kind="running"} 3'
-check "blocked tasks are counted" metrics_show 'swarm_tasks_blocked{reason="max_replicas"} 1'
-check "failed tasks are counted" metrics_show 'swarm_manager_tasks_total{state="failed"} 1'
-check "no network is pending" metrics_show 'swarm_networks_pending 0'
-check "the metrics show that there is no backup yet" metrics_show 'swarm_backup_timestamp_seconds 0'
+check "replicas are counted" wait_for_metric 'swarm_service_replicas{service="web",kind="running"} 3'
+check "blocked tasks are counted" wait_for_metric 'swarm_tasks_blocked{reason="max_replicas"} 1'
+check "failed tasks are counted" wait_for_metric 'swarm_manager_tasks_total{state="failed"} 1'
+check "no network is pending" wait_for_metric 'swarm_networks_pending 0'
+check "the metrics show that there is no backup yet" wait_for_metric 'swarm_backup_timestamp_seconds 0'
 echo "a long enough passphrase" >"$work_dir/passphrase"
 check "a backup is made" within 120 ctl n2 cluster backup --passphrase-file "$work_dir/passphrase" "$work_dir/backup"
 check "the backup is reported" within 120 output_matches '^swarm_backup_timestamp_seconds [1-9]' scrape
@@ -57,31 +57,31 @@ check "a webhook URL that is not HTTP is refused" \
 	within 60 output_matches "expected an http" ctl n1 update --webhook-add file:///etc/passwd
 check "a webhook for all events is added" within 120 ctl n1 update --webhook-add $receiver_url/all
 check "a webhook for secrets is added, although its receiver returns errors for now" \
-	within 120 ctl n1 update --webhook-add $receiver_url/late --webhook-only secret.create
+	within 120 ctl n1 update --webhook-add $receiver_url/failing --webhook-only secret.create
 check "a secret is created" within 120 make_secret n1 first
 check "the secret's event is delivered" within 120 output_matches "secret.create first" events_posted_to all
 check "events from before the webhook was added are not delivered" \
 	not output_matches service.create events_posted_to all
 check "the cluster records the last event delivered to each webhook" \
 	within 120 eval "ctl n1 cluster inspect | jq -e '.[0].Webhooks | .[0].DeliveredIndex > .[1].DeliveredIndex'"
-check "the failing webhook is reported" metrics_show 'swarm_webhooks_failing 1'
+check "the failing webhook is reported" wait_for_metric 'swarm_webhooks_failing 1'
 
 echo "== the leader is lost"
 find_leader() { old_leader=$(current_leader) && [ -n "$old_leader" ]; }
 check "there is a leader" within 120 find_leader
 "$lab_script" kill "$old_leader" all
-touch "$work_dir/late" # webhook.py now accepts posts to /late
+touch "$work_dir/failing" # webhook.py now accepts posts to /failing
 live_nodes=${live_nodes/$old_leader/}
-read -r survivor second_victim <<<"$live_nodes"
+read -r survivor next_to_kill <<<"$live_nodes"
 check "the new leader posts the node.down event" within 180 output_matches "node.down $old_leader" events_posted_to all
 check "the new leader posts the event that the failing webhook had missed" \
-	within 120 output_is "secret.create first" events_posted_to late
-check "the metrics show the unreachable manager" metrics_show 'swarm_raft_members{state="unreachable"} 1'
+	within 120 output_is "secret.create first" events_posted_to failing
+check "the metrics show the unreachable manager" wait_for_metric 'swarm_raft_members{state="unreachable"} 1'
 
 echo "== the majority is lost"
-"$lab_script" kill "$second_victim" all
+"$lab_script" kill "$next_to_kill" all
 live_nodes=$survivor
-check "the surviving manager reports that it has no leader" metrics_show 'swarm_raft_has_leader 0'
+check "the surviving manager reports that it has no leader" wait_for_metric 'swarm_raft_has_leader 0'
 check "the surviving manager is unhealthy" \
 	within 120 output_matches "does not know of a leader" http_get "$survivor" /healthz
 check "/healthz answers with status 503" output_is 503 http_get "$survivor" /healthz -o /dev/null -w '%{http_code}'

@@ -62,7 +62,7 @@ check "tasks.server resolves to both tasks" within 5 output_is 2 \
 	in_task n3 shop_client nslookup tasks.server 127.0.0.11 | grep -c 'Address.*10\\.'"
 check "a task's host name resolves" \
 	sh -c "'$lab_script' ctl n1 exec shop_client nslookup \$('$lab_script' ctl n1 exec shop_server.1 hostname | tr -d '\r') 127.0.0.11"
-check "a name qualified by its network resolves" \
+check "a name of the form SERVICE.NETWORK resolves" \
 	output_matches "Address.*10\." ctl n1 exec shop_client nslookup shop_server.shop_net 127.0.0.11
 check "non-root users may listen on port 80" \
 	output_is 0 ctl n1 exec shop_client cat /proc/sys/net/ipv4/ip_unprivileged_port_start
@@ -112,8 +112,8 @@ on_node n3 umount /etc/resolv.conf
 echo "== the agent restarts"
 network_ns=$(find "$run_dir"/n3/run/net -name 'n-*' -o -name 'net-*' 2>/dev/null | head -n 1)
 check "the agent is killed and restarted" sh -c "'$lab_script' kill n3 agent; '$lab_script' start n3"
-check "names resolve" within 10 in_task n3 shop_client nslookup server 127.0.0.11
-check "traffic passes" within 10 in_task n3 shop_client wget -q -O- http://server/
+check "names still resolve" within 10 in_task n3 shop_client nslookup server 127.0.0.11
+check "requests still get through" within 10 in_task n3 shop_client wget -q -O- http://server/
 echo "     ${network_ns:+namespace of the network: ${network_ns##*/}}"
 
 kill $tcpdump_pid
@@ -126,7 +126,7 @@ check "no secret, name or token is visible on the wire" \
 	not grep -qaE 'verysecretword|shop_server|SWMTKN|swarm\.v1' "$work_dir/control.pcap"
 check "the stack is removed" ctl n1 stack rm shop
 echo "== a task with a fixed address moves to its client's node, and away again"
-deploy_fixed_address() { # NODE
+deploy_with_fixed_address() { # NODE
 	cat >"$work_dir/fixed.yml" <<YML
 services:
   web:
@@ -145,9 +145,9 @@ networks:
 YML
 	ctl n1 stack deploy -c "$work_dir/fixed.yml" fixed
 }
-fetch_fixed_address() { on_node n1 nsenter --net="$(task_netns n1 fixed_client)" curl -s -m 3 http://10.77.0.10/; }
+fetch_from_fixed_address() { on_node n1 nsenter --net="$(task_netns n1 fixed_client)" curl -s -m 3 http://10.77.0.10/; }
 for node in n2 n1 n3; do
-	check "a task with a fixed address starts on $node" deploy_fixed_address $node
-	check "the address answers at once" output_is hello fetch_fixed_address
+	check "a task with a fixed address starts on $node" deploy_with_fixed_address $node
+	check "the address answers at once" output_is hello fetch_from_fixed_address
 done
 finish_test

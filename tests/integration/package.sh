@@ -41,7 +41,7 @@ check "the manager's user account exists" output_matches "^swarm:" in_chroot get
 echo "== removal"
 mkdir -p "$root/var/lib/swarm/identity"
 touch "$root/var/lib/swarm/identity/cert.pem"
-check "the package is removed" in_chroot apt-get remove -y swarm-node
+check "the swarm-node package is removed" in_chroot apt-get remove -y swarm-node
 check "the node's identity is kept" test -e "$root/var/lib/swarm/identity/cert.pem"
 check "the packages are purged" in_chroot apt-get purge -y swarm-node swarmctl
 check "none of our files are left" \

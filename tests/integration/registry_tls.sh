@@ -70,7 +70,7 @@ cp "$work_dir/pki/untrusted.crt" "$cert_dir/a.cert"
 cp "$work_dir/pki/untrusted.key" "$cert_dir/a.key"
 check "the agent picks the certificate issued by a CA that the registry accepts" push
 rm "$cert_dir"/client.*
-check "the push fails if the agent has no certificate from that CA" output_matches "certificate" not push
+check "the push fails if the agent has only an untrusted certificate" output_matches "certificate" not push
 mv "$cert_dir/a.cert" "$cert_dir/client.cert"
 mv "$cert_dir/a.key" "$cert_dir/client.key"
 cp "$work_dir/pki/agent.crt" "$cert_dir/z.cert"

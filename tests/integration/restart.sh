@@ -15,7 +15,7 @@ tasks_before=$(list_tasks)
 echo "== the workers' agents are down for longer than the heartbeat timeout"
 "$lab_script" kill n2 agent
 "$lab_script" kill n3 agent
-check "n2 is not marked as down" throughout 8 node_is n2 ready
+check "n2 stays ready for 8 seconds" throughout 8 node_is n2 ready
 check "node inspect says that the agent is not running" \
 	within 5 output_matches "its agent is not running" ctl n1 node inspect n2
 check "the tasks have not moved" output_is "$tasks_before" list_tasks
@@ -25,7 +25,7 @@ check "the tasks are unchanged when the agents are back" output_is "$tasks_befor
 check "every container kept running" output_is 4 count_containers
 check "exec works again" within 10 ctl n1 exec movable true
 
-echo "== the manager keeps running after an agent crash, but restarts after a clean agent restart (an upgrade)"
+echo "== the manager survives an agent crash, but is restarted if the agent restarts cleanly, as in an upgrade"
 manager_pid() { cat "$run_dir/n1/run/manager.pid"; }
 manager_has_restarted() { [ "$(manager_pid)" != "$1" ] && kill -0 "$(manager_pid)"; }
 old_pid=$(manager_pid)
@@ -41,7 +41,7 @@ check "the new agent restarts the manager" within 10 manager_has_restarted "$old
 check "the new manager answers" within 10 ctl n1 node ls
 check "every container kept running" output_is 4 count_containers
 
-echo "== a DNS lookup while the agent restarts"
+echo "== a DNS lookup survives an agent restart"
 ctl n1 network create net >/dev/null
 check "a task starts on a network" \
 	ctl n1 service create --name client --network net --constraint node.hostname==n2 busybox sleep 1000000

@@ -1,6 +1,6 @@
 #!/bin/bash
-# `ca rotate`: the cluster gets a new root certificate authority (CA) while services run and a node is down.
-# Certificates from the old CA are then refused.
+# Tests `ca rotate`, which gives the cluster a new root certificate authority (CA). Rotation must work while services
+# are running, even if a node is down. Certificates from the old CA must then be refused.
 set -uo pipefail
 LAB=${LAB:-rotate}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -10,17 +10,17 @@ node_ip() { echo "192.168.77.$1"; } # NODE_NUMBER
 issuer_key_id() {
 	openssl x509 -in "/var/lib/swarm-lab/$LAB/$1/identity/cert.pem" -noout -ext authorityKeyIdentifier | tail -n 1
 }
-outside_cluster() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
+run_outside_cluster() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
 # cert_is_accepted FOLDER N: succeeds if the manager on node number N accepts the node certificate in FOLDER. Only
 # operators may call ClusterGet, so a node that passes authentication gets gRPC status 7 (permission denied).
 cert_is_accepted() {
-	outside_cluster curl -sk -m 5 --http2 --cert "$1/cert.pem" --key "$1/key.pem" -X POST \
+	run_outside_cluster curl -sk -m 5 --http2 --cert "$1/cert.pem" --key "$1/key.pem" -X POST \
 		-H 'content-type: application/grpc' -H 'te: trailers' --data-binary "@$work_dir/empty-message" \
 		-o /dev/null -D - "https://$(node_ip "$2"):2377/swarm.v1.Control/ClusterGet" |
 		grep -qi '^grpc-status: 7'
 }
 # Runs swarmctl outside the cluster, as an operator would.
-laptop_ctl() { XDG_CONFIG_HOME="$work_dir/laptop" outside_cluster "$(cat "$run_dir/bin")/swarmctl" "$@"; }
+laptop_ctl() { XDG_CONFIG_HOME="$work_dir/laptop" run_outside_cluster "$(cat "$run_dir/bin")/swarmctl" "$@"; }
 count_elections() { cat "$run_dir"/n*/agent.log | grep -c '"event":"leading"'; }
 
 start_lab 4 3
@@ -42,8 +42,8 @@ echo "== rotation under load, with one node down"
 check "n4 is down" within 90 node_is n4 down
 elections_before=$(count_elections)
 touch "$work_dir/load"
-# 100 requests a second, for 300 seconds at most, until $work_dir/load is removed
-outside_cluster python3 "$integration_dir/load.py" 100 300 "$(node_ip 1)" 8080 \
+# Send 100 requests per second until $work_dir/load is removed or 300 seconds have passed.
+run_outside_cluster python3 "$integration_dir/load.py" 100 300 "$(node_ip 1)" 8080 \
 	"$work_dir/load" >"$work_dir/load.out" 2>&1 &
 load_pid=$!
 background_pids+=("$load_pid")

@@ -275,7 +275,7 @@ int main(int argc, char **argv)
 	run_dir = sw_asprintf("%s/run", dir);
 	uv_loop_init(&d.loop);
 	if (img_store_open(images_dir, &d.images, &err) < 0 ||
-	    vol_open(volumes_dir, &d.volumes, &err) < 0)
+	    vol_store_open(volumes_dir, &d.volumes, &err) < 0)
 		return print_error(&err);
 	if (sw_streq(argv[4], "load"))
 		return load_image(&d, argv[5]);

@@ -18,7 +18,7 @@ cleanup() {
 	rm -rf --one-file-system "$work"
 }
 trap cleanup EXIT
-# crun rejects hybrid cgroups unless every controller is on v1.
+# On a host with both cgroup v1 and v2, crun requires every controller to be mounted as v1, including hugetlb.
 if [ -d /sys/fs/cgroup/unified ] && ! grep -q ' /sys/fs/cgroup/hugetlb ' /proc/mounts; then
 	mkdir -p /sys/fs/cgroup/hugetlb
 	mount -t cgroup -o hugetlb cgroup /sys/fs/cgroup/hugetlb && mounted_hugetlb=1
@@ -64,7 +64,7 @@ expect exec_stop "exec 129 started" "$(RT_EXEC='echo; sleep 50' RT_EXEC_STOP=1 d
 expect exec_stop_escalates_to_kill "exec 137 started" \
 	"$(RT_EXEC='trap "" HUP; echo; sleep 50; sleep 50' RT_EXEC_STOP=1 driver run e7 bb:1 0 sleep 60)"
 
-# The container fills the disk that holds the state folder, and its exit status must still be saved.
+# A container's exit status must be saved even if the container has filled the disk that holds the state folder.
 mkdir "$work/small-disk"
 mount -t tmpfs -o size=16m small "$work/small-disk"
 driver_on_small_disk() { timeout 60 "$bin/rt_driver" "$work/small-disk/state" "$bin/swarm-shim" crun "$@" || true; }
@@ -86,7 +86,7 @@ touch "/proc/$(pgrep -P "$(cat "$work/state/containers/k1/shim.pid")")/root/end"
 wait $driver_pid
 expect adopt_container "exit k1 5 " "$(cat "$work/out")"
 
-# The shim is killed while a fake OCI runtime hangs in "create". The unusual sleep time lets pgrep find the runtime.
+# The shim is killed while a fake OCI runtime hangs in "create". pgrep finds that process by its unusual sleep time.
 printf '#!/bin/sh\ncase " $* " in *" create "*) exec sleep 31.7 ;; esac\n' > "$work/hanging-runtime"
 chmod +x "$work/hanging-runtime"
 timeout 60 "$bin/rt_driver" "$work/state" "$bin/swarm-shim" "$work/hanging-runtime" run k2 bb:1 0 sh > "$work/out" &
@@ -95,7 +95,7 @@ await pgrep -f 'sleep 31[.]7'
 kill -9 "$(cat "$work/state/containers/k2/shim.pid")"
 wait $driver_pid || true
 expect dead_shim "died before the container was created" "$(cat "$work/out")"
-expect dead_shim_leaves_no_runtime "gone" "$(pgrep -f 'sleep 31[.]7' || echo gone)"
+expect dead_shim_leaves_no_runtime_process "gone" "$(pgrep -f 'sleep 31[.]7' || echo gone)"
 
 # Images are pulled from a real registry.
 cat > "$work/reg.yml" <<YML

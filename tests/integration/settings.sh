@@ -53,7 +53,7 @@ check "a partly valid update is refused" \
 check "a pool that overlaps an existing one is refused" \
 	update_is_refused '10.7.0.0/16 overlaps address pool 10.0.0.0/8' --addr-pool-add 10.7.0.0/16
 check "a pool that is too small is refused" \
-	update_is_refused "a network's subnet is a /20" --addr-pool-add 192.168.5.0/24
+	update_is_refused "too small to hold a /20 subnet" --addr-pool-add 192.168.5.0/24
 check "an invalid pool is refused" update_is_refused 'not an IPv4 address' --addr-pool-add nonsense/16
 check "an unknown pool can't be removed" update_is_refused 'has no address pool' --addr-pool-rm 172.16.0.0/12
 check "the last pool can't be removed" update_is_refused 'address pools \(0\)' --addr-pool-rm 10.0.0.0/8
@@ -115,7 +115,7 @@ check "an invalid subnet size is refused" \
 	output_matches 'subnet size 4: expected a prefix length of 8 to 30' ctl n3 init --subnet-size 4
 address=$(ctl n1 node inspect n3 --format '{{.Status.Addr}}')
 check "invalid pools are refused" \
-	output_matches "a network's subnet is a /20" ctl n3 init --advertise-addr "$address" --default-addr-pool 192.168.0.0/24
+	output_matches "hold a /20 subnet" ctl n3 init --advertise-addr "$address" --default-addr-pool 192.168.0.0/24
 check "no cluster is created" output_matches 'Swarm: inactive' ctl n3 info
 check "valid settings are accepted" output_matches 'Swarm initialized' ctl n3 init --advertise-addr "$address" \
 	--default-addr-pool 192.168.0.0/24 --default-addr-pool-mask-length 26 \

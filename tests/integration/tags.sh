@@ -1,6 +1,7 @@
 #!/bin/bash
-# If a tag has moved to a new image, a deploy rolls that image out on every node. Otherwise, the deploy changes nothing.
-# The service "app" uses an image from the registry, and "built" uses one that is built in the cluster.
+# Tests how `stack deploy` handles image tags. If a tag has moved to a new image, deploying rolls that image out on
+# every node. Otherwise, deploying changes nothing.
+# The service "app" uses an image from the registry. The service "built" uses an image that is built in the cluster.
 set -uo pipefail
 LAB=${LAB:-ttags}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -74,7 +75,7 @@ check "no task is restarted" output_is "$tasks_before" task_ids st_built
 check "a deploy without --build succeeds" deploy
 check "no task is restarted" output_is "$tasks_before" task_ids st_built
 
-echo "== an image that was built in the cluster is pushed"
+echo "== pushing an image that was built in the cluster"
 sed -i "s|built/app:1|$registry/$LAB/built:1|" "$work_dir/stack.yml"
 check "the image is built and deployed" deploy --build
 tasks_before=$(task_ids st_built)
@@ -83,7 +84,7 @@ sed -i '/build:/d' "$work_dir/stack.yml"
 check "the image is deployed from the registry" deploy
 check "no task is restarted" output_is "$tasks_before" task_ids st_built
 sed -i "s|$registry/$LAB/built:1|built/app:1|" "$work_dir/stack.yml"
-check "the service switches back to the image name without a registry" deploy
+check "the service switches back to the local image name" deploy
 tasks_before=$(task_ids st_built)
 
 echo "== a worker's tags apply only on that worker"

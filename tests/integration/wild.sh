@@ -7,8 +7,8 @@ LAB=${LAB:-wild}
 cases=$repo_dir/../shared/cases/compose/wild
 [ -d "$cases" ] || { echo "skipped: ../shared/cases is missing"; exit 77; }
 
-# Each row has a file's name, then the expected error, or "up" if the stack should come up. The list omits most of the
-# stacks that need other files or that bind-mount folders from their author's host.
+# Each row has a file name and the expected result: either "up" or a pattern for the error message. The list omits most
+# of the stacks that need other files or that bind-mount folders from their author's host.
 expectations='dockerswarm.rocks__docs_traefik-host-v1                           up
 dockerswarm.rocks__docs_traefik-v1                                       up
 dockerswarm.rocks__docs_traefik-v3                                       up
@@ -32,7 +32,7 @@ prometheus__docker-stack                                                 env_fil
 promstack__pushgateway_docker-stack                                      configs.*No such file'
 export DOMAIN=example.org USERNAME=u HASHED_PASSWORD=h EMAIL=e@example.org CONSUL_REPLICAS=0 TRAEFIK_REPLICAS=1
 
-# Prints the image names in all listed files, except names that contain variables.
+# Prints the image names that the files above use, except names that contain variables.
 image_names() {
 	local file
 	while read -r file _; do grep -hE '^ +image:' "$cases/$file.yml"; done <<<"$expectations" |
@@ -59,7 +59,7 @@ SH
 }
 
 start_lab 2 1
-check "the stand-in image is built and tagged with every name" build_stand_in
+check "the stand-in image is built and tagged with all the image names" build_stand_in
 for n in proxy traefik-public swarmstack_net; do check "network $n is created" ctl n1 network create -d overlay --attachable $n; done
 # Some of the stacks have placement constraints that need these labels.
 check "the manager is labeled" ctl n1 node update --label-add traefik-public.traefik-public-certificates=true n1

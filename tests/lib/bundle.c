@@ -37,13 +37,13 @@ int bundle_setup(void **state)
 		      "echo staff:x:50:one >layer/etc/group && "
 		      "for v in volumes/shop_v volumes/shop_w; do mkdir -p $v/_data/one "
 		      "$v/_data/two; done")
-		       ?: vol_open("volumes", &volumes, NULL);
+		       ?: vol_store_open("volumes", &volumes, NULL);
 }
 
 int bundle_teardown(void **state)
 {
 	(void)state;
-	vol_close(volumes);
+	vol_store_close(volumes);
 	return chdir("/") ?: umount2(temp_dir, MNT_DETACH) ?: rmdir(temp_dir);
 }
 
@@ -84,13 +84,13 @@ static void append_file(const char *path, struct sw_buf *out)
 	sw_autofree char *text = NULL;
 
 	if (sw_read_file(path, out->max, &text, NULL, NULL) == 0)
-		sw_buf_adds(out, text);
+		sw_buf_add_str(out, text);
 }
 
 static void describe_health_check(const Pb__Healthcheck *spec, const struct img_config *image,
 				  struct sw_buf *out)
 {
-	struct rt_health h = rt_health_merge(spec, image);
+	struct rt_health_config h = rt_health_merge(spec, image);
 
 	if (h.argv == NULL)
 		return;
@@ -101,7 +101,7 @@ static void describe_health_check(const Pb__Healthcheck *spec, const struct img_
 		    (int)h.start_interval_ms);
 	for (char **word = h.argv; *word != NULL; word++)
 		sw_buf_addf(out, " %s", *word);
-	sw_buf_addc(out, '\n');
+	sw_buf_add_char(out, '\n');
 	sw_strv_free(h.argv);
 }
 
@@ -120,7 +120,7 @@ static void describe_network(struct task *t, struct sw_buf *out)
 {
 	struct net_sandbox_spec s;
 
-	if (!task_fill_sandbox(t, &s))
+	if (!task_make_sandbox_spec(t, &s))
 		return;
 	for (size_t i = 0; i < s.n_dns_servers; i++)
 		sw_buf_addf(out, "upstream %s\n", s.dns_servers[i]);

@@ -29,8 +29,8 @@ void canned_record(struct canned *c, const char *method, const ProtobufCMessage 
 	struct sw_buf b = SW_BUF_INIT(CANNED_TEXT_MAX / 2);
 	size_t used = strlen(c->requests);
 
-	sw_buf_adds(&b, method);
-	msg_text_put(m, &b);
+	sw_buf_add_str(&b, method);
+	msg_text_append(m, &b);
 	snprintf(c->requests + used, CANNED_TEXT_MAX - used, "%s\n", sw_buf_str(&b));
 	sw_buf_fini(&b);
 }
@@ -78,7 +78,7 @@ static void send_answers(struct rpc_stream *s, const struct canned_method *state
 		text = canned_next_line(&cursor, "answer", name);
 		if (text == NULL && (sent_any || m->kind != RPC_UNARY))
 			break;
-		ProtobufCMessage *reply = msg_text_read(m->out, text != NULL ? text : "");
+		ProtobufCMessage *reply = msg_text_read(m->reply_type, text != NULL ? text : "");
 
 		(void)!rpc_stream_send(s, reply);
 		msg_free(reply);

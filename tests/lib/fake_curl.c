@@ -95,7 +95,7 @@ static void print_request(const struct request *r)
 }
 
 /* Delivers the body in two pieces, to exercise callers that must reassemble it. */
-static CURLcode send_body(const struct request *r, char *p, size_t n)
+static CURLcode deliver_reply_body(const struct request *r, char *p, size_t n)
 {
 	size_t first_size = n < FIRST_BODY_PIECE_SIZE ? n : FIRST_BODY_PIECE_SIZE;
 
@@ -107,7 +107,7 @@ static CURLcode send_body(const struct request *r, char *p, size_t n)
 }
 
 /* Delivers one ITEM of a reply: a transport error (!), text (=), a blob (@) or a header. */
-static CURLcode send_reply_item(const struct request *r, char *item)
+static CURLcode deliver_reply_item(const struct request *r, char *item)
 {
 	sw_autofree char *path = sw_asprintf("blobs/%s", item + 1), *text = NULL;
 	size_t n;
@@ -117,10 +117,10 @@ static CURLcode send_reply_item(const struct request *r, char *item)
 		snprintf(r->error_message, CURL_ERROR_SIZE, "%s", item + 1);
 		return CURLE_RECV_ERROR;
 	case '=':
-		return send_body(r, item + 1, strlen(item + 1));
+		return deliver_reply_body(r, item + 1, strlen(item + 1));
 	case '@':
 		return sw_read_file(path, MAX_BLOB_SIZE, &text, &n, NULL) == 0
-			       ? send_body(r, text, n)
+			       ? deliver_reply_body(r, text, n)
 			       : CURLE_OK;
 	default:
 		text = sw_asprintf("%s\r\n", item);
@@ -143,7 +143,7 @@ static CURLcode easy_perform(CURL *handle)
 	if (trace_level != TRACE_OFF)
 		print_request(r);
 	while (rc == CURLE_OK && rest != NULL)
-		rc = send_reply_item(r, strsep(&rest, "|"));
+		rc = deliver_reply_item(r, strsep(&rest, "|"));
 	return rc;
 }
 
@@ -222,7 +222,7 @@ static void free_headers(struct curl_slist *list)
 	}
 }
 
-/* Replaces curl_getdate: any text that ends in "GMT" means 100 seconds after the epoch. */
+/* A fake curl_getdate. It returns Unix time 100 for any date that ends in "GMT". */
 static time_t parse_date(const char *date, const time_t *unused)
 {
 	(void)unused;

@@ -65,7 +65,8 @@ static const char *get_text_field(const ProtobufCMessage *object, const char *pa
 /* `ref` is an ID prefix, a name or a hostname. An empty `ref` matches every object. */
 static bool matches_ref(const ProtobufCMessage *object, const char *ref)
 {
-	return *ref == 0 || sw_skip_prefix(sw_id(get_id_field(object, "id")).text, ref) != NULL ||
+	return *ref == 0 ||
+	       sw_skip_prefix(sw_id_format(get_id_field(object, "id")).text, ref) != NULL ||
 	       sw_streq(get_text_field(object, "spec", "name"), ref) ||
 	       sw_streq(get_text_field(object, NULL, "name"), ref) ||
 	       sw_streq(get_text_field(object, "description", "hostname"), ref);
@@ -462,7 +463,7 @@ static void handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 		rpc_stream_set_ops(s, &ignore_ops, NULL);
 		kill(getppid(), SIGINT);
 	} else if ((text = consume_line("once", name)) != NULL) {
-		sw_automsg ProtobufCMessage *r = msg_text_read(state->method->out, text);
+		sw_automsg ProtobufCMessage *r = msg_text_read(state->method->reply_type, text);
 
 		canned_record(&fake->canned, name, m);
 		rpc_stream_reply(s, r);

@@ -1,7 +1,8 @@
 /**
  * A process that listens on manager.sock and agent.sock in a given folder, and serves all calls
- * from swarmctl. It records each request, and answers it as described in lib/canned.h. List and
- * Watch calls return the objects that the test has declared with lines such as
+ * from swarmctl. It records each request, and responds according to the test's "answer" and
+ * "refuse" lines (see tests/lib/canned.h). The List and Watch methods return the objects that the
+ * test has declared with lines such as
  *
  *     object SERVICE id: 5 spec { name: "web" }
  *
@@ -20,7 +21,7 @@
 
 #include <sys/types.h>
 
-/** The error message of the call that fake_manager.failing_call selects. */
+/** The error message for a failure that the test injects by setting `failing_call`. */
 #define INJECTED_FAILURE_MESSAGE "an injected failure"
 
 /** Memory that the test shares with the server process. */

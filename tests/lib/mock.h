@@ -42,10 +42,10 @@ bool mock_loop_run_job(void);
  */
 void mock_rpc_call(const char *label, const char *method, const ProtobufCMessage *request);
 void mock_rpc_set_caller(char *args);
-void mock_rpc_open(char *args);
-void mock_rpc_send(char *args);
+void mock_rpc_start_incoming_call(char *args);
+void mock_rpc_deliver_message(char *args);
 void mock_rpc_half_close(char *args);
-void mock_rpc_end(char *args);
+void mock_rpc_end_stream(char *args);
 void mock_rpc_set_send_capacity(char *args);
 void mock_rpc_set_deadline(char *args);
 void mock_rpc_disconnect(char *args);

@@ -115,7 +115,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 		return false;
 	*s->label_suffix = 0;
 	if (json_is_string(preset))
-		end_stream(s, msg_text_read(s->method->out, json_string_value(preset)));
+		end_stream(s, msg_text_read(s->method->reply_type, json_string_value(preset)));
 	else if (preset == NULL && sw_streq(s->method_name, "List"))
 		reply_to_list(s, (const Pb__ListRequest *)m);
 	else
@@ -180,7 +180,7 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
 /* Consumes a method's name from `args`, and returns the oldest open call of that method. */
 static struct rpc_stream *find_stream(char **args)
 {
-	const char *name = transcript_word(args);
+	const char *name = transcript_next_word(args);
 
 	sw_list_each (l, &streams)
 		if (sw_streq(sw_list_entry(l, struct rpc_stream, link)->method_name, name))
@@ -199,7 +199,7 @@ void mock_calls_reset(void)
 
 void mock_calls_put_object(char *args)
 {
-	sw_autofree char *name = sw_asprintf("KIND_%s", transcript_word(&args));
+	sw_autofree char *name = sw_asprintf("KIND_%s", transcript_next_word(&args));
 	int kind = protobuf_c_enum_descriptor_get_value_by_name(&pb__kind__descriptor, name)->value;
 	ProtobufCMessage *object = msg_text_read(client_kind_descriptor((Pb__Kind)kind), args);
 	size_t i = 0;
@@ -216,7 +216,7 @@ void mock_calls_put_object(char *args)
 
 void mock_calls_preset_reply(char *args)
 {
-	const char *name = transcript_word(&args);
+	const char *name = transcript_next_word(&args);
 
 	preset_replies = preset_replies ?: json_object();
 	json_object_set_new(preset_replies, name, json_string(args));
@@ -230,7 +230,7 @@ void mock_calls_disable_auto_reply(char *args)
 void mock_calls_send(char *args)
 {
 	struct rpc_stream *s = find_stream(&args);
-	sw_automsg ProtobufCMessage *m = msg_text_read(s->method->out, args);
+	sw_automsg ProtobufCMessage *m = msg_text_read(s->method->reply_type, args);
 
 	s->ops.on_message(s, m, s->arg);
 }
@@ -250,7 +250,7 @@ void mock_calls_reply(char *args)
 {
 	struct rpc_stream *s = find_stream(&args);
 
-	end_stream(s, msg_text_read(s->method->out, args));
+	end_stream(s, msg_text_read(s->method->reply_type, args));
 }
 
 void mock_calls_end(char *args)

@@ -48,8 +48,8 @@ struct http_request *mock_http_new_request(const char *line)
 
 	r->selected_fields = sw_strdup(line);
 	r->body = strsep(&r->selected_fields, "|");
-	r->method = transcript_word(&r->body);
-	query = transcript_word(&r->body);
+	r->method = transcript_next_word(&r->body);
+	query = transcript_next_word(&r->body);
 	r->path = strsep(&query, "?");
 	while (query != NULL)
 		r->query = sw_strv_add(r->query, strsep(&query, "&"));
@@ -147,7 +147,7 @@ static void print_fields(const struct http_request *r, const json_t *j)
 	for (size_t i = 0; i < json_array_size(j); i++)
 		print_fields(r, json_array_get(j, i));
 	for (char *rest = fields; json_is_object(j) && *rest != 0;) {
-		sw_autofree char *text = json_dumps(json_at_path(j, transcript_word(&rest)),
+		sw_autofree char *text = json_dumps(json_at_path(j, transcript_next_word(&rest)),
 						    JSON_COMPACT | JSON_ENCODE_ANY);
 
 		sw_buf_addf(&b, " %s", text ?: "-");
@@ -170,7 +170,7 @@ static void print_body(const struct http_request *r, const char *p, size_t n)
 	}
 	for (size_t i = 0; i < n; i++)
 		if (p[i] == '\n' || p[i] == '\r')
-			sw_buf_adds(&b, p[i] == '\n' ? "\\n" : "\\r");
+			sw_buf_add_str(&b, p[i] == '\n' ? "\\n" : "\\r");
 		else
 			sw_buf_addf(&b, (uint8_t)p[i] < ' ' ? "\\%o" : "%c", p[i]);
 	if (n > 0)
@@ -249,7 +249,7 @@ static struct http_request *newest_request(void)
 
 void mock_http_set_header(char *args)
 {
-	const char *name = transcript_word(&args);
+	const char *name = transcript_next_word(&args);
 
 	headers = headers ?: json_object();
 	json_object_set_new(headers, name,

@@ -126,7 +126,7 @@ void sw_refcount_release(struct sw_refcount *c)
 		c->cb(c);
 }
 
-void sw_refcount_when_zero(struct sw_refcount *c, void (*cb)(struct sw_refcount *))
+void sw_refcount_call_when_zero(struct sw_refcount *c, void (*cb)(struct sw_refcount *))
 {
 	c->closing = true;
 	c->cb = cb;

@@ -250,7 +250,7 @@ void mock_raft_break_disk(char *args)
 void mock_raft_set_members(char *args)
 {
 	raft.n_members = raft.leader_id = 0;
-	for (const char *word; *(word = transcript_word(&args)) != 0;) {
+	for (const char *word; *(word = transcript_next_word(&args)) != 0;) {
 		struct consensus_member *m = &raft.members[raft.n_members++];
 
 		m->raft_id = strtoull(word, NULL, 10);
@@ -335,7 +335,7 @@ void consensus_membership_revoked(struct consensus *c)
 void mock_raft_send_frame(char *args)
 {
 	const struct consensus_transport *t = &raft.options.transport;
-	uint64_t raft_id = strtoull(transcript_word(&args), NULL, 10);
+	uint64_t raft_id = strtoull(transcript_next_word(&args), NULL, 10);
 
 	if (!t->send(t->arg, raft_id, args, (const uint8_t *)"ping", 4))
 		mock_print("raft: the frame was not sent");

@@ -1,7 +1,7 @@
 /*
  * Replaces proto/rpc. Transcripts (test scripts) refer to streams by label; an outgoing call has
- * the label ADDRESS/METHOD. Incoming calls go straight to their handlers: unlike the real server,
- * this one never routes them to the leader.
+ * the label ADDRESS/METHOD. Incoming calls go straight to their handlers. Unlike the real server,
+ * the mock never routes them to the leader.
  */
 #include "base/assert.h"
 #include "base/clock.h"
@@ -35,7 +35,7 @@ struct rpc_stream {
 	void *arg;
 	int send_capacity; /* how many more messages can be sent; negative for no limit */
 	uint64_t deadline_ms;
-	bool ended, paused, awaits_writable;
+	bool ended, paused, waiting_for_capacity;
 	struct sw_error status;
 };
 
@@ -111,7 +111,7 @@ void rpc_stream_set_ops(struct rpc_stream *s, const struct rpc_stream_ops *ops, 
 bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	if (s->send_capacity == 0) {
-		s->awaits_writable = true;
+		s->waiting_for_capacity = true;
 		return false;
 	}
 	s->send_capacity--;
@@ -119,7 +119,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	return true;
 }
 
-/* Reports one queued byte while the stream is full. */
+/* The mock has no queue. It returns 1 if the stream is full, and 0 otherwise. */
 size_t rpc_stream_queued(const struct rpc_stream *s)
 {
 	return s->send_capacity == 0;
@@ -127,7 +127,7 @@ size_t rpc_stream_queued(const struct rpc_stream *s)
 
 void rpc_stream_notify_when_empty(struct rpc_stream *s)
 {
-	s->awaits_writable = true;
+	s->waiting_for_capacity = true;
 }
 
 void rpc_stream_half_close(struct rpc_stream *s)
@@ -238,7 +238,7 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 	snprintf(c->address, sizeof c->address, "%s", o->address);
 	sw_list_append(&channels, &c->link);
 	mock_print("connect to %s, which must be %s%s", c->address,
-		   o->node_id != 0 ? sw_id(o->node_id).text : "a manager",
+		   o->node_id != 0 ? sw_id_format(o->node_id).text : "a manager",
 		   o->fail_fast ? " (fail fast)" : "");
 	return c;
 }
@@ -309,7 +309,7 @@ void rpc_tls_unref(struct rpc_tls *t)
 	free(t);
 }
 
-/* ---- commands ---- */
+/* ---- commands that transcripts can run ---- */
 
 static _Noreturn void abort_not_found(const char *kind, const char *name)
 {
@@ -340,13 +340,13 @@ static struct rpc_stream *find_stream(const char *label)
 /* `args` is "ROLE [NODE [forwarded]]". It describes the caller of later incoming calls. */
 void mock_rpc_set_caller(char *args)
 {
-	const char *role = transcript_word(&args), *node = transcript_word(&args);
+	const char *role = transcript_next_word(&args), *node = transcript_next_word(&args);
 
 	for (size_t i = 0; i < SW_COUNT(role_names); i++)
 		if (sw_streq(role, role_names[i]))
 			server.caller.role = 1 << i;
 	server.caller.node_id = *node != 0 ? msg_text_id(node) : 0;
-	server.caller_name = sw_id(server.caller.node_id);
+	server.caller_name = sw_id_format(server.caller.node_id);
 	server.caller.name = server.caller_name.text;
 	server.is_forwarded = sw_streq(args, "forwarded");
 }
@@ -367,21 +367,22 @@ void mock_rpc_call(const char *label, const char *method, const ProtobufCMessage
 		s->method->handle(s, s->method->kind & RPC_CLIENT_STREAM ? NULL : request, arg);
 }
 
-void mock_rpc_open(char *args)
+void mock_rpc_start_incoming_call(char *args)
 {
-	const char *label = transcript_word(&args), *method = transcript_word(&args);
+	const char *label = transcript_next_word(&args), *method = transcript_next_word(&args);
 	void *arg;
-	sw_automsg ProtobufCMessage *request = msg_text_read(find_method(method, &arg)->in, args);
+	sw_automsg ProtobufCMessage *request =
+		msg_text_read(find_method(method, &arg)->request_type, args);
 
 	mock_rpc_call(label, method, request);
 }
 
 /* `args` is "LABEL MESSAGE". Delivers the message as if the stream's peer had sent it. */
-void mock_rpc_send(char *args)
+void mock_rpc_deliver_message(char *args)
 {
-	struct rpc_stream *s = find_stream(transcript_word(&args));
-	sw_automsg ProtobufCMessage *m =
-		msg_text_read(s->channel != NULL ? s->method->out : s->method->in, args);
+	struct rpc_stream *s = find_stream(transcript_next_word(&args));
+	sw_automsg ProtobufCMessage *m = msg_text_read(
+		s->channel != NULL ? s->method->reply_type : s->method->request_type, args);
 
 	if (s->on_reply == NULL) {
 		s->ops.on_message(s, m, s->arg);
@@ -399,9 +400,9 @@ void mock_rpc_half_close(char *args)
 	s->ops.on_half_close(s, s->arg);
 }
 
-void mock_rpc_end(char *args)
+void mock_rpc_end_stream(char *args)
 {
-	struct rpc_stream *s = find_stream(transcript_word(&args));
+	struct rpc_stream *s = find_stream(transcript_next_word(&args));
 
 	end_stream(s, mock_parse_error(args));
 }
@@ -412,32 +413,32 @@ void mock_rpc_end(char *args)
  */
 void mock_rpc_set_send_capacity(char *args)
 {
-	int send_capacity = atoi(transcript_word(&args));
+	int send_capacity = atoi(transcript_next_word(&args));
 	struct rpc_stream *s;
 
 	if (*args == 0) {
 		server.send_capacity = send_capacity;
 		return;
 	}
-	s = find_stream(transcript_word(&args));
+	s = find_stream(transcript_next_word(&args));
 	s->send_capacity = send_capacity;
-	if (send_capacity != 0 && !sw_streq(args, "silently") && s->awaits_writable &&
+	if (send_capacity != 0 && !sw_streq(args, "silently") && s->waiting_for_capacity &&
 	    s->ops.on_writable != NULL) {
-		s->awaits_writable = false;
+		s->waiting_for_capacity = false;
 		s->ops.on_writable(s, s->arg);
 	}
 }
 
 void mock_rpc_set_deadline(char *args)
 {
-	struct rpc_stream *s = find_stream(transcript_word(&args));
+	struct rpc_stream *s = find_stream(transcript_next_word(&args));
 
 	s->deadline_ms = sw_mono_ms() + strtoull(args, NULL, 10);
 }
 
 void mock_rpc_disconnect(char *args)
 {
-	const char *address = transcript_word(&args);
+	const char *address = transcript_next_word(&args);
 	struct sw_error reason = mock_parse_error(args);
 
 	sw_list_each (l, &channels) {
@@ -452,8 +453,8 @@ void mock_rpc_disconnect(char *args)
 }
 
 /*
- * Brings up each channel whose address is `args`, unless the channel refuses its peer. The peer has
- * the identity that was set with mock_rpc_set_caller.
+ * `args` is an address. Every channel with that address comes up, unless it refuses the peer.
+ * Use mock_rpc_set_caller beforehand to set the peer's identity.
  */
 void mock_rpc_complete_handshake(char *args)
 {

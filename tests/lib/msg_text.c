@@ -40,17 +40,17 @@ static void put_bytes(const uint8_t *p, size_t n, struct sw_buf *out)
 		sw_buf_addf(out, "<%.*s>", (int)strcspn((const char *)p, "\n"), p);
 		return;
 	}
-	sw_buf_addc(out, '"');
+	sw_buf_add_char(out, '"');
 	for (size_t i = 0; i < n; i++) {
 		if (p[i] == '\n') {
-			sw_buf_adds(out, "\\n");
+			sw_buf_add_str(out, "\\n");
 			continue;
 		}
 		if (p[i] == '"' || p[i] == '\\')
-			sw_buf_addc(out, '\\');
-		sw_buf_addc(out, (char)p[i]);
+			sw_buf_add_char(out, '\\');
+		sw_buf_add_char(out, (char)p[i]);
 	}
-	sw_buf_addc(out, '"');
+	sw_buf_add_char(out, '"');
 }
 
 static void put_value(const ProtobufCFieldDescriptor *f, const void *p, struct sw_buf *out)
@@ -60,8 +60,8 @@ static void put_value(const ProtobufCFieldDescriptor *f, const void *p, struct s
 
 	if (f->type == PROTOBUF_C_TYPE_MESSAGE) {
 		sw_buf_addf(out, "%s {", f->name);
-		msg_text_put(*(ProtobufCMessage *const *)p, out);
-		sw_buf_adds(out, " }");
+		msg_text_append(*(ProtobufCMessage *const *)p, out);
+		sw_buf_add_str(out, " }");
 		return;
 	}
 	sw_buf_addf(out, "%s: ", f->name);
@@ -74,16 +74,16 @@ static void put_value(const ProtobufCFieldDescriptor *f, const void *p, struct s
 		break;
 	case PROTOBUF_C_TYPE_ENUM:
 		e = protobuf_c_enum_descriptor_get_value(f->descriptor, *(const int *)p);
-		sw_buf_adds(out, e != NULL ? e->name : "?");
+		sw_buf_add_str(out, e != NULL ? e->name : "?");
 		break;
 	case PROTOBUF_C_TYPE_BOOL:
-		sw_buf_adds(out, *(const protobuf_c_boolean *)p ? "true" : "false");
+		sw_buf_add_str(out, *(const protobuf_c_boolean *)p ? "true" : "false");
 		break;
 	case PROTOBUF_C_TYPE_DOUBLE:
 		sw_buf_addf(out, "%g", *(const double *)p);
 		break;
 	case PROTOBUF_C_TYPE_FIXED64:
-		sw_buf_adds(out, sw_id(*(const uint64_t *)p).text);
+		sw_buf_add_str(out, sw_id_format(*(const uint64_t *)p).text);
 		break;
 	default:
 		if (type_size(f->type) == 8)
@@ -125,19 +125,19 @@ static void put_field(const ProtobufCMessage *m, const ProtobufCFieldDescriptor 
 	}
 	for (; n > 0; n--, p += type_size(f->type)) {
 		if (out->len > 0 && out->data[out->len - 1] != '\n')
-			sw_buf_addc(out, ' ');
+			sw_buf_add_char(out, ' ');
 		put_value(f, p, out);
 	}
 }
 
-void msg_text_put(const ProtobufCMessage *m, struct sw_buf *out)
+void msg_text_append(const ProtobufCMessage *m, struct sw_buf *out)
 {
 	for (unsigned i = 0; i < m->descriptor->n_fields; i++)
 		put_field(m, &m->descriptor->fields[i], out);
 }
 
-void msg_text_put_edit(const ProtobufCMessage *before, const ProtobufCMessage *after,
-		       struct sw_buf *out)
+void msg_text_append_edit(const ProtobufCMessage *before, const ProtobufCMessage *after,
+			  struct sw_buf *out)
 {
 	for (unsigned i = 0; i < before->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &before->descriptor->fields[i];
@@ -153,9 +153,10 @@ void msg_text_put_edit(const ProtobufCMessage *before, const ProtobufCMessage *a
 		} else if (before_text.len > 0 && f->type == PROTOBUF_C_TYPE_MESSAGE &&
 			   f->label != PROTOBUF_C_LABEL_REPEATED) {
 			sw_buf_addf(out, " %s {", f->name);
-			msg_text_put_edit(*(void *const *)((const char *)before + f->offset),
-					  *(void *const *)((const char *)after + f->offset), out);
-			sw_buf_adds(out, " }");
+			msg_text_append_edit(*(void *const *)((const char *)before + f->offset),
+					     *(void *const *)((const char *)after + f->offset),
+					     out);
+			sw_buf_add_str(out, " }");
 		} else {
 			put_field(after, f, out);
 		}
@@ -189,7 +190,7 @@ static char *read_word(const char **cursor)
 				p++;
 			if (*p == 0)
 				syntax_error("unterminated string", *cursor);
-			sw_buf_addc(&b, is_escaped && *p == 'n' ? '\n' : *p);
+			sw_buf_add_char(&b, is_escaped && *p == 'n' ? '\n' : *p);
 		}
 		p++;
 	} else {
@@ -197,7 +198,7 @@ static char *read_word(const char **cursor)
 			if (*p == 0)
 				break;
 			else
-				sw_buf_addc(&b, *p);
+				sw_buf_add_char(&b, *p);
 	}
 	*cursor = skip_space(p);
 	return sw_buf_take(&b);

@@ -9,7 +9,7 @@
 #include <protobuf-c/protobuf-c.h>
 
 /** Appends the fields that are set. Binary data is shown as "<N bytes>". */
-void msg_text_put(const ProtobufCMessage *m, struct sw_buf *out);
+void msg_text_append(const ProtobufCMessage *m, struct sw_buf *out);
 /** Parses a message, which the caller frees. A syntax error aborts the program. */
 void *msg_text_read(const ProtobufCMessageDescriptor *d, const char *text);
 /**
@@ -18,8 +18,8 @@ void *msg_text_read(const ProtobufCMessageDescriptor *d, const char *text);
  */
 void msg_text_edit(void *m, const char *text);
 /** Appends the text that msg_text_edit would need to turn `before` into `after`. */
-void msg_text_put_edit(const ProtobufCMessage *before, const ProtobufCMessage *after,
-		       struct sw_buf *out);
+void msg_text_append_edit(const ProtobufCMessage *before, const ProtobufCMessage *after,
+			  struct sw_buf *out);
 /**
  * Parses an ID in base 36. Leading zeros may be left out, so a short word such as "n1" is a valid
  * ID.

@@ -54,7 +54,7 @@ static void enter_namespace(const char *name)
 	if (sw_streq(name, "host"))
 		return;
 	pattern = sw_asprintf("/run/netns/*%s*",
-			      sw_streq(name, "gate") ? name : sw_id(msg_text_id(name)).text);
+			      sw_streq(name, "gate") ? name : sw_id_format(msg_text_id(name)).text);
 	assert_int_equal(glob(pattern, 0, NULL, &found), 0);
 	assert_int_equal(ns_open(found.gl_pathv[0], &fd, NULL), 0);
 	assert_int_equal(ns_enter(fd, NULL), 0);
@@ -88,9 +88,9 @@ void probe_run_shell(char *args)
 	char line[TEXT_MAX];
 	FILE *f;
 
-	enter_namespace(transcript_word(&args));
+	enter_namespace(transcript_next_word(&args));
 	f = popen(args, "r");
-	ns_return(probe.original_ns);
+	ns_switch_back(probe.original_ns);
 	while (fgets(line, sizeof line, f) != NULL) {
 		const char *start = line + strspn(line, "\t ");
 		size_t n = strcspn(start, "\n");
@@ -101,13 +101,13 @@ void probe_run_shell(char *args)
 			sw_buf_addf(probe.out, "%.*s\n", (int)n, start);
 	}
 	if (pclose(f) != 0)
-		sw_buf_adds(probe.out, "(the command failed)\n");
+		sw_buf_add_str(probe.out, "(the command failed)\n");
 }
 
 /* ---- interfaces ---- */
 
 /* Describes the interface `l`. `s` holds the interfaces and addresses of its namespace. */
-static char *link_text(const struct plan_state *s, const struct plan_link *l)
+static char *link_text(const struct netns_state *s, const struct kernel_link *l)
 {
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
@@ -116,11 +116,11 @@ static char *link_text(const struct plan_state *s, const struct plan_link *l)
 	for (size_t i = 0; i < s->n_links; i++)
 		if (s->links[i].index == l->master)
 			sw_buf_addf(&b, " on %s", s->links[i].name);
-	if (l->kind == PLAN_VXLAN)
+	if (l->kind == LINK_KIND_VXLAN)
 		sw_buf_addf(&b, " vni %u from %s:%u", l->vni,
 			    addr_text(ADDR_IPV4, l->local_address).text, l->port);
 	for (size_t i = 0; i < s->n_addrs; i++) {
-		const struct plan_addr *a = &s->addrs[i];
+		const struct kernel_addr *a = &s->addrs[i];
 
 		if (a->index == l->index)
 			sw_buf_addf(&b, " %s/%u%s", addr_text(a->family, a->address).text,
@@ -133,16 +133,16 @@ static char *link_text(const struct plan_state *s, const struct plan_link *l)
 
 void probe_list_links(char *args)
 {
-	struct plan_state s;
+	struct netns_state s;
 	struct rtnetlink *rtnl;
 
-	enter_namespace(transcript_word(&args));
+	enter_namespace(transcript_next_word(&args));
 	assert_int_equal(rtnetlink_open(&rtnl, NULL), 0);
-	ns_return(probe.original_ns);
+	ns_switch_back(probe.original_ns);
 	assert_int_equal(rtnetlink_read_state(rtnl, &s, NULL), 0);
 	/* Some kernels put unused tunnel devices into every namespace. */
 	for (size_t i = 0; i < s.n_links; i++)
-		if (s.links[i].kind != PLAN_OTHER_KIND || sw_ends_with(s.links[i].name, "wg"))
+		if (s.links[i].kind != LINK_KIND_OTHER || sw_ends_with(s.links[i].name, "wg"))
 			add_line(link_text(&s, &s.links[i]));
 	put_sorted_lines();
 	for (size_t i = 0; i < s.n_fdb; i++)
@@ -156,7 +156,7 @@ void probe_list_links(char *args)
 		if (s.gateways[f] != 0)
 			add_line(sw_asprintf("default via %s", addr_text(f, s.gateways[f]).text));
 	put_sorted_lines();
-	plan_state_fini(&s);
+	netns_state_fini(&s);
 	rtnetlink_close(rtnl);
 }
 
@@ -168,7 +168,7 @@ static struct nfct_handle *open_conntrack(const char *ns)
 
 	enter_namespace(ns);
 	h = nfct_open(CONNTRACK, 0);
-	ns_return(probe.original_ns);
+	ns_switch_back(probe.original_ns);
 	assert_non_null(h);
 	return h;
 }
@@ -187,15 +187,15 @@ static void set_address(struct nf_conntrack *ct, enum nf_conntrack_attr ipv4_att
 /* Flow i gets the client port FIRST_CLIENT_PORT + i, so that probe_list_flows can identify it. */
 void probe_add_flow(char *args)
 {
-	struct nfct_handle *h = open_conntrack(transcript_word(&args));
+	struct nfct_handle *h = open_conntrack(transcript_next_word(&args));
 	struct nf_conntrack *ct = nfct_new();
 	const char *flow_type, *destination;
 
 	nfct_set_attr_u16(ct, ATTR_PORT_SRC,
 			  htons((uint16_t)(FIRST_CLIENT_PORT + sw_strv_len(probe.flows))));
 	probe.flows = sw_strv_add(probe.flows, args);
-	flow_type = transcript_word(&args);
-	destination = transcript_word(&args);
+	flow_type = transcript_next_word(&args);
+	destination = transcript_next_word(&args);
 	nfct_set_attr_u8(ct, ATTR_L4PROTO, sw_streq(flow_type, "udp") ? IPPROTO_UDP : IPPROTO_TCP);
 	if (!sw_streq(flow_type, "udp"))
 		nfct_set_attr_u8(ct, ATTR_TCP_STATE,
@@ -204,9 +204,9 @@ void probe_add_flow(char *args)
 	set_address(ct, ATTR_IPV4_SRC, ATTR_IPV6_SRC,
 		    strchr(destination, ':') != NULL ? "2001:db8::9" : "192.0.2.9");
 	set_address(ct, ATTR_IPV4_DST, ATTR_IPV6_DST, destination);
-	nfct_set_attr_u16(ct, ATTR_PORT_DST, htons((uint16_t)atoi(transcript_word(&args))));
+	nfct_set_attr_u16(ct, ATTR_PORT_DST, htons((uint16_t)atoi(transcript_next_word(&args))));
 	nfct_setobjopt(ct, NFCT_SOPT_SETUP_REPLY);
-	set_address(ct, ATTR_REPL_IPV4_SRC, ATTR_REPL_IPV6_SRC, transcript_word(&args));
+	set_address(ct, ATTR_REPL_IPV4_SRC, ATTR_REPL_IPV6_SRC, transcript_next_word(&args));
 	nfct_set_attr_u32(ct, ATTR_MARK, (uint32_t)strtoul(args, NULL, 0));
 	nfct_set_attr_u32(ct, ATTR_TIMEOUT, 3600);
 	assert_int_equal(nfct_query(h, NFCT_Q_CREATE, ct), 0);
@@ -226,7 +226,7 @@ static int conntrack_on_entry(enum nf_conntrack_msg_type type, struct nf_conntra
 
 void probe_list_flows(char *args)
 {
-	struct nfct_handle *h = open_conntrack(transcript_word(&args));
+	struct nfct_handle *h = open_conntrack(transcript_next_word(&args));
 
 	nfct_callback_register(h, NFCT_T_ALL, conntrack_on_entry, NULL);
 	assert_int_equal(nfct_query(h, NFCT_Q_DUMP, &(uint32_t){AF_UNSPEC}), 0);
@@ -243,22 +243,22 @@ void probe_list_flows(char *args)
 static int push_socket(const char *ns, int type, bool should_bind, const char *address, int port)
 {
 	struct sockaddr_in6 a = {.sin6_family = AF_INET6, .sin6_port = htons((uint16_t)port)};
-	struct addr_bind parsed;
+	struct addr_binding parsed;
 	int fd;
 
-	assert_true(addr_bind_parse(address, "", &parsed) && probe.n_sockets < MAX_SOCKETS);
+	assert_true(addr_binding_parse(address, "", &parsed) && probe.n_sockets < MAX_SOCKETS);
 	a.sin6_addr = parsed.address;
 	enter_namespace(ns);
 	fd = probe.sockets[probe.n_sockets++] = socket(AF_INET6, type | SOCK_CLOEXEC, 0);
-	ns_return(probe.original_ns);
+	ns_switch_back(probe.original_ns);
 	assert_int_equal((should_bind ? bind : connect)(fd, (struct sockaddr *)&a, sizeof a), 0);
 	return fd;
 }
 
 void probe_listen(char *args)
 {
-	const char *ns = transcript_word(&args), *protocol = transcript_word(&args),
-		   *address = transcript_word(&args);
+	const char *ns = transcript_next_word(&args), *protocol = transcript_next_word(&args),
+		   *address = transcript_next_word(&args);
 
 	if (sw_streq(protocol, "udp"))
 		push_socket(ns, SOCK_DGRAM, true, address, atoi(args));
@@ -269,7 +269,7 @@ void probe_listen(char *args)
 
 void probe_connect(char *args)
 {
-	const char *ns = transcript_word(&args), *address = transcript_word(&args);
+	const char *ns = transcript_next_word(&args), *address = transcript_next_word(&args);
 	int listener = probe.sockets[probe.n_sockets - 1];
 
 	push_socket(ns, SOCK_STREAM, false, address, atoi(args));
@@ -290,8 +290,8 @@ void probe_await_close(char *args)
 void probe_send_dns_query(char *args)
 {
 	static const uint8_t edns_record[11] = {0, 0, DNS_OPT, 4}; /* allows 1,024-byte replies */
-	int fd = push_socket(transcript_word(&args), SOCK_DGRAM, false, "127.0.0.11", 53);
-	char *name = transcript_word(&args);
+	int fd = push_socket(transcript_next_word(&args), SOCK_DGRAM, false, "127.0.0.11", 53);
+	char *name = transcript_next_word(&args);
 	/*
 	 * Bytes 0 and 1 are an arbitrary ID. Byte 2 holds either the STATUS opcode or the
 	 * "recursion desired" flag. Byte 5 is the number of questions, and byte 11 the number of

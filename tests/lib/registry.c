@@ -216,7 +216,7 @@ static void handle_request(const struct request *r, struct sw_buf *out)
 
 	if (sw_skip_prefix(r->path, "/files/") != NULL) {
 		put_response_head(out, "200 OK", "", strlen(r->path));
-		sw_buf_adds(out, r->path);
+		sw_buf_add_str(out, r->path);
 		return;
 	}
 	if (auth == NULL || !sw_streq(auth, "Basic " REGISTRY_AUTH)) {

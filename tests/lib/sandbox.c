@@ -86,10 +86,10 @@ static char *expand_hashes(const char *s)
 		sw_autofree char *name = *s == '{' ? sw_strndup(s + 1, strcspn(s + 1, "}")) : NULL;
 
 		if (name != NULL && hash_blob(name, hex) != NULL) {
-			sw_buf_adds(&b, hex);
+			sw_buf_add_str(&b, hex);
 			s += strlen(name) + 1;
 		} else {
-			sw_buf_addc(&b, *s);
+			sw_buf_add_char(&b, *s);
 		}
 	}
 	return sw_buf_take(&b);
@@ -109,10 +109,10 @@ static void flush_result(struct transcript *t)
 			sw_buf_addf(&b, "{%s}", name);
 			s += strspn(s, HEX_DIGITS);
 		} else {
-			sw_buf_addc(&b, *s++);
+			sw_buf_add_char(&b, *s++);
 		}
 	}
-	transcript_put(t, "", sw_buf_str(&b));
+	transcript_add_result(t, "", sw_buf_str(&b));
 	sw_buf_reset(&result);
 }
 

@@ -60,7 +60,7 @@ static void print_message(const char *prefix, const ProtobufCMessage *m)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
-	msg_text_put(m, &b);
+	msg_text_append(m, &b);
 	script_print(">%s %.*s", prefix, MAX_SHOWN_CHARS, b.len > 0 ? b.data : "(empty)");
 }
 
@@ -214,7 +214,7 @@ struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, u
 			    const struct rpc_stream_ops *ops, void *arg)
 {
 	(void)c, (void)timeout_ms;
-	rpc_stream_set_ops(open_stream(m->out), ops, arg);
+	rpc_stream_set_ops(open_stream(m->reply_type), ops, arg);
 	return latest_stream;
 }
 
@@ -244,7 +244,7 @@ static struct sw_error parse_status(const char *name)
 
 static void do_call(char *args)
 {
-	const char *name = transcript_word(&args);
+	const char *name = transcript_next_word(&args);
 	const struct script_method *m = script->methods;
 	sw_automsg ProtobufCMessage *request = NULL;
 
@@ -265,7 +265,7 @@ static void do_send(char *args)
 
 static void do_send_large(char *args)
 {
-	sw_autofree char *filler = sw_asprintf("%0*d", atoi(transcript_word(&args)), 0);
+	sw_autofree char *filler = sw_asprintf("%0*d", atoi(transcript_next_word(&args)), 0);
 	const char *placeholder = strchr(args, '%');
 	sw_autofree char *text = sw_asprintf("%.*s\"%s\"%s", (int)(placeholder - args), args,
 					     filler, placeholder + 1);
@@ -300,7 +300,7 @@ static void do_reply(char *args)
 {
 	SW_ASSERT(n_unary_calls > 0);
 	const struct unary_call call = unary_calls[--n_unary_calls];
-	sw_automsg ProtobufCMessage *m = msg_text_read(call.method->out, args);
+	sw_automsg ProtobufCMessage *m = msg_text_read(call.method->reply_type, args);
 
 	call.cb(m, &(struct sw_error){0}, call.arg);
 }
@@ -361,7 +361,7 @@ static void run_command(const char *text);
 
 static void do_repeat(char *args)
 {
-	for (int n = atoi(transcript_word(&args)); n > 0; n--)
+	for (int n = atoi(transcript_next_word(&args)); n > 0; n--)
 		run_command(args);
 }
 
@@ -389,7 +389,7 @@ static void run_command(const char *text)
 {
 	sw_autofree char *copy = sw_strdup(text);
 	char *args = copy;
-	const char *name = transcript_word(&args);
+	const char *name = transcript_next_word(&args);
 
 	for (const struct transcript_command *c = script->commands; c->name != NULL; c++)
 		if (sw_streq(c->name, name)) {
@@ -411,8 +411,8 @@ static void run_line(struct transcript *t, const char *line)
 	ignore_threads = false;
 	script_run_until_idle();
 	*failing_operation = 0;
-	transcript_put(t, "* ", sw_buf_str(&thread_results));
-	transcript_put(t, "", sw_buf_str(&results));
+	transcript_add_result(t, "* ", sw_buf_str(&thread_results));
+	transcript_add_result(t, "", sw_buf_str(&results));
 	do_discard_results(NULL);
 }
 

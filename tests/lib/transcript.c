@@ -15,13 +15,13 @@ struct transcript {
 	struct sw_buf out;
 };
 
-void transcript_put(struct transcript *t, const char *prefix, const char *text)
+void transcript_add_result(struct transcript *t, const char *prefix, const char *text)
 {
 	for (unsigned n_lines = 0; *text != 0; n_lines++) {
 		size_t len = strcspn(text, "\n");
 
 		if (n_lines == MAX_RESULT_LINES) {
-			sw_buf_adds(&t->out, INDENT "…\n");
+			sw_buf_add_str(&t->out, INDENT "…\n");
 			return;
 		}
 		/* An empty line is written as "~". */
@@ -136,7 +136,7 @@ unsigned transcript_replay_folder(const char *folder, const struct transcript_op
 	return n_different;
 }
 
-char *transcript_word(char **args)
+char *transcript_next_word(char **args)
 {
 	char *word = *args + strspn(*args, " ");
 
@@ -151,7 +151,7 @@ void transcript_run(const char *line, const struct transcript_command *commands,
 	sw_autofree char *copy = sw_strdup(line);
 
 	for (char *rest = copy, *args; (args = strsep(&rest, ";")) != NULL;) {
-		const char *name = transcript_word(&args);
+		const char *name = transcript_next_word(&args);
 		size_t i = 0;
 
 		while (i < n && !sw_streq(commands[i].name, name))

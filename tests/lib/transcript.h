@@ -14,7 +14,7 @@
 struct transcript;
 
 /** Adds lines to the result, each starting with `prefix`. Long results are truncated. */
-void transcript_put(struct transcript *t, const char *prefix, const char *text);
+void transcript_add_result(struct transcript *t, const char *prefix, const char *text);
 
 struct transcript_ops {
 	void (*begin)(const char *file); /* before the first line of a file; may be NULL */
@@ -36,4 +36,4 @@ struct transcript_command {
 /** Runs the commands of a line; an unknown command aborts the program. */
 void transcript_run(const char *line, const struct transcript_command *commands, size_t n);
 /** Splits off and returns the next word. Returns an empty string if none is left. */
-char *transcript_word(char **args);
+char *transcript_next_word(char **args);

@@ -1,4 +1,5 @@
-# The image for both services in stack.yml. "store" serves /www, and "web" serves /proxy, which relays store's page.
+# The image for both services in stack.yml. The "store" service serves the page in /www. The "web" service runs the
+# script in /proxy, which fetches that page and relays it.
 FROM scratch
 COPY busybox /busybox
 COPY <<END /www/index.html

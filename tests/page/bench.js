@@ -39,7 +39,7 @@ function installTimers() {
 }
 
 async function measure(browser, { nodes, zones, stacks, replicas }) {
-	const { manager, ctl, deploy, status, startDashboard } = await startSimulatedCluster(nodes, zones),
+	const { manager, ctl, deploy, runStatusCommand, startDashboard } = await startSimulatedCluster(nodes, zones),
 		loadTimesMs = [];
 
 	for (let i = 1; i <= stacks; i++)
@@ -61,7 +61,7 @@ async function measure(browser, { nodes, zones, stacks, replicas }) {
 	}
 	const usageWithPage = { cpu: await cpuMsPerSecond(manager.pid), memory: memoryMiB(manager.pid) };
 
-	console.log(status().stdout.trim().replace('\n', ' '));
+	console.log(runStatusCommand().stdout.trim().replace('\n', ' '));
 	for (let i = 1; i <= UPDATES; i++) {
 		ctl('service', 'scale', '-d', `team1_s${i}=${replicas * 1.5}`);
 		await waitUntil(() => page.evaluate(n => updateTimesMs.length > n, i));

@@ -224,7 +224,7 @@ int main(int argc, char **argv)
 	env.leader = cluster.leader = leader_new(cluster.store, 1);
 	store_watch(cluster.store, &watcher);
 	create_cluster((unsigned)n_zones);
-	leader_begin(cluster.leader, sw_mono_ms());
+	leader_begin_term(cluster.leader, sw_mono_ms());
 	tables[0].arg = control_new(&env);
 	server = rpc_server_new(env.loop, &(struct rpc_server_options){.tables = tables});
 	SW_ASSERT(rpc_server_listen_unix(server, argv[1], 0600, &err) == 0);

@@ -22,7 +22,7 @@ const SERVE_SCRIPT = '[ "$PAYMENT_URL" ] || { echo "config: PAYMENT_URL is not s
 	'echo listening; echo ready; exec sleep 100000';
 
 const lab = (...args) => execFileSync(`${top}/deploy/lab`, args, { stdio: 'ignore' });
-const { ctl, deploy, status, startDashboard } = swarmctl('--context', 'ann');
+const { ctl, deploy, runStatusCommand, startDashboard } = swarmctl('--context', 'ann');
 const memoryMiB = child => Number(/VmRSS:\s*(\d+)/.exec(fs.readFileSync(`/proc/${child.pid}/status`))[1]) / 1024;
 
 function issueContext(name, ...options) {
@@ -73,7 +73,7 @@ async function testChanges(page) {
 		await dropStackFile(page, '');
 		await confirmDialog(page, 'Deploy');
 		await page.waitForVisible('.alert-box', /shop_web cannot update.*config: PAYMENT_URL is not set/);
-		assert.match(status().stdout, /shop_web cannot update/);
+		assert.match(runStatusCommand().stdout, /shop_web cannot update/);
 		await page.clickButton('Why');
 		await page.waitForVisible('.reason', 'config: PAYMENT_URL is not set');
 		await screenshotAndAudit(page, 'failed');
@@ -204,7 +204,7 @@ async function testHostileText(page) {
 		await page.waitForVisible('.lines [data-colour="1"]', 'red');
 		await assertHarmless();
 		await screenshotAndAudit(page, 'hostile');
-		assert.doesNotMatch(status().stdout, /[\x07\x1b]/);
+		assert.doesNotMatch(runStatusCommand().stdout, /[\x07\x1b]/);
 		ctl('stack', 'rm', 'evil');
 		for (const node of ['n2', 'n3'])
 			ctl('node', 'update', '--label-rm', 'zone', node);

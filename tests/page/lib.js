@@ -44,7 +44,7 @@ function swarmctl(...globalOptions) {
 	return {
 		ctl: (...args) => run(args),
 		deploy: (name, stack) => run(['stack', 'deploy', '-d', '--resolve-image', 'never', '-c', '-', name], JSON.stringify(stack)),
-		status: () =>
+		runStatusCommand: () =>
 			spawnSync(programPath('swarmctl'), [...globalOptions, 'status'], { env, encoding: 'utf8' }),
 		startDashboard: (...options) => startProgram('swarmctl', ...globalOptions, 'dashboard', ...options),
 	};

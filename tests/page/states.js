@@ -1,5 +1,6 @@
-// Tests every state of the dashboard on simulated clusters (fake_cluster.c). Sending SIGUSR1 to the manager makes
-// one node go down, and tasks with BROKEN=1 fail. On the page, the "board" is the grid of services and nodes.
+// Tests every state of the dashboard on simulated clusters (fake_cluster.c). The dashboard's grid of services and
+// nodes is called the "board". To cause problems, the tests send SIGUSR1 to the manager, which takes one node down, or
+// set BROKEN=1 in a service's environment, which makes its tasks fail.
 const assert = require('node:assert/strict');
 const {
 	main, newPage, screenshotAndAudit, stackOfIdenticalServices, startSimulatedCluster, step, waitUntil,
@@ -42,7 +43,7 @@ async function pressKeys(page, ...keys) {
 }
 
 async function testFortyNodes() {
-	const { manager, ctl, deploy, status, startDashboard } = await startSimulatedCluster(40, 3),
+	const { manager, ctl, deploy, runStatusCommand, startDashboard } = await startSimulatedCluster(40, 3),
 		server = await startDashboard('--write');
 	const page = await newPage();
 
@@ -62,7 +63,7 @@ async function testFortyNodes() {
 		await page.waitForVisible('h1', 'All 379 tasks are running.');
 		assert.equal(await page.countOf('.cell .block.running'), 379);
 		assert.equal(await page.countOf('.alert-box'), 0);
-		assert.equal(status().status, 0);
+		assert.equal(runStatusCommand().status, 0);
 		await screenshotAndAudit(page, 'healthy');
 	});
 	await step('the page and swarmctl status describe three problems in the same words', async () => {
@@ -77,8 +78,9 @@ async function testFortyNodes() {
 			/The closest fit is fra-.-0[678], which is short of memory: 16384 MiB requested/);
 		await page.waitForVisible('.alert-box', /replaced on other nodes: [1-9]/);
 		assert.equal(await page.title(), '3 · harbour');
-		assert.equal(status().status, 1);
-		assert.deepEqual(status().stdout.match(/^\S.*/gm), await page.locator('h1, #summary, .alert-box h2 span').allTextContents());
+		assert.equal(runStatusCommand().status, 1);
+		assert.deepEqual(runStatusCommand().stdout.match(/^\S.*/gm),
+			await page.locator('h1, #summary, .alert-box h2 span').allTextContents());
 		assert.match(await page.textContent('#announcer'), /shop_web cannot update/);
 		await screenshotAndAudit(page, 'problems');
 	});
@@ -126,7 +128,7 @@ async function testFortyNodes() {
 		assert.equal(await page.evaluate(() => getComputedStyle(document.body).colorScheme), 'dark');
 		await page.evaluate(() => { document.documentElement.dataset.theme = ''; });
 	});
-	await step('when the manager hangs, the last state stays visible in grey', async () => {
+	await step('when the manager hangs, the last known state stays visible, greyed out', async () => {
 		manager.kill('SIGSTOP');
 		await page.waitForVisible('#outage', /No answer from .*Last updated at/);
 		assert.equal(await page.countOf('.service'), 10);

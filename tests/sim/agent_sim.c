@@ -64,7 +64,7 @@ static void record_failure(void *arg, const char *message, uint64_t task_id)
 
 	if (w->failure[0] == 0)
 		snprintf(w->failure, sizeof w->failure, "%s (task %s) at %llu ms", message,
-			 sw_id(task_id).text, (unsigned long long)w->sim.now_ms);
+			 sw_id_format(task_id).text, (unsigned long long)w->sim.now_ms);
 }
 
 /* ---- the agent's reports and actions ---- */
@@ -78,7 +78,7 @@ static void agent_on_status(void *arg, const Pb__TaskStatus *s)
 		return;
 	if (s->state < t->last_state)
 		record_failure(w, "a task's state moved backwards", t->id);
-	if (!task_state_of(t->highest_state)->live && task_state_of(s->state)->live)
+	if (!task_state_info(t->highest_state)->live && task_state_info(s->state)->live)
 		record_failure(w, "a task that has ended is running again", t->id);
 	t->last_state = s->state;
 	t->highest_state = s->state > t->highest_state ? s->state : t->highest_state;
@@ -96,7 +96,7 @@ static void host_on_start(void *arg, uint64_t task_id)
 	const struct managed_task *t = omap_get(&w->tasks, omap_id(task_id));
 	struct omap_iter it = omap_begin(&w->tasks);
 
-	if (t == NULL || !task_state_of(t->highest_state)->live)
+	if (t == NULL || !task_state_info(t->highest_state)->live)
 		record_failure(w, "a task was started after it had ended", task_id);
 	else if (t->last_sent_desired < PB__TASK_STATE__TASK_RUNNING)
 		record_failure(w, "a task was started before it was told to run", task_id);
@@ -140,12 +140,12 @@ static const char *random_image(struct world *w)
 					     IMAGE_UNSTARTABLE, IMAGE_UNHEALTHY};
 
 	/* The calm phase uses only the first two images, whose programs keep running. */
-	return images[sw_rand_below(&w->sim.rand, w->host.calm ? 2 : SW_COUNT(images))];
+	return images[sw_rand_below(&w->sim.rand, w->host.faults_disabled ? 2 : SW_COUNT(images))];
 }
 
 static bool has_ended(const struct managed_task *t)
 {
-	return t == NULL || !task_state_of(t->highest_state)->live;
+	return t == NULL || !task_state_info(t->highest_state)->live;
 }
 
 static void replace_task(struct world *w, uint32_t slot, struct managed_task *old)
@@ -168,10 +168,12 @@ static void replace_task(struct world *w, uint32_t slot, struct managed_task *ol
 static void reconcile_slot(struct world *w, uint32_t slot)
 {
 	struct managed_task *t = omap_get(&w->tasks, omap_id(w->current_task_ids[slot]));
-	bool must_replace_image = w->host.calm && t != NULL && !sw_streq(t->image, GOOD_IMAGE) &&
+	bool must_replace_image = w->host.faults_disabled && t != NULL &&
+				  !sw_streq(t->image, GOOD_IMAGE) &&
 				  !sw_streq(t->image, IMAGE_WITH_HEALTH_CHECK);
 
-	if (has_ended(t) || must_replace_image || (!w->host.calm && sim_chance(&w->sim, 1)))
+	if (has_ended(t) || must_replace_image ||
+	    (!w->host.faults_disabled && sim_chance(&w->sim, 1)))
 		replace_task(w, slot, t);
 	else if (t->desired < PB__TASK_STATE__TASK_RUNNING && sim_chance(&w->sim, 10))
 		t->desired = PB__TASK_STATE__TASK_RUNNING;
@@ -248,7 +250,7 @@ static void step_managers(struct world *w)
 		w->has_session = true;
 		tasks_report_all(w->host.tasks);
 		send_assignments(w, true);
-	} else if (!w->host.calm && sim_chance(&w->sim, 1)) {
+	} else if (!w->host.faults_disabled && sim_chance(&w->sim, 1)) {
 		w->has_session = false;
 	} else {
 		send_assignments(w, false);
@@ -269,7 +271,7 @@ static void run_for(struct world *w, uint64_t duration_ms)
 		while (sim_step(&w->sim,
 				next_event_ms > w->sim.now_ms ? next_event_ms : w->sim.now_ms) &&
 		       w->failure[0] == 0)
-			if (!agent_is_dead && !w->host.calm &&
+			if (!agent_is_dead && !w->host.faults_disabled &&
 			    sw_rand_below(&w->sim.rand, 2000) == 0) {
 				kill_agent(w);
 				break;
@@ -351,7 +353,7 @@ static bool run_seed(void *arg, uint64_t seed)
 	host_init(&w->host, &w->sim, &ops, w);
 	start_agent(w);
 	run_for(w, FAULT_PHASE_MS);
-	w->host.calm = true;
+	w->host.faults_disabled = true;
 	/*
 	 * Restart the agent. If it failed to remove a container that has no task record, it tries
 	 * again only after a restart.

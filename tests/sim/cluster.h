@@ -60,7 +60,7 @@ struct pending_proposal { /* a proposed log entry that is not yet applied */
 
 struct manager {
 	struct world *world;
-	int net_index; /* its host number in the simulated network */
+	int host_number; /* identifies it in the simulated network */
 	struct sim_member raft;
 	struct store *store;
 	struct store_watcher watcher;
@@ -71,7 +71,7 @@ struct manager {
 	uint64_t next_pass_ms; /* when the leader's loop must run next */
 	uint64_t epoch;        /* identifies its latest period as leader; 0 if it has never led */
 	bool is_leader, was_leader; /* `was_leader` is the value of `is_leader` at the last tick */
-	uint32_t level;             /* the level that its release supports */
+	uint32_t supported_level;   /* the newest level that its release supports */
 	size_t n_writes;            /* operators' writes in progress */
 	bool has_exclusive_write;   /* one of those writes must run alone */
 };
@@ -82,8 +82,8 @@ struct agent {
 	uint64_t node_id; /* IDs start at 1 */
 	/* the ID that it will get if its pending join request succeeds, or 0 */
 	uint64_t next_node_id;
-	uint32_t level;    /* the level that its release supports */
-	int manager_index; /* the manager it is attached to, or -1 */
+	uint32_t supported_level; /* the newest level that its release supports */
+	int manager_index;        /* the manager it is attached to, or -1 */
 	/* the epoch of the leader to which it has sent every task's status, or 0 */
 	uint64_t synced_epoch;
 	uint64_t next_attach_ms, next_report_ms;
@@ -171,7 +171,7 @@ void world_run(struct world *w, uint64_t duration_ms, bool inject_faults);
 void world_heal(struct world *w);
 
 /* cluster_manager.c */
-void manager_init(struct manager *m, struct world *w, int net_index);
+void manager_init(struct manager *m, struct world *w, int host_number);
 void manager_boot(struct manager *m);
 void manager_crash(struct manager *m);
 void manager_tick(struct manager *m);
@@ -211,8 +211,7 @@ void views_drop(struct agent *a, bool including_applied);
  * `ready`. A host sends new connections only to ready endpoints. Connections from the host's own
  * containers and from the ingress both count.
  */
-bool views_task_readiness_is(const struct agent *a, const struct store *s, const Pb__Task *t,
-			     bool ready);
+bool node_sees_task_as(const struct agent *a, const struct store *s, const Pb__Task *t, bool ready);
 
 /* cluster_client.c */
 void client_tick(struct world *w);
@@ -248,16 +247,17 @@ void files_add_refs(struct world *w, Pb__ContainerSpec *c);
  * host_ops; `arg` is the agent.
  */
 void files_check_new_container(void *arg, uint64_t task_id, const struct rt_spec *spec);
-void files_check_change(struct manager *m, const struct store_change *c);
+void check_secret_or_config_change(struct manager *m, const struct store_change *c);
 /** Whether the service uses the file, according to this manager's state. */
 bool is_file_used_by_service(const struct manager *m, const struct expected_file *f,
 			     uint64_t service_id);
-void files_check_final_state(struct manager *m);
+void check_secrets_and_configs_at_end(struct manager *m);
 
 /* cluster_data.c */
 uint64_t data_create_service(struct store_tx *tx, struct control *c);
-void data_check_placement(struct manager *m, const Pb__Task *before, const Pb__Task *after);
-void data_check_final_state(struct manager *m);
+void check_placement_follows_volume(struct manager *m, const Pb__Task *before,
+				    const Pb__Task *after);
+void check_local_volumes_at_end(struct manager *m);
 
 /* cluster_kinds.c: special kinds of services, and registry credentials */
 /** Changes the registry's credentials. */
@@ -272,9 +272,9 @@ void check_pull_credentials(void *arg, const char *image, const char *auth);
 void kinds_create_services(struct world *w, struct store_tx *tx, struct control *c);
 /** Attaches the task to a network. `id` may be 0 if the name will be resolved later. */
 void attach_to_network(Pb__TaskSpec *t, const char *name, uint64_t id);
-void kinds_check_task_change(struct manager *m, const Pb__Task *before, const Pb__Task *after);
-void kinds_check_devices(struct manager *m, const Pb__Node *n);
-void kinds_check_final_state(struct manager *m);
+void check_special_service_task(struct manager *m, const Pb__Task *before, const Pb__Task *after);
+void check_device_assignments(struct manager *m, const Pb__Node *n);
+void check_special_services_at_end(struct manager *m);
 
 /* cluster_nodes.c */
 void nodes_add_one(struct store_tx *tx, uint64_t id);
@@ -306,7 +306,7 @@ bool is_secret_in_use(const struct store *store, uint64_t secret_id);
 void check_store_change(void *arg, const struct store_change *c, uint64_t index);
 void check_store(struct manager *m);
 /** A follower's indexes must match its store. */
-void check_store_indexes(struct manager *m);
+void check_allocator_and_scheduler(struct manager *m);
 /** The incrementally updated overview must match the store. */
 void check_overview(struct manager *m);
 extern const Pb__OverviewRequest sim_overview_request;

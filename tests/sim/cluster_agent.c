@@ -24,7 +24,7 @@ static struct manager *reachable_leader(const struct agent *a)
 	struct manager *leader = find_leader(a->world);
 
 	return leader != NULL && is_attached(a) &&
-			       !a->world->net.blocked[a->manager_index][leader->net_index]
+			       !a->world->net.blocked[a->manager_index][leader->host_number]
 		       ? leader
 		       : NULL;
 }
@@ -51,8 +51,8 @@ static void send_report(struct agent *a)
 	if (leader == NULL)
 		return;
 	leader_record_heartbeat(leader->leader, a->node_id, a->world->sim.now_ms);
-	assigner_set_leader_index(a->world->managers[a->manager_index].assigner, a->node_id,
-				  store_index(leader->store));
+	assigner_set_leader_raft_index(a->world->managers[a->manager_index].assigner, a->node_id,
+				       store_index(leader->store));
 	if (!a->is_network_stuck)
 		leader_record_applied_index(
 			leader->leader, a->node_id,
@@ -168,7 +168,7 @@ void agent_init(struct agent *a, struct world *w, uint64_t node_id)
 		.on_create = files_check_new_container,
 		.on_start = check_task_may_start,
 		.on_stop = check_task_may_stop,
-		.on_view = views_receive,
+		.on_network_view = views_receive,
 		.on_forget_network = views_forget_network,
 		.on_violation = report_violation,
 	};

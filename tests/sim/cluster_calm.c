@@ -368,7 +368,7 @@ void world_heal(struct world *w)
 
 	w->faults_ended = true;
 	for (int i = 0; i < N_AGENTS; i++)
-		w->agents[i].host.calm = true;
+		w->agents[i].host.faults_disabled = true;
 	memset(w->net.blocked, 0, sizeof w->net.blocked);
 	w->net.loss_percent = w->net.duplicate_percent = 0;
 	for (int i = 0; i < N_MANAGERS; i++) {

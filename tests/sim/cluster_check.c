@@ -3,14 +3,13 @@
  *
  * - As entries are applied: everything in manager/leader/invariants.h holds; addresses, VNIs and
  *   ports are unique; a slot has at most one live task, except while the task is being updated or
- *   moved to another node; a task is marked reachable only if every node sends it connections.
+ *   moved to another node; a task is marked reachable only if all nodes route traffic to it.
  * - When an agent acts: it never stops or drops a task that should be running, and it never stops a
  *   task while a node still sends the task new connections.
- * - After the faults: no acknowledged write is lost, and exactly the desired tasks are running and
- *   receiving connections.
+ * - Once fault injection has ended: no acknowledged write is lost, and exactly the desired tasks
+ *   are running and receiving connections.
  *
  * A node sends connections to a task if the task is ready in that node's view of the network.
- * views_task_readiness_is() compares this readiness with its last argument.
  */
 #include "manager/leader/invariants.h"
 #include "manager/leader/propagation.h"
@@ -87,9 +86,9 @@ void check_assignment_snapshot(const struct agent *a, const Pb__Assignments *ass
 }
 
 /*
- * Checks that the agent has accepted each task. An agent rejects a task whose revision it does not
- * have. A revision could be missing because managers send each revision only once
- * (manager/dispatch/assigner.c).
+ * Checks that the agent has accepted each task. An agent rejects a task if it lacks the task's
+ * revision (a version of the task spec). This is a risk because managers send each revision only
+ * once (manager/dispatch/assigner.c).
  */
 void check_tasks_accepted(const struct agent *a, const Pb__Assignments *assignments)
 {
@@ -106,8 +105,8 @@ void check_tasks_accepted(const struct agent *a, const Pb__Assignments *assignme
 }
 
 /*
- * A task that has ended must not be started. In the calm phase, when nothing fails at random any
- * more, nodes must not send connections to a task that is being started or restarted.
+ * A task that has ended must not be started. During the calm (fault-free) phase, nodes must not
+ * send connections to a task that is being started or restarted.
  */
 void check_task_may_start(void *arg, uint64_t task_id)
 {
@@ -120,7 +119,7 @@ void check_task_may_start(void *arg, uint64_t task_id)
 		world_fail(w, "a task was started after it had ended", task_id, a->node_id);
 	for (int i = 0; w->calm && t != NULL && i < N_AGENTS; i++)
 		if (!w->agents[i].is_network_stuck &&
-		    views_task_readiness_is(&w->agents[i], s, t, true))
+		    node_sees_task_as(&w->agents[i], s, t, /* ready */ true))
 			world_fail(w, "a node sends connections to a task that is starting",
 				   task_id, w->agents[i].node_id);
 }
@@ -147,7 +146,7 @@ void check_task_may_stop(void *arg, uint64_t task_id)
 	for (int i = 0; i < N_AGENTS; i++)
 		if (w->agents[i].last_not_ready_ms + 1 < stopping_since &&
 		    is_ready(store_node(s, w->agents[i].node_id)) &&
-		    views_task_readiness_is(&w->agents[i], s, t, true))
+		    node_sees_task_as(&w->agents[i], s, t, /* ready */ true))
 			world_fail(w, "a task was stopped while still receiving connections", t->id,
 				   w->agents[i].node_id);
 	w->n_stop_checks++;
@@ -164,7 +163,7 @@ static void note_running(struct world *w, const Pb__Task *t)
 }
 
 /*
- * A task counts as reachable once every ready node sends it connections, or after
+ * A task counts as reachable once every ready node sends connections to it, or after
  * PROPAGATION_TIMEOUT_MS.
  */
 static void check_became_reachable(const struct manager *m, const Pb__Task *before,
@@ -183,7 +182,7 @@ static void check_became_reachable(const struct manager *m, const Pb__Task *befo
 
 		if (a->last_not_ready_ms + 1 < running_since &&
 		    is_ready(store_node(m->store, a->node_id)) &&
-		    views_task_readiness_is(a, m->store, after, false))
+		    node_sees_task_as(a, m->store, after, /* ready */ false))
 			world_fail(w, "a task is marked reachable before every node routes to it",
 				   after->id, a->node_id);
 	}
@@ -200,15 +199,16 @@ void check_store_change(void *arg, const struct store_change *c, uint64_t index)
 	if (c->kind == PB__KIND__KIND_TASK)
 		note_stopping(m->world, c->id, (const Pb__Task *)c->new);
 	if (c->kind == PB__KIND__KIND_TASK && c->new != NULL) {
-		data_check_placement(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
-		kinds_check_task_change(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
+		check_placement_follows_volume(m, (const Pb__Task *)c->old,
+					       (const Pb__Task *)c->new);
+		check_special_service_task(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 	}
 	if (c->kind == PB__KIND__KIND_TASK &&
 	    c->new != NULL &&index > m->world->max_applied_index) {
 		note_running(m->world, (const Pb__Task *)c->new);
 		check_became_reachable(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 	}
-	files_check_change(m, c);
+	check_secret_or_config_change(m, c);
 	stacks_check_change(m, c);
 	if (c->kind == PB__KIND__KIND_NODE && c->new != NULL &&agent_of(m->world, c->id) != NULL &&
 	    (!is_ready((const Pb__Node *)c->old) || !is_ready((const Pb__Node *)c->new)))
@@ -301,7 +301,7 @@ void check_store(struct manager *m)
 		if (n->number != 0 && omap_set(&node_numbers, omap_id(n->number), m) != NULL)
 			world_fail(m->world, "a node number is not unique", n->id, n->number);
 		check_capacity(m, n);
-		kinds_check_devices(m, n);
+		check_device_assignments(m, n);
 	}
 	it = (struct store_iter){0};
 	for (const struct store_object *object;
@@ -399,16 +399,16 @@ static void check_tasks_reachable(struct world *w, const struct store *s)
 			continue;
 		for (int i = 0; i < N_AGENTS; i++)
 			if (!w->agents[i].is_network_stuck &&
-			    views_task_readiness_is(&w->agents[i], s, t, false))
+			    node_sees_task_as(&w->agents[i], s, t, /* ready */ false))
 				world_fail(w, "a node refuses connections to a running task", t->id,
 					   w->agents[i].node_id);
 	}
 }
 
 /*
- * A service may be rolled back to a version that also crashes. The rollback then has to wait while
- * agents restart the containers with ever longer delays, so it may still be unfinished at the end
- * of the run.
+ * A service may be rolled back from one crashing version to another. The rollback then has to wait
+ * while agents restart the containers with ever longer delays, so it may still be unfinished at the
+ * end of the run.
  */
 static bool rollback_waits_for_restarts(const struct store *store, const Pb__Service *s)
 {
@@ -428,11 +428,11 @@ void check_final_state(struct world *w)
 	check_tasks_reachable(w, leader->store);
 	for (int i = 0; i < N_MANAGERS; i++)
 		if (w->managers[i].raft.core != NULL && !w->managers[i].is_leader)
-			check_store_indexes(&w->managers[i]);
-	files_check_final_state(leader);
+			check_allocator_and_scheduler(&w->managers[i]);
+	check_secrets_and_configs_at_end(leader);
 	stacks_check_final_state(leader);
-	data_check_final_state(leader);
-	kinds_check_final_state(leader);
+	check_local_volumes_at_end(leader);
+	check_special_services_at_end(leader);
 	for (size_t i = 0; i < SW_COUNT(w->job_ids); i++) {
 		const Pb__Service *svc = store_service(leader->store, w->job_ids[i]);
 		const char *violation =

@@ -220,7 +220,7 @@ void begin_update(struct manager *m, struct store_tx *tx, uint64_t service_id, c
 
 	msg_set_str(&c->image, image);
 	/* A random hostname makes this a new version even if the image is unchanged. */
-	msg_set_str(&c->hostname, sw_id(sw_id_new(&sim->rand)).text);
+	msg_set_str(&c->hostname, sw_id_format(sw_id_new(&sim->rand)).text);
 	spec->update->parallelism = sw_rand_below(&sim->rand, 3);
 	spec->update->order =
 		sim_chance(sim, 50) ? PB__UPDATE_ORDER__START_FIRST : PB__UPDATE_ORDER__STOP_FIRST;

@@ -50,12 +50,13 @@ static uint64_t data_node_of(const struct store *s, const Pb__Task *t)
 	     (other = store_next_service_task(s, t->service_id, &it)) != NULL;)
 		if (other->slot == t->slot &&
 		    (newest == NULL || other->created_ms > newest->created_ms) &&
-		    (other->running_ms != 0 || task_state_of(other->state)->started))
+		    (other->running_ms != 0 || task_state_info(other->state)->started))
 			newest = other;
 	return newest != NULL && store_node(s, newest->node_id) != NULL ? newest->node_id : 0;
 }
 
-void data_check_placement(struct manager *m, const Pb__Task *before, const Pb__Task *after)
+void check_placement_follows_volume(struct manager *m, const Pb__Task *before,
+				    const Pb__Task *after)
 {
 	uint64_t data_node_id;
 
@@ -72,7 +73,7 @@ void data_check_placement(struct manager *m, const Pb__Task *before, const Pb__T
  * Each slot's task must be running, unless the node that holds its data accepts no tasks. In that
  * case, the task's message mentions "its data".
  */
-void data_check_final_state(struct manager *m)
+void check_local_volumes_at_end(struct manager *m)
 {
 	struct store_iter it = {0};
 	uint64_t n_ok_slots = 0;

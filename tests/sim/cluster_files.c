@@ -213,7 +213,7 @@ static void check_all_refs(struct manager *m)
 		check_refs(m, (const Pb__Revision *)object);
 }
 
-void files_check_change(struct manager *m, const struct store_change *c)
+void check_secret_or_config_change(struct manager *m, const struct store_change *c)
 {
 	bool is_file = c->kind == PB__KIND__KIND_SECRET || c->kind == PB__KIND__KIND_CONFIG;
 
@@ -252,7 +252,7 @@ static void check_no_unused_versions(struct manager *m, Pb__Kind kind)
 	for (const struct store_object *object;
 	     (object = store_next(m->store, kind, &it)) != NULL;) {
 		/* The current version counts as used. Only older ones have a '~' in their name. */
-		bool used = strchr(store_name_of(kind, object), '~') == NULL;
+		bool used = strchr(store_object_name(kind, object), '~') == NULL;
 
 		for (int i = 0; i < N_FILES; i++)
 			used |= m->world->files[i].kind == kind &&
@@ -262,7 +262,7 @@ static void check_no_unused_versions(struct manager *m, Pb__Kind kind)
 	}
 }
 
-void files_check_final_state(struct manager *m)
+void check_secrets_and_configs_at_end(struct manager *m)
 {
 	check_all_refs(m);
 	check_no_unused_versions(m, PB__KIND__KIND_SECRET);

@@ -61,7 +61,8 @@ static bool same_nodes(const struct sched *a, const struct sched *b)
 		    other->reserved_nano_cpus != n->reserved_nano_cpus ||
 		    other->reserved_memory != n->reserved_memory ||
 		    !same_keys_and_values(&other->ports, &n->ports) ||
-		    !same_keys_and_values(&other->reserved_generic, &n->reserved_generic))
+		    !same_keys_and_values(&other->reserved_generic_resources,
+					  &n->reserved_generic_resources))
 			return false;
 	}
 	return omap_count(&a->nodes) == omap_count(&b->nodes);
@@ -102,7 +103,7 @@ static const char *find_sched_difference(const struct sched *a, const struct sch
 	return same_keys(&a->waiting, &b->waiting) ? NULL : "pending tasks";
 }
 
-void check_store_indexes(struct manager *m)
+void check_allocator_and_scheduler(struct manager *m)
 {
 	struct allocator *alloc = allocator_new(m->store);
 	struct sched *sched = sched_new(m->store);
@@ -115,7 +116,7 @@ void check_store_indexes(struct manager *m)
 
 		snprintf(text, sizeof text, "a manager's cached indexes differ from its store: %s",
 			 difference);
-		world_fail(m->world, text, (uint64_t)m->net_index, store_index(m->store));
+		world_fail(m->world, text, (uint64_t)m->host_number, store_index(m->store));
 	}
 	allocator_free(alloc);
 	sched_free(sched);

@@ -145,7 +145,7 @@ static void check_credentials(struct manager *m)
 	}
 }
 
-void kinds_check_task_change(struct manager *m, const Pb__Task *before, const Pb__Task *after)
+void check_special_service_task(struct manager *m, const Pb__Task *before, const Pb__Task *after)
 {
 	struct world *w = m->world;
 	const Pb__Service *s = store_service(m->store, after->service_id);
@@ -165,7 +165,7 @@ void kinds_check_task_change(struct manager *m, const Pb__Task *before, const Pb
 				   after->id, slot);
 }
 
-void kinds_check_devices(struct manager *m, const Pb__Node *n)
+void check_device_assignments(struct manager *m, const Pb__Node *n)
 {
 	struct store_iter it = {0};
 	uint64_t n_devices_used = 0;
@@ -189,7 +189,7 @@ static uint64_t count_running_on(struct manager *m, uint64_t service_id, uint64_
 	return n;
 }
 
-void kinds_check_final_state(struct manager *m)
+void check_special_services_at_end(struct manager *m)
 {
 	struct store_iter it = {0};
 	struct world *w = m->world;

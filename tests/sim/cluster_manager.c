@@ -18,7 +18,7 @@ static uint8_t *take_snapshot(void *arg, size_t *ret_n)
 	return p;
 }
 
-static void answer_proposal_at(struct manager *m, uint64_t index, uint64_t term, int rc)
+static void complete_proposal(struct manager *m, uint64_t index, uint64_t term, int rc)
 {
 	sw_list_each_safe (l, &m->proposals) {
 		struct pending_proposal *p = sw_list_entry(l, struct pending_proposal, link);
@@ -45,23 +45,23 @@ static void apply_entry(void *arg, uint64_t index, const struct consensus_entry 
 		world_fail(w, "a log entry cannot be decoded", index, 0);
 	if (rc == SW_EUNSUPP)
 		world_fail(w, "a log entry requires a newer release", index,
-			   (uint64_t)m->net_index);
-	answer_proposal_at(m, index, e->term, rc);
+			   (uint64_t)m->host_number);
+	complete_proposal(m, index, e->term, rc);
 	if (index >= MAX_COMPARED_INDEX)
 		return;
-	digest = store_digest(m->store) | 1; /* 0 is reserved for "none seen yet" */
+	digest = store_digest(m->store) | 1; /* never 0, which means "no digest yet" */
 	if (w->state_digests[index] == 0)
 		w->state_digests[index] = digest;
 	else if (w->state_digests[index] != digest)
 		world_fail(w, "managers have different states at the same index", index,
-			   (uint64_t)m->net_index);
+			   (uint64_t)m->host_number);
 	if (!m->is_leader && index % 64 == 0)
-		check_store_indexes(m);
+		check_allocator_and_scheduler(m);
 	/*
-	 * An error in the overview (the dashboard's counts) does not go away, so it is enough to
-	 * check now and then, on one manager at a time.
+	 * The overview holds the dashboard's counts. A wrong count stays wrong, so it is enough to
+	 * check the overview now and then, on one manager at a time.
 	 */
-	if (index % (32 * N_MANAGERS) == 32u * m->net_index)
+	if (index % (32 * N_MANAGERS) == 32u * m->host_number)
 		check_overview(m);
 	if (index > w->max_applied_index) {
 		w->max_applied_index = index;
@@ -81,7 +81,7 @@ static int restore_snapshot(void *arg, uint64_t index, const uint8_t *p, size_t 
 	else if (index < MAX_COMPARED_INDEX &&
 		 m->world->state_digests[index] != (store_digest(m->store) | 1))
 		world_fail(m->world, "a snapshot differs from the state at its index", index,
-			   (uint64_t)m->net_index);
+			   (uint64_t)m->host_number);
 	return rc;
 }
 
@@ -96,7 +96,7 @@ static void manager_on_fatal(void *arg, const struct sw_error *reason)
 	world_fail(((struct manager *)arg)->world, reason->msg, 0, 0);
 }
 
-void manager_init(struct manager *m, struct world *w, int net_index)
+void manager_init(struct manager *m, struct world *w, int host_number)
 {
 	static const struct sim_member_ops ops = {
 		.take_snapshot = take_snapshot,
@@ -107,22 +107,22 @@ void manager_init(struct manager *m, struct world *w, int net_index)
 	};
 
 	m->world = w;
-	m->net_index = net_index;
+	m->host_number = host_number;
 	sw_list_init(&m->proposals);
-	sim_member_init(&m->raft, &w->net, net_index, N_MANAGERS, &ops, m);
+	sim_member_init(&m->raft, &w->net, host_number, N_MANAGERS, &ops, m);
 }
 
 void manager_boot(struct manager *m)
 {
 	const struct consensus_core_options options = {.seed = sw_rand_u64(&m->world->sim.rand),
-						       .install_timeout_ms = 3000,
+						       .snapshot_transfer_timeout_ms = 3000,
 						       .snapshot_after_entries = 300,
 						       .snapshot_keep_entries = 100,
 						       .chunk_bytes = 4096};
 
 	m->store = store_new();
-	/* The level is the newest version of the data format that this manager supports. */
-	store_set_supported_level(m->store, m->level);
+	/* A "level" is a version of the cluster's data format. */
+	store_set_supported_level(m->store, m->supported_level);
 	m->watcher = (struct store_watcher){.on_change = check_store_change, .arg = m};
 	store_watch(m->store, &m->watcher);
 	m->leader = leader_new(m->store, sw_rand_u64(&m->world->sim.rand));
@@ -130,8 +130,8 @@ void manager_boot(struct manager *m)
 	m->overview = overview_new(m->store, &sim_overview_request);
 	m->is_leader = m->was_leader = false;
 	if (!sim_member_boot(&m->raft, options))
-		world_fail(m->world, "the consensus core refused to start", (uint64_t)m->net_index,
-			   0);
+		world_fail(m->world, "the consensus core refused to start",
+			   (uint64_t)m->host_number, 0);
 }
 
 void manager_crash(struct manager *m)
@@ -171,7 +171,7 @@ bool manager_propose(struct manager *m, const struct store_tx *tx, void (*done)(
 	return true;
 }
 
-static void pass_on_done(void *arg, int rc)
+static void proposal_on_done(void *arg, int rc)
 {
 	leader_finish_pass(((struct manager *)arg)->leader, rc);
 }
@@ -188,14 +188,14 @@ static void run_pass(struct manager *m)
 			   leader_last_violation(m->leader)->id, now);
 	if (tx == NULL)
 		return;
-	if (!manager_propose(m, tx, pass_on_done, m))
+	if (!manager_propose(m, tx, proposal_on_done, m))
 		leader_finish_pass(m->leader, SW_ENOTLEADER);
 	store_tx_free(tx);
 }
 
 static void end_leadership(struct manager *m)
 {
-	leader_end(m->leader);
+	leader_end_term(m->leader);
 	for (struct sw_list *l; (l = sw_list_pop(&m->proposals)) != NULL;) {
 		struct pending_proposal *p = sw_list_entry(l, struct pending_proposal, link);
 
@@ -212,7 +212,7 @@ void manager_tick(struct manager *m)
 		return;
 	sim_member_tick(&m->raft);
 	if (m->is_leader && !m->was_leader) {
-		leader_begin(m->leader, now);
+		leader_begin_term(m->leader, now);
 		m->epoch = ++m->world->last_epoch; /* identifies this period of leadership */
 	} else if (!m->is_leader && m->was_leader) {
 		end_leadership(m);

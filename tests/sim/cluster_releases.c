@@ -16,34 +16,34 @@ void releases_init(struct world *w)
 {
 	w->may_downgrade = sim_chance(&w->sim, 50);
 	for (int i = 0; i < N_MANAGERS; i++)
-		w->managers[i].level = OLD_LEVEL;
+		w->managers[i].supported_level = OLD_LEVEL;
 	/*
 	 * In runs without downgrades, only one agent starts at the old level. If every agent needed
 	 * an upgrade, the level would hardly ever rise, because faults keep some hosts down for a
 	 * long time.
 	 */
 	for (int i = 0; i < N_AGENTS; i++)
-		w->agents[i].level = w->may_downgrade || i == 0 ? OLD_LEVEL : NEW_LEVEL;
+		w->agents[i].supported_level = w->may_downgrade || i == 0 ? OLD_LEVEL : NEW_LEVEL;
 }
 
 static void install_manager_release(struct manager *m, uint32_t level)
 {
 	bool was_running = m->raft.core != NULL;
 
-	if (m->level == level)
+	if (m->supported_level == level)
 		return;
 	if (was_running)
 		manager_crash(m);
-	m->level = level;
+	m->supported_level = level;
 	if (was_running)
 		manager_boot(m);
 }
 
 static void install_agent_release(struct agent *a, uint32_t level)
 {
-	if (a->level != level && !a->is_down)
+	if (a->supported_level != level && !a->is_down)
 		agent_kill(a, sw_rand_below(&a->world->sim.rand, 1000));
-	a->level = level;
+	a->supported_level = level;
 }
 
 /* Records each manager's level, as a manager does when it starts (manager/membership.c). */
@@ -56,11 +56,11 @@ static void record_manager_levels(struct world *w, struct manager *leader)
 		struct store_tx *tx;
 
 		if (w->managers[i].raft.core == NULL || n == NULL ||
-		    n->manager_level == w->managers[i].level)
+		    n->manager_level == w->managers[i].supported_level)
 			continue;
 		tx = store_tx_new(leader->store, sw_wall_ms());
 		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, n->id))->manager_level =
-			w->managers[i].level;
+			w->managers[i].supported_level;
 		manager_propose(leader, tx, client_on_write_done, &unused_expectation);
 		store_tx_free(tx);
 	}
@@ -74,7 +74,7 @@ void releases_report_level(const struct agent *a, struct manager *leader)
 	if (n == NULL)
 		return;
 	d = msg_clone_of(Pb__NodeDescription, n->description);
-	d->level = a->level;
+	d->level = a->supported_level;
 	leader_record_description(leader->leader, a->node_id, d);
 	msg_free(&d->base);
 }

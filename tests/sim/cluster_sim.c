@@ -45,8 +45,8 @@ static void inject_fault(struct world *w)
 		break;
 	case 3: /* cuts a manager off, in one or both directions */
 		for (int i = 0; i < N_MANAGERS; i++) {
-			w->net.blocked[m->net_index][i] = true;
-			w->net.blocked[i][m->net_index] = sim_chance(&w->sim, 80);
+			w->net.blocked[m->host_number][i] = true;
+			w->net.blocked[i][m->host_number] = sim_chance(&w->sim, 80);
 		}
 		break;
 	case 4:

@@ -138,7 +138,7 @@ static bool has_endpoint_with_readiness(const struct agent *a, uint64_t task_id,
 {
 	struct omap_iter it = omap_seek(&a->endpoints, omap_id(task_id));
 
-	for (const struct endpoint_state *e; (e = omap_next_with_first(&it, task_id)) != NULL;)
+	for (const struct endpoint_state *e; (e = omap_next_with_prefix(&it, task_id)) != NULL;)
 		if (e->ready == ready)
 			return true;
 	return false;
@@ -149,8 +149,7 @@ static bool has_endpoint_with_readiness(const struct agent *a, uint64_t task_id,
  * endpoint counts only if it is on the ingress network, or if a local container may connect to the
  * task.
  */
-bool views_task_readiness_is(const struct agent *a, const struct store *s, const Pb__Task *t,
-			     bool ready)
+bool node_sees_task_as(const struct agent *a, const struct store *s, const Pb__Task *t, bool ready)
 {
 	const struct endpoint_state *e =
 		omap_get(&a->endpoints, omap_pair(t->id, PB__NETWORK_ID__NETWORK_INGRESS));

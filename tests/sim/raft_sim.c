@@ -6,8 +6,8 @@
  *     raft_sim [--seeds N --from S] [--mode MODE] [--off MASK]
  *
  * Modes: `hostile`, the default; `inorder`, where links neither lose nor reorder packets; `members`
- * and `members-inorder`, where members also join and leave. Each new member gets a fresh
- * `net_index`, so a removed member never returns under its old ID.
+ * and `members-inorder`, where members also join and leave. A node's Raft ID is its
+ * `host_number` plus 1. Host numbers are not reused, so a removed member's ID never reappears.
  *
  * MASK is a bitmask of the core's guards (safety checks) to disable (see
  * consensus_core_disable_guards).
@@ -35,13 +35,13 @@ enum membership { MEMBER, JOINING, LEAVING, REMOVED };
 
 struct node {
 	struct cluster *cluster;
-	int net_index;
+	int host_number;
 	struct sim_member raft;
 	/* the replicated state is just a digest of the applied entries */
 	uint64_t digest, applied_index;
 	enum membership membership;
 	struct {
-		int target_net_index; /* the member that this leader is adding or removing */
+		int target_host_number; /* the member that this leader is adding or removing */
 		bool is_removal;
 	} change;
 };
@@ -93,7 +93,7 @@ static void apply_entry(void *arg, uint64_t index, const struct consensus_entry 
 		cluster->state_digests[index] = node->digest;
 	else if (cluster->state_digests[index] != node->digest)
 		record_failure(cluster, "members applied different entries at the same index",
-			       index, (uint64_t)node->net_index);
+			       index, (uint64_t)node->host_number);
 	if (index > cluster->max_applied_index)
 		cluster->max_applied_index = index;
 }
@@ -110,7 +110,7 @@ static int restore_snapshot(void *arg, uint64_t index, const uint8_t *p, size_t 
 	node->applied_index = index;
 	if (index < MAX_COMPARED_INDEX && node->cluster->state_digests[index] != node->digest)
 		record_failure(node->cluster, "a snapshot differs from the state at its index",
-			       index, (uint64_t)node->net_index);
+			       index, (uint64_t)node->host_number);
 	return 0;
 }
 
@@ -125,16 +125,16 @@ static void node_on_fatal(void *arg, const struct sw_error *reason)
 {
 	struct node *node = arg;
 
-	/* A member may learn of its removal before its leader does. */
+	/* A member may learn of its removal while it is still marked as LEAVING. */
 	if (reason->code != SW_EREVOKED ||
 	    (node->membership != REMOVED && node->membership != LEAVING))
-		record_failure(node->cluster, reason->msg, (uint64_t)node->net_index, 0);
+		record_failure(node->cluster, reason->msg, (uint64_t)node->host_number, 0);
 }
 
 static void node_on_change_done(void *arg, int status, uint64_t index)
 {
 	const struct node *node = arg;
-	struct node *target = &node->cluster->nodes[node->change.target_net_index];
+	struct node *target = &node->cluster->nodes[node->change.target_host_number];
 
 	(void)index;
 	if (node->change.is_removal && target->membership == LEAVING &&
@@ -155,10 +155,10 @@ static void check_one_leader_per_term(void *arg)
 	if (term >= MAX_TERM)
 		return;
 	if (node->cluster->leader_ids[term] != 0 &&
-	    node->cluster->leader_ids[term] != (uint64_t)node->net_index + 1)
+	    node->cluster->leader_ids[term] != (uint64_t)node->host_number + 1)
 		record_failure(node->cluster, "a term has two leaders", term,
-			       (uint64_t)node->net_index);
-	node->cluster->leader_ids[term] = (uint64_t)node->net_index + 1;
+			       (uint64_t)node->host_number);
+	node->cluster->leader_ids[term] = (uint64_t)node->host_number + 1;
 }
 
 static const struct sim_member_ops member_ops = {take_snapshot,      apply_entry,
@@ -170,7 +170,7 @@ static void boot_node(struct node *node)
 {
 	const struct consensus_core_options options = {
 		.seed = sw_rand_u64(&node->cluster->sim.rand),
-		.install_timeout_ms = 600000,
+		.snapshot_transfer_timeout_ms = 600000,
 		.snapshot_after_entries = 60,
 		.snapshot_keep_entries = 20,
 		/* Entries are 8 bytes long, so the byte limit is reached before the entry limit. */
@@ -183,7 +183,7 @@ static void boot_node(struct node *node)
 		consensus_core_disable_guards(node->raft.core, node->cluster->disabled_guards);
 	else
 		record_failure(node->cluster, "the consensus core refused to start",
-			       (uint64_t)node->net_index, 0);
+			       (uint64_t)node->host_number, 0);
 }
 
 static void deliver_to_node(void *arg, int from, int to, const uint8_t *p, size_t n)
@@ -214,9 +214,9 @@ static void add_node(struct cluster *cluster, int n_initial_voters)
 	struct node *node = &cluster->nodes[cluster->n_nodes];
 
 	node->cluster = cluster;
-	node->net_index = cluster->n_nodes++;
-	sim_member_init(&node->raft, &cluster->net, node->net_index, n_initial_voters, &member_ops,
-			node);
+	node->host_number = cluster->n_nodes++;
+	sim_member_init(&node->raft, &cluster->net, node->host_number, n_initial_voters,
+			&member_ops, node);
 }
 
 static void boot_new_node(struct cluster *cluster)
@@ -228,7 +228,7 @@ static void boot_new_node(struct cluster *cluster)
 
 /*
  * Picks a member to add or remove; request_member_change later asks the leader to make the change.
- * The last entry of `nodes` is reserved for check_member_can_join.
+ * The last entry of `nodes` is reserved for check_new_node_can_join.
  */
 static void plan_member_change(struct cluster *cluster)
 {
@@ -253,13 +253,13 @@ static void request_member_change(struct cluster *cluster)
 		&cluster->nodes[sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n_nodes)];
 	char address[16];
 
-	snprintf(address, sizeof address, "m%d", target->net_index);
+	snprintf(address, sizeof address, "m%d", target->host_number);
 	for (int i = 0; i < cluster->n_nodes &&
 			(target->membership == JOINING || target->membership == LEAVING);
 	     i++) {
 		struct node *node = &cluster->nodes[i];
 		bool is_removal = target->membership == LEAVING;
-		uint64_t id = (uint64_t)target->net_index + 1;
+		uint64_t id = (uint64_t)target->host_number + 1;
 
 		if (node->raft.core == NULL || !consensus_core_is_elected(node->raft.core))
 			continue;
@@ -268,7 +268,7 @@ static void request_member_change(struct cluster *cluster)
 				: consensus_core_add_member(node->raft.core, cluster->sim.now_ms,
 							    id, address)) != 0)
 			continue;
-		node->change.target_net_index = target->net_index;
+		node->change.target_host_number = target->host_number;
 		node->change.is_removal = is_removal;
 	}
 }
@@ -276,16 +276,16 @@ static void request_member_change(struct cluster *cluster)
 /* ---- the run ---- */
 
 /*
- * Tells the other members that their connections to member `net_index` broke, which can make them
+ * Tells the other members that their connections to member `host_number` broke, which can make them
  * start an election early. That member may in fact still be up.
  */
-static void break_connections(struct cluster *cluster, int net_index)
+static void break_connections(struct cluster *cluster, int host_number)
 {
 	for (int i = 0; i < cluster->n_nodes; i++)
-		if (i != net_index && cluster->nodes[i].raft.core != NULL &&
+		if (i != host_number && cluster->nodes[i].raft.core != NULL &&
 		    sim_chance(&cluster->sim, 80))
 			consensus_core_peer_lost(cluster->nodes[i].raft.core, cluster->sim.now_ms,
-						 (uint64_t)net_index + 1);
+						 (uint64_t)host_number + 1);
 }
 
 /* Causes or repairs one random fault. */
@@ -293,13 +293,13 @@ static void inject_fault(struct cluster *cluster)
 {
 	struct node *node =
 		&cluster->nodes[sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n_nodes)];
-	int isolated_net_index = (int)sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n_nodes);
+	int isolated_host = (int)sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n_nodes);
 
 	switch (sw_rand_below(&cluster->sim.rand, 7)) {
 	case 0:
 		if (node->raft.core != NULL)
 			sim_member_crash(&node->raft);
-		break_connections(cluster, node->net_index);
+		break_connections(cluster, node->host_number);
 		break;
 	case 1:
 	case 2:
@@ -308,15 +308,15 @@ static void inject_fault(struct cluster *cluster)
 		break;
 	case 3: /* cuts a member off, in one or both directions */
 		for (int i = 0; i < cluster->n_nodes; i++) {
-			cluster->net.blocked[isolated_net_index][i] = true;
-			cluster->net.blocked[i][isolated_net_index] = sim_chance(&cluster->sim, 80);
+			cluster->net.blocked[isolated_host][i] = true;
+			cluster->net.blocked[i][isolated_host] = sim_chance(&cluster->sim, 80);
 		}
 		break;
 	case 4:
 		memset(cluster->net.blocked, 0, sizeof cluster->net.blocked);
 		break;
 	case 5:
-		break_connections(cluster, node->net_index);
+		break_connections(cluster, node->host_number);
 		break;
 	default:
 		if (node->raft.core != NULL)
@@ -374,7 +374,7 @@ static void heal(struct cluster *cluster)
 }
 
 /* Whatever membership changes have happened, a new member must still be able to join. */
-static void check_member_can_join(struct cluster *cluster)
+static void check_new_node_can_join(struct cluster *cluster)
 {
 	boot_new_node(cluster);
 	run_for(cluster, JOIN_TIMEOUT_MS, false);
@@ -421,7 +421,7 @@ static bool run_seed(void *arg, uint64_t seed)
 	if (cluster->failure[0] == 0)
 		heal(cluster);
 	if (cluster->failure[0] == 0 && cluster->has_dynamic_members)
-		check_member_can_join(cluster);
+		check_new_node_can_join(cluster);
 	passed = cluster->failure[0] == 0;
 	printf("seed %llu %s: %s, %llu entries\n", (unsigned long long)seed, options->mode,
 	       passed ? "passed" : cluster->failure,

@@ -1,5 +1,5 @@
 /*
- * Simulated versions of the image, network, container and record functions that the agent calls.
+ * Simulates the functions that the agent calls for images, networks, containers and task records.
  *
  * A container's process is called its "program". Each *_on_due function runs after a simulated
  * delay. If the simulation ends first, the function is called with `is_due` set to false, only to
@@ -25,7 +25,7 @@ enum {
 	MAX_PULL_MS = 2000,
 	MAX_SANDBOX_CREATE_MS = 200,
 	MAX_OP_MS = 100,
-	MAX_LIFETIME_MS = 20000
+	MAX_PROGRAM_LIFETIME_MS = 20000
 };
 enum { EXIT_SIGKILL = 137, EXIT_SIGTERM = 143 };
 
@@ -39,7 +39,7 @@ struct agent_run {
 	struct agent_run *previous;
 };
 
-static struct agent_run *all_runs; /* keeps the leak sanitizer from reporting runs */
+static struct agent_run *all_runs; /* keeps the runs reachable, so they are not reported as leaks */
 
 struct rt_container {
 	struct rt_container *next;
@@ -65,7 +65,7 @@ struct op { /* an asynchronous operation on a container */
 
 static bool should_fail(struct host *h, unsigned percent)
 {
-	return !h->calm && sim_chance(h->sim, percent);
+	return !h->faults_disabled && sim_chance(h->sim, percent);
 }
 
 static uint64_t random_delay(struct host *h, uint64_t max_ms)
@@ -182,9 +182,9 @@ static void drop_sandbox(struct host *h, uint64_t task_id)
 }
 
 bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
-			       void (*on_applied)(void *arg), void *arg)
+			       void (*on_updated)(void *arg), void *arg)
 {
-	(void)n, (void)task_id, (void)accepting, (void)on_applied, (void)arg;
+	(void)n, (void)task_id, (void)accepting, (void)on_updated, (void)arg;
 	return false;
 }
 
@@ -207,8 +207,8 @@ void net_apply_view(struct net *n, const Pb__NetworkView *v)
 {
 	const struct host *h = (struct host *)n;
 
-	if (h->ops->on_view != NULL)
-		h->ops->on_view(h->arg, v);
+	if (h->ops->on_network_view != NULL)
+		h->ops->on_network_view(h->arg, v);
 }
 
 void net_forget_network(struct net *n, uint64_t network_id)
@@ -254,7 +254,7 @@ bool host_make_task_unhealthy(struct host *h, uint64_t task_id)
 {
 	struct rt_container *c = omap_get(&h->containers, omap_id(task_id));
 
-	if (c == NULL || c->state != RT_RUNNING || rt_health_check(c) == NULL)
+	if (c == NULL || c->state != RT_RUNNING || rt_health_config_of(c) == NULL)
 		return false;
 	c->healthy_at_ms = UINT64_MAX;
 	return true;
@@ -296,11 +296,11 @@ static void start_program(struct rt_container *c)
 	if (omap_get(&h->sandboxes, omap_id(c->task_id)) == NULL)
 		h->ops->on_violation(h->arg, "a program was started without a sandbox", c->task_id);
 	if (sw_streq(c->image, IMAGE_CRASHING))
-		schedule_exit(c, random_delay(h, MAX_LIFETIME_MS / 4), 1);
+		schedule_exit(c, random_delay(h, MAX_PROGRAM_LIFETIME_MS / 4), 1);
 	else if (sw_streq(c->image, IMAGE_ONE_SHOT))
-		schedule_exit(c, random_delay(h, MAX_LIFETIME_MS / 4), 0);
+		schedule_exit(c, random_delay(h, MAX_PROGRAM_LIFETIME_MS / 4), 0);
 	else if (should_fail(h, 20))
-		schedule_exit(c, random_delay(h, MAX_LIFETIME_MS), 1);
+		schedule_exit(c, random_delay(h, MAX_PROGRAM_LIFETIME_MS), 1);
 }
 
 /* ---- containers ---- */
@@ -523,12 +523,13 @@ unsigned rt_accept_queue_length(pid_t pid)
 
 /* ---- health checks ---- */
 
-const struct rt_health *rt_health_check(const struct rt_container *c)
+const struct rt_health_config *rt_health_config_of(const struct rt_container *c)
 {
 	static char *argv[] = {(char *)"check", NULL};
 	/* The numbers are the interval, timeout, start period, start interval and retries. */
-	static const struct rt_health lenient_check = {argv, 3000, 1000, MAX_WARM_UP_MS, 300, 3},
-				      quick_check = {argv, 500, 200, 500, 200, 2};
+	static const struct rt_health_config lenient_check = {argv,           3000, 1000,
+							      MAX_WARM_UP_MS, 300,  3},
+					     quick_check = {argv, 500, 200, 500, 200, 2};
 
 	return sw_streq(c->image, IMAGE_WITH_HEALTH_CHECK) ? &lenient_check
 	       : sw_streq(c->image, IMAGE_UNHEALTHY)       ? &quick_check
@@ -574,7 +575,7 @@ void rt_exec_cancel(struct rt_exec *e)
 
 /* ---- task records ---- */
 
-/* `dir` is not a real path, but a pointer to the host, printed as text (see host_init). */
+/* `dir` is not a real path. It is the host pointer formatted with "%p" (see host_init). */
 static struct host *host_from_dir(const char *dir)
 {
 	void *h = NULL;

@@ -3,9 +3,9 @@
  * task code (agent/task) runs. At link time, sim_host.c replaces runtime/, overlay/ and
  * agent/task/records.c.
  *
- * Containers, networks and records outlive the agent. Until the host's `calm` flag is set,
- * operations fail and programs (the containers' processes) crash at random. If the agent does
- * something forbidden, the `on_violation` callback is called.
+ * Containers, networks and records outlive the agent. Each container runs one simulated program.
+ * Until `faults_disabled` is set, operations fail at random, and programs sometimes crash. If the
+ * agent does something forbidden, the `on_violation` callback is called.
  */
 #pragma once
 
@@ -20,7 +20,7 @@
 #define IMAGE_UNSTARTABLE       "bad"     /* can't be started */
 #define IMAGE_UNHEALTHY         "sick"    /* the health check never succeeds */
 
-/** The longest time that IMAGE_WITH_HEALTH_CHECK takes to become healthy. */
+/** The longest time that an IMAGE_WITH_HEALTH_CHECK container takes to become healthy. */
 enum { MAX_WARM_UP_MS = 3000 };
 
 /** Callbacks for the agent's actions. All except `on_status` and `on_violation` may be NULL. */
@@ -33,7 +33,7 @@ struct host_ops {
 	/** Called when the agent stops a healthy program. */
 	void (*on_stop)(void *arg, uint64_t task_id);
 	/** Called when the agent applies a view, which describes the state of one network. */
-	void (*on_view)(void *arg, const Pb__NetworkView *v);
+	void (*on_network_view)(void *arg, const Pb__NetworkView *v);
 	void (*on_forget_network)(void *arg, uint64_t network_id);
 	void (*on_violation)(void *arg, const char *message, uint64_t task_id);
 };
@@ -42,16 +42,16 @@ struct host {
 	struct sim *sim;
 	const struct host_ops *ops;
 	void *arg;                         /* passed to the callbacks in `ops` */
-	bool calm;                         /* nothing fails at random any more */
+	bool faults_disabled;              /* nothing fails at random any more */
 	struct sim_process *agent_process; /* NULL while no agent runs */
 	struct tasks *tasks;               /* the running agent's tasks */
 	struct net *net;                   /* this host, cast to a struct net */
 	char *address;                     /* the node's IP address */
-	char records_dir[32];   /* not a real path: this host's pointer, printed as text */
-	struct omap images;     /* the set of pulled images, keyed by (name hash, 0) */
-	struct omap containers; /* (task ID, 0) -> struct rt_container */
-	struct omap sandboxes;  /* (task ID, 0) -> the agent process that owns the sandbox */
-	struct omap records;    /* (task ID, 0) -> Pb__TaskRecord */
+	char records_dir[32];              /* a fake path: this struct's memory address as text */
+	struct omap images;                /* the set of pulled images, keyed by (name hash, 0) */
+	struct omap containers;            /* (task ID, 0) -> struct rt_container */
+	struct omap sandboxes; /* (task ID, 0) -> the agent process that owns the sandbox */
+	struct omap records;   /* (task ID, 0) -> Pb__TaskRecord */
 	struct rt_container *all_containers; /* a list that includes removed containers */
 };
 
@@ -69,7 +69,7 @@ void host_kill_agent(struct host *h);
  * records are lost, as unsynced writes would be.
  */
 void host_reboot(struct host *h);
-/** Erases everything on the host, as a reinstallation does. No agent may be running. */
+/** Erases everything on the host, as a reinstallation does. The agent must not be running. */
 void host_wipe(struct host *h);
 
 /** Whether the task's container is running. */

@@ -95,7 +95,7 @@ static bool io_send(void *arg, uint64_t id, const char *address, const uint8_t *
 	struct sim_member *m = arg;
 
 	(void)address;
-	return sim_net_send(m->net, m->net_index, (int)id - 1, p, n);
+	return sim_net_send(m->net, m->host_number, (int)id - 1, p, n);
 }
 
 static void io_apply(void *arg, uint64_t index, const struct consensus_entry *e)
@@ -152,7 +152,7 @@ static void disk_on_written(void *arg, uint64_t seq)
 	struct sim_member *m = arg;
 
 	if (m->core != NULL)
-		consensus_core_writes_durable(m->core, m->net->sim->now_ms, seq);
+		consensus_core_mark_durable(m->core, m->net->sim->now_ms, seq);
 	after_step(m);
 }
 
@@ -177,13 +177,13 @@ static size_t encode_configuration(int n_members, uint8_t out[128])
 	return (offset + 7) / 8 * 8;
 }
 
-void sim_member_init(struct sim_member *m, struct sim_net *net, int net_index, int n_voters,
+void sim_member_init(struct sim_member *m, struct sim_net *net, int host_number, int n_voters,
 		     const struct sim_member_ops *ops, void *arg)
 {
 	uint8_t configuration[128];
 	struct consensus_entry *entry;
 
-	*m = (struct sim_member){.net = net, .net_index = net_index, .ops = ops, .arg = arg};
+	*m = (struct sim_member){.net = net, .host_number = host_number, .ops = ops, .arg = arg};
 	m->disk = sim_disk_new(net->sim, disk_on_written, m);
 	if (n_voters == 0)
 		return;
@@ -224,7 +224,7 @@ bool sim_member_boot(struct sim_member *m, struct consensus_core_options options
 	const uint8_t *p;
 	size_t n;
 
-	options.raft_id = (uint64_t)m->net_index + 1;
+	options.raft_id = (uint64_t)m->host_number + 1;
 	options.address = "m";
 	m->is_writing_snapshot = false;
 	sim_disk_load(m->disk, &state, &p, &n);

@@ -24,7 +24,7 @@ struct sim_member_ops {
 
 struct sim_member {
 	struct sim_net *net;
-	int net_index;               /* the Raft ID is net_index + 1 */
+	int host_number;             /* the Raft ID is host_number + 1 */
 	struct consensus_core *core; /* NULL while the member is down */
 	struct sim_disk *disk;
 	bool is_writing_snapshot;
@@ -38,7 +38,7 @@ struct sim_member {
  * Creates a member without starting it. Its disk holds one log entry: the initial configuration,
  * with `n_voters` voters. If `n_voters` is 0, the disk is empty and the member waits to join.
  */
-void sim_member_init(struct sim_member *m, struct sim_net *net, int net_index, int n_voters,
+void sim_member_init(struct sim_member *m, struct sim_net *net, int host_number, int n_voters,
 		     const struct sim_member_ops *ops, void *arg);
 void sim_member_fini(struct sim_member *m);
 /**

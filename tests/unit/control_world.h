@@ -58,7 +58,7 @@ static inline struct world *world_new(void)
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, cluster);
 	commit(w, tx);
 	store_tx_free(tx);
-	leader_begin(w->control.env.leader, 0);
+	leader_begin_term(w->control.env.leader, 0);
 	return w;
 }
 

@@ -207,7 +207,7 @@ static inline void complete_disk_writes(void)
 {
 	while (w.durable_seq < w.queued_seq) {
 		w.durable_seq = w.queued_seq;
-		consensus_core_writes_durable(w.core, w.now_ms, w.queued_seq);
+		consensus_core_mark_durable(w.core, w.now_ms, w.queued_seq);
 	}
 }
 

@@ -41,7 +41,7 @@ void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv
 /* Prints a setting, unless it is NULL. The test program's own folder is shown as BIN/. */
 static void print_setting(const char *name, const char *value)
 {
-	sw_autofree char *bin_dir = sw_sibling_path("");
+	sw_autofree char *bin_dir = sw_path_beside_executable("");
 	const char *relative = value != NULL ? sw_skip_prefix(value, bin_dir) : NULL;
 
 	if (value != NULL)
@@ -74,7 +74,7 @@ static void run_daemon(struct transcript *t, const char *line)
 	     (n_read = read(fds[0], text + n, sizeof text - 1 - (size_t)n)) > 0;)
 		n += n_read;
 	close(fds[0]);
-	transcript_put(t, "", text);
+	transcript_add_result(t, "", text);
 	snprintf(text, sizeof text, "status %d", sw_child_wait(pid));
-	transcript_put(t, "", text);
+	transcript_add_result(t, "", text);
 }

@@ -28,15 +28,15 @@ struct world {
 	struct store *store;
 	struct leader *leader;
 	struct sw_rand rand;
-	uint64_t index;                   /* the log index of the last committed entry */
+	uint64_t log_index;               /* the index of the last committed entry */
 	uint64_t now_ms;                  /* monotonic time; see also wall_ms */
 	bool node_is_silent[N_NODES + 1]; /* indexed by node ID, from 1 to N_NODES */
 	const char *failing_image;        /* tasks with this image fail to start */
-	bool fails_in_preparation;        /* tasks with `failing_image` fail while preparing */
+	bool image_fails_early;           /* tasks with `failing_image` fail while preparing */
 	const char *hanging_image;        /* tasks with this image remain in preparation */
 	const char *short_lived_image;    /* tasks with this image end after `short_lifetime_ms` */
 	uint64_t short_lifetime_ms;
-	size_t max_pass_objects;     /* how many objects a pass may change; 0 means no limit */
+	size_t max_objects_per_pass; /* how many objects a pass may change; 0 means no limit */
 	bool short_lived_tasks_fail; /* short-lived tasks end with an error */
 	bool tasks_never_stop;       /* tasks ignore requests to stop */
 	bool tasks_are_down;         /* running tasks are between restarts, or unhealthy */
@@ -53,7 +53,7 @@ static inline int commit(struct world *w, struct store_tx *tx)
 	struct sw_error err = {0};
 	uint8_t *entry;
 	size_t n = store_tx_pack(tx, &entry);
-	int rc = store_apply(w->store, ++w->index, entry, n, &err);
+	int rc = store_apply(w->store, ++w->log_index, entry, n, &err);
 
 	free(entry);
 	store_tx_free(tx);
@@ -91,7 +91,7 @@ static inline struct world *world_new(void)
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		add_node(w, tx, id);
 	assert_int_equal(commit(w, tx), 0);
-	leader_begin(w->leader, w->now_ms);
+	leader_begin_term(w->leader, w->now_ms);
 	return w;
 }
 
@@ -114,7 +114,7 @@ static inline Pb__TaskState next_state(const struct world *w, const Pb__Task *t)
 
 	if (t->desired > PB__TASK_STATE__TASK_RUNNING)
 		return w->tasks_never_stop ? t->state : PB__TASK_STATE__TASK_SHUTDOWN;
-	if (w->failing_image != NULL && w->fails_in_preparation &&
+	if (w->failing_image != NULL && w->image_fails_early &&
 	    t->state == PB__TASK_STATE__TASK_PREPARING &&
 	    strcmp(r->task->container->image, w->failing_image) == 0)
 		return PB__TASK_STATE__TASK_REJECTED;
@@ -182,8 +182,8 @@ static inline void run_for_ms(struct world *w, uint64_t ms)
 
 		agents_tick(w);
 		while ((tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms)) != NULL) {
-			if (w->max_pass_objects != 0 &&
-			    store_tx_row_count(tx) > w->max_pass_objects) {
+			if (w->max_objects_per_pass != 0 &&
+			    store_tx_row_count(tx) > w->max_objects_per_pass) {
 				store_tx_free(tx);
 				leader_finish_pass(w->leader, SW_ETOOBIG);
 				break;
@@ -243,14 +243,14 @@ static inline uint64_t new_service(struct world *w, Pb__ServiceMode mode, uint64
 	return id;
 }
 
-static inline uint64_t web_id(struct world *w)
+static inline uint64_t web_service_id(struct world *w)
 {
 	return store_find_by_name(w->store, PB__KIND__KIND_SERVICE, "web")->id;
 }
 
 /*
- * Counts the tasks of "web" that are in this state and have not been asked to stop. A `node_id` of
- * 0 matches any node, and a NULL `image` any image.
+ * Counts the tasks of "web" that are in `state` and have not been asked to stop. A `node_id` of 0
+ * matches any node, and a NULL `image` matches any image.
  */
 static inline size_t count_tasks(struct world *w, uint64_t node_id, const char *image,
 				 Pb__TaskState state)
@@ -258,7 +258,8 @@ static inline size_t count_tasks(struct world *w, uint64_t node_id, const char *
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
+	for (const Pb__Task *t;
+	     (t = store_next_service_task(w->store, web_service_id(w), &it)) != NULL;)
 		n += (node_id == 0 || t->node_id == node_id) && t->state == state &&
 		     t->desired <= PB__TASK_STATE__TASK_RUNNING &&
 		     (image == NULL ||
@@ -276,7 +277,7 @@ static inline size_t count_running(struct world *w, uint64_t node_id)
 static inline Pb__Service *edit_service(struct world *w, struct store_tx **ret_tx)
 {
 	*ret_tx = store_tx_new(w->store, wall_ms(w));
-	return store_tx_edit(*ret_tx, PB__KIND__KIND_SERVICE, web_id(w));
+	return store_tx_edit(*ret_tx, PB__KIND__KIND_SERVICE, web_service_id(w));
 }
 
 /** Sets the node's available resources. */
@@ -303,7 +304,7 @@ static inline Pb__TaskSpec *set_reservations(struct world *w, struct store_tx *t
 					     uint64_t nano_cpus)
 {
 	Pb__Revision *r = store_tx_edit(tx, PB__KIND__KIND_REVISION,
-					store_service(w->store, web_id(w))->revision_id);
+					store_service(w->store, web_service_id(w))->revision_id);
 
 	r->task->reservations = sw_new(Pb__Resources);
 	pb__resources__init(r->task->reservations);
@@ -312,7 +313,7 @@ static inline Pb__TaskSpec *set_reservations(struct world *w, struct store_tx *t
 	return r->task;
 }
 
-static inline void scale(struct world *w, uint64_t replicas)
+static inline void scale_web(struct world *w, uint64_t replicas)
 {
 	struct store_tx *tx;
 

@@ -1,5 +1,5 @@
 /**
- * Lets a test stop and advance the monotonic clock, which libuv's timers follow. Sockets keep
+ * Functions for freezing and advancing the monotonic clock, which libuv's timers use. Sockets keep
  * working, so timeouts can be tested exactly and without waiting.
  */
 #pragma once
@@ -54,7 +54,7 @@ static inline void loop_time_resume(void)
 	frozen_at_ms = 0;
 }
 
-/** Advances the frozen clock, and runs the timers that are due and the work that they defer. */
+/** Advances the frozen clock. Then runs any expired timers, and any work that they schedule. */
 static inline void loop_time_advance(uv_loop_t *loop, int64_t ms)
 {
 	frozen_at_ms += ms;

@@ -38,7 +38,7 @@ static inline const char *test_cluster_id(void)
 {
 	static struct sw_id_text id;
 
-	id = sw_id(CLUSTER_ID);
+	id = sw_id_format(CLUSTER_ID);
 	return id.text;
 }
 
@@ -71,8 +71,8 @@ static inline struct credentials make_node_credentials(const struct world *w, ui
 	struct sw_error err;
 
 	assert_int_equal(pki_new_key_and_csr(&creds.key, &csr, &err), 0);
-	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(node_id).text, ou, test_cluster_id(),
-				  lifetime_ms, &creds.cert, &err),
+	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id_format(node_id).text, ou,
+				  test_cluster_id(), lifetime_ms, &creds.cert, &err),
 			 0);
 	return creds;
 }
@@ -119,10 +119,10 @@ static inline void start_manager(struct group *g, size_t i)
 	struct member *m = &g->members[i];
 	const struct manager_options options = {.state_dir = m->dir,
 						.identity_dir = m->identity_dir,
-						.socket = m->socket,
-						.listen = m->address,
-						.advertise = m->address,
-						.join = m->join,
+						.socket_path = m->socket,
+						.listen_address = m->address,
+						.advertise_address = m->address,
+						.join_addresses = m->join,
 						.on_fatal = on_fatal,
 						.arg = g};
 	struct sw_error err = {0};

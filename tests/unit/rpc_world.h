@@ -136,7 +136,7 @@ static inline int teardown(void **state)
 	if (w->second_server != NULL)
 		rpc_server_close(w->second_server, 0, NULL, NULL);
 	sw_timer_close(&w->watchdog);
-	sw_refcount_when_zero(&w->refcount, on_all_closed);
+	sw_refcount_call_when_zero(&w->refcount, on_all_closed);
 	uv_run(&w->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&w->loop), 0);
 	free(w->ca);
@@ -324,11 +324,11 @@ static inline void do_flood(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	send_flood(s, arg);
 }
 
-#define TEST_METHOD(name, method_kind, allowed_roles, fn)                      \
-	{                                                                      \
-		.path = "/test.T/" name, .in = &pb__issue_request__descriptor, \
-		.out = &pb__issue_reply__descriptor, .kind = (method_kind),    \
-		.roles = (allowed_roles), .handle = (fn),                      \
+#define TEST_METHOD(name, method_kind, allowed_roles, fn)                                \
+	{                                                                                \
+		.path = "/test.T/" name, .request_type = &pb__issue_request__descriptor, \
+		.reply_type = &pb__issue_reply__descriptor, .kind = (method_kind),       \
+		.roles = (allowed_roles), .handle = (fn),                                \
 	}
 /* The roles of all authenticated callers. */
 #define AUTHENTICATED_ROLES \
@@ -387,7 +387,7 @@ static inline int admit(void *arg, struct rpc_peer *peer, struct sw_error *err)
 	if (w->refuse_all)
 		return sw_fail(err, SW_EDENIED, "revoked yesterday");
 	if (w->peers_are_unconfirmed)
-		peer->unconfirmed = true;
+		peer->is_unconfirmed_manager = true;
 	if (w->role_override != 0)
 		peer->role = w->role_override;
 	return 0;

@@ -51,7 +51,7 @@ static inline void rules_enter_namespace(struct rules_world *w)
 static inline void rules_leave_namespace(struct rules_world *w)
 {
 	nft_ctx_free(w->nft);
-	ns_return(w->original_ns);
+	ns_switch_back(w->original_ns);
 	close(w->original_ns);
 }
 

@@ -47,29 +47,29 @@ static void a_bind_address_selects_its_address_families(void **state)
 		{"2001:db8::7", false, true, true},
 		{"2001:db8::", false, true, true},
 	};
-	struct addr_bind b;
+	struct addr_binding b;
 
 	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-		assert_true(addr_bind_parse(cases[i].text, "", &b));
-		assert_int_equal(addr_bind_covers_family(&b, ADDR_IPV4), cases[i].ipv4);
-		assert_int_equal(addr_bind_covers_family(&b, ADDR_IPV6), cases[i].ipv6);
-		assert_int_equal(addr_bind_is_specific(&b), cases[i].specific);
+		assert_true(addr_binding_parse(cases[i].text, "", &b));
+		assert_int_equal(addr_binding_covers_family(&b, ADDR_IPV4), cases[i].ipv4);
+		assert_int_equal(addr_binding_covers_family(&b, ADDR_IPV6), cases[i].ipv6);
+		assert_int_equal(addr_binding_is_specific(&b), cases[i].specific);
 		if (cases[i].specific)
-			assert_string_equal(addr_bind_text(&b).text, cases[i].text);
+			assert_string_equal(addr_binding_text(&b).text, cases[i].text);
 	}
-	assert_false(addr_bind_parse("localhost", "", &b));
-	assert_false(addr_bind_parse("[::1]", "", &b));
-	assert_true(addr_bind_parse(NULL, NULL, &b) && b.any_address);
+	assert_false(addr_binding_parse("localhost", "", &b));
+	assert_false(addr_binding_parse("[::1]", "", &b));
+	assert_true(addr_binding_parse(NULL, NULL, &b) && b.any_address);
 }
 
 static bool binds_conflict(const char *x, const char *y)
 {
-	struct addr_bind a, b;
+	struct addr_binding a, b;
 
-	assert_true(addr_bind_parse(x, "", &a) && addr_bind_parse(y, "", &b));
-	assert_int_equal(addr_bind_conflicts(&a, &b), addr_bind_conflicts(&b, &a));
-	return addr_bind_conflicts(&a, &b);
+	assert_true(addr_binding_parse(x, "", &a) && addr_binding_parse(y, "", &b));
+	assert_int_equal(addr_binding_conflicts(&a, &b), addr_binding_conflicts(&b, &a));
+	return addr_binding_conflicts(&a, &b);
 }
 
 static void bind_addresses_conflict_only_if_they_overlap(void **state)
@@ -87,19 +87,19 @@ static void bind_addresses_conflict_only_if_they_overlap(void **state)
 
 static void interface_names_are_validated_and_compared(void **state)
 {
-	struct addr_bind a, b;
+	struct addr_binding a, b;
 
 	(void)state;
-	assert_true(addr_bind_parse("", "eth0.12", &a));
+	assert_true(addr_binding_parse("", "eth0.12", &a));
 	assert_true(a.any_address && strcmp(a.interface, "eth0.12") == 0);
-	assert_false(addr_bind_parse("", "a\" drop", &b));
-	assert_false(addr_bind_parse("", "sixteen-letters-", &b));
-	assert_true(addr_bind_parse("", "eth1", &b));
-	assert_false(addr_bind_equal(&a, &b));
-	assert_false(addr_bind_conflicts(&a, &b));
-	assert_true(addr_bind_parse("192.0.2.7", "", &b));
-	assert_true(addr_bind_conflicts(&a, &b));
-	assert_true(addr_bind_conflicts(&b, &a));
+	assert_false(addr_binding_parse("", "a\" drop", &b));
+	assert_false(addr_binding_parse("", "sixteen-letters-", &b));
+	assert_true(addr_binding_parse("", "eth1", &b));
+	assert_false(addr_binding_equal(&a, &b));
+	assert_false(addr_binding_conflicts(&a, &b));
+	assert_true(addr_binding_parse("192.0.2.7", "", &b));
+	assert_true(addr_binding_conflicts(&a, &b));
+	assert_true(addr_binding_conflicts(&b, &a));
 }
 
 /* ---- plans ---- */
@@ -129,7 +129,7 @@ static struct plan_sandbox make_sandbox(struct plan_interface interfaces[2], boo
 
 static void a_sandbox_has_ipv6_only_for_outbound_traffic(void **state)
 {
-	static const struct plan_state empty;
+	static const struct netns_state empty;
 	struct plan_interface interfaces[2];
 	struct plan_sandbox sandbox = make_sandbox(interfaces, true);
 	struct plan plan = {0};
@@ -150,14 +150,14 @@ static void a_sandbox_has_ipv6_only_for_outbound_traffic(void **state)
 
 static void existing_addresses_are_not_added_again(void **state)
 {
-	struct plan_link lo = {.name = "lo", .up = true};
-	struct plan_addr addrs[] = {{PLAN_ETH_INDEX + 1, ADDR_IPV4, TASK_ADDRESS, 16},
-				    {PLAN_ETH_INDEX + 1, ADDR_IPV6, TASK_ADDRESS, 16}};
-	struct plan_state actual = {.links = &lo,
-				    .n_links = 1,
-				    .addrs = addrs,
-				    .n_addrs = 2,
-				    .gateways = {0xac120001, 0xac120001}};
+	struct kernel_link lo = {.name = "lo", .up = true};
+	struct kernel_addr addrs[] = {{PLAN_ETH_INDEX + 1, ADDR_IPV4, TASK_ADDRESS, 16},
+				      {PLAN_ETH_INDEX + 1, ADDR_IPV6, TASK_ADDRESS, 16}};
+	struct netns_state actual = {.links = &lo,
+				     .n_links = 1,
+				     .addrs = addrs,
+				     .n_addrs = 2,
+				     .gateways = {0xac120001, 0xac120001}};
 	struct plan_interface interfaces[2];
 	struct plan_sandbox sandbox = make_sandbox(interfaces, true);
 	struct plan plan = {0};
@@ -187,14 +187,14 @@ static size_t count_ipv6_steps(const struct plan *plan)
 
 static void a_gate_without_ipv6_gets_no_ipv6_addresses(void **state)
 {
-	static const struct plan_state empty;
-	struct plan_host host = {.gateway = 0xac120001,
-				 .prefix_len = 16,
-				 .mtu = 1450,
-				 .node_number = 3,
-				 .vni = 4096,
-				 .vxlan_port = 4789,
-				 .gate_interface = "xup"};
+	static const struct netns_state empty;
+	struct host_net_config host = {.gateway = 0xac120001,
+				       .prefix_len = 16,
+				       .mtu = 1450,
+				       .node_number = 3,
+				       .vni = 4096,
+				       .vxlan_port = 4789,
+				       .gate_interface = "xup"};
 	struct plan plan = {0};
 
 	(void)state;

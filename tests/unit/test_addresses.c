@@ -102,7 +102,7 @@ static void switch_leader(struct world *w, struct leader *next_leader)
 {
 	leader_free(w->leader);
 	w->leader = next_leader;
-	leader_begin(next_leader, w->now_ms);
+	leader_begin_term(next_leader, w->now_ms);
 }
 
 static void a_new_leader_assigns_no_vni_twice(void **state)
@@ -226,8 +226,8 @@ static void a_task_gets_all_its_addresses_or_none(void **state)
 	add_service(w, 100, 3, 1, 2, "", NULL);
 	for (int i = 0; i < 20; i++) {
 		run_for_ms(w, 20);
-		leader_end(w->leader);
-		leader_begin(w->leader, w->now_ms); /* a new term retries the allocation */
+		leader_end_term(w->leader);
+		leader_begin_term(w->leader, w->now_ms); /* a new term retries the allocation */
 	}
 	assert_int_equal(count_running_tasks(w, 100), 1);
 	add_service(w, 101, 12, 1, 0, "", NULL);
@@ -288,7 +288,7 @@ static void a_task_without_an_address_says_why_it_waits(void **state)
 	tx = store_tx_new(w->store, wall_ms(w));
 	store_tx_remove(tx, PB__KIND__KIND_TASK, 1);
 	assert_int_equal(commit(w, tx), 0);
-	allocator_reset(a);
+	allocator_rebuild(a);
 	tx = store_tx_new(w->store, wall_ms(w) + 7);
 	assert_false(allocator_run(a, tx, 100));
 	waiting = store_tx_get(tx, PB__KIND__KIND_TASK, 2);
@@ -619,7 +619,7 @@ static void the_allocator_continues_after_a_partial_pass(void **state)
 	}
 	assert_int_equal(commit(w, tx), 0);
 	a = allocator_new(w->store);
-	allocator_retry(a);
+	allocator_schedule_retry(a);
 	tx = store_tx_new(w->store, wall_ms(w));
 	assert_true(allocator_run(a, tx, 2));
 	assert_false(allocator_run(a, tx, 100));

@@ -241,7 +241,7 @@ static void a_connection_whose_root_ca_is_retired_is_closed_after_a_delay(void *
 					       root_is_retired ? ca : both_roots, NULL),
 				 0);
 		admission_recheck_now(w->server);
-		assert_int_equal(c->has_untrusted_root, root_is_retired);
+		assert_int_equal(c->peer_root_is_untrusted, root_is_retired);
 	}
 	assert_true(sw_timer_is_set(&c->timer));
 	sw_timer_set(&c->timer, 0);

@@ -108,7 +108,7 @@ FAKE_RECORDING(renewer_start, struct renewer *r)
 FAKE_RECORDING(renewer_stop, struct renewer *r)
 FAKE_RECORDING(rt_kill_exec_processes, struct rt *rt)
 FAKE_RECORDING(server_forget_cluster, struct server *s)
-FAKE_RECORDING(server_on_roots_changed, struct server *s)
+FAKE_RECORDING(server_on_root_certs_changed, struct server *s)
 FAKE_RECORDING(server_start, struct server *s)
 FAKE_RECORDING(session_send_description, struct session *s)
 FAKE_RECORDING(session_start, struct session *s)
@@ -121,8 +121,8 @@ FAKE_RETURNING("x86_64", const char *host_kernel_arch(void))
 FAKE_RETURNING(is_disk_full ? "disk full" : NULL, const char *disk_problem(const struct disk *d))
 FAKE_RETURNING(sw_strdup("this host"), char *managerd_address(const struct identity *id))
 FAKE_RETURNING(NULL, char *net_gate_interface_name(const char *prefix))
-FAKE_RETURNING("no runtime", const char *oci_problem(const struct oci *options))
-FAKE_RETURNING("crun 1", const char *oci_version(const struct oci *options))
+FAKE_RETURNING("no runtime", const char *oci_problem(const struct oci_finder *options))
+FAKE_RETURNING("crun 1", const char *oci_version(const struct oci_finder *options))
 FAKE_RETURNING((const void *)p, const struct img_peer_ops *peers_puller_ops(const struct peers *p))
 FAKE_RETURNING(m->index > 0, bool server_set_roster(struct server *s, const Pb__Roster *m))
 FAKE_RETURNING(SW_EDENIED,
@@ -144,7 +144,7 @@ int autolock_unlock(struct autolock *a, const char *key, struct sw_error *err)
 	return script_injected_error("autolock", err);
 }
 
-Pb__NodeDescription *describe_node(const struct describe_input *input)
+Pb__NodeDescription *describe_node(const struct node_description_input *input)
 {
 	script_print("%s at %s:%u with %s, %s, disk_full=%d net=%d, %s %s %s, reserves %d and %d",
 		     input->hostname, input->address, input->peer_port, input->runtime,
@@ -181,7 +181,7 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 	return script_injected_error("images", err);
 }
 
-int vol_open(const char *dir, struct vol_store **ret, struct sw_error *err)
+int vol_store_open(const char *dir, struct vol_store **ret, struct sw_error *err)
 {
 	SW_ASSERT(sw_streq(dir, "state/volumes"));
 	*ret = (void *)&volume_store;
@@ -242,7 +242,8 @@ void net_destroy(struct net *n, void (*cb)(void *), void *arg)
 }
 
 /* `arg` is the agent that is being created, so this is where the test gets hold of it. */
-struct oci *oci_new(uv_loop_t *loop, const char *program, void (*on_change)(void *arg), void *arg)
+struct oci_finder *oci_new(uv_loop_t *loop, const char *program, void (*on_change)(void *arg),
+			   void *arg)
 {
 	on_runtime_changed = on_change;
 	*++agent = arg;
@@ -387,8 +388,8 @@ static void do_print_settings(char *args)
 	script_print("join: %s %s %s %s %s %u:%u", join->identity_dir, join->manager_dir,
 		     join->run_dir, join->advertise, join->listen, join->manager_uid,
 		     join->manager_gid);
-	script_print("check: %s %s %s %u", check->advertise, check->listen, check->state_dir,
-		     check->peer_port);
+	script_print("check: %s %s %s %u", check->advertise_addr, check->listen_addr,
+		     check->state_dir, check->peer_port);
 	script_print("tasks: %s %s %s %s", tasks.records_dir, tasks.hostname, tasks.arch,
 		     *tasks.allowed_privileges);
 	script_print("disk: %s %s, image_gc: %s %u", disk.state_dir, disk.hostname,
@@ -473,7 +474,7 @@ static void start_after_join(void)
 
 static void do_operator_request(char *args)
 {
-	const char *verb = transcript_word(&args);
+	const char *verb = transcript_next_word(&args);
 	struct sw_error err;
 
 	SW_ASSERT(sw_write_file_nosync("state/tasks/a", "", 0, 0600, NULL) == 0);
@@ -497,7 +498,7 @@ static void do_report_disk(char *args)
 {
 	is_disk_full = sw_streq(args, "full");
 	disk.on_change(disk.arg, is_disk_full);
-	session.describe(session.arg);
+	session.describe_host(session.arg);
 }
 
 /* Prints the name of the function in `call`, then calls that function. */
@@ -513,7 +514,7 @@ static void do_invoke_callbacks(char *args)
 	TRACE_CALL(session.on_assignments(session.arg, NULL));
 	TRACE_CALL(session.on_role(session.arg, PB__NODE_ROLE__MANAGER));
 	TRACE_CALL(session.on_cert_rejected(session.arg));
-	TRACE_CALL(renewer.on_roots_changed(renewer.arg));
+	TRACE_CALL(renewer.on_root_certs_changed(renewer.arg));
 	TRACE_CALL(autolock.on_key_available(autolock.arg));
 	TRACE_CALL(tasks.on_status(tasks.arg, NULL));
 	TRACE_CALL(tasks.on_pulled(tasks.arg));
@@ -537,7 +538,7 @@ static void do_print_permissions(char *args)
 {
 	struct stat st;
 
-	for (const char *path; stat(path = transcript_word(&args), &st) == 0;)
+	for (const char *path; stat(path = transcript_next_word(&args), &st) == 0;)
 		script_print("%s %o", path, st.st_mode & 0777);
 }
 

@@ -127,7 +127,7 @@ static void revocations_survive_a_restart_and_are_dropped_on_leaving_the_cluster
 	assert_false(server_set_roster(original, &roster));
 	assert_true(server_set_roster(restarted, &roster));
 	uv_run(&loop, UV_RUN_DEFAULT);
-	server_on_roots_changed(restarted); /* must be safe without any connections */
+	server_on_root_certs_changed(restarted); /* must be safe without any connections */
 	server_forget_cluster(restarted);
 	assert_int_equal(server_verify_manager(restarted, &peer, &err), 0);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);

@@ -147,9 +147,9 @@ static void omap_iterates_over_key_pairs_with_the_same_first_element(void **stat
 	omap_set(&m, omap_pair(2, 1), &values[1]);
 	omap_set(&m, omap_pair(2, 9), &values[2]);
 	it = omap_seek(&m, omap_id(2));
-	assert_ptr_equal(omap_next_with_first(&it, 2), &values[1]);
-	assert_ptr_equal(omap_next_with_first(&it, 2), &values[2]);
-	assert_null(omap_next_with_first(&it, 2));
+	assert_ptr_equal(omap_next_with_prefix(&it, 2), &values[1]);
+	assert_ptr_equal(omap_next_with_prefix(&it, 2), &values[2]);
+	assert_null(omap_next_with_prefix(&it, 2));
 	omap_fini(&m);
 }
 
@@ -160,7 +160,7 @@ static void ids_survive_a_round_trip(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		struct sw_id_text result = sw_id(cases[i]);
+		struct sw_id_text result = sw_id_format(cases[i]);
 
 		assert_int_equal(strlen(result.text), SW_ID_LEN);
 		assert_true(sw_id_parse(result.text, &id));
@@ -202,11 +202,11 @@ static void buf_stops_at_its_limit(void **state)
 	(void)state;
 	assert_string_equal(sw_buf_str(&b), "");
 	assert_true(sw_buf_addf(&b, "%d", 1234));
-	assert_false(sw_buf_adds(&b, "56789"));
+	assert_false(sw_buf_add_str(&b, "56789"));
 	assert_true(b.overflow);
 	assert_string_equal(sw_buf_str(&b), "1234");
 	assert_false(sw_buf_addf(&b, "%d", 56789));
-	assert_true(sw_buf_adds(&b, "5678"));
+	assert_true(sw_buf_add_str(&b, "5678"));
 	sw_buf_drop(&b, 6);
 	assert_string_equal(sw_buf_str(&b), "78");
 	sw_buf_reset(&b);
@@ -222,14 +222,14 @@ static void buf_can_be_reused_after_it_is_emptied(void **state)
 
 	(void)state;
 	sw_buf_drop(&b, 0);
-	sw_buf_adds(&b, "ab");
+	sw_buf_add_str(&b, "ab");
 	sw_buf_drop(&b, 3);
 	assert_int_equal(b.len, 0);
-	sw_buf_adds(&b, "cd");
+	sw_buf_add_str(&b, "cd");
 	taken = sw_buf_take(&b);
 	assert_string_equal(taken, "cd");
 	assert_int_equal(b.len, 0);
-	sw_buf_adds(&b, "e");
+	sw_buf_add_str(&b, "e");
 	assert_string_equal(sw_buf_str(&b), "e");
 }
 
@@ -453,7 +453,7 @@ static void random_values_cover_their_range(void **state)
 	struct sw_rand r;
 
 	(void)state;
-	sw_rand_secret(secret, sizeof secret);
+	sw_rand_secure_bytes(secret, sizeof secret);
 	assert_true(secret[0] != 0 && secret[3] != 0 && sw_rand_seed() != sw_rand_seed());
 	sw_rand_init(&r, 1);
 	for (int i = 0; i < 100; i++)
@@ -482,7 +482,7 @@ static void a_secret_is_filled_despite_interruptions(void **state)
 
 	(void)state;
 	faulty_getrandom_calls = 6;
-	sw_rand_secret(secret, 3);
+	sw_rand_secure_bytes(secret, 3);
 	assert_string_equal(secret, "531");
 }
 

@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 static struct {
-	struct link leader_link;
+	struct member_link leader_link;
 	/* The reply callback of the most recent RPC to the leader. */
 	void (*reply_cb)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg);
 	void *reply_arg;
@@ -24,7 +24,7 @@ static struct {
 
 /* ---- stubs for the functions that batches.c calls ---- */
 
-struct link *links_find_leader(const struct manager *m, struct sw_error *err)
+struct member_link *links_find_leader(const struct manager *m, struct sw_error *err)
 {
 	(void)m, (void)err;
 	return &fake.leader_link;

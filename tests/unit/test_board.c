@@ -15,7 +15,7 @@
 
 #include <cmocka.h>
 
-/* The fields are: name, running tasks, desired tasks, state, reason, and the "settled" flag. */
+/* The fields are: name, running tasks, desired tasks, state, reason, and the `converged` flag. */
 static const struct board_row three_rows[] = {
 	{"shop_db", 1, 1, "converged", "", true},
 	{"shop_web", 2, 6, "updating", "exit status 1", false},

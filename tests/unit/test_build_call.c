@@ -83,8 +83,8 @@ static void print_options(const struct bld_host *host, const struct bld_options 
 	script_print("%s %s %s %s %s", host->run_dir, host->cache_dir, host->runtime, host->shim,
 		     host->cgroup_parent);
 	script_print("epoch=%d keep_times=%d memory=%d nano_cpus=%d, %zu args, %zu labels",
-		     options->epoch == IMG_KEEP_TIMES ? 0 : (int)options->epoch,
-		     options->epoch == IMG_KEEP_TIMES, (int)options->memory,
+		     options->epoch == IMG_KEEP_TIMESTAMPS ? 0 : (int)options->epoch,
+		     options->epoch == IMG_KEEP_TIMESTAMPS, (int)options->memory,
 		     (int)options->nano_cpus, sw_strv_len(options->build_args),
 		     sw_strv_len(options->labels));
 	for (size_t i = 0; i < options->n_secrets; i++)
@@ -266,8 +266,8 @@ static const struct transcript_command commands[] = {
 
 static const struct script_method methods[] = {
 	{"Build", &pb__build_request__descriptor, build_on_call},
-	{"Pull", &pb__image_pull_request__descriptor, pull_on_call},
-	{"Load", &pb__image_load_request__descriptor, load_on_call},
+	{"Pull", &pb__image_pull_request__descriptor, image_pull_on_call},
+	{"Load", &pb__image_load_request__descriptor, image_load_on_call},
 	{0},
 };
 

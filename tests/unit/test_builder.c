@@ -2,20 +2,21 @@
 // with: lib/sandbox.c lib/transcript.c
 // runs: swarm-tar
 /*
- * Tests complete builds, including their options, RUN steps with real commands, and changes to the
- * build context. The test scripts (transcripts) are in data/builder, and lib/sandbox.h describes
- * their format. This file adds the following commands:
+ * Tests the image builder from end to end. The tests cover build options, RUN steps with real
+ * commands, and changes to the build context. The test scripts (transcripts) are in
+ * tests/data/builder, and tests/lib/sandbox.h describes their format. This file adds the following
+ * commands:
  *
  *     with KEY[=VALUE]…   sets options for the next build
  *     build TEXT          builds "FROM scratch" followed by TEXT, in which "\n" is a newline
  *     refuse TEXT         like "build", but expects the build to fail
- *     file [TEXT]         builds TEXT as it is; without TEXT, builds the file named Dockerfile
+ *     file [TEXT]         builds TEXT without adding FROM; if TEXT is omitted, builds ./Dockerfile
  *     stack N             mounts an overlay in which the last image's first layer appears N times
- *     show KEY…           prints the value at this path in the last image's configuration
+ *     show KEY…           looks up nested keys in the last image's configuration; prints the value
  *     image FIELDS        stores an image named "foreign", with these fields in its configuration
  *     use-cache ID        locks the cache mount with this ID, as another build would
  *     prune               prunes the cached steps and the unused images
- *     prune-pool BYTES    prunes the pool (files kept from earlier contexts) down to this size
+ *     prune-pool BYTES    shrinks the pool of files from earlier build contexts to this size
  *     sweep               cleans up after interrupted builds
  *
  * The build context is the folder "ctx". After a build, the symlink "top" points to the image's top
@@ -42,7 +43,7 @@
 #include <sys/stat.h>
 
 #define RUNTIME "/proc/self/exe"
-enum { MAX_FILE_BYTES = 16 << 20, DEFAULT_EPOCH_S = 1000000000 };
+enum { MAX_FILE_BYTES = 16 << 20, DEFAULT_SOURCE_DATE_EPOCH = 1000000000 };
 
 static struct {
 	char *run_dir, *cache_dir, *pool_dir;
@@ -124,7 +125,7 @@ static int fake_runtime(char **argv)
 
 static void add_options(char *args)
 {
-	for (const char *word; *(word = transcript_word(&args)) != 0;) {
+	for (const char *word; *(word = transcript_next_word(&args)) != 0;) {
 		sw_autofree char *pair = sw_asprintf("%s%s", word, strchr(word, '=') ? "" : "=1");
 
 		fixture.options = sw_strv_add(fixture.options, pair);
@@ -172,7 +173,7 @@ static void prune_store(char *args)
 	size_t n_steps = 0, n_images = 0;
 
 	(void)args;
-	SW_ASSERT(img_store_prune_steps(fixture.store, INT64_MAX, 0, &n_steps, NULL) == 0);
+	SW_ASSERT(img_store_prune_cached_steps(fixture.store, INT64_MAX, 0, &n_steps, NULL) == 0);
 	SW_ASSERT(img_store_prune(fixture.store, true, &n_images, &bytes, NULL) == 0);
 	sandbox_print("%zu images pruned", n_images);
 }
@@ -279,8 +280,8 @@ static void record_image(const char *id)
 		SW_ASSERT(symlink(image->layer_dirs[sw_strv_len(image->layer_dirs) - 1], "top") ==
 			  0);
 	img_image_free(image);
-	SW_ASSERT(img_store_get_documents(fixture.store, id, &config, &config_len, &manifest,
-					  &manifest_len, NULL) == 0);
+	SW_ASSERT(img_store_get_config_and_manifest(fixture.store, id, &config, &config_len,
+						    &manifest, &manifest_len, NULL) == 0);
 	SW_ASSERT(sw_write_file_nosync("blobs/config", config, config_len, 0644, NULL) == 0);
 	SW_ASSERT(sw_write_file_nosync("manifest", manifest, manifest_len, 0644, NULL) == 0);
 	json_decref(fixture.config);
@@ -325,7 +326,7 @@ static void run_build(const char *text, size_t text_len)
 		.n_secrets = has_option("secrets") ? SW_COUNT(secrets) : 0,
 		.network = option_value("network"),
 		.platform = option_value("platform"),
-		.epoch = has_option("no-epoch") ? IMG_KEEP_TIMES : DEFAULT_EPOCH_S,
+		.epoch = has_option("no-epoch") ? IMG_KEEP_TIMESTAMPS : DEFAULT_SOURCE_DATE_EPOCH,
 		.nano_cpus = (uint64_t)atoi(option_value("cpus")) * 1000000000};
 	sw_autofree char *id = NULL;
 	struct sw_error err = {0};
@@ -378,7 +379,7 @@ static void show_config(char *args)
 	const json_t *part = fixture.config;
 	sw_autofree char *text = NULL;
 
-	for (const char *key; *(key = transcript_word(&args)) != 0;)
+	for (const char *key; *(key = transcript_next_word(&args)) != 0;)
 		part = json_object_get(part, key);
 	text = json_dumps(part, JSON_ENCODE_ANY);
 	sandbox_print("%s", text ?: "absent");

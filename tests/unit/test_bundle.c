@@ -1,10 +1,10 @@
 // links: agent_task
 // with: lib/bundle.c lib/msg_text.c lib/transcript.c
 /*
- * Tests how each part of a task's spec affects the task's OCI bundle. Each input line of the test
- * scripts (transcripts) in data/bundle is a TaskSpec. The expected output lists only the bundle
- * settings that differ from those of an empty spec. See lib/transcript.h for the file format, and
- * lib/bundle.h for how the bundles are built.
+ * Tests how each part of a task's spec affects the task's OCI bundle. The test cases are in
+ * data/bundle, in files called transcripts. Each input line is a TaskSpec. The expected output
+ * lists only the bundle settings that differ from those of an empty spec. See lib/transcript.h for
+ * the file format, and lib/bundle.h for how the bundles are built.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -30,7 +30,7 @@ static void run_line(struct transcript *t, const char *line)
 	settings = bundle_describe(r);
 	for (char **setting = settings; *setting != NULL; setting++)
 		if (!sw_strv_has(baseline, *setting))
-			transcript_put(t, "", *setting);
+			transcript_add_result(t, "", *setting);
 }
 
 static void bundles_match_their_transcripts(void **state)

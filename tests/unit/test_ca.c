@@ -93,7 +93,7 @@ static struct rpc_peer manager_peer(int64_t signed_at_ms)
 {
 	static struct sw_id_text id;
 
-	id = sw_id(NODE_ID);
+	id = sw_id_format(NODE_ID);
 	return (struct rpc_peer){.role = RPC_ROLE_MANAGER,
 				 .node_id = NODE_ID,
 				 .name = id.text,
@@ -116,7 +116,7 @@ static void a_demoted_manager_becomes_a_worker_once_it_leaves_the_raft_group(voi
 	add_node(f, PB__NODE_ROLE__MANAGER);
 	assert_int_equal(ca_admit(f->ca, &peer, &err), 0);
 	assert_int_equal(peer.role, RPC_ROLE_MANAGER);
-	assert_false(peer.unconfirmed);
+	assert_false(peer.is_unconfirmed_manager);
 	set_role(f, PB__NODE_ROLE__WORKER, 3);
 	assert_int_equal(ca_admit(f->ca, &peer, &err), 0);
 	assert_int_equal(peer.role, RPC_ROLE_MANAGER);
@@ -140,13 +140,13 @@ static void the_role_comes_from_the_certificate_if_the_store_is_out_of_date(void
 	(void)state;
 	assert_int_equal(ca_admit(f->ca, &peer, &err), 0);
 	assert_int_equal(peer.role, RPC_ROLE_MANAGER);
-	assert_true(peer.unconfirmed);
+	assert_true(peer.is_unconfirmed_manager);
 	add_cluster(f);
 	add_node(f, PB__NODE_ROLE__WORKER);
 	peer = manager_peer(SIGNED_AT_MS);
 	assert_int_equal(ca_admit(f->ca, &peer, &err), 0);
 	assert_int_equal(peer.role, RPC_ROLE_MANAGER);
-	assert_true(peer.unconfirmed);
+	assert_true(peer.is_unconfirmed_manager);
 	fixture_free(f);
 }
 
@@ -171,7 +171,7 @@ static void a_promoted_worker_is_a_worker_until_it_has_a_new_certificate(void **
 	(void)state;
 	peer.role = RPC_ROLE_WORKER;
 	assert_int_equal(ca_admit(f->ca, &peer, NULL), 0);
-	assert_false(peer.unconfirmed);
+	assert_false(peer.is_unconfirmed_manager);
 	add_cluster(f);
 	add_node(f, PB__NODE_ROLE__MANAGER);
 	assert_int_equal(ca_admit(f->ca, &peer, NULL), 0);

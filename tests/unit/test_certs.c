@@ -92,7 +92,7 @@ static void a_client_certificate_is_loaded_only_with_its_matching_key(void **sta
 	assert_int_equal(load_certs("swapped", &certs), SW_EPRECOND);
 	assert_non_null(strstr(last_error.msg, "client.key: no unencrypted private key found"));
 	assert_int_equal(ERR_peek_error(), 0);
-	/* A host name that is not a plain folder name has no certificates. */
+	/* No certificates are loaded unless the host is a plain folder name. */
 	assert_true(load_certs("lone/../host:5000", &certs) == 0 && certs.dir == NULL);
 	assert_true(load_certs("", &certs) == 0 && certs.dir == NULL);
 	assert_true(load_certs("..", &certs) == 0 && certs.dir == NULL);

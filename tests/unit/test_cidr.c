@@ -85,7 +85,7 @@ static void an_address_pool_is_refused_if_invalid_or_too_small_or_overlapping(vo
 		{{"10.0.0.0/8"}, 8, NULL},
 		{{"10.0.0.0/8"}, 30, NULL},
 		{{"10.0.0.0/16", "10.1.0.0/16", "172.16.0.0/12"}, 24, NULL},
-		{{"10.0.0.0/24"}, 20, "a network's subnet is a /20"},
+		{{"10.0.0.0/24"}, 20, "too small to hold a /20 subnet"},
 		{{"10.0.0.0/16", "10.0.0.0/16"},
 		 20,
 		 "10.0.0.0/16 overlaps address pool 10.0.0.0/16"},

@@ -37,7 +37,7 @@ static struct rpc_stream {
 static struct {
 	uv_loop_t loop;
 	uv_idle_t idle;
-	bool (*const *step)(void); /* the current step; repeated until it returns true */
+	bool (*const *current_step)(void); /* repeated until it returns true */
 	int output_fd, client_fd;
 	unsigned local_ports[2];
 	size_t bytes_in_transit; /* sent by the task, but not yet read by the client */
@@ -123,8 +123,8 @@ static void run_step_on_idle(uv_idle_t *h)
 {
 	if (agent_call.cancelled && agent_call.ops != NULL)
 		end_call(SW_ECANCELED);
-	else if (*fixture.step != NULL && (*fixture.step)())
-		fixture.step++;
+	else if (*fixture.current_step != NULL && (*fixture.current_step)())
+		fixture.current_step++;
 }
 
 /* ---- steps ---- */
@@ -162,7 +162,7 @@ static bool wait_for_call(void)
 	return agent_call.task_port != 0;
 }
 
-/* Increments *arg for a listener with SO_REUSEADDR, or a connection with TCP_NODELAY. */
+/* Increments *arg if `h` is a listener with SO_REUSEADDR or a connection with TCP_NODELAY. */
 static void count_if_socket_option_set(uv_handle_t *h, void *arg)
 {
 	int fd, is_listener, is_set;
@@ -299,7 +299,7 @@ static int run_steps(bool (*const *steps)(void))
 	sw_autoclose int saved_stdout = dup(1);
 	int status;
 
-	fixture.step = steps;
+	fixture.current_step = steps;
 	fixture.client_fd = -1;
 	fixture.bytes_in_transit = 0;
 	fixture.output_fd = memfd_create("output", 0);
@@ -313,7 +313,7 @@ static int run_steps(bool (*const *steps)(void))
 	uv_close((uv_handle_t *)&fixture.idle, NULL);
 	uv_run(&fixture.loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&fixture.loop), 0);
-	assert_null(*fixture.step);
+	assert_null(*fixture.current_step);
 	sw_close_fd(&fixture.client_fd);
 	sw_close_fd(&fixture.output_fd);
 	return status;

@@ -134,7 +134,7 @@ static void a_cluster_is_not_restored_through_a_remote_context(void **state)
 	is_remote = true;
 	assert_int_equal(prepare_and_check(&err), SW_EPRECOND);
 	is_remote = false;
-	assert_non_null(strstr(err.msg, "without a context"));
+	assert_non_null(strstr(err.msg, "without a remote context"));
 }
 
 int main(void)

@@ -82,7 +82,7 @@ static void peer_on_idle(uv_idle_t *h)
 		return;
 	}
 	for (const ProtobufCMessage *const *r = peer.replies; r != NULL && *r != NULL; r++)
-		if ((*r)->descriptor == peer.method->out)
+		if ((*r)->descriptor == peer.method->reply_type)
 			peer.ops->on_message(&peer, *r, peer.arg);
 	uv_close((uv_handle_t *)h, NULL);
 	peer.ops->on_end(&peer, &peer.status, peer.arg);
@@ -151,7 +151,8 @@ int cli_find_task_and_connect(struct cli *cli, const char *task_ref, Pb__TaskLoc
 {
 	struct client *c;
 
-	return cli_client(cli, &c, err) ?: client_connect_manager(c, ret_channel, ret_loop, err);
+	return cli_get_client(cli, &c, err)
+		       ?: client_connect_manager(c, ret_channel, ret_loop, err);
 }
 
 static void calls_have_deadlines_and_are_retried_only_when_that_is_safe(void **state)
@@ -273,11 +274,11 @@ static void the_client_is_created_once_and_has_a_default_run_directory(void **st
 	int rc;
 
 	setenv("SWARM_RUN_DIR", "", 1);
-	rc = cli_client(&cli, &first, &err);
+	rc = cli_get_client(&cli, &first, &err);
 	assert_string_equal(cli.client_options.run_dir, "/run/swarm");
 	setenv("SWARM_RUN_DIR", dir, 1);
 	assert_int_equal(rc, 0);
-	assert_int_equal(cli_client(&cli, &second, &err), 0);
+	assert_int_equal(cli_get_client(&cli, &second, &err), 0);
 	assert_ptr_equal(first, second);
 	cli_fini(&cli);
 }

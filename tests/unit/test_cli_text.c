@@ -85,7 +85,7 @@ static void command_options_and_global_options_are_aligned_in_the_help(void **st
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(4096);
 
 	(void)state;
-	cli_help(&c, &b);
+	cli_append_help(&c, &b);
 	assert_non_null(strstr(b.data, "\n      --longer-than-any-global-option  First\n"));
 	assert_non_null(strstr(b.data, "\n  -h, --help                           Print"));
 }
@@ -95,9 +95,9 @@ static void a_command_group_name_cannot_be_abbreviated(void **state)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(4096);
 
 	(void)state;
-	assert_false(cli_help_group("nod", &b));
+	assert_false(cli_append_group_help("nod", &b));
 	assert_int_equal(b.len, 0);
-	assert_true(cli_help_group("node", &b));
+	assert_true(cli_append_group_help("node", &b));
 }
 
 static void the_manual_ends_with_the_exit_statuses(void **state)
@@ -105,7 +105,7 @@ static void the_manual_ends_with_the_exit_statuses(void **state)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1 << 20);
 
 	(void)state;
-	cli_manual(&b);
+	cli_append_man_page(&b);
 	assert_non_null(strstr(b.data, "\n.SH EXIT STATUS\n.TP\n0\nSuccess"));
 	assert_true(sw_ends_with(b.data, ".TP\n3\nThe command timed out\n"
 					 ".TP\n4\nNo manager or agent could be reached\n"
@@ -119,7 +119,7 @@ static void the_help_ends_with_the_exit_statuses_and_a_hint(void **state)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1 << 20);
 
 	(void)state;
-	cli_help(NULL, &b);
+	cli_append_help(NULL, &b);
 	assert_true(sw_ends_with(b.data, "  3    The command timed out\n"
 					 "  4    No manager or agent could be reached\n"
 					 "  5    An update failed and was paused\n"
@@ -169,7 +169,7 @@ static void a_job_counts_only_its_own_completed_tasks(void **state)
 		"spec { mode: REPLICATED_JOB replicas: 3 } job { history { number: 1 } }");
 	Pb__Task own_task = PB__TASK__INIT, other_task;
 	ProtobufCMessage *items[] = {&own_task.base, &other_task.base};
-	const struct objects tasks = {items, 2};
+	const struct object_list tasks = {items, 2};
 	uint64_t completed, total;
 
 	(void)state;
@@ -204,10 +204,10 @@ static void numbers_in_names_are_sorted_by_value(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(sorted_names); i++)
 		for (size_t k = 0; k < SW_COUNT(sorted_names); k++)
-			assert_int_equal(
-				human_natural_compare(sorted_names[i], sorted_names[k]) < 0, i < k);
-	assert_int_equal(human_natural_compare("web", "web"), 0);
-	assert_int_equal(human_natural_compare("n01", "n1"), 0);
+			assert_int_equal(human_compare_names(sorted_names[i], sorted_names[k]) < 0,
+					 i < k);
+	assert_int_equal(human_compare_names("web", "web"), 0);
+	assert_int_equal(human_compare_names("n01", "n1"), 0);
 }
 
 /* Reports an event in a build step. `text` is a BuildStepEvent message in text format. */

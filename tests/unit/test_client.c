@@ -82,7 +82,7 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
 	       void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *), void *arg)
 {
 	sw_automsg ProtobufCMessage *reply =
-		peer.quorum_reply ? msg_text_read(m->out, peer.quorum_reply) : NULL;
+		peer.quorum_reply ? msg_text_read(m->reply_type, peer.quorum_reply) : NULL;
 
 	assert_ptr_equal(c, peer.idle.loop);
 	assert_int_equal(deadline_ms, 1000);
@@ -101,7 +101,7 @@ static void peer_on_idle(uv_idle_t *h)
 	frozen_at_ms++; /* libuv's clock */
 	fake_now_ms++;  /* the clocks of base/clock.h */
 	if (peer.elapsed_ms++ == peer.reply_after_ms && text != NULL) {
-		sw_automsg ProtobufCMessage *reply = msg_text_read(peer.method->out, text);
+		sw_automsg ProtobufCMessage *reply = msg_text_read(peer.method->reply_type, text);
 
 		peer.ops->on_message(&peer, reply, peer.arg);
 	}
@@ -446,10 +446,10 @@ static void exec_with_a_terminal_keeps_its_stream_open_to_send_resizes(void **st
 }
 
 /*
- * An observer is a set of callbacks that follow a build. If its on_tick callback returns false, the
- * build is cancelled.
+ * An observer is a set of callbacks that follow a build. If its should_continue callback returns
+ * false, the build is cancelled.
  */
-static bool cancel_on_tick(void *arg)
+static bool never_continue(void *arg)
 {
 	struct sigaction action;
 
@@ -465,15 +465,16 @@ static void an_observer_can_cancel_a_build(void **state)
 
 	build_add_image_context(&b, "", "a");
 	peer.duration_ms = 1000;
-	assert_int_equal(build_run_with_observer(
-				 client, &b, &(struct build_observer){.on_tick = cancel_on_tick},
-				 NULL, &error),
-			 SW_ECANCELED);
+	assert_int_equal(
+		build_run_with_observer(client, &b,
+					&(struct build_observer){.should_continue = never_continue},
+					NULL, &error),
+		SW_ECANCELED);
 	assert_int_equal(peer.n_cancels, 1);
 	build_request_fini(&b);
 }
 
-static bool continue_on_tick(void *arg)
+static bool always_continue(void *arg)
 {
 	return true;
 }
@@ -504,9 +505,9 @@ static void a_build_sends_files_only_once_the_list_of_needed_files_is_complete(v
 		assert_int_equal(system(rows[i].change_command), 0);
 		peer = (struct rpc_stream){
 			.duration_ms = 20, .reply = rows[i].reply, .reply_after_ms = 5};
-		rc = build_run_with_observer(client, &b,
-					     &(struct build_observer){.on_tick = continue_on_tick},
-					     NULL, &error);
+		rc = build_run_with_observer(
+			client, &b, &(struct build_observer){.should_continue = always_continue},
+			NULL, &error);
 		assert_int_equal(rc != 0, rows[i].fails);
 		assert_int_equal(peer.n_sent, rows[i].n_sent);
 		assert_int_equal(peer.n_half_closes, rows[i].n_half_closes);

@@ -215,9 +215,9 @@ static char *abbreviate_home(const char *text)
 	for (const char *match, *home = getenv("HOME"); (match = strstr(text, home)) != NULL;
 	     text = match + strlen(home)) {
 		sw_buf_add(&b, text, (size_t)(match - text));
-		sw_buf_adds(&b, "~");
+		sw_buf_add_str(&b, "~");
 	}
-	sw_buf_adds(&b, text);
+	sw_buf_add_str(&b, text);
 	return sw_buf_take(&b);
 }
 
@@ -226,11 +226,11 @@ static void put_result(struct transcript *t, const struct result *r)
 	sw_autofree char *requests = abbreviate_home(r->requests), *out = abbreviate_home(r->out),
 			 *err = abbreviate_home(r->err), *status = sw_asprintf("%d", r->status);
 
-	transcript_put(t, "> ", requests);
-	transcript_put(t, "", out);
-	transcript_put(t, "! ", err);
+	transcript_add_result(t, "> ", requests);
+	transcript_add_result(t, "", out);
+	transcript_add_result(t, "! ", err);
 	if (r->status != 0)
-		transcript_put(t, "= ", status);
+		transcript_add_result(t, "= ", status);
 }
 
 /* Returns the option that `word` names, and stores the number of words it occupies in `ret_n`. */
@@ -407,10 +407,10 @@ static char *unescape(const char *s)
 
 	for (; *s != 0; s++)
 		if (s[0] == '\\' && s[1] == 'n') {
-			sw_buf_addc(&b, '\n');
+			sw_buf_add_char(&b, '\n');
 			s++;
 		} else {
-			sw_buf_addc(&b, *s);
+			sw_buf_add_char(&b, *s);
 		}
 	return sw_buf_take(&b);
 }
@@ -439,7 +439,7 @@ static void show_file(struct transcript *t, const char *name)
 
 	if (sw_read_file(name, MAX_TEXT_BYTES, &text, NULL, &err) != 0)
 		fail_msg("%s", err.msg);
-	transcript_put(t, "", text);
+	transcript_add_result(t, "", text);
 }
 
 static void run_shell(struct transcript *t, const char *command)
@@ -447,9 +447,9 @@ static void run_shell(struct transcript *t, const char *command)
 	FILE *f = popen(command, "r");
 	sw_autofree char *text = read_all(dup(fileno(f)));
 
-	transcript_put(t, "", text);
+	transcript_add_result(t, "", text);
 	if (pclose(f) != 0)
-		transcript_put(t, "= ", "failed");
+		transcript_add_result(t, "= ", "failed");
 }
 
 /* Whether the line tells the fake manager how to respond to the next command. */

@@ -187,9 +187,9 @@ static json_t *expand_working_dir(const json_t *json)
 	for (rest = text; (match = strstr(rest, "@WD")) != NULL;
 	     rest = strchr(match + 1, '@') + 1) {
 		sw_buf_add(&b, rest, (size_t)(match - rest));
-		sw_buf_adds(&b, sw_skip_prefix(match, "@WD@") ? WORKING_DIR : "/up");
+		sw_buf_add_str(&b, sw_skip_prefix(match, "@WD@") ? WORKING_DIR : "/up");
 	}
-	sw_buf_adds(&b, rest);
+	sw_buf_add_str(&b, rest);
 	result = json_loads(sw_buf_str(&b), 0, NULL);
 	sw_buf_fini(&b);
 	free(text);
@@ -280,7 +280,7 @@ static char *check_printed_config(const struct compose_options *options, const j
 	struct compose_result result;
 	char *failure = NULL;
 
-	o.skip_spec = true;
+	o.skip_stack_spec = true;
 	o.config_format = COMPOSE_YAML;
 	if (compose_load(&o, &result) != 0)
 		failure = sw_asprintf("stack config failed: %.300s", result.diagnostics);
@@ -299,7 +299,7 @@ static char *check_config(const json_t *test_case, const struct case_input *in,
 	char *failure = NULL;
 	int rc;
 
-	options.skip_spec = true;
+	options.skip_stack_spec = true;
 	options.config_format = COMPOSE_JSON;
 	rc = compose_load(&options, &result);
 
@@ -689,7 +689,7 @@ static json_t *unescape_dollars_and_parse(const char *printed)
 	json_t *json;
 
 	for (const char *p = printed; *p; p++) {
-		sw_buf_addc(&b, *p);
+		sw_buf_add_char(&b, *p);
 		p += p[0] == '$' && p[1] == '$';
 	}
 	json = json_loads(sw_buf_str(&b), 0, NULL);
@@ -704,7 +704,7 @@ static char *check_round_trip(struct compose_options *options)
 	json_t *spec;
 	char *failure;
 
-	options->skip_spec = false;
+	options->skip_stack_spec = false;
 	options->config_format = COMPOSE_NO_CONFIG;
 	if (compose_load(options, &result) != 0) { /* some cases refer to missing files */
 		failure = strstr(result.diagnostics, "no such file")
@@ -728,7 +728,7 @@ static char *check_compose_case(const json_t *test_case, struct compose_options 
 	char *failure;
 	int rc;
 
-	options->skip_spec = !expect_error;
+	options->skip_stack_spec = !expect_error;
 	options->config_format = expect_error ? COMPOSE_NO_CONFIG : COMPOSE_JSON;
 	rc = compose_load(options, &result);
 	if (expect_error || rc) {

@@ -355,10 +355,10 @@ static void at_most_100_errors_and_200_warnings_are_shown(void **state)
 		for (int i = 0; i < 200 + 2 * n_extra_errors; i++)
 			diag_report_at(d, DIAG_WARNING, file, 0, 0, NULL, "odd");
 		for (int i = 0; i < 300; i++)
-			sw_buf_adds(&expected, i < 100 ? "a: bad\n" : "a: warning: odd\n");
+			sw_buf_add_str(&expected, i < 100 ? "a: bad\n" : "a: warning: odd\n");
 		if (n_extra_errors) {
 			diag_add_note(d, &(struct yaml_node){.file = file}, "dropped");
-			sw_buf_adds(&expected, "and 1 more error\nand 2 more warnings\n");
+			sw_buf_add_str(&expected, "and 1 more error\nand 2 more warnings\n");
 		}
 		expect_report(d, sw_buf_str(&expected));
 	}
@@ -369,7 +369,7 @@ static char *repeat(const char *s, size_t n)
 	struct sw_buf b = SW_BUF_INIT(64 << 20);
 
 	for (size_t i = 0; i < n; i++)
-		sw_buf_adds(&b, s);
+		sw_buf_add_str(&b, s);
 	return sw_buf_take(&b);
 }
 
@@ -411,7 +411,7 @@ static void excess_errors_are_only_counted(void **state)
 	sw_autofree char *diagnostics = NULL;
 
 	(void)state;
-	sw_buf_adds(&b, "services:\n");
+	sw_buf_add_str(&b, "services:\n");
 	for (int i = 0; i < 1000; i++)
 		sw_buf_addf(&b, "  s%d: {image: x, nope%d: 1}\n", i, i);
 	diagnostics = load_expecting_errors(sw_buf_str(&b));

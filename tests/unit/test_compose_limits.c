@@ -49,7 +49,7 @@ static void expect_load(struct compose_loader loader, const char *text, const ch
 	if (diag_error_count(loader.diag) != (message != NULL) ||
 	    strstr(report, message ?: "") == NULL)
 		fail_msg("%s\nexpected %s\ngot %s", text, message ?: "no error", report);
-	loader_free_extended_files(&loader);
+	loader_free_base_files(&loader);
 	diag_free(loader.diag);
 	yaml_pool_free(loader.pool);
 	scope_free_all(&loader);
@@ -126,7 +126,7 @@ static void an_extends_chain_has_at_most_100_services(void **state)
 	for (int length = 100; length <= 101; length++) {
 		sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(4096);
 
-		sw_buf_adds(&text, "services:\n");
+		sw_buf_add_str(&text, "services:\n");
 		for (int i = 1; i < length; i++)
 			sw_buf_addf(&text, "  s%d: {extends: s%d}\n", i, i + 1);
 		sw_buf_addf(&text, "  s%d: {}\n", length);

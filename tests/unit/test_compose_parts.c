@@ -128,7 +128,7 @@ static void a_file_that_is_included_twice_counts_once(void **state)
 
 /* ---- extends ---- */
 
-static void a_file_named_by_extends_uses_its_own_folder_but_not_its_own_dotenv(void **state)
+static void an_extended_file_uses_its_own_folder_but_not_its_own_dotenv(void **state)
 {
 	static const char *const files[] = {
 		"a.yml",
@@ -240,7 +240,7 @@ static void services_in_inactive_profiles_are_left_out(void **state)
 
 /* ---- errors and limits ---- */
 
-static void every_refusal_names_the_position_and_the_reason(void **state)
+static void every_error_includes_its_position_and_reason(void **state)
 {
 	static const char *const rows[][2] = {
 		{"include: [a.yml]\n",
@@ -309,7 +309,7 @@ static void expect_chain_refused(const char *top_text, const char *chain_text, i
 			if (*p == '#')
 				sw_buf_addf(&text, "%d", i + 1);
 			else
-				sw_buf_addc(&text, *p);
+				sw_buf_add_char(&text, *p);
 		files = sw_strv_add(sw_strv_add(files, name), sw_buf_str(&text));
 		sw_buf_fini(&text);
 	}
@@ -329,7 +329,7 @@ static char *repeat_line(const char *head, const char *line_fmt, int n)
 {
 	struct sw_buf b = SW_BUF_INIT(YAML_BYTES_MAX);
 
-	sw_buf_adds(&b, head);
+	sw_buf_add_str(&b, head);
 	for (int i = 0; i < n; i++)
 		sw_buf_addf(&b, line_fmt, i);
 	return sw_buf_take(&b);
@@ -354,7 +354,7 @@ static void yaml_aliases_count_towards_the_nesting_limit(void **state)
 		sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(4096);
 		struct compose_result r;
 
-		sw_buf_adds(&text, "services: {a: {image: x}}\nx-2: &2 leaf\n");
+		sw_buf_add_str(&text, "services: {a: {image: x}}\nx-2: &2 leaf\n");
 		for (int i = 3; i <= depth; i++)
 			sw_buf_addf(&text, "x-%d: &%d [*%d, leaf]\n", i, i, i - 1);
 		if (depth > YAML_DEPTH_MAX) {
@@ -381,7 +381,7 @@ static void at_most_1000_files_are_read(void **state)
 }
 
 /* Three services extend a faulty service in b.yml, but the error is reported only once. */
-static void a_file_named_by_extends_is_read_only_once(void **state)
+static void an_extended_file_is_read_only_once(void **state)
 {
 	sw_autofree char *text =
 		repeat_line("services:\n  a: {extends: {file: b.yml, service: b}}\n"
@@ -436,14 +436,13 @@ int main(void)
 		cmocka_unit_test(an_included_project_has_its_own_folder_and_variables),
 		cmocka_unit_test(the_including_file_takes_precedence),
 		cmocka_unit_test(a_file_that_is_included_twice_counts_once),
-		cmocka_unit_test(
-			a_file_named_by_extends_uses_its_own_folder_but_not_its_own_dotenv),
+		cmocka_unit_test(an_extended_file_uses_its_own_folder_but_not_its_own_dotenv),
 		cmocka_unit_test(a_service_from_an_included_file_can_be_extended),
 		cmocka_unit_test(services_in_inactive_profiles_are_left_out),
-		cmocka_unit_test(every_refusal_names_the_position_and_the_reason),
+		cmocka_unit_test(every_error_includes_its_position_and_reason),
 		cmocka_unit_test(yaml_aliases_count_towards_the_nesting_limit),
 		cmocka_unit_test(at_most_1000_files_are_read),
-		cmocka_unit_test(a_file_named_by_extends_is_read_only_once),
+		cmocka_unit_test(an_extended_file_is_read_only_once),
 		cmocka_unit_test(runaway_includes_and_extends_are_refused),
 	};
 

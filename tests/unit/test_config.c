@@ -23,20 +23,20 @@ static json_t *generate_config(Pb__ContainerSpec *container)
 	const struct rt_config_input input = {.id = "id",
 					      .hostname = "host",
 					      .task = &task,
-					      .image = &image,
+					      .image_config = &image,
 					      .user = &user,
 					      .rootfs = "/merged",
 					      .netns = "none",
 					      .cgroup = "/swarm/id",
 					      .etc_dir = "/etc",
-					      .shim = "/bin/shim",
+					      .shim_path = "/bin/shim",
 					      .apparmor_profile = "docker-default"};
 	sw_autofree char *text = NULL;
 	struct sw_error err;
 	json_t *config;
 
 	task.container = container;
-	assert_int_equal(rt_build_config_json(&input, &text, &err), 0);
+	assert_int_equal(rt_generate_config_json(&input, &text, &err), 0);
 	config = json_loads(text, 0, NULL);
 	assert_non_null(config);
 	return config;

@@ -123,7 +123,7 @@ static int setup(void **state)
 					   .cgroup_parent = "/none",
 					   .on_exit = container_on_exit};
 	if (img_store_open(images_dir, &fixture.images, &err) != 0 ||
-	    vol_open(volumes_dir, &fixture.volumes, &err) != 0)
+	    vol_store_open(volumes_dir, &fixture.volumes, &err) != 0)
 		return -1;
 	return rt_open(&fixture.loop, &options, fixture.images, fixture.volumes, &fixture.rt, &err);
 }
@@ -136,7 +136,7 @@ static int teardown(void **state)
 
 	(void)state;
 	img_store_close(fixture.images);
-	vol_close(fixture.volumes);
+	vol_store_close(fixture.volumes);
 	umount2(secrets_root, MNT_DETACH);
 	return sw_remove_tree(fixture.dir, &err);
 }

@@ -117,7 +117,7 @@ static void the_system_resolv_conf_is_copied_only_on_the_host_network(void **sta
 static void template_values_describe_the_task_its_service_and_its_node(void **state)
 {
 	Pb__KeyValue *labels[2] = {0};
-	struct expand_values values;
+	struct template_inputs values;
 
 	(void)state;
 	fixture.pb_task.service_id = 6;
@@ -140,9 +140,10 @@ static void template_values_describe_the_task_its_service_and_its_node(void **st
 
 static void containers_have_the_same_labels_as_in_docker(void **state)
 {
-	sw_autofree char *id_label = sw_asprintf("com.docker.swarm.task.id=%s", sw_id(5).text);
+	sw_autofree char *id_label =
+		sw_asprintf("com.docker.swarm.task.id=%s", sw_id_format(5).text);
 	sw_autofree char *name_label =
-		sw_asprintf("com.docker.swarm.task.name=web.2.%s", sw_id(5).text);
+		sw_asprintf("com.docker.swarm.task.name=web.2.%s", sw_id_format(5).text);
 	char **labels = task_labels(&fixture.task);
 
 	(void)state;

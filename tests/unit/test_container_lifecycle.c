@@ -71,7 +71,7 @@ static void container_on_exit(struct rt_container *c, const struct rt_exit *e, v
 /* "agent [LOG_SIZE LOG_FILES]" starts a new agent, as if the previous one had been killed. */
 static void do_agent(char *args)
 {
-	sw_autofree char *cwd = getcwd(NULL, 0), *shim = sw_sibling_path("swarm-shim");
+	sw_autofree char *cwd = getcwd(NULL, 0), *shim = sw_path_beside_executable("swarm-shim");
 	sw_autofree char *state_dir = sw_asprintf("%s/state", cwd),
 			 *run_dir = sw_asprintf("%s/run", cwd);
 	sw_autofree char *image_dir = sw_asprintf("%s/images", cwd),
@@ -83,14 +83,14 @@ static void do_agent(char *args)
 				     .cgroup_parent = "/parent",
 				     .on_exit = container_on_exit};
 
-	options.log_max_size = atol(transcript_word(&args));
+	options.log_max_size = atol(transcript_next_word(&args));
 	options.log_max_files = atoi(args);
 	options.ctx = agent = agent == NULL ? agents : agent + 1;
 	SW_ASSERT(agent < agents + SW_COUNT(agents) && uv_loop_init(&agent->loop) == 0);
 	img_store_close(images);
-	vol_close(volumes);
+	vol_store_close(volumes);
 	SW_ASSERT(img_store_open(image_dir, &images, &last_error) == 0);
-	SW_ASSERT(vol_open(volume_dir, &volumes, &last_error) == 0);
+	SW_ASSERT(vol_store_open(volume_dir, &volumes, &last_error) == 0);
 	SW_ASSERT(rt_open(&agent->loop, &options, images, volumes, &agent->rt, &last_error) == 0);
 }
 
@@ -109,7 +109,7 @@ static void do_select(char *args)
 
 static void do_show_details(char *args)
 {
-	const struct rt_health *h = rt_health_check(container);
+	const struct rt_health_config *h = rt_health_config_of(container);
 
 	(void)args;
 	sandbox_print("label %s, log %s, health check %s", rt_label(container, "task"),
@@ -179,7 +179,7 @@ static void do_create(char *args)
 {
 	static const struct rt_file files[] = {{"/run/secrets/a", "one", 3, 1, 2, 0400},
 					       {"/b", "t\0o", 3, 3, 4, 0444}};
-	const char *id = transcript_word(&args);
+	const char *id = transcript_next_word(&args);
 	Pb__TaskSpec *task = msg_text_read(&pb__task_spec__descriptor, args);
 	const struct rt_spec spec = {.id = id,
 				     .image = "app",
@@ -220,7 +220,7 @@ static void do_remove(char *args)
 /* "stop SIGNAL GRACE_MS" */
 static void do_stop(char *args)
 {
-	int signum = atoi(transcript_word(&args));
+	int signum = atoi(transcript_next_word(&args));
 
 	rt_stop(container, signum, atol(args));
 }
@@ -268,7 +268,7 @@ static void do_read(char *args)
  */
 static void do_attach(char *args)
 {
-	bool close_input = sw_streq(transcript_word(&args), "close");
+	bool close_input = sw_streq(transcript_next_word(&args), "close");
 	sw_autoclose int in = rt_attach_open_input(container);
 	int out[2], err[2];
 
@@ -364,7 +364,7 @@ static void do_exec(char *args)
 {
 	static const struct rt_process_ops ops = {.on_terminal = process_on_terminal,
 						  .on_end = process_on_end};
-	const char *mode = transcript_word(&args);
+	const char *mode = transcript_next_word(&args);
 	sw_autoclose int in = open("stdin", O_RDONLY), out = creat("stdout", 0600),
 			 err = creat("stderr", 0600);
 	const struct rt_process_spec spec = {.argv = (char *[]){"command", NULL},
@@ -394,8 +394,8 @@ static void do_exec_with(char *args)
 		.argv = argv, .env = env, .stdin_fd = -1, .stdout_fd = -1, .stderr_fd = -1};
 
 	*strchr(args, '%') = '\xe9';
-	argv[1] = (char *)transcript_word(&args);
-	env[0] = (char *)transcript_word(&args);
+	argv[1] = (char *)transcript_next_word(&args);
+	env[0] = (char *)transcript_next_word(&args);
 	spec.cwd = args;
 	check_result(rt_process_start(container, &spec, &ops, &process_or_probe_done, &process,
 				      &last_error));

@@ -3,7 +3,7 @@
 /*
  * Tests a manager's control API over real connections, with an in-memory store and a fake agent.
  * There is no Raft, so each proposed transaction is applied directly to the store. The manager and
- * the agent both belong to the node n1.
+ * the agent both run on node n1.
  *
  * Most tests are transcripts: text files of commands and expected results, kept in data/control
  * (see lib/transcript.h). A line such as `$ NodeRemove ref: "n1"` makes a call, and is followed by
@@ -21,7 +21,7 @@
  *     object …                    stores an object
  *     edit KIND REF …             changes an object
  *     meanwhile KIND REF …        changes an object just before the next transaction is applied
- *     answer …, refuse …          set how n1's agent responds during the next call
+ *     answer … or refuse …        sets the response of n1's agent during the next call
  *     pass                        runs the leader's reconciliation loop until it is idle
  *     depose                      makes the manager lose its leadership
  *     $1 …                        a call by the manager n1
@@ -66,7 +66,7 @@ static struct {
 	uv_loop_t loop;
 	char *ca_cert, *ca_key, socket_path[64], tls_address[64];
 	struct rpc_server *agent_server;
-	struct canned *canned; /* the fake agent's answers, and the requests that it received */
+	struct canned *fake_agent; /* its canned answers, and the requests that it received */
 	/* Per transcript file: */
 	struct store *store;
 	struct control *control;
@@ -133,7 +133,8 @@ static void record_changes(const struct store_tx *tx)
 		       store_tx_next_edit(tx, kind, &it, &id, &updated)) {
 			const struct store_object *old = store_get(fixture.store, kind, id);
 			const char *kind_name = kind_value->name + strlen("KIND_");
-			sw_autofree char *label = sw_asprintf("%s %s", kind_name, sw_id(id).text);
+			sw_autofree char *label =
+				sw_asprintf("%s %s", kind_name, sw_id_format(id).text);
 
 			if (updated == NULL) {
 				sw_buf_addf(&fixture.changes, "- %s\n", label);
@@ -142,8 +143,8 @@ static void record_changes(const struct store_tx *tx)
 					 record_diff_line, label);
 			} else {
 				sw_buf_addf(&fixture.changes, "+ %s", kind_name);
-				msg_text_put(&updated->base, &fixture.changes);
-				sw_buf_addc(&fixture.changes, '\n');
+				msg_text_append(&updated->base, &fixture.changes);
+				sw_buf_add_char(&fixture.changes, '\n');
 			}
 		}
 	}
@@ -151,10 +152,10 @@ static void record_changes(const struct store_tx *tx)
 
 static int apply_tx(const struct store_tx *tx, struct sw_error *err)
 {
-	sw_autofree uint8_t *p = NULL;
-	size_t n = store_tx_pack(tx, &p);
+	sw_autofree uint8_t *packed = NULL;
+	size_t len = store_tx_pack(tx, &packed);
 
-	return store_apply(fixture.store, ++fixture.applied_index, p, n, err);
+	return store_apply(fixture.store, ++fixture.applied_index, packed, len, err);
 }
 
 static void edit_object(const char *text)
@@ -162,12 +163,12 @@ static void edit_object(const char *text)
 	sw_autofree char *copy = sw_asprintf("KIND_%s", text);
 	char *rest = copy;
 	Pb__Kind kind = protobuf_c_enum_descriptor_get_value_by_name(&pb__kind__descriptor,
-								     transcript_word(&rest))
+								     transcript_next_word(&rest))
 				->value;
 	struct store_tx *tx = store_tx_new(fixture.store, NOW_MS);
 	const struct store_object *object;
 
-	assert_int_equal(store_find_by_id_or_name(fixture.store, kind, transcript_word(&rest),
+	assert_int_equal(store_find_by_id_or_name(fixture.store, kind, transcript_next_word(&rest),
 						  &object, NULL),
 			 0);
 	msg_text_edit(store_tx_edit(tx, kind, object->id), rest);
@@ -262,7 +263,7 @@ static void fake_last_entry(void *arg, uint64_t *ret_term, uint64_t *ret_index)
 static int fake_recover(void *arg, struct sw_error *err)
 {
 	(void)arg, (void)err;
-	sw_buf_adds(&fixture.changes, "recovered as the only manager\n");
+	sw_buf_add_str(&fixture.changes, "recovered as the only manager\n");
 	return 0;
 }
 
@@ -359,7 +360,7 @@ static void start_manager(const char *transcript_name)
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, cluster);
 	assert_int_equal(apply_tx(tx, &err), 0);
 	store_tx_free(tx);
-	leader_begin(env.leader, NOW_MS);
+	leader_begin_term(env.leader, NOW_MS);
 	fixture.control = control_new(&env);
 	for (size_t i = 0; i < SW_COUNT(tables); i++)
 		tables_with_arg[i] = (struct rpc_table){tables[i].methods, fixture.control};
@@ -408,8 +409,8 @@ static void print_objects(const ProtobufCBinaryData *list, size_t n, Pb__Kind ki
 		ProtobufCMessage *object =
 			msg_unpack(store_kinds[kind].descriptor, list[i].data, list[i].len);
 
-		msg_text_put(object, &fixture.replies);
-		sw_buf_addc(&fixture.replies, '\n');
+		msg_text_append(object, &fixture.replies);
+		sw_buf_add_char(&fixture.replies, '\n');
 		msg_free(object);
 	}
 }
@@ -434,12 +435,12 @@ static void call_on_message(struct rpc_stream *s, const ProtobufCMessage *m, voi
 		bootstrap = msg_unpack(&pb__manager_bootstrap__descriptor, part->metadata.data,
 				       part->metadata.len);
 		bootstrap->saved_ms = 0;
-		msg_text_put(&bootstrap->base, &fixture.replies);
-		sw_buf_adds(&fixture.replies, part->data.len > 0 ? " and the state\n" : "\n");
+		msg_text_append(&bootstrap->base, &fixture.replies);
+		sw_buf_add_str(&fixture.replies, part->data.len > 0 ? " and the state\n" : "\n");
 		msg_free(&bootstrap->base);
 	} else {
-		msg_text_put(m, &fixture.replies);
-		sw_buf_addc(&fixture.replies, '\n');
+		msg_text_append(m, &fixture.replies);
+		sw_buf_add_char(&fixture.replies, '\n');
 	}
 }
 
@@ -461,7 +462,7 @@ static char *mask_random_strings(const char *s)
 		bool is_digest = b.len >= 7 && sw_streq(sw_buf_str(&b) + b.len - 7, "sha256:");
 
 		if (n >= 20 && !is_digest)
-			sw_buf_adds(&b, "…");
+			sw_buf_add_str(&b, "…");
 		else
 			sw_buf_add(&b, s, n > 0 ? n : 1);
 		s += n > 0 ? n : 1;
@@ -473,7 +474,7 @@ static void print_masked(const char *prefix, const char *text)
 {
 	sw_autofree char *masked = mask_random_strings(text);
 
-	transcript_put(fixture.transcript, prefix, masked);
+	transcript_add_result(fixture.transcript, prefix, masked);
 }
 
 static void call_on_timeout(uv_timer_t *t)
@@ -484,9 +485,9 @@ static void call_on_timeout(uv_timer_t *t)
 }
 
 /* Returns the caller's TLS credentials, or NULL if the caller uses the Unix socket. */
-static struct rpc_tls *tls_of_caller(const char *caller)
+static struct rpc_tls *new_caller_credentials(const char *caller)
 {
-	/* Each row has the caller's name in transcripts, then its certificate's name and OU. */
+	/* Columns: the name used in transcripts, the certificate's common name, and its OU. */
 	static const char *const callers[][3] = {{"1", "1node10000000", PKI_OU_MANAGER},
 						 {"2", "1node20000000", PKI_OU_WORKER},
 						 {"ann", "ann", PKI_OU_OPERATOR},
@@ -503,8 +504,8 @@ static ProtobufCMessage *begin_call(struct rpc_channel *channel, char *text, uin
 {
 	static const struct rpc_stream_ops ops = {.on_message = call_on_message,
 						  .on_end = call_on_end};
-	const struct rpc_method *m = find_method(transcript_word(&text));
-	ProtobufCMessage *request = msg_text_read(m->in, text);
+	const struct rpc_method *m = find_method(transcript_next_word(&text));
+	ProtobufCMessage *request = msg_text_read(m->request_type, text);
 	struct rpc_stream *s = rpc_call(channel, m, timeout_ms, &ops, request);
 
 	assert_true(rpc_stream_send(s, request));
@@ -517,7 +518,7 @@ static void run_call_line(const char *caller, const char *text)
 	sw_autofree char *first_call = sw_strdup(text),
 			 *unix_address = sw_asprintf("unix:%s", fixture.socket_path);
 	char *second_call = strstr(first_call, " && ");
-	struct rpc_tls *tls = tls_of_caller(caller);
+	struct rpc_tls *tls = new_caller_credentials(caller);
 	const struct rpc_channel_options options = {
 		.address = tls != NULL ? fixture.tls_address : unix_address, .tls = tls};
 	struct rpc_channel *channel = rpc_channel_new(&fixture.loop, &options);
@@ -545,17 +546,17 @@ static void run_call_line(const char *caller, const char *text)
 		sw_buf_reset(&fixture.changes);
 		sw_buf_drop(&fixture.replies, strcspn(sw_buf_str(&fixture.replies), "!"));
 	}
-	print_masked("> ", fixture.canned->requests);
+	print_masked("> ", fixture.fake_agent->requests);
 	print_masked("", sw_buf_str(&fixture.changes));
 	print_masked("", sw_buf_str(&fixture.replies));
 	sw_buf_reset(&fixture.changes);
 	sw_buf_reset(&fixture.replies);
-	fixture.canned->requests[0] = fixture.canned->lines[0] = 0;
+	fixture.fake_agent->requests[0] = fixture.fake_agent->lines[0] = 0;
 }
 
 static void run_line(struct transcript *t, const char *line)
 {
-	size_t len = strlen(fixture.canned->lines);
+	size_t len = strlen(fixture.fake_agent->lines);
 	const char *rest;
 
 	fixture.transcript = t;
@@ -563,7 +564,7 @@ static void run_line(struct transcript *t, const char *line)
 		create_object(rest);
 	} else if (sw_skip_prefix(line, "answer ") != NULL ||
 		   sw_skip_prefix(line, "refuse ") != NULL) {
-		snprintf(fixture.canned->lines + len, CANNED_TEXT_MAX - len, "%s\n", line);
+		snprintf(fixture.fake_agent->lines + len, CANNED_TEXT_MAX - len, "%s\n", line);
 	} else if (*line == '$') {
 		sw_autofree char *caller = sw_strndup(line + 1, strcspn(line, " ") - 1);
 
@@ -684,7 +685,7 @@ static void *fetch_reply(const char *caller, const char *method, const void *req
 {
 	static const struct rpc_stream_ops ops = {.on_message = reply_on_message,
 						  .on_end = call_on_end};
-	struct rpc_tls *tls = tls_of_caller(caller);
+	struct rpc_tls *tls = new_caller_credentials(caller);
 	struct rpc_channel *channel = rpc_channel_new(
 		&fixture.loop,
 		&(struct rpc_channel_options){.address = fixture.tls_address, .tls = tls});
@@ -713,7 +714,7 @@ static void the_number_of_tasks_and_peers_in_a_reply_is_limited(void **state)
 	(void)state;
 	start_manager("");
 	create_object("SERVICE id: web spec { name: web replicas: 101 task { container { } } }");
-	sw_buf_adds(&image_text, "IMAGE id: app names: app digest: \"sha256:0a\" local: true");
+	sw_buf_add_str(&image_text, "IMAGE id: app names: app digest: \"sha256:0a\" local: true");
 	for (int i = 1; i <= 101; i++) {
 		sw_autofree char *node = sw_asprintf(
 			"NODE id: n%d state: NODE_READY spec { } description { hostname: n%d "
@@ -775,7 +776,7 @@ static void viewers_are_read_only(void **state)
 	for (size_t i = 0; i < SW_COUNT(tables); i++)
 		for (const struct rpc_method *m = tables[i]; m->path != NULL; m++)
 			if ((m->roles & RPC_ROLE_VIEWER) != 0)
-				sw_buf_adds(&viewer_methods, strrchr(m->path, '/'));
+				sw_buf_add_str(&viewer_methods, strrchr(m->path, '/'));
 	assert_string_equal(viewer_methods.data,
 			    "/ClusterGet/List/Watch/Overview/Explain/Quorum/ServiceLogs/Usage");
 }
@@ -814,12 +815,13 @@ static void start_agent(void)
 	sw_autofree char *address = sw_asprintf(AGENT_IP ":%d", AGENT_PORT);
 	struct sw_error err;
 
-	fixture.canned = sw_new(struct canned);
+	fixture.fake_agent = sw_new(struct canned);
 	for (size_t i = 0; i < SW_COUNT(methods); i++) {
 		method_lists[i][0] = methods[i];
 		method_lists[i][0].roles = RPC_ROLE_MANAGER | RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL;
 		method_lists[i][0].handle = canned_handle_call;
-		handler_args[i] = (struct canned_method){fixture.canned, &method_lists[i][0], NULL};
+		handler_args[i] =
+			(struct canned_method){fixture.fake_agent, &method_lists[i][0], NULL};
 		tables[i] = (struct rpc_table){method_lists[i], &handler_args[i]};
 	}
 	fixture.agent_server = rpc_server_new(&fixture.loop, &options);
@@ -851,7 +853,7 @@ static int teardown(void **state)
 	uv_loop_close(&fixture.loop);
 	sw_buf_fini(&fixture.changes);
 	sw_buf_fini(&fixture.replies);
-	free(fixture.canned);
+	free(fixture.fake_agent);
 	free(fixture.ca_cert);
 	pki_free_secret(fixture.ca_key);
 	return 0;

@@ -52,7 +52,7 @@ static void files_are_copied_to_the_same_place_as_with_docker_cp(void **state)
 		{"follow /link", "in /new", "test ! -L b/new && cmp a/d/f b/new"},
 		{"out /d", "extract /dir", "diff -r a/d b/dir/d"},
 	};
-	sw_autofree char *program = sw_sibling_path("swarm-tar");
+	sw_autofree char *program = sw_path_beside_executable("swarm-tar");
 	char dir[] = "/tmp/test_copy_paths.XXXXXX";
 
 	(void)state;
@@ -124,7 +124,7 @@ static void metadata_is_preserved_and_failures_are_reported(void **state)
 		("mkdir -p a/d/pts && mount -t devpts none a/d/pts && test $(from out /d | tar t | "
 		 "tail -1) = d/pts/"),
 	};
-	sw_autofree char *program = sw_sibling_path("swarm-tar");
+	sw_autofree char *program = sw_path_beside_executable("swarm-tar");
 	char dir[] = "/tmp/test_copy_paths.XXXXXX";
 
 	(void)state;

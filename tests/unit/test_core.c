@@ -177,7 +177,7 @@ static void an_entry_is_acknowledged_only_after_it_is_on_disk(void **state)
 	receive_append(3, 6, 1, 1, 1, ENTRIES({6, NULL}, {6, NULL}));
 	assert_true(w.queued_seq > first_write_seq);
 	clear_sent();
-	consensus_core_writes_durable(w.core, w.now_ms, first_write_seq);
+	consensus_core_mark_durable(w.core, w.now_ms, first_write_seq);
 	assert_false(find_sent_frame(3, CONSENSUS_FRAME_APPEND_RESULT, &f) &&
 		     f.append_result.last_index > 1);
 	complete_disk_writes();

@@ -1,8 +1,8 @@
 // links: consensus
 /*
  * Tests log replication in a single consensus core, which is the Raft logic of one member without
- * disk or network I/O. Each test stands in for the other members, and exchanges Raft messages
- * (frames) with the core.
+ * disk or network I/O. The tests simulate the other members by exchanging Raft messages (frames)
+ * with the core.
  *
  * The fixture is `w`. A string such as "VVs" gives the roles of members 1, 2 and 3: "V" is a voter,
  * and "s" is a standby (a member without a vote). See core_roles.h for the helpers and their
@@ -103,7 +103,7 @@ static void only_durable_entries_are_acknowledged(void **state)
 	for (uint64_t prev_index = 1; prev_index <= 3; prev_index++)
 		receive_append(2, 5, prev_index, prev_index > 1 ? 5 : 1, 1, ENTRIES({5, NULL}));
 	clear_sent();
-	consensus_core_writes_durable(w.core, w.now_ms, w.queued_seq - 1);
+	consensus_core_mark_durable(w.core, w.now_ms, w.queued_seq - 1);
 	assert_int_equal(w.n_sent, 1);
 	assert_int_equal(last_frame_sent(2, CONSENSUS_FRAME_APPEND_RESULT).append_result.last_index,
 			 3);
@@ -111,8 +111,8 @@ static void only_durable_entries_are_acknowledged(void **state)
 	assert_int_equal(last_frame_sent(2, CONSENSUS_FRAME_APPEND_RESULT).append_result.last_index,
 			 4);
 	/*
-	 * A replacement entry gets its own acknowledgement, even though an entry at its index was
-	 * already written.
+	 * A replacement entry gets its own acknowledgement, even though the entry that it replaces
+	 * was already written.
 	 */
 	receive_append(3, 6, 3, 5, 1, ENTRIES({6, NULL}));
 	clear_sent();
@@ -122,7 +122,7 @@ static void only_durable_entries_are_acknowledged(void **state)
 	receive_append(3, 6, 4, 6, 1, ENTRIES({6, NULL}));
 	receive_append(2, 7, 4, 6, 1, ENTRIES({7, NULL}));
 	clear_sent();
-	consensus_core_writes_durable(w.core, w.now_ms, w.queued_seq - 1);
+	consensus_core_mark_durable(w.core, w.now_ms, w.queued_seq - 1);
 	assert_int_equal(w.n_sent, 0);
 }
 
@@ -185,7 +185,7 @@ static void the_rest_of_a_batch_is_not_sent_after_a_send_fails(void **state)
 	assert_int_equal(w.n_sent, 2);
 }
 
-/* The senders are ID 0, the core's own ID, and a second leader in the core's own term. */
+/* Frames claim to come from member 0, from the core itself, or from a second leader in its term. */
 static void frames_from_impossible_senders_are_ignored(void **state)
 {
 	uint8_t conf[MAX_RAFT_CONF_SIZE];

@@ -201,7 +201,7 @@ static void nothing_is_applied_or_compacted_while_installing_a_snapshot(void **s
 	w.snapshot_taken_index = 0;
 	consensus_core_snapshot_taken(w.core, w.now_ms, true, 1);
 	assert_int_equal(w.discarded_snapshot_index, 12);
-	consensus_core_writes_durable(w.core, w.now_ms, w.queued_seq - 1);
+	consensus_core_mark_durable(w.core, w.now_ms, w.queued_seq - 1);
 	assert_int_equal(w.n_sent, 0);
 	complete_disk_writes();
 	assert_int_equal(last_frame_sent(2, CONSENSUS_FRAME_APPEND_RESULT).append_result.last_index,
@@ -300,8 +300,8 @@ static void a_snapshot_that_cannot_be_restored_stops_the_member(void **state)
  */
 static void begin_snapshot_transfer(void)
 {
-	initial_options =
-		(struct consensus_core_options){.chunk_bytes = 4, .install_timeout_ms = 3000};
+	initial_options = (struct consensus_core_options){.chunk_bytes = 4,
+							  .snapshot_transfer_timeout_ms = 3000};
 	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
 	become_leader(2);
 	advance_with_acks(2, 40);

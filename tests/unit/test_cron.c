@@ -239,7 +239,7 @@ static void every_date_in_four_centuries_survives_a_round_trip(void **state)
  */
 struct zone_file {
 	/* The six counts in the file's header, in the order in which they appear there. */
-	uint32_t n_ut_flags, n_std_flags, n_leap_seconds, n_transitions, n_types, n_chars;
+	uint32_t n_utc_flags, n_std_flags, n_leap_seconds, n_transitions, n_types, n_abbrev_chars;
 	int32_t offset_s;        /* the UTC offset of the last local time type; other types use 0 */
 	uint8_t transition_type; /* the local time type that every transition refers to */
 	bool simultaneous_transitions; /* all at time 0, instead of one second apart */
@@ -256,14 +256,14 @@ static void put_be32(struct sw_buf *b, uint32_t value)
 static void put_repeated(struct sw_buf *b, uint8_t byte, size_t n)
 {
 	while (n-- > 0)
-		sw_buf_addc(b, (char)byte);
+		sw_buf_add_char(b, (char)byte);
 }
 
 /* Generates the file and parses it. Returns NULL if the parser refuses it. */
 static struct sw_zone *make_zone(const struct zone_file *f)
 {
-	const uint32_t counts[] = {f->n_ut_flags,    f->n_std_flags, f->n_leap_seconds,
-				   f->n_transitions, f->n_types,     f->n_chars};
+	const uint32_t counts[] = {f->n_utc_flags,   f->n_std_flags, f->n_leap_seconds,
+				   f->n_transitions, f->n_types,     f->n_abbrev_chars};
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1 << 20);
 	sw_autofree void *file = NULL;
 	struct sw_zone *zone;
@@ -284,10 +284,10 @@ static struct sw_zone *make_zone(const struct zone_file *f)
 			put_repeated(&b, 0, 2);
 		}
 		put_repeated(&b, 0,
-			     f->n_chars + f->n_leap_seconds * (time_size + 4) + f->n_std_flags +
-				     f->n_ut_flags);
+			     f->n_abbrev_chars + f->n_leap_seconds * (time_size + 4) +
+				     f->n_std_flags + f->n_utc_flags);
 	}
-	sw_buf_adds(&b, f->footer ?: "");
+	sw_buf_add_str(&b, f->footer ?: "");
 	file = sw_memdup(b.data, b.len);
 	return sw_zone_parse(file, b.len, &zone, NULL) == 0 ? zone : NULL;
 }
@@ -295,28 +295,28 @@ static struct sw_zone *make_zone(const struct zone_file *f)
 static void zone_files_are_accepted_up_to_their_limits(void **state)
 {
 	/*
-	 * With MAX_CHARS characters, a file is exactly at the size limit. Each half of the file
-	 * also has a 44-byte header and a 6-byte local time type.
+	 * MAX_ABBREV_CHARS brings a file exactly to the size limit. The file holds its data twice,
+	 * and each copy has a 44-byte header, a 6-byte local time type and the abbreviations.
 	 */
-	enum { MAX_CHARS = SW_ZONE_MAX_FILE_BYTES / 2 - 44 - 6 };
+	enum { MAX_ABBREV_CHARS = SW_ZONE_MAX_FILE_BYTES / 2 - 44 - 6 };
 	static const struct zone_file valid[] = {
-		{.n_types = 256, .n_ut_flags = 256, .n_std_flags = 256},
+		{.n_types = 256, .n_utc_flags = 256, .n_std_flags = 256},
 		{.n_types = 1, .n_transitions = 4000},
 		{.n_types = 1, .n_leap_seconds = 3000},
-		{.n_types = 1, .n_chars = MAX_CHARS},
+		{.n_types = 1, .n_abbrev_chars = MAX_ABBREV_CHARS},
 		{.n_types = 1, .offset_s = 26 * 3600},
 		{.n_types = 1, .offset_s = -26 * 3600},
 	};
 	static const struct zone_file invalid[] = {
 		{.n_types = 0},
 		{.n_types = 257},
-		{.n_types = 1, .n_ut_flags = 257},
+		{.n_types = 1, .n_utc_flags = 257},
 		{.n_types = 1, .n_std_flags = 257},
 		{.n_types = 1, .n_transitions = 4001},
-		{.n_types = 1, .n_chars = MAX_CHARS, .footer = "\n"},
+		{.n_types = 1, .n_abbrev_chars = MAX_ABBREV_CHARS, .footer = "\n"},
 		{.n_types = 1, .offset_s = 26 * 3600 + 1},
 		{.n_types = 1, .offset_s = -26 * 3600 - 1},
-		{.n_types = 1, .n_transitions = 1, .transition_type = 1, .n_chars = 6},
+		{.n_types = 1, .n_transitions = 1, .transition_type = 1, .n_abbrev_chars = 6},
 		{.n_types = 1, .n_transitions = 2, .simultaneous_transitions = true},
 		{.n_types = 1, .version = '1'},
 	};

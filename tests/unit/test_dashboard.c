@@ -75,7 +75,7 @@ static void log_sent_bytes(void *log, const void *p, size_t n)
 {
 	char hex[64];
 
-	sw_buf_adds(log, sw_hex(p, n, hex));
+	sw_buf_add_str(log, sw_hex(p, n, hex));
 }
 
 static void the_page_can_access_only_four_kinds_of_object(void **state)
@@ -145,7 +145,7 @@ static void frames_are_parsed_even_if_they_arrive_one_byte_at_a_time(void **stat
 		for (const char *hex = cases[i][0]; is_open && *hex != 0 && sw_unhex(hex, 1, &byte);
 		     hex += 2)
 			is_open = websocket_feed(w, &byte, 1);
-		sw_buf_adds(&log, is_open ? "" : ".");
+		sw_buf_add_str(&log, is_open ? "" : ".");
 		assert_string_equal(log.data, cases[i][1]);
 		websocket_free(w);
 	}
@@ -217,7 +217,7 @@ static void the_upload_size_and_the_number_of_reported_variables_are_limited(voi
 	sw_autofree char *too_large = sw_asprintf("%*s", (4 << 20) + 1, "");
 
 	(void)state;
-	sw_buf_adds(&many_variables, "services: {a: {image: x}}\nx-unused: ");
+	sw_buf_add_str(&many_variables, "services: {a: {image: x}}\nx-unused: ");
 	for (int i = 0; i < 201; i++)
 		sw_buf_addf(&many_variables, "${V%d:-a}", i);
 	sw_autojson json_t *loaded = load_stack_file(many_variables.data, 16),

@@ -110,7 +110,7 @@ static uint64_t create_database(struct world *w)
 
 	add_node(w, 1, "n1");
 	add_node(w, 2, "n2");
-	leader_begin(w->control.env.leader, w->now_ms);
+	leader_begin_term(w->control.env.leader, w->now_ms);
 	request.spec = database_spec(NULL);
 	assert_int_equal(handle_request(w, ctl_build_service_create_tx, &request, &reply), 0);
 	assert_int_equal(reply.n_warnings, 0);
@@ -191,7 +191,7 @@ static void a_task_goes_to_the_node_that_used_its_volume_most_recently(void **st
 		add_node(w, 2, "n2");
 		add_volume_copy(w, most_recent_node_id, 20);
 		add_volume_copy(w, 3 - most_recent_node_id, 10);
-		leader_begin(w->control.env.leader, w->now_ms);
+		leader_begin_term(w->control.env.leader, w->now_ms);
 		request.spec = database_spec(NULL);
 		request.spec->replicas = 1;
 		assert_int_equal(handle_request(w, ctl_build_service_create_tx, &request, &reply),

@@ -58,7 +58,7 @@ static struct {
 
 static uint64_t parse_id(char **args)
 {
-	const char *word = transcript_word(args);
+	const char *word = transcript_next_word(args);
 
 	return *word == '@' ? fixture.generated_ids[atoi(word + 1) - 1] : msg_text_id(word);
 }
@@ -108,15 +108,15 @@ static void show(const char *s)
 		uint64_t value;
 
 		if (n == SW_ID_LEN && strspn(word, "0") > 4)
-			sw_buf_adds(&b, word + strspn(word, "0") - (msg_text_id(word) == 0));
+			sw_buf_add_str(&b, word + strspn(word, "0") - (msg_text_id(word) == 0));
 		else if (sw_id_parse(word, &value))
 			sw_buf_addf(&b, "@%u", generated_id_number(value));
 		else if (sw_parse_u64(word, UINT32_MAX, &value) && value >> 24 == 10)
 			sw_buf_addf(&b, "0x%08x", (unsigned)value);
 		else
-			sw_buf_adds(&b, word);
+			sw_buf_add_str(&b, word);
 	}
-	transcript_put(transcript_out, "", sw_buf_str(&b));
+	transcript_add_result(transcript_out, "", sw_buf_str(&b));
 }
 
 /* ---- the store ---- */
@@ -183,18 +183,18 @@ static void format_change(Pb__Kind kind, const struct store_object *old,
 	sw_buf_addf(out, "%c %s", old != NULL ? '~' : '+',
 		    enum_short_name(&pb__kind__descriptor, kind));
 	if (kind != PB__KIND__KIND_EVENT)
-		sw_buf_addf(out, " %s", sw_id(updated->id).text);
+		sw_buf_addf(out, " %s", sw_id_format(updated->id).text);
 	if (t != NULL && (old == NULL || ((const Pb__Task *)old)->state != t->state))
 		assert_int_equal(t->state_ms, fixture.now_ms);
 	if (t != NULL && old == NULL) {
-		sw_buf_addf(out, " %s %u %s %s/%s", sw_id(t->revision_id).text, t->slot,
-			    sw_id(t->node_id).text,
+		sw_buf_addf(out, " %s %u %s %s/%s", sw_id_format(t->revision_id).text, t->slot,
+			    sw_id_format(t->node_id).text,
 			    enum_short_name(&pb__task_state__descriptor, t->state),
 			    enum_short_name(&pb__task_state__descriptor, t->desired));
 		msg_text_edit(after, "-service_id -revision_id -slot -node_id -state -desired");
 	}
-	msg_text_put_edit(before, after, out);
-	sw_buf_addc(out, '\n');
+	msg_text_append_edit(before, after, out);
+	sw_buf_add_char(out, '\n');
 }
 
 static void show_changes(struct store *owned_before, bool with_time)
@@ -212,7 +212,7 @@ static void show_changes(struct store *owned_before, bool with_time)
 			if (store_get(fixture.store, kind, object->id) == NULL)
 				sw_buf_addf(&b, "- %s %s\n",
 					    enum_short_name(&pb__kind__descriptor, kind),
-					    sw_id(object->id).text);
+					    sw_id_format(object->id).text);
 		for (struct store_iter it = {0};
 		     (object = store_next(fixture.store, kind, &it)) != NULL;)
 			format_change(kind, store_get(owned_before, kind, object->id), object, &b);
@@ -243,7 +243,7 @@ static void commit_operator_change(struct store_tx *owned_tx)
 
 static void do_put(char *args)
 {
-	Pb__Kind kind = parse_enum(&pb__kind__descriptor, "KIND_", transcript_word(&args));
+	Pb__Kind kind = parse_enum(&pb__kind__descriptor, "KIND_", transcript_next_word(&args));
 	struct store_tx *tx = begin_tx();
 	void *object = edit_or_create(tx, kind, parse_id(&args));
 
@@ -253,7 +253,7 @@ static void do_put(char *args)
 
 static void do_remove(char *args)
 {
-	Pb__Kind kind = parse_enum(&pb__kind__descriptor, "KIND_", transcript_word(&args));
+	Pb__Kind kind = parse_enum(&pb__kind__descriptor, "KIND_", transcript_next_word(&args));
 	struct store_tx *tx = begin_tx();
 
 	while (*args != 0)
@@ -263,7 +263,7 @@ static void do_remove(char *args)
 
 static void write_service(char *args, bool is_update)
 {
-	const char *name = transcript_word(&args);
+	const char *name = transcript_next_word(&args);
 	struct store_tx *tx = begin_tx();
 	Pb__Service *s = edit_or_create(tx, PB__KIND__KIND_SERVICE, msg_text_id(name));
 
@@ -311,9 +311,9 @@ static void do_create_task(char *args)
 
 	t->revision_id = parse_id(&args);
 	t->service_id = t->revision_id / 36; /* the revision ID without its last base-36 digit */
-	t->slot = (uint32_t)atoi(transcript_word(&args));
+	t->slot = (uint32_t)atoi(transcript_next_word(&args));
 	t->node_id = parse_id(&args);
-	states = transcript_word(&args);
+	states = transcript_next_word(&args);
 	t->state = parse_task_state(*states != 0 ? strsep(&states, "/") : "RUNNING");
 	t->desired = parse_task_state(sw_is_empty(states) ? "RUNNING" : states);
 	t->created_ms = t->state_ms = ++fixture.n_tasks_created;
@@ -385,9 +385,9 @@ static void do_settle(char *args)
 
 static void do_elect(char *args)
 {
-	leader_end(fixture.leader);
+	leader_end_term(fixture.leader);
 	fixture.now_ms += strtoull(args, NULL, 10);
-	leader_begin(fixture.leader, fixture.now_ms);
+	leader_begin_term(fixture.leader, fixture.now_ms);
 	if (*args != 0)
 		leader_allow_reconnect_time(fixture.leader);
 }
@@ -415,7 +415,7 @@ static void do_run_interrupted(char *args)
 		if (i % 3 == 0)
 			leader_finish_pass(fixture.leader, SW_ECONFLICT);
 		else
-			leader_end(fixture.leader);
+			leader_end_term(fixture.leader);
 		if (i % 3 == 2)
 			commit(tx);
 		else
@@ -434,7 +434,7 @@ static void do_show_moves(char *args)
 				     (int64_t)fixture.now_ms, ids, SW_COUNT(ids));
 
 	for (size_t i = 0; i < n; i++)
-		show(sw_id(ids[i]).text);
+		show(sw_id_format(ids[i]).text);
 }
 
 static void do_enable_events(char *args)
@@ -480,7 +480,7 @@ static const struct sw_zone *find_zone(void *arg, const char *name)
 
 	sw_buf_add(&file, block, sizeof block);
 	sw_buf_add(&file, block, sizeof block);
-	sw_buf_adds(&file, "\nCET-1\n");
+	sw_buf_add_str(&file, "\nCET-1\n");
 	if (*zone == NULL)
 		assert_int_equal(sw_zone_parse(file.data, file.len, zone, NULL), 0);
 	return sw_streq(name, "East") ? *zone : NULL;
@@ -503,20 +503,20 @@ static void do_count(char *args)
 
 static void do_find(char *args)
 {
-	Pb__Kind kind = parse_enum(&pb__kind__descriptor, "KIND_", transcript_word(&args));
+	Pb__Kind kind = parse_enum(&pb__kind__descriptor, "KIND_", transcript_next_word(&args));
 	const struct store_object *object;
 	struct sw_error err;
 
 	show(store_find_by_id_or_name(fixture.store, kind, args, &object, &err) == 0
-		     ? sw_id(object->id).text
+		     ? sw_id_format(object->id).text
 		     : err.msg);
 }
 
 static void show_node_verdict(void *arg, const struct sched_node_result *result)
 {
 	(void)arg;
-	show_and_free(sw_asprintf("%s: %s [%s]", sw_id(result->node->id).text, result->reason,
-				  result->detail));
+	show_and_free(sw_asprintf("%s: %s [%s]", sw_id_format(result->node->id).text,
+				  result->reason, result->detail));
 	if (result->requested != NULL)
 		show_and_free(sw_asprintf("  fit %.2f",
 					  sched_fit_score(result->requested, result->free_nano_cpus,
@@ -541,18 +541,18 @@ static void do_match(char *args)
 		show("malformed");
 		return;
 	}
-	sw_buf_adds(&b, constraint_check_key(&c, NULL) == 0 ? "nodes:" : "unknown key");
+	sw_buf_add_str(&b, constraint_check_key(&c, NULL) == 0 ? "nodes:" : "unknown key");
 	for (struct store_iter it = {0};
 	     (node = store_next(fixture.store, PB__KIND__KIND_NODE, &it)) != NULL;)
 		if (constraint_matches_node(&c, (const Pb__Node *)node))
-			sw_buf_addf(&b, " %s", sw_id(node->id).text);
+			sw_buf_addf(&b, " %s", sw_id_format(node->id).text);
 	show(sw_buf_str(&b));
 	constraint_fini(&c);
 }
 
 static void do_check_service(char *args)
 {
-	const char *name = transcript_word(&args);
+	const char *name = transcript_next_word(&args);
 	sw_automsg Pb__ServiceSpec *s = msg_text_read(&pb__service_spec__descriptor, args);
 	const struct allocator *a = leader_get_allocator(fixture.leader);
 	struct store_tx *tx = begin_tx();
@@ -604,17 +604,17 @@ static void do_check_event_names(char *args)
 	struct sw_error err;
 
 	while (*args != 0)
-		if (events_check_name(transcript_word(&args), &err) != 0)
+		if (events_check_name(transcript_next_word(&args), &err) != 0)
 			show(err.msg);
 }
 
 static void do_show_late_nodes(char *args)
 {
 	uint64_t ids[3];
-	size_t n = leader_late_nodes(fixture.leader, ids, (size_t)atoi(args));
+	size_t n = leader_list_late_nodes(fixture.leader, ids, (size_t)atoi(args));
 
 	for (size_t i = 0; i < n; i++)
-		show(sw_id(ids[i]).text);
+		show(sw_id_format(ids[i]).text);
 }
 
 /* ---- agents ---- */
@@ -622,7 +622,7 @@ static void do_show_late_nodes(char *args)
 static void do_report(char *args)
 {
 	const Pb__Task *t = store_task(fixture.store, parse_id(&args));
-	Pb__TaskState state = parse_task_state(transcript_word(&args));
+	Pb__TaskState state = parse_task_state(transcript_next_word(&args));
 	sw_automsg Pb__TaskStatus *s = msg_text_read(&pb__task_status__descriptor, args);
 
 	if (t == NULL) {
@@ -687,9 +687,9 @@ static void do_attach(char *args)
 static void format_message(const char *name, void *m, const char *edit, struct sw_buf *out)
 {
 	msg_text_edit(m, edit);
-	sw_buf_adds(out, name);
-	msg_text_put(m, out);
-	sw_buf_addc(out, '\n');
+	sw_buf_add_str(out, name);
+	msg_text_append(m, out);
+	sw_buf_add_char(out, '\n');
 }
 
 /*
@@ -702,16 +702,16 @@ static void format_assignments(Pb__Assignments *m, struct sw_buf *b)
 	for (size_t i = 0; i < m->n_tasks; i++) {
 		const Pb__Task *t = m->tasks[i]->task;
 
-		sw_buf_addf(b, "task %s ", sw_id(t->id).text);
+		sw_buf_addf(b, "task %s ", sw_id_format(t->id).text);
 		format_message(enum_short_name(&pb__task_state__descriptor, t->desired),
 			       m->tasks[i], "-task", b);
 	}
 	for (size_t i = 0; i < m->n_revisions; i++)
-		sw_buf_addf(b, "revision %s\n", sw_id(m->revisions[i]->id).text);
+		sw_buf_addf(b, "revision %s\n", sw_id_format(m->revisions[i]->id).text);
 	for (size_t i = 0; i < m->n_secrets; i++)
-		sw_buf_addf(b, "secret %s\n", sw_id(m->secrets[i]->id).text);
+		sw_buf_addf(b, "secret %s\n", sw_id_format(m->secrets[i]->id).text);
 	for (size_t i = 0; i < m->n_configs; i++)
-		sw_buf_addf(b, "config %s\n", sw_id(m->configs[i]->id).text);
+		sw_buf_addf(b, "config %s\n", sw_id_format(m->configs[i]->id).text);
 	for (size_t i = 0; i < m->n_registries; i++)
 		format_message("registry", m->registries[i], "-version -created_ms -updated_ms", b);
 	for (size_t i = 0; i < m->n_networks; i++) {
@@ -793,7 +793,7 @@ static void do_begin_case(char *args)
 		msg_text_edit(edit_or_create(tx, PB__KIND__KIND_NODE, msg_text_id("n0") + i), text);
 	}
 	commit(tx);
-	leader_begin(fixture.leader, fixture.now_ms);
+	leader_begin_term(fixture.leader, fixture.now_ms);
 	run_until_idle();
 }
 
@@ -801,14 +801,14 @@ static void run_line(struct transcript *t, const char *line);
 
 static void do_repeat(char *args)
 {
-	for (int i = 1, n = atoi(transcript_word(&args)); i <= n; i++) {
+	for (int i = 1, n = atoi(transcript_next_word(&args)); i <= n; i++) {
 		sw_auto(sw_buf) struct sw_buf line = SW_BUF_INIT(MAX_TEXT);
 
 		for (const char *p = args; *p != 0; p++)
 			if (*p == '%')
 				sw_buf_addf(&line, "%d", i);
 			else
-				sw_buf_addc(&line, *p);
+				sw_buf_add_char(&line, *p);
 		run_line(transcript_out, sw_buf_str(&line));
 	}
 }

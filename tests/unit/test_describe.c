@@ -40,15 +40,15 @@ static void a_description_covers_the_agent_options_and_the_host(void **state)
 	char *labels[] = {(char *)"zone=a=b", (char *)"ssd", NULL};
 	char *generic_resources[] = {(char *)"gpu=2", NULL},
 	     *allowed_privileges[] = {(char *)"privileged", NULL};
-	const struct describe_input input = {.hostname = "host1",
-					     .address = "10.0.0.7",
-					     .runtime = "crun 1.2",
-					     .labels = labels,
-					     .allowed_privileges = allowed_privileges,
-					     .generic_resources = generic_resources,
-					     .reserved_nano_cpus = 1000,
-					     .reserved_memory = 1 << 20,
-					     .peer_port = 2378};
+	const struct node_description_input input = {.hostname = "host1",
+						     .address = "10.0.0.7",
+						     .runtime = "crun 1.2",
+						     .labels = labels,
+						     .allowed_privileges = allowed_privileges,
+						     .generic_resources = generic_resources,
+						     .reserved_nano_cpus = 1000,
+						     .reserved_memory = 1 << 20,
+						     .peer_port = 2378};
 	Pb__NodeDescription *description = describe_node(&input);
 
 	(void)state;
@@ -87,7 +87,7 @@ static void architectures_have_their_docker_names(void **state)
 					      {"i686", "386"},
 					      {"riscv64", "riscv64"},
 					      {"x86_64", "amd64"}};
-	const struct describe_input input = {.address = "", .runtime = ""};
+	const struct node_description_input input = {.address = "", .runtime = ""};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
@@ -101,12 +101,12 @@ static void architectures_have_their_docker_names(void **state)
 
 static void problems_are_reported_and_resources_never_go_negative(void **state)
 {
-	const struct describe_input input = {.address = "",
-					     .runtime = "",
-					     .problem = "the disk is full",
-					     .disk_full = true,
-					     .reserved_nano_cpus = UINT64_MAX,
-					     .reserved_memory = UINT64_MAX};
+	const struct node_description_input input = {.address = "",
+						     .runtime = "",
+						     .problem = "the disk is full",
+						     .disk_full = true,
+						     .reserved_nano_cpus = UINT64_MAX,
+						     .reserved_memory = UINT64_MAX};
 	Pb__NodeDescription *description = describe_node(&input);
 	char hostname[256] = "";
 

@@ -51,10 +51,10 @@ int uv_timer_start(uv_timer_t *t, uv_timer_cb cb, uint64_t timeout, uint64_t rep
 }
 
 /* Lists two fake containers, "a" and "b". Each container pointer really points to an ID string. */
-void tasks_each_container(const struct tasks *tasks,
-			  void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,
-				     void *arg),
-			  void *arg)
+void tasks_for_each_container(const struct tasks *tasks,
+			      void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,
+					 void *arg),
+			      void *arg)
 {
 	(void)tasks;
 	cb(&(Pb__TaskAssignment){.service_name = "web"}, (const struct rt_container *)"a", arg);
@@ -108,7 +108,7 @@ static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 	(void)state;
 	assert_non_null(mkdtemp(dir));
 	uv_loop_init(&loop);
-	assert_int_equal(vol_open(dir, &env.volumes, &err), 0);
+	assert_int_equal(vol_store_open(dir, &env.volumes, &err), 0);
 	fake_disk.free_bytes = 40 * MB;
 	disk = disk_new(&env);
 	assert_int_equal(set_free_space_and_count_changes(&loop, 32 * MB), 0);
@@ -116,7 +116,7 @@ static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 	assert_int_equal(set_free_space_and_count_changes(&loop, 0), 0);
 	fake_disk.unreadable = false;
 	fake_disk.free_bytes = 32 * MB - 1;
-	while (fake_disk.n_changes == 0) /* the report waits for a scan of the disk usage */
+	while (fake_disk.n_changes == 0) /* the callback runs after a disk usage scan */
 		uv_run(&loop, UV_RUN_ONCE);
 	assert_true(fake_disk.reported_full);
 	assert_string_equal(disk_problem(disk), "the disk of node n1 is full");
@@ -124,13 +124,13 @@ static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 	assert_int_equal(set_free_space_and_count_changes(&loop, 64 * MB), 2);
 	assert_false(fake_disk.reported_full);
 	assert_null(disk_problem(disk));
-	vol_close(env.volumes);
+	vol_store_close(env.volumes);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
-static void the_largest_consumer_of_a_full_disk_is_named(void **state)
+static void the_disk_full_message_says_what_uses_the_most_space(void **state)
 {
-	/* Each row gives a folder to put a large file in, and part of the expected message. */
+	/* Each row is {folder that receives a large file, part of the expected message}. */
 	static const char *const rows[][2] = {
 		{"containers/containers/a/upper/deep", "task web takes up"},
 		{"containers/containers/b/log", "task db takes up"},
@@ -150,9 +150,9 @@ static void the_largest_consumer_of_a_full_disk_is_named(void **state)
 
 	(void)state;
 	uv_loop_init(&loop);
-	assert_int_equal(vol_open(volumes_dir, &env.volumes, NULL), 0);
+	assert_int_equal(vol_store_open(volumes_dir, &env.volumes, NULL), 0);
 	vol_mark_used(env.volumes, "used", "b");
-	sw_rand_secret(content, sizeof content); /* random data, which can't be compressed */
+	sw_rand_secure_bytes(content, sizeof content); /* random data, which can't be compressed */
 	/* A sparse file uses no space, whatever its apparent size. */
 	assert_int_equal(sw_mkdir_p(sparse_dir, 0700, NULL), 0);
 	assert_int_equal(sw_write_file_nosync(sparse_file, "", 0, 0600, NULL), 0);
@@ -178,7 +178,7 @@ static void the_largest_consumer_of_a_full_disk_is_named(void **state)
 		assert_int_equal(set_free_space_and_count_changes(&loop, 20 * MB), 2);
 		unlink(file);
 	}
-	vol_close(env.volumes);
+	vol_store_close(env.volumes);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
 
@@ -186,7 +186,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_disk_counts_as_full_until_twice_the_minimum_is_free),
-		cmocka_unit_test(the_largest_consumer_of_a_full_disk_is_named),
+		cmocka_unit_test(the_disk_full_message_says_what_uses_the_most_space),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -96,7 +96,7 @@ static void fake_report(void *arg, const Pb__StatusBatch *batch,
 		f->current_report_fails = f->fail_next_report;
 		f->fail_next_report = false;
 	}
-	msg_text_put(&batch->base, &f->leader_log);
+	msg_text_append(&batch->base, &f->leader_log);
 	f->report_cb = cb;
 	f->report_arg = cb_arg;
 	sw_deferred_schedule(&f->answer_later);
@@ -172,7 +172,7 @@ static void agent_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 
 	(void)s;
 	if (message->assignments == NULL && message->assignments_part.len == 0)
-		msg_text_put(m, &f->agent_log);
+		msg_text_append(m, &f->agent_log);
 	if (message->autolock != NULL) {
 		f->autolock_enabled = message->autolock->enabled;
 		f->has_unlock_key = *message->autolock->key != 0;
@@ -210,7 +210,7 @@ static void start_dispatcher(struct fixture *f)
 {
 	const struct dispatcher_env env = {.store = f->store,
 					   .loop = &f->loop,
-					   .report = fake_report,
+					   .send_reports = fake_report,
 					   .get_manager_addresses = stub_manager_addresses,
 					   .arg = f};
 	struct rpc_table tables[2] = {{dispatcher_methods, NULL}, {0}};
@@ -302,7 +302,7 @@ static int teardown(void **state)
 	rpc_server_close(f->server, 0, NULL, NULL);
 	sw_deferred_close(&f->answer_later);
 	sw_timer_close(&f->timeout);
-	sw_refcount_when_zero(&f->refcount, refcount_on_closed);
+	sw_refcount_call_when_zero(&f->refcount, refcount_on_closed);
 	uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&f->loop), 0);
 	store_free(f->store);
@@ -573,9 +573,9 @@ static void changes_are_reported_again_after_a_failure_or_a_change_of_leader(voi
 {
 	struct fixture *f = *state;
 	sw_autofree char *first_status = sw_asprintf("statuses { task_id: %s message: first }",
-						     sw_id(TASK_ID).text),
+						     sw_id_format(TASK_ID).text),
 			 *second_status = sw_asprintf("statuses { task_id: %s message: second }",
-						      sw_id(TASK_ID).text);
+						      sw_id_format(TASK_ID).text);
 
 	send_as_agent(f, first_status);
 	await_text(f, &f->leader_log, "first");

@@ -83,7 +83,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	if (s->is_full)
 		s->wants_writable = true;
 	else
-		msg_text_put(m, &s->received);
+		msg_text_append(m, &s->received);
 	return !s->is_full;
 }
 

@@ -125,7 +125,7 @@ static void queries_are_forwarded_only_if_the_container_has_egress(void **state)
 		assert_int_equal(answer[3] & 15, cases[i].rcode);
 		dns_sandbox_close(sandbox);
 		dns_server_close(server);
-		sw_refcount_when_zero(&refcount, refcount_on_closed);
+		sw_refcount_call_when_zero(&refcount, refcount_on_closed);
 		uv_run(&loop, UV_RUN_DEFAULT);
 	}
 	assert_int_equal(uv_loop_close(&loop), 0);
@@ -164,7 +164,7 @@ static int teardown(void **state)
 	(void)state;
 	dns_sandbox_close(fixture.sandbox);
 	dns_server_close(fixture.server);
-	sw_refcount_when_zero(&fixture.refcount, refcount_on_closed);
+	sw_refcount_call_when_zero(&fixture.refcount, refcount_on_closed);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	close(fixture.client);
 	for (size_t i = 0; i < SW_COUNT(fixture.upstreams); i++)
@@ -378,7 +378,7 @@ static void a_flood_from_one_container_does_not_starve_another(void **state)
 	dns_sandbox_close(sandboxes[0]);
 	dns_sandbox_close(sandboxes[1]);
 	dns_server_close(server);
-	sw_refcount_when_zero(&refcount, refcount_on_closed);
+	sw_refcount_call_when_zero(&refcount, refcount_on_closed);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }

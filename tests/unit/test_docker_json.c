@@ -59,7 +59,7 @@ static struct transcript *current_transcript;
 
 static void set_object(char *args)
 {
-	const char *type_name = transcript_word(&args);
+	const char *type_name = transcript_next_word(&args);
 
 	for (current_type = 0; !sw_streq(descriptors[current_type]->short_name, type_name);
 	     current_type++)
@@ -111,7 +111,7 @@ static void print_value(const char *path, json_t *json)
 	json_t *value;
 
 	if (!json_is_object(json) || strlen(text) <= LINE_WIDTH) {
-		transcript_put(current_transcript, label, text ?: "absent");
+		transcript_add_result(current_transcript, label, text ?: "absent");
 		return;
 	}
 	json_object_foreach (json, key, value) {
@@ -126,7 +126,7 @@ static void print_value(const char *path, json_t *json)
 static void print_paths(json_t *owned_json, char *paths)
 {
 	do {
-		const char *path = transcript_word(&paths);
+		const char *path = transcript_next_word(&paths);
 		sw_autofree char *keys = sw_strdup(path);
 		json_t *json = owned_json;
 
@@ -191,21 +191,21 @@ static ProtobufCMessage *convert_request(const char *type, const json_t *json, j
 	int rc;
 
 	if (container_name != NULL) {
-		rc = docker_read_container(
+		rc = docker_parse_container(
 			json, &(struct docker_create_context){container_name, image, 1, warnings},
 			&spec, err);
 	} else if (sw_streq(type, "service") || sw_streq(type, "update")) {
-		rc = docker_read_service(json,
-					 sw_streq(type, "update") ? stored_service->spec : NULL,
-					 make_view(false, false), &spec, err);
+		rc = docker_parse_service(json,
+					  sw_streq(type, "update") ? stored_service->spec : NULL,
+					  make_view(false, false), &spec, err);
 	} else if (sw_streq(type, "cluster")) {
 		m = msg_clone(&((Pb__ClusterReply *)objects[CLUSTER])->cluster->base);
-		rc = docker_read_cluster(json, m, err);
+		rc = docker_parse_cluster(json, m, err);
 	} else {
 		m = msg_new(sw_streq(type, "network")  ? &pb__network_spec__descriptor
 			    : sw_streq(type, "volume") ? &pb__volume_spec__descriptor
 						       : &pb__secret_spec__descriptor);
-		rc = docker_read_spec(json, m, err);
+		rc = docker_parse_spec(json, m, err);
 	}
 	SW_ASSERT(rc == err->code);
 	return m ?: spec;
@@ -213,7 +213,7 @@ static ProtobufCMessage *convert_request(const char *type, const json_t *json, j
 
 static void read_request(char *args)
 {
-	const char *type = transcript_word(&args);
+	const char *type = transcript_next_word(&args);
 	sw_autojson json_t *json = json_loads(args, 0, NULL), *warnings = json_array();
 	struct sw_error err = {0};
 	sw_automsg ProtobufCMessage *m = convert_request(type, json, warnings, &err);
@@ -222,8 +222,8 @@ static void read_request(char *args)
 	if (err.code != 0)
 		sw_buf_addf(&b, "! %s %s", sw_code_name(err.code), err.msg);
 	else
-		msg_text_put(m, &b);
-	transcript_put(current_transcript, "", sw_buf_str(&b) + (*sw_buf_str(&b) == ' '));
+		msg_text_append(m, &b);
+	transcript_add_result(current_transcript, "", sw_buf_str(&b) + (*sw_buf_str(&b) == ' '));
 	for (size_t i = 0; i < json_array_size(warnings); i++)
 		print_value("warning", json_array_get(warnings, i));
 }

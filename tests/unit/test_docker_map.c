@@ -60,8 +60,8 @@ static void assert_message(const void *m, const char *expected)
 	sw_automsg ProtobufCMessage *expected_message =
 		parse_message(((const ProtobufCMessage *)m)->descriptor, expected);
 
-	msg_text_put(m, &actual);
-	msg_text_put(expected_message, &expected_text);
+	msg_text_append(m, &actual);
+	msg_text_append(expected_message, &expected_text);
 	assert_string_equal(sw_buf_str(&actual), sw_buf_str(&expected_text));
 }
 
@@ -116,7 +116,7 @@ static void every_docker_field_survives_a_round_trip(void **state)
 	assert_json(json, "TaskTemplate.ContainerSpec.Hosts", "['::1 six']");
 	assert_json(json, "UpdateConfig.Delay", "3000000");
 	assert_json(json, "Mode", "{'ReplicatedJob':{'MaxConcurrent':2,'TotalCompletions':5}}");
-	assert_int_equal(docker_read_service(json, NULL, &empty_view, &round_tripped, &err), 0);
+	assert_int_equal(docker_parse_service(json, NULL, &empty_view, &round_tripped, &err), 0);
 	assert_message(round_tripped, text);
 }
 
@@ -172,11 +172,11 @@ static void an_update_preserves_the_fields_that_docker_does_not_have(void **stat
 					   *merged = NULL;
 		sw_autojson json_t *json = spec_to_json(stored);
 
-		set_at_path(json, cases[i].path, parse_json(cases[i].value));
+		set_json_at_path(json, cases[i].path, parse_json(cases[i].value));
 		assert_int_equal(
-			docker_read_service(json, stored,
-					    &(struct docker_view){.networks = {&network, 1}},
-					    &merged, &err),
+			docker_parse_service(json, stored,
+					     &(struct docker_view){.networks = {&network, 1}},
+					     &merged, &err),
 			0);
 		assert_message(merged, cases[i].expected ?: cases[i].stored);
 	}
@@ -201,7 +201,7 @@ static void errors_name_the_field(void **state)
 		sw_autojson json_t *json = parse_json(cases[i][0]);
 		sw_automsg Pb__ServiceSpec *spec = NULL;
 
-		assert_int_equal(docker_read_service(json, NULL, &empty_view, &spec, &err),
+		assert_int_equal(docker_parse_service(json, NULL, &empty_view, &spec, &err),
 				 SW_EINVAL);
 		assert_string_equal(err.msg, cases[i][1]);
 	}
@@ -245,7 +245,7 @@ static void a_docker_run_request_becomes_a_service_pinned_to_this_node(void **st
 	sw_automsg Pb__ServiceSpec *spec = NULL;
 
 	(void)state;
-	assert_int_equal(docker_read_container(
+	assert_int_equal(docker_parse_container(
 				 json, &(struct docker_create_context){"w", image, 1, warnings},
 				 &spec, &err),
 			 0);
@@ -293,14 +293,14 @@ static void secrets_are_redacted_for_the_read_only_socket(void **state)
 		    "[{'LogConfig':{'Config':{'token':''}}},{'IPAM':{},'Options':{'mtu':'9'}}]");
 }
 
-/* Returns the result of docker_read_container, and discards the spec. */
+/* Returns the result of docker_parse_container, and discards the spec. */
 static int try_read_container(const char *name, const json_t *json)
 {
 	sw_autojson json_t *warnings = json_array();
 	sw_automsg Pb__ServiceSpec *spec = NULL;
 
-	return docker_read_container(json, &(struct docker_create_context){name, NULL, 1, warnings},
-				     &spec, &err);
+	return docker_parse_container(
+		json, &(struct docker_create_context){name, NULL, 1, warnings}, &spec, &err);
 }
 
 static void a_container_name_has_at_most_253_characters(void **state)
@@ -333,7 +333,7 @@ static void a_list_may_have_up_to_10000_entries(void **state)
 
 		while (json_array_size(list) < 10000)
 			json_array_append(list, entry);
-		set_at_path(json, rows[i].path, list);
+		set_json_at_path(json, rows[i].path, list);
 		assert_int_equal(try_read_container("c", json), 0);
 		json_array_append(list, entry);
 		assert_int_equal(try_read_container("c", json), SW_EINVAL);
@@ -601,9 +601,9 @@ static void the_error_for_an_overlong_list_states_the_limit(void **state)
 		sw_autojson json_t *json = json_object();
 		sw_automsg Pb__ServiceSpec *spec = NULL;
 
-		set_at_path(json, paths[i], make_string_list(10001, 1));
-		assert_int_equal(docker_read_container(json, &(struct docker_create_context){"c"},
-						       &spec, &err),
+		set_json_at_path(json, paths[i], make_string_list(10001, 1));
+		assert_int_equal(docker_parse_container(json, &(struct docker_create_context){"c"},
+							&spec, &err),
 				 SW_EINVAL);
 		assert_non_null(strstr(err.msg, "at most 10000 entries"));
 	}

@@ -97,7 +97,7 @@ static char *send_request(bool read_only, const char *request, const struct sw_b
 	while ((n = TEMP_FAILURE_RETRY(read(fd, chunk, sizeof chunk))) > 0)
 		for (ssize_t i = 0; i < n; i++)
 			if (chunk[i] >= ' ' || chunk[i] == '\n')
-				sw_buf_addc(&b, (char)chunk[i]);
+				sw_buf_add_char(&b, (char)chunk[i]);
 			else if (chunk[i] != '\r')
 				sw_buf_addf(&b, "\\%o", chunk[i]);
 	if (n < 0)
@@ -119,7 +119,7 @@ static void put_lines(struct transcript *t, const char *marker, char *text,
 		for (size_t i = 0; prefixes[i] != NULL; i++)
 			matches |= sw_skip_prefix(line, prefixes[i]) != NULL;
 		if (matches == keep_matches)
-			transcript_put(t, marker, line);
+			transcript_add_result(t, marker, line);
 	}
 }
 
@@ -136,7 +136,7 @@ static void put_fields(struct transcript *t, const json_t *json, char **fields)
 
 		sw_buf_addf(&b, "%s%s", b.len > 0 ? " " : "", text ?: "-");
 	}
-	transcript_put(t, "", sw_buf_str(&b));
+	transcript_add_result(t, "", sw_buf_str(&b));
 }
 
 static void put_response(struct transcript *t, char *response, const char *field_list)
@@ -149,12 +149,12 @@ static void put_response(struct transcript *t, char *response, const char *field
 	sw_autojson json_t *json = json_loads(body, 0, NULL);
 	sw_autostrv char **fields = split_shell_words(field_list);
 
-	transcript_put(t, "= ", status);
+	transcript_add_result(t, "= ", status);
 	put_lines(t, "", response, shown_headers, true);
 	if (*field_list != 0 && *status == '2')
 		put_fields(t, json, fields);
 	else
-		transcript_put(t, "", body);
+		transcript_add_result(t, "", body);
 }
 
 /* Appends a tar archive with a Dockerfile and a symlink that points outside the context. */
@@ -167,7 +167,7 @@ static void add_build_context(struct sw_buf *b)
 	FILE *tar = popen(command, "r");
 
 	for (int c; (c = getc(tar)) != EOF;)
-		sw_buf_addc(b, (char)c);
+		sw_buf_add_char(b, (char)c);
 	assert_int_equal(pclose(tar), 0);
 }
 
@@ -190,10 +190,11 @@ static void fail_each_call_in_turn(struct transcript *t, const char *request,
 		reset_fake_manager(i);
 		response = send_request(false, request, body);
 		if (strstr(response, INJECTED_FAILURE_MESSAGE) == NULL)
-			transcript_put(t, "! hides a failure of ", fake_manager->failed_method);
+			transcript_add_result(t, "! hides a failure of ",
+					      fake_manager->failed_method);
 		else if (fake_manager->n_calls > i)
-			transcript_put(t, "! continues after a failure of ",
-				       fake_manager->failed_method);
+			transcript_add_result(t, "! continues after a failure of ",
+					      fake_manager->failed_method);
 	}
 }
 
@@ -212,7 +213,7 @@ static void run_request(struct transcript *t, const char *line)
 	if (sw_streq(body_text, "tar"))
 		add_build_context(&body);
 	else
-		sw_buf_adds(&body, body_text);
+		sw_buf_add_str(&body, body_text);
 	reset_fake_manager(0);
 	request = sw_asprintf("%s %s HTTP/1.0\r\n%sContent-Length: %zu\r\n\r\n", method, path,
 			      sw_buf_str(&headers), body.len);
@@ -247,7 +248,7 @@ static void handle_line(struct transcript *t, const char *line)
 	} else if (sw_streq(line, "keep")) {
 		sw_buf_addf(&answers, "%s", sw_buf_str(&default_answers));
 		sw_buf_reset(&default_answers);
-		sw_buf_adds(&default_answers, sw_buf_str(&answers));
+		sw_buf_add_str(&default_answers, sw_buf_str(&answers));
 		sw_buf_reset(&answers);
 	} else {
 		run_request(t, line);
@@ -258,10 +259,10 @@ static void reset_default_answers(const char *name)
 {
 	(void)name;
 	sw_buf_reset(&default_answers);
-	sw_buf_adds(&default_answers,
-		    "answer Info node_id: 1node10000000 in_cluster: true role: MANAGER "
-		    "description { hostname: \"n1\" platform { os: \"linux\" arch: \"amd64\" } "
-		    "resources { nano_cpus: 2000000000 memory: 4096 } }\n");
+	sw_buf_add_str(&default_answers,
+		       "answer Info node_id: 1node10000000 in_cluster: true role: MANAGER "
+		       "description { hostname: \"n1\" platform { os: \"linux\" arch: \"amd64\" } "
+		       "resources { nano_cpus: 2000000000 memory: 4096 } }\n");
 }
 
 static void requests_are_answered_as_in_their_transcripts(void **state)
@@ -295,7 +296,7 @@ static void stop_dockerd(void)
 
 static void start_dockerd(char *idle_timeout)
 {
-	sw_autofree char *program = sw_sibling_path("swarm-dockerd");
+	sw_autofree char *program = sw_path_beside_executable("swarm-dockerd");
 	char *argv[] = {program,  "--run-dir", temp_dir,     "--state-dir",
 			temp_dir, "--idle",    idle_timeout, NULL};
 	sw_autoclose int read_write_fd = listen_on_socket(0), read_only_fd = listen_on_socket(1);
@@ -311,7 +312,7 @@ static void set_answers(const char *text)
 {
 	sw_buf_reset(&answers);
 	sw_buf_reset(&default_answers);
-	sw_buf_adds(&default_answers, text);
+	sw_buf_add_str(&default_answers, text);
 	reset_fake_manager(0);
 }
 
@@ -499,7 +500,7 @@ static void an_idle_server_exits_if_the_agent_cannot_list_the_containers(void **
 
 static void the_server_needs_its_sockets_and_a_valid_idle_timeout(void **state)
 {
-	sw_autofree char *program = sw_sibling_path("swarm-dockerd");
+	sw_autofree char *program = sw_path_beside_executable("swarm-dockerd");
 	char *argv[] = {program,  "--run-dir", temp_dir, "--state-dir",
 			temp_dir, "--idle",    "1ms",    NULL};
 	struct sw_error err;

@@ -4,8 +4,9 @@
  * parser is our reference, and many cases come from BuildKit's tests. Those cases are read from the
  * folder given by the macro SW_CASES.
  *
- * Parsing has two steps. The text becomes a bld_file, which has one node per instruction. The nodes
- * are then validated and grouped into the stages of a bld_program. ("bld" is short for "builder".)
+ * Parsing has two steps. The text becomes a bld_dockerfile, which has one node per instruction. The
+ * nodes are then validated and grouped into the stages of a bld_program. ("bld" is short for
+ * "builder".)
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -197,18 +198,18 @@ static void word_nesting_and_size_are_bounded(void **state)
 
 	(void)state;
 	for (int i = 0; i < 1000; i++)
-		sw_buf_adds(&b, "${a:-");
+		sw_buf_add_str(&b, "${a:-");
 	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &word, &err), SW_ETOOBIG);
 	sw_buf_reset(&b);
 	for (int i = 0; i <= BLD_WORD_DEPTH_MAX; i++)
-		sw_buf_adds(&b, "${a}");
+		sw_buf_add_str(&b, "${a}");
 	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &word, &err), 0);
 	free(take_ptr(&word));
 	sw_buf_reset(&b);
 	sw_autofree char *long_value = sw_alloc(100001);
 	memset(long_value, 'x', 100000);
 	for (int i = 0; i < 100; i++)
-		sw_buf_adds(&b, "$a");
+		sw_buf_add_str(&b, "$a");
 	shell.get_var = get_same_value_for_any_var;
 	shell.ctx = long_value;
 	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &word, &err), SW_ETOOBIG);
@@ -221,19 +222,19 @@ static void word_nesting_and_size_are_bounded(void **state)
 
 static void append_quoted(struct sw_buf *b, const char *s)
 {
-	sw_buf_addc(b, '"');
+	sw_buf_add_char(b, '"');
 	for (; *s != 0; s++) {
 		if (*s == '"' || *s == '\\')
-			sw_buf_addc(b, '\\');
+			sw_buf_add_char(b, '\\');
 		/* The string below pairs each control character with its escape letter. */
 		const char *escape_pair = *s != 0 ? strchr("\bb\ff\nn\rr\tt", *s) : NULL;
 
 		if (escape_pair != NULL && *s < ' ')
 			sw_buf_addf(b, "\\%c", escape_pair[1]);
 		else
-			sw_buf_addc(b, *s);
+			sw_buf_add_char(b, *s);
 	}
-	sw_buf_addc(b, '"');
+	sw_buf_add_char(b, '"');
 }
 
 /*
@@ -244,34 +245,34 @@ static void dump_node(struct sw_buf *b, const struct bld_node *node)
 {
 	bool has_pairs = strcasecmp(node->name, "env") == 0 || strcasecmp(node->name, "label") == 0;
 
-	sw_buf_addc(b, '(');
+	sw_buf_add_char(b, '(');
 	for (const char *s = node->name; *s != 0; s++)
-		sw_buf_addc(b, (char)(*s >= 'A' && *s <= 'Z' ? *s | 0x20 : *s));
+		sw_buf_add_char(b, (char)(*s >= 'A' && *s <= 'Z' ? *s | 0x20 : *s));
 	for (size_t i = 0; i < sw_strv_len(node->flags); i++) {
-		sw_buf_adds(b, i == 0 ? " [" : " ");
+		sw_buf_add_str(b, i == 0 ? " [" : " ");
 		append_quoted(b, node->flags[i]);
 	}
-	sw_buf_adds(b, node->flags != NULL ? "]" : "");
+	sw_buf_add_str(b, node->flags != NULL ? "]" : "");
 	for (size_t i = 0; i < sw_strv_len(node->args); i++) {
-		sw_buf_addc(b, ' ');
+		sw_buf_add_char(b, ' ');
 		append_quoted(b, node->args[i]);
 		if (has_pairs && i % 2 == 1)
-			sw_buf_adds(b, node->pair_form == BLD_PAIR_EQUALS ? " \"=\"" : " \"\"");
+			sw_buf_add_str(b, node->pair_form == BLD_PAIR_EQUALS ? " \"=\"" : " \"\"");
 	}
 	if (node->trigger != NULL) {
-		sw_buf_addc(b, ' ');
+		sw_buf_add_char(b, ' ');
 		dump_node(b, node->trigger);
 	}
-	sw_buf_addc(b, ')');
+	sw_buf_add_char(b, ')');
 }
 
-static char *dump_file(const struct bld_file *f)
+static char *dump_file(const struct bld_dockerfile *f)
 {
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
 
 	for (size_t i = 0; i < f->n_nodes; i++) {
 		if (i > 0)
-			sw_buf_addc(&b, '\n');
+			sw_buf_add_char(&b, '\n');
 		dump_node(&b, &f->nodes[i]);
 	}
 	return sw_buf_take(&b);
@@ -286,12 +287,12 @@ static void truncate_at_zero_byte_line(char *text, size_t *len, char *expected)
 {
 	char *text_line = strstr(text, "\\u0000");
 	char *expected_line = strstr(expected, "\\x00");
-	struct bld_file f;
+	struct bld_dockerfile f;
 	struct sw_error err;
 
 	assert_non_null(text_line);
 	assert_non_null(expected_line);
-	assert_int_equal(bld_file_parse(text, *len, &f, NULL, &err), SW_EINVAL);
+	assert_int_equal(bld_dockerfile_parse(text, *len, &f, NULL, &err), SW_EINVAL);
 	while (text_line > text && text_line[-1] != '\n')
 		text_line--;
 	while (expected_line > expected && expected_line[-1] != '\n')
@@ -313,7 +314,7 @@ static void the_parser_agrees_with_the_reference_dumps(void **state)
 		sw_autofree char *input_path = sw_asprintf("%s/%s/Dockerfile", dir, entry->d_name);
 		sw_autofree char *result_path = sw_asprintf("%s/%s/result", dir, entry->d_name);
 		sw_autofree char *text = NULL, *expected = NULL, *actual = NULL;
-		struct bld_file f;
+		struct bld_dockerfile f;
 		struct sw_error err;
 		size_t len;
 
@@ -323,7 +324,7 @@ static void the_parser_agrees_with_the_reference_dumps(void **state)
 		assert_int_equal(sw_read_file(result_path, 1 << 20, &expected, NULL, &err), 0);
 		if (sw_streq(entry->d_name, "json"))
 			truncate_at_zero_byte_line(text, &len, expected);
-		if (bld_file_parse(text, len, &f, NULL, &err) != 0)
+		if (bld_dockerfile_parse(text, len, &f, NULL, &err) != 0)
 			fail_msg("%s: %s", entry->d_name, err.msg);
 		actual = dump_file(&f);
 		expected[strcspn(expected, "\r")] = 0;
@@ -331,7 +332,7 @@ static void the_parser_agrees_with_the_reference_dumps(void **state)
 			expected[--k] = 0;
 		if (!sw_streq(actual, expected))
 			fail_msg("%s:\n%s\n--- expected\n%s", entry->d_name, actual, expected);
-		bld_file_fini(&f);
+		bld_dockerfile_fini(&f);
 		n_cases++;
 	}
 	closedir(d);
@@ -546,7 +547,7 @@ static void strip_heredoc_tabs(const struct bld_instr *instr, json_t *command)
 			continue;
 		for (const char *s = data; *s != 0; s++)
 			if (*s != '\t' || (s != data && s[-1] != '\n' && s[-1] != '\t'))
-				sw_buf_addc(&b, *s);
+				sw_buf_add_char(&b, *s);
 		json_object_set_new(file, "data", json_string(sw_buf_str(&b)));
 		sw_buf_fini(&b);
 	}
@@ -607,17 +608,17 @@ static void run_instruction_case(const json_t *test_case)
 						     ? string_field(test_case, "stage_prefix")
 						     : "",
 					     string_field(test_case, "dockerfile"));
-	struct bld_file f = {0};
+	struct bld_dockerfile f = {0};
 	struct bld_program p = {0};
 	struct sw_error err = {0};
 	bool expect_ok = sw_streq(string_field(test_case, "expect"), "ok");
 	const char *expected = string_field(test_case, "error_contains") != NULL
 				       ? string_field(test_case, "error_contains")
 				       : string_field(test_case, "error");
-	int rc = bld_file_parse(text, strlen(text), &f, NULL, &err);
+	int rc = bld_dockerfile_parse(text, strlen(text), &f, NULL, &err);
 
 	if (rc == 0)
-		rc = bld_program_from_file(&f, &p, NULL, &err);
+		rc = bld_program_from_dockerfile(&f, &p, NULL, &err);
 	if ((rc == 0) != expect_ok)
 		fail_msg("%s: returned %d (%s)", string_field(test_case, "name"), rc, err.msg);
 	if (!expect_ok && expected != NULL) {
@@ -658,7 +659,7 @@ static void run_instruction_case(const json_t *test_case)
 			assert_string_equal(f.warnings.items[k].text, json_string_value(warning));
 	}
 	bld_program_fini(&p);
-	bld_file_fini(&f);
+	bld_dockerfile_fini(&f);
 }
 
 static void run_instruction_cases(const char *file)
@@ -733,17 +734,17 @@ static void edge_cases_give_the_expected_instruction_or_error(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_auto(sw_buf) struct sw_buf result = SW_BUF_INIT(1000);
 		struct bld_program p = {0};
-		struct bld_file f = {0};
+		struct bld_dockerfile f = {0};
 		struct sw_error err;
 
-		if (bld_file_parse(rows[i][0], strlen(rows[i][0]), &f, NULL, &err) == 0 &&
-		    bld_program_from_file(&f, &p, NULL, &err) == 0)
+		if (bld_dockerfile_parse(rows[i][0], strlen(rows[i][0]), &f, NULL, &err) == 0 &&
+		    bld_program_from_dockerfile(&f, &p, NULL, &err) == 0)
 			dump_node(&result, &f.nodes[f.n_nodes - 1]);
 		else
-			sw_buf_adds(&result, err.msg);
+			sw_buf_add_str(&result, err.msg);
 		assert_string_equal(sw_buf_str(&result), rows[i][1]);
 		bld_program_fini(&p);
-		bld_file_fini(&f);
+		bld_dockerfile_fini(&f);
 	}
 }
 
@@ -772,15 +773,16 @@ static void durations_are_parsed_as_in_go(void **state)
 static void the_file_size_and_the_number_of_warnings_are_limited(void **state)
 {
 	sw_autofree char *text = sw_asprintf("FROM a\n#%*s", BLD_FILE_MAX_BYTES, "");
-	struct bld_file f;
+	struct bld_dockerfile f;
 
 	(void)state;
-	assert_int_equal(bld_file_parse(text, BLD_FILE_MAX_BYTES + 1, &f, NULL, NULL), SW_ETOOBIG);
-	assert_int_equal(bld_file_parse(text, BLD_FILE_MAX_BYTES, &f, NULL, NULL), 0);
+	assert_int_equal(bld_dockerfile_parse(text, BLD_FILE_MAX_BYTES + 1, &f, NULL, NULL),
+			 SW_ETOOBIG);
+	assert_int_equal(bld_dockerfile_parse(text, BLD_FILE_MAX_BYTES, &f, NULL, NULL), 0);
 	for (int i = 0; i < 1001; i++)
 		bld_warn(&f.warnings, f.nodes[0].pos, "Rule", "text");
 	assert_int_equal(f.warnings.n_items, 1000);
-	bld_file_fini(&f);
+	bld_dockerfile_fini(&f);
 }
 
 /*
@@ -799,18 +801,18 @@ static void stages_are_found_by_name_and_number(void **state)
 		    {"3", 3, -1},    {"2", 2, -1},   {"4", 4, -1},   {"4", 9, -1},
 		    {"last", 9, 3},  {"none", 4, -1}};
 	struct bld_program p;
-	struct bld_file f;
+	struct bld_dockerfile f;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(bld_file_parse(text, strlen(text), &f, NULL, &err), 0);
-	assert_int_equal(bld_program_from_file(&f, &p, NULL, &err), 0);
+	assert_int_equal(bld_dockerfile_parse(text, strlen(text), &f, NULL, &err), 0);
+	assert_int_equal(bld_program_from_dockerfile(&f, &p, NULL, &err), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
 		if (bld_stage_find(&p, rows[i].name, rows[i].n_searched) != rows[i].index)
 			fail_msg("wrong result for %s with n_searched=%zu", rows[i].name,
 				 rows[i].n_searched);
 	bld_program_fini(&p);
-	bld_file_fini(&f);
+	bld_dockerfile_fini(&f);
 }
 
 static void instructions_have_the_right_line_numbers(void **state)
@@ -822,10 +824,10 @@ static void instructions_have_the_right_line_numbers(void **state)
 	json_array_foreach (json_object_get(json, "cases"), i, test_case) {
 		json_t *lines = json_object_get(test_case, "child_lines");
 		const char *text = string_field(test_case, "dockerfile");
-		struct bld_file f;
+		struct bld_dockerfile f;
 		struct sw_error err;
 
-		assert_int_equal(bld_file_parse(text, strlen(text), &f, NULL, &err), 0);
+		assert_int_equal(bld_dockerfile_parse(text, strlen(text), &f, NULL, &err), 0);
 		assert_int_equal(f.n_nodes, json_array_size(lines));
 		for (size_t k = 0; k < f.n_nodes; k++) {
 			json_t *range = json_array_get(lines, k);
@@ -835,7 +837,7 @@ static void instructions_have_the_right_line_numbers(void **state)
 			assert_int_equal(f.nodes[k].pos.last_line,
 					 json_integer_value(json_array_get(range, 1)));
 		}
-		bld_file_fini(&f);
+		bld_dockerfile_fini(&f);
 	}
 	json_decref(json);
 }
@@ -843,14 +845,14 @@ static void instructions_have_the_right_line_numbers(void **state)
 static void a_diagnostic_shows_the_line_and_a_caret(void **state)
 {
 	static const char text[] = "FROM a\n\tFNTRYPOINT [\"x\"]\n";
-	struct bld_file f = {0};
+	struct bld_dockerfile f = {0};
 	struct bld_program p = {0};
 	struct bld_pos pos = {0};
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(bld_file_parse(text, strlen(text), &f, &pos, &err), 0);
-	assert_int_equal(bld_program_from_file(&f, &p, &pos, &err), SW_EINVAL);
+	assert_int_equal(bld_dockerfile_parse(text, strlen(text), &f, &pos, &err), 0);
+	assert_int_equal(bld_program_from_dockerfile(&f, &p, &pos, &err), SW_EINVAL);
 	sw_autofree char *diagnostic =
 		bld_format_diagnostic("Dockerfile", text, strlen(text), pos, err.msg);
 	assert_string_equal(
@@ -858,7 +860,7 @@ static void a_diagnostic_shows_the_line_and_a_caret(void **state)
 		"Dockerfile:2: unknown instruction: FNTRYPOINT (did you mean ENTRYPOINT?)\n"
 		"    2 | \tFNTRYPOINT [\"x\"]\n"
 		"      | \t^\n");
-	bld_file_fini(&f);
+	bld_dockerfile_fini(&f);
 }
 
 static void the_caret_marks_the_column_if_the_line_exists(void **state)
@@ -877,10 +879,10 @@ static void a_heredoc_after_onbuild_belongs_to_the_trigger(void **state)
 {
 	static const char text[] = "# syntax=b\nFROM a\nONBUILD RUN 3<<$E\n$Ex\n$E\n";
 	const struct bld_node *trigger;
-	struct bld_file f;
+	struct bld_dockerfile f;
 
 	(void)state;
-	assert_int_equal(bld_file_parse(text, strlen(text), &f, NULL, NULL), 0);
+	assert_int_equal(bld_dockerfile_parse(text, strlen(text), &f, NULL, NULL), 0);
 	assert_string_equal(f.syntax_directive, "b");
 	trigger = f.nodes[1].trigger;
 	assert_int_equal(trigger->pos.line, 3);
@@ -888,18 +890,18 @@ static void a_heredoc_after_onbuild_belongs_to_the_trigger(void **state)
 	assert_int_equal(trigger->n_heredocs, 1);
 	assert_int_equal(trigger->heredocs[0].fd, 3);
 	assert_string_equal(trigger->heredocs[0].text, "$Ex\n");
-	bld_file_fini(&f);
+	bld_dockerfile_fini(&f);
 }
 
 static void heredoc_text_and_options_are_parsed(void **state)
 {
 	static const char text[] =
 		"FROM a\nRUN <<-\"E\" cat\n\t\tx $y\n\tE\nCOPY <<A <<B /d/\n1\nA\n2\nB\n";
-	struct bld_file f;
+	struct bld_dockerfile f;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(bld_file_parse(text, strlen(text), &f, NULL, &err), 0);
+	assert_int_equal(bld_dockerfile_parse(text, strlen(text), &f, NULL, &err), 0);
 	assert_int_equal(f.n_nodes, 3);
 	assert_int_equal(f.nodes[1].n_heredocs, 1);
 	assert_string_equal(f.nodes[1].heredocs[0].text, "x $y\n");
@@ -909,8 +911,9 @@ static void heredoc_text_and_options_are_parsed(void **state)
 	assert_true(f.nodes[2].heredocs[1].expand_vars);
 	assert_int_equal(bld_heredoc_index(&f.nodes[2], 1), 1);
 	assert_int_equal(bld_heredoc_index(&f.nodes[2], 2), -1);
-	bld_file_fini(&f);
-	assert_int_equal(bld_file_parse("FROM a\nRUN <<E\nx\n", 17, &f, NULL, &err), SW_EINVAL);
+	bld_dockerfile_fini(&f);
+	assert_int_equal(bld_dockerfile_parse("FROM a\nRUN <<E\nx\n", 17, &f, NULL, &err),
+			 SW_EINVAL);
 }
 
 /* ---- build checks ---- */
@@ -925,15 +928,15 @@ static bool has_warning(const struct bld_warnings *warnings, const char *rule, i
 
 static void collect_warnings(const char *text, struct bld_warnings *warnings)
 {
-	struct bld_file f;
+	struct bld_dockerfile f;
 	struct bld_program p;
 	struct sw_error err;
 
-	assert_int_equal(bld_file_parse(text, strlen(text), &f, NULL, &err), 0);
-	assert_int_equal(bld_program_from_file(&f, &p, NULL, &err), 0);
-	bld_run_checks(&f, &p, warnings);
+	assert_int_equal(bld_dockerfile_parse(text, strlen(text), &f, NULL, &err), 0);
+	assert_int_equal(bld_program_from_dockerfile(&f, &p, NULL, &err), 0);
+	bld_check_dockerfile(&f, &p, warnings);
 	bld_program_fini(&p);
-	bld_file_fini(&f);
+	bld_dockerfile_fini(&f);
 }
 
 static void each_build_check_warns_unless_it_is_skipped(void **state)

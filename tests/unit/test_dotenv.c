@@ -145,7 +145,7 @@ static void values_that_grow_exponentially_are_refused(void **state)
 	struct sw_error err;
 
 	(void)state;
-	sw_buf_adds(&b, "A0=0123456789abcdef\n");
+	sw_buf_add_str(&b, "A0=0123456789abcdef\n");
 	for (int i = 1; i < 30; i++)
 		sw_buf_addf(&b, "A%d=$A%d$A%d\n", i, i - 1, i - 1);
 	assert_int_equal(dotenv_parse(sw_buf_str(&b), &env, &variables, &position, &err),

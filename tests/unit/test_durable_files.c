@@ -130,7 +130,7 @@ static void files_written_by_the_cli_are_private_and_synced(void **state)
 	expect_synced(context_save("a", "text", &err), "a.ctx.tmp 600, contexts 700");
 	expect_synced(registry_auth_save("r.example", "YTpi", &err),
 		      "config.json.tmp 600, docker 700");
-	backup_put_bootstrap(&content, "head", 4); /* every backup begins with a header */
+	backup_append_bootstrap(&content, "head", 4); /* every backup begins with a header */
 	expect_synced(backup_write("d/backup", "a passphrase", &header, &content, &err),
 		      "backup.tmp 600, d 755");
 }

@@ -1,8 +1,8 @@
 // links: agent_cluster
 /*
  * Tests how the egress subnet is chosen. Containers use this subnet to reach outside networks, so
- * it must not overlap any other subnet that the host uses. In these tests, "xup" is our own
- * interface, which connects the host to the egress subnet.
+ * it must not overlap any other subnet that the host uses. In these tests, "xup" is the interface
+ * that the agent creates to connect the host to the egress subnet.
  */
 #include "agent/cluster/egress.h"
 
@@ -18,7 +18,7 @@ static const struct egress_route routes[] = {
 	{"docker0", 0xac110000, 16},         /* 172.17.0.0/16 */
 	{"docker_gwbridge", 0xac120000, 16}, /* 172.18.0.0/16 */
 	{"tun0", 0xac130800, 21},            /* 172.19.8.0/21 */
-	{"xup", 0xac160000, 16},             /* 172.22.0.0/16, on our own interface */
+	{"xup", 0xac160000, 16},             /* 172.22.0.0/16, on the agent's interface */
 };
 
 /*
@@ -49,11 +49,11 @@ static void the_previous_subnet_is_kept_if_it_is_still_free(void **state)
 	 * docker_gwbridge has taken our previous subnet during a reboot, so another one is chosen.
 	 */
 	expect_subnet("172.20.0.0/16", "172.18.0.0/16", "xup", SW_COUNT(routes));
-	/* The only route to this subnet is on our own interface, so the subnet is kept. */
+	/* The only route to this subnet is on the agent's interface, so the subnet is kept. */
 	expect_subnet("172.22.0.0/16", "172.22.0.0/16", "xup", SW_COUNT(routes));
 	/*
-	 * Our own interface has a route within this subnet, so the subnet is kept even though other
-	 * routes overlap it.
+	 * The agent's interface has a route within this subnet, so the subnet is kept even though
+	 * other routes overlap it.
 	 */
 	expect_subnet("172.16.0.0/12", "172.16.0.0/12", "xup", SW_COUNT(routes));
 	expect_subnet("172.20.0.0/16", "nonsense", "xup", SW_COUNT(routes));

@@ -17,7 +17,7 @@
 static Pb__KeyValue tier_label = {PROTOBUF_C_MESSAGE_INIT(&pb__key_value__descriptor),
 				  (char *)"tier", (char *)"front"};
 static Pb__KeyValue *const labels[] = {&tier_label};
-static const struct expand_values placeholder_values = {
+static const struct template_inputs placeholder_values = {
 	.service_id = 1,
 	.task_id = 2,
 	.node_id = 3,
@@ -46,9 +46,9 @@ static void each_placeholder_expands_to_its_value(void **state)
 {
 	Pb__ContainerSpec *c = make_container_spec();
 	json_t *template_data = template_data_new(&placeholder_values);
-	sw_autofree char *task_id = sw_strdup(sw_id(2).text),
-			 *service_id = sw_strdup(sw_id(1).text);
-	sw_autofree char *node_id = sw_strdup(sw_id(3).text);
+	sw_autofree char *task_id = sw_strdup(sw_id_format(2).text),
+			 *service_id = sw_strdup(sw_id_format(1).text);
+	sw_autofree char *node_id = sw_strdup(sw_id_format(3).text);
 	sw_autofree char *expected =
 		sw_asprintf("A=%s shop_web front|%s shop_web.4.%s 4|%s n1 linux x86_64", service_id,
 			    task_id, task_id, node_id);
@@ -63,9 +63,9 @@ static void each_placeholder_expands_to_its_value(void **state)
 	msg_set_str(&c->hostname, "web-{{.Task.Slot}}");
 	msg_set_str(&c->mounts[0]->source, "{{.Service.Name}}-{{.Task.Slot}}");
 	msg_set_str(&c->mounts[0]->target, "/data/{{.Node.Hostname}}");
-	assert_int_equal(expand_check_container(c, &err), 0);
+	assert_int_equal(check_container_templates(c, &err), 0);
 	assert_string_equal(c->hostname, "web-{{.Task.Slot}}"); /* still unexpanded */
-	assert_int_equal(expand_container(c, template_data, &err), 0);
+	assert_int_equal(expand_container_templates(c, template_data, &err), 0);
 	assert_string_equal(c->env[0], expected);
 	assert_string_equal(c->env[1], "B={no template}");
 	assert_string_equal(c->hostname, "web-4");
@@ -78,9 +78,9 @@ static void each_placeholder_expands_to_its_value(void **state)
 /* A global service runs one task on each node, so its tasks have no slot (replica) numbers. */
 static void the_slot_of_a_global_task_is_its_node_id(void **state)
 {
-	struct expand_values global_values = placeholder_values;
+	struct template_inputs global_values = placeholder_values;
 	Pb__ContainerSpec *c = make_container_spec();
-	sw_autofree char *expected = sw_strdup(sw_id(3).text);
+	sw_autofree char *expected = sw_strdup(sw_id_format(3).text);
 	struct sw_error err = {0};
 	json_t *template_data;
 
@@ -88,7 +88,7 @@ static void the_slot_of_a_global_task_is_its_node_id(void **state)
 	global_values.slot = 0;
 	template_data = template_data_new(&global_values);
 	msg_set_str(&c->hostname, "{{.Task.Slot}}");
-	assert_int_equal(expand_container(c, template_data, &err), 0);
+	assert_int_equal(expand_container_templates(c, template_data, &err), 0);
 	assert_string_equal(c->hostname, expected);
 	json_decref(template_data);
 	msg_free(&c->base);
@@ -102,20 +102,20 @@ static void errors_say_which_setting_is_wrong(void **state)
 
 	(void)state;
 	msg_add_str(&c->env, &c->n_env, "A={{.Service.Nope}}");
-	assert_int_equal(expand_check_container(c, &err), SW_EINVAL);
+	assert_int_equal(check_container_templates(c, &err), SW_EINVAL);
 	assert_string_equal(err.msg,
 			    "environment variable A: template:1:13: can't evaluate field Nope");
 	msg_set_str(&c->env[0], "A={{secret \"x\"}}"); /* allowed only inside secrets and configs */
-	assert_int_equal(expand_check_container(c, &err), SW_EINVAL);
+	assert_int_equal(check_container_templates(c, &err), SW_EINVAL);
 	assert_string_equal(
 		err.msg, "environment variable A: template:1:5: function \"secret\" not defined");
 	/* A missing label cannot be detected until the container starts. */
 	msg_set_str(&c->env[0], "A={{.Service.Labels.none}}");
-	assert_int_equal(expand_check_container(c, &err), 0);
-	assert_int_equal(expand_container(c, template_data, &err), SW_EINVAL);
+	assert_int_equal(check_container_templates(c, &err), 0);
+	assert_int_equal(expand_container_templates(c, template_data, &err), SW_EINVAL);
 	msg_set_str(&c->env[0], "A=1");
 	msg_set_str(&c->mounts[0]->target, "{{.Service.Name}}");
-	assert_int_equal(expand_container(c, template_data, &err), SW_EINVAL);
+	assert_int_equal(expand_container_templates(c, template_data, &err), SW_EINVAL);
 	assert_string_equal(err.msg,
 			    "target of mount {{.Service.Name}} expands to \"shop_web\", which is "
 			    "not an absolute path");
@@ -131,7 +131,7 @@ static void long_hostnames_are_refused(void **state)
 
 	(void)state;
 	msg_set_str(&c->hostname, "{{printf \"%065d\" 1}}");
-	assert_int_equal(expand_container(c, template_data, &err), SW_EINVAL);
+	assert_int_equal(expand_container_templates(c, template_data, &err), SW_EINVAL);
 	assert_non_null(strstr(err.msg, "which has 65 characters; at most 64 are allowed"));
 	json_decref(template_data);
 	msg_free(&c->base);
@@ -194,7 +194,7 @@ static void assert_renders_as(const char *text, const char *expected, size_t exp
 	char *actual;
 	size_t actual_len;
 
-	assert_int_equal(expand_check_content(&content, &err), 0);
+	assert_int_equal(check_content_templates(&content, &err), 0);
 	assert_int_equal(render(text, &actual, &actual_len, &err), 0);
 	assert_int_equal(actual_len, expected_len);
 	assert_memory_equal(actual, expected, expected_len);
@@ -224,7 +224,7 @@ static void a_template_error_includes_the_reason(void **state)
 	assert_string_equal(err.msg, "template:1:3: the service has no secret \"none\"");
 	assert_int_equal(render("{{secret \"pending\"}}", &actual, &len, &err), SW_EINVAL);
 	assert_non_null(strstr(err.msg, "has not arrived from the manager"));
-	assert_int_equal(expand_check_content(&with_zero_byte, &err), SW_EINVAL);
+	assert_int_equal(check_content_templates(&with_zero_byte, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "a template may not contain a zero byte");
 }
 

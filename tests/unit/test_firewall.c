@@ -153,13 +153,13 @@ static void our_rules_are_rewritten_only_when_necessary(void **state)
  */
 static void docker_containers_are_reachable_only_through_published_ports(void **state)
 {
-	struct plan_link links[] = {
-		{.name = "docker0", .kind = PLAN_BRIDGE, .index = 3},
-		{.name = "veth1", .kind = PLAN_VETH, .index = 4, .master = 3},
-		{.name = "br0", .kind = PLAN_BRIDGE, .index = 5},
-		{.name = "eth0", .kind = PLAN_OTHER_KIND, .index = 6, .master = 5},
+	struct kernel_link links[] = {
+		{.name = "docker0", .kind = LINK_KIND_BRIDGE, .index = 3},
+		{.name = "veth1", .kind = LINK_KIND_VETH, .index = 4, .master = 3},
+		{.name = "br0", .kind = LINK_KIND_BRIDGE, .index = 5},
+		{.name = "eth0", .kind = LINK_KIND_OTHER, .index = 6, .master = 5},
 	};
-	const struct plan_state host = {.links = links, .n_links = SW_COUNT(links)};
+	const struct netns_state host = {.links = links, .n_links = SW_COUNT(links)};
 	sw_autostrv char **bridges = firewall_foreign_bridges(&host);
 	struct firewall_config config = our_config;
 
@@ -224,7 +224,7 @@ static void each_table_with_a_forward_chain_is_listed_once(void **state)
 {
 	static const struct {
 		const char *family, *table, *name;
-		bool on_forward_hook;
+		bool has_forward_hook;
 	} chains[] = {{"ip", "nat", "a", false}, {"ip", "t", "a", false}, {"ip", "t", "b", true},
 		      {"ip6", "t", "b", true},   {"ip", "u", "b", true},  {"ip", "t", "c", true}};
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
@@ -234,7 +234,7 @@ static void each_table_with_a_forward_chain_is_listed_once(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(chains); i++)
 		firewall_ensure_chain(firewall, chains[i].family, chains[i].table, chains[i].name)
-			->on_forward_hook = chains[i].on_forward_hook;
+			->has_forward_hook = chains[i].has_forward_hook;
 	for (size_t cursor = 0; firewall_next_table(firewall, &cursor, &table);)
 		sw_buf_addf(&text, "%s %s;", table.family, table.name);
 	assert_string_equal(sw_buf_str(&text), "ip t;ip6 t;ip u;");
@@ -252,10 +252,10 @@ static void tables_do_not_affect_each_other(void **state)
 		struct chain *other_chain;
 
 		firewall_ensure_chain(firewall, "ip", "t", "swarm-abc");
-		firewall_ensure_chain(firewall, "ip", "t", "c")->on_forward_hook = true;
+		firewall_ensure_chain(firewall, "ip", "t", "c")->has_forward_hook = true;
 		other_chain = firewall_ensure_chain(firewall, other_tables[i][0],
 						    other_tables[i][1], "c");
-		other_chain->on_forward_hook = other_chain->drops_by_policy = true;
+		other_chain->has_forward_hook = other_chain->drops_by_policy = true;
 		firewall_append_nft_commands(firewall, &our_config, &text);
 		assert_non_null(strstr(sw_buf_str(&text), "delete chain ip t swarm-abc\n"));
 		/* A packet that one table accepts can still be dropped by another. */

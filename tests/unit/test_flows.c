@@ -93,16 +93,16 @@ static void only_matching_flows_are_ended(void **state)
 	assert_int_equal(add_translated_flow(100, BACKEND_IP), 0);
 	assert_int_equal(add_translated_flow(1000, OTHER_BACKEND_IP), 0);
 	assert_int_equal(sum_of_ports(), 1153);
-	assert_int_equal(flows_end(&by_port, 1, &err), 0);
+	assert_int_equal(flows_terminate(&by_port, 1, &err), 0);
 	assert_int_equal(sum_of_ports(), 1100);
-	assert_int_equal(flows_end(&by_backend, 1, &err), 0);
+	assert_int_equal(flows_terminate(&by_backend, 1, &err), 0);
 	assert_int_equal(sum_of_ports(), 100);
 }
 
 /*
- * Called by flows_end_udp after it has listed a flow, and before it removes the flow. Simulates a
- * client that starts a new flow from the same port at that moment. Returns true if the listed flow
- * should be removed.
+ * Called by flows_terminate_udp after it has listed a flow, and before it removes the flow.
+ * Simulates a client that starts a new flow from the same port at that moment. Returns true if the
+ * listed flow should be removed.
  */
 static bool reconnect_before_removal(const void *arg, const struct udp_flow *flow)
 {
@@ -112,7 +112,7 @@ static bool reconnect_before_removal(const void *arg, const struct udp_flow *flo
 	(void)arg;
 	if (addr_embedded_ipv4(&flow->receiver) != BACKEND_IP)
 		return false;
-	assert_int_equal(flows_end(&old_backend_filter, 1, &err), 0);
+	assert_int_equal(flows_terminate(&old_backend_filter, 1, &err), 0);
 	assert_int_equal(add_translated_flow(flow->port, OTHER_BACKEND_IP), 0);
 	return true;
 }
@@ -143,7 +143,7 @@ static void add_direct_flow(uint8_t protocol, const char *from, const char *to, 
 
 static void publishing_a_udp_port_ends_existing_flows_to_that_port_on_the_host(void **state)
 {
-	const struct plan_host host = {.gateway = 0xac120001, .prefix_len = 16};
+	const struct host_net_config host = {.gateway = 0xac120001, .prefix_len = 16};
 	const struct gate_port ports[] = {{.protocol = PB__PROTOCOL__UDP, .published = 1},
 					  {.protocol = PB__PROTOCOL__UDP, .published = 10}};
 	const struct nat_mappings mappings = {
@@ -172,7 +172,7 @@ static void a_new_flow_from_the_same_port_is_not_ended(void **state)
 	if (geteuid() != 0 || unshare(CLONE_NEWNET) != 0 ||
 	    add_translated_flow(53, BACKEND_IP) != 0)
 		skip();
-	assert_int_equal(flows_end_udp(reconnect_before_removal, NULL, &err), 0);
+	assert_int_equal(flows_terminate_udp(reconnect_before_removal, NULL, &err), 0);
 	assert_int_equal(sum_of_ports(), 53);
 }
 

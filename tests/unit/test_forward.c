@@ -218,7 +218,7 @@ static void a_call_is_forwarded_only_once_its_request_is_complete(void **state)
 	assert_true(send_request(streams[0], 10));
 	call_and_wait(w, &methods[LEADER_CALL]);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->second_server->n_forwards, N_CALLS);
+	assert_int_equal(w->second_server->n_forwarded_calls, N_CALLS);
 	assert_int_equal(w->server->hub.n_streams, 0);
 	rpc_stream_half_close(streams[0]);
 	run_until(w, &w->client_calls_ended, 2);
@@ -238,10 +238,10 @@ static void forwarded_calls_per_caller_are_limited(void **state)
 		start_unary_call(w, &methods[LEADER_CALL], "x", 10000);
 	run_until(w, &w->client_calls_ended, N_CALLS - 128);
 	assert_int_equal(w->client_status.code, SW_EFULL);
-	assert_int_equal(w->second_server->n_forwards, 128);
+	assert_int_equal(w->second_server->n_forwarded_calls, 128);
 	start_channel(w, make_tls(w, PKI_OU_OPERATOR, "cluster1", DAY_MS));
 	start_unary_call(w, &methods[LEADER_CALL], "x", 10000);
-	while (w->second_server->n_forwards < 129)
+	while (w->second_server->n_forwarded_calls < 129)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	w->no_leader = false;
 	rpc_server_leader_changed(w->second_server);
@@ -341,7 +341,7 @@ static void a_missing_leader_is_reported_before_a_short_deadline_expires(void **
 	start_unary_call(w, &methods[LEADER_CALL], "x", 1000);
 	expect_call(w, UNARY, 0, "");
 	advance_clock(w, 800);
-	assert_int_equal(w->second_server->n_forwards, 1);
+	assert_int_equal(w->second_server->n_forwarded_calls, 1);
 	advance_clock(w, 150);
 	expect_end(w, 2, SW_EUNAVAIL, "no leader now");
 }
@@ -354,11 +354,12 @@ static void the_leader_sees_the_deadline_identity_and_disconnection_of_the_calle
 	UNTIL(w->held_stream != NULL);
 	assert_int_equal(rpc_stream_deadline(w->held_stream), uv_now(&w->loop) + 7000);
 	assert_int_equal(rpc_stream_peer(w->held_stream)->role, RPC_ROLE_WORKER);
-	assert_string_equal(sw_id(rpc_stream_peer(w->held_stream)->node_id).text, "0000000000abc");
+	assert_string_equal(sw_id_format(rpc_stream_peer(w->held_stream)->node_id).text,
+			    "0000000000abc");
 	assert_string_equal(rpc_stream_peer(w->held_stream)->address,
 			    w->held_stream->conn->address);
 	rpc_channel_close(take_ptr(&w->channel), NULL, NULL);
-	UNTIL(w->held_stream == NULL && w->second_server->n_forwards == 0);
+	UNTIL(w->held_stream == NULL && w->second_server->n_forwarded_calls == 0);
 	assert_int_equal(w->second_server->buffered_request_bytes, 0);
 	assert_int_equal(w->second_server->call_counts.n_entries, 0);
 }
@@ -371,7 +372,7 @@ static void a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near(v
 	start_unary_call(w, &methods[LEADER_CALL], "x", 60000);
 	expect_call(w, UNARY, 0, "");
 	advance_clock(w, 4950);
-	assert_int_equal(w->second_server->n_forwards, 1);
+	assert_int_equal(w->second_server->n_forwarded_calls, 1);
 	advance_clock(w, 50);
 	expect_end(w, 2, SW_EUNAVAIL, "no leader now");
 	start_unary_call(w, &methods[LEADER_CALL], "x", 90);
@@ -397,7 +398,7 @@ static void a_follower_that_becomes_the_leader_validates_the_queued_requests(voi
 		advance_clock(w, 50);
 		expect_end(w, 2 * n_messages + 2, SW_EINVAL,
 			   n_messages == 0 ? "but got none" : "can't be decoded");
-		UNTIL(w->second_server->n_forwards == 0);
+		UNTIL(w->second_server->n_forwarded_calls == 0);
 	}
 }
 
@@ -406,16 +407,16 @@ static void a_follower_accepts_calls_up_to_its_limits(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	for (unsigned over_limit = 0; over_limit < 2; over_limit++) {
-		w->second_server->n_forwards = 19999 + over_limit;
+		w->second_server->n_forwarded_calls = 19999 + over_limit;
 		expect_call(w, LEADER_CALL, over_limit ? SW_EFULL : 0,
 			    over_limit ? "forwarding 20000 calls" : "");
-		UNTIL(sw_list_is_empty(&w->second_server->forwards));
-		w->second_server->n_forwards = 0;
+		UNTIL(sw_list_is_empty(&w->second_server->forwarded_calls));
+		w->second_server->n_forwarded_calls = 0;
 		/* The request is 7 bytes long. */
 		w->second_server->buffered_request_bytes = (64 << 20) - 7 + over_limit;
 		expect_call(w, LEADER_CALL, over_limit ? SW_EFULL : 0,
 			    over_limit ? "MiB of requests" : "");
-		UNTIL(sw_list_is_empty(&w->second_server->forwards));
+		UNTIL(sw_list_is_empty(&w->second_server->forwarded_calls));
 		w->second_server->buffered_request_bytes = 0;
 	}
 }
@@ -482,7 +483,7 @@ static void only_a_confirmed_manager_may_call_on_behalf_of_others(void **state)
 
 	start_call(w, &methods[LEADER_SLOW]);
 	UNTIL(w->held_stream != NULL);
-	newest_conn(w->server)->peer.unconfirmed = true;
+	newest_conn(w->server)->peer.is_unconfirmed_manager = true;
 	expect_call(w, LEADER_CALL, 0, "");
 	assert_int_equal(w->caller_role, RPC_ROLE_MANAGER);
 	admission_recheck_now(w->server);

@@ -116,7 +116,7 @@ static void nodes_start_their_round_robin_at_different_tasks(void **state)
 		put_task(&g.ingress, WEB, 1, 0, false);
 		put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
 		put_remote_task(&g.ingress, 2);
-		gate_world_apply_and_append(&g, i, &commands);
+		gate_world_flush_commands(&g, i, &commands);
 		assert_true(contains(&commands, expected_maps[i]));
 		gate_world_teardown(&g, &commands);
 	}

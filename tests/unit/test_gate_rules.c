@@ -224,7 +224,7 @@ static void update_kernel_rules(struct fixture *f, struct rules_world *w)
 {
 	struct sw_buf commands = SW_BUF_INIT(TEXT_MAX);
 
-	gate_world_apply_and_append(&f->gate_world, 0, &commands);
+	gate_world_flush_commands(&f->gate_world, 0, &commands);
 	rules_load(w, &commands);
 	f->loaded_number = gate_node_number(f->gate_world.gate);
 	sw_buf_fini(&commands);

@@ -117,6 +117,7 @@ static Pb__Resources *resources_from_json(const json_t *object)
 	return r;
 }
 
+/* In a case, "ask" holds the request and "got" holds the expected result. */
 static void run_claim_case(const json_t *test_case)
 {
 	Pb__Resources *node_resources = resources_from_json(json_object_get(test_case, "node")),
@@ -183,7 +184,7 @@ static void tasks_claim_generic_resources(void **state)
 	json_decref(document);
 }
 
-static void amounts_and_the_number_of_resources_are_limited(void **state)
+static void huge_amounts_and_too_many_resources_are_refused(void **state)
 {
 	sw_automsg Pb__Resources *node_resources = new_resources();
 	struct sw_error err;
@@ -251,7 +252,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(generic_node_resources_are_parsed),
 		cmocka_unit_test(tasks_claim_generic_resources),
-		cmocka_unit_test(amounts_and_the_number_of_resources_are_limited),
+		cmocka_unit_test(huge_amounts_and_too_many_resources_are_refused),
 		cmocka_unit_test(named_resources_are_reused_when_free),
 		cmocka_unit_test(a_named_resource_is_claimed_only_once),
 	};

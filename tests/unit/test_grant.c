@@ -14,8 +14,8 @@
 #include <cmocka.h>
 
 /*
- * Checks which grant the container needs but the node does not have. `expected` is NULL if no grant
- * should be missing. `node_grant` is the node's only grant, or NULL if it has none.
+ * Checks that `expected` is reported as the missing grant for this container. `expected` is NULL if
+ * no grant should be missing. `node_grant` is the node's only grant, or NULL if it has none.
  */
 static void expect_missing_grant(Pb__ContainerSpec *container, const char *expected,
 				 const char *node_grant)
@@ -81,9 +81,9 @@ static void grant_syntax_is_validated(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(valid); i++)
-		assert_int_equal(0, grant_check_name(valid[i], &err));
+		assert_int_equal(0, grant_validate(valid[i], &err));
 	for (size_t i = 0; i < SW_COUNT(invalid); i++)
-		assert_int_equal(SW_EINVAL, grant_check_name(invalid[i], &err));
+		assert_int_equal(SW_EINVAL, grant_validate(invalid[i], &err));
 }
 
 int main(void)

@@ -3,7 +3,7 @@
  * Tests health checks: how probe results change a task's health, and how a service's settings are
  * merged with those of its image. A probe is one run of the health check.
  *
- * The tests use these functions, whose times are all in milliseconds:
+ * The tests use the following functions. All times are in milliseconds.
  *
  *     health_begin(config, container_start_time, now)
  *     health_record_probe(health, config, succeeded, probe_start_time, now)
@@ -23,7 +23,7 @@
 
 #include <cmocka.h>
 
-static const struct rt_health default_config = {
+static const struct rt_health_config default_config = {
 	.interval_ms = 30000,
 	.timeout_ms = 30000,
 	.start_interval_ms = 5000,
@@ -57,7 +57,7 @@ static void failures_do_not_count_until_one_interval_has_passed(void **state)
  * Returns how long a task takes to become unhealthy if every probe fails. As in Docker, that time
  * is the start period plus one interval for each retry.
  */
-static uint64_t ms_until_unhealthy(const struct rt_health *config, uint64_t start_ms)
+static uint64_t ms_until_unhealthy(const struct rt_health_config *config, uint64_t start_ms)
 {
 	struct health h = health_begin(config, start_ms, start_ms);
 	uint64_t now_ms = start_ms;
@@ -72,7 +72,7 @@ static uint64_t ms_until_unhealthy(const struct rt_health *config, uint64_t star
 
 static void a_task_whose_probes_all_fail_becomes_unhealthy_after_its_retries(void **state)
 {
-	struct rt_health config = default_config;
+	struct rt_health_config config = default_config;
 
 	(void)state;
 	assert_int_equal(ms_until_unhealthy(&config, 7), 90000);
@@ -81,7 +81,8 @@ static void a_task_whose_probes_all_fail_becomes_unhealthy_after_its_retries(voi
 	config.retries = 1;
 	assert_int_equal(ms_until_unhealthy(&config, 7), 90000);
 	/* Probes use interval_ms if it is shorter than start_interval_ms. */
-	config = (struct rt_health){.interval_ms = 100, .start_interval_ms = 5000, .retries = 2};
+	config = (struct rt_health_config){
+		.interval_ms = 100, .start_interval_ms = 5000, .retries = 2};
 	assert_int_equal(ms_until_unhealthy(&config, 7), 200);
 }
 
@@ -117,7 +118,7 @@ static void a_success_ends_a_failing_streak(void **state)
 /* The start period is measured from the container's start time, which survives an agent restart. */
 static void an_agent_restart_does_not_reset_the_start_period(void **state)
 {
-	struct rt_health config = default_config;
+	struct rt_health_config config = default_config;
 	struct health h;
 
 	(void)state;
@@ -151,7 +152,7 @@ static void unset_timings_are_taken_from_the_image(void **state)
 					 .health_start_interval_ms = 4000,
 					 .health_retries = 5};
 	Pb__Healthcheck spec = PB__HEALTHCHECK__INIT;
-	struct rt_health merged;
+	struct rt_health_config merged;
 
 	(void)state;
 	spec.timeout_ms = 20;
@@ -163,13 +164,13 @@ static void unset_timings_are_taken_from_the_image(void **state)
 	assert_int_equal(merged.retries, 5);
 }
 
-/* Checks the command that results from `spec` and `image`, before and after a JSON round trip. */
-static void assert_check_command(const Pb__Healthcheck *spec, const struct img_config *image,
-				 const char *expected)
+/* Merges `spec` with `image`, and checks the command before and after a JSON round trip. */
+static void assert_merged_command(const Pb__Healthcheck *spec, const struct img_config *image,
+				  const char *expected)
 {
-	struct rt_health merged = rt_health_merge(spec, image);
+	struct rt_health_config merged = rt_health_merge(spec, image);
 	json_t *json = rt_health_to_json(&merged);
-	struct rt_health loaded = rt_health_from_json(json);
+	struct rt_health_config loaded = rt_health_from_json(json);
 	sw_autofree char *original_argv = join_in_brackets((const char *const *)merged.argv);
 	sw_autofree char *loaded_argv = join_in_brackets((const char *const *)loaded.argv);
 
@@ -183,8 +184,8 @@ static void assert_check_command(const Pb__Healthcheck *spec, const struct img_c
 		assert_int_equal(loaded.retries, merged.retries);
 	}
 	json_decref(json);
-	rt_health_fini(&merged);
-	rt_health_fini(&loaded);
+	rt_health_config_fini(&merged);
+	rt_health_config_fini(&loaded);
 }
 
 static void a_health_check_runs_directly_or_through_a_shell(void **state)
@@ -198,18 +199,18 @@ static void a_health_check_runs_directly_or_through_a_shell(void **state)
 	Pb__Healthcheck spec = PB__HEALTHCHECK__INIT;
 
 	(void)state;
-	assert_check_command(NULL, &image, "");
-	assert_check_command(&spec, &image, "");
+	assert_merged_command(NULL, &image, "");
+	assert_merged_command(&spec, &image, "");
 	spec.test = cmd, spec.n_test = 3;
-	assert_check_command(&spec, &image, "[a b][c]");
+	assert_merged_command(&spec, &image, "[a b][c]");
 	spec.test = shell_cmd, spec.n_test = 2;
-	assert_check_command(&spec, &image, "[/bin/sh][-c][a b]");
+	assert_merged_command(&spec, &image, "[/bin/sh][-c][a b]");
 	image.shell = shell;
-	assert_check_command(&spec, &image, "[/bin/bash][-ec][a b]");
+	assert_merged_command(&spec, &image, "[/bin/bash][-ec][a b]");
 	image.health_test = image_test;
-	assert_check_command(NULL, &image, "[image]");
+	assert_merged_command(NULL, &image, "[image]");
 	spec.test = none, spec.n_test = 1;
-	assert_check_command(&spec, &image, "");
+	assert_merged_command(&spec, &image, "");
 }
 
 static void unset_fields_come_from_the_image_or_else_from_the_defaults(void **state)
@@ -218,7 +219,7 @@ static void unset_fields_come_from_the_image_or_else_from_the_defaults(void **st
 	struct img_config image = {
 		.health_test = image_test, .health_interval_ms = 1000, .health_retries = 7};
 	Pb__Healthcheck spec = PB__HEALTHCHECK__INIT;
-	struct rt_health merged;
+	struct rt_health_config merged;
 
 	(void)state;
 	spec.interval_ms = 2000;
@@ -229,7 +230,7 @@ static void unset_fields_come_from_the_image_or_else_from_the_defaults(void **st
 	assert_int_equal(merged.timeout_ms, 30000);
 	assert_int_equal(merged.start_period_ms, 0);
 	assert_int_equal(merged.start_interval_ms, 5000);
-	rt_health_fini(&merged);
+	rt_health_config_fini(&merged);
 }
 
 int main(void)

@@ -285,7 +285,7 @@ static void kernel_and_dns_and_disk_facts_are_collected(void **state)
 	assert_int_equal(sw_strv_len(facts->missing_controllers), 2);
 	assert_string_equal(facts->missing_controllers[1], "cpu");
 	assert_true(sw_strv_has(facts->missing_features, "bridge"));
-	assert_string_equal(facts->dropping_chains[0], "FORWARD");
+	assert_string_equal(facts->chains_that_drop_packets[0], "FORWARD");
 	assert_string_equal(facts->encryption_error, "no WireGuard");
 	assert_true(facts->clock_unsynchronised && facts->n_routes > 0);
 	assert_string_equal(facts->state_dir, temp_dir);
@@ -301,7 +301,8 @@ static void kernel_and_dns_and_disk_facts_are_collected(void **state)
 
 static void a_node_description_lists_each_routed_subnet_once(void **state)
 {
-	struct describe_input input = {.address = "", .runtime = "", .net = (struct net *)"key"};
+	struct node_description_input input = {
+		.address = "", .runtime = "", .net = (struct net *)"key"};
 	sw_automsg Pb__NodeDescription *description = describe_node(&input), *without_key = NULL;
 
 	(void)state;
@@ -322,7 +323,7 @@ static void a_node_description_lists_each_routed_subnet_once(void **state)
 
 static void a_node_description_has_at_most_256_routes(void **state)
 {
-	const struct describe_input input = {.address = "", .runtime = ""};
+	const struct node_description_input input = {.address = "", .runtime = ""};
 	sw_automsg Pb__NodeDescription *description = NULL;
 
 	(void)state;
@@ -334,7 +335,7 @@ static void a_node_description_has_at_most_256_routes(void **state)
 
 static void a_host_with_both_cgroup_versions_is_described_as_hybrid(void **state)
 {
-	const struct describe_input input = {.address = "", .runtime = ""};
+	const struct node_description_input input = {.address = "", .runtime = ""};
 	sw_automsg Pb__NodeDescription *description = NULL;
 
 	(void)state;
@@ -388,7 +389,7 @@ static void the_egress_subnet_is_kept_while_it_is_free(void **state)
 /* Starts swarm-agentd. Leak detection is off, because the agent never frees its options. */
 static pid_t start_agent(const char *options)
 {
-	sw_autofree char *program = sw_sibling_path("swarm-agentd");
+	sw_autofree char *program = sw_path_beside_executable("swarm-agentd");
 	sw_autofree char *shell_command = sw_asprintf(
 		"ulimit -Sn 100; ASAN_OPTIONS=detect_leaks=0 NOTIFY_SOCKET=@notify exec '%s' %s",
 		program, options);
@@ -447,7 +448,8 @@ static Pb__NodeDescription *fetch_description(void)
 	static const struct rpc_method info_method = {
 		"/swarm.v1.Local/Info", &pb__info_request__descriptor, &pb__info_reply__descriptor};
 	sw_autofree char *address = sw_asprintf("unix:%s/run/agent.sock", temp_dir);
-	sw_automsg ProtobufCMessage *request = msg_text_read(info_method.in, "detailed: true");
+	sw_automsg ProtobufCMessage *request =
+		msg_text_read(info_method.request_type, "detailed: true");
 	ProtobufCMessage *description = NULL;
 	struct rpc_channel *channel;
 	uv_loop_t loop;

@@ -2,7 +2,7 @@
 /*
  * Tests the check that decides whether a host is fit to be a cluster node. The check turns facts
  * about the host into findings. Each finding concerns one checklist item, such as "kernel", and has
- * a verdict and a text.
+ * a verdict and a message.
  */
 #include "agent/host/findings.h"
 
@@ -110,8 +110,11 @@ static void ports_in_use_are_reported(void **state)
 	expect_finding(&f, "ports", WARNING, "encrypted");
 }
 
-/* Both ports being taken is only a warning, because a worker needs neither. */
-static void the_fallback_port_is_promised_only_if_it_is_free(void **state)
+/*
+ * If the manager port and the fallback port are both in use, the verdict is only a warning, because
+ * a worker needs neither port.
+ */
+static void the_fallback_port_is_offered_only_if_it_is_free(void **state)
 {
 	struct host_facts f = good_host();
 
@@ -129,7 +132,7 @@ static void chains_that_drop_packets_are_listed(void **state)
 
 	(void)state;
 	expect_finding(&f, "firewall", OK, "");
-	f.dropping_chains = LIST("ip filter FORWARD", "inet filter forward");
+	f.chains_that_drop_packets = LIST("ip filter FORWARD", "inet filter forward");
 	/* The finding says that a rule to accept container traffic will be added. */
 	expect_finding(&f, "firewall", OK, "added to ip filter FORWARD, inet filter forward");
 	f.firewall_error = (char *)"table inet firewalld: not permitted";
@@ -161,7 +164,7 @@ static void clock_differences_are_judged_by_their_size(void **state)
 	expect_finding(&f, "clock", WARNING, "60 s behind that of the manager at 10.0.0.1:2377");
 	manager.clock_ahead_ms = -7200000;
 	expect_finding(&f, "clock", REFUSED, "7200 s ahead of");
-	manager.error = (char *)"does not answer"; /* the manager's clock is then unknown */
+	manager.error = (char *)"does not answer"; /* so the clocks can't be compared */
 	expect_finding(&f, "managers", REFUSED, "does not answer");
 	f = good_host();
 	f.clock_unsynchronised = true;
@@ -199,9 +202,9 @@ static void an_ambiguous_address_is_refused_and_a_dhcp_address_gives_a_warning(v
 }
 
 /*
- * Our networks get their subnets from address pools. A subnet never overlaps the host's routes,
- * except for the default route. A new subnet could therefore hide a name server that the host
- * reaches through the default route.
+ * Our networks get their subnets from address pools. Subnets are chosen to avoid all of the host's
+ * routes except the default route. If the host reaches a name server through the default route, a
+ * new subnet could include the server's address and make the server unreachable.
  */
 static void a_pool_that_contains_a_name_server_is_reported(void **state)
 {
@@ -253,7 +256,7 @@ int main(void)
 		cmocka_unit_test(a_good_host_has_no_problems),
 		cmocka_unit_test(missing_kernel_features_and_tools_are_reported),
 		cmocka_unit_test(ports_in_use_are_reported),
-		cmocka_unit_test(the_fallback_port_is_promised_only_if_it_is_free),
+		cmocka_unit_test(the_fallback_port_is_offered_only_if_it_is_free),
 		cmocka_unit_test(chains_that_drop_packets_are_listed),
 		cmocka_unit_test(clock_differences_are_judged_by_their_size),
 		cmocka_unit_test(one_reachable_manager_is_enough),

@@ -23,7 +23,7 @@ static unsigned n_refused_probes;
  * The next two functions stand in for the leader module. There is one node, and its heartbeat is
  * always overdue.
  */
-size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max)
+size_t leader_list_late_nodes(const struct leader *l, uint64_t *ret, size_t max)
 {
 	(void)l;
 	assert_true(max > 0);

@@ -69,7 +69,7 @@ static void request_on_data_end(struct http_request *r, void *arg)
 }
 
 /*
- * Writes zero bytes until the output queue is full. Finishes the response once LARGE_BODY_BYTES
+ * Writes zeros until the output queue is full. Finishes the response once LARGE_BODY_BYTES
  * bytes have been written in total.
  */
 static void write_zeros(struct http_request *r, void *arg)
@@ -96,11 +96,11 @@ static void request_on_end(struct http_request *r, void *arg)
  *   /body     echoes a body of up to 8 bytes; with ?hijack, takes over the connection instead,
  *             and echoes whatever follows the body
  *   /stream   echoes the body as it arrives; with ?paused, starts paused
- *   /flood    sends a large body of zero bytes
+ *   /flood    sends a large body filled with zeros
  *
- * For any other path, the response is the first of these that exists: the second "q" parameter, the
- * header named X, or the path itself. With ?header=VALUE, the response also gets an X header with
- * that value.
+ * For any other path, the server echoes the second "q" parameter. If there is none, it echoes the
+ * header named X or, failing that, the path itself. With ?header=VALUE, the response also gets an X
+ * header with that value.
  */
 static void server_on_request(struct http_request *r, void *arg)
 {
@@ -367,7 +367,7 @@ static void a_slow_reader_throttles_the_handler(void **state)
 		uv_run(&fixture.loop, UV_RUN_NOWAIT);
 	assert_in_range(fixture.n_zeros_written, 1, LARGE_BODY_BYTES / 2);
 	read_response(fd);
-	/* The body consists of zero bytes, so strlen gives the size of the headers. */
+	/* The body is all zeros, so strlen gives the size of the headers. */
 	assert_int_equal(fixture.received.len - strlen(fixture.received.data), LARGE_BODY_BYTES);
 	stop_server();
 }

@@ -26,13 +26,13 @@
 enum { TEXT_MAX = 1 << 15 };
 
 static struct rpc_channel agent = {"agent"}, manager = {"manager"};
-/* `builds_dir` can't be created, so every build's thread fails immediately. */
+/* `builds_dir` can't be created, so the thread that runs a build fails immediately. */
 static struct dockerd dockerd = {.agent = &agent,
 				 .manager = &manager,
 				 .builds_dir = "/dev/null/builds",
 				 .execs = {&dockerd.execs, &dockerd.execs}};
 static struct dashboard *dashboard;
-static struct transcript *output; /* receives what mock_print prints; NULL discards it */
+static struct transcript *output; /* where mock_print writes; if NULL, the text is discarded */
 
 void mock_print(const char *format, ...)
 {
@@ -43,22 +43,22 @@ void mock_print(const char *format, ...)
 	vsnprintf(text, sizeof text, format, args);
 	va_end(args);
 	if (output != NULL)
-		transcript_put(output, "", text);
+		transcript_add_result(output, "", text);
 }
 
 void mock_print_message(const char *label, const ProtobufCMessage *m)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
-	sw_buf_adds(&b, label);
-	msg_text_put(m, &b);
+	sw_buf_add_str(&b, label);
+	msg_text_append(m, &b);
 	mock_print("%s", b.data);
 }
 
 /* Parses "CODE MESSAGE", where CODE is a name such as SW_EIO. */
 struct sw_error mock_parse_error(char *args)
 {
-	const char *name = transcript_word(&args);
+	const char *name = transcript_next_word(&args);
 	struct sw_error err = {0};
 
 	for (int code = -1; code > -100 && err.code == 0; code--)
@@ -79,9 +79,9 @@ static void send_read_only_request(char *args)
 	dockerd_serve(&dockerd, mock_http_new_request(args), true);
 }
 
-static void add_read_only_cache_bytes(char *args)
+static void add_read_only_client_bytes(char *args)
 {
-	dockerd.read_only_cache_bytes += (size_t)atol(args);
+	dockerd.read_only_client_bytes += (size_t)atol(args);
 }
 
 static void add_exec_bytes(char *args)
@@ -181,7 +181,7 @@ static struct rpc_channel *connect_manager(void *arg, size_t attempt, char **ret
 static int resolve_images(void *arg, const struct compose_result *compose, struct sw_buf *warnings,
 			  struct sw_error *err)
 {
-	sw_buf_adds(warnings, "resolved");
+	sw_buf_add_str(warnings, "resolved");
 	return sw_streq(compose->spec->name, "offline") ? sw_fail(err, SW_EIO, "no registry") : 0;
 }
 
@@ -244,7 +244,7 @@ static void run_line(struct transcript *t, const char *line);
 
 static void repeat_quietly(char *args)
 {
-	for (int n = atoi(transcript_word(&args)); n > 0; n--)
+	for (int n = atoi(transcript_next_word(&args)); n > 0; n--)
 		run_line(NULL, args);
 }
 
@@ -263,14 +263,14 @@ static const struct transcript_command commands[] = {
 	{"object", mock_calls_put_object},       /* KIND FIELDS: adds or replaces an object */
 	{"answer", mock_calls_preset_reply},     /* METHOD FIELDS: presets METHOD's reply */
 	{"hold", mock_calls_disable_auto_reply}, /* METHOD: removes METHOD's preset reply */
-	{"send", mock_calls_send},               /* METHOD FIELDS */
+	{"send", mock_calls_send},               /* METHOD FIELDS: replies; the call stays open */
 	{"event", mock_calls_send_event},        /* METHOD FIELDS: sends an Event */
 	{"reply", mock_calls_reply},             /* METHOD FIELDS: replies and ends the call */
 	{"end", mock_calls_end},                 /* METHOD [CODE MESSAGE] */
 	{"queue", mock_calls_set_queued_bytes},  /* METHOD BYTES: sets the amount of unsent data */
-	{"held-bytes", add_read_only_cache_bytes}, /* N: adds to the cache's memory use */
-	{"exec-bytes", add_exec_bytes},            /* N: adds to the memory used by execs */
-	{"build-prints", deliver_build_output},    /* TEXT, in which ~ is a newline */
+	{"held-bytes", add_read_only_client_bytes}, /* N: adds to read-only clients' usage */
+	{"exec-bytes", add_exec_bytes},             /* N: adds to the memory used by execs */
+	{"build-prints", deliver_build_output},     /* TEXT, in which ~ is a newline */
 	{"build-reads", drain_build_input},
 	{"dashboard", start_dashboard}, /* PORT [write] */
 	{"common-headers", print_common_headers},
@@ -312,14 +312,14 @@ static void end_transcript(void)
 	run_background_jobs(NULL);
 	mock_calls_reset();
 	/*
-	 * The next transcript generates the same random IDs, so the list of execs must be emptied.
-	 * Only exec.c can free the entries, so they are moved to another list.
+	 * Every transcript generates the same sequence of IDs, so the list of execs must be
+	 * emptied. Only exec.c can free the entries, so they are moved to another list.
 	 */
 	sw_list_each_safe (link, &dockerd.execs) {
 		sw_list_remove(link);
 		sw_list_append(&old_execs, link);
 	}
-	SW_ASSERT(dockerd.read_only_cache_bytes == 0 && dockerd.n_builds == 0);
+	SW_ASSERT(dockerd.read_only_client_bytes == 0 && dockerd.n_builds == 0);
 }
 
 int main(void)

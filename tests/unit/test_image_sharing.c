@@ -142,8 +142,8 @@ int img_store_prune_unfinished(struct img_store *s, int64_t before_ms, struct sw
 	return print_prune_call("leftovers", before_ms, 0, err);
 }
 
-int img_store_prune_steps(struct img_store *s, int64_t before_ms, uint64_t keep_bytes,
-			  size_t *ret_n, struct sw_error *err)
+int img_store_prune_cached_steps(struct img_store *s, int64_t before_ms, uint64_t keep_bytes,
+				 size_t *ret_n, struct sw_error *err)
 {
 	(void)s, (void)ret_n;
 	return print_prune_call("steps", before_ms, keep_bytes, err);
@@ -161,9 +161,9 @@ int bld_caches_prune(const char *caches_dir, int64_t before_ms, uint64_t keep_by
 	return print_prune_call(caches_dir, before_ms, keep_bytes, err);
 }
 
-int img_store_get_documents(struct img_store *s, const char *id, char **ret_config,
-			    size_t *ret_config_len, char **ret_manifest, size_t *ret_manifest_len,
-			    struct sw_error *err)
+int img_store_get_config_and_manifest(struct img_store *s, const char *id, char **ret_config,
+				      size_t *ret_config_len, char **ret_manifest,
+				      size_t *ret_manifest_len, struct sw_error *err)
 {
 	(void)s;
 	if (script_injected_error("read", err) != 0)

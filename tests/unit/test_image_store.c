@@ -39,7 +39,7 @@ static struct img_store *store;
 static struct img_registry *registry;
 static struct sw_error error;
 static atomic_bool cancelled;
-static atomic_bool synced; /* fdatasync has been called since the last "synced" command */
+static atomic_bool synced; /* set by fdatasync, and cleared by the "synced" command */
 static atomic_uint locks_taken;
 static uint64_t last_change_count;
 
@@ -104,7 +104,7 @@ static void do_print_lock_count(char *args)
 		sandbox_print("locks taken: %u", n);
 }
 
-/* A poll without descriptors is a sleep, which only advances the fake clock. */
+/* Calling poll without descriptors is a way to sleep. Here it just advances the fake clock. */
 static int fake_poll(struct pollfd *fds, nfds_t n, int timeout_ms)
 {
 	if (n > 0)
@@ -178,7 +178,7 @@ static void do_get(char *args)
 /* "get-prefix N HASH" looks up an image by the first N digits of HASH. */
 static void do_get_prefix(char *args)
 {
-	int n = atoi(transcript_word(&args));
+	int n = atoi(transcript_next_word(&args));
 	struct img_image *image = NULL;
 
 	args[n] = 0;
@@ -203,7 +203,7 @@ static void do_inspect(char *args)
 
 static void do_tag(char *args)
 {
-	const char *id = transcript_word(&args);
+	const char *id = transcript_next_word(&args);
 
 	succeeded(img_store_tag(store, id, args, &error));
 }
@@ -264,7 +264,7 @@ static void do_release_layer(char *args)
 /* "step-add KEY [LAYER]" adds a build step and its resulting layer to the build cache. */
 static void do_add_step(char *args)
 {
-	const char *key = transcript_word(&args);
+	const char *key = transcript_next_word(&args);
 
 	succeeded(img_store_add_step(store, key, null_if_empty(args), &error));
 }
@@ -277,13 +277,17 @@ static void do_find_step(char *args)
 		sandbox_print("step %s: %s", args, layer ?: "no layer");
 }
 
-/* "step-prune BEFORE_SECONDS KEEP_BYTES" prunes the build cache by age and by size. */
+/*
+ * "step-prune TIME SIZE" evicts the cached build steps that have not been used since TIME (in
+ * seconds). It then shrinks the build cache to at most SIZE bytes.
+ */
 static void do_prune_steps(char *args)
 {
-	int64_t before_ms = 1000 * atol(transcript_word(&args));
+	int64_t before_ms = 1000 * atol(transcript_next_word(&args));
 	size_t n;
 
-	if (succeeded(img_store_prune_steps(store, before_ms, (uint64_t)atol(args), &n, &error)))
+	if (succeeded(img_store_prune_cached_steps(store, before_ms, (uint64_t)atol(args), &n,
+						   &error)))
 		sandbox_print("pruned %zu steps", n);
 }
 
@@ -301,7 +305,7 @@ static void do_load(char *args)
 
 static void do_import(char *args)
 {
-	sw_autoclose int fd = open(transcript_word(&args), O_RDONLY);
+	sw_autoclose int fd = open(transcript_next_word(&args), O_RDONLY);
 	sw_autofree char *id = NULL;
 
 	succeeded(img_import(store, fd, null_if_empty(args), &id, &error));
@@ -310,7 +314,7 @@ static void do_import(char *args)
 /* "save oci|docker|root NAME…" saves images; "root" saves only the root file system. */
 static void do_save(char *args)
 {
-	const char *format = transcript_word(&args);
+	const char *format = transcript_next_word(&args);
 	sw_autostrv char **names = sw_strv_split(args, ' ');
 	sw_autoclose int fd = creat("out", 0600);
 
@@ -326,7 +330,7 @@ static void do_save(char *args)
 /* "registry HOST/[REPOSITORY] [CREDENTIALS]" selects the registry for later commands. */
 static void do_select_registry(char *args)
 {
-	char *path = transcript_word(&args), *domain = strsep(&path, "/");
+	char *path = transcript_next_word(&args), *domain = strsep(&path, "/");
 
 	img_registry_free(registry);
 	registry = img_registry_new(&(struct img_ref){.domain = domain, .path = path}, &registries,
@@ -368,7 +372,7 @@ static void do_resolve(char *args)
  */
 static void do_download(char *args)
 {
-	int64_t size = atol(transcript_word(&args));
+	int64_t size = atol(transcript_next_word(&args));
 	sw_autoclose int fd = creat(args, 0600);
 
 	succeeded(img_registry_get_blob(registry, "digits", 0, size, write_to_file, &fd, &error));
@@ -388,7 +392,7 @@ static struct {
 	char image[20];
 	char origin[20];      /* "built" or "pulled" */
 	char node_names[100]; /* the nodes that have the image, separated by spaces */
-	unsigned available_at_s;
+	unsigned available_from_seconds;
 } peers;
 
 /*
@@ -399,8 +403,8 @@ static struct {
 static void do_set_peers(char *args)
 {
 	memset(&peers, 0, sizeof peers);
-	sscanf(args, "%19s %19s %u %99[^\n]", peers.image, peers.origin, &peers.available_at_s,
-	       peers.node_names);
+	sscanf(args, "%19s %19s %u %99[^\n]", peers.image, peers.origin,
+	       &peers.available_from_seconds, peers.node_names);
 }
 
 static char *read_blob(const char *name, const char *suffix, size_t *ret_n)
@@ -422,7 +426,7 @@ static int locate_image(void *ctx, const char *name, const atomic_bool *cancel,
 	(void)ctx, (void)cancel, (void)err;
 	if (fake_curl_is_tracing())
 		sandbox_print("who has %s?", name);
-	if (fake_now_ms >= peers.available_at_s * 1000ull)
+	if (fake_now_ms >= peers.available_from_seconds * 1000ull)
 		*ret = (struct img_location){
 			sw_asprintf("sha256:%s", sw_sha256_hex(config, n, hex)),
 			sw_streq(peers.origin, "built"), sw_strv_split(peers.node_names, ' ')};
@@ -498,7 +502,7 @@ static void do_pull(char *args)
 	size_t n = 0;
 
 	while (*args != 0)
-		n += succeeded(img_pull(puller, transcript_word(&args), NULL, pull_on_done,
+		n += succeeded(img_pull(puller, transcript_next_word(&args), NULL, pull_on_done,
 					&results[n], &error));
 	for (struct pull_result *result = results; result < results + n; result++) {
 		while (!result->done)

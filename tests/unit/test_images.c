@@ -1,9 +1,9 @@
 // links: control
 // wraps: store_next
 /*
- * Tests how the managers keep track of the images that nodes report having: which reports they
- * accept, and which limits apply. `struct world` (from control_world.h) is a fixture that holds a
- * manager's store.
+ * Nodes report their images to the managers. These tests check which reports the managers accept
+ * and which limits apply. `struct world` (from control_world.h) is a fixture that holds a manager's
+ * store.
  */
 #include "base/str.h"
 #include "proto/peer.pb-c.h"
@@ -31,7 +31,7 @@ static void add_node(struct world *w, uint64_t id, bool is_manager)
 	store_tx_free(tx);
 }
 
-static size_t n_images_visited; /* by all scans of the store */
+static size_t n_images_visited; /* the total over all scans of the store */
 
 __typeof__(store_next) __real_store_next, __wrap_store_next;
 
@@ -62,9 +62,9 @@ static int teardown(void **state)
 }
 
 /*
- * Returns an image ID that consists of `number`, as 16 hex digits, followed by repetitions of
- * `letter`. The store uses those 16 digits as the key, so the image's key will be `number`. The
- * caller frees the ID.
+ * Returns an image ID, which the caller frees. Its first 16 hex digits encode `number`, and the
+ * rest are all `letter`. The store uses the first 16 digits as the key, so the image's key will be
+ * `number`.
  */
 static char *make_image_id(uint64_t number, char letter)
 {
@@ -75,7 +75,7 @@ static char *make_image_id(uint64_t number, char letter)
 	return sw_asprintf("sha256:%016llx%s", (unsigned long long)number, rest);
 }
 
-/* Returns a report entry that says that the node has this image. `name` may be NULL. */
+/* Returns a report entry that adds this image to a node. `name` may be NULL. */
 static Pb__ImageChange *make_change(uint64_t number, char letter, const char *name,
 				    const char *digest)
 {
@@ -91,9 +91,9 @@ static Pb__ImageChange *make_change(uint64_t number, char letter, const char *na
 
 /*
  * Makes the node send a report with one change. A `full` report replaces the node's list of images;
- * any other report only updates it.
+ * any other report only updates it. This function frees `change`.
  */
-static int send_report(struct world *w, uint64_t node_id, bool full, Pb__ImageChange *owned_change)
+static int send_report(struct world *w, uint64_t node_id, bool full, Pb__ImageChange *change)
 {
 	Pb__ImageReport r = PB__IMAGE_REPORT__INIT;
 	Pb__ImageReportReply reply = PB__IMAGE_REPORT_REPLY__INIT;
@@ -101,10 +101,10 @@ static int send_report(struct world *w, uint64_t node_id, bool full, Pb__ImageCh
 
 	r.node_id = node_id;
 	r.full = full;
-	r.images = &owned_change;
+	r.images = &change;
 	r.n_images = 1;
 	rc = handle_request(w, ctl_build_image_report_tx, &r, &reply);
-	msg_free(&owned_change->base);
+	msg_free(&change->base);
 	return rc;
 }
 
@@ -172,11 +172,11 @@ static void a_report_that_adds_nothing_is_not_written(void **state)
 	assert_int_equal(w->log_index, index_before);
 }
 
-static void long_digests_long_names_and_too_many_names_are_refused(void **state)
+static void digests_and_names_that_exceed_the_limits_are_refused(void **state)
 {
 	static const struct {
 		int digest_length, name_length, n_names;
-		int report_rc, naming_request_rc;
+		int report_rc, assign_names_rc;
 	} rows[] = {
 		{1500, 1500, 1, 0, 0},
 		{1501, 9, 1, SW_ETOOBIG, SW_ETOOBIG},
@@ -204,8 +204,8 @@ static void long_digests_long_names_and_too_many_names_are_refused(void **state)
 		request.names = change->names;
 		request.n_names = change->n_names;
 		assert_int_equal(handle_request(w, ctl_build_image_name_tx, &request, &reply),
-				 rows[i].naming_request_rc);
-		assert_int_equal(reply.id, rows[i].naming_request_rc == 0 ? 1 : 0);
+				 rows[i].assign_names_rc);
+		assert_int_equal(reply.id, rows[i].assign_names_rc == 0 ? 1 : 0);
 		msg_free(&change->base);
 	}
 	assert_int_equal(send_report(w, WORKER, false, make_change(1, 'a', long_name, "")),
@@ -366,7 +366,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_report_that_adds_nothing_is_not_written, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
-			long_digests_long_names_and_too_many_names_are_refused, setup, teardown),
+			digests_and_names_that_exceed_the_limits_are_refused, setup, teardown),
 		cmocka_unit_test_setup_teardown(each_node_may_report_a_limited_number_of_images,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(

@@ -119,7 +119,7 @@ static void very_short_input_is_passed_through_unless_it_begins_like_gzip(void *
 	assert_int_equal(decompress(&b, 1, 3), 0);
 	assert_int_equal(decompress(&b, 1, 2), SW_ETOOBIG);
 	sw_buf_reset(&b);
-	sw_buf_adds(&b, "\x1f\x8b");
+	sw_buf_add_str(&b, "\x1f\x8b");
 	assert_int_equal(decompress(&b, 1, 2), SW_ECORRUPT);
 }
 

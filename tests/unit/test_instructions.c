@@ -256,7 +256,7 @@ static void build_on_event(void *ctx, const struct bld_event *event)
 		sw_buf_addf(&fixture.result, "warning: %.*s\n", (int)strcspn(event->text, "\n"),
 			    event->text);
 	else if (event->kind == BLD_EV_CACHED)
-		sw_buf_adds(&fixture.result, "(cached)\n");
+		sw_buf_add_str(&fixture.result, "(cached)\n");
 }
 
 /* ---- results ---- */
@@ -308,8 +308,9 @@ static void show_config(void)
 	struct sw_error err;
 	json_t *doc, *container_config;
 
-	assert_int_equal(img_store_get_documents(fixture.store, fixture.image_id, &config,
-						 &config_len, &manifest, &manifest_len, &err),
+	assert_int_equal(img_store_get_config_and_manifest(fixture.store, fixture.image_id, &config,
+							   &config_len, &manifest, &manifest_len,
+							   &err),
 			 0);
 	doc = json_loadb(config, config_len, 0, NULL);
 	container_config = json_object_get(doc, "config");
@@ -422,11 +423,11 @@ static char *expand_line(const char *s)
 		bool is_newline = s[0] == '\\' && s[1] == 'n';
 
 		if (sw_skip_prefix(s, "HOST/") != NULL) {
-			sw_buf_adds(&b, fixture.http_address);
+			sw_buf_add_str(&b, fixture.http_address);
 			s += strlen("HOST") - 1;
 			continue;
 		}
-		sw_buf_addc(&b, is_newline ? '\n' : *s);
+		sw_buf_add_char(&b, is_newline ? '\n' : *s);
 		s += is_newline;
 	}
 	return sw_buf_take(&b);
@@ -453,14 +454,14 @@ static char *mask_varying_details(const char *s)
 		if (hex != NULL && strspn(hex, "0123456789abcdef") == 64)
 			n = strlen("sha256:") + 64;
 		if (sw_skip_prefix(s, fixture.http_address) != NULL) {
-			sw_buf_adds(&b, "HOST");
+			sw_buf_add_str(&b, "HOST");
 			s += strlen(fixture.http_address);
 			continue;
 		}
 		if (n == 1)
-			sw_buf_addc(&b, *s);
+			sw_buf_add_char(&b, *s);
 		else
-			sw_buf_adds(&b, "…");
+			sw_buf_add_str(&b, "…");
 		s += n;
 	}
 	return sw_buf_take(&b);
@@ -496,7 +497,7 @@ static void run_line(struct transcript *t, const char *line)
 		build(text);
 	}
 	masked = mask_varying_details(sw_buf_str(&fixture.result));
-	transcript_put(t, "", masked);
+	transcript_add_result(t, "", masked);
 	sw_buf_reset(&fixture.result);
 }
 

@@ -1,8 +1,8 @@
 // links: ca
 /*
- * Tests how the certificate authority answers nodes that join or renew their certificates: which of
- * them get a certificate, and for which role. `struct world`, `setup`, `teardown` and the RPC
- * helpers come from rpc_world.h.
+ * Tests which nodes get a certificate from the certificate authority (CA), and for which role. A
+ * node asks for a certificate when it joins, and again at each renewal. `struct world`, `setup`,
+ * `teardown` and the RPC helpers come from rpc_world.h.
  */
 #include "base/clock.h"
 #include "manager/ca/ca.h"
@@ -21,7 +21,7 @@ static struct authority {
 	struct ca *ca;
 	struct sw_rand rand;
 	struct sw_deferred deferred_cb; /* calls `cb` in the next loop iteration */
-	uint64_t log_index;             /* of the last transaction applied */
+	uint64_t log_index;             /* the index of the last applied transaction */
 	void (*cb)(void *arg, int rc, const struct sw_error *err); /* from the last proposal */
 	void *cb_arg;
 	/* The remaining members describe the CA's last reply. */
@@ -36,10 +36,10 @@ static struct authority {
 
 static void apply_tx(const struct store_tx *tx)
 {
-	sw_autofree uint8_t *p = NULL;
-	size_t n = store_tx_pack(tx, &p);
+	sw_autofree uint8_t *packed = NULL;
+	size_t len = store_tx_pack(tx, &packed);
 
-	assert_int_equal(store_apply(authority.store, ++authority.log_index, p, n, NULL), 0);
+	assert_int_equal(store_apply(authority.store, ++authority.log_index, packed, len, NULL), 0);
 }
 
 static void propose(void *arg, const struct store_tx *tx,
@@ -52,9 +52,9 @@ static void propose(void *arg, const struct store_tx *tx,
 	sw_deferred_schedule(&authority.deferred_cb);
 }
 
-static void proposal_on_applied(struct sw_deferred *l)
+static void proposal_on_applied(struct sw_deferred *deferred)
 {
-	(void)l;
+	(void)deferred;
 	authority.cb(authority.cb_arg, 0, NULL);
 }
 
@@ -64,7 +64,7 @@ static int64_t wall_ms(void *arg)
 	return 1000000;
 }
 
-static char **list_no_managers(void *arg)
+static char **fake_get_manager_addresses(void *arg)
 {
 	(void)arg;
 	return NULL;
@@ -72,7 +72,7 @@ static char **list_no_managers(void *arg)
 
 static int fixture_setup(void **state)
 {
-	struct ca_env env = {.get_manager_addresses = list_no_managers};
+	struct ca_env env = {.get_manager_addresses = fake_get_manager_addresses};
 	struct ca_bootstrap bootstrap = {
 		.cluster_id = 1, .node_id = NODE_ID, .manager_address = "m:1"};
 	struct rpc_table tables[2] = {{ca_methods, NULL}, {0}};
@@ -121,15 +121,15 @@ static void issue_on_reply(const ProtobufCMessage *m, const struct sw_error *sta
 	if (r == NULL)
 		return;
 	sw_autofree char *cert = sw_strndup((char *)r->certificate.data, r->certificate.len);
-	struct pki_cert_info s;
+	struct pki_cert_info info;
 
-	assert_int_equal(pki_cert_info_from_pem(cert, &s, NULL), 0);
-	snprintf(authority.ou, sizeof authority.ou, "%s", s.ou);
+	assert_int_equal(pki_cert_info_from_pem(cert, &info, NULL), 0);
+	snprintf(authority.ou, sizeof authority.ou, "%s", info.ou);
 	snprintf(authority.cert, sizeof authority.cert, "%s", cert);
-	authority.cert_info = s;
+	authority.cert_info = info;
 	authority.role = r->role;
 	authority.node_id = r->node_id;
-	assert_string_equal(s.cn, sw_id(authority.node_id).text);
+	assert_string_equal(info.cn, sw_id_format(authority.node_id).text);
 }
 
 /*
@@ -217,9 +217,7 @@ static void a_token_is_refused_if_it_is_wrong_empty_or_from_another_cluster(void
 	assert_int_equal(store_count(authority.store, PB__KIND__KIND_NODE), 1);
 }
 
-/*
- * The cluster's level is the version number of its stored state. A node must support that version.
- */
+/* The cluster's level is the version of its data format. A node must support that version. */
 static void a_node_too_old_for_the_cluster_level_cannot_join(void **state)
 {
 	struct world *w = *state;
@@ -302,10 +300,11 @@ static void the_most_recently_issued_certificate_can_be_renewed(void **state)
 	struct credentials expired =
 		make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
 	struct store_tx *tx = store_tx_new(authority.store, 1);
-	struct pki_cert_info s;
+	struct pki_cert_info info;
 
-	assert_int_equal(pki_cert_info_from_pem(expired.cert, &s, NULL), 0);
-	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, NODE_ID))->cert_signed_ms = s.issued_ms;
+	assert_int_equal(pki_cert_info_from_pem(expired.cert, &info, NULL), 0);
+	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, NODE_ID))->cert_signed_ms =
+		info.issued_ms;
 	apply_tx(tx);
 	store_tx_free(tx);
 	assert_int_equal(request_renewal(w, expired.cert, expired.key), 0);
@@ -403,11 +402,11 @@ static void a_node_that_was_offline_is_recognized_by_its_key(void **state)
 	struct credentials forged =
 		make_credentials(w->ca, w->ca_key, PKI_OU_MANAGER, "cluster1", DAY_MS);
 	struct store_tx *tx = store_tx_new(authority.store, 1);
-	struct pki_cert_info s;
+	struct pki_cert_info info;
 	char *ca, *ca_key;
 
-	assert_int_equal(pki_cert_info_from_pem(genuine.cert, &s, NULL), 0);
-	ca_record_cert(store_tx_edit(tx, PB__KIND__KIND_NODE, NODE_ID), &s, 0);
+	assert_int_equal(pki_cert_info_from_pem(genuine.cert, &info, NULL), 0);
+	ca_record_cert(store_tx_edit(tx, PB__KIND__KIND_NODE, NODE_ID), &info, 0);
 	apply_tx(tx);
 	store_tx_free(tx);
 	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
@@ -459,8 +458,9 @@ static void an_operator_whose_name_is_a_node_id_gets_no_node_certificate(void **
 		struct credentials operator_creds;
 
 		assert_int_equal(pki_new_key_and_csr(&operator_creds.key, &csr, NULL), 0);
-		assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(NODE_ID).text, user_roles[i],
-					  "cluster1", DAY_MS, &operator_creds.cert, NULL),
+		assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id_format(NODE_ID).text,
+					  user_roles[i], "cluster1", DAY_MS, &operator_creds.cert,
+					  NULL),
 				 0);
 		assert_int_equal(request_renewal(w, operator_creds.cert, operator_creds.key),
 				 SW_EAUTH);

@@ -13,7 +13,7 @@ enum { ALL_NODES = 0, NO_NETWORK = 0 };
 
 static const Pb__Service *web_service(struct world *w)
 {
-	return store_service(w->store, web_id(w));
+	return store_service(w->store, web_service_id(w));
 }
 
 static const Pb__JobRun *last_run(struct world *w)
@@ -46,7 +46,8 @@ static size_t count_live_tasks(struct world *w)
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
+	for (const Pb__Task *t;
+	     (t = store_next_service_task(w->store, web_service_id(w), &it)) != NULL;)
 		n += task_counts_as_replica(t);
 	return n;
 }
@@ -65,9 +66,9 @@ static void a_job_respects_its_concurrency_limit(void **state)
 	assert_int_equal(last_run(w)->completed, 30);
 	/* Old finished tasks are removed, and no new tasks replace them. */
 	assert_true(store_count(w->store, PB__KIND__KIND_TASK) <= 15);
-	uint64_t index_before = w->index;
+	uint64_t index_before = w->log_index;
 	run_for_ms(w, 5000);
-	assert_true(w->index == index_before); /* nothing was added to the Raft log */
+	assert_true(w->log_index == index_before); /* nothing was added to the Raft log */
 	world_free(w);
 }
 
@@ -108,7 +109,7 @@ static void a_late_completion_counts_and_survives_history_trimming(void **state)
 	w->short_lifetime_ms = 1000000;
 	run_for_ms(w, 500);
 	for (const Pb__Task *task;
-	     (task = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
+	     (task = store_next_service_task(w->store, web_service_id(w), &it)) != NULL;)
 		if (task->slot == 1)
 			late_task = task;
 	assert_non_null(late_task);
@@ -143,7 +144,8 @@ static void a_global_job_runs_once_on_each_node(void **state)
 	(void)state;
 	run_for_ms(w, 1000);
 	assert_int_equal(last_run(w)->state, PB__JOB_STATE__JOB_SUCCEEDED);
-	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;) {
+	for (const Pb__Task *t;
+	     (t = store_next_service_task(w->store, web_service_id(w), &it)) != NULL;) {
 		assert_int_equal(t->state, PB__TASK_STATE__TASK_COMPLETE);
 		assert_false(has_run_on_node[t->node_id]);
 		has_run_on_node[t->node_id] = true;
@@ -228,16 +230,16 @@ static void a_change_of_leader_neither_skips_nor_repeats_a_scheduled_run(void **
 	run_for_ms(w, 4000);
 	n_runs_before = web_service(w)->job->runs;
 	/* There is no leader when a run is due. The next leader starts that run exactly once. */
-	leader_end(w->leader);
+	leader_end_term(w->leader);
 	w->now_ms += 1500;
-	leader_begin(w->leader, w->now_ms);
+	leader_begin_term(w->leader, w->now_ms);
 	run_for_ms(w, 1500);
 	assert_int_equal(web_service(w)->job->runs + web_service(w)->job->missed,
 			 n_runs_before + 2);
 	/* If several runs fall due while there is no leader, only the last one is started. */
-	leader_end(w->leader);
+	leader_end_term(w->leader);
 	w->now_ms += 10000;
-	leader_begin(w->leader, w->now_ms);
+	leader_begin_term(w->leader, w->now_ms);
 	run_for_ms(w, 10);
 	assert_int_equal(web_service(w)->job->runs + web_service(w)->job->missed,
 			 n_runs_before + 7);
@@ -390,7 +392,7 @@ static void a_dependency_blocks_only_the_first_start_and_the_reason_is_shown(voi
 	assert_int_equal(count_service_tasks(w, app_id), 2);
 	assert_string_equal(store_service(w->store, app_id)->blocked_reason, "");
 	/* Once started, the service keeps running even if its dependency stops. */
-	scale(w, 0);
+	scale_web(w, 0);
 	run_for_ms(w, 500);
 	assert_int_equal(count_service_tasks(w, app_id), 2);
 	world_free(w);
@@ -435,7 +437,7 @@ static void a_large_run_is_stopped_over_several_passes(void **state)
 	(void)state;
 	w->short_lifetime_ms = 1000000;
 	run_for_ms(w, 500);
-	w->max_pass_objects = 200; /* no pass may change more objects than this */
+	w->max_objects_per_pass = 200; /* no pass may change more objects than this */
 	begin_update(w, "v2", 0, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run_for_ms(w, 10000);
 	assert_int_equal(count_tasks(w, ALL_NODES, "v1", PB__TASK_STATE__TASK_RUNNING), 0);

@@ -28,14 +28,14 @@ struct fixture {
 	char dir[40], identity_dir[60], manager_dir[60], run_dir[60];
 	char *token;
 	unsigned n_node_starts, n_issue_requests;
-	bool certifies_wrong_key;   /* the CA issues a certificate for another key */
-	bool manager_starting;      /* a new cluster's manager refuses the next call */
+	bool ca_signs_wrong_key;    /* the CA issues a certificate for another key */
+	bool manager_not_ready;     /* a new cluster's manager refuses the next call */
 	struct sw_error ca_error;   /* if set, the CA answers with this error */
 	Pb__NodeRole granted_role;  /* the role in the CA's reply */
 	Pb__NodeRole reported_role; /* the role in the reply to `join` */
 	uint64_t node_id;           /* the node ID in the reply to `join` */
 	bool start_fails;           /* start_node returns an error */
-	int64_t refusal_delay_ms;   /* how long the refusal takes if `manager_starting` is set */
+	int64_t refusal_delay_ms;   /* how long the refusal takes if `manager_not_ready` is set */
 	char init_reply[100];       /* a summary of the reply to `init` */
 };
 
@@ -64,7 +64,7 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	f->n_issue_requests++;
 	if (f->replace_identity_during_join)
 		f->identity.cert = sw_strdup("another cluster's certificate");
-	if (f->certifies_wrong_key) {
+	if (f->ca_signs_wrong_key) {
 		char *key;
 
 		free(csr);
@@ -72,12 +72,13 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 		pki_free_secret(key);
 	}
 	assert_string_equal(request->token, f->token);
+	/* A level is a version of the cluster's data format. */
 	assert_int_equal(request->level, highest_supported_level);
 	if (f->ca_error.code != 0) {
 		rpc_stream_finish(s, &f->ca_error);
 		return;
 	}
-	assert_int_equal(pki_sign(f->world->ca, f->world->ca_key, csr, sw_id(NODE_ID).text,
+	assert_int_equal(pki_sign(f->world->ca, f->world->ca_key, csr, sw_id_format(NODE_ID).text,
 				  PKI_OU_WORKER, cluster_id_text, DAY_MS, &cert, &err),
 			 0);
 	r.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
@@ -95,7 +96,7 @@ static void local_on_join(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 static void local_on_init(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	join_init_cluster(&((struct fixture *)arg)->env, s, (const Pb__InitRequest *)m);
+	init_cluster(&((struct fixture *)arg)->env, s, (const Pb__InitRequest *)m);
 }
 
 static void control_on_get_token(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -103,8 +104,8 @@ static void control_on_get_token(struct rpc_stream *s, const ProtobufCMessage *m
 	Pb__JoinTokenReply r = PB__JOIN_TOKEN_REPLY__INIT;
 	struct fixture *f = arg;
 
-	if (f->manager_starting) {
-		f->manager_starting = false;
+	if (f->manager_not_ready) {
+		f->manager_not_ready = false;
 		clock_offset_ms += f->refusal_delay_ms; /* advances the clock */
 		rpc_stream_finish(s, &(struct sw_error){.code = SW_EPRECOND});
 		return;
@@ -262,7 +263,7 @@ static void a_joining_node_uses_the_given_advertise_address(void **state)
 	assert_string_equal(f->identity.listen, "0.0.0.0:99");
 }
 
-static void the_caller_learns_the_role_of_the_node(void **state)
+static void the_join_reply_includes_the_granted_role(void **state)
 {
 	struct fixture *f = *state;
 
@@ -376,7 +377,7 @@ static char *read_private_file(const char *dir, const char *name, size_t *ret_n)
 	return text;
 }
 
-/* Reads the file in which `init` leaves the new cluster's settings for the manager. */
+/* Reads the bootstrap file, through which `init` passes the cluster's settings to the manager. */
 static Pb__ManagerBootstrap *read_bootstrap(const struct fixture *f)
 {
 	size_t size = 0;
@@ -510,16 +511,16 @@ static void init_waits_until_its_manager_is_ready(void **state)
 {
 	struct fixture *f = *state;
 
-	f->manager_starting = true;
+	f->manager_not_ready = true;
 	assert_int_equal(call_init(f, &(Pb__InitRequest)PB__INIT_REQUEST__INIT), 0);
-	assert_false(f->manager_starting);
+	assert_false(f->manager_not_ready);
 }
 
-static void init_gives_up_on_a_manager_that_does_not_come_up(void **state)
+static void init_times_out_if_its_manager_does_not_become_ready(void **state)
 {
 	struct fixture *f = *state;
 
-	f->manager_starting = true;
+	f->manager_not_ready = true;
 	f->refusal_delay_ms = 30000;
 	assert_int_equal(call_init(f, &(Pb__InitRequest)PB__INIT_REQUEST__INIT), SW_ETIMEOUT);
 	assert_non_null(
@@ -601,7 +602,7 @@ static void a_certificate_for_another_key_is_refused(void **state)
 {
 	struct fixture *f = *state;
 
-	f->certifies_wrong_key = true;
+	f->ca_signs_wrong_key = true;
 	assert_int_not_equal(call_join(f, NULL, ""), 0);
 	assert_false(sw_path_exists(f->identity_dir));
 }
@@ -626,7 +627,7 @@ static void pools_are_checked_against_the_requested_subnet_size(void **state)
 	assert_int_equal(call_init(*state, &request), SW_EINVAL);
 }
 
-static void init_avoids_the_port_of_a_docker_manager(void **state)
+static void init_picks_another_port_if_docker_uses_the_default_one(void **state)
 {
 	const Pb__InitRequest request = PB__INIT_REQUEST__INIT;
 	sw_autoclose int docker_fd = -1;
@@ -657,14 +658,15 @@ static void a_late_certificate_does_not_replace_a_newer_identity(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(init_avoids_the_port_of_a_docker_manager,
-						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(
+			init_picks_another_port_if_docker_uses_the_default_one, fixture_setup,
+			fixture_teardown),
 		cmocka_unit_test_setup_teardown(
 			joining_tries_the_next_manager_if_one_is_unreachable, fixture_setup,
 			fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_joining_node_uses_the_given_advertise_address,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(the_caller_learns_the_role_of_the_node,
+		cmocka_unit_test_setup_teardown(the_join_reply_includes_the_granted_role,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(joining_fails_if_the_node_cannot_start,
 						fixture_setup, fixture_teardown),
@@ -688,7 +690,7 @@ int main(void)
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(init_waits_until_its_manager_is_ready,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(init_gives_up_on_a_manager_that_does_not_come_up,
+		cmocka_unit_test_setup_teardown(init_times_out_if_its_manager_does_not_become_ready,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(
 			the_bootstrap_file_is_owned_by_the_user_that_runs_the_manager,

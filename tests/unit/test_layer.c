@@ -385,7 +385,7 @@ static void the_store_keeps_the_layers_of_cached_build_steps(void **state)
 	n = 0;
 	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n, &err), 0);
 	assert_int_equal(n, packed.size);
-	assert_int_equal(img_store_layer_info(store, packed.diff_id, &dir, NULL, &err), 0);
+	assert_int_equal(img_store_get_layer_info(store, packed.diff_id, &dir, NULL, &err), 0);
 	write_file(dir, "file", "54321", 0644);
 	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n, &err),
 			 SW_ECORRUPT);
@@ -399,7 +399,7 @@ static void the_store_keeps_the_layers_of_cached_build_steps(void **state)
 			 0);
 	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n, &err), 0);
 	img_store_release_layer(store, packed.diff_id);
-	assert_int_equal(img_store_prune_steps(store, INT64_MAX, 1 << 20, &n, &err), 0);
+	assert_int_equal(img_store_prune_cached_steps(store, INT64_MAX, 1 << 20, &n, &err), 0);
 	assert_int_equal(n, 1);
 	assert_false(img_store_has_layer(store, packed.diff_id));
 	assert_false(sw_path_exists(dir));
@@ -463,7 +463,7 @@ static void removing_an_image_keeps_the_layers_of_unfinished_pulls_and_builds(vo
 	assert_true(img_store_has_layer(store, partial_pull_layer.diff_id));
 	assert_int_equal(img_store_remove(store, "moved:1", &err), 0);
 	assert_true(img_store_has_layer(store, build_layer.diff_id)); /* a build step uses it */
-	assert_int_equal(img_store_prune_steps(store, INT64_MAX, 0, &n, &err), 0);
+	assert_int_equal(img_store_prune_cached_steps(store, INT64_MAX, 0, &n, &err), 0);
 	assert_false(img_store_has_layer(store, build_layer.diff_id));
 	assert_true(img_store_has_layer(store, partial_pull_layer.diff_id));
 	/* A full prune also removes the layer left by the interrupted pull. */

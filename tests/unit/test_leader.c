@@ -4,9 +4,9 @@
  * restarts. The leader works in passes, each of which computes one transaction.
  *
  * `struct world` (from leader_world.h) is a cluster with simulated agents and a simulated clock.
- * `new_service` creates the service "web" with the image "v1". `w->index` is the index of the last
- * Raft log entry. If `w->max_pass_objects` is set, a pass that changes more objects than that is
- * rejected as too large.
+ * `new_service` creates the service "web" with the image "v1". `w->log_index` is the index of the
+ * last Raft log entry. If `w->max_objects_per_pass` is set, a pass that changes more objects than
+ * that is rejected as too large.
  */
 #include "base/str.h"
 #include "tests/unit/leader_world.h"
@@ -22,14 +22,14 @@ static void replicas_are_spread_and_scaled(void **state)
 	run_for_ms(w, 200);
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		assert_int_equal(count_running(w, id), 3);
-	scale(w, 4);
+	scale_web(w, 4);
 	run_for_ms(w, 200);
 	assert_int_equal(count_running(w, ALL_NODES), 4);
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		assert_in_range(count_running(w, id), 1, 2);
 	/* Tasks that are removed by scaling down are not kept as history. */
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), 4);
-	scale(w, 0);
+	scale_web(w, 0);
 	run_for_ms(w, 200);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), 0);
 	world_free(w);
@@ -63,7 +63,7 @@ static void nothing_is_due_while_a_pass_is_in_flight(void **state)
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
 	run_for_ms(w, 200);
 	w->node_is_silent[2] = true;
-	scale(w, 2);
+	scale_web(w, 2);
 	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
 	w->now_ms += 60000;
@@ -86,7 +86,7 @@ static const Pb__Task *first_task(struct world *w)
 {
 	struct store_iter it = {0};
 
-	return store_next_service_task(w->store, web_id(w), &it);
+	return store_next_service_task(w->store, web_service_id(w), &it);
 }
 
 /*
@@ -167,7 +167,7 @@ static void progress_reports_of_a_large_service_are_batched_but_failures_are_not
 	for (struct store_tx *tx;
 	     (tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms)) != NULL;)
 		leader_finish_pass(w->leader, commit(w, tx));
-	t = store_next_service_task(w->store, web_id(w), &it);
+	t = store_next_service_task(w->store, web_service_id(w), &it);
 	report_state(w, t->node_id, t, PB__TASK_STATE__TASK_RUNNING);
 	assert_false(leader_has_work(w->leader));
 	assert_int_equal(leader_ms_until_due(w->leader, wall_ms(w), w->now_ms), 50);
@@ -264,8 +264,8 @@ static void the_back_off_after_each_failed_pass_doubles_up_to_five_seconds(void 
 		}
 		/* Being elected again resets the back-off, and so does a conflict. */
 		if (round == 0) {
-			leader_end(w->leader);
-			leader_begin(w->leader, w->now_ms);
+			leader_end_term(w->leader);
+			leader_begin_term(w->leader, w->now_ms);
 		} else {
 			w->now_ms += ms_until_next_pass(w);
 			fail_pass(w, SW_ECONFLICT);
@@ -304,17 +304,17 @@ static void a_former_leader_drops_its_pass_and_its_reports(void **state)
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
 	run_for_ms(w, 200);
-	scale(w, 2);
+	scale_web(w, 2);
 	store_tx_free(leader_compute_pass(w->leader, wall_ms(w), w->now_ms));
 	t = first_task(w);
 	report_state(w, t->node_id, t, PB__TASK_STATE__TASK_RUNNING);
 	report_state(w, t->node_id, t, PB__TASK_STATE__TASK_FAILED);
-	leader_end(w->leader);
+	leader_end_term(w->leader);
 	leader_record_description(w->leader, 1, &d);
 	assert_false(leader_has_work(w->leader));
 	assert_false(leader_has_held_reports(w->leader));
 	assert_int_equal(ms_until_next_pass(w), UINT64_MAX);
-	leader_begin(w->leader, w->now_ms);
+	leader_begin_term(w->leader, w->now_ms);
 	assert_false(leader_has_held_reports(w->leader));
 	leader_finish_pass(w->leader, SW_EUNKNOWN); /* the outcome of the dropped pass */
 	assert_true(leader_has_work(w->leader));
@@ -357,9 +357,9 @@ static void marking_many_nodes_as_down_is_spread_over_passes(void **state)
 	for (uint64_t id = N_NODES + 1; id <= TOTAL_NODES; id++)
 		add_node(w, tx, id);
 	assert_int_equal(commit(w, tx), 0);
-	leader_begin(w->leader, w->now_ms);
+	leader_begin_term(w->leader, w->now_ms);
 	run_passes_until_idle(w);
-	w->max_pass_objects = 80;
+	w->max_objects_per_pass = 80;
 	run_for_ms(w, 7000);
 	for (uint64_t id = N_NODES + 1; id <= TOTAL_NODES; id++)
 		assert_int_equal(store_node(w->store, id)->state, PB__NODE_STATE__NODE_DOWN);
@@ -406,7 +406,7 @@ static void report_address(struct world *w, uint64_t node_id, const char *addres
 static void the_address_of_a_live_node_cannot_be_claimed(void **state)
 {
 	struct world *w = world_new();
-	struct sw_id_text owner_id = sw_id(2);
+	struct sw_id_text owner_id = sw_id_format(2);
 
 	(void)state;
 	report_address(w, 2, "10.0.0.2");
@@ -505,8 +505,8 @@ static void a_new_leader_waits_while_nodes_are_still_connecting(void **state)
 
 	(void)state;
 	run_for_ms(w, 1000);
-	leader_end(w->leader);
-	leader_begin(w->leader, w->now_ms);
+	leader_end_term(w->leader);
+	leader_begin_term(w->leader, w->now_ms);
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		w->node_is_silent[id] = true;
 	for (uint64_t id = 1; id < N_NODES; id++) {
@@ -623,7 +623,7 @@ static void an_update_replaces_tasks_gradually(void **state)
 		assert_true(count_running(w, ALL_NODES) >= 4);
 	}
 	assert_int_equal(count_tasks(w, ALL_NODES, "v2", PB__TASK_STATE__TASK_RUNNING), 5);
-	assert_int_equal(store_service(w->store, web_id(w))->update->state,
+	assert_int_equal(store_service(w->store, web_service_id(w))->update->state,
 			 PB__UPDATE_STATE__UPDATE_COMPLETED);
 	begin_update(w, "v3", 2, PB__UPDATE_ORDER__START_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	for (int i = 0; i < 200; i++) {
@@ -644,7 +644,7 @@ static void a_failing_update_pauses_or_rolls_back(void **state)
 	w->failing_image = "bad";
 	begin_update(w, "bad", 1, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run_for_ms(w, 3000);
-	assert_int_equal(store_service(w->store, web_id(w))->update->state,
+	assert_int_equal(store_service(w->store, web_service_id(w))->update->state,
 			 PB__UPDATE_STATE__UPDATE_PAUSED);
 	assert_int_equal(count_tasks(w, ALL_NODES, "v1", PB__TASK_STATE__TASK_RUNNING), 4);
 	begin_update(w, "v2", 0, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
@@ -654,7 +654,7 @@ static void a_failing_update_pauses_or_rolls_back(void **state)
 		     PB__FAILURE_ACTION__FAILURE_ROLLBACK);
 	/* The spec has no rollback section, so the default monitor time of 5 s applies. */
 	run_for_ms(w, 10000);
-	assert_int_equal(store_service(w->store, web_id(w))->update->state,
+	assert_int_equal(store_service(w->store, web_service_id(w))->update->state,
 			 PB__UPDATE_STATE__ROLLBACK_COMPLETED);
 	assert_int_equal(count_tasks(w, ALL_NODES, "v2", PB__TASK_STATE__TASK_RUNNING), 5);
 	world_free(w);
@@ -689,9 +689,9 @@ static void a_crash_loop_backs_off_and_history_is_bounded(void **state)
 		new_service(w, PB__SERVICE_MODE__REPLICATED, 3, NO_NETWORK);
 		run_for_ms(w, 60000);
 		/* 1 + 2 + 4 + 8 + 16 + 32 s: about six attempts in the first minute. */
-		index_before = w->index;
+		index_before = w->log_index;
 		run_for_ms(w, 60000);
-		assert_true(w->index - index_before < 40);
+		assert_true(w->log_index - index_before < 40);
 		assert_true(store_count(w->store, PB__KIND__KIND_TASK) <= 3 * rows[i].max_tasks);
 		world_free(w);
 	}
@@ -735,7 +735,7 @@ static void an_update_counts_failures_even_without_task_history(void **state)
 	edit_service(w, &tx)->spec->update->max_failure_ratio = 0.5F;
 	assert_int_equal(commit(w, tx), 0);
 	run_for_ms(w, 20000);
-	assert_int_equal(store_service(w->store, web_id(w))->update->state,
+	assert_int_equal(store_service(w->store, web_service_id(w))->update->state,
 			 PB__UPDATE_STATE__UPDATE_PAUSED);
 	world_free(w);
 }
@@ -761,7 +761,7 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 	assert_int_equal(count_running(w, ALL_NODES), N_TASKS);
 	for (int i = 0; i < N_TASKS; i++)
 		next_report_ms[i] = (int64_t)(w->now_ms + sw_rand_below(&rand, 30000));
-	index_before = w->index;
+	index_before = w->log_index;
 	for (uint64_t end_ms = w->now_ms + DURATION_S * 1000; w->now_ms < end_ms; w->now_ms++) {
 		struct store_iter it = {0};
 		int i = 0;
@@ -769,7 +769,7 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 		for (uint64_t id = 1; id <= N_NODES && w->now_ms % 100 == 0; id++)
 			leader_record_heartbeat(w->leader, id, w->now_ms);
 		for (const Pb__Task *t;
-		     (t = store_next_service_task(w->store, web_id(w), &it)) != NULL; i++) {
+		     (t = store_next_service_task(w->store, web_service_id(w), &it)) != NULL; i++) {
 			Pb__TaskStatus s = PB__TASK_STATUS__INIT;
 
 			if ((int64_t)w->now_ms < next_report_ms[i])
@@ -791,9 +791,9 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 		}
 	}
 	print_message("%llu log entries per second\n",
-		      (unsigned long long)(w->index - index_before) / DURATION_S);
-	assert_true(w->index - index_before > DURATION_S);
-	assert_true(w->index - index_before < 20 * DURATION_S);
+		      (unsigned long long)(w->log_index - index_before) / DURATION_S);
+	assert_true(w->log_index - index_before > DURATION_S);
+	assert_true(w->log_index - index_before < 20 * DURATION_S);
 	free(next_report_ms);
 	free(n_reports);
 	world_free(w);
@@ -806,12 +806,12 @@ static void rejected_tasks_are_retried_with_a_back_off(void **state)
 
 	(void)state;
 	w->failing_image = "v1";
-	w->fails_in_preparation = true;
+	w->image_fails_early = true;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, NO_NETWORK);
 	run_for_ms(w, 60000);
-	index_before = w->index;
+	index_before = w->log_index;
 	run_for_ms(w, 60000);
-	assert_true(w->index - index_before < 40);
+	assert_true(w->log_index - index_before < 40);
 	world_free(w);
 }
 
@@ -847,7 +847,7 @@ static void a_task_may_stop_even_if_a_node_never_confirms_the_routing_change(voi
 	run_for_ms(w, 300);
 	assert_int_equal(count_running(w, ALL_NODES), 1);
 	w->tasks_never_stop = true;
-	scale(w, 0);
+	scale_web(w, 0);
 	run_for_ms(w, 9000);
 	assert_false(first_task(w)->may_stop);
 	run_for_ms(w, 2000);
@@ -867,13 +867,13 @@ static void the_leader_continues_from_a_restored_snapshot(void **state)
 	new_service(source, PB__SERVICE_MODE__REPLICATED, 1, SMALL_NETWORK_ID);
 	run_for_ms(source, 300);
 	assert_false(first_task(source)->reachable);
-	scale(source, 2);
+	scale_web(source, 2);
 	snapshot = store_snapshot_begin(source->store);
 	n = store_snapshot_read(snapshot, data, sizeof data);
 	store_snapshot_end(snapshot);
 	run_passes_until_idle(w);
 	assert_int_equal(store_restore(w->store, data, n, NULL), 0);
-	w->index = source->index;
+	w->log_index = source->log_index;
 	assert_true(leader_has_work(w->leader));
 	/*
 	 * A pass is due now, because the leader must start waiting for the nodes to confirm that
@@ -896,14 +896,15 @@ static void addresses_of_removed_tasks_are_reused(void **state)
 	assert_int_equal(count_running(w, ALL_NODES), 5);
 	assert_int_equal(count_tasks(w, ALL_NODES, NULL, PB__TASK_STATE__TASK_NEW), 2);
 	struct store_iter it = {0};
-	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
+	for (const Pb__Task *t;
+	     (t = store_next_service_task(w->store, web_service_id(w), &it)) != NULL;)
 		if (t->state == PB__TASK_STATE__TASK_NEW)
 			assert_non_null(strstr(t->message, "no free address"));
 	/* The network gets the lowest VXLAN ID (VNI) that the leader allocates. */
 	assert_int_equal(store_network(w->store, SMALL_NETWORK_ID)->vni, 1 << 23);
-	scale(w, 3);
+	scale_web(w, 3);
 	run_for_ms(w, 300);
-	scale(w, 5);
+	scale_web(w, 5);
 	run_for_ms(w, 300);
 	assert_int_equal(count_running(w, ALL_NODES), 5);
 	world_free(w);
@@ -959,8 +960,8 @@ static void a_new_leader_checks_all_services_in_small_passes(void **state)
 	for (unsigned i = 0; i < N_IDLE_SERVICES; i++)
 		add_idle_service(w, tx, i);
 	assert_int_equal(commit(w, tx), 0);
-	leader_end(w->leader);
-	leader_begin(w->leader, w->now_ms);
+	leader_end_term(w->leader);
+	leader_begin_term(w->leader, w->now_ms);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, NO_NETWORK);
 	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
@@ -988,10 +989,11 @@ static void updating_the_messages_of_many_pending_tasks_is_spread_over_passes(vo
 	set_reservations(w, tx, 1 << 30, 0); /* no node has this much memory */
 	assert_int_equal(commit(w, tx), 0);
 	run_for_ms(w, 100);
-	w->max_pass_objects = 200;
+	w->max_objects_per_pass = 200;
 	w->node_is_silent[3] = true;
 	run_for_ms(w, 10000);
-	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
+	for (const Pb__Task *t;
+	     (t = store_next_service_task(w->store, web_service_id(w), &it)) != NULL;)
 		assert_non_null(strstr(t->message, "on 2 nodes"));
 	world_free(w);
 }
@@ -1003,7 +1005,7 @@ static void an_update_of_all_tasks_at_once_is_spread_over_passes(void **state)
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 300, NO_NETWORK);
 	run_for_ms(w, 500);
-	w->max_pass_objects = 200;
+	w->max_objects_per_pass = 200;
 	begin_update(w, "v2", 0, PB__UPDATE_ORDER__START_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run_for_ms(w, 10000);
 	assert_int_equal(count_tasks(w, ALL_NODES, "v2", PB__TASK_STATE__TASK_RUNNING), 300);

@@ -84,8 +84,8 @@ static void agent_reports_are_exempt_from_the_level_check(void **state)
 }
 
 /*
- * Managers running release 0.1 know the object kinds up to KIND_VOLUME_COPY. Each later kind must
- * have a row in `level_changes`, and the current release must support every level in that table.
+ * KIND_VOLUME_COPY is the last object kind that exists in release 0.1. Each later kind must have a
+ * row in `level_changes`, and the current release must support every level in that table.
  */
 static void every_new_object_kind_has_a_level(void **state)
 {
@@ -108,7 +108,7 @@ static void every_new_object_kind_has_a_level(void **state)
 	}
 }
 
-static void a_node_has_the_lower_level_of_its_agent_and_manager_processes(void **state)
+static void a_node_supports_a_level_only_if_its_agent_and_manager_both_do(void **state)
 {
 	Pb__NodeDescription d = PB__NODE_DESCRIPTION__INIT;
 	Pb__Node n = PB__NODE__INIT;
@@ -183,7 +183,7 @@ int main(void)
 		cmocka_unit_test(a_field_that_is_too_new_is_found_even_if_it_is_set_to_zero),
 		cmocka_unit_test(agent_reports_are_exempt_from_the_level_check),
 		cmocka_unit_test(every_new_object_kind_has_a_level),
-		cmocka_unit_test(a_node_has_the_lower_level_of_its_agent_and_manager_processes),
+		cmocka_unit_test(a_node_supports_a_level_only_if_its_agent_and_manager_both_do),
 		cmocka_unit_test(the_first_unsupported_change_in_the_table_is_returned),
 		cmocka_unit_test(the_error_for_an_unsupported_level_names_the_required_release),
 		cmocka_unit_test(a_field_that_is_too_new_is_found_in_any_list_item),

@@ -93,7 +93,7 @@ static void print_result(const struct rt_container *c, const char *text)
 	sw_buf_addf(&line_results, "%s%s", line_results.len > 0 ? " " : "", text);
 	if (c != NULL && c != &host.containers[msg_text_id("a")])
 		sw_buf_addf(&line_results, "@%c",
-			    sw_id((uint64_t)(c - host.containers)).text[SW_ID_LEN - 1]);
+			    sw_id_format((uint64_t)(c - host.containers)).text[SW_ID_LEN - 1]);
 }
 
 /* ---- asynchronous operations ---- */
@@ -163,7 +163,7 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 
 static void print_sandbox(const struct net_sandbox_spec *s)
 {
-	sw_buf_adds(&line_results, s->has_egress ? "" : "(internal)");
+	sw_buf_add_str(&line_results, s->has_egress ? "" : "(internal)");
 	if (s->n_networks > 1)
 		sw_buf_addf(&line_results, "(%zu networks)", s->n_networks);
 	for (size_t i = 0; i < s->n_dns_servers; i++)
@@ -235,7 +235,7 @@ void net_forget_network(struct net *n, uint64_t network_id)
 static void print_spec(const struct rt_spec *s)
 {
 	sw_buf_addf(&line_results, "\nhostname %s, netns \"%s\"\n", s->hostname, s->netns);
-	msg_text_put(&s->task->container->base, &line_results);
+	msg_text_append(&s->task->container->base, &line_results);
 	sw_buf_addf(&line_results, "%s%s", strchr(strstr(s->hosts, "allrouters"), '\n'),
 		    s->resolv_conf);
 	for (size_t i = 0; i < sw_strv_len(s->env); i++)
@@ -261,7 +261,7 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *
 	if (host.verbose)
 		print_spec(spec);
 	c->exists = true;
-	c->id = sw_id(msg_text_id(spec->id));
+	c->id = sw_id_format(msg_text_id(spec->id));
 	c->has_health_check = spec->task->container->healthcheck != NULL;
 	c->has_start_period =
 		c->has_health_check && spec->task->container->healthcheck->start_period_ms != 0;
@@ -321,7 +321,7 @@ int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_e
 	    void *ctx, struct rt_exec **ret, struct sw_error *err)
 {
 	(void)argv;
-	assert_int_equal(timeout_ms, rt_health_check(c)->timeout_ms);
+	assert_int_equal(timeout_ms, rt_health_config_of(c)->timeout_ms);
 	print_result(c, "probe");
 	if (sw_streq(host.refused_op, "probe"))
 		return sw_fail(err, SW_EINVAL, "refused");
@@ -357,15 +357,15 @@ struct rt_container *rt_next(struct rt *rt, struct rt_container *after)
 	return NULL;
 }
 
-const struct rt_health *rt_health_check(const struct rt_container *c)
+const struct rt_health_config *rt_health_config_of(const struct rt_container *c)
 {
-	static const struct rt_health without_start_period = {
+	static const struct rt_health_config without_start_period = {
 		.interval_ms = 10000, .timeout_ms = 3000, .start_interval_ms = 10000, .retries = 2};
-	static const struct rt_health with_start_period = {.interval_ms = 10000,
-							   .timeout_ms = 3000,
-							   .start_period_ms = 25000,
-							   .start_interval_ms = 10000,
-							   .retries = 3};
+	static const struct rt_health_config with_start_period = {.interval_ms = 10000,
+								  .timeout_ms = 3000,
+								  .start_period_ms = 25000,
+								  .start_interval_ms = 10000,
+								  .retries = 3};
 
 	if (c->has_start_period)
 		return &with_start_period;
@@ -432,12 +432,12 @@ unsigned rt_accept_queue_length(pid_t pid)
 static void tasks_on_status(void *arg, const Pb__TaskStatus *s)
 {
 	sw_automsg ProtobufCMessage *other_fields = msg_clone(&s->base);
-	sw_autofree char *word = sw_asprintf("=%s", task_state_of(s->state)->name);
+	sw_autofree char *word = sw_asprintf("=%s", task_state_info(s->state)->name);
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
 	(void)arg;
 	msg_text_edit(other_fields, "-task_id -state -time_ms -pid");
-	msg_text_put(other_fields, &b);
+	msg_text_append(other_fields, &b);
 	print_result(&host.containers[s->task_id], word);
 	if (b.len > 0)
 		sw_buf_addf(&line_results, "(%s)", b.data);
@@ -544,7 +544,7 @@ static void do_stage_fields(char *args)
 
 static void do_assign(char *args)
 {
-	const char *ids = transcript_word(&args);
+	const char *ids = transcript_next_word(&args);
 
 	for (const char *id = ids; *id != 0; id++) {
 		sw_autofree char *text =
@@ -568,7 +568,7 @@ static void do_send(char *args)
 
 static void do_exit(char *args)
 {
-	struct rt_container *c = &host.containers[msg_text_id(transcript_word(&args))];
+	struct rt_container *c = &host.containers[msg_text_id(transcript_next_word(&args))];
 
 	c->state = RT_EXITED;
 	c->exit = (struct rt_exit){.code = atoi(args),
@@ -592,7 +592,7 @@ static void do_crash(char *args)
 
 static void do_set_probe_result(char *args)
 {
-	const char *code = transcript_word(&args);
+	const char *code = transcript_next_word(&args);
 
 	host.probe_result =
 		(struct rt_exec_result){.code = atoi(code), .timed_out = sw_streq(code, "timeout")};
@@ -632,7 +632,7 @@ static void do_set_held_op(char *args)
 
 static void do_docker_command(char *args)
 {
-	const char *verb = transcript_word(&args);
+	const char *verb = transcript_next_word(&args);
 	uint64_t id = msg_text_id("a");
 	struct sw_error err = {0};
 	Pb__Container c = PB__CONTAINER__INIT;
@@ -642,7 +642,7 @@ static void do_docker_command(char *args)
 	else if (sw_streq(verb, "kill"))
 		(void)!tasks_kill_container(agent->tasks, id, atoi(args), &err);
 	else if (sw_streq(verb, "exec"))
-		tasks_running_container(agent->tasks, id, &err);
+		tasks_get_running_container(agent->tasks, id, &err);
 	else if (!sw_streq(verb, "ps"))
 		(void)!tasks_stop_container(agent->tasks, id, 3, 500, sw_streq(verb, "restart"),
 					    &err);
@@ -650,10 +650,10 @@ static void do_docker_command(char *args)
 		print_result(NULL, protobuf_c_enum_descriptor_get_value(
 					   &pb__container_state__descriptor, c.state)
 					   ->name);
-		sw_buf_adds(&line_results,
-			    tasks_task_has_ended(agent->tasks, id) ? "(logs end)" : "");
+		sw_buf_add_str(&line_results,
+			       tasks_is_task_finished(agent->tasks, id) ? "(logs end)" : "");
 	} else {
-		assert_true(tasks_task_has_ended(agent->tasks, id));
+		assert_true(tasks_is_task_finished(agent->tasks, id));
 	}
 	if (err.code != 0)
 		print_result(NULL, err.msg);
@@ -673,12 +673,12 @@ static void do_list(char *args)
 
 	sw_buf_addf(&line_results, "%zu of %zu running:", tasks_count_running(agent->tasks),
 		    tasks_count(agent->tasks));
-	tasks_each_container(agent->tasks, print_container, args);
+	tasks_for_each_container(agent->tasks, print_container, args);
 	for (uint64_t id = 0; tasks_describe_next(agent->tasks, id, &c);) {
 		struct sw_error err = {.msg = "accessible"};
 
 		id = c.assignment->task->id;
-		tasks_created_or_running_container(agent->tasks, id, &err);
+		tasks_get_created_or_running_container(agent->tasks, id, &err);
 		sw_buf_addf(&line_results,
 			    "\n%s (%s) pid=%u/%u has_time=%d started=%d "
 			    "finished=%d oom=%d streak=%u: %s",
@@ -693,8 +693,10 @@ static void do_list(char *args)
 
 static void do_rename_record(char *args)
 {
-	sw_autofree char *from = sw_asprintf("%s/%s", records_dir, sw_id(msg_text_id("a")).text),
-			 *to = sw_asprintf("%s/%s", records_dir, sw_id(msg_text_id(args)).text);
+	sw_autofree char *from = sw_asprintf("%s/%s", records_dir,
+					     sw_id_format(msg_text_id("a")).text),
+			 *to = sw_asprintf("%s/%s", records_dir,
+					   sw_id_format(msg_text_id(args)).text);
 
 	assert_int_equal(rename(from, to), 0);
 }
@@ -779,7 +781,8 @@ static void run_line(struct transcript *t, const char *line)
 		transcript_run(*part, commands, SW_COUNT(commands));
 		advance_time(STEP_MS);
 	}
-	transcript_put(t, "", sw_buf_str(&line_results) + strspn(sw_buf_str(&line_results), "\n"));
+	transcript_add_result(t, "",
+			      sw_buf_str(&line_results) + strspn(sw_buf_str(&line_results), "\n"));
 	sw_buf_reset(&line_results);
 }
 

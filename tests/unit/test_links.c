@@ -3,6 +3,9 @@
 /*
  * Tests how a network's MTU is computed, and how interfaces, addresses and routes are written to
  * the kernel and read back. Tests that can't create a network namespace are skipped.
+ *
+ * A plan (overlay/plan.h) is a list of steps that bring the kernel's network configuration to the
+ * desired state.
  */
 #include "base/mem.h"
 #include "overlay/ns.h"
@@ -27,7 +30,8 @@
 #include <cmocka.h>
 
 /*
- * A view is a node's copy of a network's settings and endpoints. Only overlay networks have a VNI.
+ * A view is a node's copy of a network's settings and endpoints. The rows with a `vni` (VXLAN
+ * network identifier) describe overlay networks.
  */
 static void the_mtu_leaves_room_for_vxlan_and_encryption_headers(void **state)
 {
@@ -72,7 +76,7 @@ static struct rtnetlink *enter_new_namespace(void)
 	return rtnl;
 }
 
-/* Sends the steps to the kernel in one batch. Each step is one change to the network setup. */
+/* Sends the steps to the kernel in one batch. */
 static int apply_steps(struct rtnetlink *rtnl, const struct plan_step *steps, size_t n,
 		       struct sw_error *err)
 {
@@ -158,7 +162,10 @@ static void addresses_routes_and_rules_are_written(void **state)
 		 .keep_existing = true},
 		{.op = PLAN_PUT_ROUTE, .gateway = 0x0a000004, .table = 77},
 		{.op = PLAN_PUT_MARK_RULE, .table = 77},
-		{.op = PLAN_PUT_BLOCK_RULE, .name = "br0", .address = 0x0a020000, .prefix_len = 16},
+		{.op = PLAN_PUT_PROHIBIT_RULE,
+		 .name = "br0",
+		 .address = 0x0a020000,
+		 .prefix_len = 16},
 	};
 	struct rtnetlink *rtnl = enter_new_namespace();
 	struct sw_error err;
@@ -175,9 +182,9 @@ static void addresses_routes_and_rules_are_written(void **state)
 }
 
 /*
- * Our IPv6 addresses are derived from IPv4 addresses (see overlay/addr.h), so they are written here
- * as an IPv4 address and prefix length. rtnetlink_read_state ignores all other IPv6 addresses, such
- * as fd77::1.
+ * Our IPv6 addresses are derived from IPv4 addresses (see overlay/addr.h), so a step specifies one
+ * by giving the IPv4 address and prefix length. rtnetlink_read_state ignores all other IPv6
+ * addresses, such as fd77::1.
  */
 static void addresses_of_both_families_are_read(void **state)
 {
@@ -193,7 +200,7 @@ static void addresses_of_both_families_are_read(void **state)
 		 .gateway = 0x0a000009},
 	};
 	struct rtnetlink *rtnl = enter_new_namespace();
-	struct plan_state actual;
+	struct netns_state actual;
 	struct sw_error err;
 
 	(void)state;
@@ -208,14 +215,14 @@ static void addresses_of_both_families_are_read(void **state)
 	expect_ip_output("-6 address show br0", "*::a00:1/120 scope global nodad*");
 	assert_int_equal(rtnetlink_read_state(rtnl, &actual, &err), 0);
 	assert_int_equal(actual.n_addrs, 2);
-	for (const struct plan_addr *a = actual.addrs; a < actual.addrs + actual.n_addrs; a++) {
+	for (const struct kernel_addr *a = actual.addrs; a < actual.addrs + actual.n_addrs; a++) {
 		assert_int_equal(a->address, a->family == ADDR_IPV6 ? 0x0a000001 : 0x0a050001);
 		assert_int_equal(a->prefix_len, a->family == ADDR_IPV6 ? 24 : 16);
 		assert_int_equal(a->leased, a->family == ADDR_IPV4);
 	}
 	assert_int_equal(actual.gateways[ADDR_IPV4], 0);
 	assert_int_equal(actual.gateways[ADDR_IPV6], 0x0a000009);
-	plan_state_fini(&actual);
+	netns_state_fini(&actual);
 	/* On an interface with IPv6 disabled, IPv6 steps succeed without any effect. */
 	ns_set_sysctl("/proc/sys/net/ipv6/conf/br0/disable_ipv6", "1");
 	assert_int_equal(apply_steps(rtnl, steps, 1, &err), 0);
@@ -225,7 +232,7 @@ static void addresses_of_both_families_are_read(void **state)
 static void only_permanent_neighbours_are_read(void **state)
 {
 	struct rtnetlink *rtnl = enter_new_namespace();
-	struct plan_state actual;
+	struct netns_state actual;
 	struct sw_error err;
 
 	(void)state;
@@ -238,7 +245,7 @@ static void only_permanent_neighbours_are_read(void **state)
 	assert_int_equal(actual.n_neighs, 1);
 	assert_true(actual.neighs[0].address == 0x0a000003 && actual.neighs[0].mac[5] == 3);
 	assert_int_equal(plan_find_link(&actual, "vxlan0")->local_address, 0);
-	plan_state_fini(&actual);
+	netns_state_fini(&actual);
 	rtnetlink_close(rtnl);
 }
 
@@ -300,7 +307,7 @@ static void a_namespace_is_created_with_or_without_ipv6(void **state)
 			assert_string_equal(read_ipv6_sysctl("default/accept_dad"), "0");
 			assert_string_equal(read_ipv6_sysctl("default/addr_gen_mode"), "1");
 		}
-		ns_return(original_ns);
+		ns_switch_back(original_ns);
 		close(fd);
 		assert_int_equal(ns_remove("/run/ns", &err), 0);
 	}
@@ -320,8 +327,8 @@ static void a_namespace_is_created_with_or_without_ipv6(void **state)
 
 static void interfaces_created_with_the_ip_command_are_read_correctly(void **state)
 {
-	const struct plan_link *bridge, *veth, *tunnel;
-	struct plan_state actual = {0};
+	const struct kernel_link *bridge, *veth, *tunnel;
+	struct netns_state actual = {0};
 	struct rtnetlink *rtnl;
 	struct sw_error err;
 
@@ -342,20 +349,20 @@ static void interfaces_created_with_the_ip_command_are_read_correctly(void **sta
 	bridge = plan_find_link(&actual, "br0");
 	veth = plan_find_link(&actual, "veth9");
 	tunnel = plan_find_link(&actual, "tunnel");
-	assert_true(bridge->kind == PLAN_BRIDGE && bridge->up);
+	assert_true(bridge->kind == LINK_KIND_BRIDGE && bridge->up);
 	assert_true(veth->master == bridge->index && !veth->up && !veth->isolated);
 	assert_true(veth->mtu == 1400 && veth->mac[5] == 7);
-	assert_true(tunnel->kind == PLAN_VXLAN && tunnel->isolated);
+	assert_true(tunnel->kind == LINK_KIND_VXLAN && tunnel->isolated);
 	assert_true(tunnel->vni == 5 && tunnel->local_address == 0x0a000001 &&
 		    tunnel->port == 4790);
 	assert_int_equal(actual.gateways[ADDR_IPV4], 0x0a000009);
-	assert_int_equal(veth->kind, PLAN_VETH);
-	plan_state_fini(&actual);
-	actual = (struct plan_state){0};
+	assert_int_equal(veth->kind, LINK_KIND_VETH);
+	netns_state_fini(&actual);
+	actual = (struct netns_state){0};
 	assert_int_equal(rtnetlink_find_link(rtnl, "missing", &actual, &err), 0);
 	assert_int_equal(rtnetlink_find_link(rtnl, "veth9", &actual, &err), 0);
 	assert_int_equal(actual.n_links, 1);
-	plan_state_fini(&actual);
+	netns_state_fini(&actual);
 	rtnetlink_close(rtnl);
 }
 

@@ -72,12 +72,12 @@ static void a_node_is_dead_after_the_grace_period(void **state)
 	advance_time(&f, 1000, LAST_NODE);
 	advance_time(&f, GRACE_MS - 100, LAST_NODE - 1);
 	assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
-	assert_int_equal(liveness_ms_until_due(f.liveness, f.now_ms), 100);
+	assert_int_equal(liveness_ms_until_next_tick(f.liveness, f.now_ms), 100);
 	advance_time(&f, 100, LAST_NODE - 1);
 	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
 	assert_true(liveness_is_node_alive(f.liveness, 1));
 	advance_time(&f, 100, LAST_NODE - 1);
-	assert_int_equal(liveness_ms_until_due(f.liveness, f.now_ms), 0);
+	assert_int_equal(liveness_ms_until_next_tick(f.liveness, f.now_ms), 0);
 	advance_time(&f, 100, LAST_NODE);
 	assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
 	fixture_free(&f);
@@ -96,9 +96,9 @@ static void a_host_that_refuses_connections_is_alive_for_a_limited_time(void **s
 	(void)state;
 	advance_time(&f, 1000, LAST_NODE);
 	advance_time(&f, GRACE_MS / 2 - 100, LAST_NODE - 1);
-	assert_int_equal(liveness_late_nodes(f.liveness, late_node_ids, LAST_NODE), 0);
+	assert_int_equal(liveness_list_late_nodes(f.liveness, late_node_ids, LAST_NODE), 0);
 	advance_time(&f, 100, LAST_NODE - 1);
-	assert_int_equal(liveness_late_nodes(f.liveness, late_node_ids, LAST_NODE), 1);
+	assert_int_equal(liveness_list_late_nodes(f.liveness, late_node_ids, LAST_NODE), 1);
 	assert_int_equal(late_node_ids[0], LAST_NODE);
 	for (uint64_t ms = GRACE_MS / 2; ms < LIVENESS_AGENT_RESTART_MS; ms += 500) {
 		assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
@@ -174,7 +174,7 @@ static void a_shorter_heartbeat_interval_restarts_the_grace_period(void **state)
 	fixture_free(&f);
 }
 
-/* However long the leader stalls, only LIVENESS_MAX_GAP_MS of that time counts as silence. */
+/* If the leader stalls, at most LIVENESS_MAX_TICK_INTERVAL_MS of the stall counts as silence. */
 static void a_stalled_leader_does_not_declare_nodes_dead(void **state)
 {
 	struct fixture f = fixture_new();
@@ -182,10 +182,10 @@ static void a_stalled_leader_does_not_declare_nodes_dead(void **state)
 	(void)state;
 	advance_time(&f, 1000, LAST_NODE);
 	f.now_ms += 3600 * 1000;
-	assert_true(liveness_ms_until_due(f.liveness, f.now_ms) > 0);
+	assert_true(liveness_ms_until_next_tick(f.liveness, f.now_ms) > 0);
 	liveness_set_time(f.liveness, f.now_ms);
 	assert_true(liveness_is_node_alive(f.liveness, 1));
-	advance_time(&f, GRACE_MS - LIVENESS_MAX_GAP_MS, 0);
+	advance_time(&f, GRACE_MS - LIVENESS_MAX_TICK_INTERVAL_MS, 0);
 	assert_false(liveness_is_node_alive(f.liveness, 1));
 	fixture_free(&f);
 }
@@ -226,7 +226,7 @@ static void a_connected_node_gets_no_extra_time_while_others_reconnect(void **st
 	advance_time(&f, GRACE_MS - 100, 0);
 	liveness_record_heartbeat(f.liveness, 2);
 	/* A time in the past is treated as the current time. */
-	assert_int_equal(liveness_ms_until_due(f.liveness, f.now_ms - 1), 100);
+	assert_int_equal(liveness_ms_until_next_tick(f.liveness, f.now_ms - 1), 100);
 	advance_time(&f, 100, 0);
 	assert_false(liveness_is_node_alive(f.liveness, 1));
 	fixture_free(&f);
@@ -237,7 +237,7 @@ static void extra_time_for_reconnecting_does_not_outlast_the_next_election(void 
 	struct fixture f = fixture_new();
 
 	(void)state;
-	liveness_allow_reconnect_time(f.liveness);
+	liveness_allow_time_to_reconnect(f.liveness);
 	liveness_start_tracking(f.liveness, f.now_ms);
 	advance_time(&f, GRACE_MS, 0);
 	assert_false(liveness_is_node_alive(f.liveness, 1));
@@ -250,7 +250,7 @@ static void nodes_have_more_time_after_a_long_election(void **state)
 	struct fixture f = fixture_new();
 
 	(void)state;
-	liveness_allow_reconnect_time(f.liveness);
+	liveness_allow_time_to_reconnect(f.liveness);
 	advance_time(&f, GRACE_MS + 3000, 1);
 	assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
 	advance_time(&f, LIVENESS_RECONNECT_MS - GRACE_MS - 3000, 1);
@@ -270,14 +270,15 @@ static void unknown_and_removed_nodes_are_not_alive(void **state)
 	liveness_record_refusal(f.liveness, 77);
 	assert_false(liveness_is_host_refusing(f.liveness, 77));
 	liveness_record_heartbeat(f.liveness, 77);
-	assert_int_equal(liveness_ms_until_due(f.liveness, f.now_ms), LIVENESS_MAX_GAP_MS);
+	assert_int_equal(liveness_ms_until_next_tick(f.liveness, f.now_ms),
+			 LIVENESS_MAX_TICK_INTERVAL_MS);
 	liveness_start_tracking(f.liveness, f.now_ms);
 	assert_false(liveness_is_node_alive(f.liveness, 77));
 	liveness_forget_node(f.liveness, 1);
 	assert_false(liveness_is_node_alive(f.liveness, 1));
 	liveness_stop_tracking(f.liveness);
 	assert_false(liveness_is_node_alive(f.liveness, 2));
-	assert_true(liveness_ms_until_due(f.liveness, f.now_ms) == UINT64_MAX);
+	assert_true(liveness_ms_until_next_tick(f.liveness, f.now_ms) == UINT64_MAX);
 	fixture_free(&f);
 }
 

@@ -41,7 +41,7 @@ size_t tasks_count_running(const struct tasks *t)
 	return tasks_count(t);
 }
 
-void join_init_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__InitRequest *r)
+void init_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__InitRequest *r)
 {
 	(void)env, (void)s, (void)r;
 	script_print("create a cluster");
@@ -117,8 +117,8 @@ static void print_methods(const struct rpc_method *m)
 	for (; m->path != NULL; m++) {
 		SW_ASSERT(m->roles == RPC_ROLE_LOCAL);
 		script_print("%s(%s%s) returns %s%s", m->path, m->kind == RPC_BIDI ? "stream " : "",
-			     m->in->short_name, m->kind != RPC_UNARY ? "stream " : "",
-			     m->out->short_name);
+			     m->request_type->short_name, m->kind != RPC_UNARY ? "stream " : "",
+			     m->reply_type->short_name);
 	}
 }
 
@@ -137,7 +137,7 @@ static void dispatch(struct rpc_stream *s, const ProtobufCMessage *request, void
 	exit_jump_target = &jump_buffer;
 	if (setjmp(jump_buffer) == 0)
 		for (const struct rpc_method *m = local_methods; m->path != NULL; m++)
-			if (m->in == request->descriptor)
+			if (m->request_type == request->descriptor)
 				m->handle(s, request, arg);
 	exit_jump_target = NULL;
 }

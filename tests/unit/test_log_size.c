@@ -101,7 +101,7 @@ static void the_size_of_the_log_is_bounded(void **state)
 
 	(void)state;
 	sim_init(&s, 1);
-	sim_member_init(&m, &net, /* net_index */ 0, /* n_voters */ 1, &ops, &applied_index);
+	sim_member_init(&m, &net, /* host_number */ 0, /* n_voters */ 1, &ops, &applied_index);
 	for (unsigned ms = 0; ms < 50; ms++) /* lets the initial configuration reach the disk */
 		advance_one_ms(&s);
 	assert_true(sim_member_boot(&m, (struct consensus_core_options){.seed = 1}));

@@ -63,7 +63,7 @@ static void a_timer_that_is_always_due_does_not_block_the_loop(void **state)
 	sw_timer_set(&f.timer, 0);
 	sw_deferred_schedule(&f.deferred_call);
 	uv_run(&loop, UV_RUN_DEFAULT);
-	sw_refcount_when_zero(&f.refcount, fixture_on_closed);
+	sw_refcount_call_when_zero(&f.refcount, fixture_on_closed);
 	assert_int_equal(uv_loop_close(&loop), 0);
 	assert_in_range(f.n_calls_before_deferred, 0, 2);
 }
@@ -142,7 +142,7 @@ static void an_owner_is_closed_only_after_its_job_has_finished(void **state)
 		uv_loop_init(&loop);
 		(use_own_thread ? sw_job_start_dedicated : sw_job_start)(&job, &loop, &refcount,
 									 job_on_step, job_on_step);
-		sw_refcount_when_zero(&refcount, owner_on_closed);
+		sw_refcount_call_when_zero(&refcount, owner_on_closed);
 		uv_run(&loop, UV_RUN_DEFAULT);
 		assert_int_equal(n_steps_done, 3);
 		assert_int_equal(uv_loop_close(&loop), 0);

@@ -4,7 +4,8 @@
  * managers, the forwarding of agent reports, and recovery from the loss of a majority.
  *
  * `struct group` and its helpers come from manager_world.h. At the start of each test, only the
- * first manager is running. `write_node` stores a node with the given ID and role.
+ * first manager is running. `write_node` stores a node with the given ID and role. `g->world` holds
+ * the event loop and the test's RPC client.
  */
 #include "proto/level.h"
 #include "tests/unit/manager_world.h"
@@ -135,7 +136,8 @@ static void managers_find_each_other_after_all_their_addresses_change(void **sta
 	struct group *g = *state;
 
 	add_other_managers(g);
-	g->members[0].join[0] = g->members[0].address; /* the address to join through */
+	/* The only join address that the first manager is given is its own. */
+	g->members[0].join[0] = g->members[0].address;
 	for (int round = 0; round < 2; round++) {
 		stop_all_managers(g);
 		for (size_t i = 0; i < N_MANAGERS; i++)
@@ -177,8 +179,8 @@ static bool has_event(const struct store *s, const char *action)
 }
 
 /*
- * Each manager sends the leader a digest of its state. compare_digest compares it with the leader's
- * own digest, and records an event if they differ.
+ * Each manager sends the leader a digest of its state. The leader calls compare_digest, which
+ * records an event if that digest differs from the leader's own.
  */
 static void an_event_is_recorded_if_the_states_of_managers_diverge(void **state)
 {
@@ -200,7 +202,7 @@ static void an_event_is_recorded_if_the_states_of_managers_diverge(void **state)
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 }
 
-/* A level is a version of the stored state. */
+/* A level is a version of the cluster's data format. */
 static void managers_report_which_level_they_support(void **state)
 {
 	struct group *g = *state;
@@ -238,7 +240,8 @@ static void a_recovery_demotes_the_other_managers_and_marks_lost_ones_as_down(vo
 	stop_all_managers(g);
 	g->members[1].manager = g->members[2].manager = NULL;
 	/* The marker file requests a recovery, and lists the lost managers. */
-	write_file(g->members[0].dir, "recover", sw_id(FIRST_MANAGER_ID + 1).text, SW_ID_LEN);
+	write_file(g->members[0].dir, "recover", sw_id_format(FIRST_MANAGER_ID + 1).text,
+		   SW_ID_LEN);
 	start_manager(g, 0);
 	while (!g->members[0].manager->is_leader)
 		uv_run(&g->world->loop, UV_RUN_ONCE);

@@ -39,10 +39,10 @@ int manager_new(uv_loop_t *loop, const struct manager_options *o, struct manager
 		o->on_fatal(o->arg, &(struct sw_error){.msg = "removed"});
 	print_setting("state_dir", o->state_dir);
 	print_setting("identity_dir", o->identity_dir);
-	print_setting("socket", o->socket);
-	print_setting("listen", o->listen);
-	print_setting("advertise", o->advertise);
-	print_setting_list("join", o->join);
+	print_setting("socket", o->socket_path);
+	print_setting("listen", o->listen_address);
+	print_setting("advertise", o->advertise_address);
+	print_setting_list("join", o->join_addresses);
 	manager.options = *o;
 	*ret = &manager;
 	raise(SIGPIPE); /* must be ignored */

@@ -79,7 +79,7 @@ static char *abbreviate(const char *s)
 		if (n == SW_ID_LEN && zeros > 4 && zeros < n)
 			sw_buf_add(&b, s + zeros, n - zeros);
 		else if (n >= 17 || (n == SW_ID_LEN && *s <= '3')) /* IDs start with 0, 1, 2 or 3 */
-			sw_buf_adds(&b, "…");
+			sw_buf_add_str(&b, "…");
 		else
 			sw_buf_add(&b, s, n);
 	}
@@ -94,7 +94,7 @@ static void print_fields(const char *label, const ProtobufCMessage *m)
 	bool quoted = false;
 	int depth = 0;
 
-	msg_text_put(m, &text);
+	msg_text_append(m, &text);
 	field = text.len > 0 ? sw_buf_str(&text) : "{ }";
 	for (const char *p = field; text.len > MAX_SINGLE_LINE_LEN && *p != 0; p++) {
 		quoted ^= *p == '"';
@@ -113,7 +113,7 @@ static void print_object(const char *label, const struct store_object *object)
 	sw_automsg struct store_object *copy = msg_clone(&object->base);
 
 	copy->version = copy->created_ms = copy->updated_ms = 0;
-	msg_text_put(&copy->base, &text);
+	msg_text_append(&copy->base, &text);
 	mock_print("%s %s", label, sw_buf_str(&text));
 }
 
@@ -178,14 +178,14 @@ static void store_on_change(void *arg, const struct store_change *c, uint64_t in
 		sw_buf_addf(&text, "+ %s", kind);
 		print_object(sw_buf_str(&text), c->new);
 	} else if (c->new == NULL) {
-		mock_print("- %s %s", kind, sw_id(c->id).text);
+		mock_print("- %s %s", kind, sw_id_format(c->id).text);
 	} else {
 		sw_automsg struct store_object *changed = msg_clone(&c->new->base);
 
 		changed->version = c->old->version;
 		changed->updated_ms = c->old->updated_ms;
-		sw_buf_addf(&text, "~ %s %s", kind, sw_id(c->id).text);
-		msg_text_put_edit(&c->old->base, &changed->base, &text);
+		sw_buf_addf(&text, "~ %s %s", kind, sw_id_format(c->id).text);
+		msg_text_append_edit(&c->old->base, &changed->base, &text);
 		mock_print("%s", sw_buf_str(&text));
 	}
 }
@@ -197,7 +197,7 @@ static void store_on_reset(void *arg)
 /* Parses "CODE MESSAGE", such as "SW_EIO no disk". Empty text means success. */
 struct sw_error mock_parse_error(char *args)
 {
-	const char *name = transcript_word(&args);
+	const char *name = transcript_next_word(&args);
 	struct sw_error err = {0};
 	int code = -1;
 
@@ -304,7 +304,7 @@ static void do_answer_webhook(char *args)
 
 static Pb__Kind parse_kind(char **args)
 {
-	sw_autofree char *name = sw_asprintf("KIND_%s", transcript_word(args));
+	sw_autofree char *name = sw_asprintf("KIND_%s", transcript_next_word(args));
 
 	return protobuf_c_enum_descriptor_get_value_by_name(&pb__kind__descriptor, name)->value;
 }
@@ -329,7 +329,7 @@ static void do_add(char *args)
 {
 	Pb__Kind kind = parse_kind(&args);
 	struct store_object *object = msg_text_read(store_kinds[kind].descriptor, "");
-	uint64_t id = object->id = msg_text_id(transcript_word(&args));
+	uint64_t id = object->id = msg_text_id(transcript_next_word(&args));
 	struct store_tx *tx = begin_tx();
 
 	msg_text_edit(object, args);
@@ -342,7 +342,7 @@ static void do_edit(char *args)
 {
 	Pb__Kind kind = parse_kind(&args);
 	struct store_tx *tx = begin_tx();
-	void *object = store_tx_edit(tx, kind, msg_text_id(transcript_word(&args)));
+	void *object = store_tx_edit(tx, kind, msg_text_id(transcript_next_word(&args)));
 
 	msg_text_edit(object, args);
 	apply_tx(tx);
@@ -390,7 +390,7 @@ static void do_add_cluster(char *args)
 
 static void do_add_node(char *args)
 {
-	const char *id = transcript_word(&args);
+	const char *id = transcript_next_word(&args);
 
 	run_command(do_add,
 		    "NODE %s state: NODE_READY spec { } description { hostname: %s address: %s "
@@ -408,7 +408,7 @@ static void do_add_manager(char *args)
 
 static void do_add_service(char *args)
 {
-	const char *id = transcript_word(&args);
+	const char *id = transcript_next_word(&args);
 
 	run_command(do_add, "REVISION %s service_id: %s task { container { image: i } }", id, id);
 	run_command(
@@ -419,8 +419,8 @@ static void do_add_service(char *args)
 
 static void do_add_task(char *args)
 {
-	const char *id = transcript_word(&args), *service = transcript_word(&args),
-		   *node = transcript_word(&args);
+	const char *id = transcript_next_word(&args), *service = transcript_next_word(&args),
+		   *node = transcript_next_word(&args);
 
 	run_command(do_add,
 		    "TASK %s service_id: %s revision_id: %s node_id: %s desired: TASK_RUNNING "
@@ -432,7 +432,7 @@ static void do_add_task(char *args)
 
 static void do_call(char *args)
 {
-	run_command(mock_rpc_open, "< %s", args);
+	run_command(mock_rpc_start_incoming_call, "< %s", args);
 }
 
 static void do_update_settings(char *args)
@@ -457,7 +457,8 @@ static void do_send_digest(char *args)
 
 static void do_enroll(char *args)
 {
-	sw_autofree char *token = pki_token_format(fixture.ca_cert, transcript_word(&args), NULL);
+	sw_autofree char *token =
+		pki_token_format(fixture.ca_cert, transcript_next_word(&args), NULL);
 
 	run_command(do_call, "Issue token: %s csr: \"%s\" %s", token, fixture.csr, args);
 }
@@ -503,7 +504,7 @@ static void do_ignore_next_unlink(char *args)
 
 static void do_write(char *args)
 {
-	const char *path = transcript_word(&args);
+	const char *path = transcript_next_word(&args);
 
 	write_file(path, args, strlen(args));
 }
@@ -523,7 +524,7 @@ static void do_list_files(char *args)
 
 static void do_write_certificate(char *args)
 {
-	const char *role = transcript_word(&args);
+	const char *role = transcript_next_word(&args);
 	sw_autofree char *cert = NULL;
 
 	assert_int_equal(pki_sign(fixture.ca_cert, fixture.ca_key, fixture.csr, "00000000000n1",
@@ -565,16 +566,16 @@ static void do_start(char *args)
 {
 	struct manager_options o = {.state_dir = "state",
 				    .identity_dir = "identity",
-				    .socket = "manager.sock",
-				    .listen = "0.0.0.0:1",
-				    .advertise = "m1:1",
+				    .socket_path = "manager.sock",
+				    .listen_address = "0.0.0.0:1",
+				    .advertise_address = "m1:1",
 				    .on_fatal = manager_on_fatal};
 	struct sw_error err;
 
 	while (*args != 0)
 		fixture.join_addresses =
-			sw_strv_add(fixture.join_addresses, transcript_word(&args));
-	o.join = fixture.join_addresses;
+			sw_strv_add(fixture.join_addresses, transcript_next_word(&args));
+	o.join_addresses = fixture.join_addresses;
 	if (manager_new(NULL, &o, &fixture.manager, &err) != 0)
 		fail_msg("%s", err.msg);
 	fixture.watcher =
@@ -650,11 +651,11 @@ static const struct transcript_command commands[] = {
 	{"task", do_add_task},       /* ID SERVICE NODE FIELDS: adds a running task */
 
 	{"as", mock_rpc_set_caller}, /* ROLE [NODE [forwarded]]: sets who makes later calls */
-	{"open", mock_rpc_open},     /* LABEL METHOD FIELDS */
-	{"$", do_call},              /* METHOD FIELDS: opens a call labeled "<" */
-	{"send", mock_rpc_send},     /* LABEL FIELDS */
-	{"half-close", mock_rpc_half_close}, /* LABEL */
-	{"end", mock_rpc_end},               /* LABEL [ERROR] */
+	{"open", mock_rpc_start_incoming_call}, /* LABEL METHOD FIELDS */
+	{"$", do_call},                         /* METHOD FIELDS: opens a call labeled "<" */
+	{"send", mock_rpc_deliver_message},     /* LABEL FIELDS */
+	{"half-close", mock_rpc_half_close},    /* LABEL */
+	{"end", mock_rpc_end_stream},           /* LABEL [ERROR] */
 	/*
 	 * MESSAGES [LABEL [silently]]: sets how many more messages a stream accepts. With
 	 * "silently", the manager is not told that the stream is writable again.
@@ -711,9 +712,9 @@ static char *expand_line(const char *s)
 				if (*p == '%')
 					sw_buf_addf(&b, "%ld", i);
 				else
-					sw_buf_addc(&b, *p);
+					sw_buf_add_char(&b, *p);
 	}
-	sw_buf_adds(&b, s);
+	sw_buf_add_str(&b, s);
 	return sw_buf_take(&b);
 }
 
@@ -735,7 +736,7 @@ static void run_line(struct transcript *t, const char *line)
 	results = abbreviate(sw_buf_str(&fixture.out));
 	for (char *rest = results, *result; (result = strsep(&rest, "\n")) != NULL;)
 		if (strstr(result, " ! ") != NULL || regexec(&filter, result, 0, NULL, 0) == 0)
-			transcript_put(t, "", result);
+			transcript_add_result(t, "", result);
 	regfree(&filter);
 }
 

@@ -326,7 +326,7 @@ static void the_number_of_layers_is_limited(void **state)
 
 	(void)state;
 	for (int n = 1; n <= IMG_LAYERS_MAX + 1; n++) {
-		sw_buf_adds(&descriptors, ",{" DESCRIPTOR "}");
+		sw_buf_add_str(&descriptors, ",{" DESCRIPTOR "}");
 		if (n >= IMG_LAYERS_MAX) {
 			sw_autofree char *layers =
 				sw_asprintf("'layers':[%s]", descriptors.data + 1);

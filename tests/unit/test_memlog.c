@@ -23,8 +23,9 @@ static struct memlog make_log(void)
 }
 
 /*
- * memlog_count_within_limits takes an index, an entry limit and a byte limit. It counts backwards
- * from the index for as long as the entries fit both limits, and returns at least 1.
+ * memlog_count_within_limits takes an index, a maximum number of entries and a maximum number of
+ * bytes. It counts entries backwards from the index, and stops before exceeding either maximum. The
+ * result is always at least 1.
  */
 static void entries_are_counted_up_to_the_limits(void **state)
 {

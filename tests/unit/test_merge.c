@@ -24,8 +24,8 @@ static const char *stub_getenv(void *arg, const char *name)
 }
 
 /*
- * In these tests, a file's "path" is really its text, so this function returns the path as the
- * content. Absolute paths, such as /w/.env, are reported as missing.
+ * These tests pass a file's content in place of its path, so this function returns `path` itself.
+ * Absolute paths, such as /w/.env, are reported as missing.
  */
 static int read_path_as_content(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 				struct sw_error *err)
@@ -48,7 +48,7 @@ static char *load_merged(const char *const *files, size_t n)
 				    .working_dir = "/w",
 				    .getenv = stub_getenv,
 				    .read = read_path_as_content,
-				    .skip_spec = true,
+				    .skip_stack_spec = true,
 				    .config_format = COMPOSE_JSON};
 	struct compose_result r;
 	char *text;
@@ -64,7 +64,7 @@ static char *load_merged(const char *const *files, size_t n)
 
 static const struct {
 	const char *name, *base, *override, *merged;
-	const char *merged_as_stack; /* the result under `docker stack` rules, if it differs */
+	const char *merged_by_docker_stack; /* NULL if it is the same as `merged` */
 } cases[] = {
 	/* user-chosen names are not confused with Compose's own keys */
 	{"a service named 'test'", "services: {test: {image: i, user: u}}",
@@ -181,8 +181,8 @@ static const struct {
  * Merges the two files. Returns 1 if the result differs from `merged`, and 0 otherwise.
  * `version_line` is prepended to each file.
  */
-static unsigned merge_differs(const char *name, const char *version_line, const char *base,
-			      const char *override, const char *merged)
+static unsigned merge_and_compare(const char *name, const char *version_line, const char *base,
+				  const char *override, const char *merged)
 {
 	sw_autofree char *base_text = sw_asprintf("%s%s", version_line, base);
 	sw_autofree char *override_text = sw_asprintf("%s%s", version_line, override);
@@ -204,13 +204,14 @@ static void files_merge_as_in_docker_compose_and_docker_stack(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		const char *merged_as_stack =
-			cases[i].merged_as_stack ? cases[i].merged_as_stack : cases[i].merged;
+		const char *merged_by_docker_stack = cases[i].merged_by_docker_stack
+							     ? cases[i].merged_by_docker_stack
+							     : cases[i].merged;
 
-		n_failures += merge_differs(cases[i].name, "", cases[i].base, cases[i].override,
-					    cases[i].merged);
-		n_failures += merge_differs(cases[i].name, "version: '3.13'\n", cases[i].base,
-					    cases[i].override, merged_as_stack);
+		n_failures += merge_and_compare(cases[i].name, "", cases[i].base, cases[i].override,
+						cases[i].merged);
+		n_failures += merge_and_compare(cases[i].name, "version: '3.13'\n", cases[i].base,
+						cases[i].override, merged_by_docker_stack);
 	}
 	assert_int_equal(n_failures, 0);
 }

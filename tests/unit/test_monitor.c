@@ -104,9 +104,9 @@ static void metrics_reflect_the_cluster_state(void **state)
 	add_object(PB__KIND__KIND_NODE, "spec { role: MANAGER } state: NODE_DOWN");
 	change.old = store_get(store, PB__KIND__KIND_TASK, 2);
 	change.new = store_get(store, PB__KIND__KIND_TASK, 3);
-	cluster_metrics_count_change(&cluster_metrics, &change);
+	cluster_metrics_on_change(&cluster_metrics, &change);
 	change.old = change.new;
-	cluster_metrics_count_change(&cluster_metrics, &change);
+	cluster_metrics_on_change(&cluster_metrics, &change);
 	cluster_metrics_write(&cluster_metrics, store, &output);
 	expect_line("swarm_manager_nodes{state=\"down\"} 1");
 	expect_line("swarm_manager_tasks_total{state=\"running\"} 3");
@@ -142,12 +142,12 @@ static void failure_counts_are_kept_until_their_service_is_removed(void **state)
 	(void)state;
 	add_object(PB__KIND__KIND_SERVICE, "spec { name: \"web\" }");
 	for (size_t i = 0; i < SW_COUNT(changes); i++) {
-		cluster_metrics_count_change(&cluster_metrics, &changes[i]);
+		cluster_metrics_on_change(&cluster_metrics, &changes[i]);
 		sw_buf_reset(&output);
 		cluster_metrics_write(&cluster_metrics, store, &output);
 		expect_line(expected);
 	}
-	cluster_metrics_count_change(
+	cluster_metrics_on_change(
 		&cluster_metrics,
 		&(struct store_change){.kind = PB__KIND__KIND_SERVICE,
 				       .id = 1,
@@ -181,7 +181,7 @@ static size_t deliver(Pb__Webhook *webhook)
 	j = json_loads(body, 0, NULL);
 	webhook->delivered_index = index;
 	sw_buf_reset(&output);
-	sw_buf_adds(&output, json_string_value(json_object_get(j, "content")));
+	sw_buf_add_str(&output, json_string_value(json_object_get(j, "content")));
 	return json_array_size(json_object_get(j, "events"));
 }
 

@@ -30,8 +30,8 @@ static void fill_value(const ProtobufCFieldDescriptor *f, void *p, int byte)
 }
 
 /*
- * Returns a message with every field set, except that each oneof has only its first field. Every
- * byte of a numeric field is set to `byte`.
+ * Returns a message with all its fields set. In a oneof, only the first field is set. Every byte of
+ * a numeric field is set to `byte`.
  */
 static void *make_filled_message(const ProtobufCMessageDescriptor *d, int byte)
 {
@@ -39,16 +39,16 @@ static void *make_filled_message(const ProtobufCMessageDescriptor *d, int byte)
 
 	for (const ProtobufCFieldDescriptor *f = d->fields;
 	     f != NULL && f < d->fields + d->n_fields; f++) {
-		void *p = m + f->offset, *quantifier = m + f->quantifier_offset;
+		void *p = m + f->offset, *count_or_case = m + f->quantifier_offset;
 
 		if (f->label == PROTOBUF_C_LABEL_REPEATED) {
 			*(char **)p = sw_alloc(2 * msg_type_size(f->type));
-			for (size_t *n = quantifier; *n < 2; ++*n)
+			for (size_t *n = count_or_case; *n < 2; ++*n)
 				fill_value(f, *(char **)p + *n * msg_type_size(f->type), byte);
 		} else if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0) {
 			fill_value(f, p, byte);
-		} else if (*(uint32_t *)quantifier == 0) {
-			*(uint32_t *)quantifier = f->id;
+		} else if (*(uint32_t *)count_or_case == 0) {
+			*(uint32_t *)count_or_case = f->id;
 			fill_value(f, p, byte);
 		}
 	}

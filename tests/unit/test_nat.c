@@ -24,26 +24,26 @@
 
 enum { TEXT_MAX = 1 << 16, TASK_ADDRESS = 0xac120005 /* 172.18.0.5 */ };
 
-static const struct plan_host host = {.gateway = 0xac120001, /* 172.18.0.1 */
-				      .prefix_len = 16,
-				      .mtu = 1450,
-				      .underlay_address = 0xc0a84d01, /* 192.168.77.1 */
-				      .node_number = 3, /* determines the gate's address */
-				      .vxlan_port = 4789,
-				      .encrypted_vxlan_port = 4790,
-				      .gate_interface = "xup",
-				      .wireguard_interface = "xwg"};
+static const struct host_net_config host = {.gateway = 0xac120001, /* 172.18.0.1 */
+					    .prefix_len = 16,
+					    .mtu = 1450,
+					    .underlay_address = 0xc0a84d01, /* 192.168.77.1 */
+					    .node_number = 3, /* determines the gate's address */
+					    .vxlan_port = 4789,
+					    .encrypted_vxlan_port = 4790,
+					    .gate_interface = "xup",
+					    .wireguard_interface = "xwg"};
 
 static bool buf_contains(const struct sw_buf *b, const char *text)
 {
 	return strstr(b->data, text) != NULL;
 }
 
-static struct addr_bind make_binding(const char *address, const char *interface)
+static struct addr_binding make_binding(const char *address, const char *interface)
 {
-	struct addr_bind b;
+	struct addr_binding b;
 
-	assert_true(addr_bind_parse(address, interface, &b));
+	assert_true(addr_binding_parse(address, interface, &b));
 	return b;
 }
 
@@ -54,13 +54,13 @@ static struct addr_bind make_binding(const char *address, const char *interface)
 static void write_rules(bool has_ipv6, const char *address, const char *interface,
 			struct sw_buf *out)
 {
-	struct plan_host h = host;
+	struct host_net_config h = host;
 	struct gate_port ingress_port = {PB__PROTOCOL__TCP, 8080, make_binding(address, interface)};
-	struct nat_port host_port = {.protocol = PB__PROTOCOL__UDP,
-				     .published = 53,
-				     .target = 5353,
-				     .binding = make_binding(address, interface),
-				     .address = TASK_ADDRESS};
+	struct nat_host_port host_port = {.protocol = PB__PROTOCOL__UDP,
+					  .published = 53,
+					  .target = 5353,
+					  .binding = make_binding(address, interface),
+					  .address = TASK_ADDRESS};
 
 	h.has_ipv6 = has_ipv6;
 	*out = (struct sw_buf)SW_BUF_INIT(TEXT_MAX);
@@ -131,10 +131,10 @@ static void each_kind_of_binding_has_its_own_set_and_rule(void **state)
 		{PB__PROTOCOL__TCP, 4, make_binding("192.0.2.8", "eth2")},
 		{PB__PROTOCOL__SCTP + 1, 5, make_binding("", "")},
 	};
-	const struct nat_port unknown_protocol = {.protocol = PB__PROTOCOL__SCTP + 1,
-						  .binding = make_binding("", "")};
+	const struct nat_host_port unknown_protocol = {.protocol = PB__PROTOCOL__SCTP + 1,
+						       .binding = make_binding("", "")};
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
-	struct plan_host host_without_node_number = host;
+	struct host_net_config host_without_node_number = host;
 
 	(void)state;
 	nat_append_ports("x", &host, &unknown_protocol, 1, ingress_ports, SW_COUNT(ingress_ports),
@@ -165,7 +165,7 @@ static void each_kind_of_binding_has_its_own_set_and_rule(void **state)
 static void containers_cannot_reach_the_agent_the_tunnels_or_loopback(void **state)
 {
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
-	struct plan_host h = host;
+	struct host_net_config h = host;
 
 	(void)state;
 	nat_append_base_tables("x", &h, &b);
@@ -213,15 +213,15 @@ static void our_nat_rules_precede_the_docker_rules(void **state)
  */
 static void connections_from_docker_containers_use_the_host_address(void **state)
 {
-	struct plan_link links[] = {{.name = "docker0", .kind = PLAN_BRIDGE, .index = 3},
-				    {.name = "br-1", .kind = PLAN_BRIDGE, .index = 4},
-				    {.name = "eth0", .kind = PLAN_OTHER_KIND, .index = 5}};
-	struct plan_addr addrs[] = {
+	struct kernel_link links[] = {{.name = "docker0", .kind = LINK_KIND_BRIDGE, .index = 3},
+				      {.name = "br-1", .kind = LINK_KIND_BRIDGE, .index = 4},
+				      {.name = "eth0", .kind = LINK_KIND_OTHER, .index = 5}};
+	struct kernel_addr addrs[] = {
 		{.index = 3, .address = 0xac110001, .prefix_len = 16},
 		{.index = 4, .address = 0xac130001, .prefix_len = 16},
 		{.index = 5, .address = 0xc0a84d01, .prefix_len = 24},
 		{.index = 3, .family = ADDR_IPV6, .address = 0xac140001, .prefix_len = 16}};
-	struct plan_state s = {.links = links, .n_links = 3, .addrs = addrs, .n_addrs = 4};
+	struct netns_state s = {.links = links, .n_links = 3, .addrs = addrs, .n_addrs = 4};
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
 	(void)state;
@@ -274,7 +274,7 @@ static void a_udp_flow_is_stale_if_the_current_rules_would_send_it_elsewhere(voi
 		/* translated by another program's rules */
 		{"10.0.0.1", "192.168.5.5", 53, false},
 	};
-	const struct nat_port port = {
+	const struct nat_host_port port = {
 		.protocol = PB__PROTOCOL__UDP, .published = 53, .address = TASK_ADDRESS};
 	const struct gate_port ingress_ports[] = {
 		{.protocol = PB__PROTOCOL__UDP, .published = 514},
@@ -303,8 +303,8 @@ static void a_udp_flow_is_stale_if_the_current_rules_would_send_it_elsewhere(voi
 
 /* ---- checks against the kernel ---- */
 
-/* Returns a socket bound to a free port. Describes that port in `ret`, for nat_probe_port. */
-static int bind_free_port(int type, struct nat_port *ret)
+/* Binds a new socket to a free port, and returns the socket. Stores the port in `ret`. */
+static int bind_free_port(int type, struct nat_host_port *ret)
 {
 	struct sockaddr_in addr = {.sin_family = AF_INET,
 				   .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -314,10 +314,10 @@ static int bind_free_port(int type, struct nat_port *ret)
 	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on), 0);
 	assert_int_equal(bind(fd, (struct sockaddr *)&addr, len), 0);
 	assert_int_equal(getsockname(fd, (struct sockaddr *)&addr, &len), 0);
-	*ret = (struct nat_port){.protocol =
-					 type == SOCK_DGRAM ? PB__PROTOCOL__UDP : PB__PROTOCOL__TCP,
-				 .published = ntohs(addr.sin_port),
-				 .binding = make_binding("127.0.0.1", "")};
+	*ret = (struct nat_host_port){.protocol = type == SOCK_DGRAM ? PB__PROTOCOL__UDP
+								     : PB__PROTOCOL__TCP,
+				      .published = ntohs(addr.sin_port),
+				      .binding = make_binding("127.0.0.1", "")};
 	return fd;
 }
 
@@ -336,7 +336,7 @@ static void a_port_is_probed_only_where_it_is_published(void **state)
 		{"::1", "", "", false, 0},
 		{"::1", "fd77::1", "", true, 0},
 	};
-	struct nat_port port = {.protocol = PB__PROTOCOL__UDP, .published = 53};
+	struct nat_host_port port = {.protocol = PB__PROTOCOL__UDP, .published = 53};
 	struct sw_error err;
 
 	(void)state;
@@ -363,7 +363,7 @@ static void a_port_is_probed_only_where_it_is_published(void **state)
 	port.protocol = PB__PROTOCOL__SCTP + 1;
 	assert_int_equal(nat_probe_port(&port, false, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "invalid published port 53 (protocol 3)");
-	assert_int_equal(nat_probe_port(&(struct nat_port){0}, false, &err), SW_EINVAL);
+	assert_int_equal(nat_probe_port(&(struct nat_host_port){0}, false, &err), SW_EINVAL);
 }
 
 static void tables_are_listed_for_each_ip_version_in_use(void **state)
@@ -393,7 +393,7 @@ static void tables_are_listed_for_each_ip_version_in_use(void **state)
 static void a_port_is_free_once_its_socket_is_closed(void **state)
 {
 	struct sockaddr_in to = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-	struct nat_port udp, tcp;
+	struct nat_host_port udp, tcp;
 	int fd = bind_free_port(SOCK_DGRAM, &udp), client_fd, accepted_fd;
 	struct sw_error err;
 	char c;

@@ -39,12 +39,12 @@ enum {
 	FIRST_VIP = SUBNET + 100,
 	NETWORK_ID = 77,
 	FIRST_SERVICE_ID = 5,
-	ROUNDS = 10, /* how many times a test replaces a service */
+	N_REPLACEMENTS = 10, /* how many times a test replaces a service */
 	FIRST_TASK_ID = 7,
 	/* Equals FD_SETSIZE. Using a descriptor this high with select() aborts the process. */
 	SELECT_FD_LIMIT = 1024,
 	TIMEOUT_MS = 60000,
-	SILENCE_MS = 500, /* how long to wait for an answer that may never come */
+	SHORT_TIMEOUT_MS = 500, /* how long to wait for an answer that may never come */
 	MAX_TASKS = 1100,
 };
 
@@ -155,13 +155,13 @@ static int socket_in_last_task(const struct fixture *f, int type)
 	assert_int_equal(ns_open(f->netns_paths[f->n_tasks - 1], &ns, NULL), 0);
 	assert_int_equal(ns_enter(ns, NULL), 0);
 	fd = socket(AF_INET, type | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	ns_return(original_ns);
+	ns_switch_back(original_ns);
 	close(ns);
 	close(original_ns);
 	return fd;
 }
 
-/** Asks the last task's resolver, at 127.0.0.11, for "web". Returns the DNS response code. */
+/** Looks up "web" using the last task's resolver (127.0.0.11). Returns the DNS response code. */
 static int resolve_web(struct fixture *f)
 {
 	static const uint8_t query[] = {0, 1, 1,   0,   0,   1, 0, 0, 0, 0, 0,
@@ -277,7 +277,7 @@ static void a_name_resolves_only_once_its_address_is_reachable(void **state)
 	fixture_init(&f);
 	apply_network_view(&f);
 	make_task(&f, NETWORK_ID);
-	for (unsigned round = 0; round < ROUNDS; round++) {
+	for (unsigned round = 0; round < N_REPLACEMENTS; round++) {
 		replace_service(&f, round);
 		assert_int_equal(resolve_web(&f), DNS_OK);
 		assert_int_equal(connect_from_last_task(&f, FIRST_VIP + round, 80), ECONNREFUSED);
@@ -386,7 +386,7 @@ static void containers_cannot_reach_agents(void **state)
 	assert_int_equal(connect_from_last_task(&f, UNDERLAY_ADDRESS, AGENT_PORT - 1),
 			 ECONNREFUSED);
 	assert_int_equal(try_connection(socket_in_last_task(&f, SOCK_STREAM), UNDERLAY_ADDRESS,
-					AGENT_PORT, SILENCE_MS),
+					AGENT_PORT, SHORT_TIMEOUT_MS),
 			 EINPROGRESS);
 	fixture_fini(&f);
 }
@@ -420,10 +420,10 @@ static int connect_with_retries(const struct fixture *f, uint32_t address, uint1
 {
 	int error = EINPROGRESS;
 
-	for (int tries_left = TIMEOUT_MS / SILENCE_MS; tries_left > 0 && error == EINPROGRESS;
+	for (int tries_left = TIMEOUT_MS / SHORT_TIMEOUT_MS; tries_left > 0 && error == EINPROGRESS;
 	     tries_left--)
 		error = try_connection(socket_in_last_task(f, SOCK_STREAM), address, port,
-				       SILENCE_MS);
+				       SHORT_TIMEOUT_MS);
 	return error;
 }
 

@@ -293,13 +293,13 @@ static void only_other_hosts_become_wireguard_peers(void **state)
 	fixture_init(&f);
 	spec = f.view_feed.view->network->spec;
 	batch_add_wireguard(&f.net, f.batch);
-	assert_false(f.batch->wireguard.is_needed); /* not for an unencrypted network */
+	assert_false(f.batch->wireguard.should_configure); /* not for an unencrypted network */
 	msg_kv_set(&spec->driver_opts, &spec->n_driver_opts, "encrypted", "");
 	f.net.node_id = 1;
 	feed_node(&f.view_feed, 1, LOCAL_ADDR);
 	feed_node(&f.view_feed, 2, REMOTE_ADDR);
 	batch_add_wireguard(&f.net, f.batch);
-	assert_true(f.batch->wireguard.is_needed);
+	assert_true(f.batch->wireguard.should_configure);
 	assert_int_equal(f.batch->wireguard.node_number, 1);
 	peer = strstr(f.batch->wireguard.config, "[Peer]");
 	assert_non_null(peer);
@@ -322,7 +322,7 @@ static void encryption_waits_for_node_numbers(void **state)
 	batch_add_networks(&f.net, f.batch);
 	assert_int_equal(f.batch->networks[0].plan.n_peers, 0);
 	batch_add_wireguard(&f.net, f.batch);
-	assert_false(f.batch->wireguard.is_needed);
+	assert_false(f.batch->wireguard.should_configure);
 	assert_int_equal(f.batch->wireguard.err.code, SW_EUNAVAIL);
 	fixture_fini(&f);
 }

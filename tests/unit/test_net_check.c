@@ -54,8 +54,8 @@ static Pb__PortConfig *make_port(uint32_t published, Pb__PublishMode mode, const
 }
 
 /*
- * Adds a service with this port. Each node whose bit (1u << ID) is set in `node_mask` gets one of
- * the service's tasks, in the given state.
+ * Adds a service that publishes the given port. Node N gets one of the service's tasks if bit N of
+ * `node_mask` is set. All tasks are in the given state.
  */
 static void add_service(struct world *w, uint64_t id, Pb__PortConfig *owned_port,
 			unsigned node_mask, Pb__TaskState state)
@@ -92,7 +92,7 @@ static const Pb__TaskState RUNNING_STATE = PB__TASK_STATE__TASK_RUNNING;
 /* ---- plans ---- */
 
 /*
- * Plans a check of this service, or of all services if `service` is NULL. The caller frees the
+ * Plans a check of the named service, or of all services if `service` is NULL. The caller frees the
  * plan.
  */
 static Pb__NetCheckReply *make_plan(struct world *w, const char *service)
@@ -184,7 +184,7 @@ static void nodes_without_an_address_are_not_probed(void **state)
 	expect_probes(w, "n1>n1 n1>n4 n4>n4 n4>n1");
 }
 
-static void tasks_of_removed_nodes_are_not_probed(void **state)
+static void tasks_on_removed_nodes_are_not_probed(void **state)
 {
 	struct world *w = world_with_nodes(3, 0);
 	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
@@ -199,7 +199,7 @@ static void tasks_of_removed_nodes_are_not_probed(void **state)
 	expect_probes(w, "");
 }
 
-static void host_ports_are_probed_where_a_task_runs(void **state)
+static void host_mode_ports_are_probed_only_on_nodes_that_run_a_task(void **state)
 {
 	struct world *w = world_with_nodes(3, 0);
 
@@ -342,7 +342,7 @@ static void the_check_can_be_limited_to_named_services(void **state)
 
 static void ports_beyond_the_probe_limit_are_skipped(void **state)
 {
-	enum { N_PORTS = PROBE_TARGETS_MAX / 2 + 1 };
+	enum { N_PORTS = PROBE_TARGETS_PER_NODE_MAX / 2 + 1 };
 	struct world *w = world_with_nodes(2, 0);
 	struct store_tx *tx;
 	Pb__NetCheckReply *r;
@@ -361,7 +361,7 @@ static void ports_beyond_the_probe_limit_are_skipped(void **state)
 	r = make_plan(w, NULL);
 	assert_int_equal(r->n_ports, N_PORTS);
 	for (size_t i = 0; i < r->n_nodes; i++)
-		assert_int_equal(r->nodes[i]->n_probes, PROBE_TARGETS_MAX);
+		assert_int_equal(r->nodes[i]->n_probes, PROBE_TARGETS_PER_NODE_MAX);
 	assert_string_equal(r->ports[N_PORTS - 2]->skip_reason, "");
 	assert_non_null(strstr(r->ports[N_PORTS - 1]->skip_reason, "too many ports for one check"));
 	assert_true(r->ports[N_PORTS - 1]->skip_is_failure);
@@ -433,7 +433,7 @@ static void results_of_a_large_cluster_fit_in_a_message(void **state)
 		}
 		total_probes += r->nodes[i]->n_probes;
 	}
-	assert_int_equal(total_probes, CTL_PROBES_MAX);
+	assert_int_equal(total_probes, CTL_TOTAL_PROBES_MAX);
 	assert_in_range(protobuf_c_message_get_packed_size(&r->base), 1, 4 << 20);
 	msg_free(&r->base);
 	world_free(w);
@@ -446,8 +446,8 @@ int main(void)
 		cmocka_unit_test(a_single_node_probes_only_itself),
 		cmocka_unit_test(nodes_that_are_down_are_not_probed),
 		cmocka_unit_test(nodes_without_an_address_are_not_probed),
-		cmocka_unit_test(tasks_of_removed_nodes_are_not_probed),
-		cmocka_unit_test(host_ports_are_probed_where_a_task_runs),
+		cmocka_unit_test(tasks_on_removed_nodes_are_not_probed),
+		cmocka_unit_test(host_mode_ports_are_probed_only_on_nodes_that_run_a_task),
 		cmocka_unit_test(a_port_bound_to_one_address_is_probed_only_locally),
 		cmocka_unit_test(a_port_bound_to_all_ipv4_addresses_is_probed_from_other_nodes),
 		cmocka_unit_test(probes_carry_the_address_and_port_of_their_target),

@@ -44,21 +44,21 @@ static void a_lack_of_descriptors_is_reported(void **state)
 	char *argv[] = {"true", NULL}, name[IF_NAMESIZE] = "";
 	struct rlimit limit;
 	struct rtnetlink *rtnl;
-	struct nat_port port = {.published = 80};
+	struct nat_host_port port = {.published = 80};
 	struct sw_error err[6];
 	int rc[6];
 	uint32_t mtu;
 	bool ipv6_usable;
 
 	(void)state;
-	assert_true(addr_bind_parse("", "", &port.binding));
+	assert_true(addr_binding_parse("", "", &port.binding));
 	assert_int_equal(getrlimit(RLIMIT_NOFILE, &limit), 0);
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, limit.rlim_max}), 0);
 	rc[0] = rtnetlink_open(&rtnl, &err[0]);
 	rc[1] = program_run(argv, "", NULL, &err[1]);
 	rc[2] = nat_probe_port(&port, false, &err[2]);
 	rc[3] = nat_end_stale_flows(&(struct nat_mappings){0}, &err[3]);
-	rc[4] = flows_end(&(struct flow_filter){.vip = 1}, 1, &err[4]);
+	rc[4] = flows_terminate(&(struct flow_filter){.vip = 1}, 1, &err[4]);
 	rc[5] = find_underlay_mtu(1, name, &mtu, &err[5]);
 	ipv6_usable = is_ipv6_usable(1500);
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
@@ -104,7 +104,7 @@ ssize_t recv(int fd, void *buffer, size_t size, int flags)
 static void netlink_failures_are_retried_or_reported(void **state)
 {
 	const struct plan_step step = {.op = PLAN_SET_LINK, .name = "lo"};
-	struct plan_state kernel_state = {0};
+	struct netns_state kernel_state = {0};
 	struct rtnetlink *rtnl;
 	struct sw_error err;
 
@@ -131,7 +131,7 @@ static void netlink_failures_are_retried_or_reported(void **state)
 	expect_error(rtnetlink_read_state(rtnl, &kernel_state, &err), &err,
 		     "read a netlink dump of type");
 	faults.reply_errno = 0;
-	plan_state_fini(&kernel_state);
+	netns_state_fini(&kernel_state);
 	rtnetlink_close(rtnl);
 }
 

@@ -80,7 +80,7 @@ static void print_peers(const struct remote_endpoint *peers, size_t n)
 
 static void print_host(const struct sync_batch *batch)
 {
-	const struct plan_host *h = &batch->host;
+	const struct host_net_config *h = &batch->host;
 
 	PRINT("host%s: %s/%u mtu %u of %u%s, number %u vni %u ports %u and %u",
 	      batch->verify_host ? " (verify)" : "", IP_TEXT(h->gateway), h->prefix_len, h->mtu,
@@ -93,7 +93,7 @@ static void print_network(const struct sync_network *network)
 {
 	const struct plan_net *p = &network->plan;
 
-	PRINT("network %s: mtu %u%s", sw_id(p->id).text, p->mtu,
+	PRINT("network %s: mtu %u%s", sw_id_format(p->id).text, p->mtu,
 	      network->is_encrypted ? " encrypted" : "");
 	if (p->has_vxlan)
 		PRINT(" vni %u from %s:%u", p->vni, IP_TEXT(p->local_address), p->port);
@@ -102,7 +102,8 @@ static void print_network(const struct sync_network *network)
 
 static void print_sandbox(const struct sync_sandbox *sandbox)
 {
-	PRINT("%s %s", sandbox->is_new ? "create" : "check", sw_id(sandbox->plan.task_id).text);
+	PRINT("%s %s", sandbox->is_new ? "create" : "check",
+	      sw_id_format(sandbox->plan.task_id).text);
 	for (const struct plan_interface *interface = sandbox->plan.interfaces;
 	     interface < sandbox->plan.interfaces + sandbox->plan.n_interfaces; interface++)
 		PRINT(", %s/%u mtu %u as %s on %s", IP_TEXT(interface->address),
@@ -113,13 +114,13 @@ static void print_sandbox(const struct sync_sandbox *sandbox)
 	PRINT("%s\n", sandbox->plan.has_ipv6 ? " with ipv6" : "");
 }
 
-static void print_port(Pb__Protocol protocol, unsigned port, const struct addr_bind *binding,
+static void print_port(Pb__Protocol protocol, unsigned port, const struct addr_binding *binding,
 		       const char *destination)
 {
 	static const char *const names[] = {"tcp", "udp", "sctp"};
 
 	PRINT("publish %s%s%s:%u/%s to %s\n",
-	      binding->any_address ? "*" : addr_bind_text(binding).text,
+	      binding->any_address ? "*" : addr_binding_text(binding).text,
 	      *binding->interface != 0 ? "%" : "", binding->interface, port, names[protocol],
 	      destination);
 }
@@ -130,7 +131,7 @@ static void print_ports(const struct sync_batch *batch)
 		print_port(batch->ingress_ports[i].protocol, batch->ingress_ports[i].published,
 			   &batch->ingress_ports[i].binding, "the gate");
 	for (size_t i = 0; i < batch->n_ports; i++) {
-		const struct nat_port *p = &batch->ports[i];
+		const struct nat_host_port *p = &batch->ports[i];
 		sw_autofree char *destination =
 			sw_asprintf("%s:%u", IP_TEXT(p->address), p->target);
 
@@ -167,7 +168,7 @@ static void print_batch(const struct sync_batch *batch)
 {
 	if (is_shown("host") && !batch->is_cleanup && !batch->is_teardown)
 		print_host(batch);
-	if (is_shown("wireguard") && batch->wireguard.is_needed)
+	if (is_shown("wireguard") && batch->wireguard.should_configure)
 		PRINT("wireguard: number %u mtu %u\n%s", batch->wireguard.node_number,
 		      batch->wireguard.mtu, batch->wireguard.config);
 	for (size_t i = 0; i < batch->n_networks && is_shown("networks"); i++)
@@ -175,7 +176,7 @@ static void print_batch(const struct sync_batch *batch)
 	for (size_t i = 0; i < batch->n_sandboxes && is_shown("sandboxes"); i++)
 		print_sandbox(&batch->sandboxes[i]);
 	for (size_t i = 0; i < batch->n_lb_updates; i++)
-		print_rule_update(sw_id(batch->lb_updates[i].task_id).text,
+		print_rule_update(sw_id_format(batch->lb_updates[i].task_id).text,
 				  batch->lb_updates[i].commands, batch->lb_updates[i].flow_filters,
 				  batch->lb_updates[i].n_flow_filters);
 	if (batch->gate.takeover_commands != NULL && is_shown("updates"))
@@ -330,7 +331,7 @@ static void net_on_applied(void *arg, uint64_t network_id, uint64_t version,
 	if (err != NULL || is_shown("applied"))
 		PRINT("version %u of %s: %s\n", (unsigned)version,
 		      network_id == PB__NETWORK_ID__NETWORK_INGRESS ? "ingress"
-								    : sw_id(network_id).text,
+								    : sw_id_format(network_id).text,
 		      err != NULL ? err->msg : "applied");
 }
 
@@ -348,7 +349,7 @@ static void net_on_closed(void *arg)
 /* [prefix|subnet|mtu|dns VALUE]: calls net_open, with at most one option changed. */
 static void do_open(char *args)
 {
-	const char *key = transcript_word(&args);
+	const char *key = transcript_next_word(&args);
 	sw_autostrv char **words = sw_strv_split(args, ' ');
 	const struct net_options o = {
 		.run_dir = "/run",
@@ -410,7 +411,7 @@ static void do_check_kernel(char *args)
 
 	(void)args;
 	net_check_kernel(&default_deny_chains, &missing_features);
-	ns_return(original_ns);
+	ns_switch_back(original_ns);
 	assert_null(missing_features);
 	for (size_t i = 0; i < sw_strv_len(default_deny_chains); i++)
 		PRINT("%s drops\n", default_deny_chains[i]);
@@ -444,7 +445,7 @@ static void send_view(const char *network, char *owned_text)
 /* NETWORK FIELDS: sends any view. The next five commands send common kinds of view. */
 static void do_send_view(char *args)
 {
-	const char *network = transcript_word(&args);
+	const char *network = transcript_next_word(&args);
 
 	send_view(network, sw_strdup(args));
 }
@@ -452,7 +453,7 @@ static void do_send_view(char *args)
 /* NETWORK VNI [SPEC_FIELDS]: sends a snapshot of a network that has no tasks. */
 static void do_send_network(char *args)
 {
-	const char *name = transcript_word(&args), *vni = transcript_word(&args);
+	const char *name = transcript_next_word(&args), *vni = transcript_next_word(&args);
 
 	send_view(name,
 		  sw_asprintf("snapshot: true network { vni: %s prefix_len: 24 spec { name: %s "
@@ -463,8 +464,8 @@ static void do_send_network(char *args)
 /* NETWORK NODE_NUMBER [FIELDS]: adds or changes a peer node. */
 static void do_send_node(char *args)
 {
-	const char *network = transcript_word(&args);
-	int number = atoi(transcript_word(&args));
+	const char *network = transcript_next_word(&args);
+	int number = atoi(transcript_next_word(&args));
 
 	send_view(network, sw_asprintf("peers { node_id: %d number: %d address: %d wireguard_key: "
 				       "\"%d+/AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=\" %s }",
@@ -474,8 +475,8 @@ static void do_send_node(char *args)
 /* NETWORK NAME VIP [FIELDS]: adds or changes a service. */
 static void do_send_service(char *args)
 {
-	const char *network = transcript_word(&args), *name = transcript_word(&args);
-	uint32_t vip = parse_address(transcript_word(&args));
+	const char *network = transcript_next_word(&args), *name = transcript_next_word(&args);
+	uint32_t vip = parse_address(transcript_next_word(&args));
 
 	send_view(network, sw_asprintf("services { service_id: %s name: %s vip: %u %s }", name,
 				       name, vip, args));
@@ -484,10 +485,10 @@ static void do_send_service(char *args)
 /* NETWORK ID SERVICE NODE ADDRESS [FIELDS]: adds or changes a ready task. */
 static void do_send_task(char *args)
 {
-	const char *network = transcript_word(&args), *id = transcript_word(&args),
-		   *service = transcript_word(&args);
-	int node_id = atoi(transcript_word(&args));
-	uint32_t address = parse_address(transcript_word(&args));
+	const char *network = transcript_next_word(&args), *id = transcript_next_word(&args),
+		   *service = transcript_next_word(&args);
+	int node_id = atoi(transcript_next_word(&args));
+	uint32_t address = parse_address(transcript_next_word(&args));
 
 	send_view(network,
 		  sw_asprintf("endpoints { task_id: %s service_id: %s service: %s "
@@ -498,7 +499,7 @@ static void do_send_task(char *args)
 /* NETWORK COUNT: adds COUNT tasks on node 2, all in a service named "many". */
 static void do_send_many_tasks(char *args)
 {
-	const char *network = transcript_word(&args);
+	const char *network = transcript_next_word(&args);
 
 	for (int i = 0; i < atoi(args); i++) {
 		sw_autofree char *task = sw_asprintf("%s m%d many 2 10.7.%d", network, i, i + 1);
@@ -528,7 +529,7 @@ static struct net_port parse_port(Pb__Protocol protocol, char *text)
 	struct net_port p = {protocol, 80, (uint16_t)atoi(strsep(&text, ","))};
 	const char *address = strsep(&text, ",");
 
-	assert_true(addr_bind_parse(address, text, &p.binding));
+	assert_true(addr_binding_parse(address, text, &p.binding));
 	return p;
 }
 
@@ -539,7 +540,7 @@ static struct net_port parse_port(Pb__Protocol protocol, char *text)
  */
 static void declare_sandbox(char *args, bool keep)
 {
-	const char *id = transcript_word(&args), *path;
+	const char *id = transcript_next_word(&args), *path;
 	Pb__TaskNetwork networks[MAX_ITEMS];
 	const Pb__TaskNetwork *network_ptrs[MAX_ITEMS] = {networks, networks + 1, networks + 2,
 							  networks + 3};
@@ -551,7 +552,7 @@ static void declare_sandbox(char *args, bool keep)
 				     .ports = ports,
 				     .dns_servers = dns};
 
-	for (char *value; *(value = transcript_word(&args)) != 0;) {
+	for (char *value; *(value = transcript_next_word(&args)) != 0;) {
 		const char *key = strsep(&value, "=");
 
 		if (sw_streq(key, "internal"))
@@ -649,7 +650,7 @@ static void run_line(struct transcript *t, const char *line)
 
 		memmove(zeros, rest, strlen(rest) + 1);
 	}
-	transcript_put(t, "", result);
+	transcript_add_result(t, "", result);
 }
 
 /*

@@ -48,8 +48,8 @@ const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after_
 	return after_id < PB__NETWORK_ID__NETWORK_INGRESS + 2 ? &network : NULL;
 }
 
-struct rt_container *tasks_created_or_running_container(const struct tasks *tasks, uint64_t task_id,
-							struct sw_error *err)
+struct rt_container *tasks_get_created_or_running_container(const struct tasks *tasks,
+							    uint64_t task_id, struct sw_error *err)
 {
 	(void)tasks;
 	if (task_id == STANDALONE_TASK)
@@ -61,7 +61,7 @@ struct rt_container *tasks_created_or_running_container(const struct tasks *task
 int tasks_start_container(struct tasks *tasks, uint64_t task_id, struct sw_error *err)
 {
 	(void)tasks, (void)task_id, (void)err;
-	sw_buf_adds(&trace, "start;");
+	sw_buf_add_str(&trace, "start;");
 	return 0;
 }
 
@@ -116,7 +116,7 @@ static void trace_event(const Pb__WatchEvent *m)
 		assert_non_null(msg_kv_get(e->attributes, e->n_attributes, "image"));
 	}
 	if (m->action == PB__WATCH_EVENT__ACTION__SYNC)
-		sw_buf_adds(&trace, "sync;");
+		sw_buf_add_str(&trace, "sync;");
 	else
 		sw_buf_addf(&trace, "%s %s %s;", e->name, e->action,
 			    msg_kv_get(e->attributes, e->n_attributes, "exitCode") ?: "-");
@@ -129,15 +129,16 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 
 	(void)s;
 	((struct world *)arg)->client_messages++;
-	if (m->descriptor == server_methods[EVENTS].out)
+	if (m->descriptor == server_methods[EVENTS].reply_type)
 		trace_event((const Pb__WatchEvent *)m);
-	if (m->descriptor == server_methods[ACT].out && act_reply->done)
+	if (m->descriptor == server_methods[ACT].reply_type && act_reply->done)
 		sw_buf_addf(&trace, "done %d", act_reply->exit_code);
-	for (size_t i = 0; m->descriptor == server_methods[LIST].out && i < list->n_containers; i++)
+	for (size_t i = 0;
+	     m->descriptor == server_methods[LIST].reply_type && i < list->n_containers; i++)
 		sw_buf_addf(&trace, "%d", (int)list->containers[i]->assignment->task->id);
-	if (m->descriptor == server_methods[LIST].out) {
+	if (m->descriptor == server_methods[LIST].reply_type) {
 		assert_int_equal(list->n_networks, 2); /* the ingress network is left out */
-		sw_buf_adds(&trace, list->more ? " and more" : "");
+		sw_buf_add_str(&trace, list->more ? " and more" : "");
 	}
 }
 
@@ -146,7 +147,8 @@ static void call_method(struct world *w, int method, const char *text)
 {
 	static const struct rpc_stream_ops ops = {.on_message = stream_on_message,
 						  .on_end = client_on_end};
-	sw_automsg ProtobufCMessage *request = msg_text_read(server_methods[method].in, text);
+	sw_automsg ProtobufCMessage *request =
+		msg_text_read(server_methods[method].request_type, text);
 	struct rpc_stream *s = rpc_call(w->channel, &server_methods[method], 0, &ops, w);
 
 	sw_buf_reset(&trace);
@@ -246,8 +248,9 @@ static void the_reply_waits_until_the_action_has_taken_effect(void **state)
 	};
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autofree char *request = sw_asprintf(
-			"task_id: %s verb: %s", sw_id(rows[i].task_id).text, rows[i].request);
+		sw_autofree char *request =
+			sw_asprintf("task_id: %s verb: %s", sw_id_format(rows[i].task_id).text,
+				    rows[i].request);
 		Pb__TaskStatus *status = containers[rows[i].task_id - 1]->status;
 
 		status->exit_code = 0;
@@ -317,11 +320,11 @@ static void the_number_of_targets_in_a_probe_request_is_limited(void **state)
 	struct sw_buf request = SW_BUF_INIT(1 << 20);
 
 	env.net = &no_network;
-	for (int i = 0; i < PROBE_TARGETS_MAX; i++)
-		sw_buf_adds(&request, "targets { } ");
+	for (int i = 0; i < PROBE_TARGETS_PER_NODE_MAX; i++)
+		sw_buf_add_str(&request, "targets { } ");
 	call_method(*state, PROBE, sw_buf_str(&request));
 	assert_string_equal(wait_for_outcome(*state), "");
-	sw_buf_adds(&request, "targets { }");
+	sw_buf_add_str(&request, "targets { }");
 	call_method(*state, PROBE, sw_buf_str(&request));
 	assert_string_equal(wait_for_outcome(*state), "SW_ETOOBIG");
 	sw_buf_fini(&request);

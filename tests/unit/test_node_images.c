@@ -99,20 +99,20 @@ static char *mask_varying_values(const char *s)
 			sw_buf_addf(&b, "#%u", digest_number(digest));
 			s = rest + DIGEST_DIGITS;
 		} else if (rest != s && strspn(rest, "0123456789abcdef") == 12) {
-			sw_buf_adds(&b, "#…"); /* a short digest, which may vary between hosts */
+			sw_buf_add_str(&b, "#…"); /* a short digest, which may vary between hosts */
 			s = rest + 12;
 		} else if ((rest = sw_skip_prefix(s, " duration_ms: ")) != NULL) {
 			/* The whole field is dropped, because it is absent when it is 0. */
 			s = rest + strspn(rest, "0123456789");
 		} else if ((rest = sw_skip_prefix(s, fixture.registry_address)) != NULL) {
-			sw_buf_adds(&b, "HOST");
+			sw_buf_add_str(&b, "HOST");
 			s = rest;
 		} else if ((rest = sw_skip_prefix(s, "amd64")) != NULL ||
 			   (rest = sw_skip_prefix(s, "arm64")) != NULL) {
-			sw_buf_adds(&b, "ARCH");
+			sw_buf_add_str(&b, "ARCH");
 			s = rest;
 		} else if (sw_skip_prefix(s, "20") != NULL && strspn(s, "0123456789-:.TZ") >= 20) {
-			sw_buf_adds(&b, "TIME");
+			sw_buf_add_str(&b, "TIME");
 			s += strspn(s, "0123456789-:.TZ");
 		} else {
 			size_t n = 1;
@@ -123,7 +123,7 @@ static char *mask_varying_values(const char *s)
 			sw_buf_add(&b, s, n);
 			s += n;
 			if (n > 1) {
-				sw_buf_adds(&b, "…");
+				sw_buf_add_str(&b, "…");
 				s += strspn(s, "0123456789");
 			}
 		}
@@ -139,9 +139,9 @@ static char *expand_placeholders(const char *s)
 		const char *rest;
 
 		if ((rest = sw_skip_prefix(s, "HOST")) != NULL) {
-			sw_buf_adds(&b, fixture.registry_address);
+			sw_buf_add_str(&b, fixture.registry_address);
 		} else if ((rest = sw_skip_prefix(s, "AUTH")) != NULL) {
-			sw_buf_adds(&b, REGISTRY_AUTH);
+			sw_buf_add_str(&b, REGISTRY_AUTH);
 		} else if (*s == '#') {
 			char *end;
 			size_t n = strtoul(s + 1, &end, 10);
@@ -150,7 +150,7 @@ static char *expand_placeholders(const char *s)
 			sw_buf_addf(&b, "sha256:%s", fixture.digests[n - 1]);
 			rest = end;
 		} else {
-			sw_buf_addc(&b, *s);
+			sw_buf_add_char(&b, *s);
 			rest = s + 1;
 		}
 		s = rest;
@@ -188,13 +188,13 @@ static size_t tar_entry_size(const char *header)
 
 static void print_archive_contents(void)
 {
-	sw_buf_adds(&fixture.result, "archive contents:");
+	sw_buf_add_str(&fixture.result, "archive contents:");
 	for (size_t offset = 0;
 	     offset + TAR_BLOCK <= fixture.archive.len && fixture.archive.data[offset] != 0;) {
 		sw_buf_addf(&fixture.result, " %.100s", fixture.archive.data + offset);
 		offset += tar_entry_size(fixture.archive.data + offset);
 	}
-	sw_buf_addc(&fixture.result, '\n');
+	sw_buf_add_char(&fixture.result, '\n');
 }
 
 static void add_cache(const char *id)
@@ -282,8 +282,8 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	} else if (m->descriptor == &pb__build_event__descriptor && event->missing_files != NULL) {
 		send_missing_files(s, event->missing_files);
 	} else {
-		msg_text_put(m, &fixture.result);
-		sw_buf_addc(&fixture.result, '\n');
+		msg_text_append(m, &fixture.result);
+		sw_buf_add_char(&fixture.result, '\n');
 	}
 }
 
@@ -347,10 +347,10 @@ size_t tasks_count_running(const struct tasks *t)
 static int fake_rejoin(void *arg, char *const *managers, struct sw_error *err)
 {
 	(void)arg;
-	sw_buf_adds(&fixture.result, "the node rejoins through");
+	sw_buf_add_str(&fixture.result, "the node rejoins through");
 	for (; *managers != NULL; managers++)
 		sw_buf_addf(&fixture.result, " %s", *managers);
-	sw_buf_addc(&fixture.result, '\n');
+	sw_buf_add_char(&fixture.result, '\n');
 	return fixture.identity.role == PB__NODE_ROLE__WORKER
 		       ? 0
 		       : sw_fail(err, SW_EPRECOND, "not a worker");
@@ -359,14 +359,14 @@ static int fake_rejoin(void *arg, char *const *managers, struct sw_error *err)
 static void fake_leave(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 {
 	(void)arg;
-	sw_buf_adds(&fixture.result, "the node leaves\n");
+	sw_buf_add_str(&fixture.result, "the node leaves\n");
 	cb(cb_arg);
 }
 
 static void fake_stop(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 {
 	(void)arg;
-	sw_buf_adds(&fixture.result, "the node stops\n");
+	sw_buf_add_str(&fixture.result, "the node stops\n");
 	cb(cb_arg);
 }
 
@@ -398,14 +398,14 @@ static void set_node_state(const char *name)
 
 static void send_request(struct rpc_stream *s, const struct rpc_method *m, const char *text)
 {
-	ProtobufCMessage *request = msg_text_read(m->in, text);
+	ProtobufCMessage *request = msg_text_read(m->request_type, text);
 
-	if (m->in == &pb__image_load_request__descriptor)
+	if (m->request_type == &pb__image_load_request__descriptor)
 		((Pb__ImageLoadRequest *)request)->data = (ProtobufCBinaryData){
 			fixture.archive.len, sw_memdup(fixture.archive.data, fixture.archive.len)};
 	assert_true(rpc_stream_send(s, request));
 	msg_free(request);
-	if (m->in == &pb__build_request__descriptor)
+	if (m->request_type == &pb__build_request__descriptor)
 		send_context_listing(s);
 	else
 		rpc_stream_half_close(s);
@@ -449,7 +449,7 @@ static void run_line(struct transcript *t, const char *line)
 	while (!fixture.handle_closed)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	masked = mask_varying_values(sw_buf_str(&fixture.result));
-	transcript_put(t, "", masked);
+	transcript_add_result(t, "", masked);
 	sw_buf_reset(&fixture.result);
 }
 
@@ -539,13 +539,13 @@ static int setup(void **state)
 					       .session = fixture.session,
 					       .join = &join_env,
 					       .rejoin = fake_rejoin,
-					       .describe = fake_describe,
+					       .describe_host = fake_describe,
 					       .unlock = fake_unlock,
 					       .stop = fake_stop,
 					       .leave = fake_leave};
 	fixture.identity.managers = sw_strv_split("m:1 m:2", ' ');
 	join_env = (struct join_env){.loop = &fixture.loop, .identity = &fixture.identity};
-	assert_int_equal(vol_open(volumes_dir, &fixture.local_env.volumes, &err), 0);
+	assert_int_equal(vol_store_open(volumes_dir, &fixture.local_env.volumes, &err), 0);
 	volume_dir = sw_asprintf("%s/data/_data", volumes_dir);
 	assert_int_equal(sw_mkdir_p(volume_dir, 0755, &err), 0);
 	fixture.images_env.peers = peers_new(&peers_env);

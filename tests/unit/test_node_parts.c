@@ -200,7 +200,8 @@ static void do_send_http_request(char *args)
 
 /* ---- the host check ---- */
 
-const struct rpc_method root_cert_method = {.path = "/Root", .out = &pb__root_reply__descriptor};
+const struct rpc_method root_cert_method = {.path = "/Root",
+					    .reply_type = &pb__root_reply__descriptor};
 
 struct rpc_tls *rpc_tls_new(const char *cert, const char *key, const char *ca, struct sw_error *err)
 {
@@ -250,8 +251,8 @@ static void server_on_host_check(struct rpc_stream *s, const ProtobufCMessage *m
 	static const struct host_check_env env = {.loop = &script_loop,
 						  .identity = &identity,
 						  .net = &net,
-						  .advertise = "eth0",
-						  .listen = ":99",
+						  .advertise_addr = "eth0",
+						  .listen_addr = ":99",
 						  .state_dir = "state",
 						  .peer_port = 2378};
 
@@ -282,7 +283,7 @@ int sw_listen_unix(const char *name, unsigned mode, int *ret_fd, struct sw_error
 	return bind(*ret_fd, (const struct sockaddr *)&a, sizeof a) ?: listen(*ret_fd, 1);
 }
 
-char *sw_sibling_path(const char *name)
+char *sw_path_beside_executable(const char *name)
 {
 	return sw_strdup(name);
 }
@@ -341,7 +342,7 @@ static void do_prepare_mount(char *args)
 
 /* ---- the OCI runtime ---- */
 
-static struct oci *oci;
+static struct oci_finder *oci;
 
 int rt_runtime_version(const char *runtime, char *buf, size_t n, struct sw_error *err)
 {
@@ -394,7 +395,7 @@ int main(void)
 						    .identity = &identity,
 						    .tls = &tls,
 						    .verify_manager = trust_any_manager,
-						    .describe = describe_node,
+						    .describe_host = describe_node,
 						    .on_attached = session_on_attached,
 						    .on_assignments = session_on_assignments,
 						    .on_roster = session_on_roster,

@@ -69,10 +69,10 @@ int statvfs(const char *path, struct statvfs *ret)
 
 /* ---- the node ---- */
 
-void tasks_each_container(const struct tasks *tasks,
-			  void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,
-				     void *arg),
-			  void *arg)
+void tasks_for_each_container(const struct tasks *tasks,
+			      void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,
+					 void *arg),
+			      void *arg)
 {
 	(void)tasks;
 	for (size_t i = 0; i < SW_COUNT(containers); i++) {
@@ -161,7 +161,7 @@ void rpc_stream_reply(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	(void)s;
 	assert_null(stream_ops); /* otherwise on_end would run after the call has been freed */
-	msg_text_put(m, &reply_text);
+	msg_text_append(m, &reply_text);
 }
 
 /* ---- the tests ---- */

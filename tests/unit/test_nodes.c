@@ -32,7 +32,7 @@ static int update_node(struct world *w, uint64_t id, Pb__NodeRole role,
 	Pb__NodeUpdateRequest r = PB__NODE_UPDATE_REQUEST__INIT;
 	Pb__NodeSpec spec = PB__NODE_SPEC__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
-	struct sw_id_text ref = sw_id(id);
+	struct sw_id_text ref = sw_id_format(id);
 
 	spec.role = role;
 	spec.availability = availability;
@@ -50,7 +50,7 @@ static int remove_node(struct world *w, uint64_t id, bool force)
 {
 	Pb__NodeRemoveRequest r = PB__NODE_REMOVE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
-	struct sw_id_text ref = sw_id(id);
+	struct sw_id_text ref = sw_id_format(id);
 
 	r.ref = ref.text;
 	r.force = force;

@@ -33,7 +33,7 @@ static void expect_message(const void *m, const char *text)
 	sw_automsg ProtobufCMessage *expected =
 		msg_text_read(((const ProtobufCMessage *)m)->descriptor, text);
 
-	msg_text_put(m, &actual);
+	msg_text_append(m, &actual);
 	if (!msg_equal(m, expected))
 		fail_msg("expected %s, found %s", text, sw_buf_str(&actual));
 }
@@ -95,7 +95,7 @@ static void task_states_are_classified_by_their_place_in_the_lifecycle(void **st
 	(void)state;
 	for (unsigned i = 0; i < pb__task_state__descriptor.n_values; i++) {
 		const ProtobufCEnumValue *v = &pb__task_state__descriptor.values[i];
-		const struct task_state *s = task_state_of((Pb__TaskState)v->value);
+		const struct task_state *s = task_state_info((Pb__TaskState)v->value);
 
 		assert_int_equal(strcasecmp(s->name, sw_skip_prefix(v->name, "TASK_")), 0);
 		assert_int_equal(s->live, v->value <= PB__TASK_STATE__TASK_RUNNING);
@@ -118,7 +118,7 @@ static void update_states_have_the_names_that_docker_uses(void **state)
 				    "rollback_completed unknown ");
 }
 
-static void cluster_settings_have_exact_limits(void **state)
+static void cluster_settings_are_accepted_only_up_to_their_limits(void **state)
 {
 	/* Each row has a setting at its limit, and the same setting just beyond it. */
 	static const char *const cases[][2] = {
@@ -357,14 +357,14 @@ static void templates_are_expanded_in_every_list_item(void **state)
 	json_t *data = json_integer(7);
 
 	(void)state;
-	assert_int_equal(expand_container(c, data, NULL), 0);
+	assert_int_equal(expand_container_templates(c, data, NULL), 0);
 	expect_message(c, SPEC_WITH("7"));
 	msg_text_edit(c, "hostname: \"{{printf `%064d` 1}}{{/* The length limit applies after "
 			 "expansion. */}}\" mounts { target: \"{{`/`}}\" }");
-	assert_int_equal(expand_check_container(c, NULL), 0);
-	assert_int_equal(expand_container(c, data, NULL), 0);
+	assert_int_equal(check_container_templates(c, NULL), 0);
+	assert_int_equal(expand_container_templates(c, data, NULL), 0);
 	msg_text_edit(c, "mounts { source: \"{{\" } mounts { }");
-	assert_int_equal(expand_check_container(c, NULL), SW_EINVAL);
+	assert_int_equal(check_container_templates(c, NULL), SW_EINVAL);
 	json_decref(data);
 }
 
@@ -375,7 +375,7 @@ int main(void)
 		cmocka_unit_test(changing_a_job_clears_its_last_run_unless_it_has_a_schedule),
 		cmocka_unit_test(task_states_are_classified_by_their_place_in_the_lifecycle),
 		cmocka_unit_test(update_states_have_the_names_that_docker_uses),
-		cmocka_unit_test(cluster_settings_have_exact_limits),
+		cmocka_unit_test(cluster_settings_are_accepted_only_up_to_their_limits),
 		cmocka_unit_test(a_webhook_change_is_distinguished_from_other_changes),
 		cmocka_unit_test(a_container_id_begins_with_its_task_id),
 		cmocka_unit_test(containers_are_sorted_newest_first_and_then_by_id),

@@ -49,13 +49,13 @@ static void fixture_init(struct fixture *f)
 	f->input = (struct rt_config_input){.id = "id",
 					    .hostname = "host",
 					    .task = &f->task,
-					    .image = &f->image,
+					    .image_config = &f->image,
 					    .user = &f->user,
 					    .rootfs = "/r",
 					    .netns = "/ns",
 					    .cgroup = "/c",
 					    .etc_dir = "/e",
-					    .shim = "/shim",
+					    .shim_path = "/shim",
 					    .has_cgroup_v2 = true,
 					    .apparmor_profile = "docker-default",
 					    .host_caps = ALL_CAPS,
@@ -68,7 +68,7 @@ static json_t *make_config(const struct fixture *f)
 	char *text;
 	json_t *config;
 
-	if (rt_build_config_json(&f->input, &text, &err) != 0)
+	if (rt_generate_config_json(&f->input, &text, &err) != 0)
 		fail_msg("%s", err.msg);
 	config = json_loads(text, 0, NULL);
 	free(text);
@@ -245,10 +245,10 @@ static void bind_mounts_are_validated_and_sorted_by_depth(void **state)
 	expect_json(config, "linux.rootfsPropagation", "\"rslave\"");
 	json_decref(config);
 	binds[1].target = "/\xe9";
-	assert_int_equal(rt_build_config_json(&f.input, &text, &err), SW_EINVAL);
+	assert_int_equal(rt_generate_config_json(&f.input, &text, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "a mount's target is not valid UTF-8");
 	binds[1].source = "/\xe9";
-	assert_int_equal(rt_build_config_json(&f.input, &text, &err), SW_EINVAL);
+	assert_int_equal(rt_generate_config_json(&f.input, &text, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "a mount's source is not valid UTF-8");
 }
 
@@ -535,12 +535,12 @@ static void a_device_gets_only_the_requested_permissions(void **state)
 	expect_json(json_array_get(json_at(config, "linux.devices"), 0), "path", "\"/dev/null\"");
 	json_decref(config);
 	d.source = "/dev/no-such-device";
-	assert_int_equal(rt_build_config_json(&f.input, &text, &err), SW_ENOTFOUND);
+	assert_int_equal(rt_generate_config_json(&f.input, &text, &err), SW_ENOTFOUND);
 	d.permissions = "x";
-	assert_int_equal(rt_build_config_json(&f.input, &text, &err), SW_EINVAL);
+	assert_int_equal(rt_generate_config_json(&f.input, &text, &err), SW_EINVAL);
 	d.permissions = "";
 	d.source = "/";
-	assert_int_equal(rt_build_config_json(&f.input, &text, &err), SW_ENOTFOUND);
+	assert_int_equal(rt_generate_config_json(&f.input, &text, &err), SW_ENOTFOUND);
 }
 
 static void a_block_device_keeps_its_attributes(void **state)
@@ -696,7 +696,7 @@ static void text_that_is_not_utf8_is_refused(void **state)
 		*strchr(spec, '%') = '\xe9';
 		fixture_init(&f);
 		f.task.container = msg_text_read(&pb__container_spec__descriptor, spec);
-		rc = rt_build_config_json(&f.input, &text, &err);
+		rc = rt_generate_config_json(&f.input, &text, &err);
 		msg_free(&f.task.container->base);
 		assert_int_equal(rc, SW_EINVAL);
 		assert_string_equal(err.msg, expected);

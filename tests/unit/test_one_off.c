@@ -1,7 +1,8 @@
 // links: control
 /*
  * Tests one-off tasks, which are started by `run` and `stack run`. Such a task either has its own
- * spec or copies the spec of a service. The fixture, struct world, holds a manager's store.
+ * spec or copies the spec of a service. Each test uses a `struct world`, which holds a manager's
+ * store.
  */
 #include "tests/unit/control_world.h"
 

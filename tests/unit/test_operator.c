@@ -110,7 +110,7 @@ static void a_context_needs_an_address_two_certificates_and_a_key(void **state)
 		struct context c = {0};
 
 		for (const char *p = rows[i].parts; *p != 0; p++)
-			sw_buf_adds(&b, parts[(int)*p]);
+			sw_buf_add_str(&b, parts[(int)*p]);
 		assert_int_equal(context_parse(sw_buf_str(&b), &c, &err), rows[i].rc);
 		if (rows[i].rc == 0)
 			assert_int_equal(sw_strv_len(c.addresses), 1);

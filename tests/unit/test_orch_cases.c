@@ -39,7 +39,7 @@ static bool is_deviation(const char *name)
 
 static const Pb__Service *web_service(struct world *w)
 {
-	return store_service(w->store, web_id(w));
+	return store_service(w->store, web_service_id(w));
 }
 
 /* A node's ID is the number in its name: 2 for "node2". */
@@ -56,7 +56,7 @@ static size_t list_running_tasks(struct world *w, uint64_t *ids, size_t max)
 	size_t n = 0;
 
 	for (const Pb__Task *t;
-	     (t = store_next_service_task(w->store, web_id(w), &it)) != NULL && n < max;)
+	     (t = store_next_service_task(w->store, web_service_id(w), &it)) != NULL && n < max;)
 		if (task_counts_as_replica(t) && t->state == PB__TASK_STATE__TASK_RUNNING)
 			ids[n++] = t->id;
 	return n;
@@ -67,7 +67,7 @@ static uint64_t count_stored_tasks(struct world *w)
 	struct store_iter it = {0};
 	uint64_t n = 0;
 
-	while (store_next_service_task(w->store, web_id(w), &it) != NULL)
+	while (store_next_service_task(w->store, web_service_id(w), &it) != NULL)
 		n++;
 	return n;
 }
@@ -164,7 +164,8 @@ static void end_task(struct scenario_run *r, const json_t *exit_spec)
 	struct store_iter it = {0};
 
 	for (const Pb__Task *t;
-	     (t = store_next_service_task(r->world->store, web_id(r->world), &it)) != NULL;) {
+	     (t = store_next_service_task(r->world->store, web_service_id(r->world), &it)) !=
+	     NULL;) {
 		Pb__TaskStatus s = PB__TASK_STATUS__INIT;
 
 		if (!task_counts_as_replica(t) || t->state != PB__TASK_STATE__TASK_RUNNING ||

@@ -24,7 +24,7 @@ enum { START_MS = 1000000 };
 /* A service and its tasks. The service has two replicas, and its revision ID is 7. */
 struct fixture {
 	/* If `input.monitor_ms` is -1, the service's own monitor period applies. */
-	struct outcome_input input;
+	struct observed_state input;
 	Pb__Service service;
 	Pb__ServiceSpec spec;
 	Pb__TaskSpec task_spec;
@@ -287,7 +287,7 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct outcome_input o = {
+		struct observed_state o = {
 			.now_ms = START_MS, .watch_start_ms = START_MS, .monitor_ms = -1};
 		sw_automsg Pb__Service *s = msg_text_read(
 			&pb__service__descriptor, "id: s revision_id: r spec { replicas: 2 }");

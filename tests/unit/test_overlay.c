@@ -156,7 +156,7 @@ static void a_container_host_name_resolves_to_its_address(void **state)
 
 	put_task(f, task_id, DB_ID, "shop_db", 0x0a00000d, true);
 	view_mark_applied(f->view_feed.view, f->view_feed.version);
-	snprintf(name, sizeof name, "%.12s", sw_id(task_id).text);
+	snprintf(name, sizeof name, "%.12s", sw_id_format(task_id).text);
 	assert_int_equal(lookup(f, name, DNS_A, ZONE_ANSWER).addresses[0], 0x0a00000d);
 }
 

@@ -78,7 +78,7 @@ static void put_web(const char *spec_fields, const char *service_fields)
 {
 	put_object(PB__KIND__KIND_SERVICE, WEB_ID,
 		   sw_asprintf("revision_id: %s spec { name: \"web\" replicas: 2 %s } %s",
-			       sw_id(NEW_REV).text, spec_fields, service_fields));
+			       sw_id_format(NEW_REV).text, spec_fields, service_fields));
 }
 
 /* Creates or replaces a task of "web". A `node_id` of 0 leaves it unassigned. */
@@ -86,11 +86,12 @@ static void put_task(unsigned id, unsigned slot, unsigned node_id, unsigned revi
 		     const char *task_fields)
 {
 	sw_autofree char *node_field =
-		node_id != 0 ? sw_asprintf("node_id: %s", sw_id(node_id).text) : NULL;
+		node_id != 0 ? sw_asprintf("node_id: %s", sw_id_format(node_id).text) : NULL;
 
 	put_object(PB__KIND__KIND_TASK, id,
-		   sw_asprintf("service_id: %s revision_id: %s slot: %u %s %s", sw_id(WEB_ID).text,
-			       sw_id(revision_id).text, slot, node_field ?: "", task_fields));
+		   sw_asprintf("service_id: %s revision_id: %s slot: %u %s %s",
+			       sw_id_format(WEB_ID).text, sw_id_format(revision_id).text, slot,
+			       node_field ?: "", task_fields));
 }
 
 #define RUNNING "desired: TASK_RUNNING state: TASK_RUNNING "
@@ -136,7 +137,7 @@ static const char *cells_text(void)
 		sw_buf_addf(&fixture.text, "%s%u:", i > 0 ? " " : "", (unsigned)c->column);
 		for (size_t k = 0; k < SW_COUNT(counts); k++)
 			for (uint32_t n = 0; n < counts[k]; n++)
-				sw_buf_addc(&fixture.text, "rusfwl"[k]);
+				sw_buf_add_char(&fixture.text, "rusfwl"[k]);
 	}
 	return sw_buf_str(&fixture.text);
 }
@@ -177,7 +178,7 @@ static int setup(void **state)
 	for (unsigned id = OLD_REV; id <= NEW_REV; id++)
 		put_object(PB__KIND__KIND_REVISION, id,
 			   sw_asprintf("service_id: %s task { reservations { memory: 5 } }",
-				       sw_id(WEB_ID).text));
+				       sw_id_format(WEB_ID).text));
 	put_web("", "");
 	put_task(1, 1, 1, NEW_REV, RUNNING);
 	put_task(2, 2, 2, NEW_REV, RUNNING);
@@ -449,7 +450,7 @@ static void nodes_without_zones_are_grouped_by_their_numbered_names(void **state
 		put_object(PB__KIND__KIND_NODE, 1,
 			   sw_asprintf("spec { } description { hostname: \"%s\" }", cases[i][0]));
 		assert_string_equal(columns_text(),
-				    cases[i][0][0] != 0 ? cases[i][0] : sw_id(1).text);
+				    cases[i][0][0] != 0 ? cases[i][0] : sw_id_format(1).text);
 		assert_string_equal(fixture.reply->columns[0]->heading->group, cases[i][1]);
 	}
 }
@@ -568,7 +569,8 @@ static void a_fold_shows_a_generation_only_if_it_covers_a_single_stack(void **st
 	for (unsigned id = 1; id <= 61; id++) {
 		put_object(PB__KIND__KIND_STACK, id, sw_asprintf("name: s%u generation: 7", id));
 		put_object(PB__KIND__KIND_SERVICE, id,
-			   sw_asprintf("stack_id: %s spec { name: s%u_web }", sw_id(id).text, id));
+			   sw_asprintf("stack_id: %s spec { name: s%u_web }", sw_id_format(id).text,
+				       id));
 	}
 	assert_int_equal(build_reply()->rows[0]->generation, 0);
 	assert_int_equal(fixture.reply->rows[fixture.reply->n_rows - 1]->generation, 7);
@@ -601,7 +603,7 @@ static const char *details_text(void)
 	problem = fixture.reply->problems[0];
 	for (size_t i = 0; i < problem->n_details; i++)
 		sw_buf_addf(&fixture.text, "%s ", problem->details[i]);
-	sw_buf_adds(&fixture.text, problem->command);
+	sw_buf_add_str(&fixture.text, problem->command);
 	return sw_buf_str(&fixture.text);
 }
 
@@ -630,7 +632,8 @@ static void at_most_five_of_the_nodes_that_are_down_are_named(void **state)
 
 static void no_lost_tasks_are_reported_for_a_node_that_cannot_run_tasks(void **state)
 {
-	sw_autofree char *expected = sw_asprintf("Disk full. swarmctl explain %s", sw_id(2).text);
+	sw_autofree char *expected =
+		sw_asprintf("Disk full. swarmctl explain %s", sw_id_format(2).text);
 
 	(void)state;
 	put_object(PB__KIND__KIND_NODE, 2,

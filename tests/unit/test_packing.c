@@ -123,10 +123,10 @@ static void an_overcommitted_node_keeps_its_tasks_and_counts_as_the_fullest(void
 	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 1))->description->resources->nano_cpus =
 		500;
 	((Pb__Revision *)store_tx_edit(tx, PB__KIND__KIND_REVISION,
-				       store_service(w->store, web_id(w))->revision_id))
+				       store_service(w->store, web_service_id(w))->revision_id))
 		->task->reservations->nano_cpus = 0;
 	assert_int_equal(commit(w, tx), 0);
-	scale(w, 6);
+	scale_web(w, 6);
 	run_for_ms(w, 2000);
 	assert_int_equal(count_running(w, 1), 6);
 	world_free(w);

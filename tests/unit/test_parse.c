@@ -110,7 +110,7 @@ static void the_words_before_the_command_name_are_counted(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autostrv char **argv = sw_strv_split(rows[i].line, ' ');
 
-		assert_int_equal(cli_count_leading_options((int)sw_strv_len(argv), argv),
+		assert_int_equal(cli_count_args_before_command((int)sw_strv_len(argv), argv),
 				 rows[i].count);
 	}
 }

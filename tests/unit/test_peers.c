@@ -86,8 +86,8 @@ static void manager_on_report(struct rpc_stream *s, const ProtobufCMessage *m, v
 	Pb__ImageReportReply r = PB__IMAGE_REPORT_REPLY__INIT;
 
 	(void)arg;
-	msg_text_put(m, &fixture.report_log);
-	sw_buf_addc(&fixture.report_log, '\n');
+	msg_text_append(m, &fixture.report_log);
+	sw_buf_add_char(&fixture.report_log, '\n');
 	rpc_stream_reply(s, &r.base);
 }
 

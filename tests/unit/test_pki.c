@@ -591,7 +591,7 @@ static void the_error_names_the_first_unreadable_argument(void **state)
 	assert_int_equal(pki_check_cert("damaged", NULL, ca->cert, &err), SW_EINVAL);
 	assert_non_null(sw_skip_prefix(err.msg, "not a PEM certificate"));
 	assert_int_equal(pki_check_cert(ca->cert, NULL, ca->cert, &err), 0);
-	assert_int_equal(pki_fail_ssl(&err, SW_EIO, "no %s", "reason"), SW_EIO);
+	assert_int_equal(pki_openssl_error(&err, SW_EIO, "no %s", "reason"), SW_EIO);
 	assert_string_equal(err.msg, "no reason");
 }
 

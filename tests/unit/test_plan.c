@@ -33,8 +33,8 @@ static void expect_steps(const struct remote_endpoint *desired, size_t n_desired
 			 const struct remote_endpoint *existing, size_t n_existing,
 			 const char *expected)
 {
-	struct plan_fdb fdb[4] = {0};
-	const struct plan_state actual = {.fdb = fdb, .n_fdb = n_existing};
+	struct kernel_fdb_entry fdb[4] = {0};
+	const struct netns_state actual = {.fdb = fdb, .n_fdb = n_existing};
 	struct plan p = {0};
 	char text[40] = "";
 
@@ -76,16 +76,16 @@ static void only_entries_that_differ_are_changed(void **state)
  * A host on which dockerd has run. It has eth0, docker_gwbridge with one container, two bridges
  * that are not for containers (br0 and br1), and the host's end of the uplink.
  */
-static struct plan_link links[] = {
-	{.name = "eth0", .kind = PLAN_OTHER_KIND, .index = 2},
-	{.name = "docker_gwbridge", .kind = PLAN_BRIDGE, .index = 3},
-	{.name = "veth1", .kind = PLAN_VETH, .index = 4, .master = 3},
-	{.name = "br0", .kind = PLAN_BRIDGE, .index = 5},
-	{.name = "eth1", .kind = PLAN_OTHER_KIND, .index = 6, .master = 5},
-	{.name = "br1", .kind = PLAN_BRIDGE, .index = 7},
-	{.name = "xup", .kind = PLAN_VETH, .index = 8},
+static struct kernel_link links[] = {
+	{.name = "eth0", .kind = LINK_KIND_OTHER, .index = 2},
+	{.name = "docker_gwbridge", .kind = LINK_KIND_BRIDGE, .index = 3},
+	{.name = "veth1", .kind = LINK_KIND_VETH, .index = 4, .master = 3},
+	{.name = "br0", .kind = LINK_KIND_BRIDGE, .index = 5},
+	{.name = "eth1", .kind = LINK_KIND_OTHER, .index = 6, .master = 5},
+	{.name = "br1", .kind = LINK_KIND_BRIDGE, .index = 7},
+	{.name = "xup", .kind = LINK_KIND_VETH, .index = 8},
 };
-static struct plan_addr addrs[] = {
+static struct kernel_addr addrs[] = {
 	{.index = 2, .address = 0xc0a84d01, .prefix_len = 24}, /* 192.168.77.1 */
 	{.index = 3, .address = 0xac120001, .prefix_len = 16}, /* 172.18.0.1 */
 	{.index = 7, .address = 0xc0a80101, .prefix_len = 24}, /* 192.168.1.1 */
@@ -94,36 +94,36 @@ static struct plan_addr addrs[] = {
 	{.index = 2, .family = ADDR_IPV6, .address = 0xac130001, .prefix_len = 16},
 	{.index = 3, .family = ADDR_IPV6, .address = 0xc0a80101, .prefix_len = 24},
 };
-static const struct plan_state docker_host = {.links = links,
-					      .n_links = SW_COUNT(links),
-					      .addrs = addrs,
-					      .n_addrs = SW_COUNT(addrs),
-					      .gateways = {0xc0a801fe}}; /* 192.168.1.254 */
+static const struct netns_state docker_host = {.links = links,
+					       .n_links = SW_COUNT(links),
+					       .addrs = addrs,
+					       .n_addrs = SW_COUNT(addrs),
+					       .gateways = {0xc0a801fe}}; /* 192.168.1.254 */
 
 /* A foreign bridge is one that another program has created for its containers. */
 static void only_a_container_bridge_counts_as_foreign(void **state)
 {
 	(void)state;
-	assert_true(plan_is_foreign_bridge(&docker_host, 3));  /* docker_gwbridge */
-	assert_false(plan_is_foreign_bridge(&docker_host, 2)); /* not a bridge */
-	assert_false(plan_is_foreign_bridge(&docker_host, 5)); /* eth1 is attached to it */
-	assert_false(plan_is_foreign_bridge(&docker_host, 7)); /* the host's gateway is behind it */
+	assert_true(link_is_foreign_bridge(&docker_host, 3));  /* docker_gwbridge */
+	assert_false(link_is_foreign_bridge(&docker_host, 2)); /* not a bridge */
+	assert_false(link_is_foreign_bridge(&docker_host, 5)); /* eth1 is attached to it */
+	assert_false(link_is_foreign_bridge(&docker_host, 7)); /* the host's gateway is behind it */
 }
 
 static void the_order_of_entries_does_not_matter(void **state)
 {
 	struct remote_endpoint peers[] = {{ADDR_A, NODE}, {ADDR_B, NODE}},
 			       reversed[] = {{ADDR_B, NODE}, {ADDR_A, NODE}};
-	struct plan_link net_links[] = {
-		{.name = "br0", .kind = PLAN_BRIDGE, .index = PLAN_BRIDGE_INDEX, .up = true},
+	struct kernel_link net_links[] = {
+		{.name = "br0", .kind = LINK_KIND_BRIDGE, .index = PLAN_BRIDGE_INDEX, .up = true},
 		{.name = "vxlan0",
-		 .kind = PLAN_VXLAN,
+		 .kind = LINK_KIND_VXLAN,
 		 .index = PLAN_NET_VXLAN_INDEX,
 		 .master = PLAN_BRIDGE_INDEX,
 		 .up = true}};
-	struct plan_neigh neighs[] = {{.address = ADDR_B}, {.address = ADDR_A}};
+	struct kernel_neigh neighs[] = {{.address = ADDR_B}, {.address = ADDR_A}};
 	const struct plan_net desired = {.has_vxlan = true, .peers = peers, .n_peers = 2};
-	const struct plan_state actual = {
+	const struct netns_state actual = {
 		.links = net_links, .n_links = 2, .neighs = neighs, .n_neighs = 2};
 	struct plan p = {0};
 
@@ -158,37 +158,43 @@ static bool has_step(const struct plan *p, enum plan_op op, const char *name)
 static void a_link_that_differs_is_repaired_or_replaced(void **state)
 {
 	static const struct {
-		struct plan_link link;
+		struct kernel_link link;
 		enum plan_op op;
 	} rows[] = {
-		{{.name = "br0", .kind = PLAN_VETH, .index = PLAN_BRIDGE_INDEX}, PLAN_DEL_LINK},
-		{{.name = "vxlan0", .kind = PLAN_VETH, .index = PLAN_NET_VXLAN_INDEX},
+		{{.name = "br0", .kind = LINK_KIND_VETH, .index = PLAN_BRIDGE_INDEX},
 		 PLAN_DEL_LINK},
-		{{.name = "vxlan0", .kind = PLAN_VXLAN, .index = 9}, PLAN_DEL_LINK},
-		{{.name = "gw0", .kind = PLAN_VETH, .index = PLAN_BRIDGE_INDEX}, PLAN_DEL_LINK},
+		{{.name = "vxlan0", .kind = LINK_KIND_VETH, .index = PLAN_NET_VXLAN_INDEX},
+		 PLAN_DEL_LINK},
+		{{.name = "vxlan0", .kind = LINK_KIND_VXLAN, .index = 9}, PLAN_DEL_LINK},
+		{{.name = "gw0", .kind = LINK_KIND_VETH, .index = PLAN_BRIDGE_INDEX},
+		 PLAN_DEL_LINK},
 		{{.name = "vx",
-		  .kind = PLAN_VETH,
+		  .kind = LINK_KIND_VETH,
 		  .index = PLAN_GATE_VXLAN_INDEX,
 		  .mac = {2, 0x42, 198, 18, 0, 3}},
 		 PLAN_DEL_LINK},
-		{{.name = "vx", .kind = PLAN_VXLAN, .index = 9, .mac = {2, 0x42, 198, 18, 0, 3}},
+		{{.name = "vx",
+		  .kind = LINK_KIND_VXLAN,
+		  .index = 9,
+		  .mac = {2, 0x42, 198, 18, 0, 3}},
 		 PLAN_DEL_LINK},
-		{{.name = "up0", .kind = PLAN_VETH, .index = 9}, PLAN_DEL_LINK},
-		{{.name = "up0", .kind = PLAN_VETH, .index = PLAN_UPLINK_INDEX}, PLAN_SET_LINK},
-		{{.name = "lo", .index = 1}, PLAN_SET_LINK},
-		{{.name = "gw1", .kind = PLAN_BRIDGE, .index = PLAN_BRANCH_INDEX + 1},
+		{{.name = "up0", .kind = LINK_KIND_VETH, .index = 9}, PLAN_DEL_LINK},
+		{{.name = "up0", .kind = LINK_KIND_VETH, .index = PLAN_UPLINK_INDEX},
 		 PLAN_SET_LINK},
-		{{.name = "gu1", .kind = PLAN_VETH, .up = true}, PLAN_SET_LINK},
-		{{.name = "gu1", .kind = PLAN_VETH, .isolated = true}, PLAN_SET_LINK},
+		{{.name = "lo", .index = 1}, PLAN_SET_LINK},
+		{{.name = "gw1", .kind = LINK_KIND_BRIDGE, .index = PLAN_BRANCH_INDEX + 1},
+		 PLAN_SET_LINK},
+		{{.name = "gu1", .kind = LINK_KIND_VETH, .up = true}, PLAN_SET_LINK},
+		{{.name = "gu1", .kind = LINK_KIND_VETH, .isolated = true}, PLAN_SET_LINK},
 	};
-	const struct plan_host host = {
+	const struct host_net_config host = {
 		.gateway = 0xac130001, .prefix_len = 16, .gate_interface = "xup", .node_number = 3};
 	const struct plan_net net = {.has_vxlan = true};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct plan_link link = rows[i].link;
-		const struct plan_state actual = {.links = &link, .n_links = 1};
+		struct kernel_link link = rows[i].link;
+		const struct netns_state actual = {.links = &link, .n_links = 1};
 		struct plan p = {0};
 
 		plan_net_diff(&net, &actual, &p);
@@ -219,10 +225,11 @@ static void an_address_on_another_link_does_not_count(void **state)
 
 static void the_uplink_is_replaced_if_its_host_end_is_missing(void **state)
 {
-	const struct plan_host host = {
+	const struct host_net_config host = {
 		.gateway = 0xac130001, .prefix_len = 16, .gate_interface = "absent"};
-	struct plan_link uplink = {.name = "up0", .kind = PLAN_VETH, .index = PLAN_UPLINK_INDEX};
-	const struct plan_state gate = {.links = &uplink, .n_links = 1};
+	struct kernel_link uplink = {
+		.name = "up0", .kind = LINK_KIND_VETH, .index = PLAN_UPLINK_INDEX};
+	const struct netns_state gate = {.links = &uplink, .n_links = 1};
 	struct plan p = {0};
 
 	(void)state;
@@ -243,17 +250,17 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 	} rows[] = {{PLAN_ETH_INDEX, false}, {9, true}};
 	struct plan_interface interface = {
 		.network_id = 77, .address = ADDR_A, .prefix_len = 24, .outer_name = "va"};
-	struct plan_addr address = {.index = PLAN_ETH_INDEX, .address = ADDR_A, .prefix_len = 24};
+	struct kernel_addr address = {.index = PLAN_ETH_INDEX, .address = ADDR_A, .prefix_len = 24};
 	const struct plan_sandbox sandbox = {.interfaces = &interface, .n_interfaces = 1};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct plan_link inner = {.name = "eth0", .index = rows[i].inner_index},
-				 outer = {.name = "va"};
-		const struct plan_state inner_state = {
+		struct kernel_link inner = {.name = "eth0", .index = rows[i].inner_index},
+				   outer = {.name = "va"};
+		const struct netns_state inner_state = {
 			.links = &inner, .n_links = 1, .addrs = &address, .n_addrs = 1};
-		const struct plan_state outer_state = {.links = &outer,
-						       .n_links = rows[i].has_outer_end};
+		const struct netns_state outer_state = {.links = &outer,
+							.n_links = rows[i].has_outer_end};
 		struct plan p = {0};
 
 		plan_mac_from_ipv4(ADDR_A, inner.mac);
@@ -271,12 +278,13 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 static void foreign_routes_are_left_alone(void **state)
 {
 	/* The first subnet, 172.18.0.0/16, is already used by docker_gwbridge. */
-	struct plan_host with_conflict = {
+	struct host_net_config with_conflict = {
 		.gateway = 0xac120001, .prefix_len = 16, .gate_interface = "xup"};
-	struct plan_host without_conflict = {
+	struct host_net_config without_conflict = {
 		.gateway = 0xac130001, .prefix_len = 16, .gate_interface = "xup"};
-	struct plan_link uplink = {.name = "up0", .kind = PLAN_VETH, .index = PLAN_UPLINK_INDEX};
-	const struct plan_state gate = {.links = &uplink, .n_links = 1};
+	struct kernel_link uplink = {
+		.name = "up0", .kind = LINK_KIND_VETH, .index = PLAN_UPLINK_INDEX};
+	const struct netns_state gate = {.links = &uplink, .n_links = 1};
 	struct plan p = {0};
 	unsigned n_routes = 0;
 

@@ -21,7 +21,7 @@
  *     down vx            brings an interface down
  *     detach swe7        takes an interface out of its bridge
  *
- * In the code, a `struct plan_link` is any network interface.
+ * In the code, a `struct kernel_link` is any network interface.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -40,8 +40,8 @@
 enum { MAX_PEERS = 8, NETWORK_ID = 0x4e, MAX_TEXT_SIZE = 1 << 16 };
 
 static struct {
-	struct plan_state host, gate, net, sandbox; /* the actual state of each namespace */
-	struct plan_host desired_host;
+	struct netns_state host, gate, net, sandbox; /* the actual state of each namespace */
+	struct host_net_config desired_host;
 	struct plan_net desired_net;
 	struct plan_sandbox desired_sandbox;
 	struct plan_interface interfaces[2];
@@ -52,27 +52,28 @@ static struct {
 
 /* ---- simulated namespaces ---- */
 
-static struct plan_link *find_link(struct plan_state *s, const char *name)
+static struct kernel_link *find_link(struct netns_state *s, const char *name)
 {
-	return (struct plan_link *)plan_find_link(s, name);
+	return (struct kernel_link *)plan_find_link(s, name);
 }
 
 /* If `index` is 0, an unused index is chosen. */
-static struct plan_link *add_link(struct plan_state *s, const char *name, enum plan_link_kind kind,
-				  int index)
+static struct kernel_link *add_link(struct netns_state *s, const char *name,
+				    enum kernel_link_kind kind, int index)
 {
-	struct plan_link *l;
+	struct kernel_link *l;
 
 	sw_grow(s->links, s->cap_links, s->n_links + 1);
 	l = &s->links[s->n_links++];
-	*l = (struct plan_link){.kind = kind, .index = index != 0 ? index : ++fixture.last_ifindex};
+	*l = (struct kernel_link){.kind = kind,
+				  .index = index != 0 ? index : ++fixture.last_ifindex};
 	snprintf(l->name, sizeof l->name, "%s", name);
 	return l;
 }
 
-static void remove_link(struct plan_state *s, const char *name)
+static void remove_link(struct netns_state *s, const char *name)
 {
-	struct plan_link *l = find_link(s, name);
+	struct kernel_link *l = find_link(s, name);
 	size_t n = 0;
 
 	if (l == NULL)
@@ -81,12 +82,12 @@ static void remove_link(struct plan_state *s, const char *name)
 		if (s->addrs[i].index != l->index)
 			s->addrs[n++] = s->addrs[i];
 	s->n_addrs = n;
-	if (l->kind == PLAN_VXLAN)
+	if (l->kind == LINK_KIND_VXLAN)
 		s->n_fdb = s->n_neighs = 0;
 	*l = s->links[--s->n_links];
 }
 
-static void apply_fdb_step(struct plan_state *s, const struct plan_step *step)
+static void apply_fdb_step(struct netns_state *s, const struct plan_step *step)
 {
 	size_t i = 0;
 
@@ -104,7 +105,7 @@ static void apply_fdb_step(struct plan_state *s, const struct plan_step *step)
 	s->fdb[i].node_address = step->node_address;
 }
 
-static void apply_neigh_step(struct plan_state *s, const struct plan_step *step)
+static void apply_neigh_step(struct netns_state *s, const struct plan_step *step)
 {
 	size_t i = 0;
 
@@ -125,12 +126,12 @@ static void apply_neigh_step(struct plan_state *s, const struct plan_step *step)
 	memcpy(s->neighs[i].mac, step->mac, 6);
 }
 
-static void apply_link_step(struct plan_state *s, const struct plan_step *step)
+static void apply_link_step(struct netns_state *s, const struct plan_step *step)
 {
-	struct plan_link *l = find_link(s, step->name);
+	struct kernel_link *l = find_link(s, step->name);
 
 	if (l == NULL && sw_streq(step->name, "lo"))
-		l = add_link(s, "lo", PLAN_OTHER_KIND, 1);
+		l = add_link(s, "lo", LINK_KIND_OTHER, 1);
 	assert_non_null(l); /* an earlier step must have created it */
 	l->up = true;
 	l->mtu = step->mtu != 0 ? step->mtu : l->mtu;
@@ -140,13 +141,13 @@ static void apply_link_step(struct plan_state *s, const struct plan_step *step)
 }
 
 /* Removes a link and, if it is one end of a veth pair, the other end too. */
-static void remove_link_or_pair(struct plan_state *outer, struct plan_state *inner,
+static void remove_link_or_pair(struct netns_state *outer, struct netns_state *inner,
 				const char *name)
 {
-	const struct plan_link *l = plan_find_link(outer, name) != NULL
-					    ? plan_find_link(outer, name)
-					    : plan_find_link(inner, name);
-	bool veth = l != NULL && l->kind == PLAN_VETH;
+	const struct kernel_link *l = plan_find_link(outer, name) != NULL
+					      ? plan_find_link(outer, name)
+					      : plan_find_link(inner, name);
+	bool veth = l != NULL && l->kind == LINK_KIND_VETH;
 
 	remove_link(outer, name);
 	remove_link(inner, name);
@@ -170,11 +171,11 @@ static void remove_link_or_pair(struct plan_state *outer, struct plan_state *inn
  * A plan involves up to two namespaces, such as the two sides of a veth pair. `step->side` says
  * whether the step runs in the `outer` or the `inner` one.
  */
-static void apply_step(const struct plan_step *step, struct plan_state *outer,
-		       struct plan_state *inner)
+static void apply_step(const struct plan_step *step, struct netns_state *outer,
+		       struct netns_state *inner)
 {
-	struct plan_state *s = step->side == PLAN_INNER ? inner : outer;
-	struct plan_link *l;
+	struct netns_state *s = step->side == PLAN_INNER ? inner : outer;
+	struct kernel_link *l;
 
 	switch (step->op) {
 	case PLAN_DEL_LINK:
@@ -183,7 +184,8 @@ static void apply_step(const struct plan_step *step, struct plan_state *outer,
 	case PLAN_ADD_BRIDGE:
 	case PLAN_ADD_VXLAN:
 		assert_null(plan_find_link(s, step->name));
-		l = add_link(s, step->name, step->op == PLAN_ADD_BRIDGE ? PLAN_BRIDGE : PLAN_VXLAN,
+		l = add_link(s, step->name,
+			     step->op == PLAN_ADD_BRIDGE ? LINK_KIND_BRIDGE : LINK_KIND_VXLAN,
 			     step->index);
 		l->up = step->op == PLAN_ADD_BRIDGE;
 		l->mtu = step->mtu;
@@ -193,8 +195,8 @@ static void apply_step(const struct plan_step *step, struct plan_state *outer,
 		memcpy(l->mac, step->mac, 6);
 		break;
 	case PLAN_ADD_VETH:
-		add_link(outer, step->name, PLAN_VETH, 0)->mtu = step->mtu;
-		l = add_link(inner, step->inner_name, PLAN_VETH, step->inner_index);
+		add_link(outer, step->name, LINK_KIND_VETH, 0)->mtu = step->mtu;
+		l = add_link(inner, step->inner_name, LINK_KIND_VETH, step->inner_index);
 		l->mtu = step->mtu;
 		memcpy(l->mac, step->mac, 6);
 		break;
@@ -203,8 +205,8 @@ static void apply_step(const struct plan_step *step, struct plan_state *outer,
 		break;
 	case PLAN_PUT_ADDR:
 		sw_grow(s->addrs, s->cap_addrs, s->n_addrs + 1);
-		s->addrs[s->n_addrs++] = (struct plan_addr){step->index, step->family,
-							    step->address, step->prefix_len};
+		s->addrs[s->n_addrs++] = (struct kernel_addr){step->index, step->family,
+							      step->address, step->prefix_len};
 		break;
 	case PLAN_PUT_GATEWAY:
 		s->gateways[step->family] = step->gateway;
@@ -262,14 +264,14 @@ static void append_step(struct sw_buf *b, const struct plan_step *step)
 	if (memcmp(step->mac, zero_mac, 6) != 0)
 		sw_buf_addf(b, " mac %02x:%02x:%02x:%02x:%02x:%02x", step->mac[0], step->mac[1],
 			    step->mac[2], step->mac[3], step->mac[4], step->mac[5]);
-	sw_buf_adds(b, step->isolated ? " isolated\n" : "\n");
+	sw_buf_add_str(b, step->isolated ? " isolated\n" : "\n");
 }
 
 /* ---- commands ---- */
 
 /* Plans the steps for `object`, and returns the two namespaces in which the steps run. */
-static void plan_object(const char *object, struct plan *p, struct plan_state **ret_outer,
-			struct plan_state **ret_inner)
+static void plan_object(const char *object, struct plan *p, struct netns_state **ret_outer,
+			struct netns_state **ret_inner)
 {
 	*ret_outer = *ret_inner = &fixture.gate;
 	if (sw_streq(object, "gate")) {
@@ -302,7 +304,7 @@ static void plan_and_apply(struct transcript *t, const char *object)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT_SIZE);
 	struct plan p = {0}, remaining = {0};
-	struct plan_state *outer, *inner;
+	struct netns_state *outer, *inner;
 
 	plan_object(object, &p, &outer, &inner);
 	for (size_t i = 0; i < p.n_steps; i++) {
@@ -319,7 +321,7 @@ static void plan_and_apply(struct transcript *t, const char *object)
 		struct plan single_step = {&remaining.steps[i], 1, 1};
 
 		if (plan_invalidates_state(&single_step)) {
-			sw_buf_adds(&b, "then: ");
+			sw_buf_add_str(&b, "then: ");
 			append_step(&b, &remaining.steps[i]);
 		}
 		apply_step(&remaining.steps[i], outer, inner);
@@ -327,8 +329,8 @@ static void plan_and_apply(struct transcript *t, const char *object)
 	plan_fini(&remaining);
 	plan_object(object, &remaining, &outer, &inner);
 	if (plan_invalidates_state(&remaining))
-		sw_buf_adds(&b, "the plan does not converge\n");
-	transcript_put(t, "", sw_buf_str(&b));
+		sw_buf_add_str(&b, "the plan does not converge\n");
+	transcript_add_result(t, "", sw_buf_str(&b));
 	sw_buf_fini(&b);
 	plan_fini(&remaining);
 	plan_fini(&p);
@@ -378,7 +380,7 @@ static void set_field(const char *text)
 
 /*
  * For each number N in `text`, adds a node at 10.0.0.N, a task on it at 10.9.0.N, and the node's
- * gate at plan_identity_address(N).
+ * gate at node_identity_address(N).
  */
 static void set_peers(const char *text)
 {
@@ -387,7 +389,7 @@ static void set_peers(const char *text)
 
 	for (uint32_t number; n < MAX_PEERS && (number = (uint32_t)strtoul(text, &end, 10)) != 0;
 	     text = end, n++) {
-		fixture.peer_gates[n] = (struct remote_endpoint){plan_identity_address(number),
+		fixture.peer_gates[n] = (struct remote_endpoint){node_identity_address(number),
 								 0x0a000000 + number};
 		fixture.peer_tasks[n] =
 			(struct remote_endpoint){0x0a090000 + number, 0x0a000000 + number};
@@ -397,8 +399,8 @@ static void set_peers(const char *text)
 
 static void run_line(struct transcript *t, const char *line)
 {
-	struct plan_state *const namespaces[] = {&fixture.host, &fixture.gate, &fixture.net,
-						 &fixture.sandbox};
+	struct netns_state *const namespaces[] = {&fixture.host, &fixture.gate, &fixture.net,
+						  &fixture.sandbox};
 	const char *rest;
 
 	if ((rest = sw_skip_prefix(line, "set ")) != NULL) {
@@ -425,13 +427,13 @@ static void begin_file(const char *file)
 {
 	(void)file;
 	fixture.last_ifindex = 100;
-	fixture.desired_host = (struct plan_host){.gateway = 0xac120001,
-						  .prefix_len = 16,
-						  .mtu = 1450,
-						  .underlay_address = 0x0a000001,
-						  .underlay_mtu = 1500,
-						  .gate_interface = "swup",
-						  .peers = fixture.peer_gates};
+	fixture.desired_host = (struct host_net_config){.gateway = 0xac120001,
+							.prefix_len = 16,
+							.mtu = 1450,
+							.underlay_address = 0x0a000001,
+							.underlay_mtu = 1500,
+							.gate_interface = "swup",
+							.peers = fixture.peer_gates};
 	fixture.desired_net = (struct plan_net){.id = NETWORK_ID,
 						.has_vxlan = true,
 						.vni = 4097,
@@ -452,10 +454,10 @@ static void begin_file(const char *file)
 
 static void end_file(void)
 {
-	plan_state_fini(&fixture.host);
-	plan_state_fini(&fixture.gate);
-	plan_state_fini(&fixture.net);
-	plan_state_fini(&fixture.sandbox);
+	netns_state_fini(&fixture.host);
+	netns_state_fini(&fixture.gate);
+	netns_state_fini(&fixture.net);
+	netns_state_fini(&fixture.sandbox);
 }
 
 static void changes_produce_the_expected_steps(void **state)

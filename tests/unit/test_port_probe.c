@@ -142,7 +142,7 @@ static void a_silent_port_times_out(void **state)
 
 	(void)state;
 	black_hole_open(&hole);
-	for (size_t i = 0; i < PROBE_CONCURRENT_MAX; i++)
+	for (size_t i = 0; i < PROBE_OPEN_SOCKETS_MAX; i++)
 		add_probe(b, "127.0.0.1", hole.port, PB__PROTOCOL__TCP);
 	port_probe_run(b->target_ptrs, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
 	elapsed_ms = sw_mono_ms() - start_ms;
@@ -167,8 +167,8 @@ static void probes_that_would_miss_the_deadline_are_skipped(void **state)
 		       sw_mono_ms() + PROBE_TCP_TIMEOUT_MS * 3 / 2, -1);
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		assert_int_equal(b->results[i]->outcome,
-				 i < PROBE_CONCURRENT_MAX ? PB__PROBE_OUTCOME__PROBE_TIMED_OUT
-							  : PB__PROBE_OUTCOME__PROBE_NOT_TRIED);
+				 i < PROBE_OPEN_SOCKETS_MAX ? PB__PROBE_OUTCOME__PROBE_TIMED_OUT
+							    : PB__PROBE_OUTCOME__PROBE_NOT_TRIED);
 	black_hole_close(&hole);
 	batch_free(b);
 }

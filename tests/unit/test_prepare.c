@@ -210,14 +210,14 @@ static void a_user_name_is_refused_if_an_upper_layer_removes_passwd(void **state
 	(void)state;
 	add_passwd_layer("app:x:1000:1000::/:\n", &lower);
 	add_passwd_layer(NULL, &upper);
-	assert_int_equal(img_store_layer_info(image_store, lower.diff_id, &layers[0], NULL, &err),
-			 0);
+	assert_int_equal(
+		img_store_get_layer_info(image_store, lower.diff_id, &layers[0], NULL, &err), 0);
 	image_copy.layer_dirs = layers;
 	task.container = &container;
 	container.user = (char *)"app";
 	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, &err), 0);
-	assert_int_equal(img_store_layer_info(image_store, upper.diff_id, &layers[1], NULL, &err),
-			 0);
+	assert_int_equal(
+		img_store_get_layer_info(image_store, upper.diff_id, &layers[1], NULL, &err), 0);
 	free(take_ptr(&overlay_options));
 	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, &err), SW_EINVAL);
 	free(layers[0]);
@@ -262,14 +262,14 @@ static void a_new_volume_is_populated_unless_nocopy_is_set(void **state)
 	struct sw_error err;
 
 	(void)state;
-	/* The container's folder is on a tmpfs, because /tmp may itself be an overlay. */
+	/* Use a tmpfs: /tmp may be an overlay, and an upper folder can't be on an overlay. */
 	assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
 	if (mount("tmpfs", dir, "tmpfs", 0, NULL) != 0)
 		skip();
 	add_passwd_layer("root:x:0:0::/:\n", &layer);
-	assert_int_equal(img_store_layer_info(image_store, layer.diff_id, &layers[0], NULL, &err),
-			 0);
-	assert_int_equal(vol_open(volumes_dir, &args.volumes, &err), 0);
+	assert_int_equal(
+		img_store_get_layer_info(image_store, layer.diff_id, &layers[0], NULL, &err), 0);
+	assert_int_equal(vol_store_open(volumes_dir, &args.volumes, &err), 0);
 	image_copy.layer_dirs = layers;
 	task.container = &container;
 	container.mounts = mounts;
@@ -280,7 +280,7 @@ static void a_new_volume_is_populated_unless_nocopy_is_set(void **state)
 	m.no_copy = true;
 	assert_false(new_volume_is_populated(&args, &m, "second"));
 	assert_int_equal(umount2(dir, MNT_DETACH), 0);
-	vol_close(args.volumes);
+	vol_store_close(args.volumes);
 	free(layers[0]);
 }
 
@@ -416,7 +416,7 @@ static void only_anonymous_volumes_are_removed_with_their_container(void **state
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(vol_open(dir, &store, &err), 0);
+	assert_int_equal(vol_store_open(dir, &store, &err), 0);
 	assert_int_not_equal(vol_acquire(store, "../outside", NULL, "a", &outside_path, &err), 0);
 	for (size_t i = 0; i < SW_COUNT(volume_users); i++) {
 		sw_autofree char *path = NULL;
@@ -431,13 +431,13 @@ static void only_anonymous_volumes_are_removed_with_their_container(void **state
 	assert_int_equal(vol_list(store, &remaining, &err), 0);
 	assert_int_equal(sw_strv_len(remaining), 2);
 	assert_false(sw_strv_has(remaining, volume_of_a));
-	vol_close(store);
+	vol_store_close(store);
 }
 
 static void hosts_and_resolver_files_are_mounted_only_if_the_spec_has_them(void **state)
 {
 	(void)state;
-	/* Bit 0 of `mask` puts a hosts file in the spec, and bit 1 a resolv.conf. */
+	/* Bit 0 of `mask` adds a hosts file to the spec, and bit 1 adds a resolv.conf. */
 	for (int mask = 0; mask < 4; mask++) {
 		sw_autofree char *dir = sw_asprintf("%s/etc%d", tmp_dir, mask),
 				 *config_path = sw_asprintf("%s/config.json", dir),
@@ -483,7 +483,7 @@ static void each_of_many_layers_gets_a_separate_folder(void **state)
 
 		assert_int_equal(img_store_create_tmp_dir(image_store, &layer_dir, &err), 0);
 		split_file_path = sw_asprintf("%s.split", layer_dir);
-		/* The folder is not empty, so renaming a later layer over it would fail. */
+		/* Put a file in the folder, so that a clash of folder names causes an error. */
 		file_path = sw_asprintf("%s/file", layer_dir);
 		assert_int_equal(sw_write_file_nosync(split_file_path, "", 0, 0600, &err), 0);
 		assert_int_equal(sw_write_file_nosync(file_path, "", 0, 0600, &err), 0);

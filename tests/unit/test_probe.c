@@ -33,14 +33,14 @@ static struct fixture {
 
 /* ---- stubs for the container runtime and the tasks ---- */
 
-const struct rt_health *rt_health_check(const struct rt_container *c)
+const struct rt_health_config *rt_health_config_of(const struct rt_container *c)
 {
 	static char *argv[] = {(char *)"true", NULL};
-	static const struct rt_health check = {.argv = argv,
-					       .interval_ms = 1,
-					       .timeout_ms = 1000,
-					       .start_interval_ms = 1,
-					       .retries = 3};
+	static const struct rt_health_config check = {.argv = argv,
+						      .interval_ms = 1,
+						      .timeout_ms = 1000,
+						      .start_interval_ms = 1,
+						      .retries = 3};
 
 	(void)c;
 	return &check;
@@ -90,7 +90,7 @@ static int setup(void **state)
 	for (unsigned i = 0; i < N_TASKS; i++) {
 		fixture->tasks[i].id = i + 1;
 		fixture->tasks[i].revision = &revision;
-		probes_begin(fixture->probes, &fixture->tasks[i], /* was_healthy */ false);
+		probes_start_for_task(fixture->probes, &fixture->tasks[i], /* was_healthy */ false);
 	}
 	return 0;
 }
@@ -143,7 +143,7 @@ static void cancelling_a_check_makes_room_for_another(void **state)
 {
 	(void)state;
 	assert_int_equal(run_and_count_started_checks(), MAX_CONCURRENT);
-	probes_end(fixture->probes, fixture->check_ctx); /* stops checking that task */
+	probes_stop_for_task(fixture->probes, fixture->check_ctx); /* stops checking that task */
 	assert_int_equal(run_and_count_started_checks(), MAX_CONCURRENT + 1);
 	assert_int_equal(fixture->n_reports, 0);
 }

@@ -226,7 +226,7 @@ static void fixture_on_closed(struct sw_refcount *refcount)
 /* Runs the loop until no handle is open, then frees the fixture. */
 static void fixture_free(struct fixture *f)
 {
-	sw_refcount_when_zero(&f->refcount, fixture_on_closed);
+	sw_refcount_call_when_zero(&f->refcount, fixture_on_closed);
 	uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_true(f->closed);
 	assert_int_equal(waitpid(-1, NULL, WNOHANG), -1); /* every child has been reaped */
@@ -301,10 +301,10 @@ static void a_reaped_process_cannot_be_watched(void **state)
 	fixture_free(f);
 }
 
-static void sw_sibling_path_uses_the_folder_of_this_program(void **state)
+static void sw_path_beside_executable_uses_the_folder_of_this_program(void **state)
 {
 	sw_autofree char *self = realpath("/proc/self/exe", NULL);
-	sw_autofree char *sibling = sw_sibling_path(strrchr(self, '/') + 1);
+	sw_autofree char *sibling = sw_path_beside_executable(strrchr(self, '/') + 1);
 
 	(void)state;
 	assert_string_equal(sibling, self);
@@ -378,7 +378,7 @@ int main(void)
 		cmocka_unit_test(simultaneous_exits_are_each_reported_once),
 		cmocka_unit_test(the_exit_callback_may_watch_another_process),
 		cmocka_unit_test(a_reaped_process_cannot_be_watched),
-		cmocka_unit_test(sw_sibling_path_uses_the_folder_of_this_program),
+		cmocka_unit_test(sw_path_beside_executable_uses_the_folder_of_this_program),
 		cmocka_unit_test(the_status_is_unknown_if_the_process_is_not_our_child),
 		cmocka_unit_test(watching_a_process_group_leader_leaks_no_descriptors),
 		cmocka_unit_test(the_first_executable_on_the_path_is_found),

@@ -210,7 +210,7 @@ static void peers_on_corrupt_layer(void *ctx, const char *peer, const char *diff
 	(void)ctx;
 	assert_string_equal(diff_id, fixture.packed.diff_id);
 	assert_int_not_equal(err->code, 0);
-	sw_buf_adds(&fixture.blamed_nodes, peer != NULL ? peer : "?");
+	sw_buf_add_str(&fixture.blamed_nodes, peer != NULL ? peer : "?");
 }
 
 /* ---- the pull ---- */

@@ -83,7 +83,7 @@ static void only_complete_frames_of_our_version_are_accepted(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(frames); i++) {
 		consensus_frame_encode(&frames[i], &b);
-		sw_buf_addc(&b, 0);
+		sw_buf_add_char(&b, 0);
 		/* The frame is invalid if it is cut short or has an extra byte. */
 		for (size_t n = 1; n <= b.len; n++)
 			assert_int_equal(round_trip(b.data, n), n == b.len - 1 ? 0 : SW_EINVAL);

@@ -1,10 +1,11 @@
 // links: leader
 /*
- * Tests the two waits that `struct propagation` manages (see manager/leader/propagation.h).
+ * Tests how starting and stopping tasks wait for network changes to reach the nodes (see
+ * manager/leader/propagation.h).
  *
- * A new task is marked `reachable` once every node that may connect to it has updated its network
- * rules. A node confirms the update by reporting the log index that it has applied. A stopping task
- * waits for the same confirmations, and is then marked `may_stop`.
+ * A new task is marked `reachable` once every node that might connect to it has updated its
+ * network rules. A node confirms the update by reporting the log index that it has applied. A
+ * stopping task waits for the same confirmations, and is then marked `may_stop`.
  */
 #include "manager/leader/propagation.h"
 #include "tests/unit/leader_world.h"
@@ -32,7 +33,8 @@ static size_t count_reachable(struct world *w)
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
+	for (const Pb__Task *t;
+	     (t = store_next_service_task(w->store, web_service_id(w), &it)) != NULL;)
 		n += t->reachable;
 	return n;
 }
@@ -60,10 +62,10 @@ static void a_task_is_reachable_once_every_node_on_its_network_confirms(void **s
 	assert_int_equal(count_running(w, 0), N_NODES);
 	assert_int_equal(count_reachable(w), 0);
 	for (uint64_t id = 1; id < N_NODES; id++)
-		leader_record_applied_index(w->leader, id, w->index);
+		leader_record_applied_index(w->leader, id, w->log_index);
 	run_for_ms(w, 100);
 	assert_int_equal(count_reachable(w), 0);
-	leader_record_applied_index(w->leader, N_NODES, w->index);
+	leader_record_applied_index(w->leader, N_NODES, w->log_index);
 	run_for_ms(w, 100);
 	assert_int_equal(count_reachable(w), N_NODES);
 	world_free(w);
@@ -120,7 +122,7 @@ static void only_nodes_that_are_up_and_use_the_network_must_confirm(void **state
 			((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 2))->state =
 				PB__NODE_STATE__NODE_DOWN;
 		propagation_reset(prop);
-		propagation_record_applied(prop, 1, w->index);
+		propagation_record_applied(prop, 1, w->log_index);
 		propagation_run(prop, tx, 1, MAX_EDITS);
 		assert_int_equal(
 			((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 11))->reachable,
@@ -132,8 +134,8 @@ static void only_nodes_that_are_up_and_use_the_network_must_confirm(void **state
 }
 
 /* Calls propagation_run at the time `mono_ms`, and returns whether that ended the task's wait. */
-static bool wait_ends_at(struct world *w, struct propagation *prop, uint64_t task_id,
-			 uint64_t mono_ms)
+static bool is_wait_over_at(struct world *w, struct propagation *prop, uint64_t task_id,
+			    uint64_t mono_ms)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	const Pb__Task *t;
@@ -175,9 +177,9 @@ static void a_node_must_confirm_only_while_it_has_an_active_task(void **state)
 		changed_task.state = rows[i].after;
 		change.old = store_get(w->store, PB__KIND__KIND_TASK, 12);
 		change.new = (const struct store_object *)&changed_task;
-		propagation_on_change(prop, &change, w->index + 1);
-		propagation_record_applied(prop, 1, w->index);
-		assert_int_equal(wait_ends_at(w, prop, 11, 1), !rows[i].must_wait);
+		propagation_on_change(prop, &change, w->log_index + 1);
+		propagation_record_applied(prop, 1, w->log_index);
+		assert_int_equal(is_wait_over_at(w, prop, 11, 1), !rows[i].must_wait);
 		propagation_free(prop);
 		world_free(w);
 	}
@@ -197,10 +199,10 @@ static void a_wait_times_out_after_ten_seconds(void **state)
 	assert_int_equal(propagation_ms_until_due(prop, 0), UINT64_MAX);
 	propagation_reset(prop);
 	assert_int_equal(propagation_ms_until_due(prop, 500), 0);
-	assert_false(wait_ends_at(w, prop, 11, 500));
+	assert_false(is_wait_over_at(w, prop, 11, 500));
 	assert_int_equal(propagation_ms_until_due(prop, 600), 9900);
-	assert_false(wait_ends_at(w, prop, 11, 10499));
-	assert_true(wait_ends_at(w, prop, 11, 10500));
+	assert_false(is_wait_over_at(w, prop, 11, 10499));
+	assert_true(is_wait_over_at(w, prop, 11, 10500));
 	assert_int_equal(propagation_ms_until_due(prop, 10501), 0);
 	tx = store_tx_new(w->store, wall_ms(w));
 	/* Both waits are over, but only one task may be edited. */
@@ -217,8 +219,8 @@ static void a_wait_times_out_after_ten_seconds(void **state)
 		&(struct store_change){.kind = PB__KIND__KIND_TASK,
 				       .id = 13,
 				       .new = store_get(w->store, PB__KIND__KIND_TASK, 13)},
-		w->index);
-	assert_false(wait_ends_at(w, prop, 13, 3000));
+		w->log_index);
+	assert_false(is_wait_over_at(w, prop, 13, 3000));
 	assert_int_equal(propagation_ms_until_due(prop, 3000), 7500);
 	propagation_free(prop);
 	world_free(w);
@@ -241,17 +243,17 @@ static void the_applied_index_of_a_node_is_kept_until_the_node_is_removed(void *
 	 */
 	assert_true(propagation_record_applied(prop, 2, 7));
 	change.old = change.new = store_get(w->store, PB__KIND__KIND_NODE, 2);
-	propagation_on_change(prop, &change, w->index);
+	propagation_on_change(prop, &change, w->log_index);
 	propagation_on_change(prop, &(struct store_change){.kind = PB__KIND__KIND_EVENT, .id = 2},
-			      w->index);
+			      w->log_index);
 	assert_false(propagation_record_applied(prop, 2, 7));
 	change.new = NULL;
-	propagation_on_change(prop, &change, w->index);
+	propagation_on_change(prop, &change, w->log_index);
 	assert_true(propagation_record_applied(prop, 2, 7));
 
 	/* A removed node does not have to confirm, even if its task is still in the store. */
 	propagation_on_elected(prop);
-	propagation_record_applied(prop, 1, w->index);
+	propagation_record_applied(prop, 1, w->log_index);
 	tx = store_tx_new(w->store, wall_ms(w));
 	store_tx_remove(tx, PB__KIND__KIND_NODE, 2);
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, 12))->desired =
@@ -279,8 +281,8 @@ static void only_a_stopping_task_skips_the_wait_when_its_node_is_down(void **sta
 	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 2))->state = PB__NODE_STATE__NODE_DOWN;
 	assert_int_equal(commit(w, tx), 0);
 	propagation_reset(prop);
-	assert_false(wait_ends_at(w, prop, 12, 1));
-	assert_true(wait_ends_at(w, prop, 13, 1));
+	assert_false(is_wait_over_at(w, prop, 12, 1));
+	assert_true(is_wait_over_at(w, prop, 13, 1));
 	propagation_free(prop);
 	world_free(w);
 }

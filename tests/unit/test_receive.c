@@ -28,8 +28,8 @@ static struct {
 	size_t n_requested;
 	bool requests_complete; /* the receiver has sent its last request */
 	bool paused;
-	bool reject_last_request; /* simulates a full send queue for the last request */
-	unsigned sends_to_reject; /* simulates a full send queue for this many sends */
+	bool reject_last_request;   /* simulates a full send queue for the last request */
+	unsigned n_sends_to_reject; /* simulates a full send queue for this many sends */
 } stream;
 
 struct fixture {
@@ -46,8 +46,8 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	const Pb__MissingFiles *missing = ((const Pb__BuildEvent *)m)->missing_files;
 
 	(void)s;
-	if (stream.sends_to_reject > 0) {
-		stream.sends_to_reject--;
+	if (stream.n_sends_to_reject > 0) {
+		stream.n_sends_to_reject--;
 		return false;
 	}
 	if (missing->last && stream.reject_last_request)
@@ -137,7 +137,7 @@ static void send_file(struct fixture *f, uint32_t i)
 	assert_int_equal(receiver_add_file_chunk(f->receiver, &file, &f->err), 0);
 }
 
-/* Sends the entry for a file that contains `data`, and returns the receiver's status. */
+/* Sends the entry for a file that contains `data`, and returns the receiver's error code. */
 static int send_entry(struct fixture *f, uint32_t context_index, ProtobufCBinaryData data,
 		      uint64_t size, bool last)
 {
@@ -244,7 +244,7 @@ static void file_requests_wait_until_the_stream_is_writable(void **state)
 {
 	struct fixture *f = *state;
 
-	stream.sends_to_reject = 1;
+	stream.n_sends_to_reject = 1;
 	send_all_entries(f);
 	assert_false(stream.requests_complete);
 	stream.reject_last_request = true;

@@ -57,7 +57,8 @@ static void a_record_survives_saving_and_loading(void **state)
 	container.n_mounts = 1;
 	assert_int_equal(rt_record_from_spec(&saved, &spec, 1000, 3, &err), 0);
 	saved.image_id = sw_strdup("sha256:1");
-	saved.health = (struct rt_health){.argv = sw_strv_add(NULL, "check"), .interval_ms = 7};
+	saved.health =
+		(struct rt_health_config){.argv = sw_strv_add(NULL, "check"), .interval_ms = 7};
 	assert_int_equal(rt_record_save(dir, &saved, &err), 0);
 	assert_int_equal(rt_record_save_cgroup(dir, "/sys/fs/cgroup/x", &err), 0);
 	assert_int_equal(rt_record_load(dir, &loaded, &err), 0);
@@ -86,7 +87,7 @@ static void every_health_check_setting_from_the_image_is_saved(void **state)
 					 .health_start_interval_ms = 4,
 					 .health_retries = 5};
 	struct rt_record saved = {.health = rt_health_merge(NULL, &image)}, loaded = {0};
-	const struct rt_health *h = &loaded.health;
+	const struct rt_health_config *h = &loaded.health;
 
 	(void)state;
 	assert_int_equal(rt_record_save(dir, &saved, NULL) ?: rt_record_load(dir, &loaded, NULL),
@@ -104,13 +105,13 @@ static void a_health_check_needs_a_known_type_and_a_command(void **state)
 	const struct img_config image = {.health_test = (char *[]){"CMD-SHELL", "check", NULL},
 					 .shell = (char *[]){NULL},
 					 .health_interval_ms = UINT64_MAX};
-	struct rt_health health = rt_health_merge(NULL, &image);
+	struct rt_health_config health = rt_health_merge(NULL, &image);
 
 	(void)state;
 	assert_int_equal(sw_strv_len(health.argv), 3);
 	assert_string_equal(health.argv[0], "/bin/sh");
 	assert_int_equal(health.interval_ms, 365ULL * 24 * 3600 * 1000); /* capped at a year */
-	rt_health_fini(&health);
+	rt_health_config_fini(&health);
 	assert_null(rt_health_to_json(&health));
 	assert_null(rt_health_merge(NULL, &(struct img_config){.health_test = no_command}).argv);
 	assert_null(rt_health_merge(NULL, &(struct img_config){.health_test = unknown_type}).argv);

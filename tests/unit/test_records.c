@@ -80,7 +80,7 @@ static void a_record_file_is_private_and_is_written_only_when_the_record_changes
 {
 	char tmp_dir[] = "/tmp/test_records.XXXXXX";
 	sw_autofree char *dir = sw_asprintf("%s/tasks", mkdtemp(tmp_dir));
-	sw_autofree char *path = sw_asprintf("%s/%s", dir, sw_id(5).text);
+	sw_autofree char *path = sw_asprintf("%s/%s", dir, sw_id_format(5).text);
 	sw_automsg Pb__TaskRecord *record =
 		msg_text_read(&pb__task_record__descriptor, "assignment { task { id: 5 } }");
 	uint64_t last_digest = 0;
@@ -109,7 +109,7 @@ static void incomplete_records_are_dropped(void **state)
 		"assignment { task { id: 5 } } revision { task { } }",
 	};
 	char dir[] = "/tmp/test_records.XXXXXX";
-	sw_autofree char *path = sw_asprintf("%s/%s", mkdtemp(dir), sw_id(5).text);
+	sw_autofree char *path = sw_asprintf("%s/%s", mkdtemp(dir), sw_id_format(5).text);
 	unsigned n_damaged;
 
 	(void)state;

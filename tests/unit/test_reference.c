@@ -1,8 +1,9 @@
 // links: image
 /*
- * Tests how image names (also called references) and JSON documents such as manifests are parsed,
- * and how the paths in a layer are normalized. The parsers are checked against upstream test cases,
- * taken from the Go package distribution/reference and from the OCI image specification.
+ * Tests the parsers for image names (also called references) and for JSON documents such as
+ * manifests. They are checked against upstream test cases, taken from the Go package
+ * distribution/reference and from the OCI image specification. This file also tests how the paths
+ * in a layer are normalized.
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -21,6 +22,7 @@
 
 #include "tests/unit/cases.h"
 
+/* Loads a file of upstream test cases. The build defines SW_CASES as the path of their folder. */
 static json_t *load_cases(const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", SW_CASES, name);
@@ -87,8 +89,8 @@ static void names_are_normalized(void **state)
 
 /*
  * Returns whether the whole input matches the grammar rule that the upstream test `test_name`
- * covers. The rules are for a domain, a name without a tag or digest, a full reference, and a
- * 64-digit ID.
+ * covers. There are four rules: domain, 64-digit ID, full reference, and bare name (one that has no
+ * tag or digest).
  */
 static bool matches_rule(const char *test_name, const char *input, struct img_ref *ref)
 {
@@ -110,8 +112,8 @@ static bool matches_rule(const char *test_name, const char *input, struct img_re
 }
 
 /*
- * Compares `actual` with the test case's regexp submatch `i`. In one test case, the submatch is a
- * Go expression instead of a string, so that comparison is skipped.
+ * Compares `actual` with the text that the test case expects for capture group `i`. One test case
+ * has a Go expression there instead of a string, and is not compared.
  */
 static void expect_submatch(const json_t *test_case, size_t i, const char *component,
 			    const char *actual)
@@ -205,7 +207,7 @@ static void a_name_is_expanded_or_refused_with_a_reason(void **state)
 {
 	static const struct {
 		bool use_raw_parser;         /* img_ref_parse_raw applies no defaults */
-		const char *name, *expected; /* the full name, or the end of the error message */
+		const char *name, *expected; /* `expected` is a full name or an error message */
 	} rows[] = {
 		{false, "index.docker.io/app", "docker.io/library/app"},
 		{false, "A/app", "A/app"},

@@ -137,10 +137,10 @@ static void the_url_and_event_list_of_a_webhook_are_limited_in_length(void **sta
 				    2048 - (int)strlen("http://") + over_limit, 0);
 		sw_auto(sw_buf) struct sw_buf many_events = SW_BUF_INIT(4096);
 
-		sw_buf_adds(&many_events, "webhooks { url: \"http://a\"");
+		sw_buf_add_str(&many_events, "webhooks { url: \"http://a\"");
 		for (int i = 0; i < 64 + over_limit; i++)
-			sw_buf_adds(&many_events, " events: node");
-		sw_buf_adds(&many_events, " }");
+			sw_buf_add_str(&many_events, " events: node");
+		sw_buf_add_str(&many_events, " }");
 		assert_int_equal(update_cluster(w, long_url), over_limit ? SW_EINVAL : 0);
 		assert_int_equal(update_cluster(w, sw_buf_str(&many_events)),
 				 over_limit ? SW_EINVAL : 0);
@@ -289,7 +289,7 @@ static void only_nodes_that_are_up_delay_the_next_ca_rotation(void **state)
 		Pb__IdReply reply = PB__ID_REPLY__INIT;
 		char *cert, *key;
 
-		assert_int_equal(pki_new_root(sw_id(1).text, &cert, &key, NULL), 0);
+		assert_int_equal(pki_new_root(sw_id_format(1).text, &cert, &key, NULL), 0);
 		c->ca_cert = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
 		c->ca_key = (ProtobufCBinaryData){strlen(key), (uint8_t *)key};
 		n->state = node_is_up ? PB__NODE_STATE__NODE_READY : PB__NODE_STATE__NODE_DOWN;

@@ -194,7 +194,7 @@ static void node_on_removed(void *arg)
 	fixture.n_node_removals++;
 }
 
-static void node_on_roots_changed(void *arg)
+static void node_on_root_certs_changed(void *arg)
 {
 	(void)arg;
 	fixture.n_root_changes++;
@@ -296,15 +296,15 @@ static int setup(void **state)
 						  sw_strdup(fixture.ca), NULL),
 			 0);
 	fixture.identity.managers = sw_strv_add(NULL, "m:1");
-	fixture.renewer =
-		renewer_new(&(struct renewer_env){.rand = &fixture.rand,
-						  .identity = &fixture.identity,
-						  .identity_dir = fixture.identity_dir,
-						  .manager_gid = getgid(),
-						  .tls = &tls,
-						  .verify_manager = trust_any_manager,
-						  .on_removed = node_on_removed,
-						  .on_roots_changed = node_on_roots_changed});
+	fixture.renewer = renewer_new(
+		&(struct renewer_env){.rand = &fixture.rand,
+				      .identity = &fixture.identity,
+				      .identity_dir = fixture.identity_dir,
+				      .manager_gid = getgid(),
+				      .tls = &tls,
+				      .verify_manager = trust_any_manager,
+				      .on_removed = node_on_removed,
+				      .on_root_certs_changed = node_on_root_certs_changed});
 	renewer_start(fixture.renewer);
 	return 0;
 }

@@ -11,7 +11,7 @@
 
 static const char cluster_id[] = "0000000000xyz";
 
-/* As in the agent, these objects live as long as the program. */
+/* These objects are never freed, just as in the real agent. */
 static struct {
 	struct world *world;
 	struct renewer *renewer;
@@ -53,7 +53,7 @@ void managerd_reload(struct managerd *m)
 	(void)m;
 }
 
-static void node_on_roots_changed(void *arg)
+static void node_on_root_certs_changed(void *arg)
 {
 	(void)arg;
 }
@@ -77,8 +77,8 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	sw_autofree char *csr = sw_strndup((char *)request->csr.data, request->csr.len),
 			 *cert = NULL;
 
-	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(node.identity.node_id).text, ou,
-				  cluster_id, DAY_MS, &cert, NULL),
+	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id_format(node.identity.node_id).text,
+				  ou, cluster_id, DAY_MS, &cert, NULL),
 			 0);
 	reply_with_text(s, cert);
 	assign_role(PB__NODE_ROLE__MANAGER);
@@ -106,14 +106,14 @@ static void start_manager_node(struct world *w, const char *identity_dir)
 			 0);
 	node.tls = rpc_tls_new(node.identity.cert, node.identity.key, w->ca, &err);
 	sw_rand_init(&node.rand, 1);
-	node.renewer =
-		renewer_new(&(struct renewer_env){.loop = &w->loop,
-						  .rand = &node.rand,
-						  .identity = &node.identity,
-						  .identity_dir = identity_dir,
-						  .manager_gid = getgid(),
-						  .tls = &node.tls,
-						  .on_roots_changed = node_on_roots_changed});
+	node.renewer = renewer_new(
+		&(struct renewer_env){.loop = &w->loop,
+				      .rand = &node.rand,
+				      .identity = &node.identity,
+				      .identity_dir = identity_dir,
+				      .manager_gid = getgid(),
+				      .tls = &node.tls,
+				      .on_root_certs_changed = node_on_root_certs_changed});
 	renewer_start(node.renewer);
 }
 

@@ -2,7 +2,7 @@
 // with: lib/msg_text.c
 /*
  * Tests how the leader stores the task statuses and node descriptions that agents report. The
- * leader works in passes, and each pass writes the waiting reports in one transaction.
+ * leader works in passes, and each pass writes the pending reports in one transaction.
  */
 #include "base/str.h"
 #include "manager/leader/reports.h"
@@ -19,7 +19,7 @@ static void report_status(struct reports *reports, const Pb__Task *t, const char
 }
 
 /*
- * Simulates a pass: writes the waiting reports to a transaction, without committing it. The text
+ * Simulates a pass: writes the pending reports to a transaction, without committing it. The text
  * form of the task must then contain `expected`. If `expected` is NULL, the task must not change.
  */
 static void expect_task_after_pass(struct world *w, struct reports *reports, const Pb__Task *t,
@@ -32,7 +32,7 @@ static void expect_task_after_pass(struct world *w, struct reports *reports, con
 	assert_true(reports_apply(reports, tx, 10));
 	assert_int_equal(store_tx_is_empty(tx), expected == NULL);
 	task_after = store_tx_get(tx, PB__KIND__KIND_TASK, t->id);
-	msg_text_put(&task_after->base, &text);
+	msg_text_append(&task_after->base, &text);
 	if (expected != NULL && strstr(sw_buf_str(&text), expected) == NULL)
 		fail_msg("expected %s in %s", expected, sw_buf_str(&text));
 	assert_int_equal(task_after->running_ms, t->running_ms);
@@ -72,7 +72,7 @@ static void each_status_change_is_stored(void **state)
 		report_status(reports, t, rows[i][0]);
 		expect_task_after_pass(w, reports, t, rows[i][1]);
 		reports_finish_pass(reports, /* committed */ true);
-		assert_false(reports_are_waiting(reports));
+		assert_false(reports_are_pending(reports));
 	}
 	reports_free(reports);
 	world_free(w);
@@ -117,8 +117,8 @@ static void a_report_from_the_wrong_node_is_ignored(void **state)
 }
 
 /*
- * If two nodes claim the same address, the timestamp in `address_changed_ms` decides which one
- * keeps it.
+ * When two nodes claim the same address, the leader compares their `address_changed_ms` timestamps
+ * to decide which node keeps the address.
  */
 static void the_timestamp_is_updated_only_when_the_address_changes(void **state)
 {
@@ -153,7 +153,7 @@ static void uncommitted_reports_are_dropped_when_leadership_is_lost(void **state
 	expect_task_after_pass(w, reports, t, "restarts: 1");
 	reports_clear(reports);
 	reports_finish_pass(reports, /* committed */ false);
-	assert_false(reports_are_waiting(reports));
+	assert_false(reports_are_pending(reports));
 	reports_free(reports);
 	world_free(w);
 }

@@ -40,7 +40,7 @@ void cli_warn(const char *fmt, ...)
 	va_end(args);
 }
 
-int cli_client(struct cli *cli, struct client **ret, struct sw_error *err)
+int cli_get_client(struct cli *cli, struct client **ret, struct sw_error *err)
 {
 	(void)cli, (void)err;
 	*ret = NULL;
@@ -106,7 +106,7 @@ static void expect_resolved(const char *deployed_image, enum resolve_policy poli
 	Pb__Service *old_service = make_service(deployed_image),
 		    *new_service = make_service("app:1");
 	ProtobufCMessage *services[] = {&old_service->base};
-	const struct objects deployed_services = {services, 1};
+	const struct object_list deployed_services = {services, 1};
 	struct cli cli = {0};
 	struct sw_error err;
 
@@ -157,7 +157,7 @@ static void a_pinned_image_is_kept_without_a_lookup(void **state)
 	(void)state;
 	lookup.pinned_name = "db:1@" DIGEST2;
 	for (size_t n_deployed = 0; n_deployed <= 1; n_deployed++) {
-		const struct objects deployed_services = {services, n_deployed};
+		const struct object_list deployed_services = {services, n_deployed};
 
 		lookup.n_lookups = 0;
 		msg_set_str(&unpinned_service->spec->task->container->image, "db:1");

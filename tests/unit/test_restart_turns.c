@@ -36,12 +36,12 @@ static void managers_restart_one_at_a_time_and_the_leader_goes_last(void **state
 	assert_null(restart_turns_request(&t, &node2, now_ms));
 	assert_null(restart_turns_request(&t, &node2, now_ms)); /* a retry after a lost reply */
 	assert_non_null(restart_turns_request(&t, &node3, now_ms));
-	restart_turns_finish(&t, 3); /* ignored: it is not node 3's turn */
+	restart_turns_end_turn(&t, 3); /* ignored: it is not node 3's turn */
 	assert_non_null(restart_turns_request(&t, &node3, now_ms));
-	restart_turns_finish(&t, 2);
+	restart_turns_end_turn(&t, 2);
 	assert_non_null(restart_turns_request(&t, &leader, now_ms));
 	assert_null(restart_turns_request(&t, &node3, now_ms));
-	restart_turns_finish(&t, 3);
+	restart_turns_end_turn(&t, 3);
 	assert_non_null(restart_turns_request(&t, &leader, now_ms));
 	/*
 	 * The leader may restart once no other manager has asked in the last TURN_LEADER_WAIT_MS.

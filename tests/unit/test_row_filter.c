@@ -91,7 +91,7 @@ static void for_each_key_at_least_one_filter_must_match(void **state)
 
 static void valid_keys_are_listed_as_the_user_would_type_them(void **state)
 {
-	sw_autofree char *keys = filter_valid_keys(row);
+	sw_autofree char *keys = filter_list_keys(row);
 
 	(void)state;
 	assert_string_equal(keys, "id, name, desired-state, label");

@@ -589,8 +589,9 @@ static void timeouts_are_parsed_and_status_texts_are_percent_encoded(void **stat
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(timeouts); i++) {
 		ms = 0;
-		assert_int_equal(timeout_parse(timeouts[i].text, strlen(timeouts[i].text), &ms),
-				 timeouts[i].ms != 0);
+		assert_int_equal(
+			grpc_timeout_parse(timeouts[i].text, strlen(timeouts[i].text), &ms),
+			timeouts[i].ms != 0);
 		assert_int_equal(ms, timeouts[i].ms);
 	}
 	p = grpc_message_encode("50% \n\xc3\xa4~");
@@ -630,7 +631,7 @@ static void an_undecodable_request_is_refused_as_invalid(void **state)
 	Pb__IssueReply wrong_message = PB__ISSUE_REPLY__INIT;
 	struct rpc_method m = methods[UNARY];
 
-	m.in = wrong_message.base.descriptor;
+	m.request_type = wrong_message.base.descriptor;
 	wrong_message.node_id = 1;
 	rpc_unary(w->channel, &m, &wrong_message.base, TEST_TIMEOUT_MS, client_on_reply, w);
 	run_until(w, &w->client_calls_ended, 1);

@@ -226,11 +226,11 @@ static void extreme_header_values_are_converted_correctly(void **state)
 	/* A prefix of a code's name does not match that code. */
 	assert_int_equal(error_code_by_name(sw_code_name(SW_ENOTFOUND), 3), 0);
 	for (size_t i = 0; i < SW_COUNT(timeouts); i++) {
-		timeout_format(timeouts[i].ms, text);
+		grpc_timeout_format(timeouts[i].ms, text);
 		assert_string_equal(text, timeouts[i].text);
 	}
-	assert_false(timeout_parse("000000001S", 10, &ms));
-	assert_true(timeout_parse("6000000H", 8, &ms));
+	assert_false(grpc_timeout_parse("000000001S", 10, &ms));
+	assert_true(grpc_timeout_parse("6000000H", 8, &ms));
 	assert_int_equal(ms, 100 * DAY_MS);
 }
 

@@ -203,7 +203,7 @@ static void the_peer_is_described_by_its_certificate(void **state)
 	start_held_call(w);
 	peer = rpc_stream_peer(w->held_stream);
 	assert_int_equal(pki_cert_info_from_pem(cert, &subject, NULL), 0);
-	assert_string_equal(sw_id(peer->node_id).text, subject.cn);
+	assert_string_equal(sw_id_format(peer->node_id).text, subject.cn);
 	assert_string_equal(peer->serial, subject.serial);
 	assert_int_equal(peer->issued_ms, subject.issued_ms);
 	assert_int_equal(peer->not_after_ms, subject.not_after_ms);

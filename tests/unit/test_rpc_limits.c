@@ -386,7 +386,7 @@ static void a_peer_is_confirmed_as_soon_as_it_appears_in_the_cluster_state(void 
 	for (int is_confirmed = 0; is_confirmed < 2; is_confirmed++) {
 		w->peers_are_unconfirmed = !is_confirmed;
 		rpc_server_recheck_admission(w->server);
-		UNTIL(newest_conn(w->server)->peer.unconfirmed == !is_confirmed);
+		UNTIL(newest_conn(w->server)->peer.is_unconfirmed_manager == !is_confirmed);
 	}
 }
 

@@ -1,14 +1,14 @@
 // links: rpc
 /*
- * Tests how RPC connections and calls time out, and how channels and servers close. A peer is
- * silent if it has sent nothing. The clock moves only when a test calls advance_clock().
+ * Tests how RPC connections and calls time out, and how channels and servers close. The clock moves
+ * only when a test calls advance_clock().
  *
  * The helpers come from rpc_connections.h. UNTIL runs the event loop until a condition holds.
  * REOPEN replaces the client's channel with one that has the given options. expect_call makes a
  * call, and checks its error code and message. expect_end waits until the given number of calls
  * have ended, and checks the last of them in the same way. start_held_call starts a call that the
- * server leaves unanswered, and stores the server's stream in w->held_stream. A channel whose
- * address is "no port" can never connect.
+ * server leaves unanswered, and stores the server's stream in w->held_stream. Some tests use
+ * the invalid address "no port" to keep a channel from connecting.
  */
 #include "tests/unit/rpc_connections.h"
 
@@ -147,7 +147,7 @@ static void a_deadline_of_several_days_reaches_the_server(void **state)
 	assert_int_equal(rpc_stream_deadline(w->held_stream), uv_now(&w->loop) + 3 * DAY_MS);
 }
 
-static void deadlines_are_capped_and_still_expire_after_other_calls_finish(void **state)
+static void deadlines_are_capped_and_are_unaffected_by_finished_calls(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], UINT64_MAX, &client_ops, w);
@@ -276,8 +276,8 @@ static void a_closing_server_refuses_new_calls_and_closes_once_its_calls_end(voi
 	uv_read_stop(&client_conn->uv.stream);
 	rpc_server_close(take_ptr(&w->server), DAY_MS, server_on_closed, w);
 	advance_clock(w, 0);
-	assert_false(
-		server_conn->going_away); /* The final GOAWAY waits for the answer to a ping. */
+	/* The server sends its final GOAWAY only after the client has answered a ping. */
+	assert_false(server_conn->going_away);
 	uv_read_start(&client_conn->uv.stream, server_conn->uv.stream.alloc_cb,
 		      server_conn->uv.stream.read_cb);
 	UNTIL(server_conn->going_away);
@@ -332,6 +332,7 @@ static void a_channel_can_be_closed_while_it_connects(void **state)
 	for (unsigned i = 0; i < SW_COUNT(addresses); i++) {
 		w->channel_closed = false;
 		REOPEN(.address = addresses[i]);
+		/* Run the channel's event dispatcher (its hub), so that it starts connecting. */
 		hub_run(start_call(w, &methods[UNARY])->hub);
 		rpc_channel_close(take_ptr(&w->channel), set_flag, &w->channel_closed);
 		UNTIL(w->channel_closed);
@@ -434,7 +435,7 @@ int main(void)
 		TEST(each_call_ends_at_its_own_deadline),
 		TEST(a_later_deadline_does_not_postpone_an_earlier_one),
 		TEST(a_deadline_of_several_days_reaches_the_server),
-		TEST(deadlines_are_capped_and_still_expire_after_other_calls_finish),
+		TEST(deadlines_are_capped_and_are_unaffected_by_finished_calls),
 		TEST(a_server_reports_an_expired_deadline_to_the_caller),
 		TEST(the_backoff_grows_from_100_ms_to_5_s),
 		TEST(a_channel_without_calls_does_not_reconnect),

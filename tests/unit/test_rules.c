@@ -10,7 +10,7 @@ static void load_commands(struct rules_world *w, const char *commands)
 {
 	struct sw_buf text = SW_BUF_INIT(MAX_RULES_BYTES);
 
-	sw_buf_adds(&text, commands);
+	sw_buf_add_str(&text, commands);
 	rules_load(w, &text);
 	sw_buf_fini(&text);
 }

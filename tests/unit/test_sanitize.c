@@ -46,13 +46,13 @@ static void the_size_of_a_node_description_is_limited(void **state)
 
 	(void)state;
 	d.hostname = (char *)"n1";
-	assert_int_equal(sanitize_check_description(&d, &err), 0);
+	assert_int_equal(check_description_limits(&d, &err), 0);
 	memset(text, 'x', sizeof text - 1);
 	d.hostname = text;
-	assert_int_equal(sanitize_check_description(&d, &err), SW_ETOOBIG);
+	assert_int_equal(check_description_limits(&d, &err), SW_ETOOBIG);
 	while (protobuf_c_message_get_packed_size(&d.base) > AGENT_DESCRIPTION_MAX)
 		d.hostname++;
-	assert_int_equal(sanitize_check_description(&d, &err), 0);
+	assert_int_equal(check_description_limits(&d, &err), 0);
 }
 
 /*
@@ -72,9 +72,9 @@ static void the_number_of_generic_resources_is_limited(void **state)
 	d.resources = &resources;
 	resources.generic = list;
 	resources.n_generic = GENERIC_RESOURCES_MAX;
-	assert_int_equal(sanitize_check_description(&d, &err), 0);
+	assert_int_equal(check_description_limits(&d, &err), 0);
 	resources.n_generic++;
-	assert_int_equal(sanitize_check_description(&d, &err), SW_ETOOBIG);
+	assert_int_equal(check_description_limits(&d, &err), SW_ETOOBIG);
 }
 
 int main(void)

@@ -120,7 +120,7 @@ static char *translate_node_id(const char *expr)
 
 	if (match == NULL)
 		return sw_strdup(expr);
-	return sw_asprintf("%.*s%s%s", (int)(match - expr), expr, sw_id(1).text,
+	return sw_asprintf("%.*s%s%s", (int)(match - expr), expr, sw_id_format(1).text,
 			   match + strlen("nodeid-1"));
 }
 

@@ -6,9 +6,9 @@
  * cluster has two nodes, n1 and n2, with 2 MiB of memory each. Objects are written in the format of
  * lib/msg_text.h, in which "-field" clears a field.
  *
- * A revision is a version of a service's task spec. A slot is a replica's number, which a task
- * inherits from the task that it replaces. A volume copy records that a node holds data for a local
- * volume, and which slots use that data.
+ * A revision is a version of a service's task spec. A slot is a replica's number; a replacement
+ * task keeps the slot of the old task. A volume copy is a record that a node holds data for a local
+ * volume. It also lists the slots that use the data.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -121,7 +121,7 @@ static void append_explanation(void *arg, const struct sched_node_result *result
 	sw_buf_addf(arg, "%s (%s);", result->reason, result->detail);
 }
 
-/* Commits, and returns "REASON (DETAIL);" for each node: why the task does or does not fit. */
+/* Commits, then explains whether the task fits each node, in the form "REASON (DETAIL);". */
 static const char *commit_and_explain(unsigned task_id)
 {
 	commit();
@@ -187,7 +187,7 @@ static void tasks_are_placed_by_service_then_by_revision_then_by_id(void **state
 	assert_string_equal(schedule_at_most(1), "11111");
 }
 
-static void an_edited_task_is_placed_once_and_a_stopped_one_not_at_all(void **state)
+static void an_edited_task_is_placed_only_once_and_a_stopped_task_is_not_placed(void **state)
 {
 	(void)state;
 	put_service(1, "", "");
@@ -200,7 +200,7 @@ static void an_edited_task_is_placed_once_and_a_stopped_one_not_at_all(void **st
 	assert_string_equal(schedule(), "1210");
 }
 
-static void a_task_is_placed_once_it_becomes_pending(void **state)
+static void a_task_is_placed_when_it_becomes_pending(void **state)
 {
 	(void)state;
 	put_service(1, "", "");
@@ -223,7 +223,7 @@ static void waiting_tasks_are_reconsidered_only_when_a_retry_is_requested(void *
 	commit();
 	schedule();
 	assert_string_equal(store_task(fixture.store, 1)->message, "stale");
-	sched_retry_waiting(fixture.sched);
+	sched_retry_waiting_tasks(fixture.sched);
 	schedule();
 	assert_string_equal(store_task(fixture.store, 1)->message,
 			    "no suitable node (insufficient resources on 2 nodes)");
@@ -259,7 +259,7 @@ static void a_task_placed_in_a_pass_adds_to_the_task_count_of_its_node(void **st
 
 /* ---- filters ---- */
 
-static void the_replica_limit_holds_within_a_pass_and_ignores_stopping_tasks(void **state)
+static void the_replica_limit_applies_within_a_pass_and_ignores_tasks_being_stopped(void **state)
 {
 	(void)state;
 	put_service(1, "placement { max_replicas_per_node: 1 }", "");
@@ -290,7 +290,7 @@ static void resource_usage_follows_a_task_to_another_node(void **state)
 		strstr(commit_and_explain(3), "(memory: 2 MiB requested, 0 of 1 MiB free)"));
 }
 
-static void only_host_ports_conflict(void **state)
+static void only_host_mode_ports_can_conflict(void **state)
 {
 	(void)state;
 	for (unsigned id = 1; id <= 4; id++) {
@@ -346,7 +346,7 @@ static void a_task_without_a_revision_has_no_requirements(void **state)
 	assert_true(store_tx_is_empty(fixture.tx));
 }
 
-static void missing_networks_and_capacities_are_tolerated(void **state)
+static void missing_networks_and_nodes_without_resources_are_tolerated(void **state)
 {
 	(void)state;
 	PUT(NODE, 1, "description { -resources }");
@@ -388,7 +388,7 @@ static void task_failures_are_remembered_until_the_revision_is_removed(void **st
 	assert_true(sched_can_move_to_node(fixture.sched, 1, 1, 2, fixture.now_ms));
 }
 
-static void the_fit_score_is_that_of_the_scarcest_requested_resource(void **state)
+static void the_scarcest_requested_resource_determines_the_fit_score(void **state)
 {
 	(void)state;
 	assert_true(sched_fit_score(&(Pb__Resources){.nano_cpus = 4, .memory = 8}, 1, 4) == 0.25);
@@ -472,10 +472,12 @@ static void a_task_that_is_waiting_for_its_data_is_not_rewritten_on_every_pass(v
 			    "does not have the task's data (volume photos);not available "
 			    "for new tasks (it is down);");
 	assert_string_equal(schedule(), "0");
+	/* `home_node_id` is the node that holds the task's volume. */
 	assert_int_equal(store_task(fixture.store, 1)->home_node_id, 2);
+	/* The message says "a node" because node 2 has no description, and thus no hostname. */
 	assert_non_null(
 		strstr(store_task(fixture.store, 1)->message, "is on a node, which has been down"));
-	sched_retry_waiting(fixture.sched);
+	sched_retry_waiting_tasks(fixture.sched);
 	sched_run(fixture.sched, fixture.tx, 100);
 	assert_true(store_tx_is_empty(fixture.tx));
 }
@@ -547,7 +549,7 @@ static void a_node_that_is_down_and_lacks_the_data_is_reported_as_unavailable(vo
 			    "not available for new tasks (it is down);fits ();");
 }
 
-static void a_warning_is_given_for_the_first_slot_that_cannot_run_where_its_data_is(void **state)
+static void the_first_slot_that_cannot_run_on_the_node_with_its_data_gets_a_warning(void **state)
 {
 	sw_autofree char *no_warning = NULL, *warning = NULL;
 
@@ -566,21 +568,21 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(tasks_are_placed_by_service_then_by_revision_then_by_id),
-		TEST(an_edited_task_is_placed_once_and_a_stopped_one_not_at_all),
-		TEST(a_task_is_placed_once_it_becomes_pending),
+		TEST(an_edited_task_is_placed_only_once_and_a_stopped_task_is_not_placed),
+		TEST(a_task_is_placed_when_it_becomes_pending),
 		TEST(waiting_tasks_are_reconsidered_only_when_a_retry_is_requested),
 		TEST(a_task_placed_in_a_pass_adds_to_the_task_count_of_its_service),
 		TEST(a_task_placed_in_a_pass_adds_to_the_task_count_of_its_node),
-		TEST(the_replica_limit_holds_within_a_pass_and_ignores_stopping_tasks),
+		TEST(the_replica_limit_applies_within_a_pass_and_ignores_tasks_being_stopped),
 		TEST(resource_usage_follows_a_task_to_another_node),
-		TEST(only_host_ports_conflict),
+		TEST(only_host_mode_ports_can_conflict),
 		TEST(an_invalid_stored_constraint_is_ignored),
 		TEST(a_node_without_a_description_has_no_resources),
 		TEST(a_task_without_a_revision_has_no_requirements),
-		TEST(missing_networks_and_capacities_are_tolerated),
+		TEST(missing_networks_and_nodes_without_resources_are_tolerated),
 		TEST(a_task_waits_if_its_preassigned_node_does_not_exist),
 		TEST(task_failures_are_remembered_until_the_revision_is_removed),
-		TEST(the_fit_score_is_that_of_the_scarcest_requested_resource),
+		TEST(the_scarcest_requested_resource_determines_the_fit_score),
 		TEST(a_slot_uses_only_the_volume_copy_on_the_node_where_it_last_started),
 		TEST(a_task_adopts_only_an_unused_volume_copy_on_an_existing_node),
 		TEST(a_pass_sees_the_volume_copies_that_its_transaction_adds_and_removes),
@@ -589,7 +591,7 @@ int main(void)
 		TEST(new_services_in_a_stack_are_placed_on_the_same_node_if_they_share_a_volume),
 		TEST(a_task_without_its_service_or_revision_does_not_tie_a_volume_to_its_node),
 		TEST(a_node_that_is_down_and_lacks_the_data_is_reported_as_unavailable),
-		TEST(a_warning_is_given_for_the_first_slot_that_cannot_run_where_its_data_is),
+		TEST(the_first_slot_that_cannot_run_on_the_node_with_its_data_gets_a_warning),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

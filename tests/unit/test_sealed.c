@@ -1,8 +1,8 @@
 // links: container
 /*
- * The OCI runtime is started from a sealed (unmodifiable) copy in memory, a memfd. In these tests,
- * the program that is copied is readlink rather than a real runtime. Given the argument
- * /proc/self/exe, readlink prints the path of its own executable.
+ * The OCI runtime is started from a copy in a sealed memfd, which can't be modified. These tests
+ * use readlink in place of a real runtime. Given the argument /proc/self/exe, readlink prints the
+ * path of its own executable.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -24,7 +24,7 @@ struct fixture {
 	struct rt_sealed_copy *sealed;
 };
 
-/* Copies `source_path` and renames the copy over the program, as a package manager would. */
+/* Atomically replaces the program with a copy of `source_path`, as a package manager would. */
 static void install_program(const struct fixture *f, const char *source_path)
 {
 	sw_autofree char *command = sw_asprintf("cp %s %s/new && mv %s/new %s", source_path, f->dir,

@@ -37,7 +37,7 @@ static void list_syscalls(struct transcript *t, const char *cap)
 	for (char **c = calls + (sw_streq(cap, "none") ? 0 : sw_strv_len(base_calls)); *c != NULL;
 	     c++)
 		sw_buf_addf(&b, "%s%c", *c, ++n % 8 == 0 || c[1] == NULL ? '\n' : ' ');
-	transcript_put(t, "", sw_buf_str(&b));
+	transcript_add_result(t, "", sw_buf_str(&b));
 }
 
 int main(void)

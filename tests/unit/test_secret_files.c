@@ -14,7 +14,7 @@ static Pb__SecretSpec secret_spec = PB__SECRET_SPEC__INIT;
 static Pb__ConfigSpec config_spec = PB__CONFIG_SPEC__INIT;
 
 /* Fakes of the agent's lookup functions. The only secret has ID 1, and the only config has ID 2. */
-const Pb__Secret *tasks_secret(const struct tasks *tasks, uint64_t id)
+const Pb__Secret *tasks_find_secret(const struct tasks *tasks, uint64_t id)
 {
 	static Pb__Secret s = PB__SECRET__INIT;
 
@@ -23,7 +23,7 @@ const Pb__Secret *tasks_secret(const struct tasks *tasks, uint64_t id)
 	return id == 1 ? &s : NULL;
 }
 
-const Pb__Config *tasks_config(const struct tasks *tasks, uint64_t id)
+const Pb__Config *tasks_find_config(const struct tasks *tasks, uint64_t id)
 {
 	static Pb__Config c = PB__CONFIG__INIT;
 

@@ -111,7 +111,8 @@ static void manager_on_cert_request(struct rpc_stream *s, const ProtobufCMessage
 	}
 	sw_autofree char *csr = sw_strndup((char *)request->csr.data, request->csr.len);
 	assert_int_equal(
-		pki_sign(manager->world->ca, manager->world->ca_key, csr, sw_id(NODE_ID).text,
+		pki_sign(manager->world->ca, manager->world->ca_key, csr,
+			 sw_id_format(NODE_ID).text,
 			 manager->role == PB__NODE_ROLE__MANAGER ? PKI_OU_MANAGER : PKI_OU_WORKER,
 			 cluster_id, DAY_MS, &cert, &err),
 		0);
@@ -205,7 +206,7 @@ static struct node *node_new(struct world *w, const char *ou)
 					.identity = &node->identity,
 					.identity_dir = node->dir,
 					.tls = &node->tls,
-					.describe = describe_node,
+					.describe_host = describe_node,
 					.on_attached = node_on_attached,
 					.on_assignments = node_on_assignments,
 					.on_role = node_on_role_change,
@@ -417,7 +418,7 @@ static void a_revoked_certificate_means_that_the_node_was_removed(void **state)
 
 /* ---- certificate renewal ---- */
 
-static void node_on_roots_changed(void *arg)
+static void node_on_root_certs_changed(void *arg)
 {
 	(void)arg;
 }
@@ -434,7 +435,7 @@ static void a_certificate_for_a_new_role_is_requested_until_it_is_issued(void **
 					.tls = &node->tls,
 					.session = node->session,
 					.managerd = managerd_new(&managerd_env),
-					.on_roots_changed = node_on_roots_changed};
+					.on_root_certs_changed = node_on_root_certs_changed};
 	static struct renewer *renewer;
 
 	renewer = renewer_new(&env);

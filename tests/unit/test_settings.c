@@ -207,7 +207,7 @@ static void the_revocation_of_a_removed_node_lasts_as_long_as_its_certificate(vo
 	set_one_hour_cert_lifetime(c);
 	assert_int_equal(write_settings(w, c), 0);
 	msg_free(&c->base);
-	request.ref = (char *)sw_id(99).text;
+	request.ref = (char *)sw_id_format(99).text;
 	assert_int_equal(handle_request(w, ctl_build_node_remove_tx, &request, &reply), 0);
 	const Pb__Revocation *r =
 		(const Pb__Revocation *)store_next(w->store, PB__KIND__KIND_REVOCATION, &it);
@@ -260,7 +260,7 @@ static void an_update_with_an_invalid_setting_changes_nothing(void **state)
 		{remove_all_pools, SW_EINVAL, "address pools (0)"},
 		{add_too_many_pools, SW_EINVAL, "address pools (65)"},
 		{add_overlapping_pool, SW_EINVAL, "10.9.0.0/16 overlaps address pool 10.0.0.0/8"},
-		{add_too_small_pool, SW_EINVAL, "a network's subnet is a /20"},
+		{add_too_small_pool, SW_EINVAL, "too small to hold a /20 subnet"},
 		{add_pool_with_host_bits, SW_EINVAL, "host bits"},
 		{change_vxlan_port, SW_EINVAL, "can be changed"},
 		{change_ca_certificate, SW_EINVAL, "can be changed"},

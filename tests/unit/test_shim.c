@@ -186,7 +186,7 @@ static int teardown(void **state)
  */
 static pid_t start_shim(const char *script, const char *option)
 {
-	sw_autofree char *shim_path = sw_sibling_path("swarm-shim"),
+	sw_autofree char *shim_path = sw_path_beside_executable("swarm-shim"),
 			 *self_path = realpath("/proc/self/exe", NULL);
 	sw_autofree char *script_path = sw_asprintf("%s/script", fixture.dir),
 			 *start_fifo = sw_asprintf("%s/start", fixture.dir),
@@ -433,7 +433,7 @@ static void disconnected_clients_do_not_count_towards_the_attach_limit(void **st
  */
 static int run_init(const char *script, int signum)
 {
-	sw_autofree char *shim_path = sw_sibling_path("swarm-shim");
+	sw_autofree char *shim_path = sw_path_beside_executable("swarm-shim");
 	char *argv[] = {shim_path,    (char *)"init", (char *)"--", (char *)"/bin/sh",
 			(char *)"-c", (char *)script, NULL};
 	int fds[2];
@@ -462,7 +462,7 @@ static void init_forwards_signals_and_the_exit_status(void **state)
 
 static void init_reports_why_a_command_cannot_run(void **state)
 {
-	sw_autofree char *shim_path = sw_sibling_path("swarm-shim");
+	sw_autofree char *shim_path = sw_path_beside_executable("swarm-shim");
 
 	(void)state;
 	for (int is_missing = 0; is_missing <= 1; is_missing++) {

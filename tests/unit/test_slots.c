@@ -5,7 +5,7 @@
  *
  * new_service creates a service called "web". count_running counts the running tasks of "web" on
  * one node, or on all nodes if the node ID is 0. set_reservations sets the memory and CPU that
- * "web" reserves, and returns its task spec.
+ * "web" reserves, and returns the service's task spec.
  */
 #include "tests/unit/leader_world.h"
 
@@ -113,7 +113,7 @@ static void scaling_down_removes_pending_tasks_first(void **state)
 	add_reservation(w);
 	run_for_ms(w, 300);
 	assert_int_equal(count_running(w, 0), 2);
-	scale(w, 2);
+	scale_web(w, 2);
 	for (int i = 0; i < 30; i++) {
 		run_for_ms(w, 10);
 		assert_int_equal(count_running(w, 0), 2);
@@ -130,7 +130,7 @@ static void scaling_down_balances_the_nodes(void **state)
 	new_service(w, PB__SERVICE_MODE__REPLICATED, N_NODES + 1, 0);
 	run_for_ms(w, 500);
 	assert_int_equal(count_running(w, 0), N_NODES + 1);
-	scale(w, N_NODES);
+	scale_web(w, N_NODES);
 	run_for_ms(w, 50);
 	for (uint64_t node_id = 1; node_id <= N_NODES; node_id++)
 		assert_int_equal(count_running(w, node_id), 1);
@@ -154,7 +154,8 @@ static void restart_attempts_are_counted_even_without_task_history(void **state)
 	policy->window_ms = 3600000;
 	assert_int_equal(commit(w, tx), 0);
 	run_for_ms(w, 60000);
-	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
+	for (const Pb__Task *t;
+	     (t = store_next_service_task(w->store, web_service_id(w), &it)) != NULL;)
 		assert_true(task_has_ended(t) && t->attempt <= 3);
 	world_free(w);
 }
@@ -189,9 +190,9 @@ static void a_new_leader_acts_on_changes_from_before_its_term(void **state)
 
 	(void)state;
 	run_for_ms(w, 100);
-	leader_end(w->leader);
+	leader_end_term(w->leader);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 2, 0);
-	leader_begin(w->leader, w->now_ms);
+	leader_begin_term(w->leader, w->now_ms);
 	run_for_ms(w, 200);
 	assert_int_equal(count_running(w, 0), 2);
 	world_free(w);

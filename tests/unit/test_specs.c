@@ -149,7 +149,7 @@ static bool check_schema(const json_t *test_case)
 					  .read = fake_read,
 					  .getenv = fake_getenv,
 					  .arg = text,
-					  .skip_spec = true};
+					  .skip_stack_spec = true};
 	struct compose_result r;
 	int rc = compose_load(&options, &r);
 
@@ -470,18 +470,21 @@ static void mount_options_must_be_valid_for_the_mount_type(void **state)
 	assert_int_equal(spec_parse_mount("type=tmpfs,dst=/a,tmpfs-mode=7777", &tmpfs, NULL), 0);
 	assert_int_equal(tmpfs->tmpfs_mode, 07777);
 	tmpfs->tmpfs_mode++;
-	assert_string_equal(spec_mount_error(tmpfs),
+	assert_string_equal(spec_find_mount_error(tmpfs),
 			    "the mode of a tmpfs mount must be at most 07777");
 	msg_set_str(&tmpfs->driver, "local");
-	assert_non_null(sw_skip_prefix(spec_mount_error(tmpfs), "volume options are incompatible"));
+	assert_non_null(
+		sw_skip_prefix(spec_find_mount_error(tmpfs), "volume options are incompatible"));
 	msg_set_str(&tmpfs->driver, "");
 	msg_kv_set(&tmpfs->driver_opts, &tmpfs->n_driver_opts, "type", "nfs");
-	assert_non_null(sw_skip_prefix(spec_mount_error(tmpfs), "volume options are incompatible"));
+	assert_non_null(
+		sw_skip_prefix(spec_find_mount_error(tmpfs), "volume options are incompatible"));
 
 	assert_int_equal(spec_parse_volume("ab/c:/a", &volume, NULL), 0);
 	assert_int_equal(volume->type, PB__MOUNT_TYPE__MOUNT_VOLUME);
 	volume->tmpfs_mode = 0700;
-	assert_non_null(sw_skip_prefix(spec_mount_error(volume), "tmpfs options are incompatible"));
+	assert_non_null(
+		sw_skip_prefix(spec_find_mount_error(volume), "tmpfs options are incompatible"));
 }
 
 static void mounts_are_parsed(void **state)

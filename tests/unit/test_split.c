@@ -300,7 +300,7 @@ static void incompressible_headers_are_kept_in_full(void **state)
 	snprintf(header + TAR_SIZE_OFFSET, 12, "%011o", N_RANDOM_BYTES);
 	sw_buf_add(&tar, header, sizeof header);
 	for (int i = 0; i < N_RANDOM_BYTES; i++)
-		sw_buf_addc(&tar, (char)(rand_r(&seed) >> 8));
+		sw_buf_add_char(&tar, (char)(rand_r(&seed) >> 8));
 	assert_int_equal(img_split_new("split", &s, &err), 0);
 	img_split_add(s, tar.data, tar.len);
 	assert_int_equal(img_split_end(s, &err), 0);

@@ -39,7 +39,7 @@ static void print_build(const struct compose_build *b, struct sw_buf *out)
 	for (size_t i = 0; i < SW_COUNT(lists); i++)
 		for (size_t k = 0; k < sw_strv_len(lists[i]); k++)
 			sw_buf_addf(out, " %s", lists[i][k]);
-	sw_buf_addc(out, '\n');
+	sw_buf_add_char(out, '\n');
 }
 
 /*
@@ -51,13 +51,13 @@ static void print_stack(Pb__StackSpec *s, struct sw_buf *out)
 
 	fixture_load_text("services: {a: {image: i}}", &baseline);
 	for (size_t i = 0; i < s->n_services; i++) {
-		sw_buf_adds(out, "service");
-		msg_text_put_edit(&baseline.spec->services[0]->base, &s->services[i]->base, out);
-		sw_buf_addc(out, '\n');
+		sw_buf_add_str(out, "service");
+		msg_text_append_edit(&baseline.spec->services[0]->base, &s->services[i]->base, out);
+		sw_buf_add_char(out, '\n');
 	}
 	msg_text_edit(s, "-services");
 	msg_text_edit(baseline.spec, "-services");
-	msg_text_put_edit(&baseline.spec->base, &s->base, out);
+	msg_text_append_edit(&baseline.spec->base, &s->base, out);
 	compose_result_fini(&baseline);
 }
 
@@ -101,10 +101,10 @@ static void run_option(struct transcript *t, const char *name, const char *value
 	struct sw_error err;
 
 	if (parse_option(name, value, s, &err) == 0)
-		msg_text_put(&s->base, &out);
+		msg_text_append(&s->base, &out);
 	else
 		sw_buf_addf(&out, "! %s", err.msg);
-	transcript_put(t, "", sw_buf_str(&out));
+	transcript_add_result(t, "", sw_buf_str(&out));
 	msg_free(&s->base);
 }
 
@@ -114,7 +114,8 @@ static void run_line(struct transcript *t, const char *line)
 						"HOME", "/home/ann", NULL};
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(1 << 16);
 	sw_autofree char *copy = sw_strdup(line);
-	char *text = copy, *command = transcript_word(&text), *second_file = strstr(text, " + ");
+	char *text = copy, *command = transcript_next_word(&text),
+	     *second_file = strstr(text, " + ");
 	struct compose_result result;
 
 	if (*command == '-') {
@@ -122,7 +123,7 @@ static void run_line(struct transcript *t, const char *line)
 		return;
 	}
 	if (sw_streq(command, "file")) {
-		const char *name = transcript_word(&text);
+		const char *name = transcript_next_word(&text);
 
 		add_file(name, text, false);
 		return;
@@ -139,8 +140,8 @@ static void run_line(struct transcript *t, const char *line)
 		print_build(&result.builds[i], &out);
 	for (char *rest = result.diagnostics, *message; (message = strsep(&rest, "\n")) != NULL;)
 		if (*message != ' ') /* skips the indented lines that follow a message */
-			transcript_put(t, "! ", message);
-	transcript_put(t, "", sw_buf_str(&out));
+			transcript_add_result(t, "! ", message);
+	transcript_add_result(t, "", sw_buf_str(&out));
 	compose_result_fini(&result);
 	sw_strv_free(take_ptr(&files));
 }

@@ -1,12 +1,12 @@
 // links: compose
 // with: lib/sandbox.c lib/transcript.c
 /*
- * Tests how stack files are loaded from disk. The transcripts in data/stack_loading (see
- * lib/sandbox.h) use two commands:
+ * Tests how stack files are loaded from disk. The transcripts in tests/data/stack_loading (see
+ * tests/lib/sandbox.h) use two commands:
  *
  *     config ARGUMENTS    prints the merged file
- *     load ARGUMENTS      prints the stack's name, the images to build, and where each object and
- *                         each bind mount with a relative path is defined
+ *     load ARGUMENTS      prints the stack's name, the images to build, and the source positions of
+ *                         the objects and of any bind mounts that have relative paths
  *
  * An argument is a file, an option, or NAME=VALUE for an environment variable. "--in FOLDER" sets
  * the working directory, and "<FILE" redirects standard input.
@@ -57,13 +57,13 @@ static void load_and_print(struct compose_options options, char *args)
 	options.files = files;
 	options.env_files = env_files;
 	options.profiles = profiles;
-	for (char *word; *(word = transcript_word(&args)) != 0;) {
+	for (char *word; *(word = transcript_next_word(&args)) != 0;) {
 		if (sw_streq(word, "--env-file"))
-			env_files[options.n_env_files++] = transcript_word(&args);
+			env_files[options.n_env_files++] = transcript_next_word(&args);
 		else if (sw_streq(word, "--profile"))
-			profiles[options.n_profiles++] = transcript_word(&args);
+			profiles[options.n_profiles++] = transcript_next_word(&args);
 		else if (sw_streq(word, "--in"))
-			SW_ASSERT(chdir(transcript_word(&args)) == 0);
+			SW_ASSERT(chdir(transcript_next_word(&args)) == 0);
 		else if (sw_streq(word, "--yaml"))
 			options.config_format = COMPOSE_YAML;
 		else if (sw_streq(word, "--build"))
@@ -92,8 +92,9 @@ static void load_and_print(struct compose_options options, char *args)
 
 static void run_config_command(char *args)
 {
-	load_and_print((struct compose_options){.skip_spec = true, .config_format = COMPOSE_JSON},
-		       args);
+	load_and_print(
+		(struct compose_options){.skip_stack_spec = true, .config_format = COMPOSE_JSON},
+		args);
 }
 
 static void run_load_command(char *args)

@@ -44,8 +44,8 @@ static void the_signal_is_delayed_until_connections_stop_arriving(void **state)
 }
 
 /*
- * A long gap between polls may mean that the whole host has stalled. If the entire gap counted as
- * idle time, connections that were still on their way would be refused.
+ * A long gap between polls may mean that the whole host has stalled. If we treated the entire gap
+ * as idle time, the task would stop too early, and delayed connections would be refused.
  */
 static void only_part_of_a_long_gap_between_polls_counts_as_idle_time(void **state)
 {
@@ -69,8 +69,8 @@ static void the_signal_is_delayed_while_connections_are_queued(void **state)
 }
 
 /*
- * Counting queued connections is slow: it once took the agent five seconds when a thousand tasks
- * were stopped together.
+ * Counting queued connections is slow. When a thousand tasks were stopped together, the agent once
+ * spent five seconds counting.
  */
 static void queued_connections_are_counted_only_when_needed(void **state)
 {

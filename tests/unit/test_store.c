@@ -130,7 +130,7 @@ static void names_are_unique_but_can_be_reused_in_the_same_transaction(void **st
 static void a_reference_is_an_id_a_name_or_an_unambiguous_id_prefix(void **state)
 {
 	struct store *s = store_with_service(0x1234567890abcdefULL, "web");
-	struct sw_id_text id_text = sw_id(0x1234567890abcdefULL);
+	struct sw_id_text id_text = sw_id_format(0x1234567890abcdefULL);
 	const struct store_object *object;
 	struct sw_error err;
 
@@ -169,14 +169,14 @@ static void a_lookup_finds_the_highest_id_with_a_prefix_and_prefers_ids_to_names
 		store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, "000000000001", &object, NULL),
 		0);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE,
-			new_service(HIGHEST_ID - 1, sw_id(HIGHEST_ID).text));
+			new_service(HIGHEST_ID - 1, sw_id_format(HIGHEST_ID).text));
 	store_tx_create(tx, PB__KIND__KIND_TASK, new_task(HIGHEST_ID, HIGHEST_ID, 0));
 	assert_int_equal(commit(s, tx), 0);
 	assert_int_equal(
 		store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, "000000000001", &object, NULL),
 		SW_EINVAL);
-	assert_int_equal(store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, sw_id(HIGHEST_ID).text,
-						  &object, NULL),
+	assert_int_equal(store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE,
+						  sw_id_format(HIGHEST_ID).text, &object, NULL),
 			 0);
 	assert_int_equal(object->id, HIGHEST_ID);
 	/* Tasks have no names. */

@@ -1,14 +1,14 @@
 // links: overlay
 /*
  * These tests change nftables rules in the real kernel while a client connects, and check that no
- * connection is refused. A packet that arrives just as new rules take effect may fail its map
- * lookup in both the old ruleset and the new one. That is why each map lookup has a fallback rule,
- * and why maps are never recreated.
+ * connection is refused. The rules look up each packet in nftables maps. If a packet arrives just
+ * as new rules take effect, the lookup may fail in both the old ruleset and the new one. That is
+ * why each lookup has a fallback rule, and why maps are never recreated.
  *
  * The gate is the network namespace through which traffic for published ports passes.
  *
  * The put_* and feed_* helpers send updates to this node's view of the network.
- * plan_identity_address returns a node's address in the ingress network. WEB and OTHER are service
+ * node_identity_address returns a node's address in the ingress network. WEB and OTHER are service
  * IDs, and SELF is this node's ID. The last argument of put_task says whether the task is draining.
  * A draining task gets no new connections.
  */
@@ -133,7 +133,7 @@ static void start_serving_at(const struct helper *h, struct in6_addr address, ui
 static void connect_repeatedly(int command_fd, int reply_fd)
 {
 	struct pollfd p = {.fd = command_fd, .events = POLLIN};
-	/* The timeout expires before a lost SYN is retransmitted. */
+	/* A lost SYN counts as a failure, because the timeout expires before it is resent. */
 	struct timeval timeout = {.tv_usec = 900000};
 	struct sockaddr_in6 addr;
 	char byte;
@@ -225,7 +225,7 @@ static unsigned count_failures(struct fixture *f, struct in6_addr address, uint1
 
 /**
  * Fails the test if connections fail in two consecutive runs of count_failures. One failed run is
- * tolerated, because a one-second kernel stall looks like a lost packet.
+ * tolerated, because if the kernel stalls for a second, the client sees a timeout.
  */
 static void expect_no_failures(struct fixture *f, struct in6_addr address, uint16_t port,
 			       void (*change)(struct fixture *f, void *arg, unsigned round),
@@ -336,7 +336,7 @@ static void set_up_gate_network(struct fixture *f)
 		  "ip address add fd77::99/64 dev eth0 nodad && ip link set eth0 up && "
 		  "ip route add 198.18.0.0/15 via 192.168.77.1 && "
 		  "ip route add %s/111 via fd77::1'",
-		  f->client.pid, addr_text(ADDR_IPV6, plan_identity_address(0)).text);
+		  f->client.pid, addr_text(ADDR_IPV6, node_identity_address(0)).text);
 	for (uint32_t i = 1; i <= 6; i++)
 		run_shell("nsenter -t %d -n sh -c 'ip address add %s/16 dev eth0 && "
 			  "ip address add %s/112 dev eth0 nodad'",
@@ -353,7 +353,7 @@ static void apply_gate_rules(struct fixture *f, struct gate_world *g, unsigned r
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
-	gate_world_apply_and_append(g, round, &text);
+	gate_world_flush_commands(g, round, &text);
 	rules_load(&f->rules, &text);
 	sw_buf_fini(&text);
 }
@@ -448,9 +448,9 @@ static void no_connection_is_refused_while_the_gate_changes(void **state)
 	for (uint64_t i = 1; i <= 3; i++)
 		put_task(&g.ingress, WEB, i, 0, false);
 	apply_gate_rules(f, &g, 0);
-	expect_no_failures(f, addr_to_v4_mapped(plan_identity_address(SELF)), PUBLISHED_PORT,
+	expect_no_failures(f, addr_to_v4_mapped(node_identity_address(SELF)), PUBLISHED_PORT,
 			   c->change, &g);
-	expect_no_failures(f, addr_to_ipv6(plan_identity_address(SELF)), PUBLISHED_PORT, c->change,
+	expect_no_failures(f, addr_to_ipv6(node_identity_address(SELF)), PUBLISHED_PORT, c->change,
 			   &g);
 	gate_world_fini(&g);
 }
@@ -458,26 +458,26 @@ static void no_connection_is_refused_while_the_gate_changes(void **state)
 /* ---- published ports: the host ---- */
 
 /*
- * Adds or removes a second published port. The base NAT rules are reloaded too, unless
- * `keep_base_rules` is set to any non-NULL pointer.
+ * Adds or removes a second published port. If `keep_base_rules` is NULL, the base NAT rules are
+ * reloaded too.
  */
 static void change_host_ports(struct fixture *f, void *keep_base_rules, unsigned round)
 {
-	static const struct plan_host host = {.gateway = GATEWAY,
-					      .prefix_len = 16,
-					      .mtu = 1450,
-					      .underlay_address = NODE_ADDRESS,
-					      .node_number = SELF,
-					      .vxlan_port = 4789,
-					      .encrypted_vxlan_port = 4790,
-					      .gate_interface = "xup",
-					      .wireguard_interface = "xwg"};
+	static const struct host_net_config host = {.gateway = GATEWAY,
+						    .prefix_len = 16,
+						    .mtu = 1450,
+						    .underlay_address = NODE_ADDRESS,
+						    .node_number = SELF,
+						    .vxlan_port = 4789,
+						    .encrypted_vxlan_port = 4790,
+						    .gate_interface = "xup",
+						    .wireguard_interface = "xwg"};
 	struct gate_port ports[] = {{.published = PUBLISHED_PORT},
 				    {.published = PUBLISHED_PORT + 1}};
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
 	for (size_t i = 0; i < 2; i++)
-		assert_true(addr_bind_parse("", "", &ports[i].binding));
+		assert_true(addr_binding_parse("", "", &ports[i].binding));
 	if (keep_base_rules == NULL)
 		nat_append_base_tables("x", &host, &text);
 	nat_append_ports("x", &host, NULL, 0, ports, 1 + round % 2, &text);
@@ -498,7 +498,7 @@ static void no_connection_is_refused_while_host_ports_change(void **state)
 	run_shell("ip address add 10.9.1.1/32 dev lo");
 	run_shell("ip address add 198.18.0.%d/32 dev lo", SELF);
 	f->servers[f->n_servers++] = helper_start(false, serve);
-	start_serving_at(&f->servers[0], addr_to_v4_mapped(plan_identity_address(SELF)),
+	start_serving_at(&f->servers[0], addr_to_v4_mapped(node_identity_address(SELF)),
 			 PUBLISHED_PORT);
 	f->client = helper_start(false, connect_repeatedly);
 	change_host_ports(f, NULL, 0);

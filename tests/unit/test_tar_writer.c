@@ -43,10 +43,10 @@ static void assert_round_trips(const struct img_tar_entry *e)
 	archive_read_free(reader);
 }
 
-/* The digest of a layer depends on every byte, even those that tar readers ignore. */
+/* The digest of a layer depends on all its bytes, even those that tar readers ignore. */
 static void headers_are_written_in_one_canonical_form(void **state)
 {
-	/* Fields of a tar header. */
+	/* Offsets of the fields in a tar header. */
 	enum {
 		MODE_OFFSET = 100,
 		UID_OFFSET = 108,

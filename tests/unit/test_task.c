@@ -250,7 +250,7 @@ pid_t rt_pid(const struct rt_container *c)
 	return 77;
 }
 
-const struct rt_health *rt_health_check(const struct rt_container *c)
+const struct rt_health_config *rt_health_config_of(const struct rt_container *c)
 {
 	(void)c;
 	return NULL;
@@ -301,7 +301,7 @@ unsigned rt_accept_queue_length(pid_t pid)
 
 static void node_on_status(void *arg, const Pb__TaskStatus *s)
 {
-	const char *name = task_state_of(s->state)->name;
+	const char *name = task_state_info(s->state)->name;
 
 	(void)arg;
 	if (s->state != fixture->state)
@@ -516,7 +516,7 @@ static void a_task_pulls_its_image_joins_its_networks_and_starts(void **state)
 	fixture->join_done(fixture->join_arg, "/ns", NULL);
 	expect_requests("create");
 	c = fixture->containers;
-	assert_string_equal(c->id, sw_id(5).text);
+	assert_string_equal(c->id, sw_id_format(5).text);
 	assert_int_equal(tasks_count_running(fixture->tasks), 0);
 	complete_request(c, NULL);
 	expect_requests("start");
@@ -570,7 +570,7 @@ static void a_task_that_is_stopped_during_an_image_pull_gets_no_container(void *
 	fixture->pull_done(NULL, "sha256:1", NULL, fixture->pull_ctx);
 	expect_no_requests();
 	assert_string_equal(fixture->reported_states, "preparing shutdown");
-	assert_true(tasks_task_has_ended(fixture->tasks, 5));
+	assert_true(tasks_is_task_finished(fixture->tasks, 5));
 }
 
 /*
@@ -734,7 +734,7 @@ static void a_task_that_had_no_connections_stops_at_once(void **state)
  */
 static void a_failed_container_removal_is_retried(void **state)
 {
-	sw_autofree char *task_file_path = sw_asprintf("%s/%s", fixture->dir, sw_id(5).text);
+	sw_autofree char *task_file_path = sw_asprintf("%s/%s", fixture->dir, sw_id_format(5).text);
 	struct rt_container *c = run_task(5, 1);
 	struct sw_error err;
 
@@ -854,7 +854,7 @@ static void a_standalone_container_is_started_and_stopped_manually(void **state)
 	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, false, &err), 0);
 	expect_requests("kill stop");
 	exit_container(c, 0);
-	assert_null(tasks_created_or_running_container(fixture->tasks, 5, &err));
+	assert_null(tasks_get_created_or_running_container(fixture->tasks, 5, &err));
 	assert_false(c->task->desired_running);
 	/* The argument `true` asks for a restart after the stop. */
 	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, true, &err), 0);

@@ -2,9 +2,9 @@
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
  * Tests the RPCs through which the agent gives access to a task: exec, attach, cp, port forwarding,
- * logs, events and network checks (the Probe RPC). The transcripts in data/task_calls (see
- * lib/script.h for their format) drive both sides: the caller, and the process inside the task. For
- * cp, the agent starts the program swarm-tar, which packs or unpacks the files.
+ * logs, events and network checks (the Probe RPC). The transcripts in tests/data/task_calls (see
+ * tests/lib/script.h for their format) drive both sides: the caller, and the process inside the
+ * task. For cp, the agent starts the program swarm-tar, which packs or unpacks the files.
  */
 #include "agent/call/call.h"
 #include "agent/call/event_history.h"
@@ -61,8 +61,8 @@ int tasks_describe(const struct tasks *t, uint64_t task_id, Pb__Container *ret,
 						    : sw_fail(err, SW_ENOTFOUND, "no such task");
 }
 
-struct rt_container *tasks_running_container(const struct tasks *t, uint64_t task_id,
-					     struct sw_error *err)
+struct rt_container *tasks_get_running_container(const struct tasks *t, uint64_t task_id,
+						 struct sw_error *err)
 {
 	Pb__Container c;
 
@@ -71,16 +71,16 @@ struct rt_container *tasks_running_container(const struct tasks *t, uint64_t tas
 	return (struct rt_container *)container;
 }
 
-struct rt_container *tasks_created_or_running_container(const struct tasks *t, uint64_t task_id,
-							struct sw_error *err)
+struct rt_container *tasks_get_created_or_running_container(const struct tasks *t, uint64_t task_id,
+							    struct sw_error *err)
 {
-	return tasks_running_container(t, task_id, err);
+	return tasks_get_running_container(t, task_id, err);
 }
 
-void tasks_each_container(const struct tasks *t,
-			  void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,
-				     void *arg),
-			  void *arg)
+void tasks_for_each_container(const struct tasks *t,
+			      void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,
+					 void *arg),
+			      void *arg)
 {
 	(void)t;
 	cb(container->assignment, NULL, arg);
@@ -91,7 +91,7 @@ char *task_display_name(const Pb__TaskAssignment *a)
 	return sw_strdup(a->service_name);
 }
 
-bool tasks_task_has_ended(const struct tasks *t, uint64_t task_id)
+bool tasks_is_task_finished(const struct tasks *t, uint64_t task_id)
 {
 	(void)t, (void)task_id;
 	return container->state == PB__CONTAINER_STATE__CONTAINER_EXITED;
@@ -166,7 +166,7 @@ int rt_attach_output(const struct rt_container *c, int out_fd, int err_fd, bool 
 	return script_injected_error("attach", err);
 }
 
-char *sw_sibling_path(const char *name)
+char *sw_path_beside_executable(const char *name)
 {
 	return sw_strdup(name);
 }
@@ -338,7 +338,7 @@ static void do_end_fake_tar(char *args)
 static void do_append_to_log(char *args)
 {
 	sw_autoclose int fd = open("log", O_WRONLY | O_APPEND | O_CREAT, 0600);
-	const char *seconds = transcript_word(&args);
+	const char *seconds = transcript_next_word(&args);
 
 	dprintf(fd, "1970-01-01T00:00:%s.000000000Z %s\n", seconds, args);
 }

@@ -19,8 +19,8 @@ static const char *error_text; /* if set, swarm-tar prints this to stderr and fa
 static int fatal_signal;       /* if set, swarm-tar is killed by this signal */
 static size_t archive_size;    /* the number of bytes that swarm-tar writes */
 
-struct rt_container *tasks_created_or_running_container(const struct tasks *tasks, uint64_t task_id,
-							struct sw_error *err)
+struct rt_container *tasks_get_created_or_running_container(const struct tasks *tasks,
+							    uint64_t task_id, struct sw_error *err)
 {
 	(void)tasks, (void)task_id, (void)err;
 	return (struct rt_container *)&error_text; /* any non-NULL pointer will do */
@@ -33,7 +33,7 @@ int rt_container_open_root(const struct rt_container *c, int *ret_fd, struct sw_
 	return 0;
 }
 
-char *sw_sibling_path(const char *name)
+char *sw_path_beside_executable(const char *name)
 {
 	return sw_strdup(name);
 }

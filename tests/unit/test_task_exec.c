@@ -24,8 +24,8 @@ static struct {
 static int *output_fds;
 static size_t output_bytes[2]; /* received from stdout and from stderr */
 
-struct rt_container *tasks_running_container(const struct tasks *tasks, uint64_t task_id,
-					     struct sw_error *err)
+struct rt_container *tasks_get_running_container(const struct tasks *tasks, uint64_t task_id,
+						 struct sw_error *err)
 {
 	(void)tasks, (void)task_id, (void)err;
 	return (struct rt_container *)&process;
@@ -159,7 +159,8 @@ static void invalid_commands_are_not_started(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *text =
 			sw_asprintf("start { location { task_id: 0000000000005 } %s }", rows[i]);
-		sw_automsg ProtobufCMessage *request = msg_text_read(served_methods[0].in, text);
+		sw_automsg ProtobufCMessage *request =
+			msg_text_read(served_methods[0].request_type, text);
 
 		assert_true(rpc_stream_send(rpc_call(w->channel, &served_methods[0], 0, &ops, w),
 					    request));

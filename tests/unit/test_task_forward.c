@@ -20,8 +20,8 @@ static struct {
 	char received[20];
 } task_server;
 
-struct rt_container *tasks_running_container(const struct tasks *tasks, uint64_t task_id,
-					     struct sw_error *err)
+struct rt_container *tasks_get_running_container(const struct tasks *tasks, uint64_t task_id,
+						 struct sw_error *err)
 {
 	(void)tasks, (void)task_id, (void)err;
 	return (struct rt_container *)&task_server;

@@ -18,11 +18,11 @@ static struct {
 	size_t count;
 	bool all_ended;
 	/*
-	 * A scan is a call to tasks_each_container. While the agent is following logs, it scans
+	 * A scan is a call to tasks_for_each_container. While the agent is following logs, it scans
 	 * once per loop iteration.
 	 */
 	unsigned n_scans;
-	/* This is counted in tasks_task_has_ended, which the agent calls before each read. */
+	/* This is counted in tasks_is_task_finished, which the agent calls before each read. */
 	unsigned n_reads_in_first_scan;
 } tasks;
 
@@ -31,10 +31,10 @@ const char *rt_log_path(const struct rt_container *c)
 	return (const char *)c;
 }
 
-void tasks_each_container(const struct tasks *unused,
-			  void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,
-				     void *arg),
-			  void *arg)
+void tasks_for_each_container(const struct tasks *unused,
+			      void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,
+					 void *arg),
+			      void *arg)
 {
 	(void)unused;
 	tasks.n_scans++;
@@ -56,7 +56,7 @@ char *task_display_name(const Pb__TaskAssignment *a)
 	return sw_asprintf("%s.%u", a->service_name, a->task->slot);
 }
 
-bool tasks_task_has_ended(const struct tasks *unused, uint64_t task_id)
+bool tasks_is_task_finished(const struct tasks *unused, uint64_t task_id)
 {
 	(void)unused, (void)task_id;
 	tasks.n_reads_in_first_scan += tasks.n_scans == 1;

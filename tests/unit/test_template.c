@@ -259,13 +259,13 @@ static void nesting_depth_and_output_size_are_limited(void **state)
 	strcpy(text + 201, "{{1}}{{nope}}"); /* evaluation stops once the output is full */
 	assert_render_fails(text, "template:1:207: the result is too long");
 	for (int i = 0; i < 100; i++)
-		sw_buf_adds(&nested_template, "{{if true}}");
+		sw_buf_add_str(&nested_template, "{{if true}}");
 	assert_refused_in_both_modes(sw_buf_str(&nested_template),
 				     "template:1:171: nested too deeply, or too complex");
 	sw_buf_reset(&nested_template);
-	sw_buf_adds(&nested_template, "{{");
+	sw_buf_add_str(&nested_template, "{{");
 	for (int i = 0; i < 100; i++)
-		sw_buf_addc(&nested_template, '(');
+		sw_buf_add_char(&nested_template, '(');
 	assert_refused_in_both_modes(sw_buf_str(&nested_template),
 				     "template:1:18: nested too deeply, or too complex");
 	sw_buf_fini(&nested_template);
@@ -373,10 +373,10 @@ static void the_work_limit_applies_to_loops_without_output(void **state)
 					 list, &out, &err),
 			 0);
 	/* Comments count toward the work limit too. */
-	sw_buf_adds(&comment_loop, "{{range $}}");
+	sw_buf_add_str(&comment_loop, "{{range $}}");
 	for (int i = 0; i < 1000; i++)
-		sw_buf_adds(&comment_loop, "{{/**/}}");
-	sw_buf_adds(&comment_loop, "{{end}}");
+		sw_buf_add_str(&comment_loop, "{{/**/}}");
+	sw_buf_add_str(&comment_loop, "{{end}}");
 	assert_int_equal(template_render(sw_buf_str(&comment_loop), list, &out, &err), SW_EINVAL);
 	assert_non_null(strstr(err.msg, "too complex"));
 	json_decref(list);
@@ -459,7 +459,7 @@ static void the_size_of_values_and_the_number_of_variables_are_limited(void **st
 			    "$a}}{{end}}{{end}}",
 			    "template:1:128: too complex to evaluate");
 	for (int i = 0; i < 33; i++)
-		sw_buf_adds(&declarations, "{{$a:=1}}");
+		sw_buf_add_str(&declarations, "{{$a:=1}}");
 	assert_refused_in_both_modes(sw_buf_str(&declarations),
 				     "template:1:291: too many variables");
 }
@@ -470,8 +470,8 @@ static void templates_exactly_at_the_limits_are_accepted(void **state)
 
 	(void)state;
 	for (int i = 0; i < 32; i++)
-		sw_buf_adds(&declarations, "{{$a:=1}}");
-	sw_buf_adds(&declarations, "{{$a = 2}}{{$a}}");
+		sw_buf_add_str(&declarations, "{{$a:=1}}");
+	sw_buf_add_str(&declarations, "{{$a = 2}}{{$a}}");
 	assert_renders(sw_buf_str(&declarations), "2");
 	/*
 	 * A loop's variables count toward the limit on variables only once, not once per iteration.

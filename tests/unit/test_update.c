@@ -15,7 +15,7 @@ enum { ALL_AT_ONCE = 0, ONE_BY_ONE = 1 }; /* the parallelism of an update */
 
 static inline const Pb__Service *web_service(struct world *w)
 {
-	return store_service(w->store, web_id(w));
+	return store_service(w->store, web_service_id(w));
 }
 
 static Pb__UpdateState update_state(struct world *w)
@@ -151,7 +151,8 @@ static void old_tasks_stop_once_their_successors_finally_run(void **state)
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
 	assert_int_equal(count_running_with_image(w, "v1"), 4);
 	/* The `moving` flag allows a task to run alongside its successor. */
-	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
+	for (const Pb__Task *t;
+	     (t = store_next_service_task(w->store, web_service_id(w), &it)) != NULL;)
 		if (t->state == PB__TASK_STATE__TASK_RUNNING)
 			assert_true(t->moving);
 	w->failing_image = NULL;
@@ -310,7 +311,7 @@ static void a_start_first_update_may_exceed_max_replicas_per_node(void **state)
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, 0);
 	tx = store_tx_new(w->store, wall_ms(w));
 	Pb__Revision *r = store_tx_edit(tx, PB__KIND__KIND_REVISION,
-					store_service(w->store, web_id(w))->revision_id);
+					store_service(w->store, web_service_id(w))->revision_id);
 	r->task->placement = sw_new(Pb__Placement);
 	pb__placement__init(r->task->placement);
 	r->task->placement->max_replicas_per_node = 1;
@@ -420,9 +421,9 @@ static void tasks_move_to_a_node_that_returns(void **state)
 		assert_int_equal(count_running(w, 3), rebalance ? 2 : 0);
 		assert_int_equal(count_running(w, 1), rebalance ? 2 : 3);
 		/* Once the tasks have settled, nothing more is committed. */
-		uint64_t index_before = w->index;
+		uint64_t index_before = w->log_index;
 		run_for_ms(w, 120000);
-		assert_int_equal(w->index, index_before);
+		assert_int_equal(w->log_index, index_before);
 		world_free(w);
 	}
 }
@@ -444,8 +445,8 @@ static void rebalancing_ignores_full_nodes(void **state)
 	assert_int_equal(commit(w, tx), 0);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 4, 0);
 	tx = store_tx_new(w->store, wall_ms(w));
-	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, web_id(w)))->spec->rebalance =
-		PB__REBALANCE__REBALANCE_ON_JOIN;
+	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, web_service_id(w)))
+		->spec->rebalance = PB__REBALANCE__REBALANCE_ON_JOIN;
 	set_reservations(w, tx, 100, 0);
 	assert_int_equal(commit(w, tx), 0);
 	run_for_ms(w, 1000);
@@ -465,13 +466,13 @@ static void rebalancing_ignores_full_nodes(void **state)
 static void report_status_of_new_task(struct world *w, Pb__TaskState state, uint32_t restarts)
 {
 	struct store_iter it = {0};
-	const Pb__Task *t = store_next_service_task(w->store, web_id(w), &it);
+	const Pb__Task *t = store_next_service_task(w->store, web_service_id(w), &it);
 	Pb__TaskStatus s = PB__TASK_STATUS__INIT;
 	struct store_tx *tx;
 
 	while (t != NULL && (t->revision_id != web_service(w)->revision_id ||
 			     t->state != PB__TASK_STATE__TASK_RUNNING))
-		t = store_next_service_task(w->store, web_id(w), &it);
+		t = store_next_service_task(w->store, web_service_id(w), &it);
 	assert_non_null(t);
 	s.task_id = t->id;
 	s.state = state;
@@ -543,7 +544,8 @@ static size_t count_running_or_stopping(struct world *w)
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
+	for (const Pb__Task *t;
+	     (t = store_next_service_task(w->store, web_service_id(w), &it)) != NULL;)
 		n += t->state == PB__TASK_STATE__TASK_RUNNING;
 	return n;
 }

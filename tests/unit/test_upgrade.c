@@ -43,7 +43,7 @@ static uint32_t cluster_level(const struct world *w)
 static void skip_waiting_period(struct world *w, uint64_t remaining_ms)
 {
 	w->now_ms += UPGRADE_WAIT_MS - remaining_ms;
-	leader_begin(w->leader, w->now_ms);
+	leader_begin_term(w->leader, w->now_ms);
 }
 
 static void the_level_rises_a_day_after_all_nodes_support_it(void **state)
@@ -53,8 +53,8 @@ static void the_level_rises_a_day_after_all_nodes_support_it(void **state)
 	(void)state;
 	report_supported_level(w, 1, NEWEST_LEVEL);
 	report_supported_level(w, 2, NEW_LEVEL);
-	assert_int_equal(upgrade_due_ms(w->store), INT64_MAX);
-	assert_int_equal(upgrade_highest_level(w->store), NEWEST_LEVEL);
+	assert_int_equal(upgrade_due_at_ms(w->store), INT64_MAX);
+	assert_int_equal(upgrade_get_highest_node_level(w->store), NEWEST_LEVEL);
 	report_supported_level(w, 3, NEWEST_LEVEL);
 	assert_int_equal(store_cluster(w->store)->next_level, NEW_LEVEL);
 	skip_waiting_period(w, 1000);
@@ -95,10 +95,10 @@ static void the_leader_wakes_up_when_the_level_is_due_to_rise(void **state)
 	(void)state;
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		report_supported_level(w, id, NEW_LEVEL);
-	due_ms = upgrade_due_ms(w->store);
-	/* The leader never sleeps for longer than LIVENESS_MAX_GAP_MS. */
+	due_ms = upgrade_due_at_ms(w->store);
+	/* The leader never sleeps for longer than LIVENESS_MAX_TICK_INTERVAL_MS. */
 	assert_int_equal(leader_ms_until_due(w->leader, due_ms - 60000, w->now_ms),
-			 LIVENESS_MAX_GAP_MS);
+			 LIVENESS_MAX_TICK_INTERVAL_MS);
 	assert_int_equal(leader_ms_until_due(w->leader, due_ms - 7, w->now_ms), 7);
 	assert_int_equal(leader_ms_until_due(w->leader, due_ms + 1, w->now_ms), 0);
 	assert_null(leader_compute_pass(w->leader, due_ms - 1, w->now_ms));
@@ -123,7 +123,7 @@ static void removed_nodes_and_nodes_with_no_reported_level_do_not_block_the_upgr
 	report_supported_level(w, 3, NEW_LEVEL);
 	tx = store_tx_new(w->store, wall_ms(w));
 	store_tx_remove(tx, PB__KIND__KIND_NODE, 2);
-	upgrade_update_level(tx);
+	upgrade_advance(tx);
 	assert_int_equal(commit(w, tx), 0);
 	assert_int_equal(store_cluster(w->store)->next_level, NEW_LEVEL);
 	world_free(w);

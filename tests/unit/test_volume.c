@@ -62,7 +62,7 @@ static void a_volume_in_use_cannot_be_removed_or_reconfigured(void **state)
 
 	(void)state;
 	assert_non_null(mkdtemp(dir));
-	assert_int_equal(vol_open(dir, &s, &err), 0);
+	assert_int_equal(vol_store_open(dir, &s, &err), 0);
 	assert_int_equal(vol_acquire(s, "data", NULL, "c1", &path, &err), 0);
 	assert_int_equal(vol_acquire(s, "data", NULL, "c2", &second_path, &err), 0);
 	assert_string_equal(path, second_path);
@@ -78,7 +78,7 @@ static void a_volume_in_use_cannot_be_removed_or_reconfigured(void **state)
 	assert_false(sw_path_exists(path));
 	assert_int_equal(vol_remove(s, "data", &err), SW_ENOTFOUND);
 	assert_string_equal(err.msg, "volume data does not exist on this node");
-	vol_close(s);
+	vol_store_close(s);
 	free(path);
 	free(second_path);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
@@ -101,7 +101,7 @@ static void a_bind_mounted_folder_can_be_read_only(void **state)
 	if (geteuid() != 0)
 		skip();
 	assert_non_null(mkdtemp(dir));
-	assert_int_equal(vol_open(dir, &s, &err), 0);
+	assert_int_equal(vol_store_open(dir, &s, &err), 0);
 	device_option = sw_asprintf("device=%s", dir);
 	char *options[] = {(char *)"o=bind,ro", device_option, NULL};
 	assert_int_equal(vol_acquire(s, "data", options, "c1", &path, &err), 0);
@@ -113,7 +113,7 @@ static void a_bind_mounted_folder_can_be_read_only(void **state)
 	assert_int_not_equal(sw_write_file_nosync(file_path, "x", 1, 0600, &err), 0);
 	vol_release(s, "c1");
 	assert_int_equal(vol_remove(s, "data", &err), 0);
-	vol_close(s);
+	vol_store_close(s);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
@@ -140,12 +140,12 @@ static void a_volume_is_unmounted_no_matter_how_the_store_path_is_spelled(void *
 		char *options[] = {(char *)"o=bind", device_option, NULL};
 		struct vol_store *s;
 
-		assert_int_equal(vol_open(store_dir, &s, NULL), 0);
+		assert_int_equal(vol_store_open(store_dir, &s, NULL), 0);
 		assert_int_equal(vol_acquire(s, "data", options, "c1", &path, NULL), 0);
 		vol_release(s, "c1");
 		int rc = vol_remove(s, "data", NULL);
 
-		vol_close(s);
+		vol_store_close(s);
 		assert_true(sw_path_exists("files/must-survive"));
 		assert_int_equal(rc, 0);
 	}
@@ -194,7 +194,7 @@ static void a_volume_stays_mounted_while_it_is_used(void **state)
 	if (geteuid() != 0)
 		skip();
 	assert_non_null(mkdtemp(dir));
-	assert_int_equal(vol_open(dir, &shared_store, &err), 0);
+	assert_int_equal(vol_store_open(dir, &shared_store, &err), 0);
 	for (int i = 0; i < N_THREADS; i++)
 		pthread_create(&threads[i], NULL, use_and_remove, (void *)users[i]);
 	for (int i = 0; i < N_THREADS; i++) {
@@ -204,7 +204,7 @@ static void a_volume_stays_mounted_while_it_is_used(void **state)
 		assert_null(failure);
 	}
 	(void)!vol_remove(shared_store, "memory", &err);
-	vol_close(shared_store);
+	vol_store_close(shared_store);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
@@ -283,7 +283,7 @@ static void a_hidden_entry_makes_the_store_non_empty_but_is_not_listed_as_a_volu
 	struct vol_store *s;
 
 	(void)state;
-	assert_int_equal(vol_open(mkdtemp(dir), &s, NULL) ?: chdir(dir), 0);
+	assert_int_equal(vol_store_open(mkdtemp(dir), &s, NULL) ?: chdir(dir), 0);
 	assert_true(vol_is_empty(dir));
 	assert_int_equal(mkdir(".hidden", 0700), 0);
 	assert_false(vol_is_empty(dir));
@@ -292,7 +292,7 @@ static void a_hidden_entry_makes_the_store_non_empty_but_is_not_listed_as_a_volu
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 	assert_false(vol_is_empty(dir));
 	assert_int_equal(vol_list(s, &names, NULL), SW_ENOTFOUND);
-	vol_close(s);
+	vol_store_close(s);
 }
 
 static void populating_copies_large_files_keeps_timestamps_and_reports_failures(void **state)
@@ -354,7 +354,7 @@ static void users_are_listed_only_for_the_exact_volume_name(void **state)
 	struct vol_store *s;
 
 	(void)state;
-	assert_int_equal(vol_open(mkdtemp(dir), &s, NULL), 0);
+	assert_int_equal(vol_store_open(mkdtemp(dir), &s, NULL), 0);
 	for (size_t i = 0; i < SW_COUNT(volume_user_pairs); i++) {
 		sw_autofree char *path = NULL;
 
@@ -367,7 +367,7 @@ static void users_are_listed_only_for_the_exact_volume_name(void **state)
 	assert_string_equal(users[0], "c1");
 	assert_string_equal(users[1], "c4");
 	assert_null(vol_list_containers(s, "d"));
-	vol_close(s);
+	vol_store_close(s);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
 

@@ -154,11 +154,11 @@ static void the_options_of_a_new_volume_are_synced(void **state)
 	struct vol_store *s;
 
 	(void)state;
-	assert_int_equal(vol_open(mkdtemp(dir), &s, NULL), 0);
+	assert_int_equal(vol_store_open(mkdtemp(dir), &s, NULL), 0);
 	n_fsyncs = 0;
 	assert_int_equal(vol_acquire(s, "v", (char *[]){"type=tmpfs", NULL}, "c", &path, NULL), 0);
 	assert_true(n_fsyncs > 0);
-	vol_close(s);
+	vol_store_close(s);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
 
@@ -174,7 +174,7 @@ static void an_unresponsive_file_server_does_not_block_removals(void **state)
 	struct vol_store *s;
 
 	(void)state;
-	assert_int_equal(vol_open(mkdtemp(dir), &s, NULL), 0);
+	assert_int_equal(vol_store_open(mkdtemp(dir), &s, NULL), 0);
 	assert_int_equal(vol_acquire(s, "v", options, "container1", &first_path, NULL), 0);
 	vol_mark_used(s, "other", "unrelated-container");
 	alarm(20);
@@ -186,7 +186,7 @@ static void an_unresponsive_file_server_does_not_block_removals(void **state)
 	assert_int_equal(vol_remove(s, "v", NULL), 0);
 	lock_test_store = NULL;
 	alarm(0);
-	vol_close(s);
+	vol_store_close(s);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
 

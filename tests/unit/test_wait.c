@@ -73,7 +73,7 @@ bool cli_flag_is_on(const struct cli *cli, const char *name)
 	return strcmp(name, "quiet") == 0 && !fake.shows_progress;
 }
 
-int cli_client(struct cli *cli, struct client **ret, struct sw_error *err)
+int cli_get_client(struct cli *cli, struct client **ret, struct sw_error *err)
 {
 	(void)cli, (void)err;
 	*ret = NULL;

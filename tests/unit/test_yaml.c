@@ -62,8 +62,8 @@ static char *repeat(const char *line, size_t n, const char *suffix)
 	struct sw_buf b = SW_BUF_INIT(2 * YAML_BYTES_MAX);
 
 	while (n-- > 0)
-		sw_buf_adds(&b, line);
-	sw_buf_adds(&b, suffix);
+		sw_buf_add_str(&b, line);
+	sw_buf_add_str(&b, suffix);
 	return sw_buf_take(&b);
 }
 

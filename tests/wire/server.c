@@ -167,11 +167,11 @@ static void slow_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 
 /* Every method except "Manager" accepts these roles. */
 #define DEFAULT_ROLES (RPC_ROLE_WORKER | RPC_ROLE_MANAGER | RPC_ROLE_LOCAL)
-#define METHOD(name, call_kind, allowed_roles, fn)                                            \
-	{                                                                                     \
-		.path = "/wire.Echo/" name, .in = &wire__msg__descriptor,                     \
-		.out = &wire__msg__descriptor, .kind = (call_kind), .roles = (allowed_roles), \
-		.handle = (fn),                                                               \
+#define METHOD(name, call_kind, allowed_roles, fn)                                  \
+	{                                                                           \
+		.path = "/wire.Echo/" name, .request_type = &wire__msg__descriptor, \
+		.reply_type = &wire__msg__descriptor, .kind = (call_kind),          \
+		.roles = (allowed_roles), .handle = (fn),                           \
 	}
 
 static const struct rpc_method methods[] = {

@@ -19,19 +19,19 @@ export const countTasks = counts => sum(statesIn(counts), state => counts[state]
 export const describeTasks = counts =>
 	statesIn(counts).map(state => `${formatNumber(counts[state])} ${STATE_LABELS[state]}`).join(', ') || 'no tasks';
 
-/** Draws at most `max` blocks per state, and animates those that are new since the `previous` counts. */
+/** Draws at most `max` blocks per state. Blocks beyond the count in `previous` are new, and are animated. */
 export const taskBlocks = (counts, max, previous = counts) => statesIn(counts).map(state =>
 	Array.from({ length: Math.min(counts[state], max) }, (_, i) =>
 		h(`i.block.${state}${i >= (previous[state] ?? 0) ? '.appearing' : ''}`)));
 
 /**
- * Draws a bar whose whole length represents `fullCount` tasks. Failing, waiting and lost tasks are not part of the bar:
+ * Draws a bar whose whole length represents `fullScale` tasks. Failing, waiting and lost tasks are not part of the bar:
  * each of those states gets one block, drawn over the bar.
  */
-export const taskBar = (counts, fullCount) => countTasks(counts) > 0 && h('span.bar', statesIn(counts).map(state =>
+export const taskBar = (counts, fullScale) => countTasks(counts) > 0 && h('span.bar', statesIn(counts).map(state =>
 	['failing', 'waiting', 'lost'].includes(state)
 		? h(`i.block.${state}`)
-		: h(`i.segment.${state}`, { style: { '--fraction': counts[state] / fullCount } })));
+		: h(`i.segment.${state}`, { style: { '--fraction': counts[state] / fullScale } })));
 
 export const legend = () => h('div.legend', { 'aria-hidden': 'true' },
 	['running', 'starting', 'failing', 'updated', 'lost', 'waiting'].map(state =>

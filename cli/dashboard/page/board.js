@@ -1,8 +1,8 @@
 // The board: services are rows, nodes are columns. It is rebuilt when the rows or columns change,
 // and otherwise updated cell by cell. Its data comes from `cluster.overview`, the latest summary from a manager.
 //
-// Each row and column has a `heading` that describes it. `heading.fold` is set if it stands for several services or
-// nodes that are collapsed into one. For a row, `heading.group` is the name of the service's stack.
+// Each row and column has a `heading` that describes it. If several services or nodes are collapsed into one row or
+// column, its `heading.fold` is set. For a row, `heading.group` is the name of the service's stack.
 import { countTasks, describeTasks, legend, taskBar, taskBlocks } from './blocks.js';
 import { cluster, select, setExpandedGroups, subscribe } from './cluster.js';
 import { button, byId, commandBox, dataChanged, fill, h, setClasses, setText } from './dom.js';
@@ -13,8 +13,8 @@ import {
 } from './text.js';
 import { usedFraction } from './usage.js';
 
-// Networks are drawn as vertical lines. NETWORK_LANES is the number of lines that fit side by side.
-const NETWORK_LANES = 5, NO_TASKS = {};
+// Networks are drawn as vertical lines. At most MAX_NETWORK_LANES lines fit side by side.
+const MAX_NETWORK_LANES = 5, NO_TASKS = {};
 const RESOURCES = [
 	{ key: 'cpu', title: 'CPU', reservedFraction: column => column.reserved_nano_cpus / column.nano_cpus },
 	{ key: 'memory', title: 'Memory', reservedFraction: column => column.reserved_memory / column.memory },
@@ -73,7 +73,7 @@ const headerRows = () => h('div.headers', { role: 'rowgroup' },
 
 /** Each network is drawn as a line from its first service to its last. Lines that don't overlap share a lane. */
 function networkLines() {
-	const lines = new Map(), laneEnds = Array(NETWORK_LANES).fill(-1);
+	const lines = new Map(), laneEnds = Array(MAX_NETWORK_LANES).fill(-1);
 
 	cluster.overview.rows.forEach((row, i) => row.networks.forEach(name =>
 		lines.set(name, { name, first: lines.get(name)?.first ?? i, last: i })));
@@ -86,8 +86,8 @@ function networkLines() {
 }
 
 /**
- * Draws the parts of the network lines that cross one row. A stack's heading lies between two service rows, so its
- * `rowIndex` is fractional, such as 2.5.
+ * Draws the parts of the network lines that cross one row. The row with a stack's name lies between two service rows,
+ * so its `rowIndex` is fractional, such as 2.5.
  */
 const networkSegments = (lines, rowIndex, attachedNetworks) => h('span.networks',
 	{ 'aria-hidden': 'true', title: attachedNetworks.join(', ') },
@@ -149,7 +149,7 @@ function stateText(row) {
 	return row.state === 'converged' ? row.image : row.state;
 }
 
-/** Draws each cell as blocks. A bar is used instead in a collapsed column, or if the blocks would not fit. */
+/** Draws each cell's tasks as blocks, or as a bar if the column is collapsed or the blocks would not fit. */
 function updateCells(cells, row) {
 	const byColumn = new Map(row.cells.map(counts => [counts.column, counts]));
 	const maxTasks = Math.max(...row.cells.filter(counts => counts.column).map(countTasks));
@@ -265,7 +265,7 @@ function rebuild() {
 		role: 'grid',
 		'aria-label': 'Tasks by service and node',
 		classes: { roomy: layout.roomy },
-		style: { '--columns': layout.template, '--block-size': `${layout.blockPx}px` },
+		style: { '--columns': layout.template, '--block-size': `${layout.taskBlockPx}px` },
 	}, headerRows(), body);
 
 	preserveFocus(() => fill(board, breadcrumbs(), rowViews.length === 0 && gettingStarted(), grid));

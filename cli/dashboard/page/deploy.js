@@ -27,8 +27,8 @@ async function encodeFiles(files) {
 }
 
 /**
- * Guesses from the names which files are stack files, since not every YAML file is one. Shorter names come first, so
- * that compose.yml precedes compose.override.yml.
+ * Returns the names that look like stack files, since not every YAML file is one. Shorter names come first, so that
+ * compose.yml precedes compose.override.yml.
  */
 function pickStackFiles(names) {
 	const yamlNames = names.filter(name => /\.ya?ml$/i.test(name));
@@ -72,6 +72,7 @@ function proposeDeploy(fileList) {
 		for (const variable of Object.keys(loaded.variables))
 			addField(`$${variable}`,
 				{ oninput: ({ target }) => { variables[variable] = target.value || undefined; } });
+		// Ask for each file that the stack refers to but that the user has not provided.
 		for (const path of Object.keys(loaded.missing))
 			addField(path, { type: 'file', oninput: ({ target }) =>
 				target.files[0] ? files.set(path, target.files[0]) : files.delete(path) });
@@ -85,7 +86,7 @@ function proposeDeploy(fileList) {
 			apply: preview.apply };
 	}
 
-	const command = () => [
+	const formatCommand = () => [
 		...Object.entries(variables).filter(([, value]) => value).map(([variable, value]) =>
 			`${shellQuote(variable)}=${shellQuote(value)}`),
 		`swarmctl stack deploy${pruneCheckbox.checked ? ' --prune' : ''}`,
@@ -93,7 +94,8 @@ function proposeDeploy(fileList) {
 		shellQuote(nameInput.value || nameInput.placeholder || 'NAME'),
 	].join(' ');
 
-	proposeChange({ title: `Deploy ${stackFiles.join(', ')}`, verb: 'Deploy', command, form, plan: makePlan });
+	proposeChange({ title: `Deploy ${stackFiles.join(', ')}`, verb: 'Deploy', command: formatCommand, form,
+		plan: makePlan });
 	nameInput.focus();
 }
 

@@ -2,8 +2,8 @@
 import { stripPrefix, sum } from './text.js';
 
 // LABEL_PX, NETWORKS_PX and UNPLACED_PX are the widths of the three fixed columns, which show the service names, the
-// network lines, and the tasks that have no node. ROOMY_COLUMN_PX is the width that a node's column needs in order to
-// show a full name.
+// vertical lines that represent networks, and the tasks that have no node. ROOMY_COLUMN_PX is the width that a node's
+// column needs in order to show a full name.
 const LABEL_PX = 300, NETWORKS_PX = 60, UNPLACED_PX = 36, CHARACTER_WIDTH_PX = 7, ROOMY_COLUMN_PX = 72;
 
 export const narrowScreen = matchMedia('(max-width: 760px)');
@@ -18,9 +18,9 @@ export function computeLayout(columns, width) {
 	const gap = narrowScreen.matches ? 4 : 12;
 	const gridTracks = fixedWidths.map(px => `${px}px`), sections = [];
 	const freeWidth = width - sum(fixedWidths, px => px), roomy = freeWidth / columns.length >= ROOMY_COLUMN_PX;
-	// Normally each section is one `heading.group`: a zone, or a common hostname prefix such as "fra-b". But a
-	// column may stand for several nodes (`heading.fold`). If a column covers a whole group, the sections are
-	// formed from shorter prefixes instead, such as "fra".
+	// Normally there is one section per group. A group is a zone, or a common hostname prefix such as "fra-b".
+	// `heading.fold` is set if several nodes are collapsed into one column. If a whole group is collapsed into one
+	// column, the sections are formed from shorter prefixes instead, such as "fra".
 	const useShorterPrefixes = columns.some(({ heading }) => heading.fold && heading.name === heading.group);
 	const positions = columns.map(({ heading }) => {
 		const sectionName = useShorterPrefixes ? heading.group.replace(/[-_.]?[^-_.]*$/, '') : heading.group;
@@ -35,7 +35,7 @@ export function computeLayout(columns, width) {
 		return { label: roomy ? heading.name : shortName, gridColumn: gridTracks.push('minmax(0, 1fr)') };
 	});
 	const columnWidth = (freeWidth - gap * (sections.length - 1)) / columns.length;
-	const blockPx = roomy ? 13 : columnWidth >= 30 ? 11 : columnWidth >= 21 ? 9 : columnWidth >= 7 ? 6 : 4;
+	const taskBlockPx = roomy ? 13 : columnWidth >= 30 ? 11 : columnWidth >= 21 ? 9 : columnWidth >= 7 ? 6 : 4;
 
 	for (const position of positions)
 		position.vertical = !roomy && position.label.length * CHARACTER_WIDTH_PX > columnWidth;
@@ -45,8 +45,8 @@ export function computeLayout(columns, width) {
 		unplaced: { gridColumn: fixedWidths.length },
 		template: gridTracks.join(' '),
 		roomy,
-		blockPx,
+		taskBlockPx,
 		// A cell with more tasks than this shows a bar instead of one block per task.
-		maxBlocks: Math.min(48, Math.max(4, 3 * Math.floor(columnWidth / (blockPx + 2)))),
+		maxBlocks: Math.min(48, Math.max(4, 3 * Math.floor(columnWidth / (taskBlockPx + 2)))),
 	};
 }

@@ -7,7 +7,7 @@ const POLL_INTERVAL_MS = 5000;
 
 let usageByNodeId = new Map(), isPolling = false, nextPollAtMs = 0;
 
-/** Returns the fraction of 'cpu', 'memory' or 'disk' that is in use on a column's nodes, or NaN if unknown. */
+/** Returns the average usage (0 to 1) of 'cpu', 'memory' or 'disk' on a column's sample nodes, or NaN if unknown. */
 export function usedFraction(column, resource) {
 	const fractions = column.sample_nodes.map(id => usageByNodeId.get(id)?.[resource]).filter(Number.isFinite);
 

@@ -9,7 +9,7 @@
 #include "base/str.h"
 
 struct checker {
-	const struct bld_file *file;
+	const struct bld_dockerfile *file;
 	const struct bld_program *program;
 	struct bld_warnings *warnings;
 };
@@ -24,7 +24,7 @@ struct checker {
  * Returns the value of `key` in a check directive such as "skip=A,B;error=true", or NULL if the key
  * is absent. The caller frees the result.
  */
-static char *get_directive_value(const struct bld_file *f, const char *key)
+static char *get_directive_value(const struct bld_dockerfile *f, const char *key)
 {
 	char **parts = f->check_directive != NULL ? sw_strv_split(f->check_directive, ';') : NULL,
 	     *found = NULL;
@@ -42,14 +42,14 @@ static char *get_directive_value(const struct bld_file *f, const char *key)
 	return found;
 }
 
-bool bld_warnings_are_errors(const struct bld_file *f)
+bool bld_warnings_are_errors(const struct bld_dockerfile *f)
 {
 	sw_autofree char *value = get_directive_value(f, "error");
 
 	return value != NULL && sw_streq(value, "true");
 }
 
-bool bld_rule_is_skipped(const struct bld_file *f, const char *rule)
+bool bld_rule_is_skipped(const struct bld_dockerfile *f, const char *rule)
 {
 	sw_autofree char *value = get_directive_value(f, "skip");
 	char **names = value != NULL ? sw_strv_split(value, ',') : NULL;
@@ -318,7 +318,8 @@ static void check_stage_body(const struct checker *c, const struct bld_stage *s)
 	check_not_repeated(c, s, BLD_HEALTHCHECK);
 }
 
-void bld_run_checks(const struct bld_file *f, const struct bld_program *p, struct bld_warnings *w)
+void bld_check_dockerfile(const struct bld_dockerfile *f, const struct bld_program *p,
+			  struct bld_warnings *w)
 {
 	struct checker c = {f, p, w};
 

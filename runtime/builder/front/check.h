@@ -11,8 +11,9 @@
  * Runs the checks and appends their warnings to `w`. Skips the rules that are listed in
  * `# check=skip=…`.
  */
-void bld_run_checks(const struct bld_file *f, const struct bld_program *p, struct bld_warnings *w);
+void bld_check_dockerfile(const struct bld_dockerfile *f, const struct bld_program *p,
+			  struct bld_warnings *w);
 /** Whether the Dockerfile has `# check=error=true`, which turns warnings into errors. */
-bool bld_warnings_are_errors(const struct bld_file *f);
+bool bld_warnings_are_errors(const struct bld_dockerfile *f);
 /** Whether `# check=skip=…` names the rule. */
-bool bld_rule_is_skipped(const struct bld_file *f, const char *rule);
+bool bld_rule_is_skipped(const struct bld_dockerfile *f, const char *rule);

@@ -24,7 +24,7 @@ struct line_reader {
 };
 
 struct parser {
-	struct bld_file *file;
+	struct bld_dockerfile *file;
 	struct line_reader reader;
 	bool directives_done;
 	bool escape_seen, syntax_seen, check_seen;
@@ -70,7 +70,7 @@ void bld_node_fini(struct bld_node *node)
 	*node = (struct bld_node){0};
 }
 
-void bld_file_fini(struct bld_file *f)
+void bld_dockerfile_fini(struct bld_dockerfile *f)
 {
 	for (size_t i = 0; i < f->n_nodes; i++)
 		bld_node_fini(&f->nodes[i]);
@@ -78,7 +78,7 @@ void bld_file_fini(struct bld_file *f)
 	free(f->syntax_directive);
 	free(f->check_directive);
 	bld_warnings_fini(&f->warnings);
-	*f = (struct bld_file){0};
+	*f = (struct bld_dockerfile){0};
 }
 
 /* ---- lines ---- */
@@ -331,14 +331,14 @@ static int join_lines(struct parser *p, struct sw_buf *b, bool *ret_has_blank_li
 			continue;
 		}
 		continues = strip_continuation(line, p->file->escape);
-		sw_buf_adds(b, line);
+		sw_buf_add_str(b, line);
 	}
 	return b->overflow ? sw_fail(p->err, SW_ETOOBIG, "an instruction is too long") : 0;
 }
 
 static int add_node(struct parser *p, const char *line, int first_line_number, bool has_blank_line)
 {
-	struct bld_file *f = p->file;
+	struct bld_dockerfile *f = p->file;
 	struct bld_node *node;
 	int rc;
 
@@ -369,7 +369,7 @@ static int read_instruction(struct parser *p, char *line)
 
 	if (!continues && *line == 0)
 		return 0;
-	sw_buf_adds(&b, line);
+	sw_buf_add_str(&b, line);
 	if (continues)
 		rc = join_lines(p, &b, &has_blank_line);
 	if (rc == 0 && *skip_spaces(sw_buf_str(&b)) != 0)
@@ -399,10 +399,10 @@ static int parse_lines(struct parser *p)
 	return rc;
 }
 
-int bld_file_parse(const char *text, size_t text_len, struct bld_file *ret, struct bld_pos *ret_pos,
-		   struct sw_error *err)
+int bld_dockerfile_parse(const char *text, size_t text_len, struct bld_dockerfile *ret,
+			 struct bld_pos *ret_pos, struct sw_error *err)
 {
-	struct bld_file f = {.escape = '\\'};
+	struct bld_dockerfile f = {.escape = '\\'};
 	struct parser p = {.file = &f, .reader = {text, text + text_len, 0}, .err = err};
 	int rc;
 
@@ -427,7 +427,7 @@ int bld_file_parse(const char *text, size_t text_len, struct bld_file *ret, stru
 					   ? f.nodes[f.n_nodes - 1].pos
 					   : (struct bld_pos){p.reader.line_number,
 							      p.reader.line_number, 0};
-		bld_file_fini(&f);
+		bld_dockerfile_fini(&f);
 		return rc;
 	}
 	*ret = f;
@@ -454,8 +454,8 @@ char *bld_format_diagnostic(const char *file_name, const char *text, size_t text
 		sw_buf_addf(&b, "%5d | %.300s\n      | ", pos.line, line);
 		/* Tabs are kept, so that the caret lines up with the column. */
 		for (int i = 0; i < (pos.column > 0 ? pos.column - 1 : indent); i++)
-			sw_buf_addc(&b, line[i] == '\t' ? '\t' : ' ');
-		sw_buf_adds(&b, "^\n");
+			sw_buf_add_char(&b, line[i] == '\t' ? '\t' : ' ');
+		sw_buf_add_str(&b, "^\n");
 	}
 	free(line);
 	return sw_buf_take(&b);

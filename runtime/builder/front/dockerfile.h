@@ -67,7 +67,7 @@ void bld_warn(struct bld_warnings *w, struct bld_pos pos, const char *rule, cons
 	__attribute__((format(printf, 4, 5)));
 
 /** A parsed Dockerfile. */
-struct bld_file {
+struct bld_dockerfile {
 	char escape;            /* the escape character: a backslash or a backtick */
 	char *syntax_directive; /* the value of "# syntax=", or NULL */
 	char *check_directive;  /* the value of "# check=", or NULL */
@@ -76,13 +76,13 @@ struct bld_file {
 	struct bld_warnings warnings;
 };
 
-void bld_file_fini(struct bld_file *f);
+void bld_dockerfile_fini(struct bld_dockerfile *f);
 
 /**
  * Parses a Dockerfile. On failure, stores the error's position in *ret_pos, unless ret_pos is NULL.
  */
-int bld_file_parse(const char *text, size_t text_len, struct bld_file *ret, struct bld_pos *ret_pos,
-		   struct sw_error *err) SW_MUST_CHECK;
+int bld_dockerfile_parse(const char *text, size_t text_len, struct bld_dockerfile *ret,
+			 struct bld_pos *ret_pos, struct sw_error *err) SW_MUST_CHECK;
 
 /** Parses one instruction on its own, such as an ONBUILD trigger of a base image. */
 int bld_node_parse(const char *line, char escape, struct bld_node *ret,

@@ -59,7 +59,7 @@ static const char *parse_one_flag(const char *s, char **ret)
 				continue;
 			s++;
 		}
-		sw_buf_addc(&b, *s);
+		sw_buf_add_char(&b, *s);
 	}
 	*ret = sw_strdup(sw_buf_str(&b));
 	sw_buf_fini(&b);
@@ -101,13 +101,13 @@ static char **parse_quoted_words(const char *s, char escape)
 			if (*s == escape) {
 				if (s[1] == 0) /* a trailing escape is dropped */
 					continue;
-				sw_buf_addc(&b, *s++);
+				sw_buf_add_char(&b, *s++);
 			} else if (quote != 0 && *s == quote) {
 				quote = 0;
 			} else if (quote == 0 && (*s == '\'' || *s == '"')) {
 				quote = *s;
 			}
-			sw_buf_addc(&b, *s);
+			sw_buf_add_char(&b, *s);
 		}
 		if (b.len > 0)
 			words = sw_strv_add(words, sw_buf_str(&b));

@@ -302,7 +302,7 @@ char *bld_path_clean(const char *path)
 	size_t min_len = absolute; /* length of the prefix that a ".." can't remove */
 
 	if (absolute)
-		sw_buf_addc(&b, '/');
+		sw_buf_add_char(&b, '/');
 	while (*path != 0) {
 		size_t n = strcspn(path, "/");
 
@@ -314,18 +314,18 @@ char *bld_path_clean(const char *path)
 					b.len--;
 				b.data[b.len] = 0;
 			} else if (!absolute) {
-				sw_buf_adds(&b, b.len > 0 ? "/.." : "..");
+				sw_buf_add_str(&b, b.len > 0 ? "/.." : "..");
 				min_len = b.len;
 			}
 		} else if (n > 0 && !(n == 1 && *path == '.')) {
 			if (b.len > 0 && b.data[b.len - 1] != '/')
-				sw_buf_addc(&b, '/');
+				sw_buf_add_char(&b, '/');
 			sw_buf_add(&b, path, n);
 		}
 		path += n + (path[n] == '/');
 	}
 	if (b.len == 0)
-		sw_buf_addc(&b, '.');
+		sw_buf_add_char(&b, '.');
 	return sw_buf_take(&b);
 }
 

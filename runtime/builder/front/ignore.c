@@ -16,7 +16,7 @@ struct pattern {
 
 struct bld_ignore {
 	struct pattern *patterns;
-	size_t n;
+	size_t n_patterns;
 	bool any_negated;
 };
 
@@ -77,7 +77,7 @@ int bld_ignore_new(char *const *patterns, struct bld_ignore **ret, struct sw_err
 	}
 	ignore->patterns = sw_new_n(struct pattern, count + 1);
 	for (size_t i = 0; rc == 0 && i < count; i++) {
-		struct pattern *p = &ignore->patterns[ignore->n];
+		struct pattern *p = &ignore->patterns[ignore->n_patterns];
 		const char *text = patterns[i];
 		sw_autofree char *trimmed = trimmed_copy(text, strlen(text));
 		sw_autofree char *clean = NULL;
@@ -95,7 +95,7 @@ int bld_ignore_new(char *const *patterns, struct bld_ignore **ret, struct sw_err
 			break;
 		p->text = take_ptr(&clean);
 		ignore->any_negated |= p->negated;
-		ignore->n++;
+		ignore->n_patterns++;
 	}
 	if (rc < 0) {
 		bld_ignore_free(ignore);
@@ -109,7 +109,7 @@ void bld_ignore_free(struct bld_ignore *ignore)
 {
 	if (ignore == NULL)
 		return;
-	for (size_t i = 0; i < ignore->n; i++) {
+	for (size_t i = 0; i < ignore->n_patterns; i++) {
 		bld_glob_free(ignore->patterns[i].glob);
 		free(ignore->patterns[i].text);
 	}
@@ -122,14 +122,14 @@ void bld_ignore_free(struct bld_ignore *ignore)
  * then for the whole path. `matched` has one flag for each pattern, and carries the matches over
  * from one call to the next.
  *
- * A pattern is not tried if it could only confirm the result so far. Its flag then stays unset,
- * which can change the result of a later call; Docker behaves the same way.
+ * A pattern is skipped if a match would not change `excluded`. Its flag then stays unset, which can
+ * affect the result of a later call. Docker behaves the same way.
  */
 static bool apply_patterns(const struct bld_ignore *ignore, const char *path, bool *matched)
 {
 	bool excluded = false;
 
-	for (size_t i = 0; i < ignore->n; i++) {
+	for (size_t i = 0; i < ignore->n_patterns; i++) {
 		const struct pattern *p = &ignore->patterns[i];
 
 		if (!matched[i] && p->negated == excluded)
@@ -142,7 +142,7 @@ static bool apply_patterns(const struct bld_ignore *ignore, const char *path, bo
 
 bool bld_ignore_excludes(const struct bld_ignore *ignore, const char *path)
 {
-	sw_autofree bool *matched = sw_new_n(bool, ignore->n + 1);
+	sw_autofree bool *matched = sw_new_n(bool, ignore->n_patterns + 1);
 	sw_autofree char *prefix = sw_strdup(path);
 	size_t n = strlen(prefix);
 
@@ -164,7 +164,7 @@ bool bld_ignore_may_reinclude(const struct bld_ignore *ignore, const char *dir)
 
 	if (!ignore->any_negated)
 		return false;
-	for (size_t i = 0; i < ignore->n; i++) {
+	for (size_t i = 0; i < ignore->n_patterns; i++) {
 		const char *text = ignore->patterns[i].text;
 		size_t literal_len = strcspn(text, "*?[\\");
 

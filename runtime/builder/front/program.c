@@ -317,7 +317,7 @@ char *bld_instr_trigger_text(const struct bld_instr *instr)
 	const struct bld_node *trigger = instr->node->trigger;
 	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX_BYTES);
 
-	sw_buf_adds(&b, trigger->original);
+	sw_buf_add_str(&b, trigger->original);
 	for (size_t k = 0; k < trigger->n_heredocs; k++)
 		sw_buf_addf(&b, "\n%s%s", trigger->heredocs[k].text, trigger->heredocs[k].name);
 	return sw_buf_take(&b);
@@ -468,8 +468,8 @@ static void add_stage(struct bld_program *p, const struct bld_instr *instr)
 	}
 }
 
-int bld_program_from_file(const struct bld_file *f, struct bld_program *ret,
-			  struct bld_pos *ret_pos, struct sw_error *err)
+int bld_program_from_dockerfile(const struct bld_dockerfile *f, struct bld_program *ret,
+				struct bld_pos *ret_pos, struct sw_error *err)
 {
 	struct bld_program p = {0};
 	struct bld_pos pos = {0};

@@ -2,8 +2,8 @@
  * Interprets a Dockerfile's instructions: identifies their kinds, checks their flags, and groups
  * them into stages. Variables are not expanded yet. Does no I/O.
  *
- * The result is a struct bld_program. Its strings point into the parsed file (struct bld_file), so
- * the file must outlive the program.
+ * The result is a struct bld_program. Its strings point into the parsed file (struct
+ * bld_dockerfile), so the file must outlive the program.
  */
 #pragma once
 
@@ -93,8 +93,8 @@ void bld_program_fini(struct bld_program *p);
  * Interprets the parsed file. On failure, stores the error's position in *ret_pos, unless ret_pos
  * is NULL.
  */
-int bld_program_from_file(const struct bld_file *f, struct bld_program *ret,
-			  struct bld_pos *ret_pos, struct sw_error *err) SW_MUST_CHECK;
+int bld_program_from_dockerfile(const struct bld_dockerfile *f, struct bld_program *ret,
+				struct bld_pos *ret_pos, struct sw_error *err) SW_MUST_CHECK;
 /** Interprets one instruction, which may be a trigger (the instruction after ONBUILD). */
 int bld_instr_from_node(const struct bld_node *node, struct bld_instr *ret,
 			struct sw_error *err) SW_MUST_CHECK;

@@ -204,7 +204,7 @@ int bld_pattern_replace(const char *value, const char *pattern, const char *repl
 			break;
 		}
 		if (end > (ssize_t)i) {
-			sw_buf_adds(&out, replacement);
+			sw_buf_add_str(&out, replacement);
 			cursor += byte_offset(cursor, (size_t)end - i);
 			i = (size_t)end;
 			stop_replacing = !replace_all;

@@ -75,7 +75,7 @@ static void append_with_splitting(struct output *o, const char *s, size_t n)
 			append_literal(o, s + i, 1);
 			continue;
 		}
-		sw_buf_addc(&o->text, s[i]);
+		sw_buf_add_char(&o->text, s[i]);
 		if (o->in_word && o->word.len > 0)
 			end_word(o);
 	}

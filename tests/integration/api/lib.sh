@@ -18,7 +18,7 @@ http_status() { api "$@" -o /dev/null -w '%{http_code}'; }
 via_read_only_socket() { DOCKER_HOST=${DOCKER_HOST%.sock}-ro.sock "$@"; } # COMMAND...
 # python_client NAME [ARG...]: runs a function from clients.py. It uses Debian's Python, which has docker-py.
 python_client() { timeout 300 /usr/bin/python3 "$integration_dir/api/clients.py" "$@"; }
-outside_cluster() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...: runs it as an external client
+outside_cluster() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...: runs the command as an external client
 join_swarm() { # NODE ROLE
 	via_node "$1" docker_cli swarm join --token "$(docker_cli swarm join-token -q "$2")" 192.168.77.1:2377
 }
@@ -31,7 +31,7 @@ fails_with() { # PATTERN COMMAND...: succeeds if the command fails with a matchi
 	output_matches "$1" echo "$out"
 }
 dockerd_pid() { pgrep -f "swarm-dockerd --run-dir $run_dir/$1/run "; } # NODE
-# Prints the log lines about crashes. Status 137 means that a test killed the process, so those lines are left out.
+# Prints the log lines that report a crash. Status 137 does not count: it means that a test killed the process.
 crash_log_lines() {
 	grep -hE 'swarm-dockerd exited|Sanitizer|runtime error' "$run_dir"/n*/agent.log | grep -v '"status":137'
 }

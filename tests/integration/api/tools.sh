@@ -1,6 +1,6 @@
 #!/bin/bash
-# Tests Traefik 3, Docker Compose 2 or later, and sen (a terminal UI for Docker) against the Docker API. Debian 12
-# packages only sen, so you must install the other two and put them on the PATH:
+# Tests Traefik 3, Docker Compose 2 or later, and sen (a terminal UI for Docker) against the Docker API. Only sen is
+# available in Debian 12, so you must install the other two and put them on the PATH:
 #
 #   micromamba create -p build/tools -c conda-forge traefik docker-compose
 #   PATH=$PWD/build/tools/bin:$PATH tests/integration/api/tools.sh
@@ -12,7 +12,7 @@ LAB=${LAB:-apit}
 traefik=$(command -v traefik) || { echo "skipped: traefik is not on the PATH"; exit 77; }
 
 start_lab 4 3
-echo "== Traefik $(traefik version | awk 'NR == 1 { print $2 }'), as a service with the read-only socket"
+echo "== Traefik $(traefik version | awk 'NR == 1 { print $2 }'), running as a service that uses the read-only socket"
 cat >"$work_dir/stack.yml" <<YML
 version: "3.9"
 x-site: &site
@@ -58,7 +58,7 @@ check "docker run starts a labelled container" docker_cli run -d --name standalo
 	-l traefik.enable=true -l traefik.http.services.standalone.loadbalancer.server.port=80 \
 	busybox sh -c 'echo listening | tee /tmp/index.html; exec httpd -f -h /tmp'
 check "Traefik's Docker provider finds the container" within 60 output_is listening responding_backends standalone
-check "Traefik has logged no error" not output_matches ' ERR ' docker_cli service logs t_proxy
+check "Traefik has logged no errors" not output_matches ' ERR ' docker_cli service logs t_proxy
 
 echo "== sen"
 private_tmux() { tmux -S "$work_dir/tmux" "$@"; }

@@ -16,7 +16,7 @@ make_storefront_bases() {
 		make_debian_tar "$cache_dir/cc.tar" gcc libc6-dev make dash coreutils || return 1
 	make_base_context "$1/node" "$cache_dir/node.tar"
 	make_base_context "$1/cc" "$cache_dir/cc.tar"
-	make_base_root "$1/small-root"
+	make_base_rootfs "$1/small-root"
 	tar -C "$1/small-root" --sort=name --mtime=@0 -cf "$1/small.tar" .
 	make_base_context "$1/small" "$1/small.tar"
 }

@@ -21,7 +21,7 @@ modprobe -a tun nfsd || exit 1
 start_lab 2 1
 # The virtual machine can stall for several seconds.
 check "the heartbeat period is lengthened" ctl n1 update --dispatcher-heartbeat 10s
-# Connect this machine to the nodes' network bridge, so that they can reach the NFS server that it starts below.
+# Connect this machine to the nodes' network bridge, so that the nodes can reach the NFS server started below.
 ip link add nfs-host type veth peer name nfs-bridge
 ip link set nfs-bridge netns "swl-$LAB"
 nsenter --net="/run/netns/swl-$LAB" ip link set nfs-bridge master br0 up
